@@ -86,7 +86,7 @@ static int patch_domain_spec(const Gantry__Domain *d, const json_t *patch, Gantr
 	cloud_init_renew_instance_id(edit->spec, edit->seen);
 	if (strcmp(edit->spec->name, edit->seen->name) != 0)
 		return err_set(err, EINVAL, "domain '%s': to rename it, use POST .../rename", edit->seen->name);
-	return spec_check_edited_domain(edit->spec, edit->seen, err);
+	return spec_check(edit->spec, err);
 }
 
 static bool json_array_has_label(const json_t *labels, const char *label)

@@ -86,7 +86,7 @@ int domain_complete_and_check_spec(Gantry__DomainSpec *spec, const Gantry__Domai
 	spec_fill_defaults(spec, random);
 	if (like)
 		cloud_init_renew_instance_id(spec, like);
-	int rc = spec_check_edited_domain(spec, like, err);
+	int rc = spec_check(spec, err);
 	if (rc == 0 && spec->cloud_init)
 		rc = cloud_init_check_user_data("user-data", spec->cloud_init->user_data, err);
 	return rc;

@@ -134,8 +134,8 @@ void spec_fill_defaults(Gantry__DomainSpec *spec, const uint8_t random[64])
 }
 
 struct check {
-	const Gantry__DomainSpec *spec, *was; /* was NULL: a new domain */
-	struct spec_error_location place;     /* item: the one that is being checked */
+	const Gantry__DomainSpec *spec;
+	struct spec_error_location place; /* item: the one that is being checked */
 	struct err *err;
 };
 
@@ -153,7 +153,7 @@ static int fail_invalid_spec(struct check *c, const char *fmt, ...)
 	return err_set_status(c->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA, "%s", text);
 }
 
-static bool is_valid_spec_name(const char *p)
+bool spec_name_is_valid(const char *p)
 {
 	static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.+-";
 
@@ -166,7 +166,7 @@ static int check_spec_domain_name(struct check *c)
 
 	if (spec->name[0] == '\0')
 		return fail_invalid_spec(c, "name: is missing");
-	if (!is_valid_spec_name(spec->name))
+	if (!spec_name_is_valid(spec->name))
 		return fail_invalid_spec(
 			c,
 			"name: may have letters, digits and _ . + -, must not begin with . or -, and may have at "
@@ -183,7 +183,7 @@ static int check_spec_name_and_uuid(struct check *c)
 {
 	const Gantry__DomainSpec *spec = c->spec;
 
-	if ((!c->was || strcmp(c->was->name, spec->name) != 0) && check_spec_domain_name(c) < 0)
+	if (check_spec_domain_name(c) < 0)
 		return -EINVAL;
 	if (!uuid_is_valid(spec->uuid))
 		return fail_invalid_spec(c, "uuid: '%.60s' is not of the form 01234567-89ab-cdef-0123-456789abcdef",
@@ -320,7 +320,7 @@ static int check_spec_disk(struct check *c, const Gantry__Disk *disk)
 		return fail_invalid_spec(c, "disk %s: has no target; only a cdrom may be empty", disk->vdev);
 	if ((disk->pool[0] == '\0') != (disk->volume[0] == '\0'))
 		return fail_invalid_spec(c, "disk %s: needs both pool and volume", disk->vdev);
-	if (disk->pool[0] != '\0' && (!is_valid_spec_name(disk->pool) || !is_valid_spec_name(disk->volume)))
+	if (disk->pool[0] != '\0' && (!spec_name_is_valid(disk->pool) || !spec_name_is_valid(disk->volume)))
 		return fail_invalid_spec(c, "disk %s: '%.60s/%.60s' is not a volume name", disk->vdev, disk->pool,
 					 disk->volume);
 	if (has_control_chars(disk->path))
@@ -494,8 +494,7 @@ static int check_spec_counts_and_size(struct check *c)
 	return 0;
 }
 
-static int find_spec_error(const Gantry__DomainSpec *spec, const Gantry__DomainSpec *was,
-			   struct spec_error_location *ret, struct err *err)
+int spec_check_with_error_location(const Gantry__DomainSpec *spec, struct spec_error_location *ret, struct err *err)
 {
 	static int (*const parts[])(struct check *) = {check_spec_name_and_uuid,
 						       check_spec_memory_and_vcpus,
@@ -509,7 +508,7 @@ static int find_spec_error(const Gantry__DomainSpec *spec, const Gantry__DomainS
 						       check_spec_io_limits_and_shares,
 						       check_spec_cpu_topology,
 						       check_spec_firmware};
-	struct check c = {.spec = spec, .was = was, .err = err};
+	struct check c = {.spec = spec, .err = err};
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(parts); i++)
@@ -518,22 +517,12 @@ static int find_spec_error(const Gantry__DomainSpec *spec, const Gantry__DomainS
 	return rc;
 }
 
-int spec_check_with_error_location(const Gantry__DomainSpec *spec, struct spec_error_location *ret, struct err *err)
-{
-	return find_spec_error(spec, NULL, ret, err);
-}
-
 int spec_check(const Gantry__DomainSpec *spec, struct err *err)
-{
-	return spec_check_edited_domain(spec, NULL, err);
-}
-
-int spec_check_edited_domain(const Gantry__DomainSpec *spec, const Gantry__DomainSpec *was, struct err *err)
 {
 	struct spec_error_location place;
 	struct err why = {0};
 
-	if (find_spec_error(spec, was, &place, &why) == 0)
+	if (spec_check_with_error_location(spec, &place, &why) == 0)
 		return 0;
 	return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA, "domain '%.64s': %s", spec->name, why.text);
 }

@@ -22,9 +22,6 @@ void spec_require_kvm_for_host_cpu(Gantry__DomainSpec *spec);
  * length of each text, the total size. The model checks every specification with it. -EINVAL, status 65; the text names
  * the key. */
 int spec_check(const Gantry__DomainSpec *spec, struct err *err);
-/* The same for an existing domain, whose name is not checked again: a rename accepts more characters. was NULL: a new
- * domain. Fails like spec_check(). */
-int spec_check_edited_domain(const Gantry__DomainSpec *spec, const Gantry__DomainSpec *was, struct err *err);
 /* Checks only the form and length of each text. The agent calls it before it passes a specification to QEMU, the kernel
  * or a tool. -EINVAL; the text begins with the key. */
 int spec_validate_strings(const Gantry__DomainSpec *spec, struct err *err);
@@ -47,3 +44,6 @@ uint32_t spec_nic_queues_at_boot(const Gantry__DomainSpec *spec);
 #define SPEC_IOTHREADS_BLOCKER                                                                                         \
 	"it has I/O threads, with which QEMU can crash when disks are copied: shut it down first, or restart it with " \
 	"gantry_io_threads=0"
+
+/* Returns whether spec_check() accepts this name for a domain. No such name looks like a selector ("@all"). */
+bool spec_name_is_valid(const char *name);

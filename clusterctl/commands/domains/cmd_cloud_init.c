@@ -47,7 +47,7 @@ static int update_domain_cloud_init(struct invocation *inv, const Gantry__Domain
 	if (invocation_option(inv, "forget"))
 		clear_cloud_init_secrets(spec->cloud_init);
 	if (rc == 0)
-		rc = spec_check_edited_domain(spec, seen, &inv->err);
+		rc = spec_check(spec, &inv->err);
 	if (rc == 0)
 		rc = cmd_submit_edited_domain_spec(inv, seen, spec, &text);
 	if (rc == 0 && inv->format == OUTPUT_TABLE)

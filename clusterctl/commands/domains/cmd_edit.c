@@ -350,7 +350,7 @@ int cmd_notes(struct invocation *inv)
 		return rc;
 	spec = pb_clone(seen);
 	pb_set_string(&spec->notes, inv->args[1]);
-	rc = spec_check_edited_domain(spec, seen, &inv->err);
+	rc = spec_check(spec, &inv->err);
 	if (rc == 0)
 		rc = propose_domain_edit(inv, seen->uuid, seen, spec);
 	gantry__domain_spec__free_unpacked(seen, NULL);
@@ -372,7 +372,7 @@ int cmd_enroll_keys(struct invocation *inv)
 	spec = pb_clone(seen);
 	spec->secure_boot = true;
 	spec->enroll_keys = spec->uefi_vars[0] != '\0';
-	rc = spec_check_edited_domain(spec, seen, &inv->err);
+	rc = spec_check(spec, &inv->err);
 	if (rc == 0 && !pb_equal(spec, seen) && !invocation_option(inv, "yes"))
 		rc = err_set_status(
 			&inv->err, EPERM, STATUS(NEEDS_FORCE),

@@ -132,7 +132,7 @@ int model__validate_spec_fields(struct model_apply *a, const Gantry__DomainSpec 
 {
 	struct err err = {0};
 
-	if (spec_check_edited_domain(spec, self ? self->spec : NULL, &err) < 0)
+	if (spec_check(spec, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "%s", err.text);
 	return model__check_passthrough_devices(a, spec, self) ? (int)a->result->status
 							       : check_machine_and_cpu(a, spec, self);

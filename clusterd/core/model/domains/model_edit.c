@@ -9,6 +9,7 @@
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/spec/spec.h"
 
 static void discard_pending_edits(Gantry__Domain *d)
 {
@@ -252,11 +253,11 @@ int model__domain_rename(struct model_apply *a, const Gantry__CmdDomainRename *c
 
 	if (!d)
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", c->domain);
-	if (!model__name_ok(c->name))
-		return model__refuse(
-			a, STATUS(BAD_DATA),
-			"domain '%s': '%.60s' is no name: letters, digits and . _ - + : @ are, at most %d characters",
-			d->spec->name, c->name, LIMIT_NAME_CHARS);
+	if (!spec_name_is_valid(c->name))
+		return model__refuse(a, STATUS(BAD_DATA),
+				     "domain '%s': '%.60s' is no name: use at most %d letters, digits and . _ - +, and "
+				     "do not begin with . or -",
+				     d->spec->name, c->name, LIMIT_NAME_CHARS);
 	rc = model_str_equal(d->spec->name, c->name) ? 0 : model__refuse_id_like_domain_name(a, c->name);
 	if (!rc)
 		rc = model__firewall_check_vm_rename(a, d, c->name);

@@ -517,6 +517,17 @@ static void test_restore_test_does_not_use_ha_reserve(void **state)
 	}
 }
 
+static void test_domain_cannot_be_renamed_to_selector(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	add_domain(&f, 1, NULL);
+	fixture_refused(&f, STATUS(BAD_DATA), "is no name", "{'domain_rename': {'domain': 'vm1', 'name': '@all'}}");
+	fixture_refused(&f, STATUS(BAD_DATA), "is no name", "{'template_create': {'domain': 'vm1', 'name': '@all'}}");
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
@@ -535,6 +546,7 @@ int main(void)
 		cmocka_unit_test(test_restore_test_domain_is_isolated),
 		cmocka_unit_test(test_only_leader_may_start_restore_test_and_only_without_network),
 		cmocka_unit_test(test_restore_test_does_not_use_ha_reserve),
+		cmocka_unit_test(test_domain_cannot_be_renamed_to_selector),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

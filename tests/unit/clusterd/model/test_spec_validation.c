@@ -128,24 +128,15 @@ static void test_unknown_machine_types_and_cpu_models_are_rejected(void **state)
 	fixture_end(&f);
 }
 
-/* A rename accepts more characters than a new domain. */
-static void test_domain_with_colon_or_at_sign_in_name_can_be_edited(void **state)
+/* Its backups could not be restored under such a name. */
+static void test_rename_refuses_name_that_create_refuses(void **state)
 {
-	static const char *const names[] = {"vm:1", "vm@1"};
+	struct fixture f;
 
-	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
-		_cleanup_free_ char *named = str_printf("{'domain_rename': {'domain': 'vm1', 'name': '%s'}}", names[i]);
-		struct fixture f;
-
-		start(&f);
-		fixture_ok(&f, named);
-		fixture_ok(&f, "{'domain_edit': {" VM1 ", 'seen': {'autostart': false}, 'spec': {'autostart': true}}}");
-		assert_true(f.m.state->domains[0]->spec->autostart);
-		fixture_ok(&f, "{'domain_change': {" VM1 ", 'attach_nic': {'mac': '00:16:3e:00:00:09'}}}");
-		assert_int_equal(f.m.state->domains[0]->spec->n_nics, 1);
-		fixture_ok(&f, "{'domain_rename': {" VM1 ", 'name': 'vm1'}}");
-		fixture_end(&f);
-	}
+	start(&f);
+	fixture_refused(&f, STATUS(BAD_DATA), "is no name", "{'domain_rename': {'domain': 'vm1', 'name': 'vm:1'}}");
+	fixture_refused(&f, STATUS(BAD_DATA), "is no name", "{'domain_rename': {'domain': 'vm1', 'name': 'vm@1'}}");
+	fixture_end(&f);
 }
 
 int main(void)
@@ -155,7 +146,7 @@ int main(void)
 		cmocka_unit_test(test_attaching_oversized_device_spec_or_malformed_mac_is_rejected),
 		cmocka_unit_test(test_non_path_disk_target_requires_hotplug_script),
 		cmocka_unit_test(test_unknown_machine_types_and_cpu_models_are_rejected),
-		cmocka_unit_test(test_domain_with_colon_or_at_sign_in_name_can_be_edited),
+		cmocka_unit_test(test_rename_refuses_name_that_create_refuses),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
