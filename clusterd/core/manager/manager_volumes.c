@@ -67,6 +67,8 @@ static bool needs_replica_host(struct manager *mgr, const struct model *m, const
 
 	if (!h)
 		return true;
+	if (!model_is_host_ready(model_host(m, v->host)))
+		return false;
 	if (h->state == HOST(ONLINE))
 		return beside && !model_str_equal(h->name, beside) && !model_str_equal(v->host, beside);
 	snprintf(id, sizeof(id), "%s/%s", v->pool, v->name);

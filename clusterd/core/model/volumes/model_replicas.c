@@ -304,6 +304,10 @@ int model__replica_place(struct model_apply *a, const Gantry__CmdReplicaPlace *c
 	if (!h || !can_host_hold_replica(a->m, h, v) || model_str_equal(h->name, c->instead_of))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': %s cannot have a replica of it now", c->pool,
 				     c->volume, c->host);
+	/* Nobody could fill the new replica, and the present one may be all that is left. */
+	if (v->replica && !model_is_host_ready(model_host(a->m, v->host)))
+		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' keeps its replica on %s while %s is away",
+				     c->pool, c->volume, c->instead_of, v->host);
 	/* The domain could not run there. */
 	for (size_t i = 0; i < a->s->n_domains; i++)
 		if (model_domain_migration(a->m, a->s->domains[i]) && derived_disk_of_volume(a->s->domains[i]->spec, v))

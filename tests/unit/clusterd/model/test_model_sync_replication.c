@@ -433,6 +433,19 @@ static void test_each_replica_on_host_has_its_own_port(void **state)
 	fixture_end(&f);
 }
 
+static void test_secondary_is_not_replaced_while_primary_is_away(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	dies(&f, "hostA");
+	dies(&f, "hostB");
+	fixture_refused(&f, STATUS(RETRY), "while hostA is away",
+			"{'replica_place': {'pool': 'ssd', 'volume': 'db1', 'host': 'hostC', 'instead_of': 'hostB'}}");
+	replica_is(&f, "hostA", "hostB", SECONDARY(CURRENT));
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -450,6 +463,7 @@ int main(void)
 		cmocka_unit_test(test_removing_dead_primary_host_promotes_stale_replica_without_autostart),
 		cmocka_unit_test(test_volume_is_ready_without_replica_if_replica_creation_fails),
 		cmocka_unit_test(test_each_replica_on_host_has_its_own_port),
+		cmocka_unit_test(test_secondary_is_not_replaced_while_primary_is_away),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
