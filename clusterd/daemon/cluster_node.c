@@ -24,6 +24,8 @@
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
+#include "lib/base/time_zone.h"
+#include "lib/cluster/settings.h"
 
 struct cluster_node {
 	uv_loop_t *loop;
@@ -57,20 +59,13 @@ bool cluster_node_is_leader(const struct cluster_node *node)
 	return node_is_caught_up(node->core) && st.leader == cluster_node_id(node);
 }
 
-int32_t cluster_node_utc_offset_s(void)
-{
-	time_t now = time(NULL);
-	struct tm local;
-
-	return localtime_r(&now, &local) ? (int32_t)local.tm_gmtoff : 0;
-}
-
 static void dispatch_event_to_cluster_core(struct cluster_node *node, struct node_event *event)
 {
 	if (node->closing)
 		return;
 	event->now_ms = uv_now(node->loop);
-	event->zone_s = cluster_node_utc_offset_s();
+	time_zone_select(settings_get_time_zone(cluster_node_model(node)->state));
+	event->zone = time_zone_utc_offset_s;
 	event->wall_ms = clock_wall_ms();
 	node_step(node->core, event);
 }

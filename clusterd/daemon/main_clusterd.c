@@ -17,6 +17,7 @@
 #include "lib/base/hostconf.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
+#include "lib/base/time_zone.h"
 
 #define STOP_TIMEOUT_S 5 /* a disk or corosync that hangs must not keep the service manager waiting */
 
@@ -222,6 +223,7 @@ int main(int argc, char **argv)
 	 * each other. They take up to 4 threads, even if the audit log, the usage history, the transfers, a new
 	 * password and LIMIT_API_LOGINS logins have one each. */
 	setenv("UV_THREADPOOL_SIZE", "16", 0);
+	time_zone_select("");
 	p = mem_alloc(sizeof(*p));
 	if (hostconf_read(config, &p->conf, &err) < 0) {
 		fprintf(stderr, "clusterd: %s\n", err.text);

@@ -303,7 +303,7 @@ change, the domain stays as it was.
 	the package guestfish.
 
 *backup-plan set* _NAME_ *--for* _WHO_ *--at* _TIME_ [*--on* _DAYS_] [*--to* _REPOSITORY_] [*--keep* _RULES_]
-	Let the cluster back up domains at these times of the day, in the hosts' local time. _WHO_ are names,
+	Let the cluster back up domains at these times of the day, in the cluster's time zone. _WHO_ are names,
 	_@KEY=VALUE_ for all domains with a label, or _@all_. _DAYS_ are such as _sat,sun_. _RULES_ such as
 	_daily=14,weekly=8,monthly=12_ keep the newest backup of each of the last 14 days, 8 weeks and 12 months;
 	there are _last_, _hourly_ and _yearly_, too. The other backups of the plan are deleted.

@@ -155,6 +155,9 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 	*notify-after*: a time
 		How long a finding of *cluster verify* has to last before a notification is sent. It counts as gone
 		after five times as long. Default: 60s.
+	*time-zone*: a name such as Europe/Berlin
+		The time zone of backup plans, their retention and restore tests. If it is empty, that of the leader's
+		host counts. Default: none.
 
 # POOLS
 
@@ -208,7 +211,7 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 	*domains*: a list of domains and @LABELS, or "@all"
 		Required.
 	*at*: times of the day such as 02:00 or [02:00, 14:00]
-		Required. In the hosts' local time.
+		Required. In the cluster's time zone.
 	*on*: days such as [sat, sun]
 		The default is every day.
 	*repository*: the name of a repository

@@ -4,7 +4,7 @@ lib_base = static_library('base', ['err.c', 'buf.c', 'corosync_conf.c', 'cpu_mas
   include_directories : root_inc)
 dep_base = declare_dependency(link_with : lib_base, include_directories : root_inc)
 
-lib_system = static_library('system', ['spawn.c', 'write_all.c'], dependencies : dep_base)
+lib_system = static_library('system', ['spawn.c', 'time_zone.c', 'write_all.c'], dependencies : dep_base)
 dep_system = declare_dependency(link_with : lib_system, dependencies : dep_base)
 
 lib_daemon = static_library('daemon', ['log.c', 'subprocess.c', 'hostconf.c', 'atomic_file.c',

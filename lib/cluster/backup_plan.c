@@ -46,21 +46,37 @@ static bool backup_plan_runs_on_day(const Gantry__BackupPlan *plan, int64_t day)
 	return !plan->n_weekdays;
 }
 
-uint64_t backup_plan_last_due_ms(const Gantry__BackupPlan *plan, uint64_t now_ms, int32_t zone_s)
+static int32_t utc_offset_at(utc_offset_fn zone, int64_t time_s)
 {
-	int64_t local_s = (int64_t)(now_ms / 1000) + zone_s, today = local_s / DAY_S;
+	return zone ? zone(time_s) : 0;
+}
 
-	for (int64_t day = today; day >= 0 && day >= today - WEEK_DAYS; day--) {
-		if (!backup_plan_runs_on_day(plan, day))
-			continue;
-		for (size_t i = plan->n_at_minutes; i-- > 0;) {
-			int64_t at_s = day * DAY_S + (int64_t)plan->at_minutes[i] * 60;
+/* Returns the last run of a local day at or before now_s, or 0. As in RFC 5545 (3.3.5), a local time that occurs twice
+ * means the first occurrence, and one that is skipped has the offset from before the gap. */
+static int64_t last_run_of_day_s(const Gantry__BackupPlan *plan, int64_t day, int64_t now_s, utc_offset_fn zone)
+{
+	int32_t before = utc_offset_at(zone, (day - 1) * DAY_S), after = utc_offset_at(zone, (day + 2) * DAY_S);
+	int64_t last_s = 0;
 
-			if (at_s <= local_s && at_s > zone_s)
-				return (uint64_t)(at_s - zone_s) * 1000;
-		}
+	for (size_t i = 0; i < plan->n_at_minutes; i++) {
+		int64_t local_s = day * DAY_S + (int64_t)plan->at_minutes[i] * 60, at_s = local_s - before;
+
+		if (before != after && zone(at_s) != before && zone(local_s - after) == after)
+			at_s = local_s - after;
+		if (at_s <= now_s && at_s > last_s)
+			last_s = at_s;
 	}
-	return 0;
+	return last_s;
+}
+
+uint64_t backup_plan_last_due_ms(const Gantry__BackupPlan *plan, uint64_t now_ms, utc_offset_fn zone)
+{
+	int64_t now_s = (int64_t)(now_ms / 1000), today = (now_s + utc_offset_at(zone, now_s)) / DAY_S, last_s = 0;
+
+	for (int64_t day = today; !last_s && day >= 0 && day >= today - WEEK_DAYS; day--)
+		if (backup_plan_runs_on_day(plan, day))
+			last_s = last_run_of_day_s(plan, day, now_s, zone);
+	return (uint64_t)last_s * 1000;
 }
 
 uint64_t backup_plans_max_interval_ms(Gantry__BackupPlan *const *plans, size_t n, const Gantry__Domain *d)
@@ -154,9 +170,9 @@ static uint64_t day_to_month_or_year_index(uint64_t day, bool year_only)
 
 enum period { LAST, HOUR, DAY, WEEK, MONTH, YEAR, PERIODS };
 
-static uint64_t backup_retention_period_of(enum period p, uint64_t time_ms, int32_t zone_s)
+static uint64_t backup_retention_period_of(enum period p, uint64_t time_ms, utc_offset_fn zone)
 {
-	int64_t local = (int64_t)(time_ms / 1000) + zone_s;
+	int64_t local = (int64_t)(time_ms / 1000) + utc_offset_at(zone, (int64_t)(time_ms / 1000));
 	uint64_t local_s = local > 0 ? (uint64_t)local : 0;
 
 	switch (p) {
@@ -174,7 +190,7 @@ static uint64_t backup_retention_period_of(enum period p, uint64_t time_ms, int3
 	}
 }
 
-void backup_plan_mark_retained(const Gantry__BackupKeep *keep, const uint64_t *times_ms, size_t n, int32_t zone_s,
+void backup_plan_mark_retained(const Gantry__BackupKeep *keep, const uint64_t *times_ms, size_t n, utc_offset_fn zone,
 			       bool *ret)
 {
 	const uint32_t most[PERIODS] = {
@@ -189,7 +205,7 @@ void backup_plan_mark_retained(const Gantry__BackupKeep *keep, const uint64_t *t
 		uint32_t found = 0;
 
 		for (size_t i = 0; i < n && found < most[p]; i++) {
-			uint64_t period = backup_retention_period_of(p, times_ms[i], zone_s);
+			uint64_t period = backup_retention_period_of(p, times_ms[i], zone);
 
 			if (period == before)
 				continue;
@@ -208,7 +224,7 @@ bool backup_plan_prunes_younger_than(const Gantry__BackupPlan *plan, uint32_t da
 	_cleanup_free_ bool *keeps = NULL;
 	size_t n = 0;
 
-	for (uint64_t t = now_ms; (t = backup_plan_last_due_ms(plan, t, 0)) > since_ms; t--)
+	for (uint64_t t = now_ms; (t = backup_plan_last_due_ms(plan, t, NULL)) > since_ms; t--)
 		times[n++] = t;
 	keeps = mem_alloc(n + 1);
 	backup_plan_mark_retained(plan->keep, times, n, 0, keeps);

@@ -1,4 +1,4 @@
-/* Plans of backups: which domains, when, and what is kept. Pure: local time is UTC plus zone_s. */
+/* Plans of backups: which domains, when, and what is kept. Pure. */
 #pragma once
 
 #include <stdbool.h>
@@ -7,12 +7,13 @@
 
 #include "lib/base/err.h"
 #include "proto/model.pb-c.h"
+#include "lib/base/time_zone.h"
 
 /* Returns whether the plan names the domain: by name, "@KEY=VALUE", "@KEY" or "@all". A domain that only tries a backup
  * has no plan. */
 bool backup_plan_covers_domain(const Gantry__BackupPlan *plan, const Gantry__Domain *d);
 /* Returns the last moment at or before now_ms at which the plan runs. */
-uint64_t backup_plan_last_due_ms(const Gantry__BackupPlan *plan, uint64_t now_ms, int32_t zone_s);
+uint64_t backup_plan_last_due_ms(const Gantry__BackupPlan *plan, uint64_t now_ms, utc_offset_fn zone);
 /* Returns the longest time between two runs for the domain, of all plans together; 0: no plan has it. */
 uint64_t backup_plans_max_interval_ms(Gantry__BackupPlan *const *plans, size_t n, const Gantry__Domain *d);
 /* Checks everything but the name and the repository. -EINVAL: the text names what is invalid. */
@@ -21,7 +22,7 @@ int backup_plan_check(const Gantry__BackupPlan *plan, struct err *err);
 /* Sets ret[i] to whether the plan keeps the i-th backup. times_ms: newest first. keep NULL: all are kept. Each rule
  * keeps the newest backup of each of the last N hours, days (and so on) that have one; a backup stays as long as any
  * rule keeps it. The newest one always stays. */
-void backup_plan_mark_retained(const Gantry__BackupKeep *keep, const uint64_t *times_ms, size_t n, int32_t zone_s,
+void backup_plan_mark_retained(const Gantry__BackupKeep *keep, const uint64_t *times_ms, size_t n, utc_offset_fn zone,
 			       bool *ret);
 
 /* Returns whether the plan would delete a backup of its own that is younger than so many days. */

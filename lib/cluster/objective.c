@@ -36,11 +36,11 @@ bool objective_rpo_rto_covers_domain(const Gantry__Objective *p, const Gantry__D
 	return backup_plan_covers_domain(&plan, d);
 }
 
-uint64_t objective_restore_test_last_due_ms(const Gantry__Objective *p, uint64_t now_ms, int32_t zone_s)
+uint64_t objective_restore_test_last_due_ms(const Gantry__Objective *p, uint64_t now_ms, utc_offset_fn zone)
 {
 	const Gantry__BackupPlan plan = rpo_objective_as_backup_plan(p);
 
-	return backup_plan_last_due_ms(&plan, now_ms, zone_s);
+	return backup_plan_last_due_ms(&plan, now_ms, zone);
 }
 
 char *objective_format_restore_test_times(const Gantry__Objective *p)

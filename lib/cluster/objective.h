@@ -1,5 +1,5 @@
-/* Recovery objectives: how much work a loss may cost, how long a restore may take, and what would violate them. Pure:
- * local time is UTC plus zone_s. */
+/* Recovery objectives: how much work a loss may cost, how long a restore may take, and what would violate them. Pure.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -8,6 +8,7 @@
 
 #include "lib/base/err.h"
 #include "proto/model.pb-c.h"
+#include "lib/base/time_zone.h"
 
 /* The range of RPO and RTO. */
 #define OBJECTIVE_S_MIN 60
@@ -34,7 +35,7 @@ bool objective_rpo_rto_covers_domain(const Gantry__Objective *p, const Gantry__D
 /* Returns false if the domain has no objective, or if it writes to no disk. */
 bool objective_effective_rpo_rto(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct objective_terms *ret);
 /* Returns the last moment at or before now_ms at which its restores begin. */
-uint64_t objective_restore_test_last_due_ms(const Gantry__Objective *p, uint64_t now_ms, int32_t zone_s);
+uint64_t objective_restore_test_last_due_ms(const Gantry__Objective *p, uint64_t now_ms, utc_offset_fn zone);
 /* Returns these moments: "03:00,15:00". Owner: caller. */
 char *objective_format_restore_test_times(const Gantry__Objective *p);
 /* Checks a recovery objective. -EINVAL: its RPO or RTO is not between a minute and a year, or backup_plan_check()

@@ -15,7 +15,7 @@
 
 #define KEY(x) GANTRY__SETTING_KEY__SETTING_##x
 
-enum kind { NUMBER, SECONDS, RATE, CHOICE, NAMES, HOURS }; /* the last two are lists */
+enum kind { NUMBER, SECONDS, RATE, CHOICE, ZONE, NAMES, HOURS }; /* the last two are lists */
 
 static const struct setting_definition {
 	const char *name;
@@ -80,6 +80,9 @@ static const struct setting_definition {
 				  "another host gets one instead"},
 	[KEY(NOTIFY_AFTER)] = {"notify-after", SECONDS, 1, 86400, 60, LEVEL_0_2, NULL,
 			       "how long a finding of 'cluster verify' has to last before a notification is sent"},
+	[KEY(TIME_ZONE)] =
+		{"time-zone", ZONE, 0, 0, 0, LEVEL_0_2, NULL,
+		 "of backup plans and restore tests, such as Europe/Berlin; empty: that of the leader's host"},
 };
 
 static const struct setting_definition *find_setting_definition(Gantry__SettingKey key)
@@ -112,6 +115,13 @@ uint64_t settings_get_number(const Gantry__ClusterModel *m, Gantry__SettingKey k
 	if (key == KEY(RESERVE_HOSTS) && m->n_hosts < 3)
 		return 0;
 	return rows[key].unset;
+}
+
+const char *settings_get_time_zone(const Gantry__ClusterModel *m)
+{
+	const Gantry__Setting *s = settings_find_in_model(m, KEY(TIME_ZONE));
+
+	return s ? s->text : "";
 }
 
 void settings_store_in_model(Gantry__ClusterModel *m, Gantry__Setting *s)
@@ -169,6 +179,8 @@ char *settings_format_value(const Gantry__Setting *s)
 
 	if (row->kind == CHOICE)
 		return setting_choice_to_string(row, s->number);
+	if (row->kind == ZONE)
+		return str_dup(s->text);
 	if (row->kind >= NAMES)
 		return setting_list_to_string(s);
 	if (!s->number && row->names)
@@ -222,6 +234,10 @@ static bool parse_setting_value(const struct setting_definition *row, const char
 {
 	if (row->kind == CHOICE)
 		return parse_setting_choice(row, text, &s->number);
+	if (row->kind == ZONE) {
+		pb_set_string(&s->text, text);
+		return true;
+	}
 	if (row->kind >= NAMES)
 		return parse_setting_list(row, text, s);
 	if (row->names && strcmp(text, row->names) == 0)
@@ -233,8 +249,17 @@ static bool parse_setting_value(const struct setting_definition *row, const char
 
 /* ---- limits -------------------------------------------------------------------- */
 
+static bool is_time_zone_name(const char *text)
+{
+	static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/_+-";
+
+	return *text >= 'A' && *text <= 'Z' && !text[strspn(text, allowed)] && strlen(text) <= LIMIT_NAME_CHARS;
+}
+
 static bool is_valid_setting_value(const struct setting_definition *row, const Gantry__Setting *s)
 {
+	if (*s->text && (row->kind != ZONE || !is_time_zone_name(s->text)))
+		return false;
 	if (row->kind < NAMES)
 		return !s->n_names && !s->n_hours &&
 		       ((s->number >= row->min && s->number <= row->max) || (!s->number && row->names));
@@ -259,6 +284,8 @@ static char *describe_valid_setting_values(const struct setting_definition *row)
 		return str_printf("a rate such as 100M, at least %" PRIu64 "M, or %s", row->min >> 20, row->names);
 	case CHOICE:
 		return str_printf("one of %s", row->names);
+	case ZONE:
+		return str_dup("a time zone such as Europe/Berlin or UTC");
 	case NAMES:
 		return str_printf("a list of at most %" PRIu64 " domains or labels, such as web1,@tier=db", row->max);
 	case HOURS:
@@ -331,7 +358,9 @@ char *settings_help_for_key(Gantry__SettingKey key)
 
 char *settings_help_for_all_keys(void)
 {
-	static const char *const values[] = {"N", "TIME", "RATE", "WORD", "WHO,...", "WHO:H-H,..."};
+	static const char *const values[] = {
+		[NUMBER] = "N",	 [SECONDS] = "TIME",  [RATE] = "RATE",	      [CHOICE] = "WORD",
+		[ZONE] = "ZONE", [NAMES] = "WHO,...", [HOURS] = "WHO:H-H,..."};
 	struct buf out = {0};
 	char *text;
 

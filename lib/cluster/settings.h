@@ -17,6 +17,8 @@
 uint64_t settings_get_number(const Gantry__ClusterModel *m, Gantry__SettingKey key);
 /* Returns a setting that is a list, or NULL if it was never set. */
 const Gantry__Setting *settings_find_in_model(const Gantry__ClusterModel *m, Gantry__SettingKey key);
+/* Returns the setting time-zone; "" if it was never set. Borrowed. */
+const char *settings_get_time_zone(const Gantry__ClusterModel *m);
 /* Changes a setting in the model. Takes ownership of s. */
 void settings_store_in_model(Gantry__ClusterModel *m, Gantry__Setting *s);
 

@@ -60,7 +60,7 @@ unit_tests = {
   'lib/rpc/test_rpc_call': [dep_rpc, dep_daemon],
   'lib/rpc/test_rpc_tls': [dep_rpc, dep_daemon],
   'lib/rpc/test_rpc_unix': [dep_rpc],
-  'lib/cluster/test_backup_plan': [dep_cluster],
+  'lib/cluster/test_backup_plan': [dep_cluster, dep_system],
   'lib/cluster/test_firewall_rules': [dep_cluster],
   'lib/cluster/test_metrics': [dep_clusterctl, dep_monitoring],
   'lib/cluster/test_model_pages': [dep_clusterctl, dep_clusterd_daemon, dep_threads],

@@ -1,4 +1,7 @@
 /* cluster set: shows and changes the cluster's settings. */
+#include <errno.h>
+#include <string.h>
+
 #include "lib/cluster/settings.h"
 #include "clusterctl/cluster_file/settings_write.h"
 #include "clusterctl/cmd.h"
@@ -29,12 +32,15 @@ static int show_cluster_settings(struct invocation *inv, const Gantry__ClusterMo
 static int parse_cluster_setting_args(struct invocation *inv, Gantry__CmdClusterSet *body)
 {
 	for (size_t i = 0; i < inv->n_args; i++) {
-		_cleanup_free_ char *name = NULL, *value = NULL;
+		const char *arg = inv->args[i], *equals = strchr(arg, '=');
 		Gantry__Setting *s;
-		int rc = cmd_split_key_value(inv, inv->args[i], &name, &value);
 
-		if (rc == 0)
-			rc = settings_parse_key_value(name, value, &s, &inv->err);
+		if (!equals)
+			return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "'%.60s' is not of the form key=value",
+					      arg);
+		/* An empty value clears a list or the time zone. */
+		_cleanup_free_ char *name = str_printf("%.*s", (int)(equals - arg), arg);
+		int rc = settings_parse_key_value(name, equals + 1, &s, &inv->err);
 		if (rc < 0)
 			return rc;
 		PB_APPEND(body, settings, s);

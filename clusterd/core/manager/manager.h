@@ -8,6 +8,7 @@
 
 #include "clusterd/core/manager/planner.h"
 #include "clusterd/core/model/model.h"
+#include "lib/base/time_zone.h"
 
 struct manager;
 struct sched_plan;
@@ -27,10 +28,10 @@ struct manager_returning {
 };
 struct manager_event {
 	enum manager_event_type type;
-	uint64_t now_ms;  /* monotonic */
-	uint64_t wall_ms; /* as in this host's commands */
-	int32_t zone_s;	  /* local time minus UTC */
-	uint64_t epoch;	  /* in which this node is the leader */
+	uint64_t now_ms;    /* monotonic */
+	uint64_t wall_ms;   /* as in this host's commands */
+	utc_offset_fn zone; /* the cluster's time zone */
+	uint64_t epoch;	    /* in which this node is the leader */
 	union {
 		/* nodes: whose corosync is in the ring, even if clusterd does not run there (none: the members), and
 		 * the workers that are heard or awaited. */

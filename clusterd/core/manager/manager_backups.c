@@ -70,7 +70,7 @@ static const Gantry__Domain *next_domain_to_back_up(struct manager *mgr, const s
 
 static void start_next_due_backup_of_plan(struct manager *mgr, const struct model *m, const Gantry__BackupPlan *plan)
 {
-	uint64_t moment = backup_plan_last_due_ms(plan, mgr->wall_ms, mgr->zone_s);
+	uint64_t moment = backup_plan_last_due_ms(plan, mgr->wall_ms, mgr->zone);
 	const Gantry__Domain *d;
 	Gantry__Command *c;
 

@@ -47,7 +47,7 @@ struct fence_state {
 
 struct manager {
 	uint64_t now_ms, wall_ms, epoch;
-	int32_t zone_s;				   /* as in the event */
+	utc_offset_fn zone;			   /* as in the event */
 	uint32_t *members, *synced, *nodes, *seen; /* sorted */
 	size_t n_members, n_synced, n_nodes, n_seen;
 	uint64_t began_ms; /* its first step */

@@ -202,7 +202,7 @@ static bool is_restore_test_due(struct manager *mgr, const Gantry__Objective *p,
  * short. Returns false if there was nothing to do. */
 static bool begin_restore_test(struct manager *mgr, const struct model *m, const Gantry__Objective *p)
 {
-	uint64_t moment = objective_restore_test_last_due_ms(p, mgr->wall_ms, mgr->zone_s);
+	uint64_t moment = objective_restore_test_last_due_ms(p, mgr->wall_ms, mgr->zone);
 	const Gantry__Domain *next = NULL;
 	Gantry__Command *c;
 

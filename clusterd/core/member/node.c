@@ -401,7 +401,7 @@ void node_step(struct node *n, const struct node_event *e)
 {
 	n->now_ms = e->now_ms;
 	n->wall_ms = e->wall_ms;
-	n->zone_s = e->zone_s;
+	n->zone = e->zone;
 	switch (e->type) {
 	case NODE_EVENT_TICK:
 		handle_node_tick(n);

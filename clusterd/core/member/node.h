@@ -23,6 +23,7 @@
 #include "clusterd/core/member/proposals.h"
 #include "clusterd/core/model/model.h"
 #include "lib/base/err.h"
+#include "lib/base/time_zone.h"
 
 #define NODE_HOLD_MS 5000 /* a client's command waits this long for a sync to end */
 #define NODE_TICK_MS 50	  /* NODE_EVENT_TICK arrives at least this often */
@@ -68,9 +69,9 @@ enum node_event_type {
 
 struct node_event {
 	enum node_event_type type;
-	uint64_t now_ms;  /* monotonic */
-	uint64_t wall_ms; /* for commands and users */
-	int32_t zone_s;	  /* local time minus UTC */
+	uint64_t now_ms;    /* monotonic */
+	uint64_t wall_ms;   /* for commands and users */
+	utc_offset_fn zone; /* the cluster's time zone */
 	union {
 		/* ended: only the process; the host still runs. */
 		struct {

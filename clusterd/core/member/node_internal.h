@@ -254,7 +254,7 @@ struct node {
 	void *act_data;
 	uint64_t snapshot_every, checksum_every;
 	uint64_t now_ms, wall_ms;
-	int32_t zone_s; /* as in the event */
+	utc_offset_fn zone; /* as in the event */
 
 	char *host;
 	uint32_t node_id;

@@ -90,7 +90,7 @@ static void step_cluster_manager(struct node *n, struct manager_event *event)
 
 	event->now_ms = n->now_ms;
 	event->wall_ms = n->wall_ms;
-	event->zone_s = n->zone_s;
+	event->zone = n->zone;
 	event->epoch = n->lead.epoch;
 	manager_step(n->lead.manager, &n->model, event, &actions, &count);
 	if (!count)

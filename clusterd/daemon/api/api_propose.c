@@ -6,6 +6,7 @@
 #include "clusterd/daemon/api/api_internal.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
+#include "lib/base/time_zone.h"
 
 #define TOKEN_BYTES 32
 
@@ -48,6 +49,21 @@ static bool refuse_if_dry_run_fails(struct api_client *client, uint64_t id, Gant
 	return refused;
 }
 
+/* The model cannot read the time zone database. */
+static bool refuse_unknown_time_zone(struct api_client *client, uint64_t id, const Gantry__CmdClusterSet *c)
+{
+	for (size_t i = 0; i < c->n_settings; i++) {
+		const Gantry__Setting *s = c->settings[i];
+
+		if (s->key != GANTRY__SETTING_KEY__SETTING_TIME_ZONE || !*s->text || time_zone_exists(s->text))
+			continue;
+		api__send_error(client, id, STATUS(BAD_DATA), "no time zone '%.60s'; see 'timedatectl list-timezones'",
+				s->text);
+		return true;
+	}
+	return false;
+}
+
 /* Fills in what clients leave to clusterd. Returns false if this has failed, after sending the client an error. */
 static bool fill_in_client_command(struct api_client *client, uint64_t id, Gantry__Command *command)
 {
@@ -75,6 +91,17 @@ static bool fill_in_client_command(struct api_client *client, uint64_t id, Gantr
 		for (size_t i = 0; i < command->backup_restore->n_volumes; i++)
 			if (!command->backup_restore->volumes[i]->host[0])
 				pb_set_string(&command->backup_restore->volumes[i]->host, api->config.host);
+		return true;
+	case GANTRY__COMMAND__BODY_CLUSTER_SET:
+		return !refuse_unknown_time_zone(client, id, command->cluster_set);
+	case GANTRY__COMMAND__BODY_CLUSTER_APPLY:
+		for (size_t i = 0; i < command->cluster_apply->n_changes; i++) {
+			const Gantry__ClusterChange *change = command->cluster_apply->changes[i];
+
+			if (change->body_case == GANTRY__CLUSTER_CHANGE__BODY_CLUSTER_SET &&
+			    refuse_unknown_time_zone(client, id, change->cluster_set))
+				return false;
+		}
 		return true;
 	case GANTRY__COMMAND__BODY_VOLUME_EXPORT:
 		pb_set_string(&command->volume_export->host, api->config.host);

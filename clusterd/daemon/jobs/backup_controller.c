@@ -119,7 +119,7 @@ static void select_backups_to_prune(struct repository_job *u)
 	size_t n = 0;
 
 	qsort(u->times_ms, u->n, sizeof(*u->times_ms), compare_backups_newest_first);
-	backup_plan_mark_retained(plan ? plan->keep : NULL, u->times_ms, u->n, cluster_node_utc_offset_s(), keeps);
+	backup_plan_mark_retained(plan ? plan->keep : NULL, u->times_ms, u->n, time_zone_utc_offset_s, keeps);
 	u->counted->good_ms = u->n ? u->times_ms[0] : 0;
 	for (size_t i = 0; i < u->n; i++) {
 		if (keeps[i] || u->times_ms[i] + lock_ms > clock_wall_ms() ||

@@ -111,7 +111,6 @@ static bool fill_repo_sync_job(const struct model *m, const struct sync_job *c, 
 	job->cluster_uuid = m->state->cluster_uuid;
 	job->plans = m->state->plans;
 	job->n_plans = m->state->n_plans;
-	job->zone_s = cluster_node_utc_offset_s();
 	return job->repository && job->into;
 }
 

@@ -144,7 +144,7 @@ static void apply_backup_plan_retention(struct sync_run *c, size_t first, bool t
 		which[n++] = i;
 	}
 	backup_plan_mark_retained(*one->plan ? find_backup_plan_retention(c->job, one->plan) : NULL, times, n,
-				  c->job->zone_s, keeps);
+				  time_zone_utc_offset_s, keeps);
 	for (size_t i = 0; i < n; i++) {
 		c->items[which[i]].decided = true;
 		c->items[which[i]].kept = keeps[i];

@@ -23,18 +23,18 @@ static void test_backup_schedule_computes_run_times(void **state)
 	static const struct {
 		const char *at, *on;
 		uint64_t now_ms;
-		int32_t zone_s;
+		const char *zone;
 		uint64_t moment_ms;
 	} rows[] = {
-		{"02:00", NULL, TUESDAY + 2 * HOUR - 1, 0, TUESDAY - 22 * HOUR},
-		{"02:00", NULL, TUESDAY + 2 * HOUR, 0, TUESDAY + 2 * HOUR},
-		{"02:00", NULL, TUESDAY + 23 * HOUR, 0, TUESDAY + 2 * HOUR},
-		{"14:30,02:00", NULL, TUESDAY + 15 * HOUR, 0, TUESDAY + 14 * HOUR + HOUR / 2},
+		{"02:00", NULL, TUESDAY + 2 * HOUR - 1, "UTC", TUESDAY - 22 * HOUR},
+		{"02:00", NULL, TUESDAY + 2 * HOUR, "UTC", TUESDAY + 2 * HOUR},
+		{"02:00", NULL, TUESDAY + 23 * HOUR, "UTC", TUESDAY + 2 * HOUR},
+		{"14:30,02:00", NULL, TUESDAY + 15 * HOUR, "UTC", TUESDAY + 14 * HOUR + HOUR / 2},
 		/* In Berlin it is 02:00 an hour before. In New York it is still Monday. */
-		{"02:00", NULL, TUESDAY + HOUR, 3600, TUESDAY + HOUR},
-		{"02:00", "mon", TUESDAY + HOUR, -5 * 3600, TUESDAY - 17 * HOUR},
-		{"02:00", "sat,sun", TUESDAY + 12 * HOUR, 0, TUESDAY - 2 * DAY + 2 * HOUR},
-		{"02:00", "tue", TUESDAY + HOUR, 0, TUESDAY - 7 * DAY + 2 * HOUR},
+		{"02:00", NULL, TUESDAY + HOUR, "Europe/Berlin", TUESDAY + HOUR},
+		{"02:00", "mon", TUESDAY + HOUR, "America/New_York", TUESDAY - 17 * HOUR},
+		{"02:00", "sat,sun", TUESDAY + 12 * HOUR, "UTC", TUESDAY - 2 * DAY + 2 * HOUR},
+		{"02:00", "tue", TUESDAY + HOUR, "UTC", TUESDAY - 7 * DAY + 2 * HOUR},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -45,7 +45,8 @@ static void test_backup_schedule_computes_run_times(void **state)
 		assert_int_equal(backup_times_parse(rows[i].at, &p.at_minutes, &p.n_at_minutes, &err), 0);
 		if (rows[i].on)
 			assert_int_equal(backup_weekdays_parse(rows[i].on, &p.weekdays, &p.n_weekdays, &err), 0);
-		moment = backup_plan_last_due_ms(&p, rows[i].now_ms, rows[i].zone_s);
+		time_zone_select(rows[i].zone);
+		moment = backup_plan_last_due_ms(&p, rows[i].now_ms, time_zone_utc_offset_s);
 		if (moment != rows[i].moment_ms)
 			fail_msg("row %zu: %lld ms off", i, (long long)(moment - rows[i].moment_ms));
 		free(p.at_minutes);
@@ -235,6 +236,37 @@ static void test_retention_is_checked_against_object_lock_period(void **state)
 	}
 }
 
+/* Santiago changes its clocks at midnight, Lord Howe by half an hour. */
+static void test_daily_plan_runs_once_a_day_across_daylight_saving(void **state)
+{
+	static const char *const zones[] = {"Europe/Berlin", "America/Santiago", "Australia/Lord_Howe"};
+	static uint32_t minutes[] = {0, 135, 22 * 60, 23 * 60 + 30};
+
+	for (size_t i = 0; i < ARRAY_SIZE(zones) * ARRAY_SIZE(minutes); i++) {
+		Gantry__BackupPlan p = GANTRY__BACKUP_PLAN__INIT;
+		unsigned runs = 0, shifted = 0;
+		uint64_t last;
+
+		time_zone_select(zones[i / ARRAY_SIZE(minutes)]);
+		p.at_minutes = &minutes[i % ARRAY_SIZE(minutes)];
+		p.n_at_minutes = 1;
+		last = backup_plan_last_due_ms(&p, TUESDAY - 365 * DAY, time_zone_utc_offset_s);
+		for (uint64_t now = TUESDAY - 365 * DAY; now <= TUESDAY; now += HOUR / 4) {
+			uint64_t due = backup_plan_last_due_ms(&p, now, time_zone_utc_offset_s);
+
+			if (due == last)
+				continue;
+			assert_int_equal(due, now);
+			assert_in_range(due - last, 23 * HOUR, 25 * HOUR);
+			shifted += due - last != DAY;
+			runs++;
+			last = due;
+		}
+		assert_int_equal(runs, 365);
+		assert_int_equal(shifted, 2);
+	}
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
@@ -244,6 +276,7 @@ int main(void)
 		cmocka_unit_test(test_backup_plan_selects_domains_by_name_and_label),
 		cmocka_unit_test(test_longest_gap_between_scheduled_backups_is_computed),
 		cmocka_unit_test(test_retention_is_checked_against_object_lock_period),
+		cmocka_unit_test(test_daily_plan_runs_once_a_day_across_daylight_saving),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -90,7 +90,7 @@ function PlanDialog({ plan, repositories, onClose }: PlanProps) {
           {text("who")}
         </label>
         <label>
-          Times of the day, in the hosts' local time
+          Times of the day, in the cluster's time zone
           {text("at", {
             pattern: MOMENTS_PATTERN,
             title: "02:00",

@@ -44,7 +44,7 @@ function ObjectiveDialog({ objective, onClose }: { objective?: RecoveryObjective
           {text("who", { readOnly: !!objective })}
         </label>
         <label>
-          Restores are tested at, in the hosts' local time
+          Restores are tested at, in the cluster's time zone
           {text("at", { pattern: MOMENTS_PATTERN, title: "03:00" })}
         </label>
         <label>
