@@ -221,7 +221,7 @@ static int read_yaml_repository(struct file_reader *r, const yaml_node_t *key, c
 			f.was = r->now->repositories[i];
 	pb_set_string(&f.is->name, name);
 	pb_set_string(&f.is->id, f.was ? f.was->id : NULL);
-	f.is->last_gc_ms = f.was ? f.was->last_gc_ms : 0;
+	f.is->status = f.was && f.was->status ? pb_clone(f.was->status) : NULL;
 	f.is->lock_days = f.was ? f.was->lock_days : 0;
 	rc = file_read_yaml_section(r, value, &file_repository, &f);
 	if (rc == 0 && !f.is->key.len)

@@ -14,7 +14,7 @@ clusterd_core_sources = files(
   'model/backups/model_backup_plans.c', 'model/backups/model_backup_restore.c',
   'model/backups/model_domain_backup.c',
   'model/backups/model_objectives.c', 'model/backups/model_restore_tests.c', 'model/backups/model_repositories.c',
-  'model/backups/restore_test_plan.c',
+  'model/backups/model_repository_status.c', 'model/backups/restore_test_plan.c',
   'model/cluster/model_cluster_restore.c', 'model/cluster/model_cluster_apply.c', 'model/cluster/model_networks.c',
   'model/cluster/model_recovery.c', 'model/cluster/model_settings.c',
   'model/cluster/model_firewall.c', 'model/cluster/model_firewall_goals.c',

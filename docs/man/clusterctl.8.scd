@@ -295,7 +295,7 @@ change, the domain stays as it was.
 
 *backup show* _DOMAIN@TIME_, *backup verify* [_DOMAIN_[_@TIME_]], *backup delete* _DOMAIN@TIME_ [*--repo* _REPOSITORY_]
 	Show a backup, read backups completely and verify their checksums, or delete one. _TIME_ is that of *backup
-	list*, in UTC; its beginning is enough if it is unique. _web1@last_ is the newest backup.
+	list*, in UTC; its beginning is enough if it is unique. _web1@last_ is this cluster's last backup.
 
 *backup files* _DOMAIN@TIME_ [_PATH_ [_FILE_]] [*--on* _FILE_SYSTEM_] [*--repo* _REPOSITORY_] [*--force*]
 	Read single files of a backup: _PATH_ is a file, which is printed or saved as _FILE_, or a directory, which is

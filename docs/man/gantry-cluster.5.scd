@@ -148,6 +148,8 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 	*backup-bandwidth*: a rate such as 100M, or 0 for no limit
 		Limit for the data that the backups from one host store. Each gets the same share of it: with 100M and
 		backup-per-host=2, each may store 50 MiB per second. Running backups keep theirs. Default: 0.
+	*backup-verify-every*: a time, or never
+		How often the cluster reads and verifies all backups of each repository. Default: 2592000s.
 
 	*replica-timeout*: a time
 		How long the secondary replica of a volume may be on a host that is off, before another host gets one

@@ -64,6 +64,7 @@
 #define LIMIT_HOST_DEVICES 1024 /* that one host reports */
 #define LIMIT_DOMAIN_DEVICES 14 /* devices of its host that a domain has, including virtual functions */
 #define LIMIT_REPOSITORIES 64
+#define LIMIT_DAMAGED_BACKUPS 256 /* of a repository, that the model lists */
 #define LIMIT_BACKUP_PLANS 256
 #define LIMIT_OBJECTIVES 256
 #define LIMIT_BACKUP_TIMES 96 /* moments of a day at which a plan runs */

@@ -190,28 +190,41 @@ static uint64_t backup_retention_period_of(enum period p, uint64_t time_ms, utc_
 	}
 }
 
-void backup_plan_mark_retained(const Gantry__BackupKeep *keep, const uint64_t *times_ms, size_t n, utc_offset_fn zone,
-			       bool *ret)
+int backup_entry_compare(const void *a, const void *b)
 {
+	const struct backup_entry *x = a, *y = b;
+
+	if (x->sequence != y->sequence)
+		return x->sequence > y->sequence ? -1 : 1;
+	return x->time_ms > y->time_ms ? -1 : x->time_ms < y->time_ms;
+}
+
+void backup_plan_mark_retained(const Gantry__BackupKeep *keep, struct backup_entry *list, size_t n, utc_offset_fn zone)
+{
+	_cleanup_free_ uint64_t *seen = mem_alloc((n + 1) * sizeof(*seen));
 	const uint32_t most[PERIODS] = {
 		keep ? keep->last : 0,	 keep ? keep->hourly : 0,  keep ? keep->daily : 0,
 		keep ? keep->weekly : 0, keep ? keep->monthly : 0, keep ? keep->yearly : 0,
 	};
 
 	for (size_t i = 0; i < n; i++)
-		ret[i] = !keep || i == 0;
+		list[i].retained = !keep || i == 0;
 	for (enum period p = LAST; p < PERIODS; p++) {
-		uint64_t before = UINT64_MAX;
+		uint64_t oldest = UINT64_MAX;
 		uint32_t found = 0;
 
 		for (size_t i = 0; i < n && found < most[p]; i++) {
-			uint64_t period = backup_retention_period_of(p, times_ms[i], zone);
+			uint64_t period = backup_retention_period_of(p, list[i].time_ms, zone);
+			bool counts = !list[i].damaged;
 
-			if (period == before)
+			/* After a wrong clock the periods are not in order. */
+			for (size_t k = found; counts && period >= oldest && k-- > 0;)
+				counts = seen[k] != period;
+			list[i].retained |= counts || list[i].damaged;
+			if (!counts)
 				continue;
-			before = period;
-			ret[i] = true;
-			found++;
+			seen[found++] = period;
+			oldest = period < oldest ? period : oldest;
 		}
 	}
 }
@@ -220,16 +233,14 @@ bool backup_plan_prunes_younger_than(const Gantry__BackupPlan *plan, uint32_t da
 {
 	/* Any day at which the plan has run for long enough. */
 	uint64_t now_ms = (uint64_t)LIMIT_LOCK_DAYS * DAY_S * 2000, since_ms = now_ms - days * (DAY_S * UINT64_C(1000));
-	_cleanup_free_ uint64_t *times = mem_alloc((days + 1) * (plan->n_at_minutes + 1) * sizeof(*times));
-	_cleanup_free_ bool *keeps = NULL;
+	_cleanup_free_ struct backup_entry *list = mem_alloc((days + 1) * (plan->n_at_minutes + 1) * sizeof(*list));
 	size_t n = 0;
 
 	for (uint64_t t = now_ms; (t = backup_plan_last_due_ms(plan, t, NULL)) > since_ms; t--)
-		times[n++] = t;
-	keeps = mem_alloc(n + 1);
-	backup_plan_mark_retained(plan->keep, times, n, 0, keeps);
+		list[n++].time_ms = t;
+	backup_plan_mark_retained(plan->keep, list, n, NULL);
 	for (size_t i = 0; i < n; i++)
-		if (!keeps[i])
+		if (!list[i].retained)
 			return true;
 	return false;
 }

@@ -19,11 +19,17 @@ uint64_t backup_plans_max_interval_ms(Gantry__BackupPlan *const *plans, size_t n
 /* Checks everything but the name and the repository. -EINVAL: the text names what is invalid. */
 int backup_plan_check(const Gantry__BackupPlan *plan, struct err *err);
 
-/* Sets ret[i] to whether the plan keeps the i-th backup. times_ms: newest first. keep NULL: all are kept. Each rule
- * keeps the newest backup of each of the last N hours, days (and so on) that have one; a backup stays as long as any
- * rule keeps it. The newest one always stays. */
-void backup_plan_mark_retained(const Gantry__BackupKeep *keep, const uint64_t *times_ms, size_t n, utc_offset_fn zone,
-			       bool *ret);
+/* A backup, for ordering and retention. */
+struct backup_entry {
+	uint64_t sequence, time_ms; /* as in Backup */
+	bool damaged, retained;
+};
+/* For qsort(): the newest first, of backups that one cluster has made of one domain. Cannot fail. */
+int backup_entry_compare(const void *a, const void *b);
+/* Sets `retained` in a list with the newest backup first. keep NULL: all are kept. Each rule keeps the newest backup of
+ * each of the last N hours, days (and so on) that have one; a backup stays as long as any rule keeps it. Damaged
+ * backups count for no rule, and stay as long as an older good one would. The newest one always stays. */
+void backup_plan_mark_retained(const Gantry__BackupKeep *keep, struct backup_entry *list, size_t n, utc_offset_fn zone);
 
 /* Returns whether the plan would delete a backup of its own that is younger than so many days. */
 bool backup_plan_prunes_younger_than(const Gantry__BackupPlan *plan, uint32_t days);

@@ -9,6 +9,7 @@
 #include "lib/cluster/units.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/wall_time.h"
 
 #define ERROR GANTRY__EVENT_SEVERITY__EVENT_ERROR
 #define WARNING GANTRY__EVENT_SEVERITY__EVENT_WARNING
@@ -87,9 +88,14 @@ const Gantry__BackupRecord *objective_newest_backup(const Gantry__Domain *d)
 {
 	const Gantry__BackupRecord *newest = NULL;
 
-	for (size_t i = 0; i < d->n_backups; i++)
-		if (d->backups[i]->good_ms > (newest ? newest->good_ms : 0))
-			newest = d->backups[i];
+	for (size_t i = 0; i < d->n_backups; i++) {
+		const Gantry__BackupRecord *r = d->backups[i];
+
+		if (r->good_ms &&
+		    (!newest || backup_entry_compare(&(struct backup_entry){r->sequence, r->good_ms},
+						     &(struct backup_entry){newest->sequence, newest->good_ms}) < 0))
+			newest = r;
+	}
 	return newest;
 }
 
@@ -114,6 +120,11 @@ static void check_backup_age_against_rpo(struct breaches *b, const Gantry__Domai
 	const Gantry__BackupRecord *r = objective_newest_backup(d);
 	uint64_t until = *d->host ? now_ms : min_u64(now_ms, d->state_since_ms), from = r ? r->good_ms : d->created_ms;
 
+	if (r && !r->at_rest && wall_time_is_future(from, now_ms))
+		add_rpo_rto_breach(
+			b, ERROR, "objective-rpo-unknown",
+			str_dup("the age of its last backup is unknown, because that is dated in the future"),
+			str_printf("correct the hosts' clocks, and run 'clusterctl backup create %s'", b->name));
 	if (until < from || until - from <= LATE(terms->rpo_ms))
 		return;
 	_cleanup_free_ char *lost = units_format_ms(until - from), *most = units_format_ms(terms->rpo_ms);
@@ -139,7 +150,7 @@ static void check_objective_restore_test(struct breaches *b, const Gantry__Domai
 			str_printf("try it yourself: 'clusterctl restore --backup %s@last --as NAME'", b->name));
 		return;
 	}
-	if (p && p->good_ms > since)
+	if (p && wall_time_or_never(p->good_ms, now_ms) > since)
 		since = p->good_ms;
 	if (now_ms > since && now_ms - since > UNTESTED_MS) {
 		_cleanup_free_ char *age = units_format_ms(now_ms - since);

@@ -134,3 +134,25 @@ int repository_check_config(const Gantry__Repository *r, struct err *err)
 				      "only a repository in S3 has access keys and a region");
 	return 0;
 }
+
+const Gantry__RepositoryStatus *repository_get_status(const Gantry__Repository *r)
+{
+	static const Gantry__RepositoryStatus unknown = GANTRY__REPOSITORY_STATUS__INIT;
+
+	return r->status ?: &unknown;
+}
+
+bool repository_backup_is_damaged(const Gantry__Repository *r, const char *domain_uuid, uint64_t time_ms)
+{
+	const Gantry__RepositoryStatus *status = repository_get_status(r);
+
+	for (size_t i = 0; i < status->n_damaged; i++)
+		if (status->damaged[i]->time_ms == time_ms && strcmp(status->damaged[i]->domain_uuid, domain_uuid) == 0)
+			return true;
+	return false;
+}
+
+bool repository_backup_may_be_damaged(const Gantry__Repository *r, const char *domain_uuid, uint64_t time_ms)
+{
+	return repository_get_status(r)->more_damaged || repository_backup_is_damaged(r, domain_uuid, time_ms);
+}

@@ -1,6 +1,8 @@
 /* The kinds of backup repositories, and the rules for all that users write about one. Pure. */
 #pragma once
 
+#include <stdbool.h>
+
 #include "lib/base/err.h"
 #include "proto/model.pb-c.h"
 
@@ -16,3 +18,10 @@ enum repository_kind { REPOSITORY_NONE, REPOSITORY_DIR, REPOSITORY_NFS, REPOSITO
 enum repository_kind repository_kind_from_url(const char *url);
 /* Checks everything but the name. -EINVAL: the text says what is invalid. */
 int repository_check_config(const Gantry__Repository *r, struct err *err);
+
+/* Never NULL. Borrowed. */
+const Gantry__RepositoryStatus *repository_get_status(const Gantry__Repository *r);
+/* Returns whether the status lists this backup as damaged. */
+bool repository_backup_is_damaged(const Gantry__Repository *r, const char *domain_uuid, uint64_t time_ms);
+/* The same, but true for all backups if the list is incomplete. */
+bool repository_backup_may_be_damaged(const Gantry__Repository *r, const char *domain_uuid, uint64_t time_ms);

@@ -75,6 +75,8 @@ static const struct setting_definition {
 	[KEY(BACKUP_BANDWIDTH)] = {"backup-bandwidth", RATE, 1 << 20, UINT64_MAX, 0, LEVEL_0_2, "0",
 				   "limit for the backups from one host; each gets the same share of it, one of "
 				   "backup-per-host; 0: no limit"},
+	[KEY(BACKUP_VERIFY_EVERY)] = {"backup-verify-every", SECONDS, 3600, 366 * 86400, 30 * 86400, LEVEL_0_2, "never",
+				      "how often the cluster reads and verifies all backups of each repository"},
 	[KEY(REPLICA_TIMEOUT)] = {"replica-timeout", SECONDS, 30, 604800, 3600, LEVEL_0_2, NULL,
 				  "how long the secondary replica of a volume may be on a host that is off, before "
 				  "another host gets one instead"},
@@ -279,7 +281,8 @@ static char *describe_valid_setting_values(const struct setting_definition *row)
 
 	switch (row->kind) {
 	case SECONDS:
-		return str_printf("a time such as 90s, 30m or 2h, from %s to %s", least, most);
+		return str_printf("a time such as 90s, 30m or 2h, from %s to %s%s%s", least, most,
+				  row->names ? ", or " : "", row->names ?: "");
 	case RATE:
 		return str_printf("a rate such as 100M, at least %" PRIu64 "M, or %s", row->min >> 20, row->names);
 	case CHOICE:

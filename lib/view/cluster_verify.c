@@ -24,6 +24,8 @@
 #include "lib/view/async_replica_view.h"
 #include "lib/view/plan_view.h"
 #include "lib/view/pool_capacity.h"
+#include "lib/cluster/condition.h"
+#include "lib/cluster/wall_time.h"
 
 #define add findings_add_health_issue
 #define ERROR GANTRY__EVENT_SEVERITY__EVENT_ERROR
@@ -592,10 +594,12 @@ static bool verify_scheduled_backup_age(const Gantry__BackupPlan *plan, const Ga
 
 		if (strcmp(r->repository, plan->repository) != 0 || strcmp(r->plan, plan->name) != 0)
 			continue;
+		if (r->at_rest)
+			return true;
 		good = r->good_ms;
 		why = r->reason;
 	}
-	since = max_timestamp(since, good);
+	since = max_timestamp(good ? wall_time_or_never(since, now) : since, good);
 	if (now < since || now - since <= MISSED_BACKUPS_MAX * DAY_MS * (plan->n_weekdays ? 7 : 1))
 		return true;
 	_cleanup_free_ char *age = units_format_ms(now - since);
@@ -605,6 +609,19 @@ static bool verify_scheduled_backup_age(const Gantry__BackupPlan *plan, const Ga
 			   plan->repository),
 		"plan %s has made no backup for %s%s%s", plan->name, age, *why ? ": " : "", why);
 	return true;
+}
+
+static void verify_last_backup_date(const Gantry__Domain *d, uint64_t now, struct findings *f)
+{
+	const Gantry__BackupRecord *r = objective_newest_backup(d);
+
+	if (!r || !now || !wall_time_is_future(r->good_ms, now))
+		return;
+	_cleanup_free_ char *ahead = units_format_ms(r->good_ms - now);
+	add(f, WARNING, "backup-in-future", str_printf("domain %s", d->spec->name),
+	    str_printf("correct the hosts' clocks, and run 'clusterctl backup create %s --to %s'", d->spec->name,
+		       r->repository),
+	    "its last backup is dated %s in the future, so its age is unknown", ahead);
 }
 
 static void verify_recovery_objectives(const Gantry__ClusterModel *s, uint64_t now, struct findings *f)
@@ -638,7 +655,7 @@ static void verify_recovery_objectives(const Gantry__ClusterModel *s, uint64_t n
 static void verify_offsite_repo_is_current(const Gantry__Repository *r, uint64_t now, struct findings *f)
 {
 	const Gantry__RepositorySync *sync = r->sync;
-	uint64_t since = max_timestamp(sync->since_ms, sync->good_ms);
+	uint64_t since = max_timestamp(sync->since_ms, wall_time_or_never(sync->good_ms, now));
 
 	if (now < since || now - since <= MISSED_BACKUPS_MAX * 1000ull * sync->every_s)
 		return;
@@ -687,12 +704,11 @@ void verify_backups_rpo_and_replicas(const struct verify_input *in, struct findi
 		const Gantry__Domain *d = s->domains[i];
 		bool planned = false;
 
-		/* Plans back up running domains. */
-		if (d->is_template || *d->restore_test_of || !*d->host || !derived_first_writable_disk(d->spec))
+		if (d->is_template || *d->restore_test_of || !derived_first_writable_disk(d->spec))
 			continue;
 		for (size_t k = 0; k < s->n_plans; k++)
 			planned |= verify_scheduled_backup_age(s->plans[k], d, now, out);
-		if (!planned && n++ < LISTED_DOMAINS_MAX)
+		if (!planned && *d->host && n++ < LISTED_DOMAINS_MAX)
 			buf_printf(&names, "%s%s", names.len ? ", " : "", d->spec->name);
 	}
 	if (n > LISTED_DOMAINS_MAX)
@@ -703,9 +719,11 @@ void verify_backups_rpo_and_replicas(const struct verify_input *in, struct findi
 					  "no backup plan has %s", buf_str(&names));
 	buf_free(&names);
 	verify_recovery_objectives(s, now, out);
-	for (size_t i = 0; i < s->n_domains; i++)
+	for (size_t i = 0; i < s->n_domains; i++) {
+		verify_last_backup_date(s->domains[i], now, out);
 		if (s->domains[i]->replica)
 			verify_async_replica_lag(s->domains[i], now, out);
+	}
 }
 
 /* ---- the firewall: ways around its rules. */
@@ -874,6 +892,14 @@ static void verify_failover_plans(const struct verify_input *in, struct findings
 	buf_free(&names);
 }
 
+static void add_condition_finding(void *data, const char *name, const Gantry__Condition *c)
+{
+	const struct condition_kind *kind = condition_kind_of(c->type);
+
+	add(data, kind->severity, kind->name, str_printf("%s %s", kind->object, name), str_dup(kind->remedy), "%s",
+	    c->message);
+}
+
 void cluster_verify_health(const struct verify_input *in, struct findings *out)
 {
 	const Gantry__ClusterModel *s = in->m->model;
@@ -900,6 +926,7 @@ void cluster_verify_health(const struct verify_input *in, struct findings *out)
 			verify_domain_health(in, s->domains[i], out);
 	verify_host_versions_and_config(in, out);
 	verify_failover_plans(in, out);
+	condition_for_each(s, add_condition_finding, out);
 	verify_backups_rpo_and_replicas(in, out);
 	verify_notification_targets(in, out);
 	verify_no_firewall_bypass(in, out);

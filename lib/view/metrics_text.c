@@ -9,6 +9,7 @@
 #include "lib/view/view_find.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pbjson.h"
+#include "lib/cluster/condition.h"
 
 /* Values are written in thousandths, so that they are rounded only once. */
 #define MS(n) (n) / 1000, (unsigned)((n) % 1000)
@@ -241,6 +242,14 @@ static void write_migration_metrics(struct buf *out, const Gantry__ClusterModel 
 			     t->predicted_actual_downtime_ms, true);
 }
 
+static void write_condition_metric(void *out, const char *name, const Gantry__Condition *c)
+{
+	buf_printf(out, "gantry_condition");
+	write_metric_label(out, "{", "type", condition_kind_of(c->type)->name);
+	write_metric_label(out, ",", "object", name);
+	buf_printf(out, "} 1\n");
+}
+
 void metrics_render_prometheus(const Gantry__CtlModel *m, struct buf *out)
 {
 	/* The type is not 'info', because node_exporter does not support it. */
@@ -262,6 +271,8 @@ void metrics_render_prometheus(const Gantry__CtlModel *m, struct buf *out)
 	write_pool_provisioned_metrics(out, m->model);
 	write_domain_metrics(out, m);
 	write_rpo_rto_metrics(out, m->model);
+	write_metric_help_and_type(out, "gantry_condition", "gauge", "1 while the object has this lasting fault.");
+	condition_for_each(m->model, write_condition_metric, out);
 	write_migration_metrics(out, m->model);
 	buf_printf(out, "# EOF\n");
 }

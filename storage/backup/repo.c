@@ -274,25 +274,25 @@ uint64_t repo_object_lock_expiry(const struct repo *repo)
 	return repo->run->locked_until_ms;
 }
 
-static int begin_repo_session(struct repo *repo, const char *who, bool writes, struct err *err)
+static void new_repo_session(struct repo *repo, const char *who)
 {
-	int rc;
-
 	repo_session_unref(repo);
 	repo->run = mem_alloc(sizeof(*repo->run));
 	repo->run->users = 1;
-	repo->run->writes = writes;
 	pthread_mutex_init(&repo->run->lock, NULL);
 	repo->run->state = PB_NEW(Gantry__RepositoryRun, gantry__repository_run__init);
 	pb_set_string(&repo->run->state->who, who);
 	repo__make_random_uuid(repo->run->id);
 	begin_object_lock_period(repo);
+}
+
+int repo_session_begin(struct repo *repo, const char *who, struct err *err)
+{
+	int rc;
+
+	new_repo_session(repo, who);
+	repo->run->writes = true;
 	rc = write_repo_session_state(repo, "runs", err);
-	/* Stores refuse writes with all kinds of errors. Only one that does not reply cannot be read either. */
-	if (!writes && rc != -ETIMEDOUT && rc != -ECONNRESET) {
-		repo->run->unregistered = rc < 0;
-		return 0;
-	}
 	/* Only now, when every GC knows about the run. */
 	if (rc == 0)
 		rc = repo__foreach_unusable_chunk_list(repo, load_unusable_chunk_names, repo->run, err);
@@ -305,14 +305,26 @@ static int begin_repo_session(struct repo *repo, const char *who, bool writes, s
 	return rc;
 }
 
-int repo_session_begin(struct repo *repo, const char *who, struct err *err)
-{
-	return begin_repo_session(repo, who, true, err);
-}
-
 int repo_session_begin_read(struct repo *repo, const char *who, struct err *err)
 {
-	return begin_repo_session(repo, who, false, err);
+	int rc;
+
+	new_repo_session(repo, who);
+	rc = write_repo_session_state(repo, "runs", err);
+	/* Stores refuse writes with all kinds of errors. Only one that does not reply cannot be read either. */
+	if (rc == -ETIMEDOUT || rc == -ECONNRESET) {
+		repo_session_end(repo, NULL);
+		return rc;
+	}
+	repo->run->unregistered = rc < 0;
+	return 0;
+}
+
+int repo_session_begin_unregistered(struct repo *repo, const char *who, struct err *err)
+{
+	new_repo_session(repo, who);
+	repo->run->unregistered = true;
+	return 0;
 }
 
 int repo__session_check_alive(struct repo *repo, struct err *err)
@@ -562,6 +574,12 @@ void repo_close(struct repo *repo)
 const Gantry__RepositoryMark *repo_get_header(const struct repo *repo)
 {
 	return repo->mark;
+}
+
+void repo_get_space(struct repo *repo, uint64_t *ret_total, uint64_t *ret_free)
+{
+	if (!repo->store->ops->space || repo->store->ops->space(repo->store, ret_total, ret_free, NULL) < 0)
+		*ret_total = *ret_free = 0;
 }
 
 /* ---- chunks ---- */

@@ -26,6 +26,8 @@ int repo_open(const Gantry__Repository *r, bool create, struct repo **ret, struc
 int repo_clone_handle(const struct repo *repo, struct repo **ret, struct err *err);
 void repo_close(struct repo *repo);
 const Gantry__RepositoryMark *repo_get_header(const struct repo *repo);
+/* Finds the capacity and the free space of the store in bytes; both are 0 if they are unknown. */
+void repo_get_space(struct repo *repo, uint64_t *ret_total, uint64_t *ret_free);
 
 /* ---- A run writes or reads chunks. While it lasts, no chunk that it may use is deleted. */
 /* Begins a run. -EBADMSG: a list of chunks to avoid is damaged. */
@@ -34,6 +36,8 @@ int repo_session_begin(struct repo *repo, const char *who, struct err *err);
  * that refuses writes it lacks this protection, which only matters for a backup that is deleted meanwhile. -ETIMEDOUT,
  * -ECONNRESET: the store does not reply. */
 int repo_session_begin_read(struct repo *repo, const char *who, struct err *err);
+/* For a reader that needs no such protection, and must not hold up GCs. Cannot fail. */
+int repo_session_begin_unregistered(struct repo *repo, const char *who, struct err *err);
 /* Renews the run; call it at least every hour. -ESTALE: others have declared this run dead; it must end without a
  * result. */
 int repo_session_renew(struct repo *repo, struct err *err);

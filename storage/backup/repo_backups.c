@@ -112,7 +112,7 @@ int repo_delete_backup(struct repo *repo, const char *domain_uuid, uint64_t time
 
 	if (rc < 0)
 		return rc;
-	if (time_ms + repo->mark->lock_days * UINT64_C(86400000) > clock_wall_ms())
+	if (repo->mark->lock_days && time_ms + repo->mark->lock_days * UINT64_C(86400000) > clock_wall_ms())
 		return repo__prefix_error(repo,
 					  err_set(err, EPERM,
 						  "it locks backups for %" PRIu32 " days, and this one is younger",

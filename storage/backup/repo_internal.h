@@ -24,7 +24,7 @@ struct repo_run {
 	struct name_set known;	    /* chunks that the repository has as long as the run lasts; under lock */
 	struct name_set unreadable; /* chunks that this run has found damaged or missing; under lock */
 	bool writes;
-	bool unregistered; /* a reader that could not write runs/ID */
+	bool unregistered; /* a reader without runs/ID */
 	char id[UUID_CHARS + 1];
 	uint32_t first_round;	  /* of chunks' names: another one in each period of locks */
 	uint64_t locked_until_ms; /* what this run stores; 0: the repository does not lock */

@@ -31,6 +31,8 @@ struct store_ops {
 	 * directory that does not exist is empty. */
 	int (*list)(struct store *s, const char *directory, int (*add)(void *data, const char *name, uint64_t size),
 		    void *data, struct err *err);
+	/* Finds the capacity and the free space in bytes. NULL for a store that cannot. */
+	int (*space)(struct store *s, uint64_t *ret_total, uint64_t *ret_free, struct err *err);
 	/* The next two are NULL for a store that cannot lock. Verifies that objects can be locked, with one of its own.
 	 */
 	int (*verify_lock)(struct store *s, struct err *err);

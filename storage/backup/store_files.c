@@ -117,6 +117,11 @@ static int file_repo_remove_object(struct store *s, const char *name, struct err
 	return rc == -ENOENT ? 0 : prefix_error_with_object_name(name, rc, err);
 }
 
+static int file_repo_get_space(struct store *s, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
+{
+	return file_repo_pool_fs(s)->ops->space(file_repo_pool_fs(s), ret_total, ret_free, err);
+}
+
 /* ---- listing ---- */
 
 struct listing {
@@ -176,6 +181,7 @@ static const struct store_ops files_ops = {
 	.exists = file_repo_object_exists,
 	.remove = file_repo_remove_object,
 	.list = file_repo_list_objects,
+	.space = file_repo_get_space,
 };
 
 /* Removes what writers that failed have left. */

@@ -126,6 +126,7 @@ static Gantry__BackupJob *build_backup_job(const struct domain *d, const Gantry_
 	pb_set_string(&backup->cluster_name, goals->cluster_name);
 	pb_set_string(&backup->host, d->host->conf.name);
 	pb_set_string(&backup->plan, goal->backup->plan);
+	backup->sequence = goal->backup->id;
 	backup->spec = pb_clone(goal->spec);
 	backup->policy = goal->ha && goal->policy ? pb_clone(goal->policy) : NULL;
 	pb_set_string_array(&backup->labels, &backup->n_labels, goal->labels, goal->n_labels);
@@ -133,6 +134,7 @@ static Gantry__BackupJob *build_backup_job(const struct domain *d, const Gantry_
 }
 
 #define FREEZE_MS 10000
+#define CLOCK_STEP_MS 1000 /* by which a backup may be dated ahead, to follow the one before */
 #define CLEANUP_RETRY_MS 50
 
 struct backup_part {
@@ -270,6 +272,13 @@ static void backup_on_block_nodes_reply(void *data, int rc, json_t *ret, const s
 		return;
 	if (rc < 0) {
 		backup_fail(d, err->text);
+		return;
+	}
+	/* The clock was set back. Bitmaps are ordered by time, so begin without them rather than keep the wrong date.
+	 */
+	if (qemu_backup_bitmap_start_time(d->spec, d->backup->moment.repository, ret) >
+	    clock_wall_ms() + CLOCK_STEP_MS) {
+		backup_send_qmp(d, qemu_backup_remove_bitmaps_commands(d->spec, ret));
 		return;
 	}
 	d->backup->nodes = json_incref(ret);

@@ -10,6 +10,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/utc.h"
 #include "lib/pb/pb.h"
+#include "lib/cluster/backup_plan.h"
 
 #define LAST "last"
 
@@ -52,9 +53,18 @@ int repository_send_request(struct invocation *inv, Gantry__CtlRepositoryRequest
 
 struct search {
 	struct found_backups *found;
-	const char *repository;
+	const char *repository, *cluster_uuid;
 	const char *name, *time; /* "" : any time */
 };
+
+/* An unreadable manifest has no name, but is listed after the older backups of its domain. */
+static bool is_backup_of_named_domain(const struct search *s, const Gantry__Backup *b)
+{
+	for (size_t i = 0; !*b->domain_name && i < s->found->n; i++)
+		if (strcmp(s->found->list[i].backup->domain_uuid, b->domain_uuid) == 0)
+			return true;
+	return strcmp(b->domain_name, s->name) == 0 || strcmp(b->domain_uuid, s->name) == 0;
+}
 
 static void collect_matching_backups(void *data, const Gantry__BackupStep *step)
 {
@@ -62,22 +72,29 @@ static void collect_matching_backups(void *data, const Gantry__BackupStep *step)
 	const Gantry__Backup *b = step->backup;
 	_cleanup_free_ char *time = b ? utc_to_string(b->time_ms) : NULL;
 
-	if (!b || (!s->found->uuid && strcmp(b->domain_name, s->name) != 0 && strcmp(b->domain_uuid, s->name) != 0) ||
+	if (!b || (!s->found->uuid && !is_backup_of_named_domain(s, b)) ||
 	    (strcmp(s->time, LAST) != 0 && strncmp(time, s->time, strlen(s->time)) != 0))
 		return;
 	s->found->list = mem_realloc(s->found->list, (s->found->n + 1) * sizeof(*s->found->list));
 	s->found->list[s->found->n++] =
 		(struct found_backup){.repository = str_dup(s->repository),
 				      .backup = pb_clone(b),
+				      .own = strcmp(b->cluster_uuid, s->cluster_uuid) == 0,
 				      .damage = step->n_damage ? str_dup(step->damage[0]) : NULL};
 }
 
 static int compare_backups_newest_first(const void *a, const void *b)
 {
 	const struct found_backup *x = a, *y = b;
+	const Gantry__Backup *p = x->backup, *q = y->backup;
+	/* A backup whose manifest is unreadable has no cluster, and comes last. */
+	int order = y->own - x->own ?: strcmp(q->cluster_uuid, p->cluster_uuid);
 
-	if (x->backup->time_ms != y->backup->time_ms)
-		return x->backup->time_ms > y->backup->time_ms ? -1 : 1;
+	order = order
+			?: backup_entry_compare(&(struct backup_entry){p->sequence, p->time_ms},
+						&(struct backup_entry){q->sequence, q->time_ms});
+	if (order)
+		return order;
 	return x->damage && !y->damage ? 1 : !x->damage && y->damage ? -1 : strcmp(x->repository, y->repository);
 }
 
@@ -136,6 +153,28 @@ static char *split_backup_name_and_time(const char *what, const char **ret_time)
 	return has_time ? str_printf("%.*s", (int)(at - what), what) : str_dup(what);
 }
 
+/* Returns why the first backup may not be the one that the user means by "last", or NULL. That of another cluster is
+ * only meant after the loss of that cluster, when the domain is not defined here. */
+static const char *last_backup_ambiguity(const struct found_backups *f)
+{
+	const struct found_backup *first = &f->list[0];
+
+	if (f->uuid && !first->own && *first->backup->cluster_uuid)
+		return "only other clusters have made backups of this domain";
+	for (const struct found_backup *b = first + 1; b < f->list + f->n; b++) {
+		if (!*b->backup->cluster_uuid) {
+			if (b->backup->time_ms > first->backup->time_ms)
+				return "a backup that may be the last one cannot be read";
+		} else if (strcmp(b->backup->cluster_uuid, first->backup->cluster_uuid) != 0) {
+			if (!first->own)
+				return "several other clusters have made backups under this name";
+		} else if (strcmp(b->backup->domain_uuid, first->backup->domain_uuid) != 0) {
+			return "several domains have had this name";
+		}
+	}
+	return NULL;
+}
+
 int backups_find_by_name_and_time(struct invocation *inv, const char *what, struct found_backups *ret)
 {
 	struct search s = {.found = ret};
@@ -151,6 +190,7 @@ int backups_find_by_name_and_time(struct invocation *inv, const char *what, stru
 	if (rc < 0)
 		return rc;
 	s.name = name;
+	s.cluster_uuid = m->model->cluster_uuid;
 	d = view_find_domain(m, name);
 	ret->uuid = d ? str_dup(d->spec->uuid) : NULL;
 	rc = find_backups_in_all_repos(inv, m->model, &s);
@@ -161,8 +201,13 @@ int backups_find_by_name_and_time(struct invocation *inv, const char *what, stru
 	if (rc < 0)
 		return rc;
 	qsort(ret->list, ret->n, sizeof(*ret->list), compare_backups_newest_first);
-	if (strcmp(s.time, LAST) == 0)
-		truncate_backup_list(ret, count_repos_with_same_backup(ret));
+	if (strcmp(s.time, LAST) != 0)
+		return 0;
+	if (last_backup_ambiguity(ret))
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "'%.100s': %s: name the backup by its time, as in 'clusterctl backup list %.60s'",
+				      what, last_backup_ambiguity(ret), name);
+	truncate_backup_list(ret, count_repos_with_same_backup(ret));
 	return 0;
 }
 

@@ -8,9 +8,10 @@ struct found_backup {
 	char *repository;
 	Gantry__Backup *backup; /* without the disks' lists of chunks */
 	char *damage;		/* why it cannot be read; NULL: it can */
+	bool own;		/* this cluster has made it */
 };
 struct found_backups {
-	struct found_backup *list; /* newest first */
+	struct found_backup *list; /* by cluster, this one first; then the newest first */
 	size_t n;
 	char *uuid; /* of the domain, if the cluster still has it */
 };
@@ -22,7 +23,7 @@ int repository_send_request(struct invocation *inv, Gantry__CtlRepositoryRequest
 			    Gantry__BackupStep **ret_last);
 /* Finds the backups of "web1", or those of "web1@TIME", of which the beginning is enough, or the newest one with
  * "web1@last". Looks in all repositories, or in the one of --repo. The domain may no longer exist. -ENOENT: there are
- * none. Free *ret in any case. Also fails like repository_send_request(). */
+ * none; -EINVAL: "last" is ambiguous. Free *ret in any case. Also fails like repository_send_request(). */
 int backups_find_by_name_and_time(struct invocation *inv, const char *what, struct found_backups *ret);
 /* The same for exactly one backup. If several repositories have it, returns one that is not damaged. Fails like
  * backups_find_by_name_and_time() or backup_check_unambiguous(). */

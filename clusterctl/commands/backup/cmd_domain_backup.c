@@ -65,8 +65,9 @@ static int list_backups_of_all_domains(struct invocation *inv)
 
 int cmd_backup_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Backup", false}, {"Repository", false}, {"Plan", false},
-						       {"Size", true},	  {"Stored", true},	 {"State", false}};
+	static const struct output_column columns[] = {{"Backup", false}, {"Cluster", false}, {"Repository", false},
+						       {"Plan", false},	  {"Size", true},     {"Stored", true},
+						       {"State", false}};
 	struct found_backups found;
 	int rc;
 
@@ -85,6 +86,8 @@ int cmd_backup_list(struct invocation *inv)
 				size += b->disks[k]->size_bytes;
 			char *const cells[] = {
 				str_printf("%s@%s", b->domain_name[0] ? b->domain_name : b->domain_uuid, time),
+				str_printf("%s%s", *b->cluster_name ? b->cluster_name : "-",
+					   found.list[i].own || !*b->cluster_uuid ? "" : " (other)"),
 				str_dup(found.list[i].repository),
 				str_dup(b->plan[0] ? b->plan : "-"),
 				units_format_bytes(size),

@@ -16,6 +16,7 @@
 #include "lib/base/credential.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
+#include "lib/cluster/condition.h"
 
 #define SECRET_FILE_MAX 4096
 #define DAY_S 86400
@@ -224,6 +225,18 @@ static char *repo_sync_status_to_string(const Gantry__RepositorySync *sync)
 	return sync ? str_printf("%s: %s%s", sync->into, time, *sync->reason ? " (failed since)" : "") : str_dup("-");
 }
 
+static char *repo_conditions_to_string(const Gantry__RepositoryStatus *status)
+{
+	struct buf names = {0};
+	char *text;
+
+	for (size_t i = 0; i < status->n_conditions; i++)
+		buf_printf(&names, "%s%s", i ? "," : "", condition_kind_of(status->conditions[i]->type)->name);
+	text = str_dup(names.len ? buf_str(&names) : "ok");
+	buf_free(&names);
+	return text;
+}
+
 /* Counts the domains with a backup in the repository, and finds the time of the last one. */
 static size_t count_domains_in_repository(const Gantry__ClusterModel *m, const char *repository, uint64_t *ret_last_ms)
 {
@@ -245,11 +258,9 @@ static size_t count_domains_in_repository(const Gantry__ClusterModel *m, const c
 
 int cmd_repo_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Repository", false},
-						       {"Address", false},
-						       {"Domains", true},
-						       {"Last backup", false},
-						       {"Last sync", false}};
+	static const struct output_column columns[] = {{"Repository", false},  {"Address", false},   {"Domains", true},
+						       {"Last backup", false}, {"Last sync", false}, {"Free", true},
+						       {"State", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN), &m);
 
@@ -258,10 +269,16 @@ int cmd_repo_list(struct invocation *inv)
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < m->model->n_repositories; i++) {
 		const Gantry__Repository *r = m->model->repositories[i];
+		const Gantry__RepositoryStatus *status = repository_get_status(r);
 		uint64_t last_ms;
 		size_t domains = count_domains_in_repository(m->model, r->name, &last_ms);
-		char *const cells[] = {str_dup(r->name), str_dup(r->url), str_printf("%zu", domains),
-				       cmd_format_time(last_ms), repo_sync_status_to_string(r->sync)};
+		char *const cells[] = {str_dup(r->name),
+				       str_dup(r->url),
+				       str_printf("%zu", domains),
+				       cmd_format_time(last_ms),
+				       repo_sync_status_to_string(r->sync),
+				       status->capacity_bytes ? units_format_bytes(status->free_bytes) : str_dup("-"),
+				       repo_conditions_to_string(status)};
 
 		output_table_add_row(t, cells, pbjson_from_message(&r->base, true));
 	}

@@ -1,9 +1,10 @@
 /* Starts the runs of backup plans. BackupRecord.planned_ms says for which moment a domain's last run began, so no
- * leader repeats it. */
+ * leader repeats it unless it has failed. */
 #include "lib/cluster/backup_plan.h"
 #include "lib/cluster/derived.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/backups/backups_internal.h"
+#include "lib/cluster/wall_time.h"
 
 #define RETRY_MS 60000 /* after a refusal */
 
@@ -35,7 +36,8 @@ static bool is_backup_due(const struct manager *mgr, const struct model *m, cons
 	bool runs = h && (d->state == DOM(RUNNING) || d->state == DOM(PAUSED)) && d->goal != GOAL(STOPPED) &&
 		    manager__is_host_ready(mgr, h) && (h->mode == MODE(ACTIVE) || h->mode == MODE(CORDONED));
 
-	return (!r || r->planned_ms < moment) && d->created_ms < moment && backup_plan_covers_domain(plan, d) &&
+	return model_backup_run_is_due(r, moment, mgr->wall_ms) &&
+	       wall_time_or_never(d->created_ms, mgr->wall_ms) < moment && backup_plan_covers_domain(plan, d) &&
 	       (runs || is_stopped_with_stale_backup(d, r)) && !model_domain_task(m, d) &&
 	       derived_first_writable_disk(d->spec);
 }
@@ -74,7 +76,8 @@ static void start_next_due_backup_of_plan(struct manager *mgr, const struct mode
 	const Gantry__Domain *d;
 	Gantry__Command *c;
 
-	if (moment <= plan->created_ms || mgr->wall_ms - moment > SETTING(m->state, BACKUP_START_WITHIN) * 1000 ||
+	if (moment <= wall_time_or_never(plan->created_ms, mgr->wall_ms) ||
+	    mgr->wall_ms - moment > SETTING(m->state, BACKUP_START_WITHIN) * 1000 ||
 	    count_running_backups(m, NULL, plan->repository) >= SETTING(m->state, BACKUP_PER_REPOSITORY))
 		return;
 	d = next_domain_to_back_up(mgr, m, plan, moment);

@@ -11,6 +11,7 @@
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/placement.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/wall_time.h"
 
 #define OBJECTIVE(x) GANTRY__OBJECTIVE_STATE__OBJECTIVE_STATE_##x
 #define NOTE_MS 60000
@@ -192,7 +193,8 @@ static bool is_restore_test_due(struct manager *mgr, const Gantry__Objective *p,
 	const struct pending *tried;
 
 	if (!objective_rpo_rto_covers_domain(p, d) || d->is_template ||
-	    (d->restore_test && d->restore_test->planned_ms >= moment) || !objective_newest_backup(d))
+	    (d->restore_test && wall_time_or_never(d->restore_test->planned_ms, mgr->wall_ms) >= moment) ||
+	    !objective_newest_backup(d))
 		return false;
 	tried = manager__get_pending_decision(mgr, "retry test", d->spec->uuid);
 	return tried->state != moment || mgr->now_ms >= tried->again_ms;
@@ -206,7 +208,7 @@ static bool begin_restore_test(struct manager *mgr, const struct model *m, const
 	const Gantry__Domain *next = NULL;
 	Gantry__Command *c;
 
-	if (moment <= p->created_ms || mgr->wall_ms - moment > RESTORE_TEST_WINDOW_MS)
+	if (moment <= wall_time_or_never(p->created_ms, mgr->wall_ms) || mgr->wall_ms - moment > RESTORE_TEST_WINDOW_MS)
 		return false;
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];

@@ -151,9 +151,8 @@
 	ROW(BACKUP_RESTORE, backup_restore, BY_USER | BY_LEADER, specs_level(LEVEL_0_2, &c->spec, 1), ANY, \
 	    "restoring a backup") \
 	ROW(BACKUP_REPORT, backup_report, BY_HOST, LEVEL_0_2, ANY, "reporting on a backup") \
-	ROW(BACKUP_DELETED, backup_deleted, BY_HOST, LEVEL_0_2, NONE, "deleting a backup") \
 	ROW(BACKUP_COUNTED, backup_counted, BY_HOST, LEVEL_0_2, NONE, "counting backups") \
-	ROW(REPOSITORY_GC_STARTED, repository_gc_started, BY_HOST, LEVEL_0_2, ANY, "collecting garbage") \
+	ROW(REPOSITORY_REPORT, repository_report, BY_HOST, LEVEL_0_2, ANY, "reporting on a repository") \
 	ROW(REPOSITORY_SYNC_SET, repository_sync_set, BY_USER, LEVEL_0_2, ANY, "syncing a repository") \
 	ROW(REPOSITORY_SYNC, repository_sync, BY_USER, LEVEL_0_2, NONE, "syncing a repository now") \
 	ROW(REPOSITORY_SYNCED, repository_synced, BY_HOST, LEVEL_0_2, ANY, "reporting on a sync") \

@@ -11,6 +11,7 @@
 #include "lib/base/hash_table.h"
 #include "lib/base/uuid.h"
 #include "lib/cluster/pool_kind.h"
+#include "lib/cluster/condition.h"
 
 uint32_t model_feature_level(const struct model *m)
 {
@@ -152,6 +153,33 @@ int model__refuse_id_like_domain_name(struct model_apply *a, const char *name)
 	return model__refuse(a, STATUS(BAD_DATA),
 			     "'%s' cannot be the name of a domain: it would be taken for the %s of one; add a letter",
 			     name, uuid_is_valid(name) ? "uuid" : "ID");
+}
+
+void model__condition_set(struct model_apply *a, const char *name, Gantry__Condition ***list, size_t *n,
+			  Gantry__ConditionType type, const char *message)
+{
+	const struct condition_kind *kind = condition_kind_of(type);
+	size_t at = 0;
+
+	while (at < *n && (*list)[at]->type != type)
+		at++;
+	if (at == *n && *message) {
+		Gantry__Condition *c = PB_NEW(Gantry__Condition, gantry__condition__init);
+
+		c->type = type;
+		c->since_ms = a->cmd->time_ms;
+		pb_array_insert(list, n, at, c);
+		model__log_event(a, kind->severity, kind->object, name, kind->name, "%s %s: %s", kind->object, name,
+				 message);
+	}
+	if (*message) {
+		pb_set_string(&(*list)[at]->message, message);
+	} else if (at < *n) {
+		gantry__condition__free_unpacked((*list)[at], NULL);
+		pb_array_remove(list, n, at);
+		model__log_event(a, INFO, kind->object, name, "condition-resolved", "%s %s: %s is resolved",
+				 kind->object, name, kind->name);
+	}
 }
 
 const char *model_host_state_string(Gantry__HostState state)

@@ -91,6 +91,10 @@ int model__refuse(struct model_apply *a, Gantry__Status status, const char *fmt,
 void model__log_event(struct model_apply *a, Gantry__EventSeverity severity, const char *subject_kind,
 		      const char *subject_name, const char *kind, const char *fmt, ...)
 	__attribute__((format(printf, 6, 7)));
+/* Begins or updates a condition in the list of the object with this name. An empty message ends it. Its beginning and
+ * its end are events. */
+void model__condition_set(struct model_apply *a, const char *name, Gantry__Condition ***list, size_t *n,
+			  Gantry__ConditionType type, const char *message);
 bool model__name_ok(const char *name);
 /* Returns whether a list of words, separated by blanks, contains the word. */
 bool model__space_separated_list_has(const char *list, const char *token);

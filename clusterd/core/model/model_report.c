@@ -480,6 +480,7 @@ static void report_backup_result(struct report_commands *f, const Gantry__Domain
 		return;
 	}
 	c->time_ms = reported->backup->time_ms;
+	c->sequence = reported->backup->sequence;
 	c->read_bytes = reported->backup->read_bytes;
 	c->stored_bytes = reported->backup->stored_bytes;
 }

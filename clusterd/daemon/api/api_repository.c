@@ -17,18 +17,25 @@ struct api_repository {
 	struct api_client *client; /* NULL: gone */
 	uint64_t id;
 	struct backup_program *program;
-	Gantry__BackupVerb verb;
+	Gantry__CmdRepositoryReport *report;
 	bool whole; /* with the domain's passwords: root, who restores it */
-	char *uuid, *repository;
 };
 
 static void relay_repo_reply(struct api_repository *q, const Gantry__BackupStep *step)
 {
 	Gantry__CtlMessage reply = GANTRY__CTL_MESSAGE__INIT;
+	const Gantry__Repository *r = model_backup_repository(q->api->ops.model(q->api->data), q->report->name);
+	Gantry__BackupStep shown = *step;
+	char *damage = (char *)"damaged: it failed its last verification";
 
+	if (r && q->report->verb == VERB(LIST) && step->backup && !step->n_damage &&
+	    repository_backup_is_damaged(r, step->backup->domain_uuid, step->backup->time_ms)) {
+		shown.damage = &damage;
+		shown.n_damage = 1;
+	}
 	reply.body_case = GANTRY__CTL_MESSAGE__BODY_BACKUP_STEP;
-	reply.backup_step = (Gantry__BackupStep *)step;
-	if (!q->whole && q->verb == VERB(SHOW) && step->backup)
+	reply.backup_step = &shown;
+	if (!q->whole && q->report->verb == VERB(SHOW) && step->backup)
 		api__cache_backup_tpm_key(q->api, step->backup);
 	if (q->whole)
 		api__send_with_secrets(q->client, q->id, &reply);
@@ -40,6 +47,7 @@ static void on_repo_query_output(void *data, const Gantry__BackupStep *step)
 {
 	struct api_repository *q = data;
 
+	model_repository_report_add_step(q->report, step);
 	if (!q->client)
 		return;
 	relay_repo_reply(q, step);
@@ -53,30 +61,30 @@ void api__on_repo_client_writable(struct api_client *client)
 		backup_program_pause_output(client->repository->program, false);
 }
 
-static void on_backup_deletion_recorded(void *data, const Gantry__CommandResult *result)
+static void on_repository_reported(void *data, const Gantry__CommandResult *result)
 {
 	(void)data;
 	(void)result;
 }
 
-static void propose_backup_deleted(const struct api_repository *q)
+/* A job that fails is not reported: its user sees the error, and may have caused it. */
+static void propose_repository_report(const struct api_repository *q, const Gantry__BackupStep *last)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdBackupDeleted body = GANTRY__CMD_BACKUP_DELETED__INIT;
 
-	body.uuid = q->uuid;
-	body.repository = q->repository;
-	command.body_case = GANTRY__COMMAND__BODY_BACKUP_DELETED;
-	command.backup_deleted = &body;
-	q->api->ops.propose(q->api->data, &command, on_backup_deletion_recorded, NULL);
+	if (q->report->verb != VERB(DELETE) && q->report->verb != VERB(VERIFY) && q->report->verb != VERB(GC))
+		return;
+	model_repository_report_add_step(q->report, last);
+	command.body_case = GANTRY__COMMAND__BODY_REPOSITORY_REPORT;
+	command.repository_report = q->report;
+	q->api->ops.propose(q->api->data, &command, on_repository_reported, NULL);
 }
 
 static void repo_query_free(struct api_repository *q)
 {
 	if (q->client)
 		q->client->repository = NULL;
-	free(q->uuid);
-	free(q->repository);
+	gantry__cmd_repository_report__free_unpacked(q->report, NULL);
 	free(q);
 }
 
@@ -85,8 +93,8 @@ static void on_repo_query_exit(void *data, int rc, const Gantry__BackupStep *las
 	struct api_repository *q = data;
 	struct api *api = q->api;
 
-	if (rc == 0 && q->verb == VERB(DELETE) && !api->closing)
-		propose_backup_deleted(q);
+	if (rc == 0 && !api->closing)
+		propose_repository_report(q, last);
 	if (q->client && rc < 0)
 		api__send_error(q->client, q->id, STATUS(FAILED), "%s", err->text);
 	else if (q->client)
@@ -193,10 +201,8 @@ void api__on_repository_request(struct api_client *client, uint64_t id, const Ga
 	*q = (struct api_repository){.api = api,
 				     .client = client,
 				     .id = id,
-				     .verb = request->verb,
-				     .whole = request->verb == VERB(SHOW) && !client->user,
-				     .uuid = str_dup(uuid),
-				     .repository = str_dup(job.repository->name)};
+				     .report = model_repository_report_new(&job),
+				     .whole = request->verb == VERB(SHOW) && !client->user};
 	if (backup_program_start(api->loop, &job, &callbacks, q, &q->program, &err) < 0) {
 		api__send_error(client, id, STATUS(FAILED), "%s", err.text);
 		repo_query_free(q);

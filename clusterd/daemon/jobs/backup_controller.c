@@ -10,21 +10,32 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
+#include "lib/cluster/repository_kind.h"
+#include "lib/cluster/settings.h"
+#include "lib/cluster/wall_time.h"
 
+#define VERB(x) GANTRY__BACKUP_VERB__BACKUP_VERB_##x
 #define POLL_MS 5000
-#define RETRY_MS 600000 /* after a failure */
+#define REPORT_MS 1000		 /* for a report to reach the model, in which its job is still due */
+#define RETRY_MS 60000		 /* after a failure */
+#define VERIFY_RETRY_MS 21600000 /* it begins again with the first backup */
+#define PROBE_INTERVAL_MS 3600000
 #define GC_INTERVAL_MS 86400000
 
-/* The work on one repository: one that does not respond delays no other. */
+/* The work on one repository: one that does not respond delays no other. Each has a second one for its verification,
+ * which takes hours. */
 struct repository_job {
 	struct repository_job *next;
 	struct controller *controller;
 	char *repository;
-	struct backup_program *program; /* NULL: no job runs */
-	Gantry__BackupVerb verb;
-	Gantry__CmdBackupCounted *counted; /* of the record in hand; NULL: a garbage collection */
-	uint64_t *times_ms;		   /* of its backups; after LIST those that are deleted, the last one first */
+	bool verifies;
+	struct backup_program *program;	     /* NULL: no job runs */
+	Gantry__CmdRepositoryReport *report; /* of that job */
+	Gantry__CmdBackupCounted
+		*counted;	      /* of the record that is pruned; NULL: the job is about the whole repository */
+	struct backup_entry *backups; /* of the record; after LIST those that are deleted, the last one first */
 	size_t n;
+	size_t domain; /* the position of the last one that was pruned: one that keeps failing holds up no other */
 	uint64_t retry_ms;
 };
 
@@ -42,7 +53,7 @@ static void on_repo_proposal_result(void *data, const Gantry__CommandResult *res
 {
 	/* What was refused is out of date, and looked at again. */
 	if (result->status != STATUS(OK))
-		log_debug("counting backups: %s", result->text);
+		log_debug("reporting on a repository: %s", result->text);
 }
 
 static void reset_repo_job(struct repository_job *u)
@@ -50,8 +61,7 @@ static void reset_repo_job(struct repository_job *u)
 	if (u->counted)
 		gantry__cmd_backup_counted__free_unpacked(u->counted, NULL);
 	u->counted = NULL;
-	free(u->times_ms);
-	u->times_ms = NULL;
+	free(TAKE_PTR(u->backups));
 	u->n = 0;
 }
 
@@ -60,22 +70,38 @@ static void reset_repo_job(struct repository_job *u)
 static void on_repo_job_output(void *data, const Gantry__BackupStep *step);
 static void on_repo_job_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err);
 
-static void fail_repo_job(struct repository_job *u, const char *why)
+/* error: NULL if the job has succeeded. */
+static void report_repo_job(struct repository_job *u, const char *error)
 {
-	log_warning("repository %s: its old backups cannot be deleted now: %s", u->repository, why);
-	u->retry_ms = uv_now(u->controller->loop) + RETRY_MS;
-	reset_repo_job(u);
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	uint64_t wait_ms = REPORT_MS;
+
+	command.body_case = GANTRY__COMMAND__BODY_REPOSITORY_REPORT;
+	command.repository_report = u->report;
+	pb_set_string(&u->report->error, error);
+	cluster_node_propose(u->controller->node, &command, on_repo_proposal_result, NULL);
+	/* A GC that has failed is not due again today. */
+	if (error && u->report->verb != VERB(GC))
+		wait_ms = u->verifies ? VERIFY_RETRY_MS : RETRY_MS;
+	u->retry_ms = uv_now(u->controller->loop) + wait_ms;
+	if (error)
+		reset_repo_job(u);
 }
 
 static void start_repo_job(struct repository_job *u, Gantry__BackupVerb verb, uint64_t time_ms)
 {
 	static const struct backup_program_callbacks callbacks = {.on_step = on_repo_job_output,
 								  .on_end = on_repo_job_exit};
+	const Gantry__ClusterModel *s = current_cluster_model(u)->state;
+	_cleanup_free_ char *run =
+		str_printf("%.36s verify %.60s", s->cluster_uuid, cluster_node_local_host_name(u->controller->node));
 	Gantry__BackupJob job = GANTRY__BACKUP_JOB__INIT;
 	Gantry__Backup backup = GANTRY__BACKUP__INIT;
 	struct err err = {0};
 
-	job.verb = u->verb = verb;
+	job.verb = verb;
+	job.run = run;
+	job.bandwidth_bytes_per_s = SETTING(s, BACKUP_BANDWIDTH);
 	job.repository = model_backup_repository(current_cluster_model(u), u->repository);
 	/* It has been removed. */
 	if (!job.repository) {
@@ -87,46 +113,52 @@ static void start_repo_job(struct repository_job *u, Gantry__BackupVerb verb, ui
 		backup.time_ms = time_ms;
 		job.backup = &backup;
 	}
+	gantry__cmd_repository_report__free_unpacked(u->report, NULL);
+	u->report = model_repository_report_new(&job);
 	if (controller_start_backup_helper(u->controller, &job, &callbacks, u, &u->program, &err) < 0)
-		fail_repo_job(u, err.text);
+		report_repo_job(u, err.text);
 }
 
 static void on_repo_job_output(void *data, const Gantry__BackupStep *step)
 {
 	struct repository_job *u = data;
+	const Gantry__Backup *b = step->backup;
 
-	if (u->verb != GANTRY__BACKUP_VERB__BACKUP_VERB_LIST || !step->backup || step->n_damage ||
-	    strcmp(step->backup->plan, u->counted->plan) != 0)
+	model_repository_report_add_step(u->report, step);
+	/* Another cluster may have the same domain, and a plan of the same name. */
+	if (u->report->verb != VERB(LIST) || !b || step->n_damage || strcmp(b->plan, u->counted->plan) != 0 ||
+	    strcmp(b->cluster_uuid, current_cluster_model(u)->state->cluster_uuid) != 0)
 		return;
-	u->times_ms = mem_realloc(u->times_ms, mem_round_up_array_capacity(u->n + 1) * sizeof(*u->times_ms));
-	u->times_ms[u->n++] = step->backup->time_ms;
-}
-
-static int compare_backups_newest_first(const void *a, const void *b)
-{
-	uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-
-	return x > y ? -1 : x < y;
+	u->backups = mem_realloc(u->backups, mem_round_up_array_capacity(u->n + 1) * sizeof(*u->backups));
+	u->backups[u->n++] = (struct backup_entry){.sequence = b->sequence, .time_ms = b->time_ms};
 }
 
 /* Leaves only the backups to be deleted in the list, and counts the others. */
-static void select_backups_to_prune(struct repository_job *u)
+static void select_backups_to_prune(struct repository_job *u, const Gantry__Repository *r)
 {
 	const Gantry__BackupPlan *plan = model_backup_plan(current_cluster_model(u), u->counted->plan);
-	const Gantry__Repository *r = model_backup_repository(current_cluster_model(u), u->repository);
-	uint64_t lock_ms = r ? r->lock_days * UINT64_C(86400000) : 0;
-	_cleanup_free_ bool *keeps = mem_alloc(u->n + 1);
+	const char *uuid = u->counted->uuid;
 	size_t n = 0;
 
-	qsort(u->times_ms, u->n, sizeof(*u->times_ms), compare_backups_newest_first);
-	backup_plan_mark_retained(plan ? plan->keep : NULL, u->times_ms, u->n, time_zone_utc_offset_s, keeps);
-	u->counted->good_ms = u->n ? u->times_ms[0] : 0;
+	qsort(u->backups, u->n, sizeof(*u->backups), backup_entry_compare);
+	for (size_t i = 0; i < u->n; i++)
+		u->backups[i].damaged = repository_backup_may_be_damaged(r, uuid, u->backups[i].time_ms);
+	/* A plan that has got another repository leaves its backups in this one alone. */
+	backup_plan_mark_retained(plan && strcmp(plan->repository, r->name) == 0 ? plan->keep : NULL, u->backups, u->n,
+				  time_zone_utc_offset_s);
 	for (size_t i = 0; i < u->n; i++) {
-		if (keeps[i] || u->times_ms[i] + lock_ms > clock_wall_ms() ||
-		    model_backup_is_in_use(current_cluster_model(u), u->repository, u->counted->uuid, u->times_ms[i]))
+		const struct backup_entry *b = &u->backups[i];
+		bool locked = r->lock_days && b->time_ms + r->lock_days * UINT64_C(86400000) > clock_wall_ms();
+
+		if (!u->counted->good_ms && !repository_backup_is_damaged(r, uuid, b->time_ms)) {
+			u->counted->good_ms = b->time_ms;
+			u->counted->sequence = b->sequence;
+		}
+		if (b->retained || locked ||
+		    model_backup_is_in_use(current_cluster_model(u), r->name, uuid, b->time_ms))
 			u->counted->kept++;
 		else
-			u->times_ms[n++] = u->times_ms[i];
+			u->backups[n++] = *b;
 	}
 	u->n = n;
 }
@@ -140,20 +172,19 @@ static void report_backup_count(struct repository_job *u)
 	cluster_node_propose(u->controller->node, &command, on_repo_proposal_result, NULL);
 }
 
-static void continue_backup_pruning(struct repository_job *u, int rc, const Gantry__BackupStep *last,
-				    const struct err *err)
+static void on_repo_job_success(struct repository_job *u, const Gantry__BackupStep *last)
 {
-	if (rc < 0) {
-		fail_repo_job(u, err->text);
-		return;
-	}
+	const Gantry__Repository *r = model_backup_repository(current_cluster_model(u), u->repository);
+
+	if (r && u->n && u->report->verb == VERB(LIST))
+		select_backups_to_prune(u, r);
+	model_repository_report_add_step(u->report, last);
+	report_repo_job(u, NULL);
 	if (last->freed_bytes)
 		log_info("repository %s: %llu MiB of deleted backups are free", u->repository,
 			 (unsigned long long)last->freed_bytes >> 20);
-	if (u->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_LIST)
-		select_backups_to_prune(u);
 	if (u->counted && u->n) {
-		start_repo_job(u, GANTRY__BACKUP_VERB__BACKUP_VERB_DELETE, u->times_ms[--u->n]);
+		start_repo_job(u, VERB(DELETE), u->backups[--u->n].time_ms);
 		return;
 	}
 	if (u->counted)
@@ -166,29 +197,16 @@ static void on_repo_job_exit(void *data, int rc, const Gantry__BackupStep *last,
 	struct repository_job *u = data;
 
 	u->program = NULL;
-	if (!u->controller->on_closed)
-		continue_backup_pruning(u, rc, last, err);
+	if (u->controller->on_closed || rc == -ECANCELED)
+		reset_repo_job(u);
+	else if (rc < 0)
+		report_repo_job(u, err->text);
+	else
+		on_repo_job_success(u, last);
 	controller_job_ended(u->controller);
 }
 
 /* ---- what is due ------------------------------------------------------------------ */
-
-static const Gantry__BackupRecord *next_uncounted_backup_record(const struct repository_job *u, const char **ret_uuid)
-{
-	const Gantry__ClusterModel *s = current_cluster_model(u)->state;
-
-	for (size_t i = 0; i < s->n_domains; i++) {
-		for (size_t b = 0; b < s->domains[i]->n_backups; b++) {
-			const Gantry__BackupRecord *r = s->domains[i]->backups[b];
-
-			if (r->counted || !r->good_ms || strcmp(r->repository, u->repository) != 0)
-				continue;
-			*ret_uuid = s->domains[i]->spec->uuid;
-			return r;
-		}
-	}
-	return NULL;
-}
 
 static void start_backup_pruning(struct repository_job *u, const Gantry__BackupRecord *r, const char *uuid)
 {
@@ -197,32 +215,42 @@ static void start_backup_pruning(struct repository_job *u, const Gantry__BackupR
 	pb_set_string(&u->counted->repository, r->repository);
 	pb_set_string(&u->counted->plan, r->plan);
 	u->counted->seen_ms = r->good_ms;
-	start_repo_job(u, GANTRY__BACKUP_VERB__BACKUP_VERB_LIST, 0);
+	start_repo_job(u, VERB(LIST), 0);
 }
 
-static void run_repository_gc(struct repository_job *u)
+static void start_due_repo_job(struct repository_job *u, const Gantry__Repository *repository)
 {
-	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdRepositoryGcStarted started = GANTRY__CMD_REPOSITORY_GC_STARTED__INIT;
+	const struct model *m = current_cluster_model(u);
+	const Gantry__RepositoryStatus *status = repository_get_status(repository);
+	uint64_t now_ms = clock_wall_ms(), verify_ms = SETTING(m->state, BACKUP_VERIFY_EVERY) * 1000;
+	const Gantry__BackupRecord *r;
 
-	command.body_case = GANTRY__COMMAND__BODY_REPOSITORY_GC_STARTED;
-	command.repository_gc_started = &started;
-	started.name = u->repository;
-	cluster_node_propose(u->controller->node, &command, on_repo_proposal_result, NULL);
-	start_repo_job(u, GANTRY__BACKUP_VERB__BACKUP_VERB_GC, 0);
+	if (u->program || uv_now(u->controller->loop) < u->retry_ms)
+		return;
+	if (u->verifies) {
+		if (verify_ms && wall_time_is_due(status->last_verify_ms, verify_ms, now_ms))
+			start_repo_job(u, VERB(VERIFY), 0);
+	} else if (wall_time_is_due(status->last_gc_ms, GC_INTERVAL_MS, now_ms)) {
+		start_repo_job(u, VERB(GC), 0);
+	} else if ((r = model_next_uncounted_backups(m, u->repository, &u->domain))) {
+		start_backup_pruning(u, r, m->state->domains[u->domain]->spec->uuid);
+	} else if (*repository->id && wall_time_is_due(status->last_probe_ms, PROBE_INTERVAL_MS, now_ms)) {
+		start_repo_job(u, VERB(PROBE), 0); /* without an ID it would create a missing repository */
+	}
 }
 
-static struct repository_job *get_repository_job(struct backup_controller *k, const char *repository)
+static struct repository_job *get_repository_job(struct backup_controller *k, const char *repository, bool verifies)
 {
 	struct repository_job *u = k->first;
 
-	while (u && strcmp(u->repository, repository) != 0)
+	while (u && (strcmp(u->repository, repository) != 0 || u->verifies != verifies))
 		u = u->next;
 	if (u)
 		return u;
 	u = mem_alloc(sizeof(*u));
 	u->controller = &k->controller;
 	u->repository = str_dup(repository);
+	u->verifies = verifies;
 	u->next = k->first;
 	return k->first = u;
 }
@@ -231,19 +259,17 @@ static void on_backup_controller_timer(uv_timer_t *timer)
 {
 	struct backup_controller *k = timer->data;
 	const Gantry__ClusterModel *s = cluster_node_model(k->controller.node)->state;
+	bool leads = cluster_node_is_leader(k->controller.node);
 
-	for (size_t i = 0; cluster_node_is_leader(k->controller.node) && i < s->n_repositories; i++) {
-		struct repository_job *u = get_repository_job(k, s->repositories[i]->name);
-		const Gantry__BackupRecord *r;
-		const char *uuid;
-
-		if (u->program || uv_now(k->controller.loop) < u->retry_ms)
-			continue;
-		r = next_uncounted_backup_record(u, &uuid);
-		if (r)
-			start_backup_pruning(u, r, uuid);
-		else if (s->repositories[i]->last_gc_ms + GC_INTERVAL_MS <= clock_wall_ms())
-			run_repository_gc(u);
+	/* A new leader begins its own verification. */
+	for (struct repository_job *u = k->first; u; u = u->next)
+		if (u->program && u->verifies &&
+		    (!leads || !SETTING(s, BACKUP_VERIFY_EVERY) ||
+		     !model_backup_repository(current_cluster_model(u), u->repository)))
+			backup_program_stop(u->program);
+	for (size_t i = 0; leads && i < s->n_repositories; i++) {
+		start_due_repo_job(get_repository_job(k, s->repositories[i]->name, false), s->repositories[i]);
+		start_due_repo_job(get_repository_job(k, s->repositories[i]->name, true), s->repositories[i]);
 	}
 }
 
@@ -270,6 +296,7 @@ void backup_controller_free(struct backup_controller *k)
 	for (struct repository_job *u = k->first, *next; u; u = next) {
 		next = u->next;
 		reset_repo_job(u);
+		gantry__cmd_repository_report__free_unpacked(u->report, NULL);
 		free(u->repository);
 		free(u);
 	}

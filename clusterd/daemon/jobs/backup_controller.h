@@ -1,6 +1,6 @@
 /* The leader's housekeeping in the repositories of backups: it deletes what a plan does not keep any more, counts the
- * backups of a domain after each change, and collects the garbage of each repository once a day. gantry-backup does the
- * work, one job at a time for each repository. */
+ * backups of a domain after each change, collects the garbage of each repository once a day, probes it each hour, and
+ * verifies it. gantry-backup does the work; the model gets a report of each job. */
 #pragma once
 
 #include <uv.h>

@@ -10,6 +10,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
+#include "lib/cluster/wall_time.h"
 
 #define POLL_MS 1000
 #define RETRY_MS 600000 /* at least, between two attempts */
@@ -174,7 +175,8 @@ static bool is_repo_sync_due(const Gantry__RepositorySync *sync)
 {
 	uint64_t now = clock_wall_ms();
 
-	return sync->good_ms + sync->every_s * 1000ull <= now && sync->tried_ms + RETRY_MS <= now;
+	return wall_time_is_due(sync->good_ms, sync->every_s * 1000ull, now) &&
+	       wall_time_is_due(sync->tried_ms, RETRY_MS, now);
 }
 
 static void start_repo_sync_if_idle(struct repo_syncer *k, const char *name, const char *into, uint64_t task_id)

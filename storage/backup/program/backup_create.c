@@ -194,6 +194,17 @@ static int back_up_disks(const Gantry__BackupJob *job, struct repo *repo, struct
 	return rc;
 }
 
+/* A cluster that has lost the end of its log (`cluster recover`) uses IDs of tasks again. */
+static int raise_sequence_above(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *old,
+				const struct err *why)
+{
+	Gantry__Backup *b = data;
+
+	if (old && strcmp(old->cluster_uuid, b->cluster_uuid) == 0 && old->sequence >= b->sequence)
+		b->sequence = old->sequence + 1;
+	return 0;
+}
+
 int backup_create(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
 {
 	Gantry__Backup *b = last->backup = pb_clone(job->backup);
@@ -211,5 +222,6 @@ int backup_create(const Gantry__BackupJob *job, struct repo *repo, Gantry__Backu
 	rc = back_up_disks(job, repo, thread_pool, b, err);
 	b->duration_s = (uint32_t)(time(NULL) - begin);
 	thread_pool_free(thread_pool);
+	rc = rc ?: repo_list_backups(repo, b->domain_uuid, raise_sequence_above, b, err);
 	return rc ?: repo_publish_backup(repo, b, err);
 }

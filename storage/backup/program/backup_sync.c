@@ -18,10 +18,11 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/uuid.h"
 #include "lib/pb/pb.h"
+#include "lib/cluster/repository_kind.h"
 
 struct sync_backup {
 	char domain_uuid[UUID_CHARS + 1];
-	uint64_t time_ms;
+	uint64_t sequence, time_ms;
 	char *plan;
 	uint64_t bytes;
 	bool here, there; /* in this repository, in the other one */
@@ -72,13 +73,14 @@ static int add_backup_to_sync_list(void *data, const char *domain_uuid, uint64_t
 	it = &c->items[c->n++];
 	*it = (struct sync_backup){.time_ms = time_ms, .here = !c->there, .there = c->there && b, .broken = !b};
 	strcpy(it->domain_uuid, domain_uuid);
+	it->sequence = b ? b->sequence : 0;
 	it->plan = str_dup(b ? b->plan : "");
 	for (size_t i = 0; b && i < b->n_disks; i++)
 		it->bytes += b->disks[i]->size_bytes;
 	return job_backup_is_cancelled() ? -ECANCELED : 0;
 }
 
-/* By domain, the newest first; of two that are the same, that of this repository first. */
+/* By name; of two that are the same, that of this repository first. */
 static int compare_backups_by_domain(const void *a, const void *b)
 {
 	const struct sync_backup *x = a, *y = b;
@@ -128,26 +130,39 @@ static bool backup_counts_for_retention(const struct sync_backup *it, bool there
 	return it->there || (it->here && !there);
 }
 
-/* Decides on all backups of a domain that were made by the same plan as the first one. */
+static int compare_backups_by_sequence(const void *a, const void *b)
+{
+	const struct sync_backup *x = a, *y = b;
+
+	return strcmp(x->domain_uuid, y->domain_uuid)
+		       ?: backup_entry_compare(&(struct backup_entry){x->sequence, x->time_ms},
+					       &(struct backup_entry){y->sequence, y->time_ms});
+}
+
+/* Decides on all backups of a domain that were made by the same plan as the first one. This process has inherited the
+ * cluster's time zone from clusterd. */
 static void apply_backup_plan_retention(struct sync_run *c, size_t first, bool there)
 {
-	_cleanup_free_ uint64_t *times = mem_alloc((c->n - first) * sizeof(*times));
+	_cleanup_free_ struct backup_entry *list = mem_alloc((c->n - first) * sizeof(*list));
 	_cleanup_free_ size_t *which = mem_alloc((c->n - first) * sizeof(*which));
-	_cleanup_free_ bool *keeps = mem_alloc(c->n - first);
 	const struct sync_backup *one = &c->items[first];
 	size_t n = 0;
 
 	for (size_t i = first; i < c->n && strcmp(c->items[i].domain_uuid, one->domain_uuid) == 0; i++) {
-		if (strcmp(c->items[i].plan, one->plan) != 0 || !backup_counts_for_retention(&c->items[i], there))
+		const struct sync_backup *it = &c->items[i];
+		const Gantry__Repository *r = it->there ? c->job->into : c->job->repository;
+
+		if (strcmp(it->plan, one->plan) != 0 || !backup_counts_for_retention(it, there))
 			continue;
-		times[n] = c->items[i].time_ms;
+		list[n].time_ms = it->time_ms;
+		list[n].damaged = repository_backup_may_be_damaged(r, it->domain_uuid, it->time_ms);
 		which[n++] = i;
 	}
-	backup_plan_mark_retained(*one->plan ? find_backup_plan_retention(c->job, one->plan) : NULL, times, n,
-				  time_zone_utc_offset_s, keeps);
+	backup_plan_mark_retained(*one->plan ? find_backup_plan_retention(c->job, one->plan) : NULL, list, n,
+				  time_zone_utc_offset_s);
 	for (size_t i = 0; i < n; i++) {
 		c->items[which[i]].decided = true;
-		c->items[which[i]].kept = keeps[i];
+		c->items[which[i]].kept = list[i].retained;
 	}
 }
 
@@ -155,7 +170,7 @@ static void apply_backup_plan_retention(struct sync_run *c, size_t first, bool t
 static void apply_repo_sync_retention(struct sync_run *c, bool there)
 {
 	if (c->n)
-		qsort(c->items, c->n, sizeof(*c->items), compare_backups_by_domain);
+		qsort(c->items, c->n, sizeof(*c->items), compare_backups_by_sequence);
 	for (size_t i = 0; i < c->n; i++)
 		c->items[i].decided = false;
 	for (size_t i = 0; i < c->n; i++)

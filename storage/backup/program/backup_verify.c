@@ -93,7 +93,7 @@ static int verify_backup_disk(struct verify *v, const Gantry__BackupDisk *disk, 
 static void report_damaged_backup(struct verify *v, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b)
 {
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
-	Gantry__Backup id = GANTRY__BACKUP__INIT;
+	Gantry__Backup id = GANTRY__BACKUP__INIT, *still = NULL;
 
 	if (!v->n_damage)
 		return;
@@ -103,7 +103,10 @@ static void report_damaged_backup(struct verify *v, const char *domain_uuid, uin
 	step.backup = &id;
 	step.damage = v->damage;
 	step.n_damage = v->n_damage;
-	job_report_backup_progress(&step);
+	/* GCs do not wait for a verification: a backup that was deleted meanwhile may have lost its chunks. */
+	if (repo_read_manifest(v->repo, domain_uuid, time_ms, &still, NULL) != -ENOENT)
+		job_report_backup_progress(&step);
+	gantry__backup__free_unpacked(still, NULL);
 	for (size_t i = 0; i < v->n_damage; i++)
 		free(v->damage[i]);
 	free(TAKE_PTR(v->damage));

@@ -61,9 +61,15 @@ static int delete_backup(const Gantry__BackupJob *job, struct repo *repo, Gantry
 
 static int run_repo_gc(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
 {
+	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
 	uint64_t waiting;
+	int rc = repo_gc(repo, &last->freed_bytes, &waiting, err);
 
-	return repo_gc(repo, &last->freed_bytes, &waiting, err);
+	step.damage = &(char *){err->text};
+	step.n_damage = 1;
+	if (rc == -EBADMSG)
+		job_report_backup_progress(&step);
+	return rc;
 }
 
 static const struct {
@@ -75,7 +81,7 @@ static const struct {
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_LIST] = {list_backups},
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW] = {show_backup_manifest},
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_DELETE] = {delete_backup},
-	[GANTRY__BACKUP_VERB__BACKUP_VERB_VERIFY] = {backup_verify, repo_session_begin_read},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_VERIFY] = {backup_verify, repo_session_begin_unregistered},
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_GC] = {run_repo_gc},
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_SERVE] = {backup_serve_over_nbd}, /* the plugin begins a run of its own */
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_FILES] = {backup_browse_files},   /* so do the plugins here */
@@ -102,6 +108,8 @@ static int run_repository_job(const Gantry__BackupJob *job, Gantry__BackupStep *
 		if (verbs[job->verb].begin)
 			repo_session_end(repo, NULL);
 	}
+	if (!rc)
+		repo_get_space(repo, &last->capacity_bytes, &last->free_bytes);
 	repo_close(repo);
 	return rc;
 }

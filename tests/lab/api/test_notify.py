@@ -156,6 +156,7 @@ def test_mail_outage_queues_notification_and_alerts_webhook(cluster, servers):
     cluster.lab.exec("hostA", ["rm", "-r", "/run/backups"])
     (servers.directory / "mail-down").touch()
     assert cluster.ctl("backup", "create", "web1", check=False).returncode != 0
+    cluster.ctl("repo", "delete", "nas")  # or it would be a finding of its own
     cluster.ctl("cluster", "set", "notify-after=1")
     wait_until("the chat hears of it", lambda: any("notification ops" in h["body"] for h in servers.hooks()), 90)
     assert re.search(r"FAILING since .*451 4.3.0 the\s+disk\s+is\s+full", cluster.ctl("notify", "list").stdout, re.S)

@@ -383,10 +383,12 @@ def test_repo_sync_is_incremental_and_self_contained(world, far):
 
 
 def test_backup_sync_target_applies_retention_and_keeps_backups_lost_at_source(world, far):
+    task_ids = iter(range(1, 10))
+
     def backup(time_ms, plan):
         with world.exported() as source:
             job = world.job(source, time_ms)
-            job["backup"]["plan"] = plan
+            job["backup"] |= {"plan": plan, "sequence": next(task_ids)}
             world.run("CREATE", **job)
 
     def copied():
@@ -406,6 +408,16 @@ def test_backup_sync_target_applies_retention_and_keeps_backups_lost_at_source(w
     assert copied() == [FIRST - 1, SECOND, THIRD]
     far.world.run("GC")
     assert not [step for step in far.world.run("VERIFY") if "damage" in step]
+
+
+def test_later_backup_supersedes_one_with_higher_task_id_and_time(world, far):
+    for time_ms, task_id in (SECOND, 7), (FIRST, 3):
+        with world.exported() as source:
+            job = world.job(source, time_ms)
+            job["backup"] |= {"plan": "daily", "sequence": task_id}
+            world.run("CREATE", **job)
+    far.sync(plans=[{"name": "daily", "keep": {"last": 1}}])
+    assert far.world.listed() == [FIRST]
 
 
 def test_repo_sync_skips_backups_of_other_clusters(world, far):

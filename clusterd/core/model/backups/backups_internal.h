@@ -18,6 +18,11 @@ Gantry__Task *model_repository_sync_task(const struct model *m, const char *name
 int model__repository_sync_cancel(struct model_apply *a, Gantry__Task *task);
 void model__repository_sync_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 
+/* ---- model_repository_status.c */
+/* Returns the report of a job, which then needs each of its steps, and its error if it fails. Owner: caller. */
+Gantry__CmdRepositoryReport *model_repository_report_new(const Gantry__BackupJob *job);
+void model_repository_report_add_step(Gantry__CmdRepositoryReport *report, const Gantry__BackupStep *step);
+
 /* ---- model_backup_plans.c */
 /* Returns the backup plan of this name, or NULL. */
 Gantry__BackupPlan *model_backup_plan(const struct model *m, const char *name);
@@ -46,6 +51,20 @@ int model_restore_test_plan(const struct model *m, const Gantry__Backup *b, cons
 /* ---- model_domain_backup.c */
 /* Returns the domain's record of the backups that this plan ("": users) has made in this repository, or NULL. */
 Gantry__BackupRecord *model_domain_backup_status(const Gantry__Domain *d, const char *repository, const char *plan);
+/* Returns whether a plan's run for this moment has to begin: for the first time, or again after a failure and its
+ * back-off. r: NULL if the plan has never run. */
+bool model_backup_run_is_due(const Gantry__BackupRecord *r, uint64_t moment_ms, uint64_t now_ms);
+/* Lets the leader list and prune the domain's backups in this repository again. d may be NULL. */
+static inline void model__recount_backups(const Gantry__Domain *d, const char *repository)
+{
+	for (size_t i = 0; d && i < d->n_backups; i++)
+		if (model_str_equal(d->backups[i]->repository, repository))
+			d->backups[i]->counted = false;
+}
+/* Returns a record that waits for that, or NULL. The search begins after the domain at *position and wraps around; it
+ * sets *position to the record's domain. */
+const Gantry__BackupRecord *model_next_uncounted_backups(const struct model *m, const char *repository,
+							 size_t *position);
 /* Returns the backup that the domain's host should make now, or NULL. */
 Gantry__Task *model__pending_backup_task(const struct model *m, const Gantry__Domain *d);
 /* Returns whether a volume is being restored from this backup, which must not be deleted until then. uuid NULL: from

@@ -6,6 +6,9 @@
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
+#include "lib/cluster/repository_kind.h"
+#include "lib/cluster/wall_time.h"
+#include "lib/base/cleanup.h"
 
 /* ---- records ---------------------------------------------------------------- */
 
@@ -34,7 +37,17 @@ static Gantry__BackupRecord *ensure_domain_backup_status(Gantry__Domain *d, cons
 
 /* ---- start ------------------------------------------------------------------ */
 
-/* Only the leader starts the runs of plans, each once. */
+bool model_backup_run_is_due(const Gantry__BackupRecord *r, uint64_t moment_ms, uint64_t now_ms)
+{
+	static const uint64_t back_off_minutes[] = {1, 5, 20, 60, 180};
+
+	if (!r || wall_time_or_never(r->planned_ms, now_ms) < moment_ms)
+		return true;
+	return r->planned_ms == moment_ms && r->failures && r->failures <= ARRAY_SIZE(back_off_minutes) &&
+	       wall_time_is_due(r->tried_ms, back_off_minutes[r->failures - 1] * 60000, now_ms);
+}
+
+/* Only the leader starts the runs of plans. */
 static int check_backup_plan_run(struct model_apply *a, const Gantry__CmdBackupCreate *c, const Gantry__Domain *d)
 {
 	const Gantry__BackupPlan *plan = model_backup_plan(a->m, c->plan);
@@ -44,7 +57,8 @@ static int check_backup_plan_run(struct model_apply *a, const Gantry__CmdBackupC
 		return 0;
 	if (!a->cmd->epoch)
 		return model__refuse(a, STATUS(PERMISSION), "only the cluster starts the runs of plans");
-	if (!plan || !model_str_equal(plan->repository, c->repository) || (r && r->planned_ms >= c->planned_ms))
+	if (!plan || !model_str_equal(plan->repository, c->repository) ||
+	    !model_backup_run_is_due(r, c->planned_ms, a->cmd->time_ms))
 		return model__refuse(a, STATUS(RETRY), "domain '%s': this run of plan '%s' is out of date",
 				     d->spec->name, c->plan);
 	return 0;
@@ -77,8 +91,13 @@ int model__backup_create(struct model_apply *a, const Gantry__CmdBackupCreate *c
 	pb_set_string(&task->repository, r->name);
 	pb_set_string(&task->plan, c->plan);
 	task->bandwidth_bytes_per_s = SETTING(a->s, BACKUP_BANDWIDTH) / SETTING(a->s, BACKUP_PER_HOST);
-	if (*c->plan)
-		ensure_domain_backup_status(d, task)->planned_ms = c->planned_ms;
+	if (*c->plan) {
+		Gantry__BackupRecord *record = ensure_domain_backup_status(d, task);
+
+		if (record->planned_ms != c->planned_ms)
+			record->failures = 0;
+		record->planned_ms = c->planned_ms;
+	}
 	model__log_event(a, INFO, "domain", d->spec->name, "backup-started", "task %llu backs up %s to %s",
 			 (unsigned long long)task->id, d->spec->name, r->name);
 	return 0;
@@ -104,8 +123,12 @@ int model__backup_report(struct model_apply *a, const Gantry__CmdBackupReport *c
 		return model__refuse(a, STATUS(RETRY), "task %llu: %s makes no backup by it (any more)",
 				     (unsigned long long)c->task_id, c->host);
 	if (!c->ok) {
+		Gantry__RepositoryStatus *status = model_backup_repository(a->m, task->repository)->status;
 		bool on_disks = task->on_disks;
 
+		if (status)
+			status->last_probe_ms = 0; /* it may be full or down */
+		model__mark_host_dirty(a);
 		model__task_end(a, task, TASK(FAILED), WHY_TEXT(a, c->reason));
 		if (on_disks)
 			model__stop_domain_after_disk_task(a, d);
@@ -113,6 +136,8 @@ int model__backup_report(struct model_apply *a, const Gantry__CmdBackupReport *c
 	}
 	r = ensure_domain_backup_status(d, task);
 	r->good_ms = c->time_ms;
+	r->sequence = c->sequence;
+	r->failures = 0;
 	r->tried_ms = a->cmd->time_ms;
 	r->kept++;
 	r->counted = false;
@@ -168,6 +193,7 @@ void model__on_backup_task_ended(struct model_apply *a, Gantry__Task *task, Gant
 		return;
 	r = ensure_domain_backup_status(d, task);
 	r->tried_ms = a->cmd->time_ms;
+	r->failures = task->state == TASK(FAILED) ? r->failures + 1 : 0;
 	KEEP_WHY(r, why);
 	/* The leader starts the plan's run again when the domain is free. */
 	if (why->reason && why->reason->codes[0] == REASON(BACKUP_PREEMPTED))
@@ -176,14 +202,20 @@ void model__on_backup_task_ended(struct model_apply *a, Gantry__Task *task, Gant
 
 /* ---- counting ------------------------------------------------------------------ */
 
-int model__backup_deleted(struct model_apply *a, const Gantry__CmdBackupDeleted *c)
+const Gantry__BackupRecord *model_next_uncounted_backups(const struct model *m, const char *repository,
+							 size_t *position)
 {
-	const Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
+	for (size_t i = 0; i < m->state->n_domains; i++) {
+		const Gantry__Domain *d;
 
-	for (size_t i = 0; d && i < d->n_backups; i++)
-		if (model_str_equal(d->backups[i]->repository, c->repository))
-			d->backups[i]->counted = false;
-	return 0;
+		*position = (*position + 1) % m->state->n_domains;
+		d = m->state->domains[*position];
+		for (size_t k = 0; k < d->n_backups; k++)
+			if (!d->backups[k]->counted && d->backups[k]->kept &&
+			    model_str_equal(d->backups[k]->repository, repository))
+				return d->backups[k];
+	}
+	return NULL;
 }
 
 int model__backup_counted(struct model_apply *a, const Gantry__CmdBackupCounted *c)
@@ -191,9 +223,13 @@ int model__backup_counted(struct model_apply *a, const Gantry__CmdBackupCounted 
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
 	Gantry__BackupRecord *r = d ? model_domain_backup_status(d, c->repository, c->plan) : NULL;
 
-	if (!r || r->good_ms != c->seen_ms)
+	if (!r || r->good_ms != c->seen_ms ||
+	    repository_backup_is_damaged(model_backup_repository(a->m, r->repository), c->uuid, c->good_ms))
 		return model__refuse(a, STATUS(RETRY), "there are other backups by now");
+	/* A stopped domain needs a new backup if its last one is gone or damaged. */
+	r->at_rest &= r->good_ms == c->good_ms;
 	r->good_ms = c->good_ms;
+	r->sequence = c->sequence;
 	r->kept = c->kept;
 	r->counted = true;
 	return 0;

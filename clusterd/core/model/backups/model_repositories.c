@@ -3,6 +3,7 @@
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/wall_time.h"
 
 Gantry__Repository *model_backup_repository(const struct model *m, const char *name)
 {
@@ -50,6 +51,16 @@ static void clear_repo_sync_config(Gantry__Repository *r)
 	r->sync = NULL;
 }
 
+/* Returns a copy of the fields that users set. */
+static Gantry__Repository *clone_repository_config(const Gantry__Repository *r)
+{
+	Gantry__Repository config = *r;
+
+	config.sync = NULL;
+	config.status = NULL;
+	return pb_clone(&config);
+}
+
 /* Its backups can be read with its key only. */
 static int update_backup_repository(struct model_apply *a, const Gantry__Repository *r, Gantry__Repository **old)
 {
@@ -61,9 +72,8 @@ static int update_backup_repository(struct model_apply *a, const Gantry__Reposit
 			"repository '%s': the key cannot be changed, because its backups are encrypted with "
 			"it; add another repository",
 			r->name);
-	changed = pb_clone(r);
-	changed->last_gc_ms = (*old)->last_gc_ms;
-	clear_repo_sync_config(changed);
+	changed = clone_repository_config(r);
+	changed->status = TAKE_PTR((*old)->status);
 	changed->sync = TAKE_PTR((*old)->sync);
 	if (!*r->id)
 		pb_set_string(&changed->id, (*old)->id);
@@ -77,6 +87,7 @@ static int update_backup_repository(struct model_apply *a, const Gantry__Reposit
 int model__repository_create(struct model_apply *a, const Gantry__CmdRepositoryCreate *c)
 {
 	const Gantry__Repository *r = c->repository, *old;
+	Gantry__RepositoryStatus *status;
 	struct err err = {0};
 	size_t at = 0;
 	int rc;
@@ -102,9 +113,9 @@ int model__repository_create(struct model_apply *a, const Gantry__CmdRepositoryC
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "repository '%s': there are %d repositories already, the most there can be",
 				     r->name, LIMIT_REPOSITORIES);
-	PB_INSERT(a->s, repositories, at, pb_clone(r));
-	a->s->repositories[at]->last_gc_ms = a->cmd->time_ms;
-	clear_repo_sync_config(a->s->repositories[at]);
+	PB_INSERT(a->s, repositories, at, clone_repository_config(r));
+	status = a->s->repositories[at]->status = PB_NEW(Gantry__RepositoryStatus, gantry__repository_status__init);
+	status->last_probe_ms = status->last_gc_ms = status->last_verify_ms = a->cmd->time_ms;
 	model__log_event(a, INFO, "repository", r->name, "repository-added", "repository %s (%s) was added", r->name,
 			 r->url);
 	return 0;
@@ -169,16 +180,6 @@ int model__repository_delete(struct model_apply *a, const Gantry__CmdRepositoryD
 	while (a->s->repositories[at] != r)
 		at++;
 	PB_REMOVE(a->s, repositories, at);
-	return 0;
-}
-
-int model__repository_gc_started(struct model_apply *a, const Gantry__CmdRepositoryGcStarted *c)
-{
-	Gantry__Repository *r = model_backup_repository(a->m, c->name);
-
-	if (!r)
-		return model__refuse(a, STATUS(NO_SUCH), "no repository '%s'; see 'clusterctl repo list'", c->name);
-	r->last_gc_ms = a->cmd->time_ms;
 	return 0;
 }
 
@@ -307,7 +308,7 @@ int model__repository_synced(struct model_apply *a, const Gantry__CmdRepositoryS
 				 "repository %s could not be synced to %s: %s", r->name, c->into, c->reason);
 	r->sync->tried_ms = a->cmd->time_ms;
 	pb_set_string(&r->sync->reason, c->reason);
-	if (!*c->reason && c->begun_ms > r->sync->good_ms)
+	if (!*c->reason && c->begun_ms > wall_time_or_never(r->sync->good_ms, a->cmd->time_ms))
 		r->sync->good_ms = c->begun_ms;
 	return 0;
 }

@@ -5,6 +5,7 @@
 #include "clusterd/core/model/migrations/peers.h"
 
 #define EPOCHS_SKIPPED 1000000 /* more than the cluster had after the backup */
+#define TASKS_SKIPPED 10000000 /* likewise: their IDs order the backups of domains */
 #define RESTORE_REASON "the cluster begins again out of a backup"
 
 static int abort_rolling_maint_on_restore(struct model *m, uint64_t time_ms, struct err *err)
@@ -96,6 +97,7 @@ int model_restore_cluster(struct model *m, const char *name, const char *address
 	int rc = abort_rolling_maint_on_restore(m, time_ms, err);
 
 	m->state->applied_epoch += EPOCHS_SKIPPED;
+	m->state->next_task_id += TASKS_SKIPPED;
 	if (rc == 0)
 		rc = abandon_hosts_on_cluster_restore(m, node_id, time_ms, err);
 	if (rc == 0)

@@ -56,9 +56,7 @@ int model__live_restore_report(struct model_apply *a, Gantry__Volume *v, const G
 	model__log_event(a, INFO, "volume", v->name, "volume-filled", "%s/%s is completely restored from %s", v->pool,
 			 v->name, v->backup->repository);
 	/* Plans may delete the backup now. */
-	d = model_domain_by_uuid(a->m, v->backup->domain_uuid);
-	for (size_t i = 0; d && i < d->n_backups; i++)
-		d->backups[i]->counted &= !model_str_equal(d->backups[i]->repository, v->backup->repository);
+	model__recount_backups(model_domain_by_uuid(a->m, v->backup->domain_uuid), v->backup->repository);
 	gantry__backup_part__free_unpacked(v->backup, NULL);
 	v->backup = NULL;
 	v->fill_task = 0;

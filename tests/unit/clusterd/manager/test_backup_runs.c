@@ -123,9 +123,9 @@ static void test_backup_plan_runs_once_per_domain_and_scheduled_time(void **stat
 	f.time_ms = MIDNIGHT + 2 * HOUR - 3000;
 	lead(&f, 1);
 	assert_int_equal(count(&f, NULL, false), 0);
-	/* Two at a time, under several leaders, whether they succeed or not. */
+	/* Two at a time, under several leaders, whether they succeed or not. Retries come later. */
 	for (unsigned i = 0; i < 5; i++) {
-		lead(&f, 20);
+		lead(&f, 10);
 		assert_in_range(count(&f, NULL, true), 0, 2);
 		end_all(&f, i % 2);
 	}
@@ -528,6 +528,88 @@ static void test_domain_cannot_be_renamed_to_selector(void **state)
 	fixture_end(&f);
 }
 
+static void test_failed_scheduled_backup_is_retried_with_back_off(void **state)
+{
+	static const unsigned minutes[] = {1, 5, 20};
+	struct fixture f;
+
+	start(&f);
+	add_domain(&f, 1, "hostA");
+	f.time_ms = MIDNIGHT + 2 * HOUR;
+	lead(&f, 3);
+	for (size_t i = 0; i < 3; i++) {
+		end_all(&f, false);
+		lead(&f, minutes[i] * 60 - 10);
+		assert_int_equal(count(&f, NULL, true), 0);
+		lead(&f, 20);
+		assert_int_equal(count(&f, NULL, true), 1);
+	}
+	end_all(&f, true);
+	f.time_ms += 4 * HOUR;
+	lead(&f, 3);
+	assert_int_equal(count(&f, NULL, false), 4);
+	fixture_end(&f);
+}
+
+static void test_plan_continues_after_clock_was_ahead(void **state)
+{
+	static const unsigned days[] = {0, 30, 1, 2};
+	struct fixture f;
+
+	start(&f);
+	add_domain(&f, 1, "hostA");
+	for (size_t i = 0; i < 4; i++) {
+		f.time_ms = MIDNIGHT + (days[i] * 24 + 2) * HOUR;
+		lead(&f, 3);
+		end_all(&f, true);
+		lead(&f, 3);
+		assert_int_equal(count(&f, NULL, false), i + 1);
+	}
+	fixture_end(&f);
+}
+
+static void test_repository_condition_lasts_until_its_own_job_succeeds(void **state)
+{
+	const Gantry__RepositoryStatus *status;
+	struct fixture f;
+	size_t events;
+
+	start(&f);
+	status = f.m.state->repositories[0]->status;
+	events = f.m.state->n_events;
+	fixture_ok(&f, "{'repository_report': {'name': 'nas', 'verb': 'gc', 'error': 'first'}}");
+	f.time_ms += HOUR;
+	fixture_ok(&f, "{'repository_report': {'name': 'nas', 'verb': 'gc', 'error': 'second'}}");
+	fixture_ok(&f, "{'repository_report': {'name': 'nas', 'verb': 'probe'}}");
+	assert_int_equal(status->n_conditions, 1);
+	assert_string_equal(status->conditions[0]->message, "second");
+	assert_true(status->conditions[0]->since_ms <= f.time_ms - HOUR);
+	fixture_ok(&f, "{'repository_report': {'name': 'nas', 'verb': 'gc'}}");
+	assert_int_equal(status->n_conditions, 0);
+	assert_int_equal(f.m.state->n_events, events + 2);
+	fixture_end(&f);
+}
+
+static void test_verifying_one_backup_keeps_damage_of_others(void **state)
+{
+	const Gantry__RepositoryStatus *status;
+	struct fixture f;
+
+	start(&f);
+	status = f.m.state->repositories[0]->status;
+	fixture_ok(&f, "{'repository_report': {'name': 'nas', 'verb': 'verify', 'damaged': [{'domain_uuid': '" SUBJECT
+		       "01', 'time_ms': 1}, {'domain_uuid': '" SUBJECT "01', 'time_ms': 2}]}}");
+	fixture_ok(&f, "{'repository_report': {'name': 'nas', 'verb': 'verify', 'domain_uuid': '" SUBJECT "02'}}");
+	fixture_ok(&f, "{'repository_report': {'name': 'nas', 'verb': 'verify', 'time_ms': 1, 'domain_uuid': '" SUBJECT
+		       "01'}}");
+	assert_int_equal(status->n_damaged, 1);
+	assert_int_equal(status->n_conditions, 1);
+	fixture_ok(&f, "{'repository_report': {'name': 'nas', 'verb': 'delete', 'time_ms': 2, 'domain_uuid': '" SUBJECT
+		       "01'}}");
+	assert_int_equal(status->n_conditions, 0);
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
@@ -547,6 +629,10 @@ int main(void)
 		cmocka_unit_test(test_only_leader_may_start_restore_test_and_only_without_network),
 		cmocka_unit_test(test_restore_test_does_not_use_ha_reserve),
 		cmocka_unit_test(test_domain_cannot_be_renamed_to_selector),
+		cmocka_unit_test(test_failed_scheduled_backup_is_retried_with_back_off),
+		cmocka_unit_test(test_plan_continues_after_clock_was_ahead),
+		cmocka_unit_test(test_repository_condition_lasts_until_its_own_job_succeeds),
+		cmocka_unit_test(test_verifying_one_backup_keeps_damage_of_others),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -287,7 +287,7 @@ static void test_backup_repository_url_can_change_but_encryption_key_cannot(void
 		   "'}}}");
 	r = f.m.state->repositories[0];
 	assert_string_equal(r->url, "dir:/new");
-	assert_true(r->last_gc_ms > 0);
+	assert_true(r->status->last_gc_ms > 0);
 	fixture_ok(&f, "{'repository_create': {'change': true, 'repository': {'name': 'nas', 'url': 'dir:/newer'}}}");
 	assert_string_equal(f.m.state->repositories[0]->id, WEB);
 	fixture_refused(

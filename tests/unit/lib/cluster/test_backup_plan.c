@@ -57,8 +57,7 @@ static void test_backup_schedule_computes_run_times(void **state)
 /* Backups every `step_ms`, the newest one at `last_ms`. Returns the ages of those that are kept, in steps. */
 static char *kept(const char *rules, uint64_t last_ms, uint64_t step_ms, size_t n)
 {
-	_cleanup_free_ uint64_t *times = mem_alloc(n * sizeof(*times));
-	_cleanup_free_ bool *keeps = mem_alloc(n);
+	_cleanup_free_ struct backup_entry *list = mem_alloc(n * sizeof(*list));
 	Gantry__BackupKeep *keep = NULL;
 	struct buf out = {0};
 	struct err err;
@@ -67,10 +66,10 @@ static char *kept(const char *rules, uint64_t last_ms, uint64_t step_ms, size_t 
 	if (rules && backup_retention_parse(rules, &keep, &err) < 0)
 		fail_msg("%s", err.text);
 	for (size_t i = 0; i < n; i++)
-		times[i] = last_ms - i * step_ms;
-	backup_plan_mark_retained(keep, times, n, 0, keeps);
+		list[i].time_ms = last_ms - i * step_ms;
+	backup_plan_mark_retained(keep, list, n, NULL);
 	for (size_t i = 0; i < n; i++)
-		if (keeps[i])
+		if (list[i].retained)
 			buf_printf(&out, "%s%zu", out.len ? " " : "", i);
 	text = str_dup(buf_str(&out));
 	buf_free(&out);
@@ -267,6 +266,29 @@ static void test_daily_plan_runs_once_a_day_across_daylight_saving(void **state)
 	}
 }
 
+static void test_misdated_backup_takes_one_retention_slot(void **state)
+{
+	const Gantry__BackupKeep keep = {.yearly = 3};
+	struct backup_entry list[] = {
+		{1, TUESDAY - 365 * DAY}, {2, TUESDAY}, {3, TUESDAY + 30 * DAY}, {4, TUESDAY + DAY}};
+
+	qsort(list, ARRAY_SIZE(list), sizeof(*list), backup_entry_compare);
+	backup_plan_mark_retained(&keep, list, ARRAY_SIZE(list), NULL);
+	assert_int_equal(list[0].sequence, 4);
+	for (size_t i = 0; i < ARRAY_SIZE(list); i++)
+		assert_int_equal(list[i].retained, list[i].sequence != 2);
+}
+
+static void test_damaged_backup_does_not_displace_good_one(void **state)
+{
+	const Gantry__BackupKeep keep = {.last = 1};
+	struct backup_entry list[] = {{4, 4 * DAY, true}, {3, 3 * DAY}, {2, 2 * DAY, true}, {1, DAY}};
+
+	backup_plan_mark_retained(&keep, list, ARRAY_SIZE(list), NULL);
+	for (size_t i = 0; i < ARRAY_SIZE(list); i++)
+		assert_int_equal(list[i].retained, i < 2);
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
@@ -277,6 +299,8 @@ int main(void)
 		cmocka_unit_test(test_longest_gap_between_scheduled_backups_is_computed),
 		cmocka_unit_test(test_retention_is_checked_against_object_lock_period),
 		cmocka_unit_test(test_daily_plan_runs_once_a_day_across_daylight_saving),
+		cmocka_unit_test(test_misdated_backup_takes_one_retention_slot),
+		cmocka_unit_test(test_damaged_backup_does_not_displace_good_one),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -41,6 +41,8 @@ static const struct {
 	{"backup-start-within", "90m", "5400s", "59", "a time such as 90s, 30m or 2h, from 1 min 0 s to 7 d 0 h"},
 	{"backup-bandwidth", "50M", "50M", "5K", "a rate such as 100M, at least 1M, or 0"},
 	{"time-zone", "Europe/Berlin", "Europe/Berlin", "+01:00", "a time zone such as Europe/Berlin or UTC"},
+	{"backup-verify-every", "7d", "604800s", "5m",
+	 "a time such as 90s, 30m or 2h, from 1 h 0 min to 366 d 0 h, or never"},
 	{"notify-after", "5m", "300s", "0", "a time such as 90s, 30m or 2h, from 1.0 s to 1 d 0 h"},
 	{"balance-warmup", "1m", "60s", "11m", "a time such as 90s, 30m or 2h, from 5.0 s to 10 min 0 s"},
 	{"replica-timeout", "2h", "7200s", "29", "a time such as 90s, 30m or 2h, from 30.0 s to 7 d 0 h"},

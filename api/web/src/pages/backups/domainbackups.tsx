@@ -32,6 +32,7 @@ function Row({ domain, backup, restore, changed }: RowProps) {
       </th>
       <td class="muted">{backup.plan ? `plan ${backup.plan}` : "manual"}</td>
       <td class="muted">{backup.repository}</td>
+      <td class="muted">{backup.cluster_name && `cluster ${backup.cluster_name}`}</td>
       <td class="muted">{backup.damage ?? `${bytes(size)}, ${bytes(backup.stored_bytes)} new`}</td>
       <td class="actions">
         <Button

@@ -5,7 +5,7 @@ import { pathOf, post, Problem } from "../../api/api";
 import { newKey, PLACES, repositoryCommand, repositoryOf, secondsOf, TIME_PATTERN, timeText } from "./backups";
 import type { RepositoryDraft } from "./backups";
 import { DialogButton } from "../../components/form";
-import { duration } from "../../components/format";
+import { bytes, duration } from "../../components/format";
 import { act, Button, Command, Dialog, Refusal } from "../../components/parts";
 import { DeletedDomains } from "./restore";
 import { may, mayInAPool } from "../../api/rights";
@@ -233,6 +233,12 @@ export function Repositories({ list }: { list: Repository[] }) {
               <td class="muted">
                 {repository.url}
                 {repository.lock_days > 0 && `, backups are locked for ${repository.lock_days} days`}
+                {!!repository.status?.capacity_bytes && `, ${bytes(repository.status.free_bytes)} free`}
+                {repository.status?.conditions.map(({ type, message }) => (
+                  <p key={type} class="refused">
+                    {message}
+                  </p>
+                ))}
               </td>
               <td class={repository.sync?.reason ? "refused" : "muted"}>
                 {syncText(repository)}

@@ -154,6 +154,7 @@ export function DeletedDomains({ repository, onClose }: { repository: string; on
     <tr key={backup.domain_uuid + backup.time_ms}>
       <th scope="row">{text}</th>
       <td class="muted">{domain ? (backup.damage ?? "") : clock(backup.time_ms)}</td>
+      <td class="muted">{backup.cluster_name && `cluster ${backup.cluster_name}`}</td>
       <td class="actions">
         <Button
           disabled={!!domain && !!backup.damage}

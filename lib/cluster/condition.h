@@ -1,0 +1,19 @@
+/* Conditions: the lasting faults of the cluster's objects, as in the status of Kubernetes objects. The model sets them
+ * (model__condition_set()); findings, notifications and metrics are derived from them. Pure. */
+#pragma once
+
+#include "proto/model.pb-c.h"
+
+#define CONDITION(x) GANTRY__CONDITION_TYPE__CONDITION_TYPE_##x
+
+struct condition_kind {
+	const char *name;   /* the kind of its events and findings; stable */
+	const char *object; /* the kind of object that has it: "repository" */
+	Gantry__EventSeverity severity;
+	const char *remedy;
+};
+/* Never NULL, also for a type of a newer release. */
+const struct condition_kind *condition_kind_of(Gantry__ConditionType type);
+/* Calls visit() for each condition of each object. name: the object's. */
+void condition_for_each(const Gantry__ClusterModel *m,
+			void (*visit)(void *data, const char *name, const Gantry__Condition *c), void *data);

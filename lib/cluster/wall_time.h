@@ -1,0 +1,25 @@
+/* Times that were read from a wall clock, which may have been wrong. All are milliseconds since 1970. Pure. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define WALL_TIME_SKEW_MS 600000 /* up to this, a time in the future is taken for the difference between two hosts */
+
+/* Returns whether one of the two clocks was wrong. */
+static inline bool wall_time_is_future(uint64_t time_ms, uint64_t now_ms)
+{
+	return time_ms > now_ms + WALL_TIME_SKEW_MS;
+}
+
+/* Returns when something was done last, or 0 (never) if that is in the future: it must not put off the next time. */
+static inline uint64_t wall_time_or_never(uint64_t time_ms, uint64_t now_ms)
+{
+	return wall_time_is_future(time_ms, now_ms) ? 0 : time_ms;
+}
+
+/* Returns whether periodic work that was done at last_ms is due again. */
+static inline bool wall_time_is_due(uint64_t last_ms, uint64_t interval_ms, uint64_t now_ms)
+{
+	return wall_time_or_never(last_ms, now_ms) + interval_ms <= now_ms;
+}
