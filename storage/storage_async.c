@@ -223,6 +223,11 @@ int storage__pool_ref(struct storage *st, const char *name, struct pool_handle *
 	return 0;
 }
 
+const Gantry__Pool *storage__pool_spec(const struct pool_handle *pool)
+{
+	return pool->pool;
+}
+
 const struct pool_driver *storage__pool_driver(const struct pool_handle *h)
 {
 	return pool_driver(h->pool);

@@ -102,30 +102,31 @@ int storage_activate_incoming_volumes(struct storage *st, const Gantry__DomainSp
 /* Returns what QEMU opens for the disk. -ENOENT: the pool is unknown; -EINVAL: the volume's name is invalid; -ENOTSUP:
  * its format is neither raw nor qcow2, or a script provides the disk. Owner: caller. */
 int storage_disk_uri(struct storage *st, const Gantry__Disk *disk, char **ret, struct err *err);
-/* Creates a small file beside the volumes of the pool, unless it exists: as a copy of the file `like` if that exists
- * and has `len` bytes (NULL: none), else with this content (copied). -ENOENT: the pool is unknown; -ETIMEDOUT: too many
- * operations wait for it. */
-int storage_file_create_if_missing(struct storage *st, const char *pool, const char *name, const char *like,
-				   const void *content, size_t len, storage_cb cb, void *data, struct err *err);
-/* Creates such a file for a domain that does not run, and replaces what has its name. Fails like
- * storage_file_create_if_missing(). */
-int storage_file_put(struct storage *st, const char *pool, const char *name, const void *content, size_t len,
-		     storage_cb cb, void *data, struct err *err);
-typedef void (*storage_read_cb)(void *data, int rc, const struct buf *content, const struct err *err);
-/* Reads such a file of `len` bytes; a firmware store may have its shorter length. in_use: QEMU has it open on this
- * host. Fails like storage_file_create_if_missing(). cb borrows the content, or gets -ENOENT if there is no such file,
- * and -EBADMSG or -EFBIG if it has another length. */
-int storage_file_read(struct storage *st, const char *pool, const char *name, size_t len, bool in_use,
-		      storage_read_cb cb, void *data, struct err *err);
+/* A small file beside the volumes of a pool: a firmware store. */
 struct storage_file {
 	const char *pool, *name;
-	bool in_use; /* QEMU has it open on this host without writing; of a copy: QEMU will open it */
+	bool in_use; /* QEMU has it open on this host without writing; of one that is written: QEMU will open it */
+	const char *volume; /* if the pool is replicated, the file is in this volume's NVRAM slots; NULL: it is not */
 };
-/* Copies such a file, and replaces what has the copy's name. Fails like storage_file_read(). */
-int storage_file_copy(struct storage *st, const struct storage_file *from, const struct storage_file *to, size_t len,
-		      storage_cb cb, void *data, struct err *err);
+/* Creates the file unless it exists: from the first `len` bytes of the file `like` if that exists (NULL: none), else
+ * with this content (copied). Without content cb gets -ENOENT instead. -ENOENT: the pool is unknown; -ETIMEDOUT: too
+ * many operations wait for it. */
+int storage_file_create_if_missing(struct storage *st, const struct storage_file *file, const char *like,
+				   const void *content, size_t len, storage_cb cb, void *data, struct err *err);
+/* Creates the file, and replaces what has its name; len 0 frees an NVRAM slot. Fails like
+ * storage_file_create_if_missing(). */
+int storage_file_put(struct storage *st, const struct storage_file *file, const void *content, size_t len,
+		     storage_cb cb, void *data, struct err *err);
+typedef void (*storage_read_cb)(void *data, int rc, const struct buf *content, const struct err *err);
+/* Reads a firmware store. Fails like storage_file_create_if_missing(). cb borrows the content, or gets -ENOENT if there
+ * is no such file, and -EBADMSG or -EFBIG if its length is invalid. */
+int storage_file_read(struct storage *st, const struct storage_file *file, storage_read_cb cb, void *data,
+		      struct err *err);
+/* Copies a firmware store, and replaces what has the copy's name. Fails like storage_file_read(). */
+int storage_file_copy(struct storage *st, const struct storage_file *from, const struct storage_file *to, storage_cb cb,
+		      void *data, struct err *err);
 /* Returns what QEMU opens for it; NULL: no such pool. Owner: caller. */
-char *storage_file_uri(const struct storage *st, const char *pool, const char *name);
+char *storage_file_uri(const struct storage *st, const struct storage_file *file);
 /* Calls one of the verbs of volume.h for a volume of these pools: storage_volume_run_op(st, volume_delete, volume,
  * ...). -ENOENT: the pool is unknown; otherwise the errors of verb(). */
 int storage_volume_run_op(struct storage *st, volume_verb *verb, Gantry__Volume *volume, storage_cb cb, void *data,

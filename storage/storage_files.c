@@ -9,258 +9,252 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/pb/pb.h"
 #include "storage/driver.h"
 #include "storage/lease.h"
+#include "storage/replica_volume.h"
 #include "storage/storage_internal.h"
 
-struct file_write {
+/* A read or a write of one file. */
+struct file_request {
+	struct storage *storage;
 	struct pool_handle *pool;
-	char *like;
-	void *content;
-	size_t len;
-	storage_cb cb;
-	void *data;
-};
-
-/* The file gets its name when it is complete. What a killed agent left is replaced. in_use: the domain's leases were
- * taken before the file existed, so its lock is taken here. */
-static int write_pool_file_atomically(struct pool_fs *fs, struct storage_op *op, const void *content, size_t len,
-				      bool in_use)
-{
-	_cleanup_free_ char *half = str_printf("%s.new", op->text);
-	int rc;
-
-	pool_fs_remove_file(fs, half, NULL);
-	rc = pool_fs_create_file(fs, half, content, len, &op->err);
-	if (rc == 0)
-		rc = pool_fs_rename(fs, half, op->text, &op->err);
-	if (rc < 0 || !in_use)
-		return rc;
-	return fs->driver->locks->take(
-		fs,
-		&(struct volume_lock){.id = &(struct lease_id){.volume = op->text}, .file = op->text, .beside = true},
-		&op->err);
-}
-
-static int ensure_pool_file_in_thread(struct pool_fs *fs, struct storage_op *op)
-{
-	const struct file_write *p = op->data;
-	struct buf copied = {0};
-	uint64_t size;
-	int rc = pool_fs_file_exists(fs, op->text, &size, &op->err);
-
-	if (rc != -ENOENT)
-		return rc;
-	if (p->like && pool_fs_read(fs, p->like, p->len, &copied, NULL) == 0 && copied.len == p->len)
-		rc = write_pool_file_atomically(fs, op, copied.data, copied.len, true);
-	else
-		rc = write_pool_file_atomically(fs, op, p->content, p->len, true);
-	buf_free(&copied);
-	return rc;
-}
-
-static int write_pool_file_in_thread(struct pool_fs *fs, struct storage_op *op)
-{
-	const struct file_write *p = op->data;
-
-	pool_fs_remove_file(fs, op->text, NULL);
-	return write_pool_file_atomically(fs, op, p->content, p->len, false);
-}
-
-static void free_pool_file_write_request(struct file_write *p)
-{
-	storage__pool_unref(p->pool);
-	free(p->like);
-	free(p->content);
-	free(p);
-}
-
-static void on_pool_file_written(struct storage_op *op)
-{
-	struct file_write *p = op->data;
-
-	p->cb(p->data, op->rc, op->rc < 0 ? &op->err : NULL);
-	free_pool_file_write_request(p);
-}
-
-static int queue_pool_file_write(struct storage *st, storage_work work, const char *pool, const char *name,
-				 const char *like, const void *content, size_t len, storage_cb cb, void *data,
-				 struct err *err)
-{
-	struct file_write *p = mem_alloc(sizeof(*p));
-	struct storage_op *op;
-	int rc = storage__pool_ref(st, pool, &p->pool, err);
-
-	if (rc == 0) {
-		p->like = like ? str_dup(like) : NULL;
-		p->content = mem_dup(content, len);
-		p->len = len;
-		p->cb = cb;
-		p->data = data;
-		op = storage__op_new(work, on_pool_file_written, p);
-		op->text = str_dup(name);
-		rc = storage__enqueue_op(p->pool, op, err);
-	}
-	if (rc < 0)
-		free_pool_file_write_request(p);
-	return rc;
-}
-
-int storage_file_create_if_missing(struct storage *st, const char *pool, const char *name, const char *like,
-				   const void *content, size_t len, storage_cb cb, void *data, struct err *err)
-{
-	return queue_pool_file_write(st, ensure_pool_file_in_thread, pool, name, like, content, len, cb, data, err);
-}
-
-int storage_file_put(struct storage *st, const char *pool, const char *name, const void *content, size_t len,
-		     storage_cb cb, void *data, struct err *err)
-{
-	return queue_pool_file_write(st, write_pool_file_in_thread, pool, name, NULL, content, len, cb, data, err);
-}
-
-char *storage_file_uri(const struct storage *st, const char *pool, const char *name)
-{
-	const Gantry__Pool *p = storage_find_pool(st, pool);
-
-	return p ? pool_driver(p)->volumes->address(p, name) : NULL;
-}
-
-/* ---- read, or copied to another pool ---- */
-
-struct copy {
-	struct pool_handle *from, *to;
-	storage_read_cb read; /* without `to` */
-	char *to_name;
-	bool in_use; /* the copy is for a QEMU */
-	char *path;  /* its path, if QEMU has it open and it is in a directory of this host; else NULL */
-	size_t len;
+	char *name, *like;
+	bool in_use;
+	char *socket;	    /* of the NVRAM slots that have the file; NULL: the pool has it */
+	Gantry__Pool *spec; /* a copy for the thread pool */
 	struct buf content;
+	uv_work_t work;		   /* with socket */
+	struct file_request *then; /* writes what this one reads */
+	storage_read_cb read;
 	storage_cb cb;
 	void *data;
 };
 
-static void pool_file_copy_free(struct copy *c)
-{
-	storage__pool_unref(c->from);
-	storage__pool_unref(c->to);
-	buf_free(&c->content);
-	free(c->path);
-	free(c->to_name);
-	free(c);
-}
-
-static void finish_pool_file_copy(struct copy *c, int rc, const struct err *err)
-{
-	c->cb(c->data, rc, err);
-	pool_file_copy_free(c);
-}
+/* ---- in the thread pool; fs is NULL for NVRAM slots ---- */
 
 /* Does not use the pool's functions: they would deactivate the file for the whole host. */
-static int read_pool_file_in_use(const struct copy *c, struct buf *ret, struct err *err)
+static int read_file_at_path(const char *path, struct buf *ret, struct err *err)
 {
-	_cleanup_close_ int fd = open(c->path, O_RDONLY | O_CLOEXEC);
-	ssize_t n = fd < 0 ? -1 : pread(fd, buf_reserve(ret, c->len), c->len, 0);
+	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
+	ssize_t n = fd < 0 ? -1 : pread(fd, buf_reserve(ret, FIRMWARE_STORE_BYTES), FIRMWARE_STORE_BYTES, 0);
 
 	if (n < 0)
-		return err_set(err, errno, "%s: %s", c->path, strerror(errno));
+		return err_set(err, errno, "%s: %s", path, strerror(errno));
 	ret->len += (size_t)n;
 	return 0;
 }
 
-static int read_pool_file_copy_source(struct pool_fs *fs, struct storage_op *op)
+/* Before there were slots, a replicated pool had the file on one of its hosts. */
+static int read_file(struct pool_fs *fs, const struct file_request *r, const char *name, struct buf *ret,
+		     struct err *err)
 {
-	struct copy *c = op->data;
-	int rc = c->path ? read_pool_file_in_use(c, &c->content, &op->err)
-			 : pool_fs_read(fs, op->text, c->len, &c->content, &op->err);
+	_cleanup_free_ char *uri = pool_driver(r->spec)->volumes->address(r->spec, name);
+	int rc = fs ? -ENOENT : replica_volume_read_store(r->socket, name, ret, err);
 
-	return rc == 0 && c->content.len != c->len && !firmware_nvram_size_is_valid(c->content.len)
-		       ? err_set(&op->err, EBADMSG, "%s has %zu bytes instead of %zu", op->text, c->content.len, c->len)
-		       : rc;
-}
-
-static int write_pool_file_copy_target(struct pool_fs *fs, struct storage_op *op)
-{
-	const struct copy *c = op->data;
-
-	pool_fs_remove_file(fs, op->text, NULL);
-	return write_pool_file_atomically(fs, op, c->content.data, c->content.len, c->in_use);
-}
-
-static void on_pool_file_copy_written(struct storage_op *op)
-{
-	finish_pool_file_copy(op->data, op->rc, op->rc < 0 ? &op->err : NULL);
-}
-
-static int queue_pool_file_copy_op(struct copy *c, struct pool_handle *pool, storage_work work, storage_after after,
-				   const char *name, struct err *err)
-{
-	struct storage_op *op = storage__op_new(work, after, c);
-
-	op->text = str_dup(name);
-	return storage__enqueue_op(pool, op, err);
-}
-
-static void on_pool_file_copy_source_read(struct storage_op *op)
-{
-	struct copy *c = op->data;
-	int rc;
-
-	if (!c->to) {
-		c->read(c->data, op->rc, &c->content, op->rc < 0 ? &op->err : NULL);
-		pool_file_copy_free(c);
-		return;
-	}
-	rc = op->rc < 0 ? op->rc
-			: queue_pool_file_copy_op(c, c->to, write_pool_file_copy_target, on_pool_file_copy_written,
-						  c->to_name, &op->err);
-
-	if (rc < 0)
-		finish_pool_file_copy(c, rc, &op->err);
-}
-
-static struct copy *pool_file_copy_new(struct storage *st, const char *from, const char *name, size_t len, bool in_use)
-{
-	struct copy *c = mem_alloc(sizeof(*c));
-	char *uri = in_use ? storage_file_uri(st, from, name) : NULL;
-
-	if (uri && *uri == '/')
-		c->path = TAKE_PTR(uri);
-	free(uri);
-	c->len = len;
-	return c;
-}
-
-static int start_pool_file_copy(struct copy *c, const char *name, int rc, struct err *err)
-{
-	if (rc == 0)
-		rc = queue_pool_file_copy_op(c, c->from, read_pool_file_copy_source, on_pool_file_copy_source_read,
-					     name, err);
-	if (rc < 0)
-		pool_file_copy_free(c);
+	if (rc == -ENOENT)
+		rc = !fs || (r->in_use && name == r->name && *uri == '/')
+			     ? read_file_at_path(uri, ret, err)
+			     : pool_fs_read(fs, name, FIRMWARE_STORE_BYTES, ret, err);
 	return rc;
 }
 
-int storage_file_read(struct storage *st, const char *pool, const char *name, size_t len, bool in_use,
-		      storage_read_cb cb, void *data, struct err *err)
+/* The file gets its name when it is complete. What a killed agent left is replaced. If QEMU will open it, the domain's
+ * leases were taken before the file existed, so its lock is taken here. */
+static int write_file(struct pool_fs *fs, const struct file_request *r, const void *content, size_t len,
+		      struct err *err)
 {
-	struct copy *c = pool_file_copy_new(st, pool, name, len, in_use);
+	_cleanup_free_ char *half = str_printf("%s.new", r->name);
+	const struct volume_lock lock = {.id = &(struct lease_id){.volume = r->name}, .file = r->name, .beside = true};
+	int rc;
 
-	c->read = cb;
-	c->data = data;
-	return start_pool_file_copy(c, name, storage__pool_ref(st, pool, &c->from, err), err);
+	if (!fs)
+		return replica_volume_write_store(r->socket, r->name, content, len, err);
+	pool_fs_remove_file(fs, half, NULL);
+	rc = pool_fs_create_file(fs, half, content, len, err);
+	if (rc < 0)
+		return rc;
+	pool_fs_remove_file(fs, r->name, NULL);
+	rc = pool_fs_rename(fs, half, r->name, err);
+	return rc < 0 || !r->in_use ? rc : fs->driver->locks->take(fs, &lock, err);
 }
 
-int storage_file_copy(struct storage *st, const struct storage_file *from, const struct storage_file *to, size_t len,
-		      storage_cb cb, void *data, struct err *err)
+static int create_missing_file(struct pool_fs *fs, const struct file_request *r, struct buf *found, struct err *err)
 {
-	struct copy *c = pool_file_copy_new(st, from->pool, from->name, len, from->in_use);
-	int rc = storage__pool_ref(st, from->pool, &c->from, err);
+	if (!fs && read_file(NULL, r, r->name, found, NULL) == 0 && firmware_nvram_size_is_valid(found->len))
+		return write_file(NULL, r, found->data, found->len, err);
+	found->len = 0;
+	if (!r->content.len)
+		return -ENOENT;
+	if (r->like && read_file(fs, r, r->like, found, NULL) == 0 && found->len >= r->content.len)
+		return write_file(fs, r, found->data, r->content.len, err);
+	return write_file(fs, r, r->content.data, r->content.len, err);
+}
 
-	c->to_name = str_dup(to->name);
-	c->in_use = to->in_use;
-	c->cb = cb;
-	c->data = data;
-	if (rc == 0)
-		rc = storage__pool_ref(st, to->pool, &c->to, err);
-	return start_pool_file_copy(c, from->name, rc, err);
+static int ensure_file_in_thread(struct pool_fs *fs, struct storage_op *op)
+{
+	const struct file_request *r = op->data;
+	struct buf found = {0};
+	int rc = fs ? pool_fs_file_exists(fs, r->name, NULL, &op->err)
+		    : replica_volume_read_store(r->socket, r->name, &found, &op->err);
+
+	if (rc == -ENOENT)
+		rc = create_missing_file(fs, r, &found, &op->err);
+	buf_free(&found);
+	return rc;
+}
+
+static int write_file_in_thread(struct pool_fs *fs, struct storage_op *op)
+{
+	const struct file_request *r = op->data;
+
+	return write_file(fs, r, r->content.data, r->content.len, &op->err);
+}
+
+static int read_file_in_thread(struct pool_fs *fs, struct storage_op *op)
+{
+	struct file_request *r = op->data;
+	int rc = read_file(fs, r, r->name, &r->content, &op->err);
+
+	if (rc == 0 && !firmware_nvram_size_is_valid(r->content.len))
+		return err_set(&op->err, EBADMSG, "%s has %zu bytes instead of %d", r->name, r->content.len,
+			       FIRMWARE_STORE_BYTES);
+	return rc;
+}
+
+static void run_slot_op_in_thread(uv_work_t *work)
+{
+	struct storage_op *op = work->data;
+
+	op->rc = op->work(NULL, op);
+}
+
+/* ---- on the loop ---- */
+
+static void file_request_free(struct file_request *r)
+{
+	if (!r)
+		return;
+	file_request_free(r->then);
+	storage__pool_unref(r->pool);
+	gantry__pool__free_unpacked(r->spec, NULL);
+	buf_free(&r->content);
+	free(r->name);
+	free(r->like);
+	free(r->socket);
+	free(r);
+}
+
+/* Returns NULL if the pool is unknown. */
+static struct file_request *file_request_new(struct storage *st, const struct storage_file *file, storage_cb cb,
+					     void *data, struct err *err)
+{
+	struct file_request *r = mem_alloc(sizeof(*r));
+
+	*r = (struct file_request){
+		.storage = st, .name = str_dup(file->name), .in_use = file->in_use, .cb = cb, .data = data};
+	if (storage__pool_ref(st, file->pool, &r->pool, err) < 0) {
+		file_request_free(r);
+		return NULL;
+	}
+	r->spec = pb_clone(storage__pool_spec(r->pool));
+	if (file->volume && pool_is_replicated(r->spec))
+		r->socket = replica_volume_socket(file->pool, file->volume, "nvram");
+	return r;
+}
+
+static void on_file_request_done(struct storage_op *op);
+
+static void on_slot_op_done(uv_work_t *work, int status)
+{
+	struct storage_op *op = work->data;
+
+	on_file_request_done(op);
+	free(op);
+}
+
+/* Takes ownership of r, which may be NULL. Slots do not wait in the pool's queue: they work when the pool has failed.
+ */
+static int submit_file_request(struct file_request *r, storage_work work, struct err *err)
+{
+	struct storage_op *op;
+	int rc;
+
+	if (!r)
+		return -ENOENT;
+	r->work.data = op = storage__op_new(work, on_file_request_done, r);
+	if (r->socket)
+		return uv_queue_work(storage__event_loop(r->storage), &r->work, run_slot_op_in_thread, on_slot_op_done);
+	rc = storage__enqueue_op(r->pool, op, err);
+	if (rc < 0)
+		file_request_free(r);
+	return rc;
+}
+
+static void on_file_request_done(struct storage_op *op)
+{
+	struct file_request *r = op->data;
+	bool continues = r->then && op->rc == 0;
+
+	if (continues) {
+		buf_append(&r->then->content, r->content.data, r->content.len);
+		op->rc = submit_file_request(TAKE_PTR(r->then), write_file_in_thread, &op->err);
+	}
+	if (r->read)
+		r->read(r->data, op->rc, &r->content, op->rc < 0 ? &op->err : NULL);
+	else if (!continues || op->rc < 0)
+		r->cb(r->data, op->rc, op->rc < 0 ? &op->err : NULL);
+	file_request_free(r);
+}
+
+int storage_file_create_if_missing(struct storage *st, const struct storage_file *file, const char *like,
+				   const void *content, size_t len, storage_cb cb, void *data, struct err *err)
+{
+	struct file_request *r = file_request_new(st, file, cb, data, err);
+
+	if (r && len) {
+		buf_append(&r->content, content, len);
+		str_set(&r->like, like);
+	}
+	return submit_file_request(r, ensure_file_in_thread, err);
+}
+
+int storage_file_put(struct storage *st, const struct storage_file *file, const void *content, size_t len,
+		     storage_cb cb, void *data, struct err *err)
+{
+	struct file_request *r = file_request_new(st, file, cb, data, err);
+
+	if (r && len)
+		buf_append(&r->content, content, len);
+	return submit_file_request(r, write_file_in_thread, err);
+}
+
+int storage_file_read(struct storage *st, const struct storage_file *file, storage_read_cb cb, void *data,
+		      struct err *err)
+{
+	struct file_request *r = file_request_new(st, file, NULL, data, err);
+
+	if (r)
+		r->read = cb;
+	return submit_file_request(r, read_file_in_thread, err);
+}
+
+int storage_file_copy(struct storage *st, const struct storage_file *from, const struct storage_file *to, storage_cb cb,
+		      void *data, struct err *err)
+{
+	struct file_request *r = file_request_new(st, from, cb, data, err);
+
+	if (r && !(r->then = file_request_new(st, to, cb, data, err)))
+		file_request_free(TAKE_PTR(r));
+	return submit_file_request(r, read_file_in_thread, err);
+}
+
+char *storage_file_uri(const struct storage *st, const struct storage_file *file)
+{
+	const Gantry__Pool *p = storage_find_pool(st, file->pool);
+
+	if (file->volume && pool_is_replicated(p))
+		return replica_volume_uri(file->pool, file->volume, "nvram");
+	return p ? pool_driver(p)->volumes->address(p, file->name) : NULL;
 }

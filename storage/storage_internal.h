@@ -43,6 +43,7 @@ int storage__enqueue_op(struct pool_handle *pool, struct storage_op *op, struct 
  * have it. -ENOENT names the pool. */
 int storage__pool_ref(struct storage *st, const char *name, struct pool_handle **ret, struct err *err);
 const struct pool_known *storage__cluster_info(const struct storage *st);
+const Gantry__Pool *storage__pool_spec(const struct pool_handle *pool);
 const struct pool_driver *storage__pool_driver(const struct pool_handle *pool);
 struct pool_handle *storage__pool_unref(struct pool_handle *pool); /* NULL */
 /* Makes space for a snapshot by qemu-img on a disk that is a device (storage_disk_device_bytes()), while its domain is

@@ -7,6 +7,7 @@
 #include "lib/cluster/firmware_store.h"
 #include "lib/base/buf.h"
 #include "lib/base/limits.h"
+#include "lib/cluster/pool_kind.h"
 #include "storage/driver.h"
 #include "storage/lease.h"
 #include "storage/pool_marker.h"
@@ -160,10 +161,11 @@ static struct batch *volume_lease_batch_new(struct storage_lease_set *ls, storag
 }
 
 /* Skips hand_over() where locks need none: the guest is paused meanwhile, and the queue of the pool may be busy, for
- * example with an lvextend. */
+ * example with an lvextend. Replicated volumes have no leases: their guest outlives the failure of the pool. */
 static bool lease_batch_covers_volume(const struct batch *s, const struct lease_item *item)
 {
-	return item->volume && (s->work != hand_over_work || storage__pool_driver(item->pool)->locks->hand_over);
+	return item->volume && !pool_is_replicated(storage__pool_spec(item->pool)) &&
+	       (s->work != hand_over_work || storage__pool_driver(item->pool)->locks->hand_over);
 }
 
 /* Skips disks that were removed. */

@@ -5,6 +5,7 @@
 
 #include "lib/cluster/firmware_store.h"
 #include "lib/base/buf.h"
+#include "lib/cluster/pool_kind.h"
 #include "lib/pb/pb.h"
 #include "storage/driver.h"
 #include "storage/storage_internal.h"
@@ -185,9 +186,9 @@ static int activate_domain_volumes(struct storage *st, const Gantry__DomainSpec 
 	uv_timer_init(storage__event_loop(st), &r->timer);
 	r->timer.data = r;
 	for (size_t i = 0; i < spec->n_disks && r->rc == 0; i++)
-		if (disk_uses_pool(spec->disks[i]))
+		if (disk_uses_pool(spec->disks[i]) && !pool_is_replicated(storage_find_pool(st, spec->disks[i]->pool)))
 			r->rc = activate_disk_volume(st, r, spec->disks[i], incoming, &r->err);
-	if (r->rc == 0 && incoming)
+	if (r->rc == 0 && incoming && !pool_is_replicated(storage_find_pool(st, firmware_nvram_pool_name(spec))))
 		r->rc = activate_nvram_file(st, r, spec, &r->err);
 	uv_timer_start(&r->timer, on_volume_activations_queued, 0, 0);
 	return 0;

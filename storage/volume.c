@@ -15,6 +15,8 @@
 #include "lib/base/qemu_error.h"
 #include "lib/base/subprocess.h"
 #include "lib/cluster/image_location.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/cluster/sync_replica.h"
 #include "lib/pb/pb.h"
 #include "storage/driver.h"
 #include "storage/image_file.h"
@@ -22,6 +24,7 @@
 #include "storage/pool_fs.h"
 #include "storage/pool_marker.h"
 #include "storage/qcow2_header.h"
+#include "storage/replica_volume.h"
 
 #define QEMU_IMG_TIMEOUT_MS 60000
 #define COPY_TIMEOUT_MS (24u * 3600 * 1000)
@@ -29,16 +32,22 @@
  * backup must fail, and not read zeros. */
 #define LIVE_RESTORE_BACKING_URI "nbd+unix:///?socket=/run/gantry/backup-of-a-live-restore"
 
-char *volume_uri(const Gantry__Pool *pool, const Gantry__Volume *volume)
+char *volume_image_uri(const Gantry__Pool *pool, const Gantry__Volume *volume)
 {
 	_cleanup_free_ char *file = volume_file_name(volume);
 
 	return pool_driver(pool)->volumes->address(pool, file);
 }
 
+char *volume_uri(const Gantry__Pool *pool, const Gantry__Volume *volume)
+{
+	return pool_is_replicated(pool) ? replica_volume_uri(pool->name, volume->name, "disk")
+					: volume_image_uri(pool, volume);
+}
+
 char *volume_path_during_creation(const Gantry__Pool *pool, const Gantry__Volume *volume)
 {
-	_cleanup_free_ char *uri = volume_uri(pool, volume);
+	_cleanup_free_ char *uri = volume_image_uri(pool, volume);
 	bool plain = volume->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && uri[0] == '/';
 
 	return plain ? str_printf("%s" VOLUME_HALF, uri) : NULL;
@@ -213,11 +222,13 @@ static uint64_t volume_bytes_to_reserve(const struct volume_task *t, const struc
 
 	if (is_storage_native_clone(t))
 		return 0;
+	if (takes_all && pool_is_replicated(t->pool))
+		return sync_replica_image_bytes(sync_replica_capacity(t->pool, t->volume));
 	/* The file grows as the guest writes, and the length of the source says little about its content. */
 	if (is_qcow2(t) && !takes_all)
 		return tables;
 	/* A copy in the same pool gets as much space as its source was given. */
-	if (same)
+	if (same || t->volume->n_snapshot_tags)
 		return source;
 	/* A copy is written at once, and may fill the whole disk. */
 	return is_qcow2(t) && !volume_has_initial_content(t) && !t->volume->move_task ? volume_qcow2_initial_bytes(size)
@@ -230,7 +241,7 @@ static int reserve_volume_space(struct volume_task *t, struct pool_fs *fs, const
 	uint64_t need, total, available, source = 0;
 	int rc = is_linked_clone(t) ? fit_size_to_backing_volume(t, fs) : 0;
 
-	if (rc == 0 && is_full_clone_task(t))
+	if (rc == 0 && is_full_clone_task(t) && !pool_is_replicated(t->from))
 		rc = activate_clone_source_volume(t, &source);
 	if (rc < 0)
 		return rc;
@@ -293,7 +304,7 @@ static int delete_partial_volume(struct volume_task *t, struct pool_fs *fs, cons
 static int delete_volume_and_locks(struct volume_task *t, struct pool_fs *fs, const char *file)
 {
 	const struct volume_ops *volumes = fs->driver->volumes;
-	int rc = fs->driver->locks->remove(fs, t->volume, &t->err);
+	int rc = pool_is_replicated(t->pool) ? 0 : fs->driver->locks->remove(fs, t->volume, &t->err);
 
 	if (rc == 0)
 		rc = volumes->remove(fs, file, &t->err);
@@ -317,13 +328,20 @@ static int run_volume_task_stage(struct volume_task *t, struct pool_fs *fs, cons
 		rc = clone_backing_volume_natively(t, fs, half);
 		return rc < 0 ? rc : rename_volume_to_final(t, fs, file, half);
 	case STAGE_FINALIZE:
-		return rename_volume_to_final(t, fs, file, half);
+		rc = pool_is_replicated(t->pool)
+			     ? replica_volume_import_store(fs, t->pool, t->from, t->volume, half, &t->err)
+			     : 0;
+		if (rc < 0)
+			volumes->remove(fs, half, NULL);
+		return prefix_volume_error(t, rc) ?: rename_volume_to_final(t, fs, file, half);
 	case STAGE_CLEAR_CREATOR:
 		return prefix_volume_error(t, volumes->forget_maker(fs, file, t->volume->task_id, &t->err));
 	case STAGE_DELETE:
 		return t->volume->half ? delete_partial_volume(t, fs, file, half)
 				       : delete_volume_and_locks(t, fs, file);
 	case STAGE_EXPORT_BEGIN:
+		if (pool_is_replicated(t->pool))
+			return 0;
 		rc = fs->driver->locks->check_free(fs, t->volume, &t->err);
 		if (rc < 0)
 			return rc;
@@ -478,8 +496,9 @@ static void run_qemu_img_for_volume(struct volume_task *t)
 	const char *create[] = {"qemu-img", "create", "-q", "-f", format, half, size, NULL};
 	Gantry__Volume other = get_clone_source_volume(t);
 	_cleanup_free_ char *socket = volume_restore_socket_path(t->volume),
-			    *source = t->volume->backup ? str_printf("nbd+unix:///?socket=%s", socket)
+			    *source = t->volume->backup ? str_printf(NBD_SOCKET_URI "%s", socket)
 							: volume_uri(t->from, &other);
+	bool as_file = t->volume->n_snapshot_tags; /* a conversion would leave the snapshots out */
 	/* -U: a domain that starts before an abandoned copy has ended need not wait for it. -t none, -W, -m: as domains
 	 * write, past the page cache, several requests at a time. -S: holes of 4 KiB would make these small. */
 	const char *copy[] = {"qemu-img",
@@ -494,9 +513,9 @@ static void run_qemu_img_for_volume(struct volume_task *t)
 			      "-S",
 			      "64k",
 			      "-f",
-			      t->volume->backup ? "raw" : volume_format_to_string(other.format),
+			      t->volume->backup || as_file ? "raw" : volume_format_to_string(other.format),
 			      "-O",
-			      format,
+			      as_file ? "raw" : format,
 			      source,
 			      half,
 			      NULL};
@@ -830,7 +849,7 @@ static void on_adopted_qemu_img_info(void *data, const struct subprocess_result 
 static void on_adopted_volume_file_found(uv_work_t *w, int status)
 {
 	struct adoption *a = w->data;
-	_cleanup_free_ char *uri = a->rc == 0 ? volume_uri(a->pool, a->volume) : NULL;
+	_cleanup_free_ char *uri = a->rc == 0 ? volume_image_uri(a->pool, a->volume) : NULL;
 	const char *argv[] = {"qemu-img", "info", "--output=json", uri, NULL};
 
 	/* This also fails if another QEMU has the file open for writing, on file systems with locks. */

@@ -13,6 +13,8 @@
 /* Returns what QEMU and qemu-img open: "/srv/vm/web1.qcow2" or "nfs://10.79.0.254/pool/web1.qcow2". Owner: caller
  * (free). */
 char *volume_uri(const Gantry__Pool *pool, const Gantry__Volume *volume);
+/* The same, but in a replicated pool the file or device instead of gantry-replica's socket. Owner: caller (free). */
+char *volume_image_uri(const Gantry__Pool *pool, const Gantry__Volume *volume);
 /* Returns the file or device of a raw volume while it is created; NULL: only QEMU can write it. Owner: caller (free).
  */
 char *volume_path_during_creation(const Gantry__Pool *pool, const Gantry__Volume *volume);

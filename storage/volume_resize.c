@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/subprocess.h"
+#include "lib/cluster/pool_kind.h"
 #include "lib/pb/pb.h"
 #include "storage/driver.h"
 #include "storage/pool_fs.h"
@@ -64,8 +65,14 @@ static void resize_volume_in_thread(uv_work_t *w)
 	struct resizing *r = w->data;
 	_cleanup_free_ char *file = volume_file_name(r->volume);
 	struct pool_fs *fs = NULL;
-	int rc = pool_fs_open(r->pool, &fs, r->rc < 0 ? NULL : &r->err);
+	int rc;
 
+	/* gantry-replica has the space already. */
+	if (pool_is_replicated(r->pool)) {
+		r->image_done |= r->in_use || !is_qcow2(r);
+		return;
+	}
+	rc = pool_fs_open(r->pool, &fs, r->rc < 0 ? NULL : &r->err);
 	if (rc < 0) {
 		r->rc = r->rc < 0 ? r->rc : rc;
 		return;

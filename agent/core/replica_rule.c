@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "lib/base/mutant.h"
+#include "lib/cluster/sync_replica.h"
 
 static struct replica_step make_secondary_state_request(Gantry__SecondaryState state)
 {
@@ -27,7 +28,7 @@ static struct replica_step decide_on_replica_peer_loss(const Gantry__Volume *v, 
 		memory->index = replica->index;
 	}
 	if ((replica->index > memory->index || MUTANT(replica_alone_by_stale_state)) &&
-	    replica->state == GANTRY__SECONDARY_STATE__SECONDARY_STATE_OLD)
+	    replica->state == GANTRY__SECONDARY_STATE__SECONDARY_STATE_OLD && !replica->intact)
 		return (struct replica_step){.order = REPLICA_GO_STANDALONE};
 	memory->index = replica->index;
 	return make_secondary_state_request(GANTRY__SECONDARY_STATE__SECONDARY_STATE_OLD);
@@ -50,6 +51,30 @@ static bool is_migration_stuck_on_replica(const Gantry__Volume *v, const Gantry_
 	return waits && now_ms - memory->progress.since_ms > REPLICA_STUCK_MS;
 }
 
+bool replica_has_fault(const Gantry__ReplicaReport *report)
+{
+	return report->state == GANTRY__REPLICA_STATE__REPLICA_STATE_DISKLESS ||
+	       report->state == GANTRY__REPLICA_STATE__REPLICA_STATE_FAILED;
+}
+
+/* The image may work again, so a new process tries it now and then. */
+static struct replica_step decide_on_replica_fault(const Gantry__Volume *v, const char *host,
+						   const Gantry__ReplicaReport *report, uint64_t now_ms,
+						   struct replica_memory *memory)
+{
+	if (memory->fault.round != report->round) {
+		memory->fault.round = report->round;
+		memory->fault.since_ms = now_ms;
+	}
+	if (report->state == GANTRY__REPLICA_STATE__REPLICA_STATE_FAILED || strcmp(v->host, host) != 0 || !v->replica)
+		return (struct replica_step){.order = now_ms - memory->fault.since_ms >= REPLICA_RETRY_MS
+							      ? REPLICA_RESTART
+							      : REPLICA_NOTHING};
+	if (v->replica->state != GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT)
+		return make_secondary_state_request(GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT);
+	return (struct replica_step){.order = REPLICA_NOTHING};
+}
+
 struct replica_step replica_choose_next_action(const Gantry__Volume *v, const char *host,
 					       const Gantry__ReplicaReport *report, uint64_t now_ms,
 					       struct replica_memory *memory)
@@ -57,6 +82,13 @@ struct replica_step replica_choose_next_action(const Gantry__Volume *v, const ch
 	bool stuck = is_migration_stuck_on_replica(v, report, now_ms, memory);
 	bool current = v->replica && v->replica->state == GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT;
 
+	/* What it knows is about a former image, here or on the other host. */
+	if (report->pair != (v->replica ? v->replica->id : 0) || report->replica != sync_replica_status(v, host)->id)
+		return (struct replica_step){.order = REPLICA_RESTART};
+	if (sync_replica_set(v)->diskless && strcmp(v->host, host) == 0)
+		return (struct replica_step){.order = REPLICA_CONNECT, .diskless = true};
+	if (replica_has_fault(report))
+		return decide_on_replica_fault(v, host, report, now_ms, memory);
 	if (strcmp(v->host, host) != 0)
 		return (struct replica_step){.order = REPLICA_SERVE};
 	if (v->replica &&

@@ -20,20 +20,27 @@ struct replica_memory {
 	struct {
 		uint64_t since_ms, round, remaining_bytes; /* 0: no migration waits */
 	} progress;
+	struct {
+		uint64_t round, since_ms;
+	} fault;
 };
 
 #define REPLICA_MEETING_MS 2000
+#define REPLICA_RETRY_MS 10000 /* until a failed image is opened again */
 #define REPLICA_STUCK_MS 30000 /* without progress; then a migration does not wait for the other replica any longer */
 
 struct replica_step {
-	enum { REPLICA_NOTHING, REPLICA_GO_STANDALONE, REPLICA_CONNECT, REPLICA_SERVE } order;
+	enum { REPLICA_NOTHING, REPLICA_GO_STANDALONE, REPLICA_CONNECT, REPLICA_SERVE, REPLICA_RESTART } order;
+	bool diskless; /* ReplicaOrder.diskless */
 	bool requests; /* requests `state` from the cluster */
 	Gantry__SecondaryState state;
 	bool stuck; /* SecondaryReport.stuck */
 };
 
+/* Returns whether the process has no image. */
+bool replica_has_fault(const Gantry__ReplicaReport *report);
 /* Decides the next step for this host's replica of a volume. v: in a replicated pool; it may have only one for now.
- * said: the newest report of its gantry-replica. */
+ * report: the newest report of its gantry-replica. */
 struct replica_step replica_choose_next_action(const Gantry__Volume *v, const char *host,
 					       const Gantry__ReplicaReport *report, uint64_t now_ms,
 					       struct replica_memory *memory);

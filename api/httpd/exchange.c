@@ -782,17 +782,24 @@ static bool is_backup_restore_api_route(const struct route *r)
 /* The texts are borrowed from the client's request. */
 static int read_restore_options(const struct exchange *x, struct restore_options *options, struct err *err)
 {
-	const char *as = "", *pool = "";
+	const char *as = "", *pool = "", *disks = "";
 	json_error_t why;
-	int start = 0, live = 0;
+	int start = 0, live = 0, skip_damaged = 0, force = 0;
 
-	if (x->body && json_unpack_ex(x->body, &why, 0, "{s?s, s?s, s?b, s?b !}", "as", &as, "pool", &pool, "start",
-				      &start, "live", &live))
+	if (x->body &&
+	    json_unpack_ex(x->body, &why, 0, "{s?s, s?s, s?s, s?b, s?b, s?b, s?b !}", "as", &as, "pool", &pool, "disks",
+			   &disks, "start", &start, "live", &live, "skip_damaged", &skip_damaged, "force", &force))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
-				      "a restore takes 'as', 'pool', 'start' and 'live' (both true or false): %s",
+				      "a restore takes 'as', 'pool' and 'disks', and the booleans 'start', 'live', "
+				      "'skip_damaged' and 'force': %s",
 				      why.text);
-	*options = (struct restore_options){
-		.as = *as ? as : NULL, .pool = *pool ? pool : NULL, .start = start, .live = live};
+	*options = (struct restore_options){.as = *as ? as : NULL,
+					    .pool = *pool ? pool : NULL,
+					    .disks = *disks ? disks : NULL,
+					    .start = start,
+					    .live = live,
+					    .skip_damaged = skip_damaged,
+					    .force = force};
 	return 0;
 }
 
@@ -829,7 +836,8 @@ static void restore_backup(struct exchange *x)
 	if (rc == 0) {
 		command->body_case = GANTRY__COMMAND__BODY_BACKUP_RESTORE;
 		x->warnings = json_array();
-		protect_vnc_of_restored_domain(x, command->backup_restore->spec);
+		if (!command->backup_restore->in_place)
+			protect_vnc_of_restored_domain(x, command->backup_restore->spec);
 	}
 	m->body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	m->propose = PB_NEW(Gantry__CtlPropose, gantry__ctl_propose__init);

@@ -372,6 +372,26 @@ static bool api_route_changes_cluster_state(const struct route *r)
 	return !r->query || strcmp(r->path, "transfers/{}/finish") == 0 || strstr(r->path, "/restore");
 }
 
+static json_t *openapi_restore_schema(void)
+{
+	static const char *const fields[][3] = {
+		{"as", "string", "the name of a new domain; else the old one is restored, in place if it exists"},
+		{"pool", "string", "for all volumes; else they get their old pools"},
+		{"disks", "string", "only these disks, separated by commas"},
+		{"start", "boolean", "start it when its disks are complete"},
+		{"live", "boolean", "start it at once, and restore its disks while it runs"},
+		{"skip_damaged", "boolean",
+		 "write zeros where the backup is damaged; the task's notes list the ranges"},
+		{"force", "boolean", "in place: confirms that the domain loses its snapshots, NVRAM or replica"},
+	};
+	json_t *properties = json_object();
+
+	for (size_t i = 0; i < ARRAY_SIZE(fields); i++)
+		json_object_set_new(properties, fields[i][0],
+				    json_pack("{s:s, s:s}", "type", fields[i][1], "description", fields[i][2]));
+	return json_pack("{s:s, s:o}", "type", "object", "properties", properties);
+}
+
 /* A domain can also be created from an xl.cfg (domain_config.h). */
 static json_t *openapi_request_body_schema(json_t *schemas, const struct route *r)
 {
@@ -380,16 +400,7 @@ static json_t *openapi_request_body_schema(json_t *schemas, const struct route *
 	if (r->patch)
 		return openapi_patch_schema(schemas, r->patch);
 	if (strcmp(r->target, "repository_request") == 0)
-		return strstr(r->path, "/restore")
-			       ? json_pack(
-					 "{s:s, s:{s:{s:s, s:s}, s:{s:s, s:s}, s:{s:s}, s:{s:s, s:s}}}", "type",
-					 "object", "properties", "as", "type", "string", "description",
-					 "the name of a new domain; else the old one is restored, which must not exist",
-					 "pool", "type", "string", "description",
-					 "for all volumes; else they get their old pools", "start", "type", "boolean",
-					 "live", "type", "boolean", "description",
-					 "start it at once, and restore its disks while it runs")
-			       : json_pack("{s:s}", "type", "object");
+		return strstr(r->path, "/restore") ? openapi_restore_schema() : json_pack("{s:s}", "type", "object");
 	if (strcmp(r->target, "transfer_request") == 0)
 		return json_pack("{s:s, s:{s:{s:s, s:s}}}", "type", "object", "properties", "format", "type", "string",
 				 "description", "of a disk image: " IMAGE_FILE_FORMATS "; all but raw are detected");

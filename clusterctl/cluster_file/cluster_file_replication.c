@@ -82,6 +82,7 @@ int file_read_yaml_replication(struct file_reader *r, const Gantry__Domain *d, c
 				   str_printf("domain %s: asynchronous replica", d->spec->name), TAKE_PTR(from),
 				   TAKE_PTR(to));
 	set.domain = end.domain = d->spec->uuid;
+	set.force = end.force = true; /* each PLAN_REMOVE needs --yes */
 	if (wanted)
 		cluster_plan_add_config_change(r->plan, file_yaml_node_position(node), CHANGE(REPLICATION_SET), &set);
 	else

@@ -122,7 +122,7 @@ static int interpose_swtpm_socket(struct relay *r, struct cmsghdr *sent)
 	return pair[1];
 }
 
-/* The state that QEMU loads from another cluster is stored before QEMU has finished loading, and so before COMMIT. */
+/* The state that QEMU loads for a new store is stored before QEMU has finished loading, and so before COMMIT. */
 static bool must_wait_for_tpm_persist(const struct relay *r, enum end from)
 {
 	return from == SWTPM_COMMANDS || (from == SWTPM_CONTROL && r->job.arrives && r->stored.len == 0);

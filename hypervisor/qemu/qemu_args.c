@@ -13,6 +13,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
+#include "lib/base/paths.h"
 #include "lib/cluster/ceph_location.h"
 #include "lib/cluster/device_kind.h"
 #include "lib/cluster/firmware_store.h"
@@ -405,8 +406,8 @@ static json_t *build_protocol_blockdev(const struct qemu_args *a, const char *ur
 		       : *uri == '/'   ? build_file_blockdev(uri)
 				       : build_rbd_blockdev(uri);
 
-	if (!strncmp(uri, QEMU_SOCKET_URI, strlen(QEMU_SOCKET_URI)))
-		node = build_nbd_socket_blockdev(uri + strlen(QEMU_SOCKET_URI));
+	if (!strncmp(uri, NBD_SOCKET_URI, strlen(NBD_SOCKET_URI)))
+		node = build_nbd_socket_blockdev(uri + strlen(NBD_SOCKET_URI));
 
 	/* QEMU accesses the server as the user that it had at its start. */
 	if (node && a->plugged && a->host->uid != 0 && is_nfs_uri(uri)) {
@@ -560,7 +561,8 @@ int qemu_args__add_disk(struct qemu_args *a, size_t i)
 	/* If storage is unreachable or full, the guest is paused: I/O errors could damage its file systems. CD-ROMs are
 	 * only read, and report errors to the guest. */
 	if (!disk->cdrom) {
-		json_object_set_new(device, "rerror", json_string("stop"));
+		/* No pause brings back what a backup has lost. */
+		json_object_set_new(device, "rerror", json_string(uri && a->host->disks[i].filled ? "report" : "stop"));
 		json_object_set_new(device, "werror", json_string("stop"));
 	}
 	if (qemu_args__disk_is_virtio(a->spec, disk))

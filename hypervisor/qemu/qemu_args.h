@@ -35,9 +35,6 @@
 /* Starts a program under an AppArmor profile (Debian's package apparmor). */
 #define QEMU_PROFILE_PROGRAM "/usr/bin/aa-exec"
 
-/* Begins the uri of a disk that a server on this host has: an absolute path follows. */
-#define QEMU_SOCKET_URI "nbd+unix://"
-
 #define QEMU_MAJOR(version) ((version) >> 16)
 #define QEMU_RAM_ID "pc.ram" /* the object that is the guest's memory */
 #define QEMU_VHOST_NET "/dev/vhost-net"

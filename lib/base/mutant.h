@@ -82,6 +82,9 @@
 	X(replica_sides_stay, "a domain that starts on the other host still writes to the first one's replica")        \
 	X(migrates_to_old_replica, "a migration continues although the replica at its destination is old")             \
 	X(new_replica_current, "a new replica of a written volume is current before it has the content")               \
+	X(stale_replica_stands_in, "an old replica takes the place of one whose disk has failed")                      \
+	X(superblock_ignored, "an image that was replaced or rolled back counts as the replica")                       \
+	X(loss_of_earlier_end, "the loss of an asynchronous replica is not measured again when its domain ends")       \
 	X(replica_ack_one, "a write is acknowledged when one of the two replicas has it")                              \
 	X(replica_alone_unasked, "a host writes its replica alone before the log calls the other one old")             \
 	X(replica_alone_by_stale_state, "a host writes its replica alone because the other one was old before")        \
@@ -107,6 +110,9 @@
 	X(touched_cleared, "the map loses parts that were written during the flush")                                   \
 	X(flush_not_held, "a flush is complete although the other side still lacks something")                         \
 	X(flush_spared, "a flush does nothing although a write before it was not durable")                             \
+	X(detach_unequal, "a primary gives up its disk although the other side lacks something")                       \
+	X(diskless_without_permission, "a primary completes writes without its disk before the log knows")             \
+	X(diskless_write_cached, "a write that only the other side has is not durable")                                \
 	X(ranges_not_locked, "overlapping writes run at the same time")                                                \
 	X(orphans_forgotten, "a new client or primary does not wait for what a former one has begun")
 

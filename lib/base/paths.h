@@ -29,12 +29,13 @@
 #define PATH_RUN "/run/gantry"
 #define PATH_CTL_SOCKET "/run/gantry/ctl.sock"
 #define PATH_AGENT_SOCKET "/run/gantry/agent.sock"
-#define PATH_DOMAINS "/run/gantry/domains"   /* UUID/: pid, qmp.sock, oob.sock, console.sock, state.json */
-#define PATH_REPLICAS "/run/gantry/replicas" /* POOL/: VOLUME.control, VOLUME.disk: sockets of gantry-replica */
-#define PATH_ENDED "/run/gantry/ended"	     /* UUID: how the last generation ended */
-#define PATH_DEVICES "/run/gantry/devices"   /* ADDRESS: a device that was taken from the host for a domain */
-#define PATH_LOG "/var/log/gantry"	     /* qemu-NAME.log, console-NAME.log */
-#define PATH_WEB "/usr/share/gantry/web"     /* static files of the web console */
+#define PATH_DOMAINS "/run/gantry/domains"    /* UUID/: pid, qmp.sock, oob.sock, console.sock, state.json */
+#define PATH_REPLICAS "/run/gantry/replicas"  /* POOL/VOLUME.{control,disk,nvram}: sockets of gantry-replica */
+#define NBD_SOCKET_URI "nbd+unix:///?socket=" /* the path of a socket follows */
+#define PATH_ENDED "/run/gantry/ended"	      /* UUID: how the last generation ended */
+#define PATH_DEVICES "/run/gantry/devices"    /* ADDRESS: a device that was taken from the host for a domain */
+#define PATH_LOG "/var/log/gantry"	      /* qemu-NAME.log, console-NAME.log */
+#define PATH_WEB "/usr/share/gantry/web"      /* static files of the web console */
 #define PATH_SYS "/sys"
 #define PATH_CGROUP "/sys/fs/cgroup/gantry" /* UUID-GENERATION/: the control group of one QEMU */
 #define PATH_COROSYNC_CONF "/etc/corosync/corosync.conf"

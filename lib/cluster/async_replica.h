@@ -4,18 +4,39 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/cluster/units.h"
 #include "proto/model.pb-c.h"
 
 #define ASYNC_REPLICA_EVERY_S_MIN 5
 #define ASYNC_REPLICA_S_MAX (30 * 86400)
 
-/* Returns how much of the domain's work its replica lacks at this time of the wall clock. The replica must be complete.
- */
+#define ASYNC_REPLICA_SKEW_MS 30000 /* by which the clocks of two hosts may differ */
+#define ASYNC_REPLICA_UNKNOWN UINT64_MAX
+
+/* Returns how much of the domain's work its complete replica lacks, or ASYNC_REPLICA_UNKNOWN. While the domain runs,
+ * this is an estimate by wall clocks; afterwards it is a measured upper bound, and now_ms is not used. */
 static inline uint64_t async_replica_lag_ms(const Gantry__Domain *d, uint64_t now_ms)
 {
-	uint64_t until = *d->host && !d->disks_only ? now_ms : d->replica->ended_ms;
+	const Gantry__AsyncReplica *replica = d->replica;
 
-	return until > d->replica->time_ms ? until - d->replica->time_ms : 0;
+	if (!*d->host || d->disks_only)
+		return replica->lossless ? 0 : replica->loss_ms ?: ASYNC_REPLICA_UNKNOWN;
+	if (replica->time_ms > now_ms + ASYNC_REPLICA_SKEW_MS)
+		return ASYNC_REPLICA_UNKNOWN;
+	return now_ms > replica->time_ms ? now_ms - replica->time_ms : 0;
+}
+
+/* Returns that as "nothing", "the last 5 min" or "an unknown amount of work". Owner: caller. */
+static inline char *async_replica_loss_text(const Gantry__Domain *d, uint64_t now_ms)
+{
+	uint64_t lag_ms = async_replica_lag_ms(d, now_ms);
+	_cleanup_free_ char *lag = units_format_ms(lag_ms);
+
+	return lag_ms == ASYNC_REPLICA_UNKNOWN ? str_dup("an unknown amount of work")
+	       : lag_ms			       ? str_printf("the last %s", lag)
+					       : str_dup("nothing");
 }
 
 /* Returns whether a failover may use the replica at this time, without an administrator. */

@@ -1,3 +1,4 @@
+#include "lib/base/buf.h"
 #include "lib/cluster/condition.h"
 
 #include "lib/base/cleanup.h"
@@ -22,6 +23,26 @@ static const struct condition_kind kinds[] = {
 					      "remove the cause, and run 'clusterctl repo gc'"},
 	[CONDITION(REPOSITORY_VERIFY_FAILING)] = {"repository-verify-failing", "repository", WARNING,
 						  "remove the cause, and run 'clusterctl backup verify'"},
+	[CONDITION(REPLICA_STALE)] =
+		{"replica-old", "volume", WARNING,
+		 "see that both hosts are online and have free space; the replica then catches up by itself"},
+	[CONDITION(REPLICA_MISSING)] = {"replica-missing", "volume", ERROR,
+					"it is rebuilt as soon as the other replica is current and online; if that is "
+					"old, put the disk back or see 'clusterctl vol promote'"},
+	[CONDITION(REPLICA_FAILING)] = {"replica-failing", "volume", ERROR,
+					"free space on the disk or replace it, and let the domain migrate to the other "
+					"host; the replica is then rebuilt"},
+	[CONDITION(REPLICA_DAMAGED)] = {"replica-damaged", "volume", ERROR,
+					"check both disks; then run 'clusterctl vol verify --repair' to keep the "
+					"primary replica, or 'clusterctl vol promote' to keep the secondary"},
+	[CONDITION(
+		ASYNC_REPLICA_MISSING)] = {"async-replica-missing", "domain", ERROR,
+					   "put its volumes back, or let the domain run: the replica is then rebuilt"},
+	[CONDITION(ASYNC_REPLICA_STALE)] = {"async-replica-old", "domain", WARNING,
+					    "see that the domain runs, that the replica's host is online and has free "
+					    "space, and that the clocks are right"},
+	[CONDITION(BACKUP_STALE)] = {"backup-old", "domain", WARNING,
+				     "see 'clusterctl backup list', and run 'clusterctl backup create'"},
 };
 
 const struct condition_kind *condition_kind_of(Gantry__ConditionType type)
@@ -38,4 +59,22 @@ void condition_for_each(const Gantry__ClusterModel *m,
 		for (size_t k = 0; k < status->n_conditions; k++)
 			visit(data, m->repositories[i]->name, status->conditions[k]);
 	}
+	for (size_t i = 0; i < m->n_volumes; i++) {
+		const Gantry__Volume *v = m->volumes[i];
+		_cleanup_free_ char *name = v->n_conditions ? str_printf("%s/%s", v->pool, v->name) : NULL;
+
+		for (size_t k = 0; k < v->n_conditions; k++)
+			visit(data, name, v->conditions[k]);
+	}
+	for (size_t i = 0; i < m->n_domains; i++)
+		for (size_t k = 0; k < m->domains[i]->n_conditions; k++)
+			visit(data, m->domains[i]->spec->name, m->domains[i]->conditions[k]);
+}
+
+const Gantry__Condition *condition_find(Gantry__Condition *const *list, size_t n, Gantry__ConditionType type)
+{
+	for (size_t i = 0; i < n; i++)
+		if (list[i]->type == type)
+			return list[i];
+	return NULL;
 }

@@ -17,3 +17,5 @@ const struct condition_kind *condition_kind_of(Gantry__ConditionType type);
 /* Calls visit() for each condition of each object. name: the object's. */
 void condition_for_each(const Gantry__ClusterModel *m,
 			void (*visit)(void *data, const char *name, const Gantry__Condition *c), void *data);
+/* Returns the condition of this type among an object's, or NULL. */
+const Gantry__Condition *condition_find(Gantry__Condition *const *list, size_t n, Gantry__ConditionType type);

@@ -115,3 +115,12 @@ static inline size_t derived_maintenance_batch_size(const Gantry__Roll *roll)
 
 	return n < left ? n : left;
 }
+
+/* Returns the disk with this name in the guest, or NULL. */
+static inline Gantry__Disk *derived_disk_by_vdev(const Gantry__DomainSpec *spec, const char *vdev)
+{
+	for (size_t i = 0; i < spec->n_disks; i++)
+		if (strcmp(spec->disks[i]->vdev, vdev) == 0)
+			return spec->disks[i];
+	return NULL;
+}

@@ -87,6 +87,22 @@ Gantry__DiskFormat pool_kind_volume_format(const Gantry__Pool *pool, Gantry__Dis
 	return pool_has_native_clones(pool) ? GANTRY__DISK_FORMAT__DISK_FORMAT_RAW : wanted;
 }
 
+bool pool_supports(const Gantry__Pool *pool, enum pool_feature feature)
+{
+	if (!pool || pool_is_replicated(pool))
+		return !pool;
+	switch (feature) {
+	case POOL_MOVES_SNAPSHOTS:
+		return !pool_has_native_clones(pool);
+	case POOL_LIVE_RESTORE:
+		return !pool_has_native_clones(pool) && !pool_kind_is_block(pool);
+	case POOL_ASYNC_REPLICAS:
+		return !pool->shared;
+	default:
+		return true;
+	}
+}
+
 bool pool_kind_has_snapshots(const Gantry__Pool *pool, Gantry__DiskFormat format)
 {
 	return pool_has_native_clones(pool) || format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;

@@ -63,6 +63,16 @@ static inline bool pool_is_replicated(const Gantry__Pool *pool)
 {
 	return pool && pool->replicas > 1;
 }
+/* What only some pools can do. The table in docs/admin/storage.md is generated from this. */
+enum pool_feature {
+	POOL_MOVES_LIVE,      /* a running domain's disk moves in or out: by `vol move` or with a migration */
+	POOL_MOVES_SNAPSHOTS, /* a stopped domain's disk does, with its snapshots */
+	POOL_LINKED_CLONES,
+	POOL_LIVE_RESTORE,
+	POOL_ASYNC_REPLICAS,
+};
+/* NULL supports everything: that a pool is unknown is another error. */
+bool pool_supports(const Gantry__Pool *pool, enum pool_feature feature);
 /* Reads a number of replicas that a user has written, into a pool that is complete otherwise. -EINVAL: it is no number,
  * or the pool cannot have so many. */
 int pool_kind_parse_replica_count(const char *text, Gantry__Pool *pool, struct err *err);

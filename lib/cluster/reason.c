@@ -116,6 +116,11 @@ static const struct reason_template {
 		    "when the host is back, delete it, or take it over with 'clusterctl vol adopt $2'"},
 	[CODE(REPLICA_OLD)] = {3, "the replica of volume $1/$2 on $3 is old now"},
 	[CODE(REPLICAS_AWAITED)] = {1, "waiting until $1 has current replicas of its volumes"},
+	[CODE(REPLICAS_DIFFER)] = {4, "the replicas of $1 differ in $2: 'clusterctl vol verify $1 --repair' keeps what "
+				      "$3 has, 'clusterctl vol promote $1 $4' what $4 has"},
+	[CODE(REPLICAS_REPAIRED)] = {3, "$1 differed, and were copied from $2 to $3"},
+	[CODE(REPLICAS_DEGRADED)] = {2, "volume $1/$2 no longer has two current replicas"},
+	[CODE(REPLICA_NO_SPACE)] = {4, "$3 cannot enlarge its replica of volume $1/$2: $4"},
 	[CODE(REPLICA_STUCK)] = {4, "$3 does not get a current replica of volume $1/$2: $4"},
 	[CODE(SNAPSHOT_GONE)] = {0, "the snapshot no longer exists"},
 	[CODE(REVERT_REFUSED)] =

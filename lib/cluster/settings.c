@@ -80,6 +80,11 @@ static const struct setting_definition {
 	[KEY(REPLICA_TIMEOUT)] = {"replica-timeout", SECONDS, 30, 604800, 3600, LEVEL_0_2, NULL,
 				  "how long the secondary replica of a volume may be on a host that is off, before "
 				  "another host gets one instead"},
+	[KEY(REPLICA_VERIFY_EVERY)] = {"replica-verify-every", SECONDS, 10, 366 * 86400, 30 * 86400, LEVEL_0_2, "never",
+				       "how often the cluster compares the two replicas of each volume"},
+	[KEY(REPLICA_AUTO_REPAIR)] = {"replica-auto-repair", CHOICE, 0, 1, 0, LEVEL_0_2, "off|on",
+				      "whether these comparisons overwrite the secondary replica where it differs, "
+				      "although it may be the correct one"},
 	[KEY(NOTIFY_AFTER)] = {"notify-after", SECONDS, 1, 86400, 60, LEVEL_0_2, NULL,
 			       "how long a finding of 'cluster verify' has to last before a notification is sent"},
 	[KEY(TIME_ZONE)] =

@@ -1,3 +1,4 @@
+#include "lib/base/buf.h"
 #include "lib/spec/backup_restore.h"
 
 #include <errno.h>
@@ -6,6 +7,7 @@
 #include "lib/cluster/ha_defaults.h"
 #include "lib/cluster/volume_name.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/derived.h"
 #include "lib/pb/pb.h"
 #include "lib/spec/spec.h"
 
@@ -19,40 +21,41 @@ static bool volume_list_has_pool_and_name(Gantry__Volume *const *volumes, size_t
 	return false;
 }
 
-/* Adds the volume of a disk. It is called as it was, or if there is such a volume, NAME-VDEV. */
+/* Returns the first free name of: the old one, DOMAIN-VDEV, DOMAIN-VDEV-2 and so on. Owner: caller. */
+static char *choose_restored_volume_name(const Gantry__ClusterModel *m, const Gantry__CmdBackupRestore *c,
+					 const char *pool, const Gantry__BackupDisk *from)
+{
+	for (unsigned n = *from->volume ? 0 : 1;; n++) {
+		char *name = n == 0   ? str_dup(from->volume)
+			     : n == 1 ? str_printf("%s-%s", c->spec->name, from->vdev)
+				      : str_printf("%s-%s-%u", c->spec->name, from->vdev, n);
+
+		/* Names of domains may have characters that those of volumes may not. */
+		for (char *at = name; *at; at++)
+			if (!volume_name_allows_char(*at))
+				*at = '_';
+		if (!volume_list_has_pool_and_name(m->volumes, m->n_volumes, pool, name) &&
+		    !volume_list_has_pool_and_name(c->volumes, c->n_volumes, pool, name))
+			return name;
+		free(name);
+	}
+}
+
 static int add_volume_to_restore_plan(const Gantry__ClusterModel *m, const Gantry__Backup *b, uint32_t i,
 				      const struct restore_options *options, Gantry__CmdBackupRestore *c,
 				      struct err *err)
 {
 	const Gantry__BackupDisk *from = b->disks[i];
 	const char *pool = options->pool ? options->pool : from->pool;
-	_cleanup_free_ char *other = str_printf("%s-%s", c->spec->name, from->vdev);
-	const char *names[] = {from->volume, other}, *name = NULL;
-	Gantry__Disk *disk = NULL;
+	_cleanup_free_ char *name = choose_restored_volume_name(m, c, pool, from);
+	Gantry__Disk *disk = derived_disk_by_vdev(c->spec, from->vdev);
 	Gantry__Volume *v;
 
-	for (size_t k = 0; k < c->spec->n_disks; k++)
-		if (strcmp(c->spec->disks[k]->vdev, from->vdev) == 0)
-			disk = c->spec->disks[k];
 	if (!disk)
 		return err_set(err, EBADMSG, "the backup has no configuration of disk %s", from->vdev);
 	if (*pool == '\0')
 		return err_set_status(err, EINVAL, STATUS(USAGE),
 				      "disk %s was a file of a host: choose a pool for it (--pool)", from->vdev);
-	/* Names of domains may have characters that those of volumes may not. */
-	for (char *at = other; *at; at++)
-		if (!volume_name_allows_char(*at))
-			*at = '_';
-	for (size_t k = 0; k < ARRAY_SIZE(names) && !name; k++)
-		if (*names[k] && !volume_list_has_pool_and_name(m->volumes, m->n_volumes, pool, names[k]) &&
-		    !volume_list_has_pool_and_name(c->volumes, c->n_volumes, pool, names[k]))
-			name = names[k];
-	if (!name)
-		return err_set_status(
-			err, EEXIST, STATUS(EXISTS),
-			"disk %s: pool '%s' has the volumes '%s' and '%s' already: delete one of them, or "
-			"choose another name for the domain (--as)",
-			from->vdev, pool, from->volume, other);
 	v = PB_NEW(Gantry__Volume, gantry__volume__init);
 	pb_set_string(&v->pool, pool);
 	pb_set_string(&v->name, name);
@@ -66,10 +69,12 @@ static int add_volume_to_restore_plan(const Gantry__ClusterModel *m, const Gantr
 	pb_set_string(&v->backup->domain_name, b->domain_name);
 	v->backup->time_ms = b->time_ms;
 	v->backup->disk = i;
+	v->backup->skip_damaged = options->skip_damaged;
 	PB_APPEND(c, volumes, v);
 	pb_set_string(&disk->pool, pool);
 	pb_set_string(&disk->volume, name);
 	pb_set_string(&disk->path, NULL);
+	pb_set_string(&disk->script, NULL);
 	disk->format = v->format;
 	return 0;
 }
@@ -89,18 +94,50 @@ static void eject_missing_isos(const Gantry__ClusterModel *m, Gantry__DomainSpec
 	}
 }
 
-static int check_backed_up_domain_is_gone(const Gantry__ClusterModel *m, const Gantry__Backup *b, struct err *err)
+/* Returns the domain that is restored in place, or NULL. With another name that is only one that runs while this backup
+ * fills its volumes, and now is to skip the damage. */
+static const Gantry__Domain *find_restore_target(const Gantry__ClusterModel *m, const Gantry__Backup *b,
+						 const struct restore_options *options)
 {
 	for (size_t i = 0; i < m->n_domains; i++) {
-		const char *name = m->domains[i]->spec->name;
+		const Gantry__Domain *d = m->domains[i];
 
-		if (strcmp(m->domains[i]->spec->uuid, b->domain_uuid) == 0)
-			return err_set_status(err, EEXIST, STATUS(EXISTS),
-					      "domain '%s' still exists: restore it beside the old one with --as NAME, "
-					      "or undefine that first ('clusterctl undefine %s')",
-					      name, name);
+		if (!options->as && strcmp(d->spec->uuid, b->domain_uuid) == 0)
+			return d;
+		if (!options->as || !options->skip_damaged || !*d->host || strcmp(d->spec->name, options->as) != 0)
+			continue;
+		for (size_t k = 0; k < m->n_volumes; k++)
+			if (m->volumes[k]->fill_task && derived_disk_of_volume(d->spec, m->volumes[k]))
+				return d;
 	}
-	return 0;
+	return NULL;
+}
+
+static bool is_disk_selected(const struct restore_options *options, const char *vdev)
+{
+	_cleanup_free_ char *list = str_printf(",%s,", options->disks ?: vdev), *item = str_printf(",%s,", vdev);
+
+	return strstr(list, item);
+}
+
+static int check_disk_selection(const Gantry__Backup *b, const struct restore_options *options, struct err *err)
+{
+	struct buf all = {0};
+	size_t unmatched = 1;
+	int rc = 0;
+
+	for (const char *at = options->disks; *at; at++)
+		unmatched += *at == ',';
+	for (size_t i = 0; i < b->n_disks; i++) {
+		unmatched -= is_disk_selected(options, b->disks[i]->vdev);
+		buf_printf(&all, "%s%s", i ? "," : "", b->disks[i]->vdev);
+	}
+	if (unmatched)
+		rc = err_set_status(err, ENOENT, STATUS(NO_SUCH),
+				    "cannot restore '%.60s': the disks of the backup are %s", options->disks,
+				    buf_str(&all));
+	buf_free(&all);
+	return rc;
 }
 
 /* Rules, plans and rights by label were not meant for another domain, nor was the policy. */
@@ -134,8 +171,9 @@ int backup_restore_build_command(const Gantry__ClusterModel *m, const Gantry__Ba
 				 const struct restore_options *options, const uint8_t random[64],
 				 Gantry__CmdBackupRestore **ret, struct err *err)
 {
+	const Gantry__Domain *existing = find_restore_target(m, b, options);
 	Gantry__CmdBackupRestore *c;
-	int rc = options->as ? 0 : check_backed_up_domain_is_gone(m, b, err);
+	int rc = options->disks ? check_disk_selection(b, options, err) : 0;
 
 	if (rc == 0 && !b->spec)
 		rc = err_set(err, EBADMSG, "the backup has no configuration of the domain");
@@ -145,13 +183,24 @@ int backup_restore_build_command(const Gantry__ClusterModel *m, const Gantry__Ba
 	c->spec = pb_clone(b->spec);
 	c->start = options->start;
 	c->live = options->live;
+	c->in_place = existing != NULL;
+	c->force = options->force;
 	if (options->as)
 		give_restored_domain_new_identity(c->spec, options->as);
 	pb_set_string(&c->spec->uefi_vars_of, NULL);
-	restore_ha_policy_and_labels(b, options->as != NULL, c);
+	if (existing) {
+		pb_set_string(&c->spec->name, existing->spec->name);
+		pb_set_string(&c->spec->uuid, existing->spec->uuid);
+	} else {
+		restore_ha_policy_and_labels(b, options->as != NULL, c);
+	}
+	for (size_t i = c->spec->n_disks; i-- > 0;)
+		if (derived_is_disk_backed_up(c->spec->disks[i]) && !is_disk_selected(options, c->spec->disks[i]->vdev))
+			PB_REMOVE(c->spec, disks, i);
 	eject_missing_isos(m, c->spec);
 	for (uint32_t i = 0; rc == 0 && i < b->n_disks; i++)
-		rc = add_volume_to_restore_plan(m, b, i, options, c, err);
+		if (is_disk_selected(options, b->disks[i]->vdev))
+			rc = add_volume_to_restore_plan(m, b, i, options, c, err);
 	if (rc == 0) {
 		spec_fill_defaults(c->spec, random);
 		rc = spec_check(c->spec, err);

@@ -11,16 +11,19 @@
 
 struct restore_options {
 	const char *repository; /* that has the backup */
-	const char *as;		/* the name of a new domain beside the old one; NULL: the old domain again */
-	const char *pool;	/* for all volumes; NULL: those that they were in */
+	const char *as;	   /* the name of a new domain beside the old one; NULL: the old one, in place if it exists */
+	const char *pool;  /* for all volumes; NULL: those that they were in */
+	const char *disks; /* only these, as "xvda,xvdb"; NULL: all */
+	bool skip_damaged; /* damaged chunks become zeros */
+	bool force;	   /* as in CmdBackupRestore */
 	bool start;
 	bool live; /* it starts at once, and its volumes are filled while it runs */
 };
 
 /* Returns the command that restores the backup: a specification with free names for its volumes, and for a new domain
  * with an own UUID and MAC addresses. m: needs the domains and volumes. random: 64 random bytes from the caller. Errors
- * have a status. -EEXIST: the domain still exists, or no name is free for a volume; -EBADMSG: the backup lacks the
- * configuration; -EINVAL: a disk needs a pool, or the specification is invalid. Owner of *ret: caller. */
+ * have a status. -ENOENT: the backup lacks one of options->disks; -EBADMSG: it lacks the configuration; -EINVAL: a disk
+ * needs a pool, or the specification is invalid. Owner of *ret: caller. */
 int backup_restore_build_command(const Gantry__ClusterModel *m, const Gantry__Backup *b,
 				 const struct restore_options *options, const uint8_t random[64],
 				 Gantry__CmdBackupRestore **ret, struct err *err);

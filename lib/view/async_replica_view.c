@@ -11,15 +11,19 @@ char *async_replica_view_status_text(const Gantry__Domain *d, uint64_t now_ms)
 {
 	const Gantry__AsyncReplica *c = d->replica;
 	_cleanup_free_ char *age = units_format_ms(async_replica_lag_ms(d, now_ms)),
-			    *limit = units_format_seconds(c->rpo_s);
+			    *limit = units_format_seconds(c->rpo_s), *loss = async_replica_loss_text(d, now_ms);
 	struct buf text = {0};
 	char *ret;
 
 	buf_printf(&text, "replica on %s: ", c->host);
 	if (!c->time_ms)
 		buf_printf(&text, "not complete yet, so its disks are on %s alone", c->from);
+	else if (!*d->host || d->disks_only)
+		buf_printf(&text, "lacks %s", loss);
+	else if (async_replica_lag_ms(d, now_ms) == ASYNC_REPLICA_UNKNOWN)
+		buf_printf(&text, "dated in the future, so check the clocks");
 	else
-		buf_printf(&text, *d->host ? "%s old" : "lacks the last %s", age);
+		buf_printf(&text, "%s old", age);
 	if (c->time_ms && !c->rpo_s)
 		buf_printf(&text, ", used only by an administrator");
 	else if (c->time_ms && !async_replica_can_fail_over(d, now_ms))
@@ -38,7 +42,9 @@ json_t *async_replica_view_status_json(const Gantry__Domain *d, uint64_t now_ms)
 	return json_pack("{s:s, s:s, s:s, s:I, s:I, s:b, s:I, s:o, s:b, s:I, s:I, s:s}", "domain", d->spec->name,
 			 "from", c->from, "to", c->host, "every_s", (json_int_t)c->every_s, "rpo_s",
 			 (json_int_t)c->rpo_s, "complete", c->time_ms != 0, "time_ms", (json_int_t)c->time_ms, "age_ms",
-			 c->time_ms ? json_integer((json_int_t)async_replica_lag_ms(d, now_ms)) : json_null(),
+			 c->time_ms && async_replica_lag_ms(d, now_ms) != ASYNC_REPLICA_UNKNOWN
+				 ? json_integer((json_int_t)async_replica_lag_ms(d, now_ms))
+				 : json_null(),
 			 "failover", async_replica_can_fail_over(d, now_ms), "read_bytes", (json_int_t)c->read_bytes,
 			 "sent_bytes", (json_int_t)c->sent_bytes, "reason", c->reason);
 }

@@ -25,6 +25,7 @@
 #include "lib/view/plan_view.h"
 #include "lib/view/pool_capacity.h"
 #include "lib/cluster/condition.h"
+#include "lib/cluster/staleness.h"
 #include "lib/cluster/wall_time.h"
 
 #define add findings_add_health_issue
@@ -300,7 +301,8 @@ static void verify_domain_disk_replicas(const struct verify_input *in, const Gan
 
 	if (v)
 		add(f, WARNING, "one-replica", str_printf("domain %s", d->spec->name),
-		    v->replica ? str_printf("bring %s back online; the replica is then updated while the domain runs",
+		    v->replica ? str_printf("see that %s is online and its disk works; the replica is then updated "
+					    "while the domain runs",
 					    v->replica->host)
 			       : str_printf("provide pool '%s' on another host", v->pool),
 		    "%s", text);
@@ -561,8 +563,6 @@ static void verify_fence_percentage_limit(const struct verify_input *in, struct 
  * repository syncs, replicas of domains, and recovery objectives that would not be met. */
 
 #define LISTED_DOMAINS_MAX 10 /* domains in one finding */
-#define DAY_MS 86400000ull
-#define MISSED_BACKUPS_MAX 2 /* that may fail or be left out */
 
 /* Returns the clock of the host that answers, or 0. */
 static uint64_t connected_host_time_ms(const Gantry__CtlModel *m)
@@ -578,37 +578,6 @@ static uint64_t connected_host_time_ms(const Gantry__CtlModel *m)
 static uint64_t max_timestamp(uint64_t a, uint64_t b)
 {
 	return a > b ? a : b;
-}
-
-/* Checks the last good backup by this plan. Returns whether the plan has the domain. */
-static bool verify_scheduled_backup_age(const Gantry__BackupPlan *plan, const Gantry__Domain *d, uint64_t now,
-					struct findings *f)
-{
-	uint64_t since = max_timestamp(plan->created_ms, d->created_ms), good = 0;
-	const char *why = "";
-
-	if (!backup_plan_covers_domain(plan, d))
-		return false;
-	for (size_t i = 0; i < d->n_backups; i++) {
-		const Gantry__BackupRecord *r = d->backups[i];
-
-		if (strcmp(r->repository, plan->repository) != 0 || strcmp(r->plan, plan->name) != 0)
-			continue;
-		if (r->at_rest)
-			return true;
-		good = r->good_ms;
-		why = r->reason;
-	}
-	since = max_timestamp(good ? wall_time_or_never(since, now) : since, good);
-	if (now < since || now - since <= MISSED_BACKUPS_MAX * DAY_MS * (plan->n_weekdays ? 7 : 1))
-		return true;
-	_cleanup_free_ char *age = units_format_ms(now - since);
-	findings_add_health_issue(
-		f, WARNING, "backup-old", str_printf("domain %s", d->spec->name),
-		str_printf("see 'clusterctl backup list', and run 'clusterctl backup create %s --to %s'", d->spec->name,
-			   plan->repository),
-		"plan %s has made no backup for %s%s%s", plan->name, age, *why ? ": " : "", why);
-	return true;
 }
 
 static void verify_last_backup_date(const Gantry__Domain *d, uint64_t now, struct findings *f)
@@ -657,7 +626,7 @@ static void verify_offsite_repo_is_current(const Gantry__Repository *r, uint64_t
 	const Gantry__RepositorySync *sync = r->sync;
 	uint64_t since = max_timestamp(sync->since_ms, wall_time_or_never(sync->good_ms, now));
 
-	if (now < since || now - since <= MISSED_BACKUPS_MAX * 1000ull * sync->every_s)
+	if (now < since || now - since <= MISSED_RUNS_MAX * 1000ull * sync->every_s)
 		return;
 	_cleanup_free_ char *age = units_format_ms(now - since);
 	findings_add_health_issue(f, WARNING, "repository-sync-old", str_printf("repository %s", r->name),
@@ -666,17 +635,15 @@ static void verify_offsite_repo_is_current(const Gantry__Repository *r, uint64_t
 				  *sync->reason ? ": " : "", sync->reason);
 }
 
-static void verify_async_replica_lag(const Gantry__Domain *d, uint64_t now, struct findings *out)
+static void verify_async_replica_use(const Gantry__Domain *d, uint64_t now, struct findings *out)
 {
 	const Gantry__AsyncReplica *c = d->replica;
-	uint64_t limit_ms = (c->rpo_s ?: (MISSED_BACKUPS_MAX + 1) * (uint64_t)c->every_s) * 1000;
 	_cleanup_free_ char *text = async_replica_view_status_text(d, now),
 			    *every = units_format_seconds(2 * (uint64_t)c->every_s);
 
-	if (!c->time_ms || *c->reason || async_replica_lag_ms(d, now) > limit_ms)
+	if (!c->time_ms)
 		findings_add_health_issue(
-			out, WARNING, c->time_ms ? "replica-old" : "one-replica",
-			str_printf("domain %s", d->spec->name),
+			out, WARNING, "one-replica", str_printf("domain %s", d->spec->name),
 			*d->host ? str_printf("see that %s is online and has free space; the replica is then updated",
 					      c->host)
 				 : str_printf("start %s: only running domains are replicated", d->spec->name),
@@ -707,7 +674,7 @@ void verify_backups_rpo_and_replicas(const struct verify_input *in, struct findi
 		if (d->is_template || *d->restore_test_of || !derived_first_writable_disk(d->spec))
 			continue;
 		for (size_t k = 0; k < s->n_plans; k++)
-			planned |= verify_scheduled_backup_age(s->plans[k], d, now, out);
+			planned |= backup_plan_covers_domain(s->plans[k], d);
 		if (!planned && *d->host && n++ < LISTED_DOMAINS_MAX)
 			buf_printf(&names, "%s%s", names.len ? ", " : "", d->spec->name);
 	}
@@ -722,7 +689,7 @@ void verify_backups_rpo_and_replicas(const struct verify_input *in, struct findi
 	for (size_t i = 0; i < s->n_domains; i++) {
 		verify_last_backup_date(s->domains[i], now, out);
 		if (s->domains[i]->replica)
-			verify_async_replica_lag(s->domains[i], now, out);
+			verify_async_replica_use(s->domains[i], now, out);
 	}
 }
 

@@ -6,22 +6,36 @@
 #include "lib/cluster/pool_kind.h"
 #include "lib/view/view_find.h"
 #include "lib/base/buf.h"
+#include "lib/cluster/condition.h"
+#include "lib/cluster/sync_replica.h"
 #include "lib/pb/pbjson.h"
 
 #define CURRENT GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT
 
+/* Returns what is wrong with the secondary replica, or NULL. */
+static const char *secondary_fault_text(const Gantry__Volume *v)
+{
+	if (*sync_replica_set(v)->secondary->fault)
+		return "failed";
+	if (v->replica->state != CURRENT)
+		return pbjson_enum_to_string(&gantry__secondary_state__descriptor, v->replica->state);
+	return condition_find(v->conditions, v->n_conditions, CONDITION(REPLICA_DAMAGED)) ? "differs" : NULL;
+}
+
 char *replica_view_hosts_text(const Gantry__CtlModel *m, const Gantry__Volume *v)
 {
 	const Gantry__Pool *pool = view_find_pool(m, v->pool);
+	bool failed = *sync_replica_set(v)->primary->fault;
 
 	if (pool && pool->shared)
 		return str_dup("all");
 	if (!v->replica)
-		return str_dup(v->host);
-	if (v->replica->state == CURRENT)
-		return str_printf("%s, %s", v->host, v->replica->host);
-	return str_printf("%s (%s: %s)", v->host, v->replica->host,
-			  pbjson_enum_to_string(&gantry__secondary_state__descriptor, v->replica->state));
+		return str_printf(failed ? "(%s: failed)" : "%s", v->host);
+	if (!secondary_fault_text(v))
+		return failed ? str_printf("%s (%s: failed)", v->replica->host, v->host)
+			      : str_printf("%s, %s", v->host, v->replica->host);
+	return str_printf(failed ? "(%s: failed) (%s: %s)" : "%s (%s: %s)", v->host, v->replica->host,
+			  secondary_fault_text(v));
 }
 
 const Gantry__Volume *replica_view_find_degraded_volume(const Gantry__CtlModel *m, const Gantry__Domain *d)

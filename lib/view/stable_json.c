@@ -119,6 +119,8 @@ const struct stable_object stable_objects[STABLE_KINDS] = {
 			    {"replica_host", "replica.host"},
 			    {"replica_state", "replica.state"},
 			    {"replica_since_ms", "replica.since_ms"},
+			    {"verified_ms", "replica_set.verified_ms"},
+			    {"conditions"},
 			    {"used_by"}}},
 	[STABLE_POOL] = {"Pools",
 			 {{"name"},

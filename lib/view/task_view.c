@@ -194,6 +194,20 @@ static char *format_clone_task_summary(const Gantry__Task *task)
 	return buffer_to_owned_string(&text);
 }
 
+static char *format_restore_summary(const Gantry__Task *task)
+{
+	struct buf text = {0};
+
+	if (task->starts)
+		buf_printf(&text, "%s is restored, and runs on %s", task->domain_name, task->clones[0]->host);
+	else
+		buf_printf(&text, "%s is restored; start it with 'clusterctl start %s'", task->domain_name,
+			   task->domain_name);
+	for (size_t i = 0; i < task->n_notes; i++)
+		buf_printf(&text, "\n%s", task->notes[i]);
+	return buffer_to_owned_string(&text);
+}
+
 char *task_result_summary_text(const Gantry__CtlTask *end)
 {
 	const Gantry__Task *task = end->task;
@@ -203,11 +217,11 @@ char *task_result_summary_text(const Gantry__CtlTask *end)
 		return format_migration_summary(task);
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_CLONE)
 		return format_clone_task_summary(task);
-	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_BACKUP_RESTORE && task->starts)
-		return str_printf("%s is restored, and runs on %s", task->domain_name, task->clones[0]->host);
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_BACKUP_RESTORE)
-		return str_printf("%s is restored; start it with 'clusterctl start %s'", task->domain_name,
-				  task->domain_name);
+		return format_restore_summary(task);
+	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_VOLUME_VERIFY)
+		return str_printf("the replicas of %s are equal%s%s", task->volume, *task->reason ? " now: " : "",
+				  task->reason);
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_SAVE)
 		return str_printf("%s is saved to %s", task->domain_name, task->volume);
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_VOLUME_MOVE)

@@ -725,3 +725,14 @@ bool repo_error_is_damage(int rc)
 {
 	return rc == -ENOENT || rc == -EBADMSG;
 }
+
+bool repo_confirm_damage(const Gantry__Repository *r, int rc)
+{
+	struct err ignored = {0};
+	struct repo *repo;
+
+	if (!repo_error_is_damage(rc) || repo_open(r, false, &repo, &ignored) < 0)
+		return false;
+	repo_close(repo);
+	return true;
+}

@@ -57,6 +57,9 @@ int repo_put_chunk(struct repo *repo, const void *data, size_t len, struct chunk
 int repo_get_chunk(struct repo *repo, const struct chunk_name *name, void *into, size_t len, struct err *err);
 /* Returns whether an error of repo_get_chunk() means that the data is lost, rather than out of reach. */
 bool repo_error_is_damage(int rc);
+/* Returns whether a read has failed with rc because the data are lost: a file system that is not mounted lacks them,
+ * too, but also the repository's header. A caller that gives up data reads once more after this. */
+bool repo_confirm_damage(const Gantry__Repository *r, int rc);
 /* The next backups that have the content of these damaged or missing chunks store them again.
  * -EBADMSG: a list of chunks to avoid is damaged; -EFBIG: there are too many names. */
 int repo_record_damaged_chunks(struct repo *repo, const struct chunk_name *names, size_t n, struct err *err);

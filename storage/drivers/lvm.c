@@ -22,6 +22,7 @@
 #include "lib/base/fault.h"
 #include "lib/base/limits.h"
 #include "lib/base/paths.h"
+#include "lib/cluster/pool_kind.h"
 #include "lib/pb/pb.h"
 #include "storage/drivers/device_facts.h"
 #include "storage/drivers/drivers_internal.h"
@@ -169,6 +170,13 @@ static bool is_raw_or_qcow2_name(const char *name)
 	return volume_file_has_format(name, "raw") || volume_file_has_format(name, "qcow2");
 }
 
+/* A guest must not read the data of another one; in a qcow2 image it cannot. Replicas have to be equal everywhere. */
+static bool lv_needs_zeros(struct pool_fs *fs, const char *name)
+{
+	return volume_file_has_format(name, "raw") ||
+	       (pool_is_replicated(as_lvm_pool(fs)->pool) && is_raw_or_qcow2_name(name));
+}
+
 static int zero_lv_from_offset(struct pool_fs *fs, const char *name, uint64_t from, struct err *err)
 {
 	_cleanup_free_ char *path = str_printf(DEVICES "%s/%s", as_lvm_pool(fs)->group, name);
@@ -217,8 +225,7 @@ static int lvm_create_volume(struct pool_fs *fs, const char *name, uint64_t byte
 	if (rc < 0)
 		return rc;
 	track_active_lv(fs, name)->taken = true;
-	/* A guest must not read the data of another one. In a qcow2 image it cannot. */
-	return volume_file_has_format(name, "raw") ? zero_lv_from_offset(fs, name, 0, err) : 0;
+	return lv_needs_zeros(fs, name) ? zero_lv_from_offset(fs, name, 0, err) : 0;
 }
 
 static int activate_lv_nonexclusive(struct pool_fs *fs, const char *name, unsigned within_ms, struct err *err)
@@ -612,8 +619,7 @@ static int extend_lv_with_zeros(struct pool_fs *fs, const char *name, uint64_t b
 
 static int lvm_grow_volume(struct pool_fs *fs, const char *name, uint64_t bytes, struct err *err)
 {
-	return volume_file_has_format(name, "raw") ? extend_lv_with_zeros(fs, name, bytes, err)
-						   : extend_lv(fs, name, bytes, err);
+	return lv_needs_zeros(fs, name) ? extend_lv_with_zeros(fs, name, bytes, err) : extend_lv(fs, name, bytes, err);
 }
 
 static int lvm_get_creator_task(struct pool_fs *fs, const char *name, uint64_t *ret_task, struct err *err)

@@ -8,6 +8,7 @@
 #include "lib/base/mutant.h"
 
 #define RESYNCS 4	     /* parts that are copied at the same time */
+#define VERIFICATIONS 8	     /* parts that are compared at the same time; one while the guest uses the disk */
 #define MARKED_MAX 4096	     /* parts; more of them are cleared as soon as possible */
 #define MARKED_IDLE_TICKS 10 /* without a write; then all are cleared */
 
@@ -20,6 +21,7 @@ enum {
 	REGION_RESYNCING = 16,	  /* it is being sent */
 	REGION_TOUCHED = 32,	  /* written since the running flush of both sides began */
 	REGION_WRITE_FAILED = 64, /* a write failed here, but not on the other side: stays in the map */
+	REGION_UNVERIFIED = 128,  /* the running verification has not compared it yet */
 	REGION_DIRTY = REGION_DIRTY_PENDING | REGION_DIRTY_WRITING | REGION_DIRTY_ON_DISK,
 };
 
@@ -41,6 +43,13 @@ struct core {
 	uint64_t unflushed, flushed;
 	unsigned writes, writes_before; /* of clients, since their last flush, and between the last two */
 	bool serving, lost, link, equal, permitted;
+	enum { DISK_ATTACHED, DISK_DETACHING, DISK_DETACHED } disk;
+	bool diskless_permitted;
+	struct request *detach_flush;
+	enum verify_mode verify;
+	size_t unverified;
+	uint64_t differing, verify_first_id; /* earlier requests belong to another verification */
+	unsigned busy_ticks;		     /* not 0: a client has made a request lately */
 	uint64_t round, equal_round;
 	enum core_state state;
 	const struct core_io *io;
@@ -158,7 +167,7 @@ static bool is_internal_replica_io(const struct request *r)
 /* Returns whether everything that has to be done for the request is done. */
 static bool is_replica_io_applied(const struct core *c, const struct request *r)
 {
-	if (!c->link && is_internal_replica_io(r) && r->local == SIDE_TO_DO)
+	if ((!c->link || c->disk != DISK_ATTACHED) && is_internal_replica_io(r) && r->local == SIDE_TO_DO)
 		return true;
 	if (r->local != SIDE_DONE)
 		return false;
@@ -177,6 +186,8 @@ static bool is_blocked_by_earlier_io(const struct core *c, const struct request 
 
 		if (q->local == SIDE_RUNS && (q->orphan || r->kind == REQUEST_HELLO) && !MUTANT(orphans_forgotten))
 			return true;
+		if (c->disk == DISK_DETACHED && q->orphan && !is_replica_io_applied(c, q))
+			return true;
 		/* What QEMU still wants of a secondary must not stop the primary. */
 		if (overlap && !MUTANT(ranges_not_locked) &&
 		    (r->peer && !q->peer ? q->local == SIDE_RUNS : !is_replica_io_applied(c, q)))
@@ -189,6 +200,8 @@ static bool can_run_replica_io_locally(struct core *c, const struct request *r)
 {
 	if (is_blocked_by_earlier_io(c, r))
 		return false;
+	if (c->disk != DISK_ATTACHED)
+		return c->disk == DISK_DETACHED && c->diskless_permitted && c->link && r->client && !r->peer;
 	if (r->peer)
 		return c->serving;
 	if (r->kind == REQUEST_READ)
@@ -213,8 +226,9 @@ static void dispatch_replica_io(struct core *c, struct request *r)
 	bool begins = r->local == SIDE_TO_DO && can_run_replica_io_locally(c, r);
 
 	if (begins)
-		r->local = r->kind == REQUEST_HELLO ? SIDE_DONE : SIDE_RUNS;
+		r->local = r->kind == REQUEST_HELLO || c->disk == DISK_DETACHED ? SIDE_DONE : SIDE_RUNS;
 	if (r->remote == SIDE_TO_DO && can_run_replica_io_on_peer(c, r)) {
+		r->durable |= c->disk == DISK_DETACHED && is_replica_write(r) && !MUTANT(diskless_write_cached);
 		r->remote = SIDE_RUNS;
 		r->ticks = 0;
 		c->io->remote(c->data, r);
@@ -228,6 +242,9 @@ static bool is_replica_io_complete(const struct core *c, const struct request *r
 {
 	bool flushes = r->kind == REQUEST_FLUSH || r->durable;
 
+	if (c->disk != DISK_ATTACHED && r->client && r->kind != REQUEST_READ)
+		return is_replica_io_applied(c, r) && c->disk == DISK_DETACHED &&
+		       (c->diskless_permitted || MUTANT(diskless_without_permission));
 	return is_replica_io_applied(c, r) &&
 	       (!flushes || !r->client || r->peer || c->permitted || c->equal || MUTANT(flush_not_held));
 }
@@ -251,7 +268,7 @@ static struct request *enqueue_internal_replica_io(struct core *c, enum request_
 	return r;
 }
 
-static void resync_replica_region(struct core *c, size_t part)
+static struct request *resync_replica_region(struct core *c, size_t part)
 {
 	struct request *r = enqueue_internal_replica_io(c, REQUEST_RESYNC);
 	uint64_t left = c->size - (uint64_t)part * PART_BYTES;
@@ -260,6 +277,7 @@ static void resync_replica_region(struct core *c, size_t part)
 	r->len = left < PART_BYTES ? (uint32_t)left : PART_BYTES;
 	c->parts[part] |= REGION_RESYNCING;
 	c->resyncs++;
+	return r;
 }
 
 /* Flushes both sides. What is equal and durable then leaves the map. */
@@ -276,11 +294,52 @@ static void start_replica_checkpoint_flush(struct core *c)
 }
 
 /* Returns whether it has added requests. */
+static bool schedule_replica_verification(struct core *c)
+{
+	unsigned before = c->resyncs, most = c->busy_ticks ? 1 : VERIFICATIONS;
+
+	if (!c->equal || c->resting || c->disk != DISK_ATTACHED)
+		return false;
+	while (c->resyncs < most && c->resyncs < c->unverified) {
+		if ((c->parts[c->resync_at] & (REGION_UNVERIFIED | REGION_RESYNCING)) == REGION_UNVERIFIED) {
+			struct request *r = resync_replica_region(c, c->resync_at);
+
+			r->verifies = true;
+			r->compares_only = c->verify == VERIFY_COMPARE;
+		}
+		c->resync_at = (c->resync_at + 1) % c->n_parts;
+	}
+	return c->resyncs != before;
+}
+
+/* Returns whether it has added the flush after which the other side has everything. */
+static bool schedule_detach_flush(struct core *c)
+{
+	if (c->disk != DISK_DETACHING || c->detach_flush)
+		return false;
+	for (const struct request *r = c->first; r; r = r->next)
+		if (r->local == SIDE_RUNS || r->remote == SIDE_RUNS)
+			return false;
+	c->detach_flush = enqueue_internal_replica_io(c, REQUEST_FLUSH);
+	c->detach_flush->local = SIDE_DONE;
+	return true;
+}
+
+static void on_detach_flushed(struct core *c)
+{
+	c->detach_flush = NULL;
+	if (c->disk != DISK_DETACHING)
+		return;
+	c->disk = DISK_DETACHED;
+	c->equal = false;
+}
+
+/* Returns whether it has added requests. */
 static bool schedule_replica_resync(struct core *c)
 {
 	unsigned before = c->resyncs;
 
-	if (!c->link || c->resting)
+	if (!c->link || c->resting || c->disk != DISK_ATTACHED)
 		return false;
 	while (c->resyncs < RESYNCS && c->resyncs < c->unsent) {
 		if ((c->parts[c->resync_at] & (REGION_UNSENT | REGION_RESYNCING)) == REGION_UNSENT)
@@ -303,7 +362,7 @@ static void on_replica_checkpoint_flushed(struct core *c, const struct request *
 	c->idle_ticks = 0;
 	if (r->rc < 0)
 		c->resting = true;
-	if (r->rc < 0 || r->remote != SIDE_DONE || !c->link || c->settling_link != c->links)
+	if (r->rc < 0 || r->remote != SIDE_DONE || !c->link || c->settling_link != c->links || c->disk != DISK_ATTACHED)
 		return;
 	for (size_t p = 0; p < c->n_parts; p++)
 		if (!(c->parts[p] & (REGION_TOUCHED | REGION_WRITE_FAILED)) || MUTANT(touched_cleared))
@@ -325,8 +384,15 @@ static void on_replica_region_resynced(struct core *c, const struct request *r)
 	c->parts[part] &= ~REGION_RESYNCING;
 	if (r->rc < 0)
 		c->resting = true;
-	else if (r->remote == SIDE_DONE)
+	if (r->rc < 0 || r->remote != SIDE_DONE)
+		return;
+	if (!r->verifies) {
 		mark_replica_region_sent(c, part);
+	} else if (r->id >= c->verify_first_id) {
+		c->parts[part] &= ~REGION_UNVERIFIED;
+		c->unverified--;
+		c->differing += r->differing;
+	}
 }
 
 /* ---- steps ---- */
@@ -351,7 +417,8 @@ static void count_unflushed_replica_writes(struct core *c, const struct request 
 {
 	bool both = r->rc == 0 && r->local == SIDE_DONE && r->remote == SIDE_DONE;
 
-	if (is_replica_write(r) && !(both && r->kind == REQUEST_WRITE && (r->durable || MUTANT(flush_spared))))
+	if (is_replica_write(r) && !r->verifies &&
+	    !(both && r->kind == REQUEST_WRITE && (r->durable || MUTANT(flush_spared))))
 		c->unflushed++;
 	else if (both && r->kind == REQUEST_FLUSH && r->unflushed > c->flushed)
 		c->flushed = r->unflushed;
@@ -364,8 +431,12 @@ static void finish_replica_io(struct core *c, struct request **at)
 	*at = r->next;
 	if (c->end == &r->next)
 		c->end = at;
+	if (c->disk == DISK_DETACHED && r->client && r->kind != REQUEST_READ)
+		r->rc = 0; /* the other side has done it */
 	count_unflushed_replica_writes(c, r);
-	if (r == c->settling)
+	if (r == c->detach_flush)
+		on_detach_flushed(c);
+	else if (r == c->settling)
 		on_replica_checkpoint_flushed(c, r);
 	else if (r->kind == REQUEST_RESYNC)
 		on_replica_region_resynced(c, r);
@@ -410,6 +481,8 @@ static void process_replica_io_queue(struct core *c)
 			}
 		}
 		again |= schedule_replica_resync(c);
+		again |= schedule_replica_verification(c);
+		again |= schedule_detach_flush(c);
 	} while (again);
 	write_replica_dirty_bitmap(c);
 	notify_replica_state_change(c);
@@ -420,8 +493,10 @@ void replica_submit_io(struct core *c, struct request *r)
 	enqueue_replica_io(c, r);
 	if (is_replica_write(r))
 		c->idle_ticks = 0;
-	if (!r->peer)
+	if (!r->peer) {
+		c->busy_ticks = 2;
 		elide_flush_with_fua(c, r);
+	}
 	if (r->kind == REQUEST_CLEAR) {
 		for (size_t p = 0; p < c->n_parts; p++) {
 			clear_replica_region_dirty(c, p);
@@ -433,8 +508,16 @@ void replica_submit_io(struct core *c, struct request *r)
 	process_replica_io_queue(c);
 }
 
+static void detach_disk_if_equal(struct core *c)
+{
+	if (c->disk == DISK_ATTACHED && (c->equal || (c->link && MUTANT(detach_unequal))))
+		c->disk = DISK_DETACHING;
+}
+
 void replica_on_local_io_done(struct core *c, struct request *r, int rc)
 {
+	if (c->disk != DISK_ATTACHED && (r->kind == REQUEST_READ || r->kind == REQUEST_RESYNC))
+		rc = -EIO;
 	r->local = SIDE_DONE;
 	r->rc = rc;
 	if (r->kind == REQUEST_READ && (rc == 0 || !c->link || any_replica_region_has_flag(c, r, REGION_UNSENT)))
@@ -444,6 +527,8 @@ void replica_on_local_io_done(struct core *c, struct request *r, int rc)
 	/* Neither side has trimmed anything. */
 	if (r->kind == REQUEST_TRIM && rc == -EOPNOTSUPP)
 		r->rc = 0;
+	if (r->rc < 0 && !r->peer)
+		detach_disk_if_equal(c);
 	process_replica_io_queue(c);
 }
 
@@ -532,9 +617,11 @@ void replica_on_peer_connected(struct core *c, const struct core_hello *secondar
 static void reset_replica_peer_link(struct core *c)
 {
 	c->link = c->equal = false;
+	if (c->disk == DISK_DETACHING)
+		c->disk = c->diskless_permitted ? DISK_DETACHED : DISK_ATTACHED;
 	for (struct request *r = c->first; r; r = r->next)
 		if (r->remote == SIDE_RUNS)
-			r->remote = r->kind == REQUEST_READ ? SIDE_DONE : SIDE_TO_DO;
+			r->remote = r->kind == REQUEST_READ && c->disk == DISK_ATTACHED ? SIDE_DONE : SIDE_TO_DO;
 }
 
 void replica_on_peer_disconnected(struct core *c)
@@ -560,7 +647,7 @@ void replica_become_primary(struct core *c)
 
 bool replica_permit_standalone(struct core *c, uint64_t round)
 {
-	if (round > c->round || (round <= c->equal_round && !MUTANT(late_permission)))
+	if (c->disk != DISK_ATTACHED || round > c->round || (round <= c->equal_round && !MUTANT(late_permission)))
 		return false;
 	c->serving = false;
 	c->permitted = true;
@@ -568,9 +655,43 @@ bool replica_permit_standalone(struct core *c, uint64_t round)
 	return true;
 }
 
+bool replica_detach_disk(struct core *c)
+{
+	detach_disk_if_equal(c);
+	process_replica_io_queue(c);
+	return c->disk != DISK_ATTACHED;
+}
+
+void replica_start_without_disk(struct core *c)
+{
+	c->disk = DISK_DETACHED;
+	c->state = replica_get_state(c);
+}
+
+void replica_permit_diskless(struct core *c)
+{
+	c->diskless_permitted = true;
+	c->permitted = false;
+	if (c->disk == DISK_ATTACHED)
+		c->disk = c->link ? DISK_DETACHING : DISK_DETACHED;
+	process_replica_io_queue(c);
+}
+
+void replica_verify(struct core *c, enum verify_mode mode)
+{
+	for (size_t p = 0; p < c->n_parts; p++)
+		c->parts[p] = mode == VERIFY_OFF ? c->parts[p] & ~REGION_UNVERIFIED : c->parts[p] | REGION_UNVERIFIED;
+	c->verify = mode;
+	c->unverified = mode == VERIFY_OFF ? 0 : c->n_parts;
+	c->differing = c->resync_at = 0;
+	c->verify_first_id = c->next_id + 1;
+	process_replica_io_queue(c);
+}
+
 void replica_tick(struct core *c)
 {
 	c->idle_ticks++;
+	c->busy_ticks -= c->busy_ticks > 0;
 	c->resting = c->map_failed = false;
 	for (struct request *r = c->first; r; r = r->next)
 		r->ticks++;
@@ -585,15 +706,29 @@ void replica_checkpoint_now(struct core *c)
 
 /* ---- the whole ---- */
 
+static uint8_t *extend_with_zeros(uint8_t *bytes, size_t from, size_t to)
+{
+	bytes = mem_realloc(bytes, to + 1);
+	memset(bytes + from, 0, to + 1 - from);
+	return bytes;
+}
+
+void replica_grow(struct core *c, uint64_t size)
+{
+	size_t n_parts = (size_t)(size / PART_BYTES + (size % PART_BYTES != 0));
+
+	c->parts = extend_with_zeros(c->parts, c->n_parts, n_parts);
+	c->map = extend_with_zeros(c->map, replica_bitmap_bytes(c->size), replica_bitmap_bytes(size));
+	c->n_parts = n_parts;
+	c->size = size;
+}
+
 struct core *replica_core_new(uint64_t size, const uint8_t *map, uint64_t round, uint64_t instance,
 			      const struct core_io *io, void *data)
 {
 	struct core *c = mem_alloc(sizeof(*c));
 
-	c->size = size;
-	c->n_parts = (size_t)(size / PART_BYTES + (size % PART_BYTES != 0));
-	c->parts = mem_alloc(c->n_parts + 1);
-	c->map = mem_alloc(replica_bitmap_bytes(size) + 1);
+	replica_grow(c, size);
 	c->instance = instance;
 	c->round = round;
 	c->equal_round = round - 1;
@@ -625,6 +760,8 @@ void replica_core_free(struct core *c)
 
 enum core_state replica_get_state(const struct core *c)
 {
+	if (c->disk == DISK_DETACHED)
+		return c->link ? CORE_DISKLESS : CORE_FAILED;
 	if (c->serving)
 		return CORE_SECONDARY;
 	if (c->link)
@@ -645,6 +782,16 @@ bool replica_may_run_standalone(const struct core *c)
 uint64_t replica_unsent_bytes(const struct core *c)
 {
 	return (uint64_t)c->unsent * PART_BYTES;
+}
+
+uint64_t replica_unverified_bytes(const struct core *c)
+{
+	return (uint64_t)c->unverified * PART_BYTES;
+}
+
+uint64_t replica_differing_bytes(const struct core *c)
+{
+	return c->differing;
 }
 
 struct request *replica_find_io_pending_on_peer(const struct core *c, uint64_t id)

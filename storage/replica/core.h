@@ -10,7 +10,11 @@
  * in its own map and in that of the other side, and then both are equal.
  *
  * Permission: the cluster's log says that the other replica is old, so that no domain will ever start from it. Without
- * that, requests wait for the other side, and a flush also waits until the other side lacks nothing. */
+ * that, requests wait for the other side, and a flush also waits until the other side lacks nothing.
+ *
+ * If the primary's disk fails while both sides are equal, the primary detaches it: it lets the running requests end and
+ * flushes the other side. With a permission of its own kind it then goes on diskless, with the other side alone. Each
+ * write is durable then, as nobody could repeat it after a loss of power there. */
 #pragma once
 
 #include <stdbool.h>
@@ -41,8 +45,11 @@ struct request {
 	void *client; /* who gets the answer; NULL: nobody any more, or the core itself */
 	uint64_t tag; /* the client's */
 	bool peer;
-	bool digests;	 /* a read of the peer: it only wants the digests of the blocks */
-	unsigned pieces; /* REQUEST_RESYNC: writes that the other side has not answered; 0: it is still compared */
+	bool digests;	    /* a read of the peer: it only wants the digests of the blocks */
+	unsigned pieces;    /* REQUEST_RESYNC: writes that the other side has not answered; 0: it is still compared */
+	bool verifies;	    /* REQUEST_RESYNC: of a part that should be equal */
+	bool compares_only; /* with verifies: only what the other side cannot read is written there */
+	uint32_t differing; /* with verifies: bytes; set by the I/O around the core */
 	/* The core's. */
 	uint64_t id;
 	uint64_t unflushed; /* REQUEST_FLUSH: what it covers */
@@ -66,7 +73,16 @@ struct core_io {
 	void (*changed)(void *data); /* replica_get_state() is another one, in a new round */
 };
 
-enum core_state { CORE_NEW, CORE_LOST, CORE_STANDALONE, CORE_RESYNCING, CORE_IN_SYNC, CORE_SECONDARY };
+enum core_state {
+	CORE_NEW,
+	CORE_LOST,
+	CORE_STANDALONE,
+	CORE_RESYNCING,
+	CORE_IN_SYNC,
+	CORE_SECONDARY,
+	CORE_DISKLESS,
+	CORE_FAILED
+};
 
 struct core;
 /* map: replica_bitmap_bytes(size) bytes as read from the disk. round: greater
@@ -75,6 +91,8 @@ struct core *replica_core_new(uint64_t size, const uint8_t *map, uint64_t round,
 			      const struct core_io *io, void *data);
 void replica_core_free(struct core *c); /* also frees the requests; without done() */
 size_t replica_bitmap_bytes(uint64_t size);
+/* Enlarges the volume to so many bytes. The new parts are zeros on both sides. */
+void replica_grow(struct core *c, uint64_t size);
 
 /* Takes ownership of r (malloc). The range must be inside the volume. */
 void replica_submit_io(struct core *c, struct request *r);
@@ -102,6 +120,19 @@ void replica_become_secondary(struct core *c);	   /* becomes the secondary */
 void replica_become_primary(struct core *c);	   /* becomes a primary */
 /* Gives permission if the round is one since which both sides were not equal. Returns whether it did. */
 bool replica_permit_standalone(struct core *c, uint64_t round);
+/* The local disk cannot be trusted any more. Returns whether the other side can take its place. */
+bool replica_detach_disk(struct core *c);
+/* A new core has no local disk. */
+void replica_start_without_disk(struct core *c);
+/* The cluster's log says that only the other side has the volume. */
+void replica_permit_diskless(struct core *c);
+
+enum verify_mode { VERIFY_OFF, VERIFY_COMPARE, VERIFY_REPAIR };
+/* Ends any verification, and begins to compare all parts. This proceeds while both sides count as equal. */
+void replica_verify(struct core *c, enum verify_mode mode);
+uint64_t replica_unverified_bytes(const struct core *c);
+uint64_t replica_differing_bytes(const struct core *c); /* that the verification has found */
+
 void replica_tick(struct core *c);	     /* once a second */
 void replica_checkpoint_now(struct core *c); /* Nothing more is written for now, so the map can be cleared soon. */
 

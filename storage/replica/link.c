@@ -5,16 +5,17 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 #include <xxhash.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
+#include "lib/cluster/sync_replica.h"
 #include "lib/pb/pb.h"
 #include "lib/rpc/rpc.h"
 #include "lib/rpc/tls.h"
-#include "storage/replica/disk.h"
 
 #define CONNECT_MS 4000
 #define FAST_RETRY_MS 40
@@ -28,7 +29,8 @@ struct __attribute__((packed)) head {
 	uint32_t kind, flags, len, rc;
 	uint64_t id, offset;
 };
-enum { KIND_PING = 100 };
+/* Their offset is the generation of the sender's superblock; the new logical size. */
+enum { KIND_PING = 100, KIND_GROW };
 enum { FLAG_DURABLE = 1, FLAG_NO_HOLE = 2, FLAG_DIGESTS = 4 };
 
 /* Of a part that may differ, the primary only sends the blocks whose digests do. */
@@ -38,8 +40,9 @@ typedef XXH128_canonical_t digest_t;
 
 struct link {
 	uv_loop_t *loop;
-	char *pki, *volume;
-	uint64_t size;
+	const char *pki, *volume;
+	struct image *image;
+	struct disk *disk;
 	uint64_t seed; /* of the digests: the random number of the primary, which no guest knows */
 	struct core *core;
 	struct tls_context *tls;
@@ -69,14 +72,41 @@ static void send_replica_frame(struct link *l, const struct request *r, uint32_t
 	(void)rpc_send_head_and_body(l->conn, FRAME_REPLICA_LINK, &head, sizeof(head), data, len);
 }
 
+static void send_ping(struct link *l)
+{
+	send_replica_frame(l, &(struct request){.offset = disk_generation(l->disk)}, KIND_PING, NULL, 0);
+}
+
+int replica_link_grow(struct link *l, uint64_t size, struct err *err)
+{
+	int rc;
+
+	if (size <= l->image->size)
+		return 0;
+	if (size % PART_BYTES || size > image_logical_size(REPLICA_CAPACITY_MAX))
+		return err_set(err, ENOSPC, "volume %s cannot have %llu bytes", l->volume, (unsigned long long)size);
+	rc = image_grow(l->image, size, err);
+	if (rc == -EIO) {
+		log_error("%s", err->text);
+		log_close();
+		_exit(EXIT_FAILURE);
+	}
+	if (rc < 0)
+		return rc;
+	replica_grow(l->core, size);
+	if (l->open)
+		send_replica_frame(l, &(struct request){.offset = size}, KIND_GROW, NULL, 0);
+	return 0;
+}
+
 static void send_replica_hello(struct link *l, const struct core_hello *hello, uint8_t *map, size_t map_len)
 {
 	Gantry__ReplicaHello message = GANTRY__REPLICA_HELLO__INIT;
 	struct buf out = {0};
 
 	message.generation = l->connect ? l->connect->generation : l->serve->generation;
-	message.volume = l->volume;
-	message.size_bytes = l->size;
+	message.volume = (char *)l->volume;
+	message.size_bytes = l->image->size;
 	message.instance = hello->instance;
 	message.last = hello->last;
 	message.same = hello->same;
@@ -100,9 +130,9 @@ static Gantry__ReplicaHello *parse_replica_hello(const struct link *l, const uin
 	else if (hello->generation != generation)
 		err_set(err, ESTALE, "volume %s: generation %llu was expected, not %llu", l->volume,
 			(unsigned long long)generation, (unsigned long long)hello->generation);
-	else if (hello->size_bytes != l->size)
+	else if (hello->size_bytes != l->image->size)
 		err_set(err, EINVAL, "volume %s has %llu bytes here, and %llu there", l->volume,
-			(unsigned long long)l->size, (unsigned long long)hello->size_bytes);
+			(unsigned long long)l->image->size, (unsigned long long)hello->size_bytes);
 	else
 		return hello;
 	gantry__replica_hello__free_unpacked(hello, NULL);
@@ -114,17 +144,14 @@ static struct core_hello replica_hello_from_message(const Gantry__ReplicaHello *
 	return (struct core_hello){.instance = hello->instance, .last = hello->last, .same = hello->same};
 }
 
-/* Fills in the digests of the request's data, and returns their number. */
-static size_t hash_replica_blocks(const struct link *l, const struct request *r, digest_t ret[BLOCKS])
+/* Fills in the digests of a part. data: NULL for zeros. */
+static void hash_replica_blocks(const struct link *l, const uint8_t *data, digest_t ret[BLOCKS])
 {
-	size_t n = 0;
+	static const uint8_t zeros[BLOCK_BYTES];
 
-	for (size_t at = 0; at < r->len; at += BLOCK_BYTES) {
-		size_t len = r->len - at < BLOCK_BYTES ? r->len - at : BLOCK_BYTES;
-
-		XXH128_canonicalFromHash(&ret[n++], XXH3_128bits_withSeed((uint8_t *)r->data + at, len, l->seed));
-	}
-	return n;
+	for (size_t i = 0; i < BLOCKS; i++)
+		XXH128_canonicalFromHash(
+			&ret[i], XXH3_128bits_withSeed(data ? data + i * BLOCK_BYTES : zeros, BLOCK_BYTES, l->seed));
 }
 
 /* ---- the primary ---- */
@@ -168,26 +195,51 @@ static void on_secondary_replica_connected(struct rpc_conn *conn, void *data)
 	send_replica_hello(l, &hello, NULL, 0);
 }
 
-/* Sends each run of blocks that differ as a write. If the secondary could not read its part, all of them do. */
-static void send_differing_replica_blocks(struct link *l, struct request *r, const uint8_t *theirs, size_t len)
+/* Sends the blocks from `from` up to `end` of the request's part. */
+static void send_replica_blocks(struct link *l, struct request *r, size_t from, size_t end)
 {
-	digest_t ours[BLOCKS];
-	size_t n = hash_replica_blocks(l, r, ours), from = 0;
+	const struct request piece = {.id = r->id,
+				      .durable = r->verifies,
+				      .offset = r->offset + from * BLOCK_BYTES,
+				      .len = (uint32_t)((end - from) * BLOCK_BYTES)};
 
-	for (size_t i = 0; i <= n; i++) {
-		struct request piece = {.id = r->id, .offset = r->offset + from * BLOCK_BYTES};
+	if (r->data)
+		send_replica_frame(l, &piece, REQUEST_WRITE, (uint8_t *)r->data + from * BLOCK_BYTES, piece.len);
+	else
+		send_replica_frame(l, &piece, REQUEST_ZERO, NULL, 0);
+	r->pieces++;
+}
 
-		if (i < n &&
-		    (len != n * sizeof(digest_t) || memcmp(&ours[i], theirs + i * sizeof(digest_t), sizeof(digest_t))))
+/* Counts and sends each run of blocks that differ. theirs: NULL if the secondary has only zeros. */
+static void compare_replica_blocks(struct link *l, struct request *r, const digest_t *theirs)
+{
+	digest_t ours[BLOCKS], zeros[BLOCKS];
+
+	hash_replica_blocks(l, r->data, ours);
+	if (!theirs) {
+		hash_replica_blocks(l, NULL, zeros);
+		theirs = zeros;
+	}
+	for (size_t i = 0, from = 0; i <= BLOCKS; i++) {
+		if (i < BLOCKS && memcmp(&ours[i], &theirs[i], sizeof(digest_t)) != 0)
 			continue;
-		if (from < i) {
-			piece.len = (uint32_t)((i < n ? i * BLOCK_BYTES : r->len) - from * BLOCK_BYTES);
-			send_replica_frame(l, &piece, REQUEST_WRITE, (uint8_t *)r->data + from * BLOCK_BYTES,
-					   piece.len);
-			r->pieces++;
-		}
+		r->differing += (uint32_t)((i - from) * BLOCK_BYTES);
+		if (from < i && !r->compares_only)
+			send_replica_blocks(l, r, from, i);
 		from = i + 1;
 	}
+	if (r->verifies && r->differing)
+		log_warning("%u bytes differ in MiB %lld of the image", r->differing,
+			    ((long long)r->offset - REPLICA_NVRAM_BYTES) / PART_BYTES);
+}
+
+/* A part that the secondary cannot read is written again, which lets its disk replace the bad sectors. */
+static void handle_secondary_digests(struct link *l, struct request *r, int rc, const uint8_t *data, size_t len)
+{
+	if (rc < 0 || (len && len != BLOCKS * sizeof(digest_t)))
+		send_replica_blocks(l, r, 0, BLOCKS);
+	else if (len || r->data)
+		compare_replica_blocks(l, r, len ? (const digest_t *)data : NULL);
 	if (!r->pieces)
 		replica_on_remote_io_done(l->core, r, 0);
 }
@@ -198,10 +250,12 @@ static void handle_secondary_replica_reply(struct link *l, const struct head *he
 	int rc = -(int)be32toh(head->rc);
 	char why[ERR_TEXT_MAX];
 
+	if (be32toh(head->kind) == KIND_PING)
+		disk_follow_generation(l->disk, be64toh(head->offset));
 	if (!r || be32toh(head->kind) == KIND_PING)
 		return;
-	if (r->kind == REQUEST_RESYNC && r->data && !r->pieces) {
-		send_differing_replica_blocks(l, r, data, len);
+	if (r->digests && !r->pieces) {
+		handle_secondary_digests(l, r, rc, data, len);
 		return;
 	}
 	if (r->kind == REQUEST_READ && rc == 0 && len != r->len)
@@ -212,8 +266,10 @@ static void handle_secondary_replica_reply(struct link *l, const struct head *he
 		disconnect_secondary_replica(l, why);
 		return;
 	}
-	if (r->kind == REQUEST_READ && rc == 0)
-		memcpy(r->data, data, len);
+	if (r->kind == REQUEST_READ && rc == 0) {
+		free(r->data);
+		r->data = mem_dup(data, len);
+	}
 	if (!r->pieces || !--r->pieces)
 		replica_on_remote_io_done(l->core, r, rc);
 }
@@ -242,7 +298,7 @@ static void on_secondary_replica_frame(struct rpc_conn *conn, const struct frame
 		return;
 	hello = parse_replica_hello(l, frame->payload + sizeof(head), frame->len - sizeof(head), l->connect->generation,
 				    &err);
-	if (!hello || hello->map.len != replica_bitmap_bytes(l->size)) {
+	if (!hello || hello->map.len != replica_bitmap_bytes(l->image->size)) {
 		disconnect_secondary_replica(l, hello ? "its map has a wrong size" : err.text);
 	} else {
 		parsed = replica_hello_from_message(hello);
@@ -299,10 +355,10 @@ void replica_link_send_to_secondary(struct link *l, struct request *r)
 	bool has_data = r->kind == REQUEST_WRITE && r->data;
 	uint32_t kind = r->kind;
 
-	r->pieces = 0;
-	r->digests = kind == REQUEST_RESYNC && r->data;
+	r->pieces = r->differing = 0;
+	r->digests = kind == REQUEST_RESYNC && (r->data || r->verifies);
 	if (kind == REQUEST_RESYNC)
-		kind = r->data ? REQUEST_READ : REQUEST_ZERO;
+		kind = r->digests ? REQUEST_READ : REQUEST_ZERO;
 	if (kind == REQUEST_TRIM)
 		kind = REQUEST_ZERO;
 	send_replica_frame(l, r, kind, has_data ? r->data : NULL, has_data ? r->len : 0);
@@ -348,14 +404,16 @@ static struct request *parse_primary_replica_request(const struct link *l, const
 	r->peer = true;
 	r->client = l->conn;
 	has_data = r->kind == REQUEST_READ || r->kind == REQUEST_WRITE;
-	if (r->offset > l->size || r->len > l->size - r->offset || (has_data && (!r->len || r->len > PART_BYTES)) ||
-	    len != (r->kind == REQUEST_WRITE ? r->len : 0) ||
+	if (r->offset > l->image->size || r->len > l->image->size - r->offset ||
+	    (has_data && (!r->len || r->len > PART_BYTES)) ||
+	    (r->offset < REPLICA_NVRAM_BYTES && r->offset + r->len > REPLICA_NVRAM_BYTES) ||
+	    (r->digests && r->len != PART_BYTES) || len != (r->kind == REQUEST_WRITE ? r->len : 0) ||
 	    (!has_data && r->kind != REQUEST_ZERO && r->kind != REQUEST_FLUSH && r->kind != REQUEST_CLEAR)) {
 		free(r);
 		return NULL;
 	}
 	if (r->kind == REQUEST_WRITE) {
-		r->data = disk_alloc_io_buffer(len);
+		r->data = image_alloc_buffer(len);
 		memcpy(r->data, data, len);
 	}
 	return r;
@@ -412,7 +470,15 @@ static void on_primary_replica_frame(struct rpc_conn *conn, const struct frame *
 	if (conn != l->conn)
 		return;
 	if (be32toh(head.kind) == KIND_PING) {
-		send_replica_frame(l, NULL, KIND_PING, NULL, 0);
+		disk_follow_generation(l->disk, be64toh(head.offset));
+		send_ping(l);
+		return;
+	}
+	if (be32toh(head.kind) == KIND_GROW) {
+		struct err err;
+
+		if (replica_link_grow(l, be64toh(head.offset), &err) < 0)
+			reject_primary_replica(l, conn, err.text);
 		return;
 	}
 	r = parse_primary_replica_request(l, &head, rest, frame->len - sizeof(head));
@@ -451,16 +517,18 @@ void replica_link_reply_to_primary(struct link *l, struct request *r)
 	if (r->client != l->conn || !l->serve)
 		return;
 	if (has_data && r->digests) {
-		send_replica_frame(l, r, r->kind, digests, hash_replica_blocks(l, r, digests) * sizeof(digest_t));
+		if (r->data)
+			hash_replica_blocks(l, r->data, digests);
+		send_replica_frame(l, r, r->kind, r->data ? digests : NULL, r->data ? sizeof(digests) : 0);
 		return;
 	}
 	if (r->kind != REQUEST_HELLO) {
 		send_replica_frame(l, r, r->kind, has_data ? r->data : NULL, has_data ? r->len : 0);
 		return;
 	}
-	map = mem_alloc(replica_bitmap_bytes(l->size));
+	map = mem_alloc(replica_bitmap_bytes(l->image->size));
 	reply = replica_make_hello_reply(l->core, r->data, map);
-	send_replica_hello(l, &reply, map, replica_bitmap_bytes(l->size));
+	send_replica_hello(l, &reply, map, replica_bitmap_bytes(l->image->size));
 	free(map);
 }
 
@@ -549,17 +617,18 @@ void replica_link_tick(struct link *l)
 	if (why[0])
 		disconnect_secondary_replica(l, why);
 	else if (l->open)
-		send_replica_frame(l, NULL, KIND_PING, NULL, 0);
+		send_ping(l);
 }
 
-struct link *replica_link_new(uv_loop_t *loop, const char *pki, const char *volume, uint64_t size, struct core *core)
+struct link *replica_link_new(uv_loop_t *loop, struct image *image, struct disk *disk, struct core *core)
 {
 	struct link *l = mem_alloc(sizeof(*l));
 
 	l->loop = loop;
-	l->pki = str_dup(pki);
-	l->volume = str_dup(volume);
-	l->size = size;
+	l->pki = image->config->pki;
+	l->volume = image->config->volume;
+	l->image = image;
+	l->disk = disk;
 	l->core = core;
 	uv_timer_init(loop, &l->soon);
 	l->soon.data = l;

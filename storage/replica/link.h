@@ -6,15 +6,17 @@
 
 #include "lib/base/err.h"
 #include "proto/replica.pb-c.h"
-#include "storage/replica/core.h"
+#include "storage/replica/disk.h"
 
 #define LINK_SILENT_S 5 /* a secondary that does not even answer this question is lost */
 #define LINK_STUCK_S 20 /* the same for one that does not complete a request */
 
 struct link;
-/* Creates the link to the other replica. pki: directory with ca.crt, host.crt and host.key. The core belongs to the
- * caller and lives longer. */
-struct link *replica_link_new(uv_loop_t *loop, const char *pki, const char *volume, uint64_t size, struct core *core);
+/* Creates the link to the other replica. All arguments belong to the caller and live longer. */
+struct link *replica_link_new(uv_loop_t *loop, struct image *image, struct disk *disk, struct core *core);
+/* Enlarges this side to a logical size, unless it has that; a primary has the secondary follow. -ENOSPC: the image is
+ * too small. Ends the process if the image cannot be written. */
+int replica_link_grow(struct link *l, uint64_t size, struct err *err);
 /* Become a primary, or the secondary, and end what was before. */
 void replica_link_connect(struct link *l, const Gantry__ReplicaConnect *order);
 /* Becomes the secondary and listens for the primary. Fails like tls_context_load() or rpc_listen_tls(). */

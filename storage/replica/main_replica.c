@@ -1,7 +1,6 @@
 /* gantry-replica keeps a volume on two hosts: the primary serves it to QEMU and writes to both, the secondary to its
  * replica. replica_control.h says how the agent uses it, core.h what the rules are. */
 #include <errno.h>
-#include <getopt.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,9 +12,8 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/clock.h"
-#include "lib/base/limits.h"
 #include "lib/base/log.h"
-#include "lib/base/paths.h"
+#include "lib/cluster/sync_replica.h"
 #include "lib/pb/pb.h"
 #include "storage/replica/core.h"
 #include "storage/replica/disk.h"
@@ -29,16 +27,20 @@
 
 static struct replica {
 	uv_loop_t *loop;
+	struct replica_config config;
+	struct image image;
 	struct disk *disk;
 	struct core *core;
 	struct link *link;
-	struct nbd *nbd;
+	struct nbd *nbd, *nvram;
 	struct rpc_listener *control;
 	struct rpc_conn *agents[AGENTS_MAX];
 	uv_timer_t tick;
 	uv_signal_t term;
 	uv_prepare_t ending;
-	const char *pair;
+	uint64_t verify_task;
+	bool verifies;	    /* the agent has not heard of its end yet */
+	bool lost;	    /* disk_error says that the image is not the replica any more */
 	unsigned end_ticks; /* 0: not ending */
 	char disk_error[ERR_TEXT_MAX];
 } replica;
@@ -52,6 +54,8 @@ static const Gantry__ReplicaState states[] = {
 	[CORE_RESYNCING] = GANTRY__REPLICA_STATE__REPLICA_STATE_CATCHING_UP,
 	[CORE_IN_SYNC] = GANTRY__REPLICA_STATE__REPLICA_STATE_EQUAL,
 	[CORE_SECONDARY] = GANTRY__REPLICA_STATE__REPLICA_STATE_SERVING,
+	[CORE_DISKLESS] = GANTRY__REPLICA_STATE__REPLICA_STATE_DISKLESS,
+	[CORE_FAILED] = GANTRY__REPLICA_STATE__REPLICA_STATE_FAILED,
 };
 
 static void send_replica_status_to_agent(struct rpc_conn *agent)
@@ -62,14 +66,21 @@ static void send_replica_status_to_agent(struct rpc_conn *agent)
 	report.state = states[state];
 	report.reason = (char *)replica_link_down_reason(replica.link);
 	report.remaining_bytes = replica_unsent_bytes(replica.core);
-	report.total_bytes = disk_replica_size(replica.disk);
+	report.total_bytes = replica.image.size;
 	report.port = (uint32_t)replica_link_listen_port(replica.link);
 	report.round = replica_state_epoch(replica.core);
 	report.disk_error = replica.disk_error;
 	report.needs_old =
 		!replica_may_run_standalone(replica.core) &&
 		(state == CORE_LOST || (state == CORE_RESYNCING && replica_blocked_flush_age_ticks(replica.core) > 1));
-	report.pair = (char *)replica.pair;
+	report.pair = replica.config.pair;
+	report.replica = replica.config.replica;
+	report.generation = disk_generation(replica.disk);
+	report.lost = replica.lost;
+	report.capacity_bytes = replica.config.capacity_bytes;
+	report.verify_task = replica.verify_task;
+	report.unverified_bytes = replica_unverified_bytes(replica.core);
+	report.differing_bytes = replica_differing_bytes(replica.core);
 	rpc_send_message(agent, FRAME_REPLICA, &report.base);
 }
 
@@ -80,6 +91,37 @@ static void broadcast_replica_status(void)
 			send_replica_status_to_agent(replica.agents[i]);
 }
 
+/* ---- the superblock ---- */
+
+static void record_image_fault(int rc, const struct err *err)
+{
+	if (strcmp(replica.disk_error, err->text) != 0)
+		log_error("%s", err->text);
+	snprintf(replica.disk_error, sizeof(replica.disk_error), "%s", err->text);
+	replica.lost = rc == -ENODATA || rc == -ENOENT;
+}
+
+/* Without an equal secondary a primary keeps an image that still has its data, even if it was deleted. For other lost
+ * images the next process reports the fault, and QEMU waits for that. */
+static void on_superblock_failed(int rc, const struct err *err)
+{
+	record_image_fault(rc, err);
+	if (!replica_detach_disk(replica.core) &&
+	    (rc == -ENODATA || (rc == -ENOENT && replica_get_state(replica.core) == CORE_SECONDARY)))
+		uv_stop(replica.loop);
+}
+
+static bool is_image_attached(void)
+{
+	return replica_get_state(replica.core) != CORE_DISKLESS && replica_get_state(replica.core) != CORE_FAILED;
+}
+
+static void update_superblock(void)
+{
+	if (is_image_attached())
+		disk_update_superblock(replica.disk, on_superblock_failed);
+}
+
 /* ---- what the core wants ---- */
 
 static void on_local_replica_io_done(void *data, struct request *r, int rc)
@@ -87,9 +129,11 @@ static void on_local_replica_io_done(void *data, struct request *r, int rc)
 	static const char *const names[] = {"read", "write", "trim", "zero", "flush", "read"};
 
 	if (rc < 0 && !(r->kind == REQUEST_TRIM && rc == -EOPNOTSUPP)) {
-		snprintf(replica.disk_error, sizeof(replica.disk_error), "cannot %s %u bytes at %llu: %s",
-			 names[r->kind], r->len, (unsigned long long)r->offset, strerror(-rc));
-		log_error("%s", replica.disk_error);
+		struct err err;
+
+		record_image_fault(
+			err_set(&err, EIO, "cannot %s %s: %s", names[r->kind], replica.config.image, strerror(-rc)),
+			&err);
 		broadcast_replica_status();
 	}
 	replica_on_local_io_done(replica.core, r, rc);
@@ -127,12 +171,18 @@ static void reply_to_finished_replica_io(void *data, struct request *r)
 	else if (r->client)
 		nbd_send_reply(r);
 	free(r->data);
+	if (replica.verifies && !replica_unverified_bytes(replica.core)) {
+		replica.verifies = false;
+		broadcast_replica_status();
+	}
 }
 
 static void on_replica_state_changed(void *data)
 {
-	static const char *const names[] = {"new",    "lost: the guest's writes wait", "alone", "catching up", "equal",
-					    "serving"};
+	static const char *const names[] = {"new",	"lost: the guest's writes wait",
+					    "alone",	"catching up",
+					    "equal",	"serving",
+					    "diskless", "without a disk and without the other host"};
 
 	log_notice("the volume is %s", names[replica_get_state(replica.core)]);
 	broadcast_replica_status();
@@ -140,14 +190,33 @@ static void on_replica_state_changed(void *data)
 
 /* ---- QEMU ---- */
 
-static void on_replica_nbd_request(void *data, struct request *r)
+/* NBD has no way to grow an export, and a qcow2 file has to grow. Its export is as large as it can ever become. */
+static uint64_t disk_export_bytes(void)
 {
+	return strcmp(replica.config.format, "raw") == 0 ? replica.config.capacity_bytes : REPLICA_CAPACITY_MAX;
+}
+
+static void on_nvram_request(void *data, struct request *r)
+{
+	replica_submit_io(replica.core, r);
+}
+
+static void on_disk_request(void *data, struct request *r)
+{
+	if (r->offset + r->len > replica.config.capacity_bytes) {
+		r->rc = -ENOSPC;
+		nbd_send_reply(r);
+		free(r);
+		return;
+	}
+	r->offset += REPLICA_NVRAM_BYTES;
 	replica_submit_io(replica.core, r);
 }
 
 static void on_nbd_client_gone(void *data, const void *client)
 {
 	replica_cancel_client_io(replica.core, client);
+	update_superblock();
 }
 
 /* ---- the agent ---- */
@@ -155,7 +224,7 @@ static void on_nbd_client_gone(void *data, const void *client)
 /* A guest waits for the next process. */
 static void exit_replica_if_idle(uv_prepare_t *handle)
 {
-	if (replica_is_idle(replica.core))
+	if (!is_image_attached() || replica_is_idle(replica.core))
 		uv_stop(replica.loop);
 }
 
@@ -164,9 +233,34 @@ static void begin_replica_shutdown(void)
 	if (replica.end_ticks)
 		return;
 	replica.end_ticks = 1;
+	replica.verify_task = 0;
+	replica_verify(replica.core, VERIFY_OFF);
 	replica_checkpoint_now(replica.core);
 	uv_prepare_init(replica.loop, &replica.ending);
 	uv_prepare_start(&replica.ending, exit_replica_if_idle);
+}
+
+static void apply_order_settings(const Gantry__ReplicaOrder *order)
+{
+	struct err err;
+
+	if (order->diskless)
+		replica_permit_diskless(replica.core);
+	if (order->verify_task != replica.verify_task) {
+		replica.verify_task = order->verify_task;
+		replica.verifies = order->verify_task;
+		replica_verify(replica.core, !order->verify_task ? VERIFY_OFF
+					     : order->repair	 ? VERIFY_REPAIR
+								 : VERIFY_COMPARE);
+	}
+	if (order->capacity_bytes <= replica.config.capacity_bytes)
+		return;
+	if (replica_link_grow(replica.link, image_logical_size(order->capacity_bytes), &err) < 0) {
+		log_error("%s", err.text);
+		return;
+	}
+	replica.config.capacity_bytes = order->capacity_bytes;
+	nbd_resize(replica.nbd, disk_export_bytes());
 }
 
 static void handle_replica_control_command(const Gantry__ReplicaOrder *order)
@@ -174,6 +268,7 @@ static void handle_replica_control_command(const Gantry__ReplicaOrder *order)
 	bool served = replica_get_state(replica.core) == CORE_SECONDARY;
 	struct err err = {0};
 
+	apply_order_settings(order);
 	switch (order->body_case) {
 	case GANTRY__REPLICA_ORDER__BODY_ALONE:
 		if (!replica_permit_standalone(replica.core, order->alone->round))
@@ -192,7 +287,7 @@ static void handle_replica_control_command(const Gantry__ReplicaOrder *order)
 		begin_replica_shutdown();
 		break;
 	default:
-		log_warning("the agent sent an unknown order");
+		break;
 	}
 	broadcast_replica_status();
 }
@@ -242,6 +337,7 @@ static void on_replica_daemon_tick(uv_timer_t *timer)
 {
 	replica_tick(replica.core);
 	replica_link_tick(replica.link);
+	update_superblock();
 	broadcast_replica_status();
 	if (replica.end_ticks && replica.end_ticks++ > END_TICKS)
 		uv_stop(replica.loop);
@@ -252,79 +348,52 @@ static void stop_replica_on_sigterm(uv_signal_t *signal, int number)
 	begin_replica_shutdown();
 }
 
-static int start_replica_daemon(const struct replica_paths *paths, const char *pki, struct err *err)
+static int start_replica_daemon(const struct replica_config *config, struct err *err)
 {
 	static const struct core_io io = {submit_io_to_local_replica, submit_io_to_peer_replica,
 					  submit_replica_bitmap_write, reply_to_finished_replica_io,
 					  on_replica_state_changed};
-	static const struct nbd_callbacks nbd = {on_replica_nbd_request, on_nbd_client_gone};
-	uint64_t instance, size;
-	int rc;
+	static const struct nbd_callbacks disk = {on_disk_request, on_nbd_client_gone},
+					  nvram = {on_nvram_request, on_nbd_client_gone};
+	struct image *image = &replica.image;
+	uint64_t instance;
+	int rc = image_lock(image, config, err);
 
-	rc = disk_open_replica(replica.loop, paths->image, paths->map, paths->pair, REPLICA_LOCK_S, &replica.disk, err);
 	if (rc < 0)
 		return rc;
-	size = disk_replica_size(replica.disk);
-	if (replica_bitmap_bytes(size) > LIMIT_REPLICA_MAP_BYTES)
-		return err_set(err, EFBIG, "the image %s is too large: at most %llu TiB can be kept on two hosts",
-			       paths->image, LIMIT_REPLICA_MAP_BYTES * 8ull * PART_BYTES >> 40);
 	if (getrandom(&instance, sizeof(instance), 0) != sizeof(instance))
 		return err_set(err, errno, "no random numbers: %s", strerror(errno));
-	replica.core =
-		replica_core_new(size, disk_replica_dirty_bitmap(replica.disk), clock_wall_ms(), instance, &io, NULL);
-	replica.link = replica_link_new(replica.loop, pki, paths->volume, size, replica.core);
-	rc = nbd_listen(replica.loop, paths->disk, size, disk_replica_block_bytes(replica.disk), &nbd, NULL,
-			&replica.nbd, err);
+	if (*config->image && (rc = image_attach(image, err)) < 0)
+		record_image_fault(rc, err);
+	replica.disk = disk_new(replica.loop, image);
+	replica.core = replica_core_new(image->size, image->bits, clock_wall_ms(), instance, &io, NULL);
+	if (image->fd < 0)
+		replica_start_without_disk(replica.core);
+	replica.link = replica_link_new(replica.loop, image, replica.disk, replica.core);
+	rc = nbd_listen(replica.loop, config->disk, disk_export_bytes(), image->block, &disk, NULL, &replica.nbd, err);
+	if (rc == 0)
+		rc = nbd_listen(replica.loop, config->nvram, REPLICA_NVRAM_BYTES, image->block, &nvram, NULL,
+				&replica.nvram, err);
 	if (rc < 0)
 		return rc;
-	return rpc_listen_unix(replica.loop, paths->control, 1u << FRAME_REPLICA, on_replica_control_accepted, NULL,
+	return rpc_listen_unix(replica.loop, config->control, 1u << FRAME_REPLICA, on_replica_control_accepted, NULL,
 			       &replica.control, err);
-}
-
-static bool parse_replica_command_line(int argc, char **argv, struct replica_paths *paths, const char **pki)
-{
-	static const struct option options[] = {
-		{"image", required_argument, NULL, 'i'},  {"map", required_argument, NULL, 'm'},
-		{"volume", required_argument, NULL, 'v'}, {"control", required_argument, NULL, 'c'},
-		{"disk", required_argument, NULL, 'd'},	  {"pair", required_argument, NULL, 'n'},
-		{"pki", required_argument, NULL, 'p'},	  {NULL, 0, NULL, 0},
-	};
-	int option;
-
-	while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
-		const char **into = option == 'i'   ? &paths->image
-				    : option == 'm' ? &paths->map
-				    : option == 'v' ? &paths->volume
-				    : option == 'c' ? &paths->control
-				    : option == 'd' ? &paths->disk
-				    : option == 'n' ? &paths->pair
-				    : option == 'p' ? pki
-						    : NULL;
-
-		if (!into)
-			return false;
-		*into = optarg;
-	}
-	return optind == argc && paths->image && paths->map && paths->volume && paths->control && paths->disk &&
-	       paths->pair;
 }
 
 int main(int argc, char **argv)
 {
-	const char *pki = PATH_CONFIG "/pki";
-	struct replica_paths paths = {0};
 	struct err err = {0};
 
-	if (!parse_replica_command_line(argc, argv, &paths, &pki)) {
+	if (!replica_parse_argv(argc, argv, &replica.config)) {
 		fputs("gantry-replica is started by gantry-agent; see 'clusterctl pool create --replicas'\n", stderr);
 		return 64;
 	}
 	signal(SIGPIPE, SIG_IGN);
+	signal(SIGXFSZ, SIG_IGN);
 	setenv("UV_THREADPOOL_SIZE", DISK_THREADS, 1);
 	log_open(REPLICA_PROGRAM, 0, NULL);
 	replica.loop = uv_default_loop();
-	replica.pair = paths.pair;
-	if (start_replica_daemon(&paths, pki, &err) < 0) {
+	if (start_replica_daemon(&replica.config, &err) < 0) {
 		log_error("%s", err.text);
 		return 1;
 	}
@@ -335,8 +404,9 @@ int main(int argc, char **argv)
 	uv_run(replica.loop, UV_RUN_DEFAULT);
 	replica_link_close(replica.link);
 	/* While the map is locked, they are not those of the next process. */
-	unlink(paths.control);
-	unlink(paths.disk);
+	unlink(replica.config.control);
+	unlink(replica.config.disk);
+	unlink(replica.config.nvram);
 	log_notice("ended");
 	log_close();
 	return 0;

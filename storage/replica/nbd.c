@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "lib/base/buf.h"
-#include "storage/replica/disk.h"
+#include "storage/replica/image.h"
 
 #define REQUESTS_MAX 32 /* of one client, which is not read then; QEMU has at most 16 */
 #define CLIENTS_MAX 8
@@ -285,7 +285,7 @@ static int handle_nbd_command(struct client *c)
 	r->durable = be16toh(head.flags) & FLAG_FUA && kind != REQUEST_READ && kind != REQUEST_FLUSH;
 	r->solid = be16toh(head.flags) & FLAG_NO_HOLE;
 	if (kind == REQUEST_WRITE && r->len <= DATA_BYTES && r->len) {
-		r->data = disk_alloc_io_buffer(r->len);
+		r->data = image_alloc_buffer(r->len);
 		c->request = r;
 		expect_nbd_input(c, STAGE_DATA, r->len);
 		return 0;
@@ -411,6 +411,13 @@ static void accept_nbd_client(uv_stream_t *stream, int status)
 	expect_nbd_input(c, STAGE_FLAGS, sizeof(uint32_t));
 	send_to_nbd_client(c, &hello, sizeof(hello), NULL, 0);
 	uv_read_start((uv_stream_t *)&c->pipe, provide_nbd_read_buffer, on_nbd_socket_read);
+}
+
+void nbd_resize(struct nbd *n, uint64_t size)
+{
+	while (n->size != size && n->clients)
+		drop_nbd_client(n->clients);
+	n->size = size;
 }
 
 static void on_nbd_listener_closed(uv_handle_t *handle)

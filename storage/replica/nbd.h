@@ -17,5 +17,7 @@ struct nbd_callbacks {
  * bind(2), chmod(2) or listen(2). Owner of *ret: caller. */
 int nbd_listen(uv_loop_t *loop, const char *path, uint64_t size, uint32_t block, const struct nbd_callbacks *cb,
 	       void *data, struct nbd **ret, struct err *err);
+/* Changes the size in bytes. NBD cannot announce that, so all clients are disconnected; QEMU connects again. */
+void nbd_resize(struct nbd *n, uint64_t size);
 /* Answers a request, and takes its data. For requests whose client is not NULL. */
 void nbd_send_reply(struct request *r);

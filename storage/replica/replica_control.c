@@ -1,19 +1,40 @@
 #include "storage/replica/replica_control.h"
 
+#include <inttypes.h>
+#include <stdlib.h>
+
 #include "lib/base/buf.h"
+#include "lib/cluster/sync_replica.h"
 #include "lib/pb/pb.h"
 
-char **replica_build_argv(const struct replica_paths *paths)
-{
-	const char *const all[] = {REPLICA_PROGRAM, "--image",	   paths->image, "--map",	 paths->map,
-				   "--volume",	    paths->volume, "--control",	 paths->control, "--disk",
-				   paths->disk,	    "--pair",	   paths->pair};
-	size_t n = sizeof(all) / sizeof(all[0]);
-	char **ret = mem_alloc((n + 1) * sizeof(*ret));
+#define TEXT_ARGS 10 /* with the program's name */
+#define NUMBER_ARGS 4
 
-	for (size_t i = 0; i < n; i++)
-		ret[i] = str_dup(all[i]);
+char **replica_build_argv(const struct replica_config *c)
+{
+	const char *const texts[TEXT_ARGS] = {REPLICA_PROGRAM, c->volume, c->identity, c->image, c->map,
+					      c->control,      c->disk,	  c->nvram,    c->pki,	 c->format};
+	const uint64_t numbers[NUMBER_ARGS] = {c->capacity_bytes, c->pair, c->replica, c->generation};
+	char **ret = mem_alloc((TEXT_ARGS + NUMBER_ARGS + 1) * sizeof(*ret));
+
+	for (size_t i = 0; i < TEXT_ARGS; i++)
+		ret[i] = str_dup(texts[i]);
+	for (size_t i = 0; i < NUMBER_ARGS; i++)
+		ret[TEXT_ARGS + i] = str_printf("%" PRIu64, numbers[i]);
 	return ret;
+}
+
+bool replica_parse_argv(int argc, char **argv, struct replica_config *ret)
+{
+	uint64_t n[NUMBER_ARGS];
+
+	if (argc != TEXT_ARGS + NUMBER_ARGS)
+		return false;
+	for (size_t i = 0; i < NUMBER_ARGS; i++)
+		n[i] = strtoull(argv[TEXT_ARGS + i], NULL, 10);
+	*ret = (struct replica_config){argv[1], argv[2], argv[3], argv[4], argv[5], argv[6], argv[7],
+				       argv[8], argv[9], n[0],	  n[1],	   n[2],    n[3]};
+	return ret->capacity_bytes > 0 && ret->capacity_bytes <= REPLICA_CAPACITY_MAX;
 }
 
 int replica_connect_control_socket(uv_loop_t *loop, const char *control, const struct rpc_callbacks *cb, void *data,

@@ -1,13 +1,6 @@
 /* How the agent starts gantry-replica, which keeps a volume on two hosts, and talks to it.
  *
- *     gantry-replica --image PATH --map PATH --volume POOL/NAME --control SOCKET --disk SOCKET --pair ID
- *
- * image: the volume's file or device, raw. It must exist and keep its size.
- * map: a small file that says where the two replicas may differ. It belongs to the image: it is created with it, moved
- *   with it and deleted with it. Without it the replicas are compared as if they differed everywhere.
- * pair: names the two replicas. A map that was written for another pair is not used.
- * control: for one or more agents: ReplicaOrders to the process, ReplicaReports from it (proto/replica.proto).
- * disk: an NBD server for QEMU; the socket is this user's alone, and can be given to QEMU's.
+ * Its command line has the fields of struct replica_config, in their order.
  *
  * Start it in its own session with log files as standard output and error, as qemu_process.c does: it outlives the
  * agent. The sockets exist when the control socket accepts a connection. The process locks the map, so a second one for
@@ -23,7 +16,7 @@
  *
  * After each report LOST the log has to say OLD once more before ALONE, even if it says so already: a command CURRENT
  * may still be on its way. A primary that fell back to ALONE by itself, because the other replica was OLD anyway, says
- * so. EQUAL is the only report after which the other replica may be called CURRENT. */
+ * so. EQUAL and DISKLESS are the only reports after which the other replica may be called CURRENT. */
 #pragma once
 
 #include <uv.h>
@@ -34,11 +27,23 @@
 #define REPLICA_PROGRAM "gantry-replica"
 #define REPLICA_LOCK_S 10
 
-struct replica_paths {
-	const char *image, *map, *volume, *control, *disk, *pair;
+struct replica_config {
+	const char *volume;	  /* POOL/NAME */
+	const char *identity;	  /* no other volume of any cluster has this text */
+	const char *image;	  /* the file or device (image.h); empty: the process has none */
+	const char *map;	  /* says where the replicas may differ; without it they are compared completely */
+	const char *control;	  /* socket for agents: ReplicaOrders and ReplicaReports (proto/replica.proto) */
+	const char *disk, *nvram; /* NBD sockets for the data area and the slots; only for their owner */
+	const char *pki;	  /* directory with ca.crt, host.crt and host.key */
+	const char *format;	  /* of the data area: "raw" or "qcow2" */
+	uint64_t capacity_bytes;
+	uint64_t pair;		      /* VolumeReplica.id; 0: there is no secondary */
+	uint64_t replica, generation; /* of this side's ReplicaStatus */
 };
 /* Returns the arguments for the program, NULL-terminated. Owner: caller, each of them and the array (free). */
-char **replica_build_argv(const struct replica_paths *paths);
+char **replica_build_argv(const struct replica_config *config);
+/* The reverse; *ret borrows from argv. Returns false if the arguments are invalid. */
+bool replica_parse_argv(int argc, char **argv, struct replica_config *ret);
 
 /* Connects to a running process: reports arrive by cb->on_frame, replica_parse_report() reads them. Orders are sent
  * with rpc_send_message(conn, FRAME_REPLICA, &order->base). Fails like rpc_connect_unix(). */

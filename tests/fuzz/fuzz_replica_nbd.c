@@ -30,7 +30,7 @@ static void on_request(void *data, struct request *r)
 	if (r->kind == REQUEST_READ || r->kind == REQUEST_WRITE) {
 		assert(r->len <= PART_BYTES);
 		if (r->kind == REQUEST_READ)
-			r->data = disk_alloc_io_buffer(r->len);
+			r->data = image_alloc_buffer(r->len);
 		memset(r->data, 0, r->len);
 	}
 	in_flight[n_in_flight++] = r;

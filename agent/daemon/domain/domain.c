@@ -12,6 +12,8 @@
 #include "lib/base/paths.h"
 #include "lib/base/uuid.h"
 #include "hypervisor/qemu/qemu_args.h"
+#include "lib/cluster/sync_replica.h"
+#include "storage/replica_volume.h"
 
 uint64_t host_now_ms(const struct host *h)
 {
@@ -100,6 +102,13 @@ bool domain_is_from_peer_cluster(const struct domain *d)
 	return d->life.run.incoming && migration && migration->task->remote;
 }
 
+bool domain_arrives_with_disks(const struct domain *d)
+{
+	const Gantry__MigrationGoal *migration = host_find_migration_goal(d->host, d->uuid);
+
+	return d->life.run.incoming && migration && (migration->task->remote || migration->task->arrives_as);
+}
+
 static const Gantry__Volume *find_disk_volume(Gantry__Volume *const *list, size_t n, const Gantry__Disk *disk)
 {
 	for (size_t i = 0; i < n; i++)
@@ -113,23 +122,36 @@ const Gantry__Volume *host_find_live_restore_volume(const struct host *h, const 
 	return h->goals ? find_disk_volume(h->goals->fills, h->goals->n_fills, disk) : NULL;
 }
 
-char *volume_replica_socket_path(const char *pool, const char *volume)
+int host_check_replica_usable(const struct host *h, const Gantry__Volume *v, struct err *err)
 {
-	return str_printf(PATH_REPLICAS "/%s/%s.disk", pool, volume);
+	const char *fault = sync_replica_status(v, h->conf.name)->fault;
+
+	if (!*fault || sync_replica_set(v)->diskless)
+		return 0;
+	return err_set(err, EIO,
+		       "the replica of volume '%s/%s' on %s cannot be used: %s; see 'clusterctl cluster verify'",
+		       v->pool, v->name, h->conf.name, fault);
+}
+
+static int give_replica_socket_to_qemu(const struct domain *d, const Gantry__Disk *disk, const char *kind,
+				       struct err *err)
+{
+	_cleanup_free_ char *socket = replica_volume_socket(disk->pool, disk->volume, kind);
+
+	return chown(socket, d->uid, (gid_t)-1) < 0
+		       ? err_set(err, errno, "disk %s: %s: %s", disk->vdev, socket, strerror(errno))
+		       : 0;
 }
 
 int domain_disk_uri(const struct domain *d, const Gantry__Disk *disk, char **ret, struct err *err)
 {
 	const Gantry__AgentGoals *goals = d->host->goals;
-	_cleanup_free_ char *socket = NULL;
+	const Gantry__Volume *v = goals ? find_disk_volume(goals->replicas, goals->n_replicas, disk) : NULL;
+	int rc = 0;
 
-	if (!goals || !find_disk_volume(goals->replicas, goals->n_replicas, disk))
-		return storage_disk_uri(d->host->storage, disk, ret, err);
-	socket = volume_replica_socket_path(disk->pool, disk->volume);
-	if (chown(socket, d->uid, (gid_t)-1) < 0)
-		return err_set(err, errno, "disk %s: %s: %s", disk->vdev, socket, strerror(errno));
-	*ret = str_printf(QEMU_SOCKET_URI "%s", socket);
-	return 0;
+	if (v)
+		rc = give_replica_socket_to_qemu(d, disk, "disk", err) ?: give_replica_socket_to_qemu(d, disk, "nvram", err) ?: host_check_replica_usable(d->host, v, err);
+	return rc ?: storage_disk_uri(d->host->storage, disk, ret, err);
 }
 
 /* Memory that the domains here are entitled to. */

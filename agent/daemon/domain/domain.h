@@ -233,8 +233,10 @@ bool domain_is_from_peer_cluster(const struct domain *d);
 /* Returns the volume of a disk that is filled from a backup while its domain runs, or NULL. */
 const Gantry__Volume *host_find_live_restore_volume(const struct host *h, const Gantry__Disk *disk);
 
-/* Returns the socket on which gantry-replica serves a volume that exists on two hosts to QEMU. Owner: caller. */
-char *volume_replica_socket_path(const char *pool, const char *volume);
+/* Returns whether a migration brings the domain to new volumes, so that it needs a new firmware store, too. */
+bool domain_arrives_with_disks(const struct domain *d);
+/* Checks a volume of AgentGoals.replicas. -EIO: this host's replica has failed, and no other one stands in. */
+int host_check_replica_usable(const struct host *h, const Gantry__Volume *v, struct err *err);
 /* Returns what the domain's QEMU opens for the disk. Fails like storage_disk_uri(), or with the errno of chown(2).
  * Owner: caller. */
 int domain_disk_uri(const struct domain *d, const Gantry__Disk *disk, char **ret, struct err *err);

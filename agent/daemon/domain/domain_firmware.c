@@ -13,6 +13,8 @@
 #include "lib/base/limits.h"
 #include "lib/base/paths.h"
 #include "hypervisor/qemu/qemu_args.h"
+#include "lib/base/log.h"
+#include "lib/cluster/pool_kind.h"
 
 /* A store on this host is there at once; the callback follows on the next turn of the loop. */
 struct local_store {
@@ -30,6 +32,38 @@ static char *domain_nvram_file_name(const struct domain *d)
 	return str_printf("%s" FIRMWARE_STORE_END, d->uuid);
 }
 
+/* The store is in a pool. Borrows the name. */
+static struct storage_file nvram_file(const struct domain *d, const char *name, bool in_use)
+{
+	const Gantry__Disk *disk = firmware_find_disk_in_nvram_pool(d->spec);
+
+	return (struct storage_file){disk->pool, name, in_use, disk->volume};
+}
+#define NVRAM_FILE(d, name, in_use) ((const struct storage_file[]){nvram_file(d, name, in_use)})
+
+static bool is_nvram_replicated(const struct domain *d)
+{
+	return pool_is_replicated(storage_find_pool(d->host->storage, firmware_nvram_pool_name(d->spec)));
+}
+
+static bool has_nvram_state(const struct domain *d, Gantry__NvramState state)
+{
+	return d->life.goal && d->life.goal->nvram == state;
+}
+
+int domain_firmware_check_missing(const struct domain *d, int rc, struct err *err)
+{
+	const char *pool = firmware_nvram_pool_name(d->spec);
+
+	if (rc != -ENOENT || !*pool || !has_nvram_state(d, GANTRY__NVRAM_STATE__NVRAM_STATE_REQUIRED))
+		return 0;
+	return err_set(err, ENOENT,
+		       "domain '%s': its UEFI variables%s are missing (%s" FIRMWARE_STORE_END
+		       " with its first volume in pool '%s'): put them back, restore a backup, or give them up with "
+		       "'clusterctl reset-nvram %s'",
+		       d->name, d->spec->tpm ? " and its TPM" : "", d->uuid, pool, d->name);
+}
+
 char *domain_firmware_nvram_uri(const struct domain *d)
 {
 	const char *pool = firmware_nvram_pool_name(d->spec);
@@ -37,14 +71,15 @@ char *domain_firmware_nvram_uri(const struct domain *d)
 
 	if (!firmware_has_nvram_store(d->spec))
 		return NULL;
-	return pool[0] != '\0' ? storage_file_uri(d->host->storage, pool, name) : str_printf(PATH_UEFI "/%s", name);
+	return pool[0] != '\0' ? storage_file_uri(d->host->storage, NVRAM_FILE(d, name, true))
+			       : str_printf(PATH_UEFI "/%s", name);
 }
 
 char *domain_firmware_pool_nvram_uri(const struct domain *d, const char *pool)
 {
 	_cleanup_free_ char *name = domain_nvram_file_name(d);
 
-	return storage_file_uri(d->host->storage, pool, name);
+	return storage_file_uri(d->host->storage, &(struct storage_file){pool, name});
 }
 
 int domain_firmware_copy_nvram(struct domain *d, const char *from, const char *to, storage_cb cb, void *data,
@@ -53,7 +88,7 @@ int domain_firmware_copy_nvram(struct domain *d, const char *from, const char *t
 	_cleanup_free_ char *name = domain_nvram_file_name(d);
 
 	return storage_file_copy(d->host->storage, &(struct storage_file){from, name, true},
-				 &(struct storage_file){to, name, true}, FIRMWARE_STORE_BYTES, cb, data, err);
+				 &(struct storage_file){to, name, true}, cb, data, err);
 }
 
 int domain_firmware_snapshot_nvram(struct domain *d, const char *tag, const struct buf *content, storage_cb cb,
@@ -61,17 +96,31 @@ int domain_firmware_snapshot_nvram(struct domain *d, const char *tag, const stru
 {
 	_cleanup_free_ char *kept = firmware_nvram_snapshot_name(d->uuid, tag);
 
-	return storage_file_put(d->host->storage, firmware_nvram_pool_name(d->spec), kept, content->data, content->len,
-				cb, data, err);
+	return storage_file_put(d->host->storage, NVRAM_FILE(d, kept, false), content->data, content->len, cb, data,
+				err);
 }
 
 int domain_firmware_revert_nvram(struct domain *d, const char *tag, storage_cb cb, void *data, struct err *err)
 {
 	_cleanup_free_ char *name = domain_nvram_file_name(d), *kept = firmware_nvram_snapshot_name(d->uuid, tag);
-	const char *pool = firmware_nvram_pool_name(d->spec);
 
-	return storage_file_copy(d->host->storage, &(struct storage_file){pool, kept, false},
-				 &(struct storage_file){pool, name, true}, FIRMWARE_STORE_BYTES, cb, data, err);
+	return storage_file_copy(d->host->storage, NVRAM_FILE(d, kept, false), NVRAM_FILE(d, name, true), cb, data,
+				 err);
+}
+
+static void on_snapshot_slot_freed(void *data, int rc, const struct err *err)
+{
+	if (rc < 0)
+		log_warning("the UEFI variables of a deleted snapshot stay: %s", err->text);
+}
+
+void domain_firmware_free_snapshot_slot(struct domain *d, const char *tag)
+{
+	_cleanup_free_ char *kept = firmware_nvram_snapshot_name(d->uuid, tag);
+
+	if (is_nvram_replicated(d))
+		(void)storage_file_put(d->host->storage, NVRAM_FILE(d, kept, false), NULL, 0, on_snapshot_slot_freed,
+				       NULL, NULL);
 }
 
 static json_t *bytes_to_json_hex_string(const uint8_t *bytes, size_t n)
@@ -110,7 +159,7 @@ int domain_firmware_write_helper_config(const struct domain *d, struct err *err)
 		json_object_update_new(job, json_pack("{s:o, s:b}", "tpm_stream_key",
 						      bytes_to_json_hex_string(firmware_tpm_migration_key(spec),
 									       FIRMWARE_TPM_KEY_BYTES),
-						      "arrives", domain_is_from_peer_cluster(d)));
+						      "arrives", domain_arrives_with_disks(d)));
 	_cleanup_free_ char *text = json_dumps(job, 0);
 	json_decref(job);
 	return atomic_file_write(path, text, strlen(text), 0600, err);
@@ -168,7 +217,7 @@ static int ensure_local_nvram(struct domain *d, const struct buf *content, stora
 	_cleanup_free_ char *path = domain_firmware_nvram_uri(d);
 	int rc = path_make_dirs(PATH_UEFI, 0700, err);
 
-	if (rc == 0 && access(path, F_OK) < 0)
+	if (rc == 0 && (access(path, F_OK) < 0 || has_nvram_state(d, GANTRY__NVRAM_STATE__NVRAM_STATE_RESET)))
 		rc = atomic_file_write(path, content->data, content->len, 0600, err);
 	if (rc < 0)
 		return rc;
@@ -176,20 +225,35 @@ static int ensure_local_nvram(struct domain *d, const struct buf *content, stora
 	return 0;
 }
 
-int domain_firmware_ensure_nvram(struct domain *d, storage_cb cb, void *data, struct err *err)
+/* The memory of a guest that is migrated or restored includes its variables and its TPM. */
+static int ensure_pool_nvram(struct domain *d, const struct buf *content, storage_cb cb, void *data, struct err *err)
 {
-	const char *pool = firmware_nvram_pool_name(d->spec);
 	_cleanup_free_ char *name = domain_nvram_file_name(d);
 	_cleanup_free_ char *like =
 		d->spec->uefi_vars_of[0] != '\0' ? str_printf("%s" FIRMWARE_STORE_END, d->spec->uefi_vars_of) : NULL;
+	const struct storage_file file = nvram_file(d, name, true);
+	bool boots = !d->life.run.incoming && !d->life.run.from_image;
+	bool required = boots && has_nvram_state(d, GANTRY__NVRAM_STATE__NVRAM_STATE_REQUIRED);
+
+	/* Only the source can write the slots yet. */
+	if (d->life.run.incoming && is_nvram_replicated(d)) {
+		defer_nvram_callback(d, data)->cb = cb;
+		return 0;
+	}
+	if (boots && has_nvram_state(d, GANTRY__NVRAM_STATE__NVRAM_STATE_RESET))
+		return storage_file_put(d->host->storage, &file, content->data, content->len, cb, data, err);
+	return storage_file_create_if_missing(d->host->storage, &file, like, content->data, required ? 0 : content->len,
+					      cb, data, err);
+}
+
+int domain_firmware_ensure_nvram(struct domain *d, storage_cb cb, void *data, struct err *err)
+{
 	struct buf content = {0};
 	int rc = read_nvram_template(d, &content, err);
 
-	if (rc == 0 && pool[0] != '\0')
-		rc = storage_file_create_if_missing(d->host->storage, pool, name, like, content.data, content.len, cb,
-						    data, err);
-	else if (rc == 0)
-		rc = ensure_local_nvram(d, &content, cb, data, err);
+	if (rc == 0)
+		rc = (*firmware_nvram_pool_name(d->spec) ? ensure_pool_nvram : ensure_local_nvram)(d, &content, cb,
+												   data, err);
 	buf_free(&content);
 	return rc;
 }
@@ -201,8 +265,7 @@ int domain_firmware_read_nvram(struct domain *d, storage_read_cb cb, void *data,
 	struct local_store *store;
 
 	if (pool[0] != '\0')
-		return storage_file_read(d->host->storage, pool, name, FIRMWARE_STORE_BYTES, domain_has_qemu(d), cb,
-					 data, err);
+		return storage_file_read(d->host->storage, NVRAM_FILE(d, name, domain_has_qemu(d)), cb, data, err);
 	store = defer_nvram_callback(d, data);
 	store->read = cb;
 	store->rc = atomic_file_read(path, FIRMWARE_STORE_BYTES, &store->content, &store->err);

@@ -6,9 +6,14 @@
 
 #include "agent/daemon/domain/domain.h"
 
-/* Creates the store if it is missing; cb is called later, once. -ENOENT, -EINVAL: the file to begin with is missing, or
- * has another size. Also fails like storage_file_create_if_missing() or atomic_file_write(). */
+/* Creates the store as DomainGoal.nvram says; cb is called later, once. -ENOENT, -EINVAL: the file to begin with is
+ * missing, or has another size. Also fails like storage_file_create_if_missing() or atomic_file_write(). */
 int domain_firmware_ensure_nvram(struct domain *d, storage_cb cb, void *data, struct err *err);
+/* Explains the result rc of an access to the store. -ENOENT: it is missing although the domain has run with it; 0: the
+ * result means something else. */
+int domain_firmware_check_missing(const struct domain *d, int rc, struct err *err);
+/* Begins to delete a snapshot's copy of the store in a replicated pool. Elsewhere the cluster has the file deleted. */
+void domain_firmware_free_snapshot_slot(struct domain *d, const char *tag);
 /* Returns the path for QEMU. NULL: the domain has no store, or its pool is unavailable. Owner: caller. */
 char *domain_firmware_nvram_uri(const struct domain *d);
 /* Returns the path that the store would have in this pool. */

@@ -339,6 +339,13 @@ static void on_boot_files_ready(void *data, int rc, const struct err *err)
 	host_schedule_reconcile(d->host);
 }
 
+static void on_nvram_ensured(void *data, int rc, const struct err *err)
+{
+	struct err missing;
+
+	on_boot_files_ready(data, rc, domain_firmware_check_missing(data, rc, &missing) < 0 ? &missing : err);
+}
+
 /* Creates the files that QEMU opens, then calls `then`. */
 static void create_domain_boot_files(struct domain *d,
 				     int (*begin)(struct domain *d, storage_cb cb, void *data, struct err *err),
@@ -364,7 +371,7 @@ static void on_cloud_init_seed_ready(void *data, int rc, const struct err *err)
 		on_boot_files_ready(data, rc, err);
 		return;
 	}
-	create_domain_boot_files(d, domain_firmware_ensure_nvram, on_boot_files_ready);
+	create_domain_boot_files(d, domain_firmware_ensure_nvram, on_nvram_ensured);
 	host_schedule_reconcile(d->host);
 }
 
@@ -373,7 +380,7 @@ void domain_launch(struct domain *d)
 	if (d->spec->cloud_init)
 		create_domain_boot_files(d, domain_seed_create_cloud_init_iso, on_cloud_init_seed_ready);
 	else if (firmware_has_nvram_store(d->spec))
-		create_domain_boot_files(d, domain_firmware_ensure_nvram, on_boot_files_ready);
+		create_domain_boot_files(d, domain_firmware_ensure_nvram, on_nvram_ensured);
 	else
 		set_up_device_backends(d);
 }
@@ -429,7 +436,7 @@ static void check_files_and_activate_volumes(struct domain *d)
 	int rc = check_domain_launch_files(d, &err);
 
 	/* Its firmware store is created later, as for a first start. */
-	if (domain_is_from_peer_cluster(d))
+	if (domain_arrives_with_disks(d))
 		present.firmware = (char *)"";
 	if (rc == 0) {
 		call = domain_call_new_async(d, JOB_NONE, on_launch_disks_checked);

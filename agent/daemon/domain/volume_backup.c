@@ -3,13 +3,19 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
 #include "storage/volume.h"
 
+#define REPORTED_RANGES 8
+
 int volume_backup_start_helper(struct host *h, const Gantry__Volume *volume, Gantry__BackupVerb verb,
-			       const char *socket, const struct backup_program_callbacks *callbacks, void *data,
+			       const char *socket, bool fails_on_damage,
+			       const struct backup_program_callbacks *callbacks, void *data,
 			       struct backup_program **ret, struct err *err)
 {
 	const Gantry__BackupPart *part = volume->backup;
@@ -34,5 +40,47 @@ int volume_backup_start_helper(struct host *h, const Gantry__Volume *volume, Gan
 	job.path = path ? path : "";
 	job.run = run;
 	job.never_fails = volume->fill_task != 0;
+	job.fails_on_damage = fails_on_damage;
+	job.skip_damaged = part->skip_damaged;
 	return backup_program_start(h->loop, &job, callbacks, data, ret, err);
+}
+
+void skipped_ranges_add(struct skipped_ranges *s, const Gantry__Volume *volume, const Gantry__BackupStep *step)
+{
+	struct skipped_range new = {step->skipped_offset, step->skipped_offset + step->skipped_bytes};
+	size_t first = s->n, last;
+
+	while (first > 0 && s->list[first - 1].end >= new.begin)
+		first--;
+	if (!step->skipped_bytes ||
+	    (first < s->n && s->list[first].begin <= new.begin && s->list[first].end >= new.end))
+		return;
+	log_warning("volume %s/%s: bytes %" PRIu64 "-%" PRIu64 " are damaged in the backup, and become zeros",
+		    volume->pool, volume->name, new.begin, new.end - 1);
+	for (last = first; last < s->n && s->list[last].begin <= new.end; last++) {
+		new.begin = MIN(new.begin, s->list[last].begin);
+		new.end = MAX(new.end, s->list[last].end);
+	}
+	s->list = mem_realloc(s->list, (s->n + 1) * sizeof(new));
+	memmove(s->list + first + 1, s->list + last, (s->n - last) * sizeof(new));
+	s->list[first] = new;
+	s->n = s->n + 1 - (last - first);
+}
+
+void skipped_ranges_report(const struct skipped_ranges *s, Gantry__VolumeReport *report)
+{
+	struct buf text = {0};
+	uint64_t bytes = 0;
+
+	if (!s->n || !report->ok)
+		return;
+	for (size_t i = 0; i < s->n; i++)
+		bytes += s->list[i].end - s->list[i].begin;
+	buf_printf(&text, "%" PRIu64 " KiB were damaged and are zeros now: bytes", bytes >> 10);
+	for (size_t i = 0; i < s->n && i < REPORTED_RANGES; i++)
+		buf_printf(&text, "%s %" PRIu64 "-%" PRIu64, i ? "," : "", s->list[i].begin, s->list[i].end - 1);
+	if (s->n > REPORTED_RANGES)
+		buf_printf(&text, ", and %zu more ranges in the log of gantry-agent", s->n - REPORTED_RANGES);
+	pb_set_string(&report->reason, buf_str(&text));
+	buf_free(&text);
 }

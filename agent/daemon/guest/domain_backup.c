@@ -388,6 +388,11 @@ static void on_backup_nvram_read(void *data, int rc, const struct buf *content, 
 
 	if (!b || (b->phase != BACKUP_FREEZE && b->phase != BACKUP_READ))
 		return;
+	struct err missing;
+	if (domain_firmware_check_missing(d, rc, &missing) < 0) {
+		backup_fail(d, missing.text);
+		return;
+	}
 	/* A domain that has never run has no store. */
 	if (rc < 0 && rc != -ENOENT) {
 		backup_fail(d, err->text);

@@ -3,7 +3,10 @@
  * once.
  *
  * The server ends with this agent, or when its repository fails. It is started again until it works; meanwhile QEMU
- * keeps the requests. If the cluster syncs the repository to another one, that is tried in turn with it. Nothing is on
+ * keeps the requests. If the cluster syncs the repository to another one, that is tried in turn with it. Data that
+ * stay lost are an I/O error for the guest, and fail the task.
+ *
+ * Nothing is on
  * record: the volume knows what it has, and QEMU keeps the job that has ended until the cluster knows that the disk is
  * complete. */
 #include "agent/daemon/guest/domain_live_restore.h"
@@ -29,6 +32,7 @@
 #include "hypervisor/qemu/qemu_live_restore.h"
 
 #define POLL_MS 1000
+#define RESUME_MS 10000 /* somebody may have repaired the repository */
 #define SERVE_AGAIN_MS 2000
 #define STALLS_MS 3000	      /* without progress: the guest may wait, too */
 #define SILENT_MS 10000	      /* without progress: users are told */
@@ -47,6 +51,11 @@ struct live_restore {
 	bool serves, flushes, complete;
 	char *error;	      /* why the disk cannot be read from there; NULL: it can */
 	bool damaged;	      /* the server could read other parts */
+	unsigned losses;      /* reads that found the data lost */
+	bool fails_on_damage; /* the server answers such reads with an I/O error */
+	char *loss;	      /* why it has done so; NULL: it has not */
+	uint64_t resume_ms;   /* with loss: when the job tries again */
+	struct skipped_ranges skipped;
 	char *reported_error; /* what is reported of it */
 	uint64_t error_ms, reported_ms, serves_ms;
 	uint64_t begun_ms, again_ms, moved_ms, done_bytes, total_bytes;
@@ -65,6 +74,8 @@ static void live_restore_free(struct live_restore *f)
 	gantry__volume__free_unpacked(f->volume, NULL);
 	free(f->vdev);
 	free(f->error);
+	free(f->loss);
+	free(f->skipped.list);
 	free(f->reported_error);
 	free(f);
 }
@@ -113,7 +124,7 @@ static void live_restore_failed(struct live_restore *f, const char *why, bool da
 	_cleanup_free_ char *time = utc_to_string(part->time_ms);
 	_cleanup_free_ char *text = str_printf(
 		"it waits for backup '%s@%s' in repository '%s': %s; it continues by itself when the backup can be "
-		"read; if that is damaged for good, destroy the domain and restore another backup",
+		"read",
 		part->domain_name, time, part->repository, why);
 
 	if (!f->error || strcmp(f->error, text) != 0)
@@ -139,13 +150,33 @@ static void live_restore_try_other_repo(struct live_restore *f)
 	pb_set_string(&f->volume->backup->repository, other);
 }
 
+static void live_restore_record_loss(struct live_restore *f, const char *why)
+{
+	const Gantry__BackupPart *part = f->volume->backup;
+	_cleanup_free_ char *time = utc_to_string(part->time_ms);
+
+	str_set(&f->error, NULL);
+	if (f->loss)
+		return;
+	f->loss = str_printf(
+		"backup '%s@%s' is damaged, and the guest gets I/O errors there on disk %s: repeat the restore with "
+		"--skip-damaged to continue with zeros, or stop the domain and restore another backup: %s",
+		part->domain_name, time, f->vdev, why);
+	log_error("domain %s: %s", f->domain->name, f->loss);
+	host_schedule_reconcile(f->domain->host);
+}
+
 static void live_restore_on_progress(void *data, const Gantry__BackupStep *step)
 {
 	struct live_restore *f = data;
 
 	if (!f->domain)
 		return;
-	if (step->n_damage > 0) {
+	skipped_ranges_add(&f->skipped, f->volume, step);
+	f->losses += step->lost;
+	if (step->n_damage > 0 && step->lost && f->fails_on_damage) {
+		live_restore_record_loss(f, step->damage[0]);
+	} else if (step->n_damage > 0) {
 		/* Another process is not bothered by connections that have failed. */
 		live_restore_failed(f, step->damage[0], true);
 		backup_program_stop(f->server);
@@ -187,8 +218,10 @@ static void live_restore_start_nbd_server(struct live_restore *f)
 	f->moved_ms = host_now_ms(f->domain->host);
 	if (f->error)
 		live_restore_try_other_repo(f);
+	/* By then the copy of the repository was tried, too. */
+	f->fails_on_damage = f->losses >= 2;
 	if (volume_backup_start_helper(f->domain->host, f->volume, GANTRY__BACKUP_VERB__BACKUP_VERB_SERVE, socket,
-				       &callbacks, f, &f->server, &err) == 0)
+				       f->fails_on_damage, &callbacks, f, &f->server, &err) == 0)
 		return;
 	live_restore_failed(f, err.text, false);
 	f->again_ms = host_now_ms(f->domain->host) + SERVE_AGAIN_MS;
@@ -207,9 +240,10 @@ static void live_restore_check_stall(struct live_restore *f, uint64_t still_ms)
 
 static void live_restore_report_error(struct live_restore *f, uint64_t now)
 {
-	const char *text = f->complete ? NULL : f->error;
+	const char *text = f->complete ? NULL : f->error ?: f->loss;
 
-	if (text && (now - f->error_ms < REPORT_MS || (f->reported_error && now - f->reported_ms < REPORT_AGAIN_MS)))
+	if (text && (now - f->error_ms < REPORT_MS ||
+		     (f->error && f->reported_error && now - f->reported_ms < REPORT_AGAIN_MS)))
 		return;
 	if (!text != !f->reported_error)
 		host_schedule_reconcile(f->domain->host);
@@ -263,6 +297,8 @@ static void live_restore_check_block_job(struct live_restore *f, const Gantry__D
 		str_set(&f->error, NULL);
 	if (done > f->done_bytes || job->error || job->state != BLOCK_JOB_RUNNING)
 		f->moved_ms = host_now_ms(f->domain->host);
+	if (done > f->done_bytes && !job->error && !f->fails_on_damage)
+		f->losses = 0;
 	f->done_bytes = done;
 	f->total_bytes = job->total_bytes ?: f->total_bytes;
 	if (ended && job->error) {
@@ -275,7 +311,9 @@ static void live_restore_check_block_job(struct live_restore *f, const Gantry__D
 				return;
 		f->flushes = domain_job_send_qmp(f->domain, JOB_LIVE_RESTORE, "blockdev-reopen",
 						 qemu_live_restore_flush_args(disk), live_restore_on_flushed) == 0;
-	} else if (f->serves && job->error && job->state == BLOCK_JOB_RUNNING) {
+	} else if (f->serves && job->error && job->state == BLOCK_JOB_RUNNING &&
+		   host_now_ms(f->domain->host) >= f->resume_ms) {
+		f->resume_ms = f->loss ? host_now_ms(f->domain->host) + RESUME_MS : 0;
 		block_job_resume(jobs, job);
 	}
 }
@@ -317,8 +355,10 @@ static void live_restore_apply_goals(struct domain *d)
 
 	for (struct live_restore **p = &fills->first; *p;) {
 		struct live_restore *f = *p;
-		if (host_find_live_restore_volume(
-			    d->host, &(const Gantry__Disk){.pool = f->volume->pool, .volume = f->volume->name})) {
+		const Gantry__Volume *goal = host_find_live_restore_volume(
+			d->host, &(const Gantry__Disk){.pool = f->volume->pool, .volume = f->volume->name});
+
+		if (goal && goal->fill_task == f->volume->fill_task) {
 			p = &f->next;
 			continue;
 		}
@@ -421,7 +461,8 @@ static const char *live_restore_status_reason(const struct domain *d)
 
 static void report_live_restore_stall(const struct domain *d, Gantry__DomainReport *report)
 {
-	report->still |= d->life.actual == ACTUAL_RUNNING && live_restore_status_reason(d) != NULL;
+	for (const struct live_restore *f = fills_of(d)->first; f; f = f->next)
+		report->still |= d->life.actual == ACTUAL_RUNNING && f->error && f->reported_error;
 }
 
 /* Of all disks of the domain, because one task waits for them. */
@@ -447,14 +488,16 @@ void domain_live_restore_report(const struct host *h, Gantry__AgentReport *repor
 		for (const struct live_restore *f = fills_of(d)->first; f; f = f->next) {
 			Gantry__VolumeReport *r;
 
-			if (!f->complete && !changing)
+			if (!f->complete && !f->loss && !changing)
 				continue;
 			r = PB_NEW(Gantry__VolumeReport, gantry__volume_report__init);
 			pb_set_string(&r->pool, f->volume->pool);
 			pb_set_string(&r->name, f->volume->name);
 			r->task_id = f->volume->fill_task;
 			r->ok = f->complete;
-			r->progress = f->complete ? NULL : live_restore_progress(d, r->task_id);
+			r->progress = f->complete || f->loss ? NULL : live_restore_progress(d, r->task_id);
+			pb_set_string(&r->reason, f->complete ? NULL : f->loss);
+			skipped_ranges_report(&f->skipped, r);
 			PB_APPEND(report, volumes, r);
 		}
 	}

@@ -5,6 +5,7 @@
 #include "agent/daemon/domain/job_slot.h"
 #include "lib/cluster/derived.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
 #include "lib/pb/pb.h"
@@ -13,7 +14,8 @@
 #define SEND GANTRY__REPLICATION_ROLE__REPLICATION_ROLE_SEND
 
 struct replication_cycles {
-	uint64_t id;			    /* of the replica that the rest is about; 0: no round has begun */
+	bool begun;
+	uint64_t epoch;			    /* of the replica that the rest is about */
 	uint64_t began_ms, failed_ms;	    /* of the last round; failed_ms 0: it has not */
 	Gantry__CmdReplicationReport *last; /* NULL: none has ended */
 };
@@ -31,7 +33,7 @@ const Gantry__ReplicationGoal *domain_replication_goal(const struct host *h, con
 /* Returns the receiver's address, in the migration network if it has one. */
 static const char *replica_receiver_address(const struct host *h, const Gantry__ReplicationGoal *goal)
 {
-	if (goal->role != SEND)
+	if (goal->role == GANTRY__REPLICATION_ROLE__REPLICATION_ROLE_RECEIVE)
 		return *h->conf.migration_address ? h->conf.migration_address : h->conf.address;
 	for (size_t i = 0; i < h->goals->n_peers; i++) {
 		const Gantry__PeerHost *peer = h->goals->peers[i];
@@ -47,6 +49,8 @@ Gantry__RoundJob *domain_replication_new_job(const struct host *h, const Gantry_
 	Gantry__RoundJob *job = PB_NEW(Gantry__RoundJob, gantry__round_job__init);
 
 	job->id = goal->id;
+	job->epoch = goal->epoch;
+	job->moment_ms = clock_monotonic_ms();
 	job->port = goal->port;
 	pb_set_string(&job->peer, goal->peer);
 	pb_set_string(&job->address, replica_receiver_address(h, goal));
@@ -97,7 +101,7 @@ bool domain_replication_can_continue(const struct domain *d, const Gantry__Backu
 {
 	const Gantry__ReplicationGoal *replica = replication_goal_if_no_other_job(d);
 
-	return replica && replica->id == job->round->id;
+	return replica && replica->epoch == job->round->epoch;
 }
 
 Gantry__BackupJob *domain_replication_begin_cycle(struct domain *d)
@@ -107,10 +111,11 @@ Gantry__BackupJob *domain_replication_begin_cycle(struct domain *d)
 	uint64_t now = host_now_ms(d->host);
 	Gantry__BackupJob *job;
 
-	if (!replica || (r->id == replica->id && now - r->began_ms < replica->every_s * 1000ull &&
+	if (!replica || (r->begun && r->epoch == replica->epoch && now - r->began_ms < replica->every_s * 1000ull &&
 			 (!r->failed_ms || now - r->failed_ms < FAILED_AGAIN_MS)))
 		return NULL;
-	r->id = replica->id;
+	r->begun = true;
+	r->epoch = replica->epoch;
 	r->began_ms = now;
 	r->failed_ms = 0;
 	job = PB_NEW(Gantry__BackupJob, gantry__backup_job__init);
@@ -132,14 +137,14 @@ void domain_replication_cycle_ended(struct domain *d, const Gantry__BackupJob *j
 	struct replication_cycles *r = rounds_of(d);
 
 	if (!result && !reason) {
-		r->id = 0; /* the next one is due at once */
+		r->begun = false; /* the next one is due at once */
 		return;
 	}
 	if (!result && (!r->last || strcmp(r->last->reason, reason) != 0))
 		log_error("domain %s: it could not be replicated to %s: %s", d->name, job->round->peer, reason);
 	clear_replication_state(d);
 	r->last = PB_NEW(Gantry__CmdReplicationReport, gantry__cmd_replication_report__init);
-	r->last->id = job->round->id;
+	r->last->epoch = job->round->epoch;
 	if (result) {
 		r->last->time_ms = result->time_ms;
 		r->last->read_bytes = result->read_bytes;

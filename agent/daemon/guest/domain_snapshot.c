@@ -40,6 +40,8 @@ static void begin_snapshot_job(struct domain *d, const Gantry__DomainGoal *goal,
 {
 	*snapshot_of(d) = (struct snapshot){.task_id = goal->snapshot_task, .work = goal->snapshot_work, .live = live};
 	domain_job_begin(d, JOB_SNAPSHOT);
+	if (goal->snapshot_work == WORK(DELETE))
+		domain_firmware_free_snapshot_slot(d, goal->snapshot_tag);
 	log_notice("domain %s: task %" PRIu64 " works on its disks (%s)", d->name, goal->snapshot_task,
 		   goal->snapshot_tag);
 }

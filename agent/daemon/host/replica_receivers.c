@@ -10,22 +10,29 @@
 #include "agent/daemon/guest/domain_replication.h"
 #include "lib/cluster/firmware_store.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
+#include "lib/cluster/pool_kind.h"
 #include "lib/rpc/backup_program.h"
 #include "lib/pb/pb.h"
+#include "storage/replica_volume.h"
 
 #define AGAIN_MS 1000
 #define ROLE(x) GANTRY__REPLICATION_ROLE__REPLICATION_ROLE_##x
 
-/* One try goes from activate_replica_volumes() over extend_replica_volumes() to start_replica_receiver(). A domain has
- * one receiver at a time. */
+#define FINAL_TRIES 3
+#define LOST_AGAIN_MS 10000
+
+/* The work on a domain's volumes that needs no QEMU: RECEIVE, FINISH or SEND_FINAL. One try goes from
+ * reserve_next_volume() to start_replica_receiver(). A domain has one of these at a time. */
 struct replica_receiver {
 	struct replica_receiver *next;
 	struct agent *agent;
 	Gantry__ReplicationGoal *goal;
-	Gantry__DomainSpec *spec; /* of the try: only the volumes, as disks */
-	size_t at;		  /* extend_replica_volumes(): the next disk */
+	size_t at; /* reserve_next_volume(): the next one */
+	unsigned tries;
+	Gantry__CmdReplicationReport *report; /* NULL: none */
 	struct backup_program *program;
 	bool busy;     /* in a try, so this may not be freed */
 	bool unwanted; /* its goal is gone */
@@ -39,13 +46,26 @@ static char *replica_directory_name(const Gantry__ReplicationGoal *goal)
 	return str_printf("%s.%" PRIu64, goal->uuid, goal->id);
 }
 
+static Gantry__CmdReplicationReport *new_replica_report(struct replica_receiver *r, const char *reason)
+{
+	gantry__cmd_replication_report__free_unpacked(r->report, NULL);
+	r->report = PB_NEW(Gantry__CmdReplicationReport, gantry__cmd_replication_report__init);
+	r->report->epoch = r->goal->epoch;
+	pb_set_string(&r->report->uuid, r->goal->uuid);
+	pb_set_string(&r->report->reason, reason);
+	host_schedule_reconcile(&r->agent->host);
+	return r->report;
+}
+
 static void finish_replica_receive_attempt(void *data, int rc, const struct err *err)
 {
 	struct replica_receiver *r = data;
 
 	r->busy = false;
-	r->finished = rc == 0 && r->goal->role == ROLE(FINISH);
-	r->again_ms = host_now_ms(&r->agent->host) + AGAIN_MS;
+	if (rc < 0 && (r->goal->role == ROLE(SEND_FINAL) ? ++r->tries == FINAL_TRIES : rc == -ENODATA))
+		new_replica_report(r, err->text);
+	r->finished = (rc == 0 && r->goal->role != ROLE(RECEIVE)) || r->tries == FINAL_TRIES;
+	r->again_ms = host_now_ms(&r->agent->host) + (r->report && *r->report->reason ? LOST_AGAIN_MS : AGAIN_MS);
 	host_schedule_reconcile(&r->agent->host);
 	if (rc == 0 || r->unwanted)
 		return;
@@ -60,8 +80,10 @@ static void finish_replica_receive_attempt(void *data, int rc, const struct err 
 
 static void on_replica_receiver_progress(void *data, const Gantry__BackupStep *step)
 {
-	const struct replica_receiver *r = data;
+	struct replica_receiver *r = data;
 
+	if (step->ready || (step->lost && step->n_damage))
+		new_replica_report(r, step->ready ? NULL : step->damage[0])->age_ms = step->age_ms;
 	if (step->n_damage > 0)
 		log_warning("domain %s: a round from %s was not received: %s", r->goal->name, r->goal->peer,
 			    step->damage[0]);
@@ -75,9 +97,13 @@ static void on_replica_receiver_exit(void *data, int rc, const Gantry__BackupSte
 	struct err why;
 
 	r->program = NULL;
-	if (firmware && firmware_nvram_size_is_valid(firmware->len) && *r->goal->firmware_pool) {
-		rc = storage_file_put(r->agent->host.storage, r->goal->firmware_pool, name, firmware->data,
-				      firmware->len, finish_replica_receive_attempt, r, &why);
+	if (firmware && r->goal->role == ROLE(SEND_FINAL)) {
+		new_replica_report(r, NULL)->time_ms = last->backup->time_ms;
+		r->report->read_bytes = last->backup->read_bytes;
+		r->report->sent_bytes = last->backup->stored_bytes;
+	} else if (firmware && firmware_nvram_size_is_valid(firmware->len) && *r->goal->firmware_pool) {
+		rc = storage_file_put(r->agent->host.storage, &(struct storage_file){r->goal->firmware_pool, name},
+				      firmware->data, firmware->len, finish_replica_receive_attempt, r, &why);
 		if (rc == 0)
 			return;
 		err = &why;
@@ -85,92 +111,120 @@ static void on_replica_receiver_exit(void *data, int rc, const Gantry__BackupSte
 	finish_replica_receive_attempt(r, rc, err);
 }
 
-static int add_volume_to_replication_job(const struct replica_receiver *r, const Gantry__Disk *disk,
-					 Gantry__RoundJob *job, struct err *err)
+/* Borrows from the goal. */
+static Gantry__Volume volume_of_replica(const struct replica_receiver *r, size_t i)
 {
-	Gantry__RoundVolume *v = PB_NEW(Gantry__RoundVolume, gantry__round_volume__init);
+	Gantry__Volume v = GANTRY__VOLUME__INIT;
 
-	PB_APPEND(job, volumes, v);
-	v->name = str_printf("%s/%s", disk->pool, disk->volume);
-	v->format = disk->format;
-	return storage_disk_uri(r->agent->host.storage, disk, &v->path, err);
+	v.pool = r->goal->volumes[i]->pool;
+	v.name = r->goal->volumes[i]->name;
+	v.format = r->goal->volumes[i]->format;
+	v.size_bytes = r->goal->volumes[i]->size_bytes;
+	return v;
 }
 
-static int start_replica_receiver(struct replica_receiver *r, struct err *err)
+static void add_volume_to_job(const struct replica_receiver *r, size_t i, Gantry__BackupJob *job)
+{
+	Gantry__RoundVolume *to = PB_NEW(Gantry__RoundVolume, gantry__round_volume__init);
+	const Gantry__Volume v = volume_of_replica(r, i);
+
+	to->name = str_printf("%s/%s", v.pool, v.name);
+	to->path = volume_uri(storage_find_pool(r->agent->host.storage, v.pool), &v);
+	to->format = v.format;
+	to->size_bytes = v.size_bytes;
+	if (!job->backup) {
+		PB_APPEND(job->round, volumes, to);
+		return;
+	}
+	PB_APPEND(job, sources, PB_NEW(Gantry__BackupSource, gantry__backup_source__init));
+	PB_APPEND(job->backup, disks, PB_NEW(Gantry__BackupDisk, gantry__backup_disk__init));
+	job->sources[i]->volume = to;
+	pb_set_string(&job->backup->disks[i]->pool, v.pool);
+	pb_set_string(&job->backup->disks[i]->volume, v.name);
+}
+
+static Gantry__BackupJob *new_replica_job(const struct replica_receiver *r, const struct buf *firmware)
+{
+	Gantry__BackupJob *job = PB_NEW(Gantry__BackupJob, gantry__backup_job__init);
+	_cleanup_free_ char *name = replica_directory_name(r->goal);
+
+	job->verb = r->goal->role == ROLE(FINISH) ? GANTRY__BACKUP_VERB__BACKUP_VERB_FINISH
+						  : GANTRY__BACKUP_VERB__BACKUP_VERB_RECEIVE;
+	job->round = domain_replication_new_job(&r->agent->host, r->goal);
+	job->round->directory = str_printf(PATH_ASYNC_REPLICA "/%s", name);
+	job->round->complete = r->goal->complete;
+	pb_set_string(&job->round->boot, r->agent->boot);
+	if (r->goal->role == ROLE(SEND_FINAL)) {
+		job->verb = GANTRY__BACKUP_VERB__BACKUP_VERB_SEND;
+		job->backup = PB_NEW(Gantry__Backup, gantry__backup__init);
+		job->backup->time_ms = clock_wall_ms();
+		pb_set_string(&job->backup->domain_uuid, r->goal->uuid);
+		pb_set_bytes(&job->backup->firmware, firmware->data, firmware->len);
+	}
+	for (size_t i = 0; i < r->goal->n_volumes; i++)
+		add_volume_to_job(r, i, job);
+	return job;
+}
+
+static void start_replica_receiver(void *data, int rc, const struct buf *firmware, const struct err *err)
 {
 	static const struct backup_program_callbacks callbacks = {.on_step = on_replica_receiver_progress,
 								  .on_end = on_replica_receiver_exit};
-	Gantry__BackupJob job = GANTRY__BACKUP_JOB__INIT;
-	_cleanup_free_ char *name = replica_directory_name(r->goal);
-	int rc = 0;
-
-	job.verb = r->goal->role == ROLE(FINISH) ? GANTRY__BACKUP_VERB__BACKUP_VERB_FINISH
-						 : GANTRY__BACKUP_VERB__BACKUP_VERB_RECEIVE;
-	job.round = domain_replication_new_job(&r->agent->host, r->goal);
-	job.round->directory = str_printf(PATH_ASYNC_REPLICA "/%s", name);
-	job.round->complete = r->goal->complete;
-	for (size_t i = 0; rc == 0 && i < r->spec->n_disks; i++)
-		rc = add_volume_to_replication_job(r, r->spec->disks[i], job.round, err);
-	if (rc == 0)
-		rc = backup_program_start(r->agent->host.loop, &job, &callbacks, r, &r->program, err);
-	gantry__round_job__free_unpacked(job.round, NULL);
-	return rc;
-}
-
-/* ---- a try ---- */
-
-/* Nobody would let a qcow2 image on a logical volume grow while a round is written, so it gets all that it can need. */
-static void extend_replica_volumes(void *data, int rc, const struct err *err)
-{
 	struct replica_receiver *r = data;
+	Gantry__BackupJob *job;
 	struct err why;
 
 	if (rc < 0 || r->unwanted) {
 		finish_replica_receive_attempt(r, rc, err);
 		return;
 	}
-	while (r->at < r->goal->n_volumes && r->goal->volumes[r->at]->format != GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2)
-		r->at++;
-	if (r->at < r->goal->n_volumes) {
-		size_t i = r->at++;
-
-		rc = storage_disk_extend_device(r->agent->host.storage, r->spec->disks[i],
-						volume_qcow2_max_bytes(r->goal->volumes[i]->size_bytes, 0), false,
-						extend_replica_volumes, r, &why);
-	} else {
-		rc = start_replica_receiver(r, &why);
-	}
+	job = new_replica_job(r, firmware);
+	rc = backup_program_start(r->agent->host.loop, job, &callbacks, r, &r->program, &why);
+	gantry__backup_job__free_unpacked(job, NULL);
 	if (rc < 0)
 		finish_replica_receive_attempt(r, rc, &why);
 }
 
-static void add_replica_disk_to_spec(Gantry__DomainSpec *spec, const char *pool, const char *volume,
-				     Gantry__DiskFormat format)
-{
-	Gantry__Disk *disk = PB_NEW(Gantry__Disk, gantry__disk__init);
+/* ---- a try ---- */
 
-	pb_set_string(&disk->pool, pool);
-	pb_set_string(&disk->volume, volume);
-	pb_set_string(&disk->vdev, volume);
-	disk->format = format;
-	PB_APPEND(spec, disks, disk);
+/* Nobody would let a logical volume grow while a round is written, so it gets all that it can need. */
+static uint64_t bytes_to_reserve(const struct replica_receiver *r, const Gantry__Pool *pool, const Gantry__Volume *v)
+{
+	if (!pool_kind_is_block(pool) || r->goal->role == ROLE(SEND_FINAL))
+		return 0;
+	return v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2 ? volume_qcow2_max_bytes(v->size_bytes, 0)
+								   : v->size_bytes;
+}
+
+static void reserve_next_volume(void *data, int rc, const struct err *err)
+{
+	struct replica_receiver *r = data;
+	struct host *h = &r->agent->host;
+	_cleanup_free_ char *store = str_printf("%s" FIRMWARE_STORE_END, r->goal->uuid);
+	struct err why;
+
+	if (rc == 0 && !r->unwanted && r->at < r->goal->n_volumes) {
+		const Gantry__Volume v = volume_of_replica(r, r->at++);
+		const Gantry__Pool *pool = storage_find_pool(h->storage, v.pool);
+
+		if (pool)
+			replica_volume_reserve(h->loop, pool, &v, bytes_to_reserve(r, pool, &v), false,
+					       reserve_next_volume, r);
+		else
+			finish_replica_receive_attempt(r, err_set(&why, ENOENT, "no pool '%s'", v.pool), &why);
+	} else if (rc < 0 || r->goal->role != ROLE(SEND_FINAL) || !*r->goal->firmware_pool) {
+		start_replica_receiver(r, rc, &(struct buf){0}, err);
+	} else if ((rc = storage_file_read(h->storage, &(struct storage_file){r->goal->firmware_pool, store},
+					   start_replica_receiver, r, &why)) < 0) {
+		finish_replica_receive_attempt(r, rc, &why);
+	}
 }
 
 static void activate_replica_volumes(struct replica_receiver *r)
 {
-	struct err err;
-	int rc;
-
-	gantry__domain_spec__free_unpacked(r->spec, NULL);
-	r->spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
-	for (size_t i = 0; i < r->goal->n_volumes; i++)
-		add_replica_disk_to_spec(r->spec, r->goal->volumes[i]->pool, r->goal->volumes[i]->name,
-					 r->goal->volumes[i]->format);
 	r->busy = true;
 	r->at = 0;
-	rc = storage_activate_volumes(r->agent->host.storage, r->spec, extend_replica_volumes, r, &err);
-	if (rc < 0)
-		finish_replica_receive_attempt(r, rc, &err);
+	reserve_next_volume(r, 0, NULL);
 }
 
 /* ---- directories that no replica needs ---- */
@@ -228,7 +282,8 @@ static bool stop_unwanted_replica_receivers(struct agent *a)
 	for (struct replica_receiver **p = &a->receivers, *r; (r = *p);) {
 		const Gantry__ReplicationGoal *goal = domain_replication_goal(&a->host, r->goal->uuid, r->goal->role);
 
-		if (!r->unwanted && (!goal || goal->id != r->goal->id || strcmp(goal->peer, r->goal->peer) != 0)) {
+		if (!r->unwanted &&
+		    (!goal || goal->epoch != r->goal->epoch || strcmp(goal->peer, r->goal->peer) != 0)) {
 			r->unwanted = true;
 			if (r->program)
 				backup_program_stop(r->program);
@@ -241,7 +296,7 @@ static bool stop_unwanted_replica_receivers(struct agent *a)
 		}
 		*p = r->next;
 		gantry__replication_goal__free_unpacked(r->goal, NULL);
-		gantry__domain_spec__free_unpacked(r->spec, NULL);
+		gantry__cmd_replication_report__free_unpacked(r->report, NULL);
 		free(r->error);
 		free(r);
 		any = true;
@@ -263,6 +318,14 @@ static void add_missing_replica_receivers(struct agent *a)
 	}
 }
 
+static bool are_replica_volumes_created(const Gantry__ReplicationGoal *goal)
+{
+	for (size_t i = 0; i < goal->n_volumes; i++)
+		if (!goal->volumes[i]->made)
+			return false;
+	return true;
+}
+
 void replica_receivers_update(struct agent *a)
 {
 	bool gone;
@@ -278,7 +341,8 @@ void replica_receivers_update(struct agent *a)
 		const struct domain *d = host_find_domain(&a->host, r->goal->uuid);
 
 		/* A QEMU is either one from before the failover, which is being ended, or has the finished disks. */
-		if (!r->busy && !r->finished && !domain_has_qemu(d) && host_now_ms(&a->host) >= r->again_ms)
+		if (!r->busy && !r->finished && are_replica_volumes_created(r->goal) && !domain_has_qemu(d) &&
+		    host_now_ms(&a->host) >= r->again_ms)
 			activate_replica_volumes(r);
 	}
 }
@@ -287,9 +351,18 @@ const char *replica_receivers_not_ready_reason(const struct agent *a, const char
 {
 	const struct replica_receiver *r = find_replica_receiver(a, uuid);
 
+	if (r && r->busy && r->unwanted)
+		return "its replication is being interrupted";
 	if (!domain_replication_goal(&a->host, uuid, ROLE(FINISH)) || (r && r->finished && !r->unwanted))
 		return NULL;
 	return r && r->error ? r->error : "the last round of its replica is being written to its disks";
+}
+
+void replica_receivers_report(const struct agent *a, Gantry__AgentReport *report)
+{
+	for (const struct replica_receiver *r = a->receivers; r; r = r->next)
+		if (r->report && !r->unwanted)
+			PB_APPEND(report, replications, pb_clone(r->report));
 }
 
 static const char *replica_status_reason(const struct domain *d)

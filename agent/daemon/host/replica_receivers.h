@@ -8,3 +8,5 @@
 void replica_receivers_update(struct agent *a);
 /* Returns why the domain's disks are not ready for a start, or NULL if they are. Valid until the next pass. */
 const char *replica_receivers_not_ready_reason(const struct agent *a, const char *uuid);
+/* Appends to the report, which owns the messages. */
+void replica_receivers_report(const struct agent *a, Gantry__AgentReport *report);

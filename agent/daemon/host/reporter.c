@@ -22,6 +22,7 @@
 #include "agent/daemon/host/host_networks.h"
 #include "agent/daemon/host/image_task.h"
 #include "agent/daemon/host/maintenance.h"
+#include "agent/daemon/host/replica_receivers.h"
 #include "agent/daemon/host/volume_replicas.h"
 #include "agent/daemon/host/volume_task.h"
 #include "agent/daemon/migration/migration_host.h"
@@ -240,6 +241,7 @@ static Gantry__AgentReport *build_agent_report(const struct agent *a, bool chang
 	migration_host_report(&a->host, report, changing);
 	volume_task_report(a, report);
 	volume_replicas_report(a, report, changing);
+	replica_receivers_report(a, report);
 	host_report_saves_and_restores(&a->host, report, changing);
 	domain_mirror_report_progress(&a->host, report, changing);
 	domain_live_restore_report(&a->host, report, changing);

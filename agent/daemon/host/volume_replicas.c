@@ -9,6 +9,8 @@
 #include <unistd.h>
 
 #include "agent/core/replica_rule.h"
+#include "agent/daemon/guest/domain_mirror.h"
+#include "hypervisor/qemu/qemu_args.h"
 #include "lib/cluster/derived.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
@@ -17,22 +19,29 @@
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
 #include "lib/base/spawn.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/cluster/sync_replica.h"
 #include "lib/pb/pb.h"
-#include "hypervisor/qemu/qemu_args.h"
 #include "storage/replica/replica_control.h"
+#include "storage/replica_volume.h"
 
 #define AGAIN_MS 1000
-#define STARTS_MS 2000 /* until a gantry-replica that does not listen is started again */
-#define CONTROL ".control"
+#define STARTS_MS 2000		   /* until a gantry-replica that does not listen is started again */
+#define GENERATION_EVERY_MS 600000 /* how often the log gets the generation of a replica that is being written */
 
 struct volume_replica {
 	struct volume_replica *next;
 	struct agent *agent;
-	Gantry__Volume *volume; /* the newest goal */
-	char *name;		/* POOL/VOLUME */
-	char *error;		/* why its gantry-replica cannot be started; NULL: it can */
+	Gantry__Volume *volume;		  /* the newest goal */
+	char *name;			  /* POOL/VOLUME */
+	char *error;			  /* why its gantry-replica got no image; NULL: it got one */
+	bool missing;			  /* that is the reason */
+	Gantry__CmdReplicaStatus *status; /* for the cluster; NULL: nothing is known yet */
+	uint64_t generation_ms;		  /* when its generation was updated */
+	uint64_t reserved_bytes, reserving_bytes, reserving_task; /* capacity for which the image has space */
+	uint64_t verify_began_ms;				  /* 0: no verification runs */
 	bool wanted;
-	bool opens;		       /* the volume is made available, and this may not be freed */
+	bool opens;		       /* space is being reserved, and this may not be freed */
 	bool refused;		       /* nobody listens on the control socket that exists */
 	bool ends;		       /* its gantry-replica was told to end */
 	struct rpc_conn *conn;	       /* to its gantry-replica; NULL: none */
@@ -55,20 +64,41 @@ static void replica_free(struct volume_replica *c)
 {
 	gantry__volume__free_unpacked(c->volume, NULL);
 	clear_replica_report_and_command(c);
+	gantry__cmd_replica_status__free_unpacked(c->status, NULL);
 	free(c->error);
 	free(c->name);
 	free(c);
 }
 
-/* Returns the number of the pair of replicas; "0": there is only one. Owner: caller. */
-static char *replica_pair_id(const Gantry__Volume *v)
+/* A pool cannot be deleted while it has volumes. */
+static const Gantry__Pool *replica_pool(const struct volume_replica *c)
 {
-	return str_printf("%" PRIu64, v->replica ? v->replica->id : 0);
+	return storage_find_pool(c->agent->host.storage, c->volume->pool);
+}
+
+static uint64_t replica_capacity(const struct volume_replica *c)
+{
+	return sync_replica_capacity(replica_pool(c), c->volume);
+}
+
+static bool is_primary_replica(const struct volume_replica *c)
+{
+	return strcmp(c->volume->host, c->agent->host.conf.name) == 0;
+}
+
+static const Gantry__ReplicaStatus *committed_status(const struct volume_replica *c)
+{
+	return sync_replica_status(c->volume, c->agent->host.conf.name);
+}
+
+static bool is_diskless_primary(const struct volume_replica *c)
+{
+	return is_primary_replica(c) && sync_replica_set(c->volume)->diskless;
 }
 
 static char *replica_control_socket_path(const struct volume_replica *c)
 {
-	return str_printf(PATH_REPLICAS "/%s" CONTROL, c->name);
+	return replica_volume_socket(c->volume->pool, c->volume->name, "control");
 }
 
 /* The same on both hosts. */
@@ -89,6 +119,8 @@ static const char *replica_state_text(Gantry__ReplicaState state)
 		[GANTRY__REPLICA_STATE__REPLICA_STATE_CATCHING_UP] = "the replica on the other host gets what it lacks",
 		[GANTRY__REPLICA_STATE__REPLICA_STATE_EQUAL] = "both replicas are equal",
 		[GANTRY__REPLICA_STATE__REPLICA_STATE_SERVING] = "the other host writes to its replica here",
+		[GANTRY__REPLICA_STATE__REPLICA_STATE_DISKLESS] = "only the replica on the other host is used",
+		[GANTRY__REPLICA_STATE__REPLICA_STATE_FAILED] = "its replica here cannot be used",
 	};
 
 	return (size_t)state < ARRAY_SIZE(texts) ? texts[state] : "unknown state";
@@ -143,14 +175,14 @@ static void replica_on_control_close(struct rpc_conn *conn, int rc, const struct
 }
 
 /* A daemon, as it outlives this agent. */
-static int replica_spawn_daemon(const struct volume_replica *c, const struct replica_paths *paths, struct err *err)
+static int replica_spawn_daemon(const struct volume_replica *c, const struct replica_config *config, struct err *err)
 {
 	_cleanup_free_ char *log = str_printf(PATH_LOG "/replica-%s-%s.log", c->volume->pool, c->volume->name);
 	_cleanup_close_ int fd = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
 
 	if (fd < 0)
 		return err_set(err, errno, "log %s: %s", log, strerror(errno));
-	char **argv = replica_build_argv(paths);
+	char **argv = replica_build_argv(config);
 	const struct spawn_options options = {
 		.argv = (const char *const *)argv, SPAWN_FDS(SPAWN_DEV_NULL, fd, fd), .daemon = true};
 	int rc = spawn_start(&options, NULL, err);
@@ -159,64 +191,155 @@ static int replica_spawn_daemon(const struct volume_replica *c, const struct rep
 	return rc;
 }
 
-static Gantry__Disk disk_spec_for_replica_volume(const struct volume_replica *c)
+static int replica_start_daemon(const struct volume_replica *c, struct err *err)
 {
-	Gantry__Disk disk = GANTRY__DISK__INIT;
+	const Gantry__Volume *v = c->volume;
+	_cleanup_free_ char *directory = str_printf(PATH_REPLICAS_STATE "/%s", v->pool);
+	_cleanup_free_ char *sockets = str_printf(PATH_REPLICAS "/%s", v->pool);
+	_cleanup_free_ char *map = str_printf("%s/%s", directory, v->name),
+			    *image = volume_image_uri(replica_pool(c), v);
+	_cleanup_free_ char *control = replica_control_socket_path(c);
+	_cleanup_free_ char *disk = replica_volume_socket(v->pool, v->name, "disk");
+	_cleanup_free_ char *nvram = replica_volume_socket(v->pool, v->name, "nvram");
+	_cleanup_free_ char *identity =
+		str_printf("%s/%" PRIu64 "/%s", c->agent->host.goals->cluster_uuid, sync_replica_set(v)->id, c->name);
+	const struct replica_config config = {
+		.volume = c->name,
+		.identity = identity,
+		.image = c->error || is_diskless_primary(c) ? "" : image,
+		.map = map,
+		.control = control,
+		.disk = disk,
+		.nvram = nvram,
+		.pki = PATH_CONFIG "/pki",
+		.format = volume_format_to_string(v->format),
+		.capacity_bytes = replica_capacity(c),
+		.pair = v->replica ? v->replica->id : 0,
+		.replica = committed_status(c)->id,
+		.generation = committed_status(c)->generation,
+	};
 
-	disk.pool = c->volume->pool;
-	disk.volume = c->volume->name;
-	disk.vdev = c->name;
-	disk.format = GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
-	return disk;
+	/* A QEMU opens the sockets that belong to it. */
+	return path_make_dirs(directory, 0700, err) ?: path_make_dirs(sockets, 0711, err) ?: replica_spawn_daemon(c, &config, err);
 }
 
-static int replica_start_daemon(const struct volume_replica *c, const char *control, struct err *err)
+static void launch_replica_daemon(struct volume_replica *c)
 {
-	_cleanup_free_ char *directory = str_printf(PATH_REPLICAS_STATE "/%s", c->volume->pool);
-	_cleanup_free_ char *map = str_printf("%s/%s", directory, c->volume->name), *pair = replica_pair_id(c->volume);
-	_cleanup_free_ char *sockets = str_printf(PATH_REPLICAS "/%s", c->volume->pool), *image = NULL;
-	_cleanup_free_ char *disk = volume_replica_socket_path(c->volume->pool, c->volume->name);
-	const Gantry__Disk as_disk = disk_spec_for_replica_volume(c);
-	int rc = storage_disk_uri(c->agent->host.storage, &as_disk, &image, err);
+	struct err err;
 
-	if (rc == 0)
-		rc = path_make_dirs(directory, 0700, err);
-	if (rc == 0)
-		rc = path_make_dirs(sockets, 0711, err); /* a QEMU opens the one that belongs to it */
-	return rc
-		       ?: replica_spawn_daemon(c,
-					       &(struct replica_paths){.image = image,
-								       .map = map,
-								       .volume = c->name,
-								       .control = control,
-								       .disk = disk,
-								       .pair = pair},
-					       err);
+	if (replica_start_daemon(c, &err) < 0)
+		log_error("volume %s: %s", c->name, err.text);
+	c->again_ms = host_now_ms(&c->agent->host) + STARTS_MS;
 }
 
-/* The volume is available here. */
-static void replica_on_volume_active(void *data, int rc, const struct err *err)
-{
-	_cleanup_free_ char *control = NULL;
-	struct volume_replica *c = data;
-	struct err why;
+/* ---- its image ---- */
 
+/* Only a secondary that is to get everything may begin with a new image. */
+static bool may_create_image(const struct volume_replica *c)
+{
+	return !is_primary_replica(c) && c->volume->replica->partial && !committed_status(c)->generation;
+}
+
+static void reserve_replica_space(struct volume_replica *c, uint64_t capacity_bytes, volume_cb cb)
+{
+	c->opens = true;
+	c->reserving_bytes = capacity_bytes;
+	replica_volume_reserve(c->agent->host.loop, replica_pool(c), c->volume,
+			       sync_replica_image_bytes(capacity_bytes), may_create_image(c), cb, c);
+}
+
+/* Returns false if the replica is no longer wanted. */
+static bool end_reservation(struct volume_replica *c, int rc)
+{
 	c->opens = false;
-	if (!c->wanted) {
-		if (!c->conn)
-			replica_free(c);
+	if (rc == 0)
+		c->reserved_bytes = c->reserving_bytes;
+	host_schedule_reconcile(&c->agent->host);
+	if (c->wanted)
+		return true;
+	if (!c->conn)
+		replica_free(c);
+	return false;
+}
+
+static void on_reserved_for_start(void *data, int rc, const struct err *err)
+{
+	struct volume_replica *c = data;
+
+	/* The goals may have changed meanwhile. */
+	if (!end_reservation(c, rc) || c->reserving_bytes < replica_capacity(c) ||
+	    (rc == -ENODATA && may_create_image(c)))
 		return;
-	}
-	control = replica_control_socket_path(c);
-	if (rc == 0) {
-		rc = replica_start_daemon(c, control, &why);
-		err = &why;
-	}
 	if (rc < 0 && (!c->error || strcmp(c->error, err->text) != 0))
 		log_error("volume %s: %s", c->name, err->text);
 	str_set(&c->error, rc < 0 ? err->text : NULL);
-	c->again_ms = host_now_ms(&c->agent->host) + (rc < 0 ? AGAIN_MS : STARTS_MS);
-	host_schedule_reconcile(&c->agent->host);
+	c->missing = rc == -ENODATA;
+	launch_replica_daemon(c);
+}
+
+static void on_reserved_for_growth(void *data, int rc, const struct err *err)
+{
+	struct volume_replica *c = data;
+
+	if (!end_reservation(c, rc))
+		return;
+	if (rc < 0)
+		log_error("volume %s cannot grow: %s", c->name, err->text);
+	c->again_ms = host_now_ms(&c->agent->host) + (rc < 0 ? REPLICA_RETRY_MS : 0);
+	c->status->status->reserved_task = c->reserving_task;
+	pb_set_string(&c->status->reserve_error, rc < 0 ? err->text : NULL);
+}
+
+/* The space is reserved before the cluster decides on the growth, or afterwards by a host that was not asked. */
+static void reserve_for_growth(struct volume_replica *c)
+{
+	const Gantry__ReplicaSet *set = sync_replica_set(c->volume);
+	uint64_t capacity = replica_capacity(c);
+
+	if (c->opens || replica_has_fault(c->report))
+		return;
+	c->reserving_task = set->growth_task;
+	if (set->growth_task && set->growth_task != c->status->status->reserved_task)
+		reserve_replica_space(c, set->growth_bytes, on_reserved_for_growth);
+	else if (!set->growth_task && capacity > c->report->capacity_bytes && capacity > c->reserved_bytes &&
+		 host_now_ms(&c->agent->host) >= c->again_ms)
+		reserve_replica_space(c, capacity, on_reserved_for_growth);
+}
+
+/* Each new generation in the status is a command in the log. */
+static bool is_generation_due(const struct volume_replica *c)
+{
+	return !c->status->status->generation ||
+	       host_now_ms(&c->agent->host) - c->generation_ms >= GENERATION_EVERY_MS ||
+	       (is_primary_replica(c) && !c->report->remaining_bytes &&
+		c->report->generation > c->status->status->generation &&
+		!host_domains_use_volume(&c->agent->host, c->volume));
+}
+
+static void update_replica_status(struct volume_replica *c)
+{
+	const Gantry__ReplicaReport *report = c->report;
+	bool fault = replica_has_fault(report);
+	Gantry__ReplicaStatus *s;
+
+	if (!c->status || c->status->status->id != report->replica) {
+		gantry__cmd_replica_status__free_unpacked(c->status, NULL);
+		c->status = PB_NEW(Gantry__CmdReplicaStatus, gantry__cmd_replica_status__init);
+		c->status->status = PB_NEW(Gantry__ReplicaStatus, gantry__replica_status__init);
+		pb_set_string(&c->status->pool, c->volume->pool);
+		pb_set_string(&c->status->volume, c->volume->name);
+	}
+	s = c->status->status;
+	s->id = report->replica;
+	s->lost = fault && (*report->disk_error ? report->lost : c->missing);
+	pb_set_string(&s->fault, !fault ? NULL : *report->disk_error ? report->disk_error : c->error ?: "its image is not available");
+	if (is_generation_due(c)) {
+		s->generation = report->generation;
+		c->generation_ms = host_now_ms(&c->agent->host);
+	}
+	c->status->verify_task = report->unverified_bytes ? 0 : report->verify_task;
+	c->status->differing_bytes = report->unverified_bytes ? 0 : report->differing_bytes;
+	c->verify_began_ms = !report->unverified_bytes ? 0 : c->verify_began_ms ?: host_now_ms(&c->agent->host);
 }
 
 static void connect_or_start_replica_daemon(struct volume_replica *c)
@@ -224,8 +347,6 @@ static void connect_or_start_replica_daemon(struct volume_replica *c)
 	static const struct rpc_callbacks callbacks = {.on_frame = replica_on_control_frame,
 						       .on_close = replica_on_control_close};
 	_cleanup_free_ char *control = replica_control_socket_path(c);
-	Gantry__DomainSpec spec = GANTRY__DOMAIN_SPEC__INIT;
-	Gantry__Disk disk = disk_spec_for_replica_volume(c), *disks = &disk;
 	struct err err;
 
 	if (!c->refused && access(control, F_OK) == 0 &&
@@ -236,11 +357,11 @@ static void connect_or_start_replica_daemon(struct volume_replica *c)
 	if (host_now_ms(&c->agent->host) < c->again_ms)
 		return;
 	c->again_ms = host_now_ms(&c->agent->host) + AGAIN_MS;
-	spec.disks = &disks;
-	spec.n_disks = 1;
-	c->opens = storage_activate_volumes(c->agent->host.storage, &spec, replica_on_volume_active, c, &err) == 0;
-	if (!c->opens)
-		str_set(&c->error, err.text);
+	c->reserved_bytes = 0;
+	if (is_diskless_primary(c))
+		launch_replica_daemon(c);
+	else
+		reserve_replica_space(c, replica_capacity(c), on_reserved_for_start);
 }
 
 /* ---- what it is told ---- */
@@ -252,6 +373,13 @@ static void replica_send_command(struct volume_replica *c, Gantry__ReplicaOrder_
 
 	order.body_case = body;
 	order.end = message; /* all bodies are in one union */
+	if (body != GANTRY__REPLICA_ORDER__BODY_END) {
+		order.capacity_bytes =
+			c->step.diskless || c->reserved_bytes >= replica_capacity(c) ? replica_capacity(c) : 0;
+		order.diskless = c->step.diskless;
+		order.verify_task = is_primary_replica(c) ? sync_replica_set(c->volume)->verify_task : 0;
+		order.repair = sync_replica_set(c->volume)->repair;
+	}
 	if (c->ordered && pb_equal(c->ordered, &order))
 		return;
 	if (c->ordered)
@@ -327,8 +455,6 @@ static bool is_replica_being_created(const struct volume_replica *c)
 
 static void replica_reconcile(struct volume_replica *c)
 {
-	_cleanup_free_ char *pair = replica_pair_id(c->volume);
-
 	c->step = (struct replica_step){0};
 	if (c->ends || (c->conn && !c->report))
 		return;
@@ -337,19 +463,23 @@ static void replica_reconcile(struct volume_replica *c)
 			connect_or_start_replica_daemon(c);
 		return;
 	}
-	/* What it knows about the other replica is about a former one. */
-	if (strcmp(c->report->pair, pair) != 0) {
+	c->step = replica_choose_next_action(c->volume, c->agent->host.conf.name, c->report,
+					     host_now_ms(&c->agent->host), &c->memory);
+	if (c->step.order == REPLICA_RESTART || !c->report->capacity_bytes) {
+		c->step = (struct replica_step){0};
 		request_replica_daemon_exit(c);
 		return;
 	}
-	c->step = replica_choose_next_action(c->volume, c->agent->host.conf.name, c->report,
-					     host_now_ms(&c->agent->host), &c->memory);
+	update_replica_status(c);
+	reserve_for_growth(c);
 	if (c->step.order == REPLICA_GO_STANDALONE)
 		switch_replica_to_standalone(c);
 	else if (c->step.order == REPLICA_CONNECT)
 		connect_secondary_replica(c);
 	else if (c->step.order == REPLICA_SERVE)
 		switch_replica_to_secondary(c);
+	else
+		replica_send_command(c, GANTRY__REPLICA_ORDER__BODY__NOT_SET, NULL);
 }
 
 static struct volume_replica *replica_find(const struct agent *a, const char *pool, const char *volume)
@@ -382,6 +512,8 @@ static void replicas_apply_goals(struct agent *a)
 		const Gantry__Volume *v = goals->replicas[i];
 		struct volume_replica *c = replica_find(a, v->pool, v->name);
 
+		if (!storage_find_pool(a->host.storage, v->pool) || !sync_replica_status(v, a->host.conf.name))
+			continue;
 		if (!c) {
 			c = mem_alloc(sizeof(*c));
 			c->agent = a;
@@ -448,7 +580,7 @@ static void stop_orphaned_replicas(struct agent *a)
 	struct err err;
 	glob_t found;
 
-	if (glob(PATH_REPLICAS "/*/*" CONTROL, 0, NULL, &found) != 0)
+	if (glob(PATH_REPLICAS "/*/*.control", 0, NULL, &found) != 0)
 		return;
 	for (size_t i = 0; i < found.gl_pathc; i++)
 		if (!is_known_replica_socket(a, found.gl_pathv[i]))
@@ -474,14 +606,53 @@ void volume_replicas_update(struct agent *a)
 		replica_reconcile(c);
 }
 
+/* Returns whether the process is the one that the goals want, and the cluster knows whether it has its image. */
+static bool is_replica_settled(const struct volume_replica *c)
+{
+	if (!c->report || c->ends || c->report->replica != committed_status(c)->id ||
+	    c->report->pair != (c->volume->replica ? c->volume->replica->id : 0))
+		return false;
+	if (replica_has_fault(c->report))
+		return *committed_status(c)->fault;
+	return !*committed_status(c)->fault && c->report->capacity_bytes >= replica_capacity(c);
+}
+
+int volume_replicas_check_primary(const struct agent *a, const char *pool, const char *volume, struct err *err)
+{
+	const struct volume_replica *c = replica_find(a, pool, volume);
+
+	if (!pool_is_replicated(storage_find_pool(a->host.storage, pool)))
+		return 0;
+	if (!c || !is_primary_replica(c))
+		return err_set(err, ESTALE, "volume '%s/%s' has its primary replica on another host now: try again",
+			       pool, volume);
+	return is_replica_settled(c) ? host_check_replica_usable(&a->host, c->volume, err) : -EAGAIN;
+}
+
 bool volume_replicas_are_ready(const struct agent *a, const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const struct volume_replica *c = replica_find(a, spec->disks[i]->pool, spec->disks[i]->volume);
-		if (c && !c->report)
+		if (c && !is_replica_settled(c))
 			return false;
 	}
 	return true;
+}
+
+static void report_verification_progress(const struct volume_replica *c, Gantry__AgentReport *report)
+{
+	Gantry__VolumeReport *r = PB_NEW(Gantry__VolumeReport, gantry__volume_report__init);
+	Gantry__MigrationProgress *p = r->progress =
+		PB_NEW(Gantry__MigrationProgress, gantry__migration_progress__init);
+
+	p->task_id = r->task_id = c->report->verify_task;
+	p->total_bytes = c->report->total_bytes;
+	p->remaining_bytes = c->report->unverified_bytes;
+	p->transferred_bytes = p->total_bytes - p->remaining_bytes;
+	p->elapsed_ms = host_now_ms(&c->agent->host) - c->verify_began_ms;
+	p->throughput_bytes_per_s = p->elapsed_ms ? p->transferred_bytes * 1000 / p->elapsed_ms : 0;
+	pb_set_string(&p->note, "compared");
+	PB_APPEND(report, volumes, r);
 }
 
 void volume_replicas_report(const struct agent *a, Gantry__AgentReport *report, bool changing)
@@ -489,6 +660,10 @@ void volume_replicas_report(const struct agent *a, Gantry__AgentReport *report, 
 	for (const struct volume_replica *c = a->replicas; c; c = c->next) {
 		Gantry__SecondaryReport *r;
 
+		if (c->status)
+			PB_APPEND(report, replica_statuses, pb_clone(c->status));
+		if (changing && c->report && c->verify_began_ms)
+			report_verification_progress(c, report);
 		if (!c->step.requests && !(changing && c->report && c->report->remaining_bytes > 0))
 			continue;
 		r = PB_NEW(Gantry__SecondaryReport, gantry__secondary_report__init);

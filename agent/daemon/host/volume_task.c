@@ -8,11 +8,13 @@
 #include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/domain/volume_backup.h"
 #include "agent/daemon/guest/domain_mirror.h"
+#include "agent/daemon/host/volume_replicas.h"
 #include "lib/cluster/firmware_store.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/fault.h"
 #include "lib/base/log.h"
+#include "lib/cluster/pool_kind.h"
 #include "lib/pb/pb.h"
 #include "storage/volume.h"
 
@@ -31,6 +33,9 @@ struct volume_task {
 	/* A disk of a backup is served to qemu-img, which creates the volume from it; NULL: none is. */
 	struct backup_program *server;
 	bool making, made;
+	struct skipped_ranges skipped;
+	struct buf last_firmware; /* Volume.firmware_last: what is still to be written */
+	size_t stores_copied;	  /* the domain's firmware store, then those of its snapshots */
 	int rc;
 	struct err err;
 };
@@ -51,6 +56,7 @@ static void volume_task_record_error(struct volume_task *t, int rc, const struct
 }
 
 static void restore_raw_volume_from_backup(struct volume_task *t);
+static void overwrite_firmware_store(struct volume_task *t);
 
 static void volume_task_done(void *data, int rc, const struct err *err)
 {
@@ -71,7 +77,10 @@ static void volume_task_done(void *data, int rc, const struct err *err)
 		rc = t->rc;
 		err = &t->err;
 	}
-
+	if (rc == 0 && t->last_firmware.len) {
+		overwrite_firmware_store(t);
+		return;
+	}
 	t->busy = false;
 	t->again_ms = host_now_ms(&t->agent->host) + UNWANTED_AGAIN_MS;
 	t->done = rc == 0 || !t->volume->unwanted;
@@ -103,9 +112,15 @@ static void on_restore_nbd_server_status(void *data, const Gantry__BackupStep *s
 
 	struct err err;
 
+	skipped_ranges_add(&t->skipped, t->volume, step);
 	/* qemu-img would only say that it cannot read. */
 	if (step->n_damage > 0)
-		volume_task_record_error(t, err_set(&err, EBADMSG, "the backup is damaged: %s", step->damage[0]), &err);
+		volume_task_record_error(
+			t,
+			err_set(&err, EBADMSG, "the backup %s: %s",
+				step->lost ? "is damaged (--skip-damaged restores the rest)" : "cannot be read",
+				step->damage[0]),
+			&err);
 	if (!step->ready || t->making)
 		return;
 	t->volume->size_bytes = step->total_bytes;
@@ -131,7 +146,8 @@ static int start_volume_restore_helper(struct volume_task *t, Gantry__BackupVerb
 
 	t->rc = 0;
 	t->made = false;
-	return volume_backup_start_helper(&t->agent->host, t->volume, verb, socket, callbacks, t, &t->server, err);
+	return volume_backup_start_helper(&t->agent->host, t->volume, verb, socket, true, callbacks, t, &t->server,
+					  err);
 }
 
 static void on_restored_volume_finalized(void *data, int rc, const struct err *err)
@@ -157,7 +173,11 @@ static void volume_task_finish_restore(void *data, int rc, const Gantry__BackupS
 
 static void on_restore_helper_progress(void *data, const Gantry__BackupStep *step)
 {
-	((struct volume_task *)data)->volume->done_bytes = step->done_bytes;
+	struct volume_task *t = data;
+
+	skipped_ranges_add(&t->skipped, t->volume, step);
+	if (!step->skipped_bytes)
+		t->volume->done_bytes = step->done_bytes;
 }
 
 /* gantry-backup writes a raw volume itself. */
@@ -198,24 +218,48 @@ static void on_nvram_restored(void *data, int rc, const struct err *err)
 		volume_task_done(data, rc, err);
 }
 
-/* The UEFI variables come first, as for a copy. */
+static void write_restored_firmware(struct volume_task *t, const void *content, size_t len, storage_cb done)
+{
+	_cleanup_free_ char *name = str_printf("%s" FIRMWARE_STORE_END, t->volume->firmware_of);
+	struct err err;
+	int rc = storage_file_put(t->agent->host.storage, &(struct storage_file){t->volume->pool, name}, content, len,
+				  done, t, &err);
+
+	if (rc < 0)
+		done(t, rc, &err);
+}
+
+/* The cluster forgets a volume whose creation fails. */
+static void on_firmware_store_overwritten(void *data, int rc, const struct err *err)
+{
+	struct volume_task *t = data;
+
+	buf_free(&t->last_firmware);
+	volume_task_record_error(t, rc, err);
+	if (rc == 0 || storage_volume_run_op(t->agent->host.storage, volume_delete, t->volume,
+					     on_restored_volume_finalized, t, NULL) < 0)
+		volume_task_done(t, rc, err);
+}
+
+static void overwrite_firmware_store(struct volume_task *t)
+{
+	write_restored_firmware(t, t->last_firmware.data, t->last_firmware.len, on_firmware_store_overwritten);
+}
+
+/* The UEFI variables come first, as for a copy, unless they replace some. */
 static void on_restore_backup_manifest(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct volume_task *t = data;
-	_cleanup_free_ char *name = str_printf("%s" FIRMWARE_STORE_END, t->volume->firmware_of);
 	const ProtobufCBinaryData *firmware = rc == 0 && last->backup ? &last->backup->firmware : NULL;
-	struct err why;
+	bool valid = firmware && firmware_nvram_size_is_valid(firmware->len);
 
 	t->server = NULL;
-	if (firmware && firmware_nvram_size_is_valid(firmware->len)) {
-		rc = storage_file_put(t->agent->host.storage, t->volume->pool, name, firmware->data, firmware->len,
-				      on_nvram_restored, t, &why);
-		err = &why;
-	} else if (rc == 0) {
-		begin_volume_data_restore(t);
-	}
-	if (rc < 0)
-		volume_task_done(t, rc, err);
+	if (valid && t->volume->firmware_last)
+		buf_append(&t->last_firmware, firmware->data, firmware->len);
+	if (valid && !t->volume->firmware_last)
+		write_restored_firmware(t, firmware->data, firmware->len, on_nvram_restored);
+	else
+		on_nvram_restored(t, rc, err);
 }
 
 static void volume_task_restore_backup(struct volume_task *t)
@@ -224,7 +268,8 @@ static void volume_task_restore_backup(struct volume_task *t)
 	struct err err;
 	int rc;
 
-	if (t->volume->firmware_of[0] == '\0') {
+	/* Another disk may have failed, and then the firmware store has to stay. */
+	if (t->volume->firmware_of[0] == '\0' || (t->volume->firmware_last && t->volume->give_up)) {
 		begin_volume_data_restore(t);
 		return;
 	}
@@ -235,38 +280,28 @@ static void volume_task_restore_backup(struct volume_task *t)
 
 /* ---- */
 
-static void on_volume_nvram_copied(void *data, int rc, const struct err *err)
+/* The UEFI variables come first: copying them again does no harm. A domain that had never run has none. */
+static void copy_next_firmware_store(void *data, int rc, const struct err *err)
 {
 	struct volume_task *t = data;
-
-	/* A domain that has never run has no UEFI variables. */
-	if (rc == 0 || rc == -ENOENT)
-		volume_task_create_volume(t);
-	else
-		volume_task_done(t, rc, err);
-}
-
-/* The UEFI variables come first: copying them again does no harm. */
-static void volume_task_create_with_nvram(struct volume_task *t)
-{
 	const Gantry__Volume *v = t->volume;
-	_cleanup_free_ char *name = str_printf("%s" FIRMWARE_STORE_END, v->firmware_of);
-	struct err err;
-	int rc;
+	size_t i = t->stores_copied++;
+	struct err why;
 
-	if (v->backup) {
-		volume_task_restore_backup(t);
+	if (rc < 0 && rc != -ENOENT) {
+		volume_task_done(t, rc, err);
 		return;
 	}
-	if (v->firmware_of[0] == '\0') {
+	if (!*v->firmware_of || i > v->n_snapshot_tags) {
 		volume_task_create_volume(t);
 		return;
 	}
-	rc = storage_file_copy(t->agent->host.storage, &(struct storage_file){v->copy_from, name},
-			       &(struct storage_file){v->pool, name}, FIRMWARE_STORE_BYTES, on_volume_nvram_copied, t,
-			       &err);
+	_cleanup_free_ char *name = i ? firmware_nvram_snapshot_name(v->firmware_of, v->snapshot_tags[i - 1])
+				      : str_printf("%s" FIRMWARE_STORE_END, v->firmware_of);
+	rc = storage_file_copy(t->agent->host.storage, &(struct storage_file){v->copy_from, name, false, v->copy_of},
+			       &(struct storage_file){v->pool, name}, copy_next_firmware_store, t, &why);
 	if (rc < 0)
-		volume_task_done(t, rc, &err);
+		volume_task_done(t, rc, &why);
 }
 
 /* ---- a volume that is resized ---- */
@@ -299,6 +334,15 @@ static void on_block_resize_reply(void *data, int rc, json_t *ret, const struct 
 		volume_task_done(t, rc, err);
 }
 
+/* QEMU learns the size of an NBD export when it connects, and connects again only for a request
+ * (findings/qemu-nbd-grows-after-reconnect.sh). */
+static void reconnect_qemu_to_replica(struct domain *d, const char *node)
+{
+	domain_qmp_execute(d, "human-monitor-command",
+			   json_pack("{s:s++}", "command-line", "qemu-io ", node, "-file \"read -q 0 512\""),
+			   domain_log_qmp_failure);
+}
+
 static void resize_qemu_disk_after_volume(void *data, int rc, const struct err *err)
 {
 	struct volume_task *t = data;
@@ -306,6 +350,8 @@ static void resize_qemu_disk_after_volume(void *data, int rc, const struct err *
 	_cleanup_free_ char *node = t->vdev ? str_printf("disk-%s", t->vdev) : NULL;
 
 	fault_point("volume.resize.grown");
+	if (rc == 0 && d && pool_is_replicated(storage_find_pool(d->host->storage, t->volume->pool)))
+		reconnect_qemu_to_replica(d, node);
 	if (rc < 0 || !t->domain)
 		volume_task_done(t, rc, err);
 	else if (!d || domain_qmp_execute(d, "block_resize",
@@ -373,11 +419,27 @@ static void on_volume_exported_to_file(void *data, int rc, const struct err *err
 	volume_task_done(t, rc, err);
 }
 
+/* Checks the volume that the task reads or resizes, as volume_replicas_check_primary() does. */
+static int check_replica_of_volume_task(const struct volume_task *t, struct err *err)
+{
+	const Gantry__Volume *v = t->volume;
+
+	if (v->state == GANTRY__VOLUME_STATE__VOLUME_STATE_CREATING)
+		return *v->copy_of ? volume_replicas_check_primary(t->agent, v->copy_from, v->copy_of, err) : 0;
+	return v->state == GANTRY__VOLUME_STATE__VOLUME_STATE_DELETING
+		       ? 0
+		       : volume_replicas_check_primary(t->agent, v->pool, v->name, err);
+}
+
 static void volume_task_begin(struct volume_task *t)
 {
 	struct err err;
-	int rc = 0;
+	int rc = check_replica_of_volume_task(t, &err);
 
+	if (rc < 0 && rc != -EAGAIN)
+		volume_task_done(t, rc, &err);
+	if (rc < 0)
+		return;
 	if (t->volume->state == GANTRY__VOLUME_STATE__VOLUME_STATE_RESIZING) {
 		volume_task_resize(t);
 		return;
@@ -393,8 +455,10 @@ static void volume_task_begin(struct volume_task *t)
 					   on_volume_exported_to_file, t, &err);
 	else if (t->volume->adopt)
 		rc = storage_volume_run_op(t->agent->host.storage, volume_adopt, t->volume, volume_task_done, t, &err);
+	else if (t->volume->backup)
+		volume_task_restore_backup(t);
 	else
-		volume_task_create_with_nvram(t);
+		copy_next_firmware_store(t, 0, NULL);
 	if (rc < 0)
 		volume_task_done(t, rc, &err);
 }
@@ -449,6 +513,8 @@ static void prune_unwanted_volume_tasks(struct agent *a)
 		gantry__volume__free_unpacked(t->volume, NULL);
 		free(t->domain);
 		free(t->vdev);
+		free(t->skipped.list);
+		buf_free(&t->last_firmware);
 		free(t);
 	}
 }
@@ -523,6 +589,7 @@ void volume_task_report(const struct agent *a, Gantry__AgentReport *report)
 			volume_task_progress(t, r);
 		if (t->rc < 0)
 			pb_set_string(&r->reason, t->err.text);
+		skipped_ranges_report(&t->skipped, r);
 		PB_APPEND(report, volumes, r);
 	}
 }

@@ -1,4 +1,4 @@
-/* restore --backup: creates a domain from a backup, with new volumes. */
+/* restore --backup: restores a backup into new volumes, for a new domain or in place. */
 #include <errno.h>
 #include <stdio.h>
 #include <sys/random.h>
@@ -34,6 +34,9 @@ int restore_domain_from_backup(struct invocation *inv, const char *what)
 		.pool = invocation_option(inv, "pool"),
 		.start = invocation_option(inv, "start"),
 		.live = invocation_option(inv, "live"),
+		.disks = invocation_option(inv, "disk"),
+		.skip_damaged = invocation_option(inv, "skip-damaged"),
+		.force = invocation_option(inv, "yes"),
 	};
 	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
 	Gantry__CmdBackupRestore *body = NULL;

@@ -38,11 +38,21 @@ int cmd_start(struct invocation *inv)
 	return task_run(inv, &body.base, NULL);
 }
 
+int cmd_reset_nvram(struct invocation *inv)
+{
+	Gantry__CmdDomainResetNvram body = GANTRY__CMD_DOMAIN_RESET_NVRAM__INIT;
+	_cleanup_free_ char *done = str_printf("%s gets a new NVRAM at its next start", inv->args[0]);
+
+	body.domain = (char *)inv->args[0];
+	body.force = invocation_option(inv, "yes") != NULL;
+	return task_run(inv, &body.base, done);
+}
+
 int cmd_undefine(struct invocation *inv)
 {
 	Gantry__CmdDomainUndefine body = GANTRY__CMD_DOMAIN_UNDEFINE__INIT;
-	_cleanup_free_ char *done = str_printf("%s is undefined; its volumes still exist", inv->args[0]);
 
 	body.domain = (char *)inv->args[0];
-	return task_run(inv, &body.base, done);
+	body.force = invocation_option(inv, "yes") != NULL;
+	return task_run(inv, &body.base, NULL);
 }

@@ -71,6 +71,7 @@ static int set_domain_replication(struct invocation *inv, const Gantry__Domain *
 			"domain '%s' has no asynchronous replica: 'clusterctl replication set %s --to HOST' begins one",
 			d->spec->name, d->spec->name);
 	body.domain = d->spec->uuid;
+	body.force = invocation_option(inv, "yes") != NULL;
 	body.host = to ? (char *)to : d->replica->host;
 	body.every_s = d->replica ? d->replica->every_s : DEFAULT_INTERVAL_S;
 	body.rpo_s = d->replica ? d->replica->rpo_s : 0;
@@ -93,22 +94,24 @@ static int delete_async_replica(struct invocation *inv, const Gantry__Domain *d)
 	_cleanup_free_ char *done = str_printf("%s is no longer replicated, and its replica is deleted", d->spec->name);
 
 	body.domain = d->spec->uuid;
-	body.force = invocation_option(inv, "force") != NULL;
+	body.force = invocation_option(inv, "yes") != NULL;
 	return task_run(inv, &body.base, done);
 }
 
 static int promote_replica(struct invocation *inv, const Gantry__Domain *d)
 {
 	Gantry__CmdReplicationPromote body = GANTRY__CMD_REPLICATION_PROMOTE__INIT;
-	_cleanup_free_ char *lost = units_format_ms(d->replica ? async_replica_lag_ms(d, 0) : 0);
+	_cleanup_free_ char *lost = d->replica ? async_replica_loss_text(d, 0) : str_dup("");
 	_cleanup_free_ char *done =
-		str_printf("the replica on %s is promoted: %s has lost the last %s; %s",
-			   d->replica ? d->replica->host : "", d->spec->name, lost,
+		str_printf("the replica on %s is promoted: %s has lost %s; %s", d->replica ? d->replica->host : "",
+			   d->spec->name, lost,
 			   d->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED ? "it can be started there"
 										     : "it starts there");
 
 	body.domain = d->spec->uuid;
-	return task_run(inv, &body.base, done);
+	body.force = invocation_option(inv, "yes") != NULL;
+	body.undo = invocation_option(inv, "undo") != NULL;
+	return task_run(inv, &body.base, body.undo ? "it has its former disks again" : done);
 }
 
 /* Runs an action on the domain that the first argument names. */

@@ -1,4 +1,4 @@
-/* vol resize, attach, detach. */
+/* vol resize, verify, promote, attach, detach. */
 #include <errno.h>
 #include <string.h>
 
@@ -22,6 +22,33 @@ int cmd_vol_resize(struct invocation *inv)
 	body.pool = pool;
 	body.name = name;
 	return task_run(inv, &body.base, done);
+}
+
+int cmd_vol_verify(struct invocation *inv)
+{
+	Gantry__CmdVolumeVerify body = GANTRY__CMD_VOLUME_VERIFY__INIT;
+	_cleanup_free_ char *pool = NULL, *name = NULL;
+	int rc = cmd_split_pool_and_volume(inv, inv->args[0], &pool, &name);
+
+	body.pool = pool;
+	body.name = name;
+	body.repair = invocation_option(inv, "repair") != NULL;
+	return rc ?: task_run(inv, &body.base, NULL);
+}
+
+int cmd_vol_promote(struct invocation *inv)
+{
+	Gantry__CmdVolumePromote body = GANTRY__CMD_VOLUME_PROMOTE__INIT;
+	_cleanup_free_ char *pool = NULL, *name = NULL,
+			    *done = str_printf("%s has the content of its replica on %s now", inv->args[0],
+					       inv->args[1]);
+	int rc = cmd_split_pool_and_volume(inv, inv->args[0], &pool, &name);
+
+	body.pool = pool;
+	body.name = name;
+	body.host = (char *)inv->args[1];
+	body.force = invocation_option(inv, "yes") != NULL;
+	return rc ?: task_run(inv, &body.base, done);
 }
 
 /* Runs another command with these arguments. */

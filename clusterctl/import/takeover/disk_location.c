@@ -11,9 +11,9 @@
 #define CEPH "rbd:"
 #define DEVICES "/dev/"
 #define POOL_MARKER_NAME ".gantry-pool" /* storage/pool_marker.h */
-#define RBD_ARGS_MAX 16
-#define RBD_DELETE_ATTEMPTS 10
-#define RBD_DELETE_RETRY_S "5"
+#define RBD_ARGS_MAX 20
+#define RBD_WATCH_ATTEMPTS 10
+#define RBD_WATCH_RETRY_S "5"
 #define POOL(x) GANTRY__POOL_TYPE__POOL_TYPE_##x
 
 enum storage_type { STORAGE_TYPE_FILE, STORAGE_TYPE_LVM, STORAGE_TYPE_CEPH };
@@ -134,13 +134,35 @@ static int rename_source_disk(struct source *s, const json_t *disk, const char *
 	return rc == 0 ? source_ssh_command(s, ARGV("mv", "-nT", "--", from, to), NULL) : rc;
 }
 
+/* Each client that has the image open watches it. The watch of one that was killed expires, by default after 30 s. */
+static int ensure_rbd_image_unused(struct source *s, const json_t *disk, const char *address)
+{
+	const char *argv[RBD_ARGS_MAX + 1];
+
+	build_rbd_argv(argv, disk, ARGV("rbd", "status", "--format", "json", rbd_or_lvm_short_name(address)));
+	for (unsigned attempt = 1;; attempt++) {
+		json_auto_t *status = NULL;
+		int rc = source_ssh_command_json(s, argv, &status);
+		const json_t *watcher = json_array_get(json_object_get(status, "watchers"), 0);
+
+		if (rc < 0 || !watcher)
+			return rc;
+		if (attempt == RBD_WATCH_ATTEMPTS)
+			return err_set(s->err, EBUSY, "%s is in use by %.60s: stop the machine there", address,
+				       source_json_get_string(watcher, "address"));
+		rc = source_ssh_command(s, ARGV("sleep", RBD_WATCH_RETRY_S), NULL);
+		if (rc < 0)
+			return rc;
+	}
+}
+
 /* Fails if the source can tell that a program still writes to the disk, such as a QEMU on another of its hosts. */
-static int ensure_source_disk_unused(struct source *s, const char *address)
+static int ensure_source_disk_unused(struct source *s, const json_t *disk, const char *address)
 {
 	if (storage_type_of_disk_path(address) == STORAGE_TYPE_LVM)
 		return source_ssh_command(s, ARGV("lvm", "lvchange", "-an", rbd_or_lvm_short_name(address)), NULL);
 	if (storage_type_of_disk_path(address) == STORAGE_TYPE_CEPH)
-		return 0;
+		return ensure_rbd_image_unused(s, disk, address);
 	/* qemu-io only takes the lock. A Xen host may not have it. */
 	int rc = source_ssh_command(s, ARGV("qemu-io", "-f", "raw", "-c", "quit", address), NULL);
 	/* -EBUSY interrupts the takeover: undoing it would start a second writer. */
@@ -165,7 +187,7 @@ int disk_location_move(struct source *s, const json_t *disk, bool back)
 		return err_set(s->err, EIO,
 			       "the source has neither %s nor %s: check that the storage is available there", from, to);
 	if (rc == 0 && has_from && !back)
-		rc = ensure_source_disk_unused(s, from);
+		rc = ensure_source_disk_unused(s, disk, from);
 	if (rc == 0 && has_from)
 		rc = rename_source_disk(s, disk, from, to);
 	if (rc == 0 && back && storage_type_of_disk_path(to) == STORAGE_TYPE_LVM)
@@ -214,9 +236,9 @@ static int delete_rbd_image_on_source(struct source *s, const json_t *disk, cons
 	for (unsigned attempt = 1;; attempt++) {
 		int rc = run_rbd(s, disk, ARGV("rbd", "rm", "--no-progress", image), NULL);
 
-		if (rc != -EIO || attempt == RBD_DELETE_ATTEMPTS || !strstr(s->err->text, "image is still open"))
+		if (rc != -EIO || attempt == RBD_WATCH_ATTEMPTS || !strstr(s->err->text, "image is still open"))
 			return rc;
-		rc = source_ssh_command(s, ARGV("sleep", RBD_DELETE_RETRY_S), NULL); /* Ctrl-C ends it */
+		rc = source_ssh_command(s, ARGV("sleep", RBD_WATCH_RETRY_S), NULL); /* Ctrl-C ends it */
 		if (rc < 0)
 			return rc;
 	}
@@ -322,6 +344,7 @@ struct search {
 	struct source *s;
 	const Gantry__CtlModel *model;
 	const char *address;
+	const json_t *options;	  /* of rbd, or NULL */
 	const Gantry__Pool *pool; /* the result */
 	char *root;		  /* where that pool is at the source */
 };
@@ -356,7 +379,7 @@ static int map_source_storage_to_pool(struct search *f, char *const *pools, size
 	    pool_is_replicated(f->pool))
 		return err_set(f->s->err, EINVAL, "--pool: there is no pool '%s' of the kind that has %s", name,
 			       f->address);
-	if (f->pool->mark[0] != '\0')
+	if (f->pool->mark[0] != '\0' && f->pool->type != POOL(CEPH))
 		rc = directory_has_cluster_marker(f->s, f->pool, f->root, &marked);
 	if (rc == 0 && !marked)
 		return err_set(f->s->err, EINVAL, "--pool: %s at the source is not the pool '%s': it lacks its marker",
@@ -421,6 +444,24 @@ static int find_directory_pool(struct search *f)
 	return rc;
 }
 
+/* Another Ceph cluster may have a pool of the same name. */
+static int check_ceph_pool_marker(struct search *f)
+{
+	json_auto_t *disk = json_pack("{s:O*}", "options", f->options);
+	const char *name = rbd_or_lvm_short_name(f->root), *slash = strchr(name, '/');
+	_cleanup_free_ char *pool = str_printf("%.*s", (int)strcspn(name, "/"), name), *value = NULL,
+			    *key = str_printf("%.*s", (int)strcspn(f->pool->mark, "/"), f->pool->mark);
+	int rc = run_rbd(f->s, disk,
+			 ARGV("rados", "-p", pool, "-N", slash ? slash + 1 : "", "getomapval", POOL_MARKER_NAME, key),
+			 &value);
+
+	if (rc == -EIO)
+		return err_prefix(f->s->err, -EINVAL,
+				  "%s at the source lacks the marker of pool '%s', and may be in another Ceph cluster",
+				  f->root, f->pool->name);
+	return rc;
+}
+
 static int find_ceph_pool(struct search *f)
 {
 	_cleanup_free_ char *root = path_dirname(f->address), *begin = str_printf("%s@", root);
@@ -433,7 +474,7 @@ static int find_ceph_pool(struct search *f)
 			f->s->err, ENOENT,
 			"no pool has %s: 'clusterctl pool create NAME %sMONITOR,... --user USER --key-file FILE'",
 			f->address, begin);
-	return 0;
+	return *f->pool->mark ? check_ceph_pool_marker(f) : 0;
 }
 
 /* ---- can it be a volume ---- */
@@ -479,7 +520,8 @@ static int find_pool_of_source_disk(struct search *f, const char *format)
 int disk_location_choose_pool(struct source *s, const struct machine *m, const Gantry__Disk *disk, const char *volume,
 			      const Gantry__CtlModel *model, char *const *pools, size_t n, json_t **ret)
 {
-	struct search f = {.s = s, .model = model, .address = disk->path};
+	struct search f = {
+		.s = s, .model = model, .address = disk->path, .options = json_object_get(m->facts, disk->path)};
 	bool qcow2 = disk->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, exists = false;
 	const char *format = qcow2 ? "qcow2" : "raw";
 

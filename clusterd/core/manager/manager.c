@@ -266,6 +266,7 @@ static void decide_capacity_dependent_work(struct manager *mgr, const struct mod
 	if (event == MANAGER_EVENT_TICK) {
 		manager__decide_backups(mgr, m);
 		manager__decide_backup_objectives(mgr, m);
+		manager__maintain_replicas(mgr, m);
 	}
 	if (event == MANAGER_EVENT_LOADS)
 		manager__decide_balance(mgr, m);

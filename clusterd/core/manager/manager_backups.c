@@ -4,8 +4,11 @@
 #include "lib/cluster/derived.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/backups/backups_internal.h"
+#include "lib/base/cleanup.h"
+#include "lib/cluster/staleness.h"
 #include "lib/cluster/wall_time.h"
 
+#define STALENESS_EVERY_MS 5000
 #define RETRY_MS 60000 /* after a refusal */
 
 /* Counts the backups from this host, or to this repository; the other one is NULL. */
@@ -92,8 +95,40 @@ static void start_next_due_backup_of_plan(struct manager *mgr, const struct mode
 	pb_set_string(&c->backup_create->plan, plan->name);
 }
 
+static bool has_other_staleness(const struct model *m, const Gantry__Domain *d, uint64_t now_ms)
+{
+	static const Gantry__ConditionType types[] = STALENESS_TYPES;
+
+	for (size_t i = 0; i < ARRAY_SIZE(types); i++) {
+		const Gantry__Condition *recorded = condition_find(d->conditions, d->n_conditions, types[i]);
+		_cleanup_free_ char *message = staleness_message(m->state, d, types[i], now_ms);
+
+		if (!model_str_equal(recorded ? recorded->message : "", message ?: ""))
+			return true;
+	}
+	return false;
+}
+
+static void check_staleness(struct manager *mgr, const struct model *m)
+{
+	Gantry__Command *c;
+	size_t i = 0;
+
+	if (!manager__may_repeat_decision(mgr, "retry staleness", "", 0, STALENESS_EVERY_MS))
+		return;
+	while (i < m->state->n_domains && !has_other_staleness(m, m->state->domains[i], mgr->wall_ms))
+		i++;
+	if (i == m->state->n_domains)
+		return;
+	c = manager__propose(mgr, "the age of the backups or the replica of %s is noted",
+			     m->state->domains[i]->spec->name);
+	c->body_case = GANTRY__COMMAND__BODY_STALENESS_CHECK;
+	c->staleness_check = PB_NEW(Gantry__CmdStalenessCheck, gantry__cmd_staleness_check__init);
+}
+
 void manager__decide_backups(struct manager *mgr, const struct model *m)
 {
 	for (size_t i = 0; i < m->state->n_plans; i++)
 		start_next_due_backup_of_plan(mgr, m, m->state->plans[i]);
+	check_staleness(mgr, m);
 }

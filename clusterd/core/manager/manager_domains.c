@@ -590,13 +590,18 @@ static const char *requested_start_host(struct manager *mgr, const struct model 
 /* If the domain started before its new volumes are on two hosts, all of their content would have to be copied later. */
 static bool start_waits_for_replica(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
-	const Gantry__Volume *v = model__find_volume_awaiting_replica(m, d->spec);
+	const Gantry__Volume *v = model__find_volume_awaiting_replica(m, d->spec),
+			     *grows = model_find_growing_volume(m, d);
 	char text[4 * LIMIT_NAME_CHARS];
 
-	if (!v)
+	if (!v && !grows)
 		return false;
-	snprintf(text, sizeof(text), "%s is still creating its replica of volume %s/%s", v->replica->host, v->pool,
-		 v->name);
+	if (grows)
+		snprintf(text, sizeof(text), "the replicas of volume %s/%s are being enlarged", grows->pool,
+			 grows->name);
+	else
+		snprintf(text, sizeof(text), "%s is still creating its replica of volume %s/%s", v->replica->host,
+			 v->pool, v->name);
 	propose_domain_wait_reason(mgr, d, text, true);
 	return true;
 }

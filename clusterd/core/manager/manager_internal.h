@@ -131,6 +131,8 @@ void manager__on_power_on_result(struct manager *mgr, const Gantry__Host *h, str
 
 /* ---- manager_volumes.c */
 void manager__assign_volume_hosts(struct manager *mgr, const struct model *m);
+/* Migrates domains away from failed replicas, and begins verifications that are due. */
+void manager__maintain_replicas(struct manager *mgr, const struct model *m);
 
 /* ---- manager_backups.c */
 void manager__decide_backups(struct manager *mgr, const struct model *m);

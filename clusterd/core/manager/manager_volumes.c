@@ -1,12 +1,15 @@
 /* Reassigns volumes that a dead host was creating or deleting: any other host that reaches the pool can continue. And
  * chooses the hosts for secondary replicas of volumes. */
 #include "clusterd/core/manager/manager_internal.h"
+#include "clusterd/core/model/bitset.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "lib/cluster/pool_kind.h"
 #include "lib/cluster/settings.h"
+#include "lib/cluster/sync_replica.h"
+#include "lib/cluster/wall_time.h"
 
 #define REPLICA_AGAIN_MS 60000 /* after a host could not create it */
 
@@ -67,9 +70,9 @@ static bool needs_replica_host(struct manager *mgr, const struct model *m, const
 
 	if (!h)
 		return true;
-	if (!model_is_host_ready(model_host(m, v->host)))
+	if (!model_is_host_ready(model_host(m, v->host)) || *sync_replica_set(v)->primary->fault)
 		return false;
-	if (h->state == HOST(ONLINE))
+	if (h->state == HOST(ONLINE) && !*sync_replica_set(v)->secondary->fault)
 		return beside && !model_str_equal(h->name, beside) && !model_str_equal(v->host, beside);
 	snprintf(id, sizeof(id), "%s/%s", v->pool, v->name);
 	return mgr->now_ms - manager__state_entered_at_ms(mgr, "replica-away", id, h->incarnation) >=
@@ -121,6 +124,73 @@ static void choose_volume_replica_hosts(struct manager *mgr, const struct model 
 			beside = beside || !v->replica ? beside : v->replica->host;
 		}
 	}
+}
+
+/* The failed replica is rebuilt once the domain has left its host. */
+static void migrate_diskless_domain(struct manager *mgr, const struct model *m, const Gantry__Volume *v)
+{
+	const Gantry__Domain *d = model_replicated_volume_user(m, v);
+	const Gantry__Host *to = NULL;
+	struct buf why = {0};
+
+	if (d && (d->state == DOM(RUNNING) || d->state == DOM(PAUSED)) && !model_domain_blocking_task(m, d) &&
+	    !manager__is_ha_disarmed(m))
+		to = manager__find_drain_target(manager__get_planner(mgr, m), m, d, NULL, &why);
+	if (to && manager__may_repeat_decision(mgr, "retry diskless", d->spec->uuid, d->generation, REPLICA_AGAIN_MS))
+		manager__propose_migration(mgr, m, d, to, d->generation << 8 | 254, "the disk of its host has failed");
+	buf_free(&why);
+}
+
+/* Returns the volume whose verification is due the longest. A host takes part in one verification at a time. */
+static const Gantry__Volume *next_volume_to_verify(const struct manager *mgr, const struct model *m,
+						   const struct marks *busy)
+{
+	uint64_t every_ms = SETTING(m->state, REPLICA_VERIFY_EVERY) * 1000;
+	const Gantry__Volume *next = NULL;
+
+	MODEL_EACH (i, m, MODEL_SET_VOLUMES) {
+		const Gantry__Volume *v = m->state->volumes[i];
+		uint64_t last_ms = sync_replica_set(v)->verified_ms;
+		size_t first, second;
+
+		if (!every_ms || v->state != VOL(READY) || !model_volume_has_two_replicas(v) ||
+		    !wall_time_is_due(last_ms, every_ms, mgr->wall_ms))
+			continue;
+		first = model_host_array_index(m, v->host);
+		second = model_host_array_index(m, v->replica->host);
+		if (bitset_next_set_bit(busy, first) != first && bitset_next_set_bit(busy, second) != second &&
+		    manager__is_host_ready(mgr, m->state->hosts[first]) &&
+		    (!next || last_ms < sync_replica_set(next)->verified_ms))
+			next = v;
+	}
+	return next;
+}
+
+void manager__maintain_replicas(struct manager *mgr, const struct model *m)
+{
+	struct marks busy = {0};
+	const Gantry__Volume *v;
+	Gantry__Command *c;
+
+	MODEL_EACH (i, m, MODEL_SET_VOLUMES) {
+		v = m->state->volumes[i];
+		if (sync_replica_set(v)->diskless)
+			migrate_diskless_domain(mgr, m, v);
+		if (!sync_replica_set(v)->verify_task || !manager__is_host_ready(mgr, model_host(m, v->host)))
+			continue;
+		bitset_set(&busy, model_host_array_index(m, v->host));
+		bitset_set(&busy, model_host_array_index(m, v->replica->host));
+	}
+	v = next_volume_to_verify(mgr, m, &busy);
+	bitset_free(&busy);
+	if (!v || !manager__may_propose(mgr, "verify", v->name, sync_replica_set(v)->verified_ms))
+		return;
+	c = manager__propose(mgr, "the replicas of %s/%s are compared", v->pool, v->name);
+	c->body_case = GANTRY__COMMAND__BODY_VOLUME_VERIFY;
+	c->volume_verify = PB_NEW(Gantry__CmdVolumeVerify, gantry__cmd_volume_verify__init);
+	pb_set_string(&c->volume_verify->pool, v->pool);
+	pb_set_string(&c->volume_verify->name, v->name);
+	c->volume_verify->repair = SETTING(m->state, REPLICA_AUTO_REPAIR);
 }
 
 void manager__assign_volume_hosts(struct manager *mgr, const struct model *m)

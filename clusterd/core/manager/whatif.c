@@ -12,6 +12,7 @@
 #include "lib/cluster/units.h"
 #include "clusterd/core/manager/manager.h"
 #include "clusterd/core/model/domains/domains_internal.h"
+#include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/deadlines.h"
 
@@ -153,7 +154,21 @@ static size_t surviving_hosts(const struct model *m, char *const *failed, size_t
 	return count;
 }
 
-static void run_failover_simulation(struct simulation *f, char *const *failed, size_t n)
+/* The hosts of asynchronous replicas measure what the wall clocks estimate. */
+static void simulate_replica_checks(struct simulation *f, uint64_t wall_ms)
+{
+	MODEL_EACH (i, f->before, MODEL_SET_REPLICATED) {
+		const Gantry__Domain *was = f->before->state->domains[i],
+				     *is = model_domain_by_uuid(&f->m, was->spec->uuid);
+
+		if (was->replica && is && is->replica && is->replica->epoch != was->replica->epoch) {
+			is->replica->checked_epoch = is->replica->epoch;
+			is->replica->loss_ms = async_replica_lag_ms(was, wall_ms) ?: 1;
+		}
+	}
+}
+
+static void run_failover_simulation(struct simulation *f, uint64_t wall_ms, char *const *failed, size_t n)
 {
 	uint32_t members[LIMIT_HOSTS];
 	size_t n_members = surviving_hosts(&f->m, failed, n, members);
@@ -167,6 +182,7 @@ static void run_failover_simulation(struct simulation *f, char *const *failed, s
 		simulate_host_state_change(f, h, HOST(FENCING));
 		simulate_host_state_change(f, h, HOST(DEAD));
 	}
+	simulate_replica_checks(f, wall_ms);
 	if (!n_members)
 		return;
 	step_whatif_manager(f, MANAGER_EVENT_MEMBERS, members, n_members);
@@ -325,20 +341,6 @@ static const char *find_unknown_host_name(const struct model *m, char *const *fa
 	return NULL;
 }
 
-/* Gives the asynchronous replicas their present age on the clock of the simulation. */
-static void shift_replica_times_for_whatif(struct simulation *f, uint64_t wall_ms)
-{
-	for (size_t i = 0; i < f->m.state->n_domains; i++) {
-		Gantry__Domain *d = f->m.state->domains[i];
-
-		if (d->replica && d->replica->time_ms && *d->host && !d->disks_only) {
-			uint64_t lacks = async_replica_lag_ms(d, wall_ms);
-
-			d->replica->time_ms = lacks < f->now_ms ? f->now_ms - lacks : 1;
-		}
-	}
-}
-
 static void add_whatif_data_loss_warnings(const struct model *m, const struct simulation *f, uint64_t wall_ms,
 					  Gantry__CtlPlan *plan)
 {
@@ -365,7 +367,7 @@ static const char *sole_surviving_replica_host(const struct model *m, const Gant
 		const Gantry__Disk *disk = d->spec->disks[i];
 		const Gantry__Volume *v = *disk->volume ? model_volume(m, disk->pool, disk->volume) : NULL;
 
-		if (v && v->replica && v->replica->state == SECONDARY(CURRENT) &&
+		if (v && model_volume_has_two_replicas(v) &&
 		    pb_strings_contain(failed, n, v->host) != pb_strings_contain(failed, n, v->replica->host))
 			return pb_strings_contain(failed, n, v->host) ? v->replica->host : v->host;
 	}
@@ -434,8 +436,7 @@ int whatif_fail_hosts_at_time(const struct model *m, uint64_t wall_ms, char *con
 	/* Simulates with automatic action on; the answer mentions that it is off. */
 	if (f.m.state->ha)
 		f.m.state->ha->disarmed = false;
-	shift_replica_times_for_whatif(&f, wall_ms);
-	run_failover_simulation(&f, failed, n);
+	run_failover_simulation(&f, wall_ms, failed, n);
 	add_predicted_failovers(m, &f, plan);
 	add_whatif_fencing_notes(m, failed, n, plan);
 	add_whatif_quorum_notes(m, failed, n, plan);

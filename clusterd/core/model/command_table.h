@@ -85,6 +85,9 @@
 	ROW(VOLUME_EXPORT, volume_export, BY_USER, LEVEL_0_2, ANY, "exporting a volume") \
 	ROW(VOLUME_REPORT, volume_report, BY_HOST, LEVEL_0_2, ANY, "reporting on a volume") \
 	ROW(SECONDARY_STATE, secondary_state, BY_HOST, LEVEL_0_2, ANY, "reporting on the other replica of a volume") \
+	ROW(REPLICA_STATUS, replica_status, BY_HOST, LEVEL_0_2, ANY, "reporting on the image of a replica") \
+	ROW(VOLUME_VERIFY, volume_verify, BY_USER | BY_LEADER, LEVEL_0_2, ANY, "comparing the replicas of a volume") \
+	ROW(VOLUME_PROMOTE, volume_promote, BY_USER, LEVEL_0_2, ANY, "promoting the replica of a volume") \
 	ROW(REPLICA_PLACE, replica_place, BY_LEADER, LEVEL_0_2, ANY, "choosing a host for the replica of a volume") \
 	ROW(REPLICATION_SET, replication_set, BY_USER, LEVEL_0_2, ANY, "replicating a domain to another host") \
 	ROW(REPLICATION_DELETE, replication_delete, BY_USER, LEVEL_0_2, ANY, "deleting a domain's replica") \
@@ -95,6 +98,7 @@
 	ROW(DOMAIN_CLONE, domain_clone, BY_USER, specs_level(LEVEL_0_2, c->clones, c->n_clones), ANY, \
 	    "cloning a domain") \
 	ROW(TEMPLATE_CREATE, template_create, BY_USER, specs_level(LEVEL_0_2, &c->spec, 1), ANY, "making a template") \
+	ROW(DOMAIN_RESET_NVRAM, domain_reset_nvram, BY_USER, LEVEL_0_2, NONE, "resetting UEFI variables") \
 	ROW(DOMAIN_UNDEFINE, domain_undefine, BY_USER, LEVEL_0_2, ANY, "undefining a domain") \
 	ROW(DOMAIN_START, domain_start, BY_USER | BY_LEADER, LEVEL_0_2, NAMED(c->domain), "starting a domain") \
 	ROW(DOMAIN_GOAL, domain_goal, BY_USER | BY_LEADER, LEVEL_0_2, NAMED(c->domain), \
@@ -151,6 +155,7 @@
 	ROW(BACKUP_RESTORE, backup_restore, BY_USER | BY_LEADER, specs_level(LEVEL_0_2, &c->spec, 1), ANY, \
 	    "restoring a backup") \
 	ROW(BACKUP_REPORT, backup_report, BY_HOST, LEVEL_0_2, ANY, "reporting on a backup") \
+	ROW(STALENESS_CHECK, staleness_check, BY_LEADER, LEVEL_0_2, NONE, "noting old backups and replicas") \
 	ROW(BACKUP_COUNTED, backup_counted, BY_HOST, LEVEL_0_2, NONE, "counting backups") \
 	ROW(REPOSITORY_REPORT, repository_report, BY_HOST, LEVEL_0_2, ANY, "reporting on a repository") \
 	ROW(REPOSITORY_SYNC_SET, repository_sync_set, BY_USER, LEVEL_0_2, ANY, "syncing a repository") \

@@ -11,6 +11,7 @@
 #include "clusterd/core/model/migrations/peers.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/sync_replica.h"
 
 #define MAX_FAULTS_SHOWN 10
 #define CHANGED_MAX 8 /* domains; if more have changed, all are checked */
@@ -323,9 +324,9 @@ static void check_replica_invariants(struct checker *l)
 	for (size_t i = 0; i < l->s->n_volumes; i++) {
 		const Gantry__Volume *v = l->s->volumes[i];
 
-		if (v->replica &&
-		    (!pool_is_replicated(model_pool(l->m, v->pool)) || !model_host(l->m, v->replica->host) ||
-		     model_str_equal(v->replica->host, v->host) || v->format != GANTRY__DISK_FORMAT__DISK_FORMAT_RAW))
+		if (v->replica && (!pool_is_replicated(model_pool(l->m, v->pool)) ||
+				   !model_host(l->m, v->replica->host) || model_str_equal(v->replica->host, v->host) ||
+				   (sync_replica_set(v)->diskless && v->replica->state != SECONDARY(CURRENT))))
 			report_invariant_violation(l, "%s/%s on %s and '%s'", v->pool, v->name, v->host,
 						   v->replica->host);
 	}
@@ -377,7 +378,7 @@ static void check_backing_volumes(struct checker *l)
 static void check_template_invariants(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
-	if (l->s->domains[i]->is_template &&
+	if (l->s->domains[i]->is_template && !l->s->domains[i]->disks_only && !l->s->domains[i]->task_id &&
 	    (*l->s->domains[i]->host || model_domain_needs_placement(l->s->domains[i])))
 		report_invariant_violation(l, "%s is %s", l->s->domains[i]->spec->name,
 					   model__domain_state_string(l->s->domains[i]->state));

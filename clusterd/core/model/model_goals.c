@@ -11,10 +11,15 @@
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/cluster/sync_replica.h"
 
 void model__build_domain_goal(const struct model *m, const Gantry__Domain *d, Gantry__DomainGoal *g)
 {
+	bool awaits_space = model_find_growing_volume(m, d);
+
 	gantry__domain_goal__init(g);
+	g->nvram = d->nvram;
+	g->is_template = d->is_template;
 	g->spec = d->change ? d->change : d->spec;
 	g->change_task = d->change ? d->task_id : 0;
 	g->change_force = d->change && d->task_id && model_task(m, d->task_id)->force;
@@ -26,14 +31,14 @@ void model__build_domain_goal(const struct model *m, const Gantry__Domain *d, Ga
 	g->ha = d->ha && !model_is_ha_disarmed(m);
 	g->policy = d->policy;
 	g->stop_how = d->stop_how;
-	g->save = model__saved_image_being_written(m, d);
+	g->save = awaits_space ? NULL : model__saved_image_being_written(m, d);
 	g->restore = model_saved_image_to_restore(m, d);
 	g->volume_move = (Gantry__Task *)model__pending_volume_move(m, d);
 	g->backup = model__pending_backup_task(m, d);
 	g->labels = g->backup ? d->labels : NULL;
 	g->n_labels = g->backup ? d->n_labels : 0;
 	g->restore_task = g->restore ? d->task_id : 0;
-	g->snapshot_work = model__pending_snapshot_op(m, d, &g->snapshot_tag);
+	g->snapshot_work = awaits_space ? WORK(NONE) : model__pending_snapshot_op(m, d, &g->snapshot_tag);
 	g->snapshot_task = g->snapshot_work ? d->task_id : 0;
 	/* There is a confirmation for every earlier owner (model__domain_clear_owner, COMMIT), so the agent need not
 	 * wait for its lease. */
@@ -107,6 +112,8 @@ static void add_storage_goals(const struct model *m, Gantry__AgentGoals *goals, 
 		Gantry__VolumeGoal *g;
 
 		if (!model_volume_is_busy(v) || !model_str_equal(v->host, host))
+			continue;
+		if (sync_replica_set(v)->growth_task == v->task_id || model__volume_awaits_other_disks(m, v))
 			continue;
 		g = PB_NEW(Gantry__VolumeGoal, gantry__volume_goal__init);
 		g->volume = (Gantry__Volume *)v;

@@ -23,6 +23,7 @@
 #define IMAGE(x) GANTRY__IMAGE_STATE__IMAGE_STATE_##x
 #define WORK(x) GANTRY__SNAPSHOT_WORK__SNAPSHOT_WORK_##x
 #define VOL(x) GANTRY__VOLUME_STATE__VOLUME_STATE_##x
+#define NVRAM(x) GANTRY__NVRAM_STATE__NVRAM_STATE_##x
 #define SECONDARY(x) GANTRY__SECONDARY_STATE__SECONDARY_STATE_##x
 #define REASON(x) GANTRY__REASON_CODE__REASON_##x
 #define INFO GANTRY__EVENT_SEVERITY__EVENT_INFO
@@ -257,6 +258,10 @@ static inline bool model_is_host_ready(const Gantry__Host *h)
 Gantry__Task *model__task_new(struct model_apply *a, Gantry__TaskKind kind, Gantry__Domain *d);
 /* Ends a RUNNING task and releases its domain. */
 void model__task_end(struct model_apply *a, Gantry__Task *task, Gantry__TaskState state, const struct why *why);
+/* Adds to what the user is shown with the task's result, and logs it as an event of the task's domain. */
+__attribute__((format(printf, 4, 5))) void model__task_add_note(struct model_apply *a, Gantry__Task *task,
+								Gantry__EventSeverity severity, const char *format,
+								...);
 /* Cancels the backup of a domain that is about to be moved, saved or evicted (model_task_is_preemptible()). */
 void model__task_preempt(struct model_apply *a, const Gantry__Domain *d);
 void model__tasks_host_died(struct model_apply *a, const char *host);

@@ -584,7 +584,8 @@ static bool is_volume_report_due(const struct report_commands *f, const Gantry__
 	if (model__find_domain_by_replica_task(f->m, f->host, reported->task_id))
 		return true;
 	if (!v || model__volume_is_restoring(v))
-		return v && v->fill_task == reported->task_id;
+		return v && v->fill_task == reported->task_id &&
+		       model__is_live_restore_report_due(f->m, v, reported->ok);
 	return v->task_id == reported->task_id && model_str_equal(v->host, f->host) && model_volume_is_busy(v);
 }
 
@@ -614,6 +615,27 @@ static void report_replica_state(struct report_commands *f, const Gantry__Second
 
 	if (c)
 		add_command_from_agent_report(f, GANTRY__COMMAND__BODY_SECONDARY_STATE)->secondary_state = c;
+}
+
+static void report_replica_status(struct report_commands *f, const Gantry__CmdReplicaStatus *reported)
+{
+	Gantry__CmdReplicaStatus *c = model__replica_status_is_due(f->m, f->host, reported) ? pb_clone(reported) : NULL;
+
+	if (!c)
+		return;
+	pb_set_string(&c->host, f->host);
+	add_command_from_agent_report(f, GANTRY__COMMAND__BODY_REPLICA_STATUS)->replica_status = c;
+}
+
+static void report_async_replica(struct report_commands *f, const Gantry__CmdReplicationReport *reported)
+{
+	Gantry__CmdReplicationReport *c =
+		model__replication_report_is_due(f->m, f->host, reported) ? pb_clone(reported) : NULL;
+
+	if (!c)
+		return;
+	pb_set_string(&c->host, f->host);
+	add_command_from_agent_report(f, GANTRY__COMMAND__BODY_REPLICATION_REPORT)->replication_report = c;
 }
 
 static Gantry__CmdPoolDiskReport *add_pool_disk_command(struct report_commands *f, const Gantry__Pool *p)
@@ -691,6 +713,10 @@ void model_commands_from_agent_report(const struct model *m, const char *host, c
 		report_volume_result(&f, report->volumes[i]);
 	for (size_t i = 0; i < report->n_replicas; i++)
 		report_replica_state(&f, report->replicas[i]);
+	for (size_t i = 0; i < report->n_replications; i++)
+		report_async_replica(&f, report->replications[i]);
+	for (size_t i = 0; i < report->n_replica_statuses; i++)
+		report_replica_status(&f, report->replica_statuses[i]);
 	for (size_t i = 0; i < report->n_pools; i++)
 		report_pool_identity(&f, report->pools[i]);
 	report_host_info(&f);

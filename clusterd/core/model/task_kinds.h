@@ -38,12 +38,13 @@
 	ROW(BACKUP, (.doing = "being backed up", .preemptible = true), \
 	    .ended = model__on_backup_task_ended, .cancel = model__backup_cancel, \
 	    .placed = model__set_backup_task_host) \
-	ROW(BACKUP_RESTORE, (), .cancel = model__clone_cancel) \
+	ROW(BACKUP_RESTORE, (.doing = "being restored from a backup"), .cancel = model__clone_cancel) \
 	ROW(REPOSITORY_SYNC, (), .ended = model__repository_sync_ended, .cancel = model__repository_sync_cancel) \
 	ROW(CLONE, (), .cancel = model__clone_cancel) \
 	ROW(VOLUME_CREATE, (.failed = REASON(CREATE_FAILED)), .ended = model__clone_subtask_ended) \
 	ROW(VOLUME_DELETE, (.failed = REASON(DELETE_FAILED))) \
 	ROW(VOLUME_RESIZE, (.failed = REASON(RESIZE_FAILED))) \
+	ROW(VOLUME_VERIFY, (), .ended = model__volume_verify_ended, .cancel = model__volume_verify_cancel) \
 	ROW(VOLUME_EXPORT, (.failed = REASON(EXPORT_FAILED))) \
 	ROW(VOLUME_MOVE, (.doing = "having a disk moved", .failed = REASON(MOVE_FAILED)), \
 	    .ended = model__volume_move_ended, .cancel = model__volume_move_cancel)

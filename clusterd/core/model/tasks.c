@@ -196,3 +196,17 @@ const Gantry__Task *model__find_backup_restore_task(const struct model *m, const
 	}
 	return NULL;
 }
+
+void model__task_add_note(struct model_apply *a, Gantry__Task *task, Gantry__EventSeverity severity, const char *format,
+			  ...)
+{
+	char text[ERR_TEXT_MAX];
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(text, sizeof(text), format, args);
+	va_end(args);
+	pb_string_append(&task->notes, &task->n_notes, text);
+	model__log_event(a, severity, "domain", task->domain_name, "task-note", "task %llu, %s: %s",
+			 (unsigned long long)task->id, task->domain_name, text);
+}

@@ -7,6 +7,7 @@
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 #include "lib/base/time_zone.h"
+#include "lib/base/uuid.h"
 
 #define TOKEN_BYTES 32
 
@@ -64,6 +65,31 @@ static bool refuse_unknown_time_zone(struct api_client *client, uint64_t id, con
 	return false;
 }
 
+/* Backups outlive a domain under its UUID, and other clusters have some in the same repository. So the cluster chooses
+ * the UUIDs of new domains, except for users who may read all backups. */
+static int assign_new_domain_uuids(const struct model *m, const Gantry__User *user, Gantry__Command *command)
+{
+	struct access_object on = {0};
+	struct err ignored = {0};
+
+	if (!user || access_right_for_command(command, &on) != RIGHT_CREATE || !on.n_specs ||
+	    access_check(m, user, RIGHT_SNAPSHOT, &(const struct access_object){0}, &ignored) == 0)
+		return 0;
+	for (size_t i = 0; i < on.n_specs; i++) {
+		Gantry__DomainSpec *spec = on.specs[i];
+		char uuid[UUID_CHARS + 1];
+		uint8_t random[16];
+
+		if (getrandom(random, sizeof(random), 0) != sizeof(random))
+			return -EIO;
+		uuid_make(random, uuid);
+		if (spec->cloud_init && strcmp(spec->cloud_init->instance_id, spec->uuid) == 0)
+			pb_set_string(&spec->cloud_init->instance_id, uuid);
+		pb_set_string(&spec->uuid, uuid);
+	}
+	return 0;
+}
+
 /* Fills in what clients leave to clusterd. Returns false if this has failed, after sending the client an error. */
 static bool fill_in_client_command(struct api_client *client, uint64_t id, Gantry__Command *command)
 {
@@ -71,8 +97,9 @@ static bool fill_in_client_command(struct api_client *client, uint64_t id, Gantr
 	const struct model *model = api->ops.model(api->data);
 	struct err err = {0};
 
-	if (api__add_tpm_keys_to_command(api, command) < 0) {
-		api__send_error(client, id, STATUS(FAILED), "no random numbers for the key of a TPM: %s",
+	if (assign_new_domain_uuids(model, client->user, command) < 0 ||
+	    api__add_tpm_keys_to_command(api, command) < 0) {
+		api__send_error(client, id, STATUS(FAILED), "no random numbers for a UUID or the key of a TPM: %s",
 				strerror(errno));
 		return false;
 	}

@@ -18,6 +18,7 @@ struct api_repository {
 	uint64_t id;
 	struct backup_program *program;
 	Gantry__CmdRepositoryReport *report;
+	bool needs_force;
 	bool whole; /* with the domain's passwords: root, who restores it */
 };
 
@@ -48,7 +49,8 @@ static void on_repo_query_output(void *data, const Gantry__BackupStep *step)
 	struct api_repository *q = data;
 
 	model_repository_report_add_step(q->report, step);
-	if (!q->client)
+	q->needs_force |= step->needs_force;
+	if (!q->client || step->needs_force)
 		return;
 	relay_repo_reply(q, step);
 	if (!q->client->closing && rpc_conn_queued_bytes(q->client->conn) > LIMIT_CONSOLE_QUEUE_BYTES)
@@ -96,7 +98,8 @@ static void on_repo_query_exit(void *data, int rc, const Gantry__BackupStep *las
 	if (rc == 0 && !api->closing)
 		propose_repository_report(q, last);
 	if (q->client && rc < 0)
-		api__send_error(q->client, q->id, STATUS(FAILED), "%s", err->text);
+		api__send_error(q->client, q->id, q->needs_force ? STATUS(NEEDS_FORCE) : STATUS(FAILED), "%s",
+				err->text);
 	else if (q->client)
 		relay_repo_reply(q, last);
 	repo_query_free(q);
@@ -187,6 +190,7 @@ void api__on_repository_request(struct api_client *client, uint64_t id, const Ga
 	if (!may_delete_backup(client, id, request, uuid))
 		return;
 	job.verb = request->verb;
+	job.keeps_last = !request->force;
 	job.file_system = request->file_system;
 	job.path = request->path;
 	job.no_kvm = api->config.no_kvm;

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "storage/backup/disk_index.h"
+#include "storage/backup/program/job.h"
 #include "storage/backup/program/thread_pool.h"
 #include "storage/backup/program/verbs.h"
 #include "lib/base/buf.h"
@@ -16,6 +17,7 @@
 #define BLOCK (64u << 10)
 
 struct volume {
+	const Gantry__BackupJob *job;
 	int fd;
 	bool is_device; /* which may have old data */
 	uint64_t size;
@@ -117,23 +119,38 @@ static int zero_restored_range(const struct volume *v, size_t len, uint64_t offs
 	return 0;
 }
 
-static int restore_chunk_to_volume(void *data, struct pool_worker *worker, uint64_t chunk, struct err *err)
+/* Returns 1 if the chunk is in worker->buffer, and 0 if it has only zeros. */
+static int read_chunk_to_restore(struct volume *v, struct pool_worker *worker, uint64_t chunk, size_t len,
+				 struct err *err)
 {
-	struct volume *v = data;
-	uint64_t offset = chunk * v->chunk_bytes, left = v->size - offset;
-	size_t len = left < v->chunk_bytes ? left : v->chunk_bytes;
 	struct chunk_name name;
 	int rc;
 
 	pthread_mutex_lock(&v->lock);
 	rc = disk_index_get_chunk_name(v->index, v->repo, chunk, &name, err);
 	pthread_mutex_unlock(&v->lock);
-	if (rc)
+	if (rc || chunk_name_is_zero(&name))
 		return rc;
-	if (!chunk_name_is_zero(&name))
-		rc = repo_get_chunk(worker->repo, &name, worker->buffer, len, err)
-			     ?: write_restored_data_sparse(v, worker->buffer, len, offset, err);
-	else if (v->is_device)
+	return repo_get_chunk(worker->repo, &name, worker->buffer, len, err) ?: 1;
+}
+
+static int restore_chunk_to_volume(void *data, struct pool_worker *worker, uint64_t chunk, struct err *err)
+{
+	struct volume *v = data;
+	uint64_t offset = chunk * v->chunk_bytes, left = v->size - offset;
+	size_t len = left < v->chunk_bytes ? left : v->chunk_bytes;
+	int rc = read_chunk_to_restore(v, worker, chunk, len, err);
+
+	if (repo_confirm_damage(v->job->repository, rc) &&
+	    repo_error_is_damage(rc = read_chunk_to_restore(v, worker, chunk, len, err))) {
+		if (!v->job->skip_damaged)
+			return err_prefix(err, rc, "the backup is damaged (--skip-damaged restores the rest)");
+		job_report_skipped_range(offset, len);
+		rc = 0;
+	}
+	if (rc > 0)
+		rc = write_restored_data_sparse(v, worker->buffer, len, offset, err);
+	else if (rc == 0 && v->is_device)
 		rc = zero_restored_range(v, len, offset, err);
 	thread_pool_add_done_bytes(v->thread_pool, len);
 	return rc;
@@ -141,7 +158,8 @@ static int restore_chunk_to_volume(void *data, struct pool_worker *worker, uint6
 
 int backup_restore_to_volume(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
 {
-	struct volume v = {.fd = -1,
+	struct volume v = {.job = job,
+			   .fd = -1,
 			   .repo = repo,
 			   .chunk_bytes = repo_get_header(repo)->chunk_bytes,
 			   .lock = PTHREAD_MUTEX_INITIALIZER};

@@ -140,26 +140,53 @@ static int backup_nbdkit_can_multi_conn(void *handle)
 }
 
 /* The client only gets an I/O error. The reason goes to the agent; whoever wants the rest of the disk can go on. */
-static int report_backup_read_error(const struct err *err)
+static int report_backup_read_error(const struct err *err, bool lost)
 {
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
 
 	step.damage = &(char *){(char *)err->text};
 	step.n_damage = 1;
+	step.lost = lost;
 	job_report_backup_progress(&step);
 	nbdkit_error("%s", err->text);
 	/* The client sends the request again to the next process. */
-	if (job->never_fails)
+	if (job->never_fails && !(lost && job->fails_on_damage))
 		_exit(EXIT_FAILURE);
 	nbdkit_set_error(EIO);
 	return -1;
 }
 
+static uint64_t end_of_served_chunk(uint64_t offset)
+{
+	uint64_t chunk_bytes = repo_get_header(repo)->chunk_bytes, size = get_served_backup_disk()->size_bytes;
+	uint64_t end = (offset / chunk_bytes + 1) * chunk_bytes;
+
+	return end < size ? end : size;
+}
+
+static int serve_part_of_chunk(void *into, size_t len, uint64_t offset)
+{
+	uint64_t begin = offset - offset % repo_get_header(repo)->chunk_bytes;
+	struct err err = {0};
+	int rc = disk_reader_read_backup(reader, into, len, offset, &err);
+	bool lost = repo_confirm_damage(job->repository, rc) &&
+		    repo_error_is_damage(rc = disk_reader_read_backup(reader, into, len, offset, &err));
+
+	if (!lost || !job->skip_damaged)
+		return rc ? report_backup_read_error(&err, lost) : 0;
+	memset(into, 0, len);
+	job_report_skipped_range(begin, end_of_served_chunk(offset) - begin);
+	return 0;
+}
+
 static int backup_nbdkit_pread(void *handle, void *into, uint32_t count, uint64_t offset, uint32_t flags)
 {
-	struct err err = {0};
-
-	return disk_reader_read_backup(reader, into, count, offset, &err) ? report_backup_read_error(&err) : 0;
+	for (uint64_t at = offset, end = offset + count, next; at < end; at = next) {
+		next = end_of_served_chunk(at) < end ? end_of_served_chunk(at) : end;
+		if (serve_part_of_chunk((uint8_t *)into + (at - offset), next - at, at) < 0)
+			return -1;
+	}
+	return 0;
 }
 
 static int backup_nbdkit_extents(void *handle, uint32_t count, uint64_t offset, uint32_t flags,
@@ -169,11 +196,12 @@ static int backup_nbdkit_extents(void *handle, uint32_t count, uint64_t offset, 
 
 	while (offset < end) {
 		struct err err = {0};
-		bool zeros;
+		bool zeros = false;
 		int64_t len = disk_reader_query_zero_extent(reader, offset, &zeros, &err);
 
+		/* What is unknown counts as data, so that only reads fail. */
 		if (len < 0)
-			return report_backup_read_error(&err);
+			len = (int64_t)(end_of_served_chunk(offset) - offset);
 		if (nbdkit_add_extent(extents, offset, (uint64_t)len,
 				      zeros ? NBDKIT_EXTENT_HOLE | NBDKIT_EXTENT_ZERO : 0) < 0)
 			return -1;

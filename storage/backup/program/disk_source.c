@@ -23,6 +23,22 @@ static void close_source_disk_nbd(struct nbd_handle **nbd)
 	nbd_close(*nbd);
 }
 
+/* Without locks: a domain that starts must not have to wait for the end of this qemu-nbd. */
+static int serve_volume(struct nbd_handle *nbd, const Gantry__RoundVolume *v)
+{
+	struct buf options = {0};
+	int rc;
+
+	buf_printf(&options, "driver=%s,force-share=on,file.filename=",
+		   v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2 ? "qcow2" : "raw");
+	for (const char *c = v->path; *c; c++)
+		buf_printf(&options, "%c%s", *c, *c == ',' ? "," : "");
+	const char *argv[] = {"qemu-nbd", "--read-only", "--image-opts", buf_str(&options), NULL};
+	rc = nbd_connect_systemd_socket_activation(nbd, (char **)argv);
+	buf_free(&options);
+	return rc;
+}
+
 /* context: what block status tells; NULL: nothing */
 static int connect_source_disk_nbd(const Gantry__BackupSource *source, const char *context, struct nbd_handle **ret,
 				   struct err *err)
@@ -30,7 +46,8 @@ static int connect_source_disk_nbd(const Gantry__BackupSource *source, const cha
 	__attribute__((cleanup(close_source_disk_nbd))) struct nbd_handle *nbd = nbd_create();
 
 	if (!nbd || nbd_set_export_name(nbd, source->export) < 0 ||
-	    (context && nbd_add_meta_context(nbd, context) < 0) || nbd_connect_unix(nbd, source->socket) < 0)
+	    (context && nbd_add_meta_context(nbd, context) < 0) ||
+	    (source->volume ? serve_volume(nbd, source->volume) : nbd_connect_unix(nbd, source->socket)) < 0)
 		return set_nbd_error(err);
 	*ret = TAKE_PTR(nbd);
 	return 0;

@@ -47,7 +47,7 @@ static int validate_backup_job_sources(const Gantry__BackupJob *job, struct err 
 	for (size_t i = 0; i < job->n_sources; i++) {
 		const Gantry__BackupSource *s = job->sources[i];
 
-		if (!s->socket[0] || strlen(s->socket) >= sizeof(((struct sockaddr_un *)0)->sun_path))
+		if ((!s->socket[0] && !s->volume) || strlen(s->socket) >= sizeof(((struct sockaddr_un *)0)->sun_path))
 			return err_set(err, EINVAL, "disk %s: the path of its socket is empty or too long",
 				       job->backup->disks[i]->vdev);
 		if (strlen(s->export) > LIMIT_NBD_NAME_CHARS || strlen(s->dirty_bitmap) > LIMIT_NBD_NAME_CHARS)
@@ -222,4 +222,13 @@ void job_watch_for_backup_cancel(void (*tick)(void), void (*ended)(void))
 bool job_backup_is_cancelled(void)
 {
 	return atomic_load(&cancelled);
+}
+
+void job_report_skipped_range(uint64_t offset, uint64_t len)
+{
+	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
+
+	step.skipped_offset = offset;
+	step.skipped_bytes = len;
+	job_report_backup_progress(&step);
 }

@@ -27,3 +27,5 @@ uint64_t job_backup_throttled_until_ns(void);
 
 #define JOB_TICK_MS 300000 /* interval in which a run is renewed */
 #define JOB_END_S 10
+/* Reports that these bytes of the disk were replaced by zeros. For any thread. */
+void job_report_skipped_range(uint64_t offset, uint64_t len);

@@ -13,6 +13,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/fault.h"
+#include "lib/cluster/repository_kind.h"
 #include "lib/pb/pb.h"
 
 static int report_repository_header(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last,
@@ -54,9 +55,36 @@ static int show_backup_manifest(const Gantry__BackupJob *job, struct repo *repo,
 	return repo_read_manifest(repo, job->backup->domain_uuid, job->backup->time_ms, &last->backup, err);
 }
 
+struct good_backups {
+	const Gantry__BackupJob *job;
+	bool has_deleted, has_other;
+};
+
+static int note_good_backup(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
+			    const struct err *why)
+{
+	struct good_backups *good = data;
+
+	if (time_ms == good->job->backup->time_ms)
+		good->has_deleted = b != NULL;
+	else
+		good->has_other |= b && !repository_backup_is_damaged(good->job->repository, domain_uuid, time_ms);
+	return 0;
+}
+
 static int delete_backup(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
 {
-	return repo_delete_backup(repo, job->backup->domain_uuid, job->backup->time_ms, err);
+	struct good_backups good = {.job = job};
+	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
+	int rc = job->keeps_last ? repo_list_backups(repo, job->backup->domain_uuid, note_good_backup, &good, err) : 0;
+
+	if (rc || good.has_other || !good.has_deleted)
+		return rc ?: repo_delete_backup(repo, job->backup->domain_uuid, job->backup->time_ms, err);
+	step.needs_force = true;
+	job_report_backup_progress(&step);
+	return err_set(err, EBUSY,
+		       "repository '%s' has no other good backup of this domain: --yes deletes the last one",
+		       job->repository->name);
 }
 
 static int run_repo_gc(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)

@@ -5,6 +5,8 @@
  *   journal   the same file, complete and durable: from this rename on, the round counts. It is written to the volumes,
  *             again after any interruption, and deleted before anybody uses them.
  *   last      what the volumes have: the moment, the sizes, the UEFI variables.
+ *   witness   how old that is, and the hashes of some blocks of each volume: of the first that it got, and of the last.
+ *             An image that was replaced or rolled back differs in them.
  *
  * These files are in RoundJob.directory. Until there is a complete round nothing can be lost, so the first one goes
  * straight to the volumes. qemu-nbd opens them, and its locks keep a second writer away. Everything blocks. */
@@ -15,8 +17,8 @@
 struct replica_store;
 
 /* Opens the volumes, and writes a journal to them if there is one. job: borrowed. -EBUSY: qemu-nbd cannot open a
- * volume; -EBADMSG: the record of the last round is damaged. Also fails like replica_store_apply_journal(). Owner of
- * *ret: caller. */
+ * volume; -EBADMSG: the record of the last round is damaged; -ENODATA: a volume does not have that round. Also fails
+ * like replica_store_apply_journal(). Owner of *ret: caller. */
 int replica_store_open(const Gantry__RoundJob *job, struct replica_store **ret, struct err *err);
 /* Drops a round that is not complete. s may be NULL. */
 void replica_store_close(struct replica_store *s);
@@ -35,7 +37,13 @@ int replica_store_hash_blocks(struct replica_store *s, const Gantry__RoundFrame 
 int replica_store_write_block(struct replica_store *s, const Gantry__RoundFrame *block, struct err *err);
 /* Makes the round durable. replica_store_apply_journal() follows. -EPROTO: no round has begun; -EIO: a volume cannot be
  * flushed; otherwise the errno of write(2), fsync(2) or rename(2). */
-int replica_store_commit_update(struct replica_store *s, struct err *err);
+int replica_store_commit_update(struct replica_store *s, const Gantry__RoundFrame *end, struct err *err);
 /* Writes the journal to the volumes, if there is one. -EBADMSG, -EPROTO: the journal is damaged. Also fails like
  * replica_store_begin_update() or replica_store_write_block(). */
 int replica_store_apply_journal(struct replica_store *s, struct err *err);
+/* Returns an upper bound for the age of the last round at this time of the monotonic clock; 0: unknown, as after a
+ * boot. */
+uint64_t replica_store_age_ms(const struct replica_store *s, uint64_t now_ms);
+/* A guest may write the volumes from now on, so they are no longer checked. Fails with the errno of unlink(2) or
+ * fsync(2). */
+int replica_store_release(struct replica_store *s, struct err *err);

@@ -5,6 +5,7 @@
 #include "storage/backup/program/job.h"
 #include "storage/backup/program/replica_store.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/clock.h"
 #include "lib/base/fault.h"
 #include "lib/pb/pb.h"
 
@@ -29,7 +30,7 @@ static int handle_replication_frame(struct replication_conn *l, struct replica_s
 		return replica_store_write_block(store, f, err);
 	case ROUND_STEP(END):
 		fault_point("round.received");
-		rc = replica_store_commit_update(store, err);
+		rc = replica_store_commit_update(store, f, err);
 		/* The round counts, even if the sender never hears of it. */
 		if (rc == 0)
 			(void)replication_write_frame(l, &reply, NULL);
@@ -67,13 +68,33 @@ static int receive_replication_round(const Gantry__RoundJob *job, struct replica
 }
 
 /* Tells the agent, which logs it. */
-static void report_replication_failure(const struct err *why)
+static void report_replication_failure(int rc, const struct err *why)
 {
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
 
 	step.n_damage = 1;
+	step.lost = rc == -ENODATA;
 	step.damage = &(char *){(char *)why->text};
 	job_report_backup_progress(&step);
+}
+
+/* Tells the agent that the volumes are the replica, and how old that is. */
+static int check_replica(const Gantry__RoundJob *job, struct err *err)
+{
+	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
+	uint64_t now_ms = clock_monotonic_ms();
+	struct replica_store *store;
+	int rc = replica_store_open(job, &store, err);
+
+	if (rc < 0) {
+		report_replication_failure(rc, err);
+		return rc;
+	}
+	step.ready = true;
+	step.age_ms = replica_store_age_ms(store, now_ms);
+	replica_store_close(store);
+	job_report_backup_progress(&step);
+	return 0;
 }
 
 int replication_receive(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)
@@ -81,22 +102,23 @@ int replication_receive(const Gantry__BackupJob *job, Gantry__BackupStep *last, 
 	_cleanup_close_ int listener = replication_listen(job->round, err);
 	struct tls_context *tls;
 	struct replication_conn link;
-	int rc = listener < 0 ? listener : replication_load_tls(job->round, &tls, err);
+	int rc = listener < 0 ? listener : check_replica(job->round, err) ?: replication_load_tls(job->round, &tls, err);
 
 	if (rc < 0)
 		return rc;
-	while (!job_backup_is_cancelled()) {
+	while (!job_backup_is_cancelled() && rc != -ENODATA) {
 		/* A stranger gets no line in the log; the sender reports its own failures. */
 		if (replication_accept(job->round, tls, listener, &link, err) < 0) {
 			usleep(10000);
 			continue;
 		}
-		if (receive_replication_round(job->round, &link, err) < 0)
-			report_replication_failure(err);
+		rc = receive_replication_round(job->round, &link, err);
+		if (rc < 0)
+			report_replication_failure(rc, err);
 		replication_close_connection(&link);
 	}
 	tls_context_free(tls);
-	return 0;
+	return rc == -ENODATA ? rc : 0;
 }
 
 int replication_finalize_replica(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)
@@ -112,6 +134,7 @@ int replication_finalize_replica(const Gantry__BackupJob *job, Gantry__BackupSte
 		rc = err_set(err, ENOENT,
 			     "%s has no record of a complete round, so the volumes may be of no one moment",
 			     job->round->directory);
+	rc = rc ?: replica_store_release(store, err);
 	replica_store_close(store);
 	return rc;
 }

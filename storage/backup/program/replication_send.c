@@ -5,6 +5,7 @@
 #include "storage/backup/program/disk_source.h"
 #include "storage/backup/program/replication.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/fault.h"
 #include "lib/pb/pb.h"
 
@@ -102,14 +103,21 @@ static int replicate_disk(struct sender *s, const Gantry__BackupJob *job, uint32
 static int send_replication_round(struct sender *s, const Gantry__BackupJob *job, struct err *err)
 {
 	Gantry__RoundFrame begin = GANTRY__ROUND_FRAME__INIT, end = GANTRY__ROUND_FRAME__INIT;
+	Gantry__RoundAge age = GANTRY__ROUND_AGE__INIT;
 	uint64_t has_ms = 0;
-	int rc;
+	int rc = 0;
 
+	for (size_t i = 0; rc == 0 && i < job->n_sources; i++)
+		if (job->sources[i]->volume)
+			rc = disk_source_get_nbd_size(job->sources[i], &job->backup->disks[i]->size_bytes, err);
 	begin.step = ROUND_STEP(BEGIN);
 	begin.id = job->round->id;
 	begin.backup = job->backup;
 	end.step = ROUND_STEP(END);
-	rc = exchange_replication_frames(s, &begin, &has_ms, err);
+	end.age = &age;
+	rc = rc ?: exchange_replication_frames(s, &begin, &has_ms, err);
+	/* The receiver has read its clock before this reply, so no delay makes the round look newer than it is. */
+	age.age_ms = clock_monotonic_ms() - job->round->moment_ms + 1;
 	for (uint32_t i = 0; rc == 0 && i < job->n_sources; i++) {
 		rc = replicate_disk(s, job, i, has_ms != 0 && has_ms == job->base_ms, err);
 		fault_point("round.disk-sent");

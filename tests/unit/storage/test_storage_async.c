@@ -425,15 +425,17 @@ static void test_images_that_are_not_self_contained_are_not_imported(void **stat
 
 static int provide(const char *name, const char *like, const char *content, struct reply *a)
 {
-	assert_int_equal(
-		storage_file_create_if_missing(host_a, "one", name, like, content, strlen(content), on_reply, a, &err),
-		0);
+	assert_int_equal(storage_file_create_if_missing(host_a, &(struct storage_file){"one", name, true}, like,
+							content, strlen(content), on_reply, a, &err),
+			 0);
 	return wait_reply(a, 20);
 }
 
 static int put(const char *name, const char *content, struct reply *a)
 {
-	assert_int_equal(storage_file_put(host_a, "one", name, content, strlen(content), on_reply, a, &err), 0);
+	assert_int_equal(storage_file_put(host_a, &(struct storage_file){"one", name}, content, strlen(content),
+					  on_reply, a, &err),
+			 0);
 	return wait_reply(a, 20);
 }
 

@@ -61,6 +61,8 @@
 	ROW(VOLUME_ADOPT,     volume_adopt,     STORAGE,  POOL(c->pool)) \
 	ROW(VOLUME_MOVE,      volume_move,      STORAGE,  CLUSTER) \
 	ROW(VOLUME_RESIZE,    volume_resize,    STORAGE,  POOL(c->pool)) \
+	ROW(VOLUME_VERIFY,    volume_verify,    STORAGE,  POOL(c->pool)) \
+	ROW(VOLUME_PROMOTE,   volume_promote,   CLUSTER,  CLUSTER) \
 	ROW(VOLUME_EXPORT,    volume_export,    CLUSTER,  CLUSTER) \
 	/* a replica takes capacity on another host, and decides how much a failure may cost */ \
 	ROW(REPLICATION_SET,  replication_set,  STORAGE,  CLUSTER, NAMES(c->domain)) \
@@ -71,6 +73,7 @@
 	ROW(DOMAIN_CLONE,     domain_clone,     CREATE,   CLUSTER, NAMES(c->source), .like = c->source, \
 	    .specs = c->clones, .n_specs = c->n_clones) \
 	ROW(TEMPLATE_CREATE,  template_create,  CREATE,   CLUSTER, NAMES(c->domain), SPEC(c->spec)) \
+	ROW(DOMAIN_RESET_NVRAM, domain_reset_nvram, CREATE, DOMAIN(c->domain)) \
 	ROW(DOMAIN_UNDEFINE,  domain_undefine,  CREATE,   DOMAIN(c->domain)) \
 	ROW(DOMAIN_START,     domain_start,     OPERATE,  DOMAIN(c->domain), \
 	    .against_hosts = c->to_cordoned || c->break_reserve) \
@@ -108,8 +111,9 @@
 	ROW(REPOSITORY_SYNC,  repository_sync,  CLUSTER,  CLUSTER) \
 	ROW(BACKUP_CREATE,    backup_create,    SNAPSHOT, DOMAIN(c->domain)) \
 	/* labels decide who may do what */ \
-	ROW(BACKUP_RESTORE,   backup_restore,   CREATE,   .made = c->spec, SPEC(c->spec), .volumes = c->volumes, \
-	    .n_volumes = c->n_volumes, .of_cluster = c->n_labels > 0) \
+	ROW(BACKUP_RESTORE,   backup_restore,   CREATE,   .domain = c->in_place && c->spec ? c->spec->uuid : NULL, \
+	    .made = c->in_place ? NULL : c->spec, .specs = &c->spec, .n_specs = c->spec && !c->in_place, \
+	    .volumes = c->volumes, .n_volumes = c->n_volumes, .of_cluster = c->n_labels > 0) \
 	ROW(BACKUP_PLAN_SET,  backup_plan_set,  CLUSTER,  CLUSTER) \
 	ROW(BACKUP_PLAN_DELETE, backup_plan_delete, CLUSTER, CLUSTER) \
 	ROW(OBJECTIVE_SET,      objective_set,      CLUSTER,  CLUSTER) \

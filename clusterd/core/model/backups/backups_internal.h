@@ -30,6 +30,20 @@ Gantry__BackupPlan *model_backup_plan(const struct model *m, const char *name);
 /* ---- model_objectives.c */
 void model__rename_backup_objective(struct model_apply *a, const char *old, const char *name);
 
+/* ---- model_restore_in_place.c. backup: CmdBackupRestore.spec */
+/* Gives `spec` the restored volumes, by the names of the disks in the guest. */
+void model__merge_restored_disks(Gantry__DomainSpec *spec, const Gantry__DomainSpec *backup);
+/* Returns whether the firmware store of the resulting specification is that of the backup. */
+bool model__restores_nvram(const Gantry__DomainSpec *merged, const Gantry__DomainSpec *backup);
+/* Checks the domain, which exists. STATUS_CONSTRAINT: it is not stopped; STATUS_RETRY: it is busy; STATUS_NEEDS_FORCE:
+ * it would lose something. */
+int model__check_restore_in_place(struct model_apply *a, const Gantry__CmdBackupRestore *c,
+				  const Gantry__DomainSpec *merged);
+/* Returns whether the volume must not be created yet, because the firmware store is overwritten with it. */
+bool model__volume_awaits_other_disks(const struct model *m, const Gantry__Volume *v);
+/* Makes the volumes of task->restores, which are ready, the domain's disks. The task no longer owns the domain. */
+void model__commit_restore_in_place(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
+
 /* ---- model_restore_tests.c */
 /* Returns the domain whose backup is being tried, and the one that was restored for it; NULL: there is none. */
 const Gantry__Domain *model_restore_test_source_domain(const struct model *m);

@@ -8,21 +8,35 @@
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/cluster/firewall.h"
+#include "lib/spec/spec.h"
 
 #define QCOW2 GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2
 
+/* Returns the host that has the local disks of a domain, if it can create more. d may be NULL. */
+static const char *host_of_local_disks(const struct model *m, const Gantry__Domain *d)
+{
+	for (size_t i = 0; d && i < d->spec->n_disks; i++) {
+		const Gantry__Volume *v = model_volume(m, d->spec->disks[i]->pool, d->spec->disks[i]->volume);
+
+		if (v && !model_pool(m, v->pool)->shared && model_is_host_ready(model_host(m, v->host)))
+			return v->host;
+	}
+	return NULL;
+}
+
 /* Returns a new volume with what a restore may decide of it. */
-static Gantry__Volume *new_restored_volume(const struct model *m, const Gantry__Volume *like)
+static Gantry__Volume *new_restored_volume(const struct model *m, const Gantry__CmdBackupRestore *c,
+					   const Gantry__Volume *like)
 {
 	Gantry__Volume *v = PB_NEW(Gantry__Volume, gantry__volume__init);
 
 	pb_set_string(&v->pool, like->pool);
 	pb_set_string(&v->name, like->name);
-	pb_set_string(&v->host, like->host);
+	pb_set_string(&v->host, host_of_local_disks(m, model_domain_by_uuid(m, c->spec->uuid)) ?: like->host);
 	v->format = like->format;
 	v->size_bytes = like->size_bytes;
 	v->backup = like->backup ? pb_clone(like->backup) : NULL;
-	model__force_raw_if_replicated_pool(m, v);
 	return v;
 }
 
@@ -58,7 +72,7 @@ static int check_restored_volumes(struct model_apply *a, const Gantry__CmdBackup
 				     LIMIT_VOLUMES);
 	for (size_t i = 0; !rc && i < c->n_volumes; i++) {
 		const Gantry__Volume *v = c->volumes[i];
-		Gantry__Volume *new = new_restored_volume(a->m, v);
+		Gantry__Volume *new = new_restored_volume(a->m, c, v);
 		bool twice = false;
 
 		for (size_t k = 0; k < i; k++)
@@ -83,7 +97,7 @@ static int check_live_restore(struct model_apply *a, const Gantry__CmdBackupRest
 		const Gantry__Volume *v = c->volumes[i];
 		const Gantry__Pool *p = model_pool(a->m, v->pool);
 
-		if (pool_kind_is_block(p) || pool_is_replicated(p) || pool_kind_volume_format(p, v->format) != QCOW2)
+		if (!pool_supports(p, POOL_LIVE_RESTORE) || v->format != QCOW2)
 			return model__refuse(
 				a, STATUS(CONSTRAINT),
 				"domain '%s' cannot run while it is restored, because volume '%s/%s' would "
@@ -116,66 +130,158 @@ static void set_restored_labels(struct model_apply *a, const Gantry__CmdBackupRe
 	(void)model__label_set(a, &labels);
 }
 
-/* The host that restores the first volume in the pool of the UEFI variables restores these, too. */
-static void schedule_uefi_vars_restore(struct model_apply *a, const Gantry__DomainSpec *spec)
+/* The host that restores the volume beside the UEFI variables restores these, too. */
+static void schedule_uefi_vars_restore(struct model_apply *a, const Gantry__CmdBackupRestore *c,
+				       const Gantry__DomainSpec *spec)
 {
-	const char *pool = firmware_nvram_pool_name(spec);
-	Gantry__Volume *v = NULL;
+	const Gantry__Disk *disk = firmware_find_disk_in_nvram_pool(spec);
+	Gantry__Volume *v = model_volume(a->m, disk->pool, disk->volume);
+	Gantry__Domain *d = model_domain_by_uuid(a->m, spec->uuid);
 
-	for (size_t i = 0; !v && i < spec->n_disks; i++)
-		if (derived_is_disk_backed_up(spec->disks[i]) && model_str_equal(spec->disks[i]->pool, pool))
-			v = model_volume(a->m, pool, spec->disks[i]->volume);
-	if (!v)
-		return;
 	pb_set_string(&v->firmware_of, spec->uuid);
+	/* In a replicated pool each volume has its own. */
+	v->firmware_last = c->in_place && !pool_is_replicated(model_pool(a->m, v->pool));
 	/* They are deleted with the domain, as if it had run there. */
-	pb_set_string(&model_domain_by_uuid(a->m, spec->uuid)->last_host, v->host);
+	if (!*d->last_host)
+		pb_set_string(&d->last_host, v->host);
 }
 
-int model__backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore *c)
+/* Rule sets name domains and labels, and may have named the domain that was backed up. */
+static void warn_of_missing_firewall(struct model_apply *a, Gantry__Task *task, const Gantry__Domain *d)
 {
-	bool starts = c->start || c->live;
-	Gantry__Task *task;
-	int rc;
+	for (size_t i = 0; i < a->s->n_firewall_sets; i++)
+		if (firewall_ruleset_covers_domain(a->s->firewall_sets[i], d))
+			return;
+	if (a->s->n_firewall_sets && d->spec->n_nics && !d->spec->isolated)
+		model__task_add_note(a, task, WARNING,
+				     "no firewall rule set protects %s; see 'clusterctl firewall assign'",
+				     d->spec->name);
+}
 
-	if (!c->spec)
-		return model__refuse(a, STATUS(BAD_DATA), "a restore needs the specification of the domain");
-	rc = *c->restore_test_of ? model__restore_test_check(a, c) : 0;
+/* spec: what the domain will have. */
+static int check_backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore *c,
+				const Gantry__DomainSpec *spec)
+{
+	int rc = *c->restore_test_of ? model__restore_test_check(a, c) : 0;
+
 	if (!rc)
-		rc = model__validate_spec_fields(a, c->spec, NULL);
-	if (!rc)
-		rc = model__clone_check_spec(a, c->spec, derived_is_disk_backed_up);
+		rc = model__validate_spec_fields(a, spec, c->in_place ? model_domain_by_uuid(a->m, spec->uuid) : NULL);
+	if (!rc && !c->in_place)
+		rc = model__clone_check_spec(a, spec, derived_is_disk_backed_up);
 	if (!rc)
 		rc = check_restored_volumes(a, c);
 	if (!rc)
 		rc = model__labels_check(a, c->labels, c->n_labels);
 	if (!rc)
 		rc = check_live_restore(a, c);
-	if (!rc && starts)
-		rc = model__check_domain_start(a, c->spec, "", false);
-	if (rc)
-		return rc;
-	task = model__task_new(a, KIND(BACKUP_RESTORE), NULL);
-	task->starts = starts;
-	pb_set_string(&task->domain_name, c->spec->name);
-	pb_set_string(&task->repository, c->volumes[0]->backup->repository);
+	if (!rc && c->in_place)
+		rc = model__check_restore_in_place(a, c, spec);
+	return !rc && (c->start || c->live) ? model__check_domain_start(a, spec, "", false) : rc;
+}
+
+/* owned: the domain that nothing else may change meanwhile, or NULL. */
+static Gantry__Task *new_restore_task(struct model_apply *a, Gantry__Domain *owned, const Gantry__DomainSpec *spec,
+				      const Gantry__Volume *first)
+{
+	Gantry__Task *task = model__task_new(a, KIND(BACKUP_RESTORE), owned);
+
+	pb_set_string(&task->domain_name, spec->name);
+	pb_set_string(&task->repository, first->backup->repository);
 	/* Who may use the volume's pool may follow and cancel the task. */
-	task->volume = str_printf("%s/%s", c->volumes[0]->pool, c->volumes[0]->name);
+	task->volume = str_printf("%s/%s", first->pool, first->name);
+	model__log_event(a, INFO, "domain", spec->name, "backup-restore-started", "task %llu restores %s from %s",
+			 (unsigned long long)task->id, spec->name, task->repository);
+	pb_set_string(&a->result->uuid, spec->uuid);
+	return task;
+}
+
+/* A live restore of the domain has no future once its volumes are replaced, or another task takes them. */
+static void supersede_live_restore(struct model_apply *a, const Gantry__Domain *d)
+{
+	const Gantry__Volume *v = d ? model__find_restoring_disk(a->m, d->spec) : NULL;
+	Gantry__Task *task = v ? model_task(a->m, v->fill_task) : NULL;
+
+	if (task && task->state == TASK(RUNNING))
+		model__task_end(a, task, TASK(CANCELLED), WHY(a, CANCELLED));
+}
+
+static void begin_backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore *c,
+				 const Gantry__DomainSpec *spec)
+{
+	Gantry__Domain *d = model_domain_by_uuid(a->m, spec->uuid);
+	Gantry__Task *task = new_restore_task(a, d, spec, c->volumes[0]);
+
+	supersede_live_restore(a, d);
+	task->starts = c->start || c->live;
+	task->restores = c->in_place ? pb_clone(c->spec) : NULL;
 	for (size_t i = 0; i < c->n_volumes; i++) {
-		Gantry__Volume *v = new_restored_volume(a->m, c->volumes[i]);
+		Gantry__Volume *v = new_restored_volume(a->m, c, c->volumes[i]);
 
 		/* QEMU cannot fill a read-only disk: that is complete before the start. */
-		v->fill_task = c->live && derived_is_disk_writable(derived_disk_of_volume(c->spec, v)) ? task->id : 0;
-		model__clone_add_volume(a, task, c->spec, v);
+		v->fill_task = c->live && derived_is_disk_writable(derived_disk_of_volume(spec, v)) ? task->id : 0;
+		model__clone_add_volume(a, task, spec, v);
 	}
-	model__clone_add_domain(a, task, c->spec, c->policy && !*c->restore_test_of);
-	pb_set_string(&model_domain_by_uuid(a->m, c->spec->uuid)->restore_test_of, c->restore_test_of);
-	schedule_uefi_vars_restore(a, c->spec);
-	restore_ha_policy(a, c);
-	set_restored_labels(a, c);
-	model__log_event(a, INFO, "domain", c->spec->name, "backup-restore-started", "task %llu restores %s from %s",
-			 (unsigned long long)task->id, c->spec->name, task->repository);
-	pb_set_string(&a->result->uuid, c->spec->uuid);
+	model__clone_add_domain(a, task, spec, c->policy && !*c->restore_test_of);
+	if (model__restores_nvram(spec, c->spec))
+		schedule_uefi_vars_restore(a, c, spec);
+	if (!c->in_place) {
+		d = model_domain_by_uuid(a->m, spec->uuid);
+		pb_set_string(&d->restore_test_of, c->restore_test_of);
+		restore_ha_policy(a, c);
+		set_restored_labels(a, c);
+		warn_of_missing_firewall(a, task, d);
+	}
 	a->result->task_id = task->id;
-	return 0;
+}
+
+/* Lets the live restore of a running domain continue past damage. Returns false if the command is not about that. */
+static bool skip_damage_of_live_restore(struct model_apply *a, const Gantry__CmdBackupRestore *c,
+					const Gantry__Domain *d)
+{
+	const Gantry__Volume *first = *d->host && c->n_volumes ? model__find_restoring_disk(a->m, d->spec) : NULL;
+	Gantry__Task *task;
+
+	if (!first || !same_backup(first->backup, c->volumes[0]->backup) || !c->volumes[0]->backup->skip_damaged)
+		return false;
+	supersede_live_restore(a, d);
+	task = new_restore_task(a, NULL, d->spec, first);
+	task->starts = true;
+	model__clone_add_domain(a, task, d->spec, d->ha);
+	task->clones[0]->state = GANTRY__CLONE_STATE__CLONE_STATE_STARTING;
+	for (size_t i = 0; i < d->spec->n_disks; i++) {
+		Gantry__Volume *v = model_volume(a->m, d->spec->disks[i]->pool, d->spec->disks[i]->volume);
+
+		if (!v || !model__volume_is_restoring(v))
+			continue;
+		v->fill_task = task->id;
+		v->backup->skip_damaged = true;
+	}
+	model__mark_host_dirty(a);
+	a->result->task_id = task->id;
+	return true;
+}
+
+int model__backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore *c)
+{
+	const Gantry__Domain *d = c->spec && c->in_place ? model_domain_by_uuid(a->m, c->spec->uuid) : NULL;
+	Gantry__DomainSpec *spec;
+	struct err err = {0};
+	int rc;
+
+	if (!c->spec)
+		return model__refuse(a, STATUS(BAD_DATA), "a restore needs the specification of the domain");
+	if (spec_check(c->spec, &err) < 0)
+		return model__refuse(a, STATUS(BAD_DATA), "%s", err.text);
+	if (c->in_place && !d)
+		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", c->spec->name);
+	if (d && skip_damage_of_live_restore(a, c, d))
+		return 0;
+	spec = pb_clone(d ? d->spec : c->spec);
+	if (d)
+		model__merge_restored_disks(spec, c->spec);
+	rc = check_backup_restore(a, c, spec);
+	if (!rc)
+		begin_backup_restore(a, c, spec);
+	gantry__domain_spec__free_unpacked(spec, NULL);
+	return rc;
 }

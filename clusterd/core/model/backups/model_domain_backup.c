@@ -9,6 +9,7 @@
 #include "lib/cluster/repository_kind.h"
 #include "lib/cluster/wall_time.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/staleness.h"
 
 /* ---- records ---------------------------------------------------------------- */
 
@@ -124,14 +125,10 @@ int model__backup_report(struct model_apply *a, const Gantry__CmdBackupReport *c
 				     (unsigned long long)c->task_id, c->host);
 	if (!c->ok) {
 		Gantry__RepositoryStatus *status = model_backup_repository(a->m, task->repository)->status;
-		bool on_disks = task->on_disks;
 
 		if (status)
 			status->last_probe_ms = 0; /* it may be full or down */
-		model__mark_host_dirty(a);
-		model__task_end(a, task, TASK(FAILED), WHY_TEXT(a, c->reason));
-		if (on_disks)
-			model__stop_domain_after_disk_task(a, d);
+		model__disk_task_abort(a, task, TASK(FAILED), WHY_TEXT(a, c->reason));
 		return 0;
 	}
 	r = ensure_domain_backup_status(d, task);
@@ -164,17 +161,7 @@ void model__set_backup_task_host(struct model_apply *a, Gantry__Task *task, Gant
 
 int model__backup_cancel(struct model_apply *a, Gantry__Task *task)
 {
-	Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
-	bool on_disks = task->on_disks;
-
-	/* The host sees in its goals that the backup is no longer wanted. */
-	model__task_end(a, task, TASK(CANCELLED), WHY(a, CANCELLED));
-	if (on_disks && *d->host) {
-		model__stop_domain_after_disk_task(a, d);
-	} else if (on_disks) {
-		d->goal = GOAL(STOPPED);
-		model__set_domain_state(a, d, DOM(STOPPED), "", d->generation, NULL);
-	}
+	model__disk_task_abort(a, task, TASK(CANCELLED), WHY(a, CANCELLED));
 	return 0;
 }
 
@@ -232,5 +219,21 @@ int model__backup_counted(struct model_apply *a, const Gantry__CmdBackupCounted 
 	r->sequence = c->sequence;
 	r->kept = c->kept;
 	r->counted = true;
+	return 0;
+}
+
+int model__staleness_check(struct model_apply *a, const Gantry__CmdStalenessCheck *c)
+{
+	static const Gantry__ConditionType types[] = STALENESS_TYPES;
+
+	for (size_t i = 0; i < a->s->n_domains; i++) {
+		for (size_t k = 0; k < ARRAY_SIZE(types); k++) {
+			Gantry__Domain *d = a->s->domains[i];
+			_cleanup_free_ char *message = staleness_message(a->s, d, types[k], a->cmd->time_ms);
+
+			model__condition_set(a, d->spec->name, &d->conditions, &d->n_conditions, types[k],
+					     message ?: "");
+		}
+	}
 	return 0;
 }

@@ -20,6 +20,7 @@ int model__firewall_check_vm_rename(struct model_apply *a, const Gantry__Domain 
 void model__firewall_rename_domain(struct model_apply *a, const char *old, const char *name);
 /* Removes a deleted domain from the rule sets, so that the next one with its name inherits nothing. */
 void model__firewall_remove_domain(struct model_apply *a, const char *name);
+bool model__rule_set_names_domain(const Gantry__FirewallSet *set, const char *name);
 /* A domain's labels or NICs have changed, or it is new or gone: all hosts may get other groups. */
 static inline void model__firewall_mark_dirty(struct model_apply *a)
 {

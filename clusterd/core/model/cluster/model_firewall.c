@@ -317,7 +317,7 @@ int model__firewall_delete(struct model_apply *a, const Gantry__CmdFirewallDelet
 
 /* ---- renamed and deleted domains ----------------------------------------------- */
 
-static bool rule_set_references_domain(const Gantry__FirewallSet *set, const char *name)
+bool model__rule_set_names_domain(const Gantry__FirewallSet *set, const char *name)
 {
 	for (size_t i = 0; i < set->n_rules; i++)
 		if (model_str_equal(set->rules[i]->peer, name))
@@ -330,7 +330,7 @@ int model__firewall_check_vm_rename(struct model_apply *a, const Gantry__Domain 
 	if (firewall_is_domain_name(name) || !firewall_is_domain_name(d->spec->name))
 		return 0;
 	for (size_t i = 0; i < a->s->n_firewall_sets; i++)
-		if (rule_set_references_domain(a->s->firewall_sets[i], d->spec->name))
+		if (model__rule_set_names_domain(a->s->firewall_sets[i], d->spec->name))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "domain '%s' is named in the firewall, where '%s' means something else: "
 					     "take another name",
@@ -375,7 +375,7 @@ void model__firewall_remove_domain(struct model_apply *a, const char *name)
 	for (size_t i = 0; firewall_is_domain_name(name) && i < a->s->n_firewall_sets; i++) {
 		Gantry__FirewallSet *set = a->s->firewall_sets[i];
 
-		if (!rule_set_references_domain(set, name))
+		if (!model__rule_set_names_domain(set, name))
 			continue;
 		remove_firewall_selector(set, name);
 		drop_domain_firewall_rules(a, set, name);

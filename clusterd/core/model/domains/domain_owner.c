@@ -7,6 +7,7 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/cluster/firmware_store.h"
 
 #define TO(x) (1u << DOM(x))
 
@@ -51,6 +52,8 @@ void model__set_domain_state(struct model_apply *a, Gantry__Domain *d, Gantry__D
 	/* After a migration it is still the same guest. */
 	if (to != DOM(RUNNING) && to != DOM(PAUSED))
 		d->ready = false;
+	else
+		d->nvram = firmware_has_nvram_store(d->spec) ? NVRAM(REQUIRED) : NVRAM(UNUSED);
 	d->restarting = false;
 	d->generation = generation;
 	KEEP_WHY(d, why);

@@ -12,12 +12,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "clusterd/core/model/backups/backups_internal.h"
+#include "lib/base/cleanup.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/volume_name.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/domains/placement.h"
+#include "lib/cluster/pool_kind.h"
 
 #define CLONE(x) GANTRY__CLONE_STATE__CLONE_STATE_##x
 #define QCOW2 GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2
@@ -352,7 +355,8 @@ void model__clone_add_volume(struct model_apply *a, const Gantry__Task *task, co
 {
 	Gantry__Task *part;
 
-	v->created_for = a->s->next_domain_id; /* model__clone_add_domain() follows */
+	/* model__clone_add_domain() follows. */
+	v->created_for = task->restores ? model_domain_by_uuid(a->m, spec->uuid)->id : a->s->next_domain_id;
 	model__volume_insert(a, v);
 	part = model__volume_task_new(a, v, KIND(VOLUME_CREATE));
 	part->part_of = task->id;
@@ -367,7 +371,8 @@ void model__clone_add_domain(struct model_apply *a, Gantry__Task *task, const Ga
 	pb_set_string(&clone->uuid, spec->uuid);
 	PB_APPEND(task, clones, clone);
 	/* Sets the disks' formats from the volumes. */
-	model__domain_add(a, spec, ha);
+	if (!model_domain_by_uuid(a->m, spec->uuid))
+		model__domain_add(a, spec, ha);
 	/* A domain without disks can continue immediately. */
 	a->clones_changed = true;
 }
@@ -402,6 +407,8 @@ int model__domain_clone(struct model_apply *a, const Gantry__CmdDomainClone *c)
 		return model__refuse(a, STATUS(BAD_DATA), "'%s': one command makes 1 to %d clones, not %zu",
 				     p.source->spec->name, LIMIT_CLONES, c->n_clones);
 	p.linked = p.source->is_template && !c->full;
+	for (size_t i = 0; i < p.source->spec->n_disks; i++)
+		p.linked &= pool_supports(model_pool(a->m, p.source->spec->disks[i]->pool), POOL_LINKED_CLONES);
 	p.specs = mem_alloc(c->n_clones * sizeof(*p.specs));
 	for (; p.n < c->n_clones; p.n++) {
 		p.specs[p.n] = pb_clone(c->clones[p.n]);
@@ -446,29 +453,49 @@ static Gantry__Volume *volume_created_for(const struct model *m, const Gantry__D
 	return v && v->created_for == domain_id ? v : NULL;
 }
 
-void model__delete_domain_and_volumes(struct model_apply *a, const Gantry__Domain *d)
+/* Returns whether the volume is complete, and nothing else has begun to use it. v may be NULL. */
+static bool is_created_volume_unused(const struct model *m, const Gantry__Volume *v)
 {
-	Gantry__DomainSpec *spec = pb_clone(d->spec);
-	uint32_t id = d->id;
+	for (size_t i = 0; v && i < m->state->n_domains; i++) {
+		const Gantry__Domain *d = m->state->domains[i];
 
-	model__domain_unregister(a, d);
+		if (derived_disk_of_volume(d->spec, v) || (d->change && derived_disk_of_volume(d->change, v)) ||
+		    (d->next_spec && derived_disk_of_volume(d->next_spec, v)))
+			return false;
+	}
+	return v && v->state == VOL(READY) && !v->move_task;
+}
+
+/* Frees spec. */
+static void delete_created_volumes(struct model_apply *a, Gantry__DomainSpec *spec, uint32_t domain_id)
+{
 	for (size_t i = 0; i < spec->n_disks; i++) {
-		Gantry__Volume *v = volume_created_for(a->m, spec->disks[i], id);
+		Gantry__Volume *v = volume_created_for(a->m, spec->disks[i], domain_id);
 
-		if (v && v->state == VOL(READY))
+		if (!spec->disks[i]->cdrom && is_created_volume_unused(a->m, v))
 			model__start_volume_deletion(a, v, NULL);
 	}
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	model__mark_host_dirty(a);
 }
 
-static void advance_clone_if_volumes_ready(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone,
+void model__delete_domain_and_volumes(struct model_apply *a, const Gantry__Domain *d)
+{
+	Gantry__DomainSpec *spec = pb_clone(d->spec);
+	uint32_t id = d->id;
+
+	model__domain_unregister(a, d);
+	delete_created_volumes(a, spec, id);
+}
+
+static void advance_clone_if_volumes_ready(struct model_apply *a, Gantry__Task *task, Gantry__Clone *clone,
 					   Gantry__Domain *d)
 {
+	const Gantry__DomainSpec *spec = task->restores ?: d->spec;
 	bool missing = false;
 
-	for (size_t i = 0; i < d->spec->n_disks; i++) {
-		const Gantry__Disk *disk = d->spec->disks[i];
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		const Gantry__Disk *disk = spec->disks[i];
 		const Gantry__Volume *v = model_volume(a->m, disk->pool, disk->volume);
 
 		if (!*disk->volume || disk->cdrom)
@@ -476,7 +503,19 @@ static void advance_clone_if_volumes_ready(struct model_apply *a, const Gantry__
 		/* A partial volume is being deleted after its host died. */
 		if (v && v->state == VOL(CREATING))
 			return;
-		missing |= !v || v->state == VOL(DELETING);
+		missing |= task->restores ? !is_created_volume_unused(a->m, volume_created_for(a->m, disk, d->id))
+					  : !v || v->state == VOL(DELETING);
+	}
+	if (task->restores && missing) {
+		fail_clone(a, task, clone, WHY(a, VOLUME_NOT_MADE));
+		delete_created_volumes(a, TAKE_PTR(task->restores), d->id);
+		return;
+	}
+	/* It is too late to cancel: the firmware store may have been overwritten. */
+	if (task->restores) {
+		task->cancel_requested = false;
+		KEEP_WHY(clone, NULL);
+		model__commit_restore_in_place(a, task, d);
 	}
 	/* Another command uses the domain already, so it is complete. */
 	if (*d->host || model_domain_task(a->m, d) || model_domain_needs_placement(d)) {
@@ -494,12 +533,14 @@ static void advance_clone_if_volumes_ready(struct model_apply *a, const Gantry__
 
 /* Tells the hosts that the volumes of this clone are no longer needed. ended: the task of one that has failed; 0:
  * none. */
-static void cancel_clone_volumes(struct model_apply *a, const Gantry__Clone *clone, uint64_t ended)
+static void cancel_clone_volumes(struct model_apply *a, const Gantry__Task *task, const Gantry__Clone *clone,
+				 uint64_t ended)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, clone->uuid);
+	const Gantry__DomainSpec *spec = d ? task->restores ?: d->spec : NULL;
 
-	for (size_t i = 0; d && i < d->spec->n_disks; i++) {
-		Gantry__Volume *v = volume_created_for(a->m, d->spec->disks[i], d->id);
+	for (size_t i = 0; spec && i < spec->n_disks; i++) {
+		Gantry__Volume *v = volume_created_for(a->m, spec->disks[i], d->id);
 
 		if (v && v->state == VOL(CREATING) && v->task_id != ended)
 			v->give_up = true;
@@ -532,7 +573,7 @@ int model__clone_cancel(struct model_apply *a, Gantry__Task *task)
 		if (task->clones[i]->state != CLONE(MAKING))
 			continue;
 		KEEP_WHY(task->clones[i], WHY(a, CANCELLED));
-		cancel_clone_volumes(a, task->clones[i], 0);
+		cancel_clone_volumes(a, task, task->clones[i], 0);
 	}
 	return 0;
 }
@@ -555,7 +596,7 @@ static void finish_clone_after_start(struct model_apply *a, const Gantry__Task *
 }
 
 /* Updates the clone's state. */
-static void update_clone_state(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone)
+static void update_clone_state(struct model_apply *a, Gantry__Task *task, Gantry__Clone *clone)
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, clone->uuid);
 
@@ -608,7 +649,7 @@ void model__clone_subtask_ended(struct model_apply *a, Gantry__Task *part, Gantr
 			continue;
 		if (!clone->why && model_str_empty(clone->reason))
 			KEEP_WHY(clone, WHY_OF(a, part));
-		cancel_clone_volumes(a, clone, part->id);
+		cancel_clone_volumes(a, task, clone, part->id);
 	}
 }
 

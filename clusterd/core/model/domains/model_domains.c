@@ -1,9 +1,12 @@
 #include "clusterd/core/model/backups/backups_internal.h"
+#include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/domains/placement.h"
+#include "lib/cluster/firmware_store.h"
+#include <stdio.h>
 
 static int refuse_unknown_domain(struct model_apply *a, const char *key)
 {
@@ -11,6 +14,54 @@ static int refuse_unknown_domain(struct model_apply *a, const char *key)
 }
 
 /* ---- create and undefine ------------------------------------------------------ */
+
+int model__domain_reset_nvram(struct model_apply *a, const Gantry__CmdDomainResetNvram *c)
+{
+	Gantry__Domain *d = model_domain(a->m, c->domain);
+
+	if (!d)
+		return refuse_unknown_domain(a, c->domain);
+	if (!firmware_has_nvram_store(d->spec))
+		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' does not boot with UEFI, and has no NVRAM",
+				     d->spec->name);
+	if (*d->host || model_saved_image_of_domain(a->m, d))
+		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' is %s: shut it down first", d->spec->name,
+				     *d->host ? model__domain_state_string(d->state) : "saved");
+	if (!c->force)
+		return model__refuse(
+			a, STATUS(NEEDS_FORCE),
+			"domain '%s' would lose its boot entries and Secure Boot keys%s: --yes confirms that",
+			d->spec->name, d->spec->tpm ? ", and its TPM with all keys in it, such as BitLocker's" : "");
+	d->nvram = NVRAM(RESET);
+	model__log_event(a, WARNING, "domain", d->spec->name, "nvram-reset",
+			 "%s gets new UEFI variables%s at its next start", d->spec->name,
+			 d->spec->tpm ? " and a new TPM" : "");
+	return 0;
+}
+
+/* Names what a new domain with the same volumes would not have. */
+static void describe_undefine(struct model_apply *a, const Gantry__Domain *d, size_t snapshots)
+{
+	struct buf lost = {0};
+	char text[ERR_TEXT_MAX];
+
+	if (snapshots)
+		buf_printf(&lost, ", its snapshots");
+	if (d->nvram == NVRAM(REQUIRED))
+		buf_printf(&lost, ", its UEFI variables%s", d->spec->tpm ? " and TPM" : "");
+	if (d->replica)
+		buf_printf(&lost, ", its replica on %s", d->replica->host);
+	for (size_t i = 0; i < a->s->n_rules; i++)
+		if (pb_strings_contain(a->s->rules[i]->who, a->s->rules[i]->n_who, d->spec->name))
+			buf_printf(&lost, ", its part in placement rule %s", a->s->rules[i]->name);
+	for (size_t i = 0; i < a->s->n_firewall_sets; i++)
+		if (model__rule_set_names_domain(a->s->firewall_sets[i], d->spec->name))
+			buf_printf(&lost, ", its part in firewall rule set %s", a->s->firewall_sets[i]->name);
+	snprintf(text, sizeof(text), "%s is undefined; its volumes still exist%s%s", d->spec->name,
+		 lost.len ? ". Lost with it:" : "", buf_str(&lost) + !!lost.len);
+	pb_set_string(&a->result->text, text);
+	buf_free(&lost);
+}
 
 int model__domain_undefine(struct model_apply *a, const Gantry__CmdDomainUndefine *c)
 {
@@ -41,12 +92,13 @@ int model__domain_undefine(struct model_apply *a, const Gantry__CmdDomainUndefin
 				     model__domain_state_string(d->state), d->spec->name,
 				     model__lost_host_hint(a, d, way_on));
 	if (model__template_check_no_linked_clones(a, d) ||
-	    model__async_replica_check_delete(a, d, "'replication delete --force' deletes it"))
+	    (!c->force && model__async_replica_check_delete(a, d, "--yes deletes it")))
 		return (int)a->result->status;
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	snapshots = model__unregister_domain_snapshots(a, d);
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-undefined", "%s was removed; its volumes stay%s",
 			 d->spec->name, snapshots ? ", its snapshots are forgotten and their memory is deleted" : "");
+	describe_undefine(a, d, snapshots);
 	model__invalidate_disk_leases(a, d);
 	model__domain_unregister(a, d);
 	return 0;
@@ -116,6 +168,8 @@ static int add_completed_task(struct model_apply *a, Gantry__Domain *d, Gantry__
 /* Stops a domain that runs nowhere by cancelling its start. */
 static int stop_unplaced_domain(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const char *how)
 {
+	if (task && task->restores)
+		return model__refuse_domain_busy(a, d, task);
 	if (task)
 		model__task_end(a, task, TASK(CANCELLED), WHY(a, DOMAIN_STOPPED));
 	d->goal = GOAL(STOPPED);

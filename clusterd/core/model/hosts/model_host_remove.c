@@ -7,6 +7,7 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/cluster/sync_replica.h"
 
 #define SNAP(x) GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_##x
 #define MAX_NAMES_SHOWN 5
@@ -24,7 +25,7 @@ static bool is_local_storage(const struct model *m, const char *pool, const char
 /* Returns whether no other host has the present content of the volume. */
 static bool is_volume_only_on_host(const struct model *m, const Gantry__Volume *v, const char *host)
 {
-	return is_local_storage(m, v->pool, v->host, host) && !(v->replica && v->replica->state == SECONDARY(CURRENT));
+	return is_local_storage(m, v->pool, v->host, host) && !sync_replica_secondary_is_usable(v);
 }
 
 /* cdrom: search ISO images instead of disks. Returns NULL if there is none. */
@@ -154,7 +155,7 @@ static void on_domain_disk_lost(struct model_apply *a, Gantry__Domain *d, const 
 	Gantry__Task *task = model_domain_task(a->m, d);
 	const Gantry__Volume *v = model_volume(a->m, disk->pool, disk->volume);
 	const struct why *why =
-		v->replica && v->replica->state == SECONDARY(OLD)
+		v->replica && v->replica->state != SECONDARY(NEW)
 			? WHY(a, OLD_REPLICA_LEFT, disk->vdev, host, disk->pool, disk->volume, d->spec->name)
 			: WHY(a, DISK_LOST, disk->vdev, host, disk->pool, disk->volume, d->spec->name);
 
@@ -229,7 +230,7 @@ static void on_host_storage_lost(struct model_apply *a, const char *host)
 		Gantry__Task *task;
 
 		/* The domain may do with the old content. */
-		if (!is_volume_only_on_host(a->m, v, host) || (v->replica && v->replica->state == SECONDARY(OLD)))
+		if (!is_volume_only_on_host(a->m, v, host) || (v->replica && v->replica->state != SECONDARY(NEW)))
 			continue;
 		/* The end of a move leaves the deletion of the new volume as a further task. */
 		while ((task = model_task(a->m, v->task_id)) && task->state == TASK(RUNNING))
@@ -273,7 +274,8 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 		return model__refuse(a, STATUS(CONSTRAINT), "host '%s' is the last one of the cluster", c->name);
 	rc = check_host_has_no_domain_or_task(a, h);
 	if (!rc)
-		rc = model__replicas_check_host_removal(a, h->name);
+		rc = model__replicas_check_host_removal(a, h->name)
+			     ?: model__check_host_has_no_last_replica(a, h->name, c->lost);
 	if (!rc)
 		rc = check_host_has_no_unique_data(a, h, c->lost);
 	if (rc)

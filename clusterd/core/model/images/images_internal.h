@@ -67,7 +67,7 @@ void model__delete_nvram_in_pool(struct model_apply *a, const Gantry__Domain *d,
 bool model__is_nvram_being_deleted(const struct model_apply *a, const Gantry__Domain *d, const char *pool);
 void model__cancel_nvram_deletion(struct model_apply *a, const char *uuid);
 /* Deletes the copy of the store that belongs to the snapshot. */
-void model__delete_snapshot_nvram(struct model_apply *a, const Gantry__Snapshot *s);
+void model__delete_snapshot_nvram(struct model_apply *a, const Gantry__Snapshot *s, const char *pool);
 /* Gives a new domain the TPM key of an earlier one with its uuid, if the store or a saved image of that still exists.
  */
 void model__tpm_key_reuse(const struct model *m, Gantry__DomainSpec *spec);
@@ -85,6 +85,8 @@ int model__lookup_domain_unless_busy(struct model_apply *a, const char *key, Gan
 int model__disk_task_check(struct model_apply *a, const Gantry__Domain *d);
 /* Creates the task. It runs on the domain's host, or on one that the leader chooses for it. */
 Gantry__Task *model__disk_task_begin(struct model_apply *a, Gantry__Domain *d, Gantry__TaskKind kind);
+/* Ends such a task early. A domain that was stopped is released; the host sees both in its goals. */
+void model__disk_task_abort(struct model_apply *a, Gantry__Task *task, Gantry__TaskState state, const struct why *why);
 /* Releases a stopped domain from its host, which only had it for work on its disks. */
 void model__stop_domain_after_disk_task(struct model_apply *a, Gantry__Domain *d);
 /* Returns what the domain's host should do to its disks now; *ret_tag: the snapshot's tag, borrowed. */

@@ -57,10 +57,9 @@ void model__delete_nvram_in_pool(struct model_apply *a, const Gantry__Domain *d,
 		queue_nvram_file_deletion(a, d, pool, name, host);
 }
 
-void model__delete_snapshot_nvram(struct model_apply *a, const Gantry__Snapshot *s)
+void model__delete_snapshot_nvram(struct model_apply *a, const Gantry__Snapshot *s, const char *pool)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, s->domain_uuid);
-	const char *pool = firmware_nvram_pool_name(s->spec);
 	_cleanup_free_ char *name = firmware_nvram_snapshot_name(s->domain_uuid, s->tag);
 
 	if (d && *pool)
@@ -125,12 +124,16 @@ int model__tpm_check(struct model_apply *a, const Gantry__DomainSpec *spec, cons
 			"domain '%s': the state of its TPM is kept beside its first volume, and no disk is "
 			"a volume of a pool: use one (POOL/VOLUME), or set tpm = 0",
 			spec->name);
-	if (pool_is_replicated(model_pool(a->m, pool)))
-		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s': pool '%s' would have the state of its TPM on only one host: list a "
-				     "volume of a shared pool as its first disk, or set tpm = 0",
-				     spec->name, pool);
-	if (*was && self->spec->tpm && !model_str_empty(self->last_host) && !model_str_equal(pool, was))
+	if (!*was || !self->spec->tpm || model_str_empty(self->last_host) || self->nvram == NVRAM(RESET))
+		return 0;
+	if (pool_is_replicated(model_pool(a->m, was)) &&
+	    !model_str_equal(firmware_find_disk_in_nvram_pool(spec)->volume,
+			     firmware_find_disk_in_nvram_pool(self->spec)->volume))
+		return model__refuse(
+			a, STATUS(CONSTRAINT),
+			"domain '%s' would lose its TPM, whose state is in volume '%s/%s': keep that as its first disk",
+			spec->name, was, firmware_find_disk_in_nvram_pool(self->spec)->volume);
+	if (!model_str_equal(pool, was))
 		return model__refuse(
 			a, STATUS(CONSTRAINT),
 			"domain '%s' would lose its TPM, whose state is in pool '%s': keep a volume of that "

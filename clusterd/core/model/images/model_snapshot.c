@@ -25,6 +25,8 @@
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/domains/placement.h"
+#include "clusterd/core/model/volumes/async_replicas.h"
+#include "lib/base/cleanup.h"
 
 #define SNAP(x) GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_##x
 
@@ -42,7 +44,7 @@ static void snapshot_unregister(struct model_apply *a, const Gantry__Snapshot *s
 	size_t i = 0;
 
 	model__delete_saved_image_by_name(a, s->image);
-	model__delete_snapshot_nvram(a, s);
+	model__delete_snapshot_nvram(a, s, firmware_nvram_pool_name(s->spec));
 	while (a->s->snapshots[i] != s)
 		i++;
 	PB_REMOVE(a->s, snapshots, i);
@@ -163,7 +165,7 @@ int model__lookup_domain_unless_busy(struct model_apply *a, const char *key, Gan
 		return model__refuse(a, STATUS(RETRY), "domain '%s' is %s: try again when it runs, or is stopped",
 				     d->spec->name, model__domain_state_string(d->state));
 	*ret = d;
-	return model__refuse_if_template(a, d);
+	return 0;
 }
 
 static int lookup_snapshot_unless_busy(struct model_apply *a, const char *domain, const char *name,
@@ -239,7 +241,28 @@ Gantry__Task *model__disk_task_begin(struct model_apply *a, Gantry__Domain *d, G
 	return task;
 }
 
+void model__disk_task_abort(struct model_apply *a, Gantry__Task *task, Gantry__TaskState state, const struct why *why)
+{
+	Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
+	bool on_disks = task->on_disks;
+
+	model__task_end(a, task, state, why);
+	if (on_disks && *d->host) {
+		model__stop_domain_after_disk_task(a, d);
+	} else if (on_disks) {
+		d->goal = GOAL(STOPPED);
+		model__set_domain_state(a, d, DOM(STOPPED), "", d->generation, NULL);
+	}
+}
+
 /* ---- create ------------------------------------------------------------------------------ */
+
+/* Returns the volume of disk i if snapshots include it, otherwise NULL. */
+static Gantry__Volume *snapshotted_volume(const struct model *m, const Gantry__DomainSpec *spec, size_t i)
+{
+	return derived_is_disk_writable(spec->disks[i]) ? model_volume(m, spec->disks[i]->pool, spec->disks[i]->volume)
+							: NULL;
+}
 
 static int check_snapshot_create(struct model_apply *a, const Gantry__CmdSnapshotCreate *c, const Gantry__Domain *d,
 				 const Gantry__Snapshot *old)
@@ -267,6 +290,8 @@ static int check_snapshot_create(struct model_apply *a, const Gantry__CmdSnapsho
 		rc = model__refuse_passthrough_save(a, d);
 	if (!rc)
 		rc = check_disks_support_snapshots(a, d->spec, c->memory);
+	for (size_t i = 0; !rc && i < d->spec->n_disks; i++)
+		rc = model__replica_check_growth(a, snapshotted_volume(a->m, d->spec, i), 0, !old);
 	return rc ? rc : model__disk_task_check(a, d);
 }
 
@@ -291,6 +316,8 @@ static Gantry__Snapshot *snapshot_new(struct model_apply *a, const Gantry__Domai
 	pb_set_string(&s->image, NULL);
 	KEEP_WHY(s, NULL);
 	s->state = SNAP(CREATING);
+	free(TAKE_PTR(s->size_bytes));
+	s->n_size_bytes = 0;
 	s->created_ms = a->cmd->time_ms;
 	s->spec = pb_clone(d->spec);
 	device_clear_domain_assignments(s->spec);
@@ -303,7 +330,7 @@ int model__snapshot_create(struct model_apply *a, const Gantry__CmdSnapshotCreat
 	Gantry__Snapshot *old, *s;
 	Gantry__Domain *d = NULL;
 	Gantry__Task *task;
-	int rc = model__lookup_domain_unless_busy(a, c->domain, &d);
+	int rc = model__lookup_domain_unless_busy(a, c->domain, &d) ?: model__refuse_if_template(a, d);
 
 	if (rc)
 		return rc;
@@ -317,6 +344,8 @@ int model__snapshot_create(struct model_apply *a, const Gantry__CmdSnapshotCreat
 	task = model__disk_task_begin(a, d, KIND(SNAPSHOT_CREATE));
 	pb_set_string(&task->snapshot, s->name);
 	s->task_id = task->id;
+	for (size_t i = 0; i < d->spec->n_disks; i++)
+		model__replica_begin_growth(a, snapshotted_volume(a->m, d->spec, i), 0, !old, task->id);
 	if (image) {
 		pb_set_string(&image->tag, s->tag);
 		pb_set_string(&s->image, image->place);
@@ -484,11 +513,35 @@ void model__on_snapshot_revert_host_chosen(struct model_apply *a, Gantry__Task *
 	model__on_restore_host_chosen(a, task, d);
 }
 
+/* After a revert the volumes have their former sizes; after a deletion replicas have space for another snapshot. */
+static void update_volumes_of_snapshot(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task)
+{
+	const Gantry__Snapshot *s = find_snapshot_by_name(a->m, d, task->snapshot);
+
+	for (size_t i = 0; i < s->spec->n_disks; i++) {
+		Gantry__Volume *v = snapshotted_volume(a->m, s->spec, i);
+
+		if (!v || !spec_has_writable_volume(d->spec, s->spec->disks[i]))
+			continue;
+		if (task->kind == KIND(SNAPSHOT_REVERT) && i < s->n_size_bytes && s->size_bytes[i])
+			v->size_bytes = s->size_bytes[i];
+		if (task->kind == KIND(SNAPSHOT_REVERT))
+			model__async_replica_volume_changed(a, v, true);
+		if (task->kind == KIND(SNAPSHOT_DELETE) && v->replica_set && v->replica_set->snapshots)
+			v->replica_set->snapshots--;
+		if (v->replica_set)
+			model__mark_host_dirty(a);
+	}
+}
+
 static void on_snapshot_disks_done(struct model_apply *a, Gantry__Domain *d, const Gantry__Task *task)
 {
 	const char *name = d->spec->name;
 
+	update_volumes_of_snapshot(a, d, task);
 	if (task->kind == KIND(SNAPSHOT_REVERT)) {
+		if (d->nvram == NVRAM(RESET))
+			d->nvram = NVRAM(UNUSED);
 		pb_set_string(&d->half_reverted, NULL);
 		model__log_event(a, INFO, "domain", name, "snapshot-reverted",
 				 "the disks of %s are as they were in snapshot %s", name, task->snapshot);

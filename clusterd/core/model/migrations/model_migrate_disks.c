@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "clusterd/core/model/images/images_internal.h"
 #include "lib/cluster/firmware_store.h"
 #include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
@@ -50,12 +51,12 @@ static int check_migration_target_pool(struct model_apply *a, const Gantry__Doma
 				     "domain '%s' is %s, and takes its disks to another host only while it runs: "
 				     "'clusterctl start %s' first",
 				     name, model__domain_state_string(d->state), name);
-	if (firmware_has_nvram_store(d->spec) && *firmware_nvram_pool_name(d->spec))
+	/* QEMU writes the variables that it has received when the guest continues. */
+	if (*firmware_nvram_pool_name(d->spec) && d->goal == GOAL(PAUSED))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s' has UEFI variables beside its first disk, which cannot go from one "
-				     "host's own disks to another's: 'clusterctl vol move' its disks to a pool that "
-				     "both reach first",
-				     name);
+				     "domain '%s' is paused, and takes its UEFI variables to another host's disks only "
+				     "while it runs: 'clusterctl unpause %s' first",
+				     name, name);
 	return 0;
 }
 
@@ -183,6 +184,7 @@ void model__disk_migration_begin(struct model_apply *a, const Gantry__Domain *d,
 				 Gantry__DomainSpec *arrives)
 {
 	task->arrives_as = arrives;
+	pb_set_string(&task->nvram_pool, firmware_nvram_pool_name(d->spec));
 	KEEP_WHY(task, WHY(a, VOLUMES_BEING_MADE, task->destination));
 	for (size_t i = 0; i < arrives->n_disks; i++) {
 		Gantry__Volume *v, *old;
@@ -249,6 +251,11 @@ void model__disk_migration_ended(struct model_apply *a, Gantry__Task *task)
 
 	if (!task->arrives_as)
 		return;
+	/* The source's firmware store stays if the guest has not continued, and so may not have written the new one. */
+	if (d && last && *task->nvram_pool && (!task->committed || task->state == TASK(DONE)))
+		model__delete_nvram_in_pool(
+			a, d, task->committed ? task->nvram_pool : firmware_nvram_pool_name(task->arrives_as),
+			last->name);
 	gantry__domain_spec__free_unpacked(task->arrives_as, NULL);
 	task->arrives_as = NULL;
 	for (size_t i = 0; i < a->s->n_volumes; i++) {

@@ -32,3 +32,9 @@ int model__async_replica_volume_report(struct model_apply *a, Gantry__Domain *d,
 /* Returns the command that the report of the domain's host asks for, or NULL. The caller owns it. */
 Gantry__CmdReplicationReport *model__async_replica_report_cmd(const struct model *m, const Gantry__Domain *d,
 							      const Gantry__DomainReport *reported);
+/* Returns whether one of AgentReport.replications would change the model. */
+bool model__replication_report_is_due(const struct model *m, const char *host, const Gantry__CmdReplicationReport *c);
+/* The volume was resized, or reverted to a snapshot. */
+void model__async_replica_volume_changed(struct model_apply *a, const Gantry__Volume *v, bool reverted);
+/* The volume is to be deleted or forgotten. Fails like model__async_replica_check_delete(). */
+int model__check_volume_has_no_async_replica(struct model_apply *a, const Gantry__Volume *v);

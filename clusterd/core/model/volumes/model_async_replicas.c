@@ -2,9 +2,10 @@
  * sends a round now and then, and reports its moment. The other host always has one complete moment, at least as new as
  * AsyncReplica.time_ms.
  *
- * The volumes stay on their host until a domain is placed on the host of the replica, or an administrator says so. Both
- * need the confirmation that the first host is dead. Then the two hosts change sides (promote_replica), and what the
- * dead one has is a replica without a moment, from which nothing starts. */
+ * The volumes stay on their host until a domain is placed on the host of the replica, or an administrator says so. The
+ * former needs the confirmation that the first host is dead, and the other host's measurement of the loss. Then the two
+ * hosts change sides (promote_replica), and what the dead one has is a replica without a moment, from which nothing
+ * starts. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -17,6 +18,7 @@
 #include "lib/cluster/derived.h"
 #include "lib/cluster/firmware_store.h"
 #include "lib/cluster/async_replica.h"
+#include "lib/cluster/condition.h"
 #include "lib/cluster/pool_kind.h"
 #include "lib/cluster/units.h"
 
@@ -33,7 +35,7 @@ static Gantry__Volume *replicable_volume_of_disk(const struct model *m, const Ga
 	if (!v)
 		err_set(why, EINVAL, "its disk %s is no volume of a pool: 'clusterctl vol import' makes one of it",
 			disk->vdev);
-	else if (p->shared || pool_is_replicated(p))
+	else if (!pool_supports(p, POOL_ASYNC_REPLICAS))
 		err_set(why, EINVAL,
 			"its disk %s is in pool '%s', which %s: an asynchronous replica needs all disks in local "
 			"pools, or they would be of different moments",
@@ -74,8 +76,7 @@ static const char *find_host_of_domain_disks(const struct model *m, const Gantry
 
 static bool is_replica_of_volume(const Gantry__ReplicatedVolume *c, const Gantry__Volume *v)
 {
-	return model_str_equal(c->pool, v->pool) && model_str_equal(c->name, v->name) && c->format == v->format &&
-	       c->size_bytes == v->size_bytes;
+	return model_str_equal(c->pool, v->pool) && model_str_equal(c->name, v->name) && c->format == v->format;
 }
 
 /* Returns whether the replica has exactly the volumes that the domain writes, from the host that has them now. */
@@ -123,13 +124,51 @@ static void drop_replica_volumes(struct model_apply *a, Gantry__AsyncReplica *re
 		drop_replica_volume(a, replica, replica->n_volumes - 1);
 }
 
+static void begin_replica_epoch(struct model_apply *a, Gantry__AsyncReplica *replica)
+{
+	replica->epoch = a->index;
+	replica->loss_ms = 0;
+	replica->lossless = false;
+	model__mark_host_dirty(a);
+}
+
+static void set_replica_missing(struct model_apply *a, Gantry__Domain *d, const char *message)
+{
+	model__condition_set(a, d->spec->name, &d->conditions, &d->n_conditions, CONDITION(ASYNC_REPLICA_MISSING),
+			     message);
+}
+
+static bool is_replica_missing(const Gantry__Domain *d)
+{
+	return condition_find(d->conditions, d->n_conditions, CONDITION(ASYNC_REPLICA_MISSING));
+}
+
+static size_t count_empty_volumes(const Gantry__AsyncReplica *replica)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < replica->n_volumes; i++)
+		n += replica->volumes[i]->empty;
+	return n;
+}
+
 /* What the host has is no moment of the domain any more. */
 static void reset_async_replica(struct model_apply *a, Gantry__AsyncReplica *replica)
 {
 	replica->id = a->s->next_task_id++;
 	replica->time_ms = replica->sent_bytes = replica->read_bytes = 0;
+	replica->final_incarnation = 0;
 	pb_set_string(&replica->reason, NULL);
-	model__mark_host_dirty(a);
+	begin_replica_epoch(a, replica);
+}
+
+/* The volumes that stay keep their last round until the next one is complete. */
+static void on_replica_volumes_changed(struct model_apply *a, Gantry__AsyncReplica *replica)
+{
+	if (count_empty_volumes(replica) == replica->n_volumes)
+		reset_async_replica(a, replica);
+	else
+		begin_replica_epoch(a, replica);
 }
 
 /* Takes the entry of the volume out of the list, or makes a new one. */
@@ -149,6 +188,7 @@ static Gantry__ReplicatedVolume *take_or_create_replica_volume(struct model_appl
 	pb_set_string(&c->pool, v->pool);
 	pb_set_string(&c->name, v->name);
 	c->format = v->format;
+	c->empty = true;
 	c->size_bytes = v->size_bytes;
 	c->task_id = a->s->next_task_id++;
 	return c;
@@ -174,7 +214,7 @@ static void update_replica_volume_list(struct model_apply *a, Gantry__Domain *d,
 	free(replica->volumes);
 	replica->volumes = next.volumes;
 	replica->n_volumes = next.n_volumes;
-	reset_async_replica(a, replica);
+	on_replica_volumes_changed(a, replica);
 }
 
 void model__async_replica_delete(struct model_apply *a, Gantry__Domain *d)
@@ -182,6 +222,7 @@ void model__async_replica_delete(struct model_apply *a, Gantry__Domain *d)
 	if (!d->replica)
 		return;
 	drop_replica_volumes(a, d->replica);
+	set_replica_missing(a, d, "");
 	gantry__async_replica__free_unpacked(TAKE_PTR(d->replica), NULL);
 	model__mark_host_dirty(a);
 }
@@ -215,8 +256,38 @@ void model__async_replica_volume_gone(struct model_apply *a, const Gantry__Volum
 		if (k < 0)
 			continue;
 		drop_replica_volume(a, d->replica, (size_t)k);
-		reset_async_replica(a, d->replica);
+		on_replica_volumes_changed(a, d->replica);
 	}
+}
+
+void model__async_replica_volume_changed(struct model_apply *a, const Gantry__Volume *v, bool reverted)
+{
+	MODEL_EACH (i, a->m, MODEL_SET_REPLICATED) {
+		Gantry__AsyncReplica *replica = a->s->domains[i]->replica;
+		int k = replica_volume_index(replica, v);
+
+		if (k < 0)
+			continue;
+		if (replica->volumes[k]->size_bytes < v->size_bytes)
+			replica->volumes[k]->size_bytes = v->size_bytes;
+		replica->epoch = a->index;
+		model__mark_host_dirty(a);
+		if (!reverted)
+			continue;
+		begin_replica_epoch(a, replica);
+		replica->final_incarnation = model_host(a->m, replica->from)->incarnation;
+	}
+}
+
+int model__check_volume_has_no_async_replica(struct model_apply *a, const Gantry__Volume *v)
+{
+	int rc = 0;
+
+	MODEL_EACH (i, a->m, MODEL_SET_REPLICATED)
+		if (!rc && replica_volume_index(a->s->domains[i]->replica, v) >= 0)
+			rc = model__async_replica_check_delete(a, a->s->domains[i],
+							       "'clusterctl replication delete --yes' deletes it");
+	return rc;
 }
 
 /* ---- failover ------------------------------------------------------------------------ */
@@ -228,28 +299,56 @@ static bool is_host_in_state(const struct model *m, const char *host, Gantry__Ho
 	return h && h->state == state;
 }
 
+/* Returns the domain's volume that a promotion would replace by this one, or NULL. */
+static Gantry__Volume *promotable_volume(const struct model *m, const Gantry__Domain *d,
+					 const Gantry__ReplicatedVolume *c)
+{
+	Gantry__Volume *v = model_volume(m, c->pool, c->name);
+
+	return v && !c->empty && derived_disk_of_volume(d->spec, v) ? v : NULL;
+}
+
+static bool replica_has_all_disks(const struct model *m, const Gantry__Domain *d)
+{
+	return async_replica_matches_disks(m, d) && !count_empty_volumes(d->replica);
+}
+
 /* Returns why not even an administrator can make the replica the domain's disks, or NULL. */
 static const char *replica_unusable_reason(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
+	bool any = false;
 
 	if (!d->replica->time_ms)
 		return "is not complete";
-	if (!async_replica_matches_disks(m, d))
-		return "has other disks than the domain has now";
-	if (*d->host || !is_host_in_state(m, d->replica->from, HOST(DEAD)))
-		return "is used only when the host of the disks is confirmed dead";
+	if (is_replica_missing(d))
+		return "is lost (see 'clusterctl cluster verify')";
+	if (*d->host)
+		return "is used only when the domain is stopped, or its host is confirmed dead";
 	if (model_saved_image_of_domain(m, d))
 		return "does not match the saved memory ('clusterctl image delete' discards that)";
-	if (task && (task->on_disks || task->kind == KIND(RESTORE)))
+	if (task && (task->on_disks || task->kind == KIND(RESTORE) || task->restores))
 		return "is not used while a task waits for the disks ('clusterctl task cancel' ends it)";
 	for (size_t i = 0; i < d->replica->n_volumes; i++) {
-		const Gantry__Volume *v = model_volume(m, d->replica->volumes[i]->pool, d->replica->volumes[i]->name);
+		const Gantry__Volume *v = promotable_volume(m, d, d->replica->volumes[i]);
 
-		if (v->state != VOL(READY) || v->move_task)
+		if (v && (v->state != VOL(READY) || v->move_task))
 			return "is not used while a task waits for the disks ('clusterctl task list')";
+		any |= v != NULL;
 	}
-	return NULL;
+	return any ? NULL : "has other disks than the domain has now";
+}
+
+/* Returns why the cluster does not promote the replica by itself, whatever the RPO allows; or NULL. */
+static const char *failover_blocker(const struct model *m, const Gantry__Domain *d)
+{
+	if (replica_unusable_reason(m, d))
+		return replica_unusable_reason(m, d);
+	if (!is_host_in_state(m, d->replica->from, HOST(DEAD)))
+		return "is used when that host is confirmed dead, or by 'clusterctl replication promote'";
+	if (!replica_has_all_disks(m, d))
+		return "lacks some of them; 'clusterctl replication promote' uses the others";
+	return d->replica->checked_epoch == d->replica->epoch ? NULL : "is being checked";
 }
 
 static const Gantry__Domain *domain_replicated_to_host(const struct model *m, const Gantry__DomainSpec *spec,
@@ -265,7 +364,7 @@ bool model__may_fail_over_to_replica(const struct model *m, const Gantry__Domain
 {
 	const Gantry__Domain *d = domain_replicated_to_host(m, spec, host);
 
-	return d && d->goal != GOAL(STOPPED) && !replica_unusable_reason(m, d) && async_replica_can_fail_over(d, 0);
+	return d && d->goal != GOAL(STOPPED) && !failover_blocker(m, d) && async_replica_can_fail_over(d, 0);
 }
 
 bool model__replica_failover_blocker(const struct model *m, const Gantry__DomainSpec *spec, const char *host, char *buf,
@@ -276,18 +375,17 @@ bool model__replica_failover_blocker(const struct model *m, const Gantry__Domain
 
 	if (!d || model__may_fail_over_to_replica(m, spec, host))
 		return false;
-	if (replica_unusable_reason(m, d)) {
+	if (failover_blocker(m, d)) {
 		snprintf(buf, size, "the disks are on %s, and its replica of them %s", d->replica->from,
-			 replica_unusable_reason(m, d));
+			 failover_blocker(m, d));
 		return true;
 	}
-	lacks = units_format_ms(async_replica_lag_ms(d, 0));
+	lacks = async_replica_loss_text(d, 0);
 	limit = units_format_seconds(d->replica->rpo_s);
 	rule = async_replica_can_fail_over(d, 0) ? str_dup("")
 	       : d->replica->rpo_s		 ? str_printf(", more than --rpo %s", limit)
 						 : str_dup(", and no --rpo allows a loss");
-	snprintf(buf, size,
-		 "its replica of the disks lacks the last %s%s: wait for %s, or 'clusterctl replication promote %s'",
+	snprintf(buf, size, "its replica of the disks lacks %s%s: wait for %s, or 'clusterctl replication promote %s'",
 		 lacks, rule, d->replica->from, spec->name);
 	return true;
 }
@@ -307,28 +405,54 @@ static void mark_snapshots_lost(struct model_apply *a, const Gantry__Domain *d)
 	}
 }
 
+/* finishes: the new disks may lack a round that is still in the journal. */
+static void exchange_replica_hosts(struct model_apply *a, Gantry__Domain *d, bool finishes)
+{
+	Gantry__AsyncReplica *replica = d->replica;
+	char *former = replica->from;
+
+	for (size_t i = replica->n_volumes; i-- > 0;) {
+		Gantry__Volume *v = promotable_volume(a->m, d, replica->volumes[i]);
+
+		if (!v) {
+			drop_replica_volume(a, replica, i);
+			continue;
+		}
+		pb_set_string(&v->host, replica->host);
+		v->size_bytes = replica->volumes[i]->size_bytes;
+	}
+	clear_promoted_replica(a, d);
+	d->promoted_replica = finishes ? pb_clone(replica) : NULL;
+	replica->from = replica->host;
+	replica->host = former;
+	reset_async_replica(a, replica);
+}
+
 static void promote_replica(struct model_apply *a, Gantry__Domain *d, const char *allowed)
 {
 	Gantry__AsyncReplica *replica = d->replica;
-	_cleanup_free_ char *lost = units_format_ms(async_replica_lag_ms(d, 0));
+	_cleanup_free_ char *lost = async_replica_loss_text(d, 0);
 	unsigned second = (unsigned)(replica->time_ms / 1000 % 86400);
-	char *dead = replica->from;
 
-	model__log_event(
-		a, WARNING, "domain", d->spec->name, "replica-promoted",
-		"%s continues from its replica on %s, of %02u:%02u:%02u UTC: what it wrote in the last %s on %s "
-		"is lost, as %s",
-		d->spec->name, replica->host, second / 3600, second / 60 % 60, second % 60, lost, dead, allowed);
+	model__log_event(a, WARNING, "domain", d->spec->name, "replica-promoted",
+			 "%s continues from its replica on %s, of %02u:%02u:%02u UTC, and loses %s on %s, as %s",
+			 d->spec->name, replica->host, second / 3600, second / 60 % 60, second % 60, lost,
+			 replica->from, allowed);
 	mark_snapshots_lost(a, d);
 	pb_set_string(&d->half_reverted, NULL);
-	for (size_t i = 0; i < replica->n_volumes; i++)
-		pb_set_string(&model_volume(a->m, replica->volumes[i]->pool, replica->volumes[i]->name)->host,
-			      replica->host);
-	clear_promoted_replica(a, d);
-	d->promoted_replica = pb_clone(replica);
-	replica->from = replica->host;
-	replica->host = dead;
-	reset_async_replica(a, replica);
+	exchange_replica_hosts(a, d, true);
+}
+
+/* A guest that was destroyed or has crashed may have had a failing disk, which must not overwrite the replica. */
+static void on_replicated_domain_ended(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to)
+{
+	const Gantry__Host *h = model_host(a->m, d->host);
+	bool clean = to == DOM(STOPPED) && h->state == HOST(ONLINE) && !model_str_equal(d->stop_how, "destroy") &&
+		     !d->promoted_replica;
+
+	if (!MUTANT(loss_of_earlier_end))
+		begin_replica_epoch(a, d->replica);
+	d->replica->final_incarnation = clean ? h->incarnation : 0;
 }
 
 void model__replica_on_domain_transition(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to,
@@ -339,7 +463,7 @@ void model__replica_on_domain_transition(struct model_apply *a, Gantry__Domain *
 	if (!d->replica || model_str_equal(host, d->host))
 		return;
 	if (!*host && !d->disks_only)
-		d->replica->ended_ms = a->cmd->time_ms;
+		on_replicated_domain_ended(a, d, to);
 	if (model__may_fail_over_to_replica(a->m, d->spec, host))
 		promote_replica(a, d, "--rpo allows");
 	model__mark_host_dirty(a);
@@ -359,12 +483,18 @@ static int find_replication_domain(struct model_apply *a, const char *name, bool
 	return 0;
 }
 
+/* A host that is online may have lost its disk. Only a guest that runs shows that its volumes work. */
+static bool are_original_disks_in_use(const struct model *m, const Gantry__Domain *d)
+{
+	return d->state == DOM(RUNNING) && !d->still && is_host_in_state(m, d->host, HOST(ONLINE));
+}
+
 int model__async_replica_check_delete(struct model_apply *a, const Gantry__Domain *d, const char *remedy)
 {
-	if (!d->replica || !d->replica->time_ms || is_host_in_state(a->m, d->replica->from, HOST(ONLINE)))
+	if (!d->replica || !d->replica->time_ms || are_original_disks_in_use(a->m, d))
 		return 0;
 	return model__refuse(a, STATUS(NEEDS_FORCE),
-			     "domain '%s': %s is not online, so the replica on %s may be all that is left of its "
+			     "domain '%s' does not run on %s, so the replica on %s may be all that is left of its "
 			     "disks: 'clusterctl replication promote %s' keeps it, %s",
 			     d->spec->name, d->replica->from, d->replica->host, d->spec->name, remedy);
 }
@@ -399,7 +529,8 @@ static int check_replication_period_and_rpo(struct model_apply *a, const Gantry_
 	return 0;
 }
 
-static int check_replication_host(struct model_apply *a, const Gantry__Domain *d, const char *host, const char *home)
+static int check_replication_host(struct model_apply *a, const Gantry__Domain *d, const char *host, const char *home,
+				  bool force)
 {
 	const Gantry__Host *h = model_host(a->m, host);
 
@@ -421,7 +552,7 @@ static int check_replication_host(struct model_apply *a, const Gantry__Domain *d
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s': a cluster has at most %d asynchronous replicas", d->spec->name,
 				     PORT_ASYNC_REPLICA_N);
-	return model__async_replica_check_delete(a, d, "and another host would get an empty one");
+	return force ? 0 : model__async_replica_check_delete(a, d, "--yes deletes it");
 }
 
 /* A volume that could not be created gets another try. */
@@ -451,7 +582,7 @@ int model__replication_set(struct model_apply *a, const Gantry__CmdReplicationSe
 			a, STATUS(CONSTRAINT),
 			"domain '%s' cannot be replicated with I/O threads: restart it with gantry_io_threads=0",
 			d->spec->name);
-	rc = check_replication_period_and_rpo(a, d, c) ?: check_replication_host(a, d, c->host, home);
+	rc = check_replication_period_and_rpo(a, d, c) ?: check_replication_host(a, d, c->host, home, c->force);
 	if (rc)
 		return rc;
 	if (!d->replica || !model_str_equal(d->replica->host, c->host)) {
@@ -478,12 +609,32 @@ int model__replication_delete(struct model_apply *a, const Gantry__CmdReplicatio
 	int rc = find_replication_domain(a, c->domain, true, &d);
 
 	if (!rc && !c->force)
-		rc = model__async_replica_check_delete(a, d, "'replication delete --force' deletes it");
+		rc = model__async_replica_check_delete(a, d, "--yes deletes it");
 	if (rc)
 		return rc;
 	model__log_event(a, INFO, "domain", d->spec->name, "replication-ended",
 			 "%s is no longer replicated; %s deletes its replica", d->spec->name, d->replica->host);
 	model__async_replica_delete(a, d);
+	return 0;
+}
+
+/* Until the domain has run, the former disks are unchanged. */
+static int undo_promotion(struct model_apply *a, Gantry__Domain *d, bool force)
+{
+	if (!d->promoted_replica || !model_str_equal(d->promoted_replica->from, d->replica->host) || *d->host ||
+	    model_domain_task(a->m, d) || !replica_has_all_disks(a->m, d))
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "domain '%s': a promotion can be undone only while the domain is stopped, and has "
+				     "not run or got other disks since",
+				     d->spec->name);
+	if (!force)
+		return model__refuse(a, STATUS(NEEDS_FORCE),
+				     "domain '%s' has not run from its promoted replica on %s yet: --yes gives that "
+				     "up, and returns to the disks on %s",
+				     d->spec->name, d->replica->from, d->replica->host);
+	model__log_event(a, WARNING, "domain", d->spec->name, "replica-promoted", "%s has its former disks on %s again",
+			 d->spec->name, d->replica->host);
+	exchange_replica_hosts(a, d, false);
 	return 0;
 }
 
@@ -494,6 +645,8 @@ int model__replication_promote(struct model_apply *a, const Gantry__CmdReplicati
 
 	if (rc)
 		return rc;
+	if (c->undo)
+		return undo_promotion(a, d, c->force);
 	if (replica_unusable_reason(a->m, d))
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' has its disks on %s, and the replica on %s %s",
 				     d->spec->name, d->replica->from, d->replica->host,
@@ -502,11 +655,19 @@ int model__replication_promote(struct model_apply *a, const Gantry__CmdReplicati
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s': its replica is on %s, which is not online: start it", d->spec->name,
 				     d->replica->host);
+	_cleanup_free_ char *loss = async_replica_loss_text(d, 0);
+	if (!c->force)
+		return model__refuse(a, STATUS(NEEDS_FORCE),
+				     "domain '%s' would lose %s%s, and its disks on %s would be overwritten, with any "
+				     "snapshots: --yes confirms that",
+				     d->spec->name, loss,
+				     replica_has_all_disks(a->m, d) ? "" : " and the disks that the replica lacks",
+				     d->replica->from);
 	promote_replica(a, d, "an administrator has accepted");
 	return 0;
 }
 
-/* ---- reports of the domain's host --------------------------------------------------------- */
+/* ---- reports of the two hosts ----------------------------------------------------------- */
 
 static void on_replicated_disks_changed(struct model_apply *a, Gantry__Domain *d)
 {
@@ -520,10 +681,9 @@ static void on_replicated_disks_changed(struct model_apply *a, Gantry__Domain *d
 		return;
 	}
 	update_replica_volume_list(a, d, home);
-	model__log_event(
-		a, WARNING, "domain", d->spec->name, "replica-renewed",
-		"the disks of %s have changed: it has no complete replica until the next round to %s has ended",
-		d->spec->name, d->replica->host);
+	model__log_event(a, WARNING, "domain", d->spec->name, "replica-renewed",
+			 "the disks of %s have changed: it does not fail over until the next round to %s has ended",
+			 d->spec->name, d->replica->host);
 }
 
 static void on_replication_failed(struct model_apply *a, Gantry__Domain *d, const char *reason)
@@ -534,29 +694,72 @@ static void on_replication_failed(struct model_apply *a, Gantry__Domain *d, cons
 	pb_set_string(&d->replica->reason, reason);
 }
 
+static bool is_final_round_due(const struct model *m, const Gantry__Domain *d)
+{
+	const Gantry__AsyncReplica *replica = d->replica;
+
+	return !*d->host && replica->final_incarnation && replica->checked_epoch == replica->epoch &&
+	       !d->promoted_replica && replica->final_incarnation == model_host(m, replica->from)->incarnation &&
+	       !*d->half_reverted && !is_replica_missing(d) && async_replica_matches_disks(m, d);
+}
+
+static void on_round_complete(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdReplicationReport *c)
+{
+	Gantry__AsyncReplica *replica = d->replica;
+
+	if (!replica->time_ms || *replica->reason)
+		model__log_event(a, INFO, "domain", d->spec->name, "replica-complete", "%s has a %s replica on %s%s",
+				 d->spec->name, replica->time_ms ? "new" : "complete", replica->host,
+				 replica->time_ms ? " again" : "");
+	replica->time_ms = c->time_ms;
+	replica->sent_bytes = c->sent_bytes;
+	replica->read_bytes = c->read_bytes;
+	replica->lossless = !*d->host;
+	pb_set_string(&replica->reason, NULL);
+	for (size_t i = 0; i < replica->n_volumes; i++)
+		replica->volumes[i]->empty = false;
+}
+
+static bool can_rebuild_replica(const struct model *m, const Gantry__Domain *d)
+{
+	return are_original_disks_in_use(m, d) && async_replica_matches_disks(m, d);
+}
+
+/* What is left of a lost replica stays until the originals are known to work. */
+static void on_replica_checked(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdReplicationReport *c)
+{
+	_cleanup_free_ char *text = str_printf("its replica on %s is lost: %s", c->host, c->reason);
+
+	set_replica_missing(a, d, *c->reason ? text : "");
+	if (!*c->reason) {
+		d->replica->checked_epoch = c->epoch;
+		d->replica->loss_ms = d->replica->loss_ms ?: c->age_ms;
+	} else if (can_rebuild_replica(a->m, d)) {
+		drop_replica_volumes(a, d->replica);
+		update_replica_volume_list(a, d, d->host);
+	}
+}
+
 int model__replication_report(struct model_apply *a, const Gantry__CmdReplicationReport *c)
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
-	Gantry__AsyncReplica *replica = d ? d->replica : NULL;
+	Gantry__AsyncReplica *replica = d && d->replica && d->replica->epoch == c->epoch ? d->replica : NULL;
+	bool sends = replica && (is_final_round_due(a->m, d) ? model_str_equal(replica->from, c->host)
+							     : *c->host && model_str_equal(d->host, c->host));
 
-	if (!replica || replica->id != c->id || !*c->host || !model_str_equal(d->host, c->host))
-		return model__refuse(a, STATUS(RETRY), "domain '%s': %s does not send this replica (any more)", c->uuid,
-				     c->host);
-	if (!async_replica_matches_disks(a->m, d)) {
+	if (!sends && !(replica && model_str_equal(replica->host, c->host)))
+		return model__refuse(a, STATUS(RETRY), "domain '%s': %s has no part in this replica (any more)",
+				     c->uuid, c->host);
+	if (!sends)
+		on_replica_checked(a, d, c);
+	else if (!async_replica_matches_disks(a->m, d))
 		on_replicated_disks_changed(a, d);
-	} else if (*c->reason) {
+	else if (*c->reason)
 		on_replication_failed(a, d, c->reason);
-	} else if (c->time_ms) {
-		if (!replica->time_ms || *replica->reason)
-			model__log_event(a, INFO, "domain", d->spec->name, "replica-complete",
-					 "%s has a %s replica on %s%s", d->spec->name,
-					 replica->time_ms ? "new" : "complete", replica->host,
-					 replica->time_ms ? " again" : "");
-		replica->time_ms = c->time_ms;
-		replica->sent_bytes = c->sent_bytes;
-		replica->read_bytes = c->read_bytes;
-		pb_set_string(&replica->reason, NULL);
-	}
+	else if (c->time_ms)
+		on_round_complete(a, d, c);
+	if (sends && !*d->host)
+		replica->final_incarnation = 0;
 	return 0;
 }
 
@@ -569,7 +772,7 @@ int model__replicas_check_host_removal(struct model_apply *a, const char *host)
 	for (size_t i = 0; !rc && i < a->s->n_domains; i++)
 		if (a->s->domains[i]->replica && model_str_equal(a->s->domains[i]->replica->from, host))
 			rc = model__async_replica_check_delete(a, a->s->domains[i],
-							       "'replication delete --force' deletes it");
+							       "'replication delete --yes' deletes it");
 	/* The force of a host's removal does not help. */
 	return rc ? (int)(a->result->status = STATUS(CONSTRAINT)) : 0;
 }
@@ -636,12 +839,13 @@ static Gantry__ReplicationGoal *add_replication_goal(Gantry__AgentGoals *goals, 
 
 	g->role = role;
 	g->id = replica->id;
+	g->epoch = replica->epoch;
 	g->uuid = d->spec->uuid;
 	g->name = d->spec->name;
 	g->volumes = replica->volumes;
 	g->n_volumes = replica->n_volumes;
 	g->port = replica->port;
-	g->peer = role == ROLE(SEND) ? replica->host : replica->from;
+	g->peer = role == ROLE(SEND) || role == ROLE(SEND_FINAL) ? replica->host : replica->from;
 	PB_APPEND(goals, replications, g);
 	return g;
 }
@@ -659,9 +863,14 @@ static void add_async_replica_goals(const struct model *m, Gantry__AgentGoals *g
 		if (receives && c->task_id && !host_has_leftover_replica(m, c, host))
 			add_async_replica_volume_goal(goals, c, d->replica->host);
 	}
-	if (receives && made && d->replica->n_volumes)
+	if (receives && d->replica->n_volumes && (made || d->replica->time_ms))
 		add_replication_goal(goals, d, ROLE(RECEIVE))->complete = d->replica->time_ms != 0;
-	if (made && model_str_equal(d->replica->from, host) && other && other->state == HOST(ONLINE))
+	if (!made || !model_str_equal(d->replica->from, host) || !other || other->state != HOST(ONLINE))
+		return;
+	if (is_final_round_due(m, d))
+		add_replication_goal(goals, d, ROLE(SEND_FINAL))->firmware_pool =
+			(char *)firmware_nvram_pool_name(d->spec);
+	else if (d->replica->checked_epoch == d->replica->epoch)
 		add_replication_goal(goals, d, ROLE(SEND))->every_s = d->replica->every_s;
 }
 
@@ -706,6 +915,7 @@ int model__async_replica_volume_report(struct model_apply *a, Gantry__Domain *d,
 
 	v->task_id = 0;
 	v->made = c->ok;
+	d->replica->epoch = a->index;
 	if (c->ok)
 		return 0;
 	model__log_event(
@@ -722,18 +932,31 @@ Gantry__CmdReplicationReport *model__async_replica_report_cmd(const struct model
 	const Gantry__CmdReplicationReport *round = reported->replication_round;
 	Gantry__CmdReplicationReport *c;
 
-	if (!d->replica)
+	if (!d->replica || d->disks_only || d->state == DOM(STARTING))
 		return NULL;
 	if (!async_replica_matches_disks(m, d))
 		c = PB_NEW(Gantry__CmdReplicationReport, gantry__cmd_replication_report__init);
-	else if (round && round->id == d->replica->id &&
+	else if (round && round->epoch == d->replica->epoch &&
 		 (*round->reason ? !model_str_equal(round->reason, d->replica->reason)
 				 : round->time_ms && round->time_ms != d->replica->time_ms))
 		c = pb_clone(round);
 	else
 		return NULL;
-	c->id = d->replica->id;
+	c->epoch = d->replica->epoch;
 	pb_set_string(&c->uuid, d->spec->uuid);
 	pb_set_string(&c->host, d->host);
 	return c;
+}
+
+bool model__replication_report_is_due(const struct model *m, const char *host, const Gantry__CmdReplicationReport *c)
+{
+	const Gantry__Domain *d = model_domain_by_uuid(m, c->uuid);
+
+	if (!d || !d->replica || d->replica->epoch != c->epoch || model_str_equal(d->host, host))
+		return false;
+	if (!model_str_equal(d->replica->host, host))
+		return model_str_equal(d->replica->from, host) && is_final_round_due(m, d);
+	if (*c->reason)
+		return !is_replica_missing(d) || can_rebuild_replica(m, d);
+	return is_replica_missing(d) || d->replica->checked_epoch != c->epoch;
 }

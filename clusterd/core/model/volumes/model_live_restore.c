@@ -43,16 +43,38 @@ int model__volume_check_restored(struct model_apply *a, const Gantry__Volume *v)
 			     v->pool, v->name, v->backup->repository);
 }
 
+bool model__is_live_restore_report_due(const struct model *m, const Gantry__Volume *v, bool ok)
+{
+	const Gantry__Task *task = model_task(m, v->fill_task);
+
+	return ok || (task && task->state == TASK(RUNNING));
+}
+
+void model__note_skipped_damage(struct model_apply *a, Gantry__Task *restore, const Gantry__CmdVolumeReport *c)
+{
+	if (restore && c->ok && *c->reason)
+		model__task_add_note(a, restore, WARNING, "volume %s/%s: %s", c->pool, c->name, c->reason);
+}
+
 int model__live_restore_report(struct model_apply *a, Gantry__Volume *v, const Gantry__CmdVolumeReport *c)
 {
+	Gantry__Task *task = model_task(a->m, v->fill_task);
 	const Gantry__Domain *d = NULL;
 
 	for (size_t i = 0; !d && i < a->s->n_domains; i++)
 		if (derived_disk_of_volume(a->s->domains[i]->spec, v))
 			d = a->s->domains[i];
-	if (!d || !model_str_equal(d->host, c->host) || !c->ok)
+	if (!d || !model_str_equal(d->host, c->host) || !model__is_live_restore_report_due(a->m, v, c->ok))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': %s does not fill it (any more)", c->pool,
 				     c->name, c->host);
+	/* The guest continues with what can be read. */
+	if (!c->ok) {
+		model__log_event(a, ERROR, "domain", d->spec->name, "backup-restore-failed", "restore of %s: %s",
+				 d->spec->name, c->reason);
+		model__task_end(a, task, TASK(FAILED), WHY_TEXT(a, c->reason));
+		return 0;
+	}
+	model__note_skipped_damage(a, task, c);
 	model__log_event(a, INFO, "volume", v->name, "volume-filled", "%s/%s is completely restored from %s", v->pool,
 			 v->name, v->backup->repository);
 	/* Plans may delete the backup now. */

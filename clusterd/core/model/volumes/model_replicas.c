@@ -9,7 +9,7 @@
  *                                    OLD <--SECONDARY_STATE--> CURRENT
  *
  * If a domain starts on the host of the secondary replica, or migrates there, the two change sides
- * (model__replicas_take). */
+ * (model__replicas_make_primary). model_replica_status.c handles images that fail. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,7 +19,10 @@
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/paths.h"
+#include "lib/cluster/condition.h"
+#include "lib/cluster/sync_replica.h"
 
 #define MAX_NAMES_SHOWN 5
 #define RACK "rack=" /* the label of hosts that fail together */
@@ -31,9 +34,9 @@ bool model_volume_is_on_host(const Gantry__Volume *v, const char *host)
 	const Gantry__VolumeReplica *replica = v->replica;
 
 	if (model_str_equal(v->host, host))
-		return true;
+		return !*sync_replica_set(v)->primary->fault;
 	return replica && model_str_equal(replica->host, host) &&
-	       (replica->state == SECONDARY(CURRENT) || MUTANT(replica_old_starts));
+	       (sync_replica_secondary_is_usable(v) || MUTANT(replica_old_starts));
 }
 
 const Gantry__Volume *model__find_volume_awaiting_replica(const struct model *m, const Gantry__DomainSpec *spec)
@@ -52,14 +55,21 @@ const Gantry__Volume *model__find_volume_awaiting_replica(const struct model *m,
 void model__describe_volume_location(const Gantry__Volume *v, const char *host, char *buf, size_t size)
 {
 	const Gantry__VolumeReplica *replica = v->replica;
+	const Gantry__ReplicaStatus *status = sync_replica_status(v, host);
 	unsigned minutes = replica ? (unsigned)(replica->since_ms / 60000 % (24 * 60)) : 0;
 
-	if (!replica)
+	if (status && *status->fault)
+		snprintf(buf, size, "its replica of volume %s/%s cannot be used: %s", v->pool, v->name, status->fault);
+	else if (!replica)
 		snprintf(buf, size, "its volume %s/%s is only on %s", v->pool, v->name, v->host);
 	else if (!model_str_equal(replica->host, host))
 		snprintf(buf, size, "its volume %s/%s is only on %s and %s", v->pool, v->name, v->host, replica->host);
 	else if (replica->state == SECONDARY(NEW))
 		snprintf(buf, size, "its replica of volume %s/%s is still being created", v->pool, v->name);
+	else if (*sync_replica_set(v)->primary->fault && !replica->partial)
+		snprintf(buf, size,
+			 "its replica is old, since %02u:%02u UTC; 'clusterctl vol promote %s/%s %s' uses it anyway",
+			 minutes / 60, minutes % 60, v->pool, v->name, host);
 	else
 		snprintf(buf, size,
 			 "it has only an old replica of volume %s/%s, since %02u:%02u UTC; %s has the present one",
@@ -80,6 +90,15 @@ static const Gantry__FormerReplica *find_leftover_replica(const struct model *m,
 	return NULL;
 }
 
+static int check_replica_capacity(struct model_apply *a, const Gantry__Volume *v, uint64_t capacity_bytes)
+{
+	if (capacity_bytes <= REPLICA_CAPACITY_MAX)
+		return 0;
+	return model__refuse(a, STATUS(CONSTRAINT),
+			     "volume '%s/%s': a replicated volume and its snapshots can have at most %llu TiB", v->pool,
+			     v->name, REPLICA_CAPACITY_MAX >> 40);
+}
+
 int model__replica_check_new(struct model_apply *a, const Gantry__Volume *v)
 {
 	const Gantry__Pool *p = model_pool(a->m, v->pool);
@@ -96,25 +115,134 @@ int model__replica_check_new(struct model_apply *a, const Gantry__Volume *v)
 				     "volume '%s/%s': pool '%s' keeps two replicas of each volume, and an adopted "
 				     "image is on one host: 'clusterctl vol import' makes a volume of it",
 				     v->pool, v->name, v->pool);
-	if (v->format != GANTRY__DISK_FORMAT__DISK_FORMAT_RAW)
-		return model__refuse(a, STATUS(CONSTRAINT),
-				     "volume '%s/%s': pool '%s' keeps two replicas of each volume, which have to be "
-				     "raw, not qcow2: choose another pool",
-				     v->pool, v->name, v->pool);
-	return 0;
+	return check_replica_capacity(a, v, sync_replica_required_capacity(p, v->format, v->size_bytes, 0));
 }
 
 int model__refuse_replicated_move(struct model_apply *a, const Gantry__Volume *v, const char *to)
 {
-	const char *pool = pool_is_replicated(model_pool(a->m, v->pool)) ? v->pool
-			   : pool_is_replicated(model_pool(a->m, to))	 ? to
-									 : NULL;
+	const char *pool = !pool_supports(model_pool(a->m, v->pool), POOL_MOVES_LIVE) ? v->pool
+			   : !pool_supports(model_pool(a->m, to), POOL_MOVES_LIVE)    ? to
+										      : NULL;
 
 	return pool ? model__refuse(a, STATUS(CONSTRAINT),
 				    "volume '%s/%s': pool '%s' keeps two replicas of each volume, and no running "
 				    "domain can move a disk into or out of it: stop the domain first",
 				    v->pool, v->name, pool)
 		    : 0;
+}
+
+/* ---- status and conditions ------------------------------------------------------------------- */
+
+Gantry__ReplicaSet *model__replica_set(Gantry__Volume *v)
+{
+	if (v->replica_set != sync_replica_set(v)) {
+		gantry__replica_set__free_unpacked(TAKE_PTR(v->replica_set), NULL);
+		v->replica_set = pb_clone(sync_replica_set(v));
+	}
+	return v->replica_set;
+}
+
+void model__replica_status_reset(struct model_apply *a, Gantry__ReplicaStatus *s)
+{
+	pb_set_string(&s->fault, NULL);
+	gantry__replica_status__init(s);
+	s->id = a->index;
+}
+
+void model__volume_condition_set(struct model_apply *a, Gantry__Volume *v, Gantry__ConditionType type,
+				 const char *message)
+{
+	_cleanup_free_ char *name = str_printf("%s/%s", v->pool, v->name);
+
+	model__condition_set(a, name, &v->conditions, &v->n_conditions, type, message);
+}
+
+static void update_fault_condition(struct model_apply *a, Gantry__Volume *v, bool lost)
+{
+	const Gantry__ReplicaSet *set = sync_replica_set(v);
+	struct buf text = {0};
+
+	if (*set->primary->fault && set->primary->lost == lost)
+		buf_printf(&text, "on %s: %s%s", v->host, set->primary->fault,
+			   set->diskless ? "; its domain uses the other replica" : "");
+	if (v->replica && *set->secondary->fault && set->secondary->lost == lost)
+		buf_printf(&text, "%son %s: %s", text.len ? "; " : "", v->replica->host, set->secondary->fault);
+	model__volume_condition_set(a, v, lost ? CONDITION(REPLICA_MISSING) : CONDITION(REPLICA_FAILING),
+				    buf_str(&text));
+	buf_free(&text);
+}
+
+bool model_volume_has_two_replicas(const Gantry__Volume *v)
+{
+	return sync_replica_secondary_is_usable(v) && !*sync_replica_set(v)->primary->fault;
+}
+
+void model__replicas_changed(struct model_apply *a, Gantry__Volume *v)
+{
+	const Gantry__VolumeReplica *replica = v->replica;
+	Gantry__Task *verify = sync_replica_set(v)->verify_task ? model_task(a->m, v->replica_set->verify_task) : NULL;
+	bool stale = replica && replica->state == SECONDARY(OLD) && !replica->partial;
+	_cleanup_free_ char *text =
+		!stale ? NULL
+		       : str_printf("only %s has its present content; the replica on %s is old%s%s", v->host,
+				    replica->host, *replica->reason ? ": " : "", replica->reason);
+
+	update_fault_condition(a, v, true);
+	update_fault_condition(a, v, false);
+	model__volume_condition_set(a, v, CONDITION(REPLICA_STALE), text ?: "");
+	if (!replica || replica->partial)
+		model__volume_condition_set(a, v, CONDITION(REPLICA_DAMAGED), "");
+	if (verify && !model_volume_has_two_replicas(v))
+		model__task_end(a, verify, TASK(FAILED), WHY(a, REPLICAS_DEGRADED, v->pool, v->name));
+}
+
+/* ---- growth: the hosts reserve the space, and then the task that needs it begins ------------- */
+
+static uint64_t required_capacity(const struct model *m, const Gantry__Volume *v, uint64_t size_bytes,
+				  uint32_t more_snapshots)
+{
+	const Gantry__ReplicaSet *set = sync_replica_set(v);
+
+	size_bytes = size_bytes ?: v->size_bytes;
+	return sync_replica_required_capacity(model_pool(m, v->pool), v->format,
+					      size_bytes > set->max_size_bytes ? size_bytes : set->max_size_bytes,
+					      set->snapshots + more_snapshots);
+}
+
+int model__replica_check_growth(struct model_apply *a, const Gantry__Volume *v, uint64_t size_bytes,
+				uint32_t more_snapshots)
+{
+	return v && pool_is_replicated(model_pool(a->m, v->pool))
+		       ? check_replica_capacity(a, v, required_capacity(a->m, v, size_bytes, more_snapshots))
+		       : 0;
+}
+
+void model__replica_begin_growth(struct model_apply *a, Gantry__Volume *v, uint64_t size_bytes, uint32_t more_snapshots,
+				 uint64_t task_id)
+{
+	const Gantry__Pool *p = v ? model_pool(a->m, v->pool) : NULL;
+	Gantry__ReplicaSet *set = pool_is_replicated(p) ? model__replica_set(v) : NULL;
+
+	if (!set)
+		return;
+	set->capacity_bytes = sync_replica_capacity(p, v);
+	set->growth_bytes = required_capacity(a->m, v, size_bytes, more_snapshots);
+	set->growth_task = set->growth_bytes > set->capacity_bytes ? task_id : 0;
+	set->snapshots += more_snapshots;
+	if (v->size_bytes > set->max_size_bytes)
+		set->max_size_bytes = v->size_bytes;
+	model__mark_host_dirty(a);
+}
+
+const Gantry__Volume *model_find_growing_volume(const struct model *m, const Gantry__Domain *d)
+{
+	for (size_t i = 0; d->task_id && i < d->spec->n_disks && !model__no_volume_busy_or_replicated(m); i++) {
+		const Gantry__Volume *v = model_volume(m, d->spec->disks[i]->pool, d->spec->disks[i]->volume);
+
+		if (v && sync_replica_set(v)->growth_task == d->task_id)
+			return v;
+	}
+	return NULL;
 }
 
 /* ---- the host of the secondary replica ------------------------------------------------------- */
@@ -203,7 +331,7 @@ static bool is_replica_port_taken(const struct model *m, const Gantry__Volume *v
 }
 
 /* From the numbers of tasks, because agents report both in the same way. */
-static uint64_t new_replica_id(struct model_apply *a, const Gantry__Volume *v, const char *host)
+uint64_t model__new_replica_id(struct model_apply *a, const Gantry__Volume *v, const char *host)
 {
 	uint64_t id = a->s->next_task_id++;
 
@@ -221,8 +349,9 @@ static void begin_secondary_replica(struct model_apply *a, Gantry__Volume *v, co
 	replica->partial = true;
 	replica->since_ms = a->cmd->time_ms;
 	replica->index = a->index;
-	replica->id = new_replica_id(a, v, host);
+	replica->id = model__new_replica_id(a, v, host);
 	v->replica = replica;
+	model__replica_status_reset(a, model__replica_set(v)->secondary);
 	model__mark_host_dirty(a);
 }
 
@@ -234,8 +363,14 @@ void model__replica_create(struct model_apply *a, Gantry__Volume *v)
 	if (v->replica)
 		gantry__volume_replica__free_unpacked(v->replica, NULL);
 	v->replica = NULL;
+	gantry__replica_set__free_unpacked(TAKE_PTR(v->replica_set), NULL);
+	while (v->n_conditions)
+		PB_REMOVE(v, conditions, 0);
 	if (!pool_is_replicated(model_pool(a->m, v->pool)))
 		return;
+	model__replica_status_reset(a, model__replica_set(v)->primary);
+	v->replica_set->id = a->index;
+	v->replica_set->verified_ms = a->cmd->time_ms;
 	v->unwritten = !*v->copy_of && !v->file && !v->backup && !v->move_task;
 	host = model_choose_replica_host(a->m, v, NULL);
 	if (host)
@@ -254,6 +389,7 @@ static void queue_replica_deletion(struct model_apply *a, Gantry__Volume *v, boo
 	pb_set_string(&left->host, v->replica->host);
 	left->id = a->s->next_task_id++;
 	left->kept = kept;
+	left->qcow2 = v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
 	PB_APPEND(a->s, former_replicas, left);
 	gantry__volume_replica__free_unpacked(v->replica, NULL);
 	v->replica = NULL;
@@ -266,6 +402,7 @@ void model__drop_secondary_replica(struct model_apply *a, Gantry__Volume *v)
 {
 	drop_former_replica(a, v);
 	queue_replica_deletion(a, v, false);
+	model__replicas_changed(a, v);
 }
 
 /* Gives the secondary replica to another host, which is not the volume's. The former one is kept if it was ever
@@ -285,11 +422,12 @@ static void replace_secondary_replica(struct model_apply *a, Gantry__Volume *v, 
 		drop_former_replica(a, v);
 	queue_replica_deletion(a, v, whole);
 	begin_secondary_replica(a, v, host);
-	if (!is_there)
-		return;
-	v->replica->state = SECONDARY(OLD);
-	v->replica->partial = false;
-	pb_set_string(&v->replica->reason, "it was to be replaced");
+	if (is_there) {
+		v->replica->state = SECONDARY(OLD);
+		v->replica->partial = false;
+		pb_set_string(&v->replica->reason, "it was to be replaced");
+	}
+	model__replicas_changed(a, v);
 }
 
 int model__replica_place(struct model_apply *a, const Gantry__CmdReplicaPlace *c)
@@ -305,7 +443,7 @@ int model__replica_place(struct model_apply *a, const Gantry__CmdReplicaPlace *c
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': %s cannot have a replica of it now", c->pool,
 				     c->volume, c->host);
 	/* Nobody could fill the new replica, and the present one may be all that is left. */
-	if (v->replica && !model_is_host_ready(model_host(a->m, v->host)))
+	if (v->replica && (!model_is_host_ready(model_host(a->m, v->host)) || *sync_replica_set(v)->primary->fault))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' keeps its replica on %s while %s is away",
 				     c->pool, c->volume, c->instead_of, v->host);
 	/* The domain could not run there. */
@@ -319,20 +457,23 @@ int model__replica_place(struct model_apply *a, const Gantry__CmdReplicaPlace *c
 
 /* ---- its state --------------------------------------------------------------------------- */
 
-static void set_secondary_replica_state(struct model_apply *a, Gantry__VolumeReplica *replica,
-					Gantry__SecondaryState state, const char *reason)
+void model__set_secondary_state(struct model_apply *a, Gantry__Volume *v, Gantry__SecondaryState state,
+				const char *reason)
 {
+	Gantry__VolumeReplica *replica = v->replica;
+
 	if (replica->state != state)
 		replica->since_ms = a->cmd->time_ms;
 	replica->state = state;
 	replica->partial = replica->partial && state != SECONDARY(CURRENT);
+	replica->intact = false;
 	replica->index = a->index;
 	pb_set_string(&replica->reason, reason);
 	model__mark_host_dirty(a);
+	model__replicas_changed(a, v);
 }
 
-/* The destination of a migration would continue the guest with an old disk. One that has not begun waits. */
-static void abort_migrations_on_stale_replica(struct model_apply *a, const Gantry__Volume *v)
+void model__abort_migrations_to_secondary(struct model_apply *a, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Domain *d = a->s->domains[i];
@@ -367,17 +508,17 @@ int model__secondary_state(struct model_apply *a, const Gantry__CmdSecondaryStat
 	if (c->state != SECONDARY(OLD) && c->state != SECONDARY(CURRENT))
 		return model__refuse(a, STATUS(BAD_DATA), "volume '%s/%s': invalid state of a replica (%d)", c->pool,
 				     c->volume, c->state);
+	/* Neither is the last good replica given up, nor does a failed one become current. */
+	if (*sync_replica_status(v, c->state == SECONDARY(OLD) ? v->host : replica->host)->fault)
+		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': one of its replicas has failed meanwhile",
+				     c->pool, c->volume);
 	snprintf(name, sizeof(name), "%s/%s", v->pool, v->name);
-	if (c->state == SECONDARY(OLD) && replica->state != c->state)
-		model__log_event(a, WARNING, "volume", name, "replica-old",
-				 "only %s has the present content of %s; the replica on %s is old%s%s", v->host, name,
-				 replica->host, *c->reason ? ": " : "", c->reason);
-	else if (replica->state != c->state)
+	if (c->state == SECONDARY(CURRENT) && replica->state != c->state)
 		model__log_event(a, INFO, "volume", name, "replica-current", "%s is on %s and %s again", name, v->host,
 				 replica->host);
-	set_secondary_replica_state(a, replica, c->state, c->state == SECONDARY(OLD) ? c->reason : NULL);
+	model__set_secondary_state(a, v, c->state, c->state == SECONDARY(OLD) ? c->reason : NULL);
 	if (c->state == SECONDARY(OLD))
-		abort_migrations_on_stale_replica(a, v);
+		model__abort_migrations_to_secondary(a, v);
 	if (c->state == SECONDARY(OLD) && c->stuck)
 		on_replica_sync_stuck(a, v, c->reason);
 	else
@@ -394,19 +535,31 @@ static Gantry__Volume *disk_volume_in_replicated_pool(const struct model *m, con
 		       : NULL;
 }
 
-/* The primary replica becomes the secondary. */
-static void swap_replica_roles(struct model_apply *a, Gantry__Volume *v)
+void model__swap_replica_roles(struct model_apply *a, Gantry__Volume *v)
 {
 	const Gantry__Host *was = model_host(a->m, v->host);
-	bool away = !was || was->state != HOST(ONLINE);
+	Gantry__ReplicaSet *set = model__replica_set(v);
+	Gantry__ReplicaStatus *former = set->primary;
+	bool diskless = set->diskless;
+	const char *stale = *former->fault ? "its disk has failed"
+			    : !was || was->state != HOST(ONLINE)
+				    ? "its host was not online when the domain started on the other one"
+			    : v->replica->torn ? "the domain did not end properly there"
+					       : NULL;
 	char *host = v->host;
 
 	v->host = v->replica->host;
 	v->replica->host = host;
-	if (away || v->replica->torn)
-		set_secondary_replica_state(a, v->replica, SECONDARY(OLD),
-					    away ? "its host was not online when the domain started on the other one"
-						 : "the domain did not end properly there");
+	set->primary = set->secondary;
+	set->secondary = former;
+	set->diskless = false;
+	if (diskless) {
+		v->replica->partial = former->lost;
+		model__replica_status_reset(a, former); /* its map lacks what was written since */
+	}
+	if (stale)
+		model__set_secondary_state(a, v, SECONDARY(OLD), stale);
+	v->replica->intact = stale && !diskless;
 	model__log_event(a, INFO, "volume", v->name, "replica-switched",
 			 "%s/%s is written on %s now, and replicated to %s", v->pool, v->name, v->host,
 			 v->replica->host);
@@ -424,7 +577,7 @@ void model__replicas_make_primary(struct model_apply *a, const Gantry__DomainSpe
 		if (!v->replica)
 			continue;
 		if (!model_str_equal(v->host, host) && model_volume_is_on_host(v, host) && !MUTANT(replica_sides_stay))
-			swap_replica_roles(a, v);
+			model__swap_replica_roles(a, v);
 		v->replica->torn = false;
 		v->replica->generation = generation;
 		v->replica->index = a->index;
@@ -453,12 +606,12 @@ void model__replicas_on_quorum_recovery(struct model_apply *a)
 		const Gantry__Host *first = v->replica ? model_host(a->m, v->host) : NULL,
 				   *second = v->replica ? model_host(a->m, v->replica->host) : NULL;
 
-		if (!v->replica || ((!first || !first->given_up) && (!second || !second->given_up)))
+		if (!v->replica || sync_replica_set(v)->diskless ||
+		    ((!first || !first->given_up) && (!second || !second->given_up)))
 			continue;
-		v->replica->id = new_replica_id(a, v, v->replica->host);
-		set_secondary_replica_state(a, v->replica,
-					    v->replica->state == SECONDARY(NEW) ? SECONDARY(NEW) : SECONDARY(OLD),
-					    "the cluster was recovered without one of its hosts");
+		v->replica->id = model__new_replica_id(a, v, v->replica->host);
+		model__set_secondary_state(a, v, v->replica->state == SECONDARY(NEW) ? SECONDARY(NEW) : SECONDARY(OLD),
+					   "the cluster was recovered without one of its hosts");
 	}
 }
 
@@ -473,6 +626,11 @@ void model__replicas_drop_host(struct model_apply *a, const char *host)
 		if (!v->replica || (!model_str_equal(v->host, host) && !model_str_equal(v->replica->host, host)))
 			continue;
 		if (model_str_equal(v->host, host)) {
+			Gantry__ReplicaSet *set = model__replica_set(v);
+
+			gantry__replica_status__free_unpacked(set->primary, NULL);
+			set->primary = pb_clone(set->secondary);
+			set->diskless = false;
 			pb_set_string(&v->host, v->replica->host);
 			if (v->replica->state == SECONDARY(OLD))
 				model__log_event(
@@ -482,7 +640,25 @@ void model__replicas_drop_host(struct model_apply *a, const char *host)
 		}
 		gantry__volume_replica__free_unpacked(v->replica, NULL);
 		v->replica = NULL;
+		model__replicas_changed(a, v);
 	}
+}
+
+int model__check_host_has_no_last_replica(struct model_apply *a, const char *host, bool lost)
+{
+	MODEL_EACH (i, a->m, MODEL_SET_VOLUMES) {
+		const Gantry__Volume *v = a->s->volumes[i];
+		const Gantry__ReplicaSet *set = sync_replica_set(v);
+
+		if (v->replica && model_str_equal(v->replica->host, host) && *set->primary->fault &&
+		    (!lost || set->diskless))
+			return model__refuse(
+				a, set->diskless ? STATUS(CONSTRAINT) : STATUS(NEEDS_FORCE),
+				"host '%s' has the last replica of volume '%s/%s', as that on %s has failed: %s", host,
+				v->pool, v->name, v->host,
+				set->diskless ? "stop its domain first" : "--yes gives it up");
+	}
+	return 0;
 }
 
 size_t model_count_host_replicas(const struct model *m, const char *host, struct buf *ret_domains)
@@ -532,7 +708,7 @@ static void add_replica_volume_goal(Gantry__AgentGoals *goals, const char *pool,
 	g->volume.name = (char *)name;
 	g->volume.host = (char *)host;
 	g->volume.task_id = id;
-	g->volume.format = GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
+	g->volume.format = created ? created->format : GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
 	g->volume.state = created ? VOL(CREATING) : VOL(DELETING);
 	g->volume.size_bytes = created ? created->size_bytes : 0;
 	if (!created) {
@@ -571,7 +747,7 @@ void model__add_replica_goals(const struct model *m, Gantry__AgentGoals *goals, 
 		if (replica && replica->state == SECONDARY(NEW) && model_str_equal(replica->host, host) &&
 		    v->size_bytes)
 			add_replica_volume_goal(goals, v->pool, v->name, host, replica->id, v);
-		if (v->state == VOL(READY) &&
+		if (v->state != VOL(CREATING) && v->state != VOL(DELETING) &&
 		    (model_str_equal(v->host, host) || (replica && model_str_equal(replica->host, host))) &&
 		    pool_is_replicated(model_pool(m, v->pool)))
 			PB_APPEND(goals, replicas, v);
@@ -595,10 +771,9 @@ bool model__is_pending_replica_task(const struct model *m, const char *pool, con
 static void on_replica_created(struct model_apply *a, Gantry__Volume *v, const Gantry__CmdVolumeReport *c)
 {
 	if (c->ok) {
-		set_secondary_replica_state(a, v->replica,
-					    v->unwritten || MUTANT(new_replica_current) ? SECONDARY(CURRENT)
-											: SECONDARY(OLD),
-					    v->unwritten ? NULL : "it is new");
+		model__set_secondary_state(
+			a, v, v->unwritten || MUTANT(new_replica_current) ? SECONDARY(CURRENT) : SECONDARY(OLD),
+			v->unwritten ? NULL : "it is new");
 		on_replica_state_changed(a, v);
 		return;
 	}
@@ -688,9 +863,10 @@ static bool reinstate_former_replica(struct model_apply *a, Gantry__Volume *v)
 	const Gantry__FormerReplica *left = find_retained_old_replica(a->m, v);
 	const Gantry__Host *h = left ? model_host(a->m, left->host) : NULL;
 
-	if (h)
-		replace_secondary_replica(a, v, h->name);
-	return h;
+	if (!h || sync_replica_set(v)->diskless)
+		return false;
+	replace_secondary_replica(a, v, h->name);
+	return true;
 }
 
 void model__revert_incomplete_replicas(struct model_apply *a, const char *host)
@@ -728,6 +904,10 @@ static const char *replica_move_blocker(const struct model *m, const Gantry__Vol
 
 	if (v->state != VOL(READY) || v->move_task)
 		return "another task works on the volume";
+	if (*sync_replica_set(v)->primary->fault)
+		return "the replica on the domain's host has failed";
+	if (volume_has_replica_on_host(v, h->name) && *sync_replica_set(v)->secondary->fault)
+		return "its replica there has failed";
 	if (from && from->mode_until_boot)
 		return "the domain's host is going down and cannot wait for it";
 	return volume_has_replica_on_host(v, h->name) ? NULL : replica_no_space_reason(m, v, h);

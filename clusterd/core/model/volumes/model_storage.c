@@ -15,6 +15,7 @@
 #include "lib/cluster/image_location.h"
 #include "lib/cluster/iscsi_lun.h"
 #include "lib/cluster/pool_kind.h"
+#include "lib/cluster/sync_replica.h"
 #include "lib/cluster/volume_name.h"
 
 #define MIB(bytes) ((unsigned long long)(bytes) >> 20)
@@ -326,8 +327,7 @@ int model__check_no_disk_resizing(struct model_apply *a, const Gantry__DomainSpe
 		 : 0;
 }
 
-/* v: may be NULL. */
-static int check_volume_ready(struct model_apply *a, const Gantry__Volume *v, const char *pool, const char *name)
+int model__volume_check_ready(struct model_apply *a, const Gantry__Volume *v, const char *pool, const char *name)
 {
 	if (!v)
 		return model__refuse(a, STATUS(NO_SUCH), "no volume '%s/%s'; see 'clusterctl vol list'", pool, name);
@@ -339,17 +339,23 @@ static int check_volume_ready(struct model_apply *a, const Gantry__Volume *v, co
 
 /* ---- resize --------------------------------------------------------------------------- */
 
-/* A snapshot has the size that its disk had. */
-static int check_snapshots_allow_resize(struct model_apply *a, const Gantry__Domain *d, const Gantry__Volume *v)
+/* A revert gives a disk the size that it had in the snapshot. */
+static void record_sizes_in_snapshots(struct model_apply *a, const Gantry__Volume *v)
 {
-	for (size_t i = 0; i < a->s->n_snapshots; i++)
-		if (model_str_equal(a->s->snapshots[i]->domain_uuid, d->spec->uuid))
-			return model__refuse(a, STATUS(CONSTRAINT),
-					     "volume '%s/%s': domain '%s' has the snapshot '%s', in which it has its "
-					     "present size: delete that first ('clusterctl snapshot delete %s %s')",
-					     v->pool, v->name, d->spec->name, a->s->snapshots[i]->name, d->spec->name,
-					     a->s->snapshots[i]->name);
-	return 0;
+	for (size_t i = 0; i < a->s->n_snapshots; i++) {
+		Gantry__Snapshot *s = a->s->snapshots[i];
+
+		if (s->n_size_bytes || !derived_disk_of_volume(s->spec, v))
+			continue;
+		s->n_size_bytes = s->spec->n_disks;
+		s->size_bytes = mem_realloc(s->size_bytes, s->n_size_bytes * sizeof(*s->size_bytes));
+		for (size_t k = 0; k < s->n_size_bytes; k++) {
+			const Gantry__Volume *its =
+				model_volume(a->m, s->spec->disks[k]->pool, s->spec->disks[k]->volume);
+
+			s->size_bytes[k] = its ? its->size_bytes : 0;
+		}
+	}
 }
 
 /* *ret: the host whose QEMU must be notified, or NULL. */
@@ -371,7 +377,7 @@ static int check_domain_allows_resize(struct model_apply *a, const Gantry__Domai
 	if (model__refuse_if_half_reverted(a, d) || model__check_no_disk_resizing(a, d->spec))
 		return (int)a->result->status;
 	if (!*d->host)
-		return disk->readonly || disk->cdrom ? 0 : check_snapshots_allow_resize(a, d, v);
+		return 0;
 	if (disk->readonly || disk->cdrom)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "volume '%s/%s': domain '%s' runs and only reads it, so it would not see the new "
@@ -385,7 +391,7 @@ static int check_domain_allows_resize(struct model_apply *a, const Gantry__Domai
 				     v->pool, v->name, d->spec->name, model__domain_state_string(d->state), d->host,
 				     d->host);
 	*ret = h;
-	return check_snapshots_allow_resize(a, d, v);
+	return 0;
 }
 
 static int check_new_volume_size(struct model_apply *a, const Gantry__Volume *v, const Gantry__CmdVolumeResize *c,
@@ -426,14 +432,9 @@ int model__volume_resize(struct model_apply *a, const Gantry__CmdVolumeResize *c
 	uint64_t size = 0;
 	char text[ERR_TEXT_MAX];
 
-	if (check_volume_ready(a, v, c->pool, c->name))
+	if (model__volume_check_ready(a, v, c->pool, c->name))
 		return (int)a->result->status;
-	if (pool_is_replicated(model_pool(a->m, c->pool)))
-		return model__refuse(a, STATUS(CONSTRAINT),
-				     "volume '%s/%s' has two replicas, whose size is fixed: move it to another pool "
-				     "and resize it there ('clusterctl vol move')",
-				     c->pool, c->name);
-	if (check_new_volume_size(a, v, c, &size))
+	if (check_new_volume_size(a, v, c, &size) || model__replica_check_growth(a, v, size, 0))
 		return (int)a->result->status;
 	if (size == v->size_bytes) {
 		snprintf(text, sizeof(text), "%s/%s has that size already", c->pool, c->name);
@@ -447,8 +448,12 @@ int model__volume_resize(struct model_apply *a, const Gantry__CmdVolumeResize *c
 		return model__volume_refuse_no_host(a, v);
 	v->state = VOL(RESIZING);
 	v->new_size_bytes = size;
+	if (pool_is_replicated(model_pool(a->m, v->pool)) && v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW)
+		v->new_size_bytes = sync_replica_required_capacity(model_pool(a->m, v->pool), v->format, size, 0);
 	pb_set_string(&v->host, h->name);
 	model__volume_task_new(a, v, KIND(VOLUME_RESIZE));
+	model__replica_begin_growth(a, v, size, 0, v->task_id);
+	record_sizes_in_snapshots(a, v);
 	return 0;
 }
 
@@ -477,7 +482,7 @@ int model__volume_export(struct model_apply *a, const Gantry__CmdVolumeExport *c
 {
 	Gantry__Volume *v = model_volume(a->m, c->pool, c->name);
 
-	if (check_volume_ready(a, v, c->pool, c->name))
+	if (model__volume_check_ready(a, v, c->pool, c->name))
 		return (int)a->result->status;
 	if (!c->file || !image_is_proc_fd_path(c->file->path) || !image_file_format_is_valid(c->file->format))
 		return model__refuse(a, STATUS(BAD_DATA),
@@ -495,12 +500,6 @@ int model__volume_export(struct model_apply *a, const Gantry__CmdVolumeExport *c
 }
 
 /* ---- volumes ---------------------------------------------------------------------- */
-
-void model__force_raw_if_replicated_pool(const struct model *m, Gantry__Volume *v)
-{
-	if (pool_is_replicated(model_pool(m, v->pool)))
-		v->format = GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
-}
 
 int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v)
 {
@@ -632,8 +631,6 @@ static int begin_volume_creation(struct model_apply *a, Gantry__Volume *v)
 {
 	int rc = v && *v->copy_of ? check_volume_copy_source(a, v) : 0;
 
-	if (v && !*v->copy_of)
-		model__force_raw_if_replicated_pool(a->m, v);
 	if (!rc)
 		rc = model__volume_check_new(a, v);
 	if (rc) {
@@ -650,6 +647,7 @@ static int begin_volume_creation(struct model_apply *a, Gantry__Volume *v)
 	v->void_generation = 0;
 	v->move_task = v->fill_task = 0;
 	v->created_for = 0;
+	pb_set_string_array(&v->snapshot_tags, &v->n_snapshot_tags, NULL, 0);
 	model__volume_insert(a, v);
 	model__volume_task_new(a, v, KIND(VOLUME_CREATE));
 	return 0;
@@ -737,7 +735,7 @@ int model__volume_delete(struct model_apply *a, const Gantry__CmdVolumeDelete *c
 					c->pool, c->name, spec->disks[k]->vdev, spec->name,
 					model__lost_host_hint(a, d, way_on));
 	}
-	if (model__volume_check_no_copy_or_overlay(a, v))
+	if (model__volume_check_no_copy_or_overlay(a, v) || model__check_volume_has_no_async_replica(a, v))
 		return (int)a->result->status;
 	h = model__volume_choose_host(a->m, v);
 	if (!h)
@@ -765,8 +763,8 @@ bool model_volume_waits_for_host(const struct model *m, const Gantry__Volume *v)
 {
 	const Gantry__Pool *p = model_pool(m, v->pool);
 
-	return !(p && p->shared) &&
-	       (v->state == VOL(RESIZING) || (v->state == VOL(DELETING) && !model_str_empty(v->dead_holder)));
+	return !(p && p->shared) && ((v->state == VOL(RESIZING) && !pool_is_replicated(p)) ||
+				     (v->state == VOL(DELETING) && !model_str_empty(v->dead_holder)));
 }
 
 /* ---- Marks of directories (storage/pool_marker.h), void leases, and storage
@@ -896,6 +894,8 @@ static int check_volume_forget(struct model_apply *a, const Gantry__Volume *v)
 				     "volume '%s/%s' is a disk of domain '%s': undefine the domain first, or take the "
 				     "disk from it ('clusterctl vol detach %s/%s')",
 				     v->pool, v->name, d->spec->name, v->pool, v->name);
+	if (model__check_volume_has_no_async_replica(a, v))
+		return (int)a->result->status;
 	/* Creating or deleting it may never end. */
 	return v->state == VOL(READY) || v->move_task ? model__volume_check_no_copy_or_overlay(a, v) : 0;
 }
@@ -959,6 +959,8 @@ static int pool_forget_all_volumes(struct model_apply *a, const Gantry__Pool *p)
 		if (model_str_equal(v->pool, p->name) &&
 		    (find_domain_using_volume(a->m, v) || v->move_task || is_volume_copying_to_other_pool(a->m, v)))
 			return check_volume_forget(a, v);
+		if (model_str_equal(v->pool, p->name) && model__check_volume_has_no_async_replica(a, v))
+			return (int)a->result->status;
 	}
 	for (size_t i = s->n_volumes; i-- > 0;)
 		if (model_str_equal(s->volumes[i]->pool, p->name))

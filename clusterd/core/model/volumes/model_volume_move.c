@@ -81,25 +81,38 @@ static bool volume_holds_nvram(const Gantry__Domain *d, const Gantry__Volume *v)
 	return first && disk_matches_volume(first, v->pool, v->name);
 }
 
+static bool snapshot_includes_volume(const Gantry__Snapshot *s, const Gantry__Volume *v)
+{
+	const Gantry__Disk *disk = derived_disk_of_volume(s->spec, v);
+
+	return disk && derived_is_disk_writable(disk);
+}
+
+/* Snapshots move if the qcow2 file is copied as it is. Returns why that is not possible, or NULL. */
+static const char *snapshot_move_blocker(const struct model *m, const Gantry__Domain *d, const Gantry__Volume *v,
+					 const char *to)
+{
+	if (*v->stands_on)
+		return "of a linked clone do not move";
+	if (!pool_supports(model_pool(m, v->pool), POOL_MOVES_SNAPSHOTS) ||
+	    !pool_supports(model_pool(m, to), POOL_MOVES_SNAPSHOTS))
+		return "do not move into or out of Ceph and replicated pools";
+	return *d->host ? "move only with 'clusterctl vol move' while the domain is stopped" : NULL;
+}
+
 /* Refuses if files beside the volume would not be copied. */
 static int check_snapshots_and_nvram_allow_move(struct model_apply *a, const Gantry__Domain *d, const Gantry__Volume *v,
 						const char *to)
 {
-	const char *name = d->spec->name;
+	const char *name = d->spec->name, *blocker = snapshot_move_blocker(a->m, d, v, to);
 
-	for (size_t i = 0; i < a->s->n_snapshots; i++)
-		if (model_str_equal(a->s->snapshots[i]->domain_uuid, d->spec->uuid) &&
-		    derived_disk_of_volume(a->s->snapshots[i]->spec, v))
-			return model__refuse(
-				a, STATUS(CONSTRAINT),
-				"volume '%s/%s' has the snapshot '%s' of domain '%s', which would not move "
-				"with it: delete it first ('clusterctl snapshot delete %s %s')",
-				v->pool, v->name, a->s->snapshots[i]->name, name, name, a->s->snapshots[i]->name);
-	if (volume_holds_nvram(d, v) && d->spec->tpm && pool_is_replicated(model_pool(a->m, to)))
-		return model__refuse(a, STATUS(CONSTRAINT),
-				     "volume '%s/%s': the TPM of domain '%s' is beside it, and pool '%s' would have "
-				     "that on only one host: keep this volume in a pool without replication",
-				     v->pool, v->name, d->spec->name, to);
+	for (size_t i = 0; blocker && i < a->s->n_snapshots; i++)
+		if (snapshot_includes_volume(a->s->snapshots[i], v))
+			return model__refuse(a, STATUS(CONSTRAINT),
+					     "volume '%s/%s' has the snapshot '%s' of domain '%s', and snapshots %s; "
+					     "or delete it first ('clusterctl snapshot delete %s %s')",
+					     v->pool, v->name, a->s->snapshots[i]->name, name, blocker, name,
+					     a->s->snapshots[i]->name);
 	/* The UEFI variables move, too. */
 	if (volume_holds_nvram(d, v) && model__is_nvram_being_deleted(a, d, to))
 		return model__refuse(a, STATUS(RETRY),
@@ -204,6 +217,9 @@ int model__volume_move(struct model_apply *a, const Gantry__CmdVolumeMove *c)
 	new = new_move_target_volume(old, c->to, h->name, d && *d->host);
 	if (d && !*d->host && volume_holds_nvram(d, old))
 		pb_set_string(&new->firmware_of, d->spec->uuid);
+	for (size_t i = 0; d && i < a->s->n_snapshots; i++)
+		if (snapshot_includes_volume(a->s->snapshots[i], old))
+			pb_string_append(&new->snapshot_tags, &new->n_snapshot_tags, a->s->snapshots[i]->tag);
 	rc = model__volume_check_new(a, new);
 	if (rc) {
 		gantry__volume__free_unpacked(new, NULL);
@@ -260,6 +276,8 @@ static void commit_volume_move(struct model_apply *a, Gantry__Task *task, Gantry
 	if (d && old && new) {
 		switch_to_new_volume(d->spec, old, new);
 		switch_to_new_volume(d->next_spec, old, new);
+		for (size_t i = 0; i < a->s->n_snapshots; i++)
+			switch_to_new_volume(a->s->snapshots[i]->spec, old, new);
 	}
 	task->committed = true;
 	task->committed_index = a->index;
@@ -304,6 +322,7 @@ int model__on_volume_move_target_created(struct model_apply *a, Gantry__Volume *
 		pb_set_string(&new->copy_of, NULL);
 		pb_set_string(&new->copy_from, NULL);
 		pb_set_string(&new->firmware_of, NULL);
+		pb_set_string_array(&new->snapshot_tags, &new->n_snapshot_tags, NULL, 0);
 		commit_volume_move(a, task, d);
 		model__task_end(a, task, TASK(DONE), NULL);
 	}
@@ -391,5 +410,8 @@ void model__volume_move_ended(struct model_apply *a, Gantry__Task *task, Gantry_
 		model__start_volume_deletion(a, loser, last);
 	if (loser && firmware)
 		model__delete_nvram_in_pool(a, d, loser->pool, loser->host);
+	for (size_t i = 0; loser && firmware && i < a->s->n_snapshots; i++)
+		if (snapshot_includes_volume(a->s->snapshots[i], loser == old ? new : old))
+			model__delete_snapshot_nvram(a, a->s->snapshots[i], loser->pool);
 	model__mark_host_dirty(a);
 }

@@ -3,6 +3,8 @@
 
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/cluster/sync_replica.h"
 
 #define MIB(bytes) ((unsigned long long)(bytes) >> 20)
 
@@ -30,9 +32,13 @@ static int on_volume_resize_or_export_done(struct model_apply *a, Gantry__Volume
 				 task->volume, c->host);
 	if (c->ok && v->state == VOL(RESIZING)) {
 		v->size_bytes = c->size_bytes > v->size_bytes ? c->size_bytes : v->new_size_bytes;
+		model__async_replica_volume_changed(a, v, false);
 		model__log_event(a, INFO, "volume", task->volume, "volume-resized", "%s has %llu MiB now", task->volume,
 				 MIB(v->size_bytes));
 	}
+	/* The replicas may have grown although QEMU has not heard of it. */
+	if (v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && sync_replica_set(v)->capacity_bytes)
+		v->size_bytes = v->replica_set->capacity_bytes;
 	model__task_end(a, task, c->ok ? TASK(DONE) : TASK(FAILED), why);
 	v->state = VOL(READY);
 	v->task_id = v->new_size_bytes = 0;
@@ -40,6 +46,12 @@ static int on_volume_resize_or_export_done(struct model_apply *a, Gantry__Volume
 	volume_clear_source(v);
 	KEEP_WHY(v, c->ok ? NULL : why);
 	return 0;
+}
+
+void model__fail_resize_or_export(struct model_apply *a, Gantry__Volume *v, const struct why *why)
+{
+	on_volume_resize_or_export_done(a, v, model_task(a->m, v->task_id),
+					&(const Gantry__CmdVolumeReport){.host = v->host, .reason = why->text}, why);
 }
 
 /* Returns the reason in the host's report. */
@@ -93,6 +105,8 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 	else
 		model__log_event(a, ERROR, "volume", task->volume, "volume-failed", "%s could not be %s by %s: %s",
 				 task->volume, did, c->host, c->reason);
+	if (creating && v->backup)
+		model__note_skipped_damage(a, model_task(a->m, task->part_of), c);
 	model__task_end(a, task, c->ok ? TASK(DONE) : v->give_up ? TASK(CANCELLED) : TASK(FAILED), why);
 	if (creating != c->ok || v->half) {
 		/* It was deleted or never created. */
@@ -101,7 +115,7 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 	}
 	v->state = VOL(READY);
 	v->task_id = 0;
-	v->give_up = false;
+	v->give_up = v->firmware_last = false;
 	pb_set_string(&v->copy_of, NULL);
 	pb_set_string(&v->copy_from, NULL);
 	if (creating && c->size_bytes)
@@ -175,11 +189,10 @@ int model__volume_take_over(struct model_apply *a, const Gantry__CmdVolumeTakeOv
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "volume '%s/%s' is on %s alone, which continues when it is back", c->pool, c->name,
 				     v->host);
-	if (v->state == VOL(EXPORTING)) {
-		const struct why *why = WHY(a, EXPORTER_DIED);
-
-		return on_volume_resize_or_export_done(
-			a, v, task, &(const Gantry__CmdVolumeReport){.host = v->host, .reason = why->text}, why);
+	if (v->state == VOL(EXPORTING) || (v->state == VOL(RESIZING) && pool_is_replicated(p))) {
+		model__fail_resize_or_export(a, v,
+					     v->state == VOL(EXPORTING) ? WHY(a, EXPORTER_DIED) : WHY(a, HOST_DIED));
+		return 0;
 	}
 	if (!p || !p->shared) {
 		abandon_volume_of_dead_host(a, v, task, NULL);

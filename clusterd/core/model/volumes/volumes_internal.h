@@ -58,6 +58,51 @@ bool model__are_replicas_on_target(struct model_apply *a, Gantry__Task *task);
 /* The migration begins, or has ended. */
 void model__end_migration_replica_wait(struct model_apply *a, const Gantry__Task *task);
 
+/* Returns Volume.replica_set, and creates it if necessary. */
+Gantry__ReplicaSet *model__replica_set(Gantry__Volume *v);
+/* Lets the host accept its image as it is, and compare all of it with the other one. */
+void model__replica_status_reset(struct model_apply *a, Gantry__ReplicaStatus *s);
+/* Returns a new VolumeReplica.id for a secondary on this host. */
+uint64_t model__new_replica_id(struct model_apply *a, const Gantry__Volume *v, const char *host);
+void model__set_secondary_state(struct model_apply *a, Gantry__Volume *v, Gantry__SecondaryState state,
+				const char *reason);
+/* The primary replica becomes the secondary. */
+void model__swap_replica_roles(struct model_apply *a, Gantry__Volume *v);
+/* The destination of a migration would continue the guest with a bad replica. One that has not begun waits. */
+void model__abort_migrations_to_secondary(struct model_apply *a, const Gantry__Volume *v);
+/* As model__condition_set(). */
+void model__volume_condition_set(struct model_apply *a, Gantry__Volume *v, Gantry__ConditionType type,
+				 const char *message);
+/* Updates the volume's conditions, and ends a verification that cannot go on. */
+void model__replicas_changed(struct model_apply *a, Gantry__Volume *v);
+/* Returns whether both replicas are current and work. */
+bool model_volume_has_two_replicas(const Gantry__Volume *v);
+/* Refuses to remove the host of a secondary whose primary has failed: with STATUS_CONSTRAINT while a domain uses it,
+ * otherwise with STATUS_NEEDS_FORCE unless the user accepts that it is `lost`. */
+int model__check_host_has_no_last_replica(struct model_apply *a, const char *host, bool lost);
+/* Checks that the volume can have this size (0: its present one) and so many more snapshots. STATUS_CONSTRAINT: its
+ * replicas would be too large. v: as for the next function, it may be NULL or in any pool. */
+int model__replica_check_growth(struct model_apply *a, const Gantry__Volume *v, uint64_t size_bytes,
+				uint32_t more_snapshots);
+/* Lets the task wait until the replicas have the space for that; it fails if a host has none. */
+void model__replica_begin_growth(struct model_apply *a, Gantry__Volume *v, uint64_t size_bytes, uint32_t more_snapshots,
+				 uint64_t task_id);
+/* Returns a volume for whose growth the domain's task waits, or NULL. */
+const Gantry__Volume *model_find_growing_volume(const struct model *m, const Gantry__Domain *d);
+
+/* ---- model_replica_status.c */
+/* Returns whether the host's report would change the model. */
+bool model__replica_status_is_due(const struct model *m, const char *host, const Gantry__CmdReplicaStatus *reported);
+/* Returns the domain that has a host and this replicated volume, or NULL. */
+const Gantry__Domain *model_replicated_volume_user(const struct model *m, const Gantry__Volume *v);
+void model__volume_verify_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
+/* Cannot fail. */
+int model__volume_verify_cancel(struct model_apply *a, Gantry__Task *task);
+
+/* ---- model_volume_report.c */
+/* Ends the resize or export of a volume without a report of its host. */
+void model__fail_resize_or_export(struct model_apply *a, Gantry__Volume *v, const struct why *why);
+
 /* ---- model_storage.c */
 /* Checks that a domain can use its volumes: they exist, are ready, and no other domain has them. STATUS_NO_SUCH: one is
  * unknown; STATUS_RETRY: it is busy; STATUS_BAD_DATA: two disks have it; STATUS_CONSTRAINT: another domain uses it, or
@@ -71,8 +116,8 @@ const Gantry__Volume *model__find_volume_missing_on_host(const struct model *m, 
 /* Returns the host that works on the volume: the one that created it or, in a shared pool, any other that can. NULL:
  * none. */
 const Gantry__Host *model__volume_choose_host(const struct model *m, const Gantry__Volume *v);
-/* Sets the format of a volume that can have any, because replicated pools have only raw ones. */
-void model__force_raw_if_replicated_pool(const struct model *m, Gantry__Volume *v);
+/* Refuses a volume that is NULL (STATUS_NO_SUCH) or busy (STATUS_RETRY). */
+int model__volume_check_ready(struct model_apply *a, const Gantry__Volume *v, const char *pool, const char *name);
 /* Checks a new volume. STATUS_BAD_DATA: its name, size or source is invalid; STATUS_NO_SUCH: its pool or host is
  * unknown; STATUS_EXISTS: the name is in use; STATUS_RETRY: it cannot be created yet; STATUS_CONSTRAINT: there are too
  * many, or the pool cannot replicate it. */
@@ -151,5 +196,9 @@ int model__volume_check_restored(struct model_apply *a, const Gantry__Volume *v)
 /* Handles VOLUME_REPORT for a volume that has everything now. STATUS_RETRY: the report is a failure, or not from the
  * domain's host. */
 int model__live_restore_report(struct model_apply *a, Gantry__Volume *v, const Gantry__CmdVolumeReport *c);
+/* Returns whether such a report is news. A failure only ends the task. */
+bool model__is_live_restore_report_due(const struct model *m, const Gantry__Volume *v, bool ok);
+/* Records what a successful report lists as skipped. restore: the BACKUP_RESTORE task, or NULL. */
+void model__note_skipped_damage(struct model_apply *a, Gantry__Task *restore, const Gantry__CmdVolumeReport *c);
 /* Adds the volumes that are filled from a backup to the goals, which have their domains already. */
 void model__add_live_restore_goals(const struct model *m, Gantry__AgentGoals *goals);

@@ -92,7 +92,7 @@ static bool round_of(struct fixture *f, uint64_t id, const char *error)
 	Gantry__AgentReport r = GANTRY__AGENT_REPORT__INIT;
 	_cleanup_free_ char *host = str_dup(db1(f)->host);
 
-	round.id = id;
+	round.epoch = id;
 	round.time_ms = error ? 0 : f->time_ms;
 	round.reason = (char *)(error ?: "");
 	domain.uuid = (char *)UUID;
