@@ -21,6 +21,17 @@ static bool volume_list_has_pool_and_name(Gantry__Volume *const *volumes, size_t
 	return false;
 }
 
+/* A domain still names a volume that was lost with its host. */
+static bool is_volume_name_in_spec(const Gantry__ClusterModel *m, const char *pool, const char *name)
+{
+	const Gantry__Volume v = {.pool = (char *)pool, .name = (char *)name};
+
+	for (size_t i = 0; i < m->n_domains; i++)
+		if (derived_disk_of_volume(m->domains[i]->spec, &v))
+			return true;
+	return false;
+}
+
 /* Returns the first free name of: the old one, DOMAIN-VDEV, DOMAIN-VDEV-2 and so on. Owner: caller. */
 static char *choose_restored_volume_name(const Gantry__ClusterModel *m, const Gantry__CmdBackupRestore *c,
 					 const char *pool, const Gantry__BackupDisk *from)
@@ -35,7 +46,8 @@ static char *choose_restored_volume_name(const Gantry__ClusterModel *m, const Ga
 			if (!volume_name_allows_char(*at))
 				*at = '_';
 		if (!volume_list_has_pool_and_name(m->volumes, m->n_volumes, pool, name) &&
-		    !volume_list_has_pool_and_name(c->volumes, c->n_volumes, pool, name))
+		    !volume_list_has_pool_and_name(c->volumes, c->n_volumes, pool, name) &&
+		    !is_volume_name_in_spec(m, pool, name))
 			return name;
 		free(name);
 	}

@@ -123,6 +123,7 @@ static Gantry__BackupJob *build_backup_job(const struct domain *d, const Gantry_
 	pb_set_string(&backup->domain_uuid, d->uuid);
 	pb_set_string(&backup->domain_name, goal->spec->name);
 	pb_set_string(&backup->cluster_uuid, goals->cluster_uuid);
+	backup->cluster_restore_ms = goals->cluster_restore_ms;
 	pb_set_string(&backup->cluster_name, goals->cluster_name);
 	pb_set_string(&backup->host, d->host->conf.name);
 	pb_set_string(&backup->plan, goal->backup->plan);

@@ -6,6 +6,7 @@
 
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
+#include "lib/cluster/backup_owner.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/clock.h"
 #include "lib/base/utc.h"
@@ -53,7 +54,8 @@ int repository_send_request(struct invocation *inv, Gantry__CtlRepositoryRequest
 
 struct search {
 	struct found_backups *found;
-	const char *repository, *cluster_uuid;
+	const Gantry__ClusterModel *cluster;
+	const char *repository;
 	const char *name, *time; /* "" : any time */
 };
 
@@ -79,7 +81,7 @@ static void collect_matching_backups(void *data, const Gantry__BackupStep *step)
 	s->found->list[s->found->n++] =
 		(struct found_backup){.repository = str_dup(s->repository),
 				      .backup = pb_clone(b),
-				      .own = strcmp(b->cluster_uuid, s->cluster_uuid) == 0,
+				      .own = backup_is_owned_or_inherited(b, s->cluster),
 				      .damage = step->n_damage ? str_dup(step->damage[0]) : NULL};
 }
 
@@ -165,7 +167,8 @@ static const char *last_backup_ambiguity(const struct found_backups *f)
 		if (!*b->backup->cluster_uuid) {
 			if (b->backup->time_ms > first->backup->time_ms)
 				return "a backup that may be the last one cannot be read";
-		} else if (strcmp(b->backup->cluster_uuid, first->backup->cluster_uuid) != 0) {
+		} else if (!b->own && !backup_is_owned_by(b->backup, first->backup->cluster_uuid,
+							  first->backup->cluster_restore_ms)) {
 			if (!first->own)
 				return "several other clusters have made backups under this name";
 		} else if (strcmp(b->backup->domain_uuid, first->backup->domain_uuid) != 0) {
@@ -190,7 +193,7 @@ int backups_find_by_name_and_time(struct invocation *inv, const char *what, stru
 	if (rc < 0)
 		return rc;
 	s.name = name;
-	s.cluster_uuid = m->model->cluster_uuid;
+	s.cluster = m->model;
 	d = view_find_domain(m, name);
 	ret->uuid = d ? str_dup(d->spec->uuid) : NULL;
 	rc = find_backups_in_all_repos(inv, m->model, &s);

@@ -1,6 +1,7 @@
 /* Derives the goals of an agent from the model. */
 #include <stdlib.h>
 
+#include "lib/cluster/backup_owner.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/model/migrations/migration_check.h"
 #include "clusterd/core/model/backups/backups_internal.h"
@@ -164,6 +165,7 @@ Gantry__AgentGoals *model_borrow_agent_goals(const struct model *m, const char *
 	goals->backup_bandwidth_bytes_per_s = SETTING(m->state, BACKUP_BANDWIDTH);
 	goals->cluster_name = m->state->cluster_name;
 	goals->cluster_uuid = m->state->cluster_uuid;
+	goals->cluster_restore_ms = backup_owner_restore_ms(m->state);
 	goals->other_clusters = model_accepts_remote_migrations(m);
 	add_domain_goals(m, goals, host);
 	add_host_migration_goals(m, goals, host);

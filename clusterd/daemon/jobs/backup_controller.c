@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/cluster/backup_owner.h"
 #include "lib/cluster/backup_plan.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/daemon/jobs/controller.h"
@@ -122,12 +123,13 @@ static void start_repo_job(struct repository_job *u, Gantry__BackupVerb verb, ui
 static void on_repo_job_output(void *data, const Gantry__BackupStep *step)
 {
 	struct repository_job *u = data;
+	const Gantry__ClusterModel *s = current_cluster_model(u)->state;
 	const Gantry__Backup *b = step->backup;
 
 	model_repository_report_add_step(u->report, step);
 	/* Another cluster may have the same domain, and a plan of the same name. */
 	if (u->report->verb != VERB(LIST) || !b || step->n_damage || strcmp(b->plan, u->counted->plan) != 0 ||
-	    strcmp(b->cluster_uuid, current_cluster_model(u)->state->cluster_uuid) != 0)
+	    !backup_is_owned_by(b, s->cluster_uuid, backup_owner_restore_ms(s)))
 		return;
 	u->backups = mem_realloc(u->backups, mem_round_up_array_capacity(u->n + 1) * sizeof(*u->backups));
 	u->backups[u->n++] = (struct backup_entry){.sequence = b->sequence, .time_ms = b->time_ms};

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/cluster/backup_owner.h"
 #include "lib/cluster/units.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/daemon/jobs/controller.h"
@@ -110,6 +111,7 @@ static bool fill_repo_sync_job(const struct model *m, const struct sync_job *c, 
 	job->repository = model_backup_repository(m, c->name);
 	job->into = model_backup_repository(m, c->into);
 	job->cluster_uuid = m->state->cluster_uuid;
+	job->cluster_restore_ms = backup_owner_restore_ms(m->state);
 	job->plans = m->state->plans;
 	job->n_plans = m->state->n_plans;
 	return job->repository && job->into;

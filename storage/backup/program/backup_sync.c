@@ -14,6 +14,7 @@
 #include "storage/backup/program/thread_pool.h"
 #include "storage/backup/program/job.h"
 #include "storage/backup/program/verbs.h"
+#include "lib/cluster/backup_owner.h"
 #include "lib/cluster/backup_plan.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/uuid.h"
@@ -63,7 +64,7 @@ static int add_backup_to_sync_list(void *data, const char *domain_uuid, uint64_t
 	struct sync_run *c = data;
 	struct sync_backup *it;
 
-	if (b && strcmp(b->cluster_uuid, c->job->cluster_uuid) != 0)
+	if (b && !backup_is_owned_by(b, c->job->cluster_uuid, c->job->cluster_restore_ms))
 		return 0;
 	if (!b && !c->there) {
 		record_repo_sync_failure(c, why);

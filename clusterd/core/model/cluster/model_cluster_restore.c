@@ -98,6 +98,8 @@ int model_restore_cluster(struct model *m, const char *name, const char *address
 
 	m->state->applied_epoch += EPOCHS_SKIPPED;
 	m->state->next_task_id += TASKS_SKIPPED;
+	m->state->restores_ms = mem_realloc(m->state->restores_ms, (m->state->n_restores_ms + 1) * sizeof(time_ms));
+	m->state->restores_ms[m->state->n_restores_ms++] = time_ms;
 	if (rc == 0)
 		rc = abandon_hosts_on_cluster_restore(m, node_id, time_ms, err);
 	if (rc == 0)
