@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "clusterctl/cluster_file/cluster_file_internal.h"
+#include "lib/base/uuid.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/cluster/network_kind.h"
@@ -270,7 +271,7 @@ static int read_placement_rule_domains(struct file_reader *r, void *into, const 
 	for (size_t i = 0; rc == 0 && i < rule->n_who; i++) {
 		const yaml_node_t *at = value;
 		yaml_tree_list_item(&r->tree, value, i, &at);
-		if (rule->who[i][0] != '@')
+		if (rule->who[i][0] != '@' && !uuid_is_valid(rule->who[i]))
 			rc = file_resolve_yaml_domain_name(r, at, rule->who[i], &ignored);
 	}
 	return rc;

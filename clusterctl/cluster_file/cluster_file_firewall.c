@@ -1,6 +1,7 @@
 /* The section `firewall`: the rule sets. A rule has the words of `fw add`; one with a comment is "RULE: COMMENT". */
 #include <string.h>
 
+#include "lib/base/uuid.h"
 #include "lib/cluster/firewall.h"
 #include "lib/cluster/object_strings.h"
 #include "clusterctl/cluster_file/cluster_file_internal.h"
@@ -14,7 +15,9 @@ static int check_firewall_domain_exists(struct file_reader *r, const yaml_node_t
 {
 	const Gantry__Domain *ignored;
 
-	return firewall_is_domain_name(name) ? file_resolve_yaml_domain_name(r, at, name, &ignored) : 0;
+	return firewall_is_domain_name(name) && !uuid_is_valid(name)
+		       ? file_resolve_yaml_domain_name(r, at, name, &ignored)
+		       : 0;
 }
 
 static int read_fw_rule_set_domains(struct file_reader *r, void *into, const yaml_node_t *value)

@@ -147,10 +147,12 @@ int domain_disk_uri(const struct domain *d, const Gantry__Disk *disk, char **ret
 {
 	const Gantry__AgentGoals *goals = d->host->goals;
 	const Gantry__Volume *v = goals ? find_disk_volume(goals->replicas, goals->n_replicas, disk) : NULL;
-	int rc = 0;
+	int rc;
 
-	if (v)
-		rc = give_replica_socket_to_qemu(d, disk, "disk", err) ?: give_replica_socket_to_qemu(d, disk, "nvram", err) ?: host_check_replica_usable(d->host, v, err);
+	if (!v)
+		return storage_disk_uri(d->host->storage, disk, ret, err);
+	rc = give_replica_socket_to_qemu(d, disk, "disk", err) ?: give_replica_socket_to_qemu(d, disk, "nvram", err);
+	rc = rc ?: host_check_replica_usable(d->host, v, err);
 	return rc ?: storage_disk_uri(d->host->storage, disk, ret, err);
 }
 

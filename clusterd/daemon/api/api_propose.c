@@ -65,15 +65,26 @@ static bool refuse_unknown_time_zone(struct api_client *client, uint64_t id, con
 	return false;
 }
 
-/* Backups outlive a domain under its UUID, and other clusters have some in the same repository. So the cluster chooses
- * the UUIDs of new domains, except for users who may read all backups. */
+/* Who may read the backup may also restore its domain. */
+static bool restores_same_domain(const Gantry__Command *command)
+{
+	const Gantry__CmdBackupRestore *c =
+		command->body_case == GANTRY__COMMAND__BODY_BACKUP_RESTORE ? command->backup_restore : NULL;
+
+	return c && c->n_volumes && c->volumes[0]->backup &&
+	       strcmp(c->volumes[0]->backup->domain_uuid, c->spec->uuid) == 0;
+}
+
+/* Backups, grants and rules outlive a domain under its UUID, and other clusters have backups in the same repository. So
+ * the cluster chooses the UUIDs of new domains, except for its administrators. */
 static int assign_new_domain_uuids(const struct model *m, const Gantry__User *user, Gantry__Command *command)
 {
 	struct access_object on = {0};
 	struct err ignored = {0};
 
 	if (!user || access_right_for_command(command, &on) != RIGHT_CREATE || !on.n_specs ||
-	    access_check(m, user, RIGHT_SNAPSHOT, &(const struct access_object){0}, &ignored) == 0)
+	    restores_same_domain(command) ||
+	    access_check(m, user, RIGHT_CLUSTER, &(const struct access_object){0}, &ignored) == 0)
 		return 0;
 	for (size_t i = 0; i < on.n_specs; i++) {
 		Gantry__DomainSpec *spec = on.specs[i];

@@ -1,5 +1,5 @@
 """Backups in the situations for which people have them: full, read-only, damaged and shared repositories, and wrong
-clocks. Two clusters of one host each. The guests leave their disks alone, so the tests write and compare the images."""
+clocks. Clusters of one host each. The guests leave their disks alone, so the tests write and compare the images."""
 
 import itertools
 import os
@@ -10,6 +10,7 @@ import pytest
 from lab.support.labs import make_lab
 from labkit.cluster import STORE, Cluster, wait_until
 from labkit.codes import finding_kinds
+from labkit.layout import host_address
 
 DAY = 86400
 MIB = 1 << 20
@@ -19,9 +20,14 @@ numbers = itertools.count(1)
 
 
 class Site(Cluster):
-    def __init__(self, lab, name, host):
+    def __init__(self, lab, name, host, cluster_backup=None):
         super().__init__(lab, name=name, hosts=[host])
         lab.clock(host, 0)
+        if cluster_backup:
+            own = ["--host-name", host, "--address", host_address(host), "--uplink", "eth1", "--accel", "tcg"]
+            self.sh(f"mkdir -p {IMAGES}")
+            self.ctl("cluster", "restore", cluster_backup, *own)
+            return
         self.create_all(pool=False, fence=False)
         self.sh(f"mkdir -p {IMAGES}; umask 077; echo {'5a' * 32} > {KEY}")
         self.ctl("pool", "create", "vms", f"dir:{IMAGES}")
@@ -87,7 +93,7 @@ class Site(Cluster):
 
 @pytest.fixture(scope="module")
 def production():
-    with make_lab("backup-faults", hosts=2) as lab:
+    with make_lab("backup-faults", hosts=3) as lab:
         yield Site(lab, "production", "hostA")
 
 
@@ -250,3 +256,72 @@ def test_other_cluster_neither_prunes_nor_supersedes_backups(site):
     site.assert_last_backup_equals_disks(db)
     site.ctl("backup", "delete", f"{db}@last")
     assert "only other clusters" in site.ctl("restore", "--backup", f"{db}@last", "--as", "x", check=False).stderr
+
+
+def test_drill_with_cluster_restore_reads_but_never_prunes_original_backups(site):
+    site.lab.store_path("drilled").mkdir()
+    site.add_repository(f"nfs://{STORE}/pool/drilled")
+    db, file = site.add_domain(), "/var/lib/gantry/cluster.backup"
+    site.add_plan(db, "last=1")
+    site.run_plan(db, 1)
+    original = site.json("backup", "list", db)
+    site.ctl("cluster", "backup", file)
+    site.lab.host_path("hostC", file).write_bytes(site.lab.host_path("hostA", file).read_bytes())
+    drill = Site(site.lab, "production", "hostC", cluster_backup=file)
+    drill.ctl("host", "delete", "hostA", "--yes")
+    drill.ctl("restore", "--backup", f"{db}@last")
+    drill.sh(f"head -c 3M /dev/urandom > {IMAGES}/{drill.domain(db)['spec']['disks'][0]['volume']}.raw")
+    drill.ctl("start", db)
+    drill.run_plan(db, 2)
+    drill.assert_last_backup_equals_disks(db)
+    listed = site.json("backup", "list", db)
+    assert len(listed) == 2 and listed[0]["time_ms"] == original[0]["time_ms"]
+    site.assert_last_backup_equals_disks(db)
+
+
+def test_undefined_domain_gets_rules_back_by_restore_and_namesake_does_not(site, nas):
+    db, web = site.add_domain(), site.add_domain()
+    site.ctl("fw", "add", "db", "in", "tcp/5432", "from", web)
+    site.ctl("fw", "use", "db", "--for", db)
+    site.ctl("rule", "create", "pair", "together", db, web)
+    site.ctl("backup", "create", db)
+    before = site.ctl("cluster", "export").stdout
+
+    def is_open():
+        return site.ctl("fw", "test", "192.0.2.5", f"{db}:22", check=False).returncode == 0
+
+    assert not is_open()
+    site.ctl("undefine", db)
+    site.put_file("hostA", "/run/cluster.yaml", site.ctl("cluster", "export").stdout)
+    site.ctl("cluster", "apply", "/run/cluster.yaml")
+    site.ctl("create", "/run/db.cfg", f"name='{db}'", "disk=[]", "vif=['']", "--no-start")
+    assert is_open()
+    site.ctl("undefine", db)
+    site.ctl("restore", "--backup", f"{db}@last")
+    assert not is_open() and site.json("rule", "list")[0]["who"] == [db, web]
+    assert sorted(site.ctl("cluster", "export").stdout.splitlines()[1:]) == sorted(before.splitlines()[1:])
+    site.ctl("fw", "delete", "db", "--force")
+    site.ctl("rule", "delete", "pair")
+
+
+def test_tenant_cannot_reach_backups_of_deleted_domain_by_its_uuid(site, nas):
+    victim = site.add_domain()
+    uuid = site.domain(victim)["spec"]["uuid"]
+    site.ctl("backup", "create", victim)
+    site.ctl("undefine", victim)
+    site.ctl("user", "create", "neighbour", "--no-password")
+    site.ctl("grant", "neighbour", "admin", "--pool", "vms")
+    token = site.ctl("token", "create", "n", "--user", "neighbour").stdout.strip()
+    site.ctl("vol", "create", "vms/own", "1M", "--format", "raw")
+    config = f"name = 'own'\ntype = 'hvm'\nmemory = 32\nuuid = '{uuid}'\ndisk = ['vms/own,raw,xvda,rw']\n"
+    site.put_file("hostA", "/run/own.cfg", config)
+
+    def as_tenant(*argv):
+        return site.lab.exec("hostA", ["env", f"GANTRY_TOKEN={token}", "clusterctl", *argv], check=False)
+
+    created = as_tenant("create", "/run/own.cfg", "--no-start")
+    assert created.returncode == 0 and site.domain("own")["spec"]["uuid"] != uuid, created.stderr
+    for name in "own", uuid:
+        assert as_tenant("restore", "--backup", f"{name}@last", "--as", "got", "--repo", "nas").returncode != 0
+        assert as_tenant("backup", "delete", f"{name}@last", "--repo", "nas", "--yes").returncode != 0
+    assert len(site.json("backup", "list", victim)) == 1

@@ -1,11 +1,12 @@
 /* The rule sets of the guests' firewall (docs/internals/firewall.md). Each command makes a changed copy of one set,
- * which store_firewall_rule_set() checks and stores. Every name in a set is that of an existing domain: whoever creates
- * or renames a domain cannot step into a rule. */
+ * which store_firewall_rule_set() checks and stores. Every name in a set is that of an existing domain, or the UUID of
+ * a deleted one (model_references.c): whoever creates or renames a domain cannot step into a rule. */
 #include <stdlib.h>
 
 #include "lib/cluster/firewall.h"
 #include "lib/cluster/object_strings.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
+#include "clusterd/core/model/domains/domains_internal.h"
 #include "lib/base/cleanup.h"
 
 #define OUT GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_OUT
@@ -24,7 +25,7 @@ static int refuse_unknown_rule_set(struct model_apply *a, const char *name)
 
 static int check_firewall_domain_exists(struct model_apply *a, const Gantry__FirewallSet *set, const char *name)
 {
-	if (!firewall_is_domain_name(name) || model__domain_by_name(a->m, name))
+	if (!firewall_is_domain_name(name) || model__is_domain_reference(a->m, name))
 		return 0;
 	return model__refuse(a, STATUS(NO_SUCH), "rule set '%s': no domain '%s'; see 'clusterctl list'%s", set->name,
 			     name, strchr(name, ':') || strchr(name, '.') ? ", or check the address" : "");
@@ -340,7 +341,9 @@ int model__firewall_check_vm_rename(struct model_apply *a, const Gantry__Domain 
 
 void model__firewall_rename_domain(struct model_apply *a, const char *old, const char *name)
 {
-	for (size_t i = 0; firewall_is_domain_name(old) && i < a->s->n_firewall_sets; i++) {
+	if (!firewall_is_domain_name(old) || !firewall_is_domain_name(name))
+		return;
+	for (size_t i = 0; i < a->s->n_firewall_sets; i++) {
 		Gantry__FirewallSet *set = a->s->firewall_sets[i];
 
 		for (size_t k = 0; k < set->n_rules; k++)
@@ -371,7 +374,6 @@ static void drop_domain_firewall_rules(struct model_apply *a, Gantry__FirewallSe
 
 void model__firewall_remove_domain(struct model_apply *a, const char *name)
 {
-	model__firewall_mark_dirty(a);
 	for (size_t i = 0; firewall_is_domain_name(name) && i < a->s->n_firewall_sets; i++) {
 		Gantry__FirewallSet *set = a->s->firewall_sets[i];
 

@@ -20,15 +20,6 @@ static int refuse_unencrypted_migration(struct model_apply *a)
 		a->s->cluster_name);
 }
 
-/* A name of a domain that was deleted meanwhile is harmless. */
-static bool is_known_domain_selector(const struct model_apply *a, const char *who)
-{
-	for (size_t i = 0; i < a->s->n_settings; i++)
-		if (pb_strings_contain(a->s->settings[i]->names, a->s->settings[i]->n_names, who))
-			return true;
-	return who[0] == '@' || model__domain_by_name(a->m, who);
-}
-
 static int check_cluster_setting(struct model_apply *a, const Gantry__Setting *s)
 {
 	struct err err = {0};
@@ -36,7 +27,7 @@ static int check_cluster_setting(struct model_apply *a, const Gantry__Setting *s
 	if (settings_validate_value(s, model_feature_level(a->m), &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "%s", err.text);
 	for (size_t i = 0; i < s->n_names; i++)
-		if (!is_known_domain_selector(a, s->names[i]))
+		if (s->names[i][0] != '@' && !model__is_domain_reference(a->m, s->names[i]))
 			return model__refuse(a, STATUS(NO_SUCH), "%s: no domain '%s'; see 'clusterctl list'",
 					     settings_key_name(s->key), s->names[i]);
 	return 0;

@@ -107,9 +107,18 @@ Gantry__HaState *model__ensure_ha_state(struct model_apply *a);
 /* Counts the death of the domain's host. Returns true if too many hosts have died with it. */
 bool model__count_vm_host_crash(struct model_apply *a, Gantry__Domain *d);
 
-/* ---- model_rules.c */
-/* Updates rules and the list of domains that balancing ignores after a domain was renamed. */
+/* ---- model_references.c */
 void model__rename_domain_references(struct model_apply *a, const char *old, const char *name);
+/* Gives a new domain the references to its UUID. */
+void model__attach_domain_references(struct model_apply *a, Gantry__Domain *d);
+/* Turns the references to a domain that is being deleted into its UUID. Rules forget one that has no backups. */
+void model__detach_domain_references(struct model_apply *a, const Gantry__Domain *d);
+/* Appends sentences that tell the user what that is going to do, each with the full stop before it. */
+void model__describe_detached_references(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct buf *ret);
+/* Returns whether the text is the name of a domain, or the UUID of one that does not exist. */
+bool model__is_domain_reference(const struct model *m, const char *text);
+
+/* ---- model_rules.c */
 /* Removes a deleted domain or host (the other one is NULL) from all rules. */
 void model__remove_from_placement_rules(struct model_apply *a, const char *domain, const char *host);
 /* Checks the labels of a domain or host. STATUS_BAD_DATA: they are invalid. */

@@ -195,6 +195,7 @@ Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpe
 	d->created_ms = d->state_since_ms = a->cmd->time_ms;
 	PB_APPEND(a->s, domains, d);
 	model__index_domain_added(a->m);
+	model__attach_domain_references(a, d);
 	model__firewall_mark_dirty(a);
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-created", "%s was created (%llu MiB, %u vCPU%s)",
 			 d->spec->name, MIB(d->spec->memory_bytes), d->spec->vcpus, d->ha ? ", HA" : "");
@@ -233,8 +234,7 @@ void model__domain_unregister(struct model_apply *a, const Gantry__Domain *d)
 {
 	model__delete_domain_nvram(a, d);
 	model__async_replica_delete(a, model_domain_by_uuid(a->m, d->spec->uuid));
-	model__remove_from_placement_rules(a, d->spec->name, NULL);
-	model__firewall_remove_domain(a, d->spec->name);
+	model__detach_domain_references(a, d);
 	PB_REMOVE(a->s, domains, model_domain_array_index(a->m, d->id));
 	model__index_invalidate(a->m);
 	a->clones_changed = true; /* the domain may have been a clone in progress */

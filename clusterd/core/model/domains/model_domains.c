@@ -1,5 +1,4 @@
 #include "clusterd/core/model/backups/backups_internal.h"
-#include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
@@ -42,8 +41,8 @@ int model__domain_reset_nvram(struct model_apply *a, const Gantry__CmdDomainRese
 /* Names what a new domain with the same volumes would not have. */
 static void describe_undefine(struct model_apply *a, const Gantry__Domain *d, size_t snapshots)
 {
-	struct buf lost = {0};
-	char text[ERR_TEXT_MAX];
+	struct buf lost = {0}, text = {0};
+	char limited[ERR_TEXT_MAX];
 
 	if (snapshots)
 		buf_printf(&lost, ", its snapshots");
@@ -51,16 +50,13 @@ static void describe_undefine(struct model_apply *a, const Gantry__Domain *d, si
 		buf_printf(&lost, ", its UEFI variables%s", d->spec->tpm ? " and TPM" : "");
 	if (d->replica)
 		buf_printf(&lost, ", its replica on %s", d->replica->host);
-	for (size_t i = 0; i < a->s->n_rules; i++)
-		if (pb_strings_contain(a->s->rules[i]->who, a->s->rules[i]->n_who, d->spec->name))
-			buf_printf(&lost, ", its part in placement rule %s", a->s->rules[i]->name);
-	for (size_t i = 0; i < a->s->n_firewall_sets; i++)
-		if (model__rule_set_names_domain(a->s->firewall_sets[i], d->spec->name))
-			buf_printf(&lost, ", its part in firewall rule set %s", a->s->firewall_sets[i]->name);
-	snprintf(text, sizeof(text), "%s is undefined; its volumes still exist%s%s", d->spec->name,
-		 lost.len ? ". Lost with it:" : "", buf_str(&lost) + !!lost.len);
-	pb_set_string(&a->result->text, text);
+	buf_printf(&text, "%s is undefined; its volumes still exist%s%s", d->spec->name,
+		   lost.len ? ". Lost with it:" : "", buf_str(&lost) + !!lost.len);
+	model__describe_detached_references(a->s, d, &text);
+	snprintf(limited, sizeof(limited), "%s", buf_str(&text));
+	pb_set_string(&a->result->text, limited);
 	buf_free(&lost);
+	buf_free(&text);
 }
 
 int model__domain_undefine(struct model_apply *a, const Gantry__CmdDomainUndefine *c)

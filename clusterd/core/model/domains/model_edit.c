@@ -272,7 +272,6 @@ int model__domain_rename(struct model_apply *a, const Gantry__CmdDomainRename *c
 	pb_set_string(&d->spec->name, c->name);
 	model__index_invalidate(a->m);
 	model__rename_domain_references(a, old, c->name);
-	model__firewall_rename_domain(a, old, c->name);
 	for (size_t i = 0; i < a->s->n_images; i++)
 		if (model_str_equal(a->s->images[i]->domain_uuid, d->spec->uuid))
 			pb_set_string(&a->s->images[i]->domain_name, c->name);

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 
@@ -35,7 +34,7 @@ static int check_placement_rule_selectors(struct model_apply *a, const Gantry__P
 		return model__refuse(a, STATUS(BAD_DATA), "rule '%s' needs %s, or a label (@tier=db)", r->name,
 				     is_vm_to_vm_affinity_rule(r) ? "two domains or more" : "a domain");
 	for (size_t i = 0; i < r->n_who; i++)
-		if (r->who[i][0] != '@' && !model__domain_by_name(a->m, r->who[i]))
+		if (r->who[i][0] != '@' && !model__is_domain_reference(a->m, r->who[i]))
 			return model__refuse(a, STATUS(NO_SUCH), "rule '%s': no domain '%s'; see 'clusterctl list'",
 					     r->name, r->who[i]);
 	return 0;
@@ -93,25 +92,7 @@ int model__rule_delete(struct model_apply *a, const Gantry__CmdRuleDelete *c)
 	return 0;
 }
 
-/* ---- renamed and deleted objects -------------------------------------------------- */
-
-static void rename_in_selector_list(char **names, size_t n, const char *old, const char *name)
-{
-	for (size_t i = 0; i < n; i++)
-		if (model_str_equal(names[i], old))
-			pb_set_string(&names[i], name);
-}
-
-void model__rename_domain_references(struct model_apply *a, const char *old, const char *name)
-{
-	for (size_t i = 0; i < a->s->n_rules; i++)
-		rename_in_selector_list(a->s->rules[i]->who, a->s->rules[i]->n_who, old, name);
-	for (size_t i = 0; i < a->s->n_settings; i++)
-		rename_in_selector_list(a->s->settings[i]->names, a->s->settings[i]->n_names, old, name);
-	for (size_t i = 0; i < a->s->n_plans; i++)
-		rename_in_selector_list(a->s->plans[i]->who, a->s->plans[i]->n_who, old, name);
-	model__rename_backup_objective(a, old, name);
-}
+/* ---- deleted objects -------------------------------------------------------------- */
 
 static void remove_from_selector_list(char **names, size_t *n, const char *name)
 {

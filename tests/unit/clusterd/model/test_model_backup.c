@@ -424,6 +424,86 @@ static void test_user_starts_repo_sync_on_demand(void **state)
 	fixture_end(&f);
 }
 
+/* Names `web` in everything that can name a domain. */
+static void refer_to_web(struct fixture *f)
+{
+	fixture_ok(f, "{'rule_create': {'rule': {'name': 'r', 'kind': 'hosts', 'who': ['web'], 'hosts': ['hostA']}}}");
+	fixture_ok(f, "{'firewall_set': {'set': 's', 'who': ['web'], 'rules': [{'direction': 'out', 'protocol': 'any', "
+		      "'peer': 'web'}]}}");
+	fixture_ok(f, "{'backup_plan_set': {'plan': {'name': 'p', 'who': ['web'], 'at_minutes': [60], 'repository': "
+		      "'nas'}}}");
+	fixture_ok(f, "{'objective_set': {'objective': {'who': 'web', 'rpo_s': 86400, 'rto_s': 3600}}}");
+	assert_int_equal(fixture_set(f, "balance-never", "web"), 0);
+}
+
+static void assert_references(const struct fixture *f, const char *expected)
+{
+	const Gantry__ClusterModel *s = f->m.state;
+
+	assert_int_equal(s->n_rules, 1);
+	assert_string_equal(s->rules[0]->who[0], expected);
+	assert_string_equal(s->firewall_sets[0]->who[0], expected);
+	assert_string_equal(s->firewall_sets[0]->rules[0]->peer, expected);
+	assert_string_equal(s->plans[0]->who[0], expected);
+	assert_string_equal(s->objectives[0]->who, expected);
+	assert_string_equal(s->settings[0]->names[0], expected);
+}
+
+static void define(struct fixture *f, const char *name, const char *uuid)
+{
+	fixture_okf(f,
+		    "{'domain_create': {'spec': {'name': '%s', 'uuid': '%s', 'memory_bytes': 1073741824, 'vcpus': 1}}}",
+		    name, uuid);
+}
+
+static void stop_and_undefine_web(struct fixture *f)
+{
+	fixture_ok(f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
+	fixture_ok(f, "{'domain_report': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 1, 'state': 'stopped'}}");
+	fixture_ok(f, "{'domain_undefine': {'domain': 'web'}}");
+}
+
+static void test_references_to_deleted_domain_return_with_its_uuid_not_its_name(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	refer_to_web(&f);
+	fixture_ok(&f, CREATE);
+	fixture_okf(&f,
+		    "{'backup_report': {'task_id': %llu, 'host': 'hostA', 'generation': 1, 'ok': true, 'time_ms': 5}}",
+		    (unsigned long long)f.result->task_id);
+	stop_and_undefine_web(&f);
+	assert_non_null(strstr(f.result->text, "placement rule r, firewall rule set s, backup plan p"));
+	define(&f, "web", "00000000-0000-4000-8000-000000000002");
+	assert_references(&f, WEB);
+	fixture_ok(&f, "{'firewall_rule_create': {'set': 's', 'rule': {'direction': 'in', 'protocol': 'any', 'peer': "
+		       "'any'}}}");
+	define(&f, "back", WEB);
+	assert_references(&f, "back");
+	/* As after a restore that has failed. */
+	fixture_ok(&f, "{'domain_undefine': {'domain': 'back'}}");
+	assert_references(&f, WEB);
+	/* The firewall would read this name as all addresses. */
+	define(&f, "any", WEB);
+	assert_string_equal(f.m.state->firewall_sets[0]->rules[0]->peer, WEB);
+	fixture_end(&f);
+}
+
+static void test_rules_forget_deleted_domain_without_backups(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	refer_to_web(&f);
+	stop_and_undefine_web(&f);
+	assert_non_null(strstr(f.result->text, "removed from placement rule r, firewall rule set s."));
+	assert_int_equal(f.m.state->n_rules, 0);
+	assert_int_equal(f.m.state->firewall_sets[0]->n_who, 0);
+	assert_string_equal(f.m.state->plans[0]->who[0], WEB);
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
@@ -439,6 +519,8 @@ int main(void)
 		cmocka_unit_test(test_repository_has_one_sync_target),
 		cmocka_unit_test(test_user_starts_repo_sync_on_demand),
 		cmocka_unit_test(test_recovery_objectives_are_sorted_and_follow_rename),
+		cmocka_unit_test(test_references_to_deleted_domain_return_with_its_uuid_not_its_name),
+		cmocka_unit_test(test_rules_forget_deleted_domain_without_backups),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
