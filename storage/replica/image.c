@@ -241,8 +241,8 @@ static int load_or_reset_map(struct image *m, struct err *err)
 	m->header.pair = m->config->pair;
 	m->header.replica = m->config->replica;
 	m->header.block = m->block;
-	return check_map_write(
-		m, image_write_map(m, m->bits, 0, len) ?: write_map_header(m) ?: fsync_parent_directory(m->config->map), err);
+	int rc = image_write_map(m, m->bits, 0, len) ?: write_map_header(m);
+	return check_map_write(m, rc ?: fsync_parent_directory(m->config->map), err);
 }
 
 /* ---- the trailer ---- */

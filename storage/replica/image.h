@@ -49,7 +49,7 @@ int image_update_superblock(struct image *m, uint64_t generation, struct err *er
 /* Returns memory for the data of a request. Owner: caller (free). */
 void *image_alloc_buffer(size_t len);
 /* Carries out a request within the slots or the data area. A read gets memory if its data are NULL; one for a
- * comparison that finds only zeros ends without data. Returns the negative errno of the system call that has failed. */
+ * comparison that finds only zeros ends without data. Fails with the errno of read(2), write(2) or fallocate(2). */
 int image_execute(struct image *m, struct request *r);
 /* Makes `len` bytes of the map durable, from this byte on. Fails with the errno of write(2) or fdatasync(2). */
 int image_write_map(const struct image *m, uint8_t *bits, size_t from, size_t len);

@@ -220,7 +220,8 @@ static int replica_start_daemon(const struct volume_replica *c, struct err *err)
 	};
 
 	/* A QEMU opens the sockets that belong to it. */
-	return path_make_dirs(directory, 0700, err) ?: path_make_dirs(sockets, 0711, err) ?: replica_spawn_daemon(c, &config, err);
+	int rc = path_make_dirs(directory, 0700, err) ?: path_make_dirs(sockets, 0711, err);
+	return rc ?: replica_spawn_daemon(c, &config, err);
 }
 
 static void launch_replica_daemon(struct volume_replica *c)
@@ -319,6 +320,7 @@ static bool is_generation_due(const struct volume_replica *c)
 static void update_replica_status(struct volume_replica *c)
 {
 	const Gantry__ReplicaReport *report = c->report;
+	const char *cause = *report->disk_error ? report->disk_error : c->error;
 	bool fault = replica_has_fault(report);
 	Gantry__ReplicaStatus *s;
 
@@ -332,7 +334,7 @@ static void update_replica_status(struct volume_replica *c)
 	s = c->status->status;
 	s->id = report->replica;
 	s->lost = fault && (*report->disk_error ? report->lost : c->missing);
-	pb_set_string(&s->fault, !fault ? NULL : *report->disk_error ? report->disk_error : c->error ?: "its image is not available");
+	pb_set_string(&s->fault, fault ? cause ?: "its image is not available" : NULL);
 	if (is_generation_due(c)) {
 		s->generation = report->generation;
 		c->generation_ms = host_now_ms(&c->agent->host);

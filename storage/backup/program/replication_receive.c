@@ -102,8 +102,9 @@ int replication_receive(const Gantry__BackupJob *job, Gantry__BackupStep *last, 
 	_cleanup_close_ int listener = replication_listen(job->round, err);
 	struct tls_context *tls;
 	struct replication_conn link;
-	int rc = listener < 0 ? listener : check_replica(job->round, err) ?: replication_load_tls(job->round, &tls, err);
+	int rc = listener < 0 ? listener : check_replica(job->round, err);
 
+	rc = rc ?: replication_load_tls(job->round, &tls, err);
 	if (rc < 0)
 		return rc;
 	while (!job_backup_is_cancelled() && rc != -ENODATA) {

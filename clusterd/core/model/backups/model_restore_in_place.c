@@ -96,7 +96,8 @@ int model__check_restore_in_place(struct model_apply *a, const Gantry__CmdBackup
 				a, STATUS(CONSTRAINT),
 				"domain '%s': %s is a disk in the backup, but a drive now: remove the drive first",
 				name, c->spec->disks[i]->vdev);
-	rc = model__lookup_domain_unless_busy(a, merged->uuid, &d) ?: model__refuse_if_template(a, d) ?: model__tpm_check(a, merged, NULL);
+	rc = model__lookup_domain_unless_busy(a, merged->uuid, &d) ?: model__refuse_if_template(a, d);
+	rc = rc ?: model__tpm_check(a, merged, NULL);
 	return rc || c->force ? rc : confirm_in_place_losses(a, d, model__restores_nvram(merged, c->spec));
 }
 
