@@ -131,7 +131,7 @@ static void test_replicated_volume_is_created_and_deleted_on_both_hosts(void **s
 
 	start(&f);
 	replica_is(&f, "hostA", "hostB", SECONDARY(CURRENT));
-	assert_int_equal(db1(&f)->format, GANTRY__DISK_FORMAT__DISK_FORMAT_RAW);
+	assert_int_equal(db1(&f)->format, GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2);
 	fixture_ok(&f, "{'domain_undefine': {'domain': 'db1'}}");
 	fixture_ok(&f, "{'volume_delete': {'pool': 'ssd', 'name': 'db1'}}");
 	assert_int_equal(work_of(&f, "hostB"), 1);
@@ -148,7 +148,7 @@ static void test_replicated_volume_is_created_and_deleted_on_both_hosts(void **s
 	fixture_end(&f);
 }
 
-static void test_only_raw_local_volumes_can_be_replicated(void **state)
+static void test_only_new_local_volumes_can_be_replicated(void **state)
 {
 	struct fixture f;
 
@@ -160,16 +160,6 @@ static void test_only_raw_local_volumes_can_be_replicated(void **state)
 			"{'pool_create': {'pool': {'name': 'x', 'type': 'dir', 'target': '/x', 'replicas': 3}}}");
 	fixture_refused(&f, STATUS(CONSTRAINT), "vol import",
 			"{'volume_adopt': {'pool': 'ssd', 'name': 'old', 'host': 'hostA'}}");
-	fixture_refused(&f, STATUS(CONSTRAINT), "fixed",
-			"{'volume_resize': {'pool': 'ssd', 'name': 'db1', 'size_bytes': 4194304}}");
-	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'here', 'type': 'dir', 'target': '/here'}}}");
-	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'here', 'name': 'q', 'format': 'qcow2', 'size_bytes': "
-		       "1048576, 'host': 'hostA'}}}");
-	work(&f, "hostA", true);
-	fixture_refused(
-		&f, STATUS(CONSTRAINT), "raw",
-		"{'volume_create': {'volume': {'pool': 'ssd', 'name': 'q', 'copy_of': 'q', 'copy_from': 'here', "
-		"'host': 'hostA'}}}");
 	fixture_end(&f);
 }
 
@@ -450,7 +440,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_replicated_volume_is_created_and_deleted_on_both_hosts),
-		cmocka_unit_test(test_only_raw_local_volumes_can_be_replicated),
+		cmocka_unit_test(test_only_new_local_volumes_can_be_replicated),
 		cmocka_unit_test(test_domain_never_starts_from_stale_replica),
 		cmocka_unit_test(test_domain_fails_over_to_host_of_its_replica),
 		cmocka_unit_test(test_replicas_swap_roles_when_domain_starts_on_secondary),

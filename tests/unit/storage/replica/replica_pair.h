@@ -25,6 +25,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
+#include "lib/cluster/sync_replica.h"
 #include "lib/rpc/frame.h"
 #include "lib/pb/pb.h"
 #include "storage/replica/replica_control.h"
@@ -35,8 +36,10 @@
 #define WAIT_S 60 /* for what should take much less */
 
 struct side {
-	const char *host, *pair; /* NULL: the first one */
-	char directory[64], image[96], map[96], control[96], disk[96], log[96];
+	const char *host;
+	uint64_t capacity, pair, replica, generation; /* for the command line */
+	Gantry__ReplicaOrder settings;		      /* what each order has besides its body */
+	char directory[64], image[96], map[96], control[96], disk[96], nvram[96], log[96];
 	pid_t pid;
 	int agent; /* socket */
 	struct frame_parser parser;
@@ -94,7 +97,7 @@ static inline void agent_read(struct side *s, int wait_ms)
 
 static inline void order(struct side *s, Gantry__ReplicaOrder__BodyCase body, void *value)
 {
-	Gantry__ReplicaOrder message = GANTRY__REPLICA_ORDER__INIT;
+	Gantry__ReplicaOrder message = s->settings;
 	struct buf payload = {0}, out = {0};
 
 	message.body_case = body;
@@ -227,14 +230,16 @@ static inline void side_files(struct side *s, uint64_t size)
 	char path[128];
 	int fd;
 
+	*s = (struct side){.host = s->host, .capacity = size, .pair = 1, .settings = GANTRY__REPLICA_ORDER__INIT};
 	temp_dir_make(s->directory, sizeof(s->directory));
 	snprintf(s->image, sizeof(s->image), "%s/image", s->directory);
 	snprintf(s->map, sizeof(s->map), "%s/map", s->directory);
 	snprintf(s->control, sizeof(s->control), "%s/control", s->directory);
 	snprintf(s->disk, sizeof(s->disk), "%s/disk", s->directory);
+	snprintf(s->nvram, sizeof(s->nvram), "%s/nvram", s->directory);
 	snprintf(s->log, sizeof(s->log), "%s/log", s->directory);
 	fd = open(s->image, O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
-	assert_int_equal(ftruncate(fd, (off_t)size), 0);
+	assert_int_equal(ftruncate(fd, (off_t)sync_replica_image_bytes(size)), 0);
 	close(fd);
 	assert_int_equal(pki_generate_key_and_csr(s->host, &csr, &key, NULL), 0);
 	assert_int_equal(pki_sign_host_csr(&pki.ca1, &pki.ca1_key, &csr, s->host, UUID_ONE, &cert, NULL), 0);
@@ -254,22 +259,25 @@ static inline void side_files(struct side *s, uint64_t size)
 
 static inline void side_start(struct side *s)
 {
-	char **argv = replica_build_argv(
-		&(struct replica_paths){s->image, s->map, VOLUME, s->control, s->disk, s->pair ?: "1"});
-	size_t n = 0;
+	char **argv = replica_build_argv(&(struct replica_config){.volume = VOLUME,
+								  .identity = UUID_ONE "/" VOLUME,
+								  .image = s->image,
+								  .map = s->map,
+								  .control = s->control,
+								  .disk = s->disk,
+								  .nvram = s->nvram,
+								  .pki = s->directory,
+								  .format = "raw",
+								  .capacity_bytes = s->capacity,
+								  .pair = s->pair,
+								  .replica = s->replica,
+								  .generation = s->generation});
 
-	while (argv[n])
-		n++;
-	argv = mem_realloc(argv, (n + 3) * sizeof(*argv));
-	argv[n] = str_dup("--pki");
-	argv[n + 1] = str_dup(s->directory);
-	argv[n + 2] = NULL;
 	s->pid = fork();
 	if (s->pid == 0) {
 		int fd = open(s->log, O_CREAT | O_WRONLY | O_APPEND, 0600);
 
 		dup2(fd, STDERR_FILENO);
-		signal(SIGXFSZ, SIG_IGN); /* see test_enospc_on_secondary_replica_stalls_writes_then_resyncs */
 		execv(REPLICA, argv);
 		_exit(127);
 	}
@@ -393,9 +401,16 @@ static inline int run_program(const char *const *argv)
 	return status;
 }
 
+/* All but the superblocks, whose generations follow each other with a delay. */
+static inline bool are_images_equal(void)
+{
+	_cleanup_free_ char *bytes =
+		str_printf("%llu", (unsigned long long)sync_replica_trailer_offset(a.capacity) + REPLICA_NVRAM_BYTES);
+
+	return run_program((const char *[]){"cmp", "-s", "-n", bytes, a.image, b.image, NULL}) == 0;
+}
+
 static inline void assert_same_images(void)
 {
-	const char *argv[] = {"qemu-img", "compare", "-U", "-f", "raw", "-F", "raw", a.image, b.image, NULL};
-
-	assert_int_equal(run_program(argv), 0);
+	assert_true(are_images_equal());
 }

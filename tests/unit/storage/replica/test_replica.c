@@ -189,6 +189,17 @@ static void test_resync_sends_only_differing_blocks(void **state)
 	nbd_close(nbd);
 }
 
+/* Changes a block behind the back of gantry-replica. */
+static void overwrite_image(const struct side *s, char letter, off_t offset)
+{
+	int fd = open(s->image, O_WRONLY | O_DSYNC | O_CLOEXEC);
+	char block[BLOCK];
+
+	memset(block, letter, BLOCK);
+	assert_int_equal(pwrite(fd, block, BLOCK, offset), BLOCK);
+	close(fd);
+}
+
 /* Both maps say that nothing differs, but about other replicas. */
 static void test_dirty_bitmap_of_other_replica_pair_is_ignored(void **state)
 {
@@ -198,12 +209,11 @@ static void test_dirty_bitmap_of_other_replica_pair_is_ignored(void **state)
 	nbd_close(nbd);
 	side_end(&a, 0);
 	side_end(&b, 0);
-	assert_int_equal(truncate(b.image, 0) | truncate(b.image, SIZE), 0);
-	a.pair = b.pair = "2";
+	overwrite_image(&b, 'o', 5 << 20);
+	a.pair = b.pair = 2;
 	side_start(&a);
 	side_start(&b);
-	assert_string_equal(a.report->pair, "2");
-	a.pair = b.pair = NULL;
+	assert_int_equal(a.report->pair, 2);
 	serve(&b, &a);
 	lead(&a, &b);
 	wait_state(&a, STATE(EQUAL));
@@ -237,18 +247,63 @@ static void test_enospc_on_secondary_replica_stalls_writes_then_resyncs(void **s
 	nbd_close(nbd);
 }
 
-/* The guest's own disk is full: it gets the error, and the other replica stays as good as it was. */
-static void test_enospc_on_primary_replica_fails_write_and_keeps_secondary_valid(void **state)
+/* The log says that only the other side has the volume. */
+static void permit_diskless(struct side *s, struct side *other)
+{
+	s->settings.diskless = true;
+	lead(s, other);
+}
+
+/* The guest's own disk is full. Its write is complete once the log says that the other replica is the only one. */
+static void test_write_error_on_primary_continues_on_secondary(void **state)
+{
+	static char block[BLOCK] = "does not fit";
+	struct nbd_handle *nbd = guest(&a), *there = guest(&b);
+	char found[BLOCK];
+	int64_t write;
+
+	set_file_limit(&a, 8 << 20);
+	write = guest_begin(nbd, block, BLOCK, 20 << 20);
+	wait_state(&a, STATE(DISKLESS));
+	assert_non_null(strstr(a.report->disk_error, "cannot write"));
+	assert_false(a.report->lost);
+	assert_true(guest_waits(nbd, write, 1));
+	permit_diskless(&a, &b);
+	assert_false(guest_waits(nbd, write, WAIT_S));
+	guest_write(nbd, 'y', BLOCK, 0);
+	assert_int_equal(nbd_pread(nbd, found, BLOCK, 20 << 20, 0), 0);
+	assert_string_equal(found, block);
+	assert_int_equal(nbd_pread(there, found, BLOCK, 0, 0), 0);
+	assert_int_equal(found[0], 'y');
+	nbd_close(nbd);
+	nbd_close(there);
+	/* The disk works again. Its map lacks what it has missed, so the log gives the replica a new number. */
+	side_end(&a, SIGKILL);
+	a.settings.diskless = false;
+	a.replica++;
+	side_start(&a);
+	serve(&a, &b);
+	lead(&b, &a);
+	wait_state(&b, STATE(EQUAL));
+	assert_same_images();
+}
+
+/* An old secondary cannot take over, so the guest gets the error, and may try again. */
+static void test_write_error_on_standalone_primary_fails_write(void **state)
 {
 	struct nbd_handle *nbd = guest(&a);
 	char block[BLOCK] = "does not fit";
+	int port = atomic_exchange(&network.to_port, 0);
 
+	wait_state(&a, STATE(LOST));
+	permit(&a);
 	set_file_limit(&a, 8 << 20);
 	assert_int_equal(nbd_pwrite(nbd, block, BLOCK, 20 << 20, 0), -1);
 	while (!a.report->disk_error[0])
 		agent_read(&a, 100);
 	set_file_limit(&a, RLIM_INFINITY);
 	guest_write(nbd, 'y', BLOCK, 20 << 20);
+	atomic_store(&network.to_port, port);
 	wait_state(&a, STATE(EQUAL));
 	assert_same_images();
 	nbd_close(nbd);
@@ -383,7 +438,8 @@ int main(int argc, char **argv)
 		TEST(test_resync_sends_only_differing_blocks),
 		TEST(test_dirty_bitmap_of_other_replica_pair_is_ignored),
 		TEST(test_enospc_on_secondary_replica_stalls_writes_then_resyncs),
-		TEST(test_enospc_on_primary_replica_fails_write_and_keeps_secondary_valid),
+		TEST(test_write_error_on_primary_continues_on_secondary),
+		TEST(test_write_error_on_standalone_primary_fails_write),
 		TEST(test_killed_primary_resyncs_from_dirty_bitmap),
 		TEST(test_frozen_old_primary_cannot_write_after_failover),
 		TEST(test_read_error_on_primary_falls_back_to_secondary),
