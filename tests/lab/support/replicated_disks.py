@@ -16,6 +16,7 @@ GUEST = "shop"
 CONFIG = {"memory": 128, "mb": 8, "rate": 1, "extra": "gw.disk_ms=20"}
 DISK_MIB = 160  # of each host; enough for the volume, and for the capacity that a pool has to have left
 RECORD_BYTES = 512
+SUPERBLOCK_BYTES = 4096
 STAND_IN = Path(__file__).with_name("lvm_stand_in.py")
 
 
@@ -140,6 +141,12 @@ def assert_nothing_lost(counts, path):
             assert (writer, seq) == (boot, number), f"{path} lacks record {number} of boot {boot:x}"
 
 
+def are_equal(first, second):
+    """Compares two images up to their superblocks, whose generations follow each other with a delay."""
+    size = first.stat().st_size - SUPERBLOCK_BYTES
+    return subprocess.run(["cmp", "-n", str(size), first, second], check=False).returncode == 0
+
+
 def assert_both_have_all(cluster, image_of, since):
     """When the log calls the other replica current, both are equal and have every write that was acknowledged."""
     wait_replica(cluster, "current")
@@ -150,6 +157,6 @@ def assert_both_have_all(cluster, image_of, since):
     images = [image_of(host) for host in roles(cluster)[:2]]
     for path in images:
         assert_nothing_lost(counts, path)
-    assert subprocess.run(["cmp", *images], check=False).returncode == 0
+    assert are_equal(*images)
     cluster.ctl("unpause", GUEST)
     assert not cluster.lab.observer.faults(cluster.guests[GUEST], since=since)
