@@ -103,6 +103,7 @@ static const struct {
 	[STABLE_CLONE] = {"CloneView", &gantry__clone__descriptor},
 	[STABLE_BACKUPS] = {"BackupsView", &gantry__backup_record__descriptor},
 	[STABLE_ASYNC_REPLICA] = {"ReplicaView", &gantry__async_replica__descriptor},
+	[STABLE_CONDITION] = {"ConditionView", &gantry__condition__descriptor},
 	[STABLE_PROGRESS] = {"ProgressView", &gantry__migration_progress__descriptor},
 	[STABLE_FIGURES] = {"FiguresView", &gantry__migration_figures__descriptor},
 	[STABLE_PREDICTION] = {"PredictionView", &gantry__migration_prediction__descriptor},
@@ -128,6 +129,11 @@ static const struct {
 	{STABLE_DOMAIN, "guest_addresses", "[string]?"},
 	{STABLE_DOMAIN, "data", "{string}"},
 	{STABLE_DOMAIN, "data_cut", "boolean"},
+	{STABLE_ASYNC_REPLICA, "loss_ms", "integer?"},
+	{STABLE_ASYNC_REPLICA, "promoted", "boolean"},
+	{STABLE_CONDITION, "type", "string"},
+	{STABLE_CONDITION, "severity", "info|warning|error"},
+	{STABLE_CONDITION, "remedy", "string"},
 	{STABLE_HOST, "role", "member|worker|promoting|demoting"},
 	{STABLE_HOST, "leader", "boolean"},
 	{STABLE_HOST, "memory_free_bytes", "integer?"},
@@ -392,11 +398,22 @@ static json_t *openapi_restore_schema(void)
 	return json_pack("{s:s, s:o}", "type", "object", "properties", properties);
 }
 
+/* The path of a DELETE says all else. */
+static bool api_route_has_body(const struct route *r)
+{
+	if (strcmp(r->method, "DELETE") == 0)
+		return protobuf_c_message_descriptor_get_field_by_name(route_protobuf_descriptor(r), "force");
+	return strcmp(r->method, "GET") != 0;
+}
+
 /* A domain can also be created from an xl.cfg (domain_config.h). */
 static json_t *openapi_request_body_schema(json_t *schemas, const struct route *r)
 {
 	json_t *message;
 
+	if (strcmp(r->method, "DELETE") == 0)
+		return json_pack("{s:s, s:{s:{s:s, s:s}}}", "type", "object", "properties", "force", "type", "boolean",
+				 "description", "confirms what the request was refused for");
 	if (r->patch)
 		return openapi_patch_schema(schemas, r->patch);
 	if (strcmp(r->target, "repository_request") == 0)
@@ -513,13 +530,13 @@ static void add_openapi_route(json_t *paths, json_t *schemas, const struct route
 		json_object_set_new(operation, "security", json_array());
 	if (r->clusterctl)
 		json_object_set_new(operation, "summary", json_sprintf("clusterctl %s", r->clusterctl));
-	if (strcmp(r->method, "GET") != 0 && strcmp(r->method, "DELETE") != 0)
+	if (api_route_has_body(r))
 		json_object_set_new(operation, "requestBody",
 				    json_pack("{s:{s:{s:o}}}", "content", "application/json", "schema",
 					      openapi_request_body_schema(schemas, r)));
 	if (strcmp(r->path, ROUTE_DATA) == 0)
 		describe_openapi_file_transfer(operation, strcmp(r->method, "PUT") == 0);
-	if (strstr(r->path, "{}/verify"))
+	if (strcmp(r->target, "repository_request") == 0 && strstr(r->path, "/verify"))
 		json_object_set_new(json_object_get(operation, "responses"), "200",
 				    json_pack("{s:s, s:{s:{s:o}}}", "description",
 					      "events with done_bytes and total_bytes; the last one lists the damage",
@@ -563,8 +580,8 @@ static void add_openapi_collection(json_t *paths, json_t *schemas, const struct 
 
 json_t *openapi_document(void)
 {
-	static const ProtobufCMessageDescriptor *const in_shapes[] = {&gantry__ctl_status__descriptor,
-								      &gantry__backup__descriptor};
+	static const ProtobufCMessageDescriptor *const in_shapes[] = {
+		&gantry__ctl_status__descriptor, &gantry__backup__descriptor, &gantry__repository__descriptor};
 	json_t *paths = json_object(), *schemas = json_object();
 
 	for (const struct collection *c = collections; c->name; c++)

@@ -11,7 +11,7 @@ static const struct shape {
 	const char *keys; /* "key:type", separated by spaces */
 	const char *base; /* a schema whose keys it also has, or NULL */
 } shapes[] = {
-	{"Problem", "title:string status:integer detail:string"},
+	{"Problem", "title:string status:integer detail:string exit_status:integer"},
 	{"Result", "task:integer uuid:string text:string warnings:[string]"},
 	{"ClusterStatus", "settings:{string}", "CtlStatus"},
 	{"Finding", "severity:info|warning|error kind:string subject:string text:string remedy:string"},
@@ -30,6 +30,7 @@ static const struct shape {
 	{"ObjectiveDomain", "domain:string met:boolean breaches:[string] backup_ms:integer tested_ms:integer "
 			    "took_ms:integer test_running:boolean"},
 	{"ObjectiveView", "who:string rpo_s:integer rto_s:integer at:string met:boolean domains:[ObjectiveDomain]"},
+	{"RepositoryView", "conditions:[ConditionView]", "Repository"},
 	{"BackupView", "repository:string damage:string?", "Backup"},
 	{"RepositoryBackups", "repository:string error:string backups:[BackupView]"},
 };

@@ -36,7 +36,7 @@ const struct collection collections[] = {
 	{"events", KIND(EVENT), list_events, {"id"}, STABLE_EVENT},
 	{"rules", KIND(SETTINGS), list_rules, {"name"}, STABLE_KINDS, .reply = "RuleView"},
 	{"rule-sets", KIND(SETTINGS), list_rule_sets, {"name"}, STABLE_KINDS, &gantry__firewall_set__descriptor},
-	{"repositories", KIND(SETTINGS), list_repositories, {"name"}, STABLE_KINDS, &gantry__repository__descriptor},
+	{"repositories", KIND(SETTINGS), list_repositories, {"name"}, STABLE_KINDS, .reply = "RepositoryView"},
 	{"backup-plans", KIND(SETTINGS), list_backup_plans, {"name"}, STABLE_KINDS, &gantry__backup_plan__descriptor},
 	{"users",
 	 KIND(SETTINGS),

@@ -2,9 +2,12 @@
 
 #include <string.h>
 
+#include "lib/cluster/async_replica.h"
+#include "lib/cluster/condition.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/network_kind.h"
 #include "lib/cluster/object_strings.h"
+#include "lib/cluster/repository_kind.h"
 #include "lib/view/host_view.h"
 #include "lib/view/pool_capacity.h"
 #include "lib/view/stable_json.h"
@@ -45,6 +48,35 @@ static json_t *xenstore_data_to_json(const Gantry__DomainData *data)
 	return json;
 }
 
+/* Their types have the names that metrics, events and `cluster verify` use. */
+static json_t *conditions_to_json(Gantry__Condition *const *list, size_t n)
+{
+	json_t *json = json_array();
+
+	for (size_t i = 0; i < n; i++) {
+		const struct condition_kind *kind = condition_kind_of(list[i]->type);
+		const char *severity = pbjson_enum_to_string(&gantry__event_severity__descriptor, kind->severity);
+
+		json_array_append_new(json, json_pack("{s:s, s:s, s:s, s:s, s:I}", "type", kind->name, "severity",
+						      severity, "message", list[i]->message, "remedy", kind->remedy,
+						      "since_ms", (json_int_t)list[i]->since_ms));
+	}
+	return json;
+}
+
+/* The lag of a running domain is left out: it would change the ETag with each request. */
+static json_t *async_replica_to_json(const Gantry__Domain *d)
+{
+	json_t *json = pbjson_from_message(&d->replica->base, true);
+	bool ended = !*d->host || d->disks_only;
+	uint64_t loss_ms = ended && d->replica->time_ms ? async_replica_lag_ms(d, 0) : ASYNC_REPLICA_UNKNOWN;
+
+	json_object_set_new(json, "loss_ms",
+			    loss_ms == ASYNC_REPLICA_UNKNOWN ? json_null() : json_integer((json_int_t)loss_ms));
+	json_object_set_new(json, "promoted", json_boolean(d->promoted_replica));
+	return json;
+}
+
 json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, bool whole)
 {
 	const Gantry__DomainReport *report = m ? view_find_domain_status(m, d) : NULL;
@@ -63,6 +95,9 @@ json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, boo
 		json_object_set_new(json, "state", json_string(view_domain_state_name(m, d)));
 	json_object_set_new(json, "data", xenstore_data_to_json(d->data));
 	json_object_set_new(json, "data_cut", json_boolean(d->data && d->data->cut));
+	json_object_set_new(json, "conditions", conditions_to_json(d->conditions, d->n_conditions));
+	if (d->replica)
+		json_object_set_new(json, "replica", async_replica_to_json(d));
 	return stable_json_api_object_from_pb(STABLE_DOMAIN, json, &d->base);
 }
 
@@ -102,7 +137,19 @@ json_t *view_volume_json(const Gantry__CtlModel *m, const Gantry__Volume *v, boo
 	json_t *item = pbjson_from_message(&v->base, true);
 
 	json_object_set_new(item, "used_by", domains_using_volume_json(m, v));
-	return whole ? item : stable_json_apply_api_schema(STABLE_VOLUME, item);
+	if (whole)
+		return item;
+	json_object_set_new(item, "conditions", conditions_to_json(v->conditions, v->n_conditions));
+	return stable_json_apply_api_schema(STABLE_VOLUME, item);
+}
+
+json_t *view_repository_json(const Gantry__Repository *r)
+{
+	const Gantry__RepositoryStatus *status = repository_get_status(r);
+	json_t *json = pbjson_from_message(&r->base, true);
+
+	json_object_set_new(json, "conditions", conditions_to_json(status->conditions, status->n_conditions));
+	return json;
 }
 
 json_t *view_pool_json(const Gantry__CtlModel *m, const Gantry__Pool *p, bool whole)

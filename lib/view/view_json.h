@@ -13,6 +13,8 @@ json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, boo
 json_t *view_pending_domain_config_json(const Gantry__Domain *d);
 json_t *view_host_json(const Gantry__CtlModel *m, const Gantry__Host *h, bool whole);
 json_t *view_volume_json(const Gantry__CtlModel *m, const Gantry__Volume *v, bool whole);
+/* Returns its message, and `conditions` in the form that domains and volumes have. */
+json_t *view_repository_json(const Gantry__Repository *r);
 json_t *view_pool_json(const Gantry__CtlModel *m, const Gantry__Pool *p, bool whole);
 json_t *view_network_json(const Gantry__CtlModel *m, const Gantry__Network *n, bool whole);
 json_t *view_template_json(const Gantry__CtlModel *m, const Gantry__Domain *d);

@@ -401,6 +401,49 @@ static void test_openapi_lists_every_route(void **state)
 	json_decref(doc);
 }
 
+static json_t *json_content_of(json_t *part)
+{
+	return json_object_get(json_object_get(json_object_get(part, "content"), "application/json"), "schema");
+}
+
+static void test_openapi_has_force_for_requests_that_give_up_data(void **state)
+{
+	static const char *const requests[][2] = {
+		{"delete", "/domains/{domain}"},
+		{"delete", "/domains/{domain}/backups/{repository}/{time_ms}"},
+		{"post", "/domains/{domain}/backups/{repository}/{time_ms}/restore"},
+		{"put", "/domains/{domain}/replication"},
+		{"delete", "/domains/{domain}/replication"},
+		{"post", "/domains/{domain}/replication/promote"},
+		{"post", "/domains/{domain}/reset-nvram"},
+		{"post", "/volumes/{pool}/{name}/promote"},
+	};
+	json_t *doc = openapi_document(), *schemas = json_object_get(json_object_get(doc, "components"), "schemas");
+
+	for (size_t i = 0; i < ARRAY_SIZE(requests); i++) {
+		json_t *path = json_object_get(json_object_get(doc, "paths"), requests[i][1]);
+		json_t *body = json_content_of(json_object_get(json_object_get(path, requests[i][0]), "requestBody"));
+		const char *ref = json_string_value(json_object_get(body, "$ref"));
+
+		if (ref)
+			body = json_object_get(schemas, strrchr(ref, '/') + 1);
+		if (!json_object_get(json_object_get(body, "properties"), "force"))
+			fail_msg("%s %s has no 'force'", requests[i][0], requests[i][1]);
+	}
+	json_decref(doc);
+}
+
+static void test_openapi_answers_volume_verify_with_task_not_events(void **state)
+{
+	json_t *doc = openapi_document();
+	json_t *path = json_object_get(json_object_get(doc, "paths"), "/volumes/{pool}/{name}/verify");
+	json_t *responses = json_object_get(json_object_get(path, "post"), "responses");
+
+	assert_non_null(json_content_of(json_object_get(responses, "2XX")));
+	assert_null(json_object_get(responses, "200"));
+	json_decref(doc);
+}
+
 static void test_session_cookie_is_found_among_other_cookies(void **state)
 {
 	static const char mine[] = "__Host-gantry";
@@ -486,6 +529,8 @@ int main(void)
 		cmocka_unit_test(test_openapi_has_typed_keys_and_unique_operation_ids),
 		cmocka_unit_test(test_openapi_types_every_response),
 		cmocka_unit_test(test_openapi_lists_every_route),
+		cmocka_unit_test(test_openapi_has_force_for_requests_that_give_up_data),
+		cmocka_unit_test(test_openapi_answers_volume_verify_with_task_not_events),
 		cmocka_unit_test(test_session_cookie_is_found_among_other_cookies),
 		cmocka_unit_test(test_unauthenticated_bodies_cannot_exhaust_buffer_budget),
 		cmocka_unit_test(test_unauthenticated_connections_are_limited_per_address),
