@@ -4,6 +4,9 @@
 
 #include "lib/base/mutant.h"
 #include "lib/cluster/sync_replica.h"
+#include "lib/pb/pb.h"
+
+#define GENERATION_EVERY_MS 600000 /* how often the log gets the generation of a replica that is being written */
 
 static struct replica_step make_secondary_state_request(Gantry__SecondaryState state)
 {
@@ -57,6 +60,11 @@ bool replica_has_fault(const Gantry__ReplicaReport *report)
 	       report->state == GANTRY__REPLICA_STATE__REPLICA_STATE_FAILED;
 }
 
+static bool is_about_former_image(const Gantry__Volume *v, const char *host, const Gantry__ReplicaReport *report)
+{
+	return report->pair != (v->replica ? v->replica->id : 0) || report->replica != sync_replica_status(v, host)->id;
+}
+
 /* The image may work again, so a new process tries it now and then. */
 static struct replica_step decide_on_replica_fault(const Gantry__Volume *v, const char *host,
 						   const Gantry__ReplicaReport *report, uint64_t now_ms,
@@ -83,7 +91,7 @@ struct replica_step replica_choose_next_action(const Gantry__Volume *v, const ch
 	bool current = v->replica && v->replica->state == GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT;
 
 	/* What it knows is about a former image, here or on the other host. */
-	if (report->pair != (v->replica ? v->replica->id : 0) || report->replica != sync_replica_status(v, host)->id)
+	if (is_about_former_image(v, host, report))
 		return (struct replica_step){.order = REPLICA_RESTART};
 	if (sync_replica_set(v)->diskless && strcmp(v->host, host) == 0)
 		return (struct replica_step){.order = REPLICA_CONNECT, .diskless = true};
@@ -120,4 +128,55 @@ struct replica_step replica_choose_next_action(const Gantry__Volume *v, const ch
 		break;
 	}
 	return (struct replica_step){.order = v->replica ? REPLICA_CONNECT : REPLICA_NOTHING};
+}
+
+/* Only a secondary that is to get everything may begin with a new image. */
+bool replica_may_create_image(const Gantry__Volume *v, const char *host)
+{
+	return strcmp(v->host, host) != 0 && v->replica->partial && !sync_replica_status(v, host)->generation;
+}
+
+bool replica_is_settled(const Gantry__Volume *v, const char *host, const Gantry__ReplicaReport *report,
+			uint64_t capacity_bytes)
+{
+	bool has_known_fault = *sync_replica_status(v, host)->fault;
+
+	if (is_about_former_image(v, host, report))
+		return false;
+	return replica_has_fault(report) ? has_known_fault
+					 : !has_known_fault && report->capacity_bytes >= capacity_bytes;
+}
+
+/* Each new generation in the status is a command in the log. */
+static bool is_generation_due(const Gantry__ReplicaStatus *s, const struct replica_facts *facts,
+			      const struct replica_memory *memory)
+{
+	return !s->generation || facts->now_ms - memory->generation_ms >= GENERATION_EVERY_MS ||
+	       (facts->idle_primary && !facts->report->remaining_bytes && facts->report->generation > s->generation);
+}
+
+void replica_update_status(Gantry__CmdReplicaStatus **status, const Gantry__Volume *v,
+			   const struct replica_facts *facts, struct replica_memory *memory)
+{
+	const Gantry__ReplicaReport *report = facts->report;
+	const char *error = *report->disk_error ? report->disk_error : facts->error ?: "its image is not available";
+	bool fault = replica_has_fault(report);
+	Gantry__CmdReplicaStatus *c = *status;
+
+	if (!c || c->status->id != report->replica) {
+		gantry__cmd_replica_status__free_unpacked(c, NULL);
+		*status = c = PB_NEW(Gantry__CmdReplicaStatus, gantry__cmd_replica_status__init);
+		c->status = PB_NEW(Gantry__ReplicaStatus, gantry__replica_status__init);
+		c->status->id = report->replica;
+		pb_set_string(&c->pool, v->pool);
+		pb_set_string(&c->volume, v->name);
+	}
+	c->status->lost = fault && (*report->disk_error ? report->lost : facts->missing);
+	pb_set_string(&c->status->fault, fault ? error : NULL);
+	if (is_generation_due(c->status, facts, memory)) {
+		c->status->generation = report->generation;
+		memory->generation_ms = facts->now_ms;
+	}
+	c->verify_task = report->unverified_bytes ? 0 : report->verify_task;
+	c->differing_bytes = report->unverified_bytes ? 0 : report->differing_bytes;
 }

@@ -23,6 +23,7 @@ struct replica_memory {
 	struct {
 		uint64_t round, since_ms;
 	} fault;
+	uint64_t generation_ms; /* when the generation in the status was updated */
 };
 
 #define REPLICA_MEETING_MS 2000
@@ -44,3 +45,21 @@ bool replica_has_fault(const Gantry__ReplicaReport *report);
 struct replica_step replica_choose_next_action(const Gantry__Volume *v, const char *host,
 					       const Gantry__ReplicaReport *report, uint64_t now_ms,
 					       struct replica_memory *memory);
+
+/* Returns whether the host may replace a missing image by an empty one. */
+bool replica_may_create_image(const Gantry__Volume *v, const char *host);
+/* Returns whether the process is the one that the goals want, and the cluster knows whether it has its image. A QEMU
+ * waits for that. */
+bool replica_is_settled(const Gantry__Volume *v, const char *host, const Gantry__ReplicaReport *report,
+			uint64_t capacity_bytes);
+
+struct replica_facts {
+	const Gantry__ReplicaReport *report;
+	const char *error; /* why the process was started without an image; NULL: it got one */
+	bool missing;	   /* the reason is that there is none */
+	bool idle_primary; /* this is the primary, and no domain uses the volume */
+	uint64_t now_ms;
+};
+/* Updates what the cluster is told about the host's image. *status may be NULL at first. Owner: caller. */
+void replica_update_status(Gantry__CmdReplicaStatus **status, const Gantry__Volume *v,
+			   const struct replica_facts *facts, struct replica_memory *memory);

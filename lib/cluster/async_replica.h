@@ -3,10 +3,12 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/cluster/units.h"
+#include "proto/backup.pb-c.h"
 #include "proto/model.pb-c.h"
 
 #define ASYNC_REPLICA_EVERY_S_MIN 5
@@ -14,6 +16,13 @@
 
 #define ASYNC_REPLICA_SKEW_MS 30000 /* by which the clocks of two hosts may differ */
 #define ASYNC_REPLICA_UNKNOWN UINT64_MAX
+
+/* Returns an upper bound for the age of a round at this time of the receiver's monotonic clock; 0: unknown, as after a
+ * boot. age may be NULL. */
+static inline uint64_t async_replica_round_age_ms(const Gantry__RoundAge *age, const char *boot, uint64_t now_ms)
+{
+	return age && age->age_ms && strcmp(age->boot, boot) == 0 ? age->age_ms + now_ms - age->at_ms + 1 : 0;
+}
 
 /* Returns how much of the domain's work its complete replica lacks, or ASYNC_REPLICA_UNKNOWN. While the domain runs,
  * this is an estimate by wall clocks; afterwards it is a measured upper bound, and now_ms is not used. */

@@ -706,6 +706,13 @@ void replica_checkpoint_now(struct core *c)
 
 /* ---- the whole ---- */
 
+uint64_t replica_least_generation(struct generation_witness log, struct generation_witness map)
+{
+	if (MUTANT(superblock_ignored))
+		return 0;
+	return map.replica == log.replica && map.generation > log.generation ? map.generation : log.generation;
+}
+
 static uint8_t *extend_with_zeros(uint8_t *bytes, size_t from, size_t to)
 {
 	bytes = mem_realloc(bytes, to + 1);

@@ -84,6 +84,13 @@ enum core_state {
 	CORE_FAILED
 };
 
+/* What somebody knows of the image of the replica with this ReplicaStatus.id: it has reached this generation. */
+struct generation_witness {
+	uint64_t replica, generation;
+};
+/* Returns the generation below which the image counts as replaced or rolled back; 0: any image is accepted. */
+uint64_t replica_least_generation(struct generation_witness log, struct generation_witness map);
+
 struct core;
 /* map: replica_bitmap_bytes(size) bytes as read from the disk. round: greater
  * than any round of an earlier core. instance: a number that no other core has. */

@@ -391,11 +391,13 @@ int image_update_superblock(struct image *m, uint64_t generation, struct err *er
 /* The volume may have grown while this host was away. The map knows the size that the image had. */
 static int find_superblock(struct image *m, struct err *err)
 {
-	uint64_t least = m->header.replica == m->config->replica ? m->header.generation : 0, found, before = 0;
+	uint64_t least =
+		replica_least_generation((struct generation_witness){m->config->replica, m->config->generation},
+					 (struct generation_witness){m->header.replica, m->header.generation});
+	uint64_t found, before = 0;
 	bool moves = m->header.size && trailer_offset(m->header.size) != trailer_offset(m->size);
 	int rc = read_generation(m, m->size, &found, err);
 
-	least = m->config->generation > least ? m->config->generation : least;
 	if (rc == 0 && moves && !found)
 		rc = read_generation(m, m->header.size, &before, err);
 	rc = rc ?: check_generation(m, found ?: before, least, err) ?: check_image_holds_size(m, m->size, err);

@@ -26,8 +26,7 @@
 #include "storage/replica_volume.h"
 
 #define AGAIN_MS 1000
-#define STARTS_MS 2000		   /* until a gantry-replica that does not listen is started again */
-#define GENERATION_EVERY_MS 600000 /* how often the log gets the generation of a replica that is being written */
+#define STARTS_MS 2000 /* until a gantry-replica that does not listen is started again */
 
 struct volume_replica {
 	struct volume_replica *next;
@@ -37,7 +36,6 @@ struct volume_replica {
 	char *error;			  /* why its gantry-replica got no image; NULL: it got one */
 	bool missing;			  /* that is the reason */
 	Gantry__CmdReplicaStatus *status; /* for the cluster; NULL: nothing is known yet */
-	uint64_t generation_ms;		  /* when its generation was updated */
 	uint64_t reserved_bytes, reserving_bytes, reserving_task; /* capacity for which the image has space */
 	uint64_t verify_began_ms;				  /* 0: no verification runs */
 	bool wanted;
@@ -235,10 +233,9 @@ static void launch_replica_daemon(struct volume_replica *c)
 
 /* ---- its image ---- */
 
-/* Only a secondary that is to get everything may begin with a new image. */
 static bool may_create_image(const struct volume_replica *c)
 {
-	return !is_primary_replica(c) && c->volume->replica->partial && !committed_status(c)->generation;
+	return replica_may_create_image(c->volume, c->agent->host.conf.name);
 }
 
 static void reserve_replica_space(struct volume_replica *c, uint64_t capacity_bytes, volume_cb cb)
@@ -307,41 +304,17 @@ static void reserve_for_growth(struct volume_replica *c)
 		reserve_replica_space(c, capacity, on_reserved_for_growth);
 }
 
-/* Each new generation in the status is a command in the log. */
-static bool is_generation_due(const struct volume_replica *c)
-{
-	return !c->status->status->generation ||
-	       host_now_ms(&c->agent->host) - c->generation_ms >= GENERATION_EVERY_MS ||
-	       (is_primary_replica(c) && !c->report->remaining_bytes &&
-		c->report->generation > c->status->status->generation &&
-		!host_domains_use_volume(&c->agent->host, c->volume));
-}
-
 static void update_replica_status(struct volume_replica *c)
 {
-	const Gantry__ReplicaReport *report = c->report;
-	const char *cause = *report->disk_error ? report->disk_error : c->error;
-	bool fault = replica_has_fault(report);
-	Gantry__ReplicaStatus *s;
+	const struct replica_facts facts = {.report = c->report,
+					    .error = c->error,
+					    .missing = c->missing,
+					    .idle_primary = is_primary_replica(c) &&
+							    !host_domains_use_volume(&c->agent->host, c->volume),
+					    .now_ms = host_now_ms(&c->agent->host)};
 
-	if (!c->status || c->status->status->id != report->replica) {
-		gantry__cmd_replica_status__free_unpacked(c->status, NULL);
-		c->status = PB_NEW(Gantry__CmdReplicaStatus, gantry__cmd_replica_status__init);
-		c->status->status = PB_NEW(Gantry__ReplicaStatus, gantry__replica_status__init);
-		pb_set_string(&c->status->pool, c->volume->pool);
-		pb_set_string(&c->status->volume, c->volume->name);
-	}
-	s = c->status->status;
-	s->id = report->replica;
-	s->lost = fault && (*report->disk_error ? report->lost : c->missing);
-	pb_set_string(&s->fault, fault ? cause ?: "its image is not available" : NULL);
-	if (is_generation_due(c)) {
-		s->generation = report->generation;
-		c->generation_ms = host_now_ms(&c->agent->host);
-	}
-	c->status->verify_task = report->unverified_bytes ? 0 : report->verify_task;
-	c->status->differing_bytes = report->unverified_bytes ? 0 : report->differing_bytes;
-	c->verify_began_ms = !report->unverified_bytes ? 0 : c->verify_began_ms ?: host_now_ms(&c->agent->host);
+	replica_update_status(&c->status, c->volume, &facts, &c->memory);
+	c->verify_began_ms = !c->report->unverified_bytes ? 0 : c->verify_began_ms ?: facts.now_ms;
 }
 
 static void connect_or_start_replica_daemon(struct volume_replica *c)
@@ -608,15 +581,10 @@ void volume_replicas_update(struct agent *a)
 		replica_reconcile(c);
 }
 
-/* Returns whether the process is the one that the goals want, and the cluster knows whether it has its image. */
 static bool is_replica_settled(const struct volume_replica *c)
 {
-	if (!c->report || c->ends || c->report->replica != committed_status(c)->id ||
-	    c->report->pair != (c->volume->replica ? c->volume->replica->id : 0))
-		return false;
-	if (replica_has_fault(c->report))
-		return *committed_status(c)->fault;
-	return !*committed_status(c)->fault && c->report->capacity_bytes >= replica_capacity(c);
+	return c->report && !c->ends &&
+	       replica_is_settled(c->volume, c->agent->host.conf.name, c->report, replica_capacity(c));
 }
 
 int volume_replicas_check_primary(const struct agent *a, const char *pool, const char *volume, struct err *err)

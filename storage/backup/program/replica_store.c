@@ -18,6 +18,7 @@
 #include "lib/base/limits.h"
 #include "lib/base/spawn.h"
 #include "lib/base/write_all.h"
+#include "lib/cluster/async_replica.h"
 #include "lib/pb/pb.h"
 #include "storage/qcow2_header.h"
 #include "storage/volume.h"
@@ -454,9 +455,7 @@ const Gantry__Backup *replica_store_last_manifest(const struct replica_store *s)
 
 uint64_t replica_store_age_ms(const struct replica_store *s, uint64_t now_ms)
 {
-	const Gantry__RoundAge *age = s->witness->age;
-
-	return age && age->age_ms && strcmp(age->boot, s->job->boot) == 0 ? age->age_ms + now_ms - age->at_ms + 1 : 0;
+	return async_replica_round_age_ms(s->witness->age, s->job->boot, now_ms);
 }
 
 int replica_store_release(struct replica_store *s, struct err *err)
