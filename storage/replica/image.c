@@ -369,6 +369,21 @@ static int check_path_leads_to_image(const struct image *m, struct err *err)
 	return err_set(err, ENOENT, "%s was deleted or replaced", m->config->image);
 }
 
+static void witness_generation(struct image *m, uint64_t generation)
+{
+	if (generation <= m->header.generation)
+		return;
+	m->header.generation = generation;
+	(void)write_map_header(m); /* a witness may lag */
+}
+
+void image_expect_generation(struct image *m, uint64_t generation)
+{
+	pthread_mutex_lock(&m->trailer_lock);
+	witness_generation(m, generation);
+	pthread_mutex_unlock(&m->trailer_lock);
+}
+
 int image_update_superblock(struct image *m, uint64_t generation, struct err *err)
 {
 	uint64_t found;
@@ -378,10 +393,8 @@ int image_update_superblock(struct image *m, uint64_t generation, struct err *er
 	rc = read_generation(m, m->size, &found, err) ?: check_generation(m, found, m->header.generation, err);
 	if (rc == 0 && generation > found)
 		rc = write_superblock(m, m->size, generation, err);
-	if (rc == 0 && generation > m->header.generation) {
-		m->header.generation = generation;
-		(void)write_map_header(m); /* a witness may lag */
-	}
+	if (rc == 0)
+		witness_generation(m, generation);
 	pthread_mutex_unlock(&m->trailer_lock);
 	return rc ?: check_path_leads_to_image(m, err);
 }

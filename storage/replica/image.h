@@ -1,8 +1,9 @@
 /* The image of one replica (lib/cluster/sync_replica.h) and the file with its map. Everything here blocks.
  *
- * The superblock names the volume and has a generation, which grows within a second of each write. Two witnesses
- * outside of the image know a generation that it has reached: the header of the map, and the cluster's log. An image
- * that names another volume or has a lower generation was replaced or rolled back, and is not used.
+ * The superblock names the volume and has a generation, which grows within a second of each write. Three witnesses
+ * outside of the image know a generation that it has reached: the header of the map, the cluster's log, and for a
+ * secondary its primary. An image that names another volume or has a lower generation was replaced or rolled back, and
+ * is not used.
  *
  * Offsets are logical: the NVRAM slots come first, then the data area. So they stay the same when the trailer moves. */
 #pragma once
@@ -45,6 +46,9 @@ int image_grow(struct image *m, uint64_t size, struct err *err);
 /* Checks the superblock, and raises its generation to this one. -ENOENT: that is done, but the image's path leads to
  * another file or to none. Also fails like image_attach(). */
 int image_update_superblock(struct image *m, uint64_t generation, struct err *err);
+/* Records that the image once had this generation. If it has a lower one, image_update_superblock() fails from now on,
+ * and so does image_attach() of the next process. */
+void image_expect_generation(struct image *m, uint64_t generation);
 
 /* Returns memory for the data of a request. Owner: caller (free). */
 void *image_alloc_buffer(size_t len);

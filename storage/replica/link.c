@@ -23,8 +23,8 @@
 #define QUEUE_BYTES (320u << 20) /* more than all clients of a primary can have under way */
 #define KINDS (1u << FRAME_REPLICA_LINK)
 
-/* Before the data of a read or write; of an answer only kind, rc and id are used. After a HELLO comes a ReplicaHello.
- */
+/* Before the data of a read or write; of an answer only kind, rc and id are used. After a HELLO comes a ReplicaHello;
+ * its offset is link.secondary_generation. */
 struct __attribute__((packed)) head {
 	uint32_t kind, flags, len, rc;
 	uint64_t id, offset;
@@ -43,7 +43,8 @@ struct link {
 	const char *pki, *volume;
 	struct image *image;
 	struct disk *disk;
-	uint64_t seed; /* of the digests: the random number of the primary, which no guest knows */
+	uint64_t secondary_generation; /* primary: the newest that it has heard of; otherwise 0 */
+	uint64_t seed;		       /* of the digests: the random number of the primary, which no guest knows */
 	struct core *core;
 	struct tls_context *tls;
 	Gantry__ReplicaConnect *connect; /* NULL: not a primary */
@@ -58,16 +59,14 @@ struct link {
 
 static void send_replica_frame(struct link *l, const struct request *r, uint32_t kind, const void *data, size_t len)
 {
-	struct head head = {.kind = htobe32(kind)};
+	struct head head = {.kind = htobe32(kind),
+			    .flags = htobe32((r->durable ? FLAG_DURABLE : 0) | (r->solid ? FLAG_NO_HOLE : 0) |
+					     (r->digests ? FLAG_DIGESTS : 0)),
+			    .len = htobe32(r->len),
+			    .rc = htobe32((uint32_t)-r->rc),
+			    .id = htobe64(r->peer ? r->tag : r->id),
+			    .offset = htobe64(r->offset)};
 
-	if (r) {
-		head.flags = htobe32((r->durable ? FLAG_DURABLE : 0) | (r->solid ? FLAG_NO_HOLE : 0) |
-				     (r->digests ? FLAG_DIGESTS : 0));
-		head.len = htobe32(r->len);
-		head.rc = htobe32((uint32_t)-r->rc);
-		head.id = htobe64(r->peer ? r->tag : r->id);
-		head.offset = htobe64(r->offset);
-	}
 	/* If this fails, the connection ends, and on_close() follows. */
 	(void)rpc_send_head_and_body(l->conn, FRAME_REPLICA_LINK, &head, sizeof(head), data, len);
 }
@@ -113,7 +112,7 @@ static void send_replica_hello(struct link *l, const struct core_hello *hello, u
 	message.map.data = map;
 	message.map.len = map_len;
 	pb_pack(&message, &out);
-	send_replica_frame(l, NULL, REQUEST_HELLO, out.data, out.len);
+	send_replica_frame(l, &(struct request){.offset = l->secondary_generation}, REQUEST_HELLO, out.data, out.len);
 	buf_free(&out);
 }
 
@@ -250,9 +249,12 @@ static void handle_secondary_replica_reply(struct link *l, const struct head *he
 	int rc = -(int)be32toh(head->rc);
 	char why[ERR_TEXT_MAX];
 
-	if (be32toh(head->kind) == KIND_PING)
-		disk_follow_generation(l->disk, be64toh(head->offset));
-	if (!r || be32toh(head->kind) == KIND_PING)
+	if (be32toh(head->kind) == KIND_PING) {
+		l->secondary_generation = be64toh(head->offset);
+		disk_follow_generation(l->disk, l->secondary_generation);
+		return;
+	}
+	if (!r)
 		return;
 	if (r->digests && !r->pieces) {
 		handle_secondary_digests(l, r, rc, data, len);
@@ -420,7 +422,8 @@ static struct request *parse_primary_replica_request(const struct link *l, const
 }
 
 /* The first message of a connection. The answer follows when nothing of a former primary is running. */
-static void handle_primary_replica_hello(struct link *l, struct rpc_conn *conn, const uint8_t *data, size_t len)
+static void handle_primary_replica_hello(struct link *l, struct rpc_conn *conn, uint64_t known_generation,
+					 const uint8_t *data, size_t len)
 {
 	struct err err = {0};
 	Gantry__ReplicaHello *hello = parse_replica_hello(l, data, len, l->serve->generation, &err);
@@ -430,6 +433,11 @@ static void handle_primary_replica_hello(struct link *l, struct rpc_conn *conn, 
 	if (hello && strcmp(rpc_conn_remote_cert_hostname(conn), l->serve->host) != 0) {
 		err_set(&err, EACCES, "volume %s is served to host %s, not to %s", l->volume, l->serve->host,
 			rpc_conn_remote_cert_hostname(conn));
+		gantry__replica_hello__free_unpacked(TAKE_PTR(hello), NULL);
+	}
+	if (hello && known_generation > disk_generation(l->disk)) {
+		image_expect_generation(l->image, known_generation);
+		err_set(&err, ENODATA, "its replica of volume %s was rolled back", l->volume);
 		gantry__replica_hello__free_unpacked(TAKE_PTR(hello), NULL);
 	}
 	if (!hello) {
@@ -464,7 +472,7 @@ static void on_primary_replica_frame(struct rpc_conn *conn, const struct frame *
 	}
 	memcpy(&head, frame->payload, sizeof(head));
 	if (be32toh(head.kind) == REQUEST_HELLO) {
-		handle_primary_replica_hello(l, conn, rest, frame->len - sizeof(head));
+		handle_primary_replica_hello(l, conn, be64toh(head.offset), rest, frame->len - sizeof(head));
 		return;
 	}
 	if (conn != l->conn)
@@ -589,6 +597,7 @@ int replica_link_listen(struct link *l, const Gantry__ReplicaServe *order, struc
 		return 0;
 	replica_link_close(l);
 	replica_become_secondary(l->core);
+	l->secondary_generation = 0;
 	l->serve = pb_clone(order);
 	return listen_for_primary_replica(l, err);
 }

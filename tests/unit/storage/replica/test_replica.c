@@ -425,6 +425,152 @@ static void test_replica_rejects_unauthorized_hosts(void **state)
 	wait_reason(&a, "'hostC' was expected");
 }
 
+/* ---- the superblock ---- */
+
+/* Writes until the side's image has a new generation. */
+static void write_new_generation(struct side *s, char letter)
+{
+	struct nbd_handle *nbd = guest(&a);
+	uint64_t before;
+
+	agent_read(s, 0);
+	before = s->report->generation;
+	guest_write(nbd, letter, BLOCK, 5 << 20);
+	nbd_close(nbd);
+	while (s->report->generation == before)
+		agent_read(s, 100);
+}
+
+static void copy_file(const char *from, const char *to)
+{
+	assert_int_equal(run_program((const char *[]){"cp", from, to, NULL}), 0);
+}
+
+static void assert_image_is_refused(struct side *s, const char *why)
+{
+	side_start(s);
+	assert_int_equal(s->report->state, STATE(FAILED));
+	assert_true(s->report->lost);
+	assert_non_null(strstr(s->report->disk_error, why));
+	side_end(s, SIGKILL);
+}
+
+/* The map is one witness, the cluster's log the other. */
+static void test_rolled_back_or_replaced_image_is_refused(void **state)
+{
+	_cleanup_free_ char *copy = str_printf("%s/copy", b.directory);
+	uint64_t generation;
+
+	copy_file(b.image, copy);
+	write_new_generation(&b, 'x');
+	generation = b.report->generation;
+	side_end(&b, 0);
+	copy_file(copy, b.image);
+	assert_image_is_refused(&b, "rolled back");
+	assert_int_equal(unlink(b.map), 0);
+	b.generation = generation;
+	assert_image_is_refused(&b, "rolled back");
+	assert_int_equal(truncate(b.image, 0) | truncate(b.image, (off_t)sync_replica_image_bytes(SIZE)), 0);
+	assert_image_is_refused(&b, "replaced");
+}
+
+/* As after the rollback of a whole host. The log's generation lags by minutes, so only the primary knows. */
+static void test_secondary_rolled_back_with_its_map_is_refused(void **state)
+{
+	_cleanup_free_ char *image = str_printf("%s/image.old", b.directory),
+			    *map = str_printf("%s/map.old", b.directory);
+
+	copy_file(b.image, image);
+	copy_file(b.map, map);
+	write_new_generation(&b, 'x');
+	write_new_generation(&b, 'y');
+	write_new_generation(&b, 'z'); /* the primary asks once a second */
+	side_end(&b, 0);
+	wait_state(&a, STATE(LOST));
+	copy_file(image, b.image);
+	copy_file(map, b.map);
+	side_start(&b);
+	serve(&b, &a);
+	wait_reason(&a, "rolled back");
+	while (access(b.control, F_OK) == 0)
+		agent_read(&a, 100);
+	side_end(&b, SIGKILL);
+	assert_image_is_refused(&b, "rolled back");
+}
+
+/* Earlier versions had neither a superblock nor this format of the map. */
+static void test_image_without_superblock_keeps_its_data_if_no_generation_is_known(void **state)
+{
+	struct nbd_handle *nbd = guest(&a);
+	char block[BLOCK];
+
+	guest_write(nbd, 'x', BLOCK, SIZE - BLOCK);
+	nbd_close(nbd);
+	for (struct side *s = &a; s; s = s == &a ? &b : NULL) {
+		side_end(s, 0);
+		assert_int_equal(truncate(s->image, SIZE) | truncate(s->image, (off_t)sync_replica_image_bytes(SIZE)),
+				 0);
+		assert_int_equal(atomic_file_write(s->map, "Gantry replica map 1\n", 21, 0600, NULL), 0);
+		side_start(s);
+	}
+	serve(&b, &a);
+	lead(&a, &b);
+	wait_state(&a, STATE(EQUAL));
+	nbd = guest(&a);
+	assert_int_equal(nbd_pread(nbd, block, BLOCK, SIZE - BLOCK, 0), 0);
+	assert_int_equal(block[0], 'x');
+	assert_same_images();
+	nbd_close(nbd);
+}
+
+/* ---- verification ---- */
+
+/* Returns the bytes that differ. nbd: a guest that writes all the time, or NULL. */
+static uint64_t verify(bool repair, struct nbd_handle *nbd)
+{
+	static char blocks[2][BLOCK] = {"one", "another"};
+	double until = seconds() + WAIT_S;
+
+	a.settings.verify_task++;
+	a.settings.repair = repair;
+	lead(&a, &b);
+	while (a.report->verify_task != a.settings.verify_task || a.report->unverified_bytes) {
+		assert_true(seconds() < until);
+		for (uint64_t at = BLOCK; nbd && at < SIZE; at += 1 << 20)
+			guest_begin(nbd, blocks[rand() % 2], BLOCK, at);
+		while (nbd && nbd_aio_in_flight(nbd))
+			assert_int_equal(nbd_poll(nbd, WAIT_S * 1000), 1);
+		agent_read(&a, nbd ? 0 : 100);
+	}
+	return a.report->differing_bytes;
+}
+
+static void test_verification_finds_exactly_the_rotten_blocks_while_guest_writes(void **state)
+{
+	struct nbd_handle *nbd = guest(&a);
+
+	assert_int_equal(verify(false, nbd), 0);
+	overwrite_image(&b, 'r', 7 << 20);
+	overwrite_image(&a, 'r', SIZE - BLOCK);
+	assert_int_equal(verify(false, nbd), 2 * BLOCK);
+	assert_false(are_images_equal());
+	assert_int_equal(verify(true, nbd), 2 * BLOCK);
+	assert_same_images();
+	nbd_close(nbd);
+}
+
+static void test_verification_of_equal_replicas_sends_less_than_a_hundredth(void **state)
+{
+	struct nbd_handle *nbd = guest(&a);
+
+	for (uint64_t at = 0; at < SIZE; at += 1 << 20)
+		guest_write(nbd, 'x', 1 << 20, at);
+	nbd_close(nbd);
+	atomic_store(&network.bytes, 0);
+	assert_int_equal(verify(false, NULL), 0);
+	assert_in_range(atomic_load(&network.bytes), 1, SIZE / 100);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, begin, end)
 
 int main(int argc, char **argv)
@@ -446,6 +592,11 @@ int main(int argc, char **argv)
 		TEST(test_old_primary_resyncs_after_failover),
 		TEST(test_replica_role_swap_needs_no_resync),
 		TEST(test_replica_rejects_unauthorized_hosts),
+		TEST(test_rolled_back_or_replaced_image_is_refused),
+		TEST(test_secondary_rolled_back_with_its_map_is_refused),
+		TEST(test_image_without_superblock_keeps_its_data_if_no_generation_is_known),
+		TEST(test_verification_finds_exactly_the_rotten_blocks_while_guest_writes),
+		TEST(test_verification_of_equal_replicas_sends_less_than_a_hundredth),
 	};
 
 	signal(SIGPIPE, SIG_IGN);
