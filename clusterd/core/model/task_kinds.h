@@ -44,7 +44,8 @@
 	ROW(VOLUME_CREATE, (.failed = REASON(CREATE_FAILED)), .ended = model__clone_subtask_ended) \
 	ROW(VOLUME_DELETE, (.failed = REASON(DELETE_FAILED))) \
 	ROW(VOLUME_RESIZE, (.failed = REASON(RESIZE_FAILED))) \
-	ROW(VOLUME_VERIFY, (), .ended = model__volume_verify_ended, .cancel = model__volume_verify_cancel) \
+	ROW(VOLUME_VERIFY, (), .ended = model__volume_verify_ended, .cancel = model__volume_verify_cancel, \
+	    .host_died = model__volume_verify_host_died) \
 	ROW(VOLUME_EXPORT, (.failed = REASON(EXPORT_FAILED))) \
 	ROW(VOLUME_MOVE, (.doing = "having a disk moved", .failed = REASON(MOVE_FAILED)), \
 	    .ended = model__volume_move_ended, .cancel = model__volume_move_cancel)

@@ -144,6 +144,11 @@ static int find_replicated_volume(struct model_apply *a, const char *pool, const
 	return 0;
 }
 
+static bool can_verify(const struct model *m, const Gantry__Volume *v)
+{
+	return model_volume_has_two_replicas(v) && model_is_host_ready(model_host(m, v->host));
+}
+
 int model__volume_verify(struct model_apply *a, const Gantry__CmdVolumeVerify *c)
 {
 	Gantry__Volume *v;
@@ -156,7 +161,7 @@ int model__volume_verify(struct model_apply *a, const Gantry__CmdVolumeVerify *c
 		return model__refuse(a, STATUS(RETRY),
 				     "volume '%s/%s' is being verified by task %llu: wait for it, or cancel it",
 				     v->pool, v->name, (unsigned long long)v->replica_set->verify_task);
-	if (!model_volume_has_two_replicas(v) || !model_is_host_ready(model_host(a->m, v->host)))
+	if (!can_verify(a->m, v))
 		return model__refuse(
 			a, STATUS(RETRY),
 			"volume '%s/%s' does not have two current replicas online; see 'clusterctl vol list'", v->pool,
@@ -169,18 +174,33 @@ int model__volume_verify(struct model_apply *a, const Gantry__CmdVolumeVerify *c
 	return 0;
 }
 
+static Gantry__Volume *find_verified_volume(const struct model *m, const Gantry__Task *task)
+{
+	for (size_t i = 0; i < m->state->n_volumes; i++)
+		if (sync_replica_set(m->state->volumes[i])->verify_task == task->id)
+			return m->state->volumes[i];
+	return NULL;
+}
+
+/* One that a fault has interrupted stays due. */
 void model__volume_verify_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
-	for (size_t i = 0; i < a->s->n_volumes; i++) {
-		Gantry__Volume *v = a->s->volumes[i];
+	Gantry__Volume *v = find_verified_volume(a->m, task);
 
-		if (sync_replica_set(v)->verify_task != task->id)
-			continue;
-		v->replica_set->verify_task = 0;
-		if (model_volume_has_two_replicas(v))
-			v->replica_set->verified_ms = a->cmd->time_ms;
-	}
+	if (!v)
+		return;
+	v->replica_set->verify_task = 0;
+	if (can_verify(a->m, v))
+		v->replica_set->verified_ms = a->cmd->time_ms;
 	model__mark_host_dirty(a);
+}
+
+void model__volume_verify_host_died(struct model_apply *a, Gantry__Task *task, const char *host)
+{
+	const Gantry__Volume *v = find_verified_volume(a->m, task);
+
+	if (v && model_str_equal(v->host, host))
+		model__task_end(a, task, TASK(FAILED), WHY(a, HOST_DIED));
 }
 
 int model__volume_verify_cancel(struct model_apply *a, Gantry__Task *task)

@@ -553,6 +553,7 @@ void model__swap_replica_roles(struct model_apply *a, Gantry__Volume *v)
 	set->primary = set->secondary;
 	set->secondary = former;
 	set->diskless = false;
+	set->repair = false; /* a running one would now overwrite the replica that it was to keep */
 	if (diskless) {
 		v->replica->partial = former->lost;
 		model__replica_status_reset(a, former); /* its map lacks what was written since */

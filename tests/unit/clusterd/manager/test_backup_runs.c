@@ -6,9 +6,8 @@
 
 #include <cmocka.h>
 
-#include "clusterd/core/manager/manager.h"
 #include "clusterd/core/model/backups/backups_internal.h"
-#include "tests/unit/model_fixture.h"
+#include "tests/unit/manager_fixture.h"
 
 #define HOUR UINT64_C(3600000)
 /* 2026-12-22, 00:00 UTC */
@@ -51,36 +50,6 @@ static void start(struct fixture *f)
 	fixture_ok(f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
 	fixture_ok(f, "{'repository_create': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
 	fixture_ok(f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['@all'], 'at_minutes': [120]}}}");
-}
-
-/* Lets a new leader decide for so many seconds, and applies what it proposes. */
-static void lead(struct fixture *f, unsigned seconds)
-{
-	static const uint32_t members[] = {1, 2, 3};
-	struct manager *mgr = manager_new();
-	struct manager_event e = {.type = MANAGER_EVENT_MEMBERS, .epoch = f->epoch};
-
-	e.u.members.members = e.u.members.synced = e.u.members.nodes = e.u.members.seen = members;
-	e.u.members.n_members = e.u.members.n_synced = e.u.members.n_nodes = e.u.members.n_seen = 3;
-	for (unsigned s = 0; s <= seconds; s++) {
-		const struct manager_action *actions;
-		Gantry__Command *commands[64];
-		size_t n;
-
-		e.now_ms = 1000000 + s * 1000;
-		e.wall_ms = f->time_ms += 1000;
-		manager_step(mgr, &f->m, &e, &actions, &n);
-		assert_in_range(n, 0, 64);
-		for (size_t i = 0; i < n; i++)
-			commands[i] = pb_clone(actions[i].command);
-		for (size_t i = 0; i < n; i++) {
-			commands[i]->time_ms = f->time_ms;
-			fixture_apply(f, commands[i]);
-			gantry__command__free_unpacked(commands[i], NULL);
-		}
-		e.type = MANAGER_EVENT_TICK;
-	}
-	manager_free(mgr);
 }
 
 static size_t count(const struct fixture *f, const char *host, bool is_running)

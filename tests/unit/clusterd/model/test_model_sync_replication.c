@@ -6,9 +6,12 @@
 
 #include <cmocka.h>
 
+#include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/paths.h"
-#include "tests/unit/model_fixture.h"
+#include "lib/cluster/condition.h"
+#include "lib/cluster/sync_replica.h"
+#include "tests/unit/manager_fixture.h"
 
 #define SECONDARY(x) GANTRY__SECONDARY_STATE__SECONDARY_STATE_##x
 #define VOL(x) GANTRY__VOLUME_STATE__VOLUME_STATE_##x
@@ -436,6 +439,223 @@ static void test_secondary_is_not_replaced_while_primary_is_away(void **state)
 	fixture_end(&f);
 }
 
+/* ---- images that fail, and verification ---- */
+
+static const Gantry__ReplicaSet *set_of(struct fixture *f)
+{
+	return sync_replica_set(db1(f));
+}
+
+/* fields: of the ReplicaStatus, in JSON. */
+static void reports(struct fixture *f, const char *host, const char *fields)
+{
+	fixture_okf(f, "{'replica_status': {'pool': 'ssd', 'volume': 'db1', 'host': '%s', 'status': {'id': %llu, %s}}}",
+		    host, (unsigned long long)sync_replica_status(db1(f), host)->id, fields);
+}
+
+#define WORKS "'generation': 1"
+#define FAILS "'fault': 'cannot write'"
+#define IS_LOST "'fault': 'it is missing', 'lost': true"
+
+static bool has_condition(struct fixture *f, Gantry__ConditionType type)
+{
+	return condition_find(db1(f)->conditions, db1(f)->n_conditions, type);
+}
+
+static void secondary_becomes(struct fixture *f, Gantry__SecondaryState state)
+{
+	assert_true(request_replica_state(f, db1(f)->host, state, db1(f)->replica->index, 0));
+}
+
+static void test_lost_secondary_is_rebuilt_only_after_primary_has_shown_that_it_works(void **state)
+{
+	struct fixture f;
+	uint64_t pair;
+
+	runs_on_a(&f);
+	pair = db1(&f)->replica->id;
+	reports(&f, "hostB", "'generation': 7");
+	reports(&f, "hostB", IS_LOST);
+	assert_true(has_condition(&f, CONDITION(REPLICA_MISSING)));
+	assert_false(model_volume_is_on_host(db1(&f), "hostB"));
+	assert_int_equal(set_of(&f)->secondary->generation, 7);
+	secondary_becomes(&f, SECONDARY(OLD));
+	assert_true(request_replica_state(&f, "hostA", SECONDARY(CURRENT), db1(&f)->replica->index, STATUS(RETRY)));
+	reports(&f, "hostA", WORKS);
+	assert_true(db1(&f)->replica->partial && db1(&f)->replica->id != pair && !set_of(&f)->secondary->generation);
+	fixture_refused(&f, STATUS(CONSTRAINT), "no complete replica",
+			"{'volume_promote': {'pool': 'ssd', 'name': 'db1', 'host': 'hostB', 'force': true}}");
+	secondary_becomes(&f, SECONDARY(CURRENT));
+	assert_int_equal(db1(&f)->n_conditions, 0);
+	fixture_end(&f);
+}
+
+static void test_failed_primary_of_stopped_domain_leaves_volume_to_secondary(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	reports(&f, "hostA", IS_LOST);
+	replica_is(&f, "hostB", "hostA", SECONDARY(OLD));
+	assert_false(model_volume_is_on_host(db1(&f), "hostA"));
+	fixture_end(&f);
+}
+
+/* Both had lost their disks for a while, and that of the first one returns. */
+static void test_nothing_is_overwritten_while_both_images_are_lost(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	reports(&f, "hostA", "'generation': 7");
+	reports(&f, "hostA", IS_LOST);
+	reports(&f, "hostB", IS_LOST);
+	assert_int_equal(sync_replica_status(db1(&f), "hostA")->generation, 7);
+	assert_false(model_volume_is_on_host(db1(&f), "hostA") || model_volume_is_on_host(db1(&f), "hostB"));
+	reports(&f, "hostA", "'generation': 7");
+	replica_is(&f, "hostA", "hostB", SECONDARY(OLD));
+	assert_true(model_volume_is_on_host(db1(&f), "hostA"));
+	fixture_end(&f);
+}
+
+static void test_diskless_domain_keeps_its_secondary_and_migrates_there(void **state)
+{
+	const Gantry__Task *task;
+	struct fixture f;
+
+	runs_on_a(&f);
+	reports(&f, "hostA", FAILS);
+	assert_true(set_of(&f)->diskless && has_condition(&f, CONDITION(REPLICA_FAILING)));
+	/* The image is old now, even if it works again; and the other one is the last. */
+	reports(&f, "hostA", WORKS);
+	assert_true(set_of(&f)->diskless);
+	assert_true(request_replica_state(&f, "hostA", SECONDARY(OLD), db1(&f)->replica->index, STATUS(RETRY)));
+	fixture_refused(&f, STATUS(RETRY), "keeps its replica on hostB",
+			"{'replica_place': {'pool': 'ssd', 'volume': 'db1', 'host': 'hostC', 'instead_of': 'hostB'}}");
+	fixture_refused(&f, STATUS(CONSTRAINT), "has failed",
+			"{'migrate_start': {'domain': 'db1', 'destination': 'hostC'}}");
+	lead(&f, 2);
+	task = model_domain_migration(&f.m, model_domain(&f.m, "db1"));
+	assert_non_null(task);
+	fixture_okf(&f, "{'migrate_commit': {'task_id': %llu, 'generation': 2}}", (unsigned long long)task->id);
+	replica_is(&f, "hostB", "hostA", SECONDARY(OLD));
+	/* Its failure does not make the old image current again. */
+	reports(&f, "hostB", FAILS);
+	replica_is(&f, "hostB", "hostA", SECONDARY(OLD));
+	fixture_end(&f);
+}
+
+static void test_old_secondary_replaces_lost_primary_only_with_confirmation(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	secondary_becomes(&f, SECONDARY(OLD));
+	reports(&f, "hostA", IS_LOST);
+	replica_is(&f, "hostA", "hostB", SECONDARY(OLD));
+	fixture_refused(&f, STATUS(NEEDS_FORCE), "recent writes are lost",
+			"{'volume_promote': {'pool': 'ssd', 'name': 'db1', 'host': 'hostB'}}");
+	fixture_ok(&f, "{'volume_promote': {'pool': 'ssd', 'name': 'db1', 'host': 'hostB', 'force': true}}");
+	replica_is(&f, "hostB", "hostA", SECONDARY(OLD));
+	reports(&f, "hostB", WORKS);
+	assert_true(db1(&f)->replica->partial);
+	fixture_end(&f);
+}
+
+static uint64_t verify(struct fixture *f, bool repair)
+{
+	fixture_okf(f, "{'volume_verify': {'pool': 'ssd', 'name': 'db1', 'repair': %s}}", repair ? "true" : "false");
+	return f->result->task_id;
+}
+
+static Gantry__TaskState verified(struct fixture *f, uint64_t task, unsigned differing_bytes)
+{
+	fixture_okf(f,
+		    "{'replica_status': {'pool': 'ssd', 'volume': 'db1', 'host': '%s', 'status': {'id': %llu}, "
+		    "'verify_task': %llu, 'differing_bytes': %u}}",
+		    db1(f)->host, (unsigned long long)set_of(f)->primary->id, (unsigned long long)task,
+		    differing_bytes);
+	return model_task(&f->m, task)->state;
+}
+
+static void test_differing_replicas_are_damaged_until_repaired(void **state)
+{
+	struct fixture f;
+	uint64_t task;
+
+	runs_on_a(&f);
+	task = verify(&f, false);
+	fixture_refused(&f, STATUS(RETRY), "is being verified", "{'volume_verify': {'pool': 'ssd', 'name': 'db1'}}");
+	assert_int_equal(verified(&f, task, 4096), TASK(FAILED));
+	secondary_becomes(&f, SECONDARY(OLD));
+	fixture_refused(&f, STATUS(RETRY), "two current replicas", "{'volume_verify': {'pool': 'ssd', 'name': 'db1'}}");
+	secondary_becomes(&f, SECONDARY(CURRENT));
+	assert_true(has_condition(&f, CONDITION(REPLICA_DAMAGED)));
+	assert_int_equal(verified(&f, verify(&f, true), 4096), TASK(DONE));
+	assert_int_equal(db1(&f)->n_conditions, 0);
+	fixture_end(&f);
+}
+
+/* The user has chosen the replica of hostA. */
+static void test_repair_does_not_change_direction_after_migration(void **state)
+{
+	struct fixture f;
+	uint64_t task;
+
+	runs_on_a(&f);
+	task = verify(&f, true);
+	fixture_okf(&f, "{'migrate_commit': {'task_id': %llu, 'generation': 2}}",
+		    (unsigned long long)migrate(&f, "hostB")->id);
+	assert_false(set_of(&f)->repair);
+	assert_int_equal(verified(&f, task, 4096), TASK(FAILED));
+	fixture_end(&f);
+}
+
+static void test_verification_ends_with_either_replica(void **state)
+{
+	for (int how = 0; how < 6; how++) {
+		struct fixture f;
+		uint64_t task;
+
+		start(&f);
+		task = verify(&f, false);
+		fixture_ok(&f, "{'domain_undefine': {'domain': 'db1'}}");
+		if (how == 0)
+			secondary_becomes(&f, SECONDARY(OLD));
+		else if (how == 1)
+			reports(&f, "hostA", FAILS);
+		else if (how == 2)
+			dies(&f, "hostA");
+		else if (how == 3)
+			fixture_ok(&f, "{'volume_delete': {'pool': 'ssd', 'name': 'db1'}}");
+		else if (how == 4)
+			fixture_ok(&f, "{'volume_delete': {'pool': 'ssd', 'name': 'db1', 'forget': true}}");
+		else
+			fixture_ok(&f, "{'pool_delete': {'name': 'ssd', 'forget': true}}");
+		if (model_task(&f.m, task)->state != TASK(FAILED))
+			fail_msg("it still runs in case %d", how);
+		fixture_end(&f);
+	}
+}
+
+static void test_verification_is_scheduled_even_after_clock_was_ahead(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	assert_int_equal(fixture_set(&f, "replica-verify-every", "100"), 0);
+	lead(&f, 90);
+	assert_int_equal(set_of(&f)->verify_task, 0);
+	lead(&f, 10);
+	assert_true(set_of(&f)->verify_task && !set_of(&f)->repair);
+	f.time_ms += 86400000;
+	assert_int_equal(verified(&f, set_of(&f)->verify_task, 0), TASK(DONE));
+	f.time_ms -= 86400000;
+	lead(&f, 110);
+	assert_int_not_equal(set_of(&f)->verify_task, 0);
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -454,6 +674,15 @@ int main(void)
 		cmocka_unit_test(test_volume_is_ready_without_replica_if_replica_creation_fails),
 		cmocka_unit_test(test_each_replica_on_host_has_its_own_port),
 		cmocka_unit_test(test_secondary_is_not_replaced_while_primary_is_away),
+		cmocka_unit_test(test_lost_secondary_is_rebuilt_only_after_primary_has_shown_that_it_works),
+		cmocka_unit_test(test_failed_primary_of_stopped_domain_leaves_volume_to_secondary),
+		cmocka_unit_test(test_nothing_is_overwritten_while_both_images_are_lost),
+		cmocka_unit_test(test_diskless_domain_keeps_its_secondary_and_migrates_there),
+		cmocka_unit_test(test_old_secondary_replaces_lost_primary_only_with_confirmation),
+		cmocka_unit_test(test_differing_replicas_are_damaged_until_repaired),
+		cmocka_unit_test(test_repair_does_not_change_direction_after_migration),
+		cmocka_unit_test(test_verification_ends_with_either_replica),
+		cmocka_unit_test(test_verification_is_scheduled_even_after_clock_was_ahead),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -98,6 +98,8 @@ static const struct row rows[] = {
 	{"replication_promote",  "{'domain': '@'}",                          DOMAIN,  "cluster", CLUSTERS},
 	{"volume_move",      "{'pool': '@', 'name': 'disk'}",            POOL,    "storage", CLUSTERS},
 	{"volume_resize",    "{'pool': '@', 'name': 'disk'}",            POOL,    "storage", OWNER},
+	{"volume_verify",    "{'pool': '@', 'name': 'disk'}",            POOL,    "storage", OWNER},
+	{"volume_promote",   "{'pool': '@', 'name': 'disk'}",            POOL,    "cluster", CLUSTERS},
 	{"volume_export",    "{'pool': '@', 'name': 'disk'}",            POOL,    "cluster", CLUSTERS},
 	{"domain_create",    SPEC("}"),                                  POOL,    "create", OWNER},
 	{"domain_create",    SPEC(", 'kernel': '/etc/shadow'}"),         POOL,    "create cluster", CLUSTERS},

@@ -1,0 +1,35 @@
+/* The leader's manager on the three hosts of model_fixture.h. */
+#pragma once
+
+#include "clusterd/core/manager/manager.h"
+#include "tests/unit/model_fixture.h"
+
+/* Lets a new leader decide for so many seconds, and applies what it proposes. */
+static inline void lead(struct fixture *f, unsigned seconds)
+{
+	static const uint32_t members[] = {1, 2, 3};
+	struct manager *mgr = manager_new();
+	struct manager_event e = {.type = MANAGER_EVENT_MEMBERS, .epoch = f->epoch};
+
+	e.u.members.members = e.u.members.synced = e.u.members.nodes = e.u.members.seen = members;
+	e.u.members.n_members = e.u.members.n_synced = e.u.members.n_nodes = e.u.members.n_seen = 3;
+	for (unsigned s = 0; s <= seconds; s++) {
+		const struct manager_action *actions;
+		Gantry__Command *commands[64];
+		size_t n;
+
+		e.now_ms = 1000000 + s * 1000;
+		e.wall_ms = f->time_ms += 1000;
+		manager_step(mgr, &f->m, &e, &actions, &n);
+		assert_in_range(n, 0, 64);
+		for (size_t i = 0; i < n; i++)
+			commands[i] = pb_clone(actions[i].command);
+		for (size_t i = 0; i < n; i++) {
+			commands[i]->time_ms = f->time_ms;
+			fixture_apply(f, commands[i]);
+			gantry__command__free_unpacked(commands[i], NULL);
+		}
+		e.type = MANAGER_EVENT_TICK;
+	}
+	manager_free(mgr);
+}
