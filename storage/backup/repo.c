@@ -342,10 +342,23 @@ int repo__session_check_alive(struct repo *repo, struct err *err)
 	return repo__prefix_error(repo, rc, err);
 }
 
+void repo_session_record_damage(struct repo *repo)
+{
+	struct repo_run *run = repo->run;
+
+	pthread_mutex_lock(&run->lock);
+	if (run->n_recorded < run->unreadable.n &&
+	    repo_record_damaged_chunks(repo, run->unreadable.names + run->n_recorded,
+				       run->unreadable.n - run->n_recorded, NULL) == 0)
+		run->n_recorded = run->unreadable.n;
+	pthread_mutex_unlock(&run->lock);
+}
+
 int repo_session_renew(struct repo *repo, struct err *err)
 {
 	int rc;
 
+	repo_session_record_damage(repo);
 	if (repo->run->unregistered)
 		return 0;
 	rc = repo__session_check_alive(repo, err);
@@ -355,24 +368,13 @@ int repo_session_renew(struct repo *repo, struct err *err)
 	return repo->run->writes ? rc : 0; /* the store may have become full */
 }
 
-/* If the store takes no writes, the next verification finds them again. */
-static void record_unreadable_chunks(struct repo *repo)
-{
-	struct repo_run *run = repo->run;
-
-	pthread_mutex_lock(&run->lock);
-	if (run->unreadable.n)
-		repo_record_damaged_chunks(repo, run->unreadable.names, run->unreadable.n, NULL);
-	pthread_mutex_unlock(&run->lock);
-}
-
 int repo_session_end(struct repo *repo, struct err *err)
 {
 	char path[REPO_PATH_CHARS];
 	int rc = 0;
 
 	if (repo->run)
-		record_unreadable_chunks(repo);
+		repo_session_record_damage(repo);
 	if (repo->run && !repo->run->unsure && !repo->run->unregistered) {
 		repo_session_path(repo, "runs", path);
 		rc = repo->store->ops->remove(repo->store, path, err);
@@ -395,6 +397,11 @@ void repo__mark_chunk_known(struct repo *repo, const struct chunk_name *names, s
 bool repo_can_reuse_chunk(const struct repo *repo, const struct chunk_name *name)
 {
 	return !name_set_has_chunk(&repo->run->avoid, name) && !name_set_has_chunk(&repo->run->damaged, name);
+}
+
+bool repo_can_reuse_backup(const struct repo *repo, const Gantry__Backup *b)
+{
+	return b->locked_until_ms == repo->run->locked_until_ms;
 }
 
 /* ---- opening ---- */

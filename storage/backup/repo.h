@@ -41,8 +41,10 @@ int repo_session_begin_unregistered(struct repo *repo, const char *who, struct e
 /* Renews the run; call it at least every hour. -ESTALE: others have declared this run dead; it must end without a
  * result. */
 int repo_session_renew(struct repo *repo, struct err *err);
-/* Until when what the run stores cannot be deleted; 0: it can. Chunks of a backup with another time may not be used
- * again. */
+/* Passes the chunks that the run could not read to repo_record_damaged_chunks(); renewing and ending the run do that,
+ * too. If the store takes no writes, the next verification finds them again. */
+void repo_session_record_damage(struct repo *repo);
+/* Until when what the run stores cannot be deleted; 0: it can. */
 uint64_t repo_object_lock_expiry(const struct repo *repo);
 /* Ends the run. Call it when the other handles have finished, and also after a failure: GCs wait a day for a run that
  * does not end. Does nothing if no run has begun. Fails with the errors of store_ops.remove(). */
@@ -52,8 +54,8 @@ int repo_session_end(struct repo *repo, struct err *err);
  * -EINVAL: no run has begun, or the chunk is too large; -ENOSPC: the store is full. */
 int repo_put_chunk(struct repo *repo, const void *data, size_t len, struct chunk_name *ret, uint64_t *stored,
 		   struct err *err);
-/* Reads and verifies a chunk of exactly len bytes. -ENOENT; -EBADMSG: it is damaged. The end of the run passes such
- * chunks to repo_record_damaged_chunks(). */
+/* Reads and verifies a chunk of exactly len bytes. -ENOENT; -EBADMSG: it is damaged. The run keeps such chunks
+ * for repo_session_record_damage(). */
 int repo_get_chunk(struct repo *repo, const struct chunk_name *name, void *into, size_t len, struct err *err);
 /* Returns whether an error of repo_get_chunk() means that the data is lost, rather than out of reach. */
 bool repo_error_is_damage(int rc);
@@ -66,6 +68,8 @@ int repo_record_damaged_chunks(struct repo *repo, const struct chunk_name *names
 /* Whether a chunk of an earlier backup may be used again without reading the disk. Ask for each chunk: it may be about
  * to be deleted, or damaged. */
 bool repo_can_reuse_chunk(const struct repo *repo, const struct chunk_name *name);
+/* Whether any chunks of this earlier backup may be used again: those of another period are locked too briefly. */
+bool repo_can_reuse_backup(const struct repo *repo, const Gantry__Backup *b);
 
 /* ---- Backups. Makes one visible; everything that it needs is stored. -ESTALE: as in repo_session_renew(); -EEXIST:
  * the domain has a backup of that time; -EINVAL: its UUID is invalid; -EFBIG: the record is too large. */

@@ -68,11 +68,11 @@ static int read_repo_session_state(struct repo *repo, const char *id, Gantry__Re
 
 	snprintf(path, sizeof(path), "seen/%.*s", UUID_CHARS, id);
 	rc = repo__get_encrypted_protobuf(repo, path, &gantry__repository_run__descriptor, ret, err);
-	if (rc == -ENOENT || rc == -EBADMSG) {
+	if (repo_error_is_damage(rc)) {
 		snprintf(path, sizeof(path), "runs/%.*s", UUID_CHARS, id);
 		rc = repo__get_encrypted_protobuf(repo, path, &gantry__repository_run__descriptor, ret, err);
 	}
-	if (rc != -ENOENT && rc != -EBADMSG)
+	if (!repo_error_is_damage(rc))
 		return rc;
 	*ret = PB_NEW(Gantry__RepositoryRun, gantry__repository_run__init);
 	return 0;
@@ -144,7 +144,7 @@ static int gc_mark_backup_chunks_or_fail(struct gc *s, const char *path, struct 
 {
 	int rc = mark_backup_chunks_used(s, path, err);
 
-	if (rc != -ENOENT && rc != -EBADMSG)
+	if (!repo_error_is_damage(rc))
 		return rc;
 	if (repo_object_exists(s->repo, path, NULL, NULL) == -ENOENT)
 		return 0; /* deleted meanwhile */
@@ -280,7 +280,7 @@ static int gc_add_chunks_session_excludes(struct repo *repo, const char *path, s
 	int rc = repo__get_encrypted_protobuf(repo, path, &gantry__repository_avoid__descriptor, &list, err);
 
 	if (rc < 0)
-		return rc == -ENOENT || rc == -EBADMSG ? 0 : rc;
+		return repo_error_is_damage(rc) ? 0 : rc;
 	if (!list->damaged) /* those are stored again under the same name */
 		repo__add_chunk_names_to_set(avoided, &list->names);
 	gantry__repository_avoid__free_unpacked(list, NULL);
@@ -387,7 +387,7 @@ static int chunk_list_has_damaged_chunks(struct gc *s, const Gantry__RepositoryA
 		if (name_set_has_chunk(&s->used, &names.names[i]))
 			rc = repo__check_chunk(s->repo, &names.names[i], err);
 	name_set_free(&names);
-	return rc == -ENOENT || rc == -EBADMSG ? 1 : rc;
+	return repo_error_is_damage(rc) ? 1 : rc;
 }
 
 /* Returns 1 if nobody needs the list any more. */

@@ -23,6 +23,7 @@ struct repo_run {
 	pthread_mutex_t lock;
 	struct name_set known;	    /* chunks that the repository has as long as the run lasts; under lock */
 	struct name_set unreadable; /* chunks that this run has found damaged or missing; under lock */
+	size_t n_recorded;	    /* the first of those are in avoid/; under lock */
 	bool writes;
 	bool unregistered; /* a reader without runs/ID */
 	char id[UUID_CHARS + 1];

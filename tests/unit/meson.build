@@ -94,6 +94,7 @@ unit_tests = {
   'storage/backup/test_processors': [dep_backup, dep_threads],
   'storage/backup/test_repo': [dep_backup],
   'storage/backup/test_repo_model': [dep_repo_mutants],
+  'storage/backup/test_repo_sync': [dep_backup_sync],
   'storage/replica/test_replica_core': [dep_replica_mutants],
   'storage/replica/test_replica': [dep_replica_pair],
   'storage/test_ceph': [dep_storage],

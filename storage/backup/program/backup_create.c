@@ -168,9 +168,8 @@ static int back_up_disks(const Gantry__BackupJob *job, struct repo *repo, struct
 	/* Without the base everything is read: that it is missing or damaged is no reason to fail. */
 	if (job->base_ms && repo_read_manifest(repo, b->domain_uuid, job->base_ms, &base, NULL) != 0)
 		base = NULL;
-	/* Its chunks are locked for a shorter time than this backup. */
 	b->locked_until_ms = repo_object_lock_expiry(repo);
-	if (base && base->locked_until_ms != b->locked_until_ms) {
+	if (base && !repo_can_reuse_backup(repo, base)) {
 		gantry__backup__free_unpacked(base, NULL);
 		base = NULL;
 	}

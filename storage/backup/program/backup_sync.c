@@ -272,7 +272,9 @@ static int copy_chunk_between_repos(void *data, struct pool_worker *worker, uint
 static void open_base_backup_chunk_indexes(struct sync_run *c, const Gantry__Backup *old,
 					   const Gantry__Backup *old_copied, const Gantry__BackupDisk *disk)
 {
-	for (size_t i = 0; old && old_copied && i < old->n_disks && i < old_copied->n_disks; i++) {
+	if (!old || !old_copied || !repo_can_reuse_backup(c->into, old_copied))
+		return;
+	for (size_t i = 0; i < old->n_disks && i < old_copied->n_disks; i++) {
 		if (strcmp(old->disks[i]->vdev, disk->vdev) != 0 || old->disks[i]->size_bytes != disk->size_bytes ||
 		    old_copied->disks[i]->size_bytes != disk->size_bytes)
 			continue;

@@ -139,11 +139,24 @@ static int backup_nbdkit_can_multi_conn(void *handle)
 	return 1;
 }
 
+/* This process may end without ending its run. Other threads use `repo`. */
+static void record_damage_of_served_backup(void)
+{
+	struct repo *own;
+
+	if (repo_clone_handle(repo, &own, NULL) < 0)
+		return;
+	repo_session_record_damage(own);
+	repo_close(own);
+}
+
 /* The client only gets an I/O error. The reason goes to the agent; whoever wants the rest of the disk can go on. */
 static int report_backup_read_error(const struct err *err, bool lost)
 {
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
 
+	if (lost)
+		record_damage_of_served_backup();
 	step.damage = &(char *){(char *)err->text};
 	step.n_damage = 1;
 	step.lost = lost;
@@ -199,7 +212,8 @@ static int backup_nbdkit_extents(void *handle, uint32_t count, uint64_t offset, 
 		bool zeros = false;
 		int64_t len = disk_reader_query_zero_extent(reader, offset, &zeros, &err);
 
-		/* What is unknown counts as data, so that only reads fail. */
+		/* What is unknown counts as data, so that only reads fail (hypervisor/qemu/qemu_args.c, RECONNECT_S).
+		 */
 		if (len < 0)
 			len = (int64_t)(end_of_served_chunk(offset) - offset);
 		if (nbdkit_add_extent(extents, offset, (uint64_t)len,

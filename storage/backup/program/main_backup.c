@@ -55,36 +55,48 @@ static int show_backup_manifest(const Gantry__BackupJob *job, struct repo *repo,
 	return repo_read_manifest(repo, job->backup->domain_uuid, job->backup->time_ms, &last->backup, err);
 }
 
-struct good_backups {
-	const Gantry__BackupJob *job;
-	bool has_deleted, has_other;
+struct other_backup_search {
+	const Gantry__Repository *repository;
+	Gantry__Backup *deleted;
+	bool found;
 };
 
-static int note_good_backup(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
-			    const struct err *why)
+/* A backup from another cluster, such as that of a drill, has other data. */
+static int note_other_good_backup(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
+				  const struct err *why)
 {
-	struct good_backups *good = data;
+	struct other_backup_search *s = data;
 
-	if (time_ms == good->job->backup->time_ms)
-		good->has_deleted = b != NULL;
-	else
-		good->has_other |= b && !repository_backup_is_damaged(good->job->repository, domain_uuid, time_ms);
+	s->found |= b && time_ms != s->deleted->time_ms && strcmp(b->cluster_uuid, s->deleted->cluster_uuid) == 0 &&
+		    !repository_backup_is_damaged(s->repository, domain_uuid, time_ms);
 	return 0;
+}
+
+/* Also protects a last backup that is damaged, unless not even its manifest can be read. */
+static int check_not_last_backup(const Gantry__BackupJob *job, struct repo *repo, struct err *err)
+{
+	struct other_backup_search s = {.repository = job->repository};
+	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
+	int rc = repo_read_manifest(repo, job->backup->domain_uuid, job->backup->time_ms, &s.deleted, err);
+
+	if (rc)
+		return repo_error_is_damage(rc) ? 0 : rc;
+	rc = repo_list_backups(repo, job->backup->domain_uuid, note_other_good_backup, &s, err);
+	if (!rc && !s.found) {
+		step.needs_force = true;
+		job_report_backup_progress(&step);
+		rc = err_set(err, EBUSY, "repository '%s' has no other good backup of '%s': --yes deletes the last one",
+			     job->repository->name, s.deleted->domain_name);
+	}
+	gantry__backup__free_unpacked(s.deleted, NULL);
+	return rc;
 }
 
 static int delete_backup(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
 {
-	struct good_backups good = {.job = job};
-	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
-	int rc = job->keeps_last ? repo_list_backups(repo, job->backup->domain_uuid, note_good_backup, &good, err) : 0;
+	int rc = job->keeps_last ? check_not_last_backup(job, repo, err) : 0;
 
-	if (rc || good.has_other || !good.has_deleted)
-		return rc ?: repo_delete_backup(repo, job->backup->domain_uuid, job->backup->time_ms, err);
-	step.needs_force = true;
-	job_report_backup_progress(&step);
-	return err_set(err, EBUSY,
-		       "repository '%s' has no other good backup of this domain: --yes deletes the last one",
-		       job->repository->name);
+	return rc ?: repo_delete_backup(repo, job->backup->domain_uuid, job->backup->time_ms, err);
 }
 
 static int run_repo_gc(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)

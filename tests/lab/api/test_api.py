@@ -332,7 +332,7 @@ def test_api_lets_only_admin_manage_repositories_backups_and_restores(cluster, u
                          ("POST", path + "/restore"), ("GET", "repositories/nas/backups")):
         assert anna.request(method, what)[0] == 403, what
     assert boss.request("DELETE", "domains/web1/backups/nas/x")[0] == 400
-    assert boss.request("DELETE", path)[0] == 200
+    assert boss.request("DELETE", path, {"force": True})[0] == 200
     assert boss.get("domains/web1/backups")[0]["backups"] == []
     assert anna.request("DELETE", "repositories/nas")[0] == 403
     assert boss.request("DELETE", "repositories/nas")[0] == 200 and boss.get("repositories") == []

@@ -474,6 +474,28 @@ static void test_corrupt_backup_chunks_are_rewritten_by_next_backup(void **state
 	end_run(repo);
 }
 
+/* A verification can take days. */
+static void test_damage_is_recorded_while_its_reader_still_runs(void **state)
+{
+	struct repo *repo = begin_run(), *reader = open_repo();
+	struct chunk_name name;
+	uint64_t stored = 0;
+	char got, *file;
+
+	assert_int_equal(repo_put_chunk(repo, "x", 1, &name, &stored, &err), 0);
+	end_run(repo);
+	file = chunk_file(&name);
+	damage(file, 30);
+	assert_int_equal(repo_session_begin_unregistered(reader, "verify", &err), 0);
+	assert_int_equal(repo_get_chunk(reader, &name, &got, 1, &err), -EBADMSG);
+	assert_int_equal(repo_session_renew(reader, &err), 0);
+	repo = begin_run();
+	assert_false(repo_can_reuse_chunk(repo, &name));
+	free(file);
+	end_run(repo);
+	end_run(reader);
+}
+
 /* ---- GCs ---- */
 
 /* A backup of a disk with one chunk of len bytes. */
@@ -621,6 +643,7 @@ int main(void)
 		TEST(test_threads_share_one_backup_session),
 		TEST(test_chunks_pending_gc_are_stored_under_new_name),
 		TEST(test_corrupt_backup_chunks_are_rewritten_by_next_backup),
+		TEST(test_damage_is_recorded_while_its_reader_still_runs),
 		TEST(test_gc_frees_unreferenced_chunks),
 		TEST(test_gc_waits_for_running_restore),
 		TEST(test_gc_deletes_nothing_while_a_backup_is_corrupt),
