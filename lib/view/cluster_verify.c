@@ -669,13 +669,16 @@ void verify_backups_rpo_and_replicas(const struct verify_input *in, struct findi
 			verify_offsite_repo_is_current(s->repositories[i], now, out);
 	for (size_t i = 0; s->n_plans && i < s->n_domains; i++) {
 		const Gantry__Domain *d = s->domains[i];
-		bool planned = false;
+		bool covered = false;
 
-		if (d->is_template || *d->restore_test_of || !derived_first_writable_disk(d->spec))
+		if (*d->restore_test_of || !derived_first_writable_disk(d->spec))
 			continue;
 		for (size_t k = 0; k < s->n_plans; k++)
-			planned |= backup_plan_covers_domain(s->plans[k], d);
-		if (!planned && *d->host && n++ < LISTED_DOMAINS_MAX)
+			covered |= backup_plan_covers_domain(s->plans[k], d);
+		/* It has not run since a user made a backup. */
+		for (size_t k = 0; k < d->n_backups; k++)
+			covered |= d->backups[k]->at_rest;
+		if (!covered && n++ < LISTED_DOMAINS_MAX)
 			buf_printf(&names, "%s%s", names.len ? ", " : "", d->spec->name);
 	}
 	if (n > LISTED_DOMAINS_MAX)

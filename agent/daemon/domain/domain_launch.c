@@ -497,6 +497,9 @@ void domain_launch_precheck(struct domain *d)
 
 	if (!incoming)
 		domain_launch_set_spec(d, goal->spec);
+	/* A template is here for a backup, while its linked clones have its volumes open on any host. */
+	for (size_t i = 0; !incoming && goal->is_template && i < d->spec->n_disks; i++)
+		d->spec->disks[i]->readonly = true;
 	if (incoming || goal->lease_from[0] != '\0')
 		eject_missing_isos(d);
 	log_notice("domain %s: %s generation %" PRIu64, d->name, incoming ? "capacity is freed for" : "start of",

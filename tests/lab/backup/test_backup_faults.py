@@ -9,7 +9,7 @@ import pytest
 
 from lab.support.labs import make_lab
 from labkit.cluster import STORE, Cluster, wait_until
-from labkit.codes import finding_kinds
+from labkit.codes import Status, assert_refused, finding_kinds
 from labkit.layout import host_address
 
 DAY = 86400
@@ -185,8 +185,35 @@ def test_stopped_domain_is_backed_up_again_after_its_backup_is_deleted(site, nas
     db = site.add_domain()
     site.add_plan(db, "daily=14")
     site.run_plan(db, 1)
-    site.ctl("backup", "delete", f"{db}@last")
+    site.ctl("backup", "delete", f"{db}@last", "--yes")
     site.run_plan(db, 2)
+
+
+def test_stopped_domain_is_backed_up_again_after_its_backup_is_damaged(site, nas):
+    db = site.add_domain()
+    site.add_plan(db, "daily=14")
+    site.run_plan(db, 1)
+    site.sh(f"shred -x {data_chunks(site, nas)[0]}")
+    assert site.ctl("backup", "verify", check=False).returncode
+    wait_until("it is no good backup any more", lambda: site.record(db).get("good_ms") == 0, 30)
+    site.run_plan(db, 2)
+    site.assert_last_backup_equals_disks(db)
+
+
+def test_plan_backs_up_template(site, nas):
+    db = site.add_domain()
+    site.ctl("template", "create", "debian", "--from", db)
+    site.add_plan("@none=1", "daily=14")
+    assert "not-backed-up" in site.findings()
+    site.add_plan("@all", "daily=14")
+    site.set_day(1)
+    wait_until("it has a backup", lambda: site.ctl("backup", "list", "debian", check=False).returncode == 0, 40)
+    wait_until("its task has ended", lambda: not site.json("task", "list", "--running"), 30)
+    site.ctl("template", "delete", "debian")
+    site.ctl("restore", "--backup", "debian@last")
+    assert site.image("debian").read_bytes() == site.image(db).read_bytes()
+    site.ctl("template", "create", "debian", "--from", "debian")
+    site.ctl("template", "delete", "debian")
 
 
 def test_backup_dated_in_future_is_reported_and_superseded(site, nas):
@@ -254,7 +281,8 @@ def test_other_cluster_neither_prunes_nor_supersedes_backups(site):
     drill.run_plan(db, 2)
     assert [b["cluster_name"] for b in site.json("backup", "list", db)] == ["production", "drill"]
     site.assert_last_backup_equals_disks(db)
-    site.ctl("backup", "delete", f"{db}@last")
+    assert_refused(site.ctl("backup", "delete", f"{db}@last", check=False), Status.NEEDS_FORCE, db, "--yes")
+    site.ctl("backup", "delete", f"{db}@last", "--yes")
     assert "only other clusters" in site.ctl("restore", "--backup", f"{db}@last", "--as", "x", check=False).stderr
 
 

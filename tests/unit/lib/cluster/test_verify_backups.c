@@ -5,6 +5,7 @@
 
 #include <cmocka.h>
 
+#include "lib/cluster/condition.h"
 #include "lib/view/cluster_verify.h"
 #include "lib/view/objective_view.h"
 #include "lib/base/cleanup.h"
@@ -62,6 +63,15 @@ static void expect(const struct fixture *f, uint64_t now_ms, const char *want)
 	assert_string_equal(text, want);
 }
 
+/* `cluster verify` lists all conditions. */
+static const char *stale_backup_condition(const struct fixture *f, const char *name)
+{
+	const Gantry__Domain *d = model_domain(&f->m, name);
+	const Gantry__Condition *c = condition_find(d->conditions, d->n_conditions, CONDITION(BACKUP_STALE));
+
+	return c ? c->message : "";
+}
+
 static void test_verify_reports_domains_without_backups(void **state)
 {
 	Gantry__BackupRecord *r = PB_NEW(Gantry__BackupRecord, gantry__backup_record__init);
@@ -83,10 +93,40 @@ static void test_verify_reports_domains_without_backups(void **state)
 	pb_set_string(&r->reason, "nas is full");
 	r->good_ms = 9 * DAY;
 	PB_APPEND(f.m.state->domains[0], backups, r);
-	expect(&f, 10 * DAY, "domain vm2: plan nightly has made no backup for 9 d 23 h\n");
-	expect(&f, 12 * DAY,
-	       "domain vm1: plan nightly has made no backup for 3 d 0 h: nas is full\n"
-	       "domain vm2: plan nightly has made no backup for 11 d 23 h\n");
+	f.time_ms = 10 * DAY;
+	fixture_ok(&f, "{'staleness_check': {}}");
+	assert_string_equal(stale_backup_condition(&f, "vm1"), "");
+	assert_string_equal(stale_backup_condition(&f, "vm2"),
+			    "plan nightly has made no backup since 1970-01-01T00:00:01Z");
+	f.time_ms = 12 * DAY;
+	fixture_ok(&f, "{'staleness_check': {}}");
+	assert_string_equal(stale_backup_condition(&f, "vm1"),
+			    "plan nightly has made no backup since 1970-01-10T00:00:00Z: nas is full");
+	fixture_end(&f);
+}
+
+static void test_verify_reports_template_without_backup(void **state)
+{
+	Gantry__BackupRecord *r = PB_NEW(Gantry__BackupRecord, gantry__backup_record__init);
+	struct fixture f;
+
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	add_domain(&f, 1);
+	fixture_ok(&f, "{'template_create': {'domain': 'vm1', 'name': 'debian'}}");
+	fixture_ok(&f, "{'repository_create': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
+	fixture_ok(&f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['@a=b'], 'at_minutes': [120]}}}");
+	expect(&f, DAY, "cluster test: no backup plan has debian\n");
+	fixture_ok(&f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['@all'], 'at_minutes': [120]}}}");
+	f.time_ms = 10 * DAY;
+	fixture_ok(&f, "{'staleness_check': {}}");
+	assert_string_not_equal(stale_backup_condition(&f, "debian"), "");
+
+	/* One backup is enough, also that of a user. */
+	fixture_ok(&f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['@a=b'], 'at_minutes': [120]}}}");
+	r->at_rest = true;
+	PB_APPEND(f.m.state->domains[0], backups, r);
+	expect(&f, DAY, "");
 	fixture_end(&f);
 }
 
@@ -202,6 +242,7 @@ static void test_verify_reports_overdue_repo_sync(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {cmocka_unit_test(test_verify_reports_domains_without_backups),
+						  cmocka_unit_test(test_verify_reports_template_without_backup),
 						  cmocka_unit_test(test_verify_reports_recovery_objectives_at_risk),
 						  cmocka_unit_test(test_recovery_objective_is_shown_per_domain),
 						  cmocka_unit_test(test_verify_reports_overdue_repo_sync)};
