@@ -337,7 +337,7 @@ const struct command commands_domain[] = {
 		 {{"backup", 0, "DOMAIN@TIME", "restore this backup ('clusterctl backup list DOMAIN')", ARG_DOMAIN},
 		  {"as", 0, "NAME", "backup: create another domain, with new MAC addresses, beside the old one",
 		   ARG_TEXT},
-		  {"pool", 0, "POOL", "backup: for the new volumes; default: where they were", ARG_POOL},
+		  {"pool", 0, "POOL", "backup: for the new volumes; default: that of each disk", ARG_POOL},
 		  {"repo", 0, "REPOSITORY", "backup: only look there", ARG_TEXT},
 		  {"disk", 0, "VDEV,...", "backup: restore only these disks", ARG_TEXT},
 		  {"skip-damaged", 0, NULL, "backup: write zeros where it is damaged, and list these ranges", ARG_NONE},

@@ -234,11 +234,15 @@ change, the domain stays as it was.
 	*--force* only if the disks were reset as well. *--verify* only verifies the image and shows its contents.
 	*suspend* and *resume* of *xm* are *save* and *restore*.
 
-*restore* *--backup* _DOMAIN@TIME_ [*--as* _NAME_] [*--pool* _POOL_] [*--repo* _REPOSITORY_] [*--start* | *--live*]
-	Create a domain from a backup (*backup list* _DOMAIN_), with new volumes. Without *--as* it has its old
-	name, UUID and MAC addresses, and the old domain must be undefined. If the task fails or is cancelled, the
-	cluster removes what it has created. With *--start* the domain starts when its disks are complete, with
-	*--live* at once, while they are still being restored.
+*restore* *--backup* _DOMAIN@TIME_ [*--as* _NAME_] [*--pool* _POOL_] [*--repo* _REPOSITORY_] [*--disk* _VDEV_,...] \
+[*--skip-damaged*] [*--yes*] [*--start* | *--live*]
+	Restore a backup (*backup list* _DOMAIN_) into new volumes. A stopped domain or a template gets them as its
+	disks when all are complete; it keeps its configuration, and its former volumes stay. *--yes* confirms that it
+	loses its snapshots, present UEFI variables and TPM, or asynchronous replica. An undefined domain is defined
+	again, with its name, UUID and MAC addresses; *--as* creates another one. If the task fails or is cancelled,
+	the cluster removes what it has created. *--disk* restores only these disks. *--skip-damaged* writes zeros
+	where the backup is damaged, and lists these ranges. With *--start* the domain starts when its disks are
+	complete, with *--live* at once, while they are still being restored.
 
 *image create* _FILE.iso_ *--pool* _POOL_ [*--name* _NAME_]
 	Store an ISO image in a pool and print its SHA-256 checksum. Any domain can use the volume _POOL/FILE.iso_
@@ -296,6 +300,7 @@ change, the domain stays as it was.
 *backup show* _DOMAIN@TIME_, *backup verify* [_DOMAIN_[_@TIME_]], *backup delete* _DOMAIN@TIME_ [*--repo* _REPOSITORY_]
 	Show a backup, read backups completely and verify their checksums, or delete one. _TIME_ is that of *backup
 	list*, in UTC; its beginning is enough if it is unique. _web1@last_ is this cluster's last backup.
+	The last good backup of a domain in a repository is deleted only with *--yes*.
 
 *backup files* _DOMAIN@TIME_ [_PATH_ [_FILE_]] [*--on* _FILE_SYSTEM_] [*--repo* _REPOSITORY_] [*--force*]
 	Read single files of a backup: _PATH_ is a file, which is printed or saved as _FILE_, or a directory, which is

@@ -7,6 +7,7 @@
 #include "lib/cluster/ha_defaults.h"
 #include "lib/cluster/volume_name.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
 #include "lib/cluster/derived.h"
 #include "lib/pb/pb.h"
 #include "lib/spec/spec.h"
@@ -36,10 +37,12 @@ static bool is_volume_name_in_spec(const Gantry__ClusterModel *m, const char *po
 static char *choose_restored_volume_name(const Gantry__ClusterModel *m, const Gantry__CmdBackupRestore *c,
 					 const char *pool, const Gantry__BackupDisk *from)
 {
+	const int room = LIMIT_NAME_CHARS - (int)strlen(from->vdev) - (int)strlen("--99999");
+
 	for (unsigned n = *from->volume ? 0 : 1;; n++) {
 		char *name = n == 0   ? str_dup(from->volume)
-			     : n == 1 ? str_printf("%s-%s", c->spec->name, from->vdev)
-				      : str_printf("%s-%s-%u", c->spec->name, from->vdev, n);
+			     : n == 1 ? str_printf("%.*s-%s", room, c->spec->name, from->vdev)
+				      : str_printf("%.*s-%s-%u", room, c->spec->name, from->vdev, n);
 
 		/* Names of domains may have characters that those of volumes may not. */
 		for (char *at = name; *at; at++)
@@ -53,12 +56,40 @@ static char *choose_restored_volume_name(const Gantry__ClusterModel *m, const Ga
 	}
 }
 
+/* Returns the domain that is restored in place, or NULL. With another name that is only one that runs while this backup
+ * fills its volumes, and now is to skip the damage. */
+static const Gantry__Domain *find_restore_target(const Gantry__ClusterModel *m, const Gantry__Backup *b,
+						 const struct restore_options *options)
+{
+	for (size_t i = 0; i < m->n_domains; i++) {
+		const Gantry__Domain *d = m->domains[i];
+
+		if (!options->as && strcmp(d->spec->uuid, b->domain_uuid) == 0)
+			return d;
+		if (!options->as || !options->skip_damaged || !*d->host || strcmp(d->spec->name, options->as) != 0)
+			continue;
+		for (size_t k = 0; k < m->n_volumes; k++)
+			if (m->volumes[k]->fill_task && derived_disk_of_volume(d->spec, m->volumes[k]))
+				return d;
+	}
+	return NULL;
+}
+
+/* A disk that was moved since the backup stays in its new pool. */
+static const char *choose_restored_volume_pool(const Gantry__Domain *existing, const Gantry__BackupDisk *from,
+					       const struct restore_options *options)
+{
+	const Gantry__Disk *now = existing ? derived_disk_by_vdev(existing->spec, from->vdev) : NULL;
+
+	return options->pool ?: now && *now->pool ? now->pool : from->pool;
+}
+
 static int add_volume_to_restore_plan(const Gantry__ClusterModel *m, const Gantry__Backup *b, uint32_t i,
 				      const struct restore_options *options, Gantry__CmdBackupRestore *c,
 				      struct err *err)
 {
 	const Gantry__BackupDisk *from = b->disks[i];
-	const char *pool = options->pool ? options->pool : from->pool;
+	const char *pool = choose_restored_volume_pool(find_restore_target(m, b, options), from, options);
 	_cleanup_free_ char *name = choose_restored_volume_name(m, c, pool, from);
 	Gantry__Disk *disk = derived_disk_by_vdev(c->spec, from->vdev);
 	Gantry__Volume *v;
@@ -104,25 +135,6 @@ static void eject_missing_isos(const Gantry__ClusterModel *m, Gantry__DomainSpec
 		pb_set_string(&disk->volume, NULL);
 		disk->empty = true;
 	}
-}
-
-/* Returns the domain that is restored in place, or NULL. With another name that is only one that runs while this backup
- * fills its volumes, and now is to skip the damage. */
-static const Gantry__Domain *find_restore_target(const Gantry__ClusterModel *m, const Gantry__Backup *b,
-						 const struct restore_options *options)
-{
-	for (size_t i = 0; i < m->n_domains; i++) {
-		const Gantry__Domain *d = m->domains[i];
-
-		if (!options->as && strcmp(d->spec->uuid, b->domain_uuid) == 0)
-			return d;
-		if (!options->as || !options->skip_damaged || !*d->host || strcmp(d->spec->name, options->as) != 0)
-			continue;
-		for (size_t k = 0; k < m->n_volumes; k++)
-			if (m->volumes[k]->fill_task && derived_disk_of_volume(d->spec, m->volumes[k]))
-				return d;
-	}
-	return NULL;
 }
 
 static bool is_disk_selected(const struct restore_options *options, const char *vdev)

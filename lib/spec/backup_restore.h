@@ -12,7 +12,7 @@
 struct restore_options {
 	const char *repository; /* that has the backup */
 	const char *as;	   /* the name of a new domain beside the old one; NULL: the old one, in place if it exists */
-	const char *pool;  /* for all volumes; NULL: those that they were in */
+	const char *pool;  /* for all volumes; NULL: those that the disks are or were in */
 	const char *disks; /* only these, as "xvda,xvdb"; NULL: all */
 	bool skip_damaged; /* damaged chunks become zeros */
 	bool force;	   /* as in CmdBackupRestore */

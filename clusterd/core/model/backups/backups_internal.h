@@ -35,10 +35,12 @@ void model__rename_backup_objective(struct model_apply *a, const char *old, cons
 void model__merge_restored_disks(Gantry__DomainSpec *spec, const Gantry__DomainSpec *backup);
 /* Returns whether the firmware store of the resulting specification is that of the backup. */
 bool model__restores_nvram(const Gantry__DomainSpec *merged, const Gantry__DomainSpec *backup);
-/* Checks the domain, which exists. STATUS_CONSTRAINT: it is not stopped; STATUS_RETRY: it is busy; STATUS_NEEDS_FORCE:
- * it would lose something. */
+/* Checks the domain, which exists. STATUS_CONSTRAINT: it is not stopped; STATUS_RETRY: it is busy. */
 int model__check_restore_in_place(struct model_apply *a, const Gantry__CmdBackupRestore *c,
 				  const Gantry__DomainSpec *merged);
+/* The last check of such a restore. STATUS_NEEDS_FORCE: the domain would lose something, which the message names. */
+int model__confirm_restore_in_place(struct model_apply *a, const Gantry__CmdBackupRestore *c,
+				    const Gantry__DomainSpec *merged);
 /* Returns whether the volume must not be created yet, because the firmware store is overwritten with it. */
 bool model__volume_awaits_other_disks(const struct model *m, const Gantry__Volume *v);
 /* Makes the volumes of task->restores, which are ready, the domain's disks. The task no longer owns the domain. */

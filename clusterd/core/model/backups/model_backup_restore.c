@@ -13,16 +13,26 @@
 
 #define QCOW2 GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2
 
-/* Returns the host that has the local disks of a domain, if it can create more. d may be NULL. */
-static const char *host_of_local_disks(const struct model *m, const Gantry__Domain *d)
+/* Returns the host on which a restore in place creates a local volume: that of the local disks which the domain keeps,
+ * or else that of the replaced ones, unless it is away. NULL: any host will do. */
+static const char *host_of_local_disks(const struct model *m, const Gantry__CmdBackupRestore *c, const char *pool)
 {
-	for (size_t i = 0; d && i < d->spec->n_disks; i++) {
-		const Gantry__Volume *v = model_volume(m, d->spec->disks[i]->pool, d->spec->disks[i]->volume);
+	const Gantry__Pool *p = model_pool(m, pool);
+	const Gantry__Domain *d = c->in_place && p && !p->shared ? model_domain_by_uuid(m, c->spec->uuid) : NULL;
+	const char *former = NULL;
 
-		if (v && !model_pool(m, v->pool)->shared && model_is_host_ready(model_host(m, v->host)))
+	for (size_t i = 0; d && i < d->spec->n_disks; i++) {
+		const Gantry__Disk *disk = d->spec->disks[i];
+		const Gantry__Volume *v = disk->cdrom ? NULL : model_volume(m, disk->pool, disk->volume);
+
+		if (!v || model_pool(m, v->pool)->shared)
+			continue;
+		if (!derived_disk_by_vdev(c->spec, disk->vdev))
 			return v->host;
+		if (!former && model_is_host_ready(model_host(m, v->host)))
+			former = v->host;
 	}
-	return NULL;
+	return former;
 }
 
 /* Returns a new volume with what a restore may decide of it. */
@@ -33,7 +43,7 @@ static Gantry__Volume *new_restored_volume(const struct model *m, const Gantry__
 
 	pb_set_string(&v->pool, like->pool);
 	pb_set_string(&v->name, like->name);
-	pb_set_string(&v->host, host_of_local_disks(m, model_domain_by_uuid(m, c->spec->uuid)) ?: like->host);
+	pb_set_string(&v->host, host_of_local_disks(m, c, like->pool) ?: like->host);
 	v->format = like->format;
 	v->size_bytes = like->size_bytes;
 	v->backup = like->backup ? pb_clone(like->backup) : NULL;
@@ -72,6 +82,7 @@ static int check_restored_volumes(struct model_apply *a, const Gantry__CmdBackup
 				     LIMIT_VOLUMES);
 	for (size_t i = 0; !rc && i < c->n_volumes; i++) {
 		const Gantry__Volume *v = c->volumes[i];
+		const Gantry__Host *home = model_host(a->m, host_of_local_disks(a->m, c, v->pool) ?: "");
 		Gantry__Volume *new = new_restored_volume(a->m, c, v);
 		bool twice = false;
 
@@ -82,6 +93,11 @@ static int check_restored_volumes(struct model_apply *a, const Gantry__CmdBackup
 			rc = model__refuse(a, STATUS(BAD_DATA),
 					   "domain '%s': volume '%s/%s' is not a disk of its own from the same backup",
 					   c->spec->name, v->pool, v->name);
+		else if (home && home->state != HOST(ONLINE))
+			rc = model__refuse(a, STATUS(CONSTRAINT),
+					   "domain '%s' would keep disks on %s, which is %s: restore all its disks, or "
+					   "wait for that host",
+					   c->spec->name, home->name, model_host_state_string(home->state));
 		else
 			rc = model__volume_check_new(a, new);
 		gantry__volume__free_unpacked(new, NULL);
@@ -153,8 +169,7 @@ static void warn_of_missing_firewall(struct model_apply *a, Gantry__Task *task, 
 		if (firewall_ruleset_covers_domain(a->s->firewall_sets[i], d))
 			return;
 	if (a->s->n_firewall_sets && d->spec->n_nics && !d->spec->isolated)
-		model__task_add_note(a, task, WARNING,
-				     "no firewall rule set protects %s; see 'clusterctl firewall assign'",
+		model__task_add_note(a, task, WARNING, "no firewall rule set protects %s; see 'clusterctl fw use'",
 				     d->spec->name);
 }
 
@@ -162,21 +177,20 @@ static void warn_of_missing_firewall(struct model_apply *a, Gantry__Task *task, 
 static int check_backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore *c,
 				const Gantry__DomainSpec *spec)
 {
-	int rc = *c->restore_test_of ? model__restore_test_check(a, c) : 0;
+	int rc = model__validate_spec_fields(a, spec, c->in_place ? model_domain_by_uuid(a->m, spec->uuid) : NULL);
 
 	if (!rc)
-		rc = model__validate_spec_fields(a, spec, c->in_place ? model_domain_by_uuid(a->m, spec->uuid) : NULL);
-	if (!rc && !c->in_place)
-		rc = model__clone_check_spec(a, spec, derived_is_disk_backed_up);
+		rc = c->in_place ? model__check_restore_in_place(a, c, spec)
+				 : model__clone_check_spec(a, spec, derived_is_disk_backed_up);
 	if (!rc)
 		rc = check_restored_volumes(a, c);
 	if (!rc)
 		rc = model__labels_check(a, c->labels, c->n_labels);
 	if (!rc)
 		rc = check_live_restore(a, c);
-	if (!rc && c->in_place)
-		rc = model__check_restore_in_place(a, c, spec);
-	return !rc && (c->start || c->live) ? model__check_domain_start(a, spec, "", false) : rc;
+	if (!rc && (c->start || c->live))
+		rc = model__check_domain_start(a, spec, "", false);
+	return rc || !c->in_place ? rc : model__confirm_restore_in_place(a, c, spec);
 }
 
 /* owned: the domain that nothing else may change meanwhile, or NULL. */
@@ -270,6 +284,8 @@ int model__backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore 
 
 	if (!c->spec)
 		return model__refuse(a, STATUS(BAD_DATA), "a restore needs the specification of the domain");
+	if (*c->restore_test_of && model__restore_test_check(a, c))
+		return (int)a->result->status;
 	if (spec_check(c->spec, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "%s", err.text);
 	if (c->in_place && !d)

@@ -49,19 +49,21 @@ void model__merge_restored_disks(Gantry__DomainSpec *spec, const Gantry__DomainS
 		pb_set_bytes(&spec->tpm_key, backup->tpm_key.data, backup->tpm_key.len);
 }
 
-static int confirm_in_place_losses(struct model_apply *a, const Gantry__Domain *d, bool restores_nvram)
+int model__confirm_restore_in_place(struct model_apply *a, const Gantry__CmdBackupRestore *c,
+				    const Gantry__DomainSpec *merged)
 {
+	const Gantry__Domain *d = model_domain_by_uuid(a->m, merged->uuid);
 	struct buf lost = {0};
 	int rc = 0;
 
 	for (size_t i = 0; i < a->s->n_snapshots && !lost.len; i++)
 		if (model_str_equal(a->s->snapshots[i]->domain_uuid, d->spec->uuid))
 			buf_printf(&lost, " and all its snapshots, such as '%s'", a->s->snapshots[i]->name);
-	if (restores_nvram && *d->last_host)
+	if (model__restores_nvram(merged, c->spec) && *d->last_host)
 		buf_printf(&lost, " and its present UEFI variables%s", d->spec->tpm ? " and TPM state" : "");
 	if (d->replica && d->replica->time_ms)
 		buf_printf(&lost, " and the replica of its present disks on %s", d->replica->host);
-	if (lost.len)
+	if (lost.len && !c->force)
 		rc = model__refuse(
 			a, STATUS(NEEDS_FORCE),
 			"domain '%s' would lose %s: --yes confirms that, --as NAME restores the backup beside it",
@@ -96,9 +98,8 @@ int model__check_restore_in_place(struct model_apply *a, const Gantry__CmdBackup
 				a, STATUS(CONSTRAINT),
 				"domain '%s': %s is a disk in the backup, but a drive now: remove the drive first",
 				name, c->spec->disks[i]->vdev);
-	rc = model__lookup_domain_unless_busy(a, merged->uuid, &d) ?: model__refuse_if_template(a, d);
-	rc = rc ?: model__tpm_check(a, merged, NULL);
-	return rc || c->force ? rc : confirm_in_place_losses(a, d, model__restores_nvram(merged, c->spec));
+	rc = model__lookup_domain_unless_busy(a, merged->uuid, &d) ?: model__tpm_check(a, merged, NULL);
+	return !rc && (c->start || c->live) ? model__refuse_if_template(a, d) : rc;
 }
 
 bool model__volume_awaits_other_disks(const struct model *m, const Gantry__Volume *v)
@@ -131,6 +132,7 @@ void model__commit_restore_in_place(struct model_apply *a, Gantry__Task *task, G
 	}
 	model__unregister_domain_snapshots(a, d);
 	pb_set_string(&d->half_reverted, NULL);
+	model__mark_backups_outdated(d);
 	model__invalidate_disk_leases(a, d);
 	model__set_disk_formats(a->m, task->restores);
 	model__merge_restored_disks(d->spec, task->restores);

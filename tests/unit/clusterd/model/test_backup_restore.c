@@ -1,6 +1,5 @@
 /* Restores of backups: what a restore creates from a backup (lib/spec/backup_restore.c), and what the model makes of
  * it. */
-#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -121,17 +120,12 @@ static void test_restore_recreates_deleted_domain_with_its_identity(void **state
 
 static void test_restore_under_new_name_gets_new_identity(void **state)
 {
-	const struct restore_options again = {.repository = "nas"};
-	Gantry__CmdBackupRestore *none = NULL;
 	const Gantry__Domain *d;
-	struct err err = {0};
 	struct world w;
 
 	start(&w);
 	assert_int_equal(restore(&w, NULL, false), 0);
-	assert_int_equal(backup_restore_build_command(w.f.m.state, w.backup, &again, random_bytes, &none, &err),
-			 -EEXIST);
-	assert_non_null(strstr(err.text, "--as NAME"));
+	assert_int_equal(restore(&w, NULL, false), STATUS(RETRY));
 
 	assert_int_equal(restore(&w, "a+b", true), 0);
 	d = model_domain(&w.f.m, "a+b");
@@ -466,6 +460,163 @@ static void test_failed_restore_deletes_its_read_only_volume(void **state)
 	end(&w);
 }
 
+/* ---- in place */
+
+#define IN_PLACE(...) (&(const struct restore_options){.repository = "nas", __VA_ARGS__})
+
+/* `web` exists, with the volumes `web` and `web-xvdb`. */
+static const Gantry__Domain *start_with_domain(struct world *w, const char *firmware)
+{
+	start(w);
+	pb_set_string(&w->backup->spec->firmware, firmware);
+	assert_int_equal(restore(w, NULL, false), 0);
+	report_result(&w->f, "web", true);
+	report_result(&w->f, "web-xvdb", true);
+	return model_domain(&w->f.m, "web");
+}
+
+static void assert_volumes(const Gantry__Domain *d, const char *first, const char *second)
+{
+	assert_string_equal(d->spec->disks[0]->volume, first);
+	assert_string_equal(d->spec->disks[1]->volume, second);
+}
+
+static void test_restore_in_place_switches_all_disks_at_once(void **state)
+{
+	struct world w;
+	const Gantry__Domain *d = start_with_domain(&w, "");
+	uint32_t id = d->id;
+	Gantry__Task *task;
+
+	w.backup->spec->memory_bytes *= 2;
+	/* The backup's xvdb was a file, and needs no --pool now. */
+	assert_int_equal(restore_as(&w, IN_PLACE()), 0);
+	task = model_task(&w.f.m, w.f.result->task_id);
+	report_result(&w.f, "web-xvda", true);
+	assert_volumes(d, "web", "web-xvdb");
+	fixture_refused(&w.f, STATUS(RETRY), "task", "{'domain_start': {'domain': 'web'}}");
+	fixture_refused(&w.f, STATUS(RETRY), "task", "{'domain_undefine': {'domain': 'web'}}");
+	report_result(&w.f, "web-xvdb-2", true);
+	assert_int_equal(task->state, TASK(DONE));
+	assert_volumes(d, "web-xvda", "web-xvdb-2");
+	assert_int_equal(d->id, id);
+	assert_int_equal(d->spec->memory_bytes, 1 << 30);
+	assert_int_equal(model_volume(&w.f.m, "vms", "web")->state, VOL(READY));
+	fixture_ok(&w.f, "{'domain_start': {'domain': 'web'}}");
+	assert_int_equal(restore_as(&w, IN_PLACE()), STATUS(CONSTRAINT));
+	end(&w);
+}
+
+static void test_failed_restore_in_place_deletes_only_new_volumes(void **state)
+{
+	struct world w;
+	const Gantry__Domain *d = start_with_domain(&w, "");
+	Gantry__Task *task;
+
+	assert_int_equal(restore_as(&w, IN_PLACE()), 0);
+	task = model_task(&w.f.m, w.f.result->task_id);
+	report_result(&w.f, "web-xvda", true);
+	report_result(&w.f, "web-xvdb-2", false);
+	assert_int_equal(task->state, TASK(FAILED));
+	assert_int_equal(model_volume(&w.f.m, "vms", "web-xvda")->state, VOL(DELETING));
+	report_result(&w.f, "web-xvda", true);
+	assert_int_equal(w.f.m.state->n_volumes, 2);
+	assert_volumes(d, "web", "web-xvdb");
+	fixture_ok(&w.f, "{'domain_start': {'domain': 'web'}}");
+	end(&w);
+}
+
+/* Nothing uses the first new volume yet, so it can be deleted, and its name taken. */
+static void test_restore_in_place_fails_if_new_volume_is_deleted_meanwhile(void **state)
+{
+	struct world w;
+	const Gantry__Domain *d = start_with_domain(&w, "");
+	Gantry__Task *task;
+
+	assert_int_equal(restore_as(&w, IN_PLACE()), 0);
+	task = model_task(&w.f.m, w.f.result->task_id);
+	report_result(&w.f, "web-xvda", true);
+	fixture_ok(&w.f, "{'volume_delete': {'pool': 'vms', 'name': 'web-xvda'}}");
+	report_result(&w.f, "web-xvda", true);
+	fixture_ok(&w.f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'web-xvda', 'size_bytes': 1048576, "
+			 "'host': 'hostA'}}}");
+	report_result(&w.f, "web-xvda", true);
+	report_result(&w.f, "web-xvdb-2", true);
+	assert_int_equal(task->state, TASK(FAILED));
+	assert_volumes(d, "web", "web-xvdb");
+	assert_int_equal(model_volume(&w.f.m, "vms", "web-xvda")->state, VOL(READY));
+	end(&w);
+}
+
+static void test_restore_in_place_overwrites_firmware_store_last_and_with_force(void **state)
+{
+	struct world w;
+	const Gantry__Volume *first;
+
+	start_with_domain(&w, "uefi");
+	assert_int_equal(restore_as(&w, IN_PLACE()), STATUS(NEEDS_FORCE));
+	assert_int_equal(restore_as(&w, IN_PLACE(.force = true)), 0);
+	first = model_volume(&w.f.m, "vms", "web-xvda");
+	assert_true(model__volume_awaits_other_disks(&w.f.m, first));
+	report_result(&w.f, "web-xvdb-2", true);
+	assert_false(model__volume_awaits_other_disks(&w.f.m, first));
+	end(&w);
+}
+
+static void test_restore_of_second_disk_leaves_firmware_store(void **state)
+{
+	struct world w;
+	const Gantry__Domain *d = start_with_domain(&w, "uefi");
+
+	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvdb")), 0);
+	assert_string_equal(model_volume(&w.f.m, "vms", "web-xvdb-2")->firmware_of, "");
+	report_result(&w.f, "web-xvdb-2", true);
+	assert_volumes(d, "web", "web-xvdb-2");
+	end(&w);
+}
+
+/* Or its plan would never back up what it has now. */
+static void test_restore_in_place_outdates_backup_of_stopped_domain(void **state)
+{
+	struct world w;
+	Gantry__Domain *d = (Gantry__Domain *)start_with_domain(&w, "");
+	Gantry__BackupRecord *r = PB_NEW(Gantry__BackupRecord, gantry__backup_record__init);
+
+	pb_set_string(&r->repository, "nas");
+	r->at_rest = true;
+	PB_APPEND(d, backups, r);
+	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvda")), 0);
+	report_result(&w.f, "web-xvda", true);
+	assert_false(r->at_rest);
+	end(&w);
+}
+
+static void test_template_is_restored_in_place_but_not_started(void **state)
+{
+	struct world w;
+	const Gantry__Domain *d = start_with_domain(&w, "");
+
+	fixture_ok(&w.f, "{'template_create': {'domain': 'web', 'name': 'web'}}");
+	assert_int_equal(restore_as(&w, IN_PLACE(.start = true)), STATUS(CONSTRAINT));
+	assert_int_equal(restore_as(&w, IN_PLACE(.live = true)), STATUS(CONSTRAINT));
+	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvda")), 0);
+	report_result(&w.f, "web-xvda", true);
+	assert_volumes(d, "web-xvda", "web-xvdb");
+	assert_true(d->is_template);
+	end(&w);
+}
+
+static void test_domain_with_longest_name_is_restored(void **state)
+{
+	char name[LIMIT_NAME_CHARS + 1] = "";
+	struct world w;
+
+	memset(name, 'x', LIMIT_NAME_CHARS);
+	start_with_domain(&w, "");
+	assert_int_equal(restore(&w, name, false), 0);
+	end(&w);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -483,6 +634,14 @@ int main(void)
 		cmocka_unit_test(test_live_restore_into_lvm_pool_is_rejected),
 		cmocka_unit_test(test_live_restore_completes_read_only_disk_before_start),
 		cmocka_unit_test(test_failed_restore_deletes_its_read_only_volume),
+		cmocka_unit_test(test_restore_in_place_switches_all_disks_at_once),
+		cmocka_unit_test(test_failed_restore_in_place_deletes_only_new_volumes),
+		cmocka_unit_test(test_restore_in_place_fails_if_new_volume_is_deleted_meanwhile),
+		cmocka_unit_test(test_restore_in_place_overwrites_firmware_store_last_and_with_force),
+		cmocka_unit_test(test_restore_of_second_disk_leaves_firmware_store),
+		cmocka_unit_test(test_restore_in_place_outdates_backup_of_stopped_domain),
+		cmocka_unit_test(test_template_is_restored_in_place_but_not_started),
+		cmocka_unit_test(test_domain_with_longest_name_is_restored),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
