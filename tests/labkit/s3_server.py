@@ -8,7 +8,7 @@ certificate and its key, it serves with TLS, too, on another port. Prints "port 
 and ends with SIGTERM. After SIGUSR1 it refuses three requests because it is busy. Unlike the S3 servers that
 are made for tests, it checks signatures. Lists have pages of 20 objects. Since they are never late here, it does not
 say that it is a Swift, except while DIRECTORY/late exists. There are two buckets: "backups", and "full",
-which takes 1000 bytes. Needs Debian's python3-swift.
+which takes 1000 bytes. READ_ONLY_KEY may only list and read "backups". Needs Debian's python3-swift.
 """
 
 import os
@@ -28,6 +28,7 @@ from swift.common.ring import RingBuilder  # noqa: E402
 from swift.common.swob import Request  # noqa: E402
 
 ACCESS_KEY, SECRET_KEY, REGION = "lab:backup", "lab-secret/+=", "lab-1"
+READ_ONLY_KEY = "lab:reader"  # with the same secret
 FULL_BYTES = 1000
 BUSY_REQUESTS = 3
 
@@ -53,6 +54,7 @@ allow_account_management = true
 [filter:tempauth]
 use = egg:swift#tempauth
 user_{user} = {secret} .admin
+user_lab_reader = {secret}
 [filter:s3api]
 use = egg:swift#s3api
 location = {region}
@@ -146,7 +148,7 @@ def main():
     proxy = load(
         directory, "proxy", PROXY_CONF.format(directory=directory, user=user, secret=SECRET_KEY, region=REGION)
     )
-    make_bucket(proxy, "backups", {})
+    make_bucket(proxy, "backups", {"X-Container-Read": READ_ONLY_KEY})
     make_bucket(proxy, "full", {"X-Container-Meta-Quota-Bytes": str(FULL_BYTES)})
     address, port = sys.argv[2:] or ("127.0.0.1", 0)
     door = FrontDoor(proxy, directory / "late", directory / "fault")

@@ -4,7 +4,8 @@ import time
 
 from san_pool import GUEST, LUN, condition, has_disk, run_lvm, volumes
 
-from labkit.cluster import wait_until
+from lab.support import round_trip
+from labkit.cluster import STORE, wait_until
 from labkit.codes import Status, assert_refused
 from labkit.layout import SAN_PORTALS, SAN_TARGET
 from labkit.vm_lab import wait_pool
@@ -48,6 +49,20 @@ def test_saved_memory_and_uefi_variables_are_stored_on_san(cluster, guest, san):
     cluster.ctl("undefine", "efi")
     cluster.ctl("vol", "delete", f"{san}/efi", timeout=120)
     wait_until("nothing is left of them", lambda: not {store, "web1.image"} & volumes(cluster), 60, 1)
+
+
+def test_round_trip_of_backup_on_san(cluster, san):
+    cluster.lab.store_path("san-backups").mkdir(exist_ok=True)
+    cluster.ctl("repo", "create", "nas", f"nfs://{STORE}/pool/san-backups", "--key-file", "/etc/gantry/nas.key")
+    db, old = round_trip.add_domain(cluster, san, "raw,rw", "qcow2,rw", "raw,ro")
+    cluster.ctl("backup", "create", db, timeout=300)
+    cluster.ctl("restore", "--backup", f"{db}@last", timeout=300)
+    round_trip.assert_disks(cluster, db, old)
+    new = round_trip.volumes_of(cluster, db)
+    cluster.ctl("undefine", db)
+    for volume in old + new:
+        cluster.ctl("vol", "delete", volume, timeout=120)
+    cluster.ctl("repo", "delete", "nas")
 
 
 def test_volume_creation_survives_agent_and_host_failure(cluster, san):
