@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/cluster/firmware_store.h"
 #include "lib/cluster/pool_kind.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -218,6 +219,38 @@ static void check_pool_volume_files(const Gantry__ClusterModel *s, const Gantry_
 	}
 }
 
+/* Returns whether the domain has run with a firmware store that the host should find in the pool. */
+static bool is_nvram_file_expected(const Gantry__ClusterModel *s, const Gantry__Pool *p, const Gantry__Domain *d,
+				   const char *host)
+{
+	if (d->nvram != GANTRY__NVRAM_STATE__NVRAM_STATE_REQUIRED || pool_is_replicated(p) ||
+	    strcmp(firmware_nvram_pool_name(d->spec), p->name) != 0)
+		return false;
+	for (size_t i = 0; !p->shared && i < s->n_volumes; i++)
+		if (strcmp(s->volumes[i]->pool, p->name) == 0 &&
+		    strcmp(s->volumes[i]->name, firmware_find_disk_in_nvram_pool(d->spec)->volume) == 0)
+			return strcmp(s->volumes[i]->host, host) == 0;
+	return p->shared;
+}
+
+static void check_pool_nvram_files(const Gantry__ClusterModel *s, const Gantry__Pool *p, const struct pool_reply *reply,
+				   struct findings *f)
+{
+	for (size_t i = 0; i < s->n_domains; i++) {
+		const Gantry__DomainSpec *spec = s->domains[i]->spec;
+
+		if (!is_nvram_file_expected(s, p, s->domains[i], reply->host))
+			continue;
+		_cleanup_free_ char *file = str_printf("%s" FIRMWARE_STORE_END, spec->uuid);
+		if (!pool_has_file(reply->report->facts, file))
+			add(f, ERROR, "nvram-lost", str_printf("domain %s", spec->name),
+			    str_printf("put the file back, restore a backup, or run 'clusterctl reset-nvram %s'",
+				       spec->name),
+			    "%s does not find its UEFI variables%s in the pool (%s)", reply->host,
+			    spec->tpm ? " and its TPM" : "", file);
+	}
+}
+
 /* Returns the volume with this file, or with this temporary file while it is created. */
 static const Gantry__Volume *find_volume_of_file(const Gantry__ClusterModel *s, const Gantry__Pool *p, const char *host,
 						 const char *name)
@@ -257,7 +290,7 @@ static void check_pool_orphan_files(const Gantry__ClusterModel *s, const Gantry_
 						      ? str_printf("lvremove %s/%s", p->target + strlen("/dev/"), name)
 						      : str_printf("remove the file %s", name);
 
-		if (find_volume_of_file(s, p, replies->host, name))
+		if (firmware_is_store_name(name) || find_volume_of_file(s, p, replies->host, name))
 			continue;
 		if (half)
 			add(f, WARNING, "half-volume", str_printf("pool %s", p->name),
@@ -284,6 +317,7 @@ void pool_check_across_hosts(const Gantry__ClusterModel *s, const Gantry__Pool *
 		check_pool_lock_manager(pool, &replies[i], out);
 		check_pool_mount_options(pool, &replies[i], out);
 		check_pool_volume_files(s, pool, &replies[i], out);
+		check_pool_nvram_files(s, pool, &replies[i], out);
 		if (first && pool->shared && !pool_kind_capacity_is_estimate(pool))
 			compare_pool_on_two_hosts(first, &replies[i], out);
 		if (!first || !pool->shared)

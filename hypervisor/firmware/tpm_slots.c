@@ -62,7 +62,8 @@ int tpm_slots_read_state(const uint8_t *store, const char *key, struct buf *ret,
 	/* Only the first write can fail without leaving a state. */
 	if (!s && has_tpm_state_slot_magic((const void *)(store + tpm_state_slot_offset(2))))
 		return err_set(err, EBADMSG,
-			       "the state of its TPM is damaged: revert to a snapshot, or restore a backup");
+			       "the state of its TPM is damaged: revert to a snapshot, restore a backup, or give it up "
+			       "with 'clusterctl reset-nvram'");
 	if (!s)
 		return 0;
 	SHA256((const uint8_t *)key, strlen(key), key_hash);
@@ -70,7 +71,7 @@ int tpm_slots_read_state(const uint8_t *store, const char *key, struct buf *ret,
 		return err_set(
 			err, EKEYREJECTED,
 			"the state of its TPM belongs to an earlier domain with this uuid, and the key is gone with "
-			"that: restore a backup, or create the domain with another uuid and an empty TPM");
+			"that: restore a backup, or give it up with 'clusterctl reset-nvram'");
 	buf_append(ret, s->state, s->len);
 	return 0;
 }

@@ -45,6 +45,14 @@ static inline char *firmware_nvram_snapshot_name(const char *uuid, const char *t
 	return str_printf("%s.%.*s" FIRMWARE_STORE_END, uuid, (int)strspn(number, "0123456789"), number);
 }
 
+/* Returns whether a file of a pool is named like a store, or like the copy of a snapshot. */
+static inline bool firmware_is_store_name(const char *name)
+{
+	const char *dot = strrchr(name, '.');
+
+	return dot && strcmp(dot, FIRMWARE_STORE_END) == 0;
+}
+
 static inline bool firmware_has_nvram_store(const Gantry__DomainSpec *spec)
 {
 	return strcmp(spec->firmware, "uefi") == 0 || strcmp(spec->firmware, "ovmf") == 0;
@@ -65,4 +73,10 @@ static inline const char *firmware_nvram_pool_name(const Gantry__DomainSpec *spe
 	const Gantry__Disk *disk = firmware_has_nvram_store(spec) ? firmware_find_disk_in_nvram_pool(spec) : NULL;
 
 	return disk ? disk->pool : "";
+}
+
+/* Returns whether the domain has variables, and keeps them on its host because it has no volume. */
+static inline bool firmware_nvram_is_on_host(const Gantry__DomainSpec *spec)
+{
+	return firmware_has_nvram_store(spec) && !firmware_find_disk_in_nvram_pool(spec);
 }

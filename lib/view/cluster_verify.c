@@ -11,6 +11,7 @@
 #include "lib/cluster/backup_plan.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/firewall_owners.h"
+#include "lib/cluster/firmware_store.h"
 #include "lib/cluster/async_replica.h"
 #include "lib/cluster/pool_full.h"
 #include "lib/cluster/pool_kind.h"
@@ -263,6 +264,10 @@ static void verify_disks_allow_failover(const struct verify_input *in, const Gan
 {
 	bool leave = d->policy && d->policy->isolation == GANTRY__ISOLATION__ISOLATION_LEAVE;
 
+	if (firmware_nvram_is_on_host(d->spec))
+		add(f, WARNING, "one-host-only", str_printf("domain %s", d->spec->name),
+		    str_dup("give it a volume in a shared or replicated pool, and run 'clusterctl reset-nvram'"),
+		    "it has no volume and keeps its UEFI variables on its host, so it cannot restart on another one");
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		const Gantry__Disk *disk = d->spec->disks[i];
 		const Gantry__Pool *pool = find_pool(in->m->model, disk->pool);

@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
+#include "lib/cluster/firmware_store.h"
 #include "lib/pb/pb.h"
 #include "storage/drivers/drivers_internal.h"
 #include "storage/volume.h"
@@ -20,7 +21,8 @@ static int add_volume_name_to_pool_facts(void *data, const char *name)
 {
 	Gantry__PoolFacts *facts = data;
 
-	if ((volume_file_has_format(name, "raw") || volume_file_has_format(name, "qcow2")) &&
+	if ((volume_file_has_format(name, "raw") || volume_file_has_format(name, "qcow2") ||
+	     firmware_is_store_name(name)) &&
 	    facts->n_names < LIMIT_POOL_FACTS_NAMES)
 		pb_string_append(&facts->names, &facts->n_names, name);
 	return 0;

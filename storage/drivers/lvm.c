@@ -22,6 +22,7 @@
 #include "lib/base/fault.h"
 #include "lib/base/limits.h"
 #include "lib/base/paths.h"
+#include "lib/cluster/firmware_store.h"
 #include "lib/cluster/pool_kind.h"
 #include "lib/pb/pb.h"
 #include "storage/drivers/device_facts.h"
@@ -507,7 +508,7 @@ static int lvm_read_pool_facts(struct pool_fs *fs, const Gantry__Pool *pool, Gan
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < n; i++)
-		if (is_raw_or_qcow2_name(volumes[i].name))
+		if (is_raw_or_qcow2_name(volumes[i].name) || firmware_is_store_name(volumes[i].name))
 			pb_string_append(&facts->names, &facts->n_names, volumes[i].name);
 	lvm_free_volume_list(volumes, n);
 	for (size_t i = 0; i < facts->n_devices; i++)

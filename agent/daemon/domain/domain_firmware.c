@@ -55,13 +55,22 @@ int domain_firmware_check_missing(const struct domain *d, int rc, struct err *er
 {
 	const char *pool = firmware_nvram_pool_name(d->spec);
 
-	if (rc != -ENOENT || !*pool || !has_nvram_state(d, GANTRY__NVRAM_STATE__NVRAM_STATE_REQUIRED))
+	if (rc != -ENOENT || !has_nvram_state(d, GANTRY__NVRAM_STATE__NVRAM_STATE_REQUIRED))
 		return 0;
+	_cleanup_free_ char *where = !*pool ? str_printf(PATH_UEFI " on %s", d->host->conf.name)
+				     : is_nvram_replicated(d)
+					     ? str_printf("volume '%s/%s'", pool, nvram_file(d, NULL, false).volume)
+					     : str_printf("pool '%s'", pool);
 	return err_set(err, ENOENT,
 		       "domain '%s': its UEFI variables%s are missing (%s" FIRMWARE_STORE_END
-		       " with its first volume in pool '%s'): put them back, restore a backup, or give them up with "
-		       "'clusterctl reset-nvram %s'",
-		       d->name, d->spec->tpm ? " and its TPM" : "", d->uuid, pool, d->name);
+		       " in %s): put them back, restore a backup, or give them up with 'clusterctl reset-nvram %s'",
+		       d->name, d->spec->tpm ? " and its TPM" : "", d->uuid, where, d->name);
+}
+
+/* The memory of a guest that is migrated or restored includes its variables and its TPM. */
+static bool boots_with_nvram_state(const struct domain *d, Gantry__NvramState state)
+{
+	return !d->life.run.incoming && !d->life.run.from_image && has_nvram_state(d, state);
 }
 
 char *domain_firmware_nvram_uri(const struct domain *d)
@@ -215,9 +224,12 @@ static struct local_store *defer_nvram_callback(struct domain *d, void *data)
 static int ensure_local_nvram(struct domain *d, const struct buf *content, storage_cb cb, void *data, struct err *err)
 {
 	_cleanup_free_ char *path = domain_firmware_nvram_uri(d);
+	bool missing = access(path, F_OK) < 0;
 	int rc = path_make_dirs(PATH_UEFI, 0700, err);
 
-	if (rc == 0 && (access(path, F_OK) < 0 || has_nvram_state(d, GANTRY__NVRAM_STATE__NVRAM_STATE_RESET)))
+	if (rc == 0 && missing && boots_with_nvram_state(d, GANTRY__NVRAM_STATE__NVRAM_STATE_REQUIRED))
+		return domain_firmware_check_missing(d, -ENOENT, err);
+	if (rc == 0 && (missing || boots_with_nvram_state(d, GANTRY__NVRAM_STATE__NVRAM_STATE_RESET)))
 		rc = atomic_file_write(path, content->data, content->len, 0600, err);
 	if (rc < 0)
 		return rc;
@@ -225,22 +237,20 @@ static int ensure_local_nvram(struct domain *d, const struct buf *content, stora
 	return 0;
 }
 
-/* The memory of a guest that is migrated or restored includes its variables and its TPM. */
 static int ensure_pool_nvram(struct domain *d, const struct buf *content, storage_cb cb, void *data, struct err *err)
 {
 	_cleanup_free_ char *name = domain_nvram_file_name(d);
 	_cleanup_free_ char *like =
 		d->spec->uefi_vars_of[0] != '\0' ? str_printf("%s" FIRMWARE_STORE_END, d->spec->uefi_vars_of) : NULL;
 	const struct storage_file file = nvram_file(d, name, true);
-	bool boots = !d->life.run.incoming && !d->life.run.from_image;
-	bool required = boots && has_nvram_state(d, GANTRY__NVRAM_STATE__NVRAM_STATE_REQUIRED);
+	bool required = boots_with_nvram_state(d, GANTRY__NVRAM_STATE__NVRAM_STATE_REQUIRED);
 
 	/* Only the source can write the slots yet. */
 	if (d->life.run.incoming && is_nvram_replicated(d)) {
 		defer_nvram_callback(d, data)->cb = cb;
 		return 0;
 	}
-	if (boots && has_nvram_state(d, GANTRY__NVRAM_STATE__NVRAM_STATE_RESET))
+	if (boots_with_nvram_state(d, GANTRY__NVRAM_STATE__NVRAM_STATE_RESET))
 		return storage_file_put(d->host->storage, &file, content->data, content->len, cb, data, err);
 	return storage_file_create_if_missing(d->host->storage, &file, like, content->data, required ? 0 : content->len,
 					      cb, data, err);

@@ -1,7 +1,8 @@
 /* The UEFI variable store of a domain: what its firmware remembers, such as the boot order. It is a file UUID.uefi
- * beside the domain's first volume, or on this host if the domain has no volume. It is created before the first start,
- * from the file that the spec names or from OVMF's empty one. A migration transfers the content with the guest's
- * memory, and QEMU writes the file again. The state of a TPM is in the same file; gantry-firmware writes it. */
+ * beside the domain's first volume, an NVRAM slot in that volume if it is replicated, or a file on this host if the
+ * domain has no volume. It is created before the first start, from the file that the spec names or from OVMF's empty
+ * one. A migration transfers the content with the guest's memory, and QEMU writes the file again. The state of a TPM is
+ * in the same file; gantry-firmware writes it. */
 #pragma once
 
 #include "agent/daemon/domain/domain.h"

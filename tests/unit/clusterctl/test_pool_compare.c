@@ -226,6 +226,31 @@ static void test_pool_check_reports_missing_volume(void **state)
 	expect(w, "stray-volume pool san; stray-volume pool san; ");
 }
 
+static void test_pool_check_reports_missing_nvram(void **state)
+{
+	struct world *w = *state;
+	Gantry__Domain *d = PB_NEW(Gantry__Domain, gantry__domain__init);
+	Gantry__Disk *disk = PB_NEW(Gantry__Disk, gantry__disk__init);
+
+	d->spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
+	pb_set_string(&d->spec->name, "win");
+	pb_set_string(&d->spec->uuid, "1234");
+	pb_set_string(&d->spec->firmware, "uefi");
+	pb_set_string(&disk->pool, "san");
+	pb_set_string(&disk->volume, "web1");
+	PB_APPEND(d->spec, disks, disk);
+	PB_APPEND(w->s, domains, d);
+	expect(w, ""); /* it has never run */
+	d->nvram = GANTRY__NVRAM_STATE__NVRAM_STATE_REQUIRED;
+	add_name(w->reports[0]->facts, "1234.uefi");
+	add_name(w->reports[0]->facts, "1234.7.uefi");
+	add_name(w->reports[1]->facts, "1234.uefi");
+	expect(w, "nvram-lost domain win; ");
+	/* In a local pool only the host of the volume has it. */
+	w->pool->shared = false;
+	expect(w, "stray-volume pool san; stray-volume pool san; ");
+}
+
 static void test_pool_check_knows_replicas(void **state)
 {
 	struct world *w = *state;
@@ -284,6 +309,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_pool_check_does_not_call_files_of_other_cluster_orphans, set_up,
 						tear_down),
 		cmocka_unit_test_setup_teardown(test_pool_check_reports_missing_volume, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_pool_check_reports_missing_nvram, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_pool_check_knows_replicas, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_pool_check_reports_mount_options_unsafe_for_leases, set_up,
 						tear_down),

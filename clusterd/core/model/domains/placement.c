@@ -10,6 +10,7 @@
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/cluster/firmware_store.h"
 #include "lib/cluster/tcg_quirks.h"
 #include "clusterd/core/model/domains/placement.h"
 
@@ -94,13 +95,24 @@ const char *placement_host_blocker(const Gantry__Host *h, char *buf, size_t size
 	return buf;
 }
 
+/* Returns the only host on which the domain can boot, because its UEFI variables are there, or NULL. The memory of a
+ * running or saved domain includes them. */
+static const char *host_with_required_nvram(const struct model *m, const Gantry__DomainSpec *spec)
+{
+	const Gantry__Domain *d = firmware_nvram_is_on_host(spec) ? model_domain_by_uuid(m, spec->uuid) : NULL;
+
+	return d && d->nvram == NVRAM(REQUIRED) && !*d->host && *d->last_host && !model_saved_image_of_domain(m, d)
+		       ? d->last_host
+		       : NULL;
+}
+
 /* moves: the domain runs, so the secondary replicas of its volumes can go to the host. */
 static const char *find_host_incompatibility(const struct model *m, const Gantry__Host *h,
 					     const Gantry__DomainSpec *spec, bool moves, char *buf, size_t size)
 {
 	const Gantry__Volume *elsewhere = model__find_volume_missing_on_host(m, spec, h->name);
 	const Gantry__Volume *grows = model__find_resizing_disk(m, spec);
-	const char *lost = placement_unreachable_pool(m, h, spec);
+	const char *lost = placement_unreachable_pool(m, h, spec), *nvram_host = host_with_required_nvram(m, spec);
 
 	if (placement_host_blocker(h, buf, size))
 		return buf;
@@ -121,6 +133,9 @@ static const char *find_host_incompatibility(const struct model *m, const Gantry
 		return buf;
 	else if (elsewhere && !moves)
 		model__describe_volume_location(elsewhere, h->name, buf, size);
+	else if (nvram_host && !model_str_equal(nvram_host, h->name))
+		snprintf(buf, size, "its UEFI variables are only on %s ('clusterctl reset-nvram %s' gives them up)",
+			 nvram_host, spec->name);
 	else if (lost)
 		snprintf(buf, size, "it cannot reach pool %s", lost);
 	else if (placement_unavailable_network(h, spec))
