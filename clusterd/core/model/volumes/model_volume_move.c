@@ -100,6 +100,24 @@ static const char *snapshot_move_blocker(const struct model *m, const Gantry__Do
 	return *d->host ? "move only with 'clusterctl vol move' while the domain is stopped" : NULL;
 }
 
+/* Snapshots move only with their domain. d: the domain that has the volume now, or NULL. */
+static int check_no_snapshot_of_other_domain(struct model_apply *a, const Gantry__Domain *d, const Gantry__Volume *v)
+{
+	for (size_t i = 0; i < a->s->n_snapshots; i++) {
+		const Gantry__Snapshot *s = a->s->snapshots[i];
+		const Gantry__Domain *owner =
+			snapshot_includes_volume(s, v) ? model_domain_by_uuid(a->m, s->domain_uuid) : NULL;
+
+		if (owner && owner != d)
+			return model__refuse(
+				a, STATUS(CONSTRAINT),
+				"volume '%s/%s' has the snapshot '%s' of domain '%s', which would be lost: attach "
+				"the volume to that domain again, or 'clusterctl snapshot delete %s %s'",
+				v->pool, v->name, s->name, owner->spec->name, owner->spec->name, s->name);
+	}
+	return 0;
+}
+
 /* Refuses if files beside the volume would not be copied. */
 static int check_snapshots_and_nvram_allow_move(struct model_apply *a, const Gantry__Domain *d, const Gantry__Volume *v,
 						const char *to)
@@ -154,7 +172,7 @@ int model__volume_check_movable(struct model_apply *a, const Gantry__Volume *v, 
 	int rc = check_volume_state_for_move(a, v);
 
 	if (!rc)
-		rc = find_sole_domain_using_volume(a, v, &d);
+		rc = find_sole_domain_using_volume(a, v, &d) ?: check_no_snapshot_of_other_domain(a, d, v);
 	return !rc && d ? check_domain_for_volume_move(a, d, v, to) : rc;
 }
 
@@ -205,7 +223,9 @@ int model__volume_move(struct model_apply *a, const Gantry__CmdVolumeMove *c)
 	int rc = find_volume_to_move(a, c, &old);
 
 	if (!rc)
-		rc = find_sole_domain_using_volume(a, old, &d) ?: model__refuse_blockcopy_if_iothreads(a, d);
+		rc = find_sole_domain_using_volume(a, old, &d) ?: check_no_snapshot_of_other_domain(a, d, old);
+	if (!rc)
+		rc = model__refuse_blockcopy_if_iothreads(a, d);
 	if (!rc && d)
 		rc = check_domain_for_volume_move(a, d, old, c->to) ?: model__check_no_disk_resizing(a, d->spec);
 	if (!rc && d && *d->host)
