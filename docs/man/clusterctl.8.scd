@@ -377,6 +377,10 @@ change, the domain stays as it was.
 	Give an older UEFI domain Secure Boot with Microsoft's keys of 2011 and 2023, at its next start. Its own keys
 	and boot entries stay. BitLocker then asks for its recovery key, unless it was suspended in the guest.
 
+*reset-nvram* _DOMAIN_ [*--yes*]
+	Give a stopped domain new UEFI variables and an empty TPM at its next start. A domain does not start if those
+	that it has run with are missing. *--yes* confirms that its boot entries and the keys in its TPM are lost.
+
 *trigger* _DOMAIN_ nmi|reset|power|sleep|s3resume
 	Press a button of the domain, or send it a non-maskable interrupt.
 
@@ -530,8 +534,8 @@ the last hour that would get another verdict.
 
 *pool check* _POOL_
 	Ask all online hosts about the pool, and list each difference with its remedy: different disks or sizes,
-	missing paths or locks, unsuitable timeouts, and volumes that nothing uses. The status is 1 if there are
-	any.
+	missing paths or locks, unsuitable timeouts, missing volumes and UEFI variables, and volumes that nothing
+	uses. The status is 1 if there are any.
 
 *pool forget* _POOL_ [*--yes*], *vol forget* _POOL/NAME_ [*--yes*]
 	Remove a pool or a volume whose storage is lost for good. Without *--yes* the command only lists what is
@@ -547,7 +551,8 @@ the last hour that would get another verdict.
 
 *vol resize* _POOL/NAME_ _SIZE_|+_SIZE_
 	Enlarge a volume. A running guest sees the new size immediately, but has to grow its partitions and file
-	systems itself. Volumes cannot shrink, nor grow while their domain migrates, is saved or has snapshots.
+	systems itself. Volumes cannot shrink, nor grow while their domain migrates or is saved. A revert to a
+	snapshot restores the size of that time.
 
 *vol import* _POOL/NAME_ _FILE_|- [*--format* _FORMAT_] [*--to* raw|qcow2]
 	Create a volume from a disk image on this host or from stdin. qcow2, vmdk, vhdx, vdi and vpc images are
@@ -569,7 +574,8 @@ the last hour that would get another verdict.
 *vol move* _POOL/NAME_ _POOL_ [*--bandwidth* _RATE_]
 	Move a volume to another pool, under the same name. Its domain can run and is paused for a moment at the
 	end. If a host or daemon fails in the meantime, the domain still has one complete disk. *task cancel*
-	cancels the move.
+	cancels the move. The domain must be stopped if the volume has snapshots, or if one of the pools is
+	replicated. Snapshots do not move into or out of Ceph and replicated pools.
 
 *replication set* _DOMAIN_ *--to* _HOST_ [*--every* _TIME_] [*--rpo* _TIME_]
 	Replicate the local disks of a running domain asynchronously to another host, by default every _15m_. Each round

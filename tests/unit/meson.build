@@ -65,7 +65,7 @@ unit_tests = {
   'lib/cluster/test_metrics': [dep_clusterctl, dep_monitoring],
   'lib/cluster/test_model_pages': [dep_clusterctl, dep_clusterd_daemon, dep_threads],
   'lib/cluster/test_network_kind': [dep_cluster, dep_network],
-  'lib/cluster/test_pool_kind': [dep_cluster],
+  'lib/cluster/test_pool_kind': [dep_cluster, declare_dependency(compile_args : '-DDOCS="' + root / 'docs' + '"')],
   'lib/cluster/test_reason': [dep_cluster],
   'lib/cluster/test_repository_kind': [dep_cluster],
   'lib/cluster/test_settings': [dep_scenarios],

@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,6 +13,7 @@
 #include "lib/cluster/ceph_location.h"
 #include "lib/cluster/iscsi_lun.h"
 #include "lib/cluster/pool_kind.h"
+#include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/secrets.h"
@@ -295,6 +297,96 @@ static void test_secrets_of_a_pool_are_hidden(void **state)
 	gantry__pool__free_unpacked(pool, NULL);
 }
 
+/* ---- the table in docs/admin/storage.md, from the predicates that the model's refusals use ---- */
+
+enum row { SNAPSHOTS, LINKED_CLONES, MOVE_LIVE, MOVE_SNAPSHOTS, RECEIVE, LIVE_RESTORE, ASYNC_REPLICAS, ROWS };
+
+static const char *feature_cell(const Gantry__Pool *pool, enum row row)
+{
+	const char *with_snapshots =
+		pool_kind_has_snapshots(pool, GANTRY__DISK_FORMAT__DISK_FORMAT_RAW) ? "yes" : "qcow2";
+
+	switch (row) {
+	case SNAPSHOTS:
+		return with_snapshots;
+	case LINKED_CLONES:
+		return pool_supports(pool, POOL_LINKED_CLONES) ? "yes" : "no";
+	case MOVE_LIVE:
+		return pool_supports(pool, POOL_MOVES_LIVE) ? "yes" : "no";
+	case MOVE_SNAPSHOTS:
+		return pool_supports(pool, POOL_MOVES_SNAPSHOTS) ? "yes" : "no";
+	case RECEIVE:
+		return !pool_supports(pool, POOL_MOVES_LIVE) ? "no" : pool_kind_is_block(pool) ? "raw" : "yes";
+	case LIVE_RESTORE:
+		return pool_supports(pool, POOL_LIVE_RESTORE) ? with_snapshots : "no";
+	default:
+		return pool_supports(pool, POOL_ASYNC_REPLICAS) ? "yes" : "no";
+	}
+}
+
+#define POOL(kind, ...)                                                                                                \
+	{                                                                                                              \
+		.type = TYPE(kind), __VA_ARGS__                                                                        \
+	}
+
+static void print_feature_table(struct buf *table)
+{
+	static const char *const rows[ROWS] = {
+		[SNAPSHOTS] = "snapshots",
+		[LINKED_CLONES] = "linked clones",
+		[MOVE_LIVE] = "moving a running domain's disk in or out",
+		[MOVE_SNAPSHOTS] = "moving a stopped domain's disk with its snapshots",
+		[RECEIVE] = "receiving disks with a migration",
+		[LIVE_RESTORE] = "live restore",
+		[ASYNC_REPLICAS] = "asynchronous replicas",
+	};
+	static const struct {
+		const char *title;
+		Gantry__Pool pools[3]; /* they have to agree */
+	} columns[] = {
+		{"NFS, shared `dir`",
+		 {POOL(NFS, .shared = true), POOL(NFS4, .shared = true), POOL(DIR, .shared = true)}},
+		{"SAN", {POOL(LVM_SHARED, .shared = true)}},
+		{"local `dir`", {POOL(DIR)}},
+		{"local LVM", {POOL(LVM)}},
+		{"`--replicas 2`", {POOL(DIR, .replicas = 2), POOL(LVM, .replicas = 2)}},
+		{"Ceph", {POOL(CEPH, .shared = true)}},
+	};
+
+	buf_printf(table, "\n\n| |");
+	for (size_t c = 0; c < ARRAY_SIZE(columns); c++)
+		buf_printf(table, " %s |", columns[c].title);
+	buf_printf(table, "\n|---|");
+	for (size_t c = 0; c < ARRAY_SIZE(columns); c++)
+		buf_printf(table, "---|");
+	for (enum row row = 0; row < ROWS; row++) {
+		buf_printf(table, "\n| %s |", rows[row]);
+		for (size_t c = 0; c < ARRAY_SIZE(columns); c++) {
+			const Gantry__Pool *pools = columns[c].pools;
+
+			for (size_t i = 1; i < ARRAY_SIZE(columns[c].pools) && pools[i].type; i++)
+				assert_string_equal(feature_cell(&pools[i], row), feature_cell(pools, row));
+			buf_printf(table, " %s |", feature_cell(pools, row));
+		}
+	}
+	buf_printf(table, "\n\n");
+}
+
+static void test_documented_pool_features_match_code(void **state)
+{
+	static char page[1 << 17];
+	FILE *file = fopen(DOCS "/admin/storage.md", "re");
+	struct buf table = {0};
+
+	assert_non_null(file);
+	page[fread(page, 1, sizeof(page) - 1, file)] = '\0';
+	fclose(file);
+	print_feature_table(&table);
+	if (!strstr(page, buf_str(&table)))
+		fail_msg("docs/admin/storage.md should have this table:%s", buf_str(&table));
+	buf_free(&table);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -311,6 +403,7 @@ int main(void)
 		cmocka_unit_test(test_secrets_of_a_pool_are_hidden),
 		cmocka_unit_test(test_iscsi_pool_maps_to_shared_volume_group),
 		cmocka_unit_test(test_invalid_iscsi_target_is_rejected),
+		cmocka_unit_test(test_documented_pool_features_match_code),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
