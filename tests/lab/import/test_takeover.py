@@ -1,5 +1,6 @@
 """`clusterctl takeover` and `hand-back` against a ForeignHost. The directory takeover/ has its configurations."""
 
+import contextlib
 import itertools
 import json
 import os
@@ -568,6 +569,15 @@ def test_takeover_adopts_xen_logical_volumes(source, tmp_path):
         shutil.rmtree(Path("/dev", group), ignore_errors=True)
 
 
+@contextlib.contextmanager
+def watcher_of(source, ceph, image):
+    """Has the image open, as a QEMU would."""
+    watcher = source.lab.spawn_in_hub(["rbd", "-c", str(ceph.conf), "watch", image], stdin=subprocess.PIPE)
+    wait_until("the image has a watcher", lambda: "watcher=" in ceph.run("rbd", "status", image), 30)
+    yield watcher
+    watcher.communicate()
+
+
 def test_takeover_adopts_ceph_rbd_images(source, tmp_path):
     class OnCeph(Proxmox):
         name, file = "erp", "/etc/pve/nodes/pve2/qemu-server/110.conf"
@@ -595,7 +605,21 @@ def test_takeover_adopts_ceph_rbd_images(source, tmp_path):
 
     with labs_ceph.small_ceph(source.lab) as ceph:
         source.cluster.ctl("pool", "create", "ceph", ceph.target, *ceph.account)
-        rehearse_take_and_hand_back(machine_of(source, OnCeph))
+        erp = machine_of(source, OnCeph)
+        # A pool of the same name in another Ceph cluster has no marker.
+        (marker,) = ceph.run("rados", "-p", "vms", "listomapkeys", ".gantry-pool").split()
+        ceph.run("rados", "-p", "vms", "getomapval", ".gantry-pool", marker, tmp_path / "marker")
+        ceph.run("rados", "-p", "vms", "rmomapkey", ".gantry-pool", marker)
+        obstacles = plan(source, "pve")["erp"]["obstacles"]
+        ceph.run("rados", "-p", "vms", "-i", tmp_path / "marker", "setomapval", ".gantry-pool", marker)
+        assert has(obstacles, "another Ceph cluster")
+        with watcher_of(source, ceph, "vms/vm-110-disk-0"):
+            done = erp.command("takeover")
+        assert "is in use by" in done.stderr and not erp.runs_here() and not erp.runs_there(), done
+        erp.do("hand-back")
+        erp.check_there()
+
+        rehearse_take_and_hand_back(erp)
         assert ceph.run("rbd", "ls", "vms").split() == ["vm-110-disk-0"]
 
         (tmp_path / "variables").write_bytes(variables_with_a_mark("OVMF_VARS_4M.ms.fd"))
@@ -615,10 +639,7 @@ def test_takeover_adopts_ceph_rbd_images(source, tmp_path):
         content = ceph.export(domain["spec"]["uuid"] + ".uefi").read_bytes()
         assert OWN_VARIABLE in content and newest(content)[0] >= 3
         # Like a QEMU that had to be killed, this leaves a watch that Ceph keeps for 30 s.
-        image = f"vms/{domain['spec']['uuid']}.uefi"
-        watcher = source.lab.spawn_in_hub(["rbd", "-c", str(ceph.conf), "watch", image], stdin=subprocess.PIPE)
-        wait_until("the image has a watcher", lambda: "watcher=" in ceph.run("rbd", "status", image), 30)
-        watcher.kill()
-        watcher.communicate()
+        with watcher_of(source, ceph, f"vms/{domain['spec']['uuid']}.uefi") as watcher:
+            watcher.kill()
         source.cluster.ctl("hand-back", *source.arguments("pve"), "dc", timeout=120)
         assert ".uefi" not in ceph.run("rbd", "ls", "vms")

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from lab.guests.test_windows import create as create_windows
 from lab.support.failover import Watch, disklog, query_domain, whole_again
 from lab.support.labs import make_lab
 from labkit import ceph as labs_ceph
@@ -175,6 +176,21 @@ def test_ceph_pool_add_reports_configuration_errors(cluster, ceph):
     key = ceph.key_file.read_text().split()[-1]
     for args in (["pool", "list", "-o", "json"], ["cluster", "export"], ["events"]):
         assert key not in cluster.ctl(*args).stdout
+
+
+def test_missing_tpm_in_ceph_refuses_start(cluster, ceph):
+    create_windows(cluster, "win")
+    cluster.ctl("destroy", "win")
+    store = cluster.domain("win")["spec"]["uuid"] + ".uefi"
+    ceph.run("rbd", "rename", f"{labs_ceph.POOL}/{store}", f"{labs_ceph.POOL}/aside")
+    assert "reset-nvram win" in refused(cluster, "start", "win")
+    assert store in cluster.ctl("pool", "check", POOL, check=False).stdout
+    ceph.run("rbd", "rename", f"{labs_ceph.POOL}/aside", f"{labs_ceph.POOL}/{store}")
+    cluster.ctl("start", "win")
+    cluster.ctl("destroy", "win")
+    cluster.ctl("undefine", "win")
+    cluster.ctl("vol", "delete", f"{POOL}/win")
+    wait_until("the store is deleted", lambda: images(ceph) == [IMAGE], 90)
 
 
 def test_rbd_snapshots_are_created_and_reverted(cluster, ceph):
