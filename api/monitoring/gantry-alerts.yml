@@ -75,6 +75,24 @@ groups:
         annotations:
           summary: "A loss now would violate the recovery objective of {{ $labels.domain }}"
           description: "'clusterctl objective list' shows why."
+      - alert: GantryDataAtRisk
+        expr: >-
+          max by (type, object)
+          (gantry_condition{type=~".*-(damaged|missing)|replica-failing"} and on (instance) gantry_quorate == 1)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.object }}: {{ $labels.type }}"
+          description: "A replica or a backup cannot be used. 'clusterctl cluster verify' shows why, and the remedy."
+      - alert: GantryCondition
+        expr: >-
+          max by (type, object)
+          (gantry_condition{type!~".*-(damaged|missing)|replica-failing"} and on (instance) gantry_quorate == 1)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.object }}: {{ $labels.type }}"
+          description: "'clusterctl cluster verify' shows the reason and the remedy."
       - alert: GantryMigrationsFail
         expr: max(increase(gantry_migrations_total{result="failed"}[1h])) > 3
         labels: {severity: warning}

@@ -119,9 +119,9 @@ class Cluster:
         """
         return self._change("PATCH", _target(path), changes, True, seen.etag if seen else "")
 
-    def delete(self, path: str, *, wait: bool = True) -> dict[str, Any]:
-        """Deletes an object. Waits like post()."""
-        return self._change("DELETE", _target(path), None, wait)
+    def delete(self, path: str, *, wait: bool = True, force: bool = False) -> dict[str, Any]:
+        """Deletes an object. Waits like post(). force: confirms the loss that NeedsForce has named."""
+        return self._change("DELETE", _target(path), {"force": True} if force else None, wait)
 
     def upload(
         self,

@@ -32,6 +32,10 @@ class Changed(Conflict):
     """Somebody else has changed the object since it was read."""
 
 
+class NeedsForce(Conflict):
+    """The request would give up data that the text names. Repeat it with `force` to confirm that."""
+
+
 class Unavailable(Error):
     """No host answers for the cluster, or the cluster cannot take a change now."""
 
@@ -64,6 +68,7 @@ def _title(task: dict[str, Any]) -> str:
     return f"task {task['id']} ({task['kind']}{' ' if subject else ''}{subject})"
 
 
+_EXIT_NEEDS_FORCE = 107
 _BY_STATUS = {
     400: BadRequest,
     401: Denied,
@@ -80,4 +85,6 @@ _BY_STATUS = {
 
 def error_of(problem: dict[str, Any]) -> Error:
     """Returns the exception for an answer of the type application/problem+json."""
-    return _BY_STATUS.get(problem["status"], Error)(problem["detail"], problem["status"], problem.get("exit_status"))
+    exit_status = problem.get("exit_status")
+    kind = NeedsForce if exit_status == _EXIT_NEEDS_FORCE else _BY_STATUS.get(problem["status"], Error)
+    return kind(problem["detail"], problem["status"], exit_status)

@@ -194,6 +194,18 @@ def errors():
     cluster.delete("domains/deaf")
 
 
+def needs_force():
+    cluster = gantry.Cluster()
+    cluster.post("domains/kept/backups", {"repository": "nas"})
+    (there,) = cluster.list("domains/kept/backups")
+    backup = f"domains/kept/backups/nas/{there['backups'][0]['time_ms']}"
+    with raises(gantry.NeedsForce, "--yes"):
+        cluster.delete(backup)
+    cluster.delete(backup, force=True)
+    assert cluster.get("repositories/nas")["conditions"] == []
+    assert [one["backups"] for one in cluster.list("domains/kept/backups")] == [[]]
+
+
 def lost_reply():
     """A relay to hostB breaks the connection instead of passing on the answer to a change."""
     direct, listener = gantry.Cluster(["hostB"]), socket.create_server(("127.0.0.1", 0))

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.cluster import wait_until
+from labkit.cluster import STORE, wait_until
 from labkit.codes import Status, assert_refused
 from labkit.linux import patience
 
@@ -141,6 +141,31 @@ def test_protected_domain_is_not_deleted(cluster, env):
     cluster.ctl("template", "delete", "db1")
     for name in ("db1", "db2"):
         cluster.ctl("vol", "delete", f"vms/{name}")
+
+
+def test_clients_give_up_last_good_data_only_when_told_to(cluster, env):
+    for host in cluster.hosts:
+        cluster.lab.exec(host, ["mkdir", "-p", "/var/lib/gantry/own"])
+    cluster.lab.store_path("backup").mkdir()
+    cluster.ctl("repo", "create", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/etc/gantry/nas.key")
+    cluster.ctl("pool", "create", "own", "dir:/var/lib/gantry/own")
+    cluster.ctl("vol", "create", "own/kept", "1M", "--host", "hostA")
+    config = "name = 'kept'\ntype = 'hvm'\nmemory = 32\ndisk = ['own/kept,qcow2,xvda,rw']\n"
+    cluster.put_file("hostA", "/run/kept.cfg", config)
+    cluster.ctl("create", "/run/kept.cfg", host="hostA")
+    play_scene(cluster, env, "needs_force")
+
+    cluster.ctl("replication", "set", "kept", "--to", "hostB", "--every", "5s")
+    wait_until("the replica is complete", lambda: cluster.domain("kept")["replica"]["time_ms"], 60)
+    absent = {"name": "kept", "state": "absent", "force": True}
+    outcomes, output = Playbook(cluster, env, ("domain", absent)).run()
+    assert outcomes == ["fatal"] and "would lose its replica on hostB" in output, output
+    assert cluster.domain("kept")["state"] == "running"
+    outcomes, output = Playbook(cluster, env, ("domain", {**absent, "accept_data_loss": True})).run()
+    assert outcomes == ["changed"] and not cluster.domain("kept"), output
+    cluster.ctl("vol", "delete", "own/kept")
+    cluster.ctl("repo", "delete", "nas")
+    cluster.ctl("pool", "delete", "own")
 
 
 def test_ansible_playbook_creates_changes_and_removes_domain(cluster, env):

@@ -433,7 +433,7 @@ static void test_openapi_has_force_for_requests_that_give_up_data(void **state)
 	json_decref(doc);
 }
 
-static void test_openapi_answers_volume_verify_with_task_not_events(void **state)
+static void test_openapi_types_volume_verify_as_task(void **state)
 {
 	json_t *doc = openapi_document();
 	json_t *path = json_object_get(json_object_get(doc, "paths"), "/volumes/{pool}/{name}/verify");
@@ -530,7 +530,7 @@ int main(void)
 		cmocka_unit_test(test_openapi_types_every_response),
 		cmocka_unit_test(test_openapi_lists_every_route),
 		cmocka_unit_test(test_openapi_has_force_for_requests_that_give_up_data),
-		cmocka_unit_test(test_openapi_answers_volume_verify_with_task_not_events),
+		cmocka_unit_test(test_openapi_types_volume_verify_as_task),
 		cmocka_unit_test(test_session_cookie_is_found_among_other_cookies),
 		cmocka_unit_test(test_unauthenticated_bodies_cannot_exhaust_buffer_budget),
 		cmocka_unit_test(test_unauthenticated_connections_are_limited_per_address),

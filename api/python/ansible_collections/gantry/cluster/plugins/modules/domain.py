@@ -27,6 +27,10 @@ options:
     choices: [present, running, stopped, absent]
     default: present
   force: {description: Destroy the guest instead of asking it to shut down., type: bool, default: false}
+  accept_data_loss:
+    description: With C(state=absent), also delete what may be the last good data, such as an asynchronous replica.
+    type: bool
+    default: false
   timeout: {description: The seconds to wait for a start or a stop., type: int, default: 300}
   memory: {description: The memory such as C(2G). A new domain needs it., type: str}
   vcpus: {description: The number of virtual processors., type: int}
@@ -118,6 +122,7 @@ CLOUD_INIT = {
 OPTIONS = {
     "state": {"type": "str", "choices": ["present", "running", "stopped", "absent"], "default": "present"},
     "force": {**FLAG, "default": False},
+    "accept_data_loss": {**FLAG, "default": False},
     "timeout": {"type": "int", "default": 300},
     "memory": TEXT,
     "vcpus": {"type": "int"},
@@ -210,10 +215,15 @@ def converge(module, cluster):
     if params["state"] == "absent":
         if now and now["spec"]["protected"]:  # before its guest is shut down
             raise Refused(f"domain '{now['name']}' is protected against deletion: set 'protected: false' first")
+        if now and now["replica"] and now["replica"]["time_ms"] and not params["accept_data_loss"]:
+            raise Refused(
+                f"domain '{now['name']}' would lose its replica on {now['replica']['host']}: "
+                "'accept_data_loss: true' confirms that"
+            )
         if now and not module.check_mode:
             if action:
                 act(module, cluster, path, action)
-            cluster.delete(path)
+            cluster.delete(path, force=params["accept_data_loss"])
         return now and {"name": now["name"], "state": state}, None
     before, after = edit(module, cluster, now) if now else (None, define(module, cluster))
     if action:

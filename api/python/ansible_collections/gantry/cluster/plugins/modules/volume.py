@@ -38,7 +38,7 @@ def create(module, cluster, size):
     if not size:
         raise Refused(f"volume '{name}' does not exist: to create it, set size")
     pool = cluster.find(f"pools/{pool_name}")  # in check mode an earlier task has not added it
-    only_raw = pool and (pool["replicas"] > 1 or pool["type"] == "ceph")
+    only_raw = pool and pool["type"] == "ceph"
     fields = {"size_bytes": size, "format": module.params["format"] or ("raw" if only_raw else "qcow2")}
     if not module.check_mode:
         cluster.post("volumes", {"volume": {"pool": pool_name, "name": volume_name, **fields}})
