@@ -7,6 +7,7 @@ import { AccountPage, NoRole } from "./pages/access/account";
 import { AuditPage } from "./pages/access/audit";
 import { BackupsPage } from "./pages/backups/backupspage";
 import { ClusterPage } from "./pages/cluster/cluster";
+import { Confirmation } from "./components/confirm";
 import { Console } from "./pages/domains/console";
 import { CreatePage } from "./pages/domains/create";
 import { DomainPage } from "./pages/domains/domain";
@@ -25,6 +26,7 @@ import { hasRole, may, mayInAPool, me } from "./api/rights";
 import { RulesPage } from "./pages/cluster/rules";
 import { Display } from "./pages/domains/display";
 import { SecondFactors } from "./pages/access/secondfactors";
+import { SettingsPage } from "./pages/cluster/settings";
 import { StoragePage } from "./pages/storage/storage";
 import { begin, connected, logout, seesCluster, session } from "./api/store";
 import { TasksPage } from "./pages/cluster/tasks";
@@ -67,6 +69,7 @@ const pages: {
   { path: "notifications", title: "Notifications", page: NotificationsPage, ofCluster: true },
   { path: "maintenance", title: "Maintenance", page: MaintenancePage, ofCluster: true },
   { path: "whatif", title: "What if", page: WhatIfPage, ofCluster: true },
+  { path: "settings", title: "Settings", page: SettingsPage, ofCluster: true },
   { path: "users", title: "Users", page: UsersPage, offered: () => may("access") },
   { path: "tasks", title: "Tasks", page: TasksPage },
   { path: "timeline", title: "Timeline", page: TimelinePage },
@@ -140,6 +143,7 @@ function Frame() {
       <main tabIndex={-1} class={connected.value ? "" : "old"}>
         <Page />
       </main>
+      <Confirmation />
       <Notes />
       <CommandLine />
     </>

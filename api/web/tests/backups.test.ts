@@ -5,13 +5,17 @@ import {
   covers,
   health,
   month,
+  newestFirst,
   newKey,
+  originText,
   planCommand,
   planOf,
   objectiveCommand,
   objectiveOf,
   repositoryCommand,
   repositoryOf,
+  restoreCommand,
+  restoreOf,
   secondsOf,
   TIME_PATTERN,
   timeText,
@@ -108,4 +112,30 @@ test("only S3 repositories have credentials", () => {
       "--secret-key-file s3.secret --region eu --locked 30d",
   );
   assert.ok(![s3, { ...s3, kind: "nfs" as const }].some((draft) => repositoryCommand(draft).includes(key)));
+});
+
+test("backups are ordered by cluster and sequence number, not by time", () => {
+  const made = (cluster_uuid: string, sequence: number, time_ms: number) =>
+    ({ cluster_uuid, cluster_name: "drill", sequence, time_ms }) as Backup;
+  const [latest, misdated, foreign, unreadable] = [
+    made("a", 8, 20),
+    made("a", 7, 99),
+    made("b", 50, 30),
+    made("", 0, 40),
+  ];
+  assert.deepEqual(newestFirst([unreadable, foreign, misdated, latest], "a"), [latest, misdated, foreign, unreadable]);
+  assert.deepEqual(newestFirst([unreadable, latest], ""), [latest, unreadable]);
+  assert.equal(originText(latest, "a"), "");
+  assert.equal(originText(foreign, "a"), "from another cluster: drill");
+});
+
+test("restore names its disks only if some are left out, and needs one", () => {
+  const two = { time_ms: 0, repository: "nas", disks: [{ vdev: "xvda" }, { vdev: "xvdb" }] } as Backup;
+  const draft = { as: "", pool: "", omitted: [], start: false, live: false, skip_damaged: true };
+  assert.equal(restoreOf(two, draft)?.disks, "");
+  assert.equal(restoreOf(two, { ...draft, omitted: ["xvda", "xvdb"] }), undefined);
+  assert.equal(
+    restoreCommand("db", two, { ...draft, omitted: ["xvda"] }),
+    "clusterctl restore --backup db@1970-01-01T00:00:00Z --repo nas --disk xvdb --skip-damaged",
+  );
 });

@@ -6,6 +6,7 @@ a field or a button.
 
 from selenium.common.exceptions import ElementClickInterceptedException, StaleElementReferenceException
 from selenium.webdriver import ActionChains
+from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.support.select import Select
 
@@ -113,6 +114,12 @@ class Keyboard(Hand):
     enter = reach
 
     def activate(self, element):
+        if element.get_attribute("type") == "radio":  # Tab only reaches the one that is checked
+            group = self.page.driver.find_elements(By.NAME, element.get_attribute("name"))
+            checked = next(one for one in group if one.is_selected())
+            self.reach(checked)
+            self.keys(Keys.RIGHT * ((group.index(element) - group.index(checked)) % len(group)))
+            return
         self.reach(element)
         self.keys(Keys.SPACE if element.get_attribute("type") == "checkbox" else Keys.ENTER)
 

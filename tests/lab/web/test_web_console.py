@@ -173,6 +173,7 @@ def test_ui_adds_repository_and_plan_then_backs_up_and_restores_domain(cluster, 
     page.find(".backups tbody button", "Verify", timeout=120).click()
     page.find(".note.done", "Verify web1", timeout=60)
     page.click(".backups button", "Restore")
+    page.click("dialog [value=beside]")
     page.click("dialog button.primary", "Restore")
     page.find(".task-progress[data-state=done]", timeout=120)
     assert cluster.domain("web1-restored")["state"] == "stopped"

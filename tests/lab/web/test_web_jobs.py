@@ -536,6 +536,7 @@ def test_ui_backs_up_and_restores_domain(cluster, page, hand, job):
         open_domain(hand, "app1")
         hand.click(".tabs a", "Backups")
         hand.click(".backups button", "Restore")
+        hand.click("dialog [name=where][value=beside]")
         confirm(hand)
         page.find("dialog .task-progress[data-state=done]", timeout=120)
     assert cluster.domain("app1-restored")["state"] == "stopped"

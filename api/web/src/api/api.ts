@@ -1,5 +1,6 @@
 // The only access to the cluster: /api/v1 of the server that sent this page (docs/admin/api.md). The session is a
 // cookie that scripts cannot read.
+import { signal } from "@preact/signals";
 
 /** An error from the server, with the same text as on the command line. */
 export class Problem extends Error {
@@ -11,6 +12,25 @@ export class Problem extends Error {
   ) {
     super(message);
   }
+}
+
+/** The user has not confirmed a loss of data, so nothing was changed. */
+export class Declined extends Problem {}
+
+/** The exit status of a request that is only carried out with `force`. */
+const NEEDS_FORCE = 107;
+
+/** The cluster's questions that wait for the user, oldest first; confirm.tsx shows them. */
+export const confirmations = signal<{ message: string; answer: (yes: boolean) => void }[]>([]);
+
+function confirm(message: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const answer = (yes: boolean) => {
+      confirmations.value = confirmations.value.filter((one) => one.answer !== answer);
+      resolve(yes);
+    };
+    confirmations.value = [...confirmations.value, { message, answer }];
+  });
 }
 
 const BASE = "api/v1/";
@@ -46,13 +66,23 @@ export async function getTagged<T>(path: string): Promise<{ tag: string; value: 
   return known.get(path) as { tag: string; value: T };
 }
 
-export async function send<T>(path: string, body: unknown, method: string, more: HeadersInit = {}): Promise<T> {
+/** If the request would lose data, the user sees the cluster's message. Only after a yes it is repeated with `force`. */
+export async function send<T>(path: string, body: object, method: string, more: HeadersInit = {}): Promise<T> {
   const headers = { "Content-Type": "application/json", ...more };
-  return (await sendRequest(path, { method, headers, body: JSON.stringify(body) })).json();
+  const request = async (fields: object) =>
+    (await sendRequest(path, { method, headers, body: JSON.stringify(fields) })).json();
+  try {
+    return await request(body);
+  } catch (error) {
+    if (!(error instanceof Problem && "exit_status" in error.details && error.details.exit_status === NEEDS_FORCE))
+      throw error;
+    if (!(await confirm(error.message))) throw new Declined(error.status, "Not confirmed: nothing was changed.");
+    return request({ ...body, force: true });
+  }
 }
 
 /** Sends a change or a query. */
-export const post = <T>(path: string, body: unknown = {}, method = "POST"): Promise<T> => send(path, body, method);
+export const post = <T>(path: string, body: object = {}, method = "POST"): Promise<T> => send(path, body, method);
 
 /** Sends a part of a file, which begins at this offset. */
 export async function putPart<T>(path: string, part: Blob, at: number, signal: AbortSignal): Promise<T> {
@@ -88,6 +118,19 @@ export const pathOf = (...segments: string[]) => segments.map(encodeURIComponent
 
 /** The path of a request whose answer waits for the end of its task. */
 export const awaited = (...segments: string[]) => `${pathOf(...segments)}?wait=600`;
+
+const TASK_POLL_MS = 2000;
+
+/** Waits for the task of an awaited() request that has outlasted the server's wait. Throws if it fails. */
+export async function finished(request: Promise<{ task?: number }>) {
+  const { task } = await request;
+  while (task) {
+    const { state, reason } = await get<{ state: string; reason: string }>(`tasks/${task}`);
+    if (state === "done") return;
+    if (state !== "running") throw new Problem(500, reason);
+    await new Promise((resolve) => setTimeout(resolve, TASK_POLL_MS));
+  }
+}
 
 /** The address of a domain's page, or of one of its tabs. */
 export const pageOf = (domain: string, tab = "") => `#/${pathOf("domain", domain)}${tab && `/${tab}`}`;

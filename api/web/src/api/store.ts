@@ -221,7 +221,12 @@ function leave() {
 /** Continues an existing session, if there is one. */
 export async function begin() {
   try {
-    const status = await ifAllowed<Status>("cluster", { cluster_name: "Gantry", host: "", quorate: true });
+    const status = await ifAllowed<Status>("cluster", {
+      cluster_name: "Gantry",
+      cluster_uuid: "",
+      host: "",
+      quorate: true,
+    });
     await refresh();
     if (!me.value) throw new Error("the user is not known");
     session.value = status;

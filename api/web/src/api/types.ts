@@ -15,6 +15,7 @@ export type {
   BackupView as Backup,
   BackupsView as BackupRecord,
   CmdFenceSet as FenceDevices,
+  ConditionView as Condition,
   CtlMigrateChecked as MoveCheck,
   DomainSpec as Spec,
   EventView as ClusterEvent,
@@ -27,7 +28,9 @@ export type {
   ObjectiveView as RecoveryObjective,
   PoolView as Pool,
   ProgressView as Progress,
+  ReplicaView as AsyncReplica,
   RepositoryBackups as BackupsThere,
+  RepositoryView as Repository,
   RoleInfo as Role,
   RuleView as Rule,
   SnapshotView as Snapshot,
@@ -43,4 +46,4 @@ export type Domain = DomainView & Partial<DomainInFull>;
 export type Figures = Exclude<keyof UsageHistory, "note" | "step_s" | "time_ms">;
 export type Severity = Finding["severity"];
 export type Me = CtlMe & { user: UserInfo };
-export type Status = Pick<ClusterStatus, "cluster_name" | "host" | "quorate">;
+export type Status = Pick<ClusterStatus, "cluster_name" | "cluster_uuid" | "host" | "quorate">;

@@ -1,9 +1,10 @@
 // A calendar of the states to which a domain can be restored: first the day, then the time.
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import { month } from "../pages/backups/backups";
-import { count } from "./format";
-import { Button } from "./parts";
+import { month, newestFirst, originText } from "../pages/backups/backups";
+import { clock, count } from "./format";
+import { Button, State } from "./parts";
+import { session } from "../api/store";
 import type { Backup } from "../api/types";
 
 /** Without a leading zero: voice control needs the number that the button shows. */
@@ -59,24 +60,44 @@ function Calendar({ list, day, choose }: { list: Backup[]; day: number; choose: 
   );
 }
 
+/** The cells that name a backup in a list. */
+export function BackupCells({ backup, latest }: { backup: Backup; latest: boolean }) {
+  return (
+    <>
+      <th scope="row">
+        <State state={backup.damage ? "failed" : "ok"} quiet /> {clock(backup.time_ms)}{" "}
+        {latest && <small class="muted">latest</small>}
+      </th>
+      <td>
+        <span class="muted">
+          {backup.plan ? `plan ${backup.plan}` : "manual"}, in {backup.repository}
+        </span>{" "}
+        {originText(backup, session.value?.cluster_uuid ?? "")}
+        {backup.damage && <p class="refused">{backup.damage}</p>}
+      </td>
+    </>
+  );
+}
+
 interface StatesProps {
   list: Backup[];
   /** Shows a backup of the chosen day as a <tr>. */
-  row: (backup: Backup) => ComponentChildren;
+  row: (backup: Backup, latest: boolean) => ComponentChildren;
 }
 
 export function States({ list, row }: StatesProps) {
   const [chosen, setChosen] = useState(0);
-  const newest = Math.max(...list.map((backup) => backup.time_ms));
-  const day = chosen || new Date(newest).setHours(0, 0, 0, 0);
+  const ordered = newestFirst(list, session.value?.cluster_uuid ?? "");
+  const latest = ordered[0]!;
+  const day = chosen || new Date(latest.time_ms).setHours(0, 0, 0, 0);
   const next = new Date(day);
   next.setDate(next.getDate() + 1);
-  const shown = list.filter((one) => one.time_ms >= day && one.time_ms < next.getTime());
+  const shown = ordered.filter((one) => one.time_ms >= day && one.time_ms < next.getTime());
   return (
     <div class="two">
       <Calendar list={list} day={day} choose={setChosen} />
       <table class="hosts">
-        <tbody>{shown.sort((a, b) => b.time_ms - a.time_ms).map(row)}</tbody>
+        <tbody>{shown.map((one) => row(one, one.time_ms === latest.time_ms))}</tbody>
       </table>
     </div>
   );

@@ -14,6 +14,7 @@ export interface Field {
   options?: string[][];
   initial?: string;
   example?: string;
+  pattern?: string;
   optional?: boolean;
   /** Whether the field is needed with these values. */
   when?: (values: Values) => boolean;
@@ -52,6 +53,7 @@ function Input({ field, value, set }: { field: Field; value: string; set: (value
           min={type === "number" ? 1 : undefined}
           autocomplete={type === "password" ? "new-password" : "off"}
           placeholder={field.example}
+          pattern={field.pattern}
           required={!field.optional}
           value={value}
           onInput={(e) => set(e.currentTarget.value)}

@@ -2,7 +2,7 @@
 import { signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
-import { pageOf, pathOf } from "../api/api";
+import { Declined, pageOf, pathOf } from "../api/api";
 import { domainByName, refresh } from "../api/store";
 import type { OnHost } from "../api/types";
 
@@ -43,7 +43,8 @@ export async function act(text: string, command: string, request: () => Promise<
     setTimeout(() => dropNote(id), NOTE_MS);
     return true;
   } catch (error) {
-    setNote(id, { state: "failed", text: (error as Error).message });
+    if (error instanceof Declined) dropNote(id);
+    else setNote(id, { state: "failed", text: (error as Error).message });
     return false;
   } finally {
     refresh();
@@ -111,6 +112,14 @@ export function Button({ offered = true, command, kind, children, type = "button
   );
 }
 
+/** Carries out an action at once. If it would lose data, the cluster asks first (confirm.tsx). */
+export function ActionButton({
+  run,
+  ...button
+}: ButtonProps & { title: string; command: string; run: () => Promise<unknown> }) {
+  return <Button {...button} onClick={() => act(button.title, button.command, run)} />;
+}
+
 /** Opens the console or display in a window of its own and closes it here; renders nothing in such a window. */
 export function OwnWindow({ domain, what }: { domain: string; what: string }) {
   if (location.hash.startsWith("#/window/")) return null;
@@ -153,9 +162,9 @@ export function Refusal({ text }: { text: string }) {
 
 // ---- states
 
-const GOOD = ["running", "online", "connected", "done", "active", "ready", "ok", "passed"];
-const BUSY = ["starting", "stopping", "joining", "draining", "waiting", "fencing", "making", "creating"];
-const BAD = ["crashed", "failed", "lost", "dead", "error"];
+const GOOD = ["running", "online", "connected", "done", "active", "ready", "ok", "passed", "current"];
+const BUSY = ["starting", "stopping", "joining", "draining", "waiting", "fencing", "making", "creating", "new", "old"];
+const BAD = ["crashed", "failed", "lost", "dead", "error", "differs"];
 
 export function tone(state: string): string {
   if (GOOD.includes(state)) return "good";

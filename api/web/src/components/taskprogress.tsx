@@ -64,6 +64,18 @@ export function CancelTask({ id }: { id: number }) {
   );
 }
 
+/** What the user has to know about the result. */
+export function TaskNotes({ task }: { task: Task }) {
+  if (task.notes.length === 0) return null;
+  return (
+    <ul class="task-notes" aria-label={`Notes of task ${task.id}`}>
+      {task.notes.map((note) => (
+        <li>{note}</li>
+      ))}
+    </ul>
+  );
+}
+
 export function TaskProgress({ id, done }: { id: number; done?: string }) {
   const [task] = useTask(id);
   if (!task) return <p class="muted">Starting…</p>;
@@ -78,6 +90,7 @@ export function TaskProgress({ id, done }: { id: number; done?: string }) {
           ? `${task.stage || "running"}${total ? `: ${bytes(copied)} of ${bytes(total)}` : ""}`
           : task.reason || done || "Done"}
       </p>
+      <TaskNotes task={task} />
       {task.state === "running" && (
         <div class="inline">
           <Bar share={total ? copied / total : 0} label={`Progress of task ${id}`} />

@@ -196,13 +196,64 @@ export function backupName(domain: string, backup: Backup): string {
   return `${domain}@${new Date(backup.time_ms).toISOString().replace(/\.\d+/, "")}`;
 }
 
+/**
+ * Returns them newest first, as `clusterctl backup list` does: those of this cluster before those of others, each by
+ * sequence number. Their times come from clocks that may have been wrong.
+ */
+export function newestFirst(backups: Backup[], cluster_uuid: string): Backup[] {
+  const own = (backup: Backup) => +(!!cluster_uuid && backup.cluster_uuid === cluster_uuid);
+  return [...backups].sort(
+    (a, b) =>
+      own(b) - own(a) ||
+      +(b.cluster_uuid > a.cluster_uuid) - +(b.cluster_uuid < a.cluster_uuid) ||
+      b.sequence - a.sequence ||
+      b.time_ms - a.time_ms,
+  );
+}
+
+/** Names the cluster that made the backup, unless it is this one. */
+export function originText(backup: Backup, cluster_uuid: string): string {
+  if (!backup.cluster_uuid || backup.cluster_uuid === cluster_uuid) return "";
+  return `${cluster_uuid ? "from another cluster:" : "cluster"} ${backup.cluster_name}`;
+}
+
+/** The contents of the form's fields. */
+export interface RestoreDraft {
+  /** The name of a new domain; empty: the backup's own domain, in place if it exists. */
+  as: string;
+  pool: string;
+  /** The vdevs of the disks that are not restored. */
+  omitted: string[];
+  start: boolean;
+  live: boolean;
+  skip_damaged: boolean;
+}
+
+export function restoreOf(backup: Backup, { omitted, ...options }: RestoreDraft) {
+  const disks = backup.disks.map(({ vdev }) => vdev).filter((vdev) => !omitted.includes(vdev));
+  if (omitted.length > 0 && disks.length === 0) return undefined; // an empty list would mean all of them
+  return { ...options, disks: omitted.length > 0 ? disks.join(",") : "" };
+}
+
+export function restoreCommand(domain: string, backup: Backup, draft: RestoreDraft): string {
+  const disks = restoreOf(backup, draft)?.disks;
+  return command(
+    ...["restore", "--backup", backupName(domain, backup), "--repo", backup.repository],
+    ...(draft.as ? ["--as", draft.as] : []),
+    ...(draft.pool ? ["--pool", draft.pool] : []),
+    ...(disks ? ["--disk", disks] : []),
+    ...(draft.skip_damaged ? ["--skip-damaged"] : []),
+    ...(draft.live ? ["--live"] : draft.start ? ["--start"] : []),
+  );
+}
+
 export interface Day {
   /** The first moment of the day, in the browser's time zone. */
   start: number;
   backups: Backup[];
 }
 
-/** The weeks of the month that has this moment, Monday first, each with seven days. Backups: newest first. */
+/** The weeks of the month that has this moment, Monday first, each with seven days. */
 export function month(backups: Backup[], at: number): Day[][] {
   const first = new Date(at);
   first.setHours(0, 0, 0, 0);

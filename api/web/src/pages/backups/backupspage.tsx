@@ -9,6 +9,7 @@ import { act, Button, Command, Dialog, State } from "../../components/parts";
 import { Objectives } from "./objectives";
 import { Repositories } from "./repositories";
 import { may } from "../../api/rights";
+import { useSettings } from "../cluster/settings";
 import { domains, events, seesCluster } from "../../api/store";
 import type { BackupPlan, RecoveryObjective, Repository } from "../../api/types";
 
@@ -156,10 +157,18 @@ function PlanDialog({ plan, repositories, onClose }: PlanProps) {
 
 function Plans({ plans, repositories }: { plans: BackupPlan[]; repositories: Repository[] }) {
   const [edited, setEdited] = useState<BackupPlan | "new">();
+  const zone = useSettings()[0]["time-zone"];
   return (
     <section class="panel" aria-label="Plans">
       <header class="title">
-        <h2>Plans</h2>
+        <h2>
+          Plans{" "}
+          {zone !== undefined && (
+            <small>
+              time zone: <a href="#/settings">{zone || "that of the leader"}</a>
+            </small>
+          )}
+        </h2>
         <div class="actions">
           <Button
             offered={may("cluster")}

@@ -3,10 +3,10 @@ import { useEffect, useState } from "preact/hooks";
 import { command } from "../domains/actions";
 import { follow, get, pathOf, post } from "../../api/api";
 import { backupName } from "./backups";
-import { States } from "../../components/calendar";
+import { BackupCells, States } from "../../components/calendar";
 import { DialogButton } from "../../components/form";
-import { bytes, clock } from "../../components/format";
-import { act, Button, State } from "../../components/parts";
+import { bytes } from "../../components/format";
+import { act, Button } from "../../components/parts";
 import { RestoreDialog } from "./restore";
 import { may, mayInAPool } from "../../api/rights";
 import { running } from "../../api/store";
@@ -16,30 +16,28 @@ import type { Backup, BackupsThere, Domain } from "../../api/types";
 interface RowProps {
   domain: string;
   backup: Backup;
-  restore: () => void;
+  latest: boolean;
+  restore: (backup: Backup) => void;
   changed: () => void;
 }
 
-function Row({ domain, backup, restore, changed }: RowProps) {
+function Row({ domain, backup: listed, latest, restore, changed }: RowProps) {
+  // The cluster records the result of a verification only after its answer, so a new list could still lack it.
+  const [verified, setVerified] = useState<Pick<Backup, "damage">>();
+  const backup = { ...listed, ...verified };
   const name = backupName(domain, backup);
   const path = pathOf("domains", domain, "backups", backup.repository, String(backup.time_ms));
   const verify = command("backup", "verify", name, "--repo", backup.repository);
   const size = backup.disks.reduce((sum, disk) => sum + disk.size_bytes, 0);
   return (
     <tr>
-      <th scope="row">
-        <State state={backup.damage ? "failed" : "ok"} quiet /> {clock(backup.time_ms)}
-      </th>
-      <td class="muted">{backup.plan ? `plan ${backup.plan}` : "manual"}</td>
-      <td class="muted">{backup.repository}</td>
-      <td class="muted">{backup.cluster_name && `cluster ${backup.cluster_name}`}</td>
-      <td class="muted">{backup.damage ?? `${bytes(size)}, ${bytes(backup.stored_bytes)} new`}</td>
+      <BackupCells backup={backup} latest={latest} />
+      <td class="muted">{`${bytes(size)}, ${bytes(backup.stored_bytes)} new`}</td>
       <td class="actions">
         <Button
-          offered={mayInAPool("create", "storage")}
-          disabled={!!backup.damage}
-          command={command("restore", "--backup", name, "--as", "NAME")}
-          onClick={restore}
+          offered={mayInAPool("create", "storage") || (may("create", { domain }) && mayInAPool("storage"))}
+          command={command("restore", "--backup", name)}
+          onClick={() => restore(backup)}
         >
           Restore…
         </Button>
@@ -49,8 +47,9 @@ function Row({ domain, backup, restore, changed }: RowProps) {
           onClick={() =>
             act(`Verify ${name}`, verify, async () => {
               const { damage } = await follow<{ damage: string[] }>(`${path}/verify`);
+              setVerified({ damage: damage.length > 0 ? `damaged: ${damage[0]}` : null });
               if (damage.length > 0) throw new Error(`${name} is damaged: ${damage.join("; ")}`);
-            }).then(changed)
+            })
           }
         >
           Verify
@@ -118,12 +117,13 @@ export function DomainBackups({ domain }: { domain: Domain }) {
         <States
           key={domain.name}
           list={list}
-          row={(backup) => (
+          row={(backup, latest) => (
             <Row
               key={backup.repository + backup.time_ms}
               domain={domain.name}
               backup={backup}
-              restore={() => setRestored(backup)}
+              latest={latest}
+              restore={setRestored}
               changed={read}
             />
           )}

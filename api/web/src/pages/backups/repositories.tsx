@@ -4,6 +4,7 @@ import { command } from "../domains/actions";
 import { pathOf, post, Problem } from "../../api/api";
 import { newKey, PLACES, repositoryCommand, repositoryOf, secondsOf, TIME_PATTERN, timeText } from "./backups";
 import type { RepositoryDraft } from "./backups";
+import { Conditions } from "../../components/conditions";
 import { DialogButton } from "../../components/form";
 import { bytes, duration } from "../../components/format";
 import { act, Button, Command, Dialog, Refusal } from "../../components/parts";
@@ -234,11 +235,7 @@ export function Repositories({ list }: { list: Repository[] }) {
                 {repository.url}
                 {repository.lock_days > 0 && `, backups are locked for ${repository.lock_days} days`}
                 {!!repository.status?.capacity_bytes && `, ${bytes(repository.status.free_bytes)} free`}
-                {repository.status?.conditions.map(({ type, message }) => (
-                  <p key={type} class="refused">
-                    {message}
-                  </p>
-                ))}
+                <Conditions list={repository.conditions} />
               </td>
               <td class={repository.sync?.reason ? "refused" : "muted"}>
                 {syncText(repository)}

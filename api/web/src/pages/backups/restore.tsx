@@ -1,12 +1,12 @@
-// Restores a backup as a domain: the form, then the progress.
+// Restores a backup, in place or as a new domain: the form, then the progress.
 import { useState } from "preact/hooks";
 import { command } from "../domains/actions";
 import { get, pageOf, pathOf, post, Problem } from "../../api/api";
-import { backupName } from "./backups";
-import { States } from "../../components/calendar";
-import { clock } from "../../components/format";
+import { backupName, newestFirst, originText, restoreCommand, restoreOf, type RestoreDraft } from "./backups";
+import { BackupCells, States } from "../../components/calendar";
+import { bytes, clock } from "../../components/format";
 import { Button, Command, Dialog, Refusal, State } from "../../components/parts";
-import { domains, useResponse, useList } from "../../api/store";
+import { domainByName, domains, session, useResponse, useList } from "../../api/store";
 import { TaskProgress } from "../../components/taskprogress";
 import type { Backup, Pool } from "../../api/types";
 
@@ -15,57 +15,75 @@ interface RestoreProps {
   path: string;
   domain: string;
   backup: Backup;
-  /** Whether the domain was deleted, so that it can be restored under its old name. */
+  /** Whether the domain was deleted, so that it is created again. */
   deleted?: boolean;
   onClose: () => void;
 }
 
+const EFFECTS = {
+  inPlace:
+    "The domain keeps its configuration, labels and rules. It gets the restored disks when they are complete; " +
+    "its present volumes are kept.",
+  deleted: "The domain gets its old UUID and MAC addresses.",
+  beside: "The new domain gets its own UUID and MAC addresses.",
+};
+
+function Check(props: { name: string; checked: boolean; set: (checked: boolean) => void; children: string }) {
+  return (
+    <label class="check">
+      <input
+        type="checkbox"
+        name={props.name}
+        checked={props.checked}
+        onChange={(event) => props.set(event.currentTarget.checked)}
+      />
+      {props.children}
+    </label>
+  );
+}
+
 export function RestoreDialog({ path, domain, backup, deleted, onClose }: RestoreProps) {
-  const [name, setName] = useState(deleted ? "" : `${domain}-restored`);
   const pools = useList<Pool>("pools");
-  const [pool, setPool] = useState("");
-  const [start, setStart] = useState(false);
-  const [live, setLive] = useState(false);
-  const [task, setTask] = useState(0);
-  const [warnings, setWarnings] = useState<string[]>([]);
-  const [refused, setRefused] = useState("");
-  const line = command(
-    ...["restore", "--backup", backupName(domain, backup), "--repo", backup.repository],
-    ...(name ? ["--as", name] : []),
-    ...(pool ? ["--pool", pool] : []),
-    ...(live ? ["--live"] : start ? ["--start"] : []),
+  const [beside, setBeside] = useState(false);
+  const [typed, setTyped] = useState<RestoreDraft>({
+    ...{ as: `${domain}-restored`, pool: "", omitted: [] },
+    ...{ start: false, live: false, skip_damaged: false },
+  });
+  const [begun, setBegun] = useState<{ task: number; warnings?: string[] }>();
+  const [state, setState] = useState({ busy: false, refused: "" });
+  const draft = { ...typed, as: beside ? typed.as : "" };
+  const request = restoreOf(backup, draft);
+  const set = (change: Partial<RestoreDraft>) => setTyped({ ...typed, ...change });
+  const runs = !deleted && !!domainByName.value.get(domain)?.host;
+  const check = (name: "start" | "live" | "skip_damaged", label: string) => (
+    <Check name={name} checked={draft[name]} set={(checked) => set({ [name]: checked })}>
+      {label}
+    </Check>
   );
 
   async function submit(event: Event) {
     event.preventDefault();
-    setRefused("");
+    setState({ busy: true, refused: "" });
     try {
-      const made = await post<{ task: number; warnings?: string[] }>(`${path}/restore`, {
-        as: name,
-        pool,
-        start,
-        live,
-      });
-      setWarnings(made.warnings ?? []);
-      setTask(made.task);
+      setBegun(await post<typeof begun>(`${path}/restore`, request));
     } catch (problem) {
-      setRefused((problem as Problem).message);
+      setState({ busy: false, refused: (problem as Problem).message });
     }
   }
 
   const title = `Restore ${domain} as of ${clock(backup.time_ms)}`;
-  if (task)
+  if (begun)
     return (
       <Dialog title={title} onClose={onClose}>
-        <TaskProgress id={task} done="The domain is restored." />
-        {warnings.map((text) => (
+        <TaskProgress id={begun.task} done="The domain is restored." />
+        {begun.warnings?.map((text) => (
           <p key={text} data-warning>
             <State state="warning" quiet /> {text}
           </p>
         ))}
-        <p class="muted">You can close this window; the restore continues.</p>
+        <p class="muted">You can close this window; the restore continues. The page Tasks keeps its notes.</p>
         <footer>
-          <a class="button" href={pageOf(name || domain)}>
+          <a class="button" href={pageOf(draft.as || domain)}>
             Show domain
           </a>
         </footer>
@@ -73,54 +91,65 @@ export function RestoreDialog({ path, domain, backup, deleted, onClose }: Restor
     );
   return (
     <Dialog title={title} onClose={onClose}>
-      <form class="fields" onSubmit={submit}>
-        <label>
-          Name of the new domain
-          <input
-            name="as"
-            value={name}
-            required={!deleted}
-            placeholder={domain}
-            onInput={(event) => setName(event.currentTarget.value)}
-          />
-        </label>
+      <form onSubmit={submit}>
+        <fieldset class="choice">
+          <legend class="hidden">Where to restore it</legend>
+          {[false, true].map((choice) => (
+            <label>
+              <input
+                type="radio"
+                name="where"
+                value={choice ? "beside" : "own"}
+                checked={beside === choice}
+                onChange={() => setBeside(choice)}
+              />
+              {choice ? "As a new domain" : deleted ? "Under its old name" : "In place"}
+            </label>
+          ))}
+        </fieldset>
+        <p class="muted">{EFFECTS[beside ? "beside" : deleted ? "deleted" : "inPlace"]}</p>
+        {runs && !beside && (
+          <p data-warning>
+            <State state="warning" quiet /> {domain} is not stopped: shut it down first, or restore it as a new domain.
+          </p>
+        )}
+        {beside && (
+          <label>
+            Name of the new domain
+            <input name="as" value={typed.as} required onInput={(event) => set({ as: event.currentTarget.value })} />
+          </label>
+        )}
         <label>
           Pool for its disks
-          <select name="pool" value={pool} onChange={(event) => setPool(event.currentTarget.value)}>
+          <select name="pool" value={draft.pool} onChange={(event) => set({ pool: event.currentTarget.value })}>
             <option value="">The original pools</option>
             {pools.map((one) => (
               <option value={one.name}>{one.name}</option>
             ))}
           </select>
         </label>
-        <label class="check">
-          <input
-            type="checkbox"
-            name="start"
-            checked={start}
-            onChange={(event) => setStart(event.currentTarget.checked)}
-          />
-          Start the domain when its disks are complete
-        </label>
-        <label class="check">
-          <input
-            type="checkbox"
-            name="live"
-            checked={live}
-            onChange={(event) => setLive(event.currentTarget.checked)}
-          />
-          Start it at once, and restore its disks while it runs
-        </label>
-        <p class="muted">
-          {deleted && !name
-            ? "The domain gets its old UUID and MAC addresses."
-            : "The new domain gets its own UUID and MAC addresses."}
-        </p>
-        <Refusal text={refused} />
-        <Command text={line} />
+        {backup.disks.length > 1 &&
+          backup.disks.map(({ vdev, size_bytes }) => (
+            <Check
+              key={vdev}
+              name={`disk-${vdev}`}
+              checked={!draft.omitted.includes(vdev)}
+              set={(on) =>
+                set({ omitted: on ? draft.omitted.filter((one) => one !== vdev) : [...draft.omitted, vdev] })
+              }
+            >
+              {`Restore disk ${vdev} (${bytes(size_bytes)})`}
+            </Check>
+          ))}
+        {backup.damage && <p class="refused">{backup.damage}</p>}
+        {check("skip_damaged", "Write zeros where it is damaged, and list these ranges")}
+        {check("start", "Start the domain when its disks are complete")}
+        {check("live", "Start it at once, and restore its disks while it runs")}
+        <Refusal text={request ? state.refused : "Select at least one disk."} />
+        <Command text={restoreCommand(domain, backup, draft)} />
         <footer>
           <Button onClick={onClose}>Cancel</Button>
-          <Button type="submit" kind="primary">
+          <Button type="submit" kind="primary" disabled={state.busy || !request}>
             Restore
           </Button>
         </footer>
@@ -148,23 +177,15 @@ export function DeletedDomains({ repository, onClose }: { repository: string; on
   const known = new Set(domains.value.map((one) => one.uuid));
   const deleted = (list instanceof Error ? [] : (list ?? [])).filter((backup) => !known.has(backup.domain_uuid));
   const newest = new Map<string, Backup>();
-  for (const backup of deleted)
-    if (backup.time_ms > (newest.get(backup.domain_uuid)?.time_ms ?? 0)) newest.set(backup.domain_uuid, backup);
-  const row = (backup: Backup, text: string, choose: () => void) => (
-    <tr key={backup.domain_uuid + backup.time_ms}>
-      <th scope="row">{text}</th>
-      <td class="muted">{domain ? (backup.damage ?? "") : clock(backup.time_ms)}</td>
-      <td class="muted">{backup.cluster_name && `cluster ${backup.cluster_name}`}</td>
-      <td class="actions">
-        <Button
-          disabled={!!domain && !!backup.damage}
-          command={command("restore", "--backup", backupName(backup.domain_name, backup))}
-          onClick={choose}
-        >
-          Restore…
-        </Button>
-      </td>
-    </tr>
+  const cluster_uuid = session.value?.cluster_uuid ?? "";
+  for (const backup of newestFirst(deleted, cluster_uuid))
+    if (!newest.has(backup.domain_uuid)) newest.set(backup.domain_uuid, backup);
+  const action = (backup: Backup, choose: () => void) => (
+    <td class="actions">
+      <Button command={command("restore", "--backup", backupName(backup.domain_name, backup))} onClick={choose}>
+        Restore…
+      </Button>
+    </td>
   );
   return (
     <Dialog
@@ -178,12 +199,24 @@ export function DeletedDomains({ repository, onClose }: { repository: string; on
       {domain ? (
         <States
           list={deleted.filter((backup) => backup.domain_uuid === domain)}
-          row={(backup) => row(backup, clock(backup.time_ms), () => setChosen(backup))}
+          row={(backup, latest) => (
+            <tr key={backup.time_ms}>
+              <BackupCells backup={backup} latest={latest} />
+              {action(backup, () => setChosen(backup))}
+            </tr>
+          )}
         />
       ) : (
         <table>
           <tbody>
-            {[...newest.values()].map((backup) => row(backup, backup.domain_name, () => setDomain(backup.domain_uuid)))}
+            {[...newest.values()].map((backup) => (
+              <tr key={backup.domain_uuid}>
+                <th scope="row">{backup.domain_name || backup.domain_uuid}</th>
+                <td class="muted">{clock(backup.time_ms)}</td>
+                <td>{originText(backup, cluster_uuid)}</td>
+                {action(backup, () => setDomain(backup.domain_uuid))}
+              </tr>
+            ))}
           </tbody>
         </table>
       )}

@@ -4,7 +4,7 @@ import { byText } from "../../components/actor";
 import { clock, duration } from "../../components/format";
 import { Command, State, Table } from "../../components/parts";
 import { tasks } from "../../api/store";
-import { CancelTask } from "../../components/taskprogress";
+import { CancelTask, TaskNotes } from "../../components/taskprogress";
 import type { Task } from "../../api/types";
 
 const subjectOf = (task: Task) => task.domain || task.volume || task.repository;
@@ -30,6 +30,7 @@ export function TasksPage() {
               <td>
                 <State state={task.state} />{" "}
                 <span class="muted">{task.state === "running" ? task.stage : task.reason}</span>
+                <TaskNotes task={task} />
               </td>
               <td class="actions">{task.state === "running" && <CancelTask id={task.id} />}</td>
             </tr>

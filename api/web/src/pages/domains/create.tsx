@@ -6,7 +6,7 @@ import { cloneSpec, namesOf } from "./clone";
 import { useFields, type Field } from "../../components/form";
 import { bytes, MIB } from "../../components/format";
 import { cdromField, networkField } from "./hardware";
-import { configOf, formatIn, isIso, volumeName } from "./newdomain";
+import { configOf, DEFAULT_FORMAT, isIso, volumeName } from "./newdomain";
 import { act, Button, Command } from "../../components/parts";
 import { may, mayInAPool } from "../../api/rights";
 import { useList } from "../../api/store";
@@ -151,7 +151,7 @@ function DiskForm({ ofImage }: { ofImage?: boolean }) {
     event.preventDefault();
     const pool = pools.find((one) => one.name === draft.pool);
     const image = unused.find((volume) => volumeName(volume) === draft.image);
-    const config = configOf({ iso: "", ...draft }, image?.format ?? formatIn(pool));
+    const config = configOf({ iso: "", ...draft }, image?.format ?? DEFAULT_FORMAT);
     const create = () => post(awaited("domains"), { config, start: true });
     const done = await act(`Create ${name}`, line, async () => {
       await post("domains?dry_run=true", { config });

@@ -3,6 +3,7 @@ import { useEffect, useState } from "preact/hooks";
 import { actions, command, possible, type Action } from "./actions";
 import { awaited, get, pageOf, pathOf, post } from "../../api/api";
 import { EventLines } from "../cluster/cluster";
+import { Conditions } from "../../components/conditions";
 import { Console } from "./console";
 import { DomainBackups } from "../backups/domainbackups";
 import { EditDialog } from "./edit";
@@ -15,6 +16,7 @@ import { Notes } from "./notes";
 import { act, Button, State } from "../../components/parts";
 import { may, type Right } from "../../api/rights";
 import { Display } from "./display";
+import { Replication } from "./replication";
 import { Snapshots } from "./snapshots";
 import { domainByName, events, tasks } from "../../api/store";
 import type { Domain } from "../../api/types";
@@ -22,7 +24,7 @@ import { cpuShare, Graphs, percent, Usage, useUsage } from "../../components/usa
 
 const ADDRESSES_MS = 10_000; // no event tells that those of a guest have changed
 
-function ActionButton({ action: { name, label, warning }, domain }: { action: Action; domain: string }) {
+function LifecycleButton({ action: { name, label, warning }, domain }: { action: Action; domain: string }) {
   const title = `${label}: ${domain}`;
   const line = command(name, domain);
   const run = () => post(awaited("domains", domain, name));
@@ -49,7 +51,7 @@ function Actions({ domain }: { domain: Domain }) {
       {actions
         .filter((action) => possible(action, domain))
         .map((action) => (
-          <ActionButton key={action.name} action={action} domain={domain.name} />
+          <LifecycleButton key={action.name} action={action} domain={domain.name} />
         ))}
       {domain.state === "running" && (
         <Button
@@ -118,6 +120,7 @@ function Overview({ domain }: { domain: Domain }) {
         <Hardware domain={domain} />
         <Snapshots domain={domain.name} runs={domain.host !== ""} list={domain.snapshots ?? []} />
       </div>
+      <Replication domain={domain} />
       {usage?.measured_s.some(Boolean) && <Graphs usage={usage} name={domain.name} first={3} />}
       <section class="panel" aria-label="History">
         <h2>History</h2>
@@ -164,6 +167,7 @@ export function DomainPage({ name, tab: wanted = "" }: { name: string; tab?: str
         <Actions domain={domain} />
       </header>
       {domain.reason && <p class="muted">{domain.reason}</p>}
+      <Conditions panel list={domain.conditions} />
       <nav class="tabs" aria-label={`Views of ${name}`}>
         {offered.map((part) => (
           <a href={pageOf(name, part.path)} aria-current={part.path === tab ? "page" : undefined}>

@@ -2,13 +2,14 @@
 import { command } from "./actions";
 import { awaited, post } from "../../api/api";
 import { newMac } from "./clone";
+import { Conditions } from "../../components/conditions";
 import { DialogButton, type Field } from "../../components/form";
 import { bytes, diskName } from "../../components/format";
-import { formatIn, freeVdev, isIso, volumeName } from "./newdomain";
+import { DEFAULT_FORMAT, freeVdev, isIso, volumeName } from "./newdomain";
 import { grantedOn, may } from "../../api/rights";
 import { useList } from "../../api/store";
 import type { Disk, Domain, Network, Pool, Volume } from "../../api/types";
-import { poolField, sizeField, VolumeActions, withNewVolume } from "../storage/volumes";
+import { poolField, Replicas, sizeField, VolumeActions, withNewVolume } from "../storage/volumes";
 
 export const change = (domain: string, what: object) => post(awaited("domains", domain, "change"), what);
 
@@ -67,7 +68,7 @@ function AddDisk({ domain, pools, volumes }: { domain: Domain; pools: Pool[]; vo
         const old = unused.find((volume) => volumeName(volume) === draft.volume);
         const pool = pools.find((one) => one.name === draft.pool);
         if (old) return attach(old.pool, old.name, old.format);
-        return withNewVolume(pool, name, draft.size!, () => attach(draft.pool!, name, formatIn(pool)));
+        return withNewVolume(pool, name, draft.size!, () => attach(draft.pool!, name, DEFAULT_FORMAT));
       }}
     />
   );
@@ -97,7 +98,15 @@ function DiskRow({ owner, disk, pools, volumes }: { owner: Domain; disk: Disk; p
   return (
     <tr data-disk={disk.vdev}>
       <th scope="row">{disk.vdev}</th>
-      <td>{diskName(disk)}</td>
+      <td>
+        {diskName(disk)}
+        {volume && (
+          <>
+            <Replicas volume={volume} pools={pools} />
+            <Conditions list={volume.conditions} />
+          </>
+        )}
+      </td>
       <td class="muted">
         {disk.cdrom
           ? "CD-ROM"

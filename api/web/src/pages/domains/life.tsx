@@ -1,4 +1,4 @@
-// Resizes, exports, clones, renames and deletes a domain, or makes a template of it.
+// Resizes, exports, clones, renames and deletes a domain, makes a template of it, or resets its NVRAM.
 import { command, quote } from "./actions";
 import { awaited, get, pageOf, pathOf, post } from "../../api/api";
 import { cloneSpec, namesOf } from "./clone";
@@ -6,6 +6,7 @@ import { DialogButton } from "../../components/form";
 import { bytes, MIB } from "../../components/format";
 import { change } from "./hardware";
 import { volumeName } from "./newdomain";
+import { ActionButton } from "../../components/parts";
 import { may } from "../../api/rights";
 import { useList } from "../../api/store";
 import { Download } from "../storage/transfers";
@@ -157,6 +158,14 @@ export function Life({ domain }: { domain: Domain }) {
       {disks.length > 0 && (
         <Download opener="Download disks" title={`Download the disks of ${domain.name}`} volumes={disks} />
       )}
+      <ActionButton
+        offered={may("create", { domain: domain.name }) && ["uefi", "ovmf"].includes(domain.spec?.firmware ?? "")}
+        title={`Reset the NVRAM of ${domain.name}`}
+        command={command("reset-nvram", domain.name)}
+        run={() => post(awaited("domains", domain.name, "reset-nvram"))}
+      >
+        Reset NVRAM…
+      </ActionButton>
       {!domain.spec?.protected && <Delete domain={domain} />}
     </>
   );

@@ -1,5 +1,5 @@
 // What the forms for new domains and disks send: an xl.cfg, names of volumes and of disks.
-import type { Disk, Pool } from "../../api/types";
+import type { Disk } from "../../api/types";
 
 export const volumeName = (volume: { pool: string; name: string }) => `${volume.pool}/${volume.name}`;
 
@@ -15,7 +15,7 @@ export const volumeOfFile = (file: string) =>
     .replace(/^[.-]+/, "");
 
 /** As `clusterctl vol create`. */
-export const formatIn = (pool?: Pool) => (pool?.replicas === 2 ? "raw" : "qcow2");
+export const DEFAULT_FORMAT = "qcow2";
 
 /** The first xvdX whose letter no disk has: hdc and xvdc are the same place. */
 export function freeVdev(disks: Disk[]): string {

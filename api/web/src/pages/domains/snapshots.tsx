@@ -44,9 +44,9 @@ export function Snapshots({ domain, runs, list }: { domain: string; runs: boolea
                   danger
                   label="Revert"
                   title={`Revert ${domain} to ${snapshot.name}`}
-                  text={() => "All later changes to its disks are lost, and the memory of a running domain as well."}
-                  command={() => command("snapshot", "revert", domain, snapshot.name, "--force")}
-                  run={() => post(path(snapshot.name, "revert"), { force: true })}
+                  text={() => "All later changes to its disks are lost."}
+                  command={() => command("snapshot", "revert", domain, snapshot.name)}
+                  run={() => post(path(snapshot.name, "revert"))}
                 />
                 <DialogButton
                   offered={offered}

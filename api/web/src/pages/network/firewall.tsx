@@ -66,7 +66,7 @@ interface ChangeProps {
   plain?: boolean;
   /** What follows `clusterctl fw`. */
   args: (draft: Values) => string[];
-  request: (draft: Values) => [method: string, path: string, body?: unknown];
+  request: (draft: Values) => [method: string, path: string, body?: object];
 }
 
 const dryField: Field = { name: "dry", type: "checkbox", label: "Only try it on the connections of the last hour" };
@@ -143,7 +143,7 @@ function AddRule({ set }: { set?: string }) {
 function SetActions({ set: { name, who } }: { set: FirewallSetStatus }) {
   const use = (verb: string) => ({
     args: (draft: Values) => [verb, name, "--for", splitList(draft.who!).join(",") || "WHO"],
-    request: (draft: Values): [string, string, unknown] => [
+    request: (draft: Values): [string, string, object] => [
       "POST",
       pathOf("rule-sets", name, verb),
       { who: splitList(draft.who!) },

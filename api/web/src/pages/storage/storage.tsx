@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import { command } from "../domains/actions";
 import { AddPool } from "./addpool";
 import { awaited, pathOf, post } from "../../api/api";
+import { Conditions } from "../../components/conditions";
 import { DialogButton } from "../../components/form";
 import { bytes, count } from "../../components/format";
 import { volumeName } from "../domains/newdomain";
@@ -11,7 +12,16 @@ import { may } from "../../api/rights";
 import { seesCluster, useList } from "../../api/store";
 import { Download, Transfers, Upload } from "./transfers";
 import type { Pool, Template, Volume } from "../../api/types";
-import { createVolume, deleteVolume, freeIn, poolField, sizeField, VolumeActions } from "./volumes";
+import {
+  createVolume,
+  deleteVolume,
+  freeIn,
+  poolField,
+  ReplicaActions,
+  Replicas,
+  sizeField,
+  VolumeActions,
+} from "./volumes";
 
 const SHOWN = 200; // volumes; the search finds the others
 
@@ -66,16 +76,14 @@ function VolumeRow({ volume, pools }: { volume: Volume; pools: Pool[] }) {
       </td>
       <td>
         <State state={volume.state} /> <span class="muted">{volume.reason}</span>
-        {volume.replica_host && volume.replica_state !== "current" && (
-          <span class="bad">
-            the replica on {volume.replica_host} is {volume.replica_state}
-          </span>
-        )}
+        <Replicas volume={volume} pools={pools} />
+        <Conditions list={volume.conditions} />
       </td>
       <td>
         <DomainLinks names={volume.used_by} />
       </td>
       <td class="actions">
+        <ReplicaActions volume={volume} />
         <VolumeActions volume={volume} pools={pools} />
         <Download title={`Download ${name}`} volumes={[volume]} />
         {volume.used_by.length === 0 && (

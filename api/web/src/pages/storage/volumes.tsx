@@ -1,9 +1,11 @@
 // The actions on volumes, for the storage page and for the disks of a domain.
 import { command } from "../domains/actions";
-import { awaited, post } from "../../api/api";
+import { awaited, finished, post } from "../../api/api";
 import { DialogButton, type Field } from "../../components/form";
-import { bytes, GIB } from "../../components/format";
-import { formatIn, isIso, volumeName } from "../domains/newdomain";
+import { bytes, clock, GIB } from "../../components/format";
+import { DEFAULT_FORMAT, isIso, volumeName } from "../domains/newdomain";
+import { State } from "../../components/parts";
+import { replicasOf } from "./replicas";
 import { may } from "../../api/rights";
 import type { Pool, Volume } from "../../api/types";
 
@@ -12,7 +14,7 @@ const pathTo = (volume: { pool: string; name: string }, ...more: string[]) =>
 
 export const createVolume = (pool: Pool | undefined, name: string, gib: string) =>
   post(awaited("volumes"), {
-    volume: { pool: pool?.name, name, format: formatIn(pool), size_bytes: Number(gib) * GIB },
+    volume: { pool: pool?.name, name, format: DEFAULT_FORMAT, size_bytes: Number(gib) * GIB },
   });
 
 export const deleteVolume = (volume: { pool: string; name: string }) => post(pathTo(volume), {}, "DELETE");
@@ -42,6 +44,67 @@ export const poolField = (pools: Pool[], label = "Pool"): Field => ({
 });
 
 export const sizeField: Field = { name: "size", label: "Size (GiB)", type: "number", initial: "32" };
+
+const isReplicated = (volume: Volume, pools: Pool[]) =>
+  !!volume.replica_host || pools.some((pool) => pool.name === volume.pool && pool.replicas > 1);
+
+/** Nothing for a volume of a pool that is not replicated. */
+export function Replicas({ volume, pools }: { volume: Volume; pools: Pool[] }) {
+  if (!isReplicated(volume, pools) || !volume.host) return null;
+  return (
+    <p class="replicas">
+      {replicasOf(volume).map(({ host, state }) => (
+        <span key={host} data-replica={host}>
+          <State state={state} quiet /> {host}: <span aria-hidden="true">{state}</span>
+        </span>
+      ))}
+      {!volume.replica_host && <span class="bad">no second replica</span>}
+      {!!volume.verified_ms && <span class="muted">verified or created {clock(volume.verified_ms)}</span>}
+    </p>
+  );
+}
+
+export function ReplicaActions({ volume }: { volume: Volume }) {
+  const name = volumeName(volume);
+  const replicas = replicasOf(volume);
+  return (
+    <>
+      <DialogButton
+        offered={may("storage", { pool: volume.pool }) && !!volume.replica_host}
+        plain
+        label="Verify"
+        title={`Verify the replicas of ${name}`}
+        text={() => "Both hosts read the whole volume and compare it. Its guest keeps running."}
+        fields={[
+          {
+            name: "repair",
+            type: "checkbox",
+            label: `Repair: overwrite the replica on ${volume.replica_host} where it differs from the one on ${volume.host}`,
+          },
+        ]}
+        command={({ repair }) => command("vol", "verify", name, ...(repair ? ["--repair"] : []))}
+        run={({ repair }) => finished(post(pathTo(volume, "verify"), { repair: !!repair }))}
+      />
+      <DialogButton
+        offered={may("cluster") && replicas.some(({ state }) => state !== "current")}
+        plain
+        danger
+        label="Promote"
+        title={`Promote a replica of ${name}`}
+        text={() => "For a volume whose current replica is lost or damaged. Its domain must be stopped."}
+        fields={[
+          {
+            name: "host",
+            label: "Replica to keep",
+            options: replicas.map(({ host, state }) => [host, `${host} (${state})`]).reverse(),
+          },
+        ]}
+        command={({ host }) => command("vol", "promote", name, host!)}
+        run={({ host }) => post(pathTo(volume, "promote"), { host })}
+      />
+    </>
+  );
+}
 
 export function VolumeActions({ volume, pools }: { volume: Volume; pools: Pool[] }) {
   const name = volumeName(volume);

@@ -1,0 +1,31 @@
+// Asks the user when the cluster wants a loss of data confirmed. api.ts then repeats the request with `force`.
+import { useEffect } from "preact/hooks";
+import { confirmations } from "../api/api";
+import { Button, Dialog } from "./parts";
+
+const declineAll = () => confirmations.value.forEach(({ answer }) => answer(false));
+
+export function Confirmation() {
+  useEffect(() => {
+    addEventListener("hashchange", declineAll);
+    return () => {
+      removeEventListener("hashchange", declineAll);
+      declineAll();
+    };
+  }, []);
+  const [first] = confirmations.value;
+  if (!first) return null;
+  return (
+    <Dialog key={first} title="Confirm the loss of data" onClose={() => first.answer(false)}>
+      <p class="refused" role="alert" data-confirmation>
+        {first.message}
+      </p>
+      <footer>
+        <Button onClick={() => first.answer(false)}>Cancel</Button>
+        <Button kind="danger" onClick={() => first.answer(true)}>
+          Yes, accept the loss
+        </Button>
+      </footer>
+    </Dialog>
+  );
+}

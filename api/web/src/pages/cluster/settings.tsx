@@ -1,0 +1,62 @@
+// The settings of the cluster. The server names and describes them, so a new one needs no change here.
+import { useEffect, useState } from "preact/hooks";
+import { command } from "../domains/actions";
+import { get, post } from "../../api/api";
+import { DialogButton } from "../../components/form";
+import { Table } from "../../components/parts";
+import { may } from "../../api/rights";
+import { events, useResponse } from "../../api/store";
+import type { ClusterStatus } from "../../api/types";
+
+/** Returns the settings, and a function that reads them again. */
+export function useSettings(): [ClusterStatus["settings"], () => void] {
+  const [settings, setSettings] = useState({});
+  const read = () =>
+    void get<ClusterStatus>("cluster").then(
+      (status) => setSettings(status.settings),
+      () => {},
+    );
+  useEffect(read, [events.value]);
+  return [settings, read];
+}
+
+async function descriptions(): Promise<Record<string, { description?: string }>> {
+  const { paths } = await get<any>("openapi.json");
+  return paths["/cluster"].patch.requestBody.content["application/json"].schema.properties;
+}
+
+export function SettingsPage() {
+  const [settings, read] = useSettings();
+  const described = useResponse(descriptions, []);
+  const help = (key: string) => (described instanceof Error ? "" : (described?.[key]?.description ?? ""));
+  return (
+    <>
+      <header class="title">
+        <h1>Settings</h1>
+      </header>
+      <section class="panel" aria-label="Settings">
+        <Table columns={["Setting", "Value", "Meaning", ""]}>
+          {Object.keys(settings).map((key) => (
+            <tr key={key} data-setting={key}>
+              <th scope="row">{key}</th>
+              <td>{settings[key]}</td>
+              <td class="muted">{help(key)}</td>
+              <td class="actions">
+                <DialogButton
+                  offered={may("cluster")}
+                  plain
+                  label="Change"
+                  title={`Change ${key}`}
+                  text={() => help(key)}
+                  fields={[{ name: "value", label: "Value", initial: settings[key], optional: true }]}
+                  command={({ value }) => command("cluster", "set", `${key}=${value}`)}
+                  run={({ value }) => post("cluster", { [key]: value }, "PATCH").then(read)}
+                />
+              </td>
+            </tr>
+          ))}
+        </Table>
+      </section>
+    </>
+  );
+}
