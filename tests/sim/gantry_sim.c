@@ -41,8 +41,9 @@ static const char usage[] =
 	"  --balance          rules come and go, and the leader moves domains for them: another story, too\n"
 	"  --power            the same, and hosts that are not needed are switched off\n"
 	"  --backups          a user backs up and restores domains\n"
-	"  --replicas           every second domain has a volume that is on two hosts (not with --disaster, nor in "
-	"upgrades)\n"
+	"  --replicas         every second domain has a volume that is on two hosts\n"
+	"  --async-replicas   every fourth domain has an asynchronous replica. Both add faults of data disks and\n"
+	"                     clocks, and have no effect with --disaster or in upgrades\n"
 	"  --workers N        the last N hosts are workers\n"
 	"  --roles            hosts are promoted and demoted (not with --disaster)\n"
 	"  --disaster         then most hosts are gone for good, a person lets the rest go on, and the others return "
@@ -135,6 +136,7 @@ static void vary_options(struct sim_options *o)
 	o->replicas = sim_random(&rng, 2);
 	o->workers = sim_random(&rng, 4) ? 0 : 1 + (unsigned)sim_random(&rng, 4);
 	o->roles = o->workers && sim_random(&rng, 2);
+	o->async_replicas = sim_random(&rng, 2);
 	o->hosts += o->workers;
 }
 
@@ -153,13 +155,14 @@ static void print_options(FILE *f, const struct sim_options *o)
 {
 	fprintf(f,
 		"--seed %lu --hosts %u --domains %u --minutes %u --faults %s --post-copy "
-		"%u --workers %u%s%s%s%s%s%s%s\n",
+		"%u --workers %u%s%s%s%s%s%s%s%s\n",
 		o->seed, o->hosts, o->domains, o->minutes, o->profile->name, o->post_copy, o->workers,
 		o->roles ? " --roles" : "", o->volumes ? " --volumes" : "", o->drains ? " --drains" : "",
 		o->power     ? " --power"
 		: o->balance ? " --balance"
 			     : "",
-		o->backups ? " --backups" : "", o->replicas ? " --replicas" : "", o->disaster ? " --disaster" : "");
+		o->backups ? " --backups" : "", o->replicas ? " --replicas" : "",
+		o->async_replicas ? " --async-replicas" : "", o->disaster ? " --disaster" : "");
 }
 
 static void print_repro_command(const struct sim_options *o)
@@ -210,7 +213,7 @@ static void run_seed(const struct sim_options *o, struct totals *t)
 	t->simulated_ms += r.simulated_ms;
 	for (int i = 0; i < FAULT_KINDS; i++) {
 		t->sum.faults[i] += r.faults[i];
-		faults += r.faults[i];
+		faults += o->profile->weight[i] ? r.faults[i] : 0;
 		weights += o->profile->weight[i];
 	}
 	for (int i = 0; i < FAULT_KINDS && !o->scenario; i++)
@@ -352,10 +355,10 @@ static void print_totals(const struct totals *t, double per_s)
 	printf("%lu seeds, %.0f simulated s/s: %lu commands, %lu acknowledged to users, %lu asked again, %lu epochs, "
 	       "%lu snapshots; %lu starts, %lu failovers, %lu halves alone, %lu fences, %lu migrations (%lu committed, "
 	       "%lu of them in post-copy; %lu aborted; %lu for the balance), %lu hosts asleep, %lu recoveries by "
-	       "hand\nfaults:",
+	       "hand, %lu rounds of replication, %lu promotions\nfaults:",
 	       t->seeds, per_s, r->commands, r->acknowledged, r->retries, r->epochs, r->snapshots, r->starts,
 	       r->failovers, r->halves, r->fences, r->migrations, r->migrations_done, r->post_copies,
-	       r->migrations_aborted, r->balanced, r->slept, r->recoveries);
+	       r->migrations_aborted, r->balanced, r->slept, r->recoveries, r->rounds, r->promotions);
 	for (int i = 0; i < FAULT_KINDS; i++)
 		if (t->expected[i] > 0 || r->faults[i])
 			printf(" %s %lu", sim_fault_names[i], r->faults[i]);
@@ -461,6 +464,8 @@ static bool parse_option(struct arguments *a, int option)
 		return a->o.backups = true;
 	case 'C':
 		return a->o.replicas = true;
+	case 'A':
+		return a->o.async_replicas = true;
 	case 'W':
 		a->o.workers = (unsigned)atoi(optarg);
 		return true;
@@ -479,16 +484,34 @@ static bool parse_option(struct arguments *a, int option)
 
 static bool parse_options(struct arguments *a, int argc, char **argv)
 {
-	static const struct option options[] = {
-		{"seeds", 1, 0, 's'},	   {"seed", 1, 0, 'n'},		{"minutes", 1, 0, 'm'},
-		{"hosts", 1, 0, 'h'},	   {"domains", 1, 0, 'd'},	{"faults", 1, 0, 'f'},
-		{"trace", 0, 0, 't'},	   {"shrink", 1, 0, 'k'},	{"scenario", 1, 0, 'S'},
-		{"json", 1, 0, 'j'},	   {"mutant", 1, 0, 'x'},	{"post-copy", 1, 0, 'p'},
-		{"volumes", 0, 0, 'v'},	   {"drains", 0, 0, 'e'},	{"backups", 0, 0, 'B'},
-		{"replicas", 0, 0, 'C'},   {"workers", 1, 0, 'W'},	{"roles", 0, 0, 'R'},
-		{"disaster", 0, 0, 'D'},   {"list-mutants", 0, 0, 'l'}, {"until-violation", 0, 0, 'u'},
-		{"balance", 0, 0, 'b'},	   {"power", 0, 0, 'w'},	{"vary", 0, 0, 'a'},
-		{"extra-draw", 0, 0, 'X'}, {"help", 0, 0, '?'},		{0}};
+	static const struct option options[] = {{"seeds", 1, 0, 's'},
+						{"seed", 1, 0, 'n'},
+						{"minutes", 1, 0, 'm'},
+						{"hosts", 1, 0, 'h'},
+						{"domains", 1, 0, 'd'},
+						{"faults", 1, 0, 'f'},
+						{"trace", 0, 0, 't'},
+						{"shrink", 1, 0, 'k'},
+						{"scenario", 1, 0, 'S'},
+						{"json", 1, 0, 'j'},
+						{"mutant", 1, 0, 'x'},
+						{"post-copy", 1, 0, 'p'},
+						{"volumes", 0, 0, 'v'},
+						{"drains", 0, 0, 'e'},
+						{"backups", 0, 0, 'B'},
+						{"replicas", 0, 0, 'C'},
+						{"workers", 1, 0, 'W'},
+						{"roles", 0, 0, 'R'},
+						{"disaster", 0, 0, 'D'},
+						{"list-mutants", 0, 0, 'l'},
+						{"until-violation", 0, 0, 'u'},
+						{"balance", 0, 0, 'b'},
+						{"power", 0, 0, 'w'},
+						{"vary", 0, 0, 'a'},
+						{"extra-draw", 0, 0, 'X'},
+						{"async-replicas", 0, 0, 'A'},
+						{"help", 0, 0, '?'},
+						{0}};
 	int c;
 
 	optind = 0;

@@ -5,13 +5,15 @@ dep_mem_pool = declare_dependency(sources : files('mem_pool.c'), dependencies : 
 # linked by a test of their own.
 sim_agent_sources = files('sim_clock.c', 'sim_agent.c', 'sim_domain.c', 'sim_qemu.c',
   'sim_migrate.c', 'sim_channel.c', 'sim_post_copy.c', 'sim_store.c', 'mem_pool.c',
-  'sim_backup.c', 'sim_clone.c', 'sim_replicas.c', 'sim_fence.c', 'sim_check_domains.c', 'sim_rules.c')
+  'sim_backup.c', 'sim_clone.c', 'sim_replicas.c', 'sim_async_replicas.c', 'sim_fence.c', 'sim_check_domains.c',
+  'sim_rules.c')
+sim_replica_core = declare_dependency(link_with : lib_replica_core)
 # The lease's clock is the world's.
 sim_clock = '-Wl,--wrap=clock_gettime'
 dep_sim_agent = declare_dependency(sources : sim_agent_sources, link_args : sim_clock, dependencies : [dep_agent_core,
-  dep_clusterd_core, dep_storage_lease, dep_cluster])
+  dep_clusterd_core, dep_storage_lease, dep_cluster, sim_replica_core])
 sim_sources = [files('gantry_sim.c', 'sim_malloc.c', 'sim_world.c', 'sim_group.c', 'sim_link.c', 'sim_disk.c',
-  'sim_host.c', 'sim_worker.c', 'sim_user.c', 'sim_burst.c', 'sim_maintenance.c',
+  'sim_host.c', 'sim_worker.c', 'sim_user.c', 'sim_burst.c', 'sim_maintenance.c', 'sim_replica_user.c',
   'sim_faults.c', 'sim_upgrade.c', 'sim_disaster.c', 'sim_check.c', 'sim_scenario.c', 'sim_scenario_file.c'),
   sim_agent_sources]
 # Fakes by themselves, over the simulated clock: linked by the tests that hold them to what the real thing does.
@@ -23,10 +25,11 @@ dep_sim_group = declare_dependency(sources : files('sim_clock.c', 'sim_group.c')
   dep_cluster])
 # The cores exactly as they are shipped.
 gantry_sim = executable('gantry-sim', sim_sources, include_directories : root_inc, link_args : sim_clock,
-  dependencies : [dep_clusterd_core, dep_agent_core, dep_storage_lease, dep_cluster, dep_pbjson, dep_next_release],
-  build_by_default : false)
+  dependencies : [dep_clusterd_core, dep_agent_core, dep_storage_lease, dep_cluster, dep_pbjson, dep_next_release,
+    sim_replica_core], build_by_default : false)
 # And once more with the planted bugs (lib/base/mutant.h), of which --mutant turns one on.
 lib_mutants = static_library('mutants', clusterd_core_sources, agent_core_sources, storage_lease_sources,
+  files('../../storage/replica/core.c'),
   include_directories : root_inc, dependencies : [dep_base, dep_cluster, dep_spec_rules, dep_isal],
   c_args : '-DGANTRY_MUTANTS', build_by_default : false)
 gantry_sim_mutant = executable('gantry-sim-mutant', sim_sources, include_directories : root_inc,

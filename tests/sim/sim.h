@@ -15,6 +15,8 @@
  *   sim_migrate.c  the two sides of a migration, with sim_channel.c and sim_post_copy.c
  *   sim_store.c    the shared pool and its leases (the shipped storage/lease.c over a pool in memory, mem_pool.c)
  *   sim_replicas.c   volumes that are on two hosts
+ *   sim_async_replicas.c   domains with asynchronous replicas
+ *   sim_replica_user.c   the administrator of both
  *   sim_fence.c    power controllers
  *   sim_user.c     users and operators
  *   sim_rules.c    rules that the leader has to mend
@@ -58,12 +60,13 @@ struct sim_host {
 	uint64_t restarting_until_us; /* its corosync is restarted in an orderly way: no reason to miss the host */
 	uint64_t off_us;	      /* since when it has none, if it has none */
 	bool gone;		      /* for good: nothing gives it power (sim_disaster.c) */
-	bool given_up;	  /* a person let the others go on without it: it has no place in the cluster any more */
-	bool sleeps;	  /* its last fence was to save power */
-	bool lied_about;  /* a fence device said "off" although it was on */
-	bool store_cut;	  /* cannot reach the shared pool */
-	bool worker;	  /* on its disk: it runs no corosync, and its clusterd begins as a worker */
-	bool out_of_ring; /* the members' corosync.conf does not have it */
+	bool given_up;		/* a person let the others go on without it: it has no place in the cluster any more */
+	bool sleeps;		/* its last fence was to save power */
+	bool lied_about;	/* a fence device said "off" although it was on */
+	bool store_cut;		/* cannot reach the shared pool */
+	unsigned disk_failures; /* of the disk with its local pools; 0: that works */
+	bool worker;		/* on its disk: it runs no corosync, and its clusterd begins as a worker */
+	bool out_of_ring;	/* the members' corosync.conf does not have it */
 	uint64_t memory_bytes;
 	double drift; /* of its clocks: 1.0 is true */
 	int64_t wall_skew_ms;
@@ -102,6 +105,12 @@ enum sim_fault {
 	FAULT_QEMU_START_FAILS,
 	FAULT_STORE_CUT,
 	FAULT_MIGRATION_DEATH, /* one of those who take part in a migration dies in the middle of it */
+	/* Only with replicas. The first four hit the disk with the host's local pools. */
+	FAULT_REPLACED_DISK,
+	FAULT_BLANK_IMAGES, /* it is replaced, and somebody creates empty files with the names of the images */
+	FAULT_ROLLED_BACK_DISK,
+	FAULT_FAILING_DISK,
+	FAULT_CLOCK_JUMP, /* the wall clock is wrong for a while */
 	FAULT_KINDS
 };
 extern const char *const sim_fault_names[FAULT_KINDS];
@@ -123,17 +132,18 @@ struct sim_tail {
 struct sim_options {
 	uint64_t seed;
 	unsigned hosts, domains, minutes;
-	unsigned workers;   /* the last hosts begin as workers */
-	bool roles;	    /* hosts are promoted and demoted */
-	unsigned post_copy; /* one migration in so many goes over to it; 0: none */
-	bool volumes;	    /* users make and delete volumes all the time */
-	bool drains;	    /* one host after the other is maintained */
-	bool balance;	    /* rules come and go, and the leader mends them */
-	bool power;	    /* and hosts that are not needed are switched off */
-	bool backups;	    /* a user backs up domains */
-	bool replicas;	    /* every second domain has a volume that is on two hosts */
-	bool disaster;	    /* at the end of the faults most hosts are gone for good */
-	bool watchdogs;	    /* every second host has one */
+	unsigned workers;    /* the last hosts begin as workers */
+	bool roles;	     /* hosts are promoted and demoted */
+	unsigned post_copy;  /* one migration in so many goes over to it; 0: none */
+	bool volumes;	     /* users make and delete volumes all the time */
+	bool drains;	     /* one host after the other is maintained */
+	bool balance;	     /* rules come and go, and the leader mends them */
+	bool power;	     /* and hosts that are not needed are switched off */
+	bool backups;	     /* a user backs up domains */
+	bool replicas;	     /* every second domain has a volume that is on two hosts */
+	bool async_replicas; /* every fourth domain has a local disk, and an asynchronous replica */
+	bool disaster;	     /* at the end of the faults most hosts are gone for good */
+	bool watchdogs;	     /* every second host has one */
 	const struct sim_profile *profile;
 	bool extra_draw; /* each corosync draws one more number: tests that the streams are independent */
 	bool trace;
@@ -147,8 +157,8 @@ struct sim_result {
 	uint64_t hash, simulated_ms;
 	/* what happened: a run in which nothing did proves nothing */
 	uint64_t commands, acknowledged, retries, epochs, snapshots, fences, failovers, halves, starts, migrations,
-		migrations_done, migrations_aborted, post_copies, recoveries, balanced, slept;
-#define SIM_COUNTERS 16
+		migrations_done, migrations_aborted, post_copies, recoveries, balanced, slept, rounds, promotions;
+#define SIM_COUNTERS 18
 };
 
 /* ---- sim_clock.c, sim_world.c ------------------------------------------------- */
@@ -183,6 +193,8 @@ enum sim_component {
 	RNG_REPLICA,
 	RNG_BACKUP,
 	RNG_FENCE,
+	RNG_ASYNC_REPLICA,
+	RNG_REPLICA_FAULTS,
 	RNG_COMPONENTS
 };
 
@@ -199,6 +211,7 @@ struct sim {
 	struct sim_host host[SIM_HOSTS_MAX + 1]; /* [1..o.hosts] */
 	struct sim_store *store;
 	struct sim_replicas *replicas; /* NULL: there are none */
+	struct sim_asyncs *asyncs;     /* likewise */
 	uint64_t log_end;	       /* the newest command that anybody has applied */
 	uint64_t recovered_at;	       /* the first command that a recovery has lost; 0: there was no recovery */
 	bool quiet;		       /* the faults are over */
@@ -265,6 +278,11 @@ uint64_t sim_wall_ms(const struct sim *s, const struct sim_host *h);
 /* ---- sim_group.c: cables -------------------------------------------------------- */
 /* A packet sent now from one to the other arrives (both have power, no cable is cut in that direction). */
 bool net_reaches(const struct sim *s, const struct sim_host *from, const struct sim_host *to);
+/* Processes of the two hosts can exchange data now. */
+static inline bool sim_hosts_can_talk(const struct sim *s, const struct sim_host *h, const struct sim_host *other)
+{
+	return other->powered && !other->frozen && net_reaches(s, h, other) && net_reaches(s, other, h);
+}
 /* The host and the shared pool (and the fence devices) reach each other. */
 bool net_reaches_store(const struct sim *s, const struct sim_host *h);
 
@@ -320,17 +338,48 @@ void qemu_stop_random_guest(struct sim *s, struct sim_rng *rng, const Gantry__Cl
 void log_store_new(struct sim *s);
 void store_free(struct sim *s);
 
-/* ---- sim_replicas.c ------------------------------------------------------------------------ */
+/* ---- sim_replicas.c, sim_async_replicas.c ------------------------------------------------ */
 #define SIM_REPLICAS_POOL "vms2" /* after the shared pool by name */
+#define SIM_LOCAL_POOL "vms3"
+enum disk_damage { DAMAGE_MISSING, DAMAGE_EMPTY, DAMAGE_ROLLED_BACK };
+
+static inline const char *disk_damage_to_string(enum disk_damage damage)
+{
+	return damage == DAMAGE_MISSING ? "gone" : damage == DAMAGE_EMPTY ? "replaced by an empty one" : "rolled back";
+}
+
+static inline bool data_disk_fails(const struct sim_host *h)
+{
+	return h->disk_failures > 0;
+}
+
 void replicas_free(struct sim *s);
-bool replicas_has(const struct sim *s, unsigned domain);
-/* Adds the volume KIND<no>. */
-void replicas_add_disk(Gantry__DomainSpec *spec, const char *vdev, const char *pool, const char *kind, unsigned no);
-/* Makes one of the two commands that create the pool. */
-Gantry__Command *replicas_pool_command(unsigned no, Gantry__Command *c);
-/* The newest state that anybody has; the last one. */
-void replicas_check_committed(struct sim *s, const Gantry__ClusterModel *m);
+void async_replicas_free(struct sim *s);
+/* Damages the host's images, and kills the processes that have them open. */
+void replicas_damage(struct sim *s, struct sim_host *h, enum disk_damage damage, struct sim_rng *rng);
+void async_replicas_damage(struct sim *s, struct sim_host *h, enum disk_damage damage);
+/* An administrator puts back each damaged image without which a volume cannot recover. */
+void replicas_restore_last_images(struct sim *s);
+void async_replicas_restore_last_images(struct sim *s);
+/* m: the newest state that anybody has. done: the command that led to it; NULL if that was refused. */
+void replicas_check_committed(struct sim *s, const Gantry__ClusterModel *m, const Gantry__Command *done);
+void async_replicas_check_committed(struct sim *s, const Gantry__ClusterModel *m, const Gantry__Command *done);
+/* m: the last state. */
 void replicas_check_converged(struct sim *s, const Gantry__ClusterModel *m);
+void async_replicas_check_converged(struct sim *s, const Gantry__ClusterModel *m);
+
+/* ---- sim_replica_user.c ------------------------------------------------------------------ */
+#define USER_OF_REPLICAS 5
+/* Beside the volume that has the leases. */
+bool sim_domain_has_replicas(const struct sim *s, unsigned domain);
+/* Instead of that volume. */
+bool sim_domain_has_local_disk(const struct sim *s, unsigned domain);
+/* These give the command its body, and return it. */
+Gantry__Command *sim_local_pool_command(const char *name, unsigned replicas, Gantry__Command *c);
+Gantry__Command *sim_replica_timeout_command(Gantry__Command *c);
+Gantry__Command *sim_replication_command(const Gantry__Domain *d, const char *host, Gantry__Command *c);
+/* Returns what that user wants next, without its sender; NULL: nothing. */
+Gantry__Command *sim_random_replica_command(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m);
 
 /* ---- sim_migrate.c ---------------------------------------------------------------------- */
 /* A task that is between two stages somewhere, 0 if none; its two hosts. For FAULT_MIGRATION_DEATH. */
@@ -477,7 +526,7 @@ Gantry__Command *sim_random_clone_command(struct sim_rng *rng, const Gantry__Clu
 					  Gantry__Command *c);
 /* A small domain without disks that may be undefined at any time. */
 Gantry__DomainSpec *sim_spare_spec(const char *name, unsigned no);
-/* ---- sim_backup.c: what the user of --backups, the last one, wants next, without its sender */
+/* ---- sim_backup.c: what the user of --backups wants next, without its sender */
 #define USER_OF_BACKUPS 4
 Gantry__Command *sim_random_backup_command(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m);
 Gantry__HaPolicy *sim_random_policy(struct sim_rng *rng, bool leased); /* the caller's */

@@ -92,6 +92,8 @@ static void task_done(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 		return;
 	if (!strcmp(t->pool, SIM_REPLICAS_POOL) && !task_was_made(a, t->task_id))
 		t->rc = replicas_make(s, h, t->name, t->deleting);
+	else if (!strcmp(t->pool, SIM_LOCAL_POOL) && !task_was_made(a, t->task_id))
+		t->rc = async_replicas_make(s, h, t->name, t->deleting);
 	else if (t->deleting)
 		t->rc = store_delete(s, h, t->pool, t->name);
 	else if (task_was_made(a, t->task_id))
@@ -181,6 +183,7 @@ static void report_domain(const struct sim *s, const struct sim_domain *d, Gantr
 		pb_set_string(&r->accel, "tcg");
 	}
 	backup_report(s, d, r);
+	async_replicas_report_domain(d, r);
 	PB_APPEND(report, domains, r);
 }
 
@@ -291,6 +294,7 @@ static void report_send(struct sim *s, struct sim_agent *a)
 			report_task(t, report);
 	live_restore_report(s, a, report);
 	replicas_report(s, a->host, report);
+	async_replicas_report(s, a->host, report);
 	report_maintenance(a, report);
 	a->report_now = false;
 	a->reported_us = s->now_us;
@@ -355,8 +359,9 @@ static void reconcile_pass(struct sim *s, struct sim_host *h, uint64_t arg, void
 	run_self_fence(s, a);
 	migrations_update(s, a);
 	replicas_update(s, h);
+	async_replicas_update(s, h);
 	for (struct sim_domain *d = a->domains; d; d = d->next) {
-		if (!d->dirty)
+		if (!d->dirty && !d->held_back)
 			continue;
 		d->dirty = false;
 		domain_reconcile(s, d);
@@ -404,6 +409,7 @@ static void on_tick(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 		watchdog_feed(s, h, h->agent->selffence.ever_quorate);
 	replay_stale_goals(s, a);
 	replicas_update(s, h);
+	async_replicas_update(s, h);
 	report_if_due(s, a, true);
 	agent_schedule(s, a, migrations_active(a) ? TICK_MIGRATING_US : TICK_US, on_tick, 0, NULL);
 }
@@ -485,6 +491,7 @@ static void apply_goals(struct sim *s, struct sim_agent *a, const Gantry__AgentG
 
 	check_goals_obeyed(s, a->host, goals);
 	replicas_take_goals(s, a->host, goals);
+	async_replicas_take_goals(s, a->host, goals);
 	if (!a->past) {
 		a->past = pb_clone(goals);
 		a->past_us = s->now_us;

@@ -50,6 +50,7 @@ struct sim_shape {
 	struct sim_volume *volumes[SIM_DOMAIN_VOLUMES];
 	size_t n_volumes;
 	struct sim_replicated *replicated; /* a volume that is on two hosts, or NULL */
+	struct sim_async *async;	   /* a local volume, or NULL */
 };
 uint64_t sim_uuid_key(const char *uuid);
 void sim_summarize_spec(struct sim *s, const Gantry__DomainSpec *spec, struct sim_shape *ret);
@@ -156,6 +157,7 @@ struct sim_domain {
 	uint64_t no; /* of this struct */
 	struct sim_shape shape;
 	bool dirty;
+	bool held_back; /* no QEMU may start until its replicas are ready */
 	/* its goal; the strings of `goal` are ours */
 	bool has_goal;
 	uint64_t goal_seen;
@@ -374,6 +376,20 @@ void replicas_take_goals(struct sim *s, struct sim_host *h, const Gantry__AgentG
 /* Gives each gantry-replica of the host its order. */
 void replicas_update(struct sim *s, struct sim_host *h);
 void replicas_report(struct sim *s, const struct sim_host *h, Gantry__AgentReport *report);
+/* Returns whether a QEMU of the domain may be started, and why that fails (or NULL). */
+bool replicas_are_ready(const struct sim_domain *d);
+const char *replicas_launch_error(const struct sim_domain *d);
+
+/* ---- the same for local volumes and their asynchronous replicas (sim_async_replicas.c) */
+struct sim_async *async_replicas_of(struct sim *s, const Gantry__DomainSpec *spec);
+int async_replicas_make(struct sim *s, const struct sim_host *h, const char *name, bool deleting);
+void async_replicas_guest_runs(struct sim *s, const struct sim_vm *vm);
+void async_replicas_take_goals(struct sim *s, struct sim_host *h, const Gantry__AgentGoals *goals);
+void async_replicas_update(struct sim *s, struct sim_host *h);
+void async_replicas_report(struct sim *s, const struct sim_host *h, Gantry__AgentReport *report);
+void async_replicas_report_domain(const struct sim_domain *d, Gantry__DomainReport *r);
+bool async_replicas_are_ready(const struct sim_domain *d);
+const char *async_replicas_launch_error(const struct sim_domain *d);
 
 /* ---- checkers (sim_check_domains.c) */
 void check_goals_obeyed(struct sim *s, const struct sim_host *h, const Gantry__AgentGoals *goals);

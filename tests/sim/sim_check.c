@@ -391,6 +391,8 @@ static uint64_t check_new_command(struct sim *s, struct sim_host *h, const struc
 	if (!result->status)
 		check_workers(s, node_model(host_node(h))->state, cmd, a->u.applied.epoch == st.epoch);
 	check_rules(s, h, node_model(host_node(h))->state, result->status ? NULL : cmd);
+	replicas_check_committed(s, node_model(host_node(h))->state, result->status ? NULL : cmd);
+	async_replicas_check_committed(s, node_model(host_node(h))->state, result->status ? NULL : cmd);
 	check_state(s, node_model(host_node(h)), a->u.applied.index % (WHOLE_EVERY + s->o.domains / 2) ? cmd : NULL);
 	check_volumes(s, node_model(host_node(h))->state, cmd, a->u.applied.epoch == st.epoch);
 	if (cmd->body_case == GANTRY__COMMAND__BODY_HOST_STATE &&
@@ -475,7 +477,6 @@ void check_applied(struct sim *s, struct sim_host *h, const struct node_action *
 		s->log_end = c->last = index;
 		c->truth[index] = (struct truth){.chain = chain, .epoch = a->u.applied.epoch, .at_us = s->now_us};
 		c->truth[index].request = check_new_command(s, h, a);
-		replicas_check_committed(s, node_model(host_node(h))->state);
 		s->r->commands++;
 		sim_hash(s, chain);
 	} else if (c->truth[index].chain != chain) {
@@ -673,4 +674,6 @@ void check_converged(struct sim *s)
 		check_domains_settled(s, first);
 	if (!s->r->violation[0])
 		replicas_check_converged(s, first);
+	if (!s->r->violation[0])
+		async_replicas_check_converged(s, first);
 }

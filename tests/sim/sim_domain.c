@@ -208,6 +208,12 @@ static void release_leases(struct sim *s, struct sim_domain *d, bool drop)
 
 static void launch_vm(struct sim *s, struct sim_domain *d)
 {
+	const char *error = replicas_launch_error(d) ?: async_replicas_launch_error(d);
+
+	if (error) {
+		domain_handle_event(s, d, (struct life_event){.kind = LIFE_LAUNCHED, .rc = -EIO, .text = error});
+		return;
+	}
 	d->vm = vm_start(s, d->agent->host, &d->shape, d->life.generation, d->life.run.incoming, d->life.run.task_id);
 	d->life.stage = d->life.run.incoming ? RECORD_INCOMING : RECORD_STARTING;
 	write_record(d);
@@ -433,13 +439,14 @@ void domain_reconcile(struct sim *s, struct sim_domain *d)
 		.now_ms = s->now_us / MS,
 		.name = a->host->name,
 		.knows_goals = a->has_goals,
-		.may_start = true,
+		.may_start = replicas_are_ready(d) && async_replicas_are_ready(d),
 		.fenced = a->fenced,
 		.guarded = host_has_watchdog(a->host),
 		.held = d->life.run.guest_shutdown || d->life.run.guest_panicked,
 		.migration = m ? &m->goal : NULL,
 	};
 
+	d->held_back = !host.may_start;
 	reap_domain(s, d);
 	was = d->life.actual;
 	host.qmp_connected = d->qmp_ready && domain_vm(d);

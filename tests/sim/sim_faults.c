@@ -7,14 +7,16 @@
 
 #include "clusterd/core/member/node.h"
 #include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 #include "tests/sim/sim_scenario.h"
 
 const char *const sim_fault_names[FAULT_KINDS] = {
-	"power_loss",  "all_down",	 "frozen_host",	     "partition",      "one_way",
-	"flap",	       "corosync_crash", "corosync_restart", "clusterd_crash", "clusterd_hung",
-	"agent_crash", "agent_hung",	 "rolling_restart",  "slow_disk",      "full_disk",
-	"lost_disk",   "clock",		 "fence_slow",	     "fence_fails",    "fence_lies",
-	"qemu_crash",  "qemu_hang",	 "qemu_start_fails", "store_cut",      "migration_death"};
+	"power_loss",	 "all_down",	   "frozen_host",      "partition",	 "one_way",
+	"flap",		 "corosync_crash", "corosync_restart", "clusterd_crash", "clusterd_hung",
+	"agent_crash",	 "agent_hung",	   "rolling_restart",  "slow_disk",	 "full_disk",
+	"lost_disk",	 "clock",	   "fence_slow",       "fence_fails",	 "fence_lies",
+	"qemu_crash",	 "qemu_hang",	   "qemu_start_fails", "store_cut",	 "migration_death",
+	"replaced_disk", "blank_images",   "rolled_back_disk", "failing_disk",	 "clock_jump"};
 
 static const struct sim_profile profiles[] = {
 	{"calm",
@@ -66,6 +68,15 @@ static const struct sim_profile profiles[] = {
 			  [FAULT_STORE_CUT] = 4,
 			  [FAULT_MIGRATION_DEATH] = 10}},
 };
+
+/* In addition, with replicas. per_s: as a share of the other faults. */
+static const struct sim_profile replica_faults = {"replicas",
+						  0.15,
+						  {[FAULT_REPLACED_DISK] = 2,
+						   [FAULT_BLANK_IMAGES] = 1,
+						   [FAULT_ROLLED_BACK_DISK] = 2,
+						   [FAULT_FAILING_DISK] = 3,
+						   [FAULT_CLOCK_JUMP] = 2}};
 
 #define RING_AGAIN_US 4000000 /* a corosync that has begun is in the ring again, and its clusterd synced */
 
@@ -135,13 +146,12 @@ static uint64_t random_duration_ms(enum sim_fault kind, struct sim_rng *rng)
 	}
 }
 
-size_t faults_plan(const struct sim_options *o, struct sim_planned_fault **ret)
+/* Appends to a list of n faults, and returns their new number. */
+static size_t draw_faults(const struct sim_options *o, const struct sim_profile *profile, double per_s,
+			  struct sim_rng rng, struct sim_planned_fault **ret, size_t n)
 {
-	struct sim_rng rng = sim_rng_derive(o->seed, RNG_FAULTS, 0);
-	uint64_t end = (uint64_t)o->minutes * 60000000, at = 0, gap_ms = (uint64_t)(2e3 / o->profile->per_s);
-	size_t n = 0, cap = 0;
+	uint64_t end = (uint64_t)o->minutes * 60000000, at = 0, gap_ms = (uint64_t)(2e3 / per_s);
 
-	*ret = NULL;
 	for (;;) {
 		/* Troubles come in rows: the next one may strike while the cluster still answers to the last. */
 		uint64_t most_ms = sim_random(&rng, 4) ? gap_ms * 4 / 3 : 100u << sim_random(&rng, 6);
@@ -152,16 +162,25 @@ size_t faults_plan(const struct sim_options *o, struct sim_planned_fault **ret)
 		if (at >= end)
 			return n;
 		f = (struct sim_planned_fault){.at_us = at};
-		f.kind = random_fault_kind(o->profile, &rng);
+		f.kind = random_fault_kind(profile, &rng);
 		f.for_us = 1000 * random_duration_ms(f.kind, &rng);
 		f.host = (unsigned)sim_random_between(&rng, 1, o->hosts);
 		f.variant = (uint32_t)sim_random_between(&rng, 1, UINT32_MAX);
-		if (n == cap) {
-			cap = cap ? 2 * cap : 256;
-			*ret = mem_realloc(*ret, cap * sizeof(**ret));
-		}
+		*ret = mem_realloc(*ret, mem_round_up_array_capacity(n + 1) * sizeof(**ret));
 		(*ret)[n++] = f;
 	}
+}
+
+size_t faults_plan(const struct sim_options *o, struct sim_planned_fault **ret)
+{
+	size_t n;
+
+	*ret = NULL;
+	n = draw_faults(o, o->profile, o->profile->per_s, sim_rng_derive(o->seed, RNG_FAULTS, 0), ret, 0);
+	if (!o->replicas && !o->async_replicas)
+		return n;
+	return draw_faults(o, &replica_faults, o->profile->per_s * replica_faults.per_s,
+			   sim_rng_derive(o->seed, RNG_REPLICA_FAULTS, 0), ret, n);
 }
 
 /* ---- ends ------------------------------------------------------------------------------ */
@@ -226,6 +245,26 @@ static void heal_network(struct sim *s, struct sim_host *none, uint64_t arg, voi
 static void repair_disk(struct sim *s, struct sim_host *none, uint64_t id, void *p)
 {
 	disk_set_fault_mode(host_disk(&s->host[id]), DISK_WORKS);
+}
+
+static void repair_data_disk(struct sim *s, struct sim_host *none, uint64_t id, void *p)
+{
+	if (s->host[id].disk_failures && !--s->host[id].disk_failures)
+		sim_trace(s, "fault ends: the data disk of %s works again", s->host[id].name);
+}
+
+/* The plain form is an hour ahead. */
+static int64_t clock_jump_ms(const struct sim_planned_fault *f)
+{
+	static const int64_t jumps_s[] = {3600, -3600, 30 * 86400, -30 * 86400, 20, -20, 120, -120};
+
+	return 1000 * jumps_s[f->variant / 2 % ARRAY_SIZE(jumps_s)];
+}
+
+static void correct_clock(struct sim *s, struct sim_host *none, uint64_t id, void *fault)
+{
+	sim_trace(s, "fault ends: the clock of %s is corrected", s->host[id].name);
+	s->host[id].wall_skew_ms -= clock_jump_ms(fault);
 }
 
 static void restore_storage(struct sim *s, struct sim_host *none, uint64_t id, void *p)
@@ -446,6 +485,14 @@ static void inject_host_fault(struct sim *s, struct sim_host *h, const struct si
 	case FAULT_CLOCK:
 		h->wall_skew_ms += f->variant & 2 ? -3600000 : 3600000;
 		break;
+	case FAULT_CLOCK_JUMP:
+		h->wall_skew_ms += clock_jump_ms(f);
+		sim_schedule(s, f->for_us, NULL, LIFE_POWER, correct_clock, h->id, (void *)f, NULL);
+		break;
+	case FAULT_FAILING_DISK:
+		h->disk_failures++;
+		sim_schedule(s, f->for_us, NULL, LIFE_POWER, repair_data_disk, h->id, NULL, NULL);
+		break;
 	case FAULT_QEMU_START_FAILS:
 		qemu_fault_starts_fail(s, h, f->for_us);
 		break;
@@ -474,10 +521,26 @@ static void inject_fence_fault(struct sim *s, struct sim_host *h, const struct s
 	sim_schedule(s, f->for_us, NULL, LIFE_POWER, repair_fence_device, h->id, NULL, NULL);
 }
 
+/* In the plain form the host keeps its power. */
+static void damage_data_disk(struct sim *s, struct sim_host *h, const struct sim_planned_fault *f, struct sim_rng *rng)
+{
+	enum disk_damage damage = f->kind == FAULT_REPLACED_DISK  ? DAMAGE_MISSING
+				  : f->kind == FAULT_BLANK_IMAGES ? DAMAGE_EMPTY
+								  : DAMAGE_ROLLED_BACK;
+
+	if (f->variant & 2)
+		lose_power(s, h, f->for_us + 1000000);
+	replicas_damage(s, h, damage, rng);
+	async_replicas_damage(s, h, damage);
+}
+
 static void execute_fault(struct sim *s, struct sim_host *none, uint64_t arg, void *p);
 
 void fault_inject(struct sim *s, const struct sim_planned_fault *f)
 {
+	/* An upgrade or a disaster has turned the replicas off. */
+	if (replica_faults.weight[f->kind] && !s->o.replicas && !s->o.async_replicas)
+		return;
 	/* Half of them under load: what matters is what was on its way. */
 	if (f->variant & 1) {
 		struct sim_rng rng = {~(uint64_t)f->variant};
@@ -530,6 +593,11 @@ static void execute_fault(struct sim *s, struct sim_host *none, uint64_t arg, vo
 	case FAULT_MIGRATION_DEATH:
 		crash_migration_peer(s, f, &rng);
 		break;
+	case FAULT_REPLACED_DISK:
+	case FAULT_BLANK_IMAGES:
+	case FAULT_ROLLED_BACK_DISK:
+		damage_data_disk(s, h, f, &rng);
+		break;
 	default:
 		inject_host_fault(s, h, f);
 		break;
@@ -570,6 +638,7 @@ void faults_heal_all(struct sim *s)
 		fence_set_fault_mode(s, h, FENCE_WORKS);
 		qemu_fault_starts_fail(s, h, 0);
 		h->store_cut = false;
+		h->disk_failures = 0;
 		host_thaw(s, h);
 		host_power_on(s, h);
 		if (host_node(h))

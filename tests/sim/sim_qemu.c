@@ -111,6 +111,7 @@ static void resume_vcpus(struct sim *s, struct sim_vm *vm)
 		check_single_writer(s, &vm->q);
 	check_vcpus_run(s, &vm->q);
 	replicas_guest_runs(s, vm);
+	async_replicas_guest_runs(s, vm);
 }
 
 static void pause_vcpus(struct sim *s, struct sim_vm *vm, const char *why)

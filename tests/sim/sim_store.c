@@ -441,7 +441,8 @@ void sim_summarize_spec(struct sim *s, const Gantry__DomainSpec *spec, struct si
 	snprintf(ret->uuid, sizeof(ret->uuid), "%s", spec->uuid);
 	snprintf(ret->name, sizeof(ret->name), "%s", spec->name);
 	ret->replicated = replicas_of(s, spec);
-	for (size_t i = 0; i < spec->n_disks && ret->n_volumes < SIM_DOMAIN_VOLUMES; i++) {
+	ret->async = async_replicas_of(s, spec);
+	for (size_t i = 0; !ret->async && i < spec->n_disks && ret->n_volumes < SIM_DOMAIN_VOLUMES; i++) {
 		const Gantry__Disk *disk = spec->disks[i];
 
 		if (disk->pool[0] && !disk->empty && !disk->readonly && strcmp(disk->pool, SIM_REPLICAS_POOL) != 0)

@@ -353,7 +353,7 @@ static Gantry__Command *random_ha_command(struct sim *s, struct user *u, const G
 	if (kind < 8)
 		return make_host_mode_command(u, s->host[1 + sim_random(&u->rng, s->o.hosts)].name,
 					      kind < 7 ? MODE(CORDONED) : MODE(ACTIVE));
-	return make_policy_command(u, d->spec->name, d->spec->n_disks);
+	return make_policy_command(u, d->spec->name, d->spec->n_disks && !strcmp(d->spec->disks[0]->pool, POOL));
 }
 
 static Gantry__Command *random_domain_command(struct sim *s, struct user *u, const Gantry__Domain *d)
@@ -393,7 +393,9 @@ static void choose_next_command(struct sim *s, struct sim_host *none, uint64_t w
 	next_turn(s, u);
 	kind = sim_random(&u->rng, 100);
 	sim_trace(s, "%s: turn %u, choice %lu", u->client, u->turn, kind);
-	if ((s->o.drains && which == 0) || which == USER_OF_BACKUPS)
+	if (which == USER_OF_REPLICAS)
+		u->command = m ? set_request_id(u, sim_random_replica_command(s, &u->rng, m)) : NULL;
+	else if ((s->o.drains && which == 0) || which == USER_OF_BACKUPS)
 		u->command = m ? set_request_id(u, which ? sim_random_backup_command(s, &u->rng, m)
 							 : maintenance_random_command(s, &u->rng, m))
 			       : NULL;
@@ -564,9 +566,20 @@ static void configure_fencing(struct sim *s, struct user *u, const char *host)
 }
 
 /* One domain in four has none: no lease stands behind the cluster's word there. */
-static bool has_volume(unsigned i)
+static bool has_volume(const struct sim *s, unsigned i)
 {
-	return i % 4;
+	return i % 4 && !sim_domain_has_local_disk(s, i);
+}
+
+/* Adds the volume KIND<no>. */
+static void add_disk(Gantry__DomainSpec *spec, const char *vdev, const char *pool, const char *kind, unsigned no)
+{
+	Gantry__Disk *disk = PB_NEW(Gantry__Disk, gantry__disk__init);
+
+	pb_set_string(&disk->vdev, vdev);
+	pb_set_string(&disk->pool, pool);
+	disk->volume = str_printf("%s%u", kind, no);
+	PB_APPEND(spec, disks, disk);
 }
 
 static void make_domain(struct sim *s, struct user *u, unsigned i, bool start)
@@ -585,14 +598,16 @@ static void make_domain(struct sim *s, struct user *u, unsigned i, bool start)
 	spec->memory_bytes = spec->max_memory_bytes = 1u << 30;
 	spec->vcpus = spec->max_vcpus = 1;
 	pb_set_string(&spec->accel, "tcg");
-	if (has_volume(i))
-		replicas_add_disk(spec, "xvda", POOL, "vol", i);
-	if (replicas_has(s, i))
-		replicas_add_disk(spec, "xvdb", SIM_REPLICAS_POOL, "pair", i);
+	if (has_volume(s, i))
+		add_disk(spec, "xvda", POOL, "vol", i);
+	if (sim_domain_has_replicas(s, i))
+		add_disk(spec, "xvdb", SIM_REPLICAS_POOL, "pair", i);
+	if (sim_domain_has_local_disk(s, i))
+		add_disk(spec, "xvda", SIM_LOCAL_POOL, "local", i);
 	submit_setup_command(s, c);
 	snprintf(text, sizeof(text), "web%u", i);
 	if (!sim_is_scripted(s))
-		submit_setup_command(s, make_policy_command(u, text, has_volume(i)));
+		submit_setup_command(s, make_policy_command(u, text, has_volume(s, i)));
 }
 
 static void make_pool(struct sim *s, struct user *u)
@@ -605,19 +620,28 @@ static void make_pool(struct sim *s, struct user *u)
 	c->pool_create->pool->type = GANTRY__POOL_TYPE__POOL_TYPE_NFS;
 	pb_set_string(&c->pool_create->pool->target, "nfs://192.0.2.254/vms");
 	submit_setup_command(s, c);
-	for (unsigned i = 0; s->o.replicas && i < 2; i++)
-		submit_setup_command(s, replicas_pool_command(i, new_command(u, GANTRY__COMMAND__BODY__NOT_SET)));
+	if (s->o.replicas) {
+		submit_setup_command(s, sim_local_pool_command(SIM_REPLICAS_POOL, 2,
+							       new_command(u, GANTRY__COMMAND__BODY__NOT_SET)));
+		submit_setup_command(s, sim_replica_timeout_command(new_command(u, GANTRY__COMMAND__BODY__NOT_SET)));
+	}
+	if (s->o.async_replicas)
+		submit_setup_command(
+			s, sim_local_pool_command(SIM_LOCAL_POOL, 0, new_command(u, GANTRY__COMMAND__BODY__NOT_SET)));
 }
 
 /* The volumes are made by these hosts in turn. */
 static bool make_domains(struct sim *s, struct user *u, unsigned hosts, bool start)
 {
 	for (unsigned i = 1; i <= s->o.domains; i++) {
-		if (has_volume(i))
+		if (has_volume(s, i))
 			submit_setup_command(s, new_volume(u, POOL, "vol", i, s->host[1 + i % hosts].name, NULL));
-		if (replicas_has(s, i))
+		if (sim_domain_has_replicas(s, i))
 			submit_setup_command(
 				s, new_volume(u, SIM_REPLICAS_POOL, "pair", i, s->host[1 + i % hosts].name, NULL));
+		if (sim_domain_has_local_disk(s, i))
+			submit_setup_command(
+				s, new_volume(u, SIM_LOCAL_POOL, "local", i, s->host[1 + (i - 1) % hosts].name, NULL));
 	}
 	if (!await_setup_commands(s, "volumes") || !wait_for(s, "every volume is ready", are_all_ready))
 		return false;
@@ -645,6 +669,23 @@ static bool start_domains(struct sim *s, struct user *u)
 	return await_setup_commands(s, "starts");
 }
 
+/* Each local disk is replicated to the next host. */
+static bool replicate_domains(struct sim *s, struct user *u)
+{
+	const Gantry__ClusterModel *m = node_model(host_node(&s->host[1]))->state;
+
+	for (size_t i = 0; i < m->n_domains; i++) {
+		const Gantry__Domain *d = m->domains[i];
+
+		if (d->spec->n_disks && !strcmp(d->spec->disks[0]->pool, SIM_LOCAL_POOL))
+			submit_setup_command(s,
+					     sim_replication_command(
+						     d, s->host[1 + sim_host_by_name(s, d->host)->id % s->o.hosts].name,
+						     new_command(u, GANTRY__COMMAND__BODY__NOT_SET)));
+	}
+	return await_setup_commands(s, "replication");
+}
+
 bool users_set_up(struct sim *s)
 {
 	struct user *u = &s->users->list[0];
@@ -669,14 +710,14 @@ bool users_set_up(struct sim *s)
 	if (!await_setup_commands(s, "fences and pool"))
 		return false;
 	return (first || make_domains(s, u, s->o.hosts, !start_later)) && (!start_later || start_domains(s, u)) &&
-	       wait_for(s, "every domain runs", are_all_running);
+	       wait_for(s, "every domain runs", are_all_running) && (!s->o.async_replicas || replicate_domains(s, u));
 }
 
 /* ---- the run ---------------------------------------------------------------------------------------- */
 
 void users_new(struct sim *s)
 {
-	size_t n = USER_OF_BACKUPS + s->o.backups;
+	size_t n = s->o.replicas || s->o.async_replicas ? USER_OF_REPLICAS + 1 : USER_OF_BACKUPS + s->o.backups;
 
 	s->users = mem_alloc(sizeof(*s->users));
 	s->users->list = mem_alloc(n * sizeof(*s->users->list));
@@ -691,7 +732,8 @@ void users_new(struct sim *s)
 void users_begin(struct sim *s)
 {
 	for (size_t i = 0; i < s->users->n; i++)
-		schedule_user(&s->users->list[i], choose_next_command, 0, 2000);
+		if (i != USER_OF_BACKUPS || s->o.backups)
+			schedule_user(&s->users->list[i], choose_next_command, 0, 2000);
 }
 
 void users_stop(struct sim *s)

@@ -48,6 +48,7 @@ static void world_free(struct sim *s)
 	faults_free(s);
 	disaster_free(s);
 	replicas_free(s);
+	async_replicas_free(s);
 	fences_free(s);
 	store_free(s);
 	group_free(s);
@@ -73,6 +74,16 @@ static void finish_drains(struct sim *s)
 	for (size_t before = SIZE_MAX, now; !s->r->violation[0] && (now = count_drain_work_left(s)) && now < before;
 	     before = now)
 		sim_run_until(s, s->now_us + SETTLE_US / 2);
+}
+
+/* Runs until then. The log may still turn to a damaged image after the last fault. */
+static void restore_last_images(struct sim *s, uint64_t until_us)
+{
+	while (s->now_us < until_us && !s->r->violation[0]) {
+		replicas_restore_last_images(s);
+		async_replicas_restore_last_images(s);
+		sim_run_until(s, s->now_us + SETTLE_US / 8 < until_us ? s->now_us + SETTLE_US / 8 : until_us);
+	}
 }
 
 static void run_faults(struct sim *s)
@@ -107,6 +118,7 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 	/* The release before cannot have them. And those who go on after a disaster cannot know which copy is the
 	 * newest: that is for a person to decide. */
 	s->o.replicas = o->replicas && !o->disaster && !upgrade_is_enabled(s);
+	s->o.async_replicas = o->async_replicas && o->hosts > 1 && !o->disaster && !upgrade_is_enabled(s);
 	s->o.workers = o->workers < o->hosts ? o->workers : o->hosts - 1;
 	s->o.roles = o->roles && !o->disaster;
 	checks_new(s);
@@ -129,7 +141,7 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 		sim_trace(s, "---- all faults end");
 		upgrades_end(s);
 		faults_heal_all(s);
-		sim_run_until(s, end + SETTLE_US / 2);
+		restore_last_images(s, end + SETTLE_US / 2);
 		users_stop(s);
 		sim_run_until(s, end + SETTLE_US);
 		finish_roll(s);
