@@ -20,8 +20,7 @@ enum {
 	REGION_UNSENT = 8,	  /* the other side lacks something */
 	REGION_RESYNCING = 16,	  /* it is being sent */
 	REGION_TOUCHED = 32,	  /* written since the running flush of both sides began */
-	REGION_WRITE_FAILED = 64, /* a write failed here, but not on the other side: stays in the map */
-	REGION_UNVERIFIED = 128,  /* the running verification has not compared it yet */
+	REGION_UNVERIFIED = 64,	  /* the running verification has not compared it yet */
 	REGION_DIRTY = REGION_DIRTY_PENDING | REGION_DIRTY_WRITING | REGION_DIRTY_ON_DISK,
 };
 
@@ -108,6 +107,12 @@ static void mark_replica_region_unsent(struct core *c, size_t part)
 	c->parts[part] |= REGION_UNSENT;
 }
 
+static void mark_replica_io_unsent(struct core *c, const struct request *r)
+{
+	for (size_t p = first_bitmap_region_of_io(r); p < end_bitmap_region_of_io(r); p++)
+		mark_replica_region_unsent(c, p);
+}
+
 static bool all_replica_regions_have_flag(const struct core *c, const struct request *r, unsigned flag)
 {
 	for (size_t p = first_bitmap_region_of_io(r); p < end_bitmap_region_of_io(r); p++)
@@ -186,7 +191,8 @@ static bool is_blocked_by_earlier_io(const struct core *c, const struct request 
 
 		if (q->local == SIDE_RUNS && (q->orphan || r->kind == REQUEST_HELLO) && !MUTANT(orphans_forgotten))
 			return true;
-		if (c->disk == DISK_DETACHED && q->orphan && !is_replica_io_applied(c, q))
+		/* The request goes to the other side, where it could overtake that one. */
+		if ((c->disk == DISK_DETACHED || r->local == SIDE_DONE) && q->orphan && !is_replica_io_applied(c, q))
 			return true;
 		/* What QEMU still wants of a secondary must not stop the primary. */
 		if (overlap && !MUTANT(ranges_not_locked) &&
@@ -215,7 +221,9 @@ static bool can_run_replica_io_on_peer(const struct core *c, const struct reques
 {
 	if (r->peer || !c->link)
 		return false;
-	if (r->kind == REQUEST_READ || r->kind == REQUEST_TRIM || r->kind == REQUEST_RESYNC)
+	if (r->kind == REQUEST_READ)
+		return r->local == SIDE_DONE && !is_blocked_by_earlier_io(c, r);
+	if (r->kind == REQUEST_TRIM || r->kind == REQUEST_RESYNC)
 		return r->local == SIDE_DONE;
 	return r->local != SIDE_TO_DO;
 }
@@ -365,12 +373,14 @@ static void on_replica_checkpoint_flushed(struct core *c, const struct request *
 	if (r->rc < 0 || r->remote != SIDE_DONE || !c->link || c->settling_link != c->links || c->disk != DISK_ATTACHED)
 		return;
 	for (size_t p = 0; p < c->n_parts; p++)
-		if (!(c->parts[p] & (REGION_TOUCHED | REGION_WRITE_FAILED)) || MUTANT(touched_cleared))
+		if (!(c->parts[p] & REGION_TOUCHED) || MUTANT(touched_cleared))
 			clear_replica_region_dirty(c, p);
 	if (c->equal) {
 		c->resting = c->marked == before;
 		return;
 	}
+	if (c->unsent && !MUTANT(equal_too_early))
+		return; /* a write has failed meanwhile */
 	c->equal = true;
 	c->permitted = MUTANT(permission_kept) && c->permitted;
 	enqueue_internal_replica_io(c, REQUEST_CLEAR)->local = SIDE_DONE;
@@ -440,13 +450,9 @@ static void finish_replica_io(struct core *c, struct request **at)
 		on_replica_checkpoint_flushed(c, r);
 	else if (r->kind == REQUEST_RESYNC)
 		on_replica_region_resynced(c, r);
-	else if (is_replica_write(r) && !r->peer && r->local == SIDE_DONE)
-		for (size_t p = first_bitmap_region_of_io(r); p < end_bitmap_region_of_io(r); p++) {
-			if (r->remote != SIDE_DONE && !MUTANT(alone_not_unsent))
-				mark_replica_region_unsent(c, p);
-			if (r->rc < 0)
-				c->parts[p] |= REGION_WRITE_FAILED;
-		}
+	else if (is_replica_write(r) && !r->peer && r->local == SIDE_DONE && r->remote != SIDE_DONE &&
+		 !MUTANT(alone_not_unsent))
+		mark_replica_io_unsent(c, r);
 	c->io->done(c->data, r);
 	free(r);
 }
@@ -501,7 +507,6 @@ void replica_submit_io(struct core *c, struct request *r)
 		for (size_t p = 0; p < c->n_parts; p++) {
 			clear_replica_region_dirty(c, p);
 			mark_replica_region_sent(c, p);
-			c->parts[p] &= ~REGION_WRITE_FAILED;
 		}
 		r->local = SIDE_DONE;
 	}
@@ -520,13 +525,17 @@ void replica_on_local_io_done(struct core *c, struct request *r, int rc)
 		rc = -EIO;
 	r->local = SIDE_DONE;
 	r->rc = rc;
-	if (r->kind == REQUEST_READ && (rc == 0 || !c->link || any_replica_region_has_flag(c, r, REGION_UNSENT)))
+	if (r->kind == REQUEST_READ &&
+	    (rc == 0 || !c->link || (c->disk == DISK_ATTACHED && any_replica_region_has_flag(c, r, REGION_UNSENT))))
 		r->remote = SIDE_DONE;
 	if ((r->kind == REQUEST_TRIM || r->kind == REQUEST_RESYNC) && rc < 0)
 		r->remote = SIDE_DONE;
 	/* Neither side has trimmed anything. */
 	if (r->kind == REQUEST_TRIM && rc == -EOPNOTSUPP)
 		r->rc = 0;
+	/* The other side may have this write, and the guest may never repeat it. */
+	if (r->rc < 0 && !r->peer && is_replica_write(r) && r->kind != REQUEST_RESYNC)
+		mark_replica_io_unsent(c, r);
 	if (r->rc < 0 && !r->peer)
 		detach_disk_if_equal(c);
 	process_replica_io_queue(c);
@@ -592,11 +601,10 @@ struct core_hello replica_make_hello_reply(struct core *c, const struct core_hel
 	}
 	memset(map, 0, replica_bitmap_bytes(c->size));
 	for (const struct request *r = c->first; r; r = r->next)
-		for (size_t p = first_bitmap_region_of_io(r);
-		     is_replica_write(r) && !r->peer && p < end_bitmap_region_of_io(r); p++)
-			mark_replica_region_unsent(c, p);
+		if (is_replica_write(r) && !r->peer)
+			mark_replica_io_unsent(c, r);
 	for (size_t p = 0; p < c->n_parts; p++)
-		if (c->parts[p] & (REGION_UNSENT | REGION_WRITE_FAILED))
+		if (c->parts[p] & REGION_UNSENT)
 			map[p / 8] |= 1u << p % 8;
 	return reply;
 }
@@ -620,7 +628,8 @@ static void reset_replica_peer_link(struct core *c)
 	if (c->disk == DISK_DETACHING)
 		c->disk = c->diskless_permitted ? DISK_DETACHED : DISK_ATTACHED;
 	for (struct request *r = c->first; r; r = r->next)
-		if (r->remote == SIDE_RUNS)
+		if (r->remote == SIDE_RUNS ||
+		    (r->kind == REQUEST_READ && r->local == SIDE_DONE && r->remote == SIDE_TO_DO))
 			r->remote = r->kind == REQUEST_READ && c->disk == DISK_ATTACHED ? SIDE_DONE : SIDE_TO_DO;
 }
 
@@ -788,7 +797,7 @@ bool replica_may_run_standalone(const struct core *c)
 
 uint64_t replica_unsent_bytes(const struct core *c)
 {
-	return (uint64_t)c->unsent * PART_BYTES;
+	return c->disk == DISK_ATTACHED ? (uint64_t)c->unsent * PART_BYTES : 0;
 }
 
 uint64_t replica_unverified_bytes(const struct core *c)

@@ -2,8 +2,10 @@
  * a letter for each event; the test tries every order in which its events, the work of both disks, and the agent's
  * orders can happen. After each step it asks what would be left if hosts failed now.
  *
- * The volume has two parts with one block each. Each write puts the next number into its block, so that a smaller one
- * is an older content. */
+ * The volume has two parts with one block each, and can grow by a third. Each write puts the next number into its
+ * block, so that a smaller one is an older content. */
+#include <errno.h>
+#include <limits.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -18,11 +20,12 @@
 
 enum mutant mutant_chosen = MUTANT_COUNT;
 
-#define BLOCKS 2
+#define BLOCKS 3
+#define RESTART_READ_BYTES 512 /* marks the first reads of a guest */
 #define QUEUE 64
 #define MAX_DEPTH 400
 #define ORDERS_MAX 400000
-#define SEEDS 40000
+#define SEEDS 80000
 
 static int client; /* an address */
 
@@ -32,6 +35,7 @@ static struct host {
 	unsigned cached, kept[BLOCKS];	     /* number of the newest write, and of the one in disk[] */
 	uint8_t map, next_map;
 	bool writes_map, lost_power;
+	unsigned failures; /* so many requests of its disk fail */
 	struct request *runs[QUEUE];
 	unsigned n_runs;
 } hosts[2];
@@ -41,12 +45,17 @@ struct message {
 	struct request request;
 };
 static struct command {
-	bool old;
+	bool old, disk_failed;
 	uint64_t round;
 } commands[QUEUE];
 static struct message messages[QUEUE];
 static unsigned n_messages, n_commands, primary;
 static bool linked, old; /* old: the log says so of the other host's replica */
+/* The log says that only the other host has the volume; the primary's process has heard that. */
+static bool diskless, diskless_ordered;
+static bool disk_has_failed;   /* so a read may have come from either side */
+static bool undefined[BLOCKS]; /* a write of the block has failed */
+static unsigned n_blocks;
 static uint64_t log_round, permission, next_round, next_instance;
 static uint8_t next[BLOCKS], completed[BLOCKS], flushed[BLOCKS];
 /* A guest that started again has read this; it has written nothing before own[]. */
@@ -148,6 +157,7 @@ static void send_message(bool reply, const struct request *r)
 
 static void io_remote(void *data, struct request *r)
 {
+	r->differing = r->verifies && hosts[!primary].cache[block(r)] != (uintptr_t)r->data;
 	send_message(false, r);
 }
 
@@ -161,31 +171,31 @@ static void io_write_map(void *data, const uint8_t *map, size_t from, size_t len
 
 static void io_done(void *data, struct request *r)
 {
-	struct host *h = data;
-
 	if (r->peer) {
 		if (r->client && linked)
 			send_message(true, r);
 		return;
 	}
-	if (!r->client)
+	if (!r->client || r->rc < 0)
 		return;
 	if (r->kind == REQUEST_READ) {
-		has_read[block(r)] = true;
-		seen[block(r)] = (uint8_t)(uintptr_t)r->data;
+		if ((uintptr_t)r->data < r->tag)
+			violated("a read returns less than was flushed");
+		has_read[block(r)] |= r->len == RESTART_READ_BYTES;
+		if (r->len == RESTART_READ_BYTES || !has_read[block(r)])
+			seen[block(r)] = (uint8_t)(uintptr_t)r->data;
 	}
 	if (r->kind == REQUEST_WRITE) {
 		uint8_t value = (uint8_t)(uintptr_t)r->data, *last = &completed[block(r)];
 
 		*last = value > *last ? value : *last;
-		if (r->durable)
+		if (r->durable || r->tag)
 			flushed[block(r)] = value > flushed[block(r)] ? value : flushed[block(r)];
 	}
 	if (r->kind == REQUEST_FLUSH)
 		for (unsigned b = 0; b < BLOCKS; b++)
 			if (before_flush[r->tag][b] > flushed[b])
 				flushed[b] = before_flush[r->tag][b];
-	(void)h;
 }
 
 /* What the primary's agent gets, and proposes. */
@@ -195,10 +205,11 @@ static void io_changed(void *data)
 	enum core_state state = replica_get_state(h->core);
 	bool lost = state == CORE_LOST || (state == CORE_RESYNCING && !replica_may_run_standalone(h->core));
 
-	if (h != &hosts[primary] || (!lost && state != CORE_IN_SYNC))
+	if (h != &hosts[primary] || (!lost && state != CORE_IN_SYNC && state != CORE_DISKLESS))
 		return;
 	assert_true(n_commands < QUEUE);
-	commands[n_commands++] = (struct command){.old = lost, .round = replica_state_epoch(h->core)};
+	commands[n_commands++] = (struct command){
+		.old = lost, .disk_failed = state == CORE_DISKLESS, .round = replica_state_epoch(h->core)};
 	if (state == CORE_IN_SYNC)
 		hosts[!primary].lost_power = false;
 }
@@ -220,6 +231,8 @@ static void deliver_one(const struct message *m)
 	}
 	if (m->reply) {
 		r = replica_find_io_pending_on_peer(c, m->request.tag);
+		if (r && r->kind == REQUEST_READ)
+			r->data = m->request.data;
 		if (r)
 			replica_on_remote_io_done(c, r, m->request.rc);
 		return;
@@ -231,7 +244,9 @@ static void deliver_one(const struct message *m)
 	r->client = &linked;
 	r->rc = 0;
 	r->local = r->remote = SIDE_TO_DO;
-	r->kind = r->kind == REQUEST_RESYNC ? REQUEST_WRITE : r->kind;
+	if (r->kind == REQUEST_RESYNC)
+		r->kind = r->compares_only ? REQUEST_READ : REQUEST_WRITE;
+	r->verifies = false;
 	replica_submit_io(c, r);
 }
 
@@ -272,10 +287,17 @@ static void complete(struct host *h, unsigned i)
 {
 	struct request *r = h->runs[i];
 
+	memmove(h->runs + i, h->runs + i + 1, (--h->n_runs - i) * sizeof(*h->runs));
+	if (h->failures && !r->peer) {
+		h->failures--;
+		undefined[block(r)] |= r->kind == REQUEST_WRITE;
+		disk_has_failed = true;
+		replica_on_local_io_done(h->core, r, -EIO);
+		return;
+	}
 	apply(h, r);
 	if (r->kind == REQUEST_RESYNC || r->kind == REQUEST_READ)
 		r->data = (void *)(uintptr_t)h->cache[block(r)];
-	memmove(h->runs + i, h->runs + i + 1, (--h->n_runs - i) * sizeof(*h->runs));
 	replica_on_local_io_done(h->core, r, 0);
 }
 
@@ -284,7 +306,12 @@ static void complete(struct host *h, unsigned i)
 static void new_core(struct host *h)
 {
 	next_round += 1000;
-	h->core = replica_core_new(BLOCKS * PART_BYTES, &h->map, next_round, ++next_instance, &io, h);
+	h->core = replica_core_new(n_blocks * PART_BYTES, &h->map, next_round, ++next_instance, &io, h);
+	if (h != &hosts[primary])
+		return;
+	diskless_ordered = false;
+	if (diskless)
+		replica_start_without_disk(h->core);
 }
 
 static void cut(void)
@@ -337,19 +364,23 @@ static void guest_starts(void)
 	memset(has_read, 0, sizeof(has_read));
 }
 
-static void add_request(enum request_kind kind, unsigned b, bool durable)
+/* flag: a write is durable; a read is one of the first of a guest. */
+static void add_request(enum request_kind kind, unsigned b, bool flag)
 {
 	struct request *r = mem_alloc(sizeof(*r));
 
 	r->kind = kind;
 	r->client = &client;
-	r->durable = durable;
+	r->durable = flag && kind == REQUEST_WRITE;
 	if (kind != REQUEST_FLUSH) {
 		r->offset = b * (uint64_t)PART_BYTES;
-		r->len = 4096;
+		r->len = flag && kind == REQUEST_READ ? RESTART_READ_BYTES : 4096;
 	}
 	if (kind == REQUEST_WRITE) {
 		r->data = (void *)(uintptr_t)++next[b];
+		r->tag = diskless_ordered; /* nobody could repeat it after a loss of power */
+	} else if (kind == REQUEST_READ) {
+		r->tag = flushed[b];
 	} else if (kind == REQUEST_FLUSH) {
 		r->tag = n_flushes++;
 		memcpy(before_flush[r->tag], completed, sizeof(completed));
@@ -364,6 +395,13 @@ static void fail_over(void)
 	cut();
 	end_process(&hosts[primary], true);
 	primary = !primary;
+	hosts[!primary].failures = 0;
+	if (diskless) { /* its map lacks what was written since */
+		hosts[!primary].map = (1u << n_blocks) - 1;
+		replica_core_free(hosts[!primary].core);
+		new_core(&hosts[!primary]);
+	}
+	diskless = false;
 	replica_become_secondary(hosts[!primary].core);
 	old = true;
 	n_commands = 0;
@@ -374,7 +412,7 @@ static void fail_over(void)
 
 static void hand_over(void)
 {
-	if (old || !linked || replica_get_state(hosts[primary].core) != CORE_IN_SYNC)
+	if (old || diskless || !linked || replica_get_state(hosts[primary].core) != CORE_IN_SYNC)
 		return;
 	replica_cancel_client_io(hosts[primary].core, &client);
 	linked = false;
@@ -387,6 +425,41 @@ static void hand_over(void)
 	replica_become_primary(hosts[primary].core);
 	guest_starts();
 	link_hosts();
+}
+
+static void grow(void)
+{
+	n_blocks = BLOCKS;
+	replica_grow(hosts[0].core, BLOCKS * PART_BYTES);
+	replica_grow(hosts[1].core, BLOCKS * PART_BYTES);
+}
+
+static void disk_event(char letter)
+{
+	switch (letter) {
+	case 'e': /* one request of the primary's disk fails */
+		hosts[primary].failures = 1;
+		break;
+	case 'E': /* all do */
+		hosts[primary].failures = UINT_MAX;
+		break;
+	case 's': /* its superblock cannot be read */
+		disk_has_failed |= replica_detach_disk(hosts[primary].core);
+		break;
+	case 'r':
+		add_request(REQUEST_READ, 0, false);
+		break;
+	case 'v':
+	case 'V':
+		replica_verify(hosts[primary].core, letter == 'v' ? VERIFY_COMPARE : VERIFY_REPAIR);
+		break;
+	case 'g': /* the volume grows, and the guest writes to the new part */
+		grow();
+		add_request(REQUEST_WRITE, BLOCKS - 1, false);
+		break;
+	default:
+		fail_msg("no event '%c'", letter);
+	}
 }
 
 static void event(char letter)
@@ -415,9 +488,9 @@ static void event(char letter)
 	case 'd': /* QEMU is killed, and the guest starts again */
 		replica_cancel_client_io(hosts[primary].core, &client);
 		guest_starts();
-		for (unsigned b = 0; b < BLOCKS; b++) {
+		for (unsigned b = 0; b < n_blocks; b++) {
 			own[b] = next[b] + 1;
-			add_request(REQUEST_READ, b, false);
+			add_request(REQUEST_READ, b, true);
 		}
 		break;
 	case 'k': /* the primary's process is killed */
@@ -437,7 +510,7 @@ static void event(char letter)
 		hand_over();
 		break;
 	default:
-		fail_msg("no event '%c'", letter);
+		disk_event(letter);
 	}
 }
 
@@ -447,30 +520,39 @@ static void commit(void)
 	struct command command = commands[0];
 
 	memmove(commands, commands + 1, --n_commands * sizeof(*commands));
-	if (command.round <= log_round)
+	if (command.round <= log_round || diskless)
 		return;
 	log_round = command.round;
 	old = command.old;
+	diskless = command.disk_failed;
 	if (old)
 		permission = command.round;
 }
 
 /* ---- what must always be true ---- */
 
+static bool is_overwritten(const struct host *h, unsigned b)
+{
+	return h->cache[b] != seen[b] && h->cache[b] < own[b];
+}
+
 static void check(void)
 {
 	const struct host *here = &hosts[primary], *there = &hosts[!primary];
 
 	for (unsigned b = 0; b < BLOCKS; b++) {
-		if (here->disk[b] < flushed[b])
+		if (!diskless && here->disk[b] < flushed[b])
 			violated("the primary's disk lacks what was flushed");
-		if (has_read[b] && here->cache[b] != seen[b] && here->cache[b] < own[b])
+		if (has_read[b] && !undefined[b] && is_overwritten(here, b) &&
+		    (!disk_has_failed || is_overwritten(there, b)))
 			violated("a block changes after a guest has started, by a write of the former one");
 		if (!old && there->disk[b] < flushed[b])
 			violated("the log calls a replica current that lacks what was flushed");
 		if (!old && !there->lost_power && there->cache[b] < completed[b])
 			violated("the log calls a replica current that lacks a complete write");
 	}
+	if (replica_differing_bytes(here->core))
+		violated("a verification finds a difference between equal replicas");
 }
 
 static void check_end(void)
@@ -480,6 +562,8 @@ static void check_end(void)
 		violated("the two sides never become equal, or a request never ends");
 	else if (memcmp(hosts[0].cache, hosts[1].cache, BLOCKS) != 0)
 		violated("the two sides differ although they count as equal");
+	else if (replica_unverified_bytes(hosts[primary].core))
+		violated("a verification never ends");
 }
 
 /* Takes one of the steps that are possible now; history: the events that are left. */
@@ -487,10 +571,11 @@ static bool step(const char **history)
 {
 	unsigned n = hosts[0].n_runs + hosts[1].n_runs, maps = hosts[0].writes_map + hosts[1].writes_map, i;
 	bool commands_wait = n_commands > 0, event_waits = **history;
+	bool order_waits = permission || (diskless && !diskless_ordered);
 
-	if (!(n + maps + commands_wait + event_waits + !!permission))
+	if (!(n + maps + commands_wait + event_waits + order_waits))
 		return false;
-	i = choose(n + maps + commands_wait + event_waits + !!permission);
+	i = choose(n + maps + commands_wait + event_waits + order_waits);
 	note("%u", i);
 	if (i < n) {
 		bool second = i >= hosts[0].n_runs;
@@ -507,6 +592,9 @@ static bool step(const char **history)
 	} else if (i < n + maps + commands_wait + event_waits) {
 		note("%c", **history);
 		event(*(*history)++);
+	} else if (!permission) {
+		diskless_ordered = true;
+		replica_permit_diskless(hosts[primary].core);
 	} else {
 		uint64_t round = permission;
 
@@ -530,7 +618,9 @@ static void begin_history(bool new_replica)
 	memset(flushed, 0, sizeof(flushed));
 	n_messages = n_commands = n_flushes = n_begun = primary = 0;
 	log_round = permission = 0;
-	linked = false;
+	linked = diskless = disk_has_failed = false;
+	n_blocks = BLOCKS - 1;
+	memset(undefined, 0, sizeof(undefined));
 	memset(has_read, 0, sizeof(has_read));
 	old = new_replica;
 	violation[0] = trace[0] = '\0';
@@ -554,8 +644,14 @@ static void run_history(const char *history, bool new_replica)
 	begin_history(new_replica);
 	while (!violation[0] && step(&history))
 		;
-	/* The network works again, and nothing else happens. */
-	for (unsigned i = 0; i < 4 && !violation[0]; i++) {
+	/* The network and the disks work again. A domain without its disk moves to the other host. */
+	hosts[0].failures = hosts[1].failures = 0;
+	for (unsigned i = 0; i < 6 && !violation[0]; i++) {
+		if (i == 2 && diskless) {
+			if (!replica_is_idle(hosts[primary].core))
+				violated("a request of a diskless primary never ends");
+			fail_over();
+		}
 		link_hosts();
 		replica_tick(hosts[primary].core);
 		deliver();
@@ -568,8 +664,9 @@ static void run_history(const char *history, bool new_replica)
 	replica_core_free(hosts[1].core);
 }
 
-static const char *const histories[] = {"ab",  "aaa", "abf", "Aaf",  "axf", "apf", "ak",  "aFb",
-					"adf", "axd", "am",  "aFaf", "xal", "aAx", "afaf"};
+static const char *const histories[] = {"ab",  "aaa", "abf",  "Aaf",  "axf", "apf",  "ak",  "aFb", "adf",
+					"axd", "am",  "aFaf", "xal",  "aAx", "afaf", "Eaf", "aEr", "EAb",
+					"eax", "xea", "asa",  "Eapa", "va",  "aV",   "gf",  "gx"};
 
 /* Returns how many orders there were until one was a violation, or there are no more, or max. */
 static unsigned long try_all(const char *history, bool new_replica, unsigned long max)
@@ -632,16 +729,52 @@ static void test_repeated_write_and_flush_costs_one_disk_request_per_replica(voi
 	replica_core_free(hosts[1].core);
 }
 
+static void test_verification_finds_and_repairs_a_changed_block(void **state)
+{
+	begin_history(false);
+	choices.first_only = true;
+	disk_requests("abf");
+	hosts[1].cache[1] = 9;
+	disk_requests("v");
+	assert_int_equal(replica_differing_bytes(hosts[0].core), 1);
+	assert_int_equal(hosts[1].cache[1], 9);
+	disk_requests("V");
+	assert_int_equal(replica_differing_bytes(hosts[0].core), 1);
+	assert_memory_equal(hosts[0].cache, hosts[1].cache, BLOCKS);
+	disk_requests("v");
+	assert_int_equal(replica_differing_bytes(hosts[0].core), 0);
+	assert_int_equal(replica_unverified_bytes(hosts[0].core), 0);
+	choices.first_only = false;
+	replica_core_free(hosts[0].core);
+	replica_core_free(hosts[1].core);
+}
+
+static void test_guest_continues_on_the_secondary_when_its_disk_fails(void **state)
+{
+	begin_history(false);
+	choices.first_only = true;
+	disk_requests("afEa");
+	assert_int_equal(replica_get_state(hosts[0].core), CORE_DISKLESS);
+	assert_int_equal(disk_requests("ar"), 2);
+	assert_int_equal(seen[0], 3);
+	assert_int_equal(hosts[1].disk[0], 3);
+	assert_int_equal(hosts[0].cache[0], 1);
+	choices.first_only = false;
+	assert_string_equal(violation, "");
+	replica_core_free(hosts[0].core);
+	replica_core_free(hosts[1].core);
+}
+
 /* A history and an order of its steps, both from the seed. */
 static void run_seed(uint64_t seed, char history[16])
 {
-	static const char letters[] = "aabbAffxxllidkpFm";
+	const char *letters = seed % 2 ? "aabbAffxxllidkpFm" : "aabAffxlllidkpFmeEsrvVg";
 	unsigned len;
 
 	choices.seed = seed * 0x9e3779b97f4a7c15ull + 1;
 	len = 3 + choose(12);
 	for (unsigned i = 0; i < len; i++)
-		history[i] = letters[choose(sizeof(letters) - 1)];
+		history[i] = letters[choose((unsigned)strlen(letters))];
 	history[len] = '\0';
 	run_history(history, choose(4) == 0);
 	choices.seed = 0;
@@ -687,6 +820,8 @@ int main(void)
 		cmocka_unit_test(test_replication_is_consistent_in_every_interleaving),
 		cmocka_unit_test(test_initial_resync_is_consistent_in_every_interleaving),
 		cmocka_unit_test(test_repeated_write_and_flush_costs_one_disk_request_per_replica),
+		cmocka_unit_test(test_verification_finds_and_repairs_a_changed_block),
+		cmocka_unit_test(test_guest_continues_on_the_secondary_when_its_disk_fails),
 		cmocka_unit_test(test_replication_is_consistent_under_random_faults),
 		cmocka_unit_test(test_disk_replication_simulation_detects_each_injected_bug),
 	};
