@@ -182,7 +182,8 @@ static Gantry__Volume *find_verified_volume(const struct model *m, const Gantry_
 	return NULL;
 }
 
-/* One that a fault has interrupted stays due. */
+/* One that a fault has interrupted stays due. Its begin counts, because a scheduled one has that time from the leader's
+ * clock: by the reporting host's, it might be due again at once. */
 void model__volume_verify_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
 	Gantry__Volume *v = find_verified_volume(a->m, task);
@@ -191,7 +192,7 @@ void model__volume_verify_ended(struct model_apply *a, Gantry__Task *task, Gantr
 		return;
 	v->replica_set->verify_task = 0;
 	if (can_verify(a->m, v))
-		v->replica_set->verified_ms = a->cmd->time_ms;
+		v->replica_set->verified_ms = task->created_ms;
 	model__mark_host_dirty(a);
 }
 
