@@ -870,7 +870,8 @@ static void add_async_replica_goals(const struct model *m, Gantry__AgentGoals *g
 	if (is_final_round_due(m, d))
 		add_replication_goal(goals, d, ROLE(SEND_FINAL))->firmware_pool =
 			(char *)firmware_nvram_pool_name(d->spec);
-	else if (d->replica->checked_epoch == d->replica->epoch)
+	/* A round would overwrite the former disks while the promotion can still be undone. */
+	else if (d->replica->checked_epoch == d->replica->epoch && !d->promoted_replica)
 		add_replication_goal(goals, d, ROLE(SEND))->every_s = d->replica->every_s;
 }
 
