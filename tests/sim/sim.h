@@ -110,7 +110,8 @@ enum sim_fault {
 	FAULT_BLANK_IMAGES, /* it is replaced, and somebody creates empty files with the names of the images */
 	FAULT_ROLLED_BACK_DISK,
 	FAULT_FAILING_DISK,
-	FAULT_CLOCK_JUMP, /* the wall clock is wrong for a while */
+	FAULT_CLOCK_JUMP,    /* the wall clock is wrong for a while */
+	FAULT_REPLICA_CRASH, /* of each gantry-replica of the host */
 	FAULT_KINDS
 };
 extern const char *const sim_fault_names[FAULT_KINDS];
@@ -355,6 +356,7 @@ static inline bool data_disk_fails(const struct sim_host *h)
 
 void replicas_free(struct sim *s);
 void async_replicas_free(struct sim *s);
+void replicas_kill_processes(struct sim *s, const struct sim_host *h);
 /* Damages the host's images, and kills the processes that have them open. */
 void replicas_damage(struct sim *s, struct sim_host *h, enum disk_damage damage, struct sim_rng *rng);
 void async_replicas_damage(struct sim *s, struct sim_host *h, enum disk_damage damage);

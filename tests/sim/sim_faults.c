@@ -16,7 +16,8 @@ const char *const sim_fault_names[FAULT_KINDS] = {
 	"agent_crash",	 "agent_hung",	   "rolling_restart",  "slow_disk",	 "full_disk",
 	"lost_disk",	 "clock",	   "fence_slow",       "fence_fails",	 "fence_lies",
 	"qemu_crash",	 "qemu_hang",	   "qemu_start_fails", "store_cut",	 "migration_death",
-	"replaced_disk", "blank_images",   "rolled_back_disk", "failing_disk",	 "clock_jump"};
+	"replaced_disk", "blank_images",   "rolled_back_disk", "failing_disk",	 "clock_jump",
+	"replica_crash"};
 
 static const struct sim_profile profiles[] = {
 	{"calm",
@@ -71,12 +72,13 @@ static const struct sim_profile profiles[] = {
 
 /* In addition, with replicas. per_s: as a share of the other faults. */
 static const struct sim_profile replica_faults = {"replicas",
-						  0.15,
+						  0.25,
 						  {[FAULT_REPLACED_DISK] = 2,
 						   [FAULT_BLANK_IMAGES] = 1,
 						   [FAULT_ROLLED_BACK_DISK] = 2,
 						   [FAULT_FAILING_DISK] = 3,
-						   [FAULT_CLOCK_JUMP] = 2}};
+						   [FAULT_CLOCK_JUMP] = 2,
+						   [FAULT_REPLICA_CRASH] = 6}};
 
 #define RING_AGAIN_US 4000000 /* a corosync that has begun is in the ring again, and its clusterd synced */
 
@@ -592,6 +594,9 @@ static void execute_fault(struct sim *s, struct sim_host *none, uint64_t arg, vo
 		break;
 	case FAULT_MIGRATION_DEATH:
 		crash_migration_peer(s, f, &rng);
+		break;
+	case FAULT_REPLICA_CRASH:
+		replicas_kill_processes(s, h);
 		break;
 	case FAULT_REPLACED_DISK:
 	case FAULT_BLANK_IMAGES:

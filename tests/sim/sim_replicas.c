@@ -24,7 +24,6 @@
 #define STEP_US (100 * MS)
 #define STEPS_PER_TICK 10
 #define SILENT_US (5 * SECOND) /* until the other side is lost */
-#define KILLED_EVERY 2000      /* steps of a gantry-replica, on average */
 #define RESYNC_STEPS 8	       /* that the comparison of a part takes, on average */
 #define SNAPSHOT_TICKS 20      /* between two states to which an image can be rolled back */
 #define QUEUE 64
@@ -265,6 +264,9 @@ void replicas_check_converged(struct sim *s, const Gantry__ClusterModel *m)
 		if (!v)
 			continue;
 		check_replicas(s, v, true);
+		/* The domain has to leave its host before that replica is rebuilt. */
+		if (v->diskless && (!sim_has_capacity(m, d, s->host[v->secondary].name) || rule_blocks_start(m, d)))
+			continue;
 		if (!v->primary_current || (v->secondary && !v->secondary_current))
 			sim_violation(s, "liveness", "the %s replica of %s is not current long after the last fault",
 				      v->primary_current ? "secondary" : "primary", v->name);
@@ -633,11 +635,6 @@ static void on_process_step(struct sim *s, struct sim_host *h, uint64_t serial, 
 
 	if (r->serial != serial)
 		return;
-	if (!s->quiet && !sim_random(sim_rng(s, RNG_REPLICA, h->id), KILLED_EVERY)) {
-		sim_trace(s, "%s: %s: gantry-replica is killed", h->name, p->volume->name);
-		end_process(p);
-		return;
-	}
 	there = !r->serving && r->other ? maintain_link(s, p) : NULL;
 	if (!runs && r->guest_waits) {
 		r->guest_waits = false;
@@ -715,6 +712,12 @@ void replicas_guest_runs(struct sim *s, const struct sim_vm *vm)
 }
 
 /* ---- faults ---- */
+
+void replicas_kill_processes(struct sim *s, const struct sim_host *h)
+{
+	for (size_t i = 0; s->replicas && i < s->replicas->n; i++)
+		end_process(&s->replicas->list[i]->at[h->id]);
+}
 
 /* Returns whether the volume would be left with a replica that has the data. */
 static bool is_expendable(const struct place *p)
