@@ -501,14 +501,14 @@ static void set_other_side(struct sim *s, struct process *r, bool serving, struc
 }
 
 /* Returns the secondary's answer. */
-static int call_secondary(struct place *there, struct request asked)
+static int call_secondary(struct place *there, struct request request)
 {
 	struct process *back = &there->process;
 
-	asked.peer = true;
-	asked.client = back;
+	request.peer = true;
+	request.client = back;
 	back->replied = false;
-	replica_submit_io(back->core, mem_dup(&asked, sizeof(asked)));
+	replica_submit_io(back->core, mem_dup(&request, sizeof(request)));
 	run_local_io(there);
 	if (back->replied)
 		return back->reply_rc;
@@ -519,8 +519,8 @@ static int call_secondary(struct place *there, struct request asked)
 /* Compares a part, and sends it if it differs. */
 static int resync_part(struct sim *s, struct place *there, struct request *io)
 {
-	struct request asked = {.kind = REQUEST_READ, .offset = io->offset, .len = io->len};
-	int rc = call_secondary(there, asked);
+	struct request request = {.kind = REQUEST_READ, .offset = io->offset, .len = io->len};
+	int rc = call_secondary(there, request);
 
 	io->differing = rc == 0 && there->process.reply != request_value(io) ? io->len : 0;
 	if (io->verifies && io->differing)
@@ -528,16 +528,16 @@ static int resync_part(struct sim *s, struct place *there, struct request *io)
 			      there->volume->name, request_block(io));
 	if ((rc == 0 && (!io->differing || io->compares_only)) || MUTANT(replica_equal_too_early))
 		return 0;
-	asked.kind = REQUEST_WRITE;
-	asked.data = io->data;
-	return call_secondary(there, asked);
+	request.kind = REQUEST_WRITE;
+	request.data = io->data;
+	return call_secondary(there, request);
 }
 
 static void deliver_request(struct sim *s, struct process *r, struct place *there, struct request *io)
 {
-	const struct request asked = {
+	const struct request request = {
 		.kind = io->kind, .durable = io->durable, .offset = io->offset, .len = io->len, .data = io->data};
-	int rc = io->kind == REQUEST_RESYNC ? resync_part(s, there, io) : call_secondary(there, asked);
+	int rc = io->kind == REQUEST_RESYNC ? resync_part(s, there, io) : call_secondary(there, request);
 
 	if (rc < 0 && io->kind != REQUEST_READ) {
 		lose_link(s, r);
