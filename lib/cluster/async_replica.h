@@ -7,6 +7,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/derived.h"
 #include "lib/cluster/units.h"
 #include "proto/backup.pb-c.h"
 #include "proto/model.pb-c.h"
@@ -48,9 +49,27 @@ static inline char *async_replica_loss_text(const Gantry__Domain *d, uint64_t no
 					       : str_dup("nothing");
 }
 
+/* Returns a disk that the domain writes and of which its replica has no round, or NULL. */
+static inline const Gantry__Disk *async_replica_find_missing_disk(const Gantry__Domain *d)
+{
+	for (size_t i = 0; i < d->spec->n_disks; i++) {
+		const Gantry__Disk *disk = d->spec->disks[i];
+		bool found = !derived_is_disk_writable(disk);
+
+		for (size_t k = 0; k < d->replica->n_volumes; k++) {
+			const Gantry__ReplicatedVolume *c = d->replica->volumes[k];
+
+			found |= !c->empty && strcmp(c->pool, disk->pool) == 0 && strcmp(c->name, disk->volume) == 0;
+		}
+		if (!found)
+			return disk;
+	}
+	return NULL;
+}
+
 /* Returns whether a failover may use the replica at this time, without an administrator. */
 static inline bool async_replica_can_fail_over(const Gantry__Domain *d, uint64_t now_ms)
 {
-	return d->replica->time_ms && d->replica->rpo_s &&
+	return d->replica->time_ms && d->replica->rpo_s && !async_replica_find_missing_disk(d) &&
 	       async_replica_lag_ms(d, now_ms) <= d->replica->rpo_s * 1000ull;
 }

@@ -23,6 +23,8 @@ static const struct condition_kind kinds[] = {
 					      "remove the cause, and run 'clusterctl repo gc'"},
 	[CONDITION(REPOSITORY_VERIFY_FAILING)] = {"repository-verify-failing", "repository", WARNING,
 						  "remove the cause, and run 'clusterctl backup verify'"},
+	[CONDITION(REPOSITORY_SYNC_STALE)] = {"repository-sync-old", "repository", WARNING,
+					      "remove the cause, and run 'clusterctl repo sync'"},
 	[CONDITION(REPLICA_STALE)] =
 		{"replica-old", "volume", WARNING,
 		 "see that both hosts are online and have free space; the replica then catches up by itself"},

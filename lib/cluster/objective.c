@@ -120,10 +120,11 @@ static void check_backup_age_against_rpo(struct breaches *b, const Gantry__Domai
 	const Gantry__BackupRecord *r = objective_newest_backup(d);
 	uint64_t until = *d->host ? now_ms : min_u64(now_ms, d->state_since_ms), from = r ? r->good_ms : d->created_ms;
 
-	if (r && !r->at_rest && wall_time_is_future(from, now_ms))
+	if (!(r && r->at_rest) && wall_time_is_future(from, now_ms))
 		add_rpo_rto_breach(
 			b, ERROR, "objective-rpo-unknown",
-			str_dup("the age of its last backup is unknown, because that is dated in the future"),
+			str_dup(r ? "the age of its last backup is unknown, because that is dated in the future"
+				  : "it has no backup, and its creation is dated in the future"),
 			str_printf("correct the hosts' clocks, and run 'clusterctl backup create %s'", b->name));
 	if (until < from || until - from <= LATE(terms->rpo_ms))
 		return;
@@ -141,7 +142,7 @@ static void check_objective_restore_test(struct breaches *b, const Gantry__Domai
 					 const struct objective_terms *terms, uint64_t now_ms)
 {
 	const Gantry__RestoreTest *p = d->restore_test;
-	uint64_t since = d->created_ms > terms->since_ms ? d->created_ms : terms->since_ms;
+	uint64_t since = wall_time_latest(d->created_ms, terms->since_ms, now_ms);
 
 	if (p && *p->reason) {
 		add_rpo_rto_breach(
@@ -150,9 +151,13 @@ static void check_objective_restore_test(struct breaches *b, const Gantry__Domai
 			str_printf("try it yourself: 'clusterctl restore --backup %s@last --as NAME'", b->name));
 		return;
 	}
-	if (p && wall_time_or_never(p->good_ms, now_ms) > since)
-		since = p->good_ms;
-	if (now_ms > since && now_ms - since > UNTESTED_MS) {
+	since = wall_time_latest(since, p ? p->good_ms : 0, now_ms);
+	if (!since || (p && wall_time_is_future(p->good_ms, now_ms))) {
+		add_rpo_rto_breach(b, WARNING, "objective-untested",
+				   str_printf("its %s is dated in the future",
+					      p && p->good_ms ? "last restore test" : "objective"),
+				   str_dup("correct the hosts' clocks, and wait for the next restore test"));
+	} else if (now_ms > since && now_ms - since > UNTESTED_MS) {
 		_cleanup_free_ char *age = units_format_ms(now_ms - since);
 
 		add_rpo_rto_breach(

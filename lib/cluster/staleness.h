@@ -1,4 +1,4 @@
-/* The conditions of a domain that arise because time passes. The leader proposes STALENESS_CHECK when the model has
+/* The conditions that arise because time passes. The leader proposes STALENESS_CHECK when the model has
  * others than these. The messages name moments and no ages, so that they stay true. Pure. */
 #pragma once
 
@@ -14,3 +14,5 @@
  * condition. Owner: caller. */
 char *staleness_message(const Gantry__ClusterModel *m, const Gantry__Domain *d, Gantry__ConditionType type,
 			uint64_t now_ms);
+/* The same for REPOSITORY_SYNC_STALE. */
+char *staleness_sync_message(const Gantry__Repository *r, uint64_t now_ms);

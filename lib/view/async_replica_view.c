@@ -18,6 +18,8 @@ char *async_replica_view_status_text(const Gantry__Domain *d, uint64_t now_ms)
 	buf_printf(&text, "replica on %s: ", c->host);
 	if (!c->time_ms)
 		buf_printf(&text, "not complete yet, so its disks are on %s alone", c->from);
+	else if (async_replica_find_missing_disk(d))
+		buf_printf(&text, "lacks the disk %s", async_replica_find_missing_disk(d)->vdev);
 	else if (!*d->host || d->disks_only)
 		buf_printf(&text, "lacks %s", loss);
 	else if (async_replica_lag_ms(d, now_ms) == ASYNC_REPLICA_UNKNOWN)
@@ -26,7 +28,8 @@ char *async_replica_view_status_text(const Gantry__Domain *d, uint64_t now_ms)
 		buf_printf(&text, "%s old", age);
 	if (c->time_ms && !c->rpo_s)
 		buf_printf(&text, ", used only by an administrator");
-	else if (c->time_ms && !async_replica_can_fail_over(d, now_ms))
+	else if (c->time_ms && async_replica_lag_ms(d, now_ms) != ASYNC_REPLICA_UNKNOWN &&
+		 async_replica_lag_ms(d, now_ms) > c->rpo_s * 1000ull)
 		buf_printf(&text, ", more than --rpo %s", limit);
 	if (*c->reason)
 		buf_printf(&text, "; the last try failed: %s", c->reason);

@@ -26,7 +26,6 @@
 #include "lib/view/plan_view.h"
 #include "lib/view/pool_capacity.h"
 #include "lib/cluster/condition.h"
-#include "lib/cluster/staleness.h"
 #include "lib/cluster/wall_time.h"
 
 #define add findings_add_health_issue
@@ -580,16 +579,11 @@ static uint64_t connected_host_time_ms(const Gantry__CtlModel *m)
 	return now;
 }
 
-static uint64_t max_timestamp(uint64_t a, uint64_t b)
-{
-	return a > b ? a : b;
-}
-
 static void verify_last_backup_date(const Gantry__Domain *d, uint64_t now, struct findings *f)
 {
 	const Gantry__BackupRecord *r = objective_newest_backup(d);
 
-	if (!r || !now || !wall_time_is_future(r->good_ms, now))
+	if (!r || !wall_time_is_future(r->good_ms, now))
 		return;
 	_cleanup_free_ char *ahead = units_format_ms(r->good_ms - now);
 	add(f, WARNING, "backup-in-future", str_printf("domain %s", d->spec->name),
@@ -625,21 +619,6 @@ static void verify_recovery_objectives(const Gantry__ClusterModel *s, uint64_t n
 	}
 }
 
-/* Checks that the repository's second site is up to date. */
-static void verify_offsite_repo_is_current(const Gantry__Repository *r, uint64_t now, struct findings *f)
-{
-	const Gantry__RepositorySync *sync = r->sync;
-	uint64_t since = max_timestamp(sync->since_ms, wall_time_or_never(sync->good_ms, now));
-
-	if (now < since || now - since <= MISSED_RUNS_MAX * 1000ull * sync->every_s)
-		return;
-	_cleanup_free_ char *age = units_format_ms(now - since);
-	findings_add_health_issue(f, WARNING, "repository-sync-old", str_printf("repository %s", r->name),
-				  str_printf("run 'clusterctl repo sync %s %s'", r->name, sync->into),
-				  "it was not synced completely to %s for %s%s%s", sync->into, age,
-				  *sync->reason ? ": " : "", sync->reason);
-}
-
 static void verify_async_replica_use(const Gantry__Domain *d, uint64_t now, struct findings *out)
 {
 	const Gantry__AsyncReplica *c = d->replica;
@@ -669,9 +648,6 @@ void verify_backups_rpo_and_replicas(const struct verify_input *in, struct findi
 	struct buf names = {0};
 	size_t n = 0;
 
-	for (size_t i = 0; i < s->n_repositories; i++)
-		if (s->repositories[i]->sync)
-			verify_offsite_repo_is_current(s->repositories[i], now, out);
 	for (size_t i = 0; s->n_plans && i < s->n_domains; i++) {
 		const Gantry__Domain *d = s->domains[i];
 		bool covered = false;

@@ -9,6 +9,8 @@ dep_real_samples = declare_dependency(compile_args : '-DREAL_SAMPLES="' + root /
 dep_old_state = declare_dependency(compile_args : '-DLEVEL_7_STATE="' + here / 'clusterctl/level-7.state' + '"')
 dep_import_samples = declare_dependency(compile_args : '-DIMPORT_SAMPLES="' + root / 'tests/fuzz/corpus' + '"')
 dep_monitoring = declare_dependency(compile_args : '-DMONITORING="' + root / 'api/monitoring' + '"')
+dep_conditions_page = declare_dependency(
+  compile_args : '-DCONDITIONS_PAGE="' + root / 'docs/admin/conditions.md' + '"')
 dep_man = declare_dependency(compile_args : ['-DCLUSTERCTL_MAN="' + root / 'docs/man/clusterctl.8.scd' + '"',
   '-DCLUSTER_FILE_MAN="' + root / 'docs/man/gantry-cluster.5.scd' + '"',
   '-DJSON_PAGE="' + root / 'docs/admin/json.md' + '"'])
@@ -66,6 +68,7 @@ unit_tests = {
   'lib/cluster/test_model_pages': [dep_clusterctl, dep_clusterd_daemon, dep_threads],
   'lib/cluster/test_network_kind': [dep_cluster, dep_network],
   'lib/cluster/test_pool_kind': [dep_cluster, declare_dependency(compile_args : '-DDOCS="' + root / 'docs' + '"')],
+  'lib/cluster/test_condition': [dep_cluster, dep_conditions_page],
   'lib/cluster/test_reason': [dep_cluster],
   'lib/cluster/test_repository_kind': [dep_cluster],
   'lib/cluster/test_settings': [dep_scenarios],

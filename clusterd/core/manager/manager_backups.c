@@ -5,6 +5,7 @@
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/repository_kind.h"
 #include "lib/cluster/staleness.h"
 #include "lib/cluster/wall_time.h"
 
@@ -95,33 +96,46 @@ static void start_next_due_backup_of_plan(struct manager *mgr, const struct mode
 	pb_set_string(&c->backup_create->plan, plan->name);
 }
 
-static bool has_other_staleness(const struct model *m, const Gantry__Domain *d, uint64_t now_ms)
+/* Takes `message` over. */
+static bool differs_from_condition(Gantry__Condition *const *list, size_t n, Gantry__ConditionType type, char *message)
+{
+	const Gantry__Condition *recorded = condition_find(list, n, type);
+	bool differs = !model_str_equal(recorded ? recorded->message : "", message ?: "");
+
+	free(message);
+	return differs;
+}
+
+/* Returns the name of an object whose conditions are not those of this time, or NULL. */
+static const char *find_staleness_change(const Gantry__ClusterModel *s, uint64_t now_ms)
 {
 	static const Gantry__ConditionType types[] = STALENESS_TYPES;
 
-	for (size_t i = 0; i < ARRAY_SIZE(types); i++) {
-		const Gantry__Condition *recorded = condition_find(d->conditions, d->n_conditions, types[i]);
-		_cleanup_free_ char *message = staleness_message(m->state, d, types[i], now_ms);
+	for (size_t i = 0; i < s->n_domains; i++)
+		for (size_t k = 0; k < ARRAY_SIZE(types); k++)
+			if (differs_from_condition(s->domains[i]->conditions, s->domains[i]->n_conditions, types[k],
+						   staleness_message(s, s->domains[i], types[k], now_ms)))
+				return s->domains[i]->spec->name;
+	for (size_t i = 0; i < s->n_repositories; i++) {
+		const Gantry__RepositoryStatus *status = repository_get_status(s->repositories[i]);
 
-		if (!model_str_equal(recorded ? recorded->message : "", message ?: ""))
-			return true;
+		if (differs_from_condition(status->conditions, status->n_conditions, CONDITION(REPOSITORY_SYNC_STALE),
+					   staleness_sync_message(s->repositories[i], now_ms)))
+			return s->repositories[i]->name;
 	}
-	return false;
+	return NULL;
 }
 
 static void check_staleness(struct manager *mgr, const struct model *m)
 {
+	const char *name = manager__may_repeat_decision(mgr, "retry staleness", "", 0, STALENESS_EVERY_MS)
+				   ? find_staleness_change(m->state, mgr->wall_ms)
+				   : NULL;
 	Gantry__Command *c;
-	size_t i = 0;
 
-	if (!manager__may_repeat_decision(mgr, "retry staleness", "", 0, STALENESS_EVERY_MS))
+	if (!name)
 		return;
-	while (i < m->state->n_domains && !has_other_staleness(m, m->state->domains[i], mgr->wall_ms))
-		i++;
-	if (i == m->state->n_domains)
-		return;
-	c = manager__propose(mgr, "the age of the backups or the replica of %s is noted",
-			     m->state->domains[i]->spec->name);
+	c = manager__propose(mgr, "the age of the backups or the replica of %s is noted", name);
 	c->body_case = GANTRY__COMMAND__BODY_STALENESS_CHECK;
 	c->staleness_check = PB_NEW(Gantry__CmdStalenessCheck, gantry__cmd_staleness_check__init);
 }

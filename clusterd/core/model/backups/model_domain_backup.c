@@ -235,5 +235,13 @@ int model__staleness_check(struct model_apply *a, const Gantry__CmdStalenessChec
 					     message ?: "");
 		}
 	}
+	for (size_t i = 0; i < a->s->n_repositories; i++) {
+		Gantry__Repository *r = a->s->repositories[i];
+		_cleanup_free_ char *message = staleness_sync_message(r, a->cmd->time_ms);
+
+		r->status = r->status ?: PB_NEW(Gantry__RepositoryStatus, gantry__repository_status__init);
+		model__condition_set(a, r->name, &r->status->conditions, &r->status->n_conditions,
+				     CONDITION(REPOSITORY_SYNC_STALE), message ?: "");
+	}
 	return 0;
 }

@@ -5,6 +5,8 @@
 
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
+#include "lib/cluster/backup_plan.h"
+#include "lib/cluster/condition.h"
 
 #define RULE(x) GANTRY__RULE_KIND__RULE_##x
 
@@ -160,6 +162,21 @@ static void set_label(char ***labels, size_t *n, const char *label)
 		pb_string_append(labels, n, label);
 }
 
+/* A plan that the domain joins owes it no backups of the past. An alarm that is raised stays. */
+static void set_domain_labels(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdLabelSet *c)
+{
+	bool covered[LIMIT_BACKUP_PLANS];
+
+	for (size_t i = 0; i < a->s->n_plans; i++)
+		covered[i] = backup_plan_covers_domain(a->s->plans[i], d);
+	for (size_t i = 0; i < c->n_labels; i++)
+		set_label(&d->labels, &d->n_labels, c->labels[i]);
+	for (size_t i = 0; i < a->s->n_plans; i++)
+		if (!covered[i] && backup_plan_covers_domain(a->s->plans[i], d) &&
+		    !condition_find(d->conditions, d->n_conditions, CONDITION(BACKUP_STALE)))
+			d->plan_joined_ms = a->cmd->time_ms;
+}
+
 int model__label_set(struct model_apply *a, const Gantry__CmdLabelSet *c)
 {
 	Gantry__Domain *d = *c->domain ? model_domain(a->m, c->domain) : NULL;
@@ -171,11 +188,10 @@ int model__label_set(struct model_apply *a, const Gantry__CmdLabelSet *c)
 	if (!d == !h)
 		return model__refuse(a, STATUS(NO_SUCH), "no %s '%s'", *c->host ? "host" : "domain",
 				     *c->host ? c->host : c->domain);
-	for (size_t i = 0; i < c->n_labels; i++)
-		if (d)
-			set_label(&d->labels, &d->n_labels, c->labels[i]);
-		else
-			set_label(&h->labels, &h->n_labels, c->labels[i]);
+	if (d)
+		set_domain_labels(a, d, c);
+	for (size_t i = 0; h && i < c->n_labels; i++)
+		set_label(&h->labels, &h->n_labels, c->labels[i]);
 	model__firewall_mark_dirty(a);
 	return 0;
 }

@@ -5,13 +5,14 @@
 
 #include <cmocka.h>
 
-#include "lib/cluster/condition.h"
 #include "lib/view/cluster_verify.h"
 #include "lib/view/objective_view.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/condition.h"
 #include "tests/unit/model_fixture.h"
 
 #define DAY UINT64_C(86400000)
+#define BEGINNING "1970-01-01T00:00:01Z" /* of the fixture's time */
 
 static void add_domain(struct fixture *f, unsigned n)
 {
@@ -31,6 +32,11 @@ static void set_hosts(const struct fixture *f, const char *host)
 		pb_set_string(&f->m.state->domains[i]->host, host);
 }
 
+static void print_condition(void *out, const char *name, const Gantry__Condition *c)
+{
+	buf_printf(out, "%s %s: %s\n", condition_kind_of(c->type)->name, name, c->message);
+}
+
 /* Returns what is found at this time, a line each. */
 static char *verify(const struct fixture *f, uint64_t now_ms)
 {
@@ -48,6 +54,7 @@ static char *verify(const struct fixture *f, uint64_t now_ms)
 	set_hosts(f, "hostA");
 	verify_backups_rpo_and_replicas(&in, &found);
 	set_hosts(f, "");
+	condition_for_each(f->m.state, print_condition, &out);
 	for (size_t i = 0; i < found.n; i++)
 		buf_printf(&out, "%s: %s\n", found.list[i].subject, found.list[i].text);
 	text = str_dup(buf_str(&out));
@@ -56,20 +63,15 @@ static char *verify(const struct fixture *f, uint64_t now_ms)
 	return text;
 }
 
-static void expect(const struct fixture *f, uint64_t now_ms, const char *want)
+/* The leader has updated the conditions at this time. */
+static void expect(struct fixture *f, uint64_t now_ms, const char *want)
 {
-	_cleanup_free_ char *text = verify(f, now_ms);
+	_cleanup_free_ char *text = NULL;
 
+	if (now_ms)
+		fixture_okf(f, "{'time_ms': %llu, 'staleness_check': {}}", (unsigned long long)now_ms);
+	text = verify(f, now_ms);
 	assert_string_equal(text, want);
-}
-
-/* `cluster verify` lists all conditions. */
-static const char *stale_backup_condition(const struct fixture *f, const char *name)
-{
-	const Gantry__Domain *d = model_domain(&f->m, name);
-	const Gantry__Condition *c = condition_find(d->conditions, d->n_conditions, CONDITION(BACKUP_STALE));
-
-	return c ? c->message : "";
 }
 
 static void test_verify_reports_domains_without_backups(void **state)
@@ -93,15 +95,69 @@ static void test_verify_reports_domains_without_backups(void **state)
 	pb_set_string(&r->reason, "nas is full");
 	r->good_ms = 9 * DAY;
 	PB_APPEND(f.m.state->domains[0], backups, r);
+	expect(&f, 10 * DAY, "backup-old vm2: plan nightly has made no backup since " BEGINNING "\n");
+	expect(&f, 12 * DAY,
+	       "backup-old vm1: plan nightly has made no backup since 1970-01-10T00:00:00Z: nas is full\n"
+	       "backup-old vm2: plan nightly has made no backup since " BEGINNING "\n");
+	fixture_ok(&f, "{'backup_plan_delete': {'name': 'nightly'}}");
+	expect(&f, 12 * DAY, "");
+	fixture_end(&f);
+}
+
+static void start_with_plan(struct fixture *f, const char *who)
+{
+	fixture_start(f);
+	fixture_three_hosts(f);
+	add_domain(f, 1);
+	fixture_ok(f, "{'repository_create': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
+	fixture_okf(f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['%s'], 'at_minutes': [120]}}}", who);
+}
+
+static void test_domain_that_just_got_label_of_plan_has_no_old_backup(void **state)
+{
+	static const char old[] = "backup-old vm1: plan nightly has made no backup since 1970-01-11T00:00:00Z\n";
+	struct fixture f;
+
+	start_with_plan(&f, "@tier=db");
 	f.time_ms = 10 * DAY;
-	fixture_ok(&f, "{'staleness_check': {}}");
-	assert_string_equal(stale_backup_condition(&f, "vm1"), "");
-	assert_string_equal(stale_backup_condition(&f, "vm2"),
-			    "plan nightly has made no backup since 1970-01-01T00:00:01Z");
+	fixture_ok(&f, "{'label_set': {'domain': 'vm1', 'labels': ['tier=db']}}");
+	expect(&f, 12 * DAY, "");
+	/* Another label puts nothing off. */
 	f.time_ms = 12 * DAY;
-	fixture_ok(&f, "{'staleness_check': {}}");
-	assert_string_equal(stale_backup_condition(&f, "vm1"),
-			    "plan nightly has made no backup since 1970-01-10T00:00:00Z: nas is full");
+	fixture_ok(&f, "{'label_set': {'domain': 'vm1', 'labels': ['owner=anna']}}");
+	expect(&f, 13 * DAY, old);
+	fixture_end(&f);
+}
+
+static void test_time_in_future_is_an_alarm(void **state)
+{
+	Gantry__BackupRecord *r = PB_NEW(Gantry__BackupRecord, gantry__backup_record__init);
+	Gantry__Domain *d;
+	struct fixture f;
+
+	start_with_plan(&f, "@all");
+	fixture_ok(&f, "{'objective_set': {'objective': {'who': 'vm1', 'rpo_s': 86400, 'rto_s': 900}}}");
+	d = f.m.state->domains[0];
+	pb_set_string(&r->repository, "nas");
+	pb_set_string(&r->plan, "nightly");
+	PB_APPEND(d, backups, r);
+	d->restore_test = PB_NEW(Gantry__RestoreTest, gantry__restore_test__init);
+	r->good_ms = d->restore_test->good_ms = 30 * DAY;
+	/* No host has reported yet, so the time is unknown. */
+	expect(&f, 0, "");
+	expect(&f, DAY,
+	       "backup-old vm1: plan nightly has made no backup for an unknown time, because the last one is dated in "
+	       "the future\n"
+	       "domain vm1: the age of its last backup is unknown, because that is dated in the future\n"
+	       "domain vm1: its last restore test is dated in the future\n"
+	       "domain vm1: its last backup is dated 29 d 0 h in the future, so its age is unknown\n");
+	/* Everything was set up under the wrong clock, and nothing has run since. */
+	r->good_ms = d->restore_test->good_ms = 0;
+	d->created_ms = f.m.state->plans[0]->created_ms = f.m.state->objectives[0]->created_ms = 30 * DAY;
+	expect(&f, DAY,
+	       "backup-old vm1: plan nightly has made no backup yet, and its beginning is dated in the future\n"
+	       "domain vm1: it has no backup, and its creation is dated in the future\n"
+	       "domain vm1: its objective is dated in the future\n");
 	fixture_end(&f);
 }
 
@@ -118,9 +174,7 @@ static void test_verify_reports_template_without_backup(void **state)
 	fixture_ok(&f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['@a=b'], 'at_minutes': [120]}}}");
 	expect(&f, DAY, "cluster test: no backup plan has debian\n");
 	fixture_ok(&f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['@all'], 'at_minutes': [120]}}}");
-	f.time_ms = 10 * DAY;
-	fixture_ok(&f, "{'staleness_check': {}}");
-	assert_string_not_equal(stale_backup_condition(&f, "debian"), "");
+	expect(&f, 10 * DAY, "backup-old debian: plan nightly has made no backup since " BEGINNING "\n");
 
 	/* One backup is enough, also that of a user. */
 	fixture_ok(&f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['@a=b'], 'at_minutes': [120]}}}");
@@ -230,22 +284,32 @@ static void test_verify_reports_overdue_repo_sync(void **state)
 	fixture_ok(&f, "{'repository_sync_set': {'name': 'nas', 'into': 'far', 'every_s': 86400}}");
 	sync = f.m.state->repositories[1]->sync;
 	expect(&f, sync->since_ms + 2 * DAY, "");
-	expect(&f, sync->since_ms + 3 * DAY, "repository nas: it was not synced completely to far for 3 d 0 h\n");
+	expect(&f, sync->since_ms + 3 * DAY,
+	       "repository-sync-old nas: it has had no complete sync to far since " BEGINNING "\n");
 	fixture_ok(&f, "{'repository_synced': {'name': 'nas', 'into': 'far', 'begun_ms': 864000000}}");
 	expect(&f, 12 * DAY, "");
 	fixture_ok(&f,
 		   "{'repository_synced': {'name': 'nas', 'into': 'far', 'begun_ms': 950400000, 'reason': 'full'}}");
-	expect(&f, 13 * DAY, "repository nas: it was not synced completely to far for 3 d 0 h: full\n");
+	expect(&f, 13 * DAY,
+	       "repository-sync-old nas: it has had no complete sync to far since 1970-01-11T00:00:00Z: full\n");
+	expect(&f, DAY,
+	       "repository-sync-old nas: it has had no complete sync to far for an unknown time, because the last one "
+	       "is dated in the future\n");
+	fixture_ok(&f, "{'repository_sync_set': {'name': 'nas', 'into': 'far'}}");
+	expect(&f, 13 * DAY, "");
 	fixture_end(&f);
 }
 
 int main(void)
 {
-	static const struct CMUnitTest tests[] = {cmocka_unit_test(test_verify_reports_domains_without_backups),
-						  cmocka_unit_test(test_verify_reports_template_without_backup),
-						  cmocka_unit_test(test_verify_reports_recovery_objectives_at_risk),
-						  cmocka_unit_test(test_recovery_objective_is_shown_per_domain),
-						  cmocka_unit_test(test_verify_reports_overdue_repo_sync)};
+	static const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_verify_reports_domains_without_backups),
+		cmocka_unit_test(test_domain_that_just_got_label_of_plan_has_no_old_backup),
+		cmocka_unit_test(test_verify_reports_template_without_backup),
+		cmocka_unit_test(test_time_in_future_is_an_alarm),
+		cmocka_unit_test(test_verify_reports_recovery_objectives_at_risk),
+		cmocka_unit_test(test_recovery_objective_is_shown_per_domain),
+		cmocka_unit_test(test_verify_reports_overdue_repo_sync)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
