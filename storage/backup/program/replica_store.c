@@ -408,18 +408,28 @@ int replica_store_hash_blocks(struct replica_store *s, const Gantry__RoundFrame 
 	return rc;
 }
 
+/* Returns whether the last round has this disk of the arriving one. One that was attached since has nothing to lose. */
+static bool has_last_round(const struct replica_store *s, uint32_t disk)
+{
+	for (size_t i = 0; s->last && i < s->last->n_disks; i++)
+		if (strcmp(s->last->disks[i]->pool, s->round->disks[disk]->pool) == 0 &&
+		    strcmp(s->last->disks[i]->volume, s->round->disks[disk]->volume) == 0)
+			return true;
+	return false;
+}
+
 int replica_store_write_block(struct replica_store *s, const Gantry__RoundFrame *block, struct err *err)
 {
 	int rc = check_replica_block_range(s, block, err);
 
 	if (rc == 0)
-		rc = s->part >= 0 ? append_to_replica_journal(s, block, err)
-				  : write_block_to_replica_volume(s, block, err);
+		rc = has_last_round(s, block->disk) ? append_to_replica_journal(s, block, err)
+						    : write_block_to_replica_volume(s, block, err);
 	s->unsynced += block->data.len;
 	if (rc < 0 || s->unsynced < SYNC_BYTES)
 		return rc;
 	s->unsynced = 0;
-	return s->part >= 0 ? sync_journal_and_check_space(s, err) : flush_replica_volumes(s, err);
+	return flush_replica_volumes(s, err) ?: s->part >= 0 ? sync_journal_and_check_space(s, err) : 0;
 }
 
 int replica_store_commit_update(struct replica_store *s, const Gantry__RoundFrame *received, struct err *err)
@@ -437,7 +447,7 @@ int replica_store_commit_update(struct replica_store *s, const Gantry__RoundFram
 	end.step = ROUND_STEP(END);
 	if (s->part < 0)
 		return record_replication_round_done(s, &end, err);
-	rc = append_to_replica_journal(s, &end, err);
+	rc = flush_replica_volumes(s, err) ?: append_to_replica_journal(s, &end, err);
 	if (rc == 0 && (fsync(s->part) < 0 || renameat(s->directory, PARTIAL_JOURNAL, s->directory, JOURNAL) < 0 ||
 			fsync(s->directory) < 0))
 		rc = set_replica_file_error(s, JOURNAL, err);

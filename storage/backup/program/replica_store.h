@@ -8,8 +8,8 @@
  *   witness   how old that is, and the hashes of some blocks of each volume: of the first that it got, and of the last.
  *             An image that was replaced or rolled back differs in them.
  *
- * These files are in RoundJob.directory. Until there is a complete round nothing can be lost, so the first one goes
- * straight to the volumes. qemu-nbd opens them, and its locks keep a second writer away. Everything blocks. */
+ * These files are in RoundJob.directory. A volume without a complete round has nothing to lose, so its first one goes
+ * straight to it. qemu-nbd opens the volumes, and its locks keep a second writer away. Everything blocks. */
 #pragma once
 
 #include "storage/backup/program/replication.h"
