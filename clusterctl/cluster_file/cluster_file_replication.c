@@ -75,14 +75,17 @@ int file_read_yaml_replication(struct file_reader *r, const Gantry__Domain *d, c
 	to = wanted ? replica_config_to_string(set.host, set.every_s, set.rpo_s) : NULL;
 	if (from && to && strcmp(from, to) == 0)
 		return 0;
+	/* A plan with PLAN_REMOVE needs --yes. The model is only overruled if the line warns. */
+	bool removes = was && (!wanted || strcmp(set.host, was->host) != 0);
+	set.force = end.force = removes && (d->state != GANTRY__DOMAIN_STATE__DOMAIN_STATE_RUNNING || d->still);
 	cluster_plan_add_diff_line(r->plan,
-				   !was						 ? PLAN_ADD
-				   : !wanted || strcmp(set.host, was->host) != 0 ? PLAN_REMOVE
-										 : PLAN_CHANGE,
-				   str_printf("domain %s: asynchronous replica", d->spec->name), TAKE_PTR(from),
-				   TAKE_PTR(to));
+				   !was	     ? PLAN_ADD
+				   : removes ? PLAN_REMOVE
+					     : PLAN_CHANGE,
+				   str_printf("domain %s: asynchronous replica%s", d->spec->name,
+					      set.force ? ", which may be all that is left of its disks" : ""),
+				   TAKE_PTR(from), TAKE_PTR(to));
 	set.domain = end.domain = d->spec->uuid;
-	set.force = end.force = true; /* each PLAN_REMOVE needs --yes */
 	if (wanted)
 		cluster_plan_add_config_change(r->plan, file_yaml_node_position(node), CHANGE(REPLICATION_SET), &set);
 	else

@@ -157,8 +157,8 @@ change, the domain stays as it was.
 *template list*, *template show* _NAME_
 	List the templates; show one, and the volumes that depend on it.
 
-*template delete* _NAME_
-	Delete a template. Refused while volumes depend on it. Its own volumes stay.
+*template delete* _NAME_ [*--yes*]
+	Delete a template. Refused while volumes depend on it. Its own volumes stay. *--yes* is as for *undefine*.
 
 *set-data* _DOMAIN_ _KEY_ [_VALUE_]
 	Set a key in the domain's own part of XenStore, whether it runs or not. The guest finds it as _data/KEY_ on
@@ -398,8 +398,9 @@ change, the domain stays as it was.
 	domain migrates or restarts on another host. They are disconnected when it is shut down, or has had no
 	display for 10 minutes.
 
-*undefine* _DOMAIN_
-	Delete a stopped domain's definition. Its volumes stay.
+*undefine* _DOMAIN_ [*--yes*]
+	Delete a stopped domain's definition and its UEFI variables. Its volumes stay. If it has snapshots, a TPM or an
+	asynchronous replica, these are lost, too, which needs *--yes*.
 
 *import* _FILE_|_DIRECTORY_ [*--pool* _POOL_] [*--name* _NAME_] [*--network* _THEIRS=OURS_,...] [*--disk* _DISK=FILE_,...] [*--set* _KEY=VALUE_...] [*--start*] [*-N*|*--dry-run*]
 	Import a virtual machine of another platform: an OVA or OVF of VirtualBox or VMware, an XVA of XenServer or
@@ -541,7 +542,8 @@ the last hour that would get another verdict.
 	Remove a pool or a volume whose storage is lost for good. Without *--yes* the command only lists what is
 	lost. The storage itself is not touched.
 
-*vol create* _POOL/NAME_ _SIZE_ [*--format* raw|qcow2], *vol list* [_POOL_], *vol delete* _POOL/NAME_
+*vol create* _POOL/NAME_ _SIZE_ [*--format* raw|qcow2], *vol list* [_POOL_], *vol delete* _POOL/NAME_ [*--yes*]
+	*vol delete* needs *--yes* if the volume is still part of the asynchronous replica of a stopped domain.
 	Sizes have units, such as 512M or 10G, which are powers of 1024. The default format is qcow2; volumes in a Ceph
 	pool, or in a replicated pool, are always raw.
 
@@ -577,21 +579,23 @@ the last hour that would get another verdict.
 	cancels the move. The domain must be stopped if the volume has snapshots, or if one of the pools is
 	replicated. Snapshots do not move into or out of Ceph and replicated pools.
 
-*replication set* _DOMAIN_ *--to* _HOST_ [*--every* _TIME_] [*--rpo* _TIME_]
+*replication set* _DOMAIN_ *--to* _HOST_ [*--every* _TIME_] [*--rpo* _TIME_] [*--yes*]
 	Replicate the local disks of a running domain asynchronously to another host, by default every _15m_. Each round
 	sends what has changed, of all disks at one moment. If the domain's host is confirmed dead, the domain starts
 	from the replica if that loses at most the work of *--rpo*; otherwise it waits for its host. Options that are
-	left out stay as they are.
+	left out stay as they are. Another _HOST_ deletes the present replica; see *replication delete*.
 
 *replication list* [_DOMAIN_], *replication show* _DOMAIN_
 	List the asynchronous replicas and their age.
 
-*replication promote* _DOMAIN_
-	Fail over to the replica, however old it is. Newer writes are lost. The domain's host must be confirmed dead.
-	When it returns, its disks are overwritten and become the replica.
+*replication promote* _DOMAIN_ [*--yes*] [*--undo*]
+	Fail over to the replica, however old it is. The domain must be stopped, or its host confirmed dead. Without
+	*--yes* it only says what would be lost. Once the domain runs, its former disks are overwritten and become the
+	replica; until then *--undo* returns to them.
 
-*replication delete* _DOMAIN_ [*--force*]
-	Stop replicating, and delete the replica. *--force* is needed while the domain's own host is not online.
+*replication delete* _DOMAIN_ [*--yes*]
+	Stop replicating, and delete the replica. *--yes* is needed while the domain does not run, because the replica
+	may then be all that is left of its disks.
 
 # HOSTS
 

@@ -82,6 +82,7 @@ Gantry__Command *sim_random_backup_command(struct sim *s, struct sim_rng *rng, c
 	} else if (find_surplus_domain(m)) {
 		c->body_case = GANTRY__COMMAND__BODY_DOMAIN_UNDEFINE;
 		c->domain_undefine = PB_NEW(Gantry__CmdDomainUndefine, gantry__cmd_domain_undefine__init);
+		c->domain_undefine->force = true;
 		pb_set_string(&c->domain_undefine->domain, find_surplus_domain(m)->spec->name);
 	} else if (m->n_pools && sim_chance(rng, 0.2)) {
 		make_restore_command(s, rng, m, c);

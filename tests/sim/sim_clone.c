@@ -61,6 +61,7 @@ static void make_undefine_command(const char *name, Gantry__Command *c)
 {
 	c->body_case = GANTRY__COMMAND__BODY_DOMAIN_UNDEFINE;
 	c->domain_undefine = PB_NEW(Gantry__CmdDomainUndefine, gantry__cmd_domain_undefine__init);
+	c->domain_undefine->force = true;
 	pb_set_string(&c->domain_undefine->domain, name);
 }
 

@@ -144,6 +144,7 @@ int cmd_vol_delete(struct invocation *inv)
 
 	if (rc < 0)
 		return rc;
+	body.force = invocation_option(inv, "yes") != NULL;
 	body.pool = pool;
 	body.name = name;
 	return task_run(inv, &body.base, done);

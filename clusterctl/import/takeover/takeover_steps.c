@@ -171,6 +171,7 @@ static int undefine_domain(struct takeover *t, const char *uuid)
 	int rc = stop_domain_in_cluster(t, uuid, "destroy");
 
 	body.domain = (char *)uuid;
+	body.force = true; /* the source still has the TPM */
 	return rc == 0 && find_domain(t, uuid) ? run_cluster_command(t, &body.base) : rc;
 }
 

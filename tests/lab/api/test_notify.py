@@ -1,12 +1,9 @@
 """Notifications, with a real mail server and a webhook's receiver in the hub."""
 
-import email
-import email.policy
 import hashlib
 import hmac
 import json
 import re
-import subprocess
 
 import pytest
 
@@ -15,7 +12,6 @@ from lab.support.failover import leader, make_cluster, move
 from lab.support.labs import make_lab
 from labkit.cluster import wait_until
 from labkit.layout import HUB_ADDRESS as HUB
-from labkit.layout import PYTHON
 
 FILES = {
     "password": notify_servers.PASSWORD,
@@ -34,11 +30,10 @@ class Servers:
         self.directory = directory
 
     def got(self, way):
-        lines = (self.directory / "got").read_text().split("\n")[:-1]
-        return [message for message in map(json.loads, lines) if message["way"] == way]
+        return notify_servers.received(self.directory, way)
 
     def mails(self):
-        return [email.message_from_string(got["data"], policy=email.policy.default) for got in self.got("mail")]
+        return notify_servers.mails(self.directory)
 
     def hooks(self):
         return [json.loads(got["data"]) for got in self.got("hook")]
@@ -65,21 +60,10 @@ def cluster():
 @pytest.fixture(scope="module")
 def hub(cluster):
     directory = cluster.lab.state / "notify"
-    directory.mkdir()
-    certificate = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=hub"
-    files = f"-addext subjectAltName=IP:{HUB} -keyout server.key -out server.crt"
-    subprocess.run(f"{certificate} {files}".split(), cwd=directory, check=True, capture_output=True)
-    for name, text in {**FILES, "ca": (directory / "server.crt").read_text()}.items():
-        cluster.put_file("hostA", f"/run/{name}", text + "\n")
-    process = cluster.lab.spawn_in_hub(
-        [PYTHON, "-B", notify_servers.__file__, str(directory)], stderr=subprocess.DEVNULL
-    )
-    try:
-        wait_until("the servers listen", (directory / "got").exists, 60)
+    with notify_servers.running(cluster.lab, directory):
+        for name, text in {**FILES, "ca": (directory / "server.crt").read_text()}.items():
+            cluster.put_file("hostA", f"/run/{name}", text + "\n")
         yield Servers(directory)
-    finally:
-        process.kill()
-        process.wait()
 
 
 @pytest.fixture

@@ -123,7 +123,7 @@ def test_snapshot_revert_restores_uefi_variables_and_tpm(cluster):
     cluster.ctl("snapshot", "revert", "back", "one")
     assert path.read_bytes() == then
 
-    cluster.ctl("undefine", "back")
+    cluster.ctl("undefine", "back", "--yes")
     wait_until("the store and its copy are deleted", lambda: not list(path.parent.glob(f"{path.stem}*.uefi")), 60)
 
 
@@ -162,7 +162,8 @@ def test_saved_image_omits_tpm_key_and_outlives_domain(cluster):
     images = [path.read_bytes() for path in cluster.lab.store_path().glob("saved*") if path.suffix != ".qcow2"]
     assert images and all(bytes.fromhex(key) not in image for image in images)
     assert key not in cluster.ctl("cluster", "export").stdout
-    cluster.ctl("undefine", "saved")
+    assert "would lose its TPM" in cluster.ctl("undefine", "saved", check=False).stderr
+    cluster.ctl("undefine", "saved", "--yes")
     cluster.ctl("restore", f"{POOL}/saved", "--force")
     assert key_of(cluster, "saved") == key
     cluster.ctl("destroy", "saved")

@@ -241,7 +241,7 @@ def win(sites):
     for site in sites:
         if any(domain["spec"]["name"] == "win" for domain in site.json("list")):
             site.ctl("destroy", "win")
-            site.ctl("undefine", "win")
+            site.ctl("undefine", "win", "--yes")
         wait_until("its tasks have ended", lambda site=site: not site.running_tasks(), 60)
         for volume in site.json("vol", "list"):
             if volume["name"] != "web1":

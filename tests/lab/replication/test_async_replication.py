@@ -130,7 +130,7 @@ def test_failover_uses_last_complete_sync_and_reverses_replication(cluster):
     cluster.lab.kill(home)
     runs_from_replica(cluster, there, records)
     event = cluster.events("replica-promoted", host=there)[-1]["text"]
-    assert f"on {home} is lost" in event and "in the last" in event
+    assert "loses the last" in event and f"on {home}, as --rpo allows" in event
     assert {"from": there, "to": home, "complete": False}.items() <= replica(cluster).items()
     cluster.switch_on(home)
     back = next_round(cluster, after=0)
@@ -153,7 +153,7 @@ def test_interrupted_sync_leaves_replica_unchanged(cluster):
     records = last_tick(cluster).disk_records
     next_round(cluster)
     stop_at(cluster, home, "round.disk-sent")
-    wait_until("only the new round is open", lambda: files(cluster, there) == {"last", "part"}, 30)
+    wait_until("only the new round is open", lambda: files(cluster, there) == {"last", "witness", "part"}, 30)
     cluster.lab.kill(home)
     runs_from_replica(cluster, there, records)
 
@@ -165,15 +165,16 @@ def test_replica_older_than_rpo_requires_manual_failover(cluster):
     ctl(cluster, "replication", "set", "db", "--rpo", "6s")
     stop_at(cluster, home, "round.disk-sent")
     wait_until("the replica is too old", lambda: not replica(cluster)["failover"], 30)
-    # verify measures the age at the last report of a host, so it lags behind the list.
     verify = ("cluster", "verify")
-    wait_until("verify warns", lambda: "more than --rpo 6s" in ctl(cluster, *verify, check=False).stdout, 30)
+    wait_until("verify warns", lambda: "lacks more than the last 6s" in ctl(cluster, *verify, check=False).stdout, 30)
     assert "confirmed dead" in ctl(cluster, "replication", "promote", "db", check=False).stderr
     cluster.lab.kill(home)
     wait_until("db waits", lambda: "replication promote" in (query_domain(cluster, "db") or {}).get("reason", ""), 60)
     assert query_domain(cluster, "db")["state"] == "waiting" and not qemus(cluster, "db")
     assert ctl(cluster, "replication", "delete", "db", check=False).returncode == Status.NEEDS_FORCE
-    ctl(cluster, "replication", "promote", "db")
+    refused = ctl(cluster, "replication", "promote", "db", check=False)
+    assert refused.returncode == Status.NEEDS_FORCE and "would lose the last" in refused.stderr
+    ctl(cluster, "replication", "promote", "db", "--yes")
     runs_from_replica(cluster, there, records)
     ctl(cluster, "replication", "set", "db", "--rpo", "10m")
 
@@ -200,6 +201,9 @@ def test_disk_resize_and_hotplug_preempt_replication_and_reach_replica(cluster):
     next_round(cluster)
     assert image(cluster, there, "more.qcow2").exists()
     ctl(cluster, "block-detach", "db", "xvdc", "--force")
+    next_round(cluster)
+    assert image(cluster, there, "more.qcow2").exists(), "the replica of a volume that still exists is gone"
+    ctl(cluster, "vol", "delete", f"{POOL}/more")
     wait_until("its replica is deleted", lambda: not image(cluster, there, "more.qcow2").exists(), 60)
     cluster.lab.exec(home, ["pkill", "-KILL", "-x", "gantry-agent"])
     cluster.lab.exec(there, ["pkill", "-KILL", "-x", "gantry-agent"])
@@ -251,4 +255,14 @@ def test_uefi_variables_are_replicated(cluster):
     started = {"state": "paused", "host": there}
     wait_until("efi is there", lambda: started.items() <= (query_domain(cluster, "efi") or {}).items(), 90)
     assert image(cluster, there, store).read_bytes().endswith(b"only on its host")
+    # It returns with its disks, and with what has changed since.
+    with open(image(cluster, there, store), "r+b") as variables:
+        variables.seek(-16, 2)
+        variables.write(b"after a failover")
+    cluster.switch_on(home)
+    wait_until("it has a replica again", lambda: cluster.json("replication", "list", "efi")[0]["complete"], 120)
+    ctl(cluster, "migrate", "efi", home, "--storage", POOL)
+    assert image(cluster, home, store).read_bytes().endswith(b"after a failover")
+    turned = {"from": home, "to": there, "complete": True}
+    wait_until("it has turned", lambda: turned.items() <= cluster.json("replication", "list", "efi")[0].items(), 120)
     ctl(cluster, "destroy", "efi")

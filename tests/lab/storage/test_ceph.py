@@ -121,7 +121,7 @@ def remove(cluster, *domains):
     for name in domains:
         disks = cluster.domain(name)["spec"]["disks"]
         cluster.ctl("destroy", name, check=False)
-        cluster.ctl("undefine", name)
+        cluster.ctl("undefine", name, "--yes")
         for disk in disks:
             cluster.ctl("vol", "delete", f"{disk['pool']}/{disk['volume']}")
         cluster.guests.pop(name, None)

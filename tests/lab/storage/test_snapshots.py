@@ -177,7 +177,8 @@ def test_snapshot_delete_removes_disk_and_memory_state(cluster, guest):
     wait_until("it is stopped", lambda: cluster.domain(guest)["state"] == "stopped", 60)
     cluster.ctl("start", guest)
     cluster.ctl("destroy", guest)
-    cluster.ctl("undefine", guest)
+    assert "all its snapshots" in cluster.ctl("undefine", guest, check=False).stderr
+    cluster.ctl("undefine", guest, "--yes")
     wait_until(
         "its memory is deleted",
         lambda: not [path for path in cluster.lab.store_path().iterdir() if ".image" in path.name],

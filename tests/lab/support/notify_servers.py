@@ -7,8 +7,12 @@ mail is refused; while DIRECTORY/hook-hangs does, the receiver takes a request a
 """
 
 import asyncio
+import contextlib
+import email
+import email.policy
 import json
 import ssl
+import subprocess
 import sys
 import threading
 import time
@@ -83,6 +87,34 @@ async def serve(directory):
     await listen(session(), "0.0.0.0", PLAIN)
     (directory / "got").touch()
     await asyncio.Event().wait()
+
+
+@contextlib.contextmanager
+def running(lab, directory):
+    """For tests: creates the directory with a certificate, and runs the servers in the lab's hub."""
+    from labkit.cluster import wait_until  # the servers themselves run without labkit
+    from labkit.layout import HUB_ADDRESS, PYTHON
+
+    directory.mkdir()
+    certificate = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=hub"
+    files = f"-addext subjectAltName=IP:{HUB_ADDRESS} -keyout server.key -out server.crt"
+    subprocess.run(f"{certificate} {files}".split(), cwd=directory, check=True, capture_output=True)
+    process = lab.spawn_in_hub([PYTHON, "-B", __file__, str(directory)], stderr=subprocess.DEVNULL)
+    try:
+        wait_until("the servers listen", (directory / "got").exists, 60)
+        yield
+    finally:
+        process.kill()
+        process.wait()
+
+
+def received(directory, way):
+    lines = (directory / "got").read_text().split("\n")[:-1]
+    return [message for message in map(json.loads, lines) if message["way"] == way]
+
+
+def mails(directory):
+    return [email.message_from_string(got["data"], policy=email.policy.default) for got in received(directory, "mail")]
 
 
 if __name__ == "__main__":

@@ -4,6 +4,7 @@
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/domains/placement.h"
+#include "lib/base/cleanup.h"
 #include "lib/cluster/firmware_store.h"
 #include <stdio.h>
 
@@ -59,6 +60,25 @@ static void describe_undefine(struct model_apply *a, const Gantry__Domain *d, si
 	buf_free(&text);
 }
 
+/* Refuses to delete what neither the volumes nor a new domain have. */
+static int confirm_undefine_losses(struct model_apply *a, const Gantry__Domain *d)
+{
+	bool tpm = d->spec->tpm && d->nvram == NVRAM(REQUIRED);
+	const Gantry__Snapshot *s = NULL;
+	_cleanup_free_ char *lost = NULL, *remedy = NULL;
+
+	for (size_t i = 0; i < a->s->n_snapshots; i++)
+		if (model_str_equal(a->s->snapshots[i]->domain_uuid, d->spec->uuid))
+			s = a->s->snapshots[i];
+	lost = str_printf("%s%s%s%s%s", tpm ? "its TPM with the keys of encrypted disks" : "", tpm && s ? " and " : "",
+			  s ? "all its snapshots, such as '" : "", s ? s->name : "", s ? "'" : "");
+	remedy = str_printf("--yes deletes it%s%s", *lost ? ", and " : "", lost);
+	if (model__async_replica_check_delete(a, d, remedy) || !*lost)
+		return (int)a->result->status;
+	return model__refuse(a, STATUS(NEEDS_FORCE), "domain '%s' would lose %s: --yes confirms that", d->spec->name,
+			     lost);
+}
+
 int model__domain_undefine(struct model_apply *a, const Gantry__CmdDomainUndefine *c)
 {
 	const Gantry__Domain *d = model_domain(a->m, c->domain);
@@ -87,8 +107,7 @@ int model__domain_undefine(struct model_apply *a, const Gantry__CmdDomainUndefin
 				     "domain '%s' is %s: stop it first ('clusterctl destroy %s')%s", d->spec->name,
 				     model__domain_state_string(d->state), d->spec->name,
 				     model__lost_host_hint(a, d, way_on));
-	if (model__template_check_no_linked_clones(a, d) ||
-	    (!c->force && model__async_replica_check_delete(a, d, "--yes deletes it")))
+	if (model__template_check_no_linked_clones(a, d) || (!c->force && confirm_undefine_losses(a, d)))
 		return (int)a->result->status;
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	snapshots = model__unregister_domain_snapshots(a, d);

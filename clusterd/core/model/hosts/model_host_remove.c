@@ -235,9 +235,7 @@ static void on_host_storage_lost(struct model_apply *a, const char *host)
 		/* The end of a move leaves the deletion of the new volume as a further task. */
 		while ((task = model_task(a->m, v->task_id)) && task->state == TASK(RUNNING))
 			model__task_end(a, task, TASK(DONE), WHY(a, HOST_REMOVED));
-		model__drop_secondary_replica(a, a->s->volumes[i]);
-		PB_REMOVE(a->s, volumes, i);
-		model__index_volumes_shifted(a->m, i, false);
+		model__volume_unregister(a, v);
 	}
 	model__replicas_drop_host(a, host);
 }
@@ -274,7 +272,7 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 		return model__refuse(a, STATUS(CONSTRAINT), "host '%s' is the last one of the cluster", c->name);
 	rc = check_host_has_no_domain_or_task(a, h);
 	if (!rc)
-		rc = model__replicas_check_host_removal(a, h->name)
+		rc = model__replicas_check_host_removal(a, h->name, c->lost)
 			     ?: model__check_host_has_no_last_replica(a, h->name, c->lost);
 	if (!rc)
 		rc = check_host_has_no_unique_data(a, h, c->lost);

@@ -17,11 +17,11 @@ void model__async_replica_delete(struct model_apply *a, Gantry__Domain *d);
 /* Refuses, with STATUS_NEEDS_FORCE, to end a replica that may be the last one of the domain's disks. remedy: how to do
  * it nevertheless. */
 int model__async_replica_check_delete(struct model_apply *a, const Gantry__Domain *d, const char *remedy);
-/* The volume is deleted, so its replica is, too. */
+/* The volume leaves the model. If it was deleted, its replica is, too; if it is lost, the replica's file stays. */
 void model__async_replica_volume_gone(struct model_apply *a, const Gantry__Volume *v);
 /* Refuses to remove a host while a domain could still be saved by its replica. The status is STATUS_NEEDS_FORCE or
- * STATUS_CONSTRAINT. */
-int model__replicas_check_host_removal(struct model_apply *a, const char *host);
+ * STATUS_CONSTRAINT. lost: CmdHostRemove.lost. */
+int model__replicas_check_host_removal(struct model_apply *a, const char *host, bool lost);
 /* The host is removed. */
 void model__async_replica_drop_host(struct model_apply *a, const char *host);
 void model__add_async_replication_goals(const struct model *m, Gantry__AgentGoals *goals, const char *host);
@@ -36,5 +36,5 @@ Gantry__CmdReplicationReport *model__async_replica_report_cmd(const struct model
 bool model__replication_report_is_due(const struct model *m, const char *host, const Gantry__CmdReplicationReport *c);
 /* The volume was resized, or reverted to a snapshot. */
 void model__async_replica_volume_changed(struct model_apply *a, const Gantry__Volume *v, bool reverted);
-/* The volume is to be deleted or forgotten. Fails like model__async_replica_check_delete(). */
+/* The volume is to be deleted. Fails like model__async_replica_check_delete(). */
 int model__check_volume_has_no_async_replica(struct model_apply *a, const Gantry__Volume *v);

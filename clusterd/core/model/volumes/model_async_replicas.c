@@ -98,8 +98,9 @@ static bool async_replica_matches_disks(const struct model *m, const Gantry__Dom
 	return n == d->replica->n_volumes;
 }
 
-/* Lets the host of the replica delete its volume i. */
-static void drop_replica_volume(struct model_apply *a, Gantry__AsyncReplica *replica, size_t i)
+/* Lets the host of the replica delete its volume i. detached: not before the original is deleted, which may be lost
+ * without anybody noticing. */
+static void drop_replica_volume(struct model_apply *a, Gantry__AsyncReplica *replica, size_t i, bool detached)
 {
 	const Gantry__ReplicatedVolume *c = replica->volumes[i];
 
@@ -112,16 +113,36 @@ static void drop_replica_volume(struct model_apply *a, Gantry__AsyncReplica *rep
 		pb_set_string(&left->host, replica->host);
 		left->qcow2 = c->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
 		left->half_of = c->task_id;
+		left->detached = detached && replica->time_ms && !c->empty;
 		left->id = a->s->next_task_id++;
 		PB_APPEND(a->s, former_replicas, left);
 	}
 	PB_REMOVE(replica, volumes, i);
 }
 
-static void drop_replica_volumes(struct model_apply *a, Gantry__AsyncReplica *replica)
+static void drop_replica_volumes(struct model_apply *a, Gantry__AsyncReplica *replica, bool detached)
 {
 	while (replica->n_volumes)
-		drop_replica_volume(a, replica, replica->n_volumes - 1);
+		drop_replica_volume(a, replica, replica->n_volumes - 1, detached);
+}
+
+/* Ends the wait of the replicas that a volume had before it was detached. deletes: otherwise their files stay. */
+static void release_detached_replicas(struct model_apply *a, const Gantry__Volume *v, bool deletes)
+{
+	for (size_t i = a->s->n_former_replicas; i-- > 0;) {
+		Gantry__FormerReplica *left = a->s->former_replicas[i];
+
+		if (!left->detached || !model_str_equal(left->pool, v->pool) || !model_str_equal(left->volume, v->name))
+			continue;
+		left->detached = false;
+		model__mark_host_dirty(a);
+		if (deletes)
+			continue;
+		model__log_event(a, WARNING, "volume", v->name, "replica-left",
+				 "the replica of %s/%s stays on %s: 'clusterctl vol adopt' there makes a volume of it",
+				 v->pool, v->name, left->host);
+		PB_REMOVE(a->s, former_replicas, i);
+	}
 }
 
 static void begin_replica_epoch(struct model_apply *a, Gantry__AsyncReplica *replica)
@@ -184,6 +205,7 @@ static Gantry__ReplicatedVolume *take_or_create_replica_volume(struct model_appl
 		pb_array_remove(&replica->volumes, &replica->n_volumes, i);
 		return c;
 	}
+	release_detached_replicas(a, v, true);
 	c = PB_NEW(Gantry__ReplicatedVolume, gantry__replicated_volume__init);
 	pb_set_string(&c->pool, v->pool);
 	pb_set_string(&c->name, v->name);
@@ -201,7 +223,7 @@ static void update_replica_volume_list(struct model_apply *a, Gantry__Domain *d,
 
 	/* The domain has migrated there with its disks. */
 	if (model_str_equal(home, replica->host)) {
-		drop_replica_volumes(a, replica);
+		drop_replica_volumes(a, replica, false);
 		pb_set_string(&replica->host, replica->from);
 	}
 	pb_set_string(&replica->from, home);
@@ -210,7 +232,7 @@ static void update_replica_volume_list(struct model_apply *a, Gantry__Domain *d,
 			PB_APPEND(&next, volumes,
 				  take_or_create_replica_volume(
 					  a, replica, replicable_volume_of_disk(a->m, d->spec->disks[i], NULL)));
-	drop_replica_volumes(a, replica);
+	drop_replica_volumes(a, replica, true);
 	free(replica->volumes);
 	replica->volumes = next.volumes;
 	replica->n_volumes = next.n_volumes;
@@ -221,8 +243,9 @@ void model__async_replica_delete(struct model_apply *a, Gantry__Domain *d)
 {
 	if (!d->replica)
 		return;
-	drop_replica_volumes(a, d->replica);
+	drop_replica_volumes(a, d->replica, false);
 	set_replica_missing(a, d, "");
+	model__condition_set(a, d->spec->name, &d->conditions, &d->n_conditions, CONDITION(ASYNC_REPLICA_STALE), "");
 	gantry__async_replica__free_unpacked(TAKE_PTR(d->replica), NULL);
 	model__mark_host_dirty(a);
 }
@@ -255,9 +278,10 @@ void model__async_replica_volume_gone(struct model_apply *a, const Gantry__Volum
 			clear_promoted_replica(a, d);
 		if (k < 0)
 			continue;
-		drop_replica_volume(a, d->replica, (size_t)k);
+		drop_replica_volume(a, d->replica, (size_t)k, true);
 		on_replica_volumes_changed(a, d->replica);
 	}
+	release_detached_replicas(a, v, v->state == VOL(DELETING));
 }
 
 void model__async_replica_volume_changed(struct model_apply *a, const Gantry__Volume *v, bool reverted)
@@ -285,8 +309,7 @@ int model__check_volume_has_no_async_replica(struct model_apply *a, const Gantry
 
 	MODEL_EACH (i, a->m, MODEL_SET_REPLICATED)
 		if (!rc && replica_volume_index(a->s->domains[i]->replica, v) >= 0)
-			rc = model__async_replica_check_delete(a, a->s->domains[i],
-							       "'clusterctl replication delete --yes' deletes it");
+			rc = model__async_replica_check_delete(a, a->s->domains[i], "--yes deletes this volume's");
 	return rc;
 }
 
@@ -415,7 +438,7 @@ static void exchange_replica_hosts(struct model_apply *a, Gantry__Domain *d, boo
 		Gantry__Volume *v = promotable_volume(a->m, d, replica->volumes[i]);
 
 		if (!v) {
-			drop_replica_volume(a, replica, i);
+			drop_replica_volume(a, replica, i, true);
 			continue;
 		}
 		pb_set_string(&v->host, replica->host);
@@ -425,6 +448,7 @@ static void exchange_replica_hosts(struct model_apply *a, Gantry__Domain *d, boo
 	d->promoted_replica = finishes ? pb_clone(replica) : NULL;
 	replica->from = replica->host;
 	replica->host = former;
+	set_replica_missing(a, d, "");
 	reset_async_replica(a, replica);
 }
 
@@ -489,8 +513,21 @@ static bool are_original_disks_in_use(const struct model *m, const Gantry__Domai
 	return d->state == DOM(RUNNING) && !d->still && is_host_in_state(m, d->host, HOST(ONLINE));
 }
 
+/* After a promotion, until the domain has run, the former disks are unchanged. */
+static bool has_former_disks(const Gantry__Domain *d)
+{
+	return d->replica && d->promoted_replica && model_str_equal(d->promoted_replica->from, d->replica->host);
+}
+
 int model__async_replica_check_delete(struct model_apply *a, const Gantry__Domain *d, const char *remedy)
 {
+	if (has_former_disks(d))
+		return model__refuse(
+			a, STATUS(NEEDS_FORCE),
+			"domain '%s' has not run from its promoted replica on %s yet, so the replica on %s, its "
+			"former disks, may be all that is left: 'clusterctl replication promote %s --undo' keeps it, "
+			"%s",
+			d->spec->name, d->replica->from, d->replica->host, d->spec->name, remedy);
 	if (!d->replica || !d->replica->time_ms || are_original_disks_in_use(a->m, d))
 		return 0;
 	return model__refuse(a, STATUS(NEEDS_FORCE),
@@ -618,11 +655,9 @@ int model__replication_delete(struct model_apply *a, const Gantry__CmdReplicatio
 	return 0;
 }
 
-/* Until the domain has run, the former disks are unchanged. */
 static int undo_promotion(struct model_apply *a, Gantry__Domain *d, bool force)
 {
-	if (!d->promoted_replica || !model_str_equal(d->promoted_replica->from, d->replica->host) || *d->host ||
-	    model_domain_task(a->m, d) || !replica_has_all_disks(a->m, d))
+	if (!has_former_disks(d) || *d->host || model_domain_task(a->m, d) || !replica_has_all_disks(a->m, d))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s': a promotion can be undone only while the domain is stopped, and has "
 				     "not run or got other disks since",
@@ -656,24 +691,37 @@ int model__replication_promote(struct model_apply *a, const Gantry__CmdReplicati
 				     "domain '%s': its replica is on %s, which is not online: start it", d->spec->name,
 				     d->replica->host);
 	_cleanup_free_ char *loss = async_replica_loss_text(d, 0);
+	const Gantry__Disk *missing = async_replica_find_missing_disk(d);
 	if (!c->force)
 		return model__refuse(a, STATUS(NEEDS_FORCE),
-				     "domain '%s' would lose %s%s, and its disks on %s would be overwritten, with any "
-				     "snapshots: --yes confirms that",
-				     d->spec->name, loss,
-				     replica_has_all_disks(a->m, d) ? "" : " and the disks that the replica lacks",
-				     d->replica->from);
+				     "domain '%s' would lose %s, and its disks on %s would be overwritten, with any "
+				     "snapshots%s%s: --yes confirms that",
+				     d->spec->name, loss, d->replica->from,
+				     missing ? "; the replica lacks the disk " : "", missing ? missing->vdev : "");
 	promote_replica(a, d, "an administrator has accepted");
 	return 0;
 }
 
 /* ---- reports of the two hosts ----------------------------------------------------------- */
 
+static void on_replication_failed(struct model_apply *a, Gantry__Domain *d, const char *reason)
+{
+	if (!*d->replica->reason)
+		model__log_event(a, ERROR, "domain", d->spec->name, "replica-failed",
+				 "%s could not be replicated to %s: %s", d->spec->name, d->replica->host, reason);
+	pb_set_string(&d->replica->reason, reason);
+}
+
 static void on_replicated_disks_changed(struct model_apply *a, Gantry__Domain *d)
 {
 	struct err why;
 	const char *home = find_host_of_domain_disks(a->m, d->spec, &why);
 
+	/* A complete replica stays until an administrator deletes it, or rounds are possible again. */
+	if (!home && d->replica->time_ms) {
+		on_replication_failed(a, d, why.text);
+		return;
+	}
 	if (!home) {
 		model__log_event(a, ERROR, "domain", d->spec->name, "replication-ended",
 				 "%s is no longer replicated: %s", d->spec->name, why.text);
@@ -686,21 +734,13 @@ static void on_replicated_disks_changed(struct model_apply *a, Gantry__Domain *d
 			 d->spec->name, d->replica->host);
 }
 
-static void on_replication_failed(struct model_apply *a, Gantry__Domain *d, const char *reason)
-{
-	if (!*d->replica->reason)
-		model__log_event(a, ERROR, "domain", d->spec->name, "replica-failed",
-				 "%s could not be replicated to %s: %s", d->spec->name, d->replica->host, reason);
-	pb_set_string(&d->replica->reason, reason);
-}
-
 static bool is_final_round_due(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__AsyncReplica *replica = d->replica;
 
 	return !*d->host && replica->final_incarnation && replica->checked_epoch == replica->epoch &&
 	       !d->promoted_replica && replica->final_incarnation == model_host(m, replica->from)->incarnation &&
-	       !*d->half_reverted && !is_replica_missing(d) && async_replica_matches_disks(m, d);
+	       !*d->half_reverted && async_replica_matches_disks(m, d);
 }
 
 static void on_round_complete(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdReplicationReport *c)
@@ -715,6 +755,7 @@ static void on_round_complete(struct model_apply *a, Gantry__Domain *d, const Ga
 	replica->sent_bytes = c->sent_bytes;
 	replica->read_bytes = c->read_bytes;
 	replica->lossless = !*d->host;
+	set_replica_missing(a, d, "");
 	pb_set_string(&replica->reason, NULL);
 	for (size_t i = 0; i < replica->n_volumes; i++)
 		replica->volumes[i]->empty = false;
@@ -730,12 +771,14 @@ static void on_replica_checked(struct model_apply *a, Gantry__Domain *d, const G
 {
 	_cleanup_free_ char *text = str_printf("its replica on %s is lost: %s", c->host, c->reason);
 
-	set_replica_missing(a, d, *c->reason ? text : "");
+	/* One that is being rebuilt is missing until its first round. */
+	if (*c->reason || d->replica->time_ms)
+		set_replica_missing(a, d, *c->reason ? text : "");
+	d->replica->checked_epoch = *c->reason ? 0 : c->epoch;
 	if (!*c->reason) {
-		d->replica->checked_epoch = c->epoch;
 		d->replica->loss_ms = d->replica->loss_ms ?: c->age_ms;
 	} else if (can_rebuild_replica(a->m, d)) {
-		drop_replica_volumes(a, d->replica);
+		drop_replica_volumes(a, d->replica, false);
 		update_replica_volume_list(a, d, d->host);
 	}
 }
@@ -765,16 +808,25 @@ int model__replication_report(struct model_apply *a, const Gantry__CmdReplicatio
 
 /* ---- hosts ------------------------------------------------------------------------------------ */
 
-int model__replicas_check_host_removal(struct model_apply *a, const char *host)
+int model__replicas_check_host_removal(struct model_apply *a, const char *host, bool lost)
 {
-	int rc = 0;
+	bool dead = is_host_in_state(a->m, host, HOST(DEAD));
 
-	for (size_t i = 0; !rc && i < a->s->n_domains; i++)
-		if (a->s->domains[i]->replica && model_str_equal(a->s->domains[i]->replica->from, host))
-			rc = model__async_replica_check_delete(a, a->s->domains[i],
-							       "'replication delete --yes' deletes it");
-	/* The force of a host's removal does not help. */
-	return rc ? (int)(a->result->status = STATUS(CONSTRAINT)) : 0;
+	MODEL_EACH (i, a->m, MODEL_SET_REPLICATED) {
+		const Gantry__Domain *d = a->s->domains[i];
+
+		if (!d->replica)
+			continue;
+		if (dead && model_str_equal(d->replica->host, host)) {
+			if (!lost && model__async_replica_check_delete(a, d, "--yes gives it up"))
+				return (int)a->result->status;
+		} else if (model_str_equal(d->replica->host, host) || model_str_equal(d->replica->from, host)) {
+			/* The --yes of a removal only confirms the loss of what a dead host has. */
+			if (model__async_replica_check_delete(a, d, "'replication delete --yes' deletes it"))
+				return (int)(a->result->status = STATUS(CONSTRAINT));
+		}
+	}
+	return 0;
 }
 
 void model__async_replica_drop_host(struct model_apply *a, const char *host)
@@ -932,8 +984,12 @@ Gantry__CmdReplicationReport *model__async_replica_report_cmd(const struct model
 {
 	const Gantry__CmdReplicationReport *round = reported->replication_round;
 	Gantry__CmdReplicationReport *c;
+	struct err why;
 
 	if (!d->replica || d->disks_only || d->state == DOM(STARTING))
+		return NULL;
+	if (!find_host_of_domain_disks(m, d->spec, &why) && d->replica->time_ms &&
+	    model_str_equal(why.text, d->replica->reason))
 		return NULL;
 	if (!async_replica_matches_disks(m, d))
 		c = PB_NEW(Gantry__CmdReplicationReport, gantry__cmd_replication_report__init);
@@ -958,6 +1014,6 @@ bool model__replication_report_is_due(const struct model *m, const char *host, c
 	if (!model_str_equal(d->replica->host, host))
 		return model_str_equal(d->replica->from, host) && is_final_round_due(m, d);
 	if (*c->reason)
-		return !is_replica_missing(d) || can_rebuild_replica(m, d);
-	return is_replica_missing(d) || d->replica->checked_epoch != c->epoch;
+		return !is_replica_missing(d) || d->replica->checked_epoch == c->epoch || can_rebuild_replica(m, d);
+	return d->replica->checked_epoch != c->epoch;
 }

@@ -738,7 +738,7 @@ void model__add_replica_goals(const struct model *m, Gantry__AgentGoals *goals, 
 	for (size_t i = 0; i < m->state->n_former_replicas; i++) {
 		const Gantry__FormerReplica *left = m->state->former_replicas[i];
 
-		if (model_str_equal(left->host, host) && !left->kept)
+		if (model_str_equal(left->host, host) && !left->kept && !left->detached)
 			add_replica_delete_goal(goals, left);
 	}
 	MODEL_EACH (i, m, MODEL_SET_VOLUMES) {

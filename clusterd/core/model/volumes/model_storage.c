@@ -735,7 +735,8 @@ int model__volume_delete(struct model_apply *a, const Gantry__CmdVolumeDelete *c
 					c->pool, c->name, spec->disks[k]->vdev, spec->name,
 					model__lost_host_hint(a, d, way_on));
 	}
-	if (model__volume_check_no_copy_or_overlay(a, v) || model__check_volume_has_no_async_replica(a, v))
+	if (model__volume_check_no_copy_or_overlay(a, v) ||
+	    (!c->force && model__check_volume_has_no_async_replica(a, v)))
 		return (int)a->result->status;
 	h = model__volume_choose_host(a->m, v);
 	if (!h)
@@ -894,8 +895,6 @@ static int check_volume_forget(struct model_apply *a, const Gantry__Volume *v)
 				     "volume '%s/%s' is a disk of domain '%s': undefine the domain first, or take the "
 				     "disk from it ('clusterctl vol detach %s/%s')",
 				     v->pool, v->name, d->spec->name, v->pool, v->name);
-	if (model__check_volume_has_no_async_replica(a, v))
-		return (int)a->result->status;
 	/* Creating or deleting it may never end. */
 	return v->state == VOL(READY) || v->move_task ? model__volume_check_no_copy_or_overlay(a, v) : 0;
 }
@@ -959,8 +958,6 @@ static int pool_forget_all_volumes(struct model_apply *a, const Gantry__Pool *p)
 		if (model_str_equal(v->pool, p->name) &&
 		    (find_domain_using_volume(a->m, v) || v->move_task || is_volume_copying_to_other_pool(a->m, v)))
 			return check_volume_forget(a, v);
-		if (model_str_equal(v->pool, p->name) && model__check_volume_has_no_async_replica(a, v))
-			return (int)a->result->status;
 	}
 	for (size_t i = s->n_volumes; i-- > 0;)
 		if (model_str_equal(s->volumes[i]->pool, p->name))

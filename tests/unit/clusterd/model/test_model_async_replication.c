@@ -8,6 +8,8 @@
 
 #include "clusterd/core/manager/whatif.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/async_replica.h"
+#include "lib/cluster/condition.h"
 #include "tests/unit/model_fixture.h"
 
 #define ROLE(x) (1u << GANTRY__REPLICATION_ROLE__REPLICATION_ROLE_##x)
@@ -16,7 +18,9 @@
 #define PLACE(host, generation)                                                                                        \
 	"{'domain_place': {'uuid': '" UUID "', 'host': '" host "', 'generation': " #generation "}}"
 #define REPLICATION_SET(fields) "{'replication_set': {'domain': 'db1', " fields "}}"
-#define REPLICATION_PROMOTE "{'replication_promote': {'domain': 'db1'}}"
+#define PROMOTE(fields) "{'replication_promote': {'domain': 'db1'" fields "}}"
+#define REPLICATION_PROMOTE PROMOTE(", 'force': true")
+#define HOST_REMOVE(fields) "{'host_remove': {" fields "}}"
 
 static Gantry__Domain *db1(struct fixture *f)
 {
@@ -85,14 +89,14 @@ static unsigned roles(struct fixture *f, const char *host)
 }
 
 /* The domain's host reports a round of this moment. Returns whether that was news. */
-static bool round_of(struct fixture *f, uint64_t id, const char *error)
+static bool round_of(struct fixture *f, uint64_t epoch, const char *error)
 {
 	Gantry__CmdReplicationReport round = GANTRY__CMD_REPLICATION_REPORT__INIT;
 	Gantry__DomainReport domain = GANTRY__DOMAIN_REPORT__INIT;
 	Gantry__AgentReport r = GANTRY__AGENT_REPORT__INIT;
 	_cleanup_free_ char *host = str_dup(db1(f)->host);
 
-	round.epoch = id;
+	round.epoch = epoch;
 	round.time_ms = error ? 0 : f->time_ms;
 	round.reason = (char *)(error ?: "");
 	domain.uuid = (char *)UUID;
@@ -102,6 +106,80 @@ static bool round_of(struct fixture *f, uint64_t id, const char *error)
 	r.domains = &(Gantry__DomainReport *){&domain};
 	r.n_domains = 1;
 	return report(f, host, &r) > 0;
+}
+
+/* Reports work that needs no QEMU: the check of the replica, or a last round. Returns whether that was news. */
+static bool host_reports(struct fixture *f, const char *host, Gantry__CmdReplicationReport *c)
+{
+	Gantry__AgentReport r = GANTRY__AGENT_REPORT__INIT;
+	_cleanup_free_ char *name = str_dup(host);
+
+	c->uuid = (char *)UUID;
+	c->epoch = db1(f)->replica->epoch;
+	r.replications = &c;
+	r.n_replications = 1;
+	return report(f, name, &r) > 0;
+}
+
+/* The replica's host finds that its last round is so old (0: it cannot tell), or why its volumes do not have it. */
+static bool checked(struct fixture *f, uint64_t age_ms, const char *fault)
+{
+	Gantry__CmdReplicationReport c = GANTRY__CMD_REPLICATION_REPORT__INIT;
+
+	c.age_ms = age_ms;
+	c.reason = (char *)(fault ?: "");
+	return host_reports(f, db1(f)->replica->host, &c);
+}
+
+static bool final_round(struct fixture *f)
+{
+	Gantry__CmdReplicationReport c = GANTRY__CMD_REPLICATION_REPORT__INIT;
+
+	c.time_ms = f->time_ms;
+	return host_reports(f, db1(f)->replica->from, &c);
+}
+
+static void next_round(struct fixture *f)
+{
+	f->time_ms += 1000;
+	checked(f, 0, NULL);
+	assert_int_equal(roles(f, db1(f)->host), ROLE(SEND));
+	assert_true(round_of(f, db1(f)->replica->epoch, NULL));
+}
+
+/* Returns the message of the condition after the leader has looked at the time, or "". */
+static const char *condition(struct fixture *f, Gantry__ConditionType type)
+{
+	const Gantry__Condition *c;
+
+	fixture_ok(f, "{'staleness_check': {}}");
+	c = condition_find(db1(f)->conditions, db1(f)->n_conditions, type);
+	return c ? c->message : "";
+}
+
+static void stops(struct fixture *f, const char *how)
+{
+	fixture_okf(f, "{'domain_goal': {'domain': 'db1', 'goal': 'stopped', 'how': '%s'}}", how);
+	fixture_okf(f, "{'domain_report': {'uuid': '" UUID "', 'host': '%s', 'generation': %u, 'state': 'stopped'}}",
+		    db1(f)->host, (unsigned)db1(f)->generation);
+	assert_string_equal(db1(f)->host, "");
+}
+
+/* Only tries it: the log would take the host's vote in any case. */
+static void host_removal_is_refused(struct fixture *f, const char *host, bool lost, const char *expected)
+{
+	Gantry__CmdHostRemove body = GANTRY__CMD_HOST_REMOVE__INIT;
+	Gantry__Command c = GANTRY__COMMAND__INIT;
+	struct err err = {0};
+
+	body.name = (char *)host;
+	body.node_id = model_host(&f->m, host)->node_id;
+	body.lost = lost;
+	c.body_case = GANTRY__COMMAND__BODY_HOST_REMOVE;
+	c.host_remove = &body;
+	assert_true(model_dry_run(&f->m, &c, &err) < 0);
+	if (!strstr(err.text, expected))
+		fail_msg("'%s' is not in: %s", expected, err.text);
 }
 
 static void runs(struct fixture *f)
@@ -169,11 +247,14 @@ static int start_replicated(void **state)
 	fixture_ok(f, REPLICATION_SET("'host': 'hostC', 'every_s': 300, 'rpo_s': 600"));
 	assert_int_equal(roles(f, "hostA") | roles(f, "hostC"), 0);
 	assert_string_equal(work(f, "hostC", NULL), "+db1");
+	assert_int_equal(roles(f, "hostA"), 0);
+	assert_true(checked(f, 0, NULL));
+	assert_false(checked(f, 0, NULL));
 	assert_int_equal(roles(f, "hostA"), ROLE(SEND));
 	assert_int_equal(roles(f, "hostB"), 0);
 	assert_int_equal(roles(f, "hostC"), ROLE(RECEIVE));
-	assert_true(round_of(f, db1(f)->replica->id, NULL));
-	assert_false(round_of(f, db1(f)->replica->id, NULL));
+	assert_true(round_of(f, db1(f)->replica->epoch, NULL));
+	assert_false(round_of(f, db1(f)->replica->epoch, NULL));
 	return 0;
 }
 
@@ -210,23 +291,26 @@ static void test_invalid_replication_settings_are_rejected(void **state)
 static void test_failover_uses_replica_within_rpo_and_reverses_replication(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t id = db1(f)->replica->id;
+	uint64_t epoch = db1(f)->replica->epoch;
 
 	f->time_ms += 10 * MINUTE;
 	dies(f, "hostA");
+	fixture_refused(f, STATUS(CONSTRAINT), "is being checked", PLACE("hostC", 2));
+	checked(f, 10 * MINUTE, NULL);
 	/* It has written nothing since. */
 	f->time_ms += 60 * MINUTE;
 	fixture_refused(f, STATUS(CONSTRAINT), "only on hostA", PLACE("hostB", 2));
 	fixture_ok(f, PLACE("hostC", 2));
-	assert_true(has_event(f, "replica-promoted", "in the last 10 min"));
+	assert_true(has_event(f, "replica-promoted", "loses the last 10 min"));
 	assert_string_equal(disk_host(f), "hostC");
 	assert_int_equal(roles(f, "hostC"), ROLE(FINISH));
 	runs(f);
 	assert_int_equal(roles(f, "hostC"), 0);
 	becomes(f, "hostA", "online");
+	checked(f, 0, NULL);
 	assert_int_equal(roles(f, "hostC"), ROLE(SEND));
 	assert_int_equal(roles(f, "hostA"), ROLE(RECEIVE));
-	assert_false(round_of(f, id, NULL));
+	assert_false(round_of(f, epoch, NULL));
 	/* The stale disks never start. */
 	dies(f, "hostC");
 	fixture_refused(f, STATUS(CONSTRAINT), "is not complete", PLACE("hostA", 3));
@@ -238,13 +322,15 @@ static void test_replica_older_than_rpo_requires_manual_promotion(void **state)
 	struct fixture *f = *state;
 
 	f->time_ms += 10 * MINUTE + 1;
-	assert_true(round_of(f, db1(f)->replica->id, "no route"));
-	assert_false(round_of(f, db1(f)->replica->id, "no route"));
+	assert_true(round_of(f, db1(f)->replica->epoch, "no route"));
+	assert_false(round_of(f, db1(f)->replica->epoch, "no route"));
 	becomes(f, "hostA", "lost");
 	fixture_refused(f, STATUS(CONSTRAINT), "confirmed dead", REPLICATION_PROMOTE);
 	becomes(f, "hostA", "fencing");
 	becomes(f, "hostA", "dead");
+	checked(f, 10 * MINUTE + 1, NULL);
 	fixture_refused(f, STATUS(CONSTRAINT), "more than --rpo 10m: wait for hostA", PLACE("hostC", 2));
+	fixture_refused(f, STATUS(NEEDS_FORCE), "would lose the last 10 min", PROMOTE(""));
 	fixture_ok(f, REPLICATION_PROMOTE);
 	assert_true(has_event(f, "replica-promoted", "an administrator"));
 	fixture_ok(f, PLACE("hostC", 2));
@@ -256,6 +342,7 @@ static void test_lossy_failover_happens_only_if_allowed_and_needed(void **state)
 
 	fixture_ok(f, REPLICATION_SET("'host': 'hostC', 'every_s': 300"));
 	dies(f, "hostA");
+	checked(f, 1000, NULL);
 	fixture_refused(f, STATUS(CONSTRAINT), "no --rpo", PLACE("hostC", 2));
 	fixture_ok(f, REPLICATION_SET("'host': 'hostC', 'every_s': 300, 'rpo_s': 600"));
 	becomes(f, "hostA", "online");
@@ -267,9 +354,6 @@ static void test_lossy_failover_happens_only_if_allowed_and_needed(void **state)
 
 static void test_last_replica_is_not_deleted_implicitly(void **state)
 {
-	json_t *json = fixture_json("{\"host_remove\": {\"name\": \"hostA\", \"node_id\": 1, \"lost\": true}}");
-	Gantry__Command *removal = fixture_message(json, &gantry__command__descriptor);
-	struct err err = {0};
 	struct fixture *f = *state;
 
 	dies(f, "hostA");
@@ -277,30 +361,21 @@ static void test_last_replica_is_not_deleted_implicitly(void **state)
 	fixture_refused(f, STATUS(NEEDS_FORCE), "all that is left", "{'replication_delete': {'domain': 'db1'}}");
 	fixture_refused(f, STATUS(NEEDS_FORCE), "all that is left", "{'domain_undefine': {'domain': 'db1'}}");
 	fixture_refused(f, STATUS(NEEDS_FORCE), "all that is left", REPLICATION_SET("'host': 'hostB', 'every_s': 60"));
-	/* Only tried: the log would take the host's vote in any case. */
-	assert_true(model_dry_run(&f->m, removal, &err) < 0);
-	assert_non_null(strstr(err.text, "all that is left"));
-	gantry__command__free_unpacked(removal, NULL);
-	json_decref(json);
+	host_removal_is_refused(f, "hostA", true, "all that is left");
+	host_removal_is_refused(f, "hostC", true, "all that is left");
 	fixture_ok(f, REPLICATION_PROMOTE);
-	fixture_ok(f, "{'host_remove': {'name': 'hostA', 'node_id': 1, 'lost': true}}");
+	host_removal_is_refused(f, "hostA", false, "its former disks");
+	fixture_ok(f, HOST_REMOVE("'name': 'hostA', 'node_id': 1, 'lost': true"));
 	assert_null(db1(f)->replica);
 	assert_int_equal(f->m.state->n_former_replicas, 0);
 	assert_string_equal(disk_host(f), "hostC");
 	assert_int_equal(roles(f, "hostC"), ROLE(FINISH));
 }
 
-static void test_async_replica_is_recreated_after_volume_resize_or_target_change(void **state)
+static void test_target_change_deletes_former_replica(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t id = db1(f)->replica->id;
 
-	fixture_ok(f, "{'volume_resize': {'pool': 'ssd', 'name': 'db1', 'size_bytes': 2097152}}");
-	work(f, "hostA", NULL);
-	assert_true(round_of(f, id, NULL));
-	assert_true(db1(f)->replica->id != id && db1(f)->replica->time_ms == 0);
-	assert_string_equal(work(f, "hostC", NULL), "-db1");
-	assert_string_equal(work(f, "hostC", NULL), "+db1");
 	fixture_ok(f, REPLICATION_SET("'host': 'hostB', 'every_s': 60"));
 	assert_string_equal(work(f, "hostC", NULL), "-db1");
 	/* Nobody knows whether hostB has made the volume, or has another file of that name. */
@@ -320,6 +395,333 @@ static void test_replication_never_deletes_preexisting_file(void **state)
 	assert_string_equal(work(f, "hostC", "it exists"), "+db1");
 	fixture_ok(f, "{'replication_delete': {'domain': 'db1'}}");
 	assert_string_equal(work(f, "hostC", NULL), "");
+}
+
+static void test_replaced_replica_is_never_used_and_is_rebuilt(void **state)
+{
+	struct fixture *f = *state;
+
+	dies(f, "hostA");
+	assert_true(checked(f, 0, "volume ssd/db1 was replaced"));
+	assert_false(checked(f, 0, "volume ssd/db1 was replaced"));
+	assert_string_equal(condition(f, CONDITION(ASYNC_REPLICA_MISSING)),
+			    "its replica on hostC is lost: volume ssd/db1 was replaced");
+	fixture_refused(f, STATUS(CONSTRAINT), "is lost", PLACE("hostC", 2));
+	fixture_refused(f, STATUS(CONSTRAINT), "is lost", REPLICATION_PROMOTE);
+	/* What is left of it stays until the originals are seen to work. */
+	becomes(f, "hostA", "online");
+	fixture_ok(f, PLACE("hostA", 2));
+	assert_false(checked(f, 0, "volume ssd/db1 was replaced"));
+	assert_string_equal(work(f, "hostC", NULL), "");
+	runs(f);
+	assert_int_equal(roles(f, "hostA"), 0);
+	assert_true(checked(f, 0, "volume ssd/db1 was replaced"));
+	assert_int_equal(db1(f)->replica->time_ms, 0);
+	assert_string_equal(work(f, "hostC", NULL), "-db1");
+	assert_string_equal(work(f, "hostC", NULL), "+db1");
+	checked(f, 0, NULL);
+	assert_string_not_equal(condition(f, CONDITION(ASYNC_REPLICA_MISSING)), "");
+	next_round(f);
+	assert_string_equal(condition(f, CONDITION(ASYNC_REPLICA_MISSING)), "");
+}
+
+static void test_replica_that_is_put_back_is_used_again(void **state)
+{
+	struct fixture *f = *state;
+
+	dies(f, "hostA");
+	checked(f, 0, "it is missing");
+	assert_true(checked(f, 1000, NULL));
+	assert_string_equal(condition(f, CONDITION(ASYNC_REPLICA_MISSING)), "");
+	fixture_ok(f, PLACE("hostC", 2));
+}
+
+static void test_round_dated_in_future_does_not_void_rpo(void **state)
+{
+	struct fixture *f = *state;
+
+	f->time_ms += 60 * MINUTE;
+	next_round(f);
+	f->time_ms -= 60 * MINUTE;
+	assert_string_equal(condition(f, CONDITION(ASYNC_REPLICA_STALE)),
+			    "the age of its replica on hostC is unknown: it is dated in the future");
+	assert_false(async_replica_can_fail_over(db1(f), f->time_ms));
+	/* Now the date looks right. */
+	f->time_ms += 60 * MINUTE;
+	dies(f, "hostA");
+	checked(f, 60 * MINUTE, NULL);
+	fixture_refused(f, STATUS(CONSTRAINT), "lacks the last 1 h 0 min, more than --rpo", PLACE("hostC", 2));
+}
+
+static void test_replica_of_unknown_age_is_not_promoted_automatically(void **state)
+{
+	struct fixture *f = *state;
+
+	dies(f, "hostA");
+	checked(f, 0, NULL);
+	fixture_refused(f, STATUS(CONSTRAINT), "an unknown amount of work", PLACE("hostC", 2));
+	fixture_refused(f, STATUS(NEEDS_FORCE), "an unknown amount of work", PROMOTE(""));
+}
+
+static void test_loss_of_earlier_end_does_not_count_for_next_run(void **state)
+{
+	struct fixture *f = *state;
+
+	stops(f, "shutdown");
+	checked(f, 1000, NULL);
+	final_round(f);
+	fixture_ok(f, "{'domain_start': {'domain': 'db1'}}");
+	fixture_ok(f, PLACE("hostA", 2));
+	runs(f);
+	dies(f, "hostA");
+	checked(f, 20 * MINUTE, NULL);
+	assert_int_equal(async_replica_lag_ms(db1(f), 0), 20 * MINUTE);
+}
+
+static void test_stale_replica_is_a_condition_until_next_round_or_deletion(void **state)
+{
+	struct fixture *f = *state;
+
+	f->time_ms += 10 * MINUTE;
+	assert_string_equal(condition(f, CONDITION(ASYNC_REPLICA_STALE)), "");
+	f->time_ms++;
+	assert_string_equal(condition(f, CONDITION(ASYNC_REPLICA_STALE)),
+			    "its replica on hostC lacks more than the last 10m");
+	assert_true(has_event(f, "async-replica-old", "domain db1"));
+	next_round(f);
+	assert_string_equal(condition(f, CONDITION(ASYNC_REPLICA_STALE)), "");
+	round_of(f, db1(f)->replica->epoch, "no route");
+	assert_non_null(strstr(condition(f, CONDITION(ASYNC_REPLICA_STALE)), "has failed: no route"));
+	checked(f, 0, "it is missing");
+	assert_int_equal(db1(f)->n_conditions, 2);
+	fixture_ok(f, "{'replication_delete': {'domain': 'db1'}}");
+	assert_int_equal(db1(f)->n_conditions, 0);
+}
+
+static void test_shutdown_makes_final_round_and_destroy_does_not(void **state)
+{
+	struct fixture *f = *state;
+
+	stops(f, "destroy");
+	checked(f, 3 * MINUTE, NULL);
+	assert_false(roles(f, "hostA") & ROLE(SEND_FINAL));
+	assert_false(final_round(f));
+	fixture_refused(f, STATUS(NEEDS_FORCE), "would lose the last 3 min", PROMOTE(""));
+	fixture_ok(f, "{'domain_start': {'domain': 'db1'}}");
+	fixture_ok(f, PLACE("hostA", 2));
+	runs(f);
+	stops(f, "shutdown");
+	checked(f, 30 * MINUTE, NULL);
+	assert_int_equal(roles(f, "hostA"), ROLE(SEND_FINAL));
+	assert_true(final_round(f));
+	assert_false(final_round(f));
+	f->time_ms += 600 * MINUTE;
+	assert_string_equal(condition(f, CONDITION(ASYNC_REPLICA_STALE)), "");
+	fixture_refused(f, STATUS(NEEDS_FORCE), "would lose nothing", PROMOTE(""));
+}
+
+/* It may have come back with another disk. */
+static void test_host_that_has_rebooted_sends_no_final_round(void **state)
+{
+	struct fixture *f = *state;
+
+	stops(f, "shutdown");
+	checked(f, MINUTE, NULL);
+	dies(f, "hostA");
+	becomes(f, "hostA", "online");
+	assert_false(roles(f, "hostA") & ROLE(SEND_FINAL));
+}
+
+static void test_replica_of_stopped_domain_is_protected_while_its_host_is_online(void **state)
+{
+	struct fixture *f = *state;
+
+	stops(f, "destroy");
+	fixture_refused(f, STATUS(NEEDS_FORCE), "the replica on hostC may be all",
+			"{'domain_undefine': {'domain': 'db1'}}");
+	fixture_refused(f, STATUS(NEEDS_FORCE), "the replica on hostC", "{'replication_delete': {'domain': 'db1'}}");
+	fixture_refused(f, STATUS(NEEDS_FORCE), "the replica on hostC",
+			REPLICATION_SET("'host': 'hostB', 'every_s': 60"));
+	fixture_ok(f, REPLICATION_SET("'host': 'hostC', 'every_s': 60"));
+	assert_string_equal(work(f, "hostC", NULL), "");
+	fixture_ok(f, "{'domain_undefine': {'domain': 'db1', 'force': true}}");
+	assert_string_equal(work(f, "hostC", NULL), "-db1");
+}
+
+static void test_former_disks_are_protected_until_promoted_replica_has_run(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_refused(f, STATUS(CONSTRAINT), "when the domain is stopped", REPLICATION_PROMOTE);
+	stops(f, "destroy");
+	fixture_ok(f, REPLICATION_PROMOTE);
+	assert_string_equal(disk_host(f), "hostC");
+	fixture_refused(f, STATUS(NEEDS_FORCE), "its former disks", "{'replication_delete': {'domain': 'db1'}}");
+	fixture_refused(f, STATUS(NEEDS_FORCE), "its former disks", "{'domain_undefine': {'domain': 'db1'}}");
+	fixture_refused(f, STATUS(NEEDS_FORCE), "returns to the disks on hostA", PROMOTE(", 'undo': true"));
+	fixture_ok(f, PROMOTE(", 'undo': true, 'force': true"));
+	assert_string_equal(disk_host(f), "hostA");
+	assert_string_equal(work(f, "hostA", NULL), "");
+	fixture_refused(f, STATUS(CONSTRAINT), "can be undone only", PROMOTE(", 'undo': true, 'force': true"));
+}
+
+static void test_resize_keeps_complete_replica(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_ok(f, "{'volume_resize': {'pool': 'ssd', 'name': 'db1', 'size_bytes': 2097152}}");
+	work(f, "hostA", NULL);
+	assert_string_equal(work(f, "hostC", NULL), "");
+	stops(f, "destroy");
+	fixture_ok(f, "{'volume_resize': {'pool': 'ssd', 'name': 'db1', 'size_bytes': 4194304}}");
+	work(f, "hostA", NULL);
+	assert_int_equal(db1(f)->replica->volumes[0]->size_bytes, 4194304);
+	dies(f, "hostA");
+	fixture_ok(f, REPLICATION_PROMOTE);
+}
+
+/* Gives the stopped db1 the disk POOL/log, or takes it away. */
+static void set_second_disk(struct fixture *f, const char *pool)
+{
+	Gantry__CmdDomainEdit body = GANTRY__CMD_DOMAIN_EDIT__INIT;
+	Gantry__Command c = GANTRY__COMMAND__INIT;
+
+	body.domain = (char *)"db1";
+	body.seen = db1(f)->spec;
+	body.spec = pb_clone(body.seen);
+	if (pool) {
+		PB_APPEND(body.spec, disks, pb_clone(body.seen->disks[0]));
+		pb_set_string(&body.spec->disks[1]->vdev, "xvdb");
+		pb_set_string(&body.spec->disks[1]->pool, pool);
+		pb_set_string(&body.spec->disks[1]->volume, "log");
+	} else {
+		PB_REMOVE(body.spec, disks, 1);
+	}
+	c.body_case = GANTRY__COMMAND__BODY_DOMAIN_EDIT;
+	c.domain_edit = &body;
+	assert_int_equal(fixture_apply(f, &c), 0);
+	gantry__domain_spec__free_unpacked(body.spec, NULL);
+}
+
+static void stop_and_attach(struct fixture *f, const char *pool)
+{
+	fixture_okf(f,
+		    "{'volume_create': {'volume': {'pool': '%s', 'name': 'log', 'format': 'qcow2', 'size_bytes': "
+		    "1048576, 'host': 'hostA'}}}",
+		    pool);
+	work(f, "hostA", NULL);
+	stops(f, "destroy");
+	set_second_disk(f, pool);
+}
+
+/* It runs on hostA again, whose next report shows that the disks have changed. */
+static void restart_with_other_disks(struct fixture *f)
+{
+	fixture_ok(f, "{'domain_start': {'domain': 'db1'}}");
+	fixture_okf(f, "{'domain_place': {'uuid': '" UUID "', 'host': 'hostA', 'generation': %u}}",
+		    (unsigned)db1(f)->generation + 1);
+	runs(f);
+	assert_true(round_of(f, 0, NULL));
+	assert_false(round_of(f, 0, NULL));
+}
+
+static void test_attach_keeps_complete_replica_of_other_disks(void **state)
+{
+	struct fixture *f = *state;
+
+	stop_and_attach(f, "ssd");
+	assert_string_equal(condition(f, CONDITION(ASYNC_REPLICA_STALE)), "its replica on hostC lacks the disk xvdb");
+	restart_with_other_disks(f);
+	assert_string_equal(work(f, "hostC", NULL), "+log");
+	dies(f, "hostA");
+	checked(f, 1000, NULL);
+	fixture_refused(f, STATUS(CONSTRAINT), "lacks some of them", PLACE("hostC", 3));
+	fixture_refused(f, STATUS(NEEDS_FORCE), "the replica lacks the disk xvdb", PROMOTE(""));
+	fixture_ok(f, REPLICATION_PROMOTE);
+	assert_string_equal(disk_host(f), "hostC");
+}
+
+static void test_attaching_shared_disk_keeps_complete_replica(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_ok(f,
+		   "{'pool_create': {'pool': {'name': 'nas', 'type': 'dir', 'target': '/srv/nas', 'shared': true}}}");
+	stop_and_attach(f, "nas");
+	restart_with_other_disks(f);
+	assert_string_equal(work(f, "hostC", NULL), "");
+	assert_non_null(strstr(condition(f, CONDITION(ASYNC_REPLICA_STALE)), "all hosts share"));
+}
+
+/* ssd/log has a complete replica, and is then detached from the stopped db1. */
+static int start_detached(void **state)
+{
+	struct fixture *f = (start_replicated(state), *state);
+
+	stop_and_attach(f, "ssd");
+	restart_with_other_disks(f);
+	work(f, "hostC", NULL);
+	next_round(f);
+	stops(f, "destroy");
+	set_second_disk(f, NULL);
+	return 0;
+}
+
+static void test_deleting_volume_of_stopped_domains_replica_needs_force(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_refused(f, STATUS(NEEDS_FORCE), "the replica on hostC",
+			"{'volume_delete': {'pool': 'ssd', 'name': 'log'}}");
+	fixture_ok(f, "{'volume_delete': {'pool': 'ssd', 'name': 'log', 'force': true}}");
+	assert_string_equal(work(f, "hostA", NULL), "-log");
+	assert_string_equal(work(f, "hostC", NULL), "-log");
+	fixture_ok(f, REPLICATION_PROMOTE);
+}
+
+static void test_replica_of_detached_volume_stays_until_volume_is_deleted(void **state)
+{
+	struct fixture *f = *state;
+
+	restart_with_other_disks(f);
+	assert_true(db1(f)->replica->time_ms != 0);
+	next_round(f);
+	assert_string_equal(work(f, "hostC", NULL), "");
+	fixture_ok(f, "{'volume_delete': {'pool': 'ssd', 'name': 'log'}}");
+	work(f, "hostA", NULL);
+	assert_string_equal(work(f, "hostC", NULL), "-log");
+}
+
+static void test_volume_that_is_attached_again_gets_new_replica(void **state)
+{
+	struct fixture *f = *state;
+
+	restart_with_other_disks(f);
+	stops(f, "destroy");
+	set_second_disk(f, "ssd");
+	restart_with_other_disks(f);
+	assert_string_equal(work(f, "hostC", NULL), "-log");
+	assert_string_equal(work(f, "hostC", NULL), "+log");
+}
+
+static void test_forgetting_volume_leaves_its_replica(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_ok(f, "{'volume_delete': {'pool': 'ssd', 'name': 'log', 'forget': true}}");
+	assert_true(has_event(f, "replica-left", "ssd/log stays on hostC"));
+	assert_int_equal(f->m.state->n_former_replicas, 0);
+}
+
+static void test_promotion_and_host_removal_leave_replica_of_detached_volume(void **state)
+{
+	struct fixture *f = *state;
+
+	dies(f, "hostA");
+	fixture_ok(f, REPLICATION_PROMOTE);
+	fixture_ok(f, HOST_REMOVE("'name': 'hostA', 'node_id': 1, 'lost': true"));
+	assert_string_equal(work(f, "hostC", NULL), "");
+	assert_true(has_event(f, "replica-left", "ssd/log stays on hostC"));
 }
 
 /* Returns whether the plan for this failure, so many minutes from now, has the words in a note or reason. */
@@ -359,9 +761,40 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_lossy_failover_happens_only_if_allowed_and_needed,
 						start_replicated, end),
 		cmocka_unit_test_setup_teardown(test_last_replica_is_not_deleted_implicitly, start_replicated, end),
-		cmocka_unit_test_setup_teardown(test_async_replica_is_recreated_after_volume_resize_or_target_change,
-						start_replicated, end),
+		cmocka_unit_test_setup_teardown(test_target_change_deletes_former_replica, start_replicated, end),
 		cmocka_unit_test_setup_teardown(test_replication_never_deletes_preexisting_file, start, end),
+		cmocka_unit_test_setup_teardown(test_replaced_replica_is_never_used_and_is_rebuilt, start_replicated,
+						end),
+		cmocka_unit_test_setup_teardown(test_replica_that_is_put_back_is_used_again, start_replicated, end),
+		cmocka_unit_test_setup_teardown(test_round_dated_in_future_does_not_void_rpo, start_replicated, end),
+		cmocka_unit_test_setup_teardown(test_replica_of_unknown_age_is_not_promoted_automatically,
+						start_replicated, end),
+		cmocka_unit_test_setup_teardown(test_loss_of_earlier_end_does_not_count_for_next_run, start_replicated,
+						end),
+		cmocka_unit_test_setup_teardown(test_stale_replica_is_a_condition_until_next_round_or_deletion,
+						start_replicated, end),
+		cmocka_unit_test_setup_teardown(test_shutdown_makes_final_round_and_destroy_does_not, start_replicated,
+						end),
+		cmocka_unit_test_setup_teardown(test_host_that_has_rebooted_sends_no_final_round, start_replicated,
+						end),
+		cmocka_unit_test_setup_teardown(test_replica_of_stopped_domain_is_protected_while_its_host_is_online,
+						start_replicated, end),
+		cmocka_unit_test_setup_teardown(test_former_disks_are_protected_until_promoted_replica_has_run,
+						start_replicated, end),
+		cmocka_unit_test_setup_teardown(test_resize_keeps_complete_replica, start_replicated, end),
+		cmocka_unit_test_setup_teardown(test_attach_keeps_complete_replica_of_other_disks, start_replicated,
+						end),
+		cmocka_unit_test_setup_teardown(test_attaching_shared_disk_keeps_complete_replica, start_replicated,
+						end),
+		cmocka_unit_test_setup_teardown(test_deleting_volume_of_stopped_domains_replica_needs_force,
+						start_detached, end),
+		cmocka_unit_test_setup_teardown(test_replica_of_detached_volume_stays_until_volume_is_deleted,
+						start_detached, end),
+		cmocka_unit_test_setup_teardown(test_volume_that_is_attached_again_gets_new_replica, start_detached,
+						end),
+		cmocka_unit_test_setup_teardown(test_forgetting_volume_leaves_its_replica, start_detached, end),
+		cmocka_unit_test_setup_teardown(test_promotion_and_host_removal_leave_replica_of_detached_volume,
+						start_detached, end),
 		cmocka_unit_test_setup_teardown(test_what_if_reports_replica_age, start_replicated, end),
 	};
 

@@ -321,7 +321,9 @@ static void test_memory_snapshot_owns_its_image_and_restores_hardware(void **sta
 	assert_true(restores);
 	fixture_ok(&f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
 	report_from_host(&f, "stopped");
-	fixture_ok(&f, "{'domain_undefine': {'domain': 'web'}}");
+	fixture_refused(&f, STATUS(NEEDS_FORCE), "would lose all its snapshots, such as",
+			"{'domain_undefine': {'domain': 'web'}}");
+	fixture_ok(&f, "{'domain_undefine': {'domain': 'web', 'force': true}}");
 	assert_int_equal(f.m.state->n_snapshots, 0);
 	assert_int_equal(f.m.state->images[0]->state, GANTRY__IMAGE_STATE__IMAGE_STATE_REMOVING);
 	fixture_end(&f);
@@ -393,7 +395,9 @@ static void test_tpm_stays_usable_across_disk_edit_snapshot_revert_and_redefine(
 	report_from_host(&f, "stopped");
 
 	/* A domain that is defined again before its store is deleted keeps it, but not the snapshot's copy. */
-	fixture_ok(&f, "{'domain_undefine': {'domain': 'web'}}");
+	fixture_refused(&f, STATUS(NEEDS_FORCE), "its TPM with the keys of encrypted disks and all its snapshots",
+			"{'domain_undefine': {'domain': 'web'}}");
+	fixture_ok(&f, "{'domain_undefine': {'domain': 'web', 'force': true}}");
 	assert_int_equal(f.m.state->n_images, 2);
 	fixture_ok(&f, WITH_TPM(FIRST_DISK));
 	assert_memory_equal(web(&f)->spec->tpm_key.data, "0123456789abcdef0123456789abcdef", 32);
