@@ -8,6 +8,7 @@
 #include "lib/cluster/derived.h"
 #include "lib/cluster/units.h"
 #include "lib/base/buf.h"
+#include "lib/base/utc.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
@@ -148,24 +149,9 @@ int backup_plan_check(const Gantry__BackupPlan *plan, struct err *err)
 /* Returns a number that is the same for all days of a month (or of a year). */
 static uint64_t day_to_month_or_year_index(uint64_t day, bool year_only)
 {
-	static const uint8_t days[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
-	uint64_t year = 1970, month = 0;
+	struct utc_date date = utc_date_of_day(day);
 
-	for (;;) {
-		bool leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-		uint64_t length = leap ? 366 : 365;
-
-		if (day >= length) {
-			day -= length;
-			year++;
-			continue;
-		}
-		while (day >= days[month] + (uint64_t)(leap && month == 1)) {
-			day -= days[month] + (uint64_t)(leap && month == 1);
-			month++;
-		}
-		return year_only ? year : year * 12 + month;
-	}
+	return year_only ? date.year : date.year * UINT64_C(12) + date.month;
 }
 
 enum period { LAST, HOUR, DAY, WEEK, MONTH, YEAR, PERIODS };
