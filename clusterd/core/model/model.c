@@ -8,6 +8,7 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/bitset.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/base/uuid.h"
 #include "lib/base/hash_table.h"
 #include "lib/base/uuid.h"
 #include "lib/cluster/pool_kind.h"
@@ -501,6 +502,11 @@ Gantry__Domain *model__domain_by_name(const struct model *m, const char *name)
 	size_t at = model_index_lookup(m, BY_NAME, name, m->state->n_domains);
 
 	return at < m->state->n_domains ? m->state->domains[at] : NULL;
+}
+
+bool model__is_domain_reference(const struct model *m, const char *text)
+{
+	return uuid_is_valid(text) ? !model_domain_by_uuid(m, text) : model__domain_by_name(m, text) != NULL;
 }
 
 typedef uint64_t id_fn(const Gantry__ClusterModel *s, size_t at);

@@ -197,6 +197,8 @@ bool model__domain_index_is_valid(const struct model *m, size_t at);
 /* Look-ups for the cluster's own commands; NULL if there is none. */
 Gantry__Domain *model_domain_by_uuid(const struct model *m, const char *uuid);
 Gantry__Domain *model__domain_by_name(const struct model *m, const char *name);
+/* Returns whether the text is the name of a domain, or the UUID of one that does not exist. */
+bool model__is_domain_reference(const struct model *m, const char *text);
 /* Returns the domain's position, or n_domains if there is none. */
 size_t model_domain_array_index(const struct model *m, uint32_t id);
 size_t model_host_array_index(const struct model *m, const char *name);

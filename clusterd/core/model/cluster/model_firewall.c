@@ -6,7 +6,6 @@
 #include "lib/cluster/firewall.h"
 #include "lib/cluster/object_strings.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
-#include "clusterd/core/model/domains/domains_internal.h"
 #include "lib/base/cleanup.h"
 
 #define OUT GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_OUT

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "clusterd/core/model/cluster/cluster_internal.h"
-#include "clusterd/core/model/domains/domains_internal.h"
 #include "lib/base/cleanup.h"
 
 #define KEY(x) GANTRY__SETTING_KEY__SETTING_##x

@@ -115,8 +115,6 @@ void model__attach_domain_references(struct model_apply *a, Gantry__Domain *d);
 void model__detach_domain_references(struct model_apply *a, const Gantry__Domain *d);
 /* Appends sentences that tell the user what that is going to do, each with the full stop before it. */
 void model__describe_detached_references(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct buf *ret);
-/* Returns whether the text is the name of a domain, or the UUID of one that does not exist. */
-bool model__is_domain_reference(const struct model *m, const char *text);
 
 /* ---- model_rules.c */
 /* Removes a deleted domain or host (the other one is NULL) from all rules. */

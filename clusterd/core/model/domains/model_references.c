@@ -6,7 +6,6 @@
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
-#include "lib/base/uuid.h"
 
 static void rename_in_selector_list(char **names, size_t n, const char *old, const char *name)
 {
@@ -86,9 +85,4 @@ void model__describe_detached_references(const Gantry__ClusterModel *s, const Ga
 			   d->spec->uuid, buf_str(&kept) + 1);
 	buf_free(&removed);
 	buf_free(&kept);
-}
-
-bool model__is_domain_reference(const struct model *m, const char *text)
-{
-	return uuid_is_valid(text) ? !model_domain_by_uuid(m, text) : model__domain_by_name(m, text) != NULL;
 }

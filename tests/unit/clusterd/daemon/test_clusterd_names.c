@@ -56,7 +56,8 @@ static void test_domain_name_is_resolved_at_request_time(void **state)
 static void test_error_does_not_leak_names_of_other_users_domains(void **state)
 {
 	static const char *const want[] = {"that of domain '(not yours)'", "that of domain 'victim'"};
-	static char *rights[] = {(char *)"create"};
+	static char *rights[] = {(char *)"create", (char *)"network"};
+	Gantry__Nic nic = GANTRY__NIC__INIT, *nics = &nic;
 	Gantry__Command create = GANTRY__COMMAND__INIT, role_create = GANTRY__COMMAND__INIT;
 	Gantry__CmdDomainCreate created = GANTRY__CMD_DOMAIN_CREATE__INIT;
 	Gantry__CmdRoleCreate added = GANTRY__CMD_ROLE_CREATE__INIT;
@@ -68,7 +69,7 @@ static void test_error_does_not_leak_names_of_other_users_domains(void **state)
 
 	role.name = (char *)"maker";
 	role.rights = rights;
-	role.n_rights = 1;
+	role.n_rights = 2;
 	added.role = &role;
 	role_create.body_case = GANTRY__COMMAND__BODY_ROLE_CREATE;
 	role_create.role_create = &added;
@@ -78,11 +79,15 @@ static void test_error_does_not_leak_names_of_other_users_domains(void **state)
 	spec.uuid = (char *)"11111111-1111-4111-8111-111111111110";
 	spec.memory_bytes = 64 << 20;
 	spec.vcpus = spec.max_vcpus = 1;
+	nic.mac = (char *)"00:16:3e:00:00:01";
+	spec.nics = &nics;
+	spec.n_nics = 1;
 	created.spec = &spec;
 	create.body_case = GANTRY__COMMAND__BODY_DOMAIN_CREATE;
 	create.domain_create = &created;
 	command_now(&create);
 	spec.name = (char *)"mine";
+	spec.uuid = (char *)"11111111-1111-4111-8111-111111111111";
 	p.command = &create;
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	m.propose = &p;
