@@ -6,19 +6,17 @@ healed before the second one, and the order of healing. --soak-steps of all stor
 seed; --soak-steps 200 --soak-minutes 120 runs all of them.
 """
 
-import contextlib
 import itertools
 import random
-import subprocess
 import time
 
 import pytest
 
 from lab.support import replicated_disks
-from lab.support.labs import keep_logs, make_lab
-from lab.support.replicated_disks import DIRECTORY, GUEST, OwnDisks
+from lab.support.labs import keep_logs
+from lab.support.replicated_disks import GUEST, cluster_with_own_disks
 from lab.support.failover import power, quorate_host, whole_again
-from labkit.cluster import POOL, Cluster, wait_until
+from labkit.cluster import wait_until
 from labkit.layout import LabError
 
 ROLES = ("home", "second", "third")
@@ -30,16 +28,7 @@ PAUSES_S = (0, 0.3, 1.5, 4, 9)  # before anybody has noticed, up to after the fa
 
 @pytest.fixture(scope="module", params=["dir", "lvm"])
 def cluster(request, tmp_path_factory):
-    if request.param == "lvm" and subprocess.run(["losetup", "-f"], capture_output=True, check=False).returncode:
-        pytest.fail("this machine has no loop devices")
-    with make_lab("replicas-orders") as lab, contextlib.ExitStack() as stack:
-        cluster = Cluster(lab)
-        cluster.disks = OwnDisks(lab, tmp_path_factory.mktemp("disks"))
-        place = DIRECTORY if request.param == "dir" else stack.enter_context(cluster.disks.as_volume_groups())
-        cluster.disks.boot_hosts()
-        cluster.create_all(pool=False)
-        cluster.ctl("pool", "create", POOL, f"{request.param}:{place}", "--replicas", "2")
-        replicated_disks.add_guest(cluster)
+    with cluster_with_own_disks("replicas-orders", request.param, tmp_path_factory.mktemp("disks")) as cluster:
         yield cluster
 
 
@@ -92,6 +81,23 @@ def run_story(cluster, story, seed):
     whole_again(cluster, end_quarantine=True)
     wait_until("no task works on the domain", lambda: not int(cluster.domain(GUEST).get("task_id", 0)), 90)
     replicated_disks.assert_both_have_all(cluster, cluster.disks.image, began)
+
+
+def test_current_secondary_is_kept_while_both_hosts_are_away(tmp_path):
+    """Nobody could fill a new replica. Of five hosts three keep the quorum."""
+    with cluster_with_own_disks("replicas-away", "dir", tmp_path, hosts=5) as cluster:
+        cluster.ctl("cluster", "set", "replica-timeout=30")
+        replicated_disks.wait_replica(cluster, "current")
+        replicated_disks.wait_writes(cluster)
+        began, (home, second, *_) = time.monotonic() - 1, replicated_disks.roles(cluster)
+        cluster.lab.kill(home, second)
+        cluster.wait_state(GUEST, "waiting", 90)
+        counts = replicated_disks.acknowledged(cluster, began)
+        time.sleep(40)  # beyond replica-timeout
+        cluster.switch_on(second)
+        cluster.wait_state(GUEST, "running", 90, second)
+        replicated_disks.wait_writes(cluster)
+        replicated_disks.assert_nothing_lost(counts, cluster.disks.image(second))
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,11 @@ import subprocess
 import time
 from pathlib import Path
 
+import pytest
+
 from lab.support.failover import disklog, quorate_host
-from labkit.cluster import POOL, wait_until
+from lab.support.labs import make_lab
+from labkit.cluster import POOL, Cluster, wait_until
 
 DIRECTORY = "/var/lib/gantry/own"
 GUEST = "shop"
@@ -67,6 +70,13 @@ class OwnDisks:
                 for link in self.path(host, "devices").iterdir():
                     subprocess.run(["losetup", "-d", os.readlink(link)], check=False)
 
+    def replace(self, host):
+        """The host gets a new and empty disk. Its processes keep what they have open."""
+        self.image(host).unlink()
+        for link in self.path(host, "devices").glob("*"):
+            subprocess.run(["losetup", "-d", os.readlink(link)], check=True)
+            link.unlink()
+
     def make_thin(self, cluster):
         """A full disk does no harm to an image that has all of its blocks."""
         cluster.ctl("pause", GUEST)
@@ -81,6 +91,22 @@ class OwnDisks:
 
     def empty(self, host):
         self.path(host, "filler").unlink(missing_ok=True)
+
+
+@contextlib.contextmanager
+def cluster_with_own_disks(name, kind, directory, hosts=3):
+    """Yields a cluster with a replicated pool of this kind ("dir" or "lvm") on its `disks`, and the guest."""
+    if kind == "lvm" and subprocess.run(["losetup", "-f"], capture_output=True, check=False).returncode:
+        pytest.fail("this machine has no loop devices")
+    with make_lab(name, hosts=hosts) as lab, contextlib.ExitStack() as stack:
+        cluster = Cluster(lab)
+        cluster.disks = OwnDisks(lab, directory)
+        place = DIRECTORY if kind == "dir" else stack.enter_context(cluster.disks.as_volume_groups())
+        cluster.disks.boot_hosts()
+        cluster.create_all(pool=False)
+        cluster.ctl("pool", "create", POOL, f"{kind}:{place}", "--replicas", "2")
+        add_guest(cluster)
+        yield cluster
 
 
 def add_guest(cluster):
