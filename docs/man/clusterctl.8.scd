@@ -556,6 +556,14 @@ the last hour that would get another verdict.
 	systems itself. Volumes cannot shrink, nor grow while their domain migrates or is saved. A revert to a
 	snapshot restores the size of that time.
 
+*vol verify* _POOL/NAME_ [*--repair*]
+	Compare the two replicas of a volume, even while its guest runs, and fail if they differ. *--repair* overwrites
+	the secondary replica where it differs from the primary. The setting *replica-verify-every* schedules this.
+
+*vol promote* _POOL/NAME_ _HOST_ [*--yes*]
+	Use the replica on _HOST_, even if it is old, and overwrite the other one. The domain must be stopped. Without
+	*--yes* the command only says what would be lost.
+
 *vol import* _POOL/NAME_ _FILE_|- [*--format* _FORMAT_] [*--to* raw|qcow2]
 	Create a volume from a disk image on this host or from stdin. qcow2, vmdk, vhdx, vdi and vpc images are
 	recognized; raw needs *--format*. Images that depend on other files are refused. Input from a pipe is first

@@ -154,6 +154,11 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 	*replica-timeout*: a time
 		How long the secondary replica of a volume may be on a host that is off, before another host gets one
 		instead. Default: 3600s.
+	*replica-verify-every*: a time, or never
+		How often the cluster compares the two replicas of each volume. Default: 2592000s.
+	*replica-auto-repair*: off or on
+		Whether these comparisons overwrite the secondary replica where it differs, although it may be the
+		correct one. Default: off.
 	*notify-after*: a time
 		How long a finding of *cluster verify* has to last before a notification is sent. It counts as gone
 		after five times as long. Default: 60s.
