@@ -8,7 +8,7 @@
 #include "lib/base/mutant.h"
 
 #define RESYNCS 4	     /* parts that are copied at the same time */
-#define VERIFICATIONS 8	     /* parts that are compared at the same time; one while the guest uses the disk */
+#define VERIFICATIONS 16     /* parts that the two disks read at the same time; one while the guest uses the disk */
 #define MARKED_MAX 4096	     /* parts; more of them are cleared as soon as possible */
 #define MARKED_IDLE_TICKS 10 /* without a write; then all are cleared */
 

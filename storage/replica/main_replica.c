@@ -1,6 +1,7 @@
 /* gantry-replica keeps a volume on two hosts: the primary serves it to QEMU and writes to both, the secondary to its
  * replica. replica_control.h says how the agent uses it, core.h what the rules are. */
 #include <errno.h>
+#include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,7 +22,8 @@
 #include "storage/replica/nbd.h"
 #include "storage/replica/replica_control.h"
 
-#define DISK_THREADS "16" /* requests that the disk gets at the same time */
+#define DISK_THREADS "16"	   /* requests that the disk gets at the same time */
+#define HEAP_KEPT_BYTES (32 << 20) /* while busy, so that large buffers are not faulted in for each request */
 #define AGENTS_MAX 4
 #define END_TICKS 3 /* seconds to get both sides equal before the process ends */
 
@@ -339,6 +341,8 @@ static void on_replica_daemon_tick(uv_timer_t *timer)
 	replica_link_tick(replica.link);
 	update_superblock();
 	broadcast_replica_status();
+	if (replica_is_idle(replica.core))
+		malloc_trim(0);
 	if (replica.end_ticks && replica.end_ticks++ > END_TICKS)
 		uv_stop(replica.loop);
 }
@@ -390,6 +394,9 @@ int main(int argc, char **argv)
 	}
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGXFSZ, SIG_IGN);
+	mallopt(M_ARENA_MAX, 1);
+	mallopt(M_MMAP_THRESHOLD, 2 * PART_BYTES);
+	mallopt(M_TRIM_THRESHOLD, HEAP_KEPT_BYTES);
 	setenv("UV_THREADPOOL_SIZE", DISK_THREADS, 1);
 	log_open(REPLICA_PROGRAM, 0, NULL);
 	replica.loop = uv_default_loop();
