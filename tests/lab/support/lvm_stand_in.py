@@ -66,6 +66,8 @@ def main(directory, command, *arguments):
         report("lv", [{"lv_size": str(group.volume(name).stat().st_size)}])
     elif command == "lvs":
         report("lv", [{"lv_name": volume, "lv_active": "active", "lv_device_open": "open"} for volume in group.volumes])
+    elif command == "lvchange" and name:
+        group.volume(name)
     elif command == "lvcreate":
         name = option(arguments, "-n")
         if name in group.volumes:
