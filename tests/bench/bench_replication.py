@@ -17,8 +17,7 @@ from labkit.vm_lab import VmLab
 from .bench_log import middle
 
 REPLICAS, DIRECTORY = "safe", "/var/lib/gantry/own"
-VOLUME = f"nbd+unix:///?socket=/run/gantry/replicas/{REPLICAS}/bench.disk"
-MIB, VM_MIB = 256, 16
+MIB, VM_MIB, VERIFY_MIB = 256, 16, 1024
 ROUNDS = 8  # of the latency, for each run
 LINK = "1gbit"
 WANTED = {
@@ -26,6 +25,8 @@ WANTED = {
     "rate_to_wire": ("at least", 0.8),
     "failover_above_nfs_s": ("at most", 0.3),
     "resync_share": ("at most", 0.03),
+    "verify_to_read": ("at most", 1.5),
+    "verify_wire_share": ("at most", 0.01),
     "write_latency_to_drbd": ("at most", 1),
 }
 RECEIVER = """import socket
@@ -39,6 +40,13 @@ for _ in range(int(sys.argv[2])): peer.sendall(bytes(1 << 20))
 peer.shutdown(socket.SHUT_WR)
 peer.recv(1)
 print(time.monotonic() - began)"""
+
+
+def volume_uri(pool, name):
+    return f"nbd+unix:///?socket=/run/gantry/replicas/{pool}/{name}.disk"
+
+
+VOLUME = volume_uri(REPLICAS, "bench")
 
 
 def write(lab, host, target, count, *options):
@@ -62,14 +70,14 @@ def wait_current(cluster, name="bench"):
     wait_until("both are current", lambda: volume(cluster, name).get("replica", {}).get("state") == "current", 300)
 
 
-def add_volume(cluster, mib):
+def add_volume(cluster, mib, pool=REPLICAS, name="bench"):
     """Returns its two hosts."""
-    cluster.ctl("vol", "create", f"{REPLICAS}/bench", f"{mib}M", timeout=300)
-    wait_current(cluster)
-    hosts = volume(cluster)["host"], volume(cluster)["replica"]["host"]
-    probe = ["qemu-io", "-f", "raw", "-c", "write 0 4k", "-c", "flush", VOLUME]
+    cluster.ctl("vol", "create", f"{pool}/{name}", f"{mib}M", "--format", "raw", timeout=300)
+    wait_current(cluster, name)
+    hosts = volume(cluster, name)["host"], volume(cluster, name)["replica"]["host"]
+    probe = ["qemu-io", "-f", "raw", "-c", "write 0 4k", "-c", "flush", volume_uri(pool, name)]
     wait_until("it can be written", lambda: not cluster.lab.exec(hosts[0], probe, check=False).returncode, 120)
-    wait_current(cluster)
+    wait_current(cluster, name)
     return hosts
 
 
@@ -109,6 +117,12 @@ def rates(lab, home, second, local, runs):
     return every
 
 
+def wire_bytes(lab, host):
+    """All bytes on the host's cable since its boot, in both directions."""
+    counters = [f"/sys/class/net/eth0/statistics/{way}_bytes" for way in ("rx", "tx")]
+    return sum(map(int, lab.exec(host, ["cat", *counters]).stdout.split()))
+
+
 def resync_share(cluster, home, second):
     """Every hundredth block of 4 KiB changes while the other host is off. Counts all bytes on that host's cable, in
     both directions, from its boot until its replica is current."""
@@ -116,8 +130,69 @@ def resync_share(cluster, home, second):
     write(cluster.lab, home, VOLUME, (MIB << 20) // 409600, "-s", "4k", "-S", 409600, "--pattern", 3)
     cluster.switch_on(second)
     wait_current(cluster)
-    counters = [f"/sys/class/net/eth0/statistics/{way}_bytes" for way in ("rx", "tx")]
-    return round(sum(map(int, cluster.lab.exec(second, ["cat", *counters]).stdout.split())) / (MIB << 20), 4)
+    return round(wire_bytes(cluster.lab, second) / (MIB << 20), 4)
+
+
+def seconds_of(lab, hosts, argv):
+    """Runs a command on these hosts at the same time. The time is taken in them, without that for entering a host."""
+    timed = ["bash", "-c", 'TIMEFORMAT=%R; time "$@" >/dev/null', "-", *argv]
+    running = [lab.spawn(host, timed, stderr=subprocess.PIPE, text=True) for host in hosts]
+    outputs = [process.communicate()[1] for process in running]
+    assert not any(process.returncode for process in running), outputs
+    return max(float(output.split()[-1]) for output in outputs)
+
+
+def verification_times(cluster, pool, directory, rounds):
+    """`vol verify` of a volume full of random data, in turns with reading its image past the page cache: on one host,
+    and on both at once. Returns the seconds, and the largest share of the volume that was on the cable."""
+    lab, name = cluster.lab, "verified"
+    home, second = add_volume(cluster, VERIFY_MIB, pool, name)
+    source = "/var/lib/gantry/random.raw"
+    lab.exec(home, ["sh", "-c", f"head -c {VERIFY_MIB}M /dev/urandom > {source}"], timeout=600)
+    copy = ["qemu-img", "convert", "-n", "-t", "none", "-f", "raw", "-O", "raw", source, volume_uri(pool, name)]
+    lab.exec(home, copy, timeout=600)
+    lab.exec(home, ["sh", "-c", f"rm {source} && sync -f {directory}"], timeout=600)
+    wait_current(cluster, name)
+    read = ["qemu-img", "bench", "-f", "raw", "-t", "none", "-i", "native", "-s", "1M", "-d", "8"]
+    read += ["-c", str(VERIFY_MIB), f"{directory}/{name}.raw"]
+    seconds, shares = {"read": [], "verify": [], **({"read_on_both": []} if pool == REPLICAS else {})}, []
+    for _ in range(rounds):
+        seconds["read"].append(seconds_of(lab, [home], read))
+        before = wire_bytes(lab, second)
+        seconds["verify"].append(seconds_of(lab, [home], ["clusterctl", "vol", "verify", f"{pool}/{name}"]))
+        shares.append((wire_bytes(lab, second) - before) / (VERIFY_MIB << 20))
+        if "read_on_both" in seconds:
+            seconds["read_on_both"].append(seconds_of(lab, [home, second], read))
+        print(f"{pool}: " + ", ".join(f"{what} {those[-1]} s" for what, those in seconds.items()), flush=True)
+    cluster.ctl("vol", "delete", f"{pool}/{name}")
+    return seconds, max(shares)
+
+
+def verifications(cluster, rounds):
+    """Real hosts read their own disks at the same time. Those of the lab share one, which has to deliver the volume
+    twice. So there are two measurements, and the worse one counts: with the secondary in memory, beside one read of the
+    primary; and with both on the shared disk, beside one read on each host."""
+    shared, shared_wire = verification_times(cluster, REPLICAS, DIRECTORY, rounds)
+    directory, home = "/var/lib/gantry/apart", cluster.any_host()
+    for host in cluster.lab.hosts:
+        cluster.lab.exec(host, ["mkdir", directory])
+        if host != home:
+            cluster.lab.exec(host, ["mount", "-t", "tmpfs", "-o", f"size={2 * VERIFY_MIB}m,mode=755", "own", directory])
+    cluster.ctl("pool", "create", "apart", f"dir:{directory}", "--replicas", "2")
+    apart, apart_wire = verification_times(cluster, "apart", directory, rounds)
+    ratios = {
+        "secondary_in_memory_to_read": ratio(apart["verify"], apart["read"]),
+        "shared_disk_to_read_on_both": ratio(shared["verify"], shared["read_on_both"]),
+    }
+    return {
+        "verify_to_read": max(ratios.values()),
+        "verify_wire_share": round(max(shared_wire, apart_wire), 4),
+        "verify": {
+            **ratios,
+            "shared_disk_to_read": ratio(shared["verify"], shared["read"]),
+            "runs": {"shared_disk": shared, "secondary_in_memory": apart},
+        },
+    }
 
 
 def failovers(cluster, runs):
@@ -161,6 +236,7 @@ def in_namespaces(build, runs):
         ms = latencies(lab, home, {"local": local, "replicas": VOLUME}, runs * ROUNDS, 1000)
         mib_s = rates(lab, home, second, local, runs)
         share = resync_share(cluster, home, second)
+        verified = verifications(cluster, runs * 2)
         ours, nfs = failovers(cluster, runs)
     return {
         "write_latency_to_local": ratio(ms["replicas"], ms["local"]),
@@ -168,6 +244,7 @@ def in_namespaces(build, runs):
         "rate_to_wire": ratio(mib_s["replicas"], map(min, mib_s["disk"], mib_s["link"])),
         "mib_per_s": {name: middle(those, 0) for name, those in mib_s.items()},
         "resync_share": share,
+        **verified,
         "failover_s": middle(ours),
         "failover_nfs_s": middle(nfs),
         "failover_above_nfs_s": middle([a - b for a, b in zip(ours, nfs)]),
