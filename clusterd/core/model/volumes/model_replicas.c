@@ -181,11 +181,14 @@ void model__replicas_changed(struct model_apply *a, Gantry__Volume *v)
 {
 	const Gantry__VolumeReplica *replica = v->replica;
 	Gantry__Task *verify = sync_replica_set(v)->verify_task ? model_task(a->m, v->replica_set->verify_task) : NULL;
-	bool stale = replica && replica->state == SECONDARY(OLD) && !replica->partial;
-	_cleanup_free_ char *text =
-		!stale ? NULL
-		       : str_printf("only %s has its present content; the replica on %s is old%s%s", v->host,
-				    replica->host, *replica->reason ? ": " : "", replica->reason);
+	/* A new replica is no fault, unless it takes the place of a faulty one. */
+	bool stale = replica && replica->state != SECONDARY(CURRENT) &&
+		     (!replica->partial || condition_find(v->conditions, v->n_conditions, CONDITION(REPLICA_STALE)) ||
+		      condition_find(v->conditions, v->n_conditions, CONDITION(REPLICA_MISSING)));
+	_cleanup_free_ char *text = !stale ? NULL
+					   : str_printf("only %s has its present content; the replica on %s is %s%s%s",
+							v->host, replica->host, replica->partial ? "incomplete" : "old",
+							*replica->reason ? ": " : "", replica->reason);
 
 	update_fault_condition(a, v, true);
 	update_fault_condition(a, v, false);

@@ -483,6 +483,7 @@ static void test_lost_secondary_is_rebuilt_only_after_primary_has_shown_that_it_
 	assert_true(request_replica_state(&f, "hostA", SECONDARY(CURRENT), db1(&f)->replica->index, STATUS(RETRY)));
 	reports(&f, "hostA", WORKS);
 	assert_true(db1(&f)->replica->partial && db1(&f)->replica->id != pair && !set_of(&f)->secondary->generation);
+	assert_true(has_condition(&f, CONDITION(REPLICA_STALE)) && !has_condition(&f, CONDITION(REPLICA_MISSING)));
 	fixture_refused(&f, STATUS(CONSTRAINT), "no complete replica",
 			"{'volume_promote': {'pool': 'ssd', 'name': 'db1', 'host': 'hostB', 'force': true}}");
 	secondary_becomes(&f, SECONDARY(CURRENT));
