@@ -60,6 +60,14 @@ bool replica_has_fault(const Gantry__ReplicaReport *report)
 	       report->state == GANTRY__REPLICA_STATE__REPLICA_STATE_FAILED;
 }
 
+/* The process gives up its disk by itself only while both sides are equal. That a secondary which is still being
+ * compared has every acknowledged write, only the log knows. */
+static bool fails_beside_current_secondary(const Gantry__Volume *v, const Gantry__ReplicaReport *report)
+{
+	return report->state == GANTRY__REPLICA_STATE__REPLICA_STATE_CATCHING_UP && *report->disk_error &&
+	       sync_replica_secondary_is_usable(v);
+}
+
 static bool is_about_former_image(const Gantry__Volume *v, const char *host, const Gantry__ReplicaReport *report)
 {
 	return report->pair != (v->replica ? v->replica->id : 0) || report->replica != sync_replica_status(v, host)->id;
@@ -121,7 +129,7 @@ struct replica_step replica_choose_next_action(const Gantry__Volume *v, const ch
 		break;
 	default:
 		/* Comparing the replicas may take long. */
-		if (report->needs_old)
+		if (report->needs_old && !fails_beside_current_secondary(v, report))
 			return decide_on_replica_peer_loss(v, report->round, memory);
 		if (stuck)
 			return (struct replica_step){.requests = true, .state = v->replica->state, .stuck = true};
@@ -160,7 +168,7 @@ void replica_update_status(Gantry__CmdReplicaStatus **status, const Gantry__Volu
 {
 	const Gantry__ReplicaReport *report = facts->report;
 	const char *error = *report->disk_error ? report->disk_error : facts->error ?: "its image is not available";
-	bool fault = replica_has_fault(report);
+	bool fault = replica_has_fault(report) || fails_beside_current_secondary(v, report);
 	Gantry__CmdReplicaStatus *c = *status;
 
 	if (!c || c->status->id != report->replica) {

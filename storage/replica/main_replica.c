@@ -186,6 +186,9 @@ static void on_replica_state_changed(void *data)
 					    "equal",	"serving",
 					    "diskless", "without a disk and without the other host"};
 
+	/* An error while catching up costs the replica its role, which an earlier one must not. */
+	if (replica_get_state(replica.core) == CORE_RESYNCING)
+		replica.disk_error[0] = '\0';
 	log_notice("the volume is %s", names[replica_get_state(replica.core)]);
 	broadcast_replica_status();
 }

@@ -54,6 +54,7 @@ foreach name : [
   'dropped-hosts-without-snapshot-stay-out',
   'epoch-needs-quorum-before-first-write',
   'failed-migration-reacquires-leases',
+  'guest-survives-disk-failing-during-comparison',
   'guest-survives-failing-primary-disk',
   'host-dropped-by-recovery-is-not-powered-on',
   'hung-election-winner-is-replaced',

@@ -384,6 +384,8 @@ static void on_state_changed(void *data)
 	struct place *p = data;
 	struct sim *s = p->host->sim;
 
+	if (process_state(&p->process) == REPLICA(CATCHING_UP))
+		p->process.disk_error = "";
 	sim_trace(s, "%s: %s: %s%s%s", p->host->name, p->volume->name, texts[process_state(&p->process)],
 		  *p->process.disk_error ? "; " : "", p->process.disk_error);
 	if (agent_is_running(p->host))
@@ -858,7 +860,7 @@ static void update_status(struct sim *s, struct place *p, const Gantry__ReplicaR
 	bool had_fault = p->status && *p->status->status->fault;
 
 	replica_update_status(&p->status, p->goal, &facts, &p->memory);
-	p->host->agent->report_now |= had_fault != replica_has_fault(report);
+	p->host->agent->report_now |= had_fault != (*p->status->status->fault != 0);
 }
 
 static void reconcile_replica(struct sim *s, struct place *p)

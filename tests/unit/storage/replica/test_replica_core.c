@@ -46,7 +46,7 @@ struct message {
 };
 static struct command {
 	bool old, disk_failed;
-	uint64_t round;
+	uint64_t round; /* 0: says nothing about the other replica */
 } commands[QUEUE];
 static struct message messages[QUEUE];
 static unsigned n_messages, n_commands, primary;
@@ -293,6 +293,9 @@ static void complete(struct host *h, unsigned i)
 		undefined[block(r)] |= r->kind == REQUEST_WRITE;
 		disk_has_failed = true;
 		replica_on_local_io_done(h->core, r, -EIO);
+		/* The agent reports that, too. It counts if the log calls the other replica current. */
+		if (replica_get_state(h->core) == CORE_RESYNCING && !old && n_commands < QUEUE)
+			commands[n_commands++] = (struct command){.disk_failed = true};
 		return;
 	}
 	apply(h, r);
@@ -520,6 +523,7 @@ static void commit(void)
 	struct command command = commands[0];
 
 	memmove(commands, commands + 1, --n_commands * sizeof(*commands));
+	diskless |= !command.round && !old;
 	if (command.round <= log_round || diskless)
 		return;
 	log_round = command.round;
