@@ -131,7 +131,8 @@ def start_storage(directory):
 
 def make_bucket(proxy, name, headers):
     """With Swift's own interface, because quotas are not part of S3."""
-    environment = {"swift.cache": NoCache(), "swift.authorize_override": True, "REQUEST_METHOD": "PUT"}
+    environment = {"swift.cache": NoCache(), "swift.authorize_override": True, "swift_owner": True}
+    environment["REQUEST_METHOD"] = "PUT"
     reply = Request.blank(f"/v1/AUTH_{ACCESS_KEY.split(':')[0]}/{name}", environment, headers).get_response(proxy)
     if not reply.is_success:
         sys.exit(f"s3_server.py: bucket {name}: {reply.status}")

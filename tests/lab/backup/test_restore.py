@@ -115,10 +115,10 @@ def test_restore_in_place_keeps_identity_rules_and_old_disks(cluster):
         lists = [cluster.ctl(noun, "list").stdout for noun in ("rule", "fw", "user")]
         return domain["id"], domain["labels"], domain["spec"] | {"disks": None}, lists
 
-    before = kept()
     cluster.ctl("start", "shop")
     assert_refused(restore(cluster, "shop", check=False), Status.CONSTRAINT, "clusterctl shutdown shop", "--as")
     cluster.ctl("destroy", "shop")
+    before = kept()
     assert f"clusterctl vol delete {volume}" in restore(cluster, "shop").stdout
     assert kept() == before
     assert_disks(cluster, "shop", [volume])
@@ -267,6 +267,7 @@ def test_live_restore_gives_guest_io_error_for_damage(cluster):
 
     assert_refused(restore(cluster, db, "--live", check=False), Status.FAILED, "I/O errors", "--skip-damaged")
     assert set(cluster.nas.glob("avoid/*")) - recorded
+    cluster.console(db, "status", "STATUS", timeout=60)
     good = cluster.lab.store_path(f"{db}a.raw").read_bytes()[2 * MIB :][: MIB // 2]
     assert read(4) == ["0", hashlib.md5(good).hexdigest()]
     assert read(6)[0] == "1"

@@ -36,6 +36,9 @@ struct row {
 #define RESTORE(of, more)                                                                                              \
 	"{'spec': {'name': 'new', 'disks': [{'pool': '@', 'volume': 'a'}]}, 'volumes': [{'pool': '@', 'name': 'a', "   \
 	"'backup': {'domain_uuid': '" of "'}}]" more "}"
+#define IN_PLACE(into)                                                                                                 \
+	"{'in_place': true, 'spec': {'uuid': '" into "'}, 'volumes': [{'pool': '@', 'name': 'a', 'backup': "           \
+	"{'domain_uuid': '11111111-1111-4111-8111-111111111111'}}]}"
 #define CHANGE(more) "{'domain': 'mine', " more "}"
 #define EDIT(more) "{'domain': '@', 'seen': {'vcpus': 1}, 'spec': {'vcpus': 2" more "}}"
 
@@ -190,6 +193,9 @@ static const struct row rows[] = {
 	 "create storage snapshot cluster", CLUSTERS},
 	{"backup_restore",   RESTORE("22222222-2222-4222-8222-222222222222", ", 'live': true"), POOL,
 	 "create storage snapshot", CLUSTERS},
+	{"backup_restore",   IN_PLACE("11111111-1111-4111-8111-111111111111"), POOL, "create storage snapshot", OWNER},
+	{"backup_restore",   IN_PLACE("22222222-2222-4222-8222-222222222222"), POOL, "create storage snapshot",
+	 CLUSTERS},
 	{"backup_plan_set",  "{'plan': {'name': 'p', 'who': ['@']}}",    DOMAIN,  "cluster", CLUSTERS},
 	{"backup_plan_delete", "{'name': 'p'}",                          NOTHING, "cluster", CLUSTERS},
 	{"notify_target_create",       "{'target': {'name': 'ops', 'url': 'https://x'}}", NOTHING, "cluster", CLUSTERS},
