@@ -1169,8 +1169,8 @@ int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host 
 	return 0;
 }
 
-/* Requests wait for a server that is started again, and must never fail: while a disk is streamed, QEMU 7.2 answers the
- * guest's reads with garbage instead of an error. */
+/* Requests wait for a server that is started again. Those for the block status must never fail: the guest would read
+ * garbage instead of an error (findings/qemu-stream-read-without-data.sh). */
 #define RECONNECT_S (10 * 365 * 86400)
 
 char *qemu_live_restore_node_name(const Gantry__Disk *disk)

@@ -212,7 +212,7 @@ static int backup_nbdkit_extents(void *handle, uint32_t count, uint64_t offset, 
 		bool zeros = false;
 		int64_t len = disk_reader_query_zero_extent(reader, offset, &zeros, &err);
 
-		/* What is unknown counts as data, so that only reads fail (hypervisor/qemu/qemu_args.c, RECONNECT_S).
+		/* What is unknown counts as data, so that only reads fail (findings/qemu-stream-read-without-data.sh).
 		 */
 		if (len < 0)
 			len = (int64_t)(end_of_served_chunk(offset) - offset);

@@ -262,8 +262,9 @@ def test_live_restore_gives_guest_io_error_for_damage(cluster):
     def read(block):
         """The status and the digest of 512 KiB."""
         dd = f"dd if=/dev/vda of=/block bs=512k skip={block} count=1 iflag=direct"
-        line = cluster.console(db, f"{dd}; echo RE''AD $? $(md5sum < /block)", "READ ", timeout=60, again=20)
-        return line.split("READ ")[1].split()[:2]
+        mark = new_name("")  # the console repeats earlier lines
+        line = cluster.console(db, f"{dd}; echo RE''AD{mark} $? $(md5sum < /block)", f"READ{mark} ", again=20)
+        return line.split(f"READ{mark} ")[1].split()[:2]
 
     assert_refused(restore(cluster, db, "--live", check=False), Status.FAILED, "I/O errors", "--skip-damaged")
     assert set(cluster.nas.glob("avoid/*")) - recorded
