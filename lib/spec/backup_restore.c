@@ -37,12 +37,12 @@ static bool is_volume_name_in_spec(const Gantry__ClusterModel *m, const char *po
 static char *choose_restored_volume_name(const Gantry__ClusterModel *m, const Gantry__CmdBackupRestore *c,
 					 const char *pool, const Gantry__BackupDisk *from)
 {
-	const int room = LIMIT_NAME_CHARS - (int)strlen(from->vdev) - (int)strlen("--99999");
+	const int name_chars = LIMIT_NAME_CHARS - (int)strlen(from->vdev) - (int)strlen("--99999");
 
 	for (unsigned n = *from->volume ? 0 : 1;; n++) {
 		char *name = n == 0   ? str_dup(from->volume)
-			     : n == 1 ? str_printf("%.*s-%s", room, c->spec->name, from->vdev)
-				      : str_printf("%.*s-%s-%u", room, c->spec->name, from->vdev, n);
+			     : n == 1 ? str_printf("%.*s-%s", name_chars, c->spec->name, from->vdev)
+				      : str_printf("%.*s-%s-%u", name_chars, c->spec->name, from->vdev, n);
 
 		/* Names of domains may have characters that those of volumes may not. */
 		for (char *at = name; *at; at++)
