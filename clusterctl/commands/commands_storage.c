@@ -74,7 +74,7 @@ const struct command commands_storage[] = {
 	 .kinds = {ARG_VOLUME},
 	 .run = cmd_vol_verify,
 	 .summary = "Compare the two replicas of a volume, even while its guest runs",
-	 .details = "Fails if they differ. Blocks that one host cannot read are always rewritten from the other one. "
+	 .details = "Fails if they differ. Blocks that the secondary replica cannot read are always written again. "
 		    "The setting replica-verify-every schedules this.",
 	 .options = {{"repair", 0, NULL, "overwrite the secondary replica where it differs from the primary",
 		      ARG_NONE}}},
