@@ -432,9 +432,10 @@ change, the domain stays as it was.
 	network. The login is by SSH: *--identity* _FILE_ names the key, and *--fingerprint* _SHA256:..._ the source's
 	host key if it is not in _known_hosts_. A guest has *--shutdown-timeout* _S_ seconds to shut down (180).
 
-*hand-back* _SOURCE_ [_MACHINE_...|*--node* _NODE_|*--all*]
+*hand-back* _SOURCE_ [_MACHINE_...|*--node* _NODE_|*--all*] [*--yes*]
 	Return machines to their source with the present memory, vCPUs and NICs, or undo an interrupted
 	takeover. The other options are those for the plan, the login and the shutdown of *takeover*.
+	*--yes* is needed for a machine whose TPM has been in use here: the source has only its former state.
 
 *export* _DOMAIN_ *--format* ova *-O* _FILE_|- [*--force*]
 	Write a stopped domain with its disks to an OVA, for VirtualBox and VMware.

@@ -414,6 +414,6 @@ const struct command commands_takeover[] = {
 		    "the present memory, vCPUs and NICs, starts the machine there, and undefines the domain. "
 		    "It also undoes an interrupted takeover. Without machines it prints the plan.\n\n  clusterctl "
 		    "hand-back pve://pve1 web1",
-	 .options = {COMMON_OPTIONS}},
+	 .options = {COMMON_OPTIONS, {"yes", 0, NULL, "confirm that what a TPM has got here is lost", ARG_NONE}}},
 	{NULL},
 };

@@ -171,7 +171,7 @@ static int undefine_domain(struct takeover *t, const char *uuid)
 	int rc = stop_domain_in_cluster(t, uuid, "destroy");
 
 	body.domain = (char *)uuid;
-	body.force = true; /* the source still has the TPM */
+	body.force = true; /* a rehearsal's TPM is a copy, and a hand-back has asked */
 	return rc == 0 && find_domain(t, uuid) ? run_cluster_command(t, &body.base) : rc;
 }
 
@@ -486,9 +486,14 @@ static void check_volumes_for_hand_back(struct machine *m, const Gantry__CtlMode
 
 int takeover_check_hand_back(struct takeover *t, struct machine *m)
 {
+	const Gantry__Domain *d = find_domain(t, m->spec->uuid);
 	int rc = 0;
 
-	check_volumes_for_hand_back(m, t->model, find_domain(t, m->spec->uuid));
+	check_volumes_for_hand_back(m, t->model, d);
+	if (d && takeover_stage_of_domain(d) == STAGE_DONE && d->spec->tpm &&
+	    d->nvram == GANTRY__NVRAM_STATE__NVRAM_STATE_REQUIRED && !invocation_option(t->inv, "yes"))
+		machine_block_takeover(m, "it would lose the keys that it has stored in its TPM here: suspend "
+					  "BitLocker if you have set that up here, and confirm with --yes");
 	for (size_t i = 0; rc == 0 && i < json_array_size(m->disks); i++) {
 		const json_t *disk = json_array_get(m->disks, i);
 		bool here = false, there = false;

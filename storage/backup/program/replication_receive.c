@@ -107,7 +107,8 @@ int replication_receive(const Gantry__BackupJob *job, Gantry__BackupStep *last, 
 	rc = rc ?: replication_load_tls(job->round, &tls, err);
 	if (rc < 0)
 		return rc;
-	while (!job_backup_is_cancelled() && rc != -ENODATA) {
+	/* The agent finds out why a volume cannot be opened. */
+	while (!job_backup_is_cancelled() && rc != -ENODATA && rc != -EBUSY) {
 		/* A stranger gets no line in the log; the sender reports its own failures. */
 		if (replication_accept(job->round, tls, listener, &link, err) < 0) {
 			usleep(10000);
@@ -119,7 +120,7 @@ int replication_receive(const Gantry__BackupJob *job, Gantry__BackupStep *last, 
 		replication_close_connection(&link);
 	}
 	tls_context_free(tls);
-	return rc == -ENODATA ? rc : 0;
+	return rc == -ENODATA || rc == -EBUSY ? rc : 0;
 }
 
 int replication_finalize_replica(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)

@@ -483,7 +483,9 @@ def test_proxmox_windows_takeover_keeps_uefi_variables_and_tpm(source):
     assert plan(source, "pve", "win")["win"]["losses"] == []
     cluster.ctl("start", "win")
     check_firmware(cluster, "win", expected)
-    (back,) = cluster.json("hand-back", *source.arguments("pve"), "win")
+    refused = cluster.ctl("hand-back", *source.arguments("pve"), "win", check=False)
+    assert refused.returncode == Status.CONSTRAINT and "in its TPM here" in refused.stdout + refused.stderr
+    (back,) = cluster.json("hand-back", *source.arguments("pve"), "win", "--yes")
     assert len(back["losses"]) == 1 and "the source has the old ones" in back["losses"][0]
     assert (variables.read_bytes(), state.read_bytes()) == before and not list(source.lab.store_path().glob("*.uefi"))
     config.unlink()
@@ -516,7 +518,7 @@ def test_takeover_of_running_libvirt_vm_keeps_tpm(source):
             content = store(cluster, "vault").read_bytes()
             assert OWN_VARIABLE in content and newest(content)[0] == 1 and newest(content)[1] in state.read_bytes()
         assert source.run("virsh start vault", check=False).returncode != 0
-        cluster.ctl("hand-back", *source.arguments("qemu+ssh"), "vault")
+        cluster.ctl("hand-back", *source.arguments("qemu+ssh"), "vault", "--yes")
         assert identity_at_source(state) == expected and variables.read_bytes() == before
         assert not list(source.lab.store_path().glob("*.uefi"))
     hook.unlink()
@@ -641,5 +643,5 @@ def test_takeover_adopts_ceph_rbd_images(source, tmp_path):
         # Like a QEMU that had to be killed, this leaves a watch that Ceph keeps for 30 s.
         with watcher_of(source, ceph, f"vms/{domain['spec']['uuid']}.uefi") as watcher:
             watcher.kill()
-        source.cluster.ctl("hand-back", *source.arguments("pve"), "dc", timeout=120)
+        source.cluster.ctl("hand-back", *source.arguments("pve"), "dc", "--yes", timeout=120)
         assert ".uefi" not in ceph.run("rbd", "ls", "vms")

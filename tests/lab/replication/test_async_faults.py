@@ -1,5 +1,6 @@
 """An asynchronous replica when disks are replaced or lost and clocks are wrong; the conditions that report it."""
 
+import contextlib
 import itertools
 import json
 import os
@@ -56,8 +57,8 @@ class Site(Cluster):
 
     def wait_equal(self, name):
         def equal():
-            images = [self.image(host, name) for host in (HOME, THERE)]
-            return all(image.exists() for image in images) and images[0].read_bytes() == images[1].read_bytes()
+            with contextlib.suppress(FileNotFoundError):  # while it is rebuilt
+                return self.image(HOME, name).read_bytes() == self.image(THERE, name).read_bytes()
 
         wait_until(f"both hosts have the same {name}", equal, 90)
 
@@ -194,7 +195,7 @@ def test_last_replica_is_protected_and_promoted_while_source_host_is_online(site
     assert applied.returncode == Status.NEEDS_FORCE and "may be all that is left" in applied.stdout
     for command in (["undefine", db], ["replication", "delete", db], ["replication", "set", db, "--to", WITNESS]):
         assert f"the replica on {THERE} may be all that is left" in site.refusal(*command)
-    assert "would lose the last" in site.refusal("replication", "promote", db)
+    wait_until("the loss is measured", lambda: "would lose the last" in site.refusal("replication", "promote", db), 20)
     site.ctl("replication", "promote", db, "--yes")
     site.ctl("start", db)
     assert site.domain(db)["host"] == THERE and site.image(THERE, db).read_bytes() == data
@@ -280,7 +281,7 @@ def test_old_replica_is_reported_until_it_is_deleted(site, wait_mail):
     wait_mail(f"domain {db}", f"its replica on {THERE}")
     site.ctl("replication", "delete", db)
     site.wait_resolved(db, "async-replica-old")
-    wait_mail(f"domain {db}", "esolved")
+    wait_mail("Problems that are gone", f"domain {db}: its replica")
 
 
 def test_old_backup_is_reported_until_plan_is_deleted(site, wait_mail):

@@ -255,14 +255,15 @@ def test_uefi_variables_are_replicated(cluster):
     started = {"state": "paused", "host": there}
     wait_until("efi is there", lambda: started.items() <= (query_domain(cluster, "efi") or {}).items(), 90)
     assert image(cluster, there, store).read_bytes().endswith(b"only on its host")
-    # It returns with its disks, and with what has changed since.
-    with open(image(cluster, there, store), "r+b") as variables:
+    # It returns with its disks, and overwrites the variables that it has left behind.
+    with open(image(cluster, home, store), "r+b") as variables:
         variables.seek(-16, 2)
-        variables.write(b"after a failover")
+        variables.write(b"before, and void")
     cluster.switch_on(home)
     wait_until("it has a replica again", lambda: cluster.json("replication", "list", "efi")[0]["complete"], 120)
+    ctl(cluster, "unpause", "efi")
     ctl(cluster, "migrate", "efi", home, "--storage", POOL)
-    assert image(cluster, home, store).read_bytes().endswith(b"after a failover")
+    assert image(cluster, home, store).read_bytes().endswith(b"only on its host")
     turned = {"from": home, "to": there, "complete": True}
     wait_until("it has turned", lambda: turned.items() <= cluster.json("replication", "list", "efi")[0].items(), 120)
     ctl(cluster, "destroy", "efi")
