@@ -97,5 +97,5 @@ def test_tpm_of_snapshot_moves_with_first_volume(cluster, monitors):
     new.unlink()
     cluster.ctl("snapshot", "revert", "win", "one")
     assert new.read_bytes() == then and identity(new, key)
-    cluster.ctl("undefine", "win")
+    cluster.ctl("undefine", "win", "--yes")
     wait_until("the new stores are deleted", lambda: not list(new.parent.glob("*.uefi")), 60)
