@@ -3,11 +3,11 @@ import { test } from "node:test";
 import { confirmations, Declined, finished, post } from "../src/api/api";
 
 /** Replaces the server, and returns the bodies that it gets. */
-function serve(answer: (body: { force?: boolean }) => [number, object]): object[] {
+function serve(respond: (body: { force?: boolean }) => [number, object]): object[] {
   const bodies: object[] = [];
   globalThis.fetch = async (_, request) => {
     const body = JSON.parse(String(request?.body ?? "{}"));
-    const [status, reply] = answer(body);
+    const [status, reply] = respond(body);
     bodies.push(body);
     return new Response(JSON.stringify(reply), { status });
   };
@@ -17,16 +17,16 @@ function serve(answer: (body: { force?: boolean }) => [number, object]): object[
 const needsForce = () =>
   serve(({ force }) => (force ? [200, { text: "done" }] : [409, { detail: "db would lose all", exit_status: 107 }]));
 
-const asked = (n: number) =>
+const waiting = (n: number) =>
   new Promise<void>((resolve) => confirmations.subscribe((list) => list.length === n && resolve()));
 
 test("request is repeated with force only after the user has confirmed the cluster's message", async () => {
   const bodies = needsForce();
   const reply = post("volumes/vms/db/promote", { host: "hostB" });
-  await asked(1);
+  await waiting(1);
   assert.equal(confirmations.value[0]!.message, "db would lose all");
   assert.deepEqual(bodies, [{ host: "hostB" }]);
-  confirmations.value[0]!.answer(true);
+  confirmations.value[0]!.reply(true);
   assert.deepEqual(await reply, { text: "done" });
   assert.deepEqual(bodies, [{ host: "hostB" }, { host: "hostB", force: true }]);
   assert.equal(confirmations.value.length, 0);
@@ -35,12 +35,12 @@ test("request is repeated with force only after the user has confirmed the clust
 test("each of several requests needs its own confirmation", async () => {
   const bodies = needsForce();
   const declined = post("domains/a", { n: 1 }, "DELETE");
-  await asked(1);
+  await waiting(1);
   const confirmed = post("domains/b", { n: 2 }, "DELETE");
-  await asked(2);
-  confirmations.value[0]!.answer(false);
+  await waiting(2);
+  confirmations.value[0]!.reply(false);
   await assert.rejects(declined, Declined);
-  confirmations.value[0]!.answer(true);
+  confirmations.value[0]!.reply(true);
   await confirmed;
   assert.deepEqual(bodies, [{ n: 1 }, { n: 2 }, { n: 2, force: true }]);
 });

@@ -143,7 +143,7 @@ def test_protected_domain_is_not_deleted(cluster, env):
         cluster.ctl("vol", "delete", f"vms/{name}")
 
 
-def test_clients_give_up_last_good_data_only_when_told_to(cluster, env):
+def test_clients_give_up_last_good_data_only_with_force(cluster, env):
     for host in cluster.hosts:
         cluster.lab.exec(host, ["mkdir", "-p", "/var/lib/gantry/own"])
     cluster.lab.store_path("backup").mkdir()

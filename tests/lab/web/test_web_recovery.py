@@ -11,7 +11,7 @@ from labkit.cluster import STORE, wait_until
 MIB = 1 << 20
 PAIR = "/var/lib/gantry/pair"
 OWN = "/var/lib/gantry/own"
-QUESTION = "dialog:has([data-confirmation])"
+CONFIRMATION = "dialog:has([data-confirmation])"
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -71,8 +71,8 @@ def define_with_backup(cluster, name, vdevs):
 
 def reply(page, message, button):
     page.find("[data-confirmation]", message)
-    page.click(f"{QUESTION} footer button", button)
-    wait_until("the question is gone", lambda: not page.find_visible(QUESTION), 30)
+    page.click(f"{CONFIRMATION} footer button", button)
+    wait_until("the question is gone", lambda: not page.find_visible(CONFIRMATION), 30)
 
 
 def test_ui_restores_one_disk_in_place(cluster, page, inspect):

@@ -21,15 +21,15 @@ export class Declined extends Problem {}
 const NEEDS_FORCE = 107;
 
 /** The cluster's questions that wait for the user, oldest first; confirm.tsx shows them. */
-export const confirmations = signal<{ message: string; answer: (yes: boolean) => void }[]>([]);
+export const confirmations = signal<{ message: string; reply: (yes: boolean) => void }[]>([]);
 
 function confirm(message: string): Promise<boolean> {
   return new Promise((resolve) => {
-    const answer = (yes: boolean) => {
-      confirmations.value = confirmations.value.filter((one) => one.answer !== answer);
+    const reply = (yes: boolean) => {
+      confirmations.value = confirmations.value.filter((one) => one.reply !== reply);
       resolve(yes);
     };
-    confirmations.value = [...confirmations.value, { message, answer }];
+    confirmations.value = [...confirmations.value, { message, reply }];
   });
 }
 
@@ -66,7 +66,7 @@ export async function getTagged<T>(path: string): Promise<{ tag: string; value: 
   return known.get(path) as { tag: string; value: T };
 }
 
-/** If the request would lose data, the user sees the cluster's message. Only after a yes it is repeated with `force`. */
+/** If the request would lose data, the user sees why. Only after a yes it is repeated with `force`. */
 export async function send<T>(path: string, body: object, method: string, more: HeadersInit = {}): Promise<T> {
   const headers = { "Content-Type": "application/json", ...more };
   const request = async (fields: object) =>

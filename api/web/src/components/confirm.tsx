@@ -3,7 +3,7 @@ import { useEffect } from "preact/hooks";
 import { confirmations } from "../api/api";
 import { Button, Dialog } from "./parts";
 
-const declineAll = () => confirmations.value.forEach(({ answer }) => answer(false));
+const declineAll = () => confirmations.value.forEach(({ reply }) => reply(false));
 
 export function Confirmation() {
   useEffect(() => {
@@ -16,13 +16,13 @@ export function Confirmation() {
   const [first] = confirmations.value;
   if (!first) return null;
   return (
-    <Dialog key={first} title="Confirm the loss of data" onClose={() => first.answer(false)}>
+    <Dialog key={first} title="Confirm the loss of data" onClose={() => first.reply(false)}>
       <p class="refused" role="alert" data-confirmation>
         {first.message}
       </p>
       <footer>
-        <Button onClick={() => first.answer(false)}>Cancel</Button>
-        <Button kind="danger" onClick={() => first.answer(true)}>
+        <Button onClick={() => first.reply(false)}>Cancel</Button>
+        <Button kind="danger" onClick={() => first.reply(true)}>
           Yes, accept the loss
         </Button>
       </footer>

@@ -79,7 +79,7 @@ export function ReplicaActions({ volume }: { volume: Volume }) {
           {
             name: "repair",
             type: "checkbox",
-            label: `Repair: overwrite the replica on ${volume.replica_host} where it differs from the one on ${volume.host}`,
+            label: `Repair: overwrite what differs on ${volume.replica_host} with the data of ${volume.host}`,
           },
         ]}
         command={({ repair }) => command("vol", "verify", name, ...(repair ? ["--repair"] : []))}
