@@ -116,17 +116,17 @@ test("only S3 repositories have credentials", () => {
 
 test("backups are ordered by cluster and sequence number, not by time", () => {
   const made = (cluster_uuid: string, sequence: number, time_ms: number) =>
-    ({ cluster_uuid, cluster_name: "drill", sequence, time_ms }) as Backup;
+    ({ cluster_uuid, cluster_name: "drill", sequence, time_ms, foreign: cluster_uuid !== "a" }) as Backup;
   const [latest, misdated, foreign, unreadable] = [
     made("a", 8, 20),
     made("a", 7, 99),
     made("b", 50, 30),
     made("", 0, 40),
   ];
-  assert.deepEqual(newestFirst([unreadable, foreign, misdated, latest], "a"), [latest, misdated, foreign, unreadable]);
-  assert.deepEqual(newestFirst([unreadable, latest], ""), [latest, unreadable]);
-  assert.equal(originText(latest, "a"), "");
-  assert.equal(originText(foreign, "a"), "from another cluster: drill");
+  assert.deepEqual(newestFirst([unreadable, foreign, misdated, latest]), [latest, misdated, foreign, unreadable]);
+  assert.deepEqual(newestFirst([{ ...latest, sequence: 9, foreign: true }, latest])[0], latest);
+  assert.equal(originText(latest), "");
+  assert.equal(originText(foreign), "from another cluster: drill");
 });
 
 test("restore names its disks only if some are left out, and needs one", () => {

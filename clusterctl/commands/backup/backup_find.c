@@ -54,7 +54,6 @@ int repository_send_request(struct invocation *inv, Gantry__CtlRepositoryRequest
 
 struct search {
 	struct found_backups *found;
-	const Gantry__ClusterModel *cluster;
 	const char *repository;
 	const char *name, *time; /* "" : any time */
 };
@@ -81,7 +80,6 @@ static void collect_matching_backups(void *data, const Gantry__BackupStep *step)
 	s->found->list[s->found->n++] =
 		(struct found_backup){.repository = str_dup(s->repository),
 				      .backup = pb_clone(b),
-				      .own = backup_is_owned_or_inherited(b, s->cluster),
 				      .damage = step->n_damage ? str_dup(step->damage[0]) : NULL};
 }
 
@@ -90,7 +88,7 @@ static int compare_backups_newest_first(const void *a, const void *b)
 	const struct found_backup *x = a, *y = b;
 	const Gantry__Backup *p = x->backup, *q = y->backup;
 	/* A backup whose manifest is unreadable has no cluster, and comes last. */
-	int order = y->own - x->own ?: strcmp(q->cluster_uuid, p->cluster_uuid);
+	int order = p->foreign - q->foreign ?: strcmp(q->cluster_uuid, p->cluster_uuid);
 
 	order = order
 			?: backup_entry_compare(&(struct backup_entry){p->sequence, p->time_ms},
@@ -161,15 +159,15 @@ static const char *last_backup_ambiguity(const struct found_backups *f)
 {
 	const struct found_backup *first = &f->list[0];
 
-	if (f->uuid && !first->own && *first->backup->cluster_uuid)
+	if (f->uuid && first->backup->foreign && *first->backup->cluster_uuid)
 		return "only other clusters have made backups of this domain";
 	for (const struct found_backup *b = first + 1; b < f->list + f->n; b++) {
 		if (!*b->backup->cluster_uuid) {
 			if (b->backup->time_ms > first->backup->time_ms)
 				return "a backup that may be the last one cannot be read";
-		} else if (!b->own && !backup_is_owned_by(b->backup, first->backup->cluster_uuid,
-							  first->backup->cluster_restore_ms)) {
-			if (!first->own)
+		} else if (b->backup->foreign && !backup_is_owned_by(b->backup, first->backup->cluster_uuid,
+								     first->backup->cluster_restore_ms)) {
+			if (first->backup->foreign)
 				return "several other clusters have made backups under this name";
 		} else if (strcmp(b->backup->domain_uuid, first->backup->domain_uuid) != 0) {
 			return "several domains have had this name";
@@ -193,7 +191,6 @@ int backups_find_by_name_and_time(struct invocation *inv, const char *what, stru
 	if (rc < 0)
 		return rc;
 	s.name = name;
-	s.cluster = m->model;
 	d = view_find_domain(m, name);
 	ret->uuid = d ? str_dup(d->spec->uuid) : NULL;
 	rc = find_backups_in_all_repos(inv, m->model, &s);

@@ -8,7 +8,6 @@ struct found_backup {
 	char *repository;
 	Gantry__Backup *backup; /* without the disks' lists of chunks */
 	char *damage;		/* why it cannot be read; NULL: it can */
-	bool own;		/* this cluster has made it */
 };
 struct found_backups {
 	struct found_backup *list; /* by cluster, this one first; then the newest first */

@@ -87,7 +87,7 @@ int cmd_backup_list(struct invocation *inv)
 			char *const cells[] = {
 				str_printf("%s@%s", b->domain_name[0] ? b->domain_name : b->domain_uuid, time),
 				str_printf("%s%s", *b->cluster_name ? b->cluster_name : "-",
-					   found.list[i].own || !*b->cluster_uuid ? "" : " (other)"),
+					   b->foreign && *b->cluster_uuid ? " (other)" : ""),
 				str_dup(found.list[i].repository),
 				str_dup(b->plan[0] ? b->plan : "-"),
 				units_format_bytes(size),

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/cluster/backup_owner.h"
 #include "lib/cluster/repository_kind.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/daemon/api/api_internal.h"
@@ -25,7 +26,8 @@ struct api_repository {
 static void relay_repo_reply(struct api_repository *q, const Gantry__BackupStep *step)
 {
 	Gantry__CtlMessage reply = GANTRY__CTL_MESSAGE__INIT;
-	const Gantry__Repository *r = model_backup_repository(q->api->ops.model(q->api->data), q->report->name);
+	const struct model *m = q->api->ops.model(q->api->data);
+	const Gantry__Repository *r = model_backup_repository(m, q->report->name);
 	Gantry__BackupStep shown = *step;
 	char *damage = (char *)"damaged: it failed its last verification";
 
@@ -34,6 +36,8 @@ static void relay_repo_reply(struct api_repository *q, const Gantry__BackupStep 
 		shown.damage = &damage;
 		shown.n_damage = 1;
 	}
+	if (step->backup)
+		step->backup->foreign = !backup_is_owned_or_inherited(step->backup, m->state);
 	reply.body_case = GANTRY__CTL_MESSAGE__BODY_BACKUP_STEP;
 	reply.backup_step = &shown;
 	if (!q->whole && q->report->verb == VERB(SHOW) && step->backup)

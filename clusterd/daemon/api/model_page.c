@@ -365,8 +365,6 @@ static Gantry__ClusterModel *copy_cluster_settings(const struct page *p)
 		settings.format = state->format;
 		settings.cluster_name = state->cluster_name;
 		settings.cluster_uuid = state->cluster_uuid;
-		settings.restores_ms = state->restores_ms;
-		settings.n_restores_ms = state->n_restores_ms;
 		settings.applied_index = state->applied_index;
 		return pb_clone(&settings);
 	}

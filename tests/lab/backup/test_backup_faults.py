@@ -303,7 +303,8 @@ def test_drill_with_cluster_restore_reads_but_never_prunes_original_backups(site
     drill.run_plan(db, 2)
     drill.assert_last_backup_equals_disks(db)
     listed = site.json("backup", "list", db)
-    assert len(listed) == 2 and listed[0]["time_ms"] == original[0]["time_ms"]
+    assert [b["foreign"] for b in listed] == [False, True] and listed[0]["time_ms"] == original[0]["time_ms"]
+    assert [b["foreign"] for b in drill.json("backup", "list", db)] == [False, False]
     site.assert_last_backup_equals_disks(db)
 
 

@@ -223,7 +223,6 @@ export async function begin() {
   try {
     const status = await ifAllowed<Status>("cluster", {
       cluster_name: "Gantry",
-      cluster_uuid: "",
       host: "",
       quorate: true,
     });

@@ -46,4 +46,4 @@ export type Domain = DomainView & Partial<DomainInFull>;
 export type Figures = Exclude<keyof UsageHistory, "note" | "step_s" | "time_ms">;
 export type Severity = Finding["severity"];
 export type Me = CtlMe & { user: UserInfo };
-export type Status = Pick<ClusterStatus, "cluster_name" | "cluster_uuid" | "host" | "quorate">;
+export type Status = Pick<ClusterStatus, "cluster_name" | "host" | "quorate">;

@@ -4,7 +4,6 @@ import { useState } from "preact/hooks";
 import { month, newestFirst, originText } from "../pages/backups/backups";
 import { clock, count } from "./format";
 import { Button, State } from "./parts";
-import { session } from "../api/store";
 import type { Backup } from "../api/types";
 
 /** Without a leading zero: voice control needs the number that the button shows. */
@@ -72,7 +71,7 @@ export function BackupCells({ backup, latest }: { backup: Backup; latest: boolea
         <span class="muted">
           {backup.plan ? `plan ${backup.plan}` : "manual"}, in {backup.repository}
         </span>{" "}
-        {originText(backup, session.value?.cluster_uuid ?? "")}
+        {originText(backup)}
         {backup.damage && <p class="refused">{backup.damage}</p>}
       </td>
     </>
@@ -87,7 +86,7 @@ interface StatesProps {
 
 export function States({ list, row }: StatesProps) {
   const [chosen, setChosen] = useState(0);
-  const ordered = newestFirst(list, session.value?.cluster_uuid ?? "");
+  const ordered = newestFirst(list);
   const latest = ordered[0]!;
   const day = chosen || new Date(latest.time_ms).setHours(0, 0, 0, 0);
   const next = new Date(day);

@@ -200,11 +200,10 @@ export function backupName(domain: string, backup: Backup): string {
  * Returns them newest first, as `clusterctl backup list` does: those of this cluster before those of others, each by
  * sequence number. Their times come from clocks that may have been wrong.
  */
-export function newestFirst(backups: Backup[], cluster_uuid: string): Backup[] {
-  const own = (backup: Backup) => +(!!cluster_uuid && backup.cluster_uuid === cluster_uuid);
+export function newestFirst(backups: Backup[]): Backup[] {
   return [...backups].sort(
     (a, b) =>
-      own(b) - own(a) ||
+      +a.foreign - +b.foreign ||
       +(b.cluster_uuid > a.cluster_uuid) - +(b.cluster_uuid < a.cluster_uuid) ||
       b.sequence - a.sequence ||
       b.time_ms - a.time_ms,
@@ -212,9 +211,8 @@ export function newestFirst(backups: Backup[], cluster_uuid: string): Backup[] {
 }
 
 /** Names the cluster that made the backup, unless it is this one. */
-export function originText(backup: Backup, cluster_uuid: string): string {
-  if (!backup.cluster_uuid || backup.cluster_uuid === cluster_uuid) return "";
-  return `${cluster_uuid ? "from another cluster:" : "cluster"} ${backup.cluster_name}`;
+export function originText(backup: Backup): string {
+  return backup.foreign && backup.cluster_uuid ? `from another cluster: ${backup.cluster_name}` : "";
 }
 
 /** The contents of the form's fields. */

@@ -6,7 +6,7 @@ import { backupName, newestFirst, originText, restoreCommand, restoreOf, type Re
 import { BackupCells, States } from "../../components/calendar";
 import { bytes, clock } from "../../components/format";
 import { Button, Command, Dialog, Refusal, State } from "../../components/parts";
-import { domainByName, domains, session, useResponse, useList } from "../../api/store";
+import { domainByName, domains, useResponse, useList } from "../../api/store";
 import { TaskProgress } from "../../components/taskprogress";
 import type { Backup, Pool } from "../../api/types";
 
@@ -177,8 +177,7 @@ export function DeletedDomains({ repository, onClose }: { repository: string; on
   const known = new Set(domains.value.map((one) => one.uuid));
   const deleted = (list instanceof Error ? [] : (list ?? [])).filter((backup) => !known.has(backup.domain_uuid));
   const newest = new Map<string, Backup>();
-  const cluster_uuid = session.value?.cluster_uuid ?? "";
-  for (const backup of newestFirst(deleted, cluster_uuid))
+  for (const backup of newestFirst(deleted))
     if (!newest.has(backup.domain_uuid)) newest.set(backup.domain_uuid, backup);
   const action = (backup: Backup, choose: () => void) => (
     <td class="actions">
@@ -213,7 +212,7 @@ export function DeletedDomains({ repository, onClose }: { repository: string; on
               <tr key={backup.domain_uuid}>
                 <th scope="row">{backup.domain_name || backup.domain_uuid}</th>
                 <td class="muted">{clock(backup.time_ms)}</td>
-                <td>{originText(backup, cluster_uuid)}</td>
+                <td>{originText(backup)}</td>
                 {action(backup, () => setDomain(backup.domain_uuid))}
               </tr>
             ))}
