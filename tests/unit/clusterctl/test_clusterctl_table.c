@@ -43,8 +43,8 @@ static void test_command_prefixes_resolve_or_report_ambiguity(void **state)
 		{{"vo", "cr"}, "vol create"},
 		{{"v", "cr"}, "error: 'v' is ambiguous: vcpu-list, vcpu-pin, vnc, vcpu-set, vol, version"},
 		{{"vol"},
-		 "error: 'vol' needs one of: create, clone, adopt, list, move, show, resize, import, export, attach, "
-		 "detach, delete, forget"},
+		 "error: 'vol' needs one of: create, clone, adopt, list, move, show, resize, verify, promote, import, "
+		 "export, attach, detach, delete, forget"},
 		{{"vol", "x"},
 		 "error: unknown command 'vol x'; use one of: create, clone, adopt, list, move, show, resize, import, "
 		 "export, attach, detach, delete, forget"},

@@ -126,6 +126,7 @@ static const struct row rows[] = {
 	 "create cluster", CLUSTERS},
 	{"template_create",  "{'domain': '@', 'name': 'new'}",           DOMAIN,  "create", CLUSTERS},
 	{"template_create",  SPEC(", 'kernel': '/etc/shadow'}"),         POOL,    "create cluster", CLUSTERS},
+	{"domain_reset_nvram", "{'domain': '@', 'force': true}",         DOMAIN,  "create", OWNER},
 	{"domain_undefine",  "{'domain': '@'}",                          DOMAIN,  "create", OWNER},
 	{"domain_start",     "{'domain': '@'}",                          DOMAIN,  "operate", OWNER},
 	{"domain_start",     "{'domain': '@', 'to_cordoned': true}",     DOMAIN,  "operate hosts", CLUSTERS},

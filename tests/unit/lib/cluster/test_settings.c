@@ -42,6 +42,8 @@ static const struct {
 	{"backup-bandwidth", "50M", "50M", "5K", "a rate such as 100M, at least 1M, or 0"},
 	{"time-zone", "Europe/Berlin", "Europe/Berlin", "+01:00", "a time zone such as Europe/Berlin or UTC"},
 	{"backup-verify-every", "7d", "604800s", "5m",
+	{"replica-verify-every", "never", "never"},
+	{"replica-auto-repair", "on", "on"},
 	 "a time such as 90s, 30m or 2h, from 1 h 0 min to 366 d 0 h, or never"},
 	{"notify-after", "5m", "300s", "0", "a time such as 90s, 30m or 2h, from 1.0 s to 1 d 0 h"},
 	{"balance-warmup", "1m", "60s", "11m", "a time such as 90s, 30m or 2h, from 5.0 s to 10 min 0 s"},
