@@ -613,7 +613,7 @@ def test_takeover_adopts_ceph_rbd_images(source, tmp_path):
         ceph.run("rados", "-p", "vms", "getomapval", ".gantry-pool", marker, tmp_path / "marker")
         ceph.run("rados", "-p", "vms", "rmomapkey", ".gantry-pool", marker)
         obstacles = plan(source, "pve")["erp"]["obstacles"]
-        ceph.run("rados", "-p", "vms", "-i", tmp_path / "marker", "setomapval", ".gantry-pool", marker)
+        ceph.run("rados", "-p", "vms", "setomapval", ".gantry-pool", marker, "--input-file", tmp_path / "marker")
         assert has(obstacles, "another Ceph cluster")
         with watcher_of(source, ceph, "vms/vm-110-disk-0"):
             done = erp.command("takeover")

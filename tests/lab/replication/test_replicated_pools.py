@@ -286,7 +286,7 @@ def test_clone_and_successor_in_replicated_pool_get_a_tpm_of_their_own(cluster, 
     assert_new_tpm("twin", cluster.domain("twin")["spec"]["disks"][0]["volume"])
     # The volume still has the store of that UUID, whose key is gone.
     cluster.ctl("undefine", "gold", "--yes")
-    refused = cluster.ctl("create", "/run/gold.cfg", f"uuid={uuid}", host="hostA", check=False)
+    refused = cluster.ctl("create", "/run/gold.cfg", f"uuid='{uuid}'", host="hostA", check=False)
     assert "earlier domain" in refused.stderr and "reset-nvram" in refused.stderr, refused.stderr
     cluster.ctl("reset-nvram", "gold", "--yes")
     cluster.ctl("start", "gold")

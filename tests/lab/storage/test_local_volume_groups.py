@@ -4,7 +4,7 @@ import pytest
 
 from lab.guests.test_windows import create, identity, key_of, newest
 from lab.replication.test_replicated_pools import Store
-from lab.support.disk_monitor import add_bare_guest, monitors_of
+from lab.support.disk_monitor import MIB, add_bare_guest, monitors_of
 from lab.support.labs import make_lab
 from lab.support.replicated_disks import OwnDisks
 from labkit.cluster import POOL, STORE, Cluster, wait_until
@@ -108,8 +108,12 @@ def test_snapshots_move_into_volume_group_and_out(cluster):
         cluster.ctl("destroy", "db")
         cluster.ctl("vol", "move", f"{POOL}/db", "group")
         cluster.ctl("start", "db")
+        image = cluster.disks.path(cluster.domain("db")["host"], "db.qcow2.volume")
+        disk.write(12)
+        # Unlike the guest's own writes, the next one would fail instead of waiting for that.
+        wait_until("the logical volume is extended", lambda: image.stat().st_size >= 32 * MIB, 30)
         disk.write(10, 6)
-        disk.assert_is_in(cluster.disks.path(cluster.domain("db")["host"], "db.qcow2.volume"))
+        disk.assert_is_in(image)
         cluster.ctl("destroy", "db")
         cluster.ctl("vol", "move", "group/db", POOL)
         disk.assert_is_in(cluster.lab.store_path("db.qcow2"))
