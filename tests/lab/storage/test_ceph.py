@@ -188,7 +188,7 @@ def test_missing_tpm_in_ceph_refuses_start(cluster, ceph):
     ceph.run("rbd", "rename", f"{labs_ceph.POOL}/aside", f"{labs_ceph.POOL}/{store}")
     cluster.ctl("start", "win")
     cluster.ctl("destroy", "win")
-    cluster.ctl("undefine", "win")
+    cluster.ctl("undefine", "win", "--yes")
     cluster.ctl("vol", "delete", f"{POOL}/win")
     wait_until("the store is deleted", lambda: images(ceph) == [IMAGE], 90)
 
