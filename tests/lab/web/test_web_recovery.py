@@ -117,9 +117,10 @@ def test_ui_marks_damaged_backup_and_restores_the_rest(cluster, page, inspect):
     overwrite(disk_file(cluster, "hurt", 0), "lost")
     cluster.ctl("backup", "create", "hurt")
     (new,) = [chunk for chunk in set(chunks.glob("*/*")) - before if chunk.stat().st_size > MIB // 2]
-    new.unlink()
+    overwrite(new, "rot")
     page.go("#/domain/hurt/backups")
     page.click(".backups button", "Verify")
+    assert "is damaged" in page.find(".note.done, .note.failed", timeout=60).text
     page.find(".backups tbody .refused", "damaged")
     inspect("damaged")
     page.go("#/backups")
