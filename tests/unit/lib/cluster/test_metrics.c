@@ -21,7 +21,8 @@ static const char model[] =
 	"'starts': 2, 'objective': 'violated', 'restore_test': {'good_ms': 9, 'took_ms': 250010}},{'spec': {'name': "
 	"'off', 'uuid': 'u2'}, 'state': 'stopped'}],'tasks': [{'kind': 'migrate', 'state': 'running'}, {'kind': "
 	"'migrate', 'state': 'done'}, {'kind': 'start', 'state': 'running'}],'pools': [{'name': 'vms'}],"
-	"'volumes': [{'pool': 'vms', 'size_bytes': 10}, {'pool': 'vms', 'size_bytes': 20}, {'pool': 'b'}],'migrated': "
+	"'volumes': [{'pool': 'vms', 'size_bytes': 10}, {'pool': 'vms', 'size_bytes': 20}, "
+	"{'pool': 'b', 'name': 'db', 'conditions': [{'type': 'replica_damaged'}]}],'migrated': "
 	"{'done': 3, 'failed': 1, 'transferred_bytes': 5000, 'total_ms': 12034, 'downtime_ms': 90, 'predicted': 2, "
 	"'predicted_total_ms': 8001, 'predicted_actual_total_ms': 9000, 'predicted_downtime_ms': 40, "
 	"'predicted_actual_downtime_ms': 60}},'soft': [{'node_id': 1, 'memory_free_bytes': 4096, 'pools': [{'name': "
@@ -154,6 +155,7 @@ static void test_metrics_match_cluster_state(void **state)
 		"gantry_domain_cpu_seconds_total{domain=\"web1\"} 61.234",
 		"gantry_objective_met{domain=\"web1\"} 0",
 		"gantry_objective_restore_seconds{domain=\"web1\"} 250.010",
+		"gantry_condition{type=\"replica-damaged\",object=\"b/db\"} 1",
 		"gantry_migrations_running 1",
 		"gantry_migrations_total{result=\"failed\"} 1",
 		"gantry_migration_seconds_total 12.034",
