@@ -67,11 +67,27 @@ static bool is_backup_of_named_domain(const struct search *s, const Gantry__Back
 	return strcmp(b->domain_name, s->name) == 0 || strcmp(b->domain_uuid, s->name) == 0;
 }
 
+/* Returns "2026-12-22T02:00:05.123Z". Owner: caller. */
+static char *exact_backup_time(const Gantry__Backup *b)
+{
+	_cleanup_free_ char *time = utc_to_string(b->time_ms);
+
+	return str_printf("%.*s.%03uZ", (int)strlen(time) - 1, time, (unsigned)(b->time_ms % 1000));
+}
+
+char *found_backup_time(const struct found_backups *f, const Gantry__Backup *b)
+{
+	for (size_t i = 0; i < f->n; i++)
+		if (f->list[i].backup->time_ms != b->time_ms && f->list[i].backup->time_ms / 1000 == b->time_ms / 1000)
+			return exact_backup_time(b);
+	return utc_to_string(b->time_ms);
+}
+
 static void collect_matching_backups(void *data, const Gantry__BackupStep *step)
 {
 	struct search *s = data;
 	const Gantry__Backup *b = step->backup;
-	_cleanup_free_ char *time = b ? utc_to_string(b->time_ms) : NULL;
+	_cleanup_free_ char *time = !b ? NULL : strchr(s->time, '.') ? exact_backup_time(b) : utc_to_string(b->time_ms);
 
 	if (!b || (!s->found->uuid && !is_backup_of_named_domain(s, b)) ||
 	    (strcmp(s->time, LAST) != 0 && strncmp(time, s->time, strlen(s->time)) != 0))

@@ -29,6 +29,9 @@ int backups_find_by_name_and_time(struct invocation *inv, const char *what, stru
 int backup_find_one(struct invocation *inv, const char *what, struct found_backups *ret);
 /* Returns -EINVAL if `what` names several backups, or one that is in several repositories. */
 int backup_check_unambiguous(struct invocation *inv, const char *what, const struct found_backups *found);
+/* Returns the time by which users name one of them: with milliseconds if another one is of the same second. Owner:
+ * caller. */
+char *found_backup_time(const struct found_backups *f, const Gantry__Backup *b);
 void found_backups_free(struct found_backups *f);
 /* Sets the domain and the time of a question about this backup. The strings are borrowed. */
 void backup_set_id_in_repo_request(const struct found_backups *f, const struct found_backup *b,

@@ -79,7 +79,7 @@ int cmd_backup_list(struct invocation *inv)
 
 		for (size_t i = 0; i < found.n; i++) {
 			const Gantry__Backup *b = found.list[i].backup;
-			_cleanup_free_ char *time = utc_to_string(b->time_ms);
+			_cleanup_free_ char *time = found_backup_time(&found, b);
 			uint64_t size = 0;
 
 			for (size_t k = 0; k < b->n_disks; k++)

@@ -4,6 +4,7 @@ of pool."""
 import hashlib
 import os
 import subprocess
+import time
 
 import pytest
 
@@ -277,6 +278,17 @@ def test_live_restore_gives_guest_io_error_for_damage(cluster):
     assert read(6) == ["0", hashlib.md5(bytes(MIB // 2)).hexdigest()]
     cluster.ctl("destroy", db)
     assert_disks(cluster, db, volumes, size=SIZE, zeros=[3])
+
+
+def test_backup_can_be_named_by_its_millisecond(cluster):
+    """Two backups of a small domain can be of the same second."""
+    db, volumes = add_domain(cluster, "vms", "raw,rw")
+    back_up(cluster, db)
+    seconds, ms = divmod(cluster.json("backup", "list", db)[0]["time_ms"], 1000)
+    name = f"{db}@{time.strftime('%Y-%m-%dT%H:%M:%S', time.gmtime(seconds))}"
+    assert_refused(cluster.ctl("backup", "list", f"{name}.{(ms + 1) % 1000:03}Z", check=False), Status.NO_SUCH)
+    cluster.ctl("restore", "--backup", f"{name}.{ms:03}Z")
+    assert_disks(cluster, db, volumes)
 
 
 def test_failed_live_restore_is_replaced_by_older_backup(cluster):
