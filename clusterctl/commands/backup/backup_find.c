@@ -192,6 +192,43 @@ static const char *last_backup_ambiguity(const struct found_backups *f)
 	return NULL;
 }
 
+/* Searches as if no domain had the name. Needs rights on more than one domain, and finds nothing without them. */
+static void find_backups_of_any_namesake(struct invocation *inv, const Gantry__ClusterModel *m, struct search *s)
+{
+	struct err before = inv->err;
+
+	if (find_backups_in_all_repos(inv, m, s) < 0)
+		truncate_backup_list(s->found, 0);
+	inv->err = before;
+}
+
+void backups_print_former_namesakes(struct invocation *inv, const char *name, const char *uuid)
+{
+	struct found_backups found = {0};
+	struct err before = inv->err;
+	Gantry__CtlModel *m = NULL;
+
+	if (cmd_fetch_cluster_state_subset(
+		    inv, &(struct model_needs){.kinds = NEEDS(DOMAIN), .domains = &name, .n_domains = 1, .brief = true},
+		    &m) < 0) {
+		inv->err = before;
+		return;
+	}
+	find_backups_of_any_namesake(inv, m->model, &(struct search){.found = &found, .name = name, .time = ""});
+	for (size_t i = 0; i < found.n; i++) {
+		const char *other = found.list[i].backup->domain_uuid;
+		bool known = strcmp(other, uuid) == 0;
+
+		for (size_t k = 0; k < i && !known; k++)
+			known = strcmp(other, found.list[k].backup->domain_uuid) == 0;
+		if (!known)
+			fprintf(stderr, "note: another domain was backed up as '%s': see 'clusterctl backup list %s'\n",
+				name, other);
+	}
+	found_backups_free(&found);
+	gantry__ctl_model__free_unpacked(m, NULL);
+}
+
 int backups_find_by_name_and_time(struct invocation *inv, const char *what, struct found_backups *ret)
 {
 	struct search s = {.found = ret};
@@ -210,6 +247,11 @@ int backups_find_by_name_and_time(struct invocation *inv, const char *what, stru
 	d = view_find_domain(m, name);
 	ret->uuid = d ? str_dup(d->spec->uuid) : NULL;
 	rc = find_backups_in_all_repos(inv, m->model, &s);
+	/* Only a complete time can mean the backup of a domain that had the name before. */
+	if (rc == 0 && d && !ret->n && strchr(s.time, 'Z')) {
+		free(TAKE_PTR(ret->uuid));
+		find_backups_of_any_namesake(inv, m->model, &s);
+	}
 	gantry__ctl_model__free_unpacked(m, NULL);
 	if (rc == 0 && !ret->n)
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),

@@ -32,6 +32,9 @@ int backup_check_unambiguous(struct invocation *inv, const char *what, const str
 /* Returns the time by which users name one of them: with milliseconds if another one is of the same second. Owner:
  * caller. */
 char *found_backup_time(const struct found_backups *f, const Gantry__Backup *b);
+/* Prints a note on stderr for each domain other than `uuid` that was backed up under this name, as far as the user may
+ * see its backups. Leaves inv->err as it is. */
+void backups_print_former_namesakes(struct invocation *inv, const char *name, const char *uuid);
 void found_backups_free(struct found_backups *f);
 /* Sets the domain and the time of a question about this backup. The strings are borrowed. */
 void backup_set_id_in_repo_request(const struct found_backups *f, const struct found_backup *b,

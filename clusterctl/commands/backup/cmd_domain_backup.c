@@ -99,6 +99,8 @@ int cmd_backup_list(struct invocation *inv)
 		}
 		rc = output_table_print_and_free(t, &inv->err);
 	}
+	if ((rc == 0 || rc == -ENOENT) && found.uuid)
+		backups_print_former_namesakes(inv, inv->args[0], found.uuid);
 	found_backups_free(&found);
 	return rc;
 }

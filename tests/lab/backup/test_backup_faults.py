@@ -333,6 +333,25 @@ def test_undefined_domain_gets_rules_back_by_restore_and_namesake_does_not(site,
     site.ctl("rule", "delete", "pair")
 
 
+def test_backups_of_deleted_domain_are_found_while_namesake_exists(site, nas):
+    db = site.add_domain()
+    uuid = site.domain(db)["spec"]["uuid"]
+    site.ctl("backup", "create", db)
+    backup = site.ctl("backup", "list", db).stdout.split("\n")[1].split()[0]
+    site.ctl("undefine", db)
+    site.ctl("rename", site.add_domain(), db)
+    assert_refused(site.ctl("backup", "list", db, check=False), Status.NO_SUCH, f"backup list {uuid}")
+    for vague in f"{db}@last", backup[:-1]:
+        assert_refused(site.ctl("backup", "delete", vague, "--yes", check=False), Status.NO_SUCH, "no backup")
+    site.ctl("backup", "create", db)
+    assert f"backup list {uuid}" in site.ctl("backup", "list", db).stderr
+    site.ctl("backup", "delete", f"{db}@last", "--yes")  # it may be of the same second
+    assert site.ctl("restore", "--backup", backup, check=False).returncode != 0
+    for number, name in enumerate([backup, f"{uuid}@last"]):
+        site.ctl("restore", "--backup", name, "--as", f"former{number}")
+        assert site.image(f"former{number}").read_bytes() == site.image(db).read_bytes()
+
+
 def test_tenant_cannot_reach_backups_of_deleted_domain_by_its_uuid(site, nas):
     victim = site.add_domain()
     uuid = site.domain(victim)["spec"]["uuid"]
