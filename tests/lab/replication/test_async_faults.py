@@ -274,6 +274,24 @@ def test_shutdown_makes_final_round(site):
     assert "would lose nothing" in site.refusal("replication", "promote", "linux")
 
 
+@pytest.mark.parametrize("hot", [False, True])
+def test_replica_lacks_what_another_domain_writes_to_its_volume(site, hot):
+    db, rescue = site.add_domain(), site.add_domain()
+    site.ctl("replication", "delete", rescue)
+    site.ctl("shutdown", "--wait", db)
+    wait_until("nothing is missing", lambda: site.replica(db)["age_ms"] == 0, 60)
+    site.ctl("vol", "detach", f"{POOL}/{db}")
+    if not hot:
+        site.ctl("destroy", rescue)
+    site.ctl("vol", "attach", f"{POOL}/{db}", rescue, "--as", "xvdb")
+    if not hot:
+        site.ctl("start", rescue)
+    site.ctl("destroy", rescue)
+    site.ctl("vol", "detach", f"{POOL}/{db}")
+    site.ctl("vol", "attach", f"{POOL}/{db}", db, "--as", "xvda")
+    assert "would lose nothing" not in site.refusal("replication", "promote", db)
+
+
 def test_old_replica_is_reported_until_it_is_deleted(site, wait_mail):
     db = site.add_domain(rpo="8s")
     site.lab.kill(THERE)

@@ -13,6 +13,7 @@
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
+#include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/domains/placement.h"
 #include "lib/base/cleanup.h"
@@ -371,6 +372,8 @@ static int plan_domain_change(struct model_apply *a, struct planned_change *w, c
 static void apply_changed_spec(struct model_apply *a, Gantry__Domain *d, Gantry__DomainSpec *spec)
 {
 	model__mark_backups_outdated(d);
+	if (*d->host)
+		model__outdate_replicas_of_other_domains(a, d);
 	gantry__domain_spec__free_unpacked(d->spec, NULL);
 	d->spec = spec;
 	model__invalidate_host_allocs(a->m);

@@ -34,6 +34,9 @@ Gantry__CmdReplicationReport *model__async_replica_report_cmd(const struct model
 							      const Gantry__DomainReport *reported);
 /* Returns whether one of AgentReport.replications would change the model. */
 bool model__replication_report_is_due(const struct model *m, const char *host, const Gantry__CmdReplicationReport *c);
+/* `writer` may write to its present disks, or has done so. The replicas of stopped domains from which these volumes
+ * were detached lack that. */
+void model__outdate_replicas_of_other_domains(struct model_apply *a, const Gantry__Domain *writer);
 /* The volume was resized, or reverted to a snapshot. */
 void model__async_replica_volume_changed(struct model_apply *a, const Gantry__Volume *v, bool reverted);
 /* The volume is to be deleted. Fails like model__async_replica_check_delete(). */

@@ -479,11 +479,31 @@ static void on_replicated_domain_ended(struct model_apply *a, Gantry__Domain *d,
 	d->replica->final_incarnation = clean ? h->incarnation : 0;
 }
 
+void model__outdate_replicas_of_other_domains(struct model_apply *a, const Gantry__Domain *writer)
+{
+	for (size_t k = 0; k < writer->spec->n_disks; k++) {
+		const Gantry__Disk *disk = writer->spec->disks[k];
+		const Gantry__Volume *v =
+			derived_is_disk_writable(disk) ? replicable_volume_of_disk(a->m, disk, NULL) : NULL;
+
+		if (!v)
+			continue;
+		MODEL_EACH (i, a->m, MODEL_SET_REPLICATED) {
+			Gantry__Domain *d = a->s->domains[i];
+
+			if (d != writer && !*d->host && replica_volume_index(d->replica, v) >= 0)
+				begin_replica_epoch(a, d->replica);
+		}
+	}
+}
+
 void model__replica_on_domain_transition(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to,
 					 const char *host)
 {
 	if (to == DOM(RUNNING) || to == DOM(PAUSED))
 		clear_promoted_replica(a, d);
+	if (!model_str_equal(host, d->host) && !d->disks_only)
+		model__outdate_replicas_of_other_domains(a, d);
 	if (!d->replica || model_str_equal(host, d->host))
 		return;
 	if (!*host && !d->disks_only)
