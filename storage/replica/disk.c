@@ -25,7 +25,7 @@ struct disk {
 	bool written; /* since the last update began */
 	struct {
 		uv_work_t work;
-		void (*failed)(int rc, const struct err *err); /* NULL: none is running */
+		void (*done)(int rc, const struct err *err); /* NULL: none is running */
 		uint64_t generation;
 		int rc;
 		struct err err;
@@ -168,20 +168,19 @@ static void on_superblock_updated(uv_work_t *work, int status)
 
 	if (d->update.rc == 0)
 		d->generation = d->update.generation;
-	else
-		d->update.failed(d->update.rc, &d->update.err);
-	d->update.failed = NULL;
+	d->update.done(d->update.rc, &d->update.err);
+	d->update.done = NULL;
 }
 
-void disk_update_superblock(struct disk *d, void (*failed)(int rc, const struct err *err))
+void disk_update_superblock(struct disk *d, void (*done)(int rc, const struct err *err))
 {
-	if (d->update.failed)
+	if (d->update.done)
 		return;
 	d->update.generation += d->written;
 	if (d->peer_generation > d->update.generation)
 		d->update.generation = d->peer_generation;
 	d->written = false;
-	d->update.failed = failed;
+	d->update.done = done;
 	d->update.work.data = d;
 	if (uv_queue_work(d->loop, &d->update.work, update_superblock_in_thread, on_superblock_updated) < 0)
 		abort();

@@ -15,9 +15,9 @@ void disk_submit_replica_io(struct disk *d, struct request *r, void (*done)(void
 void disk_write_replica_bitmap(struct disk *d, const uint8_t *map, size_t from, size_t len,
 			       void (*done)(void *data, int rc), void *data);
 
-/* Begins image_update_superblock() unless that is running, with a new generation if anything was written. failed()
- * gets its errors. */
-void disk_update_superblock(struct disk *d, void (*failed)(int rc, const struct err *err));
+/* Begins image_update_superblock() unless that is running, with a new generation if anything was written. done()
+ * gets its result. */
+void disk_update_superblock(struct disk *d, void (*done)(int rc, const struct err *err));
 /* Returns the generation that is durable. */
 uint64_t disk_generation(const struct disk *d);
 /* The next update uses at least the other side's generation, so that replicas at rest are identical files. */

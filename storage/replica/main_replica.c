@@ -103,14 +103,23 @@ static void record_image_fault(int rc, const struct err *err)
 	replica.lost = rc == -ENODATA || rc == -ENOENT;
 }
 
+static void accept_nbd_clients(void)
+{
+	nbd_accept(replica.nbd);
+	nbd_accept(replica.nvram);
+}
+
 /* Without an equal secondary a primary keeps an image that still has its data, even if it was deleted. For other lost
  * images the next process reports the fault, and QEMU waits for that. */
-static void on_superblock_failed(int rc, const struct err *err)
+static void on_superblock_updated(int rc, const struct err *err)
 {
-	record_image_fault(rc, err);
-	if (!replica_detach_disk(replica.core) &&
+	if (rc < 0)
+		record_image_fault(rc, err);
+	if (rc < 0 && !replica_detach_disk(replica.core) &&
 	    (rc == -ENODATA || (rc == -ENOENT && replica_get_state(replica.core) == CORE_SECONDARY)))
 		uv_stop(replica.loop);
+	else
+		accept_nbd_clients();
 }
 
 static bool is_image_attached(void)
@@ -121,7 +130,9 @@ static bool is_image_attached(void)
 static void update_superblock(void)
 {
 	if (is_image_attached())
-		disk_update_superblock(replica.disk, on_superblock_failed);
+		disk_update_superblock(replica.disk, on_superblock_updated);
+	else
+		accept_nbd_clients();
 }
 
 /* ---- what the core wants ---- */
@@ -216,6 +227,12 @@ static void on_disk_request(void *data, struct request *r)
 	}
 	r->offset += REPLICA_NVRAM_BYTES;
 	replica_submit_io(replica.core, r);
+}
+
+/* No start, export or backup may begin with an image that was overwritten since the last tick. */
+static void on_nbd_client_connecting(void *data)
+{
+	update_superblock();
 }
 
 static void on_nbd_client_gone(void *data, const void *client)
@@ -360,8 +377,8 @@ static int start_replica_daemon(const struct replica_config *config, struct err 
 	static const struct core_io io = {submit_io_to_local_replica, submit_io_to_peer_replica,
 					  submit_replica_bitmap_write, reply_to_finished_replica_io,
 					  on_replica_state_changed};
-	static const struct nbd_callbacks disk = {on_disk_request, on_nbd_client_gone},
-					  nvram = {on_nvram_request, on_nbd_client_gone};
+	static const struct nbd_callbacks disk = {on_disk_request, on_nbd_client_gone, on_nbd_client_connecting},
+					  nvram = {on_nvram_request, on_nbd_client_gone, on_nbd_client_connecting};
 	struct image *image = &replica.image;
 	uint64_t instance;
 	int rc = image_lock(image, config, err);

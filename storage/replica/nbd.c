@@ -73,6 +73,7 @@ struct nbd {
 	uint32_t block;
 	struct client *clients;
 	unsigned n_clients;
+	bool has_waiting_client;
 	const struct nbd_callbacks *cb;
 	void *data;
 };
@@ -389,9 +390,9 @@ static void on_nbd_socket_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *b
 		drop_nbd_client(c);
 }
 
-static void accept_nbd_client(uv_stream_t *stream, int status)
+static void accept_nbd_client(struct nbd *n)
 {
-	struct nbd *n = stream->data;
+	uv_stream_t *stream = (uv_stream_t *)&n->pipe;
 	struct client *c = mem_alloc(sizeof(*c));
 	struct __attribute__((packed)) {
 		uint64_t magic, option;
@@ -411,6 +412,25 @@ static void accept_nbd_client(uv_stream_t *stream, int status)
 	expect_nbd_input(c, STAGE_FLAGS, sizeof(uint32_t));
 	send_to_nbd_client(c, &hello, sizeof(hello), NULL, 0);
 	uv_read_start((uv_stream_t *)&c->pipe, provide_nbd_read_buffer, on_nbd_socket_read);
+}
+
+void nbd_accept(struct nbd *n)
+{
+	if (!n->has_waiting_client)
+		return;
+	n->has_waiting_client = false;
+	accept_nbd_client(n);
+}
+
+static void on_nbd_connection(uv_stream_t *stream, int status)
+{
+	struct nbd *n = stream->data;
+
+	n->has_waiting_client = true;
+	if (n->cb->on_connect)
+		n->cb->on_connect(n->data);
+	else
+		nbd_accept(n);
 }
 
 void nbd_resize(struct nbd *n, uint64_t size)
@@ -447,7 +467,7 @@ int nbd_listen(uv_loop_t *loop, const char *path, uint64_t size, uint32_t block,
 	if (rc == 0 && chmod(path, 0600) < 0)
 		rc = -errno;
 	if (rc == 0)
-		rc = uv_listen((uv_stream_t *)&n->pipe, CLIENTS_MAX, accept_nbd_client);
+		rc = uv_listen((uv_stream_t *)&n->pipe, CLIENTS_MAX, on_nbd_connection);
 	if (rc < 0) {
 		uv_close((uv_handle_t *)&n->pipe, on_nbd_listener_closed);
 		return err_set(err, -rc, "cannot listen on %s: %s", path, uv_strerror(rc));

@@ -474,6 +474,22 @@ static void test_rolled_back_or_replaced_image_is_refused(void **state)
 	assert_image_is_refused(&b, "replaced");
 }
 
+static void test_new_client_does_not_read_image_that_was_just_overwritten(void **state)
+{
+	struct nbd_handle *nbd = guest(&a);
+	char block[4096];
+
+	guest_write(nbd, 'x', sizeof(block), 0);
+	assert_int_equal(nbd_flush(nbd, 0), 0);
+	usleep(1200000); /* the superblock has the write */
+	assert_int_equal(truncate(a.image, 0) | truncate(a.image, (off_t)sync_replica_image_bytes(SIZE)), 0);
+	struct nbd_handle *next = guest(&a);
+	assert_true(guest_waits(next, nbd_aio_pread(next, block, sizeof(block), 0, NBD_NULL_COMPLETION, 0), 0.3));
+	wait_state(&a, STATE(DISKLESS));
+	nbd_close(next);
+	nbd_close(nbd);
+}
+
 /* As after the rollback of a whole host. The log's generation lags by minutes, so only the primary knows. */
 static void test_secondary_rolled_back_with_its_map_is_refused(void **state)
 {
@@ -593,6 +609,7 @@ int main(int argc, char **argv)
 		TEST(test_replica_role_swap_needs_no_resync),
 		TEST(test_replica_rejects_unauthorized_hosts),
 		TEST(test_rolled_back_or_replaced_image_is_refused),
+		TEST(test_new_client_does_not_read_image_that_was_just_overwritten),
 		TEST(test_secondary_rolled_back_with_its_map_is_refused),
 		TEST(test_image_without_superblock_keeps_its_data_if_no_generation_is_known),
 		TEST(test_verification_finds_exactly_the_rotten_blocks_while_guest_writes),
