@@ -46,8 +46,8 @@ static void test_command_prefixes_resolve_or_report_ambiguity(void **state)
 		 "error: 'vol' needs one of: create, clone, adopt, list, move, show, resize, verify, promote, import, "
 		 "export, attach, detach, delete, forget"},
 		{{"vol", "x"},
-		 "error: unknown command 'vol x'; use one of: create, clone, adopt, list, move, show, resize, import, "
-		 "export, attach, detach, delete, forget"},
+		 "error: unknown command 'vol x'; use one of: create, clone, adopt, list, move, show, resize, verify, "
+		 "promote, import, export, attach, detach, delete, forget"},
 		{{"cluster", "init"}, "cluster init"},
 		{{"clu", "i"}, "cluster init"},
 		{{"list", "web1"}, "list"},
