@@ -459,10 +459,12 @@ static const char *live_restore_status_reason(const struct domain *d)
 	return NULL;
 }
 
+/* The cluster takes the reason of a running domain with a change of `still`, so both have to end together. */
 static void report_live_restore_stall(const struct domain *d, Gantry__DomainReport *report)
 {
 	for (const struct live_restore *f = fills_of(d)->first; f; f = f->next)
-		report->still |= d->life.actual == ACTUAL_RUNNING && f->error && f->reported_error;
+		report->still |= d->life.actual == ACTUAL_RUNNING && f->reported_error &&
+				 (!f->loss || strcmp(f->reported_error, f->loss) != 0);
 }
 
 /* Of all disks of the domain, because one task waits for them. */

@@ -276,6 +276,7 @@ def test_live_restore_gives_guest_io_error_for_damage(cluster):
     assert "is damaged" in cluster.domain(db)["reason"]
     assert f"bytes {3 * MIB}-{SIZE - 1}" in restore(cluster, db, "--live", "--skip-damaged").stdout
     assert read(6) == ["0", hashlib.md5(bytes(MIB // 2)).hexdigest()]
+    assert not cluster.domain(db)["reason"]
     cluster.ctl("destroy", db)
     assert_disks(cluster, db, volumes, size=SIZE, zeros=[3])
 

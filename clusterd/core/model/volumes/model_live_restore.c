@@ -59,7 +59,7 @@ void model__note_skipped_damage(struct model_apply *a, Gantry__Task *restore, co
 int model__live_restore_report(struct model_apply *a, Gantry__Volume *v, const Gantry__CmdVolumeReport *c)
 {
 	Gantry__Task *task = model_task(a->m, v->fill_task);
-	const Gantry__Domain *d = NULL;
+	Gantry__Domain *d = NULL;
 
 	for (size_t i = 0; !d && i < a->s->n_domains; i++)
 		if (derived_disk_of_volume(a->s->domains[i]->spec, v))
@@ -82,6 +82,9 @@ int model__live_restore_report(struct model_apply *a, Gantry__Volume *v, const G
 	gantry__backup_part__free_unpacked(v->backup, NULL);
 	v->backup = NULL;
 	v->fill_task = 0;
+	/* It may have been that the backup is damaged. */
+	if (d->state == DOM(RUNNING) && !d->still && !model__find_restoring_disk(a->m, d->spec))
+		KEEP_WHY(d, NULL);
 	a->clones_changed = true;
 	model__mark_host_dirty(a);
 	return 0;
