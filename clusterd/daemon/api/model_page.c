@@ -364,7 +364,6 @@ static Gantry__ClusterModel *copy_cluster_settings(const struct page *p)
 		gantry__cluster_model__init(&settings);
 		settings.format = state->format;
 		settings.cluster_name = state->cluster_name;
-		settings.cluster_uuid = state->cluster_uuid;
 		settings.applied_index = state->applied_index;
 		return pb_clone(&settings);
 	}
