@@ -132,8 +132,7 @@ static void choose_accelerator(struct probe *p, bool kvm_works, const char *why)
 	snprintf(p->info.accel, sizeof(p->info.accel), "%s", kvm_works ? "kvm" : "tcg");
 	snprintf(p->info.why, sizeof(p->info.why), "%s", why);
 	if (!kvm_works && !strcmp(p->wanted, "kvm"))
-		rc = err_set(&err, ENODEV, "accel kvm does not work on this host: %s; set 'accel: tcg' or 'auto' in %s",
-			     why, PATH_HOST_CONFIG);
+		rc = err_set(&err, ENODEV, "%s has 'accel: kvm', but %s", PATH_HOST_CONFIG, why);
 	finish_accelerator_probe(p, rc, &err);
 }
 
@@ -231,6 +230,29 @@ static int run_kvm_test_guest(struct probe *p, struct err *err)
 	return rc;
 }
 
+static void on_kvm_start_exit(void *data, const struct subprocess_result *result)
+{
+	struct err err = {0};
+	bool works = subprocess_check_exit(result, "QEMU", &err) == 0;
+	char why[160];
+
+	snprintf(why, sizeof(why), "QEMU does not start with KVM: %.120s", err.text);
+	choose_accelerator(data, works, works ? "asked for" : why);
+}
+
+/* Starts a QEMU with KVM and no guest, so the host's speed does not matter. */
+static int start_qemu_with_kvm(struct probe *p, struct err *err)
+{
+	const char *const argv[] = {p->binary,	       "-M",	   "none", "-accel", "kvm",   "-S", "-nodefaults",
+				    "-no-user-config", "-display", "none", "-qmp",   "stdio", NULL};
+	const struct subprocess_options options = {
+		.argv = argv,
+		.stdin_text = "{\"execute\":\"qmp_capabilities\"}\n{\"execute\":\"quit\"}\n",
+		.timeout_ms = ACCEL_VERSION_TIMEOUT_MS};
+
+	return subprocess_run(p->loop, &options, on_kvm_start_exit, p, NULL, err);
+}
+
 static void on_qemu_version(void *data, const struct subprocess_result *result)
 {
 	struct probe *p = data;
@@ -251,6 +273,10 @@ static void on_qemu_version(void *data, const struct subprocess_result *result)
 		choose_accelerator(p, false, "asked for");
 	} else if (access("/dev/kvm", F_OK) < 0) {
 		choose_accelerator(p, false, "there is no /dev/kvm");
+	} else if (!strcmp(p->wanted, "kvm")) {
+		rc = start_qemu_with_kvm(p, &err);
+		if (rc < 0)
+			finish_accelerator_probe(p, rc, &err);
 	} else if (!choose_accelerator_from_cache(p)) {
 		rc = run_kvm_test_guest(p, &err);
 		if (rc < 0)

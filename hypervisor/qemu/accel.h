@@ -1,6 +1,6 @@
 /* Finds the accelerator that works on this host, and QEMU's version. `auto` starts a tiny guest with -accel kvm and a
  * deadline, because a /dev/kvm may exist and hang guests. The result is cached in PATH_RUN until the next boot. `tcg`
- * never touches /dev/kvm. */
+ * never touches /dev/kvm, and `kvm` only checks that QEMU starts with it. */
 #pragma once
 
 #include <stddef.h>

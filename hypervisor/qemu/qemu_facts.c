@@ -13,7 +13,7 @@
 #include "lib/base/subprocess.h"
 #include "lib/pb/pb.h"
 
-#define FACTS_TIMEOUT_MS 15000 /* 0.2 s on an idle host */
+#define FACTS_TIMEOUT_MS 60000 /* 0.2 s on an idle host */
 #define FACTS_CACHE PATH_RUN "/qemu-facts"
 #define MISSING_NAMED 6 /* of one processor; the number of the others follows */
 
