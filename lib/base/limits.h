@@ -70,6 +70,7 @@
 #define LIMIT_BACKUP_TIMES 96 /* moments of a day at which a plan runs */
 #define LIMIT_TASKS_KEPT 500  /* finished tasks in the model */
 #define LIMIT_EVENTS_KEPT 2000
+#define LIMIT_SUBJECT_EVENTS 200 /* with more of the kept events, an object displaces only its own */
 #define LIMIT_REQUESTS_KEPT 1024 /* clients' request IDs in the model, for exactly-once commands (model_requests.c) */
 #define LIMIT_NAME_CHARS 200	 /* name of a domain, pool or volume */
 #define LIMIT_SPEC_BYTES (128u << 10)	/* packed specification of a domain */
