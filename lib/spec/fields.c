@@ -123,6 +123,7 @@ static const struct {
 	struct spec_field field;
 } parts[] = {
 	PART(DomainSpec, domain_spec, uefi_vars_of, "gantry_uefi_vars", 36, form_uuid),
+	PART(DomainSpec, domain_spec, vm_genid, "ms_vm_genid", 36, form_uuid),
 	PART(Disk, disk, vdev, "disk: vdev", LIMIT_KEYWORD_CHARS, form_token),
 	PART(Disk, disk, pool, "disk: pool", LIMIT_NAME_CHARS, form_line),
 	PART(Disk, disk, volume, "disk: volume", LIMIT_NAME_CHARS, form_line),
