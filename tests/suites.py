@@ -17,6 +17,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from xml.etree import ElementTree
 
+from labkit import qemu_release
+
 TREE = Path(__file__).resolve().parents[1]
 LAB = Path("tests/lab")
 RESULTS = Path("build/test-results")
@@ -51,6 +53,7 @@ class Suite:
     realtime: bool = False
     ci: list = field(default_factory=list)
     ci_setup: list | None = None
+    qemu: str | None = None  # from --qemu, not from the table
 
 
 def load():
@@ -98,7 +101,8 @@ def lab_stage(suite, arguments):
 
 
 def stages_of(suite, pytest_arguments):
-    yield Stage("setup", ["tools/setup", "test", *suite.setup], prerequisite=True)
+    groups = ["test", *suite.setup, *(["qemu"] if suite.qemu else [])]
+    yield Stage("setup", ["tools/setup", *groups], prerequisite=True)
     builds = ["tools/build programs lab-tools"] if suite.lab else []
     yield Stage("build", shell("\n".join(builds + suite.prepare)), prerequisite=True)
     for name, (build, *subjects) in suite.meson.items():
@@ -173,6 +177,8 @@ def run_suite(suite, pytest_arguments, path):
     report = ElementTree.Element("testsuites", name=suite.name)
     for stage in stages_of(suite, pytest_arguments):
         print(f"== {suite.name}: {stage.name}", flush=True)
+        if suite.qemu and not stage.prerequisite:
+            stage.argv = qemu_release.argv(suite.qemu, *stage.argv)
         report.append(run_stage(stage))
         if was_interrupted(report) or (stage.prerequisite and count(report)["failed"]):
             break
@@ -233,7 +239,12 @@ def main(arguments):
     if args == ["--list"]:
         print("\n".join(f"{suite.name:14}{suite.about}" for suite in suites.values()))
         return 0
-    chosen = choose(suites, args, pytest_arguments)
+    qemu = None
+    if args[:1] == ["--qemu"]:
+        qemu, args = "".join(args[1:2]), args[2:]
+        if qemu not in qemu_release.RELEASES:
+            sys.exit(f"tools/test: --qemu takes {' or '.join(qemu_release.RELEASES)}: see 'tools/test --help'")
+    chosen = [replace(suite, qemu=qemu) for suite in choose(suites, args, pytest_arguments)]
     os.chdir(TREE)
     os.environ.setdefault("SEED", str(int(time.time()) % 1000000 * 1000))
     os.environ.update(ASAN_OPTIONS="detect_leaks=1", UBSAN_OPTIONS="halt_on_error=1:print_stacktrace=1")
@@ -244,7 +255,7 @@ def main(arguments):
         signal.signal(signum, signal.default_int_handler)
     reports = []
     for suite in chosen:
-        path = directory / f"{suite.name}.xml"
+        path = directory / (f"{suite.name}.qemu-{qemu}.xml" if qemu else f"{suite.name}.xml")
         earlier = passed_earlier(path) if "--resume" in args else None
         reports.append(run_suite(suite, pytest_arguments, path) if earlier is None else earlier)
         if was_interrupted(reports[-1]):

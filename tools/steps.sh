@@ -21,6 +21,19 @@ require_debian() {
 		die "this is $system, and Gantry needs Debian 12 on x86_64: run it in such a virtual machine"
 }
 
+# Prints 12 or 13.
+debian_release() {
+	(. /etc/os-release && echo "$VERSION_ID")
+}
+
+debian_keyring=/usr/share/keyrings/debian-archive-keyring.gpg
+
+# Prints the address of the Debian mirror that this machine uses. apt's lists must have been fetched.
+debian_mirror() {
+	apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' 'Component: main' | sed -n 1p | grep . ||
+		die "apt has no list of Debian's packages: add Debian to its sources, and run 'apt-get update'"
+}
+
 # require_lab [ARGUMENTS of the script]: ends the script unless a lab can run here.
 require_lab() {
 	require_debian

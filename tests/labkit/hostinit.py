@@ -23,7 +23,7 @@ import sys
 import time
 from pathlib import Path
 
-from . import linux
+from . import linux, qemu_release
 from .layout import CLOCK_FILE, DURABLE, HOST_BIN, HOST_PATH, NOTIFY_SOCKET, SYSTEM_PATH, WATCHDOG_FIFO
 
 RESTART_DELAY_S = 1.0
@@ -388,6 +388,8 @@ def mount_host(config):
     linux.make_mounts_private()
     linux.mount_proc()
     linux.mount_sysfs()
+    if (state / "qemu").exists():  # from Lab.install_qemu()
+        qemu_release.switch((state / "qemu").read_text())
     for path, source in sources.items():
         linux.bind(source, path)
         os.close(source)

@@ -22,7 +22,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from . import linux
+from . import linux, qemu_release
 from .capture import Capture
 from .layout import (
     DURABLE,
@@ -302,6 +302,12 @@ class Lab:
             self.exec(host, ["ln", "-sfn", path, f"{HOST_BIN}/{program}"])
         for service in ("gantry-agent", "clusterd"):
             self.service(host, "restart", service)
+
+    def install_qemu(self, host, release):
+        """Replaces the QEMU of a namespace host by "7.2" or "10", as apt does: nothing is restarted. The host keeps it
+        over a power loss. Needs `tools/setup qemu`."""
+        self.exec(host, qemu_release.argv(release))
+        (self.host_state(host) / "qemu").write_text(release)
 
     def programs(self, _, build):
         """The programs of a build directory, as the host sees them."""

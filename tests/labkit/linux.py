@@ -21,6 +21,8 @@ MS_BIND = 0x1000
 MS_REC = 0x4000
 MS_PRIVATE = 0x40000
 
+MNT_DETACH = 2
+
 PR_SET_PDEATHSIG = 1
 MADV_POPULATE_WRITE = 23
 
@@ -54,6 +56,11 @@ def mount(source, target, fstype=None, flags=0, data=None):
         _libc.mount(enc(source), enc(target), enc(fstype), ctypes.c_ulong(flags), enc(data)),
         f"mount {source} on {target}",
     )
+
+
+def detach(target):
+    """Unmounts it, also while its files are in use."""
+    _check(_libc.umount2(os.fsencode(target), MNT_DETACH), f"umount {target}")
 
 
 def make_mounts_private():
