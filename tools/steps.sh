@@ -18,7 +18,7 @@ require_debian() {
 	system=$(. /etc/os-release 2> /dev/null && echo "${ID:-} ${VERSION_ID:-}") || system=$(uname -s)
 	system+=" on $(uname -m)"
 	[[ $system = "debian 1"[23]" on x86_64" ]] ||
-		die "this is $system, and Gantry needs Debian 12 on x86_64: run it in such a virtual machine"
+		die "this is $system, and Gantry needs Debian 12 or 13 on x86_64: run it in such a virtual machine"
 }
 
 # Prints 12 or 13.
