@@ -4,8 +4,8 @@
     python3 -m labkit.qemu_release RELEASE COMMAND...   runs the command in a new one
 
 The machine has one of them. `tools/setup qemu` unpacks the packages of the other, and an overlay puts them over /usr:
-programs, modules and firmware change at once, and processes that run keep their files, as after `apt install`.
-Files that only the machine's packages have remain, such as the virtiofsd of 7.2.
+programs, modules, BIOS and virtiofsd change at once, and processes that run keep their files, as after `apt install`.
+Files that only the machine's packages have remain.
 """
 
 import os
