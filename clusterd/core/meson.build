@@ -27,6 +27,7 @@ clusterd_core_sources = files(
   'model/domains/model_edit.c', 'model/domains/model_ha.c', 'model/domains/model_resources.c',
   'model/domains/model_rules.c',
   'model/domains/model_references.c', 'model/domains/placement.c',
+  'model/domains/model_run.c',
   'model/hosts/cpu_baseline.c', 'model/hosts/host_mode.c', 'model/hosts/host_allocation.c',
   'model/hosts/model_disk_fence.c',
   'model/hosts/model_host_remove.c', 'model/hosts/model_host_role.c', 'model/hosts/model_hosts.c',

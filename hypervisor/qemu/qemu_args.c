@@ -17,8 +17,8 @@
 #include "lib/cluster/ceph_location.h"
 #include "lib/cluster/device_kind.h"
 #include "lib/cluster/firmware_store.h"
-#include "lib/cluster/guest_defaults.h"
 #include "lib/cluster/huge_pages.h"
+#include "lib/cluster/run_record.h"
 #include "lib/cluster/tcg_quirks.h"
 #include "lib/spec/cpu_topology.h"
 #include "lib/spec/spec.h"
@@ -27,8 +27,7 @@
 
 #define KIB UINT64_C(1024)
 #define PLUG_BUS "plug"
-#define RAM_ALIGN (8 * KIB) /* QEMU rounds RAM up to this */
-#define QEMU_9_1 0x090100u  /* has -run-with user=; 10.0 no longer has -runas */
+#define QEMU_9_1 0x090100u /* has -run-with user=; 10.0 no longer has -runas */
 #define SANDBOX "on,obsolete=deny,elevateprivileges=%s,spawn=deny,resourcecontrol=deny"
 /* The enlightenments that Windows needs for good performance and that every current KVM has. */
 #define VIRIDIAN ",hv-relaxed,hv-vapic,hv-spinlocks=0x1fff,hv-vpindex,hv-synic,hv-stimer,hv-time,hv-frequencies"
@@ -157,18 +156,6 @@ static int qemu_args_bootindex(const Gantry__DomainSpec *spec, char kind, size_t
 	return at && i < BOOT_KIND_STRIDE ? (int)(at - spec->boot_order) * BOOT_KIND_STRIDE + (int)i + 1 : -1;
 }
 
-uint64_t qemu_args_ram_bytes(const Gantry__DomainSpec *spec, const char *accel, uint32_t qemu_version)
-{
-	/* The balloon holds what exceeds memory_bytes. */
-	uint64_t most = spec->max_memory_bytes > spec->memory_bytes ? spec->max_memory_bytes : spec->memory_bytes;
-	uint64_t bytes = (most + RAM_ALIGN - 1) / RAM_ALIGN * RAM_ALIGN;
-
-	if (tcg_needs_unaligned_ram(accel, QEMU_MAJOR(qemu_version)) && bytes % TCG_UNSAFE_RAM_ALIGN == 0 &&
-	    bytes > RAM_ALIGN)
-		bytes -= RAM_ALIGN;
-	return bytes;
-}
-
 /* QEMU has no offset for the clock, but an initial date. A migrated guest brings its clock with it. */
 static void add_qemu_rtc_args(struct qemu_args *a)
 {
@@ -188,14 +175,13 @@ static void add_qemu_rtc_args(struct qemu_args *a)
 static int add_qemu_memory_backend(struct qemu_args *a)
 {
 	const Gantry__DomainSpec *spec = a->spec;
-	uint64_t bytes = qemu_args_ram_bytes(spec, a->host->accel, a->host->qemu_version),
-		 page = huge_page_bytes(spec->huge_pages);
+	uint64_t bytes = a->run->ram_bytes, page = huge_page_bytes(spec->huge_pages);
 	json_t *backend;
 
 	if (!spec->huge_pages && !spec->n_shares)
 		return 0;
 	if (spec->huge_pages &&
-	    (page == 0 || tcg_needs_unaligned_ram(a->host->accel, QEMU_MAJOR(a->host->qemu_version)) ||
+	    (page == 0 || tcg_needs_unaligned_ram(a->run->accel, QEMU_MAJOR(a->host->qemu_version)) ||
 	     bytes % page != 0))
 		return err_set_status(
 			a->err, EINVAL, GANTRY__STATUS__STATUS_CONSTRAINT,
@@ -217,7 +203,7 @@ static int add_qemu_vcpu_args(struct qemu_args *a)
 
 	if (cpu_topology_from_spec(a->spec, &t, a->err) < 0)
 		return err_prefix(a->err, -EINVAL, "domain '%s'", a->spec->name);
-	if (tcg_needs_spare_vcpu(a->host->accel, a->spec))
+	if (tcg_needs_spare_vcpu(a->run->accel, a->spec))
 		t.sockets = 2;
 	add(a, "-smp", "cpus=%u,maxcpus=%u,sockets=%u,cores=%u,threads=%u", a->spec->vcpus,
 	    t.sockets * t.cores * t.threads, t.sockets, t.cores, t.threads);
@@ -227,9 +213,8 @@ static int add_qemu_vcpu_args(struct qemu_args *a)
 static int add_qemu_machine_args(struct qemu_args *a)
 {
 	const Gantry__DomainSpec *spec = a->spec;
-	const char *machine = *spec->machine ? spec->machine : GUEST_MACHINE_DEFAULT;
-	const char *model = *spec->cpu_model ? spec->cpu_model : GUEST_CPU_DEFAULT;
-	bool kvm = !strcmp(a->host->accel, "kvm");
+	const char *machine = a->run->machine, *model = a->run->cpu->model;
+	bool kvm = !strcmp(a->run->accel, "kvm");
 	int rc = check_qemu_option_value(a, "gantry_machine", machine, "._-");
 
 	/* Features may follow the model; they name nothing of the host. */
@@ -242,11 +227,11 @@ static int add_qemu_machine_args(struct qemu_args *a)
 	    firmware_has_nvram_store(spec) ? ",pflash0=uefi-code,pflash1=" QEMU_UEFI_NODE : "",
 	    spec->no_mem_merge ? ",mem-merge=off" : "",
 	    spec->huge_pages || spec->n_shares ? ",memory-backend=" QEMU_RAM_ID : "");
-	add(a, "-accel", "%s", a->host->accel);
+	add(a, "-accel", "%s", a->run->accel);
 	/* enforce: a host that lacks a feature fails at the start, not in the guest after a migration. */
 	add(a, "-cpu", "%s,enforce%s", model, kvm && spec->viridian ? VIRIDIAN : "");
 	rc = add_qemu_vcpu_args(a);
-	add(a, "-m", "%" PRIu64 "K", qemu_args_ram_bytes(spec, a->host->accel, a->host->qemu_version) / KIB);
+	add(a, "-m", "%" PRIu64 "K", a->run->ram_bytes / KIB);
 	add_qemu_rtc_args(a);
 	/* QEMU handles a guest's reboot unless it ends the domain. A panic ends QEMU and is reported by an event. If
 	 * the watchdog fires, or if a core or the whole guest is to be kept, QEMU pauses and the agent decides. */
@@ -1129,11 +1114,13 @@ static void add_name_uuid_and_sandbox_args(struct qemu_args *a)
 		add(a, "-incoming", "defer");
 }
 
-int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host *host, char ***ret, struct err *err)
+static int build_qemu_args(const Gantry__DomainSpec *spec, const Gantry__RunRecord *run,
+			   const struct qemu_args_host *host, char ***ret, struct err *err)
 {
 	struct qemu_args a = {.spec = spec, .host = host, .err = err};
 	int rc;
 
+	a.run = run;
 	a.q35 = !*spec->machine || strstr(spec->machine, "q35");
 	if (spec->secure_boot || spec->tpm)
 		add(&a, QEMU_FIRMWARE_PROGRAM, "%s", host->run_dir);
@@ -1184,4 +1171,16 @@ json_t *qemu_live_restore_blockdev(const Gantry__Disk *disk, const char *socket)
 
 	return json_pack("{s:s, s:s, s:{s:s, s:s}, s:b, s:i}", "driver", "nbd", "node-name", name, "server", "type",
 			 "unix", "path", socket, "read-only", 1, "reconnect-delay", RECONNECT_S);
+}
+
+int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host *host, char ***ret, struct err *err)
+{
+	_cleanup_free_ char *version =
+		str_printf("%u.%u", QEMU_MAJOR(host->qemu_version), host->qemu_version >> 8 & 0xff);
+	Gantry__RunRecord *boot = host->run ? NULL : run_record_new(spec, host->accel, version, qemu_release(version));
+	int rc = build_qemu_args(spec, host->run ?: boot, host, ret, err);
+
+	if (boot)
+		gantry__run_record__free_unpacked(boot, NULL);
+	return rc;
 }

@@ -52,10 +52,11 @@ struct qemu_args_nic {
 
 struct qemu_args_host {
 	const char *binary;
-	const char *profile;   /* AppArmor profile; NULL: none */
-	const char *accel;     /* kvm or tcg: already decided */
-	uint32_t qemu_version; /* 0x070216 for 7.2.22 */
-	const char *run_dir;   /* PATH_DOMAINS/UUID */
+	const char *profile;	      /* AppArmor profile; NULL: none */
+	const Gantry__RunRecord *run; /* the guest's hardware; NULL: that of a boot with accel */
+	const char *accel;	      /* kvm or tcg */
+	uint32_t qemu_version;	      /* of the binary: 0x070216 for 7.2.22 */
+	const char *run_dir;	      /* PATH_DOMAINS/UUID */
 	const char *log_dir;
 	const struct qemu_args_disk *disks; /* in the order of spec->disks */
 	const struct qemu_args_nic *nics;   /* in the order of spec->nics */
@@ -64,9 +65,8 @@ struct qemu_args_host {
 	uint32_t uid;	       /* user and group that QEMU switches to after the start; 0: none */
 	int64_t now_s;	       /* the host's time, for clocks with an offset */
 };
-/* Returns a NULL-terminated vector; free it with strv_free(). Under TCG with QEMU < 9.0 the RAM size is never a
- * multiple of 256 KiB, which avoids a bug in migrations. -EINVAL: QEMU cannot do what the spec says; the text names the
- * disk, NIC or key. */
+/* Returns a NULL-terminated vector; free it with strv_free(). -EINVAL: QEMU cannot do what the spec says; the text
+ * names the disk, NIC or key. */
 int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host *host, char ***ret, struct err *err);
 void strv_free(char **v);
 /* Returns the number of a NIC, which stays the same as long as it exists. Its tap, device and PCI slot depend on it. */
@@ -76,8 +76,6 @@ unsigned qemu_args_nic_queues(const Gantry__DomainSpec *spec, size_t i);
 /* Returns the path of a file that belongs to share i. A virtiofsd listens at the one that ends in ".sock". Owner:
  * caller. */
 char *qemu_args_virtiofsd_file_path(const char *run_dir, size_t i, const char *ending);
-/* Returns the RAM size that QEMU gets for this spec on this host. Both sides of a migration have to agree. */
-uint64_t qemu_args_ram_bytes(const Gantry__DomainSpec *spec, const char *accel, uint32_t qemu_version);
 /* Returns the name by which qemu-img and qemu-io open the firmware store at uri while a QEMU has it open; NULL: the uri
  * is invalid. Owner: caller. */
 char *qemu_args_nvram_name_for_qemu_img(const char *uri);

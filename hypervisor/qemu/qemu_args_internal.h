@@ -26,6 +26,7 @@
 struct qemu_args {
 	const Gantry__DomainSpec *spec;
 	const struct qemu_args_host *host;
+	const Gantry__RunRecord *run; /* NULL for a hot-plug */
 	struct err *err;
 	bool q35;
 	bool plugged;  /* added to a running guest, whose boot order is fixed */

@@ -29,6 +29,7 @@ struct qmp_command {
 };
 
 struct qmp {
+	char version[sizeof("255.255.255")];
 	uv_loop_t *loop;
 	struct qmp_callbacks cb;
 	void *data;
@@ -258,12 +259,18 @@ static void on_qmp_negotiated(void *data, int rc, json_t *ret, const struct err 
 		qmp->cb.on_ready(qmp->data, qmp);
 }
 
-static void handle_qmp_greeting(struct qmp *qmp)
+static void handle_qmp_greeting(struct qmp *qmp, json_t *greeting)
 {
+	int major, minor, micro;
+
 	if (qmp->negotiating) {
 		fail_qmp_session(qmp, EPROTO, "QEMU sent a second greeting");
 		return;
 	}
+	if (json_unpack(greeting, "{s:{s:{s:i, s:i, s:i}}}", "version", "qemu", "major", &major, "minor", &minor,
+			"micro", &micro) == 0)
+		snprintf(qmp->version, sizeof(qmp->version), "%u.%u.%u", (uint8_t)major, (uint8_t)minor,
+			 (uint8_t)micro);
 	qmp->negotiating = true;
 	queue_qmp_command(qmp, "execute", "qmp_capabilities",
 			  qmp->want_oob ? json_pack("{s:[s]}", "enable", "oob") : NULL, -1, on_qmp_negotiated, qmp);
@@ -303,7 +310,7 @@ static void handle_qmp_message(struct qmp *qmp, const struct qmp_message *m)
 {
 	switch (m->kind) {
 	case QMP_MESSAGE_GREETING:
-		handle_qmp_greeting(qmp);
+		handle_qmp_greeting(qmp, m->body);
 		break;
 	case QMP_MESSAGE_EVENT:
 		if (qmp->ready && qmp->cb.on_event)
@@ -484,6 +491,11 @@ int qmp_adopt_session_fd(uv_loop_t *loop, int fd, const char *path, const struct
 	else
 		uv_timer_start(&qmp->timer, on_qmp_session_attached, 0, 0);
 	return 0;
+}
+
+const char *qmp_qemu_version(const struct qmp *qmp)
+{
+	return qmp->version;
 }
 
 int qmp_socket_fd(const struct qmp *qmp)

@@ -34,6 +34,8 @@ int qmp_connect(uv_loop_t *loop, const char *path, uint32_t timeout_ms, int oob,
  * qmp_connect() or uv_poll_init(). */
 int qmp_adopt_session_fd(uv_loop_t *loop, int fd, const char *path, const struct qmp_callbacks *cb, void *data,
 			 struct qmp **ret, struct err *err);
+/* Returns the version in QEMU's greeting, "7.2.22"; "" for a session of qmp_adopt_session_fd(). Borrowed. */
+const char *qmp_qemu_version(const struct qmp *qmp);
 /* Returns the session's socket, so that another process can continue it, or -1. Borrowed. */
 int qmp_socket_fd(const struct qmp *qmp);
 /* Sends a command. Takes args over (may be NULL), also on failure. cb may be NULL. Either fails at once (-ENOTCONN

@@ -45,6 +45,10 @@ static const struct condition_kind kinds[] = {
 					    "space, and that the clocks are right"},
 	[CONDITION(BACKUP_STALE)] = {"backup-old", "domain", WARNING,
 				     "see 'clusterctl backup list', and run 'clusterctl backup create'"},
+	[CONDITION(
+		QEMU_OUTDATED)] = {"qemu-outdated", "domain", WARNING,
+				   "migrate it, or run 'clusterctl cluster roll' for all domains; an emulated domain "
+				   "gets KVM when it is stopped and started"},
 };
 
 const struct condition_kind *condition_kind_of(Gantry__ConditionType type)

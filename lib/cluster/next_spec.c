@@ -71,10 +71,8 @@ void next_spec_copy_metadata(Gantry__DomainSpec *spec, const Gantry__DomainSpec 
 	gantry__domain_spec__free_unpacked(other, NULL);
 }
 
-void next_spec_clear_auto_values(const Gantry__Domain *d, Gantry__DomainSpec *spec)
+void next_spec_clear_auto_values(Gantry__DomainSpec *spec)
 {
-	if (d->cpu_by_cluster)
-		pb_set_string(&spec->cpu_model, NULL);
 	spec->spare_vcpu = spec->xenstore_port = false;
 	spec->nic_queues = 0;
 	spec->device_ports = 0;
@@ -85,7 +83,7 @@ Gantry__DomainSpec *next_spec_of_domain(const Gantry__Domain *d)
 {
 	Gantry__DomainSpec *spec = pb_clone(d->spec), *next = d->next_spec ? pb_clone(d->next_spec) : NULL;
 
-	next_spec_clear_auto_values(d, spec);
+	next_spec_clear_auto_values(spec);
 	for (size_t i = 0; next && i < d->n_pending; i++) {
 		const ProtobufCFieldDescriptor *f = next_spec_field_by_name(d->pending[i]);
 

@@ -17,7 +17,7 @@ bool next_spec_is_metadata_change(const ProtobufCFieldDescriptor *f, const Gantr
 				  const Gantry__DomainSpec *next);
 /* Copies these fields from `of` to spec. */
 void next_spec_copy_metadata(Gantry__DomainSpec *spec, const Gantry__DomainSpec *of);
-/* Removes from spec, which belongs to d, what the cluster has chosen for this run and no user has set. */
-void next_spec_clear_auto_values(const Gantry__Domain *d, Gantry__DomainSpec *spec);
+/* Removes from spec what the cluster has chosen for this run and no user has set. */
+void next_spec_clear_auto_values(Gantry__DomainSpec *spec);
 /* Returns the specification for d's next start, without those choices. Owner: caller. */
 Gantry__DomainSpec *next_spec_of_domain(const Gantry__Domain *d);

@@ -167,21 +167,6 @@ static uint64_t host_committed_memory(const struct host *h, Gantry__HugePages pa
 	return used;
 }
 
-int host_choose_accel(const struct host *h, const Gantry__DomainSpec *spec, const char **ret, struct err *err)
-{
-	const char *wanted = spec->accel ? spec->accel : "";
-
-	if (!h->accel_known)
-		return err_set(err, EAGAIN, "host '%s' is still finding out which accelerator works%s%s", h->conf.name,
-			       h->accel_error ? ": " : "", h->accel_error ? h->accel_error : "");
-	if (strcmp(wanted, "kvm") == 0 && strcmp(h->accel.accel, "kvm") != 0)
-		return err_set(err, ENOTSUP,
-			       "domain '%s' requires accel=kvm, which does not work on host '%s' (%s); use accel=auto",
-			       spec->name, h->conf.name, h->accel.why);
-	*ret = strcmp(wanted, "tcg") == 0 ? "tcg" : h->accel.accel;
-	return 0;
-}
-
 char *domain_run_dir(const char *uuid)
 {
 	return str_printf(PATH_DOMAINS "/%s", uuid);

@@ -114,7 +114,10 @@ struct domain {
 
 	/* The current QEMU, or the one that is being started. */
 	Gantry__DomainSpec *spec; /* NULL before the first start */
+	Gantry__RunRecord *run;	  /* likewise; domain_run.h */
 	struct qemu_process *qemu;
+	bool program_replaced; /* the file from which it was started is gone */
+	uint64_t program_checked_ms;
 	bool qemu_dead; /* on_exit was called; freed in the next pass */
 	bool qmp_ready; /* QMP was connected once; the connection may be lost and come back */
 	uint32_t uid;	/* the user of the QEMU process; 0: the agent's */
@@ -245,9 +248,6 @@ int domain_disk_uri(const struct domain *d, const Gantry__Disk *disk, char **ret
 uint64_t host_free_memory_bytes(const struct host *h, Gantry__HugePages pages);
 /* Memory for domains in ordinary pages, in bytes: free and used. */
 uint64_t host_guest_memory_capacity(const struct host *h);
-/* Chooses kvm or tcg for this domain on this host. -EAGAIN until the host knows what works; -ENOTSUP: the domain
- * requires KVM, which does not work here. */
-int host_choose_accel(const struct host *h, const Gantry__DomainSpec *spec, const char **ret, struct err *err);
 /* Paths of a domain's directory and logs. Owner: caller. */
 char *domain_run_dir(const char *uuid);
 char *domain_log_path(const char *name);

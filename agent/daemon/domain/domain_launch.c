@@ -14,6 +14,7 @@
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_firmware.h"
 #include "agent/daemon/domain/domain_hotplug.h"
+#include "agent/daemon/domain/domain_run.h"
 #include "agent/daemon/domain/hotplug_devs.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/domain_record.h"
@@ -121,7 +122,7 @@ static const char *qemu_apparmor_profile(struct host *h)
 	return NULL;
 }
 
-static int build_qemu_args(struct domain *d, const char *accel, const char *run_dir, char ***ret, struct err *err)
+static int build_qemu_args(struct domain *d, const char *run_dir, char ***ret, struct err *err)
 {
 	size_t n_disks = d->spec->n_disks, n_nics = d->spec->n_nics;
 	char **uris = mem_alloc((n_disks + 1) * sizeof(*uris)), **filled = mem_alloc((n_disks + 1) * sizeof(*filled));
@@ -155,7 +156,7 @@ static int build_qemu_args(struct domain *d, const char *accel, const char *run_
 				     &(struct qemu_args_host){
 					     .binary = d->host->conf.qemu_binary,
 					     .profile = qemu_apparmor_profile(d->host),
-					     .accel = accel,
+					     .run = d->run,
 					     .qemu_version = d->host->accel.qemu_version,
 					     .run_dir = run_dir,
 					     .log_dir = PATH_LOG,
@@ -237,9 +238,8 @@ static int create_console_log(const struct domain *d, struct err *err)
 static int spawn_qemu(struct domain *d, struct err *err)
 {
 	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid), *log_path = domain_log_path(d->name);
-	const char *accel;
 	char **argv = NULL;
-	int rc = host_choose_accel(d->host, d->spec, &accel, err);
+	int rc = domain_run_check_host(d, err);
 
 	if (!d->spec->n_held)
 		d->uid = choose_qemu_uid(d);
@@ -255,7 +255,7 @@ static int spawn_qemu(struct domain *d, struct err *err)
 	if (rc == 0)
 		rc = create_console_log(d, err);
 	if (rc == 0)
-		rc = build_qemu_args(d, accel, run_dir, &argv, err);
+		rc = build_qemu_args(d, run_dir, &argv, err);
 	if (rc == 0)
 		rc = domain_shares_start_virtiofsd(d, err);
 	if (rc == 0)
@@ -411,12 +411,13 @@ static void eject_missing_isos(struct domain *d)
 	}
 }
 
-void domain_launch_set_spec(struct domain *d, const Gantry__DomainSpec *spec)
+void domain_launch_set_spec(struct domain *d, const Gantry__DomainSpec *spec, const Gantry__RunRecord *run)
 {
 	if (d->spec)
 		gantry__domain_spec__free_unpacked(d->spec, NULL);
 	d->spec = pb_clone(spec);
 	str_set(&d->name, spec->name);
+	domain_run_set(d, run);
 }
 
 static void on_launch_disks_checked(void *data, int rc, const struct err *err)
@@ -496,7 +497,7 @@ void domain_launch_precheck(struct domain *d)
 	struct err err;
 
 	if (!incoming)
-		domain_launch_set_spec(d, goal->spec);
+		domain_launch_set_spec(d, goal->spec, goal->run);
 	/* A template is here for a backup, while its linked clones have its volumes open on any host. */
 	for (size_t i = 0; !incoming && goal->is_template && i < d->spec->n_disks; i++)
 		d->spec->disks[i]->readonly = true;

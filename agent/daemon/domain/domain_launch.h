@@ -5,7 +5,7 @@
 #include "agent/daemon/domain/domain.h"
 
 /* Sets what the next QEMU is made from; a copy of spec is kept. */
-void domain_launch_set_spec(struct domain *d, const Gantry__DomainSpec *spec);
+void domain_launch_set_spec(struct domain *d, const Gantry__DomainSpec *spec, const Gantry__RunRecord *run);
 /* Results in LIFE_CHECKED. */
 void domain_launch_precheck(struct domain *d);
 /* Results in LIFE_LAUNCHED. */

@@ -86,6 +86,8 @@ int domain_record_write_state_file(const struct domain *d, struct err *err)
 	/* pbjson reads bytes, but does not write them. */
 	if (note && d->spec->tpm_key.len > 0)
 		json_object_set_new(json_object_get(note, "spec"), "tpm_key", domain_firmware_tpm_key(d));
+	if (note)
+		json_object_set_new(note, "run", pbjson_from_message(&d->run->base, false));
 	if (note && d->mirrored_task != 0)
 		json_object_set_new(note, "mirrored_task", json_integer((json_int_t)d->mirrored_task));
 	if (!note)
@@ -139,6 +141,9 @@ static int parse_domain_state_file(json_t *json, const char *path, struct domain
 	json_array_foreach (taps, i, tap)
 		note->taps[i] = str_dup(json_is_string(tap) ? json_string_value(tap) : "");
 	rc = pbjson_to_message(spec, &gantry__domain_spec__descriptor, (ProtobufCMessage **)&note->spec, err);
+	if (rc == 0 && json_object_get(json, "run"))
+		rc = pbjson_to_message(json_object_get(json, "run"), &gantry__run_record__descriptor,
+				       (ProtobufCMessage **)&note->run, err);
 	return rc < 0 ? err_prefix(err, rc, "%s", path) : 0;
 }
 
@@ -173,6 +178,8 @@ void domain_record_free(struct domain_record *note)
 {
 	if (note->spec)
 		gantry__domain_spec__free_unpacked(note->spec, NULL);
+	if (note->run)
+		gantry__run_record__free_unpacked(note->run, NULL);
 	strv_free(note->taps);
 	*note = (struct domain_record){0};
 }

@@ -7,6 +7,7 @@
 
 struct domain_record {
 	Gantry__DomainSpec *spec;
+	Gantry__RunRecord *run; /* NULL in a record of release 0.1 */
 	uint64_t generation;
 	enum record_stage stage;
 	uint64_t task_id;

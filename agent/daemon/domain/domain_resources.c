@@ -12,6 +12,7 @@
 #include "agent/core/numa_rule.h"
 #include "agent/core/resource_rule.h"
 #include "agent/daemon/domain/domain_call.h"
+#include "agent/daemon/domain/domain_run.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cpu_mask.h"
@@ -268,13 +269,11 @@ static void apply_cgroup_limits(struct domain *d, const Gantry__DomainSpec *spec
 	struct host_resources *host = d->host->resources;
 	struct domain_resources *r = resources_of(d);
 	pid_t pid = qemu_process_pid(d->qemu);
-	const char *accel = "";
 	struct err err;
 
 	if (!host->systemd && !host->cgroups)
 		return;
-	host_choose_accel(d->host, d->spec, &accel, NULL);
-	struct resource_limits limits = resource_compute_cgroup_limits(spec, moving, strcmp(accel, "tcg") == 0);
+	struct resource_limits limits = resource_compute_cgroup_limits(spec, moving, domain_is_emulated(d));
 	struct domain_cgroup want = {limits.cpu_weight, limits.cpu_quota_us, RESOURCE_PERIOD_US, limits.memory_bytes};
 	if (host->systemd && !r->scope)
 		r->scope = domain_scope_new_systemd_handle(&host->scopes, d->uuid, d->name, pid);

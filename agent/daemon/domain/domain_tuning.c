@@ -10,6 +10,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "agent/daemon/domain/domain_run.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/log.h"
 
@@ -40,14 +41,6 @@ static bool is_disk_local_file(const struct domain *d, const Gantry__Disk *disk,
 	       (fs.f_type == EXT4_SUPER_MAGIC || fs.f_type == XFS_SUPER_MAGIC);
 }
 
-static bool domain_uses_tcg(const struct domain *d)
-{
-	const char *accel = "";
-
-	host_choose_accel(d->host, d->spec, &accel, NULL);
-	return strcmp(accel, "kvm") != 0;
-}
-
 void domain_tuning_for_disk(const struct domain *d, const Gantry__Disk *disk, struct qemu_args_disk *choice)
 {
 	const struct hostconf *conf = &d->host->conf;
@@ -63,7 +56,7 @@ static bool should_use_vhost_net(const struct domain *d)
 {
 	const char *wanted = d->host->conf.vhost_net;
 
-	if (strcmp(wanted, "off") == 0 || (strcmp(wanted, "auto") == 0 && domain_uses_tcg(d)))
+	if (strcmp(wanted, "off") == 0 || (strcmp(wanted, "auto") == 0 && domain_is_emulated(d)))
 		return false;
 	_cleanup_close_ int fd = open(QEMU_VHOST_NET, O_RDWR | O_CLOEXEC);
 	if (fd < 0)

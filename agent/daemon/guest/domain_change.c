@@ -98,11 +98,7 @@ static void fail_live_reconfig(struct domain *d, const char *reason)
 
 static uint64_t balloon_target(const struct domain *d, uint64_t bytes)
 {
-	const char *accel = "tcg";
-
-	(void)host_choose_accel(d->host, d->spec, &accel, NULL);
-	uint64_t all = qemu_args_ram_bytes(d->spec, accel, d->host->accel.qemu_version);
-	return bytes < all ? bytes : all;
+	return bytes < d->run->ram_bytes ? bytes : d->run->ram_bytes;
 }
 
 static void set_balloon(struct domain *d, uint64_t bytes)
@@ -258,10 +254,8 @@ static void on_hotpluggable_cpus(void *data, int rc, json_t *ret, const struct e
 /* Whether this QEMU supports the change at all. */
 static int check_vcpu_hotplug_support(const struct domain *d, struct err *err)
 {
-	const char *accel = "tcg";
+	const char *blocker = tcg_vcpu_hotplug_blocker(d->run->accel, d->spec, d->change->want->vcpus);
 
-	(void)host_choose_accel(d->host, d->spec, &accel, NULL);
-	const char *blocker = tcg_vcpu_hotplug_blocker(accel, d->spec, d->change->want->vcpus);
 	return blocker ? err_set(err, ENOTSUP, "%s; stop the domain first", blocker) : 0;
 }
 

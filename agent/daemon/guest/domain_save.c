@@ -269,12 +269,7 @@ static void domain_save_create_image(struct domain *d, const Gantry__Pool *pool)
 	Gantry__ImageHeader header = GANTRY__IMAGE_HEADER__INIT;
 	Gantry__DomainSpec spec = *d->spec;
 	struct save *s = d->save;
-	_cleanup_free_ char *version =
-		str_printf("%u.%u.%u", d->host->accel.qemu_version >> 16, d->host->accel.qemu_version >> 8 & 0xff,
-			   d->host->accel.qemu_version & 0xff);
-	const char *accel = "";
 
-	(void)host_choose_accel(d->host, d->spec, &accel, NULL);
 	/* The image is in the same pool as the TPM's state. */
 	spec.tpm_key = (ProtobufCBinaryData){0};
 	header.spec = &spec;
@@ -282,8 +277,7 @@ static void domain_save_create_image(struct domain *d, const Gantry__Pool *pool)
 	header.cluster_uuid = d->host->goals->cluster_uuid;
 	header.task_id = s->image->task_id;
 	header.host = d->host->conf.name;
-	header.qemu_version = version;
-	header.accel = (char *)accel;
+	header.run = d->run;
 	header.created_ms = clock_wall_ms();
 	s->io = image_io_new_for_save_file(d->host->loop, s->image, pool, domain_save_on_image_io, d);
 	image_io_create_save_file(s->io, &header);

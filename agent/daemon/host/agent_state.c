@@ -66,6 +66,8 @@ static void agent_free_domain(struct domain *d)
 	strv_free(d->taps);
 	if (d->spec)
 		gantry__domain_spec__free_unpacked(d->spec, NULL);
+	if (d->run)
+		gantry__run_record__free_unpacked(d->run, NULL);
 	free(d);
 }
 

@@ -13,6 +13,7 @@
 
 #include "agent/core/goals_check.h"
 #include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_run.h"
 #include "agent/daemon/domain/hotplug_devs.h"
 #include "agent/daemon/domain/domain_record.h"
 #include "agent/daemon/domain/exit_record.h"
@@ -89,6 +90,9 @@ static void adopt_running_domain(struct agent *a, const char *uuid, unsigned *fo
 		return;
 	}
 	d->spec = TAKE_PTR(note.spec);
+	domain_run_set(d, note.run);
+	if (note.run)
+		gantry__run_record__free_unpacked(note.run, NULL);
 	d->uid = note.uid;
 	d->nodes = note.nodes;
 	d->mirrored_task = note.mirrored_task;

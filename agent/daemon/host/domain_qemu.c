@@ -6,6 +6,7 @@
 #include <sys/wait.h>
 
 #include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_run.h"
 #include "agent/daemon/guest/console.h"
 #include "agent/daemon/guest/core_dump.h"
 #include "agent/daemon/guest/domain_growth.h"
@@ -51,6 +52,7 @@ static void on_qmp_ready(void *data, struct qemu_process *qp)
 	bool first = !d->qmp_ready;
 
 	d->qmp_ready = true;
+	domain_run_on_qmp_ready(d, qemu_process_qmp(qp));
 	domain_growth_recheck_thin_disks(d);
 	str_set(&d->life.error, NULL);
 	host_schedule_reconcile(d->host);

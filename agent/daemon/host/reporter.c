@@ -11,6 +11,7 @@
 #include "agent/daemon/domain/client.h"
 #include "agent/daemon/domain/domain_devices.h"
 #include "agent/daemon/domain/domain_resources.h"
+#include "agent/daemon/domain/domain_run.h"
 #include "agent/daemon/domain/domain_xenstore.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "agent/daemon/guest/domain_backup.h"
@@ -194,9 +195,7 @@ static Gantry__DomainReport *build_domain_report(struct domain *d, const Gantry_
 		r->pid = qemu_process_pid(d->qemu);
 		r->running_since_ms = d->running_since_ms;
 		report_empty_cdroms(d, goal, r);
-		const char *accel;
-		if (host_choose_accel(d->host, d->spec, &accel, NULL) == 0)
-			pb_set_string(&r->accel, accel);
+		domain_run_report(d, r);
 		if (d->vnc)
 			pb_set_string(&r->vnc, d->vnc);
 		if (changing)

@@ -10,8 +10,10 @@
 #include "agent/daemon/domain/domain_firewall.h"
 #include "agent/daemon/domain/domain_launch.h"
 #include "agent/daemon/domain/domain_ports.h"
+#include "agent/daemon/domain/domain_run.h"
 #include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/migration/dirty_rate.h"
+#include "lib/cluster/run_record.h"
 #include "lib/cluster/tcg_quirks.h"
 #include "lib/base/buf.h"
 #include "lib/base/log.h"
@@ -166,15 +168,17 @@ static const struct engine_callbacks engine_callbacks = {
 
 static struct engine_options build_migration_engine_options(const struct migration *m)
 {
-	const char *accel = "";
+	const struct accel_info *here = &m->host->accel;
+	const Gantry__RunRecord *run = m->goal->run;
+	const char *source_version = run ? run->qemu_version : here->qemu_version_text;
 
-	host_choose_accel(m->host, m->goal->spec, &accel, NULL);
 	return (struct engine_options){
-		.slow_start = tcg_needs_unaligned_ram(accel, QEMU_MAJOR(m->host->accel.qemu_version)),
+		.slow_start =
+			tcg_needs_unaligned_ram(run ? run->accel : here->accel, qemu_release(source_version) / 100),
 		.goal = m->goal,
 		.cluster_uuid = m->host->goals->cluster_uuid,
 		.host = m->host->conf.name,
-		.qemu_version_text = m->host->accel.qemu_version_text,
+		.qemu_version_text = m->goal->incoming ? here->qemu_version_text : source_version,
 		.tls = m->peer_tls ?: m->host->tls,
 	};
 }
@@ -284,7 +288,6 @@ static void create_incoming_migration_engine(struct migration *m)
 static int start_incoming_qemu(struct domain *d, const Gantry__MigrationGoal *goal, struct err *err)
 {
 	uint64_t free_bytes = host_free_memory_bytes(d->host, goal->spec->huge_pages);
-	const char *accel;
 	int rc;
 
 	if (d->life.actual != ACTUAL_ABSENT || d->life.pending > 0)
@@ -294,10 +297,10 @@ static int start_incoming_qemu(struct domain *d, const Gantry__MigrationGoal *go
 		return err_set(err, ENOMEM, "domain '%s' needs %" PRIu64 " MiB, host '%s' has %" PRIu64 " MiB free%s",
 			       goal->spec->name, goal->spec->memory_bytes >> 20, d->host->conf.name, free_bytes >> 20,
 			       goal->spec->huge_pages ? " in such huge pages" : "");
-	rc = host_choose_accel(d->host, goal->spec, &accel, err);
+	domain_launch_set_spec(d, goal->task->arrives_as ? goal->task->arrives_as : goal->spec, goal->run);
+	rc = domain_run_check_host(d, err);
 	if (rc < 0)
 		return rc;
-	domain_launch_set_spec(d, goal->task->arrives_as ? goal->task->arrives_as : goal->spec);
 	return domain_handle_event(d,
 				   (struct life_event){.kind = LIFE_INCOMING_WANTED,
 						       .generation = goal->task->generation,

@@ -80,7 +80,7 @@ int cmd_export(struct invocation *inv)
 		return rc;
 	}
 	if (rc == 0 && model)
-		next_spec_clear_auto_values(view_find_domain(model, inv->args[0]), spec);
+		next_spec_clear_auto_values(spec);
 	if (rc == 0 && strcmp(format, "json") == 0) {
 		rc = output_print_object(OUTPUT_JSON, domain_file_to_json(spec), &inv->err);
 	} else if (rc == 0) {
@@ -142,6 +142,7 @@ static int build_qemu_arguments(struct invocation *inv, const Gantry__DomainSpec
 	struct qemu_args_disk *disks = mem_alloc((spec->n_disks + 1) * sizeof(*disks));
 	struct qemu_args_nic *nics = mem_alloc((spec->n_nics + 1) * sizeof(*nics));
 	_cleanup_free_ char *run_dir = str_printf("%s/%s", PATH_DOMAINS, spec->uuid);
+	const Gantry__Domain *d = model ? view_find_domain(model, inv->args[0]) : NULL;
 	struct hostconf conf = {0};
 
 	if (hostconf_read(PATH_HOST_CONFIG, &conf, NULL) < 0)
@@ -156,6 +157,7 @@ static int build_qemu_arguments(struct invocation *inv, const Gantry__DomainSpec
 					 .binary = conf.qemu_binary ? conf.qemu_binary : "qemu-system-x86_64",
 					 .accel = choose_qemu_accelerator(spec, &conf),
 					 .qemu_version = qemu_version_for_domain(inv->args[0], spec, model),
+					 .run = d ? d->run : NULL,
 					 .run_dir = run_dir,
 					 .log_dir = PATH_LOG,
 					 .disks = disks,

@@ -165,6 +165,7 @@ static Gantry__SavedImage *saved_image_from_header(const char *place, const Gant
 	}
 	pb_set_string(&image->domain_uuid, h->spec->uuid);
 	pb_set_string(&image->domain_name, h->spec->name);
+	image->run = h->run ? pb_clone(h->run) : NULL;
 	pb_set_string(&image->qemu_version, h->qemu_version);
 	pb_set_string(&image->accel, h->accel);
 	image->generation = h->generation;

@@ -31,8 +31,8 @@ char *image_verify_result_text(const char *place, const Gantry__ImageIs *is, boo
 	buf_printf(&out, "%s %s\n", place, whole ? "is intact" : "is a saved image");
 	buf_printf(&out, "domain:  %s, %s, %u vCPU%s, %s\n", h->spec->name, memory, h->spec->vcpus,
 		   h->spec->vcpus == 1 ? "" : "s", h->spec->machine);
-	buf_printf(&out, "saved:   %s on %s, by QEMU %s (%s), generation %" PRIu64 "\n", when, h->host, h->qemu_version,
-		   h->accel, h->generation);
+	buf_printf(&out, "saved:   %s on %s, by QEMU %s (%s), generation %" PRIu64 "\n", when, h->host,
+		   h->run ? h->run->qemu_version : h->qemu_version, h->run ? h->run->accel : h->accel, h->generation);
 	buf_printf(&out, "file:    %s", file);
 	if (whole)
 		buf_printf(&out, ", with %s in %" PRIu64 " chunks", content, is->chunks);

@@ -9,6 +9,7 @@
 #include "clusterd/core/manager/planner_constraints.h"
 #include "clusterd/core/manager/planner_devices.h"
 #include "clusterd/core/model/domains/device_choice.h"
+#include "clusterd/core/model/domains/model_run.h"
 #include "clusterd/core/model/domains/placement.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
@@ -97,9 +98,9 @@ static const char *model_placement_constraint(const struct model *m, const Gantr
 	if (!why && !request->disks_only)
 		why = devices_unavailable_reason(m, on, d->spec, buf, PLANNER_WHY_MAX);
 	if (!why && request->image)
-		why = placement_saved_image_blocker(m, request->image, d->spec, h, buf, PLANNER_WHY_MAX);
+		why = placement_saved_image_blocker(m, request->image, h, buf, PLANNER_WHY_MAX);
 	if (!why && request->live)
-		why = model_migration_accel_mismatch(m, h, d, buf, PLANNER_WHY_MAX);
+		why = run_blocker(model_domain_run(d), h, buf, PLANNER_WHY_MAX);
 	if (!why && request->constraint)
 		why = request->constraint(request->constraint_data, m, h, buf, PLANNER_WHY_MAX);
 	return why;

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/cluster/tcg_quirks.h"
+#include "clusterd/core/model/domains/model_run.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/model/domains/device_choice.h"
 #include "clusterd/core/model/migrations/migration_check.h"
@@ -64,10 +64,10 @@ static uint64_t hash_disk_constraints(const struct model *m, const Gantry__Domai
 static uint64_t hash_domain_constraints(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__DomainSpec *spec = d->spec;
-	uint64_t h = 0xcbf29ce484222325u ^ spec->huge_pages << 2 ^ (uint64_t)(spec->nomigrate || spec->n_shares) << 1 ^
-		     (spec->memory_bytes % TCG_UNSAFE_RAM_ALIGN == 0);
+	uint64_t h = 0xcbf29ce484222325u ^ spec->huge_pages << 2 ^ (uint64_t)(spec->nomigrate || spec->n_shares) << 1;
 
 	h = hash_add_name(hash_add_name(hash_add_name(h, spec->accel), spec->cpu_model), spec->machine);
+	h = run_hash(h, model_domain_run(d));
 	if ((!*d->host && model_saved_image_of_domain(m, d)) || devices_needed_by_spec(m, spec))
 		h = hash_add_name(h, spec->uuid);
 	return hash_disk_constraints(m, spec, h);
@@ -101,7 +101,7 @@ static enum verdict evaluate_host_constraints(const struct model *m, const Gantr
 	if (placement_host_blocker(h, text, WHY_MAX))
 		return FREE;
 	if (placement_incompatibility(m, h, d->spec, text, WHY_MAX) ||
-	    (image && placement_saved_image_blocker(m, image, d->spec, h, text, WHY_MAX)))
+	    (image && placement_saved_image_blocker(m, image, h, text, WHY_MAX)))
 		return NEVER;
 	if (!*d->host || model_str_equal(d->host, h->name))
 		return FREE;

@@ -20,6 +20,7 @@ void model__build_domain_goal(const struct model *m, const Gantry__Domain *d, Ga
 
 	gantry__domain_goal__init(g);
 	g->nvram = d->nvram;
+	g->run = d->run;
 	g->is_template = d->is_template;
 	g->spec = d->change ? d->change : d->spec;
 	g->change_task = d->change ? d->task_id : 0;
@@ -75,6 +76,7 @@ static void add_migration_goal(const struct model *m, Gantry__AgentGoals *goals,
 	g->task = (Gantry__Task *)task;
 	g->incoming = incoming;
 	g->spec = d->spec;
+	g->run = d->run;
 	g->domid = d->id;
 	g->peer_host = (char *)peer_name;
 	g->peer_address = !peer ? (char *)"" : *peer->migration_address ? peer->migration_address : peer->address;

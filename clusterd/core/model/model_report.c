@@ -3,6 +3,7 @@
 #include "lib/cluster/pool_full.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
+#include "clusterd/core/model/domains/model_run.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
@@ -294,6 +295,8 @@ static void add_domain_report_command(struct report_commands *f, const Gantry__D
 	if (reported)
 		pb_set_string_array(&r->away_cdroms, &r->n_away_cdroms, reported->away_cdroms, reported->n_away_cdroms);
 	pb_set_string(&r->kept, reported ? reported->kept : NULL);
+	pb_set_string(&r->qemu_version, reported ? reported->qemu_version : NULL);
+	pb_set_string(&r->outdated, reported ? reported->outdated : NULL);
 }
 
 /* Reports the end of the migration after COMMIT. A report from before the agent saw COMMIT does not count. */
@@ -423,7 +426,8 @@ static void report_active_domain_state(struct report_commands *f, const Gantry__
 		       : !model_str_equal(reported->reason, d->reason) ||
 				 (!model_str_empty(reported->kept) && !model_str_equal(reported->kept, d->kept));
 	if (reported->state == d->state && reported->state != DOM(STARTING) && !news && !has_lost_cdroms(d, reported) &&
-	    !has_iso_availability_changed(d, reported))
+	    !has_iso_availability_changed(d, reported) &&
+	    !model__run_qemu_differs(d, reported->qemu_version, reported->outdated))
 		return;
 	add_domain_report_command(f, d, reported->state, reported->reason, false, reported);
 }

@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "clusterd/core/model/domains/device_choice.h"
-#include "clusterd/core/model/hosts/cpu_baseline.h"
+#include "clusterd/core/model/domains/model_run.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
@@ -20,7 +20,7 @@ void model__domain_clear_owner(struct model_apply *a, Gantry__Domain *d, Gantry_
 
 	assert(*d->host);
 	model__mark_replicas_if_unclean_stop(a, d->spec, to == DOM(STOPPED) && h && h->state != HOST(DEAD));
-	cpu_baseline_clear_from_domain(d);
+	model__run_end(a, d);
 	device_clear_domain_assignments(d->spec);
 	if (memory)
 		model__task_end(a, memory, TASK(CANCELLED), WHY(a, DOMAIN_STOPPED));
@@ -405,8 +405,8 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 	device_clear_domain_assignments(d->spec);
 	if (!disks_only) {
 		model__mark_backups_outdated(d);
-		cpu_baseline_assign_to_domain(a->m, d, h);
 		model__apply_maxmem_at_boot(a, d);
+		model__run_begin(a, d, h);
 		/* The virtual hardware stays the same from a start on, also after a migration or a restore. */
 		if (!model_saved_image_to_restore(a->m, d)) {
 			d->spec->spare_vcpu = d->spec->xenstore_port = true;
@@ -607,6 +607,7 @@ int model__domain_report(struct model_apply *a, const Gantry__CmdDomainReport *c
 		if (d->state == DOM(PAUSED))
 			model__domain_set_preserved(a, d, c->kept);
 		on_domain_reported_stalled(a, d, c->still, c->reason);
+		model__run_set_qemu(a, d, c->qemu_version, c->outdated);
 		for (size_t i = 0; i < c->n_lost_cdroms; i++)
 			model__eject_missing_cdrom(a, d, c->lost_cdroms[i]);
 		model__set_unavailable_cdroms(a, d, c->away_cdroms, c->n_away_cdroms);

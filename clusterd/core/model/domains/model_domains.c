@@ -351,7 +351,7 @@ int model__domain_next_host(struct model_apply *a, const Gantry__CmdDomainNextHo
 	if (h && !obstacle)
 		obstacle = placement_incompatibility(a->m, h, d->spec, text, sizeof(text));
 	if (h && !obstacle && image)
-		obstacle = placement_saved_image_blocker(a->m, image, d->spec, h, text, sizeof(text));
+		obstacle = placement_saved_image_blocker(a->m, image, h, text, sizeof(text));
 	if (obstacle)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' cannot start on %s: %s%s", d->spec->name,
 				     h->name, obstacle,

@@ -129,10 +129,8 @@ static void apply_or_defer_spec_changes(struct model_apply *a, Gantry__Domain *d
 	discard_pending_edits(d);
 	for (unsigned i = 0; i < kind->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &kind->fields[i];
-		bool chosen =
-			d->cpu_by_cluster && model_str_equal(f->name, "cpu_model") && model_str_empty(next->cpu_model);
+		bool chosen = model_str_equal(f->name, "spare_vcpu") || model_str_equal(f->name, "xenstore_port");
 
-		chosen = chosen || model_str_equal(f->name, "spare_vcpu") || model_str_equal(f->name, "xenstore_port");
 		chosen = chosen || model_str_equal(f->name, "nic_queues") || model_str_equal(f->name, "held") ||
 			 model_str_equal(f->name, "device_ports");
 		if (chosen || pb_field_equal(d->spec, next, f))

@@ -5,12 +5,14 @@
 #include <stdlib.h>
 
 #include "clusterd/core/model/domains/device_choice.h"
+#include "clusterd/core/model/domains/model_run.h"
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/cluster/firmware_store.h"
+#include "lib/cluster/run_record.h"
 #include "lib/cluster/tcg_quirks.h"
 #include "clusterd/core/model/domains/placement.h"
 
@@ -55,16 +57,6 @@ const char *placement_unavailable_network(const Gantry__Host *h, const Gantry__D
 			if (model_str_equal(spec->nics[k]->bridge, h->lost_networks[i]))
 				return h->lost_networks[i];
 	return NULL;
-}
-
-static bool needs_unaligned_ram(const char *accel, const char *qemu_version)
-{
-	return tcg_needs_unaligned_ram(accel, (unsigned)strtoul(qemu_version, NULL, 10));
-}
-
-static const char *qemu_accelerator_on_host(const Gantry__Host *h, const Gantry__DomainSpec *spec)
-{
-	return model_str_equal(spec->accel, "tcg") ? "tcg" : h->accel;
 }
 
 const Gantry__Host *placement_host_as_powered_on(const Gantry__Host *h, Gantry__Host *scratch)
@@ -113,17 +105,18 @@ static const char *find_host_incompatibility(const struct model *m, const Gantry
 	const Gantry__Volume *elsewhere = model__find_volume_missing_on_host(m, spec, h->name);
 	const Gantry__Volume *grows = model__find_resizing_disk(m, spec);
 	const char *lost = placement_unreachable_pool(m, h, spec), *nvram_host = host_with_required_nvram(m, spec);
+	const char *accel = run_record_accel_at_boot(spec, h->accel);
 
 	if (placement_host_blocker(h, buf, size))
 		return buf;
 	if (model_str_equal(spec->accel, "kvm") && !model_str_equal(h->accel, "kvm"))
 		snprintf(buf, size, "the domain wants KVM, which does not work there");
-	else if (spec->huge_pages && needs_unaligned_ram(qemu_accelerator_on_host(h, spec), h->qemu_version))
+	else if (spec->huge_pages && tcg_needs_unaligned_ram(accel, qemu_release(h->qemu_version) / 100))
 		snprintf(buf, size,
 			 "huge pages need KVM, or QEMU %d there instead of %s (or set the domain's gantry_hugepages to "
 			 "0)",
 			 TCG_DIRTY_BITMAP_FIXED, h->qemu_version);
-	else if (cpu_baseline_host_blocker(h, spec, buf, size))
+	else if (cpu_baseline_host_blocker(h, accel, spec->cpu_model, buf, size))
 		return buf;
 	else if (grows)
 		snprintf(buf, size, "its volume %s/%s is being resized by %s", grows->pool, grows->name, grows->host);
@@ -215,7 +208,7 @@ bool placement_any_host_fits(const struct model *m, const Gantry__DomainSpec *sp
 			obstacle = request->disks_only ? placement_incompatibility(m, h, spec, text, sizeof(text))
 						       : placement_domain_blocker(m, h, spec, text, sizeof(text));
 		if (!obstacle && request->image)
-			obstacle = placement_saved_image_blocker(m, request->image, spec, h, text, sizeof(text));
+			obstacle = placement_saved_image_blocker(m, request->image, h, text, sizeof(text));
 		if (!obstacle) {
 			buf_free(&why);
 			return true;
@@ -236,26 +229,11 @@ const char *placement_cordon_reason(const Gantry__Host *h, char *buf, size_t siz
 	return buf;
 }
 
-unsigned placement_parse_qemu_release(const char *version)
+const char *placement_saved_image_blocker(const struct model *m, const Gantry__SavedImage *image, const Gantry__Host *h,
+					  char *buf, size_t size)
 {
-	char *rest;
-	unsigned long major = strtoul(version, &rest, 10), minor = *rest == '.' ? strtoul(rest + 1, NULL, 10) : 0;
-
-	return (unsigned)(major * 100 + minor);
-}
-
-bool placement_tcg_ram_size_differs(const Gantry__DomainSpec *spec, const char *accel, const char *from, const char *to)
-{
-	unsigned a = placement_parse_qemu_release(from), b = placement_parse_qemu_release(to);
-
-	return a && b && needs_unaligned_ram(accel, from) != needs_unaligned_ram(accel, to) &&
-	       spec->memory_bytes % TCG_UNSAFE_RAM_ALIGN == 0;
-}
-
-const char *placement_saved_image_blocker(const struct model *m, const Gantry__SavedImage *image,
-					  const Gantry__DomainSpec *spec, const Gantry__Host *h, char *buf, size_t size)
-{
-	const char *accel = qemu_accelerator_on_host(h, spec);
+	Gantry__RunRecord scratch;
+	const Gantry__RunRecord *run = model_saved_image_run(image, &scratch);
 
 	if (!model__saved_image_in_shared_pool(m, image) && !model_str_equal(image->host, h->name)) {
 		snprintf(buf, size, "the image %s is only on %s", image->place, image->host);
@@ -267,17 +245,9 @@ const char *placement_saved_image_blocker(const struct model *m, const Gantry__S
 			return buf;
 		}
 	}
-	if (!model_str_empty(image->accel) && !model_str_equal(image->accel, accel))
-		snprintf(buf, size, "the image was saved under %s, it runs domains by %s", image->accel,
-			 *accel ? accel : "nothing known");
-	else if (placement_parse_qemu_release(h->qemu_version) <
-		 placement_parse_qemu_release(image->qemu_version)) /* a newer one can read it */
-		snprintf(buf, size, "its QEMU %s is older than the one that wrote the image (%s)", h->qemu_version,
-			 image->qemu_version);
-	else if (placement_tcg_ram_size_differs(spec, accel, image->qemu_version, h->qemu_version))
-		snprintf(buf, size, "without KVM its QEMU %s cannot read what one before 9.0 wrote (%s)",
-			 h->qemu_version, image->qemu_version);
-	else
-		return NULL;
+	if (qemu_release(h->qemu_version) >= qemu_release(run->qemu_version))
+		return run_blocker(run, h, buf, size);
+	snprintf(buf, size, "its QEMU %s is older than the one that wrote the image (%s)", h->qemu_version,
+		 run->qemu_version);
 	return buf;
 }

@@ -45,13 +45,6 @@ void placement_describe_ram_shortage(const Gantry__Host *h, const Gantry__Domain
  * drives are empty then. */
 const char *placement_unreachable_pool(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec);
 const char *placement_unavailable_network(const Gantry__Host *h, const Gantry__DomainSpec *spec);
-/* Converts "7.2.22" to 702; 0: unknown. */
-unsigned placement_parse_qemu_release(const char *version);
-/* Returns whether a guest without KVM has slightly more memory with the other QEMU release, which rules out migrations
- * and images between the two. */
-bool placement_tcg_ram_size_differs(const Gantry__DomainSpec *spec, const char *accel, const char *from,
-				    const char *to);
 /* Returns why this host cannot restore the image, or NULL. buf holds the text. */
-const char *placement_saved_image_blocker(const struct model *m, const Gantry__SavedImage *image,
-					  const Gantry__DomainSpec *spec, const Gantry__Host *h, char *buf,
-					  size_t size);
+const char *placement_saved_image_blocker(const struct model *m, const Gantry__SavedImage *image, const Gantry__Host *h,
+					  char *buf, size_t size);

@@ -108,18 +108,18 @@ const Gantry__CpuModel *cpu_baseline_choose(const struct model *m, const char *a
 	return best_cpu_model(m, accel, true);
 }
 
-const char *cpu_baseline_host_blocker(const Gantry__Host *h, const Gantry__DomainSpec *spec, char *buf, size_t size)
+const char *cpu_baseline_host_blocker(const Gantry__Host *h, const char *accel, const char *model, char *buf,
+				      size_t size)
 {
 	const Gantry__CpuModel *c;
 
 	/* Unknown: the emulator on a host with KVM, and features that the user listed, which only QEMU can check. */
-	if (!*spec->cpu_model || strchr(spec->cpu_model, ',') ||
-	    (model_str_equal(spec->accel, "tcg") && !model_str_equal(h->accel, "tcg")))
+	if (!*model || strchr(model, ',') || !model_str_equal(accel, h->accel))
 		return NULL;
-	c = find_cpu_model(h, spec->cpu_model);
+	c = find_cpu_model(h, model);
 	if (!c || !*c->missing)
 		return NULL;
-	snprintf(buf, size, "it lacks %s for the domain's processor %s", c->missing, spec->cpu_model);
+	snprintf(buf, size, "it lacks %s for the domain's processor %s", c->missing, model);
 	return buf;
 }
 
@@ -161,20 +161,11 @@ Gantry__CtlCpuBaselineIs *cpu_baseline_describe(const struct model *m)
 	return view;
 }
 
-void cpu_baseline_assign_to_domain(const struct model *m, Gantry__Domain *d, const Gantry__Host *h)
+void cpu_baseline_assign(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Host *h,
+			 Gantry__RunRecord *run)
 {
-	const char *accel = model_str_equal(d->spec->accel, "tcg") ? "tcg" : h->accel;
-	const Gantry__CpuModel *c = *d->spec->cpu_model ? NULL : cpu_baseline_choose(m, accel);
+	const Gantry__CpuModel *c = *spec->cpu_model ? NULL : cpu_baseline_choose(m, run->accel);
 
-	if (!c)
-		return;
-	pb_set_string(&d->spec->cpu_model, c->name);
-	d->cpu_by_cluster = true;
-}
-
-void cpu_baseline_clear_from_domain(Gantry__Domain *d)
-{
-	if (d->cpu_by_cluster)
-		pb_set_string(&d->spec->cpu_model, NULL);
-	d->cpu_by_cluster = false;
+	if (c)
+		pb_set_string(&run->cpu->model, c->name);
 }

@@ -15,12 +15,11 @@ const Gantry__CpuModel *cpu_baseline_choose(const struct model *m, const char *a
 bool cpu_baseline_has_model(const Gantry__Host *h, const char *name);
 /* Returns why the host cannot provide the specification's processor: "it lacks pcid for Haswell-v1"; NULL: it can, or
  * it is unknown. */
-const char *cpu_baseline_host_blocker(const Gantry__Host *h, const Gantry__DomainSpec *spec, char *buf, size_t size);
+const char *cpu_baseline_host_blocker(const Gantry__Host *h, const char *accel, const char *model, char *buf,
+				      size_t size);
 /* Describes the baseline of each accelerator for users. The caller owns it. */
 Gantry__CtlCpuBaselineIs *cpu_baseline_describe(const struct model *m);
 
-/* Sets the processor of a domain that does not name one to the baseline, for as long as it runs. Call it when the
- * domain gets a host. */
-void cpu_baseline_assign_to_domain(const struct model *m, Gantry__Domain *d, const Gantry__Host *h);
-/* Clears the chosen processor after the domain has stopped. */
-void cpu_baseline_clear_from_domain(Gantry__Domain *d);
+/* Sets the processor with which a domain boots on a host: the baseline, unless the specification names one. */
+void cpu_baseline_assign(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Host *h,
+			 Gantry__RunRecord *run);

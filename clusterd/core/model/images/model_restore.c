@@ -6,6 +6,7 @@
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/domains/placement.h"
+#include "lib/cluster/run_record.h"
 
 /* ---- restore ------------------------------------------------------------------------- */
 
@@ -72,10 +73,6 @@ void model__set_restore_image(struct model_apply *a, Gantry__Domain *d, Gantry__
 	Gantry__SavedImage *image = model_saved_image_by_name(a->m, place);
 
 	pb_set_string(&task->volume, place);
-	if (!model_str_empty(image->cpu_model)) {
-		pb_set_string(&d->spec->cpu_model, image->cpu_model);
-		d->cpu_by_cluster = true;
-	}
 	/* The domain may have booted with newer hardware since. */
 	d->spec->spare_vcpu = image->spare_vcpu;
 	d->spec->xenstore_port = image->xenstore_port;
@@ -118,8 +115,8 @@ void model__resume_saved_domain(struct model_apply *a, Gantry__Domain *d, Gantry
 
 	image->keep = false;
 	/* The previous host; another one only if that cannot read the image any more. */
-	begin_saved_image_restore(
-		a, d, image, placement_saved_image_blocker(a->m, image, d->spec, h, text, sizeof(text)) ? "" : h->name);
+	begin_saved_image_restore(a, d, image,
+				  placement_saved_image_blocker(a->m, image, h, text, sizeof(text)) ? "" : h->name);
 }
 
 /* Finds the image's domain, or creates it from the specification in the image's header. */
@@ -130,10 +127,14 @@ static int ensure_domain_of_saved_image(struct model_apply *a, const Gantry__Cmd
 	const Gantry__DomainSpec *spec = *d ? (*d)->spec : c->spec;
 	const char *host = *c->host || !*d ? c->host : (*d)->next_host;
 	int rc = *d ? check_domain_restorable(a, *d) : 0;
+	struct err err;
 
 	if (!spec || !model_str_equal(spec->uuid, image->domain_uuid))
 		return model__refuse(a, STATUS(BAD_DATA), "image '%s': nothing says what its domain is like",
 				     image->place);
+	if (!rc && image->run && run_record_check(image->run, spec, &err) < 0)
+		rc = model__refuse(a, STATUS(BAD_DATA), "image '%s' does not fit domain '%s': %s", image->place,
+				   spec->name, err.text);
 	if (!rc)
 		rc = check_host_for_image_restore(a, image, spec, host);
 	if (rc || *d)

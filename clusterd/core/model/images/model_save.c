@@ -113,7 +113,6 @@ void model__begin_saved_image_write(struct model_apply *a, const Gantry__Domain 
 	image->created_ms = a->cmd->time_ms;
 	pb_set_string(&image->domain_uuid, d->spec->uuid);
 	pb_set_string(&image->domain_name, d->spec->name);
-	pb_set_string(&image->cpu_model, d->cpu_by_cluster ? d->spec->cpu_model : NULL);
 	image->spare_vcpu = d->spec->spare_vcpu;
 	image->xenstore_port = d->spec->xenstore_port;
 	image->nic_queues = d->spec->nic_queues;
@@ -178,11 +177,9 @@ int model__domain_save(struct model_apply *a, const Gantry__CmdDomainSave *c)
 
 static void on_domain_saved(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, Gantry__SavedImage *image)
 {
-	const Gantry__Host *h = model_host(a->m, d->host);
-
 	image->state = IMAGE(READY);
-	pb_set_string(&image->qemu_version, h->qemu_version);
-	pb_set_string(&image->accel, model_str_equal(d->spec->accel, "tcg") ? "tcg" : h->accel);
+	if (d->run && !image->run)
+		image->run = pb_clone(d->run);
 	if (model_str_empty(image->snapshot))
 		model__log_event(a, INFO, "domain", d->spec->name, "domain-saved", "%s is saved in %s%s", d->spec->name,
 				 image->place, image->domain_stays ? "; it stays" : "");

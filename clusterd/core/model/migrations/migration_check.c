@@ -1,4 +1,5 @@
 #include "clusterd/core/model/migrations/migration_check.h"
+#include "clusterd/core/model/domains/model_run.h"
 #include "clusterd/core/model/domains/placement.h"
 
 #include <inttypes.h>
@@ -6,11 +7,11 @@
 #include <stdio.h>
 
 #include "lib/cluster/pool_kind.h"
-#include "lib/cluster/guest_defaults.h"
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/cluster/run_record.h"
 #include "lib/spec/shares.h"
 
 #define MIB(bytes) ((unsigned long long)(bytes) >> 20)
@@ -191,92 +192,76 @@ static void check_migration_volumes(const struct model *m, const Gantry__Domain 
 		ok(f, "volumes", "%s reaches all of its volumes", h->name);
 }
 
-static const char *effective_qemu_accelerator(const Gantry__Domain *d, const Gantry__Host *h)
-{
-	return model_str_equal(d->spec->accel, "tcg") ? "tcg" : h->accel;
-}
-
-/* `host` and `max` mean all features of a host, so they differ between hosts. Finds the first feature that the
- * destination lacks. */
-static bool find_missing_host_cpu_feature(const Gantry__Domain *d, const Gantry__Host *source, const Gantry__Host *h,
-					  char *ret, size_t size)
-{
-	size_t len = strcspn(d->spec->cpu_model, ",");
-	bool own = (len == 4 && !strncmp(d->spec->cpu_model, "host", len)) ||
-		   (len == 3 && !strncmp(d->spec->cpu_model, "max", len));
-
-	if (!own || !source || !source->facts || !h->facts)
-		return false;
-	for (const char *at = source->facts->cpu_features; *at; at += len, at += *at == ' ') {
-		len = strcspn(at, " ");
-		snprintf(ret, size, "%.*s", (int)len, at);
-		if (!model__space_separated_list_has(h->facts->cpu_features, ret))
-			return true;
-	}
-	return false;
-}
-
-static void check_migration_cpu(const Gantry__Domain *d, const Gantry__Host *source, const Gantry__Host *h,
-				struct migration_findings *f)
+static void check_migration_accel(const Gantry__RunRecord *run, const Gantry__Host *h, struct migration_findings *f)
 {
 	char text[256];
 
-	/* A guest cannot change between KVM and emulation. */
-	if (source && !model_str_equal(effective_qemu_accelerator(d, source), effective_qemu_accelerator(d, h)))
-		fail(f, "accelerator", "%s runs domains by %s, %s by %s: choose a host of the same kind", source->name,
-		     source->accel, h->name, *h->accel ? h->accel : "nothing known");
+	if (run_accel_blocker(run, h, text, sizeof(text)))
+		fail(f, "accelerator", "%s: %s; choose a host with KVM", h->name, text);
+	else if (model_str_equal(run->accel, "tcg") && model_str_equal(h->accel, "kvm"))
+		warn(f, "accelerator", "the guest is emulated, and stays so on %s until it is stopped and started",
+		     h->name);
 	else
-		ok(f, "accelerator", "%s on both hosts", *h->accel ? effective_qemu_accelerator(d, h) : "the same");
-	if (cpu_baseline_host_blocker(h, d->spec, text, sizeof(text)))
+		ok(f, "accelerator", "%s on both hosts", *run->accel ? run->accel : "the same");
+}
+
+static void check_migration_cpu(const Gantry__RunRecord *run, const Gantry__Host *h, struct migration_findings *f)
+{
+	char text[256];
+
+	if (run_cpu_blocker(run, h, text, sizeof(text)))
 		fail(f, "cpu", "%s: %s; choose another host, or start the domain without gantry_cpu", h->name, text);
-	else if (find_missing_host_cpu_feature(d, source, h, text, sizeof(text)))
-		fail(f, "cpu",
-		     "it has the processor of %s itself (%s), and %s lacks %s of it: choose a host of the same kind, "
-		     "or start the domain without gantry_cpu",
-		     source->name, d->spec->cpu_model, h->name, text);
 	else if (!h->facts)
 		warn(f, "cpu", "what the CPUs of %s can do is not known yet", h->name);
 	else
-		ok(f, "cpu", "%s has all of %s", h->name, *d->spec->cpu_model ? d->spec->cpu_model : GUEST_CPU_DEFAULT);
+		ok(f, "cpu", "%s has all of %s", h->name, run->cpu ? run->cpu->model : "its CPU");
 }
 
-static void check_migration_machine_type(const Gantry__Domain *d, const Gantry__Host *source, const Gantry__Host *h,
+static void check_migration_machine_type(const Gantry__RunRecord *run, const Gantry__Host *h,
 					 struct migration_findings *f)
 {
-	const char *machine = *d->spec->machine ? d->spec->machine : GUEST_MACHINE_DEFAULT;
-	bool versioned = strchr(machine, '.');
+	char text[256];
 
-	if (h->facts && !model__space_separated_list_has(h->facts->machines, machine))
-		fail(f, "machine", "QEMU %s on %s does not know the machine type %s: update it there", h->qemu_version,
-		     h->name, machine);
-	else if (!versioned && source &&
-		 placement_parse_qemu_release(source->qemu_version) != placement_parse_qemu_release(h->qemu_version))
+	if (run_machine_blocker(run, h, text, sizeof(text)))
+		fail(f, "machine", "%s: %s; upgrade QEMU there", h->name, text);
+	else if (*run->machine && !strchr(run->machine, '.') &&
+		 qemu_release(run->qemu_version) != qemu_release(h->qemu_version))
 		fail(f, "machine",
 		     "'%s' is another machine with QEMU %s than with %s: start the domain with a type that has its "
 		     "version in its name",
-		     machine, source->qemu_version, h->qemu_version);
+		     run->machine, run->qemu_version, h->qemu_version);
 	else
-		ok(f, "machine", "%s knows %s", h->name, machine);
+		ok(f, "machine", "%s knows %s", h->name, *run->machine ? run->machine : "its machine type");
 }
 
-static void check_migration_qemu_version(const Gantry__Domain *d, const Gantry__Host *source, const Gantry__Host *h,
+static void check_migration_qemu_version(const Gantry__RunRecord *run, const Gantry__Host *h,
 					 struct migration_findings *f)
 {
-	unsigned from = source ? placement_parse_qemu_release(source->qemu_version) : 0,
-		 to = placement_parse_qemu_release(h->qemu_version);
+	unsigned from = qemu_release(run->qemu_version), to = qemu_release(h->qemu_version);
+	char text[256];
 
-	if (source && placement_tcg_ram_size_differs(d->spec, effective_qemu_accelerator(d, h), source->qemu_version,
-						     h->qemu_version))
-		fail(f, "qemu",
-		     "%s has QEMU %s, %s has %s: without KVM a guest cannot move between versions before and after "
-		     "9.0; restart it there",
-		     source->name, source->qemu_version, h->name, h->qemu_version);
+	if (run_memory_blocker(run, h, text, sizeof(text)))
+		fail(f, "qemu", "%s: %s; upgrade QEMU there, or stop and start the domain", h->name, text);
+	else if (run_record_ram_is_unsafe(run, from))
+		fail(f, "qemu", "its QEMU %s would lose writes of the emulated guest: stop and start the domain",
+		     run->qemu_version);
 	else if (from > to && to)
 		warn(f, "qemu",
-		     "%s has QEMU %s, older than the %s of %s: QEMU's makers support only the way to a newer one",
-		     h->name, h->qemu_version, source->qemu_version, source->name);
+		     "%s has QEMU %s, older than the %s that runs the guest: QEMU's makers support only the way to a "
+		     "newer one",
+		     h->name, h->qemu_version, run->qemu_version);
 	else
 		ok(f, "qemu", "version %s", *h->qemu_version ? h->qemu_version : "not known yet");
+}
+
+static void check_migration_run(const Gantry__Domain *d, const Gantry__Host *h, struct migration_findings *f)
+{
+	const Gantry__RunRecord *run = model_domain_run(d);
+
+	check_migration_accel(run, h, f);
+	check_migration_cpu(run, h, f);
+	check_migration_machine_type(run, h, f);
+	check_migration_qemu_version(run, h, f);
 }
 
 static void check_migration_capacity(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
@@ -302,13 +287,9 @@ static void check_migration_capacity(const struct model *m, const Gantry__Domain
 void migration_check_compatible(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
 				struct migration_findings *f)
 {
-	const Gantry__Host *source = model_host(m, d->host);
-
 	check_nomigrate_and_shares(d, f);
 	check_migration_devices(d, f);
-	check_migration_cpu(d, source, h, f);
-	check_migration_machine_type(d, source, h, f);
-	check_migration_qemu_version(d, source, h, f);
+	check_migration_run(d, h, f);
 }
 
 void migration_check_source(const struct model *m, const Gantry__Domain *d, struct migration_findings *f)
@@ -319,8 +300,8 @@ void migration_check_source(const struct model *m, const Gantry__Domain *d, stru
 	check_migration_devices(d, f);
 }
 
-void migration_check_destination(const struct model *m, const Gantry__Domain *d, const Gantry__Host *source,
-				 const char *destination, bool to_cordoned, struct migration_findings *f)
+void migration_check_destination(const struct model *m, const Gantry__Domain *d, const char *destination,
+				 bool to_cordoned, struct migration_findings *f)
 {
 	const Gantry__Host *h = model_host(m, destination);
 
@@ -330,9 +311,7 @@ void migration_check_destination(const struct model *m, const Gantry__Domain *d,
 	if (placement_unavailable_network(h, d->spec))
 		fail(f, "network", "%s has no network %s now: 'clusterctl net show %s' says why", h->name,
 		     placement_unavailable_network(h, d->spec), placement_unavailable_network(h, d->spec));
-	check_migration_cpu(d, source, h, f);
-	check_migration_machine_type(d, source, h, f);
-	check_migration_qemu_version(d, source, h, f);
+	check_migration_run(d, h, f);
 	check_migration_capacity(m, d, h, f);
 }
 
@@ -340,7 +319,7 @@ void migration_check_cluster_state(const struct model *m, const Gantry__Domain *
 				   bool to_cordoned, struct migration_findings *f)
 {
 	migration_check_source(m, d, f);
-	migration_check_destination(m, d, model_host(m, d->host), destination, to_cordoned, f);
+	migration_check_destination(m, d, destination, to_cordoned, f);
 }
 
 /* ---- answers of the agents ---------------------------------------------------------- */

@@ -28,9 +28,6 @@ const Gantry__Task *model_find_drain_migration(const struct model *m, const char
  * chosen yet. */
 int model__require_migration_dest(struct model_apply *a, const Gantry__Domain *d, const Gantry__CmdMigrateStart *c,
 				  const char **ret);
-/* Returns why the guest cannot continue on h, or NULL. buf holds the text. */
-const char *model_migration_accel_mismatch(const struct model *m, const Gantry__Host *h, const Gantry__Domain *d,
-					   char *buf, size_t size);
 
 /* ---- model_migrate_queue.c */
 /* Returns how many migrations may run concurrently per host. */

@@ -23,6 +23,7 @@
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/run_record.h"
 
 #define GENERATION_MAX (UINT64_C(1) << 48) /* far from an overflow */
 #define DISK_BYTES_MAX (UINT64_C(1) << 50)
@@ -137,12 +138,10 @@ static int check_migration_offer_format(struct model_apply *a, const Gantry__Pee
 {
 	size_t arrivals = 0;
 
-	if (!o || !o->spec || !o->source || !model__name_ok(o->source->name) ||
-	    !is_printable_ascii(o->source->accel, LIMIT_NAME_CHARS) ||
-	    !is_printable_ascii(o->source->qemu_version, LIMIT_NAME_CHARS) ||
-	    (*o->destination && !model__name_ok(o->destination)) || o->n_disk_bytes != o->spec->n_disks ||
-	    o->generation < 2 || o->generation > GENERATION_MAX || o->token.len < MIGRATION_TOKEN_BYTES_MIN ||
-	    o->token.len > TOKEN_BYTES_MAX)
+	if (!o || !o->spec || !o->source || !model__name_ok(o->source->name) || !o->run ||
+	    run_record_check(o->run, o->spec, NULL) < 0 || (*o->destination && !model__name_ok(o->destination)) ||
+	    o->n_disk_bytes != o->spec->n_disks || o->generation < 2 || o->generation > GENERATION_MAX ||
+	    o->token.len < MIGRATION_TOKEN_BYTES_MIN || o->token.len > TOKEN_BYTES_MAX)
 		return model__refuse(a, STATUS(BAD_DATA), "the offer is invalid");
 	if (o->level > model_feature_level(a->m))
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -376,7 +375,8 @@ static bool can_host_receive_guest(const struct model *m, const Gantry__PeerOffe
 	Gantry__Domain d = GANTRY__DOMAIN__INIT;
 
 	d.spec = o->spec;
-	migration_check_destination(m, &d, o->source, host, false, &findings);
+	d.run = o->run;
+	migration_check_destination(m, &d, host, false, &findings);
 	for (size_t i = 0; i < findings.n; i++)
 		buf_printf(why, "%s%s", why->len ? "; " : "", findings.v[i].text);
 	return !findings.n;
@@ -419,7 +419,7 @@ static void begin_incoming_migration(struct model_apply *a, const Gantry__Peer *
 	d->arriving = true;
 	/* Before its first frame: the labels choose its rule sets. */
 	pb_set_string_array(&d->labels, &d->n_labels, o->labels, o->n_labels);
-	d->cpu_by_cluster = o->cpu_by_cluster;
+	d->run = pb_clone(o->run);
 	/* Agents may remember the generations of an earlier stay. */
 	d->generation = o->generation - 1;
 	task->generation = o->generation;

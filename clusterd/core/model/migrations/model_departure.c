@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "lib/cluster/firewall.h"
+#include "clusterd/core/model/domains/model_run.h"
 #include "lib/cluster/firmware_store.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/migrations/migration_check.h"
@@ -215,21 +216,6 @@ Gantry__PeerVerb peer_next_migration_request_type(const struct model *m, const G
 						     : PEER_VERB(CHECK);
 }
 
-/* Returns what the destination needs to know of the source's host. */
-static Gantry__Host *describe_migration_source_host(const Gantry__Host *h)
-{
-	Gantry__Host *source = PB_NEW(Gantry__Host, gantry__host__init);
-
-	pb_set_string(&source->name, h->name);
-	pb_set_string(&source->accel, h->accel);
-	pb_set_string(&source->qemu_version, h->qemu_version);
-	if (h->facts) {
-		source->facts = PB_NEW(Gantry__HostFacts, gantry__host_facts__init);
-		pb_set_string(&source->facts->cpu_features, h->facts->cpu_features);
-	}
-	return source;
-}
-
 /* Nobody expects that a migration opens a guest to the network. */
 static void require_remote_firewall_rulesets(const struct model *m, const Gantry__Domain *d, Gantry__PeerOffer *o)
 {
@@ -257,11 +243,12 @@ static Gantry__PeerOffer *build_migration_offer(const struct model *m, const Gan
 	}
 	o->generation = task->generation;
 	pb_set_bytes(&o->token, task->token.data, task->token.len);
-	o->source = describe_migration_source_host(model_host(m, task->source));
+	o->source = PB_NEW(Gantry__Host, gantry__host__init);
+	pb_set_string(&o->source->name, task->source);
 	pb_set_string(&o->destination, model_str_equal(host, ANY_HOST) ? "" : host);
 	o->ha = d->ha;
 	o->paused = task->options->arrive_paused || d->goal == GOAL(PAUSED);
-	o->cpu_by_cluster = d->cpu_by_cluster;
+	o->run = pb_clone(model_domain_run(d));
 	o->channels = task->options->channels;
 	o->compression = task->options->compression;
 	pb_set_string_array(&o->labels, &o->n_labels, d->labels, d->n_labels);

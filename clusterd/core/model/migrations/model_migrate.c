@@ -3,6 +3,7 @@
 
 #include "clusterd/core/model/migrations/migration_check.h"
 #include "clusterd/core/model/domains/domains_internal.h"
+#include "clusterd/core/model/domains/model_run.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
@@ -224,6 +225,7 @@ int model__migrate_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 	else if (task->drain && source && source->drain && model_str_empty(d->home))
 		pb_set_string(&d->home, source->name);
 	model__set_domain_state(a, d, d->state, task->destination, task->generation, NULL);
+	model__run_set_qemu(a, d, model_host(a->m, task->destination)->qemu_version, "");
 	if (task->options && task->options->arrive_paused)
 		d->goal = GOAL(PAUSED);
 	model__log_event(a, INFO, "domain", d->spec->name, "migration-committed",

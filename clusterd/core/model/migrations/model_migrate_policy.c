@@ -73,19 +73,6 @@ const Gantry__Task *model_find_drain_migration(const struct model *m, const char
 	return NULL;
 }
 
-const char *model_migration_accel_mismatch(const struct model *m, const Gantry__Host *h, const Gantry__Domain *d,
-					   char *buf, size_t size)
-{
-	const Gantry__Host *source = model_host(m, d->host);
-
-	/* A guest cannot change between KVM and emulation. */
-	if (model_str_equal(d->spec->accel, "tcg") || !source || model_str_equal(source->accel, h->accel))
-		return NULL;
-	snprintf(buf, size, "%s runs domains by %s, %s by %s", source->name, source->accel, h->name,
-		 *h->accel ? h->accel : "nothing known");
-	return buf;
-}
-
 int model__require_migration_dest(struct model_apply *a, const Gantry__Domain *d, const Gantry__CmdMigrateStart *c,
 				  const char **ret)
 {

@@ -1,0 +1,161 @@
+#include "clusterd/core/model/domains/model_run.h"
+
+#include <stdio.h>
+
+#include "clusterd/core/model/hosts/cpu_baseline.h"
+#include "clusterd/core/model/images/images_internal.h"
+#include "clusterd/core/model/model_internal.h"
+#include "lib/base/buf.h"
+#include "lib/cluster/condition.h"
+#include "lib/cluster/run_record.h"
+#include "lib/cluster/tcg_quirks.h"
+
+const Gantry__RunRecord *model_domain_run(const Gantry__Domain *d)
+{
+	static const Gantry__RunRecord none = GANTRY__RUN_RECORD__INIT;
+
+	return d->run ?: &none;
+}
+
+const Gantry__RunRecord *model_saved_image_run(const Gantry__SavedImage *image, Gantry__RunRecord *scratch)
+{
+	if (image->run)
+		return image->run;
+	gantry__run_record__init(scratch);
+	scratch->accel = image->accel;
+	scratch->qemu_version = image->qemu_version;
+	return scratch;
+}
+
+/* ---- the life of a record ---- */
+
+static unsigned oldest_qemu_release(const struct model *m, const Gantry__Host *h)
+{
+	unsigned oldest = qemu_release(h->qemu_version);
+
+	for (size_t i = 0; i < m->state->n_hosts; i++) {
+		unsigned release = qemu_release(m->state->hosts[i]->qemu_version);
+
+		if (release && release < oldest)
+			oldest = release;
+	}
+	return oldest;
+}
+
+static Gantry__RunRecord *new_run_for_boot(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h)
+{
+	const char *accel = run_record_accel_at_boot(d->spec, h->accel);
+	/* Only the memory of an emulated guest depends on the other hosts. */
+	unsigned oldest = model_str_equal(accel, "tcg") ? oldest_qemu_release(m, h) : 0;
+	Gantry__RunRecord *run = run_record_new(d->spec, accel, h->qemu_version, oldest);
+
+	cpu_baseline_assign(m, d->spec, h, run);
+	return run;
+}
+
+static Gantry__RunRecord *new_run_for_restore(const Gantry__Domain *d, const Gantry__SavedImage *image,
+					      const Gantry__Host *h)
+{
+	const char *writer = *image->qemu_version ? image->qemu_version : h->qemu_version;
+	Gantry__RunRecord *run;
+
+	if (image->run)
+		return pb_clone(image->run);
+	/* Release 0.1 derived the hardware from the host that ran the guest. */
+	run = run_record_new(d->spec, *image->accel ? image->accel : run_record_accel_at_boot(d->spec, h->accel),
+			     writer, qemu_release(writer));
+	if (*image->cpu_model)
+		pb_set_string(&run->cpu->model, image->cpu_model);
+	return run;
+}
+
+void model__run_begin(struct model_apply *a, Gantry__Domain *d, const Gantry__Host *h)
+{
+	const Gantry__SavedImage *image = model_saved_image_to_restore(a->m, d);
+
+	model__run_end(a, d);
+	d->run = image ? new_run_for_restore(d, image, h) : new_run_for_boot(a->m, d, h);
+	pb_set_string(&d->run->qemu_version, h->qemu_version);
+}
+
+bool model__run_qemu_differs(const Gantry__Domain *d, const char *version, const char *outdated)
+{
+	const Gantry__Condition *c = condition_find(d->conditions, d->n_conditions, CONDITION(QEMU_OUTDATED));
+
+	return d->run && *version &&
+	       (!model_str_equal(d->run->qemu_version, version) || !model_str_equal(c ? c->message : "", outdated));
+}
+
+void model__run_set_qemu(struct model_apply *a, Gantry__Domain *d, const char *version, const char *outdated)
+{
+	if (!model__run_qemu_differs(d, version, outdated))
+		return;
+	pb_set_string(&d->run->qemu_version, version);
+	model__condition_set(a, d->spec->name, &d->conditions, &d->n_conditions, CONDITION(QEMU_OUTDATED), outdated);
+}
+
+void model__run_end(struct model_apply *a, Gantry__Domain *d)
+{
+	if (!d->run)
+		return;
+	gantry__run_record__free_unpacked(d->run, NULL);
+	d->run = NULL;
+	model__condition_set(a, d->spec->name, &d->conditions, &d->n_conditions, CONDITION(QEMU_OUTDATED), "");
+}
+
+/* ---- which hosts can continue a guest ---- */
+
+/* Every host can emulate. */
+const char *run_accel_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size)
+{
+	if (!model_str_equal(run->accel, "kvm") || model_str_equal(h->accel, "kvm"))
+		return NULL;
+	snprintf(buf, size, "the guest runs with KVM, which does not work there");
+	return buf;
+}
+
+const char *run_cpu_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size)
+{
+	return run->cpu ? cpu_baseline_host_blocker(h, run->accel, run->cpu->model, buf, size) : NULL;
+}
+
+const char *run_machine_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size)
+{
+	if (!*run->machine || !h->facts || !*h->facts->machines ||
+	    model__space_separated_list_has(h->facts->machines, run->machine))
+		return NULL;
+	snprintf(buf, size, "its QEMU %s does not know the guest's machine type %s", h->qemu_version, run->machine);
+	return buf;
+}
+
+const char *run_memory_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size)
+{
+	if (!run_record_ram_is_unsafe(run, qemu_release(h->qemu_version)))
+		return NULL;
+	snprintf(buf, size, "its QEMU %s cannot safely emulate a guest that booted when all hosts had QEMU %d or later",
+		 h->qemu_version, TCG_DIRTY_BITMAP_FIXED);
+	return buf;
+}
+
+const char *run_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size)
+{
+	return run_accel_blocker(run, h, buf, size)   ?:
+	       run_cpu_blocker(run, h, buf, size)     ?:
+	       run_machine_blocker(run, h, buf, size) ?:
+							run_memory_blocker(run, h, buf, size);
+}
+
+static uint64_t hash_add_text(uint64_t hash, const char *text)
+{
+	do
+		hash = (hash ^ (uint8_t)*text) * 0x100000001b3u;
+	while (*text++);
+	return hash;
+}
+
+uint64_t run_hash(uint64_t hash, const Gantry__RunRecord *run)
+{
+	hash = hash_add_text(hash ^ (run->ram_bytes % TCG_UNSAFE_RAM_ALIGN == 0), run->accel);
+	hash = hash_add_text(hash_add_text(hash, run->qemu_version), run->machine);
+	return hash_add_text(hash, run->cpu ? run->cpu->model : "");
+}
