@@ -989,7 +989,7 @@ choices are words, sizes are in bytes. Fields that end in _\_ms_ are in millisec
   _up\_since\_ms_, _task_; *show* and *list --long* also _spec_ and _pending_.
 - *host list*, *host show*: _name_, _node\_id_, _address_, _migration\_address_, _state_, _reason_,
   _state\_since\_ms_, _leader_, _agent\_connected_, _memory\_bytes_, _memory\_free\_bytes_, _cpus_, _domains_,
-  _accel_, _watchdog_, _lost\_pools_, _qemu\_version_, _version_.
+  _accel_, _watchdog_, _lost\_pools_, _qemu\_version_, _probing_, _missing\_components_, _conditions_, _version_.
 - *task list*: _id_, _kind_, _state_, _stage_, _reason_, _domain_, _volume_, _snapshot_, _source_, _destination_,
   _created\_ms_, _ended\_ms_, _figures_.
 - *events*, one object a line: _id_, _time\_ms_, _severity_, _subject_, _kind_, _text_.

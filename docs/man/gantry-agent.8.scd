@@ -8,6 +8,8 @@ gantry-agent - runs the domains of one host
 
 *gantry-agent* [*--config* _FILE_] [*--debug*]
 
+*gantry-agent* *--test-kvm*
+
 # DESCRIPTION
 
 *gantry-agent* runs on each host. The *clusterd*(8) of the host tells it which domains the host should run. The
@@ -21,6 +23,11 @@ With *watchdog: /dev/watchdog* in _host.yaml_ the agent feeds that watchdog whil
 stops doing so, for whatever reason, the watchdog resets the host after *watchdog_timeout_s* seconds (5 to 10,
 default 10). On hosts without a hardware watchdog load the module *softdog*. If the host has HA domains when the
 agent is stopped, the watchdog stays armed, and the agent has to be back within that time.
+
+The agent probes QEMU after each boot, and whenever QEMU, its modules or _/dev/kvm_ change. With *accel: auto* in
+_host.yaml_, the default, it uses KVM if a test guest finishes within 8 seconds. Otherwise it emulates, reports the
+condition *kvm-unavailable*, and tries again later. *accel: kvm* skips the test guest and never emulates; *accel: tcg*
+always does.
 
 *ksm: on* or *off* in _host.yaml_ enables or disables kernel samepage merging when the agent starts.
 
@@ -39,6 +46,10 @@ hosts of the cluster can connect, or those in _migration_hosts_allow_: IP addres
 
 *-d*, *--debug*
 	Write more log messages.
+
+*--test-kvm*
+	Run the test of *accel: auto*, print _kvm_ or _tcg_ and the reason, and exit. It changes nothing. The exit
+	status is 1 if QEMU does not run.
 
 *-h*, *--help*; *-V*, *--version*
 	Show the usage; print the version.

@@ -3,10 +3,10 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "hypervisor/qemu/accel.h"
-#include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/paths.h"
@@ -14,9 +14,6 @@
 
 #define ACCEL_VERSION_TIMEOUT_MS 60000 /* loading QEMU is slow on a busy host */
 #define ACCEL_GUEST_TIMEOUT_MS 8000    /* a guest on hardware needs well under a second */
-#define ACCEL_CACHE PATH_RUN "/accel"
-#define ACCEL_CACHE_BYTES_MAX 512
-#define ACCEL_DISK PATH_RUN "/accel-probe.img"
 #define ACCEL_EXIT_CODE 0x2a
 #define ACCEL_EXIT_STATUS (ACCEL_EXIT_CODE << 1 | 1) /* what isa-debug-exit makes of the code */
 
@@ -99,6 +96,8 @@ struct probe {
 	uv_loop_t *loop;
 	char *binary;
 	char wanted[8];
+	bool proven;
+	int disk; /* of the guest */
 	accel_cb cb;
 	void *data;
 	struct accel_info info;
@@ -136,38 +135,6 @@ static void choose_accelerator(struct probe *p, bool kvm_works, const char *why)
 	finish_accelerator_probe(p, rc, &err);
 }
 
-/* ---- the verdict of this boot: "VERSION kvm|tcg why" ---- */
-
-static bool choose_accelerator_from_cache(struct probe *p)
-{
-	char version[32], accel[8];
-	struct buf text = {0};
-	bool found = false;
-	int used = 0;
-
-	if (atomic_file_read(ACCEL_CACHE, ACCEL_CACHE_BYTES_MAX, &text, NULL) == 0 &&
-	    sscanf(buf_str(&text), "%31s %7s %n", version, accel, &used) == 2 && used &&
-	    !strcmp(version, p->info.qemu_version_text)) {
-		char *why = (char *)text.data + used;
-
-		why[strcspn(why, "\n")] = '\0';
-		found = true;
-		choose_accelerator(p, !strcmp(accel, "kvm"), why);
-	}
-	buf_free(&text);
-	return found;
-}
-
-static void write_accelerator_cache(const struct probe *p, bool kvm_works, const char *why)
-{
-	struct buf text = {0};
-
-	buf_printf(&text, "%s %s %s\n", p->info.qemu_version_text, kvm_works ? "kvm" : "tcg", why);
-	/* Without the cache the next start of the agent only probes again. */
-	(void)atomic_file_write(ACCEL_CACHE, text.data, text.len, 0644, NULL);
-	buf_free(&text);
-}
-
 /* ---- the guest ---- */
 
 static void on_kvm_test_guest_exit(void *data, const struct subprocess_result *result)
@@ -177,7 +144,7 @@ static void on_kvm_test_guest_exit(void *data, const struct subprocess_result *r
 	struct err err = {0};
 	bool works = result->rc == 0 && result->exit_status == ACCEL_EXIT_STATUS;
 
-	unlink(ACCEL_DISK);
+	close(p->disk);
 	if (works)
 		snprintf(why, sizeof(why), "a guest ran on /dev/kvm");
 	else if (result->rc == -ETIMEDOUT)
@@ -188,12 +155,12 @@ static void on_kvm_test_guest_exit(void *data, const struct subprocess_result *r
 		snprintf(why, sizeof(why), "a guest on /dev/kvm failed: %.120s", err.text);
 	else
 		snprintf(why, sizeof(why), "a guest on /dev/kvm failed: it ended unexpectedly");
-	write_accelerator_cache(p, works, why);
 	choose_accelerator(p, works, why);
 }
 
 static int run_kvm_test_guest(struct probe *p, struct err *err)
 {
+	char disk[96];
 	const char *const argv[] = {p->binary,
 				    "-machine",
 				    "pc",
@@ -211,7 +178,7 @@ static int run_kvm_test_guest(struct probe *p, struct err *err)
 				    "-device",
 				    "isa-debug-exit,iobase=0xf4,iosize=1",
 				    "-blockdev",
-				    "driver=file,node-name=d,filename=" ACCEL_DISK,
+				    disk,
 				    "-device",
 				    "ide-hd,drive=d,bus=ide.0",
 				    NULL};
@@ -222,11 +189,15 @@ static int run_kvm_test_guest(struct probe *p, struct err *err)
 	memcpy(sector, guest_code, sizeof(guest_code));
 	sector[510] = 0x55;
 	sector[511] = 0xaa;
-	rc = path_make_dirs(PATH_RUN, 0755, err);
-	if (rc == 0)
-		rc = atomic_file_write(ACCEL_DISK, sector, sizeof(sector), 0600, err);
-	if (rc == 0)
-		rc = subprocess_run(p->loop, &options, on_kvm_test_guest_exit, p, NULL, err);
+	p->disk = memfd_create("kvm-test", MFD_CLOEXEC);
+	if (p->disk < 0)
+		return err_set(err, errno, "cannot create the disk of KVM's test guest: %s", strerror(errno));
+	snprintf(disk, sizeof(disk), "driver=file,node-name=d,filename=/proc/%d/fd/%d", getpid(), p->disk);
+	rc = write(p->disk, sector, sizeof(sector)) < 0
+		     ? err_set(err, errno, "cannot write the disk of KVM's test guest: %s", strerror(errno))
+		     : subprocess_run(p->loop, &options, on_kvm_test_guest_exit, p, NULL, err);
+	if (rc < 0)
+		close(p->disk);
 	return rc;
 }
 
@@ -237,7 +208,7 @@ static void on_kvm_start_exit(void *data, const struct subprocess_result *result
 	char why[160];
 
 	snprintf(why, sizeof(why), "QEMU does not start with KVM: %.120s", err.text);
-	choose_accelerator(data, works, works ? "asked for" : why);
+	choose_accelerator(data, works, works ? "QEMU starts with it" : why);
 }
 
 /* Starts a QEMU with KVM and no guest, so the host's speed does not matter. */
@@ -273,18 +244,16 @@ static void on_qemu_version(void *data, const struct subprocess_result *result)
 		choose_accelerator(p, false, "asked for");
 	} else if (access("/dev/kvm", F_OK) < 0) {
 		choose_accelerator(p, false, "there is no /dev/kvm");
-	} else if (!strcmp(p->wanted, "kvm")) {
-		rc = start_qemu_with_kvm(p, &err);
-		if (rc < 0)
-			finish_accelerator_probe(p, rc, &err);
-	} else if (!choose_accelerator_from_cache(p)) {
-		rc = run_kvm_test_guest(p, &err);
+	} else {
+		rc = p->proven || !strcmp(p->wanted, "kvm") ? start_qemu_with_kvm(p, &err)
+							    : run_kvm_test_guest(p, &err);
 		if (rc < 0)
 			finish_accelerator_probe(p, rc, &err);
 	}
 }
 
-int accel_probe(uv_loop_t *loop, const char *binary, const char *wanted, accel_cb cb, void *data, struct err *err)
+int accel_probe(uv_loop_t *loop, const char *binary, const char *wanted, bool proven, accel_cb cb, void *data,
+		struct err *err)
 {
 	const char *const argv[] = {binary, "--version", NULL};
 	const struct subprocess_options options = {.argv = argv, .timeout_ms = ACCEL_VERSION_TIMEOUT_MS};
@@ -297,6 +266,7 @@ int accel_probe(uv_loop_t *loop, const char *binary, const char *wanted, accel_c
 	p->loop = loop;
 	p->binary = str_dup(binary);
 	snprintf(p->wanted, sizeof(p->wanted), "%s", wanted);
+	p->proven = proven;
 	p->cb = cb;
 	p->data = data;
 	rc = subprocess_run(loop, &options, on_qemu_version, p, NULL, err);

@@ -1,8 +1,9 @@
 /* Finds the accelerator that works on this host, and QEMU's version. `auto` starts a tiny guest with -accel kvm and a
- * deadline, because a /dev/kvm may exist and hang guests. The result is cached in PATH_RUN until the next boot. `tcg`
- * never touches /dev/kvm, and `kvm` only checks that QEMU starts with it. */
+ * deadline, because a /dev/kvm may exist and hang guests. `kvm` only checks that QEMU starts with it, and `tcg` never
+ * touches /dev/kvm. Nothing is cached here. */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <uv.h>
 
@@ -16,9 +17,11 @@ struct accel_info {
 	char why[160];
 };
 typedef void (*accel_cb)(void *data, int rc, const struct accel_info *info, const struct err *err);
-/* Finds QEMU's version and the accelerator that works. wanted: auto, kvm or tcg. Either fails at once (-EINVAL: wanted
- * is none of these; the errors of subprocess_run()), or calls back once from the loop. cb gets -ENODEV if kvm is wanted
- * and does not work, -ENOEXEC if `QEMU --version` fails, and -EINVAL if that prints no version. */
-int accel_probe(uv_loop_t *loop, const char *binary, const char *wanted, accel_cb cb, void *data, struct err *err);
+/* Finds QEMU's version and the accelerator that works. wanted: auto, kvm or tcg. proven: KVM is known to be fast, so
+ * auto needs no guest. Either fails at once (-EINVAL: wanted is none of these; the errors of subprocess_run()), or
+ * calls back once from the loop. cb gets -ENODEV if kvm is wanted and does not work, -ENOEXEC if `QEMU --version`
+ * fails, and -EINVAL if that prints no version. */
+int accel_probe(uv_loop_t *loop, const char *binary, const char *wanted, bool proven, accel_cb cb, void *data,
+		struct err *err);
 /* Reads the version from the first line of `QEMU --version`. -EINVAL: there is none. text: at least 32 bytes. */
 int accel_parse_qemu_version(const char *line, uint32_t *ret, char *ret_text, size_t size);

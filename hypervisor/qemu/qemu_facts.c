@@ -5,21 +5,18 @@
 #include <string.h>
 
 #include "hypervisor/qemu/qemu_facts.h"
-#include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
-#include "lib/base/paths.h"
 #include "lib/base/subprocess.h"
 #include "lib/pb/pb.h"
 
 #define FACTS_TIMEOUT_MS 60000 /* 0.2 s on an idle host */
-#define FACTS_CACHE PATH_RUN "/qemu-facts"
-#define MISSING_NAMED 6 /* of one processor; the number of the others follows */
+#define MISSING_NAMED 6	       /* of one processor; the number of the others follows */
 
 struct probe {
 	uv_loop_t *loop;
-	char *binary, *key;
+	char *binary;
 	char accel[8];
 	Gantry__HostFacts *facts;
 	qemu_facts_cb cb;
@@ -206,32 +203,6 @@ int qemu_facts_count_cpu_model_features(const char *lines, Gantry__HostFacts *fa
 	return 0;
 }
 
-/* ---- for the boot: "VERSION ACCEL", then the message ---- */
-
-static Gantry__HostFacts *read_qemu_caps_cache(const char *key)
-{
-	Gantry__HostFacts *facts = NULL;
-	struct buf text = {0};
-	size_t len = strlen(key);
-
-	if (atomic_file_read(FACTS_CACHE, LIMIT_QEMU_FACTS_BYTES, &text, NULL) == 0 && text.len > len &&
-	    !memcmp(text.data, key, len))
-		facts = gantry__host_facts__unpack(NULL, text.len - len, text.data + len);
-	buf_free(&text);
-	return facts;
-}
-
-static void write_qemu_caps_cache(const char *key, const Gantry__HostFacts *facts)
-{
-	struct buf text = {0};
-
-	buf_printf(&text, "%s", key);
-	pb_pack(facts, &text);
-	/* Without the cache the next agent only asks again. */
-	(void)atomic_file_write(FACTS_CACHE, text.data, text.len, 0644, NULL);
-	buf_free(&text);
-}
-
 /* ---- asking ---- */
 
 static void finish_qemu_caps_probe(struct probe *p, int rc, const struct err *err)
@@ -242,7 +213,6 @@ static void finish_qemu_caps_probe(struct probe *p, int rc, const struct err *er
 	}
 	p->cb(p->data, rc, p->facts, err);
 	free(p->binary);
-	free(p->key);
 	free(p);
 }
 
@@ -274,8 +244,6 @@ static void on_qemu_cpu_features_probed(void *data, const struct subprocess_resu
 
 	if (rc == 0)
 		rc = qemu_facts_count_cpu_model_features(result->out, p->facts, &err);
-	if (rc == 0)
-		write_qemu_caps_cache(p->key, p->facts);
 	finish_qemu_caps_probe(p, rc, &err);
 }
 
@@ -331,19 +299,12 @@ int qemu_facts_probe_capabilities(uv_loop_t *loop, const char *binary, const str
 	int rc;
 
 	*p = (struct probe){.loop = loop, .binary = str_dup(binary), .cb = cb, .data = data};
-	p->key = str_printf("%s %s\n", accel->qemu_version_text, accel->accel);
 	snprintf(p->accel, sizeof(p->accel), "%s", accel->accel);
-	p->facts = read_qemu_caps_cache(p->key);
-	if (p->facts) {
-		finish_qemu_caps_probe(p, 0, NULL);
-		return 0;
-	}
 	p->facts = PB_NEW(Gantry__HostFacts, gantry__host_facts__init);
 	rc = probe_qemu_cpu_models(p, err);
 	if (rc < 0) {
 		gantry__host_facts__free_unpacked(p->facts, NULL);
 		free(p->binary);
-		free(p->key);
 		free(p);
 	}
 	return rc;

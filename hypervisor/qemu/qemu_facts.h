@@ -1,5 +1,5 @@
 /* What this host's QEMU offers to guests with its accelerator: CPU features, CPU models, machine types. Asked by QMP
- * from QEMUs without a guest, which takes some tenths of a second, and cached in PATH_RUN until the next boot. */
+ * from QEMUs without a guest, which takes some tenths of a second. */
 #pragma once
 
 #include <uv.h>
@@ -10,8 +10,8 @@
 
 /* Takes facts over; NULL with rc < 0 and err. */
 typedef void (*qemu_facts_cb)(void *data, int rc, Gantry__HostFacts *facts, const struct err *err);
-/* Finds what this QEMU supports. Either fails like subprocess_run(), or calls back once: from the loop, or at once if
- * the facts are cached. cb gets the errors of subprocess_check_exit(), or -EPROTO if a reply of QEMU is missing. */
+/* Finds what this QEMU supports. Either fails like subprocess_run(), or calls back once from the loop. cb
+ * gets the errors of subprocess_check_exit(), or -EPROTO if a reply of QEMU is missing. */
 int qemu_facts_probe_capabilities(uv_loop_t *loop, const char *binary, const struct accel_info *accel, qemu_facts_cb cb,
 				  void *data, struct err *err);
 

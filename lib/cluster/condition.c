@@ -1,6 +1,8 @@
 #include "lib/base/buf.h"
 #include "lib/cluster/condition.h"
 
+#include <string.h>
+
 #include "lib/base/cleanup.h"
 #include "lib/cluster/repository_kind.h"
 
@@ -43,6 +45,14 @@ static const struct condition_kind kinds[] = {
 	[CONDITION(ASYNC_REPLICA_STALE)] = {"async-replica-old", "domain", WARNING,
 					    "see that the domain runs, that the replica's host is online and has free "
 					    "space, and that the clocks are right"},
+	[CONDITION(HOST_KVM_UNAVAILABLE)] =
+		{"kvm-unavailable", "host", WARNING,
+		 "enable virtualization in its firmware (in a virtual machine: nested virtualization), and load "
+		 "kvm_intel or kvm_amd; 'accel: kvm' in its host.yaml accepts a slow KVM, and 'accel: tcg' the "
+		 "emulator"},
+	[CONDITION(HOST_QEMU_UNUSABLE)] =
+		{"qemu-unusable", "host", ERROR,
+		 "reinstall qemu-system-x86, or check qemu_binary and accel in its host.yaml; its agent keeps trying"},
 	[CONDITION(BACKUP_STALE)] = {"backup-old", "domain", WARNING,
 				     "see 'clusterctl backup list', and run 'clusterctl backup create'"},
 	[CONDITION(
@@ -53,12 +63,23 @@ static const struct condition_kind kinds[] = {
 
 const struct condition_kind *condition_kind_of(Gantry__ConditionType type)
 {
-	return &kinds[(size_t)type < ARRAY_SIZE(kinds) ? type : CONDITION(NONE)];
+	return &kinds[(size_t)type < ARRAY_SIZE(kinds) && kinds[type].name ? type : CONDITION(NONE)];
+}
+
+bool condition_is_valid_host_report(const Gantry__Condition *c)
+{
+	for (const char *at = c->message; *at; at++)
+		if (*at < ' ' || *at > '~' || at - c->message == CONDITION_MESSAGE_CHARS)
+			return false;
+	return strcmp(condition_kind_of(c->type)->object, "host") == 0;
 }
 
 void condition_for_each(const Gantry__ClusterModel *m,
 			void (*visit)(void *data, const char *name, const Gantry__Condition *c), void *data)
 {
+	for (size_t i = 0; i < m->n_hosts; i++)
+		for (size_t k = 0; k < m->hosts[i]->n_conditions; k++)
+			visit(data, m->hosts[i]->name, m->hosts[i]->conditions[k]);
 	for (size_t i = 0; i < m->n_repositories; i++) {
 		const Gantry__RepositoryStatus *status = repository_get_status(m->repositories[i]);
 

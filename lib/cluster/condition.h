@@ -2,9 +2,12 @@
  * (model__condition_set()); findings, notifications and metrics are derived from them. Pure. */
 #pragma once
 
+#include <stdbool.h>
+
 #include "proto/model.pb-c.h"
 
 #define CONDITION(x) GANTRY__CONDITION_TYPE__CONDITION_TYPE_##x
+#define CONDITION_MESSAGE_CHARS 400 /* of one that a host reports */
 
 struct condition_kind {
 	const char *name;   /* the kind of its events and findings; stable */
@@ -14,6 +17,9 @@ struct condition_kind {
 };
 /* Never NULL, also for a type of a newer release. */
 const struct condition_kind *condition_kind_of(Gantry__ConditionType type);
+/* Returns whether a host may report this condition about itself: the type is a host's, and the message is printable
+ * ASCII of at most CONDITION_MESSAGE_CHARS. An empty message means that the condition is resolved. */
+bool condition_is_valid_host_report(const Gantry__Condition *c);
 /* Calls visit() for each condition of each object. name: the object's. */
 void condition_for_each(const Gantry__ClusterModel *m,
 			void (*visit)(void *data, const char *name, const Gantry__Condition *c), void *data);

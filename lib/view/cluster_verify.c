@@ -135,6 +135,10 @@ static void verify_host_state(const struct verify_input *in, const Gantry__Host 
 		add(f, ERROR, "agent-not-connected", health_issue_host_label(h),
 		    str_printf("check the service gantry-agent on %s", h->name),
 		    "its agent is not connected: its domains keep running, but it accepts no new ones");
+	else if (h->probing && !condition_find(h->conditions, h->n_conditions, CONDITION(HOST_QEMU_UNUSABLE)))
+		add(f, WARNING, "host-probing", health_issue_host_label(h),
+		    str_printf("wait a moment; if it lasts, see the journal of gantry-agent on %s", h->name),
+		    "its agent is still probing QEMU, so it accepts no new domains");
 	if (h->unguarded && h->state != HOST(ONLINE))
 		add(f, WARNING, "host-unguarded", health_issue_host_label(h),
 		    str_printf("once it is off, run 'clusterctl fence confirm %s --yes'", h->name),

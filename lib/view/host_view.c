@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/cluster/condition.h"
 #include "lib/cluster/derived.h"
 #include "lib/base/buf.h"
 #include "lib/pb/pbjson.h"
@@ -106,6 +107,22 @@ static bool is_host_needed_for_quorum(const Gantry__CtlModel *m, const Gantry__H
 	return !h->worker && m->n_members != 0 && 2 * others < m->model->n_voters;
 }
 
+/* Returns the reason, followed by the names of the host's conditions. Owner: caller. */
+static char *add_host_conditions(const Gantry__Host *h, const char *reason)
+{
+	struct buf text = {0};
+	char *all;
+
+	buf_printf(&text, "%s", reason);
+	for (size_t i = 0; i < h->n_conditions; i++)
+		buf_printf(&text, "%s%s", text.len ? "; " : "", condition_kind_of(h->conditions[i]->type)->name);
+	if (h->probing && !h->n_conditions && h->agent_connected)
+		buf_printf(&text, "%sQEMU is being probed", text.len ? "; " : "");
+	all = str_dup(buf_str(&text));
+	buf_free(&text);
+	return all;
+}
+
 char *host_view_long_state_reason(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	const char *reason = host_view_state_reason(m, h);
@@ -117,7 +134,7 @@ char *host_view_long_state_reason(const Gantry__CtlModel *m, const Gantry__Host 
 				  reason[0] ? ": " : "", reason);
 	if (host_view_is_missing_from_corosync(m, h) || !show_host_mode_instead_of_state(m, h) ||
 	    h->mode != MODE(MAINTENANCE))
-		return str_dup(reason);
+		return add_host_conditions(h, reason);
 	return str_printf("%s%s%s",
 			  host_view_is_down_for_maintenance(m, h) ? "off or booting, without domains"
 			  : count_domains_on_host(m, h)		  ? "a domain was started there with --force"

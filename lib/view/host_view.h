@@ -22,5 +22,6 @@ const char *host_view_state_name(const Gantry__CtlModel *m, const Gantry__Host *
 const char *host_view_state_reason(const Gantry__CtlModel *m, const Gantry__Host *h);
 /* Like host_view_state_name(), with the progress of a drain: "draining 3 of 11". Owner: caller. */
 char *host_view_state_with_drain_count(const Gantry__CtlModel *m, const Gantry__Host *h);
-/* Like host_view_state_reason(), with a note whether a host in maintenance can be switched off. Owner: caller. */
+/* Like host_view_state_reason(), with its conditions, or a note whether a host in maintenance can be switched off.
+ * Owner: caller. */
 char *host_view_long_state_reason(const Gantry__CtlModel *m, const Gantry__Host *h);

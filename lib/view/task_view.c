@@ -203,12 +203,10 @@ static char *format_restore_summary(const Gantry__Task *task)
 	else
 		buf_printf(&text, "%s is restored; start it with 'clusterctl start %s'", task->domain_name,
 			   task->domain_name);
-	for (size_t i = 0; i < task->n_notes; i++)
-		buf_printf(&text, "\n%s", task->notes[i]);
 	return buffer_to_owned_string(&text);
 }
 
-char *task_result_summary_text(const Gantry__CtlTask *end)
+static char *format_task_summary(const Gantry__CtlTask *end)
 {
 	const Gantry__Task *task = end->task;
 	const Gantry__Domain *d = end->domain;
@@ -240,6 +238,17 @@ char *task_result_summary_text(const Gantry__CtlTask *end)
 		return str_printf("%s is %s", d->spec->name,
 				  pbjson_enum_to_string(&gantry__domain_state__descriptor, d->state));
 	return str_printf("task %" PRIu64 " is done%s%s", task->id, task->reason[0] ? ": " : "", task->reason);
+}
+
+char *task_result_summary_text(const Gantry__CtlTask *end)
+{
+	_cleanup_free_ char *summary = format_task_summary(end);
+	struct buf text = {0};
+
+	buf_printf(&text, "%s", summary);
+	for (size_t i = 0; i < end->task->n_notes; i++)
+		buf_printf(&text, "\n%s", end->task->notes[i]);
+	return buffer_to_owned_string(&text);
 }
 
 /* ---- for programs */

@@ -110,6 +110,8 @@ json_t *view_host_json(const Gantry__CtlModel *m, const Gantry__Host *h, bool wh
 	json_object_set_new(json, "role", json_string(host_view_cluster_role_name(m, h)));
 	json_object_set_new(json, "awaited", json_boolean(host_view_is_missing_from_corosync(m, h)));
 	json_object_set_new(json, "leader", json_boolean(m->model->leader == h->node_id));
+	if (!whole)
+		json_object_set_new(json, "conditions", conditions_to_json(h->conditions, h->n_conditions));
 	if (soft)
 		json_object_set_new(json, "memory_free_bytes", json_integer((json_int_t)soft->memory_free_bytes));
 	if (soft && soft->load)

@@ -197,6 +197,7 @@ unit_tests = {
   'clusterd/model/test_backup_restore': [dep_scenarios],
   'clusterd/model/test_model_backup': [dep_scenarios],
   'clusterd/model/test_model_snapshot': [dep_scenarios],
+  'clusterd/model/test_host_qemu': [dep_scenarios],
   'clusterd/model/test_placement': [dep_scenarios],
   'clusterd/model/test_rules': [dep_scenarios],
   'clusterd/model/test_sanlock_pools': [dep_scenarios],

@@ -110,6 +110,7 @@ struct domain {
 	char *uuid, *name;
 	struct domain_life life;	       /* changed only by domain_handle_event(), domain_call.h and job_slot.h */
 	struct domain_call *calls;	       /* the pending ones */
+	struct domain_call *awaits_probe;      /* domain_launch.c: its QEMU starts when the host's has been probed */
 	enum job_kind awaited_jobs[JOB_KINDS]; /* job_slot.c: what each job was last logged to wait for */
 
 	/* The current QEMU, or the one that is being started. */
@@ -168,9 +169,12 @@ struct host {
 
 	struct hostconf conf;
 	struct host_size size;
-	struct accel_info accel;
-	bool accel_known;
-	char *accel_error;
+	struct host_probe *probe;	/* host_probe.h */
+	struct accel_info accel;	/* of the last probe; host_probe_refresh() says whether it is still valid */
+	bool accel_known;		/* there was one */
+	char *accel_error;		/* why the probes fail */
+	Gantry__Condition **conditions; /* host_conditions.h */
+	size_t n_conditions;
 	bool no_profile_logged;		  /* domain_launch.c: the missing AppArmor profile was logged */
 	struct host_resources *resources; /* domain_resources.h */
 	struct host_store *store;	  /* domain_xenstore.h */

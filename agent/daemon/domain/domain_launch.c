@@ -22,6 +22,7 @@
 #include "agent/daemon/domain/domain_seed.h"
 #include "agent/daemon/domain/domain_shares.h"
 #include "agent/daemon/domain/domain_tuning.h"
+#include "agent/daemon/domain/host_probe.h"
 #include "lib/cluster/device_kind.h"
 #include "lib/cluster/firmware_store.h"
 #include "lib/base/atomic_file.h"
@@ -284,7 +285,22 @@ static void on_hostdevs_ready(void *data, int rc, const struct err *err)
 		return;
 	if (rc < 0)
 		err_set(&local, -rc, "domain '%s': %s", d->name, err->text);
+	/* The arguments depend on QEMU's version, so this is the last moment to notice an upgrade. */
+	if (rc == 0 && host_probe_refresh(d->host) == HOST_PROBE_PENDING) {
+		d->awaits_probe = domain_call_new_async(d, JOB_NONE, on_hostdevs_ready);
+		return;
+	}
+	if (rc == 0 && host_probe_get_state(d->host) == HOST_PROBE_FAILED)
+		rc = err_set(&local, ENOEXEC, "domain '%s': QEMU is unusable on host '%s': %s", d->name,
+			     d->host->conf.name, d->host->accel_error);
 	emit_launch_result_event(d, LIFE_LAUNCHED, rc < 0 ? rc : spawn_qemu(d, &local), &local);
+}
+
+void domain_launch_continue_after_probe(struct domain *d)
+{
+	if (d->awaits_probe &&
+	    (d->life.actual != ACTUAL_STARTING || host_probe_get_state(d->host) != HOST_PROBE_PENDING))
+		domain_call_run_callback(TAKE_PTR(d->awaits_probe), 0, NULL);
 }
 
 /* The devices of the host are given to the user of its QEMU. */

@@ -10,6 +10,8 @@ void domain_launch_set_spec(struct domain *d, const Gantry__DomainSpec *spec, co
 void domain_launch_precheck(struct domain *d);
 /* Results in LIFE_LAUNCHED. */
 void domain_launch(struct domain *d);
+/* Called in each pass: continues a launch that has found QEMU replaced, once the new one is probed. */
+void domain_launch_continue_after_probe(struct domain *d);
 /* Removes what was created for a QEMU that has ended. */
 void domain_launch_cleanup(struct domain *d);
 /* Whether the server of a disk accepts only ports below 1024, or may do so: a QEMU of another user could not reconnect

@@ -29,7 +29,7 @@ int domain_run_check_host(const struct domain *d, struct err *err)
 	const struct host *h = d->host;
 
 	if (!h->accel_known)
-		return err_set(err, EAGAIN, "host '%s' is still finding out which accelerator works%s%s", h->conf.name,
+		return err_set(err, EAGAIN, "host '%s' has no working QEMU yet%s%s", h->conf.name,
 			       h->accel_error ? ": " : "", h->accel_error ? h->accel_error : "");
 	if (!d->run->cpu || !*d->run->accel)
 		return err_set(err, EINVAL, "domain '%s': the record of its run is incomplete", d->name);

@@ -23,6 +23,7 @@
 #include "lib/base/spawn.h"
 #include "hypervisor/qemu/pidfile.h"
 #include "hypervisor/qemu/qemu_args.h"
+#include "hypervisor/qemu/qemu_components.h"
 #include "lib/spec/shares.h"
 
 #define POLL_MS 2000
@@ -122,8 +123,6 @@ static char *virtiofs_share_file_path(const struct domain *d, size_t i, const ch
 
 static int start_virtiofs_share(const struct domain *d, size_t i, struct err *err)
 {
-	/* Debian 12 has it with QEMU, later releases have a package of its own. */
-	static const char *const own = "/usr/libexec/virtiofsd", *const of_qemu = "/usr/lib/qemu/virtiofsd";
 	_cleanup_free_ char *place = virtiofs_share_file_path(d, i, ""),
 			    *socket_path = virtiofs_share_file_path(d, i, ".sock"),
 			    *pid_path = virtiofs_share_file_path(d, i, ".pid"), *log_path = domain_log_path(d->name),
@@ -138,7 +137,7 @@ static int start_virtiofs_share(const struct domain *d, size_t i, struct err *er
 	    (log = open(log_path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640)) < 0)
 		return err_set(err, errno, "cannot prepare for virtiofsd: %s", strerror(errno));
 	const struct server server = {.place = place, .readonly = d->spec->shares[i]->readonly, .directory = directory};
-	const char *program = access(of_qemu, X_OK) == 0 ? of_qemu : own;
+	const char *program = qemu_components_virtiofsd_path();
 	const struct spawn_options options = {
 		.argv = (const char *[]){program, "--fd=0", "-o", source, "-o", "modcaps=-mknod:-setfcap", NULL},
 		.env = (const char *[]){NULL},

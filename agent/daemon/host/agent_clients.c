@@ -108,7 +108,7 @@ static void handle_agent_client_hello(struct client *c, const Gantry__AgentHello
 	if (!c->remote && strcmp(hello->program, "clusterd") == 0) {
 		log_notice("clusterd %s has connected", hello->version);
 		c->wants_reports = true;
-		agent_containing_host(c->host)->facts_reported = false;
+		agent_containing_host(c->host)->facts_reported = 0;
 		selffence_set_clusterd_present(&agent_containing_host(c->host)->selffence, true, clock_boot_ms());
 		reporter_force_next_report(agent_containing_host(c->host));
 	}

@@ -5,8 +5,10 @@
 
 #include "agent/daemon/domain/domain_devices.h"
 #include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_launch.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/domain_xenstore.h"
+#include "agent/daemon/domain/host_probe.h"
 #include "agent/daemon/guest/domain_backup.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "agent/daemon/guest/guest_exit.h"
@@ -43,7 +45,8 @@ static void reconcile_domain_lifecycle(struct domain *d)
 		.now_ms = host_now_ms(&a->host),
 		.name = a->host.conf.name,
 		.knows_goals = a->host.goals != NULL,
-		.may_start = a->host.accel_known && (!goal || d->qemu || volume_replicas_are_ready(a, goal->spec)) &&
+		.may_start = host_probe_get_state(&a->host) != HOST_PROBE_PENDING &&
+			     (!goal || d->qemu || volume_replicas_are_ready(a, goal->spec)) &&
 			     (d->qemu || !replica_receivers_not_ready_reason(a, d->uuid)),
 		.fenced = a->fenced,
 		.guarded = a->selffence.strict,
@@ -64,6 +67,7 @@ const struct domain_part agent_reconcile_part = {.reconcile = reconcile_domain_l
 static void reconcile_one_domain(struct domain *d)
 {
 	domain_qemu_reap(d);
+	domain_launch_continue_after_probe(d);
 	if (!d->host->goals) {
 		reconcile_domain_lifecycle(d);
 		return;
@@ -131,7 +135,8 @@ void agent_reconcile(struct agent *a)
 {
 	update_self_fence(a);
 	host_watchdog_arm_and_feed(a);
-	host_info_probe(a);
+	host_info_read_capacity(a);
+	host_probe_update(&a->host);
 	host_bridge_check_uplink(a);
 	host_networks_update(a);
 	domain_ports_reconcile_tap_rules(&a->host);

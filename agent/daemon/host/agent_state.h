@@ -34,11 +34,7 @@ struct agent {
 	} bridge;			/* host_bridge.c */
 	struct host_networks *networks; /* host_networks.h; NULL: not checked yet */
 	char boot[BOOT_ID_CHARS + 1];
-	bool accel_busy;
-	uint64_t accel_retry_ms;
-	Gantry__HostFacts *facts;	 /* NULL: not known yet */
-	bool facts_busy, facts_reported; /* reported: to each connected clusterd */
-	uint64_t facts_retry_ms;
+	uint64_t facts_reported; /* serial of the probe whose facts each connected clusterd has; 0: none */
 	struct rpc_listener *local, *remote;
 	struct rpc_listener *migration; /* on the migration network; NULL: none, or not yet */
 	uint64_t refusal_logged_ms;	/* when a refusal was last logged */

@@ -3,67 +3,17 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/daemon/domain/host_conditions.h"
+#include "agent/daemon/domain/host_probe.h"
 #include "agent/daemon/host/host_watchdog.h"
 #include "lib/cluster/feature_level.h"
-#include "lib/base/log.h"
 #include "lib/base/paths.h"
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/host_numa.h"
-#include "hypervisor/qemu/qemu_facts.h"
 
-#define PROBE_AGAIN_MS 5000
 #define SIZE_EVERY_MS 1000
-#define FACTS_AGAIN_MS 60000
 
-static void on_accel_probed(void *data, int rc, const struct accel_info *info, const struct err *err)
-{
-	struct agent *a = data;
-
-	a->accel_busy = false;
-	host_schedule_reconcile(&a->host);
-	if (rc < 0) {
-		log_error("no accelerator yet: %s", err->text);
-		str_set(&a->host.accel_error, err->text);
-		a->accel_retry_ms = host_now_ms(&a->host) + PROBE_AGAIN_MS;
-		return;
-	}
-	a->host.accel = *info;
-	a->host.accel_known = true;
-	str_set(&a->host.accel_error, NULL);
-	log_notice("QEMU %s with %s (%s)", info->qemu_version_text, info->accel, info->why);
-}
-
-static void on_qemu_capabilities_probed(void *data, int rc, Gantry__HostFacts *facts, const struct err *err)
-{
-	struct agent *a = data;
-
-	a->facts_busy = false;
-	if (rc < 0) {
-		log_warning("the CPU features available to guests are not known yet: %s", err->text);
-		a->facts_retry_ms = host_now_ms(&a->host) + FACTS_AGAIN_MS;
-		return;
-	}
-	a->facts = facts;
-	a->facts_reported = false;
-	host_schedule_reconcile(&a->host);
-}
-
-/* Domains do not wait for it: until it is known every host counts as suitable. */
-static void probe_qemu_capabilities(struct agent *a)
-{
-	struct err err;
-	int rc;
-
-	if (a->facts || a->facts_busy || host_now_ms(&a->host) < a->facts_retry_ms)
-		return;
-	a->facts_busy = true;
-	rc = qemu_facts_probe_capabilities(a->host.loop, a->host.conf.qemu_binary, &a->host.accel,
-					   on_qemu_capabilities_probed, a, &err);
-	if (rc < 0)
-		on_qemu_capabilities_probed(a, rc, NULL, &err);
-}
-
-static void read_host_capacity(struct agent *a)
+void host_info_read_capacity(struct agent *a)
 {
 	uint64_t now = host_now_ms(&a->host);
 
@@ -74,22 +24,6 @@ static void read_host_capacity(struct agent *a)
 	a->host.size.cpus = (uint32_t)sysconf(_SC_NPROCESSORS_ONLN);
 	for (unsigned pages = 0; pages < HUGE_PAGES_KINDS; pages++)
 		a->host.size.huge_bytes[pages] = host_hugepage_bytes(PATH_SYS, (Gantry__HugePages)pages);
-}
-
-void host_info_probe(struct agent *a)
-{
-	struct err err;
-	int rc;
-
-	read_host_capacity(a);
-	if (a->host.accel_known)
-		probe_qemu_capabilities(a);
-	if (a->host.accel_known || a->accel_busy || host_now_ms(&a->host) < a->accel_retry_ms)
-		return;
-	a->accel_busy = true;
-	rc = accel_probe(a->host.loop, a->host.conf.qemu_binary, a->host.conf.accel, on_accel_probed, a, &err);
-	if (rc < 0)
-		on_accel_probed(a, rc, NULL, &err);
 }
 
 /* QEMUs that the goals in force do not own and no migration explains. Before the first goals there are none, because
@@ -125,9 +59,7 @@ Gantry__Host *host_info_to_message(const struct agent *a)
 	pb_set_string(&host->boot, a->boot);
 	host->cpus = a->host.conf.cpus != 0 ? a->host.conf.cpus : a->host.size.cpus;
 	host->agent_connected = true;
-	if (a->host.accel_known) {
-		pb_set_string(&host->qemu_version, a->host.accel.qemu_version_text);
-		pb_set_string(&host->accel, a->host.accel.accel);
-	}
+	host_probe_report(&a->host, host);
+	host_conditions_report(&a->host, host);
 	return host;
 }

@@ -38,30 +38,32 @@
 #define PART(name) &name##_part,
 static const struct domain_part *const parts[] = {DOMAIN_PARTS(PART)};
 
-static const char usage[] =
-	"gantry-agent: runs the domains of this host for the cluster\n\nusage: gantry-agent [--config FILE] "
-	"[--debug]\n  -c, --config FILE  this host's settings (" PATH_HOST_CONFIG
-	")\n  -d, --debug        also log decisions\n  -h, --help         show this text\n  -V, --version      show "
-	"the version\n\nThe service manager starts it. SIGTERM ends only the agent: running domains continue,\nand the "
-	"next agent finds them. SIGUSR1 writes the flight recorder to\n" BLACKBOX ".\n";
+static const char usage[] = "gantry-agent: runs the domains of this host for the cluster\n\n"
+			    "usage: gantry-agent [--config FILE] [--debug]\n"
+			    "       gantry-agent --test-kvm\n"
+			    "  -c, --config FILE  this host's settings (" PATH_HOST_CONFIG ")\n"
+			    "  -d, --debug        also log decisions\n"
+			    "      --test-kvm     show which accelerator 'accel: auto' chooses, and why\n"
+			    "  -h, --help         show this text\n"
+			    "  -V, --version      show the version\n\n"
+			    "The service manager starts it. SIGTERM ends only the agent: running domains continue,\n"
+			    "and the next agent finds them. SIGUSR1 writes the flight recorder to\n" BLACKBOX ".\n";
 
 struct main_options {
 	const char *config;
 	const char *maintenance; /* internal: runs only the maintenance steps */
 	const char *thaw;	 /* internal: thaws a guest's file systems when its parent has ended */
 	int debug;
+	bool test_kvm;
 };
 
 static int parse_agent_options(int argc, char **argv, struct main_options *o)
 {
 	static const struct option long_options[] = {
-		{"config", required_argument, NULL, 'c'},
-		{"debug", no_argument, NULL, 'd'},
-		{"help", no_argument, NULL, 'h'},
-		{"maintenance", required_argument, NULL, 'm'},
-		{"thaw", required_argument, NULL, 't'},
-		{"version", no_argument, NULL, 'V'},
-		{NULL, 0, NULL, 0},
+		{"config", required_argument, NULL, 'c'}, {"debug", no_argument, NULL, 'd'},
+		{"help", no_argument, NULL, 'h'},	  {"maintenance", required_argument, NULL, 'm'},
+		{"test-kvm", no_argument, NULL, 'k'},	  {"thaw", required_argument, NULL, 't'},
+		{"version", no_argument, NULL, 'V'},	  {NULL, 0, NULL, 0},
 	};
 	int c;
 
@@ -72,6 +74,9 @@ static int parse_agent_options(int argc, char **argv, struct main_options *o)
 			break;
 		case 'd':
 			o->debug = 1;
+			break;
+		case 'k':
+			o->test_kvm = true;
 			break;
 		case 'm':
 			o->maintenance = optarg;
@@ -94,6 +99,31 @@ static int parse_agent_options(int argc, char **argv, struct main_options *o)
 		return STATUS(USAGE);
 	}
 	return 0;
+}
+
+static void print_accelerator(void *data, int rc, const struct accel_info *info, const struct err *err)
+{
+	*(int *)data = rc < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
+	if (rc < 0)
+		fprintf(stderr, "gantry-agent: %s\n", err->text);
+	else
+		printf("%s: %s\n", info->accel, info->why);
+}
+
+/* Also works on a machine that is no host yet. Returns the exit status. */
+static int test_kvm(const char *config)
+{
+	struct hostconf conf = {0};
+	const char *binary = hostconf_read(config, &conf, NULL) == 0 ? conf.qemu_binary : "qemu-system-x86_64";
+	int status = EXIT_FAILURE;
+	struct err err;
+	int rc = accel_probe(uv_default_loop(), binary, "auto", false, print_accelerator, &status, &err);
+
+	if (rc < 0)
+		print_accelerator(&status, rc, NULL, &err);
+	uv_run(uv_default_loop(), UV_RUN_DEFAULT);
+	hostconf_free(&conf);
+	return status;
 }
 
 static void reconcile_agent_on_tick(uv_timer_t *timer)
@@ -215,6 +245,8 @@ int main(int argc, char **argv)
 		return guest_thaw_helper_main(options.thaw);
 	/* If a peer closes its socket, only that write fails, and not the agent. */
 	signal(SIGPIPE, SIG_IGN);
+	if (options.test_kvm)
+		return test_kvm(options.config);
 	/* libuv reads this once, at its first use: each stalled pool blocks one thread, and there may be many pools. */
 	setenv("UV_THREADPOOL_SIZE", "16", 0);
 	log_open("gantry-agent", options.debug, BLACKBOX);

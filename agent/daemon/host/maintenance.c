@@ -10,6 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "agent/daemon/domain/host_probe.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -94,6 +95,8 @@ static void maintenance_run_hooks(struct agent *a, uint64_t id)
 		return;
 	if (maintenance_read_hook_result(id, &result)) {
 		log_notice("maintenance: %s", result.text);
+		/* If a step has upgraded QEMU, the roll must learn of that together with the result. */
+		host_probe_refresh(&a->host);
 		maintenance_set_report(a, id, result.ok, result.text);
 		pb_set_string(&result.text, NULL);
 		return;

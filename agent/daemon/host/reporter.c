@@ -13,6 +13,7 @@
 #include "agent/daemon/domain/domain_resources.h"
 #include "agent/daemon/domain/domain_run.h"
 #include "agent/daemon/domain/domain_xenstore.h"
+#include "agent/daemon/domain/host_probe.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "agent/daemon/guest/domain_backup.h"
 #include "agent/daemon/guest/domain_live_restore.h"
@@ -273,8 +274,10 @@ static Gantry__HostLoad *report_host_load(struct reporter *r)
 /* Facts without the devices would tell the cluster that the host has none. */
 static bool has_new_host_facts(const struct agent *a)
 {
-	return a->facts && domain_devices_host_scan_done(&a->host) &&
-	       (!a->facts_reported || domain_devices_hostdevs_changed(&a->host));
+	uint64_t serial;
+
+	return host_probe_get_facts(&a->host, &serial) && domain_devices_host_scan_done(&a->host) &&
+	       (a->facts_reported != serial || domain_devices_hostdevs_changed(&a->host));
 }
 
 static void send_agent_report(struct reporter *r)
@@ -285,9 +288,9 @@ static void send_agent_report(struct reporter *r)
 	message.report = build_agent_report(r->agent, true);
 	message.report->load = report_host_load(r);
 	if (has_new_host_facts(r->agent)) {
-		message.report->host->facts = pb_clone(r->agent->facts);
+		message.report->host->facts =
+			pb_clone(host_probe_get_facts(&r->agent->host, &r->agent->facts_reported));
 		domain_devices_report_hostdevs(&r->agent->host, message.report->host->facts);
-		r->agent->facts_reported = true;
 	}
 	client_broadcast_to_clusterd(&r->agent->host, &message);
 	gantry__agent_report__free_unpacked(message.report, NULL);

@@ -11,6 +11,7 @@
 #include "agent/daemon/domain/domain_launch.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/domain_run.h"
+#include "agent/daemon/domain/host_probe.h"
 #include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/migration/dirty_rate.h"
 #include "lib/cluster/run_record.h"
@@ -585,7 +586,9 @@ static void apply_migration_goal(struct host *h, const Gantry__MigrationGoal *go
 
 static void begin_migration_on_this_host(struct migration *m)
 {
-	if (m->tried || m->decided || !m->host->tls || !m->host->accel_known)
+	/* A guest can leave whatever has become of the installed QEMU. */
+	if (m->tried || m->decided || !m->host->tls ||
+	    ((m->incoming || !m->goal->run) && host_probe_get_state(m->host) == HOST_PROBE_PENDING))
 		return;
 	if (m->goal->task->committed || m->goal->task->state != GANTRY__TASK_STATE__TASK_STATE_RUNNING) {
 		struct domain *d = domain_of_migration(m);

@@ -68,7 +68,7 @@ static void query_local_host_state(struct invocation *inv, struct ctl_client *c,
 	if (status->quorate && cmd_fetch_objects(inv, NEEDS(HOST), &m) == 0) {
 		const Gantry__Host *h = view_find_host(m, name);
 		*ret_online = h && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE;
-		*ret_agent = h && h->agent_connected && h->memory_bytes != 0;
+		*ret_agent = h && h->agent_connected && h->memory_bytes != 0 && !h->probing;
 		if (h && h->state_reason[0])
 			snprintf(ret_state, 160, "%.150s", h->state_reason);
 		gantry__ctl_model__free_unpacked(m, NULL);
@@ -78,8 +78,8 @@ static void query_local_host_state(struct invocation *inv, struct ctl_client *c,
 	gantry__ctl_status__free_unpacked(status, NULL);
 }
 
-/* Waits until this host's own clusterd has the log and reports the host as online, and until its agent is connected.
- * The host is a member even without its agent, so that is only a warning. */
+/* Waits until this host's own clusterd has the log and reports the host as online, and until its agent has probed
+ * QEMU. The host is a member even without its agent, so that is only a warning. */
 static int wait_until_host_online(struct invocation *inv, struct ctl_client *c, const char *name, uint64_t deadline)
 {
 	uint64_t online_at = 0;
@@ -95,8 +95,8 @@ static int wait_until_host_online(struct invocation *inv, struct ctl_client *c, 
 		online_at = !online ? 0 : online_at ? online_at : now;
 		if (online && (now >= deadline || now - online_at >= AGENT_WAIT_MS)) {
 			fprintf(stderr,
-				"clusterctl: warning: the agent of host %s is not connected yet; check the service "
-				"gantry-agent\n",
+				"clusterctl: warning: the agent of host %s is not ready yet; 'clusterctl cluster "
+				"verify' says why\n",
 				name);
 			return 0;
 		}

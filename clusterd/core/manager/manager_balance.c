@@ -8,6 +8,7 @@
 
 #include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
+#include "clusterd/core/model/hosts/host_qemu.h"
 #include "clusterd/core/sched/sched_balance.h"
 
 #define POLICY(x) GANTRY__BALANCE_POLICY__BALANCE_POLICY_##x
@@ -25,6 +26,8 @@ static const char *host_rebalance_blocker(const struct model *m, const Gantry__H
 		return NULL;
 	if (!h->agent_connected)
 		return "the agent of a host does not answer";
+	if (host_qemu_is_being_probed(h))
+		return "the QEMU of a host is being probed";
 	if (h->mode == GANTRY__HOST_MODE__HOST_MODE_DRAINING || h->mode == GANTRY__HOST_MODE__HOST_MODE_MAINTENANCE ||
 	    model_find_drain_migration(m, h->name))
 		return "a host is in maintenance, or is being drained";

@@ -11,6 +11,7 @@
 #include "lib/cluster/ha_defaults.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
+#include "clusterd/core/model/hosts/host_qemu.h"
 #include "clusterd/core/model/migrations/migration_check.h"
 #include "lib/base/paths.h"
 
@@ -683,7 +684,8 @@ void manager__decide_drains(struct manager *mgr, const struct model *m)
 
 		if (h->mode == GANTRY__HOST_MODE__HOST_MODE_DRAINING)
 			drain_host(mgr, m, h);
-		else if (sched_hosts_contains(&homes, (int)i) && manager__is_host_ready(mgr, h))
+		else if (sched_hosts_contains(&homes, (int)i) && manager__is_host_ready(mgr, h) &&
+			 !host_qemu_is_being_probed(h))
 			migrate_domains_to_home_host(mgr, m, h);
 	}
 }

@@ -6,6 +6,7 @@
 #include "lib/cluster/derived.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
+#include "clusterd/core/model/hosts/host_qemu.h"
 #include "clusterd/core/sched/sched.h"
 
 #define STEP(x) GANTRY__ROLL_STEP__ROLL_STEP_##x
@@ -48,6 +49,10 @@ static const char *host_unhealthy_reason(const struct manager *mgr, const Gantry
 		return "it does not have the whole log yet";
 	if (!h->agent_connected)
 		return "its agent does not answer";
+	if (host_qemu_is_being_probed(h))
+		return "its agent is still probing QEMU";
+	if (h->probing)
+		return "its QEMU is unusable: see 'clusterctl cluster verify'";
 	if (h->n_lost_pools)
 		return "it does not reach all pools: see 'clusterctl pool list'";
 	return h->leftovers ? "it has QEMUs that the cluster does not know" : NULL;

@@ -11,6 +11,7 @@
 #include "clusterd/core/model/domains/device_choice.h"
 #include "clusterd/core/model/domains/model_run.h"
 #include "clusterd/core/model/domains/placement.h"
+#include "clusterd/core/model/hosts/host_qemu.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/model_internal.h"
@@ -37,6 +38,7 @@ struct planner {
 	const struct model *m;
 	uint64_t layout; /* model_layout_version() */
 	uint64_t wall_ms;
+	bool has_kvm; /* any host */
 	struct sched_hosts absent;
 	struct sched_hosts emptied; /* by the migrations of a drain */
 	struct sched *sched;
@@ -435,6 +437,7 @@ static void add_planner_host(struct planner *p, size_t i)
 		.mode_why = p->more[i].mode_why,
 		.memory_bytes = {h->memory_bytes, h->huge_2m_bytes, h->huge_1g_bytes},
 		.cpus = h->cpus,
+		.emulates = p->has_kvm && model_str_equal(h->accel, "tcg"),
 		.vcpus_max = h->cpus * PLACEMENT_VCPUS_PER_CPU,
 	};
 }
@@ -470,6 +473,7 @@ static struct sched_domain to_sched_domain(const struct planner *p, const Gantry
 		.moving_to = SCHED_NOWHERE,
 		.rested_s = SCHED_NEVER,
 		.ha = d->ha,
+		.emulated = model_str_equal(spec->accel, "tcg"),
 		.wanted = d != p->newcomer && model_domain_needs_placement(d),
 	};
 
@@ -601,6 +605,7 @@ static struct planner *build_planner(const struct model *m, const struct planner
 			      .layout = model_layout_version(m),
 			      .wall_ms = more->wall_ms,
 			      .emptied = drain_migration_source_hosts(m),
+			      .has_kvm = host_qemu_any_has_kvm(m),
 			      .newcomer = more->newcomer,
 			      .hosts = mem_alloc(m->state->n_hosts * sizeof(*p->hosts)),
 			      .more = mem_alloc(m->state->n_hosts * sizeof(*p->more)),
@@ -791,13 +796,14 @@ static bool sched_domains_equal(const struct sched_domain *a, const struct sched
 {
 	return a->name == b->name && a->labels == b->labels && a->n_labels == b->n_labels &&
 	       a->memory_bytes == b->memory_bytes && a->pages == b->pages && a->vcpus == b->vcpus &&
-	       a->host == b->host && a->moving_to == b->moving_to && a->ha == b->ha && a->wanted == b->wanted;
+	       a->host == b->host && a->moving_to == b->moving_to && a->ha == b->ha && a->emulated == b->emulated &&
+	       a->wanted == b->wanted;
 }
 
 static bool sched_hosts_equal(const struct sched_host *a, const struct sched_host *b)
 {
 	return a->name == b->name && a->labels == b->labels && a->mode == b->mode && a->cpus == b->cpus &&
-	       (a->mode == SCHED_ACTIVE || model_str_equal(a->mode_why, b->mode_why)) &&
+	       a->emulates == b->emulates && (a->mode == SCHED_ACTIVE || model_str_equal(a->mode_why, b->mode_why)) &&
 	       memcmp(a->memory_bytes, b->memory_bytes, sizeof(a->memory_bytes)) == 0;
 }
 

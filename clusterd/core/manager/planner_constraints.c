@@ -10,6 +10,7 @@
 #include "clusterd/core/model/migrations/migration_check.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/domains/placement.h"
+#include "clusterd/core/model/hosts/host_qemu.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/buf.h"
 #include "lib/base/hash_table.h"
@@ -66,6 +67,7 @@ static uint64_t hash_domain_constraints(const struct model *m, const Gantry__Dom
 	const Gantry__DomainSpec *spec = d->spec;
 	uint64_t h = 0xcbf29ce484222325u ^ spec->huge_pages << 2 ^ (uint64_t)(spec->nomigrate || spec->n_shares) << 1;
 
+	h ^= (uint64_t)host_qemu_needed_components(m, spec) << 8;
 	h = hash_add_name(hash_add_name(hash_add_name(h, spec->accel), spec->cpu_model), spec->machine);
 	h = run_hash(h, model_domain_run(d));
 	if ((!*d->host && model_saved_image_of_domain(m, d)) || devices_needed_by_spec(m, spec))

@@ -1,9 +1,11 @@
 #include <stdlib.h>
 
+#include "lib/cluster/condition.h"
 #include "lib/cluster/pool_full.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/domains/model_run.h"
+#include "clusterd/core/model/hosts/host_qemu.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
@@ -120,6 +122,34 @@ static bool have_host_facts_changed(const Gantry__Host *h, const Gantry__Host *r
 	return reported->facts && (!h->facts || !pb_equal(h->facts, reported->facts));
 }
 
+/* The facts may follow the other results of a probe. Until then those in the model are not valid. */
+static bool are_host_facts_awaited(const Gantry__Host *h, const Gantry__Host *reported)
+{
+	return reported->probing ||
+	       (!reported->facts && (h->probing || (h->facts && !model_str_equal(h->boot, reported->boot))));
+}
+
+static bool is_host_qemu_unchanged(const Gantry__Host *h, const Gantry__Host *reported)
+{
+	return h->probing == are_host_facts_awaited(h, reported) && !have_host_facts_changed(h, reported) &&
+	       (!*reported->accel || model_str_equal(h->accel, reported->accel)) &&
+	       (!*reported->qemu_version ||
+		(model_str_equal(h->qemu_version, reported->qemu_version) &&
+		 host_qemu_missing_components(h) == host_qemu_missing_components(reported)));
+}
+
+static bool are_host_conditions_unchanged(const Gantry__Host *h, const Gantry__Host *reported)
+{
+	for (size_t i = 0; i < reported->n_conditions; i++) {
+		const Gantry__Condition *c = reported->conditions[i];
+		const Gantry__Condition *known = condition_find(h->conditions, h->n_conditions, c->type);
+
+		if (condition_is_valid_host_report(c) && !model_str_equal(known ? known->message : "", c->message))
+			return false;
+	}
+	return true;
+}
+
 /* Returns the level that both of the host's daemons support. */
 static uint32_t local_feature_level(const struct report_commands *f)
 {
@@ -143,17 +173,16 @@ static void report_host_info(struct report_commands *f)
 	    model_str_equal(h->migration_address, reported->migration_address) &&
 	    h->memory_bytes == reported->memory_bytes && h->huge_2m_bytes == reported->huge_2m_bytes &&
 	    h->huge_1g_bytes == reported->huge_1g_bytes && h->cpus == reported->cpus &&
-	    (!*reported->qemu_version || model_str_equal(h->qemu_version, reported->qemu_version)) &&
-	    (!*reported->accel || model_str_equal(h->accel, reported->accel)) &&
+	    is_host_qemu_unchanged(h, reported) && are_host_conditions_unchanged(h, reported) &&
 	    model_str_equal(h->agent_version, reported->agent_version) &&
-	    model_str_equal(h->default_bridge, reported->default_bridge) && !have_host_facts_changed(h, reported) &&
-	    h->level == local_feature_level(f) && model_str_equal(h->boot, reported->boot) &&
-	    h->runs_dlm == reported->runs_dlm)
+	    model_str_equal(h->default_bridge, reported->default_bridge) && h->level == local_feature_level(f) &&
+	    model_str_equal(h->boot, reported->boot) && h->runs_dlm == reported->runs_dlm)
 		return;
 	c = add_command_from_agent_report(f, GANTRY__COMMAND__BODY_HOST_INFO);
 	c->host_info = PB_NEW(Gantry__CmdHostInfo, gantry__cmd_host_info__init);
 	c->host_info->host = pb_clone(reported);
 	c->host_info->host->agent_connected = ready;
+	c->host_info->host->probing = are_host_facts_awaited(h, reported);
 	c->host_info->host->level = local_feature_level(f);
 	if (reported->facts && !have_host_facts_changed(h, reported)) {
 		gantry__host_facts__free_unpacked(c->host_info->host->facts, NULL);

@@ -49,6 +49,7 @@ struct sched_host {
 	uint32_t cpus;
 	uint32_t vcpus_max;		      /* that may be allocated to domains */
 	uint16_t devices[SCHED_DEVICE_KINDS]; /* available to domains */
+	bool emulates;			      /* it has no KVM, and other hosts have: the last choice for a domain */
 	double load_1m;			      /* processors in use, by any process; averages over 1 and 10 minutes */
 	double load_10m;
 	double pressure; /* share of time in which a process waited for a processor (PSI), 0 to 1; 0: unknown */
@@ -70,6 +71,7 @@ struct sched_domain {
 	uint32_t rested_s;	  /* since its last move or attempt; or SCHED_NEVER */
 	uint32_t alike;		  /* domains with the same number have the same constraints for a start; 0: unknown */
 	bool ha;		  /* it restarts after the loss of its host: the reserve is for it */
+	bool emulated;		  /* it asks for emulation, so a host without KVM is as good as any */
 	bool wanted;		  /* it should run, and waits for a host if it has none */
 	bool stays;		  /* balancing does not move it (a drain does) */
 	bool disks_only;	  /* no QEMU starts for it, so no rule applies */

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Returns 0 to 1, higher is better, for the host with the domain on it. */
+/* Returns 0 to 1 (a penalty: -1 to 0), higher is better, for the host with the domain on it. */
 typedef double scorer_fn(const struct sched *s, uint32_t d, int h);
 
 static double ratio_capped_at_one(double part, double all)
@@ -48,13 +48,19 @@ static double score_soft_rules(const struct sched *s, uint32_t d, int h)
 	return sched__has_rules(s, d) ? 1.0 / (1 + sched__rule_cost(s, d, h, true)) : 1;
 }
 
+/* Its weight exceeds the sum of the others, so any host with KVM is better. */
+static double score_emulation(const struct sched *s, uint32_t d, int h)
+{
+	return s->c->hosts[h].emulates && !s->c->domains[d].emulated && !s->c->domains[d].disks_only ? -1 : 0;
+}
+
 static const struct {
 	const char *name;
 	double weight;
 	scorer_fn *part;
 } scorers[] = {
 	{"memory", 1, score_free_memory},     {"vcpus", 0.5, score_free_vcpus},	    {"load", 1, score_idle_cpu},
-	{"pressure", 1, score_host_pressure}, {"preferences", 4, score_soft_rules},
+	{"pressure", 1, score_host_pressure}, {"preferences", 4, score_soft_rules}, {"emulation", 8, score_emulation},
 };
 
 #define N_SCORERS (sizeof(scorers) / sizeof(scorers[0]))

@@ -22,7 +22,7 @@ static const struct {
 	{&gantry__migration_totals__descriptor,
 	 {"done", "failed", "cancelled", "transferred_bytes", "total_ms", "downtime_ms", "predicted",
 	  "predicted_total_ms", "predicted_actual_total_ms", "predicted_downtime_ms", "predicted_actual_downtime_ms"}},
-	{&gantry__host__descriptor, {"node_id", "name", "state", "memory_bytes"}},
+	{&gantry__host__descriptor, {"node_id", "name", "state", "memory_bytes", "conditions"}},
 	{&gantry__pool__descriptor, {"name"}},
 	{&gantry__volume__descriptor, {"pool", "name", "size_bytes", "conditions"}},
 	{&gantry__domain__descriptor,

@@ -1,4 +1,4 @@
-// The lasting faults of a domain, a volume or a repository, each with its remedy.
+// The lasting faults of a host, a domain, a volume or a repository, each with its remedy.
 import { clock } from "./format";
 import { State } from "./parts";
 import type { Condition } from "../api/types";

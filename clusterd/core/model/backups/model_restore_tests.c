@@ -6,6 +6,7 @@
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/domains/placement.h"
+#include "clusterd/core/model/hosts/host_qemu.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
@@ -56,6 +57,8 @@ const Gantry__Host *model_choose_restore_test_host(const struct model *m, const 
 		    placement_domain_blocker(m, h, spec, why, sizeof(why)))
 			continue;
 		placement_remaining_capacity(m, h, spec->huge_pages, &memory, &vcpus);
+		/* Hosts with KVM come first. */
+		memory = host_qemu_emulates_unasked(h, spec) ? memory : memory | UINT64_C(1) << 63;
 		if (!idle || memory > most) {
 			idle = h;
 			most = memory;

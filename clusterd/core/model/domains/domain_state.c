@@ -9,7 +9,9 @@
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/migrations/peers.h"
 #include "clusterd/core/model/domains/placement.h"
+#include "clusterd/core/model/hosts/host_qemu.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/cluster/condition.h"
 #include "lib/spec/spec.h"
 
 void model__domain_clear_owner(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const struct why *why,
@@ -373,6 +375,22 @@ static int check_placement_still_current(struct model_apply *a, const Gantry__Do
 	return 0;
 }
 
+/* A cluster whose hosts all have 'accel: tcg' needs no warning. */
+static void warn_of_emulation(struct model_apply *a, const Gantry__Domain *d, const Gantry__Host *h, Gantry__Task *task)
+{
+	char text[2 * LIMIT_NAME_CHARS + 64];
+
+	if (!host_qemu_emulates_unasked(h, d->spec) ||
+	    (!host_qemu_any_has_kvm(a->m) &&
+	     !condition_find(h->conditions, h->n_conditions, CONDITION(HOST_KVM_UNAVAILABLE))))
+		return;
+	snprintf(text, sizeof(text), "%s has no KVM, so %s is emulated and many times slower", h->name, d->spec->name);
+	if (task)
+		model__task_add_note(a, task, WARNING, "%s", text);
+	else
+		model__log_event(a, WARNING, "domain", d->spec->name, "domain-emulated", "%s", text);
+}
+
 int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
@@ -419,6 +437,8 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 			 disks_only ? "%s is assigned to %s to work on its disks (generation %llu): %s"
 				    : "%s starts on %s (generation %llu): %s",
 			 d->spec->name, h->name, (unsigned long long)d->generation, c->reason);
+	if (!disks_only)
+		warn_of_emulation(a, d, h, task);
 	if (task && a->kinds[task->kind].placed)
 		a->kinds[task->kind].placed(a, task, d);
 	return 0;

@@ -15,6 +15,7 @@
 #include "lib/cluster/run_record.h"
 #include "lib/cluster/tcg_quirks.h"
 #include "clusterd/core/model/domains/placement.h"
+#include "clusterd/core/model/hosts/host_qemu.h"
 
 #define MIB(bytes) ((bytes) >> 20)
 
@@ -61,9 +62,12 @@ const char *placement_unavailable_network(const Gantry__Host *h, const Gantry__D
 
 const Gantry__Host *placement_host_as_powered_on(const Gantry__Host *h, Gantry__Host *scratch)
 {
-	if (!model_is_host_in_standby(h))
+	if (!model_is_host_in_standby(h) && !h->probing)
 		return h;
 	*scratch = *h;
+	scratch->probing = false;
+	if (!model_is_host_in_standby(h))
+		return scratch;
 	scratch->mode = GANTRY__HOST_MODE__HOST_MODE_ACTIVE;
 	scratch->state = HOST(ONLINE);
 	scratch->agent_connected = true;
@@ -83,7 +87,7 @@ const char *placement_host_blocker(const Gantry__Host *h, char *buf, size_t size
 	else if (!h->agent_connected)
 		snprintf(buf, size, "its clusterd or its agent is away");
 	else
-		return NULL;
+		return host_qemu_blocker(h, buf, size);
 	return buf;
 }
 
@@ -107,7 +111,7 @@ static const char *find_host_incompatibility(const struct model *m, const Gantry
 	const char *lost = placement_unreachable_pool(m, h, spec), *nvram_host = host_with_required_nvram(m, spec);
 	const char *accel = run_record_accel_at_boot(spec, h->accel);
 
-	if (placement_host_blocker(h, buf, size))
+	if (placement_host_blocker(h, buf, size) || host_qemu_component_blocker(m, h, spec, buf, size))
 		return buf;
 	if (model_str_equal(spec->accel, "kvm") && !model_str_equal(h->accel, "kvm"))
 		snprintf(buf, size, "the domain wants KVM, which does not work there");
@@ -194,7 +198,7 @@ bool placement_any_host_fits(const struct model *m, const Gantry__DomainSpec *sp
 	struct buf why = {0};
 
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
-		/* An asleep host is woken for it. */
+		/* An asleep host is woken for it, and it waits for one that is being probed. */
 		Gantry__Host awake;
 		const Gantry__Host *h = placement_host_as_powered_on(m->state->hosts[i], &awake);
 		const char *obstacle = NULL;

@@ -28,8 +28,8 @@ const char *placement_incompatibility(const struct model *m, const Gantry__Host 
 /* The same for a migration, before which the secondary replicas of the domain's volumes can go to the host. */
 const char *placement_migration_blocker(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
 					char *buf, size_t size);
-/* Returns the host as it will be when it is awake, in *capacity, which borrows its contents; or h if it is not asleep.
- */
+/* Returns the host as it will be when it is awake and probed, in *scratch, which borrows its contents; or h if it is
+ * both. */
 const Gantry__Host *placement_host_as_powered_on(const Gantry__Host *h, Gantry__Host *scratch);
 /* Returns why the host cannot run any domain, or NULL. */
 const char *placement_host_blocker(const Gantry__Host *h, char *buf, size_t size);

@@ -2,7 +2,10 @@
 
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
+#include "clusterd/core/model/hosts/host_qemu.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
+#include "lib/cluster/condition.h"
+#include "lib/spec/host_component.h"
 
 /* ---- voters --------------------------------------------------------------- */
 
@@ -474,6 +477,35 @@ static void update_host_unavailable_networks(struct model_apply *a, Gantry__Host
 	pb_set_string_array(&h->lost_networks, &h->n_lost_networks, reported->lost_networks, reported->n_lost_networks);
 }
 
+/* A host that is being probed reports nothing of QEMU, and the model keeps what it had (host_qemu.h). */
+static void update_host_qemu(Gantry__Host *h, const Gantry__Host *reported)
+{
+	uint32_t missing = host_qemu_missing_components(reported);
+
+	h->probing = reported->probing;
+	if (*reported->accel)
+		pb_set_string(&h->accel, reported->accel);
+	if (!*reported->qemu_version)
+		return;
+	pb_set_string(&h->qemu_version, reported->qemu_version);
+	pb_set_string_array(&h->missing_components, &h->n_missing_components, NULL, 0);
+	for (enum host_component c = 0; c < N_COMPONENTS; c++)
+		if (missing >> c & 1)
+			pb_string_append(&h->missing_components, &h->n_missing_components,
+					 host_component_info(c)->name);
+}
+
+/* Conditions that the agent has not examined since its start are not reported, and stay as they are. */
+static void update_host_conditions(struct model_apply *a, Gantry__Host *h, const Gantry__Host *reported)
+{
+	for (size_t i = 0; i < reported->n_conditions; i++) {
+		const Gantry__Condition *c = reported->conditions[i];
+
+		if (condition_is_valid_host_report(c) && !condition_find(reported->conditions, i, c->type))
+			model__condition_set(a, h->name, &h->conditions, &h->n_conditions, c->type, c->message);
+	}
+}
+
 int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 {
 	Gantry__Host *h = c->host ? model_host(a->m, c->host->name) : NULL;
@@ -494,11 +526,8 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 	h->huge_2m_bytes = c->host->huge_2m_bytes;
 	h->huge_1g_bytes = c->host->huge_1g_bytes;
 	h->cpus = c->host->cpus;
-	/* A restarted agent reports neither until it has probed QEMU. */
-	if (*c->host->qemu_version)
-		pb_set_string(&h->qemu_version, c->host->qemu_version);
-	if (*c->host->accel)
-		pb_set_string(&h->accel, c->host->accel);
+	update_host_qemu(h, c->host);
+	update_host_conditions(a, h, c->host);
 	pb_set_string(&h->agent_version, c->host->agent_version);
 	pb_set_string(&h->default_bridge, c->host->default_bridge);
 	pb_set_string(&h->watchdog, c->host->watchdog);

@@ -8,6 +8,7 @@
 
 #include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/hosts/cpu_baseline.h"
+#include "clusterd/core/model/hosts/host_qemu.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
@@ -133,6 +134,8 @@ static void check_migration_devices(const Gantry__Domain *d, struct migration_fi
 static bool check_migration_dest_host(const Gantry__Domain *d, const Gantry__Host *h, const char *name,
 				      bool to_cordoned, struct migration_findings *f)
 {
+	char text[256];
+
 	if (!h)
 		migration_check_add_finding(f, "destination", FAIL, STATUS(NO_SUCH),
 					    "there is no such host; see 'clusterctl host list'");
@@ -146,6 +149,11 @@ static bool check_migration_dest_host(const Gantry__Domain *d, const Gantry__Hos
 		     model_host_state_string(h->state));
 	else if (!h->agent_connected)
 		not_now(f, "destination", "the agent of %s is not connected: see the service gantry-agent there", name);
+	else if (host_qemu_is_being_probed(h))
+		not_now(f, "destination", "%s: %s; try again in a moment", name,
+			host_qemu_blocker(h, text, sizeof(text)));
+	else if (host_qemu_blocker(h, text, sizeof(text)))
+		fail(f, "destination", "%s: %s; choose another host", name, text);
 	else if (model_is_host_cordoned(h) && !to_cordoned)
 		fail(f, "destination", "%s is %s%s%s: choose another host, 'clusterctl host %s %s', or --force", name,
 		     model_host_mode_string(h), *h->mode_reason ? ": " : "", h->mode_reason,
@@ -304,9 +312,12 @@ void migration_check_destination(const struct model *m, const Gantry__Domain *d,
 				 bool to_cordoned, struct migration_findings *f)
 {
 	const Gantry__Host *h = model_host(m, destination);
+	char text[256];
 
 	if (!check_migration_dest_host(d, h, destination, to_cordoned, f))
 		return;
+	if (host_qemu_component_blocker(m, h, d->spec, text, sizeof(text)))
+		fail(f, "components", "%s: %s", h->name, text);
 	check_migration_volumes(m, d, h, f);
 	if (placement_unavailable_network(h, d->spec))
 		fail(f, "network", "%s has no network %s now: 'clusterctl net show %s' says why", h->name,

@@ -9,7 +9,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "lib/base/paths.h"
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qemu_facts.h"
 
@@ -171,7 +170,6 @@ static void test_installed_qemu_capabilities_are_probed(void **state)
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(v.calls, 2);
 	assert_true(v.rc < 0 && !v.facts);
-	unlink(PATH_RUN "/qemu-facts");
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 

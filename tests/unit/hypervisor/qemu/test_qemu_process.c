@@ -377,14 +377,14 @@ static void test_qemu_version_and_accelerator_are_probed(void **state)
 	assert_int_equal(accel_parse_qemu_version("QEMU emulator version seven", &version, text, sizeof(text)),
 			 -EINVAL);
 	uv_loop_init(&loop);
-	assert_int_equal(accel_probe(&loop, "qemu-system-x86_64", "xen", on_accel, &v, &err), -EINVAL);
-	assert_int_equal(accel_probe(&loop, "qemu-system-x86_64", "tcg", on_accel, &v, &err), 0);
+	assert_int_equal(accel_probe(&loop, "qemu-system-x86_64", "xen", false, on_accel, &v, &err), -EINVAL);
+	assert_int_equal(accel_probe(&loop, "qemu-system-x86_64", "tcg", false, on_accel, &v, &err), 0);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(v.calls, 1);
 	assert_int_equal(v.rc, 0);
 	assert_string_equal(v.info.accel, "tcg");
 	assert_true(v.info.qemu_version >= 0x070200);
-	if (accel_probe(&loop, "/bin/false", "tcg", on_accel, &v, &err) == 0)
+	if (accel_probe(&loop, "/bin/false", "tcg", false, on_accel, &v, &err) == 0)
 		uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(v.calls, 2);
 	assert_true(v.rc < 0);

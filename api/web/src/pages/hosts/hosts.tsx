@@ -4,6 +4,7 @@ import { AddHost } from "./addhost";
 import { pathOf, post } from "../../api/api";
 import { FenceList } from "./fencelist";
 import { Fencing } from "./fencing";
+import { Conditions } from "../../components/conditions";
 import { DialogButton, labelsField } from "../../components/form";
 import { bytes, count } from "../../components/format";
 import { Bar, Command, State, Table } from "../../components/parts";
@@ -61,6 +62,7 @@ function HostRow({ host, alone }: { host: Host; alone: boolean }) {
       </td>
       <td>
         Gantry {host.version}, QEMU {host.qemu_version} <span class="muted">{host.accel}</span>
+        {host.missing_components.length > 0 && <p class="muted">without {host.missing_components.join(", ")}</p>}
       </td>
       <td>{(host.labels ?? []).join(" ")}</td>
       <td class="actions">
@@ -91,6 +93,7 @@ export function HostsPage({ find }: { find?: string }) {
         <h1>{find || "Hosts"}</h1>
         <div class="actions">{!find && <AddHost />}</div>
       </header>
+      {find && <Conditions panel list={shown[0]!.conditions} />}
       <section class="panel" aria-label="Hosts">
         <Table columns={["Host", "State", "Memory", "Load", "Domains", "Versions", "Labels", ""]}>
           {shown.map((host) => (

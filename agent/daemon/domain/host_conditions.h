@@ -1,0 +1,13 @@
+/* The lasting faults of this host, which the cluster records as its conditions (docs/admin/conditions.md). A new one
+ * needs a ConditionType, a row in lib/cluster/condition.c with the object "host", and calls of host_condition_set(). */
+#pragma once
+
+#include "agent/daemon/domain/domain.h"
+#include "lib/cluster/condition.h"
+
+/* Reports that the host has this condition, or with a message of NULL that it has not. May be called in each pass.
+ * Until the first call for a type the cluster keeps what the previous agent has reported. Copies the message, and cuts
+ * it at CONDITION_MESSAGE_CHARS. */
+void host_condition_set(struct host *h, Gantry__ConditionType type, const char *message);
+/* Adds them to a report's host. */
+void host_conditions_report(const struct host *h, Gantry__Host *ret);
