@@ -120,7 +120,7 @@ def raw_start(lab, memory, mb):
             [
                 "qemu-system-x86_64",
                 "-accel",
-                "tcg",
+                lab.accel,
                 "-M",
                 "pc-q35-7.2",
                 "-display",

@@ -220,7 +220,7 @@ def bench_io(build, runs, seconds, below):
     with tempfile.TemporaryDirectory(prefix="gantry-bench-", dir=below) as name, Lab(
         f"bench-{os.getpid()}", hosts=1, build=build, with_parent=os.getpid()
     ) as lab:
-        directory, cluster = Path(name), Cluster(lab, accel="auto")
+        directory, cluster = Path(name), Cluster(lab)
         directory.chmod(0o755)
         (directory / POOL).mkdir()
         write_initramfs(lab.build, directory / "initrd")

@@ -82,7 +82,7 @@ exec qemu-system-x86_64 "${{@/\\"size\\":{rounded}/\\"size\\":{wanted}}}" -m {wa
 """
 
 DOMAIN = """\
-<domain type='qemu'>
+<domain type='{kind}'>
   <name>{name}</name>
   <memory unit='MiB'>{memory}</memory>
   <os>
@@ -165,7 +165,7 @@ class LibvirtGuest:
     def __init__(self, lab, hosts, memory, command_line, bare):
         self.lab, self.hosts, self.turn, self.memory = lab, hosts, 0, memory
         kernel, initrd = lab.guest_files(bare)
-        wanted_kib = memory * 1024 - 8
+        wanted_kib = memory * 1024 - (8 if lab.accel == "tcg" else 0)
         with tempfile.TemporaryDirectory(prefix="gantry-bench-") as name:
             directory = Path(name)
             for part in ("etc", "tls"):
@@ -179,6 +179,7 @@ class LibvirtGuest:
             (directory / "qemu").chmod(0o755)
             (directory / "domain.xml").write_text(
                 DOMAIN.format(
+                    kind="kvm" if lab.accel == "kvm" else "qemu",
                     name=NAME,
                     memory=memory,
                     kernel=kernel,

@@ -61,11 +61,11 @@ class RawGuest:
         kernel, initrd = lab.guest_files(bare)
         # No multiple of 256 KiB for a QEMU before 9.0, which loses pages under TCG otherwise; ours does the same.
         version = subprocess.run([qemu, "--version"], capture_output=True, text=True, check=True).stdout
-        less = 8 if int(version.split("version ")[1].split(".")[0]) < 9 else 0
+        less = 8 if lab.accel == "tcg" and int(version.split("version ")[1].split(".")[0]) < 9 else 0
         self.argv = [
             qemu,
             "-accel",
-            "tcg",
+            lab.accel,
             "-M",
             "pc-q35-7.2",
             "-cpu",

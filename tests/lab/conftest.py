@@ -123,9 +123,12 @@ def pytest_runtest_teardown(item):
 
 @pytest.fixture(scope="module")
 def cluster(request):
-    """Three hosts, fence devices, an NFS pool: one for all tests of a file, left as found by each that passes."""
+    """Three hosts, fence devices, an NFS pool: one for all tests of a file, left as found by each that passes.
+
+    A file whose tests need hosts without KVM sets ACCEL = "tcg".
+    """
     with make_lab(request.module.__name__) as lab:
-        cluster = Cluster(lab)
+        cluster = Cluster(lab, accel=getattr(request.module, "ACCEL", None))
         cluster.create_all()
         yield cluster
 

@@ -44,11 +44,12 @@ def wait_until(what, condition, timeout, interval=0.1):
 class Cluster:
     tick_ms = 10  # of Linux guests and all guests of virtual hosts, whose ticks are costly; their options prevail
 
-    def __init__(self, lab, progress=lambda text: None, name="demo", hosts=None, accel="tcg", workers=()):
-        """hosts: only these of the lab; others may form another cluster. workers: those of them that join as such."""
+    def __init__(self, lab, progress=lambda text: None, name="demo", hosts=None, accel=None, workers=()):
+        """hosts: only these of the lab; others may form another cluster. workers: those of them that join as such.
+        accel: of host.yaml; by default the lab's."""
         self.lab = lab
         self.name = name
-        self.accel = accel
+        self.accel = accel or lab.accel
         self.hosts = hosts or lab.hosts
         self.workers = workers
         self.progress = progress
@@ -131,8 +132,6 @@ class Cluster:
             host=first,
         )
         self.wait_online(first)
-        if self.accel == "auto":  # the others follow, because a guest cannot migrate between KVM and the emulator
-            self.accel = self.host(first)["accel"]
         return done.stdout
 
     def join(self, host, *options):
@@ -195,7 +194,7 @@ class Cluster:
         ]
 
     def is_online(self, name):
-        """The host says so itself, with its agent there."""
+        """The host says so itself, with its agent there and its QEMU probed."""
         now = self.cluster_status(name)
         if not now.get("quorate") or not now.get("agent_connected"):
             return False  # only just booting: what the model says is from before
@@ -203,7 +202,7 @@ class Cluster:
             host = self.host(name, name)
         except LabError:
             return False  # fenced between two looks
-        return host and host["state"] == "online" and host.get("agent_connected")
+        return host and host["state"] == "online" and host.get("agent_connected") and not host.get("probing")
 
     def wait_online(self, name, timeout=90):
         wait_until(f"{name} is online with its agent", lambda: self.is_online(name), timeout)

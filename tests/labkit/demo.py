@@ -151,7 +151,7 @@ def balance(cluster, progress, result):
 
 
 def create_cluster(lab, progress):
-    cluster = Cluster(lab, progress, accel="auto")
+    cluster = Cluster(lab, progress)
     cluster.create_all()
     cluster.overstate_cpus()
     how = "with KVM" if cluster.accel == "kvm" else "in QEMU's emulator, because KVM does not work here"

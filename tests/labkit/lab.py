@@ -10,6 +10,7 @@ Every method raises LabError with the reason if the lab refuses or is not up.
 
 import contextlib
 import fcntl
+import functools
 import json
 import os
 import secrets
@@ -23,6 +24,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from . import linux, qemu_release
+from .accel import machine_accel
 from .capture import Capture
 from .layout import (
     DURABLE,
@@ -105,6 +107,11 @@ class Lab:
             known = json.loads((self.state / "lab.json").read_text())
             self.hosts, self.build, self.token = known["hosts"], Path(known["build"]), known["token"]
         self.observer = Observer(self.state / "observer.ticks")
+
+    @functools.cached_property
+    def accel(self):
+        """What its hosts run their guests with: "kvm" or "tcg"."""
+        return machine_accel(self.build)
 
     # -- the lab itself
 

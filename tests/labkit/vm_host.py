@@ -151,13 +151,14 @@ class VmHost(Host):
         asyncio.create_task(self.watch(ended))
 
     def qemu(self):
-        # By default QEMU keeps up to 1 GiB of translated code.
-        argv = ["qemu-system-x86_64", "-name", self.name, "-accel", "tcg,tb-size=512", "-M", "q35", "-cpu", CPU]
+        argv = ["qemu-system-x86_64", "-name", self.name, "-M", "q35", "-cpu", CPU]
         # With a slot for one CPU only, QEMU's emulator makes no barriers, and the guest's network then stops for
         # ever.
         argv += ["-smp", "1,maxcpus=2"]
         argv += ["-m", f"{self.memory_mib}M", "-nodefaults", "-no-user-config", "-display", "none"]
         argv += json.loads((self.state / HARDWARE).read_text())  # first: an IOMMU has to precede other devices
+        # Unless the hardware has named KVM before. By default QEMU keeps up to 1 GiB of translated code.
+        argv += ["-accel", "tcg,tb-size=512"]
         argv += ["-serial", f"file:{self.state / 'console.log'}"]
         argv += ["-qmp", f"unix:{self.state / 'qmp.sock'},server,wait=off"]
         argv += ["-kernel", str(self.files / "vm.kernel"), "-initrd", str(self.files / "vm.initrd")]

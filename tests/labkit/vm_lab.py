@@ -15,6 +15,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from .accel import machine_accel
 from .cluster import Cluster, wait_until
 from .lab import Lab
 from .layout import (
@@ -40,6 +41,7 @@ NO_SESSIONS = 21  # of iscsiadm
 
 class VmLab(Lab):
     vm_memory_mib = MEMORY_MIB
+    accel = "tcg"  # the CPU of its hosts has no virtualization
     deadline_scale = 10  # virtual machines without KVM stand still for seconds; whoever was out has lost its locks
 
     def up(self):
@@ -57,8 +59,8 @@ class VmLab(Lab):
         return self
 
     def hardware(self, host):
-        """Further arguments of a host's QEMU, for labs whose hosts have more devices."""
-        return []
+        """Further arguments of a host's QEMU, for labs whose hosts have more devices. Those are always emulated."""
+        return ["-accel", "kvm"] if machine_accel(self.build) == "kvm" else []
 
     def on(self, host):
         """Power, and then its boot to the end."""

@@ -24,7 +24,7 @@ class Site(Cluster):
         super().__init__(lab, name=name, hosts=[host])
         lab.clock(host, 0)
         if cluster_backup:
-            own = ["--host-name", host, "--address", host_address(host), "--uplink", "eth1", "--accel", "tcg"]
+            own = ["--host-name", host, "--address", host_address(host), "--uplink", "eth1", "--accel", lab.accel]
             self.sh(f"mkdir -p {IMAGES}")
             self.ctl("cluster", "restore", cluster_backup, *own)
             return

@@ -220,7 +220,8 @@ def test_join_reports_blocked_ports_and_resumes_after_interruption(cluster):
     cluster.lab.wipe("hostC")
     cluster.lab.on("hostC")
     token = cluster.ctl("cluster", "token", host="hostA").stdout.split()[-1]
-    options = [host_address("hostA"), "--token", token, "--host-name", "hostC", "--uplink", "eth1", "--accel", "tcg"]
+    options = [host_address("hostA"), "--token", token, "--host-name", "hostC", "--uplink", "eth1"]
+    options += ["--accel", cluster.accel]
     # As a host with Debian's firewall example has it: what was begun here goes on, all else is dropped.
     rules = """table inet filter {
         chain input {

@@ -29,13 +29,13 @@ def burn(cluster, *hosts):
 
 
 def restore(cluster, host, file=BACKUP, check=True):
-    own = ["--host-name", host, "--address", host_address(host), "--uplink", "eth1", "--accel", "tcg"]
+    own = ["--host-name", host, "--address", host_address(host), "--uplink", "eth1", "--accel", cluster.accel]
     return cluster.ctl("cluster", "restore", file, *own, host=host, check=check)
 
 
 def join(cluster, host, by):
     token = cluster.ctl("cluster", "token", host=by).stdout.split()[-1]
-    own = ["--host-name", host, "--address", host_address(host), "--uplink", "eth1", "--accel", "tcg"]
+    own = ["--host-name", host, "--address", host_address(host), "--uplink", "eth1", "--accel", cluster.accel]
     cluster.ctl("cluster", "join", host_address(by), "--replace", "--token", token, *own, host=host)
 
 

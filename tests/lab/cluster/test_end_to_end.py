@@ -81,7 +81,7 @@ def test_migration_dry_run_reports_checks_and_estimate(cluster, guest):
     assert expected["completes"] and 0 < expected["total_ms"] < 60000, expected
 
     baseline = cluster.json("cpu-baseline")["baselines"]
-    assert [b["accel"] for b in baseline] == ["tcg"] and baseline[0]["model"] == cluster.domain(guest)["spec"][
+    assert [b["accel"] for b in baseline] == [cluster.accel] and baseline[0]["model"] == cluster.domain(guest)["spec"][
         "cpu_model"
     ]
 

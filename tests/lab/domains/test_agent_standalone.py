@@ -4,7 +4,8 @@ import signal
 import subprocess
 import time
 
-from lab.support.agentbox import AGENT, BOOT_SECTOR, Poke, goal, spec, uuid_of, wait_until
+from lab.support.agentbox import AGENT, BOOT_SECTOR, BUILD, Poke, goal, spec, uuid_of, wait_until
+from labkit.accel import machine_accel
 from labkit.codes import Status
 from labkit.linux import patience
 
@@ -27,13 +28,13 @@ def running(poke, box, generation=1, **more):
 
 def test_agent_reports_host_capabilities(box, poke):
     host = poke.report()["host"]
-    assert host["name"] == "hostA" and host["accel"] == "tcg" and host["qemu_version"].startswith("7.")
+    assert host["name"] == "hostA" and host["accel"] == machine_accel(BUILD) and host["qemu_version"].startswith("7.")
     assert int(host["memory_bytes"]) == 4096 << 20 and int(host["cpus"]) > 0
 
 
 def test_agent_starts_pauses_unpauses_and_destroys_domain(box, poke):
     d = running(poke, box)
-    assert int(d["pid"]) > 0 and d["accel"] == "tcg" and len(box.qemus()) == 1
+    assert int(d["pid"]) > 0 and d["accel"] == machine_accel(BUILD) and len(box.qemus()) == 1
     g = poke.goals["domains"]
     g[0]["goal"] = "paused"
     poke.push()

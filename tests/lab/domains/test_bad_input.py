@@ -8,6 +8,8 @@ import pytest
 from labkit.cluster import STORE, wait_until
 from labkit.codes import Status, assert_refused
 
+ACCEL = "tcg"  # some input is invalid only without KVM
+
 
 def refused(cluster, status, expected, *command, host=None):
     """Runs clusterctl, wants this exit status and every one of the words in its error."""

@@ -60,7 +60,8 @@ def test_hotplugged_devices_persist_across_hosts(cluster, guest):
 
     cluster.ctl("block-detach", guest, "xvdb")
     cluster.ctl("network-detach", guest, "1")
-    assert "without KVM a vCPU cannot be removed" in refused(cluster, "vcpu-set", guest, "1")
+    if cluster.accel == "tcg":
+        assert "without KVM a vCPU cannot be removed" in refused(cluster, "vcpu-set", guest, "1")
     cluster.ctl("mem-set", guest, "192m")
     has(cluster, guest, "ls /sys/block | grep -c vd", " 1")
 

@@ -174,7 +174,7 @@ def test_huge_pages_work_or_are_rejected_with_reason(cluster, setting_of_machine
     config = "name = 'huge'\ntype = 'hvm'\nvnc = 0\ngantry_hugepages = 1\nmemory = %d\n"
     cluster.put_file("hostB", "/run/huge.cfg", config % 64)
     created = cluster.ctl("create", "/run/huge.cfg", "--host", "hostB", host="hostB", check=False)
-    if int(cluster.host("hostB")["qemu_version"].split(".")[0]) < 9:
+    if cluster.accel == "tcg" and int(cluster.host("hostB")["qemu_version"].split(".")[0]) < 9:
         assert_refused(created, Status.CONSTRAINT, "QEMU 9")
         return
     assert created.returncode == 0, created.stderr

@@ -142,7 +142,7 @@ def test_last_host_is_recovered_manually_after_permanent_quorum_loss(cluster):
         "--uplink",
         "eth1",
         "--accel",
-        "tcg",
+        cluster.accel,
         "--force",
         "--replace",
         host="hostB",

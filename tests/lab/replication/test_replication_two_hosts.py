@@ -20,7 +20,7 @@ def follow(cluster, heading, first=0, last=None):
     """Runs the commands under this heading, with the lab's devices; returns their outputs."""
     section, output = PAGE.split(f"## {heading}\n")[1].split("\n## ")[0], []
     for host, command in re.findall(r"^    (host.)# clusterctl (.*?)(?:  .*)?$", section, re.M)[first:last]:
-        own = f"--address {host_address(host)} --host-name {host} --uplink eth1 --accel tcg"
+        own = f"--address {host_address(host)} --host-name {host} --uplink eth1 --accel {cluster.accel}"
         for page, lab in {
             "init pair": f"init pair --token {cluster.lab.token}",
             "--bridge br0": own,

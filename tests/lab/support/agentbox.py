@@ -16,6 +16,7 @@ import tempfile
 import threading
 import time
 
+from labkit.accel import machine_accel
 from labkit.layout import find_build_dir
 from labkit.linux import patience
 
@@ -109,7 +110,7 @@ class Box:
         self.configure()
 
     def configure(self, **more):
-        settings = {"name": self.name, "address": self.address, "accel": "tcg", "memory_mib": 4096}
+        settings = {"name": self.name, "address": self.address, "accel": machine_accel(BUILD), "memory_mib": 4096}
         settings.update(more)
         text = "".join(f"{k}: {v}\n" for k, v in settings.items())
         self.write("/etc/gantry/host.yaml", text)

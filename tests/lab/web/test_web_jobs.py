@@ -661,7 +661,8 @@ def test_ui_shows_timeline_of_host_failure(cluster, page, hand, job, picture):
 
 
 def test_ui_adds_host(cluster, page, hand, job):
-    of_the_lab = ["--address", host_address("hostD"), "--host-name", "hostD", "--uplink", "eth1", "--accel", "tcg"]
+    of_the_lab = ["--address", host_address("hostD"), "--host-name", "hostD", "--uplink", "eth1"]
+    of_the_lab += ["--accel", cluster.accel]
     with job("get the token for a new host"):
         open_page(hand, "Hosts")
         hand.click("button", "Add a host")

@@ -133,7 +133,8 @@ def test_ui_shows_working_host_join_command_and_tests_fence_device(cluster, page
     page.press("button", "Add a host")
     command = shlex.split(page.find("dialog .command code").text)
     assert not faults(page)
-    of_the_lab = ["--address", host_address("hostB"), "--host-name", "hostB", "--uplink", "eth1", "--accel", "tcg"]
+    of_the_lab = ["--address", host_address("hostB"), "--host-name", "hostB", "--uplink", "eth1"]
+    of_the_lab += ["--accel", cluster.accel]
     cluster.ctl(*command[1:], *of_the_lab, host="hostB")
     page.find("dialog [role=status] .state", "online", timeout=90)
     close_dialog(page)
