@@ -179,6 +179,7 @@ unit_tests = {
   'clusterd/model/test_bitset': [dep_clusterd_core],
   'clusterd/model/test_migrate_queue': [dep_scenarios],
   'clusterd/model/test_migration_check': [dep_scenarios],
+  'clusterd/model/test_run_record': [dep_scenarios],
   'clusterd/model/test_model': [dep_scenarios],
   'clusterd/model/test_model_change': [dep_scenarios],
   'clusterd/model/test_model_clone': [dep_clusterctl, dep_clusterd_core],

@@ -81,9 +81,8 @@ def test_migration_dry_run_reports_checks_and_estimate(cluster, guest):
     assert expected["completes"] and 0 < expected["total_ms"] < 60000, expected
 
     baseline = cluster.json("cpu-baseline")["baselines"]
-    assert [b["accel"] for b in baseline] == [cluster.accel] and baseline[0]["model"] == cluster.domain(guest)["spec"][
-        "cpu_model"
-    ]
+    assert [b["accel"] for b in baseline] == [cluster.accel]
+    assert baseline[0]["model"] == cluster.domain(guest)["run"]["cpu"]["model"]
 
     refused = cluster.ctl("migrate", guest, "hostB", "--dry-run", check=False)
     assert refused.returncode == Status.CONSTRAINT and "runs there already" in refused.stdout, refused

@@ -61,7 +61,7 @@ static Gantry__RunRecord *new_run_for_restore(const Gantry__Domain *d, const Gan
 
 	if (image->run)
 		return pb_clone(image->run);
-	/* Release 0.1 derived the hardware from the host that ran the guest. */
+	/* Earlier releases derived the hardware from the host that ran the guest. */
 	run = run_record_new(d->spec, *image->accel ? image->accel : run_record_accel_at_boot(d->spec, h->accel),
 			     writer, qemu_release(writer));
 	if (*image->cpu_model)
@@ -119,12 +119,12 @@ const char *run_cpu_blocker(const Gantry__RunRecord *run, const Gantry__Host *h,
 	return run->cpu ? cpu_baseline_host_blocker(h, run->accel, run->cpu->model, buf, size) : NULL;
 }
 
-const char *run_machine_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size)
+const char *run_machine_blocker(const char *machine, const Gantry__Host *h, char *buf, size_t size)
 {
-	if (!*run->machine || !h->facts || !*h->facts->machines ||
-	    model__space_separated_list_has(h->facts->machines, run->machine))
+	if (!*machine || !h->facts || !*h->facts->machines ||
+	    model__space_separated_list_has(h->facts->machines, machine))
 		return NULL;
-	snprintf(buf, size, "its QEMU %s does not know the guest's machine type %s", h->qemu_version, run->machine);
+	snprintf(buf, size, "its QEMU %s does not know the guest's machine type %s", h->qemu_version, machine);
 	return buf;
 }
 
@@ -141,7 +141,7 @@ const char *run_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, cha
 {
 	return run_accel_blocker(run, h, buf, size)   ?:
 	       run_cpu_blocker(run, h, buf, size)     ?:
-	       run_machine_blocker(run, h, buf, size) ?:
+	       run_machine_blocker(run->machine, h, buf, size) ?:
 							run_memory_blocker(run, h, buf, size);
 }
 

@@ -7,7 +7,7 @@ struct model_apply;
 
 /* Returns the record of a domain's guest; without a guest, one whose fields are empty. Borrowed. */
 const Gantry__RunRecord *model_domain_run(const Gantry__Domain *d);
-/* Returns the record of the guest in an image. For an image of release 0.1, fills *scratch with what that knew.
+/* Returns the record of the guest in an image. For an image without one, fills *scratch with what that knew.
  * Borrowed. */
 const Gantry__RunRecord *model_saved_image_run(const Gantry__SavedImage *image, Gantry__RunRecord *scratch);
 
@@ -24,7 +24,7 @@ void model__run_end(struct model_apply *a, Gantry__Domain *d);
  * text, which refers to the host as "it". */
 const char *run_accel_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size);
 const char *run_cpu_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size);
-const char *run_machine_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size);
+const char *run_machine_blocker(const char *machine, const Gantry__Host *h, char *buf, size_t size);
 const char *run_memory_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size);
 /* The first of these reasons. */
 const char *run_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size);

@@ -122,6 +122,8 @@ static const char *find_host_incompatibility(const struct model *m, const Gantry
 			 TCG_DIRTY_BITMAP_FIXED, h->qemu_version);
 	else if (cpu_baseline_host_blocker(h, accel, spec->cpu_model, buf, size))
 		return buf;
+	else if (run_machine_blocker(spec->machine, h, buf, size))
+		return buf;
 	else if (grows)
 		snprintf(buf, size, "its volume %s/%s is being resized by %s", grows->pool, grows->name, grows->host);
 	else if (elsewhere && moves && model__find_unmovable_volume(m, spec, h, buf, size))

@@ -230,7 +230,7 @@ static void check_migration_machine_type(const Gantry__RunRecord *run, const Gan
 {
 	char text[256];
 
-	if (run_machine_blocker(run, h, text, sizeof(text)))
+	if (run_machine_blocker(run->machine, h, text, sizeof(text)))
 		fail(f, "machine", "%s: %s; upgrade QEMU there", h->name, text);
 	else if (*run->machine && !strchr(run->machine, '.') &&
 		 qemu_release(run->qemu_version) != qemu_release(h->qemu_version))

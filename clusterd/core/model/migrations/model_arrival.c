@@ -139,9 +139,9 @@ static int check_migration_offer_format(struct model_apply *a, const Gantry__Pee
 	size_t arrivals = 0;
 
 	if (!o || !o->spec || !o->source || !model__name_ok(o->source->name) || !o->run ||
-	    run_record_check(o->run, o->spec, NULL) < 0 || (*o->destination && !model__name_ok(o->destination)) ||
-	    o->n_disk_bytes != o->spec->n_disks || o->generation < 2 || o->generation > GENERATION_MAX ||
-	    o->token.len < MIGRATION_TOKEN_BYTES_MIN || o->token.len > TOKEN_BYTES_MAX)
+	    (*o->destination && !model__name_ok(o->destination)) || o->n_disk_bytes != o->spec->n_disks ||
+	    o->generation < 2 || o->generation > GENERATION_MAX || o->token.len < MIGRATION_TOKEN_BYTES_MIN ||
+	    o->token.len > TOKEN_BYTES_MAX)
 		return model__refuse(a, STATUS(BAD_DATA), "the offer is invalid");
 	if (o->level > model_feature_level(a->m))
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -273,6 +273,7 @@ static int check_peer_cluster_rights(struct model_apply *a, const Gantry__Peer *
 
 static int check_incoming_domain_spec(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o)
 {
+	struct err err;
 	int rc = 0;
 
 	for (size_t i = 0; !rc && i < o->spec->n_disks; i++)
@@ -283,6 +284,8 @@ static int check_incoming_domain_spec(struct model_apply *a, const Gantry__Peer 
 		rc = check_peer_cluster_rights(a, peer, o->spec);
 	if (!rc)
 		rc = model__validate_spec_fields(a, o->spec, NULL);
+	if (!rc && run_record_check(o->run, o->spec, &err) < 0)
+		rc = model__refuse(a, STATUS(BAD_DATA), "domain '%s': %s", o->spec->name, err.text);
 	return rc ?: model__clone_check_spec(a, o->spec, derived_is_disk_writable);
 }
 

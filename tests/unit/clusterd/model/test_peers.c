@@ -102,52 +102,58 @@ static Gantry__PeerRequest *changed(const Gantry__PeerRequest *real, const char 
 #define DISK(fields) "{'spec': {'disks': [{'vdev': 'xvda', " fields "}]}}"
 #define NIC(fields) "{'spec': {'nics': [{'mac': '00:16:3e:00:00:01', " fields "}]}}"
 
+/* A change of a valid offer, and a part of its refusal. */
+static const char *const bad_offers[][2] = {
+	{"{'spec': {'kernel': '/etc/shadow'}}", "belongs to the hosts"},
+	{"{'spec': {'firmware': '/etc/shadow'}}", "belongs to the hosts"},
+	{"{'spec': {'shares': [{'tag': 'a', 'path': '/'}]}}", "belongs to the hosts"},
+	{"{'spec': {'pci': ['0000:03:00.0']}}", "belongs to the hosts"},
+	{"{'spec': {'usb': ['dongle']}}", "devices"},
+	{"{'spec': {'held': [{'addresses': ['0000:03:00.0']}]}}", "devices of a host"},
+	{"{'spec': {'firmware': 'uefi', 'uefi_vars': '/etc/shadow'}}", "belongs to the hosts"},
+	{"{'spec': {'firmware': 'uefi', 'uefi_vars_of': '" DB1 "'}}", "belongs to the hosts"},
+	{"{'spec': {'firmware': 'uefi', 'tpm': true}}", "key of its TPM"},
+	{"{'spec': {'firmware': 'uefi', 'tpm': true, 'tpm_key': '00'}}", "its key has 1 bytes"},
+	{"{'labels': ['tier=a', 'tier=b']}", "labels of the offer"},
+	{"{'labels': ['tier=']}", "labels of the offer"},
+	{"{'labels': ['tier']}", "labels of the offer"},
+	{"{'labels': ['tier=a b']}", "is no label"},
+	{DISK("'pool': 'vms', 'volume': 'theirs', 'cdrom': true"), "has the ISO image"},
+	{"{'spec': {'machine': 'pc-q35-7.2,kernel=/etc/shadow'}}", "machine"},
+	{"{'spec': {'name': 'secret'}}", "exists already"},
+	{"{'spec': {'name': '../x'}}", "name"},
+	{"{'spec': {'memory_bytes': 17179869184, 'max_memory_bytes': 17179869184}}", "no host has that"},
+	{DISK("'path': '/dev/sda'"), "not a volume that comes with"},
+	{DISK("'pool': 'vms', 'volume': 'a', 'path': '/dev/sda'"), "belongs to the hosts"},
+	{DISK("'pool': 'vms', 'volume': 'a', 'script': 'block-x'"), "belongs to the hosts"},
+	{DISK("'pool': 'vms', 'volume': 'theirs', 'readonly': true"), "not a volume that comes with"},
+	{DISK("'pool': 'vms', 'volume': 'theirs', 'cdrom': true, 'empty': true"), "not a volume that comes"},
+	{DISK("'pool': 'vms', 'volume': 'theirs'"), "exists already"},
+	{DISK("'pool': 'vms', 'volume': '../fast/a'"), "volume"},
+	{DISK("'pool': 'fast', 'volume': 'a'"), "pool 'fast' is not open to you"},
+	{NIC("'bridge': 'office'"), "network 'office' is not open to you"},
+	{NIC("'bridge': 'br0'"), "not open to you"},
+	{NIC("'bridge': ''"), "not open to you"},
+	{NIC("'bridge': 'lan', 'vlan': '7'"), "belongs to the hosts"},
+	{NIC("'bridge': 'lan', 'script': '/bin/sh'"), "belongs to the hosts"},
+	{"{'spec': {'nics': [{'mac': '00:16:3e:00:00:09', 'bridge': 'lan'}]}}", "domain '(not yours)'"},
+	{"{'disk_bytes': []}", "invalid"},
+	{"{'disk_bytes': [0]}", "needs a size"},
+	{"{'generation': 0}", "invalid"},
+	{"{'source': {'name': 'a/b'}}", "invalid"},
+	{"{'run': {'accel': 'kvm'}}", "choose a host with KVM"},
+	{"{'run': {'accel': 'tcg,a=b'}}", "the accelerator of its guest"},
+	{"{'run': {'qemu_version': '7.2 a'}}", "the QEMU version of its guest"},
+	{"{'run': {'machine': 'microvm'}}", "the machine type of its guest"},
+	{"{'run': {'ram_bytes': 17179869184}}", "the memory size of its guest"},
+	{"{'run': {'cpu': {'model': 'max a'}}}", "the CPU of its guest"},
+	{"{'destination': 'hostX'}", "no such host"},
+	{"{'level': 1000}", "upgrade"},
+	{"{'channels': 1000}", "channels"},
+};
+
 static void test_peer_cluster_gets_only_allowed_pools_and_networks(void **state)
 {
-	static const char *const rows[][2] = {
-		{"{'spec': {'kernel': '/etc/shadow'}}", "belongs to the hosts"},
-		{"{'spec': {'firmware': '/etc/shadow'}}", "belongs to the hosts"},
-		{"{'spec': {'shares': [{'tag': 'a', 'path': '/'}]}}", "belongs to the hosts"},
-		{"{'spec': {'pci': ['0000:03:00.0']}}", "belongs to the hosts"},
-		{"{'spec': {'usb': ['dongle']}}", "devices"},
-		{"{'spec': {'held': [{'addresses': ['0000:03:00.0']}]}}", "devices of a host"},
-		{"{'spec': {'firmware': 'uefi', 'uefi_vars': '/etc/shadow'}}", "belongs to the hosts"},
-		{"{'spec': {'firmware': 'uefi', 'uefi_vars_of': '" DB1 "'}}", "belongs to the hosts"},
-		{"{'spec': {'firmware': 'uefi', 'tpm': true}}", "key of its TPM"},
-		{"{'spec': {'firmware': 'uefi', 'tpm': true, 'tpm_key': '00'}}", "its key has 1 bytes"},
-		{"{'labels': ['tier=a', 'tier=b']}", "labels of the offer"},
-		{"{'labels': ['tier=']}", "labels of the offer"},
-		{"{'labels': ['tier']}", "labels of the offer"},
-		{"{'labels': ['tier=a b']}", "is no label"},
-		{DISK("'pool': 'vms', 'volume': 'theirs', 'cdrom': true"), "has the ISO image"},
-		{"{'spec': {'machine': 'pc-q35-7.2,kernel=/etc/shadow'}}", "machine"},
-		{"{'spec': {'name': 'secret'}}", "exists already"},
-		{"{'spec': {'name': '../x'}}", "name"},
-		{"{'spec': {'memory_bytes': 17179869184, 'max_memory_bytes': 17179869184}}", "no host has that"},
-		{DISK("'path': '/dev/sda'"), "not a volume that comes with"},
-		{DISK("'pool': 'vms', 'volume': 'a', 'path': '/dev/sda'"), "belongs to the hosts"},
-		{DISK("'pool': 'vms', 'volume': 'a', 'script': 'block-x'"), "belongs to the hosts"},
-		{DISK("'pool': 'vms', 'volume': 'theirs', 'readonly': true"), "not a volume that comes with"},
-		{DISK("'pool': 'vms', 'volume': 'theirs', 'cdrom': true, 'empty': true"), "not a volume that comes"},
-		{DISK("'pool': 'vms', 'volume': 'theirs'"), "exists already"},
-		{DISK("'pool': 'vms', 'volume': '../fast/a'"), "volume"},
-		{DISK("'pool': 'fast', 'volume': 'a'"), "pool 'fast' is not open to you"},
-		{NIC("'bridge': 'office'"), "network 'office' is not open to you"},
-		{NIC("'bridge': 'br0'"), "not open to you"},
-		{NIC("'bridge': ''"), "not open to you"},
-		{NIC("'bridge': 'lan', 'vlan': '7'"), "belongs to the hosts"},
-		{NIC("'bridge': 'lan', 'script': '/bin/sh'"), "belongs to the hosts"},
-		{"{'spec': {'nics': [{'mac': '00:16:3e:00:00:09', 'bridge': 'lan'}]}}", "domain '(not yours)'"},
-		{"{'disk_bytes': []}", "invalid"},
-		{"{'disk_bytes': [0]}", "needs a size"},
-		{"{'generation': 0}", "invalid"},
-		{"{'source': {'name': 'a/b'}}", "invalid"},
-		{"{'source': {'accel': 'kvm'}}", "choose a host of the same kind"},
-		{"{'source': {'qemu_version': '10.0'}}", "QEMU"},
-		{"{'destination': 'hostX'}", "no such host"},
-		{"{'level': 1000}", "upgrade"},
-		{"{'channels': 1000}", "channels"},
-	};
 	struct pair *p = *state;
 	Gantry__PeerReply *reported;
 	Gantry__PeerRequest *real;
@@ -160,12 +166,12 @@ static void test_peer_cluster_gets_only_allowed_pools_and_networks(void **state)
 	fixture_ok(&p->south, ALLOW("'tier'"));
 	fixture_ok(&p->north, MIGRATE(""));
 	real = due(p);
-	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		Gantry__PeerRequest *request = changed(real, rows[i][0]);
+	for (size_t i = 0; i < ARRAY_SIZE(bad_offers); i++) {
+		Gantry__PeerRequest *request = changed(real, bad_offers[i][0]);
 
 		reported = peer_take(&p->south, request);
-		if (reported->state != PEER_STATE(REFUSED) || !strstr(reported->reason, rows[i][1]))
-			fail_msg("%s: %s", rows[i][0], reported->reason);
+		if (reported->state != PEER_STATE(REFUSED) || !strstr(reported->reason, bad_offers[i][1]))
+			fail_msg("%s: %s", bad_offers[i][0], reported->reason);
 		assert_int_equal(p->south.m.state->n_domains + p->south.m.state->n_volumes, 2);
 		gantry__peer_reply__free_unpacked(reported, NULL);
 		gantry__peer_request__free_unpacked(request, NULL);

@@ -260,16 +260,29 @@ static void test_on_poweroff_reboot_and_crash_map_to_qemu_args_or_agent_actions(
 
 static void test_ram_size_is_reduced_by_8_kib_under_tcg_before_qemu_9(void **state)
 {
+	static const struct {
+		uint64_t bytes;
+		const char *accel;
+		uint32_t version;
+		const char *wanted;
+	} cases[] = {
+		{2 * GIB, "tcg", 0x070216, "2097144K"},	    {2 * GIB, "tcg", 0x080204, "2097144K"},
+		{2 * GIB, "tcg", 0x090000, "2097152K"},	    {2 * GIB, "kvm", 0x070216, "2097152K"},
+		{2 * GIB + 1, "kvm", 0x070216, "2097160K"}, {2 * GIB + 1, "tcg", 0x070216, "2097160K"},
+	};
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV);
+	struct qemu_args_host host = host_tcg(NULL, NULL);
 
-	s->memory_bytes = 2 * GIB;
-	assert_int_equal(qemu_args_ram_bytes(s, "tcg", 0x070216), 2 * GIB - 8192);
-	assert_int_equal(qemu_args_ram_bytes(s, "tcg", 0x080204), 2 * GIB - 8192);
-	assert_int_equal(qemu_args_ram_bytes(s, "tcg", 0x090000), 2 * GIB);
-	assert_int_equal(qemu_args_ram_bytes(s, "kvm", 0x070216), 2 * GIB);
-	s->memory_bytes = 2 * GIB + 1;
-	assert_int_equal(qemu_args_ram_bytes(s, "kvm", 0x070216), 2 * GIB + 8192);
-	assert_int_equal(qemu_args_ram_bytes(s, "tcg", 0x070216), 2 * GIB + 8192);
+	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+		char *text;
+
+		s->memory_bytes = cases[i].bytes;
+		host.accel = cases[i].accel;
+		host.qemu_version = cases[i].version;
+		text = joined(s, &host);
+		HAS(text, cases[i].wanted);
+		free(text);
+	}
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 

@@ -98,6 +98,7 @@ function Overview({ domain }: { domain: Domain }) {
   const reply = useUsage(pathOf("domains", domain.name), "1h");
   const usage = reply instanceof Error ? undefined : reply;
   const cpu = usage && cpuShare(usage, "cpu_percent").at(-1);
+  const run = domain.run;
   const ballooned = domain.max_memory_bytes > domain.memory_bytes;
   return (
     <>
@@ -110,6 +111,7 @@ function Overview({ domain }: { domain: Domain }) {
         {domain.host && <Figure name="CPU usage" value={cpu == null ? "–" : percent(cpu)} />}
         {!!domain.guest_addresses?.length && <Figure name="IP addresses" value={domain.guest_addresses.join(", ")} />}
         <Figure name="Uptime" value={domain.up_since_ms ? duration(Date.now() - domain.up_since_ms) : "–"} />
+        {run && <Figure name="QEMU" value={`${run.qemu_version}, ${run.accel === "kvm" ? "KVM" : "emulated"}`} />}
         <Figure name="After a host failure" value={domain.ha ? "restarts" : "stays down"} />
         {!!domain.labels?.length && <Figure name="Labels" value={domain.labels.join(" ")} />}
         <Figure name="Created" value={clock(domain.created_ms)} />
