@@ -269,8 +269,15 @@ json_t *view_task_json(const Gantry__CtlModel *m, const Gantry__Task *task, bool
 
 json_t *view_event_json(const Gantry__Event *e, bool whole)
 {
-	json_t *json = pbjson_from_message(&e->base, true);
+	Gantry__Event shown = *e;
+	json_t *json;
 
+	if (!e->count) {
+		shown.count = 1;
+		shown.first_time_ms = e->time_ms;
+		shown.first_id = e->id;
+	}
+	json = pbjson_from_message(&shown.base, true);
 	return whole ? json : stable_json_apply_api_schema(STABLE_EVENT, json);
 }
 

@@ -184,6 +184,7 @@ unit_tests = {
   'clusterd/model/test_model_change': [dep_scenarios],
   'clusterd/model/test_model_clone': [dep_clusterctl, dep_clusterd_core],
   'clusterd/model/test_model_commands': [dep_scenarios],
+  'clusterd/model/test_model_events': [dep_scenarios],
   'clusterd/model/test_model_xenstore': [dep_scenarios, dep_cluster_view],
   'clusterd/model/test_model_devices': [dep_scenarios, dep_agent_core, dep_hypervisor],
   'clusterd/model/test_model_firewall': [dep_scenarios, dep_cluster_view],

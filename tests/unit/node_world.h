@@ -313,10 +313,11 @@ static inline Gantry__Command *command(Gantry__Command__BodyCase body)
 
 static inline void note(struct member *m, const char *text)
 {
+	static unsigned notes; /* each has a subject of its own, so that the model keeps all of them */
 	Gantry__Command *c = command(GANTRY__COMMAND__BODY_EVENT_RECORD);
 
 	c->event_record = PB_NEW(Gantry__CmdEventRecord, gantry__cmd_event_record__init);
-	pb_set_string(&c->event_record->subject, "cluster");
+	c->event_record->subject = str_printf("note %u", ++notes);
 	pb_set_string(&c->event_record->kind, "note");
 	pb_set_string(&c->event_record->text, text);
 	propose(m, c);

@@ -11,6 +11,9 @@ const event = (seconds: number, subject: string, kind: string): ClusterEvent => 
   subject,
   kind,
   text: `${subject}: ${kind}`,
+  count: 1,
+  first_time_ms: seconds * 1000,
+  first_id: id,
 });
 
 const failover = [

@@ -23,9 +23,12 @@ void cmd_print_event(const struct invocation *inv, const Gantry__Event *e)
 		_cleanup_free_ char *time = cmd_format_time(e->time_ms);
 		_cleanup_free_ char *who = e->by ? actor_view_user_and_source(e->by) : NULL;
 		_cleanup_free_ char *by = who ? str_printf(" [%s]", who) : str_dup("");
-		_cleanup_free_ char *line =
-			str_printf("%s  %s: %s%s%s\n", time, e->subject,
-				   (size_t)e->severity < ARRAY_SIZE(marks) ? marks[e->severity] : "", e->text, by);
+		_cleanup_free_ char *first = cmd_format_time(e->first_time_ms);
+		_cleanup_free_ char *times =
+			e->count ? str_printf(" (%u times since %s)", e->count, first) : str_dup("");
+		_cleanup_free_ char *line = str_printf(
+			"%s  %s: %s%s%s%s\n", time, e->subject,
+			(size_t)e->severity < ARRAY_SIZE(marks) ? marks[e->severity] : "", e->text, times, by);
 		struct buf text = {0};
 		text_wrap(&text, line, output_terminal_width());
 		fputs(buf_str(&text), stdout);

@@ -222,19 +222,24 @@ static void write_notification_events(struct draft *d, const Gantry__ClusterMode
 	begin_notification_section(d, "Events");
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__Event *e = events[i];
-		size_t count = 0, last = i;
-		char at[16], times[32] = "";
+		uint64_t count = 0, since_ms = UINT64_MAX;
+		char at[16], times[64] = "";
+		size_t last = i;
 
 		for (size_t k = 0; k < n && last <= i; k++)
 			if (model_str_equal(events[k]->subject, e->subject) &&
 			    model_str_equal(events[k]->kind, e->kind)) {
-				count++;
+				uint64_t first_ms = events[k]->count ? events[k]->first_time_ms : events[k]->time_ms;
+
+				count += events[k]->count ?: 1;
+				since_ms = first_ms < since_ms ? first_ms : since_ms;
 				last = k;
 			}
 		if (last != i)
 			continue;
 		if (count > 1)
-			snprintf(times, sizeof(times), " (%zu times)", count);
+			snprintf(times, sizeof(times), " (%llu times since %s)", (unsigned long long)count,
+				 format_utc_time(since_ms, at));
 		item(d, "%s, %s: %s%s", format_utc_time(e->time_ms, at), e->subject, e->text, times);
 		set_notification_title_if_worse(d, e->severity, e->subject, e->text);
 	}

@@ -220,21 +220,38 @@ static void watch_failover_incident(struct notices *n, const struct model *m, ui
 
 /* ---- events */
 
+/* Whether the cluster may soon drop the event at this position. */
+static bool is_event_about_to_be_dropped(const Gantry__ClusterModel *s, size_t at)
+{
+	size_t of_subject = 0;
+
+	for (size_t i = at; i < s->n_events; i++)
+		of_subject += strcmp(s->events[i]->subject, s->events[at]->subject) == 0;
+	return s->n_events - at > LIMIT_EVENTS_KEPT / 2 || of_subject > LIMIT_SUBJECT_EVENTS / 2;
+}
+
 static bool is_event_notification_due(struct notices *n, const struct model *m, uint64_t now_ms)
 {
 	const Gantry__ClusterModel *s = m->state;
-	const Gantry__Event *oldest = NULL;
+	uint64_t untold = s->notify->next_event_id, first_id = UINT64_MAX;
+	size_t oldest = s->n_events;
 
-	for (size_t i = s->n_events; i-- > 0 && s->events[i]->id >= s->notify->next_event_id;)
-		if (notice_text_is_notifiable_event(s->events[i]))
-			oldest = s->events[i];
-	if (!oldest)
+	for (size_t i = s->n_events; i-- > 0 && s->events[i]->id >= untold;) {
+		/* A repetition has a new ID, and must not begin the delay again. */
+		uint64_t id = s->events[i]->first_id ?: s->events[i]->id;
+
+		if (!notice_text_is_notifiable_event(s->events[i]))
+			continue;
+		oldest = i;
+		if (id < first_id)
+			first_id = id > untold ? id : untold;
+	}
+	if (oldest == s->n_events)
 		return false;
-	if (!n->event_ms || oldest->id != n->event_id)
+	if (!n->event_ms || first_id != n->event_id)
 		n->event_ms = now_ms;
-	n->event_id = oldest->id;
-	/* Before the cluster forgets it. */
-	if (s->next_event_id - oldest->id > LIMIT_EVENTS_KEPT / 2)
+	n->event_id = first_id;
+	if (is_event_about_to_be_dropped(s, oldest))
 		return true;
 	return now_ms >= n->event_ms + notify_delay_ms(m) &&
 	       (!n->reported_events_ms || now_ms >= n->reported_events_ms + NOTICES_EVENTS * notify_delay_ms(m));

@@ -96,8 +96,10 @@ static uint64_t hash_cluster_state(const struct model *m, bool whole, size_t *le
 	}
 	view.tasks = running;
 	view.n_tasks = n_running;
-	for (size_t k = 0; k < view.n_events; k++)
-		h = state_hash_add(h, view.events[k]->id ^ view.events[k]->time_ms << 20);
+	/* Which older events are kept depends on their words, and those may differ between releases. */
+	if (view.n_events)
+		h = state_hash_add(h,
+				   view.events[view.n_events - 1]->id ^ view.events[view.n_events - 1]->time_ms << 20);
 	for (size_t k = 0; k < view.n_requests; k++)
 		h = state_hash_add(h, view.requests[k]->seq ^ (uint64_t)view.requests[k]->result->status << 40 ^
 					      view.requests[k]->result->log_index << 8);

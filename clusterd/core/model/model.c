@@ -241,31 +241,6 @@ int model__refuse(struct model_apply *a, Gantry__Status status, const char *fmt,
 	return (int)status;
 }
 
-void model__log_event(struct model_apply *a, Gantry__EventSeverity severity, const char *subject_kind,
-		      const char *subject_name, const char *kind, const char *fmt, ...)
-{
-	Gantry__Event *e = PB_NEW(Gantry__Event, gantry__event__init);
-	char text[ERR_TEXT_MAX], subject[LIMIT_NAME_CHARS + 32];
-	va_list args;
-
-	va_start(args, fmt);
-	vsnprintf(text, sizeof(text), fmt, args);
-	va_end(args);
-	err_text_fix_empty_reason(text, sizeof(text));
-	snprintf(subject, sizeof(subject), "%s%s%s", subject_kind, *subject_name ? " " : "", subject_name);
-	e->id = a->s->next_event_id++;
-	/* The log's first command of an epoch has no time; the event gets that of the previous one. */
-	e->time_ms = a->cmd->time_ms || !a->s->n_events ? a->cmd->time_ms : a->s->events[a->s->n_events - 1]->time_ms;
-	e->log_index = a->index;
-	e->severity = severity;
-	pb_set_string(&e->subject, subject);
-	pb_set_string(&e->kind, kind);
-	pb_set_string(&e->text, text);
-	PB_APPEND(a->s, events, e);
-	if (a->s->n_events > LIMIT_EVENTS_KEPT)
-		PB_REMOVE(a->s, events, 0);
-}
-
 /* ---- applying ------------------------------------------------------------- */
 
 int model__event_record(struct model_apply *a, const Gantry__CmdEventRecord *c)

@@ -114,6 +114,7 @@ static int check_and_apply_command(struct model_apply *a)
 	if (!rc) {
 		mark_proposing_host_log_synced(a);
 		set_actor_on_tasks_and_events(a, first_task, first_event);
+		model__count_repeated_events(a->s, first_event);
 		model__update_config_revision(a);
 	}
 	if (!rc && a->arrivals_ended)

@@ -119,7 +119,7 @@ static void check_tasks_and_events_sorted(struct checker *l)
 		if (l->s->tasks[i - 1]->id >= l->s->tasks[i]->id)
 			report_invariant_violation(l, "task %llu", (unsigned long long)l->s->tasks[i]->id);
 	for (size_t i = invariant_check_start_index(l, l->s->n_events); i < l->s->n_events; i++)
-		if (l->s->events[i - 1]->id + 1 != l->s->events[i]->id)
+		if (l->s->events[i - 1]->id >= l->s->events[i]->id)
 			report_invariant_violation(l, "event %llu", (unsigned long long)l->s->events[i]->id);
 }
 

@@ -92,6 +92,8 @@ int model__refuse(struct model_apply *a, Gantry__Status status, const char *fmt,
 void model__log_event(struct model_apply *a, Gantry__EventSeverity severity, const char *subject_kind,
 		      const char *subject_name, const char *kind, const char *fmt, ...)
 	__attribute__((format(printf, 6, 7)));
+/* Counts the events from this ID on that keep repeating (Event.count). Call it when their users are set. */
+void model__count_repeated_events(Gantry__ClusterModel *s, uint64_t first_id);
 /* Begins or updates a condition in the list of the object with this name. An empty message ends it. Its beginning and
  * its end are events. */
 void model__condition_set(struct model_apply *a, const char *name, Gantry__Condition ***list, size_t *n,

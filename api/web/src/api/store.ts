@@ -65,6 +65,12 @@ async function verify(fresh: ClusterEvent[], abort: AbortSignal): Promise<Findin
   return reply.findings;
 }
 
+/** An event that counts repetitions replaces its earlier occurrences. */
+function withoutRepeated(list: ClusterEvent[]): ClusterEvent[] {
+  const newest = new Map(list.map((event) => [event.first_id, event]));
+  return list.filter((event) => newest.get(event.first_id) === event);
+}
+
 /** Events are shown together with the lists and problems that were read after them. */
 async function read() {
   const abort = AbortSignal.timeout(GIVE_UP_MS);
@@ -89,7 +95,7 @@ async function read() {
     tasks.value = t;
     domains.value = d;
     findings.value = f;
-    if (fresh.length > 0) events.value = [...events.value, ...fresh].slice(-EVENTS_KEPT);
+    if (fresh.length > 0) events.value = withoutRepeated([...events.value, ...fresh]).slice(-EVENTS_KEPT);
     connected.value = true;
   });
 }

@@ -164,6 +164,14 @@ static void note(struct world *w, const char *kind, const char *text)
 		    kind, text);
 }
 
+/* Events of n different objects. */
+static void noise(struct world *w, int n, const char *subject)
+{
+	for (int i = 0; i < n; i++)
+		fixture_okf(&w->f, "{'event_record': {'subject': '%s%d', 'kind': 'other', 'text': 'noise'}}", subject,
+			    i);
+}
+
 /* ---- incidents */
 
 static void test_host_failure_sends_one_notification_with_failover_results(void **state)
@@ -249,8 +257,7 @@ static void test_incident_summary_survives_event_log_overflow(void **state)
 	dies(w, "hostA");
 	for (int i = 1; i <= 200; i++)
 		runs(w, i, "hostB", 2);
-	for (int i = 0; i < LIMIT_EVENTS_KEPT; i++)
-		note(w, "other", "noise");
+	noise(w, LIMIT_EVENTS_KEPT, "host other");
 	expect(w, 3, "hostA was lost: 200 domains run again");
 	assert_notice_has(w, " more\n");
 }
@@ -322,11 +329,27 @@ static void test_failure_events_are_batched_into_one_notification(void **state)
 		expect(w, MINUTE, NULL);
 	}
 	expect(w, 60 * MINUTE, "domain web1: it has crashed");
-	assert_notice_has(w, "it has crashed (20 times)\n");
+	assert_notice_has(w, "it has crashed (20 times since ");
 	note(w, "backup-failed", "in a storm of events");
-	for (int i = 0; i < LIMIT_EVENTS_KEPT / 2; i++)
-		note(w, "other", "noise");
+	noise(w, LIMIT_EVENTS_KEPT / 2, "host other");
 	expect(w, 1, "domain web1: in a storm of events");
+	note(w, "backup-failed", "in a storm of its own");
+	for (int i = 0; i < LIMIT_SUBJECT_EVENTS / 2; i++)
+		note(w, "other", (char[]){(char)('a' + i % 3), '\0'});
+	expect(w, MINUTE + 2, "domain web1: in a storm of its own");
+}
+
+static void test_repeating_event_does_not_postpone_its_notice(void **state)
+{
+	struct world *w = *state;
+
+	for (int i = 0; i < 5; i++) {
+		note(w, "fence-failed", "no answer");
+		expect(w, 10, NULL);
+	}
+	note(w, "fence-failed", "no answer");
+	expect(w, 12, "domain web1: no answer");
+	assert_notice_has(w, "no answer (6 times since ");
 }
 
 /* ---- the outbox */
@@ -425,6 +448,7 @@ int main(void)
 		TEST(test_powering_off_host_in_maintenance_sends_no_alert),
 		TEST(test_incident_summary_survives_event_log_overflow),
 		TEST(test_flapping_alert_is_sent_once),
+		TEST(test_repeating_event_does_not_postpone_its_notice),
 		TEST(test_second_alert_of_same_kind_and_subject_is_sent),
 		TEST(test_alert_flood_of_one_kind_hides_no_other_alert),
 		TEST(test_failure_events_are_batched_into_one_notification),

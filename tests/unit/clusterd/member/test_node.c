@@ -275,7 +275,7 @@ static void test_invariant_violation_is_reported_without_stopping_members(void *
 	make_cluster(2);
 	s = node_model(w.m[1].node)->state;
 	assert_string_equal(node_invariant_violations(w.m[1].node), "");
-	s->events[s->n_events - 1]->id += 7;
+	s->events[s->n_events - 1]->id = s->events[s->n_events - 2]->id;
 	model_serialize(node_model(w.m[1].node), &snapshot);
 	disk.snapshot_index = disk.commit_index = s->applied_index;
 	disk.snapshot_epoch = disk.accepted_epoch = s->applied_epoch;

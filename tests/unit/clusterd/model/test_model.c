@@ -433,7 +433,7 @@ static void test_event_task_and_request_histories_are_bounded(void **state)
 		      "'memory_bytes': 67108864, 'vcpus': 2}}}");
 	for (int i = 0; i < LIMIT_EVENTS_KEPT + 10; i++) {
 		char *text = str_printf("{'client': 'c', 'seq': %d, 'event_record': {'severity': 'info', 'subject': "
-					"'host x', 'kind': 'note', 'text': 'n %d'}}",
+					"'host x%d', 'kind': 'note', 'text': 'n'}}",
 					i, i);
 
 		fixture_ok(f, text);

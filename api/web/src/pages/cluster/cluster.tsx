@@ -220,6 +220,11 @@ export function EventText({ event }: { event: ClusterEvent }) {
   return (
     <span>
       {event.text} {event.by && <span class="muted">by {byText(event.by)}</span>}
+      {event.count > 1 && (
+        <span class="muted">
+          {event.count} times since {clock(event.first_time_ms)}
+        </span>
+      )}
     </span>
   );
 }

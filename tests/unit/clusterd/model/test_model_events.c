@@ -1,0 +1,124 @@
+/* Which events are counted, which stay distinct, and which are dropped. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "tests/unit/model_fixture.h"
+
+static struct fixture f;
+static uint64_t now_ms;
+static size_t n_before;
+
+static int setup(void **state)
+{
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	now_ms = f.m.state->events[f.m.state->n_events - 1]->time_ms;
+	n_before = f.m.state->n_events;
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	fixture_end(&f);
+	return 0;
+}
+
+/* One event a second. more: further fields of the command. */
+static void note(const char *subject, const char *kind, const char *text, const char *more)
+{
+	_cleanup_free_ char *command =
+		str_printf("{%s'time_ms': %llu, 'event_record': {'subject': '%s', 'kind': '%s', 'text': '%s'}}", more,
+			   (unsigned long long)(now_ms += 1000), subject, kind, text);
+
+	fixture_ok(&f, command);
+}
+
+/* Each letter is an event of web1. */
+static void notes(const char *kind, const char *letters, const char *more)
+{
+	for (; *letters; letters++)
+		note("domain web1", kind, (char[]){*letters, '\0'}, more);
+}
+
+/* The texts of the new events, each with its count. */
+static void assert_history(const char *wanted)
+{
+	struct buf text = {0};
+
+	for (size_t i = n_before; i < f.m.state->n_events; i++)
+		buf_printf(&text, "%s%.0u", f.m.state->events[i]->text, f.m.state->events[i]->count);
+	assert_string_equal(buf_str(&text), wanted);
+	buf_free(&text);
+}
+
+static void test_repeated_event_is_counted_with_first_and_last_time(void **state)
+{
+	uint64_t first_id = f.m.state->next_event_id + 1, first_ms = now_ms + 2000;
+	const Gantry__Event *e;
+
+	notes("note", "aaa", "");
+	note("domain web2", "note", "a", "");
+	notes("note", "a", "");
+	assert_history("aaa3");
+	e = f.m.state->events[n_before + 2];
+	assert_true(e->first_id == first_id && e->id == first_id + 3);
+	assert_true(e->first_time_ms == first_ms && e->time_ms == now_ms);
+}
+
+static void test_alternating_events_are_counted_and_the_newest_comes_last(void **state)
+{
+	for (int i = 0; i < 1500; i++)
+		notes("note", "ab", "");
+	notes("note", "a", "");
+	assert_history("abb1499a1500");
+}
+
+static void test_second_occurrences_and_longer_sequences_stay_distinct(void **state)
+{
+	notes("note", "abablfdolfdolfdo", "");
+	assert_history("abablfdolfdolfdo");
+}
+
+static void test_migrations_and_requests_of_users_are_not_counted(void **state)
+{
+	notes("migration-failed", "ababab", "");
+	notes("note", "ccc", "'by': {'user': 'root'}, ");
+	assert_history("abababccc");
+}
+
+static void test_event_after_a_quiet_hour_is_new(void **state)
+{
+	notes("note", "aa", "");
+	now_ms += 3600000;
+	notes("note", "a", "");
+	assert_history("aaa");
+}
+
+static void test_flapping_object_displaces_only_its_own_events(void **state)
+{
+	for (int i = 0; i < LIMIT_EVENTS_KEPT; i++)
+		notes("note", "abc", "");
+	assert_int_equal(f.m.state->n_events, n_before + LIMIT_SUBJECT_EVENTS);
+	assert_int_equal(f.m.state->events[0]->id, 1);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(test_repeated_event_is_counted_with_first_and_last_time),
+		TEST(test_alternating_events_are_counted_and_the_newest_comes_last),
+		TEST(test_second_occurrences_and_longer_sequences_stay_distinct),
+		TEST(test_migrations_and_requests_of_users_are_not_counted),
+		TEST(test_event_after_a_quiet_hour_is_new),
+		TEST(test_flapping_object_displaces_only_its_own_events),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
