@@ -670,7 +670,7 @@ enum engine_way engine_channels__migration_mode(const struct engine *en)
 
 	if (o->channels > 1 && !en->direct)
 		return MODE_MULTIFD;
-	if (o->post_copy != GANTRY__POST_COPY__POST_COPY_AUTO)
+	if (o->post_copy == GANTRY__POST_COPY__POST_COPY_NEVER)
 		return MODE_PRE_COPY;
 	return MODE_POST_COPY;
 }

@@ -198,6 +198,8 @@ change, the domain stays as it was.
 		Longest downtime to accept if the guest dirties its memory faster than it can be sent.
 	*--no-post-copy*
 		Do not let the guest run on the destination while some of its memory is still on the source.
+	*--post-copy*
+		Allow post-copy even if the guest has pages of 1 GiB.
 	*--storage* _POOL_
 		Also move its disks to this pool. Disks on the local storage of a host move to that of _HOST_.
 	*--offline*, *--cold*
@@ -693,8 +695,8 @@ the last hour that would get another verdict.
 	on-host-stop=*, _gantry_on_host_stop_), and continue when the host returns. *--no-migrate* treats all domains
 	like that, and *--no-save* always shuts them down. With *--migrate-only* they keep running instead, and the
 	status is 1. *--to* names the only destination, and implies *--migrate-only*. *--force*, *--max-downtime*,
-	*--deadline*, *--max-pause*, *--no-post-copy*, *--offline*, *-p*|*--paused*, *--bandwidth*, *--plane*,
-	*--compression* and *--channels* apply to each migration as in *migrate*.
+	*--deadline*, *--max-pause*, *--no-post-copy*, *--post-copy*, *--offline*, *-p*|*--paused*, *--bandwidth*,
+	*--plane*, *--compression* and *--channels* apply to each migration as in *migrate*.
 
 	The command shows the progress and the downtime of each migration. *--dry-run* predicts them, which takes a few
 	seconds for each domain. A drain needs the right *hosts*; without it, use *migrate* for each domain.
@@ -954,7 +956,7 @@ and what *cluster verify* finds. Messages wait while a server is down.
 *events* [_NAME_...] [*-s*|*--since* _TIME_] [*-n*|*--lines* _N_] [*-w*|*--watch*]
 	Print events, of the whole cluster or of certain domains, hosts and pools. *--since* is a duration (_30m_,
 	_2h_, _1d_) or a time (_07:30_, _'2026-11-21 07:30'_). *--lines* prints only the last ones. *--watch*
-	continues with new events. JSON: one event a line.
+	continues with new events. An event that keeps repeating is counted. JSON: one event a line.
 
 *audit* [*-u*|*--user* _USER_] [*--object* _NAME_] [*--action* _TEXT_] [*--refused*] \
 [*-s*|*--since* _TIME_] [*--until* _TIME_] [*-n*|*--lines* _N_] [*-l*|*--long*]
@@ -992,7 +994,8 @@ choices are words, sizes are in bytes. Fields that end in _\_ms_ are in millisec
   _accel_, _watchdog_, _lost\_pools_, _qemu\_version_, _probing_, _missing\_components_, _conditions_, _version_.
 - *task list*: _id_, _kind_, _state_, _stage_, _reason_, _domain_, _volume_, _snapshot_, _source_, _destination_,
   _created\_ms_, _ended\_ms_, _figures_.
-- *events*, one object a line: _id_, _time\_ms_, _severity_, _subject_, _kind_, _text_.
+- *events*, one object a line: _id_, _time\_ms_, _severity_, _subject_, _kind_, _text_, _count_,
+  _first\_time\_ms_, _first\_id_.
 - *vol list*, *vol show*: _pool_, _name_, _format_, _size\_bytes_, _state_, _reason_, _host_, _used\_by_.
 - *pool list*: _name_, _type_, _target_, _shared_, _hosts_ (each _host_, _ok_, _reason_, _capacity\_bytes_,
   _free\_bytes_).

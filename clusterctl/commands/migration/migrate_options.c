@@ -69,9 +69,9 @@ static int check_cli_option_conflict(const struct invocation *inv, const char *w
 static int check_migrate_mode_options(const struct invocation *inv, struct err *err)
 {
 	static const char *const live[] = {"live", NULL};
-	static const char *const running[] = {"offline",  "max-downtime", "max-pause", "no-post-copy",
-					      "live",	  "paused",	  "plane",     "compression",
-					      "channels", "bandwidth",	  "deadline",  NULL};
+	static const char *const running[] = {"offline",   "max-downtime", "max-pause", "no-post-copy", "post-copy",
+					      "live",	   "paused",	   "plane",	"compression",	"channels",
+					      "bandwidth", "deadline",	   NULL};
 
 	return check_cli_option_conflict(inv, "offline", live, "the guest is paused during the whole copy", err)
 		       ?: check_cli_option_conflict(inv, "cold", running, "a stopped domain has no memory to migrate",
@@ -81,10 +81,13 @@ static int check_migrate_mode_options(const struct invocation *inv, struct err *
 static int check_migrate_option_conflicts(const struct invocation *inv, const Gantry__MigrationOptions *o,
 					  struct err *err)
 {
-	static const char *const live[] = {"max-downtime", "max-pause", "no-post-copy", NULL};
+	static const char *const live[] = {"max-downtime", "max-pause", "no-post-copy", "post-copy", NULL};
+	static const char *const pre_copy[] = {"no-post-copy", NULL};
 	uint64_t downtime = o->max_downtime_ms ? o->max_downtime_ms : MIGRATION_DOWNTIME_MS_DEFAULT;
 	int rc = check_cli_option_conflict(inv, "offline", live, "the guest is paused during the whole copy", err);
 
+	if (rc == 0)
+		rc = check_cli_option_conflict(inv, "post-copy", pre_copy, "one allows what the other forbids", err);
 	if (rc == 0 && o->max_pause_ms != 0 && o->max_pause_ms <= downtime)
 		rc = err_set_status(
 			err, EINVAL, STATUS(USAGE),
@@ -107,6 +110,8 @@ int migrate_options_read_common(const struct invocation *inv, Gantry__MigrationO
 		return rc;
 	if (invocation_option(inv, "no-post-copy"))
 		o.post_copy = GANTRY__POST_COPY__POST_COPY_NEVER;
+	if (invocation_option(inv, "post-copy"))
+		o.post_copy = GANTRY__POST_COPY__POST_COPY_ALLOW;
 	o.to_cordoned = invocation_option(inv, "force") != NULL;
 	o.offline = invocation_option(inv, "offline") != NULL;
 	o.arrive_paused = invocation_option(inv, "paused") != NULL;

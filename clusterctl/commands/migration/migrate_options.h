@@ -14,6 +14,7 @@
 	 ARG_TEXT}, \
 	{"no-post-copy", 0, NULL, "do not use post-copy: the guest continues only when all memory has arrived", \
 	 ARG_NONE}, \
+	{"post-copy", 0, NULL, "allow post-copy even if the guest has pages of 1 GiB", ARG_NONE}, \
 	{"offline", 0, NULL, "pause the guest during the whole copy", ARG_NONE}, \
 	{"paused", 'p', NULL, "leave it paused on the destination", ARG_NONE}, \
 	{"bandwidth", 0, "RATE", "maximum bandwidth per second, such as 100M", ARG_TEXT}, \

@@ -54,6 +54,9 @@ static void test_migrate_options_are_parsed(void **state)
 		 "\"auto\",\"channels\":4,\"arrive_paused\":true}"},
 		{"--offline", "--plane", "secure", "--compression", "off", NULL, NULL,
 		 "{\"plane\":\"secure\",\"compression\":\"off\",\"offline\":true}"},
+		{"--post-copy", NULL, NULL, NULL, NULL, NULL, NULL, "{\"post_copy\":\"allow\"}"},
+		{"--post-copy", "--no-post-copy", NULL, NULL, NULL, NULL, NULL,
+		 "error: --post-copy and --no-post-copy exclude each other: one allows what the other forbids"},
 		/* As xl takes them. */
 		{"--live", "-e", "-D", "-s", "ssh -p 22", "--debug", NULL, "{}"},
 		{"--max-downtime", "0", NULL, NULL, NULL, NULL, NULL,

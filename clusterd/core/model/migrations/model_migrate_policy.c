@@ -20,6 +20,9 @@ int model__migration_check_options(struct model_apply *a, const char *kind, cons
 	if (!protobuf_c_enum_descriptor_get_value(&gantry__compression__descriptor, o->compression))
 		return model__refuse(a, STATUS(BAD_DATA), "%s '%s': unknown compression (%d)", kind, name,
 				     o->compression);
+	if (!protobuf_c_enum_descriptor_get_value(&gantry__post_copy__descriptor, o->post_copy))
+		return model__refuse(a, STATUS(BAD_DATA), "%s '%s': unknown post-copy mode (%d)", kind, name,
+				     o->post_copy);
 	if (o->plane == PLANE(DIRECT) && !SETTING(a->s, MIGRATION_TRUSTED))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "%s '%s': the direct plane sends its memory in the clear, and the cluster's "
@@ -51,6 +54,7 @@ int model__effective_migration_options(struct model_apply *a, const Gantry__Doma
 		o->plane = (Gantry__DataPlane)SETTING(a->s, MIGRATION_PLANE);
 	if (!o->compression)
 		o->compression = (Gantry__Compression)SETTING(a->s, MIGRATION_COMPRESSION);
+	o->post_copy = huge_pages_post_copy(d->spec->huge_pages, o->post_copy);
 	rc = model__migration_check_options(a, "domain", d->spec->name, o);
 	if (rc)
 		gantry__migration_options__free_unpacked(o, NULL);

@@ -6,9 +6,11 @@
 #include <cmocka.h>
 
 #include "clusterd/core/manager/whatif.h"
+#include "lib/base/cleanup.h"
 #include "tests/unit/model_fixture.h"
 
 #define UUID(n) "00000000-0000-4000-8000-00000000000" #n
+#define WEB_UUID "00000000-0000-4000-8000-000000000001"
 #define GIB (1ull << 30)
 
 static int apply(struct fixture *f, const char *text)
@@ -311,6 +313,43 @@ static void test_what_if_skips_destroyed_domain_on_lost_host(void **state)
 	fixture_end(&f);
 }
 
+static void test_guest_with_1g_pages_gets_post_copy_only_on_request(void **state)
+{
+	static const struct {
+		const char *pages, *requested;
+		Gantry__PostCopy wanted;
+	} rows[] = {
+		{"2m", "auto", GANTRY__POST_COPY__POST_COPY_AUTO},
+		{"1g", "auto", GANTRY__POST_COPY__POST_COPY_NEVER},
+		{"1g", "allow", GANTRY__POST_COPY__POST_COPY_ALLOW},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		struct fixture f;
+		char text[512];
+
+		three(&f);
+		for (size_t k = 0; k < f.m.state->n_hosts; k++) {
+			f.m.state->hosts[k]->huge_2m_bytes = f.m.state->hosts[k]->huge_1g_bytes = 4 * GIB;
+			pb_set_string(&f.m.state->hosts[k]->accel, "kvm");
+		}
+		snprintf(text, sizeof(text),
+			 "{'domain_create': {'start': true, 'spec': {'name': 'web', 'uuid': '%s', "
+			 "'memory_bytes': 1073741824, 'vcpus': 1, 'huge_pages': '%s'}}}",
+			 WEB_UUID, rows[i].pages);
+		fixture_ok(&f, text);
+		fixture_ok(&f, "{'domain_place': {'uuid': '" WEB_UUID "', 'host': 'hostA', 'generation': 1}}");
+		fixture_ok(&f, "{'domain_report': {'uuid': '" WEB_UUID "', 'host': 'hostA', 'generation': 1, "
+			       "'state': 'running'}}");
+		snprintf(text, sizeof(text),
+			 "{'migrate_start': {'domain': 'web', 'destination': 'hostB', 'options': {'post_copy': '%s'}}}",
+			 rows[i].requested);
+		fixture_ok(&f, text);
+		assert_int_equal(model_task(&f.m, f.result->task_id)->options->post_copy, rows[i].wanted);
+		fixture_end(&f);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -320,6 +359,7 @@ int main(void)
 		cmocka_unit_test(test_what_if_places_crashed_domain_in_restart_backoff),
 		cmocka_unit_test(test_what_if_skips_destroyed_domain_on_lost_host),
 		cmocka_unit_test(test_what_if_predicts_domain_restart_if_post_copy_source_fails),
+		cmocka_unit_test(test_guest_with_1g_pages_gets_post_copy_only_on_request),
 		cmocka_unit_test(test_what_if_shows_moves_and_changes_nothing),
 	};
 
