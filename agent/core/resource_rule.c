@@ -1,12 +1,26 @@
 #include "agent/core/resource_rule.h"
 
+#include "lib/base/limits.h"
+
 #define MIB (1ull << 20)
 #define LINUX_WEIGHT 100
 #define LINUX_WEIGHT_MAX 10000
 #define XEN_WEIGHT 256
-#define QEMU_MIB 512  /* program, device models, queues, buffers of a migration */
-#define QEMU_SHARE 32 /* plus this share of the guest's memory: page tables, dirty bitmaps, caches of disk formats */
+#define QEMU_MIB 512  /* program, device models, queues */
+#define QEMU_SHARE 32 /* plus this share of the guest's memory: page tables, dirty bitmaps */
 #define TCG_MIB 1024  /* QEMU's largest buffer of translated code */
+/* Up to 32 MiB each for the L2 caches of a qcow2 image and of its backing image, and 32 MiB for a Ceph client and the
+ * buffers of a backup or a mirror. Twelve Ceph disks under write load needed 11 MiB each during a backup. */
+#define DISK_MIB 96
+#define CHANNEL_MIB 8 /* socket buffers of a migration channel */
+#define TPM_MIB 64    /* swtpm, its relay, and the qemu-img that stores its state */
+
+/* The jobs are always included, so that the limit need not rise before one begins. */
+static uint64_t qemu_overhead_mib(const Gantry__DomainSpec *spec, bool tcg)
+{
+	return QEMU_MIB + spec->video_memory_mib + spec->n_disks * DISK_MIB + LIMIT_MIGRATION_CHANNELS * CHANNEL_MIB +
+	       (spec->tpm ? TPM_MIB : 0) + (tcg ? TCG_MIB : 0);
+}
 
 struct resource_limits resource_compute_cgroup_limits(const Gantry__DomainSpec *spec, bool moving, bool tcg)
 {
@@ -20,8 +34,7 @@ struct resource_limits resource_compute_cgroup_limits(const Gantry__DomainSpec *
 		limits.cpu_weight = LINUX_WEIGHT_MAX;
 	if (!moving)
 		limits.cpu_quota_us = (uint64_t)spec->cap_percent * (RESOURCE_PERIOD_US / 100);
-	limits.memory_bytes =
-		guest + guest / QEMU_SHARE + (spec->video_memory_mib + QEMU_MIB + (tcg ? TCG_MIB : 0)) * MIB;
+	limits.memory_bytes = guest + guest / QEMU_SHARE + qemu_overhead_mib(spec, tcg) * MIB;
 	return limits;
 }
 
