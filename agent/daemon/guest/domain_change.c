@@ -48,6 +48,8 @@ struct domain_change {
 	bool failed;	     /* the change is being undone */
 	bool guest_notified; /* the guest has been asked */
 	uint64_t again_ms, until_ms;
+	uint64_t balloon_gap; /* bytes between the guest's memory and the target, at its last progress; 0: not known */
+	bool balloon_moved;
 	uint64_t check_until_ms; /* until when the guest may say whether it uses the disk; 0: it is not asked */
 	char *tap;
 	char *tap_name; /* of a NIC that is attached, also before its tap exists; the steps refer to it */
@@ -119,6 +121,7 @@ static void on_balloon_reply(void *data, int rc, json_t *ret, const struct err *
 	struct domain_change *c = d->change;
 	uint64_t target = balloon_target(d, c->want->memory_bytes), now = host_now_ms(d->host);
 	uint64_t actual = rc == 0 ? (uint64_t)json_integer_value(json_object_get(ret, "actual")) : 0;
+	uint64_t gap = actual > target ? actual - target : target - actual;
 	bool shrinks = c->want->memory_bytes < d->spec->memory_bytes;
 
 	c->again_ms = now + QUERY_MS;
@@ -127,12 +130,21 @@ static void on_balloon_reply(void *data, int rc, json_t *ret, const struct err *
 		c->step = 1;
 		return;
 	}
+	/* A large guest needs minutes: its time begins again whenever it has come closer. */
+	if (rc == 0 && (c->balloon_gap == 0 || gap + NEAR_BYTES <= c->balloon_gap)) {
+		c->balloon_moved = c->balloon_gap != 0;
+		c->balloon_gap = gap;
+		c->until_ms = now + CHANGE_GUEST_MS;
+	}
 	if (now < c->until_ms)
 		return;
-	_cleanup_free_ char *text = rc < 0 ? str_dup(err->text)
-					   : str_printf("the guest has %" PRIu64 " MiB and does not shrink to %" PRIu64
-							" MiB: it needs a balloon driver, and free memory",
-							actual >> 20, target >> 20);
+	_cleanup_free_ char *text =
+		rc < 0 ? str_dup(err->text)
+		       : str_printf("the guest has %" PRIu64 " MiB and does not %s to %" PRIu64 " MiB: %s",
+				    actual >> 20, shrinks ? "shrink" : "grow", target >> 20,
+				    !c->balloon_moved ? "it needs a balloon driver, and free memory"
+				    : shrinks	      ? "it has no more free memory; choose a larger size"
+						      : "its balloon driver has stopped");
 	set_balloon(d, d->spec->memory_bytes);
 	fail_live_reconfig(d, text);
 }
