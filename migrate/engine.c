@@ -163,15 +163,19 @@ void engine__fail_migration(struct engine *en, const char *fmt, ...)
 {
 	Gantry__MigrationFailed failed = GANTRY__MIGRATION_FAILED__INIT;
 	enum engine_state was = en->state;
-	char reason[ERR_TEXT_MAX];
+	struct err why;
+	char *reason = why.text;
 	va_list args;
 
 	/* A complete destination does not fail because of the source or the connection: the log decides. */
 	if (en->state >= ENGINE_COMPLETE)
 		return;
 	va_start(args, fmt);
-	vsnprintf(reason, sizeof(reason), fmt, args);
+	vsnprintf(why.text, sizeof(why.text), fmt, args);
 	va_end(args);
+	/* A QEMU that cannot load the guest says why only in its log. */
+	if (engine__is_incoming_migration(en) && en->qemu)
+		qemu_process_add_log_to_error(en->qemu, &why);
 	engine__set_migration_state(en, ENGINE_FAILED);
 	en->report->failed = true;
 	pb_set_string(&en->report->reason, reason);
@@ -614,7 +618,7 @@ void engine_qemu_died(struct engine *en, const char *log_tail)
 		engine__report_migration(en);
 		return;
 	}
-	engine__fail_migration(en, "QEMU on host '%s' has ended: %.350s", en->host,
+	engine__fail_migration(en, "QEMU on host '%s' has ended: %s", en->host,
 			       log_tail && *log_tail ? log_tail : "no reason given");
 }
 

@@ -11,6 +11,7 @@
 #include "migrate/engine_internal.h"
 #include "migrate/pci_bars.h"
 #include "lib/pb/pb.h"
+#include "hypervisor/qemu/run_state.h"
 
 /* ---- preparing QEMU ---- */
 
@@ -156,7 +157,7 @@ static void on_device_state_loaded(struct engine *en, int rc, json_t *ret, const
 
 static void on_incoming_qemu_status(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
-	const char *status = json_string_value(json_object_get(ret, "status"));
+	struct run_state state = run_state_from_status(ret);
 
 	if (en->post_copy ? en->state != ENGINE_SWITCHING : en->state > ENGINE_VERIFYING)
 		return;
@@ -165,13 +166,13 @@ static void on_incoming_qemu_status(struct engine *en, int rc, json_t *ret, cons
 		return;
 	}
 	/* QEMU reports `completed` a moment before the machine has left this state. */
-	if (status && !strcmp(status, "inmigrate")) {
+	if (state.rule == RUN_RULE_BUSY) {
 		engine__send_qmp(en, "query-status", NULL, on_incoming_qemu_status);
 		return;
 	}
-	if (!status || (strcmp(status, "paused") && strcmp(status, "prelaunch"))) {
-		engine__fail_migration(en, "the destination QEMU is '%s' and should be paused",
-				       status ? status : "unknown");
+	/* It takes over the state of a source that did not run. */
+	if (state.rule != RUN_RULE_PAUSED) {
+		engine__fail_migration(en, "the destination QEMU is '%s' and should be paused", state.name);
 		return;
 	}
 	/* Not earlier: QEMU 7.2 hangs if it gets this command while it reads the device state. */

@@ -12,6 +12,7 @@
 #include "migrate/pci_bars.h"
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qemu_backup.h"
+#include "hypervisor/qemu/run_state.h"
 
 /* ---- QEMU's stream ---- */
 
@@ -61,7 +62,7 @@ static void on_outgoing_setup_step_reply(struct engine *en, int rc, json_t *ret,
 		return;
 	}
 	if (en->step == STEP_STATUS) {
-		en->was_paused = !json_is_true(json_object_get(ret, "running"));
+		en->was_paused = run_state_from_status(ret).rule != RUN_RULE_RUNS;
 		en->step += !en->goal->task->options->offline;
 	}
 	if (en->step == STEP_BITMAPS)

@@ -16,6 +16,7 @@
 #include "migrate/qemu_channel.h"
 #include "hypervisor/qemu/thread_suspend.h"
 #include "lib/base/cleanup.h"
+#include "hypervisor/qemu/run_state.h"
 
 #define RESCUE_TICK_MS 20
 #define RESCUE_PATIENCE_MS 400 /* QMP without an answer for this long is blocked */
@@ -322,13 +323,13 @@ static void close_qemu_stored_fds(struct rescue *r)
 
 static void recovery_handle_qemu_run_status(struct rescue *r, json_t *ret)
 {
-	const char *status = json_string_value(json_object_get(ret, "status"));
+	struct run_state state = run_state_from_status(ret);
 
-	snprintf(r->status, sizeof(r->status), "%s", status ? status : "unknown");
-	if (!strcmp(r->status, "finish-migrate"))
+	snprintf(r->status, sizeof(r->status), "%s", state.name);
+	if (state.rule == RUN_RULE_BUSY)
 		return; /* in progress: asks again */
 	/* A paused guest that was running was paused by the agent or by the migration. */
-	if (!r->keep_paused && (!strcmp(r->status, "postmigrate") || !strcmp(r->status, "paused"))) {
+	if (!r->keep_paused && state.rule == RUN_RULE_PAUSED) {
 		send_migration_recovery_qmp(r, QUERY_CONT, "cont", NULL);
 		return;
 	}

@@ -178,9 +178,23 @@ static void on_unexpected_qemu_exit(struct domain_life *l, const struct life_eve
 
 static void on_domain_start_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo);
 
+/* A QEMU that fails closes its sockets first, so the agent may have given the start up before QEMU has exited. */
+static void add_output_to_start_failure(struct life_run *run, const char *output)
+{
+	bool failed = run->end == END_FAILED || run->end == END_RETRY || (run->end == END_CRASHED && run->activating);
+	char *reason;
+
+	if (!failed || !output || !*output || strstr(run->end_reason, output))
+		return;
+	reason = str_printf("%.150s; QEMU's last output: %s", run->end_reason, output);
+	free(run->end_reason);
+	run->end_reason = reason;
+}
+
 static void on_qemu_exited(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.lives = false;
+	add_output_to_start_failure(&l->run, e->output);
 	if (e->rc < 0 && l->run.end == END_NONE && l->actual == ACTUAL_STARTING && !l->run.incoming && !l->run.has_run)
 		on_domain_start_failed(l, e, todo);
 	if (l->run.end == END_NONE)
@@ -314,7 +328,7 @@ static void on_domain_start_failed(struct domain_life *l, const struct life_even
 /* The guest runs, or is paused as requested. */
 static void on_guest_running(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
-	l->run.activating = false;
+	l->run.activating = l->run.resuming = l->run.resume_refused = false;
 	l->run.has_run = true;
 	str_set(&l->error, NULL);
 	l->retry_until_ms = l->tries = l->not_before_ms = 0;
@@ -332,17 +346,21 @@ static void on_guest_first_run(struct domain_life *l, const struct life_event *e
 static void on_domain_unpause(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.cont_at_ms = e->now_ms;
+	l->run.resuming = true;
+}
+
+static void on_domain_unpause_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+{
+	l->run.resuming = false;
+	l->run.resume_refused = true;
+	free(l->error);
+	l->error = str_printf("QEMU does not resume it: %s", e->text);
 }
 
 static void on_domain_pause_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	str_set(&l->error, e->text);
 	l->not_before_ms = e->now_ms + CONT_EVERY_MS;
-}
-
-static void record_domain_error(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
-{
-	str_set(&l->error, e->text);
 }
 
 static void on_disks_activated(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
@@ -574,7 +592,7 @@ static const struct transition table[] = {
 	/* run and pause */
 	{LIFE_RUNS, IS_HERE, FAILED | ACTIVATING, 0, STAYS, .end = END_CRASHED},
 	{LIFE_RUNS, IS_HERE, FAILED, HAS_RUN | ADOPTED, STAYS, .end = END_FAILED},
-	{LIFE_RUNS, IS_HERE, FAILED, 0, ACTUAL_PAUSED, .also = record_domain_error},
+	{LIFE_RUNS, IS_HERE, FAILED, 0, ACTUAL_PAUSED, {DO_QUERY_STATUS}, on_domain_unpause_failed},
 	{LIFE_RUNS, IS_HERE, ACTIVATING, 0, ACTUAL_RUNNING, .also = on_incoming_domain_activated},
 	{LIFE_RUNS, IS_HERE, 0, HAS_RUN, ACTUAL_RUNNING, .also = on_guest_first_run},
 	{LIFE_RUNS, IS_HERE, 0, 0, ACTUAL_RUNNING, .also = on_guest_running},

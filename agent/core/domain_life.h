@@ -105,6 +105,7 @@ struct life_event {
 	enum life_event_kind kind;
 	int rc;
 	const char *text;    /* borrowed */
+	const char *output;  /* LIFE_EXITED: the errors in its log, borrowed; may be NULL */
 	uint64_t now_ms;     /* monotonic */
 	bool qmp_connected;  /* QMP is connected */
 	bool runs;	     /* LIFE_STATUS */
@@ -137,6 +138,8 @@ struct life_run {
 	bool disks_away;  /* QEMU releases its disks together with its memory, until `cont`. An operation on them would
 			     abort it */
 	bool memory_sent; /* into an image: QEMU can send the memory again only after the guest has run */
+	bool resuming;	  /* `cont` for a paused guest has no answer yet */
+	bool resume_refused; /* the last one has failed */
 	bool stop_requested, guest_shutdown, guest_reboot, guest_panicked;
 	struct job_slot jobs;
 	enum life_leases leases;

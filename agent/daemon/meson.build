@@ -11,7 +11,7 @@ agent_sources = [
   'domain/host_conditions.c', 'domain/host_probe.c',
   'domain/domain_call.c', 'domain/job_slot.c', 'domain/volume_backup.c',
   'guest/arrival_check.c', 'guest/console.c', 'guest/core_dump.c', 'guest/domain_change.c',
-  'guest/domain_image.c', 'guest/domain_io.c', 'guest/guest_exit.c',
+  'guest/domain_image.c', 'guest/domain_io.c', 'guest/guest_exit.c', 'guest/guest_run_state.c',
   'guest/domain_ready.c',
   'guest/domain_backup.c', 'guest/domain_mirror.c',
   'guest/domain_growth.c', 'guest/domain_live_restore.c', 'guest/domain_replication.c',

@@ -1,5 +1,6 @@
 #include "hypervisor/qemu/domain_cgroup.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -100,9 +101,14 @@ int domain_cgroup_set_limits(const char *root, const char *name, pid_t pid, cons
 	return rc;
 }
 
-int domain_cgroup_remove(const char *root, const char *name)
+void domain_cgroup_remove_empty(const char *root)
 {
-	_cleanup_free_ char *directory = str_printf("%s/%s", root, name);
+	DIR *dir = opendir(root);
 
-	return rmdir(directory) == 0 || errno == ENOENT ? 0 : -errno;
+	if (!dir)
+		return;
+	for (struct dirent *entry; (entry = readdir(dir));)
+		if (entry->d_type == DT_DIR && entry->d_name[0] != '.')
+			unlinkat(dirfd(dir), entry->d_name, AT_REMOVEDIR); /* the kernel refuses a group in use */
+	closedir(dir);
 }

@@ -22,5 +22,6 @@ int domain_cgroup_prepare_root(const char *root, struct err *err);
  * the cgroup file system. */
 int domain_cgroup_set_limits(const char *root, const char *name, pid_t pid, const struct domain_cgroup *want,
 			     struct err *err);
-/* Removes the group. -EBUSY: a process is still in it. Returns 0 if the group does not exist. */
-int domain_cgroup_remove(const char *root, const char *name);
+/* Removes the groups without a process. A helper such as swtpm may outlive its QEMU, so a group may have to wait for
+ * the next call. */
+void domain_cgroup_remove_empty(const char *root);

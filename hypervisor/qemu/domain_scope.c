@@ -204,6 +204,11 @@ int domain_scope_set_cgroup_limits(struct domain_scope *scope, const struct doma
 	return 0;
 }
 
+bool domain_scope_is_pending(const struct domain_scope *scope)
+{
+	return scope->last.rc == 0 && !is_process_in_systemd_scope(scope);
+}
+
 void domain_scope_free_systemd_handle(struct domain_scope *scope)
 {
 	if (!scope)

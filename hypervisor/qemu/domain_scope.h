@@ -1,8 +1,9 @@
 /* A transient systemd scope for each domain's QEMU, on hosts where systemd owns the control groups. Requests to systemd
- * run in libuv's thread pool, one at a time, so that a slow systemd delays only the limits. See
+ * run in libuv's thread pool, one at a time, so that a slow systemd does not block the agent. See
  * docs/internals/decisions/systemd-scopes.md. */
 #pragma once
 
+#include <stdbool.h>
 #include <uv.h>
 
 #include "hypervisor/qemu/domain_cgroup.h"
@@ -26,6 +27,8 @@ struct domain_scope *domain_scope_new_systemd_handle(struct domain_scopes *scope
  * -ECONNREFUSED, -ECONNRESET, -ETIMEDOUT: systemd is not reachable; -ESRCH: the process has ended; -EINVAL, -EACCES:
  * systemd refuses. */
 int domain_scope_set_cgroup_limits(struct domain_scope *scope, const struct domain_cgroup *limits, struct err *err);
+/* Whether the process is not in the scope yet, and the last request has not failed. Reads /proc. */
+bool domain_scope_is_pending(const struct domain_scope *scope);
 /* Frees the handle (may be NULL), and drops a request that has not begun. systemd removes the scope when the process
  * ends. */
 void domain_scope_free_systemd_handle(struct domain_scope *scope);

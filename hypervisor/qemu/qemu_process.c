@@ -21,15 +21,15 @@
 #include "hypervisor/qemu/pidfile.h"
 #include "hypervisor/qemu/qemu_args.h"
 #include "hypervisor/qemu/qemu_process.h"
+#include "lib/base/write_all.h"
 
 #define QMP_READY_TIMEOUT_MS 30000 /* preallocation of much memory comes before the first QMP greeting */
 #define QMP_AGAIN_TIMEOUT_MS 5000  /* after the first connection QEMU answers at once, or is frozen */
 #define QMP_RETRY_MS 1000
-#define QMP_LOST_GRACE_MS 500 /* a dying QEMU closes its sockets before its pidfd says so */
-#define LOG_TAIL_BYTES 1500
+#define QMP_LOST_GRACE_MS 500	   /* a dying QEMU closes its sockets before its pidfd says so */
+#define LOG_TAIL_BYTES (256 << 10) /* more than the longest command line */
 #define OOB_FD "gantry-oob"
 #define FDS_MAX 4096
-#define LOG_TAIL_LINES 12
 
 enum session { SESSION_MAIN, SESSION_OOB, SESSION_COUNT };
 static const char *const session_file[] = {"qmp.sock", "oob.sock"};
@@ -50,6 +50,7 @@ struct qemu_process {
 	off_t log_start;
 	pid_t pid;
 	int pidfd;
+	int gate; /* the process waits for it before it executes QEMU; -1: not any more */
 	bool is_child, exited, released, ready_reported, error_reported;
 	bool oob_kept; /* QEMU holds a copy of our end of the out-of-band session */
 	struct session_slot sessions[SESSION_COUNT];
@@ -69,6 +70,8 @@ static void qemu_process_unref(struct qemu_process *qp)
 		return;
 	if (qp->pidfd >= 0)
 		close(qp->pidfd);
+	if (qp->gate >= 0)
+		close(qp->gate);
 	free(qp->run_dir);
 	free(qp->log_path);
 	free(qp);
@@ -155,6 +158,9 @@ static void on_qmp_closed(void *data, int rc, const struct err *err)
 	if (!qp->released && !qp->exited) {
 		if (rc < 0)
 			qp->error = *err;
+		/* A QEMU that has closed the socket is about to exit, and one attempt must not use up all patience. */
+		if (rc != -ETIMEDOUT)
+			qp->qmp_timeout_ms = QMP_AGAIN_TIMEOUT_MS;
 		uv_timer_start(&qp->retry, on_qmp_reconnect_timer,
 			       qp->error_reported ? QMP_RETRY_MS : QMP_LOST_GRACE_MS, 0);
 	}
@@ -248,36 +254,29 @@ static void close_qmp_sessions(struct qemu_process *qp)
 
 /* ---- the end of the process ---- */
 
-static void read_qemu_log_tail(const struct qemu_process *qp, char *ret, size_t size)
+void qemu_process_quote_log(const struct qemu_process *qp, bool warnings, char ret[QEMU_QUOTE_BYTES])
 {
 	_cleanup_close_ int fd = open(qp->log_path, O_RDONLY | O_CLOEXEC);
-	struct stat st;
-	off_t from;
-	ssize_t n;
-	char *cut;
+	_cleanup_free_ char *tail = mem_alloc(LOG_TAIL_BYTES + 1);
+	off_t size = fd < 0 ? 0 : lseek(fd, 0, SEEK_END);
+	off_t from = size - qp->log_start > LOG_TAIL_BYTES ? size - LOG_TAIL_BYTES : qp->log_start;
+	char *lines = tail;
 
-	ret[0] = '\0';
-	if (fd < 0 || fstat(fd, &st) < 0)
-		return;
-	from = st.st_size - (off_t)(size - 1);
-	if (from < qp->log_start)
-		from = qp->log_start;
-	n = st.st_size > from ? pread(fd, ret, size - 1, from) : 0;
-	ret[n > 0 ? n : 0] = '\0';
-	if (from > qp->log_start && (cut = strchr(ret, '\n')))
-		memmove(ret, cut + 1, strlen(cut + 1) + 1);
-	while ((n = (ssize_t)strlen(ret)) > 0 && ret[n - 1] == '\n')
-		ret[n - 1] = '\0';
-	for (int lines = 1; (cut = strrchr(ret, '\n')); lines++) {
-		if (lines == LOG_TAIL_LINES) {
-			memmove(ret, cut + 1, strlen(cut + 1) + 1);
-			break;
-		}
-		*cut = '\1'; /* marks a counted line end */
-	}
-	for (cut = ret; *cut; cut++)
-		if (*cut == '\1')
-			*cut = '\n';
+	if (size > from && pread(fd, tail, LOG_TAIL_BYTES, from) > 0 && from > qp->log_start)
+		lines = strchrnul(tail, '\n');
+	/* The log has the output of earlier QEMUs, too. */
+	for (char *at = lines; !qp->is_child && (at = strstr(at, "\n" QEMU_LOG_STARTING)); at++)
+		lines = at;
+	qemu_log_quote(lines, warnings, ret);
+}
+
+void qemu_process_add_log_to_error(const struct qemu_process *qp, struct err *err)
+{
+	char errors[QEMU_QUOTE_BYTES];
+
+	qemu_process_quote_log(qp, false, errors);
+	if (*errors)
+		err_set(err, EIO, "%.150s; QEMU's last output: %s", err->text, errors);
 }
 
 static int reap_qemu_process(struct qemu_process *qp)
@@ -292,7 +291,7 @@ static int reap_qemu_process(struct qemu_process *qp)
 static void on_qemu_process_exit(uv_poll_t *poll, int status, int events)
 {
 	struct qemu_process *qp = poll->data;
-	char tail[LOG_TAIL_BYTES];
+	char tail[QEMU_QUOTE_BYTES];
 	int exit_status;
 
 	qp->exited = true;
@@ -300,7 +299,7 @@ static void on_qemu_process_exit(uv_poll_t *poll, int status, int events)
 	uv_poll_stop(poll);
 	uv_timer_stop(&qp->retry);
 	close_qmp_sessions(qp);
-	read_qemu_log_tail(qp, tail, sizeof(tail));
+	qemu_process_quote_log(qp, true, tail);
 	if (qp->cb.on_exit)
 		qp->cb.on_exit(qp->data, qp, exit_status, tail);
 }
@@ -332,7 +331,7 @@ static struct qemu_process *qemu_process_new(uv_loop_t *loop, const char *run_di
 	qp->log_path = str_dup(log_path);
 	qp->cb = *cb;
 	qp->data = data;
-	qp->pidfd = -1;
+	qp->pidfd = qp->gate = -1;
 	qp->qmp_timeout_ms = QMP_READY_TIMEOUT_MS;
 	for (int i = 0; i < SESSION_COUNT; i++)
 		qp->sessions[i].owner = qp;
@@ -345,16 +344,21 @@ static void free_unsupervised_qemu_process(struct qemu_process *qp)
 	qemu_process_unref(qp);
 }
 
-static int open_qemu_log(const char *path, char *const *argv, off_t *ret_start)
+/* Writes the command as one line and at once, because helpers may write to the log, too. */
+static int open_qemu_log(const char *path, char *const *argv)
 {
 	int fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
+	struct buf line = {0};
 
 	if (fd < 0)
 		return -errno;
 	for (int i = 0; argv[i]; i++)
-		dprintf(fd, "%s%s", i ? " " : "starting ", argv[i]);
-	dprintf(fd, "\n");
-	*ret_start = lseek(fd, 0, SEEK_END);
+		buf_printf(&line, "%s%s", i ? " " : QEMU_LOG_STARTING, argv[i]);
+	for (uint8_t *at; (at = memchr(line.data, '\n', line.len));)
+		*at = ' ';
+	buf_append(&line, "\n", 1);
+	(void)write_all(fd, line.data, line.len);
+	buf_free(&line);
 	return fd;
 }
 
@@ -376,16 +380,22 @@ static bool has_qemu_exited(pid_t pid)
 	return waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && info.si_pid == pid;
 }
 
-int qemu_process_start(uv_loop_t *loop, char *const *argv, const char *run_dir, const char *log_path,
-		       const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret, struct err *err)
+off_t qemu_process_log_size(const char *log_path)
+{
+	struct stat st;
+
+	return stat(log_path, &st) == 0 ? st.st_size : 0;
+}
+
+int qemu_process_create(uv_loop_t *loop, char *const *argv, const char *run_dir, const char *log_path, off_t log_start,
+			const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret, struct err *err)
 {
 	_cleanup_close_ int log_fd = -1;
 	struct qemu_process *qp;
 	char path[PATH_MAX];
-	off_t log_start = 0;
 	int rc;
 
-	log_fd = open_qemu_log(log_path, argv, &log_start);
+	log_fd = open_qemu_log(log_path, argv);
 	if (log_fd < 0)
 		return err_set(err, -log_fd, "log %s: %s", log_path, strerror(-log_fd));
 	remove_qemu_sockets_and_pidfile(run_dir);
@@ -393,8 +403,10 @@ int qemu_process_start(uv_loop_t *loop, char *const *argv, const char *run_dir, 
 	qp->log_start = log_start;
 	qp->is_child = true;
 	/* QEMU outlives the agent. */
-	const struct spawn_options options = {
-		.argv = (const char *const *)argv, SPAWN_FDS(SPAWN_DEV_NULL, log_fd, log_fd), .new_session = true};
+	const struct spawn_options options = {.argv = (const char *const *)argv,
+					      SPAWN_FDS(SPAWN_DEV_NULL, log_fd, log_fd),
+					      .new_session = true,
+					      .ret_gate = &qp->gate};
 	rc = spawn_start(&options, &qp->pid, err);
 	if (rc < 0) {
 		free_unsupervised_qemu_process(qp);
@@ -415,9 +427,28 @@ int qemu_process_start(uv_loop_t *loop, char *const *argv, const char *run_dir, 
 		free_unsupervised_qemu_process(qp);
 		return rc;
 	}
+	qemu_process_extend_qmp_timeout(qp, QMP_READY_TIMEOUT_MS);
 	supervise_qemu_process(qp);
 	*ret = qp;
 	return 0;
+}
+
+void qemu_process_run(struct qemu_process *qp)
+{
+	if (qp->gate >= 0)
+		spawn_open_gate(qp->gate);
+	qp->gate = -1;
+}
+
+int qemu_process_start(uv_loop_t *loop, char *const *argv, const char *run_dir, const char *log_path,
+		       const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret, struct err *err)
+{
+	int rc =
+		qemu_process_create(loop, argv, run_dir, log_path, qemu_process_log_size(log_path), cb, data, ret, err);
+
+	if (rc == 0)
+		qemu_process_run(*ret);
+	return rc;
 }
 
 int qemu_process_adopt(uv_loop_t *loop, const char *run_dir, const char *log_path,
@@ -426,7 +457,6 @@ int qemu_process_adopt(uv_loop_t *loop, const char *run_dir, const char *log_pat
 	struct qemu_process *qp;
 	char path[PATH_MAX];
 	int pidfd, rc;
-	struct stat st;
 	pid_t pid;
 
 	snprintf(path, sizeof(path), "%s/pid", run_dir);
@@ -437,8 +467,6 @@ int qemu_process_adopt(uv_loop_t *loop, const char *run_dir, const char *log_pat
 	qp->pid = pid;
 	qp->pidfd = pidfd;
 	qp->qmp_timeout_ms = QMP_AGAIN_TIMEOUT_MS;
-	/* log_tail prefers lines that are written from now on. */
-	qp->log_start = stat(log_path, &st) == 0 && st.st_size > LOG_TAIL_BYTES ? st.st_size - LOG_TAIL_BYTES : 0;
 	supervise_qemu_process(qp);
 	*ret = qp;
 	return 0;
@@ -446,7 +474,8 @@ int qemu_process_adopt(uv_loop_t *loop, const char *run_dir, const char *log_pat
 
 void qemu_process_extend_qmp_timeout(struct qemu_process *qp, uint64_t ms)
 {
-	qp->patient_until_ms = uv_now(qp->loop) + ms;
+	if (uv_now(qp->loop) + ms > qp->patient_until_ms)
+		qp->patient_until_ms = uv_now(qp->loop) + ms;
 }
 
 struct qmp *qemu_process_qmp(struct qemu_process *qp)

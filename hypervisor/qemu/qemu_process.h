@@ -10,6 +10,7 @@
 #include "lib/base/err.h"
 #include "hypervisor/qemu/qmp.h"
 #include "hypervisor/qemu/block_job.h"
+#include "hypervisor/qemu/qemu_log.h"
 
 /* The directory in the run directory where a QEMU that is not root can create files and sockets. */
 #define QEMU_OWN_DIRECTORY "own"
@@ -19,17 +20,30 @@ struct qemu_process_callbacks {
 	void (*on_ready)(void *data, struct qemu_process *qp); /* both QMP sessions are up */
 	void (*on_event)(void *data, struct qemu_process *qp, const char *event, json_t *event_data);
 	/* The process has ended. exit_status: as wait(2) gave it, or -1 if it was not our child (adopted). log_tail:
-	 * the last lines of its log, for people. qp stays valid until qemu_process_free(). */
+	 * a quote of its log, for people. qp stays valid until qemu_process_free(). */
 	void (*on_exit)(void *data, struct qemu_process *qp, int exit_status, const char *log_tail);
 	/* QMP failed while the process lives; it may be frozen by a stalled migration. Both sessions are retried as
-	 * long as it lives, and on_ready is called when they are back. */
+	 * long as it lives, and on_ready is called when they are back. A new QEMU gets 30 s to answer or to exit. */
 	void (*on_error)(void *data, struct qemu_process *qp, const struct err *err);
 };
-/* Starts argv (from qemu_args_build). run_dir has to exist (0700). Appends to log_path. Either fails at once, with the
- * errno of open(2) for the log or of pidfd_open(2), or with the errors of spawn_start() and pidfile_write(); or reports
- * by callbacks. */
+/* Creates the process for argv (from qemu_args_build), which executes it after qemu_process_run(). run_dir has to exist
+ * (0700). Appends to log_path, which is quoted from the offset log_start on. Either fails at once, with the errno of
+ * open(2) for the log or of pidfd_open(2), or with the errors of spawn_start() and pidfile_write(); or reports by
+ * callbacks. */
+int qemu_process_create(uv_loop_t *loop, char *const *argv, const char *run_dir, const char *log_path, off_t log_start,
+			const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret,
+			struct err *err);
+/* Lets the process execute QEMU. May be called repeatedly. */
+void qemu_process_run(struct qemu_process *qp);
+/* Creates the process and lets it run. Fails like qemu_process_create(). */
 int qemu_process_start(uv_loop_t *loop, char *const *argv, const char *run_dir, const char *log_path,
 		       const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret, struct err *err);
+/* Returns log_start for a QEMU whose helpers are started next. */
+off_t qemu_process_log_size(const char *log_path);
+/* Reads what this QEMU and its helpers have written; see qemu_log_quote(). Empty: nothing. */
+void qemu_process_quote_log(const struct qemu_process *qp, bool warnings, char ret[QEMU_QUOTE_BYTES]);
+/* Appends the errors in its log to the text, if there are any. Cannot fail. */
+void qemu_process_add_log_to_error(const struct qemu_process *qp, struct err *err);
 /* Finds a running QEMU by run_dir/pid; see pidfile.h. -ESRCH: there is none. Also fails like pidfile_find_process(). */
 int qemu_process_adopt(uv_loop_t *loop, const char *run_dir, const char *log_path,
 		       const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret, struct err *err);

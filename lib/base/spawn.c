@@ -5,7 +5,9 @@
 #include <signal.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <sys/syscall.h>
+#include <sys/uio.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -14,7 +16,8 @@
 #define STDIO_FDS 3
 #define EXIT_NOT_EXECUTED 127
 
-/* The child sends one through a close-on-exec pipe just before exec(), and one if it fails. */
+/* The child sends one through a close-on-exec socket just before exec(), and one if it fails. The socket is also the
+ * gate. */
 struct report {
 	pid_t pid;
 	int error;
@@ -77,6 +80,27 @@ static void child_reset_signals(void)
 	sigprocmask(SIG_SETMASK, &none, NULL);
 }
 
+static void child_wait_at_gate(int report_fd)
+{
+	char byte;
+
+	shutdown(report_fd, SHUT_WR);
+	(void)!TEMP_FAILURE_RETRY(read(report_fd, &byte, 1));
+}
+
+/* Behind the gate the parent reads no reports. */
+static void __attribute__((noreturn)) child_print_exec_error(const char *program)
+{
+	const char *texts[] = {"cannot run ", program, ": ", strerrordesc_np(errno) ?: "unknown error",
+			       errno == ENOENT ? ": is its package installed?\n" : "\n"};
+	struct iovec parts[sizeof(texts) / sizeof(texts[0])];
+
+	for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++)
+		parts[i] = (struct iovec){(void *)texts[i], strlen(texts[i])};
+	(void)!writev(STDERR_FILENO, parts, sizeof(parts) / sizeof(parts[0]));
+	_exit(EXIT_NOT_EXECUTED);
+}
+
 static void __attribute__((noreturn)) child_run(const struct spawn_options *o, int report_fd)
 {
 	const pid_t grandchild = o->daemon ? _Fork() : 0;
@@ -103,9 +127,13 @@ static void __attribute__((noreturn)) child_run(const struct spawn_options *o, i
 	if (write(report_fd, &ready, sizeof(ready)) < 0)
 		_exit(EXIT_NOT_EXECUTED);
 	child_reset_signals();
+	if (o->ret_gate)
+		child_wait_at_gate(report_fd);
 	if (o->env)
 		environ = (char **)o->env;
 	execvp(o->program ?: o->argv[0], (char *const *)o->argv);
+	if (o->ret_gate)
+		child_print_exec_error(o->argv[0]);
 	child_fail(report_fd, NULL);
 }
 
@@ -121,7 +149,7 @@ static void stop_ignoring_sigchld(void)
 }
 
 /* Returns the pid or a negative errno. Signals are blocked, so that the parent's handlers never run in the child. */
-static pid_t fork_child_process(const struct spawn_options *o, const int pipe_fds[2])
+static pid_t fork_child_process(const struct spawn_options *o, const int report_fds[2])
 {
 	sigset_t all, before;
 	pid_t pid;
@@ -130,8 +158,8 @@ static pid_t fork_child_process(const struct spawn_options *o, const int pipe_fd
 	pthread_sigmask(SIG_SETMASK, &all, &before);
 	pid = o->namespaces ? (pid_t)syscall(SYS_clone, SIGCHLD | o->namespaces, 0, 0, 0, 0) : _Fork();
 	if (pid == 0) {
-		close(pipe_fds[0]);
-		child_run(o, pipe_fds[1]);
+		close(report_fds[0]);
+		child_run(o, report_fds[1]);
 	}
 	pid = pid < 0 ? -errno : pid;
 	pthread_sigmask(SIG_SETMASK, &before, NULL);
@@ -149,17 +177,20 @@ static int set_spawn_error(const struct spawn_options *o, int error, const char 
 int spawn_start(const struct spawn_options *options, pid_t *ret, struct err *err)
 {
 	struct report last = {.error = ESRCH, .step = "prepare its process"}; /* if it is killed before it reports */
-	int pipe_fds[2];
+	int report_fds[2];
 	pid_t child;
 
-	if (pipe2(pipe_fds, O_CLOEXEC) < 0)
-		return set_spawn_error(options, errno, "create a pipe", err);
+	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, report_fds) < 0)
+		return set_spawn_error(options, errno, "create a socket", err);
 	stop_ignoring_sigchld();
-	child = fork_child_process(options, pipe_fds);
-	close(pipe_fds[1]);
-	while (TEMP_FAILURE_RETRY(read(pipe_fds[0], &last, sizeof(last))) > 0)
+	child = fork_child_process(options, report_fds);
+	close(report_fds[1]);
+	while (TEMP_FAILURE_RETRY(read(report_fds[0], &last, sizeof(last))) > 0)
 		;
-	close(pipe_fds[0]);
+	if (options->ret_gate && !last.error)
+		*options->ret_gate = report_fds[0];
+	else
+		close(report_fds[0]);
 	if (child < 0)
 		return set_spawn_error(options, -child, "create a process", err);
 	if (options->daemon || last.error)
@@ -169,6 +200,13 @@ int spawn_start(const struct spawn_options *options, pid_t *ret, struct err *err
 	if (ret)
 		*ret = options->daemon ? last.pid : child;
 	return 0;
+}
+
+void spawn_open_gate(int gate)
+{
+	/* Also reaches the process if another child still has a copy of the descriptor. */
+	shutdown(gate, SHUT_WR);
+	close(gate);
 }
 
 int spawn_wait(pid_t pid)

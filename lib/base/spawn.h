@@ -40,6 +40,10 @@ struct spawn_options {
 	 * /tmp". */
 	const char *(*setup)(const void *data);
 	const void *setup_data;
+	/* Optional. Receives a descriptor, and the process waits before it executes the program, until that is passed
+	 * to spawn_open_gate() or closed. So it can be put into a control group first. If the program cannot be
+	 * executed, the process says why on its standard error, and exits with 127. */
+	int *ret_gate;
 };
 
 /* Starts a program, and returns when it has been executed. Unless it is a daemon, the caller must reap it; for that
@@ -47,6 +51,8 @@ struct spawn_options {
  * such program; -EACCES: it is not executable; -EPERM: user or namespaces need privileges; -EBADF: one of fds is not
  * open; -EAGAIN, -ENOMEM, -EMFILE: out of resources; or the errno of setup(). */
 int spawn_start(const struct spawn_options *options, pid_t *ret, struct err *err);
+/* Lets a process with ret_gate continue, and closes the descriptor. */
+void spawn_open_gate(int gate);
 /* Blocks until a child has ended, and reaps it. Returns its wait status (0: success; see waitpid(2)), or -ECHILD. */
 int spawn_wait(pid_t pid);
 /* Starts a program and waits for it. Returns its wait status. Fails like spawn_start() or spawn_wait(). */

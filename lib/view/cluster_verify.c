@@ -28,6 +28,7 @@
 #include "lib/cluster/condition.h"
 #include "lib/cluster/wall_time.h"
 
+#define STALL(x) GANTRY__STALL_CAUSE__STALL_CAUSE_##x
 #define add findings_add_health_issue
 #define ERROR GANTRY__EVENT_SEVERITY__EVENT_ERROR
 #define WARNING GANTRY__EVENT_SEVERITY__EVENT_WARNING
@@ -316,6 +317,35 @@ static void verify_domain_disk_replicas(const struct verify_input *in, const Gan
 		    "%s", text);
 }
 
+static char *stalled_guest_remedy(const Gantry__Domain *d)
+{
+	const char *name = d->spec->name;
+	_cleanup_free_ char *restart = str_printf("'clusterctl destroy %s' and 'clusterctl start %s'", name, name);
+
+	switch (d->stall_cause) {
+	case STALL(STORAGE_ERROR):
+		return str_dup("repair its storage; it then continues automatically");
+	case STALL(NO_SPACE):
+		return str_dup("free some space, or enlarge the pool; it then continues automatically");
+	case STALL(REPOSITORY):
+		return str_dup("make the repository of its backup available; it then continues automatically");
+	case STALL(IDLE_VCPUS):
+		return str_printf("look at 'clusterctl console %s'; if the guest hangs, run %s", name, restart);
+	case STALL(SUSPENDED):
+		return str_printf("wake it with 'clusterctl trigger %s s3resume', and disable sleep in the guest",
+				  name);
+	case STALL(RUN_STATE):
+		return str_printf("let the tool that has stopped its QEMU resume it, or run %s", restart);
+	case STALL(REFUSED):
+		return str_printf("remove the cause that QEMU names, and it continues automatically; or run %s",
+				  restart);
+	case STALL(CORE_DUMP):
+		return str_dup("wait until its memory is written; then the domain ends or restarts as configured");
+	default:
+		return str_printf("remove the cause; if it does not continue then, run %s", restart);
+	}
+}
+
 static void verify_domain_health(const struct verify_input *in, const Gantry__Domain *d, struct findings *f)
 {
 	char *subject = str_printf("domain %s", d->spec->name),
@@ -340,11 +370,8 @@ static void verify_domain_health(const struct verify_input *in, const Gantry__Do
 		    str_dup("add capacity or bring hosts back online; it then starts automatically"), "waits: %s",
 		    reason);
 	else if (derived_is_guest_stalled(d))
-		add(f, ERROR, "stands-still", TAKE_PTR(subject),
-		    str_dup(d->state == DOM(PAUSED)
-				    ? "repair its storage, or free some space; it then continues automatically"
-				    : "remove the cause; it then continues automatically"),
-		    "%s: %s", d->state == DOM(PAUSED) ? "paused" : "stands still", reason);
+		add(f, ERROR, "stands-still", TAKE_PTR(subject), stalled_guest_remedy(d), "%s: %s",
+		    d->state == DOM(PAUSED) ? "paused" : "stands still", reason);
 	else if (d->state == DOM(STOPPED) && d->ended_by_host && d->ha && d->task_id == 0)
 		add(f, WARNING, "waits-for-host", TAKE_PTR(subject),
 		    str_printf("bring %s back online and uncordon it; or run '%s' to start it on any host",

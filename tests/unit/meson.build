@@ -87,6 +87,7 @@ unit_tests = {
   'hypervisor/qemu/test_qemu_io': [dep_hypervisor],
   'hypervisor/qemu/test_qemu_backup': [dep_qemu_args],
   'hypervisor/qemu/test_qemu_facts': [dep_hypervisor],
+  'hypervisor/qemu/test_qemu_log': [dep_hypervisor],
   'hypervisor/qemu/test_qemu_plug': [dep_hypervisor],
   'hypervisor/qemu/test_qemu_process': [dep_hypervisor],
   'hypervisor/qemu/test_qemu_profile': [dep_hypervisor],

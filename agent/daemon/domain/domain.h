@@ -50,9 +50,10 @@ struct save;
 	PART(domain_fill) /* before domain_io, because it knows why a disk cannot be read */                           \
 	PART(domain_io)                                                                                                \
 	PART(domain_growth) /* after domain_io, whose error it resolves once there is capacity */                      \
+	PART(guest_run_state)                                                                                          \
 	PART(domain_hotplug)                                                                                           \
-	PART(domain_shares)                                                                                            \
 	PART(domain_qemu)                                                                                              \
+	PART(domain_shares)                                                                                            \
 	PART(arrival_check)                                                                                            \
 	PART(domain_ready)                                                                                             \
 	PART(domain_resources)                                                                                         \
@@ -88,12 +89,15 @@ struct domain_part {
 	void (*reconcile)(struct domain *d);
 	/* Returns why the domain does not match its goal, for people; NULL: this part knows no reason. */
 	const char *(*reason)(const struct domain *d);
+	/* Returns what kind of reason that is, if the guest stands still. Optional. */
+	Gantry__StallCause (*stall_cause)(const struct domain *d);
 	/* Adds to the report about a QEMU of the goal's generation. */
 	void (*report)(const struct domain *d, Gantry__DomainReport *report);
 	/* Called when nothing of the QEMU is left, and before the domain is freed: frees what the data refer to, which
 	 * are zeroed then. */
 	void (*forget)(struct domain *d);
 };
+#define STALL(x) GANTRY__STALL_CAUSE__STALL_CAUSE_##x
 #define DOMAIN_PART_EXTERN(name) extern const struct domain_part name##_part;
 DOMAIN_PARTS(DOMAIN_PART_EXTERN)
 /* Defines `type *fn(d)`, which returns this part's data of a domain. */

@@ -239,6 +239,7 @@ static int create_console_log(const struct domain *d, struct err *err)
 static int spawn_qemu(struct domain *d, struct err *err)
 {
 	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid), *log_path = domain_log_path(d->name);
+	off_t log_start = qemu_process_log_size(log_path);
 	char **argv = NULL;
 	int rc = domain_run_check_host(d, err);
 
@@ -260,13 +261,15 @@ static int spawn_qemu(struct domain *d, struct err *err)
 	if (rc == 0)
 		rc = domain_shares_start_virtiofsd(d, err);
 	if (rc == 0)
-		rc = qemu_process_start(d->host->loop, argv, run_dir, log_path, d->host->qemu_callbacks, d, &d->qemu,
-					err);
+		rc = qemu_process_create(d->host->loop, argv, run_dir, log_path, log_start, d->host->qemu_callbacks, d,
+					 &d->qemu, err);
 	domain_resources_reset_mempolicy(d);
 	if (rc == 0 && d->spec->n_held) {
 		domain_devices_raise_memlock(d);
 		qemu_process_extend_qmp_timeout(d->qemu, domain_devices_vfio_timeout_ms(d));
 	}
+	if (rc == 0)
+		domain_resources_confine_and_run_qemu(d);
 	strv_free(argv);
 	return rc;
 }

@@ -26,7 +26,8 @@
 
 #define POLL_MS 10000
 #define QUERY_EVERY_MS 5000
-#define SOFT_PIN_MS 200 /* how long a vCPU is confined to its preferred processors */
+#define SOFT_PIN_MS 200	   /* how long a vCPU is confined to its preferred processors */
+#define SCOPE_WAIT_MS 5000 /* then QEMU starts without its scope */
 #define MASK_BYTES (LIMIT_HOST_CPUS / 8)
 
 struct host_resources {
@@ -41,6 +42,7 @@ struct domain_resources {
 	pid_t *threads; /* [i]: thread of vCPU i; 0: not known */
 	size_t n_threads;
 	uint64_t query_at_ms, check_at_ms, goals_index;
+	uint64_t held_until_ms; /* QEMU waits for its scope; 0: it runs */
 	bool moving, gathering;
 	struct domain_scope *scope; /* NULL: none yet, or no systemd */
 	char *last_error;	    /* the last error that was logged */
@@ -283,6 +285,32 @@ static void apply_cgroup_limits(struct domain *d, const Gantry__DomainSpec *spec
 		log_cgroup_or_pin_error_once(d, err.text);
 }
 
+void domain_resources_confine_and_run_qemu(struct domain *d)
+{
+	apply_cgroup_limits(d, d->spec, true);
+	if (resources_of(d)->scope)
+		resources_of(d)->held_until_ms = host_now_ms(d->host) + SCOPE_WAIT_MS;
+	else
+		qemu_process_run(d->qemu);
+}
+
+static void run_qemu_once_in_scope(struct domain *d)
+{
+	struct domain_resources *r = resources_of(d);
+
+	if (r->held_until_ms == 0 || !domain_has_qemu(d))
+		return;
+	if (domain_scope_is_pending(r->scope)) {
+		if (host_now_ms(d->host) < r->held_until_ms)
+			return;
+		log_cgroup_or_pin_error_once(d,
+					     "systemd has not created its scope in time: its limits apply later, and "
+					     "not to its network threads");
+	}
+	r->held_until_ms = 0;
+	qemu_process_run(d->qemu);
+}
+
 static void reconcile_cgroup_and_pinning(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
@@ -290,6 +318,7 @@ static void reconcile_cgroup_and_pinning(struct domain *d)
 	bool moving = d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED;
 	uint64_t now = host_now_ms(d->host), index = d->host->goals ? d->host->goals->index : 0;
 
+	run_qemu_once_in_scope(d);
 	/* STARTING consists of many short steps. */
 	if (!domain_has_qemu(d) || d->life.actual == ACTUAL_STARTING || d->life.actual == ACTUAL_STOPPING)
 		return;
@@ -310,10 +339,8 @@ static void reconcile_cgroup_and_pinning(struct domain *d)
 
 static void clear_domain_resources_state(struct domain *d)
 {
-	_cleanup_free_ char *group = domain_cgroup_name(d);
-
 	if (d->host->resources->cgroups)
-		domain_cgroup_remove(PATH_CGROUP, group);
+		domain_cgroup_remove_empty(PATH_CGROUP);
 	domain_scope_free_systemd_handle(resources_of(d)->scope);
 	free(resources_of(d)->threads);
 	free(resources_of(d)->last_error);

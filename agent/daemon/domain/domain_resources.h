@@ -11,5 +11,8 @@ void domain_resources_init_host(struct host *h);
 /* Before and after the start of the QEMU process: choose its NUMA nodes, and where its memory comes from. */
 void domain_resources_set_numa(struct domain *d);
 void domain_resources_reset_mempolicy(struct domain *d);
+/* Puts the process of a new QEMU into its control group, and then lets it run: vhost's threads and QEMU's memory stay
+ * in the group in which they were created. With systemd that happens in a later pass. */
+void domain_resources_confine_and_run_qemu(struct domain *d);
 /* Reports where each vCPU is and how long it ran. */
 void domain_resources_report_vcpus(const struct domain *d, Gantry__DomainReport *r);

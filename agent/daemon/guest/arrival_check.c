@@ -100,7 +100,13 @@ static void report_vcpus_stuck_on_arrival(const struct domain *d, Gantry__Domain
 	report->still |= arrival_of(d)->still;
 }
 
+static Gantry__StallCause arrival_stall_cause(const struct domain *d)
+{
+	return STALL(IDLE_VCPUS);
+}
+
 const struct domain_part arrival_check_part = {.size = sizeof(struct arrival),
 					       .reconcile = check_vcpus_run_after_migration,
 					       .reason = post_migration_status_reason,
+					       .stall_cause = arrival_stall_cause,
 					       .report = report_vcpus_stuck_on_arrival};

@@ -12,7 +12,8 @@
 #define IO_STEADY_MS 1000
 
 struct io {
-	char *error;		      /* NULL: none */
+	char *error; /* NULL: none */
+	Gantry__StallCause cause;
 	int disk;		      /* index in the spec; -1: not known */
 	uint64_t again_ms, steady_ms; /* when it may be resumed, when it counts as running again */
 };
@@ -24,7 +25,7 @@ const char *domain_io_error_message(const struct domain *d)
 	return io_of(d)->error;
 }
 
-static void record_disk_io_error(struct domain *d, int disk, const char *text)
+static void record_disk_io_error(struct domain *d, int disk, Gantry__StallCause cause, const char *text)
 {
 	struct io *io = io_of(d);
 
@@ -32,6 +33,7 @@ static void record_disk_io_error(struct domain *d, int disk, const char *text)
 		log_error("domain %s is paused: %s", d->name, text);
 	str_set(&io->error, text);
 	io->disk = disk;
+	io->cause = cause;
 	io->again_ms = host_now_ms(d->host) + IO_AGAIN_MS;
 	io->steady_ms = 0;
 	host_schedule_reconcile(d->host);
@@ -82,7 +84,7 @@ static void on_block_io_error(struct domain *d, json_t *event_data)
 	const Gantry__Disk *on = d->spec->disks[disk];
 	if (json_is_true(json_object_get(event_data, "nospace"))) {
 		text = domain_io_disk_full_message(on);
-		record_disk_io_error(d, disk, text);
+		record_disk_io_error(d, disk, STALL(NO_SPACE), text);
 		io_of(d)->again_ms = host_now_ms(d->host) + IO_NO_SPACE_RETRY_MS;
 		return;
 	}
@@ -90,13 +92,13 @@ static void on_block_io_error(struct domain *d, json_t *event_data)
 			  on->pool[0] != '\0' ? "volume" : "disk", on->pool[0] != '\0' ? on->pool : on->path,
 			  on->pool[0] != '\0' ? "/" : "", on->pool[0] != '\0' ? on->volume : "", on->vdev,
 			  reason ? reason : "no reason given");
-	record_disk_io_error(d, disk, text);
+	record_disk_io_error(d, disk, STALL(STORAGE_ERROR), text);
 }
 
 void domain_io_record_missed_error(struct domain *d)
 {
 	if (!domain_io_error_message(d))
-		record_disk_io_error(d, -1, "storage error on an unknown disk");
+		record_disk_io_error(d, -1, STALL(STORAGE_ERROR), "storage error on an unknown disk");
 }
 
 static bool is_pool_healthy(const struct domain *d, const char *pool)
@@ -137,7 +139,7 @@ void domain_io_wait_for_space(struct domain *d, const char *text)
 {
 	if (!domain_io_error_message(d))
 		return;
-	record_disk_io_error(d, io_of(d)->disk, text);
+	record_disk_io_error(d, io_of(d)->disk, STALL(NO_SPACE), text);
 	io_of(d)->again_ms = UINT64_MAX;
 }
 
@@ -181,10 +183,16 @@ static void reconcile_disk_io_error(struct domain *d)
 	clear_io_error_state(d);
 }
 
+static Gantry__StallCause io_stall_cause(const struct domain *d)
+{
+	return io_of(d)->cause;
+}
+
 const struct domain_part domain_io_part = {
 	.size = sizeof(struct io),
 	.events = (const struct qemu_event[]){{"BLOCK_IO_ERROR", on_block_io_error}, {0}},
 	.reconcile = reconcile_disk_io_error,
 	.reason = domain_io_error_message,
+	.stall_cause = io_stall_cause,
 	.forget = clear_io_error_state,
 };

@@ -459,6 +459,15 @@ static const char *live_restore_status_reason(const struct domain *d)
 	return NULL;
 }
 
+static Gantry__StallCause live_restore_stall_cause(const struct domain *d)
+{
+	const struct live_restore *f = fills_of(d)->first;
+
+	while (f && !f->reported_error)
+		f = f->next;
+	return f && (!f->loss || strcmp(f->reported_error, f->loss) != 0) ? STALL(REPOSITORY) : STALL(NONE);
+}
+
 /* The cluster takes the reason of a running domain with a change of `still`, so both have to end together. */
 static void report_live_restore_stall(const struct domain *d, Gantry__DomainReport *report)
 {
@@ -508,5 +517,6 @@ void domain_live_restore_report(const struct host *h, Gantry__AgentReport *repor
 const struct domain_part domain_fill_part = {.size = sizeof(struct live_restores),
 					     .reconcile = reconcile_live_restore,
 					     .reason = live_restore_status_reason,
+					     .stall_cause = live_restore_stall_cause,
 					     .report = report_live_restore_stall,
 					     .forget = clear_live_restore_state};

@@ -42,6 +42,7 @@
 #include "lib/spec/spec.h"
 #include "lib/base/paths.h"
 #include "lib/base/atomic_file.h"
+#include "hypervisor/qemu/run_state.h"
 
 enum phase {
 	PHASE_ACQUIRE_LEASE,
@@ -638,7 +639,7 @@ static void mirror_on_qemu_run_status(void *data, int rc, json_t *ret, const str
 	const Gantry__DomainGoal *goal = d->life.goal;
 	bool shall_run = goal && goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_RUNNING;
 
-	if (rc < 0 || (shall_run && !json_is_true(json_object_get(ret, "running")))) {
+	if (rc < 0 || (shall_run && run_state_from_status(ret).rule != RUN_RULE_RUNS)) {
 		mirror_schedule_retry(d);
 		return;
 	}

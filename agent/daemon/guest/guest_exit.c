@@ -30,10 +30,12 @@ static const char *const reasons[] = {
 };
 
 struct guest_exit_state {
-	bool held;  /* the guest has ended, and QEMU is paused */
-	char *kept; /* Domain.kept; NULL: it is not kept */
+	bool held;    /* the guest has ended, and QEMU is paused */
+	char *reason; /* why QEMU is held, while that lasts */
+	char *kept;   /* Domain.kept; NULL: it is not kept */
 	enum { REBOOT_NONE, REBOOT_REQUESTED, REBOOT_RESETS } reboot;
 	unsigned resets;
+	bool watchdog_ignored;		/* until the guest is resumed */
 	struct guest_restarts restarts; /* by the guest itself */
 	bool restarting;		/* from the shutdown of the guest until it runs again */
 };
@@ -87,7 +89,7 @@ static void guest_exit_dump_core(struct domain *d, enum guest_end end, const cha
 	}
 	if (rc == 0) {
 		text = str_printf("%s; its memory is being written to %s", reason, core->path);
-		str_set(&d->life.error, text);
+		str_set(&last_of(d)->reason, text);
 		return;
 	}
 	text = str_printf("%s; there is no core: %s", reason, err.text);
@@ -103,7 +105,7 @@ static void guest_exit_preserve_domain(struct domain *d, enum guest_end end, con
 {
 	log_notice("domain %s: %s; it is kept as it is", d->name, reason);
 	str_set(&last_of(d)->kept, guest_end_to_string(end));
-	str_set(&d->life.error, reason);
+	str_set(&last_of(d)->reason, reason);
 	domain_qmp_execute(d, "stop", NULL, domain_log_qmp_failure);
 }
 
@@ -147,16 +149,16 @@ static bool reboot_guest_if_requested(struct domain *d)
 	return true;
 }
 
-void guest_exit_detect_from_status(struct domain *d, const char *status)
+void guest_exit_detect_from_run_state(struct domain *d, enum run_rule rule)
 {
 	if (last_of(d)->held || last_of(d)->reboot == REBOOT_RESETS)
 		return;
-	if (strcmp(status, "watchdog") == 0) {
+	if (rule == RUN_RULE_WATCHDOG) {
 		guest_exit_run_lifecycle_action(d, GUEST_END_WATCHDOG, NULL);
-	} else if (strcmp(status, "guest-panicked") == 0) {
+	} else if (rule == RUN_RULE_PANICKED) {
 		d->life.run.guest_panicked = true;
 		guest_exit_run_lifecycle_action(d, GUEST_END_CRASH, NULL);
-	} else if (strcmp(status, "shutdown") == 0) {
+	} else if (rule == RUN_RULE_SHUTDOWN) {
 		/* Unless the specification holds an ended guest, only a restart leaves QEMU in this state: the previous
 		 * agent had requested it. */
 		if (!guest_end_pauses_qemu(d->spec))
@@ -272,13 +274,23 @@ static void on_guest_panic(struct domain *d, json_t *event)
 		guest_exit_run_lifecycle_action(d, GUEST_END_CRASH, NULL);
 }
 
-/* A watchdog that fires while the guest waits for its memory or its backup proves nothing, and the guest is resumed.
- */
+bool guest_exit_ignores_watchdog(const struct domain *d)
+{
+	return last_of(d)->watchdog_ignored ||
+	       migration_rule_post_copy_is_pending(host_find_migration_goal(d->host, d->uuid)) ||
+	       domain_live_restore_is_stalled(d);
+}
+
 static void on_guest_watchdog_fired(struct domain *d, json_t *event)
 {
-	if (!migration_rule_post_copy_is_pending(host_find_migration_goal(d->host, d->uuid)) &&
-	    !domain_live_restore_is_stalled(d))
+	last_of(d)->watchdog_ignored = guest_exit_ignores_watchdog(d);
+	if (!last_of(d)->watchdog_ignored)
 		guest_exit_run_lifecycle_action(d, GUEST_END_WATCHDOG, NULL);
+}
+
+static void on_guest_resumed(struct domain *d, json_t *event)
+{
+	last_of(d)->watchdog_ignored = false;
 }
 
 /* ---- the part ---- */
@@ -286,12 +298,17 @@ static void on_guest_watchdog_fired(struct domain *d, json_t *event)
 /* Whether the guest is down, and begins again in the same QEMU. */
 static bool is_guest_restarting(const struct domain *d)
 {
-	return last_of(d)->restarting && d->life.actual == ACTUAL_PAUSED;
+	return last_of(d)->restarting && (d->life.actual == ACTUAL_PAUSED || d->life.run.resuming);
 }
 
 static const char *guest_exit_status_reason(const struct domain *d)
 {
-	return is_guest_restarting(d) ? "its guest restarts" : NULL;
+	return is_guest_restarting(d) ? "its guest restarts" : last_of(d)->reason;
+}
+
+static Gantry__StallCause guest_exit_stall_cause(const struct domain *d)
+{
+	return last_of(d)->reason && !last_of(d)->kept ? STALL(CORE_DUMP) : STALL(NONE);
 }
 
 static void report_guest_exit_status(const struct domain *d, Gantry__DomainReport *report)
@@ -307,19 +324,19 @@ static void report_guest_exit_status(const struct domain *d, Gantry__DomainRepor
 static void clear_guest_exit_state(struct domain *d)
 {
 	free(last_of(d)->kept);
+	free(last_of(d)->reason);
 }
 
-static const struct qemu_event events[] = {{"SHUTDOWN", on_guest_shutdown_event},
-					   {"GUEST_PANICKED", on_guest_panic},
-					   {"WATCHDOG", on_guest_watchdog_fired},
-					   {"RESET", on_guest_reset_event},
-					   {0}};
+static const struct qemu_event events[] = {{"SHUTDOWN", on_guest_shutdown_event}, {"GUEST_PANICKED", on_guest_panic},
+					   {"WATCHDOG", on_guest_watchdog_fired}, {"RESET", on_guest_reset_event},
+					   {"RESUME", on_guest_resumed},	  {0}};
 
 const struct domain_part domain_last_part = {
 	.size = sizeof(struct guest_exit_state),
 	.events = events,
 	.reconcile = reconcile_guest_reboot,
 	.reason = guest_exit_status_reason,
+	.stall_cause = guest_exit_stall_cause,
 	.report = report_guest_exit_status,
 	.forget = clear_guest_exit_state,
 };

@@ -5,13 +5,17 @@
 
 #include "agent/daemon/domain/domain.h"
 #include "hypervisor/qemu/guest_end.h"
+#include "hypervisor/qemu/run_state.h"
 
 /* Called when QEMU is held because its guest has ended. reason: for people; NULL: the default text. May be called
  * repeatedly. */
 void guest_exit_run_lifecycle_action(struct domain *d, enum guest_end end, const char *reason);
-/* Finds the same by QEMU's status, for an agent that has missed the event: shutdown, guest-panicked, watchdog; others
- * are ignored. */
-void guest_exit_detect_from_status(struct domain *d, const char *status);
+/* Finds the same by QEMU's run state, for an agent that has missed the event of a shutdown, a panic or a watchdog.
+ * Other rules are ignored. */
+void guest_exit_detect_from_run_state(struct domain *d, enum run_rule rule);
+/* Whether a watchdog that fires now proves nothing, because the guest waits for its memory or its backup. It is resumed
+ * then. */
+bool guest_exit_ignores_watchdog(const struct domain *d);
 /* Asks the guest to shut down, and restarts it then. -EAGAIN: the guest is not running; -ENOTCONN: QEMU has no QMP
  * session. */
 int guest_request_reboot(struct domain *d, struct err *err);

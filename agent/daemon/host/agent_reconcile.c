@@ -36,6 +36,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "hypervisor/network/bridge.h"
+#include "agent/daemon/guest/guest_run_state.h"
 
 static void reconcile_domain_lifecycle(struct domain *d)
 {
@@ -52,7 +53,8 @@ static void reconcile_domain_lifecycle(struct domain *d)
 		.guarded = a->selffence.strict,
 		.qmp_connected = domain_qmp(d) != NULL,
 		.held = guest_exit_blocks_resume(d) || !domain_io_error_allows_resume(d) ||
-			domain_mirror_pauses_guest(d) || domain_backup_pauses_guest(d),
+			guest_run_state_blocks_resume(d) || domain_mirror_pauses_guest(d) ||
+			domain_backup_pauses_guest(d),
 		.migration = host_find_migration_goal(&a->host, d->uuid),
 	};
 

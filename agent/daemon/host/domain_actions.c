@@ -15,7 +15,6 @@
 #include "agent/daemon/guest/domain_backup.h"
 #include "agent/daemon/guest/domain_live_restore.h"
 #include "agent/daemon/guest/domain_io.h"
-#include "agent/daemon/guest/guest_exit.h"
 #include "agent/daemon/guest/domain_restore.h"
 #include "agent/daemon/guest/domain_snapshot.h"
 #include "agent/daemon/guest/guest_start.h"
@@ -27,6 +26,7 @@
 #include "lib/base/fault.h"
 #include "lib/base/log.h"
 #include "hypervisor/qemu/qmp.h"
+#include "agent/daemon/guest/guest_run_state.h"
 
 /* ---- start ---- */
 
@@ -111,55 +111,22 @@ static void do_quit_qemu(struct domain *d)
 
 /* ---- QEMU's status ---- */
 
-/* Updates the state, and handles what only the status shows. */
-static void apply_qemu_status(struct domain *d, const char *status)
-{
-	if (strcmp(status, "io-error") == 0)
-		domain_io_record_missed_error(d);
-	else if (d->life.actual == ACTUAL_PAUSED &&
-		 (strcmp(status, "watchdog") != 0 || !migration_host_post_copy_is_pending(d)))
-		guest_exit_detect_from_status(d, status);
-}
-
-static void on_qemu_run_status(void *data, int rc, json_t *ret, const struct err *err)
-{
-	struct domain *d = data;
-	const char *status = rc == 0 ? json_string_value(json_object_get(ret, "status")) : NULL;
-	bool runs = status && strcmp(status, "running") == 0;
-
-	/* Usually nothing has changed, and a hundred domains ask often: that needs no pass. */
-	if (runs && d->life.actual == ACTUAL_RUNNING && !d->life.error)
-		return;
-	if (!domain_is_alive(d) || !status || (d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED))
-		return;
-	domain_handle_event(d, (struct life_event){.kind = LIFE_STATUS, .runs = runs}, NULL);
-	if (runs)
-		str_set(&d->life.error, NULL);
-	else
-		apply_qemu_status(d, status);
-}
-
-static void do_query_qemu_status(struct domain *d)
-{
-	domain_qmp_execute(d, "query-status", NULL, on_qemu_run_status);
-}
-
 static void on_adopted_qemu_status(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
-	const char *status = rc == 0 ? json_string_value(json_object_get(ret, "status")) : NULL;
+	struct run_state state = run_state_from_status(ret);
 
 	if (!domain_is_alive(d))
 		return;
-	log_info("domain %s: QEMU says '%s'", d->name, status ? status : err->text);
+	log_info("domain %s: QEMU says '%s'", d->name, rc == 0 ? state.name : err->text);
 	domain_handle_event(d,
 			    (struct life_event){.kind = LIFE_ADOPTED_STATUS,
 						.rc = rc,
 						.text = rc < 0 ? err->text : "",
-						.runs = status && strcmp(status, "running") == 0},
+						.runs = state.rule == RUN_RULE_RUNS},
 			    NULL);
-	if (status)
-		apply_qemu_status(d, status);
+	if (rc == 0)
+		guest_run_state_apply(d, &state);
 	if (d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED)
 		guest_start_query_vnc_address(d);
 }
@@ -288,7 +255,7 @@ static const struct {
 	[DO_POWERDOWN] = {do_acpi_powerdown},
 	[DO_QUIT] = {do_quit_qemu},
 	[DO_KILL] = {do_kill_qemu},
-	[DO_QUERY_STATUS] = {do_query_qemu_status},
+	[DO_QUERY_STATUS] = {guest_run_state_query},
 	[DO_QUERY_ADOPTED] = {do_query_adopted_qemu_status},
 	[DO_ACTIVATE_DISKS] = {guest_disks_activate},
 	[DO_ARRIVED] = {guest_start_on_running},

@@ -18,8 +18,6 @@
 #include "lib/base/log.h"
 #include "lib/base/qemu_error.h"
 
-#define STATUS_EVERY_MS 10000
-
 /* ---- events ---- */
 
 /* The guest may come from another host, where its disks had thresholds. */
@@ -71,7 +69,10 @@ static void on_qmp_error(void *data, struct qemu_process *qp, const struct err *
 	struct domain *d = data;
 
 	if (!d->qmp_ready && !d->life.run.adopted) {
-		domain_start_failed(d, -ENOTCONN, err);
+		struct err why = *err;
+
+		qemu_process_add_log_to_error(qp, &why);
+		domain_start_failed(d, -ENOTCONN, &why);
 		return;
 	}
 	/* A running guest is not ended because QMP does not answer: the last bytes of a migration may block it for
@@ -118,11 +119,15 @@ static void on_qemu_exit(void *data, struct qemu_process *qp, int exit_status, c
 	_cleanup_free_ char *text =
 		busy ? str_printf("domain '%s': another process still holds an image of it: %s", d->name, log_tail)
 		     : describe_qemu_exit(exit_status, log_tail);
+	char errors[QEMU_QUOTE_BYTES];
 
+	qemu_process_quote_log(qp, false, errors);
 	d->qemu_dead = true;
 	domain_save_qemu_died(d);
 	core_dump_on_qemu_lost(d, "QEMU ended");
-	domain_handle_event(d, (struct life_event){.kind = LIFE_EXITED, .rc = busy ? -EBUSY : 0, .text = text}, NULL);
+	domain_handle_event(
+		d, (struct life_event){.kind = LIFE_EXITED, .rc = busy ? -EBUSY : 0, .text = text, .output = errors},
+		NULL);
 	migration_host_qemu_died(d, d->life.run.end_reason);
 }
 
@@ -147,24 +152,17 @@ void domain_qemu_reap(struct domain *d)
 		domain_handle_event(d, (struct life_event){.kind = LIFE_REAP}, NULL);
 }
 
-/* Asks QEMU for its status, in case an event was missed. */
-static void poll_qemu_status(struct domain *d)
-{
-	uint64_t now = host_now_ms(d->host);
-
-	if ((d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED) ||
-	    now - d->status_at_ms < STATUS_EVERY_MS || d->life.pending != 0)
-		return;
-	d->status_at_ms = now;
-	d->host->act(d, DO_QUERY_STATUS, &(struct life_event){0}, NULL);
-}
-
 static const char *qemu_status_reason(const struct domain *d)
 {
 	return d->life.error;
 }
 
+static Gantry__StallCause qemu_stall_cause(const struct domain *d)
+{
+	return d->life.run.resume_refused ? STALL(REFUSED) : STALL(NONE);
+}
+
 const struct domain_part domain_qemu_part = {
 	.events = (const struct qemu_event[]){{"STOP", on_qemu_stop_event}, {"RESUME", on_qemu_resume_event}, {0}},
-	.reconcile = poll_qemu_status,
-	.reason = qemu_status_reason};
+	.reason = qemu_status_reason,
+	.stall_cause = qemu_stall_cause};

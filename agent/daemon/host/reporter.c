@@ -33,6 +33,7 @@
 #include "lib/base/cpu_load.h"
 #include "lib/base/proc_stat.h"
 #include "lib/pb/pb.h"
+#include "agent/daemon/guest/guest_run_state.h"
 
 #define REPORT_EVERY_MS 1000
 #define REPORT_MIGRATING_MS 250
@@ -159,12 +160,30 @@ static void report_empty_cdroms(const struct domain *d, const Gantry__DomainGoal
 	}
 }
 
+static void report_domain_parts(const struct domain *d, const Gantry__DomainGoal *goal, Gantry__DomainReport *r)
+{
+	const struct domain_part *explains = NULL;
+
+	for (size_t i = 0; i < N_DOMAIN_PARTS; i++) {
+		const struct domain_part *part = d->host->parts[i];
+
+		if (part->reason && r->reason[0] == '\0') {
+			pb_set_string(&r->reason, part->reason(d));
+			explains = r->reason[0] != '\0' ? part : NULL;
+		}
+		if (part->report && d->life.generation == goal->generation)
+			part->report(d, r);
+	}
+	if (explains && explains->stall_cause && (r->still || r->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_PAUSED))
+		r->stall_cause = explains->stall_cause(d);
+}
+
 static Gantry__DomainReport *build_domain_report(struct domain *d, const Gantry__DomainGoal *goal, bool changing)
 {
 	Gantry__DomainReport *r = PB_NEW(Gantry__DomainReport, gantry__domain_report__init);
 	struct domain_reported_state reported = domain_reported_state(&(struct domain_facts){
 		.goal = goal,
-		.actual = effective_domain_state(d),
+		.actual = guest_run_state_to_report(d, effective_domain_state(d)),
 		.generation = d->life.generation,
 		.end = d->life.run.end,
 		.has_run = d->running_since_ms != 0,
@@ -184,12 +203,7 @@ static Gantry__DomainReport *build_domain_report(struct domain *d, const Gantry_
 	}
 	if (reported.of == REPORTED_WAITING)
 		pb_set_string(&r->reason, "an older QEMU of the domain is being ended");
-	for (size_t i = 0; i < N_DOMAIN_PARTS; i++) {
-		if (d->host->parts[i]->reason && r->reason[0] == '\0')
-			pb_set_string(&r->reason, d->host->parts[i]->reason(d));
-		if (d->host->parts[i]->report && d->life.generation == goal->generation)
-			d->host->parts[i]->report(d, r);
-	}
+	report_domain_parts(d, goal, r);
 	if (changing && d->life.generation == goal->generation)
 		domain_backup_report_progress(d, r);
 	if (domain_has_qemu(d) && d->life.generation == goal->generation) {

@@ -1,16 +1,14 @@
 #include "agent/daemon/migration/dirty_rate.h"
 
 #include <errno.h>
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "migrate/prediction.h"
+#include "lib/base/sys_usage.h"
 
 #define MIB (UINT64_C(1) << 20)
 #define GIB_OF(bytes) ((bytes) >> 30)
@@ -67,21 +65,14 @@ static uint64_t guest_max_memory_bytes(const struct domain *d)
 	return d->spec->max_memory_bytes > d->spec->memory_bytes ? d->spec->max_memory_bytes : d->spec->memory_bytes;
 }
 
-/* Resident memory of QEMU: pages that the guest has never touched do not count, and no migration sends them. */
+/* Resident memory of QEMU, with its huge pages: pages that the guest has never touched do not count, and no migration
+ * sends them. */
 static uint64_t guest_resident_bytes(const struct domain *d)
 {
-	uint64_t memory = guest_max_memory_bytes(d);
-	_cleanup_free_ char *path = d->qemu ? str_printf("/proc/%d/statm", (int)qemu_process_pid(d->qemu)) : NULL;
-	FILE *f = path ? fopen(path, "re") : NULL;
-	uint64_t pages = 0;
+	uint64_t memory = guest_max_memory_bytes(d),
+		 bytes = d->qemu ? sys_usage_process_memory(qemu_process_pid(d->qemu)) : 0;
 
-	if (!f)
-		return memory;
-	if (fscanf(f, "%*u %" SCNu64, &pages) != 1)
-		pages = 0;
-	fclose(f);
-	pages *= (uint64_t)sysconf(_SC_PAGESIZE);
-	return pages != 0 && pages < memory ? pages : memory;
+	return bytes != 0 && bytes < memory ? bytes : memory;
 }
 
 static void dirty_rate_finish(struct dirty_rate_request *m, int rc, const struct err *err)
@@ -267,15 +258,21 @@ bool guest_memory_is_mostly_resident(const struct domain *d)
 }
 
 Gantry__MigrationPrediction *dirty_rate_predict_migration(const struct domain *d, uint64_t bytes_per_s, uint64_t limit,
-							  const Gantry__MigrationOptions *options)
+							  const Gantry__MigrationOptions *options, struct err *err)
 {
 	/* Several channels and post-copy exclude each other; in `direct` mode there is always one. */
 	bool several = options && options->channels > 1 && options->plane != GANTRY__DATA_PLANE__DATA_PLANE_DIRECT;
 	bool post_copy = !several && (!options || options->post_copy != GANTRY__POST_COPY__POST_COPY_NEVER);
 	struct prediction_input in = {.bytes_per_s = limit != 0 && limit < bytes_per_s ? limit : bytes_per_s};
 
-	if (d->life.actual != ACTUAL_PAUSED && !is_dirty_rate_known_since_start(d))
+	if (d->life.actual != ACTUAL_PAUSED && !is_dirty_rate_known_since_start(d)) {
+		err_set(err, EAGAIN, "the guest was started or resumed during the measurement: try again");
 		return NULL;
+	}
+	if (bytes_per_s == 0) {
+		err_set(err, EAGAIN, "no data reached the destination during the measurement: check the network");
+		return NULL;
+	}
 	if (d->life.actual != ACTUAL_PAUSED)
 		in.curve = measured(d)->writes;
 	in.copy_bytes = guest_resident_bytes(d);

@@ -16,7 +16,7 @@ int dirty_rate_measure(struct host *h, const char *uuid, guest_measure_cb cb, vo
 void dirty_rate_measure_next_guest(struct host *h);
 /* Whether the guest has touched nine tenths of its memory. */
 bool guest_memory_is_mostly_resident(const struct domain *d);
-/* Predicts a migration of this guest from its last measurement; NULL: there is none. limit: the share of the
+/* Predicts a migration of this guest from its last measurement; NULL: err says why not. limit: the share of the
  * connection's bytes_per_s that it may use, 0: all. Owner: caller. */
 Gantry__MigrationPrediction *dirty_rate_predict_migration(const struct domain *d, uint64_t bytes_per_s, uint64_t limit,
-							  const Gantry__MigrationOptions *options);
+							  const Gantry__MigrationOptions *options, struct err *err);

@@ -49,17 +49,27 @@ static void on_migration_precheck_closed(uv_handle_t *handle)
 	free(f);
 }
 
+/* Or the reason why there is none. */
+static void add_prediction_to_precheck(struct migration_facts *f)
+{
+	const struct domain *d = host_find_domain(f->host, f->check->spec->uuid);
+	struct err err = {.text = "the domain has ended during the measurement"};
+
+	if (d && d->spec)
+		f->reply->prediction = dirty_rate_predict_migration(d, f->bytes_per_s, f->check->limit_bytes_per_s,
+								    f->check->options, &err);
+	if (!f->reply->prediction)
+		pb_set_string(&f->reply->no_prediction, err.text);
+}
+
 static void finish_migration_precheck_step(struct migration_facts *f)
 {
 	Gantry__AgentMessage message = GANTRY__AGENT_MESSAGE__INIT;
-	const struct domain *d;
 
 	if (--f->pending != 0)
 		return;
-	d = host_find_domain(f->host, f->check->spec->uuid);
-	if (f->measured && f->bytes_per_s != 0 && d)
-		f->reply->prediction =
-			dirty_rate_predict_migration(d, f->bytes_per_s, f->check->limit_bytes_per_s, f->check->options);
+	if (f->measured && *f->reply->no_prediction == '\0')
+		add_prediction_to_precheck(f);
 	message.body_case = GANTRY__AGENT_MESSAGE__BODY_MIGRATION_CHECKED;
 	message.migration_checked = f->reply;
 	client_send_check_result(&f->base, &message);

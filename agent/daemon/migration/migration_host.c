@@ -235,7 +235,7 @@ static void start_outgoing_migration(struct migration *m)
 	options.full = guest_memory_is_mostly_resident(d);
 	rc = domain_handle_event(d, (struct life_event){.kind = LIFE_OUTGOING_BEGINS, .task_id = m->task_id}, &err);
 	options.prediction = prediction = dirty_rate_predict_migration(
-		d, m->goal->known_bandwidth_bytes_per_s, m->goal->bandwidth_bytes_per_s, m->goal->task->options);
+		d, m->goal->known_bandwidth_bytes_per_s, m->goal->bandwidth_bytes_per_s, m->goal->task->options, NULL);
 	if (rc == 0)
 		rc = engine_source_start_migration(m->host->loop, &options, d->qemu, &engine_callbacks, m, &m->engine,
 						   &err);
@@ -687,11 +687,6 @@ int migration_host_accept_channel(struct host *h, struct rpc_conn *conn, const G
 		return err_set(err, ENOENT, "task %" PRIu64 " is not (or no longer) to be received by host '%s'",
 			       hello->task_id, h->conf.name);
 	return engine_destination_accept_connection(m->engine, conn, hello, err);
-}
-
-bool migration_host_post_copy_is_pending(const struct domain *d)
-{
-	return migration_rule_post_copy_is_pending(host_find_migration_goal(d->host, d->uuid));
 }
 
 void migration_host_qemu_event(struct domain *d, const char *event, json_t *event_data)

@@ -35,5 +35,3 @@ void migration_host_qemu_died(struct domain *d, const char *why);
 void migration_host_on_qemu_reaped(struct domain *d);
 /* ABORT: results in LIFE_ROLLED_BACK when the guest may run again. */
 void migration_host_abort_source(struct domain *d);
-/* Whether the guest may be blocked by a page that is still in transit (agent/core/migration_rule.h). */
-bool migration_host_post_copy_is_pending(const struct domain *d);

@@ -318,6 +318,8 @@ static void add_domain_report_command(struct report_commands *f, const Gantry__D
 	r->hung = reported && reported->hung;
 	r->ready = reported && reported->ready;
 	r->still = reported && reported->still;
+	if (reported)
+		r->stall_cause = reported->stall_cause;
 	r->restarting = reported && reported->restarting;
 	for (size_t i = 0; reported && i < reported->n_lost_cdroms; i++)
 		pb_string_append(&r->lost_cdroms, &r->n_lost_cdroms, reported->lost_cdroms[i]);
@@ -454,6 +456,7 @@ static void report_active_domain_state(struct report_commands *f, const Gantry__
 				 (reported->still && !model_str_equal(reported->reason, d->reason))
 		       : !model_str_equal(reported->reason, d->reason) ||
 				 (!model_str_empty(reported->kept) && !model_str_equal(reported->kept, d->kept));
+	news = news || reported->stall_cause != d->stall_cause;
 	if (reported->state == d->state && reported->state != DOM(STARTING) && !news && !has_lost_cdroms(d, reported) &&
 	    !has_iso_availability_changed(d, reported) &&
 	    !model__run_qemu_differs(d, reported->qemu_version, reported->outdated))

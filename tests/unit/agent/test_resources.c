@@ -124,9 +124,6 @@ static void test_domain_cgroup_is_created_and_updated(void **state)
 	assert_int_equal(before.st_size, after.st_size);
 	expect(group, "cpu.max", "max 100000");
 	expect(group, "cgroup.procs", "12\n");
-
-	assert_int_equal(domain_cgroup_remove(root, "web-1"), -ENOTEMPTY);
-	assert_int_equal(domain_cgroup_remove(root, "web-2"), 0);
 	temp_dir_remove(tmp);
 }
 
@@ -173,10 +170,12 @@ static void test_limits_apply_in_real_cgroup(void **state)
 	want.cpu_quota_us = 0;
 	assert_int_equal(domain_cgroup_set_limits(root, "web-1", child, &want, &err), 0);
 	expect(group, "cpu.max", "max 100000\n");
-	assert_int_equal(domain_cgroup_remove(root, "web-1"), -EBUSY);
+	domain_cgroup_remove_empty(root);
+	assert_int_equal(access(group, F_OK), 0);
 	kill(child, SIGKILL);
 	waitpid(child, NULL, 0);
-	assert_int_equal(domain_cgroup_remove(root, "web-1"), 0);
+	domain_cgroup_remove_empty(root);
+	assert_int_equal(access(group, F_OK), -1);
 	rmdir(root);
 }
 

@@ -707,6 +707,38 @@ static void test_verify_warns_if_next_host_failure_is_not_tolerated(void **state
 		  "fails (hostB, hostC), 1 of 2 voters are left\n");
 }
 
+static void test_verify_gives_the_remedy_for_the_cause_of_a_stall(void **state)
+{
+	static const char *const remedies[] = {
+		[GANTRY__STALL_CAUSE__STALL_CAUSE_NONE] = "'clusterctl destroy p'",
+		[GANTRY__STALL_CAUSE__STALL_CAUSE_STORAGE_ERROR] = "repair its storage",
+		[GANTRY__STALL_CAUSE__STALL_CAUSE_NO_SPACE] = "free some space",
+		[GANTRY__STALL_CAUSE__STALL_CAUSE_REPOSITORY] = "repository",
+		[GANTRY__STALL_CAUSE__STALL_CAUSE_IDLE_VCPUS] = "'clusterctl console p'",
+		[GANTRY__STALL_CAUSE__STALL_CAUSE_SUSPENDED] = "s3resume",
+		[GANTRY__STALL_CAUSE__STALL_CAUSE_RUN_STATE] = "the tool that has stopped",
+		[GANTRY__STALL_CAUSE__STALL_CAUSE_REFUSED] = "that QEMU names",
+		[GANTRY__STALL_CAUSE__STALL_CAUSE_CORE_DUMP] = "until its memory is written",
+	};
+	struct world *w = *state;
+	struct verify_input in = {.m = w->m, .status = w->status, .plans = w->plans};
+	Gantry__Domain *d = add_domain(w, "p", false);
+
+	d->state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_PAUSED;
+	d->goal = GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_RUNNING;
+	pb_set_string(&d->reason, "some words");
+	assert_int_equal(ARRAY_SIZE(remedies), gantry__stall_cause__descriptor.n_values);
+	for (size_t i = 0; i < ARRAY_SIZE(remedies); i++) {
+		struct findings found = {0};
+
+		d->stall_cause = (Gantry__StallCause)i;
+		cluster_verify_health(&in, &found);
+		assert_int_equal(found.n, 1);
+		assert_non_null(strstr(found.list[0].remedy, remedies[i]));
+		findings_free_health_report(&found);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -716,6 +748,7 @@ int main(void)
 		cmocka_unit_test(test_durations_are_parsed_to_seconds),
 		T(test_failover_plan_summary_counts_outcomes),
 		T(test_verify_finds_nothing_in_healthy_cluster),
+		T(test_verify_gives_the_remedy_for_the_cause_of_a_stall),
 		T(test_verify_reports_missing_networks),
 		T(test_verify_reports_clock_skew),
 		T(test_verify_reports_unhealthy_hosts),

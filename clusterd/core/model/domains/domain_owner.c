@@ -55,6 +55,7 @@ void model__set_domain_state(struct model_apply *a, Gantry__Domain *d, Gantry__D
 	else
 		d->nvram = firmware_has_nvram_store(d->spec) ? NVRAM(REQUIRED) : NVRAM(UNUSED);
 	d->restarting = false;
+	d->stall_cause = GANTRY__STALL_CAUSE__STALL_CAUSE_NONE;
 	d->generation = generation;
 	KEEP_WHY(d, why);
 	if (owned)

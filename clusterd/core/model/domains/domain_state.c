@@ -519,6 +519,7 @@ static void on_domain_reported_alive(struct model_apply *a, Gantry__Domain *d, c
 
 	model__set_domain_state(a, d, to, d->host, d->generation, WHY_TEXT(a, c->reason));
 	d->restarting = c->restarting;
+	d->stall_cause = c->stall_cause;
 	if (from == DOM(STARTING)) {
 		d->starts++;
 		d->start_failures = 0;

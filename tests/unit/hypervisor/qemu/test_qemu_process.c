@@ -18,6 +18,7 @@
 #include "hypervisor/qemu/accel.h"
 #include "hypervisor/qemu/pidfile.h"
 #include "hypervisor/qemu/qemu_process.h"
+#include "hypervisor/qemu/run_state.h"
 #include "hypervisor/qemu/thread_suspend.h"
 #include "tests/unit/temp_dir.h"
 
@@ -206,9 +207,94 @@ static void test_missing_qemu_binary_fails_start(void **state)
 	struct err err;
 
 	host_open(&h);
-	assert_int_equal(qemu_process_start(&h.loop, argv, h.dir, h.log, &callbacks, &h, &h.qp, &err), -ENOENT);
-	assert_non_null(strstr(err.text, "qemu-system-none"));
+	assert_int_equal(qemu_process_start(&h.loop, argv, h.dir, h.log, &callbacks, &h, &h.qp, &err), 0);
+	RUN_UNTIL(&h, h.exits == 1);
+	assert_string_equal(h.tail,
+			    "cannot run qemu-system-none: No such file or directory: is its package installed?");
 	host_close(&h);
+}
+
+/* What happens between the two calls, such as the move into a control group, comes before the program. */
+static void test_created_process_waits_and_helper_output_is_quoted(void **state)
+{
+	char *argv[] = {"sh", "-c", "echo program", NULL};
+	struct host h;
+	struct err err;
+	off_t log_start;
+	FILE *log;
+
+	host_open(&h);
+	log = fopen(h.log, "a");
+	setlinebuf(log);
+	fputs("an earlier QEMU\n", log);
+	log_start = qemu_process_log_size(h.log);
+	fputs("helper\n", log);
+	assert_int_equal(qemu_process_create(&h.loop, argv, h.dir, h.log, log_start, &callbacks, &h, &h.qp, &err), 0);
+	usleep(300000);
+	fputs("meanwhile\n", log);
+	fclose(log);
+	qemu_process_run(h.qp);
+	RUN_UNTIL(&h, h.exits == 1);
+	assert_string_equal(h.tail, "helper; meanwhile; program");
+	host_close(&h);
+}
+
+static void on_schema(void *data, int rc, json_t *ret, const struct err *err)
+{
+	assert_int_equal(rc, 0);
+	*(json_t **)data = json_incref(ret);
+}
+
+/* Returns the object in the list whose name is `name`. */
+static json_t *named(const json_t *list, const char *name)
+{
+	json_t *item;
+	size_t i;
+
+	json_array_foreach (list, i, item)
+		if (strcmp(json_string_value(json_object_get(item, "name")), name) == 0)
+			return item;
+	fail_msg("the schema has no '%s'", name);
+	return NULL;
+}
+
+static void test_each_run_state_of_the_installed_qemu_has_a_rule(void **state)
+{
+	json_t *schema = NULL, *item, *values, *value;
+	struct host h;
+	struct err err;
+	size_t i, k;
+
+	host_open(&h);
+	assert_int_equal(host_start(&h, NULL, &err), 0);
+	RUN_UNTIL(&h, h.readies == 1);
+	qmp_execute(qemu_process_qmp(h.qp), "query-qmp-schema", NULL, on_schema, &schema);
+	RUN_UNTIL(&h, schema);
+	qemu_process_kill(h.qp, SIGKILL);
+	RUN_UNTIL(&h, h.exits == 1);
+	host_close(&h);
+	item = named(schema, json_string_value(json_object_get(named(schema, "query-status"), "ret-type")));
+	item = named(json_object_get(item, "members"), "status");
+	values = json_object_get(named(schema, json_string_value(json_object_get(item, "type"))), "values");
+	json_array_foreach (values, i, value) {
+		for (k = 0; k < run_state_table_size && strcmp(run_state_table[k].name, json_string_value(value)) != 0;)
+			k++;
+		if (k == run_state_table_size)
+			fail_msg("the run state '%s' has no rule", json_string_value(value));
+	}
+	assert_int_equal(json_array_size(values), run_state_table_size);
+	json_decref(schema);
+}
+
+static void test_unknown_run_state_is_not_resumed(void **state)
+{
+	json_t *status = json_pack("{s:s, s:b}", "status", "new", "running", 0);
+
+	assert_false(run_rule_allows_cont(run_state_from_status(status).rule));
+	assert_false(run_rule_allows_cont(run_state_from_status(NULL).rule));
+	json_object_set_new(status, "running", json_true());
+	assert_int_equal(run_state_from_status(status).rule, RUN_RULE_RUNS);
+	json_decref(status);
 }
 
 static void test_restarted_agent_adopts_running_qemu(void **state)
@@ -582,6 +668,9 @@ int main(void)
 		cmocka_unit_test(test_qemu_inherits_no_file_descriptors),
 		cmocka_unit_test(test_qemu_exit_reports_its_stderr),
 		cmocka_unit_test(test_missing_qemu_binary_fails_start),
+		cmocka_unit_test(test_created_process_waits_and_helper_output_is_quoted),
+		cmocka_unit_test(test_each_run_state_of_the_installed_qemu_has_a_rule),
+		cmocka_unit_test(test_unknown_run_state_is_not_resumed),
 		cmocka_unit_test(test_restarted_agent_adopts_running_qemu),
 		cmocka_unit_test(test_unrelated_process_is_not_adopted_as_qemu),
 		cmocka_unit_test(test_closed_qmp_connection_is_reported_and_reconnected_once_qemu_thaws),
