@@ -327,7 +327,7 @@ class Cluster:
         while True:
             process = self.lab.spawn(
                 host or self.any_host(),
-                ["clusterctl", "console", name],
+                ["clusterctl", "console", name, "--history", "0"],  # an earlier answer must not count
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT,
