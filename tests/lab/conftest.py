@@ -14,6 +14,7 @@ TREE = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "tests"))
 # Agents of the labs look here for the fault that a test wants (lib/base/fault.h).
 os.environ["GANTRY_FAULT_FILE"] = "/run/gantry/fault"
+pytest.register_assert_rewrite("lab.support.kvm_guest")
 
 import suites  # noqa: E402
 from lab.support.agentbox import Box, Pair, poke_of  # noqa: E402
@@ -21,6 +22,7 @@ from lab.support.labs import make_lab  # noqa: E402
 from labkit import Lab, linux  # noqa: E402
 from labkit.cluster import Cluster  # noqa: E402
 from labkit.layout import LabError  # noqa: E402
+from labkit.vm_lab import VmLab  # noqa: E402
 
 # Tests do not measure pauses, and an emulated guest costs CPU time whenever it wakes up.
 Cluster.tick_ms = 40
@@ -41,6 +43,7 @@ def pytest_addoption(parser):
         help="only faults of this kind, one in every step; may be given again: soak_plan.py has them",
     )
     parser.addoption("--soak-logs", help="a directory for the lab's logs when a step fails")
+    parser.addoption("--vm-lab", metavar="NAME", help="use the lab of this name, made if it is not up, and leave it up")
     parser.addoption("--all-ways", action="store_true", help="the console's jobs in all eight ways, not in two")
     parser.addoption(
         "--pictures", help="a directory in which the console's jobs save the pictures of the documentation"
@@ -63,6 +66,14 @@ def fail_if_skipped(report):
         report.outcome, report.longrepr = "failed", f"a lab test must not be skipped: {report.longrepr}"
 
 
+def fail_if_denied(report, cluster):
+    """Virtual hosts run QEMU under Gantry's AppArmor profile. QEMU survives some denials, with a feature less."""
+    if not isinstance(getattr(cluster, "lab", None), VmLab) or not cluster.lab.is_up():
+        return
+    if denials := "\n".join(cluster.lab.take_denials()):
+        report.outcome, report.longrepr = "failed", f"AppArmor has denied:\n{denials}\n{report.longrepr or ''}"
+
+
 def log_tails(cluster):
     """Yields (title, text): the guests' last ticks, and the end of each log of the daemons and guests."""
     lab = cluster.lab
@@ -76,6 +87,7 @@ def pytest_runtest_makereport(item):
     """Adds the logs to the report of a failed test or fixture, because the lab is gone afterwards."""
     report = (yield).get_result()
     fail_if_skipped(report)
+    fail_if_denied(report, (item.funcargs or {}).get("cluster"))
     if report.failed and "cluster" in (item.funcargs or {}):
         with contextlib.suppress(OSError, LabError):  # the lab itself has failed
             report.sections.extend(log_tails(item.funcargs["cluster"]))

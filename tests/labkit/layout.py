@@ -28,6 +28,7 @@ NOTIFY_SOCKET = "/run/lab/notify"
 WATCHDOG_FIFO = "/run/lab/watchdog"
 CLOCK_FILE = "/run/lab/clock"
 VM_STATE = "/run/lab/state"  # its state directory, as a host that is a virtual machine sees it
+VM_KVM = "kvm"  # a file in that directory: the host loads KVM at each boot
 VM_INIT_SOCKET = "/run/lab/init.sock"
 HOST_PATH = f"{HOST_BIN}:{SYSTEM_PATH}"
 

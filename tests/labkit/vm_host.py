@@ -159,7 +159,8 @@ class VmHost(Host):
         argv += json.loads((self.state / HARDWARE).read_text())  # first: an IOMMU has to precede other devices
         # Unless the hardware has named KVM before. By default QEMU keeps up to 1 GiB of translated code.
         argv += ["-accel", "tcg,tb-size=512"]
-        argv += ["-serial", f"file:{self.state / 'console.log'}"]
+        argv += ["-chardev", f"file,id=console,path={self.state / 'console.log'},append=on"]
+        argv += ["-serial", "chardev:console"]
         argv += ["-qmp", f"unix:{self.state / 'qmp.sock'},server,wait=off"]
         argv += ["-kernel", str(self.files / "vm.kernel"), "-initrd", str(self.files / "vm.initrd")]
         argv += ["-append", HOST_OPTIONS]

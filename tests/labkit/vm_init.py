@@ -21,7 +21,9 @@ from .layout import (
     SAN_TARGET,
     SYSTEM_PATH,
     TESTS,
+    TREE,
     VM_INIT_SOCKET,
+    VM_KVM,
     VM_STATE,
     WATCHDOG_FIFO,
     control_address,
@@ -59,6 +61,9 @@ StandardOutput=append:/var/log/gantry/journal.log
 def mount_kernel():
     """What systemd mounts before anything else."""
     linux.mount_sysfs()
+    os.symlink("/proc/self/fd", "/dev/fd")
+    for number, name in enumerate(("stdin", "stdout", "stderr")):
+        os.symlink(f"/proc/self/fd/{number}", f"/dev/{name}")
     os.makedirs("/dev/pts", exist_ok=True)
     linux.mount("devpts", "/dev/pts", "devpts", 0, "mode=620,ptmxmode=666")
     linux.mount("cgroup2", "/sys/fs/cgroup", "cgroup2")
@@ -120,6 +125,7 @@ def become_systemd(config):
 def serve_under_systemd():
     with open(f"{VM_STATE}/boot.json") as text:
         raise_network(json.load(text))
+    configure_kernel()
     serve()
 
 
@@ -129,6 +135,27 @@ def start_udev():
     kinds = ["--subsystem-match=block", "--subsystem-match=misc"]
     subprocess.run(["udevadm", "trigger", "--action=add", *kinds], check=True)
     subprocess.run(["modprobe", "-a", "i6300esb"], check=False)
+
+
+def has_kvm():
+    return os.path.exists(f"{VM_STATE}/{VM_KVM}")
+
+
+def configure_kernel():
+    """Sends each of AppArmor's denials to the console, where VmLab finds it, and loads KVM if the lab wants it."""
+    Path("/proc/sys/kernel/printk_ratelimit").write_text("0")
+    Path("/proc/sys/kernel/printk").write_text("6")
+    if has_kvm():
+        subprocess.run(["modprobe", "kvm_amd"], check=False)  # it fails on a host whose CPU has lost SVM
+
+
+def configure_like_package():
+    """What systemd does at each boot with the files of Gantry's package."""
+    subprocess.run(["sysctl", "-q", "-p", TREE / "debian/systemd/60-gantry.conf"], check=True)
+    linux.mount("securityfs", "/sys/kernel/security", "securityfs")
+    subprocess.run(["apparmor_parser", "--replace", "--write-cache", TREE / "hypervisor/qemu/gantry-qemu"], check=True)
+    if has_kvm():
+        subprocess.run(["modprobe", "vhost_net"], check=True)  # systemd has it loaded on demand
 
 
 def raise_network(config):
@@ -182,13 +209,15 @@ def main():
     shutil.copy(f"{VM_STATE}/hosts", "/etc/hosts")
     raise_network(config)
     start_udev()
+    configure_kernel()
+    configure_like_package()
     start_agent()
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     listener.bind(VM_INIT_SOCKET)
     listener.listen(32)
     since = time.monotonic() - began
     print(f"lab: {config['name']} is up, {began:.1f} s for the kernel, {since:.1f} s since", flush=True)
-    init = Init(config, listener, storage_services(), POLL_S)
+    init = Init(config, listener, [] if has_kvm() else storage_services(), POLL_S)
     init.services["corosync"].argv[:0] = ["/bin/sh", "-c", f'{LIGHT_COROSYNC} && exec "$@"', "sh"]
     init.run()
 

@@ -36,6 +36,8 @@ MEMORY_MIB = 1280  # corosync locks 190 of them; programs that drop out of the p
 BOOT_TIMEOUT_S = 120
 BOOTS_AT_ONCE = 2
 HOST_GONE = 255  # of vm_exec.py
+CONSOLE_READ = "console.read"  # in the state directory of a host: the bytes that take_denials() has seen
+DENIED = 'apparmor="DENIED"'
 NO_SESSIONS = 21  # of iscsiadm
 
 
@@ -81,6 +83,25 @@ class VmLab(Lab):
                 tail = log.read_text(errors="replace")[-2000:]
                 raise LabError(f"{host} did not boot: {done.stderr.strip()}; the end of {log}:\n{tail}")
             time.sleep(0.3)
+
+    def log_tails(self):
+        """Also what each host's kernel and its emulator have printed."""
+        yield from super().log_tails()
+        for log in (self.host_state(host) / name for host in self.hosts for name in ("console.log", "init.log")):
+            if log.exists():
+                yield str(log.relative_to(self.state)), "\n".join(log.read_text(errors="replace").splitlines()[-10:])
+
+    def take_denials(self):
+        """Returns the kernel's lines about what AppArmor has denied on any host since the last call."""
+        denials = []
+        for host in self.hosts:
+            read = self.host_state(host) / CONSOLE_READ
+            with open(self.host_state(host) / "console.log", "rb") as console:
+                start = console.seek(int(read.read_text()) if read.exists() else 0)
+                text = b"".join(console.read().rpartition(b"\n")[:2])
+            read.write_text(str(start + len(text)))
+            denials += [f"{host}: {line}" for line in text.decode(errors="replace").splitlines() if DENIED in line]
+        return denials
 
     def san(self, action, **arguments):
         """start, stop, kill; lun (number, mib, serial, disk), remove (number), chap (user, password), portal (number,
@@ -174,10 +195,10 @@ def wait_logged_out(lab):
 
 
 @contextlib.contextmanager
-def vm_cluster(kept, name, build=None, progress=lambda text: None):
-    """A Cluster of three such hosts with fence devices and an NFS pool. kept: the lab of this name, made if it is not
+def vm_cluster(kept, name, build=None, progress=lambda text: None, kind=VmLab, hosts=3):
+    """A Cluster of such hosts with fence devices and an NFS pool. kept: the lab of this name, made if it is not
     up, and left up; None: one that ends with this, called `name` and a number."""
-    lab = VmLab(kept, build=build) if kept else VmLab(f"{name}-{os.getpid()}", build=build, with_parent=os.getpid())
+    lab = kind(kept or f"{name}-{os.getpid()}", hosts, build, with_parent=None if kept else os.getpid())
     with contextlib.nullcontext() if kept else lab:
         if not lab.is_up():
             lab.up()
@@ -187,6 +208,8 @@ def vm_cluster(kept, name, build=None, progress=lambda text: None):
         cluster = Cluster(lab, progress)
         if lab.exec(lab.hosts[0], ["test", "-e", "/etc/gantry/host.yaml"], check=False).returncode:
             cluster.create_all()
+        else:
+            cluster.switch_on(timeout=300)
         yield cluster
 
 

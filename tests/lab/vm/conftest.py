@@ -7,10 +7,6 @@ import san_pool
 from labkit.vm_lab import vm_cluster
 
 
-def pytest_addoption(parser):
-    parser.addoption("--vm-lab", metavar="NAME", help="use the lab of this name, made if it is not up, and leave it up")
-
-
 def is_discarded(request):
     """Whether the lab ends because a test has failed. Tidying up a broken cluster would only wait for timeouts."""
     return request.session.testsfailed > request.session.failed_before and not request.config.getoption("--vm-lab")
