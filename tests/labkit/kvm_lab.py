@@ -1,7 +1,7 @@
 """Virtual hosts with KVM and vhost-net, on a machine that needs neither.
 
     with KvmLab("kvm", hosts=2) as lab:
-        Cluster(lab, accel="kvm").create_all()
+        Cluster(lab).create_all()
 
 The emulator has AMD's SVM, so the hosts' kernels offer a real /dev/kvm. See docs/internals/lab.md.
 """

@@ -1,0 +1,61 @@
+"""Tests the Debian packages on hosts with systemd and KVM. The lab sets up nothing that the packages should."""
+
+import os
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from lab.support.kvm_guest import Guests
+from labkit.cluster import STORE, Cluster, wait_until
+from labkit.kvm_lab import SystemdKvmLab
+from test_packages import packages
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with SystemdKvmLab(f"test-packages-kvm-{os.getpid()}", hosts=2, with_parent=os.getpid()) as lab:
+        with ThreadPoolExecutor(2) as pool:
+            list(pool.map(lambda host: lab.install_packages(host, packages()), lab.hosts))
+        cluster = Cluster(lab)
+        cluster.create_all()
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def guest(cluster):
+    """Its volume is raw, because it never flushes."""
+    return Guests(cluster).add("web1", volume_format="raw", mb=8, extra="gw.tick_ms=100 gw.touch=20")
+
+
+def test_guest_uses_kvm_and_vhost_net_in_its_scope(cluster, guest):
+    guest.assert_intact()
+    assert "/machine.slice/gantry-" in guest.on_qemu("cat /proc/$pid/cgroup")
+
+
+def test_guest_migrates_by_post_copy_without_root(cluster, guest):
+    assert guest.migrate("--bandwidth", "1M", "--deadline", "5s")["post_copy"]
+    guest.assert_intact()
+
+
+def test_guest_is_saved_restored_and_backed_up(cluster, guest):
+    there = guest.other_host()
+    guest.ctl("save")
+    guest.ctl("restore", "--host", there)
+    cluster.lab.store_path("backup").mkdir()
+    cluster.ctl("repo", "create", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/etc/gantry/nas.key", timeout=180)
+    guest.ctl("backup create")
+    guest.assert_intact()
+
+
+def test_domain_with_huge_pages_starts(cluster):
+    cluster.lab.exec("hostA", ["sysctl", "vm.nr_hugepages=16"])
+    wait_until("hostA reports its pages", lambda: int(cluster.host("hostA")["huge_2m_bytes"]), 60)
+    huge = Guests(cluster).add("huge", "gantry_hugepages = 1", pool=None)
+    huge.assert_intact()
+    huge.ctl("destroy")
+
+
+def test_power_loss_restarts_guest_on_other_host(cluster, guest):
+    cluster.lab.kill(guest.host())
+    guest.wait_booted()
+    guest.assert_intact()
