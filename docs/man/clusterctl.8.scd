@@ -194,6 +194,8 @@ change, the domain stays as it was.
 		_warning_, _failed_, _text_), _prediction_.
 	*--max-downtime* _MS_, *--deadline* _TIME_
 		Maximum downtime (default 100); maximum duration of the migration, such as 90s or 10m.
+	*--any-vendor*
+		Migrate even if the CPU of _HOST_ is of another vendor, which may crash the guest.
 	*--max-pause* _TIME_
 		Longest downtime to accept if the guest dirties its memory faster than it can be sent.
 	*--no-post-copy*
@@ -234,6 +236,7 @@ change, the domain stays as it was.
 	Restore a saved domain. The image is verified while it is read, and deleted afterwards unless *--keep* is
 	given. If the domain has run since, its disks no longer match and the command is refused (status 107); use
 	*--force* only if the disks were reset as well. *--verify* only verifies the image and shows its contents.
+	*--any-vendor* also allows hosts whose CPU is of another vendor, which may crash the guest.
 	*suspend* and *resume* of *xm* are *save* and *restore*.
 
 *restore* *--backup* _DOMAIN@TIME_ [*--as* _NAME_] [*--pool* _POOL_] [*--repo* _REPOSITORY_] [*--disk* _VDEV_,...] \
@@ -747,10 +750,11 @@ the last hour that would get another verdict.
 	volume of that name exists again or the disk is detached. Other HA domains that waited for the host start
 	elsewhere.
 
-*cpu-baseline*
-	Show the CPU model that guests without an explicit one get: the best that all hosts support. Also lists the
-	features that each host lacks for the best model of any host. JSON: _baselines_, each with _accel_, _model_,
-	_best_, _hosts_ (_name_, _known_, _missing_).
+*cpu-baseline* [*--pin*]
+	Show the CPU of domains without *gantry_cpu*, for each vendor: model, flags, x86-64 level and address width, and
+	which features each host lacks. *--pin* writes it to the setting *cpu-baseline*, so that it no longer follows
+	the hosts. JSON: _baselines_, each with _accel_, _vendor_, _model_, _flags_, _level_, _phys_bits_, _pinned_,
+	_pin_, _warnings_ and _hosts_.
 
 *cluster verify*
 	Check the cluster for problems, and for those that a host failure would cause, and show a remedy for each:

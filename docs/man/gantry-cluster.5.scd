@@ -165,6 +165,10 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 	*time-zone*: a name such as Europe/Berlin
 		The time zone of backup plans, their retention and restore tests. If it is empty, that of the leader's
 		host counts. Default: none.
+	*cpu-baseline*: [VENDOR:]MODEL[,+FLAG][,-FLAG][,phys-bits=N] ...
+		The CPU of domains without *gantry_cpu*; one for all hosts, or one for each vendor (*tcg* for hosts
+		without KVM), separated by blanks. Each of these hosts must be able to provide it. If it is empty,
+		guests get what the hosts of a vendor have in common. Default: none.
 
 # POOLS
 

@@ -87,8 +87,9 @@ apply, unless the file has *type*, which only *xl* knows.
 *gantry_machine*="pc-q35-7.2"
 	QEMU's machine type, with its version.
 
-*gantry_cpu*="MODEL"
-	QEMU's CPU model.
+*gantry_cpu*="MODEL[,+FLAG][,-FLAG]..."
+	A CPU model of QEMU, or *host* or *max* for the features of the host on which the domain boots. Default: the
+	cluster's baseline (*clusterctl cpu-baseline*). Only with xl's *nestedhvm*=1 does the guest get VMX or SVM.
 
 *gantry_autostart*=1
 	Start the domain when its host boots, even if it is not HA.

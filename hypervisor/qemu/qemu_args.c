@@ -17,6 +17,7 @@
 #include "lib/cluster/ceph_location.h"
 #include "lib/cluster/device_kind.h"
 #include "lib/cluster/firmware_store.h"
+#include "lib/cluster/cpu/guest_cpu.h"
 #include "lib/cluster/huge_pages.h"
 #include "lib/cluster/run_record.h"
 #include "lib/cluster/tcg_quirks.h"
@@ -213,13 +214,14 @@ static int add_qemu_vcpu_args(struct qemu_args *a)
 static int add_qemu_machine_args(struct qemu_args *a)
 {
 	const Gantry__DomainSpec *spec = a->spec;
-	const char *machine = a->run->machine, *model = a->run->cpu->model;
+	const char *machine = a->run->machine;
 	bool kvm = !strcmp(a->run->accel, "kvm");
+	_cleanup_free_ char *cpu = guest_cpu_to_qemu_option(a->run->cpu, kvm);
 	int rc = check_qemu_option_value(a, "gantry_machine", machine, "._-");
 
 	/* Features may follow the model; they name nothing of the host. */
 	if (rc == 0)
-		rc = check_qemu_option_value(a, "gantry_cpu", model, "._-+=,:");
+		rc = check_qemu_option_value(a, "gantry_cpu", cpu, "._-+=,:");
 	if (rc < 0)
 		return rc;
 	add(a, "-machine", "%s,vmport=off,dump-guest-core=off%s%s%s%s%s", machine, spec->no_acpi ? ",acpi=off" : "",
@@ -228,8 +230,7 @@ static int add_qemu_machine_args(struct qemu_args *a)
 	    spec->no_mem_merge ? ",mem-merge=off" : "",
 	    spec->huge_pages || spec->n_shares ? ",memory-backend=" QEMU_RAM_ID : "");
 	add(a, "-accel", "%s", a->run->accel);
-	/* enforce: a host that lacks a feature fails at the start, not in the guest after a migration. */
-	add(a, "-cpu", "%s,enforce%s", model, kvm && spec->viridian ? VIRIDIAN : "");
+	add(a, "-cpu", "%s%s", cpu, kvm && spec->viridian ? VIRIDIAN : "");
 	rc = add_qemu_vcpu_args(a);
 	add(a, "-m", "%" PRIu64 "K", a->run->ram_bytes / KIB);
 	add_qemu_rtc_args(a);

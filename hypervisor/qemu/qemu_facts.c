@@ -4,15 +4,16 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "hypervisor/qemu/host_cpu.h"
 #include "hypervisor/qemu/qemu_facts.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/base/subprocess.h"
+#include "lib/cluster/cpu/guest_cpu.h"
 #include "lib/pb/pb.h"
 
 #define FACTS_TIMEOUT_MS 60000 /* 0.2 s on an idle host */
-#define MISSING_NAMED 6	       /* of one processor; the number of the others follows */
 
 struct probe {
 	uv_loop_t *loop;
@@ -48,10 +49,14 @@ static void join_sorted_unique_strings(const char **names, size_t n, char **fiel
 /* Returns the answer to the command with this id, or NULL if there is none or an error. Owner: caller. */
 static json_t *find_qmp_reply_by_id(const char *lines, const char *id)
 {
+	_cleanup_free_ char *quoted = str_printf("\"%s\"", id);
+
 	for (const char *line = lines, *end; *line; line = end + (*end == '\n')) {
 		json_t *message, *value;
 
 		end = strchrnul(line, '\n');
+		if (!memmem(line, (size_t)(end - line), quoted, strlen(quoted)))
+			continue;
 		message = json_loadb(line, (size_t)(end - line), 0, NULL);
 		value = json_object_get(message, "return");
 		if (value && json_is_string(json_object_get(message, "id")) &&
@@ -72,38 +77,57 @@ static const char *get_json_string(json_t *object, const char *key)
 	return text ? text : "";
 }
 
-/* Counts the features that are on in a model's expansion. ret_names: gets their names, borrowed; or NULL. */
-static size_t count_enabled_cpu_features(json_t *expansion, const char **ret_names)
+static json_t *get_expanded_properties(json_t *expansion)
 {
-	json_t *props = json_object_get(json_object_get(expansion, "model"), "props"), *value;
-	const char *key;
-	size_t n = 0;
-
-	json_object_foreach (props, key, value) {
-		if (!json_is_true(value))
-			continue;
-		if (ret_names)
-			ret_names[n] = key;
-		n++;
-	}
-	return n;
+	return json_object_get(json_object_get(expansion, "model"), "props");
 }
 
-static void record_missing_cpu_features(json_t *features, Gantry__CpuModel *model)
+static struct cpu_features parse_enabled_cpu_features(json_t *expansion)
 {
-	struct buf text = {0};
-	size_t i, n = json_array_size(features);
-	json_t *feature;
+	struct cpu_features set = {0};
+	const char *key;
+	json_t *value;
 
-	json_array_foreach (features, i, feature) {
-		if (i == MISSING_NAMED) {
-			buf_printf(&text, " +%zu", n - i);
-			break;
-		}
-		buf_printf(&text, "%s%s", i ? " " : "", json_is_string(feature) ? json_string_value(feature) : "?");
+	json_object_foreach (get_expanded_properties(expansion), key, value)
+		if (json_is_true(value))
+			cpu_features_add(&set, key);
+	return set;
+}
+
+/* Returns the model's unavailable features. ret_unlisted: gets the first one that no set can hold; may be NULL. */
+static struct cpu_features parse_unavailable_cpu_features(json_t *definition, char **ret_unlisted)
+{
+	struct cpu_features set = {0};
+	json_t *feature;
+	size_t i;
+
+	json_array_foreach (json_object_get(definition, "unavailable-features"), i, feature) {
+		const char *name = json_string_value(feature) ?: "";
+
+		if (!cpu_features_add(&set, name) && ret_unlisted && !**ret_unlisted)
+			pb_set_string(ret_unlisted, name);
 	}
-	pb_set_string(&model->missing, buf_str(&text));
-	buf_free(&text);
+	return set;
+}
+
+static void parse_host_cpu(json_t *all, json_t *definitions, Gantry__HostFacts *facts)
+{
+	const char *vendor = get_json_string(get_expanded_properties(all), "vendor");
+	struct cpu_features features = parse_enabled_cpu_features(all);
+	json_t *one;
+	size_t i;
+
+	/* `max` leaves out topoext, although the host has it if it can run the models that do. */
+	json_array_foreach (definitions, i, one)
+		if (!strcmp(get_json_string(one, "name"), "EPYC-v1") &&
+		    !cpu_features_has(parse_unavailable_cpu_features(one, NULL), "topoext"))
+			cpu_features_add(&features, "topoext");
+	facts->cpu = PB_NEW(Gantry__HostCpu, gantry__host_cpu__init);
+	/* A few rare vendors have blanks in their names; these count as unknown. */
+	if (guest_cpu_vendor_is_valid(vendor))
+		pb_set_string(&facts->cpu->vendor, vendor);
+	pb_set_string(&facts->cpu->name, get_json_string(get_expanded_properties(all), "model-id"));
+	cpu_features_pack(features, &facts->cpu->features);
 }
 
 static Gantry__CpuModel *find_cpu_model(const Gantry__HostFacts *facts, const char *name)
@@ -136,7 +160,7 @@ static void parse_qemu_cpu_models(json_t *definitions, Gantry__HostFacts *facts)
 			continue;
 		model = PB_NEW(Gantry__CpuModel, gantry__cpu_model__init);
 		pb_set_string(&model->name, get_json_string(one, "name"));
-		record_missing_cpu_features(json_object_get(one, "unavailable-features"), model);
+		parse_unavailable_cpu_features(one, &model->missing);
 		PB_APPEND(facts, cpu_models, model);
 	}
 	json_array_foreach (definitions, i, one) {
@@ -167,10 +191,7 @@ int qemu_facts_parse_capabilities(const char *lines, Gantry__HostFacts *facts, s
 	int rc = 0;
 
 	if (definitions && machines && all) {
-		const char **names = mem_alloc((count_enabled_cpu_features(all, NULL) + 1) * sizeof(*names));
-
-		join_sorted_unique_strings(names, count_enabled_cpu_features(all, names), &facts->cpu_features);
-		free(names);
+		parse_host_cpu(all, definitions, facts);
 		parse_qemu_cpu_models(definitions, facts);
 		parse_qemu_machine_types(machines, facts);
 	} else {
@@ -185,19 +206,16 @@ int qemu_facts_parse_capabilities(const char *lines, Gantry__HostFacts *facts, s
 	return rc;
 }
 
-int qemu_facts_count_cpu_model_features(const char *lines, Gantry__HostFacts *facts, struct err *err)
+int qemu_facts_parse_cpu_model_features(const char *lines, Gantry__HostFacts *facts, struct err *err)
 {
 	for (size_t i = 0; i < facts->n_cpu_models; i++) {
 		Gantry__CpuModel *model = facts->cpu_models[i];
-		json_t *expansion;
+		json_t *expansion = find_qmp_reply_by_id(lines, model->name);
 
-		if (*model->missing)
-			continue;
-		expansion = find_qmp_reply_by_id(lines, model->name);
 		if (!expansion)
 			return err_set(err, EPROTO, "QEMU does not list the features of its CPU model '%s'",
 				       model->name);
-		model->features = (uint32_t)count_enabled_cpu_features(expansion, NULL);
+		cpu_features_pack(parse_enabled_cpu_features(expansion), &model->feature_set);
 		json_decref(expansion);
 	}
 	return 0;
@@ -243,7 +261,7 @@ static void on_qemu_cpu_features_probed(void *data, const struct subprocess_resu
 	int rc = check_qemu_caps_probe_exit(p, result, &err);
 
 	if (rc == 0)
-		rc = qemu_facts_count_cpu_model_features(result->out, p->facts, &err);
+		rc = qemu_facts_parse_cpu_model_features(result->out, p->facts, &err);
 	finish_qemu_caps_probe(p, rc, &err);
 }
 
@@ -254,11 +272,10 @@ static int probe_qemu_cpu_features(struct probe *p, struct err *err)
 
 	buf_printf(&commands, "{\"execute\":\"qmp_capabilities\"}\n");
 	for (size_t i = 0; i < p->facts->n_cpu_models; i++)
-		if (!*p->facts->cpu_models[i]->missing)
-			buf_printf(&commands,
-				   "{\"execute\":\"query-cpu-model-expansion\",\"id\":\"%s\",\"arguments\":{\"type\":"
-				   "\"static\",\"model\":{\"name\":\"%s\"}}}\n",
-				   p->facts->cpu_models[i]->name, p->facts->cpu_models[i]->name);
+		buf_printf(&commands,
+			   "{\"execute\":\"query-cpu-model-expansion\",\"id\":\"%s\",\"arguments\":{\"type\":"
+			   "\"static\",\"model\":{\"name\":\"%s\",\"props\":{\"vmx\":true,\"svm\":true}}}}\n",
+			   p->facts->cpu_models[i]->name, p->facts->cpu_models[i]->name);
 	buf_printf(&commands, "{\"execute\":\"quit\"}\n");
 	rc = spawn_qemu_for_caps_probe(p, buf_str(&commands), on_qemu_cpu_features_probed, err);
 	buf_free(&commands);
@@ -273,8 +290,10 @@ static void on_qemu_cpu_models_probed(void *data, const struct subprocess_result
 
 	if (rc == 0)
 		rc = qemu_facts_parse_capabilities(result->out, p->facts, &err);
-	if (rc == 0)
+	if (rc == 0) {
+		host_cpu_measure(p->accel, p->facts->cpu);
 		rc = probe_qemu_cpu_features(p, &err);
+	}
 	if (rc < 0)
 		finish_qemu_caps_probe(p, rc, &err);
 }
@@ -287,7 +306,7 @@ static int probe_qemu_cpu_models(struct probe *p, struct err *err)
 		"{\"execute\":\"query-cpu-definitions\",\"id\":\"definitions\"}\n"
 		"{\"execute\":\"query-machines\",\"id\":\"machines\"}\n"
 		"{\"execute\":\"query-cpu-model-expansion\",\"id\":\"all\",\"arguments\":{\"type\":\"static\","
-		"\"model\":{\"name\":\"max\"}}}\n"
+		"\"model\":{\"name\":\"max\",\"props\":{\"migratable\":false}}}}\n"
 		"{\"execute\":\"quit\"}\n",
 		on_qemu_cpu_models_probed, err);
 }

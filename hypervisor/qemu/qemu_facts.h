@@ -16,6 +16,6 @@ int qemu_facts_probe_capabilities(uv_loop_t *loop, const char *binary, const str
 				  void *data, struct err *err);
 
 /* Pure. Read the answers of a QEMU (a QMP message on each line) into facts. -EPROTO: one is missing. The first QEMU is
- * asked for everything but the number of features of each CPU model, the second for those numbers. */
+ * asked for everything but the features of each CPU model, the second for those. */
 int qemu_facts_parse_capabilities(const char *lines, Gantry__HostFacts *facts, struct err *err);
-int qemu_facts_count_cpu_model_features(const char *lines, Gantry__HostFacts *facts, struct err *err);
+int qemu_facts_parse_cpu_model_features(const char *lines, Gantry__HostFacts *facts, struct err *err);

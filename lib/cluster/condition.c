@@ -27,6 +27,17 @@ static const struct condition_kind kinds[] = {
 						  "remove the cause, and run 'clusterctl backup verify'"},
 	[CONDITION(REPOSITORY_SYNC_STALE)] = {"repository-sync-old", "repository", WARNING,
 					      "remove the cause, and run 'clusterctl repo sync'"},
+	[CONDITION(DOMAIN_CPU_UNMATCHED)] =
+		{"domain-cpu-unmatched", "domain", WARNING,
+		 "stop and start it, so that it gets the baseline ('clusterctl cpu-baseline'); "
+		 "with gantry_cpu, name one that other hosts have, or set nomigrate"},
+	[CONDITION(HOST_CPU_BELOW_BASELINE)] = {"host-cpu-below-baseline", "host", ERROR,
+						"check its microcode, firmware settings and QEMU, or pin a lower "
+						"baseline ('clusterctl cpu-baseline')"},
+	[CONDITION(
+		HOST_CPU_BELOW_V2)] = {"host-cpu-below-v2", "host", WARNING,
+				       "if it is a virtual machine, give it a better CPU model; otherwise remove it, "
+				       "or set gantry_cpu for the domains that need more"},
 	[CONDITION(REPLICA_STALE)] =
 		{"replica-old", "volume", WARNING,
 		 "see that both hosts are online and have free space; the replica then catches up by itself"},

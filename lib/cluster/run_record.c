@@ -7,6 +7,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
+#include "lib/cluster/cpu/guest_cpu.h"
 #include "lib/cluster/guest_defaults.h"
 #include "lib/cluster/tcg_quirks.h"
 #include "lib/pb/pb.h"
@@ -86,13 +87,6 @@ static bool is_machine_of_spec(const char *machine, const Gantry__DomainSpec *sp
 	       (family && strncmp(machine, family, strlen(family)) == 0 && is_version(machine + strlen(family)));
 }
 
-static bool is_cpu_well_formed(const Gantry__GuestCpu *cpu)
-{
-	size_t len = strspn(cpu->model, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-+=,:");
-
-	return len > 0 && len <= LIMIT_CPU_MODEL_CHARS && cpu->model[len] == '\0';
-}
-
 int run_record_check(const Gantry__RunRecord *run, const Gantry__DomainSpec *spec, struct err *err)
 {
 	const char *field = NULL;
@@ -105,7 +99,7 @@ int run_record_check(const Gantry__RunRecord *run, const Gantry__DomainSpec *spe
 		field = "machine type";
 	else if (run->ram_bytes == 0 || run->ram_bytes > aligned_ram_bytes(spec))
 		field = "memory size";
-	else if (!run->cpu || !is_cpu_well_formed(run->cpu))
+	else if (!run->cpu || !guest_cpu_is_well_formed(run->cpu))
 		field = "CPU";
 	return field ? err_set(err, EINVAL, "the %s of its guest is invalid, or does not match its specification",
 			       field)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/cluster/cpu/guest_cpu.h"
 #include "lib/cluster/ha_defaults.h"
 #include "lib/cluster/migration_defaults.h"
 #include "lib/cluster/units.h"
@@ -15,7 +16,7 @@
 
 #define KEY(x) GANTRY__SETTING_KEY__SETTING_##x
 
-enum kind { NUMBER, SECONDS, RATE, CHOICE, ZONE, NAMES, HOURS }; /* the last two are lists */
+enum kind { NUMBER, SECONDS, RATE, CHOICE, ZONE, CPUS, NAMES, HOURS }; /* the last two are lists */
 
 static const struct setting_definition {
 	const char *name;
@@ -90,6 +91,8 @@ static const struct setting_definition {
 	[KEY(TIME_ZONE)] =
 		{"time-zone", ZONE, 0, 0, 0, LEVEL_0_2, NULL,
 		 "of backup plans and restore tests, such as Europe/Berlin; empty: that of the leader's host"},
+	[KEY(CPU_BASELINE)] = {"cpu-baseline", CPUS, 0, 0, 0, LEVEL_0_2, NULL,
+			       "the CPU of domains without gantry_cpu; empty: what the hosts have in common"},
 };
 
 static const struct setting_definition *find_setting_definition(Gantry__SettingKey key)
@@ -186,7 +189,7 @@ char *settings_format_value(const Gantry__Setting *s)
 
 	if (row->kind == CHOICE)
 		return setting_choice_to_string(row, s->number);
-	if (row->kind == ZONE)
+	if (row->kind == ZONE || row->kind == CPUS)
 		return str_dup(s->text);
 	if (row->kind >= NAMES)
 		return setting_list_to_string(s);
@@ -241,7 +244,7 @@ static bool parse_setting_value(const struct setting_definition *row, const char
 {
 	if (row->kind == CHOICE)
 		return parse_setting_choice(row, text, &s->number);
-	if (row->kind == ZONE) {
+	if (row->kind == ZONE || row->kind == CPUS) {
 		pb_set_string(&s->text, text);
 		return true;
 	}
@@ -265,7 +268,8 @@ static bool is_time_zone_name(const char *text)
 
 static bool is_valid_setting_value(const struct setting_definition *row, const Gantry__Setting *s)
 {
-	if (*s->text && (row->kind != ZONE || !is_time_zone_name(s->text)))
+	if (*s->text && !(row->kind == ZONE && is_time_zone_name(s->text)) &&
+	    !(row->kind == CPUS && cpu_pin_is_valid(s->text)))
 		return false;
 	if (row->kind < NAMES)
 		return !s->n_names && !s->n_hours &&
@@ -294,6 +298,9 @@ static char *describe_valid_setting_values(const struct setting_definition *row)
 		return str_printf("one of %s", row->names);
 	case ZONE:
 		return str_dup("a time zone such as Europe/Berlin or UTC");
+	case CPUS:
+		return str_dup("a CPU model with known features, such as EPYC-Rome-v2,+amd-ssbd,phys-bits=46, or one "
+			       "after each VENDOR: ('clusterctl cpu-baseline --pin' sets the present ones)");
 	case NAMES:
 		return str_printf("a list of at most %" PRIu64 " domains or labels, such as web1,@tier=db", row->max);
 	case HOURS:
@@ -367,8 +374,8 @@ char *settings_help_for_key(Gantry__SettingKey key)
 char *settings_help_for_all_keys(void)
 {
 	static const char *const values[] = {
-		[NUMBER] = "N",	 [SECONDS] = "TIME",  [RATE] = "RATE",	      [CHOICE] = "WORD",
-		[ZONE] = "ZONE", [NAMES] = "WHO,...", [HOURS] = "WHO:H-H,..."};
+		[NUMBER] = "N",	 [SECONDS] = "TIME", [RATE] = "RATE",	  [CHOICE] = "WORD",
+		[ZONE] = "ZONE", [CPUS] = "CPU",     [NAMES] = "WHO,...", [HOURS] = "WHO:H-H,..."};
 	struct buf out = {0};
 	char *text;
 

@@ -10,6 +10,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/spec/cpu_topology.h"
+#include "lib/cluster/cpu/guest_cpu.h"
 #include "lib/formats/libvirt_metadata.h"
 #include "lib/formats/libvirt_xml.h"
 #include "lib/spec/spec.h"
@@ -116,18 +117,49 @@ static void add_libvirt_xml_os(xmlNode *domain, const Gantry__DomainSpec *s)
 					      : "network");
 }
 
+static void add_libvirt_cpu_feature(xmlNode *cpu, const char *policy, const char *name)
+{
+	xmlNode *feature = add_xml_element(cpu, "feature", NULL);
+
+	set_xml_attribute(feature, "policy", "%s", policy);
+	set_xml_attribute(feature, "name", "%s", name);
+}
+
+static void add_libvirt_cpu_features(xmlNode *cpu, const char *policy, struct cpu_features set)
+{
+	struct buf names = {0};
+	char *rest;
+
+	cpu_features_format(set, " ", SIZE_MAX, &names);
+	for (char *name = strtok_r((char *)buf_str(&names), " ", &rest); name; name = strtok_r(NULL, " ", &rest))
+		add_libvirt_cpu_feature(cpu, policy, name);
+	buf_free(&names);
+}
+
 static void add_libvirt_xml_cpu(xmlNode *domain, const Gantry__DomainSpec *s)
 {
 	struct cpu_topology t;
 	bool has_layout = cpu_topology_from_spec(s, &t, NULL) == 0 && t.cores * t.threads > 1;
-	xmlNode *cpu = has_layout || s->cpu_model[0] != '\0' ? add_xml_element(domain, "cpu", NULL) : NULL;
+	xmlNode *cpu =
+		has_layout || s->cpu_model[0] != '\0' || s->nested_hvm ? add_xml_element(domain, "cpu", NULL) : NULL;
+	struct cpu_request request;
 
-	if (strcmp(s->cpu_model, "host") == 0 || strcmp(s->cpu_model, "max") == 0) {
-		set_xml_attribute(cpu, "mode", "%s", s->cpu_model[0] == 'h' ? "host-passthrough" : "maximum");
-	} else if (s->cpu_model[0] != '\0') {
+	cpu_request_parse(s->cpu_model, &request, NULL);
+	if (cpu_request_is_passthrough(&request)) {
+		set_xml_attribute(cpu, "mode", "%s", request.model[0] == 'h' ? "host-passthrough" : "maximum");
+	} else if (request.model[0] != '\0') {
 		set_xml_attribute(cpu, "mode", "custom");
-		add_xml_text_element(cpu, "model", s->cpu_model);
+		add_xml_text_element(cpu, "model", request.model);
+	} else if (s->nested_hvm) {
+		set_xml_attribute(cpu, "mode", "host-model");
 	}
+	add_libvirt_cpu_features(cpu, "require", request.on);
+	add_libvirt_cpu_features(cpu, "disable", request.off);
+	/* Which of the two it is depends on the host. */
+	if (s->nested_hvm && !cpu_features_has(cpu_features_union(request.on, request.off), "vmx"))
+		add_libvirt_cpu_feature(cpu, "optional", "vmx");
+	if (s->nested_hvm && !cpu_features_has(cpu_features_union(request.on, request.off), "svm"))
+		add_libvirt_cpu_feature(cpu, "optional", "svm");
 	if (has_layout) {
 		xmlNode *topology = add_xml_element(cpu, "topology", NULL);
 		set_xml_attribute(topology, "sockets", "%u", t.sockets);

@@ -13,6 +13,7 @@
 #include "proto/model.pb-c.h"
 #include "lib/pb/pb.h"
 #include "lib/spec/boot_disk.h"
+#include "lib/cluster/cpu/cpu_features.h"
 #include "lib/formats/libvirt_devices.h"
 #include "lib/formats/libvirt_metadata.h"
 #include "lib/spec/spec.h"
@@ -199,6 +200,25 @@ static void parse_libvirt_os_element(struct xmlfile_reader *r, const xmlNode *do
 	parse_libvirt_boot(r, os);
 }
 
+static void parse_libvirt_cpu_feature(struct xmlfile_reader *r, const xmlNode *feature)
+{
+	const char *name = xmlfile__attribute(feature, "name"), *policy = xmlfile__attribute(feature, "policy");
+	bool off = strcmp(policy, "disable") == 0 || strcmp(policy, "forbid") == 0;
+	struct cpu_features known = {0};
+
+	if (strcmp(name, "vmx") == 0 || strcmp(name, "svm") == 0) {
+		r->spec->nested_hvm |= !off;
+	} else if (r->spec->cpu_model[0] == '\0' || strcmp(policy, "optional") == 0 ||
+		   !cpu_features_add(&known, name) ||
+		   strlen(r->spec->cpu_model) + strlen(name) + 2 > LIMIT_CPU_MODEL_CHARS) {
+		xmlfile__warn(r, feature, "<cpu>: <feature name='%.40s'> is ignored", name);
+	} else if (!cpu_features_count(cpu_features_intersection(known, cpu_features_of_kind(CPU_FEATURES_NESTED)))) {
+		_cleanup_free_ char *cpu = str_printf("%s,%c%s", r->spec->cpu_model, off ? '-' : '+', name);
+
+		pb_set_string(&r->spec->cpu_model, cpu);
+	}
+}
+
 static void parse_libvirt_cpu(struct xmlfile_reader *r, const xmlNode *cpu)
 {
 	const xmlNode *model = xmlfile__child(cpu, "model");
@@ -211,15 +231,18 @@ static void parse_libvirt_cpu(struct xmlfile_reader *r, const xmlNode *cpu)
 		xmlfile__warn(
 			r, cpu,
 			"<cpu mode='host-passthrough'>: the domain needs a host with KVM, and only migrates between "
-			"hosts with the same CPU; without <cpu>, it gets the features that all hosts have");
+			"hosts with the same CPU; without <cpu>, it gets the features that all hosts have; nested "
+			"virtualization needs nestedhvm = 1");
 	} else if (strcmp(mode, "maximum") == 0) {
 		pb_set_string(&r->spec->cpu_model, "max");
 	} else if (strcmp(mode, "host-model") != 0) {
 		pb_set_string(&r->spec->cpu_model, name);
 	}
 	for (const xmlNode *c = cpu ? cpu->children : NULL; c; c = c->next)
-		if (xmlfile__is_element(c, "feature") || xmlfile__is_element(c, "numa"))
-			xmlfile__warn(r, c, "<cpu>: <%s> is ignored", c->name);
+		if (xmlfile__is_element(c, "feature"))
+			parse_libvirt_cpu_feature(r, c);
+		else if (xmlfile__is_element(c, "numa"))
+			xmlfile__warn(r, c, "<cpu>: <numa> is ignored");
 }
 
 static void parse_libvirt_cpu_topology(struct xmlfile_reader *r, const xmlNode *topology)

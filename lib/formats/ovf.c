@@ -401,6 +401,7 @@ static void parse_ovf_firmware_cores_and_os(struct ovf *o, const xmlNode *system
 	    strncmp(xmlfile__attribute(xmlfile__child(own, "Firmware"), "type"), "EFI", 3) == 0)
 		pb_set_string(&o->r.spec->firmware, "uefi");
 	xmlfile__import_cpu_cores(&o->r, o->cores);
+	o->r.spec->nested_hvm = has_ovf_vmware_setting(hardware, "nestedHVEnabled", "true");
 	xmlfile__import_guest_os(
 		&o->r, system,
 		&(struct guest_os_import){

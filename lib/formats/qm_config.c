@@ -354,6 +354,11 @@ static int parse_proxmox_simple_setting(struct reader *r, const char *key, const
 					    key[0] == 'c'   ? &r->cores
 					    : key[0] == 's' ? &r->sockets
 							    : &r->vcpus);
+	if (strcmp(key, "cpu") == 0 && strstr(value, "+nested-virt")) {
+		r->spec->nested_hvm = true;
+		add_proxmox_warning(r, "cpu: of '%.100s' only nested-virt is imported, as nestedhvm", value);
+		return 0;
+	}
 	for (size_t i = 0; i < ARRAY_SIZE(silent); i++)
 		if (strcmp(silent[i], key) == 0)
 			return 0;

@@ -22,6 +22,7 @@ const char *const vsphere_machine_properties[] = {"name",
 						  "config.uuid",
 						  "config.firmware",
 						  "config.bootOptions",
+						  "config.nestedHVEnabled",
 						  "config.hardware.numCPU",
 						  "config.hardware.numCoresPerSocket",
 						  "config.hardware.memoryMB",
@@ -256,6 +257,8 @@ static void parse_vsphere_firmware_and_os(struct reader *v)
 				      .secure_boot = vsphere__xml_text_equals(options, "efiSecureBootEnabled", "true"),
 				      .tpm = v->tpm};
 
+	v->r.spec->nested_hvm =
+		vsphere__xml_text_equals(vsphere__find_property(v->object, "config.nestedHVEnabled"), "", "true");
 	if (vsphere__xml_text_equals(vsphere__find_property(v->object, "config.firmware"), "", "efi")) {
 		pb_set_string(&v->r.spec->firmware, "uefi");
 		add_vsphere_warning(

@@ -289,6 +289,8 @@ static void parse_xva_platform(struct xva *x, const xmlNode *vm)
 			    *device = xva_field_string(platform, "device_id");
 
 	xmlfile__import_cpu_cores(&x->r, xva_field_number(platform, "cores-per-socket"));
+	x->r.spec->nested_hvm =
+		is_xva_field_true(platform, "nested-virt") || is_xva_field_true(platform, "exp-nested-hvm");
 	xmlfile__import_guest_os(
 		&x->r, vm,
 		&(struct guest_os_import){.windows = strstr(template, "Windows") || strcmp(device, "0002") == 0,

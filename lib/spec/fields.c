@@ -100,6 +100,7 @@ const struct spec_field spec_fields[] = {
 	 .choices = accels},
 	{"gantry_cpu", FIELD(cpu_model), "QEMU's CPU model; default: as chosen for the cluster",
 	 TEXT(LIMIT_CPU_MODEL_CHARS, form_cpu)},
+	{"nestedhvm", FIELD(nested_hvm), "let the guest run guests of its own", HVM},
 	{"gantry_autostart", FIELD(autostart), "start the domain again when its host is back, even without HA"},
 	{"gantry_hugepages", FIELD(huge_pages), "size of the huge pages that back the memory", .choices = page_sizes},
 	{"gantry_mem_merge", FIELD(no_mem_merge), "do not merge memory pages with those of other domains (KSM)", ON},

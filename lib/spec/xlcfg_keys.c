@@ -47,7 +47,6 @@ static const struct key {
 	{"serial", KEY_DEFAULT, "pty"},
 	{"sdl", KEY_DEFAULT, "0"},
 	{"opengl", KEY_DEFAULT, "0"},
-	{"nestedhvm", KEY_DEFAULT, "0"},
 	{"nographic", KEY_DEFAULT, "0"},
 	{"spice", KEY_DEFAULT, "0"},
 	{"xen_platform_pci", KEY_DEFAULT, "0"},

@@ -4,6 +4,7 @@
 
 #include "clusterd/core/manager/manager.h"
 #include "clusterd/core/model/goals_sent.h"
+#include "lib/cluster/cpu/cpu_features.h"
 #include "tests/unit/model_fixture.h"
 
 #define LARGE_FULL_HOST 1 /* it has twice as many domains as the others, and the last host has none */
@@ -112,24 +113,26 @@ static inline void large_report(struct large *l, const Gantry__Domain *d, Gantry
 /* Adds as many facts as QEMU has. */
 static inline void large_facts(Gantry__Host *h)
 {
-	struct buf features = {0}, machines = {0};
+	struct cpu_features features = {0};
+	struct buf machines = {0};
 
 	h->facts = PB_NEW(Gantry__HostFacts, gantry__host_facts__init);
+	memset(features.chunks, 0xff, 5 * sizeof(*features.chunks));
 	for (unsigned i = 0; i < 130; i++) {
 		Gantry__CpuModel *model = PB_NEW(Gantry__CpuModel, gantry__cpu_model__init);
 
-		model->name = str_printf("Processor-v%u", i);
-		model->features = 60;
-		pb_set_string(&model->missing, i % 2 ? "avx512f avx512dq avx512cd avx512bw avx512vl pku" : NULL);
+		model->name = str_printf("EPYC-v%u", i);
+		cpu_features_pack(features, &model->feature_set);
 		PB_APPEND(h->facts, cpu_models, model);
-		buf_printf(&features, "%sfeature%03u", i ? " " : "", i);
 		if (i < 70)
 			buf_printf(&machines, "pc-%s-%u.%u ", i < 40 ? "i440fx" : "q35", i % 40 / 3, i % 40 % 3);
 	}
 	buf_printf(&machines, "q35");
-	pb_set_string(&h->facts->cpu_features, buf_str(&features));
+	h->facts->cpu = PB_NEW(Gantry__HostCpu, gantry__host_cpu__init);
+	pb_set_string(&h->facts->cpu->vendor, "AuthenticAMD");
+	h->facts->cpu->phys_bits = 48;
+	cpu_features_pack(features, &h->facts->cpu->features);
 	pb_set_string(&h->facts->machines, buf_str(&machines));
-	buf_free(&features);
 	buf_free(&machines);
 }
 

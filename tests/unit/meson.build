@@ -177,6 +177,7 @@ unit_tests = {
   'clusterd/model/test_admission': [dep_scenarios],
   'clusterd/model/test_disk_fence': [dep_scenarios],
   'clusterd/model/test_ha': [dep_scenarios],
+  'clusterd/model/test_cpu_baseline': [dep_scenarios, dep_hypervisor],
   'clusterd/model/test_bitset': [dep_clusterd_core],
   'clusterd/model/test_migrate_queue': [dep_scenarios],
   'clusterd/model/test_migration_check': [dep_scenarios],

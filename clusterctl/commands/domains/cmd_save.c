@@ -226,6 +226,7 @@ int cmd_restore(struct invocation *inv)
 	body.paused = invocation_option(inv, "paused") != NULL;
 	body.keep = invocation_option(inv, "keep") != NULL;
 	body.force = invocation_option(inv, "force") != NULL;
+	body.any_vendor = invocation_option(inv, "any-vendor") != NULL;
 	body.break_reserve = invocation_option(inv, "break-reserve") != NULL;
 	return restore_saved_image(inv, &body, known);
 }

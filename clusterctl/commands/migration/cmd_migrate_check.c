@@ -1,5 +1,4 @@
-/* migrate --dry-run and cpu-baseline: what blocks a migration, its predicted duration, and the CPU model that allows
- * guests to migrate. */
+/* migrate --dry-run: what blocks a migration, and its predicted duration. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -111,71 +110,6 @@ int migrate_precheck_and_print(struct invocation *inv, const char *domain, const
 	rc = print_migration_check_results(inv, reply->migrate_checked);
 	if (rc == 0 && reply->migrate_checked->failed)
 		rc = STATUS(CONSTRAINT);
-	gantry__ctl_message__free_unpacked(reply, NULL);
-	return rc;
-}
-
-/* ---- cpu-baseline */
-
-static json_t *cpu_baseline_to_json(const Gantry__CpuBaseline *b)
-{
-	json_t *hosts = json_array();
-
-	for (size_t i = 0; i < b->n_hosts; i++)
-		json_array_append_new(hosts, json_pack("{s:s, s:b, s:s}", "name", b->hosts[i]->name, "known",
-						       b->hosts[i]->known, "missing", b->hosts[i]->missing));
-	return json_pack("{s:s, s:s, s:s, s:o}", "accel", b->accel, "model", b->model, "best", b->best, "hosts", hosts);
-}
-
-static void add_cpu_baseline_row(struct output_table *t, const Gantry__CpuBaseline *b)
-{
-	for (size_t i = 0; i < b->n_hosts; i++) {
-		const Gantry__CpuBaselineHost *h = b->hosts[i];
-		char *const cells[] = {
-			str_dup(h->name),
-			str_dup(b->accel),
-			str_dup(*b->model ? b->model : "-"),
-			!h->known     ? str_dup("not reported yet")
-			: *h->missing ? str_printf("%s: lacks %s", b->best, h->missing)
-				      : str_dup("-"),
-		};
-		output_table_add_row(t, cells, json_null());
-	}
-}
-
-static int print_cpu_baselines(struct invocation *inv, const Gantry__CtlCpuBaselineIs *is)
-{
-	static const struct output_column columns[] = {
-		{"Host", false}, {"Accel", false}, {"Guests get", false}, {"Limited by", false}};
-	struct output_table *t;
-	json_t *all = json_array();
-
-	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
-		for (size_t i = 0; i < is->n_baselines; i++)
-			json_array_append_new(all, cpu_baseline_to_json(is->baselines[i]));
-		return output_print_object(inv->format, json_pack("{s:o}", "baselines", all), &inv->err);
-	}
-	json_decref(all);
-	t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
-	for (size_t i = 0; i < is->n_baselines; i++)
-		add_cpu_baseline_row(t, is->baselines[i]);
-	return output_table_print_and_free(t, &inv->err);
-}
-
-int cmd_cpu_baseline(struct invocation *inv)
-{
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
-	Gantry__CtlCpuBaseline body = GANTRY__CTL_CPU_BASELINE__INIT;
-	struct ctl_client *c;
-	int rc = invocation_get_ctl_client(inv, &c);
-
-	request.body_case = GANTRY__CTL_MESSAGE__BODY_CPU_BASELINE;
-	request.cpu_baseline = &body;
-	if (rc == 0)
-		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_CPU_BASELINE_IS, &reply, &inv->err);
-	if (rc < 0)
-		return rc;
-	rc = print_cpu_baselines(inv, reply->cpu_baseline_is);
 	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }

@@ -121,5 +121,9 @@ int migrate_options_read_common(const struct invocation *inv, Gantry__MigrationO
 
 int migrate_options_read(const struct invocation *inv, Gantry__MigrationOptions *ret, struct err *err)
 {
-	return migrate_options_read_common(inv, ret, err) ?: check_migrate_mode_options(inv, err);
+	int rc = migrate_options_read_common(inv, ret, err) ?: check_migrate_mode_options(inv, err);
+
+	if (rc == 0)
+		ret->any_vendor = invocation_option(inv, "any-vendor") != NULL;
+	return rc;
 }

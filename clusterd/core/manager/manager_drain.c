@@ -60,7 +60,8 @@ static const char *drain_target_rejection_reason(const void *data, const struct 
 	}
 	findings.n = 0;
 	findings.failed_only = true;
-	migration_check_cluster_state(m, rule->domain, h->name, rule->forced, &findings);
+	migration_check_cluster_state(m, rule->domain, h->name,
+				      &(Gantry__MigrationOptions){.to_cordoned = rule->forced}, &findings);
 	if (!findings.n)
 		return NULL;
 	snprintf(buf, size, "%s", findings.v[0].text);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "clusterd/core/model/domains/model_run.h"
+#include "lib/cluster/cpu/guest_cpu.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/model/domains/device_choice.h"
 #include "clusterd/core/model/migrations/migration_check.h"
@@ -69,7 +70,7 @@ static uint64_t hash_domain_constraints(const struct model *m, const Gantry__Dom
 
 	h ^= (uint64_t)host_qemu_needed_components(m, spec) << 8;
 	h = hash_add_name(hash_add_name(hash_add_name(h, spec->accel), spec->cpu_model), spec->machine);
-	h = run_hash(h, model_domain_run(d));
+	h = run_hash(h ^ guest_cpu_phys_bits_for_spec(spec) << 1 ^ spec->nested_hvm, model_domain_run(d));
 	if ((!*d->host && model_saved_image_of_domain(m, d)) || devices_needed_by_spec(m, spec))
 		h = hash_add_name(h, spec->uuid);
 	return hash_disk_constraints(m, spec, h);

@@ -398,7 +398,7 @@ void api__on_migrate_check(struct api_client *client, uint64_t id, const Gantry_
 		return;
 	}
 	forced = requested->options && requested->options->to_cordoned;
-	migration_check_cluster_state(m, d, chosen.destination, forced, &findings);
+	migration_check_cluster_state(m, d, chosen.destination, requested->options, &findings);
 	check_dest_host_placement_rules(m, d, chosen.destination, forced, &findings);
 	check_post_copy_page_size(d, requested->options, &findings);
 	if (strcmp(d->host, chosen.destination) != 0 && is_agent_available(m, d->host) &&

@@ -20,6 +20,7 @@
 #include "lib/spec/boot_disk.h"
 #include "lib/formats/libvirt_xml.h"
 #include "lib/formats/ovf.h"
+#include "lib/formats/libvirt_xml.h"
 #include "lib/formats/qm_config.h"
 #include "lib/formats/xva.h"
 #include "tests/unit/temp_dir.h"
@@ -705,10 +706,66 @@ static void test_import_override_cannot_drop_disks(void **state)
 	import_machine_clear(&m);
 }
 
+/* ---- nested virtualization ---- */
+
+/* Returns a sample with more text before the first occurrence of a mark. Owner: caller. */
+static char *sample_with(const char *name, const char *mark, const char *more)
+{
+	_cleanup_free_ char *text = sample(name);
+	const char *at = strstr(text, mark);
+
+	assert_non_null(at);
+	return str_printf("%.*s%s%s", (int)(at - text), text, more, at);
+}
+
+static void test_nested_virtualization_is_imported(void **state)
+{
+	static const char proxmox[] = "name: web\nmemory: 64\ncpu: x86-64-v3,flags=+nested-virt\n";
+	_cleanup_free_ char *ovf = sample_with("ovf/vmware.ovf", "<vmw:Config ",
+					       "<vmw:Config vmw:key=\"nestedHVEnabled\" vmw:value=\"true\"/>");
+	_cleanup_free_ char *xva = sample_with("xva/web-server.xml", "<member><name>viridian<",
+					       "<member><name>nested-virt</name><value>true</value></member>");
+	_cleanup_free_ uint64_t *bytes = NULL;
+	Gantry__DomainSpec *specs[3];
+
+	assert_int_equal(ovf_parse_descriptor("web.ovf", ovf, strlen(ovf), &specs[0], NULL, NULL), 0);
+	assert_int_equal(xva_parse_ova_xml("ova.xml", xva, strlen(xva), &specs[1], &bytes, NULL, NULL), 0);
+	assert_int_equal(qm_config_read("100.conf", proxmox, strlen(proxmox), NULL, 0, &specs[2], NULL, NULL), 0);
+	for (size_t i = 0; i < ARRAY_SIZE(specs); i++) {
+		assert_true(specs[i]->nested_hvm);
+		gantry__domain_spec__free_unpacked(specs[i], NULL);
+	}
+}
+
+static void test_cpu_features_of_libvirt_are_imported_and_exported(void **state)
+{
+	static const char xml[] =
+		"<domain type='kvm'><name>web</name><memory unit='MiB'>64</memory><os><type>hvm</type>"
+		"</os><cpu mode='custom'><model>Haswell</model><feature policy='require' name='vmx'/>"
+		"<feature policy='require' name='md-clear'/><feature policy='disable' name='rtm'/>"
+		"<feature policy='require' name='cmt'/></cpu></domain>";
+	struct xlcfg_warnings notes = {0};
+	Gantry__DomainSpec *spec;
+
+	assert_int_equal(libvirt_xml_read("web.xml", xml, strlen(xml), &spec, &notes, NULL), 0);
+	assert_true(spec->nested_hvm);
+	assert_string_equal(spec->cpu_model, "Haswell,+md-clear,-rtm");
+	assert_true(is_noted(&notes, "'cmt'"));
+	_cleanup_free_ char *written = libvirt_xml_write(spec);
+
+	assert_non_null(strstr(written, "<model>Haswell</model>"));
+	assert_non_null(strstr(written, "<feature policy=\"disable\" name=\"rtm\"/>"));
+	assert_non_null(strstr(written, "<feature policy=\"optional\" name=\"vmx\"/>"));
+	xlcfg_warnings_free(&notes);
+	gantry__domain_spec__free_unpacked(spec, NULL);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_vmware_ovf_is_parsed),
+		cmocka_unit_test(test_nested_virtualization_is_imported),
+		cmocka_unit_test(test_cpu_features_of_libvirt_are_imported_and_exported),
 		cmocka_unit_test(test_virtualbox_ovf_is_parsed),
 		cmocka_unit_test(test_invalid_ovf_is_rejected),
 		cmocka_unit_test(test_proxmox_vm_config_is_parsed),

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 
 #include "clusterd/core/model/cluster/cluster_internal.h"
+#include "clusterd/core/model/hosts/cpu_baseline.h"
+#include "clusterd/core/model/hosts/cpu_conditions.h"
 #include "lib/base/cleanup.h"
 
 #define KEY(x) GANTRY__SETTING_KEY__SETTING_##x
@@ -19,6 +21,19 @@ static int refuse_unencrypted_migration(struct model_apply *a)
 		a->s->cluster_name);
 }
 
+static int check_cpu_baseline(struct model_apply *a, const char *value)
+{
+	char why[256];
+
+	for (size_t i = 0; i < a->s->n_hosts; i++)
+		if (cpu_baseline_pin_blocker(value, a->s->hosts[i], why, sizeof(why)))
+			return model__refuse(a, STATUS(CONSTRAINT),
+					     "cpu-baseline: %s cannot provide it: %s; 'clusterctl cpu-baseline' shows "
+					     "what the hosts have",
+					     a->s->hosts[i]->name, why);
+	return 0;
+}
+
 static int check_cluster_setting(struct model_apply *a, const Gantry__Setting *s)
 {
 	struct err err = {0};
@@ -29,7 +44,7 @@ static int check_cluster_setting(struct model_apply *a, const Gantry__Setting *s
 		if (s->names[i][0] != '@' && !model__is_domain_reference(a->m, s->names[i]))
 			return model__refuse(a, STATUS(NO_SUCH), "%s: no domain '%s'; see 'clusterctl list'",
 					     settings_key_name(s->key), s->names[i]);
-	return 0;
+	return s->key == KEY(CPU_BASELINE) ? check_cpu_baseline(a, s->text) : 0;
 }
 
 /* Returns the value of a setting after the command. */
@@ -59,6 +74,8 @@ int model__cluster_set(struct model_apply *a, const Gantry__CmdClusterSet *c)
 		settings_store_in_model(a->s, pb_clone(c->settings[i]));
 		_cleanup_free_ char *text = settings_current_value_string(a->s, c->settings[i]->key);
 		buf_printf(&done, "%s%s=%s", i ? " " : "", settings_key_name(c->settings[i]->key), text);
+		if (c->settings[i]->key == KEY(CPU_BASELINE))
+			model__update_cpu_conditions(a, NULL);
 	}
 	a->migrations_changed = true;
 	model__log_event(a, INFO, "cluster", a->s->cluster_name, "cluster-set", "%s", buf_str(&done));

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "clusterd/core/model/hosts/cpu_conditions.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
@@ -32,6 +33,7 @@ void model__set_domain_state(struct model_apply *a, Gantry__Domain *d, Gantry__D
 			     uint64_t generation, const struct why *why)
 {
 	bool owned = OWNED & (1u << to), new_owner = *host && !model_str_equal(host, d->host);
+	bool new_generation = generation != d->generation;
 
 	assert(may_move[d->state] & (1u << to));
 	assert(owned == (*host != '\0'));
@@ -45,7 +47,7 @@ void model__set_domain_state(struct model_apply *a, Gantry__Domain *d, Gantry__D
 	if (to != d->state)
 		d->state_since_ms = a->cmd->time_ms;
 	d->state = to;
-	if (generation != d->generation) {
+	if (new_generation) {
 		d->owned_index = a->index;
 		model__replicas_make_primary(a, d->spec, host, generation);
 	}
@@ -63,6 +65,8 @@ void model__set_domain_state(struct model_apply *a, Gantry__Domain *d, Gantry__D
 	/* Last, because `host` may point to this text. */
 	pb_set_string(&d->host, host);
 	model__index_domain_changed(a->m, d);
+	if (new_generation)
+		model__update_domain_cpu_condition(a, d);
 }
 
 void model__domain_request_placement(struct model_apply *a, Gantry__Domain *d)

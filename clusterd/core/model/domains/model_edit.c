@@ -5,6 +5,7 @@
 
 #include "lib/cluster/domain_etag.h"
 #include "lib/cluster/next_spec.h"
+#include "clusterd/core/model/hosts/cpu_conditions.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
@@ -145,6 +146,7 @@ static void apply_or_defer_spec_changes(struct model_apply *a, Gantry__Domain *d
 	}
 	if (d->n_pending)
 		d->next_spec = pb_clone(next);
+	model__update_domain_cpu_condition(a, d);
 }
 
 /* Reports which changes apply now and which later, to the user and in the history. */

@@ -2,11 +2,13 @@
 
 #include <stdio.h>
 
+#include "clusterd/core/model/hosts/cpu_conditions.h"
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/model_internal.h"
 #include "lib/base/buf.h"
 #include "lib/cluster/condition.h"
+#include "lib/cluster/cpu/guest_cpu.h"
 #include "lib/cluster/run_record.h"
 #include "lib/cluster/tcg_quirks.h"
 
@@ -101,6 +103,7 @@ void model__run_end(struct model_apply *a, Gantry__Domain *d)
 	gantry__run_record__free_unpacked(d->run, NULL);
 	d->run = NULL;
 	model__condition_set(a, d->spec->name, &d->conditions, &d->n_conditions, CONDITION(QEMU_OUTDATED), "");
+	model__update_domain_cpu_condition(a, d);
 }
 
 /* ---- which hosts can continue a guest ---- */
@@ -116,7 +119,20 @@ const char *run_accel_blocker(const Gantry__RunRecord *run, const Gantry__Host *
 
 const char *run_cpu_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size)
 {
-	return run->cpu ? cpu_baseline_host_blocker(h, run->accel, run->cpu->model, buf, size) : NULL;
+	const Gantry__HostFacts *facts = cpu_baseline_host_facts(h, run->accel);
+
+	return run->cpu && facts ? guest_cpu_blocker(run->cpu, facts, buf, size) : NULL;
+}
+
+const Gantry__RunRecord *run_for_any_vendor(const Gantry__RunRecord *run, struct run_copy *scratch)
+{
+	if (!run->cpu)
+		return run;
+	scratch->run = *run;
+	scratch->cpu = *run->cpu;
+	scratch->cpu.vendor = "";
+	scratch->run.cpu = &scratch->cpu;
+	return &scratch->run;
 }
 
 const char *run_machine_blocker(const char *machine, const Gantry__Host *h, char *buf, size_t size)
@@ -153,9 +169,17 @@ static uint64_t hash_add_text(uint64_t hash, const char *text)
 	return hash;
 }
 
+static uint64_t hash_add_cpu(uint64_t hash, const Gantry__GuestCpu *cpu)
+{
+	hash = hash_add_text(hash_add_text(hash ^ cpu->phys_bits, cpu->model), cpu->vendor);
+	for (size_t i = 0; i < cpu->features.len; i++)
+		hash = (hash ^ cpu->features.data[i]) * 0x100000001b3u;
+	return hash_add_text(hash ^ (cpu->tsc_fixed ? cpu->tsc_khz : 0), *cpu->flags ? "+" : "");
+}
+
 uint64_t run_hash(uint64_t hash, const Gantry__RunRecord *run)
 {
 	hash = hash_add_text(hash ^ (run->ram_bytes % TCG_UNSAFE_RAM_ALIGN == 0), run->accel);
 	hash = hash_add_text(hash_add_text(hash, run->qemu_version), run->machine);
-	return hash_add_text(hash, run->cpu ? run->cpu->model : "");
+	return run->cpu ? hash_add_cpu(hash, run->cpu) : hash;
 }

@@ -28,5 +28,13 @@ const char *run_machine_blocker(const char *machine, const Gantry__Host *h, char
 const char *run_memory_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size);
 /* The first of these reasons. */
 const char *run_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size);
+
+struct run_copy {
+	Gantry__RunRecord run;
+	Gantry__GuestCpu cpu;
+};
+
+/* Returns the record as these functions should see it if a user accepts a CPU of another vendor. Borrowed. */
+const Gantry__RunRecord *run_for_any_vendor(const Gantry__RunRecord *run, struct run_copy *scratch);
 /* Adds all that these functions read of a record to an FNV-1a hash. */
 uint64_t run_hash(uint64_t hash, const Gantry__RunRecord *run);

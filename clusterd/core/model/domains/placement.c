@@ -102,6 +102,14 @@ static const char *host_with_required_nvram(const struct model *m, const Gantry_
 		       : NULL;
 }
 
+/* Returns whether the domain's next guest has the CPU of an image, and not the one that a boot would give it. */
+static bool continues_from_image(const struct model *m, const Gantry__DomainSpec *spec)
+{
+	const Gantry__Domain *d = model_domain_by_uuid(m, spec->uuid);
+
+	return d && !*d->host && (model_saved_image_to_restore(m, d) || model_saved_image_of_domain(m, d));
+}
+
 /* moves: the domain runs, so the secondary replicas of its volumes can go to the host. */
 static const char *find_host_incompatibility(const struct model *m, const Gantry__Host *h,
 					     const Gantry__DomainSpec *spec, bool moves, char *buf, size_t size)
@@ -120,7 +128,7 @@ static const char *find_host_incompatibility(const struct model *m, const Gantry
 			 "huge pages need KVM, or QEMU %d there instead of %s (or set the domain's gantry_hugepages to "
 			 "0)",
 			 TCG_DIRTY_BITMAP_FIXED, h->qemu_version);
-	else if (cpu_baseline_host_blocker(h, accel, spec->cpu_model, buf, size))
+	else if (!moves && cpu_baseline_boot_blocker(m, spec, h, buf, size) && !continues_from_image(m, spec))
 		return buf;
 	else if (run_machine_blocker(spec->machine, h, buf, size))
 		return buf;
@@ -239,6 +247,7 @@ const char *placement_saved_image_blocker(const struct model *m, const Gantry__S
 					  char *buf, size_t size)
 {
 	Gantry__RunRecord scratch;
+	struct run_copy copy;
 	const Gantry__RunRecord *run = model_saved_image_run(image, &scratch);
 
 	if (!model__saved_image_in_shared_pool(m, image) && !model_str_equal(image->host, h->name)) {
@@ -252,7 +261,7 @@ const char *placement_saved_image_blocker(const struct model *m, const Gantry__S
 		}
 	}
 	if (qemu_release(h->qemu_version) >= qemu_release(run->qemu_version))
-		return run_blocker(run, h, buf, size);
+		return run_blocker(image->any_vendor ? run_for_any_vendor(run, &copy) : run, h, buf, size);
 	snprintf(buf, size, "its QEMU %s is older than the one that wrote the image (%s)", h->qemu_version,
 		 run->qemu_version);
 	return buf;

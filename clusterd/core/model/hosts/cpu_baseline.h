@@ -1,6 +1,8 @@
-/* Determines which processor a guest can have to run on every host. Pure. Host.facts lists what a host's accelerator
- * supports; hosts without facts count as able. KVM and QEMU's own emulator support different sets, and no guest can
- * move between them. */
+/* Chooses the CPU of a guest, so that it can run on the other hosts, too (docs/admin/cpus.md). Pure.
+ *
+ * Hosts with the same accelerator and vendor form a group. Its baseline is the features that all of them have, written
+ * as the nearest model of QEMU plus and minus flags, unless the setting cpu-baseline pins it. A host counts with the
+ * facts that it reported last, also while it is down. A host without facts counts as able. */
 #pragma once
 
 #include <stddef.h>
@@ -8,18 +10,19 @@
 #include "clusterd/core/model/model.h"
 #include "proto/ctl.pb-c.h"
 
-/* Returns the processor with the most features that all hosts of this accelerator fully support, or NULL. Borrowed;
- * valid until the model changes. */
-const Gantry__CpuModel *cpu_baseline_choose(const struct model *m, const char *accel);
-/* Returns whether the host's QEMU knows a processor of this name; all know `host` and `max`. */
-bool cpu_baseline_has_model(const Gantry__Host *h, const char *name);
-/* Returns why the host cannot provide the specification's processor: "it lacks pcid for Haswell-v1"; NULL: it can, or
- * it is unknown. */
-const char *cpu_baseline_host_blocker(const Gantry__Host *h, const char *accel, const char *model, char *buf,
-				      size_t size);
-/* Describes the baseline of each accelerator for users. The caller owns it. */
-Gantry__CtlCpuBaselineIs *cpu_baseline_describe(const struct model *m);
+struct model_apply;
 
-/* Sets the processor with which a domain boots on a host: the baseline, unless the specification names one. */
+/* Sets run->cpu for a boot on this host, with the accelerator in run->accel. */
 void cpu_baseline_assign(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Host *h,
 			 Gantry__RunRecord *run);
+/* Returns why a domain cannot boot on a host with the CPU that it asks for, or NULL. buf holds the text. */
+const char *cpu_baseline_boot_blocker(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Host *h,
+				      char *buf, size_t size);
+/* Returns the host's facts if they describe its CPU under this accelerator, otherwise NULL. */
+const Gantry__HostFacts *cpu_baseline_host_facts(const Gantry__Host *h, const char *accel);
+/* Returns why a host cannot provide the CPU that this value of cpu-baseline pins for its group, or NULL. */
+const char *cpu_baseline_pin_blocker(const char *setting, const Gantry__Host *h, char *buf, size_t size);
+/* Returns whether the host's QEMU knows a model of this name; all know `host` and `max`. */
+bool cpu_baseline_has_model(const Gantry__Host *h, const char *name);
+/* Describes the baseline of each group for users. The caller owns it. */
+Gantry__CtlCpuBaselineIs *cpu_baseline_describe(const struct model *m);

@@ -3,6 +3,7 @@
  * disk may be restored from a backup. */
 #include <stdio.h>
 
+#include "clusterd/core/model/hosts/cpu_conditions.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
@@ -295,5 +296,6 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 			break;
 		}
 	}
+	model__update_cpu_conditions(a, NULL);
 	return 0;
 }

@@ -1,5 +1,6 @@
 #include <stdio.h>
 
+#include "clusterd/core/model/hosts/cpu_conditions.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/host_qemu.h"
@@ -509,9 +510,11 @@ static void update_host_conditions(struct model_apply *a, Gantry__Host *h, const
 int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 {
 	Gantry__Host *h = c->host ? model_host(a->m, c->host->name) : NULL;
+	bool cpu_changes;
 
 	if (!h)
 		return model__refuse(a, STATUS(NO_SUCH), "no host '%s'", c->host ? c->host->name : "");
+	cpu_changes = c->host->facts || (*c->host->accel && !model_str_equal(h->accel, c->host->accel));
 	if (h->agent_connected != c->host->agent_connected)
 		model__log_event(a, c->host->agent_connected ? INFO : WARNING, "host", h->name,
 				 c->host->agent_connected ? "agent-connected" : "agent-disconnected",
@@ -538,6 +541,8 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 		while (h->facts->n_devices > LIMIT_HOST_DEVICES)
 			PB_REMOVE(h->facts, devices, h->facts->n_devices - 1);
 	}
+	if (cpu_changes)
+		model__update_cpu_conditions(a, h);
 	h->level = c->host->level;
 	h->runs_dlm = c->host->runs_dlm;
 	update_host_full_pools(a, h, c->host);

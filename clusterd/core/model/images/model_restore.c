@@ -51,15 +51,18 @@ static int check_domain_restorable(struct model_apply *a, const Gantry__Domain *
 }
 
 static int check_host_for_image_restore(struct model_apply *a, const Gantry__SavedImage *image,
-					const Gantry__DomainSpec *spec, const char *host)
+					const Gantry__DomainSpec *spec, const char *host, bool any_vendor)
 {
+	Gantry__SavedImage requested = *image;
 	struct buf reason = {0};
 	int rc = 0;
 
+	requested.any_vendor = any_vendor;
 	if (*host && !model_host(a->m, host))
 		return model__refuse(a, STATUS(NO_SUCH), "domain '%s': no host '%s'; see 'clusterctl host list'",
 				     spec->name, host);
-	if (!placement_any_host_fits(a->m, spec, &(struct placement_request){.host = host, .image = image}, &reason))
+	if (!placement_any_host_fits(a->m, spec, &(struct placement_request){.host = host, .image = &requested},
+				     &reason))
 		rc = model__refuse(a, STATUS(CONSTRAINT),
 				   "domain '%s' can be restored nowhere now ('clusterctl start --discard %s' boots it "
 				   "instead): %s",
@@ -81,6 +84,7 @@ void model__set_restore_image(struct model_apply *a, Gantry__Domain *d, Gantry__
 	/* With --force, earlier runs do not matter. */
 	image->state = IMAGE(READY);
 	image->used_generation = 0;
+	image->any_vendor = false;
 }
 
 static void begin_saved_image_restore(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image,
@@ -95,7 +99,7 @@ static void begin_saved_image_restore(struct model_apply *a, Gantry__Domain *d, 
 
 int model__start_from_saved_image(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image, const char *host)
 {
-	int rc = check_host_for_image_restore(a, image, d->spec, host);
+	int rc = check_host_for_image_restore(a, image, d->spec, host, false);
 	Gantry__Task *task = model_domain_task(a->m, d);
 
 	if (rc == 0) {
@@ -136,7 +140,7 @@ static int ensure_domain_of_saved_image(struct model_apply *a, const Gantry__Cmd
 		rc = model__refuse(a, STATUS(BAD_DATA), "image '%s' does not fit domain '%s': %s", image->place,
 				   spec->name, err.text);
 	if (!rc)
-		rc = check_host_for_image_restore(a, image, spec, host);
+		rc = check_host_for_image_restore(a, image, spec, host, c->any_vendor);
 	if (rc || *d)
 		return rc;
 	create.spec = c->spec;
@@ -200,6 +204,7 @@ int model__domain_restore(struct model_apply *a, const Gantry__CmdDomainRestore 
 		model__saved_image_insert(a, found);
 	image->keep = c->keep;
 	begin_saved_image_restore(a, d, image, *c->host ? c->host : d->next_host);
+	image->any_vendor = c->any_vendor;
 	if (c->paused)
 		d->goal = GOAL(PAUSED);
 	pb_set_string(&a->result->uuid, d->spec->uuid);

@@ -12,6 +12,7 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/cluster/cpu/guest_cpu.h"
 #include "lib/cluster/run_record.h"
 #include "lib/spec/shares.h"
 
@@ -213,16 +214,37 @@ static void check_migration_accel(const Gantry__RunRecord *run, const Gantry__Ho
 		ok(f, "accelerator", "%s on both hosts", *run->accel ? run->accel : "the same");
 }
 
-static void check_migration_cpu(const Gantry__RunRecord *run, const Gantry__Host *h, struct migration_findings *f)
+static void check_migration_cpu(const Gantry__RunRecord *run, const Gantry__Host *h, bool any_vendor,
+				struct migration_findings *f)
 {
-	char text[256];
+	const Gantry__HostFacts *facts = cpu_baseline_host_facts(h, run->accel);
+	struct run_copy copy;
+	char text[256], other[256];
+	const char *blocker = run_cpu_blocker(run, h, text, sizeof(text));
+	const char *remaining =
+		blocker ? run_cpu_blocker(run_for_any_vendor(run, &copy), h, other, sizeof(other)) : NULL;
 
-	if (run_cpu_blocker(run, h, text, sizeof(text)))
-		fail(f, "cpu", "%s: %s; choose another host, or start the domain without gantry_cpu", h->name, text);
-	else if (!h->facts)
-		warn(f, "cpu", "what the CPUs of %s can do is not known yet", h->name);
+	if (remaining)
+		fail(f, "cpu", "%s: %s; choose another host, or stop the domain and start it there", h->name,
+		     any_vendor ? remaining : blocker);
+	else if (blocker && !any_vendor)
+		fail(f, "cpu", "%s: %s; --any-vendor migrates it nevertheless, which may crash the guest", h->name,
+		     blocker);
+	else if (blocker)
+		warn(f, "cpu", "%s: %s; the guest may crash there", h->name, blocker);
+	else if (!facts || !run->cpu)
+		warn(f, "cpu", "whether %s can provide its CPU is not known; QEMU checks that", h->name);
+	else if (f->failed_only)
+		return;
+	else if (model_str_equal(run->accel, "kvm") && cpu_features_has(cpu_features_unpack(run->cpu->features), "svm"))
+		warn(f, "cpu", "on AMD's CPUs a guest may crash if it migrates while it runs guests of its own");
+	else if (guest_cpu_tsc_changes(run->cpu, facts->cpu))
+		warn(f, "cpu",
+		     "the guest's time stamp counter changes from %u to %u MHz, because %s cannot scale it: a guest "
+		     "that uses it instead of a paravirtual clock loses or gains time",
+		     (run->cpu->tsc_khz + 500) / 1000, (facts->cpu->tsc_khz + 500) / 1000, h->name);
 	else
-		ok(f, "cpu", "%s has all of %s", h->name, run->cpu ? run->cpu->model : "its CPU");
+		ok(f, "cpu", "%s has all of %s", h->name, run->cpu->model);
 }
 
 static void check_migration_machine_type(const Gantry__RunRecord *run, const Gantry__Host *h,
@@ -262,12 +284,13 @@ static void check_migration_qemu_version(const Gantry__RunRecord *run, const Gan
 		ok(f, "qemu", "version %s", *h->qemu_version ? h->qemu_version : "not known yet");
 }
 
-static void check_migration_run(const Gantry__Domain *d, const Gantry__Host *h, struct migration_findings *f)
+static void check_migration_run(const Gantry__Domain *d, const Gantry__Host *h, bool any_vendor,
+				struct migration_findings *f)
 {
 	const Gantry__RunRecord *run = model_domain_run(d);
 
 	check_migration_accel(run, h, f);
-	check_migration_cpu(run, h, f);
+	check_migration_cpu(run, h, any_vendor, f);
 	check_migration_machine_type(run, h, f);
 	check_migration_qemu_version(run, h, f);
 }
@@ -297,7 +320,7 @@ void migration_check_compatible(const struct model *m, const Gantry__Domain *d, 
 {
 	check_nomigrate_and_shares(d, f);
 	check_migration_devices(d, f);
-	check_migration_run(d, h, f);
+	check_migration_run(d, h, false, f);
 }
 
 void migration_check_source(const struct model *m, const Gantry__Domain *d, struct migration_findings *f)
@@ -309,12 +332,12 @@ void migration_check_source(const struct model *m, const Gantry__Domain *d, stru
 }
 
 void migration_check_destination(const struct model *m, const Gantry__Domain *d, const char *destination,
-				 bool to_cordoned, struct migration_findings *f)
+				 const Gantry__MigrationOptions *options, struct migration_findings *f)
 {
 	const Gantry__Host *h = model_host(m, destination);
 	char text[256];
 
-	if (!check_migration_dest_host(d, h, destination, to_cordoned, f))
+	if (!check_migration_dest_host(d, h, destination, options && options->to_cordoned, f))
 		return;
 	if (host_qemu_component_blocker(m, h, d->spec, text, sizeof(text)))
 		fail(f, "components", "%s: %s", h->name, text);
@@ -322,15 +345,15 @@ void migration_check_destination(const struct model *m, const Gantry__Domain *d,
 	if (placement_unavailable_network(h, d->spec))
 		fail(f, "network", "%s has no network %s now: 'clusterctl net show %s' says why", h->name,
 		     placement_unavailable_network(h, d->spec), placement_unavailable_network(h, d->spec));
-	check_migration_run(d, h, f);
+	check_migration_run(d, h, options && options->any_vendor, f);
 	check_migration_capacity(m, d, h, f);
 }
 
 void migration_check_cluster_state(const struct model *m, const Gantry__Domain *d, const char *destination,
-				   bool to_cordoned, struct migration_findings *f)
+				   const Gantry__MigrationOptions *options, struct migration_findings *f)
 {
 	migration_check_source(m, d, f);
-	migration_check_destination(m, d, destination, to_cordoned, f);
+	migration_check_destination(m, d, destination, options, f);
 }
 
 /* ---- answers of the agents ---------------------------------------------------------- */

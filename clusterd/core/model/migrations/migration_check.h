@@ -21,11 +21,11 @@ struct migration_findings {
 
 /* Checks what the model knows and appends to findings. */
 void migration_check_cluster_state(const struct model *m, const Gantry__Domain *d, const char *destination,
-				   bool to_cordoned, struct migration_findings *findings);
+				   const Gantry__MigrationOptions *options, struct migration_findings *findings);
 /* Its two halves, for a migration between clusters. */
 void migration_check_source(const struct model *m, const Gantry__Domain *d, struct migration_findings *findings);
 void migration_check_destination(const struct model *m, const Gantry__Domain *d, const char *destination,
-				 bool to_cordoned, struct migration_findings *findings);
+				 const Gantry__MigrationOptions *options, struct migration_findings *findings);
 /* Only the part that does not depend on the hosts' present states and capacity. */
 void migration_check_compatible(const struct model *m, const Gantry__Domain *d, const Gantry__Host *destination,
 				struct migration_findings *findings);

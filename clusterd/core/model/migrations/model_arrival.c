@@ -379,7 +379,7 @@ static bool can_host_receive_guest(const struct model *m, const Gantry__PeerOffe
 
 	d.spec = o->spec;
 	d.run = o->run;
-	migration_check_destination(m, &d, host, false, &findings);
+	migration_check_destination(m, &d, host, &(Gantry__MigrationOptions){.any_vendor = o->any_vendor}, &findings);
 	for (size_t i = 0; i < findings.n; i++)
 		buf_printf(why, "%s%s", why->len ? "; " : "", findings.v[i].text);
 	return !findings.n;

@@ -249,6 +249,7 @@ static Gantry__PeerOffer *build_migration_offer(const struct model *m, const Gan
 	o->ha = d->ha;
 	o->paused = task->options->arrive_paused || d->goal == GOAL(PAUSED);
 	o->run = pb_clone(model_domain_run(d));
+	o->any_vendor = task->options->any_vendor;
 	o->channels = task->options->channels;
 	o->compression = task->options->compression;
 	pb_set_string_array(&o->labels, &o->n_labels, d->labels, d->n_labels);

@@ -38,7 +38,7 @@ static void count_migration_outcome(Gantry__ClusterModel *s, const Gantry__Task 
 
 /* Lists everything that blocks the migration. arrives: the specification on the destination; NULL: the present one. */
 static int check_migration_blockers(struct model_apply *a, const Gantry__Domain *d, const char *destination,
-				    bool to_cordoned, Gantry__DomainSpec *arrives)
+				    const Gantry__MigrationOptions *options, Gantry__DomainSpec *arrives)
 {
 	struct migration_findings findings = {0};
 	Gantry__Domain there = *d;
@@ -47,7 +47,7 @@ static int check_migration_blockers(struct model_apply *a, const Gantry__Domain 
 
 	if (arrives)
 		there.spec = arrives;
-	migration_check_cluster_state(a->m, &there, destination, to_cordoned, &findings);
+	migration_check_cluster_state(a->m, &there, destination, options, &findings);
 	status = migration_check_result(&findings, d->spec->name, destination, &text);
 	if (status != STATUS(OK)) {
 		a->result->status = status;
@@ -78,7 +78,7 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 	if (!rc && c->options && *c->options->storage)
 		rc = model__disk_migration_plan(a, d, c->options->storage, &arrives);
 	if (!rc)
-		rc = check_migration_blockers(a, d, destination, c->options && c->options->to_cordoned, arrives);
+		rc = check_migration_blockers(a, d, destination, c->options, arrives);
 	if (!rc && c->token.len < MIGRATION_TOKEN_BYTES_MIN)
 		rc = model__refuse(a, STATUS(BAD_DATA), "domain '%s': a migration needs a token of at least %d bytes",
 				   d->spec->name, MIGRATION_TOKEN_BYTES_MIN);

@@ -1,4 +1,4 @@
-/* The guests' CPU model, and all obstacles to a migration, with hosts of different abilities. */
+/* All obstacles to a migration, with hosts of different abilities. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,15 +6,10 @@
 
 #include <cmocka.h>
 
-#include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/migrations/migration_check.h"
 #include "tests/unit/model_fixture.h"
 
-#define OLD "{'name': 'Old-v1', 'features': 10}"
-#define MID "{'name': 'Mid-v2', 'alias': 'Mid-noTSX', 'features': 20}"
-#define NO_MID "{'name': 'Mid-v2', 'alias': 'Mid-noTSX', 'missing': 'pcid erms'}"
-#define NEW "{'name': 'New-v1', 'features': 30}"
-#define NO_NEW "{'name': 'New-v1', 'missing': 'avx512f +3'}"
+#define OLD "{'name': 'Old-v1'}"
 #define MACHINES "'machines': 'none pc-q35-7.1 pc-q35-7.2 q35'"
 
 static void host(struct fixture *f, const char *name, const char *accel, const char *qemu, const char *facts)
@@ -67,64 +62,6 @@ static const Gantry__Domain *start(struct fixture *f, const char *more, const ch
 	return model_domain(&f->m, "web1");
 }
 
-static void test_cpu_baseline_is_best_model_common_to_hosts(void **state)
-{
-	static const struct {
-		const char *a, *b, *c, *model;
-	} cases[] = {
-		{OLD "," MID "," NEW, OLD "," MID "," NEW, OLD "," MID "," NEW, "New-v1"},
-		{OLD "," MID "," NEW, OLD "," MID "," NO_NEW, OLD "," MID "," NEW, "Mid-v2"},
-		{OLD "," MID "," NEW, OLD "," NO_MID "," NO_NEW, OLD "," MID "," NO_NEW, "Old-v1"},
-		{OLD "," MID "," NEW, OLD "," MID, OLD "," MID "," NEW,
-		 "Mid-v2"}, /* an older QEMU that does not know it */
-		{NULL, OLD "," MID, NULL, "Mid-v2"},
-		{OLD, MID, NEW, NULL},
-		{NULL, NULL, NULL, NULL},
-	};
-
-	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
-		const Gantry__CpuModel *c;
-		struct fixture f;
-
-		three_hosts(&f, cases[i].a, cases[i].b, cases[i].c);
-		c = cpu_baseline_choose(&f.m, "tcg");
-		assert_string_equal(c ? c->name : "none", cases[i].model ? cases[i].model : "none");
-		assert_null(cpu_baseline_choose(&f.m, "kvm"));
-		fixture_end(&f);
-	}
-}
-
-/* While it runs it has one processor, written down; the next start may bring a better one. */
-static void test_domain_gets_baseline_cpu_model_at_start(void **state)
-{
-	const Gantry__Domain *d;
-	struct fixture f;
-
-	three_hosts(&f, OLD "," MID, OLD "," MID, OLD "," NO_MID);
-	d = start(&f, "", "hostA");
-	assert_string_equal(d->spec->cpu_model, "Old-v1");
-	host(&f, "hostC", "tcg", "7.2.22", OLD "," MID);
-	assert_string_equal(d->spec->cpu_model, "Old-v1");
-	fixture_ok(&f, "{'domain_report': {'uuid': '" UUID
-		       "', 'host': 'hostA', 'generation': 1, 'state': 'stopped', 'guest_shutdown': true}}");
-	assert_string_equal(d->spec->cpu_model, "");
-	fixture_ok(&f, "{'domain_start': {'domain': 'web1'}}");
-	fixture_ok(&f, "{'domain_place': {'uuid': '" UUID "', 'host': 'hostB', 'generation': 2}}");
-	assert_string_equal(d->spec->cpu_model, "Mid-v2");
-	fixture_end(&f);
-	/* What the user wants stays, and goes only where it is. */
-	three_hosts(&f, OLD "," MID, OLD "," MID, OLD "," NO_MID);
-	d = start(&f, ", 'cpu_model': 'Mid-noTSX'", "hostA");
-	fixture_refused(&f, STATUS(CONSTRAINT), "pcid erms",
-			"{'migrate_start': {'domain': 'web1', 'destination': 'hostC'}}");
-	fixture_ok(&f, "{'domain_report': {'uuid': '" UUID
-		       "', 'host': 'hostA', 'generation': 1, 'state': 'stopped', 'guest_shutdown': true}}");
-	assert_string_equal(d->spec->cpu_model, "Mid-noTSX");
-	fixture_refused(&f, STATUS(CONSTRAINT), "hostC: it lacks pcid erms",
-			"{'domain_start': {'domain': 'web1', 'host': 'hostC'}}");
-	fixture_end(&f);
-}
-
 static const struct migration_finding *failed(const struct migration_findings *found, const char *check,
 					      Gantry__CheckResult result)
 {
@@ -149,7 +86,7 @@ static void test_migration_precheck_lists_all_blockers(void **state)
 		       "'cpus': 4, 'accel': 'tcg', 'qemu_version': '7.2.22', 'facts': {'machines': 'pc-q35-7.9'}}}}");
 	d = start(&f, ", 'nomigrate': true, 'machine': 'pc-q35-7.9'", "hostC");
 	host(&f, "hostB", "tcg", "9.1.0", OLD);
-	migration_check_cluster_state(&f.m, d, "hostB", false, &found);
+	migration_check_cluster_state(&f.m, d, "hostB", NULL, &found);
 	assert_non_null(failed(&found, "nomigrate", FAILED));
 	assert_non_null(failed(&found, "machine", FAILED));
 	assert_null(failed(&found, "qemu", FAILED));
@@ -162,7 +99,7 @@ static void test_migration_precheck_lists_all_blockers(void **state)
 	buf_free(&text);
 	host(&f, "hostB", "tcg", "7.1.0", NULL);
 	found.n = 0;
-	migration_check_cluster_state(&f.m, d, "hostB", false, &found);
+	migration_check_cluster_state(&f.m, d, "hostB", NULL, &found);
 	assert_non_null(failed(&found, "qemu", WARNING)); /* an older one, but no other memory */
 	fixture_end(&f);
 }
@@ -191,35 +128,6 @@ static void test_unmigratable_disk_formats_are_rejected_early(void **state)
 					"{'migrate_start': {'domain': 'web1', 'destination': 'hostB'}}");
 		else
 			fixture_ok(&f, "{'migrate_start': {'domain': 'web1', 'destination': 'hostB'}}");
-		fixture_end(&f);
-	}
-}
-
-/* With the host's own processor it goes only where there is all of it. */
-static void test_host_cpu_model_migrates_only_to_feature_superset(void **state)
-{
-	static const struct {
-		const char *there;
-		bool fits;
-	} cases[] = {{"aes avx sse sse2", true}, {"aes avx avx2 sse sse2", true}, {"aes avx2 sse sse2", false}};
-
-	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
-		const char *const names[] = {"hostA", "hostB"}, *const features[] = {"aes avx sse sse2",
-										     cases[i].there};
-		struct migration_findings found = {0};
-		const struct migration_finding *cpu;
-		const Gantry__Domain *d;
-		struct fixture f;
-
-		three_hosts(&f, OLD, OLD, OLD);
-		d = start(&f, ", 'cpu_model': 'host,migratable=on'", "hostA");
-		for (int k = 0; k < 2; k++)
-			pb_set_string(&model_host(&f.m, names[k])->facts->cpu_features, features[k]);
-		migration_check_cluster_state(&f.m, d, "hostB", false, &found);
-		cpu = failed(&found, "cpu", FAILED);
-		assert_int_equal(!cpu, cases[i].fits);
-		if (cpu)
-			assert_non_null(strstr(cpu->text, "hostB lacks avx of it"));
 		fixture_end(&f);
 	}
 }
@@ -306,11 +214,8 @@ static void test_agent_replies_become_migration_precheck_findings(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_cpu_baseline_is_best_model_common_to_hosts),
-		cmocka_unit_test(test_domain_gets_baseline_cpu_model_at_start),
 		cmocka_unit_test(test_migration_precheck_lists_all_blockers),
 		cmocka_unit_test(test_unmigratable_disk_formats_are_rejected_early),
-		cmocka_unit_test(test_host_cpu_model_migrates_only_to_feature_superset),
 		cmocka_unit_test(test_agent_replies_become_migration_precheck_findings),
 	};
 

@@ -15,6 +15,9 @@ static const struct {
 	const char *bad, *limits;
 } samples[] = {
 	{"fence-share", "30", "30", "101", "a number from 1 to 100"},
+	{"cpu-baseline", "tcg:Nehalem,+aes", "tcg:Nehalem,+aes", "Nehalem,+md-claer",
+	 "a CPU model with known features"},
+	{"cpu-baseline", "Nehalem,phys-bits=40", "Nehalem,phys-bits=40", "host", "a CPU model with known features"},
 	{"on-host-stop", "save", "save", "default", "one of migrate|save|shutdown"},
 	{"migration-plane", "secure", "secure", "fast", "one of secure|direct"},
 	{"migration-compression", "zstd", "zstd", "", "one of off|zstd|auto"},

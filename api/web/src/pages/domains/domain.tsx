@@ -111,6 +111,7 @@ function Overview({ domain }: { domain: Domain }) {
         {domain.host && <Figure name="CPU usage" value={cpu == null ? "–" : percent(cpu)} />}
         {!!domain.guest_addresses?.length && <Figure name="IP addresses" value={domain.guest_addresses.join(", ")} />}
         <Figure name="Uptime" value={domain.up_since_ms ? duration(Date.now() - domain.up_since_ms) : "–"} />
+        {!!run?.cpu_level && <Figure name="CPU" value={`${run.cpu_model}, x86-64-v${run.cpu_level}`} />}
         {run && <Figure name="QEMU" value={`${run.qemu_version}, ${run.accel === "kvm" ? "KVM" : "emulated"}`} />}
         <Figure name="After a host failure" value={domain.ha ? "restarts" : "stays down"} />
         {!!domain.labels?.length && <Figure name="Labels" value={domain.labels.join(" ")} />}

@@ -2,6 +2,7 @@
 import { command, splitList } from "../domains/actions";
 import { AddHost } from "./addhost";
 import { pathOf, post } from "../../api/api";
+import { CpuBaselines } from "./cpus";
 import { FenceList } from "./fencelist";
 import { Fencing } from "./fencing";
 import { Conditions } from "../../components/conditions";
@@ -103,6 +104,7 @@ export function HostsPage({ find }: { find?: string }) {
         <Command text={command("host", "list")} />
       </section>
       {!find && <FenceList />}
+      {!find && <CpuBaselines />}
       {find && <Usage path={pathOf("hosts", find)} name={find} command={command("top", "--of-host", find)} />}
     </>
   );
