@@ -21,19 +21,9 @@ programs += custom_target('lab-guest', output : ['guest.vmlinuz', 'guest.initrd'
   depend_files : 'support/guest/xenstore-start')
 
 # A guest without an operating system: a flat image that QEMU's -kernel takes (bareguest/README.md).
-bareguest_script = files('support/bareguest/bareguest.ld')
-programs += executable('bareguest',
-  'support/bareguest/bare_entry.S', 'support/bareguest/bare_main.c', 'support/bareguest/bare_machine.c',
-  'support/bareguest/bare_paging.c',
-  'support/bareguest/bare_memory.c',
-  'support/bareguest/bare_virtio.c', 'support/bareguest/bare_net.c', 'support/bareguest/bare_console.c',
-  'support/bareguest/bare_disk.c',
-  include_directories : root_inc, link_depends : bareguest_script,
-  c_args : ['-O2', '-ffreestanding', '-fno-pic', '-fno-stack-protector', '-fcf-protection=none', '-mno-red-zone',
-    '-mgeneral-regs-only'],
-  link_args : ['-nostdlib', '-static', '-no-pie', '-Wl,--build-id=none', '-Wl,--oformat=binary',
-    '-Wl,-T,' + meson.current_source_dir() / 'support/bareguest/bareguest.ld'],
-  override_options : ['b_sanitize=none', 'b_pie=false', 'b_coverage=false'])
+programs += executable('bareguest', bare_sources,
+  'support/bareguest/bare_main.c', 'support/bareguest/bare_nic.c', 'support/bareguest/bare_net.c',
+  'support/bareguest/bare_console.c', 'support/bareguest/bare_disk.c', kwargs : bare_settings)
 
 # Plays clusterd towards one agent: tests/lab/domains/test_agent_standalone.py.
 lab_tools += executable('agent_poke', 'support/agent_poke.c', include_directories : root_inc,

@@ -50,6 +50,7 @@ PROGRAMS = {
     "gantry-firmware": "hypervisor/firmware",
     "gantry-notify": "clusterd/notify",
     "gantry-replica": "storage/replica",
+    "gantry-selftest-guest": "hypervisor/bareguest",
     "gantry-xenstored": "hypervisor/xenstore",
     "gantry-backup-disk.so": "storage/backup/program",  # beside it
 }

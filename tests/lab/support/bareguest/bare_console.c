@@ -1,74 +1,28 @@
 /* The bare guest's serial console: the lines and commands of the Linux guest. See bareguest.h. */
-#include <stdarg.h>
-
 #include "tests/lab/support/bareguest/bareguest.h"
 
-#define SERIAL 0x3f8
-#define SERIAL_FIFO (SERIAL + 2)
-#define SERIAL_STATUS (SERIAL + 5)
 #define STATUS_RECEIVED 0x01
-#define STATUS_CAN_SEND 0x20
 #define LINE_BYTES_MAX 64u
 #define PROMPT "gw> "
 
 static char line[LINE_BYTES_MAX];
 static size_t line_length;
 
-static void put(char byte)
-{
-	while (!(port_read8(SERIAL_STATUS) & STATUS_CAN_SEND))
-		;
-	port_write8(SERIAL, (uint8_t)byte);
-}
-
 static void put_text(const char *text)
 {
 	while (*text)
-		put(*text++);
-}
-
-static void put_number(unsigned long long value, unsigned base)
-{
-	char digits[24];
-	size_t at = sizeof(digits);
-
-	digits[--at] = '\0';
-	do {
-		digits[--at] = "0123456789abcdef"[value % base];
-		value /= base;
-	} while (value);
-	put_text(digits + at);
-}
-
-void print_line(const char *format, ...)
-{
-	va_list arguments;
-
-	va_start(arguments, format);
-	for (; *format; format++) {
-		if (*format != '%') {
-			put(*format);
-		} else if (format[1] == 's') {
-			put_text(va_arg(arguments, const char *));
-			format++;
-		} else { /* %llu, %llx */
-			put_number(va_arg(arguments, unsigned long long), format[3] == 'x' ? 16 : 10);
-			format += 3;
-		}
-	}
-	va_end(arguments);
-	put_text("\r\n");
+		console_put(*text++);
 }
 
 static void print_verify_result(void)
 {
 	unsigned long long bad = memory_verify(), pages = memory_pages();
 
-	if (guest.verify_errors == 0)
+	if (memory_errors() == 0)
 		print_line("VERIFY ok pages=%llu", pages);
 	else
 		print_line("VERIFY BAD pages=%llu bad=%llu errors=%llu", pages, bad,
-			   (unsigned long long)guest.verify_errors);
+			   (unsigned long long)memory_errors());
 }
 
 static void print_status(void)
@@ -77,8 +31,15 @@ static void print_status(void)
 		   "disk_mb=%llu",
 		   (unsigned long long)guest.boot_id, (unsigned long long)(machine_clock_ns() / 1000000),
 		   (unsigned long long)guest.ticks, (unsigned long long)memory_pages(),
-		   (unsigned long long)memory_pages_rewritten(), (unsigned long long)guest.verify_errors,
+		   (unsigned long long)memory_pages_rewritten(), (unsigned long long)memory_errors(),
 		   (unsigned long long)disk_done_mb());
+}
+
+/* Flips one bit, so that a test can see that a fault is found. */
+static void damage_memory(void)
+{
+	if (memory_pages())
+		memory_page(memory_pages() / 3)[100] ^= 1;
 }
 
 static bool line_is(const char *command)
@@ -97,7 +58,7 @@ static void line_act(void)
 	else if (line_is("status"))
 		print_status();
 	else if (line_is("damage"))
-		memory_damage();
+		damage_memory();
 	else if (line_is("fill"))
 		disk_fill();
 	else if (line_is("check"))
@@ -116,11 +77,6 @@ static void line_act(void)
 			line);
 }
 
-void console_start(void)
-{
-	port_write8(SERIAL_FIFO, 0x7); /* on, and empty: whole commands arrive at once */
-}
-
 /* Take what was typed since the last call. */
 void console_work(void)
 {
@@ -128,7 +84,7 @@ void console_work(void)
 		char byte = (char)port_read8(SERIAL);
 
 		if (byte != '\r' && byte != '\n') {
-			put(byte);
+			console_put(byte);
 			if (line_length < LINE_BYTES_MAX - 1)
 				line[line_length++] = byte;
 			continue;

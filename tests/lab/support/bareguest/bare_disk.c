@@ -1,5 +1,6 @@
 /* The bare guest fills its disk from the beginning to the end, and reads it again: each block knows its place. And it
  * measures how fast the disk is. See bareguest.h. */
+#include "hypervisor/bareguest/bare_virtio.h"
 #include "tests/lab/support/bareguest/bareguest.h"
 
 #define BLOCK_BYTES (256u << 10)
@@ -8,6 +9,7 @@
 #define MEASURED 512u
 
 static enum { IDLE, FILLS, CHECKS, MEASURES } does;
+static struct virtio_disk disk;
 static uint8_t block[BLOCK_BYTES] __attribute__((aligned(4096)));
 static uint64_t size, at, bad, begun_ns;
 static bool requested;
@@ -30,7 +32,7 @@ static void begin(int what)
 		return;
 	}
 	if (size == 0)
-		size = virtio_disk_start() / BLOCK_BYTES * BLOCK_BYTES;
+		size = virtio_disk_start(&disk, 0) / BLOCK_BYTES * BLOCK_BYTES;
 	does = size == 0 ? IDLE : what;
 	at = bad = 0;
 	begun_ns = machine_clock_ns();
@@ -74,7 +76,7 @@ void disk_work(void)
 	if (does == IDLE)
 		return;
 	if (requested) {
-		if (virtio_disk_completed(&ok) >= 0)
+		if (virtio_disk_completed(&disk, &ok) >= 0)
 			finish_block(ok);
 		return;
 	}
@@ -82,7 +84,7 @@ void disk_work(void)
 		return;
 	for (unsigned i = 0; i < BLOCK_BYTES; i += MARK_EVERY)
 		*mark(i) = does == FILLS ? value(i) : 0;
-	virtio_disk_submit(0, does == FILLS, at, block, BLOCK_BYTES);
+	virtio_disk_submit(&disk, 0, does == FILLS ? DISK_WRITE : DISK_READ, at, block, BLOCK_BYTES);
 	requested = true;
 }
 
@@ -94,7 +96,7 @@ static unsigned long long measure(bool write, bool anywhere)
 
 	while (done < MEASURED) {
 		bool ok = true;
-		int number = given < DISK_REQUESTS ? (int)given : virtio_disk_completed(&ok);
+		int number = given < DISK_REQUESTS ? (int)given : virtio_disk_completed(&disk, &ok);
 
 		if (number < 0) {
 			machine_wait();
@@ -105,7 +107,7 @@ static unsigned long long measure(bool write, bool anywhere)
 		if (given == MEASURED)
 			continue;
 		random = random * UINT64_C(6364136223846793005) + 1;
-		virtio_disk_submit((unsigned)number, write,
+		virtio_disk_submit(&disk, (unsigned)number, write ? DISK_WRITE : DISK_READ,
 				   (anywhere ? random >> 32 : given) % requests * REQUEST_BYTES,
 				   block + (unsigned)number * REQUEST_BYTES, REQUEST_BYTES);
 		given++;

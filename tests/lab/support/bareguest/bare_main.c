@@ -5,65 +5,23 @@
 
 struct bare_guest guest;
 
-void bare_main(const struct multiboot_info *info);
-
-/* What the compiler may call; without an operating system there is no library. */
-void *memcpy(void *to, const void *from, size_t length)
-{
-	void *at = to;
-
-	__asm__ volatile("rep movsb" : "+D"(at), "+S"(from), "+c"(length) : : "memory");
-	return to;
-}
-
-void *memset(void *to, int byte, size_t length)
-{
-	void *at = to;
-
-	__asm__ volatile("rep stosb" : "+D"(at), "+c"(length) : "a"(byte) : "memory");
-	return to;
-}
-
-/* What stands behind `key`, which begins a word; NULL if it is not there. */
-static const char *option_find(const char *line, const char *key)
-{
-	for (; *line; line++) {
-		size_t i = 0;
-
-		while (key[i] && line[i] == key[i])
-			i++;
-		if (!key[i])
-			return line + i;
-	}
-	return NULL;
-}
-
-static unsigned number_read(const char **text)
-{
-	unsigned value = 0;
-
-	for (; **text >= '0' && **text <= '9'; (*text)++)
-		value = value * 10 + (unsigned)(**text - '0');
-	return value;
-}
-
 static unsigned option_number(const char *line, const char *key, unsigned minimum, unsigned otherwise)
 {
-	const char *text = option_find(line, key);
-	unsigned value = text ? number_read(&text) : otherwise;
+	const char *text = text_after(line, key);
+	unsigned value = text ? text_read_number(&text) : otherwise;
 
 	return value < minimum ? minimum : value;
 }
 
 static uint32_t option_address(const char *line, const char *key, uint32_t otherwise)
 {
-	const char *text = option_find(line, key);
+	const char *text = text_after(line, key);
 	uint32_t address = 0;
 
 	if (!text)
 		return otherwise;
 	for (unsigned i = 0; i < 4; i++) {
-		address |= (number_read(&text) & 0xff) << 8 * i;
+		address |= (text_read_number(&text) & 0xff) << 8 * i;
 		text += *text == '.';
 	}
 	return address;
@@ -95,7 +53,8 @@ void bare_main(const struct multiboot_info *info)
 	console_start();
 	machine_start();
 	guest.boot_id = machine_noise();
-	if (!memory_fill(info))
+	if (!memory_fill(info,
+			 (struct memory_load){guest.options.memory_mb, guest.options.rate_mb, guest.options.touch_mb}))
 		print_line("MEMORY BAD cannot have %llu MiB", (unsigned long long)guest.options.memory_mb);
 	machine_timer_start(guest.options.tick_ms, net_start() ? net_tick : nothing);
 	print_line("READY boot=%llx", (unsigned long long)guest.boot_id);

@@ -148,7 +148,7 @@ void net_tick(void)
 	frame.tick = (struct guest_tick){.magic = GUEST_TICK_MAGIC,
 					 .boot_id = guest.boot_id,
 					 .seq = ++guest.ticks,
-					 .verify_errors = guest.verify_errors,
+					 .verify_errors = memory_errors(),
 					 .monotonic_ns = machine_clock_ns()};
 	virtio_net_send(&frame, sizeof(frame));
 	if (guest.options.ipv6)

@@ -5,7 +5,7 @@
 #include <sys/mman.h>
 #include <sys/param.h>
 
-#include "tests/lab/support/guest/guest_pattern.h"
+#include "hypervisor/bareguest/guest_pattern.h"
 #include "tests/lab/support/guest/guestwork.h"
 
 #define SLICE_MS 10u

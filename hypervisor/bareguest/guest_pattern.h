@@ -1,10 +1,9 @@
-/* What the checked pages of the lab's guests hold.
+/* What the checked pages of the self-test's guest and of the lab's guests hold.
  *
  * It follows from a page's number, its version and how often it was touched, so that a page that was lost, stale,
  * swapped with another or damaged by a migration is found out whenever it is read. To a compressor it is noise.
  */
-#ifndef TESTS_LAB_GUEST_GUEST_PATTERN_H
-#define TESTS_LAB_GUEST_GUEST_PATTERN_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -52,5 +51,3 @@ static inline bool guest_page_is_good(const volatile uint64_t *qwords, uint64_t 
 			return false;
 	return qwords[TOUCHED_QWORD] == touches;
 }
-
-#endif

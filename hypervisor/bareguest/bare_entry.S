@@ -80,9 +80,6 @@ segments_pointer:
 
 	.bss
 	.align 4096
-	.globl paging_top
-paging_top:
-	.skip 4096
 paging_third:
 	.skip 4096
 paging_low:

@@ -8,7 +8,8 @@ SECTIONS
 	. = ALIGN(4096);
 	.rodata : { *(.rodata .rodata.*) }
 	. = ALIGN(4096);
-	.data : { *(.data .data.*) . = ALIGN(4096); }
+	/* Never empty: the file has to reach image_file_end. */
+	.data : { *(.data .data.*) BYTE(0) . = ALIGN(4096); }
 	image_file_end = .;
 	.bss : { *(.bss .bss.*) . = ALIGN(4096); }
 	image_end = .;

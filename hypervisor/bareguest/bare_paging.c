@@ -1,5 +1,5 @@
-/* The bare guest's page tables. bare_entry.S makes the first ones, for the lowest 4 GiB. See bareguest.h. */
-#include "tests/lab/support/bareguest/bareguest.h"
+/* The bare guest's page tables. bare_entry.S makes the first ones, for the lowest 4 GiB. See bare.h. */
+#include "hypervisor/bareguest/bare.h"
 
 #define ENTRIES 512u
 #define TABLES_MAX 64u /* one for each GiB, and two above */
@@ -16,9 +16,9 @@ struct memory_range {
 	uint32_t type;
 } __attribute__((packed));
 
-extern uint64_t paging_top[ENTRIES];
 extern char image_end[];
 
+uint64_t paging_top[ENTRIES] __attribute__((aligned(4096)));
 static uint64_t tables[TABLES_MAX][ENTRIES] __attribute__((aligned(4096)));
 static unsigned tables_used;
 

@@ -1,8 +1,8 @@
-/* The bare guest's processor and board: interrupts, timer, clock, power. See bareguest.h.
+/* The bare guest's processor and board: interrupts, timer, clock, power. See bare.h.
  *
  * SeaBIOS puts the registers of ACPI at the same ports on both of QEMU's boards.
  */
-#include "tests/lab/support/bareguest/bareguest.h"
+#include "hypervisor/bareguest/bare.h"
 
 #define VECTORS 256u
 #define FAULTS 32u
@@ -183,4 +183,21 @@ void machine_freeze(void)
 	port_write8(PIT_CONTROL, 0x30); /* the timer waits for a number; it would wake QEMU's thread for nothing */
 	for (;;)
 		__asm__ volatile("cli; hlt");
+}
+
+/* What the compiler may call; without an operating system there is no library. */
+void *memcpy(void *to, const void *from, size_t length)
+{
+	void *at = to;
+
+	__asm__ volatile("rep movsb" : "+D"(at), "+S"(from), "+c"(length) : : "memory");
+	return to;
+}
+
+void *memset(void *to, int byte, size_t length)
+{
+	void *at = to;
+
+	__asm__ volatile("rep stosb" : "+D"(at), "+c"(length) : "a"(byte) : "memory");
+	return to;
 }

@@ -1,13 +1,13 @@
-/* The bare guest's checked memory: the pages of guest_pattern.h. See bareguest.h.
+/* The bare guest's checked memory: the pages of guest_pattern.h. See bare.h.
  *
  * Pages are rewritten, and touched, one after the other and then from the first again. So what each page must hold
  * follows from how far that has come, and all of the memory can be noise: no table of versions is kept.
  */
-#include "tests/lab/support/bareguest/bareguest.h"
-#include "tests/lab/support/guest/guest_pattern.h"
+#include "hypervisor/bareguest/bare.h"
+#include "hypervisor/bareguest/guest_pattern.h"
 
 #define PAGES ((uint64_t *)(UINT64_C(1) << 39))
-#define CHECKED_PER_S 400u  /* read back besides those that are rewritten, as in the Linux guest */
+#define CHECKED_PER_S 400u  /* read back besides those that are rewritten */
 #define SLICE_US_MAX 20000u /* a rate that cannot be kept is not caught up with later */
 #define FAULTS_PRINTED_MAX 10u
 
@@ -19,6 +19,8 @@ struct cursor {
 };
 
 static struct cursor rewritten, touched, checked;
+static struct memory_load load;
+static volatile uint64_t errors; /* the interrupt may read it */
 static size_t page_count;
 static uint64_t worked_us; /* the clock at the last slice */
 
@@ -62,7 +64,7 @@ static bool page_check(size_t page)
 
 	if (guest_page_is_good(qwords, page, cursor_visits(&rewritten, page), cursor_visits(&touched, page)))
 		return true;
-	if (guest.verify_errors++ < FAULTS_PRINTED_MAX)
+	if (errors++ < FAULTS_PRINTED_MAX)
 		print_line("MEMORY BAD page=%llu version=%llu found=%llu/%llu", (unsigned long long)page,
 			   (unsigned long long)cursor_visits(&rewritten, page), (unsigned long long)qwords[0],
 			   (unsigned long long)qwords[1]);
@@ -80,14 +82,13 @@ uint64_t memory_pages_rewritten(void)
 	return rewritten.rounds * page_count + rewritten.next;
 }
 
-/* Take the memory and write every page for the first time. False, and it has none, if there is less than was asked for.
- */
-bool memory_fill(const struct multiboot_info *info)
+bool memory_fill(const struct multiboot_info *info, struct memory_load wanted)
 {
-	uint64_t bytes = (uint64_t)guest.options.memory_mb << 20;
+	uint64_t bytes = (uint64_t)wanted.mb << 20;
 
 	if (paging_take(info, (uint64_t)PAGES, bytes) < bytes)
 		return false;
+	load = wanted;
 	page_count = bytes / PAGE_BYTES;
 	for (size_t page = 0; page < page_count; page++)
 		page_write(page);
@@ -105,14 +106,16 @@ size_t memory_verify(void)
 	return bad;
 }
 
-/* Flip one bit, so that a test can see that a fault is found. */
-void memory_damage(void)
+uint64_t memory_errors(void)
 {
-	if (page_count)
-		PAGES[page_count / 3 * PAGE_QWORDS + 100] ^= 1;
+	return errors;
 }
 
-/* What the rates ask for since the last call. */
+uint64_t *memory_page(size_t page)
+{
+	return PAGES + page * PAGE_QWORDS;
+}
+
 void memory_work(void)
 {
 	uint64_t now_us = machine_clock_ns() / 1000, us = now_us - worked_us;
@@ -122,11 +125,11 @@ void memory_work(void)
 		return;
 	if (us > SLICE_US_MAX)
 		us = SLICE_US_MAX;
-	for (size_t left = cursor_share(&rewritten, guest.options.rate_mb * PAGES_PER_MB, us); left > 0; left--) {
+	for (size_t left = cursor_share(&rewritten, load.rate_mb * PAGES_PER_MB, us); left > 0; left--) {
 		page_check(rewritten.next);
 		page_write(cursor_step(&rewritten));
 	}
-	for (size_t left = cursor_share(&touched, guest.options.touch_mb * PAGES_PER_MB, us); left > 0; left--) {
+	for (size_t left = cursor_share(&touched, load.touch_mb * PAGES_PER_MB, us); left > 0; left--) {
 		uint64_t *qword = PAGES + touched.next * PAGE_QWORDS + TOUCHED_QWORD;
 
 		if (*qword != touched.rounds)
