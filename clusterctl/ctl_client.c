@@ -45,6 +45,12 @@ void ctl_client_set_timeout(struct ctl_client *c, uint32_t timeout_ms)
 	c->options.timeout_ms = timeout_ms;
 }
 
+void ctl_client_resume(struct ctl_client *c)
+{
+	c->interrupted = false;
+	ctl_disconnect(c);
+}
+
 void ctl_client_interrupt(struct ctl_client *c)
 {
 	c->interrupted = true;

@@ -38,6 +38,8 @@ uv_loop_t *ctl_client_get_event_loop(struct ctl_client *c);
 void ctl_client_set_timeout(struct ctl_client *c, uint32_t timeout_ms);
 /* Ends the current call and all later ones with -EINTR. */
 void ctl_client_interrupt(struct ctl_client *c);
+/* Allows calls again after an interruption, until the next one. They use a new connection. */
+void ctl_client_resume(struct ctl_client *c);
 
 /* Connects; returns 0 immediately if already connected. -ECONNREFUSED and similar errors with status 69 if nobody
  * answers. -EACCES: no permission for the socket, or a certificate is refused; -ETIMEDOUT; -EINTR. Also fails like

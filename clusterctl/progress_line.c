@@ -5,6 +5,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "lib/view/selftest_view.h"
 #include "lib/view/task_view.h"
 #include "clusterctl/commands/domains/image_view.h"
 #include "lib/base/buf.h"
@@ -115,6 +116,27 @@ static void show_clone_progress(struct progress_line *p, const Gantry__CtlTask *
 	fputs(failed, stderr);
 }
 
+/* Prints each step that has ended. One that runs gets a line of its own only to say what it waits for. */
+static void show_selftest_progress(struct progress_line *p, const Gantry__Selftest *t)
+{
+	for (; p->steps < t->n_steps; p->steps++) {
+		const Gantry__SelftestStep *s = t->steps[p->steps];
+		_cleanup_free_ char *line = selftest_view_step_line(s);
+
+		if (s->state > GANTRY__SELFTEST_STATE__SELFTEST_STATE_RUNNING) {
+			/* Without a text it was skipped because the test has ended early. */
+			if (*s->text || s->state != GANTRY__SELFTEST_STATE__SELFTEST_STATE_SKIPPED)
+				print_progress_line(p, line);
+			continue;
+		}
+		if (!*s->text)
+			progress_line_overwrite(p, line);
+		else if (remember_progress_text(&p->note, line))
+			print_progress_line(p, line);
+		return;
+	}
+}
+
 void progress_line_show(struct progress_line *p, const Gantry__CtlTask *now)
 {
 	if (p->form == PROGRESS_JSON) {
@@ -122,6 +144,8 @@ void progress_line_show(struct progress_line *p, const Gantry__CtlTask *now)
 		fflush(stdout);
 	} else if (p->form != PROGRESS_NONE && now->task->kind == GANTRY__TASK_KIND__TASK_KIND_CLONE) {
 		show_clone_progress(p, now);
+	} else if (p->form != PROGRESS_NONE && now->task->selftest) {
+		show_selftest_progress(p, now->task->selftest);
 	} else if (p->form != PROGRESS_NONE && !now->ended) {
 		if (now->task->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE)
 			show_migration_progress(p, now);

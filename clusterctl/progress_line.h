@@ -10,6 +10,7 @@ struct progress_line {
 	bool tty, open; /* open: the current line has no newline yet */
 	int stage;
 	uint32_t round;
+	size_t steps;	     /* of a self-test that were printed */
 	char *reason, *note; /* last printed values */
 };
 

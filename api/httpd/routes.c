@@ -245,6 +245,7 @@ const struct route routes[] = {
 	 .query = true},
 	{"POST",   "cluster/roll",              "roll_start",       {0},                NULL, "cluster roll"},
 	{"POST",   "cluster/roll/control",      "roll_control",     {0},                NULL, "cluster roll"},
+	{"POST",   "cluster/selftest",          "selftest_start",   {0},                NULL, "cluster selftest"},
 	{"POST",   "cluster/ha",                "ha_arm",           {0},                NULL, "ha arm"},
 	{"POST",   "cluster/whatif",            "what_if",          {0},                NULL, "whatif fail",
 	 .query = true},

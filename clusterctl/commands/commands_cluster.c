@@ -515,6 +515,17 @@ const struct command commands_cluster[] = {
 	 .run = cmd_cluster_verify,
 	 .summary = "Check the cluster for problems, and for those that a host failure would cause",
 	 .details = "One line for each problem, with its remedy. The exit status is 1 if there are any."},
+	{.name = "cluster selftest",
+	 .arguments = "",
+	 .run = cmd_cluster_selftest,
+	 .summary = "Test storage, migration and fencing with a small guest",
+	 .details = "Queries each fence device. Then a guest of 128 MiB writes to each shared pool, migrates round all "
+		    "hosts and back, and verifies its memory and disks on each. The cluster removes the guest and its "
+		    "volumes afterwards, whatever happens. Ctrl-C cancels the test.\n\n  clusterctl cluster selftest "
+		    "--fence hostB --yes",
+	 .options = {{"fence", 0, "HOST",
+		      "also test a failover: cut the power of this empty host, and switch it on again", ARG_HOST},
+		     {"yes", 0, NULL, "confirm --fence", ARG_NONE}}},
 	{.name = "cluster roll",
 	 .arguments = "[status|pause|resume|abort]",
 	 .max_args = 1,

@@ -19,7 +19,7 @@ clusterd_core_sources = files(
   'model/cluster/model_cluster_restore.c', 'model/cluster/model_cluster_apply.c', 'model/cluster/model_networks.c',
   'model/cluster/model_recovery.c', 'model/cluster/model_settings.c',
   'model/cluster/model_firewall.c', 'model/cluster/model_firewall_goals.c',
-  'model/cluster/model_incident.c', 'model/cluster/model_notify.c',
+  'model/cluster/model_incident.c', 'model/cluster/model_notify.c', 'model/cluster/model_selftest.c',
   'model/cluster/model_devices.c', 'model/domains/device_choice.c',
   'model/domains/domain_owner.c', 'model/domains/domain_state.c', 'model/domains/model_change.c',
   'model/domains/model_clone.c', 'model/domains/model_create.c', 'model/domains/model_domains.c',
@@ -62,6 +62,7 @@ clusterd_core_sources = files(
   'manager/firewall_flows.c', 'manager/firewall_status.c', 'manager/firewall_test.c',
   'manager/planner.c', 'manager/planner_constraints.c', 'manager/planner_devices.c',
   'manager/planner_moves.c', 'manager/whatif.c',
+  'manager/selftest.c', 'manager/selftest_plan.c',
   # member
   'member/node.c', 'member/node_state.c', 'member/node_agent.c', 'member/node_checksum.c', 'member/node_schedule.c',
   'member/node_leader.c',

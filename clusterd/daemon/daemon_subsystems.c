@@ -18,6 +18,7 @@
 #include "clusterd/daemon/jobs/restore_tester.h"
 #include "clusterd/daemon/corosync/quorum_link.h"
 #include "clusterd/daemon/jobs/role_controller.h"
+#include "clusterd/daemon/jobs/selftest_runner.h"
 #include "clusterd/daemon/usage/usage_sync.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
@@ -42,6 +43,7 @@ struct daemon_parts {
 	struct audit_peers *audit_peers;
 	struct backup_controller *controller;
 	struct restore_tester *restore_tester;
+	struct selftest_runner *selftest;
 	struct repo_syncer *syncer;
 	struct notify_controller *notices;
 	struct peer_controller *peers;
@@ -387,6 +389,7 @@ int daemon_subsystems_start(uv_loop_t *loop, const struct hostconf *conf, void (
 		parts->quorum = quorum_link_new(loop, on_quorum_info, parts);
 	parts->controller = backup_controller_new(loop, parts->node);
 	parts->restore_tester = restore_tester_new(loop, parts->node);
+	parts->selftest = selftest_runner_new(loop, parts->node);
 	parts->notices = notify_controller_new(loop, parts->node);
 	parts->peers = peer_controller_new(loop, parts->node);
 	*ret = parts;
@@ -406,6 +409,7 @@ static void on_all_subsystems_stopped(void *data)
 	backup_controller_free(parts->controller);
 	repo_syncer_free(parts->syncer);
 	restore_tester_free(parts->restore_tester);
+	selftest_runner_free(parts->selftest);
 	notify_controller_free(parts->notices);
 	peer_controller_free(parts->peers);
 	role_controller_free(parts->role);
@@ -437,7 +441,7 @@ void daemon_subsystems_stop(struct daemon_parts *parts, void (*on_stopped)(void 
 {
 	parts->on_stopped = on_stopped;
 	parts->stopped_data = data;
-	parts->open_parts = 11;
+	parts->open_parts = 12;
 	audit_peers_close(parts->audit_peers, on_subsystem_stopped, parts);
 	usage_sync_close(parts->usage, on_usage_sync_stopped, parts);
 	uv_close((uv_handle_t *)&parts->tls_retry, on_tls_retry_timer_closed);
@@ -449,6 +453,7 @@ void daemon_subsystems_stop(struct daemon_parts *parts, void (*on_stopped)(void 
 	backup_controller_close(parts->controller, on_subsystem_stopped, parts);
 	repo_syncer_close(parts->syncer, on_subsystem_stopped, parts);
 	restore_tester_close(parts->restore_tester, on_subsystem_stopped, parts);
+	selftest_runner_close(parts->selftest, on_subsystem_stopped, parts);
 	notify_controller_close(parts->notices, on_subsystem_stopped, parts);
 	peer_controller_close(parts->peers, on_subsystem_stopped, parts);
 	/* The parts end in any order. So the node calls none of them from now on, and is freed after the last one. */

@@ -82,6 +82,7 @@ clusterd_daemon_sources = [
   'jobs/peer_controller.c',
   'jobs/restore_tester.c',
   'jobs/role_controller.c',
+  'jobs/selftest_runner.c',
   'usage/usage_store.c',
   'usage/usage_sync.c',
 ]

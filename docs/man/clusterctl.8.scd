@@ -674,6 +674,16 @@ the last hour that would get another verdict.
 	host alone and with all domains stopped. Make sure that no old host runs before you start them. The other
 	hosts join with *cluster join --replace*. *--force* moves the files of a former cluster aside.
 
+*cluster selftest* [*--fence* _HOST_ *--yes*]
+	Test the cluster with a small guest. Each fence device is queried. The guest writes to a new volume in each
+	shared pool, migrates round all hosts and back, and verifies its memory and disks on each. Every step prints
+	its result and times, or why it was skipped. If one fails, the command ends with status 1. The cluster removes
+	the guest and its volumes in any case. Ctrl-C cancels the test. JSON: the task, with its _steps_.
+
+	*--fence* also cuts the power of _HOST_ while the guest runs there, verifies the guest's disks after the
+	failover, and switches the host on again. This is refused if other domains run there, or if the cluster would
+	lose its quorum.
+
 *cluster roll* [*--hosts* _HOST_,...] [*--at-once* _N_] [*--reboot*] [*--may-stop*] [*--reason* _TEXT_] [*-N*|*--dry-run*]
 	Maintain hosts one after another (default: all) while the domains keep running. Each host is drained, runs
 	the executables in _/etc/gantry/maintenance.d_, reboots with *--reboot*, and gets its domains back before

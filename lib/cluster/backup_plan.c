@@ -26,7 +26,7 @@ static const char *const weekdays[WEEK_DAYS] = {"sun", "mon", "tue", "wed", "thu
 
 bool backup_plan_covers_domain(const Gantry__BackupPlan *plan, const Gantry__Domain *d)
 {
-	if (*d->restore_test_of)
+	if (derived_is_test_domain(d))
 		return false;
 	for (size_t i = 0; i < plan->n_who; i++)
 		if (strcmp(plan->who[i], "@all") == 0)

@@ -30,6 +30,12 @@ static inline const Gantry__Disk *derived_first_writable_disk(const Gantry__Doma
 	return NULL;
 }
 
+/* Returns whether the cluster has created the domain for a test, and deletes it afterwards. */
+static inline bool derived_is_test_domain(const Gantry__Domain *d)
+{
+	return *d->restore_test_of || d->selftest;
+}
+
 /* Returns the disk that is this volume, or NULL. */
 static inline const Gantry__Disk *derived_disk_of_volume(const Gantry__DomainSpec *spec, const Gantry__Volume *v)
 {

@@ -683,7 +683,7 @@ void verify_backups_rpo_and_replicas(const struct verify_input *in, struct findi
 		const Gantry__Domain *d = s->domains[i];
 		bool covered = false;
 
-		if (*d->restore_test_of || !derived_first_writable_disk(d->spec))
+		if (derived_is_test_domain(d) || !derived_first_writable_disk(d->spec))
 			continue;
 		for (size_t k = 0; k < s->n_plans; k++)
 			covered |= backup_plan_covers_domain(s->plans[k], d);
@@ -904,7 +904,7 @@ void cluster_verify_health(const struct verify_input *in, struct findings *out)
 	for (size_t i = 0; i < s->n_pools; i++)
 		verify_pool_health(in, s->pools[i], out);
 	for (size_t i = 0; i < s->n_domains; i++)
-		if (!*s->domains[i]->restore_test_of)
+		if (!derived_is_test_domain(s->domains[i]))
 			verify_domain_health(in, s->domains[i], out);
 	verify_host_versions_and_config(in, out);
 	verify_failover_plans(in, out);

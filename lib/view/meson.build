@@ -4,6 +4,6 @@ lib_cluster_view = static_library('cluster_view', ['actor_view.c',
   'host_sums.c', 'host_view.c', 'metrics_text.c', 'model_pages.c',
   'async_replica_view.c',
   'plan_view.c', 'pool_capacity.c', 'objective_view.c', 'stable_json.c', 'task_view.c',
-  'usage_view.c', 'view_find.c', 'view_json.c'],
+  'selftest_view.c', 'usage_view.c', 'view_find.c', 'view_json.c'],
   include_directories : root_inc, dependencies : [dep_cluster, dep_pbjson])
 dep_cluster_view = declare_dependency(link_with : lib_cluster_view, dependencies : [dep_cluster, dep_pbjson])

@@ -7,6 +7,8 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pbjson.h"
+#include "lib/view/selftest_view.h"
+#include "lib/view/stable_json.h"
 
 const char *task_stage_to_string(Gantry__MigrationStage stage)
 {
@@ -217,6 +219,8 @@ static char *format_task_summary(const Gantry__CtlTask *end)
 		return format_clone_task_summary(task);
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_BACKUP_RESTORE)
 		return format_restore_summary(task);
+	if (task->selftest)
+		return selftest_view_summary(task);
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_VOLUME_VERIFY)
 		return str_printf("the replicas of %s are equal%s%s", task->volume, *task->reason ? " now: " : "",
 				  task->reason);
@@ -282,6 +286,17 @@ static void set_task_json_progress(json_t *json, const Gantry__MigrationProgress
 	set_task_json_string(json, "note", p->note);
 }
 
+static json_t *selftest_steps_to_json(const Gantry__Selftest *t)
+{
+	json_t *steps = json_array();
+
+	for (size_t i = 0; i < t->n_steps; i++)
+		json_array_append_new(steps,
+				      stable_json_apply_api_schema(STABLE_SELFTEST_STEP,
+								   pbjson_from_message(&t->steps[i]->base, true)));
+	return steps;
+}
+
 json_t *task_progress_to_json(const Gantry__CtlTask *now)
 {
 	const Gantry__Task *task = now->task;
@@ -296,6 +311,8 @@ json_t *task_progress_to_json(const Gantry__CtlTask *now)
 	set_task_json_string(json, "reason", task->reason);
 	if (task->snapshot[0] != '\0')
 		set_task_json_string(json, "snapshot", task->snapshot);
+	if (task->selftest)
+		json_object_set_new(json, "steps", selftest_steps_to_json(task->selftest));
 	if (now->progress && !now->ended && task->kind != GANTRY__TASK_KIND__TASK_KIND_MIGRATE)
 		set_task_json_progress(json, now->progress);
 	if (task->kind != GANTRY__TASK_KIND__TASK_KIND_MIGRATE)

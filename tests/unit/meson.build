@@ -213,6 +213,7 @@ unit_tests = {
   'clusterd/manager/test_notices': [dep_scenarios],
   'clusterd/manager/test_backup_runs': [dep_scenarios],
   'clusterd/manager/test_roll': [dep_scenarios],
+  'clusterd/manager/test_selftest': [dep_scenarios],
   'clusterd/member/test_node': [dep_clusterd_core],
   'clusterd/member/test_node_direct': [dep_clusterd_core],
   'clusterd/member/test_node_level': [dep_clusterd_core, dep_next_release],

@@ -9,6 +9,7 @@
 #include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/hosts/host_qemu.h"
+#include "clusterd/core/model/cluster/model_selftest.h"
 #include "clusterd/core/sched/sched_balance.h"
 
 #define POLICY(x) GANTRY__BALANCE_POLICY__BALANCE_POLICY_##x
@@ -70,6 +71,8 @@ static const char *cluster_rebalance_blocker(const struct model *m)
 		return "automatic action is off ('clusterctl ha arm')";
 	if (model_rolling_maint_is_active(m))
 		return "a roll is under way";
+	if (model_selftest_task(m))
+		return "a self-test is under way";
 	if (is_too_busy_to_balance(m))
 		return "domains are being moved already, or wait for their way home";
 	for (size_t i = 0; !why && i < m->state->n_hosts; i++)

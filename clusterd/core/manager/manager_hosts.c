@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "clusterd/core/manager/manager_internal.h"
+#include "clusterd/core/model/cluster/model_selftest.h"
 #include "lib/cluster/settings.h"
 
 #define ABSENT_MS 2000
@@ -227,7 +228,8 @@ static void decide_host_state(struct manager *mgr, const struct model *m, const 
 		if (synced)
 			manager__propose_host_state(mgr, h, HOST(ONLINE),
 						    h->state == HOST(DEAD) ? "it is back" : "it has joined", "");
-		else if ((model_is_host_in_standby(h) && h->waking) || manager__was_fenced_in_reboot(h))
+		else if ((model_is_host_in_standby(h) && h->waking) || manager__was_fenced_in_reboot(h) ||
+			 model_selftest_has_fenced(m, h))
 			manager__wake_host(mgr, h);
 		break;
 	default:
@@ -258,7 +260,7 @@ void manager__on_fence_result(struct manager *mgr, const struct model *m, const 
 		return;
 	f->running = false;
 	if (f->wakes) {
-		manager__on_power_on_result(mgr, h, f, event->u.fenced.rc, text);
+		manager__on_power_on_result(mgr, m, h, f, event->u.fenced.rc, text);
 		return;
 	}
 	/* The host has joined again since, so a confirmation about its previous incarnation does not count. */

@@ -126,8 +126,8 @@ void manager__wake_host(struct manager *mgr, const Gantry__Host *h);
 /* Returns whether the host was drained to reboot and had to be fenced meanwhile, because half of the voters cannot
  * continue without a fence confirmation. */
 bool manager__was_fenced_in_reboot(const Gantry__Host *h);
-void manager__on_power_on_result(struct manager *mgr, const Gantry__Host *h, struct fence_state *f, int rc,
-				 const char *text);
+void manager__on_power_on_result(struct manager *mgr, const struct model *m, const Gantry__Host *h,
+				 struct fence_state *f, int rc, const char *text);
 
 /* ---- manager_volumes.c */
 void manager__assign_volume_hosts(struct manager *mgr, const struct model *m);

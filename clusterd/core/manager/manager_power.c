@@ -12,6 +12,7 @@
 
 #include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
+#include "clusterd/core/model/cluster/model_selftest.h"
 #include "clusterd/core/model/domains/placement.h"
 
 #define SETTLE_MS 30000
@@ -128,20 +129,10 @@ void manager__put_host_in_standby(struct manager *mgr, const struct model *m, co
 
 /* ---- on --------------------------------------------------------------------------- */
 
-/* A watchdog cannot switch a host on, and a disk can do neither. */
-static bool has_power_control(const Gantry__Host *h)
-{
-	for (size_t i = 0; i < h->n_fence && h->fence[i]->level == h->fence[0]->level; i++)
-		if (model_str_equal(h->fence[i]->agent, MODEL_WATCHDOG_DEVICE) ||
-		    model_str_equal(h->fence[i]->agent, MODEL_DISK_DEVICE))
-			return false;
-	return h->n_fence;
-}
-
 bool manager__was_fenced_in_reboot(const Gantry__Host *h)
 {
 	return h->state == HOST(DEAD) && h->mode == GANTRY__HOST_MODE__HOST_MODE_MAINTENANCE && h->mode_until_boot &&
-	       h->drain && h->drain->boots && has_power_control(h);
+	       h->drain && h->drain->boots && model_host_has_power_control(h);
 }
 
 void manager__wake_host(struct manager *mgr, const Gantry__Host *h)
@@ -159,19 +150,21 @@ void manager__wake_host(struct manager *mgr, const Gantry__Host *h)
 	f->wakes++;
 	f->running = true;
 	manager__queue_output_action(mgr, MANAGER_ACTION_SWITCH_ON,
-				     model_is_host_in_standby(h) ? "it is needed again"
-								 : "it was rebooting when it had to be fenced")
+				     model_is_host_in_standby(h)	? "it is needed again"
+				     : manager__was_fenced_in_reboot(h) ? "it was rebooting when it had to be fenced"
+									: "the self-test has fenced it")
 		->host = h->name;
 }
 
-void manager__on_power_on_result(struct manager *mgr, const Gantry__Host *h, struct fence_state *f, int rc,
-				 const char *text)
+void manager__on_power_on_result(struct manager *mgr, const struct model *m, const Gantry__Host *h,
+				 struct fence_state *f, int rc, const char *text)
 {
 	char note[ERR_TEXT_MAX];
 
 	f->again_ms = mgr->now_ms + (rc == 0 ? BOOT_MS : WAKE_AGAIN_MS);
 	snprintf(f->text, sizeof(f->text), "%s", rc == 0 ? "it was switched on, and has not come" : text ? text : "");
-	if (rc == 0 || !(model_is_host_in_standby(h) || manager__was_fenced_in_reboot(h)))
+	if (rc == 0 ||
+	    !(model_is_host_in_standby(h) || manager__was_fenced_in_reboot(h) || model_selftest_has_fenced(m, h)))
 		return;
 	snprintf(note, sizeof(note), "it cannot be switched on (attempt %u of %d): %s", f->wakes, WAKE_TRIES, f->text);
 	manager__log_event(mgr, ERROR, "host", h->name, "wake-failed", note);
@@ -356,7 +349,7 @@ static bool can_power_off_host(struct manager *mgr, const struct model *m, size_
 {
 	const Gantry__Host *h = m->state->hosts[i];
 
-	return h->node_id != m->state->leader && has_power_control(h) && can_quorum_spare_host(mgr, m, h) &&
+	return h->node_id != m->state->leader && model_host_has_power_control(h) && can_quorum_spare_host(mgr, m, h) &&
 	       is_spare_host(mgr, m, i, none);
 }
 

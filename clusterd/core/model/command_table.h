@@ -27,6 +27,8 @@
 	ROW(ROLL_STEP, roll_step, BY_LEADER, LEVEL_0_2, ANY, "going on with a roll") \
 	ROW(ROLL_CONTROL, roll_control, BY_USER | BY_LEADER, LEVEL_0_2, ANY, "pausing, resuming or aborting a roll") \
 	ROW(ROLL_REPORT, roll_report, BY_HOST, LEVEL_0_2, ANY, "reporting on a host's maintenance") \
+	ROW(SELFTEST_START, selftest_start, BY_USER, LEVEL_0_2, NONE, "beginning a self-test") \
+	ROW(SELFTEST_ADVANCE, selftest_advance, BY_HOST, LEVEL_0_2, ANY, "going on with a self-test") \
 	/* rules */ \
 	ROW(RULE_CREATE, rule_create, BY_USER, LEVEL_0_2, NONE, "adding a rule") \
 	ROW(RULE_DELETE, rule_delete, BY_USER, LEVEL_0_2, NONE, "deleting a rule") \

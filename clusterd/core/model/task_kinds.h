@@ -2,6 +2,7 @@
 #pragma once
 
 #include "clusterd/core/model/backups/backups_internal.h"
+#include "clusterd/core/model/cluster/model_selftest.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
@@ -40,6 +41,7 @@
 	    .placed = model__set_backup_task_host) \
 	ROW(BACKUP_RESTORE, (.doing = "being restored from a backup"), .cancel = model__clone_cancel) \
 	ROW(REPOSITORY_SYNC, (), .ended = model__repository_sync_ended, .cancel = model__repository_sync_cancel) \
+	ROW(SELFTEST, (), .cancel = model__selftest_cancel) \
 	ROW(CLONE, (), .cancel = model__clone_cancel) \
 	ROW(VOLUME_CREATE, (.failed = REASON(CREATE_FAILED)), .ended = model__clone_subtask_ended) \
 	ROW(VOLUME_DELETE, (.failed = REASON(DELETE_FAILED))) \

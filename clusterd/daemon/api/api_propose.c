@@ -4,6 +4,7 @@
 
 #include "clusterd/core/model/model_commands.h"
 #include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/jobs/selftest_runner.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 #include "lib/base/time_zone.h"
@@ -152,6 +153,11 @@ static bool fill_in_client_command(struct api_client *client, uint64_t id, Gantr
 		if (api__check_clone_space(api, command->domain_clone, &err) == 0)
 			return true;
 		api__send_error(client, id, (Gantry__Status)err.status, "%s", err.text);
+		return false;
+	case GANTRY__COMMAND__BODY_SELFTEST_START:
+		if (selftest_runner_fill_plan(model, command->selftest_start, &err) == 0)
+			return true;
+		api__send_error(client, id, STATUS(FAILED), "%s", err.text);
 		return false;
 	case GANTRY__COMMAND__BODY_HOST_REMOVE: {
 		const Gantry__Host *host = model_host(model, command->host_remove->name);

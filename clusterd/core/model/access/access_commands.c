@@ -22,6 +22,7 @@
 	ROW(HOST_MODE,        host_mode,        HOSTS,    CLUSTER) \
 	ROW(ROLL_START,       roll_start,       HOSTS,    CLUSTER) \
 	ROW(ROLL_CONTROL,     roll_control,     HOSTS,    CLUSTER) \
+	ROW(SELFTEST_START,   selftest_start,   HOSTS,    CLUSTER) \
 	ROW(RULE_CREATE,         rule_create,         CLUSTER,  CLUSTER) \
 	ROW(RULE_DELETE,      rule_delete,      CLUSTER,  CLUSTER) \
 	/* labels decide who may do what */ \

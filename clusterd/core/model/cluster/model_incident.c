@@ -1,6 +1,7 @@
 /* Records the course of an incident until it has been told (clusterd/core/manager/notices.h). The events would not do:
  * a host with some hundred domains causes more of them than the cluster keeps. */
 #include "clusterd/core/model/cluster/cluster_internal.h"
+#include "lib/cluster/derived.h"
 
 /* The planner also works on a state from a client, which has targets but no NotifyState. */
 static bool is_incident_tracking_enabled(const struct model_apply *a)
@@ -89,7 +90,7 @@ void model__incident_domain_lost(struct model_apply *a, const Gantry__Domain *d)
 	Gantry__IncidentDomain *lost = find_domain_in_ha_incident(current_ha_incident(a), d->spec->uuid);
 	Gantry__IncidentHost *h;
 
-	if (!is_incident_tracking_enabled(a) || *d->restore_test_of)
+	if (!is_incident_tracking_enabled(a) || derived_is_test_domain(d))
 		return;
 	h = record_host_lost(a, d->host);
 	h->dead_ms = ha_incident_timestamp(a);

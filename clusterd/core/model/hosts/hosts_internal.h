@@ -49,6 +49,16 @@ static inline bool model_is_host_in_standby(const Gantry__Host *h)
 {
 	return h->mode == GANTRY__HOST_MODE__HOST_MODE_ASLEEP;
 }
+/* Returns whether the host's first fence devices switch it off and on. A watchdog cannot switch a host on, and a disk
+ * can do neither. */
+static inline bool model_host_has_power_control(const Gantry__Host *h)
+{
+	for (size_t i = 0; i < h->n_fence && h->fence[i]->level == h->fence[0]->level; i++)
+		if (model_str_equal(h->fence[i]->agent, MODEL_WATCHDOG_DEVICE) ||
+		    model_str_equal(h->fence[i]->agent, MODEL_DISK_DEVICE))
+			return false;
+	return h->n_fence;
+}
 /* Returns the command of clusterctl that ends the mode: "uncordon", "return". */
 static inline const char *model_host_mode_exit_cli_verb(const Gantry__Host *h)
 {

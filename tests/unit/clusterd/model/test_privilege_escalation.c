@@ -54,6 +54,7 @@ static const struct row rows[] = {
 	{"host_mode",        "{'host': 'hostB', 'mode': 'cordoned'}",    NOTHING, "hosts", CLUSTERS},
 	{"roll_start",       "{}",                                       NOTHING, "hosts", CLUSTERS},
 	{"roll_control",     "{}",                                       NOTHING, "hosts", CLUSTERS},
+	{"selftest_start",   "{'fence_host': 'hostB'}",                  NOTHING, "hosts", CLUSTERS},
 	{"rule_create",         "{'rule': {'name': 'r', 'who': ['@']}}", DOMAIN, "cluster", CLUSTERS},
 	{"rule_delete",      "{'name': 'r'}",                            NOTHING, "cluster", CLUSTERS},
 	{"label_set",        "{'domain': '@', 'labels': ['a=b']}",       DOMAIN,  "cluster", CLUSTERS},
