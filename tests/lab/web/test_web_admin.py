@@ -295,6 +295,16 @@ def test_ui_hides_cluster_actions_from_user_without_cluster_role(cluster, page):
         assert not page.find_visible("main button", "New") and not page.find_visible("main button", "Add")
 
 
+def test_ui_runs_the_selftest_and_shows_its_steps(cluster, page):
+    panel = "[aria-label=Self-test]"
+    page.log_in("boss")
+    page.go("#/maintenance")
+    page.submit_dialog(f"{panel} button", "Run the self-test")
+    page.find(f"{panel} [role=status]", "done", timeout=180)
+    assert " ms" in page.find(f"{panel} tr", "Migrate hostB").text
+    assert not faults(page)
+
+
 @pytest.fixture(scope="module")
 def one_of_each(cluster):
     """Gives rows to the lists that would be empty."""

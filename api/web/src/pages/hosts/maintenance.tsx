@@ -6,6 +6,7 @@ import { count } from "../../components/format";
 import { act, Button, Command, Dialog, State } from "../../components/parts";
 import { may } from "../../api/rights";
 import { hosts, useResponse } from "../../api/store";
+import { Selftest } from "./selftest";
 import type { CtlPlanned, Host } from "../../api/types";
 
 const setMode = (host: string, mode: string, more = {}) => post(pathOf("hosts", host, "mode"), { mode, ...more });
@@ -162,6 +163,7 @@ export function MaintenancePage() {
         </table>
       </section>
       {may("hosts") && <Roll />}
+      <Selftest />
       {drained && <DrainDialog host={drained} onClose={() => setDrained("")} />}
     </>
   );
