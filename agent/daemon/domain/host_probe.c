@@ -252,8 +252,8 @@ static void on_accel_probed(void *data, int rc, const struct accel_info *info, c
 static void start_probe_if_due(struct host *h)
 {
 	struct host_probe *p = h->probe;
-	/* A KVM that has worked in this boot is not timed again, because the host may be busy now. */
-	bool proven = strcmp(p->last.accel.accel, "kvm") == 0;
+	/* A KVM that has passed the test of `auto` in this boot is not timed again: the host may be busy now. */
+	bool proven = strcmp(p->last.accel.accel, "kvm") == 0 && strncmp(p->last.key, "auto ", 5) == 0;
 	struct err err;
 	int rc;
 

@@ -98,7 +98,7 @@ def cluster():
         cluster.create_all()
         install_qemu(cluster)
         configure(cluster, "tcg")
-        wait_until("the script is probed", lambda: "-qmp" in sh(cluster, f"cat {CALLS} || true"), 60)
+        wait_until("the script is probed", lambda: "--version" in sh(cluster, f"cat {CALLS} || true"), 60)
         cluster.wait_online(HOST)
         yield cluster
 
@@ -211,6 +211,7 @@ def test_kvm_failure_is_condition_and_is_not_cached(cluster):
     configure(cluster, "auto")
     assert "no /dev/kvm" in wait_until("the condition", lambda: conditions(cluster).get("kvm-unavailable"), 60)
     assert "kvm-unavailable" in cluster.ctl("host", "list").stdout
+    assert f'gantry_condition{{type="kvm-unavailable",object="{HOST}"}} 1' in cluster.ctl("metrics").stdout
     assert "kvm_intel" in cluster.ctl("cluster", "verify", check=False).stdout
 
     sh(cluster, "touch /dev/kvm")
@@ -230,4 +231,7 @@ def test_kvm_failure_is_condition_and_is_not_cached(cluster):
         assert cluster.domain(name)["host"] == HOST
     cluster.put_file("hostA", "/run/slow.cfg", cluster.guest_config("slow", "10.80.0.63", **BARE))
     assert "hostA has no KVM" in cluster.ctl("create", "/run/slow.cfg", "--host", "hostA", host="hostA").stdout
+    wait_until("its process is known", lambda: cluster.domain("slow").get("report", {}).get("pid"), 30)
+    cluster.lab.exec("hostA", ["kill", "-KILL", str(cluster.domain("slow")["report"]["pid"])])
+    wait_until("it restarts with KVM", lambda: cluster.domain("slow")["host"] == HOST, 60)
     destroy(cluster, "one", "two", "slow")
