@@ -1,5 +1,10 @@
 #include "hypervisor/qemu/guest_end.h"
 
+#include <inttypes.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+
 #define ACTION(x) GANTRY__LIFECYCLE_ACTION__LIFECYCLE_##x
 
 static Gantry__LifecycleAction configured_lifecycle_action(const Gantry__DomainSpec *spec, enum guest_end end)
@@ -48,4 +53,22 @@ const char *guest_end_to_string(enum guest_end end)
 	static const char *const names[] = {"poweroff", "reboot", "crash", "watchdog"};
 
 	return names[end];
+}
+
+static uint64_t panic_register(const json_t *info, const char *name)
+{
+	return (uint64_t)json_integer_value(json_object_get(info, name));
+}
+
+char *guest_end_describe_panic(const json_t *event)
+{
+	const json_t *info = json_object_get(event, "info");
+	const char *type = json_string_value(json_object_get(info, "type"));
+
+	if (!type || strcmp(type, "hyper-v") != 0)
+		return NULL;
+	return str_printf("the guest crashed with stop code 0x%08" PRIX64 " (0x%" PRIX64 ", 0x%" PRIX64 ", 0x%" PRIX64
+			  ", 0x%" PRIX64 ")",
+			  panic_register(info, "arg1"), panic_register(info, "arg2"), panic_register(info, "arg3"),
+			  panic_register(info, "arg4"), panic_register(info, "arg5"));
 }

@@ -2,6 +2,7 @@
  * decides whether the domain is started again afterwards. Pure. */
 #pragma once
 
+#include <jansson.h>
 #include <stdbool.h>
 
 #include "proto/domain.pb-c.h"
@@ -20,3 +21,6 @@ bool guest_end_pauses_qemu(const Gantry__DomainSpec *spec);
 bool guest_end_reboot_stops_domain(const Gantry__DomainSpec *spec);
 /* "poweroff", "reboot", "crash", "watchdog". Static. */
 const char *guest_end_to_string(enum guest_end end);
+/* Describes the data of QEMU's event GUEST_PANICKED if it has the registers of hv-crash: the stop code of a blue screen
+ * and its four parameters. Otherwise returns NULL. Owner: caller. */
+char *guest_end_describe_panic(const json_t *event);

@@ -1,4 +1,6 @@
+#include <ctype.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <string.h>
 
 #include "hypervisor/qemu/qmp_parser.h"
@@ -66,6 +68,34 @@ static int classify_qmp_message(struct qmp_message *m, struct err *err)
 	return err_set(err, EPROTO, "QEMU sent a message that is neither greeting, event, return nor error");
 }
 
+/* QEMU writes unsigned numbers of 64 bits, such as the registers of a crashed guest, and Jansson reads only signed
+ * ones. Parses the line with the signed numbers that have the same bits. */
+static json_t *parse_json_with_uint64(const char *line, size_t len, json_error_t *bad)
+{
+	struct buf text = {0};
+	bool quoted = false;
+	json_t *root;
+
+	for (size_t i = 0, n; i < len; i += n) {
+		uint64_t value = 0;
+		bool fits = !quoted && (i == 0 || !strchr("-.0123456789", line[i - 1]));
+
+		for (n = 0; fits && i + n < len && isdigit((unsigned char)line[i + n]); n++)
+			fits = !__builtin_mul_overflow(value, 10, &value) &&
+			       !__builtin_add_overflow(value, line[i + n] - '0', &value);
+		if (fits && value > INT64_MAX) {
+			buf_printf(&text, "%" PRId64, (int64_t)value);
+			continue;
+		}
+		n = quoted && line[i] == '\\' && i + 1 < len ? 2 : 1;
+		quoted ^= line[i] == '"';
+		buf_append(&text, line + i, n);
+	}
+	root = json_loadb((const char *)text.data, text.len, JSON_ALLOW_NUL, bad);
+	buf_free(&text);
+	return root;
+}
+
 static int parse_qmp_line(const char *line, size_t len, struct qmp_message *ret, struct err *err)
 {
 	struct qmp_message m = {0};
@@ -73,6 +103,8 @@ static int parse_qmp_line(const char *line, size_t len, struct qmp_message *ret,
 	int rc;
 
 	m.root = json_loadb(line, len, JSON_ALLOW_NUL, &bad);
+	if (!m.root && json_error_code(&bad) == json_error_numeric_overflow)
+		m.root = parse_json_with_uint64(line, len, &bad);
 	if (!m.root)
 		return err_set(err, EPROTO, "QEMU sent a line that is not JSON: %s (byte %d)", bad.text, bad.position);
 	if (!json_is_object(m.root))

@@ -269,9 +269,11 @@ static void on_guest_shutdown_event(struct domain *d, json_t *event)
 
 static void on_guest_panic(struct domain *d, json_t *event)
 {
+	_cleanup_free_ char *reason = guest_end_describe_panic(event);
+
 	d->life.run.guest_panicked = true;
-	if (guest_end_pauses_qemu(d->spec))
-		guest_exit_run_lifecycle_action(d, GUEST_END_CRASH, NULL);
+	if (reason || guest_end_pauses_qemu(d->spec))
+		guest_exit_run_lifecycle_action(d, GUEST_END_CRASH, reason);
 }
 
 bool guest_exit_ignores_watchdog(const struct domain *d)

@@ -14,6 +14,20 @@ static void put_text(const char *text)
 		console_put(*text++);
 }
 
+/* Does what Windows does at a blue screen (Hyper-V's Top-Level Functional Specification, "Guest Crash
+ * Enlightenment"). Needs hv-crash. */
+static void report_crash(void)
+{
+	/* HV_X64_MSR_CRASH_P0 to P4, and CRASH_CTL with its bit CrashNotify. */
+	static const uint64_t values[] = {0xd1, 0xffffb00c2a4f7010, 2, 0, 0xfffff80312e51981, UINT64_C(1) << 63};
+
+	print_line("CRASHING");
+	for (uint32_t i = 0; i < sizeof(values) / sizeof(values[0]); i++)
+		__asm__ volatile("wrmsr"
+				 :
+				 : "c"(0x40000100 + i), "a"((uint32_t)values[i]), "d"((uint32_t)(values[i] >> 32)));
+}
+
 static void print_verify_result(void)
 {
 	unsigned long long bad = memory_verify(), pages = memory_pages();
@@ -69,12 +83,14 @@ static void line_act(void)
 		machine_power_off();
 	else if (line_is("reboot"))
 		machine_reboot();
+	else if (line_is("crash"))
+		report_crash();
 	else if (line_is("freeze"))
 		machine_freeze();
 	else if (line[0])
-		print_line(
-			"%s: unknown; there are verify, status, damage, fill, check, measure, poweroff, reboot, freeze",
-			line);
+		print_line("%s: unknown; there are verify, status, damage, fill, check, measure, poweroff, reboot, "
+			   "crash, freeze",
+			   line);
 }
 
 /* Take what was typed since the last call. */

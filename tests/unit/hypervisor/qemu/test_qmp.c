@@ -10,6 +10,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/qemu_error.h"
+#include "hypervisor/qemu/guest_end.h"
 #include "hypervisor/qemu/qmp.h"
 #include "hypervisor/qemu/qmp_parser.h"
 #include "tests/unit/qmp_peer.h"
@@ -367,6 +368,31 @@ static void test_qmp_parser_limits_line_length(void **state)
 	qmp_parser_free(&p);
 }
 
+static void test_windows_crash_with_kernel_addresses_is_described(void **state)
+{
+	static const char line[] = "{\"event\": \"GUEST_PANICKED\", \"data\": {\"action\": \"\\\" "
+				   "18446744073709551615\", \"info\": {\"type\": \"hyper-v\", \"arg1\": 209, \"arg2\": "
+				   "18446744073709551615, \"arg3\": 2, \"arg4\": 0, \"arg5\": 9223372036854775808}}}\n";
+	static const char too_large[] = "{\"return\": 18446744073709551616}\n";
+	struct qmp_parser p;
+	struct qmp_message m;
+	struct err err;
+
+	qmp_parser_init(&p, 0);
+	qmp_parser_feed(&p, line, strlen(line));
+	assert_int_equal(qmp_parser_next(&p, &m, &err), 1);
+	_cleanup_free_ char *text = guest_end_describe_panic(m.body);
+	assert_string_equal(
+		text, "the guest crashed with stop code 0x000000D1 (0xFFFFFFFFFFFFFFFF, 0x2, 0x0, 0x8000000000000000)");
+	assert_string_equal(json_string_value(json_object_get(m.body, "action")), "\" 18446744073709551615");
+	json_object_del(m.body, "info");
+	assert_null(guest_end_describe_panic(m.body));
+	qmp_message_clear(&m);
+	qmp_parser_feed(&p, too_large, strlen(too_large));
+	assert_int_equal(qmp_parser_next(&p, &m, &err), -EPROTO);
+	qmp_parser_free(&p);
+}
+
 int main(void)
 {
 	static bool fake = false, real = true;
@@ -386,6 +412,7 @@ int main(void)
 		cmocka_unit_test(test_qmp_handles_late_socket_and_fragmented_input),
 		cmocka_unit_test(test_pending_qmp_commands_are_limited),
 		cmocka_unit_test(test_qmp_parser_limits_line_length),
+		cmocka_unit_test(test_windows_crash_with_kernel_addresses_is_described),
 	};
 
 	signal(SIGPIPE, SIG_IGN);
