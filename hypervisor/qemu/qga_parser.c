@@ -6,6 +6,7 @@
 #include <string.h>
 
 #define DELIMITER 0xff
+#define NS_PER_MS 1000000
 
 void qga_parser_init(struct qga_parser *p)
 {
@@ -34,6 +35,9 @@ static bool handle_qga_reply_line(struct qga_parser *p, uint32_t first_id, uint3
 
 	if (freeze != QGA_FREEZE_UNKNOWN)
 		p->freeze = freeze;
+	/* Nanoseconds; no other number that is asked for is that large. */
+	if (id > UINT32_MAX)
+		p->time_ms = id / NS_PER_MS;
 	json_decref(root);
 	return matches;
 }
@@ -61,4 +65,10 @@ size_t qga_format_ping(char *ret, size_t size, uint32_t id)
 {
 	return (size_t)snprintf(ret, size,
 				"\xff{\"execute\":\"guest-sync-delimited\",\"arguments\":{\"id\":%" PRIu32 "}}\n", id);
+}
+
+void qga_format_set_time(char *ret, size_t size, uint64_t now_ms)
+{
+	snprintf(ret, size, "{\"execute\":\"guest-set-time\",\"arguments\":{\"time\":%" PRIu64 "}}\n",
+		 now_ms * NS_PER_MS);
 }

@@ -1,12 +1,17 @@
 #include "agent/daemon/guest/guest_agent.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "agent/core/guest_clock.h"
 #include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/guest/guest_thaw.h"
+#include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qemu_args.h"
@@ -35,10 +40,11 @@ struct guest_agent {
 		enum qga_disk result;
 		char *where;
 	} disk;
-	/* Answers do not name their question. So this one is followed by a question for a sign of life, and all lines
-	 * up to that answer belong to it: its list is not one of file systems, and its error refuses no freeze. */
+	/* Answers do not name their question. So one about addresses or the clock is followed by a question for a sign
+	 * of life, and all lines up to that answer belong to it: its list is not one of file systems, and its error
+	 * refuses no freeze. */
+	bool query_open;
 	struct {
-		bool open;
 		struct buf line;
 		unsigned count;
 		uint64_t requested_ms;
@@ -57,6 +63,8 @@ struct port {
 		uint64_t requested_ms;	  /* the last time */
 		struct guest_thaw *guard; /* while `is` is not NONE */
 	} freeze;
+	struct guest_clock clock;
+	bool clock_known; /* what this QEMU has begun with was looked at */
 };
 
 DOMAIN_PART_DATA(struct port, port_of, guest_agent)
@@ -127,6 +135,75 @@ static void on_fsfreeze_status(struct domain *d, enum qga_freeze status)
 	host_schedule_reconcile(d->host);
 }
 
+/* ---- the guest's clock */
+
+/* The file exists while the clock has to be checked, for the next agent. Owner: caller. */
+static char *clock_marker_path(const struct domain *d)
+{
+	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid);
+
+	return str_printf("%s/stood-still", run_dir);
+}
+
+static void on_guest_standstill(struct domain *d, json_t *event_data)
+{
+	struct guest_clock *clock = &port_of(d)->clock;
+
+	if (clock->next == GUEST_CLOCK_IDLE) {
+		_cleanup_free_ char *path = clock_marker_path(d);
+
+		/* Without the file only a restart of the agent loses the check. */
+		(void)atomic_file_write(path, "", 0, 0600, NULL);
+	}
+	guest_clock_on_standstill(clock);
+}
+
+static void end_clock_check(struct domain *d)
+{
+	_cleanup_free_ char *path = clock_marker_path(d);
+
+	port_of(d)->clock = (struct guest_clock){0};
+	unlink(path);
+}
+
+/* A guest has also stood still if its memory has come from elsewhere, or if the event was missed. */
+static void reconcile_guest_clock(struct domain *d)
+{
+	struct port *port = port_of(d);
+	bool stood_still = d->life.actual == ACTUAL_PAUSED;
+
+	if (!port->clock_known) {
+		_cleanup_free_ char *path = clock_marker_path(d);
+
+		stood_still |= d->life.run.incoming || d->life.run.from_image || access(path, F_OK) == 0;
+		port->clock_known = true;
+	}
+	if (stood_still)
+		on_guest_standstill(d, NULL);
+	else if (port->clock.next != GUEST_CLOCK_IDLE && (d->life.goal ? d->life.goal->spec : d->spec)->no_clock_sync)
+		end_clock_check(d);
+}
+
+static void on_guest_query_reply(struct guest_agent *ga)
+{
+	struct domain *d = ga->domain;
+	struct guest_clock *clock = &port_of(d)->clock;
+
+	if (!clock->sent)
+		return;
+	if (!guest_clock_on_reply(clock, clock_wall_ms(), ga->parser.time_ms, d->spec->rtc_offset_s))
+		log_warning("domain %s: its clock may be behind: its guest agent %s", d->name,
+			    ga->parser.time_ms ? "does not set it, or answers too slowly" : "does not tell the time");
+	if (clock->next == GUEST_CLOCK_SET || clock->next == GUEST_CLOCK_SET_FROM_RTC)
+		log_info("domain %s: its clock differs by %.1f s, and is set", d->name,
+			 (double)(ga->parser.time_ms - (int64_t)clock->sent_ms) / 1000);
+	if (clock->next == GUEST_CLOCK_IDLE)
+		end_clock_check(d);
+	host_schedule_reconcile(d->host);
+}
+
+/* ---- answers */
+
 /* Returns whether the bytes complete a sign of life. */
 static bool parse_guest_ping_reply(struct guest_agent *ga, const char *bytes, size_t n)
 {
@@ -143,7 +220,7 @@ static bool parse_guest_ping_reply(struct guest_agent *ga, const char *bytes, si
 }
 
 /* Takes the bytes up to the end of a line, and returns their number. */
-static size_t parse_guest_addresses_reply(struct guest_agent *ga, const char *bytes, size_t n)
+static size_t parse_guest_query_reply(struct guest_agent *ga, const char *bytes, size_t n)
 {
 	const char *end = memchr(bytes, '\n', n);
 	size_t part = end ? (size_t)(end - bytes) + 1 : n;
@@ -151,8 +228,10 @@ static size_t parse_guest_addresses_reply(struct guest_agent *ga, const char *by
 
 	if (line->len <= LIMIT_QGA_ADDRESSES_BYTES)
 		buf_append(line, bytes, part);
-	ga->addresses.open = !parse_guest_ping_reply(ga, bytes, part);
+	ga->query_open = !parse_guest_ping_reply(ga, bytes, part);
 	ga->parser.freeze = QGA_FREEZE_UNKNOWN;
+	if (!ga->query_open)
+		on_guest_query_reply(ga);
 	if (end && line->len <= LIMIT_QGA_ADDRESSES_BYTES)
 		qga_addresses_parse(buf_str(line), line->len - 1, ga->domain->spec, &ga->addresses.result);
 	if (end)
@@ -190,8 +269,8 @@ static void guest_agent_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *
 		uv_read_stop(stream);
 		return;
 	}
-	while (ga->addresses.open && used < (size_t)n)
-		used += parse_guest_addresses_reply(ga, chunk->base + used, (size_t)n - used);
+	while (ga->query_open && used < (size_t)n)
+		used += parse_guest_query_reply(ga, chunk->base + used, (size_t)n - used);
 	parse_fsinfo_reply(ga, chunk->base + used, (size_t)n - used);
 	parse_guest_ping_reply(ga, chunk->base + used, (size_t)n - used);
 	on_fsfreeze_status(d, ga->parser.freeze);
@@ -221,6 +300,8 @@ static void guest_agent_set_port_open(struct domain *d, bool open)
 	if (!open) {
 		guest_watch_reset_liveness(guest_agent_liveness(d));
 		clear_guest_addresses(port_of(d)->agent);
+		/* The next agent gets the question again. */
+		port_of(d)->clock.sent = false;
 	}
 	if (open && !port_of(d)->agent->open)
 		port_of(d)->agent->requested_at_ms = 0;
@@ -275,23 +356,48 @@ static void guest_agent_attach(struct domain *d)
 }
 
 /* The agent must have answered everything before, or those answers would be taken for this one's. */
-static bool is_guest_address_query_due(const struct guest_agent *ga, uint64_t now)
+static bool may_query_guest_agent(const struct guest_agent *ga)
 {
 	const struct port *port = port_of(ga->domain);
 
-	if (!port->watch.heard || port->watch.pending != 0 || port->freeze.is != GUEST_FREEZE_NONE ||
-	    ga->addresses.open || (ga->disk.serial && ga->disk.result == QGA_DISK_PENDING))
-		return false;
-	return ga->addresses.count < ADDRESSES_EARLY || now - ga->addresses.requested_ms >= ADDRESSES_EVERY_MS;
+	return port->watch.heard && port->watch.pending == 0 && port->freeze.is == GUEST_FREEZE_NONE &&
+	       !ga->query_open && !(ga->disk.serial && ga->disk.result == QGA_DISK_PENDING);
+}
+
+static bool is_guest_clock_query_due(const struct guest_agent *ga)
+{
+	return port_of(ga->domain)->clock.next != GUEST_CLOCK_IDLE && may_query_guest_agent(ga);
+}
+
+/* Writes the question that is due besides that for a sign of life, if any. size: at least QGA_QUERY_MAX. */
+static void format_guest_query(struct guest_agent *ga, uint64_t now, char *ret, size_t size)
+{
+	struct guest_clock *clock = &port_of(ga->domain)->clock;
+
+	if (is_guest_clock_query_due(ga)) {
+		guest_clock_on_sent(clock, clock_wall_ms());
+		ga->parser.time_ms = 0;
+		if (clock->next == GUEST_CLOCK_SET)
+			qga_format_set_time(ret, size, clock->sent_ms);
+		else
+			snprintf(ret, size, "%s",
+				 clock->next == GUEST_CLOCK_READ ? QGA_GET_TIME : QGA_SET_TIME_FROM_RTC);
+	} else if (may_query_guest_agent(ga) &&
+		   (ga->addresses.count < ADDRESSES_EARLY || now - ga->addresses.requested_ms >= ADDRESSES_EVERY_MS)) {
+		snprintf(ret, size, QGA_ADDRESSES_QUERY);
+		ga->addresses.count++;
+		ga->addresses.requested_ms = now;
+	}
 }
 
 static void guest_agent_ping(struct guest_agent *ga, uint64_t now)
 {
-	bool addresses = is_guest_address_query_due(ga, now);
-	char text[sizeof(QGA_ADDRESSES_QUERY) + QGA_QUERY_MAX] = QGA_ADDRESSES_QUERY;
-	size_t at = addresses ? strlen(text) : 0, budget = GUEST_AGENT_READ_BYTES;
+	char text[2 * QGA_QUERY_MAX] = "";
+	size_t at, budget = GUEST_AGENT_READ_BYTES;
 	uv_buf_t buf;
 
+	format_guest_query(ga, now, text, QGA_QUERY_MAX);
+	at = strlen(text);
 	/* The first number differs from those of the previous agent, whose answers may still arrive. */
 	if (ga->last_id == 0)
 		ga->first_id = ga->last_id = (uint32_t)(uv_hrtime() / 1000000) % 1000000000 + 1;
@@ -300,15 +406,12 @@ static void guest_agent_ping(struct guest_agent *ga, uint64_t now)
 	buf = uv_buf_init(text, (unsigned)(at + qga_format_ping(text + at, sizeof(text) - at, ga->last_id)));
 	if (uv_try_write((uv_stream_t *)&ga->pipe, &buf, 1) > 0)
 		guest_watch_on_ping_sent(guest_agent_liveness(ga->domain));
-	else
-		addresses = false;
-	if (addresses) {
+	/* If nothing was written, the answer to a later question ends this one. */
+	if (at > 0) {
 		ga->first_id = ga->last_id;
-		ga->addresses.open = true;
-		ga->addresses.count++;
-		ga->addresses.requested_ms = now;
+		ga->query_open = true;
 	}
-	if (ga->addresses.open)
+	if (ga->query_open)
 		budget += LIMIT_QGA_ADDRESSES_BYTES;
 	ga->requested_at_ms = now;
 	ga->budget = ga->budget > budget ? ga->budget : budget;
@@ -394,6 +497,7 @@ void guest_agent_reconcile(struct domain *d, uint32_t hung_s)
 	uint64_t now = host_now_ms(d->host);
 
 	reconcile_fsfreeze(d);
+	reconcile_guest_clock(d);
 	if (!ga) {
 		guest_agent_attach(d);
 	} else if (ga->failed) {
@@ -402,7 +506,8 @@ void guest_agent_reconcile(struct domain *d, uint32_t hung_s)
 			guest_agent_attach(d);
 		}
 	} else if (ga->up && ga->open && d->life.actual == ACTUAL_RUNNING &&
-		   (ga->requested_at_ms == 0 || now - ga->requested_at_ms >= guest_watch_ping_interval_ms(hung_s))) {
+		   (ga->requested_at_ms == 0 || is_guest_clock_query_due(ga) ||
+		    now - ga->requested_at_ms >= guest_watch_ping_interval_ms(hung_s))) {
 		guest_agent_ping(ga, now);
 	}
 }
@@ -413,6 +518,7 @@ static void guest_agent_on_guest_reset(struct domain *d, json_t *event_data)
 	guest_watch_reset_liveness(guest_agent_liveness(d));
 	clear_guest_addresses(port_of(d)->agent);
 	clear_fsfreeze_state(d);
+	end_clock_check(d);
 }
 
 static void report_guest_ip_addresses(const struct domain *d, Gantry__DomainReport *report)
@@ -433,6 +539,8 @@ const struct domain_part guest_agent_part = {
 	.size = sizeof(struct port),
 	.events = (const struct qemu_event[]){{"VSERPORT_CHANGE", on_vserport_change},
 					      {"RESET", guest_agent_on_guest_reset},
+					      {"STOP", on_guest_standstill},
+					      {"WAKEUP", on_guest_standstill},
 					      {0}},
 	.report = report_guest_ip_addresses,
 	.forget = clear_guest_agent_state};

@@ -1,8 +1,8 @@
 /* The QEMU guest agent in a domain, over its virtio-serial port (agent.sock in the run directory). It is asked
- * regularly whether it is alive and for the guest's IP addresses, and on occasion whether the guest uses a disk, or to
- * freeze its file systems; nothing else. Owned by the domain from the first guest_agent_reconcile() to the end of its
- * QEMU. Its output is limited in size (qga_parser.h) and in rate: between two questions no more is read than their
- * answers may have. */
+ * regularly whether it is alive and for the guest's IP addresses, and on occasion whether the guest uses a disk, to
+ * freeze its file systems, or to set its clock (agent/core/guest_clock.h); nothing else. Owned by the domain from the
+ * first guest_agent_reconcile() to the end of its QEMU. Its output is limited in size (qga_parser.h) and in rate:
+ * between two questions no more is read than their answers may have. */
 #pragma once
 
 #include "agent/core/guest_watch.h"

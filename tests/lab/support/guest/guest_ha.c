@@ -11,12 +11,15 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "tests/lab/support/guest/guestwork.h"
 
 #define AGENT_PORT_NAME "org.qemu.guest_agent.0"
 #define AGENT_LINE_BYTES 4096
+#define AGENT_SLOW_MS 6000
+#define NS_PER_S 1000000000LL
 
 /* "" if it cannot be read. */
 static void first_line(const char *path, char *ret, size_t size)
@@ -120,6 +123,33 @@ static bool agent_freezes(struct guest *guest, const char *line)
 	return atomic_load(&guest->frozen);
 }
 
+static long long agent_get_time_ns(void)
+{
+	struct timespec now;
+
+	clock_gettime(CLOCK_REALTIME, &now);
+	return now.tv_sec * NS_PER_S + now.tv_nsec;
+}
+
+static long long agent_read_rtc_ns(void)
+{
+	char text[32];
+
+	first_line("/sys/class/rtc/rtc0/since_epoch", text, sizeof(text));
+	return strtoll(text, NULL, 10) * NS_PER_S;
+}
+
+/* Without a time it takes that of the RTC. The file /tmp/slow-agent delays one such command. */
+static bool agent_set_time(const char *line)
+{
+	const char *given = strstr(line, "\"time\":");
+	long long ns = given ? strtoll(given + strlen("\"time\":"), NULL, 10) : agent_read_rtc_ns();
+
+	if (unlink("/tmp/slow-agent") == 0)
+		guest_sleep_ms(AGENT_SLOW_MS);
+	return clock_settime(CLOCK_REALTIME, &(struct timespec){ns / NS_PER_S, ns % NS_PER_S}) == 0;
+}
+
 static void agent_reply(struct guest *guest, int fd, const char *line)
 {
 	const char *id = strstr(line, "\"id\":");
@@ -144,7 +174,9 @@ static void agent_reply(struct guest *guest, int fd, const char *line)
 		length = snprintf(reply, sizeof(reply),
 				  strstr(line, "-status\"") ? "{\"return\": \"%s\"}\n" : "{\"return\": 1}\n",
 				  agent_freezes(guest, line) ? "frozen" : "thawed");
-	else if (strstr(line, "\"guest-ping\""))
+	else if (strstr(line, "\"guest-get-time\""))
+		length = snprintf(reply, sizeof(reply), "{\"return\": %lld}\n", agent_get_time_ns());
+	else if (strstr(line, "\"guest-ping\"") || (strstr(line, "\"guest-set-time\"") && agent_set_time(line)))
 		length = snprintf(reply, sizeof(reply), "{\"return\": {}}\n");
 	else
 		length = snprintf(reply, sizeof(reply),

@@ -173,12 +173,25 @@ static void test_guest_ip_addresses_are_parsed(void **state)
 	}
 }
 
+static void test_guest_time_is_read_and_written_in_nanoseconds(void **state)
+{
+	static const char replies[] = "{\"return\": 1800000000123456789}\n\xff{\"return\": 42}\n";
+	struct qga_parser p = {0};
+	char text[QGA_QUERY_MAX];
+
+	assert_true(qga_parser_feed(&p, replies, strlen(replies), 41, 42));
+	assert_int_equal(p.time_ms, 1800000000123);
+	qga_format_set_time(text, sizeof(text), 1800000000123);
+	assert_string_equal(text, "{\"execute\":\"guest-set-time\",\"arguments\":{\"time\":1800000000123000000}}\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_guest_agent_replies_are_parsed),
 		cmocka_unit_test(test_guest_ip_addresses_are_parsed),
 		cmocka_unit_test(test_fsfreeze_replies_are_parsed),
+		cmocka_unit_test(test_guest_time_is_read_and_written_in_nanoseconds),
 		cmocka_unit_test(test_oversized_guest_agent_reply_is_dropped),
 		cmocka_unit_test(test_guest_agent_ping_is_formatted_as_guest_sync_delimited),
 		cmocka_unit_test(test_guest_fsinfo_reveals_mounted_disks),
