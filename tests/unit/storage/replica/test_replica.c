@@ -305,6 +305,8 @@ static void test_write_error_on_standalone_primary_fails_write(void **state)
 	guest_write(nbd, 'y', BLOCK, 20 << 20);
 	atomic_store(&network.to_port, port);
 	wait_state(&a, STATE(EQUAL));
+	/* The agent would take an old error for one of a later comparison, and make the primary diskless. */
+	assert_string_equal(a.report->disk_error, "");
 	assert_same_images();
 	nbd_close(nbd);
 }
