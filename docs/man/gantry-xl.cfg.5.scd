@@ -142,8 +142,21 @@ apply, unless the file has *type*, which only *xl* knows.
 	With *secure_boot*, adds Microsoft's keys to those variables too. *clusterctl enroll-keys* sets it.
 
 *os*="windows"
-	Sets *type="hvm"*, *firmware="uefi"*, *secure_boot*, *tpm*, *viridian* and *localtime*, unless the file has
-	these keys. The vCPUs are cores of one socket, and an empty CD-ROM drive *hdd* is added for the virtio drivers.
+	Sets *type="hvm"*, *firmware="uefi"*, *secure_boot*, *tpm*, *viridian*, *localtime* and *hpet=0*, unless the
+	file has these keys. The vCPUs are cores of one socket, and an empty CD-ROM drive *hdd* is added for the virtio
+	drivers.
+
+*gantry_hv_crash*=0
+	With *viridian*, a blue screen is no crash of the domain: Windows writes its own dump, and restarts. Default:
+	*on_crash* applies, and an event has the stop code.
+
+*gantry_clock_sync*=0
+	Leaves the guest's clock alone. Default: after a pause, migration, restore or revert, a clock that is more than
+	a second behind is set through the QEMU guest agent.
+
+*ms_vm_genid*="generate"|"none"
+	Whether the guest has a VM generation ID. Unlike in *xl*, "generate" is the default, and the ID changes only
+	with a revert, a clone, the restore of a backup and the like, not with each start.
 
 *secure_boot*=1
 	The UEFI firmware starts only signed programs. Without *gantry_uefi_vars* it gets Microsoft's keys of 2011 and

@@ -22,6 +22,7 @@
 #include "lib/cluster/run_record.h"
 #include "lib/cluster/tcg_quirks.h"
 #include "lib/spec/cpu_topology.h"
+#include "lib/spec/hyperv.h"
 #include "lib/spec/spec.h"
 #include "lib/spec/vdev.h"
 #include "proto/model.pb-c.h"
@@ -30,8 +31,6 @@
 #define PLUG_BUS "plug"
 #define QEMU_9_1 0x090100u /* has -run-with user=; 10.0 no longer has -runas */
 #define SANDBOX "on,obsolete=deny,elevateprivileges=%s,spawn=deny,resourcecontrol=deny"
-/* The enlightenments that Windows needs for good performance and that every current KVM has. */
-#define VIRIDIAN ",hv-relaxed,hv-vapic,hv-spinlocks=0x1fff,hv-vpindex,hv-synic,hv-stimer,hv-time,hv-frequencies"
 #define BOOT_KIND_STRIDE 100
 
 void strv_free(char **v)
@@ -217,6 +216,7 @@ static int add_qemu_machine_args(struct qemu_args *a)
 	const char *machine = a->run->machine;
 	bool kvm = !strcmp(a->run->accel, "kvm");
 	_cleanup_free_ char *cpu = guest_cpu_to_qemu_option(a->run->cpu, kvm);
+	_cleanup_free_ char *hyperv = hyperv_qemu_flags(a->run->hyperv);
 	int rc = check_qemu_option_value(a, "gantry_machine", machine, "._-");
 
 	/* Features may follow the model; they name nothing of the host. */
@@ -230,7 +230,7 @@ static int add_qemu_machine_args(struct qemu_args *a)
 	    spec->no_mem_merge ? ",mem-merge=off" : "",
 	    spec->huge_pages || spec->n_shares ? ",memory-backend=" QEMU_RAM_ID : "");
 	add(a, "-accel", "%s", a->run->accel);
-	add(a, "-cpu", "%s%s", cpu, kvm && spec->viridian ? VIRIDIAN : "");
+	add(a, "-cpu", "%s%s", cpu, hyperv);
 	rc = add_qemu_vcpu_args(a);
 	add(a, "-m", "%" PRIu64 "K", a->run->ram_bytes / KIB);
 	add_qemu_rtc_args(a);
@@ -1067,6 +1067,9 @@ static void add_qemu_standard_devices(struct qemu_args *a)
 					    json_pack("{s:s, s:s}", "driver", "pcie-pci-bridge", "id", PLUG_BUS));
 	add_qemu_device_at_pci_slot(a, QEMU_SLOT_BALLOON, balloon);
 	add_qemu_json_arg(a, "-device", json_pack("{s:s}", "driver", "pvpanic"));
+	/* When a guest arrives, QEMU writes this ID into its memory and notifies it. */
+	if (*a->run->vm_genid)
+		add_qemu_json_arg(a, "-device", json_pack("{s:s, s:s}", "driver", "vmgenid", "guid", a->run->vm_genid));
 	/* With ioeventfd each of its 64 queues has a descriptor, which QEMU's main loop polls at every turn, and which
 	 * is removed and added again whenever the guest is paused. The guest does not see the difference. */
 	add_qemu_device_at_pci_slot(

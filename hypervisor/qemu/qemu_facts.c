@@ -12,6 +12,7 @@
 #include "lib/base/subprocess.h"
 #include "lib/cluster/cpu/guest_cpu.h"
 #include "lib/pb/pb.h"
+#include "lib/spec/hyperv.h"
 
 #define FACTS_TIMEOUT_MS 60000 /* 0.2 s on an idle host */
 
@@ -184,6 +185,22 @@ static void parse_qemu_machine_types(json_t *machines, Gantry__HostFacts *facts)
 	join_sorted_unique_strings(names, n, &facts->machines);
 }
 
+/* hv-spinlocks is a number. */
+static bool has_hyperv_property(const void *props, const char *name)
+{
+	return json_object_get(props, name) && !json_is_false(json_object_get(props, name));
+}
+
+/* With hv-passthrough QEMU turns on what KVM has. */
+static void parse_hyperv_enlightenments(const char *lines, Gantry__HostFacts *facts)
+{
+	json_auto_t *expansion = find_qmp_reply_by_id(lines, "hyperv");
+	_cleanup_free_ char *set =
+		hyperv_select(has_hyperv_property, json_object_get(json_object_get(expansion, "model"), "props"));
+
+	pb_set_string(&facts->hyperv, set);
+}
+
 int qemu_facts_parse_capabilities(const char *lines, Gantry__HostFacts *facts, struct err *err)
 {
 	json_t *definitions = find_qmp_reply_by_id(lines, "definitions"),
@@ -194,6 +211,7 @@ int qemu_facts_parse_capabilities(const char *lines, Gantry__HostFacts *facts, s
 		parse_host_cpu(all, definitions, facts);
 		parse_qemu_cpu_models(definitions, facts);
 		parse_qemu_machine_types(machines, facts);
+		parse_hyperv_enlightenments(lines, facts);
 	} else {
 		rc = err_set(err, EPROTO, "QEMU does not list the %s that it supports",
 			     !definitions ? "processors"
@@ -304,6 +322,8 @@ static int probe_qemu_cpu_models(struct probe *p, struct err *err)
 		p,
 		"{\"execute\":\"qmp_capabilities\"}\n"
 		"{\"execute\":\"query-cpu-definitions\",\"id\":\"definitions\"}\n"
+		"{\"execute\":\"query-cpu-model-expansion\",\"id\":\"hyperv\",\"arguments\":{\"type\":\"full\","
+		"\"model\":{\"name\":\"max\",\"props\":{\"hv-passthrough\":true}}}}\n"
 		"{\"execute\":\"query-machines\",\"id\":\"machines\"}\n"
 		"{\"execute\":\"query-cpu-model-expansion\",\"id\":\"all\",\"arguments\":{\"type\":\"static\","
 		"\"model\":{\"name\":\"max\",\"props\":{\"migratable\":false}}}}\n"

@@ -50,7 +50,7 @@ bool next_spec_is_metadata_change(const ProtobufCFieldDescriptor *f, const Gantr
 				  const Gantry__DomainSpec *next)
 {
 	static const char *const metadata_fields[] = {"name",	 "autostart", "on_host_stop", "nomigrate",
-						      "tpm_key", "notes",     "protected"};
+						      "tpm_key", "notes",     "protected",    "no_clock_sync"};
 
 	for (size_t i = 0; i < sizeof(metadata_fields) / sizeof(metadata_fields[0]); i++)
 		if (!strcmp(f->name, metadata_fields[i]))
@@ -75,6 +75,7 @@ void next_spec_clear_auto_values(Gantry__DomainSpec *spec)
 {
 	spec->spare_vcpu = spec->xenstore_port = false;
 	spec->nic_queues = 0;
+	pb_set_string(&spec->vm_genid, NULL);
 	spec->device_ports = 0;
 	device_clear_domain_assignments(spec);
 }

@@ -7,12 +7,15 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
+#include "lib/base/uuid.h"
 #include "lib/cluster/cpu/guest_cpu.h"
 #include "lib/cluster/guest_defaults.h"
 #include "lib/cluster/tcg_quirks.h"
 #include "lib/pb/pb.h"
 
 #define RAM_ALIGN 8192 /* bytes; QEMU rounds -m up to this */
+/* What release 0.1 gave a guest, and so what its saved images have. For a boot the model chooses more. */
+#define HYPERV_OF_0_1 "hv-relaxed hv-vapic hv-spinlocks hv-vpindex hv-synic hv-time hv-stimer hv-frequencies"
 
 unsigned qemu_release(const char *version)
 {
@@ -69,6 +72,8 @@ Gantry__RunRecord *run_record_new(const Gantry__DomainSpec *spec, const char *ac
 		run->ram_bytes -= RAM_ALIGN;
 	run->cpu = PB_NEW(Gantry__GuestCpu, gantry__guest_cpu__init);
 	pb_set_string(&run->cpu->model, *spec->cpu_model ? spec->cpu_model : GUEST_CPU_DEFAULT);
+	if (spec->viridian && strcmp(accel, "kvm") == 0)
+		pb_set_string(&run->hyperv, HYPERV_OF_0_1);
 	return run;
 }
 
@@ -101,6 +106,10 @@ int run_record_check(const Gantry__RunRecord *run, const Gantry__DomainSpec *spe
 		field = "memory size";
 	else if (!run->cpu || !guest_cpu_is_well_formed(run->cpu))
 		field = "CPU";
+	else if (strlen(run->hyperv) > LIMIT_CPU_MODEL_CHARS)
+		field = "list of Hyper-V enlightenments";
+	else if (*run->vm_genid && !uuid_is_valid(run->vm_genid))
+		field = "VM generation ID";
 	return field ? err_set(err, EINVAL, "the %s of its guest is invalid, or does not match its specification",
 			       field)
 		     : 0;

@@ -33,3 +33,11 @@ char *foreign_text_to_domain_name(const char *text)
 			*p = '-';
 	return name;
 }
+
+char *foreign_text_to_lower(char *text)
+{
+	for (char *p = text; *p != '\0'; p++)
+		if (*p >= 'A' && *p <= 'Z')
+			*p = (char)(*p - 'A' + 'a');
+	return text;
+}

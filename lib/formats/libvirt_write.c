@@ -168,6 +168,31 @@ static void add_libvirt_xml_cpu(xmlNode *domain, const Gantry__DomainSpec *s)
 	}
 }
 
+/* Those of lib/spec/hyperv.c. For libvirt hv-time is a timer, and hv-crash a device. */
+static void add_libvirt_xml_hyperv(xmlNode *hyperv)
+{
+	static const char *const names[] = {"relaxed", "vapic", "spinlocks",   "vpindex",  "runtime", "synic",
+					    "stimer",  "reset", "frequencies", "tlbflush", "ipi"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+		xmlNode *feature = add_xml_element(hyperv, names[i], NULL);
+
+		set_xml_attribute(feature, "state", "on");
+		if (strcmp(names[i], "spinlocks") == 0)
+			set_xml_attribute(feature, "retries", "8191");
+		if (strcmp(names[i], "stimer") == 0)
+			set_xml_attribute(add_xml_element(feature, "direct", NULL), "state", "on");
+	}
+}
+
+static void add_libvirt_xml_timer(xmlNode *clock, const char *name, const char *present)
+{
+	xmlNode *timer = add_xml_element(clock, "timer", NULL);
+
+	set_xml_attribute(timer, "name", "%s", name);
+	set_xml_attribute(timer, "present", "%s", present);
+}
+
 static void add_libvirt_features_cpu_clock_actions(xmlNode *domain, const Gantry__DomainSpec *s)
 {
 	/* In the order of LifecycleAction; libvirt has no soft reset. */
@@ -180,11 +205,8 @@ static void add_libvirt_features_cpu_clock_actions(xmlNode *domain, const Gantry
 	add_xml_element(features, "apic", NULL);
 	if (s->secure_boot)
 		set_xml_attribute(add_xml_element(features, "smm", NULL), "state", "on");
-	if (s->viridian) {
-		xmlNode *hyperv = add_xml_element(features, "hyperv", NULL);
-		set_xml_attribute(add_xml_element(hyperv, "relaxed", NULL), "state", "on");
-		set_xml_attribute(add_xml_element(hyperv, "vapic", NULL), "state", "on");
-	}
+	if (s->viridian)
+		add_libvirt_xml_hyperv(add_xml_element(features, "hyperv", NULL));
 	add_libvirt_xml_cpu(domain, s);
 	xmlNode *clock = add_xml_element(domain, "clock", NULL);
 	set_xml_attribute(clock, "offset", "%s", s->rtc_offset_s ? "variable" : s->localtime ? "localtime" : "utc");
@@ -192,11 +214,10 @@ static void add_libvirt_features_cpu_clock_actions(xmlNode *domain, const Gantry
 		set_xml_attribute(clock, "adjustment", "%d", s->rtc_offset_s);
 		set_xml_attribute(clock, "basis", "%s", s->localtime ? "localtime" : "utc");
 	}
-	if (s->no_hpet) {
-		xmlNode *timer = add_xml_element(clock, "timer", NULL);
-		set_xml_attribute(timer, "name", "hpet");
-		set_xml_attribute(timer, "present", "no");
-	}
+	if (s->no_hpet)
+		add_libvirt_xml_timer(clock, "hpet", "no");
+	if (s->viridian)
+		add_libvirt_xml_timer(clock, "hypervclock", "yes");
 	add_xml_text_element(domain, "on_poweroff", actions[s->on_poweroff % ARRAY_SIZE(actions)]);
 	add_xml_text_element(domain, "on_reboot", actions[s->on_reboot % ARRAY_SIZE(actions)]);
 	add_xml_text_element(domain, "on_crash", actions[s->on_crash % ARRAY_SIZE(actions)]);
@@ -317,6 +338,8 @@ static char *render_libvirt_domain_xml(const Gantry__DomainSpec *s, const char *
 	set_xml_attribute(domain, "type", "%s", strcmp(s->accel, "tcg") == 0 ? "qemu" : "kvm");
 	add_xml_text_element(domain, "name", s->name);
 	add_xml_text_element(domain, "uuid", s->uuid);
+	if (!s->no_vm_genid && !s->no_acpi)
+		add_xml_element(domain, "genid", *s->vm_genid ? s->vm_genid : NULL);
 	if (rest) {
 		xmlNode *ours = xmlNewTextChild(add_xml_element(domain, "metadata", NULL), NULL,
 						(const xmlChar *)LIBVIRT_ELEMENT, (const xmlChar *)rest);
@@ -332,6 +355,8 @@ static char *render_libvirt_domain_xml(const Gantry__DomainSpec *s, const char *
 		add_libvirt_xml_nic(devices, s->nics[i]);
 	set_xml_attribute(add_xml_element(devices, "serial", NULL), "type", "pty");
 	add_libvirt_xml_display(devices, s);
+	if (s->viridian && !s->no_hv_crash)
+		set_xml_attribute(add_xml_element(devices, "panic", NULL), "model", "hyperv");
 	if (s->tpm)
 		set_xml_attribute(add_xml_element(add_xml_element(devices, "tpm", NULL), "backend", NULL), "type",
 				  "emulator");

@@ -10,6 +10,8 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
+#include "lib/base/uuid.h"
+#include "lib/formats/foreign_text.h"
 #include "proto/model.pb-c.h"
 #include "lib/pb/pb.h"
 #include "lib/spec/boot_disk.h"
@@ -274,7 +276,7 @@ static bool is_libvirt_guest_windows(const struct xmlfile_reader *r, const xmlNo
 static void parse_libvirt_guest_os(struct xmlfile_reader *r, const xmlNode *domain)
 {
 	const xmlNode *loader = xmlfile__child(xmlfile__child(domain, "os"), "loader");
-	bool localtime = r->spec->localtime;
+	bool localtime = r->spec->localtime, no_hpet = r->spec->no_hpet;
 
 	xmlfile__import_guest_os(
 		r, domain,
@@ -282,9 +284,11 @@ static void parse_libvirt_guest_os(struct xmlfile_reader *r, const xmlNode *doma
 						     is_libvirt_guest_windows(r, domain),
 					  .secure_boot = strcmp(xmlfile__attribute(loader, "secure"), "yes") == 0,
 					  .tpm = xmlfile__child(xmlfile__child(domain, "devices"), "tpm")});
-	/* A Windows can be set to a clock in UTC. */
-	if (xmlfile__child(domain, "clock"))
+	/* A Windows can be set to a clock in UTC, or to use the HPET. */
+	if (xmlfile__child(domain, "clock")) {
 		r->spec->localtime = localtime;
+		r->spec->no_hpet = no_hpet;
+	}
 }
 
 static void parse_libvirt_features(struct xmlfile_reader *r, const xmlNode *domain)
@@ -357,16 +361,16 @@ static void warn_of_ignored_libvirt_xml(struct xmlfile_reader *r, const xmlNode 
 static int parse_libvirt_domain(struct xmlfile_reader *r, const xmlNode *domain)
 {
 	_cleanup_free_ char *name = xmlfile__text(xmlfile__child(domain, "name")),
-			    *uuid = xmlfile__text(xmlfile__child(domain, "uuid"));
+			    *uuid = xmlfile__text(xmlfile__child(domain, "uuid")),
+			    *genid = xmlfile__text(xmlfile__child(domain, "genid"));
 	size_t n = 0;
 
 	if (name[0] == '\0')
 		return xmlfile__fail(r, domain, "the domain has no <name>");
 	pb_set_string(&r->spec->name, name);
-	for (char *p = uuid; *p != '\0'; p++)
-		if (*p >= 'A' && *p <= 'F')
-			*p = (char)(*p - 'A' + 'a');
-	pb_set_string(&r->spec->uuid, uuid);
+	pb_set_string(&r->spec->uuid, foreign_text_to_lower(uuid));
+	if (uuid_is_valid(foreign_text_to_lower(genid)))
+		pb_set_string(&r->spec->vm_genid, genid);
 	int rc = parse_libvirt_memory_and_vcpus(r, domain);
 	if (rc == 0)
 		rc = parse_libvirt_cputune(r, xmlfile__child(domain, "cputune"));

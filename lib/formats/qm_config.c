@@ -10,6 +10,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
+#include "lib/base/uuid.h"
 #include "proto/model.pb-c.h"
 #include "lib/pb/pb.h"
 #include "lib/spec/boot_disk.h"
@@ -325,17 +326,24 @@ static void parse_proxmox_smbios_uuid(struct reader *r, const char *value)
 {
 	_cleanup_free_ char *uuid = get_proxmox_suboption(value, "uuid");
 
-	for (char *p = uuid; *p != '\0'; p++)
-		*p = (char)tolower((unsigned char)*p);
-	pb_set_string(&r->spec->uuid, uuid);
+	pb_set_string(&r->spec->uuid, foreign_text_to_lower(uuid));
+}
+
+/* 0 is none, and 1 a new one. */
+static void parse_proxmox_vmgenid(struct reader *r, const char *value)
+{
+	_cleanup_free_ char *id = foreign_text_to_lower(str_dup(value));
+
+	r->spec->no_vm_genid = strcmp(id, "0") == 0;
+	pb_set_string(&r->spec->vm_genid, uuid_is_valid(id) ? id : NULL);
 }
 
 static int parse_proxmox_simple_setting(struct reader *r, const char *key, const char *value)
 {
 	/* Settings that concern only Proxmox, or that every domain has. */
-	static const char *const silent[] = {"agent",	    "digest",  "meta", "numa",	 "scsihw",	"vmgenid",
-					     "tablet",	    "machine", "tags", "parent", "startup",	"protection",
-					     "description", "serial0", "vga",  "rng0",	 "searchdomain"};
+	static const char *const silent[] = {"agent",	"digest", "meta",   "numa",	   "scsihw",	 "tablet",
+					     "machine", "tags",	  "parent", "startup",	   "protection", "description",
+					     "serial0", "vga",	  "rng0",   "searchdomain"};
 	_cleanup_free_ char *first =
 		get_proxmox_suboption(value, strncmp(value, "current=", 8) == 0 ? "current" : NULL);
 
@@ -396,6 +404,8 @@ static int parse_proxmox_setting(struct reader *r, const char *key, const char *
 		r->was.tpm = true;
 	else if (strcmp(key, "smbios1") == 0)
 		parse_proxmox_smbios_uuid(r, value);
+	else if (strcmp(key, "vmgenid") == 0)
+		parse_proxmox_vmgenid(r, value);
 	else if (strcmp(key, "bios") == 0)
 		pb_set_string(&r->spec->firmware, strcmp(value, "ovmf") == 0 ? "uefi" : "");
 	else if (strcmp(key, "onboot") == 0)

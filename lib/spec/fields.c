@@ -21,6 +21,7 @@ static const char *const actions[] = {"",	  "destroy",	      "restart",	  "renam
 				      "preserve", "coredump-destroy", "coredump-restart", "soft-reset",
 				      NULL};
 static const char *const systems[] = {"other", "windows", NULL};
+static const char *const genids[] = {"generate", "none", NULL};
 static const char *const host_stops[] = {"", "migrate", "save", "shutdown", NULL};
 static const char *const page_sizes[] = {"0", "2M", "1G", "1", NULL}; /* 1: the usual ones, 2M */
 
@@ -70,6 +71,9 @@ const struct spec_field spec_fields[] = {
 	{"acpi", FIELD(no_acpi), "no ACPI", HVM | ON},
 	{"hpet", FIELD(no_hpet), "no HPET timer", HVM | ON},
 	{"viridian", FIELD(viridian), "Hyper-V enlightenments for Windows guests; KVM only", HVM | COMPOSED},
+	{"gantry_hv_crash", FIELD(no_hv_crash),
+	 "with viridian: a blue screen is no crash, and Windows writes its own dump", HVM | ON},
+	{"ms_vm_genid", FIELD(no_vm_genid), "no VM generation ID", .choices = genids},
 	{"vga", FIELD(vga), "graphics card: std, cirrus, qxl, virtio or none", HVM | COMPOSED,
 	 TEXT(LIMIT_KEYWORD_CHARS, form_vga)},
 	{"disk", FIELD(disks), "disks and CD-ROM drives", COMPOSED},
@@ -93,6 +97,7 @@ const struct spec_field spec_fields[] = {
 	{"localtime", FIELD(localtime), "hardware clock in local time instead of UTC"},
 	{"rtc_timeoffset", FIELD(rtc_offset_s), "offset of the hardware clock in seconds",
 	 RANGE(-2000000000, 2000000000)},
+	{"gantry_clock_sync", FIELD(no_clock_sync), "do not set the guest's clock after it has stood still", ON},
 	{"nomigrate", FIELD(nomigrate), "never migrate the domain"},
 	{"gantry_machine", FIELD(machine), "QEMU's machine type, with its version",
 	 TEXT(LIMIT_KEYWORD_CHARS, form_token)},

@@ -23,11 +23,11 @@ static bool guest_can_have_tpm(const Gantry__DomainSpec *spec)
 	return firmware_has_nvram_store(spec) && !spec->no_acpi;
 }
 
-bool guest_os_flag_defaults_to_on(const Gantry__DomainSpec *spec, const struct spec_field *f)
+bool guest_os_sets_flag(const Gantry__DomainSpec *spec, const struct spec_field *f)
 {
 	return is_windows_guest(spec) &&
-	       (IS(viridian) || IS(localtime) || (IS(secure_boot) && guest_os_supports_secure_boot(spec)) ||
-		(IS(tpm) && guest_can_have_tpm(spec)));
+	       (IS(viridian) || IS(localtime) || IS(no_hpet) ||
+		(IS(secure_boot) && guest_os_supports_secure_boot(spec)) || (IS(tpm) && guest_can_have_tpm(spec)));
 }
 
 void guest_os_add_virtio_win_cdrom(Gantry__DomainSpec *spec)
@@ -50,8 +50,8 @@ void guest_os_set_windows_defaults(Gantry__DomainSpec *spec)
 {
 	spec->os = GANTRY__GUEST_OS__GUEST_OS_WINDOWS;
 	for (const struct spec_field *f = spec_fields; f->key; f++)
-		if (guest_os_flag_defaults_to_on(spec, f))
-			spec_field_set_number(spec, f, 1);
+		if (guest_os_sets_flag(spec, f))
+			spec_field_set_number(spec, f, !(f->flags & FIELD_ON));
 	guest_os_add_virtio_win_cdrom(spec);
 }
 

@@ -12,9 +12,9 @@
 
 /* Returns whether its firmware and its machine allow Secure Boot. */
 bool guest_os_supports_secure_boot(const Gantry__DomainSpec *spec);
-/* Returns whether the domain's system sets this flag, unless its file has the key. The firmware is known by now: a
- * Windows that boots from a BIOS gets neither Secure Boot nor a TPM. */
-bool guest_os_flag_defaults_to_on(const Gantry__DomainSpec *spec, const struct spec_field *f);
+/* Returns whether the domain's system sets this field to true, unless its file has the key. The firmware is known by
+ * now: a Windows that boots from a BIOS gets neither Secure Boot nor a TPM. */
+bool guest_os_sets_flag(const Gantry__DomainSpec *spec, const struct spec_field *f);
 /* Adds an empty GUEST_OS_DRIVER_CDROM to a Windows domain that has no disk of this name. */
 void guest_os_add_virtio_win_cdrom(Gantry__DomainSpec *spec);
 /* Makes it a Windows domain with all that belongs to one. It keeps its firmware, and gets the drive after its disks. */

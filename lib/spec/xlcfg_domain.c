@@ -351,8 +351,8 @@ int xlcfg__read_viridian(struct xlcfg_reader *r)
 int xlcfg__apply_os_defaults(struct xlcfg_reader *r)
 {
 	for (const struct spec_field *f = spec_fields; f->key; f++)
-		if (guest_os_flag_defaults_to_on(r->spec, f) && !xlcfg__find_key(r, f->key))
-			spec_field_set_number(r->spec, f, 1);
+		if (guest_os_sets_flag(r->spec, f) && !xlcfg__find_key(r, f->key))
+			spec_field_set_number(r->spec, f, !(f->flags & FIELD_ON));
 	guest_os_add_virtio_win_cdrom(r->spec);
 	return 0;
 }

@@ -66,7 +66,7 @@ static const char no_effect[] =
 	"bootloader_restrict bios_path_override cpuid altp2m altp2mhvm arch argo assist blkdev_start "
 	"claim_mode channel console_id dm_restrict driver_domain device_tree dtdev e820_host event_channels "
 	"gic_version grant_usage init_seclabel invtsc ioports iomem irqs max_event_channels max_grant_frames "
-	"max_grant_version max_maptrack_frames mca_caps mmio_hole ms_vm_genid msr_relaxed nic p9 passthrough "
+	"max_grant_version max_maptrack_frames mca_caps mmio_hole msr_relaxed nic p9 passthrough "
 	"pci_msitranslate pci_permissive pci_power_mgmt pci_seize pvcalls pvh pvshim pvshim_cmdline "
 	"pvshim_extra pvshim_path rdm rdm_mem_boundary seclabel smbios_firmware acpi_firmware "
 	"acpi_laptop_slate smbios spiceagent_mouse spicehost spiceport spicetls_port spicedisable_ticketing "

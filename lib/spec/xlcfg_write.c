@@ -274,8 +274,7 @@ static void write_xlcfg_field(struct buf *out, const Gantry__DomainSpec *s, cons
 		}
 	if (!spec_field_get_number(s, f, &value)) {
 		write_xlcfg_string(out, f->key, *(char *const *)((const char *)s + f->offset));
-	} else if (value ==
-		   (f->flags & FIELD_ON || guest_os_flag_defaults_to_on(s, f) ? 1 : 0)) { /* as without the key */
+	} else if (value == (!(f->flags & FIELD_ON) == guest_os_sets_flag(s, f))) { /* as without the key */
 		return;
 	} else if (choice) {
 		while (*choice && value--)

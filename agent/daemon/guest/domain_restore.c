@@ -79,6 +79,7 @@ static bool spec_matches_saved_image(const Gantry__DomainSpec *saved, const Gant
 	bool same;
 
 	next_spec_copy_metadata(like, spec);
+	pb_set_string(&like->vm_genid, spec->vm_genid);
 	for (size_t i = 0; i < like->n_disks && i < spec->n_disks; i++) {
 		if (of_snapshot) {
 			pb_set_string(&like->disks[i]->pool, spec->disks[i]->pool);

@@ -81,6 +81,9 @@ int cmd_export(struct invocation *inv)
 	}
 	if (rc == 0 && model)
 		next_spec_clear_auto_values(spec);
+	/* libvirt keeps the ID in the definition, for a guest that moves there. */
+	if (rc == 0 && model && strcmp(format, "xml") == 0)
+		pb_set_string(&spec->vm_genid, view_find_domain(model, inv->args[0])->spec->vm_genid);
 	if (rc == 0 && strcmp(format, "json") == 0) {
 		rc = output_print_object(OUTPUT_JSON, domain_file_to_json(spec), &inv->err);
 	} else if (rc == 0) {

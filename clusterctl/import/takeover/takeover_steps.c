@@ -267,6 +267,7 @@ static Gantry__DomainSpec *takeover_rehearsal_spec(const struct machine *m)
 
 	append_to_string_field(&spec->name, TAKEOVER_REHEARSAL);
 	pb_set_string(&spec->uuid, NULL);
+	pb_set_string(&spec->vm_genid, NULL);
 	pb_set_string(&spec->notes, TAKEOVER_REHEARSAL_NOTES ", on copies of the disks. The takeover deletes it.");
 	spec->isolated = true;
 	spec->autostart = spec->protected_ = false;

@@ -28,6 +28,16 @@ void model__cancel_domain_autostart(struct model_apply *a, Gantry__Domain *d, Ga
  * them. */
 int model__refuse_if_half_reverted(struct model_apply *a, const Gantry__Domain *d);
 
+/* ---- model_vm_genid.c */
+/* Gives the new run of a domain its VM generation ID. A guest that does not boot keeps the hardware that it has. */
+void model__vm_genid_assign(struct model_apply *a, Gantry__Domain *d, bool boots);
+/* Makes the domain's next run get a new ID. */
+void model__vm_genid_discard(Gantry__Domain *d);
+/* The same if another domain has its ID. */
+void model__vm_genid_discard_if_taken(const struct model *m, Gantry__Domain *d);
+/* Disks of a domain without a guest get the content of an earlier time. */
+void model__on_disks_rolled_back(struct model_apply *a, Gantry__Domain *d);
+
 /* ---- model_create.c */
 /* Refuses, with STATUS_CONSTRAINT, a start that no host can carry out now, rather than let it wait unnoticed.
  * STATUS_NO_SUCH: the wanted host is unknown. */

@@ -372,7 +372,7 @@ void model__clone_add_domain(struct model_apply *a, Gantry__Task *task, const Ga
 	PB_APPEND(task, clones, clone);
 	/* Sets the disks' formats from the volumes. */
 	if (!model_domain_by_uuid(a->m, spec->uuid))
-		model__domain_add(a, spec, ha);
+		model__vm_genid_discard(model__domain_add(a, spec, ha));
 	/* A domain without disks can continue immediately. */
 	a->clones_changed = true;
 }

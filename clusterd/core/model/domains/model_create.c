@@ -221,6 +221,7 @@ int model__domain_create(struct model_apply *a, const Gantry__CmdDomainCreate *c
 	if (c->start && model__check_domain_start(a, &spec, c->host, c->to_cordoned))
 		return (int)a->result->status;
 	d = model__domain_add(a, &spec, !c->no_ha);
+	model__vm_genid_discard_if_taken(a->m, d);
 	d->generation = model__revoked_disk_lease_generation(a->m, d->spec);
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	if (c->start)

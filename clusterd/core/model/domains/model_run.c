@@ -2,15 +2,18 @@
 
 #include <stdio.h>
 
+#include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/cpu_conditions.h"
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/model_internal.h"
 #include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 #include "lib/cluster/condition.h"
 #include "lib/cluster/cpu/guest_cpu.h"
 #include "lib/cluster/run_record.h"
 #include "lib/cluster/tcg_quirks.h"
+#include "lib/spec/hyperv.h"
 
 const Gantry__RunRecord *model_domain_run(const Gantry__Domain *d)
 {
@@ -44,6 +47,40 @@ static unsigned oldest_qemu_release(const struct model *m, const Gantry__Host *h
 	return oldest;
 }
 
+static const char *hyperv_of_host(const Gantry__Host *h)
+{
+	return h->facts ? h->facts->hyperv : "";
+}
+
+struct hyperv_choice {
+	const struct model *m;
+	const Gantry__DomainSpec *spec;
+};
+
+/* A host without any Hyper-V support does not count: it would leave nothing. */
+static bool is_enlightenment_usable(const void *data, const char *name)
+{
+	const struct hyperv_choice *c = data;
+
+	for (size_t i = 0; i < c->m->state->n_hosts; i++) {
+		const char *offered = hyperv_of_host(c->m->state->hosts[i]);
+
+		if (hyperv_is_supported(offered) && !hyperv_set_has(offered, name))
+			return false;
+	}
+	return !c->spec->no_hv_crash || !model_str_equal(name, "hv-crash");
+}
+
+static void choose_enlightenments(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Host *h,
+				  Gantry__RunRecord *run)
+{
+	bool none = *hyperv_of_host(h) && !hyperv_is_supported(hyperv_of_host(h));
+	_cleanup_free_ char *set =
+		none ? NULL : hyperv_select(is_enlightenment_usable, &(struct hyperv_choice){m, spec});
+
+	pb_set_string(&run->hyperv, set);
+}
+
 static Gantry__RunRecord *new_run_for_boot(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h)
 {
 	const char *accel = run_record_accel_at_boot(d->spec, h->accel);
@@ -52,6 +89,8 @@ static Gantry__RunRecord *new_run_for_boot(const struct model *m, const Gantry__
 	Gantry__RunRecord *run = run_record_new(d->spec, accel, h->qemu_version, oldest);
 
 	cpu_baseline_assign(m, d->spec, h, run);
+	if (*run->hyperv)
+		choose_enlightenments(m, d->spec, h, run);
 	return run;
 }
 
@@ -78,6 +117,7 @@ void model__run_begin(struct model_apply *a, Gantry__Domain *d, const Gantry__Ho
 	model__run_end(a, d);
 	d->run = image ? new_run_for_restore(d, image, h) : new_run_for_boot(a->m, d, h);
 	pb_set_string(&d->run->qemu_version, h->qemu_version);
+	model__vm_genid_assign(a, d, !image);
 }
 
 bool model__run_qemu_differs(const Gantry__Domain *d, const char *version, const char *outdated)
@@ -135,6 +175,16 @@ const Gantry__RunRecord *run_for_any_vendor(const Gantry__RunRecord *run, struct
 	return &scratch->run;
 }
 
+const char *run_hyperv_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size)
+{
+	const char *missing = hyperv_find_missing(run->hyperv, hyperv_of_host(h));
+
+	if (!missing)
+		return NULL;
+	snprintf(buf, size, "its KVM lacks the guest's Hyper-V enlightenment %s", missing);
+	return buf;
+}
+
 const char *run_machine_blocker(const char *machine, const Gantry__Host *h, char *buf, size_t size)
 {
 	if (!*machine || !h->facts || !*h->facts->machines ||
@@ -157,6 +207,7 @@ const char *run_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, cha
 {
 	return run_accel_blocker(run, h, buf, size)   ?:
 	       run_cpu_blocker(run, h, buf, size)     ?:
+	       run_hyperv_blocker(run, h, buf, size) ?:
 	       run_machine_blocker(run->machine, h, buf, size) ?:
 							run_memory_blocker(run, h, buf, size);
 }
@@ -181,5 +232,6 @@ uint64_t run_hash(uint64_t hash, const Gantry__RunRecord *run)
 {
 	hash = hash_add_text(hash ^ (run->ram_bytes % TCG_UNSAFE_RAM_ALIGN == 0), run->accel);
 	hash = hash_add_text(hash_add_text(hash, run->qemu_version), run->machine);
+	hash = hash_add_text(hash, run->hyperv);
 	return run->cpu ? hash_add_cpu(hash, run->cpu) : hash;
 }

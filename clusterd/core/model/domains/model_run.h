@@ -24,6 +24,7 @@ void model__run_end(struct model_apply *a, Gantry__Domain *d);
  * text, which refers to the host as "it". */
 const char *run_accel_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size);
 const char *run_cpu_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size);
+const char *run_hyperv_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size);
 const char *run_machine_blocker(const char *machine, const Gantry__Host *h, char *buf, size_t size);
 const char *run_memory_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, char *buf, size_t size);
 /* The first of these reasons. */

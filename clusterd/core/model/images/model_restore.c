@@ -81,6 +81,9 @@ void model__set_restore_image(struct model_apply *a, Gantry__Domain *d, Gantry__
 	d->spec->xenstore_port = image->xenstore_port;
 	d->spec->nic_queues = image->nic_queues;
 	d->spec->device_ports = image->device_ports;
+	/* A guest has continued from this moment before, or may have. */
+	if (image->state == IMAGE(USED) || image->used_generation || image->domain_stays)
+		model__vm_genid_discard(d);
 	/* With --force, earlier runs do not matter. */
 	image->state = IMAGE(READY);
 	image->used_generation = 0;

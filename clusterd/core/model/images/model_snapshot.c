@@ -435,6 +435,7 @@ static void begin_snapshot_revert(struct model_apply *a, Gantry__Domain *d, Gant
 	model__mark_backups_outdated(d);
 	gantry__domain_spec__free_unpacked(d->spec, NULL);
 	d->spec = spec;
+	model__on_disks_rolled_back(a, d);
 	model__invalidate_host_allocs(a->m);
 	model__firewall_mark_dirty(a);
 	task->on_disks = true;

@@ -247,6 +247,14 @@ static void check_migration_cpu(const Gantry__RunRecord *run, const Gantry__Host
 		ok(f, "cpu", "%s has all of %s", h->name, run->cpu->model);
 }
 
+static void check_migration_hyperv(const Gantry__RunRecord *run, const Gantry__Host *h, struct migration_findings *f)
+{
+	char text[256];
+
+	if (run_hyperv_blocker(run, h, text, sizeof(text)))
+		fail(f, "hyperv", "%s: %s; upgrade the kernel there, or stop and start the domain", h->name, text);
+}
+
 static void check_migration_machine_type(const Gantry__RunRecord *run, const Gantry__Host *h,
 					 struct migration_findings *f)
 {
@@ -291,6 +299,7 @@ static void check_migration_run(const Gantry__Domain *d, const Gantry__Host *h, 
 
 	check_migration_accel(run, h, f);
 	check_migration_cpu(run, h, any_vendor, f);
+	check_migration_hyperv(run, h, f);
 	check_migration_machine_type(run, h, f);
 	check_migration_qemu_version(run, h, f);
 }

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "lib/base/cleanup.h"
@@ -463,6 +464,7 @@ static void promote_replica(struct model_apply *a, Gantry__Domain *d, const char
 			 d->spec->name, replica->host, second / 3600, second / 60 % 60, second % 60, lost,
 			 replica->from, allowed);
 	mark_snapshots_lost(a, d);
+	model__on_disks_rolled_back(a, d);
 	pb_set_string(&d->half_reverted, NULL);
 	exchange_replica_hosts(a, d, true);
 }

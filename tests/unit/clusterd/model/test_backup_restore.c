@@ -16,6 +16,7 @@
 #define VOL(x) GANTRY__VOLUME_STATE__VOLUME_STATE_##x
 #define DOM(x) GANTRY__DOMAIN_STATE__DOMAIN_STATE_##x
 #define TASK(x) GANTRY__TASK_STATE__TASK_STATE_##x
+#define VM_GENID "8b1e44d0-27c3-4f59-b0aa-6c9d3e5f7201"
 #define WEB "00000000-0000-4000-8000-000000000001"
 
 static const uint8_t random_bytes[64] = {7};
@@ -95,10 +96,12 @@ static void test_restore_recreates_deleted_domain_with_its_identity(void **state
 	struct world w;
 
 	start(&w);
+	pb_set_string(&w.backup->spec->vm_genid, VM_GENID);
 	assert_int_equal(restore(&w, NULL, false), 0);
 	task = model_task(&w.f.m, w.f.result->task_id);
 	d = model_domain(&w.f.m, "web");
 	assert_string_equal(d->spec->uuid, WEB);
+	assert_string_equal(d->spec->vm_genid, "");
 	assert_string_equal(d->spec->nics[0]->mac, "00:16:3e:00:00:01");
 	assert_true(d->ha);
 	assert_int_equal(d->policy->priority, 200);
@@ -489,6 +492,8 @@ static void test_restore_in_place_switches_all_disks_at_once(void **state)
 	Gantry__Task *task;
 
 	w.backup->spec->memory_bytes *= 2;
+	pb_set_string(&w.backup->spec->vm_genid, VM_GENID);
+	pb_set_string(&d->spec->vm_genid, VM_GENID);
 	/* The backup's xvdb was a file, and needs no --pool now. */
 	assert_int_equal(restore_as(&w, IN_PLACE()), 0);
 	task = model_task(&w.f.m, w.f.result->task_id);
@@ -500,6 +505,7 @@ static void test_restore_in_place_switches_all_disks_at_once(void **state)
 	assert_int_equal(task->state, TASK(DONE));
 	assert_volumes(d, "web-xvda", "web-xvdb-2");
 	assert_int_equal(d->id, id);
+	assert_string_equal(d->spec->vm_genid, "");
 	assert_int_equal(d->spec->memory_bytes, 1 << 30);
 	assert_int_equal(model_volume(&w.f.m, "vms", "web")->state, VOL(READY));
 	fixture_ok(&w.f, "{'domain_start': {'domain': 'web'}}");

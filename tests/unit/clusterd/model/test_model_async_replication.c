@@ -292,7 +292,9 @@ static void test_failover_uses_replica_within_rpo_and_reverses_replication(void 
 {
 	struct fixture *f = *state;
 	uint64_t epoch = db1(f)->replica->epoch;
+	char genid[40];
 
+	assert_int_equal(snprintf(genid, sizeof(genid), "%s", db1(f)->run->vm_genid), 36);
 	f->time_ms += 10 * MINUTE;
 	dies(f, "hostA");
 	fixture_refused(f, STATUS(CONSTRAINT), "is being checked", PLACE("hostC", 2));
@@ -302,6 +304,8 @@ static void test_failover_uses_replica_within_rpo_and_reverses_replication(void 
 	fixture_refused(f, STATUS(CONSTRAINT), "only on hostA", PLACE("hostB", 2));
 	fixture_ok(f, PLACE("hostC", 2));
 	assert_true(has_event(f, "replica-promoted", "loses the last 10 min"));
+	assert_int_equal(strlen(db1(f)->run->vm_genid), 36);
+	assert_string_not_equal(db1(f)->run->vm_genid, genid);
 	assert_string_equal(disk_host(f), "hostC");
 	assert_int_equal(roles(f, "hostC"), ROLE(FINISH));
 	runs(f);

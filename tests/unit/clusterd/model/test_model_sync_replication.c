@@ -554,9 +554,11 @@ static void test_old_secondary_replaces_lost_primary_only_with_confirmation(void
 	secondary_becomes(&f, SECONDARY(OLD));
 	reports(&f, "hostA", IS_LOST);
 	replica_is(&f, "hostA", "hostB", SECONDARY(OLD));
+	pb_set_string(&f.m.state->domains[0]->spec->vm_genid, "8b1e44d0-27c3-4f59-b0aa-6c9d3e5f7201");
 	fixture_refused(&f, STATUS(NEEDS_FORCE), "recent writes are lost",
 			"{'volume_promote': {'pool': 'ssd', 'name': 'db1', 'host': 'hostB'}}");
 	fixture_ok(&f, "{'volume_promote': {'pool': 'ssd', 'name': 'db1', 'host': 'hostB', 'force': true}}");
+	assert_string_equal(f.m.state->domains[0]->spec->vm_genid, "");
 	replica_is(&f, "hostB", "hostA", SECONDARY(OLD));
 	reports(&f, "hostB", WORKS);
 	assert_true(db1(&f)->replica->partial);

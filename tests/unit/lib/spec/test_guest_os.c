@@ -198,12 +198,59 @@ static void test_guest_os_and_topology_are_read_from_xva(void **state)
 	}
 }
 
+static void test_windows_has_no_hpet_by_default(void **state)
+{
+	static const char *const files[] = {"name='a';memory=64;os='windows'",
+					    "name='a';memory=64;os='windows';hpet=1"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
+		Gantry__DomainSpec *spec;
+
+		assert_int_equal(xlcfg_parse("f", files[i], strlen(files[i]), NULL, 0, &spec, NULL, NULL), 0);
+		_cleanup_free_ char *text = xlcfg_write(spec);
+
+		assert_int_equal(spec->no_hpet, i == 0);
+		assert_int_equal(strstr(text, "hpet = 1") != NULL, i == 1);
+		assert_null(strstr(text, "hpet = 0"));
+		gantry__domain_spec__free_unpacked(spec, NULL);
+	}
+}
+
+static void test_vm_genid_of_proxmox_goes_to_libvirt_and_back(void **state)
+{
+	static const char *const cases[][3] = {
+		{"vmgenid: 8B1E44D0-27c3-4f59-b0aa-6c9d3e5f7201\n", "8b1e44d0-27c3-4f59-b0aa-6c9d3e5f7201",
+		 "<genid>8b1e44d0-27c3-4f59-b0aa-6c9d3e5f7201</genid>"},
+		{"vmgenid: 1\n", "", "<genid/>"},
+		{"vmgenid: 0\n", "", NULL},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		struct xlcfg_warnings w = {0};
+		Gantry__DomainSpec *spec, *read;
+
+		assert_int_equal(qm_config_read("a.conf", cases[i][0], strlen(cases[i][0]), NULL, 0, &spec, &w, NULL),
+				 0);
+		_cleanup_free_ char *xml = libvirt_xml_write(spec);
+		assert_true(cases[i][2] ? strstr(xml, cases[i][2]) != NULL : !strstr(xml, "<genid"));
+		assert_null(strstr(xml, "\"vm_genid\""));
+		assert_int_equal(libvirt_xml_read("a.xml", xml, strlen(xml), &read, NULL, NULL), 0);
+		assert_string_equal(read->vm_genid, cases[i][1]);
+		assert_int_equal(read->no_vm_genid, !cases[i][2]);
+		gantry__domain_spec__free_unpacked(spec, NULL);
+		gantry__domain_spec__free_unpacked(read, NULL);
+		xlcfg_warnings_free(&w);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_xl_config_sets_windows_defaults_and_cpu_topology),
 		cmocka_unit_test(test_os_type_alone_implies_windows_defaults),
 		cmocka_unit_test(test_guest_os_and_topology_are_read_from_proxmox_config),
+		cmocka_unit_test(test_vm_genid_of_proxmox_goes_to_libvirt_and_back),
+		cmocka_unit_test(test_windows_has_no_hpet_by_default),
 		cmocka_unit_test(test_guest_os_and_topology_are_read_from_libvirt_xml),
 		cmocka_unit_test(test_guest_os_and_topology_are_read_from_ovf),
 		cmocka_unit_test(test_guest_os_and_topology_are_read_from_xva),
