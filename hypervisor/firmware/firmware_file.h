@@ -16,6 +16,8 @@ struct firmware_job {
 	uint32_t uid; /* of QEMU; 0: root */
 	bool boots;   /* otherwise variables and TPM come with the guest's memory */
 	bool enroll;  /* Microsoft's keys */
+
+	bool has_tpm_state; /* the TPM has run: a store without a state has lost it */
 };
 /* Reads QEMU_FIRMWARE_JOB in run_dir. -EINVAL: the file is missing or invalid. */
 int firmware_read_helper_config(const char *run_dir, struct firmware_job *ret, struct err *err);

@@ -49,8 +49,14 @@ static int start_tpm(const char *run_dir, const struct firmware_job *job, const 
 {
 	struct buf state = {0};
 	int rc = job->boots ? tpm_slots_read_state(f->content, job->tpm_key, &state, err) : 0;
-	int fd = rc < 0 ? rc : tpm_relay_start(run_dir, job, &state, err);
+	int fd;
 
+	if (rc == 0 && job->has_tpm_state && state.len == 0)
+		rc = err_set(
+			err, ENODATA,
+			"the state of its TPM is missing from the file of its UEFI variables: put the right file back, "
+			"revert to a snapshot, restore a backup, or give it up with 'clusterctl reset-nvram'");
+	fd = rc < 0 ? rc : tpm_relay_start(run_dir, job, &state, err);
 	buf_free(&state);
 	if (fd < 0)
 		return fd;

@@ -122,10 +122,12 @@ static int interpose_swtpm_socket(struct relay *r, struct cmsghdr *sent)
 	return pair[1];
 }
 
-/* The state that QEMU loads for a new store is stored before QEMU has finished loading, and so before COMMIT. */
+/* The state that QEMU loads for a new store is stored before QEMU has finished loading, and so before COMMIT. That
+ * of a new TPM is stored before QEMU is ready, and so before the cluster counts on it (Domain.has_tpm_state). */
 static bool must_wait_for_tpm_persist(const struct relay *r, enum end from)
 {
-	return from == SWTPM_COMMANDS || (from == SWTPM_CONTROL && r->job.arrives && r->stored.len == 0);
+	return from == SWTPM_COMMANDS ||
+	       (from == SWTPM_CONTROL && (r->job.arrives || r->job.boots) && r->stored.len == 0);
 }
 
 /* Passes on what has arrived at one end. Returns false if QEMU or swtpm has ended. */

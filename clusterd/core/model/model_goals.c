@@ -20,6 +20,7 @@ void model__build_domain_goal(const struct model *m, const Gantry__Domain *d, Ga
 
 	gantry__domain_goal__init(g);
 	g->nvram = d->nvram;
+	g->has_tpm_state = d->has_tpm_state;
 	g->run = d->run;
 	g->is_template = d->is_template;
 	g->spec = d->change ? d->change : d->spec;

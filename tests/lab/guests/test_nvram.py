@@ -3,7 +3,7 @@
 import pytest
 
 from lab.api.test_api import Api
-from lab.guests.test_windows import identity, key_of, newest
+from lab.guests.test_windows import VARS_BYTES, identity, key_of, newest
 from labkit.cluster import POOL, wait_until
 from labkit.codes import Status, assert_refused
 
@@ -52,6 +52,28 @@ def create_without_volume(cluster, name, *options):
 def assert_start_fails(cluster, name, *texts):
     refused = cluster.ctl("start", name, check=False)
     assert refused.returncode != 0 and all(text in refused.stderr for text in texts), refused.stderr
+
+
+def test_blank_tpm_state_refuses_start_until_it_is_back_or_reset(cluster):
+    key, first = create_windows(cluster, "blank", LOCAL)
+    cluster.ctl("destroy", "blank")
+    path = store(cluster, "blank", LOCAL)
+    kept = path.read_bytes()
+    for damaged in (kept[:VARS_BYTES], kept[:VARS_BYTES].ljust(len(kept), b"\0")):
+        path.write_bytes(damaged)
+        assert_start_fails(cluster, "blank", "state of its TPM is missing", "reset-nvram")
+        assert path.read_bytes() == damaged
+    path.write_bytes(kept)
+    cluster.ctl("start", "blank")
+    cluster.ctl("destroy", "blank")
+    assert identity(path, key) == first
+
+    cluster.ctl("reset-nvram", "blank", "--yes")
+    cluster.ctl("start", "blank", "--paused")  # its firmware never speaks to the TPM
+    cluster.ctl("destroy", "blank")
+    cluster.ctl("start", "blank")
+    cluster.ctl("destroy", "blank")
+    assert identity(path, key) not in (None, first)
 
 
 @pytest.mark.parametrize("pool", [POOL, LOCAL])

@@ -52,10 +52,12 @@ void model__set_domain_state(struct model_apply *a, Gantry__Domain *d, Gantry__D
 		model__replicas_make_primary(a, d->spec, host, generation);
 	}
 	/* After a migration it is still the same guest. */
-	if (to != DOM(RUNNING) && to != DOM(PAUSED))
+	if (to != DOM(RUNNING) && to != DOM(PAUSED)) {
 		d->ready = false;
-	else
+	} else {
 		d->nvram = firmware_has_nvram_store(d->spec) ? NVRAM(REQUIRED) : NVRAM(UNUSED);
+		d->has_tpm_state = d->spec->tpm;
+	}
 	d->restarting = false;
 	d->stall_cause = GANTRY__STALL_CAUSE__STALL_CAUSE_NONE;
 	d->generation = generation;
