@@ -144,12 +144,21 @@ static bool is_model_known_in_group(const struct model *m, const Gantry__Host *h
 	return true;
 }
 
-/* Returns the model that all hosts of the group know and that needs the fewest flags, or NULL. A feature that has to
- * be removed counts twice: the model then claims to be a later generation than the hosts are. */
+/* Counts the flags that turn a model's features into the wanted ones. A removal counts twice: the model then claims to
+ * be a later generation than the hosts are. */
+static size_t count_flags(struct cpu_features has, struct cpu_features wanted)
+{
+	return 2 * cpu_features_count(cpu_features_difference(has, wanted)) +
+	       cpu_features_count(cpu_features_difference(wanted, has));
+}
+
+/* Returns the model that all hosts of the group know and that needs the fewest flags, or NULL. Mitigations only decide
+ * between equals, because microcode adds them to any generation. */
 static const Gantry__CpuModel *find_nearest_model(const struct model *m, const Gantry__Host *h,
 						  struct cpu_features wanted)
 {
 	struct cpu_features nested = cpu_features_of_kind(CPU_FEATURES_NESTED), lm = {0};
+	struct cpu_features mitigations = cpu_features_of_kind(CPU_FEATURES_MITIGATION);
 	size_t n = h->facts->n_cpu_models < LIMIT_CPU_MODELS ? h->facts->n_cpu_models : LIMIT_CPU_MODELS;
 	size_t distance[LIMIT_CPU_MODELS];
 
@@ -158,8 +167,9 @@ static const Gantry__CpuModel *find_nearest_model(const struct model *m, const G
 		const Gantry__CpuModel *c = h->facts->cpu_models[i];
 		struct cpu_features has = cpu_features_difference(cpu_features_unpack(c->feature_set), nested);
 
-		distance[i] = 2 * cpu_features_count(cpu_features_difference(has, wanted)) +
-			      cpu_features_count(cpu_features_difference(wanted, has));
+		distance[i] =
+			count_flags(has, wanted) + 1000 * count_flags(cpu_features_difference(has, mitigations),
+								      cpu_features_difference(wanted, mitigations));
 		if (!suits_vendor(c->name, host_vendor(h)) || cpu_features_count(cpu_features_difference(lm, has)))
 			distance[i] = SIZE_MAX;
 	}
