@@ -2,7 +2,7 @@
 
 import json
 
-from labkit.cluster import wait_until
+from labkit.cluster import POOL, wait_until
 from labkit.codes import Status
 
 WRAPPER = r"""#!/bin/sh
@@ -89,7 +89,7 @@ def test_max_keeps_its_cpu_through_migration_and_restore(cluster):
 
     add_bare_guest(cluster, "strong", "hostA", "gantry_cpu = 'max'")
     booted = cpu_option(cluster, "strong")
-    cluster.ctl("save", "strong")
+    cluster.ctl("save", "strong", f"{POOL}/strong")
     assert "its CPU lacks avx2" in refusal(cluster, "restore", "strong", "--host", "hostB")
     cluster.ctl("restore", "strong", "--host", "hostC")
     assert cpu_option(cluster, "strong") == booted
@@ -101,7 +101,7 @@ def test_hosts_that_fall_below_the_pinned_baseline_are_reported(cluster):
     cluster.ctl("cpu-baseline", "--pin")
     add_bare_guest(cluster, "stuck", "hostA")
     set_cpus(cluster, hostB=WITHOUT_AVX2, hostC=WITHOUT_AVX2)
-    assert conditions(cluster.json("show", "stuck")) == ["domain-cpu-unmatched"]
+    assert conditions(cluster.json("show", "stuck")) == ["domain_cpu_unmatched"]
     findings = json.dumps(json.loads(cluster.ctl("cluster", "verify", "-o", "json", check=False).stdout))
     assert "domain-cpu-unmatched" in findings and "host-cpu-below-baseline" in findings, findings
     assert "its CPU lacks avx2" in refusal(cluster, "migrate", "stuck", "hostB")
@@ -122,7 +122,7 @@ def test_other_vendor_needs_any_vendor(cluster):
     add_bare_guest(cluster, "foreign", "hostA")
     assert "--any-vendor" in refusal(cluster, "migrate", "foreign", "hostC")
     cluster.ctl("migrate", "foreign", "hostC", "--any-vendor")
-    cluster.ctl("save", "foreign")
+    cluster.ctl("save", "foreign", f"{POOL}/foreign")
     assert "vendor" in refusal(cluster, "restore", "foreign", "--host", "hostC")
     cluster.ctl("restore", "foreign", "--host", "hostC", "--any-vendor")
     remove(cluster, "foreign")
