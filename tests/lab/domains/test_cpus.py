@@ -26,8 +26,8 @@ def set_cpus(cluster, **edits):
         rename = f's/"model-id": "[^"]*"/"model-id": "{len(edit)}"/'
         cluster.put_file(host, "/var/lib/gantry/qemu", WRAPPER % f"{edit}; {rename}")
         cluster.lab.exec(host, ["chmod", "755", "/var/lib/gantry/qemu"])
-        setting = "/^qemu_binary:/d; 1i qemu_binary: /var/lib/gantry/qemu"
-        cluster.lab.exec(host, ["sed", "-i", setting, "/etc/gantry/host.yaml"])
+        setting = ["-e", "1i qemu_binary: /var/lib/gantry/qemu", "-e", "/^qemu_binary:/d"]
+        cluster.lab.exec(host, ["sed", "-i", *setting, "/etc/gantry/host.yaml"])
         cluster.lab.service(host, "restart", "gantry-agent")
 
     def reported():
