@@ -133,8 +133,7 @@ def test_clone_and_second_restore_get_new_genid(cluster, guest):
     cluster.ctl("restore", f"{POOL}/kept", "--force")
     second = genid(cluster, guest)
     cluster.ctl("destroy", guest)
-    cluster.ctl("clone", guest, "dc2")
-    start_and_wait(cluster, "dc2", "start", "dc2")
+    start_and_wait(cluster, "dc2", "clone", guest, "dc2")
     assert len({first, second, genid(cluster, "dc2")}) == 3
     cluster.ctl("destroy", "dc2")
 
