@@ -1,9 +1,9 @@
 # What is true of the cluster's objects, whichever program asks: pure.
-lib_cluster = static_library('cluster', ['backup_plan.c', 'ceph_location.c', 'cpu/cpu_features.c',
-  'cpu/guest_cpu.c', 'device_kind.c', 'domain_data.c',
+lib_cluster = static_library('cluster', ['backup_plan.c', 'ceph_location.c', 'guest/cpu_features.c',
+  'guest/guest_cpu.c', 'device_kind.c', 'domain_data.c',
   'condition.c', 'domain_etag.c', 'feature_level.c', 'firewall.c', 'firewall_owners.c',
   'iscsi_lun.c', 'network_kind.c', 'next_spec.c', 'notify_target.c', 'object_strings.c', 'pool_kind.c', 'objective.c',
-  'run_record.c',
+  'guest/run_record.c',
   'reason.c', 'repository_kind.c', 'settings.c',
   'staleness.c', 'sync_replica.c', 'units.c', 'usage.c'],
   include_directories : root_inc, dependencies : dep_messages)

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/cluster/cpu/guest_cpu.h"
+#include "lib/cluster/guest/guest_cpu.h"
 #include "lib/cluster/ha_defaults.h"
 #include "lib/cluster/migration_defaults.h"
 #include "lib/cluster/units.h"

@@ -10,7 +10,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/spec/cpu_topology.h"
-#include "lib/cluster/cpu/guest_cpu.h"
+#include "lib/cluster/guest/guest_cpu.h"
 #include "lib/formats/libvirt_metadata.h"
 #include "lib/formats/libvirt_xml.h"
 #include "lib/spec/spec.h"

@@ -15,7 +15,7 @@
 #include "proto/model.pb-c.h"
 #include "lib/pb/pb.h"
 #include "lib/spec/boot_disk.h"
-#include "lib/cluster/cpu/cpu_features.h"
+#include "lib/cluster/guest/cpu_features.h"
 #include "lib/formats/libvirt_devices.h"
 #include "lib/formats/libvirt_metadata.h"
 #include "lib/spec/spec.h"

@@ -4,7 +4,7 @@
 
 #include "clusterd/core/manager/manager.h"
 #include "clusterd/core/model/goals_sent.h"
-#include "lib/cluster/cpu/cpu_features.h"
+#include "lib/cluster/guest/cpu_features.h"
 #include "tests/unit/model_fixture.h"
 
 #define LARGE_FULL_HOST 1 /* it has twice as many domains as the others, and the last host has none */

@@ -7,7 +7,7 @@
 #include "agent/daemon/domain/domain_record.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
-#include "lib/cluster/run_record.h"
+#include "lib/cluster/guest/run_record.h"
 #include "lib/pb/pb.h"
 
 #define PROGRAM_CHECK_EVERY_MS 5000

@@ -23,7 +23,7 @@
 #include "hypervisor/network/bridge.h"
 #include "hypervisor/qemu/qemu_args.h"
 #include "hypervisor/qemu/qemu_plug.h"
-#include "lib/cluster/tcg_quirks.h"
+#include "lib/cluster/guest/tcg_quirks.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "clusterd/core/model/domains/model_run.h"
-#include "lib/cluster/cpu/guest_cpu.h"
+#include "lib/cluster/guest/guest_cpu.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/model/domains/device_choice.h"
 #include "clusterd/core/model/migrations/migration_check.h"

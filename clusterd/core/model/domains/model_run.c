@@ -10,9 +10,9 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/cluster/condition.h"
-#include "lib/cluster/cpu/guest_cpu.h"
-#include "lib/cluster/run_record.h"
-#include "lib/cluster/tcg_quirks.h"
+#include "lib/cluster/guest/guest_cpu.h"
+#include "lib/cluster/guest/run_record.h"
+#include "lib/cluster/guest/tcg_quirks.h"
 #include "lib/spec/hyperv.h"
 
 const Gantry__RunRecord *model_domain_run(const Gantry__Domain *d)

@@ -2,7 +2,7 @@
  * it, or a copy of it, has lived through before. All such commands only discard the ID; the next run gets a new one. */
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "lib/base/uuid.h"
-#include "lib/cluster/run_record.h"
+#include "lib/cluster/guest/run_record.h"
 
 #define OLDEST_MACHINE 209 /* as by qemu_release(): the device is from QEMU 2.9, and needs its fw_cfg */
 

@@ -12,8 +12,8 @@
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/cluster/firmware_store.h"
-#include "lib/cluster/run_record.h"
-#include "lib/cluster/tcg_quirks.h"
+#include "lib/cluster/guest/run_record.h"
+#include "lib/cluster/guest/tcg_quirks.h"
 #include "clusterd/core/model/domains/placement.h"
 #include "clusterd/core/model/hosts/host_qemu.h"
 

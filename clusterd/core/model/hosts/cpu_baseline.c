@@ -4,9 +4,9 @@
 
 #include "clusterd/core/model/model_internal.h"
 #include "lib/base/cleanup.h"
-#include "lib/cluster/cpu/guest_cpu.h"
+#include "lib/cluster/guest/guest_cpu.h"
 #include "lib/cluster/guest_defaults.h"
-#include "lib/cluster/run_record.h"
+#include "lib/cluster/guest/run_record.h"
 #include "lib/cluster/settings.h"
 
 /* What guests get at most unless they need more. Every server since 2012 has it, so new hosts rarely have less. */

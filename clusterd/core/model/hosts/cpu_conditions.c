@@ -5,7 +5,7 @@
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/model_internal.h"
 #include "lib/cluster/condition.h"
-#include "lib/cluster/cpu/guest_cpu.h"
+#include "lib/cluster/guest/guest_cpu.h"
 #include "lib/cluster/settings.h"
 
 #define MESSAGE_BYTES 400

@@ -6,7 +6,7 @@
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/domains/placement.h"
-#include "lib/cluster/run_record.h"
+#include "lib/cluster/guest/run_record.h"
 
 /* ---- restore ------------------------------------------------------------------------- */
 

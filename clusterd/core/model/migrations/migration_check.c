@@ -12,8 +12,8 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
-#include "lib/cluster/cpu/guest_cpu.h"
-#include "lib/cluster/run_record.h"
+#include "lib/cluster/guest/guest_cpu.h"
+#include "lib/cluster/guest/run_record.h"
 #include "lib/spec/shares.h"
 
 #define MIB(bytes) ((unsigned long long)(bytes) >> 20)

@@ -23,7 +23,7 @@
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/cleanup.h"
-#include "lib/cluster/run_record.h"
+#include "lib/cluster/guest/run_record.h"
 
 #define GENERATION_MAX (UINT64_C(1) << 48) /* far from an overflow */
 #define DISK_BYTES_MAX (UINT64_C(1) << 50)

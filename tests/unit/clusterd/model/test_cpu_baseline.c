@@ -14,8 +14,8 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/subprocess.h"
 #include "lib/cluster/condition.h"
-#include "lib/cluster/cpu/guest_cpu.h"
-#include "lib/cluster/run_record.h"
+#include "lib/cluster/guest/guest_cpu.h"
+#include "lib/cluster/guest/run_record.h"
 #include "tests/unit/model_fixture.h"
 #include "tests/unit/real_cpus.h"
 

@@ -338,12 +338,12 @@ static void test_migration_destination_is_chosen_and_explained(void **state)
 	assert_string_equal(model_task(&f.m, f.result->task_id)->destination, "hostB");
 	assert_string_equal(f.result->text,
 			    "hostB suits it best of 2 hosts with capacity (7168 MiB are free there after it)");
-	fixture_ok(&f, "{'host_info': {'host': {'name': 'hostB', 'memory_bytes': 8589934592, 'cpus': 4, 'accel': "
-		       "'kvm', 'agent_connected': true}}}");
+	/* hostB emulates. */
+	pb_set_string(&model_domain(&f.m, "a2")->run->accel, "kvm");
 	fixture_ok(&f, "{'host_state': {'name': 'hostC', 'state': 'lost', 'incarnation': 1, 'reason': 'x'}}");
 	fixture_refused(&f, STATUS(CONSTRAINT),
-			"domain 'a2' finds no other host: hostA: it runs there; hostB: hostA runs domains by tcg, "
-			"hostB by kvm; hostC: lost",
+			"domain 'a2' finds no other host: hostA: it runs there; hostB: the guest runs with KVM, "
+			"which does not work there; hostC: lost",
 			"{'migrate_start': {'domain': 'a2'}}");
 	fixture_end(&f);
 }

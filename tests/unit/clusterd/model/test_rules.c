@@ -69,7 +69,8 @@ static void test_placement_obeys_affinity_rules(void **state)
 	fixture_end(&f);
 }
 
-/* db1 has a CD-ROM that hostA alone has; db2 runs by KVM, which only hostB has, and web can begin there, not move. */
+/* `disc` has a volume that only hostA has. `web` runs there with KVM, which hostB lacks: other domains can start on
+ * hostB, but `web` cannot move there. */
 static void test_placement_excludes_hosts_lacking_local_volume_or_same_accelerator(void **state)
 {
 	struct sched_result verdicts[3];
@@ -82,8 +83,11 @@ static void test_placement_excludes_hosts_lacking_local_volume_or_same_accelerat
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'own', 'name': 'd', 'host': 'hostA', 'size_bytes': "
 		       "1048576}}}");
 	fixture_ok(&f, "{'volume_report': {'pool': 'own', 'name': 'd', 'host': 'hostA', 'task_id': 1, 'ok': true}}");
-	fixture_ok(&f, "{'host_info': {'host': {'name': 'hostB', 'memory_bytes': 8589934592, 'cpus': 4, 'accel': "
-		       "'kvm', 'qemu_version': '7.2', 'agent_connected': true}}}");
+	for (const char *host = "AC"; *host; host++)
+		fixture_okf(&f,
+			    "{'host_info': {'host': {'name': 'host%c', 'memory_bytes': 8589934592, 'cpus': 4, 'accel': "
+			    "'kvm', 'qemu_version': '7.2', 'agent_connected': true}}}",
+			    *host);
 	fixture_ok(&f, "{'domain_create': {'spec': {'name': 'disc', 'uuid': '00000000-0000-4000-8000-000000000004', "
 		       "'memory_bytes': 1073741824, 'vcpus': 1, 'disks': [{'vdev': 'xvda', 'pool': 'own', 'volume': "
 		       "'d'}]}}}");
@@ -97,7 +101,7 @@ static void test_placement_excludes_hosts_lacking_local_volume_or_same_accelerat
 	assert_string_equal(verdicts[1].why, "its volume own/d is only on hostA");
 	assert_string_equal(verdicts[2].filter, "place");
 	assert_int_equal(sched_place_domain(s, 2, verdicts), 2);
-	assert_non_null(strstr(verdicts[1].why, "hostA runs domains by tcg, hostB by kvm"));
+	assert_non_null(strstr(verdicts[1].why, "the guest runs with KVM, which does not work there"));
 	assert_true(sched_place_domain(s, 0, verdicts) >= 0);
 	assert_null(verdicts[1].filter);
 	planner_free(p);

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "lib/cluster/cpu/guest_cpu.h"
+#include "lib/cluster/guest/guest_cpu.h"
 #include "lib/cluster/guest_defaults.h"
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qemu_facts.h"

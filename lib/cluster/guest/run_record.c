@@ -1,4 +1,4 @@
-#include "lib/cluster/run_record.h"
+#include "lib/cluster/guest/run_record.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -8,9 +8,9 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/base/uuid.h"
-#include "lib/cluster/cpu/guest_cpu.h"
+#include "lib/cluster/guest/guest_cpu.h"
 #include "lib/cluster/guest_defaults.h"
-#include "lib/cluster/tcg_quirks.h"
+#include "lib/cluster/guest/tcg_quirks.h"
 #include "lib/pb/pb.h"
 
 #define RAM_ALIGN 8192 /* bytes; QEMU rounds -m up to this */

@@ -2,7 +2,7 @@
  * Pure. clusterd/core/model/hosts/cpu_baseline.h chooses it. */
 #pragma once
 
-#include "lib/cluster/cpu/cpu_features.h"
+#include "lib/cluster/guest/cpu_features.h"
 #include "proto/model.pb-c.h"
 
 #define GUEST_CPU_NAME_CHARS 63

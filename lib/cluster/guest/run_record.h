@@ -16,7 +16,7 @@ const char *run_record_accel_at_boot(const Gantry__DomainSpec *spec, const char 
 Gantry__RunRecord *run_record_new(const Gantry__DomainSpec *spec, const char *accel, const char *qemu_version,
 				  unsigned oldest_release);
 /* Returns whether the guest is emulated, with a RAM size at which a QEMU of this release loses its writes during a
- * migration (lib/cluster/tcg_quirks.h). */
+ * migration (lib/cluster/guest/tcg_quirks.h). */
 bool run_record_ram_is_unsafe(const Gantry__RunRecord *run, unsigned release);
 /* Checks a record from outside the cluster against its specification. -EINVAL: it is malformed, or gives the guest
  * another machine or more memory than the specification. */

@@ -1,4 +1,4 @@
-#include "lib/cluster/cpu/guest_cpu.h"
+#include "lib/cluster/guest/guest_cpu.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-#include "lib/cluster/cpu/cpu_features.h"
+#include "lib/cluster/guest/cpu_features.h"
 
 #include <endian.h>
 #include <string.h>
