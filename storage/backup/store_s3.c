@@ -1,13 +1,15 @@
 /* Repositories in S3 buckets. S3 servers agree on little more than GET, HEAD, PUT and DELETE of whole objects and on
- * the first version of listings, so the store uses nothing else. Requests are signed by libcurl (AWS Signature Version
- * 4), which expects the query's parameters in alphabetical order and each with a '='. The signature covers the body's
- * hash, so that servers refuse a damaged object. */
+ * the first version of listings, so the store uses nothing else. Requests are signed (AWS Signature Version 4), so a
+ * query's parameters must be in alphabetical order and each have a '='. The signature covers the body's hash, so that
+ * servers refuse a damaged object. libcurl does not sign them: that of Debian 13 gets a '+' in a query wrong, and
+ * prefixes and version IDs may have one. */
 #include "storage/backup/store_s3.h"
 
 #include <curl/curl.h>
 #include <errno.h>
 #include <libxml/parser.h>
 #include <openssl/evp.h>
+#include <openssl/hmac.h>
 #include <openssl/sha.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -16,6 +18,7 @@
 
 #include "lib/base/cleanup.h"
 #include "lib/base/clock.h"
+#include "lib/base/credential.h"
 #include "lib/base/limits.h"
 #include "lib/cluster/repository_kind.h"
 #include "storage/backup/repo_store.h"
@@ -27,8 +30,7 @@ struct store_s3 {
 	char *server;	      /* "HOST:PORT" for messages */
 	char *bucket;	      /* "https://HOST:PORT/BUCKET" */
 	char *prefix;	      /* of the objects' keys: empty, or ends with '/' */
-	char *signer;	      /* for libcurl: "aws:amz:REGION:s3" */
-	char *access_key, *secret_key;
+	char *region, *access_key, *secret_key;
 	bool replied; /* the server has answered once, so that it is worth waiting for */
 };
 
@@ -47,6 +49,7 @@ struct s3_request {
 #define S3_RETRY_FIRST_MS 250
 #define S3_RETRY_LONGEST_MS 8000
 #define MD5_BYTES 16
+#define SHA256_HEX (2 * SHA256_DIGEST_LENGTH + 1)
 #define S3_STALLED_BYTES_PER_S 1024
 /* OpenStack Swift may update its lists some time after the object, in rounds of five minutes. */
 #define S3_SWIFT_HEADER "X-Trans-Id"
@@ -187,42 +190,100 @@ static int s3_set_http_status_error(const struct store_s3 *s, const struct s3_re
 		       e.remedy ? "; " : "", e.remedy ? e.remedy : "");
 }
 
-/* Servers take a lock only with a checksum of the old kind. */
-static struct curl_slist *s3_object_lock_headers(struct curl_slist *headers, const struct s3_request *r,
-						 uint64_t until_s)
+static void s3_add_header(struct curl_slist **headers, const char *name, const char *value)
 {
-	uint8_t hash[EVP_MAX_MD_SIZE];
-	char text[2 * MD5_BYTES], line[120], date[40];
-	time_t until = (time_t)until_s;
-	struct tm tm;
+	_cleanup_free_ char *line = str_printf("%s:%s", name, value);
 
-	if (EVP_Digest(r->body, r->body_len, hash, NULL, EVP_md5(), NULL) != 1)
+	*headers = curl_slist_append(*headers, line);
+	if (!*headers)
 		abort();
-	EVP_EncodeBlock((uint8_t *)text, hash, MD5_BYTES);
-	snprintf(line, sizeof(line), "Content-MD5: %s", text);
-	headers = curl_slist_append(headers, line);
-	strftime(date, sizeof(date), "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&until, &tm));
-	snprintf(line, sizeof(line), "x-amz-object-lock-retain-until-date: %s", date);
-	headers = curl_slist_append(headers, "x-amz-object-lock-mode: COMPLIANCE");
-	return curl_slist_append(headers, line);
 }
 
-static struct curl_slist *s3_build_headers(const struct s3_request *r, uint64_t lock_until_s)
+static void s3_sha256_hex(const void *data, size_t len, char ret[SHA256_HEX])
 {
 	uint8_t hash[SHA256_DIGEST_LENGTH];
-	char line[100] = "x-amz-content-sha256: ";
-	size_t at = strlen(line);
-	struct curl_slist *headers;
 
-	SHA256(r->body ? r->body : "", r->body_len, hash);
-	for (size_t i = 0; i < sizeof(hash); i++)
-		at += (size_t)snprintf(line + at, sizeof(line) - at, "%02x", hash[i]);
-	headers = curl_slist_append(NULL, line);
-	/* No header without a value, like "Expect:": libcurl 7.88 would sign it, but not send it. */
-	if (!headers || !curl_slist_append(headers, "Content-Type: application/octet-stream"))
-		abort();
-	if (r->body && lock_until_s)
-		headers = s3_object_lock_headers(headers, r, lock_until_s);
+	SHA256(data ?: "", len, hash);
+	credential_bytes_to_hex(hash, sizeof(hash), ret);
+}
+
+/* Writes the address without its query into url. Returns its path, which is borrowed from url. */
+static const char *s3_object_url(const struct store_s3 *s, const struct s3_request *r, struct buf *url)
+{
+	buf_printf(url, "%s", s->bucket);
+	if (r->name) {
+		buf_printf(url, "/");
+		s3_uri_encode(url, s->prefix, "/");
+		s3_uri_encode(url, r->name, "/");
+	}
+	return strchr(strstr(buf_str(url), "://") + strlen("://"), '/');
+}
+
+/* headers: all are signed; in lower case and alphabetical order. now: as in x-amz-date. */
+static void s3_sign(const struct store_s3 *s, const struct s3_request *r, const char *body_hash, const char *now,
+		    struct curl_slist **headers)
+{
+	struct buf url = {0}, request = {0}, names = {0};
+	char hex[SHA256_HEX];
+	uint8_t key[SHA256_DIGEST_LENGTH], next[SHA256_DIGEST_LENGTH];
+
+	buf_printf(&request, "%s\n%s\n%s\n", r->method ?: "GET", s3_object_url(s, r, &url), r->query ?: "");
+	for (const struct curl_slist *h = *headers; h; h = h->next) {
+		buf_printf(&request, "%s\n", h->data);
+		buf_printf(&names, "%.*s%s", (int)strcspn(h->data, ":"), h->data, h->next ? ";" : "");
+	}
+	buf_printf(&request, "\n%s\n%s", buf_str(&names), body_hash);
+	s3_sha256_hex(request.data, request.len, hex);
+
+	_cleanup_free_ char *day = str_printf("%.8s", now), *secret = str_printf("AWS4%s", s->secret_key);
+	_cleanup_free_ char *scope = str_printf("%s/%s/s3/aws4_request", day, s->region);
+	_cleanup_free_ char *text = str_printf("AWS4-HMAC-SHA256\n%s\n%s\n%s", now, scope, hex);
+	const char *const chain[] = {day, s->region, "s3", "aws4_request", text};
+
+	for (size_t i = 0; i < ARRAY_SIZE(chain); i++) {
+		if (!HMAC(EVP_sha256(), i ? key : (const uint8_t *)secret, (int)(i ? sizeof(key) : strlen(secret)),
+			  (const uint8_t *)chain[i], strlen(chain[i]), next, NULL))
+			abort();
+		memcpy(key, next, sizeof(key));
+	}
+	credential_bytes_to_hex(key, sizeof(key), hex);
+
+	_cleanup_free_ char *value = str_printf(" AWS4-HMAC-SHA256 Credential=%s/%s, SignedHeaders=%s, Signature=%s",
+						s->access_key, scope, buf_str(&names), hex);
+	s3_add_header(headers, "Authorization", value);
+	buf_free(&url);
+	buf_free(&request);
+	buf_free(&names);
+}
+
+static struct curl_slist *s3_build_headers(const struct store_s3 *s, const struct s3_request *r)
+{
+	time_t now = (time_t)(clock_wall_ms() / 1000), until = r->body ? (time_t)s->store.lock_until_s : 0;
+	char body_hash[SHA256_HEX], date[40], text[40];
+	struct curl_slist *headers = NULL;
+	struct tm tm;
+
+	/* Servers take a lock only with a checksum of the old kind. */
+	if (until) {
+		uint8_t hash[EVP_MAX_MD_SIZE];
+
+		if (EVP_Digest(r->body, r->body_len, hash, NULL, EVP_md5(), NULL) != 1)
+			abort();
+		EVP_EncodeBlock((uint8_t *)text, hash, MD5_BYTES);
+		s3_add_header(&headers, "content-md5", text);
+	}
+	s3_sha256_hex(r->body, r->body_len, body_hash);
+	strftime(date, sizeof(date), "%Y%m%dT%H%M%SZ", gmtime_r(&now, &tm));
+	s3_add_header(&headers, "content-type", "application/octet-stream");
+	s3_add_header(&headers, "host", s->server);
+	s3_add_header(&headers, "x-amz-content-sha256", body_hash);
+	s3_add_header(&headers, "x-amz-date", date);
+	if (until) {
+		strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&until, &tm));
+		s3_add_header(&headers, "x-amz-object-lock-mode", "COMPLIANCE");
+		s3_add_header(&headers, "x-amz-object-lock-retain-until-date", text);
+	}
+	s3_sign(s, r, body_hash, date, &headers);
 	return headers;
 }
 
@@ -230,12 +291,7 @@ static void s3_prepare_request(struct store_s3 *s, const struct s3_request *r, s
 {
 	struct buf url = {0};
 
-	buf_printf(&url, "%s", s->bucket);
-	if (r->name) {
-		buf_printf(&url, "/");
-		s3_uri_encode(&url, s->prefix, "/");
-		s3_uri_encode(&url, r->name, "/");
-	}
+	s3_object_url(s, r, &url);
 	if (r->query)
 		buf_printf(&url, "?%s", r->query);
 	curl_easy_reset(s->curl); /* keeps the connection */
@@ -248,10 +304,6 @@ static void s3_prepare_request(struct store_s3 *s, const struct s3_request *r, s
 	curl_easy_setopt(s->curl, CURLOPT_CONNECTTIMEOUT_MS, (long)store_s3_patience.connect_ms);
 	curl_easy_setopt(s->curl, CURLOPT_LOW_SPEED_LIMIT, (long)S3_STALLED_BYTES_PER_S);
 	curl_easy_setopt(s->curl, CURLOPT_LOW_SPEED_TIME, (long)store_s3_patience.stalled_s);
-	/* Not as "USER:PASSWORD": access keys may have colons. */
-	curl_easy_setopt(s->curl, CURLOPT_AWS_SIGV4, s->signer);
-	curl_easy_setopt(s->curl, CURLOPT_USERNAME, s->access_key);
-	curl_easy_setopt(s->curl, CURLOPT_PASSWORD, s->secret_key);
 	curl_easy_setopt(s->curl, CURLOPT_WRITEFUNCTION, s3_receive_body);
 	curl_easy_setopt(s->curl, CURLOPT_WRITEDATA, a);
 	if (r->method && strcmp(r->method, "HEAD") == 0) {
@@ -270,7 +322,7 @@ static int s3_request_once(struct store_s3 *s, const struct s3_request *r, struc
 {
 	struct s3_reply a = {.curl = s->curl, .body = body, .begin = body->len, .max = r->max};
 	char detail[CURL_ERROR_SIZE] = "";
-	struct curl_slist *headers = s3_build_headers(r, s->store.lock_until_s);
+	struct curl_slist *headers = s3_build_headers(s, r);
 	long status = 0;
 	int rc = 0;
 
@@ -669,7 +721,7 @@ static void s3_close(struct store *store)
 	free(s->server);
 	free(s->bucket);
 	free(s->prefix);
-	free(s->signer);
+	free(s->region);
 	free(s->access_key);
 	free(s->secret_key);
 	free(s);
@@ -730,7 +782,7 @@ int store_s3_open_repo(const Gantry__Repository *r, struct store **ret, struct e
 	s->server = str_printf("%.*s", server_len, server);
 	s->bucket = str_printf("%s://%.*s", r->http ? "http" : "https", bucket_len, server);
 	s->prefix = s3_key_prefix(server + bucket_len);
-	s->signer = str_printf("aws:amz:%s:s3", *r->region ? r->region : S3_REGION);
+	s->region = str_dup(*r->region ? r->region : S3_REGION);
 	s->access_key = str_dup(r->access_key);
 	s->secret_key = str_dup(r->secret_key);
 	rc = s3_probe_bucket(s, err);
