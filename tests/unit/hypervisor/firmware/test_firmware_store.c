@@ -156,7 +156,9 @@ static void test_variables_of_older_ovmf_build_are_converted(void **state)
 	struct buf old = {0};
 	size_t len, expected;
 
-	assert_int_equal(atomic_file_read("/usr/share/OVMF/OVMF_VARS.ms.fd", FIRMWARE_VARS_BYTES, &old, NULL), 0);
+	/* Debian 13 no longer has the 2M build. Its chip has 128 KiB, and a shorter list whose size is at offset 88. */
+	buf_append(&old, enrolled, 128 << 10);
+	memcpy(old.data + 88, &(uint32_t){0xdfb8}, sizeof(uint32_t));
 	assert_int_equal(uefi_keys_import_vars(vars, old.data, 4096, NULL), -ENOTSUP);
 	assert_int_equal(uefi_keys_import_vars(vars, old.data, old.len, NULL), 0);
 	const uint8_t *db = uefi_keys_get_secure_boot_var(vars, "db", &len),
