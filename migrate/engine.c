@@ -176,6 +176,12 @@ void engine__fail_migration(struct engine *en, const char *fmt, ...)
 	/* A QEMU that cannot load the guest says why only in its log. */
 	if (engine__is_incoming_migration(en) && en->qemu)
 		qemu_process_add_log_to_error(en->qemu, &why);
+	if (engine__is_incoming_migration(en) && strstr(why.text, "load vhost-user-fs-backend"))
+		err_set(&why, EIO,
+			"virtiofsd does not find the guest's files: each shared directory must be on the same file "
+			"system "
+			"as on the source, and the guest must have no deleted file open; the domain's log there has "
+			"details");
 	engine__set_migration_state(en, ENGINE_FAILED);
 	en->report->failed = true;
 	pb_set_string(&en->report->reason, reason);

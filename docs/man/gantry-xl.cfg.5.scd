@@ -112,7 +112,8 @@ apply, unless the file has *type*, which only *xl* knows.
 
 *share*=["tag=_NAME_,path=_DIRECTORY_[,access=ro]", ...]
 	Directories of the host that the guest mounts with virtiofs. They must be below _share_directories_ of the host
-	(*gantry-agent*(8)). The domain cannot be migrated or saved.
+	(*gantry-agent*(8)). The domain cannot be saved. It migrates only with QEMU 8.2 and virtiofsd 1.12 or later,
+	to a host that has the same file systems at these paths.
 
 *disk*=["...,_LIMIT_=_VALUE_", ...]
 	Limits of a disk, as *clusterctl block-limit* takes them: _vms/web1,raw,xvda,rw,iops=500,bps=50M_.

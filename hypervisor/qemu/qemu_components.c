@@ -13,6 +13,7 @@
 #include "lib/spec/host_component.h"
 
 #define PROBE_TIMEOUT_MS 60000 /* 0.1 s on an idle host */
+#define VIRTIOFSD_DESCRIPTOR "/usr/share/qemu/vhost-user/50-virtiofsd.json"
 #define MISSING_IF(missing, component) ((uint32_t)(missing) << COMPONENT_##component)
 
 /* ---- modules ---- */
@@ -128,9 +129,25 @@ const char *qemu_components_virtiofsd_path(void)
 	return access(of_qemu, X_OK) == 0 ? of_qemu : own;
 }
 
+/* The package describes its back end in the format of QEMU's docs/interop/vhost-user.json. */
+bool qemu_components_virtiofsd_migrates(void)
+{
+	json_t *descriptor = json_load_file(VIRTIOFSD_DESCRIPTOR, 0, NULL), *feature;
+	_cleanup_free_ char *used = realpath(qemu_components_virtiofsd_path(), NULL),
+			    *described = realpath(json_string_value(json_object_get(descriptor, "binary")) ?: "", NULL);
+	bool migrates = false;
+	size_t i;
+
+	json_array_foreach (json_object_get(descriptor, "features"), i, feature)
+		migrates |= strcmp(json_string_value(feature) ?: "", "migrate-precopy") == 0;
+	json_decref(descriptor);
+	return migrates && used && described && strcmp(used, described) == 0;
+}
+
 uint32_t qemu_components_find_missing_files(void)
 {
 	return MISSING_IF(is_program_missing(qemu_components_virtiofsd_path()), VIRTIOFSD) |
+	       MISSING_IF(!qemu_components_virtiofsd_migrates(), VIRTIOFSD_MIGRATION) |
 	       MISSING_IF(is_program_missing("swtpm"), SWTPM) | MISSING_IF(is_program_missing("xorriso"), XORRISO) |
 	       MISSING_IF(access(QEMU_UEFI_CODE, R_OK) < 0, OVMF) |
 	       MISSING_IF(access(QEMU_UEFI_SECURE_CODE, R_OK) < 0, OVMF_SECURE_BOOT);

@@ -20,6 +20,8 @@ uint32_t qemu_components_parse_missing_modules(const char *lines);
 uint32_t qemu_components_find_missing_files(void);
 /* Returns the static path of virtiofsd, or the one that it would have. */
 const char *qemu_components_virtiofsd_path(void);
+/* Returns whether that virtiofsd can take part in a migration. */
+bool qemu_components_virtiofsd_migrates(void);
 /* Returns the file that runs for a program's name, which is searched in PATH unless it has a slash; NULL: there is
  * none. Owner: caller. */
 char *qemu_components_find_program(const char *name);

@@ -108,9 +108,6 @@ static inline size_t derived_host_report_index(const Gantry__CtlModel *m, uint32
 static inline Gantry__HostStop derived_domain_drain_action(const Gantry__ClusterModel *m,
 							   const Gantry__DomainSpec *spec)
 {
-	/* With shared directories it can be neither migrated nor saved. */
-	if (spec->n_shares)
-		return GANTRY__HOST_STOP__HOST_STOP_SHUTDOWN;
 	return spec->on_host_stop ?: (Gantry__HostStop)SETTING(m, ON_HOST_STOP);
 }
 

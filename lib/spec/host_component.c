@@ -9,6 +9,7 @@ static const struct host_component_info components[N_COMPONENTS] = {
 	[COMPONENT_BLOCK_RBD] = {"block-rbd", "QEMU's driver for Ceph", "qemu-block-extra"},
 	[COMPONENT_VIRTIOFSD] = {"virtiofsd", "the server of shared directories",
 				 "virtiofsd (for QEMU 7.2: qemu-system-common)"},
+	[COMPONENT_VIRTIOFSD_MIGRATION] = {"virtiofsd-migration", "a virtiofsd that can migrate", "virtiofsd"},
 	[COMPONENT_SWTPM] = {"swtpm", "the TPM emulator", "swtpm"},
 	[COMPONENT_XORRISO] = {"xorriso", "the program that writes cloud-init's disk", "xorriso"},
 	[COMPONENT_OVMF] = {"ovmf", "the UEFI firmware", "ovmf"},

@@ -4,9 +4,10 @@
 #include "lib/base/err.h"
 #include "proto/domain.pb-c.h"
 
-/* Continues "it cannot be migrated: " and the like. */
-#define SHARES_MIGRATION_BLOCKER                                                                                       \
-	"it shares directories of its host (share=), and QEMU cannot take the state of virtiofs along"
+/* Continues "it cannot be saved: " and the like. */
+#define SHARES_SAVE_BLOCKER                                                                                            \
+	"it shares directories of its host (share=), and the files that it has open through virtiofs may change "      \
+	"meanwhile"
 
 /* Checks share i, also against those before it. -EINVAL: the text begins with "share". */
 int shares_validate_virtiofs_dir(const Gantry__DomainSpec *spec, size_t i, struct err *err);

@@ -49,7 +49,7 @@ int xlcfg__read_virtiofs_shares(struct xlcfg_reader *r)
 		rc = parse_xlcfg_shared_directory(r, &setting->items[i]);
 	if (rc == 0 && r->spec->n_shares > 0)
 		xlcfg__warn(r, &setting->pos,
-			    "the domain cannot be migrated or saved, and its snapshots cannot have its "
-			    "memory: " SHARES_MIGRATION_BLOCKER);
+			    "with shared directories the domain cannot be saved, and it migrates only between hosts "
+			    "with Debian 13's QEMU and virtiofsd that mount the same file system");
 	return rc;
 }

@@ -15,6 +15,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "agent/daemon/domain/domain_call.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
@@ -138,8 +139,11 @@ static int start_virtiofs_share(const struct domain *d, size_t i, struct err *er
 		return err_set(err, errno, "cannot prepare for virtiofsd: %s", strerror(errno));
 	const struct server server = {.place = place, .readonly = d->spec->shares[i]->readonly, .directory = directory};
 	const char *program = qemu_components_virtiofsd_path();
+	/* Otherwise a destination with another directory at this path would serve that one's files. */
+	const char *verify = qemu_components_virtiofsd_migrates() ? "--migration-verify-handles" : NULL;
 	const struct spawn_options options = {
-		.argv = (const char *[]){program, "--fd=0", "-o", source, "-o", "modcaps=-mknod:-setfcap", NULL},
+		.argv = (const char *[]){program, "--fd=0", "-o", source, "-o", "modcaps=-mknod:-setfcap", verify,
+					 NULL},
 		.env = (const char *[]){NULL},
 		SPAWN_FDS(socket, log, log),
 		.daemon = true,
@@ -189,6 +193,50 @@ void domain_shares_stop_virtiofsd(const struct domain *d)
 			syscall(SYS_pidfd_send_signal, pidfd, SIGKILL, NULL, 0);
 		rmdir(place);
 	}
+}
+
+/* ---- migration ---- */
+
+struct flush {
+	uv_work_t work;
+	struct domain_call *call;
+	char *paths[LIMIT_DOMAIN_SHARES];
+	size_t n_paths;
+	int rc;
+	struct err err;
+};
+
+static void flush_shares_on_thread(uv_work_t *work)
+{
+	struct flush *f = work->data;
+
+	for (size_t i = 0; i < f->n_paths && f->rc == 0; i++) {
+		_cleanup_close_ int fd = open(f->paths[i], O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+		if (fd < 0 || syncfs(fd) < 0)
+			f->rc = err_set(&f->err, errno, "cannot write back the shared directory %s: %s", f->paths[i],
+					strerror(errno));
+	}
+}
+
+static void on_shares_flushed(uv_work_t *work, int status)
+{
+	_cleanup_free_ struct flush *f = work->data;
+
+	domain_call_run_callback(f->call, f->rc, &f->err);
+	for (size_t i = 0; i < f->n_paths; i++)
+		free(f->paths[i]);
+}
+
+void domain_shares_flush(struct domain *d, storage_cb cb)
+{
+	struct flush *f = mem_alloc(sizeof(*f));
+
+	*f = (struct flush){.work.data = f, .call = domain_call_new_async(d, JOB_NONE, cb)};
+	for (size_t i = 0; i < d->spec->n_shares && i < LIMIT_DOMAIN_SHARES; i++)
+		if (!d->spec->shares[i]->readonly)
+			f->paths[f->n_paths++] = str_dup(d->spec->shares[i]->path);
+	uv_queue_work(d->host->loop, &f->work, flush_shares_on_thread, on_shares_flushed);
 }
 
 /* ---- while the guest runs ---- */

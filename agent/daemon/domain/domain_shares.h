@@ -9,3 +9,6 @@
 int domain_shares_start_virtiofsd(struct domain *d, struct err *err);
 /* Ends those that are left, because QEMU never connected to them. */
 void domain_shares_stop_virtiofsd(const struct domain *d);
+/* Writes what this host has cached of the directories to their file systems, so that another host can continue the
+ * paused guest. Calls cb once from the loop, with the domain and the errno of open(2) or syncfs(2). */
+void domain_shares_flush(struct domain *d, storage_cb cb);

@@ -10,6 +10,7 @@
 #include "agent/daemon/domain/domain_firewall.h"
 #include "agent/daemon/domain/domain_launch.h"
 #include "agent/daemon/domain/domain_ports.h"
+#include "agent/daemon/domain/domain_shares.h"
 #include "agent/daemon/domain/domain_run.h"
 #include "agent/daemon/domain/host_probe.h"
 #include "agent/daemon/domain/job_slot.h"
@@ -36,7 +37,7 @@ struct migration {
 	struct tls_context *peer_tls;	 /* source: trusts the destination's cluster; NULL: that is this one */
 	Gantry__MigrationReport *report; /* the engine's last report, completed by the agent */
 	bool tried;			 /* the engine was created, or that has failed: there is never a second one */
-	bool reserve_wanted, hand_over_wanted;
+	bool reserve_wanted, hand_over_wanted, shares_flushed;
 	uint64_t reserve_ms;		/* the engine has requested capacity for the guest */
 	bool decided, settled;		/* engine_commit_or_abort_migration() was called; on_settled was called */
 	bool aborting;			/* the domain waits for on_settled */
@@ -357,6 +358,16 @@ static void send_migration_conntrack(struct migration *m, const struct domain *d
 	gantry__migration_connections__free_unpacked(list, NULL);
 }
 
+static void on_shares_flushed(void *data, int rc, const struct err *err)
+{
+	struct migration *m = migration_of_domain(data);
+
+	if (rc < 0)
+		on_disk_leases_handed_over(data, rc, err);
+	else if (m)
+		m->shares_flushed = m->hand_over_wanted = true;
+}
+
 static void hand_over_disk_leases(struct migration *m)
 {
 	struct domain_call *call;
@@ -367,6 +378,10 @@ static void hand_over_disk_leases(struct migration *m)
 	m->hand_over_wanted = false;
 	if (!m->engine || m->decided || !d)
 		return;
+	if (d->spec->n_shares && !m->shares_flushed) {
+		domain_shares_flush(d, on_shares_flushed);
+		return;
+	}
 	if (!d->leases) {
 		rc = err_set(&err, ENOLCK, "domain '%s': this agent does not hold its leases", d->name);
 	} else {

@@ -271,7 +271,8 @@ static void propose_domain_save(struct manager *mgr, const struct model *m, cons
 static bool may_save_domain(const struct model *m, const Gantry__Host *h, const Gantry__Domain *d)
 {
 	if ((h->drain && h->drain->no_save) || derived_domain_drain_action(m->state, d->spec) == STOP(SHUTDOWN) ||
-	    d->spec->n_held || m->state->n_images >= LIMIT_IMAGES || model__find_restoring_disk(m, d->spec))
+	    d->spec->n_held || d->spec->n_shares || m->state->n_images >= LIMIT_IMAGES ||
+	    model__find_restoring_disk(m, d->spec))
 		return false;
 	for (size_t i = m->state->n_tasks; h->drain && i-- > 0 && m->state->tasks[i]->id >= h->drain->first_task_id;) {
 		const Gantry__Task *task = m->state->tasks[i];
@@ -535,9 +536,7 @@ static void predict_domain_stop_on_drain(const struct model *m, struct planner *
 	char why[ERR_TEXT_MAX];
 
 	snprintf(why, sizeof(why), "%s",
-		 d->spec->n_shares		 ? "it shares directories of its host"
-		 : h->drain && h->drain->no_move ? "it stays with its host"
-						 : "on_host_stop says so");
+		 h->drain && h->drain->no_move ? "it stays with its host" : "on_host_stop says so");
 	for (size_t i = 0; i < planned->n_blocked; i++)
 		if (model_str_equal(planned->blocked[i]->domain, d->spec->name))
 			snprintf(why, sizeof(why), "it cannot move: %s", planned->blocked[i]->why);

@@ -178,7 +178,7 @@ def test_guest_discard_and_write_zeroes_keep_disk_image_sparse(cluster, tmp_path
 # ---- shared directories
 
 
-def test_virtiofs_share_works_and_blocks_migration(cluster):
+def test_virtiofs_share_works_and_blocks_save(cluster):
     cluster.put_file("hostA", f"{SHARES}/docs/note", "from the host\n")
     shares = f"share = ['tag=data,path={SHARES}/data', 'tag=docs,path={SHARES}/docs,access=ro']"
     add_guest(cluster, "files", shares, disk=True)
@@ -188,9 +188,7 @@ def test_virtiofs_share_works_and_blocks_migration(cluster):
     assert "Read-only" in shell(cluster, "files", "echo x > /docs/note")
     assert "not permitted" in shell(cluster, "files", "busybox mknod /data/disk b 8 0")
 
-    assert "virtiofs" in refusal(cluster, "migrate", "files", "hostB", "--dry-run")
     assert "virtiofs" in refusal(cluster, "save", "files")
-    assert "shares directories" in cluster.ctl("host", "drain", "hostA", "--dry-run").stderr
     assert has_virtiofsd(cluster)
     remove(cluster, "files")
     wait_until("virtiofsd has ended", lambda: not has_virtiofsd(cluster), 30)
@@ -222,7 +220,7 @@ def test_virtiofs_share_outside_allowed_paths_is_rejected(cluster):
         return text
 
     cluster.lab.exec("hostA", ["ln", "-s", "/etc", f"{SHARES}/data/link"])
-    assert "cannot be migrated" in (text := start("/etc")) and "share_directories" in text
+    assert "cannot be saved" in (text := start("/etc")) and "share_directories" in text
     assert "share_directories" in start(f"{SHARES}/data", "hostB")
     assert "without '.', '..'" in start(f"{SHARES}/../agent")
     assert "symbolic link" in start(f"{SHARES}/data/link/gantry")

@@ -67,7 +67,7 @@ static int choose_saved_image_location(struct model_apply *a, const Gantry__CmdD
 
 	if (d->spec->n_shares)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s': its memory cannot be saved: " SHARES_MIGRATION_BLOCKER
+				     "domain '%s': its memory cannot be saved: " SHARES_SAVE_BLOCKER
 				     "; shut it down, or take a snapshot without its memory",
 				     d->spec->name);
 	if (len && (*c->path != '/' || c->path[len - 1] == '/' || len > PATH_CHARS_MAX))

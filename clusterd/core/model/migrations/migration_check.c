@@ -9,12 +9,13 @@
 #include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/hosts/host_qemu.h"
+#include "clusterd/core/model/hosts/host_qemu.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/cluster/guest/guest_cpu.h"
 #include "lib/cluster/guest/run_record.h"
-#include "lib/spec/shares.h"
+#include "lib/spec/host_component.h"
 
 #define MIB(bytes) ((unsigned long long)(bytes) >> 20)
 #define OK GANTRY__CHECK_RESULT__CHECK_OK
@@ -91,14 +92,45 @@ static void check_state_allows_migration(const struct model *m, const Gantry__Do
 		ok(f, "source", "%s is online, and its agent too", d->host);
 }
 
-static void check_nomigrate_and_shares(const Gantry__Domain *d, struct migration_findings *f)
+static void check_nomigrate(const Gantry__Domain *d, struct migration_findings *f)
 {
 	if (d->spec->nomigrate)
 		fail(f, "nomigrate", "its configuration forbids it (nomigrate)");
-	else if (d->spec->n_shares)
-		fail(f, "nomigrate", SHARES_MIGRATION_BLOCKER ": shut it down and start it there");
 	else
 		ok(f, "nomigrate", "its configuration allows it");
+}
+
+#define SHARES_NEED "it shares directories (share=), which migrate only with QEMU 8.2 and virtiofsd 1.12 or later"
+
+static bool can_migrate_shares(const char *qemu_version, const Gantry__Host *h)
+{
+	return qemu_release(qemu_version) >= qemu_release("8.2") &&
+	       !(h && host_qemu_missing_components(h) & 1u << COMPONENT_VIRTIOFSD_MIGRATION);
+}
+
+static void check_shares_can_leave(const struct model *m, const Gantry__Domain *d, struct migration_findings *f)
+{
+	const char *running = model_domain_run(d)->qemu_version;
+
+	if (d->spec->n_shares && *d->host && !can_migrate_shares(running, model_host(m, d->host)))
+		fail(f, "shares",
+		     SHARES_NEED
+		     "; it runs with QEMU %s on %s and lacks them: shut it down and start it on the other host",
+		     running, d->host);
+}
+
+/* Only virtiofsd can tell whether the destination has the same directories. */
+static void check_shares_can_arrive(const Gantry__Domain *d, const Gantry__Host *h, struct migration_findings *f)
+{
+	if (!d->spec->n_shares)
+		return;
+	if (!can_migrate_shares(h->qemu_version, h))
+		fail(f, "shares", SHARES_NEED "; %s, with QEMU %s, lacks them: choose another host", h->name,
+		     h->qemu_version);
+	else
+		warn(f, "shares",
+		     "the migration fails at its end unless %s has the same file systems at the paths of its shares",
+		     h->name);
 }
 
 /* Checks devices of the host, and disk formats that QEMU cannot migrate. Only QEMU knows about other devices
@@ -327,7 +359,9 @@ static void check_migration_capacity(const struct model *m, const Gantry__Domain
 void migration_check_compatible(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
 				struct migration_findings *f)
 {
-	check_nomigrate_and_shares(d, f);
+	check_nomigrate(d, f);
+	check_shares_can_leave(m, d, f);
+	check_shares_can_arrive(d, h, f);
 	check_migration_devices(d, f);
 	check_migration_run(d, h, false, f);
 }
@@ -336,7 +370,8 @@ void migration_check_source(const struct model *m, const Gantry__Domain *d, stru
 {
 	check_task_blocks_migration(m, d, f);
 	check_state_allows_migration(m, d, f);
-	check_nomigrate_and_shares(d, f);
+	check_nomigrate(d, f);
+	check_shares_can_leave(m, d, f);
 	check_migration_devices(d, f);
 }
 
@@ -354,6 +389,7 @@ void migration_check_destination(const struct model *m, const Gantry__Domain *d,
 	if (placement_unavailable_network(h, d->spec))
 		fail(f, "network", "%s has no network %s now: 'clusterctl net show %s' says why", h->name,
 		     placement_unavailable_network(h, d->spec), placement_unavailable_network(h, d->spec));
+	check_shares_can_arrive(d, h, f);
 	check_migration_run(d, h, options && options->any_vendor, f);
 	check_migration_capacity(m, d, h, f);
 }

@@ -67,6 +67,8 @@ static const char *find_remote_migration_blocker(const Gantry__Domain *d)
 
 	if (*spec->kernel || *spec->bootloader)
 		return "it boots from a file of its host, which no other cluster opens for it: let it boot from a disk";
+	if (spec->n_shares)
+		return "it shares directories of its host: restart it without share=";
 	if (spec->device_ports)
 		return "it has ports for devices of its host: restart it without devices";
 	if (d->n_pending)

@@ -55,6 +55,9 @@ int model__effective_migration_options(struct model_apply *a, const Gantry__Doma
 	if (!o->compression)
 		o->compression = (Gantry__Compression)SETTING(a->s, MIGRATION_COMPRESSION);
 	o->post_copy = huge_pages_post_copy(d->spec->huge_pages, o->post_copy);
+	/* virtiofsd maps the guest's memory, and cannot wait for pages. */
+	if (d->spec->n_shares)
+		o->post_copy = GANTRY__POST_COPY__POST_COPY_NEVER;
 	rc = model__migration_check_options(a, "domain", d->spec->name, o);
 	if (rc)
 		gantry__migration_options__free_unpacked(o, NULL);
