@@ -256,8 +256,8 @@ char *guest_cpu_to_qemu_option(const Gantry__GuestCpu *cpu, bool kvm)
 		buf_printf(&out, ",vendor=%s", cpu->vendor);
 	if (!kvm && cpu->features.len && !cpu_features_has(cpu_features_unpack(cpu->features), "svm"))
 		buf_printf(&out, ",-svm");
-	/* phys-bits makes QEMU warn whenever the host has more. */
-	if (cpu->phys_bits)
+	/* phys-bits makes QEMU warn whenever the host has more. It refuses any width for a CPU of 32 bits. */
+	if (cpu->phys_bits && (!cpu->features.len || cpu_features_has(cpu_features_unpack(cpu->features), "lm")))
 		buf_printf(&out, kvm ? ",host-phys-bits=on,host-phys-bits-limit=%u" : ",phys-bits=%u", cpu->phys_bits);
 	if (cpu->tsc_fixed)
 		buf_printf(&out, ",tsc-frequency=%" PRIu64, cpu->tsc_khz * UINT64_C(1000));

@@ -77,6 +77,14 @@ def test_guest_sees_the_baseline_and_svm_only_with_nestedhvm(cluster):
     remove(cluster, "nested")
 
 
+def test_domain_with_32_bit_cpu_starts_and_migrates(cluster):
+    config = "name = 'narrow'\ntype = 'hvm'\nmemory = 64\nvnc = 0\ngantry_cpu = 'pentium3'\n"
+    cluster.put_file("hostA", "/run/narrow.cfg", config)
+    cluster.ctl("create", "/run/narrow.cfg", "--host", "hostA", host="hostA")
+    cluster.ctl("migrate", "narrow", "hostB")
+    remove(cluster, "narrow")
+
+
 def test_max_keeps_its_cpu_through_migration_and_restore(cluster):
     set_cpus(cluster, hostB=WITHOUT_AVX2)
     add_bare_guest(cluster, "weak", "hostB", "gantry_cpu = 'max'")
