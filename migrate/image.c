@@ -10,6 +10,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/limits.h"
+#include "lib/cluster/next_spec.h"
 #include "migrate/stream.h"
 #include "lib/pb/pb.h"
 
@@ -457,4 +458,52 @@ void image_reader_free(struct image_reader *r)
 	buf_free(&r->stored);
 	buf_free(&r->unpacked);
 	free(r);
+}
+
+/* ---- does an image fit a domain? ---- */
+
+/* Before there were run records, the cluster wrote the CPU model that it had chosen into the specification. */
+static bool has_cpu_of_cluster(const Gantry__ImageHeader *h, const Gantry__DomainSpec *spec)
+{
+	return !h->run && *h->spec->cpu_model && !*spec->cpu_model;
+}
+
+/* Ignores what may have changed in the meantime. The volumes of a snapshot may have moved to other pools. */
+static bool spec_matches_saved_image(const Gantry__ImageHeader *h, const Gantry__DomainSpec *spec, bool of_snapshot)
+{
+	Gantry__DomainSpec *like = pb_clone(h->spec);
+	bool same;
+
+	next_spec_copy_metadata(like, spec);
+	pb_set_string(&like->vm_genid, spec->vm_genid);
+	if (has_cpu_of_cluster(h, spec))
+		pb_set_string(&like->cpu_model, NULL);
+	for (size_t i = 0; i < like->n_disks && i < spec->n_disks; i++) {
+		if (of_snapshot) {
+			pb_set_string(&like->disks[i]->pool, spec->disks[i]->pool);
+			like->disks[i]->format = spec->disks[i]->format;
+		}
+		/* Memory fits a drive with another medium, or without one. */
+		if (!like->disks[i]->cdrom || !spec->disks[i]->cdrom ||
+		    strcmp(like->disks[i]->vdev, spec->disks[i]->vdev) != 0)
+			continue;
+		gantry__disk__free_unpacked(like->disks[i], NULL);
+		like->disks[i] = pb_clone(spec->disks[i]);
+	}
+	same = pb_equal(like, spec);
+	gantry__domain_spec__free_unpacked(like, NULL);
+	return same;
+}
+
+int image_header_check_domain(const Gantry__ImageHeader *h, const Gantry__DomainSpec *spec,
+			      const Gantry__RunRecord *run, bool of_snapshot, struct err *err)
+{
+	if (!spec_matches_saved_image(h, spec, of_snapshot))
+		return err_set(err, EBADMSG, "the domain was changed after it was saved: its memory no longer fits");
+	if (has_cpu_of_cluster(h, spec) && strcmp(h->spec->cpu_model, run->cpu->model) != 0)
+		return err_set(err, EBADMSG,
+			       "its guest has the CPU model %s, but the cluster has recorded %s: restore a copy of the "
+			       "file with --force",
+			       h->spec->cpu_model, run->cpu->model);
+	return 0;
 }

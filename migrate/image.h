@@ -52,3 +52,8 @@ int image_reader_next_vmstate_chunk(struct image_reader *r, const uint8_t **ret,
 uint64_t image_reader_vmstate_chunks_read(const struct image_reader *r);
 uint64_t image_reader_vmstate_bytes_read(const struct image_reader *r);
 void image_reader_free(struct image_reader *r);
+
+/* Checks that the saved guest can continue in a domain with this specification and run, which has a CPU. of_snapshot:
+ * the image is the memory of a snapshot. -EBADMSG: it cannot. */
+int image_header_check_domain(const Gantry__ImageHeader *h, const Gantry__DomainSpec *spec,
+			      const Gantry__RunRecord *run, bool of_snapshot, struct err *err);

@@ -11,13 +11,13 @@
 #include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/guest/domain_image.h"
 #include "agent/daemon/guest/image_io.h"
-#include "lib/cluster/next_spec.h"
 #include "lib/base/buf.h"
 #include "lib/base/fault.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qmp.h"
+#include "migrate/image.h"
 
 #define RESTORE_FD "gantry-restore"
 #define QUERY_EVERY_MS 50
@@ -72,31 +72,6 @@ static void domain_fail_start_on_restore_error(struct domain *d, int rc, const s
 	domain_start_failed(d, rc, &text);
 }
 
-/* Ignores what may have changed in the meantime. The volumes of a snapshot may have moved to other pools. */
-static bool spec_matches_saved_image(const Gantry__DomainSpec *saved, const Gantry__DomainSpec *spec, bool of_snapshot)
-{
-	Gantry__DomainSpec *like = pb_clone(saved);
-	bool same;
-
-	next_spec_copy_metadata(like, spec);
-	pb_set_string(&like->vm_genid, spec->vm_genid);
-	for (size_t i = 0; i < like->n_disks && i < spec->n_disks; i++) {
-		if (of_snapshot) {
-			pb_set_string(&like->disks[i]->pool, spec->disks[i]->pool);
-			like->disks[i]->format = spec->disks[i]->format;
-		}
-		/* Memory fits a drive with another medium, or without one. */
-		if (!like->disks[i]->cdrom || !spec->disks[i]->cdrom ||
-		    strcmp(like->disks[i]->vdev, spec->disks[i]->vdev) != 0)
-			continue;
-		gantry__disk__free_unpacked(like->disks[i], NULL);
-		like->disks[i] = pb_clone(spec->disks[i]);
-	}
-	same = pb_equal(like, spec);
-	gantry__domain_spec__free_unpacked(like, NULL);
-	return same;
-}
-
 static int domain_restore_check_image(const struct domain *d, const Gantry__ImageHeader *h, struct err *err)
 {
 	const Gantry__SavedImage *image = d->restore->image;
@@ -104,9 +79,7 @@ static int domain_restore_check_image(const struct domain *d, const Gantry__Imag
 	if (strcmp(h->spec->uuid, d->uuid) != 0 || h->task_id != image->task_id || h->generation != image->generation)
 		return err_set(err, EBADMSG, "the image was replaced: it is of domain '%s', saved by task %" PRIu64,
 			       h->spec->name, h->task_id);
-	if (!spec_matches_saved_image(h->spec, d->spec, *image->tag))
-		return err_set(err, EBADMSG, "the domain was changed after it was saved: its memory no longer fits");
-	return 0;
+	return image_header_check_domain(h, d->spec, d->run, *image->tag, err);
 }
 
 static void domain_restore_on_qmp_reply(void *data, int rc, json_t *ret, const struct err *err)

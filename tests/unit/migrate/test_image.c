@@ -289,6 +289,27 @@ static void test_save_image_writer_reports_full_disk_immediately(void **state)
 	image_writer_free(w);
 }
 
+static void test_image_without_run_record_fits_domain_whose_cpu_the_cluster_chose(void **state)
+{
+	Gantry__DomainSpec saved = GANTRY__DOMAIN_SPEC__INIT, spec = GANTRY__DOMAIN_SPEC__INIT;
+	Gantry__ImageHeader header = GANTRY__IMAGE_HEADER__INIT;
+	Gantry__RunRecord run = GANTRY__RUN_RECORD__INIT;
+	Gantry__GuestCpu cpu = GANTRY__GUEST_CPU__INIT;
+	struct err err;
+
+	header.spec = &saved;
+	run.cpu = &cpu;
+	saved.cpu_model = cpu.model = "Westmere-v1";
+	assert_int_equal(image_header_check_domain(&header, &spec, &run, false, &err), 0);
+	cpu.model = "Nehalem-v1";
+	assert_int_equal(image_header_check_domain(&header, &spec, &run, false, &err), -EBADMSG);
+	assert_non_null(strstr(err.text, "Westmere-v1"));
+	/* With a run record, only a user can have set the model. */
+	cpu.model = saved.cpu_model;
+	header.run = &run;
+	assert_int_equal(image_header_check_domain(&header, &spec, &run, false, &err), -EBADMSG);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -298,6 +319,7 @@ int main(void)
 		cmocka_unit_test(test_save_image_error_names_corrupt_offset),
 		cmocka_unit_test(test_foreign_or_newer_save_image_is_rejected),
 		cmocka_unit_test(test_save_image_writer_reports_full_disk_immediately),
+		cmocka_unit_test(test_image_without_run_record_fits_domain_whose_cpu_the_cluster_chose),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

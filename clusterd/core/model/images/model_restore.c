@@ -170,6 +170,7 @@ static Gantry__SavedImage *describe_external_saved_image(const Gantry__CmdDomain
 	image->state = IMAGE(USED);
 	image->disks_safe = image->domain_stays = false;
 	pb_set_bytes(&image->tpm_key, NULL, 0);
+	pb_set_string(&image->cpu_model, c->spec && !image->run ? c->spec->cpu_model : NULL);
 	image->spare_vcpu = c->spec && c->spec->spare_vcpu;
 	image->xenstore_port = c->spec && c->spec->xenstore_port;
 	image->nic_queues = c->spec ? c->spec->nic_queues : 0;

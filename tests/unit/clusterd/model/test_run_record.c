@@ -204,6 +204,24 @@ static void test_image_without_run_record_restores_with_hardware_of_its_writer(v
 	fixture_end(&f);
 }
 
+static void test_unknown_file_without_run_record_restores_with_cpu_of_its_header(void **state)
+{
+	const Gantry__Domain *d;
+	struct fixture f;
+
+	start_cluster(&f, "tcg", "7.2.22");
+	d = boot_on_host_a(&f, "");
+	fixture_ok(&f, "{'domain_goal': {'domain': 'web1', 'goal': 'stopped', 'how': 'destroy'}}");
+	report(&f, d, "stopped", "");
+	fixture_ok(&f, "{'domain_restore': {'image': 'vms/copy', 'force': true, 'found': {'place': 'vms/copy', 'pool': "
+		       "'vms', 'name': 'copy', 'domain_uuid': '" UUID "', 'accel': 'tcg', 'qemu_version': '7.2.22'}, "
+		       "'spec': {'name': 'web1', 'uuid': '" UUID "', 'cpu_model': 'Westmere-v1'}}}");
+	place(&f, d, "hostB");
+	assert_string_equal(d->run->cpu->model, "Westmere-v1");
+	assert_string_equal(d->spec->cpu_model, "");
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -215,6 +233,7 @@ int main(void)
 		cmocka_unit_test(test_emulated_ram_size_suits_oldest_qemu_of_cluster),
 		cmocka_unit_test(test_outdated_qemu_is_condition_until_guest_ends),
 		cmocka_unit_test(test_image_without_run_record_restores_with_hardware_of_its_writer),
+		cmocka_unit_test(test_unknown_file_without_run_record_restores_with_cpu_of_its_header),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
