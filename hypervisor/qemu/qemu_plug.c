@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -58,7 +59,8 @@ void qemu_plug_plan_remove_fdset(const char *path, struct qemu_steps *ret)
 static void add_blockdev_by_fd(json_t *node, struct qemu_steps *ret)
 {
 	const char *path = json_string_value(json_object_get(node, "filename"));
-	bool writes = !json_is_true(json_object_get(node, "read-only"));
+	bool writes = !json_is_true(json_object_get(node, "read-only")),
+	     direct = json_is_true(json_object_get(json_object_get(node, "cache"), "direct"));
 	int set = fdset_id_for_path(path);
 	char name[32];
 
@@ -66,6 +68,7 @@ static void add_blockdev_by_fd(json_t *node, struct qemu_steps *ret)
 			       json_pack("{s:i, s:s}", "fdset-id", set, "opaque", path));
 	ret->v[ret->n - 1].opens = json_string_value(json_object_get(ret->v[ret->n - 1].args, "opaque"));
 	ret->v[ret->n - 1].writes = writes;
+	ret->v[ret->n - 1].direct = direct;
 	snprintf(name, sizeof(name), "/dev/fdset/%d", set);
 	qemu_steps_add_command(ret, QEMU_STEP_REQUIRED, "blockdev-add", node);
 	qemu_plug_plan_remove_fdset(path, ret);
@@ -118,6 +121,12 @@ static void add_tap_by_fd(json_t *tap, const char *ifname, struct qemu_steps *re
 	}
 	qemu_steps_add_command(ret, QEMU_STEP_REQUIRED, "netdev_add", handed);
 	json_decref(tap);
+}
+
+/* QEMU takes a descriptor of a set only if it has the flags that the node needs; from 9.1 on, also O_DIRECT. */
+int qemu_step_open_flags(const struct qemu_step *step)
+{
+	return (step->writes ? O_RDWR : O_RDONLY) | (step->direct ? O_DIRECT : 0) | O_CLOEXEC;
 }
 
 json_t *qemu_step_qmp_args(const struct qemu_step *step)

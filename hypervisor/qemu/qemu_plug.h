@@ -26,6 +26,7 @@ struct qemu_step {
 	enum qemu_step_kind kind;
 	const char *opens;
 	bool writes;
+	bool direct; /* the node bypasses the page cache */
 	const char *key_of;
 	bool tap;
 };
@@ -34,6 +35,8 @@ struct qemu_steps {
 	size_t n;
 };
 
+/* Returns the flags of open(2) for step->opens. Cannot fail. */
+int qemu_step_open_flags(const struct qemu_step *step);
 /* Returns the arguments of a step that passes no file. Owner: caller. */
 json_t *qemu_step_qmp_args(const struct qemu_step *step);
 

@@ -488,7 +488,7 @@ static void send_qmp_step_with_fd(struct domain *d, const struct qemu_step *step
 {
 	const struct domain_change *c = d->change;
 	_cleanup_close_ int fd = step->tap ? tap_open(step->opens, qemu_args_nic_queues(c->want, c->diff.at), NULL)
-					   : open(step->opens, (step->writes ? O_RDWR : O_RDONLY) | O_CLOEXEC);
+					   : open(step->opens, qemu_step_open_flags(step));
 	_cleanup_free_ char *why = fd < 0 ? str_printf("%s: %s", step->opens, strerror(step->tap ? -fd : errno)) : NULL;
 
 	if (fd >= 0)

@@ -256,7 +256,7 @@ static bool mirror_run_qmp_steps(struct domain *d)
 		return false;
 	}
 	/* The file is opened with the agent's rights: QEMU has its own user. */
-	_cleanup_close_ int fd = open(step->opens, (step->writes ? O_RDWR : O_RDONLY) | O_CLOEXEC);
+	_cleanup_close_ int fd = open(step->opens, qemu_step_open_flags(step));
 	if (fd >= 0) {
 		domain_job_send_qmp_fd(d, JOB_VOLUME_MOVE, step->command, json_incref(step->args), fd,
 				       mirror_on_qmp_reply);

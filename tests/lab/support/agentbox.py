@@ -346,7 +346,9 @@ def give_certificates(boxes, directory):
     """A CA of the cluster and a certificate for each box, as `clusterctl cluster init` and `join` would make them."""
     ca, key = f"{directory}/ca.crt", f"{directory}/ca.key"
     ec = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes")
-    openssl("req", "-x509", *ec, "-keyout", key, "-out", ca, "-days", "30", "-subj", f"/CN=bench CA/O={CLUSTER}")
+    usage = ("-addext", "keyUsage=critical,keyCertSign")  # Python 3.13 requires it
+    openssl("req", "-x509", *ec, *usage, "-keyout", key, "-out", ca, "-days", "30",
+            "-subj", f"/CN=bench CA/O={CLUSTER}")
     for box in boxes:
         base = f"{directory}/{box.name}"
         openssl("req", *ec, "-keyout", f"{base}.key", "-out", f"{base}.csr", "-subj", f"/O={CLUSTER}/CN={box.name}")
