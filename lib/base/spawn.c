@@ -70,12 +70,14 @@ static int child_set_user(const struct spawn_user *user)
 	return (int)syscall(SYS_setresuid, user->uid, user->uid, user->uid);
 }
 
+/* From glibc 2.41 on, signal() and sigaction() take a lock for SIGABRT, which a thread holds while it forks. */
 static void child_reset_signals(void)
 {
+	static const struct sigaction by_default; /* all zeros, also in the kernel's smaller layout */
 	sigset_t none;
 
 	for (int sig = 1; sig < NSIG; sig++)
-		signal(sig, SIG_DFL);
+		syscall(SYS_rt_sigaction, sig, &by_default, NULL, NSIG / 8);
 	sigemptyset(&none);
 	sigprocmask(SIG_SETMASK, &none, NULL);
 }

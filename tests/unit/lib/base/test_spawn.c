@@ -2,10 +2,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <pthread.h>
 #include <sched.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/wait.h>
+#include <unistd.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -171,6 +173,33 @@ static void test_the_parent_death_signal_survives_a_change_of_user(void **state)
 	close(fds[0]);
 }
 
+static void *spawn_many(void *failures)
+{
+	for (int i = 0; i < 100; i++) {
+		const struct spawn_options options = {ARGV("true"), .parent_death_signal = SIGKILL};
+		pid_t pid;
+
+		if (spawn_start(&options, &pid, NULL) < 0 || spawn_wait(pid) != 0)
+			++*(int *)failures;
+	}
+	return NULL;
+}
+
+static void test_child_does_not_wait_for_a_lock_that_another_forking_thread_held(void **state)
+{
+	pthread_t threads[4];
+	int failures[4] = {0};
+
+	alarm(120);
+	for (int i = 0; i < 4; i++)
+		assert_int_equal(pthread_create(&threads[i], NULL, spawn_many, &failures[i]), 0);
+	for (int i = 0; i < 4; i++) {
+		pthread_join(threads[i], NULL);
+		assert_int_equal(failures[i], 0);
+	}
+	alarm(0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -185,6 +214,7 @@ int main(void)
 		cmocka_unit_test(test_child_process_runs_as_given_user_or_spawn_fails),
 		cmocka_unit_test(test_child_process_is_pid_1_in_new_pid_namespace),
 		cmocka_unit_test(test_the_parent_death_signal_survives_a_change_of_user),
+		cmocka_unit_test(test_child_does_not_wait_for_a_lock_that_another_forking_thread_held),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
