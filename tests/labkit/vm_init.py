@@ -146,7 +146,7 @@ def configure_kernel():
     Path("/proc/sys/kernel/printk_ratelimit").write_text("0")
     Path("/proc/sys/kernel/printk").write_text("6")
     if has_kvm():
-        subprocess.run(["modprobe", "kvm_amd"], check=False)  # it fails on a host whose CPU has lost SVM
+        subprocess.run(["modprobe", "kvm_amd"], check=True)
 
 
 def configure_like_package():

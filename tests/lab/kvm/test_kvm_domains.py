@@ -1,5 +1,7 @@
 """Tests saved images, snapshots, backups, hot-plug and the devices of a domain, with KVM and under AppArmor."""
 
+import time
+
 import pytest
 
 from labkit.cluster import POOL, STORE, wait_until
@@ -50,7 +52,7 @@ def test_backup_of_running_guest_is_restored_offline_and_live(cluster, guests):
         guest.assert_intact()
 
 
-def test_hotplugged_vcpu_memory_disk_and_nic_survive_migration_and_are_removed(cluster, guests):
+def test_linux_with_hotplugged_vcpu_memory_disk_and_nic_migrates_and_is_saved(cluster, guests):
     guest = guests.add("linux", "maxvcpus = 2", linux=True)
 
     def wait_for(command, expected):
@@ -83,7 +85,12 @@ def test_hotplugged_vcpu_memory_disk_and_nic_survive_migration_and_are_removed(c
     guest.ctl("mem-set", 160)
     wait_for("ls /sys/block /sys/class/net | grep -E 'vd|eth'; cat /sys/devices/system/cpu/online", "vda eth0 0")
     assert memory_mib() > ballooned_mib + 12
+
+    guest.ctl("save")
+    time.sleep(10)  # kvm-clock stands still meanwhile
+    guest.ctl("restore")
     guest.assert_intact()
+    wait_until("its clock is set", lambda: time.time() - 2 < int(guest.shell("busybox date +%s")) < time.time() + 2, 60)
 
 
 @pytest.fixture

@@ -49,6 +49,23 @@ static void print_status(void)
 		   (unsigned long long)disk_done_mb());
 }
 
+/* Prints LEAF:EAX:EBX:ECX:EDX for the leaves with the model, the features, the address width and Hyper-V's features. */
+static void print_cpuid(void)
+{
+	static const uint32_t leaves[] = {0, 1, 7, 0x40000003, 0x40000004, 0x80000001, 0x80000008};
+
+	put_text("CPUID");
+	for (size_t i = 0; i < sizeof(leaves) / sizeof(leaves[0]); i++) {
+		unsigned long long a = leaves[i], b, c = 0, d;
+		char text[64];
+
+		__asm__ volatile("cpuid" : "+a"(a), "=b"(b), "+c"(c), "=d"(d));
+		text_format(text, sizeof(text), " %llx:%llx:%llx:%llx:%llx", (unsigned long long)leaves[i], a, b, c, d);
+		put_text(text);
+	}
+	put_text("\r\n");
+}
+
 /* Flips one bit, so that a test can see that a fault is found. */
 static void damage_memory(void)
 {
@@ -71,6 +88,8 @@ static void line_act(void)
 		print_verify_result();
 	else if (line_is("status"))
 		print_status();
+	else if (line_is("cpuid"))
+		print_cpuid();
 	else if (line_is("damage"))
 		damage_memory();
 	else if (line_is("fill"))
@@ -88,8 +107,8 @@ static void line_act(void)
 	else if (line_is("freeze"))
 		machine_freeze();
 	else if (line[0])
-		print_line("%s: unknown; there are verify, status, damage, fill, check, measure, poweroff, reboot, "
-			   "crash, freeze",
+		print_line("%s: unknown; there are verify, status, cpuid, damage, fill, check, measure, poweroff, "
+			   "reboot, crash, freeze",
 			   line);
 }
 
