@@ -3,4 +3,4 @@ backup_sources = files('cpu_throttle.c', 'repo.c', 'repo_backups.c', 'repo_crypt
 lib_backup = static_library('backup', backup_sources,
   include_directories : root_inc, dependencies : [dep_storage, dep_cluster, dep_openssl, dep_zstd,
     dep_curl, dep_libxml])
-dep_backup = declare_dependency(link_with : lib_backup, dependencies : [dep_storage, dep_cluster])
+dep_backup = declare_dependency(link_with : lib_backup, dependencies : [dep_storage, dep_cluster, dep_rpc])
