@@ -24,7 +24,7 @@ dep_conform_fence = declare_dependency(sources : files('sim/conform_fence_real.c
 # The rules of repositories with the planted bugs (lib/base/mutant.h), and with the test's clock.
 dep_repo_mutants = declare_dependency(sources : backup_sources, compile_args : '-DGANTRY_MUTANTS',
   link_args : ['-Wl,--wrap=clock_gettime', '-Wl,--wrap=repo__make_random_uuid'],
-  dependencies : [dep_storage, dep_openssl, dep_zstd, dep_curl, dep_libxml])
+  dependencies : [dep_storage, dep_rpc, dep_openssl, dep_zstd, dep_curl, dep_libxml])
 dep_replica_mutants = declare_dependency(sources : files('../../storage/replica/core.c'),
   compile_args : '-DGANTRY_MUTANTS',
   dependencies : dep_base)
