@@ -4,8 +4,12 @@
 # So S3 answers SignatureDoesNotMatch if a prefix, a marker or a version ID has a '+'. curl 7.88.1 (Debian 12) signs
 # the query as it is sent. Gantry signs its requests itself (storage/backup/store_s3.c).
 #
-# Needs that curl, and python3.
+# Needs micromamba, which installs that curl from conda-forge, and python3.
 set -euo pipefail
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+micromamba create -q -y -p "$work/env" -c conda-forge curl=8.14.1
+PATH=$work/env/bin:$PATH
 curl --version | sed -n 1p
 got=$(python3 - <<'END'
 import socket, subprocess
