@@ -114,18 +114,19 @@ def test_restore_in_place_keeps_identity_rules_and_old_disks(cluster):
     def kept():
         domain = cluster.domain("shop")
         lists = [cluster.ctl(noun, "list").stdout for noun in ("rule", "fw", "user")]
-        return domain["id"], domain["labels"], domain["spec"] | {"disks": None}, lists
+        return domain["id"], domain["labels"], domain["spec"] | {"disks": None, "vm_genid": None}, lists
 
     cluster.ctl("start", "shop")
     assert_refused(restore(cluster, "shop", check=False), Status.CONSTRAINT, "clusterctl shutdown shop", "--as")
     cluster.ctl("destroy", "shop")
-    before = kept()
+    before, generation_id = kept(), cluster.domain("shop")["spec"]["vm_genid"]
     assert f"clusterctl vol delete {volume}" in restore(cluster, "shop").stdout
     assert kept() == before
     assert_disks(cluster, "shop", [volume])
     assert_has_data(cluster, volume, later)
     cluster.ctl("vol", "delete", volume)
     cluster.ctl("start", "shop")
+    assert cluster.domain("shop")["run"]["vm_genid"] not in ("", generation_id), "the guest must learn of the restore"
     cluster.ctl("destroy", "shop")
 
 
