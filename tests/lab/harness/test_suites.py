@@ -39,7 +39,8 @@ def run(tmp_path):
     """Starts the runner in a tree that installs and builds nothing. files: the lab tests of its suite "base"."""
     for directory in ("tests/lab", "tools"):
         (tmp_path / directory).mkdir(parents=True)
-    (tmp_path / "tests/lab/conftest.py").symlink_to(TREE / "tests/lab/conftest.py")
+    for name in ("tests/lab/conftest.py", "tests/labkit"):
+        (tmp_path / name).symlink_to(TREE / name)
     for name in ("tools/setup", "tools/build"):
         (tmp_path / name).symlink_to("/bin/true")
     runner = shutil.copy(suites.__file__, tmp_path / "tests")
