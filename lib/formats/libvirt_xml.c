@@ -229,7 +229,6 @@ static void parse_libvirt_cpu(struct xmlfile_reader *r, const xmlNode *cpu)
 
 	if (strcmp(mode, "host-passthrough") == 0) {
 		pb_set_string(&r->spec->cpu_model, "host");
-		spec_require_kvm_for_host_cpu(r->spec);
 		xmlfile__warn(
 			r, cpu,
 			"<cpu mode='host-passthrough'>: the domain needs a host with KVM, and only migrates between "

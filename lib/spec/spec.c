@@ -107,10 +107,11 @@ static bool is_host_passthrough_cpu(const Gantry__DomainSpec *spec)
 	return strcmp(spec->cpu_model, "host") == 0 || strncmp(spec->cpu_model, "host,", 5) == 0;
 }
 
-void spec_require_kvm_for_host_cpu(Gantry__DomainSpec *spec)
+const char *spec_required_accel(const Gantry__DomainSpec *spec)
 {
-	if (is_host_passthrough_cpu(spec) && (spec->accel[0] == '\0' || strcmp(spec->accel, "auto") == 0))
-		pb_set_string(&spec->accel, "kvm");
+	if (strcmp(spec->accel, "kvm") == 0 || strcmp(spec->accel, "tcg") == 0)
+		return spec->accel;
+	return is_host_passthrough_cpu(spec) ? "kvm" : NULL;
 }
 
 void spec_fill_defaults(Gantry__DomainSpec *spec, const uint8_t random[64])

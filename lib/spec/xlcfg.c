@@ -113,7 +113,6 @@ static int read_xlcfg_keys_into_spec(struct xlcfg_reader *r)
 		if (rc < 0)
 			return rc;
 	}
-	spec_require_kvm_for_host_cpu(r->spec);
 	warn_kernel_cmdline_rewritten(r);
 	warn_of_partition_boot_disk(r);
 	return 0;

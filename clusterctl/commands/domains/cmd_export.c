@@ -14,6 +14,7 @@
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qemu_args.h"
 #include "lib/formats/libvirt_xml.h"
+#include "lib/spec/spec.h"
 #include "lib/spec/xlcfg.h"
 
 #define QEMU_VERSION 0x070200	   /* the oldest supported QEMU */
@@ -117,9 +118,7 @@ static char *qemu_disk_uri(const Gantry__CtlModel *model, const Gantry__Disk *di
 /* Uses the host's settings if there are any, and KVM if it is available. */
 static const char *choose_qemu_accelerator(const Gantry__DomainSpec *spec, const struct hostconf *conf)
 {
-	const char *accel = spec->accel[0] != '\0' && strcmp(spec->accel, "auto") != 0 ? spec->accel
-			    : conf->accel					       ? conf->accel
-										       : "auto";
+	const char *accel = spec_required_accel(spec) ?: conf->accel ?: "auto";
 
 	if (strcmp(accel, "auto") != 0)
 		return accel;

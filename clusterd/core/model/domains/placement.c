@@ -121,7 +121,7 @@ static const char *find_host_incompatibility(const struct model *m, const Gantry
 
 	if (placement_host_blocker(h, buf, size) || host_qemu_component_blocker(m, h, spec, buf, size))
 		return buf;
-	if (model_str_equal(spec->accel, "kvm") && !model_str_equal(h->accel, "kvm"))
+	if (model_str_equal(accel, "kvm") && !model_str_equal(h->accel, "kvm"))
 		snprintf(buf, size, "the domain wants KVM, which does not work there");
 	else if (spec->huge_pages && tcg_needs_unaligned_ram(accel, qemu_release(h->qemu_version) / 100))
 		snprintf(buf, size,
