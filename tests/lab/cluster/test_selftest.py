@@ -162,6 +162,13 @@ def test_user_needs_the_right_hosts(cluster):
     assert last_test(cluster) == before
 
 
+def test_saved_guest_fails_and_its_image_is_deleted(cluster):
+    with held_on(cluster, "hostB") as (process, name):
+        cluster.ctl("save", name)
+        assert "the guest has ended" in failure(process)
+    wait_until("the image is deleted", lambda: not cluster.json("image", "list"), 30)
+
+
 def test_death_of_the_guests_host_fails_and_cleans_up(cluster):
     with held_on(cluster, "hostB") as (process, _):
         cluster.lab.kill("hostB")

@@ -329,6 +329,7 @@ static int clean_up(struct model_apply *a, const Gantry__Selftest *t, const Gant
 		return model__refuse_domain_busy(a, d, model_domain_task(a->m, d));
 	if (d) {
 		model__unregister_domain_snapshots(a, d);
+		model__discard_domain_saved_state(a, d);
 		model__invalidate_disk_leases(a, d);
 		model__domain_unregister(a, d);
 		return 0;
