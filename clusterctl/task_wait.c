@@ -37,13 +37,23 @@ static int report_task_failure(struct invocation *inv, const Gantry__Task *task)
 			      cancelled ? "was cancelled" : "failed", task->reason[0] ? ": " : "", task->reason);
 }
 
-int task_wait(struct invocation *inv, uint64_t task_id, Gantry__CtlTask **ret)
+int task_follow(struct invocation *inv, uint64_t task_id, Gantry__CtlTask **ret)
 {
 	struct waiting w = {0};
+	int rc;
 
 	progress_line_begin(&w.line, inv);
-	int rc = task_watch(inv, &task_id, 1, show_progress_on_task_update, &w);
+	rc = task_watch(inv, &task_id, 1, show_progress_on_task_update, &w);
 	progress_line_end(&w.line);
+	*ret = w.end;
+	return rc;
+}
+
+int task_wait(struct invocation *inv, uint64_t task_id, Gantry__CtlTask **ret)
+{
+	Gantry__CtlTask *end;
+	int rc = task_follow(inv, task_id, &end);
+
 	if (rc == -EINTR || rc == -ETIMEDOUT) {
 		fprintf(stderr,
 			"clusterctl: continues in the background as task %" PRIu64
@@ -55,12 +65,12 @@ int task_wait(struct invocation *inv, uint64_t task_id, Gantry__CtlTask **ret)
 		return rc == -EREMOTEIO
 			       ? rc
 			       : err_prefix(&inv->err, rc, "task %" PRIu64 " continues in the background", task_id);
-	if (w.end->task->state != GANTRY__TASK_STATE__TASK_STATE_DONE) {
-		rc = report_task_failure(inv, w.end->task);
-		gantry__ctl_task__free_unpacked(w.end, NULL);
+	if (end->task->state != GANTRY__TASK_STATE__TASK_STATE_DONE) {
+		rc = report_task_failure(inv, end->task);
+		gantry__ctl_task__free_unpacked(end, NULL);
 		return rc;
 	}
-	*ret = w.end;
+	*ret = end;
 	return 0;
 }
 

@@ -7,6 +7,9 @@
 #include "clusterctl/command.h"
 #include "proto/ctl.pb-c.h"
 
+/* Shows the task's progress until it has ended, with whatever result. *ret is the finished task (owner: caller). Fails
+ * like task_watch(). */
+int task_follow(struct invocation *inv, uint64_t task_id, Gantry__CtlTask **ret);
 /* Waits until the task has ended. Returns 0 if it succeeded; *ret is the finished task (owner: caller). -EREMOTEIO: it
  * has failed or was cancelled, or clusterd does not know it; otherwise the errors of ctl_connect(). A positive result
  * is the exit status: 130 for Ctrl-C, 124 for --timeout; the task then continues, and stderr says so. */

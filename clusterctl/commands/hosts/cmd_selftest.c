@@ -4,24 +4,8 @@
 
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
-#include "clusterctl/progress_line.h"
 #include "clusterctl/task_wait.h"
-#include "clusterctl/task_watch.h"
 #include "lib/pb/pb.h"
-
-struct following {
-	struct progress_line line;
-	Gantry__CtlTask *end;
-};
-
-static void on_selftest_news(void *data, size_t which, const Gantry__CtlTask *news)
-{
-	struct following *f = data;
-
-	progress_line_show(&f->line, news);
-	if (news->ended)
-		f->end = pb_clone(news);
-}
 
 /* Unlike other tasks the test does not go on after Ctrl-C: it might still switch a host off. Returns the exit status.
  */
@@ -59,19 +43,16 @@ static int print_selftest_result(struct invocation *inv, const Gantry__CtlTask *
 
 static int follow_selftest(struct invocation *inv, uint64_t task_id)
 {
-	struct following f = {0};
-	int rc;
+	Gantry__CtlTask *end;
+	int rc = task_follow(inv, task_id, &end);
 
-	progress_line_begin(&f.line, inv);
-	rc = task_watch(inv, &task_id, 1, on_selftest_news, &f);
-	progress_line_end(&f.line);
 	if (rc == -EINTR)
 		return cancel_selftest(inv, task_id);
 	if (rc < 0)
 		return err_prefix(&inv->err, rc, "the self-test continues ('clusterctl task watch %" PRIu64 "')",
 				  task_id);
-	rc = print_selftest_result(inv, f.end);
-	gantry__ctl_task__free_unpacked(f.end, NULL);
+	rc = print_selftest_result(inv, end);
+	gantry__ctl_task__free_unpacked(end, NULL);
 	return rc;
 }
 
