@@ -440,17 +440,6 @@ void qemu_process_run(struct qemu_process *qp)
 	qp->gate = -1;
 }
 
-int qemu_process_start(uv_loop_t *loop, char *const *argv, const char *run_dir, const char *log_path,
-		       const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret, struct err *err)
-{
-	int rc =
-		qemu_process_create(loop, argv, run_dir, log_path, qemu_process_log_size(log_path), cb, data, ret, err);
-
-	if (rc == 0)
-		qemu_process_run(*ret);
-	return rc;
-}
-
 int qemu_process_adopt(uv_loop_t *loop, const char *run_dir, const char *log_path,
 		       const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret, struct err *err)
 {

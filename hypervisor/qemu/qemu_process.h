@@ -35,9 +35,6 @@ int qemu_process_create(uv_loop_t *loop, char *const *argv, const char *run_dir,
 			struct err *err);
 /* Lets the process execute QEMU. May be called repeatedly. */
 void qemu_process_run(struct qemu_process *qp);
-/* Creates the process and lets it run. Fails like qemu_process_create(). */
-int qemu_process_start(uv_loop_t *loop, char *const *argv, const char *run_dir, const char *log_path,
-		       const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret, struct err *err);
 /* Returns log_start for a QEMU whose helpers are started next. */
 off_t qemu_process_log_size(const char *log_path);
 /* Reads what this QEMU and its helpers have written; see qemu_log_quote(). Empty: nothing. */

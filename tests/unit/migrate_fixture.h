@@ -186,9 +186,10 @@ static void side_start_qemu(struct side *s, bool incoming)
 
 	snprintf(memory, sizeof(memory), "%dK", FIXTURE_RAM_MIB * 1024 - 8);
 	snprintf(loader, sizeof(loader), "loader,file=%s,addr=0x1000000,force-raw=on", fixture_blob);
-	if (qemu_process_start(&s->pair->loop, (char *const *)argv, s->dir, s->log, &side_callbacks, s, &s->qemu,
-			       &err) < 0)
+	if (qemu_process_create(&s->pair->loop, (char *const *)argv, s->dir, s->log, qemu_process_log_size(s->log),
+				&side_callbacks, s, &s->qemu, &err) < 0)
 		fail_msg("%s", err.text);
+	qemu_process_run(s->qemu);
 	s->readies = 0;
 	RUN_UNTIL(s->pair, s->readies || s->exits);
 	assert_int_equal(s->exits, 0);

@@ -88,6 +88,16 @@ static void host_open(struct host *h)
 	uv_timer_start(&h->guard, on_guard, DEADLINE_MS, 0);
 }
 
+static int start_process(struct host *h, char *const *argv, struct err *err)
+{
+	int rc = qemu_process_create(&h->loop, argv, h->dir, h->log, qemu_process_log_size(h->log), &callbacks, h,
+				     &h->qp, err);
+
+	if (rc == 0)
+		qemu_process_run(h->qp);
+	return rc;
+}
+
 static int host_start(struct host *h, const char *extra, struct err *err)
 {
 	const char *argv[] = {h->binary ? h->binary : "qemu-system-x86_64",
@@ -111,7 +121,7 @@ static int host_start(struct host *h, const char *extra, struct err *err)
 			      extra,
 			      NULL};
 
-	return qemu_process_start(&h->loop, (char *const *)argv, h->dir, h->log, &callbacks, h, &h->qp, err);
+	return start_process(h, (char *const *)argv, err);
 }
 
 static void loop_close(struct host *h)
@@ -207,7 +217,7 @@ static void test_missing_qemu_binary_fails_start(void **state)
 	struct err err;
 
 	host_open(&h);
-	assert_int_equal(qemu_process_start(&h.loop, argv, h.dir, h.log, &callbacks, &h, &h.qp, &err), 0);
+	assert_int_equal(start_process(&h, argv, &err), 0);
 	RUN_UNTIL(&h, h.exits == 1);
 	assert_string_equal(h.tail,
 			    "cannot run qemu-system-none: No such file or directory: is its package installed?");
