@@ -1,42 +1,34 @@
 #include "clusterd/daemon/soft_pace.h"
 
 #include "clusterd/daemon/soft_state.h"
+#include "lib/base/fnv.h"
 #include "lib/pb/pb.h"
 
 #define TURNS 16
 
-static uint64_t add_to_host_report_hash(uint64_t hash, uint64_t value)
-{
-	return (hash ^ value) * 0x100000001b3u;
-}
-
 static uint64_t hash_domain_state(uint64_t hash, const Gantry__DomainReport *d)
 {
-	hash = add_to_host_report_hash(add_to_host_report_hash(hash, str_hash(d->uuid)), d->generation);
-	hash = add_to_host_report_hash(
-		add_to_host_report_hash(add_to_host_report_hash(hash, d->state), (uint32_t)d->pid), str_hash(d->vnc));
-	hash = add_to_host_report_hash(add_to_host_report_hash(hash, d->ready), d->still);
+	hash = fnv_add(fnv_add(hash, str_hash(d->uuid)), d->generation);
+	hash = fnv_add(fnv_add(fnv_add(hash, d->state), (uint32_t)d->pid), str_hash(d->vnc));
+	hash = fnv_add(fnv_add(hash, d->ready), d->still);
 	for (size_t i = 0; i < d->n_guest_addresses; i++)
-		hash = add_to_host_report_hash(hash, str_hash(d->guest_addresses[i]));
+		hash = fnv_add(hash, str_hash(d->guest_addresses[i]));
 	return hash;
 }
 
 static uint64_t hash_host_report_state(const Gantry__HostSoft *soft)
 {
-	uint64_t hash = add_to_host_report_hash(add_to_host_report_hash(1, soft->follows), soft->load != NULL);
+	uint64_t hash = fnv_add(fnv_add(1, soft->follows), soft->load != NULL);
 
 	for (size_t i = 0; i < soft->n_domains; i++)
 		hash = hash_domain_state(hash, soft->domains[i]);
 	for (size_t i = 0; i < soft->n_pools; i++)
-		hash = add_to_host_report_hash(
-			add_to_host_report_hash(add_to_host_report_hash(hash, str_hash(soft->pools[i]->name)),
-						soft->pools[i]->checked),
-			soft->pools[i]->ok);
+		hash = fnv_add(fnv_add(fnv_add(hash, str_hash(soft->pools[i]->name)), soft->pools[i]->checked),
+			       soft->pools[i]->ok);
 	for (size_t i = 0; i < soft->n_networks; i++)
-		hash = add_to_host_report_hash(add_to_host_report_hash(hash, soft->networks[i]->number),
-					       soft->networks[i]->ok);
+		hash = fnv_add(fnv_add(hash, soft->networks[i]->number), soft->networks[i]->ok);
 	for (size_t i = 0; i < soft->n_problems; i++)
-		hash = add_to_host_report_hash(hash, str_hash(soft->problems[i]->kind));
+		hash = fnv_add(hash, str_hash(soft->problems[i]->kind));
 	return hash;
 }
 

@@ -3,18 +3,14 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "lib/base/fnv.h"
 #include "lib/cluster/next_spec.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/secrets.h"
 
-/* FNV-1a, 64 bits: http://www.isthe.com/chongo/tech/comp/fnv/ */
 void etag_of_bytes(const void *data, size_t len, char ret[DOMAIN_TAG_CHARS])
 {
-	uint64_t hash = 14695981039346656037u;
-
-	for (size_t i = 0; i < len; i++)
-		hash = (hash ^ ((const uint8_t *)data)[i]) * 1099511628211u;
-	snprintf(ret, DOMAIN_TAG_CHARS, "%016" PRIx64, hash);
+	snprintf(ret, DOMAIN_TAG_CHARS, "%016" PRIx64, fnv_add_bytes(FNV_BASIS, data, len));
 }
 
 void domain_etag(const Gantry__Domain *d, char ret[DOMAIN_TAG_CHARS])

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "clusterd/core/model/domains/model_run.h"
+#include "lib/base/fnv.h"
 #include "lib/cluster/guest/guest_cpu.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/model/domains/device_choice.h"
@@ -38,15 +39,6 @@ struct planner_constraints {
 
 /* ---- similar domains ----------------------------------------------------------------- */
 
-/* FNV-1a, including the end of each text. */
-static uint64_t hash_add_name(uint64_t h, const char *text)
-{
-	do
-		h = (h ^ (uint8_t)*text) * 0x100000001b3u;
-	while (*text++);
-	return h ^ h >> 32;
-}
-
 static uint64_t hash_disk_constraints(const struct model *m, const Gantry__DomainSpec *spec, uint64_t h)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
@@ -55,9 +47,9 @@ static uint64_t hash_disk_constraints(const struct model *m, const Gantry__Domai
 
 		if (!disk->empty && (disk->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW ||
 				     disk->format == GANTRY__DISK_FORMAT__DISK_FORMAT_VHD))
-			h = hash_add_name(h + disk->format, disk->vdev);
+			h = fnv_add_string(h + disk->format, disk->vdev);
 		if (pool)
-			h = hash_add_name(hash_add_name(h, disk->pool), pool->shared ? "" : disk->volume);
+			h = fnv_add_string(fnv_add_string(h, disk->pool), pool->shared ? "" : disk->volume);
 	}
 	return h;
 }
@@ -69,10 +61,10 @@ static uint64_t hash_domain_constraints(const struct model *m, const Gantry__Dom
 	uint64_t h = 0xcbf29ce484222325u ^ spec->huge_pages << 2 ^ (uint64_t)(spec->nomigrate || spec->n_shares) << 1;
 
 	h ^= (uint64_t)host_qemu_needed_components(m, spec) << 8;
-	h = hash_add_name(hash_add_name(hash_add_name(h, spec->accel), spec->cpu_model), spec->machine);
+	h = fnv_add_string(fnv_add_string(fnv_add_string(h, spec->accel), spec->cpu_model), spec->machine);
 	h = run_hash(h ^ guest_cpu_phys_bits_for_spec(spec) << 1 ^ spec->nested_hvm, model_domain_run(d));
 	if ((!*d->host && model_saved_image_of_domain(m, d)) || devices_needed_by_spec(m, spec))
-		h = hash_add_name(h, spec->uuid);
+		h = fnv_add_string(h, spec->uuid);
 	return hash_disk_constraints(m, spec, h);
 }
 

@@ -7,18 +7,18 @@
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/fnv.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 
 /* Returns the FNV-1a hash of the packed message. Watches store it to find out whether something has changed. */
 static uint64_t hash_watched_message(const void *message)
 {
-	uint64_t hash = 0xcbf29ce484222325u;
 	struct buf packed = {0};
+	uint64_t hash;
 
 	pb_pack(message, &packed);
-	for (size_t i = 0; i < packed.len; i++)
-		hash = (hash ^ packed.data[i]) * 0x100000001b3u;
+	hash = fnv_add_bytes(FNV_BASIS, packed.data, packed.len);
 	buf_free(&packed);
 	return hash;
 }

@@ -9,6 +9,7 @@
 #include "clusterd/core/model/model_internal.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/fnv.h"
 #include "lib/cluster/condition.h"
 #include "lib/cluster/guest/guest_cpu.h"
 #include "lib/cluster/guest/run_record.h"
@@ -212,26 +213,17 @@ const char *run_blocker(const Gantry__RunRecord *run, const Gantry__Host *h, cha
 							run_memory_blocker(run, h, buf, size);
 }
 
-static uint64_t hash_add_text(uint64_t hash, const char *text)
-{
-	do
-		hash = (hash ^ (uint8_t)*text) * 0x100000001b3u;
-	while (*text++);
-	return hash;
-}
-
 static uint64_t hash_add_cpu(uint64_t hash, const Gantry__GuestCpu *cpu)
 {
-	hash = hash_add_text(hash_add_text(hash ^ cpu->phys_bits, cpu->model), cpu->vendor);
-	for (size_t i = 0; i < cpu->features.len; i++)
-		hash = (hash ^ cpu->features.data[i]) * 0x100000001b3u;
-	return hash_add_text(hash ^ (cpu->tsc_fixed ? cpu->tsc_khz : 0), *cpu->flags ? "+" : "");
+	hash = fnv_add_string(fnv_add_string(hash ^ cpu->phys_bits, cpu->model), cpu->vendor);
+	hash = fnv_add_bytes(hash, cpu->features.data, cpu->features.len);
+	return fnv_add_string(hash ^ (cpu->tsc_fixed ? cpu->tsc_khz : 0), *cpu->flags ? "+" : "");
 }
 
 uint64_t run_hash(uint64_t hash, const Gantry__RunRecord *run)
 {
-	hash = hash_add_text(hash ^ (run->ram_bytes % TCG_UNSAFE_RAM_ALIGN == 0), run->accel);
-	hash = hash_add_text(hash_add_text(hash, run->qemu_version), run->machine);
-	hash = hash_add_text(hash, run->hyperv);
+	hash = fnv_add_string(hash ^ (run->ram_bytes % TCG_UNSAFE_RAM_ALIGN == 0), run->accel);
+	hash = fnv_add_string(fnv_add_string(hash, run->qemu_version), run->machine);
+	hash = fnv_add_string(hash, run->hyperv);
 	return run->cpu ? hash_add_cpu(hash, run->cpu) : hash;
 }
