@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "lib/base/fnv.h"
 #include "lib/cluster/ha_defaults.h"
 #include "lib/cluster/settings.h"
 #include "lib/base/cleanup.h"
@@ -30,15 +31,6 @@
 
 /* ---- proposals --------------------------------------------------------------- */
 
-static uint64_t text_hash(const char *s)
-{
-	uint64_t h = 14695981039346656037ull;
-
-	while (*s)
-		h = (h ^ (uint8_t)*s++) * 1099511628211ull;
-	return h;
-}
-
 static void propose_domain_wait_reason(struct manager *mgr, const Gantry__Domain *d, const char *reason, bool held)
 {
 	Gantry__Command *c;
@@ -46,7 +38,7 @@ static void propose_domain_wait_reason(struct manager *mgr, const Gantry__Domain
 	/* The model has this reason already. A FAILED domain waits for its next try in any case. */
 	if (d->state != DOM(WAITING) || model_str_equal(d->reason, reason))
 		return;
-	if (!manager__may_propose(mgr, "wait", d->spec->uuid, d->generation ^ text_hash(reason)))
+	if (!manager__may_propose(mgr, "wait", d->spec->uuid, fnv_add_string(d->generation, reason)))
 		return;
 	c = manager__propose(mgr, "%s waits: %s", d->spec->name, reason);
 	c->body_case = GANTRY__COMMAND__BODY_DOMAIN_WAIT;
@@ -619,6 +611,23 @@ static bool start_waits_for_replica(struct manager *mgr, const struct model *m, 
 	return true;
 }
 
+/* A probe takes seconds, but a guest stays emulated until its next boot. */
+static bool start_waits_for_kvm(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+				const struct planner_request *request, const Gantry__Host *chosen)
+{
+	const Gantry__Host *probed = model_str_empty(request->host) && !request->image && !request->disks_only &&
+						     host_qemu_emulates_unasked(chosen, d->spec)
+					     ? host_qemu_find_kvm_being_probed(m)
+					     : NULL;
+	char text[2 * LIMIT_NAME_CHARS + 64];
+
+	if (!probed)
+		return false;
+	snprintf(text, sizeof(text), "%s has no KVM, and the QEMU of %s is being probed", chosen->name, probed->name);
+	propose_domain_wait_reason(mgr, d, text, true);
+	return true;
+}
+
 static void decide_domain_placement(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
@@ -653,7 +662,8 @@ static void decide_domain_placement(struct manager *mgr, const struct model *m, 
 	else
 		h = planner_choose_host(manager__get_planner(mgr, m), d, &request, &reason);
 	if (h) {
-		place_domain_in_start_order(mgr, m, d, h, buf_str(&reason));
+		if (!start_waits_for_kvm(mgr, m, d, &request, h))
+			place_domain_in_start_order(mgr, m, d, h, buf_str(&reason));
 	} else if (d->state == DOM(FAILED)) {
 		schedule_start_retry(mgr, d);
 	} else {

@@ -86,6 +86,18 @@ bool host_qemu_any_has_kvm(const struct model *m)
 	return false;
 }
 
+const Gantry__Host *host_qemu_find_kvm_being_probed(const struct model *m)
+{
+	for (size_t i = 0; i < m->state->n_hosts; i++) {
+		const Gantry__Host *h = m->state->hosts[i];
+
+		if (model_is_host_ready(h) && h->mode == MODE(ACTIVE) && host_qemu_is_being_probed(h) &&
+		    model_str_equal(h->accel, "kvm"))
+			return h;
+	}
+	return NULL;
+}
+
 bool host_qemu_emulates_unasked(const Gantry__Host *h, const Gantry__DomainSpec *spec)
 {
 	return model_str_equal(h->accel, "tcg") && !model_str_equal(spec->accel, "tcg");

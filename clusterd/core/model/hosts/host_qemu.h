@@ -20,5 +20,7 @@ const char *host_qemu_component_blocker(const struct model *m, const Gantry__Hos
 					char *buf, size_t size);
 /* Returns whether any host of the cluster has KVM. */
 bool host_qemu_any_has_kvm(const struct model *m);
+/* Returns an active host that had KVM until its agent began the present probe, or NULL. Borrowed. */
+const Gantry__Host *host_qemu_find_kvm_being_probed(const struct model *m);
 /* Returns whether the host would emulate a domain that does not ask for that. */
 bool host_qemu_emulates_unasked(const Gantry__Host *h, const Gantry__DomainSpec *spec);

@@ -6,6 +6,7 @@
 #include <cmocka.h>
 
 #include "lib/cluster/condition.h"
+#include "clusterd/core/manager/manager.h"
 #include "tests/unit/model_fixture.h"
 
 #define UUID "00000000-0000-4000-8000-000000000001"
@@ -150,6 +151,50 @@ static void test_start_in_cluster_that_requested_emulation_does_not_warn(void **
 	assert_int_equal(f->m.state->tasks[f->m.state->n_tasks - 1]->n_notes, 0);
 }
 
+/* Returns whether a new leader places the waiting domain on this host. */
+static bool is_placed_on(const struct fixture *f, const char *host)
+{
+	static const uint32_t all[] = {1, 2, 3};
+	struct manager_event event = {MANAGER_EVENT_MEMBERS, .now_ms = 1000, .epoch = 1,
+				      .u.members = {.members = all, .n_members = 3, .synced = all, .n_synced = 3}};
+	struct manager *mgr = manager_new();
+	const struct manager_action *actions;
+	bool placed = false;
+	size_t n;
+
+	manager_step(mgr, &f->m, &event, &actions, &n);
+	for (size_t i = 0; i < n; i++)
+		placed |= actions[i].command && actions[i].command->body_case == GANTRY__COMMAND__BODY_DOMAIN_PLACE &&
+			  strcmp(actions[i].command->domain_place->host, host) == 0;
+	manager_free(mgr);
+	return placed;
+}
+
+static void test_start_waits_for_probe_of_kvm_host_instead_of_emulating(void **state)
+{
+	struct fixture *f = *state;
+	Gantry__Host *h = model_host(&f->m, "hostB");
+
+	fixture_ok(f, CREATE("", ""));
+	h->probing = true;
+	assert_true(is_placed_on(f, "hostA"));
+	pb_set_string(&h->accel, "kvm");
+	assert_false(is_placed_on(f, "hostA") || is_placed_on(f, "hostB") || is_placed_on(f, "hostC"));
+	h->probing = false;
+	assert_true(is_placed_on(f, "hostB"));
+}
+
+static void test_host_cpu_needs_kvm_without_changing_the_accelerator_setting(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_refused(f, STATUS(CONSTRAINT), "wants KVM", CREATE(", 'cpu_model': 'host'", ""));
+	pb_set_string(&model_host(&f->m, "hostB")->accel, "kvm");
+	fixture_ok(f, CREATE(", 'cpu_model': 'host'", ""));
+	assert_true(is_placed_on(f, "hostB"));
+	assert_string_equal(model_domain(&f->m, "vm")->spec->accel, "");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -161,6 +206,8 @@ int main(void)
 		TEST(test_host_without_component_gets_no_domain_that_needs_it),
 		TEST(test_start_on_host_that_fell_back_to_emulation_warns),
 		TEST(test_start_in_cluster_that_requested_emulation_does_not_warn),
+		TEST(test_start_waits_for_probe_of_kvm_host_instead_of_emulating),
+		TEST(test_host_cpu_needs_kvm_without_changing_the_accelerator_setting),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
