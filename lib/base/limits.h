@@ -43,6 +43,7 @@
 #define LIMIT_VOLUMES 65536
 #define LIMIT_POOLS 256
 #define LIMIT_NETWORKS 256
+#define LIMIT_BRIDGES 256 /* with an uplink, other than those of networks: of one host, and of all together */
 #define LIMIT_FIREWALL_SETS 256
 #define LIMIT_FIREWALL_SET_RULES 256
 #define LIMIT_FIREWALL_RULES 4096 /* of all sets */
