@@ -20,6 +20,8 @@
 	ROW(HOST_STATE, host_state, BY_LEADER, LEVEL_0_2, ANY, "changing a host's state") \
 	ROW(HOST_INFO, host_info, BY_HOST | BY_LEADER, LEVEL_0_2, OWN(c->host ? c->host->name : ""), \
 	    "reporting what a host has") \
+	ROW(HOST_CONDITION, host_condition, BY_HOST | BY_LEADER, LEVEL_0_2, OWN(c->host), \
+	    "noting a condition of a host") \
 	ROW(HOST_MODE, host_mode, BY_USER | BY_LEADER, LEVEL_0_2, ANY, "setting a host's mode") \
 	ROW(DOMAIN_CANCEL_RETURN, domain_cancel_return, BY_LEADER, LEVEL_0_2, NONE, \
 	    "letting a domain stay where it is") \

@@ -507,6 +507,18 @@ static void update_host_conditions(struct model_apply *a, Gantry__Host *h, const
 	}
 }
 
+int model__host_condition(struct model_apply *a, const Gantry__CmdHostCondition *c)
+{
+	Gantry__Host *h = model_host(a->m, c->host);
+
+	if (!h)
+		return model__refuse(a, STATUS(NO_SUCH), "no host '%.60s'", c->host);
+	if (!c->condition || !condition_is_valid_host_report(c->condition))
+		return model__refuse(a, STATUS(BAD_DATA), "host '%s': that is no condition of a host", h->name);
+	model__condition_set(a, h->name, &h->conditions, &h->n_conditions, c->condition->type, c->condition->message);
+	return 0;
+}
+
 int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 {
 	Gantry__Host *h = c->host ? model_host(a->m, c->host->name) : NULL;
