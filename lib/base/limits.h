@@ -29,6 +29,7 @@
 #define LIMIT_CLOG_KEPT_ENTRIES 20000	      /* entries that are kept after a snapshot */
 #define LIMIT_HOSTS 1000		      /* in the model */
 #define LIMIT_MEMBERS 32		      /* hosts that run corosync and keep the log; the others are workers */
+#define LIMIT_LINKS 8			      /* cluster links; knet's limit */
 #define LIMIT_MEMBERS_ADVISED 9		      /* more members make commits and changes of the membership slower */
 #define LIMIT_HOST_REASONS 32 /* hosts whose reasons against a domain one text lists; the others are counted */
 #define LIMIT_CLUSTER_STATE_BYTES (256u << 20) /* file of `cluster export --state` */
