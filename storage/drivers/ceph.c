@@ -18,7 +18,7 @@
 #include "lib/pb/pb.h"
 #include "storage/drivers/ceph.h"
 #include "storage/pool_marker.h"
-#include "storage/run_command.h"
+#include "lib/base/run_command.h"
 #include "storage/volume.h"
 
 /* Metadata of an image: the task that has created it, and the length of a file that is shorter than its image. */

@@ -33,7 +33,7 @@
 #include "storage/drivers/sanlock.h"
 #include "storage/lease.h"
 #include "storage/qcow2_header.h"
-#include "storage/run_command.h"
+#include "lib/base/run_command.h"
 #include "storage/volume.h"
 
 #define DEVICES "/dev/"

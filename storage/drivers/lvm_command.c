@@ -11,7 +11,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
-#include "storage/run_command.h"
+#include "lib/base/run_command.h"
 
 #define TIMEOUT_MS 60000 /* a lock space without quorum, or a disk without a path */
 #define LOCKS_WITHIN_MS 20000

@@ -9,7 +9,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 #include "storage/drivers/sanlock.h"
-#include "storage/run_command.h"
+#include "lib/base/run_command.h"
 
 #define COMMAND_MS 10000
 #define CREATE_MS 150000 /* with sanlock LVM writes 256 leases, and joins; less than LIMIT_POOL_CHECK_MS */

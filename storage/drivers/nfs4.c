@@ -11,7 +11,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/paths.h"
 #include "storage/drivers/drivers_internal.h"
-#include "storage/run_command.h"
+#include "lib/base/run_command.h"
 
 #define MOUNTS "/proc/self/mountinfo"
 #define MOUNT_MS 20000

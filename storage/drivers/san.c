@@ -12,7 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
-#include "storage/run_command.h"
+#include "lib/base/run_command.h"
 #include "storage/sysfs.h"
 
 #define SESSIONS "/sys/class/iscsi_session/session*"

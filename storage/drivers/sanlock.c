@@ -9,7 +9,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
-#include "storage/run_command.h"
+#include "lib/base/run_command.h"
 
 #define HOST_ID_MAX 2000 /* of sanlock */
 #define COMMAND_MS 5000

@@ -40,6 +40,7 @@ dep_s3_server = declare_dependency(compile_args : '-DS3_SERVER="' + root / 'test
 
 unit_tests = {
   'lib/base/test_corosync_conf': [dep_base],
+  'lib/base/test_run_command': [dep_daemon],
   'lib/base/test_cpu_load': [dep_daemon],
   'lib/base/test_clock': [dep_base, declare_dependency(link_args : '-Wl,--wrap=clock_gettime')],
   'lib/base/test_cpu_mask': [dep_base],
@@ -111,7 +112,6 @@ unit_tests = {
   'storage/test_nfs_handle_cache': [dep_storage],
   'storage/test_pool_fs': [dep_storage, dep_mem_pool],
   'storage/test_pool_mark': [dep_storage],
-  'storage/test_run_command': [dep_storage],
   'storage/test_sanlock': [dep_storage, declare_dependency(link_args : '-Wl,--wrap=command_run_blocking')],
   'storage/test_storage_async': [dep_storage],
   'storage/test_storage_leases': [dep_storage],

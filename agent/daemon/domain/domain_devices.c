@@ -12,7 +12,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
-#include "storage/run_command.h"
+#include "lib/base/run_command.h"
 
 /* The kernel counts its events, so new devices are seen within seconds. Mounts and links make no event. */
 #define UEVENT_COUNT "/sys/kernel/uevent_seqnum"

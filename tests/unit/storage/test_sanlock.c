@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "storage/run_command.h"
+#include "lib/base/run_command.h"
 #include "storage/drivers/sanlock.h"
 
 /* As sanlock 3.8.5 prints it, with fewer lines. */

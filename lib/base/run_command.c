@@ -1,4 +1,4 @@
-#include "storage/run_command.h"
+#include "lib/base/run_command.h"
 
 #include <pthread.h>
 #include <stdio.h>

@@ -11,7 +11,7 @@
 #include <uv.h>
 #include <cmocka.h>
 
-#include "storage/run_command.h"
+#include "lib/base/run_command.h"
 
 static bool killed_in_vain;
 
