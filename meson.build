@@ -42,7 +42,8 @@ dep_nbdkit = dependency('nbdkit')
 dep_cyaml = dependency('libcyaml')
 dep_systemd = dependency('libsystemd')
 dep_cmocka = dependency('cmocka')
-dep_corosync = [dependency('libcpg'), dependency('libquorum'), dependency('libvotequorum'), dependency('libcmap')]
+dep_corosync = [dependency('libcpg'), dependency('libquorum'), dependency('libvotequorum'), dependency('libcmap'),
+  dependency('libcfg')]
 dep_threads = dependency('threads')
 dep_m = cc.find_library('m')
 dep_crypt = cc.find_library('crypt')

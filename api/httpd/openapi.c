@@ -99,6 +99,7 @@ static const struct {
 } views[STABLE_KINDS] = {
 	[STABLE_DOMAIN] = {"DomainView", &gantry__domain__descriptor},
 	[STABLE_HOST] = {"HostView", &gantry__host__descriptor},
+	[STABLE_LINK] = {"LinkView", &gantry__link_address__descriptor},
 	[STABLE_TASK] = {"TaskView", &gantry__task__descriptor},
 	[STABLE_CLONE] = {"CloneView", &gantry__clone__descriptor},
 	[STABLE_SELFTEST_STEP] = {"SelftestStepView", &gantry__selftest_step__descriptor},
@@ -141,6 +142,10 @@ static const struct {
 	{STABLE_HOST, "memory_free_bytes", "integer?"},
 	{STABLE_HOST, "cpus_busy", "number?"},
 	{STABLE_HOST, "domains", "integer"},
+	{STABLE_HOST, "links", "[LinkView]"},
+	{STABLE_LINK, "link", "integer"},
+	{STABLE_LINK, "state", "unknown|connecting|up|down"},
+	{STABLE_LINK, "reason", "string"},
 	{STABLE_TASK, "stage", "string?"},
 	{STABLE_TASK, "progress", "ProgressView?"},
 	{STABLE_VOLUME, "used_by", "[string]"},

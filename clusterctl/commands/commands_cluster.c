@@ -4,6 +4,7 @@
 
 #include "lib/cluster/image_location.h"
 #include "clusterctl/cmd.h"
+#include "lib/base/limits.h"
 #include "clusterctl/commands/migration/migrate_options.h"
 
 #define MANY UINT_MAX
@@ -11,6 +12,7 @@
 #define HOST_OPTIONS                                                                                                   \
 	{"address", 0, "IP",                                                                                           \
 	 "address of this host for corosync, the API and migrations; default: its only suitable address", ARG_TEXT},   \
+		{"link", 0, "IP[,IP]", "addresses of this host on further cluster links, for redundancy", ARG_TEXT},   \
 		{"migration-address", 0, "IP",                                                                         \
 		 "address of this host on a separate migration network; default: --address", ARG_TEXT},                \
 		{"host-name", 0, "NAME", "name of this host in the cluster; default: its hostname", ARG_TEXT},         \
@@ -154,6 +156,37 @@ const struct command commands_cluster[] = {
 	 .summary = "Make a member a worker, which has no vote",
 	 .details = "The host stops corosync, and deletes its log and the cluster's keys. Its domains keep running. "
 		    "Ctrl-C only ends the progress display."},
+	{.name = "link list",
+	 .run = cmd_link_list,
+	 .summary = "List the hosts' addresses on the cluster links, and whether they work"},
+	{.name = "link add",
+	 .arguments = "HOST=ADDRESS...",
+	 .min_args = 1,
+	 .max_args = LIMIT_HOSTS,
+	 .kinds = {ARG_TEXT},
+	 .run = cmd_link_add,
+	 .summary = "Add a cluster link, so that the failure of one network stops nothing",
+	 .details = "Every member needs an address on the link, and workers should have one. Configure the addresses "
+		    "on the hosts first. The command waits until the link is up."},
+	{.name = "link set",
+	 .arguments = "HOST=ADDRESS...",
+	 .min_args = 1,
+	 .max_args = LIMIT_HOSTS,
+	 .kinds = {ARG_TEXT},
+	 .run = cmd_link_set,
+	 .summary = "Change the addresses of hosts",
+	 .details = "Hosts that are online follow by themselves. If a host has lost its connection to the cluster, or "
+		    "all hosts have, run the command there with --offline, too.",
+	 .options = {{"link", 0, "NUMBER", "the link; default 0, which has the hosts' main addresses", ARG_TEXT},
+		     {"offline", 0, NULL, "only change the files of this host, and restart its services", ARG_NONE}}},
+	{.name = "link remove",
+	 .arguments = "NUMBER",
+	 .min_args = 1,
+	 .max_args = 1,
+	 .kinds = {ARG_TEXT},
+	 .run = cmd_link_remove,
+	 .summary = "Remove a cluster link",
+	 .options = {{"force", 0, NULL, "even if a host has no other link that is up", ARG_NONE}}},
 	{.name = "host label",
 	 .arguments = "HOST KEY=VALUE...",
 	 .min_args = 2,

@@ -160,7 +160,7 @@ bool host_address_is_self(const char *peer)
 
 /* ---- properties of an address */
 
-static bool any_interface_matches(const char *ip, const char *interface)
+bool host_interface_has_address(const char *interface)
 {
 	char text[INET6_ADDRSTRLEN];
 	struct ifaddrs *list;
@@ -170,21 +170,10 @@ static bool any_interface_matches(const char *ip, const char *interface)
 		return false;
 	for (const struct ifaddrs *i = list; i && !found; i = i->ifa_next) {
 		ip_address_to_string(i->ifa_addr, text);
-		found = text[0] != '\0' && (!ip || ip_prefix_contains(ip, text)) &&
-			(!interface || strcmp(i->ifa_name, interface) == 0);
+		found = text[0] != '\0' && strcmp(i->ifa_name, interface) == 0;
 	}
 	freeifaddrs(list);
 	return found;
-}
-
-bool host_address_is_assigned(const char *ip)
-{
-	return any_interface_matches(ip, NULL);
-}
-
-bool host_interface_has_address(const char *interface)
-{
-	return any_interface_matches(NULL, interface);
 }
 
 bool host_address_is_loopback(const char *ip)

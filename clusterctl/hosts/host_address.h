@@ -15,8 +15,6 @@ int host_address_find_local(const char *peer, char **ret, struct err *err);
 int host_address_resolve(const char *peer, char ret[INET6_ADDRSTRLEN], struct err *err);
 /* Returns whether this address (an IP or a name) belongs to this host, for instance because of a line in /etc/hosts. */
 bool host_address_is_self(const char *peer);
-/* Returns whether an interface of this host has this IP, including the loopback interface. */
-bool host_address_is_assigned(const char *ip);
 /* Returns whether the IP is a loopback address: 127.0.0.0/8, ::1. */
 bool host_address_is_loopback(const char *ip);
 /* Returns whether an interface has an address that others can reach; it would lose it as a port of a bridge. */

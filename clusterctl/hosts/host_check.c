@@ -30,6 +30,11 @@ static void check_host_address(const struct host_facts *f, struct findings *out)
 		findings_add_health_issue(out, ERROR, "address-missing", host_finding_subject(f),
 					  str_dup("use --address with an address from 'ip addr'"),
 					  "no interface has the address %s", address);
+	if (f->link_missing)
+		findings_add_health_issue(out, ERROR, "address-missing", host_finding_subject(f),
+					  str_dup("use --link with an address from 'ip addr'"),
+					  "no interface that other hosts can reach has the address %s",
+					  f->link_missing);
 }
 
 static void check_host_uplink(const struct host_facts *f, struct findings *out)

@@ -16,6 +16,7 @@ struct host_facts {
 	const struct host_peer *reply;	/* the peer's answer; NULL: not asked */
 	/* address */
 	bool address_missing, address_loopback; /* no interface has it; only this host can reach it */
+	const char *link_missing;		/* an address of --link that no interface has, or NULL */
 	/* time */
 	bool clock_alone; /* the clock is not synchronized */
 	/* KVM */

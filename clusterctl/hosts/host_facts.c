@@ -10,6 +10,7 @@
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/local_address.h"
 #include "lib/base/paths.h"
 
 #define CPUINFO_MAX (16u << 20)
@@ -84,7 +85,10 @@ void host_facts_gather(const struct host_setup *setup, const char *peer, struct 
 	struct host_facts f = {.setup = setup, .peer = peer};
 
 	f.peer_is_self = peer && host_address_is_self(peer);
-	f.address_missing = !host_address_is_assigned(setup->address);
+	f.address_missing = !local_address_is_assigned(setup->address);
+	for (size_t i = 0; i < setup->n_links; i++)
+		if (!local_address_is_assigned(setup->links[i]) || host_address_is_loopback(setup->links[i]))
+			f.link_missing = setup->links[i];
 	f.address_loopback = host_address_is_loopback(setup->address);
 	f.clock_alone = !is_clock_synchronized();
 	f.kvm_missing = access("/dev/kvm", F_OK) < 0;

@@ -38,13 +38,16 @@ static int make_corosync_authkey(struct buf *ret, struct err *err)
 int host_identity_make_cluster_keys(const char *cluster, const char *uuid, uint32_t node_id, const struct host_setup *s,
 				    struct host_identity *id, struct err *err)
 {
-	const struct corosync_conf_node node = {s->name, s->address, node_id};
+	struct corosync_node node = {.node_id = node_id};
 	const struct corosync_conf conf = {
 		.cluster_name = cluster, .token_ms = s->token_ms, .nodes = &node, .n_nodes = 1};
 	struct buf csr = {0};
 	char made[37] = "";
 	int rc = uuid ? 0 : make_uuid(made, err);
 
+	snprintf(node.name, sizeof(node.name), "%s", s->name);
+	for (size_t i = 0; i <= s->n_links; i++)
+		corosync_node_set_address(&node, (unsigned)i, i ? s->links[i - 1] : s->address);
 	if (rc == 0 && !id->ca.len)
 		rc = pki_generate_ca(cluster, uuid ? uuid : made, &id->ca, &id->ca_key, err);
 	if (rc == 0)

@@ -94,6 +94,8 @@ static int request_prejoin_check(struct invocation *inv, struct ctl_client *c, c
 	join.token = (char *)token;
 	join.name = s->name;
 	join.address = s->address;
+	join.links = (char **)s->links;
+	join.n_links = s->n_links;
 	join.replace = s->replace;
 	join.worker = s->worker;
 	join.level = feature_level_newest_supported();

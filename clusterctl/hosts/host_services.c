@@ -74,3 +74,14 @@ int host_services_start(struct invocation *inv, bool no_start)
 		no_start ? "--no-start" : "systemd is not running", access(PATH_WORKER, F_OK) == 0 ? "" : "corosync, ");
 	return 0;
 }
+
+int host_services_restart(struct invocation *inv)
+{
+	static const char *const argv[] = {"systemctl", "restart", "corosync", "gantry-agent", "clusterd", NULL};
+
+	if (access(PATH_SYSTEMD, F_OK) == 0)
+		return run_systemctl(inv, argv);
+	fprintf(stderr, "clusterctl: systemd is not running: restart %sgantry-agent and clusterd yourself\n",
+		access(PATH_WORKER, F_OK) == 0 ? "" : "corosync, ");
+	return 0;
+}

@@ -13,13 +13,14 @@
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/corosync_conf.h"
+#include "lib/base/corosync_file.h"
 #include "lib/base/hostconf.h"
+#include "lib/base/ip_prefix.h"
 #include "lib/base/paths.h"
 #include "proto/model.pb-c.h"
 #include "lib/rpc/tls.h"
 
 #define PATH_PKI PATH_CONFIG "/pki"
-#define COROSYNC_CONF_MAX (256u << 10)
 #define MEMORY_RESERVE_MIB 512
 
 int host_setup_require_root(struct err *err)
@@ -62,6 +63,35 @@ static int validate_interface_name(const char *option, const char *name, struct 
 	return 0;
 }
 
+static int read_link_option(const char *list, struct host_setup *s, struct err *err)
+{
+	_cleanup_free_ char *copy = str_dup(list);
+	int rc = 0;
+
+	for (char *rest = copy; rc == 0 && rest;) {
+		const char *address = strsep(&rest, ",");
+
+		if (s->n_links == ARRAY_SIZE(s->links))
+			return err_set_status(err, EINVAL, STATUS(USAGE),
+					      "invalid --link: a cluster has at most %d links, including --address",
+					      LIMIT_LINKS);
+		rc = validate_ip_address_option("--link", address, err);
+		for (size_t i = 0; rc == 0 && i <= s->n_links; i++)
+			if (ip_prefix_contains(i ? s->links[i - 1] : s->address, address))
+				rc = err_set_status(err, EINVAL, STATUS(USAGE),
+						    "invalid --link: %s is the address of another link", address);
+		s->links[s->n_links++] = str_dup(address);
+	}
+	return rc;
+}
+
+size_t host_setup_addresses(const struct host_setup *s, char *ret[LIMIT_LINKS])
+{
+	ret[0] = s->address;
+	memcpy(ret + 1, s->links, s->n_links * sizeof(*ret));
+	return s->n_links + 1;
+}
+
 int host_setup_read_options(struct invocation *inv, const char *peer, struct host_setup *ret)
 {
 	const char *name = invocation_option(inv, "host-name"), *address = invocation_option(inv, "address");
@@ -86,6 +116,8 @@ int host_setup_read_options(struct invocation *inv, const char *peer, struct hos
 		rc = host_address_find_local(peer, &s.address, err);
 	if (rc == 0)
 		rc = validate_ip_address_option("--address", s.address, err);
+	if (rc == 0 && invocation_option(inv, "link"))
+		rc = read_link_option(invocation_option(inv, "link"), &s, err);
 	if (rc == 0 && migration)
 		rc = validate_ip_address_option("--migration-address", migration, err);
 	if (rc == 0 && bridge)
@@ -117,6 +149,8 @@ void host_setup_clear(struct host_setup *s)
 {
 	free(s->name);
 	free(s->address);
+	for (size_t i = 0; i < s->n_links; i++)
+		free(s->links[i]);
 	free(s->migration_address);
 	free(s->bridge);
 	free(s->uplink);
@@ -134,18 +168,9 @@ bool host_setup_config_exists(void)
 
 bool host_setup_has_corosync_peers(void)
 {
-	struct buf text = {0};
-	struct corosync_conf_reader r;
-	size_t nodes = 0;
+	struct corosync_nodes nodes;
 
-	if (atomic_file_read(PATH_COROSYNC_CONF, COROSYNC_CONF_MAX, &text, NULL) == 0) {
-		r = (struct corosync_conf_reader){.at = buf_str(&text)};
-		while (corosync_conf_next_line(&r))
-			nodes += r.type == COROSYNC_CONF_OPEN && r.depth == 1 && !strcmp(r.section[0], "nodelist") &&
-				 !strcmp(r.key, "node");
-	}
-	buf_free(&text);
-	return nodes > 1;
+	return corosync_file_read_nodes(PATH_COROSYNC_CONF, &nodes, NULL) == 0 && nodes.n > 1;
 }
 
 /* Files of a former cluster are never deleted: they may be all that is left of it. */
@@ -238,7 +263,6 @@ int host_setup_write_config_files(const struct host_setup *s, const struct host_
 		{PATH_PKI_CERT, &id->cert, 0644},
 		{PATH_PKI_KEY, &id->key, 0600},
 		{PATH_COROSYNC_AUTHKEY, &id->authkey, 0400},
-		{PATH_COROSYNC_CONF, &id->corosync_conf, 0644},
 		{PATH_WORKER, &id->worker_file, 0644},
 	};
 	struct hostconf conf = {.name = s->name,
@@ -262,5 +286,7 @@ int host_setup_write_config_files(const struct host_setup *s, const struct host_
 		if (files[i].content->len > 0)
 			rc = atomic_file_write(files[i].path, files[i].content->data, files[i].content->len,
 					       files[i].mode, err);
+	if (rc == 0 && id->corosync_conf.len)
+		rc = corosync_file_install(PATH_COROSYNC_CONF, id->corosync_conf.data, id->corosync_conf.len, err);
 	return rc < 0 ? rc : hostconf_write(PATH_HOST_CONFIG, &conf, err);
 }

@@ -35,6 +35,7 @@ clusterd_core_sources = files(
   'model/hosts/host_qemu.c',
   'model/hosts/model_host_remove.c', 'model/hosts/model_host_role.c', 'model/hosts/model_hosts.c',
   'model/hosts/model_epoch.c',
+  'model/hosts/model_links.c',
   'model/hosts/model_roll.c',
   'model/images/model_firmware.c', 'model/images/model_restore.c', 'model/images/model_save.c',
   'model/images/model_snapshot.c', 'model/images/saved_images.c',

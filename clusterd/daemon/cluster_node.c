@@ -10,7 +10,6 @@
 #include <time.h>
 
 #include "clusterd/daemon/audit/audit_log.h"
-#include "clusterd/daemon/corosync/corosync_config.h"
 #include "clusterd/daemon/corosync/cpg_link.h"
 #include "clusterd/daemon/jobs/fence_runner.h"
 #include "clusterd/daemon/replicated_log_file.h"
@@ -37,13 +36,14 @@ struct cluster_node {
 	struct fence_runner *fences;
 	struct membership_client *membership_client;
 	struct audit_log *audit;
-	struct corosync_config *corosync;
 	struct soft_state soft;
 	uint64_t loads_ms; /* when the core gets the hosts' loads next */
 	struct cluster_node_listener listeners[CLUSTER_NODE_LISTENERS];
 	size_t n_listeners;
 	uint32_t ring_node; /* corosync's current ring */
 	uint64_t ring_seq;
+	uint32_t ring[LIMIT_MEMBERS];
+	size_t n_ring;
 	uv_timer_t tick;
 	bool role_changed, closing;
 	unsigned open_parts;
@@ -112,8 +112,6 @@ static void on_gossip_received(struct cluster_node *node, uint32_t sender, uint3
 
 static void on_node_state_changed(struct cluster_node *node, bool model, bool membership)
 {
-	if (node_is_caught_up(node->core) && node->corosync)
-		corosync_config_update_from_model(node->corosync, node_model(node->core));
 	for (size_t i = 0; i < node->n_listeners; i++) {
 		const struct cluster_node_listener *l = &node->listeners[i];
 
@@ -311,6 +309,12 @@ uint32_t cluster_node_id(const struct cluster_node *node)
 	return node_id(node->core);
 }
 
+size_t cluster_node_ring(const struct cluster_node *node, uint32_t *ret)
+{
+	memcpy(ret, node->ring, node->n_ring * sizeof(*ret));
+	return node->n_ring;
+}
+
 bool cluster_node_has_role_changed(const struct cluster_node *node)
 {
 	return node->role_changed;
@@ -355,8 +359,8 @@ static void on_corosync_ring_change(void *data, const struct cpg_link_ring *ring
 
 	node->ring_node = ring->node;
 	node->ring_seq = ring->seq;
-	if (node->corosync)
-		corosync_config_on_ring(node->corosync, node_model(node->core), ring->members, ring->n_members);
+	for (node->n_ring = 0; node->n_ring < ring->n_members && node->n_ring < LIMIT_MEMBERS; node->n_ring++)
+		node->ring[node->n_ring] = ring->members[node->n_ring];
 	event.u.ring.nodes = ring->members;
 	event.u.ring.n = ring->n_members;
 	event.u.ring.ended = ring->ended;
@@ -544,13 +548,6 @@ static int open_replicated_log(struct cluster_node *node, const struct cluster_n
 	return id ? begin_replicated_log(node, id, err) : rc;
 }
 
-/* Also cancels the fence agents that are running. */
-static void free_corosync_config_and_fence_runner(struct cluster_node *node)
-{
-	corosync_config_free(TAKE_PTR(node->corosync));
-	fence_runner_free(TAKE_PTR(node->fences));
-}
-
 void cluster_node_free(struct cluster_node *node)
 {
 	node_free(node->core);
@@ -580,11 +577,10 @@ int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options
 	node->loop = loop;
 	node->audit = options->audit;
 	node->core = node_new(&core);
-	node->corosync = worker ? NULL : corosync_config_new(loop, options->corosync_path, options->host);
 	node->fences = fence_runner_new(loop, on_host_fence_result, node);
 	rc = worker ? 0 : open_replicated_log(node, options, err);
 	if (rc < 0) {
-		free_corosync_config_and_fence_runner(node);
+		fence_runner_free(TAKE_PTR(node->fences));
 		cluster_node_free(node);
 		return rc;
 	}
@@ -676,7 +672,7 @@ static void on_node_component_closed(void *data)
 
 	if (--node->open_parts)
 		return;
-	free_corosync_config_and_fence_runner(node);
+	fence_runner_free(TAKE_PTR(node->fences));
 	node->on_closed(node->closed_data);
 }
 

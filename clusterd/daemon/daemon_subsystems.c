@@ -13,6 +13,7 @@
 #include "clusterd/daemon/jobs/backup_controller.h"
 #include "clusterd/daemon/jobs/repo_syncer.h"
 #include "clusterd/daemon/cluster_node.h"
+#include "clusterd/daemon/jobs/link_controller.h"
 #include "clusterd/daemon/jobs/notify_controller.h"
 #include "clusterd/daemon/jobs/peer_controller.h"
 #include "clusterd/daemon/jobs/restore_tester.h"
@@ -36,6 +37,7 @@ struct daemon_parts {
 	struct agent_link *agent;
 	struct quorum_link *quorum; /* NULL on a worker */
 	struct role_controller *role;
+	struct link_controller *links;
 	struct usage_store *usage_store;
 	struct usage_sync *usage;
 	struct api *api;
@@ -207,6 +209,9 @@ static Gantry__CtlStatus *ops_cluster_status(void *data)
 			   " (corosync expects %u votes, the cluster has %zu members: it has not read its new "
 			   "configuration)",
 			   corosync.expected_votes, count_corosync_hosts(s));
+	if (link_controller_missing_address(parts->links))
+		buf_printf(&text, " (no interface of this host has its address %s: see 'clusterctl help link set')",
+			   link_controller_missing_address(parts->links));
 	pb_set_string(&status->cluster_name, s->cluster_name);
 	pb_set_string(&status->cluster_uuid, s->cluster_uuid);
 	pb_set_string(&status->host, parts->conf->name);
@@ -384,6 +389,7 @@ int daemon_subsystems_start(uv_loop_t *loop, const struct hostconf *conf, void (
 	parts->usage_store = usage_store_new(loop, PATH_USAGE_DB, LIMIT_USAGE_FREE_BYTES);
 	parts->usage = usage_sync_new(loop, parts->node, parts->usage_store);
 	parts->role = role_controller_new(loop, parts->node, on_role, data);
+	parts->links = link_controller_new(loop, parts->node, conf);
 	parts->agent = agent_link_new(loop, PATH_AGENT_SOCKET, parts->node, parts->syncer, parts->usage, parts->role);
 	if (!options.worker)
 		parts->quorum = quorum_link_new(loop, on_quorum_info, parts);
@@ -413,6 +419,7 @@ static void on_all_subsystems_stopped(void *data)
 	notify_controller_free(parts->notices);
 	peer_controller_free(parts->peers);
 	role_controller_free(parts->role);
+	link_controller_free(parts->links);
 	cluster_node_free(parts->node);
 	free(parts);
 	on_stopped(stopped_data);
@@ -441,7 +448,7 @@ void daemon_subsystems_stop(struct daemon_parts *parts, void (*on_stopped)(void 
 {
 	parts->on_stopped = on_stopped;
 	parts->stopped_data = data;
-	parts->open_parts = 12;
+	parts->open_parts = 13;
 	audit_peers_close(parts->audit_peers, on_subsystem_stopped, parts);
 	usage_sync_close(parts->usage, on_usage_sync_stopped, parts);
 	uv_close((uv_handle_t *)&parts->tls_retry, on_tls_retry_timer_closed);
@@ -450,6 +457,7 @@ void daemon_subsystems_stop(struct daemon_parts *parts, void (*on_stopped)(void 
 	if (parts->quorum)
 		quorum_link_close(parts->quorum);
 	role_controller_close(parts->role, on_subsystem_stopped, parts);
+	link_controller_close(parts->links, on_subsystem_stopped, parts);
 	backup_controller_close(parts->controller, on_subsystem_stopped, parts);
 	repo_syncer_close(parts->syncer, on_subsystem_stopped, parts);
 	restore_tester_close(parts->restore_tester, on_subsystem_stopped, parts);

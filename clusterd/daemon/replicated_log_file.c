@@ -4,17 +4,15 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "clusterd/daemon/corosync/corosync_config.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/corosync_file.h"
 #include "lib/base/log.h"
 
 static bool corosync_has_other_hosts(const char *corosync_path)
 {
-	struct corosync_seen seen = {0};
-	bool others = corosync_config_read(corosync_path, &seen, NULL) == 0 && seen.n_nodes > 1;
+	struct corosync_nodes nodes;
 
-	corosync_parsed_config_free(&seen);
-	return others;
+	return corosync_file_read_nodes(corosync_path, &nodes, NULL) == 0 && nodes.n > 1;
 }
 
 /* Sets a corrupt log aside if other hosts have copies of it. Otherwise it is the only copy, and stays. */
@@ -79,19 +77,19 @@ int replicated_log_file_open(const char *path, const char *corosync_path, struct
 uint32_t replicated_log_file_node_id(const struct log_file *f, const char *corosync_path, const char *host,
 				     const char *address)
 {
-	struct corosync_seen seen = {0};
-	const struct corosync_seen_node *own;
+	struct corosync_nodes nodes;
 	uint32_t id = 0;
 
 	if (log_db_node_id(f->db, &id, &(struct err){0}) == 0 && id && !is_replicated_log_empty(f))
 		return id;
-	id = 0;
-	if (corosync_config_read(corosync_path, &seen, NULL) == 0) {
-		own = corosync_parsed_config_find_node(&seen, host, address);
-		id = own ? own->node_id : 0;
-	}
-	corosync_parsed_config_free(&seen);
-	return id;
+	corosync_file_read_nodes(corosync_path, &nodes, NULL);
+	for (size_t i = 0; i < nodes.n; i++)
+		if (!strcmp(nodes.node[i].name, host))
+			return nodes.node[i].node_id;
+	for (size_t i = 0; i < nodes.n; i++)
+		if (corosync_addresses_equal(nodes.node[i].addresses[0], address))
+			return nodes.node[i].node_id;
+	return 0;
 }
 
 void replicated_log_file_free(struct log_file *f)

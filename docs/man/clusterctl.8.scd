@@ -613,7 +613,7 @@ the last hour that would get another verdict.
 
 # HOSTS
 
-*cluster init* _NAME_ [*--address* _IP_] [*--migration-address* _IP_] [*--host-name* _NAME_] [*--bridge* _BRIDGE_] [*--uplink* _INTERFACE_] [*--watchdog* _DEVICE_] [*--accel* _MODE_] [*--token* _MS_] [*--no-start*] [*--force*]
+*cluster init* _NAME_ [*--address* _IP_] [*--link* _IP_,...] [*--migration-address* _IP_] [*--host-name* _NAME_] [*--bridge* _BRIDGE_] [*--uplink* _INTERFACE_] [*--watchdog* _DEVICE_] [*--accel* _MODE_] [*--token* _MS_] [*--no-start*] [*--force*]
 	Create a cluster with this host as its first member: write the CA and its keys, corosync's configuration and
 	_/etc/gantry/host.yaml_, start the services, and print the command that other hosts join with, the
 	address of the web console, and the commands that create its first user. If it was interrupted, run it again.
@@ -628,7 +628,7 @@ the last hour that would get another verdict.
 	has to start the services, and the command waits for them. *--force* also moves the files of a former
 	cluster aside; nothing is deleted.
 
-*cluster join* _ADDRESS_ *--token* _TOKEN_ [*--address* _IP_] [*--migration-address* _IP_] [*--host-name* _NAME_] [*--bridge* _BRIDGE_] [*--uplink* _INTERFACE_] [*--watchdog* _DEVICE_] [*--accel* _MODE_] [*--no-start*] [*--force*] [*--replace*] [*--worker*]
+*cluster join* _ADDRESS_ *--token* _TOKEN_ [*--address* _IP_] [*--link* _IP_,...] [*--migration-address* _IP_] [*--host-name* _NAME_] [*--bridge* _BRIDGE_] [*--uplink* _INTERFACE_] [*--watchdog* _DEVICE_] [*--accel* _MODE_] [*--no-start*] [*--force*] [*--replace*] [*--worker*]
 	Join this host to the cluster of the host at _ADDRESS_, and wait until it is online. The token contains the
 	fingerprint of the cluster's CA, so that no other host can answer in its place. The checks are those of
 	*cluster init*. If it was interrupted, run it again.
@@ -732,6 +732,22 @@ the last hour that would get another verdict.
 	Make a worker a member, or a member a worker, and wait until the host has done so. Its domains keep running.
 	A promoted host starts corosync and gets the log and the cluster's keys; a demoted one stops corosync and
 	deletes them. Ctrl-C only ends the progress display. Each command takes the other back.
+
+*link list*
+	List each host's address on each cluster link, and whether the link works there. Link 0 has the addresses of
+	*--address*, and further links those of *--link*, in *cluster init* and *cluster join*.
+
+*link add* _HOST=ADDRESS_...
+	Add a cluster link with the lowest free number, and wait until it is up. Every member needs an address on it,
+	and workers should have one. Configure the addresses on the hosts first.
+
+*link set* _HOST=ADDRESS_... [*--link* _NUMBER_] [*--offline*]
+	Change the addresses of hosts on a link, by default link 0, and wait until those that are online use them.
+	*--offline* needs no quorum: it only changes _corosync.conf_ and _host.yaml_ of this host, and restarts its
+	services. Run it on each host that has lost the cluster, and the command without it on a host with a quorum.
+
+*link remove* _NUMBER_ [*--force*]
+	Remove a cluster link other than link 0. It needs *--force* if a host has no other link that is up.
 
 *rule label* _DOMAIN_ _KEY=VALUE_..., *host label* _HOST_ _KEY=VALUE_...
 	Set labels, for use in rules. _KEY=_ removes a label.

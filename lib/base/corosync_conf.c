@@ -1,18 +1,28 @@
 #include "lib/base/corosync_conf.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/cleanup.h"
 #include "lib/base/deadlines.h"
-#include "lib/base/limits.h"
+#include "lib/base/fnv.h"
+#include "lib/base/ip_prefix.h"
 
 /* By default corosync considers a link down after half a token timeout without a ping. Even a corosync that stalls for
  * less than the token timeout then causes a new membership (in 5 of 12 tries). With tokens up to 400 ms idle links fail
  * every few seconds, because knet's thread only wakes every 200 ms. So the link timeout is well above the token's. With
- * a second link the opposite is needed: the first one has to fail before the token is lost. */
+ * a second link the opposite is needed: the first one has to fail before the token is lost. knet sends on all links
+ * (link_mode: active), but stops at one whose interface is down until that link has failed. */
 #define PING_INTERVAL_MIN_MS 250
 #define PING_TIMEOUT_MIN_MS 1000
+#define REDUNDANT_PING_INTERVAL_MIN_MS 100
+#define REDUNDANT_PING_TIMEOUT_MIN_MS 500
+#define COROSYNC_TOKEN_MS 3000 /* corosync's own default */
+
+#define CHECKSUM_COMMENT "# gantry's checksum of the addresses: "
+#define FORMER_TIMERS_COMMENT "\t# For one link: remove this section when you add ring1_addr.\n"
 
 /* A new membership takes the token timeout, the consensus timeout (1.2 times that), and the quorum device's. */
 #define MEMBERSHIP_MAX_MS (COROSYNC_CONF_TOKEN_MAX_MS * 22 / 10 + COROSYNC_CONF_DEVICE_SYNC_TIMEOUT_MS)
@@ -27,11 +37,22 @@ static bool is_valid_corosync_conf_value(const char *text)
 	return text && *text != '\0' && text[strspn(text, allowed)] == '\0';
 }
 
+static bool corosync_node_is_valid(const struct corosync_node *node)
+{
+	bool has_address = false;
+
+	for (unsigned link = 0; link < LIMIT_LINKS; link++) {
+		if (*node->addresses[link] && !is_valid_corosync_conf_value(node->addresses[link]))
+			return false;
+		has_address = has_address || *node->addresses[link];
+	}
+	return has_address && node->node_id && is_valid_corosync_conf_value(node->name);
+}
+
 static bool corosync_nodes_are_valid(const struct corosync_conf *c)
 {
 	for (size_t i = 0; i < c->n_nodes; i++)
-		if (!is_valid_corosync_conf_value(c->nodes[i].name) ||
-		    !is_valid_corosync_conf_value(c->nodes[i].address) || c->nodes[i].node_id == 0)
+		if (!corosync_node_is_valid(&c->nodes[i]))
 			return false;
 	return c->n_nodes > 0;
 }
@@ -41,10 +62,62 @@ static uint32_t max_u32(uint32_t a, uint32_t b)
 	return a > b ? a : b;
 }
 
-static void append_corosync_node(const struct corosync_conf_node *node, struct buf *out)
+static uint32_t checksum_of_addresses(const struct corosync_node *node)
 {
-	buf_printf(out, "\tnode {\n\t\tring0_addr: %s\n\t\tname: %s\n\t\tnodeid: %u\n\t}\n", node->address, node->name,
-		   node->node_id);
+	uint64_t hash = FNV_BASIS;
+
+	for (unsigned link = 0; link < LIMIT_LINKS; link++)
+		hash = fnv_add_string(hash, node->addresses[link]);
+	return (uint32_t)(hash ^ hash >> 32) ?: 1;
+}
+
+static void append_node_addresses(const struct corosync_node *node, struct buf *out)
+{
+	for (unsigned link = 0; link < LIMIT_LINKS; link++)
+		if (*node->addresses[link])
+			buf_printf(out, "\t\tring%u_addr: %s\n", link, node->addresses[link]);
+}
+
+static void append_node_checksum(const struct corosync_node *node, struct buf *out)
+{
+	buf_printf(out, "\t\t" CHECKSUM_COMMENT "%08x\n", checksum_of_addresses(node));
+}
+
+static void append_corosync_node(const struct corosync_node *node, struct buf *out)
+{
+	buf_printf(out, "\tnode {\n");
+	append_node_addresses(node, out);
+	buf_printf(out, "\t\tname: %s\n\t\tnodeid: %u\n", node->name, node->node_id);
+	append_node_checksum(node, out);
+	buf_printf(out, "\t}\n");
+}
+
+static bool has_redundant_links(const struct corosync_node *node)
+{
+	for (unsigned link = 1; link < LIMIT_LINKS; link++)
+		if (*node->addresses[link])
+			return true;
+	return false;
+}
+
+static void append_link_timers(unsigned link, bool redundant, uint32_t token_ms, struct buf *out)
+{
+	buf_printf(out,
+		   "\tinterface {\n\t\tlinknumber: %u\n\t\tknet_ping_interval: %u\n\t\tknet_ping_timeout: %u\n\t}\n",
+		   link,
+		   redundant ? max_u32(token_ms / 10, REDUNDANT_PING_INTERVAL_MIN_MS)
+			     : max_u32(token_ms / 4, PING_INTERVAL_MIN_MS),
+		   redundant ? max_u32(token_ms / 2, REDUNDANT_PING_TIMEOUT_MIN_MS)
+			     : max_u32(2 * token_ms, PING_TIMEOUT_MIN_MS));
+}
+
+/* configured: a bit for each link that has a section already. */
+static void append_timers_of_links(const struct corosync_node *node, unsigned configured, uint32_t token_ms,
+				   struct buf *out)
+{
+	for (unsigned link = 0; link < LIMIT_LINKS; link++)
+		if (*node->addresses[link] && !(configured >> link & 1))
+			append_link_timers(link, has_redundant_links(node), token_ms, out);
 }
 
 static void append_corosync_two_node(struct buf *out)
@@ -59,20 +132,17 @@ int corosync_conf_render(const struct corosync_conf *c, struct buf *out)
 	if (!corosync_nodes_are_valid(c) || !is_valid_corosync_conf_value(c->cluster_name) ||
 	    token_ms < COROSYNC_CONF_TOKEN_MIN_MS || token_ms > COROSYNC_CONF_TOKEN_MAX_MS)
 		return -EINVAL;
-	buf_printf(out, "# Written by gantry from the cluster's list of hosts; the list (addresses too) and two_node "
-			"follow it, the rest is yours.\n");
+	buf_printf(out, "# Written by gantry from the cluster's list of hosts; the list and two_node follow it, the "
+			"rest is yours.\n# To change addresses, use 'clusterctl link'.\n");
 	/* token_coefficient 0: the token timeout does not depend on the number of hosts. seqno_unchanged_const: the
 	 * number of rounds of the token after a message before it rests. With the default of 30, corosync's real-time
 	 * priority takes CPU time from guests. */
 	buf_printf(out,
 		   "totem {\n\tversion: 2\n\tcluster_name: %s\n\ttransport: knet\n\tcrypto_cipher: aes256\n"
-		   "\tcrypto_hash: sha256\n\ttoken: %u\n\ttoken_coefficient: 0\n\tseqno_unchanged_const: 5\n",
+		   "\tcrypto_hash: sha256\n\ttoken: %u\n\ttoken_coefficient: 0\n\tseqno_unchanged_const: 5\n"
+		   "\tlink_mode: active\n",
 		   c->cluster_name, token_ms);
-	buf_printf(out,
-		   "\t# For one link: remove this section when you add ring1_addr.\n\tinterface {\n\t\tlinknumber: "
-		   "0\n\t\tknet_ping_interval: %u\n"
-		   "\t\tknet_ping_timeout: %u\n\t}\n",
-		   max_u32(token_ms / 4, PING_INTERVAL_MIN_MS), max_u32(2 * token_ms, PING_TIMEOUT_MIN_MS));
+	append_timers_of_links(&c->nodes[0], 0, token_ms, out);
 	buf_printf(out, "}\n\nnodelist {\n");
 	for (size_t i = 0; i < c->n_nodes; i++)
 		append_corosync_node(&c->nodes[i], out);
@@ -84,7 +154,7 @@ int corosync_conf_render(const struct corosync_conf *c, struct buf *out)
 	return 0;
 }
 
-/* ---- changing an existing file */
+/* ---- reading */
 
 static void copy_trimmed_text(char *to, size_t size, const char *from, size_t len)
 {
@@ -150,21 +220,146 @@ bool corosync_conf_next_line(struct corosync_conf_reader *r)
 	return true;
 }
 
-/* A change to the file. */
-struct update {
-	const struct corosync_conf *conf;
-	struct buf *out;
-	bool has_nodelist, has_quorum, has_device, has_two_node, has_timeout, has_sync_timeout;
-	bool kept[LIMIT_MEMBERS];
-	struct buf node; /* section of a node, held back until its end shows whether it stays */
-	struct corosync_conf_node seen;
-	char name[256], address[256];
-};
-
 static bool is_corosync_section(const struct corosync_conf_reader *r, size_t level, const char *name)
 {
 	return r->depth > level && strcmp(r->section[level], name) == 0;
 }
+
+/* Returns the link of a key such as "ring1_addr", or -1. */
+static int link_of_address_key(const char *key)
+{
+	if (strncmp(key, "ring", 4) != 0 || key[4] < '0' || key[4] >= '0' + LIMIT_LINKS ||
+	    strcmp(key + 5, "_addr") != 0)
+		return -1;
+	return key[4] - '0';
+}
+
+void corosync_node_set_address(struct corosync_node *node, unsigned link, const char *address)
+{
+	snprintf(node->addresses[link], sizeof(node->addresses[link]), "%.*s", COROSYNC_VALUE_BYTES - 1, address ?: "");
+}
+
+void corosync_node_set_key(struct corosync_node *node, const char *key, const char *value)
+{
+	if (!strcmp(key, "nodeid"))
+		node->node_id = (uint32_t)strtoul(value, NULL, 10);
+	else if (!strcmp(key, "name"))
+		snprintf(node->name, sizeof(node->name), "%.*s", COROSYNC_VALUE_BYTES, value);
+	else if (link_of_address_key(key) >= 0)
+		corosync_node_set_address(node, (unsigned)link_of_address_key(key), value);
+}
+
+static bool opens_corosync_node(const struct corosync_conf_reader *r)
+{
+	return r->type == COROSYNC_CONF_OPEN && r->depth == 1 && is_corosync_section(r, 0, "nodelist") &&
+	       !strcmp(r->key, "node");
+}
+
+static bool is_within_corosync_node(const struct corosync_conf_reader *r)
+{
+	return is_corosync_section(r, 0, "nodelist") && is_corosync_section(r, 1, "node");
+}
+
+/* Returns the checksum in this line, or 0. */
+static uint32_t parse_node_checksum(const struct corosync_conf_reader *r)
+{
+	const char *text = r->line + strspn(r->line, " \t");
+
+	if (strncmp(text, CHECKSUM_COMMENT, strlen(CHECKSUM_COMMENT)) != 0)
+		return 0;
+	return (uint32_t)strtoul(text + strlen(CHECKSUM_COMMENT), NULL, 16);
+}
+
+/* Reads the node whose section r has just opened. r is a copy, so the caller's stays there. */
+static struct corosync_node read_corosync_node(struct corosync_conf_reader r)
+{
+	struct corosync_node node = {0};
+
+	while (corosync_conf_next_line(&r) && is_within_corosync_node(&r))
+		if (r.type == COROSYNC_CONF_KEY)
+			corosync_node_set_key(&node, r.key, r.value);
+		else if (parse_node_checksum(&r))
+			node.checksum = parse_node_checksum(&r);
+	return node;
+}
+
+void corosync_conf_parse_nodes(const char *text, struct corosync_nodes *ret)
+{
+	struct corosync_conf_reader r = {.at = text};
+
+	ret->n = 0;
+	while (ret->n < LIMIT_MEMBERS && corosync_conf_next_line(&r))
+		if (opens_corosync_node(&r))
+			ret->node[ret->n++] = read_corosync_node(r);
+}
+
+/* ---- comparing */
+
+bool corosync_addresses_equal(const char *a, const char *b)
+{
+	return !strcmp(a, b) || (ip_prefix_contains(a, b) && ip_prefix_contains(b, a));
+}
+
+int corosync_node_differing_link(const struct corosync_node *a, const struct corosync_node *b)
+{
+	for (int link = 0; link < LIMIT_LINKS; link++)
+		if (!corosync_addresses_equal(a->addresses[link], b->addresses[link]))
+			return link;
+	return -1;
+}
+
+static const struct corosync_node *find_corosync_node(const struct corosync_node *nodes, size_t n, uint32_t node_id)
+{
+	for (size_t i = 0; i < n; i++)
+		if (nodes[i].node_id == node_id)
+			return &nodes[i];
+	return NULL;
+}
+
+const struct corosync_node *corosync_nodes_find(const struct corosync_nodes *nodes, uint32_t node_id)
+{
+	return find_corosync_node(nodes->node, nodes->n, node_id);
+}
+
+bool corosync_nodes_equal(const struct corosync_nodes *a, const struct corosync_nodes *b)
+{
+	for (size_t i = 0; i < a->n; i++) {
+		const struct corosync_node *other = corosync_nodes_find(b, a->node[i].node_id);
+
+		if (!other || corosync_node_differing_link(&a->node[i], other) >= 0)
+			return false;
+	}
+	return a->n == b->n;
+}
+
+bool corosync_node_is_edited(const struct corosync_nodes *file, const struct corosync_node *node,
+			     const struct corosync_node *want)
+{
+	if (want && node->checksum)
+		return corosync_node_differing_link(node, want) >= 0 && node->checksum != checksum_of_addresses(node);
+	/* The releases that wrote no checksums never changed an address. */
+	for (unsigned link = 0; want && link < LIMIT_LINKS; link++)
+		if (*node->addresses[link] && !corosync_addresses_equal(node->addresses[link], want->addresses[link]))
+			return true;
+	for (size_t i = 0; !want && !node->checksum && i < file->n; i++)
+		if (file->node[i].checksum)
+			return true;
+	return false;
+}
+
+/* ---- changing an existing file */
+
+/* A change to the file. */
+struct update {
+	const struct corosync_conf *conf;
+	struct buf *out;
+	struct corosync_nodes old;
+	bool has_nodelist, has_quorum, has_device, has_two_node, has_timeout, has_sync_timeout;
+	bool kept[LIMIT_MEMBERS];
+	bool sets_timers;
+	unsigned configured_links; /* a bit for each link with an administrator's section */
+	uint32_t token_ms;
+};
 
 static bool is_corosync_quorum_key(const struct corosync_conf_reader *r, const char *key)
 {
@@ -193,6 +388,9 @@ static bool scan_corosync_conf(struct update *u, const char *old)
 		u->has_timeout = u->has_timeout || is_corosync_qdevice_key(&r, "timeout");
 		u->has_sync_timeout = u->has_sync_timeout || is_corosync_qdevice_key(&r, "sync_timeout");
 		u->has_two_node = u->has_two_node || is_corosync_quorum_key(&r, "two_node");
+		if (r.type == COROSYNC_CONF_KEY && is_corosync_section(&r, 0, "totem") &&
+		    is_corosync_section(&r, 1, "interface") && !strcmp(r.key, "linknumber"))
+			u->configured_links |= 1u << strtoul(r.value, NULL, 10) % LIMIT_LINKS;
 	}
 	return !r.unmatched && r.depth == 0;
 }
@@ -223,41 +421,69 @@ static void append_missing_corosync_nodes(struct update *u)
 			append_corosync_node(&u->conf->nodes[i], u->out);
 }
 
-static void keep_corosync_node_if_wanted(struct update *u)
+/* Handles the node whose section r has just opened, up to its end. */
+static void update_corosync_node(struct update *u, struct corosync_conf_reader *r)
 {
-	for (size_t i = 0; i < u->conf->n_nodes; i++) {
-		const struct corosync_conf_node *want = &u->conf->nodes[i];
+	const struct corosync_node node = read_corosync_node(*r);
+	const struct corosync_node *want = find_corosync_node(u->conf->nodes, u->conf->n_nodes, node.node_id);
+	bool edited = corosync_node_is_edited(&u->old, &node, want), readdress;
+	/* Names are optional, but must be right if present. */
+	bool stays =
+		edited || (want && !u->kept[want - u->conf->nodes] && (!*node.name || !strcmp(want->name, node.name)));
 
-		/* Names are optional, but must be right if present. */
-		if (u->kept[i] || want->node_id != u->seen.node_id || strcmp(want->address, u->address) != 0 ||
-		    (u->name[0] && strcmp(want->name, u->name) != 0))
-			continue;
-		u->kept[i] = true;
-		buf_append(u->out, u->node.data, u->node.len);
+	readdress = stays && !edited && corosync_node_differing_link(&node, want) >= 0;
+	if (stays && want)
+		u->kept[want - u->conf->nodes] = true;
+	if (stays)
+		copy_corosync_conf_line(r, u->out);
+	if (readdress)
+		append_node_addresses(want, u->out);
+	while (corosync_conf_next_line(r) && is_within_corosync_node(r)) {
+		bool is_address = r->type == COROSYNC_CONF_KEY && link_of_address_key(r->key) >= 0;
+
+		if (stays && !(readdress && is_address) && (edited || !parse_node_checksum(r)))
+			copy_corosync_conf_line(r, u->out);
 	}
-	buf_consume(&u->node, u->node.len);
-	u->seen.node_id = 0;
-	u->name[0] = u->address[0] = '\0';
+	if (stays && !edited)
+		append_node_checksum(readdress ? want : &node, u->out);
+	if (stays)
+		copy_corosync_conf_line(r, u->out);
 }
 
-/* Handles a line within nodelist {}. */
-static void update_corosync_nodelist_line(struct update *u, const struct corosync_conf_reader *r)
+static bool cut_out_text(char *text, const char *part)
 {
-	bool edge = r->type == COROSYNC_CONF_OPEN || r->type == COROSYNC_CONF_CLOSE;
+	char *at = strstr(text, part);
 
-	if (r->depth == 1 && !edge) {
-		copy_corosync_conf_line(r, u->out);
-		return;
+	if (at)
+		memmove(at, at + strlen(part), strlen(at + strlen(part)) + 1);
+	return at != NULL;
+}
+
+static uint32_t read_token_ms(const char *text)
+{
+	struct corosync_conf_reader r = {.at = text};
+
+	while (corosync_conf_next_line(&r))
+		if (r.type == COROSYNC_CONF_KEY && r.depth == 1 && is_corosync_section(&r, 0, "totem") &&
+		    !strcmp(r.key, "token"))
+			return (uint32_t)strtoul(r.value, NULL, 10);
+	return COROSYNC_TOKEN_MS;
+}
+
+/* Removes the sections with timers that are still as Gantry wrote them. Returns whether there were any. */
+static bool cut_out_link_timers(char *text, uint32_t token_ms)
+{
+	bool found = false;
+
+	cut_out_text(text, FORMER_TIMERS_COMMENT);
+	for (unsigned i = 0; i < 2 * LIMIT_LINKS; i++) {
+		struct buf section = {0};
+
+		append_link_timers(i / 2, i % 2, token_ms, &section);
+		found |= cut_out_text(text, buf_str(&section));
+		buf_free(&section);
 	}
-	copy_corosync_conf_line(r, &u->node);
-	if (r->type == COROSYNC_CONF_CLOSE && r->depth == 1)
-		keep_corosync_node_if_wanted(u);
-	else if (r->type == COROSYNC_CONF_KEY && !strcmp(r->key, "nodeid"))
-		u->seen.node_id = (uint32_t)strtoul(r->value, NULL, 10);
-	else if (r->type == COROSYNC_CONF_KEY && !strcmp(r->key, "name"))
-		memcpy(u->name, r->value, sizeof(u->name));
-	else if (r->type == COROSYNC_CONF_KEY && !strcmp(r->key, "ring0_addr"))
-		memcpy(u->address, r->value, sizeof(u->address));
+	return found;
 }
 
 static void update_corosync_conf_line(struct update *u, const struct corosync_conf_reader *r)
@@ -267,13 +493,11 @@ static void update_corosync_conf_line(struct update *u, const struct corosync_co
 			   !strcmp(r->key, "device");
 	bool ours = is_corosync_quorum_key(r, "two_node") || is_corosync_quorum_key(r, "wait_for_all");
 
-	if (is_corosync_section(r, 0, "nodelist")) {
-		update_corosync_nodelist_line(u, r);
-		return;
-	}
 	/* Without two_node, wait_for_all was set by an administrator. */
 	if (ours && (u->has_two_node || wants_corosync_two_node(u)))
 		return;
+	if (ends && !strcmp(r->key, "totem") && u->sets_timers)
+		append_timers_of_links(&u->conf->nodes[0], u->configured_links, u->token_ms, u->out);
 	if (ends && !strcmp(r->key, "nodelist"))
 		append_missing_corosync_nodes(u);
 	if (ends && !strcmp(r->key, "quorum") && wants_corosync_two_node(u))
@@ -285,13 +509,19 @@ static void update_corosync_conf_line(struct update *u, const struct corosync_co
 
 int corosync_conf_update(const struct corosync_conf *c, const char *old, struct buf *out)
 {
-	struct update u = {.conf = c, .out = out};
-	struct corosync_conf_reader r = {.at = old};
+	struct update u = {.conf = c, .out = out, .token_ms = read_token_ms(old)};
+	_cleanup_free_ char *text = str_dup(old);
+	struct corosync_conf_reader r = {.at = text};
 
-	if (!corosync_nodes_are_valid(c) || c->n_nodes > LIMIT_MEMBERS || !scan_corosync_conf(&u, old))
+	u.sets_timers = cut_out_link_timers(text, u.token_ms);
+	if (!corosync_nodes_are_valid(c) || c->n_nodes > LIMIT_MEMBERS || !scan_corosync_conf(&u, text))
 		return -EINVAL;
+	corosync_conf_parse_nodes(text, &u.old);
 	while (corosync_conf_next_line(&r))
-		update_corosync_conf_line(&u, &r);
+		if (opens_corosync_node(&r))
+			update_corosync_node(&u, &r);
+		else
+			update_corosync_conf_line(&u, &r);
 	if (!u.has_nodelist) {
 		buf_printf(out, "nodelist {\n");
 		append_missing_corosync_nodes(&u);
@@ -303,6 +533,26 @@ int corosync_conf_update(const struct corosync_conf *c, const char *old, struct 
 		append_corosync_two_node(out);
 	if (!u.has_quorum)
 		buf_printf(out, "}\n");
-	buf_free(&u.node);
 	return 0;
+}
+
+int corosync_conf_edit_address(const char *old, const char *name, unsigned link, const char *address, struct buf *out)
+{
+	struct corosync_conf_reader r = {.at = old};
+	bool named = false;
+
+	while (corosync_conf_next_line(&r)) {
+		if (opens_corosync_node(&r)) {
+			const struct corosync_node node = read_corosync_node(r);
+
+			named = !strcmp(node.name, name);
+		}
+		if (named && r.type == COROSYNC_CONF_KEY && is_within_corosync_node(&r) &&
+		    link_of_address_key(r.key) == (int)link) {
+			buf_append(out, old, (size_t)(r.line - old) + strspn(r.line, " \t"));
+			buf_printf(out, "%s: %s\n%s", r.key, address, r.at);
+			return 0;
+		}
+	}
+	return -ENOENT;
 }

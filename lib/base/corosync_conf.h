@@ -1,5 +1,5 @@
 /* Writes corosync.conf, which is the same on every host of a cluster. clusterctl creates it; clusterd changes only the
- * list of hosts and two_node when hosts join or leave, and keeps an administrator's other settings. Pure: text only.
+ * list of hosts, the timers of their links and two_node, and keeps an administrator's other settings. Pure: text only.
  *
  * Every node has one vote in votequorum, but the replicated log counts its own quorum from its voters. It only uses the
  * vote of a quorum device from votequorum (clusterd/core/member/node_tiebreak.c). With two hosts, two_node lets
@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/limits.h"
 
 #define COROSYNC_CONF_TOKEN_DEFAULT_MS 1000
 #define COROSYNC_CONF_TOKEN_MIN_MS 200
@@ -23,16 +24,46 @@
 #define COROSYNC_CONF_DEVICE_SYNC_TIMEOUT_MS 2500
 #define COROSYNC_CONF_AUTHKEY_BYTES 256 /* corosync accepts 128 to 4096 */
 
-struct corosync_conf_node {
-	const char *name;
-	const char *address;
+#define COROSYNC_CONF_MAX (256u << 10)
+#define COROSYNC_VALUE_BYTES 64
+
+struct corosync_node {
+	char name[COROSYNC_VALUE_BYTES + 1];
+	char addresses[LIMIT_LINKS][COROSYNC_VALUE_BYTES]; /* by link number; "": none */
 	uint32_t node_id;
+	/* Of a node that was parsed: the checksum of the addresses that Gantry wrote, which a comment holds; 0: none.
+	 */
+	uint32_t checksum;
 };
+
+struct corosync_nodes {
+	struct corosync_node node[LIMIT_MEMBERS];
+	size_t n;
+};
+
+/* address: NULL for none. */
+void corosync_node_set_address(struct corosync_node *node, unsigned link, const char *address);
+/* Compares a key of a node's section, such as "ring1_addr", with those that `node` has, and stores the value. */
+void corosync_node_set_key(struct corosync_node *node, const char *key, const char *value);
+/* Returns whether two addresses are equal in any notation. */
+bool corosync_addresses_equal(const char *a, const char *b);
+/* Returns the first link on which the nodes' addresses differ, or -1. */
+int corosync_node_differing_link(const struct corosync_node *a, const struct corosync_node *b);
+/* Returns the node with this ID, or NULL. */
+const struct corosync_node *corosync_nodes_find(const struct corosync_nodes *nodes, uint32_t node_id);
+/* Returns whether both have the same node IDs with the same addresses. */
+bool corosync_nodes_equal(const struct corosync_nodes *a, const struct corosync_nodes *b);
+/* Returns whether an administrator has added a node of `file`, or has given it other addresses than both Gantry's
+ * former ones and those of `want` (NULL: the cluster has no such member). */
+bool corosync_node_is_edited(const struct corosync_nodes *file, const struct corosync_node *node,
+			     const struct corosync_node *want);
+/* Reads the first LIMIT_MEMBERS nodes of a file's text. */
+void corosync_conf_parse_nodes(const char *text, struct corosync_nodes *ret);
 
 struct corosync_conf {
 	const char *cluster_name;
 	uint32_t token_ms; /* token timeout: a host that is silent for this long has failed; 0: the default */
-	const struct corosync_conf_node *nodes;
+	const struct corosync_node *nodes;
 	size_t n_nodes;
 };
 
@@ -40,11 +71,15 @@ struct corosync_conf {
  * range, or a name or address with a character that the file format does not allow. */
 int corosync_conf_render(const struct corosync_conf *c, struct buf *out);
 
-/* Updates an existing file, `old`: keeps nodes that are in c as they are (second links, votes), removes others and adds
- * new ones; adds the timeouts of a quorum device if missing; and keeps two_node with its wait_for_all at the end of
+/* Updates an existing file, `old`: gives the nodes of c their addresses and keeps their other settings, removes other
+ * nodes and adds new ones, but leaves those alone that an administrator has edited; adapts Gantry's own timers of the
+ * links; adds the timeouts of a quorum device if missing; and keeps two_node with its wait_for_all at the end of
  * quorum {} for exactly two nodes without a device. Applied to its own output it changes nothing. Ignores
  * c->cluster_name and token_ms. -EINVAL, without appending anything: nodes as above, or braces that do not match. */
 int corosync_conf_update(const struct corosync_conf *c, const char *old, struct buf *out);
+/* Appends `old` with another address of one node, as an administrator would edit it. -ENOENT, without appending
+ * anything: the file has no such node or link. */
+int corosync_conf_edit_address(const char *old, const char *name, unsigned link, const char *address, struct buf *out);
 
 /* A line of the file in its section. The format (corosync's coroparse.c) has one `NAME {`, `KEY: VALUE`, `}` or `#
  * comment` per line. */

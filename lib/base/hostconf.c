@@ -354,9 +354,7 @@ int hostconf_write(const char *path, const struct hostconf *conf, struct err *er
 		&out, "The name of this host in the cluster. It does not change once the host is a member.", "name",
 		conf->name);
 	hostconf_write_string_option(
-		&out,
-		"Its IP address for corosync, the API and migrations. To change it, the host has to leave "
-		"the cluster and join again: docs/admin/clusterd.md.",
+		&out, "Its IP address for corosync, the API and migrations. Change it with 'clusterctl link set'.",
 		"address", conf->address);
 	hostconf_write_string_option(&out, "The default bridge for domains.", "bridge",
 				     conf->bridge ? conf->bridge : "gbr0");
@@ -395,6 +393,26 @@ int hostconf_write(const char *path, const struct hostconf *conf, struct err *er
 	hostconf_write_allowlist(&out, conf);
 	hostconf_write_io_and_shares(&out, conf);
 	rc = atomic_file_write(path, out.data, out.len, 0644, err);
+	buf_free(&out);
+	return rc;
+}
+
+int hostconf_set_address(const char *path, const char *address, struct err *err)
+{
+	struct buf old = {0}, out = {0};
+	int rc = atomic_file_read(path, LIMIT_HOSTCONF_BYTES, &old, err);
+	const char *text = buf_str(&old), *line = text;
+
+	while (*line && strncmp(line, "address:", 8) != 0)
+		line += strcspn(line, "\n") + (strchr(line, '\n') != NULL);
+	if (rc == 0 && !*line)
+		rc = err_set(err, EINVAL, "%s has no line that begins with 'address:'", path);
+	if (rc == 0) {
+		buf_printf(&out, "%.*saddress: \"%s\"%s", (int)(line - text), text, address,
+			   line + strcspn(line, "\n"));
+		rc = atomic_file_write(path, out.data, out.len, 0644, err);
+	}
+	buf_free(&old);
 	buf_free(&out);
 	return rc;
 }

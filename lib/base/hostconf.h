@@ -42,4 +42,7 @@ struct hostconf {
 int hostconf_read(const char *path, struct hostconf *ret, struct err *err);
 /* Writes a commented file for `cluster init`; durable (fsync, rename). Fails like atomic_file_write(). */
 int hostconf_write(const char *path, const struct hostconf *conf, struct err *err);
+/* Replaces the address in a file, durably, and keeps the rest. -EINVAL: no line begins with that key. Also fails like
+ * atomic_file_read() or atomic_file_write(). */
+int hostconf_set_address(const char *path, const char *address, struct err *err);
 void hostconf_free(struct hostconf *conf);

@@ -7,7 +7,8 @@ dep_base = declare_dependency(link_with : lib_base, include_directories : root_i
 lib_system = static_library('system', ['spawn.c', 'time_zone.c', 'write_all.c'], dependencies : dep_base)
 dep_system = declare_dependency(link_with : lib_system, dependencies : dep_base)
 
-lib_daemon = static_library('daemon', ['log.c', 'subprocess.c', 'hostconf.c', 'atomic_file.c', 'run_command.c',
+lib_daemon = static_library('daemon', ['log.c', 'subprocess.c', 'hostconf.c', 'atomic_file.c',
+  'corosync_file.c', 'local_address.c', 'run_command.c',
   'cpu_load.c', 'path_probe.c', 'proc_stat.c', 'sys_usage.c', 'unix_clients.c'],
   get_option('tests') ? ['fault.c'] : [],
   include_directories : root_inc, dependencies : [dep_system, dep_qb, dep_uv, dep_cyaml, dep_systemd])

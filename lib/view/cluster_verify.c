@@ -9,6 +9,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/cluster/backup_plan.h"
+#include "lib/cluster/cluster_link.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/firewall_owners.h"
 #include "lib/cluster/firmware_store.h"
@@ -874,6 +875,28 @@ static void verify_failover_plans(const struct verify_input *in, struct findings
 	buf_free(&names);
 }
 
+static void warn_of_single_link(const struct verify_input *in, struct findings *f)
+{
+	const Gantry__ClusterModel *s = in->m->model;
+	const Gantry__Host *member = cluster_link_any_member(s, NULL), *first = NULL;
+	size_t n = 0;
+
+	for (size_t i = 0; i < s->n_hosts; i++)
+		if (!s->hosts[i]->given_up && cluster_link_count(s->hosts[i]) == 1 && !n++)
+			first = s->hosts[i];
+	if (!member || !first || s->n_hosts == 1)
+		return;
+	if (cluster_link_count(member) == 1)
+		add(f, WARNING, "single-link", health_issue_cluster_label(in),
+		    str_dup("connect the hosts to a second network, and run 'clusterctl link add HOST=ADDRESS...'"),
+		    "it has one cluster link: if that network fails, all HA domains stop");
+	else
+		add(f, WARNING, "single-link", health_issue_cluster_label(in),
+		    str_dup("give them more with 'clusterctl link set --link NUMBER HOST=ADDRESS...'"),
+		    "%zu worker%s only one cluster link, first %s: if it fails, the host is fenced", n,
+		    n == 1 ? " has" : "s have", first->name);
+}
+
 static void add_condition_finding(void *data, const char *name, const Gantry__Condition *c)
 {
 	const struct condition_kind *kind = condition_kind_of(c->type);
@@ -888,6 +911,7 @@ void cluster_verify_health(const struct verify_input *in, struct findings *out)
 
 	verify_cluster_quorum(in, out);
 	warn_of_too_many_voters(in, out);
+	warn_of_single_link(in, out);
 	warn_if_ha_disarmed(in, out);
 	warn_of_broken_placement_rules(in, out);
 	verify_fence_percentage_limit(in, out);

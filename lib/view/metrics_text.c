@@ -9,6 +9,7 @@
 #include "lib/view/view_find.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pbjson.h"
+#include "lib/cluster/cluster_link.h"
 #include "lib/cluster/condition.h"
 
 /* Values are written in thousandths, so that they are rounded only once. */
@@ -60,6 +61,22 @@ static void write_unlabelled_metric(struct buf *out, const char *name, const cha
 
 /* ---- hosts and pools */
 
+static void write_link_metrics(struct buf *out, const Gantry__ClusterModel *c)
+{
+	write_metric_help_and_type(out, "gantry_host_link_up", "gauge",
+				   "Whether a cluster link of a host that is online works.");
+	for (size_t i = 0; i < c->n_hosts; i++)
+		for (unsigned link = 0; link < LIMIT_LINKS; link++) {
+			enum link_state state = cluster_link_state(c, c->hosts[i], link, NULL);
+
+			if (!cluster_link_address(c->hosts[i], link) || state == LINK_STATE_UNKNOWN)
+				continue;
+			buf_printf(out, "gantry_host_link_up");
+			write_metric_label(out, "{", "host", c->hosts[i]->name);
+			buf_printf(out, ",link=\"%u\"} %d\n", link, state == LINK_STATE_UP);
+		}
+}
+
 static void write_host_metrics(struct buf *out, const Gantry__CtlModel *m)
 {
 	const Gantry__ClusterModel *c = m->model;
@@ -80,6 +97,7 @@ static void write_host_metrics(struct buf *out, const Gantry__CtlModel *m)
 		write_metric_label(out, ",", "role", host_view_cluster_role_name(m, c->hosts[i]));
 		buf_printf(out, "} 1\n");
 	}
+	write_link_metrics(out, c);
 	write_metric_help_and_type(out, "gantry_host_memory_bytes", "gauge",
 				   "Memory of the host that is available to domains.");
 	for (size_t i = 0; i < c->n_hosts; i++) {

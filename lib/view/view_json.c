@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "lib/cluster/async_replica.h"
+#include "lib/cluster/cluster_link.h"
 #include "lib/cluster/condition.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/network_kind.h"
@@ -101,6 +102,31 @@ json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, boo
 	return stable_json_api_object_from_pb(STABLE_DOMAIN, json, &d->base);
 }
 
+json_t *view_link_json(const Gantry__CtlModel *m, const Gantry__Host *h, unsigned link)
+{
+	struct buf why = {0};
+	const char *state;
+	json_t *json;
+
+	if (!cluster_link_address(h, link))
+		return NULL;
+	state = cluster_link_state_name(cluster_link_state(m->model, h, link, &why));
+	json = json_pack("{s:s, s:i, s:s, s:s, s:s}", "host", h->name, "link", (int)link, "address",
+			 cluster_link_address(h, link), "state", state, "reason", buf_str(&why));
+	buf_free(&why);
+	return json;
+}
+
+static json_t *host_links_to_json(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	json_t *json = json_array();
+
+	for (unsigned link = 0; link < LIMIT_LINKS; link++)
+		if (cluster_link_address(h, link))
+			json_array_append_new(json, view_link_json(m, h, link));
+	return json;
+}
+
 json_t *view_host_json(const Gantry__CtlModel *m, const Gantry__Host *h, bool whole)
 {
 	const Gantry__HostSoft *soft = view_find_host_status(m, h->node_id);
@@ -112,6 +138,8 @@ json_t *view_host_json(const Gantry__CtlModel *m, const Gantry__Host *h, bool wh
 	json_object_set_new(json, "leader", json_boolean(m->model->leader == h->node_id));
 	if (!whole)
 		json_object_set_new(json, "conditions", conditions_to_json(h->conditions, h->n_conditions));
+	if (!whole)
+		json_object_set_new(json, "links", host_links_to_json(m, h));
 	if (soft)
 		json_object_set_new(json, "memory_free_bytes", json_integer((json_int_t)soft->memory_free_bytes));
 	if (soft && soft->load)

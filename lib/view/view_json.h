@@ -12,6 +12,8 @@ json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, boo
 /* Returns the changes that take effect at the next start, with their new values. */
 json_t *view_pending_domain_config_json(const Gantry__Domain *d);
 json_t *view_host_json(const Gantry__CtlModel *m, const Gantry__Host *h, bool whole);
+/* Returns NULL if the host has no address on this cluster link. */
+json_t *view_link_json(const Gantry__CtlModel *m, const Gantry__Host *h, unsigned link);
 json_t *view_volume_json(const Gantry__CtlModel *m, const Gantry__Volume *v, bool whole);
 /* Returns its message, and `conditions` in the form that domains and volumes have. */
 json_t *view_repository_json(const Gantry__Repository *r);

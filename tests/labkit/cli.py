@@ -23,6 +23,7 @@ def build_parser():
     up.add_argument("--with-parent", type=int, metavar="PID", help="go down by itself when this process ends")
     form = commands.add_parser("cluster", help="make a cluster of the hosts, with fence devices and a pool")
     form.add_argument("--workers", type=int, default=0, help="so many of the last hosts join as workers")
+    form.add_argument("--links", type=int, default=1, choices=(1, 2, 3), help="number of cluster links")
     commands.add_parser("down", help="end a lab and remove what it kept")
     status = commands.add_parser("status", help="hosts, store, observer")
     status.add_argument("--json", action="store_true")
@@ -37,6 +38,9 @@ def build_parser():
     how = cut.add_mutually_exclusive_group()
     for direction in ("in", "out", "guest", "all"):
         how.add_argument(f"--{direction}", dest="direction", action="store_const", const=direction)
+    cut_link = commands.add_parser("cut-link", help="cut one cluster link of some hosts, or of all")
+    cut_link.add_argument("link", type=int)
+    cut_link.add_argument("hosts", nargs="*")
     heal = commands.add_parser("heal", help="mend a host's cables, or all")
     heal.add_argument("host", nargs="?")
     clock = commands.add_parser("clock", help="set the wall clock of a host's daemons off")
@@ -100,7 +104,7 @@ def run_command(lab, args):
         hosts = [host["name"] for host in lab.status()["hosts"]]
         if not 0 <= args.workers < len(hosts):
             raise LabError(f"cluster: --workers can be 0 to {len(hosts) - 1}")
-        Cluster(lab, print, hosts=hosts, workers=hosts[len(hosts) - args.workers :]).create_all()
+        Cluster(lab, print, hosts=hosts, workers=hosts[len(hosts) - args.workers :], links=args.links).create_all()
     elif args.command == "status":
         print_status(lab.status(), args.json)
     elif args.command == "exec":
@@ -111,6 +115,8 @@ def run_command(lab, args):
         os.execvpe(entered[0], entered, service_environment())
     elif args.command == "cut":
         lab.cut(args.host, args.direction or "both")
+    elif args.command == "cut-link":
+        lab.cut_link(args.link, *args.hosts)
     elif args.command == "clock":
         lab.clock(args.host, args.seconds)
     elif args.command == "store":

@@ -14,7 +14,7 @@ import select
 import subprocess
 import time
 
-from .layout import GUEST_OPTIONS, LabError, host_address
+from .layout import GUEST_OPTIONS, LabError, host_address, link_address
 from .linux import patience
 
 POOL = "vms"
@@ -44,14 +44,15 @@ def wait_until(what, condition, timeout, interval=0.1):
 class Cluster:
     tick_ms = 10  # of Linux guests and all guests of virtual hosts, whose ticks are costly; their options prevail
 
-    def __init__(self, lab, progress=lambda text: None, name="demo", hosts=None, accel=None, workers=()):
+    def __init__(self, lab, progress=lambda text: None, name="demo", hosts=None, accel=None, workers=(), links=1):
         """hosts: only these of the lab; others may form another cluster. workers: those of them that join as such.
-        accel: of host.yaml; by default the lab's."""
+        accel: of host.yaml; by default the lab's. links: the number of cluster links."""
         self.lab = lab
         self.name = name
         self.accel = accel or lab.accel
         self.hosts = hosts or lab.hosts
         self.workers = workers
+        self.links = links
         self.progress = progress
         self.guests = {}  # name -> the guest's address
         self.in_step = {}  # host -> the number of its boot in which it was seen in the quorum
@@ -112,6 +113,16 @@ class Cluster:
         timeout = DAEMON_START_S * self.lab.deadline_scale
         return self.ctl("cluster", *arguments, "--timeout", timeout, host=host, timeout=timeout + 30)
 
+    def address(self, host):
+        return host_address(host)
+
+    def address_options(self, host):
+        """Gives the host its addresses on further links, and returns the options that name all of them."""
+        further = [link_address(host, link) for link in range(1, self.links)]
+        if further:
+            self.lab.set_addresses(host, host_address(host), *further)
+        return ["--address", host_address(host), *(["--link", ",".join(further)] if further else [])]
+
     def init(self):
         """Returns what the command has printed."""
         first = self.hosts[0]
@@ -119,8 +130,7 @@ class Cluster:
         done = self.enroll(
             "init",
             self.name,
-            "--address",
-            host_address(first),
+            *self.address_options(first),
             "--host-name",
             first,
             "--uplink",
@@ -140,11 +150,10 @@ class Cluster:
         self.progress(f"clusterctl cluster join, on {host}")
         self.enroll(
             "join",
-            host_address(first),
+            self.address(first),
             "--token",
             token,
-            "--address",
-            host_address(host),
+            *self.address_options(host),
             "--host-name",
             host,
             "--uplink",

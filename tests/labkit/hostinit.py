@@ -24,7 +24,16 @@ import time
 from pathlib import Path
 
 from . import linux, qemu_release
-from .layout import CLOCK_FILE, DURABLE, HOST_BIN, HOST_PATH, NOTIFY_SOCKET, SYSTEM_PATH, WATCHDOG_FIFO
+from .layout import (
+    CLOCK_FILE,
+    DURABLE,
+    HOST_BIN,
+    HOST_PATH,
+    NOTIFY_SOCKET,
+    SYSTEM_PATH,
+    WATCHDOG_FIFO,
+    add_address_command,
+)
 
 RESTART_DELAY_S = 1.0
 STOP_TIMEOUT_S = 10.0
@@ -400,8 +409,10 @@ def mount_host(config):
     os.open(WATCHDOG_FIFO, os.O_RDONLY | os.O_NONBLOCK)
 
 
-def raise_network(address):
-    lines = ["link set lo up", f"addr add {address}/24 dev eth0", "link set eth0 up", "link set eth1 up"]
+def raise_network(config):
+    chosen = Path(config["state"]) / "addresses"  # of Lab.set_addresses()
+    addresses = chosen.read_text().split() if chosen.exists() else [config["address"]]
+    lines = ["link set lo up", *map(add_address_command, addresses), "link set eth0 up", "link set eth1 up"]
     subprocess.run(
         ["ip", "-batch", "-"], input="\n".join(lines) + "\n", text=True, check=True, env={"PATH": SYSTEM_PATH}
     )
@@ -414,7 +425,7 @@ def become_host(config):
     socket.sethostname(config["name"])
     mount_host(config)
     os.chdir("/")
-    raise_network(config["address"])
+    raise_network(config)
     os.environ.clear()
     os.environ["PATH"] = HOST_PATH
     listener = socket.socket(fileno=config["control_fd"])

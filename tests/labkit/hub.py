@@ -11,7 +11,18 @@ import socket
 import subprocess
 import time
 
-from .layout import GUEST_HUB_ADDRESS, HUB_ADDRESS, SYSROOT, SYSTEM_PATH, TICK_PORT, LabError, host_number, link_names
+from .layout import (
+    GUEST_HUB_ADDRESS,
+    HOSTS_MAX,
+    HUB_ADDRESS,
+    LINK_NETWORKS,
+    SYSROOT,
+    SYSTEM_PATH,
+    TICK_PORT,
+    LabError,
+    host_number,
+    link_names,
+)
 
 COMMAND_TIMEOUT_S = 20
 GANESHA_READY = b"NFS SERVER INITIALIZED"
@@ -125,7 +136,7 @@ class Network:
                 await run(["ip", "link", "del", link])
 
     async def apply_cuts(self, hosts):
-        """Make links and filters match the `cuts` (of both, guest, in, out) of every host of `hosts()`."""
+        """Make links and filters match the `cuts` (of both, guest, in, out, linkN) of every host of `hosts()`."""
         async with self.lock:  # the last to come sees, and sets, the latest
             lines, outgoing, incoming = cut_commands(hosts())
             try:
@@ -164,6 +175,11 @@ def cut_commands(hosts):
             outgoing.append(f'iifname "{lab}" drop')
         if "in" in host.cuts:
             incoming.append(f'oifname "{lab}" drop')
+        for link, network in enumerate(LINK_NETWORKS):
+            if f"link{link}" in host.cuts:
+                peers = f"{network}.1-{network}.{HOSTS_MAX}"  # not the hub, which has the storage and the power
+                outgoing.append(f'iifname "{lab}" ip daddr {peers} drop')
+                incoming.append(f'oifname "{lab}" ip saddr {peers} drop')
     return "\n".join([*lines, ""]), outgoing, incoming
 
 

@@ -30,11 +30,13 @@ from .layout import (
     DURABLE,
     HOST_BIN,
     HOSTS_MAX,
+    LINK_NETWORKS,
     PROGRAMS,
     PYTHON,
     SYSTEM_PATH,
     TESTS,
     LabError,
+    add_address_command,
     find_build_dir,
     host_address,
     host_names,
@@ -283,6 +285,27 @@ class Lab:
         if direction not in CUT_DIRECTIONS:
             raise LabError(f"no direction {direction!r}; use {', '.join(CUT_DIRECTIONS)}")
         self.command("cut", host=host, directions=CUT_DIRECTIONS[direction])
+
+    def cut_link(self, link, *hosts):
+        """Drops what these hosts (default: all) exchange with other hosts on one cluster link, as a dead switch would.
+        They keep their carrier, the storage and the power controller."""
+        if not 0 <= link < len(LINK_NETWORKS):
+            raise LabError(f"no link {link}; the lab has links 0 to {len(LINK_NETWORKS) - 1}")
+        for host in hosts:
+            self._require_host(host)
+        self.command("cut-link", link=link, hosts=hosts or self.hosts)
+
+    def choose_addresses(self, host, *addresses):
+        """A namespace host has exactly these addresses on its cluster cable from its next boot on."""
+        (self.host_state(host) / "addresses").write_text(" ".join(addresses))
+
+    def set_addresses(self, host, *addresses):
+        """The same for a host that is on, at once."""
+        chosen = self.host_state(host) / "addresses"
+        former = chosen.read_text().split() if chosen.exists() else [host_address(host)]
+        self.choose_addresses(host, *addresses)
+        lines = [f"addr del {old}/{64 if ':' in old else 24} dev eth0" for old in former if old not in addresses]
+        self.exec(host, ["ip", "-batch", "-"], input="\n".join([*lines, *map(add_address_command, addresses), ""]))
 
     def heal(self, host=None):
         self.command("heal", host=host)

@@ -18,6 +18,7 @@ HUB_ADDRESS = "10.79.0.254"
 GUEST_HUB_ADDRESS = "10.80.0.254"
 CONTROL_HUB_ADDRESS = "10.81.0.254"  # only where hosts are virtual machines: how commands reach them
 CONTROL_PORT = 6231
+LINK_NETWORKS = ("10.79.0", "10.82.0", "10.83.0")  # of the cluster links; all use the cluster cable
 POWER_PORT = 6230
 TICK_PORT = 7900
 SAN_PORTALS = ("10.79.0.251", "10.79.0.252")
@@ -90,6 +91,16 @@ def host_number(name):
 
 def host_address(name):
     return f"10.79.0.{host_number(name)}"
+
+
+def link_address(name, link):
+    """A host's address on a cluster link. Hosts have those after link 0 only if they are given them."""
+    return f"{LINK_NETWORKS[link]}.{host_number(name)}"
+
+
+def add_address_command(address):
+    """A line for `ip -batch` that gives a host an address on the cluster cable."""
+    return f"addr replace {address}/64 dev eth0 nodad" if ":" in address else f"addr replace {address}/24 dev eth0"
 
 
 def control_address(name):

@@ -118,6 +118,10 @@ class Supervisor:
             return await self.san.command(**request["request"])
         if verb == "heal" and request.get("host") is None:
             return await self.command_heal(self.hosts.values())
+        if verb == "cut-link":
+            for name in request["hosts"]:
+                self.hosts[name].cuts.add(f"link{request['link']}")
+            return await self.network.apply_cuts(self.powered_hosts)
         host = self.hosts.get(request["host"])
         if host is None:
             raise LabError(f"no host {request['host']!r}; there are: {', '.join(self.hosts)}")

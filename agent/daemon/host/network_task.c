@@ -173,7 +173,7 @@ static int prepare_network_probe_bridge(struct host *h, struct network_query *q,
 	}
 	pb_set_string(&f->bridge, bridge);
 	f->mtu = link_get_netdev_mtu(bridge);
-	f->way_mtu = link_get_netdev_mtu_by_ip(h->conf.address);
+	f->way_mtu = link_get_netdev_mtu_by_ip(h->goals && h->goals->n_links ? h->goals->links[0] : h->conf.address);
 	q->longest = n && network_is_overlay(n) ? NETWORK_OVERLAY_MTU : f->mtu;
 	if (n && network_is_ovs(n))
 		use_ovs_bridge_for_probes(q, n);

@@ -17,6 +17,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/clock.h"
 #include "lib/base/corosync_conf.h"
+#include "lib/base/corosync_file.h"
 #include "lib/base/hostconf.h"
 #include "lib/base/limits.h"
 #include "lib/base/paths.h"
@@ -185,22 +186,29 @@ static int write_first_host_config(struct invocation *inv, const struct host_set
 	return rc;
 }
 
-/* Proposes the first command of the log. It uses the name and address in host.yaml and the UUID in the certificate, so
- * that an interrupted init can be repeated. */
+/* Proposes the first command of the log. It uses the name and address in host.yaml, the links in corosync.conf and the
+ * UUID in the certificate, so that an interrupted init can be repeated. */
 static int propose_cluster_init(struct invocation *inv, struct ctl_client *c, uint64_t deadline)
 {
 	Gantry__CmdClusterInit body = GANTRY__CMD_CLUSTER_INIT__INIT;
 	Gantry__Host host = GANTRY__HOST__INIT;
 	struct tls_context *tls = NULL;
 	struct hostconf conf = {0};
+	struct corosync_nodes nodes;
+	char *links[LIMIT_LINKS];
 	int rc = hostconf_read(PATH_HOST_CONFIG, &conf, &inv->err);
 
+	if (rc == 0)
+		rc = corosync_file_read_nodes(PATH_COROSYNC_CONF, &nodes, &inv->err);
 	if (rc == 0)
 		rc = tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &tls, &inv->err);
 	if (rc == 0) {
 		host.node_id = 1;
 		host.name = conf.name;
-		host.address = conf.address;
+		host.address = links[host.n_links++] = conf.address;
+		for (; nodes.n && host.n_links < LIMIT_LINKS && *nodes.node[0].addresses[host.n_links]; host.n_links++)
+			links[host.n_links] = nodes.node[0].addresses[host.n_links];
+		host.links = links;
 		body.name = (char *)inv->args[0];
 		body.uuid = tls->cluster_uuid;
 		body.host = &host;
@@ -340,6 +348,8 @@ static int request_cluster_join(struct invocation *inv, const struct host_setup 
 		body.token = (char *)token;
 		body.name = s->name;
 		body.address = s->address;
+		body.links = (char **)s->links;
+		body.n_links = s->n_links;
 		body.replace = s->replace;
 		body.worker = s->worker;
 		body.level = feature_level_newest_supported();

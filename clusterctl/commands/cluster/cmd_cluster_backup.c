@@ -130,11 +130,13 @@ static int prepare_cluster_restore(struct invocation *inv, struct restore *r)
 	const Gantry__ClusterModel *s = r->model.state;
 	const Gantry__ClusterBackup *b = r->backup;
 	struct host_identity *id = &r->identity;
+	char *links[LIMIT_LINKS];
+	size_t n_links = host_setup_addresses(&r->setup, links);
 
 	for (size_t i = 0; i < s->n_domains; i++)
 		if (s->domains[i]->goal != GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED)
 			buf_printf(&r->ran, " %s", s->domains[i]->spec->name);
-	int rc = model_restore_cluster(&r->model, r->setup.name, r->setup.address, (uint64_t)time(NULL) * 1000,
+	int rc = model_restore_cluster(&r->model, r->setup.name, links, n_links, (uint64_t)time(NULL) * 1000,
 				       &r->node_id, &inv->err);
 	if (rc < 0)
 		return err_prefix(&inv->err, rc, "cannot restore the cluster on this host");

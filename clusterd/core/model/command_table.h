@@ -17,6 +17,10 @@
 	ROW(HOST_REMOVE, host_remove, BY_USER | BY_HOST, LEVEL_0_2, ANY, "removing a host") \
 	ROW(HOST_ROLE, host_role, BY_USER, LEVEL_0_2, ANY, "promoting or demoting a host") \
 	ROW(HOST_DEMOTE, host_demote, BY_LEADER, LEVEL_0_2, ANY, "taking a host's vote") \
+	ROW(LINK_ADD, link_add, BY_USER, LEVEL_0_2, ANY, "adding a cluster link") \
+	ROW(LINK_SET, link_set, BY_USER, LEVEL_0_2, ANY, "changing addresses of hosts") \
+	ROW(LINK_REMOVE, link_remove, BY_USER, LEVEL_0_2, ANY, "removing a cluster link") \
+	ROW(LINK_REPORT, link_report, BY_HOST, LEVEL_0_2, NONE, "reporting on a host's cluster links") \
 	ROW(HOST_STATE, host_state, BY_LEADER, LEVEL_0_2, ANY, "changing a host's state") \
 	ROW(HOST_INFO, host_info, BY_HOST | BY_LEADER, LEVEL_0_2, OWN(c->host ? c->host->name : ""), \
 	    "reporting what a host has") \

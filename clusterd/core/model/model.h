@@ -55,6 +55,16 @@ int model_load_snapshot(struct model *m, const uint8_t *data, size_t len, struct
  * (command_keeps_model_layout()): the hosts, rules and settings, and the list of domains with their names and labels
  * have not changed. 0: the model has no index, so nobody knows. */
 uint64_t model_layout_version(const struct model *m);
+/* Sets the links of a host that joins: its address, and further addresses for the cluster's other links in their
+ * order. */
+void model_number_links_of_new_host(const struct model *m, Gantry__Host *h, char *const *further, size_t n);
+/* Checks the addresses of a host that joins, ignoring a host of its name. -EINVAL: one is invalid, or they do not suit
+ * the cluster's links; -EEXIST: another host has one. */
+int model_check_links_of_new_host(const struct model *m, const Gantry__Host *h, struct err *err);
+/* -EINVAL: the host lacks a link of the other members. */
+int model_check_member_has_all_links(const struct model *m, const Gantry__Host *h, struct err *err);
+/* -EBUSY: a member's corosync does not follow the model, so it would not accept a new member. */
+int model_check_corosync_can_change(const struct model *m, struct err *err);
 /* A clog_voters_fn. CLUSTER_INIT, HOST_ADD, HOST_REMOVE and HOST_DEMOTE change the voters. */
 bool model_voters_after_command(const uint8_t *command, size_t len, const uint32_t *old, size_t n_old, uint32_t **ret,
 				size_t *ret_n);
@@ -72,7 +82,7 @@ uint32_t model_next_node_id(const struct model *m);
 /* Turns this state from a backup into a cluster whose only member is the newly installed host with this name and IP
  * address, after all hosts were lost. *ret_node_id: its id. The other hosts are given up and all domains are stopped.
  * -EINVAL with text and status: for example, another host has the address. The model is unusable then. */
-int model_restore_cluster(struct model *m, const char *name, const char *address, uint64_t time_ms,
+int model_restore_cluster(struct model *m, const char *name, char *const *links, size_t n_links, uint64_t time_ms,
 			  uint32_t *ret_node_id, struct err *err);
 
 /* Look-ups; borrowed, NULL if there is none. key: a domain's name, uuid or id. */

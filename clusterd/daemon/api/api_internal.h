@@ -58,10 +58,10 @@ struct api_request {
 	void (*then)(struct api_request *r, const Gantry__CommandResult *result); /* NULL: answer with the result */
 	char *user;								  /* who sent the request; NULL: root */
 	Gantry__Actor *by;
-	struct buf command;	       /* what was proposed, packed */
-	Gantry__CtlJoined *joined;     /* join: the answer if the host is accepted */
-	bool worker;		       /* join: as a worker */
-	char *secret, *name, *address; /* join: the token, and the host that uses it; login: the new token */
+	struct buf command;	   /* what was proposed, packed */
+	Gantry__CtlJoined *joined; /* join: the answer if the host is accepted */
+	Gantry__Host *host;	   /* join: the new host */
+	char *secret, *name;	   /* join: the token, and the host that uses it; login: the new token */
 };
 
 struct api_watch {

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "lib/cluster/cluster_link.h"
 #include "lib/cluster/derived.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/corosync/corosync_config.h"
@@ -81,6 +82,19 @@ void api__on_join_token_request(struct api_client *client, uint64_t id)
 	api__send(client, id, &message);
 }
 
+/* Returns the host that a request describes, without a node id. Owner: caller. */
+static Gantry__Host *new_host_of_join(const struct model *model, const Gantry__CtlJoin *join)
+{
+	Gantry__Host *host = PB_NEW(Gantry__Host, gantry__host__init);
+
+	pb_set_string(&host->name, join->name);
+	pb_set_string(&host->address, join->address);
+	host->worker = join->worker;
+	host->state = GANTRY__HOST_STATE__HOST_STATE_JOINING;
+	model_number_links_of_new_host(model, host, join->links, join->n_links);
+	return host;
+}
+
 /* Returns the host of this name if it was accepted before and has not joined yet, so that it repeats its request. */
 static Gantry__Host *find_joining_host(const struct model *model, const Gantry__CtlJoin *join)
 {
@@ -88,6 +102,9 @@ static Gantry__Host *find_joining_host(const struct model *model, const Gantry__
 
 	if (!host || host->state != GANTRY__HOST_STATE__HOST_STATE_JOINING)
 		return NULL;
+	for (size_t i = 0; i < join->n_links; i++)
+		if (cluster_link_find_address(host, join->links[i]) < 0)
+			return NULL;
 	return !strcmp(host->address, join->address) && host->worker == join->worker ? host : NULL;
 }
 
@@ -133,6 +150,8 @@ static int check_join_request(struct api *api, const Gantry__CtlJoin *join, stru
 {
 	const struct model *model = api->ops.model(api->data);
 	const Gantry__Host *same;
+	Gantry__Host *host;
+	int rc;
 
 	if (api->config.worker)
 		return err_set_status(err, EPERM, STATUS(CONSTRAINT),
@@ -149,9 +168,6 @@ static int check_join_request(struct api *api, const Gantry__CtlJoin *join, stru
 	if (!pki_host_name_is_valid(join->name))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "'%s' is no name for a host: use letters, digits, '-', '.', '_'", join->name);
-	if (!join->address[0] || strspn(join->address, "0123456789abcdefABCDEF.:") != strlen(join->address))
-		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "host %s: '%s' is not an IP address", join->name,
-				      join->address);
 	if (join->level < model_feature_level(model))
 		return err_set_status(err, ENOTSUP, STATUS(CONSTRAINT),
 				      "host %s runs %s, and this cluster is at %s: install that release there first",
@@ -162,11 +178,10 @@ static int check_join_request(struct api *api, const Gantry__CtlJoin *join, stru
 	same = model_host(model, join->name);
 	if (same && check_host_name_taken(model, join, same, err) < 0)
 		return -EEXIST;
-	for (size_t i = 0; i < model->state->n_hosts; i++)
-		if (model->state->hosts[i] != same && !strcmp(model->state->hosts[i]->address, join->address))
-			return err_set_status(err, EEXIST, STATUS(EXISTS), "address %s is that of host %s",
-					      join->address, model->state->hosts[i]->name);
-	return 0;
+	host = new_host_of_join(model, join);
+	rc = model_check_links_of_new_host(model, host, err);
+	gantry__host__free_unpacked(host, NULL);
+	return rc < 0 || join->worker ? rc : model_check_corosync_can_change(model, err);
 }
 
 int api__check_join(struct api *api, const Gantry__CtlJoin *join, bool *ret_waited_for, struct err *err)
@@ -209,6 +224,7 @@ static int add_member_config_to_join_reply(struct api *api, const Gantry__Host *
 {
 	const struct model *model = api__model(api);
 	struct buf old = {0}, text = {0};
+	struct corosync_nodes nodes;
 	int rc = 0;
 
 	for (size_t i = 0; i < model->state->n_hosts; i++)
@@ -218,8 +234,10 @@ static int add_member_config_to_join_reply(struct api *api, const Gantry__Host *
 	} else {
 		/* Based on this host's file: all members need the same settings of the ring and the quorum device. */
 		rc = atomic_file_read(api->config.corosync_conf, COROSYNC_CONF_MAX, &old, err);
+		corosync_config_nodes_of_model(model, &nodes);
 		if (rc == 0 || rc == -ENOENT)
-			rc = corosync_config_render(model, rc == 0 ? buf_str(&old) : NULL, &text, err);
+			rc = corosync_config_render(model->state->cluster_name, &nodes, rc == 0 ? buf_str(&old) : NULL,
+						    &text, err);
 	}
 	pb_set_string(host->worker ? &joined->worker_file : &joined->corosync_conf, buf_str(&text));
 	buf_free(&old);
@@ -298,14 +316,9 @@ static void admit_joining_host(struct api_request *r)
 	struct api *api = r->api;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdHostAdmit admit = GANTRY__CMD_HOST_ADMIT__INIT;
-	Gantry__Host host = GANTRY__HOST__INIT;
 
-	host.node_id = model_next_node_id(api->ops.model(api->data));
-	host.name = r->name;
-	host.address = r->address;
-	host.worker = r->worker;
-	host.state = GANTRY__HOST_STATE__HOST_STATE_JOINING;
-	admit.host = &host;
+	r->host->node_id = model_next_node_id(api->ops.model(api->data));
+	admit.host = r->host;
 	command.body_case = GANTRY__COMMAND__BODY_HOST_ADMIT;
 	command.host_admit = &admit;
 	api__propose(r, &command);
@@ -345,8 +358,7 @@ static void on_replaced_host_removed(struct api_request *old, const Gantry__Comm
 	r->joined = TAKE_PTR(old->joined);
 	r->secret = TAKE_PTR(old->secret);
 	r->name = TAKE_PTR(old->name);
-	r->address = TAKE_PTR(old->address);
-	r->worker = old->worker;
+	r->host = TAKE_PTR(old->host);
 	r->then = on_host_admitted;
 	admit_joining_host(r);
 }
@@ -404,8 +416,7 @@ void api__on_join(struct api_client *client, uint64_t id, const Gantry__CtlJoin 
 	r->then = on_host_admitted;
 	r->secret = str_dup(join_token_secret(join));
 	r->name = str_dup(join->name);
-	r->address = str_dup(join->address);
-	r->worker = join->worker;
+	r->host = new_host_of_join(api__model(api), join);
 	api->join_running = true;
 	same = model_host(api->ops.model(api->data), join->name);
 	if (find_joining_host(api->ops.model(api->data), join))

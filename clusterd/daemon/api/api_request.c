@@ -58,7 +58,7 @@ void api__request_free(struct api_request *r)
 	buf_free(&r->command);
 	free(r->secret);
 	free(r->name);
-	free(r->address);
+	gantry__host__free_unpacked(r->host, NULL);
 	free(r);
 }
 

@@ -1,46 +1,45 @@
-/* Keeps corosync.conf in line with the model: every member rewrites its own file when hosts are added or removed,
- * and reloads it (lib/base/corosync_conf.h says what is preserved). Only the nodes are read from the file. The caller
- * frees a corosync_seen. */
+/* The corosync.conf that the model calls for, and how a running corosync gets there (docs/internals/links.md). Pure. */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
-#include <uv.h>
 
 #include "clusterd/core/model/model.h"
 #include "lib/base/buf.h"
+#include "lib/base/corosync_conf.h"
 #include "lib/base/err.h"
 
-struct corosync_seen_node {
-	uint32_t node_id;
-	char *name, *address;
-};
-
-struct corosync_seen {
-	struct corosync_seen_node *nodes;
-	size_t n_nodes;
-};
-
-#define COROSYNC_CONF_MAX (256u << 10)
-
-/* Reads corosync.conf. -ENOENT: there is no file. Also fails like atomic_file_read(). */
-int corosync_config_read(const char *path, struct corosync_seen *ret, struct err *err);
-void corosync_config_parse(const char *text, struct corosync_seen *ret);
-void corosync_parsed_config_free(struct corosync_seen *seen);
-/* Returns the node with this name, or else the one with this address, or else NULL. */
-const struct corosync_seen_node *corosync_parsed_config_find_node(const struct corosync_seen *seen, const char *name,
-								  const char *address);
-
-/* Creates the file for the hosts of the model. old: its current text, or NULL if there is none. -EINVAL: as in
+/* Returns the members of the model with their addresses. */
+void corosync_config_nodes_of_model(const struct model *m, struct corosync_nodes *ret);
+/* Creates the file for these nodes. old: its current text, or NULL if there is none. -EINVAL: as in
  * corosync_conf_render() and corosync_conf_update(). */
-int corosync_config_render(const struct model *m, const char *old, struct buf *out, struct err *err);
+int corosync_config_render(const char *cluster, const struct corosync_nodes *nodes, const char *old, struct buf *out,
+			   struct err *err);
+/* Returns whether an administrator has changed nodes of the file, and then appends the first difference to `what`. */
+bool corosync_config_find_edit(const struct corosync_nodes *file, const struct corosync_nodes *wanted,
+			       struct buf *what);
 
-struct corosync_config;
-struct corosync_config *corosync_config_new(uv_loop_t *loop, const char *path, const char *own_host);
-void corosync_config_free(struct corosync_config *cc);
-/* Call this with the node ids of each new ring. A reload waits up to 10 s for demoted hosts to leave the ring. */
-void corosync_config_on_ring(struct corosync_config *cc, const struct model *m, const uint32_t *nodes, size_t n);
-/* Call this when the model may have changed. Rewrites and reloads the file if it names other hosts than the model. A
- * host that is no longer in the model keeps its file. Logs changes and errors; the next call repeats what has
- * failed. */
-void corosync_config_update_from_model(struct corosync_config *cc, const struct model *m);
+/* What a running corosync uses. */
+struct corosync_status {
+	struct corosync_nodes nodes;
+	/* The other nodes in the ring, and a bit for each link to them that works. */
+	struct corosync_peer {
+		uint32_t node_id;
+		unsigned connected;
+	} peers[LIMIT_MEMBERS];
+	size_t n_peers;
+};
+
+/* A reload adds and removes nodes and links, but fails if an address has changed. */
+enum corosync_step {
+	COROSYNC_STEP_RELOAD,
+	COROSYNC_STEP_DROP_LINKS, /* first reload without the links that change: another one carries the ring */
+	COROSYNC_STEP_DROP_NODES, /* first reload without the nodes that change: they are not in the ring */
+	COROSYNC_STEP_RESTART,	  /* this host's address on the only link changes */
+	COROSYNC_STEP_WAIT,
+};
+
+/* Returns the next step from `running` to `wanted`. For DROP_LINKS and DROP_NODES, *ret_interim has the nodes of the
+ * first reload. For WAIT it appends the reason to `why`. */
+enum corosync_step corosync_config_next_step(const struct corosync_status *running, const struct corosync_nodes *wanted,
+					     uint32_t own_id, struct corosync_nodes *ret_interim, struct buf *why);

@@ -12,6 +12,7 @@
 #include "clusterd/daemon/corosync/quorum_link.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/corosync_file.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
 #include "lib/base/subprocess.h"
@@ -188,8 +189,7 @@ static int configure_and_start_corosync(struct role_controller *k, const Gantry_
 	set_host_role_change_step(k, STEP_STOP);
 	rc = atomic_file_write(PATH_COROSYNC_AUTHKEY, files->authkey.data, files->authkey.len, 0400, err);
 	if (rc == 0)
-		rc = atomic_file_write(PATH_COROSYNC_CONF, files->corosync_conf, strlen(files->corosync_conf), 0644,
-				       err);
+		rc = corosync_file_install(PATH_COROSYNC_CONF, files->corosync_conf, strlen(files->corosync_conf), err);
 	if (rc == 0 && has_systemd())
 		rc = run_corosync_service_command(k, argv, err);
 	if (rc < 0)

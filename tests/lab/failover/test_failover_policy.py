@@ -85,7 +85,7 @@ def test_whatif_predicts_failover_and_verify_reports_disarmed_ha(cluster):
     assert (
         two.returncode == Status.CONSTRAINT and "no quorum" in two.stdout and "web1" in two.stdout
     ), "hostA would end what it has"
-    assert ctl(cluster, "cluster", "verify", check=False).returncode == 0
+    assert ctl(cluster, "cluster", "verify", "-o", "name", check=False).stdout.split() == ["single-link"]
     ctl(cluster, "ha", "disarm", "--for", "10m", "--reason", "a test")
     found = ctl(cluster, "cluster", "verify", check=False)
     assert found.returncode == 1 and "disarm" in found.stdout, found.stdout

@@ -22,7 +22,6 @@ from test_web_admin import TOO_WIDE, faults
 
 from labkit import Lab
 from labkit.cluster import STORE, Cluster, wait_until
-from labkit.layout import host_address
 
 MANUAL = Path(__file__).resolve().parents[3] / "docs/admin/console-clicks.md"
 PASSWORD = "not-a-secret"
@@ -62,7 +61,7 @@ def test_documented_workflows_take_no_more_clicks_than_in_proxmox():
 def cluster(way):
     """web1 runs Linux, and app1 to app3 only their firmware. There is a template and a network. hostD can join."""
     with Lab(f"test-web-jobs-{os.getpid()}", hosts=4, with_parent=os.getpid()) as lab:
-        cluster = Cluster(lab, hosts=lab.hosts[:3])
+        cluster = Cluster(lab, hosts=lab.hosts[:3], links=2)
         cluster.create_all()
         cluster.ctl("net", "create", "lan", "isolated:10.77.0.0/24")
         cluster.add_guest("web1", host="hostA", volume_format="qcow2", memory=128, mb=32, rate=2)
@@ -661,7 +660,7 @@ def test_ui_shows_timeline_of_host_failure(cluster, page, hand, job, picture):
 
 
 def test_ui_adds_host(cluster, page, hand, job):
-    of_the_lab = ["--address", host_address("hostD"), "--host-name", "hostD", "--uplink", "eth1"]
+    of_the_lab = [*cluster.address_options("hostD"), "--host-name", "hostD", "--uplink", "eth1"]
     of_the_lab += ["--accel", cluster.accel]
     with job("get the token for a new host"):
         open_page(hand, "Hosts")

@@ -117,7 +117,7 @@ static void test_cluster_is_restored_on_one_of_its_hosts(void **state)
 	uint32_t id = 0;
 
 	make_cluster(&f);
-	assert_int_equal(model_restore_cluster(&f.m, "hostA", "10.79.0.9", NOW_MS, &id, &err), 0);
+	assert_int_equal(model_restore_cluster(&f.m, "hostA", (char *[]){"10.79.0.9"}, 1, NOW_MS, &id, &err), 0);
 	assert_sound(&f.m);
 	assert_all_stopped(&f.m);
 	first = model_host(&f.m, "hostA");
@@ -146,13 +146,13 @@ static void test_cluster_restore_on_new_host_requires_unused_address(void **stat
 	uint32_t id = 0;
 
 	make_cluster(&f);
-	assert_int_equal(model_restore_cluster(&f.m, "hostD", "10.79.0.4", NOW_MS, &id, &err), 0);
+	assert_int_equal(model_restore_cluster(&f.m, "hostD", (char *[]){"10.79.0.4"}, 1, NOW_MS, &id, &err), 0);
 	assert_sound(&f.m);
 	assert_int_equal(f.m.state->n_hosts, 4);
 	assert_true(model_host(&f.m, "hostA")->given_up);
 	fixture_end(&f);
 	make_cluster(&f);
-	assert_int_equal(model_restore_cluster(&f.m, "hostD", "10.79.0.2", NOW_MS, &id, &err), -EINVAL);
+	assert_int_equal(model_restore_cluster(&f.m, "hostD", (char *[]){"10.79.0.2"}, 1, NOW_MS, &id, &err), -EINVAL);
 	assert_non_null(strstr(err.text, "address 10.79.0.2 is that of 'hostB'"));
 	fixture_end(&f);
 }
@@ -187,7 +187,7 @@ static void test_cluster_backup_of_earlier_build_is_restored(void **state)
 	model_init(&m);
 	assert_int_equal(cmd_read_file(LEVEL_7_STATE, LIMIT_CLUSTER_STATE_BYTES, &packed, &err), 0);
 	assert_int_equal(model_load_snapshot(&m, packed.data, packed.len, &err), 0);
-	assert_int_equal(model_restore_cluster(&m, "hostA", "10.79.0.9", NOW_MS, &id, &err), 0);
+	assert_int_equal(model_restore_cluster(&m, "hostA", (char *[]){"10.79.0.9"}, 1, NOW_MS, &id, &err), 0);
 	assert_sound(&m);
 	assert_int_equal(SETTING(m.state, MIGRATION_CONCURRENT), 4);
 	assert_int_equal(SETTING(m.state, ON_HOST_STOP), GANTRY__HOST_STOP__HOST_STOP_SAVE);

@@ -19,6 +19,9 @@
 	ROW(EVENT_RECORD,       event_record,       CLUSTER,  CLUSTER) \
 	ROW(HOST_REMOVE,      host_remove,      CLUSTER,  CLUSTER) \
 	ROW(HOST_ROLE,        host_role,        CLUSTER,  CLUSTER) \
+	ROW(LINK_ADD,         link_add,         CLUSTER,  CLUSTER) \
+	ROW(LINK_SET,         link_set,         CLUSTER,  CLUSTER) \
+	ROW(LINK_REMOVE,      link_remove,      CLUSTER,  CLUSTER) \
 	ROW(HOST_MODE,        host_mode,        HOSTS,    CLUSTER) \
 	ROW(ROLL_START,       roll_start,       HOSTS,    CLUSTER) \
 	ROW(ROLL_CONTROL,     roll_control,     HOSTS,    CLUSTER) \

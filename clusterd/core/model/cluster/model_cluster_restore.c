@@ -43,8 +43,8 @@ static int abandon_hosts_on_cluster_restore(struct model *m, uint32_t first, uin
 
 /* A host with the name of an old one keeps its fence devices, labels and volumes, whose disks may still exist. It gets
  * a new node id, because the old one is marked as out of the cluster. */
-static int add_first_restored_host(struct model *m, uint32_t node_id, const char *name, const char *address,
-				   uint64_t time_ms, struct err *err)
+static int add_first_restored_host(struct model *m, uint32_t node_id, const char *name, char *const *links,
+				   size_t n_links, uint64_t time_ms, struct err *err)
 {
 	Gantry__Host *old = model_host(m, name);
 	Gantry__Host *host = old ? pb_clone(old) : PB_NEW(Gantry__Host, gantry__host__init);
@@ -62,7 +62,9 @@ static int add_first_restored_host(struct model *m, uint32_t node_id, const char
 	host->node_id = node_id;
 	host->given_up = false;
 	pb_set_string(&host->name, name);
-	pb_set_string(&host->address, address);
+	pb_set_string(&host->address, links[0]);
+	pb_set_string(&host->previous_address, NULL);
+	pb_set_string_array(&host->links, &host->n_links, links, n_links);
 	admit.host = host;
 	command.time_ms = time_ms;
 	command.body_case = GANTRY__COMMAND__BODY_HOST_ADMIT;
@@ -90,7 +92,7 @@ static int stop_domain_on_cluster_restore(struct model *m, const Gantry__Domain 
 	return model__apply_unlogged_command(m, &command, err);
 }
 
-int model_restore_cluster(struct model *m, const char *name, const char *address, uint64_t time_ms,
+int model_restore_cluster(struct model *m, const char *name, char *const *links, size_t n_links, uint64_t time_ms,
 			  uint32_t *ret_node_id, struct err *err)
 {
 	uint32_t node_id = model_next_node_id(m);
@@ -103,7 +105,7 @@ int model_restore_cluster(struct model *m, const char *name, const char *address
 	if (rc == 0)
 		rc = abandon_hosts_on_cluster_restore(m, node_id, time_ms, err);
 	if (rc == 0)
-		rc = add_first_restored_host(m, node_id, name, address, time_ms, err);
+		rc = add_first_restored_host(m, node_id, name, links, n_links, time_ms, err);
 	for (size_t i = 0; rc == 0 && i < m->state->n_domains; i++)
 		rc = stop_domain_on_cluster_restore(m, m->state->domains[i], time_ms, err);
 	*ret_node_id = node_id;

@@ -3,6 +3,7 @@
 
 #include <strings.h>
 
+#include "lib/cluster/cluster_link.h"
 #include "lib/cluster/network_kind.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "lib/base/ip_prefix.h"
@@ -37,6 +38,14 @@ static const Gantry__Domain *find_domain_in_network(const struct model *m, const
 
 /* ---- networks ------------------------------------------------------------------ */
 
+static const char *find_host_address_in_subnet(const Gantry__Host *h, const char *subnet)
+{
+	for (unsigned link = 0; link < LIMIT_LINKS; link++)
+		if (cluster_link_address(h, link) && ip_prefix_contains(subnet, cluster_link_address(h, link)))
+			return cluster_link_address(h, link);
+	return NULL;
+}
+
 static int check_network_subnet_overlap(struct model_apply *a, const Gantry__Network *n)
 {
 	struct subnet own, other;
@@ -51,12 +60,14 @@ static int check_network_subnet_overlap(struct model_apply *a, const Gantry__Net
 					     n->name, n->subnet, one->subnet, one->name);
 	}
 	for (size_t i = 0; has_subnet && i < a->s->n_hosts; i++) {
-		if (ip_prefix_contains(n->subnet, a->s->hosts[i]->address))
+		const char *address = find_host_address_in_subnet(a->s->hosts[i], n->subnet);
+
+		if (address)
 			return model__refuse(
 				a, STATUS(CONSTRAINT),
 				"network '%s': the hosts' own addresses, such as %s of %s, are in %s: take "
 				"another subnet",
-				n->name, a->s->hosts[i]->address, a->s->hosts[i]->name, n->subnet);
+				n->name, address, a->s->hosts[i]->name, n->subnet);
 	}
 	return 0;
 }

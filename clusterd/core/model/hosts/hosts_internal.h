@@ -24,6 +24,10 @@ void model__clear_home_host(struct model_apply *a, const char *host);
 /* ---- model_host_role.c */
 bool model__is_at_corosync_host_limit(const struct model_apply *a);
 
+/* ---- model_links.c */
+/* Forgets what a host that is dead has reported about its links. */
+void model__clear_link_faults(struct model_apply *a, Gantry__Host *h);
+
 /* ---- model_hosts.c */
 /* Releases everything that a host used after its death is confirmed. */
 void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode code, const char *confirmation);

@@ -54,6 +54,8 @@ static int request_host_demotion(struct model_apply *a, Gantry__Host *h)
 
 static int promote_worker_to_member(struct model_apply *a, Gantry__Host *h)
 {
+	struct err err = {0};
+
 	if (!h->worker && !h->demoting)
 		return 0;
 	if (h->worker && model__is_at_corosync_host_limit(a))
@@ -65,6 +67,9 @@ static int promote_worker_to_member(struct model_apply *a, Gantry__Host *h)
 	if (h->worker && h->state != HOST(ONLINE))
 		return model__refuse(a, STATUS(CONSTRAINT), "host '%s' is %s: only an online worker can be promoted",
 				     h->name, model_host_state_string(h->state));
+	if (h->worker &&
+	    (model_check_member_has_all_links(a->m, h, &err) < 0 || model_check_corosync_can_change(a->m, &err) < 0))
+		return model__refuse(a, err.status, "%s", err.text);
 	h->worker = h->demoting = false;
 	model__log_event(a, INFO, "host", h->name, "host-promoted",
 			 "%s is to be a member, and votes once it has the log", h->name);

@@ -151,6 +151,8 @@ static void insert_host_into_model(struct model_apply *a, const Gantry__Host *gi
 	if (h->drain)
 		gantry__host_drain__free_unpacked(h->drain, NULL);
 	h->drain = NULL;
+	while (h->n_link_faults)
+		PB_REMOVE(h, link_faults, h->n_link_faults - 1);
 	h->unguarded = model_is_ha_disarmed(a->m);
 	pb_set_string(&h->confirmation, NULL);
 	KEEP_HOST_WHY(h, WHY(a, HOST_NOT_SEEN));
@@ -164,6 +166,7 @@ static void insert_host_into_model(struct model_apply *a, const Gantry__Host *gi
 static int validate_new_host(struct model_apply *a, const Gantry__Host *h)
 {
 	const Gantry__Host *other;
+	struct err err = {0};
 
 	if (!h || !h->node_id || !model__name_ok(h->name) || model_str_empty(h->address))
 		return model__refuse(a, STATUS(BAD_DATA), "a host needs a node id, a name and an address");
@@ -196,6 +199,8 @@ static int validate_new_host(struct model_apply *a, const Gantry__Host *h)
 		if (model_str_equal(a->s->hosts[i]->address, h->address))
 			return model__refuse(a, STATUS(EXISTS), "host '%s': address %s is that of '%s'", h->name,
 					     h->address, a->s->hosts[i]->name);
+	if (model_check_links_of_new_host(a->m, h, &err) < 0)
+		return model__refuse(a, err.status, "%s", err.text);
 	return 0;
 }
 
@@ -323,6 +328,7 @@ void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode
 	pb_set_string_array(&h->lost_pools, &h->n_lost_pools, NULL, 0);
 	pb_set_string_array(&h->lost_networks, &h->n_lost_networks, NULL, 0);
 	pb_set_string_array(&h->full_pools, &h->n_full_pools, NULL, 0);
+	model__clear_link_faults(a, h);
 	if (model_is_host_in_standby(h))
 		model__log_event(a, INFO, "host", h->name, "host-asleep",
 				 "%s is switched off to save power, and on again when it is needed: %s", h->name,

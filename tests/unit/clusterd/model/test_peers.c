@@ -410,7 +410,8 @@ static void test_cluster_restore_keeps_unresolved_cross_cluster_migration(void *
 	uint32_t node_id;
 
 	fall_into_doubt(p);
-	assert_int_equal(model_restore_cluster(&p->north.m, "hostN", "10.79.0.9", 2000, &node_id, &err), 0);
+	assert_int_equal(model_restore_cluster(&p->north.m, "hostN", (char *[]){"10.79.0.9"}, 1, 2000, &node_id, &err),
+			 0);
 	assert_int_equal(model_domain(&p->north.m, "web1")->state, DOM(STOPPED));
 	assert_int_equal(peer_next_migration_request_type(&p->north.m, model_task(&p->north.m, TASK_ID)),
 			 PEER_VERB(RELEASE));

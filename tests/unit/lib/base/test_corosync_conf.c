@@ -11,10 +11,9 @@
 
 #include "lib/base/corosync_conf.h"
 
-static const struct corosync_conf_node two[] = {{"hostA", "10.79.0.1", 1}, {"hostB", "fd00::2", 2}};
+static const struct corosync_node two[] = {{"hostA", {"10.79.0.1"}, 1}, {"hostB", {"fd00::2"}, 2}};
 
-static int render(const char *name, uint32_t token_ms, const struct corosync_conf_node *nodes, size_t n,
-		  struct buf *out)
+static int render(const char *name, uint32_t token_ms, const struct corosync_node *nodes, size_t n, struct buf *out)
 {
 	struct corosync_conf c = {.cluster_name = name, .token_ms = token_ms, .nodes = nodes, .n_nodes = n};
 
@@ -29,8 +28,8 @@ static void test_corosync_conf_lists_nodes_and_token_timeout(void **state)
 	const char *text = buf_str(&out);
 	assert_non_null(strstr(text, "\tcluster_name: lab\n"));
 	assert_non_null(strstr(text, "\ttoken: 1000\n\ttoken_coefficient: 0\n"));
-	assert_non_null(strstr(text, "\tnode {\n\t\tring0_addr: 10.79.0.1\n\t\tname: hostA\n\t\tnodeid: 1\n\t}\n"));
-	assert_non_null(strstr(text, "\tnode {\n\t\tring0_addr: fd00::2\n\t\tname: hostB\n\t\tnodeid: 2\n\t}\n"));
+	assert_non_null(strstr(text, "\tnode {\n\t\tring0_addr: 10.79.0.1\n\t\tname: hostA\n\t\tnodeid: 1\n"));
+	assert_non_null(strstr(text, "\tnode {\n\t\tring0_addr: fd00::2\n\t\tname: hostB\n\t\tnodeid: 2\n"));
 	buf_free(&out);
 }
 
@@ -83,10 +82,9 @@ static void test_knet_link_timeout_outlasts_token_timeout(void **state)
 
 static void test_corosync_conf_is_not_generated_from_invalid_values(void **state)
 {
-	static const struct corosync_conf_node no_id[] = {{"hostA", "10.79.0.1", 0}},
-					       brace[] = {{"a}", "10.79.0.1", 1}},
-					       newline[] = {{"a", "10.0.0.1\nx: y", 1}},
-					       no_name[] = {{NULL, "10.0.0.1", 1}};
+	static const struct corosync_node no_id[] = {{"hostA", {"10.79.0.1"}, 0}}, brace[] = {{"a}", {"10.79.0.1"}, 1}},
+					  newline[] = {{"a", {"10.0.0.1\nx: y"}, 1}},
+					  no_name[] = {{"", {"10.0.0.1"}, 1}};
 	struct buf out = {0};
 
 	assert_int_equal(render("lab", 1000, two, 0, &out), -EINVAL);
@@ -101,8 +99,8 @@ static void test_corosync_conf_is_not_generated_from_invalid_values(void **state
 	assert_int_equal(out.len, 0);
 }
 
-static const struct corosync_conf_node three[] = {
-	{"hostA", "10.79.0.1", 1}, {"hostB", "fd00::2", 2}, {"hostC", "10.79.0.3", 3}};
+static const struct corosync_node three[] = {
+	{"hostA", {"10.79.0.1"}, 1}, {"hostB", {"fd00::2"}, 2}, {"hostC", {"10.79.0.3"}, 3}};
 
 /* corosync is quorate with one of two; with three or one it must not have two_node. */
 static void test_two_node_option_is_set_for_exactly_two_hosts(void **state)
@@ -116,7 +114,7 @@ static void test_two_node_option_is_set_for_exactly_two_hosts(void **state)
 	}
 }
 
-static char *update(const struct corosync_conf_node *nodes, size_t n, const char *old)
+static char *update(const struct corosync_node *nodes, size_t n, const char *old)
 {
 	struct corosync_conf c = {.nodes = nodes, .n_nodes = n};
 	struct buf out = {0};
@@ -173,29 +171,129 @@ static void file(char *out, size_t size, const char *quorum)
 	snprintf(out, size, "%.*s%s%s", (int)(at - administrators), administrators, quorum, at + 2);
 }
 
+static bool same_but_for_checksums(const char *text, const char *old)
+{
+	struct corosync_conf_reader r = {.at = text};
+	struct buf rest = {0};
+	bool same;
+
+	while (corosync_conf_next_line(&r))
+		if (!memmem(r.line, r.len, "checksum", 8))
+			buf_printf(&rest, "%.*s\n", (int)r.len, r.line);
+	same = !strcmp(buf_str(&rest), old);
+	buf_free(&rest);
+	return same;
+}
+
 static void test_corosync_conf_update_keeps_manual_settings(void **state)
 {
+	const struct corosync_node moved[] = {{"hostB", {"fd00::9"}, 2}};
 	char old[2048];
-	char *text;
+	char *text, *next;
 
 	file(old, sizeof(old), "");
 	text = update(three, 2, old);
-	assert_string_equal(text, old);
+	assert_true(same_but_for_checksums(text, old));
 	free(text);
 	text = update(three, 3, old);
-	assert_non_null(strstr(text, "    quorum_votes: 1\n    nodeid: 2\n  }\n\tnode {\n\t\tring0_addr: "
-				     "10.79.0.3\n\t\tname: hostC\n\t\tnodeid: 3\n\t}\n}\n"));
+	assert_non_null(strstr(text, "  }\n\tnode {\n\t\tring0_addr: 10.79.0.3\n\t\tname: hostC\n\t\tnodeid: 3\n"));
 	assert_non_null(strstr(text, "    ring1_addr: 10.80.0.1\n"));
 	assert_non_null(strstr(text, "      algorithm: ffsplit\n    }\n  }\n}\nsystem {\n  qb_ipc_type: native\n}\n"));
 	assert_non_null(strstr(text, "  interface {\n    linknumber: 1\n"));
+	/* hostC is gone, and hostB has another address. */
+	next = update(moved, 1, text);
+	assert_null(strstr(next, "hostC"));
+	assert_null(strstr(next, "fd00::2\n"));
+	assert_non_null(strstr(next, "\t\tring0_addr: fd00::9\n    name: hostB\n    quorum_votes: 1\n"));
+	assert_non_null(strstr(next, "  # first\n"));
 	free(text);
-	/* hostB is gone, and hostA has another address: its node is written anew. */
-	const struct corosync_conf_node moved[] = {{"hostA", "10.79.0.9", 1}};
-	text = update(moved, 1, old);
-	assert_null(strstr(text, "hostB"));
-	assert_null(strstr(text, "10.79.0.1\n"));
-	assert_non_null(strstr(text, "\t\tring0_addr: 10.79.0.9\n"));
-	assert_non_null(strstr(text, "  # first\n"));
+	free(next);
+}
+
+static const struct corosync_node redundant[] = {{"hostA", {"10.79.0.1", "", "10.83.0.1"}, 1},
+						 {"hostB", {"fd00::2", "", "10.83.0.2"}, 2}};
+
+static char *rendered(const struct corosync_node *nodes, size_t n)
+{
+	struct buf out = {0};
+	char *text;
+
+	assert_int_equal(render("lab", 0, nodes, n, &out), 0);
+	text = str_dup(buf_str(&out));
+	buf_free(&out);
+	return text;
+}
+
+static void test_link_timers_follow_the_number_of_links(void **state)
+{
+	char *single = rendered(three, 2), *both = rendered(redundant, 2);
+	char *added = update(redundant, 2, single), *removed = update(three, 2, both);
+
+	assert_non_null(strstr(both, "\t\tring0_addr: 10.79.0.1\n\t\tring2_addr: 10.83.0.1\n"));
+	assert_non_null(strstr(both, "linknumber: 0\n\t\tknet_ping_interval: 100\n\t\tknet_ping_timeout: 500\n"));
+	assert_non_null(strstr(both, "linknumber: 2\n"));
+	assert_null(strstr(both, "linknumber: 1\n"));
+	assert_string_equal(added, both);
+	assert_string_equal(removed, single);
+	free(added);
+	/* An administrator's timers stay, and the link gets no second section. */
+	memcpy(strstr(single, "timeout: 2000"), "timeout: 2345", 13);
+	added = update(redundant, 2, single);
+	assert_non_null(strstr(added, "timeout: 2345"));
+	assert_null(strstr(strstr(added, "linknumber: 0") + 1, "linknumber: 0"));
+	free(single);
+	free(both);
+	free(added);
+	free(removed);
+}
+
+static void test_edited_address_is_kept_until_the_cluster_has_it(void **state)
+{
+	const struct corosync_node told[] = {{"hostA", {"10.79.0.71"}, 1}, three[1]};
+	char *old = rendered(three, 2), *text, *adopted, *back;
+	struct corosync_nodes nodes;
+	struct buf edited = {0};
+
+	assert_int_equal(corosync_conf_edit_address(old, "hostC", 0, "10.79.0.71", &edited), -ENOENT);
+	assert_int_equal(corosync_conf_edit_address(old, "hostA", 1, "10.79.0.71", &edited), -ENOENT);
+	assert_int_equal(corosync_conf_edit_address(old, "hostA", 0, "10.79.0.71", &edited), 0);
+	text = update(three, 3, buf_str(&edited));
+	corosync_conf_parse_nodes(text, &nodes);
+	assert_int_equal(nodes.n, 3);
+	assert_string_equal(nodes.node[0].addresses[0], "10.79.0.71");
+	assert_true(corosync_node_is_edited(&nodes, &nodes.node[0], &three[0]));
+	assert_false(corosync_node_is_edited(&nodes, &nodes.node[1], &three[1]));
+	adopted = update(told, 2, text);
+	back = update(three, 2, adopted);
+	assert_string_equal(back, old);
+	buf_free(&edited);
+	free(old);
+	free(text);
+	free(adopted);
+	free(back);
+}
+
+static void test_node_that_was_added_by_hand_is_kept(void **state)
+{
+	char *first = rendered(three, 1), *text;
+	char *old = str_printf("%snodelist {\n\tnode {\n\t\tring0_addr: 10.79.0.7\n\t\tnodeid: 7\n\t}\n}\n", first);
+
+	text = update(three, 1, old);
+	assert_string_equal(text, old);
+	free(first);
+	free(old);
+	free(text);
+}
+
+/* A file of a release without checksums still loses removed hosts, and gets new links. */
+static void test_file_without_checksums_follows_the_cluster(void **state)
+{
+	char *text = update(redundant, 1,
+			    "nodelist {\n\tnode {\n\t\tring0_addr: 10.79.0.1\n\t\tnodeid: 1\n\t}\n"
+			    "\tnode {\n\t\tring0_addr: 10.79.0.3\n\t\tnodeid: 3\n\t}\n}\n");
+
+	assert_non_null(strstr(text, "ring2_addr: 10.83.0.1\n"));
+	assert_null(strstr(text, "10.79.0.3"));
 	free(text);
 }
 
@@ -208,12 +306,12 @@ static void test_qdevice_disables_two_node_option(void **state)
 	file(old, sizeof(old), "  two_node: 1\n  wait_for_all: 1\n");
 	file(want, sizeof(want), "");
 	text = update(three, 2, old);
-	assert_string_equal(text, want);
+	assert_true(same_but_for_checksums(text, want));
 	free(text);
 	/* Without two_node it is an administrator's. */
 	file(old, sizeof(old), "  wait_for_all: 1\n");
 	text = update(three, 2, old);
-	assert_string_equal(text, old);
+	assert_true(same_but_for_checksums(text, old));
 	free(text);
 }
 
@@ -251,6 +349,10 @@ int main(void)
 		cmocka_unit_test(test_two_node_option_is_set_for_exactly_two_hosts),
 		cmocka_unit_test(test_updated_corosync_conf_equals_fresh_one),
 		cmocka_unit_test(test_corosync_conf_update_keeps_manual_settings),
+		cmocka_unit_test(test_link_timers_follow_the_number_of_links),
+		cmocka_unit_test(test_edited_address_is_kept_until_the_cluster_has_it),
+		cmocka_unit_test(test_node_that_was_added_by_hand_is_kept),
+		cmocka_unit_test(test_file_without_checksums_follows_the_cluster),
 		cmocka_unit_test(test_qdevice_disables_two_node_option),
 		cmocka_unit_test(test_qdevice_gets_short_timeouts),
 		cmocka_unit_test(test_corosync_conf_update_adds_missing_sections_and_rejects_bad_braces),

@@ -1,0 +1,45 @@
+/* Keeps this host's corosync.conf, and the corosync that runs, in line with the cluster's members. It works in rounds
+ * that block, so they belong in the thread pool. lib/base/corosync_conf.h says what is preserved in the file. */
+#pragma once
+
+#include <corosync/cfg.h>
+#include <corosync/cmap.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "clusterd/daemon/corosync/corosync_config.h"
+
+#define COROSYNC_FORMER_SUFFIX ".former"
+
+/* Initialize `path`, and everything else with zero. */
+struct corosync_sync {
+	const char *path;
+	/* The caller sets these before a round. */
+	const char *cluster;
+	uint32_t own_id;
+	struct corosync_nodes wanted; /* when this host was last current; none: it has not been */
+	bool current;		      /* it is now */
+	bool wanted_changed;	      /* the round that has written the file resets it */
+	uint32_t ring[LIMIT_MEMBERS];
+	size_t n_ring;
+	bool worker_in_ring, runs_dlm;
+	/* The results of a round. */
+	struct corosync_nodes file;
+	bool running; /* `status` is valid */
+	struct corosync_status status;
+	bool corrected;		 /* a change by hand was replaced, and is kept with COROSYNC_FORMER_SUFFIX */
+	struct err file_fault;	 /* the file is invalid, or cannot be updated */
+	struct err reload_fault; /* corosync does not use it */
+	uint64_t written_ms;	 /* when the file was last written, on the monotonic clock */
+	/* private */
+	struct buf text;
+	struct err check_fault, write_fault;
+	bool edit_pending, reload_pending, connected;
+	uint64_t write_due_ms, reload_due_ms, restart_due_ms, query_due_ms;
+	cmap_handle_t cmap;
+	corosync_cfg_handle_t cfg;
+};
+
+void corosync_sync_run_round(struct corosync_sync *s);
+/* Closes the connections to corosync. */
+void corosync_sync_clear(struct corosync_sync *s);

@@ -1,0 +1,103 @@
+/* The decisions of the link controller: the steps to a new address, and when a link is down. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "clusterd/daemon/corosync/corosync_config.h"
+#include "clusterd/daemon/jobs/link_health.h"
+#include "lib/base/cleanup.h"
+
+static void set_three_nodes(struct corosync_nodes *nodes, bool two_links)
+{
+	*nodes = (struct corosync_nodes){
+		{{"hostA", {"10.0.0.1"}, 1}, {"hostB", {"10.0.0.2"}, 2}, {"hostC", {"10.0.0.3"}, 3}}, 3};
+	for (size_t i = 0; two_links && i < nodes->n; i++) {
+		corosync_node_set_address(&nodes->node[i], 1, nodes->node[i].addresses[0]);
+		nodes->node[i].addresses[1][3] = '1';
+	}
+}
+
+/* hostA decides. */
+static void test_steps_to_a_new_address(void **state)
+{
+	static const struct {
+		bool had_two, wants_two;
+		uint32_t changed;   /* the node with a new address on link 0; 0: none */
+		unsigned connected; /* the links to hostB; 0: it is not in the ring */
+		enum corosync_step step;
+	} rows[] = {
+		{false, true, 0, 1, COROSYNC_STEP_RELOAD},     {true, false, 0, 3, COROSYNC_STEP_RELOAD},
+		{true, true, 1, 3, COROSYNC_STEP_DROP_LINKS},  {true, true, 2, 2, COROSYNC_STEP_DROP_LINKS},
+		{true, true, 3, 1, COROSYNC_STEP_WAIT},	       {false, false, 1, 1, COROSYNC_STEP_RESTART},
+		{false, false, 2, 1, COROSYNC_STEP_WAIT},      {false, false, 2, 0, COROSYNC_STEP_DROP_NODES},
+		{false, true, 2, 0, COROSYNC_STEP_DROP_NODES},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		struct corosync_status running = {.peers = {{3, 3}, {2, rows[i].connected}},
+						  .n_peers = rows[i].connected ? 2 : 1};
+		struct corosync_nodes wanted, interim;
+		struct buf why = {0};
+
+		set_three_nodes(&running.nodes, rows[i].had_two);
+		set_three_nodes(&wanted, rows[i].wants_two);
+		if (rows[i].changed)
+			corosync_node_set_address(&wanted.node[rows[i].changed - 1], 0, "10.0.0.9");
+		assert_int_equal(corosync_config_next_step(&running, &wanted, 1, &interim, &why), rows[i].step);
+		if (rows[i].step == COROSYNC_STEP_WAIT)
+			assert_non_null(strstr(buf_str(&why), "hostB"));
+		if (rows[i].step == COROSYNC_STEP_DROP_NODES)
+			assert_true(interim.n == 2 && !corosync_nodes_find(&interim, 2));
+		for (size_t k = 0; rows[i].step == COROSYNC_STEP_DROP_LINKS && k < 3; k++)
+			assert_true(!*interim.node[k].addresses[0] && *interim.node[k].addresses[1]);
+		buf_free(&why);
+	}
+}
+
+static unsigned observations_until(struct link_health *health, enum link_observation what, enum link_verdict verdict)
+{
+	unsigned n = 1;
+
+	while (link_health_observe(health, what) != verdict)
+		assert_true(++n < 100);
+	return n;
+}
+
+static void test_isolated_host_reports_first_and_recovers_last(void **state)
+{
+	struct link_health isolated = {0}, other = {0};
+
+	assert_true(observations_until(&isolated, LINK_REACHES_NONE, LINK_VERDICT_DOWN) + 2 <=
+		    observations_until(&other, LINK_REACHES_SOME, LINK_VERDICT_DOWN));
+	assert_true(observations_until(&isolated, LINK_REACHES_ALL, LINK_VERDICT_UP) >=
+		    observations_until(&other, LINK_REACHES_ALL, LINK_VERDICT_UP) + 2);
+}
+
+static void test_flapping_link_goes_down_once(void **state)
+{
+	struct link_health health = {0};
+	bool down = false;
+
+	for (unsigned i = 0; i < 60; i++) {
+		enum link_verdict verdict =
+			link_health_observe(&health, i % 3 == 2 ? LINK_REACHES_ALL : LINK_REACHES_NONE);
+
+		assert_false(down && verdict == LINK_VERDICT_UP);
+		down = down || verdict == LINK_VERDICT_DOWN;
+	}
+	assert_true(down);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_steps_to_a_new_address),
+		cmocka_unit_test(test_isolated_host_reports_first_and_recovers_last),
+		cmocka_unit_test(test_flapping_link_goes_down_once),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
