@@ -50,6 +50,7 @@ struct sched_host {
 	uint32_t vcpus_max;		      /* that may be allocated to domains */
 	uint16_t devices[SCHED_DEVICE_KINDS]; /* available to domains */
 	bool emulates;			      /* it has no KVM, and other hosts have: the last choice for a domain */
+	bool degraded;			      /* for some domains; `harms` of the cluster says for which */
 	double load_1m;			      /* processors in use, by any process; averages over 1 and 10 minutes */
 	double load_10m;
 	double pressure; /* share of time in which a process waited for a processor (PSI), 0 to 1; 0: unknown */
@@ -107,7 +108,9 @@ struct sched_cluster {
 	const struct sched_rule *rules;
 	size_t n_rules;
 	sched_constraint_fn *constraint; /* NULL: there are none */
-	void *constraint_data;
+	/* Returns whether a degraded host's fault concerns the domain. That host is then its last choice. */
+	bool (*harms)(void *data, size_t domain, int host);
+	void *constraint_data; /* of both functions */
 	const char *device_names[SCHED_DEVICE_KINDS];
 	uint32_t reserve_hosts;	  /* losses after which every HA domain must be able to restart; 0: none */
 	enum sched_policy policy; /* new domains go to the emptiest host, too; with SCHED_PACK to the fullest */
@@ -142,6 +145,11 @@ const char *sched_score_component_name(size_t part);
 /* Returns the best host for a domain, other than its present one, or SCHED_NOWHERE. results: one per host, or NULL.
  * Ignores the reserve. Cannot fail. */
 int sched_place_domain(struct sched *s, size_t domain, struct sched_result *results);
+/* Returns the domain and those that a hard rule keeps with it, as far as they run on its host and are not migrating.
+ * *ret is borrowed until the next question. */
+size_t sched_affinity_group(struct sched *s, size_t domain, const uint32_t **ret);
+/* Like sched_place_domain(), for the migration of that whole group. results: one per host. Cannot fail. */
+int sched_place_affinity_group(struct sched *s, size_t domain, struct sched_result *results);
 /* Returns the name of the filter that excludes the host for the domain, or NULL. */
 const char *sched_host_rejection_reason(const struct sched *s, size_t domain, int host);
 /* Returns the best host on which the domain can start without using the reserve. SCHED_NOWHERE with *ret_reserve false:

@@ -80,6 +80,14 @@ static void move_affinity_group(struct sched *s, size_t n, int to)
 		sched__move_domain(s, s->group[i], to);
 }
 
+static bool is_affinity_group_free(const struct balance *b, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		if (!b->free[b->s->group[i]])
+			return false;
+	return true;
+}
+
 static uint32_t rule_violation_cost_on_host(struct sched *s, uint32_t d, int to)
 {
 	size_t n = sched__gather_affinity_group(s, d);
@@ -106,9 +114,7 @@ static void find_host_least_violating_rules(struct balance *b, uint32_t d, struc
 	size_t n = sched__gather_affinity_group(s, d);
 	uint32_t now = affinity_group_rule_cost(s, n);
 
-	for (size_t i = 0; i < n; i++)
-		now = b->free[s->group[i]] ? now : 0;
-	if (!now)
+	if (!now || !is_affinity_group_free(b, n))
 		return;
 	SCHED_FOR_HOSTS (s, h, &s->open) {
 		struct rule_repair m = {.domain = d, .from = s->at[d], .to = h};
@@ -162,6 +168,7 @@ static void repair_rule_violations(struct balance *b)
 #define EPSILON 1e-9	 /* smaller gains are rounding errors */
 #define PARTIAL_HOSTS 16 /* a partial plan equalizes so many of the fullest hosts, and of the emptiest ones */
 
+/* A domain, or a group that must stay together. */
 struct even_domain {
 	double amount[SCHED_MEASURES];
 	double cost; /* of a move */
@@ -236,17 +243,26 @@ static void shift_domain_load_to_host(struct even *e, struct even_domain *d, int
 
 static void assign_domain_to_host(struct even *e, struct even_domain *d, int to)
 {
-	sched__move_domain(e->b->s, d->domain, to);
+	move_affinity_group(e->b->s, sched__gather_affinity_group(e->b->s, d->domain), to);
 	shift_domain_load_to_host(e, d, to);
+}
+
+static bool is_affinity_group(const struct even *e, const struct even_domain *d)
+{
+	return e->b->s->mate[d->domain] != d->domain;
 }
 
 /* Returns whether no rule, hard or soft, gets worse. */
 static bool is_move_allowed_by_rules(const struct even *e, const struct even_domain *d, int to)
 {
-	const struct sched *s = e->b->s;
+	struct sched *s = e->b->s;
 
-	return !sched_hosts_contains(&e->b->refused[d->domain], to) && sched__can_run_on_host(s, d->domain, to) &&
-	       sched__rule_cost(s, d->domain, to, true) <= sched__rule_cost(s, d->domain, d->at, true);
+	if (sched_hosts_contains(&e->b->refused[d->domain], to) || !sched__can_run_affinity_group(s, d->domain, to))
+		return false;
+	if (is_affinity_group(e, d))
+		return rule_violation_cost_on_host(s, d->domain, to) <=
+		       rule_violation_cost_on_host(s, d->domain, d->at);
+	return sched__rule_cost(s, d->domain, to, true) <= sched__rule_cost(s, d->domain, d->at, true);
 }
 
 /* Makes the move with the largest gain. Returns false if none is worth it. */
@@ -289,6 +305,8 @@ static bool try_swap_domains(struct even *e, struct even_domain *a, struct even_
 	int a_at = a->at, b_at = b->at;
 	double before = e->score + domain_move_cost(a, a_at) + domain_move_cost(b, b_at), amount[SCHED_MEASURES];
 
+	if (is_affinity_group(e, a) || is_affinity_group(e, b))
+		return false;
 	for (int m = 0; m < SCHED_MEASURES; m++)
 		amount[m] = a->amount[m] - b->amount[m];
 	if (before - imbalance_score_after_move(e, amount, a_at, b_at) - domain_move_cost(a, b_at) -
@@ -392,7 +410,8 @@ static void list_moved_domains(struct even *e)
 		}
 		if (!best)
 			return;
-		add_domain_to_balance_list(e->b, best->domain, BALANCE_EVEN);
+		for (size_t i = 0, n = sched__gather_affinity_group(e->b->s, best->domain); i < n; i++)
+			add_domain_to_balance_list(e->b, e->b->s->group[i], BALANCE_EVEN);
 		shift_domain_load_to_host(e, best, best->home);
 	}
 }
@@ -438,31 +457,46 @@ static void measure_host_loads(struct even *e)
 	sum_host_loads(e);
 }
 
+/* Returns whether the domain is the first of a group that runs on one host and has not moved for a rule. */
+static bool leads_whole_affinity_group(const struct balance *b, uint32_t d)
+{
+	const struct sched *s = b->s;
+
+	for (uint32_t m = s->mate[d]; m != d; m = s->mate[m])
+		if (sched__target_host(s, m) >= 0 &&
+		    (m < d || !b->free[m] || s->at[m] != s->at[d] || b->home[m] != s->at[d] || b->home[d] != s->at[d]))
+			return false;
+	return true;
+}
+
+static void add_load_and_move_cost(const struct even *e, const struct sched_domain *domain, struct even_domain *sum)
+{
+	const struct sched_balance *how = e->b->how;
+	double copying_s = (double)domain->memory_bytes / (how->link_bytes_per_s - domain->dirty_bytes_per_s);
+
+	sum->amount[SCHED_BY_MEMORY] += (double)domain->memory_bytes;
+	sum->amount[SCHED_BY_VCPUS] += domain->vcpus;
+	sum->amount[SCHED_BY_LOAD] += domain->load_10m;
+	sum->cost += how->weights[SCHED_BY_LOAD] / e->n_hosts *
+		     (how->gain_min +
+		      (domain->load_10m + 1) * e->per[sum->home][SCHED_BY_LOAD] * copying_s / (how->rest_s + 1.0));
+}
+
 static void find_movable_domains(struct even *e)
 {
-	const struct sched *s = e->b->s;
-	const struct sched_balance *how = e->b->how;
+	struct sched *s = e->b->s;
 
 	e->n = 0;
 	for (uint32_t d = 0; d < s->c->n_domains; d++) {
-		const struct sched_domain *domain = &s->c->domains[d];
 		int h = e->b->home[d];
-		double copying_s;
 
-		/* Skips domains that must be together: moving a group rarely helps. */
-		if (!e->b->free[d] || s->mate[d] != d || !sched_hosts_contains(&e->hosts, h) ||
+		if (!e->b->free[d] || !leads_whole_affinity_group(e->b, d) || !sched_hosts_contains(&e->hosts, h) ||
 		    (s->at[d] == h && !is_host_cpu_busy(e, h)))
 			continue;
-		copying_s = (double)domain->memory_bytes / (how->link_bytes_per_s - domain->dirty_bytes_per_s);
-		e->domains[e->n++] = (struct even_domain){
-			.amount = {(double)domain->memory_bytes, domain->vcpus, domain->load_10m},
-			.cost = how->weights[SCHED_BY_LOAD] / e->n_hosts *
-				(how->gain_min +
-				 (domain->load_10m + 1) * e->per[h][SCHED_BY_LOAD] * copying_s / (how->rest_s + 1.0)),
-			.domain = d,
-			.home = (int16_t)h,
-			.at = s->at[d],
-		};
+		e->domains[e->n] = (struct even_domain){.domain = d, .home = (int16_t)h, .at = s->at[d]};
+		for (size_t i = 0, n = sched__gather_affinity_group(s, d); i < n; i++)
+			add_load_and_move_cost(e, &s->c->domains[s->group[i]], &e->domains[e->n]);
+		e->n++;
 	}
 }
 
@@ -576,7 +610,9 @@ static bool plan_host_evacuation(struct balance *b, int host, uint32_t *list)
 			return true;
 		if (i < n && s->at[list[i]] != host)
 			continue; /* it moved with a mate */
-		to = i < n && b->free[list[i]] ? best_non_full_host(s, list[i]) : SCHED_NOWHERE;
+		to = i < n && is_affinity_group_free(b, sched__gather_affinity_group(s, list[i]))
+			     ? best_non_full_host(s, list[i])
+			     : SCHED_NOWHERE;
 		if (to < 0)
 			break;
 		for (size_t k = sched__gather_affinity_group(s, list[i]); k > 0; k--)

@@ -2,6 +2,8 @@
 #include "clusterd/core/sched/sched_internal.h"
 
 #include <stdio.h>
+
+#include <stdio.h>
 #include <string.h>
 
 /* Returns 0 to 1 (a penalty: -1 to 0), higher is better, for the host with the domain on it. */
@@ -54,6 +56,12 @@ static double score_emulation(const struct sched *s, uint32_t d, int h)
 	return s->c->hosts[h].emulates && !s->c->domains[d].emulated && !s->c->domains[d].disks_only ? -1 : 0;
 }
 
+/* And any healthy host is better than a degraded one. */
+static double score_health(const struct sched *s, uint32_t d, int h)
+{
+	return s->c->hosts[h].degraded && s->c->harms(s->c->constraint_data, d, h) ? -1 : 0;
+}
+
 static const struct {
 	const char *name;
 	double weight;
@@ -61,6 +69,7 @@ static const struct {
 } scorers[] = {
 	{"memory", 1, score_free_memory},     {"vcpus", 0.5, score_free_vcpus},	    {"load", 1, score_idle_cpu},
 	{"pressure", 1, score_host_pressure}, {"preferences", 4, score_soft_rules}, {"emulation", 8, score_emulation},
+	{"health", 16, score_health},
 };
 
 #define N_SCORERS (sizeof(scorers) / sizeof(scorers[0]))
@@ -86,20 +95,61 @@ double sched__score_host(const struct sched *s, uint32_t d, int h, double *parts
 	return sum;
 }
 
-bool sched__can_run_affinity_group(struct sched *s, uint32_t d, int h)
+/* Returns the filter that excludes the host for one of the gathered domains, or NULL. *ret_fit: how many come before.
+ */
+static const char *filter_host_for_group(struct sched *s, size_t n, int h, size_t *ret_fit, char *why, size_t size)
 {
-	size_t n, fit = 0;
+	const char *filter = NULL;
+	size_t fit = 0;
 
-	if (s->mate[d] == d)
-		return sched__can_run_on_host(s, d, h);
-	n = sched__gather_affinity_group(s, d);
 	s->along = true;
-	while (fit < n && sched__can_run_on_host(s, s->group[fit], h))
+	while (fit < n && !(filter = sched__filter_host(s, s->group[fit], h, why, size)))
 		sched__allocate_on_host(s, s->group[fit++], h);
 	for (size_t i = 0; i < fit; i++)
 		sched__release_from_host(s, s->group[i], h);
 	s->along = false;
-	return fit == n;
+	*ret_fit = fit;
+	return filter;
+}
+
+bool sched__can_run_affinity_group(struct sched *s, uint32_t d, int h)
+{
+	size_t fit;
+
+	if (s->mate[d] == d)
+		return sched__can_run_on_host(s, d, h);
+	return !filter_host_for_group(s, sched__gather_affinity_group(s, d), h, &fit, NULL, 0);
+}
+
+size_t sched_affinity_group(struct sched *s, size_t domain, const uint32_t **ret)
+{
+	*ret = s->group;
+	return sched__gather_affinity_group(s, (uint32_t)domain);
+}
+
+int sched_place_affinity_group(struct sched *s, size_t domain, struct sched_result *results)
+{
+	size_t n = sched__gather_affinity_group(s, (uint32_t)domain), fit;
+	int best = SCHED_NOWHERE;
+
+	for (int h = 0; h < (int)s->c->n_hosts; h++) {
+		struct sched_result *r = &results[h];
+		char why[SCHED_TEXT_MAX];
+
+		*r = (struct sched_result){.filter = filter_host_for_group(s, n, h, &fit, why, sizeof(why))};
+		if (r->filter && fit) {
+			r->filter = "group";
+			snprintf(r->why, sizeof(r->why), "%.40s has to move with it: %.130s",
+				 s->c->domains[s->group[fit]].name, why);
+		} else if (r->filter) {
+			snprintf(r->why, sizeof(r->why), "%s", why);
+		}
+		for (size_t i = 0; i < n && !r->filter; i++)
+			r->score += sched__score_host(s, s->group[i], h, NULL);
+		if (!r->filter && (best < 0 || r->score > results[best].score))
+			best = h;
+	}
+	return best;
 }
 
 int sched__best_host(struct sched *s, uint32_t d, const struct sched_hosts *among)

@@ -139,6 +139,44 @@ static void test_fluctuating_load_causes_no_migration_ping_pong(void **state)
 	test_cluster_free(&t);
 }
 
+static void add_together_rule(struct test_cluster *t, const char *const who[2])
+{
+	t->rules[t->c.n_rules++] = (struct sched_rule){.name = who[0], .kind = SCHED_AFFINITY, .who = who, .n_who = 2};
+}
+
+static void test_balancing_moves_affinity_group_as_one(void **state)
+{
+	static const char *const first[] = {"a", "b"}, *const second[] = {"c", "d"};
+	const struct sched_domain domains[] = {test_domain("a", 0, 4, 1.5), test_domain("b", 0, 4, 1.5),
+					       test_domain("c", 0, 4, 1.5), test_domain("d", 0, 4, 1.5)};
+	struct test_cluster t;
+
+	make(&t, SCHED_EVEN, 2, domains, 4);
+	add_together_rule(&t, first);
+	add_together_rule(&t, second);
+	t.domains[1].stays = true;
+	assert_int_equal(moves(&t), 2);
+	for (size_t d = 0; d < 4; d++)
+		assert_int_equal(t.domains[d].host, d / 2);
+	assert_int_equal(moves(&t), 0);
+	test_cluster_free(&t);
+}
+
+static void test_consolidation_leaves_group_with_pinned_member(void **state)
+{
+	static const char *const who[] = {"a", "b"};
+	const struct sched_domain domains[] = {test_domain("a", 0, 4, 1), test_domain("b", 0, 2, 1),
+					       test_domain("c", 1, 8, 1)};
+	struct test_cluster t;
+
+	make(&t, SCHED_PACK, 2, domains, 3);
+	add_together_rule(&t, who);
+	t.domains[1].stays = true;
+	assert_int_equal(moves(&t), 1);
+	assert_int_equal(t.domains[2].host, 0);
+	test_cluster_free(&t);
+}
+
 static void test_consolidation_empties_as_many_hosts_as_ha_reserve_allows(void **state)
 {
 	const struct sched_domain domains[] = {test_domain("a", 0, 8, 1), test_domain("b", 1, 8, 1),
@@ -209,6 +247,8 @@ int main(void)
 		cmocka_unit_test(test_anti_affinity_violation_is_fixed_with_one_migration),
 		cmocka_unit_test(test_balancer_acts_only_on_sustained_significant_imbalance),
 		cmocka_unit_test(test_fluctuating_load_causes_no_migration_ping_pong),
+		cmocka_unit_test(test_balancing_moves_affinity_group_as_one),
+		cmocka_unit_test(test_consolidation_leaves_group_with_pinned_member),
 		cmocka_unit_test(test_consolidation_empties_as_many_hosts_as_ha_reserve_allows),
 		cmocka_unit_test(test_large_cluster_is_balanced_in_several_short_plans),
 	};
