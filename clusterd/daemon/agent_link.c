@@ -13,6 +13,7 @@
 #include "lib/base/deadlines.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
+#include "lib/cluster/condition.h"
 #include "lib/pb/pb.h"
 #include "lib/rpc/rpc.h"
 
@@ -77,23 +78,33 @@ void agent_link_set_quorum(struct agent_link *al, const struct quorum_info *info
 
 /* While all hosts are up, each of them should have the device's vote. A host without it would lose the quorum when
  * half of the hosts fail. */
-static bool add_qdevice_problem(const struct quorum_info *info, Gantry__HostProblem *problem, char text[256])
+static const char *quorum_device_failure(const struct quorum_info *info, char *text, size_t size)
 {
-	if (!info->known || !info->device_configured || info->device_votes)
-		return false;
-	problem->kind = (char *)"quorum-device";
-	problem->text = text;
-	if (info->device_runs) {
-		snprintf(text, 256,
-			 "it does not have the quorum device's vote: corosync-qnetd%s%s does not respond, or gives the "
-			 "vote to other hosts",
-			 info->device_server[0] ? " on " : "", info->device_server);
-		problem->remedy = (char *)"see corosync-qnetd there, and 'corosync-qdevice-tool -sv' here";
-	} else {
-		snprintf(text, 256, "corosync.conf names a quorum device, and corosync-qdevice does not run");
-		problem->remedy = (char *)"systemctl enable --now corosync-qdevice";
-	}
-	return true;
+	if (!info->device_configured || info->device_votes)
+		return NULL;
+	if (!info->device_runs)
+		return "corosync.conf names a quorum device, and corosync-qdevice does not run";
+	snprintf(text, size,
+		 "it does not have the quorum device's vote: corosync-qnetd%s%s does not respond, or gives the "
+		 "vote to other hosts",
+		 info->device_server[0] ? " on " : "", info->device_server);
+	return text;
+}
+
+static void observe_clusterd_conditions(struct agent_link *al)
+{
+	char text[GOALS_ERROR_CHARS];
+
+	if (al->quorum.known || node_is_worker(cluster_node_state_machine(al->node)))
+		cluster_node_observe_condition(al->node, CONDITION(HOST_QUORUM_DEVICE_VOTE_MISSING),
+					       al->quorum.known ? quorum_device_failure(&al->quorum, text, sizeof(text))
+								: NULL);
+	cluster_node_observe_condition(al->node, CONDITION(HOST_GOALS_REFUSED),
+				       goals_sender_failure(&al->goals, uv_now(al->loop), text));
+	cluster_node_observe_condition(al->node, CONDITION(HOST_ROLE_CHANGE_FAILING),
+				       role_controller_failure_reason(al->role));
+	cluster_node_observe_condition(al->node, CONDITION(HOST_USAGE_HISTORY_FAILING),
+				       usage_sync_store_error(al->usage));
 }
 
 static void send_host_gossip(struct agent_link *al, Gantry__HostSoft *soft)
@@ -119,10 +130,6 @@ static void send_host_gossip(struct agent_link *al, Gantry__HostSoft *soft)
 
 static void gossip_host_status(struct agent_link *al)
 {
-	char goals_text[GOALS_ERROR_CHARS];
-	Gantry__HostProblem goals = GANTRY__HOST_PROBLEM__INIT;
-	Gantry__HostProblem device = GANTRY__HOST_PROBLEM__INIT, **problems;
-	char device_text[256];
 	Gantry__HostSoft soft = GANTRY__HOST_SOFT__INIT;
 	const Gantry__AgentReport *report = node_last_agent_report(cluster_node_state_machine(al->node));
 
@@ -131,20 +138,12 @@ static void gossip_host_status(struct agent_link *al)
 		return;
 	soft.version = (char *)GANTRY_VERSION;
 	soft.clock_ms = clock_wall_ms();
-	problems = mem_alloc(((report ? report->n_problems : 0) + 3) * sizeof(*problems));
-	soft.problems = problems;
-	for (size_t i = 0; report && i < report->n_problems; i++)
-		problems[soft.n_problems++] = report->problems[i];
-	if (add_qdevice_problem(&al->quorum, &device, device_text))
-		problems[soft.n_problems++] = &device;
-	if (goals_sender_get_problem(&al->goals, uv_now(al->loop), &goals, goals_text))
-		problems[soft.n_problems++] = &goals;
-	if (role_controller_failure_reason(al->role))
-		problems[soft.n_problems++] = role_controller_failure_reason(al->role);
 	soft.follows = node_upstream_member(cluster_node_state_machine(al->node));
 	if (report) {
 		soft.memory_free_bytes = report->memory_free_bytes;
 		soft.load = report->load;
+		soft.problems = report->problems;
+		soft.n_problems = report->n_problems;
 		soft.domains = report->domains;
 		soft.n_domains = report->n_domains;
 		soft.pools = report->pools;
@@ -164,7 +163,6 @@ static void gossip_host_status(struct agent_link *al)
 	repo_syncer_progress(al->syncer, &soft);
 	send_host_gossip(al, &soft);
 	free(soft.progress);
-	free(problems);
 }
 
 static void on_host_gossip_timer(uv_timer_t *timer)
@@ -174,6 +172,7 @@ static void on_host_gossip_timer(uv_timer_t *timer)
 	bool migrating = report && (report->n_migrations || report->n_images);
 
 	gossip_host_status(al);
+	observe_clusterd_conditions(al);
 	/* If the agent has refused its goals, sends all of them again. */
 	if (al->open && al->goals.refused[0])
 		cluster_node_set_agent_connected(al->node, true);

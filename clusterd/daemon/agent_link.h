@@ -21,8 +21,8 @@ struct usage_sync;
 struct agent_link *agent_link_new(uv_loop_t *loop, const char *socket_path, struct cluster_node *node,
 				  const struct repo_syncer *syncer, struct usage_sync *usage,
 				  struct role_controller *role);
-/* Stores the state of the quorum device. If the device gives this host no vote, the gossip reports this as a problem
- * of the host. */
+/* Stores the state of the quorum device. If the device gives this host no vote, that becomes a condition of the
+ * host. */
 void agent_link_set_quorum(struct agent_link *al, const struct quorum_info *info);
 bool agent_link_is_connected(const struct agent_link *al);
 /* Call this before closing the node. Frees al later, on the loop. */

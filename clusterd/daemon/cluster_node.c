@@ -22,6 +22,7 @@
 #include "lib/base/deadlines.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
+#include "lib/cluster/condition.h"
 #include "lib/pb/pb.h"
 #include "lib/base/time_zone.h"
 #include "lib/cluster/settings.h"
@@ -503,7 +504,7 @@ static int begin_replicated_log(struct cluster_node *node, uint32_t id, struct e
 	return 0;
 }
 
-static void pass_host_loads_to_cluster_core(struct cluster_node *node)
+static void pass_measurements_to_cluster_core(struct cluster_node *node)
 {
 	const Gantry__HostSoft *hosts[LIMIT_HOSTS];
 	struct node_event event = {.type = NODE_EVENT_LOADS, .u.loads = {.hosts = hosts, .n = node->soft.n}};
@@ -514,6 +515,8 @@ static void pass_host_loads_to_cluster_core(struct cluster_node *node)
 	for (size_t i = 0; i < node->soft.n; i++)
 		hosts[i] = node->soft.hosts[i].soft;
 	dispatch_event_to_cluster_core(node, &event);
+	if (node->audit)
+		cluster_node_observe_condition(node, CONDITION(HOST_AUDIT_LOG_FAILING), audit_log_failure(node->audit));
 }
 
 static void on_cluster_node_tick(uv_timer_t *timer)
@@ -526,7 +529,7 @@ static void on_cluster_node_tick(uv_timer_t *timer)
 			node->listeners[i].on_soft(node->listeners[i].data);
 	dispatch_event_to_cluster_core(node, &(struct node_event){.type = NODE_EVENT_TICK});
 	update_member_links(node);
-	pass_host_loads_to_cluster_core(node);
+	pass_measurements_to_cluster_core(node);
 }
 
 static int open_replicated_log(struct cluster_node *node, const struct cluster_node_options *options, struct err *err)
@@ -640,6 +643,12 @@ void cluster_node_set_agent_connected(struct cluster_node *node, bool connected)
 {
 	dispatch_event_to_cluster_core(node,
 				       &(struct node_event){.type = NODE_EVENT_AGENT, .u.agent.connected = connected});
+}
+
+void cluster_node_observe_condition(struct cluster_node *node, Gantry__ConditionType type, const char *message)
+{
+	dispatch_event_to_cluster_core(
+		node, &(struct node_event){.type = NODE_EVENT_CONDITION, .u.condition = {type, message}});
 }
 
 void cluster_node_on_agent_report(struct cluster_node *node, Gantry__AgentReport *report)

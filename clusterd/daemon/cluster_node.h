@@ -83,6 +83,9 @@ bool cluster_node_subscribe_host_reports(struct cluster_node *node);
  * report. */
 void cluster_node_set_agent_connected(struct cluster_node *node, bool connected);
 void cluster_node_on_agent_report(struct cluster_node *node, Gantry__AgentReport *report);
+/* Has the cluster record that this host has a condition that only clusterd can observe; message NULL or "": that it has
+ * not. Call it periodically, because the command may be lost. */
+void cluster_node_observe_condition(struct cluster_node *node, Gantry__ConditionType type, const char *message);
 /* Takes over a direct connection that another member or a worker has opened: see member_links_accept(). */
 void cluster_node_adopt_connection(struct cluster_node *node, uint32_t node_id, bool worker, struct rpc_conn *conn);
 /* Passes on the state of corosync's votequorum. Its quorum counts only if it belongs to the current ring. */

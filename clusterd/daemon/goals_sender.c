@@ -96,19 +96,14 @@ void goals_sender_on_report(struct goals_sender *s, Gantry__AgentReport *report,
 	}
 }
 
-bool goals_sender_get_problem(const struct goals_sender *s, uint64_t now_ms, Gantry__HostProblem *ret,
-			      char text[GOALS_ERROR_CHARS])
+const char *goals_sender_failure(const struct goals_sender *s, uint64_t now_ms, char text[GOALS_ERROR_CHARS])
 {
 	if (!s->refused[0] && (!s->since_ms || now_ms - s->since_ms < GOALS_ACCEPT_TIMEOUT_MS))
-		return false;
+		return NULL;
 	snprintf(text, GOALS_ERROR_CHARS, "its agent does not accept its goals: %s%s%s",
 		 s->refused[0] ? s->refused : "it has not confirmed them",
 		 s->largest[0] ? "; the largest part is that of domain " : "", s->largest);
-	ret->kind = (char *)"goals-refused";
-	ret->text = text;
-	ret->remedy =
-		(char *)"see 'journalctl -u gantry-agent' there, and restart gantry-agent: its domains keep running";
-	return true;
+	return text;
 }
 
 void goals_sender_reset(struct goals_sender *s)

@@ -34,8 +34,7 @@ void goals_sender_flush(struct goals_sender *s);
 void goals_sender_on_agent_refusal(struct goals_sender *s, const Gantry__AgentError *error);
 /* Finds out from the report whether the agent has accepted the goals, and sets its untaken_index if not. */
 void goals_sender_on_report(struct goals_sender *s, Gantry__AgentReport *report, uint64_t now_ms);
-/* Returns whether the agent does not accept its goals, and describes the problem in ret and text. */
-bool goals_sender_get_problem(const struct goals_sender *s, uint64_t now_ms, Gantry__HostProblem *ret,
-			      char text[GOALS_ERROR_CHARS]);
+/* Returns why the agent does not accept its goals, in text; or NULL. */
+const char *goals_sender_failure(const struct goals_sender *s, uint64_t now_ms, char text[GOALS_ERROR_CHARS]);
 /* Call this when the connection has closed. Drops all goals. */
 void goals_sender_reset(struct goals_sender *s);

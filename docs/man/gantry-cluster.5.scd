@@ -159,6 +159,9 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 	*replica-auto-repair*: off or on
 		Whether these comparisons overwrite the secondary replica where it differs, although it may be the
 		correct one. Default: off.
+	*evacuate-after*: a time, or *never*
+		How long a host has to be degraded, as by a dead uplink or a nearly full system disk, before its domains
+		migrate to healthy hosts. Default: 60s.
 	*notify-after*: a time
 		How long a finding of *cluster verify* has to last before a notification is sent. It counts as gone
 		after five times as long. Default: 60s.

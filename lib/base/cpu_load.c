@@ -72,16 +72,16 @@ int cpu_load_read_proc_stat(uint64_t *ret_cpu_ns)
 	return rc < 0 ? rc : cpu_load_parse_proc_stat(text, ret_cpu_ns);
 }
 
-double cpu_load_parse_pressure(const char *text)
+double cpu_load_parse_pressure(const char *text, const char *kind)
 {
-	const char *average = strncmp(text, "some ", 5) == 0 ? strstr(text, "avg60=") : NULL;
+	const char *line = strstr(text, kind), *average = line ? strstr(line, "avg60=") : NULL;
 
 	return average ? strtod(average + strlen("avg60="), NULL) / 100 : 0;
 }
 
-double cpu_load_read_pressure(void)
+double cpu_load_read_pressure(const char *path, const char *kind)
 {
 	char text[256];
 
-	return read_cpu_proc_file("/proc/pressure/cpu", text, sizeof(text)) < 0 ? 0 : cpu_load_parse_pressure(text);
+	return read_cpu_proc_file(path, text, sizeof(text)) < 0 ? 0 : cpu_load_parse_pressure(text, kind);
 }

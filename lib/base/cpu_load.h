@@ -16,7 +16,8 @@ void cpu_load_add_sample(struct cpu_load *l, uint64_t cpu_ns, uint64_t now_ms);
 int cpu_load_parse_proc_stat(const char *text, uint64_t *ret_cpu_ns);
 /* Reads the file and parses it. -ENOENT: it cannot be read; -EINVAL: it has another format. */
 int cpu_load_read_proc_stat(uint64_t *ret_cpu_ns);
-/* Parses the share of the last minute in which tasks waited for a CPU from /proc/pressure/cpu; 0 if it is missing. */
-double cpu_load_parse_pressure(const char *text);
+/* Parses a file of /proc/pressure. Returns the share of the last minute, 0 to 1, in which "some" tasks or all ("full")
+ * waited for the resource; 0 if it is missing. */
+double cpu_load_parse_pressure(const char *text, const char *kind);
 /* Reads the file and parses it; also returns 0 if the kernel does not support it (CONFIG_PSI). */
-double cpu_load_read_pressure(void);
+double cpu_load_read_pressure(const char *path, const char *kind);

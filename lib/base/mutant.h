@@ -64,6 +64,9 @@
 	X(sleeps_below_quorum, "hosts are switched off although the others could not lose one more")                   \
 	X(balance_without_rest, "balancing ignores that it has just moved a domain, or failed to")                     \
 	X(drain_forgets_failures, "a drain repeats failed migrations to the same host")                                \
+	X(degraded_destination, "domains migrate from a healthy host to a degraded one")                               \
+	X(evacuation_without_hold, "a host is evacuated as soon as it is degraded")                                    \
+	X(evacuation_returns, "a domain is evacuated to the host that it has just left")                               \
 	X(rules_ignored, "the planner ignores the placement rules")                                                    \
 	X(roll_forgotten, "a new leader does not continue the rolling maintenance")                                    \
 	X(expelled_host_votes, "a host that was given up continues with its old log when it returns")                  \

@@ -1,6 +1,7 @@
 #include "lib/base/buf.h"
 #include "lib/cluster/condition.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "lib/base/cleanup.h"
@@ -77,12 +78,45 @@ static const struct condition_kind kinds[] = {
 	[CONDITION(HOST_COROSYNC_CONFIG_FAILING)] = {"corosync-config-failing", "host", ERROR,
 						     "check /etc/corosync/corosync.conf there with 'corosync -t', and "
 						     "see the journal of corosync; the host keeps trying"},
+	[CONDITION(
+		HOST_SYSTEM_DISK_FULL)] = {"system-disk-nearly-full", "host", ERROR,
+					   "free some space there: on a full disk the host drops out of the cluster"},
+	[CONDITION(HOST_MEMORY_PRESSURE)] =
+		{"memory-pressure", "host", ERROR,
+		 "end the programs that use its memory, or raise memory_reserve_mib in its host.yaml"},
+	[CONDITION(HOST_CLOCK_DIFFERS)] =
+		{"clock-differs", "host", WARNING,
+		 "apt install chrony on all hosts; 'chronyc makestep' corrects the clock immediately"},
+	[CONDITION(HOST_POOL_LOST)] = {"pool-lost", "host", ERROR, "repair the connection; see 'clusterctl pool list'"},
+	[CONDITION(HOST_WATCHDOG_UNAVAILABLE)] =
+		{"watchdog-unavailable", "host", ERROR,
+		 "load its driver, or correct 'watchdog' in its host.yaml; its agent keeps trying"},
+	[CONDITION(HOST_FENCE_KEY_MISSING)] =
+		{"fence-key-missing", "host", WARNING,
+		 "wait: the host registers its key again once it runs no domain that belongs to another host"},
+	[CONDITION(HOST_DOMAIN_UNMANAGED)] =
+		{"domain-unmanaged", "host", ERROR,
+		 "end that domain's QEMU if it has one, delete the directory, and restart gantry-agent"},
+	[CONDITION(HOST_AUDIT_LOG_FAILING)] =
+		{"audit-log-failing", "host", ERROR,
+		 "free space in /var/lib/gantry, and check its syslog service; 'clusterctl audit' names the gaps"},
+	[CONDITION(HOST_USAGE_HISTORY_FAILING)] = {"usage-history-failing", "host", WARNING,
+						   "remove the cause; clusterd keeps trying"},
+	[CONDITION(HOST_GOALS_REFUSED)] =
+		{"goals-refused", "host", WARNING,
+		 "see 'journalctl -u gantry-agent' there, and restart gantry-agent: its domains keep running"},
+	[CONDITION(HOST_ROLE_CHANGE_FAILING)] =
+		{"role-change-failing", "host", WARNING,
+		 "remove the cause, and the host tries again; see the journals of clusterd and corosync"},
+	[CONDITION(HOST_QUORUM_DEVICE_VOTE_MISSING)] = {"quorum-device", "host", WARNING,
+							"run 'systemctl enable --now corosync-qdevice' and "
+							"'corosync-qdevice-tool -sv' there, and check corosync-qnetd"},
 	[CONDITION(BACKUP_STALE)] = {"backup-old", "domain", WARNING,
 				     "see 'clusterctl backup list', and run 'clusterctl backup create'"},
-	[CONDITION(
-		QEMU_OUTDATED)] = {"qemu-outdated", "domain", WARNING,
-				   "migrate it, or run 'clusterctl cluster roll' for all domains; an emulated domain "
-				   "gets KVM when it is stopped and started"},
+	[CONDITION(QEMU_OUTDATED)] =
+		{"qemu-outdated", "domain", WARNING,
+		 "migrate it, or run 'clusterctl cluster roll' for all domains; an emulated domain "
+		 "gets KVM when it is stopped and started"},
 };
 
 const struct condition_kind *condition_kind_of(Gantry__ConditionType type)
@@ -96,6 +130,21 @@ bool condition_is_valid_host_report(const Gantry__Condition *c)
 		if (*at < ' ' || *at > '~' || at - c->message == CONDITION_MESSAGE_CHARS)
 			return false;
 	return strcmp(condition_kind_of(c->type)->object, "host") == 0;
+}
+
+char *condition_clean_message(const char *message, char ret[CONDITION_MESSAGE_CHARS + 1])
+{
+	snprintf(ret, CONDITION_MESSAGE_CHARS + 1, "%s", message ?: "");
+	for (char *at = ret; *at; at++)
+		*at = *at < ' ' || *at > '~' ? '?' : *at;
+	return ret;
+}
+
+bool condition_is_recorded(const Gantry__Host *h, const Gantry__Condition *observed)
+{
+	const Gantry__Condition *known = condition_find(h->conditions, h->n_conditions, observed->type);
+
+	return strcmp(known ? known->message : "", observed->message) == 0;
 }
 
 void condition_for_each(const Gantry__ClusterModel *m,

@@ -20,6 +20,10 @@ const struct condition_kind *condition_kind_of(Gantry__ConditionType type);
 /* Returns whether a host may report this condition about itself: the type is a host's, and the message is printable
  * ASCII of at most CONDITION_MESSAGE_CHARS. An empty message means that the condition is resolved. */
 bool condition_is_valid_host_report(const Gantry__Condition *c);
+/* Copies a message (NULL: "") so that condition_is_valid_host_report() accepts it. Returns ret. */
+char *condition_clean_message(const char *message, char ret[CONDITION_MESSAGE_CHARS + 1]);
+/* Returns whether the host's condition of this type in the model is the observed one. */
+bool condition_is_recorded(const Gantry__Host *h, const Gantry__Condition *observed);
 /* Calls visit() for each condition of each object. name: the object's. */
 void condition_for_each(const Gantry__ClusterModel *m,
 			void (*visit)(void *data, const char *name, const Gantry__Condition *c), void *data);

@@ -93,6 +93,8 @@ static const struct setting_definition {
 		 "of backup plans and restore tests, such as Europe/Berlin; empty: that of the leader's host"},
 	[KEY(CPU_BASELINE)] = {"cpu-baseline", CPUS, 0, 0, 0, LEVEL_0_2, NULL,
 			       "the CPU of domains without gantry_cpu; empty: what the hosts have in common"},
+	[KEY(EVACUATE_AFTER)] = {"evacuate-after", SECONDS, 5, 86400, 60, LEVEL_0_2, "never",
+				 "how long a host has to be degraded before its domains migrate to healthy hosts"},
 };
 
 static const struct setting_definition *find_setting_definition(Gantry__SettingKey key)

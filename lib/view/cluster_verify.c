@@ -35,8 +35,7 @@
 #define WARNING GANTRY__EVENT_SEVERITY__EVENT_WARNING
 #define HOST(x) GANTRY__HOST_STATE__HOST_STATE_##x
 #define DOM(x) GANTRY__DOMAIN_STATE__DOMAIN_STATE_##x
-#define WATCHDOG "watchdog"	/* FENCE_WATCHDOG of fencing/fence_agent.h */
-#define CLOCK_SKEW_MAX_MS 10000 /* a host's report of its clock can arrive some seconds late */
+#define WATCHDOG "watchdog" /* FENCE_WATCHDOG of fencing/fence_agent.h */
 
 void findings_add_health_issue(struct findings *f, Gantry__EventSeverity severity, const char *kind, char *subject,
 			       char *remedy, const char *fmt, ...)
@@ -462,49 +461,6 @@ static bool is_network_used(const Gantry__ClusterModel *s, const char *network)
 	return false;
 }
 
-/* Compares with the clock of the host that answers. Returns false if the host does not report its clock. */
-static bool get_host_clock_offset(const Gantry__HostSoft *soft, int64_t *ret_ms)
-{
-	*ret_ms = (int64_t)(soft->clock_ms - soft->heard_ms);
-	return soft->clock_ms != 0;
-}
-
-static int compare_clock_offsets(const void *a, const void *b)
-{
-	const int64_t *x = a, *y = b;
-
-	return (*x > *y) - (*x < *y);
-}
-
-/* The median counts as correct, because the clock of the answering host may be wrong. */
-static int64_t median_clock_offset(const Gantry__CtlModel *m)
-{
-	_cleanup_free_ int64_t *ahead = mem_alloc((m->n_soft + 1) * sizeof(*ahead));
-	size_t n = 0;
-
-	for (size_t i = 0; i < m->n_soft; i++)
-		n += get_host_clock_offset(m->soft[i], &ahead[n]);
-	qsort(ahead, n, sizeof(*ahead), compare_clock_offsets);
-	return n ? ahead[(n - 1) / 2] : 0;
-}
-
-static void verify_host_clock_skew(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
-{
-	for (size_t i = 0; i < in->m->n_soft; i++) {
-		int64_t off;
-
-		if (in->m->soft[i]->node_id != h->node_id || !get_host_clock_offset(in->m->soft[i], &off))
-			continue;
-		off -= median_clock_offset(in->m);
-		if (llabs(off) < CLOCK_SKEW_MAX_MS)
-			continue;
-		_cleanup_free_ char *text = units_format_ms((uint64_t)llabs(off));
-		add(f, WARNING, "clock-differs", health_issue_host_label(h),
-		    str_dup("apt install chrony on all hosts; 'chronyc makestep' corrects the clock immediately"),
-		    "its clock is %s %s those of the other hosts", text, off < 0 ? "behind" : "ahead of");
-	}
-}
-
 static void verify_networks_on_host(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
 {
 	for (size_t i = 0; i < in->m->n_soft; i++) {
@@ -901,6 +857,9 @@ static void add_condition_finding(void *data, const char *name, const Gantry__Co
 {
 	const struct condition_kind *kind = condition_kind_of(c->type);
 
+	/* verify_pool_on_host() has a finding for each pool, with the reason. */
+	if (c->type == CONDITION(HOST_POOL_LOST))
+		return;
 	add(data, kind->severity, kind->name, str_printf("%s %s", kind->object, name), str_dup(kind->remedy), "%s",
 	    c->message);
 }
@@ -918,7 +877,6 @@ void cluster_verify_health(const struct verify_input *in, struct findings *out)
 	for (size_t i = 0; i < s->n_hosts; i++) {
 		verify_host_state(in, s->hosts[i], out);
 		add_host_reported_health_issues(in, s->hosts[i], out);
-		verify_host_clock_skew(in, s->hosts[i], out);
 		if (s->hosts[i]->state == HOST(ONLINE))
 			verify_networks_on_host(in, s->hosts[i], out);
 		/* A single host needs no fencing, because no other host could take over. */

@@ -38,6 +38,7 @@ static const char usage[] =
 	"  --post-copy N      one migration in N goes over to post-copy (default 3); 0: none\n"
 	"  --volumes          users make and delete volumes too: in those seeds another story\n"
 	"  --drains           an operator maintains one host after the other: in those seeds another story\n"
+	"  --conditions       hosts are degraded again and again, and the leader evacuates them\n"
 	"  --balance          rules come and go, and the leader moves domains for them: another story, too\n"
 	"  --power            the same, and hosts that are not needed are switched off\n"
 	"  --backups          a user backs up and restores domains\n"
@@ -137,6 +138,7 @@ static void vary_options(struct sim_options *o)
 	o->workers = sim_random(&rng, 4) ? 0 : 1 + (unsigned)sim_random(&rng, 4);
 	o->roles = o->workers && sim_random(&rng, 2);
 	o->async_replicas = sim_random(&rng, 2);
+	o->conditions = sim_random(&rng, 3) == 0;
 	o->hosts += o->workers;
 }
 
@@ -155,9 +157,10 @@ static void print_options(FILE *f, const struct sim_options *o)
 {
 	fprintf(f,
 		"--seed %lu --hosts %u --domains %u --minutes %u --faults %s --post-copy "
-		"%u --workers %u%s%s%s%s%s%s%s%s\n",
+		"%u --workers %u%s%s%s%s%s%s%s%s%s\n",
 		o->seed, o->hosts, o->domains, o->minutes, o->profile->name, o->post_copy, o->workers,
-		o->roles ? " --roles" : "", o->volumes ? " --volumes" : "", o->drains ? " --drains" : "",
+		o->roles ? " --roles" : "", o->conditions ? " --conditions" : "", o->volumes ? " --volumes" : "",
+		o->drains ? " --drains" : "",
 		o->power     ? " --power"
 		: o->balance ? " --balance"
 			     : "",
@@ -354,11 +357,12 @@ static void print_totals(const struct totals *t, double per_s)
 
 	printf("%lu seeds, %.0f simulated s/s: %lu commands, %lu acknowledged to users, %lu asked again, %lu epochs, "
 	       "%lu snapshots; %lu starts, %lu failovers, %lu halves alone, %lu fences, %lu migrations (%lu committed, "
-	       "%lu of them in post-copy; %lu aborted; %lu for the balance), %lu hosts asleep, %lu recoveries by "
+	       "%lu of them in post-copy; %lu aborted; %lu for the balance; %lu evacuations), %lu hosts asleep, %lu "
+	       "recoveries by "
 	       "hand, %lu rounds of replication, %lu promotions\nfaults:",
 	       t->seeds, per_s, r->commands, r->acknowledged, r->retries, r->epochs, r->snapshots, r->starts,
 	       r->failovers, r->halves, r->fences, r->migrations, r->migrations_done, r->post_copies,
-	       r->migrations_aborted, r->balanced, r->slept, r->recoveries, r->rounds, r->promotions);
+	       r->migrations_aborted, r->balanced, r->evacuated, r->slept, r->recoveries, r->rounds, r->promotions);
 	for (int i = 0; i < FAULT_KINDS; i++)
 		if (t->expected[i] > 0 || r->faults[i])
 			printf(" %s %lu", sim_fault_names[i], r->faults[i]);
@@ -456,6 +460,8 @@ static bool parse_option(struct arguments *a, int option)
 		return a->o.volumes = true;
 	case 'e':
 		return a->o.drains = true;
+	case 'G':
+		return a->o.conditions = true;
 	case 'b':
 		return a->o.balance = true;
 	case 'w':
@@ -507,6 +513,7 @@ static bool parse_options(struct arguments *a, int argc, char **argv)
 						{"until-violation", 0, 0, 'u'},
 						{"balance", 0, 0, 'b'},
 						{"power", 0, 0, 'w'},
+						{"conditions", 0, 0, 'G'},
 						{"vary", 0, 0, 'a'},
 						{"extra-draw", 0, 0, 'X'},
 						{"async-replicas", 0, 0, 'A'},

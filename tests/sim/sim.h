@@ -63,6 +63,7 @@ struct sim_host {
 	bool given_up;		/* a person let the others go on without it: it has no place in the cluster any more */
 	bool sleeps;		/* its last fence was to save power */
 	bool lied_about;	/* a fence device said "off" although it was on */
+	unsigned degraded[2];	/* faults under way, for each of sim_degrading_conditions */
 	bool store_cut;		/* cannot reach the shared pool */
 	unsigned disk_failures; /* of the disk with its local pools; 0: that works */
 	bool worker;		/* on its disk: it runs no corosync, and its clusterd begins as a worker */
@@ -112,6 +113,7 @@ enum sim_fault {
 	FAULT_FAILING_DISK,
 	FAULT_CLOCK_JUMP,    /* the wall clock is wrong for a while */
 	FAULT_REPLICA_CRASH, /* of each gantry-replica of the host */
+	FAULT_DEGRADED,	     /* with --conditions: its system disk is nearly full, or its memory is short */
 	FAULT_KINDS
 };
 extern const char *const sim_fault_names[FAULT_KINDS];
@@ -138,6 +140,7 @@ struct sim_options {
 	unsigned post_copy;  /* one migration in so many goes over to it; 0: none */
 	bool volumes;	     /* users make and delete volumes all the time */
 	bool drains;	     /* one host after the other is maintained */
+	bool conditions;     /* hosts are degraded for a while, again and again */
 	bool balance;	     /* rules come and go, and the leader mends them */
 	bool power;	     /* and hosts that are not needed are switched off */
 	bool backups;	     /* a user backs up domains */
@@ -158,7 +161,8 @@ struct sim_result {
 	uint64_t hash, simulated_ms;
 	/* what happened: a run in which nothing did proves nothing */
 	uint64_t commands, acknowledged, retries, epochs, snapshots, fences, failovers, halves, starts, migrations,
-		migrations_done, migrations_aborted, post_copies, recoveries, balanced, slept, rounds, promotions;
+		migrations_done, migrations_aborted, post_copies, recoveries, balanced, evacuated, slept, rounds,
+		promotions;
 #define SIM_COUNTERS 18
 };
 
@@ -196,6 +200,7 @@ enum sim_component {
 	RNG_FENCE,
 	RNG_ASYNC_REPLICA,
 	RNG_REPLICA_FAULTS,
+	RNG_CONDITION_FAULTS,
 	RNG_COMPONENTS
 };
 
@@ -534,6 +539,11 @@ Gantry__Command *sim_random_backup_command(struct sim *s, struct sim_rng *rng, c
 Gantry__HaPolicy *sim_random_policy(struct sim_rng *rng, bool leased); /* the caller's */
 /* DESIGN's seventh invariant: the leader breaks no rule by what it places or moves. After each command. */
 void check_host_standby(struct sim *s, const Gantry__ClusterModel *m, const char *host);
+extern const Gantry__ConditionType sim_degrading_conditions[2];
+/* Fills in a command that lets the leader evacuate hosts within the short faults. */
+Gantry__Command *sim_evacuation_setting_command(Gantry__Command *c);
+/* Checks a migration that has just been created. */
+void check_migration_health(struct sim *s, const Gantry__ClusterModel *m, const Gantry__Task *task, uint64_t time_ms);
 void check_rules(struct sim *s, const struct sim_host *h, const Gantry__ClusterModel *m, const Gantry__Command *cmd);
 /* Whether this host could take it now; NULL: any. */
 bool sim_has_capacity(const Gantry__ClusterModel *model, const Gantry__Domain *d, const char *host);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "tests/sim/sim_agent_internal.h"
+#include "lib/base/cleanup.h"
 #include "lib/cluster/feature_level.h"
 
 #define TICK_US (500 * MS)
@@ -214,6 +215,13 @@ static Gantry__Host *report_host(const struct sim *s, const struct sim_agent *a)
 	pb_set_string(&h->agent_version, feature_level_first_release(a->host->max_level));
 	h->level = a->host->max_level;
 	h->agent_connected = true;
+	for (size_t i = 0; s->o.conditions && i < ARRAY_SIZE(sim_degrading_conditions); i++) {
+		Gantry__Condition *c = PB_NEW(Gantry__Condition, gantry__condition__init);
+
+		c->type = sim_degrading_conditions[i];
+		pb_set_string(&c->message, a->host->degraded[i] ? "it is degraded" : "");
+		PB_APPEND(h, conditions, c);
+	}
 	/* Without drains nobody asks for it, and those seeds keep their stories. */
 	if (s->o.drains) {
 		snprintf(boot, sizeof(boot), "%llu", (unsigned long long)a->host->powered_us);

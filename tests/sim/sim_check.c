@@ -336,6 +336,8 @@ static void check_model(struct sim *s, const Gantry__ClusterModel *m, const Gant
 		task = model_task(&model, result->task_id);
 		if (task)
 			check_cordon(s, &model, task->domain_name, task->destination);
+		if (task)
+			check_migration_health(s, m, task, cmd->time_ms);
 		if (cmd->migrate_start->balance)
 			check_balance(s, m, cmd);
 		if (task && task->drain)

@@ -17,7 +17,7 @@ const char *const sim_fault_names[FAULT_KINDS] = {
 	"lost_disk",	 "clock",	   "fence_slow",       "fence_fails",	 "fence_lies",
 	"qemu_crash",	 "qemu_hang",	   "qemu_start_fails", "store_cut",	 "migration_death",
 	"replaced_disk", "blank_images",   "rolled_back_disk", "failing_disk",	 "clock_jump",
-	"replica_crash"};
+	"replica_crash", "degraded"};
 
 static const struct sim_profile profiles[] = {
 	{"calm",
@@ -79,6 +79,8 @@ static const struct sim_profile replica_faults = {"replicas",
 						   [FAULT_FAILING_DISK] = 3,
 						   [FAULT_CLOCK_JUMP] = 2,
 						   [FAULT_REPLICA_CRASH] = 6}};
+
+static const struct sim_profile condition_faults = {"conditions", 0.1, {[FAULT_DEGRADED] = 1}};
 
 #define RING_AGAIN_US 4000000 /* a corosync that has begun is in the ring again, and its clusterd synced */
 
@@ -179,6 +181,9 @@ size_t faults_plan(const struct sim_options *o, struct sim_planned_fault **ret)
 
 	*ret = NULL;
 	n = draw_faults(o, o->profile, o->profile->per_s, sim_rng_derive(o->seed, RNG_FAULTS, 0), ret, 0);
+	if (o->conditions)
+		n = draw_faults(o, &condition_faults, condition_faults.per_s,
+				sim_rng_derive(o->seed, RNG_CONDITION_FAULTS, 0), ret, n);
 	if (!o->replicas && !o->async_replicas)
 		return n;
 	return draw_faults(o, &replica_faults, o->profile->per_s * replica_faults.per_s,
@@ -272,6 +277,14 @@ static void correct_clock(struct sim *s, struct sim_host *none, uint64_t id, voi
 static void restore_storage(struct sim *s, struct sim_host *none, uint64_t id, void *p)
 {
 	s->host[id].store_cut = false;
+}
+
+/* arg: twice the host's ID, plus the condition. */
+static void end_degradation(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+{
+	unsigned *faults = &s->host[arg / 2].degraded[arg % 2];
+
+	*faults -= *faults > 0;
 }
 
 static void repair_fence_device(struct sim *s, struct sim_host *none, uint64_t id, void *p)
@@ -498,6 +511,11 @@ static void inject_host_fault(struct sim *s, struct sim_host *h, const struct si
 	case FAULT_QEMU_START_FAILS:
 		qemu_fault_starts_fail(s, h, f->for_us);
 		break;
+	case FAULT_DEGRADED:
+		h->degraded[f->variant / 2 % 2]++;
+		sim_schedule(s, f->for_us, NULL, LIFE_POWER, end_degradation, 2 * h->id + f->variant / 2 % 2, NULL,
+			     NULL);
+		break;
 	case FAULT_STORE_CUT:
 		h->store_cut = true;
 		sim_schedule(s, f->for_us, NULL, LIFE_POWER, restore_storage, h->id, NULL, NULL);
@@ -643,7 +661,7 @@ void faults_heal_all(struct sim *s)
 		fence_set_fault_mode(s, h, FENCE_WORKS);
 		qemu_fault_starts_fail(s, h, 0);
 		h->store_cut = false;
-		h->disk_failures = 0;
+		h->disk_failures = h->degraded[0] = h->degraded[1] = 0;
 		host_thaw(s, h);
 		host_power_on(s, h);
 		if (host_node(h))

@@ -1,7 +1,9 @@
-/* Rules that come and go, so that the leader has to move domains by itself (--balance). */
+/* Rules that come and go, so that the leader has to move domains by itself (--balance); and the checks of
+ * what it does with degraded hosts (--conditions). */
 #include "lib/cluster/settings.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/domains/placement.h"
+#include "lib/cluster/condition.h"
 #include "lib/pb/pb.h"
 #include "tests/sim/sim.h"
 
@@ -62,10 +64,11 @@ Gantry__Command *sim_random_rule_command(struct sim *s, struct sim_rng *rng, con
 					 Gantry__Command *c)
 {
 	size_t first = sim_random(rng, m->n_domains), second = sim_random(rng, m->n_domains);
+	bool has_rest = settings_find_in_model(m, GANTRY__SETTING_KEY__SETTING_BALANCE_REST);
 
-	if (s->o.power && (!m->n_settings || SETTING(m, BALANCE_POWER) == s->quiet))
+	if (s->o.power && (!has_rest || SETTING(m, BALANCE_POWER) == s->quiet))
 		set_power_saving(!s->quiet, c);
-	else if (!m->n_settings)
+	else if (!has_rest)
 		shorten_balance_cooldown(c);
 	else if (m->n_rules && sim_chance(rng, 0.05))
 		delete_rule(m->rules[0]->name, c);
@@ -186,6 +189,44 @@ void check_rules(struct sim *s, const struct sim_host *h, const Gantry__ClusterM
 		    s->now_us - s->pair[!i].since_us >= KNOWN_US + age_us(s, h, cmd))
 			sim_violation(s, "rules", "the leader puts %s on %s, where %s is: rule '%s' keeps them apart",
 				      rule->who[i], to, rule->who[!i], rule->name);
+	}
+}
+
+/* ---- degraded hosts ------------------------------------------------------------------------------ */
+
+const Gantry__ConditionType sim_degrading_conditions[2] = {CONDITION(HOST_SYSTEM_DISK_FULL),
+							   CONDITION(HOST_MEMORY_PRESSURE)};
+
+Gantry__Command *sim_evacuation_setting_command(Gantry__Command *c)
+{
+	make_setting_command(c, "evacuate-after", "5s");
+	return c;
+}
+
+static unsigned degrading_conditions_of(const Gantry__ClusterModel *m, const char *host)
+{
+	const Gantry__Host *h = model_host(&(struct model){.state = (Gantry__ClusterModel *)m}, host);
+	unsigned set = 0;
+
+	for (unsigned i = 0; i < 2; i++)
+		set |= condition_find(h->conditions, h->n_conditions, sim_degrading_conditions[i]) ? 1u << i : 0;
+	return set;
+}
+
+void check_migration_health(struct sim *s, const Gantry__ClusterModel *m, const Gantry__Task *task, uint64_t time_ms)
+{
+	if (degrading_conditions_of(m, task->destination) & ~degrading_conditions_of(m, task->source))
+		sim_violation(s, "degraded", "%s migrates to %s, which has a condition that %s lacks",
+			      task->domain_name, task->destination, task->source);
+	s->r->evacuated += task->evacuation;
+	for (size_t i = 0; task->evacuation && i < m->n_tasks; i++) {
+		const Gantry__Task *old = m->tasks[i];
+
+		if (old->evacuation && old->state == GANTRY__TASK_STATE__TASK_STATE_DONE &&
+		    strcmp(old->domain_uuid, task->domain_uuid) == 0 && strcmp(old->source, task->destination) == 0 &&
+		    time_ms >= old->ended_ms && time_ms - old->ended_ms < 10000 * SETTING(m, EVACUATE_AFTER))
+			sim_violation(s, "back-and-forth", "%s is evacuated to %s, which it has just left by task %lu",
+				      task->domain_name, task->destination, old->id);
 	}
 }
 

@@ -8,6 +8,7 @@
 
 #include "clusterd/core/member/node.h"
 #include "lib/base/buf.h"
+#include "lib/cluster/settings.h"
 #include "lib/pb/pb.h"
 
 #define POOL "vms"
@@ -393,7 +394,9 @@ static void choose_next_command(struct sim *s, struct sim_host *none, uint64_t w
 	next_turn(s, u);
 	kind = sim_random(&u->rng, 100);
 	sim_trace(s, "%s: turn %u, choice %lu", u->client, u->turn, kind);
-	if (which == USER_OF_REPLICAS)
+	if (s->o.conditions && m && !settings_find_in_model(m, GANTRY__SETTING_KEY__SETTING_EVACUATE_AFTER))
+		u->command = sim_evacuation_setting_command(new_command(u, GANTRY__COMMAND__BODY__NOT_SET));
+	else if (which == USER_OF_REPLICAS)
 		u->command = m ? set_request_id(u, sim_random_replica_command(s, &u->rng, m)) : NULL;
 	else if ((s->o.drains && which == 0) || which == USER_OF_BACKUPS)
 		u->command = m ? set_request_id(u, which ? sim_random_backup_command(s, &u->rng, m)

@@ -210,3 +210,19 @@ static inline void fixture_three_hosts(struct fixture *f)
 		free(info);
 	}
 }
+
+/* A running domain vmN; its UUID ends in N. more: further fields of its specification, after a comma. */
+static inline void fixture_running_domain(struct fixture *f, unsigned n, unsigned gib, const char *host,
+					  const char *more)
+{
+	char uuid[40];
+
+	snprintf(uuid, sizeof(uuid), "00000000-0000-4000-8000-0000000000%02u", n);
+	fixture_okf(f,
+		    "{'domain_create': {'spec': {'name': 'vm%u', 'uuid': '%s', 'memory_bytes': %llu, 'vcpus': 1%s}, "
+		    "'start': true, 'host': '%s'}}",
+		    n, uuid, (unsigned long long)gib << 30, more, host);
+	fixture_okf(f, "{'domain_place': {'uuid': '%s', 'host': '%s', 'generation': 1}}", uuid, host);
+	fixture_okf(f, "{'domain_report': {'uuid': '%s', 'host': '%s', 'generation': 1, 'state': 'running'}}", uuid,
+		    host);
+}

@@ -1,6 +1,5 @@
 #include "agent/daemon/domain/host_conditions.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "lib/base/log.h"
@@ -11,9 +10,7 @@ void host_condition_set(struct host *h, Gantry__ConditionType type, const char *
 	Gantry__Condition *c = (Gantry__Condition *)condition_find(h->conditions, h->n_conditions, type);
 	char text[CONDITION_MESSAGE_CHARS + 1];
 
-	snprintf(text, sizeof(text), "%s", message ?: "");
-	for (char *at = text; *at; at++)
-		*at = *at < ' ' || *at > '~' ? '?' : *at;
+	condition_clean_message(message, text);
 	if (c && strcmp(c->message, text) == 0)
 		return;
 	if (*text)
@@ -27,6 +24,13 @@ void host_condition_set(struct host *h, Gantry__ConditionType type, const char *
 	}
 	pb_set_string(&c->message, text);
 	host_schedule_reconcile(h);
+}
+
+bool host_condition_is_set(const struct host *h, Gantry__ConditionType type)
+{
+	const Gantry__Condition *c = condition_find(h->conditions, h->n_conditions, type);
+
+	return c && *c->message;
 }
 
 void host_conditions_report(const struct host *h, Gantry__Host *ret)

@@ -9,5 +9,6 @@
  * Until the first call for a type the cluster keeps what the previous agent has reported. Copies the message, and cuts
  * it at CONDITION_MESSAGE_CHARS. */
 void host_condition_set(struct host *h, Gantry__ConditionType type, const char *message);
+bool host_condition_is_set(const struct host *h, Gantry__ConditionType type);
 /* Adds them to a report's host. */
 void host_conditions_report(const struct host *h, Gantry__Host *ret);

@@ -20,9 +20,8 @@ struct volume_replica;
 struct volume_task;
 
 struct host_watchdog {
-	int fd;	     /* -1: not open */
-	bool wanted; /* a quorum was seen, or a previous agent armed the watchdog */
-	bool error_logged;
+	int fd;		/* -1: not open */
+	bool wanted;	/* a quorum was seen, or a previous agent armed the watchdog */
 	uint64_t at_ms; /* time of the last keepalive, or attempt */
 };
 

@@ -14,6 +14,7 @@
 #include "agent/core/goals_check.h"
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_run.h"
+#include "agent/daemon/domain/host_conditions.h"
 #include "agent/daemon/domain/hotplug_devs.h"
 #include "agent/daemon/domain/domain_record.h"
 #include "agent/daemon/domain/exit_record.h"
@@ -84,8 +85,8 @@ static void adopt_running_domain(struct agent *a, const char *uuid, unsigned *fo
 	if (rc == 0)
 		rc = host_find_or_add_domain(&a->host, uuid, note.spec->name, &d, &err);
 	if (rc < 0) {
-		log_error("a domain's directory cannot be used: %s; its QEMU, if there is one, is left alone",
-			  err.text);
+		err_prefix(&err, rc, "the agent cannot use %s, and leaves a QEMU of that domain alone", run_dir);
+		host_condition_set(&a->host, CONDITION(HOST_DOMAIN_UNMANAGED), err.text);
 		domain_record_free(&note);
 		return;
 	}
@@ -127,6 +128,7 @@ unsigned domain_adopt_all(struct agent *a)
 	struct dirent *e;
 
 	exit_record_load_all_domains(&a->host);
+	host_condition_set(&a->host, CONDITION(HOST_DOMAIN_UNMANAGED), NULL);
 	if (!dir)
 		return 0;
 	while ((e = readdir(dir))) {

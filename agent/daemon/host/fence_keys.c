@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/daemon/domain/host_conditions.h"
 #include "agent/daemon/host/goals_record.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -24,7 +25,7 @@ struct disk_key {
 	struct disk_key *next;
 	struct agent *agent;
 	char *pool;
-	bool unwanted, running, logged;
+	bool unwanted, running, missing;
 	enum disk_keys__action action; /* the last action */
 	uint64_t check_ms,
 		missed_ms; /* missed_ms: since when the key is missing; 0: it is there, or that is not known */
@@ -61,11 +62,7 @@ static void mark_scsi_fence_key_missing(struct disk_key *k, uint64_t now)
 {
 	if (k->missed_ms == 0)
 		k->missed_ms = now;
-	if (!k->logged)
-		log_warning("pool %s: its disk does not have this host's key, and may refuse its writes; the key is "
-			    "registered after the cluster has kept this host for %u s",
-			    k->pool, MISSED_FOR_MS / 1000);
-	k->logged = true;
+	k->missing = true;
 }
 
 static void on_scsi_fence_key_helper_exit(void *data, const struct subprocess_result *result)
@@ -84,8 +81,8 @@ static void on_scsi_fence_key_helper_exit(void *data, const struct subprocess_re
 		log_debug("the key on the disk of pool %s: %s", k->pool, err.text);
 	} else if (k->action == REGISTER) {
 		log_notice("pool %s: this host's key is registered on the disk", k->pool);
-		k->logged = false;
 	} else {
+		k->missing = false;
 		k->missed_ms = 0;
 		k->check_ms = now + POLL_MS;
 	}
@@ -138,6 +135,7 @@ static void reconcile_scsi_fence_key(struct disk_key *k, uint64_t now)
 void fence_keys_update_scsi_reservations(struct agent *a)
 {
 	const Gantry__AgentGoals *goals = a->host.goals;
+	_cleanup_free_ char *missing = NULL;
 	uint64_t now = clock_boot_ms();
 
 	if (!goals)
@@ -146,6 +144,12 @@ void fence_keys_update_scsi_reservations(struct agent *a)
 		k->unwanted = true;
 	for (size_t i = 0; i < goals->n_disk_fences; i++)
 		find_or_add_scsi_fence_key(a, goals->disk_fences[i])->unwanted = false;
-	for (struct disk_key *k = a->disk_keys; k; k = k->next)
+	for (struct disk_key *k = a->disk_keys; k; k = k->next) {
 		reconcile_scsi_fence_key(k, now);
+		if (k->missing && !k->unwanted && !missing)
+			missing = str_printf(
+				"the disk of pool %s does not have this host's key, and may refuse its writes",
+				k->pool);
+	}
+	host_condition_set(&a->host, CONDITION(HOST_FENCE_KEY_MISSING), missing);
 }

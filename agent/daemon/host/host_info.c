@@ -1,17 +1,58 @@
 #include "agent/daemon/host/host_info.h"
 
+#include <stdio.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "agent/core/host_pressure.h"
 #include "agent/daemon/domain/host_conditions.h"
 #include "agent/daemon/domain/host_probe.h"
 #include "agent/daemon/host/host_watchdog.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cpu_load.h"
+#include "lib/base/sys_usage.h"
 #include "lib/cluster/feature_level.h"
 #include "lib/base/paths.h"
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/host_numa.h"
 
 #define SIZE_EVERY_MS 1000
+
+/* The messages have no measured values, because each new one is a command of the cluster. */
+static void check_system_disks(struct host *h)
+{
+	static const char *const paths[] = {PATH_STATE, PATH_LOG, PATH_RUN};
+	bool was = host_condition_is_set(h, CONDITION(HOST_SYSTEM_DISK_FULL));
+	char text[CONDITION_MESSAGE_CHARS] = "";
+	struct statvfs fs;
+
+	for (size_t i = 0; i < ARRAY_SIZE(paths) && !*text; i++) {
+		if (statvfs(paths[i], &fs) < 0)
+			continue;
+		if (fs.f_flag & ST_RDONLY)
+			snprintf(text, sizeof(text), "the file system of %s is read-only", paths[i]);
+		else if (host_pressure_lacks_space(fs.f_blocks * fs.f_frsize, fs.f_bavail * fs.f_frsize, was))
+			snprintf(text, sizeof(text), "the file system of %s is nearly full", paths[i]);
+		else if (host_pressure_lacks_inodes(fs.f_files, fs.f_favail, was))
+			snprintf(text, sizeof(text), "the file system of %s is running out of inodes", paths[i]);
+	}
+	host_condition_set(h, CONDITION(HOST_SYSTEM_DISK_FULL), text);
+}
+
+static void check_memory(struct host *h)
+{
+	bool was = host_condition_is_set(h, CONDITION(HOST_MEMORY_PRESSURE));
+	const char *text = NULL;
+	uint64_t all, used;
+
+	sys_usage_read_host_memory(&all, &used);
+	if (all && host_pressure_lacks_memory(all - used, was))
+		text = "hardly any of its memory is available";
+	else if (host_pressure_is_thrashing(cpu_load_read_pressure("/proc/pressure/memory", "full"), was))
+		text = "its processes spend much of their time waiting for memory";
+	host_condition_set(h, CONDITION(HOST_MEMORY_PRESSURE), text);
+}
 
 void host_info_read_capacity(struct agent *a)
 {
@@ -24,6 +65,8 @@ void host_info_read_capacity(struct agent *a)
 	a->host.size.cpus = (uint32_t)sysconf(_SC_NPROCESSORS_ONLN);
 	for (unsigned pages = 0; pages < HUGE_PAGES_KINDS; pages++)
 		a->host.size.huge_bytes[pages] = host_hugepage_bytes(PATH_SYS, (Gantry__HugePages)pages);
+	check_system_disks(&a->host);
+	check_memory(&a->host);
 }
 
 /* QEMUs that the goals in force do not own and no migration explains. Before the first goals there are none, because

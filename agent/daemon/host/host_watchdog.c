@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "agent/daemon/domain/host_conditions.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
@@ -87,6 +88,8 @@ void host_watchdog_arm_and_feed(struct agent *a)
 	uint64_t now = host_now_ms(&a->host);
 	struct err err;
 
+	if (a->host.conf.watchdog[0] == '\0')
+		host_condition_set(&a->host, CONDITION(HOST_WATCHDOG_UNAVAILABLE), NULL);
 	if (a->host.conf.watchdog[0] == '\0' || a->stopping)
 		return;
 	w->wanted |= a->selffence.ever_quorate;
@@ -95,12 +98,10 @@ void host_watchdog_arm_and_feed(struct agent *a)
 		return;
 	w->at_ms = now;
 	if (w->fd < 0 && host_watchdog_open(a, &err) < 0) {
-		if (!w->error_logged)
-			log_error("this host has no watchdog: %s", err.text);
-		w->error_logged = true;
+		host_condition_set(&a->host, CONDITION(HOST_WATCHDOG_UNAVAILABLE), err.text);
 		return;
 	}
-	w->error_logged = false;
+	host_condition_set(&a->host, CONDITION(HOST_WATCHDOG_UNAVAILABLE), NULL);
 	/* A full FIFO counts as a keepalive: what replaces the device in a test may not read for a while. */
 	if (write(w->fd, "f", 1) < 0 && errno != EAGAIN && errno != EINTR)
 		close_failed_watchdog_device(a);

@@ -276,7 +276,7 @@ static Gantry__HostLoad *report_host_load(struct reporter *r)
 
 	if (now - r->load.at_ms >= CPU_STATS_EVERY_MS && cpu_load_read_proc_stat(&cpu_ns) == 0) {
 		cpu_load_add_sample(&r->load, cpu_ns, now);
-		r->pressure = cpu_load_read_pressure();
+		r->pressure = cpu_load_read_pressure("/proc/pressure/cpu", "some");
 	}
 	load->load_1m_permille = (uint32_t)(r->load.load_1m * 1000);
 	load->load_10m_permille = (uint32_t)(r->load.load_10m * 1000);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "clusterd/core/manager/manager_internal.h"
+#include "clusterd/core/model/hosts/host_health.h"
 #include "clusterd/core/model/migrations/peers.h"
 
 #define PENDING_KEPT_MS 600000
@@ -166,6 +167,20 @@ static void describe_migration_cancel(const struct model *m, const Gantry__Task 
 		snprintf(buf, size, "cancelled by the user");
 }
 
+/* The model has checked the destination at the start, but a migration may wait and copy for long. */
+static void abort_migration_to_degraded_host(struct manager *mgr, const struct model *m, const Gantry__Task *j,
+					     const Gantry__Host *source, const Gantry__Host *destination)
+{
+	const Gantry__Domain *d = model_domain_by_uuid(m, j->domain_uuid);
+	char fault[HOST_HEALTH_CHARS], reason[HOST_HEALTH_CHARS + 2 * LIMIT_NAME_CHARS];
+
+	if (!d || j->remote || (j->options && j->options->to_cordoned) || MUTANT(degraded_destination) ||
+	    !host_health_find_fault(destination, d->spec, source, fault))
+		return;
+	snprintf(reason, sizeof(reason), "the destination %s is degraded: %s", destination->name, fault);
+	propose_migration_abort(mgr, j, false, reason);
+}
+
 static void decide_migration_abort(struct manager *mgr, const struct model *m, const Gantry__Task *j)
 {
 	const Gantry__Host *source, *destination;
@@ -184,8 +199,10 @@ static void decide_migration_abort(struct manager *mgr, const struct model *m, c
 	/* Each cluster watches its own host. */
 	source_ok = (source && source->state == HOST(ONLINE)) || (j->remote && j->remote->incoming);
 	destination_ok = (destination && destination->state == HOST(ONLINE)) || (j->remote && !j->remote->incoming);
-	if (source_ok && destination_ok)
+	if (source_ok && destination_ok) {
+		abort_migration_to_degraded_host(mgr, m, j, source, destination);
 		return;
+	}
 	if (!destination_ok)
 		snprintf(reason, sizeof(reason), "the destination %s is %s", j->destination,
 			 destination ? model_host_state_string(destination->state) : "removed");
@@ -264,6 +281,8 @@ static void decide_capacity_dependent_work(struct manager *mgr, const struct mod
 	manager__advance_rolling_maint(mgr, m);
 	/* One per plan and second. */
 	if (event == MANAGER_EVENT_TICK) {
+		manager__compare_clocks(mgr, m);
+		manager__evacuate_degraded_hosts(mgr, m);
 		manager__decide_backups(mgr, m);
 		manager__decide_backup_objectives(mgr, m);
 		manager__maintain_replicas(mgr, m);

@@ -106,16 +106,14 @@ bool manager__is_cluster_idle(const struct manager *mgr, const struct model *m)
 static void propose_balance_migration(struct manager *mgr, const struct model *m, const struct sched_step *s)
 {
 	const Gantry__Domain *d = m->state->domains[s->domain];
-	Gantry__CmdMigrateStart *c;
+	Gantry__CmdMigrateStart how = GANTRY__CMD_MIGRATE_START__INIT;
 
-	/* A refused move has left no task. */
-	if (!manager__may_repeat_decision(mgr, "retry balance", d->spec->uuid, d->generation, REFUSED_MS))
-		return;
-	c = manager__propose_migration(mgr, m, d, m->state->hosts[s->to], d->generation << 8 | 254, s->reason);
-	if (!c)
-		return;
-	c->balance = true;
-	pb_set_string(&c->why, s->reason);
+	how.balance = true;
+	how.why = (char *)s->reason;
+	/* It may move with its group already. A refused move has left no task. */
+	if (!planner_is_domain_moving(manager__get_planner(mgr, m), d) &&
+	    manager__may_repeat_decision(mgr, "retry balance", d->spec->uuid, d->generation, REFUSED_MS))
+		manager__propose_group_migration(mgr, m, d, m->state->hosts[s->to], &how, 254, s->reason);
 }
 
 /* Returns whether the newest advice in the history is the same, possibly from another leader. */

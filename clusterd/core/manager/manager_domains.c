@@ -3,6 +3,7 @@
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/domains/placement.h"
 #include "clusterd/core/model/bitset.h"
+#include "clusterd/core/model/hosts/host_health.h"
 #include "clusterd/core/model/hosts/host_qemu.h"
 
 #include <inttypes.h>
@@ -563,14 +564,15 @@ static bool domain_still_awaits_placement(struct manager *mgr, const struct mode
 	return true;
 }
 
-/* Returns whether the domain should not stay with its host, because that emulates it and others have KVM. Other hosts
- * may not have its files. */
-static bool should_leave_emulating_host(const struct model *m, const Gantry__Domain *d, const char *host)
+/* Returns whether the domain should not stay with its host, because that is degraded, or emulates it while others have
+ * KVM. Other hosts may not have its files. */
+static bool should_leave_host(const struct model *m, const Gantry__Domain *d, const char *host)
 {
 	const Gantry__Host *h = model_host(m, host);
 
-	return h && !h->probing && host_qemu_emulates_unasked(h, d->spec) &&
-	       !manager__domain_uses_local_files(d->spec) && host_qemu_any_has_kvm(m);
+	return h && !manager__domain_uses_local_files(d->spec) &&
+	       (host_health_has_fault(h, d->spec, NULL) ||
+		(!h->probing && host_qemu_emulates_unasked(h, d->spec) && host_qemu_any_has_kvm(m)));
 }
 
 /* Returns the host that the start names. A domain that started only because that host returned is not bound to it
@@ -582,7 +584,7 @@ static const char *requested_start_host(struct manager *mgr, const struct model 
 
 	if (!model_task_starts_domain(task) || !task->with_host)
 		return model_task_starts_domain(task) ? task->destination : NULL;
-	if (should_leave_emulating_host(m, d, task->destination))
+	if (should_leave_host(m, d, task->destination))
 		return NULL;
 	seen = mgr->now_ms - manager__state_entered_at_ms(mgr, "its-host", d->spec->uuid, task->id);
 	/* Other hosts may not have its files. */
@@ -653,7 +655,7 @@ static void decide_domain_placement(struct manager *mgr, const struct model *m, 
 		request.exclude[0] = d->failed_on;
 	request.exclude[1] = d->crashed_on;
 	if ((d->restart_failures || manager__domain_uses_local_files(d->spec)) &&
-	    !should_leave_emulating_host(m, d, d->last_host))
+	    !should_leave_host(m, d, d->last_host))
 		request.prefer = d->last_host;
 	if (d->state == DOM(FAILED) && model_str_empty(request.host))
 		h = next_start_host_to_try(mgr, m, d, request, &reason);

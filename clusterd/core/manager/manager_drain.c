@@ -3,7 +3,8 @@
  * next leader continues; only the time that a guest was waited for starts again. A domain with devices of its host is
  * shut down, and starts on another host if that has free ones.
  *
- * When a host is active again, the domains that left it for a drain (Domain.home) return. */
+ * Domains that a rule keeps together move as a group. When a host is active again, the domains that left it for a drain
+ * (Domain.home) return. */
 #include <limits.h>
 #include <stdio.h>
 
@@ -12,22 +13,32 @@
 #include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/hosts/host_qemu.h"
-#include "clusterd/core/model/migrations/migration_check.h"
+#include "clusterd/core/model/hosts/host_health.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/paths.h"
 
-#define WAITING 2	 /* queued moves besides those in progress */
-#define TRIES 2		 /* per destination */
-#define SAVES_AT_ONCE 4	 /* they share a disk */
-#define DESTROY_MS 30000 /* for a QEMU that was destroyed */
+#define WAITING 2		/* queued moves besides those in progress */
+#define TRIES 2			/* per destination */
+#define SAVES_AT_ONCE 4		/* they share a disk */
+#define DESTROY_MS 30000	/* for a QEMU that was destroyed */
+#define DEGRADED_HOME_MS 300000 /* how long domains wait for a host that is degraded at its return */
 #define NOTE_AGAIN_MS 3600000
 #define STOP(x) GANTRY__HOST_STOP__HOST_STOP_##x
 
 /* ---- destinations ------------------------------------------------------------------ */
 
+/* drain NULL: uses the defaults. */
+static bool should_migrate_on_drain(const struct model *m, const Gantry__HostDrain *drain, const Gantry__Domain *d)
+{
+	if (drain && (drain->no_move || drain->move_only))
+		return !drain->no_move;
+	return derived_domain_drain_action(m->state, d->spec) == STOP(MIGRATE);
+}
+
 struct target_rule {
-	const Gantry__Domain *domain;
 	unsigned tries; /* excludes hosts that have failed this often in the drain; 0: not a drain */
 	bool forced;	/* the host may be cordoned */
+	bool alone;	/* without its group */
 };
 
 /* Counts the failed moves of this drain to the destination; NULL: to any. */
@@ -48,35 +59,27 @@ static unsigned count_failed_migrations(const struct model *m, const Gantry__Dom
 	return n;
 }
 
-static const char *drain_target_rejection_reason(const void *data, const struct model *m, const Gantry__Host *h,
-						 char *buf, size_t size)
+static const char *drain_target_rejection_reason(const void *data, const struct model *m, const Gantry__Domain *d,
+						 const Gantry__Host *h, char *buf, size_t size)
 {
 	const struct target_rule *rule = data;
-	struct migration_findings findings; /* not zeroed: it is large, and each host is asked about */
+	const Gantry__HostDrain *drain = model_host(m, d->host)->drain;
 
-	if (rule->tries && count_failed_migrations(m, rule->domain, h->name) >= rule->tries) {
-		snprintf(buf, size, "moving it there has failed: 'clusterctl task list' says why");
-		return buf;
-	}
-	findings.n = 0;
-	findings.failed_only = true;
-	migration_check_cluster_state(m, rule->domain, h->name,
-				      &(Gantry__MigrationOptions){.to_cordoned = rule->forced}, &findings);
-	if (!findings.n)
-		return NULL;
-	snprintf(buf, size, "%s", findings.v[0].text);
-	return buf;
+	if (rule->tries && count_failed_migrations(m, d, h->name) >= rule->tries)
+		return "moving it there has failed: 'clusterctl task list' says why";
+	if (drain && !drain->no_move && !should_migrate_on_drain(m, drain, d))
+		return "its on_host_stop does not let it migrate";
+	return manager__migration_obstacle(m, d, h, rule->forced, buf, size);
 }
 
 /* Returns the host (NULL: any) if the domain could move there now; otherwise NULL and the reason. */
 static const Gantry__Host *find_migration_target(struct planner *planner, const Gantry__Domain *d, const char *host,
-						 unsigned tries, struct buf *ret_why)
+						 struct target_rule rule, struct buf *ret_why)
 {
-	const struct target_rule rule = {.domain = d, .tries = tries};
-
 	return planner_choose_migration_host(planner, d,
 					     (struct planner_request){.host = host,
 								      .keeps_reserve = true,
+								      .with_group = !rule.alone,
 								      .constraint = drain_target_rejection_reason,
 								      .constraint_data = &rule},
 					     ret_why);
@@ -86,89 +89,91 @@ static const Gantry__Host *find_migration_target(struct planner *planner, const 
 static const Gantry__Host *forced_drain_target(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
 					       struct buf *ret_why)
 {
-	const struct target_rule rule = {.domain = d, .tries = TRIES, .forced = true};
+	const struct target_rule rule = {.tries = TRIES, .forced = true};
 	char text[ERR_TEXT_MAX];
 	/* The drain stays in effect, so the destination's own drain may have begun long after the command. */
 	const char *obstacle = h->drain ? "it is draining or in maintenance itself: choose another host"
-					: drain_target_rejection_reason(&rule, m, h, text, sizeof(text));
+					: drain_target_rejection_reason(&rule, m, d, h, text, sizeof(text));
 
 	buf_printf(ret_why, "%s: %s", h->name, obstacle ?: "the drain forces this destination");
 	return obstacle ? NULL : h;
 }
 
-/* Returns the destination of a drained domain and the reason for it, or NULL and why there is none. Hosts without
- * failures are preferred. */
-static const Gantry__Host *choose_drain_target(struct planner *planner, const struct model *m, const Gantry__Domain *d,
-					       struct buf *ret_why)
+/* Hosts without failures are preferred. */
+static const Gantry__Host *find_drain_destination(struct planner *planner, const Gantry__HostDrain *drain,
+						  const Gantry__Domain *d, bool failed, bool alone, struct buf *ret_why)
 {
-	const Gantry__HostDrain *drain = model_host(m, d->host)->drain;
-	const char *only = drain && *drain->destination ? drain->destination : NULL;
 	const Gantry__Host *h = NULL;
-	bool failed = drain && count_failed_migrations(m, d, NULL);
 
-	if (only && drain->migration && drain->migration->to_cordoned && model_host(m, only))
-		return forced_drain_target(m, d, model_host(m, only), ret_why);
-	for (unsigned tries = 1; !h && tries <= TRIES; tries++) {
+	for (unsigned tries = 1; !h && tries <= (failed ? TRIES : 1); tries++) {
 		ret_why->len = 0;
-		h = find_migration_target(planner, d, only, failed ? tries : 0, ret_why);
+		h = find_migration_target(planner, d, drain ? drain->destination : NULL,
+					  (struct target_rule){.tries = failed ? tries : 0, .alone = alone}, ret_why);
 	}
 	return h;
 }
 
+/* Returns the destination of a drained domain and the reason for it, or NULL and why there is none. *ret_alone: its
+ * group does not move along. A group that cannot move as one is only split if the alternative is to stop all of it. */
+static const Gantry__Host *choose_drain_target(struct planner *planner, const struct model *m, const Gantry__Domain *d,
+					       bool *ret_alone, struct buf *ret_why)
+{
+	const Gantry__HostDrain *drain = model_host(m, d->host)->drain;
+	_cleanup_free_ const Gantry__Domain **group = planner_affinity_group(planner, d);
+	const Gantry__Host *h;
+	bool failed = false;
+
+	*ret_alone = drain && drain->migration && drain->migration->to_cordoned && model_host(m, drain->destination);
+	if (*ret_alone)
+		return forced_drain_target(m, d, model_host(m, drain->destination), ret_why);
+	for (size_t i = 0; drain && group[i]; i++)
+		failed = failed || count_failed_migrations(m, group[i], NULL);
+	h = find_drain_destination(planner, drain, d, failed, false, ret_why);
+	*ret_alone = !h && group[1] && drain && !drain->move_only;
+	return *ret_alone ? find_drain_destination(planner, drain, d, failed, true, ret_why) : h;
+}
+
+/* Returns whether the domain has to wait for work on another one of its group. A host that is going down cannot wait.
+ */
+static bool is_group_busy(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+{
+	_cleanup_free_ const Gantry__Domain **group = planner_affinity_group(manager__get_planner(mgr, m), d);
+
+	for (size_t i = 1; group[i] && !model_host(m, d->host)->mode_until_boot; i++) {
+		const Gantry__Task *task = model_domain_task(m, group[i]);
+
+		if (!manager__can_request_migration(m, group[i]) && group[i]->state != DOM(STOPPING) &&
+		    !(task && task->kind == KIND(SAVE)))
+			return true;
+	}
+	return false;
+}
+
 /* ---- moves ------------------------------------------------------------------------ */
 
-static unsigned count_host_migrations(const struct model *m, const char *host)
+/* Returns the number of migrations. */
+static unsigned propose_drain_migration(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+					const Gantry__Host *to, bool alone, unsigned at_once, const char *why)
 {
-	unsigned n = 0;
+	const Gantry__HostDrain *drain = model_host(m, d->host)->drain;
+	Gantry__CmdMigrateStart how = GANTRY__CMD_MIGRATE_START__INIT;
+	uint8_t attempt = (uint8_t)count_failed_migrations(m, d, NULL);
+	Gantry__MigrationOptions options;
 
-	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS) {
-		const Gantry__Task *task = m->state->tasks[i];
-
-		n += task->state == TASK(RUNNING) && task->kind == KIND(MIGRATE) &&
-		     (model_str_equal(task->source, host) || model_str_equal(task->destination, host));
+	how.drain = true;
+	how.at_once = at_once;
+	if (drain->migration) {
+		options = *drain->migration;
+		how.options = &options;
+		/* The network may have lost its trust since the drain began, and the model would refuse each attempt.
+		 */
+		if (!SETTING(m->state, MIGRATION_TRUSTED))
+			options.plane = GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
 	}
-	return n;
-}
-
-static void propose_drain_or_home_migration(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-					    const Gantry__Host *to, unsigned at_once, const Gantry__HostDrain *drain,
-					    const char *why)
-{
-	Gantry__CmdMigrateStart *c = manager__propose_migration(
-		mgr, m, d, to, d->generation << 8 | (drain ? count_failed_migrations(m, d, NULL) : 255), why);
-
-	if (!c)
-		return;
-	c->drain = drain != NULL;
-	c->options = drain && drain->migration ? pb_clone(drain->migration) : NULL;
-	/* The network may have lost its trust since the drain began, and the model would refuse each attempt. */
-	if (c->options && !SETTING(m->state, MIGRATION_TRUSTED))
-		c->options->plane = GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
-	c->at_once = at_once;
-}
-
-/* drain NULL: uses the defaults. */
-static bool should_migrate_on_drain(const struct model *m, const Gantry__HostDrain *drain, const Gantry__Domain *d)
-{
-	if (drain && (drain->no_move || drain->move_only))
-		return !drain->no_move;
-	return derived_domain_drain_action(m->state, d->spec) == STOP(MIGRATE);
-}
-
-/* A domain whose disks are still being restored moves when they are complete, unless the host must go down in any case.
- */
-static bool waits_for_disk_restore(const struct model *m, const Gantry__Domain *d)
-{
-	const Gantry__Host *h = model_host(m, d->host);
-
-	return model__find_restoring_disk(m, d->spec) &&
-	       !(h && (h->mode_until_boot || (h->drain && h->drain->no_move)));
-}
-
-static bool can_request_migration(const struct model *m, const Gantry__Domain *d)
-{
-	return (d->state == DOM(RUNNING) || d->state == DOM(PAUSED)) && !model_domain_blocking_task(m, d) &&
-	       !waits_for_disk_restore(m, d);
+	if (!alone)
+		return manager__propose_group_migration(mgr, m, d, to, &how, attempt, why);
+	manager__propose_migration(mgr, m, d, to, &how, attempt, why);
+	return 1;
 }
 
 /* Reports the reason once and whenever it changes. */
@@ -188,26 +193,26 @@ static void report_unmovable_domain(struct manager *mgr, const struct model *m, 
  * immediately, and none is planned long before it starts. */
 static bool migrate_domains_off_host(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
-	unsigned moves = count_host_migrations(m, h->name), at_once = manager__migration_concurrency(mgr, m, h->name),
-		 most = at_once + WAITING;
+	unsigned moves = manager__count_host_migrations(m, h->name),
+		 at_once = manager__migration_concurrency(mgr, m, h->name), most = at_once + WAITING;
 
 	MODEL_EACH_ON (i, m, h->name) {
 		const Gantry__Domain *d = m->state->domains[i];
 		const Gantry__Host *to;
 		struct buf why = {0};
+		bool alone;
 
 		if (moves >= most)
 			break;
-		if (!can_request_migration(m, d) || !should_migrate_on_drain(m, h->drain, d))
+		if (!manager__can_request_migration(m, d) || !should_migrate_on_drain(m, h->drain, d) ||
+		    (d->spec->n_held && !h->drain->move_only) ||
+		    planner_is_domain_moving(manager__get_planner(mgr, m), d) || is_group_busy(mgr, m, d))
 			continue;
-		if (d->spec->n_held && !h->drain->move_only)
-			continue;
-		to = choose_drain_target(manager__get_planner(mgr, m), m, d, &why);
+		to = choose_drain_target(manager__get_planner(mgr, m), m, d, &alone, &why);
 		if (to)
-			propose_drain_or_home_migration(mgr, m, d, to, at_once, h->drain, buf_str(&why));
+			moves += propose_drain_migration(mgr, m, d, to, alone, at_once, buf_str(&why));
 		else
 			report_unmovable_domain(mgr, m, h, d, buf_str(&why));
-		moves += to != NULL;
 		buf_free(&why);
 	}
 	return moves;
@@ -373,9 +378,9 @@ static void stop_domains_left_after_drain(struct manager *mgr, const struct mode
 
 		if (domain_shutdown_order(d) != order)
 			continue;
-		if (!can_request_migration(m, d)) {
+		if (!manager__can_request_migration(m, d)) {
 			escalate_overdue_save_or_stop(mgr, m, h, d);
-		} else if (restart_domain_elsewhere(mgr, m, h, d)) {
+		} else if (is_group_busy(mgr, m, d) || restart_domain_elsewhere(mgr, m, h, d)) {
 			continue;
 		} else if (!may_save_domain(m, h, d)) {
 			propose_domain_stop(mgr, d, "shutdown", "its host is being drained");
@@ -452,14 +457,15 @@ static void drain_host(struct manager *mgr, const struct model *m, const Gantry_
 bool manager__only_unmovable_vms_left(struct manager *mgr, const struct model *m, const Gantry__Host *h,
 				      struct buf *ret_who)
 {
-	if (count_host_migrations(m, h->name) || !manager__is_host_ready(mgr, h))
+	if (manager__count_host_migrations(m, h->name) || !manager__is_host_ready(mgr, h))
 		return false;
 	MODEL_EACH_ON (i, m, h->name) {
 		const Gantry__Domain *d = m->state->domains[i];
 		struct buf why = {0};
-		bool may;
+		bool may, alone;
 
-		may = !can_request_migration(m, d) || choose_drain_target(manager__get_planner(mgr, m), m, d, &why);
+		may = !manager__can_request_migration(m, d) || is_group_busy(mgr, m, d) ||
+		      choose_drain_target(manager__get_planner(mgr, m), m, d, &alone, &why);
 		if (!may)
 			buf_printf(ret_who, "%s%s cannot leave %s: %s", ret_who->len ? "; " : "", d->spec->name,
 				   h->name, buf_str(&why));
@@ -473,12 +479,13 @@ bool manager__only_unmovable_vms_left(struct manager *mgr, const struct model *m
 const Gantry__Host *manager__find_drain_target(struct planner *planner, const struct model *m, const Gantry__Domain *d,
 					       const Gantry__Host *hint, struct buf *ret_why)
 {
+	const struct target_rule rule = {0};
 	const Gantry__Host *to = NULL;
 
 	if (manager__is_huge_cluster(m))
-		to = (hint ? find_migration_target(planner, d, hint->name, 0, NULL) : NULL)
-			     ?: find_migration_target(planner, d, NULL, 0, NULL);
-	return to ?: find_migration_target(planner, d, NULL, 0, ret_why);
+		to = (hint ? find_migration_target(planner, d, hint->name, rule, NULL) : NULL)
+			     ?: find_migration_target(planner, d, NULL, rule, NULL);
+	return to ?: find_migration_target(planner, d, NULL, rule, ret_why);
 }
 
 /* ---- predictions ---------------------------------------------------------------------- */
@@ -497,35 +504,41 @@ static void add_drain_plan_step(Gantry__CtlPlanned *planned, const char *action,
 	PB_APPEND(planned, steps, step);
 }
 
-/* host NULL: where the drain sends it. */
-static void predict_drain_migration(const struct model *m, struct planner *planner, const Gantry__Domain *d,
-				    const char *host, Gantry__CtlPlanned *planned)
-{
-	unsigned at_once = model_max_parallel_migrations(m->state);
-	struct buf why = {0};
-	const Gantry__Host *to =
-		host ? find_migration_target(planner, d, host, 0, &why) : choose_drain_target(planner, m, d, &why);
-	Gantry__PlanBlock *block;
-
-	if (to) {
-		add_drain_plan_step(planned, "migrate", d, to->name,
-				    planned->n_steps < at_once ? 0 : planned->n_steps - at_once + 1, buf_str(&why));
-		planner_allocate_domain(planner, d, to);
-	} else {
-		block = PB_NEW(Gantry__PlanBlock, gantry__plan_block__init);
-		pb_set_string(&block->domain, d->spec->name);
-		pb_set_string(&block->why, buf_str(&why));
-		PB_APPEND(planned, blocked, block);
-	}
-	buf_free(&why);
-}
-
 static bool drain_plan_has_domain(const Gantry__CtlPlanned *planned, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < planned->n_steps; i++)
 		if (model_str_equal(planned->steps[i]->domain, d->spec->name))
 			return true;
 	return false;
+}
+
+/* host NULL: where the drain sends it. */
+static void predict_drain_migration(const struct model *m, struct planner *planner, const Gantry__Domain *d,
+				    const char *host, Gantry__CtlPlanned *planned)
+{
+	unsigned at_once = model_max_parallel_migrations(m->state);
+	_cleanup_free_ const Gantry__Domain **group = planner_affinity_group(planner, d);
+	Gantry__PlanBlock *block;
+	const Gantry__Host *to;
+	struct buf why = {0};
+	bool alone = false;
+
+	if (planner_is_domain_moving(planner, d) && drain_plan_has_domain(planned, d))
+		return;
+	to = host ? find_migration_target(planner, d, host, (struct target_rule){0}, &why)
+		  : choose_drain_target(planner, m, d, &alone, &why);
+	for (size_t i = 0; to && group[i] && !(alone && i); i++) {
+		add_drain_plan_step(planned, "migrate", group[i], to->name,
+				    planned->n_steps < at_once ? 0 : planned->n_steps - at_once + 1, buf_str(&why));
+		planner_allocate_domain(planner, group[i], to);
+	}
+	if (!to) {
+		block = PB_NEW(Gantry__PlanBlock, gantry__plan_block__init);
+		pb_set_string(&block->domain, d->spec->name);
+		pb_set_string(&block->why, buf_str(&why));
+		PB_APPEND(planned, blocked, block);
+	}
+	buf_free(&why);
 }
 
 static void predict_domain_stop_on_drain(const struct model *m, struct planner *planner, const Gantry__Host *h,
@@ -554,9 +567,9 @@ static void predict_domain_stop_on_drain(const struct model *m, struct planner *
 static bool host_has_busy_domains(const struct model *m, const Gantry__Host *h)
 {
 	MODEL_EACH_ON (i, m, h->name)
-		if (!can_request_migration(m, m->state->domains[i]))
+		if (!manager__can_request_migration(m, m->state->domains[i]))
 			return true;
-	return count_host_migrations(m, h->name);
+	return manager__count_host_migrations(m, h->name);
 }
 
 void manager_drain_predict(const struct model *m, struct planner *planner, const Gantry__Host *h,
@@ -623,21 +636,32 @@ static void propose_clear_home_host(struct manager *mgr, const Gantry__Domain *d
 	pb_set_string(&c->domain_cancel_return->reason, why);
 }
 
-/* Returns true if the domain moves. */
-static bool migrate_domain_to_home_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-					const Gantry__Host *home, unsigned at_once)
+/* A host that has just booted may still lack a carrier, or the right time. */
+static bool waits_for_healthy_home(struct manager *mgr, const Gantry__Domain *d, const Gantry__Host *at,
+				   const Gantry__Host *home)
+{
+	return host_health_has_fault(home, d->spec, at) && drain_waited_ms(mgr, d, "home") < DEGRADED_HOME_MS;
+}
+
+/* Returns the number of migrations. */
+static unsigned migrate_domain_to_home_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+					    const Gantry__Host *home, unsigned at_once)
 {
 	const Gantry__Host *at = *d->host ? model_host(m, d->host) : NULL;
+	Gantry__CmdMigrateStart how = GANTRY__CMD_MIGRATE_START__INIT;
 	struct buf why = {0};
-	bool moves;
+	unsigned moves = 0;
 
 	/* If its present host is being drained, that comes first. */
 	if (!at || at == home || at->mode == GANTRY__HOST_MODE__HOST_MODE_DRAINING ||
-	    !manager__is_host_ready(mgr, at) || !can_request_migration(m, d))
-		return false;
-	moves = find_migration_target(manager__get_planner(mgr, m), d, home->name, 0, &why);
-	if (moves)
-		propose_drain_or_home_migration(mgr, m, d, home, at_once, NULL, "its host is back from maintenance");
+	    !manager__is_host_ready(mgr, at) || !manager__can_request_migration(m, d) ||
+	    planner_is_domain_moving(manager__get_planner(mgr, m), d) || is_group_busy(mgr, m, d) ||
+	    waits_for_healthy_home(mgr, d, at, home))
+		return 0;
+	how.at_once = at_once;
+	if (find_migration_target(manager__get_planner(mgr, m), d, home->name, (struct target_rule){0}, &why))
+		moves = manager__propose_group_migration(mgr, m, d, home, &how, 255,
+							 "its host is back from maintenance");
 	else
 		propose_clear_home_host(mgr, d, buf_str(&why));
 	buf_free(&why);
@@ -655,7 +679,7 @@ static void migrate_domains_to_home_host(struct manager *mgr, const struct model
 			continue;
 		if (!at_once) {
 			at_once = manager__migration_concurrency(mgr, m, h->name);
-			moves = count_host_migrations(m, h->name);
+			moves = manager__count_host_migrations(m, h->name);
 		}
 		if (moves >= at_once + WAITING)
 			return;

@@ -10,6 +10,7 @@
  *   manager_objectives.c recovery objectives and their restore tests
  *   manager_balance.c  moves by the cluster's policy
  *   manager_drain.c    draining hosts, and bringing their domains back
+ *   manager_health.c   the hosts' clocks; evacuating degraded hosts
  *   manager_pace.c     how many concurrent migrations drain a host fastest
  *   manager_roll.c     rolling maintenance */
 #pragma once
@@ -160,10 +161,14 @@ bool manager__is_drain_evicting(const struct model *m, const Gantry__Domain *d);
 /* Returns whether the drain has moved all domains that can move. ret_who: the others, and why they stay. */
 bool manager__only_unmovable_vms_left(struct manager *mgr, const struct model *m, const Gantry__Host *h,
 				      struct buf *ret_who);
-/* Returns where the domain could move if its host were drained now, or NULL and the reason. In a huge cluster the
- * answer need not be the best host: `hint` (or NULL) is tried first. */
+/* Returns where the domain and its group could move if its host were drained now, or NULL and the reason. In a huge
+ * cluster the answer need not be the best host: `hint` (or NULL) is tried first. */
 const Gantry__Host *manager__find_drain_target(struct planner *planner, const struct model *m, const Gantry__Domain *d,
 					       const Gantry__Host *hint, struct buf *ret_why);
+
+/* ---- manager_health.c. Both have to be called once a second. */
+void manager__compare_clocks(struct manager *mgr, const struct model *m);
+void manager__evacuate_degraded_hosts(struct manager *mgr, const struct model *m);
 
 /* ---- manager_pace.c */
 /* Returns how many migrations should run concurrently with this host as source or destination. */
@@ -218,10 +223,22 @@ bool manager__may_host_rejoin(const struct manager *mgr, const Gantry__Host *h);
 bool manager__is_idle_in_maintenance(const struct model *m, const Gantry__Host *h);
 
 /* ---- manager_planner.c */
-/* Proposes a migration; the caller fills in its options. state: as for manager__may_propose(). Returns NULL if it has
- * been proposed already. Either way the planner reserves the capacity. */
-Gantry__CmdMigrateStart *manager__propose_migration(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-						    const Gantry__Host *to, uint64_t state, const char *why);
+/* Proposes the migration of a domain; the planner reserves the capacity. how: the command without domain and
+ * destination. attempt: the same one is not proposed again soon. */
+void manager__propose_migration(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+				const Gantry__Host *to, const Gantry__CmdMigrateStart *how, uint8_t attempt,
+				const char *why);
+/* The same for each domain of planner_affinity_group(). Returns their number. */
+unsigned manager__propose_group_migration(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+					  const Gantry__Host *to, const Gantry__CmdMigrateStart *how, uint8_t attempt,
+					  const char *why);
+/* Returns whether the domain runs and no other work keeps it from migrating now. */
+bool manager__can_request_migration(const struct model *m, const Gantry__Domain *d);
+/* Returns why the model would refuse the migration, in buf; or NULL. forced: as with --force. */
+const char *manager__migration_obstacle(const struct model *m, const Gantry__Domain *d, const Gantry__Host *to,
+					bool forced, char *buf, size_t size);
+/* Counts the running and queued migrations from and to the host. */
+unsigned manager__count_host_migrations(const struct model *m, const char *host);
 /* Returns the planner of this step. */
 struct planner *manager__get_planner(struct manager *mgr, const struct model *m);
 struct planner *manager__new_planner(const struct manager *mgr, const struct model *m);

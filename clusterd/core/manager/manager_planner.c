@@ -1,5 +1,10 @@
-/* The manager's planner: it follows the model, and counts the placements that are proposed but not committed. */
+/* The manager's planner: it follows the model, and counts the placements and migrations that are proposed but not
+ * committed. */
+#include <stdio.h>
+
 #include "clusterd/core/manager/manager_internal.h"
+#include "clusterd/core/model/migrations/migration_check.h"
+#include "lib/base/cleanup.h"
 
 struct planner *manager__new_planner(const struct manager *mgr, const struct model *m)
 {
@@ -31,20 +36,75 @@ struct planner *manager__get_planner(struct manager *mgr, const struct model *m)
 	return mgr->planner;
 }
 
-Gantry__CmdMigrateStart *manager__propose_migration(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-						    const Gantry__Host *to, uint64_t state, const char *why)
+void manager__propose_migration(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+				const Gantry__Host *to, const Gantry__CmdMigrateStart *how, uint8_t attempt,
+				const char *why)
 {
 	Gantry__Command *c;
 
 	planner_allocate_domain(manager__get_planner(mgr, m), d, to);
-	if (!manager__may_propose(mgr, "move", d->spec->uuid, state))
-		return NULL;
+	if (!manager__may_propose(mgr, "move", d->spec->uuid, d->generation << 8 | attempt))
+		return;
 	c = manager__propose(mgr, "%s moves from %s to %s: %s", d->spec->name, d->host, to->name, why);
 	c->body_case = GANTRY__COMMAND__BODY_MIGRATE_START;
-	c->migrate_start = PB_NEW(Gantry__CmdMigrateStart, gantry__cmd_migrate_start__init);
+	c->migrate_start = pb_clone(how);
 	pb_set_string(&c->migrate_start->domain, d->spec->uuid);
 	pb_set_string(&c->migrate_start->destination, to->name);
-	return c->migrate_start;
+}
+
+unsigned manager__propose_group_migration(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+					  const Gantry__Host *to, const Gantry__CmdMigrateStart *how, uint8_t attempt,
+					  const char *why)
+{
+	_cleanup_free_ const Gantry__Domain **group = planner_affinity_group(manager__get_planner(mgr, m), d);
+	unsigned n = 0;
+
+	while (group[n])
+		manager__propose_migration(mgr, m, group[n++], to, how, attempt, why);
+	return n;
+}
+
+/* A domain whose disks are still being restored moves when they are complete, unless the host must go down in any case.
+ */
+static bool waits_for_disk_restore(const struct model *m, const Gantry__Domain *d)
+{
+	const Gantry__Host *h = model_host(m, d->host);
+
+	return model__find_restoring_disk(m, d->spec) &&
+	       !(h && (h->mode_until_boot || (h->drain && h->drain->no_move)));
+}
+
+bool manager__can_request_migration(const struct model *m, const Gantry__Domain *d)
+{
+	return (d->state == DOM(RUNNING) || d->state == DOM(PAUSED)) && !model_domain_blocking_task(m, d) &&
+	       !waits_for_disk_restore(m, d);
+}
+
+const char *manager__migration_obstacle(const struct model *m, const Gantry__Domain *d, const Gantry__Host *to,
+					bool forced, char *buf, size_t size)
+{
+	struct migration_findings findings; /* not zeroed: it is large, and each host is asked about */
+
+	findings.n = 0;
+	findings.failed_only = true;
+	migration_check_cluster_state(m, d, to->name, &(Gantry__MigrationOptions){.to_cordoned = forced}, &findings);
+	if (!findings.n)
+		return NULL;
+	snprintf(buf, size, "%s", findings.v[0].text);
+	return buf;
+}
+
+unsigned manager__count_host_migrations(const struct model *m, const char *host)
+{
+	unsigned n = 0;
+
+	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS) {
+		const Gantry__Task *task = m->state->tasks[i];
+
+		n += task->state == TASK(RUNNING) && task->kind == KIND(MIGRATE) &&
+		     (model_str_equal(task->source, host) || model_str_equal(task->destination, host));
+	}
+	return n;
 }
 
 const Gantry__Host *manager__proposed_start_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d)

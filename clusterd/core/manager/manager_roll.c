@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "lib/cluster/derived.h"
+#include "clusterd/core/model/hosts/host_health.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/hosts/host_qemu.h"
@@ -41,7 +42,19 @@ static uint64_t rolling_maint_step_elapsed_ms(struct manager *mgr, const struct 
 	return mgr->now_ms - manager__state_entered_at_ms(mgr, what, h->name, m->state->roll->step_index);
 }
 
-static const char *host_unhealthy_reason(const struct manager *mgr, const Gantry__Host *h)
+static bool is_degraded_for_its_domains(const struct model *m, const Gantry__Host *h)
+{
+	MODEL_EACH (i, m, MODEL_SET_LEADER) {
+		const Gantry__Domain *d = m->state->domains[i];
+
+		if (*d->host && model_str_equal(d->home, h->name) &&
+		    host_health_has_fault(h, d->spec, model_host(m, d->host)))
+			return true;
+	}
+	return false;
+}
+
+static const char *host_unhealthy_reason(const struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
 	if (h->state != HOST(ONLINE) || !manager__is_host_in_membership(mgr, h))
 		return "it is not in the cluster";
@@ -55,6 +68,8 @@ static const char *host_unhealthy_reason(const struct manager *mgr, const Gantry
 		return "its QEMU is unusable: see 'clusterctl cluster verify'";
 	if (h->n_lost_pools)
 		return "it does not reach all pools: see 'clusterctl pool list'";
+	if (is_degraded_for_its_domains(m, h))
+		return "it is degraded: see 'clusterctl cluster verify'";
 	return h->leftovers ? "it has QEMUs that the cluster does not know" : NULL;
 }
 
@@ -131,7 +146,7 @@ static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, c
 			   h->name, model_host_mode_string(h), model_host_mode_exit_cli_verb(h), h->name);
 		return true;
 	}
-	ill = step == STEP(HEALTH) ? host_unhealthy_reason(mgr, h) : NULL;
+	ill = step == STEP(HEALTH) ? host_unhealthy_reason(mgr, m, h) : NULL;
 	if (ill && rolling_maint_step_elapsed_ms(mgr, m, h, "roll-health") >= HEALTHY_MS)
 		buf_printf(why, "%s stays in maintenance: %s", h->name, ill);
 	if (step == STEP(REBOOT) && rolling_maint_step_elapsed_ms(mgr, m, h, "roll-boot") >= BOOT_MS)
@@ -145,6 +160,12 @@ static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, c
 static size_t count_domains_without_failover(const struct model *m, struct planner *p)
 {
 	return SETTING(m->state, RESERVE_HOSTS) ? sched_check_failover_reserve(planner_get_scheduler(p), NULL, 0) : 0;
+}
+
+/* Returns whether the planner has already given the domain a destination, together with another one. */
+static bool moves_with_group(const struct model *m, const struct planner *p, const Gantry__Domain *d)
+{
+	return planner_is_domain_moving(p, d) && !model_domain_migration(m, d);
 }
 
 /* Returns whether all domains of these hosts fit on the others and leave no more gaps than there were before. */
@@ -162,11 +183,12 @@ static bool has_capacity_without_hosts(const struct model *m, char *const *hosts
 		const Gantry__Domain *d = m->state->domains[i];
 		struct buf text = {0};
 
-		if (model_str_empty(d->host) || !sched_hosts_contains(&away, (int)model_host_array_index(m, d->host)))
+		if (model_str_empty(d->host) || !sched_hosts_contains(&away, (int)model_host_array_index(m, d->host)) ||
+		    moves_with_group(m, p, d))
 			continue;
 		to = manager__find_drain_target(p, m, d, to, &text);
 		if (to)
-			planner_allocate_domain(p, d, to);
+			planner_allocate_group(p, d, to);
 		else
 			buf_printf(why, "%s would have no place: %s", d->spec->name, buf_str(&text));
 		buf_free(&text);
@@ -257,7 +279,7 @@ static Gantry__RollStep next_host_maintenance_step(const struct manager *mgr, co
 	case STEP(REBOOT):
 		return h->state == HOST(ONLINE) && model_rolling_maint_host_rebooted(m, i) ? STEP(HEALTH) : STEP(NONE);
 	case STEP(HEALTH):
-		return host_unhealthy_reason(mgr, h) ? STEP(NONE) : STEP(RETURN);
+		return host_unhealthy_reason(mgr, m, h) ? STEP(NONE) : STEP(RETURN);
 	case STEP(RETURN):
 		return have_domains_migrated_back(m, h) ? STEP(DRAIN) : STEP(NONE);
 	default:
@@ -378,9 +400,11 @@ static void check_host_can_be_drained(const struct model *m, struct check *check
 		const Gantry__Domain *d = m->state->domains[i];
 		struct buf why = {0};
 
+		if (moves_with_group(m, check->planner, d))
+			continue;
 		check->to = manager__find_drain_target(check->planner, m, d, check->to, &why);
 		if (check->to)
-			planner_allocate_domain(check->planner, d, check->to);
+			planner_allocate_group(check->planner, d, check->to);
 		else
 			buf_printf(ret_stays, "%s%s cannot leave %s: %s", ret_stays->len ? "\n" : "", d->spec->name,
 				   h->name, buf_str(&why));

@@ -137,7 +137,9 @@ static void migrate_diskless_domain(struct manager *mgr, const struct model *m, 
 	    !manager__is_ha_disarmed(m))
 		to = manager__find_drain_target(manager__get_planner(mgr, m), m, d, NULL, &why);
 	if (to && manager__may_repeat_decision(mgr, "retry diskless", d->spec->uuid, d->generation, REPLICA_AGAIN_MS))
-		manager__propose_migration(mgr, m, d, to, d->generation << 8 | 254, "the disk of its host has failed");
+		manager__propose_group_migration(mgr, m, d, to,
+						 &(Gantry__CmdMigrateStart)GANTRY__CMD_MIGRATE_START__INIT, 254,
+						 "the disk of its host has failed");
 	buf_free(&why);
 }
 

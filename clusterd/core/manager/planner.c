@@ -11,6 +11,7 @@
 #include "clusterd/core/model/domains/device_choice.h"
 #include "clusterd/core/model/domains/model_run.h"
 #include "clusterd/core/model/domains/placement.h"
+#include "clusterd/core/model/hosts/host_health.h"
 #include "clusterd/core/model/hosts/host_qemu.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
@@ -53,7 +54,6 @@ struct planner {
 	struct planner_constraints *all_constraints; /* NULL: not needed yet */
 	uint8_t *devices;			     /* planner_devices.h */
 	/* of the current question */
-	const Gantry__Domain *requested;
 	const struct planner_request *request; /* NULL: none is open */
 	struct sched_result *results;	       /* by host */
 };
@@ -104,7 +104,7 @@ static const char *model_placement_constraint(const struct model *m, const Gantr
 	if (!why && request->live)
 		why = run_blocker(model_domain_run(d), h, buf, PLANNER_WHY_MAX);
 	if (!why && request->constraint)
-		why = request->constraint(request->constraint_data, m, h, buf, PLANNER_WHY_MAX);
+		why = request->constraint(request->constraint_data, m, d, h, buf, PLANNER_WHY_MAX);
 	return why;
 }
 
@@ -117,7 +117,7 @@ static bool planner_host_constraint(void *data, size_t domain, int host, bool ru
 	const char *found = NULL;
 
 	if (p->request)
-		found = model_placement_constraint(p->m, p->requested, h, p->request, text);
+		found = model_placement_constraint(p->m, p->m->state->domains[domain], h, p->request, text);
 	else if (domain == p->m->state->n_domains)
 		found = model_placement_constraint(p->m, p->newcomer, h, &plain, text);
 	else if (p->all_constraints)
@@ -125,6 +125,15 @@ static bool planner_host_constraint(void *data, size_t domain, int host, bool ru
 	if (found && why)
 		snprintf(why, size, "%s", found);
 	return found;
+}
+
+static bool planner_host_harms_domain(void *data, size_t domain, int host)
+{
+	const struct planner *p = data;
+	const Gantry__ClusterModel *s = p->m->state;
+
+	return host_health_has_fault(s->hosts[host], (domain < s->n_domains ? s->domains[domain] : p->newcomer)->spec,
+				     NULL);
 }
 
 static void allow_cordoned_hosts(struct planner *p, bool open);
@@ -142,7 +151,6 @@ static struct sched_domain begin_placement_query(struct planner *p, const Gantry
 	s->n_devices = request->disks_only ? 0 : s->n_devices;
 	if (request->to_cordoned)
 		allow_cordoned_hosts(p, true);
-	p->requested = d;
 	p->request = request;
 	return before;
 }
@@ -163,14 +171,18 @@ static int select_placement_host(struct planner *p, const Gantry__Domain *d, con
 {
 	size_t i = model_domain_array_index(p->m, d->id);
 	const struct sched_domain before = begin_placement_query(p, d, request);
+	const uint32_t *group;
+	bool grouped = request->with_group && sched_affinity_group(p->sched, i, &group) > 1;
 	int named = planner_host_index(p->m, model_str_empty(request->host) ? request->prefer : request->host),
-	    best = results ? sched_place_domain(p->sched, i, results) : SCHED_NOWHERE;
+	    best = grouped   ? sched_place_affinity_group(p->sched, i, p->results)
+		   : results ? sched_place_domain(p->sched, i, results)
+			     : SCHED_NOWHERE;
 
-	if (named >= 0 && !sched_host_rejection_reason(p->sched, i, named))
+	if (named >= 0 && !(grouped ? p->results[named].filter : sched_host_rejection_reason(p->sched, i, named)))
 		best = named;
 	else if (!model_str_empty(request->host))
 		best = SCHED_NOWHERE;
-	else if (!results)
+	else if (!results && !grouped)
 		best = sched_place_domain(p->sched, i, NULL);
 	end_placement_query(p, d, request, &before);
 	return best;
@@ -438,6 +450,7 @@ static void add_planner_host(struct planner *p, size_t i)
 		.memory_bytes = {h->memory_bytes, h->huge_2m_bytes, h->huge_1g_bytes},
 		.cpus = h->cpus,
 		.emulates = p->has_kvm && model_str_equal(h->accel, "tcg"),
+		.degraded = host_health_has_fault(h, NULL, NULL),
 		.vcpus_max = h->cpus * PLACEMENT_VCPUS_PER_CPU,
 	};
 }
@@ -630,6 +643,7 @@ static struct planner *build_planner(const struct model *m, const struct planner
 		.domains = p->domains,
 		.n_domains = m->state->n_domains + (more->newcomer != NULL),
 		.constraint = planner_host_constraint,
+		.harms = planner_host_harms_domain,
 		.constraint_data = p,
 		.policy = to_sched_policy(m),
 		.reserve_hosts = (uint32_t)SETTING(m->state, RESERVE_HOSTS),
@@ -803,7 +817,8 @@ static bool sched_domains_equal(const struct sched_domain *a, const struct sched
 static bool sched_hosts_equal(const struct sched_host *a, const struct sched_host *b)
 {
 	return a->name == b->name && a->labels == b->labels && a->mode == b->mode && a->cpus == b->cpus &&
-	       a->emulates == b->emulates && (a->mode == SCHED_ACTIVE || model_str_equal(a->mode_why, b->mode_why)) &&
+	       a->emulates == b->emulates && a->degraded == b->degraded &&
+	       (a->mode == SCHED_ACTIVE || model_str_equal(a->mode_why, b->mode_why)) &&
 	       memcmp(a->memory_bytes, b->memory_bytes, sizeof(a->memory_bytes)) == 0;
 }
 
@@ -887,6 +902,30 @@ void planner_allocate_domain(struct planner *p, const Gantry__Domain *d, const G
 	else
 		s->moving_to = to;
 	sched_update_domain(p->sched, i);
+}
+
+const Gantry__Domain **planner_affinity_group(struct planner *p, const Gantry__Domain *d)
+{
+	const uint32_t *positions;
+	size_t n = sched_affinity_group(p->sched, model_domain_array_index(p->m, d->id), &positions);
+	const Gantry__Domain **group = mem_alloc((n + 1) * sizeof(*group));
+
+	for (size_t i = 0; i < n; i++)
+		group[i] = p->m->state->domains[positions[i]];
+	return group;
+}
+
+void planner_allocate_group(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h)
+{
+	_cleanup_free_ const Gantry__Domain **group = planner_affinity_group(p, d);
+
+	for (size_t i = 0; group[i]; i++)
+		planner_allocate_domain(p, group[i], h);
+}
+
+bool planner_is_domain_moving(const struct planner *p, const Gantry__Domain *d)
+{
+	return p->domains[model_domain_array_index(p->m, d->id)].moving_to >= 0;
 }
 
 void planner_remaining_capacity(const struct planner *p, const Gantry__Host *h, Gantry__HugePages pages,

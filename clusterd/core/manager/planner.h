@@ -36,9 +36,11 @@ struct planner_request {
 	bool live;	      /* a migration: the guest keeps running */
 	bool replicas_follow; /* a migration: the secondary replicas of its volumes may go to another host first */
 	bool keeps_reserve;   /* prefer a host that leaves the reserve intact */
-	/* Returns another reason against a host, for the user and possibly in buf, or NULL. */
-	const char *(*constraint)(const void *data, const struct model *m, const Gantry__Host *h, char *buf,
-				  size_t size);
+	bool with_group;      /* a migration: the host must also take the rest of planner_affinity_group() */
+	/* Returns another reason against a host for the domain or one of its group, for the user and possibly in buf;
+	 * or NULL. */
+	const char *(*constraint)(const void *data, const struct model *m, const Gantry__Domain *d,
+				  const Gantry__Host *h, char *buf, size_t size);
 	const void *constraint_data;
 };
 
@@ -103,6 +105,13 @@ size_t planner_count_no_failover_vms(struct planner *p, const struct sched_hosts
 struct sched *planner_get_scheduler(struct planner *p);
 /* Reserves capacity for the domain on the host. */
 void planner_allocate_domain(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h);
+/* Returns the domain and the others on its host that a hard rule keeps with it, except those that are moving already.
+ * The array ends with NULL. Owner: caller. */
+const Gantry__Domain **planner_affinity_group(struct planner *p, const Gantry__Domain *d);
+/* Reserves capacity on the host for each of them. */
+void planner_allocate_group(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h);
+/* Returns whether the domain is migrating, or has capacity reserved for that. */
+bool planner_is_domain_moving(const struct planner *p, const Gantry__Domain *d);
 /* Returns the memory of this page size and the vCPUs that are left on a host for a domain. */
 void planner_remaining_capacity(const struct planner *p, const Gantry__Host *h, Gantry__HugePages pages,
 				uint64_t *ret_memory, uint32_t *ret_vcpus);

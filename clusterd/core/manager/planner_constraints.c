@@ -58,13 +58,15 @@ static uint64_t hash_disk_constraints(const struct model *m, const Gantry__Domai
 static uint64_t hash_domain_constraints(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__DomainSpec *spec = d->spec;
-	uint64_t h = 0xcbf29ce484222325u ^ spec->huge_pages << 2 ^ (uint64_t)(spec->nomigrate || spec->n_shares) << 1;
+	uint64_t h = FNV_BASIS ^ spec->huge_pages << 2 ^ (uint64_t)(spec->nomigrate || spec->n_shares) << 1;
 
 	h ^= (uint64_t)host_qemu_needed_components(m, spec) << 8;
 	h = fnv_add_string(fnv_add_string(fnv_add_string(h, spec->accel), spec->cpu_model), spec->machine);
 	h = run_hash(h ^ guest_cpu_phys_bits_for_spec(spec) << 1 ^ spec->nested_hvm, model_domain_run(d));
 	if ((!*d->host && model_saved_image_of_domain(m, d)) || devices_needed_by_spec(m, spec))
 		h = fnv_add_string(h, spec->uuid);
+	for (size_t i = 0; i < spec->n_nics; i++)
+		h = fnv_add_string(h, spec->nics[i]->bridge);
 	return hash_disk_constraints(m, spec, h);
 }
 

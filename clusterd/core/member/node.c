@@ -428,6 +428,9 @@ void node_step(struct node *n, const struct node_event *e)
 	case NODE_EVENT_AGENT:
 		node__on_agent_connection_change(n, e->u.agent.connected);
 		break;
+	case NODE_EVENT_CONDITION:
+		node__on_host_condition(n, e->u.condition.type, e->u.condition.message);
+		break;
 	case NODE_EVENT_REPORT:
 		node__on_agent_report(n, e->u.report.report);
 		break;

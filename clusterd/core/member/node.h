@@ -64,7 +64,8 @@ enum node_event_type {
 	/* The connections between workers and members: at most one to each node. Messages keep their order. */
 	NODE_EVENT_WORKER_LINK, /* one began or ended, or NODE_ACTION_WORKER_CONNECT failed */
 	NODE_EVENT_WORKER_MESSAGE,
-	NODE_EVENT_LISTEN, /* a worker wants the other hosts' gossip for the next NODE_LISTEN_MS */
+	NODE_EVENT_CONDITION, /* clusterd has observed that this host has a condition, or not */
+	NODE_EVENT_LISTEN,    /* a worker wants the other hosts' gossip for the next NODE_LISTEN_MS */
 };
 
 struct node_event {
@@ -73,6 +74,11 @@ struct node_event {
 	uint64_t wall_ms;   /* for commands and users */
 	utc_offset_fn zone; /* the cluster's time zone */
 	union {
+		/* message NULL or "": it does not have it. */
+		struct {
+			Gantry__ConditionType type;
+			const char *message;
+		} condition;
 		/* ended: only the process; the host still runs. */
 		struct {
 			bool ended;

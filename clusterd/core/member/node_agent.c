@@ -8,6 +8,7 @@
 
 #include "lib/base/cleanup.h"
 #include "lib/base/deadlines.h"
+#include "lib/cluster/condition.h"
 
 #define AGENT_REFUSED_MS 2000
 #define AGENT_GONE_MS 3000 /* agents restart faster; shorter absences are not reported to the cluster */
@@ -252,6 +253,26 @@ void node__on_agent_connection_change(struct node *n, bool connected)
 		return;
 	send_quorum_to_agent(n);
 	send_goals_to_agent(n);
+}
+
+/* Nothing is stored: the observer repeats the event, so a refused or lost command is proposed again. */
+void node__on_host_condition(struct node *n, Gantry__ConditionType type, const char *message)
+{
+	const Gantry__Host *own = node_is_caught_up(n) ? model_host(&n->model, n->host) : NULL;
+	Gantry__CmdHostCondition body = GANTRY__CMD_HOST_CONDITION__INIT;
+	Gantry__Condition observed = GANTRY__CONDITION__INIT;
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	char text[CONDITION_MESSAGE_CHARS + 1];
+
+	observed.type = type;
+	observed.message = condition_clean_message(message, text);
+	if (!own || condition_is_recorded(own, &observed))
+		return;
+	body.host = own->name;
+	body.condition = &observed;
+	command.body_case = GANTRY__COMMAND__BODY_HOST_CONDITION;
+	command.host_condition = &body;
+	propose_agent_command_once(n, &command);
 }
 
 void node__on_agent_report(struct node *n, Gantry__AgentReport *report)

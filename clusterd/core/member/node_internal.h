@@ -392,6 +392,7 @@ void node__agent_on_model_change(struct node *n);
 void node__agent_on_membership(struct node *n);
 void node__agent_tick(struct node *n);
 void node__on_agent_connection_change(struct node *n, bool connected);
+void node__on_host_condition(struct node *n, Gantry__ConditionType type, const char *message);
 void node__on_agent_report(struct node *n, Gantry__AgentReport *report);
 void node__agent_free(struct node *n);
 

@@ -140,13 +140,10 @@ static bool is_host_qemu_unchanged(const Gantry__Host *h, const Gantry__Host *re
 
 static bool are_host_conditions_unchanged(const Gantry__Host *h, const Gantry__Host *reported)
 {
-	for (size_t i = 0; i < reported->n_conditions; i++) {
-		const Gantry__Condition *c = reported->conditions[i];
-		const Gantry__Condition *known = condition_find(h->conditions, h->n_conditions, c->type);
-
-		if (condition_is_valid_host_report(c) && !model_str_equal(known ? known->message : "", c->message))
+	for (size_t i = 0; i < reported->n_conditions; i++)
+		if (condition_is_valid_host_report(reported->conditions[i]) &&
+		    !condition_is_recorded(h, reported->conditions[i]))
 			return false;
-	}
 	return true;
 }
 

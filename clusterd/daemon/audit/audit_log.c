@@ -376,3 +376,8 @@ void audit_log_close(struct audit_log *log, void (*on_closed)(void *data), void 
 	uv_timer_stop(&log->tidy);
 	schedule_audit_batch(log);
 }
+
+const char *audit_log_failure(const struct audit_log *log)
+{
+	return log->lost ? log->why_lost.text : log->syslog_hangs ? "syslog takes no messages" : NULL;
+}

@@ -39,3 +39,5 @@ struct audit_log_state {
 const struct audit_log_state *audit_log_state(const struct audit_log *log);
 /* Appends texts about what this host has not recorded so far. */
 void audit_log_describe_gaps(const struct audit_log *log, char ***list, size_t *n);
+/* Returns why entries are being lost, or NULL. Borrowed until the next write. */
+const char *audit_log_failure(const struct audit_log *log);

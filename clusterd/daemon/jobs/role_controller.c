@@ -42,7 +42,6 @@ struct role_controller {
 	uint64_t written_index; /* of the model that the worker's file is from */
 	struct buf written;
 	char why[ERR_TEXT_MAX]; /* "": no trouble */
-	Gantry__HostProblem problem;
 };
 
 static const struct node *role_controller_cluster_core(const struct role_controller *k)
@@ -310,9 +309,9 @@ static void reconcile_host_role(uv_timer_t *timer)
 		retry_host_role_change_later(k, err.text);
 }
 
-Gantry__HostProblem *role_controller_failure_reason(struct role_controller *k)
+const char *role_controller_failure_reason(const struct role_controller *k)
 {
-	return k->why[0] ? &k->problem : NULL;
+	return k->why[0] ? k->why : NULL;
 }
 
 struct role_controller *role_controller_new(uv_loop_t *loop, struct cluster_node *node, void (*on_changed)(void *data),
@@ -325,11 +324,6 @@ struct role_controller *role_controller_new(uv_loop_t *loop, struct cluster_node
 	k->data = data;
 	k->client = membership_client_new(loop, on_corosync_files_reply, k);
 	k->controller.jobs++; /* until the questions are closed */
-	gantry__host_problem__init(&k->problem);
-	k->problem.kind = (char *)"role";
-	k->problem.text = k->why;
-	k->problem.remedy =
-		(char *)"remove the cause, and the host tries again; see the journals of clusterd and corosync";
 	if (node_is_worker(role_controller_cluster_core(k)) && access(PATH_COROSYNC_AUTHKEY, F_OK) == 0)
 		set_host_role_change_step(k, STEP_STOP);
 	return k;

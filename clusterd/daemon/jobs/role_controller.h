@@ -24,7 +24,7 @@ int role_load_worker_and_purge_member_files(struct worker_file *ret, struct err 
 struct role_controller *role_controller_new(uv_loop_t *loop, struct cluster_node *node, void (*on_changed)(void *data),
 					    void *data);
 /* Returns why this host cannot take its new role, or NULL. Borrowed. */
-Gantry__HostProblem *role_controller_failure_reason(struct role_controller *k);
+const char *role_controller_failure_reason(const struct role_controller *k);
 /* See controller_close(). */
 void role_controller_close(struct role_controller *k, void (*on_closed)(void *data), void *data);
 void role_controller_free(struct role_controller *k);

@@ -485,3 +485,8 @@ void usage_sync_free(struct usage_sync *sync)
 	gantry__usage_samples__free_unpacked(sync->unsent, NULL);
 	free(sync);
 }
+
+const char *usage_sync_store_error(const struct usage_sync *sync)
+{
+	return usage_store_error(sync->store);
+}

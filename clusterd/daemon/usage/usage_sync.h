@@ -23,3 +23,5 @@ char *usage_sync_missing_data_reason(const struct usage_sync *sync);
 /* Ends the pull, and calls on_closed once. The sync may be freed after that. */
 void usage_sync_close(struct usage_sync *sync, void (*on_closed)(void *data), void *data);
 void usage_sync_free(struct usage_sync *sync);
+/* Returns why this host cannot store measurements, or "". Borrowed. */
+const char *usage_sync_store_error(const struct usage_sync *sync);

@@ -24,6 +24,13 @@ const Gantry__MigrationGoal *host_find_migration_goal(const struct host *h, cons
 	return NULL;
 }
 
+static bool reported_missing;
+
+void host_condition_set(struct host *h, Gantry__ConditionType type, const char *message)
+{
+	reported_missing = message;
+}
+
 static subprocess_cb ended;
 static void *ended_data;
 
@@ -90,9 +97,12 @@ static void test_scsi_key_is_reregistered_only_after_safe_delay(void **state)
 	a.host.domains = &foreign;
 	pass(&a, 30, true);
 	assert_false(has_key);
+	assert_true(reported_missing);
 	a.host.domains = NULL;
 	pass(&a, 2, true);
 	assert_true(has_key);
+	pass(&a, 2, true);
+	assert_false(reported_missing);
 
 	goals.n_disk_fences = 0;
 	pass(&a, 12, true);

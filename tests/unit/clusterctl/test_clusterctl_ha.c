@@ -351,25 +351,6 @@ static void test_verify_reports_missing_networks(void **state)
 	expect(w, "warning network-lost host hostA: domains in network office cannot run there: no bridge\n");
 }
 
-static void test_verify_reports_clock_skew(void **state)
-{
-	static const uint64_t now = 1700000000000;
-	struct world *w = *state;
-	Gantry__HostSoft **soft = w->m->soft;
-
-	for (size_t i = 0; i < 3; i++) {
-		soft[i]->clock_ms = now + i * 2000;
-		soft[i]->heard_ms = now;
-	}
-	expect(w, "");
-	soft[1]->clock_ms = now - 2 * 3600 * 1000;
-	expect(w, "warning clock-differs host hostB: its clock is 2 h 0 min behind those of the other hosts\n");
-	/* The same, as hostB sees it. */
-	for (size_t i = 0; i < 3; i++)
-		soft[i]->heard_ms = soft[1]->clock_ms;
-	expect(w, "warning clock-differs host hostB: its clock is 2 h 0 min behind those of the other hosts\n");
-}
-
 static void test_verify_reports_unhealthy_hosts(void **state)
 {
 	struct world *w = *state;
@@ -750,7 +731,6 @@ int main(void)
 		T(test_verify_finds_nothing_in_healthy_cluster),
 		T(test_verify_gives_the_remedy_for_the_cause_of_a_stall),
 		T(test_verify_reports_missing_networks),
-		T(test_verify_reports_clock_skew),
 		T(test_verify_reports_unhealthy_hosts),
 		T(test_online_host_missing_from_membership_is_shown_as_awaited),
 		T(test_host_status_shows_drain_progress),

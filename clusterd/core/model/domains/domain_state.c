@@ -5,6 +5,7 @@
 #include "clusterd/core/model/domains/model_run.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
+#include "clusterd/core/model/hosts/host_health.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/migrations/peers.h"
@@ -375,20 +376,31 @@ static int check_placement_still_current(struct model_apply *a, const Gantry__Do
 	return 0;
 }
 
-/* A cluster whose hosts all have 'accel: tcg' needs no warning. */
-static void warn_of_emulation(struct model_apply *a, const Gantry__Domain *d, const Gantry__Host *h, Gantry__Task *task)
+static void warn_of_start(struct model_apply *a, const Gantry__Domain *d, Gantry__Task *task, const char *kind,
+			  const char *text)
 {
-	char text[2 * LIMIT_NAME_CHARS + 64];
-
-	if (!host_qemu_emulates_unasked(h, d->spec) ||
-	    (!host_qemu_any_has_kvm(a->m) &&
-	     !condition_find(h->conditions, h->n_conditions, CONDITION(HOST_KVM_UNAVAILABLE))))
-		return;
-	snprintf(text, sizeof(text), "%s has no KVM, so %s is emulated and many times slower", h->name, d->spec->name);
 	if (task)
 		model__task_add_note(a, task, WARNING, "%s", text);
 	else
-		model__log_event(a, WARNING, "domain", d->spec->name, "domain-emulated", "%s", text);
+		model__log_event(a, WARNING, "domain", d->spec->name, kind, "%s", text);
+}
+
+static void warn_of_poor_host(struct model_apply *a, const Gantry__Domain *d, const Gantry__Host *h, Gantry__Task *task)
+{
+	char fault[HOST_HEALTH_CHARS], text[2 * LIMIT_NAME_CHARS + HOST_HEALTH_CHARS + 64];
+
+	if (host_health_find_fault(h, d->spec, NULL, fault)) {
+		snprintf(text, sizeof(text), "%s starts on %s, which is degraded: %s", d->spec->name, h->name, fault);
+		warn_of_start(a, d, task, "domain-on-degraded-host", text);
+	}
+	/* A cluster whose hosts all have 'accel: tcg' needs no warning. */
+	if (host_qemu_emulates_unasked(h, d->spec) &&
+	    (host_qemu_any_has_kvm(a->m) ||
+	     condition_find(h->conditions, h->n_conditions, CONDITION(HOST_KVM_UNAVAILABLE)))) {
+		snprintf(text, sizeof(text), "%s has no KVM, so %s is emulated and many times slower", h->name,
+			 d->spec->name);
+		warn_of_start(a, d, task, "domain-emulated", text);
+	}
 }
 
 int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
@@ -438,7 +450,7 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 				    : "%s starts on %s (generation %llu): %s",
 			 d->spec->name, h->name, (unsigned long long)d->generation, c->reason);
 	if (!disks_only)
-		warn_of_emulation(a, d, h, task);
+		warn_of_poor_host(a, d, h, task);
 	if (task && a->kinds[task->kind].placed)
 		a->kinds[task->kind].placed(a, task, d);
 	return 0;

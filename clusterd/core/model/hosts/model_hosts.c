@@ -316,6 +316,17 @@ static void host_set_state(struct model_apply *a, Gantry__Host *h, Gantry__HostS
 	KEEP_HOST_WHY(h, WHY_TEXT(a, reason));
 }
 
+void model__update_lost_pools_condition(struct model_apply *a, Gantry__Host *h)
+{
+	char text[CONDITION_MESSAGE_CHARS + 1] = "";
+	size_t n = 0;
+
+	for (size_t i = 0; i < h->n_lost_pools && n < sizeof(text); i++)
+		n += (size_t)snprintf(text + n, sizeof(text) - n, "%s%s", i ? ", " : "it cannot reach pool ",
+				      h->lost_pools[i]);
+	model__condition_set(a, h->name, &h->conditions, &h->n_conditions, CONDITION(HOST_POOL_LOST), text);
+}
+
 /* Releases everything that the host used in the same command that records the fence confirmation. */
 void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode code, const char *confirmation)
 {
@@ -456,20 +467,6 @@ static void update_host_full_pools(struct model_apply *a, Gantry__Host *h, const
 	pb_set_string_array(&h->full_pools, &h->n_full_pools, reported->full_pools, reported->n_full_pools);
 }
 
-static void update_host_unavailable_pools(struct model_apply *a, Gantry__Host *h, const Gantry__Host *reported)
-{
-	for (size_t i = 0; i < reported->n_lost_pools; i++)
-		if (!pb_strings_contain(h->lost_pools, h->n_lost_pools, reported->lost_pools[i]))
-			model__log_event(a, WARNING, "host", h->name, "pool-lost",
-					 "%s cannot reach pool %s ('clusterctl pool list' says why)", h->name,
-					 reported->lost_pools[i]);
-	for (size_t i = 0; i < h->n_lost_pools; i++)
-		if (!pb_strings_contain(reported->lost_pools, reported->n_lost_pools, h->lost_pools[i]))
-			model__log_event(a, INFO, "host", h->name, "pool-back", "%s reaches pool %s again", h->name,
-					 h->lost_pools[i]);
-	pb_set_string_array(&h->lost_pools, &h->n_lost_pools, reported->lost_pools, reported->n_lost_pools);
-}
-
 static void update_host_unavailable_networks(struct model_apply *a, Gantry__Host *h, const Gantry__Host *reported)
 {
 	for (size_t i = 0; i < reported->n_lost_networks; i++)
@@ -565,7 +562,8 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 	h->runs_dlm = c->host->runs_dlm;
 	update_host_full_pools(a, h, c->host);
 	model__on_host_booted(a, h, c->host->boot);
-	update_host_unavailable_pools(a, h, c->host);
+	pb_set_string_array(&h->lost_pools, &h->n_lost_pools, c->host->lost_pools, c->host->n_lost_pools);
+	model__update_lost_pools_condition(a, h);
 	update_host_unavailable_networks(a, h, c->host);
 	if (c->host->leftovers && c->host->leftovers != h->leftovers)
 		model__log_event(a, WARNING, "host", h->name, "host-leftovers",

@@ -8,7 +8,7 @@
 
 #include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/hosts/cpu_baseline.h"
-#include "clusterd/core/model/hosts/host_qemu.h"
+#include "clusterd/core/model/hosts/host_health.h"
 #include "clusterd/core/model/hosts/host_qemu.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
@@ -356,6 +356,21 @@ static void check_migration_capacity(const struct model *m, const Gantry__Domain
 	}
 }
 
+static void check_destination_health(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h, bool forced,
+				     struct migration_findings *f)
+{
+	char fault[HOST_HEALTH_CHARS];
+
+	/* A missing network has a check of its own, which nothing overrides. */
+	if (placement_unavailable_network(h, d->spec) || MUTANT(degraded_destination))
+		return;
+	if (!forced && host_health_find_fault(h, d->spec, model_host(m, d->host), fault))
+		fail(f, "health", "%s is degraded: %s; repair that, choose another host, or use --force", h->name,
+		     fault);
+	else if (host_health_find_fault(h, d->spec, NULL, fault))
+		warn(f, "health", "%s is degraded: %s", h->name, fault);
+}
+
 void migration_check_compatible(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
 				struct migration_findings *f)
 {
@@ -364,6 +379,7 @@ void migration_check_compatible(const struct model *m, const Gantry__Domain *d, 
 	check_shares_can_arrive(d, h, f);
 	check_migration_devices(d, f);
 	check_migration_run(d, h, false, f);
+	check_destination_health(m, d, h, false, f);
 }
 
 void migration_check_source(const struct model *m, const Gantry__Domain *d, struct migration_findings *f)
@@ -391,6 +407,7 @@ void migration_check_destination(const struct model *m, const Gantry__Domain *d,
 		     placement_unavailable_network(h, d->spec), placement_unavailable_network(h, d->spec));
 	check_shares_can_arrive(d, h, f);
 	check_migration_run(d, h, options && options->any_vendor, f);
+	check_destination_health(m, d, h, options && options->to_cordoned, f);
 	check_migration_capacity(m, d, h, f);
 }
 

@@ -96,6 +96,7 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 	model__add_host_allocation(a->m, task->destination, d->spec, false);
 	task->generation = d->generation + 1;
 	task->drain = c->drain;
+	task->evacuation = c->evacuation;
 	task->at_once = c->at_once;
 	/* The domain has a new place, or is on its way home. */
 	if (!c->drain)
@@ -108,9 +109,10 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 	model__replicas_move_to_target(a, d, task);
 	if (*c->why)
 		pb_set_string(&a->result->text, c->why);
-	if (c->balance) {
+	if (c->balance || c->evacuation) {
 		KEEP_WHY(task, WHY_TEXT(a, c->why));
-		model__log_event(a, INFO, "domain", d->spec->name, "balance-move",
+		model__log_event(a, c->balance ? INFO : WARNING, "domain", d->spec->name,
+				 c->balance ? "balance-move" : "evacuation-move",
 				 "%s is migrated automatically from %s to %s: %s", d->spec->name, d->host, destination,
 				 c->why);
 	}

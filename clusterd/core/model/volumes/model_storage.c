@@ -123,6 +123,7 @@ int model__pool_delete(struct model_apply *a, const Gantry__CmdPoolDelete *c)
 	/* A later pool of this name is a different one. */
 	for (size_t i = 0; i < a->s->n_hosts; i++) {
 		remove_name_from_list(a->s->hosts[i]->lost_pools, &a->s->hosts[i]->n_lost_pools, c->name);
+		model__update_lost_pools_condition(a, a->s->hosts[i]);
 		remove_name_from_list(a->s->hosts[i]->full_pools, &a->s->hosts[i]->n_full_pools, c->name);
 	}
 	model__log_event(a, INFO, "pool", c->name, "pool-removed", "pool %s is not used any more; what is in it stays",

@@ -112,7 +112,6 @@ static void test_desired_state_of_any_size_reaches_agent(void **state)
 static void test_desired_state_not_accepted_by_agent_is_reported(void **state)
 {
 	Gantry__AgentReport report = GANTRY__AGENT_REPORT__INIT;
-	Gantry__HostProblem problem = GANTRY__HOST_PROBLEM__INIT;
 	Gantry__AgentError refusal = GANTRY__AGENT_ERROR__INIT;
 	struct end clusterd = {0};
 	struct fixture *f = connected(&clusterd);
@@ -123,19 +122,19 @@ static void test_desired_state_not_accepted_by_agent_is_reported(void **state)
 	report.goals_index = 6;
 	goals_sender_on_report(&sender, &report, 1000 + GOALS_ACCEPT_TIMEOUT_MS);
 	assert_int_equal(report.untaken_index, 0);
-	assert_true(goals_sender_get_problem(&sender, 1000 + GOALS_ACCEPT_TIMEOUT_MS, &problem, text));
+	assert_non_null(goals_sender_failure(&sender, 1000 + GOALS_ACCEPT_TIMEOUT_MS, text));
 	refusal.goals_index = 7;
 	refusal.text = (char *)"they are another host's";
 	goals_sender_on_agent_refusal(&sender, &refusal);
 	goals_sender_on_report(&sender, &report, 1000 + GOALS_ACCEPT_TIMEOUT_MS);
 	assert_int_equal(report.untaken_index, 7);
-	assert_true(goals_sender_get_problem(&sender, 1000, &problem, text));
+	assert_non_null(goals_sender_failure(&sender, 1000, text));
 	assert_non_null(strstr(text, "another host's"));
 	report.goals_index = 7;
 	report.untaken_index = 0;
 	goals_sender_on_report(&sender, &report, 1000 + GOALS_ACCEPT_TIMEOUT_MS);
 	assert_int_equal(report.untaken_index, 0);
-	assert_false(goals_sender_get_problem(&sender, 1000 + GOALS_ACCEPT_TIMEOUT_MS, &problem, text));
+	assert_null(goals_sender_failure(&sender, 1000 + GOALS_ACCEPT_TIMEOUT_MS, text));
 	disconnect(f, &clusterd);
 }
 

@@ -9,24 +9,6 @@
 #include "clusterd/core/manager/manager.h"
 #include "tests/unit/model_fixture.h"
 
-/* A running domain; its uuid ends in n. */
-static void add_domain(struct fixture *f, unsigned n, unsigned gib, const char *host)
-{
-	char text[512], uuid[40];
-
-	snprintf(uuid, sizeof(uuid), "00000000-0000-4000-8000-0000000000%02u", n);
-	snprintf(text, sizeof(text),
-		 "{'domain_create': {'spec': {'name': 'vm%u', 'uuid': '%s', 'memory_bytes': %llu, 'vcpus': 1}, "
-		 "'start': true, 'host': '%s'}}",
-		 n, uuid, (unsigned long long)gib << 30, host);
-	fixture_ok(f, text);
-	snprintf(text, sizeof(text), "{'domain_place': {'uuid': '%s', 'host': '%s', 'generation': 1}}", uuid, host);
-	fixture_ok(f, text);
-	snprintf(text, sizeof(text),
-		 "{'domain_report': {'uuid': '%s', 'host': '%s', 'generation': 1, 'state': 'running'}}", uuid, host);
-	fixture_ok(f, text);
-}
-
 /* As `cluster roll --at-once N` has it; 0: refused. */
 static unsigned in_hand(const struct fixture *f, unsigned at_once, bool reboot, struct buf *ret_why)
 {
@@ -47,12 +29,12 @@ static void test_parallel_maintenance_is_limited_by_spare_capacity(void **state)
 
 	fixture_start(&f);
 	fixture_three_hosts(&f);
-	add_domain(&f, 1, 3, "hostA");
+	fixture_running_domain(&f, 1, 3, "hostA", "");
 	assert_int_equal(in_hand(&f, 2, false, &why), 2);
 	/* All three cannot be away: something runs. */
 	assert_int_equal(in_hand(&f, 3, false, &why), 2);
 	/* Each finds capacity on hostC, but not both. */
-	add_domain(&f, 2, 6, "hostB");
+	fixture_running_domain(&f, 2, 6, "hostB", "");
 	assert_int_equal(in_hand(&f, 2, false, &why), 1);
 	fixture_end(&f);
 }
@@ -67,6 +49,73 @@ static void test_parallel_reboots_preserve_quorum(void **state)
 	assert_int_equal(in_hand(&f, 2, true, &why), 0);
 	assert_string_equal(buf_str(&why), "2 hosts cannot be rebooted at the same time: without them there is no "
 					   "quorum; --at-once 1 is the most");
+	buf_free(&why);
+	fixture_end(&f);
+}
+
+/* Returns "vm1>hostB vm2:save ...". Owner: caller. */
+static char *predict_drain(struct fixture *f, const char *options)
+{
+	Gantry__CtlPlanned *planned = PB_NEW(Gantry__CtlPlanned, gantry__ctl_planned__init);
+	struct planner *planner;
+	struct buf text = {0};
+
+	fixture_okf(f, "{'host_mode': {'host': 'hostA', 'mode': 'draining', 'drain': {%s}}}", options);
+	planner = planner_new(&f->m);
+	manager_drain_predict(&f->m, planner, model_host(&f->m, "hostA"), planned);
+	for (size_t i = 0; i < planned->n_steps; i++)
+		buf_printf(&text, "%s %s; ", planned->steps[i]->domain,
+			   *planned->steps[i]->to ? planned->steps[i]->to : planned->steps[i]->action);
+	planner_free(planner);
+	gantry__ctl_planned__free_unpacked(planned, NULL);
+	fixture_ok(f, "{'host_mode': {'host': 'hostA', 'mode': 'active'}}");
+	buf_printf(&text, ".");
+	return (char *)buf_str(&text);
+}
+
+static void assert_drain(struct fixture *f, const char *options, const char *expected)
+{
+	char *steps = predict_drain(f, options);
+
+	assert_string_equal(steps, expected);
+	free(steps);
+}
+
+static void test_drain_sends_group_to_host_with_capacity_for_all_of_it(void **state)
+{
+	struct buf why = {0};
+	struct fixture f;
+
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	fixture_running_domain(&f, 1, 1, "hostA", "");
+	fixture_running_domain(&f, 2, 3, "hostA", "");
+	fixture_running_domain(&f, 3, 4, "hostA", "");
+	fixture_ok(&f, "{'rule_create': {'rule': {'name': 'pair', 'kind': 'together', 'who': ['vm1', 'vm3']}}}");
+	/* Alone, vm1 would prefer hostB. */
+	model_host(&f.m, "hostB")->memory_bytes = UINT64_C(4) << 30;
+	fixture_running_domain(&f, 4, 2, "hostC", "");
+	assert_drain(&f, "", "vm1 hostC; vm3 hostC; vm2 hostB; .");
+	assert_true(manager_precheck_rolling_maint(
+		&f.m, &(Gantry__CmdRollStart){.n_hosts = 1, .hosts = (char *[]){"hostA"}}, &why));
+	fixture_end(&f);
+}
+
+static void test_group_is_only_split_instead_of_stopping_all_of_it(void **state)
+{
+	Gantry__CmdRollStart roll = GANTRY__CMD_ROLL_START__INIT;
+	struct buf why = {0};
+	struct fixture f;
+
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	fixture_running_domain(&f, 1, 1, "hostA", "");
+	fixture_running_domain(&f, 2, 1, "hostA", ", 'nomigrate': true");
+	fixture_ok(&f, "{'rule_create': {'rule': {'name': 'pair', 'kind': 'together', 'who': ['vm1', 'vm2']}}}");
+	assert_false(manager_precheck_rolling_maint(&f.m, &roll, &why));
+	assert_non_null(strstr(buf_str(&why), "hostB: vm2 has to move with it: its configuration forbids it"));
+	assert_drain(&f, "'move_only': true", ".");
+	assert_drain(&f, "", "vm1 hostB; vm2 save; .");
 	buf_free(&why);
 	fixture_end(&f);
 }
@@ -108,7 +157,7 @@ static void test_forced_drain_does_not_migrate_to_drained_host(void **state)
 
 	fixture_start(&f);
 	fixture_three_hosts(&f);
-	add_domain(&f, 1, 1, "hostA");
+	fixture_running_domain(&f, 1, 1, "hostA", "");
 	fixture_ok(&f, "{'host_mode': {'host': 'hostB', 'mode': 'cordoned'}}");
 	fixture_ok(&f, DRAIN("'move_only': true, 'destination': 'hostB', 'migration': {'to_cordoned': true}"));
 	assert_int_equal(count_blocked_domains(&f, "hostA"), 0);
@@ -122,6 +171,8 @@ static void test_forced_drain_does_not_migrate_to_drained_host(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_drain_sends_group_to_host_with_capacity_for_all_of_it),
+		cmocka_unit_test(test_group_is_only_split_instead_of_stopping_all_of_it),
 		cmocka_unit_test(test_drain_with_invalid_options_is_refused),
 		cmocka_unit_test(test_forced_drain_does_not_migrate_to_drained_host),
 		cmocka_unit_test(test_parallel_maintenance_is_limited_by_spare_capacity),

@@ -63,9 +63,11 @@ static void test_proc_stat_and_cpu_pressure_are_parsed(void **state)
 	assert_int_equal(cpu_load_parse_proc_stat("intr 10 20", &ns), -EINVAL);
 	assert_int_equal(ns, 73 * tick_ns);
 	assert_float_equal(
-		cpu_load_parse_pressure("some avg10=1.00 avg60=25.50 avg300=3.00 total=5\nfull avg10=0.00\n"), 0.255,
-		1e-6);
-	assert_float_equal(cpu_load_parse_pressure(""), 0, 0);
+		cpu_load_parse_pressure("some avg10=1.00 avg60=25.50 avg300=3.00 total=5\nfull avg10=0.00\n", "some"),
+		0.255, 1e-6);
+	assert_float_equal(cpu_load_parse_pressure("some avg60=25.50\nfull avg10=1.00 avg60=4.00\n", "full"), 0.04,
+			   1e-6);
+	assert_float_equal(cpu_load_parse_pressure("", "some"), 0, 0);
 	assert_int_equal(cpu_load_read_proc_stat(&ns), 0);
 }
 

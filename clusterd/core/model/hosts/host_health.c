@@ -1,0 +1,70 @@
+#include "clusterd/core/model/hosts/host_health.h"
+
+#include <stdio.h>
+
+#include "clusterd/core/model/model_internal.h"
+#include "lib/base/cleanup.h"
+#include "lib/cluster/condition.h"
+
+/* An unreachable pool is not among them: no domain that needs it is placed there, and none can migrate away. */
+static const Gantry__ConditionType degrading[] = {
+	CONDITION(HOST_SYSTEM_DISK_FULL),
+	CONDITION(HOST_MEMORY_PRESSURE),
+	CONDITION(HOST_CLOCK_DIFFERS),
+	CONDITION(HOST_FIREWALL_FAILING),
+};
+
+static const Gantry__Condition *find_degrading_condition(const Gantry__Host *h, const Gantry__Host *unless)
+{
+	for (size_t i = 0; h->n_conditions && i < ARRAY_SIZE(degrading); i++) {
+		const Gantry__Condition *c = condition_find(h->conditions, h->n_conditions, degrading[i]);
+
+		if (c && !(unless && condition_find(unless->conditions, unless->n_conditions, degrading[i])))
+			return c;
+	}
+	return NULL;
+}
+
+static bool is_network_cut_off(const Gantry__Host *h, const char *network)
+{
+	return pb_strings_contain(h->dead_uplinks, h->n_dead_uplinks, network) ||
+	       pb_strings_contain(h->lost_networks, h->n_lost_networks, network);
+}
+
+static bool uses_network(const Gantry__DomainSpec *spec, const char *network)
+{
+	for (size_t i = 0; i < spec->n_nics; i++)
+		if (model_str_equal(spec->nics[i]->bridge, network))
+			return true;
+	return false;
+}
+
+static const char *find_network(char *const *networks, size_t n, const Gantry__DomainSpec *spec,
+				const Gantry__Host *unless)
+{
+	for (size_t i = 0; i < n; i++)
+		if ((!spec || uses_network(spec, networks[i])) && !(unless && is_network_cut_off(unless, networks[i])))
+			return networks[i];
+	return NULL;
+}
+
+bool host_health_has_fault(const Gantry__Host *h, const Gantry__DomainSpec *spec, const Gantry__Host *unless)
+{
+	return find_network(h->lost_networks, h->n_lost_networks, spec, unless) ||
+	       find_network(h->dead_uplinks, h->n_dead_uplinks, spec, unless) || find_degrading_condition(h, unless);
+}
+
+const char *host_health_find_fault(const Gantry__Host *h, const Gantry__DomainSpec *spec, const Gantry__Host *unless,
+				   char buf[HOST_HEALTH_CHARS])
+{
+	const char *lost = find_network(h->lost_networks, h->n_lost_networks, spec, unless),
+		   *network = lost ?: find_network(h->dead_uplinks, h->n_dead_uplinks, spec, unless);
+	const Gantry__Condition *c = find_degrading_condition(h, unless);
+
+	if (network)
+		snprintf(buf, HOST_HEALTH_CHARS, lost ? "it has no network %s" : "the uplink of %s is down",
+			 *network ? network : h->default_bridge);
+	else if (c)
+		snprintf(buf, HOST_HEALTH_CHARS, "%s", c->message);
+	return network || c ? buf : NULL;
+}

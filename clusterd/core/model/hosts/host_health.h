@@ -1,0 +1,16 @@
+/* Degraded hosts (docs/admin/degraded-hosts.md). A host is degraded for a domain if it has a fault that harms the
+ * domain: a condition of the whole host, or a fault of one of the domain's networks. Pure. */
+#pragma once
+
+#include "clusterd/core/model/model.h"
+
+#define HOST_HEALTH_CHARS 200
+
+/* Returns a fault of h that harms a domain with this specification, for the user and in buf; or NULL.
+ * spec NULL: any domain. unless (or NULL): the faults that this host has, too, do not count.
+ *
+ * So a host is worse for a running domain than its present one if it has a fault unless that has it. */
+const char *host_health_find_fault(const Gantry__Host *h, const Gantry__DomainSpec *spec, const Gantry__Host *unless,
+				   char buf[HOST_HEALTH_CHARS]);
+/* Returns whether host_health_find_fault() finds one. */
+bool host_health_has_fault(const Gantry__Host *h, const Gantry__DomainSpec *spec, const Gantry__Host *unless);
