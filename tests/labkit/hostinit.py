@@ -409,9 +409,7 @@ def mount_host(config):
     os.open(WATCHDOG_FIFO, os.O_RDONLY | os.O_NONBLOCK)
 
 
-def raise_network(config):
-    chosen = Path(config["state"]) / "addresses"  # of Lab.set_addresses()
-    addresses = chosen.read_text().split() if chosen.exists() else [config["address"]]
+def raise_network(addresses):
     lines = ["link set lo up", *map(add_address_command, addresses), "link set eth0 up", "link set eth1 up"]
     subprocess.run(
         ["ip", "-batch", "-"], input="\n".join(lines) + "\n", text=True, check=True, env={"PATH": SYSTEM_PATH}
@@ -423,9 +421,11 @@ def become_host(config):
     os.read(config["go_fd"], 1)  # the supervisor plugs the cables in between
     os.close(config["go_fd"])
     socket.sethostname(config["name"])
+    chosen = Path(config["state"]) / "addresses"  # of Lab.choose_addresses(); the host's /run will hide it
+    addresses = chosen.read_text().split() if chosen.exists() else [config["address"]]
     mount_host(config)
     os.chdir("/")
-    raise_network(config)
+    raise_network(addresses)
     os.environ.clear()
     os.environ["PATH"] = HOST_PATH
     listener = socket.socket(fileno=config["control_fd"])
