@@ -325,10 +325,7 @@ int cmd_grant_or_revoke(struct invocation *inv); /* and revoke */
 int cmd_token_create(struct invocation *inv);
 int cmd_token_list(struct invocation *inv);
 int cmd_token_delete(struct invocation *inv);
-int cmd_link_list(struct invocation *inv);
-int cmd_link_add(struct invocation *inv);
-int cmd_link_set(struct invocation *inv);
-int cmd_link_remove(struct invocation *inv);
+int cmd_host_link(struct invocation *inv);
 int cmd_host_promote(struct invocation *inv);
 int cmd_host_demote(struct invocation *inv);
 int cmd_host_cordon(struct invocation *inv);

@@ -210,7 +210,7 @@ static Gantry__CtlStatus *ops_cluster_status(void *data)
 			   "configuration)",
 			   corosync.expected_votes, count_corosync_hosts(s));
 	if (link_controller_missing_address(parts->links))
-		buf_printf(&text, " (no interface of this host has its address %s: see 'clusterctl help link set')",
+		buf_printf(&text, " (no interface of this host has its address %s: see 'clusterctl help host link')",
 			   link_controller_missing_address(parts->links));
 	pb_set_string(&status->cluster_name, s->cluster_name);
 	pb_set_string(&status->cluster_uuid, s->cluster_uuid);

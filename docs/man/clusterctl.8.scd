@@ -733,21 +733,19 @@ the last hour that would get another verdict.
 	A promoted host starts corosync and gets the log and the cluster's keys; a demoted one stops corosync and
 	deletes them. Ctrl-C only ends the progress display. Each command takes the other back.
 
-*link list*
-	List each host's address on each cluster link, and whether the link works there. Link 0 has the addresses of
-	*--address*, and further links those of *--link*, in *cluster init* and *cluster join*.
+*host link* [*list* | *add* _HOST=ADDRESS_... | *set* _HOST=ADDRESS_... [*--link* _NUMBER_] [*--offline*] | *remove* _NUMBER_ [*--force*]]
+	*list* shows each host's address on each cluster link, and whether the link works there. Link 0 has the
+	addresses of *--address*, and further links those of *--link*, in *cluster init* and *cluster join*.
 
-*link add* _HOST=ADDRESS_...
-	Add a cluster link with the lowest free number, and wait until it is up. Every member needs an address on it,
+	*add* adds a link with the lowest free number, and waits until it is up. Every member needs an address on it,
 	and workers should have one. Configure the addresses on the hosts first.
 
-*link set* _HOST=ADDRESS_... [*--link* _NUMBER_] [*--offline*]
-	Change the addresses of hosts on a link, by default link 0, and wait until those that are online use them.
-	*--offline* needs no quorum: it only changes _corosync.conf_ and _host.yaml_ of this host, and restarts its
-	services. Run it on each host that has lost the cluster, and the command without it on a host with a quorum.
+	*set* changes the addresses of hosts on a link, by default link 0, and waits until those that are online use
+	them. *--offline* needs no quorum: it only changes _corosync.conf_ and _host.yaml_ of this host, and restarts
+	its services. Run it on each host that has lost the cluster, and the command without it on a host with a
+	quorum.
 
-*link remove* _NUMBER_ [*--force*]
-	Remove a cluster link other than link 0. It needs *--force* if a host has no other link that is up.
+	*remove* removes a link other than link 0. It needs *--force* if a host has no other link that is up.
 
 *rule label* _DOMAIN_ _KEY=VALUE_..., *host label* _HOST_ _KEY=VALUE_...
 	Set labels, for use in rules. _KEY=_ removes a label.

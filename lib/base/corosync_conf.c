@@ -133,7 +133,7 @@ int corosync_conf_render(const struct corosync_conf *c, struct buf *out)
 	    token_ms < COROSYNC_CONF_TOKEN_MIN_MS || token_ms > COROSYNC_CONF_TOKEN_MAX_MS)
 		return -EINVAL;
 	buf_printf(out, "# Written by gantry from the cluster's list of hosts; the list and two_node follow it, the "
-			"rest is yours.\n# To change addresses, use 'clusterctl link'.\n");
+			"rest is yours.\n# To change addresses, use 'clusterctl host link'.\n");
 	/* token_coefficient 0: the token timeout does not depend on the number of hosts. seqno_unchanged_const: the
 	 * number of rounds of the token after a message before it rests. With the default of 30, corosync's real-time
 	 * priority takes CPU time from guests. */

@@ -354,7 +354,7 @@ int hostconf_write(const char *path, const struct hostconf *conf, struct err *er
 		&out, "The name of this host in the cluster. It does not change once the host is a member.", "name",
 		conf->name);
 	hostconf_write_string_option(
-		&out, "Its IP address for corosync, the API and migrations. Change it with 'clusterctl link set'.",
+		&out, "Its IP address for corosync, the API and migrations. Change it with 'clusterctl host link set'.",
 		"address", conf->address);
 	hostconf_write_string_option(&out, "The default bridge for domains.", "bridge",
 				     conf->bridge ? conf->bridge : "gbr0");

@@ -67,14 +67,14 @@ static const struct condition_kind kinds[] = {
 		 "reinstall qemu-system-x86, or check qemu_binary and accel in its host.yaml; its agent keeps trying"},
 	[CONDITION(HOST_LINK_DOWN)] = {"link-down", "host", WARNING,
 				       "check its NIC, cable and switch on that network, and that firewalls let UDP "
-				       "port 5405 plus the link's number pass; see 'clusterctl link list'"},
+				       "port 5405 plus the link's number pass; see 'clusterctl host link list'"},
 	[CONDITION(HOST_ADDRESS_MISSING)] = {"address-missing", "host", ERROR,
 					     "give it that address, or tell the cluster the one that it has "
-					     "('clusterctl link set')"},
-	[CONDITION(
-		HOST_ADDRESS_MISMATCH)] = {"address-mismatch", "host", ERROR,
-					   "tell the cluster with 'clusterctl link set' or 'clusterctl link add', or "
-					   "undo the change in the file"},
+					     "('clusterctl host link set')"},
+	[CONDITION(HOST_ADDRESS_MISMATCH)] =
+		{"address-mismatch", "host", ERROR,
+		 "tell the cluster with 'clusterctl host link set' or 'clusterctl host link add', or "
+		 "undo the change in the file"},
 	[CONDITION(HOST_COROSYNC_CONFIG_FAILING)] = {"corosync-config-failing", "host", ERROR,
 						     "check /etc/corosync/corosync.conf there with 'corosync -t', and "
 						     "see the journal of corosync; the host keeps trying"},

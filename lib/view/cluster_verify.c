@@ -844,11 +844,12 @@ static void warn_of_single_link(const struct verify_input *in, struct findings *
 		return;
 	if (cluster_link_count(member) == 1)
 		add(f, WARNING, "single-link", health_issue_cluster_label(in),
-		    str_dup("connect the hosts to a second network, and run 'clusterctl link add HOST=ADDRESS...'"),
+		    str_dup("connect the hosts to a second network, and run 'clusterctl host link add "
+			    "HOST=ADDRESS...'"),
 		    "it has one cluster link: if that network fails, all HA domains stop");
 	else
 		add(f, WARNING, "single-link", health_issue_cluster_label(in),
-		    str_dup("give them more with 'clusterctl link set --link NUMBER HOST=ADDRESS...'"),
+		    str_dup("give them more with 'clusterctl host link set --link NUMBER HOST=ADDRESS...'"),
 		    "%zu worker%s only one cluster link, first %s: if it fails, the host is fenced", n,
 		    n == 1 ? " has" : "s have", first->name);
 }

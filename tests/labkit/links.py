@@ -10,7 +10,7 @@ CONDITIONS = ("link-down", "address-missing", "address-mismatch", "corosync-conf
 
 def link_states(cluster, seen_from=None):
     """{(host, link): state}"""
-    return {(row["host"], row["link"]): row["state"] for row in cluster.json("link", "list", host=seen_from)}
+    return {(row["host"], row["link"]): row["state"] for row in cluster.json("host", "link", "list", host=seen_from)}
 
 
 def wait_links_down(cluster, *down):
@@ -19,7 +19,7 @@ def wait_links_down(cluster, *down):
     def reached():
         return {key for key, state in link_states(cluster).items() if state != "up"} == set(down)
 
-    wait_until(f"these links are down: {down}", reached, 40, 0.5)
+    wait_until(f"these links are down: {down}", reached, 20, 0.5)
 
 
 def conditions_of(cluster, host, seen_from=None):
@@ -30,14 +30,14 @@ def conditions_of(cluster, host, seen_from=None):
 
 def wait_condition(cluster, host, kind):
     """Returns its message."""
-    return wait_until(f"{host} has {kind}", lambda: conditions_of(cluster, host).get(kind), 40, 0.5)
+    return wait_until(f"{host} has {kind}", lambda: conditions_of(cluster, host).get(kind), 20, 0.5)
 
 
 def wait_no_conditions(cluster):
     def none():
         return not any(conditions_of(cluster, host) for host in cluster.hosts)
 
-    wait_until("no host has a condition of its links", none, 40, 0.5)
+    wait_until("no host has a condition of its links", none, 20, 0.5)
 
 
 def knet_links(cluster, host):

@@ -1,4 +1,4 @@
-/* link list, add, set, remove: the cluster links, and the hosts' addresses on them. */
+/* host link list, add, set, remove: the cluster links, and the hosts' addresses on them. */
 #include <errno.h>
 #include <string.h>
 
@@ -35,7 +35,7 @@ static int print_link_table(struct invocation *inv, const Gantry__CtlModel *m)
 	return output_table_print_and_free(t, &inv->err);
 }
 
-int cmd_link_list(struct invocation *inv)
+static int list_links(struct invocation *inv)
 {
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_objects(inv, NEEDS(HOST), &m);
@@ -108,11 +108,12 @@ static int on_link_change_done(const void *data, struct invocation *inv, const G
 
 static int propose_link_change(struct invocation *inv, ProtobufCMessage *body, const Gantry__CmdLinkSet *change)
 {
-	const struct model_watch watch = {.data = change,
-					  .kinds = NEEDS(HOST),
-					  .progress = link_change_progress,
-					  .over = on_link_change_done,
-					  .left = "the hosts continue with the change; see 'clusterctl link list'"};
+	const struct model_watch watch = {
+		.data = change,
+		.kinds = NEEDS(HOST),
+		.progress = link_change_progress,
+		.over = on_link_change_done,
+		.left = "the hosts continue with the change; see 'clusterctl host link list'"};
 	struct ctl_client *c;
 	int rc = invocation_get_ctl_client(inv, &c);
 
@@ -127,7 +128,7 @@ static int propose_link_change(struct invocation *inv, ProtobufCMessage *body, c
 
 static int parse_link_addresses(struct invocation *inv, Gantry__CmdLinkSet *change)
 {
-	for (size_t i = 0; i < inv->n_args; i++) {
+	for (size_t i = 1; i < inv->n_args; i++) {
 		const char *equals = strchr(inv->args[i], '=');
 		Gantry__LinkAddress *a;
 
@@ -151,7 +152,7 @@ static int parse_link_number(struct invocation *inv, const char *what, const cha
 	return rc;
 }
 
-int cmd_link_add(struct invocation *inv)
+static int add_link(struct invocation *inv)
 {
 	Gantry__CmdLinkSet *change = PB_NEW(Gantry__CmdLinkSet, gantry__cmd_link_set__init);
 	Gantry__CmdLinkAdd body = GANTRY__CMD_LINK_ADD__INIT;
@@ -165,7 +166,7 @@ int cmd_link_add(struct invocation *inv)
 	return rc;
 }
 
-int cmd_link_set(struct invocation *inv)
+static int set_link_addresses(struct invocation *inv)
 {
 	Gantry__CmdLinkSet *change = PB_NEW(Gantry__CmdLinkSet, gantry__cmd_link_set__init);
 	int rc = parse_link_number(inv, "--link", invocation_option(inv, "link"), &change->link);
@@ -179,12 +180,31 @@ int cmd_link_set(struct invocation *inv)
 	return rc;
 }
 
-int cmd_link_remove(struct invocation *inv)
+static int remove_link(struct invocation *inv)
 {
 	Gantry__CmdLinkRemove body = GANTRY__CMD_LINK_REMOVE__INIT;
-	int rc = parse_link_number(inv, "link", inv->args[0], &body.link);
+	int rc = parse_link_number(inv, "link", inv->args[1], &body.link);
 	_cleanup_free_ char *done = str_printf("link %u is removed", body.link);
 
 	body.force = invocation_option(inv, "force") != NULL;
 	return rc < 0 ? rc : task_run(inv, &body.base, done);
+}
+
+int cmd_host_link(struct invocation *inv)
+{
+	const char *verb = inv->n_args ? inv->args[0] : "list";
+	bool of_set = invocation_option(inv, "link") || invocation_option(inv, "offline");
+	bool of_remove = invocation_option(inv, "force") != NULL;
+
+	if (!strcmp(verb, "list") && inv->n_args <= 1 && !of_set && !of_remove)
+		return list_links(inv);
+	if (!strcmp(verb, "add") && inv->n_args > 1 && !of_set && !of_remove)
+		return add_link(inv);
+	if (!strcmp(verb, "set") && inv->n_args > 1 && !of_remove)
+		return set_link_addresses(inv);
+	if (!strcmp(verb, "remove") && inv->n_args == 2 && !of_set)
+		return remove_link(inv);
+	return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+			      "use 'host link list', 'host link add HOST=ADDRESS...', 'host link set HOST=ADDRESS... "
+			      "[--link NUMBER] [--offline]' or 'host link remove NUMBER [--force]'");
 }

@@ -202,6 +202,8 @@ static Gantry__Host *add_host(struct world *w, uint32_t id, const char *name)
 	pb_set_string(&soft->version, "1.0");
 	pb_set_string(&report->name, "vms");
 	report->ok = report->checked = true;
+	pb_string_append(&h->links, &h->n_links, h->address);
+	pb_string_append(&h->links, &h->n_links, "198.51.100.1");
 	report->capacity_bytes = 1 << 30;
 	report->free_bytes = 1 << 29;
 	PB_APPEND(soft, pools, report);
@@ -621,6 +623,21 @@ static void test_verify_reports_quorum_loss_and_inconsistent_state(void **state)
 		  "networks: hostA the cluster's, hostB a separate one, hostC the cluster's\n");
 }
 
+static void test_verify_warns_of_a_single_link(void **state)
+{
+	struct world *w = *state;
+	Gantry__Host **hosts = w->m->model->hosts;
+
+	hosts[2]->worker = true;
+	free(hosts[2]->links[--hosts[2]->n_links]);
+	expect(w, "warning single-link cluster demo: 1 worker has only one cluster link, first hostC: if it fails, the "
+		  "host is fenced\n");
+	for (size_t i = 0; i < 2; i++)
+		free(hosts[i]->links[--hosts[i]->n_links]);
+	expect(w, "warning single-link cluster demo: it has one cluster link: if that network fails, all HA domains "
+		  "stop\n");
+}
+
 static void test_verify_reports_fence_limit_that_blocks_all_fencing(void **state)
 {
 	struct world *w = *state;
@@ -743,6 +760,7 @@ int main(void)
 		T(test_verify_reports_failed_waiting_and_paused_domains),
 		T(test_verify_reports_quorum_loss_and_inconsistent_state),
 		T(test_verify_reports_fence_limit_that_blocks_all_fencing),
+		T(test_verify_warns_of_a_single_link),
 		T(test_verify_warns_if_next_host_failure_is_not_tolerated),
 		T(test_verify_reports_domains_without_failover_host),
 		T(test_verify_without_quorum_warns_of_self_fencing),

@@ -79,7 +79,7 @@ int model_check_member_has_all_links(const struct model *m, const Gantry__Host *
 			return err_set_status(err, EINVAL, STATUS(CONSTRAINT),
 					      "host %s needs an address on link %u, where %s has %s: %s", h->name, link,
 					      member->name, cluster_link_address(member, link),
-					      h->worker ? "give it one with 'clusterctl link set'"
+					      h->worker ? "give it one with 'clusterctl host link set'"
 							: "name it with --link");
 	return 0;
 }
@@ -98,7 +98,7 @@ static int check_link_of_new_host(const struct model *m, const Gantry__Host *h, 
 	if (member && !cluster_link_address(member, link))
 		return err_set_status(err, EINVAL, STATUS(CONSTRAINT),
 				      "host %s: the cluster has no link for %s: join without it, and run 'clusterctl "
-				      "link add'",
+				      "host link add'",
 				      h->name, address);
 	if (member && is_ipv6_address(cluster_link_address(member, link)) != is_ipv6_address(address))
 		return refuse_address_family(h->name, address, link, err);
@@ -354,7 +354,7 @@ static int check_link_exists(struct model_apply *a, unsigned link)
 	const Gantry__Host *member = cluster_link_any_member(a->s, NULL);
 
 	if (!member || !cluster_link_address(member, link))
-		return model__refuse(a, STATUS(NO_SUCH), "no link %u; see 'clusterctl link list'", link);
+		return model__refuse(a, STATUS(NO_SUCH), "no link %u; see 'clusterctl host link list'", link);
 	return 0;
 }
 
@@ -388,12 +388,12 @@ int model__link_remove(struct model_apply *a, const Gantry__CmdLinkRemove *c)
 	if (c->link == 0)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "link 0 cannot be removed, because it has the hosts' main addresses: move it to "
-				     "another network with 'clusterctl link set'");
+				     "another network with 'clusterctl host link set'");
 	for (size_t i = 0; !c->force && i < a->s->n_hosts; i++)
 		if (a->s->hosts[i]->state == HOST(ONLINE) && !has_other_working_link(a->s, a->s->hosts[i], c->link))
 			return model__refuse(a, STATUS(NEEDS_FORCE),
 					     "host %s has no other link that is up, and may be fenced without link %u: "
-					     "repair one ('clusterctl link list'), or use --force",
+					     "repair one ('clusterctl host link list'), or use --force",
 					     a->s->hosts[i]->name, c->link);
 	for (size_t i = 0; i < a->s->n_hosts; i++) {
 		set_link_address(a->s->hosts[i], c->link, "");
