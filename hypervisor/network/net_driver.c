@@ -100,6 +100,9 @@ static int overlay_network_up(const Gantry__Network *n, const struct net_place *
 	network_bridge_name(n, bridge);
 	overlay_bridge_mac(n, place, mac);
 	rc = vxlan_link_ensure(link, n->number, place->peers, place->n_peers, place->known_peers, err);
+	/* The hosts have moved between IPv4 and IPv6, or this one had no peers yet. */
+	if (rc == -EAFNOSUPPORT && link_delete_managed_netdev(link, err) == 0)
+		rc = vxlan_link_ensure(link, n->number, place->peers, place->n_peers, 0, err);
 	if (rc == 0)
 		rc = bridge_ensure(bridge, link, err);
 	if (rc < 0)

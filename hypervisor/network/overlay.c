@@ -69,6 +69,16 @@ int vlan_link_ensure(const char *name, const char *parent, uint32_t vlan, struct
 	return rc;
 }
 
+/* A VXLAN interface uses IPv6 if it has a local address of that family, even the unspecified one. */
+static void set_vxlan_family_to_ipv6(struct rtnl_link *link)
+{
+	static const uint8_t unspecified[16];
+	struct nl_addr *local = nl_addr_build(AF_INET6, unspecified, sizeof(unspecified));
+
+	rtnl_link_vxlan_set_local(link, local);
+	nl_addr_put(local);
+}
+
 /* Entries for broadcasts and unknown destinations. */
 static int set_vxlan_flood_fdb_entry(struct nl_sock *sock, struct rtnl_link *link, const char *peer, struct err *err)
 {
@@ -90,6 +100,9 @@ static int set_vxlan_flood_fdb_entry(struct nl_sock *sock, struct rtnl_link *lin
 	nl_addr_put(to);
 	nl_addr_put(mac);
 	rtnl_neigh_put(entry);
+	if (rc == -NLE_AF_NOSUPPORT)
+		return err_set(err, EAFNOSUPPORT, "network interface '%s': %s is of another address family",
+			       rtnl_link_get_name(link), peer);
 	return rc < 0 && rc != -NLE_EXIST ? link_set_netlink_error(err, rc, rtnl_link_get_name(link), peer) : 0;
 }
 
@@ -106,6 +119,8 @@ int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peer
 	}
 	if (!if_nametoindex(name))
 		known = 0;
+	if (n && strchr(peers[0], ':'))
+		set_vxlan_family_to_ipv6(wanted);
 	rtnl_link_vxlan_set_id(wanted, number);
 	rtnl_link_vxlan_set_port(wanted, VXLAN_PORT);
 	rtnl_link_vxlan_set_ttl(wanted, VXLAN_TTL);
