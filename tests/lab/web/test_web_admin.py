@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from labkit.cluster import STORE, wait_until
+from labkit.layout import host_address, link_address
 
 AXE = Path(__file__).resolve().parents[3] / "api/web/node_modules/axe-core/axe.min.js"
 RUN_AXE = """
@@ -379,6 +380,20 @@ def test_ui_manual_fence_confirmation_requires_typing_host_name(cluster, page):
     page.click("dialog button[type=submit]")
     page.find("[data-host=hostB] .state", "dead")
     cluster.switch_on("hostB")
+
+
+def test_ui_adds_and_removes_cluster_link(cluster, page):
+    addresses = {host: link_address(host, 1) for host in cluster.hosts}
+    for host, address in addresses.items():
+        cluster.lab.set_addresses(host, host_address(host), address)
+    page.go("#/hosts")
+    page.submit_dialog("button", "Add a link", **addresses)
+    page.find("[data-links=hostB] td:nth-of-type(2) .state", "up")
+    cluster.lab.cut_link(1, "hostB")
+    page.find("[data-links=hostB]", "reaches no member", timeout=60)
+    page.submit_dialog("button", "Remove link 1")
+    cluster.lab.heal()
+    wait_until("it has left the page", lambda: not page.find_visible("[data-links=hostB]", addresses["hostB"]), 30)
 
 
 def test_ui_labels_host_adds_fence_device_and_fences_host(cluster, page):

@@ -162,9 +162,9 @@ export function Refusal({ text }: { text: string }) {
 
 // ---- states
 
-const GOOD = ["running", "online", "connected", "done", "active", "ready", "ok", "passed", "current"];
+const GOOD = ["up", "running", "online", "connected", "done", "active", "ready", "ok", "passed", "current"];
 const BUSY = ["starting", "stopping", "joining", "draining", "waiting", "fencing", "making", "creating", "new", "old"];
-const BAD = ["crashed", "failed", "lost", "dead", "error", "differs"];
+const BAD = ["down", "crashed", "failed", "lost", "dead", "error", "differs"];
 
 export function tone(state: string): string {
   if (GOOD.includes(state)) return "good";

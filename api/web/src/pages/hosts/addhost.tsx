@@ -23,6 +23,11 @@ function JoinDialog({ onClose }: { onClose: () => void }) {
             Add <code>--bridge br0</code> to name the bridge for its guests, and <code>--worker</code> if the cluster
             has enough members (three to nine).
           </p>
+          {hosts.value.some((host) => host.links.length > 1) && (
+            <p class="muted">
+              Add <code>--link ADDRESS</code> with its addresses on the further cluster links.
+            </p>
+          )}
           <p class="muted">
             The token is valid for one host and {count(made.valid_s / 3600, "hour")}. Keep it secret: a host that joins
             gets the keys of the cluster.

@@ -5,6 +5,7 @@ import { pathOf, post } from "../../api/api";
 import { CpuBaselines } from "./cpus";
 import { FenceList } from "./fencelist";
 import { Fencing } from "./fencing";
+import { Links } from "./links";
 import { Conditions } from "../../components/conditions";
 import { DialogButton, labelsField } from "../../components/form";
 import { bytes, count } from "../../components/format";
@@ -103,6 +104,7 @@ export function HostsPage({ find }: { find?: string }) {
         </Table>
         <Command text={command("host", "list")} />
       </section>
+      <Links shown={shown} />
       {!find && <FenceList />}
       {!find && <CpuBaselines />}
       {find && <Usage path={pathOf("hosts", find)} name={find} command={command("top", "--of-host", find)} />}
