@@ -13,7 +13,10 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/pb/pb.h"
+#include "lib/rpc/address_list.h"
+#include "lib/rpc/link_watch.h"
 #include "lib/rpc/rpc_internal.h"
+#include "lib/rpc/tcp_connect.h"
 
 #define RPC_FIRST_READ_BYTES (16u << 10)
 
@@ -96,6 +99,8 @@ static void rpc_conn_free(struct rpc_conn *c)
 	buf_free(&c->sending);
 	free(c->cipher_in);
 	free(c->label);
+	free(c->addresses);
+	free(c->expected_name);
 	free(c);
 }
 
@@ -136,6 +141,8 @@ static void rpc_conn_close_uv_handles(struct rpc_conn *c)
 	c->state = RPC_CLOSED;
 	if (c->in_handshakes)
 		rpc_release_handshake_slot(c);
+	tcp_connect_cancel(TAKE_PTR(c->racing));
+	link_watch_free(TAKE_PTR(c->watch));
 	if (c->resolving)
 		uv_cancel((uv_req_t *)&c->resolve_req);
 	if (!uv_is_closing(&c->handle)) /* otherwise between two addresses of a name */
@@ -156,6 +163,34 @@ void rpc__conn_fail(struct rpc_conn *c, int rc, const struct err *err)
 	if (c->state < RPC_CLOSING)
 		rpc_set_close_reason(c, rc, err);
 	rpc_conn_close_uv_handles(c);
+}
+
+static void rpc_on_link_dead(void *data, const char *other)
+{
+	struct rpc_conn *c = data;
+	struct err err = {0};
+	uv_os_fd_t fd;
+
+	/* What is unsent must not arrive when the link is back, after the data of a newer connection. */
+	if (uv_fileno(&c->handle, &fd) == 0)
+		tcp_reset_on_close(fd);
+	err_set(&err, ENOLINK, "the cluster link to %s has failed; the host answers at %s", c->label, other);
+	rpc__conn_fail(c, -ENOLINK, &err);
+}
+
+void rpc_conn_watch_links(struct rpc_conn *conn, const char *addresses, int port)
+{
+	uv_os_fd_t fd;
+
+	if (conn->state == RPC_CONNECTING || conn->state >= RPC_CLOSING || uv_fileno(&conn->handle, &fd) < 0)
+		return;
+	if (conn->watch && strcmp(conn->addresses, addresses) == 0)
+		return;
+	link_watch_free(TAKE_PTR(conn->watch));
+	if (addresses != conn->addresses)
+		str_set(&conn->addresses, addresses);
+	if (address_list_has_several(addresses))
+		conn->watch = link_watch_new(conn->loop, fd, addresses, port, rpc_on_link_dead, conn);
 }
 
 static void rpc_alloc_read_buffer(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
@@ -794,13 +829,23 @@ size_t rpc_conn_queued_bytes(const struct rpc_conn *conn)
 
 enum { RPC_BACKLOG = 128, RPC_RETRY_MS = 250 };
 
-struct rpc_listener {
+/* One address of a listener. */
+struct rpc_socket {
 	union {
 		uv_handle_t handle;
 		uv_stream_t stream;
 		uv_pipe_t pipe;
 		uv_tcp_t tcp;
 	};
+	struct rpc_socket *next;
+	struct rpc_listener *listener;
+	char *ip;
+	uint64_t waiting; /* libuv holds a peer that is not accepted yet, the listener's n-th; 0: none */
+};
+
+struct rpc_listener {
+	struct rpc_socket *sockets;
+	int port;
 	uv_timer_t timer; /* interval between checks for peers in the backlog */
 	uv_loop_t *loop;
 	struct tls_context *tls;
@@ -810,7 +855,7 @@ struct rpc_listener {
 	rpc_admit_cb admit; /* NULL: admits all */
 	void *data;
 	char *path;
-	bool waiting; /* libuv holds a peer that is not accepted yet */
+	uint64_t arrivals;
 	bool closing;
 	bool retrying;	/* the timer runs because a peer had to wait for space */
 	unsigned ticks; /* number of such ticks, at most one per turn of the loop, so that peers do not appear silent
@@ -837,6 +882,36 @@ static void rpc_on_listener_closed(uv_handle_t *handle)
 	rpc_listener_maybe_free(l);
 }
 
+static void rpc_on_socket_closed(uv_handle_t *handle)
+{
+	struct rpc_socket *s = handle->data;
+	struct rpc_listener *l = s->listener;
+
+	free(s->ip);
+	free(s);
+	l->handles_open--;
+	rpc_listener_maybe_free(l);
+}
+
+static void rpc_close_socket(struct rpc_socket **at)
+{
+	struct rpc_socket *s = *at;
+
+	*at = s->next;
+	uv_close(&s->handle, rpc_on_socket_closed);
+}
+
+/* Returns the socket whose peer has waited longest, or NULL. */
+static struct rpc_socket *rpc_find_waiting_socket(const struct rpc_listener *l)
+{
+	struct rpc_socket *first = NULL;
+
+	for (struct rpc_socket *s = l->sockets; s; s = s->next)
+		if (s->waiting && (!first || s->waiting < first->waiting))
+			first = s;
+	return first;
+}
+
 void rpc_listener_close(struct rpc_listener *l)
 {
 	if (!l || l->closing)
@@ -844,7 +919,8 @@ void rpc_listener_close(struct rpc_listener *l)
 	l->closing = true;
 	if (l->path)
 		unlink(l->path);
-	uv_close(&l->handle, rpc_on_listener_closed);
+	while (l->sockets)
+		rpc_close_socket(&l->sockets);
 	uv_close((uv_handle_t *)&l->timer, rpc_on_listener_closed);
 }
 
@@ -860,7 +936,7 @@ static void rpc_on_accept_retry_timer(uv_timer_t *timer)
 
 static void rpc_schedule_accept(struct rpc_listener *l, uint64_t in_ms)
 {
-	if (!l->waiting || l->closing)
+	if (!rpc_find_waiting_socket(l))
 		return;
 	l->retrying = in_ms > 0;
 	uv_timer_start(&l->timer, rpc_on_accept_retry_timer, in_ms, 0);
@@ -1010,8 +1086,9 @@ void rpc__set_tcp_options(uv_tcp_t *tcp)
 	setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof(timeout_ms));
 }
 
-static struct rpc_conn *rpc_accept_one_client(struct rpc_listener *l)
+static struct rpc_conn *rpc_accept_one_client(struct rpc_socket *s)
 {
+	struct rpc_listener *l = s->listener;
 	struct rpc_conn *c = rpc__conn_new(l->loop, l->kinds, NULL);
 	int rc;
 
@@ -1026,8 +1103,9 @@ static struct rpc_conn *rpc_accept_one_client(struct rpc_listener *l)
 	rpc__conn_handles_init(c);
 	c->listener = l;
 	l->clients++;
-	l->waiting = false;
-	if (uv_accept(&l->stream, &c->stream) < 0) {
+	s->waiting = 0;
+	rpc_schedule_accept(l, 0); /* for the other sockets */
+	if (uv_accept(&s->stream, &c->stream) < 0) {
 		c->label = str_dup("a disconnected peer");
 		rpc__conn_fail(c, -ECONNABORTED, NULL);
 		return NULL;
@@ -1108,17 +1186,18 @@ static bool rpc_ensure_free_handshake_slot(struct rpc_listener *l)
 
 static void rpc_admit_next_waiting_client(struct rpc_listener *l)
 {
+	struct rpc_socket *s = rpc_find_waiting_socket(l);
 	struct err err = {0};
 	struct rpc_conn *c;
 	int rc;
 
-	if (!l->waiting || l->closing)
+	if (!s)
 		return;
 	if (!rpc_ensure_free_handshake_slot(l)) {
 		rpc_schedule_accept(l, RPC_RETRY_MS);
 		return;
 	}
-	c = rpc_accept_one_client(l);
+	c = rpc_accept_one_client(s);
 	if (!c)
 		return;
 	if (!rpc_is_peer_ip_allowed(l, c)) {
@@ -1143,12 +1222,12 @@ static void rpc_admit_next_waiting_client(struct rpc_listener *l)
 
 static void rpc_on_incoming_connection(uv_stream_t *stream, int status)
 {
-	struct rpc_listener *l = stream->data;
+	struct rpc_socket *s = stream->data;
 
 	if (status < 0)
 		return;
-	l->waiting = true;
-	rpc_admit_next_waiting_client(l);
+	s->waiting = ++s->listener->arrivals;
+	rpc_admit_next_waiting_client(s->listener);
 }
 
 static struct rpc_listener *rpc_listener_new(uv_loop_t *loop, uint32_t kinds, rpc_accept_cb cb, void *data)
@@ -1159,15 +1238,27 @@ static struct rpc_listener *rpc_listener_new(uv_loop_t *loop, uint32_t kinds, rp
 	l->kinds = kinds;
 	l->cb = cb;
 	l->data = data;
+	uv_timer_init(loop, &l->timer);
+	l->timer.data = l;
+	l->handles_open = 1;
 	return l;
 }
 
-/* Both handles exist from here on, so an error closes them. */
-static void rpc_listener_handles_init(struct rpc_listener *l)
+/* Makes a socket the listener's first. ip NULL: a unix socket. libuv creates no descriptor yet, so this cannot fail. */
+static struct rpc_socket *rpc_add_socket(struct rpc_listener *l, const char *ip)
 {
-	uv_timer_init(l->loop, &l->timer);
-	l->handle.data = l->timer.data = l;
-	l->handles_open = 2;
+	struct rpc_socket *s = mem_alloc(sizeof(*s));
+
+	if (ip)
+		uv_tcp_init(l->loop, &s->tcp);
+	else
+		uv_pipe_init(l->loop, &s->pipe, 0);
+	s->next = l->sockets;
+	s->listener = l;
+	s->ip = str_dup(ip);
+	s->handle.data = l->sockets = s;
+	l->handles_open++;
+	return s;
 }
 
 /* A killed daemon leaves a socket file without a listener. */
@@ -1222,19 +1313,11 @@ int rpc_listen_unix(uv_loop_t *loop, const char *path, uint32_t kinds, rpc_accep
 		return fd;
 	l = rpc_listener_new(loop, kinds, cb, data);
 	l->path = str_dup(path);
-	rc = uv_pipe_init(loop, &l->pipe, 0);
-	if (rc < 0) {
-		close(fd);
-		unlink(path);
-		rpc_listener_maybe_free(l);
-		return err_set(err, -rc, "%s: %s", path, uv_strerror(rc));
-	}
-	rpc_listener_handles_init(l);
-	rc = uv_pipe_open(&l->pipe, fd);
+	rc = uv_pipe_open(&rpc_add_socket(l, NULL)->pipe, fd);
 	if (rc < 0)
 		close(fd);
 	else
-		rc = uv_listen(&l->stream, RPC_BACKLOG, rpc_on_incoming_connection);
+		rc = uv_listen(&l->sockets->stream, RPC_BACKLOG, rpc_on_incoming_connection);
 	if (rc < 0) {
 		rpc_listener_close(l);
 		return err_set(err, -rc, "%s: %s", path, uv_strerror(rc));
@@ -1243,31 +1326,72 @@ int rpc_listen_unix(uv_loop_t *loop, const char *path, uint32_t kinds, rpc_accep
 	return 0;
 }
 
-int rpc_listen_tls(uv_loop_t *loop, const char *address, int port, struct tls_context *tls, bool client_cert_required,
-		   uint32_t kinds, rpc_accept_cb cb, void *data, struct rpc_listener **ret, struct err *err)
+static int rpc_get_local_port(const uv_tcp_t *tcp)
+{
+	struct sockaddr_storage address = {0};
+	int len = sizeof(address);
+
+	if (uv_tcp_getsockname(tcp, (struct sockaddr *)&address, &len) < 0)
+		return 0;
+	return ntohs(address.ss_family == AF_INET6 ? ((struct sockaddr_in6 *)&address)->sin6_port
+						   : ((struct sockaddr_in *)&address)->sin_port);
+}
+
+static int rpc_listen_on_address(struct rpc_listener *l, const char *ip, struct err *err)
 {
 	struct sockaddr_storage bind_to = {0};
-	struct rpc_listener *l;
+	struct rpc_socket *s;
 	int rc;
 
-	if (uv_ip4_addr(address, port, (struct sockaddr_in *)&bind_to) < 0 &&
-	    uv_ip6_addr(address, port, (struct sockaddr_in6 *)&bind_to) < 0)
-		return err_set(err, EINVAL, "cannot listen on '%s': not an IP address", address);
-	l = rpc_listener_new(loop, kinds, cb, data);
+	for (s = l->sockets; s; s = s->next)
+		if (strcmp(s->ip, ip) == 0)
+			return 0;
+	if (uv_ip4_addr(ip, l->port, (struct sockaddr_in *)&bind_to) < 0 &&
+	    uv_ip6_addr(ip, l->port, (struct sockaddr_in6 *)&bind_to) < 0)
+		return err_set(err, EINVAL, "cannot listen on '%s': not an IP address", ip);
+	s = rpc_add_socket(l, ip);
+	rc = uv_tcp_bind(&s->tcp, (struct sockaddr *)&bind_to, 0);
+	if (rc == 0)
+		rc = uv_listen(&s->stream, RPC_BACKLOG, rpc_on_incoming_connection);
+	if (rc < 0) {
+		rpc_close_socket(&l->sockets);
+		return err_set(err, -rc, "cannot listen on %s port %d: %s", ip, l->port, uv_strerror(rc));
+	}
+	l->port = rpc_get_local_port(&s->tcp);
+	return 0;
+}
+
+int rpc_listener_set_addresses(struct rpc_listener *l, const char *addresses, struct err *err)
+{
+	int rc = 0;
+
+	for (struct rpc_socket **at = &l->sockets; *at;) {
+		if (address_list_contains(addresses, (*at)->ip))
+			at = &(*at)->next;
+		else
+			rpc_close_socket(at);
+	}
+	for (char *ip; (ip = address_list_next(&addresses)); free(ip)) {
+		int one = rpc_listen_on_address(l, ip, rc < 0 ? NULL : err);
+
+		rc = rc ?: one;
+	}
+	return rc == 0 && !l->sockets ? err_set(err, EINVAL, "cannot listen on '': not an IP address") : rc;
+}
+
+int rpc_listen_tls(uv_loop_t *loop, const char *addresses, int port, struct tls_context *tls, bool client_cert_required,
+		   uint32_t kinds, rpc_accept_cb cb, void *data, struct rpc_listener **ret, struct err *err)
+{
+	struct rpc_listener *l = rpc_listener_new(loop, kinds, cb, data);
+	int rc;
+
 	l->tls = tls;
 	l->cert_required = client_cert_required;
-	rc = uv_tcp_init(loop, &l->tcp);
-	if (rc < 0) {
-		rpc_listener_maybe_free(l);
-		return err_set(err, -rc, "%s port %d: %s", address, port, uv_strerror(rc));
-	}
-	rpc_listener_handles_init(l);
-	rc = uv_tcp_bind(&l->tcp, (struct sockaddr *)&bind_to, 0);
-	if (rc == 0)
-		rc = uv_listen(&l->stream, RPC_BACKLOG, rpc_on_incoming_connection);
-	if (rc < 0) {
+	l->port = port;
+	rc = rpc_listener_set_addresses(l, addresses, err);
+	if (!l->sockets) {
 		rpc_listener_close(l);
-		return err_set(err, -rc, "cannot listen on %s port %d: %s", address, port, uv_strerror(rc));
+		return rc;
 	}
 	*ret = l;
 	return 0;
@@ -1275,11 +1399,5 @@ int rpc_listen_tls(uv_loop_t *loop, const char *address, int port, struct tls_co
 
 int rpc_listener_port(const struct rpc_listener *l)
 {
-	struct sockaddr_storage address = {0};
-	int len = sizeof(address);
-
-	if (!l->tls || uv_tcp_getsockname(&l->tcp, (struct sockaddr *)&address, &len) < 0)
-		return 0;
-	return ntohs(address.ss_family == AF_INET6 ? ((struct sockaddr_in6 *)&address)->sin6_port
-						   : ((struct sockaddr_in *)&address)->sin_port);
+	return l->port;
 }

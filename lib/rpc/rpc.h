@@ -40,17 +40,22 @@ struct rpc_callbacks {
  * errno of connect(2). kinds: bit set of 1u << FRAME_* */
 int rpc_connect_unix(uv_loop_t *loop, const char *path, uint32_t kinds, const struct rpc_callbacks *cb, void *data,
 		     struct rpc_conn **ret, struct err *err);
-/* Connects over TLS. address: IP or name; expected_name: the host name that the peer's certificate must have (NULL: any
- * host of the cluster, as decided by tls). The TLS context must outlive the connection. timeout_ms: for connect and
- * handshake together. Either fails at once (-EINVAL: an invalid port; the errno of socket(2) or connect(2)) or calls
- * back: on_open, or on_close with the error of the name lookup, of connect(2) or of rpc_tls_handshake(), or with
- * -ETIMEDOUT. */
+/* Connects over TLS. address: IP or name, or the IP addresses of a host (lib/rpc/address_list.h), of which the first
+ * to answer is used, as if followed by rpc_conn_watch_links(). expected_name: the host name that the peer's certificate
+ * must have (NULL: any host of the cluster, as decided by tls). The TLS context must outlive the connection.
+ * timeout_ms: for connect and handshake together. Either fails at once (-EINVAL: an invalid port; the errno of
+ * socket(2) or connect(2)) or calls back: on_open, or on_close with the error of the name lookup, of connect(2) or of
+ * rpc_tls_handshake(), or with -ETIMEDOUT. */
 int rpc_connect_tls(uv_loop_t *loop, const char *address, int port, struct tls_context *tls, const char *expected_name,
 		    uint32_t timeout_ms, uint32_t kinds, const struct rpc_callbacks *cb, void *data,
 		    struct rpc_conn **ret, struct err *err);
 /* Extends the timeout of rpc_connect_tls() by LIMIT_RPC_HANDSHAKE_MS if the peer's kernel has accepted the connection.
  * For callers that would only connect again, which costs an overloaded peer another handshake. */
 void rpc_conn_allow_slow_handshake(struct rpc_conn *conn);
+/* Ends a TLS connection with -ENOLINK as soon as its link is dead and the peer answers at this port of another of its
+ * addresses (lib/rpc/link_watch.h). A new connection will then succeed. Replaces an earlier list; does nothing while
+ * the connection has no socket. */
+void rpc_conn_watch_links(struct rpc_conn *conn, const char *addresses, int port);
 
 /* Listens. on_accept comes before the handshake, and sets the callbacks of the new connection with
  * rpc_conn_set_callbacks(); on_open comes after the handshake. The unix socket is created with mode 0600. A stale
@@ -61,10 +66,14 @@ typedef void (*rpc_accept_cb)(struct rpc_conn *conn, void *data);
 int rpc_listen_unix(uv_loop_t *loop, const char *path, uint32_t kinds, rpc_accept_cb cb, void *data,
 		    struct rpc_listener **ret, struct err *err);
 /* Listens for TLS connections. client_cert_required false: also accepts peers without a certificate (for join); their
- * rpc_conn_remote_cert_hostname() is NULL. -EINVAL: address is no IP address; otherwise the errno of bind(2) or
- * listen(2). Owner of *ret: caller. */
-int rpc_listen_tls(uv_loop_t *loop, const char *address, int port, struct tls_context *tls, bool client_cert_required,
+ * rpc_conn_remote_cert_hostname() is NULL. addresses: a list (lib/rpc/address_list.h). Fails like
+ * rpc_listener_set_addresses(), but only if it can listen on none of them. Owner of *ret: caller. */
+int rpc_listen_tls(uv_loop_t *loop, const char *addresses, int port, struct tls_context *tls, bool client_cert_required,
 		   uint32_t kinds, rpc_accept_cb cb, void *data, struct rpc_listener **ret, struct err *err);
+/* Makes a TLS listener listen on these addresses and no others; its connections remain. Cheap if nothing is to be done,
+ * so call it regularly: an address may be assigned to the host later. The result is that of the first address that
+ * fails. -EINVAL: it is no IP address; otherwise the errno of bind(2) or listen(2). */
+int rpc_listener_set_addresses(struct rpc_listener *l, const char *addresses, struct err *err);
 void rpc_listener_close(
 	struct rpc_listener *l); /* Stops listening and frees the listener later; its connections remain. */
 /* For a TLS listener: peers whose IP address `admit` rejects are dropped immediately, before the handshake and

@@ -8,7 +8,7 @@
 struct rpc_call;
 
 struct rpc_call_options {
-	const char *address; /* IP address or name */
+	const char *address; /* as for rpc_connect_tls() */
 	int port;
 	const char *host;	 /* the name that the server's certificate must have; NULL: any */
 	struct tls_context *tls; /* borrowed until the callback; NULL: this host's certificate is loaded for the call */

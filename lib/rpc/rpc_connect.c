@@ -9,7 +9,9 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "lib/rpc/address_list.h"
 #include "lib/rpc/rpc_internal.h"
+#include "lib/rpc/tcp_connect.h"
 
 #define JOIN_SEGMENT_BYTES 1000
 
@@ -97,19 +99,13 @@ int rpc_connect_unix(uv_loop_t *loop, const char *path, uint32_t kinds, const st
 	return 0;
 }
 
-/* Hosts of a cluster are near each other, where BBR has no advantage. Without its pacing (a timer for each 64 KiB) both
- * ends of a migration need about 30 % less CPU time. This has to be set before the socket connects, because the pacing
- * stays on. Other congestion controls of the system are kept. */
-static int rpc_open_without_tcp_pacing(uv_tcp_t *tcp, int family)
+/* Takes ownership of fd, which may be a negative errno. */
+static int rpc_adopt_socket(uv_tcp_t *tcp, int fd)
 {
-	int fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), rc;
-	char name[16] = "";
-	socklen_t len = sizeof(name);
+	int rc;
 
 	if (fd < 0)
-		return -errno;
-	if (getsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, name, &len) == 0 && !strncmp(name, "bbr", 3))
-		(void)setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "cubic", strlen("cubic"));
+		return fd;
 	rc = uv_tcp_open(tcp, fd);
 	if (rc < 0)
 		close(fd);
@@ -129,7 +125,7 @@ static void rpc_clamp_mss(uv_tcp_t *tcp)
 
 static int rpc_connect_tcp(struct rpc_conn *c, struct rpc_connect *attempt)
 {
-	int rc = rpc_open_without_tcp_pacing(&c->tcp, c->address.ss_family);
+	int rc = rpc_adopt_socket(&c->tcp, tcp_socket_new(c->address.ss_family));
 
 	if (rc < 0)
 		return rc;
@@ -192,35 +188,83 @@ static int rpc_resolve_hostname(struct rpc_conn *c, struct rpc_connect *attempt,
 	return rc;
 }
 
+static char *rpc_format_label(const char *address, int port)
+{
+	if (address_list_has_several(address))
+		return str_printf("%s port %d", address, port);
+	return str_printf(strchr(address, ':') ? "[%s]:%d" : "%s:%d", address, port);
+}
+
+static void rpc_on_link_chosen(void *data, int fd, const char *address)
+{
+	struct rpc_conn *c = data;
+	struct err err = {0};
+	int rc = rpc_adopt_socket(&c->tcp, fd);
+
+	c->racing = NULL;
+	if (rc < 0) {
+		rpc_connect_failed(c, rc);
+		return;
+	}
+	free(c->label);
+	c->label = rpc_format_label(address, c->port);
+	rpc__set_tcp_options(&c->tcp);
+	rc = rpc__conn_start_io(c, c->context, false, false, c->expected_name, &err);
+	if (rc < 0)
+		rpc__conn_fail(c, rc, &err);
+	else
+		rpc_conn_watch_links(c, c->addresses, c->port);
+}
+
+/* The connection's own timer has the deadline. */
+static void rpc_connect_to_any_link(struct rpc_conn *c, const char *addresses, int port, struct tls_context *tls,
+				    const char *expected_name)
+{
+	c->addresses = str_dup(addresses);
+	c->port = port;
+	c->context = tls;
+	c->expected_name = str_dup(expected_name);
+	c->racing = tcp_connect_start(c->loop, addresses, port, UINT32_MAX, rpc_on_link_chosen, c);
+}
+
+static int rpc_connect_to_address(struct rpc_conn *c, const char *address, int port, struct tls_context *tls,
+				  const char *expected_name)
+{
+	struct rpc_connect *attempt = mem_alloc(sizeof(*attempt));
+	bool is_ip = uv_ip4_addr(address, port, (struct sockaddr_in *)&c->address) == 0 ||
+		     uv_ip6_addr(address, port, (struct sockaddr_in6 *)&c->address) == 0;
+	int rc;
+
+	*attempt = (struct rpc_connect){.tls = tls, .expected_name = str_dup(expected_name)};
+	rc = is_ip ? rpc_connect_tcp(c, attempt) : rpc_resolve_hostname(c, attempt, address, port);
+	if (rc < 0)
+		rpc_connect_state_free(attempt);
+	return rc;
+}
+
 int rpc_connect_tls(uv_loop_t *loop, const char *address, int port, struct tls_context *tls, const char *expected_name,
 		    uint32_t timeout_ms, uint32_t kinds, const struct rpc_callbacks *cb, void *data,
 		    struct rpc_conn **ret, struct err *err)
 {
-	struct rpc_connect *attempt;
 	struct rpc_conn *c;
-	bool is_ip;
 	int rc;
 
 	if (port <= 0 || port > 65535)
 		return err_set(err, EINVAL, "%s: invalid port number %d", address, port);
-	c = rpc__conn_new(loop, kinds,
-			  strchr(address, ':') ? str_printf("[%s]:%d", address, port)
-					       : str_printf("%s:%d", address, port));
-	is_ip = uv_ip4_addr(address, port, (struct sockaddr_in *)&c->address) == 0 ||
-		uv_ip6_addr(address, port, (struct sockaddr_in6 *)&c->address) == 0;
+	c = rpc__conn_new(loop, kinds, rpc_format_label(address, port));
 	rc = uv_tcp_init(loop, &c->tcp);
 	if (rc < 0) {
 		rpc__conn_free_unstarted(c);
 		return err_set(err, -rc, "%s: %s", address, uv_strerror(rc));
 	}
 	rpc__conn_handles_init(c);
-	attempt = mem_alloc(sizeof(*attempt));
-	*attempt = (struct rpc_connect){.tls = tls, .expected_name = str_dup(expected_name)};
-	rc = is_ip ? rpc_connect_tcp(c, attempt) : rpc_resolve_hostname(c, attempt, address, port);
+	if (address_list_has_several(address))
+		rpc_connect_to_any_link(c, address, port, tls, expected_name);
+	else
+		rc = rpc_connect_to_address(c, address, port, tls, expected_name);
 	if (rc < 0) {
 		/* Without callbacks the connection disappears silently. */
 		err_set(err, -rc, "cannot connect to %s: %s", c->label, uv_strerror(rc));
-		rpc_connect_state_free(attempt);
 		rpc__conn_fail(c, rc, NULL);
 		return rc;
 	}

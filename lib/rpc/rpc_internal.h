@@ -29,6 +29,12 @@ struct rpc_conn {
 	uv_connect_t connect_req;
 	uv_getaddrinfo_t resolve_req;
 	struct sockaddr_storage address;
+	struct tcp_connect *racing; /* while it connects to a host with several addresses */
+	char *expected_name;	    /* this and the next two: for that attempt */
+	struct tls_context *context;
+	int port;
+	struct link_watch *watch;
+	char *addresses; /* of the host, for `racing` and `watch` */
 
 	struct rpc_callbacks cb;
 	void *data;

@@ -61,6 +61,7 @@ unit_tests = {
   'lib/pb/test_pbjson': [dep_pbjson],
   'lib/rpc/test_pki': [dep_rpc, dep_daemon],
   'lib/rpc/test_rpc_call': [dep_rpc, dep_daemon],
+  'lib/rpc/test_rpc_links': [dep_rpc, dep_daemon],
   'lib/rpc/test_rpc_tls': [dep_rpc, dep_daemon],
   'lib/rpc/test_rpc_unix': [dep_rpc],
   'lib/cluster/test_backup_plan': [dep_cluster, dep_system],
