@@ -288,6 +288,20 @@ static int reconcile_worker_role(struct role_controller *k, struct err *err)
 	return k->step == STEP_NONE ? 0 : stop_and_deconfigure_corosync(k, err);
 }
 
+/* The leader waits with the last step of the demotion. */
+static int check_demotion_blocked_by_dlm(struct role_controller *k, struct err *err)
+{
+	const struct node *core = role_controller_cluster_core(k);
+	const Gantry__Host *own = model_host_by_node_id(node_model(core), node_id(core));
+
+	if (own && own->demoting && own->runs_dlm)
+		return err_set(err, EBUSY,
+			       "it cannot become a worker, because dlm would have it fenced when it leaves corosync: "
+			       "run 'systemctl disable --now dlm' there");
+	k->why[0] = '\0';
+	return 0;
+}
+
 static void reconcile_host_role(uv_timer_t *timer)
 {
 	struct role_controller *k = timer->data;
@@ -304,6 +318,8 @@ static void reconcile_host_role(uv_timer_t *timer)
 			finish_host_role_change(k, "worker");
 		else
 			err_prefix(&err, rc, "it cannot become a worker");
+	} else {
+		rc = check_demotion_blocked_by_dlm(k, &err);
 	}
 	if (rc < 0)
 		retry_host_role_change_later(k, err.text);

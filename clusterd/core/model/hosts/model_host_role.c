@@ -97,6 +97,9 @@ int model__host_demote(struct model_apply *a, const Gantry__CmdHostDemote *c)
 	 * that they can do without it. */
 	if (model_is_voter(a->s, h->node_id) && !MUTANT(demoted_in_one_step))
 		return 0;
+	/* It was off when the demotion was accepted, or has started dlm since. */
+	if (h->runs_dlm)
+		return model__refuse(a, STATUS(RETRY), "host '%s' runs dlm_controld, and stays in corosync", h->name);
 	h->demoting = false;
 	h->worker = true;
 	model__log_event(a, INFO, "host", h->name, "host-demoted", "%s is a worker: it has no vote and keeps no log",

@@ -50,6 +50,25 @@ static void test_demotion_waits_until_dlm_or_its_host_has_stopped(void **state)
 	}
 }
 
+#define LAST_STEP "{'host_demote': {'node_id': 3}}"
+
+static void test_demoted_host_stays_in_corosync_while_it_runs_dlm(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, FOUND("/dev/san"));
+	fixture_ok(&f, DEMOTE);
+	fixture_ok(&f, RUNS_DLM("true"));
+	f.m.state->n_voters = 2; /* the log takes the vote */
+	fixture_refused(&f, STATUS(RETRY), "host 'hostC' runs dlm_controld", LAST_STEP);
+	assert_false(model_host(&f.m, "hostC")->worker);
+	fixture_ok(&f, RUNS_DLM("false"));
+	fixture_ok(&f, LAST_STEP);
+	assert_true(model_host(&f.m, "hostC")->worker);
+	fixture_end(&f);
+}
+
 static size_t count_commands(struct fixture *f)
 {
 	Gantry__PoolReport pool = GANTRY__POOL_REPORT__INIT, *pools = &pool;
@@ -116,6 +135,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_demotion_waits_until_pool_is_known_to_use_sanlock),
 		cmocka_unit_test(test_demotion_waits_until_dlm_or_its_host_has_stopped),
+		cmocka_unit_test(test_demoted_host_stays_in_corosync_while_it_runs_dlm),
 		cmocka_unit_test(test_pool_lock_manager_is_reported_only_until_cluster_records_it),
 		cmocka_unit_test(test_host_is_listed_for_sanlock_lease_release_only_while_confirmed_dead),
 	};
