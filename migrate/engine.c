@@ -17,6 +17,7 @@
 #include "lib/pb/pb.h"
 #include "migrate/engine_internal.h"
 #include "migrate/qemu_channel.h"
+#include "lib/rpc/address_list.h"
 
 #define TICK_MS 100
 #define REPORT_MS 250
@@ -400,17 +401,19 @@ void engine__send_migration_hello(struct engine *en, struct rpc_conn *conn, uint
 }
 
 /* A connection that was lost in post-copy is opened again alternately on the migration network and, if that does not
- * answer, on the cluster's. */
+ * answer, on the cluster's links. */
 static int connect_migration_peer(const struct engine *en, const struct rpc_callbacks *cb, void *data,
 				  struct rpc_conn **ret, struct err *err)
 {
 	const Gantry__MigrationGoal *g = en->goal;
 	bool other = *g->other_address && en->relinks && en->relinks % 2 == 0;
+	size_t n_links = other || !*g->other_address ? g->n_peer_links : 0;
+	_cleanup_free_ char *addresses =
+		address_list_new(other ? g->other_address : g->peer_address, g->peer_links, n_links);
 
-	return rpc_connect_tls(en->loop, other ? g->other_address : g->peer_address, PORT_MIGRATION, en->tls,
-			       g->task->remote ? g->task->remote->host : g->peer_host,
-			       en->relinks ? RECONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS, 1u << FRAME_MIGRATION, cb, data,
-			       ret, err);
+	return rpc_connect_tls(
+		en->loop, addresses, PORT_MIGRATION, en->tls, g->task->remote ? g->task->remote->host : g->peer_host,
+		en->relinks ? RECONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS, 1u << FRAME_MIGRATION, cb, data, ret, err);
 }
 
 int engine__connect_to_destination(struct engine *en, struct err *err)

@@ -23,7 +23,7 @@ agent_sources = [
   'host/fence_keys.c', 'host/domain_actions.c', 'host/domain_adopt.c', 'host/domain_qemu.c', 'host/goals_record.c',
   'host/replica_receivers.c', 'host/host_bridge.c', 'host/host_networks.c',
   'host/host_info.c', 'host/host_watchdog.c', 'host/image_task.c', 'host/maintenance.c', 'host/maintenance_run.c',
-  'host/network_task.c', 'host/pool_task.c', 'host/reporter.c', 'host/usage_meter.c',
+  'host/network_task.c', 'host/overlay_peers.c', 'host/pool_task.c', 'host/reporter.c', 'host/usage_meter.c',
   'host/volume_replicas.c', 'host/volume_task.c',
 ]
 agent_deps = [dep_agent_core, dep_migrate, dep_hypervisor, dep_storage, dep_network, dep_rpc, dep_backup_program,

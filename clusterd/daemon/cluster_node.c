@@ -34,6 +34,7 @@ struct cluster_node {
 	struct store *store;
 	struct cpg_link *link; /* NULL on a worker */
 	struct member_links *links, *workers;
+	uint64_t layout; /* model_layout_version() when the connections were given the hosts' links */
 	struct fence_runner *fences;
 	struct membership_client *membership_client;
 	struct audit_log *audit;
@@ -111,8 +112,23 @@ static void on_gossip_received(struct cluster_node *node, uint32_t sender, uint3
 				node->listeners[i].on_gossip(node->listeners[i].data, sender, kind, data, len);
 }
 
+/* A member leaves the connections of its workers to them: they send often enough to notice a dead link. */
+static void watch_links_to_host(struct cluster_node *node, const Gantry__Host *host)
+{
+	struct member_links *links = node_is_worker(node->core) ? node->workers : node->links;
+
+	/* There are none yet while the log is read at the start. */
+	if (links)
+		member_links_watch(links, host);
+}
+
 static void on_node_state_changed(struct cluster_node *node, bool model, bool membership)
 {
+	const struct model *m = node_model(node->core);
+
+	for (size_t i = 0; node->layout != model_layout_version(m) && i < m->state->n_hosts; i++)
+		watch_links_to_host(node, m->state->hosts[i]);
+	node->layout = model_layout_version(m);
 	for (size_t i = 0; i < node->n_listeners; i++) {
 		const struct cluster_node_listener *l = &node->listeners[i];
 
@@ -423,7 +439,12 @@ static void on_worker_host_message(void *data, uint32_t sender, const uint8_t *m
 
 void cluster_node_adopt_connection(struct cluster_node *node, uint32_t node_id, bool worker, struct rpc_conn *conn)
 {
+	const Gantry__Host *host;
+
 	member_links_accept(worker ? node->workers : node->links, node_id, conn);
+	host = model_host_by_node_id(node_model(node->core), node_id);
+	if (host && !worker)
+		watch_links_to_host(node, host);
 }
 
 static void update_member_links(struct cluster_node *node)

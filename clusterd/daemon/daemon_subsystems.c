@@ -5,6 +5,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "lib/base/cleanup.h"
 #include "lib/cluster/derived.h"
 #include "clusterd/core/manager/whatif.h"
 #include "clusterd/daemon/agent_link.h"
@@ -24,10 +25,11 @@
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
+#include "lib/rpc/address_list.h"
 #include "lib/rpc/ctl_send.h"
 #include "lib/pb/pb.h"
 
-#define TLS_RETRY_MS 2000
+#define TLS_RETRY_MS 1000
 #define RELOAD_TAKES_MS 15000 /* until corosync has read the new hosts and was queried again */
 
 struct daemon_parts {
@@ -51,6 +53,7 @@ struct daemon_parts {
 	struct peer_controller *peers;
 	uv_timer_t tls_retry;
 	bool logged_tls;
+	char *listens_on;
 	size_t n_hosts;
 	uint64_t layout; /* model_layout_version() when they were counted */
 	uint64_t hosts_changed_ms;
@@ -241,33 +244,42 @@ static Gantry__CtlStatus *ops_cluster_status(void *data)
 
 /* ---- listening */
 
-static void on_tls_listen_retry(uv_timer_t *timer);
-
-/* The certificates and the address may not exist yet when clusterd starts, so this is repeated until both do. */
-static void listen_api_tls(struct daemon_parts *parts)
+/* Without a quorum the state may be missing or outdated, so the address that host.yaml had at the start counts, too. */
+static char *own_listen_addresses(const struct daemon_parts *parts)
 {
-	struct tls_context *tls = NULL;
-	struct err err = {0};
-	int rc = tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &tls, &err);
+	const Gantry__Host *own = model_host(cluster_node_model(parts->node), parts->conf->name);
+	bool current = own && own->n_links && node_is_caught_up(cluster_node_state_machine(parts->node));
 
-	if (rc == 0) {
-		rc = api_listen_tls(parts->api, parts->conf->address, PORT_CTL, tls, &err);
-		if (rc < 0)
-			tls_context_free(tls);
-	}
-	if (rc == 0) {
-		log_notice("listening on %s port %d", parts->conf->address, PORT_CTL);
-		return;
-	}
-	if (!parts->logged_tls)
-		log_warning("not reachable over the network yet: %s", err.text);
-	parts->logged_tls = true;
-	uv_timer_start(&parts->tls_retry, on_tls_listen_retry, TLS_RETRY_MS, 0);
+	return address_list_new(current ? "" : parts->conf->address, own ? own->links : NULL, own ? own->n_links : 0);
 }
 
-static void on_tls_listen_retry(uv_timer_t *timer)
+static int open_api_tls_listener(struct daemon_parts *parts, const char *addresses, struct err *err)
 {
-	listen_api_tls(timer->data);
+	struct tls_context *tls = NULL;
+	int rc = tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &tls, err);
+
+	rc = rc ?: api_listen_tls(parts->api, addresses, PORT_CTL, tls, err);
+	if (rc < 0)
+		tls_context_free(tls);
+	return rc;
+}
+
+/* The certificates and the addresses may not exist yet when clusterd starts, and the links may change. */
+static void listen_api_tls(uv_timer_t *timer)
+{
+	struct daemon_parts *parts = timer->data;
+	_cleanup_free_ char *addresses = own_listen_addresses(parts);
+	struct err err = {0};
+	int rc = api_port(parts->api) ? 0 : open_api_tls_listener(parts, addresses, &err);
+
+	rc = rc ?: api_set_tls_addresses(parts->api, addresses, &err);
+	if (rc < 0 && !parts->logged_tls)
+		log_warning("not reachable over the network yet: %s", err.text);
+	if (rc == 0 && (parts->logged_tls || strcmp(addresses, parts->listens_on ?: "") != 0))
+		log_notice("listening on %s port %d", addresses, PORT_CTL);
+	parts->logged_tls = rc < 0;
+	str_set(&parts->listens_on, addresses);
+	uv_timer_start(timer, listen_api_tls, TLS_RETRY_MS, 0);
 }
 
 static void on_model_changed(void *data)
@@ -355,7 +367,7 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 	cluster_node_add_listener(parts->node, &listener);
 	rc = api_listen_unix(parts->api, PATH_CTL_SOCKET, err);
 	if (rc == 0)
-		listen_api_tls(parts);
+		listen_api_tls(&parts->tls_retry);
 	return rc;
 }
 
@@ -421,6 +433,7 @@ static void on_all_subsystems_stopped(void *data)
 	role_controller_free(parts->role);
 	link_controller_free(parts->links);
 	cluster_node_free(parts->node);
+	free(parts->listens_on);
 	free(parts);
 	on_stopped(stopped_data);
 }

@@ -7,12 +7,14 @@
 #include <sys/queue.h>
 
 #include "clusterd/daemon/corosync/cpg_bundle.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/hash_table.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
 #include "proto/ctl.pb-c.h"
 #include "lib/pb/pb.h"
+#include "lib/rpc/address_list.h"
 #include "lib/rpc/tls.h"
 
 #define LINK_CONNECT_MS 2000
@@ -235,7 +237,8 @@ static void on_member_link_ended(struct link *l, int rc, const struct err *err)
 		log_member_link_error(l, err->text);
 	else if (was_up || rc < 0)
 		log_info("direct connection to node %" PRIu32 ": %s", l->node_id, rc < 0 ? err->text : "ended");
-	if (!l->worker)
+	/* After a dead link the next one is known to work. */
+	if (!l->worker && rc != -ENOLINK)
 		delay_member_reconnect(links, l->node_id, LINK_AGAIN_MS);
 	unregister_member_link(l);
 	if (was_up || l->worker)
@@ -258,6 +261,7 @@ static const struct rpc_callbacks callbacks = {
 
 static void connect_member_link(struct member_links *links, const Gantry__Host *host, uint32_t worker)
 {
+	_cleanup_free_ char *addresses = HOST_ADDRESSES(host);
 	struct link *l = member_link_new(links, host->node_id);
 	struct err err = {0};
 	/* Loaded each time, because the files are created when the host joins, and may change. */
@@ -265,7 +269,7 @@ static void connect_member_link(struct member_links *links, const Gantry__Host *
 
 	l->worker = worker;
 	if (rc == 0)
-		rc = rpc_connect_tls(links->loop, host->address, PORT_CTL, l->tls, host->name, LINK_CONNECT_MS,
+		rc = rpc_connect_tls(links->loop, addresses, PORT_CTL, l->tls, host->name, LINK_CONNECT_MS,
 				     1u << FRAME_CTL | 1u << FRAME_LOG, &callbacks, l, &l->conn, &err);
 	if (rc == 0) {
 		rpc_conn_allow_slow_handshake(l->conn);
@@ -321,6 +325,15 @@ void member_links_accept(struct member_links *links, uint32_t node_id, struct rp
 		drop_member_link(l);
 	else
 		set_member_link_up(l);
+}
+
+void member_links_watch(struct member_links *links, const Gantry__Host *host)
+{
+	const struct link *l = find_member_link(links, host->node_id);
+	_cleanup_free_ char *addresses = l ? HOST_ADDRESSES(host) : NULL;
+
+	if (l)
+		rpc_conn_watch_links(l->conn, addresses, PORT_CTL);
 }
 
 /* ---- sending */

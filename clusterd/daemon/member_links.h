@@ -32,6 +32,9 @@ void member_links_connect_as_worker(struct member_links *links, uint32_t own_id,
 void member_links_disconnect_host(struct member_links *links, uint32_t node_id);
 /* Takes ownership of a connection that another host has opened, and closes an older one to the same host. */
 void member_links_accept(struct member_links *links, uint32_t node_id, struct rpc_conn *conn);
+/* Makes the connection to this host, if there is one, end when its link dies and another of the host's links works.
+ * Call this for an accepted connection, and when the links have changed. */
+void member_links_watch(struct member_links *links, const Gantry__Host *host);
 /* Does nothing if there is no connection, which on_link has reported. A message that may wait is sent with the next
  * one to that host, or after a millisecond for each five connections. */
 void member_links_send(struct member_links *links, uint32_t node_id, const uint8_t *message, size_t len, bool may_wait);

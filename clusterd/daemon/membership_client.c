@@ -4,7 +4,9 @@
 #include <stdlib.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/paths.h"
+#include "lib/rpc/address_list.h"
 #include "lib/rpc/rpc_call.h"
 
 struct request {
@@ -70,8 +72,9 @@ struct membership_client *membership_client_new(uv_loop_t *loop, membership_clie
 void membership_client_send_query(struct membership_client *client, const Gantry__Host *host,
 				  const Gantry__CtlMessage *query)
 {
+	_cleanup_free_ char *addresses = HOST_ADDRESSES(host);
 	/* No TLS context is kept, because its files are created when the host joins, and may change. */
-	const struct rpc_call_options options = {.address = host->address,
+	const struct rpc_call_options options = {.address = addresses,
 						 .port = PORT_CTL,
 						 .host = host->name,
 						 .connect_ms = MEMBERSHIP_CHECK_MS,

@@ -10,6 +10,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
+#include "lib/rpc/address_list.h"
 
 size_t worker_config_render(const Gantry__ClusterModel *s, uint32_t node_id, struct buf *out)
 {
@@ -22,7 +23,11 @@ size_t worker_config_render(const Gantry__ClusterModel *s, uint32_t node_id, str
 
 		if (!derived_is_corosync_member(h) || h->node_id == node_id)
 			continue;
-		buf_printf(out, "member %" PRIu32 " %s %s\n", h->node_id, h->name, h->address);
+		buf_printf(out, "member %" PRIu32 " %s %s", h->node_id, h->name, h->address);
+		/* An unused link keeps its place, so that an address can be found by its link's number. */
+		for (size_t link = 1; link < h->n_links; link++)
+			buf_printf(out, ",%s", h->links[link]);
+		buf_printf(out, "\n");
 		n++;
 	}
 	return n;
@@ -30,19 +35,22 @@ size_t worker_config_render(const Gantry__ClusterModel *s, uint32_t node_id, str
 
 static bool parse_worker_config_line(const char *line, struct worker_file *f)
 {
-	char name[64], address[64], more;
+	char name[64], addresses[512], more;
+	const char *rest = addresses;
 	Gantry__Host *h;
 	uint32_t id;
 
 	if (!*line || *line == '#' || sscanf(line, "node %9" SCNu32 " %c", &f->node_id, &more) == 1)
 		return true;
-	if (sscanf(line, "member %9" SCNu32 " %63s %63s %c", &id, name, address, &more) != 3 || !id ||
-	    f->n_members == LIMIT_MEMBERS)
+	if (sscanf(line, "member %9" SCNu32 " %63s %511s %c", &id, name, addresses, &more) != 3 || !id ||
+	    *addresses == ',' || f->n_members == LIMIT_MEMBERS)
 		return false;
 	h = PB_NEW(Gantry__Host, gantry__host__init);
 	h->node_id = id;
 	pb_set_string(&h->name, name);
-	pb_set_string(&h->address, address);
+	for (char *address; (address = address_list_next(&rest)); free(address))
+		pb_string_append(&h->links, &h->n_links, address);
+	pb_set_string(&h->address, h->links[0]);
 	PB_APPEND(f, members, h);
 	return true;
 }

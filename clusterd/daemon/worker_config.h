@@ -1,7 +1,7 @@
 /* The file that makes a host a worker (PATH_WORKER). It has what a worker needs until it has the cluster's state:
  *
  *   node 4
- *   member 1 hostA 192.0.2.1
+ *   member 1 hostA 192.0.2.1,198.51.100.1
  *
  * `cluster join --worker` and a demotion create it, and role_controller.c keeps it current. Pure. */
 #pragma once
@@ -14,7 +14,7 @@
 
 struct worker_file {
 	uint32_t node_id;
-	Gantry__Host **members; /* only node id, name and address */
+	Gantry__Host **members; /* only node id, name, address and links */
 	size_t n_members;
 };
 

@@ -35,7 +35,8 @@ always does.
 default is *auto*. That uses vhost-net only with KVM; *vhost_net: on* also without. _share_directories_ lists the
 directories below which domains may share directories with their guests; by default there are none.
 
-The agent accepts migrations on TCP port 8002 of the host's address, and of _migration_address_ in _host.yaml_. Only
+The agent accepts migrations on TCP port 8002 of the host's address on each cluster link, and of _migration_address_ in
+_host.yaml_. Only
 hosts of the cluster can connect, or those in _migration_hosts_allow_: IP addresses, and prefixes such as
 10.1.0.0/16.
 

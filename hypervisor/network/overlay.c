@@ -4,9 +4,11 @@
 #include <net/if.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <netlink/errno.h>
+#include <netlink/msg.h>
 #include <netlink/netlink.h>
 #include <netlink/route/addr.h>
 #include <netlink/route/link.h>
@@ -15,6 +17,7 @@
 #include <netlink/route/neighbour.h>
 
 #include "hypervisor/network/link_util.h"
+#include "lib/base/buf.h"
 
 #define VXLAN_PORT 4789
 #define VXLAN_TTL 8
@@ -106,6 +109,73 @@ static int set_vxlan_flood_fdb_entry(struct nl_sock *sock, struct rtnl_link *lin
 	return rc < 0 && rc != -NLE_EXIST ? link_set_netlink_error(err, rc, rtnl_link_get_name(link), peer) : 0;
 }
 
+struct stale_entries {
+	int ifindex;
+	struct nl_addr **peers;
+	size_t n_peers;
+	struct nl_msg **deletions;
+	size_t n;
+};
+
+static bool is_peer_address(const struct stale_entries *stale, struct nl_addr *address)
+{
+	for (size_t i = 0; i < stale->n_peers; i++)
+		if (nl_addr_cmp(stale->peers[i], address) == 0)
+			return true;
+	return false;
+}
+
+/* libnl's cache would keep only one of the entries that have the same MAC address, so the dump is read directly. */
+static int collect_stale_fdb_entry(struct nl_msg *message, void *data)
+{
+	struct stale_entries *stale = data;
+	struct nlmsghdr *header = nlmsg_hdr(message);
+	const struct ndmsg *entry = nlmsg_data(header);
+	struct nlattr *dst = nlmsg_find_attr(header, sizeof(*entry), NDA_DST);
+	struct nl_addr *to = dst ? nl_addr_alloc_attr(dst, nla_len(dst) == 4 ? AF_INET : AF_INET6) : NULL;
+
+	if (to && entry->ndm_ifindex == stale->ifindex && !is_peer_address(stale, to)) {
+		struct nl_msg *deletion = nlmsg_alloc_simple(RTM_DELNEIGH, 0);
+		struct ndmsg which = {.ndm_family = AF_BRIDGE, .ndm_ifindex = stale->ifindex, .ndm_flags = NTF_SELF};
+		struct nlattr *mac = nlmsg_find_attr(header, sizeof(*entry), NDA_LLADDR);
+
+		nlmsg_append(deletion, &which, sizeof(which), NLMSG_ALIGNTO);
+		if (mac)
+			nla_put(deletion, NDA_LLADDR, nla_len(mac), nla_data(mac));
+		nla_put(deletion, NDA_DST, nla_len(dst), nla_data(dst));
+		stale->deletions = mem_realloc(stale->deletions, (stale->n + 1) * sizeof(*stale->deletions));
+		stale->deletions[stale->n++] = deletion;
+	}
+	nl_addr_put(to);
+	return NL_OK;
+}
+
+/* Deletes the entries that lead to other addresses than those of the peers. A learnt one would send a guest's frames
+ * to a dead link for minutes. */
+static int delete_stale_fdb_entries(struct nl_sock *sock, struct rtnl_link *link, const char *const *peers, size_t n,
+				    struct err *err)
+{
+	struct stale_entries stale = {.ifindex = rtnl_link_get_ifindex(link),
+				      .peers = mem_alloc((n + 1) * sizeof(*stale.peers))};
+	struct ifinfomsg request = {.ifi_family = AF_BRIDGE, .ifi_index = stale.ifindex};
+	int rc = nl_send_simple(sock, RTM_GETNEIGH, NLM_F_DUMP, &request, sizeof(request));
+
+	for (size_t i = 0; i < n; i++)
+		stale.n_peers += nl_addr_parse(peers[i], AF_UNSPEC, &stale.peers[stale.n_peers]) == 0;
+	nl_socket_modify_cb(sock, NL_CB_VALID, NL_CB_CUSTOM, collect_stale_fdb_entry, &stale);
+	if (rc >= 0)
+		rc = nl_recvmsgs_default(sock);
+	nl_socket_modify_cb(sock, NL_CB_VALID, NL_CB_DEFAULT, NULL, NULL);
+	/* This frees the message. A learnt entry may have gone meanwhile. */
+	for (size_t i = 0; i < stale.n; i++)
+		(void)nl_send_sync(sock, stale.deletions[i]);
+	free(stale.deletions);
+	while (stale.n_peers)
+		nl_addr_put(stale.peers[--stale.n_peers]);
+	free(stale.peers);
+	return rc < 0 ? link_set_netlink_error(err, rc, rtnl_link_get_name(link), "list its peers") : 0;
+}
+
 int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peers, size_t n, size_t known,
 		      struct err *err)
 {
@@ -130,6 +200,8 @@ int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peer
 		rc = link_set_netdev_up(sock, link, 0, err);
 	for (size_t i = known; i < n && rc == 0; i++)
 		rc = set_vxlan_flood_fdb_entry(sock, link, peers[i], err);
+	if (rc == 0 && !known)
+		rc = delete_stale_fdb_entries(sock, link, peers, n, err);
 	rtnl_link_put(link);
 	nl_socket_free(sock);
 	return rc;

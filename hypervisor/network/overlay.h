@@ -11,7 +11,8 @@
  * another kind of interface has it. Also fails with the netlink errors of link_set_netlink_error(). */
 int vlan_link_ensure(const char *name, const char *parent, uint32_t vlan, struct err *err);
 /* Creates a VXLAN interface, unless it exists. Broadcasts go to each of these addresses; the others are learnt. peers:
- * IP addresses of the other hosts. known: an interface that exists has so many of the first ones already. Fails with
+ * IP addresses of the other hosts. known: an interface that exists has so many of the first ones already; with 0 it
+ * forgets all other addresses. Fails with
  * the netlink errors of link_set_netlink_error(). */
 int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peers, size_t n, size_t known,
 		      struct err *err);

@@ -57,6 +57,9 @@ static const struct condition_kind kinds[] = {
 	[CONDITION(ASYNC_REPLICA_STALE)] = {"async-replica-old", "domain", WARNING,
 					    "see that the domain runs, that the replica's host is online and has free "
 					    "space, and that the clocks are right"},
+	[CONDITION(HOST_MIGRATION_PORT_UNAVAILABLE)] =
+		{"migration-port-unavailable", "host", WARNING,
+		 "give the host that address, or end the program that uses the port; its agent keeps trying"},
 	[CONDITION(HOST_KVM_UNAVAILABLE)] =
 		{"kvm-unavailable", "host", WARNING,
 		 "enable virtualization in its firmware (in a virtual machine: nested virtualization), and load "

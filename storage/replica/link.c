@@ -321,6 +321,8 @@ static void on_secondary_replica_close(struct rpc_conn *conn, int rc, const stru
 	if (conn != l->conn)
 		return;
 	l->conn = NULL;
+	if (rc == -ENOLINK && !l->soon_tries)
+		l->soon_tries = 1;
 	disconnect_secondary_replica(l, rc < 0 && err->text[0] ? err->text : "it has closed the connection");
 }
 
@@ -564,6 +566,11 @@ void replica_link_close(struct link *l)
 
 void replica_link_connect(struct link *l, const Gantry__ReplicaConnect *order)
 {
+	/* A link that is added or removed is no reason to end a connection that works. */
+	if (l->connect && l->open && strcmp(l->connect->address, order->address) != 0) {
+		pb_set_string(&l->connect->address, order->address);
+		rpc_conn_watch_links(l->conn, order->address, (int)order->port);
+	}
 	if (l->connect && pb_equal(l->connect, order))
 		return;
 	replica_link_close(l);
@@ -593,6 +600,8 @@ static int listen_for_primary_replica(struct link *l, struct err *err)
 
 int replica_link_listen(struct link *l, const Gantry__ReplicaServe *order, struct err *err)
 {
+	if (l->serve && strcmp(l->serve->address, order->address) != 0)
+		pb_set_string(&l->serve->address, order->address);
 	if (l->serve && pb_equal(l->serve, order))
 		return 0;
 	replica_link_close(l);
@@ -609,6 +618,8 @@ void replica_link_tick(struct link *l)
 
 	if (l->serve && !l->listener)
 		(void)listen_for_primary_replica(l, &err);
+	else if (l->serve)
+		(void)rpc_listener_set_addresses(l->listener, l->serve->address, &err);
 	if (!l->connect)
 		return;
 	if (!l->conn) {

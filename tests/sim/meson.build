@@ -89,6 +89,7 @@ foreach name : [
   'restarted-agent-does-not-revive-stopped-domain',
   'restarted-replica-does-not-continue-alone',
   'rolling-maintenance-survives-leader-change',
+  'single-link-failure-fences-nobody',
   'stale-leader-does-not-fence',
   'stale-report-does-not-start-domain-twice',
   'start-gives-up-after-two-hosts',

@@ -36,6 +36,7 @@
 #include "proto/model.pb-c.h"
 
 #define SIM_HOSTS_MAX 32
+#define SIM_LINKS 2
 
 struct sim;
 struct sim_host;
@@ -60,14 +61,16 @@ struct sim_host {
 	uint64_t restarting_until_us; /* its corosync is restarted in an orderly way: no reason to miss the host */
 	uint64_t off_us;	      /* since when it has none, if it has none */
 	bool gone;		      /* for good: nothing gives it power (sim_disaster.c) */
-	bool given_up;		/* a person let the others go on without it: it has no place in the cluster any more */
-	bool sleeps;		/* its last fence was to save power */
-	bool lied_about;	/* a fence device said "off" although it was on */
-	unsigned degraded[2];	/* faults under way, for each of sim_degrading_conditions */
-	bool store_cut;		/* cannot reach the shared pool */
-	unsigned disk_failures; /* of the disk with its local pools; 0: that works */
-	bool worker;		/* on its disk: it runs no corosync, and its clusterd begins as a worker */
-	bool out_of_ring;	/* the members' corosync.conf does not have it */
+	bool given_up;	      /* a person let the others go on without it: it has no place in the cluster any more */
+	bool sleeps;	      /* its last fence was to save power */
+	bool lied_about;      /* a fence device said "off" although it was on */
+	unsigned degraded[2]; /* faults under way, for each of sim_degrading_conditions */
+	bool store_cut;	      /* cannot reach the shared pool */
+	unsigned link_failures[SIM_LINKS]; /* of its cable or the switch; 0: it works */
+	uint64_t knet_switches_until_us;   /* its corosync has not found the other link yet */
+	unsigned disk_failures;		   /* of the disk with its local pools; 0: that works */
+	bool worker;			   /* on its disk: it runs no corosync, and its clusterd begins as a worker */
+	bool out_of_ring;		   /* the members' corosync.conf does not have it */
 	uint64_t memory_bytes;
 	double drift; /* of its clocks: 1.0 is true */
 	int64_t wall_skew_ms;
@@ -106,6 +109,7 @@ enum sim_fault {
 	FAULT_QEMU_START_FAILS,
 	FAULT_STORE_CUT,
 	FAULT_MIGRATION_DEATH, /* one of those who take part in a migration dies in the middle of it */
+	FAULT_DEAD_LINK,       /* one of the two cluster links, of a host or of all */
 	/* Only with replicas. The first four hit the disk with the host's local pools. */
 	FAULT_REPLACED_DISK,
 	FAULT_BLANK_IMAGES, /* it is replaced, and somebody creates empty files with the names of the images */
@@ -201,6 +205,7 @@ enum sim_component {
 	RNG_ASYNC_REPLICA,
 	RNG_REPLICA_FAULTS,
 	RNG_CONDITION_FAULTS,
+	RNG_DEAD_LINKS,
 	RNG_COMPONENTS
 };
 
@@ -282,12 +287,17 @@ uint64_t sim_clock_ms(const struct sim *s, const struct sim_host *h);
 uint64_t sim_wall_ms(const struct sim *s, const struct sim_host *h);
 
 /* ---- sim_group.c: cables -------------------------------------------------------- */
-/* A packet sent now from one to the other arrives (both have power, no cable is cut in that direction). */
+/* A packet sent now from one to the other arrives (both have power, no cable is cut in that direction), if it takes a
+ * link that works. One always does. */
 bool net_reaches(const struct sim *s, const struct sim_host *from, const struct sim_host *to);
 /* Processes of the two hosts can exchange data now. */
 static inline bool sim_hosts_can_talk(const struct sim *s, const struct sim_host *h, const struct sim_host *other)
 {
 	return other->powered && !other->frozen && net_reaches(s, h, other) && net_reaches(s, other, h);
+}
+static inline bool sim_link_works(const struct sim_host *a, const struct sim_host *b, unsigned link)
+{
+	return !a->link_failures[link] && !b->link_failures[link];
 }
 /* The host and the shared pool (and the fence devices) reach each other. */
 bool net_reaches_store(const struct sim *s, const struct sim_host *h);
@@ -436,7 +446,7 @@ void links_poll(struct sim *s, struct sim_host *h); /* h connects to those that 
 void links_process_ended(struct sim *s, struct sim_host *h, bool kernel_runs);
 void link_send(struct sim *s, struct sim_host *from, uint32_t to, const uint8_t *data, size_t len);
 /* The same between a worker and a member. */
-void worker_link_connect(struct sim *s, struct sim_host *worker, struct sim_host *member);
+void worker_link_connect(struct sim *s, struct sim_host *worker, const Gantry__Host *known);
 void worker_link_close(struct sim *s, struct sim_host *worker, struct sim_host *member);
 void worker_link_send(struct sim *s, struct sim_host *from, uint32_t to, const uint8_t *data, size_t len);
 

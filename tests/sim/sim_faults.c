@@ -11,13 +11,13 @@
 #include "tests/sim/sim_scenario.h"
 
 const char *const sim_fault_names[FAULT_KINDS] = {
-	"power_loss",	 "all_down",	   "frozen_host",      "partition",	 "one_way",
-	"flap",		 "corosync_crash", "corosync_restart", "clusterd_crash", "clusterd_hung",
-	"agent_crash",	 "agent_hung",	   "rolling_restart",  "slow_disk",	 "full_disk",
-	"lost_disk",	 "clock",	   "fence_slow",       "fence_fails",	 "fence_lies",
-	"qemu_crash",	 "qemu_hang",	   "qemu_start_fails", "store_cut",	 "migration_death",
-	"replaced_disk", "blank_images",   "rolled_back_disk", "failing_disk",	 "clock_jump",
-	"replica_crash", "degraded"};
+	"power_loss",  "all_down",	 "frozen_host",	     "partition",	 "one_way",
+	"flap",	       "corosync_crash", "corosync_restart", "clusterd_crash",	 "clusterd_hung",
+	"agent_crash", "agent_hung",	 "rolling_restart",  "slow_disk",	 "full_disk",
+	"lost_disk",   "clock",		 "fence_slow",	     "fence_fails",	 "fence_lies",
+	"qemu_crash",  "qemu_hang",	 "qemu_start_fails", "store_cut",	 "migration_death",
+	"dead_link",   "replaced_disk",	 "blank_images",     "rolled_back_disk", "failing_disk",
+	"clock_jump",  "replica_crash",	 "degraded"};
 
 static const struct sim_profile profiles[] = {
 	{"calm",
@@ -81,7 +81,9 @@ static const struct sim_profile replica_faults = {"replicas",
 						   [FAULT_REPLICA_CRASH] = 6}};
 
 static const struct sim_profile condition_faults = {"conditions", 0.1, {[FAULT_DEGRADED] = 1}};
+static const struct sim_profile link_faults = {"links", 0.2, {[FAULT_DEAD_LINK] = 1}};
 
+#define KNET_SWITCH_US 600000 /* until corosync uses the other link, at most; less than its token timeout */
 #define RING_AGAIN_US 4000000 /* a corosync that has begun is in the ring again, and its clusterd synced */
 
 struct sim_faults {
@@ -184,6 +186,8 @@ size_t faults_plan(const struct sim_options *o, struct sim_planned_fault **ret)
 	if (o->conditions)
 		n = draw_faults(o, &condition_faults, condition_faults.per_s,
 				sim_rng_derive(o->seed, RNG_CONDITION_FAULTS, 0), ret, n);
+	n = draw_faults(o, &link_faults, o->profile->per_s * link_faults.per_s,
+			sim_rng_derive(o->seed, RNG_DEAD_LINKS, 0), ret, n);
 	if (!o->replicas && !o->async_replicas)
 		return n;
 	return draw_faults(o, &replica_faults, o->profile->per_s * replica_faults.per_s,
@@ -369,6 +373,41 @@ static void partition_one_way(struct sim *s, struct sim_host *h, const struct si
 	s->faults->cuts++;
 	sim_schedule(s, f->for_us, NULL, LIFE_POWER, heal_network, 0, NULL, NULL);
 	group_changed(s, 0);
+}
+
+/* The variant chooses the link with 2, and with 4 all hosts. The plain form is link 0 of the host. */
+static bool has_dead_link(const struct sim_planned_fault *f, unsigned host)
+{
+	return host == f->host || f->variant & 4;
+}
+
+static void repair_link(struct sim *s, struct sim_host *none, uint64_t link, void *fault)
+{
+	sim_trace(s, "fault ends: link %lu works again", link);
+	for (unsigned i = 1; i <= s->o.hosts; i++)
+		s->host[i].link_failures[link] -= has_dead_link(fault, i) && s->host[i].link_failures[link];
+}
+
+static void on_knet_switched(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+{
+	group_changed(s, 0);
+}
+
+/* Only one link fails at a time. With both it would be a partition. */
+static void kill_link(struct sim *s, const struct sim_planned_fault *f, struct sim_rng *rng)
+{
+	unsigned link = f->variant / 2 % SIM_LINKS;
+	uint64_t switch_us = sim_random_between(rng, KNET_SWITCH_US / 2, KNET_SWITCH_US);
+
+	for (unsigned i = 1; i <= s->o.hosts; i++)
+		if (s->host[i].link_failures[!link] || s->now_us < s->host[i].knet_switches_until_us + KNET_SWITCH_US)
+			return;
+	for (unsigned i = 1; i <= s->o.hosts; i++)
+		if (has_dead_link(f, i) && !s->host[i].link_failures[link]++ && link == 0)
+			s->host[i].knet_switches_until_us = s->now_us + switch_us;
+	group_changed(s, 0);
+	sim_schedule(s, switch_us, NULL, LIFE_POWER, on_knet_switched, 0, NULL, NULL);
+	sim_schedule(s, f->for_us, NULL, LIFE_POWER, repair_link, link, (void *)f, NULL);
 }
 
 static void rolling_restart(struct sim *s, struct sim_host *none, uint64_t id, void *p)
@@ -596,6 +635,9 @@ static void execute_fault(struct sim *s, struct sim_host *none, uint64_t arg, vo
 	case FAULT_ONE_WAY:
 		partition_one_way(s, h, f, &rng);
 		break;
+	case FAULT_DEAD_LINK:
+		kill_link(s, f, &rng);
+		break;
 	case FAULT_ROLLING_RESTART:
 		rolling_restart(s, NULL, 1, NULL);
 		break;
@@ -662,6 +704,7 @@ void faults_heal_all(struct sim *s)
 		qemu_fault_starts_fail(s, h, 0);
 		h->store_cut = false;
 		h->disk_failures = h->degraded[0] = h->degraded[1] = 0;
+		memset(h->link_failures, 0, sizeof(h->link_failures));
 		host_thaw(s, h);
 		host_power_on(s, h);
 		if (host_node(h))

@@ -150,6 +150,8 @@ static bool are_hosts_linked(const struct sim *s, const struct sim_host *a, cons
 	/* Those left do not name the others in their corosync.conf any more. */
 	if (a->given_up != b->given_up || (a != b && (a->out_of_ring || b->out_of_ring)))
 		return false;
+	if (a != b && (s->now_us < a->knet_switches_until_us || s->now_us < b->knet_switches_until_us))
+		return false;
 	return a == b ? is_host_running(a) : net_reaches(s, a, b) && net_reaches(s, b, a);
 }
 

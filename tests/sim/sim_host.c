@@ -174,7 +174,7 @@ static void run_worker_action(struct sim *s, struct sim_host *h, const struct no
 {
 	switch (a->type) {
 	case NODE_ACTION_WORKER_CONNECT:
-		worker_link_connect(s, h, &s->host[a->u.connect->node_id]);
+		worker_link_connect(s, h, a->u.connect);
 		break;
 	case NODE_ACTION_WORKER_CLOSE:
 		worker_link_close(s, h, &s->host[a->u.send.to]);

@@ -2,7 +2,7 @@
  * knows nothing of the group's. What does not get through waits until the connection is given up; a firewall may stop
  * one while corosync's packets pass. Its two ends learn of its end at different times, and what was on its way then is
  * lost. A connection between a worker and a member is the same, except that the worker decides when it begins and ends.
- */
+ * Each takes the first cluster link that works, and is given up when that one dies (lib/rpc/link_watch.h). */
 #include "tests/sim/sim.h"
 
 #include <stdlib.h>
@@ -13,11 +13,13 @@
 #include "lib/base/buf.h"
 
 #define BATCH 32
-#define AGAIN_US 200000	   /* a packet that was lost is sent again about so much later */
-#define SILENT_US 10000000 /* LIMIT_RPC_SILENT_MS */
-#define RESET_US 1000	   /* a process has ended, and its kernel says so */
-#define CONNECT_US 2000000 /* until a connection to a host that does not answer is given up */
-#define BREAKS 0.0005	   /* each time it is looked at */
+#define AGAIN_US 200000	    /* a packet that was lost is sent again about so much later */
+#define SILENT_US 10000000  /* LIMIT_RPC_SILENT_MS */
+#define RESET_US 1000	    /* a process has ended, and its kernel says so */
+#define CONNECT_US 2000000  /* until a connection to a host that does not answer is given up */
+#define NEXT_LINK_US 100000 /* TCP_CONNECT_NEXT_MS */
+#define DEAD_LINK_US 500000 /* until a sender knows that its link has died; the other end may need a second more */
+#define BREAKS 0.0005	    /* each time it is looked at */
 #define STOPS 0.0002
 
 struct letter {
@@ -45,6 +47,8 @@ struct pair {
 	bool closed;	  /* the last one was ended by a process or its kernel */
 	struct letters sent[2];
 	uint64_t stopped_until_us;
+	unsigned link;	  /* the cluster link that it uses */
+	unsigned n_links; /* of the other host, as far as the one that connects knows */
 };
 
 struct sim_links {
@@ -183,7 +187,25 @@ void worker_link_close(struct sim *s, struct sim_host *worker, struct sim_host *
 static bool is_link_passable(const struct sim *s, const struct pair *p, const struct sim_host *from,
 			     const struct sim_host *to)
 {
-	return net_reaches(s, from, to) && net_reaches(s, to, from) && s->now_us >= p->stopped_until_us;
+	return net_reaches(s, from, to) && net_reaches(s, to, from) && s->now_us >= p->stopped_until_us &&
+	       (!p->no || sim_link_works(from, to, p->link));
+}
+
+/* Returns n_links if none of so many works. */
+static unsigned first_working_link(const struct sim_host *a, const struct sim_host *b, unsigned n_links)
+{
+	unsigned link = 0;
+
+	while (link < n_links && !sim_link_works(a, b, link))
+		link++;
+	return link;
+}
+
+static bool has_better_link(const struct sim *s, const struct pair *p, const struct sim_host *from,
+			    const struct sim_host *to)
+{
+	return !sim_link_works(from, to, p->link) && sim_hosts_can_talk(s, from, to) &&
+	       first_working_link(from, to, p->n_links) < p->n_links;
 }
 
 static void deliver_messages(struct sim *s, struct sim_host *none, uint64_t arg, void *data);
@@ -212,6 +234,8 @@ static void deliver_messages(struct sim *s, struct sim_host *none, uint64_t arg,
 			q->stuck_us = s->now_us;
 		if (s->now_us - q->stuck_us >= SILENT_US)
 			break_link(s, from, to, RESET_US);
+		else if (s->now_us - q->stuck_us >= DEAD_LINK_US && has_better_link(s, p, from, to))
+			break_link(s, from, to, 2 * DEAD_LINK_US);
 		schedule_delivery(s, from, to, AGAIN_US / 2 + sim_random(link_rng(s, from), AGAIN_US));
 		return;
 	}
@@ -279,6 +303,9 @@ static void on_connect(struct sim *s, struct sim_host *h, struct sim_host *to, e
 	report_link_state(s, to, h, false);
 	p->no = ++s->links->next_no;
 	p->kind = kind;
+	if (kind == KNOWS_MEMBERS)
+		p->n_links = SIM_LINKS;
+	p->link = first_working_link(h, to, p->n_links);
 	p->stopped_until_us = 0;
 	report_link_state(s, to, h, true);
 	queue_message(&p->sent[to->id > h->id], NULL);
@@ -290,7 +317,8 @@ static void on_worker_connect(struct sim *s, struct sim_host *h, uint64_t arg, v
 {
 	struct sim_host *to = &s->host[arg & UINT8_MAX];
 	struct pair *p = get_host_pair(s, h, to);
-	bool reached = net_reaches(s, h, to) && net_reaches(s, to, h);
+	bool reached =
+		net_reaches(s, h, to) && net_reaches(s, to, h) && first_working_link(h, to, p->n_links) < p->n_links;
 
 	if (p->attempt != arg >> 8)
 		return;
@@ -307,12 +335,15 @@ static void on_worker_connect(struct sim *s, struct sim_host *h, uint64_t arg, v
 	}
 }
 
-void worker_link_connect(struct sim *s, struct sim_host *worker, struct sim_host *member)
+void worker_link_connect(struct sim *s, struct sim_host *worker, const Gantry__Host *known)
 {
+	struct sim_host *member = &s->host[known->node_id];
 	struct pair *p = get_host_pair(s, worker, member);
+	uint64_t takes_us = 2000 + NEXT_LINK_US * first_working_link(worker, member, SIM_LINKS);
 
+	p->n_links = known->n_links ?: 1;
 	p->attempt = ++s->links->next_no;
-	sim_schedule(s, 2000 + sim_random(link_rng(s, worker), 20000), worker, LIFE_CLUSTERD, on_worker_connect,
+	sim_schedule(s, takes_us + sim_random(link_rng(s, worker), 20000), worker, LIFE_CLUSTERD, on_worker_connect,
 		     p->attempt << 8 | member->id, NULL, NULL);
 }
 

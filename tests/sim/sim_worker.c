@@ -51,6 +51,9 @@ Gantry__Host *sim_host_entry(const struct sim_host *h)
 	host->worker = h->worker;
 	pb_set_string(&host->name, h->name);
 	pb_set_string(&host->address, address);
+	pb_string_append(&host->links, &host->n_links, address);
+	snprintf(address, sizeof(address), "198.51.100.%u", h->id);
+	pb_string_append(&host->links, &host->n_links, address);
 	return host;
 }
 

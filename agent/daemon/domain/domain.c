@@ -14,10 +14,22 @@
 #include "hypervisor/qemu/qemu_args.h"
 #include "lib/cluster/sync_replica.h"
 #include "storage/replica_volume.h"
+#include "lib/rpc/address_list.h"
 
 uint64_t host_now_ms(const struct host *h)
 {
 	return uv_now(h->loop);
+}
+
+char *host_link_addresses(const struct host *h)
+{
+	return h->goals && h->goals->n_links ? address_list_new("", h->goals->links, h->goals->n_links)
+					     : str_dup(h->conf.address);
+}
+
+char *host_migration_addresses(const struct host *h)
+{
+	return *h->conf.migration_address ? str_dup(h->conf.migration_address) : host_link_addresses(h);
 }
 
 struct domain *host_find_domain(const struct host *h, const char *uuid)

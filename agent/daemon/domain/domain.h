@@ -201,6 +201,10 @@ static inline void host_schedule_reconcile(struct host *h)
 	h->wake(h);
 }
 uint64_t host_now_ms(const struct host *h);
+/* Return this host's addresses (lib/rpc/address_list.h): on the cluster links, of which it knows only the first until
+ * it has goals; for migrations and replication. Owner: caller. */
+char *host_link_addresses(const struct host *h);
+char *host_migration_addresses(const struct host *h);
 
 /* Returns the domain with this UUID (borrowed), or NULL. */
 struct domain *host_find_domain(const struct host *h, const char *uuid);

@@ -9,6 +9,7 @@
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
 #include "lib/pb/pb.h"
+#include "lib/rpc/address_list.h"
 
 #define FAILED_AGAIN_MS 30000
 #define SEND GANTRY__REPLICATION_ROLE__REPLICATION_ROLE_SEND
@@ -30,18 +31,17 @@ const Gantry__ReplicationGoal *domain_replication_goal(const struct host *h, con
 	return NULL;
 }
 
-/* Returns the receiver's address, in the migration network if it has one. */
-static const char *replica_receiver_address(const struct host *h, const Gantry__ReplicationGoal *goal)
+static char *replica_receiver_addresses(const struct host *h, const Gantry__ReplicationGoal *goal)
 {
 	if (goal->role == GANTRY__REPLICATION_ROLE__REPLICATION_ROLE_RECEIVE)
-		return *h->conf.migration_address ? h->conf.migration_address : h->conf.address;
+		return host_migration_addresses(h);
 	for (size_t i = 0; i < h->goals->n_peers; i++) {
 		const Gantry__PeerHost *peer = h->goals->peers[i];
 
 		if (strcmp(peer->name, goal->peer) == 0)
-			return *peer->migration_address ? peer->migration_address : peer->address;
+			return HOST_MIGRATION_ADDRESSES(peer);
 	}
-	return "";
+	return str_dup("");
 }
 
 Gantry__RoundJob *domain_replication_new_job(const struct host *h, const Gantry__ReplicationGoal *goal)
@@ -53,7 +53,7 @@ Gantry__RoundJob *domain_replication_new_job(const struct host *h, const Gantry_
 	job->moment_ms = clock_monotonic_ms();
 	job->port = goal->port;
 	pb_set_string(&job->peer, goal->peer);
-	pb_set_string(&job->address, replica_receiver_address(h, goal));
+	job->address = replica_receiver_addresses(h, goal);
 	pb_set_string(&job->pki, PATH_CONFIG "/pki");
 	return job;
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "agent/daemon/domain/domain_firewall.h"
+#include "agent/daemon/domain/host_conditions.h"
 #include "agent/daemon/guest/console.h"
 #include "agent/daemon/guest/guest_command.h"
 #include "agent/daemon/guest/vnc_relay.h"
@@ -26,6 +27,7 @@
 #include "lib/base/paths.h"
 #include "migrate/bandwidth_probe.h"
 #include "lib/pb/pb.h"
+#include "lib/rpc/address_list.h"
 
 #define CHANNEL_HELD_MS 10000 /* how much earlier the source may have its goals than the destination */
 #define TLS_AGAIN_MS 1000
@@ -331,6 +333,12 @@ static bool has_other_clusterd_client(const struct client *gone)
 	return false;
 }
 
+/* Other hosts test their links by connections that they reset at once (lib/rpc/link_monitor.h). */
+static bool is_link_probe(const struct client *c, int rc)
+{
+	return rc == -ECONNRESET && is_client_from_other_cluster(c);
+}
+
 static void agent_clients_on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct client *c = data;
@@ -338,7 +346,7 @@ static void agent_clients_on_close(struct rpc_conn *conn, int rc, const struct e
 	if (c->wants_reports)
 		log_warning("clusterd has disconnected%s%s; the domains continue with the goals in force",
 			    rc < 0 ? ": " : "", rc < 0 ? err->text : "");
-	else if (rc < 0)
+	else if (rc < 0 && !is_link_probe(c, rc))
 		log_info("a client was disconnected: %s", err->text);
 	if (c->wants_reports)
 		selffence_set_clusterd_present(&agent_containing_host(c->host)->selffence, has_other_clusterd_client(c),
@@ -396,6 +404,14 @@ int agent_clients_listen_unix(struct agent *a, struct err *err)
 			       &a->local, err);
 }
 
+static bool is_address_among(char *const *addresses, size_t n, const char *ip)
+{
+	for (size_t i = 0; i < n; i++)
+		if (ip_prefix_contains(addresses[i], ip))
+			return true;
+	return false;
+}
+
 /* Without a configured list the hosts of the cluster are allowed. As long as the goals name none, or if other
  * clusters may send domains, the certificates and tokens alone decide. */
 static bool agent_clients_is_ip_allowed(const struct agent *a, const char *ip)
@@ -411,7 +427,8 @@ static bool agent_clients_is_ip_allowed(const struct agent *a, const char *ip)
 		return false;
 	for (size_t i = 0; a->host.goals && i < a->host.goals->n_peers; i++)
 		if (ip_prefix_contains(a->host.goals->peers[i]->address, ip) ||
-		    ip_prefix_contains(a->host.goals->peers[i]->migration_address, ip))
+		    ip_prefix_contains(a->host.goals->peers[i]->migration_address, ip) ||
+		    is_address_among(a->host.goals->peers[i]->links, a->host.goals->peers[i]->n_links, ip))
 			return true;
 	return !a->host.goals || a->host.goals->n_peers == 0 || accepts_cross_cluster_migration(&a->host);
 }
@@ -432,44 +449,46 @@ static bool agent_clients_admit_ip(void *data, const char *ip)
 	return false;
 }
 
-static int listen_for_tls_clients_at(struct agent *a, const char *address, struct rpc_listener **ret, struct err *err)
+static int open_remote_listener(struct agent *a, const char *addresses, struct err *err)
 {
 	static const uint32_t kinds =
 		1u << FRAME_AGENT | 1u << FRAME_MIGRATION | 1u << FRAME_DATA; /* DATA: only bandwidth probes send it */
-	int rc;
+	int rc = a->host.tls ? 0 : tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &a->host.tls, err);
 
-	if (*ret || *address == '\0')
-		return 0;
-	rc = rpc_listen_tls(a->host.loop, address, PORT_MIGRATION, a->host.tls, false, kinds,
-			    on_remote_agent_connection, a, ret, err);
-	if (rc < 0)
-		return rc;
-	rpc_listener_set_ip_filter(*ret, agent_clients_admit_ip);
-	log_notice("listening for migrations at %s port %d", address, PORT_MIGRATION);
-	return 0;
+	if (rc == 0)
+		rc = rpc_listen_tls(a->host.loop, addresses, PORT_MIGRATION, a->host.tls, false, kinds,
+				    on_remote_agent_connection, a, &a->remote, err);
+	if (rc == 0)
+		rpc_listener_set_ip_filter(a->remote, agent_clients_admit_ip);
+	return rc;
+}
+
+static char *remote_listener_addresses(const struct host *h)
+{
+	_cleanup_free_ char *links = host_link_addresses(h);
+
+	return address_list_new(links, &h->conf.migration_address, 1);
 }
 
 void agent_clients_listen_remote(struct agent *a)
 {
-	bool own_network = !ip_prefix_contains(a->host.conf.address, a->host.conf.migration_address);
-	const char *second = own_network ? a->host.conf.migration_address : "";
-	uint64_t now = host_now_ms(&a->host);
+	_cleanup_free_ char *addresses = NULL;
 	struct err err;
-	int rc = 0;
+	int rc;
 
-	if ((a->remote && (a->migration || *second == '\0')) || (a->tls_retry_ms != 0 && now < a->tls_retry_ms))
+	if (a->stopping || host_now_ms(&a->host) < a->listen_due_ms)
 		return;
-	if (!a->host.tls)
-		rc = tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &a->host.tls, &err);
-	if (rc == 0)
-		rc = listen_for_tls_clients_at(a, a->host.conf.address, &a->remote, &err);
-	if (rc == 0)
-		rc = listen_for_tls_clients_at(a, second, &a->migration, &err);
-	if (rc == 0)
-		return;
-	if (a->tls_retry_ms == 0)
-		log_warning("no migrations yet: %s; tried again until it works", err.text);
-	a->tls_retry_ms = now + TLS_AGAIN_MS;
+	a->listen_due_ms = host_now_ms(&a->host) + TLS_AGAIN_MS;
+	addresses = remote_listener_addresses(&a->host);
+	rc = a->remote ? 0 : open_remote_listener(a, addresses, &err);
+	rc = rc ?: rpc_listener_set_addresses(a->remote, addresses, &err);
+	if (rc < 0 && !a->listen_fails)
+		log_warning("other hosts cannot reach this agent: %s; tried again until it works", err.text);
+	if (rc == 0 && (a->listen_fails || strcmp(addresses, a->listens_on ?: "") != 0))
+		log_notice("listening for migrations at %s port %d", addresses, PORT_MIGRATION);
+	host_condition_set(&a->host, CONDITION(HOST_MIGRATION_PORT_UNAVAILABLE), rc < 0 ? err.text : NULL);
+	a->listen_fails = rc < 0;
+	str_set(&a->listens_on, addresses);
 }
 
 void agent_clients_close(struct agent *a)
@@ -478,9 +497,7 @@ void agent_clients_close(struct agent *a)
 		rpc_listener_close(a->local);
 	if (a->remote)
 		rpc_listener_close(a->remote);
-	if (a->migration)
-		rpc_listener_close(a->migration);
-	a->local = a->remote = a->migration = NULL;
+	a->local = a->remote = NULL;
 	for (struct client *c = a->host.clients; c; c = c->next)
 		if (c->conn)
 			rpc_conn_close(c->conn, NULL);

@@ -13,6 +13,7 @@ struct replica_receiver;
 struct disk_key;
 struct goals_writer;
 struct host_networks;
+struct link_monitor;
 struct image_removal;
 struct reporter;
 struct usage_meter;
@@ -32,11 +33,14 @@ struct agent {
 		uint64_t checked_ms;
 	} bridge;			/* host_bridge.c */
 	struct host_networks *networks; /* host_networks.h; NULL: not checked yet */
+	struct {
+		struct link_monitor *monitor; /* NULL: there is no choice */
+		uint64_t due_ms, hash;
+	} overlay; /* overlay_peers.c */
 	char boot[BOOT_ID_CHARS + 1];
 	uint64_t facts_reported; /* serial of the probe whose facts each connected clusterd has; 0: none */
 	struct rpc_listener *local, *remote;
-	struct rpc_listener *migration; /* on the migration network; NULL: none, or not yet */
-	uint64_t refusal_logged_ms;	/* when a refusal was last logged */
+	uint64_t refusal_logged_ms; /* when a refusal was last logged */
 	size_t n_clients;
 
 	Gantry__AgentReport *refused; /* invalid domains and migrations of the goals; NULL: no goals yet */
@@ -65,7 +69,9 @@ struct agent {
 		pid_t child;			   /* runs the steps; 0: none of this agent */
 	} maintenance;				   /* maintenance.c */
 	bool taps_pruned;
-	uint64_t tls_retry_ms;
+	uint64_t listen_due_ms; /* when `remote` is compared with the host's addresses again */
+	char *listens_on;
+	bool listen_fails;
 
 	uv_idle_t wake;
 	void (*pass)(struct agent *a);

@@ -21,6 +21,7 @@
 #include "hypervisor/network/net_driver.h"
 #include "hypervisor/network/nft_table.h"
 #include "lib/pb/pb.h"
+#include "agent/daemon/host/overlay_peers.h"
 
 #define POLL_MS 5000
 #define LEASES_BYTES_MAX (16u << 20)
@@ -243,8 +244,8 @@ static void reconcile_network(struct local_network *m, const Gantry__Network *n)
 
 	/* Each peer costs a call of the kernel, for each overlay. Hosts that join come last in the list. */
 	for (size_t i = 0; i < goals->n_peers; i++) {
-		peers[place.n_peers++] = goals->peers[i]->address;
-		hash = hash * 0x100000001b3u + str_hash(goals->peers[i]->address);
+		peers[place.n_peers++] = overlay_peer_address(a, goals->peers[i]);
+		hash = hash * 0x100000001b3u + str_hash(peers[i]);
 		if (place.n_peers == m->n_peers && hash == m->peers_hash)
 			place.known_peers = m->n_peers;
 	}
@@ -345,6 +346,8 @@ void host_networks_update(struct agent *a)
 		a->networks->rules = (struct nft_table){.family = "ip", .name = "gantry_networks"};
 		mark_orphaned_networks_unwanted(a);
 	}
+	if (overlay_peers_update(a))
+		a->networks->check_ms = now;
 	if (!has_new_network_goals(a->networks, goals) && now < a->networks->check_ms)
 		return;
 	a->networks->check_ms = now + POLL_MS;

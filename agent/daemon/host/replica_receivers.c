@@ -37,7 +37,8 @@ struct replica_receiver {
 	bool busy;     /* in a try, so this may not be freed */
 	bool unwanted; /* its goal is gone */
 	bool finished;
-	char *error; /* why the last try has failed; NULL: none has */
+	char *addresses; /* of this host, when the goal appeared */
+	char *error;	 /* why the last try has failed; NULL: none has */
 	uint64_t again_ms;
 };
 
@@ -277,13 +278,15 @@ static struct replica_receiver *find_replica_receiver(const struct agent *a, con
 /* Returns whether one has gone. */
 static bool stop_unwanted_replica_receivers(struct agent *a)
 {
+	_cleanup_free_ char *addresses = a->receivers ? host_migration_addresses(&a->host) : NULL;
 	bool any = false;
 
 	for (struct replica_receiver **p = &a->receivers, *r; (r = *p);) {
 		const Gantry__ReplicationGoal *goal = domain_replication_goal(&a->host, r->goal->uuid, r->goal->role);
+		bool listens_elsewhere = r->goal->role == ROLE(RECEIVE) && strcmp(r->addresses, addresses) != 0;
 
-		if (!r->unwanted &&
-		    (!goal || goal->epoch != r->goal->epoch || strcmp(goal->peer, r->goal->peer) != 0)) {
+		if (!r->unwanted && (!goal || listens_elsewhere || goal->epoch != r->goal->epoch ||
+				     strcmp(goal->peer, r->goal->peer) != 0)) {
 			r->unwanted = true;
 			if (r->program)
 				backup_program_stop(r->program);
@@ -297,6 +300,7 @@ static bool stop_unwanted_replica_receivers(struct agent *a)
 		*p = r->next;
 		gantry__replication_goal__free_unpacked(r->goal, NULL);
 		gantry__cmd_replication_report__free_unpacked(r->report, NULL);
+		free(r->addresses);
 		free(r->error);
 		free(r);
 		any = true;
@@ -314,6 +318,7 @@ static void add_missing_replica_receivers(struct agent *a)
 			continue;
 		r = mem_alloc(sizeof(*r));
 		*r = (struct replica_receiver){.next = a->receivers, .agent = a, .goal = pb_clone(goal)};
+		r->addresses = host_migration_addresses(&a->host);
 		a->receivers = r;
 	}
 }

@@ -24,6 +24,7 @@
 #include "lib/pb/pb.h"
 #include "storage/replica/replica_control.h"
 #include "storage/replica_volume.h"
+#include "lib/rpc/address_list.h"
 
 #define AGAIN_MS 1000
 #define STARTS_MS 2000 /* until a gantry-replica that does not listen is started again */
@@ -379,10 +380,11 @@ static void connect_secondary_replica(struct volume_replica *c)
 {
 	Gantry__ReplicaConnect connect = GANTRY__REPLICA_CONNECT__INIT;
 	const Gantry__PeerHost *peer = online_secondary_replica_host(c);
+	_cleanup_free_ char *addresses = peer ? HOST_MIGRATION_ADDRESSES(peer) : NULL;
 
 	if (peer) {
 		connect.host = peer->name;
-		connect.address = peer->migration_address[0] ? peer->migration_address : peer->address;
+		connect.address = addresses;
 		connect.port = replica_tcp_port(c);
 		connect.generation = c->volume->replica->generation;
 		connect.volume = c->name;
@@ -393,11 +395,11 @@ static void connect_secondary_replica(struct volume_replica *c)
 static void switch_replica_to_secondary(struct volume_replica *c)
 {
 	Gantry__ReplicaServe serve = GANTRY__REPLICA_SERVE__INIT;
-	const struct hostconf *conf = &c->agent->host.conf;
+	_cleanup_free_ char *addresses = host_migration_addresses(&c->agent->host);
 
 	serve.host = c->volume->host;
 	serve.generation = c->volume->replica->generation;
-	serve.address = conf->migration_address[0] ? conf->migration_address : conf->address;
+	serve.address = addresses;
 	serve.port = replica_tcp_port(c);
 	replica_send_command(c, GANTRY__REPLICA_ORDER__BODY_SERVE, &serve);
 }

@@ -205,6 +205,12 @@ void node__on_upstream_conn_change(struct node *n, uint32_t member, bool up)
 
 /* ---- the list of the members ------------------------------------------------------------- */
 
+static void copy_upstream_addresses(Gantry__Host *copy, const Gantry__Host *h)
+{
+	pb_set_string(&copy->address, h->address);
+	pb_set_string_array(&copy->links, &copy->n_links, h->links, MUTANT(worker_has_one_link) ? 0 : h->n_links);
+}
+
 static void add_upstream_candidate(struct node *n, const Gantry__Host *h)
 {
 	struct node_worker *w = n->worker;
@@ -216,7 +222,7 @@ static void add_upstream_candidate(struct node *n, const Gantry__Host *h)
 	copy = PB_NEW(Gantry__Host, gantry__host__init);
 	copy->node_id = h->node_id;
 	pb_set_string(&copy->name, h->name);
-	pb_set_string(&copy->address, h->address);
+	copy_upstream_addresses(copy, h);
 	w->members[w->n_members++] = (struct node_member_link){.host = copy};
 }
 
@@ -239,8 +245,10 @@ static void update_upstream_candidates(struct node *n)
 	for (size_t i = w->n_members; i-- > 0;) {
 		const Gantry__Host *h = model_host_by_node_id(&n->model, w->members[i].host->node_id);
 
-		if (h && derived_is_corosync_member(h))
+		if (h && derived_is_corosync_member(h)) {
+			copy_upstream_addresses(w->members[i].host, h);
 			continue;
+		}
 		disconnect_upstream_host(n, &w->members[i]);
 		gantry__host__free_unpacked(w->members[i].host, NULL);
 		w->members[i] = w->members[--w->n_members];

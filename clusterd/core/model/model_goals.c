@@ -82,11 +82,14 @@ static void add_migration_goal(const struct model *m, Gantry__AgentGoals *goals,
 	g->peer_host = (char *)peer_name;
 	g->peer_address = !peer ? (char *)"" : *peer->migration_address ? peer->migration_address : peer->address;
 	g->other_address = peer && *peer->migration_address ? peer->address : (char *)"";
+	g->peer_links = peer ? peer->links : NULL;
+	g->n_peer_links = peer ? peer->n_links : 0;
 	g->bandwidth_bytes_per_s = incoming ? 0 : model__migration_bandwidth_share(m, task);
 	g->known_bandwidth_bytes_per_s = incoming ? 0 : migration_last_bandwidth(m, task->source, task->destination);
 	g->source_generation = task->generation - 1;
 	if (task->remote && !incoming) {
 		g->peer_address = task->remote->address;
+		g->n_peer_links = 0;
 		g->peer_fingerprint = model_peer_cluster(m, task->remote->peer)->fingerprint;
 	}
 	PB_APPEND(goals, migrations, g);
@@ -185,12 +188,17 @@ Gantry__AgentGoals *model_borrow_agent_goals(const struct model *m, const char *
 		const Gantry__Host *h = m->state->hosts[i];
 		Gantry__PeerHost *peer;
 
-		if (model_str_equal(h->name, host))
+		if (model_str_equal(h->name, host)) {
+			goals->links = h->links;
+			goals->n_links = h->n_links;
 			continue;
+		}
 		peer = PB_NEW(Gantry__PeerHost, gantry__peer_host__init);
 		peer->node_id = h->node_id;
 		peer->name = h->name;
 		peer->address = h->address;
+		peer->links = h->links;
+		peer->n_links = h->n_links;
 		peer->migration_address = h->migration_address;
 		peer->away = h->state != HOST(ONLINE) && is_host_replication_partner(goals, h->name);
 		PB_APPEND(goals, peers, peer);

@@ -437,6 +437,11 @@ int api_listen_tls(struct api *api, const char *address, int port, struct tls_co
 	return rc;
 }
 
+int api_set_tls_addresses(struct api *api, const char *addresses, struct err *err)
+{
+	return rpc_listener_set_addresses(api->tls_listener, addresses, err);
+}
+
 int api_port(const struct api *api)
 {
 	return api->tls_listener ? rpc_listener_port(api->tls_listener) : 0;

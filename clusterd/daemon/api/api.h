@@ -75,6 +75,8 @@ int api_listen_unix(struct api *api, const char *path, struct err *err);
 /* Listens for remote clients and hosts. On success it takes ownership of tls, which also serves for connections to
  * other hosts. Fails like rpc_listen_tls(). */
 int api_listen_tls(struct api *api, const char *address, int port, struct tls_context *tls, struct err *err);
+/* After api_listen_tls(). Fails like rpc_listener_set_addresses(). */
+int api_set_tls_addresses(struct api *api, const char *addresses, struct err *err);
 /* Returns the port of the TLS listener, or 0. Cannot fail. */
 int api_port(const struct api *api);
 /* Call these after a change, so that watches report it to their clients. */

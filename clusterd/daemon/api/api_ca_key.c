@@ -8,7 +8,9 @@
 
 #include "clusterd/daemon/api/api_internal.h"
 #include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/log.h"
+#include "lib/rpc/address_list.h"
 #include "lib/rpc/rpc_call.h"
 
 #define FETCH_RETRY_MS 2000
@@ -78,7 +80,8 @@ static void on_ca_key_reply(void *data, int rc, Gantry__CtlMessage *reply, const
 
 static void request_ca_key(struct api *api, const Gantry__Host *host)
 {
-	const struct rpc_call_options options = {.address = host->address,
+	_cleanup_free_ char *addresses = HOST_ADDRESSES(host);
+	const struct rpc_call_options options = {.address = addresses,
 						 .port = api->config.port,
 						 .host = host->name,
 						 .tls = api->tls,

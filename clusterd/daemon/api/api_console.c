@@ -5,8 +5,10 @@
 #include <string.h>
 
 #include "clusterd/daemon/api/api_internal.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
+#include "lib/rpc/address_list.h"
 
 #define AGENT_CONNECT_MS 5000
 
@@ -156,12 +158,14 @@ static void on_console_agent_close(struct rpc_conn *conn, int rc, const struct e
 int api__connect_agent(struct api *api, const Gantry__Host *host, const struct rpc_callbacks *callbacks, void *data,
 		       struct rpc_conn **ret, struct err *err)
 {
+	_cleanup_free_ char *addresses = HOST_ADDRESSES(host);
+
 	if (!strcmp(host->name, api->config.host))
 		return rpc_connect_unix(api->loop, api->config.agent_socket, 1u << FRAME_AGENT, callbacks, data, ret,
 					err);
 	if (!api->tls)
 		return err_set(err, ENOENT, "this host has no certificate of the cluster yet");
-	return rpc_connect_tls(api->loop, host->address, api->config.agent_port, api->tls, host->name, AGENT_CONNECT_MS,
+	return rpc_connect_tls(api->loop, addresses, api->config.agent_port, api->tls, host->name, AGENT_CONNECT_MS,
 			       1u << FRAME_AGENT, callbacks, data, ret, err);
 }
 

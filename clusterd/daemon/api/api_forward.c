@@ -4,7 +4,9 @@
 #include <stdlib.h>
 
 #include "clusterd/daemon/api/api_internal.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
+#include "lib/rpc/address_list.h"
 #include "lib/rpc/rpc_call.h"
 
 #define CONNECT_MS 5000
@@ -46,7 +48,8 @@ static void start_request_forwarding(struct api_client *client, const char *what
 	bool verify = client->message->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFY;
 	struct api_forward *f = mem_alloc(sizeof(*f));
 	struct api *api = client->api;
-	const struct rpc_call_options options = {.address = member->address,
+	_cleanup_free_ char *addresses = HOST_ADDRESSES(member);
+	const struct rpc_call_options options = {.address = addresses,
 						 .port = api->config.port,
 						 .host = member->name,
 						 .tls = api->tls,

@@ -8,9 +8,11 @@
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/migrations/migration_check.h"
 #include "clusterd/daemon/api/api_internal.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 #include "lib/cluster/huge_pages.h"
+#include "lib/rpc/address_list.h"
 
 #define CONNECT_MS 5000
 #define REPLY_MS 20000 /* the guest is measured for 4 s */
@@ -168,10 +170,11 @@ static void send_migration_probe(struct agent_probe *s)
 	Gantry__AgentMessage m = GANTRY__AGENT_MESSAGE__INIT;
 	struct api_check *c = s->check;
 	const Gantry__Host *peer = c->sides[s == &c->sides[0]].host;
+	_cleanup_free_ char *addresses = HOST_MIGRATION_ADDRESSES(peer);
 
 	c->request->incoming = s != &c->sides[0];
 	pb_set_string(&c->request->peer_host, peer->name);
-	pb_set_string(&c->request->peer_address, *peer->migration_address ? peer->migration_address : peer->address);
+	pb_set_string(&c->request->peer_address, addresses);
 	m.body_case = GANTRY__AGENT_MESSAGE__BODY_MIGRATION_CHECK;
 	m.migration_check = c->request;
 	rpc_send_message(s->conn, FRAME_AGENT, &m.base);
@@ -227,6 +230,7 @@ static int connect_migrate_check_agent(struct agent_probe *s, struct err *err)
 	static const struct rpc_callbacks callbacks = {.on_open = on_migration_probe_open,
 						       .on_frame = on_migration_probe_frame,
 						       .on_close = on_migration_probe_close};
+	_cleanup_free_ char *addresses = HOST_ADDRESSES(s->host);
 	struct api *api = s->check->api;
 
 	if (!strcmp(s->host->name, api->config.host))
@@ -234,7 +238,7 @@ static int connect_migrate_check_agent(struct agent_probe *s, struct err *err)
 					err);
 	if (!api->tls)
 		return err_set(err, ENOENT, "this host has no certificate of the cluster yet");
-	return rpc_connect_tls(api->loop, s->host->address, api->config.agent_port, api->tls, s->host->name, CONNECT_MS,
+	return rpc_connect_tls(api->loop, addresses, api->config.agent_port, api->tls, s->host->name, CONNECT_MS,
 			       1u << FRAME_AGENT, &callbacks, s, &s->conn, err);
 }
 

@@ -8,6 +8,7 @@
 #include "lib/base/paths.h"
 #include "lib/base/utc.h"
 #include "lib/pb/pb.h"
+#include "lib/rpc/address_list.h"
 #include "lib/rpc/rpc.h"
 #include "lib/rpc/tls.h"
 
@@ -258,13 +259,14 @@ static void begin_audit_fetch(struct audit_peers *p, const Gantry__Host *host)
 {
 	static const struct rpc_callbacks callbacks = {
 		.on_open = on_audit_fetch_open, .on_frame = on_audit_fetch_frame, .on_close = on_audit_fetch_close};
+	_cleanup_free_ char *addresses = HOST_ADDRESSES(host);
 	struct fetch *f = &p->fetches[p->n_fetches++];
 	struct err err = {0};
 	int rc = p->tls ? 0 : tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &p->tls, &err);
 
 	*f = (struct fetch){.peers = p, .host = str_dup(host->name), .worker = host->worker};
 	if (rc == 0)
-		rc = rpc_connect_tls(p->loop, host->address, PORT_CTL, p->tls, host->name, CONNECT_MS, 1u << FRAME_CTL,
+		rc = rpc_connect_tls(p->loop, addresses, PORT_CTL, p->tls, host->name, CONNECT_MS, 1u << FRAME_CTL,
 				     &callbacks, f, &f->conn, &err);
 	if (rc == 0)
 		p->n_open++;

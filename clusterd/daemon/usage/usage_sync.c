@@ -10,6 +10,7 @@
 #include "lib/base/paths.h"
 #include "proto/ctl.pb-c.h"
 #include "lib/pb/pb.h"
+#include "lib/rpc/address_list.h"
 #include "lib/rpc/rpc.h"
 #include "lib/rpc/tls.h"
 
@@ -365,13 +366,14 @@ static void start_usage_history_pull(struct usage_sync *sync, const Gantry__Host
 {
 	static const struct rpc_callbacks callbacks = {
 		.on_open = on_usage_pull_open, .on_frame = on_usage_pull_frame, .on_close = on_usage_pull_close};
+	_cleanup_free_ char *addresses = HOST_ADDRESSES(host);
 	struct pull *p = &sync->pull;
 	struct err err = {0};
 
 	*p = (struct pull){.node_id = host->node_id, .losses = usage_store_data_loss_count(sync->store)};
 	/* Loaded each time, because the files are created when the host joins, and may change. */
 	if (tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &p->tls, &err) < 0 ||
-	    rpc_connect_tls(sync->loop, host->address, PORT_CTL, p->tls, host->name, CONNECT_MS, 1u << FRAME_CTL,
+	    rpc_connect_tls(sync->loop, addresses, PORT_CTL, p->tls, host->name, CONNECT_MS, 1u << FRAME_CTL,
 			    &callbacks, sync, &p->conn, &err) < 0)
 		on_usage_pull_close(NULL, -1, &err, sync);
 }

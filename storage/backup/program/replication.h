@@ -4,12 +4,14 @@
  * otherwise all are compared. The receiver's side is replica_store.h. Everything blocks. */
 #pragma once
 
+#include <poll.h>
 #include <openssl/ssl.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/err.h"
 #include "proto/backup.pb-c.h"
+#include "lib/base/limits.h"
 #include "lib/rpc/frame.h"
 #include "lib/rpc/tls.h"
 
@@ -41,7 +43,8 @@ void replication_pack_frame(const Gantry__RoundFrame *frame, struct buf *out);
 /* Returns 1 and the next message of the parser (owner: caller), 0 if it needs more bytes, or -EPROTO. */
 int replication_unpack_frame(struct frame_parser *parser, Gantry__RoundFrame **ret, struct err *err);
 
-/* A TLS connection between the two hosts. A peer that says nothing for two minutes is an error. */
+/* A TLS connection between the two hosts. A peer that says nothing for two minutes is an error, and so is a link
+ * that passes nothing for LIMIT_RPC_SILENT_MS. */
 struct replication_conn {
 	SSL *ssl;
 	int fd;
@@ -49,15 +52,20 @@ struct replication_conn {
 };
 /* Loads this host's certificates. Fails like tls_context_load(). Owner of *ret: caller. */
 int replication_load_tls(const Gantry__RoundJob *job, struct tls_context **ret, struct err *err);
-/* Returns the listening socket. -EHOSTUNREACH: the address cannot be resolved; otherwise the errno of socket(2),
- * bind(2) or listen(2). Owner: caller. */
-int replication_listen(const Gantry__RoundJob *job, struct err *err);
+struct replication_listener {
+	struct pollfd sockets[LIMIT_LINKS];
+	size_t n;
+};
+/* Listens on the job's addresses, and fails only if none of them works. -EINVAL: it is no IP address; otherwise the
+ * errno of socket(2), bind(2) or listen(2). */
+int replication_listen(const Gantry__RoundJob *job, struct replication_listener *ret, struct err *err);
+void replication_close_listener(struct replication_listener *listener);
 /* Accepts the connection of job->peer. *ret has to be closed only after a success. -EACCES: the other side is not that
  * host; otherwise the errno of accept(2) or the errors of replication_write_frame(). */
-int replication_accept(const Gantry__RoundJob *job, struct tls_context *tls, int listener, struct replication_conn *ret,
-		       struct err *err);
-/* The same for the host that connects. -EACCES: the other side is not job->peer; -EHOSTUNREACH: its address cannot be
- * resolved; otherwise the errno of connect(2) or the errors of replication_write_frame(). */
+int replication_accept(const Gantry__RoundJob *job, struct tls_context *tls, struct replication_listener *listener,
+		       struct replication_conn *ret, struct err *err);
+/* The same for the host that connects. -EACCES: the other side is not job->peer; otherwise the errors of
+ * tcp_connect_blocking() or the errors of replication_write_frame(). */
 int replication_connect(const Gantry__RoundJob *job, struct tls_context *tls, struct replication_conn *ret,
 			struct err *err);
 /* Sends a message. -ETIMEDOUT: the other host does not respond; -ECONNRESET: the connection has ended. */

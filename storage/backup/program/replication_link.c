@@ -1,7 +1,6 @@
 #include "storage/backup/program/replication.h"
 
 #include <errno.h>
-#include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <openssl/err.h>
@@ -14,9 +13,13 @@
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
+#include "lib/rpc/address_list.h"
+#include "lib/rpc/link_watch.h"
+#include "lib/rpc/tcp_connect.h"
 
 #define HANDSHAKE_S 10
 #define SILENT_S 120
+#define STALLED_S (LIMIT_RPC_SILENT_MS / 1000)
 #define CONNECT_TRIES 20 /* the other host may get its goals a moment later */
 #define CONNECT_AGAIN_US 500000
 
@@ -74,31 +77,40 @@ static void set_socket_timeout(int fd, int seconds)
 	setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof(limit));
 }
 
-/* Returns a socket that listens on the job's address, or is connected to it. */
-static int open_replication_socket(const Gantry__RoundJob *job, bool listens, struct err *err)
+/* Returns a listening socket, or a negative errno. anywhere: the address need not be assigned to this host yet. */
+static int open_listening_socket(const char *address, uint32_t port, bool anywhere)
 {
-	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-	_cleanup_free_ char *port = str_printf("%u", job->port);
 	_cleanup_close_ int fd = -1;
-	struct addrinfo *to;
-	int on = 1, rc = getaddrinfo(job->address, port, &hints, &to);
+	struct sockaddr_storage at;
+	int on = 1;
 
-	if (rc)
-		return err_set(err, EHOSTUNREACH, "address %s: %s", job->address, gai_strerror(rc));
-	fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	if (fd >= 0 && listens) {
-		setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
-		rc = bind(fd, to->ai_addr, to->ai_addrlen) ?: listen(fd, 8);
-	} else if (fd >= 0) {
-		set_socket_timeout(fd, HANDSHAKE_S);
-		rc = connect(fd, to->ai_addr, to->ai_addrlen);
-	}
-	rc = fd >= 0 && rc == 0 ? 0 : errno == EINPROGRESS ? ETIMEDOUT : errno;
-	freeaddrinfo(to);
-	if (rc)
-		return err_set(err, rc, "cannot %s port %s of %s: %s", listens ? "listen on" : "connect to", port,
-			       job->address, strerror(rc));
-	return TAKE_FD(fd);
+	if (uv_ip4_addr(address, (int)port, (struct sockaddr_in *)&at) < 0 &&
+	    uv_ip6_addr(address, (int)port, (struct sockaddr_in6 *)&at) < 0)
+		return -EINVAL;
+	fd = socket(at.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	if (fd < 0)
+		return -errno;
+	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
+	if (anywhere)
+		setsockopt(fd, IPPROTO_IP, IP_FREEBIND, &on, sizeof(on));
+	return bind(fd, (struct sockaddr *)&at, sizeof(at)) < 0 || listen(fd, 8) < 0 ? -errno : TAKE_FD(fd);
+}
+
+/* How long a read or write has been waiting. Each call returns after a second. */
+struct waiting {
+	unsigned silent_s, stalled_s;
+};
+
+/* The peer may need minutes for its disks, but its kernel answers at once unless the link is dead. The next round then
+ * takes another one. */
+static bool may_wait_longer(const struct replication_conn *l, struct waiting *w)
+{
+	int kind = SSL_get_error(l->ssl, 0);
+
+	if ((kind != SSL_ERROR_WANT_READ && kind != SSL_ERROR_WANT_WRITE) || errno == EINTR)
+		return false;
+	w->stalled_s = tcp_is_stalled(l->fd) ? w->stalled_s + 1 : 0;
+	return ++w->silent_s < SILENT_S && w->stalled_s < STALLED_S;
 }
 
 static int set_replication_tls_error(const struct replication_conn *l, int result, struct err *err)
@@ -142,22 +154,44 @@ static int replication_tls_handshake(const Gantry__RoundJob *job, struct tls_con
 	set_socket_timeout(fd, HANDSHAKE_S);
 	rc = begin(l->ssl);
 	rc = rc == 1 ? check_replication_peer_cert(l, job->peer, tls, err) : set_replication_tls_error(l, rc, err);
-	set_socket_timeout(fd, SILENT_S);
+	set_socket_timeout(fd, 1);
+	tcp_probe_when_idle(fd);
 	if (rc < 0)
 		replication_close_connection(l);
 	return rc;
 }
 
-int replication_listen(const Gantry__RoundJob *job, struct err *err)
+int replication_listen(const Gantry__RoundJob *job, struct replication_listener *ret, struct err *err)
 {
-	return open_replication_socket(job, true, err);
+	const char *rest = job->address;
+	int rc = err_set(err, EINVAL, "there is no address to listen on");
+
+	*ret = (struct replication_listener){0};
+	for (char *address; ret->n < LIMIT_LINKS && (address = address_list_next(&rest)); free(address)) {
+		int fd = open_listening_socket(address, job->port, address_list_has_several(job->address));
+
+		if (fd >= 0)
+			ret->sockets[ret->n++] = (struct pollfd){.fd = fd, .events = POLLIN};
+		else
+			rc = err_set(err, -fd, "cannot listen on port %u of %s: %s", job->port, address, strerror(-fd));
+	}
+	return ret->n ? 0 : rc;
 }
 
-int replication_accept(const Gantry__RoundJob *job, struct tls_context *tls, int listener, struct replication_conn *ret,
-		       struct err *err)
+void replication_close_listener(struct replication_listener *listener)
 {
-	int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
+	while (listener->n)
+		close(listener->sockets[--listener->n].fd);
+}
 
+int replication_accept(const Gantry__RoundJob *job, struct tls_context *tls, struct replication_listener *listener,
+		       struct replication_conn *ret, struct err *err)
+{
+	int fd = -1;
+
+	if (poll(listener->sockets, listener->n, -1) > 0)
+		for (size_t i = 0; i < listener->n && fd < 0; i++)
+			fd = accept4(listener->sockets[i].fd, NULL, NULL, SOCK_CLOEXEC);
 	return fd < 0 ? err_set(err, errno, "accept: %s", strerror(errno))
 		      : replication_tls_handshake(job, tls, fd, SSL_accept, ret, err);
 }
@@ -165,13 +199,14 @@ int replication_accept(const Gantry__RoundJob *job, struct tls_context *tls, int
 int replication_connect(const Gantry__RoundJob *job, struct tls_context *tls, struct replication_conn *ret,
 			struct err *err)
 {
-	int fd = open_replication_socket(job, false, err);
+	int fd = tcp_connect_blocking(job->address, (int)job->port, HANDSHAKE_S * 1000);
 
 	for (int tries = 1; fd == -ECONNREFUSED && tries < CONNECT_TRIES; tries++) {
 		usleep(CONNECT_AGAIN_US);
-		fd = open_replication_socket(job, false, err);
+		fd = tcp_connect_blocking(job->address, (int)job->port, HANDSHAKE_S * 1000);
 	}
-	return fd < 0 ? fd : replication_tls_handshake(job, tls, fd, SSL_connect, ret, err);
+	return fd < 0 ? err_set(err, -fd, "cannot connect to port %u of %s: %s", job->port, job->address, strerror(-fd))
+		      : replication_tls_handshake(job, tls, fd, SSL_connect, ret, err);
 }
 
 int replication_write_frame(struct replication_conn *l, const Gantry__RoundFrame *frame, struct err *err)
@@ -181,9 +216,12 @@ int replication_write_frame(struct replication_conn *l, const Gantry__RoundFrame
 	int rc = 0;
 
 	replication_pack_frame(frame, &out);
-	for (size_t at = 0; rc == 0 && at < out.len; at += n)
-		if (!SSL_write_ex(l->ssl, out.data + at, out.len - at, &n))
-			rc = set_replication_tls_error(l, 0, err);
+	for (size_t at = 0; rc == 0 && at < out.len; at += n) {
+		struct waiting waiting = {0};
+
+		while (rc == 0 && !SSL_write_ex(l->ssl, out.data + at, out.len - at, &n))
+			rc = may_wait_longer(l, &waiting) ? 0 : set_replication_tls_error(l, 0, err);
+	}
 	buf_free(&out);
 	return rc;
 }
@@ -195,9 +233,12 @@ int replication_read_frame(struct replication_conn *l, Gantry__RoundFrame **ret,
 	int rc;
 
 	while ((rc = replication_unpack_frame(&l->parser, &frame, err)) == 0) {
-		if (!SSL_read_ex(l->ssl, frame_parser_reserve_buffer(&l->parser, LIMIT_RPC_READ_BYTES),
-				 LIMIT_RPC_READ_BYTES, &n))
-			return set_replication_tls_error(l, 0, err);
+		void *to = frame_parser_reserve_buffer(&l->parser, LIMIT_RPC_READ_BYTES);
+		struct waiting waiting = {0};
+
+		while (!SSL_read_ex(l->ssl, to, LIMIT_RPC_READ_BYTES, &n))
+			if (!may_wait_longer(l, &waiting))
+				return set_replication_tls_error(l, 0, err);
 		frame_parser_commit_bytes(&l->parser, n);
 	}
 	if (rc < 0)

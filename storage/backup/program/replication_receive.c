@@ -99,10 +99,10 @@ static int check_replica(const Gantry__RoundJob *job, struct err *err)
 
 int replication_receive(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)
 {
-	_cleanup_close_ int listener = replication_listen(job->round, err);
+	__attribute__((cleanup(replication_close_listener))) struct replication_listener listener = {0};
 	struct tls_context *tls;
 	struct replication_conn link;
-	int rc = listener < 0 ? listener : check_replica(job->round, err);
+	int rc = replication_listen(job->round, &listener, err) ?: check_replica(job->round, err);
 
 	rc = rc ?: replication_load_tls(job->round, &tls, err);
 	if (rc < 0)
@@ -110,7 +110,7 @@ int replication_receive(const Gantry__BackupJob *job, Gantry__BackupStep *last, 
 	/* The agent finds out why a volume cannot be opened. */
 	while (!job_backup_is_cancelled() && rc != -ENODATA && rc != -EBUSY) {
 		/* A stranger gets no line in the log; the sender reports its own failures. */
-		if (replication_accept(job->round, tls, listener, &link, err) < 0) {
+		if (replication_accept(job->round, tls, &listener, &link, err) < 0) {
 			usleep(10000);
 			continue;
 		}

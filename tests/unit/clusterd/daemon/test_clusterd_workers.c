@@ -12,6 +12,7 @@ static void test_corrupt_worker_config_file_is_rejected(void **state)
 					    "node 4\n",
 					    "member 1 hostA 10.0.0.1\n",
 					    "node 4\nmember 1 hostA\n",
+					    "node 4\nmember 1 hostA ,\n",
 					    "node 4\nmember 0 hostA 10.0.0.1\n",
 					    "node 4 5\nmember 1 hostA 10.0.0.1\n"};
 	struct worker_file f;

@@ -1,0 +1,170 @@
+"""Gantry's own connections when a cluster link dies silently: three members and a worker, with two links."""
+
+import concurrent.futures
+import contextlib
+import itertools
+import os
+import threading
+import time
+
+import pytest
+
+from lab.support.disk_monitor import MIB, add_bare_guest, monitors_of
+from lab.support.labs import make_lab
+from labkit.cluster import Cluster, wait_until
+from labkit.links import wait_knet_connected
+
+MEMBERS, WORKER = ("hostA", "hostB", "hostC"), "hostD"
+SAFE, OWN = "/var/lib/gantry/safe", "/var/lib/gantry/own"
+LOST_S = 5  # lib/base/deadlines.h
+numbers = itertools.count(1)
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with make_lab("link-failover", hosts=4) as lab:
+        cluster = Cluster(lab, workers=(WORKER,), links=2)
+        cluster.create_all(pool=False)
+        for host in lab.hosts:
+            lab.exec(host, ["mkdir", "-p", SAFE, OWN])
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def disk(cluster):
+    """db runs on the worker, with a replicated volume. web has no disk, and migrates."""
+    cluster.ctl("pool", "create", "safe", f"dir:{SAFE}", "--replicas", "2")
+    with monitors_of(cluster) as monitors:
+        disk = add_bare_guest(monitors, "db", "safe", "raw", mib=4, host=WORKER)
+        cluster.add_guest("web", host=WORKER, bare=True, disk=False, memory=32, mb=8, rate=0, extra="gw.tick_ms=500")
+        yield disk
+
+
+@pytest.fixture(autouse=True)
+def nobody_is_lost(cluster):
+    began = time.time() * 1000
+    yield
+    cluster.lab.heal()
+    assert not cluster.events("host-lost", began)
+    wait_knet_connected(cluster, MEMBERS, 2)
+
+
+def current_replicas(cluster):
+    def hosts():
+        (volume,) = (volume for volume in cluster.json("vol", "list") if volume["name"] == "db")
+        replica = volume.get("replica") or {}
+        return replica.get("state") == "current" and (volume["host"], replica["host"])
+
+    return wait_until("both replicas are current", hosts, 60, 0.5)
+
+
+@contextlib.contextmanager
+def repeated(*actions):
+    """Repeats each action in a thread, until the block ends and once more. An action that fails is raised then."""
+    done = threading.Event()
+
+    def repeat(action):
+        while not done.wait(0.2):
+            action()
+        action()
+
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        futures = [threads.submit(repeat, action) for action in actions]
+        try:
+            yield
+        finally:
+            done.set()
+    for future in futures:
+        future.result()
+
+
+def leader_of(cluster):
+    return next(host["name"] for host in cluster.json("host", "list") if host["leader"])
+
+
+# Connections stay on the link that they have, so each cut hits those that the one before has moved.
+@pytest.mark.parametrize(("where", "link"), list(itertools.product(["worker", "leader", "all"], [0, 1])))
+def test_dead_link_loses_no_command_write_or_guest(cluster, disk, where, link):
+    leader, users = leader_of(cluster), []
+    hosts = {"worker": [WORKER], "leader": [leader], "all": []}[where]
+    destination = leader if cluster.domain("web")["host"] == WORKER else WORKER
+    boots = {guest: cluster.lab.observer.last_tick(address).boot for guest, address in cluster.guests.items()}
+    current_replicas(cluster)
+
+    def command_at(host):
+        def create_user():
+            name = f"user{next(numbers)}"
+            cluster.ctl("user", "create", name, "--no-password", host=host)
+            users.append(name)
+
+        return create_user
+
+    def write():
+        disk.pattern %= 255
+        disk.write(disk.pattern % 4)
+
+    with repeated(command_at(WORKER), command_at(leader), write):
+        migration = cluster.start_ctl("migrate", "web", destination, "--bandwidth", "2M", "--no-post-copy")
+        wait_until("memory is copied", lambda: "pre-copy" in cluster.ctl("task", "list").stdout, 60)
+        cluster.lab.cut_link(link, *hosts)
+        cut = time.monotonic()
+        output = "".join(migration.communicate(timeout=90))
+        # A migration cannot change its link. It ends, and the guest runs on where it is.
+        assert bool(migration.returncode) == (link == 0), output
+        if link == 0:
+            assert "the cluster link to" in output
+            cluster.ctl("migrate", "web", destination)
+        assert cluster.domain("web")["host"] == destination
+        assert users[0] in cluster.ctl("audit", "--object", users[0], host=WORKER).stdout, "the worker forwards this"
+        time.sleep(max(0, cut + LOST_S + 2 - time.monotonic()))
+
+    for host in current_replicas(cluster):
+        disk.assert_is_in(cluster.lab.host_path(host, f"{SAFE}/db.raw"))
+    assert set(users) <= set(cluster.ctl("user", "list", "-o", "name").stdout.split())
+    for guest, address in cluster.guests.items():
+        assert cluster.lab.observer.wait_tick(address, timeout=30).boot == boots[guest]
+
+
+def test_asynchronous_replica_gets_rounds_over_the_next_link(cluster):
+    def image(host):
+        return cluster.lab.host_path(host, f"{OWN}/copy.raw")
+
+    cluster.ctl("pool", "create", "own", f"dir:{OWN}")
+    cluster.ctl("vol", "create", "own/copy", "4M", "--format", "raw", host="hostA")
+    image("hostA").write_bytes(os.urandom(4 * MIB))
+    more = ["disk = ['own/copy,raw,xvda,rw']"]
+    cluster.add_guest("copy", host="hostA", bare=True, disk=False, memory=32, mb=1, rate=0, more=more)
+    cluster.lab.cut_link(0)
+    cluster.ctl("replication", "set", "copy", "--to", WORKER, "--every", "5s")
+    wait_until("a round is complete", lambda: cluster.json("replication", "list", "copy")[0]["time_ms"], 60, 0.5)
+    assert image(WORKER).read_bytes() == image("hostA").read_bytes()
+    cluster.ctl("destroy", "copy")
+
+
+def test_overlay_network_takes_the_next_link(cluster):
+    cluster.ctl("net", "create", "inner", "isolated")
+    bridge = f"gnet{cluster.json('net', 'show', 'inner')['number']}"
+    hosts, show = ("hostA", WORKER), ["ip", "-o", "link"]
+    wait_until("both have the bridge", lambda: all(bridge in cluster.lab.exec(host, show).stdout for host in hosts), 30)
+    for number, host in enumerate(hosts, 1):
+        port = f"link add near type veth peer far\nlink set far master {bridge} up\nlink set near up\n"
+        cluster.lab.exec(host, ["ip", "-batch", "-"], input=f"{port}addr add 10.9.0.{number}/24 dev near\n")
+
+    def is_reachable():
+        connect = ["timeout", "1", "bash", "-c", ": < /dev/tcp/10.9.0.2/1"]
+        return "refused" in cluster.lab.exec("hostA", connect, check=False).stderr
+
+    wait_until("the overlay works", is_reachable, 30)
+    for link in (0, 1):
+        cluster.lab.cut_link(link, WORKER)
+        wait_until(f"it works without link {link}", is_reachable, 30)
+        cluster.lab.heal()
+
+
+def test_worker_starts_and_lives_without_clusterd_while_link_0_is_dead(cluster):
+    began = time.time() * 1000
+    cluster.lab.cut_link(0)
+    cluster.lab.service(WORKER, "stop", "clusterd")
+    wait_until("the leader asks its agent", lambda: cluster.events("clusterd-gone", began), 30)
+    cluster.lab.service(WORKER, "start", "clusterd")
+    cluster.wait_online(WORKER)
