@@ -70,6 +70,12 @@ bool selffence_check_quorum_timeout(struct selffence *sf, uint64_t now_ms)
 	return sf->fenced;
 }
 
+bool selffence_keeps_domains(const struct selffence *sf, uint64_t now_ms)
+{
+	return sf->confirmed_ms && !sf->fenced &&
+	       (sf->blind ? sf->blind_since_ms : now_ms) < sf->last_quorate_ms + SELFFENCE_KILL_MS;
+}
+
 void selffence_resume(struct selffence *sf, const struct selffence_record *record, bool has_watchdog, uint64_t now_ms)
 {
 	selffence_init(sf, now_ms);

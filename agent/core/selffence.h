@@ -57,5 +57,8 @@ void selffence_set_has_watchdog(struct selffence *sf);
  * see the quorum by itself. */
 void selffence_set_clusterd_present(struct selffence *sf, bool present, uint64_t now_ms);
 void selffence_on_quorum_heartbeat(struct selffence *sf, bool quorate, uint64_t now_ms);
+/* Whether the domains of this boot run on without a clusterd: there was a quorum, and the countdown has not ended
+ * since. The leader does not take a worker for lost while its agent says so. */
+bool selffence_keeps_domains(const struct selffence *sf, uint64_t now_ms);
 /* True exactly while HA domains must not run and the watchdog must not get keepalives. */
 bool selffence_check_quorum_timeout(struct selffence *sf, uint64_t now_ms);

@@ -9,6 +9,7 @@
 #include <sys/random.h>
 #include <time.h>
 
+#include "clusterd/daemon/agent_probes.h"
 #include "clusterd/daemon/audit/audit_log.h"
 #include "clusterd/daemon/corosync/cpg_link.h"
 #include "clusterd/daemon/jobs/fence_runner.h"
@@ -34,6 +35,7 @@ struct cluster_node {
 	struct store *store;
 	struct cpg_link *link; /* NULL on a worker */
 	struct member_links *links, *workers;
+	struct agent_probes *probes;
 	uint64_t layout; /* model_layout_version() when the connections were given the hosts' links */
 	struct fence_runner *fences;
 	struct membership_client *membership_client;
@@ -223,6 +225,8 @@ static void execute_worker_connection_action(struct cluster_node *node, const st
 		member_links_disconnect_host(node->workers, a->u.send.to);
 	else if (a->type == NODE_ACTION_WORKER_SEND)
 		member_links_send(node->workers, a->u.send.to, a->u.send.data, a->u.send.len, a->u.send.may_wait);
+	else if (a->type == NODE_ACTION_PROBE_AGENT)
+		agent_probes_send(node->probes, a->u.connect);
 	else
 		node->role_changed = true;
 }
@@ -293,6 +297,7 @@ static void execute_cluster_core_action(void *data, const struct node_action *a)
 	case NODE_ACTION_WORKER_CONNECT:
 	case NODE_ACTION_WORKER_CLOSE:
 	case NODE_ACTION_WORKER_SEND:
+	case NODE_ACTION_PROBE_AGENT:
 	case NODE_ACTION_ROLE:
 		execute_worker_connection_action(node, a);
 		break;
@@ -437,6 +442,13 @@ static void on_worker_host_message(void *data, uint32_t sender, const uint8_t *m
 					   .u.message = {.sender = sender, .data = message, .len = len}});
 }
 
+static void on_agent_probe_result(void *data, uint32_t node_id, bool keeps_domains)
+{
+	dispatch_event_to_cluster_core(
+		data, &(struct node_event){.type = NODE_EVENT_AGENT_PROBED,
+					   .u.probed = {.node_id = node_id, .keeps_domains = keeps_domains}});
+}
+
 void cluster_node_adopt_connection(struct cluster_node *node, uint32_t node_id, bool worker, struct rpc_conn *conn)
 {
 	const Gantry__Host *host;
@@ -550,6 +562,7 @@ static void on_cluster_node_tick(uv_timer_t *timer)
 			node->listeners[i].on_soft(node->listeners[i].data);
 	dispatch_event_to_cluster_core(node, &(struct node_event){.type = NODE_EVENT_TICK});
 	update_member_links(node);
+	agent_probes_close_unused(node->probes);
 	pass_measurements_to_cluster_core(node);
 }
 
@@ -611,6 +624,7 @@ int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options
 	node->link = worker ? NULL : cpg_link_new(loop, &callbacks, node);
 	node->links = member_links_new(loop, &links, node);
 	node->workers = member_links_new(loop, &workers, node);
+	node->probes = agent_probes_new(loop, on_agent_probe_result, node);
 	node->membership_client = membership_client_new(loop, on_membership_reply, node);
 	if (worker)
 		node_start_as_worker(node->core, worker->node_id, worker->members, worker->n_members, uv_now(loop));
@@ -726,7 +740,8 @@ void cluster_node_close(struct cluster_node *node, void (*on_closed)(void *data)
 	node->closing = true;
 	node->on_closed = on_closed;
 	node->closed_data = data;
-	node->open_parts = 4;
+	node->open_parts = 5;
+	agent_probes_close(node->probes, on_node_component_closed, node);
 	membership_client_close(node->membership_client, on_node_component_closed, node);
 	member_links_close(node->links, on_node_component_closed, node);
 	member_links_close(node->workers, on_node_component_closed, node);

@@ -34,8 +34,12 @@
 #define DEADLINE_LEASE_MS DEADLINE_HEARD_MS
 /* A worker that no member has heard for this long is lost. */
 #define DEADLINE_WORKER_LOST_MS 5000
+/* The leader asks the agent of a worker that has been silent for this long, and repeats the question as often. A worker
+ * is not lost until DEADLINE_WORKER_LOST_MS after the last answer. */
+#define DEADLINE_AGENT_PROBE_MS 1000
 /* A new leader gives workers this long to find a member of its quorum. */
 #define DEADLINE_WORKER_FINDS_MS 15000
 
 _Static_assert(DEADLINE_LEASE_MS <= DEADLINE_WORKER_LOST_MS, "a worker's lease must have ended when it is lost");
+_Static_assert(3 * DEADLINE_AGENT_PROBE_MS < DEADLINE_WORKER_LOST_MS, "one failed probe must not lose a worker");
 _Static_assert(3 * DEADLINE_GOSSIP_MS < DEADLINE_HEARD_MS, "one lost gossip message must not look like a lost member");

@@ -78,6 +78,7 @@
 	X(worker_never_lost, "a worker that no member hears stays online")                                             \
 	X(workers_not_awaited, "a new leader gives the workers no time to find a member")                              \
 	X(worker_restart_fenced, "a worker is fenced while its clusterd restarts")                                     \
+	X(worker_agent_ignored, "a worker without clusterd is lost although its agent answers")                        \
 	X(worker_has_one_link, "a worker knows only the first link of each member")                                    \
 	X(dead_worker_returns, "a worker that was switched off is online again because of an earlier ping")            \
 	X(recovery_ignores_workers, "a recovery continues with a log that lacks what a worker has obeyed")             \

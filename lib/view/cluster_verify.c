@@ -134,7 +134,7 @@ static void verify_host_state(const struct verify_input *in, const Gantry__Host 
 		    "%s", host_view_state_reason(in->m, h));
 	else if (!h->agent_connected)
 		add(f, ERROR, "agent-not-connected", health_issue_host_label(h),
-		    str_printf("check the service gantry-agent on %s", h->name),
+		    str_printf("check the service%s gantry-agent on %s", h->worker ? "s clusterd and" : "", h->name),
 		    "its agent is not connected: its domains keep running, but it accepts no new ones");
 	else if (h->probing && !condition_find(h->conditions, h->n_conditions, CONDITION(HOST_QEMU_UNUSABLE)))
 		add(f, WARNING, "host-probing", health_issue_host_label(h),

@@ -89,6 +89,7 @@ foreach name : [
   'restarted-agent-does-not-revive-stopped-domain',
   'restarted-replica-does-not-continue-alone',
   'rolling-maintenance-survives-leader-change',
+  'self-fenced-worker-is-fenced',
   'single-link-failure-fences-nobody',
   'stale-leader-does-not-fence',
   'stale-report-does-not-start-domain-twice',
@@ -101,6 +102,7 @@ foreach name : [
   'watchdog-timeout-is-void-after-rejoin',
   'worker-is-not-fenced-while-one-of-two-members-hangs',
   'worker-is-not-fenced-while-quorum-hangs',
+  'worker-without-clusterd-is-not-fenced',
 ]
   test(name, gantry_sim, args : ['--scenario', files('scenarios' / name + '.txt')], suite : 'scenario', timeout : 300)
 endforeach

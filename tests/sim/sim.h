@@ -325,6 +325,8 @@ void agent_connected(struct sim *s, struct sim_host *h, bool connected); /* its 
 void agent_take_goals(struct sim *s, struct sim_host *h, const Gantry__AgentGoals *goals);
 void agent_take_quorum(struct sim *s, struct sim_host *h, bool quorate, uint64_t epoch);
 bool agent_is_running(const struct sim_host *h);
+/* It would answer a probe now, and say so. */
+bool agent_keeps_domains(const struct sim *s, const struct sim_host *h);
 void agent_free(struct sim *s, struct sim_host *h);
 
 /* ---- sim_qemu.c: for faults, users and checkers ------------------------------------- */

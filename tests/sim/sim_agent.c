@@ -611,6 +611,12 @@ bool agent_is_running(const struct sim_host *h)
 	return h->agent && h->agent->running;
 }
 
+bool agent_keeps_domains(const struct sim *s, const struct sim_host *h)
+{
+	return agent_is_running(h) && !h->agent->hung && !h->frozen &&
+	       selffence_keeps_domains(&h->agent->selffence, sim_clock_ms(s, h));
+}
+
 void agent_start(struct sim *s, struct sim_host *h)
 {
 	struct sim_agent *a = h->agent;

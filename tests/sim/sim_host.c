@@ -170,6 +170,18 @@ static void start_fencing(struct sim *s, struct sim_host *h, const struct node_a
 		fence_run(s, h, a->u.fence.host->name, check_fence_wanted(s, h, a->u.fence.host), a->u.fence.check);
 }
 
+/* agent_probes.c */
+static void on_agent_probed(struct sim *s, struct sim_host *h, uint64_t id, void *p)
+{
+	const struct sim_host *worker = &s->host[id];
+	bool keeps = agent_keeps_domains(s, worker);
+
+	if (host_clusterd_is_responsive(h) && sim_hosts_can_talk(s, h, worker) && (keeps || !agent_is_running(worker)))
+		step_node(s, h,
+			  &(struct node_event){.type = NODE_EVENT_AGENT_PROBED,
+					       .u.probed = {.node_id = worker->id, .keeps_domains = keeps}});
+}
+
 static void run_worker_action(struct sim *s, struct sim_host *h, const struct node_action *a)
 {
 	switch (a->type) {
@@ -181,6 +193,10 @@ static void run_worker_action(struct sim *s, struct sim_host *h, const struct no
 		break;
 	case NODE_ACTION_WORKER_SEND:
 		worker_link_send(s, h, a->u.send.to, a->u.send.data, a->u.send.len);
+		break;
+	case NODE_ACTION_PROBE_AGENT:
+		sim_schedule(s, 1000 + sim_random(host_rng(s, h), 150000), h, LIFE_CLUSTERD, on_agent_probed,
+			     a->u.connect->node_id, NULL, NULL);
 		break;
 	case NODE_ACTION_ROLE:
 		worker_change_role(s, h, a->u.role.worker);

@@ -13,7 +13,8 @@
 #define HOST(x) GANTRY__HOST_STATE__HOST_STATE_##x
 #define LEASE_US (DEADLINE_LEASE_MS * UINT64_C(1010)) /* on a clock that is slow */
 #define AWAITED_US 10000000
-#define LISTED_US 2500000 /* after its last message, at most */
+#define LISTED_US 2500000  /* after its last message, at most */
+#define PROVEN_US 10000000 /* a decision may be so old when it is committed */
 #define POLL_US 20000
 
 struct sim_workers {
@@ -24,6 +25,7 @@ struct sim_workers {
 		const struct sim_host *closed_at;
 		uint64_t replied_us; /* when its clusterd last ran */
 		uint64_t dead_us, online_us;
+		uint64_t unproven_us; /* when a leader might last have had no answer from its agent */
 	} of[SIM_HOSTS_MAX + 1];
 	uint64_t epoch_us; /* when the present epoch began */
 };
@@ -151,11 +153,24 @@ static void request_random_role_change(struct sim *s, struct sim_host *none, uin
 	node_step(host_node(at), &e);
 }
 
-static void poll_hosts(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+/* Whoever leads. */
+static bool is_agent_heard(const struct sim *s, const struct sim_host *worker)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++)
+		if (!s->host[i].worker && host_node(&s->host[i]) &&
+		    (!host_clusterd_is_responsive(&s->host[i]) || !sim_hosts_can_talk(s, &s->host[i], worker)))
+			return false;
+	return agent_keeps_domains(s, worker);
+}
+
+static void poll_hosts(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+{
+	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		if (host_clusterd_is_responsive(&s->host[i]))
 			s->workers->of[i].replied_us = s->now_us + POLL_US;
+		if (!s->host[i].worker || !is_agent_heard(s, &s->host[i]))
+			s->workers->of[i].unproven_us = s->now_us;
+	}
 	sim_schedule(s, POLL_US, NULL, LIFE_POWER, poll_hosts, 0, NULL, NULL);
 }
 
@@ -217,6 +232,8 @@ static void check_lost(struct sim *s, const struct sim_host *h)
 	const struct sim_host *member = w->of[h->id].closed_at;
 	uint64_t closed_us = w->of[h->id].closed_us, heard_us = w->of[h->id].heard_us;
 
+	if (s->now_us - w->of[h->id].unproven_us > PROVEN_US)
+		sim_violation(s, "worker-lost", "%s is lost although its agent keeps its domains", h->name);
 	if (heard_us + LISTED_US < w->epoch_us && w->of[h->id].online_us < w->epoch_us &&
 	    s->now_us - w->epoch_us < AWAITED_US)
 		sim_violation(s, "worker-lost", "%s is lost %lu ms after the epoch began", h->name,

@@ -104,6 +104,7 @@ static void handle_agent_client_hello(struct client *c, const Gantry__AgentHello
 	mine.version = GANTRY_VERSION;
 	mine.host = c->host->conf.name;
 	mine.level = feature_level_newest_supported();
+	mine.keeps_domains = selffence_keeps_domains(&agent_containing_host(c->host)->selffence, clock_boot_ms());
 	message.body_case = BODY(HELLO);
 	message.hello = &mine;
 	client_send(c, &message);

@@ -60,6 +60,7 @@ void manager_free(struct manager *mgr)
 	free(mgr->watched);
 	free(mgr->members);
 	free(mgr->nodes);
+	free(mgr->answering);
 	free(mgr->seen);
 	free(mgr->returning);
 	free(mgr->synced);
@@ -251,6 +252,7 @@ static void update_manager_membership(struct manager *mgr, const struct manager_
 	copy_node_ids(&mgr->synced, &mgr->n_synced, event->u.members.synced, event->u.members.n_synced);
 	copy_node_ids(&mgr->seen, &mgr->n_seen, event->u.members.seen, event->u.members.n_seen);
 	copy_node_ids(&mgr->nodes, &mgr->n_nodes, event->u.members.nodes, event->u.members.n_nodes);
+	copy_node_ids(&mgr->answering, &mgr->n_answering, event->u.members.answering, event->u.members.n_answering);
 	mgr->patience_until_ms = event->u.members.patience_until_ms;
 	mgr->n_returning = event->u.members.n_returning;
 	free(mgr->returning);

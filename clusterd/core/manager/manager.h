@@ -42,6 +42,8 @@ struct manager_event {
 			size_t n_synced;
 			const uint32_t *nodes;
 			size_t n_nodes;
+			const uint32_t *answering; /* the workers whose clusterd or agent answers */
+			size_t n_answering;
 			/* Until then hosts that have not been seen since the quorum formed may still be booting
 			 * (monotonic; 0: do not wait). */
 			uint64_t patience_until_ms;

@@ -19,13 +19,19 @@ static bool should_log_host_event(struct manager *mgr, const Gantry__Host *h, ui
 
 /* ---- information about hosts ---------------------------------------------- */
 
+static bool is_worker_silent(const struct manager *mgr, const Gantry__Host *h)
+{
+	return h->worker && !manager__is_host_in_membership(mgr, h) &&
+	       !manager__contains_node_id(mgr->answering, mgr->n_answering, h->node_id);
+}
+
 /* Workers fall silent one after the other, also if one switch has cut them all off. A new leader has yet to hear any.
  */
 static bool host_seems_lost(const struct manager *mgr, const Gantry__Host *h)
 {
 	if (h->state == HOST(LOST) || h->state == HOST(FENCING) || !manager__is_host_alive(mgr, h))
 		return true;
-	return h->worker && !manager__is_host_in_membership(mgr, h) && mgr->now_ms - mgr->began_ms >= ABSENT_MS;
+	return is_worker_silent(mgr, h) && mgr->now_ms - mgr->began_ms >= ABSENT_MS;
 }
 
 /* Returns whether so many hosts seem lost that this host is probably the isolated one. Prevents fencing them all. */
@@ -142,6 +148,10 @@ static void decide_fencing(struct manager *mgr, const struct model *m, const Gan
 	a->host = h->name;
 }
 
+#define CLUSTERD_GONE(other)                                                                                           \
+	"its clusterd does not run, although its " other " does: its domains keep running, and are not moved or "      \
+	"restarted meanwhile. See 'journalctl -u clusterd' there"
+
 /* Handles a host that the model has online and that is not a member: its clusterd does not run, or has not joined
  * since the quorum formed. It receives no new domains until it returns. (The leader's own decisions use
  * manager__is_member.) */
@@ -161,15 +171,14 @@ static void handle_absent_host(struct manager *mgr, const Gantry__Host *h)
 		manager__log_event(mgr, WARNING, "host", h->name, "corosync-stopped",
 				   "its corosync has ended: its domains keep running. If it does not return within 20 "
 				   "seconds, the host ends its HA domains, and is fenced");
-	else if (h->worker)
+	else if (is_worker_silent(mgr, h))
 		manager__log_event(
 			mgr, WARNING, "host", h->name, "worker-awaited",
 			"no member hears it: its clusterd may be restarting, or looking for a member. It gets "
 			"nothing new, and is lost if it does not come soon");
 	else if (headless)
 		manager__log_event(mgr, ERROR, "host", h->name, "clusterd-gone",
-				   "its clusterd does not run, although its corosync does: its domains keep running, "
-				   "and are not moved or restarted meanwhile. See 'journalctl -u clusterd' there");
+				   h->worker ? CLUSTERD_GONE("agent") : CLUSTERD_GONE("corosync"));
 	else
 		manager__log_event(
 			mgr, WARNING, "host", h->name, "host-awaited",

@@ -48,9 +48,9 @@ struct fence_state {
 
 struct manager {
 	uint64_t now_ms, wall_ms, epoch;
-	utc_offset_fn zone;			   /* as in the event */
-	uint32_t *members, *synced, *nodes, *seen; /* sorted */
-	size_t n_members, n_synced, n_nodes, n_seen;
+	utc_offset_fn zone;				       /* as in the event */
+	uint32_t *members, *synced, *nodes, *answering, *seen; /* sorted */
+	size_t n_members, n_synced, n_nodes, n_answering, n_seen;
 	uint64_t began_ms; /* its first step */
 	uint64_t patience_until_ms;
 	uint64_t rest_until_ms; /* until then commands cause no decisions about domains */

@@ -397,6 +397,20 @@ static void on_worker_message(struct node *n, const struct node_event *e)
 	gantry__worker_message__free_unpacked(m, NULL);
 }
 
+static void handle_worker_event(struct node *n, const struct node_event *e)
+{
+	if (e->type == NODE_EVENT_WORKER_MESSAGE)
+		on_worker_message(n, e);
+	else if (e->type == NODE_EVENT_AGENT_PROBED)
+		node__on_worker_agent_probed(n, e->u.probed.node_id, e->u.probed.keeps_domains);
+	else if (e->type == NODE_EVENT_WORKER_LINK && n->worker)
+		node__on_upstream_conn_change(n, e->u.link.node_id, e->u.link.up);
+	else if (e->type == NODE_EVENT_WORKER_LINK)
+		node__on_worker_conn_change(n, e->u.link.node_id, e->u.link.up, e->u.link.closed);
+	else if (n->worker)
+		node__worker_subscribe_gossip(n);
+}
+
 void node_step(struct node *n, const struct node_event *e)
 {
 	n->now_ms = e->now_ms;
@@ -451,17 +465,10 @@ void node_step(struct node *n, const struct node_event *e)
 		send_node_gossip(n, e);
 		break;
 	case NODE_EVENT_WORKER_LINK:
-		if (n->worker)
-			node__on_upstream_conn_change(n, e->u.link.node_id, e->u.link.up);
-		else
-			node__on_worker_conn_change(n, e->u.link.node_id, e->u.link.up, e->u.link.closed);
-		break;
 	case NODE_EVENT_WORKER_MESSAGE:
-		on_worker_message(n, e);
-		break;
+	case NODE_EVENT_AGENT_PROBED:
 	case NODE_EVENT_LISTEN:
-		if (n->worker)
-			node__worker_subscribe_gossip(n);
+		handle_worker_event(n, e);
 		break;
 	default:
 		if (!n->worker)

@@ -64,8 +64,9 @@ enum node_event_type {
 	/* The connections between workers and members: at most one to each node. Messages keep their order. */
 	NODE_EVENT_WORKER_LINK, /* one began or ended, or NODE_ACTION_WORKER_CONNECT failed */
 	NODE_EVENT_WORKER_MESSAGE,
-	NODE_EVENT_CONDITION, /* clusterd has observed that this host has a condition, or not */
-	NODE_EVENT_LISTEN,    /* a worker wants the other hosts' gossip for the next NODE_LISTEN_MS */
+	NODE_EVENT_AGENT_PROBED, /* a result of NODE_ACTION_PROBE_AGENT; silence has none */
+	NODE_EVENT_CONDITION,	 /* clusterd has observed that this host has a condition, or not */
+	NODE_EVENT_LISTEN,	 /* a worker wants the other hosts' gossip for the next NODE_LISTEN_MS */
 };
 
 struct node_event {
@@ -136,6 +137,11 @@ struct node_event {
 			size_t len;
 			uint32_t to, sender;
 		} soft;
+		/* keeps_domains: the agent has said so; false: the host's kernel has said that no agent runs. */
+		struct {
+			uint32_t node_id;
+			bool keeps_domains;
+		} probed;
 		struct {
 			bool connected;
 		} agent;
@@ -190,6 +196,7 @@ enum node_action_type {
 	NODE_ACTION_WORKER_CONNECT, /* a worker connects to the member u.connect. NODE_EVENT_WORKER_LINK follows */
 	NODE_ACTION_WORKER_CLOSE,   /* end or give up the connection to u.send.to. No event follows */
 	NODE_ACTION_WORKER_SEND,    /* u.send; nothing happens without a connection */
+	NODE_ACTION_PROBE_AGENT,    /* ask the agent of the worker u.connect whether it keeps its domains */
 	/* This host has the other role now (once). Outside of this step: end the node, delete the log, and begin anew
 	 * with node_start_as_worker() or node_start_as_member(). The node continues until then. A worker must first
 	 * check that its promotion has not been taken back. */
@@ -284,7 +291,7 @@ int node_load_model_snapshot(struct node *n, const uint8_t *snapshot, size_t len
  * in decisions before it has been copied from the others. */
 void node_start_as_member(struct node *n, uint32_t node_id, struct clog_disk_state *disk, bool forgetful,
 			  uint64_t now_ms);
-/* Starts as a worker, instead of node_start_as_member(). members: node id, name and address of those that it tries
+/* Starts as a worker, instead of node_start_as_member(). members: node id, name and addresses of those that it tries
  * until it has the cluster's state; copied. It needs no disk, and ignores the events of corosync. */
 void node_start_as_worker(struct node *n, uint32_t node_id, Gantry__Host *const *members, size_t n_members,
 			  uint64_t now_ms);

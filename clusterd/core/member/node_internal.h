@@ -184,7 +184,8 @@ struct node_serve {
 
 enum node_presence {
 	NODE_ABSENT,
-	NODE_AWAITED, /* nobody has heard it lately, but it may be restarting or looking for a member */
+	NODE_AWAITED,	 /* nobody has heard it lately, but it may be restarting or looking for a member */
+	NODE_AGENT_ONLY, /* its clusterd is silent, but its agent answers */
 	NODE_PRESENT,
 	NODE_REJOINED, /* present, and it has applied the command that made it lost or dead */
 };
@@ -192,7 +193,8 @@ enum node_presence {
 /* What the rosters say of a worker. */
 struct node_listed {
 	uint32_t node_id;
-	uint64_t present_until_ms, awaited_until_ms, applied;
+	uint64_t heard_ms, awaited_until_ms, applied; /* heard_ms: in a roster; 0: never */
+	uint64_t probed_ms, agent_until_ms;
 	bool seen;		     /* since the quorum formed */
 	enum node_presence presence; /* as the manager knows it */
 };
@@ -223,7 +225,7 @@ struct node_ids {
 };
 
 struct node_member_link {
-	Gantry__Host *host; /* node id, name and address */
+	Gantry__Host *host; /* node id, name, address and links */
 	enum { UNLINKED, CONNECTING, LINKED } link;
 	uint64_t tried_ms, replied_ms;
 	uint64_t pong_ms; /* on its clock */
@@ -348,6 +350,9 @@ bool node__is_worker_roster_acked(const struct node *n);
 bool node__has_worker_rejoined(const struct node *n, const Gantry__Host *h);
 /* For a new leader: awaits the workers that are online, lost or being fenced. */
 void node__start_worker_grace_periods(struct node *n);
+/* For the leader: asks the agents of the workers that no roster lists any more. */
+void node__probe_silent_workers(struct node *n);
+void node__on_worker_agent_probed(struct node *n, uint32_t node_id, bool keeps_domains);
 /* Updates the presence of each worker. Returns whether any has changed. */
 bool node__update_worker_liveness(struct node *n);
 /* Returns these ids, followed by the workers of at least this presence. The caller frees .ids. */

@@ -116,7 +116,7 @@ static void step_cluster_manager(struct node *n, struct manager_event *event)
 static void report_membership_to_manager(struct node *n)
 {
 	struct manager_event event = {.type = MANAGER_EVENT_MEMBERS};
-	struct node_ids members, synced, seen, nodes;
+	struct node_ids members, synced, seen, nodes, answering;
 	struct clog_status st;
 
 	node_clog_status(n, &st);
@@ -124,6 +124,7 @@ static void report_membership_to_manager(struct node *n)
 	members = node__member_and_worker_ids(n, st.members, st.n_members, NODE_PRESENT);
 	synced = node__member_and_worker_ids(n, st.synced, st.n_synced, NODE_REJOINED);
 	nodes = node__member_and_worker_ids(n, n->ring, n->n_ring, NODE_AWAITED);
+	answering = node__member_and_worker_ids(n, NULL, 0, NODE_AGENT_ONLY);
 	seen = node__member_and_seen_worker_ids(n, n->lead.seen, n->lead.n_seen);
 	event.u.members.members = members.ids;
 	event.u.members.n_members = members.n;
@@ -134,6 +135,8 @@ static void report_membership_to_manager(struct node *n)
 	event.u.members.n_seen = seen.n;
 	event.u.members.nodes = nodes.ids;
 	event.u.members.n_nodes = nodes.n;
+	event.u.members.answering = answering.ids;
+	event.u.members.n_answering = answering.n;
 	event.u.members.returning = n->returning;
 	event.u.members.n_returning = n->n_returning;
 	n->lead.members_known = true;
@@ -141,6 +144,7 @@ static void report_membership_to_manager(struct node *n)
 	free(members.ids);
 	free(synced.ids);
 	free(nodes.ids);
+	free(answering.ids);
 	free(seen.ids);
 }
 
@@ -305,6 +309,8 @@ static bool may_demote_host_to_worker(const struct node *n, const struct clog_st
 {
 	if (node__id_in_list(st->voters, st->n_voters, h->node_id))
 		return has_quorum_without_host(st, h->node_id);
+	if (h->runs_dlm)
+		return false;
 	return node__id_in_list(st->synced, st->n_synced, h->node_id) || node__has_worker_rejoined(n, h);
 }
 
@@ -417,6 +423,7 @@ void node__leader_tick(struct node *n)
 	if (!n->lead.members_known)
 		report_membership_to_manager(n);
 	deliver_fence_results(n);
+	node__probe_silent_workers(n);
 	if (n->lead.refused) {
 		n->lead.refused = false;
 		step_cluster_manager(n, &refused);

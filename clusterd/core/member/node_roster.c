@@ -15,9 +15,10 @@
 
 #define CONFIRMED_MS 3000 /* see node__is_worker_roster_acked() */
 #define SILENT_LISTED_MS                                                                                               \
-	2000		/* a worker that has fallen silent is listed this long, if its last ping waits for echoes */
-#define PRESENT_MS 3500 /* after which a worker counts among those that seem lost at once (manager_hosts.c) */
-#define NEEDED_MS 30000 /* after the last roster that listed a worker */
+	2000		   /* a worker that has fallen silent is listed this long, if its last ping waits for echoes */
+#define PRESENT_MS 3500	   /* after which a worker counts among those that seem lost at once (manager_hosts.c) */
+#define PROBE_LOST_MS 5000 /* between two probes of a lost worker, of which there may be hundreds */
+#define NEEDED_MS 30000	   /* after the last roster that listed a worker */
 #define GOSSIP_BYTES (128u << 10) /* in one roster */
 
 /* ---- arrays that are sorted by the node id with which each item begins ------------------------ */
@@ -80,23 +81,30 @@ static void extend_worker_grace_period(struct node *n, uint32_t node_id, uint64_
 		l->awaited_until_ms = n->now_ms + ms;
 }
 
+/* A worker that is LOST or FENCING may have returned, and only the previous leader has heard it. */
+static bool is_worker_expected(const Gantry__Host *h)
+{
+	return h->worker && h->state != GANTRY__HOST_STATE__HOST_STATE_DEAD &&
+	       h->state != GANTRY__HOST_STATE__HOST_STATE_JOINING;
+}
+
 void node__start_worker_grace_periods(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 
-	for (size_t i = 0; i < s->n_hosts && !MUTANT(workers_not_awaited); i++) {
-		const Gantry__Host *h = s->hosts[i];
-
-		/* A worker that is LOST or FENCING may have returned, and only the previous leader has heard it. */
-		if (h->worker && h->state != GANTRY__HOST_STATE__HOST_STATE_DEAD &&
-		    h->state != GANTRY__HOST_STATE__HOST_STATE_JOINING)
-			extend_worker_grace_period(n, h->node_id, DEADLINE_WORKER_FINDS_MS);
-	}
+	for (size_t i = 0; i < s->n_hosts && !MUTANT(workers_not_awaited); i++)
+		if (is_worker_expected(s->hosts[i]))
+			extend_worker_grace_period(n, s->hosts[i]->node_id, DEADLINE_WORKER_FINDS_MS);
 }
 
 static enum node_presence worker_host_liveness(const struct node *n, const struct node_listed *l, const Gantry__Host *h)
 {
-	if (n->now_ms >= l->present_until_ms && !(MUTANT(worker_never_lost) && l->seen))
+	bool silent =
+		(!l->heard_ms || n->now_ms - l->heard_ms >= PRESENT_MS) && !(MUTANT(worker_never_lost) && l->seen);
+
+	if (silent && n->now_ms < l->agent_until_ms)
+		return NODE_AGENT_ONLY;
+	if (silent)
 		return n->now_ms < l->awaited_until_ms ? NODE_AWAITED : NODE_ABSENT;
 	/* A worker that was switched off is still listed for some seconds. */
 	if (l->applied && (l->applied >= h->state_index || MUTANT(dead_worker_returns)))
@@ -129,6 +137,35 @@ bool node__update_worker_liveness(struct node *n)
 	}
 	r->n_listed = kept;
 	return changed;
+}
+
+void node__probe_silent_workers(struct node *n)
+{
+	for (size_t i = 0; i < n->roster.n_listed && !MUTANT(worker_agent_ignored); i++) {
+		struct node_listed *l = &n->roster.listed[i];
+		const Gantry__Host *h = model_host_by_node_id(&n->model, l->node_id);
+		uint64_t pause_ms = l->presence == NODE_ABSENT ? PROBE_LOST_MS : DEADLINE_AGENT_PROBE_MS;
+
+		if (!h || !is_worker_expected(h) || n->now_ms - l->heard_ms < DEADLINE_AGENT_PROBE_MS ||
+		    n->now_ms - l->probed_ms < pause_ms)
+			continue;
+		l->probed_ms = n->now_ms;
+		node__emit_action(n, &(struct node_action){.type = NODE_ACTION_PROBE_AGENT, .u.connect = h});
+	}
+}
+
+/* An answer only postpones a fence run. It earns no lease, so it may be late or repeated without harm. */
+void node__on_worker_agent_probed(struct node *n, uint32_t node_id, bool keeps_domains)
+{
+	struct node_listed *l = get_worker_roster_entry(n, node_id);
+
+	if (l && keeps_domains) {
+		l->agent_until_ms = n->now_ms + DEADLINE_WORKER_LOST_MS;
+	} else if (l && n->now_ms < l->agent_until_ms) {
+		/* The agent restarts as well. A host that has booted refuses connections, too, so this counts once. */
+		l->agent_until_ms = 0;
+		extend_worker_grace_period(n, node_id, DEADLINE_RETURN_MS);
+	}
 }
 
 static struct node_ids copy_node_ids(const struct node *n, const uint32_t *ids, size_t count)
@@ -244,7 +281,7 @@ static void merge_received_worker_roster(struct node *n, const Gantry__Roster *r
 
 		if (!l)
 			continue;
-		l->present_until_ms = n->now_ms + PRESENT_MS;
+		l->heard_ms = n->now_ms;
 		l->awaited_until_ms = n->now_ms + DEADLINE_WORKER_LOST_MS;
 		l->applied = roster->indices[i];
 		l->seen = true;

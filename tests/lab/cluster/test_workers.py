@@ -13,6 +13,7 @@ from lab.api.test_api import Api
 MEMBERS = ("hostA", "hostB", "hostC")
 WORKERS = ("hostD", "hostE")
 BARE = {"bare": True, "memory": 64, "mb": 4, "rate": 1}
+LOST_S, RETURN_S = 5, 23  # lib/base/deadlines.h
 WORKER_FILE = "/var/lib/gantry/worker"
 USAGE_FILE = "/var/lib/gantry/usage.db"
 MEMBER_FILES = (
@@ -119,6 +120,23 @@ def test_worker_whose_clusterd_restarts_is_not_fenced(cluster):
     cluster.wait_online("hostD")
     assert run_of(cluster) == before and ticks(cluster)
     assert not cluster.events("host-dead", began)
+
+
+def test_worker_without_clusterd_is_not_fenced(cluster):
+    before, began = run_of(cluster), now_ms()
+    cluster.lab.service("hostD", "pause", "clusterd")
+    wait_until("the leader asks its agent", lambda: cluster.events("clusterd-gone", began), 30)
+    cluster.lab.service("hostD", "cont", "clusterd")
+    cluster.lab.service("hostD", "stop", "clusterd")
+    time.sleep(RETURN_S + 3)
+    cluster.lab.service("hostD", "stop", "gantry-agent")
+    time.sleep(LOST_S + 3)
+    cluster.lab.service("hostD", "start", "gantry-agent")
+    assert cluster.host("hostD")["state"] == "online" and ticks(cluster)
+    cluster.lab.service("hostD", "start", "clusterd")
+    cluster.wait_online("hostD")
+    assert run_of(cluster) == before and ticks(cluster)
+    assert not cluster.events("host-lost", began)
 
 
 def test_worker_power_loss_fails_over_its_domain(cluster):

@@ -140,6 +140,29 @@ static void test_agent_downtime_counts_only_with_watchdog(void **state)
 	assert_true(selffence_check_quorum_timeout(&sf, 85000));
 }
 
+static void test_agent_keeps_domains_only_between_first_quorum_and_self_fence(void **state)
+{
+	struct selffence_record record = {0};
+	struct selffence sf;
+
+	selffence_resume(&sf, &record, false, 1000);
+	assert_false(selffence_keeps_domains(&sf, 1000));
+	selffence_set_clusterd_present(&sf, true, 1000);
+	selffence_on_quorum_heartbeat(&sf, true, 1000);
+	assert_true(selffence_keeps_domains(&sf, SELFFENCE_KILL_MS));
+	assert_false(selffence_keeps_domains(&sf, 1000 + SELFFENCE_KILL_MS));
+	/* Without a clusterd the countdown pauses, also in the next agent, unless the host has a watchdog. */
+	selffence_update_record(&sf, 2000, &record);
+	selffence_resume(&sf, &record, false, 3000);
+	assert_true(selffence_keeps_domains(&sf, 10 * SELFFENCE_KILL_MS));
+	selffence_resume(&sf, &record, true, 3000);
+	assert_false(selffence_keeps_domains(&sf, 10 * SELFFENCE_KILL_MS));
+	/* The next agent knows that the countdown has ended. */
+	selffence_update_record(&sf, 2 * SELFFENCE_KILL_MS, &record);
+	selffence_resume(&sf, &record, false, 2 * SELFFENCE_KILL_MS);
+	assert_false(selffence_keeps_domains(&sf, 2 * SELFFENCE_KILL_MS));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -151,6 +174,7 @@ int main(void)
 		cmocka_unit_test(test_self_fence_timer_with_watchdog_runs_while_clusterd_is_down),
 		cmocka_unit_test(test_worst_case_self_fence_finishes_before_failover),
 		cmocka_unit_test(test_agent_downtime_counts_only_with_watchdog),
+		cmocka_unit_test(test_agent_keeps_domains_only_between_first_quorum_and_self_fence),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
