@@ -46,6 +46,15 @@ int cloud_init_check_user_data(const char *name, const char *text, struct err *e
 
 /* ---- the whole ---- */
 
+/* Whether a NIC that names no model in either specification would still change it. */
+static bool would_nic_model_change(const Gantry__DomainSpec *spec, const Gantry__Nic *nic,
+				   const Gantry__DomainSpec *like)
+{
+	const Gantry__DomainType hvm = GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
+
+	return (spec->type == hvm) != (like->type == hvm) || (spec->type == hvm && !nic->ioemu);
+}
+
 /* Copies what the file leaves open: uuid, MAC addresses and the older model of NICs; and the formats of
  * volumes, which the cluster decides. */
 static void inherit_unset_spec_fields(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like)
@@ -56,7 +65,8 @@ static void inherit_unset_spec_fields(Gantry__DomainSpec *spec, const Gantry__Do
 		if (spec->nics[i]->mac[0] == '\0')
 			pb_set_string(&spec->nics[i]->mac, like->nics[i]->mac);
 		spec->nics[i]->number = like->nics[i]->number;
-		if (spec->nics[i]->model[0] == '\0' && like->nics[i]->model[0] == '\0')
+		if (spec->nics[i]->model[0] == '\0' && like->nics[i]->model[0] == '\0' &&
+		    would_nic_model_change(spec, spec->nics[i], like))
 			pb_set_string(&spec->nics[i]->model, spec_nic_model(like, like->nics[i]));
 	}
 	for (size_t i = 0; i < spec->n_disks; i++)

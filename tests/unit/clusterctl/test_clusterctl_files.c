@@ -193,6 +193,27 @@ static void test_existing_domain_keeps_its_nic_model(void **state)
 	gantry__domain_spec__free_unpacked(back, NULL);
 }
 
+static void test_unchanged_file_does_not_change_nics(void **state)
+{
+	static const char *const files[] = {"name='d'\ntype='pv'\nkernel='/k'\nmemory=64\nvif=['']\n",
+					    "name='d'\ntype='hvm'\nmemory=64\nvif=['', 'type=ioemu']\n"};
+	_cleanup_free_ char *cfg = temp_path("same.cfg");
+
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
+		Gantry__DomainSpec *created = NULL, *again = NULL;
+		struct invocation inv = {0};
+
+		write_file(cfg, files[i]);
+		assert_int_equal(domain_file_read(&inv, cfg, NULL, 0, NULL, &created), 0);
+		assert_int_equal(domain_file_parse(&inv, cfg, NULL, 0, &again), 0);
+		assert_int_equal(domain_complete_and_check_spec(again, created, &inv.err), 0);
+		for (size_t k = 0; k < created->n_nics; k++)
+			assert_string_equal(again->nics[k]->model, created->nics[k]->model);
+		gantry__domain_spec__free_unpacked(created, NULL);
+		gantry__domain_spec__free_unpacked(again, NULL);
+	}
+}
+
 /* What a shell makes of the line is the arguments again. */
 static void test_showcmd_prints_qemu_command_as_one_shell_quoted_line(void **state)
 {
@@ -251,6 +272,7 @@ int main(void)
 		cmocka_unit_test(test_create_dry_run_prints_json_with_overrides),
 		cmocka_unit_test(test_create_accepts_xl_argument_syntax),
 		cmocka_unit_test(test_existing_domain_keeps_its_nic_model),
+		cmocka_unit_test(test_unchanged_file_does_not_change_nics),
 		cmocka_unit_test(test_showcmd_prints_qemu_command_as_one_shell_quoted_line),
 		cmocka_unit_test(test_invalid_create_arguments_are_rejected),
 	};
