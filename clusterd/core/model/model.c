@@ -261,6 +261,14 @@ Gantry__Task *model_domain_task(const struct model *m, const Gantry__Domain *d)
 	return task && task->state == TASK(RUNNING) ? task : NULL;
 }
 
+Gantry__Task *model_selftest_task(const struct model *m)
+{
+	MODEL_EACH (i, m, MODEL_SET_RUNNING)
+		if (m->state->tasks[i]->selftest && m->state->tasks[i]->state == TASK(RUNNING))
+			return m->state->tasks[i];
+	return NULL;
+}
+
 Gantry__Task *model_domain_migration(const struct model *m, const Gantry__Domain *d)
 {
 	Gantry__Task *task = d->memory_task_id ? model_task(m, d->memory_task_id) : model_domain_task(m, d);

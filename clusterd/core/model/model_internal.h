@@ -106,6 +106,8 @@ int model__refuse_id_like_domain_name(struct model_apply *a, const char *name);
 const char *model_host_state_string(Gantry__HostState state);
 const char *model__domain_state_string(Gantry__DomainState state);
 bool model_is_voter(const Gantry__ClusterModel *s, uint32_t node_id);
+/* Returns the self-test that runs, or NULL. */
+Gantry__Task *model_selftest_task(const struct model *m);
 /* Returns the task that works on the domain, or NULL. */
 Gantry__Task *model_domain_task(const struct model *m, const Gantry__Domain *d);
 /* The same if it is a migration; also returns one that is transferring the domain's memory in the background

@@ -14,14 +14,6 @@
 #define DESTROY GANTRY__LIFECYCLE_ACTION__LIFECYCLE_DESTROY
 #define DOMAINS_NAMED 5 /* in a refusal */
 
-Gantry__Task *model_selftest_task(const struct model *m)
-{
-	MODEL_EACH (i, m, MODEL_SET_RUNNING)
-		if (m->state->tasks[i]->selftest && m->state->tasks[i]->state == TASK(RUNNING))
-			return m->state->tasks[i];
-	return NULL;
-}
-
 static bool is_step_open(const Gantry__SelftestStep *s)
 {
 	return s->state == SELFTEST(PENDING) || s->state == SELFTEST(RUNNING);

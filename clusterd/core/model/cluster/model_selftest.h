@@ -11,8 +11,6 @@
 #define ACTION(x) GANTRY__SELFTEST_ACTION__SELFTEST_ACTION_##x
 #define SELFTEST(x) GANTRY__SELFTEST_STATE__SELFTEST_STATE_##x
 
-/* Returns the self-test that runs, or NULL. */
-Gantry__Task *model_selftest_task(const struct model *m);
 /* Returns the position of the step that runs or comes next; n_steps: all have ended. */
 size_t model_selftest_position(const Gantry__Selftest *t);
 /* Returns the first step with this action, or NULL. */

@@ -223,11 +223,16 @@ static int check_no_host_missing(struct model_apply *a)
 
 static int check_rolling_maintenance_start(struct model_apply *a, const Gantry__CmdRollStart *c)
 {
+	const Gantry__Task *selftest = model_selftest_task(a->m);
 	int rc = 0;
 
 	if (model_rolling_maint_is_active(a->m))
 		return model__refuse(a, STATUS(EXISTS),
 				     "a roll is under way already: see 'clusterctl cluster roll status'");
+	if (selftest)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "a self-test is under way: wait for its end ('clusterctl task watch %llu')",
+				     (unsigned long long)selftest->id);
 	if (c->at_once > LIMIT_HOSTS || c->in_hand > LIMIT_HOSTS)
 		return model__refuse(a, STATUS(BAD_DATA), "a cluster has at most %d hosts", LIMIT_HOSTS);
 	for (size_t i = 0; !rc && i < c->n_hosts; i++) {

@@ -159,6 +159,17 @@ static void test_fence_is_refused_without_quorum_or_power_control(void **state)
 	fixture_end(&f);
 }
 
+static void test_roll_is_refused_during_a_selftest(void **state)
+{
+	struct fixture f;
+
+	start_cluster(&f);
+	fixture_ok(&f, "{'roll_start': {'dry_run': true}}");
+	assert_int_equal(start_test(&f, ""), 0);
+	fixture_refused(&f, STATUS(CONSTRAINT), "a self-test is under way", "{'roll_start': {}}");
+	fixture_end(&f);
+}
+
 static void test_device_that_calls_a_running_host_off_fails(void **state)
 {
 	struct fixture f;
@@ -231,6 +242,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_plan_reports_what_it_skips),
 		cmocka_unit_test(test_fence_is_refused_without_quorum_or_power_control),
+		cmocka_unit_test(test_roll_is_refused_during_a_selftest),
 		cmocka_unit_test(test_device_that_calls_a_running_host_off_fails),
 		cmocka_unit_test(test_silent_guest_fails_and_is_in_no_backup_plan),
 		cmocka_unit_test(test_host_that_has_not_booted_after_its_fencing_fails),
