@@ -13,6 +13,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/base/uuid.h"
+#include "lib/cluster/guest/guest_cpu.h"
 #include "proto/model.pb-c.h"
 #include "lib/pb/pb.h"
 #include "lib/spec/cloud_init.h"
@@ -100,18 +101,6 @@ void spec_default_hvm_nic_models(Gantry__DomainSpec *spec, const char *model)
 		if (spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM && spec->nics[i]->model[0] == '\0' &&
 		    !spec->nics[i]->ioemu)
 			pb_set_string(&spec->nics[i]->model, model);
-}
-
-static bool is_host_passthrough_cpu(const Gantry__DomainSpec *spec)
-{
-	return strcmp(spec->cpu_model, "host") == 0 || strncmp(spec->cpu_model, "host,", 5) == 0;
-}
-
-const char *spec_required_accel(const Gantry__DomainSpec *spec)
-{
-	if (strcmp(spec->accel, "kvm") == 0 || strcmp(spec->accel, "tcg") == 0)
-		return spec->accel;
-	return is_host_passthrough_cpu(spec) ? "kvm" : NULL;
 }
 
 void spec_fill_defaults(Gantry__DomainSpec *spec, const uint8_t random[64])
@@ -261,7 +250,7 @@ static int check_spec_boot_options(struct check *c)
 			return fail_invalid_spec(c, "%s: the path has a line break or another control character",
 						 files[i].key);
 	}
-	if (is_host_passthrough_cpu(spec) && strcmp(spec->accel, "tcg") == 0)
+	if (guest_cpu_is_host(spec->cpu_model) && strcmp(spec->accel, "tcg") == 0)
 		return fail_invalid_spec(
 			c, "gantry_cpu: 'host' does not work with gantry_accel = \"tcg\": use 'max', or leave it out");
 	if (spec->boot_order[strspn(spec->boot_order, "cdn")] != '\0')

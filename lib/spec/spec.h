@@ -16,8 +16,6 @@ void spec_fill_defaults(Gantry__DomainSpec *spec, const uint8_t random[64]);
 const char *spec_nic_model(const Gantry__DomainSpec *spec, const Gantry__Nic *nic);
 /* Sets the model of an hvm domain's NICs that have neither a model nor type=ioemu. New domains get virtio. */
 void spec_default_hvm_nic_models(Gantry__DomainSpec *spec, const char *model);
-/* Returns "kvm" or "tcg" if the domain asks for it, or "kvm" if it has the host's own CPU; NULL: either will do. */
-const char *spec_required_accel(const Gantry__DomainSpec *spec);
 /* Checks everything that does not depend on a host: names, uuid, memory, vCPUs, duplicate vdevs and MACs, the form and
  * length of each text, the total size. The model checks every specification with it. -EINVAL, status 65; the text names
  * the key. */

@@ -5,6 +5,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/cluster/guest/run_record.h"
 #include "lib/cluster/next_spec.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/import/domain_file.h"
@@ -118,7 +119,7 @@ static char *qemu_disk_uri(const Gantry__CtlModel *model, const Gantry__Disk *di
 /* Uses the host's settings if there are any, and KVM if it is available. */
 static const char *choose_qemu_accelerator(const Gantry__DomainSpec *spec, const struct hostconf *conf)
 {
-	const char *accel = spec_required_accel(spec) ?: conf->accel ?: "auto";
+	const char *accel = run_record_accel_at_boot(spec, conf->accel ?: "auto");
 
 	if (strcmp(accel, "auto") != 0)
 		return accel;

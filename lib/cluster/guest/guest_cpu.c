@@ -92,6 +92,11 @@ bool cpu_request_is_passthrough(const struct cpu_request *request)
 	return !strcmp(request->model, "host") || !strcmp(request->model, "max");
 }
 
+bool guest_cpu_is_host(const char *text)
+{
+	return strcmp(text, "host") == 0 || strncmp(text, "host,", 5) == 0;
+}
+
 /* ---- the setting cpu-baseline ---- */
 
 /* Returns the length of "GROUP:" at the beginning of an item, or 0. */

@@ -23,6 +23,8 @@ struct cpu_request {
 void cpu_request_parse(const char *text, struct cpu_request *ret, struct buf *ret_others);
 /* Returns whether the model is `host` or `max`, which stand for all that a host has. */
 bool cpu_request_is_passthrough(const struct cpu_request *request);
+/* Whether a gantry_cpu asks for the model `host`, which needs KVM. */
+bool guest_cpu_is_host(const char *text);
 
 /* The setting cpu-baseline is a list of [GROUP:]CPU, separated by blanks. A group is the vendor of hosts with KVM, or
  * "tcg". Returns the first CPU that applies to a group, or NULL. Owner: caller. */

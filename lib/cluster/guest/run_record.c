@@ -12,7 +12,6 @@
 #include "lib/cluster/guest_defaults.h"
 #include "lib/cluster/guest/tcg_quirks.h"
 #include "lib/pb/pb.h"
-#include "lib/spec/spec.h"
 
 #define RAM_ALIGN 8192 /* bytes; QEMU rounds -m up to this */
 /* What release 0.1 gave a guest, and so what its saved images have. For a boot the model chooses more. */
@@ -28,7 +27,9 @@ unsigned qemu_release(const char *version)
 
 const char *run_record_accel_at_boot(const Gantry__DomainSpec *spec, const char *host_accel)
 {
-	return spec_required_accel(spec) ?: host_accel;
+	if (strcmp(spec->accel, "kvm") == 0 || strcmp(spec->accel, "tcg") == 0)
+		return spec->accel;
+	return guest_cpu_is_host(spec->cpu_model) ? "kvm" : host_accel;
 }
 
 /* The balloon holds what exceeds memory_bytes. */
