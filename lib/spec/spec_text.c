@@ -83,7 +83,7 @@ static bool is_valid_vga_model(const char *text)
 /* A model with features: "host,-vmx", "Skylake-Client-v1,+aes". */
 static bool is_valid_cpu_model(const char *text)
 {
-	return *text != '-' && text[strspn(text, ALNUM "._-+,=:")] == '\0';
+	return *text != '-' && *text != ',' && text[strspn(text, ALNUM "._-+,=:")] == '\0';
 }
 
 static bool is_valid_cpuset(const char *text)

@@ -119,8 +119,18 @@ char *cpu_pin_for_group(const char *setting, const char *group)
 	return NULL;
 }
 
+/* Returns whether an earlier item of the setting applies to all hosts that this one is for. */
+static bool is_pin_shadowed(const char *setting, const char *item)
+{
+	for (; setting < item; setting += strcspn(setting, " ") + 1)
+		if (!strncmp(setting, item, pin_group_length(setting)))
+			return true;
+	return false;
+}
+
 bool cpu_pin_is_valid(const char *setting)
 {
+	const char *whole = setting;
 	bool valid = !setting[strspn(setting, ALNUM "._-+,=: ")] && strlen(setting) <= 4 * LIMIT_CPU_MODEL_CHARS;
 
 	for (size_t len; valid && *setting; setting += len + (setting[len] == ' ')) {
@@ -133,7 +143,7 @@ bool cpu_pin_is_valid(const char *setting)
 
 		cpu_request_parse(cpu, &request, &others);
 		valid = *request.model && !strpbrk(request.model, "+=:") && !cpu_request_is_passthrough(&request) &&
-			!request.host_phys_bits && !others.len &&
+			!request.host_phys_bits && !others.len && !is_pin_shadowed(whole, setting) &&
 			(!prefix || prefix == GUEST_CPU_VENDOR_CHARS + 1 || !strncmp(setting, "tcg:", prefix));
 		buf_free(&others);
 	}

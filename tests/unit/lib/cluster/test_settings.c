@@ -19,6 +19,8 @@ static const struct {
 	 "a CPU model with known features"},
 	{"cpu-baseline", "Nehalem,phys-bits=40", "Nehalem,phys-bits=40", "host", "a CPU model with known features"},
 	{"evacuate-after", "never", "never", "4s", "from 5.0 s to 1 d 0 h, or never"},
+	{"cpu-baseline", "tcg:Nehalem Penryn", "tcg:Nehalem Penryn", "tcg:Nehalem tcg:Penryn",
+	 "a CPU model with known features"},
 	{"on-host-stop", "save", "save", "default", "one of migrate|save|shutdown"},
 	{"migration-plane", "secure", "secure", "fast", "one of secure|direct"},
 	{"migration-compression", "zstd", "zstd", "", "one of off|zstd|auto"},

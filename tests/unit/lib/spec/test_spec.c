@@ -300,6 +300,7 @@ static void test_spec_strings_reject_injection(void **state)
 		{"machine", "pc-q35-7.2,kernel=/etc/hostname"},
 		{"machine", "-machine"},
 		{"cpu_model", "host -kernel x"},
+		{"cpu_model", ",+aes"},
 		{"accel", "kvm,dirty-ring-size=1"},
 		{"firmware", "seabios,x"},
 		{"vga", "std,x=1"},
