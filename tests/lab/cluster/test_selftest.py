@@ -10,7 +10,7 @@ import pytest
 
 from lab.support.failover import leader
 from lab.support.labs import make_lab
-from labkit.cluster import STORE, Cluster, wait_until
+from labkit.cluster import POOL, STORE, Cluster, wait_until
 from labkit.layout import HOST_BIN
 
 GUEST = f"{HOST_BIN}/gantry-selftest-guest"
@@ -164,6 +164,7 @@ def test_user_needs_the_right_hosts(cluster):
 
 def test_saved_guest_fails_and_its_image_is_deleted(cluster):
     with held_on(cluster, "hostB") as (process, name):
+        assert "self-test" in cluster.ctl("vol", "move", f"second/{name}", POOL, check=False).stderr
         cluster.ctl("save", name)
         assert "the guest has ended" in failure(process)
     wait_until("the image is deleted", lambda: not cluster.json("image", "list"), 30)

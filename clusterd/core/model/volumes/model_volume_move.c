@@ -215,6 +215,7 @@ static Gantry__Volume *new_move_target_volume(const Gantry__Volume *old, const c
 
 int model__volume_move(struct model_apply *a, const Gantry__CmdVolumeMove *c)
 {
+	const Gantry__Task *selftest = model_selftest_task(a->m);
 	const Gantry__Host *h = NULL;
 	Gantry__Volume *old = NULL, *new;
 	Gantry__Domain *d = NULL;
@@ -222,6 +223,9 @@ int model__volume_move(struct model_apply *a, const Gantry__CmdVolumeMove *c)
 	char *place;
 	int rc = find_volume_to_move(a, c, &old);
 
+	if (!rc && selftest && model_str_equal(old->name, selftest->selftest->name))
+		rc = model__refuse(a, STATUS(CONSTRAINT), "volume '%s/%s' belongs to the self-test, which deletes it",
+				   old->pool, old->name);
 	if (!rc)
 		rc = find_sole_domain_using_volume(a, old, &d) ?: check_no_snapshot_of_other_domain(a, d, old);
 	if (!rc)
