@@ -249,7 +249,7 @@ static void test_link_timers_follow_the_number_of_links(void **state)
 
 static void test_edited_address_is_kept_until_the_cluster_has_it(void **state)
 {
-	const struct corosync_node told[] = {{"hostA", {"10.79.0.71"}, 1}, three[1]};
+	const struct corosync_node reported[] = {{"hostA", {"10.79.0.71"}, 1}, three[1]};
 	char *old = rendered(three, 2), *text, *adopted, *back;
 	struct corosync_nodes nodes;
 	struct buf edited = {0};
@@ -263,7 +263,7 @@ static void test_edited_address_is_kept_until_the_cluster_has_it(void **state)
 	assert_string_equal(nodes.node[0].addresses[0], "10.79.0.71");
 	assert_true(corosync_node_is_edited(&nodes, &nodes.node[0], &three[0]));
 	assert_false(corosync_node_is_edited(&nodes, &nodes.node[1], &three[1]));
-	adopted = update(told, 2, text);
+	adopted = update(reported, 2, text);
 	back = update(three, 2, adopted);
 	assert_string_equal(back, old);
 	buf_free(&edited);
