@@ -12,8 +12,8 @@
 int vlan_link_ensure(const char *name, const char *parent, uint32_t vlan, struct err *err);
 /* Creates a VXLAN interface, unless it exists. Broadcasts go to each of these addresses; the others are learnt. peers:
  * IP addresses of the other hosts. known: an interface that exists has so many of the first ones already; with 0 it
- * forgets all other addresses. Fails with
- * the netlink errors of link_set_netlink_error(). */
+ * forgets all other addresses. -EAFNOSUPPORT: it exists with another address family. Also fails with the netlink
+ * errors of link_set_netlink_error(). */
 int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peers, size_t n, size_t known,
 		      struct err *err);
 /* Sets the IP address of a bridge. address: "10.5.0.1/24"; NULL: the bridge should have none. Its MAC address becomes
