@@ -27,6 +27,8 @@
     loses (bench_network.py)
     tools/bench firewall  [--json FILE] [--runs N]   the guests' firewall: throughput, the time of a change, leaks
     (bench_firewall.py)
+    tools/bench links     [--json FILE] [--runs N]   N cuts of a cluster link: the longest wait for a commit, and the
+    hosts that were fenced (bench_links.py)
     tools/bench rights    [--json FILE] [--runs N]   what it costs that not everybody may do everything
     (bench_rights.py)
     tools/bench backup    [--json FILE] [--runs N] [--size GIB]   backups of a Debian beside restic, borg and cp
@@ -65,6 +67,7 @@ from .bench_crowd import HOSTS, bench_crowd
 from .bench_drain import bench_drain
 from .bench_firewall import bench_firewall
 from .bench_io import bench_io
+from .bench_links import CUTS, bench_links
 from .bench_log import bench_log
 from .bench_migration import bench_migration
 from .bench_network import bench_network
@@ -202,6 +205,10 @@ def clones(options):
     return bench_clone(options.build, options.runs)
 
 
+def links(options):
+    return bench_links(options.build, options.runs)
+
+
 def networks(options):
     return bench_network(options.build, options.runs)
 
@@ -242,6 +249,7 @@ BENCHES = {
     "sim": (sims, 3),
     "scale": (scales, 3),
     "balance": (balances, 3),
+    "links": (links, CUTS),
     "drain": (drains, 3),
     "storage": (storages, 5),
     "clone": (clones, 5),
@@ -273,7 +281,7 @@ def main():
         "--runs",
         type=int,
         help="default: 7 migrations and channels, 100 domains, 3 seeds of sim, scale and balance, 3 backups, "
-        "15 of api, 8 of io, 5 others",
+        "50 cuts of links, 15 of api, 8 of io, 5 others",
     )
     parser.add_argument("--memory", type=int, help="MiB of the guest; default: 2048 migration, 512 failover")
     parser.add_argument("--rate", type=int, default=0, help="migration: MiB that the guest dirties in a second")
