@@ -100,6 +100,7 @@ foreach name : [
   'undone-promotion-finds-former-disks-intact',
   'verification-is-not-repeated-for-wrong-clock',
   'watchdog-timeout-is-void-after-rejoin',
+  'worker-is-not-fenced-while-both-daemons-restart',
   'worker-is-not-fenced-while-one-of-two-members-hangs',
   'worker-is-not-fenced-while-quorum-hangs',
   'worker-without-clusterd-is-not-fenced',
