@@ -480,6 +480,7 @@ the last hour that would get another verdict.
 *fw add* _SET_ _RULE_... [*--comment* _TEXT_] [*--dry-run*]
 	Add a rule; the first one creates the set. _RULE_ is *in* _SERVICE_ *from* _PEER_ or *out* _SERVICE_ *to*
 	_PEER_. _SERVICE_ is *tcp*, *udp* or *sctp*, each with an optional /_PORT_ or /_FIRST_-_LAST_, or *icmp*, or
+	another IP protocol by name or number (*vrrp*, *esp*, *gre*, *ip/*_NUMBER_), or
 	*any*. _PEER_ is *any*, an address, a subnet, a domain, *@KEY=VALUE*, *@KEY* or *@all*. *in none* and *out
 	none* allow nothing.
 
@@ -502,7 +503,8 @@ the last hour that would get another verdict.
 
 *fw test* _FROM_ _TO_:_PORT_
 	Tell whether the rules allow a connection between two domains or addresses, and which set decides it. _PORT_
-	is a TCP port, *udp/*_PORT_, *sctp/*_PORT_ or *icmp*. The status is 1 if it is refused.
+	is a TCP port, *udp/*_PORT_, *sctp/*_PORT_, *icmp*, or another IP protocol as in *fw add*.
+	The status is 1 if it is refused.
 
 # DEVICES
 

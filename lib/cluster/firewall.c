@@ -32,11 +32,59 @@ static const struct protocol {
 	[PROTOCOL(UDP)] = {"udp", IPPROTO_UDP, IPPROTO_UDP, true},
 	[PROTOCOL(ICMP)] = {"icmp", IPPROTO_ICMP, IPPROTO_ICMPV6},
 	[PROTOCOL(SCTP)] = {"sctp", IPPROTO_SCTP, IPPROTO_SCTP, true},
+	[PROTOCOL(OTHER)] = {"ip"},
+};
+
+/* IANA's keywords, as in /etc/protocols. That file is not read: a rule has to mean the same on all hosts. The first
+ * name of a number is the one that is written. */
+static const struct {
+	const char *name;
+	uint8_t number;
+} protocol_names[] = {
+	{"igmp", 2},   {"ipip", 4},   {"ipencap", 4},  {"egp", 8},	 {"dccp", 33},	      {"ipv6", 41},
+	{"rsvp", 46},  {"gre", 47},   {"esp", 50},     {"ah", 51},	 {"ipv6-icmp", 58},   {"icmpv6", 58},
+	{"eigrp", 88}, {"ospf", 89},  {"etherip", 97}, {"pim", 103},	 {"ipcomp", 108},     {"vrrp", 112},
+	{"carp", 112}, {"l2tp", 115}, {"isis", 124},   {"udplite", 136}, {"mpls-in-ip", 137}, {"hip", 139},
 };
 
 static bool firewall_protocol_has_number(const struct protocol *p, uint8_t number)
 {
 	return p->number && (p->number == number || p->number_v6 == number);
+}
+
+/* Returns OTHER unless the protocol has a value of its own. */
+static Gantry__FirewallProtocol firewall_protocol_of_number(uint8_t number)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(protocols); i++)
+		if (firewall_protocol_has_number(&protocols[i], number))
+			return (Gantry__FirewallProtocol)i;
+	return PROTOCOL(OTHER);
+}
+
+uint8_t firewall_rule_ip_protocol(const Gantry__FirewallRule *rule)
+{
+	return rule->protocol == PROTOCOL(OTHER) ? (uint8_t)rule->ip_protocol : protocols[rule->protocol].number;
+}
+
+/* Returns "gre" or "ip/253". Owner: caller. */
+static char *other_protocol_to_string(uint32_t number)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(protocol_names); i++)
+		if (protocol_names[i].number == number)
+			return str_dup(protocol_names[i].name);
+	return str_printf("ip/%u", number);
+}
+
+/* Reads "gre", "47" or "ip/47". Returns 0 for any other text. */
+static uint8_t parse_ip_protocol(const char *text)
+{
+	uint64_t number;
+
+	for (size_t i = 0; i < ARRAY_SIZE(protocol_names); i++)
+		if (strcmp(protocol_names[i].name, text) == 0)
+			return protocol_names[i].number;
+	text += strncmp(text, "ip/", 3) == 0 ? 3 : 0;
+	return str_parse_number(&text, &number) && !*text && number <= UINT8_MAX ? (uint8_t)number : 0;
 }
 
 /* ---- addresses ----------------------------------------------------------------- */
@@ -240,17 +288,30 @@ static bool parse_firewall_port(const char **at, uint32_t *ret)
 	return true;
 }
 
-/* Reads "tcp/443", "udp/5000-5100" or "icmp". */
+/* Reads "tcp/443", "udp/5000-5100", "icmp", or another IP protocol. */
 static int parse_firewall_protocol(const char *text, Gantry__FirewallRule *rule, struct err *err)
 {
+	const uint8_t number = parse_ip_protocol(text);
 	size_t len = strcspn(text, "/"), i = 0;
 	const char *at = text + len;
 	bool ok;
 
-	while (i < ARRAY_SIZE(protocols) && (strncmp(protocols[i].token, text, len) != 0 || protocols[i].token[len]))
+	if (number != 0) {
+		rule->protocol = firewall_protocol_of_number(number);
+		rule->ip_protocol = rule->protocol == PROTOCOL(OTHER) ? number : 0;
+		/* Who writes "in 17" may well mean a port, and would open all of them. */
+		if (protocols[rule->protocol].ports)
+			return INVALID(err, "IP protocol %u is %s: write '%s' for all its ports, or tcp/%u for a port",
+				       number, protocols[rule->protocol].token, protocols[rule->protocol].token,
+				       number);
+		return 0;
+	}
+	while (i < PROTOCOL(OTHER) && (strncmp(protocols[i].token, text, len) != 0 || protocols[i].token[len]))
 		i++;
-	if (i == ARRAY_SIZE(protocols))
-		return INVALID(err, "invalid protocol '%.40s': use tcp/PORT, udp/PORT, sctp/PORT, icmp, any or none",
+	if (i == PROTOCOL(OTHER))
+		return INVALID(err,
+			       "invalid protocol '%.40s': use tcp/PORT, udp/PORT, sctp/PORT, icmp, another IP protocol "
+			       "(vrrp, esp, gre, or ip/1 to ip/255), any or none",
 			       text);
 	rule->protocol = (Gantry__FirewallProtocol)i;
 	if (!*at++)
@@ -273,6 +334,12 @@ int firewall_rule_check(const Gantry__FirewallRule *rule, struct err *err)
 
 	if ((rule->direction != IN && rule->direction != OUT) || (size_t)rule->protocol >= ARRAY_SIZE(protocols))
 		return INVALID(err, "a rule has an unknown direction or protocol");
+	if (rule->protocol != PROTOCOL(OTHER)
+		    ? rule->ip_protocol != 0
+		    : rule->ip_protocol == 0 || rule->ip_protocol > UINT8_MAX ||
+			      firewall_protocol_of_number(rule->ip_protocol) != PROTOCOL(OTHER))
+		return INVALID(err, "ip_protocol belongs to the protocol 'other', and is a number from 1 to 255 except "
+				    "those of tcp, udp, sctp and icmp");
 	if (strlen(rule->comment) > LIMIT_FIREWALL_COMMENT_CHARS || has_control_chars(rule->comment))
 		return INVALID(err, "a comment must be one line of at most %d bytes", LIMIT_FIREWALL_COMMENT_CHARS);
 	if ((rule->port_first || rule->port_last) && !protocols[rule->protocol].ports)
@@ -317,10 +384,14 @@ int firewall_rule_parse(const char *const *tokens, size_t n, Gantry__FirewallRul
 
 char *firewall_rule_to_string(const Gantry__FirewallRule *rule)
 {
+	_cleanup_free_ char *other =
+		rule->protocol == PROTOCOL(OTHER) ? other_protocol_to_string(rule->ip_protocol) : NULL;
 	struct buf text = {0};
 
 	buf_printf(&text, "%s %s", firewall_direction_to_string(rule->direction),
-		   (size_t)rule->protocol < ARRAY_SIZE(protocols) ? protocols[rule->protocol].token : "?");
+		   other					    ? other
+		   : (size_t)rule->protocol < ARRAY_SIZE(protocols) ? protocols[rule->protocol].token
+								    : "?");
 	if (rule->port_first)
 		buf_printf(&text, "/%u", rule->port_first);
 	if (rule->port_last != rule->port_first)
@@ -332,8 +403,8 @@ char *firewall_rule_to_string(const Gantry__FirewallRule *rule)
 
 bool firewall_rule_equal(const Gantry__FirewallRule *a, const Gantry__FirewallRule *b)
 {
-	return a->direction == b->direction && a->protocol == b->protocol && a->port_first == b->port_first &&
-	       a->port_last == b->port_last && strcmp(a->peer, b->peer) == 0;
+	return a->direction == b->direction && a->protocol == b->protocol && a->ip_protocol == b->ip_protocol &&
+	       a->port_first == b->port_first && a->port_last == b->port_last && strcmp(a->peer, b->peer) == 0;
 }
 
 /* ---- packets ------------------------------------------------------------------- */
@@ -343,21 +414,24 @@ int firewall_service_parse(const char *text, struct firewall_packet *packet, str
 	_cleanup_free_ char *whole = str_printf("%s%s", isdigit((unsigned char)*text) ? "tcp/" : "", text);
 	Gantry__FirewallRule rule = GANTRY__FIREWALL_RULE__INIT;
 
-	if (parse_firewall_protocol(whole, &rule, NULL) < 0 || !protocols[rule.protocol].number ||
+	if (parse_firewall_protocol(whole, &rule, NULL) < 0 || !firewall_rule_ip_protocol(&rule) ||
 	    protocols[rule.protocol].ports != (rule.port_first != 0) || rule.port_first != rule.port_last)
-		return INVALID(err, "invalid service '%.40s': use a TCP port, udp/PORT, sctp/PORT or icmp", text);
-	packet->ip_protocol = protocols[rule.protocol].number;
+		return INVALID(err,
+			       "invalid service '%.40s': use a TCP port, udp/PORT, sctp/PORT, icmp, or an IP protocol "
+			       "such as vrrp or ip/47",
+			       text);
+	packet->ip_protocol = firewall_rule_ip_protocol(&rule);
 	packet->port = (uint16_t)rule.port_first;
 	return 0;
 }
 
 char *firewall_service_to_string(uint8_t ip_protocol, uint16_t port)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(protocols); i++)
-		if (firewall_protocol_has_number(&protocols[i], ip_protocol))
-			return protocols[i].ports ? str_printf("%s/%u", protocols[i].token, port)
-						  : str_dup(protocols[i].token);
-	return str_printf("ip/%u", ip_protocol);
+	const struct protocol *p = &protocols[firewall_protocol_of_number(ip_protocol)];
+
+	if (!p->number)
+		return other_protocol_to_string(ip_protocol);
+	return p->ports ? str_printf("%s/%u", p->token, port) : str_dup(p->token);
 }
 
 bool firewall_rule_covers_service(const Gantry__FirewallRule *rule, const struct firewall_packet *packet)
@@ -366,6 +440,8 @@ bool firewall_rule_covers_service(const Gantry__FirewallRule *rule, const struct
 		return false;
 	if (rule->protocol == PROTOCOL(ANY))
 		return true;
+	if (rule->protocol == PROTOCOL(OTHER))
+		return rule->ip_protocol == packet->ip_protocol;
 	return firewall_protocol_has_number(&protocols[rule->protocol], packet->ip_protocol) &&
 	       (!rule->port_first || (rule->port_first <= packet->port && packet->port <= rule->port_last));
 }

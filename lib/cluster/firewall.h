@@ -28,12 +28,16 @@ bool firewall_ip_parse(const char *text, uint8_t ret[FIREWALL_IP_BYTES]);
 int firewall_peer_parse(const char *text, struct firewall_peer *ret, struct err *err);
 
 /* Reads a rule from its words: "in tcp/443 from any", "out udp/5000-5100 to 10.0.0.0/8", "in icmp from @tier=app",
- * "out any to db1", "out none". Returns 0 or -EINVAL. *ret: checked, without id and comment; owner: caller. */
+ * "in vrrp from @tier=lb", "in ip/47 from any", "out any to db1", "out none". Returns 0 or -EINVAL. *ret: checked,
+ * without id and comment; owner: caller. */
 int firewall_rule_parse(const char *const *tokens, size_t n, Gantry__FirewallRule **ret, struct err *err);
 /* Returns the words that firewall_rule_parse() reads, separated by blanks. Owner: caller. */
 char *firewall_rule_to_string(const Gantry__FirewallRule *rule);
 /* Checks everything except the id. Returns 0 or -EINVAL. */
 int firewall_rule_check(const Gantry__FirewallRule *rule, struct err *err);
+
+/* Returns IANA's number of a checked rule's protocol; for ICMP that of IPv4; 0 for any and none. */
+uint8_t firewall_rule_ip_protocol(const Gantry__FirewallRule *rule);
 
 /* The first packet of a connection, as the NIC of one domain sees it. */
 struct firewall_packet {
@@ -63,9 +67,9 @@ bool firewall_rule_covers_service(const Gantry__FirewallRule *rule, const struct
 /* Returns whether both rules have the same text. */
 bool firewall_rule_equal(const Gantry__FirewallRule *a, const Gantry__FirewallRule *b);
 
-/* Reads "5432" (TCP), "udp/53" or "icmp" into the packet's protocol and port. Returns 0 or -EINVAL. */
+/* Reads "5432" (TCP), "udp/53", "icmp", "gre" or "ip/47" into the packet. Returns 0 or -EINVAL. */
 int firewall_service_parse(const char *text, struct firewall_packet *packet, struct err *err);
-/* Returns "tcp/443", "icmp" or "ip/47". Owner: caller. */
+/* Returns "tcp/443", "icmp", "gre" or "ip/253". Owner: caller. */
 char *firewall_service_to_string(uint8_t ip_protocol, uint16_t port);
 /* Returns "in" or "out". */
 const char *firewall_direction_to_string(Gantry__FirewallDirection direction);

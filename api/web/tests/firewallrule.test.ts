@@ -21,3 +21,10 @@ test("firewall rule omits hidden form fields", () => {
   assert.deepEqual(argsOfRule({ ...draft, direction: "out", protocol: "none", ports: "1" }), ["out", "none"]);
   assert.deepEqual(argsOfRule({ ...draft, ports: "22" }), ["in", "tcp/22", "from", "@tier=app"]);
 });
+
+test("firewall rule has a protocol number only for another IP protocol", () => {
+  const vrrp = { ...draft, protocol: "other", number: "112" };
+  assert.equal(ruleOf(vrrp).ip_protocol, 112);
+  assert.equal(ruleOf({ ...vrrp, protocol: "tcp" }).ip_protocol, 0);
+  assert.deepEqual(argsOfRule(vrrp), ["in", "ip/112", "from", "@tier=app"]);
+});

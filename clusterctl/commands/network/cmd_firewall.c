@@ -379,7 +379,8 @@ const struct command commands_firewall[] = {
 	 .summary = "Allow connections by a rule of the guests' firewall",
 	 .details =
 		 "RULE is 'in SERVICE from PEER' or 'out SERVICE to PEER'. SERVICE is tcp, udp or sctp, each with an "
-		 "optional /PORT or /FIRST-LAST, or icmp, or any. PEER is any, an address, a subnet, a domain, "
+		 "optional /PORT or /FIRST-LAST, or icmp, or another IP protocol by name or number (vrrp, esp, ip/47), "
+		 "or any. PEER is any, an address, a subnet, a domain, "
 		 "@KEY=VALUE, @KEY or @all. The first rule creates the set, which has no effect until 'fw use'.\n\n"
 		 "A domain that uses a set accepts only the connections that a rule allows. It can open any "
 		 "connection until one of its sets has an 'out' rule. 'in none' and 'out none' allow nothing.\n\n"
@@ -443,7 +444,8 @@ const struct command commands_firewall[] = {
 	 .kinds = {ARG_DOMAIN, ARG_DOMAIN},
 	 .run = cmd_fw_test,
 	 .summary = "Tell whether the rules allow a connection, and why",
-	 .details = "FROM and TO are domains or IP addresses. PORT is a TCP port, udp/PORT, sctp/PORT or icmp. Nothing "
+	 .details = "FROM and TO are domains or IP addresses. PORT is a TCP port, udp/PORT, sctp/PORT, icmp or another "
+		    "IP protocol (vrrp, ip/47). Nothing "
 		    "is sent. The exit status is 1 if the connection is refused.\n\n"
 		    "  clusterctl fw test web1 db1:5432"},
 	{NULL},

@@ -60,10 +60,6 @@ static int set_firewall_rule_remote(struct filter_rule *row, const char *text, c
 static int compile_firewall_rule_set(struct filter_rows *rows, const Gantry__FirewallGoals *goals, size_t position,
 				     struct err *err)
 {
-	static const uint8_t numbers[] = {[PROTOCOL(TCP)] = IPPROTO_TCP,
-					  [PROTOCOL(UDP)] = IPPROTO_UDP,
-					  [PROTOCOL(ICMP)] = IPPROTO_ICMP,
-					  [PROTOCOL(SCTP)] = IPPROTO_SCTP};
 	const Gantry__FirewallSet *set = goals->sets[position];
 	struct filter_rule_key key = {.set = position};
 
@@ -78,7 +74,7 @@ static int compile_firewall_rule_set(struct filter_rows *rows, const Gantry__Fir
 			continue;
 		if (rc < 0 || (rc = set_firewall_rule_remote(&row, rule->peer, goals, err)) < 0)
 			return err_prefix(err, rc, "rule set '%s'", set->name);
-		row.protocol = numbers[rule->protocol];
+		row.protocol = firewall_rule_ip_protocol(rule);
 		row.port_first = rule->port_first;
 		row.port_last = rule->port_last != 0 ? rule->port_last : UINT16_MAX;
 		ADD_ROW(rows, key, row);

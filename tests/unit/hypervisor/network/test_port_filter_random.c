@@ -31,7 +31,7 @@ static void draw_rules(void)
 
 			buf_printf(&rules, "%s %s %s %s,", out ? "out" : "in",
 				   PICK_STRING("any", "tcp", "udp", "icmp", "sctp/80", "tcp/80", "tcp/81-443",
-					       "udp/1-80", "udp/443"),
+					       "udp/1-80", "udp/443", "gre", "vrrp"),
 				   out ? "to" : "from",
 				   PICK_STRING("any", "10.0.0.0/24", "10.0.0.2/31", "0.0.0.0/0", "192.0.2.4",
 					       "fd00::/8", "::/0", "fd00::2/127", "@g1", "@g2", "@g5", "@g0"));

@@ -31,7 +31,8 @@ static void test_firewall_rule_text_round_trips(void **state)
 	static const char *const texts[] = {"in tcp/443 from any",	 "out udp/5000-5100 to 10.0.0.0/8",
 					    "in icmp from @tier=app",	 "out any to db1",
 					    "in sctp from fd00::/8",	 "out none",
-					    "in tcp/1-65535 from @tier", "in udp/53 from 0.0.0.0/0"};
+					    "in tcp/1-65535 from @tier", "in udp/53 from 0.0.0.0/0",
+					    "in vrrp from @tier=lb",	 "out ip/253 to any"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
 		Gantry__FirewallRule *rule;
@@ -54,6 +55,11 @@ static void test_invalid_firewall_rule_is_rejected_with_reason(void **state)
 		{"out tcp/443 to any db1", "one peer"},
 		{"in http from any", "invalid protocol"},
 		{"in tc from any", "invalid protocol"},
+		{"in 443 from any", "invalid protocol"},
+		{"in ip/0 from any", "invalid protocol"},
+		{"in ip from any", "invalid protocol"},
+		{"in gre/1 from any", "invalid protocol"},
+		{"in 17 from any", "write 'udp'"},
 		{"in tcp/ from any", "invalid ports"},
 		{"in tcp/0 from any", "invalid ports"},
 		{"in tcp/65536 from any", "invalid ports"},
@@ -147,7 +153,32 @@ static void test_firewall_service_parser_rejects_ranges_names_and_missing_port(v
 	for (size_t i = 0; i < ARRAY_SIZE(wrong); i++)
 		assert_int_equal(firewall_service_parse(wrong[i], &packet, NULL), -EINVAL);
 	assert_string_equal(v6, "icmp");
-	assert_string_equal(gre, "ip/47");
+	assert_string_equal(gre, "gre");
+}
+
+static void test_firewall_rule_takes_any_ip_protocol_by_name_or_number(void **state)
+{
+	static const char *const texts[] = {"in esp from any", "in 50 from any", "in ip/50 from any"};
+	static const uint32_t invalid[] = {0, 1, 6, 58, 256 + 50};
+	struct firewall_packet esp = {0}, gre = {0};
+	Gantry__FirewallRule *rule, *other;
+
+	assert_int_equal(firewall_service_parse("esp", &esp, NULL), 0);
+	assert_int_equal(firewall_service_parse("ip/47", &gre, NULL), 0);
+	assert_int_equal(parse("in gre from any", &other, NULL), 0);
+	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
+		assert_int_equal(parse(texts[i], &rule, NULL), 0);
+		assert_true(firewall_rule_covers_service(rule, &esp));
+		assert_false(firewall_rule_covers_service(rule, &gre));
+		assert_false(firewall_rule_equal(rule, other));
+		gantry__firewall_rule__free_unpacked(rule, NULL);
+	}
+	/* To the kernel's filter 0 means any protocol. */
+	for (size_t i = 0; i < ARRAY_SIZE(invalid); i++) {
+		other->ip_protocol = invalid[i];
+		assert_int_equal(firewall_rule_check(other, NULL), -EINVAL);
+	}
+	gantry__firewall_rule__free_unpacked(other, NULL);
 }
 
 int main(void)
@@ -157,6 +188,7 @@ int main(void)
 		cmocka_unit_test(test_invalid_firewall_rule_is_rejected_with_reason),
 		cmocka_unit_test(test_firewall_denies_unmatched_packets_in_direction_that_has_rules),
 		cmocka_unit_test(test_firewall_service_parser_rejects_ranges_names_and_missing_port),
+		cmocka_unit_test(test_firewall_rule_takes_any_ip_protocol_by_name_or_number),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -111,9 +111,16 @@ const ruleFields: Field[] = [
       ["udp", "UDP"],
       ["sctp", "SCTP"],
       ["icmp", "ICMP"],
+      ["other", "Another IP protocol"],
       ["any", "Any"],
       ["none", "None: allow nothing"],
     ],
+  },
+  {
+    name: "number",
+    label: "Its number: 47 is GRE, 50 ESP, 112 VRRP",
+    example: "112",
+    when: ({ protocol }) => protocol === "other",
   },
   { name: "ports", label: "Port or range; empty: all", example: "443", optional: true, when: takesPorts },
   {
@@ -284,7 +291,7 @@ function DryRun({ line, found }: { line: string; found: CtlFirewallFlows }) {
 const testFields: Field[] = [
   { name: "source", label: "From a domain or address", example: "web1" },
   { name: "target", label: "To", example: "db1" },
-  { name: "service", label: "TCP port, udp/PORT or icmp", example: "5432" },
+  { name: "service", label: "TCP port, udp/PORT, icmp or ip/NUMBER", example: "5432" },
 ];
 
 function TestPanel() {

@@ -12,12 +12,15 @@ export function ruleOf(draft: Draft) {
   if (!ports) throw new Error("A rule has one port, or one range such as 5000-5100.");
   const [, first = "0", last = first] = ports;
   const { direction, protocol, comment } = draft;
-  return { direction, protocol, port_first: Number(first), port_last: Number(last), peer: peerOf(draft), comment };
+  const ip_protocol = protocol === "other" ? Number(draft.number) || 0 : 0;
+  const range = { port_first: Number(first), port_last: Number(last) };
+  return { direction, protocol, ip_protocol, ...range, peer: peerOf(draft), comment };
 }
 
 export function argsOfRule(draft: Draft): string[] {
   const { direction, protocol, comment } = draft;
   const peer = protocol === "none" ? [] : [direction === "in" ? "from" : "to", peerOf(draft) || "PEER"];
-  const service = portsOf(draft) ? `${protocol}/${portsOf(draft)}` : protocol!;
+  const name = protocol === "other" ? `ip/${draft.number?.trim() || "NUMBER"}` : protocol!;
+  const service = portsOf(draft) ? `${name}/${portsOf(draft)}` : name;
   return [direction!, service, ...peer, ...(comment ? ["--comment", comment] : [])];
 }

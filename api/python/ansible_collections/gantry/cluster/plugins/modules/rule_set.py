@@ -23,7 +23,8 @@ options:
     elements: dict
     suboptions:
       direction: {description: Connections to the domains or from them., type: str, choices: [in, out], required: true}
-      protocol: {description: "C(tcp), C(udp), C(sctp), C(icmp), C(any), or C(none).", type: str, required: true}
+      protocol: {description: "C(tcp), C(udp), C(sctp), C(icmp), C(other), C(any), or C(none).", type: str, required: true}
+      ip_protocol: {description: "With C(other): the number of the IP protocol; VRRP is 112.", type: int, default: 0}
       port_first: {description: The port or the first of a range. 0 means all ports., type: int, default: 0}
       port_last: {description: The last port of a range., type: int}
       peer: {description: "C(any), an address, a subnet, or domains as in C(who).", type: str, default: ""}
@@ -42,6 +43,7 @@ EXAMPLES = """
 RULE = {
     "direction": {"type": "str", "choices": ["in", "out"], "required": True},
     "protocol": {"type": "str", "required": True},
+    "ip_protocol": {"type": "int", "default": 0},
     "port_first": {"type": "int", "default": 0},
     "port_last": {"type": "int"},
     "peer": {"type": "str", "default": ""},
