@@ -53,10 +53,14 @@ static bool is_valid_dns_host_name(const char *name)
 	return *name && *name != '-' && strlen(name) <= 63 && !name[strspn(name, letters)];
 }
 
-/* Both are lines of words separated by commas. */
+/* Both are lines of words separated by commas. A guest configures its further addresses itself. */
 static bool normalize_dhcp_lease(const Gantry__NetworkLease *l, char mac[NET_TEXT_MAC_BYTES], char ip[INET6_ADDRSTRLEN])
 {
-	return net_text_normalize_mac(l->mac, mac) && net_text_normalize_ip(l->ip, ip) == AF_INET;
+	const char *list = l->ip;
+	const uint32_t address = nic_next_ipv4(&list);
+
+	ipv4_to_string(address, ip);
+	return net_text_normalize_mac(l->mac, mac) && address != 0;
 }
 
 char *gateway_format_dhcp_hosts(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases)
@@ -89,10 +93,13 @@ char *gateway_format_dns_names(const Gantry__Network *n, Gantry__NetworkLease *c
 bool gateway_dhcp_lease_is_stale(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases,
 				 const char *mac, const char *ip)
 {
-	for (size_t i = 0; i < n_leases; i++)
+	for (size_t i = 0; i < n_leases; i++) {
+		const char *list = leases[i]->ip;
+
 		if (strcmp(leases[i]->network, n->name) == 0 && strcasecmp(leases[i]->mac, mac) == 0 &&
-		    strcmp(leases[i]->ip, ip) == 0)
+		    nic_next_ipv4(&list) == ipv4_parse(ip))
 			return false;
+	}
 	return true;
 }
 

@@ -256,3 +256,30 @@ bool network_is_ovs(const Gantry__Network *n)
 {
 	return n->type == TYPE(OVS);
 }
+
+uint32_t nic_next_ipv4(const char **list)
+{
+	uint32_t address = 0;
+
+	while (address == 0 && *(*list += strspn(*list, " "))) {
+		const size_t len = strcspn(*list, " ");
+		char text[16] = "";
+
+		if (len < sizeof(text))
+			memcpy(text, *list, len);
+		address = ipv4_parse(text);
+		*list += len;
+	}
+	return address;
+}
+
+enum nic_address_role nic_address_role(const Gantry__Nic *nic, uint32_t address)
+{
+	enum nic_address_role role = NIC_ADDRESS_PRIMARY;
+	const char *list = nic->ip;
+
+	for (uint32_t own; (own = nic_next_ipv4(&list)); role = NIC_ADDRESS_SECONDARY)
+		if (own == address)
+			return role;
+	return NIC_ADDRESS_NONE;
+}

@@ -48,3 +48,9 @@ bool subnet_overlaps(const struct subnet *a, const struct subnet *b);
 /* Returns 0 if the text is not an IPv4 address. */
 uint32_t ipv4_parse(const char *text);
 void ipv4_to_string(uint32_t address, char ret[16]);
+/* Reads the next IPv4 address of a NIC's ip= from *list, and moves that behind it. Returns 0 at the end. */
+uint32_t nic_next_ipv4(const char **list);
+
+/* The first IPv4 address of a NIC is its own, which it gets by DHCP. It may share the others with other NICs. */
+enum nic_address_role { NIC_ADDRESS_NONE, NIC_ADDRESS_PRIMARY, NIC_ADDRESS_SECONDARY };
+enum nic_address_role nic_address_role(const Gantry__Nic *nic, uint32_t address);

@@ -481,7 +481,8 @@ static bool nics_have_same_network_access(const Gantry__Nic *a, const Gantry__Ni
 
 	one.model = b->model;
 	one.ioemu = b->ioemu;
-	one.mtu = b->mtu;
+	/* A script may give the MTU to the tap, and so to the bridge. */
+	one.mtu = *a->script ? a->mtu : b->mtu;
 	one.number = b->number;
 	return pb_equal(&one, b);
 }
@@ -546,6 +547,42 @@ static int check_firewall_bypass_right(const struct spec_access_check *p, const 
 	return err_set_status(p->err, EACCES, STATUS(PERMISSION), "%s: %s", what, why.text);
 }
 
+static bool domain_already_had_address(const struct spec_access_check *p, const Gantry__Nic *nic, uint32_t address)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
+		for (size_t k = 0; p->had[i] && k < p->had[i]->n_nics; k++)
+			if (model_str_equal(p->had[i]->nics[k]->bridge, nic->bridge) &&
+			    nic_address_role(p->had[i]->nics[k], address) != NIC_ADDRESS_NONE)
+				return true;
+	return false;
+}
+
+/* Who shares an address can take the traffic of the domains that have it. The model refuses a primary one. */
+static int check_shared_address_access(const struct spec_access_check *p, const Gantry__Nic *nic)
+{
+	const Gantry__Network *n = model_network(p->m, nic->bridge);
+	const char *list = nic->ip;
+	uint32_t address;
+	char text[16];
+
+	if (!n || !*n->subnet || strlen(list) > LIMIT_NIC_ADDRESSES_CHARS || !nic_next_ipv4(&list))
+		return 0;
+	while ((address = nic_next_ipv4(&list))) {
+		const size_t n_domains = domain_already_had_address(p, nic, address) ? 0 : p->m->state->n_domains;
+
+		for (size_t i = 0; i < n_domains; i++) {
+			const struct access_part other = {.domain = p->m->state->domains[i]};
+
+			if (!model_domain_has_ip_address(other.domain, n->name, address) ||
+			    access_is_allowed(p->m, p->user, RIGHT_CHANGE, &other))
+				continue;
+			ipv4_to_string(address, text);
+			return access_refuse(p->user, RIGHT_CHANGE, "each domain with the address", text, p->err);
+		}
+	}
+	return 0;
+}
+
 static int check_nic_access(const struct spec_access_check *p, const Gantry__Nic *nic)
 {
 	const struct {
@@ -564,7 +601,7 @@ static int check_nic_access(const struct spec_access_check *p, const Gantry__Nic
 	/* Without a name it is the default bridge, which the hosts' administrators have configured. */
 	rc = *nic->bridge ? check_network_access(p, nic->bridge)
 			  : check_cluster_access(p->m, p->user, RIGHT_NETWORK, p->err);
-	return rc ? rc : check_firewall_bypass_right(p, nic);
+	return rc ?: check_shared_address_access(p, nic) ?: check_firewall_bypass_right(p, nic);
 }
 
 /* ---- devices of the hosts --------------------------------------------------------- */

@@ -6,6 +6,7 @@
 #include "lib/cluster/cluster_link.h"
 #include "lib/cluster/network_kind.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/ip_prefix.h"
 
 Gantry__Network *model_network(const struct model *m, const char *name)
@@ -171,32 +172,75 @@ int model__network_gateway(struct model_apply *a, const Gantry__CmdNetworkGatewa
 
 /* ---- addresses ----------------------------------------------------------------- */
 
-static bool spec_has_ip_address(const Gantry__DomainSpec *spec, const char *network, uint32_t address,
-				const Gantry__Nic *but)
+/* Returns whether another NIC of the spec keeps this one from having the address in this role. */
+static bool spec_reserves_ip_address(const Gantry__DomainSpec *spec, const Gantry__Nic *nic, uint32_t address,
+				     enum nic_address_role role)
 {
-	for (size_t i = 0; spec && i < spec->n_nics; i++)
-		if (spec->nics[i] != but && model_str_equal(spec->nics[i]->bridge, network) &&
-		    ipv4_parse(spec->nics[i]->ip) == address)
+	for (size_t i = 0; spec && i < spec->n_nics; i++) {
+		enum nic_address_role other;
+
+		if (spec->nics[i] == nic || !model_str_equal(spec->nics[i]->bridge, nic->bridge))
+			continue;
+		other = nic_address_role(spec->nics[i], address);
+		if (other == NIC_ADDRESS_PRIMARY || (other == NIC_ADDRESS_SECONDARY && role == NIC_ADDRESS_PRIMARY))
 			return true;
+	}
 	return false;
 }
 
-/* Returns the domain that has the address, other than this NIC of `spec`, or NULL. */
-static const char *find_ip_address_owner(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Nic *nic,
-					 uint32_t address)
+static bool domain_reserves_ip_address(const Gantry__Domain *d, const Gantry__Nic *nic, uint32_t address,
+				       enum nic_address_role role)
 {
-	if (spec_has_ip_address(spec, nic->bridge, address, nic))
+	return spec_reserves_ip_address(d->spec, nic, address, role) ||
+	       spec_reserves_ip_address(d->change, nic, address, role) ||
+	       spec_reserves_ip_address(d->next_spec, nic, address, role);
+}
+
+bool model_domain_has_ip_address(const Gantry__Domain *d, const char *network, uint32_t address)
+{
+	const Gantry__Nic nic = {.bridge = (char *)network};
+
+	return domain_reserves_ip_address(d, &nic, address, NIC_ADDRESS_PRIMARY);
+}
+
+/* Returns the domain that keeps this NIC of `spec` from having the address, or NULL. */
+static const char *find_ip_address_owner(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Nic *nic,
+					 uint32_t address, enum nic_address_role role)
+{
+	if (spec_reserves_ip_address(spec, nic, address, role))
 		return spec->name;
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if (!model_str_equal(d->spec->uuid, spec->uuid) &&
-		    (spec_has_ip_address(d->spec, nic->bridge, address, NULL) ||
-		     spec_has_ip_address(d->change, nic->bridge, address, NULL) ||
-		     spec_has_ip_address(d->next_spec, nic->bridge, address, NULL)))
+		if (!model_str_equal(d->spec->uuid, spec->uuid) && domain_reserves_ip_address(d, nic, address, role))
 			return d->spec->name;
 	}
 	return NULL;
+}
+
+static int check_nic_addresses_in_subnet(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Nic *nic,
+					 const Gantry__Network *n, const struct subnet *subnet)
+{
+	_cleanup_free_ char *list = str_dup(nic->ip);
+	char *rest = NULL;
+
+	for (const char *ip = strtok_r(list, " ", &rest); ip; ip = strtok_r(NULL, " ", &rest)) {
+		const uint32_t address = ipv4_parse(ip);
+		const char *owner;
+
+		if (address < subnet->first || address > subnet->last)
+			return model__refuse(a, STATUS(CONSTRAINT),
+					     "domain '%s': ip=%s is not an address for guests in network '%s' (%s); "
+					     "without ip= the cluster assigns one",
+					     spec->name, ip, n->name, n->subnet);
+		owner = find_ip_address_owner(a->m, spec, nic, address, nic_address_role(nic, address));
+		if (owner)
+			return model__refuse(a, STATUS(EXISTS),
+					     "domain '%s': the address %s is that of domain '%s'; NICs can share only "
+					     "addresses that follow their first one in ip=",
+					     spec->name, ip, owner);
+	}
+	return 0;
 }
 
 /* Protection against foreign VLANs and addresses needs a port with at most one VLAN. */
@@ -248,23 +292,12 @@ int model__nic_check(struct model_apply *a, const Gantry__DomainSpec *spec, size
 	const Gantry__Network *n = model_network(a->m, interface->bridge);
 	int rc = check_nic_mac(a, spec, nic);
 	struct subnet subnet;
-	const char *owner;
-	uint32_t address;
 
 	if (!rc && n && network_is_ovs(n))
 		return check_ovs_nic(a, spec, interface, n);
 	if (rc || !n || !*interface->ip || !subnet_parse(n->subnet, &subnet))
 		return rc;
-	address = ipv4_parse(interface->ip);
-	if (address < subnet.first || address > subnet.last)
-		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s': ip=%s is not an address for guests in network '%s' (%s); without "
-				     "ip= the cluster assigns one",
-				     spec->name, interface->ip, n->name, n->subnet);
-	owner = find_ip_address_owner(a->m, spec, interface, address);
-	return owner ? model__refuse(a, STATUS(EXISTS), "domain '%s': the address %s is that of domain '%s'",
-				     spec->name, interface->ip, owner)
-		     : 0;
+	return check_nic_addresses_in_subnet(a, spec, interface, n, &subnet);
 }
 
 /* Returns the NIC's previous address in this network, or "". */
@@ -296,7 +329,7 @@ void model__assign_nic_addresses(struct model_apply *a, Gantry__DomainSpec *spec
 		places = subnet.last - subnet.first + 1;
 		at = str_hash(nic->mac) % places;
 		for (uint32_t tries = 0; !*nic->ip && tries < places; tries++, at = (at + 1) % places) {
-			if (find_ip_address_owner(a->m, spec, nic, subnet.first + at))
+			if (find_ip_address_owner(a->m, spec, nic, subnet.first + at, NIC_ADDRESS_PRIMARY))
 				continue;
 			ipv4_to_string(subnet.first + at, text);
 			pb_set_string(&nic->ip, text);
