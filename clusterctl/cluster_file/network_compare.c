@@ -5,6 +5,7 @@
 #include "lib/cluster/network_kind.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
 
 #define ERROR GANTRY__EVENT_SEVERITY__EVENT_ERROR
 #define WARNING GANTRY__EVENT_SEVERITY__EVENT_WARNING
@@ -18,13 +19,55 @@ static char *health_issue_network_label(const Gantry__Network *n, const struct n
 		 : str_printf("default bridge of host %s", s->host->name);
 }
 
-/* Whether the host has the bridge and can hear its neighbours. */
-static bool host_can_receive_net_probes(const struct network_reply *s)
+static bool has_dead_uplink(const Gantry__Network *n, const struct network_reply *s)
 {
-	return s->facts && !*s->facts->error && !s->facts->deaf;
+	return pb_strings_contain(s->host->dead_uplinks, s->host->n_dead_uplinks, n ? n->name : "");
+}
+
+/* Whether the host has the bridge and can hear its neighbours. */
+static bool host_can_receive_net_probes(const Gantry__Network *n, const struct network_reply *s)
+{
+	return s->facts && !*s->facts->error && !s->facts->deaf && !has_dead_uplink(n, s);
 }
 
 /* ---- a single host */
+
+/* Takes the subject over. */
+static void add_dead_uplink_finding(char *subject, const Gantry__Host *h, struct findings *f)
+{
+	add(f, ERROR, "uplink-down", subject, str_printf("check the cable, the switch and 'ip link' on %s", h->name),
+	    "its uplink is down or gone, so its domains are cut off there");
+}
+
+static bool is_bridge_of_some_nic(const Gantry__ClusterModel *s, const char *bridge)
+{
+	for (size_t i = 0; i < s->n_domains; i++)
+		for (size_t k = 0; k < s->domains[i]->spec->n_nics; k++)
+			if (strcmp(s->domains[i]->spec->nics[k]->bridge, bridge) == 0)
+				return true;
+	return false;
+}
+
+/* Whether it is neither a network nor the default bridge, which are probed. */
+static bool is_plain_bridge(const Gantry__ClusterModel *s, const Gantry__Host *h, const char *name)
+{
+	for (size_t i = 0; i < s->n_networks; i++)
+		if (strcmp(s->networks[i]->name, name) == 0)
+			return false;
+	return *name && strcmp(name, h->default_bridge) != 0;
+}
+
+static void check_plain_bridges_on_host(const Gantry__ClusterModel *s, const Gantry__Host *h, struct findings *f)
+{
+	for (size_t i = 0; i < h->n_dead_uplinks; i++)
+		if (is_plain_bridge(s, h, h->dead_uplinks[i]) && is_bridge_of_some_nic(s, h->dead_uplinks[i]))
+			add_dead_uplink_finding(str_printf("bridge %s on %s", h->dead_uplinks[i], h->name), h, f);
+	for (size_t i = 0; i < h->n_lost_networks; i++)
+		if (is_plain_bridge(s, h, h->lost_networks[i]) && is_bridge_of_some_nic(s, h->lost_networks[i]))
+			add(f, ERROR, "network-lost", str_printf("bridge %s on %s", h->lost_networks[i], h->name),
+			    str_dup("create the bridge there, with a NIC in it"),
+			    "it is missing, so its domains cannot run there");
+}
 
 static void check_network_on_host(const Gantry__Network *n, const struct network_reply *s,
 				  const struct network_reply *other, struct findings *f)
@@ -46,6 +89,8 @@ static void check_network_on_host(const Gantry__Network *n, const struct network
 						       other->facts->bridge, other->host->name)
 					  : str_dup("create the bridge on each host, with a NIC in it"),
 		    "domains in this network cannot run there: %s", s->facts->error);
+	else if (has_dead_uplink(n, s))
+		add_dead_uplink_finding(health_issue_network_label(n, s), s->host, f);
 	else if (s->facts->deaf)
 		add(f, WARNING, "not-heard", health_issue_network_label(n, s),
 		    str_printf("on %s: 'ip link set %s up'", s->host->name, s->facts->bridge),
@@ -121,13 +166,12 @@ bool network_is_used_by_nic(const Gantry__Network *n, const Gantry__Nic *nic)
 	       (n->type == GANTRY__NETWORK_TYPE__NETWORK_TYPE_BRIDGE && strcmp(nic->bridge, n->bridge) == 0);
 }
 
-static bool nic_has_ip_address(const Gantry__Nic *nic, const char *ip)
+/* Whether both have it as a further address, which moves between them. */
+static bool is_shared_address(const Gantry__Nic *nic, const Gantry__DomainSpec *other, uint32_t address)
 {
-	const size_t len = strlen(ip);
-
-	for (const char *at = strstr(nic->ip, ip); at; at = strstr(at + 1, ip))
-		if ((at == nic->ip || at[-1] == ' ') && (at[len] == ' ' || !at[len]))
-			return true;
+	for (size_t i = 0; other && i < other->n_nics; i++)
+		if (nic_address_role(other->nics[i], address) == NIC_ADDRESS_SECONDARY)
+			return nic_address_role(nic, address) == NIC_ADDRESS_SECONDARY;
 	return false;
 }
 
@@ -144,6 +188,7 @@ static void check_guest_ip_conflict(const Gantry__ClusterModel *s, const Gantry_
 				    const Gantry__NetworkOwner *owner, struct findings *f)
 {
 	const Gantry__DomainSpec *by = find_domain_by_mac(s, owner->mac);
+	const uint32_t address = ipv4_parse(owner->ip);
 
 	for (size_t i = 0; i < s->n_domains; i++) {
 		const Gantry__DomainSpec *spec = s->domains[i]->spec;
@@ -151,7 +196,8 @@ static void check_guest_ip_conflict(const Gantry__ClusterModel *s, const Gantry_
 		for (size_t k = 0; k < spec->n_nics; k++) {
 			const Gantry__Nic *nic = spec->nics[k];
 
-			if (!network_is_used_by_nic(n, nic) || !nic_has_ip_address(nic, owner->ip) || by == spec)
+			if (!network_is_used_by_nic(n, nic) || nic_address_role(nic, address) == NIC_ADDRESS_NONE ||
+			    by == spec || is_shared_address(nic, by, address))
 				continue;
 			add(f, ERROR, "double-address", str_printf("domain %s", spec->name),
 			    str_printf("give one of them another address ('clusterctl edit %s')", spec->name),
@@ -167,11 +213,13 @@ void network_check_across_hosts(const Gantry__ClusterModel *s, const Gantry__Net
 	const struct network_reply *first = NULL;
 
 	for (size_t i = 0; i < n && !first; i++)
-		if (host_can_receive_net_probes(&replies[i]))
+		if (host_can_receive_net_probes(network, &replies[i]))
 			first = &replies[i];
 	for (size_t i = 0; i < n; i++) {
 		check_network_on_host(network, &replies[i], first, out);
-		if (host_can_receive_net_probes(&replies[i]) && &replies[i] != first)
+		if (!network)
+			check_plain_bridges_on_host(s, replies[i].host, out);
+		if (host_can_receive_net_probes(network, &replies[i]) && &replies[i] != first)
 			check_host_pair_connectivity(network, first, &replies[i], out);
 	}
 	/* The other hosts would report the same. */

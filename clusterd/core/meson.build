@@ -33,6 +33,7 @@ clusterd_core_sources = files(
   'model/hosts/host_mode.c', 'model/hosts/host_allocation.c',
   'model/hosts/model_disk_fence.c',
   'model/hosts/host_health.c',
+  'model/hosts/host_network_health.c',
   'model/hosts/host_qemu.c',
   'model/hosts/model_host_remove.c', 'model/hosts/model_host_role.c', 'model/hosts/model_hosts.c',
   'model/hosts/model_epoch.c',

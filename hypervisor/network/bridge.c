@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include <netlink/errno.h>
+#include <netlink/msg.h>
 #include <netlink/netlink.h>
 #include <netlink/route/addr.h>
 #include <netlink/route/link.h>
@@ -299,7 +300,8 @@ static int create_persistent_tap(const char *ifname, unsigned queues, uint32_t o
 static int tap_set_mac(struct nl_sock *sock, struct rtnl_link *tap, struct err *err)
 {
 	const uint32_t hash = str_hash(rtnl_link_get_name(tap));
-	uint8_t bytes[6] = {0xfe, 0x47, hash >> 24 & 0xff, hash >> 16 & 0xff, hash >> 8 & 0xff, hash & 0xff};
+	uint8_t bytes[6] = {LINK_TAP_MAC_BYTE, 0x47,	   hash >> 24 & 0xff, hash >> 16 & 0xff,
+			    hash >> 8 & 0xff,  hash & 0xff};
 	struct nl_addr *address = nl_addr_build(AF_LLC, bytes, sizeof(bytes));
 	struct rtnl_link *change = rtnl_link_alloc();
 	int rc;
@@ -311,7 +313,54 @@ static int tap_set_mac(struct nl_sock *sock, struct rtnl_link *tap, struct err *
 	return rc;
 }
 
-static int add_tap_to_bridge(const char *ifname, const char *bridge_name, uint32_t mtu, struct err *err)
+static bool bridge_is_empty(struct rtnl_link *bridge)
+{
+	/* One that forwards has ports, and the list of all interfaces may be long. */
+	return rtnl_link_get_operstate(bridge) != IF_OPER_UP && !bridge_has_taps(rtnl_link_get_name(bridge)) &&
+	       !bridge_has_port_of_kind(rtnl_link_get_name(bridge), false);
+}
+
+/* A bridge in which the host routes for its guests has no other ports, and would take the MAC address of one tap after
+ * the other. An address that was set stays. A bridge that has lost its last port has none that could be set. */
+static void pin_mac_of_routed_bridge(struct nl_sock *sock, struct rtnl_link *bridge)
+{
+	struct rtnl_link *change;
+
+	if (!bridge_is_empty(bridge) || !netdev_has_ip_address(sock, bridge))
+		return;
+	change = rtnl_link_alloc();
+	rtnl_link_set_addr(change, rtnl_link_get_addr(bridge));
+	(void)link_change_netdev(sock, bridge, change, "keep its MAC address", NULL);
+	rtnl_link_put(change);
+}
+
+/* Root guard: in a bridge with STP, a guest cannot become the root of the spanning tree. */
+static int set_tap_root_guard(struct nl_sock *sock, struct rtnl_link *tap, struct err *err)
+{
+	struct ifinfomsg header = {.ifi_family = AF_BRIDGE, .ifi_index = rtnl_link_get_ifindex(tap)};
+	struct nl_msg *message = nlmsg_alloc_simple(RTM_SETLINK, 0);
+	struct nlattr *port;
+	int rc;
+
+	nlmsg_append(message, &header, sizeof(header), NLMSG_ALIGNTO);
+	port = nla_nest_start(message, IFLA_PROTINFO | NLA_F_NESTED);
+	nla_put_u8(message, IFLA_BRPORT_PROTECT, 1);
+	nla_nest_end(message, port);
+	rc = nl_send_sync(sock, message);
+	return rc < 0 ? link_set_netlink_error(err, rc, rtnl_link_get_name(tap), "set its root guard") : 0;
+}
+
+static int move_tap_to_bridge(struct nl_sock *sock, struct rtnl_link *tap, struct rtnl_link *bridge, struct err *err)
+{
+	if (rtnl_link_get_master(tap) == rtnl_link_get_ifindex(bridge))
+		return 0;
+	pin_mac_of_routed_bridge(sock, bridge);
+	/* The kernel takes it out of another bridge. */
+	rtnl_link_set_master(tap, 0);
+	return link_add_netdev_to_bridge(sock, tap, bridge, err) ?: set_tap_root_guard(sock, tap, err);
+}
+
+int tap_attach(const char *ifname, const char *bridge_name, uint32_t mtu, struct err *err)
 {
 	struct rtnl_link *bridge = NULL, *tap = NULL;
 	struct nl_sock *sock = NULL;
@@ -324,21 +373,19 @@ static int add_tap_to_bridge(const char *ifname, const char *bridge_name, uint32
 		rc = err_set(err, link_errno_from_libnl(nl), "no bridge '%s' on this host", bridge_name);
 	else if ((nl = rtnl_link_get_kernel(sock, 0, ifname, &tap)) < 0)
 		rc = link_set_netlink_error(err, nl, ifname, "find the tap");
-	if (!rc && bridge && rtnl_link_get_master(tap) && rtnl_link_get_master(tap) != rtnl_link_get_ifindex(bridge)) {
-		/* The tap was left in another bridge; nobody has it open. */
-		rtnl_link_release(sock, tap);
-		rtnl_link_set_master(tap, 0);
-	}
-	if (!rc)
+	else if (!is_tap(tap))
+		rc = err_set(err, EINVAL, "network interface '%s' is not a tap", ifname);
+	if (bridge && mtu < rtnl_link_get_mtu(bridge))
+		mtu = rtnl_link_get_mtu(bridge);
+	/* The bridge derives its address and its MTU from its ports, so the tap gets both before it joins. */
+	if (!rc && !link_has_tap_mac(tap))
 		rc = tap_set_mac(sock, tap, err);
-	if (!rc && bridge)
-		rc = link_add_netdev_to_bridge(sock, tap, bridge, err);
 	if (!rc)
-		rc = link_set_netdev_up(sock, tap, mtu, err);
-	if (tap)
-		rtnl_link_put(tap);
-	if (bridge)
-		rtnl_link_put(bridge);
+		rc = link_set_netdev_up(sock, tap, mtu < LINK_TAP_MTU_MAX ? mtu : LINK_TAP_MTU_MAX, err);
+	if (!rc && bridge)
+		rc = move_tap_to_bridge(sock, tap, bridge, err);
+	rtnl_link_put(tap);
+	rtnl_link_put(bridge);
 	nl_socket_free(sock);
 	return rc;
 }
@@ -351,7 +398,7 @@ int tap_create(const char *ifname, const char *bridge, uint32_t mtu, unsigned qu
 		rc = create_persistent_tap(ifname, queues, 0, err);
 	if (rc)
 		return rc;
-	rc = add_tap_to_bridge(ifname, bridge, mtu, err);
+	rc = tap_attach(ifname, bridge, mtu, err);
 	if (rc)
 		tap_delete(ifname, NULL);
 	return rc;
@@ -360,6 +407,29 @@ int tap_create(const char *ifname, const char *bridge, uint32_t mtu, unsigned qu
 int tap_set_owner(const char *ifname, unsigned queues, uint32_t uid, struct err *err)
 {
 	return create_persistent_tap(ifname, queues, uid, err);
+}
+
+/* Returns an error of libnl. A bridge falls back to the default MTU when it loses its last port. */
+static int delete_tap_and_keep_bridge_mtu(struct nl_sock *sock, struct rtnl_link *tap)
+{
+	const int master = rtnl_link_get_master(tap);
+	struct rtnl_link *before = NULL, *after = NULL;
+	int rc;
+
+	if (master != 0)
+		(void)rtnl_link_get_kernel(sock, master, NULL, &before);
+	rc = rtnl_link_delete(sock, tap);
+	if (before && is_bridge(before) && rtnl_link_get_kernel(sock, master, NULL, &after) == 0 &&
+	    rtnl_link_get_mtu(after) < rtnl_link_get_mtu(before)) {
+		struct rtnl_link *change = rtnl_link_alloc();
+
+		rtnl_link_set_mtu(change, rtnl_link_get_mtu(before));
+		(void)link_change_netdev(sock, after, change, "keep its MTU", NULL);
+		rtnl_link_put(change);
+	}
+	rtnl_link_put(before);
+	rtnl_link_put(after);
+	return rc;
 }
 
 int tap_delete(const char *ifname, struct err *err)
@@ -375,7 +445,7 @@ int tap_delete(const char *ifname, struct err *err)
 	if (nl == 0 && !is_tap(tap))
 		rc = err_set(err, EINVAL, "network interface '%s' is not a tap: it is not deleted", ifname);
 	else if (nl == 0)
-		nl = rtnl_link_delete(sock, tap);
+		nl = delete_tap_and_keep_bridge_mtu(sock, tap);
 	if (nl < 0 && nl != -NLE_OBJ_NOTFOUND && nl != -NLE_NODEV)
 		rc = link_set_netlink_error(err, nl, ifname, "delete the tap");
 	if (tap)

@@ -22,10 +22,13 @@ uint32_t link_get_netdev_mtu(const char *ifname);
 bool link_is_netdev_up(const char *ifname);
 /* Returns the MTU of the interface that has this address of the host. */
 uint32_t link_get_netdev_mtu_by_ip(const char *ip);
-/* Creates a persistent tap in the bridge (NULL: in none), and sets it up; mtu 0: the bridge's. Its MAC address begins
- * with fe, so that the bridge's does not change with it. An existing tap of that name that nobody uses is reused; one
- * in use is -EBUSY. QEMU opens it by name (script=no), once for each of its queues. -EINVAL: a name is invalid. Also
- * fails like tap_open() or link_set_netlink_error(). */
+/* Gives a tap its MAC address and MTU, sets it up, and moves it into the bridge (NULL: it stays where it is). The
+ * bridge keeps its own address and MTU: the tap's address begins with fe, and its MTU is at least the bridge's. mtu 0:
+ * the bridge's, or unchanged. -EINVAL: it is no tap. Also fails with the netlink errors of link_set_netlink_error(). */
+int tap_attach(const char *ifname, const char *bridge, uint32_t mtu, struct err *err);
+/* Creates a persistent tap and attaches it. An existing tap of that name that nobody uses is reused; one in use is
+ * -EBUSY. QEMU opens it by name (script=no), once for each of its queues. -EINVAL: a name is invalid. Also fails like
+ * tap_open() or tap_attach(). */
 int tap_create(const char *ifname, const char *bridge, uint32_t mtu, unsigned queues, struct err *err);
 /* Opens one queue of a tap that has so many. Returns the descriptor, which the caller owns. Fails with the errno of
  * open(2) or ioctl(2) on /dev/net/tun. */

@@ -91,11 +91,21 @@ bool link_is_netdev_managed(struct rtnl_link *link)
 	return alias && strcmp(alias, MANAGED_IFALIAS) == 0;
 }
 
+bool link_has_tap_mac(struct rtnl_link *link)
+{
+	const struct nl_addr *mac = rtnl_link_get_addr(link);
+
+	return mac && nl_addr_get_len(mac) != 0 && *(uint8_t *)nl_addr_get_binary_addr(mac) == LINK_TAP_MAC_BYTE;
+}
+
 int link_set_netdev_up(struct nl_sock *sock, struct rtnl_link *link, uint32_t mtu, struct err *err)
 {
-	struct rtnl_link *change = rtnl_link_alloc();
+	struct rtnl_link *change;
 	int rc;
 
+	if (rtnl_link_get_flags(link) & IFF_UP && (mtu == 0 || mtu == rtnl_link_get_mtu(link)))
+		return 0;
+	change = rtnl_link_alloc();
 	if (mtu)
 		rtnl_link_set_mtu(change, mtu);
 	rtnl_link_set_flags(change, IFF_UP);

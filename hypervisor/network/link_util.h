@@ -9,6 +9,9 @@
 
 #include "lib/base/err.h"
 
+#define LINK_TAP_MAC_BYTE 0xfe /* begins the MAC address of a tap */
+#define LINK_TAP_MTU_MAX 65521u
+
 /* Opens an rtnetlink socket. -EIO: libnl cannot connect. Owner of *ret: caller. */
 int link_open_netlink(struct nl_sock **ret, struct err *err);
 /* Returns the positive errno for an error of libnl, as link_set_netlink_error() lists them. Cannot fail. */
@@ -27,6 +30,7 @@ int link_change_netdev(struct nl_sock *sock, struct rtnl_link *link, struct rtnl
  * administrator is removed because it has the same name. Fails with the netlink errors of link_set_netlink_error(). */
 int link_mark_netdev_managed(struct nl_sock *sock, struct rtnl_link *link, struct err *err);
 bool link_is_netdev_managed(struct rtnl_link *link);
+bool link_has_tap_mac(struct rtnl_link *link);
 /* Sets an interface up. mtu 0: unchanged. Fails with the netlink errors of link_set_netlink_error(). */
 int link_set_netdev_up(struct nl_sock *sock, struct rtnl_link *link, uint32_t mtu, struct err *err);
 /* Adds an interface to a bridge. -EBUSY: it is in another bridge. Also fails with the netlink errors of

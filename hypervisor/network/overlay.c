@@ -64,8 +64,9 @@ int vlan_link_ensure(const char *name, const char *parent, uint32_t vlan, struct
 			rtnl_link_get_link(link) != rtnl_link_get_ifindex(on)))
 		rc = err_set(err, EEXIST, "network interface '%s' exists, and is not VLAN %u of '%s'", name, vlan,
 			     parent);
+	/* The kernel lets a VLAN follow its parent only to a smaller MTU. */
 	if (rc == 0)
-		rc = link_set_netdev_up(sock, link, 0, err);
+		rc = link_set_netdev_up(sock, link, link_is_netdev_managed(link) ? rtnl_link_get_mtu(on) : 0, err);
 	rtnl_link_put(link);
 	rtnl_link_put(on);
 	nl_socket_free(sock);

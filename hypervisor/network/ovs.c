@@ -1,6 +1,7 @@
 #include "hypervisor/network/ovs.h"
 
 #include <errno.h>
+#include <jansson.h>
 #include <net/if.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,13 +13,14 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
-#include "lib/base/log.h"
 #include "lib/base/subprocess.h"
 #include "hypervisor/network/link_util.h"
 
 #define DATABASE "/run/openvswitch/db.sock"
 #define TIMEOUT_MS 10000 /* ovs-vsctl waits until ovs-vswitchd is done */
-#define LIST_BYTES (1u << 20)
+#define MARK_KEY "gantry"
+#define VLAN_IDS 4096
+#define LIST_BYTES (16u << 20)
 
 /* ---- bridges */
 
@@ -76,8 +78,9 @@ bool ovs_is_userspace(const char *bridge)
 /* ---- ports */
 
 struct port {
-	char *tap, *bridge, *vlans;
-	char *mark; /* the port is in the database, for this very tap and with all its settings */
+	char *tap, *bridge, *trunk;
+	uint32_t vlan;
+	char *mark; /* tells the port of this very tap from that of an earlier one with its name */
 	bool done;
 };
 
@@ -87,19 +90,39 @@ struct ovs_ports {
 	size_t n;
 	char **gone; /* ports of this program in the database that should not exist */
 	bool checked, running, again;
+	bool failed; /* since the last listing */
 	char *error;
+	struct ovs_interface *interfaces; /* of the last listing */
+	size_t n_interfaces;
+	bool listed;
+	void (*on_listed)(void *data);
+	void *data;
 };
 
-struct ovs_ports *ovs_ports_new(uv_loop_t *loop)
+struct ovs_ports *ovs_ports_new(uv_loop_t *loop, void (*on_listed)(void *data), void *data)
 {
 	struct ovs_ports *o = mem_alloc(sizeof(*o));
 
 	o->loop = loop;
+	o->on_listed = on_listed;
+	o->data = data;
 	return o;
 }
 
+const char *ovs_ports_get_error(const struct ovs_ports *o)
+{
+	return o->error;
+}
+
+bool ovs_ports_get_interfaces(const struct ovs_ports *o, const struct ovs_interface **ret, size_t *ret_n)
+{
+	*ret = o->interfaces;
+	*ret_n = o->n_interfaces;
+	return o->listed;
+}
+
 /* The arguments in ovs-vsctl's form. */
-static char *format_ovs_vlan_args(const struct ovs_port *p)
+static char *format_ovs_vlan_args(const struct port *p)
 {
 	const char *at = p->trunk;
 	struct buf text = {0};
@@ -121,7 +144,7 @@ static void free_ovs_ports(struct ovs_ports *o)
 	for (size_t i = 0; i < o->n; i++) {
 		free(o->ports[i].tap);
 		free(o->ports[i].bridge);
-		free(o->ports[i].vlans);
+		free(o->ports[i].trunk);
 		free(o->ports[i].mark);
 	}
 	free(o->ports);
@@ -141,33 +164,151 @@ static void reconcile_next_ovs_port(struct ovs_ports *o);
 
 static void record_ovs_error(struct ovs_ports *o, const char *text)
 {
-	if (!o->error || strcmp(o->error, text) != 0)
-		log_error("Open vSwitch ports: %s", text);
 	str_set(&o->error, text);
+	o->failed = true;
 }
 
-/* Finds the ports that are right, and those to remove. A record is a line with the name, and one with the marks of all
- * programs that set some. */
-static void diff_ovs_ports(struct ovs_ports *o, const char *output)
+/* ---- the database, in the notation of RFC 7047: a set is ["set", [...]] or its only member; a row's ID ["uuid", ID]
+ */
+
+enum { BRIDGE_NAME, BRIDGE_PORTS };
+enum { ROW_ID, ROW_NAME };
+enum { PORT_INTERFACES = 2, PORT_MARKS, PORT_TAG, PORT_TRUNKS };
+enum { INTERFACE_TYPE = 2, INTERFACE_STATE };
+
+static const char *ovsdb_text(const json_t *array, size_t i)
 {
-	_cleanup_free_ char *text = str_dup(output);
-	char *rest = NULL, *name, *marks;
+	return json_string_value(json_array_get(array, i)) ?: "";
+}
+
+/* Returns NULL behind the last one. */
+static const json_t *ovsdb_set_member(const json_t *set, size_t i)
+{
+	if (strcmp(ovsdb_text(set, 0), "set") == 0)
+		return json_array_get(json_array_get(set, 1), i);
+	return i == 0 ? set : NULL;
+}
+
+/* Returns the rows of the next table of the output; NULL: it is invalid. Owner: caller. */
+static json_t *read_next_ovsdb_table(const char **at)
+{
+	json_error_t error;
+	json_t *table = json_loads(*at, JSON_DISABLE_EOF_CHECK, &error);
+	json_t *rows = json_incref(json_object_get(table, "data"));
+
+	*at += table ? error.position : 0;
+	json_decref(table);
+	return rows;
+}
+
+/* The same as an object, with the rows' IDs as keys. */
+static json_t *read_next_ovsdb_table_by_id(const char **at)
+{
+	json_t *rows = read_next_ovsdb_table(at), *by_id = rows ? json_object() : NULL, *row;
+	size_t i;
+
+	json_array_foreach (rows, i, row)
+		json_object_set(by_id, ovsdb_text(json_array_get(row, ROW_ID), 1), row);
+	json_decref(rows);
+	return by_id;
+}
+
+/* Returns "" for a port that is not of this program. */
+static const char *ovs_port_mark(const json_t *port)
+{
+	const json_t *pairs = json_array_get(json_array_get(port, PORT_MARKS), 1);
+
+	for (size_t i = 0; i < json_array_size(pairs); i++)
+		if (strcmp(ovsdb_text(json_array_get(pairs, i), 0), MARK_KEY) == 0)
+			return ovsdb_text(json_array_get(pairs, i), 1);
+	return "";
+}
+
+static bool ovs_port_has_vlans(const json_t *port, const struct port *wanted)
+{
+	const json_t *tag = json_array_get(port, PORT_TAG), *trunks = json_array_get(port, PORT_TRUNKS), *vlan;
+	const char *at = wanted->trunk;
+	bool allowed[VLAN_IDS] = {0};
+	uint32_t first, last;
+	size_t n = 0, i;
+
+	while (wanted->vlan == 0 && vlan_trunk_next_range(&at, &first, &last)) {
+		for (; first <= last && first < VLAN_IDS; first++) {
+			n += !allowed[first];
+			allowed[first] = true;
+		}
+	}
+	for (i = 0; (vlan = ovsdb_set_member(trunks, i)); i++)
+		if (!allowed[(uint64_t)json_integer_value(vlan) % VLAN_IDS])
+			return false;
+	return i == n && json_integer_value(tag) == wanted->vlan;
+}
+
+/* A port of this program is either right, or to be removed. */
+static void compare_own_ovs_port(struct ovs_ports *o, const char *bridge, const json_t *port)
+{
+	const char *name = ovsdb_text(port, ROW_NAME);
 	size_t n = 0;
 
-	while ((name = strtok_r(rest ? NULL : text, "\n", &rest)) && (marks = strtok_r(NULL, "\n", &rest))) {
-		bool right = false;
-
-		for (size_t i = 0; i < o->n && !right; i++) {
-			right = strcmp(o->ports[i].tap, name) == 0 && strstr(marks, o->ports[i].mark);
-			o->ports[i].done |= right;
+	for (struct port *p = o->ports; p && p < o->ports + o->n; p++) {
+		if (strcmp(p->tap, name) == 0 && strcmp(p->bridge, bridge) == 0 &&
+		    strcmp(p->mark, ovs_port_mark(port)) == 0 && ovs_port_has_vlans(port, p)) {
+			p->done = true;
+			return;
 		}
-		if (right)
+	}
+	while (o->gone && o->gone[n])
+		n++;
+	o->gone = mem_realloc(o->gone, (n + 2) * sizeof(*o->gone));
+	o->gone[n] = str_dup(name);
+	o->gone[n + 1] = NULL;
+}
+
+static void record_foreign_ovs_port(struct ovs_ports *o, const char *bridge, const json_t *port,
+				    const json_t *interfaces)
+{
+	const json_t *id;
+
+	for (size_t i = 0; (id = ovsdb_set_member(json_array_get(port, PORT_INTERFACES), i)); i++) {
+		const json_t *row = json_object_get(interfaces, ovsdb_text(id, 1));
+		struct ovs_interface found = {.carrier = strcmp(ovsdb_text(row, INTERFACE_STATE), "up") == 0};
+
+		if (!row || strcmp(ovsdb_text(row, INTERFACE_TYPE), "internal") == 0)
 			continue;
-		o->gone = mem_realloc(o->gone, (n + 2) * sizeof(*o->gone));
-		o->gone[n++] = str_dup(name);
-		o->gone[n] = NULL;
+		snprintf(found.bridge, sizeof(found.bridge), "%s", bridge);
+		snprintf(found.name, sizeof(found.name), "%s", ovsdb_text(row, ROW_NAME));
+		o->interfaces = mem_realloc(o->interfaces, (o->n_interfaces + 1) * sizeof(*o->interfaces));
+		o->interfaces[o->n_interfaces++] = found;
 	}
 }
+
+/* Returns false if the output is not that of list_ovs_ports(). */
+static bool diff_ovs_ports(struct ovs_ports *o, const char *output)
+{
+	json_t *bridges = read_next_ovsdb_table(&output), *ports = read_next_ovsdb_table_by_id(&output);
+	json_t *interfaces = read_next_ovsdb_table_by_id(&output), *bridge;
+	const json_t *id;
+	size_t i;
+
+	o->listed = bridges && ports && interfaces;
+	o->n_interfaces = 0;
+	json_array_foreach (bridges, i, bridge) {
+		for (size_t k = 0; (id = ovsdb_set_member(json_array_get(bridge, BRIDGE_PORTS), k)); k++) {
+			const json_t *port = json_object_get(ports, ovsdb_text(id, 1));
+
+			if (*ovs_port_mark(port))
+				compare_own_ovs_port(o, ovsdb_text(bridge, BRIDGE_NAME), port);
+			else
+				record_foreign_ovs_port(o, ovsdb_text(bridge, BRIDGE_NAME), port, interfaces);
+		}
+	}
+	json_decref(bridges);
+	json_decref(ports);
+	json_decref(interfaces);
+	return o->listed;
+}
+
+/* ---- ovs-vsctl */
 
 static void on_ovs_ports_listed(void *data, const struct subprocess_result *result)
 {
@@ -179,8 +320,12 @@ static void on_ovs_ports_listed(void *data, const struct subprocess_result *resu
 		record_ovs_error(o, err.text);
 		return;
 	}
-	diff_ovs_ports(o, result->out);
+	if (!diff_ovs_ports(o, result->out)) {
+		record_ovs_error(o, "ovs-vsctl has listed the ports in an unknown format");
+		return;
+	}
 	o->checked = true;
+	o->on_listed(o->data);
 	reconcile_next_ovs_port(o);
 }
 
@@ -192,8 +337,6 @@ static void on_ovs_port_changed(void *data, const struct subprocess_result *resu
 	o->running = false;
 	if (subprocess_check_exit(result, "ovs-vsctl", &err) < 0)
 		record_ovs_error(o, err.text);
-	else
-		str_set(&o->error, NULL);
 	reconcile_next_ovs_port(o);
 }
 
@@ -209,11 +352,15 @@ static void run_ovs_vsctl(struct ovs_ports *o, const char *const *argv, subproce
 
 static void list_ovs_ports(struct ovs_ports *o)
 {
-	static const char *const argv[] = {"ovs-vsctl", "--bare", "--columns=name,external_ids",
-					   "find",	"Port",	  "external_ids:gantry!=\"\"",
-					   NULL};
+	/* clang-format off */
+	static const char *const argv[] = {
+		"ovs-vsctl", "--format=json",
+		"--", "--columns=name,ports", "list", "Bridge",
+		"--", "--columns=_uuid,name,interfaces,external_ids,tag,trunks", "list", "Port",
+		"--", "--columns=_uuid,name,type,link_state", "list", "Interface", NULL};
+	/* clang-format on */
 
-	o->again = false;
+	o->again = o->failed = false;
 	for (size_t i = 0; i < o->n; i++)
 		o->ports[i].done = false;
 	run_ovs_vsctl(o, argv, on_ovs_ports_listed);
@@ -241,9 +388,10 @@ static void remove_stale_ovs_ports(struct ovs_ports *o)
 
 static void add_ovs_port(struct ovs_ports *o, struct port *p)
 {
-	_cleanup_free_ char *mark = str_printf("external_ids:%s", p->mark);
+	_cleanup_free_ char *mark = str_printf("external_ids:" MARK_KEY "=%s", p->mark),
+			    *vlans = format_ovs_vlan_args(p);
 	const char *const argv[] = {"ovs-vsctl", "--",	    "--if-exists", "del-port", p->tap, "--",
-				    "add-port",	 p->bridge, p->tap,	   p->vlans,   mark,   NULL};
+				    "add-port",	 p->bridge, p->tap,	   vlans,      mark,   NULL};
 
 	p->done = true;
 	run_ovs_vsctl(o, argv, on_ovs_port_changed);
@@ -267,13 +415,17 @@ static void reconcile_next_ovs_port(struct ovs_ports *o)
 			return;
 		}
 	}
+	if (!o->failed)
+		str_set(&o->error, NULL);
 }
 
-void ovs_ports_set_desired(struct ovs_ports *o, const struct ovs_port *ports, size_t n)
+void ovs_ports_set_desired(struct ovs_ports *o, const struct ovs_port *ports, size_t n, bool list)
 {
 	/* Without ports, now and before, the database need not be read. */
-	if (n == 0 && o->n == 0 && ((o->checked && !o->gone) || !is_ovs_running()))
+	if (n == 0 && o->n == 0 && ((o->checked && !o->gone && !list) || !is_ovs_running())) {
+		str_set(&o->error, NULL);
 		return;
+	}
 	free_ovs_ports(o);
 	o->ports = mem_alloc((n + 1) * sizeof(*o->ports));
 	for (; o->n < n; o->n++) {
@@ -283,8 +435,9 @@ void ovs_ports_set_desired(struct ovs_ports *o, const struct ovs_port *ports, si
 		o->ports[o->n] = (struct port){
 			.tap = str_dup(p->tap),
 			.bridge = str_dup(p->bridge),
-			.vlans = format_ovs_vlan_args(p),
-			.mark = str_printf("gantry=%u.%08x", if_nametoindex(p->tap), str_hash(all)),
+			.trunk = str_dup(p->trunk),
+			.vlan = p->vlan,
+			.mark = str_printf("%u.%08x", if_nametoindex(p->tap), str_hash(all)),
 		};
 	}
 	o->again = true;

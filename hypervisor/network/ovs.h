@@ -23,9 +23,19 @@ int ovs_bridge_check(const char *bridge, const char *host, struct err *err);
 /* Whether its frames bypass the kernel's hooks: nftables does not see them. */
 bool ovs_is_userspace(const char *bridge);
 
+/* An interface that the administrator has put into a bridge, other than an internal one. */
+struct ovs_interface {
+	char bridge[NETWORK_IFNAME_BYTES], name[NETWORK_IFNAME_BYTES];
+	bool carrier;
+};
+
 struct ovs_ports;
-/* Creates an empty set of ports, which lives as long as the loop. */
-struct ovs_ports *ovs_ports_new(uv_loop_t *loop);
+/* Creates an empty set of ports, which lives as long as the loop. on_listed(): the database was read again. */
+struct ovs_ports *ovs_ports_new(uv_loop_t *loop, void (*on_listed)(void *data), void *data);
 /* Makes these the only ports of domains, in the background. Call it again from time to time, in case it failed or
- * others have changed something. The taps must exist. Errors are logged. */
-void ovs_ports_set_desired(struct ovs_ports *o, const struct ovs_port *ports, size_t n);
+ * others have changed something. The taps must exist. list: read the database even if there are no ports. */
+void ovs_ports_set_desired(struct ovs_ports *o, const struct ovs_port *ports, size_t n, bool list);
+/* Returns why the last attempt has failed, or NULL. */
+const char *ovs_ports_get_error(const struct ovs_ports *o);
+/* Returns false if the database has not been read. *ret: valid until the loop runs again. */
+bool ovs_ports_get_interfaces(const struct ovs_ports *o, const struct ovs_interface **ret, size_t *ret_n);

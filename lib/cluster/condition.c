@@ -114,6 +114,22 @@ static const struct condition_kind kinds[] = {
 	[CONDITION(HOST_QUORUM_DEVICE_VOTE_MISSING)] = {"quorum-device", "host", WARNING,
 							"run 'systemctl enable --now corosync-qdevice' and "
 							"'corosync-qdevice-tool -sv' there, and check corosync-qnetd"},
+	[CONDITION(
+		HOST_UPLINK_DOWN)] = {"uplink-down", "host", ERROR,
+				      "check the cable, the switch and 'ip link' there; if the bridge needs an uplink "
+				      "no longer, restart gantry-agent"},
+	[CONDITION(HOST_NETWORK_MISSING)] = {"network-lost", "host", WARNING,
+					     "create the bridge there, and its guests are connected again; see also "
+					     "'clusterctl net check'"},
+	[CONDITION(
+		HOST_TAP_DETACHED)] = {"tap-detached", "host", ERROR,
+				       "remove the cause, or migrate the domain: it gets new taps on the other host"},
+	[CONDITION(
+		HOST_FIREWALL_FAILING)] = {"firewall-failing", "host", ERROR,
+					   "remove the cause; until then migrate or shut down its protected domains"},
+	[CONDITION(HOST_GATEWAY_FAILING)] = {"gateway-failing", "host", ERROR,
+					     "check dnsmasq-base and nftables there, or cordon the host: another one "
+					     "becomes the gateway"},
 	[CONDITION(BACKUP_STALE)] = {"backup-old", "domain", WARNING,
 				     "see 'clusterctl backup list', and run 'clusterctl backup create'"},
 	[CONDITION(QEMU_OUTDATED)] =

@@ -450,31 +450,6 @@ static void verify_host_versions_and_config(const struct verify_input *in, struc
 	}
 }
 
-/* ---- networks */
-
-static bool is_network_used(const Gantry__ClusterModel *s, const char *network)
-{
-	for (size_t i = 0; i < s->n_domains; i++)
-		for (size_t k = 0; k < s->domains[i]->spec->n_nics; k++)
-			if (strcmp(s->domains[i]->spec->nics[k]->bridge, network) == 0)
-				return true;
-	return false;
-}
-
-static void verify_networks_on_host(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
-{
-	for (size_t i = 0; i < in->m->n_soft; i++) {
-		const Gantry__HostSoft *soft = in->m->soft[i];
-
-		for (size_t k = 0; soft->node_id == h->node_id && k < soft->n_networks; k++)
-			if (!soft->networks[k]->ok && is_network_used(in->m->model, soft->networks[k]->name))
-				add(f, WARNING, "network-lost", health_issue_host_label(h),
-				    str_printf("see 'clusterctl net check %s'", soft->networks[k]->name),
-				    "domains in network %s cannot run there: %s", soft->networks[k]->name,
-				    soft->networks[k]->reason);
-	}
-}
-
 /* ---- the cluster */
 
 static void verify_cluster_quorum(const struct verify_input *in, struct findings *f)
@@ -878,8 +853,6 @@ void cluster_verify_health(const struct verify_input *in, struct findings *out)
 	for (size_t i = 0; i < s->n_hosts; i++) {
 		verify_host_state(in, s->hosts[i], out);
 		add_host_reported_health_issues(in, s->hosts[i], out);
-		if (s->hosts[i]->state == HOST(ONLINE))
-			verify_networks_on_host(in, s->hosts[i], out);
 		/* A single host needs no fencing, because no other host could take over. */
 		if (s->n_hosts > 1)
 			verify_host_fence_devices(s->hosts[i], out);

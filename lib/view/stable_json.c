@@ -57,6 +57,8 @@ const struct stable_object stable_objects[STABLE_KINDS] = {
 			  {"accel"},
 			  {"watchdog"},
 			  {"lost_pools"},
+			  {"lost_networks"},
+			  {"dead_uplinks"},
 			  {"qemu_version"},
 			  {"probing"},
 			  {"missing_components"},

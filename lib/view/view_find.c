@@ -5,6 +5,7 @@
 
 #include "lib/cluster/derived.h"
 #include "lib/base/buf.h"
+#include "lib/pb/pb.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pbjson.h"
 
@@ -120,6 +121,17 @@ const Gantry__HostProblem *view_find_host_problem(const Gantry__CtlModel *m, uin
 		if (strcmp(soft->problems[i]->kind, kind) == 0)
 			return soft->problems[i];
 	return NULL;
+}
+
+const char *view_find_network_fault(const Gantry__CtlModel *m, const Gantry__Host *h, const Gantry__Network *n)
+{
+	const Gantry__NetworkReport *reported = view_find_host_network_status(view_find_host_status(m, h->node_id), n);
+
+	if (!reported)
+		return NULL;
+	if (!reported->ok)
+		return *reported->reason ? reported->reason : "it is not available";
+	return pb_strings_contain(h->dead_uplinks, h->n_dead_uplinks, n->name) ? "its uplink is down" : "";
 }
 
 char *view_bridge_no_uplink_warning(const Gantry__CtlModel *m, const Gantry__DomainSpec *spec)

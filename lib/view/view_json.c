@@ -225,12 +225,11 @@ static json_t *network_host_states_json(const Gantry__CtlModel *m, const Gantry_
 
 	for (size_t i = 0; i < m->model->n_hosts; i++) {
 		const Gantry__Host *h = m->model->hosts[i];
-		const Gantry__NetworkReport *reported =
-			view_find_host_network_status(view_find_host_status(m, h->node_id), n);
+		const char *fault = view_find_network_fault(m, h, n);
 
-		if (reported)
-			json_array_append_new(hosts, json_pack("{s:s, s:b, s:s}", "host", h->name, "ok", reported->ok,
-							       "reason", reported->reason));
+		if (fault)
+			json_array_append_new(
+				hosts, json_pack("{s:s, s:b, s:s}", "host", h->name, "ok", !*fault, "reason", fault));
 	}
 	return hosts;
 }

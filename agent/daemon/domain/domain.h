@@ -170,6 +170,10 @@ struct host {
 	struct nft_table ports, ovs_rules; /* domain_ports.h */
 	struct ovs_ports *ovs;
 	uint64_t ports_check_ms; /* when the rules are checked next */
+	char *ports_error;	 /* why the nftables rules are not in force */
+	uint64_t links_check_ms; /* host/host_links.h: when the interfaces are observed next */
+	char **absent_bridges;	 /* host/host_bridge.h: those that are missing, and not the agent's to create */
+	size_t n_absent_bridges;
 
 	struct hostconf conf;
 	struct host_size size;

@@ -50,13 +50,6 @@ bool domain_firewall_is_stale(struct host *h)
 	return false;
 }
 
-static void set_firewall_error(struct host_firewall *fw, const char *text)
-{
-	if (text && (!fw->problem || strcmp(fw->problem, text) != 0))
-		log_error("the guests' firewall is not in force: %s", text);
-	str_set(&fw->problem, text);
-}
-
 static void detach_firewall_from_taps(struct host_firewall *fw, const struct filter_port *ports, size_t n)
 {
 	if (!fw->removed)
@@ -97,7 +90,7 @@ int domain_firewall_set_rules(struct host *h, const struct filter_port *ports, s
 	else
 		detach_firewall_from_taps(fw, ports, n);
 	fw->removed = !fw->goals;
-	set_firewall_error(fw, rc < 0 ? err->text : unfiltered);
+	str_set(&fw->problem, rc < 0 ? err->text : unfiltered);
 	return rc < 0 && (fw->goals->n_sets != 0 || fw->goals->n_groups != 0) ? rc : 0;
 }
 
@@ -108,22 +101,14 @@ void domain_firewall_reattach_bpf(struct host *h)
 	bool mended = false;
 
 	if (fw->filter && port_filter_reattach_bpf(fw->filter, &mended, &err) < 0)
-		set_firewall_error(fw, err.text);
+		str_set(&fw->problem, err.text);
 	else if (mended)
 		log_warning("the guests' firewall was removed from a tap externally; restored");
 }
 
-void domain_firewall_report_error(const struct host *h, Gantry__AgentReport *report)
+const char *domain_firewall_get_error(const struct host *h)
 {
-	Gantry__HostProblem *problem;
-
-	if (!h->firewall || !h->firewall->problem)
-		return;
-	problem = PB_NEW(Gantry__HostProblem, gantry__host_problem__init);
-	pb_set_string(&problem->kind, "firewall");
-	problem->text = str_printf("the guests' firewall is not in force: %s", h->firewall->problem);
-	pb_set_string(&problem->remedy, "remove the cause; until then migrate or shut down its protected domains");
-	PB_APPEND(report, problems, problem);
+	return h->firewall ? h->firewall->problem : NULL;
 }
 
 void domain_firewall_query_flows(struct client *c, const Gantry__FirewallRequest *request)

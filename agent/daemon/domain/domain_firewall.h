@@ -10,13 +10,14 @@ bool domain_firewall_is_enabled(const struct domain *d);
 /* Whether the goals have other rules than those of the last domain_firewall_set_rules(). */
 bool domain_firewall_is_stale(struct host *h);
 /* Sets the rules for all taps of the host. unfiltered: why a protected domain is not; NULL: all are. A failure is
- * logged and reported, and is returned unless no rule set is in use. No guest may get a new tap then. Fails like
+ * recorded, and is returned unless no rule set is in use. No guest may get a new tap then. Fails like
  * port_filter_load_bpf() or port_filter_set_rules(). */
 int domain_firewall_set_rules(struct host *h, const struct filter_port *ports, size_t n, const char *unfiltered,
 			      struct err *err);
 /* Attaches the filter again where somebody has removed it. */
 void domain_firewall_reattach_bpf(struct host *h);
-void domain_firewall_report_error(const struct host *h, Gantry__AgentReport *report);
+/* Returns why the firewall is not in force, or NULL. */
+const char *domain_firewall_get_error(const struct host *h);
 void domain_firewall_query_flows(struct client *c, const Gantry__FirewallRequest *request);
 
 /* Returns the open connections of a guest that is paused to migrate; NULL: it needs none. Owner: caller. taps: of all

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "agent/daemon/domain/domain_firewall.h"
+#include "agent/daemon/domain/host_conditions.h"
 #include "agent/daemon/domain/hotplug_devs.h"
 #include "lib/cluster/network_kind.h"
 #include "lib/base/buf.h"
@@ -15,6 +16,7 @@
 #include "hypervisor/network/ovs.h"
 #include "hypervisor/network/port_guard.h"
 #include "hypervisor/qemu/qemu_args.h"
+#include "lib/pb/pb.h"
 #include "lib/spec/hotplug_script.h"
 
 #define RECONCILE_EVERY_MS 5000
@@ -97,13 +99,29 @@ static int check_ovs_enforces_firewall(const struct domain *d, const Gantry__Net
 		network->bridge, network->bridge);
 }
 
+struct net_place host_network_place(const struct host *h)
+{
+	const bool absent = pb_strings_contain(h->absent_bridges, h->n_absent_bridges, h->conf.bridge);
+
+	return (struct net_place){
+		.host = h->conf.name, .bridge = absent ? "" : h->conf.bridge, .uplink = h->conf.uplink};
+}
+
+int host_ensure_bridge(const struct host *h, const char *bridge, struct err *err)
+{
+	if (pb_strings_contain(h->absent_bridges, h->n_absent_bridges, bridge) && !bridge_exists(bridge))
+		return err_set(err, ENODEV, "%s has no bridge '%s': create it there, with a NIC in it", h->conf.name,
+			       bridge);
+	return bridge_ensure(bridge, strcmp(bridge, h->conf.bridge) == 0 ? h->conf.uplink : NULL, err);
+}
+
 int domain_tap_create(struct domain *d, const Gantry__DomainSpec *spec, size_t nic, char **ret_name, struct err *err)
 {
-	const struct hostconf *conf = &d->host->conf;
-	const struct net_place place = {.host = conf->name, .bridge = conf->bridge, .uplink = conf->uplink};
+	const struct net_place place = host_network_place(d->host);
 	char on[NETWORK_IFNAME_BYTES], bridge[NETWORK_IFNAME_BYTES];
 	const Gantry__Network network = resolve_nic_network(d->host, spec->nics[nic], on);
 	_cleanup_free_ char *name = domain_tap_name(d, spec, nic), *scripted = hotplug_devs_tap_name(d, spec, nic);
+	const bool joins_later = scripted || network_is_ovs(&network);
 	int rc = 0;
 
 	network_bridge_name(&network, bridge);
@@ -111,15 +129,16 @@ int domain_tap_create(struct domain *d, const Gantry__DomainSpec *spec, size_t n
 		rc = network_set_up_on_host(&network, &place, err);
 	else if (!scripted || link_get_netdev_mtu(bridge) == 0 ||
 		 bridge_exists(bridge)) /* a script may know other kinds */
-		rc = bridge_ensure(bridge, strcmp(bridge, conf->bridge) == 0 ? conf->uplink : NULL, err);
+		rc = host_ensure_bridge(d->host, bridge, err);
 	if (rc == 0 && network_is_ovs(&network))
 		rc = check_ovs_enforces_nic_rules(&network, spec->nics[nic], err);
 	if (rc == 0)
 		rc = check_ovs_enforces_firewall(d, &network, err);
 	if (rc == 0 && scripted)
 		rc = hotplug_devs_add_nic(d, spec, nic, name, bridge, err);
+	/* The NIC's own mtu= is only for the guest. */
 	if (rc == 0)
-		rc = tap_create(name, scripted || network_is_ovs(&network) ? NULL : bridge, spec->nics[nic]->mtu,
+		rc = tap_create(name, joins_later ? NULL : bridge, joins_later ? link_get_netdev_mtu(bridge) : 0,
 				qemu_args_nic_queues(spec, nic), err);
 	if (rc < 0)
 		return rc;
@@ -141,6 +160,72 @@ static const Gantry__Nic *find_nic_of_tap(const struct domain *d, const char *ta
 		}
 	}
 	return NULL;
+}
+
+bool domain_nic_has_custom_script(const struct domain *d, const Gantry__Nic *nic)
+{
+	return hotplug_devs_find(d, nic->mac) && strcmp(hotplug_script_name(nic->script), "vif-bridge") != 0;
+}
+
+/* Also finds one that is being removed. */
+static const struct plug *find_plug_of_tap(const struct domain *d, const char *tap)
+{
+	const struct plug *p = hotplug_devs_of_domain(d);
+
+	while (p && strcmp(p->tap, tap) != 0)
+		p = p->next;
+	return p;
+}
+
+/* A missing bridge is no fault of the tap: host_bridge.h reports it. */
+static int repair_tap(struct domain *d, const char *name, const Gantry__Nic *nic, const struct link_table *links,
+		      bool *reconnected, struct err *err)
+{
+	const struct net_place place = host_network_place(d->host);
+	char on[NETWORK_IFNAME_BYTES], bridge_name[NETWORK_IFNAME_BYTES];
+	const Gantry__Network network = resolve_nic_network(d->host, nic, on);
+	const struct link *tap = link_table_find(links, name), *parent = link_table_find(links, on), *bridge;
+	const struct plug *plug = find_plug_of_tap(d, name);
+	const bool ovs = network_is_ovs(&network);
+	bool connected;
+	int rc;
+
+	if (!tap)
+		return err_set(err, ENODEV, "its tap '%s' was deleted", name);
+	if (!parent || (!ovs && parent->kind != LINK_BRIDGE) || domain_nic_has_custom_script(d, nic) ||
+	    (plug && (!plug->wanted || plug->state != PLUG_ADDED || tap->master != 0)))
+		return 0;
+	network_bridge_name(&network, bridge_name);
+	bridge = link_table_find(links, bridge_name);
+	/* The VLAN's interface ends with its parent. What is created here causes another call. */
+	if (network.type == GANTRY__NETWORK_TYPE__NETWORK_TYPE_VLAN &&
+	    (!bridge || !bridge->up || bridge->uplink_mtu != parent->mtu)) {
+		rc = network_set_up_on_host(&network, &place, err);
+		if (rc < 0 || !bridge)
+			return rc;
+	}
+	connected = tap->up && (ovs || tap->master == bridge->index);
+	if (connected && tap->has_tap_mac && tap->mtu == link_tap_mtu(bridge))
+		return 0;
+	rc = tap_attach(name, ovs ? NULL : bridge_name, link_tap_mtu(bridge), err);
+	if (rc == 0 && !connected)
+		log_notice("domain %s: tap %s is connected to bridge %s again", d->name, name, bridge_name);
+	*reconnected |= rc == 0 && !connected;
+	return rc;
+}
+
+int domain_ports_repair_taps(struct domain *d, const struct link_table *links, bool *ret_reconnected, struct err *err)
+{
+	int rc = 0;
+
+	*ret_reconnected = false;
+	for (char **tap = d->taps; tap && *tap; tap++) {
+		const Gantry__Nic *nic = find_nic_of_tap(d, *tap);
+		int failed = nic ? repair_tap(d, *tap, nic, links, ret_reconnected, err) : 0;
+
+		rc = failed < 0 ? failed : rc;
+	}
+	return rc;
 }
 
 /* The guards of all taps, in bridges of the kernel or of Open vSwitch. */
@@ -211,6 +296,22 @@ static int set_tap_firewall_rules(struct host *h, struct err *err)
 	return domain_firewall_set_rules(h, ports, n, unfiltered.text[0] != '\0' ? unfiltered.text : NULL, err);
 }
 
+static void on_ovs_database_listed(void *data)
+{
+	struct host *h = data;
+
+	h->links_check_ms = 0;
+	host_schedule_reconcile(h);
+}
+
+static bool has_ovs_networks(const struct host *h)
+{
+	for (size_t i = 0; h->goals && i < h->goals->n_networks; i++)
+		if (network_is_ovs(h->goals->networks[i]))
+			return true;
+	return false;
+}
+
 static int apply_tap_port_rules(struct host *h, struct err *err)
 {
 	struct port_list in_bridges = {0}, in_ovs = {0};
@@ -222,8 +323,7 @@ static int apply_tap_port_rules(struct host *h, struct err *err)
 			const Gantry__Nic *nic = find_nic_of_tap(d, *tap);
 
 			/* The rules for Open vSwitch hold for any tap, wherever a script has put it. */
-			if (nic && hotplug_devs_find(d, nic->mac) &&
-			    strcmp(hotplug_script_name(nic->script), "vif-bridge") != 0)
+			if (nic && domain_nic_has_custom_script(d, nic))
 				tap_port_list_add(&in_ovs, *tap, nic);
 			else if (nic && host_resolve_bridge(h, nic, bridge))
 				tap_port_list_add(&in_bridges, *tap, nic);
@@ -236,8 +336,8 @@ static int apply_tap_port_rules(struct host *h, struct err *err)
 		rc = set_port_guard_nft_rules(&h->ovs_rules, "netdev", &in_ovs, GUARD_NETDEV, err);
 	/* The port is added after its rules: what a guest sends before that goes nowhere. */
 	if (rc == 0) {
-		h->ovs = h->ovs ? h->ovs : ovs_ports_new(h->loop);
-		ovs_ports_set_desired(h->ovs, in_ovs.ovs, in_ovs.n_ovs);
+		h->ovs = h->ovs ? h->ovs : ovs_ports_new(h->loop, on_ovs_database_listed, h);
+		ovs_ports_set_desired(h->ovs, in_ovs.ovs, in_ovs.n_ovs, has_ovs_networks(h));
 	}
 	free(in_bridges.ports);
 	free(in_ovs.ports);
@@ -264,21 +364,32 @@ static int repair_nft_table(struct nft_table *table, struct err *err)
 	return rc;
 }
 
+static void check_tap_rules(struct host *h)
+{
+	struct err err;
+	int rc;
+
+	domain_firewall_reattach_bpf(h);
+	rc = apply_tap_port_rules(h, &err) ?: repair_nft_table(&h->ports, &err) ?: repair_nft_table(&h->ovs_rules, &err);
+	free(h->ports_error);
+	h->ports_error = rc < 0 ? str_printf("ip= and rate= of its guests are not enforced: %s", err.text) : NULL;
+}
+
 void domain_ports_reconcile_tap_rules(struct host *h)
 {
 	uint64_t now = host_now_ms(h);
+	_cleanup_free_ char *unfiltered = NULL;
 	struct err err;
 
 	/* Without goals the networks are unknown: the rules and ports of the previous agent stay. */
-	if (!h->goals)
+	if (!h->goals || (now < h->ports_check_ms && !domain_firewall_is_stale(h)))
 		return;
-	if (now >= h->ports_check_ms || domain_firewall_is_stale(h))
-		(void)set_tap_firewall_rules(h, &err); /* reports a failure itself */
-	if (now < h->ports_check_ms)
-		return;
-	h->ports_check_ms = now + RECONCILE_EVERY_MS;
-	domain_firewall_reattach_bpf(h);
-	if (apply_tap_port_rules(h, &err) < 0 || repair_nft_table(&h->ports, &err) < 0 ||
-	    repair_nft_table(&h->ovs_rules, &err) < 0)
-		log_error("guests are not restricted in what they may send: %s", err.text);
+	(void)set_tap_firewall_rules(h, &err); /* records a failure itself */
+	if (now >= h->ports_check_ms) {
+		h->ports_check_ms = now + RECONCILE_EVERY_MS;
+		check_tap_rules(h);
+	}
+	if (domain_firewall_get_error(h))
+		unfiltered = str_printf("the guests' firewall is not in force: %s", domain_firewall_get_error(h));
+	host_condition_set(h, CONDITION(HOST_FIREWALL_FAILING), unfiltered ?: h->ports_error);
 }

@@ -6,7 +6,6 @@
 #include "agent/daemon/domain/domain_devices.h"
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_launch.h"
-#include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/domain_xenstore.h"
 #include "agent/daemon/domain/host_probe.h"
 #include "agent/daemon/guest/domain_backup.h"
@@ -19,9 +18,8 @@
 #include "agent/daemon/host/fence_keys.h"
 #include "agent/daemon/host/domain_qemu.h"
 #include "agent/daemon/host/goals_record.h"
-#include "agent/daemon/host/host_bridge.h"
 #include "agent/daemon/host/host_info.h"
-#include "agent/daemon/host/host_networks.h"
+#include "agent/daemon/host/host_links.h"
 #include "agent/daemon/host/host_watchdog.h"
 #include "agent/daemon/host/image_task.h"
 #include "agent/daemon/host/maintenance.h"
@@ -139,9 +137,7 @@ void agent_reconcile(struct agent *a)
 	host_watchdog_arm_and_feed(a);
 	host_info_read_capacity(a);
 	host_probe_update(&a->host);
-	host_bridge_check_uplink(a);
-	host_networks_update(a);
-	domain_ports_reconcile_tap_rules(&a->host);
+	host_links_reconcile(a);
 	agent_clients_listen_remote(a);
 	if (a->goals_short)
 		agent_link_goals_to_domains(a);

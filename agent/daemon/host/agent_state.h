@@ -12,6 +12,7 @@
 struct replica_receiver;
 struct disk_key;
 struct goals_writer;
+struct host_bridges;
 struct host_networks;
 struct link_monitor;
 struct image_removal;
@@ -28,10 +29,8 @@ struct host_watchdog {
 
 struct agent {
 	struct host host;
-	struct {
-		bool alone;
-		uint64_t checked_ms;
-	} bridge;			/* host_bridge.c */
+	uint64_t topology;		/* host_links.c: hash of the host's interfaces */
+	struct host_bridges *bridges;	/* host_bridge.h */
 	struct host_networks *networks; /* host_networks.h; NULL: not checked yet */
 	struct {
 		struct link_monitor *monitor; /* NULL: there is no choice */

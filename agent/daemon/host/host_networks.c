@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <net/if.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,6 +10,8 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/domain_devices.h"
+#include "agent/daemon/domain/domain_ports.h"
+#include "agent/daemon/domain/host_conditions.h"
 #include "lib/cluster/network_kind.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
@@ -31,7 +34,8 @@
 struct local_network {
 	struct local_network *next;
 	Gantry__Network *network;
-	char *error;
+	char *error, *dnsmasq_error;
+	unsigned bridge_index;		 /* when dnsmasq was last checked; 0: never */
 	bool unwanted, serves, starting; /* serves: its dnsmasq runs, or should */
 	size_t n_peers;			 /* when it was last set up */
 	uint64_t peers_hash;
@@ -77,8 +81,7 @@ static void on_dnsmasq_started(void *data, const struct subprocess_result *resul
 	struct err err;
 
 	m->starting = false;
-	if (subprocess_check_exit(result, "dnsmasq", &err) < 0)
-		log_error("network %s: its domains get no addresses: %s", m->network->name, err.text);
+	str_set(&m->dnsmasq_error, subprocess_check_exit(result, "dnsmasq", &err) < 0 ? err.text : NULL);
 }
 
 static void start_dnsmasq(struct local_network *m)
@@ -90,7 +93,7 @@ static void start_dnsmasq(struct local_network *m)
 
 	m->starting = subprocess_run(m->agent->host.loop, &options, on_dnsmasq_started, m, NULL, &err) == 0;
 	if (!m->starting)
-		log_error("network %s: its domains get no addresses: %s", m->network->name, err.text);
+		str_set(&m->dnsmasq_error, err.text);
 }
 
 /* Sets *changed if the text is new. Takes the text over. */
@@ -128,6 +131,17 @@ static void release_stale_dhcp_leases(const struct local_network *m)
 	buf_free(&text);
 }
 
+/* dnsmasq is bound to the interface that the bridge was at its start. */
+static bool was_gateway_bridge_replaced(struct local_network *m)
+{
+	const unsigned before = m->bridge_index;
+	char bridge[NETWORK_IFNAME_BYTES];
+
+	network_bridge_name(m->network, bridge);
+	m->bridge_index = if_nametoindex(bridge);
+	return before != 0 && before != m->bridge_index;
+}
+
 static void ensure_dnsmasq(struct local_network *m)
 {
 	const Gantry__AgentGoals *goals = m->agent->host.goals;
@@ -148,12 +162,15 @@ static void ensure_dnsmasq(struct local_network *m)
 		rc = write_dnsmasq_file(
 			m, ".names", gateway_format_dns_names(m->network, goals->leases, goals->n_leases), &more, &err);
 	if (rc < 0) {
-		log_error("network %s: %s", m->network->name, err.text);
+		str_set(&m->dnsmasq_error, err.text);
 		return;
 	}
 	m->serves = true;
-	if (pid != 0)
+	other |= was_gateway_bridge_replaced(m);
+	if (pid != 0) {
+		str_set(&m->dnsmasq_error, NULL);
 		release_stale_dhcp_leases(m);
+	}
 	if (pid != 0 && other)
 		kill(pid, SIGTERM); /* the next check starts it */
 	else if (pid != 0 && more)
@@ -173,21 +190,20 @@ static void stop_dnsmasq(struct local_network *m)
 
 /* ---- routes */
 
-static void enable_sysctl(const char *path)
+static int enable_sysctl(const char *path, struct err *err)
 {
 	_cleanup_close_ int fd = open(path, O_WRONLY | O_CLOEXEC);
 
-	if (fd < 0 || write(fd, "1", 1) != 1)
-		log_warning("%s: %s", path, strerror(errno));
+	return fd < 0 || write(fd, "1", 1) != 1 ? err_set(err, errno, "%s: %s", path, strerror(errno)) : 0;
 }
 
-static void set_gateway_nft_rules(struct agent *a)
+static int set_gateway_nft_rules(struct agent *a, struct err *err)
 {
 	struct host_networks *all = a->networks;
 	struct gateway_rules rules = {0};
 	_cleanup_free_ char *text = NULL;
-	bool mended, routes = false;
-	struct err err;
+	bool mended = false, routes = false;
+	int rc;
 
 	for (const struct local_network *m = all->made; m; m = m->next) {
 		if (!m->serves || m->unwanted)
@@ -196,12 +212,25 @@ static void set_gateway_nft_rules(struct agent *a)
 		routes |= m->network->type != GANTRY__NETWORK_TYPE__NETWORK_TYPE_ISOLATED;
 	}
 	text = gateway_nft_rules_finish(&rules);
-	if (nft_table_replace(&all->rules, text, &err) < 0 || nft_table_repair(&all->rules, &mended, &err) < 0)
-		log_error("networks: %s", err.text);
-	else if (mended)
+	rc = nft_table_replace(&all->rules, text, err) ?: nft_table_repair(&all->rules, &mended, err);
+	if (rc == 0 && mended)
 		log_warning("the nftables table 'ip gantry_networks' was modified externally; restored");
-	if (routes)
-		enable_sysctl("/proc/sys/net/ipv4/ip_forward");
+	return rc == 0 && routes ? enable_sysctl("/proc/sys/net/ipv4/ip_forward", err) : rc;
+}
+
+static void reconcile_gateway_routing(struct agent *a)
+{
+	struct buf faults = {0};
+	struct err err;
+
+	if (set_gateway_nft_rules(a, &err) < 0)
+		buf_printf(&faults, "it cannot route for its networks: %s", err.text);
+	for (const struct local_network *m = a->networks->made; m; m = m->next)
+		if (m->dnsmasq_error && !m->unwanted)
+			buf_printf(&faults, "%sthe domains of network %s get no addresses: %s", faults.len ? "; " : "",
+				   m->network->name, m->dnsmasq_error);
+	host_condition_set(&a->host, CONDITION(HOST_GATEWAY_FAILING), buf_str(&faults));
+	buf_free(&faults);
 }
 
 /* ---- networks */
@@ -231,12 +260,7 @@ static void reconcile_network(struct local_network *m, const Gantry__Network *n)
 {
 	const struct agent *a = m->agent;
 	const Gantry__AgentGoals *goals = a->host.goals;
-	struct net_place place = {
-		.host = a->host.conf.name,
-		.bridge = a->host.conf.bridge,
-		.uplink = a->host.conf.uplink,
-		.gateway = is_network_gateway_host(a, n),
-	};
+	struct net_place place = host_network_place(&a->host);
 	const char **peers = mem_alloc((goals->n_peers + 1) * sizeof(*peers));
 	struct err err = {0};
 	uint64_t hash = 0;
@@ -250,17 +274,19 @@ static void reconcile_network(struct local_network *m, const Gantry__Network *n)
 			place.known_peers = m->n_peers;
 	}
 	place.peers = peers;
+	place.gateway = is_network_gateway_host(a, n);
 	rc = network_is_sriov(n) ? domain_devices_check_sriov_nic(n->bridge, &err)
 				 : network_set_up_on_host(n, &place, &err);
 	free(peers);
 	m->n_peers = rc == 0 ? place.n_peers : 0;
 	m->peers_hash = hash;
-	if (rc < 0 && (!m->error || strcmp(m->error, err.text) != 0))
-		log_error("network %s: %s", n->name, err.text);
 	str_set(&m->error, rc < 0 ? err.text : NULL);
-	if (rc == 0 && place.gateway)
+	if (rc == 0 && place.gateway) {
 		ensure_dnsmasq(m);
-	else if (m->serves || dnsmasq_pid(m) != 0)
+		return;
+	}
+	str_set(&m->dnsmasq_error, NULL);
+	if (m->serves || dnsmasq_pid(m) != 0)
 		stop_dnsmasq(m);
 }
 
@@ -283,6 +309,7 @@ static void tear_down_unwanted_networks(struct agent *a)
 		*at = m->next;
 		gantry__network__free_unpacked(m->network, NULL);
 		free(m->error);
+		free(m->dnsmasq_error);
 		free(m);
 	}
 }
@@ -326,6 +353,8 @@ static bool has_new_network_goals(struct host_networks *all, const Gantry__Agent
 	part.n_leases = goals->n_leases;
 	part.peers = goals->peers;
 	part.n_peers = goals->n_peers;
+	part.bridges = goals->bridges;
+	part.n_bridges = goals->n_bridges;
 	pb_pack(&part, &packed);
 	same = packed.len == all->goals.len &&
 	       (packed.len == 0 || memcmp(packed.data, all->goals.data, packed.len) == 0);
@@ -334,22 +363,33 @@ static bool has_new_network_goals(struct host_networks *all, const Gantry__Agent
 	return !same;
 }
 
-void host_networks_update(struct agent *a)
+bool host_networks_accept_goals(struct agent *a)
 {
-	const Gantry__AgentGoals *goals = a->host.goals;
-	uint64_t now = host_now_ms(&a->host);
+	const bool first = !a->networks;
+	bool rerouted;
 
-	if (!goals)
-		return;
-	if (!a->networks) {
+	if (!a->host.goals)
+		return false;
+	if (first) {
 		a->networks = mem_alloc(sizeof(*a->networks));
 		a->networks->rules = (struct nft_table){.family = "ip", .name = "gantry_networks"};
 		mark_orphaned_networks_unwanted(a);
 	}
-	if (overlay_peers_update(a))
-		a->networks->check_ms = now;
-	if (!has_new_network_goals(a->networks, goals) && now < a->networks->check_ms)
+	rerouted = overlay_peers_update(a);
+	return has_new_network_goals(a->networks, a->host.goals) || rerouted || first;
+}
+
+void host_networks_update(struct agent *a, bool changed)
+{
+	const Gantry__AgentGoals *goals = a->host.goals;
+	uint64_t now = host_now_ms(&a->host);
+
+	/* Called by host_links.c, at the latest when this is due again. */
+	if (!changed && now < a->networks->check_ms) {
+		if (a->networks->check_ms < a->host.links_check_ms)
+			a->host.links_check_ms = a->networks->check_ms;
 		return;
+	}
 	a->networks->check_ms = now + POLL_MS;
 	for (struct local_network *m = a->networks->made; m; m = m->next)
 		m->unwanted = true;
@@ -358,7 +398,14 @@ void host_networks_update(struct agent *a)
 	tear_down_unwanted_networks(a);
 	for (size_t i = 0; i < goals->n_networks; i++)
 		reconcile_network(find_or_add_host_network(a, goals->networks[i]), goals->networks[i]);
-	set_gateway_nft_rules(a);
+	reconcile_gateway_routing(a);
+}
+
+void host_networks_describe_errors(const struct agent *a, struct buf *text)
+{
+	for (const struct local_network *m = a->networks->made; m; m = m->next)
+		if (m->error && !m->unwanted)
+			buf_printf(text, "%snetwork %s: %s", text->len ? "; " : "", m->network->name, m->error);
 }
 
 const char *host_networks_get_error(const struct agent *a, const Gantry__Network *n)

@@ -3,8 +3,15 @@
 #pragma once
 
 #include "agent/daemon/host/agent_state.h"
+#include "lib/base/buf.h"
 
-void host_networks_update(struct agent *a);
+/* Returns whether the goals have other networks, leases, peers or bridges than at the last call, or a peer is
+ * reached over another link. */
+bool host_networks_accept_goals(struct agent *a);
+/* Compares the networks with the accepted goals, and repairs them. Without `changed` at most every few seconds. */
+void host_networks_update(struct agent *a, bool changed);
+/* Appends the errors of all networks, separated by "; ". */
+void host_networks_describe_errors(const struct agent *a, struct buf *text);
 /* Why this network does not work here; NULL: it does. Valid until the next update. */
 const char *host_networks_get_error(const struct agent *a, const Gantry__Network *n);
 void host_networks_report(const struct agent *a, Gantry__AgentReport *report);

@@ -19,7 +19,7 @@
 #include "agent/daemon/host/domain_adopt.h"
 #include "agent/daemon/host/domain_qemu.h"
 #include "agent/daemon/host/goals_record.h"
-#include "agent/daemon/host/host_bridge.h"
+#include "agent/daemon/host/host_links.h"
 #include "agent/daemon/host/host_watchdog.h"
 #include "agent/daemon/host/maintenance.h"
 #include "agent/daemon/host/reporter.h"
@@ -218,7 +218,7 @@ static int init_agent(struct agent *a, const char *config, struct err *err)
 	rc = agent_clients_listen_unix(a, err);
 	if (rc == 0) {
 		host_watchdog_init(a);
-		host_bridge_init(a);
+		host_links_init(a);
 		a->host.act = domain_actions_run_lifecycle_step;
 		a->host.qemu_callbacks = &domain_qemu_callbacks;
 		a->host.parts = parts;

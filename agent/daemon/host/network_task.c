@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/host/host_networks.h"
 #include "lib/cluster/network_kind.h"
 #include "lib/base/buf.h"
@@ -168,7 +169,7 @@ static int prepare_network_probe_bridge(struct host *h, struct network_query *q,
 		snprintf(bridge, sizeof(bridge), "%s", h->conf.bridge);
 		/* The bridge is created for the first guest that needs it: here too, because nothing could be received
 		 * otherwise. */
-		if (bridge_ensure(bridge, h->conf.uplink, &why) < 0)
+		if (host_ensure_bridge(h, bridge, &why) < 0)
 			pb_set_string(&f->error, why.text);
 	}
 	pb_set_string(&f->bridge, bridge);

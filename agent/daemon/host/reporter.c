@@ -6,7 +6,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "agent/daemon/domain/domain_firewall.h"
 #include "agent/core/domain_reported_state.h"
 #include "agent/daemon/domain/client.h"
 #include "agent/daemon/domain/domain_devices.h"
@@ -263,8 +262,7 @@ static Gantry__AgentReport *build_agent_report(const struct agent *a, bool chang
 	image_task_report_deleted_saves(a, report);
 	maintenance_report(a, report);
 	report_storage_pools(a, report, changing);
-	host_bridge_report_no_uplink(a, report);
-	domain_firewall_report_error(&a->host, report);
+	host_bridge_report(a, report);
 	host_networks_report(a, report);
 	return report;
 }

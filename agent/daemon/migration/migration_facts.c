@@ -146,7 +146,7 @@ static void add_bridge_to_migration_precheck(struct migration_facts *f, const ch
 	fact = PB_NEW(Gantry__BridgeFact, gantry__bridge_fact__init);
 	pb_set_string(&fact->name, name);
 	fact->found =
-		strcmp(name, conf->bridge) == 0 ? bridge_ensure(name, conf->uplink, NULL) == 0 : bridge_exists(name);
+		strcmp(name, conf->bridge) == 0 ? host_ensure_bridge(f->host, name, NULL) == 0 : bridge_exists(name);
 	PB_APPEND(f->reply, bridges, fact);
 }
 

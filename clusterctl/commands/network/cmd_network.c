@@ -44,14 +44,11 @@ static char *network_status_to_string(const Gantry__CtlModel *m, const Gantry__N
 
 	for (size_t i = 0; i < m->model->n_hosts; i++) {
 		const Gantry__Host *h = m->model->hosts[i];
-		const Gantry__NetworkReport *report =
-			view_find_host_network_status(view_find_host_status(m, h->node_id), n);
+		const char *fault = view_find_network_fault(m, h, n);
 
-		if (!report)
-			continue;
-		ok += report->ok;
-		if (!report->ok)
-			buf_printf(&problems, "%s%s: %s", problems.len ? "; " : "", h->name, report->reason);
+		ok += fault && !*fault;
+		if (fault && *fault)
+			buf_printf(&problems, "%s%s: %s", problems.len ? "; " : "", h->name, fault);
 	}
 	text = problems.len ? str_dup(buf_str(&problems))
 	       : ok	    ? str_printf("ok on %zu host%s", ok, ok == 1 ? "" : "s")

@@ -7,6 +7,7 @@
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
+#include "clusterd/core/model/hosts/host_network_health.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
@@ -181,6 +182,7 @@ Gantry__AgentGoals *model_borrow_agent_goals(const struct model *m, const char *
 	model__build_backup_repo_goals(m, goals);
 	model__add_known_volumes_to_goals(m, goals);
 	model__build_network_goals(m, goals, host);
+	model__add_bridges_to_goals(m, goals, host);
 	model__build_firewall_goals(m, goals);
 	model__add_disk_fence_goals(m, goals);
 	goals->maintenance = model__build_host_maintenance_goal(m, host);
@@ -231,6 +233,7 @@ void model_borrowed_goals_free(Gantry__AgentGoals *view)
 	free(view->replicas);
 	free(view->fills);
 	free(view->networks);
+	free(view->bridges);
 	model__free_firewall_goals(view->firewall);
 	free(view->images_to_remove);
 	free(view->disk_fences);

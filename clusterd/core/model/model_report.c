@@ -5,6 +5,7 @@
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/domains/model_run.h"
+#include "clusterd/core/model/hosts/host_network_health.h"
 #include "clusterd/core/model/hosts/host_qemu.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
@@ -64,30 +65,6 @@ static bool is_pool_health_unchanged(const struct report_commands *f, const Gant
 		full += is_full;
 	}
 	return lost == h->n_lost_pools && full == h->n_full_pools;
-}
-
-/* Returns whether this network, not an earlier one of that name, is unavailable. */
-static bool is_network_unavailable(const struct report_commands *f, const Gantry__NetworkReport *reported)
-{
-	const Gantry__Network *n = model_network(f->m, reported->name);
-
-	return !reported->ok && n && n->number == reported->number;
-}
-
-static bool is_network_health_unchanged(const struct report_commands *f, const Gantry__Host *h)
-{
-	size_t lost = 0;
-
-	for (size_t i = 0; i < f->report->n_networks; i++) {
-		const Gantry__NetworkReport *reported = f->report->networks[i];
-
-		if (!is_network_unavailable(f, reported))
-			continue;
-		if (!pb_strings_contain(h->lost_networks, h->n_lost_networks, reported->name))
-			return false;
-		lost++;
-	}
-	return lost == h->n_lost_networks;
 }
 
 static void list_unavailable_and_full_pools(const struct report_commands *f, const Gantry__Host *h, Gantry__Host *info)
@@ -165,8 +142,8 @@ static void report_host_info(struct report_commands *f)
 		return;
 	ready = agent_is_ready(f, h);
 	if (h->agent_connected == ready && (ready || h->leftovers == reported->leftovers) &&
-	    !is_self_fence_rearmed(f, h) && is_pool_health_unchanged(f, h) && is_network_health_unchanged(f, h) &&
-	    model_str_equal(h->watchdog, reported->watchdog) &&
+	    !is_self_fence_rearmed(f, h) && is_pool_health_unchanged(f, h) &&
+	    model__network_health_is_current(f->m, h, f->report) && model_str_equal(h->watchdog, reported->watchdog) &&
 	    model_str_equal(h->migration_address, reported->migration_address) &&
 	    h->memory_bytes == reported->memory_bytes && h->huge_2m_bytes == reported->huge_2m_bytes &&
 	    h->huge_1g_bytes == reported->huge_1g_bytes && h->cpus == reported->cpus &&
@@ -189,10 +166,7 @@ static void report_host_info(struct report_commands *f)
 		c->host_info->host->leftovers = 0;
 	c->host_info->host->unguarded = !is_self_fence_rearmed(f, h) && h->unguarded;
 	list_unavailable_and_full_pools(f, h, c->host_info->host);
-	for (size_t i = 0; i < f->report->n_networks; i++)
-		if (is_network_unavailable(f, f->report->networks[i]))
-			pb_string_append(&c->host_info->host->lost_networks, &c->host_info->host->n_lost_networks,
-					 f->report->networks[i]->name);
+	model__network_health_from_report(f->m, h, f->report, c->host_info->host);
 	pb_set_string(&c->host_info->host->name, f->host);
 }
 

@@ -196,8 +196,12 @@ def test_open_vswitch_isolates_vlans(cluster):
         lab.exec(host, ["ip", "link", "set", "ovs0", "up"])
     assert found(cluster, "red") == {lost}
     lab.exec("hostB", ["ip", "link", "set", "ovsout", "down"])
+    wait_until("its uplink is down", lambda: lacks("red") == {"hostB", "hostC"}, 30, 1)
+    assert found(cluster, "red") == {lost, ("uplink-down", "network red on hostB")}
+    lab.exec("hostB", ["ip", "link", "set", "ovsout", "nomaster", "up"])
+    wait_until("its uplink has a carrier", lambda: lacks("red") == {"hostC"}, 30, 1)
     assert found(cluster, "red") == {lost, ("other-segment", "network red on hostB")}
-    lab.exec("hostB", ["ip", "link", "set", "ovsout", "up"])
+    lab.exec("hostB", ["ip", "link", "set", "ovsout", "master", "gbr0"])
     guests = {"red1": ("hostA", "red"), "red2": ("hostB", "red"), "blue1": ("hostB", "ovs0,script=vif-openvswitch")}
     for number, (name, (host, where)) in enumerate(guests.items(), 1):
         cluster.add_guest(name, host=host, memory=160, mb=16, more=[f"vif = ['', 'bridge={where}']"])
@@ -211,6 +215,9 @@ def test_open_vswitch_isolates_vlans(cluster):
     assert reaches(cluster, "red2", "10.9.0.1") and not reaches(cluster, "blue1", "10.9.0.1")
     wait_until("its port is gone", lambda: ovs_ports(cluster, "hostA") == {}, 20, 1)
     assert sorted(ovs_ports(cluster, "hostB").values()) == ["42", "42", "43"]
+    tap = next(name for name, tag in ovs_ports(cluster, "hostB").items() if tag == "43")
+    lab.exec("hostB", ["ovs-vsctl", "set", "port", tap, "tag=42"])
+    wait_until("it is in its VLAN again", lambda: ovs_ports(cluster, "hostB").get(tap) == "43", 20, 1)
     # As when the host, or its agent, was lost before it could take the port out.
     lab.exec("hostB", ["ovs-vsctl", "--no-wait", "add-port", "ovs0", "vif1.0", "tag=7", "external_ids:gantry=1.0"])
     wait_until("what was left is gone", lambda: "7" not in ovs_ports(cluster, "hostB").values(), 20, 1)

@@ -55,6 +55,17 @@ def test_domain_is_reachable_in_vlan(cluster, office, vif):
     end_guest(cluster)
 
 
+@pytest.mark.parametrize("vif", ["bridge=office", "vlan=42p"])
+def test_vlan_is_restored_with_its_parent_bridge(cluster, office, vif):
+    run_guest(cluster, THERE, vif, "10.90.0.2", "10.90.0.1")
+    cluster.lab.exec(THERE, ["ip", "link", "del", "gbr0"])
+    count = f"/sys/class/net/{office}/statistics/rx_packets"
+    heard = lambda: int(cluster.lab.exec(HERE, ["cat", count]).stdout)  # noqa: E731
+    before = heard()
+    wait_until("it goes on speaking", lambda: heard() > before + 20, 60, 1)
+    end_guest(cluster)
+
+
 def test_domain_reaches_the_gateway_of_a_routed_network(cluster):
     cluster.ctl("net", "create", "far", "routed:10.6.0.0/24")
     wait_until("the hosts have it, joined", lambda: in_order(cluster, "far"), 60, 1)

@@ -337,20 +337,15 @@ static void test_verify_finds_nothing_in_healthy_cluster(void **state)
 	expect(*state, "");
 }
 
-/* Where a domain would miss its network. */
 static void test_verify_reports_missing_networks(void **state)
 {
 	struct world *w = *state;
-	Gantry__NetworkReport *report = PB_NEW(Gantry__NetworkReport, gantry__network_report__init);
-	Gantry__Nic *nic = PB_NEW(Gantry__Nic, gantry__nic__init);
+	Gantry__Condition *c = PB_NEW(Gantry__Condition, gantry__condition__init);
 
-	pb_set_string(&report->name, "office");
-	pb_set_string(&report->reason, "no bridge");
-	PB_APPEND(w->m->soft[0], networks, report);
-	expect(w, "");
-	pb_set_string(&nic->bridge, "office");
-	PB_APPEND(w->m->model->domains[0]->spec, nics, nic);
-	expect(w, "warning network-lost host hostA: domains in network office cannot run there: no bridge\n");
+	c->type = GANTRY__CONDITION_TYPE__CONDITION_TYPE_HOST_NETWORK_MISSING;
+	pb_set_string(&c->message, "network office: no bridge");
+	PB_APPEND(w->m->model->hosts[0], conditions, c);
+	expect(w, "warning network-lost host hostA: network office: no bridge\n");
 }
 
 static void test_verify_reports_unhealthy_hosts(void **state)

@@ -178,7 +178,25 @@ static void test_net_check_reports_duplicate_addresses(void **state)
 	add_owner(w, "52:54:00:00:00:01");
 	expect(w, "double-address ", "domain web1");
 	add_domain(w, "web2", "52:54:00:00:00:01");
+	pb_set_string(&w->s->domains[1]->spec->nics[0]->ip, "10.5.0.7");
 	expect(w, "double-address double-address ", "domain web2");
+}
+
+static void test_net_check_accepts_shared_secondary_address(void **state)
+{
+	add_domain(*state, "web2", "52:54:00:00:00:01");
+	expect(*state, "", NULL);
+}
+
+static void test_net_check_blames_dead_uplink_and_not_the_other_hosts(void **state)
+{
+	struct world *w = *state;
+
+	for (size_t i = 0; i < N; i++)
+		PB_REMOVE(w->facts[i], neighbours, 0);
+	PB_REMOVE(w->facts[0], neighbours, 0);
+	pb_string_append(&w->s->hosts[0]->dead_uplinks, &w->s->hosts[0]->n_dead_uplinks, "lan");
+	expect(w, "uplink-down ", "network lan on hostA");
 }
 
 int main(void)
@@ -192,6 +210,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_net_check_reports_gateway_that_does_not_forward, set_up,
 						tear_down),
 		cmocka_unit_test_setup_teardown(test_net_check_reports_duplicate_addresses, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_net_check_accepts_shared_secondary_address, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_net_check_blames_dead_uplink_and_not_the_other_hosts, set_up,
+						tear_down),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

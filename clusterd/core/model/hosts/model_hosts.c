@@ -3,6 +3,7 @@
 #include "clusterd/core/model/hosts/cpu_conditions.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
+#include "clusterd/core/model/hosts/host_network_health.h"
 #include "clusterd/core/model/hosts/host_qemu.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "lib/cluster/condition.h"
@@ -338,6 +339,7 @@ void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode
 	h->agent_connected = h->fence_requested = false;
 	pb_set_string_array(&h->lost_pools, &h->n_lost_pools, NULL, 0);
 	pb_set_string_array(&h->lost_networks, &h->n_lost_networks, NULL, 0);
+	pb_set_string_array(&h->dead_uplinks, &h->n_dead_uplinks, NULL, 0);
 	pb_set_string_array(&h->full_pools, &h->n_full_pools, NULL, 0);
 	model__clear_link_faults(a, h);
 	if (model_is_host_in_standby(h))
@@ -467,20 +469,6 @@ static void update_host_full_pools(struct model_apply *a, Gantry__Host *h, const
 	pb_set_string_array(&h->full_pools, &h->n_full_pools, reported->full_pools, reported->n_full_pools);
 }
 
-static void update_host_unavailable_networks(struct model_apply *a, Gantry__Host *h, const Gantry__Host *reported)
-{
-	for (size_t i = 0; i < reported->n_lost_networks; i++)
-		if (!pb_strings_contain(h->lost_networks, h->n_lost_networks, reported->lost_networks[i]))
-			model__log_event(a, WARNING, "host", h->name, "network-lost",
-					 "%s has no network %s ('clusterctl net show %s' says why)", h->name,
-					 reported->lost_networks[i], reported->lost_networks[i]);
-	for (size_t i = 0; i < h->n_lost_networks; i++)
-		if (!pb_strings_contain(reported->lost_networks, reported->n_lost_networks, h->lost_networks[i]))
-			model__log_event(a, INFO, "host", h->name, "network-back", "%s has network %s again", h->name,
-					 h->lost_networks[i]);
-	pb_set_string_array(&h->lost_networks, &h->n_lost_networks, reported->lost_networks, reported->n_lost_networks);
-}
-
 /* A host that is being probed reports nothing of QEMU, and the model keeps what it had (host_qemu.h). */
 static void update_host_qemu(Gantry__Host *h, const Gantry__Host *reported)
 {
@@ -564,7 +552,7 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 	model__on_host_booted(a, h, c->host->boot);
 	pb_set_string_array(&h->lost_pools, &h->n_lost_pools, c->host->lost_pools, c->host->n_lost_pools);
 	model__update_lost_pools_condition(a, h);
-	update_host_unavailable_networks(a, h, c->host);
+	model__network_health_update(a, h, c->host);
 	if (c->host->leftovers && c->host->leftovers != h->leftovers)
 		model__log_event(a, WARNING, "host", h->name, "host-leftovers",
 				 "%s still runs %u QEMU%s of an earlier time: it gets nothing until they have ended",

@@ -233,6 +233,33 @@ static void test_taps_do_not_change_the_address_of_the_bridge(void **state)
 	}
 }
 
+static void test_taps_do_not_change_the_mtu_of_the_bridge(void **state)
+{
+	assert_int_equal(system("ip link add jumbo0 mtu 9000 type veth peer name jumbo1"), 0);
+	assert_int_equal(bridge_ensure("gbr3", "jumbo0", NULL), 0);
+	assert_int_equal(tap_create("vif6.0", "gbr3", 0, 1, NULL), 0);
+	assert_int_equal(tap_create("vif6.1", "gbr3", 576, 1, NULL), 0);
+	assert_int_equal(link_get_netdev_mtu("gbr3"), 9000);
+	assert_int_equal(link_get_netdev_mtu("vif6.1"), 9000);
+	assert_int_equal(system("bridge -d link show dev vif6.0 | grep -q 'root_block on'"), 0);
+}
+
+static void test_taps_do_not_change_a_routed_bridge(void **state)
+{
+	unsigned char before[6], after[6];
+
+	assert_int_equal(system("ip link add gbr4 up mtu 9000 type bridge && ip addr add 192.0.2.9/24 dev gbr4"), 0);
+	address_of("gbr4", before);
+	assert_int_equal(tap_create("vif6.2", "gbr4", 0, 1, NULL), 0);
+	address_of("gbr4", after);
+	assert_memory_equal(before, after, 6);
+	assert_int_equal(tap_delete("vif6.2", NULL), 0);
+	address_of("gbr4", after);
+	assert_memory_equal(before, after, 6);
+	assert_int_equal(link_get_netdev_mtu("gbr4"), 9000);
+	assert_int_equal(system("ip link del gbr4"), 0);
+}
+
 static void test_former_gateway_gives_up_gateway_mac(void **state)
 {
 	unsigned char mac[6];
@@ -386,6 +413,8 @@ int main(void)
 		cmocka_unit_test(test_uplink_belongs_to_only_one_bridge),
 		cmocka_unit_test(test_bridge_without_uplink_is_detected),
 		cmocka_unit_test(test_taps_do_not_change_the_address_of_the_bridge),
+		cmocka_unit_test(test_taps_do_not_change_the_mtu_of_the_bridge),
+		cmocka_unit_test(test_taps_do_not_change_a_routed_bridge),
 		cmocka_unit_test(test_former_gateway_gives_up_gateway_mac),
 		cmocka_unit_test(test_tap_list_and_delete_do_not_touch_other_interface_types),
 		cmocka_unit_test(test_tap_names_are_stable_and_short),
