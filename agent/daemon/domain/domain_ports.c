@@ -370,7 +370,9 @@ static void check_tap_rules(struct host *h)
 	int rc;
 
 	domain_firewall_reattach_bpf(h);
-	rc = apply_tap_port_rules(h, &err) ?: repair_nft_table(&h->ports, &err) ?: repair_nft_table(&h->ovs_rules, &err);
+	rc = apply_tap_port_rules(h, &err);
+	if (rc == 0)
+		rc = repair_nft_table(&h->ports, &err) ?: repair_nft_table(&h->ovs_rules, &err);
 	free(h->ports_error);
 	h->ports_error = rc < 0 ? str_printf("ip= and rate= of its guests are not enforced: %s", err.text) : NULL;
 }

@@ -100,7 +100,7 @@ def test_missing_bridge_is_reported_and_not_replaced_by_an_empty_one(cluster):
 
 def test_domain_does_not_migrate_to_host_without_its_bridge(cluster):
     wait_until("hostC lacks it", lambda: cluster.host("hostC")["lost_networks"] == ["br9"], 15, 0.3)
-    assert_refused(cluster.ctl("migrate", "db", "hostC", check=False), Status.CONSTRAINT, "hostC", "br9")
+    assert_refused(cluster.ctl("migrate", "db", "hostC", check=False), Status.CONSTRAINT, "hostC has no bridge br9")
     assert "network-lost" not in conditions(cluster, "hostC")
     assert findings(cluster, "net", "check") == {("network-lost", "bridge br9 on hostC")}
 
@@ -115,6 +115,9 @@ def test_uplink_without_carrier_is_reported(cluster):
     assert ("uplink-down", "host hostB") in findings(cluster, "cluster", "verify")
     assert findings(cluster, "net", "check", "office") == {("uplink-down", "network office on hostB")}
     assert "hostB: its uplink is down" in cluster.ctl("net", "list").stdout
+    for options in ((), ("--dry-run",)):
+        refused = cluster.ctl("migrate", "web", "hostB", *options, check=False)
+        assert refused.returncode and "the uplink of gbr0 is down" in refused.stdout + refused.stderr, refused
     cluster.lab.heal()
     wait_healthy(cluster, "hostB")
     for name in ("office", "private"):

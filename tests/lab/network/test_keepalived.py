@@ -59,8 +59,8 @@ def logged(cluster, guest, text):
 
 def advertisements(cluster, guest):
     """How many the guest's keepalived has received; it writes the number some time after a signal."""
-    ask = "kill -USR2 $(cat /run/keepalived.pid); sleep 1; grep -m 1 Received /tmp/keepalived.stats"
-    return int(match[1]) if (match := re.search(r"Received: (\d+)", shell(cluster, guest, ask))) else 0
+    query = "kill -USR2 $(cat /run/keepalived.pid); sleep 1; grep -m 1 Received /tmp/keepalived.stats"
+    return int(match[1]) if (match := re.search(r"Received: (\d+)", shell(cluster, guest, query))) else 0
 
 
 def server_of_shared_address(cluster):

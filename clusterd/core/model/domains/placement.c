@@ -60,6 +60,18 @@ const char *placement_unavailable_network(const Gantry__Host *h, const Gantry__D
 	return NULL;
 }
 
+const char *placement_describe_unavailable_network(const struct model *m, const Gantry__Host *h, const char *name,
+						   const char *subject, char *buf, size_t size)
+{
+	if (model_network(m, name))
+		snprintf(buf, size, "%s has no network %s now ('clusterctl net show %s' says why)", subject, name,
+			 name);
+	else
+		snprintf(buf, size, "%s has no bridge %s (create it there, with a NIC in it)", subject,
+			 *name ? name : h->default_bridge);
+	return buf;
+}
+
 const Gantry__Host *placement_host_as_powered_on(const Gantry__Host *h, Gantry__Host *scratch)
 {
 	if (!model_is_host_in_standby(h) && !h->probing)
@@ -146,8 +158,7 @@ static const char *find_host_incompatibility(const struct model *m, const Gantry
 	else if (lost)
 		snprintf(buf, size, "it cannot reach pool %s", lost);
 	else if (placement_unavailable_network(h, spec))
-		snprintf(buf, size, "it has no network %s now ('clusterctl net show %s' says why)",
-			 placement_unavailable_network(h, spec), placement_unavailable_network(h, spec));
+		placement_describe_unavailable_network(m, h, placement_unavailable_network(h, spec), "it", buf, size);
 	else
 		return devices_unsupported_reason(m, h, spec, buf, size);
 	return buf;

@@ -45,6 +45,9 @@ void placement_describe_ram_shortage(const Gantry__Host *h, const Gantry__Domain
  * drives are empty then. */
 const char *placement_unreachable_pool(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec);
 const char *placement_unavailable_network(const Gantry__Host *h, const Gantry__DomainSpec *spec);
+/* Says that the host lacks this network or bridge, and what to do. subject: "it", or the host's name. Returns buf. */
+const char *placement_describe_unavailable_network(const struct model *m, const Gantry__Host *h, const char *name,
+						   const char *subject, char *buf, size_t size);
 /* Returns why this host cannot restore the image, or NULL. buf holds the text. */
 const char *placement_saved_image_blocker(const struct model *m, const Gantry__SavedImage *image, const Gantry__Host *h,
 					  char *buf, size_t size);

@@ -70,11 +70,11 @@ static void free_network_health(struct network_health *health)
 static struct network_health read_reported_network_health(const struct model *m, const Gantry__Host *h,
 							  const Gantry__AgentReport *report)
 {
-	const Gantry__Host *said = report->host;
+	const Gantry__Host *host = report->host;
 	/* An agent knows nothing of this before its first goals. */
-	const bool unknown = !report->goals_index && !report->n_networks && !said->n_bridges &&
-			     !said->n_lost_networks && !said->n_dead_uplinks;
-	struct network_health health = read_network_health(m, unknown ? h : said);
+	const bool unknown = !report->goals_index && !report->n_networks && !host->n_bridges &&
+			     !host->n_lost_networks && !host->n_dead_uplinks;
+	struct network_health health = read_network_health(m, unknown ? h : host);
 
 	for (size_t i = 0; i < report->n_networks; i++) {
 		const Gantry__NetworkReport *reported = report->networks[i];

@@ -403,8 +403,9 @@ void migration_check_destination(const struct model *m, const Gantry__Domain *d,
 		fail(f, "components", "%s: %s", h->name, text);
 	check_migration_volumes(m, d, h, f);
 	if (placement_unavailable_network(h, d->spec))
-		fail(f, "network", "%s has no network %s now: 'clusterctl net show %s' says why", h->name,
-		     placement_unavailable_network(h, d->spec), placement_unavailable_network(h, d->spec));
+		fail(f, "network", "%s",
+		     placement_describe_unavailable_network(m, h, placement_unavailable_network(h, d->spec), h->name,
+							    text, sizeof(text)));
 	check_shares_can_arrive(d, h, f);
 	check_migration_run(d, h, options && options->any_vendor, f);
 	check_destination_health(m, d, h, options && options->to_cordoned, f);

@@ -23,7 +23,10 @@ options:
     elements: dict
     suboptions:
       direction: {description: Connections to the domains or from them., type: str, choices: [in, out], required: true}
-      protocol: {description: "C(tcp), C(udp), C(sctp), C(icmp), C(other), C(any), or C(none).", type: str, required: true}
+      protocol:
+        description: C(tcp), C(udp), C(sctp), C(icmp), C(other), C(any), or C(none).
+        type: str
+        required: true
       ip_protocol: {description: "With C(other): the number of the IP protocol; VRRP is 112.", type: int, default: 0}
       port_first: {description: The port or the first of a range. 0 means all ports., type: int, default: 0}
       port_last: {description: The last port of a range., type: int}
