@@ -450,7 +450,7 @@ static void add_planner_host(struct planner *p, size_t i)
 		.memory_bytes = {h->memory_bytes, h->huge_2m_bytes, h->huge_1g_bytes},
 		.cpus = h->cpus,
 		.emulates = p->has_kvm && model_str_equal(h->accel, "tcg"),
-		.degraded = host_health_has_fault(h, NULL, NULL),
+		.degraded = host_health_is_degraded(h),
 		.vcpus_max = h->cpus * PLACEMENT_VCPUS_PER_CPU,
 	};
 }

@@ -68,3 +68,9 @@ const char *host_health_find_fault(const Gantry__Host *h, const Gantry__DomainSp
 		snprintf(buf, HOST_HEALTH_CHARS, "%s", c->message);
 	return network || c ? buf : NULL;
 }
+
+bool host_health_is_degraded(const Gantry__Host *h)
+{
+	return h->n_dead_uplinks || condition_find(h->conditions, h->n_conditions, CONDITION(HOST_NETWORK_MISSING)) ||
+	       find_degrading_condition(h, NULL);
+}

@@ -14,3 +14,5 @@ const char *host_health_find_fault(const Gantry__Host *h, const Gantry__DomainSp
 				   char buf[HOST_HEALTH_CHARS]);
 /* Returns whether host_health_find_fault() finds one. */
 bool host_health_has_fault(const Gantry__Host *h, const Gantry__DomainSpec *spec, const Gantry__Host *unless);
+/* Returns whether the host should come last for any domain. Lacking a bridge that it does not need is no such fault. */
+bool host_health_is_degraded(const Gantry__Host *h);

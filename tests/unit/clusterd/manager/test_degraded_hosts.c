@@ -8,6 +8,7 @@
 #include "agent/core/host_pressure.h"
 #include "clusterd/core/manager/manager.h"
 #include "clusterd/core/model/domains/domains_internal.h"
+#include "clusterd/core/model/hosts/host_health.h"
 #include "clusterd/core/sched/sched.h"
 #include "lib/cluster/condition.h"
 #include "tests/unit/model_fixture.h"
@@ -92,6 +93,17 @@ static const char *destination_of(struct cluster *c, const char *domain)
 	const Gantry__Task *task = model_domain_migration(&c->f.m, model_domain(&c->f.m, domain));
 
 	return task ? task->destination : "";
+}
+
+static void test_host_without_a_bridge_of_others_is_not_degraded(void **state)
+{
+	struct cluster *c = *state;
+	Gantry__Host *h = model_host(&c->f.m, "hostB");
+
+	pb_string_append(&h->lost_networks, &h->n_lost_networks, "br9");
+	assert_false(host_health_is_degraded(h));
+	cut_uplink(c, "hostB", "br0");
+	assert_true(host_health_is_degraded(h));
 }
 
 static void test_migration_to_degraded_host_needs_force(void **state)
@@ -299,6 +311,7 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
+		TEST(test_host_without_a_bridge_of_others_is_not_degraded),
 		TEST(test_migration_to_degraded_host_needs_force),
 		TEST(test_fault_of_all_hosts_blocks_no_drain_and_moves_nothing),
 		TEST(test_dead_uplink_evacuates_only_its_domains),
