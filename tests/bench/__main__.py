@@ -28,7 +28,7 @@
     tools/bench firewall  [--json FILE] [--runs N]   the guests' firewall: throughput, the time of a change, leaks
     (bench_firewall.py)
     tools/bench links     [--json FILE] [--runs N]   N cuts of a cluster link: the longest wait for a commit, and the
-    hosts that were fenced (bench_links.py)
+    hosts that were fenced (bench_links.py); the repair of a tap (bench_tap_repair.py)
     tools/bench rights    [--json FILE] [--runs N]   what it costs that not everybody may do everything
     (bench_rights.py)
     tools/bench backup    [--json FILE] [--runs N] [--size GIB]   backups of a Debian beside restic, borg and cp

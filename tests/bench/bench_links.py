@@ -15,6 +15,7 @@ from labkit.links import wait_knet_connected
 from labkit.log_load import LogLoad
 
 from .bench_log import busy_elsewhere, middle
+from .bench_tap_repair import measure_tap_repair
 
 CUTS = 50
 LOAD_S = 4  # a lost token and a new membership would fit in
@@ -68,6 +69,6 @@ def measure_link_failures(build, cuts):
 def bench_links(build, runs):
     """Each measurement has a lab of its own, and adds its numbers to the result."""
     result = {}
-    for measure in (measure_link_failures,):
+    for measure in (measure_link_failures, measure_tap_repair):
         result |= measure(build, runs)
     return result
