@@ -1,5 +1,5 @@
-/* gantry-notify: delivers one notice with libcurl (lib/rpc/notify_program.h). Prints the server's answer and ends with
- * 0, or prints why it failed and ends with 1. */
+/* gantry-notify: delivers one notice with libcurl (lib/rpc/notify_program.h). Prints the server's answer, or why it has
+ * failed. */
 #include <curl/curl.h>
 #include <errno.h>
 #include <grp.h>
@@ -16,6 +16,7 @@
 #include "lib/base/limits.h"
 #include "clusterd/notify/notify_message.h"
 #include "lib/pb/pb.h"
+#include "lib/rpc/notify_program.h"
 
 #define JOB_BYTES (128u << 10)
 #define RESPONSE_BYTES 1024
@@ -168,24 +169,54 @@ static bool print_notification_outcome(struct delivery *d, CURLcode code, const 
 	return status / 100 == 2;
 }
 
-static bool deliver_mail_or_webhook(const Gantry__NotifyJob *job)
+/* Returns whether the server has refused the request for good (RFC 5321, 4.2.1; RFC 9110, 15.5). A wrong password of a
+ * mail account has nothing to do with the message, and more attempts could lock the account. */
+static bool is_refused_permanently(struct delivery *d, CURLcode code)
+{
+	long status = 0;
+
+	if (d->job->target->n_to)
+		return code != CURLE_OK && code != CURLE_LOGIN_DENIED && *buf_str(&d->heard) == '5';
+	curl_easy_getinfo(d->curl, CURLINFO_RESPONSE_CODE, &status);
+	return status / 100 == 4 && status != 408 && status != 429;
+}
+
+/* last: otherwise a permanent refusal is not printed. */
+static enum notify_exit deliver_mail_or_webhook(const Gantry__NotifyJob *job, bool last)
 {
 	struct delivery d = {.job = job, .curl = curl_easy_init()};
 	char detail[CURL_ERROR_SIZE] = "";
-	bool ok;
+	enum notify_exit outcome;
+	CURLcode code;
 
 	if (!d.curl) {
 		puts("libcurl cannot be initialized");
-		return false;
+		return NOTIFY_EXIT_FAILED;
 	}
 	prepare_notification_request(&d);
 	curl_easy_setopt(d.curl, CURLOPT_ERRORBUFFER, detail);
-	ok = print_notification_outcome(&d, curl_easy_perform(d.curl), detail);
+	code = curl_easy_perform(d.curl);
+	outcome = is_refused_permanently(&d, code) ? NOTIFY_EXIT_REFUSED : NOTIFY_EXIT_FAILED;
+	if ((last || outcome != NOTIFY_EXIT_REFUSED) && print_notification_outcome(&d, code, detail))
+		outcome = NOTIFY_EXIT_SENT;
 	curl_easy_cleanup(d.curl);
 	curl_slist_free_all(d.lines);
 	buf_free(&d.message);
 	buf_free(&d.heard);
-	return ok;
+	return outcome;
+}
+
+/* Chat servers refuse long texts, and do not say so in a common way. */
+static enum notify_exit deliver_whole_or_shortened(Gantry__NotifyJob *job)
+{
+	enum notify_exit outcome = deliver_mail_or_webhook(job, job->test);
+	_cleanup_free_ char *text = NULL;
+
+	if (outcome != NOTIFY_EXIT_REFUSED || job->test)
+		return outcome;
+	text = notify_message_shorten(job->notice->text);
+	pb_set_string(&job->notice->text, text);
+	return deliver_mail_or_webhook(job, true);
 }
 
 /* Talking to a foreign server needs no privileges. The process ends with clusterd, whose successor sends again. */
@@ -205,14 +236,14 @@ int main(int argc, char **argv)
 	size_t len = argc == 1 ? fread(input, 1, sizeof(input), stdin) : 0;
 	Gantry__NotifyJob *job = pb_unpack(&gantry__notify_job__descriptor, len, input);
 	struct err err = {0};
-	bool ok = false;
+	enum notify_exit outcome = NOTIFY_EXIT_FAILED;
 
 	if (!job || !job->target || !job->notice)
 		puts("gantry-notify is run by clusterd; see 'clusterctl help notify create'");
 	else if (drop_privileges(&err) < 0 || notify_target_check(job->target, &err) < 0)
 		puts(err.text);
 	else
-		ok = deliver_mail_or_webhook(job);
+		outcome = deliver_whole_or_shortened(job);
 	gantry__notify_job__free_unpacked(job, NULL);
-	return ok ? EXIT_SUCCESS : EXIT_FAILURE;
+	return outcome;
 }

@@ -12,6 +12,7 @@
 #include "lib/base/utc.h"
 #include "lib/pb/pbjson.h"
 
+#define SHORT_TEXT_BYTES 1000 /* with the title well below the 2,000 characters of Discord */
 #define QUOTED_LINE_CHARS 72 /* RFC 2045 allows 76, with the last character and the '=' of a soft break */
 #define SUBJECT_CHARS 500
 #define REPLY_CHARS 200
@@ -146,4 +147,14 @@ char *notify_message_sanitize_reply(const Gantry__NotifyTarget *t, const char *r
 	for (len = strlen(sanitize_ascii(line)); len && line[len - 1] == ' ';)
 		line[--len] = '\0';
 	return line;
+}
+
+char *notify_message_shorten(const char *text)
+{
+	/* A short text was refused for what it says. */
+	const char *end = strlen(text) > SHORT_TEXT_BYTES ? memrchr(text, '\n', SHORT_TEXT_BYTES) : NULL;
+
+	return str_printf("%.*s[The server has refused the whole text. See 'clusterctl events' and 'clusterctl cluster "
+			  "verify'.]\n",
+			  end ? (int)(end + 1 - text) : 0, text);
 }

@@ -13,3 +13,5 @@ char *notify_message_json(const Gantry__NotifyJob *job);
 char *notify_message_signature(const char *key, const char *body);
 /* Returns what a server has sent as one short line of ASCII; "" if it repeats a secret of the target. Owner: caller. */
 char *notify_message_sanitize_reply(const Gantry__NotifyTarget *t, const char *reply);
+/* Returns the first lines of a text that a server has refused, if it is long, and a note on the rest. Owner: caller. */
+char *notify_message_shorten(const char *text);

@@ -174,13 +174,19 @@ bool notify_target_accepts_severity(const Gantry__NotifyTarget *t, const Gantry_
 	return !t->errors_only || notice->severity == GANTRY__EVENT_SEVERITY__EVENT_ERROR;
 }
 
-const Gantry__Notice *notify_target_next_unsent_notice(const Gantry__ClusterModel *s, const Gantry__NotifyTarget *t)
+const Gantry__Notice *notify_target_unsent_notice_after(const Gantry__ClusterModel *s, const Gantry__NotifyTarget *t,
+							uint64_t id)
 {
 	for (size_t i = 0; i < s->notify->n_outbox; i++)
-		if (s->notify->outbox[i]->id > t->progress->done_id &&
+		if (s->notify->outbox[i]->id > t->progress->done_id && s->notify->outbox[i]->id > id &&
 		    notify_target_accepts_severity(t, s->notify->outbox[i]))
 			return s->notify->outbox[i];
 	return NULL;
+}
+
+const Gantry__Notice *notify_target_next_unsent_notice(const Gantry__ClusterModel *s, const Gantry__NotifyTarget *t)
+{
+	return notify_target_unsent_notice_after(s, t, 0);
 }
 
 size_t notify_index_of_health_finding(Gantry__Finding *const *list, size_t n, const Gantry__Finding *f)

@@ -21,6 +21,9 @@ char *notify_target_mail_sender(const Gantry__NotifyTarget *t);
 bool notify_target_accepts_severity(const Gantry__NotifyTarget *t, const Gantry__Notice *notice);
 /* Returns the oldest notice that the target still has to get, or NULL. Borrowed. */
 const Gantry__Notice *notify_target_next_unsent_notice(const Gantry__ClusterModel *s, const Gantry__NotifyTarget *t);
+/* The same among the notices with a higher id. */
+const Gantry__Notice *notify_target_unsent_notice_after(const Gantry__ClusterModel *s, const Gantry__NotifyTarget *t,
+							uint64_t id);
 
 /* Returns the position of the finding with the same severity, kind and subject, or n. */
 size_t notify_index_of_health_finding(Gantry__Finding *const *list, size_t n, const Gantry__Finding *f);

@@ -33,5 +33,5 @@ int notify_program_delivery_result(const struct subprocess_result *result, struc
 		return subprocess_check_exit(result, PROGRAM, message)
 			       ?: err_set(message, EPROTO, PROGRAM " gave no result");
 	err_set(message, EIO, "%.*s", (int)strcspn(result->out, "\n"), result->out);
-	return result->exit_status ? -EIO : 0;
+	return result->exit_status == NOTIFY_EXIT_REFUSED ? -EBADMSG : result->exit_status ? -EIO : 0;
 }

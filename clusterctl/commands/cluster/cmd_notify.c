@@ -98,9 +98,10 @@ static char *notify_target_state_to_string(const Gantry__NotifyProgress *p)
 {
 	_cleanup_free_ char *since = cmd_format_time(p->failing_ms);
 	_cleanup_free_ char *dropped = p->dropped ? str_printf(" (%u dropped)", p->dropped) : str_dup("");
+	_cleanup_free_ char *refused = p->refused ? str_printf(" (%u refused)", p->refused) : str_dup("");
 
-	return p->failing_ms ? str_printf("FAILING since %s%s: %s", since, dropped, p->reason)
-			     : str_printf("%s%s", p->sent_ms ? "ok" : "not used yet", dropped);
+	return p->failing_ms ? str_printf("FAILING since %s%s%s: %s", since, dropped, refused, p->reason)
+			     : str_printf("%s%s%s", p->sent_ms ? "ok" : "not used yet", dropped, refused);
 }
 
 static int cmd_notify_list(struct invocation *inv)

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "lib/cluster/notify_target.h"
 #include "clusterd/core/manager/notice_text.h"
@@ -19,7 +20,11 @@
 
 #define POLL_MS 500
 
-/* Delivers to one target, one notice at a time, so that a slow server delays no other one. */
+/* Delivers to one target, one notice at a time, so that a slow server delays no other one.
+ *
+ * A refusal does not tell whether the notice or the target is at fault. So after the oldest notice was refused, the
+ * first one that has not been refused yet is sent. If the server accepts it, the earlier ones are skipped; a target that
+ * refuses everything loses nothing. */
 struct target_sender {
 	struct notify_controller *controller;
 	Gantry__NotifyTarget *target; /* as it was at the last attempt, without progress; NULL: the courier is free */
@@ -28,6 +33,8 @@ struct target_sender {
 	uint64_t id;	       /* of the notice in hand; 0: that of a host without quorum */
 	uint64_t delivered_id; /* is not sent again, even if the report on it is lost */
 	bool delivered_alone;
+	uint64_t refused_id; /* the newest notice that was refused for good; 0: the last attempt ended otherwise */
+	bool oldest_refused; /* in the last attempt */
 	unsigned failures;
 	uint64_t next_ms;
 };
@@ -82,11 +89,15 @@ static void report_notification_delivery(struct target_sender *c, const char *re
 
 static void finish_notification_delivery(struct target_sender *c, int rc, const char *output)
 {
+	c->refused_id = rc == -EBADMSG ? MAX(c->id, c->refused_id) : 0;
+	c->oldest_refused = rc == -EBADMSG && c->id && !c->oldest_refused;
 	if (rc < 0) {
-		c->next_ms = loop_time_ms(c->controller) + notices_backoff_ms(++c->failures);
+		/* Attempts for a later notice do not wait, and do not prolong the wait. */
+		if (loop_time_ms(c->controller) >= c->next_ms)
+			c->next_ms = loop_time_ms(c->controller) + notices_backoff_ms(++c->failures);
 		log_warning("notification %" PRIu64 " could not be sent to %s: %s", c->id, c->target->name, output);
 	} else {
-		c->failures = 0;
+		c->next_ms = c->failures = 0;
 		c->delivered_id = c->id ?: c->delivered_id;
 		c->delivered_alone = !c->id;
 		log_info("notification %" PRIu64 " was sent to %s: %s", c->id, c->target->name, output);
@@ -155,6 +166,7 @@ static void deliver_next_notification(struct notify_controller *k, const Gantry_
 		k->alone ?: notify_target_next_unsent_notice(current_cluster_model(k)->state, target);
 	struct target_sender *c = notice ? get_notify_target_sender(k, target->name) : NULL;
 	Gantry__NotifyTarget settings = *target;
+	const Gantry__Notice *untried;
 
 	if (!c || c->process || c->reporting || (k->alone && c->delivered_alone))
 		return;
@@ -163,13 +175,17 @@ static void deliver_next_notification(struct notify_controller *k, const Gantry_
 	if (!c->target || !pb_equal(c->target, &settings)) {
 		gantry__notify_target__free_unpacked(c->target, NULL);
 		c->target = pb_clone(&settings);
-		c->next_ms = c->failures = 0;
+		c->next_ms = c->failures = c->refused_id = 0;
 	}
-	if (notice->id && notice->id == c->delivered_id) {
-		c->id = notice->id;
+	untried = c->refused_id && !k->alone
+			  ? notify_target_unsent_notice_after(current_cluster_model(k)->state, target, c->refused_id)
+			  : NULL;
+	c->oldest_refused &= untried != NULL;
+	if (notice->id && notice->id <= c->delivered_id) {
+		c->id = c->delivered_id;
 		report_notification_delivery(c, "");
-	} else if (loop_time_ms(k) >= c->next_ms) {
-		send_notification(c, notice);
+	} else if (untried || loop_time_ms(k) >= c->next_ms) {
+		send_notification(c, c->oldest_refused ? untried : notice);
 	}
 }
 

@@ -152,6 +152,57 @@ def test_mail_outage_queues_notification_and_alerts_webhook(cluster, servers):
     assert "notify-failing" not in cluster.ctl("cluster", "verify", "-o", "name", check=False).stdout
 
 
+def raise_alert(cluster, subject, text):
+    """Records an event that is worth a message."""
+    host = leader(cluster)
+    event = {"severity": "error", "subject": subject, "kind": "backup-failed", "text": text}
+    token = cluster.ctl("token", "create", subject, "--user", "alerter").stdout.strip()
+    curl = ["curl", "-fsS", "--cacert", "/etc/gantry/pki/ca.crt", "-H", f"Authorization: Bearer {token}"]
+    cluster.lab.exec(host, [*curl, "--json", json.dumps(event), f"https://{host}:8443/api/v1/events"])
+
+
+def test_refused_notification_blocks_no_later_one(cluster, servers):
+    def progress(key):
+        return [targets(cluster)[name]["progress"][key] for name in ("ops", "chat")]
+
+    def refusals():
+        log = cluster.lab.host_path(leader(cluster), "/var/log/gantry/clusterd.log").read_text()
+        return set(re.findall(r"(\d+) could not be sent to (\w+): .*(?:554|400)", log))
+
+    def raise_refused_alert(subject, text):
+        before = refusals()
+        raise_alert(cluster, subject, text)
+        wait_until("both refuse it", lambda: {name for _, name in refusals() - before} == {"ops", "chat"}, 60)
+
+    cluster.ctl("cluster", "set", "notify-after=1")
+    cluster.ctl("user", "create", "alerter", "--no-password")
+    cluster.ctl("grant", "alerter", "admin")
+    refuse = servers.directory / "refuse"
+    refuse.write_text("UNWANTED")
+
+    # The title has only the beginning of the text.
+    raise_alert(cluster, "long", "x " * 60 + "UNWANTED")
+    assert "has refused the whole text" in servers.wait_mail("x x x").get_content()
+    wait_until("the chat gets the title", lambda: any("x x x" in h["title"] for h in servers.hooks()), 60)
+
+    raise_refused_alert("spam", "UNWANTED")
+    raise_alert(cluster, "later", "this one matters")
+    servers.wait_mail("this one matters")
+    wait_until("the chat gets it", lambda: any("this one matters" in h["body"] for h in servers.hooks()), 60)
+    wait_until("the refused one is counted", lambda: progress("refused") == [1, 1], 30)
+    assert "(1 refused)" in cluster.ctl("notify", "list").stdout
+
+    # Servers that refuse everything lose nothing.
+    refuse.write_text(".")
+    for subject in "first", "second":
+        raise_refused_alert(subject, f"the {subject} of the outage")
+    refuse.unlink()
+    servers.wait_mail("the second of the outage")
+    servers.wait_mail("the first of the outage")
+    wait_until("all is delivered", lambda: progress("waiting") == [0, 0], 90)
+    assert progress("refused") == [1, 1]
+
+
 def test_leader_host_failure_sends_one_summary_notification(cluster, servers):
     victim = leader(cluster)
     move(cluster, "web1", victim)

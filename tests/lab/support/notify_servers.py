@@ -3,7 +3,8 @@
     notify_servers.py DIRECTORY
 
 DIRECTORY has server.crt and server.key. Each message becomes a line of DIRECTORY/got. While DIRECTORY/mail-down exists,
-mail is refused; while DIRECTORY/hook-hangs does, the receiver takes a request and does not answer.
+mail is refused; while DIRECTORY/hook-hangs does, the receiver takes a request and does not answer. While
+DIRECTORY/refuse exists, both refuse for good each message that matches the regular expression in it.
 """
 
 import asyncio
@@ -11,6 +12,7 @@ import contextlib
 import email
 import email.policy
 import json
+import re
 import ssl
 import subprocess
 import sys
@@ -30,6 +32,12 @@ def keep(directory, **message):
         got.write(json.dumps(message) + "\n")
 
 
+def is_refused(directory, text):
+    with contextlib.suppress(FileNotFoundError):
+        return bool(re.search((directory / "refuse").read_text(), text, re.S))
+    return False
+
+
 class Mailbox:
     def __init__(self, directory):
         self.directory = directory
@@ -43,6 +51,8 @@ class Mailbox:
     async def handle_DATA(self, server, session, envelope):
         if (self.directory / "mail-down").exists():
             return "451 4.3.0 the disk is full"
+        if is_refused(self.directory, envelope.content.decode()):
+            return "554 5.7.1 this is not wanted"
         keep(
             self.directory, way="mail", sender=envelope.mail_from, to=envelope.rcpt_tos, data=envelope.content.decode()
         )
@@ -56,6 +66,9 @@ def check_password(server, session, envelope, mechanism, login):
 class Hook(BaseHTTPRequestHandler):
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"])).decode()
+        if is_refused(self.server.directory, body):
+            self.send_error(400)
+            return
         known = self.path.startswith("/hooks/")
         if known:
             keep(self.server.directory, way="hook", path=self.path, headers=dict(self.headers), data=body)

@@ -182,6 +182,17 @@ int model__notify_queue(struct model_apply *a, const Gantry__CmdNotifyQueue *c)
 	return 0;
 }
 
+static void skip_refused_notifications(struct model_apply *a, const Gantry__NotifyTarget *t, uint64_t delivered_id)
+{
+	for (const Gantry__Notice *notice = notify_target_next_unsent_notice(a->s, t);
+	     notice && notice->id < delivered_id; notice = notify_target_unsent_notice_after(a->s, t, notice->id)) {
+		t->progress->refused++;
+		model__log_event(a, WARNING, "notification", t->name, "notify-refused",
+				 "a message for %s is skipped, because its server refuses it: %s", t->name,
+				 notice->title);
+	}
+}
+
 int model__notify_sent(struct model_apply *a, const Gantry__CmdNotifySent *c)
 {
 	const Gantry__NotifyTarget *t = notify_target_find(a->s, c->target);
@@ -201,6 +212,7 @@ int model__notify_sent(struct model_apply *a, const Gantry__CmdNotifySent *c)
 	p->failing_ms = *c->reason ? p->failing_ms ?: a->cmd->time_ms : 0;
 	if (*c->reason)
 		return 0;
+	skip_refused_notifications(a, t, c->id);
 	p->done_id = c->id;
 	p->sent_ms = a->cmd->time_ms;
 	prune_notification_outbox(a->s);

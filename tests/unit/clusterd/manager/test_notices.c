@@ -395,6 +395,22 @@ static void test_notification_is_kept_until_delivered_to_all_targets(void **stat
 	assert_int_equal(notify_target_next_unsent_notice(s, ops)->id, 6);
 }
 
+static void test_delivery_skips_and_counts_earlier_refused_notifications(void **state)
+{
+	struct world *w = *state;
+	const Gantry__ClusterModel *s = w->f.m.state;
+	const Gantry__NotifyTarget *ops = notify_target_find(s, "ops");
+
+	for (int i = 0; i < 4; i++)
+		put(w, "error");
+	fixture_ok(&w->f, "{'notify_sent': {'target': 'ops', 'id': 2, 'reason': 'HTTP 400'}}");
+	assert_true(ops->progress->waiting == 4 && !ops->progress->refused);
+	assert_int_equal(notify_target_unsent_notice_after(s, ops, 2)->id, 3);
+	fixture_ok(&w->f, "{'notify_sent': {'target': 'ops', 'id': 3}}");
+	assert_true(ops->progress->waiting == 1 && ops->progress->refused == 2 && !ops->progress->failing_ms);
+	assert_string_equal(s->events[s->n_events - 1]->kind, "notify-refused");
+}
+
 static void test_notification_targets_are_validated_and_limited(void **state)
 {
 	struct world *w = *state;
@@ -453,6 +469,7 @@ int main(void)
 		TEST(test_alert_flood_of_one_kind_hides_no_other_alert),
 		TEST(test_failure_events_are_batched_into_one_notification),
 		TEST(test_notification_is_kept_until_delivered_to_all_targets),
+		TEST(test_delivery_skips_and_counts_earlier_refused_notifications),
 		TEST(test_notification_targets_are_validated_and_limited),
 		TEST(test_no_notifications_are_queued_without_targets),
 		cmocka_unit_test(test_notifications_back_off_and_one_host_sends_without_quorum),

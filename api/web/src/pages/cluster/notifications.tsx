@@ -102,6 +102,7 @@ function TargetRow({ target: { name, to, server, errors_only, progress } }: { ta
           <span class="muted">not used yet</span>
         )}
         {!!progress?.dropped && <p class="muted">{count(progress.dropped, "message")} dropped</p>}
+        {!!progress?.refused && <p class="muted">{count(progress.refused, "message")} refused</p>}
         <p role="status">{tested}</p>
       </td>
       <td class="actions">
