@@ -87,6 +87,7 @@ subdir('api/httpd')
 subdir('docs/man')
 install_data('api/monitoring/gantry-alerts.yml', 'api/monitoring/gantry-dashboard.json',
   install_dir : get_option('datadir') / 'gantry')
+install_data('api/httpd/acme-hook', install_dir : get_option('datadir') / 'gantry', install_mode : 'rwxr-xr-x')
 if get_option('tests')
   dep_next_release = declare_dependency(sources : files('tests/lab/support/next_release.c'),
     link_args : ['-Wl,--wrap=feature_level_newest_supported', '-Wl,--wrap=command_feature_level'])

@@ -726,10 +726,10 @@ const struct command_option command_globals[] = {
 
 const struct command *command_table_get_nth(size_t i)
 {
-	static const struct command *const parts[] = {commands_domain,	 commands_storage,  commands_cluster,
-						      commands_device,	 commands_access,   commands_backup,
-						      commands_notify,	 commands_firewall, commands_peer,
-						      commands_takeover, commands_builtin};
+	static const struct command *const parts[] = {commands_domain, commands_storage,  commands_cluster,
+						      commands_device, commands_access,	  commands_backup,
+						      commands_notify, commands_firewall, commands_peer,
+						      commands_cert,   commands_takeover, commands_builtin};
 
 	for (size_t part = 0; part < ARRAY_SIZE(parts); part++)
 		for (const struct command *c = parts[part]; c->name; c++)

@@ -102,7 +102,7 @@ struct invocation {
 
 /* The tables end with a row without a name. */
 extern const struct command commands_domain[], commands_storage[], commands_cluster[], commands_access[],
-	commands_backup[], commands_device[], commands_firewall[], commands_notify[], commands_peer[],
+	commands_backup[], commands_cert[], commands_device[], commands_firewall[], commands_notify[], commands_peer[],
 	commands_takeover[];
 /* Returns the command with this index, or NULL after the last one. */
 const struct command *command_table_get_nth(size_t i);

@@ -17,11 +17,13 @@
 #include "api/httpd/routes.h"
 #include "api/httpd/display_relay.h"
 #include "api/httpd/server.h"
+#include "api/httpd/server_certificates.h"
 #include "api/httpd/http_clients.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/credential.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
+#include "lib/base/paths.h"
 #include "lib/rpc/ctl_send.h"
 
 #define TOKEN_COOKIE "__Host-gantry"
@@ -31,6 +33,7 @@ struct server {
 	uv_loop_t *loop;
 	struct server_config config;
 	struct lws_context *context;
+	struct server_certificates *certificates;
 	struct http_clients visitors;
 	struct exchange_upstream upstream;
 };
@@ -892,6 +895,9 @@ static int on_libwebsockets_event(struct lws *wsi, enum lws_callback_reasons rea
 	struct http_session *s = user;
 
 	switch (reason) {
+	case LWS_CALLBACK_OPENSSL_LOAD_EXTRA_SERVER_VERIFY_CERTS:
+		server_certificates_attach(server->certificates, user);
+		return 0;
 	case LWS_CALLBACK_FILTER_NETWORK_CONNECTION:
 		return limit_unauthenticated_http_conns(server, (int)(intptr_t)in);
 	case LWS_CALLBACK_SERVER_NEW_CLIENT_INSTANTIATED:
@@ -975,8 +981,10 @@ int server_start_http(uv_loop_t *loop, const struct server_config *config, struc
 	server->config = *config;
 	server->upstream = (struct exchange_upstream){.loop = loop, .socket = config->socket};
 	lws_set_log_level(LLL_ERR | LLL_WARN, on_libwebsockets_log);
+	server->certificates = server_certificates_new(config->cert, config->key, PATH_PKI_CONSOLE);
 	server->context = lws_create_context(&info);
 	if (!server->context) {
+		server_certificates_free(server->certificates);
 		free(server);
 		return err_set(err, EIO, "cannot listen on port %d with the certificate %s: see the lines above",
 			       config->port, config->cert);

@@ -53,7 +53,8 @@ int host_identity_make_cluster_keys(const char *cluster, const char *uuid, uint3
 	if (rc == 0)
 		rc = pki_generate_key_and_csr(s->name, &csr, &id->key, err);
 	if (rc == 0)
-		rc = pki_sign_host_csr(&id->ca, &id->ca_key, &csr, s->name, uuid ? uuid : made, &id->cert, err);
+		rc = pki_sign_host_csr(&id->ca, &id->ca_key, &csr, s->name, s->address, uuid ? uuid : made, &id->cert,
+				       err);
 	buf_free(&csr);
 	if (rc == 0 && !id->authkey.len)
 		rc = make_corosync_authkey(&id->authkey, err);

@@ -12,6 +12,7 @@
 #include "clusterd/daemon/api/api.h"
 #include "clusterd/daemon/audit/audit_peers.h"
 #include "clusterd/daemon/jobs/backup_controller.h"
+#include "clusterd/daemon/jobs/cert_controller.h"
 #include "clusterd/daemon/jobs/repo_syncer.h"
 #include "clusterd/daemon/cluster_node.h"
 #include "clusterd/daemon/jobs/link_controller.h"
@@ -51,6 +52,7 @@ struct daemon_parts {
 	struct repo_syncer *syncer;
 	struct notify_controller *notices;
 	struct peer_controller *peers;
+	struct cert_controller *certificates;
 	uv_timer_t tls_retry;
 	bool logged_tls;
 	char *listens_on;
@@ -355,6 +357,7 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 				    .audit_peers = parts->audit_peers,
 				    .ca_cert = PATH_PKI_CA,
 				    .ca_key = PATH_PKI_CA_KEY,
+				    .console_cert = PATH_PKI_CONSOLE,
 				    .corosync_conf = PATH_COROSYNC_CONF,
 				    .corosync_authkey = PATH_COROSYNC_AUTHKEY,
 				    .transfers = PATH_TRANSFERS,
@@ -409,6 +412,7 @@ int daemon_subsystems_start(uv_loop_t *loop, const struct hostconf *conf, void (
 	parts->restore_tester = restore_tester_new(loop, parts->node);
 	parts->selftest = selftest_runner_new(loop, parts->node);
 	parts->notices = notify_controller_new(loop, parts->node);
+	parts->certificates = cert_controller_new(loop, parts->node);
 	parts->peers = peer_controller_new(loop, parts->node);
 	*ret = parts;
 	/* If this fails, the caller has to call daemon_subsystems_stop(). */
@@ -429,6 +433,7 @@ static void on_all_subsystems_stopped(void *data)
 	restore_tester_free(parts->restore_tester);
 	selftest_runner_free(parts->selftest);
 	notify_controller_free(parts->notices);
+	cert_controller_free(parts->certificates);
 	peer_controller_free(parts->peers);
 	role_controller_free(parts->role);
 	link_controller_free(parts->links);
@@ -461,7 +466,7 @@ void daemon_subsystems_stop(struct daemon_parts *parts, void (*on_stopped)(void 
 {
 	parts->on_stopped = on_stopped;
 	parts->stopped_data = data;
-	parts->open_parts = 13;
+	parts->open_parts = 14;
 	audit_peers_close(parts->audit_peers, on_subsystem_stopped, parts);
 	usage_sync_close(parts->usage, on_usage_sync_stopped, parts);
 	uv_close((uv_handle_t *)&parts->tls_retry, on_tls_retry_timer_closed);
@@ -476,6 +481,7 @@ void daemon_subsystems_stop(struct daemon_parts *parts, void (*on_stopped)(void 
 	restore_tester_close(parts->restore_tester, on_subsystem_stopped, parts);
 	selftest_runner_close(parts->selftest, on_subsystem_stopped, parts);
 	notify_controller_close(parts->notices, on_subsystem_stopped, parts);
+	cert_controller_close(parts->certificates, on_subsystem_stopped, parts);
 	peer_controller_close(parts->peers, on_subsystem_stopped, parts);
 	/* The parts end in any order. So the node calls none of them from now on, and is freed after the last one. */
 	cluster_node_close(parts->node, on_subsystem_stopped, parts);

@@ -13,7 +13,7 @@
 #include "lib/pb/pbjson.h"
 
 #define SHORT_TEXT_BYTES 1000 /* with the title well below the 2,000 characters of Discord */
-#define QUOTED_LINE_CHARS 72 /* RFC 2045 allows 76, with the last character and the '=' of a soft break */
+#define QUOTED_LINE_CHARS 72  /* RFC 2045 allows 76, with the last character and the '=' of a soft break */
 #define SUBJECT_CHARS 500
 #define REPLY_CHARS 200
 #define SECRET_PART_CHARS 8 /* so many characters of a secret in a row are no coincidence */

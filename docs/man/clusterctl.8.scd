@@ -958,6 +958,26 @@ and what *cluster verify* finds. Messages wait while a server is down.
 *notify test* _NAME_
 	Send a test message from this host, and print what the server answers.
 
+# CERTIFICATES
+
+The hosts renew their own certificates.
+
+*cert list*, *cert show* _NAME_
+	List the certificates with their end and their names, or show one: _ca_, _host/HOST_ or _console/HOST_.
+
+*cert set* _CERTIFICATE_ [_KEY_]
+	Install a certificate for the console and API of this host, without a restart. The files are in PEM format.
+	_CERTIFICATE_ has the server's certificate and then its chain; without _KEY_ also the key. Clients get it for
+	the names in it, and the built-in one for others.
+
+*cert delete*
+	Return the console of this host to the built-in certificate.
+
+*cert rotate-ca*
+	On a member: replace the cluster's CA and the certificates of all hosts, and wait until the old CA is no longer
+	trusted. A host that is down gets its certificate when it returns. Afterwards give _/etc/gantry/pki/ca.crt_ to
+	all clients.
+
 # OTHER CLUSTERS
 
 *peer allow* _NAME_ [*--pool* _POOL_,...] [*--network* _NETWORK_,...] [*--label* _KEY_[=_VALUE_],...] [*--change*]

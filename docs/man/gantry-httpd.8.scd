@@ -28,7 +28,8 @@ user to report the client addresses of logins.
 
 *--cert* _FILE_, *--key* _FILE_
 	Certificate and key in PEM format. The default is the host's own certificate, which browsers accept once
-	they have imported the cluster's CA, _/etc/gantry/pki/ca.crt_. For a certificate of your own see *FILES*.
+	they have imported the cluster's CA, _/etc/gantry/pki/ca.crt_. A changed certificate is used without a
+	restart. For one of your own use *clusterctl cert set*.
 
 *-w*, *--web* _DIRECTORY_
 	The files of the web console; default _/usr/share/gantry/web_.
@@ -44,14 +45,11 @@ user to report the client addresses of logins.
 
 # FILES
 
-To use your own certificate and key, run *systemctl edit gantry-httpd* and add:
+_/etc/gantry/pki/console.pem_
+	The certificate and key that *clusterctl cert set* has installed. Clients get it for the names in it.
 
-```
-[Service]
-LoadCredential=host.key:/etc/ssl/private/console.key
-ExecStart=
-ExecStart=/usr/sbin/gantry-httpd --cert /etc/ssl/certs/console.crt --key %d/host.key
-```
+_/usr/share/gantry/acme-hook_
+	Runs *clusterctl cert set* as a hook of *lego* (*--run-hook*, *--renew-hook*) or *dehydrated* (*--hook*).
 
 # SEE ALSO
 

@@ -10,6 +10,11 @@
 #define ERROR GANTRY__EVENT_SEVERITY__EVENT_ERROR
 #define WARNING GANTRY__EVENT_SEVERITY__EVENT_WARNING
 
+#define RENEWAL_REMEDY                                                                                                 \
+	"check its clock, and that it reaches a member with quorum; it then renews the certificate itself"
+#define CA_REMEDY "run 'clusterctl cert rotate-ca', and give the new /etc/gantry/pki/ca.crt to all clients"
+#define CONSOLE_REMEDY "run 'clusterctl cert set' there with a new one, or repair its ACME client"
+
 static const struct condition_kind kinds[] = {
 	[CONDITION(NONE)] = {"unknown-condition", "object", WARNING, "upgrade this program"},
 	[CONDITION(
@@ -130,6 +135,16 @@ static const struct condition_kind kinds[] = {
 	[CONDITION(HOST_GATEWAY_FAILING)] = {"gateway-failing", "host", ERROR,
 					     "check dnsmasq-base and nftables there, or cordon the host: another one "
 					     "becomes the gateway"},
+	[CONDITION(HOST_CERTIFICATE_EXPIRING)] = {"certificate-expiring", "host", WARNING, RENEWAL_REMEDY},
+	[CONDITION(HOST_CERTIFICATE_EXPIRED)] = {"certificate-expired", "host", ERROR, RENEWAL_REMEDY},
+	[CONDITION(HOST_CERTIFICATE_RENEWAL_FAILING)] = {"certificate-renewal-failing", "host", WARNING,
+							 "remove the cause, and the host tries again; if no member has "
+							 "the CA's key, run 'clusterctl cert rotate-ca'"},
+	[CONDITION(HOST_CA_EXPIRING)] = {"ca-expiring", "host", WARNING, CA_REMEDY},
+	[CONDITION(HOST_CA_EXPIRED)] = {"ca-expired", "host", ERROR, CA_REMEDY},
+	[CONDITION(HOST_CONSOLE_CERTIFICATE_EXPIRING)] = {"console-certificate-expiring", "host", WARNING,
+							  CONSOLE_REMEDY},
+	[CONDITION(HOST_CONSOLE_CERTIFICATE_EXPIRED)] = {"console-certificate-expired", "host", ERROR, CONSOLE_REMEDY},
 	[CONDITION(BACKUP_STALE)] = {"backup-old", "domain", WARNING,
 				     "see 'clusterctl backup list', and run 'clusterctl backup create'"},
 	[CONDITION(QEMU_OUTDATED)] =

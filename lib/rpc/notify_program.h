@@ -20,6 +20,6 @@ enum notify_exit {
 int notify_program_spawn_sender(uv_loop_t *loop, const Gantry__NotifyJob *job, subprocess_cb cb, void *data,
 				struct subprocess **ret, struct err *err);
 /* Returns 0 if the server has accepted the message. The text of `said` is the server's answer then, and otherwise why
- * it failed. -EBADMSG: the server has refused it for good; -EIO: the delivery has failed otherwise; -EPROTO: the program
- * printed no result. Also fails like subprocess_check_exit(). */
+ * it failed. -EBADMSG: the server has refused it for good; -EIO: the delivery has failed otherwise; -EPROTO: the
+ * program printed no result. Also fails like subprocess_check_exit(). */
 int notify_program_delivery_result(const struct subprocess_result *result, struct err *message);

@@ -78,8 +78,8 @@ static BIO *rpc_tls_bio_new(struct rpc_tls *t)
 	return bio;
 }
 
-int rpc_tls_new(const struct tls_context *tls, bool server, bool cert_required, const char *expected_name,
-		const char *label, struct buf *out, struct rpc_tls **ret, struct err *err)
+int rpc_tls_new(struct tls_context *tls, bool server, bool cert_required, const char *expected_name, const char *label,
+		struct buf *out, struct rpc_tls **ret, struct err *err)
 {
 	struct rpc_tls *t = mem_alloc(sizeof(*t));
 	BIO *bio;
@@ -89,6 +89,7 @@ int rpc_tls_new(const struct tls_context *tls, bool server, bool cert_required, 
 			      .server = server,
 			      .label = str_dup(label),
 			      .expected_name = str_dup(expected_name)};
+	tls_context_refresh(tls);
 	t->ssl = SSL_new(tls->ctx);
 	bio = t->ssl ? rpc_tls_bio_new(t) : NULL;
 	if (!bio) {

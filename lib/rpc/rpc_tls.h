@@ -15,8 +15,8 @@ struct rpc_tls;
 
 /* Creates a TLS session. out must outlive the session. cert_required: servers only. expected_name may be NULL. -ENOMEM:
  * OpenSSL cannot create it. Owner of *ret: caller. */
-int rpc_tls_new(const struct tls_context *tls, bool server, bool cert_required, const char *expected_name,
-		const char *label, struct buf *out, struct rpc_tls **ret, struct err *err);
+int rpc_tls_new(struct tls_context *tls, bool server, bool cert_required, const char *expected_name, const char *label,
+		struct buf *out, struct rpc_tls **ret, struct err *err);
 struct rpc_tls *rpc_tls_free(struct rpc_tls *t);
 void rpc_tls_feed_ciphertext(struct rpc_tls *t, const void *data, size_t len);
 /* Returns 1 if the handshake is done and the peer is the expected one; 0 while waiting for the peer; -EACCES if one

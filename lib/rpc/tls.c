@@ -7,6 +7,9 @@
 #include <openssl/err.h>
 #include <openssl/pem.h>
 
+#include "lib/rpc/file_stamp.h"
+#include "lib/base/limits.h"
+
 /* Returns OpenSSL's reason for rejecting a file, without its codes. */
 static int tls_pem_file_load_error(struct err *err, const char *what, const char *path)
 {
@@ -20,6 +23,19 @@ static int tls_pem_file_load_error(struct err *err, const char *what, const char
 	return err_set(err, errnum, "cannot use %s %s: %s", what, path, reason ? reason : "not in PEM form");
 }
 
+/* The dates of a CA do not count, as RFC 5280 (6.1.1) allows: it is trusted until it is retired. Otherwise its end
+ * would cut all workers off, and hosts could not fetch its successor. */
+static int tls_ignore_ca_dates(int ok, X509_STORE_CTX *store_ctx)
+{
+	int error = X509_STORE_CTX_get_error(store_ctx);
+
+	if (ok || X509_STORE_CTX_get_error_depth(store_ctx) == 0 ||
+	    (error != X509_V_ERR_CERT_HAS_EXPIRED && error != X509_V_ERR_CERT_NOT_YET_VALID))
+		return ok;
+	X509_STORE_CTX_set_error(store_ctx, X509_V_OK);
+	return 1;
+}
+
 static void tls_configure_context(SSL_CTX *ctx)
 {
 	SSL_CTX_set_min_proto_version(ctx, TLS1_3_VERSION);
@@ -31,34 +47,44 @@ static void tls_configure_context(SSL_CTX *ctx)
 	SSL_CTX_set_ciphersuites(ctx, "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256");
 	/* The AEAD limits of RFC 8446 (5.5) are high: 2^24.5 full records are 388 GiB; OpenSSL then renews the keys. */
 	SSL_CTX_set_mode(ctx, SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
-	SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
-	SSL_CTX_set_verify_depth(ctx, 1);
+	SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, tls_ignore_ca_dates);
+	SSL_CTX_set_verify_depth(ctx, LIMIT_CA_GENERATIONS);
 }
 
-/* Trusts the CA and sends it as well, because a joining host only knows its fingerprint. */
+static bool tls_chain_has(SSL_CTX *ctx, const X509 *cert)
+{
+	STACK_OF(X509) *chain = NULL;
+
+	SSL_CTX_get0_chain_certs(ctx, &chain);
+	for (int i = 0; i < sk_X509_num(chain); i++)
+		if (X509_cmp(sk_X509_value(chain, i), cert) == 0)
+			return true;
+	return false;
+}
+
+/* Trusts the CAs and sends them as well, because a joining host only knows a fingerprint. */
 static int tls_load_ca(SSL_CTX *ctx, const char *path, struct err *err)
 {
-	X509 *ca = NULL;
 	BIO *bio = BIO_new_file(path, "r");
-	int rc = 0;
+	bool ok = false;
 
-	if (bio)
-		ca = PEM_read_bio_X509(bio, NULL, NULL, NULL);
-	if (!ca || !X509_STORE_add_cert(SSL_CTX_get_cert_store(ctx), ca) || !SSL_CTX_add1_chain_cert(ctx, ca))
-		rc = tls_pem_file_load_error(err, "CA certificate", path);
-	X509_free(ca);
+	for (X509 *ca; bio && (ca = PEM_read_bio_X509(bio, NULL, NULL, NULL)); X509_free(ca))
+		ok = X509_STORE_add_cert(SSL_CTX_get_cert_store(ctx), ca) &&
+		     (tls_chain_has(ctx, ca) || SSL_CTX_add1_chain_cert(ctx, ca));
 	BIO_free(bio);
-	return rc;
+	if (!ok)
+		return tls_pem_file_load_error(err, "CA certificate", path);
+	ERR_clear_error();
+	return 0;
 }
 
 static int tls_load_cert_key_and_ca(struct tls_context *tls, const char *ca_path, const char *cert_path,
 				    const char *key_path, struct err *err)
 {
-	char *host = NULL;
 	int rc;
 
 	/* The certificate has to be loaded before the CA, because loading it clears the chain. */
-	if (SSL_CTX_use_certificate_file(tls->ctx, cert_path, SSL_FILETYPE_PEM) != 1)
+	if (SSL_CTX_use_certificate_chain_file(tls->ctx, cert_path) != 1)
 		return tls_pem_file_load_error(err, "certificate", cert_path);
 	rc = tls_load_ca(tls->ctx, ca_path, err);
 	if (rc < 0)
@@ -67,10 +93,9 @@ static int tls_load_cert_key_and_ca(struct tls_context *tls, const char *ca_path
 		return tls_pem_file_load_error(err, "private key", key_path);
 	if (SSL_CTX_check_private_key(tls->ctx) != 1)
 		return tls_pem_file_load_error(err, "private key", key_path);
-	rc = pki_cert_get_host_and_cluster(SSL_CTX_get0_certificate(tls->ctx), &host, &tls->cluster_uuid, err);
+	rc = pki_cert_get_host_and_cluster(SSL_CTX_get0_certificate(tls->ctx), &tls->host, &tls->cluster_uuid, err);
 	if (rc < 0)
 		return err_prefix(err, rc, "certificate %s", cert_path);
-	free(host);
 	return 0;
 }
 
@@ -89,6 +114,11 @@ static struct tls_context *tls_context_new(struct err *err)
 	return tls;
 }
 
+static uint64_t tls_files_stamp(const struct tls_context *tls)
+{
+	return file_stamp_add(file_stamp_add(file_stamp_add(FNV_BASIS, tls->ca_path), tls->cert_path), tls->key_path);
+}
+
 int tls_context_load(const char *ca_path, const char *cert_path, const char *key_path, struct tls_context **ret,
 		     struct err *err)
 {
@@ -97,6 +127,10 @@ int tls_context_load(const char *ca_path, const char *cert_path, const char *key
 
 	if (!tls)
 		return -EIO;
+	tls->ca_path = str_dup(ca_path);
+	tls->cert_path = str_dup(cert_path);
+	tls->key_path = str_dup(key_path);
+	tls->stamp = tls_files_stamp(tls);
 	rc = tls_load_cert_key_and_ca(tls, ca_path, cert_path, key_path, err);
 	if (rc < 0) {
 		tls_context_free(tls);
@@ -104,6 +138,23 @@ int tls_context_load(const char *ca_path, const char *cert_path, const char *key
 	}
 	*ret = tls;
 	return 0;
+}
+
+void tls_context_refresh(struct tls_context *tls)
+{
+	struct tls_context *fresh = NULL;
+
+	if (!tls->cert_path || tls_files_stamp(tls) == tls->stamp ||
+	    tls_context_load(tls->ca_path, tls->cert_path, tls->key_path, &fresh, NULL) < 0)
+		return;
+	if (strcmp(fresh->host, tls->host) == 0 && strcmp(fresh->cluster_uuid, tls->cluster_uuid) == 0) {
+		SSL_CTX *old = tls->ctx; /* each of its sessions holds a reference */
+
+		tls->ctx = fresh->ctx;
+		fresh->ctx = old;
+	}
+	tls->stamp = fresh->stamp;
+	tls_context_free(fresh);
 }
 
 static int tls_fingerprint_parse(const char *hex, unsigned char out[32])
@@ -185,6 +236,10 @@ void tls_context_free(struct tls_context *tls)
 	if (!tls)
 		return;
 	SSL_CTX_free(tls->ctx);
+	free(tls->ca_path);
+	free(tls->cert_path);
+	free(tls->key_path);
+	free(tls->host);
 	free(tls->cluster_uuid);
 	free(tls);
 }

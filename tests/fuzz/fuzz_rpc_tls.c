@@ -22,7 +22,7 @@ static void fuzz_set_up(void)
 	if (tls_context_for_cluster_join("0000000000000000000000000000000000000000000000000000000000000000",
 					 &fuzz_context, NULL) < 0 ||
 	    pki_generate_ca("c", "u", &ca, &ca_key, NULL) < 0 || pki_generate_key_and_csr("h", &csr, &key, NULL) < 0 ||
-	    pki_sign_host_csr(&ca, &ca_key, &csr, "h", "u", &cert, NULL) < 0)
+	    pki_sign_host_csr(&ca, &ca_key, &csr, "h", NULL, "u", &cert, NULL) < 0)
 		abort();
 	bio = BIO_new_mem_buf(cert.data, (int)cert.len);
 	x = PEM_read_bio_X509(bio, NULL, NULL, NULL);

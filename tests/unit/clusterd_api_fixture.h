@@ -286,7 +286,7 @@ static struct tls_context *context_of(const char *host)
 	struct err err = {0};
 
 	assert_int_equal(pki_generate_key_and_csr(host, &csr, &key, &err), 0);
-	assert_int_equal(pki_sign_host_csr(&w.ca, &w.ca_key, &csr, host, UUID, &cert, &err), 0);
+	assert_int_equal(pki_sign_host_csr(&w.ca, &w.ca_key, &csr, host, NULL, UUID, &cert, &err), 0);
 	assert_int_equal(atomic_file_write(w.path[P_CERT], cert.data, cert.len, 0600, &err), 0);
 	assert_int_equal(atomic_file_write(w.path[P_KEY], key.data, key.len, 0600, &err), 0);
 	if (tls_context_load(w.path[P_CA], w.path[P_CERT], w.path[P_KEY], &tls, &err) < 0)

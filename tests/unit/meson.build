@@ -164,6 +164,7 @@ unit_tests = {
   'clusterd/daemon/test_clusterd_fence': [dep_clusterd_daemon],
   'clusterd/daemon/test_clusterd_firewall': [dep_clusterd_daemon],
   'clusterd/daemon/test_clusterd_join': [dep_clusterd_daemon],
+  'clusterd/daemon/test_clusterd_certificates': [dep_clusterd_daemon],
   'clusterd/daemon/test_clusterd_workers': [dep_clusterd_daemon],
   'clusterd/daemon/test_clusterd_names': [dep_clusterd_daemon],
   'clusterd/daemon/test_clusterd_unauthenticated': [dep_clusterd_daemon],

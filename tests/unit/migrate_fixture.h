@@ -104,7 +104,8 @@ static struct tls_context *fixture_tls(const char *dir, const char *host)
 	struct err err;
 
 	assert_int_equal(pki_generate_key_and_csr(host, &csr, &key, &err), 0);
-	assert_int_equal(pki_sign_host_csr(&fixture_ca, &fixture_ca_key, &csr, host, FIXTURE_CLUSTER, &cert, &err), 0);
+	assert_int_equal(
+		pki_sign_host_csr(&fixture_ca, &fixture_ca_key, &csr, host, NULL, FIXTURE_CLUSTER, &cert, &err), 0);
 	for (int i = 0; i < 3; i++) {
 		snprintf(paths[i], sizeof(paths[i]), "%s/%s.%d.pem", dir, host, i);
 		FILE *f = fopen(paths[i], "w");

@@ -45,7 +45,7 @@ static inline struct tls_context *host_context(const struct buf *ca, const struc
 	struct err err = {0};
 
 	assert_int_equal(pki_generate_key_and_csr(host, &csr, &key, &err), 0);
-	assert_int_equal(pki_sign_host_csr(ca, ca_key, &csr, host, uuid, &cert, &err), 0);
+	assert_int_equal(pki_sign_host_csr(ca, ca_key, &csr, host, NULL, uuid, &cert, &err), 0);
 	if (tls_context_load(put("ca.crt", ca), put("host.crt", &cert), put("host.key", &key), &tls, &err) < 0)
 		fail_msg("%s", err.text);
 	assert_string_equal(tls->cluster_uuid, uuid);

@@ -18,6 +18,7 @@
 #include "agent/daemon/host/fence_keys.h"
 #include "agent/daemon/host/domain_qemu.h"
 #include "agent/daemon/host/goals_record.h"
+#include "agent/daemon/host/host_certificates.h"
 #include "agent/daemon/host/host_info.h"
 #include "agent/daemon/host/host_links.h"
 #include "agent/daemon/host/host_watchdog.h"
@@ -139,6 +140,7 @@ void agent_reconcile(struct agent *a)
 	host_probe_update(&a->host);
 	host_links_reconcile(a);
 	agent_clients_listen_remote(a);
+	host_certificates_check(a);
 	if (a->goals_short)
 		agent_link_goals_to_domains(a);
 	remove_orphaned_taps(a);

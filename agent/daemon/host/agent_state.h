@@ -71,6 +71,9 @@ struct agent {
 	uint64_t listen_due_ms; /* when `remote` is compared with the host's addresses again */
 	char *listens_on;
 	bool listen_fails;
+	struct {
+		uint64_t due_ms, stamp;
+	} certificates; /* host_certificates.c */
 
 	uv_idle_t wake;
 	void (*pass)(struct agent *a);

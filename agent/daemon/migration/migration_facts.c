@@ -1,7 +1,6 @@
 #include "agent/daemon/migration/migration_facts.h"
 
 #include <errno.h>
-#include <openssl/x509.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -194,21 +193,15 @@ static void precheck_migration_bridges(struct migration_facts *f)
 
 /* ---- certificate */
 
-static uint64_t asn1_time_to_ms(const ASN1_TIME *time)
-{
-	struct tm tm;
-
-	return ASN1_TIME_to_tm(time, &tm) == 1 ? (uint64_t)timegm(&tm) * 1000 : 0;
-}
-
 static void read_host_cert_validity(struct migration_facts *f)
 {
-	const X509 *cert = f->host->tls ? SSL_CTX_get0_certificate(f->host->tls->ctx) : NULL;
+	Gantry__Certificate *cert = f->host->tls ? pki_describe_file(f->host->tls->cert_path) : NULL;
 
 	if (!cert)
 		return;
-	f->reply->certificate_from_ms = asn1_time_to_ms(X509_get0_notBefore(cert));
-	f->reply->certificate_until_ms = asn1_time_to_ms(X509_get0_notAfter(cert));
+	f->reply->certificate_from_ms = cert->not_before_ms;
+	f->reply->certificate_until_ms = cert->not_after_ms;
+	gantry__certificate__free_unpacked(cert, NULL);
 }
 
 /* ---- devices: whatever prevents QEMU from migrating them */

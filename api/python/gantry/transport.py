@@ -27,16 +27,17 @@ T = TypeVar("T")
 def tls_context(ca: str) -> ssl.SSLContext:
     """Trusts only the certificates in the file ca.
 
-    A cluster's own CA, whose organization is the cluster's UUID, signs only its hosts, and each of them may answer.
-    Their certificates have no addresses, so the name is not compared. Any other CA also signs other servers: it is.
+    A cluster's own CA, whose organization is the cluster's UUID, signs only its hosts, and each of them may answer. So
+    the name is not compared, and may be one for all hosts. Any other CA also signs other servers: it is.
     """
     try:
         context = ssl.create_default_context(cafile=ca)
     except OSError as why:
         raise Error(f"cannot read the CA '{ca}': {why.strerror}; copy /etc/gantry/pki/ca.crt from a host") from None
     trusted: list[Any] = context.get_ca_certs()
-    subject = dict(part[0] for part in trusted[0]["subject"]) if len(trusted) == 1 else {}
-    context.check_hostname = not UUID.fullmatch(subject.get("organizationName", ""))
+    # During a rotation the file has several CAs of the cluster.
+    owners = {dict(part[0] for part in one["subject"]).get("organizationName", "") for one in trusted}
+    context.check_hostname = not (len(owners) == 1 and UUID.fullmatch(owners.pop()))
     return context
 
 

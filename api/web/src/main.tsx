@@ -19,6 +19,7 @@ import { LoginPage } from "./pages/access/login";
 import { MaintenancePage } from "./pages/hosts/maintenance";
 import { moving } from "./pages/domains/move";
 import { NetworksPage } from "./pages/network/networks";
+import { CertificatesPage } from "./pages/cluster/certificates";
 import { NotificationsPage } from "./pages/cluster/notifications";
 import { Outage } from "./components/outage";
 import { CommandLine, dropFailures, Notes } from "./components/parts";
@@ -70,6 +71,7 @@ const pages: {
   { path: "maintenance", title: "Maintenance", page: MaintenancePage, ofCluster: true },
   { path: "whatif", title: "What if", page: WhatIfPage, ofCluster: true },
   { path: "settings", title: "Settings", page: SettingsPage, ofCluster: true },
+  { path: "certificates", title: "Certificates", page: CertificatesPage, ofCluster: true },
   { path: "users", title: "Users", page: UsersPage, offered: () => may("access") },
   { path: "tasks", title: "Tasks", page: TasksPage },
   { path: "timeline", title: "Timeline", page: TimelinePage },

@@ -277,9 +277,13 @@ static bool is_worker_command_forbidden(const struct node *n, const struct node_
 					const Gantry__WorkerPropose *p)
 {
 	Gantry__Command *c = gantry__command__unpack(NULL, p->command.len, p->command.data);
+	const Gantry__Host *own = model_host_by_node_id(&n->model, w->node_id);
 	bool refused = !c || c->proposer != w->node_id || c->version > model_feature_level(&n->model) ||
-		       command_required_proposer(c, BY_USER | BY_HOST) || !model_host_by_node_id(&n->model, w->node_id);
+		       command_required_proposer(c, BY_USER | BY_HOST) || !own;
 
+	/* Otherwise it could take another host's migration address, and get a certificate for it. */
+	if (!refused && c->body_case == GANTRY__COMMAND__BODY_HOST_INFO)
+		refused = c->host_info->host && strcmp(c->host_info->host->name, own->name) != 0;
 	gantry__command__free_unpacked(c, NULL);
 	return refused;
 }

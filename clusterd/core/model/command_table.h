@@ -35,6 +35,10 @@
 	ROW(ROLL_REPORT, roll_report, BY_HOST, LEVEL_0_2, ANY, "reporting on a host's maintenance") \
 	ROW(SELFTEST_START, selftest_start, BY_USER, LEVEL_0_2, NONE, "beginning a self-test") \
 	ROW(SELFTEST_ADVANCE, selftest_advance, BY_HOST, LEVEL_0_2, ANY, "going on with a self-test") \
+	/* certificates */ \
+	ROW(CA_ADD, ca_add, BY_HOST, LEVEL_0_2, NONE, "adding a certificate authority") \
+	ROW(CA_RETIRE, ca_retire, BY_HOST, LEVEL_0_2, NONE, "retiring a certificate authority") \
+	ROW(HOST_CERTIFICATES, host_certificates, BY_HOST, LEVEL_0_2, NONE, "reporting a host's certificates") \
 	/* rules */ \
 	ROW(RULE_CREATE, rule_create, BY_USER, LEVEL_0_2, NONE, "adding a rule") \
 	ROW(RULE_DELETE, rule_delete, BY_USER, LEVEL_0_2, NONE, "deleting a rule") \

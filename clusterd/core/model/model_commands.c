@@ -84,6 +84,7 @@ bool command_keeps_model_layout(const Gantry__Command *command)
 {
 	switch (command->body_case) {
 	case GANTRY__COMMAND__BODY_EVENT_RECORD:
+	case GANTRY__COMMAND__BODY_HOST_CERTIFICATES:
 	case GANTRY__COMMAND__BODY_HA_SET:
 	case GANTRY__COMMAND__BODY_DOMAIN_START:
 	case GANTRY__COMMAND__BODY_DOMAIN_GOAL:

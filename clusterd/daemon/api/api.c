@@ -74,6 +74,7 @@ static const char *remote_request_denial_reason(struct api_client *client, const
 	if (!peer)
 		return m->body_case == GANTRY__CTL_MESSAGE__BODY_JOIN ||
 				       m->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_CALL ||
+				       m->body_case == GANTRY__CTL_MESSAGE__BODY_CERTIFICATE_RENEW ||
 				       m->body_case == GANTRY__CTL_MESSAGE__BODY_HOST_CHECK
 			       ? NULL
 			       : "without the certificate of a cluster host only joining is allowed: run this on a "
@@ -162,7 +163,7 @@ static void dispatch_other_api_request(struct api_client *client, Gantry__CtlMes
 		api__on_oidc_request(client, m->id, m->oidc_request);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES)
 		api__on_corosync_files_request(client, m->id);
-	else if (!api__on_firewall(client, m))
+	else if (!api__on_firewall(client, m) && !api__on_certificate_request(client, m))
 		api__send_error(client, m->id, STATUS(USAGE),
 				"clusterd %s does not support this request: clusterctl may be of a newer release",
 				GANTRY_VERSION);

@@ -1,7 +1,7 @@
 /* The API: CtlMessage requests over the unix socket (users of this host) and over TLS (hosts of the cluster; a peer
- * without a certificate may only join). It uses the cluster only through api_ops, so that tests can replace it. Each
- * answer has the id of its request. Errors say what failed, why, and what to do.
- * Limits: LIMIT_RPC_CLIENTS; for each client, LIMIT_API_REQUESTS without an answer and LIMIT_API_WATCHES. */
+ * without a certificate may only join, or renew one). It uses the cluster only through api_ops, so that tests can
+ * replace it. Each answer has the id of its request. Errors say what failed, why, and what to do. Limits:
+ * LIMIT_RPC_CLIENTS; for each client, LIMIT_API_REQUESTS without an answer and LIMIT_API_WATCHES. */
 #pragma once
 
 #include <stdbool.h>
@@ -57,7 +57,7 @@ struct api_config {
 	struct usage_store *usage;
 	const char *agent_socket;
 	int agent_port, port; /* of the other hosts' agents and clusterds */
-	const char *ca_cert, *ca_key;
+	const char *ca_cert, *ca_key, *console_cert;
 	const char *corosync_conf, *corosync_authkey;
 	const char *transfers;	   /* directory for the files of uploads and exports */
 	uint64_t transfer_idle_ms; /* LIMIT_TRANSFER_IDLE_MS; tests have less */

@@ -31,10 +31,10 @@ static int build_cluster_backup(struct api *api, struct buf *out, struct err *er
 {
 	Gantry__ClusterBackup backup = GANTRY__CLUSTER_BACKUP__INIT;
 	struct buf state = {0}, ca = {0}, ca_key = {0}, authkey = {0};
-	int rc = atomic_file_read(api->config.ca_cert, API_PEM_MAX, &ca, err);
+	int rc = atomic_file_read(api->config.ca_cert, LIMIT_PEM_BYTES, &ca, err);
 
 	if (rc == 0)
-		rc = atomic_file_read(api->config.ca_key, API_PEM_MAX, &ca_key, err);
+		rc = atomic_file_read(api->config.ca_key, LIMIT_PEM_BYTES, &ca_key, err);
 	if (rc == 0)
 		rc = atomic_file_read(api->config.corosync_authkey, AUTHKEY_MAX, &authkey, err);
 	if (rc == 0) {

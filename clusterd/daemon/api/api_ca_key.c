@@ -1,28 +1,23 @@
 /* Every member has the key of the cluster's CA, so that hosts can join no matter which members are lost. A member
- * without the key, such as one that has just joined, asks the others one by one, over TLS with the cluster's
+ * without the key, after it has joined or the CA was rotated, asks the others one by one, over TLS with the cluster's
  * certificates. This gives it no further power: with corosync's key and its own certificate it already controls the
  * cluster. */
 #include <errno.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/auth/cert_issuer.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
+#include "lib/rpc/file_stamp.h"
 #include "lib/base/log.h"
+#include "clusterd/core/model/cluster/certificates.h"
 #include "lib/rpc/address_list.h"
 #include "lib/rpc/rpc_call.h"
 
-#define FETCH_RETRY_MS 2000
+#define FETCH_RETRY_MS 1000
 #define CONNECT_MS 5000
 #define REPLY_MS 15000
-
-static void wipe_ca_key(struct buf *key)
-{
-	if (key->data)
-		explicit_bzero(key->data, key->len);
-	buf_free(key);
-}
 
 void api__on_ca_key_request(struct api_client *client, uint64_t id)
 {
@@ -30,7 +25,7 @@ void api__on_ca_key_request(struct api_client *client, uint64_t id)
 	Gantry__CtlCaKeyIs body = GANTRY__CTL_CA_KEY_IS__INIT;
 	struct buf key = {0};
 	struct err err = {0};
-	int rc = atomic_file_read(client->api->config.ca_key, API_PEM_MAX, &key, &err);
+	int rc = atomic_file_read(client->api->config.ca_key, LIMIT_PEM_BYTES, &key, &err);
 
 	if (rc < 0) {
 		api__send_error(client, id, STATUS(UNAVAILABLE), "host %s does not have the CA's key: %s",
@@ -42,22 +37,23 @@ void api__on_ca_key_request(struct api_client *client, uint64_t id)
 		message.ca_key_is = &body;
 		api__send_with_secrets(client, id, &message);
 	}
-	wipe_ca_key(&key);
+	pki_wipe(&key);
 }
 
 /* ---- requesting the key */
 
 static void store_ca_key(struct api *api, const char *from, const ProtobufCBinaryData *received)
 {
-	const struct buf key = {.data = received->data, .len = received->len};
-	struct buf ca = {0};
+	const struct buf keys = {.data = received->data, .len = received->len};
+	struct buf ca = {0}, key = {0};
 	struct err err = {0};
-	int rc = atomic_file_read(api->config.ca_cert, API_PEM_MAX, &ca, &err);
+	int rc = atomic_file_read(api->config.ca_cert, LIMIT_PEM_BYTES, &ca, &err);
 
+	if (rc == 0 && !pki_find_key(&ca, &keys, &key))
+		rc = err_set(&err, EBADMSG, "it does not have that of the newest CA");
 	if (rc == 0)
-		rc = pki_check_ca_key_matches_cert(&ca, &key, &err);
-	if (rc == 0)
-		rc = atomic_file_write(api->config.ca_key, key.data, key.len, 0600, &err);
+		rc = cert_issuer_store_key(api->config.ca_key, &key, &err);
+	pki_wipe(&key);
 	if (rc == 0)
 		log_notice("the key of the cluster's CA was taken over from %s: this host can let others in", from);
 	else
@@ -96,30 +92,43 @@ static void request_ca_key(struct api *api, const Gantry__Host *host)
 	api->key_call = rpc_call(api->loop, &options, &message, on_ca_key_reply, api);
 }
 
-static void query_next_member_for_ca_key(struct api *api)
+/* Returns whether there is one. any: also one that has not reported the key. */
+static bool query_next_member_for_ca_key(struct api *api, bool any)
 {
 	const Gantry__ClusterModel *s = api->ops.model(api->data)->state;
 
 	for (size_t i = 0; i < s->n_hosts; i++) {
 		const Gantry__Host *host = s->hosts[api->key_requested++ % s->n_hosts];
 
-		if (host->worker || strcmp(host->name, api->config.host) == 0)
+		if (host->worker || strcmp(host->name, api->config.host) == 0 ||
+		    (!any && !certificates_host_can_sign(s, host)))
 			continue;
 		request_ca_key(api, host);
-		return;
+		return true;
 	}
+	return false;
+}
+
+static bool has_newest_ca_key(struct api *api)
+{
+	uint64_t stamp = file_stamp_add(file_stamp_add(FNV_BASIS, api->config.ca_cert), api->config.ca_key);
+	struct buf ca = {0}, keys = {0};
+
+	if (stamp != api->key_stamp && atomic_file_read(api->config.ca_cert, LIMIT_PEM_BYTES, &ca, NULL) == 0 &&
+	    atomic_file_read(api->config.ca_key, LIMIT_PEM_BYTES, &keys, NULL) == 0 && pki_find_key(&ca, &keys, NULL))
+		api->key_stamp = stamp;
+	buf_free(&ca);
+	pki_wipe(&keys);
+	return stamp == api->key_stamp;
 }
 
 static void on_ca_key_fetch_timer(uv_timer_t *timer)
 {
 	struct api *api = timer->data;
 
-	if (access(api->config.ca_key, F_OK) == 0) {
-		uv_timer_stop(timer);
-		return;
-	}
-	if (!api->key_call && api->ops.is_current(api->data))
-		query_next_member_for_ca_key(api);
+	if (!api->key_call && !has_newest_ca_key(api) && api->ops.is_current(api->data) &&
+	    !query_next_member_for_ca_key(api, false))
+		query_next_member_for_ca_key(api, true);
 }
 
 void api__fetch_ca_key(struct api *api)

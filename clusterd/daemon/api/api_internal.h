@@ -25,6 +25,7 @@
  *   api_join.c      adds hosts; join_tokens.c stores the tokens
  *   api_host_check.c     whether a host can join
  *   api_ca_key.c    copies the CA's key to every member
+ *   api_certificates.c   renews certificates of other hosts; rotates the CA; the console's certificate
  *   api_workers.c   what workers cannot do or get; connections of other hosts' clusterds
  *   api_recover.c   whether a host still belongs to the cluster; recovery without most hosts
  *   api_backup.c    the cluster's state and keys, for a backup
@@ -42,11 +43,10 @@
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/daemon/api/api.h"
 #include "clusterd/daemon/auth/join_tokens.h"
+#include "lib/base/limits.h"
 #include "lib/base/uuid.h"
 #include "lib/base/credential.h"
 #include "lib/rpc/rpc.h"
-
-#define API_PEM_MAX (64u << 10)
 
 /* A proposal without a result yet. It may outlive its client. */
 struct api_request {
@@ -159,6 +159,7 @@ struct api {
 	struct rpc_call *key_call;
 	char *key_host; /* the server of key_call */
 	size_t key_requested;
+	uint64_t key_stamp; /* of ca.crt and ca.key when the key was last found */
 	void (*on_closed)(void *data);
 	void *closed_data;
 };
@@ -205,6 +206,10 @@ void api__on_peer_cluster_request(struct api_client *client, uint64_t id, const 
 /* Checks a migration of the domain to another cluster. */
 void api__on_remote_migrate_check(struct api_client *client, uint64_t id, const Gantry__Domain *d,
 				  const Gantry__CtlMigrateCheck *requested);
+
+/* ---- api_certificates.c */
+/* Returns false if the request is not about certificates. */
+bool api__on_certificate_request(struct api_client *client, const Gantry__CtlMessage *m);
 
 /* ---- api_oidc.c */
 /* Handles a login through the OpenID provider. origin: the client's address, for the limits. */
@@ -294,7 +299,7 @@ bool api__refuse_member_only_request(struct api_client *client, const Gantry__Ct
 /* Returns the host whose clusterd requests this connection, or NULL after sending an error. */
 const Gantry__Host *api__identify_connecting_host(struct api_client *client, uint64_t id, const Gantry__CtlLink *link);
 void api__on_ca_key_request(struct api_client *client, uint64_t id);
-/* Requests the CA's key from other members until this host has it. */
+/* Requests the CA's key from other members whenever this host lacks it. */
 void api__fetch_ca_key(struct api *api);
 void api__on_membership_check(struct api_client *client, uint64_t id, const Gantry__CtlMembershipCheck *query);
 void api__on_quorum_recovery(struct api_client *client, uint64_t id, const Gantry__CtlRecover *request);

@@ -13,6 +13,7 @@
 #include <time.h>
 
 #include "lib/cluster/cluster_link.h"
+#include "clusterd/core/model/cluster/certificates.h"
 #include "lib/cluster/derived.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/corosync/corosync_config.h"
@@ -37,11 +38,11 @@ static int read_file_for_join(const char *path, size_t max, struct buf *out, str
 /* Every member can accept hosts, a few seconds after it has joined itself (api_ca_key.c). */
 static int read_ca_for_join(struct api *api, struct buf *cert, struct buf *key, struct err *err)
 {
-	int rc = read_file_for_join(api->config.ca_cert, API_PEM_MAX, cert, err);
+	int rc = read_file_for_join(api->config.ca_cert, LIMIT_PEM_BYTES, cert, err);
 
 	if (rc == 0 && key)
-		rc = read_file_for_join(api->config.ca_key, API_PEM_MAX, key, err);
-	if (rc == -ENOENT)
+		rc = read_file_for_join(api->config.ca_key, LIMIT_PEM_BYTES, key, err);
+	if (rc == -ENOENT || (rc == 0 && key && !pki_find_key(cert, key, NULL)))
 		return err_set_status(
 			err, ENOENT, STATUS(UNAVAILABLE),
 			"host %s cannot accept new hosts yet, because it is still fetching the key of the cluster's CA "
@@ -66,7 +67,7 @@ void api__on_join_token_request(struct api_client *client, uint64_t id)
 	if (rc == 0)
 		rc = join_tokens_make(&api->tokens, time(NULL), secret, &err);
 	buf_free(&cert);
-	buf_free(&key);
+	pki_wipe(&key);
 	if (rc < 0) {
 		api__send_error(client, id, err_exit_status(&err, rc), "%s", err.text);
 		return;
@@ -201,18 +202,17 @@ static int prepare_join_reply(struct api *api, const Gantry__CtlJoin *join, Gant
 	if (rc == 0 && !join->worker)
 		rc = read_file_for_join(api->config.corosync_authkey, AUTHKEY_MAX, &authkey, err);
 	if (rc == 0)
-		rc = pki_sign_host_csr(&ca, &key, &request, join->name, s->cluster_uuid, &cert, err);
+		rc = pki_sign_host_csr(&ca, &key, &request, join->name, join->address, s->cluster_uuid, &cert, err);
 	if (rc == 0) {
+		certificates_append_chain(s, &cert);
 		pb_set_bytes(&joined->certificate, cert.data, cert.len);
 		pb_set_bytes(&joined->ca, ca.data, ca.len);
 		pb_set_bytes(&joined->authkey, authkey.data, authkey.len);
 		pb_set_string(&joined->cluster_name, s->cluster_name);
 		pb_set_string(&joined->cluster_uuid, s->cluster_uuid);
 	}
-	if (key.data)
-		memset(key.data, 0, key.len);
 	buf_free(&ca);
-	buf_free(&key);
+	pki_wipe(&key);
 	buf_free(&cert);
 	buf_free(&authkey);
 	return rc;

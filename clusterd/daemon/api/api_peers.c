@@ -19,7 +19,7 @@ static int make_peer_cluster_token(const struct api *api, char **ret_token, char
 {
 	char fingerprint[TLS_FINGERPRINT_HEX + 1], secret[CREDENTIAL_HEX + 1];
 	struct buf ca = {0};
-	int rc = atomic_file_read(api->config.ca_cert, API_PEM_MAX, &ca, err);
+	int rc = atomic_file_read(api->config.ca_cert, LIMIT_PEM_BYTES, &ca, err);
 
 	if (rc == 0)
 		rc = pki_cert_fingerprint(&ca, fingerprint, err) ?: credential_generate(secret, err);

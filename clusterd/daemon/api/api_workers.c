@@ -20,6 +20,9 @@ static const char *describe_member_only_request(const Gantry__CtlMessage *m)
 		return "'clusterctl cluster backup'";
 	case GANTRY__CTL_MESSAGE__BODY_RECOVER:
 		return "'clusterctl cluster recover'";
+	case GANTRY__CTL_MESSAGE__BODY_CA_ROTATE:
+		return "'clusterctl cert rotate-ca'";
+	case GANTRY__CTL_MESSAGE__BODY_CERTIFICATE_RENEW:
 	case GANTRY__CTL_MESSAGE__BODY_CA_KEY:
 	case GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES:
 		return "this request";
@@ -41,10 +44,12 @@ static void redirect_client_to_member_hosts(struct api_client *client, uint64_t 
 	buf_free(&names);
 }
 
+/* With a join token a worker could get the certificate of a dead host, or the keys as a new member. */
 static bool is_cluster_key_request(const Gantry__CtlMessage *m)
 {
 	return m->body_case == GANTRY__CTL_MESSAGE__BODY_CA_KEY || m->body_case == GANTRY__CTL_MESSAGE__BODY_BACKUP ||
-	       m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES;
+	       m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES ||
+	       m->body_case == GANTRY__CTL_MESSAGE__BODY_TOKEN;
 }
 
 bool api__refuse_member_only_request(struct api_client *client, const Gantry__CtlMessage *m)

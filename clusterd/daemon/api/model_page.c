@@ -221,6 +221,7 @@ static void *copy_object_for_reply_page(const struct page *p, Gantry__ModelKind 
 		/* The facts are long and rarely change; `cpu-baseline` shows them. */
 		if (!p->request->host_facts)
 			host.facts = NULL;
+		host.certificates = NULL; /* see CtlCertificatesRequest */
 		copy = pb_clone(&host);
 		if (p->request->fence_secrets)
 			return copy;
@@ -375,6 +376,7 @@ static Gantry__ClusterModel *copy_cluster_settings(const struct page *p)
 	/* The stored answers to clients are internal, and so is the outbox. */
 	settings.n_requests = 0;
 	settings.notify = NULL;
+	settings.n_authorities = 0; /* see CtlCertificatesRequest */
 	copy = pb_clone(&settings);
 	secrets_redact(copy);
 	for (size_t i = 0; i < copy->n_peers; i++)

@@ -286,6 +286,8 @@ static const char *audit_action_of_derived_command(const Gantry__CtlMessage *m)
 		return "token_create";
 	case GANTRY__CTL_MESSAGE__BODY_PEER_ALLOW_TOKEN:
 		return "peer_cluster_allow";
+	case GANTRY__CTL_MESSAGE__BODY_CA_ROTATE:
+		return "ca_add";
 	case GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN:
 		return "volume_export";
 	case GANTRY__CTL_MESSAGE__BODY_FACTORS:

@@ -23,8 +23,8 @@
 /* Delivers to one target, one notice at a time, so that a slow server delays no other one.
  *
  * A refusal does not tell whether the notice or the target is at fault. So after the oldest notice was refused, the
- * first one that has not been refused yet is sent. If the server accepts it, the earlier ones are skipped; a target that
- * refuses everything loses nothing. */
+ * first one that has not been refused yet is sent. If the server accepts it, the earlier ones are skipped; a target
+ * that refuses everything loses nothing. */
 struct target_sender {
 	struct notify_controller *controller;
 	Gantry__NotifyTarget *target; /* as it was at the last attempt, without progress; NULL: the courier is free */

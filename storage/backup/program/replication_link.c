@@ -146,6 +146,7 @@ static int replication_tls_handshake(const Gantry__RoundJob *job, struct tls_con
 {
 	int on = 1, rc;
 
+	tls_context_refresh(tls);
 	*l = (struct replication_conn){.fd = fd, .ssl = SSL_new(tls->ctx)};
 	frame_parser_init(&l->parser, ROUND_FRAME_BYTES, 1u << FRAME_BACKUP);
 	if (!l->ssl || !SSL_set_fd(l->ssl, fd))

@@ -450,3 +450,11 @@ def test_cross_cluster_migration_faults_never_duplicate_domain(sites, point, fau
     # in time, receives the running guest.
     arrived_later = dead is there and point == "source.pre-migration"
     assert after.boots == before.boots + (winner is dead and not arrived_later), (before, after, winner.name)
+
+
+def test_peer_stays_trusted_after_both_clusters_rotate_their_ca(sites):
+    source, destination = sites
+    for site in sites:
+        site.ctl("cert", "rotate-ca")
+    source.send(destination)
+    assert settled(source, destination)[0] is destination

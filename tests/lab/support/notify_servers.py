@@ -51,7 +51,7 @@ class Mailbox:
     async def handle_DATA(self, server, session, envelope):
         if (self.directory / "mail-down").exists():
             return "451 4.3.0 the disk is full"
-        if is_refused(self.directory, envelope.content.decode()):
+        if is_refused(self.directory, envelope.content.decode().replace("=\r\n", "")):
             return "554 5.7.1 this is not wanted"
         keep(
             self.directory, way="mail", sender=envelope.mail_from, to=envelope.rcpt_tos, data=envelope.content.decode()

@@ -54,6 +54,11 @@
 	ROW(AUDIT_VERIFY,   audit_verify,   RIGHT_AUDIT,         CLUSTER) \
 	ROW(FENCE_TEST,     fence_test,     RIGHT_HOSTS,         CLUSTER) \
 	ROW(NOTIFY_TEST,    notify_test,    RIGHT_CLUSTER,       CLUSTER) \
+	ROW(CERTIFICATES_REQUEST, certificates_request, RIGHT_VIEW, CLUSTER) \
+	/* whoever has the console's key can collect the passwords of its users */ \
+	ROW(CONSOLE_CERTIFICATE_SET, console_certificate_set, RIGHT_ACCESS, CLUSTER) \
+	ROW(CONSOLE_CERTIFICATE_DELETE, console_certificate_delete, RIGHT_ACCESS, CLUSTER) \
+	ROW(CA_ROTATE,      ca_rotate,      RIGHT_ACCESS,        CLUSTER) \
 	ROW(POOL_CHECK,     pool_check,     RIGHT_CLUSTER,       CLUSTER) \
 	ROW(REPOSITORY_REQUEST, repository_request, right_for_backup_query(c),  DOMAIN(c->domain)) \
 	ROW(UPLOAD_BEGIN,   upload_begin,   RIGHT_STORAGE,       .pool = c->pool) \

@@ -147,6 +147,8 @@ static void insert_host_into_model(struct model_apply *a, const Gantry__Host *gi
 	h->state = HOST(JOINING);
 	h->state_since_ms = a->cmd->time_ms;
 	h->incarnation = 0;
+	gantry__host_certificates__free_unpacked(h->certificates, NULL);
+	h->certificates = NULL;
 	h->agent_connected = h->fence_requested = h->demoting = false;
 	h->mode = GANTRY__HOST_MODE__HOST_MODE_ACTIVE;
 	if (h->drain)

@@ -502,13 +502,14 @@ static void check_migration_certificate(const char *host, const Gantry__Migratio
 		     "%s has no certificate of the cluster: join it again ('clusterctl cluster join')", host);
 	else if (c->clock_ms < c->certificate_from_ms || c->clock_ms >= c->certificate_until_ms)
 		fail(f, "certificate",
-		     "the certificate of %s is not valid by its clock: set the clock, or join it again ('clusterctl "
-		     "cluster join')",
+		     "the certificate of %s is not valid by its clock: set the clock, or see why it is not renewed "
+		     "('clusterctl cluster verify')",
 		     host);
 	else if (c->certificate_until_ms - c->clock_ms < CERTIFICATE_SOON_MS)
 		warn(f, "certificate",
-		     "the certificate of %s ends in %" PRIu64 " days: join it again ('clusterctl cluster join')", host,
-		     days);
+		     "the certificate of %s ends in %" PRIu64
+		     " days: see why it is not renewed ('clusterctl cluster verify')",
+		     host, days);
 	else
 		ok(f, "certificate", "that of %s is valid for %" PRIu64 " days", host, days);
 }

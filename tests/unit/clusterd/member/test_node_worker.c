@@ -287,6 +287,16 @@ static Gantry__Command *note_of(uint32_t proposer, uint32_t version)
 	return c;
 }
 
+static Gantry__Command *host_info_of(const struct member *proposer, const struct member *about)
+{
+	Gantry__Command *c = command(GANTRY__COMMAND__BODY_HOST_INFO);
+
+	c->host_info = PB_NEW(Gantry__CmdHostInfo, gantry__cmd_host_info__init);
+	c->host_info->host = pb_clone(host_of(about));
+	c->proposer = proposer->id;
+	return c;
+}
+
 static void test_member_rejects_commands_not_allowed_for_workers(void **state)
 {
 	Gantry__Command *demote = command(GANTRY__COMMAND__BODY_HOST_DEMOTE);
@@ -299,6 +309,8 @@ static void test_member_rejects_commands_not_allowed_for_workers(void **state)
 	demote->proposer = worker->id;
 	assert_true(forge(worker, note_of(worker->id, 0), w.now_ms));
 	assert_false(forge(worker, demote, w.now_ms));
+	assert_true(forge(worker, host_info_of(worker, worker), w.now_ms));
+	assert_false(forge(worker, host_info_of(worker, &w.m[2]), w.now_ms));
 	assert_false(forge(worker, note_of(2, 0), w.now_ms));
 	assert_false(forge(worker, note_of(worker->id, 99), w.now_ms));
 	/* It has been on its way for too long. */

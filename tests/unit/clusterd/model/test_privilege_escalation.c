@@ -274,6 +274,11 @@ static const struct row rows[] = {
 	{"host_check",       "{}",                                       NOTHING, "", ROOT},
 	{"token",            "{}",                                       NOTHING, "access", CLUSTERS},
 	{"ca_key",           "{}",                                       NOTHING, "", ROOT},
+	{"certificate_renew", "{}",                                      NOTHING, "", ROOT}, /* by its certificate */
+	{"certificates_request", "{}",                                   NOTHING, "view", CLUSTERS},
+	{"ca_rotate",        "{}",                                       NOTHING, "access", CLUSTERS},
+	{"console_certificate_set", "{}",                                NOTHING, "access", CLUSTERS},
+	{"console_certificate_delete", "{}",                             NOTHING, "access", CLUSTERS},
 	{"member_files",     "{}",                                       NOTHING, "", ROOT},
 	{"image_read",       "{'image': 'fast/@'}",                      DOMAIN,  "", ROOT},
 	{"network_check",    "{'network': '@'}",                         NETWORK, "", ROOT},
@@ -288,6 +293,8 @@ static const struct row rows[] = {
 /* What clusterd says, and is never asked. */
 static const char *const replies[] = {
 	"ca_key_is",
+	"certificate_renewed",
+	"certificates",
 	"result",
 	"status",
 	"model",

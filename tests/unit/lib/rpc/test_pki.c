@@ -38,7 +38,7 @@ static void test_ca_uses_only_public_key_from_csr(void **state)
 	X509 *x;
 
 	assert_int_equal(pki_generate_key_and_csr("evil", &csr, &key, NULL), 0);
-	assert_int_equal(pki_sign_host_csr(&pki.ca1, &pki.ca1_key, &csr, "hostD", UUID_ONE, &cert, NULL), 0);
+	assert_int_equal(pki_sign_host_csr(&pki.ca1, &pki.ca1_key, &csr, "hostD", NULL, UUID_ONE, &cert, NULL), 0);
 	x = read_cert(&cert);
 	assert_int_equal(pki_cert_get_host_and_cluster(x, &host, &uuid, NULL), 0);
 	assert_string_equal(host, "hostD");
@@ -60,11 +60,13 @@ static void test_ca_rejects_invalid_csr_or_host_name(void **state)
 
 	buf_append(&junk, "junk", 4);
 	assert_int_equal(pki_generate_key_and_csr("hostD", &csr, &key, NULL), 0);
-	assert_int_equal(pki_sign_host_csr(&pki.ca1, &pki.ca1_key, &junk, "hostD", UUID_ONE, &cert, &err), -EINVAL);
-	assert_int_equal(pki_sign_host_csr(&pki.ca1, &pki.ca2_key, &csr, "hostD", UUID_ONE, &cert, &err), -EIO);
-	assert_int_equal(pki_sign_host_csr(&junk, &pki.ca1_key, &csr, "hostD", UUID_ONE, &cert, &err), -EIO);
-	assert_int_equal(pki_sign_host_csr(&pki.ca1, &pki.ca1_key, &csr, "host D,DNS:other", UUID_ONE, &cert, &err),
+	assert_int_equal(pki_sign_host_csr(&pki.ca1, &pki.ca1_key, &junk, "hostD", NULL, UUID_ONE, &cert, &err),
 			 -EINVAL);
+	assert_int_equal(pki_sign_host_csr(&pki.ca1, &pki.ca2_key, &csr, "hostD", NULL, UUID_ONE, &cert, &err), -EIO);
+	assert_int_equal(pki_sign_host_csr(&junk, &pki.ca1_key, &csr, "hostD", NULL, UUID_ONE, &cert, &err), -EIO);
+	assert_int_equal(
+		pki_sign_host_csr(&pki.ca1, &pki.ca1_key, &csr, "host D,DNS:other", NULL, UUID_ONE, &cert, &err),
+		-EINVAL);
 	assert_int_equal(pki_generate_key_and_csr("", &cert, &cert, &err), -EINVAL);
 	assert_int_equal(cert.len, 0);
 	buf_free(&csr);

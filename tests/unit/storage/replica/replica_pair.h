@@ -242,7 +242,7 @@ static inline void side_files(struct side *s, uint64_t size)
 	assert_int_equal(ftruncate(fd, (off_t)sync_replica_image_bytes(size)), 0);
 	close(fd);
 	assert_int_equal(pki_generate_key_and_csr(s->host, &csr, &key, NULL), 0);
-	assert_int_equal(pki_sign_host_csr(&pki.ca1, &pki.ca1_key, &csr, s->host, UUID_ONE, &cert, NULL), 0);
+	assert_int_equal(pki_sign_host_csr(&pki.ca1, &pki.ca1_key, &csr, s->host, NULL, UUID_ONE, &cert, NULL), 0);
 	for (int i = 0; i < 3; i++) {
 		const struct buf *content = i == 0 ? &pki.ca1 : i == 1 ? &cert : &key;
 
