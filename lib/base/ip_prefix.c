@@ -75,3 +75,11 @@ bool ip_prefix_of_client(const char *address, char ret[IP_SITE_CHARS])
 		strcat(ret, "/64");
 	return true;
 }
+
+const char *ip_canonical_address(const char *text, char ret[IP_SITE_CHARS])
+{
+	int family = strchr(text, ':') ? AF_INET6 : AF_INET;
+	struct in6_addr binary;
+
+	return inet_pton(family, text, &binary) == 1 ? inet_ntop(family, &binary, ret, IP_SITE_CHARS) : NULL;
+}

@@ -12,3 +12,5 @@ bool ip_prefix_contains(const char *prefix, const char *address);
 /* Returns the part of an address that identifies a client: the address itself, or the /64 of an IPv6 address, because
  * clients usually have a whole /64. False: not an address. */
 bool ip_prefix_of_client(const char *address, char ret[IP_SITE_CHARS]);
+/* Returns ret with the address in its usual notation (RFC 5952), or NULL if the text is no address. */
+const char *ip_canonical_address(const char *text, char ret[IP_SITE_CHARS]);

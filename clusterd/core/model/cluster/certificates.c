@@ -1,9 +1,9 @@
 #include "clusterd/core/model/cluster/certificates.h"
 
-#include <arpa/inet.h>
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/ip_prefix.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 
@@ -32,23 +32,14 @@ bool certificate_is_well_formed(const Gantry__Certificate *c)
 
 /* ---- names */
 
-/* Returns the address as certificates show it, or NULL if the text is none. */
-static const char *canonical_address(const char *text, char ret[INET6_ADDRSTRLEN])
-{
-	int family = strchr(text, ':') ? AF_INET6 : AF_INET;
-	struct in6_addr binary;
-
-	return inet_pton(family, text, &binary) == 1 ? inet_ntop(family, &binary, ret, INET6_ADDRSTRLEN) : NULL;
-}
-
 static bool is_same_address(const char *canonical, const char *text)
 {
-	char other[INET6_ADDRSTRLEN];
+	char other[IP_SITE_CHARS];
 
 	/* An IPv4 address has only one notation. */
 	if (!strchr(text, ':'))
 		return strcmp(canonical, text) == 0;
-	return canonical_address(text, other) && strcmp(canonical, other) == 0;
+	return ip_canonical_address(text, other) && strcmp(canonical, other) == 0;
 }
 
 static bool is_name_or_prefix(const char *host, const char *name)
@@ -60,12 +51,12 @@ static bool is_name_or_prefix(const char *host, const char *name)
 
 bool certificate_is_full_name_of(const char *host, const char *name)
 {
-	char address[INET6_ADDRSTRLEN];
+	char address[IP_SITE_CHARS];
 	size_t len = strlen(name);
 
 	return is_name_or_prefix(host, name) && len > strlen(host) && len <= DNS_NAME_CHARS &&
 	       strspn(name, DNS_CHARS) == len && name[len - 1] != '.' && !strstr(name, "..") &&
-	       !canonical_address(name, address);
+	       !ip_canonical_address(name, address);
 }
 
 /* Host names may have dots, and DNS ignores their case. The longer name has the better claim. */
@@ -96,9 +87,9 @@ static bool is_address_of_other_host(const Gantry__ClusterModel *s, const Gantry
 
 static void add_address(Gantry__Certificate *c, const char *text)
 {
-	char address[INET6_ADDRSTRLEN];
+	char address[IP_SITE_CHARS];
 
-	if (canonical_address(text, address) && !pb_strings_contain(c->names + 1, c->n_names - 1, address))
+	if (ip_canonical_address(text, address) && !pb_strings_contain(c->names + 1, c->n_names - 1, address))
 		pb_string_append(&c->names, &c->n_names, address);
 }
 
@@ -106,7 +97,7 @@ Gantry__Certificate *certificate_wanted_names(const Gantry__ClusterModel *s, con
 					      const char *full_name)
 {
 	Gantry__Certificate *c = PB_NEW(Gantry__Certificate, gantry__certificate__init);
-	char address[INET6_ADDRSTRLEN];
+	char address[IP_SITE_CHARS];
 
 	pb_string_append(&c->names, &c->n_names, h->name);
 	if (certificate_is_full_name_of(h->name, full_name) && !is_name_of_other_host(s, h, full_name))
@@ -114,7 +105,7 @@ Gantry__Certificate *certificate_wanted_names(const Gantry__ClusterModel *s, con
 	add_address(c, h->address);
 	for (size_t i = 0; i < h->n_links; i++)
 		add_address(c, h->links[i]);
-	if (canonical_address(h->migration_address, address) && !is_address_of_other_host(s, h, address))
+	if (ip_canonical_address(h->migration_address, address) && !is_address_of_other_host(s, h, address))
 		add_address(c, address);
 	return c;
 }
