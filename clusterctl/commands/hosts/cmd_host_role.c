@@ -9,16 +9,17 @@
 #include "clusterctl/task_wait.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/condition.h"
 
 #define ONLINE GANTRY__HOST_STATE__HOST_STATE_ONLINE
 
 /* Returns why the host says that it cannot take its new role, or NULL. */
-static const char *host_role_change_error(const Gantry__HostSoft *soft)
+static const char *host_role_change_error(const Gantry__Host *h)
 {
-	for (size_t i = 0; soft && i < soft->n_problems; i++)
-		if (strcmp(soft->problems[i]->kind, "role") == 0)
-			return soft->problems[i]->text;
-	return NULL;
+	const Gantry__Condition *c =
+		condition_find(h->conditions, h->n_conditions, CONDITION(HOST_ROLE_CHANGE_FAILING));
+
+	return c ? c->message : NULL;
 }
 
 /* Returns what is being waited for, or NULL if the change is complete or was overtaken. */
@@ -50,7 +51,7 @@ static char *host_role_change_progress(const void *data, const Gantry__CtlModel 
 	if (!h)
 		return m->quorate ? NULL : str_printf("%s: receiving the cluster's state", m->host);
 	step = host_role_change_wait_reason(request, m, h);
-	error = host_role_change_error(view_find_host_status(m, h->node_id));
+	error = host_role_change_error(h);
 	return step ? str_printf("%s: %s", h->name, error ? error : step) : NULL;
 }
 
