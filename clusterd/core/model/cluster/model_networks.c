@@ -222,12 +222,14 @@ static int check_nic_addresses_in_subnet(struct model_apply *a, const Gantry__Do
 					 const Gantry__Network *n, const struct subnet *subnet)
 {
 	_cleanup_free_ char *list = str_dup(nic->ip);
-	char *rest = NULL;
+	char *rest = list;
 
-	for (const char *ip = strtok_r(list, " ", &rest); ip; ip = strtok_r(NULL, " ", &rest)) {
+	for (const char *ip; (ip = strsep(&rest, " "));) {
 		const uint32_t address = ipv4_parse(ip);
 		const char *owner;
 
+		if (!*ip)
+			continue;
 		if (address < subnet->first || address > subnet->last)
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "domain '%s': ip=%s is not an address for guests in network '%s' (%s); "

@@ -74,3 +74,14 @@ bool host_health_is_degraded(const Gantry__Host *h)
 	return h->n_dead_uplinks || condition_find(h->conditions, h->n_conditions, CONDITION(HOST_NETWORK_MISSING)) ||
 	       find_degrading_condition(h, NULL);
 }
+
+void model__update_lost_pools_condition(struct model_apply *a, Gantry__Host *h)
+{
+	char text[CONDITION_MESSAGE_CHARS + 1] = "";
+	size_t n = 0;
+
+	for (size_t i = 0; i < h->n_lost_pools && n < sizeof(text); i++)
+		n += (size_t)snprintf(text + n, sizeof(text) - n, "%s%s", i ? ", " : "it cannot reach pool ",
+				      h->lost_pools[i]);
+	model__condition_set(a, h->name, &h->conditions, &h->n_conditions, CONDITION(HOST_POOL_LOST), text);
+}

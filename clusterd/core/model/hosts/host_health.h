@@ -16,3 +16,7 @@ const char *host_health_find_fault(const Gantry__Host *h, const Gantry__DomainSp
 bool host_health_has_fault(const Gantry__Host *h, const Gantry__DomainSpec *spec, const Gantry__Host *unless);
 /* Returns whether the host should come last for any domain. Lacking a bridge that it does not need is no such fault. */
 bool host_health_is_degraded(const Gantry__Host *h);
+
+struct model_apply;
+/* Derives the condition from Host.lost_pools. A dead host keeps it until its next report. */
+void model__update_lost_pools_condition(struct model_apply *a, Gantry__Host *h);

@@ -31,8 +31,6 @@ void model__clear_link_faults(struct model_apply *a, Gantry__Host *h);
 /* ---- model_hosts.c */
 /* Releases everything that a host used after its death is confirmed. */
 void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode code, const char *confirmation);
-/* Derives the condition from Host.lost_pools. A dead host keeps it until its next report. */
-void model__update_lost_pools_condition(struct model_apply *a, Gantry__Host *h);
 
 /* ---- model_disk_fence.c */
 /* Returns a host that is fenced by the disks of this pool, or NULL. */

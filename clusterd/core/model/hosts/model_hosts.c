@@ -3,6 +3,7 @@
 #include "clusterd/core/model/hosts/cpu_conditions.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
+#include "clusterd/core/model/hosts/host_health.h"
 #include "clusterd/core/model/hosts/host_network_health.h"
 #include "clusterd/core/model/hosts/host_qemu.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
@@ -317,17 +318,6 @@ static void host_set_state(struct model_apply *a, Gantry__Host *h, Gantry__HostS
 	h->state_index = h->worker || h->demoting ? a->index : 0;
 	h->state_since_ms = a->cmd->time_ms;
 	KEEP_HOST_WHY(h, WHY_TEXT(a, reason));
-}
-
-void model__update_lost_pools_condition(struct model_apply *a, Gantry__Host *h)
-{
-	char text[CONDITION_MESSAGE_CHARS + 1] = "";
-	size_t n = 0;
-
-	for (size_t i = 0; i < h->n_lost_pools && n < sizeof(text); i++)
-		n += (size_t)snprintf(text + n, sizeof(text) - n, "%s%s", i ? ", " : "it cannot reach pool ",
-				      h->lost_pools[i]);
-	model__condition_set(a, h->name, &h->conditions, &h->n_conditions, CONDITION(HOST_POOL_LOST), text);
 }
 
 /* Releases everything that the host used in the same command that records the fence confirmation. */
