@@ -65,7 +65,8 @@ struct sim_host {
 	bool sleeps;	      /* its last fence was to save power */
 	bool lied_about;      /* a fence device said "off" although it was on */
 	unsigned degraded[2]; /* faults under way, for each of sim_degrading_conditions */
-	bool store_cut;	      /* cannot reach the shared pool */
+	uint64_t first_degraded_us;	   /* 0: never */
+	bool store_cut;			   /* cannot reach the shared pool */
 	unsigned link_failures[SIM_LINKS]; /* of its cable or the switch; 0: it works */
 	uint64_t knet_switches_until_us;   /* its corosync has not found the other link yet */
 	unsigned disk_failures;		   /* of the disk with its local pools; 0: that works */

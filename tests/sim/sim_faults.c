@@ -552,6 +552,7 @@ static void inject_host_fault(struct sim *s, struct sim_host *h, const struct si
 		break;
 	case FAULT_DEGRADED:
 		h->degraded[f->variant / 2 % 2]++;
+		h->first_degraded_us = h->first_degraded_us ?: s->now_us;
 		sim_schedule(s, f->for_us, NULL, LIFE_POWER, end_degradation, 2 * h->id + f->variant / 2 % 2, NULL,
 			     NULL);
 		break;

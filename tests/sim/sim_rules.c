@@ -219,6 +219,11 @@ void check_migration_health(struct sim *s, const Gantry__ClusterModel *m, const 
 		sim_violation(s, "degraded", "%s migrates to %s, which has a condition that %s lacks",
 			      task->domain_name, task->destination, task->source);
 	s->r->evacuated += task->evacuation;
+	/* The leader's clock may drift. */
+	if (task->evacuation &&
+	    s->now_us - sim_host_by_name(s, task->source)->first_degraded_us < 500000 * SETTING(m, EVACUATE_AFTER))
+		sim_violation(s, "hold-time", "%s is evacuated from %s, which has only just become degraded",
+			      task->domain_name, task->source);
 	for (size_t i = 0; task->evacuation && i < m->n_tasks; i++) {
 		const Gantry__Task *old = m->tasks[i];
 
