@@ -17,6 +17,7 @@
 #include "lib/cluster/cluster_link.h"
 #include "lib/cluster/condition.h"
 #include "lib/pb/pb.h"
+#include "lib/rpc/tcp_connect.h"
 
 #define POLL_MS 100 /* for a change of the model */
 #define ROUND_MS 1000
@@ -80,7 +81,7 @@ static bool reaches_clusterd(const char *own, const char *peer)
 	_cleanup_close_ int fd = socket(to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	if (fd < 0 || bind(fd, (struct sockaddr *)&from, sizeof(from)) < 0)
 		return false;
-	setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1}, sizeof(struct linger));
+	tcp_reset_on_close(fd);
 	if (connect(fd, (struct sockaddr *)&to, sizeof(to)) < 0 && errno != EINPROGRESS)
 		return errno == ECONNREFUSED;
 	if (poll(&(struct pollfd){.fd = fd, .events = POLLOUT}, 1, PROBE_TIMEOUT_MS) != 1 ||
@@ -151,9 +152,7 @@ static void observe_lasting_fault(struct link_controller *k, struct lasting_faul
 
 	if (!*f->message)
 		f->since_ms = link_controller_now_ms(k);
-	snprintf(f->message, sizeof(f->message), "%.*s", CONDITION_MESSAGE_CHARS, message);
-	for (char *at = f->message; *at; at++)
-		*at = *at < ' ' || *at > '~' ? '?' : *at;
+	condition_clean_message(message, f->message);
 	f->lasts = *message && (lasted || link_controller_now_ms(k) - f->since_ms >= hold_ms);
 	if (f->lasts && !lasted)
 		log_error("host %s: %s", k->conf->name, f->message);
