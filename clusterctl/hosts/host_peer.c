@@ -14,6 +14,7 @@
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/clock.h"
 #include "lib/base/paths.h"
+#include "lib/rpc/socket_address.h"
 #include "lib/rpc/tls.h"
 
 #define TOKEN_SECRET_MIN 16
@@ -57,8 +58,7 @@ static int listen_on_port(const char *address, int port)
 	struct sockaddr_storage at = {0};
 	int one = 1;
 
-	if (uv_ip4_addr(address, port, (struct sockaddr_in *)&at) < 0 &&
-	    uv_ip6_addr(address, port, (struct sockaddr_in6 *)&at) < 0)
+	if (!socket_address_parse(address, port, &at))
 		return -1;
 	_cleanup_close_ int fd = socket(at.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	socklen_t len = at.ss_family == AF_INET ? sizeof(struct sockaddr_in) : sizeof(struct sockaddr_in6);

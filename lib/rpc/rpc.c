@@ -12,6 +12,7 @@
 
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/rpc/socket_address.h"
 #include "lib/pb/pb.h"
 #include "lib/rpc/address_list.h"
 #include "lib/rpc/link_watch.h"
@@ -1346,8 +1347,7 @@ static int rpc_listen_on_address(struct rpc_listener *l, const char *ip, struct 
 	for (s = l->sockets; s; s = s->next)
 		if (strcmp(s->ip, ip) == 0)
 			return 0;
-	if (uv_ip4_addr(ip, l->port, (struct sockaddr_in *)&bind_to) < 0 &&
-	    uv_ip6_addr(ip, l->port, (struct sockaddr_in6 *)&bind_to) < 0)
+	if (!socket_address_parse(ip, l->port, &bind_to))
 		return err_set(err, EINVAL, "cannot listen on '%s': not an IP address", ip);
 	s = rpc_add_socket(l, ip);
 	rc = uv_tcp_bind(&s->tcp, (struct sockaddr *)&bind_to, 0);

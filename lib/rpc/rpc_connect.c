@@ -9,6 +9,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "lib/rpc/socket_address.h"
 #include "lib/rpc/address_list.h"
 #include "lib/rpc/rpc_internal.h"
 #include "lib/rpc/tcp_connect.h"
@@ -231,8 +232,7 @@ static int rpc_connect_to_address(struct rpc_conn *c, const char *address, int p
 				  const char *expected_name)
 {
 	struct rpc_connect *attempt = mem_alloc(sizeof(*attempt));
-	bool is_ip = uv_ip4_addr(address, port, (struct sockaddr_in *)&c->address) == 0 ||
-		     uv_ip6_addr(address, port, (struct sockaddr_in6 *)&c->address) == 0;
+	bool is_ip = socket_address_parse(address, port, &c->address);
 	int rc;
 
 	*attempt = (struct rpc_connect){.tls = tls, .expected_name = str_dup(expected_name)};

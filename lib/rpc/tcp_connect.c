@@ -11,6 +11,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/rpc/socket_address.h"
 #include "lib/rpc/address_list.h"
 
 /* After a refusal on one link the others have this long. A silent one must not hide that the host runs. */
@@ -149,8 +150,7 @@ static int begin_attempt(struct tcp_connect *c, const char *address)
 	struct attempt *a;
 	int fd, rc;
 
-	if (uv_ip4_addr(address, c->port, (struct sockaddr_in *)&to) < 0 &&
-	    uv_ip6_addr(address, c->port, (struct sockaddr_in6 *)&to) < 0)
+	if (!socket_address_parse(address, c->port, &to))
 		return -EINVAL;
 	fd = tcp_socket_new(to.ss_family);
 	if (fd < 0)

@@ -10,6 +10,7 @@
 #include "agent/daemon/guest/guest_agent.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/rpc/socket_address.h"
 
 #define PROBE_EVERY_MS 1000
 #define PROBE_TAKES_MS 2000
@@ -84,17 +85,12 @@ static void domain_ready_on_probe_connected(uv_connect_t *connect, int status)
 static void domain_ready_begin_port_probe(struct domain *d, const Gantry__HaPolicy *policy, uint64_t now)
 {
 	struct port_probe *probe;
-	union {
-		struct sockaddr any;
-		struct sockaddr_in v4;
-		struct sockaddr_in6 v6;
-	} to;
+	struct sockaddr_storage to;
 	int rc;
 
 	ready_of(d)->probe_at_ms = now;
 	if (policy->ready_port == 0 || policy->ready_port > UINT16_MAX ||
-	    (uv_ip4_addr(policy->ready_address, (int)policy->ready_port, &to.v4) < 0 &&
-	     uv_ip6_addr(policy->ready_address, (int)policy->ready_port, &to.v6) < 0)) {
+	    !socket_address_parse(policy->ready_address, (int)policy->ready_port, &to)) {
 		on_readiness_probe_failed(d, policy, "its policy has no valid IP address and port of the guest");
 		return;
 	}
@@ -103,7 +99,7 @@ static void domain_ready_begin_port_probe(struct domain *d, const Gantry__HaPoli
 	probe->since_ms = now;
 	probe->tcp.data = probe->connect.data = probe;
 	uv_tcp_init(d->host->loop, &probe->tcp);
-	rc = uv_tcp_connect(&probe->connect, &probe->tcp, &to.any, domain_ready_on_probe_connected);
+	rc = uv_tcp_connect(&probe->connect, &probe->tcp, (struct sockaddr *)&to, domain_ready_on_probe_connected);
 	if (rc < 0) {
 		domain_ready_end_port_probe(d);
 		on_readiness_probe_failed(d, policy, uv_strerror(rc));

@@ -7,6 +7,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
+#include "lib/rpc/socket_address.h"
 
 #define VNC_READ_BYTES (64u << 10)
 
@@ -156,11 +157,10 @@ static int vnc_relay_parse_address(const char *vnc, struct sockaddr_storage *ret
 	if (!host || port == 0)
 		return -EINVAL;
 	if (strcmp(host, "0.0.0.0") == 0)
-		return uv_ip4_addr("127.0.0.1", port, (struct sockaddr_in *)ret);
-	if (strcmp(host, "::") == 0)
-		return uv_ip6_addr("::1", port, (struct sockaddr_in6 *)ret);
-	return strchr(host, ':') ? uv_ip6_addr(host, port, (struct sockaddr_in6 *)ret)
-				 : uv_ip4_addr(host, port, (struct sockaddr_in *)ret);
+		str_set(&host, "127.0.0.1");
+	else if (strcmp(host, "::") == 0)
+		str_set(&host, "::1");
+	return socket_address_parse(host, port, ret) ? 0 : -EINVAL;
 }
 
 int vnc_relay_open(struct client *c, const Gantry__ConsoleOpen *open, struct err *err)

@@ -14,6 +14,7 @@
 #include "lib/base/local_address.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
+#include "lib/rpc/socket_address.h"
 #include "lib/cluster/cluster_link.h"
 #include "lib/cluster/condition.h"
 #include "lib/pb/pb.h"
@@ -63,12 +64,6 @@ struct link_controller {
 
 /* ---- in the thread pool */
 
-static bool parse_socket_address(const char *ip, int port, struct sockaddr_storage *ret)
-{
-	return uv_ip4_addr(ip, port, (struct sockaddr_in *)ret) == 0 ||
-	       uv_ip6_addr(ip, port, (struct sockaddr_in6 *)ret) == 0;
-}
-
 /* A refusal has crossed the link, too. The connection ends with a reset, which leaves no state on either host. */
 static bool reaches_clusterd(const char *own, const char *peer)
 {
@@ -76,7 +71,7 @@ static bool reaches_clusterd(const char *own, const char *peer)
 	socklen_t len = sizeof(int);
 	int error = 0;
 
-	if (!parse_socket_address(own, 0, &from) || !parse_socket_address(peer, PORT_CTL, &to))
+	if (!socket_address_parse(own, 0, &from) || !socket_address_parse(peer, PORT_CTL, &to))
 		return false;
 	_cleanup_close_ int fd = socket(to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	if (fd < 0 || bind(fd, (struct sockaddr *)&from, sizeof(from)) < 0)

@@ -12,6 +12,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/limits.h"
+#include "lib/rpc/socket_address.h"
 #include "lib/pb/pb.h"
 #include "lib/rpc/address_list.h"
 #include "lib/rpc/link_watch.h"
@@ -84,8 +85,7 @@ static int open_listening_socket(const char *address, uint32_t port, bool anywhe
 	struct sockaddr_storage at;
 	int on = 1;
 
-	if (uv_ip4_addr(address, (int)port, (struct sockaddr_in *)&at) < 0 &&
-	    uv_ip6_addr(address, (int)port, (struct sockaddr_in6 *)&at) < 0)
+	if (!socket_address_parse(address, (int)port, &at))
 		return -EINVAL;
 	fd = socket(at.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0)
