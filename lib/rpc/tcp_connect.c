@@ -29,6 +29,7 @@ struct tcp_connect {
 	uv_timer_t timer;
 	char *addresses;
 	const char *untried;
+	const struct sockaddr_storage *source; /* borrowed; NULL: the kernel chooses */
 	int port;
 	uint64_t deadline_ms;
 	struct attempt *attempts;
@@ -156,7 +157,9 @@ static int begin_attempt(struct tcp_connect *c, const char *address)
 	if (fd < 0)
 		return fd;
 	a = mem_alloc(sizeof(*a));
-	rc = connect(fd, (struct sockaddr *)&to, sizeof(to)) == 0 || errno == EINPROGRESS ? 0 : -errno;
+	rc = c->source && bind(fd, (const struct sockaddr *)c->source, sizeof(*c->source)) < 0 ? -errno : 0;
+	if (rc == 0 && connect(fd, (struct sockaddr *)&to, sizeof(to)) < 0 && errno != EINPROGRESS)
+		rc = -errno;
 	rc = rc ?: uv_poll_init_socket(c->timer.loop, &a->poll, fd);
 	if (rc < 0) {
 		close(fd);
@@ -207,13 +210,15 @@ static void on_connect_timer(uv_timer_t *timer)
 	arm_connect_timer(c);
 }
 
-struct tcp_connect *tcp_connect_start(uv_loop_t *loop, const char *addresses, int port, uint32_t timeout_ms,
-				      tcp_connect_cb cb, void *data)
+static struct tcp_connect *start_from_source(uv_loop_t *loop, const struct sockaddr_storage *source,
+					     const char *addresses, int port, uint32_t timeout_ms, tcp_connect_cb cb,
+					     void *data)
 {
 	struct tcp_connect *c = mem_alloc(sizeof(*c));
 
 	*c = (struct tcp_connect){.addresses = str_dup(addresses), .port = port, .rc = -EINVAL, .cb = cb, .data = data};
 	c->untried = c->addresses;
+	c->source = source;
 	uv_update_time(loop);
 	c->deadline_ms = uv_now(loop) + timeout_ms;
 	uv_timer_init(loop, &c->timer);
@@ -223,22 +228,49 @@ struct tcp_connect *tcp_connect_start(uv_loop_t *loop, const char *addresses, in
 	return c;
 }
 
+struct tcp_connect *tcp_connect_start(uv_loop_t *loop, const char *addresses, int port, uint32_t timeout_ms,
+				      tcp_connect_cb cb, void *data)
+{
+	return start_from_source(loop, NULL, addresses, port, timeout_ms, cb, data);
+}
+
 static void store_socket(void *data, int fd, const char *address)
 {
 	*(int *)data = fd;
 }
 
-int tcp_connect_blocking(const char *addresses, int port, uint32_t timeout_ms)
+static int connect_in_own_loop(const struct sockaddr_storage *source, const char *addresses, int port,
+			       uint32_t timeout_ms)
 {
 	uv_loop_t loop;
 	int fd = uv_loop_init(&loop);
 
 	if (fd < 0)
 		return fd;
-	tcp_connect_start(&loop, addresses, port, timeout_ms, store_socket, &fd);
+	start_from_source(&loop, source, addresses, port, timeout_ms, store_socket, &fd);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	uv_loop_close(&loop);
+	return fd;
+}
+
+int tcp_connect_blocking(const char *addresses, int port, uint32_t timeout_ms)
+{
+	int fd = connect_in_own_loop(NULL, addresses, port, timeout_ms);
+
 	if (fd >= 0)
 		(void)fcntl(fd, F_SETFL, 0);
 	return fd;
+}
+
+bool tcp_probe_blocking(const char *source, const char *address, int port, uint32_t timeout_ms)
+{
+	struct sockaddr_storage from;
+	int fd = socket_address_parse(source, 0, &from) ? connect_in_own_loop(&from, address, port, timeout_ms)
+							: -EINVAL;
+
+	if (fd < 0)
+		return fd == -ECONNREFUSED || fd == -ECONNRESET;
+	tcp_reset_on_close(fd);
+	close(fd);
+	return true;
 }

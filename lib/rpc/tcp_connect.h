@@ -3,6 +3,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 
@@ -24,6 +25,9 @@ void tcp_connect_cancel(struct tcp_connect *c);
 /* The same for a program without a loop. Returns a blocking socket, which the caller owns. -ECONNREFUSED, -ETIMEDOUT,
  * -EINVAL and others: as for the callback. */
 int tcp_connect_blocking(const char *addresses, int port, uint32_t timeout_ms);
+/* Returns whether a host answers a connection from the local address `source`, if only with a refusal. The connection
+ * ends with a reset, which leaves no state on either host. */
+bool tcp_probe_blocking(const char *source, const char *address, int port, uint32_t timeout_ms);
 
 /* Returns a non-blocking socket for a connection to another host, or the errno of socket(2). Owner: caller. */
 int tcp_socket_new(int family);

@@ -1,7 +1,6 @@
 #include "clusterd/daemon/jobs/link_controller.h"
 
 #include <errno.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,11 +9,9 @@
 #include "clusterd/daemon/jobs/controller.h"
 #include "clusterd/daemon/jobs/link_health.h"
 #include "lib/base/cleanup.h"
-#include "lib/base/cleanup_fd.h"
 #include "lib/base/local_address.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
-#include "lib/rpc/socket_address.h"
 #include "lib/cluster/cluster_link.h"
 #include "lib/cluster/condition.h"
 #include "lib/pb/pb.h"
@@ -64,32 +61,12 @@ struct link_controller {
 
 /* ---- in the thread pool */
 
-/* A refusal has crossed the link, too. The connection ends with a reset, which leaves no state on either host. */
-static bool reaches_clusterd(const char *own, const char *peer)
-{
-	struct sockaddr_storage from, to;
-	socklen_t len = sizeof(int);
-	int error = 0;
-
-	if (!socket_address_parse(own, 0, &from) || !socket_address_parse(peer, PORT_CTL, &to))
-		return false;
-	_cleanup_close_ int fd = socket(to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (fd < 0 || bind(fd, (struct sockaddr *)&from, sizeof(from)) < 0)
-		return false;
-	tcp_reset_on_close(fd);
-	if (connect(fd, (struct sockaddr *)&to, sizeof(to)) < 0 && errno != EINPROGRESS)
-		return errno == ECONNREFUSED;
-	if (poll(&(struct pollfd){.fd = fd, .events = POLLOUT}, 1, PROBE_TIMEOUT_MS) != 1 ||
-	    getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &len) < 0)
-		return false;
-	return error == 0 || error == ECONNREFUSED || error == ECONNRESET;
-}
-
 static void probe_links_of_worker(struct link_round *r)
 {
 	r->reached = 0;
 	for (unsigned link = 0; link < LIMIT_LINKS; link++)
-		if (*r->own.addresses[link] && reaches_clusterd(r->own.addresses[link], r->upstream.addresses[link]))
+		if (*r->own.addresses[link] &&
+		    tcp_probe_blocking(r->own.addresses[link], r->upstream.addresses[link], PORT_CTL, PROBE_TIMEOUT_MS))
 			r->reached |= 1u << link;
 }
 

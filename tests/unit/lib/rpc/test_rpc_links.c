@@ -107,6 +107,9 @@ static void test_dead_link_does_not_hide_refusal_on_another(void **state)
 	assert_int_equal(c.rc, -ECONNREFUSED);
 	assert_int_equal(tcp_connect_blocking(LINK1 "," LINK0, rpc_listener_port(f->listener), 5000), -ECONNREFUSED);
 	assert_int_equal(tcp_connect_blocking(LINK0, rpc_listener_port(f->listener), 50), -ETIMEDOUT);
+	assert_true(tcp_probe_blocking("127.0.0.1", LINK1, rpc_listener_port(f->listener), 5000));
+	assert_false(tcp_probe_blocking("127.0.0.1", LINK0, rpc_listener_port(f->listener), 50));
+	assert_false(tcp_probe_blocking("203.0.113.9", LINK1, rpc_listener_port(f->listener), 5000));
 	fixture_free(f);
 }
 
