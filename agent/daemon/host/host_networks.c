@@ -263,23 +263,20 @@ static void reconcile_network(struct local_network *m, const Gantry__Network *n)
 	struct net_place place = host_network_place(&a->host);
 	const char **peers = mem_alloc((goals->n_peers + 1) * sizeof(*peers));
 	struct err err = {0};
-	uint64_t hash = 0;
 	int rc;
 
-	/* Each peer costs a call of the kernel, for each overlay. Hosts that join come last in the list. */
-	for (size_t i = 0; i < goals->n_peers; i++) {
+	for (size_t i = 0; i < goals->n_peers; i++)
 		peers[place.n_peers++] = overlay_peer_address(a, goals->peers[i]);
-		hash = hash * 0x100000001b3u + str_hash(peers[i]);
-		if (place.n_peers == m->n_peers && hash == m->peers_hash)
-			place.known_peers = m->n_peers;
-	}
+	/* Each peer costs a call of the kernel, for each overlay. Hosts that join come last in the list. */
+	if (m->n_peers <= place.n_peers && overlay_peers_hash(a, m->n_peers) == m->peers_hash)
+		place.known_peers = m->n_peers;
+	m->peers_hash = overlay_peers_hash(a, place.n_peers);
 	place.peers = peers;
 	place.gateway = is_network_gateway_host(a, n);
 	rc = network_is_sriov(n) ? domain_devices_check_sriov_nic(n->bridge, &err)
 				 : network_set_up_on_host(n, &place, &err);
 	free(peers);
 	m->n_peers = rc == 0 ? place.n_peers : 0;
-	m->peers_hash = hash;
 	str_set(&m->error, rc < 0 ? err.text : NULL);
 	if (rc == 0 && place.gateway) {
 		ensure_dnsmasq(m);

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/base/fnv.h"
 #include "lib/base/paths.h"
 #include "lib/cluster/network_kind.h"
 #include "lib/rpc/link_monitor.h"
@@ -36,10 +37,19 @@ const char *overlay_peer_address(const struct agent *a, const Gantry__PeerHost *
 	return peer->address;
 }
 
+uint64_t overlay_peers_hash(const struct agent *a, size_t n)
+{
+	uint64_t hash = FNV_BASIS;
+
+	for (size_t i = 0; i < n; i++)
+		hash = fnv_add_string(hash, overlay_peer_address(a, a->host.goals->peers[i]));
+	return hash;
+}
+
 bool overlay_peers_update(struct agent *a)
 {
 	const Gantry__AgentGoals *goals = a->host.goals;
-	uint64_t hash = 0, before = a->overlay.hash;
+	const uint64_t before = a->overlay.hash;
 
 	if (host_now_ms(&a->host) < a->overlay.due_ms)
 		return false;
@@ -50,8 +60,6 @@ bool overlay_peers_update(struct agent *a)
 	} else if (!a->overlay.monitor) {
 		a->overlay.monitor = link_monitor_new(a->host.loop, PORT_MIGRATION);
 	}
-	for (size_t i = 0; a->overlay.monitor && i < goals->n_peers; i++)
-		hash = hash * 0x100000001b3u + str_hash(overlay_peer_address(a, goals->peers[i]));
-	a->overlay.hash = hash;
-	return hash != before;
+	a->overlay.hash = a->overlay.monitor ? overlay_peers_hash(a, goals->n_peers) : 0;
+	return a->overlay.hash != before;
 }

@@ -8,3 +8,5 @@
 bool overlay_peers_update(struct agent *a);
 /* Returns a string of `peer`. */
 const char *overlay_peer_address(const struct agent *a, const Gantry__PeerHost *peer);
+/* Returns a hash of the addresses of the first n peers in the goals. */
+uint64_t overlay_peers_hash(const struct agent *a, size_t n);
