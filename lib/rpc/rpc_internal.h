@@ -1,4 +1,4 @@
-/* Shared by rpc.c (connections and listeners) and rpc_connect.c (outgoing connections). */
+/* Shared by rpc.c (connections), rpc_listen.c (listeners) and rpc_connect.c (outgoing connections). */
 #pragma once
 
 #include "lib/base/limits.h"
@@ -11,6 +11,14 @@ enum rpc_state {
 	RPC_OPEN,
 	RPC_CLOSING, /* flushes the queue, then waits for the peer's end; both for at most LIMIT_RPC_CLOSE_MS */
 	RPC_CLOSED,  /* handles are being closed */
+};
+
+/* What an accepted connection tells its listener, which counts clients and handshakes. */
+struct rpc_listener_ops {
+	void (*on_handshake_data)(struct rpc_conn *c);
+	void (*on_handshake_end)(struct rpc_conn *c);
+	bool (*admit_anonymous)(struct rpc_conn *c); /* false: there are too many peers without a certificate */
+	void (*on_closed)(struct rpc_conn *c);
 };
 
 struct rpc_conn {
@@ -51,6 +59,7 @@ struct rpc_conn {
 	int write_rc; /* the first failed write; the peer's last data are still read */
 
 	struct rpc_listener *listener; /* the listener of an accepted connection; reference-counted */
+	const struct rpc_listener_ops *listener_ops;
 	struct rpc_conn *next_handshake, *prev_handshake;
 	unsigned heard_tick; /* handshake: the listener's tick when the peer last sent something or connected */
 	bool spoke;	     /* handshake: the peer has sent something */
@@ -72,6 +81,8 @@ int rpc__conn_start_io(struct rpc_conn *c, struct tls_context *tls, bool server,
 /* Ends the connection immediately with this error; on_close comes later. The first error counts. */
 void rpc__conn_fail(struct rpc_conn *c, int rc, const struct err *err);
 void rpc__conn_set_timer(struct rpc_conn *c, uint64_t timeout_ms);
+/* Returns whether the kernel has data of the peer that a busy loop has not read yet. */
+bool rpc__conn_has_unread_data(const struct rpc_conn *c);
 /* Initializes all handles except the stream, which the caller has initialized. */
 void rpc__conn_handles_init(struct rpc_conn *c);
 void rpc__conn_on_dns_lookup_done(struct rpc_conn *c);
