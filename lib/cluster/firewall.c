@@ -66,13 +66,21 @@ uint8_t firewall_rule_ip_protocol(const Gantry__FirewallRule *rule)
 	return rule->protocol == PROTOCOL(OTHER) ? (uint8_t)rule->ip_protocol : protocols[rule->protocol].number;
 }
 
-/* Returns "gre" or "ip/253". Owner: caller. */
-static char *other_protocol_to_string(uint32_t number)
+/* Returns NULL if the table has no name for it. */
+static const char *other_protocol_name(uint32_t number)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(protocol_names); i++)
 		if (protocol_names[i].number == number)
-			return str_dup(protocol_names[i].name);
-	return str_printf("ip/%u", number);
+			return protocol_names[i].name;
+	return NULL;
+}
+
+/* Returns "gre" or "ip/253". Owner: caller. */
+static char *other_protocol_to_string(uint32_t number)
+{
+	const char *name = other_protocol_name(number);
+
+	return name ? str_dup(name) : str_printf("ip/%u", number);
 }
 
 /* Reads "gre", "47" or "ip/47". Returns 0 for any other text. */
@@ -304,6 +312,9 @@ static int parse_firewall_protocol(const char *text, Gantry__FirewallRule *rule,
 			return INVALID(err, "IP protocol %u is %s: write '%s' for all its ports, or tcp/%u for a port",
 				       number, protocols[rule->protocol].token, protocols[rule->protocol].token,
 				       number);
+		if (rule->ip_protocol && isdigit((unsigned char)*text) && !other_protocol_name(number))
+			return INVALID(err, "'%u' is ambiguous: write tcp/%u for a port, or ip/%u for an IP protocol",
+				       number, number, number);
 		return 0;
 	}
 	while (i < PROTOCOL(OTHER) && (strncmp(protocols[i].token, text, len) != 0 || protocols[i].token[len]))

@@ -55,6 +55,8 @@ static void test_invalid_firewall_rule_is_rejected_with_reason(void **state)
 		{"out tcp/443 to any db1", "one peer"},
 		{"in http from any", "invalid protocol"},
 		{"in tc from any", "invalid protocol"},
+		{"in 22 from any", "tcp/22 for a port"},
+		{"in 80 from any", "ip/80"},
 		{"in 443 from any", "invalid protocol"},
 		{"in ip/0 from any", "invalid protocol"},
 		{"in ip from any", "invalid protocol"},
