@@ -123,7 +123,7 @@ int bridge_ensure(const char *name, const char *uplink, struct err *err)
 	return rc;
 }
 
-bool bridge_exists(const char *name)
+static bool find_bridge(const char *name, bool unmanaged_only)
 {
 	struct rtnl_link *link = NULL;
 	struct nl_sock *sock = NULL;
@@ -131,11 +131,22 @@ bool bridge_exists(const char *name)
 
 	if (link_open_netlink(&sock, NULL))
 		return false;
-	found = rtnl_link_get_kernel(sock, 0, name, &link) == 0 && is_bridge(link);
+	found = rtnl_link_get_kernel(sock, 0, name, &link) == 0 && is_bridge(link) &&
+		!(unmanaged_only && link_is_netdev_managed(link));
 	if (link)
 		rtnl_link_put(link);
 	nl_socket_free(sock);
 	return found;
+}
+
+bool bridge_exists(const char *name)
+{
+	return find_bridge(name, false);
+}
+
+bool bridge_is_unmanaged(const char *name)
+{
+	return find_bridge(name, true);
 }
 
 /* Whether the bridge has a port of this kind: a tap, or another interface. */
@@ -420,7 +431,8 @@ static int delete_tap_and_keep_bridge_mtu(struct nl_sock *sock, struct rtnl_link
 		(void)rtnl_link_get_kernel(sock, master, NULL, &before);
 	rc = rtnl_link_delete(sock, tap);
 	if (before && is_bridge(before) && rtnl_link_get_kernel(sock, master, NULL, &after) == 0 &&
-	    rtnl_link_get_mtu(after) < rtnl_link_get_mtu(before)) {
+	    rtnl_link_get_mtu(after) != rtnl_link_get_mtu(before) && !bridge_has_taps(rtnl_link_get_name(after)) &&
+	    !bridge_has_port_of_kind(rtnl_link_get_name(after), false)) {
 		struct rtnl_link *change = rtnl_link_alloc();
 
 		rtnl_link_set_mtu(change, rtnl_link_get_mtu(before));

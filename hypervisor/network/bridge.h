@@ -13,6 +13,8 @@
  * fails with the netlink errors of link_set_netlink_error(). */
 int bridge_ensure(const char *bridge, const char *uplink, struct err *err);
 bool bridge_exists(const char *bridge);
+/* Returns whether the bridge exists, and Gantry has not created it. */
+bool bridge_is_unmanaged(const char *name);
 /* Whether guests in the bridge can reach more than this host's guests: it has a port that is no tap, or an address of
  * this host, which may route for them. */
 bool bridge_has_outside_access(const char *bridge);

@@ -18,7 +18,10 @@
 
 static int ensure_or_require_host_bridge(const char *bridge, const struct net_place *place, struct err *err)
 {
-	if (strcmp(bridge, place->bridge) == 0)
+	const bool has_uplink = place->uplink && *place->uplink;
+
+	/* The administrator's bridge stays down: ifdown is about to delete it, and fails if it is up again. */
+	if (strcmp(bridge, place->bridge) == 0 && (has_uplink || !bridge_is_unmanaged(bridge)))
 		return bridge_ensure(bridge, place->uplink, err);
 	return bridge_exists(bridge) ? 0
 				     : err_set(err, ENODEV, "%s has no bridge '%s': create it there, with a NIC in it",

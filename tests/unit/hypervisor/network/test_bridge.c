@@ -260,6 +260,34 @@ static void test_taps_do_not_change_a_routed_bridge(void **state)
 	assert_int_equal(system("ip link del gbr4"), 0);
 }
 
+static void test_last_tap_does_not_raise_the_mtu_of_a_bridge(void **state)
+{
+	assert_int_equal(system("ip link add small0 up mtu 1400 type bridge"), 0);
+	assert_int_equal(tap_create("vif6.3", "small0", 0, 1, NULL), 0);
+	assert_int_equal(tap_delete("vif6.3", NULL), 0);
+	assert_int_equal(link_get_netdev_mtu("small0"), 1400);
+	assert_int_equal(system("ip link del small0"), 0);
+}
+
+static void test_network_does_not_undo_ifdown_of_the_administrators_bridge(void **state)
+{
+	const struct net_place place = {.host = "hostA", .bridge = "br6", .uplink = ""};
+	Gantry__Network n = GANTRY__NETWORK__INIT;
+
+	n.type = GANTRY__NETWORK_TYPE__NETWORK_TYPE_BRIDGE;
+	n.bridge = "br6";
+	assert_int_equal(system("ip link add br6 type bridge"), 0);
+	assert_int_equal(network_set_up_on_host(&n, &place, NULL), 0);
+	assert_false(link_is_netdev_up("br6"));
+	/* Gantry's own bridge is repaired. */
+	assert_int_equal(system("ip link del br6"), 0);
+	assert_int_equal(network_set_up_on_host(&n, &place, NULL), 0);
+	assert_int_equal(system("ip link set br6 down"), 0);
+	assert_int_equal(network_set_up_on_host(&n, &place, NULL), 0);
+	assert_true(link_is_netdev_up("br6"));
+	assert_int_equal(system("ip link del br6"), 0);
+}
+
 static void test_former_gateway_gives_up_gateway_mac(void **state)
 {
 	unsigned char mac[6];
@@ -415,6 +443,8 @@ int main(void)
 		cmocka_unit_test(test_taps_do_not_change_the_address_of_the_bridge),
 		cmocka_unit_test(test_taps_do_not_change_the_mtu_of_the_bridge),
 		cmocka_unit_test(test_taps_do_not_change_a_routed_bridge),
+		cmocka_unit_test(test_last_tap_does_not_raise_the_mtu_of_a_bridge),
+		cmocka_unit_test(test_network_does_not_undo_ifdown_of_the_administrators_bridge),
 		cmocka_unit_test(test_former_gateway_gives_up_gateway_mac),
 		cmocka_unit_test(test_tap_list_and_delete_do_not_touch_other_interface_types),
 		cmocka_unit_test(test_tap_names_are_stable_and_short),
