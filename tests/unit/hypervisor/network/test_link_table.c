@@ -71,6 +71,20 @@ static void test_interface_that_is_down_cuts_off_only_the_bridges_above_it(void 
 	expect_uplink(&t, "br0", UPLINK_DOWN, "br0");
 }
 
+static void test_uplink_is_followed_through_a_vlan_on_a_bond(void **state)
+{
+	struct link links[LINKS];
+	const struct link_table t = make_stack(links);
+
+	links[BOND].master = 0;
+	links[BR0_42].parent = BOND + 1;
+	links[ETH1].carrier = false;
+	expect_uplink(&t, "br42", UPLINK_UP, NULL);
+	/* As with ARP monitoring, or LACP with min_links. */
+	links[BOND].carrier = false;
+	expect_uplink(&t, "br42", UPLINK_DOWN, "bond0");
+}
+
 static void test_tap_is_no_uplink(void **state)
 {
 	struct link links[LINKS];
@@ -148,6 +162,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_bond_is_down_only_when_all_its_members_are),
 		cmocka_unit_test(test_interface_that_is_down_cuts_off_only_the_bridges_above_it),
+		cmocka_unit_test(test_uplink_is_followed_through_a_vlan_on_a_bond),
 		cmocka_unit_test(test_tap_is_no_uplink),
 		cmocka_unit_test(test_container_port_does_not_hide_dead_uplink),
 		cmocka_unit_test(test_netlink_watch_survives_overrun),
