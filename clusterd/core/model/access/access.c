@@ -549,6 +549,9 @@ static int check_firewall_bypass_right(const struct spec_access_check *p, const 
 
 static bool domain_already_had_address(const struct spec_access_check *p, const Gantry__Nic *nic, uint32_t address)
 {
+	/* For a clone, `had` is its source, whose traffic it would take. */
+	if (p->right == RIGHT_CREATE)
+		return false;
 	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
 		for (size_t k = 0; p->had[i] && k < p->had[i]->n_nics; k++)
 			if (model_str_equal(p->had[i]->nics[k]->bridge, nic->bridge) &&

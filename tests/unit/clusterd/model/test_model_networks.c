@@ -66,6 +66,25 @@ static void test_cluster_does_not_assign_a_secondary_address(void **state)
 	assert_string_equal(model_domain(&f->m, "web")->spec->nics[0]->ip, "10.5.0.5");
 }
 
+static void test_clone_does_not_inherit_the_right_to_a_shared_address(void **state)
+{
+	struct fixture *f = *state;
+	Gantry__Command *c =
+		world_message("{'domain_clone': {'source': 'lb1', 'clones': [{'name': 'copy', 'nics': "
+			      "[{'mac': '00:16:3e:01:00:77', 'bridge': 'lan', 'ip': '10.5.0.3 10.5.0.6'}]}]}}",
+			      &gantry__command__descriptor);
+	struct err err = {0};
+
+	fixture_ok(f, "{'role_create': {'role': {'name': 'maker', 'rights': ['view', 'create', 'network']}}}");
+	fixture_ok(f, "{'user_set': {'name': 'anna', 'is_new': true}}");
+	fixture_ok(f, "{'grant_set': {'user': 'anna', 'grant': {'role': 'maker'}}}");
+	assert_int_not_equal(access_check_command(&f->m, access_find_user(&f->m, "anna"), c, &err), 0);
+	assert_int_equal(err.status, STATUS(PERMISSION));
+	fixture_ok(f, "{'grant_set': {'user': 'anna', 'grant': {'role': 'admin'}, 'domain': 'lb1'}}");
+	assert_int_equal(access_check_command(&f->m, access_find_user(&f->m, "anna"), c, &err), 0);
+	gantry__command__free_unpacked(c, NULL);
+}
+
 static void test_sharing_an_address_needs_the_right_to_change_its_domains(void **state)
 {
 	struct fixture *f = *state;
@@ -144,6 +163,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(test_nics_share_only_secondary_addresses),
 		TEST(test_cluster_does_not_assign_a_secondary_address),
+		TEST(test_clone_does_not_inherit_the_right_to_a_shared_address),
 		TEST(test_sharing_an_address_needs_the_right_to_change_its_domains),
 		TEST(test_dead_uplinks_are_recorded_once_and_survive_agent_restart),
 		TEST(test_bridges_of_a_host_are_limited_and_in_the_goals_of_the_others),
