@@ -167,11 +167,27 @@ static bool plan_domain_move(struct sched *s, struct sched__run *run, uint32_t d
 	return true;
 }
 
+/* Ends running steps until the host can take the whole group, whose migrations are all queued with the first one. */
+static bool wait_until_group_fits(struct sched *s, struct sched__run *run, uint32_t d, int to)
+{
+	size_t ended = run->ended;
+
+	while (!sched__can_run_affinity_group(s, d, to)) {
+		if (run->ended == run->plan->n_steps) {
+			while (run->ended > ended)
+				reopen_migration_plan_step(s, run);
+			return false;
+		}
+		end_migration_plan_step(s, run);
+	}
+	return true;
+}
+
 bool sched__plan_affinity_group_move(struct sched *s, struct sched__run *run, uint32_t d, int to, const char *reason)
 {
+	bool done = s->mate[d] == d || wait_until_group_fits(s, run, d, to);
 	/* Gathers the mates before the first one moves away from them. */
 	size_t n = run->plan->n_steps, together = sched__gather_affinity_group(s, d);
-	bool done = true;
 
 	s->along = true;
 	for (size_t i = 0; i < together && done; i++)

@@ -162,6 +162,30 @@ static void test_balancing_moves_affinity_group_as_one(void **state)
 	test_cluster_free(&t);
 }
 
+/* The leader starts the whole group with its first step. */
+static void test_group_does_not_start_moving_before_all_of_it_fits(void **state)
+{
+	static const char *const pair[] = {"a", "b"}, *const big[] = {"x"};
+	const struct sched_domain domains[] = {test_domain("x", 1, 20, 1), test_domain("a", 0, 8, 1),
+					       test_domain("b", 0, 8, 1)};
+	struct test_cluster t;
+	struct sched_plan plan;
+
+	make(&t, SCHED_RULES, 3, domains, 3);
+	t.rules[0] = (struct sched_rule){.name = "x-on-2", .kind = SCHED_HOSTS, .who = big, .n_who = 1};
+	t.rules[1] = (struct sched_rule){.name = "pair-on-1", .kind = SCHED_HOSTS, .who = pair, .n_who = 2};
+	sched_hosts_add_or_remove(&t.rules[0].hosts, 2, true);
+	sched_hosts_add_or_remove(&t.rules[1].hosts, 1, true);
+	t.c.n_rules = 2;
+	add_together_rule(&t, pair);
+	plan = balance(&t);
+	assert_int_equal(plan.n_steps, 3);
+	assert_int_equal(plan.steps[0].domain, 0);
+	assert_int_equal(plan.steps[1].after, 1);
+	sched_plan_clear(&plan);
+	test_cluster_free(&t);
+}
+
 static void test_consolidation_leaves_group_with_pinned_member(void **state)
 {
 	static const char *const who[] = {"a", "b"};
@@ -248,6 +272,7 @@ int main(void)
 		cmocka_unit_test(test_balancer_acts_only_on_sustained_significant_imbalance),
 		cmocka_unit_test(test_fluctuating_load_causes_no_migration_ping_pong),
 		cmocka_unit_test(test_balancing_moves_affinity_group_as_one),
+		cmocka_unit_test(test_group_does_not_start_moving_before_all_of_it_fits),
 		cmocka_unit_test(test_consolidation_leaves_group_with_pinned_member),
 		cmocka_unit_test(test_consolidation_empties_as_many_hosts_as_ha_reserve_allows),
 		cmocka_unit_test(test_large_cluster_is_balanced_in_several_short_plans),
