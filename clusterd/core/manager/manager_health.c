@@ -133,6 +133,8 @@ static const char *evacuation_obstacle(const void *data, const struct model *m, 
 
 	if (!host_health_has_fault(e->source, e->domain->spec, h))
 		return "it has the same fault";
+	if (placement_unreachable_pool(m, e->source, d->spec))
+		return "it cannot migrate while its host does not reach its pool";
 	return manager__migration_obstacle(m, d, h, false, buf, size)
 		       ?: MUTANT(evacuation_returns) ? NULL
 						     : find_recent_evacuation(e, m, d, h);

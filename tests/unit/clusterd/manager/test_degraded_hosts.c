@@ -184,6 +184,30 @@ static void test_domain_that_cannot_be_evacuated_keeps_running_and_is_reported(v
 	assert_int_equal(model_domain(&c->f.m, "vm1")->state, DOM(RUNNING));
 }
 
+static void test_group_is_not_evacuated_while_the_writes_of_a_member_hang(void **state)
+{
+	struct cluster *c = *state;
+	Gantry__Host *h = model_host(&c->f.m, "hostA");
+
+	fixture_ok(&c->f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
+	fixture_ok(&c->f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'data', 'size_bytes': 1048576, 'host': "
+			  "'hostA'}}}");
+	fixture_ok(&c->f,
+		   "{'volume_report': {'pool': 'vms', 'name': 'data', 'host': 'hostA', 'task_id': 1, 'ok': true}}");
+	fixture_running_domain(&c->f, 1, 1, "hostA", "");
+	fixture_running_domain(&c->f, 2, 1, "hostA", ", 'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'data'}]");
+	fixture_ok(&c->f, "{'rule_create': {'rule': {'name': 'pair', 'kind': 'together', 'who': ['vm1', 'vm2']}}}");
+	assert_int_equal(fixture_set(&c->f, "evacuate-after", "5s"), 0);
+	pb_string_append(&h->lost_pools, &h->n_lost_pools, "vms");
+	set_disk_full(c, "hostA", true);
+	pass_seconds(c, 10);
+	assert_string_equal(destination_of(c, "vm1"), "");
+	pb_set_string_array(&h->lost_pools, &h->n_lost_pools, NULL, 0);
+	pass_seconds(c, 15);
+	assert_string_equal(destination_of(c, "vm1"), "hostB");
+	assert_string_equal(destination_of(c, "vm2"), "hostB");
+}
+
 static void test_drain_waits_for_busy_member_of_group(void **state)
 {
 	struct cluster *c = *state;
@@ -317,6 +341,7 @@ int main(void)
 		TEST(test_dead_uplink_evacuates_only_its_domains),
 		TEST(test_evacuation_obeys_its_setting_and_disarmed_ha),
 		TEST(test_domain_that_cannot_be_evacuated_keeps_running_and_is_reported),
+		TEST(test_group_is_not_evacuated_while_the_writes_of_a_member_hang),
 		TEST(test_drain_waits_for_busy_member_of_group),
 		TEST(test_degraded_host_is_last_choice_for_start),
 		TEST(test_balancing_distinguishes_domains_by_their_networks),
