@@ -311,7 +311,10 @@ static bool may_demote_host_to_worker(const struct node *n, const struct clog_st
 		return has_quorum_without_host(st, h->node_id);
 	if (h->runs_dlm)
 		return false;
-	return node__id_in_list(st->synced, st->n_synced, h->node_id) || node__has_worker_rejoined(n, h);
+	/* Until its agent has reported, runs_dlm may be that of an earlier boot. */
+	return (node__id_in_list(st->synced, st->n_synced, h->node_id) &&
+		h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE && h->agent_connected) ||
+	       node__has_worker_rejoined(n, h);
 }
 
 /* Takes the next step of one demotion. */

@@ -284,6 +284,9 @@ static bool is_worker_command_forbidden(const struct node *n, const struct node_
 	/* Otherwise it could take another host's migration address, and get a certificate for it. */
 	if (!refused && c->body_case == GANTRY__COMMAND__BODY_HOST_INFO)
 		refused = c->host_info->host && strcmp(c->host_info->host->name, own->name) != 0;
+	/* Or have another host evacuated. */
+	if (!refused && c->body_case == GANTRY__COMMAND__BODY_HOST_CONDITION)
+		refused = strcmp(c->host_condition->host, own->name) != 0;
 	gantry__command__free_unpacked(c, NULL);
 	return refused;
 }

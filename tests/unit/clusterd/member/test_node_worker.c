@@ -318,9 +318,62 @@ static void test_member_rejects_commands_not_allowed_for_workers(void **state)
 	end();
 }
 
+static Gantry__Command *host_condition_of(const struct member *proposer, const struct member *about)
+{
+	Gantry__Command *c = command(GANTRY__COMMAND__BODY_HOST_CONDITION);
+
+	c->host_condition = PB_NEW(Gantry__CmdHostCondition, gantry__cmd_host_condition__init);
+	pb_set_string(&c->host_condition->host, about->host);
+	c->proposer = proposer->id;
+	return c;
+}
+
+static void test_worker_cannot_set_a_condition_of_another_host(void **state)
+{
+	struct member *worker;
+
+	make_cluster(3);
+	worker = add_worker();
+	assert_true(forge(worker, host_condition_of(worker, worker), w.now_ms));
+	assert_false(forge(worker, host_condition_of(worker, &w.m[2]), w.now_ms));
+	end();
+}
+
+static void report_agent(uint32_t id, bool runs_dlm)
+{
+	Gantry__AgentReport *report = PB_NEW(Gantry__AgentReport, gantry__agent_report__init);
+
+	report->goals_index = state_of(&w.m[id])->applied_index;
+	report->host = new_host(id);
+	report->host->memory_bytes = 1 << 30;
+	report->host->runs_dlm = runs_dlm;
+	give(&w.m[id], (struct node_event){.type = NODE_EVENT_AGENT, .u.agent.connected = true});
+	give(&w.m[id], (struct node_event){.type = NODE_EVENT_REPORT, .u.report.report = report});
+	settle();
+}
+
+/* After a boot, clusterd may have the log before the agent has looked for dlm. */
+static void test_demotion_waits_for_the_agents_report_on_dlm(void **state)
+{
+	make_cluster(3);
+	set_role(3, true);
+	pass_time(3000);
+	assert_int_equal(state_of(&w.m[1])->n_voters, 2);
+	assert_false(host_of(&w.m[3])->worker);
+	report_agent(3, true);
+	pass_time(3000);
+	assert_false(host_of(&w.m[3])->worker);
+	report_agent(3, false);
+	pass_time(3000);
+	assert_true(host_of(&w.m[3])->worker);
+	end();
+}
+
 static void test_all_voting_members_but_the_last_can_be_demoted_to_worker(void **state)
 {
 	make_cluster(3);
+	report_agent(2, false);
+	report_agent(3, false);
 	set_role(2, true);
 	set_role(3, true);
 	STATUS_IS(OK);
@@ -369,6 +422,8 @@ int main(void)
 		cmocka_unit_test(test_workers_that_are_cut_off_together_are_not_fenced),
 		cmocka_unit_test(test_new_leader_waits_before_fencing_unreachable_workers),
 		cmocka_unit_test(test_member_rejects_commands_not_allowed_for_workers),
+		cmocka_unit_test(test_worker_cannot_set_a_condition_of_another_host),
+		cmocka_unit_test(test_demotion_waits_for_the_agents_report_on_dlm),
 		cmocka_unit_test(test_all_voting_members_but_the_last_can_be_demoted_to_worker),
 		cmocka_unit_test(test_only_an_online_worker_is_promoted),
 	};
