@@ -171,7 +171,8 @@ def test_clients_give_up_last_good_data_only_with_force(cluster, env):
 def test_ansible_playbook_creates_changes_and_removes_domain(cluster, env):
     web1 = {
         "name": "web1", "state": "running", "memory": "64M", "disks": [{"vdev": "xvda", "volume": "vms/web1"}],
-        "nics": [{"bridge": "lan"}], "policy": {"priority": 150}, "labels": {"tier": "web", "old": 1},
+        "nics": [{"bridge": "lan", "ip": "10.5.0.11 10.5.0.100"}],
+        "policy": {"priority": 150}, "labels": {"tier": "web", "old": 1},
         "cloud_init": {"hostname": "web1", "user_data": "#!/bin/sh\necho hush\n"},
     }
     https = {"direction": "in", "protocol": "tcp", "port_first": 443, "peer": "any"}
@@ -212,7 +213,7 @@ def test_ansible_playbook_creates_changes_and_removes_domain(cluster, env):
     assert "in tcp/443-444 from fd00::/8" in cluster.ctl("fw", "show", "web").stdout
     assert [(len(s["rules"]), s["who"]) for s in cluster.json("fw", "show")["sets"]] == [(1, ["@tier=web"])]
 
-    check_inventory(cluster, env, was["spec"]["nics"][0]["ip"])
+    check_inventory(cluster, env, "10.5.0.11")
 
     output = Playbook(cluster, env, ("domain", {"name": "web1", "spec": {"colour": "red"}})).changes_nothing("fatal")
     assert "colour" in output and "Traceback" not in output

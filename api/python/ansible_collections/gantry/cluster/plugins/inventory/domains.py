@@ -53,7 +53,7 @@ class InventoryModule(BaseInventoryPlugin):
             nics = [nic for network in cluster.list("networks", ["members"]) for nic in network["members"]]
         except gantry.Error as error:
             raise AnsibleParserError(str(error)) from None
-        addresses = {nic["domain"]: nic["ip"] for nic in reversed(nics) if nic["ip"]}
+        addresses = {nic["domain"]: nic["ip"].split()[0] for nic in reversed(nics) if nic["ip"].strip()}
         for domain in domains:
             labels = dict(label.split("=", 1) for label in domain["labels"])
             if all(wanted in labels or wanted in domain["labels"] for wanted in self.get_option("labels")):
