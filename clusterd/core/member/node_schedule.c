@@ -2,6 +2,7 @@
  * destination breaks a rule, and whether a new rule can hold together with the others. The proposing host does it,
  * because applying a command must not depend on the planner of a release. Destinations that were chosen but not applied
  * yet are allocated in the planner, so that a series of such commands does not overfill one host. */
+#include "clusterd/core/model/hosts/host_qemu.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/manager/planner.h"
 #include "clusterd/core/member/node_internal.h"
@@ -80,13 +81,21 @@ static bool is_start_subject_to_ha_reserve(const Gantry__Command *c, struct star
 	return !ret->breaks;
 }
 
-static void assume_standby_hosts_on(struct planner *p, const struct model *m)
+/* The leader wakes sleeping hosts when the reserve gets short, and a probe of QEMU takes seconds. */
+static bool is_host_available_soon(const Gantry__Host *h)
 {
-	struct sched_hosts asleep = {0};
+	return model_is_host_in_standby(h) ||
+	       (model_is_host_ready(h) && h->mode == GANTRY__HOST_MODE__HOST_MODE_ACTIVE &&
+		host_qemu_is_being_probed(h));
+}
+
+static void assume_hosts_available(struct planner *p, const struct model *m)
+{
+	struct sched_hosts soon = {0};
 
 	for (size_t i = 0; i < m->state->n_hosts; i++)
-		sched_hosts_add_or_remove(&asleep, (int)i, model_is_host_in_standby(m->state->hosts[i]));
-	planner_simulate_host_power(p, &asleep, true);
+		sched_hosts_add_or_remove(&soon, (int)i, is_host_available_soon(m->state->hosts[i]));
+	planner_simulate_host_power(p, &soon, true);
 }
 
 static bool keeps_failover_reserve(const struct node *n, const struct start *start, struct buf *ret_refusal)
@@ -104,8 +113,7 @@ static bool keeps_failover_reserve(const struct node *n, const struct start *sta
 	newcomer.spec = (Gantry__DomainSpec *)start->spec;
 	newcomer.ha = !start->no_ha;
 	planner = d ? new_planner_with_pending_moves(n) : planner_new_with_domain(m, &newcomer);
-	/* The leader wakes sleeping hosts when the reserve gets short. */
-	assume_standby_hosts_on(planner, m);
+	assume_hosts_available(planner, m);
 	breaks = planner_breaks_failover_reserve(planner, d ? d : &newcomer, start->host, &why);
 	if (breaks)
 		buf_printf(

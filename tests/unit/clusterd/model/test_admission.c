@@ -88,6 +88,16 @@ static void test_start_that_uses_ha_reserve_is_rejected_by_default(void **state)
 	free(plain);
 }
 
+static void test_host_whose_qemu_is_being_probed_counts_for_ha_reserve(void **state)
+{
+	three_hosts();
+	done(create(1, ", 'host': 'host1'"));
+	assert_admitted("{'host_info': {'host': {'name': 'host3', 'memory_bytes': 8589934592, 'cpus': 4, "
+			"'agent_connected': true, 'probing': true}}}");
+	done(create(2, ""));
+	end();
+}
+
 static void test_every_start_is_admitted_without_ha_reserve(void **state)
 {
 	three_hosts();
@@ -169,6 +179,7 @@ int main(void)
 		cmocka_unit_test(test_start_that_uses_ha_reserve_is_rejected_by_default),
 		cmocka_unit_test(test_migration_to_explicit_host_obeys_placement_rules),
 		cmocka_unit_test(test_contradictory_affinity_rules_in_one_batch_are_rejected),
+		cmocka_unit_test(test_host_whose_qemu_is_being_probed_counts_for_ha_reserve),
 		cmocka_unit_test(test_every_start_is_admitted_without_ha_reserve),
 		cmocka_unit_test(test_deferred_placements_run_before_next_manager_tick),
 	};
