@@ -12,7 +12,11 @@
 struct rpc_call {
 	uv_timer_t deadline;
 	struct rpc_conn *conn; /* NULL: closed */
-	struct tls_context *own_tls;
+	char *address, *host;
+	int port;
+	uint32_t connect_ms;
+	bool anonymous, idempotent;
+	struct tls_context *tls, *own_tls;
 	struct buf request;
 	Gantry__CtlMessage *reply;
 	int rc;
@@ -37,6 +41,8 @@ static void complete_rpc_call_on_close(uv_handle_t *handle)
 	if (call->request.data)
 		explicit_bzero(call->request.data, call->request.len);
 	buf_free(&call->request);
+	free(call->address);
+	free(call->host);
 	free(call);
 }
 
@@ -73,10 +79,14 @@ static void on_rpc_call_reply_frame(struct rpc_conn *conn, const struct frame *f
 		abort_rpc_call(call, EBADMSG, "invalid reply");
 }
 
+static int rpc_call_connect(struct rpc_call *call);
+
 static void on_rpc_call_conn_closed(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct rpc_call *call = data;
 
+	if (rc == -ENOLINK && call->idempotent && !rpc_call_has_result(call) && rpc_call_connect(call) == 0)
+		return;
 	if (!rpc_call_has_result(call))
 		call->rc = rc < 0 ? err_set(&call->err, -rc, "%s", err->text)
 				  : err_set(&call->err, ENODATA, "%s closed the connection",
@@ -85,22 +95,34 @@ static void on_rpc_call_conn_closed(struct rpc_conn *conn, int rc, const struct 
 	uv_close((uv_handle_t *)&call->deadline, complete_rpc_call_on_close);
 }
 
-static int rpc_call_connect(struct rpc_call *call, const struct rpc_call_options *o)
+static int rpc_call_connect(struct rpc_call *call)
 {
 	static const struct rpc_callbacks callbacks = {.on_open = send_rpc_request_on_open,
 						       .on_frame = on_rpc_call_reply_frame,
 						       .on_close = on_rpc_call_conn_closed};
+	int rc = rpc_connect_tls(call->deadline.loop, call->address, call->port, call->tls, call->host,
+				 call->connect_ms, 1u << FRAME_CTL, &callbacks, call, &call->conn, &call->err);
+
+	if (rc == 0 && call->anonymous)
+		rpc_conn_set_size_limits(call->conn, LIMIT_RPC_ANONYMOUS_FRAME_BYTES, LIMIT_RPC_ANONYMOUS_QUEUE_BYTES);
+	return rc;
+}
+
+static int rpc_call_apply_options(struct rpc_call *call, const struct rpc_call_options *o)
+{
 	int rc = 0;
 
 	if (o->fingerprint)
 		rc = tls_context_for_peer_cluster(o->fingerprint, &call->own_tls, &call->err);
 	else if (!o->tls)
 		rc = tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &call->own_tls, &call->err);
-	if (rc == 0)
-		rc = rpc_connect_tls(call->deadline.loop, o->address, o->port, call->own_tls ?: o->tls, o->host,
-				     o->connect_ms, 1u << FRAME_CTL, &callbacks, call, &call->conn, &call->err);
-	if (rc == 0 && o->fingerprint)
-		rpc_conn_set_size_limits(call->conn, LIMIT_RPC_ANONYMOUS_FRAME_BYTES, LIMIT_RPC_ANONYMOUS_QUEUE_BYTES);
+	call->tls = call->own_tls ?: o->tls;
+	call->address = str_dup(o->address);
+	call->host = o->host ? str_dup(o->host) : NULL;
+	call->port = o->port;
+	call->connect_ms = o->connect_ms;
+	call->anonymous = o->fingerprint;
+	call->idempotent = o->idempotent;
 	return rc;
 }
 
@@ -116,7 +138,7 @@ struct rpc_call *rpc_call(uv_loop_t *loop, const struct rpc_call_options *option
 	pb_pack(&numbered.base, &call->request);
 	uv_timer_init(loop, &call->deadline);
 	call->deadline.data = call;
-	call->rc = rpc_call_connect(call, options);
+	call->rc = rpc_call_apply_options(call, options) ?: rpc_call_connect(call);
 	if (call->rc < 0)
 		uv_close((uv_handle_t *)&call->deadline, complete_rpc_call_on_close);
 	else

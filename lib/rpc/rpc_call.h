@@ -17,6 +17,7 @@ struct rpc_call_options {
 	const char *fingerprint;
 	uint32_t connect_ms; /* timeout of connection and handshake */
 	uint32_t timeout_ms; /* timeout of the whole call */
+	bool idempotent;     /* if the link dies, the request is repeated on another one */
 };
 
 /* rc 0: reply is the server's first message, which may be an error; it is freed after the callback. Otherwise reply is

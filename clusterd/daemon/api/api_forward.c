@@ -54,7 +54,8 @@ static void start_request_forwarding(struct api_client *client, const char *what
 						 .host = member->name,
 						 .tls = api->tls,
 						 .connect_ms = CONNECT_MS,
-						 .timeout_ms = verify ? VERIFY_MS : REPLY_MS};
+						 .timeout_ms = verify ? VERIFY_MS : REPLY_MS,
+						 .idempotent = true};
 
 	*f = (struct api_forward){
 		.api = api, .client = client, .id = client->message->id, .what = what, .member = str_dup(member->name)};

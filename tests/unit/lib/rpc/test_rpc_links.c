@@ -7,6 +7,7 @@
 #include "lib/rpc/address_list.h"
 #include "lib/rpc/link_monitor.h"
 #include "lib/rpc/link_watch.h"
+#include "lib/rpc/rpc_call.h"
 #include "lib/rpc/rpc_internal.h"
 #include "lib/rpc/tcp_connect.h"
 #include "tests/unit/pki_fixture.h"
@@ -131,6 +132,37 @@ static void test_connection_ends_when_its_link_dies_whether_busy_or_idle(void **
 	}
 }
 
+static void store_call_result(void *data, int rc, Gantry__CtlMessage *reply, const struct err *err)
+{
+	*(int *)data = rc;
+}
+
+static void test_only_idempotent_call_is_repeated_on_the_next_link(void **state)
+{
+	static const Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+
+	for (int idempotent = 0; idempotent < 2; idempotent++) {
+		struct fixture *f = listening_on(BOTH);
+		const struct rpc_call_options options = {.address = BOTH,
+							 .port = rpc_listener_port(f->listener),
+							 .tls = pki.b,
+							 .connect_ms = FIXTURE_DEADLINE_MS,
+							 .timeout_ms = FIXTURE_DEADLINE_MS,
+							 .idempotent = idempotent};
+		int rc = 1;
+
+		rpc_call(&f->loop, &options, &message, store_call_result, &rc);
+		RUN_UNTIL(f, f->accepted[0].frames);
+		set_link_dead(LINK0, true);
+		RUN_UNTIL(f, rc != 1 || (f->n_accepted > 1 && f->accepted[f->n_accepted - 1].frames));
+		if (rc == 1)
+			rpc_send_message(f->accepted[f->n_accepted - 1].conn, FRAME_CTL, &message.base);
+		RUN_UNTIL(f, rc != 1);
+		assert_int_equal(rc, idempotent ? 0 : -ENOLINK);
+		fixture_free(f);
+	}
+}
+
 static void test_connection_survives_short_failure_of_all_links(void **state)
 {
 	struct fixture *f = listening_on(BOTH);
@@ -235,6 +267,7 @@ int main(void)
 		cmocka_unit_test(test_connection_takes_first_link_that_works),
 		cmocka_unit_test(test_dead_link_does_not_hide_refusal_on_another),
 		cmocka_unit_test(test_connection_ends_when_its_link_dies_whether_busy_or_idle),
+		cmocka_unit_test(test_only_idempotent_call_is_repeated_on_the_next_link),
 		cmocka_unit_test(test_connection_survives_short_failure_of_all_links),
 		cmocka_unit_test(test_peer_that_does_not_read_is_no_dead_link),
 		cmocka_unit_test(test_listener_follows_addresses_and_keeps_connections),
