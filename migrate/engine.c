@@ -14,6 +14,7 @@
 #include "lib/base/limits.h"
 #include "lib/base/paths.h"
 #include "lib/cluster/feature_level.h"
+#include "lib/cluster/migration_attempt.h"
 #include "lib/pb/pb.h"
 #include "migrate/engine_internal.h"
 #include "migrate/qemu_channel.h"
@@ -348,6 +349,14 @@ static void on_migration_control_frame(struct rpc_conn *conn, const struct frame
 	handle_migration_peer_message(en, frame);
 }
 
+void engine__fail_connection(struct engine *en, const char *what, const char *why)
+{
+	if (en->state >= ENGINE_COMPLETE)
+		return;
+	en->report->connection_lost = true;
+	engine__fail_migration(en, "%s host '%s': %s", what, en->goal->peer_host, why);
+}
+
 static void on_migration_control_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct engine *en = data;
@@ -357,9 +366,9 @@ static void on_migration_control_close(struct rpc_conn *conn, int rc, const stru
 	en->conn_open = false;
 	if (en->state == ENGINE_POST_COPY)
 		engine__drop_post_copy_connections(en, err->text[0] ? err->text : "closed by the other side");
-	if (en->state < ENGINE_COMPLETE && !(engine__is_incoming_migration(en) && en->state == ENGINE_HANDSHAKE))
-		engine__fail_migration(en, "%s host '%s': %s", open ? "lost the connection to" : "no connection to",
-				       en->goal->peer_host, err->text[0] ? err->text : "closed by the other side");
+	if (!(engine__is_incoming_migration(en) && en->state == ENGINE_HANDSHAKE))
+		engine__fail_connection(en, open ? "lost the connection to" : "no connection to",
+					err->text[0] ? err->text : "closed by the other side");
 }
 
 const struct rpc_callbacks engine__rpc_callbacks = {.on_open = on_migration_control_open,
@@ -384,7 +393,7 @@ void engine__send_migration_hello(struct engine *en, struct rpc_conn *conn, uint
 	Gantry__MigrationHello hello = GANTRY__MIGRATION_HELLO__INIT;
 	const Gantry__Task *task = en->goal->task;
 
-	hello.task_id = task->remote ? task->remote->task_id : task->id;
+	hello.task_id = task->remote ? task->remote->task_id : migration_attempt_id(task);
 	hello.domain_uuid = task->domain_uuid;
 	hello.generation = task->generation;
 	hello.source = en->host;
@@ -401,19 +410,22 @@ void engine__send_migration_hello(struct engine *en, struct rpc_conn *conn, uint
 }
 
 /* A connection that was lost in post-copy is opened again alternately on the migration network and, if that does not
- * answer, on the cluster's links. */
+ * answer, on the cluster's links. Data channels take the link of the control connection, because only that is
+ * watched. */
 static int connect_migration_peer(const struct engine *en, const struct rpc_callbacks *cb, void *data,
 				  struct rpc_conn **ret, struct err *err)
 {
 	const Gantry__MigrationGoal *g = en->goal;
 	bool other = *g->other_address && en->relinks && en->relinks % 2 == 0;
 	size_t n_links = other || !*g->other_address ? g->n_peer_links : 0;
+	_cleanup_free_ char *link = en->conn_open ? rpc_conn_remote_ip(en->conn) : NULL;
 	_cleanup_free_ char *addresses =
 		address_list_new(other ? g->other_address : g->peer_address, g->peer_links, n_links);
 
-	return rpc_connect_tls(
-		en->loop, addresses, PORT_MIGRATION, en->tls, g->task->remote ? g->task->remote->host : g->peer_host,
-		en->relinks ? RECONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS, 1u << FRAME_MIGRATION, cb, data, ret, err);
+	return rpc_connect_tls(en->loop, link ?: addresses, PORT_MIGRATION, en->tls,
+			       g->task->remote ? g->task->remote->host : g->peer_host,
+			       en->relinks ? RECONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS, 1u << FRAME_MIGRATION, cb, data,
+			       ret, err);
 }
 
 int engine__connect_to_destination(struct engine *en, struct err *err)
@@ -523,7 +535,8 @@ struct engine *engine__new_migration(const struct engine_side *side, uv_loop_t *
 	en->figures.prediction = o->prediction ? pb_clone(o->prediction) : NULL;
 	en->report->progress = &en->progress;
 	en->report->figures = &en->figures;
-	en->report->task_id = en->progress.task_id = en->goal->task->id;
+	en->report->task_id = migration_attempt_id(en->goal->task);
+	en->progress.task_id = en->goal->task->id;
 	en->report->incoming = en->goal->incoming;
 	en->report->stage = en->progress.stage = states[ENGINE_HANDSHAKE].stage;
 	fault_point(engine__is_incoming_migration(en) ? states[ENGINE_HANDSHAKE].fault_destination
@@ -704,7 +717,7 @@ static void on_data_channel_open_failed(struct engine *en, const char *why)
 	if (en->state == ENGINE_POST_COPY)
 		engine__drop_post_copy_connections(en, why);
 	else
-		engine__fail_migration(en, "no data channel to host '%s': %s", en->goal->peer_host, why);
+		engine__fail_connection(en, "no data channel to", why);
 }
 
 static void on_migration_channel_open(struct rpc_conn *conn, void *data)

@@ -5,9 +5,13 @@
 #include <string.h>
 #include <time.h>
 
+#include "lib/base/cleanup.h"
+#include "lib/base/paths.h"
 #include "lib/cluster/feature_level.h"
 #include "lib/base/buf.h"
 #include "lib/base/limits.h"
+#include "lib/cluster/migration_attempt.h"
+#include "lib/rpc/address_list.h"
 #include "migrate/engine_internal.h"
 #include "migrate/pci_bars.h"
 #include "lib/pb/pb.h"
@@ -389,7 +393,7 @@ static int check_migration_hello(const struct engine *en, const struct rpc_conn 
 
 	if (rc < 0)
 		return rc;
-	if (hello->task_id != task->id || hello->generation != task->generation ||
+	if (hello->task_id != migration_attempt_id(task) || hello->generation != task->generation ||
 	    strcmp(hello->domain_uuid, task->domain_uuid))
 		return err_set(err, ESTALE, "task %" PRIu64 ": the hello is of another task, domain or generation",
 			       task->id);
@@ -399,6 +403,17 @@ static int check_migration_hello(const struct engine *en, const struct rpc_conn 
 	if (!engine_channels__is_valid_id(en, hello->channel))
 		return err_set(err, EPROTO, "task %" PRIu64 ": there is no channel %u", task->id, hello->channel);
 	return 0;
+}
+
+/* A source that has switched to post-copy reports no failure any more, although its guest is paused and the device
+ * state may not have arrived. */
+static void watch_links_of_source(struct engine *en)
+{
+	const Gantry__MigrationGoal *g = en->goal;
+	_cleanup_free_ char *addresses = address_list_new(g->peer_address, g->peer_links, g->n_peer_links);
+
+	if (!*g->other_address)
+		rpc_conn_watch_links(en->conn, addresses, PORT_MIGRATION);
 }
 
 int engine_destination_accept_connection(struct engine *en, struct rpc_conn *conn, const Gantry__MigrationHello *hello,
@@ -425,6 +440,7 @@ int engine_destination_accept_connection(struct engine *en, struct rpc_conn *con
 	en->conn = conn;
 	en->conn_open = true;
 	rpc_conn_set_callbacks(conn, &engine__rpc_callbacks, en);
+	watch_links_of_source(en);
 	welcome.qemu_version = en->qemu_version;
 	welcome.level = feature_level_newest_supported();
 	engine__send_to_peer_host(en, GANTRY__MIGRATION_MESSAGE__BODY_WELCOME, &welcome);

@@ -148,6 +148,8 @@ void engine__set_migration_state(struct engine *en, enum engine_state state);
 /* Reports the migration as failed with this reason, and tells the peer; has no effect in states in which nothing can
  * fail any more. */
 void engine__fail_migration(struct engine *en, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* The same with the reason "WHAT host 'PEER': WHY". The cluster may retry such a migration over another link. */
+void engine__fail_connection(struct engine *en, const char *what, const char *why);
 /* Sets what is done about slow progress, for people. */
 void engine__set_progress_message(struct engine *en, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 void engine__report_migration(struct engine *en);

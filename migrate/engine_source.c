@@ -149,7 +149,7 @@ static void request_destination_reservation(struct engine *en)
 
 	engine__set_migration_state(en, ENGINE_RESERVING);
 	if (engine_channels__connect(en, &err) < 0) {
-		engine__fail_migration(en, "%s", err.text);
+		engine__fail_connection(en, "no data channel to", err.text);
 		return;
 	}
 	engine__report_migration(en);

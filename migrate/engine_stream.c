@@ -20,6 +20,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/paths.h"
+#include "lib/cluster/migration_attempt.h"
 #include "migrate/engine_internal.h"
 #include "migrate/qemu_channel.h"
 
@@ -106,7 +107,8 @@ static void pass_socketpair_to_qemu(struct engine *en, engine_reply_cb fn)
 	char name[64];
 	int fds[2], rc;
 
-	snprintf(name, sizeof(name), "%d-%" PRIu64, (int)qemu_process_pid(en->qemu), en->goal->task->id);
+	snprintf(name, sizeof(name), "%d-%" PRIu64, (int)qemu_process_pid(en->qemu),
+		 migration_attempt_id(en->goal->task));
 	rc = qemu_channel_socketpair(source ? name : NULL, fds, &err);
 	if (rc == 0) {
 		if (source)
@@ -140,7 +142,8 @@ int engine_stream__socket_address(const struct engine *en, const char *name, str
 	_cleanup_free_ char *own = str_printf("%s/" QEMU_OWN_DIRECTORY, qemu_process_run_dir(en->qemu));
 	const char *directory =
 		engine__is_incoming_migration(en) && access(own, F_OK) == 0 ? own : qemu_process_run_dir(en->qemu);
-	int n = snprintf(ret->sun_path, sizeof(ret->sun_path), "%s/%s%" PRIu64, directory, name, en->goal->task->id);
+	int n = snprintf(ret->sun_path, sizeof(ret->sun_path), "%s/%s%" PRIu64, directory, name,
+			 migration_attempt_id(en->goal->task));
 
 	ret->sun_family = AF_UNIX;
 	return n < (int)sizeof(ret->sun_path) ? 0

@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/mutant.h"
+#include "lib/cluster/migration_attempt.h"
 
 #define START_RETRY_MS 30000
 #define START_PAUSE_MS 500
@@ -795,7 +796,7 @@ static bool is_domain_in_stale_migration(const struct domain_life *l, const Gant
 {
 	bool source = l->actual == ACTUAL_OUTGOING || l->actual == ACTUAL_OUTGOING_HELD;
 
-	return migration && l->run.task_id != migration->task->id &&
+	return migration && l->run.task_id != migration_attempt_id(migration->task) &&
 	       (source || (l->run.incoming && l->actual != ACTUAL_ABSENT));
 }
 

@@ -124,7 +124,7 @@ enum life_leases {
 
 /* One QEMU process, from the request for it until nothing of it is left. All zero: there is none. */
 struct life_run {
-	uint64_t task_id; /* the migration of which this is the destination or the source; 0: none */
+	uint64_t task_id; /* migration_attempt_id() of the migration that it takes part in; 0: none */
 	bool lives;	  /* whether the process is alive, as far as is known */
 	bool killed;	  /* the process should have ended by now */
 	bool has_run;	  /* the guest has run */

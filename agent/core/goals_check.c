@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/limits.h"
+#include "lib/cluster/migration_attempt.h"
 #include "lib/pb/pb.h"
 
 bool goals_uuid_valid(const char *uuid)
@@ -46,7 +47,7 @@ static void refuse_migration_goal(const Gantry__MigrationGoal *goal, const char 
 {
 	Gantry__MigrationReport *report = PB_NEW(Gantry__MigrationReport, gantry__migration_report__init);
 
-	report->task_id = goal->task->id;
+	report->task_id = migration_attempt_id(goal->task);
 	report->incoming = goal->incoming;
 	report->failed = true;
 	pb_set_string(&report->reason, why);

@@ -2,9 +2,11 @@
 
 #include <stddef.h>
 
+#include "lib/cluster/migration_attempt.h"
+
 enum migration_decision migration_rule_commit_or_abort(const struct migration_facts *f)
 {
-	bool listed = f->goal && f->goal->task->id == f->task_id;
+	bool listed = f->goal && migration_attempt_id(f->goal->task) == f->task_id;
 	bool committed = listed && f->goal->task->committed;
 
 	if (listed && !committed && f->goal->task->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)

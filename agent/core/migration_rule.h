@@ -5,7 +5,7 @@
 #include "agent/core/reconcile.h"
 
 struct migration_facts {
-	uint64_t task_id;
+	uint64_t task_id; /* migration_attempt_id() */
 	bool incoming;
 	uint64_t source_generation;
 	bool domain_here;		   /* the destination or source of this very task is on this host */

@@ -515,6 +515,18 @@ uid_t rpc_conn_remote_uid(const struct rpc_conn *conn)
 	return peer.uid;
 }
 
+char *rpc_conn_remote_ip(const struct rpc_conn *conn)
+{
+	struct sockaddr_storage peer;
+	char ip[INET6_ADDRSTRLEN];
+	int len = sizeof(peer);
+
+	if (!conn->tls || uv_tcp_getpeername(&conn->tcp, (struct sockaddr *)&peer, &len) < 0 ||
+	    uv_ip_name((struct sockaddr *)&peer, ip, sizeof(ip)) < 0)
+		return NULL;
+	return str_dup(ip);
+}
+
 const char *rpc_conn_remote_address(const struct rpc_conn *conn)
 {
 	return conn->label;

@@ -118,5 +118,7 @@ void rpc_conn_abort(struct rpc_conn *conn, const char *refusal);
  * be derived; otherwise the errno of fcntl(2). */
 int rpc_conn_detach_socket(struct rpc_conn *conn, const char *label, void *secret, size_t len, int *ret_fd,
 			   struct err *err);
+/* Returns the IP address of the other end; NULL: it has none, or is not connected. Owner: caller. */
+char *rpc_conn_remote_ip(const struct rpc_conn *conn);
 /* Returns the other end for logs: "10.0.0.2:8001", "/run/gantry/ctl.sock". Never NULL. */
 const char *rpc_conn_remote_address(const struct rpc_conn *conn);

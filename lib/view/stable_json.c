@@ -74,6 +74,7 @@ const struct stable_object stable_objects[STABLE_KINDS] = {
 			  {"reason"},
 			  {"reason_codes", "why.codes"},
 			  {"notes"},
+			  {"retries"},
 			  {"domain", "domain_name"},
 			  {"volume"},
 			  {"snapshot"},

@@ -70,6 +70,7 @@ foreach name : [
   'migration-ends-after-destination-reboot',
   'migration-ends-despite-agent-restart-after-commit',
   'migration-to-degraded-host-is-aborted',
+  'migration-is-retried-over-the-next-link',
   'migration-waits-for-preempted-backup',
   'new-leader-waits-before-fencing-worker',
   'new-voter-survives-power-loss',

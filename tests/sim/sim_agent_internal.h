@@ -297,11 +297,12 @@ struct sim_migration {
 	int settle_rc;
 	enum side_state state;
 	uint64_t peer_no; /* the other side, 0: not connected */
+	unsigned link;	  /* the cluster link of the connection */
 	unsigned letters_out, letters_in;
 	uint64_t moved_us, silent_us; /* since when nothing has moved; since when the peer is silent, 0: it is not */
 	/* the report */
 	Gantry__MigrationStage stage;
-	bool ready, failed, reported_settled, running;
+	bool ready, failed, connection_lost, reported_settled, running;
 	bool post_copy, fetched, lost;
 	uint64_t silent_ms; /* the QEMU that was found has not spoken for so long, 0: it has */
 	char reason[SIM_TEXT], source_lost[SIM_TEXT]; /* the latter: of the goal */

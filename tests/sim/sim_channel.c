@@ -10,12 +10,14 @@
 #define HELLO_POLL_US (20 * MS)
 #define WATCH_US (200 * MS)
 #define SILENT_US (10 * SECOND) /* a peer that acknowledges nothing for so long is lost */
+#define DEAD_LINK_US (700 * MS) /* the same if it answers on another link */
 
 struct letter {
 	enum letter_what what;
 	struct sim_host *from, *to;
 	uint64_t from_no, to_no, task_id, until_us;
 	unsigned n; /* of those from this side */
+	unsigned link;
 };
 
 /* The longest time in a state without progress: source, destination (migrate/engine.c). */
@@ -55,7 +57,8 @@ static void transmit_message(struct sim *s, struct sim_host *none, uint64_t arg,
 {
 	struct letter *l = p;
 
-	if (net_reaches(s, l->from, l->to) && net_reaches(s, l->to, l->from)) {
+	if (net_reaches(s, l->from, l->to) && net_reaches(s, l->to, l->from) &&
+	    sim_link_works(l->from, l->to, l->link)) {
 		/* Whoever sent it may be dead by now: it is on the wire. */
 		if (agent_is_running(l->to))
 			agent_schedule(s, l->to->agent, LETTER_TAKES_US, on_message, 0, l);
@@ -83,7 +86,8 @@ void channel_post(struct sim *s, struct sim_migration *m, enum letter_what what)
 			     m->peer_no,
 			     m->task.id,
 			     s->now_us + LETTER_GIVEN_UP_US,
-			     ++m->letters_out};
+			     ++m->letters_out,
+			     m->link};
 	sim_schedule(s, 0, NULL, LIFE_POWER, transmit_message, 0, l, free);
 }
 
@@ -96,6 +100,7 @@ static void on_hello(struct sim *s, struct sim_agent *a, struct letter *l)
 		m->peer_no = l->from_no;
 		m->letters_in = l->n;
 		m->moved_us = s->now_us;
+		m->link = l->link;
 		channel_post(s, m, LETTER_WELCOME);
 		free(l);
 	} else if ((!m || !m->tried) && s->now_us < l->until_us) {
@@ -145,13 +150,14 @@ static const char *connection_loss_reason(struct sim *s, struct sim_migration *m
 	struct sim_host *h = m->agent->host;
 	bool reached = net_reaches(s, h, m->peer) && net_reaches(s, m->peer, h) && !m->peer->frozen;
 
-	if (reached) {
+	if (reached && sim_link_works(h, m->peer, m->link)) {
 		m->silent_us = 0;
 		return m->peer_no && !channel_peer(m) ? "lost the connection to the other host" : "";
 	}
 	if (!m->silent_us)
 		m->silent_us = s->now_us;
-	return s->now_us - m->silent_us >= SILENT_US ? "the other host acknowledges nothing" : "";
+	return s->now_us - m->silent_us >= (reached ? DEAD_LINK_US : SILENT_US) ? "the other host acknowledges nothing"
+										: "";
 }
 
 static void on_watch_timer(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
@@ -164,6 +170,7 @@ static void on_watch_timer(struct sim *s, struct sim_host *h, uint64_t arg, void
 	if (!m || !m->engine || m->state >= SIDE_COMPLETE)
 		return;
 	why = m->peer && !(m->incoming && m->state == SIDE_GREETING) ? connection_loss_reason(s, m) : "";
+	m->connection_lost = *why && !m->failed;
 	if (*why)
 		migration_fail(s, m, why);
 	else if (deadline_us[m->state][m->incoming] && s->now_us - m->moved_us >= deadline_us[m->state][m->incoming])
@@ -174,6 +181,8 @@ static void on_watch_timer(struct sim *s, struct sim_host *h, uint64_t arg, void
 void channel_open(struct sim *s, struct sim_migration *m)
 {
 	agent_schedule(s, m->agent, WATCH_US, on_watch_timer, m->no, NULL);
-	if (!m->incoming)
-		channel_post(s, m, LETTER_HELLO);
+	if (m->incoming)
+		return;
+	m->link = m->peer && !sim_link_works(m->agent->host, m->peer, 0);
+	channel_post(s, m, LETTER_HELLO);
 }

@@ -1,5 +1,6 @@
 /* The checkers of the log: what was applied anywhere is the truth, and everybody else must say the same.
  * docs/internals/simulation.md has the list of the invariants and what each one proves. */
+#include "lib/cluster/migration_attempt.h"
 #include "tests/sim/sim.h"
 
 #include <stdlib.h>
@@ -17,6 +18,10 @@
 /* What stands at an index, by whoever applied it first. */
 struct truth {
 	uint64_t chain, epoch, request, at_us;
+};
+
+struct sim_attempt {
+	uint64_t task_id, id;
 };
 
 /* Requests of clients that were carried out: open addressing, 0 is free. */
@@ -37,9 +42,9 @@ struct sim_checks {
 	} host[SIM_HOSTS_MAX + 1];
 	struct done *done;
 	size_t n_done, cap_done;
-	uint64_t *migrations; /* tasks that are neither committed nor ended */
+	struct sim_attempt *migrations; /* tasks that are neither committed nor ended */
 	size_t n_migrations;
-	uint64_t *memories; /* tasks that are committed, and whose source still has memory */
+	struct sim_attempt *memories; /* tasks that are committed, and whose source still has memory */
 	size_t n_memories;
 	uint64_t left_us; /* since when work on a volume has been left with a dead host, though another could do it; 0:
 			     none is */
@@ -111,7 +116,8 @@ static void truncate_history(struct sim *s, const Gantry__ClusterModel *m, uint6
 	for (size_t i = 0; i < m->n_tasks; i++)
 		if (m->tasks[i]->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE && !m->tasks[i]->committed &&
 		    m->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)
-			c->migrations[c->n_migrations++] = m->tasks[i]->id;
+			c->migrations[c->n_migrations++] =
+				(struct sim_attempt){m->tasks[i]->id, migration_attempt_id(m->tasks[i])};
 	check_domains_forget(s, index);
 }
 
@@ -187,35 +193,39 @@ static void check_migration_outcomes(struct sim *s, const Gantry__ClusterModel *
 
 	if (cmd->body_case == GANTRY__COMMAND__BODY_MIGRATE_START && result->log_index == m->applied_index) {
 		c->migrations = mem_realloc(c->migrations, (c->n_migrations + 1) * sizeof(*c->migrations));
-		c->migrations[c->n_migrations++] = result->task_id;
+		c->migrations[c->n_migrations++] = (struct sim_attempt){result->task_id, result->task_id};
 		s->r->migrations++;
 	}
 	for (size_t i = 0; i < c->n_migrations;) {
-		const Gantry__Task *task = model_task(&model, c->migrations[i]);
+		const Gantry__Task *task = model_task(&model, c->migrations[i].task_id);
 
+		if (task && migration_attempt_id(task) != c->migrations[i].id) {
+			check_aborted(s, c->migrations[i].id, task->domain_uuid, task->generation);
+			c->migrations[i].id = migration_attempt_id(task);
+		}
 		if (task && task->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING && !task->committed) {
 			i++;
 			continue;
 		}
 		if (task && task->committed && task->post_copy) {
 			c->memories = mem_realloc(c->memories, (c->n_memories + 1) * sizeof(*c->memories));
-			c->memories[c->n_memories++] = task->id;
+			c->memories[c->n_memories++] = c->migrations[i];
 			s->r->post_copies++;
 		}
 		if (task && task->committed)
-			check_committed(s, task->id, task->domain_uuid, task->generation);
+			check_committed(s, c->migrations[i].id, task->domain_uuid, task->generation);
 		else if (task)
-			check_aborted(s, task->id, task->domain_uuid, task->generation);
+			check_aborted(s, c->migrations[i].id, task->domain_uuid, task->generation);
 		c->migrations[i] = c->migrations[--c->n_migrations];
 	}
 	for (size_t i = 0; i < c->n_memories;) {
-		const Gantry__Task *task = model_task(&model, c->memories[i]);
+		const Gantry__Task *task = model_task(&model, c->memories[i].task_id);
 
 		if (task && task->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING) {
 			i++;
 			continue;
 		}
-		check_post_copy_ended(s, c->memories[i], task && task->state == GANTRY__TASK_STATE__TASK_STATE_DONE);
+		check_post_copy_ended(s, c->memories[i].id, task && task->state == GANTRY__TASK_STATE__TASK_STATE_DONE);
 		c->memories[i] = c->memories[--c->n_memories];
 	}
 }

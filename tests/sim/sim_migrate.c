@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "lib/cluster/migration_attempt.h"
 #include "tests/sim/sim_agent_internal.h"
 
 /* ---- finding ---- */
@@ -71,7 +72,8 @@ bool migration_stream_is_flowing(struct sim *s, const struct sim_vm *source, str
 		if (!x->incoming && x->engine && x->shape.key == source->shape.key &&
 		    (x->state == SIDE_COPYING || x->state == SIDE_SWITCHING || x->state == SIDE_PREPARING))
 			m = x;
-	if (!m || !m->peer || m->peer->frozen || !net_reaches(s, h, m->peer) || !net_reaches(s, m->peer, h))
+	if (!m || !m->peer || m->peer->frozen || !net_reaches(s, h, m->peer) || !net_reaches(s, m->peer, h) ||
+	    !sim_link_works(h, m->peer, m->link))
 		return false;
 	other = channel_peer(m);
 	if (!other || m->peer->agent->hung || (other->state != SIDE_COPYING && other->state != SIDE_SWITCHING))
@@ -313,6 +315,8 @@ void migration_drop_vm(struct sim_domain *d)
 
 /* ---- the agent's part ---- */
 
+#define OLDER_QEMU_US (30 * SECOND) /* as in migration_host.c */
+
 static void start_source(struct sim *s, struct sim_migration *m)
 {
 	struct sim_domain *d = any_domain(m);
@@ -322,6 +326,9 @@ static void start_source(struct sim *s, struct sim_migration *m)
 	if ((d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED) &&
 	    job_find_blocking_job(&d->life.run.jobs, (struct job_requests){d->life.goal, &m->goal}, JOB_MIGRATION) !=
 		    JOB_NONE)
+		return;
+	/* An older migration was aborted, and is being undone. */
+	if (d->life.run.jobs.active[JOB_MIGRATION] && d->life.run.task_id != m->task.id && domain_vm(d))
 		return;
 	m->tried = true;
 	if (d->life.run.task_id == m->task.id &&
@@ -384,13 +391,14 @@ static void reserve_destination(struct sim *s, struct sim_migration *m)
 {
 	struct sim_domain *d = domain_get(s, m->agent, &m->shape);
 	uint64_t used = 0, total = m->agent->host->memory_bytes;
+	bool busy = d->life.actual != ACTUAL_ABSENT || d->life.pending > 0;
 
-	m->reserve_wanted = false;
-	if (!m->engine || m->decided)
+	m->reserve_wanted = m->engine && !m->decided && busy && s->now_us - m->moved_us < OLDER_QEMU_US;
+	if (!m->engine || m->decided || m->reserve_wanted)
 		return;
 	for (const struct sim_domain *other = m->agent->domains; other; other = other->next)
 		used += other->life.actual != ACTUAL_ABSENT ? other->shape.memory_bytes : 0;
-	if (d->life.actual != ACTUAL_ABSENT || d->life.pending > 0)
+	if (busy)
 		migration_fail(s, m, "an older QEMU of it is still on the destination");
 	else if (d->shape.memory_bytes > (total > used ? total - used : 0))
 		migration_fail(s, m, "the destination has not so much memory free");
@@ -557,7 +565,7 @@ static void check_destination_lost(struct sim *s, struct sim_migration *m)
 
 void migration_apply_goal(struct sim *s, struct sim_agent *a, const Gantry__MigrationGoal *goal)
 {
-	struct sim_migration *m = migration_by_task(a, goal->task->id);
+	struct sim_migration *m = migration_by_task(a, migration_attempt_id(goal->task));
 	struct sim_domain *d;
 
 	if (!m) {
@@ -578,7 +586,7 @@ void migration_apply_goal(struct sim *s, struct sim_agent *a, const Gantry__Migr
 	}
 	m->listed = true;
 	m->goal.source_generation = goal->source_generation;
-	m->task.id = goal->task->id;
+	m->task.id = migration_attempt_id(goal->task);
 	m->task.state = goal->task->state;
 	m->task.committed = goal->task->committed;
 	m->task.post_copy = goal->task->post_copy;
@@ -638,6 +646,7 @@ void migrations_report(const struct sim_agent *a, Gantry__AgentReport *report)
 		r->stage = m->stage;
 		r->ready_to_commit = m->ready;
 		r->failed = m->failed;
+		r->connection_lost = m->connection_lost;
 		r->settled = m->reported_settled;
 		r->running = m->running;
 		r->post_copy = m->post_copy;

@@ -211,6 +211,13 @@ static inline void fixture_three_hosts(struct fixture *f)
 	}
 }
 
+/* Gives those three hosts a second cluster link. */
+static inline void fixture_second_link(struct fixture *f)
+{
+	fixture_ok(f, "{'link_add': {'addresses': [{'host': 'hostA', 'address': '10.82.0.1'}, "
+		      "{'host': 'hostB', 'address': '10.82.0.2'}, {'host': 'hostC', 'address': '10.82.0.3'}]}}");
+}
+
 /* A running domain vmN; its UUID ends in N. more: further fields of its specification, after a comma. */
 static inline void fixture_running_domain(struct fixture *f, unsigned n, unsigned gib, const char *host,
 					  const char *more)

@@ -19,6 +19,7 @@
 #include "lib/cluster/guest/tcg_quirks.h"
 #include "lib/base/buf.h"
 #include "lib/base/log.h"
+#include "lib/cluster/migration_attempt.h"
 #include "migrate/engine.h"
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qemu_args.h"
@@ -29,7 +30,7 @@
 struct migration {
 	struct migration *next;
 	struct host *host;
-	uint64_t task_id;
+	uint64_t attempt_id;
 	bool incoming;
 	Gantry__MigrationGoal *goal; /* the newest task seen */
 	char *uuid;
@@ -47,10 +48,10 @@ struct migration {
 	struct err settle_err;
 };
 
-static struct migration *find_migration(const struct host *h, uint64_t task_id)
+static struct migration *find_migration(const struct host *h, uint64_t attempt_id)
 {
 	for (struct migration *m = h->migrations; m; m = m->next)
-		if (m->task_id == task_id)
+		if (m->attempt_id == attempt_id)
 			return m;
 	return NULL;
 }
@@ -58,7 +59,7 @@ static struct migration *find_migration(const struct host *h, uint64_t task_id)
 static struct migration *migration_of_domain(const struct domain *d)
 {
 	for (struct migration *m = d->host->migrations; m; m = m->next)
-		if (strcmp(m->uuid, d->uuid) == 0 && m->task_id == d->life.run.task_id)
+		if (strcmp(m->uuid, d->uuid) == 0 && m->attempt_id == d->life.run.task_id)
 			return m;
 	return NULL;
 }
@@ -67,7 +68,7 @@ static struct domain *domain_of_migration(const struct migration *m)
 {
 	struct domain *d = host_find_domain(m->host, m->uuid);
 
-	return d && d->life.run.task_id == m->task_id ? d : NULL;
+	return d && d->life.run.task_id == m->attempt_id ? d : NULL;
 }
 
 static void fail_migration(struct migration *m, const char *reason)
@@ -75,7 +76,7 @@ static void fail_migration(struct migration *m, const char *reason)
 	if (!m->report->failed) {
 		m->report->failed = true;
 		pb_set_string(&m->report->reason, reason);
-		log_error("task %" PRIu64 ": %s", m->task_id, reason);
+		log_error("task %" PRIu64 ": %s", m->goal->task->id, reason);
 	}
 	host_schedule_reconcile(m->host);
 }
@@ -111,7 +112,7 @@ static void on_migration_engine_report(void *data, struct engine *en, const Gant
 		pb_set_string(&copy->reason, err.text);
 	}
 	if (copy->failed && !failed)
-		log_error("task %" PRIu64 ": %s", m->task_id, copy->reason);
+		log_error("task %" PRIu64 ": %s", m->goal->task->id, copy->reason);
 	gantry__migration_report__free_unpacked(m->report, NULL);
 	m->report = copy;
 	host_schedule_reconcile(m->host);
@@ -194,7 +195,7 @@ static int check_migration_source_can_start(struct migration *m, struct domain *
 	if (!d || d->life.actual == ACTUAL_STARTING)
 		return -EAGAIN;
 	/* An older migration was aborted, and is being undone. */
-	if (domain_job_is_active(d, JOB_MIGRATION) && d->life.run.task_id != m->task_id && domain_is_alive(d))
+	if (domain_job_is_active(d, JOB_MIGRATION) && d->life.run.task_id != m->attempt_id && domain_is_alive(d))
 		return -EAGAIN;
 	if (d->life.actual == ACTUAL_OUTGOING || d->life.actual == ACTUAL_OUTGOING_HELD)
 		return err_set(err, EINTR, "the agent of the source was restarted during the migration");
@@ -234,7 +235,7 @@ static void start_outgoing_migration(struct migration *m)
 	}
 	options = build_migration_engine_options(m);
 	options.full = guest_memory_is_mostly_resident(d);
-	rc = domain_handle_event(d, (struct life_event){.kind = LIFE_OUTGOING_BEGINS, .task_id = m->task_id}, &err);
+	rc = domain_handle_event(d, (struct life_event){.kind = LIFE_OUTGOING_BEGINS, .task_id = m->attempt_id}, &err);
 	options.prediction = prediction = dirty_rate_predict_migration(
 		d, m->goal->known_bandwidth_bytes_per_s, m->goal->bandwidth_bytes_per_s, m->goal->task->options, NULL);
 	if (rc == 0)
@@ -249,7 +250,7 @@ static void start_outgoing_migration(struct migration *m)
 	}
 	if (d->leases)
 		storage_leases_share_for_migration(d->leases);
-	log_notice("task %" PRIu64 ": domain %s goes to %s", m->task_id, d->name, m->goal->peer_host);
+	log_notice("task %" PRIu64 ": domain %s goes to %s", m->goal->task->id, d->name, m->goal->peer_host);
 }
 
 /* A destination QEMU that this agent has found instead of creating: its report depends on how far the previous agent
@@ -306,7 +307,7 @@ static int start_incoming_qemu(struct domain *d, const Gantry__MigrationGoal *go
 	return domain_handle_event(d,
 				   (struct life_event){.kind = LIFE_INCOMING_WANTED,
 						       .generation = goal->task->generation,
-						       .task_id = goal->task->id},
+						       .task_id = migration_attempt_id(goal->task)},
 				   err);
 }
 
@@ -409,7 +410,7 @@ static void commit_or_abort_migration(struct migration *m, bool commit)
 	if (m->decided)
 		return;
 	m->decided = true;
-	log_notice("task %" PRIu64 ": %s", m->task_id, commit ? "committed" : "aborted");
+	log_notice("task %" PRIu64 ": %s", m->goal->task->id, commit ? "committed" : "aborted");
 	if (m->engine)
 		engine_commit_or_abort_migration(m->engine, commit);
 	else
@@ -480,7 +481,7 @@ static void apply_migration_commit_decision(struct migration *m)
 	if (m->decided)
 		return;
 	decision = migration_rule_commit_or_abort(&(struct migration_facts){
-		.task_id = m->task_id,
+		.task_id = m->attempt_id,
 		.incoming = m->incoming,
 		.source_generation = m->goal->source_generation,
 		.domain_here = domain_of_migration(m) != NULL,
@@ -514,7 +515,7 @@ static void resume_post_copy(struct migration *m, struct domain *d)
 						   &err);
 	if (rc < 0) {
 		m->engine = NULL;
-		log_error("task %" PRIu64 ": the rest of the memory cannot follow: %s", m->task_id, err.text);
+		log_error("task %" PRIu64 ": the rest of the memory cannot follow: %s", m->goal->task->id, err.text);
 	}
 }
 
@@ -570,7 +571,7 @@ static void finalize_migration(struct migration *m)
 		if (d)
 			finish_migration_rollback(d, m->settle_rc, &m->settle_err);
 	} else if (m->settle_rc < 0) {
-		log_warning("task %" PRIu64 ": %s", m->task_id, m->settle_err.text);
+		log_warning("task %" PRIu64 ": %s", m->goal->task->id, m->settle_err.text);
 	}
 }
 
@@ -578,16 +579,16 @@ static void finalize_migration(struct migration *m)
 
 static void apply_migration_goal(struct host *h, const Gantry__MigrationGoal *goal)
 {
-	struct migration *m = find_migration(h, goal->task->id);
+	struct migration *m = find_migration(h, migration_attempt_id(goal->task));
 
 	if (!m) {
 		m = mem_alloc(sizeof(*m));
 		m->host = h;
-		m->task_id = goal->task->id;
+		m->attempt_id = migration_attempt_id(goal->task);
 		m->incoming = goal->incoming;
 		m->uuid = str_dup(goal->task->domain_uuid);
 		m->report = PB_NEW(Gantry__MigrationReport, gantry__migration_report__init);
-		m->report->task_id = m->task_id;
+		m->report->task_id = m->attempt_id;
 		m->report->incoming = m->incoming;
 		m->next = h->migrations;
 		h->migrations = m;
@@ -644,7 +645,7 @@ void migration_host_reconcile_all(struct host *h)
 	for (struct migration **p = &h->migrations; *p;) {
 		struct migration *m = *p;
 		const Gantry__MigrationGoal *goal = host_find_migration_goal(h, m->uuid);
-		bool listed = goal && goal->task->id == m->task_id;
+		bool listed = goal && migration_attempt_id(goal->task) == m->attempt_id;
 		if (listed)
 			begin_migration_on_this_host(m);
 		check_migration_destination_lost(m);

@@ -150,6 +150,7 @@ static void propose_migration_abort(struct manager *mgr, const Gantry__Task *j, 
 	c->body_case = GANTRY__COMMAND__BODY_MIGRATE_ABORT;
 	c->migrate_abort = PB_NEW(Gantry__CmdMigrateAbort, gantry__cmd_migrate_abort__init);
 	c->migrate_abort->task_id = j->id;
+	c->migrate_abort->retry_id = j->retry_id;
 	c->migrate_abort->cancelled = cancelled;
 	pb_set_string(&c->migrate_abort->reason, reason);
 }

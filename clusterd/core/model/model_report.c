@@ -1,6 +1,7 @@
 #include <stdlib.h>
 
 #include "lib/cluster/condition.h"
+#include "lib/cluster/migration_attempt.h"
 #include "lib/cluster/pool_full.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
@@ -198,6 +199,7 @@ static void add_migrate_commit_command(struct report_commands *f, const Gantry__
 
 	c->migrate_commit = PB_NEW(Gantry__CmdMigrateCommit, gantry__cmd_migrate_commit__init);
 	c->migrate_commit->task_id = task->id;
+	c->migrate_commit->retry_id = task->retry_id;
 	c->migrate_commit->generation = task->generation;
 	c->migrate_commit->post_copy = reported->post_copy;
 }
@@ -238,6 +240,8 @@ static void add_migrate_abort_command(struct report_commands *f, const Gantry__T
 
 	c->migrate_abort = PB_NEW(Gantry__CmdMigrateAbort, gantry__cmd_migrate_abort__init);
 	c->migrate_abort->task_id = task->id;
+	c->migrate_abort->retry_id = task->retry_id;
+	c->migrate_abort->connection_lost = reported->connection_lost;
 	pb_set_string(&c->migrate_abort->reason, text);
 	free(text);
 }
@@ -254,6 +258,7 @@ static void add_task_stage_command(struct report_commands *f, const Gantry__Task
 	c = add_command_from_agent_report(f, GANTRY__COMMAND__BODY_TASK_STAGE);
 	c->task_stage = PB_NEW(Gantry__CmdTaskStage, gantry__cmd_task_stage__init);
 	c->task_stage->task_id = task->id;
+	c->task_stage->retry_id = task->retry_id;
 	c->task_stage->stage = reported->stage;
 	pb_set_string(&c->task_stage->host, f->host);
 	if (reported->figures)
@@ -342,7 +347,7 @@ static void report_post_copy_migration(struct report_commands *f, const Gantry__
 
 static void report_migration_state(struct report_commands *f, const Gantry__Domain *d, const Gantry__Task *task)
 {
-	const Gantry__MigrationReport *reported = find_reported_migration(f, task->id);
+	const Gantry__MigrationReport *reported = find_reported_migration(f, migration_attempt_id(task));
 	bool destination = model_str_equal(task->destination, f->host);
 
 	if (task->committed) {

@@ -15,7 +15,7 @@ from labkit.cluster import Cluster, wait_until
 from labkit.links import wait_knet_connected
 
 MEMBERS, WORKER = ("hostA", "hostB", "hostC"), "hostD"
-SAFE, OWN = "/var/lib/gantry/safe", "/var/lib/gantry/own"
+SAFE, OWN, LOCAL = (f"/var/lib/gantry/{pool}" for pool in ("safe", "own", "local"))
 LOST_S = 5  # lib/base/deadlines.h
 numbers = itertools.count(1)
 
@@ -26,7 +26,7 @@ def cluster():
         cluster = Cluster(lab, workers=(WORKER,), links=2)
         cluster.create_all(pool=False)
         for host in lab.hosts:
-            lab.exec(host, ["mkdir", "-p", SAFE, OWN])
+            lab.exec(host, ["mkdir", "-p", SAFE, OWN, LOCAL])
         yield cluster
 
 
@@ -35,7 +35,7 @@ def disk(cluster):
     """db runs on the worker, with a replicated volume. web has no disk, and migrates."""
     cluster.ctl("pool", "create", "safe", f"dir:{SAFE}", "--replicas", "2")
     with monitors_of(cluster) as monitors:
-        disk = add_bare_guest(monitors, "db", "safe", "raw", mib=4, host=WORKER)
+        disk = add_bare_guest(monitors, "db", "safe", "raw", mib=4, host=WORKER, used_mib=8)
         cluster.add_guest("web", host=WORKER, bare=True, disk=False, memory=32, mb=8, rate=0, extra="gw.tick_ms=500")
         yield disk
 
@@ -82,6 +82,25 @@ def leader_of(cluster):
     return next(host["name"] for host in cluster.json("host", "list") if host["leader"])
 
 
+@contextlib.contextmanager
+def interrupted_migration(cluster, guest, destination, *options, retries=1):
+    """The block runs during the pre-copy. The command that began the migration must succeed."""
+
+    def task():
+        tasks = (task for task in cluster.json("task", "list") if task["kind"] == "migrate")
+        return next((task for task in tasks if task["state"] == "running" and task["stage"] == "pre_copy"), None)
+
+    boot = cluster.lab.observer.last_tick(cluster.guests[guest]).boot
+    migration = cluster.start_ctl("migrate", guest, destination, "--bandwidth", "2M", "--no-post-copy", *options)
+    number = wait_until("it is copied", task, 60)["id"]
+    yield
+    output = "".join(migration.communicate(timeout=120))
+    assert migration.returncode == 0, output
+    assert cluster.json("task", "show", number)["retries"] == retries, output
+    assert cluster.domain(guest)["host"] == destination
+    assert cluster.lab.observer.wait_tick(cluster.guests[guest], since=time.monotonic(), timeout=30).boot == boot
+
+
 # Connections stay on the link that they have, so each cut hits those that the one before has moved.
 @pytest.mark.parametrize(("where", "link"), list(itertools.product(["worker", "leader", "all"], [0, 1])))
 def test_dead_link_loses_no_command_write_or_guest(cluster, disk, where, link):
@@ -104,17 +123,9 @@ def test_dead_link_loses_no_command_write_or_guest(cluster, disk, where, link):
         disk.write(disk.pattern % 4)
 
     with repeated(command_at(WORKER), command_at(leader), write):
-        migration = cluster.start_ctl("migrate", "web", destination, "--bandwidth", "2M", "--no-post-copy")
-        wait_until("memory is copied", lambda: "pre-copy" in cluster.ctl("task", "list").stdout, 60)
-        cluster.lab.cut_link(link, *hosts)
-        cut = time.monotonic()
-        output = "".join(migration.communicate(timeout=90))
-        # A migration cannot change its link. It ends, and the guest runs on where it is.
-        assert bool(migration.returncode) == (link == 0), output
-        if link == 0:
-            assert "the cluster link to" in output
-            cluster.ctl("migrate", "web", destination)
-        assert cluster.domain("web")["host"] == destination
+        with interrupted_migration(cluster, "web", destination, retries=int(link == 0)):
+            cluster.lab.cut_link(link, *hosts)
+            cut = time.monotonic()
         assert users[0] in cluster.ctl("audit", "--object", users[0], host=WORKER).stdout, "the worker forwards this"
         time.sleep(max(0, cut + LOST_S + 2 - time.monotonic()))
 
@@ -123,6 +134,28 @@ def test_dead_link_loses_no_command_write_or_guest(cluster, disk, where, link):
     assert set(users) <= set(cluster.ctl("user", "list", "-o", "name").stdout.split())
     for guest, address in cluster.guests.items():
         assert cluster.lab.observer.wait_tick(address, timeout=30).boot == boots[guest]
+
+
+def test_migration_with_replicated_volume_survives_dead_link(cluster, disk):
+    _, secondary = current_replicas(cluster)
+    with interrupted_migration(cluster, "db", secondary):
+        cluster.lab.cut_link(0)
+        disk.write(1)
+    for host in current_replicas(cluster):
+        disk.assert_is_in(cluster.lab.host_path(host, f"{SAFE}/db.raw"))
+
+
+def test_retried_disk_migration_leaves_nothing_of_the_first_attempt(cluster, disk):
+    cluster.ctl("pool", "create", "local", f"dir:{LOCAL}")
+    moving = add_bare_guest(disk.monitors, "moving", "local", "raw", mib=32)
+    moving.write(0, 32)
+    copy = cluster.lab.host_path("hostB", f"{LOCAL}/moving.1.raw")
+    with interrupted_migration(cluster, "moving", "hostB", "--storage", "local"):
+        wait_until("the first block has arrived", lambda: copy.read_bytes()[0], 30)
+        cluster.lab.cut_link(0)
+        moving.discard(0, 24)
+    moving.assert_is_in(copy)
+    cluster.ctl("destroy", "moving")
 
 
 def test_asynchronous_replica_gets_rounds_over_the_next_link(cluster):

@@ -64,11 +64,17 @@ class GuestDisk:
     def write(self, at_mib, mib=1):
         """Each write has another pattern."""
         self.pattern += 1
-        for command in (f"write -P {self.pattern} {at_mib}M {mib}M", "flush"):
+        self._fill(f"-P {self.pattern}", self.pattern, at_mib, mib)
+
+    def discard(self, at_mib, mib):
+        self._fill("-z -u", 0, at_mib, mib)
+
+    def _fill(self, options, byte, at_mib, mib):
+        for command in (f"write {options} {at_mib}M {mib}M", "flush"):
             line = f'qemu-io -d /machine/peripheral/vdev-xvda/virtio-backend "{command}"'
             assert not self.monitors.request(self.guest, "human-monitor-command", **{"command-line": line})
         start, end = at_mib * MIB, (at_mib + mib) * MIB
-        self.expected = self.expected[:start] + bytes([self.pattern]) * (end - start) + self.expected[end:]
+        self.expected = self.expected[:start] + bytes([byte]) * (end - start) + self.expected[end:]
 
     def grow(self, mib):
         self.expected = self.expected.ljust(mib * MIB, b"\0")
@@ -94,11 +100,11 @@ def content_of(image):
         return Path(flat.name).read_bytes()
 
 
-def add_bare_guest(monitors, name, pool, image_format, mib=16, host="hostA"):
-    """Creates POOL/NAME and a running domain with it."""
+def add_bare_guest(monitors, name, pool, image_format, mib=16, host="hostA", used_mib=1):
+    """Creates POOL/NAME and a running domain with it, whose guest fills used_mib of its memory."""
     cluster = monitors.cluster
     cluster.ctl("vol", "create", f"{pool}/{name}", f"{mib}M", "--format", image_format, host=host)
     disk = f"disk = ['{pool}/{name},{image_format},xvda,rw']"
-    options = {"memory": 32, "mb": 1, "rate": 0, "extra": "gw.tick_ms=500"}
+    options = {"memory": 32, "mb": used_mib, "rate": 0, "extra": "gw.tick_ms=500"}
     cluster.add_guest(name, host=host, at=host, bare=True, disk=False, more=[disk], **options)
     return GuestDisk(monitors, name, mib)

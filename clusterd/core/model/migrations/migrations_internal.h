@@ -28,6 +28,10 @@ const Gantry__Task *model_find_drain_migration(const struct model *m, const char
  * chosen yet. */
 int model__require_migration_dest(struct model_apply *a, const Gantry__Domain *d, const Gantry__CmdMigrateStart *c,
 				  const char **ret);
+/* Aborts the present attempt of an uncommitted migration, which a dead link may have interrupted, and puts the task
+ * back into the queue. Returns false and changes nothing if there is no other link, or no retry is left. After true the
+ * caller has the task wait for its replicas, with model__replicas_move_to_target(). */
+bool model__migration_retry(struct model_apply *a, Gantry__Task *task, const char *reason);
 
 /* ---- model_migrate_queue.c */
 /* Returns how many migrations may run concurrently per host. */

@@ -139,6 +139,15 @@ static int find_running_migration(struct model_apply *a, uint64_t id, Gantry__Ta
 	return 0;
 }
 
+static int find_running_attempt(struct model_apply *a, uint64_t id, uint64_t retry_id, Gantry__Task **ret)
+{
+	int rc = find_running_migration(a, id, ret);
+
+	if (!rc && (*ret)->retry_id != retry_id)
+		return model__refuse(a, STATUS(RETRY), "task %llu has been retried since", (unsigned long long)id);
+	return rc;
+}
+
 static void set_migration_stats(Gantry__Task *task, const Gantry__MigrationFigures *figures)
 {
 	if (!figures)
@@ -151,7 +160,7 @@ static void set_migration_stats(Gantry__Task *task, const Gantry__MigrationFigur
 int model__task_stage(struct model_apply *a, const Gantry__CmdTaskStage *c)
 {
 	Gantry__Task *task = NULL;
-	int rc = find_running_migration(a, c->task_id, &task);
+	int rc = find_running_attempt(a, c->task_id, c->retry_id, &task);
 
 	if (rc)
 		return rc;
@@ -201,7 +210,7 @@ int model__migrate_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 	Gantry__Task *task = NULL;
 	Gantry__Domain *d;
 	char confirmation[64];
-	int rc = find_running_migration(a, c->task_id, &task);
+	int rc = find_running_attempt(a, c->task_id, c->retry_id, &task);
 
 	if (rc)
 		return rc;
@@ -241,7 +250,8 @@ int model__migrate_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 int model__migrate_abort(struct model_apply *a, const Gantry__CmdMigrateAbort *c)
 {
 	Gantry__Task *task = NULL;
-	int rc = find_running_migration(a, c->task_id, &task) ?: model__refuse_if_migration_in_doubt(a, task);
+	int rc =
+		find_running_attempt(a, c->task_id, c->retry_id, &task) ?: model__refuse_if_migration_in_doubt(a, task);
 
 	if (rc)
 		return rc;
@@ -249,6 +259,10 @@ int model__migrate_abort(struct model_apply *a, const Gantry__CmdMigrateAbort *c
 		return model__refuse(a, STATUS(CONSTRAINT), "task %llu is committed: it can only be finished now%s",
 				     (unsigned long long)task->id,
 				     task->post_copy ? ", as its memory is on two hosts" : "");
+	if (c->connection_lost && model__migration_retry(a, task, c->reason)) {
+		model__replicas_move_to_target(a, model_domain_by_uuid(a->m, task->domain_uuid), task);
+		return 0;
+	}
 	model__log_event(a, c->cancelled ? INFO : ERROR, "domain", task->domain_name,
 			 c->cancelled ? "migration-cancelled" : "migration-failed", "task %llu, %s to %s: %s",
 			 (unsigned long long)task->id, task->source, task->destination,

@@ -97,3 +97,26 @@ int model__require_migration_dest(struct model_apply *a, const Gantry__Domain *d
 		return 0;
 	return model__refuse(a, STATUS(RETRY), "domain '%s': no host was chosen for it yet; try again", d->spec->name);
 }
+
+/* ---- retries ------------------------------------------------------------------------------- */
+
+/* Traffic to a host with a migration network stays there. */
+static bool have_redundant_links(const Gantry__Host *source, const Gantry__Host *destination)
+{
+	return source && destination && source->n_links > 1 && destination->n_links > 1 &&
+	       !*destination->migration_address;
+}
+
+bool model__migration_retry(struct model_apply *a, Gantry__Task *task, const char *reason)
+{
+	if (task->remote || task->cancel_requested || task->retries >= MIGRATION_RETRIES_MAX ||
+	    !have_redundant_links(model_host(a->m, task->source), model_host(a->m, task->destination)))
+		return false;
+	task->retries++;
+	task->retry_id = a->s->next_task_id++;
+	task->stage = STAGE(NONE);
+	model__task_add_note(a, task, WARNING, "attempt %u was interrupted, and the migration began again: %s",
+			     task->retries, reason);
+	a->migrations_changed = true;
+	return true;
+}

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "clusterd/core/model/migrations/migrations_internal.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/domains/domains_internal.h"
@@ -481,15 +482,22 @@ void model__abort_migrations_to_secondary(struct model_apply *a, const Gantry__V
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Domain *d = a->s->domains[i];
 		Gantry__Task *task = model_domain_migration(a->m, d);
+		const struct why *why;
 
 		if (!task || task->committed || model__migration_is_queued(task) ||
 		    !model_str_equal(task->destination, v->replica->host) || !derived_disk_of_volume(d->spec, v) ||
 		    MUTANT(migrates_to_old_replica))
 			continue;
+		why = WHY(a, REPLICA_OLD, v->pool, v->name, v->replica->host);
+		/* Replication may notice a dead link before the migration does. */
+		if (!*sync_replica_status(v, v->replica->host)->fault && model__migration_retry(a, task, why->text)) {
+			model__replicas_move_to_target(a, d, task);
+			continue;
+		}
 		model__log_event(a, ERROR, "domain", d->spec->name, "migration-failed",
-				 "task %" PRIu64 ", %s to %s: the replica of volume %s/%s there is old now", task->id,
-				 task->source, task->destination, v->pool, v->name);
-		model__task_end(a, task, TASK(FAILED), WHY(a, REPLICA_OLD, v->pool, v->name, v->replica->host));
+				 "task %" PRIu64 ", %s to %s: %s", task->id, task->source, task->destination,
+				 why->text);
+		model__task_end(a, task, TASK(FAILED), why);
 	}
 }
 

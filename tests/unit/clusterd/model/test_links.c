@@ -21,7 +21,7 @@ static void start_with_two_links(struct fixture *f)
 {
 	fixture_start(f);
 	fixture_three_hosts(f);
-	fixture_ok(f, ADD(ALL("10.82.0.")));
+	fixture_second_link(f);
 	assert_int_equal(cluster_link_state(f->m.state, model_host(&f->m, "hostB"), 1, NULL), LINK_STATE_CONNECTING);
 	fixture_ok(f, REPORT("hostA", ""));
 	fixture_ok(f, REPORT("hostB", ""));

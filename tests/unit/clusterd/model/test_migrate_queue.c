@@ -5,6 +5,8 @@
 
 #include <cmocka.h>
 
+#include "lib/base/cleanup.h"
+#include "lib/cluster/migration_defaults.h"
 #include "lib/cluster/reason.h"
 #include "clusterd/core/model/migrations/migration_check.h"
 #include "tests/unit/model_fixture.h"
@@ -368,6 +370,60 @@ static void test_migration_to_draining_host_is_rejected(void **state)
 	fixture_end(&f);
 }
 
+static const Gantry__Task *lose_connection(struct fixture *f, uint64_t id)
+{
+	fixture_okf(f, "{'migrate_abort': {'task_id': %llu, 'retry_id': %llu, 'connection_lost': true}}",
+		    (unsigned long long)id, (unsigned long long)model_task(&f->m, id)->retry_id);
+	return model_task(&f->m, id);
+}
+
+static void test_lost_connection_is_retried_a_few_times_and_only_with_another_link(void **state)
+{
+	struct fixture f;
+	uint64_t id;
+
+	five_on_a(&f);
+	assert_int_equal(lose_connection(&f, move(&f, "a1", "hostB"))->state, GANTRY__TASK_STATE__TASK_STATE_FAILED);
+	fixture_second_link(&f);
+	id = move(&f, "a1", "hostB");
+	for (unsigned i = 1; i <= MIGRATION_RETRIES_MAX; i++) {
+		assert_int_equal(lose_connection(&f, id)->retries, i);
+		expect_task(&f, id, STAGE(PRE_MIGRATION), "");
+	}
+	assert_int_equal(lose_connection(&f, id)->state, GANTRY__TASK_STATE__TASK_STATE_FAILED);
+	/* Neither another failure is retried, nor a migration that is being cancelled. */
+	abort_task(&f, move(&f, "a1", "hostB"));
+	id = move(&f, "a1", "hostB");
+	fixture_okf(&f, "{'task_cancel': {'task_id': %llu}}", (unsigned long long)id);
+	assert_int_equal(lose_connection(&f, id)->retries, 0);
+	fixture_end(&f);
+}
+
+/* The source has continued the guest since, so a COMMIT would lose what it has done. */
+static void test_late_commands_of_an_interrupted_attempt_are_refused(void **state)
+{
+	static const char *const late[] = {
+		"'migrate_commit': {'generation': 2",
+		"'migrate_abort': {'reason': 'late'",
+		"'task_stage': {'host': 'hostB', 'stage': 'pre_copy'",
+	};
+	unsigned long long id, retry_id;
+	struct fixture f;
+	char text[128];
+
+	five_on_a(&f);
+	fixture_second_link(&f);
+	id = move(&f, "a1", "hostB");
+	retry_id = lose_connection(&f, id)->retry_id;
+	for (size_t i = 0; i < ARRAY_SIZE(late); i++) {
+		snprintf(text, sizeof(text), "{%s, 'task_id': %llu}}", late[i], id);
+		fixture_refused(&f, GANTRY__STATUS__STATUS_RETRY, "retried", text);
+	}
+	fixture_okf(&f, "{%s, 'task_id': %llu, 'retry_id': %llu}}", late[0], id, retry_id);
+	assert_string_equal(model_domain(&f.m, "a1")->host, "hostB");
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -384,6 +440,8 @@ int main(void)
 		cmocka_unit_test(test_migration_option_leaves_guest_paused_on_destination),
 		cmocka_unit_test(test_migration_destination_is_chosen_and_explained),
 		cmocka_unit_test(test_migration_to_draining_host_is_rejected),
+		cmocka_unit_test(test_lost_connection_is_retried_a_few_times_and_only_with_another_link),
+		cmocka_unit_test(test_late_commands_of_an_interrupted_attempt_are_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

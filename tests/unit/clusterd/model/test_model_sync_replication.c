@@ -309,6 +309,22 @@ static void test_migration_waits_for_replica_resync(void **state)
 	fixture_end(&f);
 }
 
+static void test_migration_is_retried_when_replica_has_caught_up_over_the_next_link(void **state)
+{
+	struct fixture f;
+	uint64_t id;
+
+	runs_on_a(&f);
+	fixture_second_link(&f);
+	id = migrate(&f, "hostB")->id;
+	assert_false(waits(&f, id));
+	assert_true(request_replica_state(&f, "hostA", SECONDARY(OLD), db1(&f)->replica->index, 0));
+	assert_true(waits(&f, id));
+	assert_true(request_replica_state(&f, "hostA", SECONDARY(CURRENT), db1(&f)->replica->index, 0));
+	assert_false(waits(&f, id));
+	fixture_end(&f);
+}
+
 static void test_replica_moves_back_if_migration_does_not_start(void **state)
 {
 	for (int how = 0; how < 4; how++) {
@@ -670,6 +686,7 @@ int main(void)
 		cmocka_unit_test(test_migration_to_secondary_swaps_replica_roles_and_fails_if_replica_is_stale),
 		cmocka_unit_test(test_migration_to_third_host_waits_for_replica_there),
 		cmocka_unit_test(test_migration_waits_for_replica_resync),
+		cmocka_unit_test(test_migration_is_retried_when_replica_has_caught_up_over_the_next_link),
 		cmocka_unit_test(test_replica_moves_back_if_migration_does_not_start),
 		cmocka_unit_test(test_never_synced_replica_is_not_promoted),
 		cmocka_unit_test(test_disk_replica_on_dead_host_is_discarded_only_after_new_one_is_synced),
