@@ -356,7 +356,8 @@ static void on_api_client_close(struct rpc_conn *conn, int rc, const struct err 
 	struct api_client *client = data;
 	struct api *api = client->api;
 
-	if (rc < 0 && client->remote)
+	/* Hosts probe their links with connections that they reset before the handshake. */
+	if (rc < 0 && client->remote && (rc != -ECONNRESET || rpc_conn_remote_cert_hostname(conn)))
 		log_info("client %s: %s", rpc_conn_remote_address(conn), err->text);
 	api_client_free(client);
 	api__finish_close_if_idle(api);
