@@ -72,6 +72,7 @@ clusterd_daemon_sources = [
   'auth/webauthn.c',
   'corosync/corosync_config.c',
   'corosync/corosync_sync.c',
+  'corosync/dlm_links.c',
   'corosync/cpg_bundle.c',
   'corosync/cpg_exits.c',
   'corosync/cpg_link.c',

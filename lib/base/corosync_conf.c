@@ -125,6 +125,18 @@ static void append_corosync_two_node(struct buf *out)
 	buf_printf(out, "\ttwo_node: 1\n\twait_for_all: 1\n");
 }
 
+/* dlm binds one socket to all addresses of its host. */
+static bool has_several_links_of_one_family(const struct corosync_node *node)
+{
+	unsigned n = 0, n_ipv6 = 0;
+
+	for (unsigned link = 0; link < LIMIT_LINKS; link++) {
+		n += *node->addresses[link] != '\0';
+		n_ipv6 += strchr(node->addresses[link], ':') != NULL;
+	}
+	return n > 1 && (n_ipv6 == 0 || n_ipv6 == n);
+}
+
 int corosync_conf_render(const struct corosync_conf *c, struct buf *out)
 {
 	uint32_t token_ms = c->token_ms ? c->token_ms : COROSYNC_CONF_TOKEN_DEFAULT_MS;
@@ -142,6 +154,9 @@ int corosync_conf_render(const struct corosync_conf *c, struct buf *out)
 		   "\tcrypto_hash: sha256\n\ttoken: %u\n\ttoken_coefficient: 0\n\tseqno_unchanged_const: 5\n"
 		   "\tlink_mode: active\n",
 		   c->cluster_name, token_ms);
+	/* Not in dlm.conf: all hosts need the same protocol, and a host that joins gets this file from a member. */
+	if (has_several_links_of_one_family(&c->nodes[0]))
+		buf_printf(out, "\t# Makes dlm use SCTP on all links, instead of TCP on link 0.\n\trrp_mode: active\n");
 	append_timers_of_links(&c->nodes[0], 0, token_ms, out);
 	buf_printf(out, "}\n\nnodelist {\n");
 	for (size_t i = 0; i < c->n_nodes; i++)

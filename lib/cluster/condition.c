@@ -86,6 +86,10 @@ static const struct condition_kind kinds[] = {
 	[CONDITION(HOST_COROSYNC_CONFIG_FAILING)] = {"corosync-config-failing", "host", ERROR,
 						     "check /etc/corosync/corosync.conf there with 'corosync -t', and "
 						     "see the journal of corosync; the host keeps trying"},
+	[CONDITION(HOST_DLM_LINK_MISMATCH)] =
+		{"dlm-link-mismatch", "host", WARNING,
+		 "dlm reads the links only when it starts: keep the host's former addresses, drain it, and reboot it; "
+		 "a change from TCP needs more: see 'SAN pools with dlm' in the manual"},
 	[CONDITION(
 		HOST_SYSTEM_DISK_FULL)] = {"system-disk-nearly-full", "host", ERROR,
 					   "free some space there: on a full disk the host drops out of the cluster"},

@@ -33,6 +33,7 @@ from .layout import (
     SYSTEM_PATH,
     WATCHDOG_FIFO,
     add_address_command,
+    chosen_addresses,
 )
 
 RESTART_DELAY_S = 1.0
@@ -421,8 +422,7 @@ def become_host(config):
     os.read(config["go_fd"], 1)  # the supervisor plugs the cables in between
     os.close(config["go_fd"])
     socket.sethostname(config["name"])
-    chosen = Path(config["state"]) / "addresses"  # of Lab.choose_addresses(); the host's /run will hide it
-    addresses = chosen.read_text().split() if chosen.exists() else [config["address"]]
+    addresses = chosen_addresses(config["state"], config["address"])  # the host's /run will hide the file
     mount_host(config)
     os.chdir("/")
     raise_network(addresses)

@@ -37,6 +37,7 @@ from .layout import (
     TESTS,
     LabError,
     add_address_command,
+    chosen_addresses,
     find_build_dir,
     host_address,
     host_names,
@@ -296,13 +297,12 @@ class Lab:
         self.command("cut-link", link=link, hosts=hosts or self.hosts)
 
     def choose_addresses(self, host, *addresses):
-        """A namespace host has exactly these addresses on its cluster cable from its next boot on."""
+        """The host has exactly these addresses on its cluster cable from its next boot on."""
         (self.host_state(host) / "addresses").write_text(" ".join(addresses))
 
     def set_addresses(self, host, *addresses):
         """The same for a host that is on, at once."""
-        chosen = self.host_state(host) / "addresses"
-        former = chosen.read_text().split() if chosen.exists() else [host_address(host)]
+        former = chosen_addresses(self.host_state(host), host_address(host))
         self.choose_addresses(host, *addresses)
         lines = [f"addr del {old}/{64 if ':' in old else 24} dev eth0" for old in former if old not in addresses]
         self.exec(host, ["ip", "-batch", "-"], input="\n".join([*lines, *map(add_address_command, addresses), ""]))

@@ -98,6 +98,12 @@ def link_address(name, link):
     return f"{LINK_NETWORKS[link]}.{host_number(name)}"
 
 
+def chosen_addresses(host_state, default):
+    """Those of Lab.choose_addresses(), from the host's state directory."""
+    chosen = Path(host_state) / "addresses"
+    return chosen.read_text().split() if chosen.exists() else [default]
+
+
 def add_address_command(address):
     """A line for `ip -batch` that gives a host an address on the cluster cable."""
     return f"addr replace {address}/64 dev eth0 nodad" if ":" in address else f"addr replace {address}/24 dev eth0"

@@ -5,7 +5,7 @@ import re
 
 from .cluster import wait_until
 
-CONDITIONS = ("link-down", "address-missing", "address-mismatch", "corosync-config-failing")
+CONDITIONS = ("link-down", "address-missing", "address-mismatch", "corosync-config-failing", "dlm-link-mismatch")
 
 
 def link_states(cluster, seen_from=None):

@@ -26,6 +26,8 @@ from .layout import (
     VM_KVM,
     VM_STATE,
     WATCHDOG_FIFO,
+    add_address_command,
+    chosen_addresses,
     control_address,
 )
 from .vm_agent import serve
@@ -159,10 +161,9 @@ def configure_like_package():
 
 
 def raise_network(config):
-    lines = ["link set lo up"]
-    for nic, address in (("eth0", config["address"]), ("eth2", control_address(config["name"]))):
-        lines += [f"addr add {address}/24 dev {nic}", f"link set {nic} up"]
-    lines += ["link set eth1 up"]
+    lines = [add_address_command(address) for address in chosen_addresses(VM_STATE, config["address"])]
+    lines += [f"addr add {control_address(config['name'])}/24 dev eth2"]
+    lines += [f"link set {nic} up" for nic in ("lo", "eth0", "eth1", "eth2")]
     subprocess.run(["ip", "-batch", "-"], input="\n".join(lines) + "\n", text=True, check=True)
 
 

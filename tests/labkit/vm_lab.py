@@ -195,7 +195,7 @@ def wait_logged_out(lab):
 
 
 @contextlib.contextmanager
-def vm_cluster(kept, name, build=None, progress=lambda text: None, kind=VmLab, hosts=3):
+def vm_cluster(kept, name, build=None, progress=lambda text: None, kind=VmLab, hosts=3, links=1):
     """A Cluster of such hosts with fence devices and an NFS pool. kept: the lab of this name, made if it is not
     up, and left up; None: one that ends with this, called `name` and a number."""
     lab = kind(kept or f"{name}-{os.getpid()}", hosts, build, with_parent=None if kept else os.getpid())
@@ -205,7 +205,7 @@ def vm_cluster(kept, name, build=None, progress=lambda text: None, kind=VmLab, h
         elif kept:
             for host in lab.hosts:
                 lab.install(host, lab.build)  # what was built since
-        cluster = Cluster(lab, progress)
+        cluster = Cluster(lab, progress, links=links)
         if lab.exec(lab.hosts[0], ["test", "-e", "/etc/gantry/host.yaml"], check=False).returncode:
             cluster.create_all()
         else:

@@ -83,6 +83,15 @@ static char *link_change_progress(const void *data, const Gantry__CtlModel *m)
 	return NULL;
 }
 
+static void warn_of_dlm(const Gantry__Host *h)
+{
+	const Gantry__Condition *c = condition_find(h->conditions, h->n_conditions, CONDITION(HOST_DLM_LINK_MISMATCH));
+
+	if (c)
+		fprintf(stderr, "clusterctl: warning: host %s: %s; %s\n", h->name, c->message,
+			condition_kind_of(c->type)->remedy);
+}
+
 static int on_link_change_done(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
 {
 	const Gantry__CmdLinkSet *change = data;
@@ -94,6 +103,8 @@ static int on_link_change_done(const void *data, struct invocation *inv, const G
 		enum link_state state = state_of_link_address(m, change->addresses[i], &h, &why);
 		const Gantry__Condition *obstacle = h ? find_obstacle_to_link(h) : NULL;
 
+		if (h)
+			warn_of_dlm(h);
 		if (state == LINK_STATE_DOWN || state == LINK_STATE_CONNECTING)
 			rc = err_set_status(
 				&inv->err, EHOSTUNREACH, STATUS(FAILED),

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "clusterd/daemon/corosync/corosync_sync.h"
+#include "clusterd/daemon/corosync/dlm_links.h"
 #include "clusterd/daemon/jobs/controller.h"
 #include "clusterd/daemon/jobs/link_health.h"
 #include "lib/base/cleanup.h"
@@ -24,7 +25,7 @@
 #define HOLD_MS 3000	     /* a shorter fault is no condition */
 #define RELOAD_HOLD_MS 15000 /* the members need some steps for a new address */
 
-enum { FAULT_MISSING, FAULT_MISMATCH, FAULT_COROSYNC, N_FAULTS };
+enum { FAULT_MISSING, FAULT_MISMATCH, FAULT_COROSYNC, FAULT_DLM, N_FAULTS };
 
 struct lasting_fault {
 	char message[CONDITION_MESSAGE_CHARS + 1]; /* "": none */
@@ -43,7 +44,7 @@ struct link_round {
 	unsigned reached; /* a bit for each link */
 	char missing[COROSYNC_VALUE_BYTES];
 	char file_address[COROSYNC_VALUE_BYTES]; /* of host.yaml */
-	struct err file_fault;
+	struct err file_fault, dlm_fault;
 };
 
 struct link_controller {
@@ -108,6 +109,8 @@ static void run_link_round(uv_work_t *work)
 		probe_links_of_worker(r);
 	sync_host_config(r);
 	find_missing_address(r);
+	if (!r->current || dlm_links_check(DLM_CONFIGFS, &r->own, &r->dlm_fault) == 0)
+		r->dlm_fault = (struct err){0};
 }
 
 /* ---- the report */
@@ -149,6 +152,7 @@ static void observe_faults_of_round(struct link_controller *k)
 	observe_lasting_fault(k, &k->faults[FAULT_COROSYNC],
 			      *c->file_fault.text ? c->file_fault.text : c->reload_fault.text,
 			      *c->file_fault.text ? HOLD_MS : RELOAD_HOLD_MS);
+	observe_lasting_fault(k, &k->faults[FAULT_DLM], r->dlm_fault.text, 0);
 }
 
 /* Returns whether corosync has the wanted addresses on this link. */
@@ -230,7 +234,8 @@ static void add_conditions_to_link_report(const struct link_controller *k, const
 	static const Gantry__ConditionType types[N_FAULTS] = {[FAULT_MISSING] = CONDITION(HOST_ADDRESS_MISSING),
 							      [FAULT_MISMATCH] = CONDITION(HOST_ADDRESS_MISMATCH),
 							      [FAULT_COROSYNC] =
-								      CONDITION(HOST_COROSYNC_CONFIG_FAILING)};
+								      CONDITION(HOST_COROSYNC_CONFIG_FAILING),
+							      [FAULT_DLM] = CONDITION(HOST_DLM_LINK_MISMATCH)};
 
 	for (size_t i = 0; i < N_FAULTS; i++) {
 		const Gantry__Condition *known = condition_find(own->conditions, own->n_conditions, types[i]);

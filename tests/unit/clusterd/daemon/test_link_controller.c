@@ -7,8 +7,11 @@
 #include <cmocka.h>
 
 #include "clusterd/daemon/corosync/corosync_config.h"
+#include "clusterd/daemon/corosync/dlm_links.h"
 #include "clusterd/daemon/jobs/link_health.h"
+#include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
+#include "tests/unit/temp_dir.h"
 
 static void set_three_nodes(struct corosync_nodes *nodes, bool two_links)
 {
@@ -91,12 +94,52 @@ static void test_flapping_link_goes_down_once(void **state)
 	assert_true(down);
 }
 
+static void test_dlm_is_compared_with_the_links_of_its_host(void **state)
+{
+	static const struct {
+		const char *protocol, *used;
+		struct corosync_node own;
+		const char *fault;
+	} rows[] = {
+		{"0\n", "AF_INET\t10.0.0.1\n", {"", {"10.0.0.1"}, 1}, NULL},
+		{"0\n", "AF_INET\t10.0.0.1\nAF_INET\t10.1.0.1\n", {"", {"10.0.0.1"}, 1}, NULL},
+		{"0\n", "AF_INET\t10.0.0.1\n", {"", {"10.0.0.9"}, 1}, "still uses the address 10.0.0.1"},
+		{"0\n", "AF_INET\t10.0.0.1\nAF_INET\t10.1.0.1\n", {"", {"10.0.0.1", "10.1.0.1"}, 1}, "uses TCP"},
+		{"1\n", "AF_INET\t10.0.0.1\nAF_INET\t10.1.0.1\n", {"", {"10.0.0.1", "", "10.1.0.1"}, 1}, NULL},
+		{"1\n",
+		 "AF_INET\t10.0.0.1\nAF_INET\t10.1.0.1\n",
+		 {"", {"10.0.0.1"}, 1},
+		 "still uses the address 10.1.0.1"},
+		{"1\n", "AF_INET\t10.0.0.1\n", {"", {"10.0.0.1", "10.1.0.1"}, 1}, "does not use link 1"},
+		{"1\n", "AF_INET\t10.0.0.1\n", {"", {"10.0.0.1", "fd00::1"}, 1}, "remove link 1"},
+		{"1\n", "AF_INET6\tfd00:0000:0000:0000:0000:0000:0000:0001\n", {"", {"fd00::1"}, 1}, NULL},
+		{"0\n", "AF_INET\t10.0.0.1\n", {"", {"10.0.0.2", "10.1.0.2"}, 2}, NULL}, /* dlm does not run */
+	};
+	char directory[64];
+
+	temp_dir_make(directory, sizeof(directory));
+	assert_int_equal(chdir(directory), 0);
+	assert_int_equal(path_make_dirs("comms/1", 0700, NULL), 0);
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		struct err err = {0};
+
+		assert_int_equal(atomic_file_write("./protocol", rows[i].protocol, 2, 0600, NULL), 0);
+		assert_int_equal(atomic_file_write("comms/1/addr_list", rows[i].used, strlen(rows[i].used), 0600, NULL),
+				 0);
+		if ((dlm_links_check(directory, &rows[i].own, &err) < 0) != !!rows[i].fault ||
+		    !strstr(err.text, rows[i].fault ?: ""))
+			fail_msg("row %zu: '%s'", i, err.text);
+	}
+	temp_dir_remove(directory);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_steps_to_a_new_address),
 		cmocka_unit_test(test_isolated_host_reports_first_and_recovers_last),
 		cmocka_unit_test(test_flapping_link_goes_down_once),
+		cmocka_unit_test(test_dlm_is_compared_with_the_links_of_its_host),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
