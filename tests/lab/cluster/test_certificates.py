@@ -7,12 +7,12 @@ import subprocess
 import pytest
 
 from lab.support import replicated_disks
+from lab.support.certificates import PKI, curl, make_console_certificate, openssl
 from lab.support.labs import make_lab
 from labkit.cluster import POOL, Cluster, wait_until
 from labkit.codes import Status
 from labkit.layout import TREE, host_address
 
-PKI = "/etc/gantry/pki"
 MEMBERS, WORKER = ("hostA", "hostB", "hostC"), "hostD"
 DAEMONS = ("clusterd", "gantry-agent", "gantry-httpd")
 HOOK = TREE / "api/httpd/acme-hook"
@@ -45,13 +45,6 @@ def conditions(cluster, host):
 
 def pids(cluster):
     return {(host, name): cluster.lab.services(host)[name]["pid"] for host in cluster.hosts for name in DAEMONS}
-
-
-def curl(cluster, host, name, ca=f"{PKI}/ca.crt"):
-    """Returns whether curl accepts the host's console by this name or address."""
-    where = ["--connect-to", f"::{host_address(host)}:"]
-    command = ["curl", "-fsS", "-o", "/dev/null", "--cacert", ca, *where, f"https://{name}:8443/api/v1/openapi.json"]
-    return cluster.lab.exec("hostA", command, check=False).returncode == 0
 
 
 def pki_file(cluster, host, name):
@@ -113,28 +106,6 @@ def test_certificate_follows_full_name_and_addresses(cluster):
     wait_until("only its own names are left", lambda: certificates(cluster)[f"host/{WORKER}"]["names"] == own, 30)
     assert curl(cluster, "hostA", host_address("hostA"))
     set_migration_address(cluster, WORKER, "")
-
-
-def openssl(directory, arguments):
-    subprocess.run(["openssl", *arguments.split()], cwd=directory, check=True, capture_output=True)
-
-
-def make_console_certificate(cluster, directory):
-    """Puts root.crt, chain.pem with an intermediate CA, and the keys into /run of hostA. Returns the server's key."""
-    new = "req -x509 -nodes -days 90 -newkey"
-    curve = "ec -pkeyopt ec_paramgen_curve:P-256"
-    openssl(directory, f"{new} {curve} -subj /CN=root -keyout root.key -out root.crt")
-    openssl(directory, f"{new} {curve} -subj /CN=sub -CA root.crt -CAkey root.key -keyout sub.key -out sub.crt")
-    leaf = "-addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:console.example.org"
-    leaf += " -CA sub.crt -CAkey sub.key"
-    openssl(directory, f"{new} rsa:2048 -subj /CN=console {leaf} -keyout key.pem -out own.crt")
-    text = {file.name: file.read_text() for file in directory.iterdir()}
-    text["chain.pem"] = text["own.crt"] + text["sub.crt"]
-    text["wrong-chain.pem"] = text["own.crt"] + text["root.crt"]
-    text["both.pem"] = text["key.pem"] + text["chain.pem"]
-    for name, content in text.items():
-        cluster.put_file("hostA", f"/run/{name}", content)
-    return text["key.pem"]
 
 
 def test_console_certificate_is_installed_without_restart(cluster, tmp_path):

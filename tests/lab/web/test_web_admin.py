@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from lab.support.certificates import curl, make_console_certificate
 from labkit.cluster import STORE, wait_until
 from labkit.layout import host_address, link_address
 
@@ -381,6 +382,19 @@ def test_ui_manual_fence_confirmation_requires_typing_host_name(cluster, page):
     page.click("dialog button[type=submit]")
     page.find("[data-host=hostB] .state", "dead")
     cluster.switch_on("hostB")
+
+
+def test_ui_installs_and_deletes_console_certificate_and_rotates_ca(cluster, page, tmp_path):
+    key = make_console_certificate(cluster, tmp_path)
+    chain = (tmp_path / "own.crt").read_text() + (tmp_path / "sub.crt").read_text()
+    page.go("#/certificates")
+    page.submit_dialog("button", "Install certificate", certificate=chain, key=key)
+    page.find("[data-certificate='console/hostA']", "console.example.org")
+    assert curl(cluster, "hostA", "console.example.org", "/run/root.crt")
+    page.submit_dialog("button", "Delete certificate")
+    wait_until("its row is gone", lambda: not page.find_visible("[data-certificate='console/hostA']"), 30)
+    page.submit_dialog("button", "Rotate CA")
+    page.find("[data-certificate='ca/previous-1']", "retired")
 
 
 def test_ui_adds_and_removes_cluster_link(cluster, page):
