@@ -8,7 +8,7 @@ agent_sources = [
   'domain/domain_firewall.c', 'domain/domain_shares.c', 'domain/domain_tuning.c',
   'domain/domain_xenstore.c', 'domain/xenstore_scan.c',
   'domain/domain_devices.c', 'domain/domain_hotplug.c', 'domain/hotplug_devs.c',
-  'domain/host_conditions.c', 'domain/host_probe.c',
+  'domain/conditions.c', 'domain/host_probe.c',
   'domain/domain_call.c', 'domain/job_slot.c', 'domain/volume_backup.c',
   'guest/arrival_check.c', 'guest/console.c', 'guest/core_dump.c', 'guest/domain_change.c',
   'guest/domain_image.c', 'guest/domain_io.c', 'guest/guest_exit.c', 'guest/guest_run_state.c',

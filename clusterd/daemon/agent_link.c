@@ -9,6 +9,7 @@
 #include "clusterd/daemon/jobs/role_controller.h"
 #include "clusterd/daemon/soft_pace.h"
 #include "clusterd/daemon/usage/usage_sync.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadlines.h"
 #include "lib/base/limits.h"
@@ -128,8 +129,24 @@ static void send_host_gossip(struct agent_link *al, Gantry__HostSoft *soft)
 	buf_free(&packed);
 }
 
+/* The model has the conditions, and each domain lists its resolved ones, too. The caller frees both arrays. */
+static Gantry__DomainReport **borrow_without_conditions(const Gantry__AgentReport *report,
+							Gantry__DomainReport **ret_copies)
+{
+	Gantry__DomainReport **domains = mem_alloc((report->n_domains + 1) * sizeof(*domains));
+
+	*ret_copies = mem_alloc((report->n_domains + 1) * sizeof(**ret_copies));
+	for (size_t i = 0; i < report->n_domains; i++) {
+		domains[i] = &(*ret_copies)[i];
+		*domains[i] = *report->domains[i];
+		domains[i]->n_conditions = 0;
+	}
+	return domains;
+}
+
 static void gossip_host_status(struct agent_link *al)
 {
+	_cleanup_free_ Gantry__DomainReport **domains = NULL, *copies = NULL;
 	Gantry__HostSoft soft = GANTRY__HOST_SOFT__INIT;
 	const Gantry__AgentReport *report = node_last_agent_report(cluster_node_state_machine(al->node));
 
@@ -142,9 +159,7 @@ static void gossip_host_status(struct agent_link *al)
 	if (report) {
 		soft.memory_free_bytes = report->memory_free_bytes;
 		soft.load = report->load;
-		soft.problems = report->problems;
-		soft.n_problems = report->n_problems;
-		soft.domains = report->domains;
+		soft.domains = domains = borrow_without_conditions(report, &copies);
 		soft.n_domains = report->n_domains;
 		soft.pools = report->pools;
 		soft.n_pools = report->n_pools;

@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "lib/base/cleanup.h"
+#include "lib/cluster/condition.h"
 #include "lib/cluster/derived.h"
 #include "clusterd/core/manager/whatif.h"
 #include "clusterd/daemon/agent_link.h"
@@ -279,6 +280,7 @@ static void listen_api_tls(uv_timer_t *timer)
 		log_warning("not reachable over the network yet: %s", err.text);
 	if (rc == 0 && (parts->logged_tls || strcmp(addresses, parts->listens_on ?: "") != 0))
 		log_notice("listening on %s port %d", addresses, PORT_CTL);
+	cluster_node_observe_condition(parts->node, CONDITION(HOST_API_PORT_UNAVAILABLE), rc < 0 ? err.text : NULL);
 	parts->logged_tls = rc < 0;
 	str_set(&parts->listens_on, addresses);
 	uv_timer_start(timer, listen_api_tls, TLS_RETRY_MS, 0);

@@ -27,8 +27,6 @@ static uint64_t hash_host_report_state(const Gantry__HostSoft *soft)
 			       soft->pools[i]->ok);
 	for (size_t i = 0; i < soft->n_networks; i++)
 		hash = fnv_add(fnv_add(hash, soft->networks[i]->number), soft->networks[i]->ok);
-	for (size_t i = 0; i < soft->n_problems; i++)
-		hash = fnv_add(hash, str_hash(soft->problems[i]->kind));
 	return hash;
 }
 

@@ -149,12 +149,47 @@ static const struct condition_kind kinds[] = {
 	[CONDITION(HOST_CONSOLE_CERTIFICATE_EXPIRING)] = {"console-certificate-expiring", "host", WARNING,
 							  CONSOLE_REMEDY},
 	[CONDITION(HOST_CONSOLE_CERTIFICATE_EXPIRED)] = {"console-certificate-expired", "host", ERROR, CONSOLE_REMEDY},
+	[CONDITION(HOST_API_PORT_UNAVAILABLE)] =
+		{"api-port-unavailable", "host", ERROR,
+		 "give the host that address, or end the program that uses the port; its clusterd keeps trying"},
+	[CONDITION(HOST_BRIDGE_ALONE)] = {"bridge-alone", "host", WARNING,
+					  "set 'uplink' to a free NIC in /etc/gantry/host.yaml, or 'bridge' to a "
+					  "bridge that has a network; then 'systemctl restart gantry-agent'"},
+	[CONDITION(HOST_DEVICE_SETUP_FAILING)] = {"device-setup-failing", "host", WARNING,
+						  "see the kernel's log there; its agent keeps trying"},
+	[CONDITION(HOST_IMAGE_REMOVAL_FAILING)] = {"image-removal-failing", "host", WARNING,
+						   "check that the host may delete the file; its agent keeps trying"},
+	[CONDITION(HOST_HEALTH_CHECK_FAILING)] = {"health-check-failing", "host", WARNING,
+						  "run 'clusterctl cluster verify' there, and remove the cause"},
 	[CONDITION(BACKUP_STALE)] = {"backup-old", "domain", WARNING,
 				     "see 'clusterctl backup list', and run 'clusterctl backup create'"},
 	[CONDITION(QEMU_OUTDATED)] =
 		{"qemu-outdated", "domain", WARNING,
 		 "migrate it, or run 'clusterctl cluster roll' for all domains; an emulated domain "
-		 "gets KVM when it is stopped and started"},
+		 "gets KVM when it is stopped and started",
+		 .of_qemu = true},
+	[CONDITION(QEMU_UNRESPONSIVE)] = {"qemu-unresponsive", "domain", ERROR,
+					  "check its storage, and whether the process was stopped; if it stays so, "
+					  "destroy the domain and start it",
+					  .of_qemu = true},
+	[CONDITION(QEMU_SETUP_FAILED)] = {"qemu-setup-failed", "domain", WARNING,
+					  "migrate the domain, or stop and start it", .of_qemu = true},
+	[CONDITION(DOMAIN_CONSOLE_UNREACHABLE)] = {"console-unreachable", "domain", WARNING,
+						   "restart gantry-agent on its host, or migrate the domain",
+						   .of_qemu = true},
+	[CONDITION(DOMAIN_SHARE_LOST)] = {"share-lost", "domain", ERROR, "shut the domain down, and start it again",
+					  .of_qemu = true},
+	[CONDITION(
+		DOMAIN_LIMITS_FAILING)] = {"limits-failing", "domain", WARNING,
+					   "check systemd and the control groups on its host; the agent keeps trying",
+					   .of_qemu = true},
+	[CONDITION(
+		DOMAIN_PINNING_FAILING)] = {"pinning-failing", "domain", WARNING,
+					    "name processors that its host has ('clusterctl vcpu-pin'), or migrate it",
+					    .of_qemu = true},
+	[CONDITION(DOMAIN_DISK_GROWTH_FAILING)] =
+		{"disk-growth-failing", "domain", ERROR,
+		 "free space in the pool, or repair it: the guest is paused when the volume is full", .of_qemu = true},
 };
 
 const struct condition_kind *condition_kind_of(Gantry__ConditionType type)
@@ -162,12 +197,22 @@ const struct condition_kind *condition_kind_of(Gantry__ConditionType type)
 	return &kinds[(size_t)type < ARRAY_SIZE(kinds) && kinds[type].name ? type : CONDITION(NONE)];
 }
 
-bool condition_is_valid_host_report(const Gantry__Condition *c)
+static bool has_valid_message(const Gantry__Condition *c)
 {
 	for (const char *at = c->message; *at; at++)
 		if (*at < ' ' || *at > '~' || at - c->message == CONDITION_MESSAGE_CHARS)
 			return false;
-	return strcmp(condition_kind_of(c->type)->object, "host") == 0;
+	return true;
+}
+
+bool condition_is_valid_host_report(const Gantry__Condition *c)
+{
+	return has_valid_message(c) && strcmp(condition_kind_of(c->type)->object, "host") == 0;
+}
+
+bool condition_is_valid_domain_report(const Gantry__Condition *c)
+{
+	return has_valid_message(c) && condition_kind_of(c->type)->of_qemu;
 }
 
 char *condition_clean_message(const char *message, char ret[CONDITION_MESSAGE_CHARS + 1])
@@ -178,9 +223,9 @@ char *condition_clean_message(const char *message, char ret[CONDITION_MESSAGE_CH
 	return ret;
 }
 
-bool condition_is_recorded(const Gantry__Host *h, const Gantry__Condition *observed)
+bool condition_is_recorded(Gantry__Condition *const *list, size_t n, const Gantry__Condition *observed)
 {
-	const Gantry__Condition *known = condition_find(h->conditions, h->n_conditions, observed->type);
+	const Gantry__Condition *known = condition_find(list, n, observed->type);
 
 	return strcmp(known ? known->message : "", observed->message) == 0;
 }

@@ -153,16 +153,6 @@ static void verify_host_state(const struct verify_input *in, const Gantry__Host 
 		    h->leftovers == 1 ? " runs" : "es run");
 }
 
-/* Adds the problems that the hosts report about themselves. */
-static void add_host_reported_health_issues(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
-{
-	for (size_t i = 0; i < in->m->n_soft; i++)
-		for (size_t k = 0; in->m->soft[i]->node_id == h->node_id && k < in->m->soft[i]->n_problems; k++) {
-			const Gantry__HostProblem *t = in->m->soft[i]->problems[k];
-			add(f, WARNING, t->kind, health_issue_host_label(h), str_dup(t->remedy), "%s", t->text);
-		}
-}
-
 static void verify_host_fence_devices(const Gantry__Host *h, struct findings *f)
 {
 	size_t n_watchdog = 0;
@@ -852,7 +842,6 @@ void cluster_verify_health(const struct verify_input *in, struct findings *out)
 	verify_fence_percentage_limit(in, out);
 	for (size_t i = 0; i < s->n_hosts; i++) {
 		verify_host_state(in, s->hosts[i], out);
-		add_host_reported_health_issues(in, s->hosts[i], out);
 		/* A single host needs no fencing, because no other host could take over. */
 		if (s->n_hosts > 1)
 			verify_host_fence_devices(s->hosts[i], out);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/cluster/condition.h"
 #include "lib/cluster/derived.h"
 #include "lib/base/buf.h"
 #include "lib/pb/pb.h"
@@ -113,16 +114,6 @@ size_t view_count_host_domains(const Gantry__CtlModel *m, const char *host)
 	return n;
 }
 
-const Gantry__HostProblem *view_find_host_problem(const Gantry__CtlModel *m, uint32_t node_id, const char *kind)
-{
-	const Gantry__HostSoft *soft = view_find_host_status(m, node_id);
-
-	for (size_t i = 0; soft && i < soft->n_problems; i++)
-		if (strcmp(soft->problems[i]->kind, kind) == 0)
-			return soft->problems[i];
-	return NULL;
-}
-
 const char *view_find_network_fault(const Gantry__CtlModel *m, const Gantry__Host *h, const Gantry__Network *n)
 {
 	const Gantry__NetworkReport *reported = view_find_host_network_status(view_find_host_status(m, h->node_id), n);
@@ -141,9 +132,11 @@ char *view_bridge_no_uplink_warning(const Gantry__CtlModel *m, const Gantry__Dom
 	for (size_t i = 0; i < spec->n_nics; i++)
 		wanted = wanted || spec->nics[i]->bridge[0] == '\0';
 	for (size_t i = 0; wanted && i < m->model->n_hosts; i++) {
-		if (view_find_host_problem(m, m->model->hosts[i]->node_id, "bridge-alone"))
+		const Gantry__Host *h = m->model->hosts[i];
+
+		if (condition_find(h->conditions, h->n_conditions, CONDITION(HOST_BRIDGE_ALONE)))
 			reported = true;
-		else if (m->model->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE)
+		else if (h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE)
 			return NULL;
 	}
 	return !reported ? NULL

@@ -24,8 +24,6 @@ const char *view_domain_state_name(const Gantry__CtlModel *m, const Gantry__Doma
 const Gantry__NetworkReport *view_find_host_network_status(const Gantry__HostSoft *soft, const Gantry__Network *n);
 /* Returns why the network does not work on the host; "": it does; NULL: the host has not reported it. */
 const char *view_find_network_fault(const Gantry__CtlModel *m, const Gantry__Host *h, const Gantry__Network *n);
-/* Finds a problem that the host reports about itself, by its kind. */
-const Gantry__HostProblem *view_find_host_problem(const Gantry__CtlModel *m, uint32_t node_id, const char *kind);
 /* Returns a warning if a NIC names no bridge and no host's own bridge has an uplink; otherwise NULL. Owner:
  * caller. */
 char *view_bridge_no_uplink_warning(const Gantry__CtlModel *m, const Gantry__DomainSpec *spec);

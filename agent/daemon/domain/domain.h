@@ -134,6 +134,8 @@ struct domain {
 	uint64_t status_at_ms;			       /* monotonic: the last request for its status */
 	uint64_t run_at_ms;			       /* monotonic: when a pass first saw it running; 0: not yet */
 
+	Gantry__Condition **conditions; /* conditions.h */
+	size_t n_conditions;
 	char *vnc;
 	struct console *console;
 	/* The data of its jobs (job_slot.h); NULL: there is no such job. */
@@ -181,7 +183,7 @@ struct host {
 	struct accel_info accel;	/* of the last probe; host_probe_refresh() says whether it is still valid */
 	bool accel_known;		/* there was one */
 	char *accel_error;		/* why the probes fail */
-	Gantry__Condition **conditions; /* host_conditions.h */
+	Gantry__Condition **conditions; /* conditions.h */
 	size_t n_conditions;
 	bool no_profile_logged;		  /* domain_launch.c: the missing AppArmor profile was logged */
 	struct host_resources *resources; /* domain_resources.h */

@@ -115,6 +115,14 @@ void domain_log_qmp_failure(void *data, int rc, json_t *ret, const struct err *e
 		log_warning("domain %s: %s", d->name, err->text);
 }
 
+bool domain_has_pending_qmp_call(const struct domain *d)
+{
+	for (const struct domain_call *call = d->calls; call; call = call->next)
+		if (call->qmp_cb)
+			return true;
+	return false;
+}
+
 bool domain_job_has_pending_call(const struct domain *d, enum job_kind job)
 {
 	for (const struct domain_call *call = d->calls; call; call = call->next)

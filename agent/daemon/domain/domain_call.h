@@ -34,6 +34,8 @@ int domain_job_send_qmp_fd(struct domain *d, enum job_kind job, const char *comm
 int domain_qmp_execute(struct domain *d, const char *command, json_t *args, qmp_reply_cb cb);
 /* The callback for commands on which nothing depends: it only logs a failure. */
 void domain_log_qmp_failure(void *data, int rc, json_t *ret, const struct err *err);
+/* Returns whether a callback waits for a reply of QEMU. */
+bool domain_has_pending_qmp_call(const struct domain *d);
 
 /* Returns whether a call of this job is pending. */
 bool domain_job_has_pending_call(const struct domain *d, enum job_kind job);

@@ -4,13 +4,13 @@
 #include <string.h>
 #include <sys/resource.h>
 
+#include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/domain_call.h"
 #include "lib/cluster/network_kind.h"
 #include "hypervisor/devices/host_devices.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
-#include "lib/base/log.h"
 #include "lib/pb/pb.h"
 #include "lib/base/run_command.h"
 
@@ -50,7 +50,6 @@ struct host_devices {
 	uint64_t check_ms, count_ms, events;
 	ssize_t networks;	  /* in the goals; -1: no goals yet */
 	Gantry__HostFacts *found; /* NULL: not listed yet */
-	char *problem;		  /* that was logged last */
 };
 
 static int run_hostdev_helper_command(const char *const *argv, struct err *err)
@@ -111,9 +110,8 @@ static void on_hostdev_job_done(uv_work_t *w, int status)
 	struct host_devices *s = j->host->devices;
 
 	s->busy = false;
-	if (*j->problem.text && (!s->problem || strcmp(s->problem, j->problem.text)))
-		log_error("%s", j->problem.text);
-	str_set(&s->problem, j->problem.text);
+	if (j->gives_back)
+		host_condition_set(j->host, CONDITION(HOST_DEVICE_SETUP_FAILING), j->problem.text);
 	s->changed |= !s->found || !pb_equal(s->found, j->found);
 	gantry__host_facts__free_unpacked(s->found, NULL);
 	s->found = j->found;

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "agent/daemon/domain/domain_firewall.h"
-#include "agent/daemon/domain/host_conditions.h"
+#include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/hotplug_devs.h"
 #include "lib/cluster/network_kind.h"
 #include "lib/base/buf.h"

@@ -11,6 +11,7 @@
 
 #include "agent/core/numa_rule.h"
 #include "agent/core/resource_rule.h"
+#include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/domain/domain_run.h"
 #include "lib/base/buf.h"
@@ -45,7 +46,6 @@ struct domain_resources {
 	uint64_t held_until_ms; /* QEMU waits for its scope; 0: it runs */
 	bool moving, gathering;
 	struct domain_scope *scope; /* NULL: none yet, or no systemd */
-	char *last_error;	    /* the last error that was logged */
 };
 
 DOMAIN_PART_DATA(struct domain_resources, resources_of, domain_resources)
@@ -168,14 +168,6 @@ static bool soft_affinity_cpus(const struct domain *d, const Gantry__DomainSpec 
 
 /* ---- one domain ---- */
 
-static void log_cgroup_or_pin_error_once(struct domain *d, const char *text)
-{
-	if (resources_of(d)->last_error && strcmp(resources_of(d)->last_error, text) == 0)
-		return;
-	str_set(&resources_of(d)->last_error, text);
-	log_warning("domain %s: %s", d->name, text);
-}
-
 static void on_vcpu_threads_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
@@ -240,6 +232,7 @@ static bool pin_vcpus(struct domain *d, const Gantry__DomainSpec *spec)
 {
 	const struct cpu_host *host = &d->host->resources->cpus;
 	struct domain_resources *r = resources_of(d);
+	_cleanup_free_ char *fault = NULL;
 	bool gathering = false;
 
 	for (size_t i = 0; !cpu_mask_is_empty(&host->online) && i < r->n_threads; i++) {
@@ -250,12 +243,13 @@ static bool pin_vcpus(struct domain *d, const Gantry__DomainSpec *spec)
 		/* A vCPU on the wrong processors is better than none: the domain may be here because its own host
 		 * died. */
 		int rc = r->threads[i] != 0 ? pin_thread_to_cpus(r->threads[i], &mask) : 0;
-		if (!mistake && (rc == 0 || rc == -ESRCH))
+		if (fault || (!mistake && (rc == 0 || rc == -ESRCH)))
 			continue;
-		_cleanup_free_ char *why = str_printf("vCPU %zu is not pinned to '%.60s' on host '%s': %s", i, text,
-						      d->host->conf.name, mistake ? mistake : strerror(-rc));
-		log_cgroup_or_pin_error_once(d, why);
+		fault = str_printf("vCPU %zu is not pinned to '%.60s' on host '%s': %s", i, text, d->host->conf.name,
+				   mistake ? mistake : strerror(-rc));
 	}
+	if (r->n_threads)
+		domain_condition_set(d, CONDITION(DOMAIN_PINNING_FAILING), fault);
 	return gathering;
 }
 
@@ -273,16 +267,18 @@ static void apply_cgroup_limits(struct domain *d, const Gantry__DomainSpec *spec
 	pid_t pid = qemu_process_pid(d->qemu);
 	struct err err;
 
-	if (!host->systemd && !host->cgroups)
+	if (!host->systemd && !host->cgroups) {
+		domain_condition_set(d, CONDITION(DOMAIN_LIMITS_FAILING), NULL);
 		return;
+	}
 	struct resource_limits limits = resource_compute_cgroup_limits(spec, moving, domain_is_emulated(d));
 	struct domain_cgroup want = {limits.cpu_weight, limits.cpu_quota_us, RESOURCE_PERIOD_US, limits.memory_bytes};
 	if (host->systemd && !r->scope)
 		r->scope = domain_scope_new_systemd_handle(&host->scopes, d->uuid, d->name, pid);
 	int rc = r->scope ? domain_scope_set_cgroup_limits(r->scope, &want, &err)
 			  : domain_cgroup_set_limits(PATH_CGROUP, group, pid, &want, &err);
-	if (rc < 0)
-		log_cgroup_or_pin_error_once(d, err.text);
+	if (!r->scope || !domain_scope_is_pending(r->scope))
+		domain_condition_set(d, CONDITION(DOMAIN_LIMITS_FAILING), rc < 0 ? err.text : NULL);
 }
 
 void domain_resources_confine_and_run_qemu(struct domain *d)
@@ -303,9 +299,9 @@ static void run_qemu_once_in_scope(struct domain *d)
 	if (domain_scope_is_pending(r->scope)) {
 		if (host_now_ms(d->host) < r->held_until_ms)
 			return;
-		log_cgroup_or_pin_error_once(d,
-					     "systemd has not created its scope in time: its limits apply later, and "
-					     "not to its network threads");
+		domain_condition_set(d, CONDITION(DOMAIN_LIMITS_FAILING),
+				     "systemd has not created its scope in time: its limits apply later, and "
+				     "not to its network threads");
 	}
 	r->held_until_ms = 0;
 	qemu_process_run(d->qemu);
@@ -343,7 +339,6 @@ static void clear_domain_resources_state(struct domain *d)
 		domain_cgroup_remove_empty(PATH_CGROUP);
 	domain_scope_free_systemd_handle(resources_of(d)->scope);
 	free(resources_of(d)->threads);
-	free(resources_of(d)->last_error);
 }
 
 const struct domain_part domain_resources_part = {.size = sizeof(struct domain_resources),

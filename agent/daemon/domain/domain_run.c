@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/domain_record.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -88,7 +89,7 @@ void domain_run_report(struct domain *d, Gantry__DomainReport *r)
 		return;
 	outdated = describe_outdated_run(d);
 	pb_set_string(&r->qemu_version, d->run->qemu_version);
-	pb_set_string(&r->outdated, outdated);
+	domain_condition_set(d, CONDITION(QEMU_OUTDATED), outdated);
 }
 
 bool domain_is_emulated(const struct domain *d)

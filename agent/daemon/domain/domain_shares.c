@@ -15,12 +15,12 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/domain_call.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/limits.h"
-#include "lib/base/log.h"
 #include "lib/base/spawn.h"
 #include "hypervisor/qemu/pidfile.h"
 #include "hypervisor/qemu/qemu_args.h"
@@ -243,7 +243,6 @@ void domain_shares_flush(struct domain *d, storage_cb cb)
 
 struct shares {
 	uint64_t check_ms;
-	char *lost;
 };
 
 DOMAIN_PART_DATA(struct shares, shares_of, domain_shares)
@@ -252,33 +251,20 @@ DOMAIN_PART_DATA(struct shares, shares_of, domain_shares)
 static void detect_virtiofsd_exit(struct domain *d)
 {
 	struct shares *s = shares_of(d);
+	_cleanup_free_ char *fault = NULL;
 
-	if (d->life.actual != ACTUAL_RUNNING || s->lost || host_now_ms(d->host) < s->check_ms)
+	if (d->life.actual != ACTUAL_RUNNING || host_now_ms(d->host) < s->check_ms)
 		return;
 	s->check_ms = host_now_ms(d->host) + POLL_MS;
-	for (size_t i = 0; !s->lost && i < d->spec->n_shares; i++) {
+	for (size_t i = 0; !fault && i < d->spec->n_shares; i++) {
 		_cleanup_close_ int pidfd = find_virtiofsd(d, i);
 
 		if (pidfd < 0)
-			s->lost = str_printf("virtiofsd of share %s has ended, and the guest waits for it in vain: "
-					     "shut the domain down and start it again",
-					     d->spec->shares[i]->tag);
+			fault = str_printf("virtiofsd of share %s has ended, and the guest waits for it in vain",
+					   d->spec->shares[i]->tag);
 	}
-	if (s->lost)
-		log_error("domain %s: %s", d->name, s->lost);
+	if (d->spec->n_shares)
+		domain_condition_set(d, CONDITION(DOMAIN_SHARE_LOST), fault);
 }
 
-static const char *virtiofs_status_reason(const struct domain *d)
-{
-	return shares_of(d)->lost;
-}
-
-static void clear_virtiofs_state(struct domain *d)
-{
-	free(shares_of(d)->lost);
-}
-
-const struct domain_part domain_shares_part = {.size = sizeof(struct shares),
-					       .reconcile = detect_virtiofsd_exit,
-					       .reason = virtiofs_status_reason,
-					       .forget = clear_virtiofs_state};
+const struct domain_part domain_shares_part = {.size = sizeof(struct shares), .reconcile = detect_virtiofsd_exit};

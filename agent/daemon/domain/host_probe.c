@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "agent/daemon/domain/host_conditions.h"
+#include "agent/daemon/domain/conditions.h"
 #include "hypervisor/qemu/qemu_components.h"
 #include "hypervisor/qemu/qemu_facts.h"
 #include "lib/base/atomic_file.h"

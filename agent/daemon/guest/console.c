@@ -6,11 +6,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/daemon/domain/conditions.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/limits.h"
-#include "lib/base/log.h"
 
 #define CONSOLE_READ_BYTES 4096
 #define CONSOLE_INPUT_QUEUE_BYTES                                                                                      \
@@ -108,13 +108,15 @@ static void console_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chun
 static void console_on_connected(uv_connect_t *connect, int status)
 {
 	struct console *con = connect->data;
+	_cleanup_free_ char *fault = NULL;
 
 	if (!con->domain)
 		return;
-	if (status < 0 || uv_read_start((uv_stream_t *)&con->pipe, console_on_alloc, console_on_read) < 0)
-		log_warning("domain %s: its console cannot be reached: %s", con->domain->name, uv_strerror(status));
-	else
-		con->up = true;
+	status = status ?: uv_read_start((uv_stream_t *)&con->pipe, console_on_alloc, console_on_read);
+	con->up = status == 0;
+	if (!con->up)
+		fault = str_printf("its console cannot be reached: %s", uv_strerror(status));
+	domain_condition_set(con->domain, CONDITION(DOMAIN_CONSOLE_UNREACHABLE), fault);
 }
 
 static void console_load_history(struct console *con)

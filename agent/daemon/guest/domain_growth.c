@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "agent/core/disk_growth.h"
+#include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "lib/base/buf.h"
@@ -23,6 +24,7 @@ struct growing_disk {
 	uint64_t since_ms;     /* start of the extension in progress; 0: none */
 	bool stuck;	       /* the guest is paused until there is space on the disk */
 	bool full;	       /* the pool had no capacity */
+	char *error;	       /* why the extension that it needs has failed */
 };
 
 struct growth {
@@ -84,6 +86,7 @@ static void on_disk_extend_succeeded(struct domain *d, struct growing_disk *g, c
 
 	disk_growth_record_extend_time(&g->growth, now - g->since_ms);
 	g->full = false;
+	str_set(&g->error, NULL);
 	/* The image has its largest possible size: nothing more is requested before the next check, which may find a
 	 * snapshot. */
 	if (bytes <= g->device_bytes)
@@ -99,8 +102,8 @@ static void on_disk_extend_succeeded(struct domain *d, struct growing_disk *g, c
 static void on_disk_extend_failed(struct domain *d, struct growing_disk *g, const Gantry__Disk *disk, int rc,
 				  const struct err *err)
 {
-	if (!g->full)
-		log_error("domain %s: volume '%s/%s' cannot grow: %s", d->name, disk->pool, disk->volume, err->text);
+	free(g->error);
+	g->error = str_printf("volume '%s/%s' cannot grow: %s", disk->pool, disk->volume, err->text);
 	g->full = rc == -ENOSPC;
 	if (g->stuck)
 		wait_for_disk_space(d, disk, g->full);
@@ -162,6 +165,7 @@ static void extend_thin_disk_if_needed(struct domain *d, const Gantry__Disk *dis
 		extend_thin_disk(d, g, disk, plan.grow_to);
 		return;
 	}
+	str_set(&g->error, NULL);
 	domain_qmp_execute(d, "block-set-write-threshold",
 			   json_pack("{s:s++, s:I}", "node-name", "disk-", disk->vdev, "-file", "write-threshold",
 				     (json_int_t)plan.report_at),
@@ -198,6 +202,17 @@ static bool has_growable_disks(const struct domain *d)
 	return false;
 }
 
+/* A disk that was detached, or has moved to another kind of pool, does not count. */
+static const char *find_growth_error(const struct domain *d)
+{
+	for (const struct growing_disk *g = growth_of(d)->disks; g; g = g->next)
+		for (size_t i = 0; g->error && i < d->spec->n_disks; i++)
+			if (strcmp(d->spec->disks[i]->vdev, g->vdev) == 0 &&
+			    storage_disk_device_bytes(d->host->storage, d->spec->disks[i]) != 0)
+				return g->error;
+	return NULL;
+}
+
 static void reconcile_disk_growth(struct domain *d)
 {
 	enum actual_state actual = d->life.actual;
@@ -208,6 +223,7 @@ static void reconcile_disk_growth(struct domain *d)
 	     actual != ACTUAL_OUTGOING_HELD))
 		return;
 	growth_of(d)->check_ms = now + POLL_MS;
+	domain_condition_set(d, CONDITION(DOMAIN_DISK_GROWTH_FAILING), find_growth_error(d));
 	if (has_growable_disks(d))
 		domain_qmp_execute(d, "query-blockstats", NULL, on_disk_growth_blockstats);
 }
@@ -239,6 +255,7 @@ static void clear_disk_growth_state(struct domain *d)
 	for (struct growing_disk *g = growth_of(d)->disks; g; g = next) {
 		next = g->next;
 		free(g->vdev);
+		free(g->error);
 		free(g);
 	}
 }

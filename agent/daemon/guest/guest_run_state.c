@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/guest/domain_io.h"
@@ -13,6 +14,7 @@
 #define QUERY_BUSY_MS 200
 #define REPLY_MS 3000 /* QEMU answers later if it waits for its storage; the guest is then reported as paused */
 #define WAKE_EVERY_MS 1000
+#define UNRESPONSIVE_MS 30000
 
 struct guest_run_state {
 	struct run_state last;
@@ -21,6 +23,7 @@ struct guest_run_state {
 	bool reported_paused;
 	bool paused_asleep; /* a user has paused the suspended guest */
 	uint64_t woken_ms;
+	uint64_t silent_since_ms; /* 0: QEMU owes no reply */
 };
 
 DOMAIN_PART_DATA(struct guest_run_state, run_state_of, guest_run_state)
@@ -199,10 +202,24 @@ static void wake_guest_if_needed(struct domain *d)
 	}
 }
 
+static void detect_unresponsive_qemu(struct domain *d)
+{
+	struct guest_run_state *s = run_state_of(d);
+	bool silent = !domain_qmp(d) || s->queries > 0 || domain_has_pending_qmp_call(d);
+	uint64_t now = host_now_ms(d->host);
+
+	s->silent_since_ms = silent && is_settled(d) ? s->silent_since_ms ?: now : 0;
+	if (!silent)
+		domain_condition_set(d, CONDITION(QEMU_UNRESPONSIVE), NULL);
+	else if (s->silent_since_ms && now - s->silent_since_ms >= UNRESPONSIVE_MS)
+		domain_condition_set(d, CONDITION(QEMU_UNRESPONSIVE), "its QEMU does not answer");
+}
+
 static void reconcile_run_state(struct domain *d)
 {
 	const struct guest_run_state *s = run_state_of(d);
 
+	detect_unresponsive_qemu(d);
 	if (!is_settled(d) || d->life.pending != 0 || s->queries > 0)
 		return;
 	if (host_now_ms(d->host) - d->status_at_ms >= (s->last.rule == RUN_RULE_BUSY ? QUERY_BUSY_MS : QUERY_EVERY_MS))

@@ -1,12 +1,12 @@
 #include "agent/daemon/guest/guest_start.h"
 
+#include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/guest/arrival_check.h"
 #include "agent/daemon/guest/console.h"
 #include "agent/daemon/guest/domain_change.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
-#include "lib/base/log.h"
 #include "hypervisor/qemu/qemu_limits.h"
 
 static void on_vnc_info(void *data, int rc, json_t *ret, const struct err *err)
@@ -30,12 +30,23 @@ void guest_start_query_vnc_address(struct domain *d)
 		}
 }
 
+static void report_setup_failure(struct domain *d, const char *what, const struct err *err)
+{
+	_cleanup_free_ char *text = str_printf("%s: %s", what, err->text);
+
+	domain_condition_set(d, CONDITION(QEMU_SETUP_FAILED), text);
+}
+
 static void on_vnc_password_set(void *data, int rc, json_t *ret, const struct err *err)
 {
-	struct domain *d = data;
-
 	if (rc < 0)
-		log_warning("domain %s: the VNC password was not set, nobody can log in: %s", d->name, err->text);
+		report_setup_failure(data, "its VNC password is not set", err);
+}
+
+static void on_disk_io_limits_set(void *data, int rc, json_t *ret, const struct err *err)
+{
+	if (rc < 0)
+		report_setup_failure(data, "the I/O limits of a disk are not set", err);
 }
 
 static void set_vnc_passwords(struct domain *d)
@@ -55,7 +66,7 @@ static void set_disk_io_limits(struct domain *d)
 	for (size_t i = 0; i < d->spec->n_disks; i++)
 		if (d->spec->disks[i]->limits)
 			domain_qmp_execute(d, QEMU_LIMITS_COMMAND, qemu_io_throttle_args(d->spec, d->spec->disks[i]),
-					   domain_log_qmp_failure);
+					   on_disk_io_limits_set);
 }
 
 void guest_start_prepare(struct domain *d)

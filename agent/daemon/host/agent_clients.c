@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "agent/daemon/domain/domain_firewall.h"
-#include "agent/daemon/domain/host_conditions.h"
+#include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/guest/console.h"
 #include "agent/daemon/guest/guest_command.h"
 #include "agent/daemon/guest/vnc_relay.h"
@@ -483,12 +483,10 @@ void agent_clients_listen_remote(struct agent *a)
 	addresses = remote_listener_addresses(&a->host);
 	rc = a->remote ? 0 : open_remote_listener(a, addresses, &err);
 	rc = rc ?: rpc_listener_set_addresses(a->remote, addresses, &err);
-	if (rc < 0 && !a->listen_fails)
-		log_warning("other hosts cannot reach this agent: %s; tried again until it works", err.text);
-	if (rc == 0 && (a->listen_fails || strcmp(addresses, a->listens_on ?: "") != 0))
+	if (rc == 0 && (host_condition_is_set(&a->host, CONDITION(HOST_MIGRATION_PORT_UNAVAILABLE)) ||
+			strcmp(addresses, a->listens_on ?: "") != 0))
 		log_notice("listening for migrations at %s port %d", addresses, PORT_MIGRATION);
 	host_condition_set(&a->host, CONDITION(HOST_MIGRATION_PORT_UNAVAILABLE), rc < 0 ? err.text : NULL);
-	a->listen_fails = rc < 0;
 	str_set(&a->listens_on, addresses);
 }
 

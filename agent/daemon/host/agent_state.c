@@ -62,6 +62,9 @@ static void agent_free_domain(struct domain *d)
 	free(d->uuid);
 	free(d->name);
 	free(d->vnc);
+	for (size_t i = 0; i < d->n_conditions; i++)
+		gantry__condition__free_unpacked(d->conditions[i], NULL);
+	free(d->conditions);
 	domain_life_free(&d->life);
 	strv_free(d->taps);
 	if (d->spec)

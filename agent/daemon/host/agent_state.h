@@ -70,7 +70,6 @@ struct agent {
 	bool taps_pruned;
 	uint64_t listen_due_ms; /* when `remote` is compared with the host's addresses again */
 	char *listens_on;
-	bool listen_fails;
 	struct {
 		uint64_t due_ms, stamp;
 	} certificates; /* host_certificates.c */

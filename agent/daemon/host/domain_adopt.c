@@ -14,7 +14,7 @@
 #include "agent/core/goals_check.h"
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_run.h"
-#include "agent/daemon/domain/host_conditions.h"
+#include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/hotplug_devs.h"
 #include "agent/daemon/domain/domain_record.h"
 #include "agent/daemon/domain/exit_record.h"

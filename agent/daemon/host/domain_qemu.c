@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/wait.h>
 
+#include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_run.h"
 #include "agent/daemon/guest/console.h"
@@ -147,6 +148,7 @@ void domain_qemu_reap(struct domain *d)
 		qemu_process_free(d->qemu);
 		d->qemu = NULL;
 		d->qemu_dead = d->qmp_ready = false;
+		domain_conditions_resolve_all(d);
 	}
 	if (d->life.actual == ACTUAL_STOPPING)
 		domain_handle_event(d, (struct life_event){.kind = LIFE_REAP}, NULL);

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "agent/daemon/domain/host_conditions.h"
+#include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/host/goals_record.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"

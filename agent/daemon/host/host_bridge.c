@@ -5,10 +5,10 @@
 #include <string.h>
 
 #include "agent/daemon/domain/domain_ports.h"
-#include "agent/daemon/domain/host_conditions.h"
+#include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/host/host_networks.h"
 #include "lib/base/buf.h"
-#include "lib/base/paths.h"
+#include "lib/base/cleanup.h"
 #include "hypervisor/network/bridge.h"
 #include "hypervisor/network/net_text.h"
 #include "hypervisor/network/ovs.h"
@@ -229,6 +229,7 @@ void host_bridge_set_conditions(struct agent *a)
 {
 	const struct host_bridges *all = a->bridges;
 	struct buf dead = {0}, lost = {0};
+	_cleanup_free_ char *alone = NULL;
 
 	if (!all->judged)
 		return;
@@ -238,6 +239,11 @@ void host_bridge_set_conditions(struct agent *a)
 	host_networks_describe_errors(a, &lost);
 	host_condition_set(&a->host, CONDITION(HOST_UPLINK_DOWN), buf_str(&dead));
 	host_condition_set(&a->host, CONDITION(HOST_NETWORK_MISSING), buf_str(&lost));
+	if (all->alone)
+		alone = str_printf(
+			"its bridge '%s' has no uplink: domains whose NICs name no other bridge reach only each other",
+			a->host.conf.bridge);
+	host_condition_set(&a->host, CONDITION(HOST_BRIDGE_ALONE), alone);
 	buf_free(&dead);
 	buf_free(&lost);
 }
@@ -271,19 +277,6 @@ static void report_bridge(const struct agent *a, const struct bridge *b, Gantry_
 
 void host_bridge_report(const struct agent *a, Gantry__AgentReport *report)
 {
-	Gantry__HostProblem *problem;
-
 	for (const struct bridge *b = a->bridges->list; a->bridges->judged && b; b = b->next)
 		report_bridge(a, b, report->host);
-	if (!a->bridges->alone)
-		return;
-	problem = PB_NEW(Gantry__HostProblem, gantry__host_problem__init);
-	pb_set_string(&problem->kind, "bridge-alone");
-	problem->text = str_printf(
-		"its bridge '%s' has no uplink: domains whose NICs name no other bridge reach only each other",
-		a->host.conf.bridge);
-	pb_set_string(&problem->remedy,
-		      "set 'uplink' to a free NIC in " PATH_HOST_CONFIG
-		      ", or 'bridge' to a bridge that has a network; then 'systemctl restart gantry-agent'");
-	PB_APPEND(report, problems, problem);
 }

@@ -13,5 +13,5 @@ void host_bridge_init(struct agent *a);
 void host_bridge_observe(struct agent *a, const struct link_table *links);
 /* Sets the conditions for bridges and networks. */
 void host_bridge_set_conditions(struct agent *a);
-/* Adds Host.bridges, Host.dead_uplinks, the bridges of Host.lost_networks, and the problem "bridge-alone". */
+/* Adds Host.bridges, Host.dead_uplinks, and the bridges of Host.lost_networks. */
 void host_bridge_report(const struct agent *a, Gantry__AgentReport *report);

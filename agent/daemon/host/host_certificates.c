@@ -3,7 +3,7 @@
 #include <sys/param.h>
 #include <time.h>
 
-#include "agent/daemon/domain/host_conditions.h"
+#include "agent/daemon/domain/conditions.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/clock.h"
 #include "lib/rpc/file_stamp.h"

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "agent/core/host_pressure.h"
-#include "agent/daemon/domain/host_conditions.h"
+#include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/host_probe.h"
 #include "agent/daemon/host/host_watchdog.h"
 #include "lib/base/cleanup.h"

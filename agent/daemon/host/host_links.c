@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "agent/daemon/domain/domain_ports.h"
-#include "agent/daemon/domain/host_conditions.h"
+#include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/guest/arrival_check.h"
 #include "agent/daemon/host/host_bridge.h"
 #include "agent/daemon/host/host_networks.h"

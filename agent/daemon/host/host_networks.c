@@ -11,7 +11,7 @@
 
 #include "agent/daemon/domain/domain_devices.h"
 #include "agent/daemon/domain/domain_ports.h"
-#include "agent/daemon/domain/host_conditions.h"
+#include "agent/daemon/domain/conditions.h"
 #include "lib/cluster/network_kind.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"

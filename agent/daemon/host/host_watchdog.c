@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "agent/daemon/domain/host_conditions.h"
+#include "agent/daemon/domain/conditions.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"

@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/guest/image_io.h"
 #include "lib/base/buf.h"
 #include "lib/base/limits.h"
-#include "lib/base/log.h"
 #include "lib/pb/pb.h"
 
 #define REMOVE_AGAIN_MS 5000
@@ -21,7 +21,8 @@ struct image_removal {
 	struct agent *agent;
 	Gantry__SavedImage *image;
 	struct image_io *io; /* NULL: no deletion in progress */
-	bool gone, logged;
+	bool gone;
+	char *error; /* of the last attempt */
 	uint64_t again_ms;
 };
 
@@ -33,9 +34,8 @@ static void on_saved_image_removed(void *data, int rc, const struct err *err)
 	r->io = NULL;
 	r->gone = rc == 0;
 	r->again_ms = host_now_ms(&r->agent->host) + REMOVE_AGAIN_MS;
-	if (rc < 0 && !r->logged)
-		log_warning("image %s cannot be deleted yet: %s", r->image->place, err->text);
-	r->logged = rc < 0;
+	free(r->error);
+	r->error = rc < 0 ? str_printf("image %s cannot be deleted: %s", r->image->place, err->text) : NULL;
 	host_schedule_reconcile(&r->agent->host);
 }
 
@@ -73,6 +73,7 @@ static void prune_saved_image_removals(struct agent *a)
 		}
 		*p = r->next;
 		gantry__saved_image__free_unpacked(r->image, NULL);
+		free(r->error);
 		free(r);
 	}
 }
@@ -88,6 +89,8 @@ static bool is_saved_image_being_written(const struct agent *a, const Gantry__Sa
 
 void image_task_delete_saved_images(struct agent *a)
 {
+	const char *error = NULL;
+
 	if (!a->host.goals)
 		return;
 	prune_saved_image_removals(a);
@@ -105,7 +108,9 @@ void image_task_delete_saved_images(struct agent *a)
 		}
 		if (!is_saved_image_being_written(a, image))
 			remove_saved_image(r);
+		error = error ?: r->error;
 	}
+	host_condition_set(&a->host, CONDITION(HOST_IMAGE_REMOVAL_FAILING), error);
 }
 
 void image_task_report_deleted_saves(const struct agent *a, Gantry__AgentReport *report)

@@ -8,6 +8,7 @@
 
 #include "agent/core/domain_reported_state.h"
 #include "agent/daemon/domain/client.h"
+#include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/domain_devices.h"
 #include "agent/daemon/domain/domain_resources.h"
 #include "agent/daemon/domain/domain_run.h"
@@ -210,6 +211,7 @@ static Gantry__DomainReport *build_domain_report(struct domain *d, const Gantry_
 		r->running_since_ms = d->running_since_ms;
 		report_empty_cdroms(d, goal, r);
 		domain_run_report(d, r);
+		domain_conditions_report(d, r);
 		if (d->vnc)
 			pb_set_string(&r->vnc, d->vnc);
 		if (changing)

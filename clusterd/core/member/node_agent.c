@@ -266,7 +266,7 @@ void node__on_host_condition(struct node *n, Gantry__ConditionType type, const c
 
 	observed.type = type;
 	observed.message = condition_clean_message(message, text);
-	if (!own || condition_is_recorded(own, &observed))
+	if (!own || condition_is_recorded(own->conditions, own->n_conditions, &observed))
 		return;
 	body.host = own->name;
 	body.condition = &observed;

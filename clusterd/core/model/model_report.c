@@ -120,7 +120,7 @@ static bool are_host_conditions_unchanged(const Gantry__Host *h, const Gantry__H
 {
 	for (size_t i = 0; i < reported->n_conditions; i++)
 		if (condition_is_valid_host_report(reported->conditions[i]) &&
-		    !condition_is_recorded(h, reported->conditions[i]))
+		    !condition_is_recorded(h->conditions, h->n_conditions, reported->conditions[i]))
 			return false;
 	return true;
 }
@@ -276,6 +276,14 @@ static void add_task_done_command(struct report_commands *f, const Gantry__Task 
 		c->task_done->figures = pb_clone(reported->figures);
 }
 
+static bool is_domain_condition_news(const Gantry__Domain *d, const Gantry__DomainReport *reported, size_t i)
+{
+	const Gantry__Condition *c = reported->conditions[i];
+
+	return !condition_is_recorded(d->conditions, d->n_conditions, c) && condition_is_valid_domain_report(c) &&
+	       !condition_find(reported->conditions, i, c->type);
+}
+
 static void add_domain_report_command(struct report_commands *f, const Gantry__Domain *d, Gantry__DomainState state,
 				      const char *reason, bool host_fault, const Gantry__DomainReport *reported)
 {
@@ -303,7 +311,9 @@ static void add_domain_report_command(struct report_commands *f, const Gantry__D
 		pb_set_string_array(&r->away_cdroms, &r->n_away_cdroms, reported->away_cdroms, reported->n_away_cdroms);
 	pb_set_string(&r->kept, reported ? reported->kept : NULL);
 	pb_set_string(&r->qemu_version, reported ? reported->qemu_version : NULL);
-	pb_set_string(&r->outdated, reported ? reported->outdated : NULL);
+	for (size_t i = 0; reported && i < reported->n_conditions; i++)
+		if (is_domain_condition_news(d, reported, i))
+			PB_APPEND(r, conditions, pb_clone(reported->conditions[i]));
 }
 
 /* Reports the end of the migration after COMMIT. A report from before the agent saw COMMIT does not count. */
@@ -433,9 +443,10 @@ static void report_active_domain_state(struct report_commands *f, const Gantry__
 		       : !model_str_equal(reported->reason, d->reason) ||
 				 (!model_str_empty(reported->kept) && !model_str_equal(reported->kept, d->kept));
 	news = news || reported->stall_cause != d->stall_cause;
+	for (size_t i = 0; i < reported->n_conditions; i++)
+		news = news || is_domain_condition_news(d, reported, i);
 	if (reported->state == d->state && reported->state != DOM(STARTING) && !news && !has_lost_cdroms(d, reported) &&
-	    !has_iso_availability_changed(d, reported) &&
-	    !model__run_qemu_differs(d, reported->qemu_version, reported->outdated))
+	    !has_iso_availability_changed(d, reported) && !model__run_qemu_differs(d, reported->qemu_version))
 		return;
 	add_domain_report_command(f, d, reported->state, reported->reason, false, reported);
 }

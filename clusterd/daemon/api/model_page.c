@@ -342,7 +342,6 @@ static bool add_host_reports_to_page(struct page *p)
 		if (!is_object_kind_requested(p, KIND(HOST))) {
 			host_soft.memory_free_bytes = 0;
 			host_soft.version = (char *)protobuf_c_empty_string;
-			host_soft.n_problems = 0;
 		}
 		if (!is_object_kind_requested(p, KIND(POOL)))
 			host_soft.n_pools = 0;

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "lib/cluster/condition.h"
 #include "lib/cluster/notify_target.h"
 #include "clusterd/core/manager/notice_text.h"
 #include "clusterd/core/manager/notices.h"
@@ -45,7 +46,7 @@ struct notify_controller {
 	bool queueing;
 	struct subprocess *verify;
 	uint64_t verify_ms;
-	bool verify_fails;
+	char verify_error[CONDITION_MESSAGE_CHARS + 1];
 	uint64_t alone_ms;     /* since when there is no quorum; 0: there is one */
 	Gantry__Notice *alone; /* which tells that; it cannot get into the log */
 	struct target_sender couriers[LIMIT_NOTIFY_TARGETS];
@@ -194,9 +195,9 @@ static void deliver_next_notification(struct notify_controller *k, const Gantry_
 /* why: if found is NULL. */
 static void finish_cluster_verify(struct notify_controller *k, const Gantry__Findings *found, const char *why)
 {
-	if (!found && !k->verify_fails)
+	if (!found && !*k->verify_error)
 		log_warning("notifications lack the findings of 'cluster verify': %s", why);
-	k->verify_fails = !found;
+	condition_clean_message(found ? NULL : why, k->verify_error);
 	notices_on_health_check_result(k->notices, current_cluster_model(k), found, k->verify_ms, loop_time_ms(k));
 }
 
@@ -270,6 +271,7 @@ static void stop_leader_notifications(struct notify_controller *k)
 {
 	notices_free(k->notices);
 	k->notices = NULL;
+	*k->verify_error = '\0';
 	if (k->verify)
 		subprocess_cancel(k->verify);
 }
@@ -316,6 +318,7 @@ static void on_notify_controller_timer(uv_timer_t *timer)
 	struct notify_controller *k = timer->data;
 	bool leads = current_cluster_model(k)->state->n_notify_targets && cluster_node_is_leader(k->controller.node);
 
+	cluster_node_observe_condition(k->controller.node, CONDITION(HOST_HEALTH_CHECK_FAILING), k->verify_error);
 	update_quorum_loss_notice(k);
 	if (leads)
 		run_leader_notifications(k);

@@ -206,7 +206,7 @@ def test_virtiofs_share_survives_restarts_and_its_loss_is_reported(cluster):
     wait_until("it has booted", lambda: log.read_bytes().count(b"READY") == 2, 60)
     assert shell(cluster, "keeps", f"{mount}; cat /tmp/file") == "kept more"
     cluster.lab.exec("hostA", ["pkill", "-KILL", "virtiofsd"])
-    wait_until("it is reported", lambda: "virtiofsd" in cluster.domain("keeps")["report"].get("reason", ""), 30)
+    wait_until("it is reported", lambda: cluster.events("share-lost"), 30)
     remove(cluster, "keeps")
 
 

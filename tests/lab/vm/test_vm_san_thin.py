@@ -80,9 +80,11 @@ def test_thin_san_volume_is_extended_before_it_fills(cluster, writer, san):
     cluster.ctl("migrate", writer, "hostA", timeout=180)
     run_lvm(cluster, "lvcreate", "-y", "-an", "-Zn", "-Wn", "-l", "100%FREE", "-n", "other", san)
     wait_until("it waits for space", lambda: "is full" in cluster.domain(writer)["report"]["reason"], 240, 1)
+    wait_until("it is a condition", lambda: cluster.events("disk-growth-failing"), 120, 1)
     run_lvm(cluster, "lvremove", "-y", f"{san}/other")
     filled = f"DISK filled mb={DISK_MIB} bad=0"
     wait_until("all is written", lambda: filled in log(cluster, "hostA", "console-thin"), 240, 1)
+    wait_until("it is resolved", lambda: "growth" not in str(cluster.domain(writer).get("conditions")), 120, 1)
     cluster.console(writer, "check", "DISK busy", timeout=120)
     checked = f"DISK checked mb={DISK_MIB} bad=0"
     wait_until("all is as it was written", lambda: checked in log(cluster, "hostA", "console-thin"), 300, 1)

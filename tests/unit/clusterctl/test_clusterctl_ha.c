@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "lib/cluster/settings.h"
+#include "lib/cluster/condition.h"
 #include "lib/cluster/units.h"
 #include "lib/view/cluster_verify.h"
 #include "lib/view/host_view.h"
@@ -457,18 +458,6 @@ static void test_verify_reports_hosts_that_cannot_be_fenced(void **state)
 	expect(w, "");
 }
 
-static void test_verify_includes_host_self_check_findings(void **state)
-{
-	struct world *w = *state;
-	Gantry__HostProblem *problem = PB_NEW(Gantry__HostProblem, gantry__host_problem__init);
-
-	pb_set_string(&problem->kind, "quorum-device");
-	pb_set_string(&problem->text, "it does not have the quorum device's vote");
-	pb_set_string(&problem->remedy, "see corosync-qnetd");
-	PB_APPEND(w->m->soft[1], problems, problem);
-	expect(w, "warning quorum-device host hostB: it does not have the quorum device's vote\n");
-}
-
 static void test_offline_host_does_not_hide_missing_uplink_warning(void **state)
 {
 	struct world *w = *state;
@@ -477,10 +466,10 @@ static void test_offline_host_does_not_hide_missing_uplink_warning(void **state)
 
 	PB_APPEND(spec, nics, nic);
 	for (size_t i = 0; i < 2; i++) {
-		Gantry__HostProblem *problem = PB_NEW(Gantry__HostProblem, gantry__host_problem__init);
+		Gantry__Condition *c = PB_NEW(Gantry__Condition, gantry__condition__init);
 
-		pb_set_string(&problem->kind, "bridge-alone");
-		PB_APPEND(w->m->soft[i], problems, problem);
+		c->type = CONDITION(HOST_BRIDGE_ALONE);
+		PB_APPEND(w->m->model->hosts[i], conditions, c);
 	}
 	assert_null(view_bridge_no_uplink_warning(w->m, spec));
 	w->m->model->hosts[2]->state = GANTRY__HOST_STATE__HOST_STATE_DEAD;
@@ -750,7 +739,6 @@ int main(void)
 		T(test_verify_reports_unusable_and_mismatched_pools),
 		T(test_verify_warns_of_nearly_full_pool),
 		T(test_verify_warns_of_nearfull_ceph_but_not_of_size_mismatch),
-		T(test_verify_includes_host_self_check_findings),
 		T(test_offline_host_does_not_hide_missing_uplink_warning),
 		T(test_verify_reports_failed_waiting_and_paused_domains),
 		T(test_verify_reports_quorum_loss_and_inconsistent_state),

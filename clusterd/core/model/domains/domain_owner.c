@@ -8,6 +8,7 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/cluster/condition.h"
 #include "lib/cluster/firmware_store.h"
 
 #define TO(x) (1u << DOM(x))
@@ -28,6 +29,16 @@ static const unsigned may_move[] = {
 };
 /* The states in which a domain has an owner. */
 #define OWNED (TO(STARTING) | TO(RUNNING) | TO(PAUSED) | TO(STOPPING))
+
+static void resolve_qemu_conditions(struct model_apply *a, Gantry__Domain *d)
+{
+	for (size_t i = d->n_conditions; i-- > 0;) {
+		Gantry__ConditionType type = d->conditions[i]->type;
+
+		if (condition_kind_of(type)->of_qemu)
+			model__condition_set(a, d->spec->name, &d->conditions, &d->n_conditions, type, "");
+	}
+}
 
 void model__set_domain_state(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host,
 			     uint64_t generation, const struct why *why)
@@ -67,6 +78,8 @@ void model__set_domain_state(struct model_apply *a, Gantry__Domain *d, Gantry__D
 	/* Last, because `host` may point to this text. */
 	pb_set_string(&d->host, host);
 	model__index_domain_changed(a->m, d);
+	if (new_generation || !owned || to == DOM(STARTING))
+		resolve_qemu_conditions(a, d);
 	if (new_generation)
 		model__update_domain_cpu_condition(a, d);
 }

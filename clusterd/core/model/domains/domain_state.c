@@ -620,6 +620,16 @@ int model__guest_restarted(struct model_apply *a, const Gantry__CmdGuestRestarte
 	return 0;
 }
 
+static void update_qemu_conditions(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdDomainReport *report)
+{
+	for (size_t i = 0; i < report->n_conditions; i++) {
+		const Gantry__Condition *c = report->conditions[i];
+
+		if (condition_is_valid_domain_report(c))
+			model__condition_set(a, d->spec->name, &d->conditions, &d->n_conditions, c->type, c->message);
+	}
+}
+
 int model__domain_report(struct model_apply *a, const Gantry__CmdDomainReport *c)
 {
 	Gantry__Domain *d;
@@ -640,7 +650,8 @@ int model__domain_report(struct model_apply *a, const Gantry__CmdDomainReport *c
 		if (d->state == DOM(PAUSED))
 			model__domain_set_preserved(a, d, c->kept);
 		on_domain_reported_stalled(a, d, c->still, c->reason);
-		model__run_set_qemu(a, d, c->qemu_version, c->outdated);
+		model__run_set_qemu(d, c->qemu_version);
+		update_qemu_conditions(a, d, c);
 		for (size_t i = 0; i < c->n_lost_cdroms; i++)
 			model__eject_missing_cdrom(a, d, c->lost_cdroms[i]);
 		model__set_unavailable_cdroms(a, d, c->away_cdroms, c->n_away_cdroms);

@@ -10,7 +10,6 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/fnv.h"
-#include "lib/cluster/condition.h"
 #include "lib/cluster/guest/guest_cpu.h"
 #include "lib/cluster/guest/run_record.h"
 #include "lib/cluster/guest/tcg_quirks.h"
@@ -121,20 +120,15 @@ void model__run_begin(struct model_apply *a, Gantry__Domain *d, const Gantry__Ho
 	model__vm_genid_assign(a, d, !image);
 }
 
-bool model__run_qemu_differs(const Gantry__Domain *d, const char *version, const char *outdated)
+bool model__run_qemu_differs(const Gantry__Domain *d, const char *version)
 {
-	const Gantry__Condition *c = condition_find(d->conditions, d->n_conditions, CONDITION(QEMU_OUTDATED));
-
-	return d->run && *version &&
-	       (!model_str_equal(d->run->qemu_version, version) || !model_str_equal(c ? c->message : "", outdated));
+	return d->run && *version && !model_str_equal(d->run->qemu_version, version);
 }
 
-void model__run_set_qemu(struct model_apply *a, Gantry__Domain *d, const char *version, const char *outdated)
+void model__run_set_qemu(Gantry__Domain *d, const char *version)
 {
-	if (!model__run_qemu_differs(d, version, outdated))
-		return;
-	pb_set_string(&d->run->qemu_version, version);
-	model__condition_set(a, d->spec->name, &d->conditions, &d->n_conditions, CONDITION(QEMU_OUTDATED), outdated);
+	if (model__run_qemu_differs(d, version))
+		pb_set_string(&d->run->qemu_version, version);
 }
 
 void model__run_end(struct model_apply *a, Gantry__Domain *d)
@@ -143,7 +137,6 @@ void model__run_end(struct model_apply *a, Gantry__Domain *d)
 		return;
 	gantry__run_record__free_unpacked(d->run, NULL);
 	d->run = NULL;
-	model__condition_set(a, d->spec->name, &d->conditions, &d->n_conditions, CONDITION(QEMU_OUTDATED), "");
 	model__update_domain_cpu_condition(a, d);
 }
 

@@ -13,10 +13,10 @@ const Gantry__RunRecord *model_saved_image_run(const Gantry__SavedImage *image, 
 
 /* The domain has got the host: it boots there with new hardware, or continues with that of its saved image. */
 void model__run_begin(struct model_apply *a, Gantry__Domain *d, const Gantry__Host *h);
-/* Records which QEMU runs the guest. version: empty if unknown. outdated: the message of its condition, or empty. */
-void model__run_set_qemu(struct model_apply *a, Gantry__Domain *d, const char *version, const char *outdated);
+/* Records which QEMU runs the guest. version: empty if unknown. */
+void model__run_set_qemu(Gantry__Domain *d, const char *version);
 /* Returns whether model__run_set_qemu() would change anything. */
-bool model__run_qemu_differs(const Gantry__Domain *d, const char *version, const char *outdated);
+bool model__run_qemu_differs(const Gantry__Domain *d, const char *version);
 /* The domain's guest has ended. */
 void model__run_end(struct model_apply *a, Gantry__Domain *d);
 

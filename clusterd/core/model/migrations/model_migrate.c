@@ -236,7 +236,7 @@ int model__migrate_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 	else if (task->drain && source && source->drain && model_str_empty(d->home))
 		pb_set_string(&d->home, source->name);
 	model__set_domain_state(a, d, d->state, task->destination, task->generation, NULL);
-	model__run_set_qemu(a, d, model_host(a->m, task->destination)->qemu_version, "");
+	model__run_set_qemu(d, model_host(a->m, task->destination)->qemu_version);
 	if (task->options && task->options->arrive_paused)
 		d->goal = GOAL(PAUSED);
 	model__log_event(a, INFO, "domain", d->spec->name, "migration-committed",

@@ -164,6 +164,23 @@ static void test_emulated_ram_size_suits_oldest_qemu_of_cluster(void **state)
 	fixture_end(&f);
 }
 
+static void test_agent_reports_only_conditions_of_qemu_and_restart_ends_them(void **state)
+{
+	const Gantry__Domain *d;
+	struct fixture f;
+
+	start_cluster(&f, "kvm", "7.2.22");
+	d = boot_on_host_a(&f, "");
+	report(&f, d, "running",
+	       ", 'conditions': [{'type': 'domain_share_lost', 'message': 'x'}, "
+	       "{'type': 'backup_stale', 'message': 'x'}, {'type': 'qemu_outdated', 'message': 'a\\tb'}]");
+	assert_int_equal(d->n_conditions, 1);
+	assert_int_equal(d->conditions[0]->type, CONDITION(DOMAIN_SHARE_LOST));
+	report(&f, d, "starting", "");
+	assert_int_equal(d->n_conditions, 0);
+	fixture_end(&f);
+}
+
 static void test_outdated_qemu_is_condition_until_guest_ends(void **state)
 {
 	const Gantry__Domain *d;
@@ -171,7 +188,7 @@ static void test_outdated_qemu_is_condition_until_guest_ends(void **state)
 
 	start_cluster(&f, "kvm", "7.2.22");
 	d = boot_on_host_a(&f, "");
-	report(&f, d, "running", ", 'qemu_version': '7.2.22', 'outdated': 'replaced'");
+	report(&f, d, "running", ", 'conditions': [{'type': 'qemu_outdated', 'message': 'replaced'}]");
 	/* An agent that has just started does not know. */
 	report(&f, d, "running", "");
 	assert_non_null(condition_find(d->conditions, d->n_conditions, CONDITION(QEMU_OUTDATED)));
@@ -231,6 +248,7 @@ int main(void)
 		cmocka_unit_test(test_machine_alias_keeps_version_of_boot),
 		cmocka_unit_test(test_domain_does_not_boot_on_host_without_its_machine_type),
 		cmocka_unit_test(test_emulated_ram_size_suits_oldest_qemu_of_cluster),
+		cmocka_unit_test(test_agent_reports_only_conditions_of_qemu_and_restart_ends_them),
 		cmocka_unit_test(test_outdated_qemu_is_condition_until_guest_ends),
 		cmocka_unit_test(test_image_without_run_record_restores_with_hardware_of_its_writer),
 		cmocka_unit_test(test_unknown_file_without_run_record_restores_with_cpu_of_its_header),
