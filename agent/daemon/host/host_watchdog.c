@@ -75,8 +75,10 @@ static int host_watchdog_open(struct agent *a, struct err *err)
 
 static void close_failed_watchdog_device(struct agent *a)
 {
-	log_error("watchdog %s does not accept a keepalive: %s; it is opened again", a->host.conf.watchdog,
-		  strerror(errno));
+	struct err err;
+
+	err_set(&err, errno, "watchdog %s does not accept a keepalive: %s", a->host.conf.watchdog, strerror(errno));
+	host_condition_set(&a->host, CONDITION(HOST_WATCHDOG_UNAVAILABLE), err.text);
 	close(a->watchdog.fd);
 	a->watchdog.fd = -1;
 }
@@ -101,10 +103,11 @@ void host_watchdog_arm_and_feed(struct agent *a)
 		host_condition_set(&a->host, CONDITION(HOST_WATCHDOG_UNAVAILABLE), err.text);
 		return;
 	}
-	host_condition_set(&a->host, CONDITION(HOST_WATCHDOG_UNAVAILABLE), NULL);
 	/* A full FIFO counts as a keepalive: what replaces the device in a test may not read for a while. */
 	if (write(w->fd, "f", 1) < 0 && errno != EAGAIN && errno != EINTR)
 		close_failed_watchdog_device(a);
+	else
+		host_condition_set(&a->host, CONDITION(HOST_WATCHDOG_UNAVAILABLE), NULL);
 }
 
 const char *host_watchdog_device_if_armed(const struct agent *a)
