@@ -7,11 +7,12 @@
 #include "lib/cluster/condition.h"
 
 /* An unreachable pool is not among them: no domain that needs it is placed there, and none can migrate away. */
-static const Gantry__ConditionType degrading[] = {
-	CONDITION(HOST_SYSTEM_DISK_FULL),
-	CONDITION(HOST_MEMORY_PRESSURE),
-	CONDITION(HOST_CLOCK_DIFFERS),
-	CONDITION(HOST_FIREWALL_FAILING),
+static const Gantry__ConditionType degrading[] =
+	{
+		CONDITION(HOST_SYSTEM_DISK_FULL),     CONDITION(HOST_MEMORY_PRESSURE),
+		CONDITION(HOST_CLOCK_DIFFERS),	      CONDITION(HOST_FIREWALL_FAILING),
+		CONDITION(HOST_CERTIFICATE_EXPIRING), /* its guests can only leave until it has expired */
+		CONDITION(HOST_CERTIFICATE_EXPIRED),
 };
 
 static const Gantry__Condition *find_degrading_condition(const Gantry__Host *h, const Gantry__Host *unless)

@@ -6,6 +6,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "lib/cluster/condition.h"
 #include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/hosts/host_health.h"
@@ -356,15 +357,25 @@ static void check_migration_capacity(const struct model *m, const Gantry__Domain
 	}
 }
 
+static bool has_expired_certificate(const Gantry__Host *h)
+{
+	return h && condition_find(h->conditions, h->n_conditions, CONDITION(HOST_CERTIFICATE_EXPIRED));
+}
+
 static void check_destination_health(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h, bool forced,
 				     struct migration_findings *f)
 {
+	const Gantry__Host *source = model_host(m, d->host);
 	char fault[HOST_HEALTH_CHARS];
 
 	/* A missing network has a check of its own, which nothing overrides. */
 	if (placement_unavailable_network(h, d->spec) || MUTANT(degraded_destination))
 		return;
-	if (!forced && host_health_find_fault(h, d->spec, model_host(m, d->host), fault))
+	if (!forced && has_expired_certificate(source))
+		fail(f, "health",
+		     "the certificate of %s has expired, so %s refuses it: see 'clusterctl cluster verify'",
+		     source->name, h->name);
+	else if (!forced && host_health_find_fault(h, d->spec, source, fault))
 		fail(f, "health", "%s is degraded: %s; repair that, choose another host, or use --force", h->name,
 		     fault);
 	else if (host_health_find_fault(h, d->spec, NULL, fault))

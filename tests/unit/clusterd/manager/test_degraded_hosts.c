@@ -71,12 +71,15 @@ static int teardown(void **state)
 	return 0;
 }
 
+static void set_condition(struct cluster *c, const char *host, const char *type, const char *message)
+{
+	fixture_okf(&c->f, "{'host_condition': {'host': '%s', 'condition': {'type': '%s', 'message': '%s'}}}", host,
+		    type, message);
+}
+
 static void set_disk_full(struct cluster *c, const char *host, bool full)
 {
-	fixture_okf(
-		&c->f,
-		"{'host_condition': {'host': '%s', 'condition': {'type': 'host_system_disk_full', 'message': '%s'}}}",
-		host, full ? "the disk is nearly full" : "");
+	set_condition(c, host, "host_system_disk_full", full ? "the disk is nearly full" : "");
 }
 
 static void cut_uplink(struct cluster *c, const char *host, const char *bridge)
@@ -251,6 +254,30 @@ static void test_degraded_host_is_last_choice_for_start(void **state)
 			    "vm3 starts on hostA, which is degraded: the disk is nearly full");
 }
 
+static void test_host_is_evacuated_before_its_certificate_expires(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostA", "");
+	fixture_running_domain(&c->f, 2, 2, "hostC", "");
+	set_condition(c, "hostA", "host_certificate_expiring", "it expires");
+	set_condition(c, "hostB", "host_certificate_expired", "it has expired");
+	pass_seconds(c, 61);
+	assert_string_equal(destination_of(c, "vm1"), "hostC");
+	assert_string_equal(start_domain(c, 3, 1)->host, "hostC");
+}
+
+static void test_no_migration_is_tried_with_expired_certificate(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostA", "");
+	set_condition(c, "hostA", "host_certificate_expired", "it has expired");
+	pass_seconds(c, 61);
+	assert_string_equal(c->f.m.state->events[c->f.m.state->n_events - 1]->kind, "evacuation-blocked");
+	fixture_refused(&c->f, STATUS(CONSTRAINT), "certificate of hostA has expired", MIGRATE("vm1", "hostB", ""));
+}
+
 /* The planner asks about one domain for all that are alike. */
 static void test_balancing_distinguishes_domains_by_their_networks(void **state)
 {
@@ -344,6 +371,8 @@ int main(void)
 		TEST(test_group_is_not_evacuated_while_the_writes_of_a_member_hang),
 		TEST(test_drain_waits_for_busy_member_of_group),
 		TEST(test_degraded_host_is_last_choice_for_start),
+		TEST(test_host_is_evacuated_before_its_certificate_expires),
+		TEST(test_no_migration_is_tried_with_expired_certificate),
 		TEST(test_balancing_distinguishes_domains_by_their_networks),
 		TEST(test_majority_decides_which_clock_is_wrong),
 		TEST(test_condition_of_another_kind_of_object_is_refused),
