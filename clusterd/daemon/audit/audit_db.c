@@ -222,6 +222,11 @@ int audit_db_open(const char *path, const char *host, audit_db_appended_cb appen
 	return rc;
 }
 
+bool audit_db_is_read_only(const struct audit_db *db)
+{
+	return sqlite3_db_readonly(db->sql, "main") == 1;
+}
+
 void audit_db_close(struct audit_db *db)
 {
 	if (!db)

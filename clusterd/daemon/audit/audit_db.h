@@ -19,6 +19,8 @@ typedef void (*audit_db_appended_cb)(void *data, const Gantry__AuditEntry *e, co
 int audit_db_open(const char *path, const char *host, audit_db_appended_cb appended, void *data, struct audit_db **ret,
 		  struct err *err);
 void audit_db_close(struct audit_db *db);
+/* Returns whether the file was write-protected when it was opened. Writes then fail until it is opened again. */
+bool audit_db_is_read_only(const struct audit_db *db);
 
 /* Appends entries to this host's chain. It skips a command that the file has already. A command that another host
  * received waits for that host's entry. */

@@ -13,6 +13,7 @@
 #include "lib/pb/pb.h"
 
 #define BATCH_DELAY_MS 200 /* entries share a transaction, because the replicated log needs the same disk */
+#define RETRY_MS 5000	   /* of the entry that names a gap */
 #define CLEANUP_MS 60000
 #define CLEANUPS_PER_EXPIRY 60		/* not at the start, when the clock may still be wrong */
 #define DEFERRED_DETAILS_MAX_BYTES 2048 /* a larger command is described at once, so that the queue stays small */
@@ -103,6 +104,8 @@ static void write_audit_batch(uv_work_t *request)
 	struct write_batch *t = &log->turn;
 
 	add_audit_entry_details(TAKE_PTR(t->undescribed));
+	if (log->db && audit_db_is_read_only(log->db))
+		audit_db_close(TAKE_PTR(log->db));
 	if (!log->db)
 		t->write_rc = audit_db_open(log->options.path, log->options.host, on_audit_entry_appended, log,
 					    &log->db, &t->write_err);
@@ -212,14 +215,19 @@ static void on_audit_cleanup_timer_closed(uv_handle_t *handle)
 
 static void schedule_audit_batch(struct audit_log *log)
 {
+	uint64_t delay_ms = log->queue->n_entries ? BATCH_DELAY_MS : RETRY_MS;
+
 	if (log->busy)
 		return;
-	if (log->jobs || (log->on_closed && log->queue->n_entries))
+	if (log->jobs || (log->on_closed && log->queue->n_entries)) {
 		begin_audit_batch(log);
-	else if (log->on_closed)
+	} else if (log->on_closed) {
+		uv_timer_stop(&log->gather);
 		uv_close((uv_handle_t *)&log->tidy, on_audit_cleanup_timer_closed);
-	else if (log->queue->n_entries && !uv_is_active((uv_handle_t *)&log->gather))
-		uv_timer_start(&log->gather, on_audit_batch_timer, BATCH_DELAY_MS, 0);
+	} else if ((log->queue->n_entries || log->lost) &&
+		   (!uv_is_active((uv_handle_t *)&log->gather) || uv_timer_get_due_in(&log->gather) > delay_ms)) {
+		uv_timer_start(&log->gather, on_audit_batch_timer, delay_ms, 0);
+	}
 }
 
 void audit_log_queue_job(struct audit_log *log, int (*run)(struct audit_db *db, void *data, struct err *err),
