@@ -106,9 +106,9 @@ static const struct condition_kind kinds[] = {
 	[CONDITION(HOST_FENCE_KEY_MISSING)] =
 		{"fence-key-missing", "host", WARNING,
 		 "wait: the host registers its key again once it runs no domain that belongs to another host"},
-	[CONDITION(HOST_DOMAIN_UNMANAGED)] =
-		{"domain-unmanaged", "host", ERROR,
-		 "end that domain's QEMU if it has one, delete the directory, and restart gantry-agent"},
+	[CONDITION(HOST_DOMAIN_UNMANAGED)] = {"domain-unmanaged", "host", ERROR,
+					      "install the release that has started it; or shut its guest down and end "
+					      "that process, and the domain starts again"},
 	[CONDITION(HOST_AUDIT_LOG_FAILING)] =
 		{"audit-log-failing", "host", ERROR,
 		 "free space in /var/lib/gantry, and check its syslog service; 'clusterctl audit' names the gaps"},

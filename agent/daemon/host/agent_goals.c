@@ -49,6 +49,9 @@ int agent_goals_apply(struct agent *a, Gantry__AgentGoals *goals, struct err *er
 {
 	int rc = check_goals_are_for_this_host(a, goals, err);
 
+	/* With goals the agent would start that guest a second time, and give its taps, devices and disks away. */
+	if (rc == 0 && a->unmanaged)
+		rc = err_set(err, EBUSY, "a QEMU runs whose record cannot be read (domain-unmanaged)");
 	if (rc == 0)
 		rc = goals_record_check_version(a, goals, err);
 	if (rc < 0) {

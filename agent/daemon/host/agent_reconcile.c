@@ -14,6 +14,7 @@
 #include "agent/daemon/guest/domain_mirror.h"
 #include "agent/daemon/guest/guest_command.h"
 #include "agent/daemon/host/agent_clients.h"
+#include "agent/daemon/host/domain_adopt.h"
 #include "agent/daemon/host/replica_receivers.h"
 #include "agent/daemon/host/fence_keys.h"
 #include "agent/daemon/host/domain_qemu.h"
@@ -141,6 +142,7 @@ void agent_reconcile(struct agent *a)
 	host_links_reconcile(a);
 	agent_clients_listen_remote(a);
 	host_certificates_check(a);
+	domain_adopt_watch_unmanaged(a);
 	if (a->goals_short)
 		agent_link_goals_to_domains(a);
 	remove_orphaned_taps(a);

@@ -67,6 +67,7 @@ struct agent {
 		uint64_t check_ms, rebooted;	   /* the goal for which the host was rebooted */
 		pid_t child;			   /* runs the steps; 0: none of this agent */
 	} maintenance;				   /* maintenance.c */
+	struct unmanaged_qemu *unmanaged;	   /* domain_adopt.h */
 	bool taps_pruned;
 	uint64_t listen_due_ms; /* when `remote` is compared with the host's addresses again */
 	char *listens_on;

@@ -52,26 +52,73 @@ static bool process_uses_domain_run_dir(pid_t pid, const char *run_dir)
 	return found;
 }
 
+/* Returns a pidfd of the next such process in /proc (NULL: none), or -1. */
+static int open_next_qemu(DIR *proc, const char *run_dir, pid_t *ret_pid)
+{
+	struct dirent *e;
+
+	while (proc && (e = readdir(proc))) {
+		int pidfd;
+
+		*ret_pid = (pid_t)strtol(e->d_name, NULL, 10);
+		if (*ret_pid <= 1 || (pidfd = (int)syscall(SYS_pidfd_open, *ret_pid, 0)) < 0)
+			continue;
+		if (process_uses_domain_run_dir(*ret_pid, run_dir))
+			return pidfd;
+		close(pidfd);
+	}
+	return -1;
+}
+
 /* Kills a QEMU without a pid file: an agent that was killed right after starting the process leaves one. It has never
  * run a guest, but it holds taps and images. Blocks for STRAY_DIES_MS at most, at the agent's start. */
 static void domain_adopt_kill_stray_qemus(const struct domain *d, const char *run_dir)
 {
 	DIR *proc = opendir("/proc");
-	struct dirent *e;
+	pid_t pid;
 
-	while (proc && (e = readdir(proc))) {
-		pid_t pid = (pid_t)strtol(e->d_name, NULL, 10);
-		if (pid <= 1)
-			continue;
-		_cleanup_close_ int pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
-		if (pidfd < 0 || !process_uses_domain_run_dir(pid, run_dir))
-			continue;
+	for (int pidfd; (pidfd = open_next_qemu(proc, run_dir, &pid)) >= 0; close(pidfd)) {
 		log_warning("domain %s: process %d was started for it but is not on record: killed", d->name, (int)pid);
 		syscall(SYS_pidfd_send_signal, pidfd, SIGKILL, NULL, 0);
 		poll(&(struct pollfd){.fd = pidfd, .events = POLLIN}, 1, STRAY_DIES_MS);
 	}
 	if (proc)
 		closedir(proc);
+}
+
+struct unmanaged_qemu {
+	struct unmanaged_qemu *next;
+	int pidfd;
+	char *message;
+};
+
+static void find_unmanaged_qemus(struct agent *a, const char *run_dir, const char *why)
+{
+	DIR *proc = opendir("/proc");
+	pid_t pid;
+
+	for (int pidfd; (pidfd = open_next_qemu(proc, run_dir, &pid)) >= 0;) {
+		struct unmanaged_qemu *q = mem_alloc(sizeof(*q));
+
+		*q = (struct unmanaged_qemu){.next = a->unmanaged, .pidfd = pidfd};
+		q->message = str_printf("its agent cannot take over the QEMU with process ID %d: %s", (int)pid, why);
+		a->unmanaged = q;
+	}
+	if (proc)
+		closedir(proc);
+}
+
+void domain_adopt_watch_unmanaged(struct agent *a)
+{
+	struct unmanaged_qemu *q;
+
+	while ((q = a->unmanaged) && poll(&(struct pollfd){.fd = q->pidfd, .events = POLLIN}, 1, 0) > 0) {
+		a->unmanaged = q->next;
+		close(q->pidfd);
+		free(q->message);
+		free(q);
+	}
+	host_condition_set(&a->host, CONDITION(HOST_DOMAIN_UNMANAGED), q ? q->message : NULL);
 }
 
 static void adopt_running_domain(struct agent *a, const char *uuid, unsigned *found)
@@ -85,8 +132,7 @@ static void adopt_running_domain(struct agent *a, const char *uuid, unsigned *fo
 	if (rc == 0)
 		rc = host_find_or_add_domain(&a->host, uuid, note.spec->name, &d, &err);
 	if (rc < 0) {
-		err_prefix(&err, rc, "the agent cannot use %s, and leaves a QEMU of that domain alone", run_dir);
-		host_condition_set(&a->host, CONDITION(HOST_DOMAIN_UNMANAGED), err.text);
+		find_unmanaged_qemus(a, run_dir, err.text);
 		domain_record_free(&note);
 		return;
 	}
@@ -128,7 +174,6 @@ unsigned domain_adopt_all(struct agent *a)
 	struct dirent *e;
 
 	exit_record_load_all_domains(&a->host);
-	host_condition_set(&a->host, CONDITION(HOST_DOMAIN_UNMANAGED), NULL);
 	if (!dir)
 		return 0;
 	while ((e = readdir(dir))) {

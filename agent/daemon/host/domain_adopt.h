@@ -6,3 +6,6 @@
 
 /* Called once, at the start of the agent. Returns how many running QEMUs were found. */
 unsigned domain_adopt_all(struct agent *a);
+/* agent.unmanaged lists the QEMUs whose record could not be read. Removes those that have ended, and sets the
+ * condition. Called in each pass. */
+void domain_adopt_watch_unmanaged(struct agent *a);

@@ -115,19 +115,26 @@ const char *host_watchdog_device_if_armed(const struct agent *a)
 	return a->watchdog.fd >= 0 ? a->host.conf.watchdog : "";
 }
 
+static bool may_run_ha_domains(const struct agent *a)
+{
+	for (const struct domain *d = a->host.domains; d; d = d->next)
+		if (d->life.ha && d->life.actual != ACTUAL_ABSENT)
+			return true;
+	return a->unmanaged;
+}
+
 void host_watchdog_shutdown(struct agent *a)
 {
 	if (a->watchdog.fd < 0)
 		return;
-	for (const struct domain *d = a->host.domains; d; d = d->next)
-		if (d->life.ha && d->life.actual != ACTUAL_ABSENT) {
-			log_notice("watchdog %s stays armed: HA domains are running, and the next agent must continue "
-				   "the keepalives",
-				   a->host.conf.watchdog);
-			close(a->watchdog.fd);
-			a->watchdog.fd = -1;
-			return;
-		}
+	if (may_run_ha_domains(a)) {
+		log_notice("watchdog %s stays armed: HA domains are running, and the next agent must continue "
+			   "the keepalives",
+			   a->host.conf.watchdog);
+		close(a->watchdog.fd);
+		a->watchdog.fd = -1;
+		return;
+	}
 	/* The magic close (linux/Documentation/watchdog/watchdog-api.rst); a device without it stays armed, and so does
 	 * the record. */
 	if (write(a->watchdog.fd, "V", 1) == 1)

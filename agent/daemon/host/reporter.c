@@ -240,6 +240,7 @@ static Gantry__AgentReport *build_agent_report(const struct agent *a, bool chang
 
 	report->host = host_info_to_message(a);
 	report->self_fenced = a->fenced;
+	report->has_qemus = a->unmanaged != NULL;
 	for (const struct domain *d = a->host.domains; d && !report->has_qemus; d = d->next)
 		report->has_qemus = d->life.actual != ACTUAL_ABSENT;
 	report->memory_free_bytes = host_free_memory_bytes(&a->host, GANTRY__HUGE_PAGES__HUGE_PAGES_NONE);
