@@ -1,4 +1,4 @@
-"""A host with a full disk, short memory or a wrong clock says so, gets no guests, and is evacuated."""
+"""A host with a full disk, short memory, a wrong clock or a dead uplink says so, gets no guests, and is evacuated."""
 
 import contextlib
 
@@ -8,6 +8,7 @@ from lab.support.labs import make_lab
 from labkit.cluster import Cluster, wait_until
 from labkit.codes import Status, assert_refused
 
+HOLD_S = 5
 STATE = "/var/lib/gantry"
 PRESSURE = "/proc/pressure/memory"
 
@@ -19,7 +20,7 @@ def cluster():
         lab.clock("hostC", 0)
         cluster = Cluster(lab)
         cluster.create_all()
-        cluster.ctl("cluster", "set", "evacuate-after=5s")
+        cluster.ctl("cluster", "set", f"evacuate-after={HOLD_S}s")
         for name in ("app", "cache"):
             cluster.add_guest(name, host="hostA", memory=128, mb=8, rate=1)
         yield cluster
@@ -31,6 +32,12 @@ def findings(cluster):
 
 def hosts_of_guests(cluster):
     return {cluster.domain(name)["host"] for name in ("app", "cache")}
+
+
+def gather_guests(cluster, host):
+    for name in ("app", "cache"):
+        if cluster.domain(name)["host"] != host:
+            cluster.ctl("migrate", name, host)
 
 
 def wait_idle(cluster):
@@ -90,10 +97,53 @@ def test_wrong_clock_is_a_condition_of_its_host(cluster):
         assert [host["name"] for host in cluster.json("host", "list") if host["conditions"]] == ["hostC"]
 
 
+def hosts_without_uplink(cluster):
+    return {host["name"] for host in cluster.json("host", "list") if host["dead_uplinks"]}
+
+
+@contextlib.contextmanager
+def dead_uplinks(cluster, *hosts):
+    """Evacuation is off until all have reported the fault, which a busy machine may spread over the hold time."""
+    cluster.ctl("cluster", "set", "evacuate-after=never")
+    try:
+        for host in hosts:
+            cluster.lab.cut(host, "guest")
+        wait_until("the cluster knows", lambda: hosts_without_uplink(cluster) == set(hosts), 60)
+        cluster.ctl("cluster", "set", f"evacuate-after={HOLD_S}s")
+        yield
+    finally:
+        cluster.lab.heal()
+    wait_until("the uplinks work", lambda: not hosts_without_uplink(cluster), 60)
+
+
+def test_dead_uplink_evacuates_host_live_and_drain_avoids_it(cluster):
+    gather_guests(cluster, "hostA")
+    observer = cluster.lab.observer
+    with guests_keep_running(cluster), dead_uplinks(cluster, "hostA"):
+        wait_until("the guests have left", lambda: "hostA" not in hosts_of_guests(cluster), 90)
+        wait_idle(cluster)
+        assert all(observer.wait_tick(address) for address in cluster.guests.values())
+        gather_guests(cluster, "hostB")
+        evacuations = cluster.events("evacuation-move")
+        cluster.ctl("host", "drain", "hostB")
+        assert hosts_of_guests(cluster) == {"hostC"} and cluster.events("evacuation-move") == evacuations
+        assert all(observer.wait_tick(address) for address in cluster.guests.values())
+        cluster.ctl("host", "return", "hostB")
+        wait_until("both are back", lambda: hosts_of_guests(cluster) == {"hostB"}, 90)
+
+
+def test_nothing_moves_while_all_uplinks_are_dead(cluster):
+    gather_guests(cluster, "hostB")
+    tasks = {task["id"] for task in cluster.json("task", "list")}
+    with guests_keep_running(cluster), dead_uplinks(cluster, *cluster.hosts):
+        assert not cluster.lab.observer.wait_tick(timeout=3 * HOLD_S)
+        assert {task["id"] for task in cluster.json("task", "list")} <= tasks
+        cluster.lab.heal("hostC")
+        wait_until("they move to the first healthy host", lambda: hosts_of_guests(cluster) == {"hostC"}, 90)
+
+
 def test_together_rule_survives_roll(cluster):
-    for name in ("app", "cache"):
-        if cluster.domain(name)["host"] != "hostA":
-            cluster.ctl("migrate", name, "hostA")
+    gather_guests(cluster, "hostA")
     cluster.ctl("rule", "create", "pair", "together", "app", "cache")
     cluster.ctl("cluster", "set", "balance=off")
     cluster.ctl("cluster", "roll", "--dry-run")
