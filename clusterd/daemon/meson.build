@@ -32,6 +32,7 @@ clusterd_daemon_sources = [
   'api/api_host_check.c',
   'api/api_image.c',
   'api/api_join.c',
+  'api/api_link_probe.c',
   'api/api_login.c',
   'api/api_session.c',
   'api/api_migrate_check.c',

@@ -735,7 +735,7 @@ the last hour that would get another verdict.
 	A promoted host starts corosync and gets the log and the cluster's keys; a demoted one stops corosync and
 	deletes them. Ctrl-C only ends the progress display. Each command takes the other back.
 
-*host link* [*list* | *add* _HOST=ADDRESS_... | *set* _HOST=ADDRESS_... [*--link* _NUMBER_] [*--offline*] | *remove* _NUMBER_ [*--force*]]
+*host link* [*list* | *add* _HOST=ADDRESS_... | *set* _HOST=ADDRESS_... [*--link* _NUMBER_] [*--offline*] [*--force*] | *remove* _NUMBER_ [*--force*]]
 	*list* shows each host's address on each cluster link, and whether the link works there. Link 0 has the
 	addresses of *--address*, and further links those of *--link*, in *cluster init* and *cluster join*.
 
@@ -743,7 +743,8 @@ the last hour that would get another verdict.
 	and workers should have one. Configure the addresses on the hosts first.
 
 	*set* changes the addresses of hosts on a link, by default link 0, and waits until those that are online use
-	them. *--offline* needs no quorum: it only changes _corosync.conf_ and _host.yaml_ of this host, and restarts
+	them. It needs *--force* if a host lacks its new address, or does not reach the members from it.
+	*--offline* needs no quorum: it only changes _corosync.conf_ and _host.yaml_ of this host, and restarts
 	its services. Run it on each host that has lost the cluster, and the command without it on a host with a
 	quorum.
 

@@ -49,6 +49,11 @@ static int list_links(struct invocation *inv)
 
 /* ---- waiting for the new addresses */
 
+struct link_wait {
+	const Gantry__CmdLinkSet *change;
+	Gantry__CtlModel *before;
+};
+
 /* Returns why the host will not use its new address by itself, or NULL. */
 static const Gantry__Condition *find_obstacle_to_link(const Gantry__Host *h)
 {
@@ -73,7 +78,7 @@ static enum link_state state_of_link_address(const Gantry__CtlModel *m, const Ga
 
 static char *link_change_progress(const void *data, const Gantry__CtlModel *m)
 {
-	const Gantry__CmdLinkSet *change = data;
+	const Gantry__CmdLinkSet *change = ((const struct link_wait *)data)->change;
 	const Gantry__Host *h;
 
 	for (size_t i = 0; i < change->n_addresses; i++)
@@ -94,7 +99,8 @@ static void warn_of_dlm(const Gantry__Host *h)
 
 static int on_link_change_done(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
 {
-	const Gantry__CmdLinkSet *change = data;
+	const struct link_wait *wait = data;
+	const Gantry__CmdLinkSet *change = wait->change;
 	int rc = inv->quiet ? 0 : print_link_table(inv, m);
 
 	for (size_t i = 0; rc == 0 && i < change->n_addresses; i++) {
@@ -102,9 +108,14 @@ static int on_link_change_done(const void *data, struct invocation *inv, const G
 		const Gantry__Host *h;
 		enum link_state state = state_of_link_address(m, change->addresses[i], &h, &why);
 		const Gantry__Condition *obstacle = h ? find_obstacle_to_link(h) : NULL;
+		const Gantry__Host *was = view_find_host(wait->before, change->addresses[i]->host);
 
 		if (h)
 			warn_of_dlm(h);
+		if (state == LINK_STATE_UNKNOWN && was && was->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE)
+			rc = err_set_status(&inv->err, EHOSTUNREACH, STATUS(FAILED),
+					    "the cluster has the change, but has lost host %s; see 'clusterctl events'",
+					    was->name);
 		if (state == LINK_STATE_DOWN || state == LINK_STATE_CONNECTING)
 			rc = err_set_status(
 				&inv->err, EHOSTUNREACH, STATUS(FAILED),
@@ -119,8 +130,9 @@ static int on_link_change_done(const void *data, struct invocation *inv, const G
 
 static int propose_link_change(struct invocation *inv, ProtobufCMessage *body, const Gantry__CmdLinkSet *change)
 {
+	struct link_wait wait = {.change = change};
 	const struct model_watch watch = {
-		.data = change,
+		.data = &wait,
 		.kinds = NEEDS(HOST),
 		.progress = link_change_progress,
 		.over = on_link_change_done,
@@ -131,8 +143,13 @@ static int propose_link_change(struct invocation *inv, ProtobufCMessage *body, c
 	if (rc == 0 && inv->no_wait)
 		return task_run(inv, body, "the cluster has the new addresses");
 	if (rc == 0)
+		rc = cmd_fetch_objects(inv, NEEDS(HOST), &wait.before);
+	if (rc == 0)
 		rc = ctl_propose_command(c, body, NULL, &inv->err);
-	return rc < 0 ? rc : model_watch_poll_until_done(inv, &watch);
+	if (rc >= 0)
+		rc = model_watch_poll_until_done(inv, &watch);
+	gantry__ctl_model__free_unpacked(wait.before, NULL);
+	return rc;
 }
 
 /* ---- the commands */
@@ -182,6 +199,7 @@ static int set_link_addresses(struct invocation *inv)
 	Gantry__CmdLinkSet *change = PB_NEW(Gantry__CmdLinkSet, gantry__cmd_link_set__init);
 	int rc = parse_link_number(inv, "--link", invocation_option(inv, "link"), &change->link);
 
+	change->force = invocation_option(inv, "force") != NULL;
 	if (rc == 0)
 		rc = parse_link_addresses(inv, change);
 	if (rc == 0)
@@ -205,17 +223,17 @@ int cmd_host_link(struct invocation *inv)
 {
 	const char *verb = inv->n_args ? inv->args[0] : "list";
 	bool of_set = invocation_option(inv, "link") || invocation_option(inv, "offline");
-	bool of_remove = invocation_option(inv, "force") != NULL;
+	bool forced = invocation_option(inv, "force") != NULL;
 
-	if (!strcmp(verb, "list") && inv->n_args <= 1 && !of_set && !of_remove)
+	if (!strcmp(verb, "list") && inv->n_args <= 1 && !of_set && !forced)
 		return list_links(inv);
-	if (!strcmp(verb, "add") && inv->n_args > 1 && !of_set && !of_remove)
+	if (!strcmp(verb, "add") && inv->n_args > 1 && !of_set && !forced)
 		return add_link(inv);
-	if (!strcmp(verb, "set") && inv->n_args > 1 && !of_remove)
+	if (!strcmp(verb, "set") && inv->n_args > 1)
 		return set_link_addresses(inv);
 	if (!strcmp(verb, "remove") && inv->n_args == 2 && !of_set)
 		return remove_link(inv);
 	return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 			      "use 'host link list', 'host link add HOST=ADDRESS...', 'host link set HOST=ADDRESS... "
-			      "[--link NUMBER] [--offline]' or 'host link remove NUMBER [--force]'");
+			      "[--link NUMBER] [--offline] [--force]' or 'host link remove NUMBER [--force]'");
 }

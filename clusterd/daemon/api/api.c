@@ -163,6 +163,8 @@ static void dispatch_other_api_request(struct api_client *client, Gantry__CtlMes
 		api__on_oidc_request(client, m->id, m->oidc_request);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES)
 		api__on_corosync_files_request(client, m->id);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_LINK_PROBE)
+		api__on_link_probe(client, m->id, m->link_probe);
 	else if (!api__on_firewall(client, m) && !api__on_certificate_request(client, m))
 		api__send_error(client, m->id, STATUS(USAGE),
 				"clusterd %s does not support this request: clusterctl may be of a newer release",
@@ -176,7 +178,10 @@ static void on_propose_command_request(struct api_client *client, uint64_t id, G
 	if (!r)
 		return;
 	api__bind_cmd_to_volume_transfer(r, command);
-	api__propose(r, command);
+	if (command->body_case == GANTRY__COMMAND__BODY_LINK_SET && !command->link_set->force)
+		api__probe_and_propose_link_set(r, command);
+	else
+		api__propose(r, command);
 }
 
 static void dispatch_api_request(struct api_client *client, Gantry__CtlMessage *m)

@@ -24,6 +24,7 @@
  *   api_guest_command.c  commands for a running guest
  *   api_join.c      adds hosts; join_tokens.c stores the tokens
  *   api_host_check.c     whether a host can join
+ *   api_link_probe.c     whether new addresses of hosts work
  *   api_ca_key.c    copies the CA's key to every member
  *   api_certificates.c   renews certificates of other hosts; rotates the CA; the console's certificate
  *   api_workers.c   what workers cannot do or get; connections of other hosts' clusterds
@@ -210,6 +211,11 @@ void api__on_remote_migrate_check(struct api_client *client, uint64_t id, const 
 /* ---- api_certificates.c */
 /* Returns false if the request is not about certificates. */
 bool api__on_certificate_request(struct api_client *client, const Gantry__CtlMessage *m);
+
+/* ---- api_link_probe.c */
+void api__on_link_probe(struct api_client *client, uint64_t id, const Gantry__CtlLinkProbe *query);
+/* Like api__propose(), but ends the request with STATUS_NEEDS_FORCE if a new address does not work. */
+void api__probe_and_propose_link_set(struct api_request *r, const Gantry__Command *command);
 
 /* ---- api_oidc.c */
 /* Handles a login through the OpenID provider. origin: the client's address, for the limits. */

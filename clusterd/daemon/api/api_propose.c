@@ -159,6 +159,8 @@ static bool fill_in_client_command(struct api_client *client, uint64_t id, Gantr
 			return true;
 		api__send_error(client, id, STATUS(FAILED), "%s", err.text);
 		return false;
+	case GANTRY__COMMAND__BODY_LINK_SET: /* only valid addresses are probed */
+		return !refuse_if_dry_run_fails(client, id, command);
 	case GANTRY__COMMAND__BODY_HOST_REMOVE: {
 		const Gantry__Host *host = model_host(model, command->host_remove->name);
 

@@ -103,9 +103,18 @@ class TestRenumbering:
         for host in (*stops, "hostB"):
             cluster.ctl("migrate", "web1", host, host=host)
 
+    @pytest.mark.parametrize("host", ["hostA", "hostB", "hostD"])
+    def test_address_that_does_not_work_is_refused(self, cluster, host):
+        change = ["host", "link", "set", f"{host}=10.83.0.9"]
+        assert_refused(cluster.ctl(*change, host="hostA", check=False), Status.NEEDS_FORCE, "has no interface")
+        cluster.lab.set_addresses(host, host_address(host), "10.83.0.9")
+        assert_refused(cluster.ctl(*change, host="hostA", check=False), Status.NEEDS_FORCE, "does not reach")
+        cluster.lab.set_addresses(host, host_address(host))
+        assert not cluster.events("address-changed")
+
     def test_online_hosts_follow_their_new_addresses(self, cluster):
         lab, began, generation = cluster.lab, time.time() * 1000, cluster.domain("web1")["generation"]
-        done = cluster.ctl("host", "link", "set", "hostB=10.83.0.2", host="hostA", check=False)
+        done = cluster.ctl("host", "link", "set", "hostB=10.83.0.2", "--force", host="hostA", check=False)
         assert_refused(done, Status.FAILED, "no interface has its address 10.83.0.2")
         assert cluster.is_quorate("hostB")
 
@@ -161,6 +170,20 @@ class TestRenumbering:
         cluster.switch_on()
         cluster.ctl("start", "web1", "--host", "hostB")
         self.assert_cluster_works(cluster, "hostD")
+
+
+class TestOneLinkWithFencing:
+    @pytest.fixture(scope="class")
+    def cluster(self):
+        with make_lab("onelink") as lab:
+            cluster = Cluster(lab)
+            cluster.create_all(pool=False)
+            yield cluster
+
+    def test_change_that_loses_its_host_fails(self, cluster):
+        cluster.lab.set_addresses("hostB", cluster.host("hostB")["address"], "10.83.0.2")
+        done = cluster.ctl("host", "link", "set", "hostB=10.83.0.2", "--force", host="hostA", check=False)
+        assert_refused(done, Status.FAILED, "has lost host hostB")
 
 
 class Ipv6Cluster(Cluster):

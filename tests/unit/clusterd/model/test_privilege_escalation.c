@@ -279,6 +279,7 @@ static const struct row rows[] = {
 	{"ca_rotate",        "{}",                                       NOTHING, "access", CLUSTERS},
 	{"console_certificate_set", "{}",                                NOTHING, "access", CLUSTERS},
 	{"console_certificate_delete", "{}",                             NOTHING, "access", CLUSTERS},
+	{"link_probe",       "{}",                                       NOTHING, "", ROOT},
 	{"member_files",     "{}",                                       NOTHING, "", ROOT},
 	{"image_read",       "{'image': 'fast/@'}",                      DOMAIN,  "", ROOT},
 	{"network_check",    "{'network': '@'}",                         NETWORK, "", ROOT},
