@@ -282,6 +282,9 @@ static void sync_running_corosync(struct corosync_sync *s)
 	struct err err = {0};
 	int rc;
 
+	/* The pause is for a restart that has not helped. */
+	if (corosync_nodes_equal(&s->status.nodes, &s->wanted))
+		s->restart_due_ms = 0;
 	if (!s->reload_pending && (!file_is_wanted || corosync_nodes_equal(&s->status.nodes, &s->wanted))) {
 		s->reload_fault = err;
 		return;

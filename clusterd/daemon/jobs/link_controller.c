@@ -328,8 +328,10 @@ static bool pass_addresses_to_round(struct link_controller *k, const Gantry__Hos
 	copy_addresses_of_host(own, &r->own);
 	snprintf(r->previous_address, sizeof(r->previous_address), "%s", own->previous_address);
 	changed = corosync_node_differing_link(&was, &r->own) >= 0;
-	if (changed)
+	if (changed) {
 		k->faults[FAULT_MISSING] = k->faults[FAULT_COROSYNC] = (struct lasting_fault){0};
+		memset(k->health, 0, sizeof(k->health));
+	}
 	if (r->worker)
 		return changed;
 	corosync_config_nodes_of_model(m, &wanted);

@@ -180,6 +180,17 @@ class TestOneLinkWithFencing:
             cluster.create_all(pool=False)
             yield cluster
 
+    def move(self, cluster, host, address):
+        cluster.lab.set_addresses(host, cluster.host(host)["address"], address)
+        cluster.ctl("host", "link", "set", f"{host}={address}")
+        cluster.lab.set_addresses(host, address)
+
+    def test_address_changes_twice_within_a_minute(self, cluster):
+        for address in ("10.79.0.62", host_address("hostB")):
+            self.move(cluster, "hostB", address)
+            wait_knet_connected(cluster, MEMBERS, 1)
+        assert not cluster.events("corosync-config-failing")
+
     def test_change_that_loses_its_host_fails(self, cluster):
         cluster.lab.set_addresses("hostB", cluster.host("hostB")["address"], "10.83.0.2")
         done = cluster.ctl("host", "link", "set", "hostB=10.83.0.2", "--force", host="hostA", check=False)

@@ -109,6 +109,13 @@ def test_address_changes_while_the_other_link_carries_the_ring(cluster):
     assert cluster.lab.services("hostB")["corosync"]["starts"] == starts
 
 
+def test_correction_of_a_wrong_address_succeeds(cluster):
+    cluster.ctl("host", "link", "set", "--link", 1, "hostB=10.82.0.99", "--force", "--no-wait")
+    wait_condition(cluster, "hostB", "link-down")
+    cluster.ctl("host", "link", "set", "--link", 1, *addresses(1, ["hostB"]))
+    wait_links_down(cluster)
+
+
 def test_link_is_removed_and_added_on_a_running_cluster(cluster):
     wait_links_down(cluster)
     cluster.ctl("user", "create", "boss", "--no-password")
