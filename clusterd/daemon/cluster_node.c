@@ -39,6 +39,7 @@ struct cluster_node {
 	uint64_t layout; /* model_layout_version() when the connections were given the hosts' links */
 	struct fence_runner *fences;
 	struct membership_client *membership_client;
+	Gantry__CtlMembership *membership; /* see cluster_node_take_membership() */
 	struct audit_log *audit;
 	struct soft_state soft;
 	uint64_t loads_ms; /* when the core gets the hosts' loads next */
@@ -501,6 +502,7 @@ static void on_host_fence_result(void *data, const char *host, int rc, Gantry__F
 
 static void on_membership_reply(void *data, uint32_t node_id, int rc, const Gantry__CtlMessage *reply, const char *text)
 {
+	struct cluster_node *node = data;
 	struct node_event event = {.type = NODE_EVENT_REPLY, .u.reply = {.node_id = node_id, .rc = rc, .text = text}};
 
 	if (reply && reply->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP) {
@@ -509,8 +511,17 @@ static void on_membership_reply(void *data, uint32_t node_id, int rc, const Gant
 		event.u.reply.members = reply->membership->members;
 		event.u.reply.n_members = reply->membership->n_members;
 		event.u.reply.text = reply->membership->text;
+		if (reply->membership->n_current_members) {
+			gantry__ctl_membership__free_unpacked(node->membership, NULL);
+			node->membership = pb_clone(reply->membership);
+		}
 	}
-	dispatch_event_to_cluster_core(data, &event);
+	dispatch_event_to_cluster_core(node, &event);
+}
+
+Gantry__CtlMembership *cluster_node_take_membership(struct cluster_node *node)
+{
+	return TAKE_PTR(node->membership);
 }
 
 /* ---- start */
@@ -590,6 +601,7 @@ void cluster_node_free(struct cluster_node *node)
 	node_free(node->core);
 	replicated_log_file_free(&node->file);
 	soft_state_free(&node->soft);
+	gantry__ctl_membership__free_unpacked(node->membership, NULL);
 	free(node);
 }
 

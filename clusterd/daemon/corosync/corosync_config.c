@@ -6,11 +6,11 @@
 #include "lib/cluster/cluster_link.h"
 #include "lib/cluster/derived.h"
 
-void corosync_config_nodes_of_model(const struct model *m, struct corosync_nodes *ret)
+void corosync_config_nodes_of_hosts(Gantry__Host *const *hosts, size_t n, struct corosync_nodes *ret)
 {
 	ret->n = 0;
-	for (size_t i = 0; i < m->state->n_hosts && ret->n < LIMIT_MEMBERS; i++) {
-		const Gantry__Host *h = m->state->hosts[i];
+	for (size_t i = 0; i < n && ret->n < LIMIT_MEMBERS; i++) {
+		const Gantry__Host *h = hosts[i];
 		struct corosync_node *node = &ret->node[ret->n];
 
 		/* The corosync of a host that was given up must not join the ring with the outdated log. */
@@ -22,6 +22,11 @@ void corosync_config_nodes_of_model(const struct model *m, struct corosync_nodes
 			corosync_node_set_address(node, link, cluster_link_address(h, link));
 		ret->n++;
 	}
+}
+
+void corosync_config_nodes_of_model(const struct model *m, struct corosync_nodes *ret)
+{
+	corosync_config_nodes_of_hosts(m->state->hosts, m->state->n_hosts, ret);
 }
 
 int corosync_config_render(const char *cluster, const struct corosync_nodes *nodes, const char *old, struct buf *out,

@@ -11,6 +11,8 @@
 
 /* Returns the members of the model with their addresses. */
 void corosync_config_nodes_of_model(const struct model *m, struct corosync_nodes *ret);
+/* The same for a list of hosts. */
+void corosync_config_nodes_of_hosts(Gantry__Host *const *hosts, size_t n, struct corosync_nodes *ret);
 /* Creates the file for these nodes. old: its current text, or NULL if there is none. -EINVAL: as in
  * corosync_conf_render() and corosync_conf_update(). */
 int corosync_config_render(const char *cluster, const struct corosync_nodes *nodes, const char *old, struct buf *out,

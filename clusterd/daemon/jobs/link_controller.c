@@ -365,6 +365,22 @@ static void on_link_round_done(uv_work_t *work, int status)
 	controller_job_ended(&k->controller);
 }
 
+/* Without a quorum, takes the members from a host that has one. Returns whether one has answered. */
+static bool pass_reported_members_to_round(struct link_controller *k, const Gantry__Host *own)
+{
+	Gantry__CtlMembership *reply = cluster_node_take_membership(k->controller.node);
+	struct corosync_sync *c = &k->round.corosync;
+	bool applies = reply && !own;
+
+	if (applies) {
+		corosync_config_nodes_of_hosts(reply->current_members, reply->n_current_members, &c->wanted);
+		c->wanted_changed = true;
+		k->layout = 0;
+	}
+	gantry__ctl_membership__free_unpacked(reply, NULL);
+	return applies;
+}
+
 static void prepare_round_of_member(struct link_controller *k, const Gantry__Host *own)
 {
 	const struct model *m = cluster_node_model(k->controller.node);
@@ -372,7 +388,7 @@ static void prepare_round_of_member(struct link_controller *k, const Gantry__Hos
 
 	snprintf(k->cluster, sizeof(k->cluster), "%s", m->state->cluster_name);
 	c->own_id = cluster_node_id(k->controller.node);
-	c->current = own != NULL;
+	c->current = pass_reported_members_to_round(k, own) || own;
 	c->runs_dlm = own ? own->runs_dlm : c->runs_dlm;
 	c->n_ring = cluster_node_ring(k->controller.node, c->ring);
 	c->worker_in_ring = false;

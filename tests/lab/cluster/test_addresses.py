@@ -191,6 +191,17 @@ class TestOneLinkWithFencing:
             wait_knet_connected(cluster, MEMBERS, 1)
         assert not cluster.events("corosync-config-failing")
 
+    @pytest.mark.parametrize("absent, moved", [("hostA", "hostC"), ("hostC", "hostA")])
+    def test_member_that_has_missed_a_change_rejoins(self, cluster, absent, moved):
+        cluster.lab.kill(absent)
+        wait_until("it is fenced", lambda: cluster.host(absent)["state"] == "dead", 60)
+        began = time.time() * 1000
+        self.move(cluster, moved, f"10.79.0.7{host_number(moved)}")
+        cluster.lab.on(absent)
+        wait_knet_connected(cluster, MEMBERS, 1)
+        cluster.wait_online(absent)
+        assert not cluster.events("host-fencing", began)
+
     def test_change_that_loses_its_host_fails(self, cluster):
         cluster.lab.set_addresses("hostB", cluster.host("hostB")["address"], "10.83.0.2")
         done = cluster.ctl("host", "link", "set", "hostB=10.83.0.2", "--force", host="hostA", check=False)
