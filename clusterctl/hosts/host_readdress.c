@@ -12,15 +12,15 @@
 #include "lib/base/ip_prefix.h"
 #include "lib/base/local_address.h"
 #include "lib/base/paths.h"
+#include "lib/cluster/cluster_link.h"
 
 static int check_new_addresses(const Gantry__CmdLinkSet *change, const char *own, struct err *err)
 {
 	for (size_t i = 0; i < change->n_addresses; i++) {
 		const Gantry__LinkAddress *a = change->addresses[i];
 
-		if (strchr(a->address, '/') || !ip_prefix_is_valid(a->address))
-			return err_set_status(err, EINVAL, STATUS(USAGE), "host %.60s: '%.60s' is not an IP address",
-					      a->host, a->address);
+		if (cluster_link_check_address(a->host, a->address, err) < 0)
+			return -EINVAL;
 		if (!strcmp(a->host, own) && !local_address_is_assigned(a->address))
 			return err_set_status(err, EINVAL, STATUS(CONSTRAINT),
 					      "no interface of this host has the address %s: configure it first",
@@ -54,6 +54,20 @@ static int edit_address_in_worker_file(const char *old, const char *name, unsign
 	return -ENOENT;
 }
 
+/* `corosync -t` accepts two nodes with the same address. */
+static int check_members_have_distinct_addresses(const char *text, unsigned link, struct err *err)
+{
+	struct corosync_nodes nodes;
+
+	corosync_conf_parse_nodes(text, &nodes);
+	for (const struct corosync_node *a = nodes.node; a < nodes.node + nodes.n; a++)
+		for (const struct corosync_node *b = nodes.node; b < a; b++)
+			if (corosync_addresses_equal(a->addresses[link], b->addresses[link]))
+				return err_set_status(err, EEXIST, STATUS(EXISTS), "%s and %s would both have %s",
+						      b->name, a->name, a->addresses[link]);
+	return 0;
+}
+
 /* The same list serves all hosts, so it may name workers, which neither file has. */
 static int edit_addresses_of_members(const Gantry__CmdLinkSet *change, const char *own, struct err *err)
 {
@@ -82,6 +96,8 @@ static int edit_addresses_of_members(const Gantry__CmdLinkSet *change, const cha
 	if (rc == 0 && !changed)
 		rc = err_set_status(err, ENOENT, STATUS(NO_SUCH), "%s has none of these hosts on link %u", path,
 				    change->link);
+	if (rc == 0 && !worker)
+		rc = check_members_have_distinct_addresses(buf_str(&text), change->link, err);
 	if (rc == 0)
 		rc = worker ? atomic_file_write(path, text.data, text.len, 0644, err)
 			    : corosync_file_install(path, text.data, text.len, err);

@@ -1,7 +1,9 @@
 #include "lib/cluster/cluster_link.h"
 
+#include <errno.h>
 #include <string.h>
 
+#include "lib/base/cleanup.h"
 #include "lib/base/ip_prefix.h"
 #include "lib/cluster/derived.h"
 
@@ -12,6 +14,22 @@ const char *cluster_link_address(const Gantry__Host *h, unsigned link)
 	if (link == 0)
 		return h->address;
 	return link < h->n_links && *h->links[link] ? h->links[link] : NULL;
+}
+
+int cluster_link_check_address(const char *host, const char *address, struct err *err)
+{
+	static const char *const unusable[] = {"0.0.0.0/8", "127.0.0.0/8", "224.0.0.0/3",  "::/127",
+					       "fe80::/10", "ff00::/8",	   "::ffff:0:0/96"};
+
+	if (strchr(address, '/') || !ip_prefix_is_valid(address))
+		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "host %s: '%.60s' is not an IP address", host,
+				      address);
+	for (size_t i = 0; i < ARRAY_SIZE(unusable); i++)
+		if (ip_prefix_contains(unusable[i], address))
+			return err_set_status(err, EINVAL, STATUS(BAD_DATA),
+					      "host %s: other hosts cannot reach it at %s, which is in %s", host,
+					      address, unusable[i]);
+	return 0;
 }
 
 int cluster_link_find_address(const Gantry__Host *h, const char *address)

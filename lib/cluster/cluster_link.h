@@ -5,6 +5,7 @@
 #include <stdbool.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/err.h"
 #include "lib/base/limits.h"
 #include "proto/model.pb-c.h"
 
@@ -19,6 +20,8 @@ enum link_state {
 const char *cluster_link_address(const Gantry__Host *h, unsigned link);
 /* Returns the link on which the host has this address, in any notation, or -1. */
 int cluster_link_find_address(const Gantry__Host *h, const char *address);
+/* -EINVAL: this is no IP address at which other hosts could reach the host. */
+int cluster_link_check_address(const char *host, const char *address, struct err *err);
 /* Returns a member, which stands for the links of all of them, or NULL. except: not the host of this name, or NULL. */
 const Gantry__Host *cluster_link_any_member(const Gantry__ClusterModel *s, const char *except);
 /* Returns the number of the host's links. */

@@ -59,6 +59,11 @@ class TestEditedFile:
         cluster.lab.host_path("hostB", COROSYNC_CONF).write_text(former)
         wait_no_conditions(cluster)
 
+    def test_offline_change_refuses_unusable_addresses(self, cluster):
+        for address, status in (("127.0.0.1", Status.BAD_DATA), (host_address("hostA"), Status.EXISTS)):
+            done = cluster.ctl("host", "link", "set", f"hostB={address}", "--offline", host="hostA", check=False)
+            assert_refused(done, status, address)
+
     def test_deleted_node_is_put_back_with_an_event(self, cluster):
         former = edit(cluster, "hostB", COROSYNC_CONF, r"\tnode {[^}]*hostA[^}]*}\n|\t(two_node|wait_for_all).*\n", "")
         wait_until("it is reported", lambda: cluster.events("corosync-conf-corrected"), 30, 0.5)

@@ -21,17 +21,8 @@ static bool is_ipv6_address(const char *address)
 
 static int check_link_address(const Gantry__ClusterModel *s, const char *host, const char *address, struct err *err)
 {
-	static const char *const unusable[] = {"0.0.0.0/8", "127.0.0.0/8", "224.0.0.0/3",  "::/127",
-					       "fe80::/10", "ff00::/8",	   "::ffff:0:0/96"};
-
-	if (strchr(address, '/') || !ip_prefix_is_valid(address))
-		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "host %s: '%.60s' is not an IP address", host,
-				      address);
-	for (size_t i = 0; i < ARRAY_SIZE(unusable); i++)
-		if (ip_prefix_contains(unusable[i], address))
-			return err_set_status(err, EINVAL, STATUS(BAD_DATA),
-					      "host %s: other hosts cannot reach it at %s, which is in %s", host,
-					      address, unusable[i]);
+	if (cluster_link_check_address(host, address, err) < 0)
+		return -EINVAL;
 	for (size_t i = 0; i < s->n_networks; i++)
 		if (ip_prefix_contains(s->networks[i]->subnet, address))
 			return err_set_status(err, EINVAL, STATUS(CONSTRAINT),
