@@ -407,7 +407,7 @@ int ctl_call(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__CtlMessa
 		int rc = call_clusterd_once(c, request, want, deadline, ret, &why);
 
 		was_connected = was_connected || c->open || rc == -ENOTCONN;
-		if (rc == -ETIMEDOUT)
+		if (rc == -ETIMEDOUT && was_connected)
 			err_set_status(&why, ETIMEDOUT, STATUS(TIMEOUT),
 				       "clusterd has not answered within %u s; the command may still be carried out",
 				       c->options.timeout_ms / 1000);

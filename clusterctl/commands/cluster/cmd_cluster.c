@@ -114,7 +114,7 @@ static int wait_until_host_online(struct invocation *inv, struct ctl_client *c, 
 
 /* ---- token */
 
-static int request_join_token(struct invocation *inv, char **ret)
+static int request_join_token(struct invocation *inv, char **ret, unsigned *ret_links)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlToken body = GANTRY__CTL_TOKEN__INIT;
@@ -128,6 +128,7 @@ static int request_join_token(struct invocation *inv, char **ret)
 	if (rc < 0)
 		return rc;
 	*ret = str_dup(reply->token_is->token);
+	*ret_links = reply->token_is->links;
 	gantry__ctl_message__free_unpacked(reply, NULL);
 	return 0;
 }
@@ -144,7 +145,7 @@ static char *configured_local_host_address(void)
 	return address ? address : str_dup("ADDRESS");
 }
 
-static int print_join_token(struct invocation *inv, const char *token)
+static int print_join_token(struct invocation *inv, const char *token, unsigned links)
 {
 	_cleanup_free_ char *address = inv->host ? str_dup(inv->host) : configured_local_host_address();
 
@@ -156,17 +157,21 @@ static int print_join_token(struct invocation *inv, const char *token)
 		return output_print_object(inv->format, json_pack("{s:s, s:s}", "address", address, "token", token),
 					   &inv->err);
 	printf("This token is valid for one host and 24 hours; 'clusterctl cluster token' prints one for each further "
-	       "host.\nOn the host that joins:\n  clusterctl cluster join %s --token %s\n",
-	       address, token);
+	       "host.\nOn the host that joins:\n  clusterctl cluster join %s",
+	       address);
+	for (unsigned link = 1; link < links; link++)
+		fputs(link == 1 ? " --link ITS_ADDRESS" : ",ITS_ADDRESS", stdout);
+	printf(" --token %s\n", token);
 	return 0;
 }
 
 int cmd_cluster_token(struct invocation *inv)
 {
 	_cleanup_free_ char *token = NULL;
-	int rc = request_join_token(inv, &token);
+	unsigned links = 0;
+	int rc = request_join_token(inv, &token, &links);
 
-	return rc < 0 ? rc : print_join_token(inv, token);
+	return rc < 0 ? rc : print_join_token(inv, token, links);
 }
 
 /* ---- init */
@@ -308,6 +313,7 @@ static void print_web_ui_url(void)
 int cmd_cluster_init(struct invocation *inv)
 {
 	_cleanup_free_ char *token = NULL;
+	unsigned links = 0;
 	struct ctl_client *c;
 	int rc = invocation_get_ctl_client(inv, &c);
 
@@ -322,13 +328,13 @@ int cmd_cluster_init(struct invocation *inv)
 	if (rc == 0)
 		rc = propose_cluster_init(inv, c, deadline);
 	if (rc == 0)
-		rc = request_join_token(inv, &token);
+		rc = request_join_token(inv, &token, &links);
 	if (rc < 0)
 		return rc;
 	if (inv->format != OUTPUT_TABLE)
-		return print_join_token(inv, token);
+		return print_join_token(inv, token, links);
 	printf("Cluster '%s' is created, with this host as its first member.\n", inv->args[0]);
-	rc = print_join_token(inv, token);
+	rc = print_join_token(inv, token, links);
 	print_web_ui_url();
 	return rc;
 }

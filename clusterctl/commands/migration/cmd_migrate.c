@@ -11,6 +11,7 @@
 #include "clusterctl/task_wait.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/cluster_link.h"
 #include "lib/pb/pb.h"
 
 /* Accepts xl's options, so that old scripts work; options with a different meaning are an error. */
@@ -93,7 +94,7 @@ static int resolve_migration_target_host(struct invocation *inv, const char *tex
 		return rc;
 	for (size_t i = 0; !view_find_host(m, text) && i < m->model->n_hosts; i++) {
 		const Gantry__Host *h = m->model->hosts[i];
-		if (strcmp(h->address, text) == 0 ||
+		if (cluster_link_find_address(h, text) >= 0 ||
 		    (strlen(h->name) == first && strncasecmp(h->name, text, first) == 0))
 			found = h;
 	}

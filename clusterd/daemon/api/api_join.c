@@ -77,6 +77,7 @@ void api__on_join_token_request(struct api_client *client, uint64_t id)
 		log_notice("user %s has created a join token", client->user->name);
 	body.token = token;
 	body.address = own ? own->address : (char *)"";
+	body.links = own ? cluster_link_count(own) : 1;
 	body.valid_s = JOIN_TOKEN_HOURS * 3600;
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_TOKEN_IS;
 	message.token_is = &body;

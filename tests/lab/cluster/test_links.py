@@ -53,6 +53,20 @@ def test_hosts_join_with_two_links(cluster):
     assert 'gantry_host_link_up{host="hostD",link="1"} 1' in cluster.ctl("metrics").stdout
 
 
+def test_printed_join_command_has_the_second_link(cluster):
+    assert " --link " in cluster.ctl("cluster", "token", host="hostA").stdout
+
+
+def test_migration_destination_is_found_by_its_address_on_any_link(cluster):
+    cluster.ctl("migrate", "web1", link_address("hostC", 1), "--dry-run")
+
+
+def test_connect_timeout_is_reported_as_unavailable(cluster):
+    cluster.lab.cut_link(0, "hostB")
+    done = cluster.ctl("--host", host_address("hostB"), "list", host="hostA", check=False)
+    assert_refused(done, Status.UNAVAILABLE, "does not answer")
+
+
 @pytest.mark.parametrize("hosts", [("hostB",), ()], ids=["one_host", "all_hosts"])
 @pytest.mark.parametrize("link", [0, 1])
 def test_commands_continue_while_a_link_is_cut(cluster, tmp_path, link, hosts):
