@@ -473,18 +473,17 @@ static char *remote_listener_addresses(const struct host *h)
 
 void agent_clients_listen_remote(struct agent *a)
 {
-	_cleanup_free_ char *addresses = NULL;
+	_cleanup_free_ char *addresses = remote_listener_addresses(&a->host);
+	bool changed = strcmp(addresses, a->listens_on ?: "") != 0;
 	struct err err;
 	int rc;
 
-	if (a->stopping || host_now_ms(&a->host) < a->listen_due_ms)
+	if (a->stopping || (!changed && host_now_ms(&a->host) < a->listen_due_ms))
 		return;
 	a->listen_due_ms = host_now_ms(&a->host) + TLS_AGAIN_MS;
-	addresses = remote_listener_addresses(&a->host);
 	rc = a->remote ? 0 : open_remote_listener(a, addresses, &err);
 	rc = rc ?: rpc_listener_set_addresses(a->remote, addresses, &err);
-	if (rc == 0 && (host_condition_is_set(&a->host, CONDITION(HOST_MIGRATION_PORT_UNAVAILABLE)) ||
-			strcmp(addresses, a->listens_on ?: "") != 0))
+	if (rc == 0 && (changed || host_condition_is_set(&a->host, CONDITION(HOST_MIGRATION_PORT_UNAVAILABLE))))
 		log_notice("listening for migrations at %s port %d", addresses, PORT_MIGRATION);
 	host_condition_set(&a->host, CONDITION(HOST_MIGRATION_PORT_UNAVAILABLE), rc < 0 ? err.text : NULL);
 	str_set(&a->listens_on, addresses);

@@ -104,6 +104,14 @@ def test_ring_survives_an_interface_without_its_address(cluster):
     wait_until("the conditions end", lambda: not conditions_of(cluster, "hostC"), 40, 0.5)
 
 
+def test_restarted_agent_listens_on_all_links_when_it_is_ready(cluster):
+    cluster.lab.service("hostC", "stop", "gantry-agent")
+    wait_until("it is missed", lambda: not cluster.host("hostC").get("agent_connected"), 30)
+    cluster.lab.service("hostC", "start", "gantry-agent")
+    cluster.wait_online("hostC")
+    assert f"{link_address('hostC', 1)}:8002" in cluster.lab.exec("hostC", ["ss", "-ltn"]).stdout
+
+
 def test_worker_reports_its_dead_link(cluster):
     wait_links_down(cluster)
     cluster.lab.cut_link(1, WORKER)
