@@ -518,6 +518,11 @@ int nfs__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *e
 		return err_set(err, EINVAL,
 			       "its target '%s' is not of the form nfs://ADDRESS/EXPORT[/PATH] without options",
 			       pool->target);
+	/* qemu-img 7.2 passes the brackets on to the resolver. */
+	if (*address == '[')
+		return err_set(err, EINVAL,
+			       "nfs:// takes no IPv6 address: give the server a name in /etc/hosts of each host, and "
+			       "use that");
 	n = mem_alloc(sizeof(*n));
 	n->fs.ops = &nfs_ops;
 	n->server.address = str_printf("%.*s", (int)(slash - address), address);

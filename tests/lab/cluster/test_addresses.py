@@ -250,3 +250,7 @@ class TestIpv6Only:
     def test_overlay_network_spans_hosts_without_ipv4(self, cluster):
         cluster.ctl("net", "create", "lan", "isolated")
         assert_overlay_works(cluster)
+
+    def test_nfs_server_with_an_ipv6_address_needs_a_name(self, cluster):
+        done = cluster.ctl("pool", "create", "nas", "nfs://[fd00:79::fe]/pool", check=False)
+        assert_refused(done, Status.CONSTRAINT, "/etc/hosts")
