@@ -13,6 +13,7 @@
 #include "lib/base/local_address.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
+#include "lib/base/run_command.h"
 #include "lib/cluster/cluster_link.h"
 #include "lib/cluster/condition.h"
 #include "lib/pb/pb.h"
@@ -22,6 +23,7 @@
 #define ROUND_MS 1000
 #define PROBE_MS 10000 /* between a worker's probes of links that are up */
 #define PROBE_TIMEOUT_MS 1000
+#define RESET_TIMEOUT_MS 5000
 #define HOLD_MS 3000	     /* a shorter fault is no condition */
 #define RELOAD_HOLD_MS 15000 /* the members need some steps for a new address */
 
@@ -38,13 +40,14 @@ struct link_round {
 	bool worker, current;
 	struct corosync_node own; /* in the model, if `current` */
 	char previous_address[COROSYNC_VALUE_BYTES];
+	struct corosync_node former;   /* addresses that the cluster has replaced, until the host loses them */
 	struct corosync_sync corosync; /* of a member */
 	bool probes;		       /* a worker connects to the member `upstream` on each link */
 	struct corosync_node upstream;
 	unsigned reached; /* a bit for each link */
 	char missing[COROSYNC_VALUE_BYTES];
 	char file_address[COROSYNC_VALUE_BYTES]; /* of host.yaml */
-	struct err file_fault, dlm_fault;
+	struct err file_fault, dlm_fault, reset_fault;
 };
 
 struct link_controller {
@@ -99,6 +102,25 @@ static void find_missing_address(struct link_round *r)
 			memcpy(r->missing, own->addresses[link], sizeof(r->missing));
 }
 
+/* A connection from an address that is gone hangs for a quarter of an hour, and with it the disks of guests. After a
+ * reset, NFS, iSCSI and Ceph connect again. Any other address that is gone may be back in a moment. */
+static void reset_connections_of_former_addresses(struct link_round *r)
+{
+	for (unsigned link = 0; link < LIMIT_LINKS; link++) {
+		char *address = r->former.addresses[link], source[COROSYNC_VALUE_BYTES + 2];
+		const char *const argv[] = {"ss", "--kill", "--tcp", "--numeric", "src", source, NULL};
+		struct err err;
+
+		if (!*address || local_address_is_assigned(address))
+			continue;
+		snprintf(source, sizeof(source), strchr(address, ':') ? "[%s]" : "%s", address);
+		if (command_run_get_first_line(argv, RESET_TIMEOUT_MS, NULL, NULL, &err) < 0)
+			err_set(&r->reset_fault, EIO, "connections from the former address %s may hang: %s", address,
+				err.text);
+		*address = '\0';
+	}
+}
+
 static void run_link_round(uv_work_t *work)
 {
 	struct link_round *r = &((struct link_controller *)work->data)->round;
@@ -109,6 +131,7 @@ static void run_link_round(uv_work_t *work)
 		probe_links_of_worker(r);
 	sync_host_config(r);
 	find_missing_address(r);
+	reset_connections_of_former_addresses(r);
 	if (!r->current || dlm_links_check(DLM_CONFIGFS, &r->own, &r->dlm_fault) == 0)
 		r->dlm_fault = (struct err){0};
 }
@@ -313,6 +336,15 @@ static void copy_addresses_of_host(const Gantry__Host *h, struct corosync_node *
 		corosync_node_set_address(ret, link, cluster_link_address(h, link));
 }
 
+/* The model has that of link 0, which therefore outlasts a restart of clusterd. */
+static void record_former_addresses(struct link_round *r, const struct corosync_node *was)
+{
+	corosync_node_set_address(&r->former, 0, r->previous_address);
+	for (unsigned link = 1; link < LIMIT_LINKS; link++)
+		if (strcmp(was->addresses[link], r->own.addresses[link]) != 0)
+			corosync_node_set_address(&r->former, link, was->addresses[link]);
+}
+
 /* Gives the round the addresses in the model. Returns whether they have changed. */
 static bool pass_addresses_to_round(struct link_controller *k, const Gantry__Host *own)
 {
@@ -331,6 +363,7 @@ static bool pass_addresses_to_round(struct link_controller *k, const Gantry__Hos
 	if (changed) {
 		k->faults[FAULT_MISSING] = k->faults[FAULT_COROSYNC] = (struct lasting_fault){0};
 		memset(k->health, 0, sizeof(k->health));
+		record_former_addresses(r, &was);
 	}
 	if (r->worker)
 		return changed;
@@ -354,6 +387,9 @@ static void on_link_round_done(uv_work_t *work, int status)
 		k->logged_write_ms = k->round.corosync.written_ms;
 		k->due_ms = link_controller_now_ms(k) + ROUND_MS;
 	}
+	if (*k->round.reset_fault.text)
+		log_warning("%s", k->round.reset_fault.text);
+	k->round.reset_fault = (struct err){0};
 	observe_faults_of_round(k);
 	if (own && k->round.corosync.corrected)
 		record_correction_of_corosync_conf(k);

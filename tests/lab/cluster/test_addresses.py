@@ -213,6 +213,25 @@ class TestOneLinkWithFencing:
         assert_refused(done, Status.FAILED, "has lost host hostB")
 
 
+def test_guest_keeps_writing_to_nfs_after_the_former_address_is_removed():
+    with make_lab("former-address", hosts=1) as lab:
+        cluster = Cluster(lab)
+        cluster.create_all(fence=False)
+        cluster.add_guest("web1", mb=4, rate=0)
+
+        def records():
+            return lab.observer.last_tick(cluster.guests["web1"]).disk_records
+
+        wait_until("the guest writes", records, 30)
+        generation = cluster.domain("web1")["generation"]
+        lab.set_addresses("hostA", host_address("hostA"), "10.79.0.61")
+        cluster.ctl("host", "link", "set", "hostA=10.79.0.61")
+        lab.set_addresses("hostA", "10.79.0.61")
+        before = records()
+        wait_until("it continues to write", lambda: records() > before + 30, 20)
+        assert cluster.domain("web1")["generation"] == generation
+
+
 class Ipv6Cluster(Cluster):
     def address(self, host):
         return f"fd00:79::{host_number(host)}"
