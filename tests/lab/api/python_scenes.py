@@ -238,9 +238,10 @@ def certificates():
         gantry.Cluster(ca="/run/other.crt").get("cluster")
     with open("/run/other.crt", "a") as both, open("/etc/gantry/pki/ca.crt") as own:
         both.write(own.read())
-    assert gantry.Cluster(["hostB"], ca="/run/other.crt").get("cluster")["host"] == "hostB"
+    for host in ("hostB", "10.79.0.2"):
+        assert gantry.Cluster([host], ca="/run/other.crt").get("cluster")["host"] == "hostB"
     with raises(gantry.Unavailable, "mismatch"):
-        gantry.Cluster(["10.79.0.2"], ca="/run/other.crt").get("cluster")
+        gantry.Cluster(["127.0.0.1"], ca="/run/other.crt").get("cluster")
 
 
 def host_dies():
