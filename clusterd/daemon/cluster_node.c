@@ -40,6 +40,7 @@ struct cluster_node {
 	struct fence_runner *fences;
 	struct membership_client *membership_client;
 	Gantry__CtlMembership *membership; /* see cluster_node_take_membership() */
+	int write_rc;			   /* of the first write of the log that has failed */
 	struct audit_log *audit;
 	struct soft_state soft;
 	uint64_t loads_ms; /* when the core gets the hosts' loads next */
@@ -475,10 +476,18 @@ static void update_member_links(struct cluster_node *node)
 
 static void on_log_batch_written(void *data, uint64_t serial, int rc, const struct err *err)
 {
+	struct cluster_node *node = data;
+
+	node->write_rc = node->write_rc ?: rc;
 	dispatch_event_to_cluster_core(
-		data,
+		node,
 		&(struct node_event){.type = NODE_EVENT_DISK_DONE,
 				     .u.disk_done = {.serial = serial, .rc = rc, .text = rc < 0 ? err->text : NULL}});
+}
+
+bool cluster_node_stopped_for_full_disk(const struct cluster_node *node)
+{
+	return node->write_rc == -ENOSPC;
 }
 
 static void on_model_snapshot_written(void *data, uint64_t index, int rc, const struct err *err)

@@ -63,6 +63,8 @@ const char *cluster_node_local_host_name(const struct cluster_node *node);
 uint32_t cluster_node_id(const struct cluster_node *node);	     /* 0: not known yet */
 bool cluster_node_is_leader(const struct cluster_node *node);	     /* and has applied what its predecessors decided */
 bool cluster_node_has_role_changed(const struct cluster_node *node); /* since NODE_ACTION_ROLE */
+/* Returns whether the log is no longer written because its disk was full. Only a new node continues. */
+bool cluster_node_stopped_for_full_disk(const struct cluster_node *node);
 /* Returns the newest answer with `current_members` since the last call, or NULL. Owner: caller. */
 Gantry__CtlMembership *cluster_node_take_membership(struct cluster_node *node);
 /* Returns the number of nodes in corosync's last ring, at most LIMIT_MEMBERS, and their IDs. */

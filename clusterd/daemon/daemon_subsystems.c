@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <time.h>
 
 #include "lib/base/cleanup.h"
@@ -31,7 +32,9 @@
 #include "lib/rpc/ctl_send.h"
 #include "lib/pb/pb.h"
 
-#define TLS_RETRY_MS 1000
+#define POLL_MS 1000
+#define RESUME_FREE_BYTES (16u << 20)
+#define RESUME_POLLS 5
 #define RELOAD_TAKES_MS 15000 /* until corosync has read the new hosts and was queried again */
 
 struct daemon_parts {
@@ -54,7 +57,10 @@ struct daemon_parts {
 	struct notify_controller *notices;
 	struct peer_controller *peers;
 	struct cert_controller *certificates;
-	uv_timer_t tls_retry;
+	void (*restart)(void *data);
+	void *restart_data;
+	unsigned polls_with_space;
+	uv_timer_t poll;
 	bool logged_tls;
 	char *listens_on;
 	size_t n_hosts;
@@ -268,9 +274,8 @@ static int open_api_tls_listener(struct daemon_parts *parts, const char *address
 }
 
 /* The certificates and the addresses may not exist yet when clusterd starts, and the links may change. */
-static void listen_api_tls(uv_timer_t *timer)
+static void listen_api_tls(struct daemon_parts *parts)
 {
-	struct daemon_parts *parts = timer->data;
 	_cleanup_free_ char *addresses = own_listen_addresses(parts);
 	struct err err = {0};
 	int rc = api_port(parts->api) ? 0 : open_api_tls_listener(parts, addresses, &err);
@@ -283,7 +288,27 @@ static void listen_api_tls(uv_timer_t *timer)
 	cluster_node_observe_condition(parts->node, CONDITION(HOST_API_PORT_UNAVAILABLE), rc < 0 ? err.text : NULL);
 	parts->logged_tls = rc < 0;
 	str_set(&parts->listens_on, addresses);
-	uv_timer_start(timer, listen_api_tls, TLS_RETRY_MS, 0);
+}
+
+/* Unlike a failed sync, a write that found no space leaves no doubt about what is on the disk. */
+static void restart_if_log_has_space_again(struct daemon_parts *parts)
+{
+	struct statvfs disk;
+	bool has_space = cluster_node_stopped_for_full_disk(parts->node) && statvfs(PATH_STATE, &disk) == 0 &&
+			 (uint64_t)disk.f_bavail * disk.f_frsize >= RESUME_FREE_BYTES;
+
+	parts->polls_with_space = has_space ? parts->polls_with_space + 1 : 0;
+	if (parts->polls_with_space != RESUME_POLLS)
+		return;
+	log_notice(PATH_STATE " has space again: the log is opened anew");
+	parts->restart(parts->restart_data);
+}
+
+static void on_daemon_poll_timer(uv_timer_t *timer)
+{
+	uv_timer_start(timer, on_daemon_poll_timer, POLL_MS, 0);
+	listen_api_tls(timer->data);
+	restart_if_log_has_space_again(timer->data);
 }
 
 static void on_model_changed(void *data)
@@ -372,11 +397,11 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 	cluster_node_add_listener(parts->node, &listener);
 	rc = api_listen_unix(parts->api, PATH_CTL_SOCKET, err);
 	if (rc == 0)
-		listen_api_tls(&parts->tls_retry);
+		on_daemon_poll_timer(&parts->poll);
 	return rc;
 }
 
-int daemon_subsystems_start(uv_loop_t *loop, const struct hostconf *conf, void (*on_role)(void *data), void *data,
+int daemon_subsystems_start(uv_loop_t *loop, const struct hostconf *conf, void (*restart)(void *data), void *data,
 			    struct daemon_parts **ret, struct err *err)
 {
 	struct daemon_parts *parts = mem_alloc(sizeof(*parts));
@@ -399,13 +424,15 @@ int daemon_subsystems_start(uv_loop_t *loop, const struct hostconf *conf, void (
 	}
 	parts->loop = loop;
 	parts->conf = conf;
-	uv_timer_init(loop, &parts->tls_retry);
-	parts->tls_retry.data = parts;
+	parts->restart = restart;
+	parts->restart_data = data;
+	uv_timer_init(loop, &parts->poll);
+	parts->poll.data = parts;
 	parts->audit_peers = audit_peers_new(loop, parts->node, parts->audit);
 	parts->syncer = repo_syncer_new(loop, parts->node);
 	parts->usage_store = usage_store_new(loop, PATH_USAGE_DB, LIMIT_USAGE_FREE_BYTES);
 	parts->usage = usage_sync_new(loop, parts->node, parts->usage_store);
-	parts->role = role_controller_new(loop, parts->node, on_role, data);
+	parts->role = role_controller_new(loop, parts->node, restart, data);
 	parts->links = link_controller_new(loop, parts->node, conf);
 	parts->agent = agent_link_new(loop, PATH_AGENT_SOCKET, parts->node, parts->syncer, parts->usage, parts->role);
 	if (!options.worker)
@@ -459,7 +486,7 @@ static void on_usage_sync_stopped(void *data)
 	usage_store_close(((struct daemon_parts *)data)->usage_store, on_subsystem_stopped, data);
 }
 
-static void on_tls_retry_timer_closed(uv_handle_t *handle)
+static void on_daemon_poll_timer_closed(uv_handle_t *handle)
 {
 	on_subsystem_stopped(handle->data);
 }
@@ -471,7 +498,7 @@ void daemon_subsystems_stop(struct daemon_parts *parts, void (*on_stopped)(void 
 	parts->open_parts = 14;
 	audit_peers_close(parts->audit_peers, on_subsystem_stopped, parts);
 	usage_sync_close(parts->usage, on_usage_sync_stopped, parts);
-	uv_close((uv_handle_t *)&parts->tls_retry, on_tls_retry_timer_closed);
+	uv_close((uv_handle_t *)&parts->poll, on_daemon_poll_timer_closed);
 	api_close(parts->api, on_subsystem_stopped, parts);
 	agent_link_close(parts->agent);
 	if (parts->quorum)

@@ -89,7 +89,7 @@ static void stop_clusterd(struct program *p)
 	daemon_subsystems_stop(p->parts, on_clusterd_stopped, p);
 }
 
-static void restart_on_role_change(void *data)
+static void restart_clusterd(void *data)
 {
 	stop_clusterd(data);
 }
@@ -98,7 +98,7 @@ static void restart_on_role_change(void *data)
 static int start_clusterd(struct program *p)
 {
 	struct err err = {0};
-	int rc = daemon_subsystems_start(&p->loop, &p->conf, restart_on_role_change, p, &p->parts, &err);
+	int rc = daemon_subsystems_start(&p->loop, &p->conf, restart_clusterd, p, &p->parts, &err);
 
 	if (rc == 0)
 		return 0;

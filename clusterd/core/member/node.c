@@ -276,8 +276,10 @@ static void on_log_write_done(struct node *n, const struct node_event *e)
 	if (e->u.disk_done.rc < 0) {
 		struct buf why = {0};
 
-		buf_printf(&why, "its log cannot be written: %s; mend the disk, then restart clusterd",
-			   e->u.disk_done.text ? e->u.disk_done.text : strerror(-e->u.disk_done.rc));
+		buf_printf(&why, "its log cannot be written: %s; %s",
+			   e->u.disk_done.text ? e->u.disk_done.text : strerror(-e->u.disk_done.rc),
+			   e->u.disk_done.rc == -ENOSPC ? "free some space, and it continues"
+							: "mend the disk, then restart clusterd");
 		node_stop(n, buf_str(&why));
 		buf_free(&why);
 	}

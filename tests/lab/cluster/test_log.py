@@ -268,5 +268,5 @@ def test_log_stays_writable_when_one_host_has_full_disk(cluster, small_disk, tmp
         status(cluster, "hostA")["commit_index"]
     ), "it takes no part any more"
     cluster.lab.exec("hostC", ["rm", f"{DISK}/filler"])
-    cluster.lab.service("hostC", "restart", "clusterd")
+    wait_until("it continues by itself", lambda: cluster.is_quorate("hostC"), 30)
     check_all(cluster, acked, "full", tmp_path)

@@ -132,7 +132,7 @@ static void test_member_with_full_disk_stops_and_reports_it(void **state)
 	note(&w.m[1], "n");
 	assert_int_equal(w.status, GANTRY__STATUS__STATUS_OK);
 	assert_true(w.m[3].stopped);
-	assert_state(3, "its log cannot be written: no space left on device; mend the disk");
+	assert_state(3, "its log cannot be written: no space left on device; free some space");
 	note(&w.m[2], "n");
 	assert_int_equal(w.status, GANTRY__STATUS__STATUS_OK);
 	end();
