@@ -14,7 +14,7 @@
 #include "lib/base/limits.h"
 #include "lib/base/paths.h"
 #include "lib/cluster/feature_level.h"
-#include "lib/cluster/migration_attempt.h"
+#include "lib/cluster/migration.h"
 #include "lib/pb/pb.h"
 #include "migrate/engine_internal.h"
 #include "migrate/qemu_channel.h"

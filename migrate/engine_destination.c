@@ -10,7 +10,7 @@
 #include "lib/cluster/feature_level.h"
 #include "lib/base/buf.h"
 #include "lib/base/limits.h"
-#include "lib/cluster/migration_attempt.h"
+#include "lib/cluster/migration.h"
 #include "lib/rpc/address_list.h"
 #include "migrate/engine_internal.h"
 #include "migrate/pci_bars.h"

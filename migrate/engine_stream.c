@@ -20,7 +20,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/paths.h"
-#include "lib/cluster/migration_attempt.h"
+#include "lib/cluster/migration.h"
 #include "migrate/engine_internal.h"
 #include "migrate/qemu_channel.h"
 

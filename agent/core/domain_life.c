@@ -9,7 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/mutant.h"
-#include "lib/cluster/migration_attempt.h"
+#include "lib/cluster/migration.h"
 
 #define START_RETRY_MS 30000
 #define START_PAUSE_MS 500

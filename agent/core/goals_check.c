@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "lib/base/limits.h"
-#include "lib/cluster/migration_attempt.h"
+#include "lib/cluster/migration.h"
 #include "lib/pb/pb.h"
 
 bool goals_uuid_valid(const char *uuid)

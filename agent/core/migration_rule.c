@@ -2,7 +2,7 @@
 
 #include <stddef.h>
 
-#include "lib/cluster/migration_attempt.h"
+#include "lib/cluster/migration.h"
 
 enum migration_decision migration_rule_commit_or_abort(const struct migration_facts *f)
 {

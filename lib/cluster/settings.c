@@ -7,7 +7,7 @@
 
 #include "lib/cluster/guest/guest_cpu.h"
 #include "lib/cluster/ha_defaults.h"
-#include "lib/cluster/migration_defaults.h"
+#include "lib/cluster/migration.h"
 #include "lib/cluster/units.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"

@@ -1,6 +1,6 @@
 /* The checkers of the log: what was applied anywhere is the truth, and everybody else must say the same.
  * docs/internals/simulation.md has the list of the invariants and what each one proves. */
-#include "lib/cluster/migration_attempt.h"
+#include "lib/cluster/migration.h"
 #include "tests/sim/sim.h"
 
 #include <stdlib.h>

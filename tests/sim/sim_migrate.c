@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "lib/cluster/migration_attempt.h"
+#include "lib/cluster/migration.h"
 #include "tests/sim/sim_agent_internal.h"
 
 /* ---- finding ---- */

@@ -19,7 +19,7 @@
 #include "lib/cluster/guest/tcg_quirks.h"
 #include "lib/base/buf.h"
 #include "lib/base/log.h"
-#include "lib/cluster/migration_attempt.h"
+#include "lib/cluster/migration.h"
 #include "migrate/engine.h"
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qemu_args.h"

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "lib/cluster/migration_defaults.h"
+#include "lib/cluster/migration.h"
 #include "lib/cluster/object_strings.h"
 #include "lib/cluster/units.h"
 #include "lib/base/buf.h"

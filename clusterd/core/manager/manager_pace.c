@@ -5,7 +5,7 @@
  * The throughput is estimated from each completed migration: N concurrent ones move N times its bytes in its time. The
  * figures come from the tasks in the model, so the next leader has them, too; only the newest count, because the load
  * changes. A limit set by an administrator is kept. */
-#include "lib/cluster/migration_defaults.h"
+#include "lib/cluster/migration.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
 

@@ -1,7 +1,7 @@
 #include <stdlib.h>
 
 #include "lib/cluster/condition.h"
-#include "lib/cluster/migration_attempt.h"
+#include "lib/cluster/migration.h"
 #include "lib/cluster/pool_full.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"

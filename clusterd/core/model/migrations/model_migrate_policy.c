@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "lib/cluster/migration_defaults.h"
+#include "lib/cluster/migration.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"

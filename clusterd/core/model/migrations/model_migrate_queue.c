@@ -7,7 +7,7 @@
  * its destination, so a long drain does not delay a single migration. */
 #include <stdio.h>
 
-#include "lib/cluster/migration_defaults.h"
+#include "lib/cluster/migration.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"

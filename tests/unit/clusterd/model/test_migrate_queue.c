@@ -6,7 +6,7 @@
 #include <cmocka.h>
 
 #include "lib/base/cleanup.h"
-#include "lib/cluster/migration_defaults.h"
+#include "lib/cluster/migration.h"
 #include "lib/cluster/reason.h"
 #include "clusterd/core/model/migrations/migration_check.h"
 #include "tests/unit/model_fixture.h"

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "lib/cluster/migration_defaults.h"
+#include "lib/cluster/migration.h"
 #include "lib/base/limits.h"
 #include "tests/unit/model_fixture.h"
 
