@@ -53,7 +53,8 @@ def test_documented_bond_is_a_dead_uplink_only_without_both_nics(cluster):
         return cluster.json("host", "show", "hostA")["dead_uplinks"]
 
     page = (TREE / "docs/admin/cluster-network.md").read_text()
-    cluster.put_file("hostA", "/run/interfaces", textwrap.dedent(re.search(r"(?s)    auto bond0\n.*?\n(?=\S)", page)[0]))
+    interfaces = re.search(r"(?s)    auto bond0\n.*?\n(?=\S)", page)[0]
+    cluster.put_file("hostA", "/run/interfaces", textwrap.dedent(interfaces))
     sh("for n in 1 2 3; do ip link add eno$n type veth peer switch$n; ip link set switch$n up; done")
     sh("mkdir -p /run/network; ifup -a -i /run/interfaces")
     sh("ip link set switch1 down; ip link set switch2 down")

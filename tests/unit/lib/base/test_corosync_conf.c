@@ -9,6 +9,7 @@
 #include <string.h>
 #include <cmocka.h>
 
+#include "lib/base/cleanup.h"
 #include "lib/base/corosync_conf.h"
 
 static const struct corosync_node two[] = {{"hostA", {"10.79.0.1"}, 1}, {"hostB", {"fd00::2"}, 2}};
@@ -224,9 +225,35 @@ static char *rendered(const struct corosync_node *nodes, size_t n)
 	return text;
 }
 
+/* Hosts that start dlm after a change of the links have to talk to those that have started it before. */
+static void test_protocol_of_dlm_is_chosen_only_when_the_cluster_is_created(void **state)
+{
+	static const struct corosync_node mixed[] = {{"hostA", {"10.79.0.1", "fd00::1"}, 1}};
+	char *single = rendered(three, 2), *both = rendered(redundant, 2);
+	char *tcp[] = {single, update(redundant, 2, single), rendered(mixed, 1)},
+	     *sctp[] = {both, update(three, 2, both)};
+
+	for (size_t i = 0; i < ARRAY_SIZE(tcp); i++) {
+		assert_null(strstr(tcp[i], "rrp_mode"));
+		free(tcp[i]);
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(sctp); i++) {
+		assert_non_null(strstr(sctp[i], "\trrp_mode: active\n"));
+		free(sctp[i]);
+	}
+}
+
+static char *without_dlm_protocol(char *text)
+{
+	const char *rest = strchr(strstr(text, "rrp_mode"), '\n') + 1;
+
+	memmove(strstr(text, "\t# Makes dlm"), rest, strlen(rest) + 1);
+	return text;
+}
+
 static void test_link_timers_follow_the_number_of_links(void **state)
 {
-	char *single = rendered(three, 2), *both = rendered(redundant, 2);
+	char *single = rendered(three, 2), *both = without_dlm_protocol(rendered(redundant, 2));
 	char *added = update(redundant, 2, single), *removed = update(three, 2, both);
 
 	assert_non_null(strstr(both, "\t\tring0_addr: 10.79.0.1\n\t\tring2_addr: 10.83.0.1\n"));
@@ -349,6 +376,7 @@ int main(void)
 		cmocka_unit_test(test_two_node_option_is_set_for_exactly_two_hosts),
 		cmocka_unit_test(test_updated_corosync_conf_equals_fresh_one),
 		cmocka_unit_test(test_corosync_conf_update_keeps_manual_settings),
+		cmocka_unit_test(test_protocol_of_dlm_is_chosen_only_when_the_cluster_is_created),
 		cmocka_unit_test(test_link_timers_follow_the_number_of_links),
 		cmocka_unit_test(test_edited_address_is_kept_until_the_cluster_has_it),
 		cmocka_unit_test(test_node_that_was_added_by_hand_is_kept),
