@@ -83,7 +83,7 @@ def leader_of(cluster):
 
 
 @contextlib.contextmanager
-def interrupted_migration(cluster, guest, destination, *options, retries=1):
+def interrupted_migration(cluster, guest, destination, *options, retries=(1,)):
     """The block runs during the pre-copy. The command that began the migration must succeed."""
 
     def task():
@@ -96,7 +96,7 @@ def interrupted_migration(cluster, guest, destination, *options, retries=1):
     yield
     output = "".join(migration.communicate(timeout=120))
     assert migration.returncode == 0, output
-    assert cluster.json("task", "show", number)["retries"] == retries, output
+    assert cluster.json("task", "show", number)["retries"] in retries, output
     assert cluster.domain(guest)["host"] == destination
     assert cluster.lab.observer.wait_tick(cluster.guests[guest], since=time.monotonic(), timeout=30).boot == boot
 
@@ -123,7 +123,7 @@ def test_dead_link_loses_no_command_write_or_guest(cluster, disk, where, link):
         disk.write(disk.pattern % 4)
 
     with repeated(command_at(WORKER), command_at(leader), write):
-        with interrupted_migration(cluster, "web", destination, retries=int(link == 0)):
+        with interrupted_migration(cluster, "web", destination, retries=[int(link == 0)]):
             cluster.lab.cut_link(link, *hosts)
             cut = time.monotonic()
         assert users[0] in cluster.ctl("audit", "--object", users[0], host=WORKER).stdout, "the worker forwards this"
@@ -138,7 +138,9 @@ def test_dead_link_loses_no_command_write_or_guest(cluster, disk, where, link):
 
 def test_migration_with_replicated_volume_survives_dead_link(cluster, disk):
     _, secondary = current_replicas(cluster)
-    with interrupted_migration(cluster, "db", secondary):
+    cluster.wait_online(secondary)
+    # Twice if the replication notices the dead link only after the migration has begun again.
+    with interrupted_migration(cluster, "db", secondary, retries=(1, 2)):
         cluster.lab.cut_link(0)
         disk.write(1)
     for host in current_replicas(cluster):
