@@ -76,6 +76,8 @@
 #define LIMIT_REQUESTS_KEPT 1024 /* clients' request IDs in the model, for exactly-once commands (model_requests.c) */
 #define LIMIT_NAME_CHARS 200	 /* name of a domain, pool or volume */
 #define LIMIT_SPEC_BYTES (128u << 10)	/* packed specification of a domain */
+#define LIMIT_COMMAND_BYTES (8u << 10)	/* packed command of a tenant, without its specifications */
+#define LIMIT_COMMAND_VOLUME_BYTES 1024 /* more for each volume that it creates */
 #define LIMIT_PATH_CHARS 1024		/* file or device of a host, in a specification */
 #define LIMIT_KEYWORD_CHARS 64		/* machine type, key map, or model of a NIC */
 #define LIMIT_CPU_MODEL_CHARS 1024	/* including its features */
