@@ -10,6 +10,7 @@ clusterd_core_sources = files(
   'model/model_requests.c', 'model/tasks.c',
   'model/access/access.c', 'model/access/access_commands.c',
   'model/access/access_queries.c', 'model/access/model_access.c',
+  'model/access/model_projects.c',
   'model/access/access_view.c',
   'model/backups/model_backup_plans.c', 'model/backups/model_backup_restore.c',
   'model/backups/model_domain_backup.c',

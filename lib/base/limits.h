@@ -40,6 +40,9 @@
 #define LIMIT_GRANTS 256		       /* per user */
 #define LIMIT_RULES 256			       /* rules for domains and hosts */
 #define LIMIT_BALANCE_NEVER 64		       /* domains and labels that balancing ignores */
+#define LIMIT_PROJECTS 1024
+#define LIMIT_PROJECT_ITEMS 64 /* pools that a project is given; also networks, repositories, templates */
+#define LIMIT_PROJECT_SHARE 16 /* without a quota a project gets this fraction of a limit that all share */
 #define LIMIT_DOMAINS 20000
 #define LIMIT_VOLUMES 65536
 #define LIMIT_POOLS 256

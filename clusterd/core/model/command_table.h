@@ -49,6 +49,9 @@
 	ROW(ROLE_CREATE, role_create, BY_USER, LEVEL_0_2, NONE, "adding a role") \
 	ROW(ROLE_DELETE, role_delete, BY_USER, LEVEL_0_2, NONE, "deleting a role") \
 	ROW(GRANT_SET, grant_set, BY_USER, LEVEL_0_2, NONE, "granting a role") \
+	ROW(PROJECT_CREATE, project_create, BY_USER, LEVEL_0_2, NONE, "setting up a project") \
+	ROW(PROJECT_DELETE, project_delete, BY_USER, LEVEL_0_2, NONE, "deleting a project") \
+	ROW(PROJECT_ASSIGN, project_assign, BY_USER, LEVEL_0_2, ANY, "moving an object to a project") \
 	ROW(SECOND_FACTOR_CREATE, second_factor_create, BY_HOST, LEVEL_0_2, NONE, "adding a second factor") \
 	ROW(SECOND_FACTOR_DELETE, second_factor_delete, BY_HOST, LEVEL_0_2, NONE, "deleting a second factor") \
 	ROW(OIDC_SET, oidc_set, BY_USER, LEVEL_0_2, NONE, "setting the OpenID provider") \

@@ -18,7 +18,7 @@ static const char *const right_names[RIGHTS] = {
 	[RIGHT_CHANGE] = "change",   [RIGHT_SNAPSHOT] = "snapshot", [RIGHT_CREATE] = "create",
 	[RIGHT_STORAGE] = "storage", [RIGHT_NETWORK] = "network",   [RIGHT_HOSTS] = "hosts",
 	[RIGHT_CLUSTER] = "cluster", [RIGHT_ACCESS] = "access",	    [RIGHT_DEVICES] = "devices",
-	[RIGHT_AUDIT] = "audit",
+	[RIGHT_AUDIT] = "audit",     [RIGHT_LIMITS] = "limits",
 };
 
 #define SET(right) (1u << RIGHT_##right)

@@ -24,6 +24,7 @@ enum right {
 	RIGHT_STORAGE,	/* volumes */
 	RIGHT_NETWORK,	/* connect NICs to the cluster's networks */
 	RIGHT_DEVICES,	/* give devices of the cluster to domains */
+	RIGHT_LIMITS,	/* what a domain gets at the cost of others: HA priority, CPU shares, I/O limits */
 	RIGHT_HOSTS,	/* maintenance, fencing; use of what the hosts' administrators reserve */
 	RIGHT_CLUSTER,	/* pools, networks, rules, settings; files, devices and bridges of the hosts */
 	RIGHT_ACCESS, /* users, roles, tokens: includes all other rights, because its users can grant them to themselves
@@ -38,6 +39,13 @@ struct access_object {
 	const char *domain; /* name, uuid or id */
 	const char *image;  /* the place of a saved image, or the domain that was saved */
 	const char *pool;
+	const char *volume;	/* in `pool`: it is the object, not the pool */
+	const char *backups_of; /* the UUID of a domain that may have been deleted */
+	const char *source;	/* the domain or template that is cloned */
+	const char *repository; /* that is used; "": the only one */
+	bool creates;		/* new domains or volumes, which belong to project_id */
+	uint32_t project_id;	/* 0: no project */
+	bool whole_pool;	/* a role on a project is not enough for `pool` */
 	uint64_t task_id;
 	const Gantry__DomainSpec *made; /* a new domain: the right is needed on the pools of its disks */
 	/* Domains need more rights for new devices, except those that the domain `like` has (access.c). */

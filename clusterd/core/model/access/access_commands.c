@@ -35,6 +35,9 @@
 	ROW(ROLE_CREATE,         role_create,         ACCESS,   CLUSTER) \
 	ROW(ROLE_DELETE,      role_delete,      ACCESS,   CLUSTER) \
 	ROW(GRANT_SET,        grant_set,        ACCESS,   CLUSTER, NAMES(c->domain)) \
+	ROW(PROJECT_CREATE,   project_create,   CLUSTER,  CLUSTER) \
+	ROW(PROJECT_DELETE,   project_delete,   CLUSTER,  CLUSTER) \
+	ROW(PROJECT_ASSIGN,   project_assign,   CLUSTER,  CLUSTER, NAMES(c->domain)) \
 	ROW(OIDC_SET,         oidc_set,         ACCESS,   CLUSTER) \
 	ROW(OIDC_DELETE,      oidc_delete,      ACCESS,   CLUSTER) \
 	ROW(TOKEN_CREATE,        token_create,        ACCESS,   CLUSTER) \
