@@ -256,7 +256,8 @@
 #define LIMIT_OIDC_STARTS_MS 10000
 
 /* Certificates. */
-#define LIMIT_CA_GENERATIONS 4 /* the CA and its predecessors, by which clients can still verify a host */
+#define LIMIT_REVOKED_KEYS 1024 /* of former hosts; the oldest is forgotten */
+#define LIMIT_CA_GENERATIONS 4	/* the CA and its predecessors, by which clients can still verify a host */
 #define LIMIT_CERTIFICATE_NAMES 128
 #define LIMIT_CERTIFICATE_TEXT_CHARS 255 /* of a name, a subject or an issuer */
 #define LIMIT_PEM_BYTES (64u << 10)	 /* of a file with certificates or keys */

@@ -8,6 +8,7 @@
 #define PATH_PKI_CA_KEY                                                                                                \
 	"/etc/gantry/pki/ca.key" /* on every member, mode 0600, because any member can accept new hosts */
 #define PATH_PKI_CERT "/etc/gantry/pki/host.crt"
+#define PATH_PKI_HOST_KEYS "/etc/gantry/pki/host-keys"
 #define PATH_PKI_KEY "/etc/gantry/pki/host.key"
 #define PATH_PKI_CONSOLE "/etc/gantry/pki/console.pem" /* chain and key of `cert set`; for gantry-httpd only */
 #define PATH_STATE "/var/lib/gantry"
