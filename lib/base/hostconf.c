@@ -44,6 +44,8 @@ static const cyaml_schema_field_t hostconf_fields[] = {
 	HOSTCONF_TEXT(io_threads, CYAML_FLAG_OPTIONAL, 1),
 	HOSTCONF_TEXT(io_uring, CYAML_FLAG_OPTIONAL, 1),
 	HOSTCONF_TEXT(vhost_net, CYAML_FLAG_OPTIONAL, 1),
+	HOSTCONF_TEXT(apparmor, CYAML_FLAG_OPTIONAL, 1),
+	HOSTCONF_TEXT(weak_confinement, CYAML_FLAG_OPTIONAL, 1),
 	CYAML_FIELD_SEQUENCE("share_directories", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct hostconf,
 			     share_directories, &hostconf_directory, 0, LIMIT_SHARE_DIRECTORIES),
 	CYAML_FIELD_END,
@@ -202,6 +204,10 @@ static int hostconf_check(const struct hostconf *conf, const char *path, const c
 		wanted = "5 to 10 seconds: it is fed every second, and the other hosts rely on the timeout";
 	} else if (*conf->ksm && strcmp(conf->ksm, "on") != 0 && strcmp(conf->ksm, "off") != 0) {
 		key = "ksm", value = conf->ksm, wanted = "on or off, or empty";
+	} else if (!hostconf_toggle_is_valid(conf->apparmor)) {
+		key = "apparmor", value = conf->apparmor, wanted = "auto or off";
+	} else if (strcmp(conf->weak_confinement, "report") != 0 && strcmp(conf->weak_confinement, "accept") != 0) {
+		key = "weak_confinement", value = conf->weak_confinement, wanted = "report or accept";
 	} else if (*conf->core_directory != '/') {
 		key = "core_directory", value = conf->core_directory, wanted = "the absolute path of a directory";
 	} else if (*conf->migration_address && !hostconf_address_is_valid(conf->migration_address)) {
@@ -239,6 +245,8 @@ static void hostconf_set_defaults(struct hostconf *conf, const char *text)
 	hostconf_default_if_unset(&conf->io_threads, "auto");
 	hostconf_default_if_unset(&conf->io_uring, "auto");
 	hostconf_default_if_unset(&conf->vhost_net, "auto");
+	hostconf_default_if_unset(&conf->apparmor, "auto");
+	hostconf_default_if_unset(&conf->weak_confinement, "report");
 	hostconf_default_if_unset(&conf->core_directory, PATH_CORES);
 	if (!hostconf_line_of_key(text, "core_limit_mib"))
 		conf->core_limit_mib = HOSTCONF_DEFAULT_CORES_MIB;
@@ -344,6 +352,16 @@ static void hostconf_write_io_and_shares(struct buf *out, const struct hostconf 
 	}
 }
 
+static void hostconf_write_confinement(struct buf *out, const struct hostconf *conf)
+{
+	bool accepts = conf->weak_confinement && strcmp(conf->weak_confinement, "accept") == 0;
+
+	hostconf_write_toggle(out, "auto: each QEMU gets a profile if the host has AppArmor. Or off.", "apparmor",
+			      conf->apparmor);
+	buf_printf(out, "# report: a weakly confined QEMU is a condition (docs/admin/confinement.md). Or accept.\n%s\n",
+		   accepts ? "weak_confinement: \"accept\"" : "#weak_confinement: \"report\"");
+}
+
 int hostconf_write(const char *path, const struct hostconf *conf, struct err *err)
 {
 	struct buf out = {0};
@@ -391,6 +409,7 @@ int hostconf_write(const char *path, const struct hostconf *conf, struct err *er
 	hostconf_write_number(&out, "Maximum size in MiB of all these files; 0: none are written.", "core_limit_mib",
 			      conf->core_directory ? conf->core_limit_mib : HOSTCONF_DEFAULT_CORES_MIB);
 	hostconf_write_allowlist(&out, conf);
+	hostconf_write_confinement(&out, conf);
 	hostconf_write_io_and_shares(&out, conf);
 	rc = atomic_file_write(path, out.data, out.len, 0644, err);
 	buf_free(&out);
@@ -431,6 +450,8 @@ void hostconf_free(struct hostconf *conf)
 	free(conf->io_threads);
 	free(conf->io_uring);
 	free(conf->vhost_net);
+	free(conf->apparmor);
+	free(conf->weak_confinement);
 	for (unsigned i = 0; i < conf->share_directories_count; i++)
 		free(conf->share_directories[i]);
 	free(conf->share_directories);

@@ -34,6 +34,8 @@ struct hostconf {
 	unsigned migration_hosts_allow_count;
 	char *io_threads, *io_uring; /* auto (default), off */
 	char *vhost_net;	     /* auto (default): with KVM; on: also without; off */
+	char *apparmor;		     /* auto (default): each QEMU gets a profile if the host has AppArmor; off */
+	char *weak_confinement;	     /* report (default): it is a condition; accept */
 	char **share_directories;    /* domains may share what is below these; none (default): nothing */
 	unsigned share_directories_count;
 };

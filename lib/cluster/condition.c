@@ -12,6 +12,7 @@
 
 #define RENEWAL_REMEDY                                                                                                 \
 	"check its clock, and that it reaches a member with quorum; it then renews the certificate itself"
+#define CONFINEMENT_REMEDY "see 'Confinement' in the manual; 'weak_confinement: accept' in host.yaml accepts the risk"
 #define CA_REMEDY "run 'clusterctl cert rotate-ca', and give the new /etc/gantry/pki/ca.crt to all clients"
 #define CONSOLE_REMEDY "run 'clusterctl cert set' there with a new one, or repair its ACME client"
 
@@ -70,6 +71,9 @@ static const struct condition_kind kinds[] = {
 		 "enable virtualization in its firmware (in a virtual machine: nested virtualization), and load "
 		 "kvm_intel or kvm_amd; 'accel: kvm' in its host.yaml accepts a slow KVM, and 'accel: tcg' the "
 		 "emulator"},
+	[CONDITION(HOST_CONFINEMENT_WEAK)] = {"host-confinement-weak", "host", WARNING, CONFINEMENT_REMEDY},
+	[CONDITION(DOMAIN_CONFINEMENT_WEAK)] = {"confinement-weak", "domain", WARNING, CONFINEMENT_REMEDY,
+						.of_qemu = true},
 	[CONDITION(HOST_QEMU_UNUSABLE)] =
 		{"qemu-unusable", "host", ERROR,
 		 "reinstall qemu-system-x86, or check qemu_binary and accel in its host.yaml; its agent keeps trying"},
