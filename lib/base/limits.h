@@ -47,17 +47,23 @@
 #define LIMIT_VOLUMES 65536
 #define LIMIT_POOLS 256
 #define LIMIT_NETWORKS 256
-#define LIMIT_BRIDGES 256 /* with an uplink, other than those of networks: of one host, and of all together */
+#define LIMIT_BRIDGES 256	/* with an uplink, other than those of networks: of one host, and of all together */
+#define LIMIT_INFRA_SUBNETS 256 /* in the setting `infrastructure` */
+#define LIMIT_INFRA_HOST_ADDRESSES 128	 /* that a host reports of itself; and as many servers */
+#define LIMIT_INFRA_NAME_ADDRESSES 64	 /* that a host remembers of one DNS name */
+#define LIMIT_INFRA_ADDRESSES 262144	 /* all together */
+#define LIMIT_GATEWAY_CONNTRACK_SHARE 16 /* a domain gets this fraction of its gateway's nf_conntrack_max */
 #define LIMIT_FIREWALL_SETS 256
 #define LIMIT_FIREWALL_SET_RULES 256
 #define LIMIT_FIREWALL_RULES 4096 /* of all sets */
 #define LIMIT_FIREWALL_WHO 64	  /* names and labels that one set is used for */
 #define LIMIT_FIREWALL_GROUPS 256 /* different peers of all rules that name domains */
 #define LIMIT_FIREWALL_COMMENT_CHARS 128
-#define LIMIT_FIREWALL_MEMBERS 262144	  /* addresses in all groups; an address counts once for each of its groups */
-#define LIMIT_FIREWALL_CONNECTIONS 262144 /* that a host tracks; a new one replaces one that has long been idle */
-#define LIMIT_FIREWALL_FLOWS 1024	  /* allowed flows that a host keeps of a domain; and as many refused ones */
-#define LIMIT_FIREWALL_PAGE_FLOWS 8192	  /* flows, counters and domains after which a FirewallFacts ends */
+#define LIMIT_FIREWALL_MEMBERS 262144	 /* addresses in all groups; an address counts once for each of its groups */
+#define LIMIT_FIREWALL_CONNECTIONS 65536 /* tracked for one NIC; a new one replaces one that has long been idle */
+#define LIMIT_FIREWALL_OPEN_CONNECTIONS 4096 /* the same for a NIC that accepts all connections */
+#define LIMIT_FIREWALL_FLOWS 1024	     /* allowed flows that a host keeps of a domain; and as many refused ones */
+#define LIMIT_FIREWALL_PAGE_FLOWS 8192	     /* flows, counters and domains after which a FirewallFacts ends */
 #define LIMIT_FIREWALL_SEEN_S 3600
 #define LIMIT_FIREWALL_BYTES (512u << 10) /* of all sets, packed: each reader of the cluster's settings gets them */
 #define LIMIT_FIREWALL_SHOWN_FLOWS 1000	  /* in the log of refusals, and in the answer to a dry run */

@@ -140,6 +140,9 @@ static const struct condition_kind kinds[] = {
 	[CONDITION(
 		HOST_FIREWALL_FAILING)] = {"firewall-failing", "host", ERROR,
 					   "remove the cause; until then migrate or shut down its protected domains"},
+	[CONDITION(HOST_ISOLATION_INCOMPLETE)] =
+		{"isolation-incomplete", "host", WARNING,
+		 "remove the cause, or keep these guests from the hosts and their servers at your switches"},
 	[CONDITION(HOST_GATEWAY_FAILING)] = {"gateway-failing", "host", ERROR,
 					     "check dnsmasq-base and nftables there, or cordon the host: another one "
 					     "becomes the gateway"},

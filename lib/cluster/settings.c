@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/cluster/firewall.h"
 #include "lib/cluster/guest/guest_cpu.h"
 #include "lib/cluster/ha_defaults.h"
 #include "lib/cluster/migration.h"
@@ -16,7 +17,7 @@
 
 #define KEY(x) GANTRY__SETTING_KEY__SETTING_##x
 
-enum kind { NUMBER, SECONDS, RATE, CHOICE, ZONE, CPUS, NAMES, HOURS }; /* the last two are lists */
+enum kind { NUMBER, SECONDS, RATE, CHOICE, ZONE, CPUS, NAMES, HOURS, SUBNETS }; /* the last three are lists */
 
 static const struct setting_definition {
 	const char *name;
@@ -88,6 +89,9 @@ static const struct setting_definition {
 				      "although it may be the correct one"},
 	[KEY(NOTIFY_AFTER)] = {"notify-after", SECONDS, 1, 86400, 60, LEVEL_0_2, NULL,
 			       "how long a finding of 'cluster verify' has to last before a notification is sent"},
+	[KEY(INFRASTRUCTURE)] = {"infrastructure", SUBNETS, 0, LIMIT_INFRA_SUBNETS, 0, LEVEL_0_2, NULL,
+				 "addresses and subnets that guests must not reach, besides the hosts and the servers "
+				 "that the cluster uses"},
 	[KEY(TIME_ZONE)] =
 		{"time-zone", ZONE, 0, 0, 0, LEVEL_0_2, NULL,
 		 "of backup plans and restore tests, such as Europe/Berlin; empty: that of the leader's host"},
@@ -268,6 +272,13 @@ static bool is_time_zone_name(const char *text)
 	return *text >= 'A' && *text <= 'Z' && !text[strspn(text, allowed)] && strlen(text) <= LIMIT_NAME_CHARS;
 }
 
+static bool is_subnet(const char *text)
+{
+	struct firewall_peer peer;
+
+	return firewall_peer_parse(text, &peer, NULL) == 0 && peer.kind == FIREWALL_PEER_SUBNET;
+}
+
 static bool is_valid_setting_value(const struct setting_definition *row, const Gantry__Setting *s)
 {
 	if (*s->text && !(row->kind == ZONE && is_time_zone_name(s->text)) &&
@@ -277,7 +288,7 @@ static bool is_valid_setting_value(const struct setting_definition *row, const G
 		return !s->n_names && !s->n_hours &&
 		       ((s->number >= row->min && s->number <= row->max) || (!s->number && row->names));
 	for (size_t i = 0; i < s->n_names; i++)
-		if (!*s->names[i] || strchr(s->names[i], ','))
+		if (!*s->names[i] || strchr(s->names[i], ',') || (row->kind == SUBNETS && !is_subnet(s->names[i])))
 			return false;
 	for (size_t i = 0; i + 1 < s->n_hours; i += 2)
 		if (s->hours[i] > 23 || s->hours[i + 1] > 23 || s->hours[i] == s->hours[i + 1])
@@ -305,6 +316,9 @@ static char *describe_valid_setting_values(const struct setting_definition *row)
 			       "after each VENDOR: ('clusterctl cpu-baseline --pin' sets the present ones)");
 	case NAMES:
 		return str_printf("a list of at most %" PRIu64 " domains or labels, such as web1,@tier=db", row->max);
+	case SUBNETS:
+		return str_printf("a list of at most %" PRIu64 " addresses or subnets, such as 10.0.9.0/24,fd00::9",
+				  row->max);
 	case HOURS:
 		return str_printf("a list of at most %" PRIu64
 				  " domains or labels with full hours of UTC, such as web1:22-6,@tier=db:1-5",
@@ -376,8 +390,8 @@ char *settings_help_for_key(Gantry__SettingKey key)
 char *settings_help_for_all_keys(void)
 {
 	static const char *const values[] = {
-		[NUMBER] = "N",	 [SECONDS] = "TIME", [RATE] = "RATE",	  [CHOICE] = "WORD",
-		[ZONE] = "ZONE", [CPUS] = "CPU",     [NAMES] = "WHO,...", [HOURS] = "WHO:H-H,..."};
+		[NUMBER] = "N", [SECONDS] = "TIME",  [RATE] = "RATE",	      [CHOICE] = "WORD",       [ZONE] = "ZONE",
+		[CPUS] = "CPU", [NAMES] = "WHO,...", [HOURS] = "WHO:H-H,...", [SUBNETS] = "SUBNET,..."};
 	struct buf out = {0};
 	char *text;
 
