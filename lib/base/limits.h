@@ -200,6 +200,21 @@
 #define LIMIT_RFB_UPDATE_BYTES (64u << 20) /* one display update; 5120x2160 uncompressed pixels have 44 MB */
 #define LIMIT_RFB_TEXT_BYTES (1u << 20)	   /* clipboard contents for or from a VNC viewer; the same limit as in QEMU */
 
+/* What guests and users can make one host keep or run. */
+#define LIMIT_LOG_FILE_BYTES (1u << 20) /* a log of a domain or a replica; its predecessor is kept, too */
+#define LIMIT_GUEST_LOG_LINES 20	/* in a row, that one guest causes in the agent's log */
+#define LIMIT_GUEST_LOG_LINE_MS 10000	/* time until it may cause one more */
+#define LIMIT_DOMAIN_CORES 2		/* core dumps of one domain; a new one replaces the oldest */
+#define LIMIT_DOMAIN_VIEWERS 16		/* connections to the console and the display of one domain */
+#define LIMIT_REPOSITORY_QUERIES 32	/* gantry-backup processes for the users of one clusterd */
+#define LIMIT_USER_REPOSITORY_QUERIES 8
+#define LIMIT_FILE_RESTORES 4 /* those of them that run a virtual machine, for `backup files` */
+#define LIMIT_USER_FILE_RESTORES 2
+#define LIMIT_VOLUME_COPIES 8		      /* volumes that one agent copies at the same time; the others wait */
+#define LIMIT_VOLUME_TASKS 32		      /* the same for its other work on volumes */
+#define LIMIT_USER_CONNECTIONS 256	      /* to one clusterd with the tokens of one user, also over HTTPS */
+#define LIMIT_IMAGE_MEMORY_BYTES (4ull << 30) /* of a qemu-img that reads an image from outside */
+
 /* Uploads and exports on one host. */
 #define LIMIT_TRANSFERS 64
 #define LIMIT_USER_TRANSFERS 16

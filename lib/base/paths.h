@@ -35,10 +35,12 @@
 #define PATH_REPLICAS "/run/gantry/replicas"  /* POOL/VOLUME.{control,disk,nvram}: sockets of gantry-replica */
 #define NBD_SOCKET_URI "nbd+unix:///?socket=" /* the path of a socket follows */
 #define PATH_APPARMOR "/sys/kernel/security/apparmor"
-#define PATH_ENDED "/run/gantry/ended"	   /* UUID: how the last generation ended */
-#define PATH_DEVICES "/run/gantry/devices" /* ADDRESS: a device that was taken from the host for a domain */
-#define PATH_LOG "/var/log/gantry"	   /* qemu-NAME.log, console-NAME.log */
-#define PATH_WEB "/usr/share/gantry/web"   /* static files of the web console */
+#define PATH_ENDED "/run/gantry/ended"		   /* UUID: how the last generation ended */
+#define PATH_DEVICES "/run/gantry/devices"	   /* ADDRESS: a device that was taken from the host for a domain */
+#define PATH_LOG "/var/log/gantry"		   /* qemu-NAME.log, console-NAME.log: links into: */
+#define PATH_DOMAIN_LOGS "/var/log/gantry/domains" /* ID-UUID/: qemu.log, console.log */
+#define PATH_CACHE "/var/cache/gantry"
+#define PATH_WEB "/usr/share/gantry/web" /* static files of the web console */
 #define PATH_SYS "/sys"
 #define PATH_CGROUP "/sys/fs/cgroup/gantry" /* UUID-GENERATION/: the control group of one QEMU */
 #define PATH_COROSYNC_CONF "/etc/corosync/corosync.conf"
