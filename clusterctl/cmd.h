@@ -19,6 +19,7 @@ struct model_needs {
 	bool fence_secrets;	/* include those of fence devices and repositories */
 	bool host_facts;	/* include the features of the hosts' CPUs and QEMUs */
 	bool access;		/* include users, roles and tokens */
+	bool project_usage;	/* include what the projects use of their quotas */
 };
 
 /* Reads the cluster's state; `needs` selects the parts. A large state arrives in several answers, each from its own

@@ -90,7 +90,7 @@ struct invocation {
 	bool format_given;
 	bool whole; /* --all-fields: print objects as in the model, with unstable names */
 	enum progress_form progress;
-	const char *socket, *host;
+	const char *socket, *host, *project;
 	uint32_t timeout_s; /* 0: not given */
 	bool no_wait, committed, help, version;
 	bool quiet;  /* print errors only */

@@ -24,6 +24,7 @@ struct ctl_options {
 	const char *host;	 /* address of another host's clusterd: TLS with this host's certificate */
 	struct tls_context *tls; /* used with `host` instead of this host's own files; borrowed */
 	const char *credential;	 /* API token: requests have the rights of its user; NULL: those of root */
+	const char *project;	 /* CtlMessage.project; may be NULL */
 	uint32_t timeout_ms;	 /* timeout of an answer, including retries; 0: CTL_REPLY_TIMEOUT_MS */
 };
 
