@@ -21,6 +21,7 @@ clusterd_core_sources = files(
   'model/cluster/model_recovery.c', 'model/cluster/model_settings.c',
   'model/cluster/model_firewall.c', 'model/cluster/model_firewall_goals.c',
   'model/cluster/certificates.c', 'model/cluster/model_certificates.c',
+  'model/cluster/model_corosync_key.c',
   'model/cluster/model_incident.c', 'model/cluster/model_notify.c', 'model/cluster/model_selftest.c',
   'model/cluster/model_devices.c', 'model/domains/device_choice.c',
   'model/domains/domain_owner.c', 'model/domains/domain_state.c', 'model/domains/model_change.c',

@@ -246,6 +246,10 @@
 
 /* Repositories of backups. */
 #define LIMIT_REPO_MARK_BYTES 4096
+#define LIMIT_REPO_KEYS 256 /* the present one and all before it */
+#define LIMIT_CLUSTER_BACKUP_BYTES (1u << 30)
+#define LIMIT_PASSPHRASE_MIN_CHARS 12
+#define LIMIT_PASSPHRASE_CHARS 1024
 #define LIMIT_REPO_CHUNK_BYTES (64u << 20)
 #define LIMIT_REPO_RECORD_BYTES (64u << 20) /* a backup without its chunks, or a list of chunks */
 #define LIMIT_REPO_GC_CHUNKS (1u << 20)	    /* that one GC deletes; the next one deletes more */

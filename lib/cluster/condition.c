@@ -90,6 +90,9 @@ static const struct condition_kind kinds[] = {
 	[CONDITION(HOST_COROSYNC_CONFIG_FAILING)] = {"corosync-config-failing", "host", ERROR,
 						     "check /etc/corosync/corosync.conf there with 'corosync -t', and "
 						     "see the journal of corosync; the host keeps trying"},
+	[CONDITION(HOST_KEY_ROTATION_STALLED)] =
+		{"key-rotation-stalled", "host", WARNING,
+		 "remove the cause, and the rotation continues; until then corosync keeps its former key"},
 	[CONDITION(HOST_DLM_LINK_MISMATCH)] =
 		{"dlm-link-mismatch", "host", WARNING,
 		 "dlm reads the links only when it starts: keep the host's former addresses, drain it, and reboot it; "

@@ -87,6 +87,9 @@ static const struct setting_definition {
 	[KEY(REPLICA_AUTO_REPAIR)] = {"replica-auto-repair", CHOICE, 0, 1, 0, LEVEL_0_2, "off|on",
 				      "whether these comparisons overwrite the secondary replica where it differs, "
 				      "although it may be the correct one"},
+	[KEY(REQUIRE_MFA)] = {"require-mfa", CHOICE, 0, 2, 0, LEVEL_0_2, "off|local|all",
+			      "who needs a second factor to log in: users with a password here or in PAM (local), or "
+			      "those of the OpenID provider as well (all)"},
 	[KEY(NOTIFY_AFTER)] = {"notify-after", SECONDS, 1, 86400, 60, LEVEL_0_2, NULL,
 			       "how long a finding of 'cluster verify' has to last before a notification is sent"},
 	[KEY(INFRASTRUCTURE)] = {"infrastructure", SUBNETS, 0, LIMIT_INFRA_SUBNETS, 0, LEVEL_0_2, NULL,

@@ -142,7 +142,6 @@ static int prepare_cluster_restore(struct invocation *inv, struct restore *r)
 		return err_prefix(&inv->err, rc, "cannot restore the cluster on this host");
 	buf_append(&id->ca, b->ca.data, b->ca.len);
 	buf_append(&id->ca_key, b->ca_key.data, b->ca_key.len);
-	buf_append(&id->authkey, b->authkey.data, b->authkey.len);
 	return host_identity_make_cluster_keys(s->cluster_name, s->cluster_uuid, r->node_id, &r->setup, id, &inv->err);
 }
 

@@ -38,6 +38,8 @@
 	/* certificates */ \
 	ROW(CA_ADD, ca_add, BY_HOST, LEVEL_0_2, NONE, "adding a certificate authority") \
 	ROW(CA_RETIRE, ca_retire, BY_HOST, LEVEL_0_2, NONE, "retiring a certificate authority") \
+	ROW(COROSYNC_KEY_ROTATE, corosync_key_rotate, BY_USER, LEVEL_0_2, NONE, "rotating corosync's key") \
+	ROW(COROSYNC_KEY_STEP, corosync_key_step, BY_HOST, LEVEL_0_2, NONE, "going on with a rotation of a key") \
 	ROW(HOST_CERTIFICATES, host_certificates, BY_HOST, LEVEL_0_2, NONE, "reporting a host's certificates") \
 	/* rules */ \
 	ROW(RULE_CREATE, rule_create, BY_USER, LEVEL_0_2, NONE, "adding a rule") \
@@ -54,6 +56,7 @@
 	ROW(PROJECT_ASSIGN, project_assign, BY_USER, LEVEL_0_2, ANY, "moving an object to a project") \
 	ROW(SECOND_FACTOR_CREATE, second_factor_create, BY_HOST, LEVEL_0_2, NONE, "adding a second factor") \
 	ROW(SECOND_FACTOR_DELETE, second_factor_delete, BY_HOST, LEVEL_0_2, NONE, "deleting a second factor") \
+	ROW(SECOND_FACTOR_FAIL, second_factor_fail, BY_HOST, LEVEL_0_2, NONE, "counting a wrong code") \
 	ROW(OIDC_SET, oidc_set, BY_USER, LEVEL_0_2, NONE, "setting the OpenID provider") \
 	ROW(OIDC_DELETE, oidc_delete, BY_USER, LEVEL_0_2, NONE, "removing the OpenID provider") \
 	ROW(OIDC_USER_ADMIT, oidc_user_admit, BY_HOST, LEVEL_0_2, NONE, "admitting a user of the OpenID provider") \
@@ -165,6 +168,7 @@
 	ROW(SNAPSHOT_REPORT, snapshot_report, BY_HOST, LEVEL_0_2, ANY, "reporting on a snapshot") \
 	/* backups */ \
 	ROW(REPOSITORY_CREATE, repository_create, BY_USER, LEVEL_0_2, ANY, "adding a repository") \
+	ROW(REPOSITORY_KEY_SET, repository_key_set, BY_HOST, LEVEL_0_2, ANY, "changing a repository's key") \
 	ROW(REPOSITORY_DELETE, repository_delete, BY_USER, LEVEL_0_2, ANY, "removing a repository") \
 	ROW(BACKUP_CREATE, backup_create, BY_USER | BY_LEADER, LEVEL_0_2, ANY, "backing up a domain") \
 	ROW(BACKUP_RESTORE, backup_restore, BY_USER | BY_LEADER, specs_level(LEVEL_0_2, &c->spec, 1), ANY, \

@@ -315,3 +315,6 @@ const Gantry__Task *model__find_backup_restore_task(const struct model *m, const
 /* ---- model_goals.c */
 /* Borrowed from the model. */
 void model__build_domain_goal(const struct model *m, const Gantry__Domain *d, Gantry__DomainGoal *ret);
+
+/* Call it when a host ceases to be a member: the machine still has the cluster's keys. */
+void model__member_left(struct model_apply *a, const Gantry__Host *h);

@@ -45,7 +45,6 @@ static int build_cluster_backup(struct api *api, struct buf *out, struct err *er
 		backup.state = to_protobuf_bytes(&state);
 		backup.ca = to_protobuf_bytes(&ca);
 		backup.ca_key = to_protobuf_bytes(&ca_key);
-		backup.authkey = to_protobuf_bytes(&authkey);
 		pb_pack(&backup, out);
 	}
 	wipe_cluster_backup_buffer(&state);

@@ -82,6 +82,10 @@ const Gantry__User *access_find_oidc_user(const struct model *m, const char *sub
 bool access_group_has_role(const struct model *m, const char *group);
 /* Returns whether the factor was not used with this counter or a later one yet. */
 bool access_is_2fa_counter_fresh(const Gantry__SecondFactor *factor, uint64_t counter);
+/* Checks that one-time codes of the user count at now_ms (wall clock). -EACCES: too many were wrong. */
+int access_check_code_pause(const Gantry__User *u, uint64_t now_ms, struct err *err);
+/* Returns whether the token is a session without the second factor that the cluster requires. */
+bool access_session_lacks_factor(const struct model *m, const Gantry__Token *token);
 /* Returns the token with this hash, even if it has expired, or NULL. */
 const Gantry__Token *access_find_token(const struct model *m, const char *hash);
 /* Returns the user of the token with this hash, or NULL if it does not exist or has expired at now_ms (wall clock). */

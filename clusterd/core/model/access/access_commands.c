@@ -42,6 +42,7 @@
 	ROW(OIDC_DELETE,      oidc_delete,      ACCESS,   CLUSTER) \
 	ROW(TOKEN_CREATE,        token_create,        ACCESS,   CLUSTER) \
 	ROW(TOKEN_DELETE,     token_delete,     ACCESS,   CLUSTER) \
+	ROW(COROSYNC_KEY_ROTATE, corosync_key_rotate, ACCESS, CLUSTER) \
 	ROW(FENCE_SET,        fence_set,        CLUSTER,  CLUSTER) \
 	ROW(FENCE_CONFIRM,    fence_confirm,    HOSTS,    CLUSTER) \
 	ROW(FENCE_RUN,        fence_run,        HOSTS,    CLUSTER) \

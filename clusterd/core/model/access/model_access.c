@@ -1,10 +1,13 @@
 /* The commands for users, roles, tokens, second factors and the OpenID provider. */
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/access/access_internal.h"
 #include "lib/cluster/device_kind.h"
+#include "lib/cluster/wall_time.h"
 
 #define HASH_CHARS 64 /* SHA-256 */
 
@@ -331,6 +334,47 @@ static Gantry__SecondFactor *find_second_factor(const Gantry__User *u, const cha
 bool access_is_2fa_counter_fresh(const Gantry__SecondFactor *factor, uint64_t counter)
 {
 	return counter > factor->counter || (factor->key_id.len > 0 && counter == 0 && factor->counter == 0);
+}
+
+/* A code has only six digits, so the limits for each address are not enough. */
+int access_check_code_pause(const Gantry__User *u, uint64_t now_ms, struct err *err)
+{
+	uint64_t end_ms = wall_time_or_never(u->code_failed_ms, now_ms);
+
+	if (u->code_failures < LIMIT_TOTP_FAILURES)
+		return 0;
+	end_ms += MIN((uint64_t)LIMIT_TOTP_PAUSE_MS << MIN(u->code_failures - LIMIT_TOTP_FAILURES, 16),
+		      LIMIT_TOTP_PAUSE_MAX_MS);
+	if (now_ms >= end_ms)
+		return 0;
+	return err_set(err, EACCES, "too many wrong codes: wait %u s, or ask an administrator for a new password",
+		       (unsigned)((end_ms - now_ms + 999) / 1000));
+}
+
+/* Right and wrong codes get the same refusal, so guesses on many hosts at once reveal no more than those on one. */
+static int refuse_code_during_pause(struct model_apply *a, const Gantry__User *u)
+{
+	struct err err = {0};
+
+	return access_check_code_pause(u, a->cmd->time_ms, &err) < 0
+		       ? model__refuse(a, STATUS(PERMISSION), "%s", err.text)
+		       : 0;
+}
+
+int model__second_factor_fail(struct model_apply *a, const Gantry__CmdSecondFactorFail *c)
+{
+	Gantry__User *u = find_user_by_name(a, c->user);
+	int rc = u ? refuse_code_during_pause(a, u) : refuse_unknown_user(a, c->user);
+
+	if (rc)
+		return rc;
+	u->code_failed_ms = a->cmd->time_ms;
+	if (++u->code_failures == LIMIT_TOTP_FAILURES)
+		model__log_event(a, WARNING, "user", u->name, "wrong-codes",
+				 "user %s has sent %d wrong codes with the right password: if that was somebody else, "
+				 "change the password",
+				 u->name, LIMIT_TOTP_FAILURES);
+	return 0;
 }
 
 /* Refuses the session of a user with second factors, unless one of them is used for the first time. */

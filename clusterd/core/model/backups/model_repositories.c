@@ -121,6 +121,29 @@ int model__repository_create(struct model_apply *a, const Gantry__CmdRepositoryC
 	return 0;
 }
 
+int model__repository_key_set(struct model_apply *a, const Gantry__CmdRepositoryKeySet *c)
+{
+	Gantry__Repository *r = model_backup_repository(a->m, c->name);
+
+	if (!r || c->key.len != REPOSITORY_KEY_BYTES || !pb_bytes_equal(&r->key, &c->previous_key))
+		return model__refuse(a, STATUS(CONSTRAINT), "repository '%s' was changed meanwhile: try again",
+				     c->name);
+	if (pb_bytes_equal(&r->key, &c->key))
+		return 0;
+	/* A restore opens the repository again and again, with the key that it began with. */
+	if (model_backup_is_in_use(a->m, c->name, NULL, 0))
+		return model__refuse(a, STATUS(RETRY),
+				     "a domain is still being restored from repository '%s', so its key stays: wait "
+				     "for that ('clusterctl task list')",
+				     c->name);
+	pb_set_bytes(&r->key, c->key.data, c->key.len);
+	r->status->key_changed_ms = a->cmd->time_ms;
+	r->status->last_probe_ms = 0; /* the first use of the new key retires the old one */
+	model__log_event(a, INFO, "repository", r->name, "repository-key-changed", "repository %s has a new key",
+			 r->name);
+	return 0;
+}
+
 /* Returns the task that uses the repository, or NULL. */
 static const Gantry__Task *find_repository_task(const struct model *m, const char *name)
 {
