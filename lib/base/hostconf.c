@@ -43,6 +43,7 @@ static const cyaml_schema_field_t hostconf_fields[] = {
 			     migration_hosts_allow, &hostconf_prefix, 0, LIMIT_HOSTS_ALLOW),
 	HOSTCONF_TEXT(io_threads, CYAML_FLAG_OPTIONAL, 1),
 	HOSTCONF_TEXT(io_uring, CYAML_FLAG_OPTIONAL, 1),
+	HOSTCONF_TEXT(nfs_mount, CYAML_FLAG_OPTIONAL, 1),
 	HOSTCONF_TEXT(vhost_net, CYAML_FLAG_OPTIONAL, 1),
 	HOSTCONF_TEXT(apparmor, CYAML_FLAG_OPTIONAL, 1),
 	HOSTCONF_TEXT(weak_confinement, CYAML_FLAG_OPTIONAL, 1),
@@ -161,6 +162,8 @@ static int hostconf_check_io_and_shares(const struct hostconf *conf, const char 
 		return hostconf_set_bad_value_error(path, text, "io_threads", conf->io_threads, "auto or off", err);
 	if (!hostconf_toggle_is_valid(conf->io_uring))
 		return hostconf_set_bad_value_error(path, text, "io_uring", conf->io_uring, "auto or off", err);
+	if (!hostconf_toggle_is_valid(conf->nfs_mount))
+		return hostconf_set_bad_value_error(path, text, "nfs_mount", conf->nfs_mount, "auto or off", err);
 	if (!hostconf_toggle_is_valid(conf->vhost_net) && strcmp(conf->vhost_net, "on") != 0)
 		return hostconf_set_bad_value_error(path, text, "vhost_net", conf->vhost_net, "auto, on or off", err);
 	for (unsigned i = 0; i < conf->share_directories_count; i++) {
@@ -244,6 +247,7 @@ static void hostconf_set_defaults(struct hostconf *conf, const char *text)
 	hostconf_default_if_unset(&conf->ksm, "");
 	hostconf_default_if_unset(&conf->io_threads, "auto");
 	hostconf_default_if_unset(&conf->io_uring, "auto");
+	hostconf_default_if_unset(&conf->nfs_mount, "auto");
 	hostconf_default_if_unset(&conf->vhost_net, "auto");
 	hostconf_default_if_unset(&conf->apparmor, "auto");
 	hostconf_default_if_unset(&conf->weak_confinement, "report");
@@ -342,6 +346,8 @@ static void hostconf_write_io_and_shares(struct buf *out, const struct hostconf 
 			      "io_threads", conf->io_threads);
 	hostconf_write_toggle(out, "auto: QEMU uses io_uring for files on local ext4 and XFS. Or off.", "io_uring",
 			      conf->io_uring);
+	hostconf_write_toggle(out, "auto: the kernel mounts nfs:// pools if it can. Or off.", "nfs_mount",
+			      conf->nfs_mount);
 	hostconf_write_toggle(out, "auto: with KVM the kernel copies the frames of virtio NICs. Or on, or off.",
 			      "vhost_net", conf->vhost_net);
 	buf_printf(out, "# Domains may share the directories below these (docs/admin/shares.md). Default: none.\n%s",
@@ -449,6 +455,7 @@ void hostconf_free(struct hostconf *conf)
 	free(conf->ksm);
 	free(conf->io_threads);
 	free(conf->io_uring);
+	free(conf->nfs_mount);
 	free(conf->vhost_net);
 	free(conf->apparmor);
 	free(conf->weak_confinement);

@@ -21,7 +21,7 @@ struct hostconf {
 	uint32_t cpus;		     /* 0 (default): all CPUs of the host */
 	char *qemu_binary;	     /* default qemu-system-x86_64 */
 	uint32_t qemu_uid_first;     /* first of LIMIT_QEMU_UIDS user ids, one for each domain's QEMU; default
-					HOSTCONF_QEMU_UIDS; 0: all run as the agent does */
+					HOSTCONF_QEMU_UIDS */
 	char *watchdog; /* device that resets this host unless it is fed: /dev/watchdog; empty (default): none */
 	uint32_t watchdog_timeout_s; /* 5 to 10 (default): timeout of the watchdog */
 	char *ksm; /* on, off: the agent enables or disables the kernel's samepage merging; empty (default): unchanged
@@ -33,6 +33,7 @@ struct hostconf {
 					 cluster's hosts */
 	unsigned migration_hosts_allow_count;
 	char *io_threads, *io_uring; /* auto (default), off */
+	char *nfs_mount;	     /* auto (default): the kernel mounts nfs:// pools if it can; off */
 	char *vhost_net;	     /* auto (default): with KVM; on: also without; off */
 	char *apparmor;		     /* auto (default): each QEMU gets a profile if the host has AppArmor; off */
 	char *weak_confinement;	     /* report (default): it is a condition; accept */

@@ -40,7 +40,8 @@
 #define PATH_LOG "/var/log/gantry"		   /* qemu-NAME.log, console-NAME.log: links into: */
 #define PATH_DOMAIN_LOGS "/var/log/gantry/domains" /* ID-UUID/: qemu.log, console.log */
 #define PATH_CACHE "/var/cache/gantry"
-#define PATH_WEB "/usr/share/gantry/web" /* static files of the web console */
+#define PATH_WEB "/usr/share/gantry/web"  /* static files of the web console */
+#define PATH_NFS_MOUNTS "/run/gantry/nfs" /* a mount point for each NFS pool; only for root */
 #define PATH_SYS "/sys"
 #define PATH_CGROUP "/sys/fs/cgroup/gantry" /* UUID-GENERATION/: the control group of one QEMU */
 #define PATH_COROSYNC_CONF "/etc/corosync/corosync.conf"
