@@ -19,7 +19,7 @@ enum {
 
 /* There is one log per process, because libqb has global state. */
 static char log_blackbox_path[256];
-static int log_journal_target = -1;
+static bool log_to_journal;
 static const int log_crash_signals[] = {SIGSEGV, SIGABRT, SIGBUS, SIGFPE, SIGILL};
 
 /* systemd provides device and inode of its journal stream; compares them with stderr. */
@@ -34,10 +34,24 @@ static bool log_stderr_is_journal(void)
 	return fstat(STDERR_FILENO, &st) == 0 && st.st_dev == device && st.st_ino == inode;
 }
 
-/* The journal reads the priority from the start of the line (sd-daemon(3)), and adds time and name itself. */
-static void log_to_journal(int32_t target, struct qb_log_callsite *cs, struct timespec *when, const char *msg)
+/* Messages quote users and guests. Control characters are escaped, so that these can neither forge a line nor control
+ * the reader's terminal. */
+static void log_write_line(int32_t target, struct qb_log_callsite *cs, struct timespec *when, const char *msg)
 {
-	fprintf(stderr, "<%d>%s\n", cs->priority, msg);
+	char line[LOG_LINE_MAX], escaped[4 * LOG_LINE_MAX], *to = escaped;
+
+	/* The journal reads the priority from the start of the line (sd-daemon(3)), and adds time and name itself. */
+	if (log_to_journal)
+		snprintf(line, sizeof(line), "<%d>%s", cs->priority, msg);
+	else
+		qb_log_target_format(target, cs, when, msg, line);
+	for (const unsigned char *c = (const unsigned char *)line; *c; c++) {
+		if (*c < ' ' || *c == 0x7f)
+			to += sprintf(to, "\\x%02x", *c);
+		else
+			*to++ = (char)*c;
+	}
+	fprintf(stderr, "%.*s\n", (int)(to - escaped), escaped);
 }
 
 static void log_on_crash(int sig)
@@ -67,19 +81,14 @@ static void log_enable_target(int target, int priority)
 
 void log_open(const char *program, int debug, const char *blackbox_path)
 {
-	int priority = debug ? LOG_DEBUG : LOG_INFO;
+	int priority = debug ? LOG_DEBUG : LOG_INFO, target;
 
 	qb_log_init(program, LOG_DAEMON, (uint8_t)priority);
 	qb_log_ctl(QB_LOG_SYSLOG, QB_LOG_CONF_ENABLED, QB_FALSE);
-	if (log_stderr_is_journal())
-		log_journal_target = qb_log_custom_open(log_to_journal, NULL, NULL, NULL);
-	if (log_journal_target >= 0) {
-		qb_log_format_set(log_journal_target, "%b");
-		log_enable_target(log_journal_target, priority);
-	} else {
-		qb_log_format_set(QB_LOG_STDERR, "%T %N %7p: %b");
-		log_enable_target(QB_LOG_STDERR, priority);
-	}
+	log_to_journal = log_stderr_is_journal();
+	target = qb_log_custom_open(log_write_line, NULL, NULL, NULL);
+	qb_log_format_set(target, "%T %N %7p: %b");
+	log_enable_target(target, priority);
 	if (!blackbox_path || strlen(blackbox_path) >= sizeof(log_blackbox_path))
 		return;
 	strcpy(log_blackbox_path, blackbox_path);
@@ -101,6 +110,5 @@ void log_close(void)
 		for (size_t i = 0; i < ARRAY_SIZE(log_crash_signals); i++)
 			signal(log_crash_signals[i], SIG_DFL);
 	*log_blackbox_path = '\0';
-	log_journal_target = -1;
 	qb_log_fini();
 }

@@ -61,6 +61,14 @@ static void journal_daemon(void)
 	log_close();
 }
 
+static void quoting_daemon(void)
+{
+	log_open("tested", 0, NULL);
+	log_warning("no user '%s'", "a\nb\033");
+	log_warning("%5000s", "");
+	log_close();
+}
+
 static void crashing_daemon(void)
 {
 	log_open("tested", 0, "crash.blackbox");
@@ -86,6 +94,16 @@ static void test_log_adds_priority_prefix_for_journald(void **state)
 
 	assert_int_equal(in_child(journal_daemon, &out), 0);
 	assert_string_equal(buf_str(&out), "<4>low\n<7>seen\n");
+	buf_free(&out);
+}
+
+static void test_quoted_text_cannot_forge_log_line(void **state)
+{
+	struct buf out = {0};
+
+	assert_int_equal(in_child(quoting_daemon, &out), 0);
+	assert_non_null(strstr(buf_str(&out), ": no user 'a\\x0ab\\x1b'\n"));
+	assert_in_range(out.len, 1000, 1200);
 	buf_free(&out);
 }
 
@@ -117,6 +135,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_log_writes_to_stderr_by_level),
 		cmocka_unit_test(test_log_adds_priority_prefix_for_journald),
+		cmocka_unit_test(test_quoted_text_cannot_forge_log_line),
 		cmocka_unit_test(test_daemon_crash_dumps_in_memory_log_to_file),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
