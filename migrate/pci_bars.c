@@ -41,9 +41,9 @@ static void read_pci_device_bars(json_t *device, Gantry__MigrationReserve *reser
 		if (get_json_integer(region, "address") <= 0 || reserve->n_bars == PCI_BARS_MAX)
 			continue;
 		bar = PB_NEW(Gantry__MigrationBar, gantry__migration_bar__init);
-		bar->function =
-			(uint32_t)(get_json_integer(device, "bus") << 8 | get_json_integer(device, "slot") << 3 |
-				   get_json_integer(device, "function"));
+		bar->function = (uint32_t)get_json_integer(device, "bus") << 8 |
+				(uint32_t)get_json_integer(device, "slot") << 3 |
+				(uint32_t)get_json_integer(device, "function");
 		bar->number = (uint32_t)get_json_integer(region, "bar");
 		bar->address = (uint64_t)get_json_integer(region, "address");
 		bar->io = strcmp(json_string_value(json_object_get(region, "type")) ?: "", "io") == 0;

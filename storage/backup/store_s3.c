@@ -444,7 +444,7 @@ static void s3_parse_object_versions(const struct store_s3 *s, const xmlDoc *pag
 {
 	size_t prefix_len = strlen(s->prefix);
 
-	for (const xmlNode *n = xmlDocGetRootElement(page)->children; n; n = n->next) {
+	for (xmlNode *n = xmlFirstElementChild(xmlDocGetRootElement(page)); n; n = xmlNextElementSibling(n)) {
 		bool is_marker = strcmp((const char *)n->name, "DeleteMarker") == 0;
 		struct tm tm = {0};
 

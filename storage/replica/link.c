@@ -243,10 +243,16 @@ static void handle_secondary_digests(struct link *l, struct request *r, int rc, 
 		replica_on_remote_io_done(l->core, r, 0);
 }
 
+/* Returns 0 or a negative errno, whatever the other host has sent. */
+static int parse_reply_error(const struct head *head)
+{
+	return be32toh(head->rc) <= INT16_MAX ? -(int)be32toh(head->rc) : -EPROTO;
+}
+
 static void handle_secondary_replica_reply(struct link *l, const struct head *head, const uint8_t *data, size_t len)
 {
 	struct request *r = replica_find_io_pending_on_peer(l->core, be64toh(head->id));
-	int rc = -(int)be32toh(head->rc);
+	int rc = parse_reply_error(head);
 	char why[ERR_TEXT_MAX];
 
 	if (be32toh(head->kind) == KIND_PING) {

@@ -1,0 +1,1 @@
+<ListBucketResult><Contents><Key>p/backups/11111111-1111-4111-8111-111111111111/1798700000000</Key><Size>9</Size></Contents><Contents><Key>p/chunks/ab/abababababababababababababababababababababababababababababababab</Key></Contents></ListBucketResult>

@@ -1,0 +1,1 @@
+<ListVersionsResult><![CDATA[ ]]><Version><Key>p/a</Key><VersionId>1</VersionId><LastModified>2026-12-31T07:00:00Z</LastModified></Version><DeleteMarker/></ListVersionsResult>
