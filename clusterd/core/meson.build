@@ -5,6 +5,7 @@ clusterd_core_sources = files(
   'log/clog_round.c',
   # model
   'model/goals_sent.c', 'model/model.c', 'model/model_apply.c', 'model/model_check_state.c',
+  'model/access/command_size.c',
   'model/model_commands.c', 'model/model_events.c', 'model/model_goals.c', 'model/model_reason.c',
   'model/bitset.c', 'model/model_report.c',
   'model/model_requests.c', 'model/tasks.c',

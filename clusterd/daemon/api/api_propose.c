@@ -2,10 +2,10 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "clusterd/core/model/access/command_size.h"
 #include "clusterd/core/model/model_commands.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/jobs/selftest_runner.h"
-#include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 #include "lib/base/time_zone.h"
 #include "lib/base/uuid.h"
@@ -173,39 +173,12 @@ static bool fill_in_client_command(struct api_client *client, uint64_t id, Gantr
 	}
 }
 
-/* Returns a text field that is too long, or NULL. Specifications and notification targets have their own limits. All
- * other texts stay in the cluster's state as they are, some a thousand times. */
-static const ProtobufCFieldDescriptor *find_overlong_text_field(const ProtobufCMessage *m)
-{
-	const ProtobufCFieldDescriptor *found = NULL;
-
-	if (m->descriptor == &gantry__domain_spec__descriptor || m->descriptor == &gantry__notify_target__descriptor)
-		return NULL;
-	for (unsigned i = 0; !found && i < m->descriptor->n_fields; i++) {
-		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
-		const char *at = (const char *)m + f->offset, *count = (const char *)m + f->quantifier_offset;
-		bool repeated = f->label == PROTOBUF_C_LABEL_REPEATED;
-		size_t n = repeated ? *(const size_t *)count : 1;
-		const void *const *items = repeated ? *(const void *const *const *)at : (const void *const *)at;
-
-		if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) && *(const uint32_t *)count != f->id)
-			continue;
-		for (size_t k = 0; !found && k < n; k++) {
-			if (f->type == PROTOBUF_C_TYPE_MESSAGE && items[k])
-				found = find_overlong_text_field(items[k]);
-			else if (f->type == PROTOBUF_C_TYPE_STRING && strlen(items[k]) > LIMIT_PATH_CHARS)
-				found = f;
-		}
-	}
-	return found;
-}
-
 struct api_request *api__prepare_proposal(struct api_client *client, uint64_t id, const Gantry__Actor *by,
 					  Gantry__Command *command)
 {
 	const struct model *model = client->api->ops.model(client->api->data);
 	const char *only = command ? command_required_proposer(command, BY_USER) : NULL;
-	const ProtobufCFieldDescriptor *text;
+	struct err err;
 	struct api_request *r;
 
 	if (!command) {
@@ -217,10 +190,8 @@ struct api_request *api__prepare_proposal(struct api_client *client, uint64_t id
 				command_description(command), only);
 		return NULL;
 	}
-	text = find_overlong_text_field(&command->base);
-	if (text) {
-		api__send_error(client, id, STATUS(BAD_DATA), "%s: '%s' has more than %d characters",
-				command_description(command), text->name, LIMIT_PATH_CHARS);
+	if (command_size_check(command, &err) < 0) {
+		api__send_error(client, id, STATUS(BAD_DATA), "%s", err.text);
 		return NULL;
 	}
 	/* A client repeats a cluster_init whose answer was lost. The cluster exists by then, and the model returns

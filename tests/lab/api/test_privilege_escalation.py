@@ -212,6 +212,8 @@ def test_oversized_domain_spec_is_rejected_and_domains_stay_destroyable(cluster,
         {"xenstore_data_set": {"domain": "mine", "key": much}},
         {"ha_set": {"domain": "mine", "policy": {"ready_by": "port", "ready_port": 1, "ready_address": much}}},
         {"migrate_start": {"domain": "mine", "destination": "hostB", "why": much}},
+        {"migrate_start": {"domain": "mine", "destination": "hostB", "options": {"isos": ["x" * 1000] * 400}}},
+        {"volume_create": {"volume": {"pool": POOL, "name": "t", "size_bytes": 512, "snapshot_tags": ["x"] * 9000}}},
         {"snapshot_create": {"domain": "mine", "name": much}},
         {"volume_create": {"volume": {"pool": POOL, "name": "long", "size_bytes": 1 << 20, "sha256": much}}},
     ]

@@ -35,6 +35,11 @@ int model__migration_check_options(struct model_apply *a, const char *kind, cons
 				     "%s '%s': at most %d ms of downtime, %d ms until the deadline, %d ms of pause",
 				     kind, name, MIGRATION_DOWNTIME_MS_MAX, MIGRATION_DEADLINE_MS_MAX,
 				     MIGRATION_PAUSE_MS_MAX);
+	if (!*o->cluster && o->n_pools + o->n_networks + o->n_isos)
+		return model__refuse(
+			a, STATUS(BAD_DATA),
+			"%s '%s': 'pools', 'networks' and 'isos' are only for a migration to another cluster", kind,
+			name);
 	if (o->channels > LIMIT_MIGRATION_CHANNELS)
 		return model__refuse(a, STATUS(BAD_DATA), "%s '%s': %u channels are more than %d", kind, name,
 				     o->channels, LIMIT_MIGRATION_CHANNELS);

@@ -640,28 +640,35 @@ static int begin_volume_creation(struct model_apply *a, Gantry__Volume *v)
 			gantry__volume__free_unpacked(v, NULL);
 		return rc;
 	}
-	KEEP_WHY(v, NULL);
-	if (!*v->copy_of)
-		pb_set_string(&v->copy_from, NULL);
-	pb_set_string(&v->dead_holder, NULL);
-	pb_set_string(&v->stands_on, NULL);
-	pb_set_string(&v->void_uuid, NULL);
-	v->void_generation = 0;
-	v->move_task = v->fill_task = 0;
-	v->created_for = 0;
-	pb_set_string_array(&v->snapshot_tags, &v->n_snapshot_tags, NULL, 0);
 	model__volume_insert(a, v);
 	model__volume_task_new(a, v, KIND(VOLUME_CREATE));
 	return 0;
 }
 
+/* Returns a new volume with the fields that a user may set. All others are the cluster's. */
+static Gantry__Volume *new_requested_volume(const Gantry__Volume *request)
+{
+	Gantry__Volume v = GANTRY__VOLUME__INIT;
+
+	v.pool = request->pool;
+	v.name = request->name;
+	v.format = request->format;
+	v.size_bytes = request->size_bytes;
+	v.host = request->host;
+	v.file = request->file;
+	v.backup = request->backup;
+	v.sha256 = request->sha256;
+	v.sha256_bytes = request->sha256_bytes;
+	v.firmware_of = request->firmware_of;
+	v.copy_of = request->copy_of;
+	if (*v.copy_of)
+		v.copy_from = request->copy_from;
+	return pb_clone(&v);
+}
+
 int model__volume_create(struct model_apply *a, const Gantry__CmdVolumeCreate *c)
 {
-	Gantry__Volume *v = c->volume ? pb_clone(c->volume) : NULL;
-
-	if (v)
-		v->adopt = false;
-	return begin_volume_creation(a, v);
+	return begin_volume_creation(a, c->volume ? new_requested_volume(c->volume) : NULL);
 }
 
 int model__volume_adopt(struct model_apply *a, const Gantry__CmdVolumeAdopt *c)

@@ -1,4 +1,5 @@
 /* The command table has a row for each body of the message, with the proposers and the feature level. */
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,6 +7,9 @@
 
 #include <cmocka.h>
 
+#include "clusterd/core/model/access/access.h"
+#include "clusterd/core/model/access/command_size.h"
+#include "lib/base/limits.h"
 #include "lib/cluster/feature_level.h"
 #include "clusterd/core/model/model_commands.h"
 #include "tests/unit/model_fixture.h"
@@ -62,11 +66,71 @@ static void test_only_leader_may_propose_domain_placement_command(void **state)
 	gantry__command__free_unpacked(none, NULL);
 }
 
+/* The padding is a field that no release knows, so it fits into each command. */
+static void test_every_command_of_a_tenant_is_bounded(void **state)
+{
+	static uint8_t zeros[2 * LIMIT_COMMAND_BYTES];
+	ProtobufCMessageUnknownField padding = {99999, PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED, sizeof(zeros), zeros};
+	const ProtobufCFieldDescriptor *f;
+	unsigned at = 0, bounded = 0;
+
+	while ((f = next_body(&at))) {
+		char *text = str_printf("{\"%s\": {}}", f->name);
+		Gantry__Command *c = parse(text), padded = *c;
+		struct access_object on;
+		enum right right = access_right_for_command(c, &on);
+
+		padded.base.n_unknown_fields = 1;
+		padded.base.unknown_fields = &padding;
+		assert_int_equal(command_size_check(c, NULL), 0);
+		if (right != RIGHT_NONE && right != RIGHT_CLUSTER && right != RIGHT_HOSTS && right != RIGHT_ACCESS) {
+			assert_int_equal(command_size_check(&padded, NULL), -E2BIG);
+			bounded++;
+		}
+		gantry__command__free_unpacked(c, NULL);
+		free(text);
+	}
+	assert_true(bounded > 30);
+}
+
+static void test_specification_has_its_own_size_limit(void **state)
+{
+	Gantry__Command *c = parse("{\"backup_restore\": {\"in_place\": true, \"spec\": {}}}");
+	char *text = c->backup_restore->spec->cmdline = str_printf("%*s", (int)LIMIT_SPEC_BYTES, "");
+
+	assert_int_equal(command_size_check(c, NULL), -E2BIG);
+	text[LIMIT_SPEC_BYTES - 16] = '\0';
+	assert_int_equal(command_size_check(c, NULL), 0);
+	gantry__command__free_unpacked(c, NULL);
+}
+
+static void test_state_keeps_only_fields_that_users_may_set(void **state)
+{
+	const Gantry__Volume *v;
+	struct fixture f;
+
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'p', 'type': 'dir', 'target': '/srv/p'}}}");
+	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'p', 'name': 'v', 'size_bytes': 4096, 'host': 'hostA', "
+		       "'half_of': 7, 'conditions': [{'message': 'forged'}]}}}");
+	v = model_volume(&f.m, "p", "v");
+	assert_int_equal(v->n_conditions, 0);
+	assert_int_equal(v->half_of, 0);
+	fixture_running_domain(&f, 1, 1, "hostA", "");
+	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "only for a migration to another cluster",
+			"{'migrate_start': {'domain': 'vm1', 'destination': 'hostB', 'options': {'isos': ['a']}}}");
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_every_cluster_command_has_one_dispatch_table_entry),
 		cmocka_unit_test(test_only_leader_may_propose_domain_placement_command),
+		cmocka_unit_test(test_every_command_of_a_tenant_is_bounded),
+		cmocka_unit_test(test_specification_has_its_own_size_limit),
+		cmocka_unit_test(test_state_keeps_only_fields_that_users_may_set),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,65 @@
+#include "clusterd/core/model/access/command_size.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "clusterd/core/model/access/access.h"
+#include "clusterd/core/model/model_commands.h"
+#include "lib/base/limits.h"
+
+/* Adds the size of the specifications in the message to *spec_bytes. The model checks their texts, and those of
+ * notification targets, with limits of their own. */
+static int check_fields(const ProtobufCMessage *m, const char *what, size_t *spec_bytes, struct err *err)
+{
+	int rc = 0;
+
+	if (m->descriptor == &gantry__notify_target__descriptor)
+		return 0;
+	if (m->descriptor == &gantry__domain_spec__descriptor) {
+		size_t bytes = protobuf_c_message_get_packed_size(m);
+
+		*spec_bytes += bytes;
+		if (bytes > LIMIT_SPEC_BYTES)
+			return err_set(err, E2BIG, "%s: its specification has %zu bytes, the limit is %u", what, bytes,
+				       LIMIT_SPEC_BYTES);
+		return 0;
+	}
+	for (unsigned i = 0; !rc && i < m->descriptor->n_fields; i++) {
+		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
+		const char *at = (const char *)m + f->offset, *count = (const char *)m + f->quantifier_offset;
+		bool repeated = f->label == PROTOBUF_C_LABEL_REPEATED;
+		size_t n = repeated ? *(const size_t *)count : 1;
+		const void *const *items = repeated ? *(const void *const *const *)at : (const void *const *)at;
+
+		if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) && *(const uint32_t *)count != f->id)
+			continue;
+		for (size_t k = 0; !rc && k < n; k++) {
+			if (f->type == PROTOBUF_C_TYPE_MESSAGE && items[k])
+				rc = check_fields(items[k], what, spec_bytes, err);
+			else if (f->type == PROTOBUF_C_TYPE_STRING && strlen(items[k]) > LIMIT_PATH_CHARS)
+				rc = err_set(err, E2BIG, "%s: '%s' has more than %d characters", what, f->name,
+					     LIMIT_PATH_CHARS);
+		}
+	}
+	return rc;
+}
+
+int command_size_check(const Gantry__Command *command, struct err *err)
+{
+	const char *what = command_description(command);
+	struct access_object on = {0};
+	enum right right = access_right_for_command(command, &on);
+	size_t limit = LIMIT_COMMAND_BYTES, bytes;
+	int rc = check_fields(&command->base, what, &limit, err);
+
+	/* Commands of administrators can list all hosts or rules. The log has a limit of its own. */
+	if (rc < 0 || right == RIGHT_CLUSTER || right == RIGHT_HOSTS || right == RIGHT_ACCESS || on.of_cluster)
+		return rc;
+	if (on.n_volumes <= LIMIT_DOMAIN_DISKS)
+		limit += on.n_volumes * LIMIT_COMMAND_VOLUME_BYTES;
+	bytes = gantry__command__get_packed_size(command);
+	if (bytes > limit)
+		return err_set(err, E2BIG, "%s: the request has %zu bytes, the limit is %zu; shorten its lists", what,
+			       bytes, limit);
+	return 0;
+}
