@@ -215,7 +215,11 @@ static int create_or_redefine_domain(struct invocation *inv, Gantry__DomainSpec 
 		pick_this_host_if_disk_is_local(inv, spec, &conf, way);
 	cmd_warn_of_missing_bridges(inv, spec);
 	if (way->start)
+		rc = cmd_fetch_domain_state(inv, spec->name, &m);
+	if (m && find_domain_by_name(m, spec->name)) {
+		gantry__ctl_model__free_unpacked(TAKE_PTR(m), NULL);
 		rc = cmd_fetch_domain_with_secrets(inv, spec->name, &m);
+	}
 	if (m)
 		cmd_warn_if_bridge_lacks_uplink(inv, m, spec);
 	const Gantry__Domain *known = m ? find_domain_by_name(m, spec->name) : NULL;

@@ -206,14 +206,49 @@ static void *copy_truncated_page_item(Gantry__ModelKind kind, const void *item)
 	return pb_clone(item);
 }
 
+static bool has_right_on_domain(const struct page *p, enum right right, const Gantry__Domain *d)
+{
+	struct err ignored;
+
+	return access_check(p->m, p->user, right, &(struct access_object){.domain = d->spec->uuid}, &ignored) == 0;
+}
+
+/* Who may edit or clone a domain needs the secrets that users configure, and who may open its display the password of
+ * that. No user gets the TPM's key. */
+static void reveal_spec_secrets(const struct page *p, const Gantry__DomainSpec *from, Gantry__DomainSpec *to)
+{
+	bool configures = has_right_on_domain(p, RIGHT_CHANGE, p->with_secrets) ||
+			  has_right_on_domain(p, RIGHT_CREATE, p->with_secrets);
+
+	if (!configures && !has_right_on_domain(p, RIGHT_CONSOLE, p->with_secrets))
+		return;
+	for (size_t i = 0; i < from->n_displays; i++)
+		pb_set_string(&to->displays[i]->vnc_password, from->displays[i]->vnc_password);
+	if (configures && from->cloud_init) {
+		pb_set_string(&to->cloud_init->password_hash, from->cloud_init->password_hash);
+		pb_set_string(&to->cloud_init->user_data, from->cloud_init->user_data);
+	}
+}
+
+static void *copy_domain_with_secrets(const struct page *p, const Gantry__Domain *d)
+{
+	Gantry__Domain *copy = pb_clone(d);
+
+	if (!p->user)
+		return copy;
+	secrets_redact(copy);
+	reveal_spec_secrets(p, d->spec, copy->spec);
+	if (d->next_spec)
+		reveal_spec_secrets(p, d->next_spec, copy->next_spec);
+	return copy;
+}
+
 static void *copy_object_for_reply_page(const struct page *p, Gantry__ModelKind kind, const void *item)
 {
 	void *copy;
 
-	/* Editing, exporting and cloning a domain require its passwords. All who can send this request may have
-	 * them: root of this host, and the hosts of the cluster, which have the whole state on their disks. */
 	if (item == p->with_secrets && !p->request->brief)
-		return pb_clone(item);
+		return copy_domain_with_secrets(p, item);
 	if (kind == KIND(DOMAIN) && (p->request->brief || p->request->metrics))
 		return copy_domain_summary(p, item);
 	if (kind == KIND(HOST)) {

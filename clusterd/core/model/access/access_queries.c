@@ -13,7 +13,8 @@
 #define RIGHTS_NEEDED(ROW) \
 	ROW(STATUS_REQUEST, status_request, RIGHT_VIEW,          CLUSTER) \
 	/* else he gets what he may see */ \
-	ROW(MODEL_REQUEST, model_request, right_for_model_query(c),   CLUSTER) \
+	ROW(MODEL_REQUEST, model_request, right_for_model_query(c),   .domain = c->secrets_of, \
+	    .named = *c->secrets_of ? &c->secrets_of : NULL) \
 	ROW(WATCH_EVENTS,   watch_events,   RIGHT_NONE,          CLUSTER) \
 	ROW(WATCH_TASK,     watch_task,     RIGHT_VIEW,          .task_id = c->task_id) \
 	/* users manage their own */ \
@@ -70,12 +71,16 @@
 	ROW(BACKUP,         backup,         RIGHT_ACCESS,        CLUSTER)
 /* clang-format on */
 
-/* Only root receives passwords. */
+/* The reply has those secrets of a domain that the user may have (model_page.c). */
 static enum right right_for_model_query(const Gantry__CtlModelRequest *r)
 {
-	if (*r->secrets_of || r->fence_secrets)
-		return RIGHT_ROOT;
-	if (r->access || r->access_lists)
+	/* `cluster backup` has the cluster's secrets, too. */
+	bool needs_access = r->access || r->access_lists || r->fence_secrets;
+
+	/* A request has one object: a domain, or the cluster. */
+	if (*r->secrets_of)
+		return needs_access || r->metrics ? RIGHT_ROOT : RIGHT_VIEW;
+	if (needs_access)
 		return RIGHT_ACCESS;
 	return r->metrics ? RIGHT_METRICS : RIGHT_NONE;
 }
@@ -137,10 +142,7 @@ int access_check_query(const struct model *m, const Gantry__User *user, const Ga
 		return query->propose->command ? access_check_command(m, user, query->propose->command, err) : 0;
 	right = access_right_for_query(query, &on);
 	if (right == RIGHT_ROOT)
-		return err_set_status(err, EACCES, STATUS(PERMISSION),
-				      query->body_case == GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST
-					      ? "only root on a host can read passwords"
-					      : "only root of a host may ask that");
+		return err_set_status(err, EACCES, STATUS(PERMISSION), "only root of a host may ask that");
 	return right == RIGHT_NONE ? 0 : access_check(m, user, right, &on, err);
 }
 

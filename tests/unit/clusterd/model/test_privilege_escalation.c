@@ -213,8 +213,11 @@ static const struct row rows[] = {
 	{"model_request", "{'metrics': true}",                        NOTHING, "metrics", CLUSTERS},
 	{"model_request", "{'access': true}",                         NOTHING, "access", CLUSTERS},
 	{"model_request", "{'access_lists': true}",                   NOTHING, "access", CLUSTERS},
-	{"model_request", "{'secrets_of': '@'}",                      DOMAIN,  "", ROOT},
-	{"model_request", "{'fence_secrets': true}",                  NOTHING, "", ROOT},
+	{"model_request", "{'secrets_of': '@'}",                      DOMAIN,  "view", OWNER},
+	{"model_request", "{'secrets_of': '@', 'metrics': true}",     DOMAIN,  "", ROOT},
+	{"model_request", "{'secrets_of': '@', 'access': true}",      DOMAIN,  "", ROOT},
+	{"model_request", "{'secrets_of': '@', 'fence_secrets': true}", DOMAIN, "", ROOT},
+	{"model_request", "{'fence_secrets': true}",                  NOTHING, "access", CLUSTERS},
 	{"setup_request",    "{}",                                       NOTHING, "", OWNER},
 	{"who_am_i",         "{}",                                       NOTHING, "", OWNER},
 	{"own_password",     "{}",                                       NOTHING, "", OWNER}, /* test_clusterd_users */
