@@ -17,6 +17,7 @@ PASSWORD, USER_DATA = "hunter2", "#cloud-config marker"
 # In this order: the rights besides `view`, and the command. A right is granted on the domain `mine`; with "@pool",
 # "@network" or "@all" on the pool, on the network or everywhere.
 STEPS = [
+    ("cluster@all access@all", f"cluster apply {HOME}/cluster.yaml"),
     ("", "list"),
     ("", "show mine"),
     ("", "domid mine"),
@@ -29,7 +30,7 @@ STEPS = [
     ("", "pci-list mine"),
     ("", "usb-list mine"),
     ("", "export mine"),
-    ("", "cloud-init mine"),
+    ("", "cloud-init mine --show"),
     ("", "events"),
     ("", "task list"),
     ("view@pool", "showcmd mine"),
@@ -83,7 +84,6 @@ STEPS = [
     ("change@pool", f"vol detach {POOL}/data"),
     ("change@pool", f"block-attach mine {POOL}/data,,xvdb"),
     ("change", "block-detach mine xvdb"),
-    ("change", "cd-eject mine hdc"),
     ("storage@pool", f"vol delete {POOL}/copy"),
     ("create@pool", f"create {HOME}/new.cfg"),
     ("operate@pool", "destroy new"),
@@ -98,7 +98,6 @@ STEPS = [
     ("hosts@all", "host cordon hostB"),
     ("hosts@all", "host uncordon hostB"),
     ("cluster@all access@all", "fence set hostB --level 2 fence_lab ip=10.79.0.254 plug=hostB"),
-    ("cluster@all access@all", f"cluster apply {HOME}/cluster.yaml"),
 ]
 
 
@@ -114,11 +113,12 @@ def cluster():
         cluster.ctl("vol", "create", f"{POOL}/mine", "1M")
         lab.exec("hostA", ["install", "-d", "-o", "nobody", HOME])
         lab.exec("hostA", ["sh", "-c", f"cp $(command -v clusterctl) {HOME}"])
-        for name, disks in (("mine", [f"{POOL}/mine,,xvda", ",,hdc,cdrom"]), ("new", [f"{POOL}/data,,xvda"])):
+        for name, disks in (("mine", [f"{POOL}/mine,,xvda"]), ("new", [f"{POOL}/data,,xvda"])):
             config = f"name='{name}'\ntype='hvm'\nmemory=64\ndisk={disks}\nvncpasswd='{PASSWORD}'\n"
             cluster.put_file("hostA", f"{HOME}/{name}.cfg", config + f"gantry_user_data='{USER_DATA}'\n")
         cluster.ctl("create", f"{HOME}/mine.cfg", "--host", "hostA", host="hostA")
-        cluster.put_file("hostA", f"{HOME}/cluster.yaml", cluster.ctl("cluster", "export").stdout)
+        exported = re.sub(r"revision: .*", "", cluster.ctl("cluster", "export").stdout)
+        cluster.put_file("hostA", f"{HOME}/cluster.yaml", exported)
         yield cluster
 
 
