@@ -10,7 +10,7 @@ clusterd_core_sources = files(
   'model/bitset.c', 'model/model_report.c',
   'model/model_requests.c', 'model/tasks.c',
   'model/access/access.c', 'model/access/access_commands.c',
-  'model/access/access_queries.c', 'model/access/model_access.c',
+  'model/access/access_queries.c', 'model/access/access_worker.c', 'model/access/model_access.c',
   'model/access/model_projects.c',
   'model/access/access_view.c',
   'model/backups/model_backup_plans.c', 'model/backups/model_backup_restore.c',
@@ -76,12 +76,13 @@ clusterd_core_sources = files(
   'member/node_leader.c',
   'member/node_level.c', 'member/node_membership.c', 'member/node_propose.c', 'member/node_recover.c',
   'member/node_ring.c',
+  'member/node_secrets.c', '../../lib/pb/secret_mask.c',
   'member/node_roster.c', 'member/node_serve.c', 'member/node_send.c', 'member/node_snapshot.c',
   'member/node_status_text.c',
   'member/node_tiebreak.c',
   'member/node_worker.c', 'member/proposals.c',
 )
 lib_clusterd_core = static_library('clusterd_core', clusterd_core_sources,
-  include_directories : root_inc, dependencies : [dep_base, dep_cluster, dep_spec_rules, dep_m])
+  include_directories : root_inc, dependencies : [dep_base, dep_cluster, dep_spec_rules, dep_m, dep_openssl])
 dep_clusterd_core = declare_dependency(link_with : lib_clusterd_core, include_directories : root_inc,
-  dependencies : [dep_base, dep_cluster, dep_spec_rules, dep_m])
+  dependencies : [dep_base, dep_cluster, dep_spec_rules, dep_m, dep_openssl])

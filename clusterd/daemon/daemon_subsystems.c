@@ -323,6 +323,7 @@ static void on_model_changed(void *data)
 		parts->n_hosts = n_hosts;
 		parts->hosts_changed_ms = uv_now(parts->loop);
 	}
+	cert_controller_model_changed(parts->certificates);
 	api_model_changed(parts->api);
 }
 

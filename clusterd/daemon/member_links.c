@@ -268,9 +268,11 @@ static void connect_member_link(struct member_links *links, const Gantry__Host *
 	int rc = tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &l->tls, &err);
 
 	l->worker = worker;
-	if (rc == 0)
+	if (rc == 0) {
+		l->tls->accepts_unlisted_keys = worker != 0;
 		rc = rpc_connect_tls(links->loop, addresses, PORT_CTL, l->tls, host->name, LINK_CONNECT_MS,
 				     1u << FRAME_CTL | 1u << FRAME_LOG, &callbacks, l, &l->conn, &err);
+	}
 	if (rc == 0) {
 		rpc_conn_allow_slow_handshake(l->conn);
 		return;

@@ -77,6 +77,7 @@ void membership_client_send_query(struct membership_client *client, const Gantry
 	const struct rpc_call_options options = {.address = addresses,
 						 .port = PORT_CTL,
 						 .host = host->name,
+						 .seeks_members = true,
 						 .connect_ms = MEMBERSHIP_CHECK_MS,
 						 .timeout_ms = MEMBERSHIP_CHECK_MS};
 	struct request *a = mem_alloc(sizeof(*a));

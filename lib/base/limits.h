@@ -176,7 +176,8 @@
 #define LIMIT_API_PAGE_BYTES (1u << 20)	   /* part of the model in one answer, plus at most one item */
 #define LIMIT_API_ITEM_BYTES (2u << 20)	   /* larger items are shortened, because a page has to fit into a frame */
 #define LIMIT_API_NAMES 256		   /* domains named in one such query */
-#define LIMIT_API_FORWARDS 16		   /* questions of a worker's clients that wait for a member */
+#define LIMIT_API_FORWARDS 128		   /* clients that a worker connects to its member */
+#define LIMIT_API_WORKER 160		   /* connections that clusterd accepts from one worker */
 #define LIMIT_API_WATCHES 32		   /* watches per client */
 #define LIMIT_JOIN_TOKENS 64		   /* valid join tokens */
 #define LIMIT_POOL_CHECK_MS 180000	   /* enough to log in to a SAN and create a volume group */

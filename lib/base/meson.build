@@ -4,10 +4,11 @@ lib_base = static_library('base', ['err.c', 'buf.c', 'corosync_conf.c', 'cpu_mas
   include_directories : root_inc)
 dep_base = declare_dependency(link_with : lib_base, include_directories : root_inc)
 
-lib_system = static_library('system', ['spawn.c', 'time_zone.c', 'write_all.c'], dependencies : dep_base)
+lib_system = static_library('system', ['atomic_file.c', 'spawn.c', 'time_zone.c', 'write_all.c'],
+  dependencies : dep_base)
 dep_system = declare_dependency(link_with : lib_system, dependencies : dep_base)
 
-lib_daemon = static_library('daemon', ['log.c', 'subprocess.c', 'hostconf.c', 'atomic_file.c',
+lib_daemon = static_library('daemon', ['log.c', 'subprocess.c', 'hostconf.c',
   'corosync_file.c', 'local_address.c', 'run_command.c',
   'cpu_load.c', 'path_probe.c', 'proc_stat.c', 'sys_usage.c', 'unix_clients.c'],
   get_option('tests') ? ['fault.c'] : [],

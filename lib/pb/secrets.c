@@ -6,7 +6,7 @@
 #include "proto/model.pb-c.h"
 #include "lib/pb/pb.h"
 
-static bool is_secret_field(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
+static bool is_secret_field(const ProtobufCMessage *m, const struct secret_field *marks, const char *name)
 {
 	if (m->descriptor == &gantry__fence_param__descriptor && !((const Gantry__FenceParam *)m)->secret)
 		return false;
@@ -14,68 +14,70 @@ static bool is_secret_field(const ProtobufCMessage *m, const ProtobufCFieldDescr
 	if (m->descriptor == &gantry__user__descriptor &&
 	    strcmp(((const Gantry__User *)m)->password_hash, CREDENTIAL_BY_PAM) == 0)
 		return false;
-	for (const struct secret_field *s = secret_fields; s->of; s++)
-		if (s->of == m->descriptor && strcmp(s->field, f->name) == 0)
+	for (; marks->of == m->descriptor; marks++)
+		if (strcmp(marks->field, name) == 0)
 			return true;
 	return false;
 }
 
-/* Clears the field if hide is set. Returns whether it had a value. */
-static bool detect_or_clear_secret_field(void *field, ProtobufCType type, bool hide)
+static size_t visit_secret(struct secret *s, secret_visitor visit, void *data)
 {
-	ProtobufCBinaryData *bytes = field;
-	char **text = field;
-	bool full = type == PROTOBUF_C_TYPE_BYTES ? bytes->len > 0 : (*text)[0] != '\0';
-
-	if (full && hide && type == PROTOBUF_C_TYPE_BYTES)
-		pb_set_bytes(bytes, NULL, 0);
-	else if (full && hide)
-		pb_set_string(text, NULL);
-	return full;
-}
-
-static bool find_or_redact_secrets(ProtobufCMessage *m, bool hide);
-
-/* Handles messages in a field, one or several. */
-static bool find_or_redact_nested_secrets(uint8_t *base, const ProtobufCFieldDescriptor *f, bool hide)
-{
-	bool found = false;
-	void *at;
-
-	memcpy(&at, base + f->offset, sizeof(at));
-	if (f->label != PROTOBUF_C_LABEL_REPEATED)
-		return at && find_or_redact_secrets(at, hide);
-	for (size_t i = 0; i < *(const size_t *)(base + f->quantifier_offset) && (hide || !found); i++)
-		found |= find_or_redact_secrets(((ProtobufCMessage **)at)[i], hide);
-	return found;
+	if (s->field->type == PROTOBUF_C_TYPE_BYTES)
+		s->value = *(ProtobufCBinaryData *)s->slot;
+	else
+		s->value = (ProtobufCBinaryData){.data = *(uint8_t **)s->slot, .len = strlen(*(char **)s->slot ?: "")};
+	if (s->value.len && visit)
+		visit(s, data);
+	return s->value.len > 0;
 }
 
 /* The recursion ends, because no message type contains itself. */
-static bool find_or_redact_secrets(ProtobufCMessage *m, bool hide)
+size_t secrets_for_each(const void *message, secret_visitor visit, void *data)
 {
-	uint8_t *base = (uint8_t *)m;
-	bool found = false;
+	const ProtobufCMessage *m = message;
+	const struct secret_field *marks = secret_fields;
+	size_t found = 0;
 
-	for (unsigned i = 0; i < m->descriptor->n_fields && (hide || !found); i++) {
+	while (marks->of && marks->of != m->descriptor)
+		marks++;
+	for (unsigned i = 0; i < m->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
+		const void *quantifier = (const char *)m + f->quantifier_offset;
+		bool nested = f->type == PROTOBUF_C_TYPE_MESSAGE;
+		void *slot = (char *)m + f->offset;
+		size_t n = 1;
 
-		if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) &&
-		    *(const uint32_t *)(base + f->quantifier_offset) != f->id)
+		if (((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) && *(const uint32_t *)quantifier != f->id) ||
+		    (!nested && !is_secret_field(m, marks, f->name)))
 			continue;
-		if (f->type == PROTOBUF_C_TYPE_MESSAGE)
-			found |= find_or_redact_nested_secrets(base, f, hide);
-		else if (is_secret_field(m, f))
-			found |= detect_or_clear_secret_field(base + f->offset, f->type, hide);
+		if (f->label == PROTOBUF_C_LABEL_REPEATED) {
+			n = *(const size_t *)quantifier;
+			slot = *(void **)slot;
+		}
+		for (; n--; slot = (char *)slot + pb_field_element_size(f->type))
+			if (!nested)
+				found += visit_secret(&(struct secret){.of = m->descriptor, .field = f, .slot = slot},
+						      visit, data);
+			else if (*(void **)slot)
+				found += secrets_for_each(*(void **)slot, visit, data);
 	}
 	return found;
 }
 
 bool secrets_present_in_message(const void *message)
 {
-	return find_or_redact_secrets((ProtobufCMessage *)message, false);
+	return secrets_for_each(message, NULL, NULL) > 0;
+}
+
+static void clear_secret(const struct secret *s, void *data)
+{
+	if (s->field->type == PROTOBUF_C_TYPE_BYTES)
+		pb_set_bytes(s->slot, NULL, 0);
+	else
+		pb_set_string(s->slot, NULL);
 }
 
 void secrets_redact(void *message)
 {
-	find_or_redact_secrets(message, true);
+	secrets_for_each(message, clear_secret, NULL);
 }

@@ -469,6 +469,12 @@ static int pki_hex_digest(const X509 *cert, int (*digest)(const X509 *, const EV
 	return 0;
 }
 
+void pki_key_fingerprint(const X509 *cert, char ret_hex[TLS_FINGERPRINT_HEX + 1])
+{
+	if (pki_hex_digest(cert, X509_pubkey_digest, ret_hex, NULL) < 0)
+		*ret_hex = '\0';
+}
+
 int pki_cert_fingerprint(const struct buf *cert, char ret_hex[TLS_FINGERPRINT_HEX + 1], struct err *err)
 {
 	X509 *x = pki_read_cert(cert);

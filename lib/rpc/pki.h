@@ -60,6 +60,8 @@ Gantry__Certificate *pki_describe_file(const char *path);
 int pki_cert_fingerprint(const struct buf *cert, char ret_hex[TLS_FINGERPRINT_HEX + 1], struct err *err);
 /* The same for the last one. Fails like pki_cert_fingerprint(). */
 int pki_last_cert_fingerprint(const struct buf *certs, char ret_hex[TLS_FINGERPRINT_HEX + 1], struct err *err);
+/* Computes Certificate.key_fingerprint. */
+void pki_key_fingerprint(const X509 *cert, char ret_hex[TLS_FINGERPRINT_HEX + 1]);
 /* Returns the text that follows the first certificate. */
 const char *pki_chain_text(const char *pem);
 /* Reads common name and organization of a certificate. Owner: caller (free). There has to be exactly one of each, and

@@ -16,6 +16,7 @@
 #include "lib/rpc/tcp_connect.h"
 
 #define RPC_FIRST_READ_BYTES (16u << 10)
+#define RPC_KEY_CHECK_MS 1000
 
 static void rpc_conn_close_uv_handles(struct rpc_conn *c);
 static void rpc_deliver_frames(struct rpc_conn *c);
@@ -302,11 +303,23 @@ static void rpc_deliver_frames(struct rpc_conn *c)
 		rpc_on_peer_closed(c);
 }
 
+static void rpc_on_key_check_timer(uv_timer_t *timer)
+{
+	struct rpc_conn *c = timer->data;
+	struct err err = {0};
+	int rc = rpc_tls_recheck_peer_key(c->tls, &err);
+
+	if (rc < 0)
+		rpc_send_rejection_and_close(c, rc, &err);
+}
+
 static void rpc_conn_set_established(struct rpc_conn *c)
 {
 	c->state = RPC_OPEN;
 	if (c->write_rc)
 		rpc__conn_set_timer(c, LIMIT_RPC_CLOSE_MS);
+	else if (rpc_conn_remote_cert_hostname(c))
+		uv_timer_start(&c->timer, rpc_on_key_check_timer, RPC_KEY_CHECK_MS, RPC_KEY_CHECK_MS);
 	else
 		uv_timer_stop(&c->timer);
 	if (c->in_handshakes)
@@ -502,6 +515,11 @@ void rpc_conn_set_size_limits(struct rpc_conn *conn, size_t frame_bytes, size_t 
 const char *rpc_conn_remote_cert_hostname(const struct rpc_conn *conn)
 {
 	return conn->tls ? rpc_tls_peer_name(conn->tls) : NULL;
+}
+
+bool rpc_conn_has_revoked_key(const struct rpc_conn *conn)
+{
+	return conn->tls && rpc_tls_has_revoked_key(conn->tls);
 }
 
 uid_t rpc_conn_remote_uid(const struct rpc_conn *conn)

@@ -98,6 +98,8 @@ void rpc_conn_pause_reading(struct rpc_conn *conn, bool paused);
 /* Sets the maximum size of the peer's frames, and of its unread data. The defaults are LIMIT_FRAME_BYTES and
  * LIMIT_RPC_QUEUE_BYTES. Applies from the next frame on, including data that have already arrived. */
 void rpc_conn_set_size_limits(struct rpc_conn *conn, size_t frame_bytes, size_t queue_bytes);
+/* Returns whether the client is only there because of tls_context.admits_revoked_clients. It has no host name. */
+bool rpc_conn_has_revoked_key(const struct rpc_conn *conn);
 /* Ends the limits of a peer without a certificate, after it has authenticated itself in another way. */
 void rpc_conn_set_authenticated(struct rpc_conn *conn);
 /* The connection no longer counts against LIMIT_RPC_CLIENTS of its listener. The caller has a limit of its own. */

@@ -116,6 +116,10 @@ static int rpc_call_apply_options(struct rpc_call *call, const struct rpc_call_o
 		rc = tls_context_for_peer_cluster(o->fingerprint, &call->own_tls, &call->err);
 	else if (!o->tls)
 		rc = tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &call->own_tls, &call->err);
+	if (rc == 0 && o->seeks_members) {
+		str_set(&call->own_tls->host_keys_path, PATH_PKI_HOST_KEYS);
+		call->own_tls->accepts_unlisted_keys = true;
+	}
 	call->tls = call->own_tls ?: o->tls;
 	call->address = str_dup(o->address);
 	call->host = o->host ? str_dup(o->host) : NULL;

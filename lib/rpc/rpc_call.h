@@ -18,6 +18,7 @@ struct rpc_call_options {
 	uint32_t connect_ms; /* timeout of connection and handshake */
 	uint32_t timeout_ms; /* timeout of the whole call */
 	bool idempotent;     /* if the link dies, the request is repeated on another one */
+	bool seeks_members;  /* without tls: the server is of this cluster; see tls_context.accepts_unlisted_keys */
 };
 
 /* rc 0: reply is the server's first message, which may be an error; it is freed after the callback. Otherwise reply is

@@ -30,7 +30,8 @@ struct rpc_conn {
 		uv_pipe_t pipe;
 		uv_tcp_t tcp;
 	};
-	uv_timer_t timer; /* for connect and handshake, the time of anonymous peers, and closing */
+	uv_timer_t timer; /* for connect and handshake, the time of anonymous peers, checks of the peer's key, and
+			     closing */
 	uv_idle_t kick;	  /* delivers frames that were held back while reading was paused */
 	uv_write_t write_req;
 	uv_shutdown_t shutdown_req;

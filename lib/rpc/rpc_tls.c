@@ -7,6 +7,7 @@
 #include <openssl/err.h>
 
 #include "lib/base/cleanup.h"
+#include "lib/rpc/host_keys.h"
 
 enum {
 	RPC_TLS_RECORD_BYTES = 16 << 10,
@@ -23,7 +24,8 @@ struct rpc_tls {
 	size_t in_len;
 	struct buf *out;
 	char *label, *expected_name, *peer;
-	bool server, ready, broken;
+	struct host_key *key;
+	bool server, ready, broken, revoked;
 };
 
 /* A BIO on our own buffers; OpenSSL's memory BIO would copy everything again and clear it at each reset. */
@@ -117,6 +119,7 @@ struct rpc_tls *rpc_tls_free(struct rpc_tls *t)
 	free(t->label);
 	free(t->expected_name);
 	free(t->peer);
+	host_key_free(t->key);
 	free(t);
 	return NULL;
 }
@@ -194,6 +197,29 @@ static int rpc_tls_check_cert_names(struct rpc_tls *t, X509 *cert, struct err *e
 	return rc;
 }
 
+bool rpc_tls_has_revoked_key(const struct rpc_tls *t)
+{
+	return t->revoked;
+}
+
+int rpc_tls_recheck_peer_key(struct rpc_tls *t, struct err *err)
+{
+	return host_key_check(t->key, err);
+}
+
+static int rpc_tls_check_peer_key(struct rpc_tls *t, const X509 *cert, struct err *err)
+{
+	int rc;
+
+	t->key = host_key_new(t->context, t->peer, cert);
+	rc = host_key_check(t->key, err);
+	if (rc == 0)
+		return 0;
+	free(TAKE_PTR(t->peer));
+	t->revoked = rc == -EKEYREVOKED;
+	return t->revoked && t->server && t->context->admits_revoked_clients ? 0 : err_prefix(err, rc, "%s", t->label);
+}
+
 static int rpc_tls_check_peer_cert(struct rpc_tls *t, struct err *err)
 {
 	X509 *cert = SSL_get1_peer_certificate(t->ssl);
@@ -202,7 +228,7 @@ static int rpc_tls_check_peer_cert(struct rpc_tls *t, struct err *err)
 	/* Without a certificate the handshake succeeds only if none is required. */
 	if (!cert)
 		return t->server ? 0 : err_set(err, EACCES, "%s: the server has no certificate", t->label);
-	rc = rpc_tls_check_cert_names(t, cert, err);
+	rc = rpc_tls_check_cert_names(t, cert, err) ?: rpc_tls_check_peer_key(t, cert, err);
 	X509_free(cert);
 	return rc;
 }

@@ -34,3 +34,6 @@ void rpc_tls_shutdown(struct rpc_tls *t);
 int rpc_tls_export_keying_material(struct rpc_tls *t, const char *label, void *out, size_t len);
 /* Returns the peer's host name; NULL without a certificate or before the handshake. */
 const char *rpc_tls_peer_name(const struct rpc_tls *t);
+bool rpc_tls_has_revoked_key(const struct rpc_tls *t);
+/* Fails like host_key_check(). */
+int rpc_tls_recheck_peer_key(struct rpc_tls *t, struct err *err);

@@ -7,6 +7,7 @@
 #include <openssl/err.h>
 #include <openssl/pem.h>
 
+#include "lib/base/paths.h"
 #include "lib/rpc/file_stamp.h"
 #include "lib/base/limits.h"
 
@@ -130,6 +131,8 @@ int tls_context_load(const char *ca_path, const char *cert_path, const char *key
 	tls->ca_path = str_dup(ca_path);
 	tls->cert_path = str_dup(cert_path);
 	tls->key_path = str_dup(key_path);
+	tls->host_keys_path =
+		str_printf("%.*s%s", (int)(basename(ca_path) - ca_path), ca_path, basename(PATH_PKI_HOST_KEYS));
 	tls->stamp = tls_files_stamp(tls);
 	rc = tls_load_cert_key_and_ca(tls, ca_path, cert_path, key_path, err);
 	if (rc < 0) {
@@ -239,6 +242,7 @@ void tls_context_free(struct tls_context *tls)
 	free(tls->ca_path);
 	free(tls->cert_path);
 	free(tls->key_path);
+	free(tls->host_keys_path);
 	free(tls->host);
 	free(tls->cluster_uuid);
 	free(tls);

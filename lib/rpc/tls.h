@@ -18,6 +18,12 @@ struct tls_context {
 	bool join;			  /* trusts a CA by its fingerprint */
 	bool short_packets;		  /* for a host that checks whether long ones are lost */
 	unsigned char ca_fingerprint[32]; /* join: SHA-256 of the only trusted CA */
+
+	char *host_keys_path; /* see host_keys.h; NULL: keys are not checked */
+	/* Refuses only revoked keys. For a host that looks for the members, which may have changed while it was off. */
+	bool accepts_unlisted_keys;
+	/* A client whose key is refused counts as one without a certificate, so that it can be told why. */
+	bool admits_revoked_clients;
 };
 
 /* Loads CA, certificate and key (paths); the cluster UUID comes from our own certificate. Errors name the file: the

@@ -61,8 +61,8 @@ def daemons_ms(lab, action):
     return result, {name: used_ms(lab, *kind) - before[name] for name, kind in kinds.items()}
 
 
-def commits(lab, host, name):
-    return LogLoad(lab, [host]).run("--clients", 1, "--seconds", LOAD_S, "--name", name)
+def commits(lab, host, name, token=""):
+    return LogLoad(lab, [host], token).run("--clients", 1, "--seconds", LOAD_S, "--name", name)
 
 
 def read_times(cluster):
@@ -128,7 +128,7 @@ def measure(lab):
         "commit": {
             "p50_ms_without_workers": alone["p50_ms"],
             "p50_ms": crowded["p50_ms"],
-            "p50_ms_on_worker": commits(lab, workers[1], "worker")["p50_ms"],
+            "p50_ms_on_worker": commits(lab, workers[1], "worker", cluster.admin_token())["p50_ms"],
             "member_us": round(busy["member"] * 1000 / crowded["commits"]),
             "worker_us": round(busy["worker"] * 1000 / crowded["commits"]),
         },

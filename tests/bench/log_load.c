@@ -130,6 +130,7 @@ static void client_send(struct client *client)
 	command_fill(client, &command, &note);
 	propose.command = &command;
 	message.id = client->seq;
+	message.credential = getenv("GANTRY_TOKEN") ?: message.credential;
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	message.propose = &propose;
 	uv_timer_start(&client->timer, on_overdue, LOAD_REPLY_MS, 0);

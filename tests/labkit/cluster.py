@@ -20,6 +20,7 @@ from .linux import patience
 POOL = "vms"
 STORE = "10.79.0.254"
 POLL_PAUSE_MAX_S = 10
+NEEDS_TOKEN = "whose root is no administrator"
 DAEMON_START_S = 60  # clusterctl's default
 
 
@@ -52,6 +53,7 @@ class Cluster:
         self.accel = accel or lab.accel
         self.hosts = hosts or lab.hosts
         self.workers = workers
+        self.token = None  # see admin_token()
         self.links = links
         self.progress = progress
         self.guests = {}  # name -> the guest's address
@@ -61,16 +63,31 @@ class Cluster:
 
     def ctl(self, *arguments, host=None, check=True, timeout=90):
         """Runs clusterctl on a host (default: any_host()). CompletedProcess with text."""
-        argv = ["clusterctl", *map(str, arguments)]
-        return self.lab.exec(host or self.any_host(), argv, check=check, timeout=timeout)
+        host, argv = host or self.any_host(), ["clusterctl", *map(str, arguments)]
+        try:
+            done = self.lab.exec(host, argv, check=check, timeout=timeout)
+            if NEEDS_TOKEN not in done.stderr:
+                return done
+        except LabError as error:
+            if NEEDS_TOKEN not in str(error):
+                raise
+        return self.lab.exec(host, ["env", f"GANTRY_TOKEN={self.admin_token()}", *argv], check=check, timeout=timeout)
+
+    def admin_token(self):
+        """For commands on workers, whose root is no administrator. ctl() uses it after such a refusal."""
+        if not self.token:
+            member = next(host["name"] for host in self.json("host", "list") if host["leader"])
+            self.ctl("user", "create", "lab", "--no-password", host=member)
+            self.ctl("grant", "lab", "admin", host=member)
+            self.token = self.ctl("token", "create", "lab", "--user", "lab", host=member).stdout.strip()
+        return self.token
 
     def json(self, *arguments, host=None):
         """What the cluster has, whole: tests look behind what scripts may rely on (docs/admin/json.md)."""
         return json.loads(self.whole_json(*arguments, host=host))
 
     def whole_json(self, *arguments, host=None):
-        command = ["clusterctl", "--all-fields", *map(str, arguments), "-o", "json"]
-        return self.lab.exec(host or self.any_host(), command, timeout=90).stdout
+        return self.ctl("--all-fields", *arguments, "-o", "json", host=host).stdout
 
     def start_ctl(self, *arguments, host=None):
         """The same in the background: Popen with pipes of text."""

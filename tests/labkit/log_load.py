@@ -6,6 +6,7 @@
 """
 
 import json
+import os
 import subprocess
 
 from .layout import LabError
@@ -17,7 +18,8 @@ class LogLoad:
     """One run at a time. The sockets are given as links, so that they stay where they are while a host is switched
     off and on."""
 
-    def __init__(self, lab, hosts=None):
+    def __init__(self, lab, hosts=None, token=""):
+        self.token = token  # needed on workers
         self.lab = lab
         self.hosts = hosts or lab.hosts
         self.program = lab.build / "tests" / "bench" / "log_load"
@@ -38,7 +40,11 @@ class LogLoad:
     def start(self, *options):
         sockets = [part for host in self.hosts for part in ("--socket", str(self.directory / host))]
         self.process = subprocess.Popen(
-            [str(self.program), *sockets, *map(str, options)], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
+            [str(self.program), *sockets, *map(str, options)],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+            env={**os.environ, "GANTRY_TOKEN": self.token},
         )
 
     def wait(self, timeout=120):

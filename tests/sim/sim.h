@@ -463,6 +463,8 @@ Gantry__Host *sim_host_entry(const struct sim_host *h);
 void worker_begin(struct sim *s, struct sim_host *h);
 /* The host's disk gets the members of its model. */
 void worker_save_members(struct sim *s, struct sim_host *h);
+/* Returns the host that proposes a user's command that was sent to h: a worker forwards it. NULL: there is none. */
+struct sim_host *worker_forward_request(struct sim *s, struct sim_host *h);
 void worker_change_role(struct sim *s, struct sim_host *h, bool worker);
 /* What the checkers have to know: a member has got a message of the worker, or has seen its connection closed. */
 void worker_record_contact(struct sim *s, const struct sim_host *worker);

@@ -1,4 +1,5 @@
 /* Bursts of commands, so that a fault strikes while some are in transit. */
+#include "lib/base/cleanup.h"
 #include "tests/sim/sim.h"
 
 #include <stdlib.h>
@@ -7,6 +8,8 @@
 #include "lib/base/buf.h"
 
 /* A command of a burst: asked once, and either acknowledged or not heard of again. */
+#define BURST_CLIENT "%s/burst"
+
 struct sim_shot {
 	struct sim *s;
 	struct sim_host *at;
@@ -27,17 +30,20 @@ static void free_burst_request(struct sim *s, struct sim_shot *shot)
 static void on_burst_reply(void *data, const Gantry__CommandResult *result)
 {
 	struct sim_shot *shot = data;
+	_cleanup_free_ char *client = str_printf(BURST_CLIENT, shot->at->name);
 
 	if (result->status == GANTRY__STATUS__STATUS_OK)
-		check_acknowledged(shot->s, "burst", shot->seq, result->log_index);
+		check_acknowledged(shot->s, client, shot->seq, result->log_index);
 	free_burst_request(shot->s, shot);
 }
 
 void burst_send(struct sim *s, struct sim_rng *rng, struct sim_host *h, unsigned n)
 {
 	Gantry__CmdEventRecord note = GANTRY__CMD_EVENT_RECORD__INIT;
+	/* A worker may only speak of itself. */
+	_cleanup_free_ char *subject = str_printf("host %s", h->name), *client = str_printf(BURST_CLIENT, h->name);
 
-	note.subject = "cluster";
+	note.subject = subject;
 	note.kind = "user-note";
 	note.text = "burst";
 	for (unsigned i = 0; i < n && host_clusterd_is_responsive(h); i++) {
@@ -48,7 +54,7 @@ void burst_send(struct sim *s, struct sim_rng *rng, struct sim_host *h, unsigned
 
 		*shot = (struct sim_shot){.s = s, .at = h, .seq = ++s->last_shot, .next = s->shots};
 		s->shots = shot;
-		c.client = "burst";
+		c.client = client;
 		c.seq = shot->seq;
 		c.body_case = GANTRY__COMMAND__BODY_EVENT_RECORD;
 		c.event_record = &note;

@@ -1,6 +1,7 @@
 /* The checkers of the log: what was applied anywhere is the truth, and everybody else must say the same.
  * docs/internals/simulation.md has the list of the invariants and what each one proves. */
 #include "lib/cluster/migration.h"
+#include "lib/pb/secret_mask.h"
 #include "tests/sim/sim.h"
 
 #include <stdlib.h>
@@ -458,6 +459,21 @@ static void on_snapshot_installed(struct sim *s, struct sim_host *h, uint64_t in
 	c->host[h->id].applied = index;
 }
 
+/* Leaves out the secrets, because workers get masks of them. */
+static uint64_t hash_add_command(const struct sim *s, uint64_t hash, const uint8_t *command, size_t len)
+{
+	Gantry__Command *c = s->o.workers || s->o.roles ? gantry__command__unpack(NULL, len, command) : NULL;
+	struct buf packed = {0};
+
+	if (!c)
+		return hash_add_bytes(hash, command, len);
+	secret_mask_pack(NULL, c, &packed);
+	hash = hash_add_bytes(hash, packed.data, packed.len);
+	buf_free(&packed);
+	gantry__command__free_unpacked(c, NULL);
+	return hash;
+}
+
 void check_applied(struct sim *s, struct sim_host *h, const struct node_action *a)
 {
 	struct sim_checks *c = s->checks;
@@ -473,7 +489,7 @@ void check_applied(struct sim *s, struct sim_host *h, const struct node_action *
 	if (index != c->host[h->id].applied + 1)
 		sim_violation(s, "order", "%s applies %lu after %lu", h->name, index, c->host[h->id].applied);
 	chain = hash_add(chain, a->u.applied.epoch);
-	chain = hash_add_bytes(chain, a->u.applied.command, a->u.applied.len);
+	chain = hash_add_command(s, chain, a->u.applied.command, a->u.applied.len);
 	chain = hash_add(chain, (uint64_t)a->u.applied.result->status << 40 ^ a->u.applied.result->task_id ^
 					a->u.applied.result->log_index << 8);
 	c->host[h->id].applied = index;
@@ -634,6 +650,21 @@ static void check_hosts(struct sim *s, const Gantry__ClusterModel *m)
 				      m->tasks[i]->domain_name);
 }
 
+/* A worker has masks, and does not know why a command with a secret was refused. */
+static void pack_state_as_on_worker(const struct node *n, struct buf *out)
+{
+	Gantry__ClusterModel *state = pb_clone(node_model(n)->state);
+
+	for (size_t i = 0; i < state->n_requests; i++)
+		if (state->requests[i]->result->status != GANTRY__STATUS__STATUS_OK)
+			pb_set_string(&state->requests[i]->result->text, NULL);
+	if (node_is_worker(n))
+		pb_pack(state, out);
+	else
+		secret_mask_pack(&state->mask_key, state, out);
+	gantry__cluster_model__free_unpacked(state, NULL);
+}
+
 void check_converged(struct sim *s)
 {
 	struct sim_checks *c = s->checks;
@@ -665,11 +696,11 @@ void check_converged(struct sim *s)
 		if (!first) {
 			first = node_model(host_node(h))->state;
 			check_state(s, node_model(host_node(h)), NULL);
-			pb_pack(first, &one);
+			pack_state_as_on_worker(host_node(h), &one);
 			continue;
 		}
 		other.len = 0;
-		pb_pack(node_model(host_node(h))->state, &other);
+		pack_state_as_on_worker(host_node(h), &other);
 		if (one.len != other.len || memcmp(one.data, other.data, one.len) != 0)
 			sim_violation(s, "agreement", "%s and %s end with different states", s->host[1].name, h->name);
 	}

@@ -142,7 +142,7 @@ static void on_awaited_reply(void *data, const Gantry__CommandResult *result)
 
 static int submit_command(struct sim *s, const struct sim_step *step, struct err *why)
 {
-	struct sim_host *h = &s->host[step->host];
+	struct sim_host *h = worker_forward_request(s, &s->host[step->host]) ?: &s->host[step->host];
 	struct node_event e = {.type = NODE_EVENT_PROPOSE, .now_ms = sim_clock_ms(s, h), .wall_ms = sim_wall_ms(s, h)};
 
 	if (!host_clusterd_is_responsive(h))

@@ -115,9 +115,9 @@ static void on_reply(void *data, const Gantry__CommandResult *result)
 static struct sim_host *random_host(struct sim *s, struct user *u)
 {
 	for (unsigned i = 0; i < 4; i++) {
-		struct sim_host *h = &s->host[1 + sim_random(&u->timing, s->o.hosts)];
+		struct sim_host *h = worker_forward_request(s, &s->host[1 + sim_random(&u->timing, s->o.hosts)]);
 
-		if (host_clusterd_is_responsive(h))
+		if (h)
 			return h;
 	}
 	return NULL;

@@ -128,6 +128,19 @@ void worker_change_role(struct sim *s, struct sim_host *h, bool worker)
 		h, LIFE_CLUSTERD, on_role_change, worker, NULL, NULL);
 }
 
+struct sim_host *worker_forward_request(struct sim *s, struct sim_host *h)
+{
+	uint32_t member;
+
+	if (!host_clusterd_is_responsive(h))
+		return NULL;
+	if (!node_is_worker(host_node(h)))
+		return h;
+	member = node_upstream_member(host_node(h));
+	h = member ? &s->host[member] : NULL;
+	return h && host_clusterd_is_responsive(h) && !node_is_worker(host_node(h)) ? h : NULL;
+}
+
 /* An operator who does not wait for one change before the next. */
 static void request_random_role_change(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
@@ -141,7 +154,8 @@ static void request_random_role_change(struct sim *s, struct sim_host *none, uin
 		return;
 	sim_schedule(s, sim_random(rng, sim_chance(rng, 0.3) ? 500000 : 30000000), NULL, LIFE_POWER,
 		     request_random_role_change, 0, NULL, NULL);
-	if (!host_clusterd_is_responsive(at))
+	at = worker_forward_request(s, at);
+	if (!at)
 		return;
 	role.name = h->name;
 	role.worker = sim_chance(rng, 0.9) ? !h->worker : h->worker;

@@ -228,6 +228,7 @@ unit_tests = {
   'clusterd/member/test_node_level': [dep_clusterd_core, dep_next_release],
   'clusterd/member/test_node_tie': [dep_scenarios],
   'clusterd/member/test_node_worker': [dep_clusterd_core],
+  'clusterd/member/test_worker_isolation': [dep_clusterd_core, dep_pbjson],
   'clusterd/member/test_recover': [dep_scenarios],
   'clusterd/sched/test_sched': [dep_clusterd_core],
   'clusterd/sched/test_sched_balance': [dep_clusterd_core],

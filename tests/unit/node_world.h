@@ -54,6 +54,7 @@ static struct {
 	unsigned replies, to_group; /* messages */
 	unsigned direct, may_wait;  /* messages over the connections that must leave at once; the others */
 	size_t queued, most_queued; /* bytes of the messages that are not delivered yet */
+	void (*observe)(struct member *m, const struct node_action *a); /* may be NULL */
 	Gantry__Status status;
 	char text[ERR_TEXT_MAX];
 } w;
@@ -75,6 +76,8 @@ static inline void act(void *data, const struct node_action *a)
 {
 	struct member *m = data;
 
+	if (w.observe)
+		w.observe(m, a);
 	switch (a->type) {
 	case NODE_ACTION_SEND:
 		w.to_group += !a->u.send.to;
@@ -173,7 +176,7 @@ static inline void keep_for_later(struct member *m, const struct message *msg)
 static inline void deliver_of_worker(struct member *m, const struct message *msg)
 {
 	Gantry__WorkerMessage *read = gantry__worker_message__unpack(NULL, msg->data.len, msg->data.data);
-	bool lost = m->gets_no_entries && read && read->body_case == GANTRY__WORKER_MESSAGE__BODY_ENTRY;
+	bool lost = m->gets_no_entries && read && read->body_case == GANTRY__WORKER_MESSAGE__BODY_COMMITTED;
 
 	if (read && read->body_case == GANTRY__WORKER_MESSAGE__BODY_PONG && read->pong->lease_ms)
 		m->lease_ms = read->pong->lease_ms;
@@ -317,7 +320,8 @@ static inline void note(struct member *m, const char *text)
 	Gantry__Command *c = command(GANTRY__COMMAND__BODY_EVENT_RECORD);
 
 	c->event_record = PB_NEW(Gantry__CmdEventRecord, gantry__cmd_event_record__init);
-	c->event_record->subject = str_printf("note %u", ++notes);
+	c->event_record->subject =
+		node_is_worker(m->node) ? str_printf("host %s", m->host) : str_printf("note %u", ++notes);
 	pb_set_string(&c->event_record->kind, "note");
 	pb_set_string(&c->event_record->text, text);
 	propose(m, c);

@@ -59,7 +59,7 @@ static void free_agent_client(struct client *c)
 
 /* The certificate of a removed host is still signed by the cluster, but gives no access. Without goals no host is
  * known. */
-static bool is_client_cluster_member(const struct client *c)
+static bool is_client_cluster_host(const struct client *c)
 {
 	const Gantry__AgentGoals *goals = c->host->goals;
 	const char *peer = c->conn ? rpc_conn_remote_cert_hostname(c->conn) : NULL;
@@ -68,6 +68,18 @@ static bool is_client_cluster_member(const struct client *c)
 	for (size_t i = 0; goals && peer && i < goals->n_peers; i++)
 		member |= strcmp(goals->peers[i]->name, peer) == 0;
 	return member;
+}
+
+/* Only members check the rights of users, so a worker's certificate is good for migrations only. */
+static bool is_client_worker(const struct client *c)
+{
+	const Gantry__AgentGoals *goals = c->host->goals;
+	const char *peer = c->conn ? rpc_conn_remote_cert_hostname(c->conn) : NULL;
+
+	for (size_t i = 0; goals && peer && i < goals->n_peers; i++)
+		if (strcmp(goals->peers[i]->name, peer) == 0)
+			return goals->peers[i]->worker;
+	return false;
 }
 
 /* A host of another cluster has no certificate. It may only open the channels of a migration, with its token. */
@@ -81,18 +93,21 @@ static bool accepts_cross_cluster_migration(const struct host *h)
 	return h->goals && h->goals->other_clusters;
 }
 
-static void reject_client_outside_cluster(struct client *c)
+static void reject_non_member_client(struct client *c)
 {
-	rpc_conn_close(c->conn, c->host->goals ? "the host that asks does not belong to the cluster"
-					       : "this agent does not know the cluster's hosts yet: try again");
+	if (is_client_worker(c))
+		rpc_conn_close(c->conn, "the host that asks is a worker: run this on a member");
+	else
+		rpc_conn_close(c->conn, c->host->goals ? "the host that asks does not belong to the cluster"
+						       : "this agent does not know the cluster's hosts yet: try again");
 }
 
 void agent_clients_drop_removed_hosts(struct agent *a)
 {
 	for (struct client *c = a->host.clients; c; c = c->next)
 		if (c->remote && c->conn && !c->hello && rpc_conn_remote_cert_hostname(c->conn) &&
-		    !is_client_cluster_member(c))
-			reject_client_outside_cluster(c);
+		    (!is_client_cluster_host(c) || ((c->console || c->vnc) && is_client_worker(c))))
+			reject_non_member_client(c);
 }
 
 static void handle_agent_client_hello(struct client *c, const Gantry__AgentHello *hello)
@@ -166,8 +181,8 @@ static void on_agent_message(struct client *c, Gantry__AgentMessage *message)
 	struct err err;
 	int rc = 0;
 
-	if (c->remote && message->body_case != BODY(HELLO) && !is_client_cluster_member(c)) {
-		reject_client_outside_cluster(c);
+	if (c->remote && message->body_case != BODY(HELLO) && (!is_client_cluster_host(c) || is_client_worker(c))) {
+		reject_non_member_client(c);
 		return;
 	}
 	switch (message->body_case) {
@@ -221,7 +236,7 @@ static void on_agent_message(struct client *c, Gantry__AgentMessage *message)
 static int accept_migration_channel(struct client *c, struct err *err)
 {
 	/* The source's goals may be newer than those of this host. */
-	int rc = is_client_cluster_member(c) || is_client_from_other_cluster(c)
+	int rc = is_client_cluster_host(c) || is_client_from_other_cluster(c)
 			 ? migration_host_accept_channel(c->host, c->conn, c->hello, err)
 			 : 1;
 
@@ -253,7 +268,7 @@ static size_t count_waiting_migration_channels(const struct client *like)
 /* c may be freed afterwards. */
 static void accept_bandwidth_probe(struct client *c)
 {
-	if (!is_client_cluster_member(c)) {
+	if (!is_client_cluster_host(c)) {
 		refuse_migration_channel(c, "the bandwidth is measured for hosts of the cluster only");
 		return;
 	}

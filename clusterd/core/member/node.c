@@ -30,12 +30,12 @@ static void queued_clog_event_free(struct node_queued *q)
 
 static void handle_clog_commit(struct node *n, const struct clog_action *a)
 {
-	Gantry__CommandResult *result =
-		node__apply_log_entry(n, a->u.commit.index, a->u.commit.epoch, a->u.commit.command, a->u.commit.len);
+	Gantry__CommandResult *result = node__apply_log_entry(n, a->u.commit.index, a->u.commit.epoch,
+							      a->u.commit.command, a->u.commit.len, STATUS(OK));
 
 	if (!result)
 		return;
-	node__stream_log_to_workers(n);
+	node__stream_log_to_workers(n, result->status);
 	if (a->u.commit.own && !node__reply_to_worker(n, a->u.commit.cookie, result, 0))
 		node__on_proposal_committed(n, a->u.commit.cookie, result);
 	gantry__command_result__free_unpacked(result, NULL);

@@ -9,6 +9,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/deadlines.h"
 #include "lib/cluster/condition.h"
+#include "lib/pb/secrets.h"
 
 #define AGENT_REFUSED_MS 2000
 #define AGENT_GONE_MS 3000 /* agents restart faster; shorter absences are not reported to the cluster */
@@ -149,9 +150,20 @@ static bool may_send_agent_goals(const struct node *n)
 		own->state != GANTRY__HOST_STATE__HOST_STATE_FENCING);
 }
 
+/* Returns false if this host is a worker that waits for a secret in them. */
+static bool emit_agent_goals(struct node *n, Gantry__AgentGoals *goals)
+{
+	Gantry__AgentGoals *copy = n->worker && secrets_present_in_message(goals) ? pb_clone(goals) : NULL;
+	bool complete = !n->worker || node__unmask_goals(n, copy ?: goals);
+
+	if (complete)
+		node__emit_action(n, &(struct node_action){.type = NODE_ACTION_GOALS, .u.goals = copy ?: goals});
+	gantry__agent_goals__free_unpacked(copy, NULL);
+	return complete;
+}
+
 static void send_goals_to_agent(struct node *n)
 {
-	struct node_action action = {.type = NODE_ACTION_GOALS};
 	struct node_agent *a = &n->agent;
 	Gantry__AgentGoals *goals;
 
@@ -160,18 +172,31 @@ static void send_goals_to_agent(struct node *n)
 	goals = goals_sent_pack_if_changed(&a->goals_sent, &n->model, n->host);
 	if (!goals)
 		return;
-	action.u.goals = goals;
-	node__emit_action(n, &action);
-	model_borrowed_goals_free(goals);
-	/* The report refers to the previous goals. */
-	if (a->report)
+	if (!emit_agent_goals(n, goals))
+		goals_sent_clear(&a->goals_sent);
+	else if (a->report) /* it refers to the previous goals */
 		a->report->untaken_index = 0;
+	model_borrowed_goals_free(goals);
 }
 
 bool node_agent_goals_are_current(const struct node *n)
 {
-	return !may_send_agent_goals(n) || !node_is_caught_up(n) ||
+	return !may_send_agent_goals(n) || !node_is_caught_up(n) || (n->worker && n->worker->lacks_secrets) ||
 	       goals_sent_are_in_sync(&n->agent.goals_sent, &n->model, n->host);
+}
+
+/* An agent that regains the quorum acts on its goals. So the present ones must follow at once. */
+static bool may_announce_quorum(struct node *n)
+{
+	Gantry__AgentGoals *goals;
+	bool complete;
+
+	if (!n->worker || n->agent.sent_quorate || !model_host(&n->model, n->host))
+		return true;
+	goals = model_build_agent_goals(&n->model, n->host, 0, 0);
+	complete = node__unmask_goals(n, goals);
+	gantry__agent_goals__free_unpacked(goals, NULL);
+	return complete;
 }
 
 static void send_quorum_to_agent(struct node *n)
@@ -182,7 +207,7 @@ static void send_quorum_to_agent(struct node *n)
 	if (!n->agent.connected || n->stopped)
 		return;
 	node_clog_status(n, &st);
-	n->agent.sent_quorate = action.u.quorum.quorate = node_is_quorate(n);
+	n->agent.sent_quorate = action.u.quorum.quorate = node_is_quorate(n) && may_announce_quorum(n);
 	if (n->agent.sent_quorate)
 		n->agent.quorate_ms = n->now_ms;
 	action.u.quorum.epoch = st.epoch;
@@ -247,6 +272,7 @@ void node__on_agent_connection_change(struct node *n, bool connected)
 	if (a->connected)
 		a->gone_since_ms = n->now_ms;
 	a->connected = connected;
+	a->sent_quorate = false;
 	/* A new connection needs all goals. */
 	goals_sent_clear(&a->goals_sent);
 	if (!connected)

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "lib/base/cleanup.h"
+#include "lib/pb/secret_mask.h"
 
 /* index and hash, in little endian on all hosts. */
 #define CHECKSUM_BYTES 16
@@ -77,8 +78,8 @@ static void swap_out_unhashed_state_strings(const Gantry__ClusterModel *s, char 
 
 /* Returns FNV-1a over eight bytes at a time: it detects accidents, not attacks. Of long parts that do not change any
  * more (history, ended tasks, clients' requests) it covers only what identifies each item. *len: size of the packed
- * state, from the last call. */
-static uint64_t hash_cluster_state(const struct model *m, bool whole, size_t *len)
+ * state, from the last call. The secrets, which workers lack, have a hash of their own. */
+static uint64_t hash_cluster_state(const struct model *m, bool whole, size_t *len, uint64_t *ret_secrets)
 {
 	Gantry__ClusterModel view = *m->state;
 	Gantry__Task **running = mem_alloc((view.n_tasks + 1) * sizeof(*running));
@@ -110,7 +111,7 @@ static uint64_t hash_cluster_state(const struct model *m, bool whole, size_t *le
 	}
 	buf_reserve(&packed, *len);
 	swap_out_unhashed_state_strings(&view, others);
-	pb_pack(&view, &packed);
+	*ret_secrets = secret_mask_pack(NULL, &view, &packed);
 	swap_out_unhashed_state_strings(&view, others);
 	*len = packed.len;
 	for (; i + sizeof(chunk) <= packed.len; i += sizeof(chunk)) {
@@ -200,7 +201,7 @@ uint64_t node__newest_state_checksum(const struct node *n, uint64_t *ret_index)
 	size_t i = (n->checksum.next_own + NODE_CHECKSUMS_KEPT - 1) % NODE_CHECKSUMS_KEPT;
 
 	*ret_index = n->checksum.own[i].index;
-	return n->checksum.own[i].hash;
+	return n->checksum.own[i].public_hash;
 }
 
 bool node__state_checksum_differs(const struct node *n, uint64_t index, uint64_t hash)
@@ -226,7 +227,7 @@ void node__checksum_state_after_apply(struct node *n, bool epoch_start)
 {
 	struct clog_event event = {.type = CLOG_EVENT_GOSSIP};
 	struct node_checksum *a = &n->checksum;
-	uint64_t index = n->model.state->applied_index;
+	uint64_t index = n->model.state->applied_index, hash, secrets;
 	bool whole = index % n->checksum_every == 0;
 	uint8_t message[CHECKSUM_BYTES];
 
@@ -234,7 +235,9 @@ void node__checksum_state_after_apply(struct node *n, bool epoch_start)
 	if (!(n->worker ? node_is_caught_up(n) : n->connected) || (!epoch_start && index % n->checksum_every))
 		return;
 	a->own[a->next_own].index = index;
-	a->own[a->next_own].hash = hash_cluster_state(&n->model, whole, &a->packed_len);
+	hash = hash_cluster_state(&n->model, whole, &a->packed_len, &secrets);
+	a->own[a->next_own].public_hash = hash;
+	a->own[a->next_own].hash = n->worker ? hash : state_hash_add(hash, secrets);
 	put_le64(message, index);
 	put_le64(message + 8, a->own[a->next_own].hash);
 	a->next_own = (a->next_own + 1) % NODE_CHECKSUMS_KEPT;

@@ -14,6 +14,7 @@
  *   node_recover.c     most hosts are permanently lost
  *   node_worker.c      this node is a worker: its member and its lease
  *   node_serve.c       the workers that follow this member
+ *   node_secrets.c     the secrets that a worker needs for its goals
  *   node_roster.c      what the members tell each other of their workers
  *   node_status_text.c the state for users */
 #pragma once
@@ -93,7 +94,7 @@ struct node_checksum_claim {
 
 struct node_checksum {
 	struct {
-		uint64_t index, hash;
+		uint64_t index, hash, public_hash; /* public_hash: without the secrets */
 	} own[NODE_CHECKSUMS_KEPT];
 	size_t next_own;
 	struct node_checksum_claim claims[LIMIT_MEMBERS * 4]; /* of the other members, a ring buffer */
@@ -180,6 +181,10 @@ struct node_serve {
 	uint32_t next_link_no;
 	struct buf snapshot; /* one for all workers that need it */
 	uint64_t snapshot_index, snapshot_used_ms;
+	struct node_outcome {
+		uint64_t index;
+		Gantry__Status status;
+	} * outcomes; /* of the newest entries, a ring buffer */
 };
 
 enum node_presence {
@@ -249,6 +254,9 @@ struct node_worker {
 	uint64_t lease_until_ms;
 	bool had_lease;
 	uint64_t ping_due_ms, connected_ms, listens_until_ms;
+	Gantry__WorkerSecrets *secrets; /* those of its goals */
+	bool lacks_secrets;		/* so its goals wait */
+	uint64_t secrets_due_ms;	/* no request for them is sent earlier */
 };
 
 struct node {
@@ -296,9 +304,10 @@ struct node {
 };
 
 /* ---- node_snapshot.c */
-/* Returns the result, which the caller owns, or NULL if this node has stepped out. */
+/* Returns the result, which the caller owns, or NULL if this node has stepped out. refusal: as for
+ * model_apply_or_refuse(). */
 Gantry__CommandResult *node__apply_log_entry(struct node *n, uint64_t index, uint64_t epoch, const uint8_t *command,
-					     size_t len);
+					     size_t len, Gantry__Status refusal);
 void node__install_model_snapshot(struct node *n, const uint8_t *data, size_t len);
 /* Answers CLOG_ACTION_NEED_SNAPSHOT. */
 void node__provide_model_snapshot(struct node *n);
@@ -324,13 +333,21 @@ void node__serve_workers_tick(struct node *n);
 void node__on_worker_conn_change(struct node *n, uint32_t worker, bool up, bool closed);
 void node__on_worker_message(struct node *n, uint32_t worker, const Gantry__WorkerMessage *m);
 /* Sends the command that was just applied to the workers that wait for it. */
-void node__stream_log_to_workers(struct node *n);
+void node__stream_log_to_workers(struct node *n, Gantry__Status status);
 /* Answers a command that was committed (result) or dropped (rc). Returns false if it is not a worker's. */
 bool node__reply_to_worker(struct node *n, uint64_t cookie, const Gantry__CommandResult *result, int rc);
 enum node_worker_log { NODE_WORKER_LOG_UNKNOWN, NODE_WORKER_LOG_AHEAD, NODE_WORKER_LOG_NOT_AHEAD };
 /* Returns whether a worker knows of commands that this member's log lacks. */
 enum node_worker_log node__check_worker_log_ahead(const struct node *n, uint32_t worker);
 void node__serve_workers_free(struct node *n);
+
+/* ---- node_secrets.c */
+/* On a member: answers with those of the secrets that are in the worker's goals. */
+void node__send_worker_secrets(struct node *n, uint32_t worker, const Gantry__WorkerSecrets *wanted);
+/* On a worker: replaces the masks in the goals, which are on the heap. If it lacks a secret, asks for it and returns
+ * false. */
+bool node__unmask_goals(struct node *n, Gantry__AgentGoals *goals);
+void node__store_worker_secrets(struct node *n, const Gantry__WorkerSecrets *given);
 
 /* ---- node_roster.c */
 /* For arrays that are sorted by the node id with which each item begins. Returns NULL if there is no such item. */
@@ -406,7 +423,7 @@ void node__agent_free(struct node *n);
 void node__checksum_state_after_apply(struct node *n, bool epoch_start);
 /* Reports faults of the state and keeps them for node_invariant_violations(). */
 void node__check_state_invariants(struct node *n);
-/* Returns this node's newest hash, and its index in ret_index; 0: none. */
+/* Returns this node's newest hash without the secrets, and its index in ret_index; 0: none. */
 uint64_t node__newest_state_checksum(const struct node *n, uint64_t *ret_index);
 /* Returns whether this node has another hash for that entry. */
 bool node__state_checksum_differs(const struct node *n, uint64_t index, uint64_t hash);

@@ -1,13 +1,15 @@
 /* The workers that are connected to this member. Each gets the entries that this member has applied, or a snapshot
- * first, and the lease that its pings have earned (node_roster.c). Their commands go into the log like this member's
- * own. */
+ * first, and the lease that its pings have earned (node_roster.c). It gets masks in place of all secrets. Its commands
+ * go into the log if they are about itself (access_worker.h). */
 #include "clusterd/core/member/node_internal.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "clusterd/core/model/access/access_worker.h"
 #include "lib/base/deadlines.h"
+#include "lib/pb/secret_mask.h"
 
 /* A message is recent if the pong that it names is. Older ones have waited in the network, or for a stopped process:
  * their sender may be dead, or may have sent newer commands through another member. */
@@ -15,6 +17,7 @@
 #define WINDOW_BYTES (2u << 20) /* that are sent to a worker before it has to confirm some */
 #define SNAPSHOT_PART_BYTES (256u << 10)
 #define SNAPSHOTS_AT_ONCE 8
+#define OUTCOMES_KEPT 8192 /* a worker that lags further may need a snapshot */
 #define SNAPSHOT_KEPT_MS 10000
 /* The cookie of a worker's command in the log: this bit, the number of the connection, and the worker's cookie. */
 #define COOKIE_WORKER (UINT64_C(1) << 63)
@@ -29,9 +32,17 @@ static struct node_served *find_served_worker_host(const struct node *n, uint32_
 
 /* ---- snapshots and entries ---------------------------------------------------------------- */
 
+static const struct node_outcome *find_entry_outcome(const struct node *n, uint64_t index)
+{
+	const struct node_outcome *o = n->serve.outcomes ? &n->serve.outcomes[index % OUTCOMES_KEPT] : NULL;
+
+	return o && o->index == index ? o : NULL;
+}
+
 static bool can_stream_log_from_index(const struct node *n, uint64_t index)
 {
-	return index == n->model.state->applied_index || clog_entry_at(n->clog, index + 1);
+	return index == n->model.state->applied_index ||
+	       (clog_entry_at(n->clog, index + 1) && find_entry_outcome(n, index + 1));
 }
 
 static void begin_worker_state_transfer(struct node *n, struct node_served *w)
@@ -45,7 +56,7 @@ static void begin_worker_state_transfer(struct node *n, struct node_served *w)
 		return;
 	if (!serve->snapshot.len || !can_stream_log_from_index(n, serve->snapshot_index)) {
 		serve->snapshot.len = 0;
-		model_serialize(&n->model, &serve->snapshot);
+		secret_mask_pack(&n->model.state->mask_key, n->model.state, &serve->snapshot);
 		serve->snapshot_index = n->model.state->applied_index;
 		for (size_t i = 0; i < serve->n; i++)
 			serve->workers[i].snapshot_sent = 0;
@@ -82,16 +93,34 @@ static void send_snapshot_to_worker(struct node *n, struct node_served *w, uint6
 	w->bytes = 0;
 }
 
+/* Returns false if the log lacks the entry, or if it has secrets and its outcome is not known any more. */
 static bool pack_log_entry(const struct node *n, uint64_t index, struct buf *out)
 {
+	const Gantry__LogEntry *e = clog_entry_at(n->clog, index);
+	const struct node_outcome *outcome = find_entry_outcome(n, index);
 	Gantry__WorkerMessage m = GANTRY__WORKER_MESSAGE__INIT;
+	Gantry__WorkerEntry body = GANTRY__WORKER_ENTRY__INIT;
+	struct buf masked = {0};
+	Gantry__Command *c;
 
-	m.body_case = GANTRY__WORKER_MESSAGE__BODY_ENTRY;
-	m.entry = (Gantry__LogEntry *)clog_entry_at(n->clog, index);
+	if (!e)
+		return false;
+	c = gantry__command__unpack(NULL, e->command.len, e->command.data);
+	body.index = e->index;
+	body.epoch = e->epoch;
+	body.masked = c && secrets_present_in_message(c);
+	if (body.masked && outcome) {
+		body.status = outcome->status;
+		secret_mask_pack(body.status == STATUS(OK) ? &n->model.state->mask_key : NULL, c, &masked);
+	}
+	body.command = body.masked ? (ProtobufCBinaryData){.data = masked.data, .len = masked.len} : e->command;
+	m.body_case = GANTRY__WORKER_MESSAGE__BODY_COMMITTED;
+	m.committed = &body;
 	out->len = 0;
-	if (m.entry)
-		pb_pack(&m, out);
-	return m.entry != NULL;
+	pb_pack(&m, out);
+	buf_free(&masked);
+	gantry__command__free_unpacked(c, NULL);
+	return !body.masked || outcome;
 }
 
 static void send_log_entry_to_worker(struct node *n, struct node_served *w, const struct buf *packed)
@@ -116,11 +145,14 @@ static void send_log_entries_to_worker(struct node *n, struct node_served *w, si
 	buf_free(&packed);
 }
 
-void node__stream_log_to_workers(struct node *n)
+void node__stream_log_to_workers(struct node *n, Gantry__Status status)
 {
 	uint64_t index = n->model.state->applied_index;
 	struct buf packed = {0};
 
+	if (!n->serve.outcomes)
+		n->serve.outcomes = mem_alloc(OUTCOMES_KEPT * sizeof(*n->serve.outcomes));
+	n->serve.outcomes[index % OUTCOMES_KEPT] = (struct node_outcome){index, status};
 	if (!n->serve.n || !pack_log_entry(n, index, &packed))
 		return;
 	for (size_t i = 0; i < n->serve.n; i++)
@@ -272,41 +304,36 @@ bool node__reply_to_worker(struct node *n, uint64_t cookie, const Gantry__Comman
 	return true;
 }
 
-/* A worker's clusterd checks its commands as a member's does. Those that could harm the log are checked again. */
-static bool is_worker_command_forbidden(const struct node *n, const struct node_served *w,
-					const Gantry__WorkerPropose *p)
+static void propose_for_worker(struct node *n, const struct node_served *w, uint64_t cookie, Gantry__Command *c)
 {
-	Gantry__Command *c = gantry__command__unpack(NULL, p->command.len, p->command.data);
-	const Gantry__Host *own = model_host_by_node_id(&n->model, w->node_id);
-	bool refused = !c || c->proposer != w->node_id || c->version > model_feature_level(&n->model) ||
-		       command_required_proposer(c, BY_USER | BY_HOST) || !own;
+	struct clog_event event = {.type = CLOG_EVENT_PROPOSE};
+	struct buf packed = {0};
 
-	/* Otherwise it could take another host's migration address, and get a certificate for it. */
-	if (!refused && c->body_case == GANTRY__COMMAND__BODY_HOST_INFO)
-		refused = c->host_info->host && strcmp(c->host_info->host->name, own->name) != 0;
-	/* Or have another host evacuated. */
-	if (!refused && c->body_case == GANTRY__COMMAND__BODY_HOST_CONDITION)
-		refused = strcmp(c->host_condition->host, own->name) != 0;
-	gantry__command__free_unpacked(c, NULL);
-	return refused;
+	/* The time of a command also decides about other hosts' objects. */
+	c->time_ms = n->wall_ms;
+	pb_pack(c, &packed);
+	event.u.propose.command = packed.data;
+	event.u.propose.len = packed.len;
+	event.u.propose.cookie = COOKIE_WORKER | (uint64_t)w->link_no << COOKIE_BITS | (cookie & COOKIE_MASK);
+	node__enqueue_clog_event(n, &event);
+	buf_free(&packed);
 }
 
 static void on_worker_proposal(struct node *n, struct node_served *w, const Gantry__WorkerPropose *p)
 {
-	struct clog_event event = {.type = CLOG_EVENT_PROPOSE};
+	Gantry__Command *c = gantry__command__unpack(NULL, p->command.len, p->command.data);
+	const Gantry__Host *own = model_host_by_node_id(&n->model, w->node_id);
 	Gantry__CommandResult refusal = GANTRY__COMMAND_RESULT__INIT;
 
 	refusal.status = STATUS(PERMISSION);
-	refusal.text = (char *)"the member does not take this command from a worker";
-	event.u.propose.command = p->command.data;
-	event.u.propose.len = p->command.len;
-	event.u.propose.cookie = COOKIE_WORKER | (uint64_t)w->link_no << COOKIE_BITS | (p->cookie & COOKIE_MASK);
+	refusal.text = (char *)"a worker can only report on itself and its own domains, volumes and tasks";
 	if (!is_pong_recent(n, p->pong_ms) || !w->next)
 		reply_to_worker(n, w, p->cookie, NULL, -ENOTCONN);
-	else if (is_worker_command_forbidden(n, w, p))
+	else if (!c || !own || !access_worker_may_propose(&n->model, own, c))
 		reply_to_worker(n, w, p->cookie, &refusal, 0);
 	else
-		node__enqueue_clog_event(n, &event);
+		propose_for_worker(n, w, p->cookie, c);
+	gantry__command__free_unpacked(c, NULL);
 }
 
 void node__on_worker_message(struct node *n, uint32_t worker, const Gantry__WorkerMessage *m)
@@ -319,7 +346,10 @@ void node__on_worker_message(struct node *n, uint32_t worker, const Gantry__Work
 		on_worker_ping(n, w, m->ping);
 	else if (m->body_case == GANTRY__WORKER_MESSAGE__BODY_PROPOSE)
 		on_worker_proposal(n, w, m->propose);
-	else if (m->body_case == GANTRY__WORKER_MESSAGE__BODY_GOSSIP && w->next)
+	else if (m->body_case == GANTRY__WORKER_MESSAGE__BODY_SECRETS && w->next)
+		node__send_worker_secrets(n, worker, m->secrets);
+	else if (m->body_case == GANTRY__WORKER_MESSAGE__BODY_GOSSIP && w->next &&
+		 m->gossip->data.len <= LIMIT_CLOG_COMMAND_BYTES)
 		node__queue_worker_gossip(n, worker, m->gossip);
 }
 
@@ -355,5 +385,6 @@ void node__serve_workers_tick(struct node *n)
 void node__serve_workers_free(struct node *n)
 {
 	free(n->serve.workers);
+	free(n->serve.outcomes);
 	buf_free(&n->serve.snapshot);
 }

@@ -9,7 +9,7 @@
 #define LEADER_SNAPSHOT_FACTOR 4 /* see can_snapshot_model_now() */
 
 Gantry__CommandResult *node__apply_log_entry(struct node *n, uint64_t index, uint64_t epoch, const uint8_t *command,
-					     size_t len)
+					     size_t len, Gantry__Status refusal)
 {
 	struct node_action a = {.type = NODE_ACTION_APPLIED,
 				.u.applied = {.index = index, .epoch = epoch, .command = command, .len = len}};
@@ -20,7 +20,7 @@ Gantry__CommandResult *node__apply_log_entry(struct node *n, uint64_t index, uin
 
 	if (n->stopped)
 		return NULL;
-	rc = model_apply(&n->model, index, epoch, command, len, &result, &err);
+	rc = model_apply_or_refuse(&n->model, index, epoch, command, len, refusal, &result, &err);
 	if (rc < 0) {
 		char why[ERR_TEXT_MAX + 160];
 

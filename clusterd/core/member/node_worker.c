@@ -95,6 +95,7 @@ static void stop_following_upstream_host(struct node *n)
 
 	w->followed = 0;
 	w->serves = false;
+	w->secrets_due_ms = 0;
 	buf_free(&w->snapshot);
 	n->membership_changed = true;
 	for (struct proposal *p = proposals_next_after_cookie(&n->proposals, 0); p;) {
@@ -274,6 +275,8 @@ void node__worker_tick(struct node *n)
 	if (n->now_ms < w->ping_due_ms)
 		return;
 	w->ping_due_ms = n->now_ms + DEADLINE_PING_MS - NODE_TICK_MS / 2;
+	if (w->lacks_secrets)
+		n->model.touched = n->model_changed = true; /* it asks again */
 	for (size_t i = 0; i < w->n_members; i++)
 		if (w->members[i].link == LINKED)
 			ping_upstream_host(n, &w->members[i]);
@@ -284,6 +287,26 @@ void node__worker_tick(struct node *n)
 static bool pongs_report_same_cluster_status(const Gantry__WorkerPong *a, const Gantry__WorkerPong *b)
 {
 	return a && a->epoch == b->epoch && a->serves == b->serves && a->n_synced == b->n_synced;
+}
+
+static void discard_diverged_state(struct node *n, struct node_member_link *m, uint64_t index)
+{
+	node__log_message(n, NODE_ERROR,
+			  "the state of host %s differs from ours as of command %" PRIu64 ": it is fetched again",
+			  m->host->name, index);
+	n->checksum = (struct node_checksum){0};
+	n->worker->state_is_wrong = true;
+	n->worker->lease_until_ms = 0;
+	disconnect_upstream_host(n, m);
+}
+
+static void on_upstream_secrets(struct node *n, struct node_member_link *m, const Gantry__WorkerSecrets *given)
+{
+	/* With the same state the member would have found them. */
+	if (given->index && !given->n_secrets)
+		discard_diverged_state(n, m, given->index);
+	else
+		node__store_worker_secrets(n, given);
 }
 
 static void on_upstream_pong(struct node *n, struct node_member_link *m, const Gantry__WorkerPong *pong)
@@ -302,21 +325,15 @@ static void on_upstream_pong(struct node *n, struct node_member_link *m, const G
 	gantry__worker_pong__free_unpacked(w->pong, NULL);
 	w->pong = pb_clone(pong);
 	record_worker_lease_offer(n, pong);
-	if (!w->serves || pong->epoch != n->model.state->applied_epoch ||
-	    !node__state_checksum_differs(n, pong->hash_index, pong->hash))
-		return;
-	node__log_message(n, NODE_ERROR,
-			  "the state of host %s differs from ours as of command %" PRIu64 ": it is fetched again",
-			  m->host->name, pong->hash_index);
-	n->checksum = (struct node_checksum){0};
-	w->state_is_wrong = true;
-	w->lease_until_ms = 0;
-	disconnect_upstream_host(n, m);
+	if (w->serves && pong->epoch == n->model.state->applied_epoch &&
+	    node__state_checksum_differs(n, pong->hash_index, pong->hash))
+		discard_diverged_state(n, m, pong->hash_index);
 }
 
-static void on_streamed_log_entry(struct node *n, struct node_member_link *m, const Gantry__LogEntry *e)
+static void on_streamed_log_entry(struct node *n, struct node_member_link *m, const Gantry__WorkerEntry *e)
 {
 	const Gantry__ClusterModel *s = n->model.state;
+	Gantry__CommandResult *result;
 
 	if (e->index != s->applied_index + 1 || e->epoch < s->applied_epoch) {
 		node__log_message(n, NODE_WARNING, "%s has sent command %" PRIu64 " after command %" PRIu64,
@@ -324,8 +341,10 @@ static void on_streamed_log_entry(struct node *n, struct node_member_link *m, co
 		disconnect_upstream_host(n, m);
 		return;
 	}
-	gantry__command_result__free_unpacked(
-		node__apply_log_entry(n, e->index, e->epoch, e->command.data, e->command.len), NULL);
+	result = node__apply_log_entry(n, e->index, e->epoch, e->command.data, e->command.len, e->status);
+	if (result && e->masked && result->status != e->status)
+		discard_diverged_state(n, m, e->index);
+	gantry__command_result__free_unpacked(result, NULL);
 }
 
 static void on_streamed_model_snapshot(struct node *n, struct node_member_link *m, const Gantry__WorkerSnapshot *part)
@@ -371,8 +390,10 @@ void node__on_upstream_message(struct node *n, uint32_t member, const Gantry__Wo
 		on_upstream_pong(n, m, message->pong);
 	else if (member != n->worker->followed)
 		return;
-	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_ENTRY)
-		on_streamed_log_entry(n, m, message->entry);
+	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_COMMITTED)
+		on_streamed_log_entry(n, m, message->committed);
+	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_SECRETS)
+		on_upstream_secrets(n, m, message->secrets);
 	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_SNAPSHOT)
 		on_streamed_model_snapshot(n, m, message->snapshot);
 	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_REPLY)
@@ -442,6 +463,7 @@ void node_start_as_worker(struct node *n, uint32_t node_id, Gantry__Host *const 
 	n->now_ms = n->agent.gone_since_ms = n->membership.requested_ms = now_ms;
 	n->node_id = node_id;
 	n->worker = mem_alloc(sizeof(*n->worker));
+	n->worker->secrets = PB_NEW(Gantry__WorkerSecrets, gantry__worker_secrets__init);
 	for (size_t i = 0; i < n_members; i++)
 		add_upstream_candidate(n, members[i]);
 }
@@ -456,6 +478,7 @@ void node__worker_free(struct node *n)
 		gantry__host__free_unpacked(w->members[i].host, NULL);
 	gantry__worker_pong__free_unpacked(w->pong, NULL);
 	buf_free(&w->snapshot);
+	gantry__worker_secrets__free_unpacked(w->secrets, NULL);
 	free(w);
 }
 

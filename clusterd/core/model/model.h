@@ -47,6 +47,10 @@ uint32_t model_max_feature_level(const struct model *m);
  * (gantry__command_result__free_unpacked). */
 int model_apply(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *command, size_t len,
 		Gantry__CommandResult **ret, struct err *err);
+/* The same, but refuses the command with this status unless it is STATUS_OK. A worker cannot see whether a secret is
+ * valid. Fails like model_apply(). */
+int model_apply_or_refuse(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *command, size_t len,
+			  Gantry__Status refusal, Gantry__CommandResult **ret, struct err *err);
 void model_serialize(const struct model *m, struct buf *out);
 /* Replaces the state by a snapshot. -EBADMSG: it cannot be decoded; -ENOTSUP: its feature level is too new for
  * this program; -ESTALE: it is below LEVEL_OLDEST. */
@@ -139,3 +143,9 @@ void model_copy(const struct model *m, struct model *ret);
 /* Copies the model as it would be after the command, or fails like model_dry_run(). The caller owns the copy
  * (model_free()). */
 int model_copy_after_command(const struct model *m, const Gantry__Command *command, struct model *ret, struct err *err);
+
+/* Returns the position of the host's first domain from this one on, or SIZE_MAX. */
+size_t model_next_domain_on_host(const struct model *m, const char *host, size_t from);
+#define MODEL_EACH_ON(i, m, host)                                                                                      \
+	for (size_t i = model_next_domain_on_host(m, host, 0); i != SIZE_MAX;                                          \
+	     i = model_next_domain_on_host(m, host, i + 1))

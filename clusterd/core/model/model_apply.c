@@ -196,8 +196,8 @@ static int check_model_after_command(const struct model *m, struct err *err)
 #endif
 }
 
-int model_apply(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *command, size_t len,
-		Gantry__CommandResult **ret, struct err *err)
+int model_apply_or_refuse(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *command, size_t len,
+			  Gantry__Status refusal, Gantry__CommandResult **ret, struct err *err)
 {
 	static const Gantry__Command no_command = GANTRY__COMMAND__INIT;
 	Gantry__Command *cmd = gantry__command__unpack(NULL, len, command);
@@ -227,6 +227,8 @@ int model_apply(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *
 		a.result->log_index = index;
 		if (!cmd)
 			model__refuse(&a, STATUS(BAD_DATA), "a command of %zu bytes that cannot be read", len);
+		else if (refusal)
+			model__refuse(&a, refusal, "the members have refused this command");
 		else
 			apply_command_tracking_changes(&a);
 		model__cache_request_result(m, a.cmd, a.result);
@@ -243,6 +245,12 @@ int model_apply(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *
 		*ret = NULL;
 	}
 	return rc;
+}
+
+int model_apply(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *command, size_t len,
+		Gantry__CommandResult **ret, struct err *err)
+{
+	return model_apply_or_refuse(m, index, epoch, command, len, STATUS(OK), ret, err);
 }
 
 int model__apply_unlogged_command(struct model *m, const Gantry__Command *command, struct err *err)

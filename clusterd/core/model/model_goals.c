@@ -198,6 +198,7 @@ Gantry__AgentGoals *model_borrow_agent_goals(const struct model *m, const char *
 		peer = PB_NEW(Gantry__PeerHost, gantry__peer_host__init);
 		peer->node_id = h->node_id;
 		peer->name = h->name;
+		peer->worker = h->worker;
 		peer->address = h->address;
 		peer->links = h->links;
 		peer->n_links = h->n_links;

@@ -178,11 +178,6 @@ size_t model_next_index_in_subset(const struct model *m, enum model_set set, siz
 #define MODEL_EACH(i, m, set)                                                                                          \
 	for (size_t i = model_next_index_in_subset(m, set, 0); i != SIZE_MAX;                                          \
 	     i = model_next_index_in_subset(m, set, i + 1))
-/* The same for the domains that a host owns. */
-size_t model_next_domain_on_host(const struct model *m, const char *host, size_t from);
-#define MODEL_EACH_ON(i, m, host)                                                                                      \
-	for (size_t i = model_next_domain_on_host(m, host, 0); i != SIZE_MAX;                                          \
-	     i = model_next_domain_on_host(m, host, i + 1))
 /* The same for the agent of one host. It returns all domains for another host than model.own_host. */
 static inline size_t model__next_domain_for_agent(const struct model *m, const char *host, size_t from)
 {

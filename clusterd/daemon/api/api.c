@@ -18,8 +18,8 @@
 
 static bool request_needs_host_reports(const struct api_client *client, const Gantry__CtlMessage *m)
 {
-	/* Such a request is refused anyway. */
-	if (client->unprivileged && !*m->credential)
+	/* Such a request is refused or passed on. */
+	if ((client->unprivileged && !*m->credential) || api__is_request_for_member(client, m))
 		return false;
 	return m->body_case == GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST ||
 	       m->body_case == GANTRY__CTL_MESSAGE__BODY_PLAN_REQUEST;
@@ -59,6 +59,8 @@ static void free_deferred_requests(struct api_client *client)
 
 /* ---- clients */
 
+#define FORMER_HOST "this certificate belongs to a host that is not a member of the cluster (any more)"
+
 /* Returns why the peer may not send this request, or NULL if it may. Local clients are checked by api__authorize(). */
 static const char *remote_request_denial_reason(struct api_client *client, const Gantry__CtlMessage *m)
 {
@@ -71,6 +73,8 @@ static const char *remote_request_denial_reason(struct api_client *client, const
 	/* Removed hosts send this to find out that they were removed. */
 	if (peer && m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP_CHECK)
 		return NULL;
+	if (rpc_conn_has_revoked_key(client->conn))
+		return m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP_CHECK ? NULL : FORMER_HOST;
 	if (!peer)
 		return m->body_case == GANTRY__CTL_MESSAGE__BODY_JOIN ||
 				       m->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_CALL ||
@@ -80,7 +84,7 @@ static const char *remote_request_denial_reason(struct api_client *client, const
 			       : "without the certificate of a cluster host only joining is allowed: run this on a "
 				 "host of the cluster";
 	if (model->state->n_hosts && !model_host(model, peer))
-		return "this certificate belongs to a host that is not a member of the cluster (any more)";
+		return FORMER_HOST;
 	return NULL;
 }
 
@@ -322,6 +326,18 @@ static void on_api_client_frame(struct rpc_conn *conn, const struct frame *frame
 		handle_api_request(client, m);
 }
 
+static void authorize_and_dispatch_request(struct api_client *client, Gantry__CtlMessage *m)
+{
+	if (api__refuse_member_only_request(client, m))
+		return;
+	if (api__is_request_for_member(client, m))
+		api__forward_to_member(client, m);
+	else if (api__authorize(client, m) && !api__return_request_to_worker(client, m) &&
+		 !api__on_audit_query(client, m) && !api__on_users_request(client, m) &&
+		 !api__on_upload_or_download(client, m))
+		dispatch_api_request(client, m);
+}
+
 /* Checks and handles a request, and frees it. */
 static void handle_api_request(struct api_client *client, Gantry__CtlMessage *m)
 {
@@ -331,12 +347,11 @@ static void handle_api_request(struct api_client *client, Gantry__CtlMessage *m)
 		on_member_link_request(client, m->id, m->link);
 	} else {
 		client->message = m;
+		api__classify_remote_client(client, m);
 		if (why)
 			deny_api_request(client, why);
-		else if (api__authorize(client, m) && !api__refuse_member_only_request(client, m) &&
-			 !api__on_audit_query(client, m) && !api__on_users_request(client, m) &&
-			 !api__on_upload_or_download(client, m))
-			dispatch_api_request(client, m);
+		else
+			authorize_and_dispatch_request(client, m);
 		client->message = NULL;
 	}
 	gantry__ctl_message__free_unpacked(m, NULL);
@@ -344,8 +359,9 @@ static void handle_api_request(struct api_client *client, Gantry__CtlMessage *m)
 
 static void on_api_client_open(struct rpc_conn *conn, void *data)
 {
-	const struct api_client *client = data;
+	struct api_client *client = data;
 
+	api__limit_worker_client(client);
 	if (client->refusal)
 		rpc_conn_abort(conn, client->refusal);
 }
@@ -354,6 +370,7 @@ static void on_api_client_writable(struct rpc_conn *conn, void *data)
 {
 	api__on_console_client_writable(data);
 	api__on_repo_client_writable(data);
+	api__on_forwarded_client_writable(data);
 }
 
 static void on_api_client_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
@@ -438,6 +455,7 @@ int api_listen_tls(struct api *api, const char *address, int port, struct tls_co
 
 	if (rc == 0) {
 		api->tls = tls;
+		tls->admits_revoked_clients = true;
 		if (!api->config.worker)
 			api__fetch_ca_key(api);
 	}

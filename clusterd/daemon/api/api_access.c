@@ -1,10 +1,11 @@
-/* Checks whether a client may send a request. Root of this host and the hosts of the cluster may do everything.
+/* Checks whether a client may send a request. Root of this host and the members of the cluster may do everything.
  * Other users need a token, and their rights decide (clusterd/core/model/access/access.h). If a request of root
  * contains a token, the rights of the token's user apply. */
 #include <errno.h>
 #include <time.h>
 
 #include "clusterd/core/model/access/access.h"
+#include "clusterd/core/model/access/access_worker.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "lib/base/credential.h"
 
@@ -44,6 +45,8 @@ static bool authorize_api_request(struct api_client *client, const struct model 
 
 	client->user = NULL;
 	if (request_needs_no_token(m) || (!*m->credential && !client->unprivileged))
+		return true;
+	if (client->remote && access_worker_may_request(m))
 		return true;
 	credential_hash(m->credential, hash);
 	client->user = access_user_by_token(model, hash, api__wall_ms());

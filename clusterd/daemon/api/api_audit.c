@@ -14,16 +14,15 @@
 
 /* ---- who */
 
-/* Returns the address of the HTTPS client for which the message was sent, or NULL. Only gantry-httpd and root can name
- * one. */
-static const char *https_client_address(const struct api_client *client, const Gantry__CtlMessage *m)
+const char *api__https_client_address(const struct api_client *client, const Gantry__CtlMessage *m)
 {
 	bool login = m->body_case == GANTRY__CTL_MESSAGE__BODY_LOGIN;
 	const char *address = login ? m->login->address : m->address;
 	struct in6_addr bytes;
 
-	if ((!login && !*m->credential) || client->remote ||
-	    (client->unprivileged && client->uid != client->api->config.httpd_uid))
+	if ((!login && !*m->credential) ||
+	    (client->remote ? !api__forwarding_worker(client, m)
+			    : client->unprivileged && client->uid != client->api->config.httpd_uid))
 		return NULL;
 	/* A socket for IPv6 reports its IPv4 clients in this form. */
 	if (strncmp(address, MAPPED, strlen(MAPPED)) == 0 && strchr(address, '.'))
@@ -46,8 +45,8 @@ Gantry__Actor *api__request_actor(const struct api_client *client)
 	const Gantry__CtlMessage *m = client->message;
 	const struct model *model = client->api->ops.model(client->api->data);
 	Gantry__Actor *by = PB_NEW(Gantry__Actor, gantry__actor__init);
-	bool trusted = client->remote ? rpc_conn_remote_cert_hostname(client->conn) != NULL : !client->unprivileged;
-	const char *https = https_client_address(client, m);
+	bool trusted = !client->unprivileged && (!client->remote || rpc_conn_remote_cert_hostname(client->conn));
+	const char *https = api__https_client_address(client, m);
 	_cleanup_free_ char *own = direct_client_address(client);
 	const Gantry__Token *token = NULL;
 
@@ -64,7 +63,7 @@ Gantry__Actor *api__request_actor(const struct api_client *client)
 		pb_set_string(&by->token, token->name);
 	}
 	by->via = !https ? WAY(CLI) : !*m->credential || (token && token->session) ? WAY(CONSOLE) : WAY(API);
-	pb_set_string(&by->address, https ? https : own);
+	by->address = https && client->remote ? str_printf("%s via %s", https, own) : str_dup(https ?: own);
 	pb_set_string(&by->host, client->api->config.host);
 	return by;
 }

@@ -104,8 +104,6 @@ static void start_audit_query(struct api_client *client, const Gantry__CtlMessag
 	struct api_request *r;
 	struct query *q;
 
-	if (!fetch && api__forward_to_member_host(client, "the audit log"))
-		return;
 	if (!api->config.audit || (!fetch && api->n_audit_queries >= LIMIT_AUDIT_LOG_QUERIES)) {
 		api__send_error(client, m->id, STATUS(RETRY), "the audit log of %s is busy: try again",
 				api->config.host);

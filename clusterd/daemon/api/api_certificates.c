@@ -158,7 +158,7 @@ static void on_certificates_request(struct api_client *client, uint64_t id)
 	const Gantry__ClusterModel *s = api__model(client->api)->state;
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 
-	pb_set_string(&list->host, client->api->config.host);
+	pb_set_string(&list->host, api__request_host(client));
 	for (size_t i = 0; i < s->n_authorities; i++)
 		PB_APPEND(list, authorities, pb_clone(s->authorities[i]));
 	for (size_t i = 0; i < s->n_hosts; i++) {

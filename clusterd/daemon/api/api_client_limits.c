@@ -72,7 +72,7 @@ static void recheck_client_session(struct api_client *client)
 	const Gantry__User *user;
 
 	if (!*client->token) {
-		if (client->unprivileged &&
+		if (client->unprivileged && !client->forward &&
 		    uv_now(client->api->loop) - client->since_ms > LIMIT_API_UNAUTHENTICATED_MS) {
 			client->closing = true;
 			rpc_conn_close(client->conn, "no valid token was shown in time");
@@ -133,7 +133,7 @@ static unsigned count_unix_user_connections(const struct api *api, uid_t uid, bo
 	unsigned n = 0;
 
 	for (const struct api_client *c = api->clients; c; c = c->next)
-		if (c->unprivileged && !c->refusal)
+		if (c->unprivileged && !c->remote && !c->refusal)
 			n += others ? c->uid != api->config.httpd_uid : c->uid == uid;
 	return n;
 }
@@ -154,4 +154,23 @@ void api__limit_unprivileged_client(struct api_client *client)
 	} else if (count_unix_user_connections(api, 0, true) > LIMIT_API_USERS) {
 		client->refusal = "too many users of this host are connected to clusterd: try again";
 	}
+}
+
+/* The clients of workers must not use up the connections that the other hosts need. */
+void api__limit_worker_client(struct api_client *client)
+{
+	const char *name = rpc_conn_remote_cert_hostname(client->conn);
+	const Gantry__Host *peer = name ? model_host(api__model(client->api), name) : NULL;
+	unsigned n = 0;
+
+	client->since_ms = uv_now(client->api->loop);
+	if (!peer || !peer->worker)
+		return;
+	for (const struct api_client *c = client->api->clients; c; c = c->next)
+		n += strcmp(rpc_conn_remote_cert_hostname(c->conn) ?: "", name) == 0;
+	if (n > LIMIT_API_WORKER)
+		client->refusal = "this worker has too many connections to clusterd: try again";
+	client->unprivileged = true;
+	rpc_conn_release_client_slot(client->conn);
+	schedule_session_recheck(client->api);
 }

@@ -1,98 +1,169 @@
-/* Only members keep the usage history and the whole audit log. A worker passes questions about them on to its member,
- * with the user's token, so that the member shows only what this user may see. */
-#include <errno.h>
+/* A worker can check neither tokens nor passwords, and nobody would believe it. So it is a proxy for the clients that
+ * send one: each of them gets a connection to the worker's member, which authorizes and answers its requests. */
 #include <stdlib.h>
 
 #include "clusterd/daemon/api/api_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
+#include "lib/pb/pb.h"
 #include "lib/rpc/address_list.h"
-#include "lib/rpc/rpc_call.h"
 
 #define CONNECT_MS 5000
-#define REPLY_MS 60000
-#define VERIFY_MS 600000 /* all members read their whole audit logs */
+#define QUEUED_BYTES_MAX (2u << 20) /* for one side; then the other side is not read */
 
 struct api_forward {
-	LIST_ENTRY(api_forward) of_api;
 	struct api *api;
 	struct api_client *client; /* NULL: disconnected */
-	uint64_t id;
-	const char *what;
-	char *member;
-	struct rpc_call *call;
+	struct rpc_conn *conn;
+	Gantry__CtlMessage *first; /* until the connection is open */
 };
 
-static void on_forwarded_request_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct err *err)
+static void send_request_to_member(struct api_forward *f, const Gantry__CtlMessage *m)
+{
+	if (rpc_send_message(f->conn, FRAME_CTL, &m->base) < 0)
+		rpc_conn_abort(f->conn, NULL);
+	rpc_conn_pause_reading(f->client->conn, rpc_conn_queued_bytes(f->conn) > QUEUED_BYTES_MAX);
+}
+
+static void on_forward_open(struct rpc_conn *conn, void *data)
+{
+	struct api_forward *f = data;
+
+	/* From now on the member has the limits for clients without a valid token. */
+	rpc_conn_set_size_limits(f->client->conn, LIMIT_FRAME_BYTES, LIMIT_RPC_QUEUE_BYTES);
+	send_request_to_member(f, f->first);
+	gantry__ctl_message__free_unpacked(TAKE_PTR(f->first), NULL);
+}
+
+/* See api__return_request_to_worker(). */
+static void handle_request_authorized_by_member(struct api_client *client, Gantry__CtlMessage *m)
+{
+	m->forwarded = false;
+	client->message = m;
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_STATUS_REQUEST)
+		api__on_cluster_status(client, m->id);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_POOL_CHECK)
+		api__on_pool_check(client, m->id, m->pool_check);
+	else
+		api__on_certificate_request(client, m);
+	client->message = NULL;
+}
+
+static void on_forward_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+{
+	struct api_client *client = ((struct api_forward *)data)->client;
+	Gantry__CtlMessage *m;
+
+	if (!client || client->closing)
+		return;
+	m = gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
+	if (m && m->forwarded)
+		handle_request_authorized_by_member(client, m);
+	else
+		rpc_send(client->conn, FRAME_CTL, frame->payload, frame->len);
+	rpc_conn_pause_reading(conn, rpc_conn_queued_bytes(client->conn) > QUEUED_BYTES_MAX);
+	gantry__ctl_message__free_unpacked(m, NULL);
+}
+
+static void on_forward_drain(struct rpc_conn *conn, void *data)
+{
+	const struct api_forward *f = data;
+
+	if (f->client)
+		rpc_conn_pause_reading(f->client->conn, false);
+}
+
+void api__on_forwarded_client_writable(struct api_client *client)
+{
+	if (client->forward)
+		rpc_conn_pause_reading(client->forward->conn, false);
+}
+
+static void refuse_for_lack_of_member(struct api_client *client, uint64_t id, const char *why)
+{
+	api__send_error(client, id, STATUS(UNAVAILABLE),
+			"worker %s cannot pass the request on to a member (%s): try again, or ask a member",
+			client->api->config.host, why);
+}
+
+/* To the client this is a restart of its clusterd: it connects again, and repeats what has no answer. */
+static void on_forward_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct api_forward *f = data;
 	struct api *api = f->api;
 
-	LIST_REMOVE(f, of_api);
-	if (f->client && reply)
-		api__send(f->client, f->id, reply);
-	else if (f->client)
-		api__send_error(
-			f->client, f->id, STATUS(UNAVAILABLE),
-			"the members keep %s, and %s does not answer (%s): try again, or ask a member (clusterctl "
-			"--host)",
-			f->what, f->member, err->text);
-	free(f->member);
+	if (f->client) {
+		if (f->first)
+			refuse_for_lack_of_member(f->client, f->first->id, err->text);
+		f->client->forward = NULL;
+		f->client->closing = true;
+		rpc_conn_close(f->client->conn, rc < 0 ? err->text : NULL);
+	}
+	gantry__ctl_message__free_unpacked(f->first, NULL);
 	free(f);
+	api->n_forwards--;
 	api->pending--;
 	api__finish_close_if_idle(api);
 }
 
-static void start_request_forwarding(struct api_client *client, const char *what, const Gantry__Host *member)
+static void connect_client_to_member(struct api_client *client, const Gantry__Host *member, const Gantry__CtlMessage *m)
 {
-	bool verify = client->message->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFY;
+	static const struct rpc_callbacks callbacks = {.on_open = on_forward_open,
+						       .on_frame = on_forward_frame,
+						       .on_drain = on_forward_drain,
+						       .on_close = on_forward_close};
+	_cleanup_free_ char *addresses = HOST_ADDRESSES(member);
 	struct api_forward *f = mem_alloc(sizeof(*f));
 	struct api *api = client->api;
-	_cleanup_free_ char *addresses = HOST_ADDRESSES(member);
-	const struct rpc_call_options options = {.address = addresses,
-						 .port = api->config.port,
-						 .host = member->name,
-						 .tls = api->tls,
-						 .connect_ms = CONNECT_MS,
-						 .timeout_ms = verify ? VERIFY_MS : REPLY_MS,
-						 .idempotent = true};
+	struct err err = {0};
 
-	*f = (struct api_forward){
-		.api = api, .client = client, .id = client->message->id, .what = what, .member = str_dup(member->name)};
-	LIST_INSERT_HEAD(&api->forwards, f, of_api);
+	*f = (struct api_forward){.api = api, .client = client};
+	if (rpc_connect_tls(api->loop, addresses, api->config.port, api->tls, member->name, CONNECT_MS, 1u << FRAME_CTL,
+			    &callbacks, f, &f->conn, &err) < 0) {
+		refuse_for_lack_of_member(client, m->id, err.text);
+		free(f);
+		return;
+	}
+	f->first = pb_clone(m);
+	client->forward = f;
+	api->n_forwards++;
 	api->pending++;
-	f->call = rpc_call(api->loop, &options, client->message, on_forwarded_request_reply, f);
+	rpc_conn_pause_reading(client->conn, true);
 }
 
-bool api__forward_to_member_host(struct api_client *client, const char *what)
+bool api__is_request_for_member(const struct api_client *client, const Gantry__CtlMessage *m)
+{
+	return client->api->config.worker &&
+	       (client->forward || *m->credential || m->body_case == GANTRY__CTL_MESSAGE__BODY_LOGIN);
+}
+
+void api__forward_to_member(struct api_client *client, Gantry__CtlMessage *m)
 {
 	struct api *api = client->api;
 	const Gantry__Host *member;
 	uint32_t node_id = 0;
-	size_t n = 0;
 
-	if (!api->ops.member || !api->ops.member(api->data, &node_id))
-		return false;
-	member = model_host_by_node_id(api__model(api), node_id);
-	for (struct api_forward *f = LIST_FIRST(&api->forwards); f; f = LIST_NEXT(f, of_api))
-		n++;
-	if (!member || !api->tls)
-		api__send_error(client, client->message->id, STATUS(UNAVAILABLE),
-				"the members keep %s, and worker %s reaches none: ask a member (clusterctl --host)",
-				what, api->config.host);
-	else if (n >= LIMIT_API_FORWARDS)
-		api__send_error(client, client->message->id, STATUS(RETRY),
-				"%s is busy with other questions to its member: try again", api->config.host);
+	api->ops.member(api->data, &node_id);
+	/* It follows none for a moment when a link or its member has failed. */
+	node_id = node_id ?: api__model(api)->state->leader;
+	member = m->forwarded ? NULL : model_host_by_node_id(api__model(api), node_id);
+	if (!api__https_client_address(client, m))
+		pb_set_string(m->body_case == GANTRY__CTL_MESSAGE__BODY_LOGIN ? &m->login->address : &m->address, NULL);
+	m->forwarded = true;
+	if (client->forward)
+		send_request_to_member(client->forward, m);
+	else if (!member || !api->tls)
+		refuse_for_lack_of_member(client, m->id, "it knows none");
+	else if (api->n_forwards >= LIMIT_API_FORWARDS)
+		refuse_for_lack_of_member(client, m->id, "it has too many clients");
 	else
-		start_request_forwarding(client, what, member);
-	return true;
+		connect_client_to_member(client, member, m);
 }
 
 void api__cancel_client_forwarding(struct api_client *client)
 {
-	for (struct api_forward *f = LIST_FIRST(&client->api->forwards); f; f = LIST_NEXT(f, of_api))
-		if (f->client == client) {
-			f->client = NULL;
-			rpc_call_cancel(f->call);
-		}
+	if (!client->forward)
+		return;
+	client->forward->client = NULL;
+	rpc_conn_close(client->forward->conn, NULL);
 }

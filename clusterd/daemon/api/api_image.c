@@ -48,7 +48,7 @@ void api__on_saved_image_read(struct api_client *client, uint64_t id, const Gant
 {
 	struct api *api = client->api;
 	Gantry__SavedImage *image =
-		parse_saved_image_location(api->ops.model(api->data), api->config.host, read->image);
+		parse_saved_image_location(api->ops.model(api->data), api__request_host(client), read->image);
 	const Gantry__Host *host = image ? choose_host_to_read_saved_image(api, image) : NULL;
 	Gantry__AgentMessage *request;
 

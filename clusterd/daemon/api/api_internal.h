@@ -11,7 +11,7 @@
  *   api_clone.c     whether the pools have capacity for full clones
  *   api_read.c      status and model; secrets only of the requested domain
  *   api_client.c    replies; api_request.c: commands on their way through the log
- *   api_forward.c   on a worker: passes on questions that only a member can answer
+ *   api_forward.c   on a worker: passes the requests of users on to a member
  *   api_watch.c     sends tasks and events whenever they change
  *   api_console.c   relays a console to the agent of the domain's host
  *   api_query.c  requests to an agent
@@ -93,7 +93,7 @@ struct api_client {
 	struct api *api;
 	struct rpc_conn *conn;
 	bool remote, closing;
-	bool unprivileged;		   /* a user of this host other than root and clusterd's own */
+	bool unprivileged;		   /* a worker, or a user of this host other than root and clusterd's own */
 	const Gantry__User *user;	   /* the user of the current request; NULL: root */
 	uid_t uid;			   /* of a client on the unix socket */
 	const Gantry__CtlMessage *message; /* the current request; NULL between requests */
@@ -111,6 +111,7 @@ struct api_client {
 	size_t n_watches;
 	Gantry__CtlMessage **held; /* requests that wait for the reports of all hosts */
 	size_t n_held;
+	struct api_forward *forward;
 	struct api_console *console;
 	struct api_host_check *host_check;
 	struct api_query *image, *guest_command, *pool, *network;
@@ -147,7 +148,7 @@ struct api {
 	struct api_transfers *transfers;
 	struct api_check *checks; /* running checks of migrations */
 	unsigned n_peer_checks;	  /* the same, to other clusters */
-	LIST_HEAD(, api_forward) forwards;
+	unsigned n_forwards;
 	struct api_usage *usage; /* questions that wait for the usage history's file */
 	bool closing;
 	uv_timer_t review;	  /* checks users' tokens and rights regularly */
@@ -170,6 +171,18 @@ static inline const struct model *api__model(const struct api *api)
 	return api->ops.model(api->data);
 }
 
+/* Returns the worker that has forwarded the request, or NULL. m may be NULL. */
+static inline const char *api__forwarding_worker(const struct api_client *client, const Gantry__CtlMessage *m)
+{
+	return m && m->forwarded ? rpc_conn_remote_cert_hostname(client->conn) : NULL;
+}
+
+/* Returns what "this host" means to the sender of the current request. */
+static inline const char *api__request_host(const struct api_client *client)
+{
+	return api__forwarding_worker(client, client->message) ?: client->api->config.host;
+}
+
 /* What this host remembers about a user who has shown a password or a token. Times are those of the loop. */
 struct api_factor_user {
 	struct api_factor_user *next;
@@ -182,9 +195,11 @@ struct api_factor_user {
 };
 
 /* ---- api_forward.c */
-/* On a worker, asks its member the client's current question, passes the answer on, and returns true. what: "the audit
- * log". */
-bool api__forward_to_member_host(struct api_client *client, const char *what);
+/* Returns whether this host is a worker, and the request is a user's. */
+bool api__is_request_for_member(const struct api_client *client, const Gantry__CtlMessage *m);
+void api__forward_to_member(struct api_client *client, Gantry__CtlMessage *m);
+/* Call this when the client's connection has sent its queue. */
+void api__on_forwarded_client_writable(struct api_client *client);
 void api__cancel_client_forwarding(struct api_client *client);
 
 /* ---- api_tpm_keys.c */
@@ -243,6 +258,9 @@ void api__volume_transfers_poll(struct api *api);
 void api__volume_transfers_client_gone(struct api_client *client);
 
 /* ---- api_audit.c */
+/* Returns the address of the HTTPS client for which the message was sent, or NULL. Only gantry-httpd, root and a
+ * forwarding worker can name one. */
+const char *api__https_client_address(const struct api_client *client, const Gantry__CtlMessage *m);
 /* Returns who has sent the client's current request. Work that goes on later has to keep this. Owner: caller. */
 Gantry__Actor *api__request_actor(const struct api_client *client);
 /* Sets the command's `by`, which it borrows, and its `object`, which the caller frees. */
@@ -270,6 +288,8 @@ void api__audit_refused_login(struct api *api, const Gantry__Actor *from, const 
 bool api__authorize(struct api_client *client, Gantry__CtlMessage *m);
 /* Sets the limits of a new client, or client->refusal. */
 void api__limit_unprivileged_client(struct api_client *client);
+/* The same for a client with a certificate, after its handshake. */
+void api__limit_worker_client(struct api_client *client);
 /* Stores the valid token with this hash as the client's. */
 void api__set_client_token(struct api_client *client, const char *hash);
 void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogin *login);
@@ -302,6 +322,10 @@ void api__join_precheck_client_gone(struct api_client *client);
 void api__on_corosync_files_request(struct api_client *client, uint64_t id);
 /* Returns true, after sending an error, if this host or the client is a worker and the request is not for workers. */
 bool api__refuse_member_only_request(struct api_client *client, const Gantry__CtlMessage *m);
+/* Sets client->unprivileged for this request if the client has a certificate: only members are trusted. */
+void api__classify_remote_client(struct api_client *client, const Gantry__CtlMessage *m);
+/* If a worker has forwarded the authorized request and has to carry it out itself, sends it back and returns true. */
+bool api__return_request_to_worker(struct api_client *client, Gantry__CtlMessage *m);
 /* Returns the host whose clusterd requests this connection, or NULL after sending an error. */
 const Gantry__Host *api__identify_connecting_host(struct api_client *client, uint64_t id, const Gantry__CtlLink *link);
 void api__on_ca_key_request(struct api_client *client, uint64_t id);

@@ -317,28 +317,16 @@ static void admit_joining_host(struct api_request *r)
 	struct api *api = r->api;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdHostAdmit admit = GANTRY__CMD_HOST_ADMIT__INIT;
+	const Gantry__Host *repeating = model_host(api__model(api), r->name);
+	Gantry__Certificate *issued =
+		pki_describe(&(struct buf){.data = r->joined->certificate.data, .len = r->joined->certificate.len});
 
-	r->host->node_id = model_next_node_id(api->ops.model(api->data));
+	r->host->node_id = repeating ? repeating->node_id : model_next_node_id(api__model(api));
+	pb_set_string(&r->host->key_fingerprint, issued->key_fingerprint);
+	gantry__certificate__free_unpacked(issued, NULL);
 	admit.host = r->host;
 	command.body_case = GANTRY__COMMAND__BODY_HOST_ADMIT;
 	command.host_admit = &admit;
-	api__propose(r, &command);
-}
-
-/* Repeats the answer for a host that was accepted before. */
-static void resend_join_reply(struct api_request *r, const Gantry__CtlJoin *join)
-{
-	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdEventRecord note = GANTRY__CMD_EVENT_RECORD__INIT;
-	_cleanup_free_ char *subject = str_printf("host %s", join->name);
-	_cleanup_free_ char *text = str_printf("%s asked again to be let in", join->name);
-
-	/* Commits an event first, because no host may get a certificate without a quorum. */
-	note.subject = subject;
-	note.kind = (char *)"host-admitted-again";
-	note.text = text;
-	command.body_case = GANTRY__COMMAND__BODY_EVENT_RECORD;
-	command.event_record = &note;
 	api__propose(r, &command);
 }
 
@@ -420,9 +408,7 @@ void api__on_join(struct api_client *client, uint64_t id, const Gantry__CtlJoin 
 	r->host = new_host_of_join(api__model(api), join);
 	api->join_running = true;
 	same = model_host(api->ops.model(api->data), join->name);
-	if (find_joining_host(api->ops.model(api->data), join))
-		resend_join_reply(r, join);
-	else if (same)
+	if (same && !find_joining_host(api__model(api), join))
 		replace_dead_host(r, same);
 	else
 		admit_joining_host(r);

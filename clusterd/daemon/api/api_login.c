@@ -180,8 +180,11 @@ void api__logins_close(struct api *api)
 /* Returns the origin of a login: the address that a trusted client reports, or otherwise the user of this host. */
 static void login_source_address(const struct api_client *client, const char *address, char ret[LOGIN_ORIGIN_CHARS])
 {
-	if ((client->unprivileged && client->uid != client->api->config.httpd_uid) ||
-	    !ip_prefix_of_client(address, ret))
+	/* A worker could name another address with each guess. */
+	if (client->remote && client->unprivileged)
+		snprintf(ret, LOGIN_ORIGIN_CHARS, "%s", rpc_conn_remote_cert_hostname(client->conn));
+	else if ((client->unprivileged && client->uid != client->api->config.httpd_uid) ||
+		 !ip_prefix_of_client(address, ret))
 		snprintf(ret, LOGIN_ORIGIN_CHARS, "user %u of this host", (unsigned)client->uid);
 }
 

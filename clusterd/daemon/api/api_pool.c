@@ -6,7 +6,7 @@
 void api__on_pool_check(struct api_client *client, uint64_t id, const Gantry__PoolCheck *check)
 {
 	const struct model *m = client->api->ops.model(client->api->data);
-	const Gantry__Host *host = model_host(m, check->host[0] ? check->host : client->api->config.host);
+	const Gantry__Host *host = model_host(m, check->host[0] ? check->host : api__request_host(client));
 	Gantry__AgentMessage *request;
 	struct err err;
 

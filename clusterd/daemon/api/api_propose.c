@@ -12,14 +12,18 @@
 
 #define TOKEN_BYTES 32
 
-static int fill_random_token(ProtobufCBinaryData *token)
+/* Returns false after sending the client an error. */
+static bool fill_random_secret(struct api_client *client, uint64_t id, ProtobufCBinaryData *secret)
 {
 	uint8_t random[TOKEN_BYTES];
 
-	if (getrandom(random, sizeof(random), 0) != sizeof(random))
-		return -EIO;
-	pb_set_bytes(token, random, sizeof(random));
-	return 0;
+	if (getrandom(random, sizeof(random), 0) != sizeof(random)) {
+		api__send_error(client, id, STATUS(FAILED), "no random numbers for a token or key: %s",
+				strerror(errno));
+		return false;
+	}
+	pb_set_bytes(secret, random, sizeof(random));
+	return true;
 }
 
 /* Returns whether the model would refuse the command, and if so, sends the reason to the client. The log removes a
@@ -117,19 +121,17 @@ static bool fill_in_client_command(struct api_client *client, uint64_t id, Gantr
 	}
 	switch (command->body_case) {
 	case GANTRY__COMMAND__BODY_MIGRATE_START:
-		if (fill_random_token(&command->migrate_start->token) == 0)
-			return true;
-		api__send_error(client, id, STATUS(FAILED), "no random numbers for the migration's token: %s",
-				strerror(errno));
-		return false;
+		return fill_random_secret(client, id, &command->migrate_start->token);
+	case GANTRY__COMMAND__BODY_CLUSTER_INIT:
+		return fill_random_secret(client, id, &command->cluster_init->mask_key);
 	case GANTRY__COMMAND__BODY_VOLUME_CREATE:
 		if (command->volume_create->volume && !command->volume_create->volume->host[0])
-			pb_set_string(&command->volume_create->volume->host, api->config.host);
+			pb_set_string(&command->volume_create->volume->host, api__request_host(client));
 		return true;
 	case GANTRY__COMMAND__BODY_BACKUP_RESTORE:
 		for (size_t i = 0; i < command->backup_restore->n_volumes; i++)
 			if (!command->backup_restore->volumes[i]->host[0])
-				pb_set_string(&command->backup_restore->volumes[i]->host, api->config.host);
+				pb_set_string(&command->backup_restore->volumes[i]->host, api__request_host(client));
 		return true;
 	case GANTRY__COMMAND__BODY_CLUSTER_SET:
 		return !refuse_unknown_time_zone(client, id, command->cluster_set);
@@ -143,11 +145,11 @@ static bool fill_in_client_command(struct api_client *client, uint64_t id, Gantr
 		}
 		return true;
 	case GANTRY__COMMAND__BODY_VOLUME_EXPORT:
-		pb_set_string(&command->volume_export->host, api->config.host);
+		pb_set_string(&command->volume_export->host, api__request_host(client));
 		return true;
 	case GANTRY__COMMAND__BODY_VOLUME_ADOPT:
 		if (!command->volume_adopt->host[0])
-			pb_set_string(&command->volume_adopt->host, api->config.host);
+			pb_set_string(&command->volume_adopt->host, api__request_host(client));
 		return true;
 	case GANTRY__COMMAND__BODY_DOMAIN_CLONE:
 		if (api__check_clone_space(api, command->domain_clone, &err) == 0)

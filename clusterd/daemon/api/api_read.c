@@ -105,7 +105,7 @@ void api__on_cluster_state_request(struct api_client *client, uint64_t id, const
 	}
 	if (request->access_lists && !request->after)
 		body->access_lists = access_view_users_roles_tokens(api->ops.model(api->data), api__wall_ms());
-	pb_set_string(&body->host, api->config.host);
+	pb_set_string(&body->host, api__request_host(client));
 	body->n_members = current_cluster_members(api, members);
 	body->members = mem_dup(members, body->n_members * sizeof(*members));
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_MODEL;

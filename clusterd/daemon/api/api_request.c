@@ -5,6 +5,7 @@
 
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/daemon/api/api_internal.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 
@@ -101,7 +102,11 @@ void api__propose(struct api_request *r, Gantry__Command *command)
 {
 	/* Whatever a client has put into `by` and `object` is replaced. */
 	Gantry__Command own = *command;
+	/* Members take no other IDs from a worker. */
+	_cleanup_free_ char *client_id =
+		r->api->config.worker && *own.client ? str_printf("%s/%s", r->api->config.host, own.client) : NULL;
 
+	own.client = client_id ?: own.client;
 	api__set_command_actor(r, &own);
 	pb_pack(&own, &r->command);
 	r->api->ops.propose(r->api->data, &own, api__on_proposal_result, r);

@@ -416,6 +416,19 @@ static int check_pool_space_for_upload(const struct api *api, const Gantry__CtlU
 						  need >> 20, p->name, available >> 20);
 }
 
+/* The file would lie on this member, and so would the volume. */
+static int check_forwarded_upload(const struct api_client *client, const Gantry__CtlUploadBegin *c, struct err *err)
+{
+	const char *worker = api__forwarding_worker(client, client->message);
+
+	if (!worker || model_pool(api__model(client->api), c->pool)->shared)
+		return 0;
+	return err_set_status(err, ENOTSUP, STATUS(CONSTRAINT),
+			      "pool '%s' is not shared, and %s is a worker: upload to a shared pool, or run "
+			      "'clusterctl vol import' there",
+			      c->pool, worker);
+}
+
 static void on_volume_upload_request(struct api_client *client, uint64_t id, const Gantry__CtlUploadBegin *c)
 {
 	struct transfer *t = client->api->transfers->all;
@@ -439,6 +452,7 @@ static void on_volume_upload_request(struct api_client *client, uint64_t id, con
 			       t->shown->id);
 		refuse_volume_transfer_request(client, id, t, &err);
 	} else if (upload_check_request(api__model(client->api), c, &err) < 0 ||
+		   check_forwarded_upload(client, c, &err) < 0 ||
 		   check_pool_space_for_upload(client->api, c, &err) < 0) {
 		api__send_error(client, id, (Gantry__Status)err.status, "%s", err.text);
 	} else if ((t = begin_volume_upload_or_download(client, id, c->pool, c->name, c->size_bytes))) {

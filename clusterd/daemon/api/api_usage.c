@@ -1,5 +1,4 @@
-/* Answers questions about the usage history from this host's file: those of users, and the pulls of other members. A
- * worker asks its member. */
+/* Answers questions about the usage history from this host's file: those of users, and the pulls of other members. */
 #include <stdlib.h>
 
 #include "clusterd/daemon/api/api_internal.h"
@@ -144,8 +143,7 @@ static void on_usage_history_request(struct api_client *client, uint64_t id, con
 	const Gantry__Domain *d = model_domain(m, request->domain);
 	struct api_usage *q;
 
-	if (!check_usage_history_request(client, id, m, request) ||
-	    api__forward_to_member_host(client, "the usage history"))
+	if (!check_usage_history_request(client, id, m, request))
 		return;
 	_cleanup_free_ char *note = client->api->ops.usage_note(client->api->data);
 

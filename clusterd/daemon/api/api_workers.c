@@ -1,5 +1,7 @@
-/* Workers have no log and none of the cluster's keys. So they send clients to a member for some requests, and members
- * give them no keys. */
+/* Applies access_worker.h to requests: those that a worker sends to this host, and those of root if this host is one.
+ */
+#include "clusterd/core/model/access/access_worker.h"
+#include "lib/base/cleanup.h"
 #include "lib/cluster/derived.h"
 #include "clusterd/daemon/api/api_internal.h"
 
@@ -23,6 +25,7 @@ static const char *describe_member_only_request(const Gantry__CtlMessage *m)
 	case GANTRY__CTL_MESSAGE__BODY_CA_ROTATE:
 		return "'clusterctl cert rotate-ca'";
 	case GANTRY__CTL_MESSAGE__BODY_CERTIFICATE_RENEW:
+	case GANTRY__CTL_MESSAGE__BODY_PEER_CALL:
 	case GANTRY__CTL_MESSAGE__BODY_CA_KEY:
 	case GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES:
 		return "this request";
@@ -44,29 +47,82 @@ static void redirect_client_to_member_hosts(struct api_client *client, uint64_t 
 	buf_free(&names);
 }
 
-/* With a join token a worker could get the certificate of a dead host, or the keys as a new member. */
-static bool is_cluster_key_request(const Gantry__CtlMessage *m)
+void api__classify_remote_client(struct api_client *client, const Gantry__CtlMessage *m)
 {
-	return m->body_case == GANTRY__CTL_MESSAGE__BODY_CA_KEY || m->body_case == GANTRY__CTL_MESSAGE__BODY_BACKUP ||
-	       m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES ||
-	       m->body_case == GANTRY__CTL_MESSAGE__BODY_TOKEN;
+	const Gantry__Host *peer = host_of_tls_client(client);
+
+	if (rpc_conn_remote_cert_hostname(client->conn))
+		client->unprivileged = !peer || !derived_is_corosync_member(peer) || m->forwarded;
+}
+
+static void refuse_root_of_worker(struct api_client *client, uint64_t id, const char *worker)
+{
+	_cleanup_free_ char *why =
+		str_printf("host %s is a worker, whose root is no administrator of the cluster: run this on a member, "
+			   "or put a token into GANTRY_TOKEN ('clusterctl token create' on a member)",
+			   worker);
+
+	api__audit_request(client, STATUS(PERMISSION), why);
+	api__send_error(client, id, STATUS(PERMISSION), "%s", why);
+}
+
+/* Also with a token the cluster's keys would pass through the worker. The rest is left to api__authorize(). */
+static bool refuse_request_of_worker(struct api_client *client, const Gantry__CtlMessage *m)
+{
+	const Gantry__Host *peer = host_of_tls_client(client);
+
+	if (access_worker_may_request(m))
+		return false;
+	if (!peer)
+		api__send_error(client, m->id, STATUS(UNAVAILABLE), "host %s does not have the cluster's state yet",
+				client->api->config.host);
+	else if (describe_member_only_request(m))
+		api__send_error(client, m->id, STATUS(PERMISSION),
+				"host %s is a worker, and gets none of the cluster's keys: run this on a member",
+				peer->name);
+	else if (!*m->credential && !m->forwarded)
+		refuse_root_of_worker(client, m->id, peer->name);
+	else
+		return false;
+	return true;
 }
 
 bool api__refuse_member_only_request(struct api_client *client, const Gantry__CtlMessage *m)
 {
-	const Gantry__Host *peer = is_cluster_key_request(m) ? host_of_tls_client(client) : NULL;
+	const struct api_config *config = &client->api->config;
 
-	if (client->api->config.worker && describe_member_only_request(m))
+	if (client->remote && client->unprivileged)
+		return refuse_request_of_worker(client, m);
+	if (!config->worker)
+		return false;
+	if (describe_member_only_request(m))
 		redirect_client_to_member_hosts(client, m->id, describe_member_only_request(m));
-	else if (client->remote && is_cluster_key_request(m) && !peer)
-		api__send_error(client, m->id, STATUS(UNAVAILABLE), "host %s does not have the cluster's state yet",
-				client->api->config.host);
-	else if (peer && peer->worker)
-		api__send_error(client, m->id, STATUS(PERMISSION),
-				"host %s is a worker, and gets none of the cluster's keys: run this on a member",
-				peer->name);
+	else if (!client->unprivileged && !api__is_request_for_member(client, m) &&
+		 !access_worker_serves_root(api__model(client->api), config->host, m))
+		refuse_root_of_worker(client, m->id, config->host);
 	else
 		return false;
+	return true;
+}
+
+bool api__return_request_to_worker(struct api_client *client, Gantry__CtlMessage *m)
+{
+	const char *worker = api__forwarding_worker(client, m);
+	bool sets = m->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_CERTIFICATE_SET;
+	bool tests_pool = m->body_case == GANTRY__CTL_MESSAGE__BODY_POOL_CHECK && !m->pool_check->facts;
+
+	if (!worker)
+		return false;
+	if (sets || m->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_CERTIFICATE_DELETE) {
+		_cleanup_free_ char *object = str_printf("host %s", worker);
+
+		/* The worker records the outcome, but does not know the user. */
+		api__audit_action(client, sets ? "console_certificate_set" : "console_certificate_delete", object,
+				  STATUS(OK), "");
+	} else if (!tests_pool && m->body_case != GANTRY__CTL_MESSAGE__BODY_STATUS_REQUEST) {
+		return false;
+	}
+	api__send_with_secrets(client, m->id, m);
 	return true;
 }
 

@@ -557,6 +557,37 @@ static bool import_audit_entry(struct audit_db *db, const ProtobufCBinaryData *p
 	return known || follows || begins;
 }
 
+static bool is_audit_chain_of(struct audit_db *db, const char *host, uint64_t chain, const char *writer)
+{
+	Gantry__AuditHead *known = find_audit_chain_head(db, chain);
+	bool own = strcmp(writer, host) == 0 && (!known->number || strcmp(known->writer, host) == 0);
+
+	gantry__audit_head__free_unpacked(known, NULL);
+	return own;
+}
+
+int audit_db_import_from_worker(struct audit_db *db, const char *from, Gantry__AuditFetched *given, uint64_t now_ms,
+				struct err *err)
+{
+	bool own = true;
+	int rc;
+
+	begin_audit_transaction(db);
+	for (size_t i = 0; own && i < given->n_heads; i++)
+		own = is_audit_chain_of(db, from, given->heads[i]->chain, given->heads[i]->writer);
+	for (size_t i = 0; own && i < given->n_entries; i++) {
+		Gantry__AuditEntry *e =
+			pb_unpack(&gantry__audit_entry__descriptor, given->entries[i].len, given->entries[i].data);
+
+		own = !e || is_audit_chain_of(db, from, e->chain, e->writer);
+		gantry__audit_entry__free_unpacked(e, NULL);
+	}
+	rc = commit_audit_transaction(db, err);
+	if (rc == 0 && !own)
+		return err_set(err, EACCES, "it is a worker, and has sent entries of another host");
+	return rc ?: audit_db_import(db, from, given, now_ms, err);
+}
+
 int audit_db_import(struct audit_db *db, const char *from, Gantry__AuditFetched *given, uint64_t now_ms,
 		    struct err *err)
 {

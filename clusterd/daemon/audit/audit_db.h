@@ -44,6 +44,9 @@ int audit_db_restart_chain_if_diverged(struct audit_db *db, const char *from, co
  * one. Clears given->more if asking again would not help. */
 int audit_db_import(struct audit_db *db, const char *from, Gantry__AuditFetched *given, uint64_t now_ms,
 		    struct err *err);
+/* The same for a worker. -EACCES, and nothing is stored: a chain is another host's. */
+int audit_db_import_from_worker(struct audit_db *db, const char *from, Gantry__AuditFetched *given, uint64_t now_ms,
+				struct err *err);
 
 /* Fills ret with a page of the entries that match. -EINVAL with a status: `after` or `limit` is invalid. */
 int audit_db_query(struct audit_db *db, const Gantry__AuditQuery *query, Gantry__AuditPage *ret, struct err *err);

@@ -197,6 +197,8 @@ static int import_audit_entries(struct audit_db *db, void *data, struct err *err
 {
 	struct fetch *f = data;
 
+	if (f->worker)
+		return audit_db_import_from_worker(db, f->host, f->given->audit_fetched, clock_wall_ms(), err);
 	return audit_db_import(db, f->host, f->given->audit_fetched, clock_wall_ms(), err);
 }
 

@@ -87,14 +87,16 @@ const char *cert_issuer_renewal_reason(const Gantry__ClusterModel *s, const Gant
 	return why;
 }
 
-/* The signature shows that the key once was this host's. The host's own report shows that it still is: not that of a
+/* The signature shows that the key once was this host's. The model shows that it still is: not that of a
  * replaced machine, nor one that somebody has signed with the stolen key of a retired CA. */
 static bool is_present_key_of_host(const Gantry__Host *h, const Gantry__CertificateAuthority *ca,
 				   const Gantry__Certificate *cert)
 {
-	if (!h->certificates)
+	if (h->given_up)
+		return false;
+	if (!*h->key_fingerprint)
 		return !ca->retired;
-	return strcmp(h->certificates->host->key_fingerprint, cert->key_fingerprint) == 0;
+	return strcmp(h->key_fingerprint, cert->key_fingerprint) == 0;
 }
 
 static int issue_host_certificate(const Gantry__ClusterModel *s, const char *key_path, const Gantry__Host *h,

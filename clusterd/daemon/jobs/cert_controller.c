@@ -20,6 +20,7 @@
 #include "lib/cluster/derived.h"
 #include "lib/pb/pb.h"
 #include "lib/rpc/address_list.h"
+#include "lib/rpc/host_keys.h"
 #include "lib/rpc/rpc_call.h"
 
 #define POLL_MS 500
@@ -43,8 +44,10 @@ struct cert_controller {
 	struct name_lookup *lookup;
 	uint64_t model_index, model_inputs; /* what matters of the model, and when that was computed */
 	uint64_t last_inputs;
-	bool settled;	     /* with these there is nothing to do */
-	uint64_t current_ms; /* when this host last had the cluster's state */
+	uint64_t keys_layout; /* model_layout_version() when the hosts' keys were last compared */
+	uint64_t keys_stamp;  /* of these keys and their file, when that was last right */
+	bool settled;	      /* with these there is nothing to do */
+	uint64_t current_ms;  /* when this host last had the cluster's state */
 	struct rpc_call *call;
 	char *issuer;	   /* the member of that call */
 	size_t n_requests; /* picks the next member */
@@ -223,8 +226,11 @@ static int request_certificate(struct cert_controller *k, Gantry__CtlCertificate
 	const Gantry__Host *member = pick_issuing_member(k);
 	_cleanup_free_ char *addresses = NULL;
 	char fingerprint[TLS_FINGERPRINT_HEX + 1];
-	struct rpc_call_options options = {
-		.port = PORT_CTL, .fingerprint = fingerprint, .connect_ms = CONNECT_MS, .timeout_ms = REPLY_MS};
+	struct rpc_call_options options = {.port = PORT_CTL,
+					   .fingerprint = fingerprint,
+					   .seeks_members = true,
+					   .connect_ms = CONNECT_MS,
+					   .timeout_ms = REPLY_MS};
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	struct buf ca = {0};
 	int rc = member ? atomic_file_read(PATH_PKI_CA, LIMIT_PEM_BYTES, &ca, err)
@@ -353,6 +359,38 @@ static bool report_certificates(struct cert_controller *k, const Gantry__Host *o
 	return true;
 }
 
+/* ---- the keys of all hosts */
+
+/* An earlier state, as while the log is replayed, would bring revoked keys back. */
+static int update_host_keys_file(struct cert_controller *k, struct err *err)
+{
+	const Gantry__ClusterModel *s = cert_controller_model(k)->state;
+	uint64_t inputs = FNV_BASIS;
+	struct buf text = {0};
+	int rc;
+
+	if (!current_own_host(k))
+		return 0;
+	k->keys_layout = model_layout_version(cert_controller_model(k));
+	for (size_t i = 0; i < s->n_hosts; i++)
+		inputs = fnv_add_string(fnv_add(inputs, s->hosts[i]->given_up), s->hosts[i]->key_fingerprint);
+	if (k->keys_stamp == file_stamp_add(inputs, PATH_PKI_HOST_KEYS))
+		return 0;
+	host_keys_render(s, &text);
+	rc = write_if_different(PATH_PKI_HOST_KEYS, buf_str(&text), err);
+	if (rc == 0)
+		k->keys_stamp = file_stamp_add(inputs, PATH_PKI_HOST_KEYS);
+	buf_free(&text);
+	return rc;
+}
+
+/* The timer repeats and reports what fails here. */
+void cert_controller_model_changed(struct cert_controller *k)
+{
+	if (k->keys_layout != model_layout_version(cert_controller_model(k)))
+		update_host_keys_file(k, NULL);
+}
+
 /* ---- reconciling */
 
 /* Returns a hash of all that decides about this host's files. */
@@ -416,7 +454,8 @@ static int update_certificate_files(struct cert_controller *k, const Gantry__Hos
 	}
 	if (!has_key && !node_is_worker(cluster_node_state_machine(k->controller.node)))
 		return err_set(err, ENOKEY, "it does not get the key of the cluster's CA from another member");
-	return cert_issuer_delete_retired_keys(s, PATH_PKI_CA_KEY, err) ?: 1;
+	rc = cert_issuer_delete_retired_keys(s, PATH_PKI_CA_KEY, err) ?: update_host_keys_file(k, err);
+	return rc ?: 1;
 }
 
 /* A step that has failed waits, unless something has changed. */
@@ -476,6 +515,8 @@ static void on_cert_controller_timer(uv_timer_t *timer)
 	struct err err = {0};
 
 	update_full_name(k);
+	if (update_host_keys_file(k, NULL) < 0)
+		k->settled = false;
 	if (!k->call && !k->proposing && reconcile_certificates(k, &err) < 0)
 		note_renewal_failure(k, err.text);
 }

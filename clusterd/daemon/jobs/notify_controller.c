@@ -15,6 +15,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
+#include "lib/pb/secrets.h"
 #include "lib/rpc/notify_program.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
@@ -170,6 +171,9 @@ static void deliver_next_notification(struct notify_controller *k, const Gantry_
 	const Gantry__Notice *untried;
 
 	if (!c || c->process || c->reporting || (k->alone && c->delivered_alone))
+		return;
+	/* A worker has only masks of them. */
+	if (node_is_worker(cluster_node_state_machine(k->controller.node)) && secrets_present_in_message(target))
 		return;
 	/* A target that was repaired is tried at once. */
 	settings.progress = NULL;

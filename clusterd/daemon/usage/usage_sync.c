@@ -174,6 +174,38 @@ void usage_sync_add_local_samples(struct usage_sync *sync, const Gantry__UsageSa
 	}
 }
 
+/* Moves the samples of this series to the first `kept` ones, and returns how many those are then. */
+static size_t keep_samples_of_series(Gantry__UsageSamples *batch, size_t kept, uint64_t series)
+{
+	for (size_t i = kept; i < batch->n_samples; i++) {
+		Gantry__UsageSample *sample = batch->samples[i];
+
+		if (sample->object != series)
+			continue;
+		batch->samples[i] = batch->samples[kept];
+		batch->samples[kept++] = sample;
+	}
+	return kept;
+}
+
+static size_t keep_samples_of_domain(Gantry__UsageSamples *batch, size_t kept, const Gantry__Domain *d)
+{
+	return keep_samples_of_series(batch, kept, usage_series_id_of_domain(d->spec->uuid, d->created_ms));
+}
+
+void usage_sync_drop_foreign_samples(const struct model *m, const char *host, Gantry__UsageSamples *batch)
+{
+	size_t kept = keep_samples_of_series(batch, 0, usage_series_id_of_host(m->state->cluster_uuid, host));
+
+	MODEL_EACH_ON (i, m, host)
+		kept = keep_samples_of_domain(batch, kept, m->state->domains[i]);
+	for (size_t i = 0; kept < batch->n_samples && i < m->state->n_domains; i++)
+		if (strcmp(m->state->domains[i]->previous_host, host) == 0)
+			kept = keep_samples_of_domain(batch, kept, m->state->domains[i]);
+	while (batch->n_samples > kept)
+		PB_REMOVE(batch, samples, batch->n_samples - 1);
+}
+
 void usage_sync_on_gossip(struct usage_sync *sync, uint32_t sender, const uint8_t *data, size_t len)
 {
 	const Gantry__Host *host = model_host_by_node_id(cluster_node_model(sync->node), sender);
@@ -185,6 +217,7 @@ void usage_sync_on_gossip(struct usage_sync *sync, uint32_t sender, const uint8_
 		store_usage_batch(sync, batch);
 		return;
 	}
+	usage_sync_drop_foreign_samples(cluster_node_model(sync->node), host->name, batch);
 	/* The store's queue has no capacity for a job from each worker. */
 	append_usage_samples(&sync->gathered, batch);
 	if (sync->gathered->n_samples >= LIMIT_USAGE_MESSAGE)

@@ -25,3 +25,5 @@ void usage_sync_close(struct usage_sync *sync, void (*on_closed)(void *data), vo
 void usage_sync_free(struct usage_sync *sync);
 /* Returns why this host cannot store measurements, or "". Borrowed. */
 const char *usage_sync_store_error(const struct usage_sync *sync);
+/* Keeps only a worker's samples of itself, of its domains, and of those that ran on it last. */
+void usage_sync_drop_foreign_samples(const struct model *m, const char *host, Gantry__UsageSamples *batch);

@@ -47,6 +47,7 @@ int replication_unpack_frame(struct frame_parser *parser, Gantry__RoundFrame **r
  * that passes nothing for LIMIT_RPC_SILENT_MS. */
 struct replication_conn {
 	SSL *ssl;
+	struct host_key *key;
 	int fd;
 	struct frame_parser parser;
 };

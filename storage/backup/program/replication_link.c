@@ -1,3 +1,4 @@
+#include "lib/rpc/host_keys.h"
 #include "storage/backup/program/replication.h"
 
 #include <errno.h>
@@ -126,8 +127,8 @@ static int set_replication_tls_error(const struct replication_conn *l, int resul
 	return err_set(err, ECONNRESET, "the connection has ended%s%s", why ? ": " : "", why ? why : "");
 }
 
-static int check_replication_peer_cert(const struct replication_conn *l, const char *peer,
-				       const struct tls_context *tls, struct err *err)
+static int check_replication_peer_cert(struct replication_conn *l, const char *peer, const struct tls_context *tls,
+				       struct err *err)
 {
 	X509 *cert = SSL_get0_peer_certificate(l->ssl);
 	_cleanup_free_ char *host = NULL, *cluster = NULL;
@@ -137,7 +138,9 @@ static int check_replication_peer_cert(const struct replication_conn *l, const c
 	if (rc == 0 && (strcmp(host, peer) != 0 || strcmp(cluster, tls->cluster_uuid) != 0))
 		return err_set(err, EACCES, "the other side is host '%s' of cluster %s, not '%s' of this one", host,
 			       cluster, peer);
-	return rc;
+	if (rc == 0)
+		l->key = host_key_new(tls, host, cert);
+	return rc ?: host_key_check(l->key, err);
 }
 
 /* Takes ownership of fd. */
@@ -214,7 +217,7 @@ int replication_write_frame(struct replication_conn *l, const Gantry__RoundFrame
 {
 	struct buf out = {0};
 	size_t n = 0;
-	int rc = 0;
+	int rc = host_key_check(l->key, err);
 
 	replication_pack_frame(frame, &out);
 	for (size_t at = 0; rc == 0 && at < out.len; at += n) {
@@ -242,6 +245,8 @@ int replication_read_frame(struct replication_conn *l, Gantry__RoundFrame **ret,
 				return set_replication_tls_error(l, 0, err);
 		frame_parser_commit_bytes(&l->parser, n);
 	}
+	if (rc > 0)
+		rc = host_key_check(l->key, err);
 	if (rc < 0)
 		return rc;
 	if (*frame->error)
@@ -253,6 +258,7 @@ int replication_read_frame(struct replication_conn *l, Gantry__RoundFrame **ret,
 void replication_close_connection(struct replication_conn *l)
 {
 	SSL_free(l->ssl);
+	host_key_free(l->key);
 	close(l->fd);
 	frame_parser_free(&l->parser);
 }

@@ -327,7 +327,7 @@ def test_members_serve_usage_history_of_workers(cluster):
 def test_user_actions_on_worker_are_audited(cluster):
     def deeds(host):
         found = cluster.json("audit", "--since", "1d", "--user", "thief", host=host)
-        return [(one["action"], one["outcome"], one["writer"]) for one in found]
+        return [(one["action"], one["outcome"], one["by"]["address"].split()[-1]) for one in found]
 
     cluster.ctl("user", "create", "thief", "--no-password", host="hostE")
     token = cluster.ctl("token", "create", "loot", "--user", "thief", host="hostE").stdout.strip()
@@ -339,9 +339,13 @@ def test_user_actions_on_worker_are_audited(cluster):
     refusal = [("audit_query", "refused", "hostE")]
     wait_until("the members have fetched it", lambda: deeds("hostB") == refusal, 60, 0.5)
     assert attacker.request("GET", "audit")[0] == 403
-    assert deeds("hostE") == 2 * refusal, "its own newest entries are in a worker's answer"
-    [added] = cluster.json("audit", "--since", "1d", "--action", "user_set", "--object", "thief", host="hostD")
-    assert added["by"]["host"] == "hostE"
+    assert deeds("hostE") == 2 * refusal
+    denied, added = sorted(
+        cluster.json("audit", "--since", "1d", "--action", "user_set", "--object", "thief", host="hostE"),
+        key=lambda one: one["outcome"] != "refused",
+    )
+    assert (added["by"]["user"], added["by"]["address"]) == ("lab", "hostE")
+    assert (denied["outcome"], denied["writer"]) == ("refused", "hostE")
     assert cluster.json("audit", "verify", host="hostE")["faults"] == []
 
 

@@ -1,5 +1,6 @@
 #include "clusterd/core/model/cluster/certificates.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -181,4 +182,16 @@ const Gantry__Host *certificates_rotation_obstacle(const Gantry__ClusterModel *s
 		if (certificates_rotation_waits_for(s, s->hosts[i]))
 			return s->hosts[i];
 	return NULL;
+}
+
+void certificates_revoke_host_key(Gantry__ClusterModel *s, Gantry__Host *h)
+{
+	if (!*h->key_fingerprint)
+		return;
+	if (s->n_revoked_keys == LIMIT_REVOKED_KEYS) {
+		free(s->revoked_keys[0]);
+		memmove(s->revoked_keys, s->revoked_keys + 1, --s->n_revoked_keys * sizeof(*s->revoked_keys));
+	}
+	pb_string_append(&s->revoked_keys, &s->n_revoked_keys, h->key_fingerprint);
+	pb_set_string(&h->key_fingerprint, NULL);
 }

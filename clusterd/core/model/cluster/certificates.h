@@ -32,3 +32,5 @@ bool certificates_is_rotating(const Gantry__ClusterModel *s);
 bool certificates_rotation_waits_for(const Gantry__ClusterModel *s, const Gantry__Host *h);
 /* Returns the first such host, or NULL. */
 const Gantry__Host *certificates_rotation_obstacle(const Gantry__ClusterModel *s);
+/* Moves the host's key to the revoked ones. */
+void certificates_revoke_host_key(Gantry__ClusterModel *s, Gantry__Host *h);

@@ -5,7 +5,7 @@
 
 #define CA_PEM_BYTES (LIMIT_PEM_BYTES / (4 * LIMIT_CA_GENERATIONS)) /* all of them fit into host.crt */
 
-/* All hosts trust what these commands say, and a worker can propose any command of a host. */
+/* All hosts trust what these commands say. */
 static int refuse_unless_by_member(struct model_apply *a)
 {
 	const Gantry__Host *h = model_host_by_node_id(a->m, a->cmd->proposer);
@@ -92,6 +92,9 @@ int model__host_certificates(struct model_apply *a, const Gantry__CmdHostCertifi
 		log_certificate_changes(a, h, now);
 	gantry__host_certificates__free_unpacked(h->certificates, NULL);
 	h->certificates = pb_clone(now);
+	/* The first host of a new or restored cluster has not joined. */
+	if (!*h->key_fingerprint)
+		pb_set_string(&h->key_fingerprint, now->host->key_fingerprint);
 	model__condition_set(a, h->name, &h->conditions, &h->n_conditions, failing.type, failing.message);
 	return 0;
 }

@@ -1,6 +1,7 @@
 /* Restarts a cluster from a backup with one newly installed host after all hosts were lost. To the model this is a
  * recovery (model_recovery.c) that gives up every host: old logs are obsolete, and new generations are higher than any
  * that the old hosts may have assigned. */
+#include "clusterd/core/model/cluster/certificates.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/peers.h"
 
@@ -61,6 +62,7 @@ static int add_first_restored_host(struct model *m, uint32_t node_id, const char
 	model__index_invalidate(m);
 	host->node_id = node_id;
 	host->given_up = false;
+	certificates_revoke_host_key(m->state, host);
 	pb_set_string(&host->name, name);
 	pb_set_string(&host->address, links[0]);
 	pb_set_string(&host->previous_address, NULL);

@@ -3,6 +3,7 @@
  * disk may be restored from a backup. */
 #include <stdio.h>
 
+#include "clusterd/core/model/cluster/certificates.h"
 #include "clusterd/core/model/hosts/cpu_conditions.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
@@ -286,6 +287,7 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 	on_host_storage_lost(a, h->name);
 	unbind_domains_from_removed_host(a, h);
 	model__remove_from_placement_rules(a, NULL, h->name);
+	certificates_revoke_host_key(a->s, h);
 	if (a->s->removed_node_id < h->node_id)
 		a->s->removed_node_id = h->node_id;
 	for (size_t i = 0; i < a->s->n_hosts; i++) {

@@ -1,5 +1,6 @@
 #include <stdio.h>
 
+#include "clusterd/core/model/cluster/certificates.h"
 #include "clusterd/core/model/hosts/cpu_conditions.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
@@ -227,6 +228,7 @@ int model__cluster_init(struct model_apply *a, const Gantry__CmdClusterInit *c)
 		a->s->format = a->cmd->version;
 	pb_set_string(&a->s->cluster_name, c->name);
 	pb_set_string(&a->s->cluster_uuid, c->uuid);
+	pb_set_bytes(&a->s->mask_key, c->mask_key.data, c->mask_key.len);
 	insert_host_into_model(a, c->host);
 	pb_set_string(&a->result->uuid, c->uuid);
 	model__log_event(a, INFO, "cluster", c->name, "cluster-created", "cluster %s was made on %s", c->name,
@@ -255,8 +257,19 @@ int model__feature_level_raise(struct model_apply *a, const Gantry__CmdFeatureLe
 
 int model__host_admit(struct model_apply *a, const Gantry__CmdHostAdmit *c)
 {
-	int rc = validate_new_host(a, c->host);
+	Gantry__Host *h = c->host && *c->host->key_fingerprint ? model_host(a->m, c->host->name) : NULL;
+	int rc;
 
+	/* A host that repeats an interrupted join has made another key. */
+	if (h && h->node_id == c->host->node_id && h->state == HOST(JOINING) &&
+	    model_str_equal(h->address, c->host->address)) {
+		certificates_revoke_host_key(a->s, h);
+		pb_set_string(&h->key_fingerprint, c->host->key_fingerprint);
+		model__log_event(a, INFO, "host", h->name, "host-admitted-again", "%s asked again to be let in",
+				 h->name);
+		return 0;
+	}
+	rc = validate_new_host(a, c->host);
 	if (rc)
 		return rc;
 	insert_host_into_model(a, c->host);

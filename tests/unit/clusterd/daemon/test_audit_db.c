@@ -246,9 +246,22 @@ static void test_worker_serves_and_verifies_only_its_own_audit_chains(void **sta
 	requested->own_only = true;
 	assert_int_equal(audit_db_restart_chain_if_diverged(dbs[A], names[B], requested, NOW, NULL), 0);
 	assert_int_equal(audit_db_export_missing_entries(dbs[A], requested, given, NULL), 0);
-	assert_int_equal(audit_db_import(dbs[B], names[A], given, NOW, NULL), 0);
+	assert_int_equal(audit_db_import_from_worker(dbs[B], names[A], given, NOW, NULL), 0);
 	assert_string_equal(ALL(B), "abcdaudit_damage");
 	gantry__audit_fetch__free_unpacked(requested, NULL);
+	gantry__audit_fetched__free_unpacked(given, NULL);
+}
+
+static void test_worker_cannot_add_to_the_audit_chain_of_another_host(void **state)
+{
+	Gantry__AuditFetched *given = PB_NEW(Gantry__AuditFetched, gantry__audit_fetched__init);
+	Gantry__AuditFetch all = GANTRY__AUDIT_FETCH__INIT;
+
+	add(C, "x", NOW - 1);
+	assert_int_equal(audit_db_export_missing_entries(dbs[C], &all, given, NULL), 0);
+	PB_REMOVE(given, heads, 0);
+	assert_int_equal(audit_db_import_from_worker(dbs[B], names[A], given, NOW, NULL), -EACCES);
+	assert_string_equal(ALL(B), "");
 	gantry__audit_fetched__free_unpacked(given, NULL);
 }
 
@@ -354,6 +367,7 @@ int main(void)
 		TEST(test_tampered_audit_entry_is_not_replicated),
 		TEST(test_truncated_audit_log_is_detected_and_refilled),
 		TEST(test_worker_serves_and_verifies_only_its_own_audit_chains),
+		TEST(test_worker_cannot_add_to_the_audit_chain_of_another_host),
 		TEST(test_rewritten_audit_chain_is_detected),
 		TEST(test_externally_saved_hash_detects_wiped_audit_log),
 		TEST(test_audit_entries_expire_after_a_year),

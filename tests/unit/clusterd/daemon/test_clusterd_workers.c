@@ -1,4 +1,6 @@
 /* clusterd and workers: their file, what members give them, and their connections. */
+#include "clusterd/daemon/usage/usage_sync.h"
+#include "lib/rpc/host_keys.h"
 #include "tests/unit/clusterd_api_fixture.h"
 
 #include "clusterd/daemon/api/api_internal.h"
@@ -98,6 +100,131 @@ static void test_worker_cannot_impersonate_another_host(void **state)
 	drop_client(&local);
 }
 
+/* Returns the reply to an empty request with this body; it belongs to the client. */
+static const Gantry__CtlMessage *send_empty_request(struct client *c, const ProtobufCFieldDescriptor *f, bool forwarded)
+{
+	const ProtobufCMessageDescriptor *type = f->descriptor;
+	_cleanup_free_ void *body = mem_alloc(type->sizeof_message);
+	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
+
+	protobuf_c_message_init(type, body);
+	memcpy((char *)&m + f->offset, &body, sizeof(body));
+	m.body_case = f->id;
+	m.forwarded = forwarded;
+	send_to_api(c, 1, &m);
+	return next_reply(c);
+}
+
+static void test_each_request_with_only_a_workers_certificate_is_denied(void **state)
+{
+	/* A worker needs the first two. The others need no token from a local user, either. */
+	static char *const open[] = {"link",	     "membership_check", "login",	   "setup_request",
+				     "console_data", "console_close",	 "domain_act_more"};
+	const ProtobufCMessageDescriptor *all = &gantry__ctl_message__descriptor;
+	struct client local, c;
+
+	join_worker(&local);
+	for (unsigned i = 0; i < 2 * all->n_fields; i++) {
+		const ProtobufCFieldDescriptor *f = &all->fields[i / 2];
+		const Gantry__CtlMessage *reply;
+		bool forwarded = i % 2;
+
+		if (!(f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) ||
+		    pb_strings_contain(open, forwarded ? ARRAY_SIZE(open) : 2, f->name))
+			continue;
+		open_tls(&c, w.host_z);
+		reply = send_empty_request(&c, f, forwarded);
+		if (reply->body_case != GANTRY__CTL_MESSAGE__BODY_ERROR || reply->error->status != STATUS(PERMISSION))
+			fail_msg("%s is not denied", f->name);
+		drop_client(&c);
+	}
+	drop_client(&local);
+}
+
+static void write_host_keys(void)
+{
+	struct buf text = {0};
+
+	host_keys_render(w.model.state, &text);
+	assert_int_equal(atomic_file_write(w.host_a->host_keys_path, text.data, text.len, 0644, NULL), 0);
+	buf_free(&text);
+}
+
+static void set_key_of_host(const char *host, const struct tls_context *tls)
+{
+	char fingerprint[TLS_FINGERPRINT_HEX + 1];
+
+	pki_key_fingerprint(SSL_CTX_get0_certificate(tls->ctx), fingerprint);
+	pb_set_string(&model_host(&w.model, host)->key_fingerprint, fingerprint);
+	write_host_keys();
+}
+
+static void test_key_of_replaced_member_is_refused_and_its_connection_ends(void **state)
+{
+	Gantry__CtlToken token = GANTRY__CTL_TOKEN__INIT;
+	struct client local, c;
+
+	join_worker(&local);
+	assert_int_equal(strlen(model_host(&w.model, "hostZ")->key_fingerprint), TLS_FINGERPRINT_HEX);
+	model_host(&w.model, "hostZ")->worker = false;
+	set_key_of_host("hostZ", w.host_z);
+	open_tls(&c, w.host_z);
+	REQUEST(&c, 1, TOKEN, token, &token);
+	assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_TOKEN_IS);
+	set_key_of_host("hostZ", w.host_a);
+	UNTIL(c.closed);
+	drop_client(&c);
+	open_tls(&c, w.host_z);
+	REQUEST(&c, 1, TOKEN, token, &token);
+	EXPECT_ERROR(&c, PERMISSION, "any more");
+	drop_client(&c);
+	drop_client(&local);
+}
+
+static int check_key_of_host_z(bool accepts_unlisted)
+{
+	struct tls_context tls = {.host_keys_path = w.host_a->host_keys_path,
+				  .accepts_unlisted_keys = accepts_unlisted};
+	struct host_key *key = host_key_new(&tls, "hostZ", SSL_CTX_get0_certificate(w.host_z->ctx));
+	int rc;
+
+	write_host_keys();
+	rc = host_key_check(key, NULL);
+	host_key_free(key);
+	return rc;
+}
+
+static void test_host_that_seeks_members_accepts_unknown_keys_but_no_revoked_ones(void **state)
+{
+	struct client local;
+
+	assert_int_equal(check_key_of_host_z(false), -EKEYREVOKED);
+	assert_int_equal(check_key_of_host_z(true), 0);
+	join_worker(&local);
+	drop_client(&local);
+	set_key_of_host("hostZ", w.host_z);
+	model_host(&w.model, "hostZ")->given_up = true;
+	assert_int_equal(check_key_of_host_z(true), -EKEYREVOKED);
+	model_host(&w.model, "hostZ")->given_up = false;
+	assert_int_equal(check_key_of_host_z(false), 0);
+	join_worker(&local); /* again, with a new key */
+	drop_client(&local);
+	assert_int_equal(check_key_of_host_z(true), -EKEYREVOKED);
+}
+
+static void test_worker_cannot_add_usage_of_others(void **state)
+{
+	Gantry__UsageSamples *batch = PB_NEW(Gantry__UsageSamples, gantry__usage_samples__init);
+	uint64_t own = usage_series_id_of_host(UUID, "hostZ");
+
+	PB_APPEND(batch, samples, usage_sample_new(usage_series_id_of_host(UUID, "hostA"), 0, &(struct usage){0}));
+	PB_APPEND(batch, samples, usage_sample_new(own, 0, &(struct usage){0}));
+	usage_sync_drop_foreign_samples(&w.model, "hostZ", batch);
+	assert_int_equal(batch->n_samples, 1);
+	assert_int_equal(batch->samples[0]->object, own);
+	gantry__usage_samples__free_unpacked(batch, NULL);
+}
+
 /* ---- many connections */
 
 #define MANY (LIMIT_RPC_CLIENTS + 20)
@@ -178,6 +305,10 @@ int main(void)
 		cmocka_unit_test(test_corrupt_worker_config_file_is_rejected),
 		T(test_joining_worker_gets_member_list_but_no_keys),
 		T(test_worker_cannot_impersonate_another_host),
+		T(test_each_request_with_only_a_workers_certificate_is_denied),
+		T(test_key_of_replaced_member_is_refused_and_its_connection_ends),
+		T(test_host_that_seeks_members_accepts_unknown_keys_but_no_revoked_ones),
+		T(test_worker_cannot_add_usage_of_others),
 		T(test_worker_connections_are_exempt_from_client_limit),
 	};
 

@@ -282,6 +282,7 @@ static Gantry__Command *note_of(uint32_t proposer, uint32_t version)
 	Gantry__Command *c = command(GANTRY__COMMAND__BODY_EVENT_RECORD);
 
 	c->event_record = PB_NEW(Gantry__CmdEventRecord, gantry__cmd_event_record__init);
+	c->event_record->subject = str_printf("host host%u", proposer);
 	c->proposer = proposer;
 	c->version = version;
 	return c;
