@@ -3,7 +3,7 @@
 agent_sources = [
   'domain/client.c', 'domain/domain.c', 'domain/domain_event.c', 'domain/domain_firmware.c',
   'domain/domain_launch.c', 'domain/domain_leases.c', 'domain/domain_ports.c', 'domain/domain_record.c',
-  'domain/domain_run.c',
+  'domain/domain_run.c', 'domain/domain_profile.c',
   'domain/domain_cdrom.c', 'domain/domain_resources.c', 'domain/domain_seed.c', 'domain/exit_record.c',
   'domain/domain_firewall.c', 'domain/domain_shares.c', 'domain/domain_tuning.c',
   'domain/domain_xenstore.c', 'domain/xenstore_scan.c',
@@ -22,12 +22,13 @@ agent_sources = [
   'host/agent_clients.c', 'host/agent_goals.c', 'host/agent_reconcile.c', 'host/agent_state.c', 'host/boot_id.c',
   'host/fence_keys.c', 'host/domain_actions.c', 'host/domain_adopt.c', 'host/domain_qemu.c', 'host/goals_record.c',
   'host/replica_receivers.c', 'host/host_bridge.c', 'host/host_certificates.c',
-  'host/host_links.c', 'host/host_networks.c',
+  'host/host_links.c', 'host/host_networks.c', 'host/private_files.c',
   'host/host_info.c', 'host/host_watchdog.c', 'host/image_task.c', 'host/maintenance.c', 'host/maintenance_run.c',
   'host/network_task.c', 'host/overlay_peers.c', 'host/pool_task.c', 'host/reporter.c', 'host/usage_meter.c',
   'host/volume_replicas.c', 'host/volume_task.c',
 ]
 agent_deps = [dep_agent_core, dep_migrate, dep_hypervisor, dep_storage, dep_network, dep_rpc, dep_backup_program,
+  dep_apparmor,
   dep_devices, dep_firewall, dep_replica_control, dep_xenstore_client, dep_daemon, dep_systemd, dep_uv, dep_jansson]
 gantry_agent = executable('gantry-agent', ['host/main_agent.c'] + agent_sources, include_directories : root_inc,
   dependencies : agent_deps, install : true, install_dir : get_option('sbindir'))

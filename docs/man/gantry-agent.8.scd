@@ -31,6 +31,9 @@ always does.
 
 *ksm: on* or *off* in _host.yaml_ enables or disables kernel samepage merging when the agent starts.
 
+Each QEMU gets an AppArmor profile of its own, unless _host.yaml_ has *apparmor: off*. Weaker confinement is a
+condition, unless it has *weak_confinement: accept*.
+
 *io_threads: off*, *io_uring: off* and *vhost_net: off* keep the QEMUs that start on this host from using these; the
 default is *auto*. That uses vhost-net only with KVM; *vhost_net: on* also without. _share_directories_ lists the
 directories below which domains may share directories with their guests; by default there are none.

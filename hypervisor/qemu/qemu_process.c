@@ -146,6 +146,14 @@ static void on_qmp_event(void *data, struct qmp *qmp, const char *event, json_t 
 		qp->cb.on_event(qp->data, qp, event, event_data);
 }
 
+static bool must_hold_qmp_command(void *data, const char *command, const json_t *args, int fd)
+{
+	const struct session_slot *slot = data;
+	const struct qemu_process *qp = slot->owner;
+
+	return slot == &qp->sessions[SESSION_MAIN] && qp->cb.must_hold && qp->cb.must_hold(qp->data, command, args, fd);
+}
+
 static void on_qmp_closed(void *data, int rc, const struct err *err)
 {
 	struct session_slot *slot = data;
@@ -231,6 +239,7 @@ static int open_qmp_session(struct qemu_process *qp, enum session i, const struc
 static void open_qmp_sessions(struct qemu_process *qp)
 {
 	static const struct qmp_callbacks callbacks = {.may_connect = set_qmp_listeners_nonblocking,
+						       .must_hold = must_hold_qmp_command,
 						       .on_ready = on_qmp_ready,
 						       .on_event = on_qmp_event,
 						       .on_close = on_qmp_closed};

@@ -25,6 +25,8 @@ struct qemu_process_callbacks {
 	/* QMP failed while the process lives; it may be frozen by a stalled migration. Both sessions are retried as
 	 * long as it lives, and on_ready is called when they are back. A new QEMU gets 30 s to answer or to exit. */
 	void (*on_error)(void *data, struct qemu_process *qp, const struct err *err);
+	/* As in struct qmp_callbacks, for the in-band session. Called from within the call that sends the command. */
+	bool (*must_hold)(void *data, const char *command, const json_t *args, int fd);
 };
 /* Creates the process for argv (from qemu_args_build), which executes it after qemu_process_run(). run_dir has to exist
  * (0700). Appends to log_path, which is quoted from the offset log_start on. Either fails at once, with the errno of

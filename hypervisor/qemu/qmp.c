@@ -24,6 +24,7 @@ struct qmp_command {
 	char *text;
 	size_t len, written;
 	int fd; /* sent with the first byte; -1: none */
+	bool held;
 	qmp_reply_cb cb;
 	void *data;
 };
@@ -113,7 +114,7 @@ static void on_qmp_socket_readable(struct qmp *qmp);
 
 static bool has_qmp_command_to_send(const struct qmp *qmp)
 {
-	for (const struct qmp_command *c = qmp->commands; c; c = c->next)
+	for (const struct qmp_command *c = qmp->commands; c && !c->held; c = c->next)
 		if (c->written < c->len)
 			return true;
 	return false;
@@ -143,7 +144,7 @@ static ssize_t write_qmp_command(struct qmp *qmp, struct qmp_command *c)
 
 static int flush_qmp_commands(struct qmp *qmp)
 {
-	for (struct qmp_command *c = qmp->commands; c; c = c->next) {
+	for (struct qmp_command *c = qmp->commands; c && !c->held; c = c->next) {
 		while (c->written < c->len) {
 			ssize_t n = write_qmp_command(qmp, c);
 
@@ -183,6 +184,7 @@ static int queue_qmp_command(struct qmp *qmp, const char *verb, const char *comm
 	c->id = ++qmp->next_id;
 	c->name = str_dup(command);
 	c->fd = fd;
+	c->held = qmp->cb.must_hold && qmp->cb.must_hold(qmp->data, command, args, fd);
 	c->cb = cb;
 	c->data = data;
 	request = json_pack("{s:s, s:I}", verb, command, "id", (json_int_t)c->id);
@@ -241,6 +243,13 @@ int qmp_execute_with_fd(struct qmp *qmp, const char *command, json_t *args, int 
 int qmp_send_fd(struct qmp *qmp, const char *fdname, int fd, qmp_reply_cb cb, void *data)
 {
 	return qmp_execute_with_fd(qmp, "getfd", json_pack("{s:s}", "fdname", fdname), fd, cb, data);
+}
+
+void qmp_release_held(struct qmp *qmp)
+{
+	for (struct qmp_command *c = qmp->commands; c; c = c->next)
+		c->held = false;
+	update_qmp_poll_events(qmp);
 }
 
 static void on_qmp_negotiated(void *data, int rc, json_t *ret, const struct err *err)

@@ -22,6 +22,9 @@ struct qmp_callbacks {
 			 json_t *event_data);			     /* event_data borrowed, may be NULL */
 	void (*on_close)(void *data, int rc, const struct err *err); /* exactly once; qmp is freed after it */
 	bool (*may_connect)(void *data); /* asked before each try to connect; NULL: always */
+	/* Asked for each command; args and fd (-1: none) are borrowed. True: it and all later ones are only sent after
+	 * qmp_release_held(). NULL: never. */
+	bool (*must_hold)(void *data, const char *command, const json_t *args, int fd);
 };
 /* Connects to a unix socket and negotiates the session. Retries until the socket exists; timeout_ms is the limit for
  * all of it. oob: negotiate out-of-band execution. -ENAMETOOLONG: the path is too long. on_close reports later
@@ -47,6 +50,8 @@ int qmp_execute_oob(struct qmp *qmp, const char *command, json_t *args, qmp_repl
 int qmp_execute_with_fd(struct qmp *qmp, const char *command, json_t *args, int fd, qmp_reply_cb cb, void *data);
 /* Passes a file descriptor to QEMU (getfd). fd is duplicated; the caller keeps it. Fails like qmp_execute_with_fd(). */
 int qmp_send_fd(struct qmp *qmp, const char *fdname, int fd, qmp_reply_cb cb, void *data);
+/* Sends the commands that must_hold has kept back. */
+void qmp_release_held(struct qmp *qmp);
 /* Ends the session. Pending commands are called back, then on_close, both from the loop. Repeated calls are harmless.
  */
 void qmp_close(struct qmp *qmp);

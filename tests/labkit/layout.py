@@ -45,6 +45,7 @@ GUEST_OPTIONS = (
 PROGRAMS = {
     "clusterd": "clusterd/daemon",
     "gantry-agent": "agent/daemon",
+    "gantry-apparmor": "agent/apparmor",
     "clusterctl": "clusterctl",
     "gantry-httpd": "api/httpd",
     "gantry-backup": "storage/backup/program",

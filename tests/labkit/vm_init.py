@@ -155,7 +155,6 @@ def configure_like_package():
     """What systemd does at each boot with the files of Gantry's package."""
     subprocess.run(["sysctl", "-q", "-p", TREE / "debian/systemd/60-gantry.conf"], check=True)
     linux.mount("securityfs", "/sys/kernel/security", "securityfs")
-    subprocess.run(["apparmor_parser", "--replace", "--write-cache", TREE / "hypervisor/qemu/gantry-qemu"], check=True)
     if has_kvm():
         subprocess.run(["modprobe", "vhost_net"], check=True)  # systemd has it loaded on demand
 

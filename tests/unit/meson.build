@@ -92,7 +92,7 @@ unit_tests = {
   'hypervisor/qemu/test_qemu_log': [dep_hypervisor],
   'hypervisor/qemu/test_qemu_plug': [dep_hypervisor],
   'hypervisor/qemu/test_qemu_process': [dep_hypervisor],
-  'hypervisor/qemu/test_qemu_profile': [dep_hypervisor],
+  'agent/test_apparmor_profile': [dep_apparmor],
   'hypervisor/qemu/test_qga_parser': [dep_hypervisor],
   'hypervisor/qemu/test_qmp': [dep_hypervisor],
   'hypervisor/firmware/test_firmware_store': [dep_firmware, dep_daemon],
@@ -288,8 +288,6 @@ test('style', find_program('../../tools/check-style'), args : [meson.project_sou
 pure_libraries = [lib_base, lib_messages, lib_cluster, lib_agent_core, lib_migrate_sums, lib_rfb_messages,
   lib_clusterd_core, lib_spec_rules,
   lib_replica_core, lib_xenstore_wire, lib_xenstore_core, lib_xenstore_relay]
-test('apparmor', find_program('sh'), suite : 'tree', args : ['-c', '''PATH=$PATH:/usr/sbin:/sbin
-exec apparmor_parser --skip-kernel-load --skip-cache "$0"''', files('../../hypervisor/qemu/gantry-qemu')])
 test('pure', find_program('../../tools/check-pure'), args : pure_libraries, suite : 'tree')
 test('cycles', find_program('../../tools/check-cycles'), args : [meson.project_build_root()], suite : 'tree',
   timeout : 120)

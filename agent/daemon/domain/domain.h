@@ -63,6 +63,7 @@ struct save;
 	/* These may come in any order. */                                                                             \
 	PART(replica_receivers)                                                                                        \
 	PART(domain_devices)                                                                                           \
+	PART(domain_profile)                                                                                           \
 	PART(domain_round)                                                                                             \
 	PART(core_file)                                                                                                \
 	PART(hotplug_devs)                                                                                             \
@@ -185,7 +186,7 @@ struct host {
 	char *accel_error;		/* why the probes fail */
 	Gantry__Condition **conditions; /* conditions.h */
 	size_t n_conditions;
-	bool no_profile_logged;		  /* domain_launch.c: the missing AppArmor profile was logged */
+	uint64_t confinement_check_ms;	  /* domain_profile.h: when the host is observed next */
 	struct host_resources *resources; /* domain_resources.h */
 	struct host_store *store;	  /* domain_xenstore.h */
 	struct host_devices *devices;	  /* domain_devices.h */

@@ -14,6 +14,7 @@
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_firmware.h"
 #include "agent/daemon/domain/domain_hotplug.h"
+#include "agent/daemon/domain/domain_profile.h"
 #include "agent/daemon/domain/domain_run.h"
 #include "agent/daemon/domain/hotplug_devs.h"
 #include "agent/daemon/domain/domain_ports.h"
@@ -36,7 +37,6 @@
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qemu_args.h"
 #include "hypervisor/qemu/qemu_live_restore.h"
-#include "hypervisor/qemu/qemu_profile.h"
 #include "lib/spec/spec.h"
 
 static int check_domain_file_access(const struct domain *d, const char *what, const char *path, int mode,
@@ -110,19 +110,6 @@ static void free_disk_uris(char **uris, size_t n)
 	free(uris);
 }
 
-/* Returns the AppArmor profile for QEMU; NULL: this host has none, which is logged once. */
-static const char *qemu_apparmor_profile(struct host *h)
-{
-	struct err err;
-
-	if (qemu_apparmor_profile_check(QEMU_PROFILES_LOADED, &err) == 0)
-		return QEMU_PROFILE;
-	if (!h->no_profile_logged)
-		log_notice("domains run without AppArmor's protection of the host: %s", err.text);
-	h->no_profile_logged = true;
-	return NULL;
-}
-
 static int build_qemu_args(struct domain *d, const char *run_dir, char ***ret, struct err *err)
 {
 	size_t n_disks = d->spec->n_disks, n_nics = d->spec->n_nics;
@@ -156,7 +143,7 @@ static int build_qemu_args(struct domain *d, const char *run_dir, char ***ret, s
 		rc = qemu_args_build(d->spec,
 				     &(struct qemu_args_host){
 					     .binary = d->host->conf.qemu_binary,
-					     .profile = qemu_apparmor_profile(d->host),
+					     .profile = domain_profile_name(d),
 					     .run = d->run,
 					     .qemu_version = d->host->accel.qemu_version,
 					     .run_dir = run_dir,
@@ -279,7 +266,7 @@ static void emit_launch_result_event(struct domain *d, enum life_event_kind kind
 	domain_handle_event(d, (struct life_event){.kind = kind, .rc = rc, .text = rc < 0 ? err->text : ""}, NULL);
 }
 
-static void on_hostdevs_ready(void *data, int rc, const struct err *err)
+static void on_profile_loaded(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 	struct err local;
@@ -290,13 +277,23 @@ static void on_hostdevs_ready(void *data, int rc, const struct err *err)
 		err_set(&local, -rc, "domain '%s': %s", d->name, err->text);
 	/* The arguments depend on QEMU's version, so this is the last moment to notice an upgrade. */
 	if (rc == 0 && host_probe_refresh(d->host) == HOST_PROBE_PENDING) {
-		d->awaits_probe = domain_call_new_async(d, JOB_NONE, on_hostdevs_ready);
+		d->awaits_probe = domain_call_new_async(d, JOB_NONE, on_profile_loaded);
 		return;
 	}
 	if (rc == 0 && host_probe_get_state(d->host) == HOST_PROBE_FAILED)
 		rc = err_set(&local, ENOEXEC, "domain '%s': QEMU is unusable on host '%s': %s", d->name,
 			     d->host->conf.name, d->host->accel_error);
 	emit_launch_result_event(d, LIFE_LAUNCHED, rc < 0 ? rc : spawn_qemu(d, &local), &local);
+}
+
+static void on_hostdevs_ready(void *data, int rc, const struct err *err)
+{
+	struct domain *d = data;
+
+	if (rc == 0 && d->life.actual == ACTUAL_STARTING)
+		domain_profile_load(d, on_profile_loaded);
+	else
+		on_profile_loaded(d, rc, err);
 }
 
 void domain_launch_continue_after_probe(struct domain *d)
@@ -413,6 +410,7 @@ void domain_launch_cleanup(struct domain *d)
 			log_warning("domain %s: %s", d->name, err.text);
 	strv_free(d->taps);
 	d->taps = NULL;
+	domain_profile_unload(d);
 	domain_shares_stop_virtiofsd(d);
 	domain_record_remove_run_dir(d->uuid);
 }

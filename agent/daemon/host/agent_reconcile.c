@@ -6,6 +6,7 @@
 #include "agent/daemon/domain/domain_devices.h"
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_launch.h"
+#include "agent/daemon/domain/domain_profile.h"
 #include "agent/daemon/domain/domain_xenstore.h"
 #include "agent/daemon/domain/host_probe.h"
 #include "agent/daemon/guest/domain_backup.h"
@@ -70,13 +71,12 @@ static void reconcile_one_domain(struct domain *d)
 {
 	domain_qemu_reap(d);
 	domain_launch_continue_after_probe(d);
-	if (!d->host->goals) {
+	if (!d->host->goals)
 		reconcile_domain_lifecycle(d);
-		return;
-	}
-	for (size_t i = 0; i < N_DOMAIN_PARTS; i++)
+	for (size_t i = 0; d->host->goals && i < N_DOMAIN_PARTS; i++)
 		if (d->host->parts[i]->reconcile)
 			d->host->parts[i]->reconcile(d);
+	domain_profile_reconcile(d);
 }
 
 /* Removes taps of domains that are no longer here: an agent that was killed between creating a tap and its record
@@ -142,6 +142,7 @@ void agent_reconcile(struct agent *a)
 	host_links_reconcile(a);
 	agent_clients_listen_remote(a);
 	host_certificates_check(a);
+	domain_profile_check_host(&a->host);
 	domain_adopt_watch_unmanaged(a);
 	if (a->goals_short)
 		agent_link_goals_to_domains(a);

@@ -13,6 +13,7 @@
 
 #include "agent/core/goals_check.h"
 #include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_profile.h"
 #include "agent/daemon/domain/domain_run.h"
 #include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/hotplug_devs.h"
@@ -146,6 +147,7 @@ static void adopt_running_domain(struct agent *a, const char *uuid, unsigned *fo
 	d->running_since_ms = note.running_since_ms;
 	d->taps = TAKE_PTR(note.taps);
 	hotplug_devs_load(d);
+	domain_profile_adopt(d);
 	d->life.generation = note.generation;
 	d->life.ha = note.ha;
 	d->life.left = note.left;

@@ -7,6 +7,7 @@
 
 #include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_profile.h"
 #include "agent/daemon/domain/domain_run.h"
 #include "agent/daemon/guest/console.h"
 #include "agent/daemon/guest/core_dump.h"
@@ -137,6 +138,7 @@ const struct qemu_process_callbacks domain_qemu_callbacks = {
 	.on_event = on_qmp_event,
 	.on_exit = on_qemu_exit,
 	.on_error = on_qmp_error,
+	.must_hold = domain_profile_must_hold,
 };
 
 /* ---- once per pass ---- */

@@ -84,6 +84,7 @@ static bool has_domain_goal_changed(const struct goals_sent *sent, const struct 
 	begin = packed_goal_offset(sent, part);
 	model__build_domain_goal(m, d, &goal);
 	pb_pack(&goal, &packed);
+	free(goal.overlays);
 	changed = packed.len != sent->parts[part].end - begin ||
 		  (packed.len && memcmp(packed.data, sent->packed.data + begin, packed.len) != 0);
 	buf_free(&packed);

@@ -15,6 +15,23 @@
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/cluster/sync_replica.h"
 
+/* Returns the volumes of these disks, and those below them, that have a backing volume. The caller frees the array. */
+static Gantry__Volume **list_overlays(const struct model *m, const Gantry__DomainSpec *spec, size_t *ret_n)
+{
+	Gantry__Volume **list = NULL;
+
+	*ret_n = 0;
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		const Gantry__Volume *v = model_volume(m, spec->disks[i]->pool, spec->disks[i]->volume);
+
+		for (; v && *v->stands_on; v = model_volume(m, v->pool, v->stands_on)) {
+			list = mem_realloc(list, (*ret_n + 1) * sizeof(*list));
+			list[(*ret_n)++] = (Gantry__Volume *)v;
+		}
+	}
+	return list;
+}
+
 void model__build_domain_goal(const struct model *m, const Gantry__Domain *d, Gantry__DomainGoal *g)
 {
 	bool awaits_space = model_find_growing_volume(m, d);
@@ -25,6 +42,7 @@ void model__build_domain_goal(const struct model *m, const Gantry__Domain *d, Ga
 	g->run = d->run;
 	g->is_template = d->is_template;
 	g->spec = d->change ? d->change : d->spec;
+	g->overlays = list_overlays(m, g->spec, &g->n_overlays);
 	g->change_task = d->change ? d->task_id : 0;
 	g->change_force = d->change && d->task_id && model_task(m, d->task_id)->force;
 	g->generation = d->generation;
@@ -80,6 +98,7 @@ static void add_migration_goal(const struct model *m, Gantry__AgentGoals *goals,
 	g->spec = d->spec;
 	g->run = d->run;
 	g->domid = d->id;
+	g->overlays = list_overlays(m, g->spec, &g->n_overlays);
 	g->peer_host = (char *)peer_name;
 	g->peer_address = !peer ? (char *)"" : *peer->migration_address ? peer->migration_address : peer->address;
 	g->other_address = peer && *peer->migration_address ? peer->address : (char *)"";
@@ -221,6 +240,10 @@ static void free_borrowed_list(void *list, size_t n)
 
 void model_borrowed_goals_free(Gantry__AgentGoals *view)
 {
+	for (size_t i = 0; i < view->n_domains; i++)
+		free(view->domains[i]->overlays);
+	for (size_t i = 0; i < view->n_migrations; i++)
+		free(view->migrations[i]->overlays);
 	free_borrowed_list(view->domains, view->n_domains);
 	free_borrowed_list(view->migrations, view->n_migrations);
 	free_borrowed_list(view->volumes, view->n_volumes);

@@ -308,7 +308,7 @@ static inline const Gantry__Task *model_domain_blocking_task(const struct model 
 const Gantry__Task *model__find_backup_restore_task(const struct model *m, const Gantry__Domain *d);
 
 /* ---- model_goals.c */
-/* Borrowed from the model. */
+/* Borrowed from the model, but the caller frees the array ret->overlays. */
 void model__build_domain_goal(const struct model *m, const Gantry__Domain *d, Gantry__DomainGoal *ret);
 
 /* Call it when a host ceases to be a member: the machine still has the cluster's keys. */

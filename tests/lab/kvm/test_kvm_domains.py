@@ -12,7 +12,9 @@ SHARES = "/var/lib/gantry/shares"
 
 def test_apparmor_denial_is_noticed(cluster):
     """conftest.py fails any test that leaves one."""
-    done = cluster.lab.exec("hostA", ["aa-exec", "-p", "gantry-qemu", "cat", "/etc/gantry/host.yaml"], check=False)
+    profile = "abi <abi/3.0>, profile marker { file, audit deny /etc/gantry/* r, }"
+    cluster.lab.exec("hostA", ["apparmor_parser", "--replace"], input=profile)
+    done = cluster.lab.exec("hostA", ["aa-exec", "-p", "marker", "cat", "/etc/gantry/host.yaml"], check=False)
     assert done.returncode
     assert 'name="/etc/gantry/host.yaml"' in wait_until("the kernel logs it", cluster.lab.take_denials, 30)[0]
 

@@ -112,13 +112,13 @@ def test_cpu_limits_survive_restarts_of_agent_and_systemd_and_can_still_change(c
 
 
 def test_domain_migrates_between_packaged_hosts(cluster):
-    assert profile(cluster) == "gantry-qemu (enforce)\n"
+    assert profile(cluster) == f"gantry-{cluster.domain('web1')['spec']['uuid']} (enforce)\n"
     cluster.ctl("migrate", "web1", "hostA", timeout=180)
     assert home(cluster) == "hostA" and is_alive(cluster)
     wait_for_scope(cluster)
     scopes = ["systemctl", "list-units", "--all", "--no-legend", "gantry-*.scope"]
     wait_until("the source has no scope left", lambda: cluster.lab.exec("hostB", scopes).stdout == "", 120, 1)
-    assert profile(cluster) == "gantry-qemu (enforce)\n"
+    assert profile(cluster) == f"gantry-{cluster.domain('web1')['spec']['uuid']} (enforce)\n"
     wait_in_xenstore(cluster)
 
 

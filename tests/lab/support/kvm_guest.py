@@ -62,7 +62,8 @@ class Guest:
     def assert_uses_kvm(self):
         """By what the host's kernel knows of its QEMU: a vCPU of KVM, vhost-net, the profile, a user of its own."""
         state = self.on_qemu("ls -l /proc/$pid/fd; cat /proc/$pid/attr/current /proc/$pid/status; pgrep -l vhost-$pid")
-        for expected in ("kvm-vcpu:0", "/dev/vhost-net", " vhost-", "gantry-qemu (enforce)", "Seccomp:\t2"):
+        profile = f"gantry-{self.cluster.domain(self.name)['spec']['uuid']} (enforce)"
+        for expected in ("kvm-vcpu:0", "/dev/vhost-net", " vhost-", profile, "Seccomp:\t2"):
             assert expected in state
         assert "Uid:\t0" not in state
 

@@ -80,7 +80,13 @@ static void on_guard(uv_timer_t *timer)
 	fail_msg("the loop did not get there in %d ms", DEADLINE_MS);
 }
 
-static const struct qmp_callbacks callbacks = {.on_ready = on_ready, .on_event = on_event, .on_close = on_close};
+static bool must_hold(void *data, const char *command, const json_t *args, int fd)
+{
+	return strcmp(command, "held") == 0;
+}
+
+static const struct qmp_callbacks callbacks = {
+	.must_hold = must_hold, .on_ready = on_ready, .on_event = on_event, .on_close = on_close};
 
 static void session_open(struct session *s, int fault, bool real, bool oob, uint32_t timeout_ms)
 {
@@ -139,6 +145,25 @@ static void test_qmp_replies_arrive_in_order(void **state)
 	assert_non_null(strstr(s.err[1].text, "CommandNotFound"));
 	session_end(&s);
 	assert_int_equal(s.close_rc, 0);
+}
+
+static void test_held_qmp_command_delays_later_ones_until_released(void **state)
+{
+	struct session s;
+
+	session_open(&s, FAKE_NONE, false, false, 5000);
+	RUN_UNTIL(&s, s.ready);
+	qmp_execute(s.qmp, "query-version", NULL, on_reply, &s);
+	qmp_execute(s.qmp, "held", NULL, on_reply, &s);
+	qmp_execute(s.qmp, "query-version", NULL, on_reply, &s);
+	RUN_UNTIL(&s, s.replies > 0);
+	usleep(100000);
+	uv_run(&s.loop, UV_RUN_NOWAIT);
+	assert_int_equal(s.replies, 1);
+	qmp_release_held(s.qmp);
+	RUN_UNTIL(&s, s.replies == 3);
+	assert_string_equal(s.trace, "ready ok refused ok ");
+	session_end(&s);
 }
 
 static void test_qmp_events_are_delivered_before_reply(void **state)
@@ -406,6 +431,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		CONFORMANCE(&fake),
 		CONFORMANCE(&real),
+		cmocka_unit_test(test_held_qmp_command_delays_later_ones_until_released),
 		cmocka_unit_test(test_qemu_error_messages_are_classified),
 		cmocka_unit_test(test_qmp_protocol_violations_close_connection),
 		cmocka_unit_test(test_qmp_connect_fails_without_listener),
