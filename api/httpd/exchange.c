@@ -814,7 +814,7 @@ static void protect_vnc_of_restored_domain(struct exchange *x, Gantry__DomainSpe
 			x->warnings,
 			json_string("its VNC password is not restored: set 'vnclisten' and 'vncpasswd' again "
 				    "with 'clusterctl edit'; until then its display can only be reached over "
-				    "the console, and from its host"));
+				    "the console, and with 'clusterctl vnc'"));
 	}
 }
 

@@ -554,7 +554,7 @@ const struct command commands_domain[] = {
 	 .kinds = {ARG_DOMAIN},
 	 .run = cmd_vnc,
 	 .summary = "Show the VNC address of a domain's display, or forward it to this host",
-	 .details = "With --listen, VNC viewers can connect to a port of this host. They stay connected when the "
+	 .details = "With --listen, your VNC viewers can connect to a port of this host. They stay connected when the "
 		    "domain migrates or restarts on another host.",
 	 .options = {{"listen", 'l', "PORT", "listen on this port of this host (0: any free port) until Ctrl-C",
 		      ARG_TEXT}}},

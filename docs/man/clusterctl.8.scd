@@ -398,7 +398,8 @@ change, the domain stays as it was.
 	_DOMAIN.core_). The guest is paused during the dump.
 
 *vnc* _DOMAIN_ [*-l*|*--listen* _PORT_]
-	Show the VNC address of the domain's display. With *--listen* this host accepts viewers on _PORT_ of
+	Show the VNC address of the domain's display: a Unix socket, unless it has *vnclisten*.
+	With *--listen* this host accepts viewers of the same user, and of root, on _PORT_ of
 	127.0.0.1 (0: any free port) until Ctrl-C and connects them to the domain. Viewers stay connected when the
 	domain migrates or restarts on another host. They are disconnected when it is shut down, or has had no
 	display for 10 minutes.

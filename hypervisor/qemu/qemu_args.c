@@ -757,7 +757,8 @@ static int add_qemu_nic_args(struct qemu_args *a)
 
 static int add_qemu_vnc_args(struct qemu_args *a, const Gantry__Display *display)
 {
-	const char *listen = *display->vnc_listen ? display->vnc_listen : "127.0.0.1";
+	const char *listen = display->vnc_listen, *password = *display->vnc_password ? ",password=on" : "";
+	_cleanup_free_ char *run = qemu_args_escape(a->host->run_dir);
 	bool ipv6 = strchr(listen, ':') != NULL;
 	int rc = check_qemu_option_value(a, "vnclisten", listen, ".:-%");
 
@@ -768,8 +769,11 @@ static int add_qemu_vnc_args(struct qemu_args *a, const Gantry__Display *display
 	/* QEMU would take this word for a type of socket. */
 	if (!strcmp(listen, "unix"))
 		return set_unknown_spec_value_error(a, "vnclisten", listen, "an address");
-	add(a, "-vnc", "%s%s%s:%u%s%s", ipv6 ? "[" : "", listen, ipv6 ? "]" : "", display->vnc_display,
-	    display->vnc_unused ? ",to=99" : "", *display->vnc_password ? ",password=on" : "");
+	if (*listen)
+		add(a, "-vnc", "%s%s%s:%u%s%s", ipv6 ? "[" : "", listen, ipv6 ? "]" : "", display->vnc_display,
+		    display->vnc_unused ? ",to=99" : "", password);
+	else
+		add(a, "-vnc", "unix:%s/" QEMU_VNC_SOCKET "%s", run, password);
 	if (*display->keymap)
 		add(a, "-k", "%s", display->keymap);
 	return 0;

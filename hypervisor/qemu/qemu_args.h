@@ -18,6 +18,8 @@
 #define QEMU_DEVICE_ID "hostdev"
 /* In RUN_DIR: the host's end of the guest's port to XenStore. */
 #define QEMU_XENSTORE_SOCKET "xenstore.sock"
+/* In RUN_DIR: the display, unless it has an address for TCP. */
+#define QEMU_VNC_SOCKET "vnc.sock"
 
 /* Debian's OVMF (package ovmf): the firmware, and its build for Secure Boot. */
 #define QEMU_UEFI_CODE "/usr/share/OVMF/OVMF_CODE_4M.fd"

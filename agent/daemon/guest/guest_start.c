@@ -5,6 +5,7 @@
 #include "agent/daemon/guest/arrival_check.h"
 #include "agent/daemon/guest/console.h"
 #include "agent/daemon/guest/domain_change.h"
+#include "hypervisor/qemu/qemu_args.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "hypervisor/qemu/qemu_limits.h"
@@ -15,7 +16,8 @@ static void on_vnc_info(void *data, int rc, json_t *ret, const struct err *err)
 	const char *host = rc == 0 ? json_string_value(json_object_get(ret, "host")) : NULL;
 	const char *service = rc == 0 ? json_string_value(json_object_get(ret, "service")) : NULL;
 
-	if (host && service) {
+	/* QEMU must not choose a Unix socket for the relay. */
+	if (host && service && *host != '/') {
 		_cleanup_free_ char *text = str_printf("%s:%s", host, service);
 		str_set(&d->vnc, text);
 	}
@@ -25,7 +27,13 @@ void guest_start_query_vnc_address(struct domain *d)
 {
 	for (size_t i = 0; i < d->spec->n_displays; i++)
 		if (d->spec->displays[i]->vnc) {
-			domain_qmp_execute(d, "query-vnc", NULL, on_vnc_info);
+			_cleanup_free_ char *run_dir = domain_run_dir(d->uuid),
+					    *path = str_printf("%s/" QEMU_VNC_SOCKET, run_dir);
+
+			if (*d->spec->displays[i]->vnc_listen)
+				domain_qmp_execute(d, "query-vnc", NULL, on_vnc_info);
+			else
+				str_set(&d->vnc, path);
 			return;
 		}
 }

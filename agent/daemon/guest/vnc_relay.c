@@ -14,7 +14,11 @@
 struct vnc_relay {
 	struct client *client; /* NULL: the client has disconnected; freed when the socket is closed */
 	char *uuid;	       /* the uuid of the domain */
-	uv_tcp_t tcp;
+	union {
+		uv_stream_t stream;
+		uv_pipe_t pipe;
+		uv_tcp_t tcp;
+	};
 	uv_connect_t connect;
 	bool up;
 	struct buf early; /* input from before the connection to QEMU */
@@ -42,7 +46,7 @@ void vnc_relay_detach_client(struct client *c)
 	if (!r)
 		return;
 	r->client = NULL;
-	uv_close((uv_handle_t *)&r->tcp, vnc_relay_on_closed);
+	uv_close((uv_handle_t *)&r->stream, vnc_relay_on_closed);
 }
 
 static void vnc_relay_end(struct vnc_relay *r, const char *why)
@@ -98,7 +102,7 @@ static void vnc_relay_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *ch
 void vnc_relay_client_drained(struct client *c)
 {
 	if (c->vnc && c->vnc->up)
-		uv_read_start((uv_stream_t *)&c->vnc->tcp, vnc_relay_on_alloc, vnc_relay_on_read);
+		uv_read_start(&c->vnc->stream, vnc_relay_on_alloc, vnc_relay_on_read);
 }
 
 static void vnc_relay_on_written(uv_write_t *write, int status)
@@ -114,7 +118,7 @@ static void vnc_relay_send_to_qemu(struct vnc_relay *r, const uint8_t *data, siz
 	w->write.data = w;
 	memcpy(w->data, data, len);
 	buf = uv_buf_init((char *)w->data, (unsigned)len);
-	if (uv_write(&w->write, (uv_stream_t *)&r->tcp, &buf, 1, vnc_relay_on_written) < 0)
+	if (uv_write(&w->write, &r->stream, &buf, 1, vnc_relay_on_written) < 0)
 		free(w);
 }
 
@@ -172,18 +176,23 @@ int vnc_relay_open(struct client *c, const Gantry__ConsoleOpen *open, struct err
 
 	if (!domain_has_qemu(d))
 		return err_set(err, ENOENT, "domain '%s' does not run on host '%s'", open->domain, c->host->conf.name);
-	if (!d->vnc || vnc_relay_parse_address(d->vnc, &to) < 0)
+	if (!d->vnc || (*d->vnc != '/' && vnc_relay_parse_address(d->vnc, &to) < 0))
 		return err_set(err, ENOENT, "domain '%s' has no VNC display: it needs vnc=1 in its configuration",
 			       d->name);
 	if (c->vnc)
 		return err_set(err, EBUSY, "this connection shows a display already");
 	r = mem_alloc(sizeof(*r));
-	uv_tcp_init(c->host->loop, &r->tcp);
-	r->tcp.data = r;
+	r->stream.data = r;
 	r->connect.data = r;
 	r->client = c;
 	r->uuid = str_dup(d->uuid);
 	c->vnc = r;
+	if (*d->vnc == '/') {
+		uv_pipe_init(c->host->loop, &r->pipe, 0);
+		uv_pipe_connect(&r->connect, &r->pipe, d->vnc, vnc_relay_on_connected);
+		return 0;
+	}
+	uv_tcp_init(c->host->loop, &r->tcp);
 	rc = uv_tcp_connect(&r->connect, &r->tcp, (const struct sockaddr *)&to, vnc_relay_on_connected);
 	if (rc < 0) {
 		vnc_relay_detach_client(c);

@@ -2,6 +2,7 @@
  * with its own connection to clusterd, which finds the domain again after each change of its host. */
 #include <arpa/inet.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -123,6 +124,39 @@ static int serve_vnc_viewer(void *data)
 	return rc != 0;
 }
 
+/* Returns the user who has the other end of a loopback connection, by a table of proc_net(5), or -1. prefix: what comes
+ * before an IPv4 address there. Only an established socket counts: a closed one is listed as root's. */
+static int64_t find_peer_uid(int fd, const char *table, const char *prefix)
+{
+	struct sockaddr_in own = {0}, peer = {0};
+	socklen_t len = sizeof(own);
+	char wanted[128], line[256];
+	int64_t uid = -1;
+	FILE *file;
+
+	if (getsockname(fd, (struct sockaddr *)&own, &len) < 0 || getpeername(fd, (struct sockaddr *)&peer, &len) < 0 ||
+	    !(file = fopen(table, "re")))
+		return -1;
+	snprintf(wanted, sizeof(wanted), ": %s%08X:%04X %s%08X:%04X 01 ", prefix, peer.sin_addr.s_addr,
+		 ntohs(peer.sin_port), prefix, own.sin_addr.s_addr, ntohs(own.sin_port));
+	while (uid < 0 && fgets(line, sizeof(line), file))
+		if (strstr(line, wanted))
+			sscanf(strstr(line, wanted) + strlen(wanted), "%*s %*s %*s %" SCNd64, &uid);
+	fclose(file);
+	return uid;
+}
+
+/* All users of this machine can reach the port, and a viewer acts with the rights of this command. */
+static bool is_own_viewer(int fd)
+{
+	int64_t uid = find_peer_uid(fd, "/proc/net/tcp", "");
+	const char *sudo = getenv("SUDO_UID");
+
+	if (uid < 0)
+		uid = find_peer_uid(fd, "/proc/net/tcp6", "0000000000000000FFFF0000");
+	return uid == 0 || uid == getuid() || (uid > 0 && sudo && uid == atoll(sudo));
+}
+
 static int accept_vnc_viewers(struct invocation *inv, int fd)
 {
 	/* Their exit status does not matter. */
@@ -133,7 +167,10 @@ static int accept_vnc_viewers(struct invocation *inv, int fd)
 			continue;
 		if (viewer < 0)
 			return err_set(&inv->err, errno, "no more viewers can connect: %s", strerror(errno));
-		spawn_function_in_child(serve_vnc_viewer, &(struct viewer){inv, viewer});
+		if (is_own_viewer(viewer))
+			spawn_function_in_child(serve_vnc_viewer, &(struct viewer){inv, viewer});
+		else
+			fputs("clusterctl: a viewer of another user was refused; run both as the same user\n", stderr);
 		close(viewer);
 	}
 }

@@ -280,6 +280,7 @@ static Gantry__DomainReport *copy_domain_report(const struct page *p, const Gant
 
 	part.uuid = report->uuid;
 	part.generation = report->generation;
+	part.vnc = report->vnc;
 	part.cpu_time_ns = report->cpu_time_ns;
 	part.cpu_permille = report->cpu_permille;
 	part.guest_addresses = report->guest_addresses;

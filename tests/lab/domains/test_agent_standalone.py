@@ -339,7 +339,7 @@ def test_tap_devices_are_created_and_removed_with_domain(box, poke):
 def test_vnc_is_reported_and_its_password_set(box, poke):
     d = running(poke, box, displays=[{"vnc": True, "vnc_unused": True, "vnc_password": "secret"}], vga="stdvga")
     d = wait_until("the address", lambda: poke.domain(DOM).get("vnc"))
-    assert d == "127.0.0.1:5900"
+    assert d == f"/run/gantry/domains/{DOM}/vnc.sock"
     assert "secret" not in box.read("/var/log/gantry/qemu-dom1.log") and "not set" not in box.log()
 
 

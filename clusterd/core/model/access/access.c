@@ -472,6 +472,25 @@ static int check_shared_directory_access(const struct spec_access_check *p, cons
 	return check_host_resource_access(p, "the directory", share->path);
 }
 
+/* ---- displays ---------------------------------------------------------- */
+
+static bool same_display_port(const Gantry__Display *a, const Gantry__Display *b)
+{
+	return a->vnc == b->vnc && model_str_equal(a->vnc_listen, b->vnc_listen) && a->vnc_display == b->vnc_display &&
+	       a->vnc_unused == b->vnc_unused;
+}
+
+/* A TCP port of a host bypasses the rights and the audit log. */
+static int check_display_access(const struct spec_access_check *p, const Gantry__Display *display)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
+		for (size_t k = 0; p->had[i] && k < p->had[i]->n_displays; k++)
+			if (same_display_port(display, p->had[i]->displays[k]))
+				return 0;
+	return *display->vnc_listen ? check_host_resource_access(p, "the address in vnclisten", display->vnc_listen)
+				    : 0;
+}
+
 /* ---- NICs -------------------------------------------------------------- */
 
 /* Returns whether both have the same access to the same network. */
@@ -736,6 +755,8 @@ int access__check_new_devices(const struct model *m, const Gantry__User *user, e
 			rc = check_disk_access(&p, spec->disks[k]);
 		for (size_t k = 0; !rc && k < spec->n_shares; k++)
 			rc = check_shared_directory_access(&p, spec->shares[k]);
+		for (size_t k = 0; !rc && k < spec->n_displays; k++)
+			rc = check_display_access(&p, spec->displays[k]);
 		for (size_t k = 0; !rc && k < spec->n_nics; k++)
 			rc = check_nic_access(&p, spec->nics[k]);
 	}

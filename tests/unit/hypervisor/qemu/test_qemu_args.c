@@ -525,7 +525,8 @@ static void test_qemu_args_attach_hvm_devices(void **state)
 		  "\"plug\",\"addr\":\"8.0\",\"bootindex\":101}");
 	HAS(text, "{\"driver\":\"rtl8139\"");
 	HAS(text, "{\"type\":\"tap\",\"id\":\"net1\",\"ifname\":\"gtap1\",\"script\":\"no\",\"downscript\":\"no\"}");
-	HAS(text, "-vnc 127.0.0.1:7,password=on");
+	HAS(text, "-vnc unix:/");
+	HAS(text, "/vnc.sock,password=on");
 	HAS(text, "\"VGA\"");
 	HAS_NOT(text, "hidden");
 	free(text);
