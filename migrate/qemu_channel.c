@@ -5,6 +5,7 @@
 #include <netinet/in.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -79,7 +80,9 @@ int qemu_channel_socketpair(const char *name, int ret_fds[2], struct err *err)
 	qemu_channel_set_send_buffer(fds[0], true);
 	qemu_channel_set_send_buffer(fds[1], true);
 	if (name) {
-		snprintf(address.sun_path + 1, sizeof(address.sun_path) - 1, "%s%s", QEMU_CHANNEL_NAME, name);
+		/* Any local user could take an abstract name that it can predict. */
+		snprintf(address.sun_path + 1, sizeof(address.sun_path) - 1, "%s%s-%08x", QEMU_CHANNEL_NAME, name,
+			 arc4random());
 		len = offsetof(struct sockaddr_un, sun_path) + 1 + strlen(address.sun_path + 1);
 		if (bind(fds[1], (struct sockaddr *)&address, (socklen_t)len) < 0) {
 			rc = err_set(err, errno, "socket pair for QEMU's migration stream: name '%s': %s",

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "lib/base/cleanup.h"
@@ -221,6 +222,8 @@ int log_db_open(const char *path, struct store_db **ret, struct err *err)
 	db->path = str_dup(path);
 	/* NOMUTEX: only one thread at a time uses it. */
 	rc = sqlite3_open_v2(path, &db->sql, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, NULL);
+	/* SQLite creates it readable for all. Its write-ahead log gets the same mode. */
+	(void)chmod(path, 0600);
 	if (rc != SQLITE_OK)
 		rc = set_sqlite_error(db, rc, "opening", err);
 	else

@@ -6,6 +6,7 @@
 #include <sqlite3.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
@@ -187,6 +188,8 @@ int usage_db_open(const char *path, struct usage_db **ret, struct err *err)
 	int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
 	int rc = check_sqlite_result(sqlite3_open_v2(path, &db->sql, flags, NULL), err);
 
+	/* SQLite creates it readable for all. Its write-ahead log gets the same mode. */
+	(void)chmod(path, 0600);
 	if (rc == 0)
 		rc = check_sqlite_result(sqlite3_exec(db->sql, schema, NULL, NULL, NULL), err);
 	for (size_t i = 0; rc == 0 && i < SQL_COUNT; i++)

@@ -110,7 +110,7 @@ static void write_cache(const struct result *r)
 		   r->accel.qemu_version_text, r->missing_modules, r->accel.why, '\0');
 	pb_pack(r->facts, &text);
 	/* Without the cache the next agent only probes again. */
-	(void)atomic_file_write(CACHE, text.data, text.len, 0644, NULL);
+	(void)atomic_file_write(CACHE, text.data, text.len, 0600, NULL);
 	buf_free(&text);
 }
 

@@ -29,5 +29,5 @@ int boot_id_load_or_create(char ret[BOOT_ID_CHARS + 1], struct err *err)
 	if (getrandom(&random, sizeof(random), 0) != sizeof(random))
 		return err_set(err, EIO, "no random number for " BOOT_MARK);
 	snprintf(ret, BOOT_ID_CHARS + 1, "%016" PRIx64, random);
-	return atomic_file_write(BOOT_MARK, ret, BOOT_ID_CHARS, 0644, err);
+	return atomic_file_write(BOOT_MARK, ret, BOOT_ID_CHARS, 0600, err);
 }

@@ -2,11 +2,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <grp.h>
 #include <net/if.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "agent/daemon/domain/domain_devices.h"
@@ -51,6 +53,12 @@ struct host_networks {
 
 /* ---- dnsmasq */
 
+/* The package creates the first one. */
+static const char *dnsmasq_group(void)
+{
+	return getgrnam("gantry-dnsmasq") ? "gantry-dnsmasq" : "nogroup";
+}
+
 static char *dnsmasq_file_path(const struct local_network *m, const char *end)
 {
 	char bridge[NETWORK_IFNAME_BYTES];
@@ -87,7 +95,7 @@ static void on_dnsmasq_started(void *data, const struct subprocess_result *resul
 static void start_dnsmasq(struct local_network *m)
 {
 	_cleanup_free_ char *config = dnsmasq_file_path(m, ".conf"), *option = str_printf("--conf-file=%s", config);
-	const char *const argv[] = {"dnsmasq", option, NULL};
+	const char *const argv[] = {"dnsmasq", option, "--group", dnsmasq_group(), NULL};
 	const struct subprocess_options options = {.argv = argv, .timeout_ms = DNSMASQ_MS};
 	struct err err;
 
@@ -142,13 +150,25 @@ static bool was_gateway_bridge_replaced(struct local_network *m)
 	return before != 0 && before != m->bridge_index;
 }
 
+/* The files name all guests and their addresses, so only dnsmasq's group may enter. */
+static int make_gateway_directory(struct err *err)
+{
+	const struct group *group = getgrnam(dnsmasq_group());
+	int rc = path_make_dirs(GATEWAY_DIRECTORY, 0710, err);
+
+	if (rc == 0 &&
+	    (chown(GATEWAY_DIRECTORY, 0, group ? group->gr_gid : 0) < 0 || chmod(GATEWAY_DIRECTORY, 0710) < 0))
+		rc = err_set(err, errno, GATEWAY_DIRECTORY " cannot be given to dnsmasq: %s", strerror(errno));
+	return rc;
+}
+
 static void ensure_dnsmasq(struct local_network *m)
 {
 	const Gantry__AgentGoals *goals = m->agent->host.goals;
 	bool other = false, more = false;
 	pid_t pid = dnsmasq_pid(m);
 	struct err err;
-	int rc = path_make_dirs(GATEWAY_DIRECTORY, 0755, &err);
+	int rc = make_gateway_directory(&err);
 
 	if (m->starting)
 		return;

@@ -22,6 +22,7 @@
 #include "agent/daemon/host/host_links.h"
 #include "agent/daemon/host/host_watchdog.h"
 #include "agent/daemon/host/maintenance.h"
+#include "agent/daemon/host/private_files.h"
 #include "agent/daemon/host/reporter.h"
 #include "agent/daemon/host/usage_meter.h"
 #include "lib/base/atomic_file.h"
@@ -194,7 +195,7 @@ static int init_agent(struct agent *a, const char *config, struct err *err)
 	int rc = hostconf_read(config, &a->host.conf, err);
 
 	if (rc == 0)
-		rc = path_make_dirs(PATH_DOMAINS, 0711, err);
+		rc = path_make_dirs(PATH_DOMAINS, 0711, err) ?: path_make_dirs(PATH_REPLICAS, 0711, err);
 	if (rc == 0)
 		rc = path_make_dirs(PATH_ENDED, 0700, err);
 	if (rc == 0)
@@ -205,6 +206,7 @@ static int init_agent(struct agent *a, const char *config, struct err *err)
 		rc = boot_id_load_or_create(a->boot, err);
 	if (rc < 0)
 		return rc;
+	private_files_repair();
 	rc = storage_new(a->host.loop, a->host.conf.name, &a->host.storage);
 	if (rc < 0)
 		return err_set(err, -rc, "storage: %s", strerror(-rc));

@@ -119,7 +119,7 @@ static int stage_etc_network_interfaces(struct invocation *inv, const char *brid
 	if (rc == 0)
 		rc = path_make_dirs(PATH_LOG, 0750, &inv->err);
 	if (rc == 0)
-		rc = atomic_file_write(PENDING_FILE, after.data, after.len, 0644, &inv->err);
+		rc = atomic_file_write(PENDING_FILE, after.data, after.len, 0600, &inv->err);
 	buf_free(&before);
 	buf_free(&after);
 	return rc;
