@@ -10,7 +10,11 @@ import subprocess
 from pathlib import Path
 
 from labkit import Lab
+from labkit.cluster import Cluster
+from labkit.io_guest import configure_host
+from labkit.kvm_lab import KvmLab
 
+from .bench_domains import Stopwatch
 from .bench_log import STATE_DIR, Ours, schedule
 from .bench_sim import BaselineCluster, build_old
 from .bench_unauthenticated import httpd_mib_200_unauthenticated, memory_mib_250_unauthenticated
@@ -18,6 +22,7 @@ from .bench_unauthenticated import httpd_mib_200_unauthenticated, memory_mib_250
 DOMAINS, ROLES, CHECKS = 1000, 100, 200_000
 BEFORE = "6232d0a"  # the last commit that asked for rights by name, and looked at specifications in the clients
 CLIENTS, ROUNDS, SECONDS = 64, 3, 2
+START_ROUNDS, STARTS = 4, 3
 
 
 def check_us(build):
@@ -42,7 +47,41 @@ def commands_to_before(build):
     return statistics.median(after / before for before, after in rates)
 
 
+def compare_starts(cluster):
+    """Switches the host's AppArmor setting in turn. The guest stays paused, so that its boot is not measured."""
+    lab, host, times = cluster.lab, cluster.hosts[0], {"auto": [], "off": []}
+    lab.exec(host, ["mkdir", "-p", "/srv/bench"])
+    cluster.ctl("pool", "create", "bench", "dir:/srv/bench")
+    cluster.ctl("vol", "create", "bench/one", "16M")
+    config = "name = 'one'\ntype = 'hvm'\nmemory = 64\nvif = ['']\ndisk = ['bench/one,qcow2,xvda']\n"
+    cluster.put_file(host, "/run/one.cfg", config)
+    cluster.ctl("create", "/run/one.cfg", "--paused")
+    watch = Stopwatch(lab, host)
+    for setting in ("off", "auto") * START_ROUNDS:
+        lab.exec(host, ["sed", "-i", "/^apparmor:/d", "/etc/gantry/host.yaml"])
+        configure_host(cluster, host, f'apparmor: "{setting}"')
+        for _ in range(STARTS):
+            cluster.ctl("destroy", "one")
+            times[setting].append(watch.ms("clusterctl", "start", "one", "--paused"))
+        profiles = lab.exec(host, ["cat", "/sys/kernel/security/apparmor/profiles"]).stdout
+        assert ("gantry-" in profiles) == (setting == "auto")
+    watch.close()
+    own, none = (statistics.median(values) for values in times.values())
+    print(f"a start takes {own:.0f} ms with its own profile, and {none:.0f} ms without one", flush=True)
+    return own / none
+
+
+def start_to_before(build):
+    """A start that compiles and loads its own profile, to one without a profile, on a virtual host. The latter is a
+    little faster than with the shared profile that domains had before."""
+    with KvmLab(f"bench-start-{os.getpid()}", 1, build, with_parent=os.getpid()) as lab:
+        cluster = Cluster(lab)
+        cluster.create_all(pool=False, fence=False)
+        return compare_starts(cluster)
+
+
 FIGURES = {
+    "start_to_before": start_to_before,
     "check_us": check_us,
     "memory_mib_250_unauthenticated": memory_mib_250_unauthenticated,
     "httpd_mib_200_unauthenticated": httpd_mib_200_unauthenticated,
