@@ -60,7 +60,7 @@ static bool authorize_api_request(struct api_client *client, const struct model 
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PRESENT)
 		return false; /* only registers the token */
 	if (access_check_query(model, client->user, m, &err) == 0)
-		return true;
+		return !api__refuse_excess_stream(client, m);
 	api__audit_authorization_result(client, &err);
 	api__send_error(client, m->id, (Gantry__Status)err.status, "%s", err.text);
 	return false;

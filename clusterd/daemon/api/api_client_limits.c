@@ -39,6 +39,7 @@ static void end_client_session(struct api_client *client, const char *why)
 	api__agent_query_deny(client->image, why);
 	api__agent_query_deny(client->pool, why);
 	api__agent_query_deny(client->network, why);
+	api__repository_recheck_query(client->repository, NULL, why);
 	api__firewall_cancel_query(client->firewall);
 	*client->token = '\0';
 	set_api_client_limits(client);
@@ -55,6 +56,7 @@ static void recheck_client_rights(const struct model *m, struct api_client *clie
 	const Gantry__DomainAct *act = api__guest_command_of_query(client->guest_command);
 	const char *console = api__console_domain(client);
 
+	api__repository_recheck_query(client->repository, user, why);
 	/* If the domain was deleted, its console ends by itself. */
 	if (console && model_domain(m, console) &&
 	    access_check(m, user, RIGHT_CONSOLE, &(struct access_object){.domain = console}, NULL) < 0)
@@ -120,7 +122,7 @@ void api__set_client_token(struct api_client *client, const char *hash)
 	str_set(&client->name, token->user);
 	client->session = token->session;
 	client->expires_ms = token->expires_ms;
-	client->reviewed = m->state->applied_index;
+	client->reviewed = 0; /* what it has open was permitted for another token */
 	set_api_client_limits(client);
 	schedule_session_recheck(client->api);
 }
@@ -173,4 +175,27 @@ void api__limit_worker_client(struct api_client *client)
 	client->unprivileged = true;
 	rpc_conn_release_client_slot(client->conn);
 	schedule_session_recheck(client->api);
+}
+
+/* Over HTTPS all users share the connections of gantry-httpd, and a stream occupies one. */
+bool api__refuse_excess_stream(struct api_client *client, const Gantry__CtlMessage *m)
+{
+	const struct api *api = client->api;
+	unsigned n = 0;
+
+	if (m->body_case != GANTRY__CTL_MESSAGE__BODY_CONSOLE_OPEN &&
+	    m->body_case != GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT &&
+	    m->body_case != GANTRY__CTL_MESSAGE__BODY_WATCH_EVENTS &&
+	    m->body_case != GANTRY__CTL_MESSAGE__BODY_WATCH_TASK)
+		return false;
+	for (const struct api_client *c = api->clients; c; c = c->next)
+		n += c != client && (c->console || c->guest_command || c->n_watches) && c->name &&
+		     strcmp(c->name, client->user->name) == 0;
+	if (n < LIMIT_USER_CONNECTIONS ||
+	    access_check(api->ops.model(api->data), client->user, RIGHT_CLUSTER, &(struct access_object){0}, NULL) == 0)
+		return false;
+	api__send_error(client, m->id, STATUS(RETRY),
+			"you have %d consoles and event streams open on host '%s', which is the limit: close some",
+			LIMIT_USER_CONNECTIONS, api->config.host);
+	return true;
 }

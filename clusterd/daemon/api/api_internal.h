@@ -149,7 +149,8 @@ struct api {
 	struct api_check *checks; /* running checks of migrations */
 	unsigned n_peer_checks;	  /* the same, to other clusters */
 	unsigned n_forwards;
-	struct api_usage *usage; /* questions that wait for the usage history's file */
+	LIST_HEAD(, api_repository) repository_queries; /* until their processes have ended */
+	struct api_usage *usage;			/* questions that wait for the usage history's file */
 	bool closing;
 	uv_timer_t review;	  /* checks users' tokens and rights regularly */
 	struct api_login *logins; /* logins without an answer yet */
@@ -290,6 +291,8 @@ bool api__authorize(struct api_client *client, Gantry__CtlMessage *m);
 void api__limit_unprivileged_client(struct api_client *client);
 /* The same for a client with a certificate, after its handshake. */
 void api__limit_worker_client(struct api_client *client);
+/* Refuses a request that opens a stream if its user has too many. Returns whether it has. */
+bool api__refuse_excess_stream(struct api_client *client, const Gantry__CtlMessage *m);
 /* Stores the valid token with this hash as the client's. */
 void api__set_client_token(struct api_client *client, const char *hash);
 void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogin *login);
@@ -364,6 +367,8 @@ void api__on_repository_request(struct api_client *client, uint64_t id, const Ga
 void api__on_repo_client_writable(struct api_client *client);
 /* The client is gone. NULL is allowed. */
 void api__repository_cancel_query(struct api_repository *q);
+/* Ends the query with this reason, unless the user may still send it. q and user may be NULL. */
+void api__repository_recheck_query(struct api_repository *q, const Gantry__User *user, const char *why);
 void api__on_network_check(struct api_client *client, uint64_t id, const Gantry__NetworkCheck *check);
 void api__on_guest_command(struct api_client *client, uint64_t id, const Gantry__DomainAct *act);
 void api__on_guest_command_next_part(struct api_client *client);

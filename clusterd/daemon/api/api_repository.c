@@ -14,6 +14,9 @@
 #define VERB(x) GANTRY__BACKUP_VERB__BACKUP_VERB_##x
 
 struct api_repository {
+	LIST_ENTRY(api_repository) of_api;
+	char *user; /* "": root */
+	Gantry__CtlRepositoryRequest *request;
 	struct api *api;
 	struct api_client *client; /* NULL: gone */
 	uint64_t id;
@@ -91,6 +94,9 @@ static void repo_query_free(struct api_repository *q)
 	if (q->client)
 		q->client->repository = NULL;
 	gantry__cmd_repository_report__free_unpacked(q->report, NULL);
+	gantry__ctl_repository_request__free_unpacked(q->request, NULL);
+	LIST_REMOVE(q, of_api);
+	free(q->user);
 	free(q);
 }
 
@@ -115,8 +121,48 @@ void api__repository_cancel_query(struct api_repository *q)
 {
 	if (!q)
 		return;
+	q->client->repository = NULL;
 	q->client = NULL;
 	backup_program_stop(q->program);
+}
+
+void api__repository_recheck_query(struct api_repository *q, const Gantry__User *user, const char *why)
+{
+	Gantry__CtlMessage first = GANTRY__CTL_MESSAGE__INIT;
+
+	if (!q)
+		return;
+	first.body_case = GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST;
+	first.repository_request = q->request;
+	if (user && access_check_query(q->api->ops.model(q->api->data), user, &first, NULL) == 0)
+		return;
+	api__send_error(q->client, q->id, STATUS(PERMISSION), "%s", why);
+	api__repository_cancel_query(q);
+}
+
+/* Root's queries are counted apart, so that users cannot keep root out. False: answered. */
+static bool is_below_query_limits(struct api_client *client, uint64_t id, Gantry__BackupVerb verb)
+{
+	const bool files = verb == VERB(FILES);
+	const struct api_repository *q;
+	unsigned all = 0, own = 0;
+
+	LIST_FOREACH(q, &client->api->repository_queries, of_api)
+	{
+		if ((files && q->request->verb != verb) || !*q->user != !client->user)
+			continue;
+		all++;
+		own += client->user && strcmp(q->user, client->user->name) == 0;
+	}
+	const bool full = all >= (files ? LIMIT_FILE_RESTORES : LIMIT_REPOSITORY_QUERIES);
+	if (!full && own < (files ? LIMIT_USER_FILE_RESTORES : LIMIT_USER_REPOSITORY_QUERIES))
+		return true;
+	api__send_error(
+		client, id, STATUS(RETRY),
+		"host '%s' is working on %u requests%s for %s, which is the limit: try again when one has ended",
+		client->api->config.host, full ? all : own, full ? "" : " of yours",
+		files ? "files of backups" : "repositories");
+	return false;
 }
 
 /* Finds the domain's uuid; "": the question is about all domains. False: answered. */
@@ -191,7 +237,7 @@ void api__on_repository_request(struct api_client *client, uint64_t id, const Ga
 	job.repository = find_requested_repository(client, id, request);
 	if (!job.repository || !find_backup_domain_uuid(client, id, request, &uuid))
 		return;
-	if (!may_delete_backup(client, id, request, uuid))
+	if (!may_delete_backup(client, id, request, uuid) || !is_below_query_limits(client, id, request->verb))
 		return;
 	job.verb = request->verb;
 	job.keeps_last = !request->force;
@@ -209,8 +255,11 @@ void api__on_repository_request(struct api_client *client, uint64_t id, const Ga
 	*q = (struct api_repository){.api = api,
 				     .client = client,
 				     .id = id,
+				     .user = str_dup(client->user ? client->user->name : ""),
+				     .request = pb_clone(request),
 				     .report = model_repository_report_new(&job),
 				     .whole = request->verb == VERB(SHOW) && !client->user};
+	LIST_INSERT_HEAD(&api->repository_queries, q, of_api);
 	if (backup_program_start(api->loop, &job, &callbacks, q, &q->program, &err) < 0) {
 		api__send_error(client, id, STATUS(FAILED), "%s", err.text);
 		repo_query_free(q);
