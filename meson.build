@@ -58,6 +58,7 @@ bench_tools = []
 # Order follows "may include" of the design: nothing below uses anything further down.
 subdir('proto')
 subdir('lib/base')
+subdir('lib/sandbox')
 subdir('lib/pb')
 subdir('lib/rpc')
 subdir('lib/cluster')

@@ -178,7 +178,7 @@ class Lab:
     def log_tails(self):
         """Yields (title, text): the end of each log of the daemons and guests."""
         for log in sorted(self.state.glob("hosts/*/var-log-gantry/**/*.log")):
-            if log.stat().st_size:
+            if log.parent.parent.name != "domains" and log.exists() and log.stat().st_size:
                 yield str(log.relative_to(self.state)), "\n".join(log.read_text(errors="replace").splitlines()[-25:])
 
     # -- hosts

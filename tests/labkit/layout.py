@@ -50,6 +50,8 @@ PROGRAMS = {
     "gantry-httpd": "api/httpd",
     "gantry-backup": "storage/backup/program",
     "gantry-firmware": "hypervisor/firmware",
+    "gantry-log": "lib/sandbox",
+    "gantry-sandbox": "lib/sandbox",
     "gantry-notify": "clusterd/notify",
     "gantry-replica": "storage/replica",
     "gantry-selftest-guest": "hypervisor/bareguest",

@@ -107,6 +107,7 @@ unit_tests = {
   'storage/test_ceph_capacity': [dep_storage, dep_jansson],
   'storage/test_ceph_clients': [dep_storage, dep_jansson],
   'storage/test_device_files': [dep_storage],
+  'lib/sandbox/test_sandbox': [dep_sandbox],
   'storage/test_image_sandbox': [dep_storage],
   'storage/test_lease': [dep_storage],
   'storage/test_lease_model': [dep_storage],
@@ -276,7 +277,8 @@ foreach path, deps : unit_tests
   endif
   if name != 'test_ceph'
     unit_programs += program
-    test(name, program, suite : 'unit', timeout : 300, depends : name == 'test_replica' ? [gantry_replica] : [],
+    test(name, program, suite : 'unit', timeout : 300,
+      depends : sandbox_programs + (name == 'test_replica' ? [gantry_replica] : []),
       is_parallel : name not in alone, priority : name in alone ? 1 : 0)
   endif
 endforeach
