@@ -141,6 +141,16 @@ static int validate_image_info(struct image_probe *l, json_t *info)
 	return rc;
 }
 
+static int run_image_probe_step(struct image_probe *l, const char *const *argv, uint32_t timeout_ms, subprocess_cb cb,
+				struct err *err)
+{
+	const struct subprocess_options options = {.argv = argv, .timeout_ms = timeout_ms};
+	struct image_sandbox sandbox = {0};
+
+	image_sandbox_allow_file(&sandbox, l->path, false);
+	return image_sandbox_run(&sandbox, l->loop, &options, cb, l, NULL, err);
+}
+
 static void on_qemu_img_check(void *data, const struct subprocess_result *result)
 {
 	struct image_probe *l = data;
@@ -161,9 +171,7 @@ static void on_qemu_img_info(void *data, const struct subprocess_result *result)
 	json_decref(info);
 	const char *argv[] = {"qemu-img", "check", "-q", "-f", l->format, SANDBOX_IMAGE, NULL};
 	if (rc == 0)
-		rc = image_sandbox_run(l->loop,
-				       &(struct subprocess_options){.argv = argv, .timeout_ms = CHECK_TIMEOUT_MS},
-				       l->path, NULL, on_qemu_img_check, l, NULL, &l->err);
+		rc = run_image_probe_step(l, argv, CHECK_TIMEOUT_MS, on_qemu_img_check, &l->err);
 	if (rc < 0)
 		finish_image_probe(l, rc);
 }
@@ -183,10 +191,7 @@ int image_file_probe(uv_loop_t *loop, const Gantry__ImageFile *file, image_file_
 				  .raw_meant = strcmp(file->format, "raw") == 0,
 				  .cb = cb,
 				  .data = data};
-	rc = image_sandbox_run(loop,
-			       &(struct subprocess_options){.argv = *file->format ? with_format : found,
-							    .timeout_ms = PROBE_TIMEOUT_MS},
-			       l->path, NULL, on_qemu_img_info, l, NULL, err);
+	rc = run_image_probe_step(l, *file->format ? with_format : found, PROBE_TIMEOUT_MS, on_qemu_img_info, err);
 	if (rc < 0) {
 		free(l->path);
 		free(l);

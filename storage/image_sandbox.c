@@ -1,60 +1,78 @@
 #include "storage/image_sandbox.h"
 
 #include <stdlib.h>
-#include <unistd.h>
+#include <string.h>
 
-#include "lib/cluster/ceph_location.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/paths.h"
+#include "lib/cluster/ceph_location.h"
+#include "lib/pb/pb.h"
+#include "lib/sandbox/sandbox.h"
 
-/* The shell opens the image, because that may block, and limits the program's memory to 4 GiB. */
-#define OPEN_IMAGE "ulimit -d 4194304 && exec \"$@\" < \"$0\""
+#define ADD(s, ...) append_sandbox_args(s, (const char *const[]){__VA_ARGS__, NULL})
 
-#define ADD(argv, ...) append_sandbox_args(argv, (const char *const[]){__VA_ARGS__, NULL})
-
-static void append_sandbox_args(struct buf *argv, const char *const *args)
+static void append_sandbox_args(struct image_sandbox *s, const char *const *args)
 {
 	for (; *args; args++)
-		buf_append(argv, args, sizeof(*args));
+		pb_string_append(&s->args, &s->n_args, *args);
 }
 
-static void add_sandbox_readonly_bind(struct buf *argv, const char *const *paths)
+void image_sandbox_allow(struct image_sandbox *s, const char *uri, bool writable)
 {
-	for (; *paths; paths++)
-		ADD(argv, "--ro-bind-try", *paths, *paths);
+	struct ceph_address ceph;
+
+	if (*uri == '/') {
+		ADD(s, writable ? "--write" : "--read", uri);
+	} else if (strncmp(uri, NBD_SOCKET_URI, strlen(NBD_SOCKET_URI)) == 0) {
+		ADD(s, "--unix-sockets", "--read", uri + strlen(NBD_SOCKET_URI));
+	} else if (ceph_address_parse_rbd_uri(uri, &ceph)) {
+		_cleanup_free_ char *keyring = ceph_keyring_path(ceph.conf);
+
+		ADD(s, "--network", "--read", ceph.conf, "--read", keyring);
+	} else {
+		ADD(s, "--nfs-client");
+	}
 }
 
-int image_sandbox_run(uv_loop_t *loop, const struct subprocess_options *options, const char *image, const char *target,
+void image_sandbox_allow_file(struct image_sandbox *s, const char *path, bool writable)
+{
+	_cleanup_free_ char *memory = str_printf("%llu", LIMIT_IMAGE_MEMORY_BYTES);
+
+	ADD(s, writable ? "--output" : "--input", path, "--memory", memory);
+}
+
+void image_sandbox_allow_server(struct image_sandbox *s, const char *directory)
+{
+	ADD(s, "--unix-sockets", "--write", directory);
+}
+
+void image_sandbox_free(struct image_sandbox *s)
+{
+	for (size_t i = 0; i < s->n_args; i++)
+		free(s->args[i]);
+	free(s->args);
+	*s = (struct image_sandbox){0};
+}
+
+int image_sandbox_run(struct image_sandbox *s, uv_loop_t *loop, const struct subprocess_options *options,
 		      subprocess_cb cb, void *data, struct subprocess **ret, struct err *err)
 {
-	static const char *const programs[] = {"/usr", "/bin", "/lib", "/lib64", "/etc/ld.so.cache", NULL};
-	bool network = target && *target != '/';
+	/* It must not go on writing when the agent is gone: the next one, or another host, starts again. */
+	const char *const first[] = {sandbox_program(), "--die-with-parent"};
 	struct subprocess_options confined = *options;
-	_cleanup_free_ char *keyring = NULL;
-	struct ceph_address ceph;
 	struct buf argv = {0};
 	int rc;
 
-	ADD(&argv, "sh", "-c", OPEN_IMAGE, image, "bwrap", "--die-with-parent", "--unshare-pid", "--unshare-ipc");
-	ADD(&argv, "--proc", "/proc", "--remount-ro", "/proc", "--dev", "/dev", "--chdir", "/");
-	add_sandbox_readonly_bind(&argv, programs);
-	/* The user stays the same, because the image may be on a file server that only lets root read it. The image may
-	 * also belong to anybody, and NFS servers want a port below 1024. */
-	if (geteuid() == 0)
-		ADD(&argv, "--cap-drop", "ALL", "--cap-add", "CAP_DAC_OVERRIDE", "--cap-add", "CAP_NET_BIND_SERVICE");
-	if (!network)
-		ADD(&argv, "--unshare-net");
-	if (target && !network)
-		ADD(&argv, "--dev-bind", target, target);
-	if (network && ceph_address_parse_rbd_uri(target, &ceph)) {
-		keyring = ceph_keyring_path(ceph.conf);
-		add_sandbox_readonly_bind(&argv, (const char *const[]){ceph.conf, keyring, NULL});
-	}
-	ADD(&argv, "--remount-ro", "/");
-	append_sandbox_args(&argv, options->argv);
+	ADD(s, "--");
+	append_sandbox_args(s, options->argv);
+	buf_append(&argv, first, sizeof(first));
+	buf_append(&argv, s->args, s->n_args * sizeof(*s->args));
 	buf_append(&argv, &(const char *){NULL}, sizeof(char *));
 	confined.argv = (const char *const *)argv.data;
 	rc = subprocess_run(loop, &confined, cb, data, ret, err);
 	buf_free(&argv);
+	image_sandbox_free(s);
 	return rc;
 }

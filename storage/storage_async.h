@@ -149,8 +149,9 @@ struct storage_snapshot;
 bool storage_disk_can_snapshot(const struct storage *st, const Gantry__Disk *disk);
 /* Works on all such disks of spec; -ENODATA: there are none. *ret is valid until cb is called. cb gets -ENOENT if one
  * of the disks does not have the snapshot: then no disk was reverted. Also fails like storage_disk_uri(),
- * subprocess_run() or volume_check_qemu_img_result(). */
-int storage_snapshot_start_offline_op(struct storage *st, const Gantry__DomainSpec *spec, enum storage_snapshot_op op,
+ * subprocess_run() or volume_check_qemu_img_result(). overlays: as in DomainGoal. */
+int storage_snapshot_start_offline_op(struct storage *st, const Gantry__DomainSpec *spec,
+				      Gantry__Volume *const *overlays, size_t n_overlays, enum storage_snapshot_op op,
 				      const char *tag, storage_cb cb, void *data, struct storage_snapshot **ret,
 				      struct err *err);
 /* Aborts; cb is still called, with -ECANCELED. */

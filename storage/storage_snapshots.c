@@ -10,6 +10,7 @@
 #include "lib/base/subprocess.h"
 #include "lib/cluster/ceph_location.h"
 #include "lib/pb/pb.h"
+#include "storage/image_sandbox.h"
 #include "storage/storage_internal.h"
 #include "storage/volume.h"
 
@@ -28,6 +29,8 @@ static const enum step steps_of[][2] = {
 struct storage_snapshot {
 	struct storage *storage;
 	Gantry__DomainSpec *spec;
+	Gantry__Volume **overlays;
+	size_t n_overlays;
 	char *tag;
 	enum storage_snapshot_op op;
 	size_t step, disk;
@@ -38,12 +41,20 @@ struct storage_snapshot {
 	struct err err;
 };
 
-static void finish_snapshot_op(struct storage_snapshot *s, int rc)
+static void free_snapshot_op(struct storage_snapshot *s)
 {
-	s->cb(s->data, rc, rc < 0 ? &s->err : NULL);
+	for (size_t i = 0; i < s->n_overlays; i++)
+		gantry__volume__free_unpacked(s->overlays[i], NULL);
+	free(s->overlays);
 	gantry__domain_spec__free_unpacked(s->spec, NULL);
 	free(s->tag);
 	free(s);
+}
+
+static void finish_snapshot_op(struct storage_snapshot *s, int rc)
+{
+	s->cb(s->data, rc, rc < 0 ? &s->err : NULL);
+	free_snapshot_op(s);
 }
 
 static const Gantry__Disk *current_disk_of_snapshot_op(const struct storage_snapshot *s)
@@ -131,11 +142,7 @@ static int run_qemu_img_snapshot(struct storage_snapshot *s)
 		return rc;
 	_cleanup_free_ char *in_ceph = format_rbd_image_opts(uri);
 	const char *how_opened = in_ceph ? "--image-opts" : NULL;
-	/* qemu-img must not go on writing when the daemon is gone: the next agent, or another host, starts again. */
-	const char *argv[] = {"setpriv",
-			      "--pdeathsig",
-			      "KILL",
-			      "qemu-img",
+	const char *argv[] = {"qemu-img",
 			      "snapshot",
 			      in_ceph ?: uri,
 			      options[step],
@@ -143,9 +150,13 @@ static int run_qemu_img_snapshot(struct storage_snapshot *s)
 			      step == STEP_LIST ? NULL : how_opened,
 			      NULL};
 	struct subprocess_options how = {.argv = argv, .timeout_ms = QEMU_IMG_TIMEOUT_MS};
+	struct image_sandbox sandbox = {0};
 
-	return subprocess_run(storage__event_loop(s->storage), &how, on_qemu_img_snapshot_exit, s, &s->process,
-			      &s->err);
+	image_sandbox_allow(&sandbox, uri, true);
+	volume_allow_backing_volumes(&sandbox, storage_find_pool(s->storage, current_disk_of_snapshot_op(s)->pool),
+				     s->overlays, s->n_overlays);
+	return image_sandbox_run(&sandbox, storage__event_loop(s->storage), &how, on_qemu_img_snapshot_exit, s,
+				 &s->process, &s->err);
 }
 
 static void on_snapshot_volume_extended(void *data, int rc, const struct err *err)
@@ -171,7 +182,8 @@ static int run_snapshot_step(struct storage_snapshot *s)
 		       : run_qemu_img_snapshot(s);
 }
 
-int storage_snapshot_start_offline_op(struct storage *st, const Gantry__DomainSpec *spec, enum storage_snapshot_op op,
+int storage_snapshot_start_offline_op(struct storage *st, const Gantry__DomainSpec *spec,
+				      Gantry__Volume *const *overlays, size_t n_overlays, enum storage_snapshot_op op,
 				      const char *tag, storage_cb cb, void *data, struct storage_snapshot **ret,
 				      struct err *err)
 {
@@ -180,6 +192,8 @@ int storage_snapshot_start_offline_op(struct storage *st, const Gantry__DomainSp
 
 	*s = (struct storage_snapshot){
 		.storage = st, .spec = pb_clone(spec), .tag = str_dup(tag), .op = op, .cb = cb, .data = data};
+	for (size_t i = 0; i < n_overlays; i++)
+		PB_APPEND(s, overlays, pb_clone(overlays[i]));
 	rc = advance_disk_snapshot_op(s)
 		     ? run_snapshot_step(s)
 		     : err_set(&s->err, ENODATA, "no disk of domain '%s' has snapshots", spec->name);
@@ -188,9 +202,7 @@ int storage_snapshot_start_offline_op(struct storage *st, const Gantry__DomainSp
 		return 0;
 	}
 	*err = s->err;
-	gantry__domain_spec__free_unpacked(s->spec, NULL);
-	free(s->tag);
-	free(s);
+	free_snapshot_op(s);
 	return rc;
 }
 

@@ -18,6 +18,7 @@
 #include "lib/cluster/pool_kind.h"
 #include "lib/cluster/sync_replica.h"
 #include "lib/pb/pb.h"
+#include "lib/sandbox/sandbox.h"
 #include "storage/driver.h"
 #include "storage/image_file.h"
 #include "storage/image_sandbox.h"
@@ -452,7 +453,8 @@ static void on_qemu_img_progress(void *data, const char *text, size_t len)
 }
 
 /* ret: has space for all arguments. */
-static void build_image_import_export_args(const struct volume_task *t, const char *volume, const char **ret)
+static void build_image_import_export_args(const struct volume_task *t, const char *volume, const char *output,
+					   const char **ret)
 {
 	const Gantry__ImageFile *file = t->volume->file;
 	const char *format = volume_format_to_string(t->volume->format);
@@ -466,7 +468,7 @@ static void build_image_import_export_args(const struct volume_task *t, const ch
 			      "-O",
 			      reads ? file->format : format,
 			      reads ? volume : SANDBOX_IMAGE,
-			      reads ? file->path : volume,
+			      reads ? output : volume,
 			      compress,
 			      compress && is_vmdk ? "subformat=streamOptimized" : NULL,
 			      NULL};
@@ -484,6 +486,43 @@ static void build_linked_clone_args(const struct volume_task *t, const char *bas
 			      base,	  "-F",	    format, half, size, NULL};
 
 	memcpy(ret, args, sizeof(args));
+}
+
+char *volume_backing_uri(const Gantry__Pool *pool, const Gantry__Volume *overlay)
+{
+	Gantry__Volume below = *overlay;
+
+	below.name = overlay->stands_on;
+	below.format = overlay->stands_on_format;
+	return volume_uri(pool, &below);
+}
+
+void volume_allow_backing_volumes(struct image_sandbox *s, const Gantry__Pool *pool, Gantry__Volume *const *overlays,
+				  size_t n)
+{
+	for (size_t i = 0; pool && i < n; i++) {
+		_cleanup_free_ char *uri = volume_backing_uri(pool, overlays[i]);
+
+		if (strcmp(overlays[i]->pool, pool->name) == 0)
+			image_sandbox_allow(s, uri, false);
+	}
+}
+
+/* Runs a qemu-img that reads an image. from, to: volumes; NULL: the task's file. */
+static int run_image_conversion(struct volume_task *t, const struct subprocess_options *options, const char *from,
+				const char *to)
+{
+	struct image_sandbox sandbox = {0};
+
+	if (from)
+		image_sandbox_allow(&sandbox, from, false);
+	if (to)
+		image_sandbox_allow(&sandbox, to, true);
+	if (!from || !to)
+		image_sandbox_allow_file(&sandbox, t->volume->file->path, !to);
+	for (size_t i = 0; i < t->volume->n_backing_uris; i++)
+		image_sandbox_allow(&sandbox, t->volume->backing_uris[i], false);
+	return image_sandbox_run(&sandbox, t->loop, options, on_volume_qemu_img_exit, t, &t->qemu_img, &t->err);
 }
 
 static void run_qemu_img_for_volume(struct volume_task *t)
@@ -523,6 +562,7 @@ static void run_qemu_img_for_volume(struct volume_task *t)
 	bool lacks = is_linked_clone(t) || t->volume->fill_task;
 	_cleanup_free_ char *base =
 		t->volume->fill_task ? str_dup(LIVE_RESTORE_BACKING_URI) : volume_uri(t->pool, &below);
+	_cleanup_free_ char *output = t->volume->file ? sandbox_output_path(t->volume->file->path) : NULL;
 	const char *args[13];
 	struct subprocess_options options = {.argv = t->volume->file || lacks			  ? args
 						     : is_full_clone_task(t) || t->volume->backup ? copy
@@ -531,13 +571,14 @@ static void run_qemu_img_for_volume(struct volume_task *t)
 					     .timeout_ms = (uint32_t)volume_task_timeout_ms(t)};
 
 	if (t->volume->file)
-		build_image_import_export_args(t, t->stage == STAGE_EXPORT_BEGIN ? uri : half, args);
+		build_image_import_export_args(t, t->stage == STAGE_EXPORT_BEGIN ? uri : half, output, args);
 	else if (lacks)
 		build_linked_clone_args(t, base, half, size, args);
 
-	if (t->volume->file && t->stage != STAGE_EXPORT_BEGIN)
-		t->rc = image_sandbox_run(t->loop, &options, t->volume->file->path, half, on_volume_qemu_img_exit, t,
-					  &t->qemu_img, &t->err);
+	if (t->stage == STAGE_EXPORT_BEGIN)
+		t->rc = run_image_conversion(t, &options, uri, NULL);
+	else if (t->volume->file || options.argv == copy)
+		t->rc = run_image_conversion(t, &options, t->volume->file ? NULL : source, half);
 	else
 		t->rc = subprocess_run(t->loop, &options, on_volume_qemu_img_exit, t, &t->qemu_img, &t->err);
 	if (t->rc == 0)
@@ -851,12 +892,14 @@ static void on_adopted_volume_file_found(uv_work_t *w, int status)
 	struct adoption *a = w->data;
 	_cleanup_free_ char *uri = a->rc == 0 ? volume_image_uri(a->pool, a->volume) : NULL;
 	const char *argv[] = {"qemu-img", "info", "--output=json", uri, NULL};
+	const struct subprocess_options options = {.argv = argv, .timeout_ms = PROBE_TIMEOUT_MS};
+	struct image_sandbox sandbox = {0};
 
 	/* This also fails if another QEMU has the file open for writing, on file systems with locks. */
-	if (a->rc == 0)
-		a->rc = subprocess_run(a->loop,
-				       &(struct subprocess_options){.argv = argv, .timeout_ms = PROBE_TIMEOUT_MS},
-				       on_adopted_qemu_img_info, a, NULL, &a->err);
+	if (a->rc == 0) {
+		image_sandbox_allow(&sandbox, uri, false);
+		a->rc = image_sandbox_run(&sandbox, a->loop, &options, on_adopted_qemu_img_info, a, NULL, &a->err);
+	}
 	if (a->rc < 0)
 		finish_volume_adoption(a, a->rc);
 }

@@ -102,3 +102,10 @@ bool volume_file_has_format(const char *file, const char *format);
 /* Checks the name of a volume. -EINVAL: it is invalid. */
 int volume_check_name(const char *name, struct err *err);
 const char *volume_format_to_string(Gantry__DiskFormat format);
+
+/* Returns volume_uri() of its backing volume. Owner: caller. */
+char *volume_backing_uri(const Gantry__Pool *pool, const Gantry__Volume *overlay);
+struct image_sandbox;
+/* Lets a sandbox read the backing volumes of those overlays that are in this pool, which may be NULL. */
+void volume_allow_backing_volumes(struct image_sandbox *s, const Gantry__Pool *pool, Gantry__Volume *const *overlays,
+				  size_t n);

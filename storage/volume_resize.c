@@ -11,6 +11,7 @@
 #include "lib/cluster/pool_kind.h"
 #include "lib/pb/pb.h"
 #include "storage/driver.h"
+#include "storage/image_sandbox.h"
 #include "storage/pool_fs.h"
 #include "storage/volume.h"
 
@@ -107,9 +108,14 @@ static void on_volume_resize_work_done(uv_work_t *w, int status)
 	const char *argv[] = {"qemu-img", "resize", "-q", "-f", is_qcow2(r) ? "qcow2" : "raw", uri, size, NULL};
 
 	if (!r->image_done) {
-		r->rc = subprocess_run(r->loop,
-				       &(struct subprocess_options){.argv = argv, .timeout_ms = RESIZE_TIMEOUT_MS},
-				       on_qemu_img_resize_exit, r, NULL, &r->err);
+		struct image_sandbox sandbox = {0};
+
+		image_sandbox_allow(&sandbox, uri, true);
+		for (size_t i = 0; i < r->volume->n_backing_uris; i++)
+			image_sandbox_allow(&sandbox, r->volume->backing_uris[i], false);
+		r->rc = image_sandbox_run(&sandbox, r->loop,
+					  &(struct subprocess_options){.argv = argv, .timeout_ms = RESIZE_TIMEOUT_MS},
+					  on_qemu_img_resize_exit, r, NULL, &r->err);
 		if (r->rc == 0)
 			return;
 	}

@@ -6,7 +6,7 @@ agent_sources = [
   'domain/domain_run.c', 'domain/domain_profile.c',
   'domain/domain_cdrom.c', 'domain/domain_resources.c', 'domain/domain_seed.c', 'domain/exit_record.c',
   'domain/domain_firewall.c', 'domain/domain_shares.c', 'domain/domain_tuning.c',
-  'domain/domain_xenstore.c', 'domain/xenstore_scan.c',
+  'domain/domain_logs.c', 'domain/domain_xenstore.c', 'domain/xenstore_scan.c',
   'domain/domain_devices.c', 'domain/domain_hotplug.c', 'domain/hotplug_devs.c',
   'domain/conditions.c', 'domain/host_probe.c',
   'domain/domain_call.c', 'domain/job_slot.c', 'domain/volume_backup.c',

@@ -6,6 +6,7 @@
 #include <sys/statvfs.h>
 #include <time.h>
 
+#include "clusterd/daemon/jobs/log_cleaner.h"
 #include "lib/base/cleanup.h"
 #include "lib/cluster/condition.h"
 #include "lib/cluster/derived.h"
@@ -34,6 +35,7 @@
 
 #define POLL_MS 1000
 #define RESUME_FREE_BYTES (16u << 20)
+#define CLEAN_LOGS_MS 5000
 #define RESUME_POLLS 5
 #define RELOAD_TAKES_MS 15000 /* until corosync has read the new hosts and was queried again */
 
@@ -47,6 +49,7 @@ struct daemon_parts {
 	struct link_controller *links;
 	struct usage_store *usage_store;
 	struct usage_sync *usage;
+	uint64_t cleaned_index, cleaned_ms; /* of the last log_cleaner_run() */
 	struct api *api;
 	struct audit_log *audit;
 	struct audit_peers *audit_peers;
@@ -304,10 +307,24 @@ static void restart_if_log_has_space_again(struct daemon_parts *parts)
 	parts->restart(parts->restart_data);
 }
 
+static void clean_logs_after_changes(struct daemon_parts *parts)
+{
+	const struct model *m = cluster_node_model(parts->node);
+
+	if (parts->cleaned_index == m->state->applied_index ||
+	    uv_now(parts->loop) < parts->cleaned_ms + CLEAN_LOGS_MS ||
+	    !node_is_caught_up(cluster_node_state_machine(parts->node)))
+		return;
+	parts->cleaned_index = m->state->applied_index;
+	parts->cleaned_ms = uv_now(parts->loop);
+	log_cleaner_run(m);
+}
+
 static void on_daemon_poll_timer(uv_timer_t *timer)
 {
 	uv_timer_start(timer, on_daemon_poll_timer, POLL_MS, 0);
 	listen_api_tls(timer->data);
+	clean_logs_after_changes(timer->data);
 	restart_if_log_has_space_again(timer->data);
 }
 

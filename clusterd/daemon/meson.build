@@ -90,6 +90,7 @@ clusterd_daemon_sources = [
   'jobs/restore_tester.c',
   'jobs/link_controller.c',
   'jobs/link_health.c',
+  'jobs/log_cleaner.c',
   'jobs/role_controller.c',
   'jobs/selftest_runner.c',
   'usage/usage_store.c',

@@ -18,24 +18,20 @@ int firmware_read_helper_config(const char *run_dir, struct firmware_job *ret, s
 {
 	_cleanup_free_ char *path = str_printf("%s/" QEMU_FIRMWARE_JOB, run_dir);
 	const char *store, *key, *stream_key = NULL;
-	json_int_t uid;
 	json_error_t why;
 	int boots, enroll, arrives = 0, has_tpm_state = 0, rc = 0;
 	json_t *job = json_load_file(path, 0, &why);
 
-	if (!job || json_unpack_ex(job, &why, 0, "{s:s, s:s, s:I, s:b, s:b, s?s, s?b, s?b}", "store", &store, "tpm_key",
-				   &key, "uid", &uid, "boots", &boots, "enroll", &enroll, "tpm_stream_key", &stream_key,
-				   "arrives", &arrives, "has_tpm_state", &has_tpm_state) < 0)
+	if (!job || json_unpack_ex(job, &why, 0, "{s:s, s:s, s:b, s:b, s?s, s?b, s?b}", "store", &store, "tpm_key",
+				   &key, "boots", &boots, "enroll", &enroll, "tpm_stream_key", &stream_key, "arrives",
+				   &arrives, "has_tpm_state", &has_tpm_state) < 0)
 		rc = err_set(err, EINVAL, "%s: %s", path, why.text);
 	else if (strlen(store) >= sizeof(ret->store) || strlen(key) >= sizeof(ret->tpm_key) ||
 		 (stream_key && strlen(stream_key) >= sizeof(ret->tpm_stream_key)))
 		rc = err_set(err, EINVAL, "%s: a text is too long", path);
 	if (rc == 0) {
-		*ret = (struct firmware_job){.uid = (uint32_t)uid,
-					     .boots = boots,
-					     .enroll = enroll,
-					     .arrives = arrives,
-					     .has_tpm_state = has_tpm_state};
+		*ret = (struct firmware_job){
+			.boots = boots, .enroll = enroll, .arrives = arrives, .has_tpm_state = has_tpm_state};
 		strcpy(ret->store, store);
 		strcpy(ret->tpm_key, key);
 		strcpy(ret->tpm_stream_key, stream_key ?: key);

@@ -13,7 +13,6 @@ struct firmware_job {
 	char tpm_key[2 * FIRMWARE_TPM_KEY_BYTES + 1];	     /* hexadecimal; empty: the domain has no TPM */
 	char tpm_stream_key[2 * FIRMWARE_TPM_KEY_BYTES + 1]; /* for the state in QEMU's stream */
 	bool arrives; /* from another cluster: only QEMU's stream has the state, and no other host uses the store */
-	uint32_t uid; /* of QEMU; 0: root */
 	bool boots;   /* otherwise variables and TPM come with the guest's memory */
 	bool enroll;  /* Microsoft's keys */
 

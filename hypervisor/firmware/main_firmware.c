@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "hypervisor/firmware/swtpm_file.h"
@@ -12,6 +13,45 @@
 #include "lib/base/atomic_file.h"
 #include "lib/base/spawn.h"
 #include "hypervisor/qemu/qemu_args.h"
+#include "lib/sandbox/sandbox.h"
+
+/* Shared with the process that parses the variables, which the guest has written. */
+struct enrollment {
+	const uint8_t *template;
+	uint8_t vars[FIRMWARE_VARS_BYTES];
+	int rc;
+	struct err err;
+};
+
+static int enrollment_main(void *data)
+{
+	struct enrollment *e = data;
+
+	e->rc = sandbox_enter(&(struct sandbox){0}, &e->err) ?: uefi_keys_enroll(e->vars, e->template, &e->err);
+	return 0;
+}
+
+/* Like uefi_keys_enroll(). */
+static int enroll_in_sandbox(uint8_t *vars, const uint8_t *template, struct err *err)
+{
+	struct enrollment *e = mmap(NULL, sizeof(*e), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	pid_t pid;
+	int rc;
+
+	if (e == MAP_FAILED)
+		return err_set(err, errno, "%s", strerror(errno));
+	e->template = template;
+	e->rc = err_set(&e->err, EIO, "the process that reads the variables has failed");
+	memcpy(e->vars, vars, sizeof(e->vars));
+	pid = spawn_function_in_child(enrollment_main, e);
+	if (pid > 0)
+		spawn_wait(pid);
+	rc = e->rc < 0 ? err_set(err, EBADMSG, "%.*s", ERR_TEXT_MAX - 1, e->err.text) : e->rc;
+	if (rc > 0)
+		memcpy(vars, e->vars, sizeof(e->vars));
+	munmap(e, sizeof(*e));
+	return rc;
+}
 
 static int enroll_secure_boot_keys(struct store_file *f, struct err *err)
 {
@@ -21,7 +61,7 @@ static int enroll_secure_boot_keys(struct store_file *f, struct err *err)
 	if (rc < 0 || template.len != FIRMWARE_VARS_BYTES)
 		rc = err_set(err, ENOENT, "Secure Boot needs " UEFI_KEYS_TEMPLATE "; the package is called ovmf");
 	if (rc == 0)
-		rc = uefi_keys_enroll(f->content, template.data, err);
+		rc = enroll_in_sandbox(f->content, template.data, err);
 	buf_free(&template);
 	if (rc < 0)
 		return err_prefix(err, rc, "Microsoft's keys cannot be enrolled (secure_boot = 0 boots without)");

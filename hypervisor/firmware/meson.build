@@ -8,4 +8,5 @@ lib_firmware = static_library('firmware', ['swtpm_file.c', 'tpm_slots.c', 'uefi_
 dep_firmware = declare_dependency(link_with : lib_firmware, dependencies : [dep_messages, dep_openssl])
 programs += executable('gantry-firmware', ['main_firmware.c', 'firmware_file.c', 'tpm_relay.c'],
   include_directories : root_inc,
-  dependencies : [dep_firmware, dep_daemon, dep_jansson], install : true, install_dir : get_option('sbindir'))
+  dependencies : [dep_firmware, dep_daemon, dep_jansson, dep_sandbox], install : true,
+  install_dir : get_option('sbindir'))

@@ -15,9 +15,9 @@
 #include "lib/base/spawn.h"
 #include "lib/base/write_all.h"
 #include "hypervisor/qemu/qemu_args.h"
+#include "lib/sandbox/sandbox.h"
 
 #define STATE_FILE "tpm2-00.permall" /* swtpm's name */
-#define NOBODY 65534		     /* swtpm's user if QEMU has none of its own */
 #define AGAIN_MS 1000
 #define MESSAGE_BYTES 65536 /* a TPM's commands have at most 4096 */
 
@@ -180,39 +180,24 @@ static int create_swtpm_key_pipe(const char *key)
 	return ends[0];
 }
 
-static uint32_t swtpm_user(const struct relay *r)
-{
-	return geteuid() != 0 ? geteuid() : r->job.uid ?: NOBODY;
-}
-
-static const char *enter_swtpm_state_dir(const void *data)
-{
-	const struct relay *r = data;
-
-	return fchdir(r->dir_fd) < 0 ? "enter its state directory" : NULL;
-}
-
 /* The migration key keeps the state encrypted in QEMU's stream, and so in saved images. */
 static int start_swtpm(struct relay *r, struct err *err)
 {
 	_cleanup_close_ int key = create_swtpm_key_pipe(r->job.tpm_key),
 			    migration_key = create_swtpm_key_pipe(r->job.tpm_stream_key);
-	const struct spawn_user user = {.uid = swtpm_user(r), .gid = swtpm_user(r)};
+	_cleanup_free_ char *directory = str_printf("%s/" QEMU_TPM_DIRECTORY, r->run_dir);
+	_cleanup_free_ char *state = str_printf("dir=%s,mode=0600", directory);
 	int pair[2];
 
 	if (key < 0 || migration_key < 0 || socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
 		return err_set(err, errno, "cannot run swtpm: %s", strerror(errno));
 	_cleanup_close_ int control = pair[1];
 	const struct spawn_options options = {
-		.argv = (const char *[]){"swtpm", "socket", "--tpm2", "--tpmstate", "dir=.,mode=0600", "--ctrl",
-					 "type=unixio,clientfd=3", "--key", "fd=4,mode=aes-256-cbc", "--migration-key",
-					 "fd=5,mode=aes-256-cbc", NULL},
+		.argv = (const char *[]){sandbox_program(), "--descriptors=6", "--write", directory, "swtpm", "socket",
+					 "--tpm2", "--tpmstate", state, "--ctrl", "type=unixio,clientfd=3", "--key",
+					 "fd=4,mode=aes-256-cbc", "--migration-key", "fd=5,mode=aes-256-cbc", NULL},
 		SPAWN_FDS(SPAWN_DEV_NULL, STDOUT_FILENO, STDERR_FILENO, control, key, migration_key),
-		.user = geteuid() == 0 ? &user : NULL,
-		.no_new_privileges = true,
 		.parent_death_signal = SIGKILL,
-		.setup = enter_swtpm_state_dir,
-		.setup_data = r,
 	};
 	r->ends[SWTPM_CONTROL].fd = pair[0];
 	return spawn_start(&options, NULL, err);
@@ -232,11 +217,9 @@ static int tpm_relay_main(void *data)
 	return 0;
 }
 
-/* Nobody else can enter the directory until it has the state. */
 static int create_swtpm_state_dir(struct relay *r, struct err *err)
 {
 	_cleanup_free_ char *path = str_printf("%s/" QEMU_TPM_DIRECTORY, r->run_dir);
-	uint32_t uid = swtpm_user(r);
 	_cleanup_close_ int fd = -1;
 
 	if ((mkdir(path, 0700) < 0 && errno != EEXIST) || (r->dir_fd = open(path, O_DIRECTORY | O_CLOEXEC)) < 0)
@@ -244,10 +227,9 @@ static int create_swtpm_state_dir(struct relay *r, struct err *err)
 	unlinkat(r->dir_fd, STATE_FILE, 0);
 	if (r->stored.len > 0 &&
 	    ((fd = openat(r->dir_fd, STATE_FILE, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600)) < 0 ||
-	     write_all(fd, r->stored.data, r->stored.len) < 0 || fchown(fd, uid, (gid_t)-1) < 0))
+	     write_all(fd, r->stored.data, r->stored.len) < 0))
 		return err_set(err, errno, "%s/" STATE_FILE ": %s", path, strerror(errno));
-	return fchown(r->dir_fd, uid, (gid_t)-1) < 0 ? err_set(err, errno, "directory %s: %s", path, strerror(errno))
-						     : 0;
+	return 0;
 }
 
 int tpm_relay_start(const char *run_dir, const struct firmware_job *job, const struct buf *state, struct err *err)

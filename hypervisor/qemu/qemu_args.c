@@ -10,6 +10,7 @@
 #include "hypervisor/qemu/cloud_init_seed.h"
 #include "hypervisor/qemu/guest_end.h"
 #include "hypervisor/qemu/qemu_args_internal.h"
+#include "hypervisor/qemu/qemu_log.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
@@ -1035,8 +1036,7 @@ static int add_firmware_and_kernel_args(struct qemu_args *a)
 
 static void add_qmp_and_console_args(struct qemu_args *a)
 {
-	_cleanup_free_ char *run = qemu_args_escape(a->host->run_dir), *log = qemu_args_escape(a->host->log_dir);
-	_cleanup_free_ char *name = qemu_args_escape(a->spec->name);
+	_cleanup_free_ char *run = qemu_args_escape(a->host->run_dir);
 
 	/* Two monitors: the second one, out of band, still answers when the first is frozen by a stalled migration. */
 	add(a, "-chardev", "socket,id=qmp,path=%s/qmp.sock,server=on,wait=off", run);
@@ -1044,8 +1044,8 @@ static void add_qmp_and_console_args(struct qemu_args *a)
 	add(a, "-chardev", "socket,id=oob,path=%s/oob.sock,server=on,wait=off", run);
 	add(a, "-mon", "chardev=oob,mode=control");
 	add(a, "-chardev",
-	    "socket,id=console,path=%s/console.sock,server=on,wait=off,logfile=%s/console-%s.log,logappend=on", run,
-	    log, name);
+	    "socket,id=console,path=%s/console.sock,server=on,wait=off,logfile=%s/" QEMU_CONSOLE_FIFO ",logappend=on",
+	    run, run);
 	add(a, "-serial", "chardev:console");
 	add(a, "-chardev", "socket,id=" QEMU_GUEST_AGENT_ID ",path=%s/agent.sock,server=on,wait=off", run);
 }

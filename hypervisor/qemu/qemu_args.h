@@ -54,12 +54,11 @@ struct qemu_args_nic {
 
 struct qemu_args_host {
 	const char *binary;
-	const char *profile;	      /* AppArmor profile; NULL: none */
-	const Gantry__RunRecord *run; /* the guest's hardware; NULL: that of a boot with accel */
-	const char *accel;	      /* kvm or tcg */
-	uint32_t qemu_version;	      /* of the binary: 0x070216 for 7.2.22 */
-	const char *run_dir;	      /* PATH_DOMAINS/UUID */
-	const char *log_dir;
+	const char *profile;		    /* AppArmor profile; NULL: none */
+	const Gantry__RunRecord *run;	    /* the guest's hardware; NULL: that of a boot with accel */
+	const char *accel;		    /* kvm or tcg */
+	uint32_t qemu_version;		    /* of the binary: 0x070216 for 7.2.22 */
+	const char *run_dir;		    /* PATH_DOMAINS/UUID */
 	const struct qemu_args_disk *disks; /* in the order of spec->disks */
 	const struct qemu_args_nic *nics;   /* in the order of spec->nics */
 	const char *uefi_vars; /* the domain's UEFI variables, as the uri of a disk; NULL: a file in run_dir */

@@ -3,6 +3,10 @@
 
 #include <stdbool.h>
 
+/* In the run directory: where QEMU writes its messages, and the output of the serial console. */
+#define QEMU_LOG_FIFO "qemu.fifo"
+#define QEMU_CONSOLE_FIFO "console.fifo"
+
 #define QEMU_LOG_STARTING "starting " /* begins the agent's line with QEMU's arguments */
 #define QEMU_QUOTE_BYTES 320	      /* with the terminator; leaves space in a struct err for what has failed */
 

@@ -22,6 +22,7 @@
 #include "hypervisor/qemu/qemu_args.h"
 #include "hypervisor/qemu/qemu_process.h"
 #include "lib/base/write_all.h"
+#include "lib/sandbox/log_writer.h"
 
 #define QMP_READY_TIMEOUT_MS 30000 /* preallocation of much memory comes before the first QMP greeting */
 #define QMP_AGAIN_TIMEOUT_MS 5000  /* after the first connection QEMU answers at once, or is frozen */
@@ -263,15 +264,24 @@ static void close_qmp_sessions(struct qemu_process *qp)
 
 /* ---- the end of the process ---- */
 
+static int open_flushed_qemu_log(const struct qemu_process *qp)
+{
+	_cleanup_free_ char *fifo = str_printf("%s/" QEMU_LOG_FIFO, qp->run_dir);
+
+	log_writer_flush(fifo);
+	return open(qp->log_path, O_RDONLY | O_CLOEXEC);
+}
+
 void qemu_process_quote_log(const struct qemu_process *qp, bool warnings, char ret[QEMU_QUOTE_BYTES])
 {
-	_cleanup_close_ int fd = open(qp->log_path, O_RDONLY | O_CLOEXEC);
+	_cleanup_close_ int fd = open_flushed_qemu_log(qp);
 	_cleanup_free_ char *tail = mem_alloc(LOG_TAIL_BYTES + 1);
 	off_t size = fd < 0 ? 0 : lseek(fd, 0, SEEK_END);
-	off_t from = size - qp->log_start > LOG_TAIL_BYTES ? size - LOG_TAIL_BYTES : qp->log_start;
+	off_t start = size < qp->log_start ? 0 : qp->log_start; /* it may have been rotated */
+	off_t from = size - start > LOG_TAIL_BYTES ? size - LOG_TAIL_BYTES : start;
 	char *lines = tail;
 
-	if (size > from && pread(fd, tail, LOG_TAIL_BYTES, from) > 0 && from > qp->log_start)
+	if (size > from && pread(fd, tail, LOG_TAIL_BYTES, from) > 0 && from > start)
 		lines = strchrnul(tail, '\n');
 	/* The log has the output of earlier QEMUs, too. */
 	for (char *at = lines; !qp->is_child && (at = strstr(at, "\n" QEMU_LOG_STARTING)); at++)
@@ -354,13 +364,15 @@ static void free_unsupervised_qemu_process(struct qemu_process *qp)
 }
 
 /* Writes the command as one line and at once, because helpers may write to the log, too. */
-static int open_qemu_log(const char *path, char *const *argv)
+static int open_qemu_log(const char *run_dir, const char *path, char *const *argv)
 {
-	int fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
+	_cleanup_free_ char *fifo = str_printf("%s/" QEMU_LOG_FIFO, run_dir);
+	int fd = open(access(fifo, F_OK) == 0 ? fifo : path, O_WRONLY | O_CREAT | O_NONBLOCK | O_CLOEXEC, 0600);
 	struct buf line = {0};
 
 	if (fd < 0)
 		return -errno;
+	fcntl(fd, F_SETFL, O_APPEND); /* only the opening must not wait for a reader */
 	for (int i = 0; argv[i]; i++)
 		buf_printf(&line, "%s%s", i ? " " : QEMU_LOG_STARTING, argv[i]);
 	for (uint8_t *at; (at = memchr(line.data, '\n', line.len));)
@@ -404,7 +416,7 @@ int qemu_process_create(uv_loop_t *loop, char *const *argv, const char *run_dir,
 	char path[PATH_MAX];
 	int rc;
 
-	log_fd = open_qemu_log(log_path, argv);
+	log_fd = open_qemu_log(run_dir, log_path, argv);
 	if (log_fd < 0)
 		return err_set(err, -log_fd, "log %s: %s", log_path, strerror(-log_fd));
 	remove_qemu_sockets_and_pidfile(run_dir);

@@ -29,9 +29,9 @@ struct qemu_process_callbacks {
 	bool (*must_hold)(void *data, const char *command, const json_t *args, int fd);
 };
 /* Creates the process for argv (from qemu_args_build), which executes it after qemu_process_run(). run_dir has to exist
- * (0700). Appends to log_path, which is quoted from the offset log_start on. Either fails at once, with the errno of
- * open(2) for the log or of pidfd_open(2), or with the errors of spawn_start() and pidfile_write(); or reports by
- * callbacks. */
+ * (0700). Appends to log_path, through QEMU_LOG_FIFO if run_dir has that. The log is quoted from the offset log_start
+ * on. Either fails at once, with the errno of open(2) for the log or of pidfd_open(2), or with the errors of
+ * spawn_start() and pidfile_write(); or reports by callbacks. */
 int qemu_process_create(uv_loop_t *loop, char *const *argv, const char *run_dir, const char *log_path, off_t log_start,
 			const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret,
 			struct err *err);

@@ -1,4 +1,4 @@
-# The programs here need nothing but libc.
+# The programs here need nothing but libc, and gantry-xenstored libseccomp.
 lib_xenstore_wire = static_library('xenstore_wire', ['wire.c', 'envelope.c'], dependencies : [dep_base])
 dep_xenstore_wire = declare_dependency(link_with : lib_xenstore_wire, dependencies : [dep_base])
 lib_xenstore_service = static_library('xenstore_service', ['service.c'], dependencies : [dep_base])
@@ -12,7 +12,8 @@ lib_xenstore_core = static_library('xenstore_core', ['core/cells.c', 'core/domai
 dep_xenstore_core = declare_dependency(link_with : lib_xenstore_core, dependencies : [dep_xenstore_wire])
 
 gantry_xenstored = executable('gantry-xenstored', ['daemon/main_xenstored.c', 'daemon/xenstored_server.c'],
-  dependencies : [dep_xenstore_core, dep_xenstore_service], install : true, install_dir : get_option('sbindir'))
+  dependencies : [dep_xenstore_core, dep_xenstore_service, dep_sandbox], install : true,
+  install_dir : get_option('sbindir'))
 install_data('../../debian/systemd/gantry-xenstored.service', install_dir : get_option('prefix') / 'lib/systemd/system')
 
 lib_xenstore_relay = static_library('xenstore_relay', ['guest/relay.c'], dependencies : [dep_xenstore_wire])

@@ -1,6 +1,7 @@
 /* gantry-replica keeps a volume on two hosts: the primary serves it to QEMU and writes to both, the secondary to its
  * replica. replica_control.h says how the agent uses it, core.h what the rules are. */
 #include <errno.h>
+#include <libgen.h>
 #include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
@@ -16,6 +17,7 @@
 #include "lib/base/log.h"
 #include "lib/cluster/sync_replica.h"
 #include "lib/pb/pb.h"
+#include "lib/sandbox/sandbox.h"
 #include "storage/replica/core.h"
 #include "storage/replica/disk.h"
 #include "storage/replica/link.h"
@@ -404,6 +406,15 @@ static int start_replica_daemon(const struct replica_config *config, struct err 
 			       &replica.control, err);
 }
 
+/* Its image and its map are open. It still loads renewed certificates, and removes its sockets. */
+static int enter_replica_sandbox(const struct replica_config *config, struct err *err)
+{
+	_cleanup_free_ char *socket = str_dup(config->control);
+	const struct sandbox_path paths[] = {{config->pki}, {dirname(socket), true}};
+
+	return sandbox_enter(&(struct sandbox){SANDBOX_LANDLOCK | SANDBOX_NETWORK, paths, ARRAY_SIZE(paths)}, err);
+}
+
 int main(int argc, char **argv)
 {
 	struct err err = {0};
@@ -420,7 +431,7 @@ int main(int argc, char **argv)
 	setenv("UV_THREADPOOL_SIZE", DISK_THREADS, 1);
 	log_open(REPLICA_PROGRAM, 0, NULL);
 	replica.loop = uv_default_loop();
-	if (start_replica_daemon(&replica.config, &err) < 0) {
+	if (start_replica_daemon(&replica.config, &err) < 0 || enter_replica_sandbox(&replica.config, &err) < 0) {
 		log_error("%s", err.text);
 		return 1;
 	}

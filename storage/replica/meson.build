@@ -9,5 +9,5 @@ lib_replica_io = static_library('replica_io', ['disk.c', 'image.c', 'nbd.c'], li
 dep_replica_io = declare_dependency(link_with : lib_replica_io, dependencies : [dep_rpc, dep_daemon])
 gantry_replica = executable('gantry-replica', ['main_replica.c', 'link.c'],
   include_directories : root_inc, link_with : lib_replica_core,
-  dependencies : [dep_replica_io, dep_replica_control, dep_rpc, dep_daemon, dep_xxhash], install : true,
+  dependencies : [dep_replica_io, dep_replica_control, dep_rpc, dep_daemon, dep_xxhash, dep_sandbox], install : true,
   install_dir : get_option('sbindir'))

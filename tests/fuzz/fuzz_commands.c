@@ -285,7 +285,6 @@ static void check_arguments(const Gantry__DomainSpec *spec)
 				      .accel = "tcg",
 				      .qemu_version = 0x070216,
 				      .run_dir = "/run/x",
-				      .log_dir = "/var/log/x",
 				      .disks = disks,
 				      .nics = nics};
 	struct err err = {0};

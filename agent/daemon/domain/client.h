@@ -3,6 +3,7 @@
 #pragma once
 
 #include "agent/daemon/domain/domain.h"
+#include "lib/base/uuid.h"
 #include "lib/pb/goals_parts.h"
 #include "proto/migration.pb-c.h"
 #include "lib/rpc/rpc.h"
@@ -22,9 +23,10 @@ struct client {
 	struct host *host;
 	struct rpc_conn *conn; /* NULL after an engine has taken the connection over */
 	bool remote;
-	bool wants_reports;	  /* the client is a clusterd */
-	struct goals_parts parts; /* goals of which parts are still missing */
-	struct console *console;  /* console.h: the console that it watches */
+	bool wants_reports;	     /* the client is a clusterd */
+	struct goals_parts parts;    /* goals of which parts are still missing */
+	char viewed[UUID_CHARS + 1]; /* the domain of its console, display or guest command; "": none */
+	struct console *console;     /* console.h: the console that it watches */
 	bool console_writer;
 	struct check *checks[CHECK_KINDS];
 	Gantry__MigrationHello *hello; /* a migration channel that waits until the goals name its task */

@@ -184,14 +184,11 @@ char *domain_run_dir(const char *uuid)
 	return str_printf(PATH_DOMAINS "/%s", uuid);
 }
 
-char *domain_log_path(const char *name)
+uint32_t domain_cluster_id(const struct domain *d)
 {
-	return str_printf(PATH_LOG "/qemu-%s.log", name);
-}
+	const Gantry__MigrationGoal *migration = host_find_migration_goal(d->host, d->uuid);
 
-char *domain_console_log_path(const char *name)
-{
-	return str_printf(PATH_LOG "/console-%s.log", name);
+	return d->life.goal ? d->life.goal->domid : migration ? migration->domid : 0;
 }
 
 uint64_t host_guest_memory_capacity(const struct host *h)

@@ -65,6 +65,7 @@ struct save;
 	PART(domain_devices)                                                                                           \
 	PART(domain_profile)                                                                                           \
 	PART(domain_round)                                                                                             \
+	PART(domain_logs)                                                                                              \
 	PART(core_file)                                                                                                \
 	PART(hotplug_devs)                                                                                             \
 	PART(domain_store)                                                                                             \
@@ -267,7 +268,7 @@ int domain_disk_uri(const struct domain *d, const Gantry__Disk *disk, char **ret
 uint64_t host_free_memory_bytes(const struct host *h, Gantry__HugePages pages);
 /* Memory for domains in ordinary pages, in bytes: free and used. */
 uint64_t host_guest_memory_capacity(const struct host *h);
-/* Paths of a domain's directory and logs. Owner: caller. */
+/* Returns the path of a domain's run directory. Owner: caller. */
 char *domain_run_dir(const char *uuid);
-char *domain_log_path(const char *name);
-char *domain_console_log_path(const char *name);
+/* Returns Domain.id, which no other domain of the cluster ever gets; 0: the goals do not have the domain. */
+uint32_t domain_cluster_id(const struct domain *d);

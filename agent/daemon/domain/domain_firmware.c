@@ -160,10 +160,10 @@ int domain_firmware_write_helper_config(const struct domain *d, struct err *err)
 		return err_set(err, ENOENT, "domain '%s': the pool of its UEFI variables is not available", d->name);
 	if (spec->tpm && !firmware_tpm_has_keys(spec))
 		return err_set(err, EINVAL, "domain '%s': the cluster has sent no key for its TPM", d->name);
-	json_t *job = json_pack("{s:s, s:o, s:I, s:b, s:b}", "store", store, "tpm_key",
-				bytes_to_json_hex_string(spec->tpm_key.data, spec->tpm ? FIRMWARE_TPM_KEY_BYTES : 0),
-				"uid", (json_int_t)d->uid, "boots", boots, "enroll",
-				spec->secure_boot && (spec->enroll_keys || spec->uefi_vars[0] == '\0'));
+	json_t *job =
+		json_pack("{s:s, s:o, s:b, s:b}", "store", store, "tpm_key",
+			  bytes_to_json_hex_string(spec->tpm_key.data, spec->tpm ? FIRMWARE_TPM_KEY_BYTES : 0), "boots",
+			  boots, "enroll", spec->secure_boot && (spec->enroll_keys || spec->uefi_vars[0] == '\0'));
 	if (spec->tpm)
 		json_object_update_new(job, json_pack("{s:o, s:b}", "tpm_stream_key",
 						      bytes_to_json_hex_string(firmware_tpm_migration_key(spec),

@@ -15,6 +15,7 @@
 #include "agent/daemon/domain/domain_firmware.h"
 #include "agent/daemon/domain/domain_hotplug.h"
 #include "agent/daemon/domain/domain_profile.h"
+#include "agent/daemon/domain/domain_logs.h"
 #include "agent/daemon/domain/domain_run.h"
 #include "agent/daemon/domain/hotplug_devs.h"
 #include "agent/daemon/domain/domain_ports.h"
@@ -147,7 +148,6 @@ static int build_qemu_args(struct domain *d, const char *run_dir, char ***ret, s
 					     .run = d->run,
 					     .qemu_version = d->host->accel.qemu_version,
 					     .run_dir = run_dir,
-					     .log_dir = PATH_LOG,
 					     .disks = disks,
 					     .nics = nics,
 					     .incoming = d->life.run.incoming || d->life.run.from_image,
@@ -212,21 +212,11 @@ static uint32_t choose_qemu_uid(const struct domain *d)
 	return first != 0 ? first + place : 0;
 }
 
-/* The guest's console log is for root only. QEMU would create the file readable for all; its sockets are in a directory
- * that is closed to others. */
-static int create_console_log(const struct domain *d, struct err *err)
-{
-	_cleanup_free_ char *path = domain_console_log_path(d->name);
-	_cleanup_close_ int fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-
-	return fd < 0 ? err_set(err, errno, "log %s: %s", path, strerror(errno)) : 0;
-}
-
 /* All files are available and the leases are held: starts the process. */
 static int spawn_qemu(struct domain *d, struct err *err)
 {
-	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid), *log_path = domain_log_path(d->name);
-	off_t log_start = qemu_process_log_size(log_path);
+	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid), *log_path = domain_logs_path(d, "qemu");
+	_cleanup_close_ int log = -1;
 	char **argv = NULL;
 	int rc = domain_run_check_host(d, err);
 
@@ -239,14 +229,13 @@ static int spawn_qemu(struct domain *d, struct err *err)
 		rc = domain_record_write_state_file(d, err);
 	if (rc == 0)
 		rc = domain_firmware_write_helper_config(d, err);
-	if (rc == 0)
-		rc = path_make_dirs(PATH_LOG, 0755, err);
-	if (rc == 0)
-		rc = create_console_log(d, err);
+	if (rc == 0 && (log = domain_logs_open(d, err)) < 0)
+		rc = log;
+	const off_t log_start = qemu_process_log_size(log_path);
 	if (rc == 0)
 		rc = build_qemu_args(d, run_dir, &argv, err);
 	if (rc == 0)
-		rc = domain_shares_start_virtiofsd(d, err);
+		rc = domain_shares_start_virtiofsd(d, log, err);
 	if (rc == 0)
 		rc = qemu_process_create(d->host->loop, argv, run_dir, log_path, log_start, d->host->qemu_callbacks, d,
 					 &d->qemu, err);

@@ -122,20 +122,18 @@ static char *virtiofs_share_file_path(const struct domain *d, size_t i, const ch
 	return qemu_args_virtiofsd_file_path(run_dir, i, ending);
 }
 
-static int start_virtiofs_share(const struct domain *d, size_t i, struct err *err)
+static int start_virtiofs_share(const struct domain *d, size_t i, int log, struct err *err)
 {
 	_cleanup_free_ char *place = virtiofs_share_file_path(d, i, ""),
 			    *socket_path = virtiofs_share_file_path(d, i, ".sock"),
-			    *pid_path = virtiofs_share_file_path(d, i, ".pid"), *log_path = domain_log_path(d->name),
+			    *pid_path = virtiofs_share_file_path(d, i, ".pid"),
 			    *source = str_printf("source=%s", place);
-	_cleanup_close_ int directory = open_virtiofs_directory(&d->host->conf, d->spec->shares[i], err), socket = -1,
-			    log = -1;
+	_cleanup_close_ int directory = open_virtiofs_directory(&d->host->conf, d->spec->shares[i], err), socket = -1;
 	pid_t pid = 0;
 
 	if (directory < 0)
 		return directory;
-	if ((mkdir(place, 0700) < 0 && errno != EEXIST) || (socket = listen_on_virtiofs_socket(socket_path)) < 0 ||
-	    (log = open(log_path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640)) < 0)
+	if ((mkdir(place, 0700) < 0 && errno != EEXIST) || (socket = listen_on_virtiofs_socket(socket_path)) < 0)
 		return err_set(err, errno, "cannot prepare for virtiofsd: %s", strerror(errno));
 	const struct server server = {.place = place, .readonly = d->spec->shares[i]->readonly, .directory = directory};
 	const char *program = qemu_components_virtiofsd_path();
@@ -159,13 +157,13 @@ static int start_virtiofs_share(const struct domain *d, size_t i, struct err *er
 	return rc;
 }
 
-int domain_shares_start_virtiofsd(struct domain *d, struct err *err)
+int domain_shares_start_virtiofsd(struct domain *d, int log, struct err *err)
 {
 	for (size_t i = 0; i < d->spec->n_shares; i++) {
 		int rc = shares_validate_virtiofs_dir(d->spec, i, err);
 
 		if (rc == 0)
-			rc = start_virtiofs_share(d, i, err);
+			rc = start_virtiofs_share(d, i, log, err);
 		if (rc < 0)
 			return err_prefix(err, rc, "domain '%s': share '%.200s' on host '%s'", d->name,
 					  d->spec->shares[i]->path, d->host->conf.name);

@@ -6,7 +6,7 @@
 
 /* Starts them before QEMU; the run directory has to exist. -EINVAL: a share is invalid; -EACCES: this host does not
  * allow its path; otherwise the errno of open(2), or the errors of spawn_start() and pidfile_write(). */
-int domain_shares_start_virtiofsd(struct domain *d, struct err *err);
+int domain_shares_start_virtiofsd(struct domain *d, int log, struct err *err);
 /* Ends those that are left, because QEMU never connected to them. */
 void domain_shares_stop_virtiofsd(const struct domain *d);
 /* Writes what this host has cached of the directories to their file systems, so that another host can continue the

@@ -5,11 +5,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "agent/daemon/domain/domain_logs.h"
 #include "agent/daemon/domain/hotplug_devs.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/xenstore_scan.h"
 #include "hypervisor/qemu/qemu_args.h"
+#include "hypervisor/xenstore/wire.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/log.h"
 #include "lib/base/uuid.h"
@@ -139,6 +142,12 @@ static struct xs_domain *xs_domain_find(const struct host *h, const char *uuid)
 static struct xs_domain *xs_domain_get(const struct domain *d)
 {
 	return *link_of(d) ? *link_of(d) : xs_domain_find(d->host, d->uuid);
+}
+
+/* gantry-xenstored sees only the directory of its own socket, so the guest's port gets a second name there. */
+static char *xenstore_port_link_path(const struct xs_domain *s)
+{
+	return str_printf("%s.%u", getenv("XENSTORED_PATH") ?: XS_SOCKET, s->domid);
 }
 
 static struct xs_domain *xs_domain_new(struct host *h, const char *uuid, uint32_t domid, uint64_t generation)
@@ -301,12 +310,14 @@ static void write_domain_xenstore_tree(struct xs_domain *s, const struct domain 
 static void remove_domain_xenstore_tree(struct xs_domain *s)
 {
 	struct xen_tree roots = xen_tree_domain_root_paths(s->domid, s->uuid);
+	_cleanup_free_ char *port = xenstore_port_link_path(s);
 
 	xs_domain_reset_cache(s);
 	for (size_t i = 0; i < roots.n; i++)
 		xs_client_rm(s->host->store->client, 0, roots.nodes[i].path, on_xenstore_written, s->host);
 	xen_tree_free_xenstore_nodes(&roots);
 	/* Last, because those who watch @releaseDomain look which domain is gone. */
+	unlink(port);
 	xs_client_release_domain(s->host->store->client, s->domid, NULL, NULL);
 	s->removed = true;
 	if (s->domain)
@@ -317,13 +328,20 @@ static void remove_domain_xenstore_tree(struct xs_domain *s)
 /* The guest must not see its tree without its own part. Until then its requests wait. */
 static void attach_guest_to_xenstore(struct xs_domain *s, const struct domain *d)
 {
-	_cleanup_free_ char *run_dir = NULL, *socket = NULL;
+	_cleanup_free_ char *run_dir = NULL, *socket = NULL, *port = NULL;
 
 	if (!d->spec->xenstore_port || !s->store.has_data || s->store.attached || !domain_qmp(d))
 		return;
 	run_dir = domain_run_dir(d->uuid);
 	socket = str_printf("%s/" QEMU_XENSTORE_SOCKET, run_dir);
-	xs_client_attach_domain(s->host->store->client, s->domid, socket, on_xenstore_written, s->host);
+	port = xenstore_port_link_path(s);
+	unlink(port);
+	if (link(socket, port) < 0) {
+		log_guest(d, warning, "domain %s: cannot link its XenStore port to %s: %s", d->name, port,
+			  strerror(errno));
+		return;
+	}
+	xs_client_attach_domain(s->host->store->client, s->domid, port, on_xenstore_written, s->host);
 	s->store.attached = true;
 }
 
@@ -492,12 +510,11 @@ struct xs_client *domain_xenstore_client(const struct host *h)
 
 uint32_t domain_xenstore_domid(const struct domain *d)
 {
-	const Gantry__MigrationGoal *migration = host_find_migration_goal(d->host, d->uuid);
 	const struct xs_domain *s = xs_domain_get(d);
 
 	if (s && s->generation == d->life.generation)
 		return s->domid;
-	return d->life.goal ? d->life.goal->domid : migration ? migration->domid : 0;
+	return domain_cluster_id(d);
 }
 
 bool domain_xenstore_has_tree(const struct domain *d)
@@ -611,9 +628,9 @@ static void reconcile_xenstore_control_keys(struct xs_domain *s, const struct do
 	} else if (!s->invalid_ms) {
 		s->invalid_ms = now;
 	} else if (now >= s->invalid_ms + INVALID_AFTER_MS) {
-		log_warning("domain %s: a write to XenStore is undone: %s", d->name,
-			    v->memory_kib ? "the vCPUs that are online must be the first ones"
-					  : "memory/target must be a number of KiB");
+		log_guest(d, warning, "domain %s: a write to XenStore is undone: %s", d->name,
+			  v->memory_kib ? "the vCPUs that are online must be the first ones"
+					: "memory/target must be a number of KiB");
 		restore_xenstore_control_keys(s, d->spec, !v->memory_kib);
 	}
 }

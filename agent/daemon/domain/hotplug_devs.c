@@ -104,13 +104,6 @@ static char *hotplug_script_path(const char *script)
 	return str_printf(HOTPLUG_SCRIPTS "/%s", hotplug_script_name(script));
 }
 
-static uint32_t get_domid(const struct domain *d)
-{
-	const Gantry__MigrationGoal *migration = host_find_migration_goal(d->host, d->uuid);
-
-	return d->life.goal ? d->life.goal->domid : migration ? migration->domid : 0;
-}
-
 int hotplug_devs_check_script(const struct domain *d, const char *path, struct err *err)
 {
 	struct stat st;
@@ -155,7 +148,7 @@ char *hotplug_devs_tap_name(const struct domain *d, const Gantry__DomainSpec *sp
 	path = hotplug_script_path(vif->script);
 	if (hotplug_script_is_built_in(vif->script) && (access(path, F_OK) < 0 || is_in_ovs_network(d->host, vif)))
 		return NULL;
-	return *vif->ifname ? TAKE_PTR(plain) : str_printf("vif%u.%u", get_domid(d), number);
+	return *vif->ifname ? TAKE_PTR(plain) : str_printf("vif%u.%u", domain_cluster_id(d), number);
 }
 
 /* Returns the backend's nodes as the domain's tree has them, without the state, which changes. */
@@ -187,7 +180,7 @@ static int register_hotplug_dev(struct domain *d, const Gantry__DomainSpec *spec
 		return rc;
 	facts->name = d->name;
 	facts->state = XEN_INITIALISING;
-	facts->domid = plug.domid = get_domid(d);
+	facts->domid = plug.domid = domain_cluster_id(d);
 	plug.given = build_xenstore_backend_keys(spec, facts, &plug);
 	if (old && json_equal(old->given, plug.given)) {
 		json_decref(plug.given);

@@ -7,10 +7,12 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/conditions.h"
+#include "agent/daemon/domain/domain_logs.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/limits.h"
+#include "lib/sandbox/log_writer.h"
 
 #define CONSOLE_READ_BYTES 4096
 #define CONSOLE_INPUT_QUEUE_BYTES                                                                                      \
@@ -119,9 +121,9 @@ static void console_on_connected(uv_connect_t *connect, int status)
 	domain_condition_set(con->domain, CONDITION(DOMAIN_CONSOLE_UNREACHABLE), fault);
 }
 
-static void console_load_history(struct console *con)
+static void console_load_history(struct console *con, const char *ending)
 {
-	_cleanup_free_ char *path = domain_console_log_path(con->domain->name);
+	_cleanup_free_ char *log = domain_logs_path(con->domain, "console"), *path = str_printf("%s%s", log, ending);
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
 	off_t size = fd >= 0 ? lseek(fd, 0, SEEK_END) : 0;
 	off_t from = size > (off_t)LIMIT_CONSOLE_HISTORY_BYTES ? size - (off_t)LIMIT_CONSOLE_HISTORY_BYTES : 0;
@@ -148,8 +150,10 @@ void console_connect_to_qemu(struct domain *d, bool from_log)
 	con->pipe.data = con;
 	con->connect.data = con;
 	d->console = con;
-	if (from_log)
-		console_load_history(con);
+	if (from_log) {
+		console_load_history(con, LOG_WRITER_PREDECESSOR);
+		console_load_history(con, "");
+	}
 	uv_pipe_connect(&con->connect, &con->pipe, path, console_on_connected);
 }
 
@@ -212,12 +216,16 @@ static void console_on_written(uv_write_t *write, int status)
 	free(w);
 }
 
-static int send_console_input_to_guest(struct console *con, const void *data, size_t len)
+static int send_console_input_to_guest(struct console *con, const void *data, size_t len, size_t limit)
 {
-	struct console_write *w = mem_alloc(sizeof(*w) + len);
+	struct console_write *w;
 	uv_buf_t buf;
 	int rc;
 
+	/* Pausing a writer is not enough, because the queue outlives it. */
+	if (uv_stream_get_write_queue_size((uv_stream_t *)&con->pipe) >= limit)
+		return -ENOBUFS;
+	w = mem_alloc(sizeof(*w) + len);
 	w->console = con;
 	w->write.data = w;
 	memcpy(w->data, data, len);
@@ -231,14 +239,15 @@ static int send_console_input_to_guest(struct console *con, const void *data, si
 void console_send_keys(struct domain *d, const void *data, size_t len)
 {
 	if (d->console && d->console->up)
-		send_console_input_to_guest(d->console, data, len);
+		send_console_input_to_guest(d->console, data, len, CONSOLE_INPUT_QUEUE_BYTES);
 }
 
 void console_handle_client_input(struct client *c, const uint8_t *data, size_t len)
 {
 	struct console *con = c->console;
 
-	if (!con || !c->console_writer || !con->up || len == 0 || send_console_input_to_guest(con, data, len) < 0)
+	if (!con || !c->console_writer || !con->up || len == 0 ||
+	    send_console_input_to_guest(con, data, len, LIMIT_CONSOLE_QUEUE_BYTES) < 0)
 		return;
 	if (uv_stream_get_write_queue_size((uv_stream_t *)&con->pipe) >= CONSOLE_INPUT_QUEUE_BYTES &&
 	    !con->writer_paused) {

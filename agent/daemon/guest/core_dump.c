@@ -3,9 +3,11 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <time.h>
@@ -15,6 +17,7 @@
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
 #include "lib/base/log.h"
 
 #define CORE_FD "gantry-core"
@@ -42,7 +45,7 @@ static uint64_t core_dump_dir_used_bytes(const char *directory)
 
 	while (dir && (e = readdir(dir)))
 		if (fstatat(dirfd(dir), e->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st.st_mode))
-			bytes += (uint64_t)st.st_size;
+			bytes += (uint64_t)MAX(st.st_size, st.st_blocks * S_BLKSIZE);
 	if (dir)
 		closedir(dir);
 	return bytes;
@@ -67,6 +70,19 @@ static int core_dump_check_space(const struct domain *d, struct err *err)
 	return 0;
 }
 
+/* A guest that crashes again and again must not use up the space of all others. */
+static void remove_oldest_cores(const struct domain *d)
+{
+	_cleanup_free_ char *pattern =
+		str_printf("%s/%u-%s-*.core", d->host->conf.core_directory, domain_cluster_id(d), d->uuid);
+	glob_t cores = {0};
+
+	if (glob(pattern, 0, NULL, &cores) == 0)
+		for (size_t i = 0; i + LIMIT_DOMAIN_CORES <= cores.gl_pathc; i++)
+			unlink(cores.gl_pathv[i]);
+	globfree(&cores);
+}
+
 int core_dump_create_file(const struct domain *d, int *ret_fd, char **ret_path, struct err *err)
 {
 	const char *directory = d->host->conf.core_directory;
@@ -76,16 +92,22 @@ int core_dump_create_file(const struct domain *d, int *ret_fd, char **ret_path, 
 	struct tm tm;
 	int fd, rc = path_make_dirs(directory, 0700, err);
 
+	if (ret_path)
+		remove_oldest_cores(d);
 	if (rc == 0)
 		rc = core_dump_check_space(d, err);
 	if (rc < 0)
 		return rc;
 	if (gmtime_r(&now, &tm))
 		strftime(stamp, sizeof(stamp), "%Y%m%dT%H%M%SZ", &tm);
-	path = str_printf("%s/%s-%s.core%s", directory, d->name, stamp, !ret_path ? ".part" : "");
+	path = str_printf("%s/%u-%s-%s.core%s", directory, domain_cluster_id(d), d->uuid, stamp,
+			  !ret_path ? ".part" : "");
 	fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (fd < 0)
 		return err_set(err, errno, "%s cannot be created: %s", path, strerror(errno));
+	/* The next check of the space has to see this core, although it is not written yet. */
+	if (fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, (off_t)d->spec->memory_bytes) < 0)
+		log_debug("%s: no space is reserved: %s", path, strerror(errno));
 	if (ret_path)
 		*ret_path = TAKE_PTR(path);
 	else

@@ -52,6 +52,8 @@
 #include "lib/rpc/backup_program.h"
 #include "lib/spec/spec.h"
 #include "lib/cluster/derived.h"
+#include "storage/image_sandbox.h"
+#include "storage/volume.h"
 
 enum backup_phase {
 	BACKUP_OPEN,	      /* of a stopped domain: a program opens the disks and serves them */
@@ -788,6 +790,7 @@ static char *backup_scratch_file_path(const struct domain *d, const char *end)
 struct arg_list {
 	char **v; /* NULL-terminated */
 	size_t n;
+	struct image_sandbox sandbox;
 };
 
 static void add_offline_nbd_server_arg(struct arg_list *w, char *arg)
@@ -810,7 +813,13 @@ static int add_offline_nbd_server_disk(const struct domain *d, size_t i, struct 
 	spec->disks[i]->readonly = true;
 	if (rc == 0)
 		rc = qemu_plug_plan_add_blockdevs(spec, i, &(struct qemu_args_host){.disks = disks}, &steps, err);
+	if (rc == 0)
+		image_sandbox_allow(&w->sandbox, uri, false);
+	volume_allow_backing_volumes(&w->sandbox, storage_find_pool(d->host->storage, spec->disks[i]->pool),
+				     d->life.goal->overlays, d->life.goal->n_overlays);
 	for (size_t k = 0; rc == 0 && k < steps.n; k++) {
+		/* The sandbox would not see the socket of the next gantry-replica. */
+		json_object_del(steps.v[k].args, "reconnect-delay");
 		add_offline_nbd_server_arg(w, str_dup("--blockdev"));
 		add_offline_nbd_server_arg(w, json_dumps(steps.v[k].args, JSON_COMPACT));
 	}
@@ -837,19 +846,18 @@ static void on_offline_nbd_server_exit(void *data, const struct subprocess_resul
 
 static void start_offline_backup_nbd_server(struct domain *d)
 {
-	static const char *const begin[] = {"setpriv", "--pdeathsig", "KILL", "--", "qemu-storage-daemon"};
-	_cleanup_free_ char *socket = backup_scratch_file_path(d, ".sock"), *pid = backup_scratch_file_path(d, ".pid");
+	_cleanup_free_ char *directory = backup_scratch_file_path(d, "");
+	_cleanup_free_ char *socket = backup_scratch_file_path(d, "/sock"), *pid = backup_scratch_file_path(d, "/pid");
 	struct domain_call *call = domain_call_new_async(d, JOB_NONE, NULL); /* the leases stay until it has ended */
 	struct arg_list w = {0};
 	struct err err;
-	int rc = 0;
+	int rc = path_make_dirs(directory, 0700, &err);
 
 	backup_set_phase(d, BACKUP_OPEN);
 	unlink(socket);
 	unlink(pid);
-	/* If this agent dies, nobody else would close the disks. */
-	for (size_t i = 0; i < ARRAY_SIZE(begin); i++)
-		add_offline_nbd_server_arg(&w, str_dup(begin[i]));
+	image_sandbox_allow_server(&w.sandbox, directory);
+	add_offline_nbd_server_arg(&w, str_dup("qemu-storage-daemon"));
 	add_offline_nbd_server_arg(&w, str_dup("--nbd-server"));
 	add_offline_nbd_server_arg(&w, str_printf("addr.type=unix,addr.path=%s", socket));
 	for (size_t i = backup_next_disk(d, 0); rc == 0 && i < d->spec->n_disks; i = backup_next_disk(d, i + 1))
@@ -858,8 +866,10 @@ static void start_offline_backup_nbd_server(struct domain *d)
 	add_offline_nbd_server_arg(&w, str_dup("--pidfile"));
 	add_offline_nbd_server_arg(&w, str_dup(pid));
 	if (rc == 0)
-		rc = subprocess_run(d->host->loop, &(struct subprocess_options){.argv = (const char *const *)w.v},
-				    on_offline_nbd_server_exit, call, &d->backup->server, &err);
+		rc = image_sandbox_run(&w.sandbox, d->host->loop,
+				       &(struct subprocess_options){.argv = (const char *const *)w.v},
+				       on_offline_nbd_server_exit, call, &d->backup->server, &err);
+	image_sandbox_free(&w.sandbox);
 	strv_free(w.v);
 	if (domain_call_end_if_start_failed(call, rc) < 0)
 		backup_fail(d, err.text);
@@ -881,7 +891,7 @@ bool domain_backup_begin_if_offline(struct domain *d)
 
 static void back_up_offline_disks(struct domain *d)
 {
-	_cleanup_free_ char *socket = backup_scratch_file_path(d, ".sock"), *pid = backup_scratch_file_path(d, ".pid");
+	_cleanup_free_ char *socket = backup_scratch_file_path(d, "/sock"), *pid = backup_scratch_file_path(d, "/pid");
 
 	if (access(pid, F_OK) < 0)
 		return;
@@ -894,11 +904,14 @@ static void back_up_offline_disks(struct domain *d)
 
 static void close_offline_backup_disks(struct domain *d)
 {
-	_cleanup_free_ char *socket = backup_scratch_file_path(d, ".sock"), *pid = backup_scratch_file_path(d, ".pid");
+	_cleanup_free_ char *socket = backup_scratch_file_path(d, "/sock"), *pid = backup_scratch_file_path(d, "/pid");
 
 	if (!d->backup->server) {
+		_cleanup_free_ char *directory = backup_scratch_file_path(d, "");
+
 		unlink(socket);
 		unlink(pid);
+		rmdir(directory);
 		backup_set_phase(d, BACKUP_ENDED);
 	} else if (!d->backup->closing) {
 		d->backup->closing = true;

@@ -273,8 +273,9 @@ bool domain_snapshot_begin_offline_job(struct domain *d)
 	s = snapshot_of(d);
 	snprintf(s->tag, sizeof(s->tag), "%s", goal->snapshot_tag);
 	s->call = domain_call_new_async(d, JOB_SNAPSHOT, NULL);
-	s->rc = storage_snapshot_start_offline_op(d->host->storage, d->spec, ops[s->work], goal->snapshot_tag,
-						  on_offline_snapshot_disks_done, d, &s->disks, &s->err);
+	s->rc = storage_snapshot_start_offline_op(d->host->storage, d->spec, goal->overlays, goal->n_overlays,
+						  ops[s->work], goal->snapshot_tag, on_offline_snapshot_disks_done, d,
+						  &s->disks, &s->err);
 	if (domain_call_end_if_start_failed(s->call, s->rc) == 0)
 		return true;
 	/* A domain without such disks has nothing that could be inconsistent. */

@@ -7,6 +7,7 @@
 
 #include "agent/core/guest_clock.h"
 #include "agent/daemon/domain/domain_call.h"
+#include "agent/daemon/domain/domain_logs.h"
 #include "agent/daemon/guest/guest_thaw.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
@@ -192,11 +193,11 @@ static void on_guest_query_reply(struct guest_agent *ga)
 	if (!clock->sent)
 		return;
 	if (!guest_clock_on_reply(clock, clock_wall_ms(), ga->parser.time_ms, d->spec->rtc_offset_s))
-		log_warning("domain %s: its clock may be behind: its guest agent %s", d->name,
-			    ga->parser.time_ms ? "does not set it, or answers too slowly" : "does not tell the time");
+		log_guest(d, warning, "domain %s: its clock may be behind: its guest agent %s", d->name,
+			  ga->parser.time_ms ? "does not set it, or answers too slowly" : "does not tell the time");
 	if (clock->next == GUEST_CLOCK_SET || clock->next == GUEST_CLOCK_SET_FROM_RTC)
-		log_info("domain %s: its clock differs by %.1f s, and is set", d->name,
-			 (double)(ga->parser.time_ms - (int64_t)clock->sent_ms) / 1000);
+		log_guest(d, info, "domain %s: its clock differs by %.1f s, and is set", d->name,
+			  (double)(ga->parser.time_ms - (int64_t)clock->sent_ms) / 1000);
 	if (clock->next == GUEST_CLOCK_IDLE)
 		end_clock_check(d);
 	host_schedule_reconcile(d->host);
@@ -212,7 +213,7 @@ static bool parse_guest_ping_reply(struct guest_agent *ga, const char *bytes, si
 	if (ga->last_id == 0 || !qga_parser_feed(&ga->parser, bytes, n, ga->first_id, ga->last_id))
 		return false;
 	if (!guest_agent_liveness(d)->heard) {
-		log_info("domain %s: its guest agent answers", d->name);
+		log_guest(d, info, "domain %s: its guest agent answers", d->name);
 		host_schedule_reconcile(d->host);
 	}
 	guest_watch_on_ping_reply(guest_agent_liveness(d), host_now_ms(d->host));

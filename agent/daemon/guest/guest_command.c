@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/domain_call.h"
+#include "agent/daemon/domain/domain_logs.h"
 #include "agent/daemon/guest/console.h"
 #include "agent/daemon/guest/core_dump.h"
 #include "agent/daemon/guest/guest_exit.h"
@@ -453,7 +454,7 @@ int guest_command_begin(struct client *c, const Gantry__DomainAct *act, struct e
 						.generation = d->life.generation,
 						.fd = -1};
 	c->guest_command = guest_command;
-	log_info("domain %s: guest_command %d is requested", d->name, act->guest_command);
+	log_guest(d, info, "domain %s: guest_command %d is requested", d->name, act->guest_command);
 	rc = guest_command_dispatch(guest_command, d, err);
 	if (rc < 0)
 		guest_command_detach_client(c);

@@ -14,6 +14,7 @@
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/subprocess.h"
 #include "hypervisor/qemu/qga_parser.h"
+#include "lib/sandbox/sandbox.h"
 
 #define TRIES 60
 #define TRY_MS 1000
@@ -86,7 +87,8 @@ int guest_thaw_helper_main(const char *socket_path)
 	while (read(STDIN_FILENO, &byte, 1) > 0)
 		;
 	snprintf(address.sun_path, sizeof(address.sun_path), "%s", socket_path);
-	if (connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0)
+	if (connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0 ||
+	    sandbox_enter(&(struct sandbox){0}, NULL) < 0)
 		return 1;
 	for (int i = 0; i < TRIES; i++)
 		if (try_thaw_guest_fs(fd, &replies))

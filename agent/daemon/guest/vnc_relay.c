@@ -21,12 +21,14 @@ struct vnc_relay {
 	};
 	uv_connect_t connect;
 	bool up;
-	struct buf early; /* input from before the connection to QEMU */
+	size_t unsent_bytes; /* memory of the input that QEMU has not taken */
+	struct buf early;    /* input from before the connection to QEMU */
 	uint8_t chunk[VNC_READ_BYTES];
 };
 
 struct vnc_write {
 	uv_write_t write;
+	size_t bytes;
 	uint8_t data[];
 };
 
@@ -107,7 +109,11 @@ void vnc_relay_client_drained(struct client *c)
 
 static void vnc_relay_on_written(uv_write_t *write, int status)
 {
-	free(write->data);
+	struct vnc_relay *r = write->handle->data;
+	struct vnc_write *w = write->data;
+
+	r->unsent_bytes -= w->bytes;
+	free(w);
 }
 
 static void vnc_relay_send_to_qemu(struct vnc_relay *r, const uint8_t *data, size_t len)
@@ -116,10 +122,13 @@ static void vnc_relay_send_to_qemu(struct vnc_relay *r, const uint8_t *data, siz
 	uv_buf_t buf;
 
 	w->write.data = w;
+	w->bytes = sizeof(*w) + len;
 	memcpy(w->data, data, len);
 	buf = uv_buf_init((char *)w->data, (unsigned)len);
 	if (uv_write(&w->write, &r->stream, &buf, 1, vnc_relay_on_written) < 0)
 		free(w);
+	else
+		r->unsent_bytes += w->bytes;
 }
 
 void vnc_relay_client_input(struct client *c, const uint8_t *data, size_t len)
@@ -128,7 +137,9 @@ void vnc_relay_client_input(struct client *c, const uint8_t *data, size_t len)
 
 	if (!r || len == 0)
 		return;
-	if (r->up)
+	if (r->unsent_bytes > LIMIT_CONSOLE_QUEUE_BYTES)
+		vnc_relay_end(r, "QEMU does not read the input for its display");
+	else if (r->up)
 		vnc_relay_send_to_qemu(r, data, len);
 	else if (r->early.len + len <= LIMIT_CONSOLE_QUEUE_BYTES)
 		buf_append(&r->early, data, len);

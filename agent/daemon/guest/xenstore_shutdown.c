@@ -3,6 +3,7 @@
  * domain's on_poweroff or on_reboot applies. */
 #include <string.h>
 
+#include "agent/daemon/domain/domain_logs.h"
 #include "agent/daemon/domain/domain_xenstore.h"
 #include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/guest/guest_exit.h"
@@ -21,8 +22,9 @@ static void poll_xenstore_shutdown(struct domain *d)
 	else if (!strcmp(request, "reboot"))
 		guest_request_reboot(d, NULL);
 	else
-		log_info("domain %s: control/shutdown is ignored: only poweroff, halt and reboot are supported",
-			 d->name);
+		log_guest(d, info,
+			  "domain %s: control/shutdown is ignored: only poweroff, halt and reboot are supported",
+			  d->name);
 }
 
 const struct domain_part store_shutdown_part = {.reconcile = poll_xenstore_shutdown};

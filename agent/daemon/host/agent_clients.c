@@ -1,6 +1,7 @@
 #include "agent/daemon/host/agent_clients.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -176,6 +177,38 @@ static void on_clusterd_message(struct client *c, Gantry__AgentMessage *message)
 		rpc_conn_close(c->conn, "this message is not for an agent");
 }
 
+/* Consoles, displays and guest commands hold memory. Those from other hosts share a port with migrations. */
+static int admit_viewer(struct client *c, const char *domain, struct err *err)
+{
+	const struct domain *d = host_find_domain_by_name_or_uuid(c->host, domain);
+	unsigned of_domain = 0, remote = 0;
+
+	if (!d)
+		return 0;
+	for (const struct client *other = c->host->clients; other; other = other->next) {
+		of_domain += other != c && strcmp(other->viewed, d->uuid) == 0;
+		remote += other != c && other->remote && *other->viewed;
+	}
+	if (of_domain >= LIMIT_DOMAIN_VIEWERS)
+		return err_set_status(
+			err, EBUSY, STATUS(RETRY),
+			"domain '%s' has %d consoles, displays and commands open, which is the limit: close one",
+			d->name, LIMIT_DOMAIN_VIEWERS);
+	if (c->remote && remote >= LIMIT_RPC_CLIENTS / 2)
+		return err_set_status(
+			err, EBUSY, STATUS(RETRY),
+			"other hosts have too many consoles open on host '%s': connect to that host itself",
+			c->host->conf.name);
+	snprintf(c->viewed, sizeof(c->viewed), "%s", d->uuid);
+	return 0;
+}
+
+static int open_console_or_display(struct client *c, const Gantry__ConsoleOpen *open, struct err *err)
+{
+	return admit_viewer(c, open->domain, err)
+		       ?: (open->vnc ? vnc_relay_open : console_open_for_client)(c, open, err);
+}
+
 static void on_agent_message(struct client *c, Gantry__AgentMessage *message)
 {
 	struct err err;
@@ -190,8 +223,7 @@ static void on_agent_message(struct client *c, Gantry__AgentMessage *message)
 		handle_agent_client_hello(c, message->hello);
 		break;
 	case BODY(CONSOLE_OPEN):
-		rc = message->console_open->vnc ? vnc_relay_open(c, message->console_open, &err)
-						: console_open_for_client(c, message->console_open, &err);
+		rc = open_console_or_display(c, message->console_open, &err);
 		break;
 	case BODY(CONSOLE_DATA):
 		if (c->vnc)
@@ -205,7 +237,8 @@ static void on_agent_message(struct client *c, Gantry__AgentMessage *message)
 		vnc_relay_detach_client(c);
 		break;
 	case BODY(DOMAIN_ACT):
-		rc = guest_command_begin(c, message->domain_act, &err);
+		rc = admit_viewer(c, message->domain_act->domain, &err)
+			     ?: guest_command_begin(c, message->domain_act, &err);
 		break;
 	case BODY(DOMAIN_ACT_MORE):
 		guest_command_send_chunk_to_client(c);

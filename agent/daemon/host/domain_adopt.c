@@ -14,6 +14,7 @@
 #include "agent/core/goals_check.h"
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_profile.h"
+#include "agent/daemon/domain/domain_logs.h"
 #include "agent/daemon/domain/domain_run.h"
 #include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/hotplug_devs.h"
@@ -154,7 +155,7 @@ static void adopt_running_domain(struct agent *a, const char *uuid, unsigned *fo
 	d->life.run.post_copy = note.post_copy;
 	d->life.run.task_id = note.task_id;
 	d->life.run.has_run = note.running_since_ms != 0;
-	log_path = domain_log_path(d->name);
+	log_path = domain_logs_path(d, "qemu");
 	rc = qemu_process_adopt(a->host.loop, run_dir, log_path, a->host.qemu_callbacks, d, &d->qemu, &err);
 	domain_life_adopt_running_qemu(&d->life, note.stage, rc == 0);
 	if (rc < 0) {

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <grp.h>
 #include <net/if.h>
+#include <pwd.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -30,6 +31,7 @@
 
 #define POLL_MS 5000
 #define LEASES_BYTES_MAX (16u << 20)
+#define DNSMASQ_USER "gantry-dnsmasq"
 #define DNSMASQ_MS 10000 /* before the process is in the background */
 
 /* A network that was created; kept as it was then, to know what to remove. */
@@ -95,7 +97,9 @@ static void on_dnsmasq_started(void *data, const struct subprocess_result *resul
 static void start_dnsmasq(struct local_network *m)
 {
 	_cleanup_free_ char *config = dnsmasq_file_path(m, ".conf"), *option = str_printf("--conf-file=%s", config);
-	const char *const argv[] = {"dnsmasq", option, "--group", dnsmasq_group(), NULL};
+	/* The package creates the user; without it dnsmasq shares "nobody". A guest's requests are not logged. */
+	const char *const argv[] = {"dnsmasq", option, "--group", dnsmasq_group(), "--quiet-dhcp",
+				    getpwnam(DNSMASQ_USER) ? "--user=" DNSMASQ_USER : NULL, NULL};
 	const struct subprocess_options options = {.argv = argv, .timeout_ms = DNSMASQ_MS};
 	struct err err;
 

@@ -22,6 +22,7 @@
 #include "lib/cluster/pool_kind.h"
 #include "lib/cluster/sync_replica.h"
 #include "lib/pb/pb.h"
+#include "lib/sandbox/log_writer.h"
 #include "storage/replica/replica_control.h"
 #include "storage/replica_volume.h"
 #include "lib/rpc/address_list.h"
@@ -177,14 +178,15 @@ static void replica_on_control_close(struct rpc_conn *conn, int rc, const struct
 static int replica_spawn_daemon(const struct volume_replica *c, const struct replica_config *config, struct err *err)
 {
 	_cleanup_free_ char *log = str_printf(PATH_LOG "/replica-%s-%s.log", c->volume->pool, c->volume->name);
-	_cleanup_close_ int fd = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
+	int ends[2];
 
-	if (fd < 0)
+	if (pipe2(ends, O_CLOEXEC) < 0)
 		return err_set(err, errno, "log %s: %s", log, strerror(errno));
+	_cleanup_close_ int output = ends[0], fd = ends[1];
 	char **argv = replica_build_argv(config);
 	const struct spawn_options options = {
 		.argv = (const char *const *)argv, SPAWN_FDS(SPAWN_DEV_NULL, fd, fd), .daemon = true};
-	int rc = spawn_start(&options, NULL, err);
+	int rc = log_writer_start(&(struct log_stream){output, log}, 1, err) ?: spawn_start(&options, NULL, err);
 
 	strv_free(argv);
 	return rc;

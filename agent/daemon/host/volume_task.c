@@ -4,11 +4,13 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/domain/volume_backup.h"
 #include "agent/daemon/guest/domain_mirror.h"
 #include "agent/daemon/host/volume_replicas.h"
+#include "lib/base/limits.h"
 #include "lib/cluster/firmware_store.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -131,7 +133,9 @@ static void on_restore_nbd_server_status(void *data, const Gantry__BackupStep *s
 static void on_restore_nbd_server_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct volume_task *t = data;
+	_cleanup_free_ char *socket = volume_restore_socket_path(t->volume);
 
+	unlink(socket);
 	t->server = NULL;
 	if (!t->made)
 		volume_task_record_error(t, rc, err);
@@ -530,6 +534,44 @@ static bool volume_task_is_blocked(const struct agent *a, const Gantry__Volume *
 	return host_domains_use_volume(&a->host, v);
 }
 
+static bool is_volume_copy(const Gantry__Volume *v)
+{
+	if (v->state == GANTRY__VOLUME_STATE__VOLUME_STATE_CREATING)
+		return !v->give_up && !v->fill_task && (v->file || v->backup || *v->copy_of);
+	return v->state == GANTRY__VOLUME_STATE__VOLUME_STATE_EXPORTING;
+}
+
+/* Counts for each pool, so that one that hangs delays no other. A project gets half of the places. */
+static bool is_volume_task_limit_reached(const struct agent *a, const Gantry__Volume *v)
+{
+	const unsigned limit = is_volume_copy(v) ? LIMIT_VOLUME_COPIES : LIMIT_VOLUME_TASKS;
+	unsigned all = 0, of_project = 0;
+
+	for (const struct volume_task *t = a->volumes; t; t = t->next) {
+		if (!t->busy || is_volume_copy(t->volume) != is_volume_copy(v) || strcmp(t->volume->pool, v->pool) != 0)
+			continue;
+		all++;
+		of_project += v->project_id && t->volume->project_id == v->project_id;
+	}
+	return all >= limit || of_project >= limit / 2;
+}
+
+static Gantry__Volume *clone_volume_of_goal(const struct agent *a, const Gantry__VolumeGoal *goal)
+{
+	Gantry__Volume given = *goal->volume, *v;
+
+	given.n_backing_uris = 0; /* only the agent says what a sandbox may read */
+	v = pb_clone(&given);
+	for (size_t i = 0; i < goal->n_overlays; i++) {
+		const Gantry__Pool *pool = storage_find_pool(a->host.storage, goal->overlays[i]->pool);
+		_cleanup_free_ char *uri = pool ? volume_backing_uri(pool, goal->overlays[i]) : NULL;
+
+		if (uri)
+			pb_string_append(&v->backing_uris, &v->n_backing_uris, uri);
+	}
+	return v;
+}
+
 void volume_task_reconcile_all(struct agent *a)
 {
 	if (!a->host.goals)
@@ -548,11 +590,11 @@ void volume_task_reconcile_all(struct agent *a)
 				volume_task_cancel(t);
 			continue;
 		}
-		if (volume_task_is_blocked(a, v))
+		if (volume_task_is_blocked(a, v) || is_volume_task_limit_reached(a, v))
 			continue;
 		t = mem_alloc(sizeof(*t));
 		t->agent = a;
-		t->volume = pb_clone(v);
+		t->volume = clone_volume_of_goal(a, a->host.goals->volumes[i]);
 		t->next = a->volumes;
 		a->volumes = t;
 		volume_task_begin(t);

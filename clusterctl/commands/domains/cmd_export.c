@@ -162,7 +162,6 @@ static int build_qemu_arguments(struct invocation *inv, const Gantry__DomainSpec
 					 .qemu_version = qemu_version_for_domain(inv->args[0], spec, model),
 					 .run = d ? d->run : NULL,
 					 .run_dir = run_dir,
-					 .log_dir = PATH_LOG,
 					 .disks = disks,
 					 .nics = nics,
 					 .now_s = time(NULL),

@@ -130,6 +130,16 @@ static void add_host_migration_goals(const struct model *m, Gantry__AgentGoals *
 	}
 }
 
+static void add_overlays_of_volume_task(const struct model *m, Gantry__VolumeGoal *g)
+{
+	Gantry__Volume *v = g->volume;
+
+	if (v->state == GANTRY__VOLUME_STATE__VOLUME_STATE_CREATING)
+		v = *v->copy_of ? model_volume(m, *v->copy_from ? v->copy_from : v->pool, v->copy_of) : NULL;
+	for (; v && *v->stands_on && g->n_overlays < m->state->n_volumes; v = model_volume(m, v->pool, v->stands_on))
+		PB_APPEND(g, overlays, v);
+}
+
 static void add_storage_goals(const struct model *m, Gantry__AgentGoals *goals, const char *host)
 {
 	for (size_t i = 0; i < m->state->n_pools; i++)
@@ -144,6 +154,7 @@ static void add_storage_goals(const struct model *m, Gantry__AgentGoals *goals, 
 			continue;
 		g = PB_NEW(Gantry__VolumeGoal, gantry__volume_goal__init);
 		g->volume = (Gantry__Volume *)v;
+		add_overlays_of_volume_task(m, g);
 		PB_APPEND(goals, volumes, g);
 	}
 	model__add_sanlock_goals(m, goals);
@@ -246,6 +257,8 @@ void model_borrowed_goals_free(Gantry__AgentGoals *view)
 		free(view->migrations[i]->overlays);
 	free_borrowed_list(view->domains, view->n_domains);
 	free_borrowed_list(view->migrations, view->n_migrations);
+	for (size_t i = 0; i < view->n_volumes; i++)
+		free(view->volumes[i]->overlays);
 	free_borrowed_list(view->volumes, view->n_volumes);
 	free_borrowed_list(view->peers, view->n_peers);
 	free_borrowed_list(view->leases, view->n_leases);

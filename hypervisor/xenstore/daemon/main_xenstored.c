@@ -2,7 +2,10 @@
 #include "hypervisor/xenstore/daemon/xenstored_server.h"
 #include "hypervisor/xenstore/service.h"
 #include "hypervisor/xenstore/wire.h"
+#include "lib/base/cleanup.h"
+#include "lib/sandbox/sandbox.h"
 
+#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,15 +27,27 @@ static void raise_open_file_limit(void)
 	setrlimit(RLIMIT_NOFILE, &limit);
 }
 
+/* It sees only the directory of its socket, into which the agent links the guests' ports. */
+static bool enter_xenstored_sandbox(const char *path)
+{
+	_cleanup_free_ char *copy = str_dup(path);
+	const struct sandbox_path directory = {dirname(copy)};
+	struct err err;
+
+	if (sandbox_enter(&(struct sandbox){SANDBOX_UNIX_SOCKETS, &directory, *path == '/'}, &err) == 0)
+		return true;
+	fprintf(stderr, "gantry-xenstored: %s\n", err.text);
+	return false;
+}
+
 static int run_xenstored(const char *path)
 {
 	int signals = service_open_signalfd(), rc = service_listen_and_notify_ready("gantry-xenstored", path);
 
-	if (rc < 0)
+	if (rc < 0 || !enter_xenstored_sandbox(path))
 		return 1;
 	raise_open_file_limit();
 	rc = xenstored_serve(rc, signals);
-	unlink(path);
 	if (rc < 0)
 		fprintf(stderr, "gantry-xenstored: cannot wait for clients: %s\n", strerror(-rc));
 	return rc < 0;

@@ -117,6 +117,7 @@ static void stop_backup_nbd_servers(struct files *f)
 			spawn_wait(s->pid);
 		close(s->out);
 		frame_parser_free(&s->parser);
+		unlink(s->socket);
 		free(s->socket);
 		free(s->device);
 	}
@@ -181,7 +182,7 @@ static int start_guestfish(struct files *f, struct err *err)
 {
 	struct buf out = {0};
 	char *rest, *line;
-	int rc = guestfish_start(f->job->no_kvm, &f->fish, err);
+	int rc = guestfish_start(f->directory, f->job->no_kvm, &f->fish, err);
 
 	for (size_t i = 0; i < f->n && !rc; i++) {
 		_cleanup_free_ char *server = str_printf("server:unix:%s", f->servers[i].socket);

@@ -10,6 +10,8 @@
 #define NBDKIT_API_VERSION 2
 #include <nbdkit-plugin.h>
 
+#include "lib/cluster/repository_kind.h"
+#include "lib/sandbox/sandbox.h"
 #include "storage/backup/program/job.h"
 #include "storage/backup/program/disk_reader.h"
 #include "lib/base/buf.h"
@@ -54,6 +56,23 @@ static int backup_nbdkit_config(const char *key, const char *value)
 static const Gantry__BackupDisk *get_served_backup_disk(void)
 {
 	return backup->disks[job->disk];
+}
+
+/* Its clients read the guest's data, and may have been taken over. Whoever has started it removes its socket. */
+static int enter_repository_sandbox(struct err *err)
+{
+	const enum repository_kind kind = repository_kind_from_url(job->repository->url);
+	struct sandbox sandbox = {.flags = SANDBOX_LANDLOCK | SANDBOX_LIBRARIES};
+	struct sandbox_path directory = {.writable = true};
+
+	if (kind == REPOSITORY_DIR) {
+		directory.path = job->repository->url + strlen("dir:");
+		sandbox.paths = &directory;
+		sandbox.n_paths = 1;
+	} else {
+		sandbox.flags |= SANDBOX_NETWORK | (kind == REPOSITORY_NFS ? SANDBOX_NFS_CLIENT : 0);
+	}
+	return sandbox_enter(&sandbox, err);
 }
 
 static int open_backup_for_nbdkit(struct err *err)
@@ -101,7 +120,7 @@ static int backup_nbdkit_after_fork(void)
 	}
 	for (int i = 0; i < 2; i++)
 		dup2(standard[i], i);
-	if (open_backup_for_nbdkit(&err) != 0)
+	if (enter_repository_sandbox(&err) < 0 || open_backup_for_nbdkit(&err) != 0)
 		return report_nbdkit_plugin_error(&err);
 	if (job->never_fails)
 		signal(SIGTERM, SIG_DFL); /* ends at once, as in stop_nbdkit() */
@@ -119,8 +138,6 @@ static void backup_nbdkit_cleanup(void)
 		repo_session_end(repo, NULL);
 		repo_close(repo);
 	}
-	if (job)
-		unlink(job->socket);
 }
 
 static void *backup_nbdkit_open(int readonly)

@@ -7,6 +7,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/sandbox/sandbox.h"
 
 #define STATUS_BYTES (1u << 30) /* of a disk per question about its extents */
 #define READ_BYTES (256u << 10)
@@ -33,7 +34,8 @@ static int serve_volume(struct nbd_handle *nbd, const Gantry__RoundVolume *v)
 		   v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2 ? "qcow2" : "raw");
 	for (const char *c = v->path; *c; c++)
 		buf_printf(&options, "%c%s", *c, *c == ',' ? "," : "");
-	const char *argv[] = {"qemu-nbd", "--read-only", "--image-opts", buf_str(&options), NULL};
+	const char *argv[] = {sandbox_program(), "--descriptors=4", "--read",	       v->path, "qemu-nbd",
+			      "--read-only",	 "--image-opts",    buf_str(&options), NULL};
 	rc = nbd_connect_systemd_socket_activation(nbd, (char **)argv);
 	buf_free(&options);
 	return rc;

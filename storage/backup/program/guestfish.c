@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,6 +15,9 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/base/atomic_file.h"
+#include "lib/base/paths.h"
+#include "lib/sandbox/sandbox.h"
 #include "storage/backup/program/job.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
@@ -22,6 +26,9 @@
 #include "lib/base/write_all.h"
 
 #define SILENT_S 600 /* without KVM, on a busy host, its start takes minutes */
+#define APPLIANCE PATH_CACHE "/appliance"
+#define APPLIANCE_RECIPE "/usr/lib/x86_64-linux-gnu/guestfs/supermin.d"
+#define GUESTFISH "/usr/bin/guestfish"
 #define END_S 10
 #define PART_BYTES (256u << 10)
 
@@ -44,35 +51,68 @@ static const char *raise_oom_score(const void *data)
 	return NULL;
 }
 
-/* It gets a session of its own: when this process dies, a helper of guestfish ends the virtual machine, and must not be
- * killed together with guestfish. */
-static int spawn_guestfish(int in, int out, int errors, bool no_kvm, pid_t *ret)
+/* libguestfs would build the disk of its virtual machine again for each user, and so for each sandbox. This builds it
+ * from the host's packages whenever they have changed, as a "fixed appliance" (guestfs-internals(1)). */
+static int update_appliance(struct err *err)
 {
-	const char *const settings[] = {"LC_ALL=C", "LIBGUESTFS_BACKEND=direct",
-					no_kvm ? "LIBGUESTFS_BACKEND_SETTINGS=force_tcg" : NULL, NULL};
+	const struct spawn_options options = {.argv = (const char *[]){"supermin", "--build", "--if-newer", "--lock",
+								       APPLIANCE ".lock", "--copy-kernel", "--format",
+								       "ext2", "--host-cpu", "x86_64", APPLIANCE_RECIPE,
+								       "-o", APPLIANCE, NULL}};
+	int rc;
+
+	if (access(GUESTFISH, X_OK) < 0)
+		return err_set(err, EIO, "cannot start guestfish: %s; install the package guestfish on this host",
+			       strerror(errno));
+	rc = path_make_dirs(PATH_CACHE, 0700, err) ?: spawn_run(&options, err);
+	if (rc != 0)
+		return rc < 0 ? rc
+			      : err_set(err, EIO,
+					"supermin cannot build " APPLIANCE
+					": check the free space there, and run libguestfs-test-tool");
+	_cleanup_close_ int mark = open(APPLIANCE "/README.fixed", O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	return mark < 0 ? err_set(err, errno, "cannot write to " APPLIANCE ": %s", strerror(errno)) : 0;
+}
+
+/* It is the first process of its namespace, so its virtual machine ends with it. */
+static int spawn_guestfish(const char *directory, int in, int out, int errors, bool no_kvm, pid_t *ret)
+{
+	const char *const settings[] = {"LC_ALL=C",
+					"HOME=/tmp",
+					"TMPDIR=/tmp",
+					"XDG_RUNTIME_DIR=/tmp",
+					"LIBGUESTFS_BACKEND=direct",
+					"LIBGUESTFS_PATH=" APPLIANCE,
+					no_kvm ? "LIBGUESTFS_BACKEND_SETTINGS=force_tcg" : NULL,
+					NULL};
 	_cleanup_free_ const char **env = spawn_extend_environment(settings);
 	const struct spawn_options options = {
-		.argv = (const char *[]){"guestfish", NULL},
+		.argv = (const char *[]){sandbox_program(), "--children", "--unix-sockets", "--read=" APPLIANCE,
+					 "--write=/dev/kvm", "--write", directory, GUESTFISH, NULL},
 		.env = env,
 		SPAWN_FDS(in, out, errors),
 		.new_session = true,
-		.parent_death_signal = SIGTERM,
+		.namespaces = CLONE_NEWPID,
+		.parent_death_signal = SIGKILL,
 		.setup = raise_oom_score,
 	};
 
 	return spawn_start(&options, ret, NULL);
 }
 
-int guestfish_start(bool no_kvm, struct guestfish **ret, struct err *err)
+int guestfish_start(const char *directory, bool no_kvm, struct guestfish **ret, struct err *err)
 {
+	int rc = update_appliance(err);
+
+	if (rc < 0)
+		return rc;
 	int in[2] = {-1, -1}, out[2] = {-1, -1}, errors = memfd_create("errors", MFD_CLOEXEC);
 	unsigned long long random;
 	struct guestfish *g;
 	pid_t pid = -1;
-	int rc;
 
 	if (errors >= 0 && pipe2(in, O_CLOEXEC) == 0 && pipe2(out, O_CLOEXEC) == 0)
-		rc = spawn_guestfish(in[0], out[1], errors, no_kvm, &pid);
+		rc = spawn_guestfish(directory, in[0], out[1], errors, no_kvm, &pid);
 	else
 		rc = -errno;
 	if (rc < 0) {
@@ -81,8 +121,7 @@ int guestfish_start(bool no_kvm, struct guestfish **ret, struct err *err)
 			close(out[i]);
 		}
 		close(errors);
-		return err_set(err, EIO, "cannot start guestfish: %s%s", strerror(-rc),
-			       rc == -ENOENT ? "; install the package guestfish on this host" : "");
+		return err_set(err, EIO, "cannot start guestfish: %s", strerror(-rc));
 	}
 	close(in[0]);
 	close(out[1]);
@@ -102,7 +141,7 @@ void guestfish_stop(struct guestfish *g)
 	close(g->in); /* it ends the virtual machine, and then itself */
 	for (int i = 0; waitpid(g->pid, NULL, WNOHANG) == 0; i++) {
 		if (i == END_S * 10 || job_backup_is_cancelled())
-			kill(g->pid, SIGTERM);
+			kill(g->pid, SIGKILL);
 		nanosleep(&(struct timespec){.tv_nsec = 100000000}, NULL);
 	}
 	close(g->out);

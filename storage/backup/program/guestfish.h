@@ -11,8 +11,9 @@
 
 struct guestfish;
 
-/* Starts guestfish. -EIO: it cannot be started. Owner of *ret: caller. */
-int guestfish_start(bool no_kvm, struct guestfish **ret, struct err *err);
+/* Starts guestfish. -EIO: it cannot be started. Owner of *ret: caller. directory: has the sockets and FIFOs, and is all
+ * that its sandbox sees. */
+int guestfish_start(const char *directory, bool no_kvm, struct guestfish **ret, struct err *err);
 void guestfish_stop(struct guestfish *g);
 /* Runs a command, a list of words that ends with NULL, and appends its output to ret (may be NULL). -EIO: err has
  * guestfish's reason; -ETIMEDOUT: it does not respond; -EFBIG: the output is too large; -ECANCELED: the job was

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
+#include "lib/sandbox/sandbox.h"
 #include "storage/backup/program/disk_source.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
@@ -65,7 +66,17 @@ static int serve_replica_volume(struct replica_store *s, size_t i, struct err *e
 	const Gantry__RoundVolume *v = s->job->volumes[i];
 	const char *format = volume_format_to_string(v->format);
 	/* It ends with its only client. */
-	const char *argv[] = {"qemu-nbd", "--format", format, "--discard=unmap", "--", v->path, NULL};
+	const char *argv[] = {sandbox_program(),
+			      "--descriptors=4",
+			      "--write",
+			      v->path,
+			      "qemu-nbd",
+			      "--format",
+			      format,
+			      "--discard=unmap",
+			      "--",
+			      v->path,
+			      NULL};
 
 	s->disks[i] = nbd_create();
 	if (!s->disks[i] || nbd_add_meta_context(s->disks[i], LIBNBD_CONTEXT_BASE_ALLOCATION) < 0)
@@ -101,8 +112,9 @@ static bool lacks_qcow2_header(const Gantry__RoundVolume *v)
 static int enlarge_replica_volume(const Gantry__RoundVolume *v, struct err *err)
 {
 	_cleanup_free_ char *size = str_printf("%" PRIu64, v->size_bytes);
-	const char *argv[] = {"qemu-img", "resize", "-q", "-f", volume_format_to_string(v->format),
-			      v->path,	  size,	    NULL};
+	const char *argv[] = {sandbox_program(), "--write", v->path, "qemu-img",
+			      "resize",		 "-q",	    "-f",    volume_format_to_string(v->format),
+			      v->path,		 size,	    NULL};
 	const struct spawn_options options = {
 		.argv = argv, SPAWN_FDS(SPAWN_DEV_NULL, STDERR_FILENO, STDERR_FILENO), .parent_death_signal = SIGKILL};
 	pid_t pid;

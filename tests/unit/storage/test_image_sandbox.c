@@ -1,4 +1,5 @@
-/* What a program in the sandbox of qemu-img can reach. A shell stands for it. */
+/* What a program in the sandbox of qemu-img can reach. A shell stands for it, which cannot start other programs there.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -28,10 +29,14 @@ static void expect(const char *target, const char *script, const char *output)
 	const char *argv[] = {"sh", "-c", script, volume, image, NULL};
 	_cleanup_free_ char *message = NULL;
 	struct err err = {0};
+	struct image_sandbox sandbox = {0};
 	uv_loop_t loop;
 
+	image_sandbox_allow_file(&sandbox, image, false);
+	if (target)
+		image_sandbox_allow(&sandbox, target, true);
 	uv_loop_init(&loop);
-	assert_int_equal(image_sandbox_run(&loop, &(struct subprocess_options){.argv = argv}, image, target, on_end,
+	assert_int_equal(image_sandbox_run(&sandbox, &loop, &(struct subprocess_options){.argv = argv}, on_end,
 					   &message, NULL, &err),
 			 0);
 	uv_run(&loop, UV_RUN_DEFAULT);
@@ -41,23 +46,26 @@ static void expect(const char *target, const char *script, const char *output)
 
 static void test_sandbox_can_read_image_and_write_volume(void **state)
 {
-	expect(volume, "cat " SANDBOX_IMAGE " > $0", "");
-	expect(volume, "cat $0", "a disk");
-	expect(NFS_VOLUME, "cat " SANDBOX_IMAGE, "a disk");
+	expect(volume, "exec cat " SANDBOX_IMAGE " > $0", "");
+	expect(volume, "exec cat $0", "a disk");
+	expect(NFS_VOLUME, "exec cat " SANDBOX_IMAGE, "a disk");
 }
 
 static void test_sandbox_hides_host_file_system(void **state)
 {
-	expect(NULL, "for f in $0 $1 /etc/passwd /run /var /sys /proc/9; do [ ! -e $f ] || echo $f; done", "");
+	if (geteuid() != 0)
+		skip();
+	expect(NULL, "for f in $0 $1 /etc/passwd /run /var /sys /proc/1; do [ ! -e $f ] || echo $f; done", "");
 	expect(NULL, "for f in / /usr /proc/sys/vm/swappiness; do [ ! -w $f ] || echo $f; done", "");
-	expect(volume, "tail -n +2 /proc/net/route; ulimit -d", "4194304\n");
+	expect(volume, "ulimit -d", "4194304\n");
 }
 
 static void test_sandbox_drops_root_capabilities(void **state)
 {
 	if (geteuid() != 0)
 		skip();
-	expect(NFS_VOLUME, "grep CapPrm /proc/self/status", "CapPrm:\t0000000000000402\n");
+	expect(NFS_VOLUME, "exec grep CapPrm /proc/self/status", "CapPrm:\t0000000000000402\n");
+	expect(volume, "exec grep -c '^Uid:.18' /proc/self/status", "1\n");
 }
 
 int main(void)

@@ -156,7 +156,7 @@ static struct reply snapshot(enum storage_snapshot_op op, const char *tag, bool 
 	struct reply a = {0};
 	struct err err;
 
-	a.rc = storage_snapshot_start_offline_op(storage, spec, op, tag, on_done, &a, &s, &err);
+	a.rc = storage_snapshot_start_offline_op(storage, spec, NULL, 0, op, tag, on_done, &a, &s, &err);
 	if (a.rc < 0)
 		return a;
 	if (cancel)

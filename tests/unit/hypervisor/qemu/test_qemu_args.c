@@ -61,7 +61,6 @@ static struct qemu_args_host host_tcg(const struct qemu_args_disk *disks, const 
 				       .accel = "tcg",
 				       .qemu_version = 0x070216,
 				       .run_dir = "/run/g/u",
-				       .log_dir = "/var/log/g",
 				       .disks = disks,
 				       .nics = nics};
 }
@@ -185,7 +184,7 @@ static void test_qemu_args_include_common_defaults(void **state)
 	HAS(text, "-machine pc-q35-7.2,");
 	HAS(text, "path=/run/g/u/qmp.sock,server=on,wait=off -mon chardev=qmp,mode=control");
 	HAS(text, "path=/run/g/u/oob.sock,server=on,wait=off -mon chardev=oob,mode=control");
-	HAS(text, "path=/run/g/u/console.sock,server=on,wait=off,logfile=/var/log/g/console-web1.log,logappend=on "
+	HAS(text, "path=/run/g/u/console.sock,server=on,wait=off,logfile=/run/g/u/console.fifo,logappend=on "
 		  "-serial chardev:console");
 	HAS(text, "-display none");
 	HAS(text, "\"pvpanic\"");
@@ -709,7 +708,7 @@ static void test_installed_qemu_accepts_generated_args(void **state)
 		}
 		if (i == 0)
 			s->disks[1]->cdrom = true;
-		host.run_dir = host.log_dir = dir;
+		host.run_dir = dir;
 		if (qemu_args_build(s, &host, &v, &err) < 0)
 			fail_msg("%s", err.text);
 		while (v[n])

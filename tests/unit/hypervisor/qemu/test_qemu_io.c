@@ -55,7 +55,6 @@ static const struct qemu_args_host fast_host = {
 	.accel = "kvm",
 	.qemu_version = 0x070216,
 	.run_dir = "/run",
-	.log_dir = "/log",
 	.uid = 70000,
 	.disks = (const struct qemu_args_disk[]){{.uri = "/a", .thread = true, .io_uring = true},
 						 {.uri = "/dev/b", .io_uring = true}},

@@ -50,13 +50,8 @@ static void add_nic(Gantry__DomainSpec *s, const char *mac, uint32_t number)
 static const struct qemu_args_disk disks[8] = {{"/v/0"}, {"/v/1"}, {"/v/2"}, {"/v/3"},
 					       {"/v/4"}, {"/v/5"}, {"/v/6"}, {"/v/7"}};
 static const struct qemu_args_nic nics[8] = {{"t0"}, {"t1"}, {"t2"}, {"t3"}, {"t4"}, {"t5"}, {"t6"}, {"t7"}};
-static const struct qemu_args_host host = {.binary = "q",
-					   .accel = "kvm",
-					   .qemu_version = 0x070216,
-					   .run_dir = "/r",
-					   .log_dir = "/l",
-					   .disks = disks,
-					   .nics = nics};
+static const struct qemu_args_host host = {
+	.binary = "q", .accel = "kvm", .qemu_version = 0x070216, .run_dir = "/r", .disks = disks, .nics = nics};
 
 static void expect(struct qemu_steps *steps, const char *text)
 {

@@ -1,6 +1,8 @@
 /* Two gantry-replica that are killed, frozen, cut off from each other and without space. */
 #include <sys/resource.h>
 
+#include "lib/base/spawn.h"
+#include "lib/sandbox/sandbox.h"
 #include "tests/unit/storage/replica/replica_pair.h"
 
 #define SIZE (48u << 20)
@@ -220,11 +222,17 @@ static void test_dirty_bitmap_of_other_replica_pair_is_ignored(void **state)
 	assert_same_images();
 }
 
+/* As the user of its sandbox, because root may lack CAP_SYS_RESOURCE in a container. */
 static void set_file_limit(const struct side *s, rlim_t bytes)
 {
-	struct rlimit limit = {.rlim_cur = bytes, .rlim_max = RLIM_INFINITY};
+	const struct spawn_user user = {SANDBOX_UID_FIRST + (uid_t)s->pid, SANDBOX_UID_FIRST + (gid_t)s->pid};
+	char pid[32], limit[48];
+	const struct spawn_options options = {.argv = (const char *[]){"prlimit", pid, limit, NULL},
+					      .user = geteuid() == 0 ? &user : NULL};
 
-	assert_int_equal(prlimit(s->pid, RLIMIT_FSIZE, &limit, NULL), 0);
+	snprintf(pid, sizeof(pid), "--pid=%d", (int)s->pid);
+	snprintf(limit, sizeof(limit), "--fsize=%llu:", (unsigned long long)bytes);
+	assert_int_equal(spawn_run(&options, NULL), 0);
 }
 
 /* Its replica cannot grow any more, as on a full disk. */
