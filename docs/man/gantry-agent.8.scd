@@ -70,8 +70,12 @@ _/etc/gantry/maintenance.d/_
 	Executables that *clusterctl cluster roll* runs on this host while it is drained, in the order of their
 	names. Their latest output is in _/var/lib/gantry/maintenance/log_.
 
+_/var/log/gantry/domains/ID-UUID/qemu.log_, _console.log_
+	The output of QEMU and its helpers, and of the guest's serial console. At 1 MiB the contents move to a file
+	that ends in _.1_. They are deleted with the domain.
+
 _/var/log/gantry/qemu-NAME.log_, _console-NAME.log_
-	The output of QEMU and of the guest's serial console.
+	Links to these, by the name with which the domain was started.
 
 TCP port 8002 accepts migrations and console connections from the agents of other hosts, over TLS.
 
