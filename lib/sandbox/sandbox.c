@@ -30,7 +30,7 @@ static bool is_input_writable(void)
 /* A read-only mount protects neither a device, nor a file that is opened again through /proc. Landlock does. */
 static int enter_mount_namespace(struct buf *paths, struct err *err)
 {
-	const struct sandbox_path own[] = {{"/tmp", true}, {INPUT, is_input_writable()}};
+	const struct sandbox_path own[] = {{SANDBOX_TMP, true}, {INPUT, is_input_writable()}};
 	int rc = sandbox__replace_root(PATHS(paths), err);
 
 	buf_append(paths, own, sizeof(own));
@@ -170,7 +170,7 @@ int sandbox_enter(const struct sandbox *s, struct err *err)
 
 char *sandbox_output_path(const char *path)
 {
-	return geteuid() == 0 ? str_printf("/tmp/%s", basename(path)) : str_dup(path);
+	return geteuid() == 0 ? str_printf(SANDBOX_TMP "/%s", basename(path)) : str_dup(path);
 }
 
 /* Tests run programs of a build directory, which is not in PATH. BUILD_ROOT is empty in a build without tests. */

@@ -9,6 +9,9 @@
 /* A confined process has this plus its pid as its user and group. A pid has at most 22 bits. */
 #define SANDBOX_UID_FIRST 1800000000u
 
+/* An empty directory in memory. QEMU does not use /tmp. */
+#define SANDBOX_TMP "/var/tmp"
+
 enum sandbox_flag {
 	SANDBOX_NETWORK = 1 << 0,      /* IP sockets, and the files for resolving names */
 	SANDBOX_NFS_CLIENT = 1 << 1,   /* ports below 1024, and libnfs acts as root */

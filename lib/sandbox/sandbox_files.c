@@ -53,8 +53,9 @@ static int enter_empty_root(struct err *err)
 	if (mount("tmpfs", NEW_ROOT, "tmpfs", INERT, "mode=755") < 0 || chdir(NEW_ROOT) < 0 ||
 	    mkdir("proc", 0755) < 0 ||
 	    mount("proc", "proc", "proc", INERT | MS_RDONLY, "hidepid=ptraceable,subset=pid") < 0 ||
-	    mkdir("tmp", 0755) < 0 || mount("tmpfs", "tmp", "tmpfs", INERT, "size=256m") < 0 ||
-	    syscall(SYS_pivot_root, ".", ".") < 0 || umount2(".", MNT_DETACH) < 0 || chdir("/") < 0)
+	    mkdir("var", 0755) < 0 || mkdir("." SANDBOX_TMP, 0755) < 0 ||
+	    mount("tmpfs", "." SANDBOX_TMP, "tmpfs", INERT, "size=1g") < 0 || syscall(SYS_pivot_root, ".", ".") < 0 ||
+	    umount2(".", MNT_DETACH) < 0 || chdir("/") < 0)
 		return sandbox__fail("create", "its root directory", err);
 	return 0;
 }

@@ -6,7 +6,7 @@
 
 #include "lib/sandbox/sandbox.h"
 
-/* Gives the process a mount namespace that has only these paths, /proc and an empty /tmp. */
+/* Gives the process a mount namespace that has only these paths, /proc and SANDBOX_TMP. */
 int sandbox__replace_root(const struct sandbox_path *paths, size_t n, struct err *err);
 /* Lets the process open only these paths; only_writes: it can read others. Does nothing if the kernel has no Landlock.
  */

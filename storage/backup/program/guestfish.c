@@ -78,9 +78,9 @@ static int update_appliance(struct err *err)
 static int spawn_guestfish(const char *directory, int in, int out, int errors, bool no_kvm, pid_t *ret)
 {
 	const char *const settings[] = {"LC_ALL=C",
-					"HOME=/tmp",
-					"TMPDIR=/tmp",
-					"XDG_RUNTIME_DIR=/tmp",
+					"HOME=" SANDBOX_TMP,
+					"TMPDIR=" SANDBOX_TMP,
+					"XDG_RUNTIME_DIR=" SANDBOX_TMP,
 					"LIBGUESTFS_BACKEND=direct",
 					"LIBGUESTFS_PATH=" APPLIANCE,
 					no_kvm ? "LIBGUESTFS_BACKEND_SETTINGS=force_tcg" : NULL,

@@ -17,7 +17,7 @@ HOST = "hostA"
 STATE = "/var/lib/gantry"
 # Command line -> why it may be root. docs/internals/sandbox.md has the same list.
 ROOT = {
-    r"(clusterd|gantry-agent|corosync\S*|clusterctl) ": "they manage the host",
+    r"(clusterd|gantry-agent|gantry-apparmor|corosync\S*|clusterctl) ": "they manage the host",
     r"gantry-sandbox ": "it has not become the confined program yet",
     r"gantry-backup ": "it needs pools and repositories, and copies blocks without interpreting them",
     r"gantry-firmware ": "it stores the TPM's state in the pool, and relays commands without interpreting them",

@@ -55,7 +55,7 @@ static void test_sandbox_hides_host_file_system(void **state)
 {
 	if (geteuid() != 0)
 		skip();
-	expect(NULL, "for f in $0 $1 /etc/passwd /run /var /sys /proc/1; do [ ! -e $f ] || echo $f; done", "");
+	expect(NULL, "for f in $0 $1 /etc/passwd /run /var/lib /sys /proc/1; do [ ! -e $f ] || echo $f; done", "");
 	expect(NULL, "for f in / /usr /proc/sys/vm/swappiness; do [ ! -w $f ] || echo $f; done", "");
 	expect(volume, "ulimit -d", "4194304\n");
 }
