@@ -321,6 +321,13 @@ int cmd_oidc_test(struct invocation *inv);
 int cmd_oidc_delete(struct invocation *inv);
 int cmd_role_create(struct invocation *inv);
 int cmd_role_list(struct invocation *inv);
+int cmd_group_list(struct invocation *inv);
+int cmd_project_create(struct invocation *inv);
+int cmd_project_set(struct invocation *inv);
+int cmd_project_list(struct invocation *inv);
+int cmd_project_show(struct invocation *inv);
+int cmd_project_assign(struct invocation *inv);
+int cmd_project_delete(struct invocation *inv);
 int cmd_role_delete(struct invocation *inv);
 int cmd_grant_or_revoke(struct invocation *inv); /* and revoke */
 int cmd_token_create(struct invocation *inv);

@@ -173,6 +173,10 @@ static int set_global_cli_option(struct invocation *inv, const struct command_op
 		inv->socket = value;
 	} else if (strcmp(option->name, "host") == 0) {
 		inv->host = value;
+	} else if (strcmp(option->name, "project") == 0) {
+		if (!*value)
+			return err_set_status(err, EINVAL, STATUS(USAGE), "--project needs the name of a project");
+		inv->project = value;
 	} else if (strcmp(option->name, "timeout") == 0) {
 		rc = units_parse_number("--timeout", value, 1, 1000000, &number, err);
 		inv->timeout_s = rc == 0 ? (uint32_t)number : 0;
@@ -716,6 +720,7 @@ const struct command_option command_globals[] = {
 	{"no-wait", 0, NULL, "do not wait for the task; print its number", ARG_NONE},
 	{"committed", 0, NULL,
 	 "fail if the host has no quorum, instead of answering with possibly outdated information", ARG_NONE},
+	{"project", 0, "PROJECT", "the project of new domains and volumes, of a list, or of a role", ARG_TEXT},
 	{"socket", 0, "PATH", "clusterd's socket on this host", ARG_FILE},
 	{"host", 0, "ADDRESS", "(before the command) send it to another host's clusterd, with this host's certificate",
 	 ARG_HOST},

@@ -298,8 +298,10 @@ int ctl_send(struct ctl_client *c, Gantry__CtlMessage *message, uint64_t *ret_id
 	message->id = ++c->next_id;
 	if (c->options.credential)
 		message->credential = (char *)c->options.credential;
+	if (c->options.project)
+		message->project = (char *)c->options.project;
 	int rc = ctl_send_to_clusterd(c->conn, message);
-	message->credential = (char *)protobuf_c_empty_string;
+	message->project = message->credential = (char *)protobuf_c_empty_string;
 	if (rc < 0)
 		return err_set_status(err, -rc, STATUS(UNAVAILABLE), "cannot send the request to clusterd: %s",
 				      strerror(-rc));

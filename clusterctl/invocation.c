@@ -34,6 +34,7 @@ int invocation_get_ctl_client(struct invocation *inv, struct ctl_client **ret)
 {
 	struct ctl_options options = {.socket = inv->socket,
 				      .host = inv->host,
+				      .project = inv->project,
 				      .credential = getenv("GANTRY_TOKEN"),
 				      .timeout_ms = inv->timeout_s * 1000};
 	int rc = inv->client ? 0 : ctl_client_new(&options, &inv->client, &inv->err);

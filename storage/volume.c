@@ -246,6 +246,13 @@ static int reserve_volume_space(struct volume_task *t, struct pool_fs *fs, const
 		rc = activate_clone_source_volume(t, &source);
 	if (rc < 0)
 		return rc;
+	if (t->volume->max_size_bytes && t->volume->size_bytes > t->volume->max_size_bytes)
+		return err_set(&t->err, EDQUOT,
+			       "volume '%s/%s' would have %" PRIu64
+			       " MiB, and its project's quota for storage leaves it %" PRIu64
+			       " MiB: see 'clusterctl project list'",
+			       t->pool->name, t->volume->name, t->volume->size_bytes >> 20,
+			       t->volume->max_size_bytes >> 20);
 	need = volume_bytes_to_reserve(t, fs, source);
 	rc = volumes->create(fs, half, need, t->volume->task_id, &t->err);
 	/* An agent that died has left an unfinished image. */

@@ -44,7 +44,7 @@ struct exchange {
 	bool begun; /* a part of the stream was sent */
 	struct route_match match;
 	struct item_filter filter;
-	char *token, *address, *if_match, *if_none_match;
+	char *token, *address, *project, *if_match, *if_none_match;
 	json_t *body;	/* sent by the client; NULL: none */
 	unsigned tries; /* of a PATCH */
 	json_t *warnings;
@@ -88,6 +88,7 @@ static void free_api_request_if_closed(struct exchange *x)
 	free(x->reply.set_token);
 	free(x->token);
 	free(x->address);
+	free(x->project);
 	free(x->if_match);
 	free(x->if_none_match);
 	json_decref(x->body);
@@ -194,6 +195,7 @@ static void send_clusterd_query(struct exchange *x)
 	x->lasting |= x->query->body_case != GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST &&
 		      x->query->body_case != GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	pb_set_string(&x->query->address, x->address);
+	pb_set_string(&x->query->project, x->project);
 	x->query->credential = x->token;
 	ctl_send_to_clusterd(x->conn, x->query);
 	x->query->credential = (char *)protobuf_c_empty_string;
@@ -224,6 +226,8 @@ static void build_cluster_model_query(struct exchange *x, unsigned kinds, void (
 			r->kinds[r->n_kinds++] = (Gantry__ModelKind)kind;
 	r->events = kinds & KIND(EVENT);
 	r->host_facts = c && c->host_facts;
+	r->project_usage = c && c->project_usage;
+	pb_set_string(&r->project, c ? x->project : NULL);
 	r->brief = c && c->brief;
 	r->access_lists = c && c->access_lists;
 	if (domain && x->match.n_names == 1)
@@ -1249,6 +1253,7 @@ struct exchange *exchange_begin_api_request(struct exchange_upstream *upstream, 
 	x->data = data;
 	x->token = str_dup(request->token);
 	x->address = str_dup(request->address);
+	x->project = str_dup(request->project ?: "");
 	x->if_match = str_dup(request->if_match);
 	x->if_none_match = str_dup(request->if_none_match);
 	x->dry_run = strcmp(request->dry_run, "true") == 0;

@@ -27,6 +27,7 @@ struct exchange_request {
 	size_t body_len;
 	uint64_t offset; /* in the file of a transfer: of the body, or of the part to answer with */
 	const char *fields, *after, *limit, *order, *since, *wait, *dry_run; /* of the query */
+	const char *project;						     /* likewise; may be NULL */
 	const char *if_match, *if_none_match, *last_event_id;
 };
 

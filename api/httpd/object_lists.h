@@ -22,7 +22,9 @@ json_t *list_objectives(const Gantry__CtlModel *m);
 json_t *list_peers(const Gantry__CtlModel *m);
 json_t *list_notify(const Gantry__CtlModel *m);
 json_t *list_devices(const Gantry__CtlModel *m);
-/* These three need CtlModel.access_lists. */
+json_t *list_projects(const Gantry__CtlModel *m);
+/* These four need CtlModel.access_lists. */
+json_t *list_group_grants(const Gantry__CtlModel *m);
 json_t *list_users(const Gantry__CtlModel *m);
 json_t *list_roles(const Gantry__CtlModel *m);
 json_t *list_tokens(const Gantry__CtlModel *m);

@@ -513,6 +513,17 @@ static void describe_openapi_file_transfer(json_t *operation, bool upload)
 	}
 }
 
+static bool api_route_creates_in_project(const struct route *r)
+{
+	static const char *const targets[] = {"domain_create", "domain_clone", "template_create",
+					      "volume_create", "volume_adopt", "upload_begin"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(targets); i++)
+		if (strcmp(r->target, targets[i]) == 0)
+			return true;
+	return strstr(r->path, "/restore");
+}
+
 static void add_openapi_route(json_t *paths, json_t *schemas, const struct route *r)
 {
 	json_t *parameters = json_array(), *operation;
@@ -530,6 +541,9 @@ static void add_openapi_route(json_t *paths, json_t *schemas, const struct route
 	if (strcmp(r->target, "usage_request") == 0)
 		json_array_append_new(parameters, openapi_query_parameter("since", "string",
 									  "how far back, up to 366d; default: 1h"));
+	if (api_route_creates_in_project(r))
+		json_array_append_new(parameters,
+				      openapi_query_parameter("project", "string", "that gets the new objects"));
 	if (route_find_dry_run_variant(r) || strcmp(r->target, "domain_create") == 0)
 		json_array_append_new(parameters,
 				      openapi_query_parameter("dry_run", "boolean", "only show what would happen"));
@@ -572,6 +586,9 @@ static void add_openapi_collection(json_t *paths, json_t *schemas, const struct 
 	json_array_append_new(of_list,
 			      openapi_query_parameter("after", "string", "the last name or id of the page before"));
 	json_array_append_new(of_list, openapi_query_parameter("order", "string", "asc or desc"));
+	if (c->kinds & (KIND(DOMAIN) | KIND(VOLUME) | KIND(TASK) | KIND(EVENT)))
+		json_array_append_new(of_list, openapi_query_parameter("project", "string",
+								       "only its domains, volumes, tasks and events"));
 	json_array_append_new(of_one, openapi_query_parameter("fields", "string", "only these, separated by commas"));
 	add_openapi_operation(
 		paths, list, "GET",

@@ -28,6 +28,7 @@ struct collection {
 	bool host_facts;			       /* Host.facts are needed */
 	bool brief;				       /* of domains only the names and hosts are needed */
 	bool access_lists;			       /* CtlModel.access_lists are needed */
+	bool project_usage;			       /* Project.usage is needed */
 	const char *reply;	   /* response_schema_of_type() of an object that has no `message` */
 	const char *reply_in_full; /* the same for `in_full` */
 };

@@ -582,9 +582,9 @@ static bool validate_query_string(struct http_session *s)
 	static const struct {
 		const char *name;
 		size_t size;
-	} known[] = {{"fields=", FIELDS_CHARS}, {"after=", AFTER_CHARS}, {"limit=", NAME_CHARS},
-		     {"order=", NAME_CHARS},	{"wait=", NAME_CHARS},	 {"dry_run=", NAME_CHARS},
-		     {"since=", NAME_CHARS}};
+	} known[] = {{"fields=", FIELDS_CHARS}, {"after=", AFTER_CHARS},  {"limit=", NAME_CHARS},
+		     {"order=", NAME_CHARS},	{"wait=", NAME_CHARS},	  {"dry_run=", NAME_CHARS},
+		     {"since=", NAME_CHARS},	{"project=", AFTER_CHARS}};
 
 	for (int n = 0, len; (len = lws_hdr_fragment_length(s->wsi, WSI_TOKEN_HTTP_URI_ARGS, n)) > 0; n++) {
 		_cleanup_free_ char *one = mem_alloc((size_t)len + 2), *text = NULL;
@@ -647,13 +647,14 @@ static void start_api_request(struct http_session *s, const char *method, const 
 	static const struct exchange_callbacks callbacks = {
 		.on_reply = on_api_response_ready, .on_part = on_http_response_chunk, .on_end = on_http_response_end};
 	char fields[FIELDS_CHARS], after[AFTER_CHARS], limit[NAME_CHARS], order[NAME_CHARS], wait[NAME_CHARS];
-	char since[NAME_CHARS], dry[NAME_CHARS], seen[64], tag[64], peer[48], last[24] = "";
+	char project[AFTER_CHARS], since[NAME_CHARS], dry[NAME_CHARS], seen[64], tag[64], peer[48], last[24] = "";
 
 	read_query_parameter(s->wsi, "fields=", fields, sizeof(fields));
 	read_query_parameter(s->wsi, "after=", after, sizeof(after));
 	read_query_parameter(s->wsi, "limit=", limit, sizeof(limit));
 	read_query_parameter(s->wsi, "order=", order, sizeof(order));
 	read_query_parameter(s->wsi, "since=", since, sizeof(since));
+	read_query_parameter(s->wsi, "project=", project, sizeof(project));
 	read_query_parameter(s->wsi, "wait=", wait, sizeof(wait));
 	read_query_parameter(s->wsi, "dry_run=", dry, sizeof(dry));
 	read_if_match_header(s->wsi, seen, sizeof(seen));
@@ -673,6 +674,7 @@ static void start_api_request(struct http_session *s, const char *method, const 
 						 .limit = limit,
 						 .order = order,
 						 .since = since,
+						 .project = project,
 						 .wait = wait,
 						 .dry_run = dry,
 						 .if_match = seen,

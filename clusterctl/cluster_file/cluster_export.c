@@ -8,6 +8,7 @@
 #include "lib/cluster/object_strings.h"
 #include "lib/cluster/pool_kind.h"
 #include "lib/cluster/objective.h"
+#include "lib/cluster/project/quota.h"
 #include "lib/cluster/repository_kind.h"
 #include "lib/cluster/settings.h"
 #include "lib/cluster/units.h"
@@ -70,6 +71,33 @@ static json_t *device_mappings_to_json(const Gantry__ClusterModel *m)
 
 	for (size_t i = 0; i < m->n_devices; i++)
 		json_object_set_new(json, m->devices[i]->name, json_string(m->devices[i]->match));
+	return json;
+}
+
+static json_t *export_project_to_json(const Gantry__Project *p)
+{
+	json_t *json = json_object();
+
+	for (enum project_list i = 0; i < PROJECT_LISTS; i++) {
+		const struct project_names list = project_list(p, i);
+
+		json_object_set_new(json, list.key, string_list_to_json(*list.names, *list.n));
+	}
+	for (unsigned i = PROJECT_LISTS; i < PROJECT_SETTINGS; i++) {
+		char *quota = project_setting_format(p, i);
+
+		if (quota)
+			json_object_set_new(json, project_setting_key(i), number_or_string_to_json(quota));
+	}
+	return json;
+}
+
+static json_t *export_projects_to_json(const Gantry__ClusterModel *m)
+{
+	json_t *json = json_object();
+
+	for (size_t i = 0; i < m->n_projects; i++)
+		json_object_set_new(json, m->projects[i]->name, export_project_to_json(m->projects[i]));
 	return json;
 }
 
@@ -317,6 +345,8 @@ json_t *cluster_file_export_config(const Gantry__ClusterModel *m)
 	json_object_set_new(json, "backup-plans", backup_plans_to_json(m));
 	json_object_set_new(json, "objectives", recovery_objectives_to_json(m));
 	json_object_set_new(json, "notifications", notify_targets_to_json(m));
+	if (m->n_projects)
+		json_object_set_new(json, "projects", export_projects_to_json(m));
 	json_object_set_new(json, "hosts", export_hosts_to_json(m));
 	json_object_set_new(json, "domains", export_domains_to_json(m));
 	return json;

@@ -429,6 +429,7 @@ static const struct file_section file_whole = {"the file",
 						{"backup-plans", file_read_yaml_backup_plans},
 						{"objectives", file_read_yaml_rpo_rto_targets},
 						{"notifications", file_read_yaml_notify_targets},
+						{"projects", file_read_yaml_projects},
 						{"hosts", file_read_yaml_hosts},
 						{"domains", file_read_yaml_domains}}};
 

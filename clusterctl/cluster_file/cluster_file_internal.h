@@ -38,6 +38,9 @@ int file_read_yaml_replication(struct file_reader *r, const Gantry__Domain *d, c
 /* ---- cluster_file_devices.c */
 int file_read_yaml_device_mappings(struct file_reader *r, void *into, const yaml_node_t *value);
 
+/* ---- cluster_file_projects.c */
+int file_read_yaml_projects(struct file_reader *r, void *into, const yaml_node_t *value);
+
 /* ---- cluster_file_firewall.c */
 int file_read_yaml_firewall(struct file_reader *r, void *into, const yaml_node_t *value);
 

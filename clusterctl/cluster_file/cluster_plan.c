@@ -53,7 +53,7 @@ static int config_change_apply_order(Gantry__ClusterChange *const *change, size_
 {
 	if (change[0]->body_case == CHANGE(POOL_CREATE) || change[0]->body_case == CHANGE(REPOSITORY_CREATE))
 		return 0;
-	if (change[0]->body_case == CHANGE(REPOSITORY_DELETE))
+	if (change[0]->body_case == CHANGE(REPOSITORY_DELETE) || change[0]->body_case == CHANGE(PROJECT_CREATE))
 		return 2;
 	if (change[0]->body_case != CHANGE(POOL_DELETE))
 		return 1;

@@ -13,7 +13,7 @@
 		"pam", 0, NULL, "authenticate with PAM on the host where the user logs in", ARG_NONE                   \
 	}
 #define WHERE                                                                                                          \
-	{"group", 0, NULL, "USER is a group of the OpenID provider", ARG_NONE},                                        \
+	{"group", 0, NULL, "USER is a group of the OpenID provider, or pam:GROUP", ARG_NONE},                          \
 		{"domain", 0, "DOMAIN", "only on this domain", ARG_DOMAIN},                                            \
 		{"pool", 0, "POOL", "on this pool, its volumes, and domains with all of their disks in it", ARG_POOL}, \
 		{"label", 0, "KEY=VALUE", "on all domains with this label", ARG_TEXT},                                 \
@@ -22,6 +22,21 @@
 		"network", 0, "NETWORK", "on this network; the right 'network' allows connecting domains to it",       \
 			ARG_TEXT                                                                                       \
 	}
+/* clang-format off */
+#define PROJECT_OPTIONS \
+	{"pools", 0, "POOLS", "pools that it may use, separated by commas", ARG_POOL}, \
+	{"networks", 0, "NETWORKS", "networks that it may use", ARG_TEXT}, \
+	{"repositories", 0, "REPOS", "repositories that it may use", ARG_TEXT}, \
+	{"templates", 0, "TEMPLATES", "templates of the cluster that it may clone", ARG_TEXT}, \
+	{"vcpus", 0, "N", "quota: vCPUs of all its domains, running or not", ARG_TEXT}, \
+	{"memory", 0, "SIZE", "quota: their memory, such as 64G", ARG_TEXT}, \
+	{"storage", 0, "SIZE", "quota: size of its volumes and saved memory", ARG_TEXT}, \
+	{"domains", 0, "N", "quota: domains and templates", ARG_TEXT}, \
+	{"volumes", 0, "N", "quota: volumes", ARG_TEXT}, \
+	{"snapshots", 0, "N", "quota: snapshots and saved images", ARG_TEXT}, \
+	{"backups", 0, "N", "quota: backups, also of deleted domains", ARG_TEXT}, \
+	{"user-data", 0, "SIZE", "quota: cloud-init user-data", ARG_TEXT}
+/* clang-format on */
 
 const struct command commands_access[] = {
 	{.name = "user create",
@@ -139,7 +154,7 @@ const struct command commands_access[] = {
 	 .run = cmd_grant_or_revoke,
 	 .summary = "Grant a role to a user, on everything or on some objects",
 	 .details = "Users only see objects that they have rights to.\n\n  clusterctl grant prometheus scraper\n  "
-		    "clusterctl grant --group ops operator",
+		    "clusterctl grant --group ops operator\n  clusterctl grant anna admin --project shop",
 	 .options = {WHERE}},
 	{.name = "revoke",
 	 .arguments = "USER ROLE",
@@ -149,6 +164,53 @@ const struct command commands_access[] = {
 	 .run = cmd_grant_or_revoke,
 	 .summary = "Revoke a role from a user, with the same options as in 'grant'",
 	 .options = {WHERE}},
+	{.name = "group list",
+	 .arguments = "",
+	 .run = cmd_group_list,
+	 .summary = "List the roles of PAM and OpenID groups"},
+	{COMMAND_SHOW("group show", "GROUP", ARG_TEXT, cmd_group_list, "Show the roles of a group")},
+	{.name = "project create",
+	 .arguments = "PROJECT",
+	 .min_args = 1,
+	 .max_args = 1,
+	 .kinds = {ARG_TEXT},
+	 .run = cmd_project_create,
+	 .summary = "Create a project: a tenant with its own domains, volumes and quotas",
+	 .details = "Its users see only what it owns or is given.\n\n  clusterctl project create shop --pools vms "
+		    "--networks lan --memory 64G\n  clusterctl grant anna admin --project shop",
+	 .options = {PROJECT_OPTIONS}},
+	{.name = "project set",
+	 .arguments = "PROJECT",
+	 .min_args = 1,
+	 .max_args = 1,
+	 .kinds = {ARG_TEXT},
+	 .run = cmd_project_set,
+	 .summary = "Change a project's quotas, or what it may use",
+	 .details = "Each option replaces one setting; the value 'none' removes it. A quota below the present usage "
+		    "stops no domain: the project just cannot grow.",
+	 .options = {PROJECT_OPTIONS, {"name", 0, "NAME", "rename it", ARG_TEXT}}},
+	{.name = "project list",
+	 .arguments = "",
+	 .run = cmd_project_list,
+	 .summary = "List the projects with their usage and quotas"},
+	{COMMAND_SHOW("project show", "PROJECT", ARG_TEXT, cmd_project_show,
+		      "Show what a project may use, its usage and its quotas")},
+	{.name = "project assign",
+	 .arguments = "PROJECT DOMAIN|POOL/VOLUME...",
+	 .min_args = 2,
+	 .max_args = MANY,
+	 .kinds = {ARG_TEXT, ARG_DOMAIN},
+	 .run = cmd_project_assign,
+	 .summary = "Move domains or volumes to a project, or with 'none' out of it",
+	 .details = "A domain takes its volumes, snapshots and backups along, and keeps running."},
+	{.name = "project delete",
+	 .arguments = "PROJECT",
+	 .min_args = 1,
+	 .max_args = 1,
+	 .kinds = {ARG_TEXT},
+	 .run = cmd_project_delete,
+	 .summary = "Delete an empty project and the roles on it",
+	 .options = {{"yes", 0, NULL, "leave the backups of its deleted domains to the administrators", ARG_NONE}}},
 	{.name = "token create",
 	 .arguments = "NAME",
 	 .min_args = 1,

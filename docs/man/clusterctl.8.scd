@@ -48,6 +48,9 @@ If an answer is lost, *clusterctl* repeats the request for 10 seconds. The clust
 	Fail with status 106 if the host has no quorum. Without this option such a host answers with its last known
 	state and a warning.
 
+*--project* _PROJECT_
+	The project that gets new domains and volumes, whose objects a list shows, or on which *grant* gives a role.
+
 *--socket* _PATH_
 	The socket of the clusterd on this host.
 
@@ -909,7 +912,27 @@ variable _GANTRY_TOKEN_ for *clusterctl* on a host, and have the rights of their
 	to domains. Users only see objects that they have rights to.
 
 *grant* *--group* _GROUP_ _ROLE_ [...], *revoke* *--group* _GROUP_ _ROLE_ [...]
-	The same for a group of the OpenID provider. Members get a role at their next login, and lose it immediately.
+	The same for a group of the OpenID provider, or as *pam:*_GROUP_ for one of PAM users. Members get a role at
+	their next login, and lose it immediately.
+
+*group list*, *group show* _GROUP_
+	Show the roles of groups.
+
+*project create* _PROJECT_ [_OPTIONS_], *project set* _PROJECT_ [*--name* _NAME_] [_OPTIONS_]
+	Create or change a project: a tenant that owns domains, volumes and backups. *--pools*, *--networks*,
+	*--repositories* and *--templates* list what it may use, separated by commas. Its quotas are *--vcpus*,
+	*--memory*, *--storage*, *--domains*, *--volumes*, *--snapshots*, *--backups* and *--user-data*. The value
+	_none_ removes a setting.
+
+*project list*, *project show* _PROJECT_
+	Show projects with their usage and quotas.
+
+*project assign* _PROJECT_|*none* _DOMAIN_|_POOL/VOLUME_...
+	Move objects to a project. A domain takes its volumes, snapshots and backups along.
+
+*project delete* _PROJECT_ [*--yes*]
+	Delete an empty project and the roles on it. *--yes* leaves the backups of its deleted domains to the cluster's
+	administrators.
 
 *mfa create* _USER_ _NAME_
 	Give a local user one-time codes (TOTP) as a second factor: show a secret for an authenticator app, and ask for

@@ -72,6 +72,10 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 *devices*
 	Names for devices of the hosts, with what they stand for: _gpu: pci:10de:2204_.
 
+*projects*
+	Projects by name, each with the options of *clusterctl project set* as its keys: _shop: {pools: [vms], memory:
+	64G}_. A key that is missing is not set. A project that is missing is deleted, if it is empty.
+
 *firewall*
 	The rule sets of the guests' firewall, by name. A set that is missing here is deleted, even if it is in use.
 

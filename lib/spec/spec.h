@@ -8,6 +8,7 @@
 #include "proto/domain.pb-c.h"
 
 #define SPEC_MAC_PREFIX "00:16:3e" /* of generated MAC addresses */
+#define SPEC_DEFAULT_WEIGHT 256
 
 /* Fills in what is missing: uuid, MACs (00:16:3e), machine, max_memory, max_vcpus, boot order, cloud-init's instance.
  * `random`: 64 random bytes from the caller. */

@@ -268,6 +268,28 @@ static void write_condition_metric(void *out, const char *name, const Gantry__Co
 	buf_printf(out, "} 1\n");
 }
 
+static void write_project_metrics(struct buf *out, const Gantry__ClusterModel *c, bool quotas)
+{
+	const char *name = quotas ? "gantry_project_quota" : "gantry_project_usage";
+
+	if (c->n_projects)
+		write_metric_help_and_type(out, name, "gauge",
+					   quotas ? "The most that the project may have, as a number or in bytes."
+						  : "What counts in the project's quota.");
+	for (size_t i = 0; i < c->n_projects; i++) {
+		for (size_t k = 0; k < c->projects[i]->n_usage; k++) {
+			const Gantry__QuotaUsage *usage = c->projects[i]->usage[k];
+
+			if (quotas && usage->unlimited)
+				continue;
+			buf_printf(out, "%s", name);
+			write_metric_label(out, "{", "project", c->projects[i]->name);
+			write_metric_label(out, ",", "resource", usage->resource);
+			buf_printf(out, "} %" PRIu64 "\n", quotas ? usage->limit : usage->used);
+		}
+	}
+}
+
 void metrics_render_prometheus(const Gantry__CtlModel *m, struct buf *out)
 {
 	/* The type is not 'info', because node_exporter does not support it. */
@@ -289,6 +311,8 @@ void metrics_render_prometheus(const Gantry__CtlModel *m, struct buf *out)
 	write_pool_provisioned_metrics(out, m->model);
 	write_domain_metrics(out, m);
 	write_rpo_rto_metrics(out, m->model);
+	write_project_metrics(out, m->model, false);
+	write_project_metrics(out, m->model, true);
 	write_metric_help_and_type(out, "gantry_condition", "gauge", "1 while the object has this lasting fault.");
 	condition_for_each(m->model, write_condition_metric, out);
 	write_migration_metrics(out, m->model);

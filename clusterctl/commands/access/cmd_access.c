@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "lib/cluster/project/quota.h"
 #include "lib/cluster/units.h"
 #include "lib/view/stable_json.h"
 #include "clusterctl/cluster_file/cluster_file.h"
@@ -99,6 +100,8 @@ static char *role_grant_to_string(const Gantry__CtlModel *m, const Gantry__Grant
 
 	if (g->domain_uuid[0] != '\0')
 		return str_printf("%s on domain %s", g->role, d ? d->spec->name : g->domain_uuid);
+	if (g->project_id)
+		return str_printf("%s on project %s", g->role, project_name(m->model, g->project_id));
 	if (g->pool[0] != '\0')
 		return str_printf("%s on pool %s", g->role, g->pool);
 	if (g->network[0] != '\0')
@@ -142,6 +145,25 @@ int cmd_user_list(struct invocation *inv)
 	rc = cmd_list_or_show(inv, t, NULL);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
+}
+
+int cmd_group_list(struct invocation *inv)
+{
+	static const struct output_column columns[] = {{"Group", false}, {"Role", false}};
+	Gantry__CtlModel *m = NULL;
+	int rc = query_users_roles_and_tokens(inv, &m);
+
+	if (rc < 0)
+		return rc;
+	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
+	for (size_t i = 0; i < m->model->access->n_group_grants; i++) {
+		const Gantry__Grant *g = m->model->access->group_grants[i];
+		char *const cells[] = {str_dup(g->group), role_grant_to_string(m, g)};
+
+		output_table_add_row(t, cells, json_pack("{s:s, s:s}", "group", g->group, "role", cells[1]));
+	}
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return cmd_list_or_show(inv, t, &(struct show_options){.rows_key = "roles"});
 }
 
 /* ---- roles */

@@ -10,7 +10,10 @@ int cmd_metrics(struct invocation *inv)
 	const char *path = invocation_option(inv, "file");
 	Gantry__CtlModel *m = NULL;
 	struct buf text = {0};
-	int rc = cmd_fetch_cluster_state(inv, &m);
+	const struct model_needs needs = {.kinds = NEEDS(SETTINGS) | NEEDS(HOST) | NEEDS(POOL) | NEEDS(TASK) |
+						   NEEDS(DOMAIN) | NEEDS(IMAGE) | NEEDS(VOLUME),
+					  .project_usage = true};
+	int rc = cmd_fetch_cluster_state_subset(inv, &needs, &m);
 
 	if (rc < 0)
 		return rc;

@@ -75,6 +75,9 @@ int cmd_fetch_cluster_state_subset(struct invocation *inv, const struct model_ne
 	body.fence_secrets = needs->fence_secrets;
 	body.host_facts = needs->host_facts;
 	body.access = needs->access;
+	body.project_usage = needs->project_usage;
+	if (inv->project && (strcmp(inv->command->name, "list") == 0 || invocation_has_verb(inv, "list")))
+		body.project = (char *)inv->project;
 	if (needs->secrets_of)
 		body.secrets_of = (char *)needs->secrets_of;
 	/* If several objects are named, the answer contains all of them. */

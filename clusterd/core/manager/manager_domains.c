@@ -329,7 +329,7 @@ static bool preempt_for_domain(struct manager *mgr, const struct model *m, const
 	if (!best.host)
 		return false;
 	snprintf(reason, sizeof(reason),
-		 "it is preempted by %s, which has a higher priority (%u) and finds no capacity elsewhere",
+		 "it is preempted by '%s', which has a higher priority (%u) and finds no capacity elsewhere",
 		 d->spec->name, d->policy->priority);
 	for (size_t i = 0; i < best.n; i++)
 		manager__evict_domain(mgr, best.victims[i], reason, NULL, true);
@@ -505,7 +505,7 @@ static void place_domain_in_start_order(struct manager *mgr, const struct model 
 		snprintf(text, sizeof(text), "order %u: domains of a lower order come first and are not ready",
 			 d->policy->order);
 	else
-		snprintf(text, sizeof(text), "order %u: %s (order %u) comes first and is not ready", d->policy->order,
+		snprintf(text, sizeof(text), "order %u: '%s' (order %u) comes first and is not ready", d->policy->order,
 			 first->spec->name, first->policy->order);
 	propose_domain_wait_reason(mgr, d, text, true);
 }

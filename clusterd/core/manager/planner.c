@@ -356,7 +356,7 @@ static void describe_failover_shortfall(struct planner *p, size_t i, int host, s
 		buf_printf(ret, "%s%s", k ? " and " : "", p->hosts[gaps[0].lost.hosts[k]].name);
 	buf_printf(ret, "%s failed, ", lost ? "" : "nothing");
 	for (size_t k = 0; k < n && k < MAX_GAPS_SHOWN; k++)
-		buf_printf(ret, "%s%s", k ? ", " : "", p->domains[gaps[k].domain].name);
+		buf_printf(ret, "%s'%s'", k ? ", " : "", p->domains[gaps[k].domain].name);
 	if (n > MAX_GAPS_SHOWN)
 		buf_printf(ret, " and %zu more", n - MAX_GAPS_SHOWN);
 	buf_printf(ret, " would have no place");

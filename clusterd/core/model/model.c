@@ -7,6 +7,7 @@
 
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/bitset.h"
+#include "clusterd/core/model/projects/projects.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/uuid.h"
 #include "lib/base/hash_table.h"
@@ -325,6 +326,8 @@ struct model_index {
 	struct marks *on; /* the domains of each host; without words until somebody asks for those of any */
 	/* For each domain a Bloom filter of its volumes' names, unless it is in MODEL_SET_NEW_TO_DISKS. */
 	uint64_t *volumes_of;
+	struct project_objects *projects; /* of those that somebody has asked for */
+	size_t n_projects;
 	uint64_t layout;
 	bool untidy; /* a command has read sets that only commands read, and could not remove their marks */
 	bool watch;  /* a command is being applied */
@@ -335,8 +338,28 @@ struct model_index *model__index_new(void)
 	return mem_alloc(sizeof(struct model_index));
 }
 
+static void clear_project_index(struct model_index *x)
+{
+	for (size_t i = 0; i < x->n_projects; i++) {
+		free(x->projects[i].domains);
+		free(x->projects[i].volumes);
+	}
+	free(x->projects);
+	x->projects = NULL;
+	x->n_projects = 0;
+}
+
+static struct project_objects *find_indexed_project(const struct model_index *x, uint32_t project_id)
+{
+	for (size_t i = 0; i < x->n_projects; i++)
+		if (x->projects[i].project_id == project_id)
+			return &x->projects[i];
+	return NULL;
+}
+
 static void clear_model_index(struct model_index *x)
 {
+	clear_project_index(x);
 	for (size_t i = 0; i < BY_KINDS; i++)
 		hash_table_free(&x->positions[i]);
 	for (size_t i = 0; i < MODEL_SETS; i++)
@@ -432,9 +455,30 @@ static void mark_domain_dirty(struct model_index *x, size_t at)
 			bitset_set(&x->sets[i], at);
 }
 
+struct project_objects model_project_objects(const struct model *m, uint32_t project_id)
+{
+	const Gantry__ClusterModel *s = m->state;
+	struct model_index *x = get_model_index(m);
+	struct project_objects own = {.project_id = project_id};
+
+	if (!x)
+		return (struct project_objects){project_id, s->domains, s->volumes, s->n_domains, s->n_volumes};
+	if (find_indexed_project(x, project_id))
+		return *find_indexed_project(x, project_id);
+	for (size_t i = 0; i < s->n_domains; i++)
+		if (s->domains[i]->project_id == project_id)
+			PB_APPEND(&own, domains, s->domains[i]);
+	for (size_t i = 0; i < s->n_volumes; i++)
+		if (s->volumes[i]->project_id == project_id)
+			PB_APPEND(&own, volumes, s->volumes[i]);
+	x->projects = mem_realloc(x->projects, (x->n_projects + 1) * sizeof(own));
+	return x->projects[x->n_projects++] = own;
+}
+
 void model__index_domain_added(const struct model *m)
 {
 	struct model_index *x = m->index;
+	struct project_objects *project;
 
 	if (!x || !x->s)
 		return;
@@ -443,6 +487,9 @@ void model__index_domain_added(const struct model *m)
 		return;
 	}
 	x->layout++;
+	project = find_indexed_project(x, m->state->domains[x->n_domains]->project_id);
+	if (project)
+		PB_APPEND(project, domains, m->state->domains[x->n_domains]);
 	model_index_add(x, BY_UUID, x->n_domains);
 	model_index_add(x, BY_NAME, x->n_domains++);
 	model__index_domain_changed(m, m->state->domains[x->n_domains - 1]);
@@ -636,8 +683,14 @@ static void shift_model_index_bitset(struct marks *set, size_t at, bool more)
 /* If the index was out of date before, its count still differs from the state's, and it is rebuilt. */
 void model__index_volumes_shifted(const struct model *m, size_t at, bool more)
 {
+	struct project_objects *project;
+
 	if (!m->index || !m->index->s)
 		return;
+	if (!more)
+		clear_project_index(m->index);
+	else if ((project = find_indexed_project(m->index, m->state->volumes[at]->project_id)))
+		PB_APPEND(project, volumes, m->state->volumes[at]);
 	m->index->n_volumes += more ? 1 : SIZE_MAX;
 	shift_model_index_bitset(&m->index->sets[MODEL_SET_VOLUMES], at, more);
 	shift_model_index_bitset(&m->index->sets[MODEL_SET_LINKED], at, more);
@@ -739,6 +792,8 @@ static uint64_t volume_bloom_filter(const Gantry__Domain *d)
 		bits |= bloom_filter_bits_for_volume(d->spec->disks[i]->volume);
 	for (size_t i = 0; d->change && i < d->change->n_disks; i++)
 		bits |= bloom_filter_bits_for_volume(d->change->disks[i]->volume);
+	for (size_t i = 0; d->next_spec && i < d->next_spec->n_disks; i++)
+		bits |= bloom_filter_bits_for_volume(d->next_spec->disks[i]->volume);
 	return bits;
 }
 

@@ -8,6 +8,7 @@
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
+#include "clusterd/core/model/projects/projects.h"
 #include "clusterd/core/model/task_kinds.h"
 #include "lib/base/cleanup.h"
 
@@ -110,12 +111,13 @@ static int check_and_apply_command(struct model_apply *a)
 				     feature_level_first_release(needed));
 	if (!row)
 		return model__refuse(a, STATUS(BAD_DATA), "a command without a body");
-	rc = model__refuse_in_remote_migration(a) ?: row->handle(a);
+	rc = model__refuse_in_remote_migration(a) ?: model__admit_to_project(a) ?: row->handle(a);
 	if (!rc) {
 		mark_proposing_host_log_synced(a);
 		set_actor_on_tasks_and_events(a, first_task, first_event);
 		model__count_repeated_events(a->s, first_event);
 		model__update_config_revision(a);
+		model__prune_projects(a);
 	}
 	if (!rc && a->arrivals_ended)
 		model__prune_failed_incoming_domains(a);
@@ -123,6 +125,8 @@ static int check_and_apply_command(struct model_apply *a)
 		model__start_queued_migrations(a);
 	if (!rc && a->clones_changed)
 		model__advance_clones(a);
+	if (!rc)
+		model__set_project_of_events(a, first_event);
 	return rc;
 }
 

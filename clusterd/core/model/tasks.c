@@ -43,6 +43,7 @@ Gantry__Task *model__task_new(struct model_apply *a, Gantry__TaskKind kind, Gant
 	assert(!d || !model_domain_task(a->m, d));
 	task->id = a->s->next_task_id++;
 	task->kind = kind;
+	task->project_id = d ? d->project_id : a->project_id;
 	task->created_ms = a->cmd->time_ms;
 	pb_set_string(&task->requested_by, by ? by->name : "");
 	if (d) {

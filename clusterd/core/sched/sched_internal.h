@@ -112,7 +112,7 @@ const struct sched__rule *sched__find_forbidding_rule(const struct sched *s, uin
 bool sched__host_rule_excludes_host(const struct sched *s, uint32_t d, int h);
 /* Returns a rule that the domain would break there, hard ones first, or NULL. */
 const struct sched__rule *sched__find_violated_rule(const struct sched *s, uint32_t d, int h);
-/* Describes the rule: "rule 'db' (apart): db2 is on hostA". */
+/* Describes the rule: "rule 'db' (apart): 'db2' is on hostA". */
 void sched__describe_rule_objection(const struct sched *s, const struct sched__rule *r, uint32_t d, int h, char *why,
 				    size_t size);
 /* Returns how much the domain would break rules there. */

@@ -173,7 +173,7 @@ void sched__describe_rule_objection(const struct sched *s, const struct sched__r
 
 		if (m == d || !causes_rule_violation(s, r, h, on))
 			continue;
-		snprintf(why, size, "rule '%s' (%s): %s is on %s", r->is->name, r->kind->name, s->c->domains[m].name,
+		snprintf(why, size, "rule '%s' (%s): '%s' is on %s", r->is->name, r->kind->name, s->c->domains[m].name,
 			 s->c->hosts[on].name);
 		return;
 	}
@@ -197,7 +197,7 @@ static uint32_t count_moves_to_satisfy_rule(const struct sched *s, const struct 
 	return r->is->kind == SCHED_AFFINITY ? r->n_bound - most : moves;
 }
 
-/* Describes the first breach: "web1 is on hostA; rule 'web' (apart): web2 is on hostA". */
+/* Describes the first breach: "web1 is on hostA; rule 'web' (apart): 'web2' is on hostA". */
 static void describe_rule_violation(const struct sched *s, const struct sched__rule *r, char *why, size_t size)
 {
 	*why = '\0';

@@ -6,6 +6,7 @@
 
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/access/access_worker.h"
+#include "clusterd/core/model/access/access_projects.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "lib/base/credential.h"
 
@@ -38,14 +39,27 @@ static void refuse_unauthenticated(struct api_client *client, const Gantry__CtlM
 	api__send(client, m->id, &message);
 }
 
-static bool authorize_api_request(struct api_client *client, const struct model *model, const Gantry__CtlMessage *m)
+static bool check_request_rights(struct api_client *client, const struct model *model, Gantry__CtlMessage *m)
 {
-	char hash[CREDENTIAL_HEX + 1];
 	struct err err = {0};
 
-	client->user = NULL;
-	if (request_needs_no_token(m) || (!*m->credential && !client->unprivileged))
+	if (access_resolve_project(model, client->user, m, &err) == 0 &&
+	    (!client->user || access_check_query(model, client->user, m, &err) == 0))
 		return true;
+	api__audit_authorization_result(client, &err);
+	api__send_error(client, m->id, (Gantry__Status)err.status, "%s", err.text);
+	return false;
+}
+
+static bool authorize_api_request(struct api_client *client, const struct model *model, Gantry__CtlMessage *m)
+{
+	char hash[CREDENTIAL_HEX + 1];
+
+	client->user = NULL;
+	if (request_needs_no_token(m))
+		return true;
+	if (!*m->credential && !client->unprivileged)
+		return check_request_rights(client, model, m);
 	if (client->remote && access_worker_may_request(m))
 		return true;
 	credential_hash(m->credential, hash);
@@ -59,11 +73,7 @@ static bool authorize_api_request(struct api_client *client, const struct model 
 	api__set_client_token(client, hash);
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PRESENT)
 		return false; /* only registers the token */
-	if (access_check_query(model, client->user, m, &err) == 0)
-		return !api__refuse_excess_stream(client, m);
-	api__audit_authorization_result(client, &err);
-	api__send_error(client, m->id, (Gantry__Status)err.status, "%s", err.text);
-	return false;
+	return check_request_rights(client, model, m) && !api__refuse_excess_stream(client, m);
 }
 
 /* Replaces names of domains by uuids, because another domain may have the name when the request is carried out. */

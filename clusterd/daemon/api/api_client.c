@@ -7,19 +7,44 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "clusterd/core/model/access/access_projects.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/secrets.h"
 
+/* Returns a copy without the names of others' domains, or NULL if the client may have it all. Results and errors repeat
+ * the names of their request, which must stay (api__send_command_result()). */
+static Gantry__CtlMessage *redact_for_client(const struct api_client *client, const Gantry__CtlMessage *message)
+{
+	const struct model *model = client->api->ops.model(client->api->data);
+	const Gantry__User *user;
+	Gantry__CtlMessage *shown;
+
+	if (message->body_case != GANTRY__CTL_MESSAGE__BODY_MODEL &&
+	    message->body_case != GANTRY__CTL_MESSAGE__BODY_TASK &&
+	    message->body_case != GANTRY__CTL_MESSAGE__BODY_EVENTS &&
+	    message->body_case != GANTRY__CTL_MESSAGE__BODY_MIGRATE_CHECKED)
+		return NULL;
+	user = access_find_user(model, client->name);
+	if (access_user_sees_all_objects(model, user))
+		return NULL;
+	shown = pb_clone(message);
+	access_redact_reasons(model, user, &shown->base);
+	return shown;
+}
+
 void api__send_with_secrets(struct api_client *client, uint64_t id, Gantry__CtlMessage *message)
 {
+	Gantry__CtlMessage *redacted;
 	int rc;
 
 	if (client->closing)
 		return;
 	message->id = id;
-	rc = rpc_send_message(client->conn, FRAME_CTL, &message->base);
+	redacted = client->name ? redact_for_client(client, message) : NULL;
+	rc = rpc_send_message(client->conn, FRAME_CTL, &(redacted ?: message)->base);
+	gantry__ctl_message__free_unpacked(redacted, NULL);
 	if (rc == -EMSGSIZE)
 		api__send_error(client, id, STATUS(FAILED), "the answer is larger than a message may be (%u bytes)",
 				LIMIT_FRAME_BYTES);

@@ -63,6 +63,8 @@ struct api_request {
 	Gantry__CtlJoined *joined; /* join: the answer if the host is accepted */
 	Gantry__Host *host;	   /* join: the new host */
 	char *secret, *name;	   /* join: the token, and the host that uses it; login: the new token */
+	char **pam_groups;	   /* login: as in CmdTokenCreate */
+	size_t n_pam_groups;
 };
 
 struct api_watch {

@@ -6,9 +6,11 @@
 #include <string.h>
 
 #include "clusterd/core/model/access/access.h"
+#include "clusterd/core/model/access/access_projects.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/auth/login_limit.h"
 #include "clusterd/daemon/auth/pam_check.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/ip_prefix.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
@@ -124,12 +126,19 @@ static void on_password_checked(uv_work_t *work, int status)
 	finish_login(work->data, "");
 }
 
-static void on_pam_result(void *data, bool ok, const char *why)
+static void on_pam_result(void *data, bool ok, const char *text)
 {
 	struct api_login *l = data;
 
+	/* Only groups with a role get into the log of commands. */
+	for (const char *end; ok && (end = strchr(text, '\n')); text = end + 1) {
+		_cleanup_free_ char *group = str_printf(ACCESS_PAM_GROUP "%.*s", (int)(end - text), text);
+
+		if (!l->api->closing && access_group_has_role(api__model(l->api), group))
+			pb_string_append(&l->request->pam_groups, &l->request->n_pam_groups, group);
+	}
 	l->ok = ok;
-	finish_login(l, why);
+	finish_login(l, ok ? "" : text);
 }
 
 static void begin_password_check(struct api_login *l)

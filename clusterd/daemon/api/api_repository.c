@@ -51,13 +51,25 @@ static void relay_repo_reply(struct api_repository *q, const Gantry__BackupStep 
 		api__send(q->client, q->id, &reply);
 }
 
+/* A list of all backups shows the user of a project only those of the project. */
+static bool may_see_step(const struct api_repository *q, const Gantry__BackupStep *step)
+{
+	const struct model *m = q->api->ops.model(q->api->data);
+	bool filters = *q->user && q->report->verb == VERB(LIST) && !*q->report->domain_uuid;
+	const Gantry__User *user = filters ? access_find_user(m, q->user) : NULL;
+	const struct access_object on = {.backups_of = step->backup ? step->backup->domain_uuid : NULL,
+					 .repository = q->report->name};
+
+	return !filters || (user && access_check(m, user, RIGHT_SNAPSHOT, &on, NULL) == 0);
+}
+
 static void on_repo_query_output(void *data, const Gantry__BackupStep *step)
 {
 	struct api_repository *q = data;
 
 	model_repository_report_add_step(q->report, step);
 	q->needs_force |= step->needs_force;
-	if (!q->client || step->needs_force)
+	if (!q->client || step->needs_force || !may_see_step(q, step))
 		return;
 	relay_repo_reply(q, step);
 	if (!q->client->closing && rpc_conn_queued_bytes(q->client->conn) > LIMIT_CONSOLE_QUEUE_BYTES)

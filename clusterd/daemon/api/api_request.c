@@ -57,6 +57,9 @@ void api__request_free(struct api_request *r)
 	free(r->user);
 	gantry__actor__free_unpacked(r->by, NULL);
 	buf_free(&r->command);
+	for (size_t i = 0; i < r->n_pam_groups; i++)
+		free(r->pam_groups[i]);
+	free(r->pam_groups);
 	free(r->secret);
 	free(r->name);
 	gantry__host__free_unpacked(r->host, NULL);

@@ -46,6 +46,8 @@ void api__begin_login_session(struct api_request *r, const char *user, Gantry__F
 	token.user = r->name;
 	token.hash = hash;
 	token.session = true;
+	add.pam_groups = r->pam_groups;
+	add.n_pam_groups = r->n_pam_groups;
 	add.token = &token;
 	add.valid_ms = SESSION_MS;
 	add.factor = factor;

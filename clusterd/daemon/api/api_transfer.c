@@ -32,6 +32,7 @@ struct transfer {
 	Gantry__CtlUploadBegin *upload; /* NULL: it is an export */
 	Gantry__ImageFile *image;	/* for its command */
 	Gantry__Actor *by;		/* who has begun it */
+	uint32_t project_id;		/* of the volume that is exported */
 	struct spool_file *file;
 	char sha256[SPOOL_SHA256_CHARS + 1]; /* of a complete upload */
 	bool is_iso, was_read;
@@ -369,6 +370,7 @@ static void propose_volume_export(struct api_client *client, uint64_t id, struct
 	body.file = t->image;
 	command.body_case = GANTRY__COMMAND__BODY_VOLUME_EXPORT;
 	command.volume_export = &body;
+	command.project_id = t->project_id;
 	propose_volume_transfer_command(client, id, t, &command);
 }
 
@@ -515,6 +517,7 @@ static void propose_volume_import(struct api_client *client, uint64_t id, struct
 	body.volume = &volume;
 	command.body_case = GANTRY__COMMAND__BODY_VOLUME_CREATE;
 	command.volume_create = &body;
+	command.project_id = t->upload->project_id;
 	t->shown->state = STATE(IMPORTING);
 	pb_set_string(&t->shown->reason, NULL);
 	propose_volume_transfer_command(client, id, t, &command);
@@ -559,6 +562,7 @@ static void on_volume_download_request(struct api_client *client, uint64_t id, c
 	} else if (raw && c->compress) {
 		api__send_error(client, id, STATUS(BAD_DATA), "only qcow2 can be compressed");
 	} else if ((t = begin_volume_upload_or_download(client, id, c->pool, c->name, max_exported_image_bytes(v)))) {
+		t->project_id = v->project_id;
 		t->shown->state = STATE(EXPORTING);
 		t->shown->file = is_iso && raw ? str_dup(v->name) : str_printf("%s.%s", v->name, format);
 		pb_set_string(&t->image->format, format);
@@ -601,6 +605,7 @@ static int check_volume_transfer_rights(const struct api_client *client, const s
 	if (!client_owns_volume_transfer(client, t))
 		return err_set_status(err, EACCES, STATUS(PERMISSION), "it is another user's: begin one of your own");
 	export.pool = t->shown->pool;
+	export.name = t->shown->name;
 	first.body_case = t->upload ? GANTRY__CTL_MESSAGE__BODY_UPLOAD_BEGIN : GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN;
 	if (t->upload)
 		first.upload_begin = t->upload;

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "clusterd/core/model/access/access_projects.h"
+#include "clusterd/core/model/projects/projects.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/reason.h"
 #include "clusterd/core/model/access/access.h"
@@ -34,7 +36,8 @@ struct page {
 	const Gantry__CtlModelRequest *request;
 	const Gantry__User *user; /* who gets the page; NULL: root */
 	bool sees_all;
-	const Gantry__Domain **named; /* the domains that request->domains names */
+	const Gantry__Project *project; /* that request->project names */
+	const Gantry__Domain **named;	/* the domains that request->domains names */
 	size_t n_named, bytes;
 	const Gantry__Domain *with_secrets;
 	Gantry__ModelPlace last; /* the place of the last item in the page */
@@ -109,6 +112,16 @@ static bool object_matches_domain_filter(const struct page *p, Gantry__ModelKind
 		if (!strcmp(p->named[i]->spec->uuid, uuid))
 			return true;
 	return !uuid || !p->request->n_domains;
+}
+
+/* Hosts and pools belong to no project, and are always included. */
+static bool object_matches_project_filter(const struct page *p, const ProtobufCMessage *item)
+{
+	const ProtobufCFieldDescriptor *f =
+		*p->request->project ? protobuf_c_message_descriptor_get_field_by_name(item->descriptor, "project_id")
+				     : NULL;
+
+	return !f || (p->project && *(const uint32_t *)((const char *)item + f->offset) == p->project->id);
 }
 
 /* ---- where a page begins and ends */
@@ -218,7 +231,8 @@ static bool has_right_on_domain(const struct page *p, enum right right, const Ga
 static void reveal_spec_secrets(const struct page *p, const Gantry__DomainSpec *from, Gantry__DomainSpec *to)
 {
 	bool configures = has_right_on_domain(p, RIGHT_CHANGE, p->with_secrets) ||
-			  has_right_on_domain(p, RIGHT_CREATE, p->with_secrets);
+			  has_right_on_domain(p, RIGHT_CREATE, p->with_secrets) ||
+			  access_shares_template(p->m, p->user, RIGHT_CREATE, p->with_secrets);
 
 	if (!configures && !has_right_on_domain(p, RIGHT_CONSOLE, p->with_secrets))
 		return;
@@ -317,6 +331,17 @@ static void add_domain_reports_to_page(struct page *p, const Gantry__Domain *d)
 	}
 }
 
+static void set_project_name(const Gantry__ClusterModel *s, Gantry__ModelKind kind, void *copy)
+{
+	Gantry__Domain *d = copy;
+	Gantry__Volume *v = copy;
+
+	if (kind == KIND(DOMAIN) && d->project_id)
+		pb_set_string(&d->project, project_name(s, d->project_id));
+	else if (kind == KIND(VOLUME) && v->project_id)
+		pb_set_string(&v->project, project_name(s, v->project_id));
+}
+
 static void add_object_to_reply_page(struct page *p, const struct list *list, const void *item)
 {
 	char *model = (char *)p->out->model;
@@ -324,6 +349,7 @@ static void add_object_to_reply_page(struct page *p, const struct list *list, co
 	size_t *n = (size_t *)(model + list->n);
 
 	reason_render_into_object(copy);
+	set_project_name(p->m->state, list->kind, copy);
 	p->bytes += protobuf_c_message_get_packed_size(copy);
 	pb_array_insert(model + list->items, n, *n, copy);
 	if (list->kind == KIND(DOMAIN) && p->request->n_kinds && !p->request->brief)
@@ -347,6 +373,7 @@ static bool add_object_list_to_reply_page(struct page *p, const struct list *lis
 
 		if ((p->request->after && !is_after_page_cursor(&at, p->request->after)) ||
 		    !object_matches_domain_filter(p, list->kind, items[i]) ||
+		    !object_matches_project_filter(p, items[i]) ||
 		    (!p->sees_all && !access_user_sees_object(p->m, p->user, items[i])))
 			continue;
 		if (p->request->n_kinds && p->bytes >= LIMIT_API_PAGE_BYTES)
@@ -409,7 +436,7 @@ static Gantry__ClusterModel *copy_cluster_settings(const struct page *p)
 	for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
 		*(size_t *)((char *)&settings + lists[i].n) = 0;
 	/* The stored answers to clients are internal, and so is the outbox. */
-	settings.n_requests = 0;
+	settings.n_requests = settings.n_deleted_domains = 0;
 	settings.notify = NULL;
 	settings.n_authorities = 0; /* see CtlCertificatesRequest */
 	copy = pb_clone(&settings);
@@ -430,6 +457,41 @@ static Gantry__ClusterModel *copy_cluster_settings(const struct page *p)
 	return copy;
 }
 
+/* Adds the projects of a user who does not see the cluster, and what they are given. */
+static void add_visible_settings(const struct page *p)
+{
+	const Gantry__ClusterModel *s = p->m->state;
+
+	for (size_t i = 0; i < s->n_projects; i++)
+		if (access_user_sees_object(p->m, p->user, s->projects[i]))
+			PB_APPEND(p->out->model, projects, pb_clone(s->projects[i]));
+	for (size_t i = 0; i < s->n_networks; i++)
+		if (access_user_sees_object(p->m, p->user, s->networks[i]))
+			PB_APPEND(p->out->model, networks, pb_clone(s->networks[i]));
+	for (size_t i = 0; i < s->n_repositories; i++) {
+		Gantry__Repository named = GANTRY__REPOSITORY__INIT;
+
+		named.name = s->repositories[i]->name;
+		if (access_user_sees_object(p->m, p->user, s->repositories[i]))
+			PB_APPEND(p->out->model, repositories, pb_clone(&named));
+	}
+}
+
+static void add_project_usage(const struct model *m, Gantry__Project *project)
+{
+	const struct quota_amounts used = model_project_usage(m, project->id);
+
+	for (enum quota_resource r = 0; r < QUOTA_RESOURCES; r++) {
+		Gantry__QuotaUsage *usage = PB_NEW(Gantry__QuotaUsage, gantry__quota_usage__init);
+
+		pb_set_string(&usage->resource, quota_resource_name(r));
+		usage->used = used.of[r];
+		usage->unlimited = quota_limit(project, r) == QUOTA_UNLIMITED;
+		usage->limit = usage->unlimited ? 0 : quota_limit(project, r);
+		PB_APPEND(project, usage, usage);
+	}
+}
+
 Gantry__CtlModel *model_build_paginated_reply(const struct model *m, const struct soft_state *soft,
 					      const Gantry__CtlModelRequest *request, const Gantry__User *user)
 {
@@ -442,6 +504,11 @@ Gantry__CtlModel *model_build_paginated_reply(const struct model *m, const struc
 
 	p.out = PB_NEW(Gantry__CtlModel, gantry__ctl_model__init);
 	p.out->model = copy_cluster_settings(&p);
+	if (!p.sees_all && !request->after)
+		add_visible_settings(&p);
+	for (size_t i = 0; (request->project_usage || request->metrics) && i < p.out->model->n_projects; i++)
+		add_project_usage(m, p.out->model->projects[i]);
+	p.project = project_by_name(m->state, request->project);
 	p.with_secrets = *request->secrets_of ? model_domain(m, request->secrets_of) : NULL;
 	resolve_domain_filter_names(&p);
 	fits = add_host_reports_to_page(&p);

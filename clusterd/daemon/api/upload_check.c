@@ -4,6 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "clusterd/core/model/projects/projects.h"
 #include "lib/cluster/volume_name.h"
 #include "clusterd/daemon/api/spool.h"
 #include "lib/base/limits.h"
@@ -12,6 +13,7 @@
 int upload_check_request(const struct model *m, const Gantry__CtlUploadBegin *c, struct err *err)
 {
 	size_t digits = strspn(c->sha256, "0123456789abcdefABCDEF");
+	const struct quota_amounts file = {.of = {[QUOTA_VOLUMES] = 1, [QUOTA_STORAGE] = c->size_bytes}};
 
 	if (!model_pool(m, c->pool))
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no pool '%.60s'; see 'clusterctl pool list'",
@@ -29,11 +31,11 @@ int upload_check_request(const struct model *m, const Gantry__CtlUploadBegin *c,
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "invalid sha256 '%.70s': it has %d hexadecimal digits", c->sha256,
 				      SPOOL_SHA256_CHARS);
-	return 0;
+	return model_check_quotas(m, c->project_id, &file, err);
 }
 
 bool upload_is_same_file(const Gantry__CtlUploadBegin *a, const Gantry__CtlUploadBegin *b)
 {
-	return a->size_bytes == b->size_bytes && a->modified_ms == b->modified_ms &&
+	return a->project_id == b->project_id && a->size_bytes == b->size_bytes && a->modified_ms == b->modified_ms &&
 	       strcasecmp(a->sha256, b->sha256) == 0;
 }

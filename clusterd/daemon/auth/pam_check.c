@@ -1,6 +1,9 @@
 #include "clusterd/daemon/auth/pam_check.h"
 
 #include <errno.h>
+#include <grp.h>
+#include <limits.h>
+#include <pwd.h>
 #include <security/pam_appl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,7 +26,7 @@ static void on_pam_helper_exit(void *data, const struct subprocess_result *resul
 	bool ok = subprocess_check_exit(result, "PAM", &err) == 0;
 
 	c->process = NULL;
-	c->cb(c->data, ok, err.text);
+	c->cb(c->data, ok, ok ? result->out : err.text);
 }
 
 int pam_check_start(uv_loop_t *loop, struct pam_check *c, const char *user, const char *password, pam_check_cb cb,
@@ -87,6 +90,23 @@ static int authenticate_user_with_pam(const char *user, char *password)
 	return rc == PAM_SUCCESS ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
+/* A user whom only PAM knows, and not the name service, has no groups. */
+static void print_groups(FILE *out, const char *user)
+{
+	const struct passwd *account = getpwnam(user);
+	_cleanup_free_ gid_t *ids = mem_alloc(NGROUPS_MAX * sizeof(*ids));
+	int n = NGROUPS_MAX;
+
+	if (!account || getgrouplist(user, account->pw_gid, ids, &n) < 0)
+		return;
+	for (int i = 0; i < n; i++) {
+		const struct group *group = getgrgid(ids[i]);
+
+		if (group)
+			fprintf(out, "%s\n", group->gr_name);
+	}
+}
+
 int pam_check_main(void)
 {
 	char text[LIMIT_PAM_CHECK_BYTES] = "", *password;
@@ -98,5 +118,12 @@ int pam_check_main(void)
 		return EXIT_FAILURE;
 	}
 	*password++ = '\0';
-	return authenticate_user_with_pam(text, password);
+	/* What a module prints must not be taken for a group. */
+	FILE *out = fdopen(dup(STDOUT_FILENO), "w");
+
+	if (!out || dup2(STDERR_FILENO, STDOUT_FILENO) < 0 ||
+	    authenticate_user_with_pam(text, password) != EXIT_SUCCESS)
+		return EXIT_FAILURE;
+	print_groups(out, text);
+	return fclose(out) == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -11,8 +11,8 @@
 #define PAM_CHECK_ARGUMENT "--check-password"
 
 struct subprocess;
-/* why: why the user was refused, for the log; otherwise "". */
-typedef void (*pam_check_cb)(void *data, bool ok, const char *why);
+/* text: the user's groups, each on a line; or why the user was refused, for the log. */
+typedef void (*pam_check_cb)(void *data, bool ok, const char *text);
 
 struct pam_check {
 	struct subprocess *process;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "clusterd/core/model/projects/projects.h"
 #include "lib/cluster/backup_owner.h"
 #include "lib/cluster/backup_plan.h"
 #include "clusterd/core/model/backups/backups_internal.h"
@@ -235,7 +236,7 @@ static void start_due_repo_job(struct repository_job *u, const Gantry__Repositor
 	} else if (wall_time_is_due(status->last_gc_ms, GC_INTERVAL_MS, now_ms)) {
 		start_repo_job(u, VERB(GC), 0);
 	} else if ((r = model_next_uncounted_backups(m, u->repository, &u->domain))) {
-		start_backup_pruning(u, r, m->state->domains[u->domain]->spec->uuid);
+		start_backup_pruning(u, r, model_domain_of_backups_at(m, u->domain)->spec->uuid);
 	} else if (*repository->id && wall_time_is_due(status->last_probe_ms, PROBE_INTERVAL_MS, now_ms)) {
 		start_repo_job(u, VERB(PROBE), 0); /* without an ID it would create a missing repository */
 	}

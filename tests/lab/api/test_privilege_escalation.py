@@ -221,8 +221,8 @@ def test_oversized_domain_spec_is_rejected_and_domains_stay_destroyable(cluster,
         for user in (boss, mallory):
             status, text = user.propose(command)[0]
             assert status in ("bad_data", "permission", "no_such"), (list(command), user.name, status, text)
-    sched = {"domain_sched": {"domain": "mine", "weight": 300}}
-    assert mallory.propose({**sched, "client": much, "seq": 1})[0][0] == "bad_data"
+    data = {"xenstore_data_set": {"domain": "mine", "key": "k", "value": "v"}}
+    assert mallory.propose({**data, "client": much, "seq": 1})[0][0] == "bad_data"
     assert len(json.dumps(cluster.json("list"))) < 100_000
     found = cluster.ctl("cluster", "verify", "-o", "json", check=False)
     assert "quorum-margin" in finding_kinds(found), "it sees the whole state"

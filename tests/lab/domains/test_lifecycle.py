@@ -214,7 +214,8 @@ def test_new_anti_affinity_rule_migrates_one_domain(cluster, guest):
     wait_until("the other one has moved", lambda: cluster.domain("mate")["host"] != HOME, 60)
     assert cluster.lab.observer.wait_tick(cluster.guests["mate"], since=time.monotonic(), timeout=30)
     assert cluster.domain(guest)["host"] == HOME
-    assert [f"rule 'two' (apart): {guest} is on {HOME}" in e["text"] for e in cluster.events("balance-move")] == [True]
+    reason = f"rule 'two' (apart): '{guest}' is on {HOME}"
+    assert [reason in e["text"] for e in cluster.events("balance-move")] == [True]
     cluster.ctl("rule", "delete", "two", host=AWAY)
     cluster.ctl("destroy", "mate", host=AWAY)
 

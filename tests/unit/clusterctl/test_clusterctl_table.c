@@ -30,7 +30,9 @@ static void test_command_prefixes_resolve_or_report_ambiguity(void **state)
 		{{"mig"}, "migrate"},
 		{{"pause"}, "pause"},
 		{{"pa"}, "pause"},
-		{{"p"}, "error: 'p' is ambiguous: pause, protect, pool, plan, pci-attach, pci-detach, pci-list, peer"},
+		{{"p"},
+		 "error: 'p' is ambiguous: pause, protect, pool, plan, pci-attach, pci-detach, pci-list, project, "
+		 "peer"},
 		{{"s"},
 		 "error: 's' is ambiguous: start, show, shutdown, sched, save, snapshot, sysrq, send-key, screenshot, "
 		 "showcmd, set-data"},
@@ -111,8 +113,9 @@ static void test_each_noun_with_named_objects_has_create_list_show_and_delete(vo
 	static const char *const verbs[] = {"create", "list", "show", "delete"};
 	/* There is at most one cluster, HA policy of a domain, and OpenID provider; the others are queries. */
 	static const char unnamed[] = " cluster ha oidc plan whatif ";
-	/* A host joins, the first rule creates a rule set, and commands start tasks, which expire. */
-	static const char implicit[] = ",host create,fw create,task create,task delete,";
+	/* A host joins, the first rule creates a rule set, and commands start tasks, which expire. Groups are those of
+	 * PAM or the OpenID provider. */
+	static const char implicit[] = ",host create,fw create,task create,task delete,group create,group delete,";
 
 	for (size_t i = 0; command_table_get_nth(i); i++) {
 		const char *name = command_table_get_nth(i)->name;

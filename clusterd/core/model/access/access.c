@@ -4,10 +4,14 @@
 #include <stdio.h>
 
 #include "clusterd/core/model/access/access_internal.h"
+#include "clusterd/core/model/access/access_projects.h"
 #include "clusterd/core/model/images/images_internal.h"
+#include "clusterd/core/model/projects/projects.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/derived.h"
 #include "lib/cluster/device_kind.h"
 #include "lib/cluster/firewall.h"
+#include "lib/cluster/image_location.h"
 #include "lib/cluster/network_kind.h"
 #include "lib/cluster/next_spec.h"
 #include "lib/spec/spec.h"
@@ -96,7 +100,7 @@ const Gantry__User *access_user_by_token(const struct model *m, const char *hash
 
 static bool is_grant_cluster_wide(const Gantry__Grant *g)
 {
-	return !*g->domain_uuid && !*g->pool && !*g->label && !*g->network && !*g->device;
+	return !*g->domain_uuid && !*g->pool && !*g->label && !*g->network && !*g->device && !g->project_id;
 }
 
 /* Returns whether the disk is in the pool. Files and programs of a host belong to the cluster instead. */
@@ -120,14 +124,29 @@ static bool grant_covers_domain(const Gantry__Grant *g, const Gantry__Domain *d)
 	       (*g->label && pb_strings_contain(d->labels, d->n_labels, g->label));
 }
 
-static bool grant_covers_object(const Gantry__Grant *g, const struct access_part *p)
+static bool project_covers_object(const struct model *m, uint32_t id, const struct access_part *p)
 {
+	uint32_t owner = p->domain ? p->domain->project_id : p->project_id;
+
+	if (owner != id && owner != ACCESS_ANY_PROJECT)
+		return false;
+	if (p->repository)
+		return project_may_use(project_by_id(m->state, id), PROJECT_REPOSITORIES, p->repository);
+	if (p->network)
+		return project_may_use(project_by_id(m->state, id), PROJECT_NETWORKS, p->network);
+	return !p->pool || p->owned || project_may_use(project_by_id(m->state, id), PROJECT_POOLS, p->pool);
+}
+
+static bool grant_covers_object(const struct model *m, const Gantry__Grant *g, const struct access_part *p)
+{
+	if (g->project_id)
+		return project_covers_object(m, g->project_id, p);
 	if (is_grant_cluster_wide(g))
 		return true;
 	if (p->domain)
 		return grant_covers_domain(g, p->domain);
 	if (p->pool)
-		return model_str_equal(g->pool, p->pool);
+		return *g->pool && model_str_equal(g->pool, p->pool);
 	if (p->network)
 		return model_str_equal(g->network, p->network);
 	if (p->device)
@@ -138,11 +157,14 @@ static bool grant_covers_object(const Gantry__Grant *g, const struct access_part
 unsigned access__rights_on_object(const struct model *m, const Gantry__User *user, unsigned wanted,
 				  const struct access_part *p)
 {
+	/* A role on single objects never gives these, whatever object a request names. */
+	const unsigned of_cluster = SET(AUDIT) | SET(LIMITS) | SET(HOSTS) | SET(CLUSTER) | SET(ACCESS);
 	unsigned found = 0;
 
 	for (size_t i = 0; found != wanted && i < user->n_grants; i++)
-		if (grant_covers_object(user->grants[i], p))
-			found |= access_role_rights(m, user->grants[i]->role) & wanted;
+		if (grant_covers_object(m, user->grants[i], p))
+			found |= access_role_rights(m, user->grants[i]->role) & wanted &
+				 ~(is_grant_cluster_wide(user->grants[i]) ? 0 : of_cluster);
 	return found;
 }
 
@@ -150,6 +172,27 @@ static bool access_is_allowed(const struct model *m, const Gantry__User *user, e
 			      const struct access_part *p)
 {
 	return access__rights_on_object(m, user, 1u << right, p) != 0;
+}
+
+/* Returns whether the user must get the answer for an object that does not exist. */
+static bool is_hidden(const struct model *m, const Gantry__User *user, enum right right, const struct access_part *p)
+{
+	return !access_is_allowed(m, user, RIGHT_VIEW, p) && !access_is_allowed(m, user, right, p);
+}
+
+bool access_shares_template(const struct model *m, const Gantry__User *user, enum right right, const Gantry__Domain *d)
+{
+	for (size_t i = 0; d->is_template && i < user->n_grants; i++)
+		if (model_is_template_shared_with(d, project_by_id(m->state, user->grants[i]->project_id)) &&
+		    access_role_rights(m, user->grants[i]->role) & 1u << right)
+			return true;
+	return false;
+}
+
+/* All projects that are given a pool may read the cluster's ISO images in it. v may be NULL. */
+static bool is_shared_iso(const Gantry__Volume *v)
+{
+	return v && !v->project_id && image_is_iso_name(v->name);
 }
 
 /* ---- requests ---------------------------------------------------------------- */
@@ -174,23 +217,70 @@ static int check_domain_access(const struct model *m, const Gantry__User *user, 
 			       struct err *err)
 {
 	struct access_part p = {.domain = model_domain(m, name)};
+	bool shared = p.domain && access_shares_template(m, user, RIGHT_VIEW, p.domain);
 
-	if (!p.domain || (!access_is_allowed(m, user, RIGHT_VIEW, &p) && !access_is_allowed(m, user, right, &p)))
+	if (shared && right == RIGHT_VIEW)
+		return 0;
+	if (!p.domain || (!shared && is_hidden(m, user, right, &p)))
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", name);
 	return access_is_allowed(m, user, right, &p) ? 0
 						     : access_refuse(user, right, "domain", p.domain->spec->name, err);
 }
 
-/* Returns 0 or the refusal. */
+/* project_id: the project that uses the pool; 0: none. */
 static int check_pool_access(const struct model *m, const Gantry__User *user, enum right right, const char *name,
-			     struct err *err)
+			     uint32_t project_id, struct err *err)
 {
-	struct access_part p = {.pool = name};
+	struct access_part p = {.pool = name, .project_id = ACCESS_ANY_PROJECT};
 
-	if (!model_pool(m, name) ||
-	    (!access_is_allowed(m, user, RIGHT_VIEW, &p) && !access_is_allowed(m, user, right, &p)))
+	if (!model_pool(m, name) || is_hidden(m, user, right, &p))
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no pool '%s'; see 'clusterctl pool list'", name);
+	p.project_id = project_id;
 	return access_is_allowed(m, user, right, &p) ? 0 : access_refuse(user, right, "pool", name, err);
+}
+
+/* The right is needed on the volume's project, or on its whole pool. */
+static int check_volume_access(const struct model *m, const Gantry__User *user, enum right right, const char *pool,
+			       const char *name, struct err *err)
+{
+	const Gantry__Volume *v = model_volume(m, pool, name);
+	const struct access_part p = {.pool = pool, .project_id = v ? v->project_id : 0, .owned = true};
+
+	if (v && access_is_allowed(m, user, right, &p))
+		return 0;
+	if (is_hidden(m, user, right, &p) && !is_shared_iso(v) &&
+	    !is_hidden(m, user, right, &(struct access_part){.pool = pool, .project_id = ACCESS_ANY_PROJECT}))
+		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no volume '%s/%s'; see 'clusterctl vol list'",
+				      pool, name);
+	return check_pool_access(m, user, right, pool, 0, err);
+}
+
+/* project_id 0: the cluster. */
+static int check_project_access(const struct model *m, const Gantry__User *user, enum right right, uint32_t project_id,
+				struct err *err)
+{
+	if (access_is_allowed(m, user, right, &(struct access_part){.project_id = project_id}))
+		return 0;
+	return access_refuse(user, right, project_id ? "project" : "the cluster", project_name(m->state, project_id),
+			     err);
+}
+
+/* d: the domain of the backups; NULL: one that the cluster does not know. */
+static int check_backup_access(const struct model *m, const Gantry__User *user, enum right right,
+			       const Gantry__Domain *d, const char *repository, struct err *err)
+{
+	struct access_part p = {.domain = d};
+
+	if (is_hidden(m, user, right, &p))
+		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no backup of a domain of yours has this uuid");
+	if (!access_is_allowed(m, user, right, &p))
+		return access_refuse(user, right, d ? "domain" : "the cluster", d ? d->spec->name : "", err);
+	p.repository = repository;
+	if (access_is_allowed(m, user, right, &p))
+		return 0;
+	return err_set_status(err, ENOENT, STATUS(NO_SUCH),
+			      "the domain's project has no repository '%s': name one of 'clusterctl repo list'",
+			      repository);
 }
 
 /* Returns the pool of "POOL/NAME". The caller owns it. */
@@ -211,21 +301,23 @@ static int check_task_access(const struct model *m, const Gantry__User *user, en
 				      "no task %llu (any more); see 'clusterctl task list'", (unsigned long long)id);
 	if (model_domain_by_uuid(m, task->domain_uuid))
 		return check_domain_access(m, user, right, task->domain_uuid, err);
+	if (access_is_allowed(m, user, right, &(struct access_part){.project_id = task->project_id}))
+		return 0;
 	if (*task->domain_uuid || !strchr(task->volume, '/'))
 		return check_cluster_access(m, user, right, err);
 	pool = parse_pool_name(task->volume);
-	return check_pool_access(m, user, right, pool, err);
+	return check_pool_access(m, user, right, pool, 0, err);
 }
 
-/* A saved image belongs to its domain; if that no longer exists, to the cluster. */
+/* A saved image belongs to its domain; if that no longer exists, to its project or the cluster. */
 static int check_saved_image_access(const struct model *m, const Gantry__User *user, enum right right, const char *name,
 				    struct err *err)
 {
 	const Gantry__SavedImage *image = model_saved_image_by_name(m, name);
 	const Gantry__Domain *d = image ? model_domain_by_uuid(m, image->domain_uuid) : model_domain(m, name);
-	struct access_part p = {.domain = d};
+	struct access_part p = {.domain = d, .project_id = image ? image->project_id : 0};
 
-	if (!access_is_allowed(m, user, RIGHT_VIEW, &p) && !access_is_allowed(m, user, right, &p))
+	if (is_hidden(m, user, right, &p))
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH),
 				      "no image and no saved domain '%s'; see 'clusterctl image list'", name);
 	if (access_is_allowed(m, user, right, &p))
@@ -233,48 +325,78 @@ static int check_saved_image_access(const struct model *m, const Gantry__User *u
 	return access_refuse(user, right, d ? "domain" : "the cluster", d ? d->spec->name : "", err);
 }
 
+/* A project clones its own domains, and the templates that it is given, within its pools. */
+static int check_clone_source_access(const struct model *m, const Gantry__User *user, const struct access_object *on,
+				     struct err *err)
+{
+	const Gantry__Domain *d = model_domain(m, on->source);
+	int rc = 0;
+
+	if (!d || !model_is_template_shared_with(d, project_by_id(m->state, on->project_id)))
+		rc = check_domain_access(m, user, RIGHT_CREATE, on->source, err);
+	for (size_t i = 0; !rc && i < d->spec->n_disks; i++)
+		if (*d->spec->disks[i]->pool && derived_is_disk_writable(d->spec->disks[i]))
+			rc = check_pool_access(m, user, RIGHT_CREATE, d->spec->disks[i]->pool, on->project_id, err);
+	return rc;
+}
+
 /* Checks the right on the object itself. */
 static int check_permission_on_object(const struct model *m, const Gantry__User *user, enum right right,
 				      const struct access_object *on, struct err *err)
 {
-	bool has_domain = !model_str_empty(on->domain), has_pool = !model_str_empty(on->pool),
-	     has_image = !model_str_empty(on->image);
-	int rc = has_domain ? check_domain_access(m, user, right, on->domain, err) : 0;
-
-	if (!rc && has_pool)
-		rc = check_pool_access(m, user, right, on->pool, err);
-	if (!rc && has_image)
-		rc = check_saved_image_access(m, user, right, on->image, err);
-	if (!rc && on->task_id)
-		rc = check_task_access(m, user, right, on->task_id, err);
-	if (!rc && on->made && !access_is_allowed(m, user, right, &(struct access_part){.made = on->made}))
-		rc = access_refuse(user, right, "the cluster, or on the one pool that has all of its disks,", "", err);
-	if (!rc && !has_domain && !has_pool && !has_image && !on->task_id && !on->made)
-		rc = check_cluster_access(m, user, right, err);
-	return rc;
+	if (on->creates && on->project_id)
+		return check_project_access(m, user, right, on->project_id, err)
+			       ?: on->source ? check_clone_source_access(m, user, on, err)
+					     : 0;
+	if (!model_str_empty(on->domain))
+		return check_domain_access(m, user, right, on->domain, err)
+			       ?: on->repository ? check_backup_access(m, user, right, model_domain(m, on->domain),
+								       on->repository, err)
+						 : 0;
+	if (!model_str_empty(on->backups_of))
+		return check_backup_access(m, user, right, model_domain_of_backups(m, on->backups_of), on->repository,
+					   err);
+	if (on->volume)
+		return check_volume_access(m, user, right, on->pool, on->volume, err);
+	if (!model_str_empty(on->pool))
+		return check_pool_access(m, user, right, on->pool, 0, err);
+	if (!model_str_empty(on->image))
+		return check_saved_image_access(m, user, right, on->image, err);
+	if (on->task_id)
+		return check_task_access(m, user, right, on->task_id, err);
+	if (!on->made)
+		return check_cluster_access(m, user, right, err);
+	if (access_is_allowed(m, user, right, &(struct access_part){.made = on->made}))
+		return 0;
+	return access_refuse(user, right, "the cluster, or on the one pool that has all of its disks,", "", err);
 }
 
-static int check_volume_access(const struct model *m, const Gantry__User *user, const Gantry__Volume *v,
-			       struct err *err)
+static int check_new_volume_access(const struct model *m, const Gantry__User *user, const Gantry__Volume *v,
+				   uint32_t project_id, struct err *err)
 {
-	int rc = check_pool_access(m, user, RIGHT_STORAGE, v->pool, err);
+	int rc = check_pool_access(m, user, RIGHT_STORAGE, v->pool, project_id, err);
 
-	if (!rc && v->backup &&
-	    !access_is_allowed(m, user, RIGHT_SNAPSHOT,
-			       &(struct access_part){.domain = model_domain_by_uuid(m, v->backup->domain_uuid)}))
-		rc = err_set_status(err, ENOENT, STATUS(NO_SUCH), "no backup of a domain of yours has this uuid");
+	if (!rc && *v->copy_of)
+		rc = check_volume_access(m, user, RIGHT_STORAGE, *v->copy_from ? v->copy_from : v->pool, v->copy_of,
+					 err);
+	if (!rc && v->backup)
+		rc = check_backup_access(m, user, RIGHT_SNAPSHOT, model_domain_of_backups(m, v->backup->domain_uuid),
+					 v->backup->repository, err);
 	return rc;
 }
 
 int access_check(const struct model *m, const Gantry__User *user, enum right right, const struct access_object *on,
 		 struct err *err)
 {
+	uint32_t project_id = model_project_of_request(m, on);
 	int rc = check_permission_on_object(m, user, right, on, err);
 
+	if (!rc && !model_str_empty(on->pool) && (!on->volume || on->whole_pool))
+		rc = check_pool_access(m, user, right, on->pool, on->whole_pool ? 0 : project_id, err);
 	if (!rc && !model_str_empty(on->storage))
-		rc = check_pool_access(m, user, RIGHT_STORAGE, on->storage, err);
+		rc = check_pool_access(m, user, RIGHT_STORAGE, on->storage, project_id, err);
 	for (size_t i = 0; !rc && i < on->n_volumes; i++)
-		rc = check_volume_access(m, user, on->volumes[i], err);
+		rc = check_new_volume_access(m, user, on->volumes[i], project_id, err);
 	if (!rc && on->against_hosts)
 		rc = check_cluster_access(m, user, RIGHT_HOSTS, err);
 	if (!rc && on->of_cluster)
@@ -295,17 +417,55 @@ static bool is_users_own_api_token(const struct model *m, const Gantry__User *us
 	return false;
 }
 
+/* what: NULL if the right is not needed. */
+static int check_limits_access(const struct model *m, const Gantry__User *user, const char *what, struct err *err)
+{
+	struct err why;
+
+	if (!what || check_cluster_access(m, user, RIGHT_LIMITS, &why) == 0)
+		return 0;
+	return err_set_status(err, EACCES, STATUS(PERMISSION), "changing %s: %s", what, why.text);
+}
+
+/* A snapshot with memory brings its specification back, which is checked like an edit. */
+static int check_revert_access(const struct model *m, const Gantry__User *user, const Gantry__CmdSnapshotRevert *c,
+			       struct err *err)
+{
+	const Gantry__Domain *d = model_domain(m, c->domain);
+	const Gantry__Snapshot *s = d ? model_snapshot(m, d, c->name) : NULL;
+	Gantry__DomainSpec *spec = s && *s->image ? next_spec_after_revert(d, s) : NULL;
+	const struct access_object on = {.domain = c->domain, .like = c->domain, .specs = &spec, .n_specs = 1};
+	struct err why;
+	int rc;
+
+	if (!spec)
+		return 0;
+	rc = access__check_new_devices(m, user, RIGHT_CHANGE, &on, &why)
+		     ?: check_limits_access(m, user, access__changed_limit(d->spec, spec), &why);
+	gantry__domain_spec__free_unpacked(spec, NULL);
+	if (rc == 0)
+		return 0;
+	return err_set_status(err, EACCES, STATUS(PERMISSION),
+			      "snapshot '%s' would give domain '%s' something that it no longer has: %s", s->name,
+			      d->spec->name, why.text);
+}
+
 int access_check_command(const struct model *m, const Gantry__User *user, const Gantry__Command *command,
 			 struct err *err)
 {
 	struct access_object on = {0};
 	enum right right = access_right_for_command(command, &on);
+	int rc;
 
 	if (right == RIGHT_NONE)
 		return err_set_status(err, EACCES, STATUS(PERMISSION), "no user may do that");
 	if (is_users_own_api_token(m, user, command))
 		return 0;
-	return access_check(m, user, right, &on, err);
+	on.of_cluster |= !model_quotas_cover_command(command) && model_project_of_request(m, &on);
+	rc = access_check(m, user, right, &on, err);
+	if (!rc && command->body_case == GANTRY__COMMAND__BODY_SNAPSHOT_REVERT)
+		rc = check_revert_access(m, user, command->snapshot_revert, err);
+	return rc ?: check_limits_access(m, user, access__limit_in_command(m, command, &on), err);
 }
 
 /* ---- visibility ----------------------------------------------------------------- */
@@ -320,9 +480,17 @@ static bool user_sees_domain(const struct model *m, const Gantry__User *user, co
 	return d && access_is_allowed(m, user, RIGHT_VIEW, &(struct access_part){.domain = d});
 }
 
-static bool user_sees_domain_uuid(const struct model *m, const Gantry__User *user, const char *uuid)
+static bool user_sees_part(const struct model *m, const Gantry__User *user, struct access_part p)
 {
-	return user_sees_domain(m, user, model_domain_by_uuid(m, uuid));
+	return access_is_allowed(m, user, RIGHT_VIEW, &p);
+}
+
+/* project_id: of the object, which counts if its domain no longer exists. */
+static bool user_sees_domain_uuid(const struct model *m, const Gantry__User *user, const char *uuid,
+				  uint32_t project_id)
+{
+	return user_sees_part(m, user,
+			      (struct access_part){.domain = model_domain_by_uuid(m, uuid), .project_id = project_id});
 }
 
 static bool user_sees_pool(const struct model *m, const Gantry__User *user, const char *name)
@@ -337,41 +505,69 @@ static bool user_sees_volume(const struct model *m, const Gantry__User *user, co
 	return user_sees_pool(m, user, pool);
 }
 
-/* The subject of an event is a text such as "domain web1". */
-static bool user_sees_event_subject(const struct model *m, const Gantry__User *user, const char *subject)
+/* The subject of an event is a text such as "domain web1". Another project may have that name by now. */
+static bool user_sees_event(const struct model *m, const Gantry__User *user, const Gantry__Event *e)
 {
-	if (strncmp(subject, "domain ", 7) == 0)
-		return user_sees_domain(m, user, model__domain_by_name(m, subject + 7));
-	if (strncmp(subject, "pool ", 5) == 0)
-		return user_sees_pool(m, user, subject + 5);
-	return strncmp(subject, "volume ", 7) == 0 && user_sees_volume(m, user, subject + 7);
+	if (user_sees_part(m, user, (struct access_part){.project_id = e->project_id}))
+		return true;
+	if (strncmp(e->subject, "domain ", 7) == 0) {
+		const Gantry__Domain *d = model__domain_by_name(m, e->subject + 7);
+
+		return user_sees_domain(m, user, d) && d->project_id == e->project_id;
+	}
+	if (strncmp(e->subject, "pool ", 5) == 0)
+		return user_sees_pool(m, user, e->subject + 5);
+	return strncmp(e->subject, "volume ", 7) == 0 && user_sees_volume(m, user, e->subject + 7);
+}
+
+/* A role outside of projects that permits backups does so in any repository. */
+static bool user_uses_all_repositories(const struct model *m, const Gantry__User *user)
+{
+	for (size_t i = 0; i < user->n_grants; i++) {
+		const Gantry__Grant *g = user->grants[i];
+
+		if (!g->project_id && !*g->network && !*g->device && access_role_rights(m, g->role) & SET(SNAPSHOT))
+			return true;
+	}
+	return false;
 }
 
 bool access_user_sees_object(const struct model *m, const Gantry__User *user, const void *item)
 {
 	const ProtobufCMessageDescriptor *kind = ((const ProtobufCMessage *)item)->descriptor;
+	struct access_part p = {.project_id = ACCESS_ANY_PROJECT};
+	const Gantry__SavedImage *image = item;
+	const Gantry__Volume *v = item;
+	const Gantry__Task *t = item;
 
 	if (access_user_sees_all_objects(m, user))
 		return true;
 	if (kind == &gantry__domain__descriptor)
-		return user_sees_domain(m, user, item);
-	if (kind == &gantry__pool__descriptor)
-		return user_sees_pool(m, user, ((const Gantry__Pool *)item)->name);
-	if (kind == &gantry__volume__descriptor)
-		return user_sees_pool(m, user, ((const Gantry__Volume *)item)->pool);
+		return user_sees_domain(m, user, item) || access_shares_template(m, user, RIGHT_VIEW, item);
 	if (kind == &gantry__saved_image__descriptor)
-		return user_sees_domain_uuid(m, user, ((const Gantry__SavedImage *)item)->domain_uuid);
+		return user_sees_domain_uuid(m, user, image->domain_uuid, image->project_id);
 	if (kind == &gantry__snapshot__descriptor)
-		return user_sees_domain_uuid(m, user, ((const Gantry__Snapshot *)item)->domain_uuid);
+		return user_sees_domain_uuid(m, user, ((const Gantry__Snapshot *)item)->domain_uuid, 0);
 	if (kind == &gantry__event__descriptor)
-		return user_sees_event_subject(m, user, ((const Gantry__Event *)item)->subject);
-	if (kind == &gantry__task__descriptor) {
-		const Gantry__Task *t = item;
-
-		return *t->domain_uuid ? user_sees_domain_uuid(m, user, t->domain_uuid)
-				       : user_sees_volume(m, user, t->volume);
-	}
-	return false;
+		return user_sees_event(m, user, item);
+	if (kind == &gantry__task__descriptor)
+		return user_sees_domain_uuid(m, user, t->domain_uuid, t->project_id) ||
+		       (!*t->domain_uuid && user_sees_volume(m, user, t->volume));
+	if (kind == &gantry__volume__descriptor && !is_shared_iso(v))
+		p = (struct access_part){.pool = v->pool, .project_id = v->project_id, .owned = true};
+	else if (kind == &gantry__volume__descriptor)
+		p.pool = v->pool;
+	else if (kind == &gantry__pool__descriptor)
+		p.pool = ((const Gantry__Pool *)item)->name;
+	else if (kind == &gantry__network__descriptor)
+		p.network = ((const Gantry__Network *)item)->name;
+	else if (kind == &gantry__repository__descriptor)
+		p.repository = ((const Gantry__Repository *)item)->name;
+	else if (kind == &gantry__project__descriptor)
+		p.project_id = ((const Gantry__Project *)item)->id;
+	else
+		return false;
+	return user_sees_part(m, user, p) || (p.repository && user_uses_all_repositories(m, user));
 }
 
 static bool is_domain_hidden_from_user(const struct model *m, const Gantry__User *user, const char *name,
@@ -379,7 +575,7 @@ static bool is_domain_hidden_from_user(const struct model *m, const Gantry__User
 {
 	const Gantry__Domain *d = model__domain_by_name(m, name);
 
-	return d && !user_sees_domain(m, user, d) &&
+	return d && !access_user_sees_object(m, user, d) &&
 	       (!command->len || !memmem(command->data, command->len, name, strlen(name)));
 }
 
@@ -413,8 +609,10 @@ struct spec_access_check {
 	const struct model *m;
 	const Gantry__User *user;
 	enum right right;
-	const Gantry__DomainSpec *had[2]; /* the domain's specification now and after its next start; NULL: none */
+	const Gantry__DomainSpec *had; /* the domain's specification at its next start; empty for a new one */
 	struct err *err;
+	const struct access_object *on;
+	uint32_t project_id; /* of the domain */
 };
 
 static int check_host_resource_access(const struct spec_access_check *p, const char *what, const char *name)
@@ -444,10 +642,18 @@ static bool same_disk_source_and_format(const Gantry__Disk *a, const Gantry__Dis
 
 static bool domain_already_had_disk(const struct spec_access_check *p, const Gantry__Disk *disk)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
-		for (size_t k = 0; p->had[i] && k < p->had[i]->n_disks; k++)
-			if (same_disk_source_and_format(disk, p->had[i]->disks[k]))
-				return true;
+	for (size_t k = 0; k < p->had->n_disks; k++)
+		if (same_disk_source_and_format(disk, p->had->disks[k]))
+			return true;
+	return false;
+}
+
+static bool request_creates_volume(const struct access_object *on, const Gantry__Disk *disk)
+{
+	for (size_t i = 0; i < on->n_volumes; i++)
+		if (model_str_equal(on->volumes[i]->pool, disk->pool) &&
+		    model_str_equal(on->volumes[i]->name, disk->volume))
+			return true;
 	return false;
 }
 
@@ -458,17 +664,21 @@ static int check_disk_access(const struct spec_access_check *p, const Gantry__Di
 	if (*disk->path || *disk->script)
 		return check_host_resource_access(p, *disk->path ? "the file" : "the program",
 						  *disk->path ? disk->path : disk->script);
-	return *disk->pool ? check_pool_access(p->m, p->user, p->right, disk->pool, p->err) : 0;
+	if (!*disk->pool)
+		return 0;
+	/* The model lets no project write to a shared image. */
+	if (request_creates_volume(p->on, disk) || is_shared_iso(model_volume(p->m, disk->pool, disk->volume)))
+		return check_pool_access(p->m, p->user, p->right, disk->pool, p->project_id, p->err);
+	return check_volume_access(p->m, p->user, p->right, disk->pool, disk->volume, p->err);
 }
 
 /* ---- shared directories ------------------------------------------------------------- */
 
 static int check_shared_directory_access(const struct spec_access_check *p, const Gantry__Share *share)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
-		for (size_t k = 0; p->had[i] && k < p->had[i]->n_shares; k++)
-			if (pb_equal(share, p->had[i]->shares[k]))
-				return 0;
+	for (size_t k = 0; k < p->had->n_shares; k++)
+		if (pb_equal(share, p->had->shares[k]))
+			return 0;
 	return check_host_resource_access(p, "the directory", share->path);
 }
 
@@ -483,10 +693,9 @@ static bool same_display_port(const Gantry__Display *a, const Gantry__Display *b
 /* A TCP port of a host bypasses the rights and the audit log. */
 static int check_display_access(const struct spec_access_check *p, const Gantry__Display *display)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
-		for (size_t k = 0; p->had[i] && k < p->had[i]->n_displays; k++)
-			if (same_display_port(display, p->had[i]->displays[k]))
-				return 0;
+	for (size_t k = 0; k < p->had->n_displays; k++)
+		if (same_display_port(display, p->had->displays[k]))
+			return 0;
 	return *display->vnc_listen ? check_host_resource_access(p, "the address in vnclisten", display->vnc_listen)
 				    : 0;
 }
@@ -508,10 +717,9 @@ static bool nics_have_same_network_access(const Gantry__Nic *a, const Gantry__Ni
 
 static bool domain_already_had_nic(const struct spec_access_check *p, const Gantry__Nic *nic)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
-		for (size_t k = 0; p->had[i] && k < p->had[i]->n_nics; k++)
-			if (nics_have_same_network_access(nic, p->had[i]->nics[k]))
-				return true;
+	for (size_t k = 0; k < p->had->n_nics; k++)
+		if (nics_have_same_network_access(nic, p->had->nics[k]))
+			return true;
 	return false;
 }
 
@@ -519,7 +727,7 @@ static bool domain_already_had_nic(const struct spec_access_check *p, const Gant
  * learn which ones exist. */
 static int check_network_access(const struct spec_access_check *p, const char *name)
 {
-	const struct access_part network = {.network = name};
+	const struct access_part network = {.network = name, .project_id = p->project_id};
 	bool known = model_network(p->m, name);
 
 	if (access_is_allowed(p->m, p->user, RIGHT_CLUSTER, &(struct access_part){0}) ||
@@ -571,11 +779,10 @@ static bool domain_already_had_address(const struct spec_access_check *p, const 
 	/* For a clone, `had` is its source, whose traffic it would take. */
 	if (p->right == RIGHT_CREATE)
 		return false;
-	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
-		for (size_t k = 0; p->had[i] && k < p->had[i]->n_nics; k++)
-			if (model_str_equal(p->had[i]->nics[k]->bridge, nic->bridge) &&
-			    nic_address_role(p->had[i]->nics[k], address) != NIC_ADDRESS_NONE)
-				return true;
+	for (size_t k = 0; k < p->had->n_nics; k++)
+		if (model_str_equal(p->had->nics[k]->bridge, nic->bridge) &&
+		    nic_address_role(p->had->nics[k], address) != NIC_ADDRESS_NONE)
+			return true;
 	return false;
 }
 
@@ -679,10 +886,7 @@ static int check_passthrough_access(const struct spec_access_check *p, const Gan
 
 static bool domain_already_had_spec_value(const struct spec_access_check *p, size_t offset, const char *text)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
-		if (p->had[i] && model_str_equal(*(char *const *)((const char *)p->had[i] + offset), text))
-			return true;
-	return false;
+	return model_str_equal(*(char *const *)((const char *)p->had + offset), text);
 }
 
 static int check_spec_file_access(const struct spec_access_check *p, const Gantry__DomainSpec *spec)
@@ -696,7 +900,7 @@ static int check_spec_file_access(const struct spec_access_check *p, const Gantr
 		     {"the bootloader", offsetof(Gantry__DomainSpec, bootloader), false},
 		     {"the firmware", offsetof(Gantry__DomainSpec, firmware), true},
 		     {"the file", offsetof(Gantry__DomainSpec, uefi_vars), false}};
-	bool own_store = p->had[0] && model_str_equal(p->had[0]->uuid, spec->uefi_vars_of);
+	bool own_store = model_str_equal(p->had->uuid, spec->uefi_vars_of);
 	int rc = 0;
 
 	for (size_t i = 0; !rc && i < ARRAY_SIZE(files); i++) {
@@ -721,6 +925,7 @@ static int check_uuid_reuse_access(const struct spec_access_check *p, const char
 
 	for (size_t i = 0; !saved && i < s->n_images; i++)
 		saved = model_str_equal(s->images[i]->domain_uuid, uuid) &&
+			!(p->project_id && s->images[i]->project_id == p->project_id) &&
 			s->images[i]->state != GANTRY__IMAGE_STATE__IMAGE_STATE_REMOVING;
 	if (!saved || model_domain_by_uuid(p->m, uuid) || check_cluster_access(p->m, p->user, RIGHT_CLUSTER, &why) == 0)
 		return 0;
@@ -734,9 +939,9 @@ int access__check_new_devices(const struct model *m, const Gantry__User *user, e
 			      const struct access_object *on, struct err *err)
 {
 	const Gantry__Domain *like = model_str_empty(on->like) ? NULL : model_domain(m, on->like);
-	const struct spec_access_check p = {
-		m, user, right, {like ? like->spec : NULL, like ? like->next_spec : NULL}, err,
-	};
+	static const Gantry__DomainSpec nothing = GANTRY__DOMAIN_SPEC__INIT;
+	Gantry__DomainSpec *had = like ? next_spec_of_domain(like) : NULL;
+	const struct spec_access_check p = {m, user, right, had ?: &nothing, err, on, model_project_of_request(m, on)};
 	int rc = on->disk ? check_disk_access(&p, on->disk) : 0;
 
 	if (!rc && on->nic)
@@ -760,5 +965,6 @@ int access__check_new_devices(const struct model *m, const Gantry__User *user, e
 		for (size_t k = 0; !rc && k < spec->n_nics; k++)
 			rc = check_nic_access(&p, spec->nics[k]);
 	}
+	gantry__domain_spec__free_unpacked(had, NULL);
 	return rc;
 }

@@ -8,6 +8,9 @@
 #define NAMES(name) .named = &(name)
 #define DOMAIN(name) NAMES(name), .domain = (name)
 #define POOL(name) .pool = (name)
+#define VOLUME(c) .pool = (c)->pool, .volume = (c)->name
+/* What it creates belongs to the project that clusterd has chosen. */
+#define CREATES(condition) .creates = (condition), .project_id = command->project_id
 #define SPEC(spec) .specs = &(spec), .n_specs = (spec) ? 1 : 0
 
 /* clang-format off */
@@ -62,25 +65,26 @@
 	ROW(NOTIFY_TARGET_CREATE,       notify_target_create,       CLUSTER,  CLUSTER) \
 	ROW(NOTIFY_TARGET_DELETE,    notify_target_delete,    CLUSTER,  CLUSTER) \
 	ROW(VOLUME_CREATE,    volume_create,    STORAGE,  POOL(c->volume ? c->volume->pool : NULL), \
-	    .storage = c->volume ? c->volume->copy_from : NULL, \
-	    .volumes = &c->volume, .n_volumes = c->volume ? 1 : 0, \
+	    CREATES(true), .volumes = &c->volume, .n_volumes = c->volume ? 1 : 0, \
 	    .of_cluster = c->volume && (c->volume->file || *c->volume->firmware_of)) \
-	ROW(VOLUME_DELETE,    volume_delete,    STORAGE,  POOL(c->pool)) \
-	ROW(VOLUME_ADOPT,     volume_adopt,     STORAGE,  POOL(c->pool)) \
+	/* files of a pool that are no volumes belong to no project, and count in no quota */ \
+	ROW(VOLUME_DELETE,    volume_delete,    STORAGE,  VOLUME(c), .whole_pool = c->forget) \
+	ROW(VOLUME_ADOPT,     volume_adopt,     STORAGE,  POOL(c->pool), CREATES(true), .whole_pool = true) \
 	ROW(VOLUME_MOVE,      volume_move,      STORAGE,  CLUSTER) \
-	ROW(VOLUME_RESIZE,    volume_resize,    STORAGE,  POOL(c->pool)) \
-	ROW(VOLUME_VERIFY,    volume_verify,    STORAGE,  POOL(c->pool)) \
+	ROW(VOLUME_RESIZE,    volume_resize,    STORAGE,  VOLUME(c)) \
+	ROW(VOLUME_VERIFY,    volume_verify,    STORAGE,  VOLUME(c)) \
 	ROW(VOLUME_PROMOTE,   volume_promote,   CLUSTER,  CLUSTER) \
-	ROW(VOLUME_EXPORT,    volume_export,    CLUSTER,  CLUSTER) \
+	ROW(VOLUME_EXPORT,    volume_export,    CLUSTER,  VOLUME(c)) \
 	/* a replica takes capacity on another host, and decides how much a failure may cost */ \
 	ROW(REPLICATION_SET,  replication_set,  STORAGE,  CLUSTER, NAMES(c->domain)) \
 	ROW(REPLICATION_DELETE,  replication_delete,  STORAGE,  CLUSTER, NAMES(c->domain)) \
 	ROW(REPLICATION_PROMOTE,  replication_promote,  CLUSTER,  CLUSTER, NAMES(c->domain)) \
-	ROW(DOMAIN_CREATE,    domain_create,    CREATE,   .made = c->spec, SPEC(c->spec), \
+	ROW(DOMAIN_CREATE,    domain_create,    CREATE,   .made = c->spec, SPEC(c->spec), CREATES(true), \
 	    .against_hosts = c->to_cordoned || c->break_reserve) \
-	ROW(DOMAIN_CLONE,     domain_clone,     CREATE,   CLUSTER, NAMES(c->source), .like = c->source, \
-	    .specs = c->clones, .n_specs = c->n_clones) \
-	ROW(TEMPLATE_CREATE,  template_create,  CREATE,   CLUSTER, NAMES(c->domain), SPEC(c->spec)) \
+	ROW(DOMAIN_CLONE,     domain_clone,     CREATE,   CREATES(true), NAMES(c->source), .like = c->source, \
+	    .source = c->source, .specs = c->clones, .n_specs = c->n_clones) \
+	ROW(TEMPLATE_CREATE,  template_create,  CREATE,   CREATES(true), NAMES(c->domain), SPEC(c->spec), \
+	    .source = c->spec ? NULL : c->domain) \
 	ROW(DOMAIN_RESET_NVRAM, domain_reset_nvram, CREATE, DOMAIN(c->domain)) \
 	ROW(DOMAIN_UNDEFINE,  domain_undefine,  CREATE,   DOMAIN(c->domain)) \
 	ROW(DOMAIN_START,     domain_start,     OPERATE,  DOMAIN(c->domain), \
@@ -108,8 +112,8 @@
 	ROW(DOMAIN_SAVE,      domain_save,      SNAPSHOT, DOMAIN(c->domain), POOL(c->pool), .of_cluster = *c->path) \
 	ROW(DOMAIN_RESTORE,   domain_restore,   SNAPSHOT, NAMES(c->image), \
 	    .image = c->found || c->spec ? NULL : c->image, .of_cluster = c->found || c->spec, \
-	    .against_hosts = c->break_reserve) \
-	ROW(SAVED_IMAGE_DELETE,     saved_image_delete,     SNAPSHOT, CLUSTER) \
+	    .against_hosts = c->break_reserve, CREATES(c->spec), SPEC(c->spec)) \
+	ROW(SAVED_IMAGE_DELETE,     saved_image_delete,     SNAPSHOT, .image = c->place) \
 	ROW(SNAPSHOT_CREATE,  snapshot_create,  SNAPSHOT, DOMAIN(c->domain)) \
 	ROW(SNAPSHOT_REVERT,  snapshot_revert,  SNAPSHOT, DOMAIN(c->domain)) \
 	ROW(SNAPSHOT_DELETE,  snapshot_delete,  SNAPSHOT, DOMAIN(c->domain)) \
@@ -117,11 +121,11 @@
 	ROW(REPOSITORY_DELETE, repository_delete, CLUSTER, CLUSTER) \
 	ROW(REPOSITORY_SYNC_SET, repository_sync_set, CLUSTER, CLUSTER) \
 	ROW(REPOSITORY_SYNC,  repository_sync,  CLUSTER,  CLUSTER) \
-	ROW(BACKUP_CREATE,    backup_create,    SNAPSHOT, DOMAIN(c->domain)) \
+	ROW(BACKUP_CREATE,    backup_create,    SNAPSHOT, DOMAIN(c->domain), .repository = c->repository) \
 	/* labels decide who may do what */ \
 	ROW(BACKUP_RESTORE,   backup_restore,   CREATE,   .domain = c->in_place && c->spec ? c->spec->uuid : NULL, \
 	    .made = c->in_place ? NULL : c->spec, .specs = &c->spec, .n_specs = c->spec && !c->in_place, \
-	    .volumes = c->volumes, .n_volumes = c->n_volumes, .of_cluster = c->n_labels > 0) \
+	    .volumes = c->volumes, .n_volumes = c->n_volumes, CREATES(!c->in_place), .of_cluster = c->n_labels > 0) \
 	ROW(BACKUP_PLAN_SET,  backup_plan_set,  CLUSTER,  CLUSTER) \
 	ROW(BACKUP_PLAN_DELETE, backup_plan_delete, CLUSTER, CLUSTER) \
 	ROW(OBJECTIVE_SET,      objective_set,      CLUSTER,  CLUSTER) \

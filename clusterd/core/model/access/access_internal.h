@@ -3,11 +3,17 @@
 
 #include "clusterd/core/model/model_internal.h"
 
-/* An object on which a user has a right. Only one field is set; with none it is the cluster. */
+#define ACCESS_ANY_PROJECT UINT32_MAX
+
+/* An object on which a user has a right. Without any field it is the cluster. */
 struct access_part {
 	const Gantry__Domain *domain;
 	const char *pool, *network, *device;
 	const Gantry__DomainSpec *made; /* on the pools of its disks */
+	/* The following fields only matter to roles on projects. */
+	uint32_t project_id; /* that uses the pool, network or repository; alone: it is the object */
+	bool owned; /* the object is something that the project has in `pool`, even if it may no longer add to that */
+	const char *repository; /* also with `domain` */
 };
 
 /* ---- access.c */
@@ -18,3 +24,8 @@ unsigned access__rights_on_object(const struct model *m, const Gantry__User *use
  * -ENOENT: the user may not see a pool or network; -EINVAL: there are too many devices. */
 int access__check_new_devices(const struct model *m, const Gantry__User *user, enum right right,
 			      const struct access_object *on, struct err *err);
+
+/* ---- access_limits.c. They return what needs the right 'limits', for a message, or NULL. */
+const char *access__limit_in_command(const struct model *m, const Gantry__Command *command,
+				     const struct access_object *on);
+const char *access__changed_limit(const Gantry__DomainSpec *was, const Gantry__DomainSpec *spec);

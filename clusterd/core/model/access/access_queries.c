@@ -3,7 +3,7 @@
 #include <errno.h>
 
 #include "clusterd/core/model/access/access.h"
-#include "clusterd/core/model/model_internal.h"
+#include "clusterd/core/model/access/access_internal.h"
 
 #define CLUSTER .domain = NULL
 #define DOMAIN(name) .named = &(name), .domain = (name)
@@ -61,10 +61,13 @@
 	ROW(CONSOLE_CERTIFICATE_DELETE, console_certificate_delete, RIGHT_ACCESS, CLUSTER) \
 	ROW(CA_ROTATE,      ca_rotate,      RIGHT_ACCESS,        CLUSTER) \
 	ROW(POOL_CHECK,     pool_check,     RIGHT_CLUSTER,       CLUSTER) \
-	ROW(REPOSITORY_REQUEST, repository_request, right_for_backup_query(c),  DOMAIN(c->domain)) \
-	ROW(UPLOAD_BEGIN,   upload_begin,   RIGHT_STORAGE,       .pool = c->pool) \
+	ROW(REPOSITORY_REQUEST, repository_request, right_for_backup_query(c),  DOMAIN(c->domain), \
+	    .backups_of = c->uuid, .repository = c->repository) \
+	ROW(UPLOAD_BEGIN,   upload_begin,   RIGHT_STORAGE,       .pool = c->pool, .creates = true, \
+	    .project_id = c->project_id) \
 	/* it shows the data of a guest, as the files of a backup do */ \
-	ROW(EXPORT_BEGIN,   export_begin,   RIGHT_SNAPSHOT,      .pool = c->pool, .storage = c->pool) \
+	ROW(EXPORT_BEGIN,   export_begin,   RIGHT_SNAPSHOT,      .pool = c->pool, .volume = c->name, \
+	    .storage = c->pool) \
 	/* of the user's own transfers, whose rights api_transfer.c checks again */ \
 	ROW(TRANSFER_REQUEST, transfer_request, RIGHT_NONE,          CLUSTER) \
 	/* with it he has all that there is */ \
@@ -132,6 +135,19 @@ enum right access_right_for_query(const Gantry__CtlMessage *query, struct access
 	}
 }
 
+/* That is how a project finds the backups of its deleted domains. api_repository.c leaves out those of others. */
+static bool lists_repository_of_project(const struct model *m, const Gantry__User *user,
+					const Gantry__CtlMessage *query)
+{
+	const Gantry__CtlRepositoryRequest *r = query->repository_request;
+
+	return query->body_case == GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST &&
+	       r->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_LIST && !*r->domain && !*r->uuid &&
+	       access__rights_on_object(
+		       m, user, 1u << RIGHT_SNAPSHOT,
+		       &(struct access_part){.repository = r->repository, .project_id = ACCESS_ANY_PROJECT});
+}
+
 int access_check_query(const struct model *m, const Gantry__User *user, const Gantry__CtlMessage *query,
 		       struct err *err)
 {
@@ -143,7 +159,9 @@ int access_check_query(const struct model *m, const Gantry__User *user, const Ga
 	right = access_right_for_query(query, &on);
 	if (right == RIGHT_ROOT)
 		return err_set_status(err, EACCES, STATUS(PERMISSION), "only root of a host may ask that");
-	return right == RIGHT_NONE ? 0 : access_check(m, user, right, &on, err);
+	return right == RIGHT_NONE || lists_repository_of_project(m, user, query)
+		       ? 0
+		       : access_check(m, user, right, &on, err);
 }
 
 /* ---- names ------------------------------------------------------------------------ */

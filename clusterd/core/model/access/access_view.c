@@ -5,6 +5,7 @@
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/access/access_internal.h"
 #include "lib/base/credential.h"
+#include "lib/cluster/project/quota.h"
 
 #define ALL_RIGHTS ((1u << RIGHTS) - 1 - (1u << RIGHT_NONE))
 
@@ -22,6 +23,7 @@ static Gantry__GrantInfo *build_grant_info(const struct model *m, const Gantry__
 
 	pb_set_string(&info->role, g->role);
 	pb_set_string(&info->domain, d ? d->spec->name : g->domain_uuid);
+	pb_set_string(&info->project, project_name(m->state, g->project_id));
 	pb_set_string(&info->pool, g->pool);
 	pb_set_string(&info->label, g->label);
 	pb_set_string(&info->network, g->network);
@@ -79,6 +81,8 @@ Gantry__AccessLists *access_view_users_roles_tokens(const struct model *m, uint6
 		PB_APPEND(lists, roles, build_role_info(m, access->roles[i]->name, false));
 	for (size_t i = 0; i < access->n_users; i++)
 		PB_APPEND(lists, users, build_user_info(m, access->users[i]));
+	for (size_t i = 0; i < access->n_group_grants; i++)
+		PB_APPEND(lists, group_grants, build_grant_info(m, access->group_grants[i]));
 	for (size_t i = 0; i < access->n_tokens; i++)
 		if (access->tokens[i]->expires_ms > now_ms)
 			PB_APPEND(lists, tokens, build_token_info(access->tokens[i]));
@@ -131,11 +135,16 @@ Gantry__CtlMe *access_view_own_rights(const struct model *m, const Gantry__User 
 		add_object_permissions(&s, "domain", state->domains[i]->spec->name,
 				       &(struct access_part){.domain = state->domains[i]});
 	for (size_t i = 0; i < state->n_pools; i++)
-		add_object_permissions(&s, "pool", state->pools[i]->name,
-				       &(struct access_part){.pool = state->pools[i]->name});
+		add_object_permissions(
+			&s, "pool", state->pools[i]->name,
+			&(struct access_part){.pool = state->pools[i]->name, .project_id = ACCESS_ANY_PROJECT});
 	for (size_t i = 0; i < state->n_networks; i++)
-		add_object_permissions(&s, "network", state->networks[i]->name,
-				       &(struct access_part){.network = state->networks[i]->name});
+		add_object_permissions(
+			&s, "network", state->networks[i]->name,
+			&(struct access_part){.network = state->networks[i]->name, .project_id = ACCESS_ANY_PROJECT});
+	for (size_t i = 0; i < state->n_projects; i++)
+		add_object_permissions(&s, "project", state->projects[i]->name,
+				       &(struct access_part){.project_id = state->projects[i]->id});
 	for (size_t i = 0; i < state->n_devices; i++)
 		add_object_permissions(&s, "device", state->devices[i]->name,
 				       &(struct access_part){.device = state->devices[i]->name});

@@ -6,7 +6,10 @@
 
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/access/access_internal.h"
+#include "clusterd/core/model/access/access_projects.h"
+#include "lib/base/credential.h"
 #include "lib/cluster/device_kind.h"
+#include "lib/cluster/project/quota.h"
 #include "lib/cluster/wall_time.h"
 
 #define HASH_CHARS 64 /* SHA-256 */
@@ -52,6 +55,23 @@ static void revoke_user_tokens(struct model_apply *a, const char *user, bool ses
 			PB_REMOVE(access, tokens, i);
 }
 
+/* Replaces the user's copies of the groups' grants. A group counts only for the kind of login that it belongs to. */
+static void copy_group_grants(const Gantry__Access *access, Gantry__User *u, char *const *groups, size_t n)
+{
+	bool by_pam = model_str_equal(u->password_hash, CREDENTIAL_BY_PAM);
+
+	for (size_t i = u->n_grants; i-- > 0;)
+		if (*u->grants[i]->group)
+			PB_REMOVE(u, grants, i);
+	for (size_t i = 0; i < access->n_group_grants; i++) {
+		const char *group = access->group_grants[i]->group;
+		bool of_pam = strncmp(group, ACCESS_PAM_GROUP, strlen(ACCESS_PAM_GROUP)) == 0;
+
+		if (of_pam == by_pam && pb_strings_contain(groups, n, group))
+			PB_APPEND(u, grants, pb_clone(access->group_grants[i]));
+	}
+}
+
 /* ---- users ------------------------------------------------------------------- */
 
 static int add_user(struct model_apply *a, const Gantry__CmdUserSet *c)
@@ -92,6 +112,7 @@ int model__user_set(struct model_apply *a, const Gantry__CmdUserSet *c)
 	if (refuse_if_oidc_user(a, u, "a password"))
 		return a->result->status;
 	pb_set_string(&u->password_hash, c->password_hash);
+	copy_group_grants(a->s->access, u, NULL, 0);
 	revoke_user_tokens(a, c->name, true);
 	log_access_event(a, c->name, "user-password",
 			 "has another password; who was logged in as that user is not any more");
@@ -181,10 +202,13 @@ static int check_role_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
 		return refuse_unknown_user(a, c->user);
 	if (!g || !access_role_rights(a->m, g->role))
 		return model__refuse(a, STATUS(NO_SUCH), "no role '%s'; see 'clusterctl role list'", g ? g->role : "");
-	if (!!*c->domain + !!*g->pool + !!*g->label + !!*g->network + !!*g->device > 1 || *g->domain_uuid)
+	if (!!*c->domain + !!*g->pool + !!*g->label + !!*g->network + !!*g->device + !!*c->project > 1 ||
+	    *g->domain_uuid || g->project_id)
 		return model__refuse(a, STATUS(BAD_DATA), "a role is granted on one thing at a time");
 	if (*c->domain && !c->take && !model_domain(a->m, c->domain))
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", c->domain);
+	if (*c->project && !project_by_name(a->s, c->project))
+		return model__refuse(a, STATUS(NO_SUCH), "no project '%s'; see 'clusterctl project list'", c->project);
 	if (*g->pool && !c->take && !model_pool(a->m, g->pool))
 		return model__refuse(a, STATUS(NO_SUCH), "no pool '%s'; see 'clusterctl pool list'", g->pool);
 	if (*g->network && !c->take && !model_network(a->m, g->network))
@@ -210,6 +234,8 @@ int model__grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c)
 	g = pb_clone(c->grant);
 	/* A role on a deleted domain is revoked by the domain's uuid. */
 	pb_set_string(&g->domain_uuid, d ? d->spec->uuid : c->domain);
+	if (*c->project)
+		g->project_id = project_by_name(a->s, c->project)->id;
 	if (*c->group)
 		return set_oidc_group_grant(a, c, g);
 	while (i < u->n_grants && !pb_equal(u->grants[i], g))
@@ -291,6 +317,9 @@ int model__token_create(struct model_apply *a, const Gantry__CmdTokenCreate *c)
 		return rc;
 	record_second_factor_use(a, c);
 	prune_auth_tokens(a, c->token->user);
+	if (c->token->session &&
+	    model_str_equal(find_user_by_name(a, c->token->user)->password_hash, CREDENTIAL_BY_PAM))
+		copy_group_grants(a->s->access, find_user_by_name(a, c->token->user), c->pam_groups, c->n_pam_groups);
 	t = pb_clone(c->token);
 	t->created_ms = a->cmd->time_ms;
 	t->expires_ms = a->cmd->time_ms + c->valid_ms;
@@ -653,8 +682,8 @@ static int set_oidc_group_grant(struct model_apply *a, const Gantry__CmdGrantSet
 			revoke_oidc_group_grant(a, at);
 	} else if (c->take) {
 		rc = model__refuse(a, STATUS(NO_SUCH),
-				   "group '%s' does not have the role '%s' there; see 'clusterctl oidc show'", c->group,
-				   g->role);
+				   "group '%s' does not have the role '%s' there; see 'clusterctl group list'",
+				   c->group, g->role);
 	} else if (n >= LIMIT_GRANTS) {
 		rc = model__refuse(a, STATUS(CONSTRAINT), "the groups have %d roles already, which is the limit",
 				   LIMIT_GRANTS);
@@ -704,12 +733,7 @@ int model__oidc_user_admit(struct model_apply *a, const Gantry__CmdOidcUserAdmit
 	u = (Gantry__User *)access_find_oidc_user(a->m, c->subject);
 	if (!u)
 		return 0;
-	for (size_t i = u->n_grants; i-- > 0;)
-		if (*u->grants[i]->group)
-			PB_REMOVE(u, grants, i);
-	for (size_t i = 0; i < access->n_group_grants; i++)
-		if (pb_strings_contain(c->groups, c->n_groups, access->group_grants[i]->group))
-			PB_APPEND(u, grants, pb_clone(access->group_grants[i]));
+	copy_group_grants(access, u, c->groups, c->n_groups);
 	if (u->n_grants == 0)
 		delete_user(a, u);
 	return 0;

@@ -2,6 +2,7 @@
  * (BACKUP_REPORT). A stopped domain is assigned to a host as for a start (task.on_disks), but the host only reads its
  * disks. This may take hours, so a backup is preempted by everything that the cluster does with a domain: a
  * migration, a drain, a save or an eviction cancels it. Every other task waits for it, or is refused. */
+#include "clusterd/core/model/projects/projects.h"
 #include "lib/cluster/derived.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
@@ -192,11 +193,13 @@ void model__on_backup_task_ended(struct model_apply *a, Gantry__Task *task, Gant
 const Gantry__BackupRecord *model_next_uncounted_backups(const struct model *m, const char *repository,
 							 size_t *position)
 {
-	for (size_t i = 0; i < m->state->n_domains; i++) {
+	const size_t n = m->state->n_domains + m->state->n_deleted_domains;
+
+	for (size_t i = 0; i < n; i++) {
 		const Gantry__Domain *d;
 
-		*position = (*position + 1) % m->state->n_domains;
-		d = m->state->domains[*position];
+		*position = (*position + 1) % n;
+		d = model_domain_of_backups_at(m, *position);
 		for (size_t k = 0; k < d->n_backups; k++)
 			if (!d->backups[k]->counted && d->backups[k]->kept &&
 			    model_str_equal(d->backups[k]->repository, repository))
@@ -207,7 +210,7 @@ const Gantry__BackupRecord *model_next_uncounted_backups(const struct model *m, 
 
 int model__backup_counted(struct model_apply *a, const Gantry__CmdBackupCounted *c)
 {
-	const Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
+	const Gantry__Domain *d = model_domain_of_backups(a->m, c->uuid);
 	Gantry__BackupRecord *r = d ? model_domain_backup_status(d, c->repository, c->plan) : NULL;
 
 	if (!r || r->good_ms != c->seen_ms ||

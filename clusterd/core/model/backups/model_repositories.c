@@ -1,4 +1,5 @@
 /* Backup repositories. Their contents are not in the model: docs/internals/repository.md. */
+#include "clusterd/core/model/projects/projects.h"
 #include "lib/cluster/repository_kind.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
@@ -193,8 +194,8 @@ int model__repository_delete(struct model_apply *a, const Gantry__CmdRepositoryD
 			return (int)a->result->status;
 	model__log_event(a, INFO, "repository", c->name, "repository-removed",
 			 "repository %s was removed; the backups in it stay", c->name);
-	for (size_t i = 0; i < a->s->n_domains; i++) {
-		Gantry__Domain *d = a->s->domains[i];
+	for (size_t i = 0; model_domain_of_backups_at(a->m, i); i++) {
+		Gantry__Domain *d = model_domain_of_backups_at(a->m, i);
 
 		for (size_t k = d->n_backups; k-- > 0;)
 			if (model_str_equal(d->backups[k]->repository, c->name))

@@ -1,6 +1,7 @@
 /* The status of repositories. Each job that clusterd runs on one, for a user or by schedule, ends with a
  * REPOSITORY_REPORT, from which the model derives the conditions. */
 #include "clusterd/core/model/backups/backups_internal.h"
+#include "clusterd/core/model/projects/projects.h"
 #include "lib/base/cleanup.h"
 #include "lib/cluster/condition.h"
 #include "lib/cluster/pool_full.h"
@@ -117,9 +118,9 @@ static void update_damaged_backups(struct model_apply *a, Gantry__Repository *r,
 	}
 	update_damage_condition(a, r);
 	/* Their domains may have another last good backup now. */
-	for (size_t i = 0; i < a->s->n_domains; i++)
-		if (all || model_str_equal(a->s->domains[i]->spec->uuid, c->domain_uuid))
-			model__recount_backups(a->s->domains[i], r->name);
+	for (size_t i = 0; all && model_domain_of_backups_at(a->m, i); i++)
+		model__recount_backups(model_domain_of_backups_at(a->m, i), r->name);
+	model__recount_backups(model_domain_of_backups(a->m, c->domain_uuid), r->name);
 }
 
 static void update_after_gc(struct model_apply *a, Gantry__Repository *r, const Gantry__CmdRepositoryReport *c)

@@ -31,6 +31,10 @@ static int apply_cluster_config_change(struct model_apply *a, const Gantry__Clus
 		return model__notify_target_create(a, c->notify_target_create);
 	case CHANGE(NOTIFY_TARGET_DELETE):
 		return model__notify_target_delete(a, c->notify_target_delete);
+	case CHANGE(PROJECT_CREATE):
+		return model__project_create(a, c->project_create);
+	case CHANGE(PROJECT_DELETE):
+		return model__project_delete(a, c->project_delete);
 	case CHANGE(LABEL_SET):
 		return model__label_set(a, c->label_set);
 	case CHANGE(FENCE_SET):
@@ -136,6 +140,8 @@ void model__update_config_revision(struct model_apply *a)
 	case GANTRY__COMMAND__BODY_DEVICE_MAPPING_DELETE:
 	case GANTRY__COMMAND__BODY_NOTIFY_TARGET_CREATE:
 	case GANTRY__COMMAND__BODY_NOTIFY_TARGET_DELETE:
+	case GANTRY__COMMAND__BODY_PROJECT_CREATE:
+	case GANTRY__COMMAND__BODY_PROJECT_DELETE:
 	case GANTRY__COMMAND__BODY_LABEL_SET:
 	case GANTRY__COMMAND__BODY_FENCE_SET:
 	case GANTRY__COMMAND__BODY_HA_SET:

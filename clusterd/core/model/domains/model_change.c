@@ -1,12 +1,11 @@
 /* Changes of a domain's memory, vCPUs, disks, NICs and CD-ROM images. They apply immediately to a stopped
  * domain. A running one is changed by its host: until that reports success, `change` has the new specification, `spec`
  * the present one, and a task blocks others. So migrations, images and failovers always use the actual hardware. */
-#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <strings.h>
 
 #include "lib/cluster/derived.h"
+#include "lib/cluster/next_spec.h"
 #include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/backups/backups_internal.h"
@@ -291,14 +290,9 @@ static int plan_nic_attach(struct model_apply *a, struct planned_change *w, cons
 
 static int plan_nic_detach(struct model_apply *a, struct planned_change *w, const char *name)
 {
-	char *end;
-	unsigned long number = strtoul(name, &end, 10);
-	size_t i = 0;
+	size_t i = next_spec_find_nic(w->spec, name);
 
 	assign_nic_numbers(w->spec);
-	while (i < w->spec->n_nics && strcasecmp(w->spec->nics[i]->mac, name) != 0 &&
-	       (!isdigit((unsigned char)*name) || *end || w->spec->nics[i]->number != number + 1))
-		i++;
 	if (i == w->spec->n_nics)
 		return model__refuse(a, STATUS(NO_SUCH),
 				     "domain '%s' has no NIC '%s'; see 'clusterctl network-list %s'", w->spec->name,
@@ -374,6 +368,8 @@ static void apply_changed_spec(struct model_apply *a, Gantry__Domain *d, Gantry_
 	model__mark_backups_outdated(d);
 	if (*d->host)
 		model__outdate_replicas_of_other_domains(a, d);
+	if (d->next_spec)
+		next_spec_follow_hotplug(d->next_spec, d->spec, spec);
 	gantry__domain_spec__free_unpacked(d->spec, NULL);
 	d->spec = spec;
 	model__invalidate_host_allocs(a->m);

@@ -357,6 +357,7 @@ void model__clone_add_volume(struct model_apply *a, const Gantry__Task *task, co
 
 	/* model__clone_add_domain() follows. */
 	v->created_for = task->restores ? model_domain_by_uuid(a->m, spec->uuid)->id : a->s->next_domain_id;
+	v->project_id = a->project_id;
 	model__volume_insert(a, v);
 	part = model__volume_task_new(a, v, KIND(VOLUME_CREATE));
 	part->part_of = task->id;

@@ -1,6 +1,7 @@
 /* Creates domains and checks specifications. */
 #include <stdio.h>
 
+#include "clusterd/core/model/projects/projects.h"
 #include "lib/cluster/device_kind.h"
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
@@ -191,6 +192,8 @@ Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpe
 	d->spec->device_ports = 0;
 	d->id = a->s->next_domain_id++;
 	d->ha = ha;
+	d->project_id = a->project_id;
+	model__reclaim_deleted_domain(a, d);
 	model__set_default_ha_policy(d);
 	d->created_ms = d->state_since_ms = a->cmd->time_ms;
 	PB_APPEND(a->s, domains, d);
@@ -236,6 +239,7 @@ void model__domain_unregister(struct model_apply *a, const Gantry__Domain *d)
 	model__delete_domain_nvram(a, d);
 	model__async_replica_delete(a, model_domain_by_uuid(a->m, d->spec->uuid));
 	model__detach_domain_references(a, d);
+	model__keep_deleted_domain(a, d);
 	PB_REMOVE(a->s, domains, model_domain_array_index(a->m, d->id));
 	model__index_invalidate(a->m);
 	a->clones_changed = true; /* the domain may have been a clone in progress */

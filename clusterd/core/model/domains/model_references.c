@@ -22,6 +22,8 @@ void model__rename_domain_references(struct model_apply *a, const char *old, con
 		rename_in_selector_list(a->s->settings[i]->names, a->s->settings[i]->n_names, old, name);
 	for (size_t i = 0; i < a->s->n_plans; i++)
 		rename_in_selector_list(a->s->plans[i]->who, a->s->plans[i]->n_who, old, name);
+	for (size_t i = 0; i < a->s->n_projects; i++)
+		rename_in_selector_list(a->s->projects[i]->templates, a->s->projects[i]->n_templates, old, name);
 	model__rename_backup_objective(a, old, name);
 	model__firewall_rename_domain(a, old, name);
 }

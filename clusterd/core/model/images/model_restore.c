@@ -206,6 +206,7 @@ int model__domain_restore(struct model_apply *a, const Gantry__CmdDomainRestore 
 	}
 	if (found)
 		model__saved_image_insert(a, found);
+	image->project_id = d->project_id;
 	image->keep = c->keep;
 	begin_saved_image_restore(a, d, image, *c->host ? c->host : d->next_host);
 	image->any_vendor = c->any_vendor;

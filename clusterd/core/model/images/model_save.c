@@ -109,6 +109,8 @@ void model__begin_saved_image_write(struct model_apply *a, const Gantry__Domain 
 	pb_set_string(&task->volume, image->place);
 	image->state = IMAGE(WRITING);
 	image->task_id = task->id;
+	image->project_id = d->project_id;
+	image->memory_bytes = d->spec->max_memory_bytes ?: d->spec->memory_bytes;
 	image->generation = d->generation;
 	image->created_ms = a->cmd->time_ms;
 	pb_set_string(&image->domain_uuid, d->spec->uuid);

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "clusterd/core/model/projects/projects.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/device_kind.h"
 #include "lib/cluster/firmware_store.h"
@@ -29,15 +30,6 @@
 #include "lib/base/cleanup.h"
 
 #define SNAP(x) GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_##x
-
-static Gantry__Snapshot *find_snapshot_by_name(const struct model *m, const Gantry__Domain *d, const char *name)
-{
-	for (size_t i = 0; i < m->state->n_snapshots; i++)
-		if (model_str_equal(m->state->snapshots[i]->domain_uuid, d->spec->uuid) &&
-		    model_str_equal(m->state->snapshots[i]->name, name))
-			return m->state->snapshots[i];
-	return NULL;
-}
 
 static void snapshot_unregister(struct model_apply *a, const Gantry__Snapshot *s)
 {
@@ -69,7 +61,7 @@ Gantry__SnapshotWork model__pending_snapshot_op(const struct model *m, const Gan
 {
 	const Gantry__Task *task = model_domain_task(m, d);
 	Gantry__SnapshotWork work = task && !task->disks_done ? model_task_traits(task)->disk_work : WORK(NONE);
-	const Gantry__Snapshot *s = work ? find_snapshot_by_name(m, d, task->snapshot) : NULL;
+	const Gantry__Snapshot *s = work ? model_snapshot(m, d, task->snapshot) : NULL;
 
 	/* If memory is included, the save also takes the snapshots of the disks. The disks of a running domain are
 	 * reverted only after it has ended. */
@@ -175,7 +167,7 @@ static int lookup_snapshot_unless_busy(struct model_apply *a, const char *domain
 
 	if (rc)
 		return rc;
-	*ret = find_snapshot_by_name(a->m, *ret_domain, name);
+	*ret = model_snapshot(a->m, *ret_domain, name);
 	return *ret ? 0
 		    : model__refuse(a, STATUS(NO_SUCH),
 				    "domain '%s' has no snapshot '%s'; see 'clusterctl snapshot list %s'",
@@ -316,6 +308,7 @@ static Gantry__Snapshot *snapshot_new(struct model_apply *a, const Gantry__Domai
 	pb_set_string(&s->image, NULL);
 	KEEP_WHY(s, NULL);
 	s->state = SNAP(CREATING);
+	s->project_id = d->project_id;
 	free(TAKE_PTR(s->size_bytes));
 	s->n_size_bytes = 0;
 	s->created_ms = a->cmd->time_ms;
@@ -334,7 +327,7 @@ int model__snapshot_create(struct model_apply *a, const Gantry__CmdSnapshotCreat
 
 	if (rc)
 		return rc;
-	old = find_snapshot_by_name(a->m, d, c->name);
+	old = model_snapshot(a->m, d, c->name);
 	rc = check_snapshot_create(a, c, d, old);
 	if (!rc && c->memory)
 		rc = model__new_snapshot_memory_image(a, d, c->name, &image);
@@ -385,26 +378,11 @@ int model__snapshot_delete(struct model_apply *a, const Gantry__CmdSnapshotDelet
 
 /* ---- revert -------------------------------------------------------------------------------- */
 
-/* Returns the specification after the revert. The present name and preferences are kept; the hardware must match the
- * memory. */
-static Gantry__DomainSpec *spec_after_snapshot_revert(const Gantry__Domain *d, const Gantry__Snapshot *s)
-{
-	Gantry__DomainSpec *spec = pb_clone(model_str_empty(s->image) ? d->spec : s->spec);
-
-	next_spec_copy_metadata(spec, d->spec);
-	/* What the TPM has sealed opens only with the keys of that time. */
-	if (firmware_has_nvram_store(spec)) {
-		spec->secure_boot = s->spec->secure_boot;
-		spec->enroll_keys = s->spec->enroll_keys;
-	}
-	return spec;
-}
-
 static int check_snapshot_revert(struct model_apply *a, const Gantry__Domain *d, const Gantry__Snapshot *s,
 				 const char *host, bool stays_stopped)
 {
 	const Gantry__SavedImage *image = model_saved_image_by_name(a->m, s->image);
-	Gantry__DomainSpec *spec = spec_after_snapshot_revert(d, s);
+	Gantry__DomainSpec *spec = next_spec_after_revert(d, s);
 	int rc = 0;
 
 	if (s->state != SNAP(READY))
@@ -429,7 +407,7 @@ static int check_snapshot_revert(struct model_apply *a, const Gantry__Domain *d,
 static void begin_snapshot_revert(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task,
 				  const Gantry__Snapshot *s)
 {
-	Gantry__DomainSpec *spec = spec_after_snapshot_revert(d, s);
+	Gantry__DomainSpec *spec = next_spec_after_revert(d, s);
 
 	model__discard_domain_saved_state(a, d);
 	model__mark_backups_outdated(d);
@@ -487,7 +465,7 @@ int model__snapshot_revert(struct model_apply *a, const Gantry__CmdSnapshotRever
 
 void model__on_domain_stopped_for_revert(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
-	const Gantry__Snapshot *s = find_snapshot_by_name(a->m, d, task->snapshot);
+	const Gantry__Snapshot *s = model_snapshot(a->m, d, task->snapshot);
 	const struct why *why;
 
 	/* Another domain may have taken a volume or an address meanwhile. The report that the domain has ended is valid
@@ -517,15 +495,19 @@ void model__on_snapshot_revert_host_chosen(struct model_apply *a, Gantry__Task *
 /* After a revert the volumes have their former sizes; after a deletion replicas have space for another snapshot. */
 static void update_volumes_of_snapshot(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task)
 {
-	const Gantry__Snapshot *s = find_snapshot_by_name(a->m, d, task->snapshot);
+	const Gantry__Snapshot *s = model_snapshot(a->m, d, task->snapshot);
 
 	for (size_t i = 0; i < s->spec->n_disks; i++) {
 		Gantry__Volume *v = snapshotted_volume(a->m, s->spec, i);
 
 		if (!v || !spec_has_writable_volume(d->spec, s->spec->disks[i]))
 			continue;
-		if (task->kind == KIND(SNAPSHOT_REVERT) && i < s->n_size_bytes && s->size_bytes[i])
+		if (task->kind == KIND(SNAPSHOT_REVERT) && i < s->n_size_bytes && s->size_bytes[i]) {
+			/* A later snapshot can bring the present size back. */
+			if (v->size_bytes > v->max_size_bytes)
+				v->max_size_bytes = v->size_bytes;
 			v->size_bytes = s->size_bytes[i];
+		}
 		if (task->kind == KIND(SNAPSHOT_REVERT))
 			model__async_replica_volume_changed(a, v, true);
 		if (task->kind == KIND(SNAPSHOT_DELETE) && v->replica_set && v->replica_set->snapshots)
@@ -547,11 +529,11 @@ static void on_snapshot_disks_done(struct model_apply *a, Gantry__Domain *d, con
 		model__log_event(a, INFO, "domain", name, "snapshot-reverted",
 				 "the disks of %s are as they were in snapshot %s", name, task->snapshot);
 	} else if (task->kind == KIND(SNAPSHOT_CREATE)) {
-		on_snapshot_created(a, d, find_snapshot_by_name(a->m, d, task->snapshot));
+		on_snapshot_created(a, d, model_snapshot(a->m, d, task->snapshot));
 	} else {
 		model__log_event(a, INFO, "domain", name, "snapshot-deleted", "snapshot %s of %s is deleted",
 				 task->snapshot, name);
-		snapshot_unregister(a, find_snapshot_by_name(a->m, d, task->snapshot));
+		snapshot_unregister(a, model_snapshot(a->m, d, task->snapshot));
 	}
 }
 
@@ -607,7 +589,7 @@ int model__snapshot_cancel(struct model_apply *a, Gantry__Task *task)
 
 void model__snapshot_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
-	Gantry__Snapshot *s = d ? find_snapshot_by_name(a->m, d, task->snapshot) : NULL;
+	Gantry__Snapshot *s = d ? model_snapshot(a->m, d, task->snapshot) : NULL;
 
 	model__on_save_task_ended(a, task, d);
 	if (task->state != TASK(DONE))

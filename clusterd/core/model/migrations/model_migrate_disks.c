@@ -98,7 +98,7 @@ static int check_disk_migratable(struct model_apply *a, const Gantry__DomainSpec
 		rc = model__refuse_replicated_move(a, v, pool);
 	if (rc)
 		return rc;
-	if (disk->readonly)
+	if (disk->readonly || disk->cdrom)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "volume '%s/%s' is a disk that domain '%s' only reads, and stays where it is: "
 				     "'clusterctl vol detach %s/%s %s' first",
@@ -158,6 +158,7 @@ static Gantry__Volume *new_migration_target_volume(const struct model *m, const 
 	pb_set_string(&v->pool, disk->pool);
 	pb_set_string(&v->name, disk->volume);
 	pb_set_string(&v->host, host);
+	v->project_id = old->project_id;
 	v->format = old->format;
 	v->size_bytes = old->size_bytes;
 	return v;

@@ -8,6 +8,7 @@
 #include "clusterd/core/model/hosts/host_health.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
+#include "clusterd/core/model/projects/projects.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/uuid.h"
@@ -209,6 +210,15 @@ int model__volume_check_no_copy_or_overlay(struct model_apply *a, const Gantry__
 			     (unsigned long long)(v->move_task ? v->move_task : copy->task_id));
 }
 
+/* A domain uses the volumes of its project, and may read those of none. The leader tests restores outside of projects.
+ */
+static bool may_project_use_volume(const struct model_apply *a, const Gantry__Domain *self, const Gantry__Disk *disk,
+				   const Gantry__Volume *v)
+{
+	return v->project_id == (self ? self->project_id : a->project_id) ||
+	       (!is_disk_writable(disk) && (!v->project_id || a->cmd->epoch));
+}
+
 static int check_disk_volume_usable(struct model_apply *a, const Gantry__DomainSpec *spec, size_t n)
 {
 	const Gantry__Disk *disk = spec->disks[n];
@@ -227,6 +237,12 @@ static int check_disk_volume_usable(struct model_apply *a, const Gantry__DomainS
 			"SIZE', or take over an image that lies there with 'clusterctl vol adopt %s/%s'",
 			spec->name, disk->vdev, disk->volume, disk->pool, disk->pool, disk->volume, disk->pool,
 			disk->volume);
+	self = model_domain_by_uuid(a->m, spec->uuid);
+	if (!may_project_use_volume(a, self, disk, v))
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "domain '%s', disk %s: volume '%s/%s' is not in the domain's project; 'clusterctl "
+				     "project assign' moves it",
+				     spec->name, disk->vdev, v->pool, v->name);
 	if (v->state != VOL(READY))
 		return model__refuse(a, STATUS(RETRY), "domain '%s', disk %s: volume '%s/%s' is being %s%s", spec->name,
 				     disk->vdev, v->pool, v->name, model_volume_activity_string(v),
@@ -238,7 +254,6 @@ static int check_disk_volume_usable(struct model_apply *a, const Gantry__DomainS
 				     "domain '%s', disk %s: volume '%s/%s' is being copied by task %llu: wait for it",
 				     spec->name, disk->vdev, v->pool, v->name,
 				     (unsigned long long)find_running_volume_copy(a->m, v->pool, v->name)->task_id);
-	self = model_domain_by_uuid(a->m, spec->uuid);
 	if (is_disk_writable(disk) && !(self && self->is_template) && volume_check_no_overlays(a, v))
 		return (int)a->result->status;
 	for (size_t i = 0; i < n; i++)
@@ -517,7 +532,7 @@ int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v)
 				     v->name, v->pool);
 	same = model_volume(a->m, v->pool, v->name);
 	/* A volume that was moved is deleted after the command has ended. */
-	if (same && same->state == VOL(DELETING))
+	if (same && same->state == VOL(DELETING) && (!a->project_id || same->project_id == a->project_id))
 		return model__refuse(a, STATUS(RETRY),
 				     "volume '%s/%s' is being deleted by task %llu: wait for it ('clusterctl task "
 				     "watch %llu')",
@@ -525,6 +540,11 @@ int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v)
 				     (unsigned long long)same->task_id);
 	if (same)
 		return model__refuse(a, STATUS(EXISTS), "volume '%s/%s' exists already", v->pool, v->name);
+	/* That domain would get the new volume at its next start. */
+	if (model__find_foreign_volume_user(a->m, v, v->project_id ?: a->project_id, ""))
+		return model__refuse(a, STATUS(EXISTS),
+				     "the name '%s/%s' is still in use in another project: take another one", v->pool,
+				     v->name);
 	if (v->file && (!image_is_proc_fd_path(v->file->path) || *v->copy_of || v->adopt))
 		return model__refuse(a, STATUS(BAD_DATA), "volume '%s/%s': invalid file to import", v->pool, v->name);
 	if (v->backup &&
@@ -556,6 +576,7 @@ Gantry__Task *model__volume_task_new(struct model_apply *a, Gantry__Volume *v, G
 	Gantry__Task *task = model__task_new(a, kind, NULL);
 	char *name = str_printf("%s/%s", v->pool, v->name);
 
+	task->project_id = v->project_id;
 	pb_set_string(&task->volume, name);
 	pb_set_string(&task->destination, v->host);
 	v->task_id = task->id;
@@ -623,6 +644,7 @@ void model__volume_insert(struct model_apply *a, Gantry__Volume *v)
 	v->state = VOL(CREATING);
 	v->new_size_bytes = v->done_bytes = 0;
 	v->holder_dead = v->half = v->give_up = v->unwanted = false;
+	model__reserve_volume_quota(a->m, v);
 	model__replica_create(a, v);
 	PB_INSERT(a->s, volumes, at, v);
 	model__index_volumes_shifted(a->m, at, true);
@@ -633,6 +655,8 @@ static int begin_volume_creation(struct model_apply *a, Gantry__Volume *v)
 {
 	int rc = v && *v->copy_of ? check_volume_copy_source(a, v) : 0;
 
+	if (v)
+		v->project_id = a->project_id;
 	if (!rc)
 		rc = model__volume_check_new(a, v);
 	if (rc) {

@@ -239,6 +239,7 @@ int model__volume_move(struct model_apply *a, const Gantry__CmdVolumeMove *c)
 	if (rc)
 		return rc;
 	new = new_move_target_volume(old, c->to, h->name, d && *d->host);
+	new->project_id = a->project_id = old->project_id;
 	if (d && !*d->host && volume_holds_nvram(d, old))
 		pb_set_string(&new->firmware_of, d->spec->uuid);
 	for (size_t i = 0; d && i < a->s->n_snapshots; i++)
@@ -407,6 +408,7 @@ void model__start_volume_deletion(struct model_apply *a, Gantry__Volume *v, cons
 	v->unwanted = true;
 	v->state = VOL(DELETING);
 	task = model__task_new(a, KIND(VOLUME_DELETE), NULL);
+	task->project_id = v->project_id;
 	pb_set_string(&task->volume, place);
 	pb_set_string(&task->destination, v->host);
 	v->task_id = task->id;

@@ -86,6 +86,7 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 	    !model_str_equal(v->host, c->host))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': %s does nothing with it by task %llu", c->pool,
 				     c->name, c->host, (unsigned long long)c->task_id);
+	a->project_id = v->project_id; /* for the events, if the volume goes */
 	why = volume_report_reason(a, v, task, c);
 	if (v->state == VOL(RESIZING) || v->state == VOL(EXPORTING))
 		return on_volume_resize_or_export_done(a, v, task, c, why);
@@ -118,6 +119,8 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 	v->give_up = v->firmware_last = false;
 	pb_set_string(&v->copy_of, NULL);
 	pb_set_string(&v->copy_from, NULL);
+	if (creating)
+		v->max_size_bytes = 0;
 	if (creating && c->size_bytes)
 		v->size_bytes = c->size_bytes;
 	if (v->adopt)

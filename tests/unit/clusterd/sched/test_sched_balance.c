@@ -62,7 +62,7 @@ static void test_anti_affinity_violation_is_fixed_with_one_migration(void **stat
 		plan = balance(&t);
 		assert_int_equal(plan.n_steps, policy == SCHED_OFF ? 0 : 1);
 		if (plan.n_steps)
-			assert_string_equal(plan.steps[0].reason, "rule 'r' (apart): b is on host00");
+			assert_string_equal(plan.steps[0].reason, "rule 'r' (apart): 'b' is on host00");
 		sched_plan_clear(&plan);
 		test_cluster_free(&t);
 	}

@@ -1,0 +1,139 @@
+#include "clusterd/core/model/access/access_projects.h"
+
+#include <errno.h>
+
+#include "clusterd/core/model/access/access_internal.h"
+#include "clusterd/core/model/projects/projects.h"
+#include "lib/base/cleanup.h"
+
+struct project_choice {
+	const struct model *m;
+	const Gantry__User *user;
+	enum right right;
+	uint32_t id; /* of the first candidate; 0: none */
+	bool ambiguous;
+};
+
+/* Other projects do not count, so that their objects look like missing ones. */
+static void consider_project(struct project_choice *c, uint32_t id)
+{
+	if (!id || (c->user &&
+		    !access__rights_on_object(c->m, c->user, 1u << c->right, &(struct access_part){.project_id = id})))
+		return;
+	c->ambiguous |= c->id && c->id != id;
+	c->id = c->id ?: id;
+}
+
+static void consider_domain(struct project_choice *c, const Gantry__Domain *d)
+{
+	consider_project(c, d ? d->project_id : 0);
+}
+
+static void consider_volume(struct project_choice *c, const char *pool, const char *name)
+{
+	const Gantry__Volume *v = model_volume(c->m, pool, name);
+
+	consider_project(c, v ? v->project_id : 0);
+}
+
+static void consider_sources(struct project_choice *c, const struct access_object *on)
+{
+	consider_domain(c, model_domain(c->m, on->source));
+	for (size_t i = 0; i < on->n_volumes; i++) {
+		const Gantry__Volume *v = on->volumes[i];
+
+		consider_volume(c, *v->copy_from ? v->copy_from : v->pool, v->copy_of);
+		if (v->backup)
+			consider_domain(c, model_domain_of_backups(c->m, v->backup->domain_uuid));
+	}
+	for (size_t i = 0; i < on->n_specs; i++)
+		for (size_t k = 0; k < on->specs[i]->n_disks; k++)
+			consider_volume(c, on->specs[i]->disks[k]->pool, on->specs[i]->disks[k]->volume);
+}
+
+static int choose_project(struct project_choice *c, const struct access_object *on, struct err *err)
+{
+	consider_sources(c, on);
+	if (c->id || !c->user || access_check(c->m, c->user, c->right, on, &(struct err){0}) == 0)
+		return 0;
+	for (size_t i = 0; i < c->user->n_grants; i++)
+		consider_project(c, c->user->grants[i]->project_id);
+	if (!c->ambiguous)
+		return 0;
+	return err_set_status(err, EINVAL, STATUS(USAGE),
+			      "you have several projects: choose one with --project (in the API: ?project=)");
+}
+
+static void choose_repository(const Gantry__Project *p, Gantry__CmdBackupCreate *c)
+{
+	if (p && p->n_repositories == 1 && !*c->repository)
+		pb_set_string(&c->repository, p->repositories[0]);
+}
+
+int access_resolve_project(const struct model *m, const Gantry__User *user, Gantry__CtlMessage *query, struct err *err)
+{
+	Gantry__Command *command =
+		query->body_case == GANTRY__CTL_MESSAGE__BODY_PROPOSE ? query->propose->command : NULL;
+	const Gantry__Project *named = *query->project ? project_by_name(m->state, query->project) : NULL;
+	uint32_t *id = command ? &command->project_id : NULL;
+	struct project_choice choice = {.m = m, .user = user};
+	struct access_object on = {0};
+	int rc = 0;
+
+	if (*query->project && (!named || !access_user_sees_object(m, user, named)))
+		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no project '%.60s'; see 'clusterctl project list'",
+				      query->project);
+	if (query->body_case == GANTRY__CTL_MESSAGE__BODY_UPLOAD_BEGIN)
+		id = &query->upload_begin->project_id;
+	/* Otherwise it would be a role on the whole cluster. */
+	if (named && command && command->body_case == GANTRY__COMMAND__BODY_GRANT_SET && !*command->grant_set->project)
+		pb_set_string(&command->grant_set->project, named->name);
+	if (id)
+		*id = 0;
+	if (!id || !m->state->n_projects)
+		return 0;
+	choice.right = command ? access_right_for_command(command, &on) : access_right_for_query(query, &on);
+	if (!on.creates)
+		choice.id = model_project_of_request(m, &on);
+	else if (named)
+		choice.id = named->id;
+	else
+		rc = choose_project(&choice, &on, err);
+	*id = choice.id;
+	if (command && command->body_case == GANTRY__COMMAND__BODY_BACKUP_CREATE)
+		choose_repository(project_by_id(m->state, *id), command->backup_create);
+	return rc;
+}
+
+static void redact_reason(const struct model *m, const Gantry__User *user, const char *field, char **text)
+{
+	static const char *const reasons[] = {"reason", "text", "message", "evicted", "args", "notes"};
+
+	if (strchr(*text, '\'') && pb_strings_contain((char *const *)reasons, ARRAY_SIZE(reasons), field)) {
+		_cleanup_free_ char *whole = *text;
+
+		*text = access_redact_domain_names(m, user, whole, &(struct buf){0});
+	}
+}
+
+void access_redact_reasons(const struct model *m, const Gantry__User *user, ProtobufCMessage *message)
+{
+	/* A specification has only what users have written. */
+	if (message->descriptor == &gantry__domain_spec__descriptor)
+		return;
+	for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
+		const ProtobufCFieldDescriptor *f = &message->descriptor->fields[i];
+		char *at = (char *)message + f->offset, *quantifier = (char *)message + f->quantifier_offset;
+		bool repeated = f->label == PROTOBUF_C_LABEL_REPEATED;
+		void *items = repeated ? *(void **)at : at;
+
+		if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) && *(uint32_t *)quantifier != f->id)
+			continue;
+		for (size_t k = 0; k < (repeated ? *(size_t *)quantifier : 1); k++) {
+			if (f->type == PROTOBUF_C_TYPE_STRING)
+				redact_reason(m, user, f->name, (char **)items + k);
+			else if (f->type == PROTOBUF_C_TYPE_MESSAGE && ((ProtobufCMessage **)items)[k])
+				access_redact_reasons(m, user, ((ProtobufCMessage **)items)[k]);
+		}
+	}
+}
