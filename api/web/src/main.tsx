@@ -24,12 +24,15 @@ import { NotificationsPage } from "./pages/cluster/notifications";
 import { Outage } from "./components/outage";
 import { CommandLine, dropFailures, Notes } from "./components/parts";
 import { hasRole, may, mayInAPool, me } from "./api/rights";
+import { ProjectsPage, TargetProject } from "./pages/access/projects";
+import type { Project } from "./api/types";
 import { RulesPage } from "./pages/cluster/rules";
 import { Display } from "./pages/domains/display";
 import { SecondFactors } from "./pages/access/secondfactors";
 import { SettingsPage } from "./pages/cluster/settings";
 import { StoragePage } from "./pages/storage/storage";
-import { begin, connected, logout, seesCluster, session } from "./api/store";
+import { targetProject } from "./api/api";
+import { begin, connected, domainByName, logout, seesCluster, session, useList } from "./api/store";
 import { TasksPage } from "./pages/cluster/tasks";
 import { flipTheme, setTheme } from "./components/theme";
 import { TimelinePage } from "./pages/cluster/timeline";
@@ -73,6 +76,7 @@ const pages: {
   { path: "settings", title: "Settings", page: SettingsPage, ofCluster: true },
   { path: "certificates", title: "Certificates", page: CertificatesPage, ofCluster: true },
   { path: "users", title: "Users", page: UsersPage, offered: () => may("access") },
+  { path: "projects", title: "Projects", page: ProjectsPage },
   { path: "tasks", title: "Tasks", page: TasksPage },
   { path: "timeline", title: "Timeline", page: TimelinePage },
   { path: "audit", title: "Audit", page: AuditPage, offered: () => may("audit") },
@@ -105,7 +109,11 @@ function Page() {
 }
 
 function Frame() {
-  const [path] = segments();
+  const [path, name = ""] = segments();
+  // New disks of a domain go to its project. Any other choice ends with its page.
+  const project = (path === "domain" && domainByName.value.get(name)?.project) || "";
+  useEffect(() => void (targetProject.value = project), [path, project]);
+  const projects = useList<Project>("projects");
   const current = path === "domain" || path === "create" ? "domains" : path;
   return (
     <>
@@ -125,6 +133,7 @@ function Frame() {
           {pages
             .filter((page) => page.title && (seesCluster.value || !page.ofCluster))
             .filter((page) => hasRole.value && page.offered?.() !== false)
+            .filter((page) => page.path !== "projects" || projects.length > 0)
             .map((page) => (
               <a href={`#/${page.path}`} aria-current={page.path === current ? "page" : undefined}>
                 {page.title}
@@ -143,6 +152,7 @@ function Frame() {
       </header>
       {!connected.value && <Outage />}
       <main tabIndex={-1} class={connected.value ? "" : "old"}>
+        {["create", "storage"].includes(path!) && <TargetProject projects={projects} />}
         <Page />
       </main>
       <Confirmation />

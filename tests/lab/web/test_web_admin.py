@@ -467,6 +467,7 @@ def test_pages_pass_axe_accessibility_check(page, one_of_each, phone, desktop):
         "tasks": "[data-task]",
         "timeline": ".events li",
         "audit": "[data-action]",
+        "projects": ".empty",
         "create": "[name=template]",
         "create/iso": "[name=iso]",
         "create/image": "[name=image]",

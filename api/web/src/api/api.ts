@@ -66,11 +66,22 @@ export async function getTagged<T>(path: string): Promise<{ tag: string; value: 
   return known.get(path) as { tag: string; value: T };
 }
 
+/** The project that gets new domains and volumes; "": the cluster chooses. */
+export const targetProject = signal("");
+
+/** The requests that create domains or volumes. */
+const CREATES = /^(domains|volumes|uploads|.*\/(clone|adopt))(\?|$)/;
+
+function inTargetProject(path: string): string {
+  if (!targetProject.value || !CREATES.test(path)) return path;
+  return `${path}${path.includes("?") ? "&" : "?"}project=${encodeURIComponent(targetProject.value)}`;
+}
+
 /** If the request would lose data, the user sees why. Only after a yes it is repeated with `force`. */
 export async function send<T>(path: string, body: object, method: string, more: HeadersInit = {}): Promise<T> {
   const headers = { "Content-Type": "application/json", ...more };
   const request = async (fields: object) =>
-    (await sendRequest(path, { method, headers, body: JSON.stringify(fields) })).json();
+    (await sendRequest(inTargetProject(path), { method, headers, body: JSON.stringify(fields) })).json();
   try {
     return await request(body);
   } catch (error) {

@@ -18,6 +18,7 @@ export const RIGHTS = {
   storage: "manage volumes",
   network: "connect domains to networks",
   devices: "give PCI and USB devices to domains",
+  limits: "HA priority, CPU shares and I/O limits",
   hosts: "maintenance and fencing",
   cluster: "pools, networks, rules, files of the hosts",
   access: "users and roles, and so everything",
@@ -25,7 +26,7 @@ export const RIGHTS = {
 
 export type Right = keyof typeof RIGHTS;
 
-type Kind = "domain" | "pool" | "network" | "device";
+type Kind = "domain" | "pool" | "network" | "device" | "project";
 
 /** store.ts keeps it current. undefined: before the first login. */
 export const me = signal<Me | undefined>(undefined);
@@ -53,5 +54,8 @@ export function mayInAPool(...rights: Right[]): boolean {
   const pools = ["", ...rights.flatMap((right) => grantedOn(right, "pool"))];
   return pools.some((pool) => rights.every((right) => may(right, { pool })));
 }
+
+/** Whether the user has the right on the cluster, or on at least one project. */
+export const mayInAProject = (right: Right) => may(right) || grantedOn(right, "project").length > 0;
 
 export const hasRole = computed(() => !!me.value && me.value.rights.length + me.value.user.grants.length > 0);

@@ -2,7 +2,7 @@
 import { command } from "../domains/actions";
 import type { Grant } from "../../api/types";
 
-export const SCOPES = ["domain", "label", "pool", "network", "device"] as const;
+export const SCOPES = ["domain", "label", "pool", "network", "device", "project"] as const;
 
 const scopeOf = (grant: Partial<Grant>) => SCOPES.find((scope) => grant[scope]);
 
@@ -18,6 +18,6 @@ export function grantCommand(verb: "grant" | "revoke", user: string, grant: Part
 }
 
 /** The body of POST users/USER/grants. */
-export function grantBody({ domain = "", ...grant }: Partial<Grant>, take: boolean) {
-  return { grant, domain, take };
+export function grantBody({ domain = "", project = "", ...grant }: Partial<Grant>, take: boolean) {
+  return { grant, domain, project, take };
 }

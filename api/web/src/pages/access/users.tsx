@@ -42,7 +42,8 @@ function NewUser() {
   );
 }
 
-function GrantRole({ user, roles }: { user: string; roles: Role[] }) {
+/** Without a user it asks for a group. */
+function GrantRole({ user, roles }: { user?: string; roles: Role[] }) {
   const grantOf = ({ role, scope, object }: Values): Partial<Grant> => ({
     role,
     ...(scope ? { [scope]: object || "NAME" } : {}),
@@ -51,9 +52,10 @@ function GrantRole({ user, roles }: { user: string; roles: Role[] }) {
     <DialogButton
       plain
       label="Grant"
-      title={`Grant a role to ${user}`}
+      title={`Grant a role to ${user ?? "a group"}`}
       text={({ role }) => `Its rights: ${roles.find((one) => one.name === role)?.rights.join(", ")}`}
       fields={[
+        { name: "group", label: "Group of the OpenID provider, or pam:GROUP", when: () => !user },
         { name: "role", label: "Role", initial: "viewer", options: roles.map((role) => [role.name]) },
         {
           name: "scope",
@@ -66,9 +68,48 @@ function GrantRole({ user, roles }: { user: string; roles: Role[] }) {
         },
         { name: "object", label: "Its name; of a label: KEY=VALUE", when: ({ scope }) => !!scope },
       ]}
-      command={(draft) => grantCommand("grant", user, grantOf(draft))}
-      run={(draft) => post(pathOf("users", user, "grants"), grantBody(grantOf(draft), false))}
+      command={(draft) =>
+        grantCommand("grant", user ?? (draft.group || "GROUP"), grantOf(draft)) + (user ? "" : " --group")
+      }
+      run={(draft) =>
+        post(user ? pathOf("users", user, "grants") : "oidc/grants", {
+          ...grantBody(grantOf(draft), false),
+          group: draft.group,
+        })
+      }
     />
+  );
+}
+
+function Groups({ roles }: { roles: Role[] }) {
+  const grants = useList<Grant>("group-grants");
+  return (
+    <section class="panel" aria-label="Groups">
+      <header class="title">
+        <h2>Groups</h2>
+        <div class="actions">
+          <GrantRole roles={roles} />
+        </div>
+      </header>
+      <Table columns={["Group", "Role", ""]}>
+        {grants.map(({ group, ...grant }) => (
+          <tr key={grantText({ group, ...grant })} data-group={group}>
+            <th scope="row">{group}</th>
+            <td>{grantText({ ...grant, group: "" })}</td>
+            <td class="actions">
+              <DialogButton
+                plain
+                danger
+                label="Revoke"
+                title={`Revoke the role ${grant.role} from ${group}`}
+                command={() => `${grantCommand("revoke", group, grant)} --group`}
+                run={() => post("oidc/grants", { ...grantBody(grant, true), group })}
+              />
+            </td>
+          </tr>
+        ))}
+      </Table>
+    </section>
   );
 }
 
@@ -202,6 +243,7 @@ export function UsersPage() {
       <header class="title">
         <h1>Users</h1>
         <div class="actions">
+          <a href="#/projects">Projects and quotas</a>
           <NewUser />
         </div>
       </header>
@@ -213,6 +255,7 @@ export function UsersPage() {
         </Table>
         <Command text={command("user", "list")} />
       </section>
+      <Groups roles={roles} />
       <Roles roles={roles} users={users} />
       <section class="panel" aria-label="Tokens and logins">
         <header class="title">

@@ -8,7 +8,7 @@ import { clock, count, duration } from "../../components/format";
 import { act, Button, Command, Dialog, State } from "../../components/parts";
 import { Objectives } from "./objectives";
 import { Repositories } from "./repositories";
-import { may } from "../../api/rights";
+import { may, mayInAProject } from "../../api/rights";
 import { useSettings } from "../cluster/settings";
 import { domains, events, seesCluster } from "../../api/store";
 import type { BackupPlan, RecoveryObjective, Repository } from "../../api/types";
@@ -244,7 +244,7 @@ export function BackupsPage() {
       {seesCluster.value && <Plans plans={plans} repositories={repositories} />}
       <DomainRows plans={plans} />
       {seesCluster.value && <Objectives list={objectives} />}
-      {seesCluster.value && <Repositories list={repositories} />}
+      {(seesCluster.value || mayInAProject("snapshot")) && <Repositories list={repositories} />}
     </>
   );
 }

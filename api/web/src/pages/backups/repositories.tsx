@@ -9,7 +9,7 @@ import { DialogButton } from "../../components/form";
 import { bytes, duration } from "../../components/format";
 import { act, Button, Command, Dialog, Refusal } from "../../components/parts";
 import { DeletedDomains } from "./restore";
-import { may, mayInAPool } from "../../api/rights";
+import { may, mayInAPool, mayInAProject } from "../../api/rights";
 import { running } from "../../api/store";
 import { TaskProgress } from "../../components/taskprogress";
 import type { Repository } from "../../api/types";
@@ -247,7 +247,7 @@ export function Repositories({ list }: { list: Repository[] }) {
               </td>
               <td class="actions">
                 <Button
-                  offered={may("snapshot") && mayInAPool("create", "storage")}
+                  offered={mayInAProject("snapshot") && mayInAPool("create", "storage")}
                   kind="plain"
                   command={command("backup", "list", "NAME", "--repo", repository.name)}
                   onClick={() => setOpen({ what: "deleted", repository })}

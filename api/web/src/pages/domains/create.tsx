@@ -8,7 +8,7 @@ import { bytes, MIB } from "../../components/format";
 import { cdromField, networkField } from "./hardware";
 import { configOf, DEFAULT_FORMAT, isIso, volumeName } from "./newdomain";
 import { act, Button, Command } from "../../components/parts";
-import { may, mayInAPool } from "../../api/rights";
+import { may, mayInAPool, mayInAProject } from "../../api/rights";
 import { useList } from "../../api/store";
 import { Upload } from "../storage/transfers";
 import type { Network, Pool, Spec, Template, Volume } from "../../api/types";
@@ -179,7 +179,7 @@ function DiskForm({ ofImage }: { ofImage?: boolean }) {
 }
 
 const sources = [
-  { path: "", title: "From a template", form: TemplateForm, offered: () => may("create") },
+  { path: "", title: "From a template", form: TemplateForm, offered: () => mayInAProject("create") },
   { path: "iso", title: "From an ISO image", form: () => <DiskForm />, offered: () => mayInAPool("create", "storage") },
   {
     path: "image",

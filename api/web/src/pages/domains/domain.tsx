@@ -115,6 +115,7 @@ function Overview({ domain }: { domain: Domain }) {
         {run && <Figure name="QEMU" value={`${run.qemu_version}, ${run.accel === "kvm" ? "KVM" : "emulated"}`} />}
         <Figure name="After a host failure" value={domain.ha ? "restarts" : "stays down"} />
         {!!domain.labels?.length && <Figure name="Labels" value={domain.labels.join(" ")} />}
+        {domain.project && <Figure name="Project" value={domain.project} />}
         <Figure name="Created" value={clock(domain.created_ms)} />
       </dl>
       <Pending domain={domain} />

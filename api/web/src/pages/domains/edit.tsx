@@ -102,12 +102,16 @@ export function EditDialog({ name, runs, onClose }: { name: string; runs: boolea
         )}
         <fieldset>
           <legend>High availability</legend>
-          <Field label="Priority" lost={had("priority")}>
-            {number("priority", 0, 255)}
-          </Field>
-          <Field label="Order" lost={had("order")}>
-            {number("order", 0)}
-          </Field>
+          {may("limits") && (
+            <>
+              <Field label="Priority" lost={had("priority")}>
+                {number("priority", 0, 255)}
+              </Field>
+              <Field label="Order" lost={had("order")}>
+                {number("order", 0)}
+              </Field>
+            </>
+          )}
           <Field label="Restarts" lost={had("restarts")}>
             {number("restarts", 0)}
           </Field>

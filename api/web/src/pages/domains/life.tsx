@@ -143,7 +143,7 @@ export function Life({ domain }: { domain: Domain }) {
   );
   return (
     <>
-      {may("create") && <Copies domain={domain} />}
+      {may("create", { project: domain.project }) && <Copies domain={domain} />}
       <DialogButton
         offered={may("change", { domain: domain.name })}
         label="Rename"
