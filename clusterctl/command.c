@@ -441,7 +441,7 @@ static const char *bash_completer_for_arg_kind(enum arg_kind kind)
 	case ARG_RULE_SET:
 		return "_clusterctl_ask fw list";
 	case ARG_DIRECTION:
-		return "_clusterctl_words \"in out\"";
+		return "_clusterctl_words \"in out infra spoof\"";
 	case ARG_TASK:
 		return "_clusterctl_ask task list";
 	case ARG_COMMAND:

@@ -159,6 +159,8 @@ struct pool_fs {
 	const char *warning; /* what is wrong with a pool that still works; NULL: nothing */
 	const char *wwid;    /* Gantry__Pool.wwid; NULL: the cluster need not know it */
 	bool sanlock;	     /* Gantry__Pool.sanlock */
+	char **servers;	     /* Gantry__PoolReport.servers */
+	size_t n_servers;
 };
 
 /* Checks the name of a file. -EINVAL: the name would lead out of the pool. */

@@ -250,6 +250,8 @@ struct pool_check {
 	bool ports, any_port; /* asked for; the answer */
 	char *wwid;
 	bool sanlock;
+	char **servers;
+	size_t n_servers;
 	struct pool_mark_search mark;
 };
 
@@ -267,6 +269,7 @@ static int check_pool_health_in_thread(struct pool_fs *fs, struct storage_op *op
 		op->text = str_dup(fs->warning ? fs->warning : "");
 		c->wwid = str_dup(fs->wwid ? fs->wwid : "");
 		c->sanlock = fs->sanlock;
+		pb_set_string_array(&c->servers, &c->n_servers, fs->servers, fs->n_servers);
 	}
 	return rc;
 }
@@ -284,6 +287,8 @@ static void fill_pool_report(const struct storage_op *op, struct pool_check *c)
 	r->free_bytes = c->available;
 	pb_set_string(&r->wwid, c->wwid);
 	r->sanlock = c->sanlock;
+	if (c->n_servers)
+		pb_set_string_array(&r->servers, &r->n_servers, c->servers, c->n_servers);
 	pb_set_string(&r->mark, c->mark.found);
 }
 
@@ -298,6 +303,7 @@ static void on_pool_checked(struct storage_op *op)
 		c->handle->ports_checked_ms = uv_now(c->handle->storage->loop);
 	}
 	free(c->wwid);
+	pb_set_string_array(&c->servers, &c->n_servers, NULL, 0);
 	pool_marker_search_free(&c->mark);
 	free(c);
 }

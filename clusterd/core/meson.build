@@ -21,7 +21,7 @@ clusterd_core_sources = files(
   'model/backups/model_repository_status.c', 'model/backups/restore_test_plan.c',
   'model/cluster/model_cluster_restore.c', 'model/cluster/model_cluster_apply.c', 'model/cluster/model_networks.c',
   'model/cluster/model_recovery.c', 'model/cluster/model_settings.c',
-  'model/cluster/model_firewall.c', 'model/cluster/model_firewall_goals.c',
+  'model/cluster/model_firewall.c', 'model/cluster/model_firewall_goals.c', 'model/cluster/infrastructure.c',
   'model/cluster/certificates.c', 'model/cluster/model_certificates.c',
   'model/cluster/model_corosync_key.c',
   'model/cluster/model_incident.c', 'model/cluster/model_notify.c', 'model/cluster/model_selftest.c',

@@ -392,6 +392,8 @@ int tap_attach(const char *ifname, const char *bridge_name, uint32_t mtu, struct
 	if (!rc && !link_has_tap_mac(tap))
 		rc = tap_set_mac(sock, tap, err);
 	if (!rc)
+		link_disable_ipv6_autoconf(tap);
+	if (!rc)
 		rc = link_set_netdev_up(sock, tap, mtu < LINK_TAP_MTU_MAX ? mtu : LINK_TAP_MTU_MAX, err);
 	if (!rc && bridge)
 		rc = move_tap_to_bridge(sock, tap, bridge, err);

@@ -19,11 +19,13 @@ char *gateway_format_dns_names(const Gantry__Network *n, Gantry__NetworkLease *c
 bool gateway_dhcp_lease_is_stale(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases,
 				 const char *mac, const char *ip);
 /* Adds the rules of a network to the content of the table "ip gantry_networks", which gateway_nft_rules_finish()
- * completes.
- */
+ * completes. serves: this host is its gateway. */
 struct gateway_rules {
-	struct buf nat, forward;
+	uint32_t connections; /* that the kernel tracks for one domain at most; the caller sets it */
+	struct buf nat, forward, untracked, senders, domains;
 };
-void gateway_nft_rules_add(struct gateway_rules *rules, const Gantry__Network *n);
+void gateway_nft_rules_add(struct gateway_rules *rules, const Gantry__Network *n, bool serves);
+/* Makes the NICs of a domain share one limit of connections. */
+void gateway_nft_rules_add_domains(struct gateway_rules *rules, Gantry__NetworkLease *const *leases, size_t n);
 /* Returns the text of the nftables chains. NULL: no rules are needed. Owner: caller. */
 char *gateway_nft_rules_finish(struct gateway_rules *rules);

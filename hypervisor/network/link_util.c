@@ -2,11 +2,14 @@
 
 #include <errno.h>
 #include <linux/if.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <netlink/errno.h>
 
 #include "hypervisor/network/net_text.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 
 #define MANAGED_IFALIAS "gantry"
 
@@ -73,11 +76,29 @@ int link_change_netdev(struct nl_sock *sock, struct rtnl_link *link, struct rtnl
 	return rc < 0 ? link_set_netlink_error(err, rc, rtnl_link_get_name(link), what) : 0;
 }
 
+static void set_ipv6_option(struct rtnl_link *link, const char *option, const char *value)
+{
+	_cleanup_free_ char *path = str_printf("/proc/sys/net/ipv6/conf/%s/%s", rtnl_link_get_name(link), option);
+	FILE *file = fopen(path, "we");
+
+	if (!file) /* the kernel has no IPv6 */
+		return;
+	fputs(value, file);
+	fclose(file);
+}
+
+void link_disable_ipv6_autoconf(struct rtnl_link *link)
+{
+	set_ipv6_option(link, "accept_ra", "0");
+	set_ipv6_option(link, "addr_gen_mode", "1"); /* none */
+}
+
 int link_mark_netdev_managed(struct nl_sock *sock, struct rtnl_link *link, struct err *err)
 {
 	struct rtnl_link *change = rtnl_link_alloc();
 	int rc;
 
+	link_disable_ipv6_autoconf(link);
 	rtnl_link_set_ifalias(change, MANAGED_IFALIAS);
 	rc = link_change_netdev(sock, link, change, "mark it as Gantry's", err);
 	rtnl_link_put(change);

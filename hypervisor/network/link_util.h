@@ -36,3 +36,5 @@ int link_set_netdev_up(struct nl_sock *sock, struct rtnl_link *link, uint32_t mt
 /* Adds an interface to a bridge. -EBUSY: it is in another bridge. Also fails with the netlink errors of
  * link_set_netlink_error(). */
 int link_add_netdev_to_bridge(struct nl_sock *sock, struct rtnl_link *link, struct rtnl_link *bridge, struct err *err);
+/* Keeps a new interface from getting IPv6 addresses and routes by itself, or from a guest's router advertisements. */
+void link_disable_ipv6_autoconf(struct rtnl_link *link);

@@ -57,6 +57,8 @@ int netlink_watch_start(uv_loop_t *loop, enum netlink_subject subject, void (*ch
 	static const struct {
 		int protocol, group;
 	} subjects[] = {[NETLINK_WATCH_LINKS] = {NETLINK_ROUTE, RTNLGRP_LINK},
+			[NETLINK_WATCH_IPV4] = {NETLINK_ROUTE, RTNLGRP_IPV4_IFADDR},
+			[NETLINK_WATCH_IPV6] = {NETLINK_ROUTE, RTNLGRP_IPV6_IFADDR},
 			[NETLINK_WATCH_TC] = {NETLINK_ROUTE, RTNLGRP_TC},
 			[NETLINK_WATCH_NFTABLES] = {NETLINK_NETFILTER, NFNLGRP_NFTABLES}};
 	const struct sockaddr_nl at = {.nl_family = AF_NETLINK, .nl_groups = 1u << (subjects[subject].group - 1)};

@@ -7,7 +7,9 @@
 #include "lib/base/err.h"
 
 enum netlink_subject {
-	NETLINK_WATCH_LINKS,	/* network interfaces */
+	NETLINK_WATCH_LINKS, /* network interfaces */
+	NETLINK_WATCH_IPV4,  /* their addresses */
+	NETLINK_WATCH_IPV6,
 	NETLINK_WATCH_TC,	/* their queueing disciplines and filters */
 	NETLINK_WATCH_NFTABLES, /* tables, chains, rules and sets */
 };

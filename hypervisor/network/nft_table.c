@@ -17,7 +17,7 @@ static int run_nft(const struct nft_table *t, const char *commands, char **ret, 
 
 	if (!nft)
 		return err_set(err, ENOMEM, "nftables: no context");
-	nft_ctx_output_set_flags(nft, NFT_CTX_OUTPUT_STATELESS);
+	nft_ctx_output_set_flags(nft, NFT_CTX_OUTPUT_STATELESS | (t->has_meters ? NFT_CTX_OUTPUT_TERSE : 0));
 	nft_ctx_buffer_output(nft);
 	nft_ctx_buffer_error(nft);
 	if (nft_run_cmd_from_buffer(nft, commands) != 0) {
@@ -32,11 +32,25 @@ static int run_nft(const struct nft_table *t, const char *commands, char **ret, 
 	return rc;
 }
 
+/* With "list table", nftables 1.0.6 fetches all elements of the sets even for terse output, which can take seconds. */
+static int list_nft_table_tersely(const struct nft_table *t, char **ret, struct err *err)
+{
+	_cleanup_free_ char *command = str_printf("list ruleset %s", t->family), *all = NULL;
+	_cleanup_free_ char *heading = str_printf("table %s %s {", t->family, t->name);
+	const int rc = run_nft(t, command, &all, err);
+	const char *from = rc == 0 ? strstr(all, heading) : NULL, *end = from ? strstr(from, "\n}") : NULL;
+
+	if (!end)
+		return rc ?: err_set(err, EIO, "the nftables table '%s %s' is missing", t->family, t->name);
+	*ret = str_printf("%.*s", (int)(end - from), from);
+	return 0;
+}
+
 static int list_nft_table(const struct nft_table *t, char **ret, struct err *err)
 {
 	_cleanup_free_ char *command = str_printf("list table %s %s", t->family, t->name);
 
-	return run_nft(t, command, ret, err);
+	return t->has_meters ? list_nft_table_tersely(t, ret, err) : run_nft(t, command, ret, err);
 }
 
 /* Cuts the learnt elements, which are between braces, out of a listing. Owner: caller; NULL: there are none. */

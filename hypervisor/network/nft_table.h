@@ -13,9 +13,10 @@
 
 struct nft_table {
 	const char *family, *name;
-	char *text;  /* the content of its braces; NULL: the table should not exist */
-	char *found; /* the kernel's listing after the table was created */
-	bool known;  /* set since this program started; before that the table may be there from an earlier run */
+	char *text;	 /* the content of its braces; NULL: the table should not exist */
+	char *found;	 /* the kernel's listing after the table was created */
+	bool known;	 /* set since this program started; before that the table may be there from an earlier run */
+	bool has_meters; /* its rules fill all its named sets, whose elements are neither compared nor kept */
 };
 
 /* Replaces the whole table by this text, atomically for passing packets. NULL: deletes it. On failure the old one

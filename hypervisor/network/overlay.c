@@ -18,8 +18,8 @@
 
 #include "hypervisor/network/link_util.h"
 #include "lib/base/buf.h"
+#include "lib/cluster/firewall.h"
 
-#define VXLAN_PORT 4789
 #define VXLAN_TTL 8
 
 /* Takes `link`, which describes the interface to create. *ret: the interface; owner: caller. */
@@ -193,7 +193,7 @@ int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peer
 	if (n && strchr(peers[0], ':'))
 		set_vxlan_family_to_ipv6(wanted);
 	rtnl_link_vxlan_set_id(wanted, number);
-	rtnl_link_vxlan_set_port(wanted, VXLAN_PORT);
+	rtnl_link_vxlan_set_port(wanted, FIREWALL_VXLAN_PORT);
 	rtnl_link_vxlan_set_ttl(wanted, VXLAN_TTL);
 	rtnl_link_vxlan_enable_learning(wanted);
 	rc = find_or_create_netdev(sock, wanted, name, &link, err);

@@ -14,11 +14,15 @@
 
 #define IN GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_IN
 #define OUT GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_OUT
+#define INFRA FIREWALL_DIRECTION(INFRA)
+#define SPOOF FIREWALL_DIRECTION(SPOOF)
 #define PROTOCOL(x) GANTRY__FIREWALL_PROTOCOL__FIREWALL_PROTOCOL_##x
 #define INVALID(err, ...) err_set_status(err, EINVAL, STATUS(BAD_DATA), __VA_ARGS__)
 #define MAPPED_BYTES 12
 
 static const uint8_t mapped[MAPPED_BYTES] = {[10] = 0xff, [11] = 0xff};
+
+static const char *const directions[] = {[IN] = "in", [OUT] = "out", [INFRA] = "infra", [SPOOF] = "spoof"};
 
 /* By FirewallProtocol. */
 static const struct protocol {
@@ -278,12 +282,12 @@ Gantry__FirewallSet *firewall_find_ruleset(const Gantry__ClusterModel *s, const 
 
 const char *firewall_direction_to_string(Gantry__FirewallDirection direction)
 {
-	return direction == IN ? "in" : "out";
+	return (size_t)direction < ARRAY_SIZE(directions) ? directions[direction] : "?";
 }
 
 static const char *firewall_from_or_to_keyword(Gantry__FirewallDirection direction)
 {
-	return direction == IN ? "from" : "to";
+	return direction == IN || direction == SPOOF ? "from" : "to";
 }
 
 static bool parse_firewall_port(const char **at, uint32_t *ret)
@@ -343,7 +347,7 @@ int firewall_rule_check(const Gantry__FirewallRule *rule, struct err *err)
 {
 	struct firewall_peer peer;
 
-	if ((rule->direction != IN && rule->direction != OUT) || (size_t)rule->protocol >= ARRAY_SIZE(protocols))
+	if ((size_t)rule->direction >= ARRAY_SIZE(directions) || (size_t)rule->protocol >= ARRAY_SIZE(protocols))
 		return INVALID(err, "a rule has an unknown direction or protocol");
 	if (rule->protocol != PROTOCOL(OTHER)
 		    ? rule->ip_protocol != 0
@@ -358,6 +362,11 @@ int firewall_rule_check(const Gantry__FirewallRule *rule, struct err *err)
 	if (rule->port_first > rule->port_last || rule->port_last > UINT16_MAX || !rule->port_first != !rule->port_last)
 		return INVALID(err, "invalid ports %u-%u: they go from 1 to 65535, and the lower one comes first",
 			       rule->port_first, rule->port_last);
+	if (rule->direction == SPOOF && rule->protocol != PROTOCOL(ANY))
+		return INVALID(err, "a 'spoof' rule holds for all protocols: write 'spoof any from ADDRESS'");
+	if (firewall_rule_is_exception(rule) && firewall_is_domain_selector(rule->peer))
+		return INVALID(err, "invalid peer '%.60s': '%s' rules take an address, a subnet or any", rule->peer,
+			       directions[rule->direction]);
 	if (rule->protocol != PROTOCOL(NONE))
 		return firewall_peer_parse(rule->peer, &peer, err);
 	return *rule->peer ? INVALID(err, "a rule with the protocol 'none' allows nothing, so it has no peer") : 0;
@@ -367,9 +376,12 @@ static int parse_firewall_rule_tokens(const char *const *tokens, size_t n, Gantr
 {
 	int rc;
 
-	if (n < 2 || (strcmp(tokens[0], "in") != 0 && strcmp(tokens[0], "out") != 0))
-		return INVALID(err, "a rule has the form 'in tcp/443 from PEER' or 'out udp/53 to PEER'");
-	rule->direction = strcmp(tokens[0], "in") == 0 ? IN : OUT;
+	while (n >= 2 && rule->direction < ARRAY_SIZE(directions) &&
+	       strcmp(tokens[0], directions[rule->direction]) != 0)
+		rule->direction++;
+	if (n < 2 || rule->direction == ARRAY_SIZE(directions))
+		return INVALID(err, "a rule has the form 'in tcp/443 from PEER' or 'out udp/53 to PEER', an exception "
+				    "'infra tcp/9100 to ADDRESS' or 'spoof any from ADDRESS'");
 	rc = parse_firewall_protocol(tokens[1], rule, err);
 	if (rc < 0 || (n == 2 && rule->protocol == PROTOCOL(NONE)))
 		return rc;
@@ -468,20 +480,37 @@ static bool firewall_rule_matches_peer(const Gantry__FirewallRule *rule, const s
 	return peer.kind == FIREWALL_PEER_ANY || (packet->peer_is && packet->peer_is(packet->data, rule->peer));
 }
 
+bool firewall_rule_is_exception(const Gantry__FirewallRule *rule)
+{
+	return rule->direction == INFRA || rule->direction == SPOOF;
+}
+
+bool firewall_ruleset_has_direction(const Gantry__FirewallSet *set, Gantry__FirewallDirection direction)
+{
+	for (size_t i = 0; i < set->n_rules; i++)
+		if (set->rules[i]->direction == direction)
+			return true;
+	return false;
+}
+
+bool firewall_ruleset_protects(const Gantry__FirewallSet *set)
+{
+	return !set->n_rules || firewall_ruleset_has_direction(set, IN) || firewall_ruleset_has_direction(set, OUT);
+}
+
 bool firewall_is_default_deny(const Gantry__FirewallSet *const *sets, size_t n, Gantry__FirewallDirection direction)
 {
-	if (direction == IN)
-		return n > 0;
 	for (size_t i = 0; i < n; i++)
-		for (size_t k = 0; k < sets[i]->n_rules; k++)
-			if (sets[i]->rules[k]->direction == OUT)
-				return true;
-	return false;
+		if (direction == IN ? firewall_ruleset_protects(sets[i]) : firewall_ruleset_has_direction(sets[i], OUT))
+			return true;
+	return direction != IN && direction != OUT;
 }
 
 struct firewall_verdict firewall_packet_verdict(const Gantry__FirewallSet *const *sets, size_t n,
 						const struct firewall_packet *packet)
 {
+	if (packet->direction == INFRA && packet->ip_protocol == IPPROTO_UDP && packet->port == FIREWALL_VXLAN_PORT)
+		return (struct firewall_verdict){.allowed = false};
 	for (size_t i = 0; i < n; i++)
 		for (size_t k = 0; k < sets[i]->n_rules; k++)
 			if (firewall_rule_covers_service(sets[i]->rules[k], packet) &&

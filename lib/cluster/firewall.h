@@ -12,6 +12,8 @@
 
 #define FIREWALL_IP_BYTES 16 /* IPv4 addresses are stored as ::ffff:a.b.c.d */
 #define FIREWALL_MAC_BYTES 6
+#define FIREWALL_VXLAN_PORT 4789 /* of the overlays; no exception opens it */
+#define FIREWALL_DIRECTION(x) GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_##x
 
 enum firewall_peer_kind { FIREWALL_PEER_ANY, FIREWALL_PEER_SUBNET, FIREWALL_PEER_DOMAINS };
 
@@ -62,6 +64,11 @@ struct firewall_verdict firewall_packet_verdict(const Gantry__FirewallSet *const
 						const struct firewall_packet *packet);
 /* Returns whether these sets refuse, in this direction, what no rule allows. */
 bool firewall_is_default_deny(const Gantry__FirewallSet *const *sets, size_t n, Gantry__FirewallDirection direction);
+/* Returns whether the rule is an exception from the isolation of the infrastructure: `infra` or `spoof`. */
+bool firewall_rule_is_exception(const Gantry__FirewallRule *rule);
+/* Returns whether the set closes the direction `in`. All do, except those that consist of exceptions. */
+bool firewall_ruleset_protects(const Gantry__FirewallSet *set);
+bool firewall_ruleset_has_direction(const Gantry__FirewallSet *set, Gantry__FirewallDirection direction);
 /* Returns whether the rule has the packet's direction, protocol and port, whatever its peer. */
 bool firewall_rule_covers_service(const Gantry__FirewallRule *rule, const struct firewall_packet *packet);
 /* Returns whether both rules have the same text. */
@@ -71,7 +78,7 @@ bool firewall_rule_equal(const Gantry__FirewallRule *a, const Gantry__FirewallRu
 int firewall_service_parse(const char *text, struct firewall_packet *packet, struct err *err);
 /* Returns "tcp/443", "icmp", "gre" or "ip/253". Owner: caller. */
 char *firewall_service_to_string(uint8_t ip_protocol, uint16_t port);
-/* Returns "in" or "out". */
+/* Returns "in", "out", "infra" or "spoof". */
 const char *firewall_direction_to_string(Gantry__FirewallDirection direction);
 
 /* Returns whether a peer, or an item of FirewallSet.who, is the name of one domain. Some valid names of domains are
@@ -82,7 +89,7 @@ bool firewall_is_domain_selector(const char *token);
 /* Returns whether such a name or label stands for this domain. */
 bool firewall_selector_matches_domain(const char *token, const Gantry__Domain *d);
 bool firewall_ruleset_covers_domain(const Gantry__FirewallSet *set, const Gantry__Domain *d);
-/* Lists those of the cluster's sets that protect the domain, for firewall_packet_verdict(). Returns their number. */
+/* Lists those of the cluster's sets that the domain uses, for firewall_packet_verdict(). Returns their number. */
 size_t firewall_rulesets_of_domain(const Gantry__ClusterModel *s, const Gantry__Domain *d,
 				   const Gantry__FirewallSet *ret[LIMIT_FIREWALL_SETS]);
 /* Returns a NIC of the domain whose frames do not pass the firewall, because it is in an SR-IOV network; or NULL. */

@@ -11,6 +11,7 @@
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/fault.h"
 #include "lib/base/paths.h"
 #include "lib/cluster/ceph_location.h"
@@ -28,6 +29,7 @@
 #define FILE_STEP_BYTES (256ull << 20)
 #define CLOSED_WITHIN_MS 35000
 #define TRY_EVERY_MS 1000
+#define LIST_DAEMONS_EVERY_MS 60000
 #define REPLY_MAX_BYTES (8u << 20)
 #define CEPH_RUN_DIR PATH_RUN "/ceph"
 
@@ -469,6 +471,24 @@ static int check_ceph_osd_responds(struct ceph *c, struct err *err)
 	return rc < 0 && rc != -ENOENT ? ceph__error(err, rc, "reach its OSDs") : 0;
 }
 
+/* The pool's target names only some monitors. A failure leaves the pool usable, and the list as it was. */
+static void list_ceph_daemons(struct ceph *c)
+{
+	json_t *monitors = NULL, *osds = NULL;
+
+	if (clock_monotonic_ms() < c->daemons_due_ms)
+		return;
+	if (run_ceph_mon_command(c, "{\"prefix\": \"mon dump\", \"format\": \"json\"}", &monitors, NULL) == 0 &&
+	    run_ceph_mon_command(c, "{\"prefix\": \"osd dump\", \"format\": \"json\"}", &osds, NULL) == 0) {
+		pb_set_string_array(&c->fs.servers, &c->fs.n_servers, NULL, 0);
+		ceph_daemons_parse(json_object_get(monitors, "mons"), &c->fs.servers, &c->fs.n_servers);
+		ceph_daemons_parse(json_object_get(osds, "osds"), &c->fs.servers, &c->fs.n_servers);
+		c->daemons_due_ms = clock_monotonic_ms() + LIST_DAEMONS_EVERY_MS;
+	}
+	json_decref(monitors);
+	json_decref(osds);
+}
+
 static int ceph_get_pool_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
 {
 	struct ceph *c = as_ceph_pool(fs);
@@ -476,6 +496,7 @@ static int ceph_get_pool_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t
 
 	if (rc < 0)
 		return rc;
+	list_ceph_daemons(c);
 	fs->warning = c->capacity_now.warning[0] ? c->capacity_now.warning : NULL;
 	*ret_total = c->capacity_now.total_bytes;
 	*ret_free = c->capacity_now.free_bytes;
@@ -635,6 +656,7 @@ static void ceph_close_pool(struct pool_fs *fs)
 		c->lib->rados_ioctx_destroy(c->io);
 	if (c->cluster)
 		c->lib->rados_shutdown(c->cluster);
+	pb_set_string_array(&fs->servers, &fs->n_servers, NULL, 0);
 	free(c->pool);
 	free(c);
 }

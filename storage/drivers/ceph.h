@@ -89,6 +89,7 @@ struct ceph {
 	struct ceph_capacity capacity_now; /* at the last call of space() */
 	struct tracked_rbd_image *noted;   /* ceph_clients.c */
 	bool welcomed;
+	uint64_t daemons_due_ms; /* when fs.servers is read again */
 
 	/* The file that is open. */
 	rbd_image_t stream;

@@ -3,6 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+
 static uint64_t get_json_integer(const json_t *object, const char *key)
 {
 	json_int_t n = json_integer_value(json_object_get(object, key));
@@ -65,4 +68,34 @@ void ceph_capacity_parse(const json_t *df, const json_t *health, const char *poo
 	ret->nearly_full = true;
 	ret->free_bytes = min_u64(ret->free_bytes, ret->total_bytes / 20);
 	snprintf(ret->warning, sizeof(ret->warning), "Ceph is %s (%.100s)", full ? "full" : "nearly full", filling);
+}
+
+/* endpoint: "192.0.2.1:6800" or "[fd00::1]:6800". A daemon that has never run has port 0. */
+static void add_daemon_address(const char *endpoint, char ***list, size_t *n)
+{
+	const char *port = endpoint ? strrchr(endpoint, ':') : NULL;
+	const int bracket = port && *endpoint == '[';
+	_cleanup_free_ char *address = NULL;
+
+	if (!port || strcmp(port, ":0") == 0)
+		return;
+	address = str_printf("%.*s", (int)(port - endpoint) - 2 * bracket, endpoint + bracket);
+	if (!pb_strings_contain(*list, *n, address))
+		pb_string_append(list, n, address);
+}
+
+void ceph_daemons_parse(const json_t *daemons, char ***list, size_t *n)
+{
+	static const char *const networks[] = {"public_addrs", "cluster_addrs"};
+
+	for (size_t i = 0; i < json_array_size(daemons); i++) {
+		for (size_t k = 0; k < ARRAY_SIZE(networks); k++) {
+			const json_t *all =
+				json_object_get(json_object_get(json_array_get(daemons, i), networks[k]), "addrvec");
+
+			for (size_t at = 0; at < json_array_size(all); at++)
+				add_daemon_address(json_string_value(json_object_get(json_array_get(all, at), "addr")),
+						   list, n);
+		}
+	}
 }

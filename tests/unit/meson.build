@@ -121,6 +121,7 @@ unit_tests = {
   'hypervisor/network/test_bridge': [dep_network, dep_cluster],
   'hypervisor/network/test_link_table': [dep_network, dep_daemon],
   'hypervisor/network/test_port_guard': [dep_network],
+  'hypervisor/network/test_infra_scan': [dep_firewall, dep_network],
   'hypervisor/network/test_port_filter': [dep_firewall, dep_network],
   'hypervisor/network/test_port_filter_random': [dep_firewall, dep_network],
   'hypervisor/network/test_flow_log': [dep_firewall],

@@ -6,17 +6,19 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "lib/cluster/firewall.h"
 #include "lib/pb/pb.h"
 
 /* They have to fit into one frame, with at most 64 bytes each. */
 #define MIGRATING_CONNECTIONS (LIMIT_FRAME_BYTES / 64 - 1)
 
 struct host_firewall {
-	struct port_filter *filter; /* NULL: the cluster has no rule set, or the kernel has refused the program */
+	struct port_filter *filter; /* NULL: there has been no tap yet, or the kernel has refused the program */
 	struct flow_log log;
 	Gantry__FirewallGoals *goals; /* of the last domain_firewall_set_rules() */
 	uint64_t goals_count;	      /* host.goals_count when they were last compared */
-	bool removed;		      /* no tap has a program, not even that of an earlier agent */
+	struct infra_list infrastructure;
+	bool infrastructure_changed; /* since the last domain_firewall_set_rules() */
 	char *problem;
 };
 
@@ -31,10 +33,25 @@ bool domain_firewall_is_enabled(const struct domain *d)
 {
 	const Gantry__FirewallGoals *goals = d->host->goals ? d->host->goals->firewall : NULL;
 
-	for (size_t i = 0; goals && i < goals->n_domains; i++)
-		if (strcmp(goals->domains[i]->uuid, d->uuid) == 0)
-			return goals->domains[i]->n_sets != 0;
+	for (size_t i = 0; goals && i < goals->n_domains; i++) {
+		const Gantry__FirewallDomain *one = goals->domains[i];
+
+		for (size_t k = 0; k < one->n_sets && strcmp(one->uuid, d->uuid) == 0; k++)
+			if (one->sets[k] >= goals->n_sets || firewall_ruleset_protects(goals->sets[one->sets[k]]))
+				return true;
+	}
 	return false;
+}
+
+void domain_firewall_set_infrastructure(struct host *h, struct infra_list *addresses)
+{
+	struct host_firewall *fw = get_firewall_state(h);
+
+	if (!infra_list_replace(&fw->infrastructure, addresses))
+		return;
+	fw->infrastructure_changed = true;
+	if (fw->filter)
+		port_filter_set_infrastructure(fw->filter, fw->infrastructure.items, fw->infrastructure.n);
 }
 
 bool domain_firewall_is_stale(struct host *h)
@@ -42,6 +59,8 @@ bool domain_firewall_is_stale(struct host *h)
 	struct host_firewall *fw = get_firewall_state(h);
 	const Gantry__FirewallGoals *goals = h->goals->firewall;
 
+	if (fw->infrastructure_changed)
+		return true;
 	if (fw->goals_count == h->goals_count)
 		return false;
 	if (goals && fw->goals ? !pb_equal(goals, fw->goals) : goals != fw->goals)
@@ -50,17 +69,18 @@ bool domain_firewall_is_stale(struct host *h)
 	return false;
 }
 
-static void detach_firewall_from_taps(struct host_firewall *fw, const struct filter_port *ports, size_t n)
+static int load_filter(struct host_firewall *fw, const struct filter_port *ports, size_t n, struct err *err)
 {
-	if (!fw->removed)
-		port_filter_detach_from_taps(ports, n);
-	port_filter_free(TAKE_PTR(fw->filter));
-	flow_log_free(&fw->log);
+	const int rc = port_filter_load_bpf(ports, n, &fw->filter, err);
+
+	if (rc == 0)
+		port_filter_set_infrastructure(fw->filter, fw->infrastructure.items, fw->infrastructure.n);
+	return rc;
 }
 
 static int apply_firewall_rules(struct host_firewall *fw, const struct filter_port *ports, size_t n, struct err *err)
 {
-	int rc = fw->filter ? 0 : port_filter_load_bpf(ports, n, &fw->filter, err);
+	int rc = fw->filter ? 0 : load_filter(fw, ports, n, err);
 
 	if (rc < 0)
 		return rc;
@@ -85,13 +105,11 @@ int domain_firewall_set_rules(struct host *h, const struct filter_port *ports, s
 		fw->goals = h->goals->firewall ? pb_clone(h->goals->firewall) : NULL;
 		fw->goals_count = h->goals_count;
 	}
-	if (fw->goals)
+	fw->infrastructure_changed = false;
+	if (fw->filter || n != 0)
 		rc = apply_firewall_rules(fw, ports, n, err);
-	else
-		detach_firewall_from_taps(fw, ports, n);
-	fw->removed = !fw->goals;
 	str_set(&fw->problem, rc < 0 ? err->text : unfiltered);
-	return rc < 0 && (fw->goals->n_sets != 0 || fw->goals->n_groups != 0) ? rc : 0;
+	return fw->filter || (fw->goals && (fw->goals->n_sets != 0 || fw->goals->n_groups != 0)) ? rc : 0;
 }
 
 void domain_firewall_reattach_bpf(struct host *h)
@@ -130,7 +148,7 @@ Gantry__MigrationConnections *domain_firewall_export_conntrack(const struct doma
 {
 	struct port_filter *filter = get_firewall_state(d->host)->filter;
 
-	if (!filter || !domain_firewall_is_enabled(d))
+	if (!filter || d->spec->n_nics == 0)
 		return NULL;
 	return port_filter_export_conntrack(filter, taps, d->spec->n_nics, MIGRATING_CONNECTIONS);
 }

@@ -4,14 +4,17 @@
 
 #include "agent/daemon/domain/client.h"
 #include "hypervisor/network/firewall/port_filter.h"
+#include "hypervisor/network/infra_scan.h"
 
-/* Whether the goals have a rule set for the domain. */
+/* Whether the goals have a rule set that protects the domain. */
 bool domain_firewall_is_enabled(const struct domain *d);
-/* Whether the goals have other rules than those of the last domain_firewall_set_rules(). */
+/* Sets what guests must not reach from the next domain_firewall_set_rules() on. Takes the list over. */
+void domain_firewall_set_infrastructure(struct host *h, struct infra_list *addresses);
+/* Whether the rules or the infrastructure have changed since the last domain_firewall_set_rules(). */
 bool domain_firewall_is_stale(struct host *h);
 /* Sets the rules for all taps of the host. unfiltered: why a protected domain is not; NULL: all are. A failure is
- * recorded, and is returned unless no rule set is in use. No guest may get a new tap then. Fails like
- * port_filter_load_bpf() or port_filter_set_rules(). */
+ * recorded, and is returned unless the kernel refuses the program while no rule set is in use. No guest may get a new
+ * tap then. Fails like port_filter_load_bpf() or port_filter_set_rules(). */
 int domain_firewall_set_rules(struct host *h, const struct filter_port *ports, size_t n, const char *unfiltered,
 			      struct err *err);
 /* Attaches the filter again where somebody has removed it. */

@@ -272,6 +272,39 @@ static void tap_port_list_add_ovs(struct port_list *list, const struct host *h, 
 	tap_port_list_add(list, tap, nic);
 }
 
+static const Gantry__Network *find_cluster_network(const struct host *h, const Gantry__Nic *nic)
+{
+	for (size_t i = 0; nic && h->goals && i < h->goals->n_networks; i++)
+		if (strcmp(h->goals->networks[i]->name, nic->bridge) == 0)
+			return h->goals->networks[i];
+	return NULL;
+}
+
+static uint32_t gateway_address_of_nic(const struct host *h, const Gantry__Nic *nic)
+{
+	const Gantry__Network *n = find_cluster_network(h, nic);
+	struct subnet subnet;
+
+	return n && subnet_parse(n->subnet, &subnet) ? subnet.first - 1 : 0;
+}
+
+int domain_ports_check_all_filtered(const struct host *h, struct err *err)
+{
+	for (size_t i = 0; i < h->goals->n_domains; i++) {
+		const Gantry__DomainSpec *spec = h->goals->domains[i]->spec;
+
+		for (size_t k = 0; spec && k < spec->n_nics; k++) {
+			const Gantry__Network *n = find_cluster_network(h, spec->nics[k]);
+
+			if (n && (network_is_sriov(n) || (network_is_ovs(n) && ovs_is_userspace(n->bridge))))
+				return err_set(err, ENOTSUP, "it cannot filter network '%s', which uses %s", n->name,
+					       network_is_sriov(n) ? "SR-IOV"
+								   : "the userspace datapath of Open vSwitch");
+		}
+	}
+	return 0;
+}
+
 static int set_tap_firewall_rules(struct host *h, struct err *err)
 {
 	_cleanup_free_ struct filter_port *ports = NULL;
@@ -285,7 +318,8 @@ static int set_tap_firewall_rules(struct host *h, struct err *err)
 			Gantry__Network network;
 
 			ports = mem_realloc(ports, mem_round_up_array_capacity(n + 1) * sizeof(*ports));
-			ports[n++] = (struct filter_port){*tap, d->uuid, nic ? nic->mac : "", nic ? nic->ip : ""};
+			ports[n++] = (struct filter_port){*tap, d->uuid, nic ? nic->mac : "", nic ? nic->ip : "",
+							  gateway_address_of_nic(h, nic)};
 			if (!nic || unfiltered.text[0] != '\0')
 				continue;
 			network = resolve_nic_network(h, nic, name);

@@ -33,3 +33,5 @@ int domain_ports_update_tap_rules(struct host *h, struct err *err);
 /* Repeats that at host.ports_check_ms, in case somebody has flushed the rules, and follows changes of the firewall at
  * once. A failure is a condition of the host. */
 void domain_ports_reconcile_tap_rules(struct host *h);
+/* Checks that the frames of all domains in the goals pass a tap's filter. -ENOTSUP: those of some network do not. */
+int domain_ports_check_all_filtered(const struct host *h, struct err *err);

@@ -13,6 +13,7 @@ struct replica_receiver;
 struct disk_key;
 struct goals_writer;
 struct host_bridges;
+struct host_isolation;
 struct host_networks;
 struct link_monitor;
 struct image_removal;
@@ -29,9 +30,10 @@ struct host_watchdog {
 
 struct agent {
 	struct host host;
-	uint64_t topology;		/* host_links.c: hash of the host's interfaces */
-	struct host_bridges *bridges;	/* host_bridge.h */
-	struct host_networks *networks; /* host_networks.h; NULL: not checked yet */
+	uint64_t topology;		  /* host_links.c: hash of the host's interfaces */
+	struct host_bridges *bridges;	  /* host_bridge.h */
+	struct host_isolation *isolation; /* host_isolation.h; NULL: no goals yet */
+	struct host_networks *networks;	  /* host_networks.h; NULL: not checked yet */
 	struct {
 		struct link_monitor *monitor; /* NULL: there is no choice */
 		uint64_t due_ms, hash;

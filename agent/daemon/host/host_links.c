@@ -6,6 +6,7 @@
 #include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/guest/arrival_check.h"
 #include "agent/daemon/host/host_bridge.h"
+#include "agent/daemon/host/host_isolation.h"
 #include "agent/daemon/host/host_networks.h"
 #include "lib/base/buf.h"
 #include "lib/base/log.h"
@@ -67,6 +68,7 @@ void host_links_reconcile(struct agent *a)
 {
 	const bool new_goals = host_networks_accept_goals(a);
 
+	host_isolation_update(a, new_goals);
 	if (new_goals || host_now_ms(&a->host) >= a->host.links_check_ms)
 		reconcile_links(a, new_goals);
 	domain_ports_reconcile_tap_rules(&a->host);
@@ -81,6 +83,16 @@ static void on_links_changed(void *data)
 		host_links_reconcile(a);
 }
 
+static void on_addresses_changed(void *data)
+{
+	struct agent *a = data;
+
+	if (a->stopping)
+		return;
+	host_isolation_update(a, true);
+	host_schedule_reconcile(&a->host);
+}
+
 static void on_filters_changed(void *data)
 {
 	struct agent *a = data;
@@ -88,6 +100,17 @@ static void on_filters_changed(void *data)
 	a->host.ports_check_ms = 0;
 	if (!a->stopping)
 		domain_ports_reconcile_tap_rules(&a->host);
+}
+
+static void on_nftables_changed(void *data)
+{
+	struct agent *a = data;
+
+	if (a->stopping)
+		return;
+	host_isolation_repair_rules(a);
+	host_networks_repair_rules(a);
+	on_filters_changed(a);
 }
 
 static void watch_netlink_subject(struct agent *a, enum netlink_subject subject, void (*changed)(void *data))
@@ -102,6 +125,8 @@ void host_links_init(struct agent *a)
 {
 	watch_netlink_subject(a, NETLINK_WATCH_LINKS, on_links_changed);
 	watch_netlink_subject(a, NETLINK_WATCH_TC, on_filters_changed);
-	watch_netlink_subject(a, NETLINK_WATCH_NFTABLES, on_filters_changed);
+	watch_netlink_subject(a, NETLINK_WATCH_NFTABLES, on_nftables_changed);
+	watch_netlink_subject(a, NETLINK_WATCH_IPV4, on_addresses_changed);
+	watch_netlink_subject(a, NETLINK_WATCH_IPV6, on_addresses_changed);
 	host_bridge_init(a);
 }

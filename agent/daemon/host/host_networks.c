@@ -15,6 +15,7 @@
 #include "agent/daemon/domain/domain_devices.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/conditions.h"
+#include "lib/base/limits.h"
 #include "lib/cluster/network_kind.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
@@ -32,6 +33,8 @@
 #define POLL_MS 5000
 #define LEASES_BYTES_MAX (16u << 20)
 #define DNSMASQ_USER "gantry-dnsmasq"
+#define CONNTRACK_MAX_PATH "/proc/sys/net/netfilter/nf_conntrack_max"
+#define CONNTRACK_MAX_USUAL 262144
 #define DNSMASQ_MS 10000 /* before the process is in the background */
 
 /* A network that was created; kept as it was then, to know what to remove. */
@@ -221,20 +224,32 @@ static int enable_sysctl(const char *path, struct err *err)
 	return fd < 0 || write(fd, "1", 1) != 1 ? err_set(err, errno, "%s: %s", path, strerror(errno)) : 0;
 }
 
+/* The file is missing until the first rules have loaded the kernel's module. */
+static uint32_t connections_per_domain(void)
+{
+	struct buf text = {0};
+	const unsigned long most =
+		atomic_file_read(CONNTRACK_MAX_PATH, 32, &text, NULL) < 0 ? 0 : strtoul(buf_str(&text), NULL, 10);
+
+	buf_free(&text);
+	return (most ?: CONNTRACK_MAX_USUAL) / LIMIT_GATEWAY_CONNTRACK_SHARE;
+}
+
 static int set_gateway_nft_rules(struct agent *a, struct err *err)
 {
 	struct host_networks *all = a->networks;
-	struct gateway_rules rules = {0};
+	struct gateway_rules rules = {.connections = connections_per_domain()};
 	_cleanup_free_ char *text = NULL;
 	bool mended = false, routes = false;
 	int rc;
 
 	for (const struct local_network *m = all->made; m; m = m->next) {
-		if (!m->serves || m->unwanted)
+		if (m->unwanted)
 			continue;
-		gateway_nft_rules_add(&rules, m->network);
-		routes |= m->network->type != GANTRY__NETWORK_TYPE__NETWORK_TYPE_ISOLATED;
+		gateway_nft_rules_add(&rules, m->network, m->serves);
+		routes |= m->serves && m->network->type != GANTRY__NETWORK_TYPE__NETWORK_TYPE_ISOLATED;
 	}
+	gateway_nft_rules_add_domains(&rules, a->host.goals->leases, a->host.goals->n_leases);
 	text = gateway_nft_rules_finish(&rules);
 	rc = nft_table_replace(&all->rules, text, err) ?: nft_table_repair(&all->rules, &mended, err);
 	if (rc == 0 && mended)
@@ -393,7 +408,7 @@ bool host_networks_accept_goals(struct agent *a)
 		return false;
 	if (first) {
 		a->networks = mem_alloc(sizeof(*a->networks));
-		a->networks->rules = (struct nft_table){.family = "ip", .name = "gantry_networks"};
+		a->networks->rules = (struct nft_table){.family = "ip", .name = "gantry_networks", .has_meters = true};
 		mark_orphaned_networks_unwanted(a);
 	}
 	rerouted = overlay_peers_update(a);
@@ -420,6 +435,12 @@ void host_networks_update(struct agent *a, bool changed)
 	for (size_t i = 0; i < goals->n_networks; i++)
 		reconcile_network(find_or_add_host_network(a, goals->networks[i]), goals->networks[i]);
 	reconcile_gateway_routing(a);
+}
+
+void host_networks_repair_rules(struct agent *a)
+{
+	if (a->networks && a->networks->rules.text && a->host.goals)
+		reconcile_gateway_routing(a);
 }
 
 void host_networks_describe_errors(const struct agent *a, struct buf *text)

@@ -10,6 +10,8 @@
 bool host_networks_accept_goals(struct agent *a);
 /* Compares the networks with the accepted goals, and repairs them. Without `changed` at most every few seconds. */
 void host_networks_update(struct agent *a, bool changed);
+/* Restores the gateway's nftables table if somebody has changed it. */
+void host_networks_repair_rules(struct agent *a);
 /* Appends the errors of all networks, separated by "; ". */
 void host_networks_describe_errors(const struct agent *a, struct buf *text);
 /* Why this network does not work here; NULL: it does. Valid until the next update. */

@@ -21,6 +21,7 @@
 #include "agent/daemon/guest/domain_save.h"
 #include "agent/daemon/host/host_bridge.h"
 #include "agent/daemon/host/host_info.h"
+#include "agent/daemon/host/host_isolation.h"
 #include "agent/daemon/host/host_networks.h"
 #include "agent/daemon/host/image_task.h"
 #include "agent/daemon/host/maintenance.h"
@@ -229,6 +230,7 @@ static void report_storage_pools(const struct agent *a, Gantry__AgentReport *rep
 		Gantry__PoolReport *pool = pb_clone(pools[i]);
 		if (!changing)
 			pool->capacity_bytes = pool->free_bytes = 0;
+		pb_set_string_array(&pool->servers, &pool->n_servers, NULL, 0); /* each host finds them itself */
 		PB_APPEND(report, pools, pool);
 	}
 }
@@ -266,6 +268,7 @@ static Gantry__AgentReport *build_agent_report(const struct agent *a, bool chang
 	maintenance_report(a, report);
 	report_storage_pools(a, report, changing);
 	host_bridge_report(a, report);
+	host_isolation_report(a, report);
 	host_networks_report(a, report);
 	return report;
 }

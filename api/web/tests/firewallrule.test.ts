@@ -28,3 +28,9 @@ test("firewall rule has a protocol number only for another IP protocol", () => {
   assert.equal(ruleOf({ ...vrrp, protocol: "tcp" }).ip_protocol, 0);
   assert.deepEqual(argsOfRule(vrrp), ["in", "ip/112", "from", "@tier=app"]);
 });
+
+test("exceptions from the isolation have the words of the command line", () => {
+  const any = { ...draft, protocol: "any", peer: "10.0.0.9" };
+  assert.deepEqual(argsOfRule({ ...any, direction: "infra" }), ["infra", "any", "to", "10.0.0.9"]);
+  assert.deepEqual(argsOfRule({ ...any, direction: "spoof" }), ["spoof", "any", "from", "10.0.0.9"]);
+});

@@ -384,6 +384,10 @@ const struct command commands_firewall[] = {
 		 "@KEY=VALUE, @KEY or @all. The first rule creates the set, which has no effect until 'fw use'.\n\n"
 		 "A domain that uses a set accepts only the connections that a rule allows. It can open any "
 		 "connection until one of its sets has an 'out' rule. 'in none' and 'out none' allow nothing.\n\n"
+		 "No guest reaches the hosts and their servers, unless a rule 'infra SERVICE to PEER' allows it. "
+		 "'spoof any from PEER' lets it send from their addresses. PEER is no domain in these exceptions, and "
+		 "a set that has only exceptions closes nothing.\n\n"
+		 "  clusterctl fw add monitoring infra tcp/9100 to any\n"
 		 "  clusterctl fw add web in tcp/443 from any\n"
 		 "  clusterctl fw add db in tcp/5432 from @tier=app",
 	 .options = {{"comment", 0, "TEXT", "why the rule is there", ARG_TEXT}, DRY_RUN}},

@@ -11,7 +11,7 @@ static int compare_name_strings(const void *a, const void *b)
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-/* covered: by the position of a domain; is set for those that use the set. */
+/* covered: by the position of a domain; is set for those that the set protects. */
 static void add_domains_using_rule_set(const Gantry__ClusterModel *s, const Gantry__FirewallSet *set, bool *covered,
 				       Gantry__FirewallSetStatus *status, size_t shown)
 {
@@ -20,7 +20,7 @@ static void add_domains_using_rule_set(const Gantry__ClusterModel *s, const Gant
 	for (size_t i = 0; set->n_who && i < s->n_domains; i++) {
 		if (s->domains[i]->is_template || !firewall_ruleset_covers_domain(set, s->domains[i]))
 			continue;
-		covered[i] = true;
+		covered[i] = covered[i] || firewall_ruleset_protects(set);
 		names[status->domain_count++] = s->domains[i]->spec->name;
 	}
 	qsort(names, status->domain_count, sizeof(*names), compare_name_strings);

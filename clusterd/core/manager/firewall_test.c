@@ -3,12 +3,16 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "clusterd/core/model/cluster/infrastructure.h"
 #include "lib/cluster/firewall_owners.h"
 #include "clusterd/core/model/model_internal.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/network_kind.h"
 
 #define IN GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_IN
 #define OUT GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_OUT
+#define ICMP_PROTOCOL 1
+#define DNS_PORT 53
 #define MAX_PEERS_SHOWN 6
 #define NOTE(tested, ...)                                                                                              \
 	pb_array_insert(&(tested)->notes, &(tested)->n_notes, (tested)->n_notes, str_printf(__VA_ARGS__))
@@ -166,6 +170,11 @@ static char *explain_firewall_verdict(const Gantry__FirewallSet *const *sets, si
 	}
 	for (size_t i = 0; i < n; i++)
 		pb_string_append(&verdict->sets, &verdict->n_sets, sets[i]->name);
+	if (packet->direction == FIREWALL_DIRECTION(INFRA))
+		return str_dup(
+			"refused, because the address belongs to the infrastructure and no 'infra' rule allows it");
+	if (decided.allowed && n && packet->direction == IN)
+		return str_dup("allowed, because its sets have only exceptions");
 	if (decided.allowed)
 		return str_dup(n ? "allowed, because its sets have no 'out' rule" : "allowed, because it uses no set");
 	for (size_t i = 0; i < n; i++)
@@ -203,6 +212,19 @@ static void evaluate_endpoint_firewall(const struct model *m, const struct endpo
 		     unfiltered->bridge);
 }
 
+static bool is_gateway_service(const struct model *m, const struct endpoint *from, const char *to,
+			       const struct firewall_packet *packet)
+{
+	for (size_t i = 0; i < count_firewall_endpoint_nics(from); i++) {
+		const Gantry__Network *n = model_network(m, from->d->spec->nics[i]->bridge);
+		struct subnet subnet;
+
+		if (n && subnet_parse(n->subnet, &subnet) && ipv4_parse(to) == subnet.first - 1)
+			return packet->ip_protocol == ICMP_PROTOCOL || packet->port == DNS_PORT;
+	}
+	return false;
+}
+
 int firewall_test_connection(const struct model *m, const Gantry__CtlFirewallTest *test,
 			     Gantry__CtlFirewallTested **ret, struct err *err)
 {
@@ -222,6 +244,9 @@ int firewall_test_connection(const struct model *m, const Gantry__CtlFirewallTes
 	(*ret)->allowed = true;
 	resolve_firewall_test_path(m, &from, &to, *ret);
 	packet.direction = OUT;
+	if (to.by_address && infrastructure_has_address(m->state, test->to) &&
+	    !is_gateway_service(m, &from, test->to, &packet))
+		packet.direction = FIREWALL_DIRECTION(INFRA);
 	if (from.d)
 		evaluate_endpoint_firewall(m, &from, &to, packet, *ret);
 	packet.direction = IN;

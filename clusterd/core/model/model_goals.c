@@ -1,6 +1,7 @@
 /* Derives the goals of an agent from the model. */
 #include <stdlib.h>
 
+#include "clusterd/core/model/cluster/infrastructure.h"
 #include "lib/cluster/backup_owner.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/model/migrations/migration_check.h"
@@ -214,6 +215,7 @@ Gantry__AgentGoals *model_borrow_agent_goals(const struct model *m, const char *
 	model__build_network_goals(m, goals, host);
 	model__add_bridges_to_goals(m, goals, host);
 	model__build_firewall_goals(m, goals);
+	goals->infrastructure = infrastructure_of_model(m->state);
 	model__add_disk_fence_goals(m, goals);
 	goals->maintenance = model__build_host_maintenance_goal(m, host);
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
@@ -272,6 +274,7 @@ void model_borrowed_goals_free(Gantry__AgentGoals *view)
 	free(view->networks);
 	free(view->bridges);
 	model__free_firewall_goals(view->firewall);
+	infrastructure_free(view->infrastructure);
 	free(view->images_to_remove);
 	free(view->disk_fences);
 	free(view->maintenance);

@@ -289,12 +289,9 @@ static struct api_firewall *query_firewall_on_hosts(struct api_client *client, u
 	q->hosts = mem_alloc(m->state->n_hosts * sizeof(*q->hosts));
 	q->api->pending++;
 	client->firewall = q;
-	for (size_t i = 0; m->state->n_firewall_sets && i < m->state->n_hosts; i++)
+	for (size_t i = 0; i < m->state->n_hosts; i++)
 		if (m->state->hosts[i]->mode != GANTRY__HOST_MODE__HOST_MODE_ASLEEP)
 			query_host_firewall(q, m->state->hosts[i]);
-	if (!m->state->n_firewall_sets)
-		pb_string_append(&q->notes, &q->n_notes,
-				 "the hosts watch the guests' connections only while the cluster has a rule set");
 	schedule_firewall_query_work(q);
 	return q;
 }

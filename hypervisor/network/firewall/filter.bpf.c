@@ -6,6 +6,9 @@
 #define OTHER_IDLE_S 180 /* all but TCP, and TCP that is unanswered or has ended */
 #define FRAGMENTS_S 30
 #define SEEN_AGAIN_S 60
+#define DNS_PORT 53
+#define DHCP_SERVER_PORT 67
+#define DHCP_CLIENT_MAC_OFFSET 28
 #define FIRST_EPHEMERAL_PORT 32768
 
 #define TABLE(name, kind, key_type, value_type, entries, flags)                                                        \
@@ -24,9 +27,21 @@ HASH(nics, struct filter_nic_key, struct filter_nic, 2 * LIMIT_DOMAINS);
 HASH(owned, struct filter_owned_key, __u8, 8 * LIMIT_DOMAINS);
 HASH(rules, struct filter_rule_key, struct filter_rule, 2 * LIMIT_FIREWALL_RULES);
 HASH(members, struct filter_member_key, __u8, 4 * LIMIT_FIREWALL_MEMBERS); /* in their group and FILTER_ANY_GROUP */
-TABLE(FILTER_CONNECTIONS, BPF_MAP_TYPE_LRU_HASH, struct filter_connection_key, struct filter_connection,
-      LIMIT_FIREWALL_CONNECTIONS, 0);
-HASH(flows, struct filter_flow_key, __u64, 64 * LIMIT_FIREWALL_FLOWS);
+TABLE(prefixes, BPF_MAP_TYPE_LPM_TRIE, struct filter_prefix_key, __u8, 2 * LIMIT_INFRA_ADDRESSES, BPF_F_NO_PREALLOC);
+struct connections_of_tap {
+	__uint(type, BPF_MAP_TYPE_LRU_HASH);
+	__uint(key_size, sizeof(struct filter_connection_key));
+	__uint(value_size, sizeof(struct filter_connection));
+	__uint(max_entries, 1); /* the agent chooses it */
+};
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH_OF_MAPS);
+	__uint(key_size, sizeof(__u32));
+	__uint(max_entries, LIMIT_DOMAINS);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__array(values, struct connections_of_tap);
+} FILTER_CONNECTIONS SEC(".maps");
+HASH(flows, struct filter_flow_key, __u64, 16 * LIMIT_DOMAIN_NICS * LIMIT_FIREWALL_FLOWS);
 HASH(counters, struct filter_counter_key, __u64, 4 * LIMIT_DOMAINS);
 
 /* A connection as the rules see it, and what they say. Its first part is the key of its flow. */
@@ -71,6 +86,51 @@ static __always_inline bool is_in_firewall_group(const struct query *q, __u16 gr
 	else
 		key.mac = *mac;
 	return bpf_map_lookup_elem(&members, &key);
+}
+
+/* ---- the infrastructure (docs/internals/isolation.md) ---- */
+
+/* Looks for the MAC or the IP address of the flow's peer. Global like parse_ip_packet(). */
+__noinline int is_peer_infrastructure(const struct query *q, int by_mac)
+{
+	struct filter_prefix_key key = {FILTER_PREFIX_BITS(128), .family = FILTER_MAC, .ip = {{0}}};
+
+	if (!q)
+		return false;
+	key.half = FILTER_HALF(q->state, FILTER_PREFIXES);
+	if (by_mac) {
+		key.mac = q->flow.peer_mac;
+	} else {
+		key.family = is_ipv4(&q->flow.peer) ? FILTER_IPV4 : FILTER_IPV6;
+		key.ip = q->flow.peer;
+	}
+	return bpf_map_lookup_elem(&prefixes, &key) != NULL;
+}
+
+static __always_inline bool is_gateway_service(const struct filter_flow_key *flow, const struct filter_nic *nic)
+{
+	return nic->gateway != 0 && is_ipv4(&flow->peer) && flow->peer.parts[3] == nic->gateway &&
+	       (flow->protocol == IPPROTO_ICMP || flow->port == DNS_PORT);
+}
+
+/* Changes the direction of an outgoing flow to FILTER_INFRA if it goes there, and returns whether it has done so. */
+__noinline int mark_flow_to_infrastructure(struct query *q)
+{
+	const struct filter_nic *nic = q && q->flow.direction == FILTER_OUT ? lookup_firewall_nic(q) : NULL;
+	bool found;
+
+	if (!nic || is_gateway_service(&q->flow, nic))
+		return false;
+	/* Nobody reports a server's link-local addresses, but a frame needs its MAC address or a group's to get there.
+	 */
+	if ((q->flow.peer.parts[0] & bpf_htonl(0xffc00000)) == bpf_htonl(0xfe800000))
+		found = q->flow.peer_mac.parts[0] & bpf_htons(0x0100) || is_peer_infrastructure(q, true) ||
+			is_peer_infrastructure(q, false);
+	else
+		found = is_peer_infrastructure(q, !q->flow.is_ip);
+	if (found)
+		q->flow.direction = FILTER_INFRA;
+	return found;
 }
 
 /* ---- the rules ---- */
@@ -122,7 +182,11 @@ __noinline int firewall_rules_allow_flow(struct query *q)
 	if (!nic)
 		return false;
 	q->rule_id = 0;
-	if (!nic->closed[q->flow.direction & 1])
+	/* No exception leads into the overlays. */
+	if (mark_flow_to_infrastructure(q) && q->flow.protocol == IPPROTO_UDP && q->flow.port == FILTER_VXLAN_PORT)
+		return false;
+	if (q->flow.direction == FILTER_IN ? !nic->closed[FILTER_IN]
+					   : q->flow.direction == FILTER_OUT && !nic->closed[FILTER_OUT])
 		return true;
 	search = *q; /* a loop takes its data only from the stack */
 	bpf_loop(nic->n_sets, match_firewall_rule_set, &search, 0);
@@ -162,7 +226,7 @@ __noinline int log_firewall_flow(const struct query *q, enum filter_verdict verd
 	key = q->flow;
 	key.verdict = verdict;
 	if (refused)
-		add_to_firewall_counter(q, FILTER_COUNT_REFUSED, q->flow.direction, more);
+		add_to_firewall_counter(q, FILTER_COUNT_REFUSED, q->flow.direction != FILTER_IN, more);
 	else if (q->rule_id != 0 && more != 0)
 		add_to_firewall_counter(q, FILTER_COUNT_RULE, q->rule_id, more);
 	value = bpf_map_lookup_elem(&flows, &key);
@@ -197,10 +261,17 @@ static __always_inline void make_ip_fragment_key(const struct frame *f, __u32 if
 	key->protocol = 0; /* in IPv6 only the first fragment tells it */
 }
 
+static __always_inline struct filter_connection *find_connection(const struct filter_connection_key *key)
+{
+	void *table = bpf_map_lookup_elem(&FILTER_CONNECTIONS, &key->ifindex);
+
+	return table ? bpf_map_lookup_elem(table, key) : NULL;
+}
+
 static __always_inline struct filter_connection *lookup_conntrack_entry(const struct filter_connection_key *key,
 									__u32 now_s)
 {
-	struct filter_connection *c = bpf_map_lookup_elem(&FILTER_CONNECTIONS, key);
+	struct filter_connection *c = find_connection(key);
 
 	return c && c->expires_s > now_s ? c : NULL;
 }
@@ -245,6 +316,7 @@ static __always_inline bool is_connection_still_allowed(struct filter_connection
 	c->expires_s = q->now_s + (lasts ? FILTER_TCP_IDLE_S : OTHER_IDLE_S);
 	if (q->now_s - c->counted_s >= SEEN_AGAIN_S) {
 		c->counted_s = q->now_s;
+		mark_flow_to_infrastructure(q);
 		log_firewall_flow(q, FILTER_ALLOWED, 0);
 	}
 	return true;
@@ -260,7 +332,7 @@ __noinline int passes_conntrack_fast_path(const struct frame *f, const struct qu
 	if (!f || !q || f->kind != FRAME_TRACKED || f->fragmented || f->tcp_flags & (TCP_FIN | TCP_RST))
 		return false;
 	make_conntrack_key(f, q->flow.ifindex, &key);
-	c = bpf_map_lookup_elem(&FILTER_CONNECTIONS, &key);
+	c = find_connection(&key);
 	if (!c || c->generation != FILTER_GENERATION(q->state) || !c->replied ||
 	    c->expires_s != q->now_s + (f->protocol == IPPROTO_TCP ? FILTER_TCP_IDLE_S : OTHER_IDLE_S))
 		return false;
@@ -278,10 +350,12 @@ static __always_inline void add_conntrack_entry(const struct filter_connection_k
 		.expires_s = q->now_s + idle_s,
 		.counted_s = q->now_s,
 		.peer_macs = {q->flow.peer_mac, q->flow.peer_mac},
-		.direction = q->flow.direction,
+		.direction = q->flow.direction != FILTER_IN,
 	};
+	void *table = bpf_map_lookup_elem(&FILTER_CONNECTIONS, &key->ifindex);
 
-	bpf_map_update_elem(&FILTER_CONNECTIONS, key, &c, BPF_ANY);
+	if (table)
+		bpf_map_update_elem(table, key, &c, BPF_ANY);
 }
 
 /* For a TCP connection that is older than the firewall. Otherwise a server that may connect to anything would keep
@@ -383,6 +457,40 @@ static __always_inline bool is_source_address_spoofed(const struct frame *f, con
 	return true;
 }
 
+static __always_inline bool is_forbidden_source(struct query *q, const struct filter_ip *ip)
+{
+	q->flow.peer = *ip;
+	return is_peer_infrastructure(q, false) && !firewall_rules_allow_flow(q);
+}
+
+/* Returns whether the guest sends from an address of the infrastructure without a rule for that. Overwrites the flow's
+ * peer with that address. */
+__noinline int poses_as_infrastructure(const struct frame *f, struct query *q, int may_spoof)
+{
+	bool poses;
+
+	if (!f || !q)
+		return true;
+	q->flow.direction = FILTER_SPOOF;
+	q->flow.peer_mac = f->from_mac;
+	poses = (f->claims && is_forbidden_source(q, &f->claimed)) ||
+		(f->is_ip && is_forbidden_source(q, &f->source)) || (!may_spoof && is_peer_infrastructure(q, true));
+	q->flow.direction = FILTER_OUT;
+	return poses;
+}
+
+/* A DHCP server believes the MAC address in a request, so a guest could release or decline the lease of another. */
+__noinline int is_dhcp_request_forged(struct __sk_buff *skb, const struct frame *f)
+{
+	struct filter_mac client;
+
+	if (!f || f->protocol != IPPROTO_UDP || f->destination_port != DHCP_SERVER_PORT)
+		return false;
+	return f->kind != FRAME_BASIC || f->fragmented ||
+	       bpf_skb_load_bytes(skb, f->at + DHCP_CLIENT_MAC_OFFSET, &client, sizeof(client)) != 0 ||
+	       !same_mac(&client, &f->from_mac);
+}
+
 static __always_inline bool firewall_allows_frame(struct __sk_buff *skb, const struct frame *f,
 						  const struct filter_nic *nic, struct query *q)
 {
@@ -390,7 +498,7 @@ static __always_inline bool firewall_allows_frame(struct __sk_buff *skb, const s
 	case FRAME_HIDDEN:
 		return false;
 	case FRAME_FOREIGN:
-		return !nic->closed[f->direction & 1];
+		return !mark_flow_to_infrastructure(q) && !nic->closed[f->direction & 1];
 	case FRAME_BASIC:
 		return true;
 	case FRAME_FRAGMENT:
@@ -423,9 +531,13 @@ static __always_inline int filter_ethernet_frame(struct __sk_buff *skb, const __
 	q.flow.is_ip = f.is_ip;
 	q.flow.protocol = f.protocol;
 	q.flow.port = !f.is_ip ? f.ether_type : ip_protocol_has_ports(f.protocol) ? f.destination_port : 0;
-	q.flow.peer = direction == FILTER_OUT ? f.destination : f.source;
-	q.flow.peer_mac = direction == FILTER_OUT ? f.to_mac : f.from_mac;
-	spoofed = direction == FILTER_OUT && is_source_address_spoofed(&f, nic, &q);
+	spoofed = direction == FILTER_OUT &&
+		  (poses_as_infrastructure(&f, &q, nic->may_spoof) || is_source_address_spoofed(&f, nic, &q) ||
+		   (nic->gateway != 0 && is_dhcp_request_forged(skb, &f)));
+	if (!spoofed) {
+		q.flow.peer = direction == FILTER_OUT ? f.destination : f.source;
+		q.flow.peer_mac = direction == FILTER_OUT ? f.to_mac : f.from_mac;
+	}
 	if (spoofed || !firewall_allows_frame(skb, &f, nic, &q)) {
 		log_firewall_flow(&q, spoofed ? FILTER_SPOOFED : FILTER_REFUSED, 1);
 		return TC_ACT_SHOT;

@@ -6,8 +6,10 @@
 
 #include "lib/base/limits.h"
 
-/* The values of FirewallDirection. */
-enum { FILTER_IN, FILTER_OUT };
+/* The values of FirewallDirection. Frames and connections have only the first two. */
+enum { FILTER_IN, FILTER_OUT, FILTER_INFRA, FILTER_SPOOF };
+
+#define FILTER_VXLAN_PORT 4789
 
 struct filter_ip { /* IPv4 as ::ffff:a.b.c.d */
 	__u32 parts[4];
@@ -19,7 +21,7 @@ struct filter_mac {
 
 /* ---- Written by the agent. Each of these tables has two halves, of which the program reads one. ---- */
 
-enum filter_table { FILTER_NICS, FILTER_OWNED, FILTER_RULES, FILTER_MEMBERS, FILTER_TABLES };
+enum filter_table { FILTER_NICS, FILTER_OWNED, FILTER_RULES, FILTER_MEMBERS, FILTER_PREFIXES, FILTER_TABLES };
 
 /* The state is one word, so that one store changes all tables. Bit i is the half of table i in use. The bits above
  * count: they are odd while the agent writes the other halves. */
@@ -32,8 +34,10 @@ struct filter_nic_key {
 };
 struct filter_nic {
 	struct filter_mac mac;
-	__u8 closed[2]; /* by direction: only rules allow connections */
-	__u32 n_sets;
+	__u8 closed[2];	 /* by direction: only rules allow connections */
+	__u32 gateway;	 /* of its network, in network byte order; 0: none */
+	__u16 may_spoof; /* it has such a rule */
+	__u16 n_sets;
 	__u8 sets[LIMIT_FIREWALL_SETS];
 };
 
@@ -72,10 +76,24 @@ struct filter_member_key {
 	};
 };
 
+enum filter_family { FILTER_IPV4, FILTER_IPV6, FILTER_MAC };
+
+/* An address or subnet of the infrastructure, in a table that finds the longest prefix. */
+struct filter_prefix_key {
+	__u32 bits; /* of all that follows */
+	__u32 half, family;
+	union {
+		struct filter_ip ip;
+		struct filter_mac mac;
+	};
+};
+#define FILTER_PREFIX_BITS(address_bits) (64 + (address_bits))
+
 /* ---- Written by the program. ---- */
 
-/* The next agent takes this table over if its name is the same. Give it a new name when its layout changes. */
-#define FILTER_CONNECTIONS connections_1
+/* Has a table of connections for each tap, by its ifindex, so that a guest can replace only its own connections. The
+ * next agent takes it over if its name is the same. Give it a new name when a layout changes. */
+#define FILTER_CONNECTIONS connections_2
 #define FILTER_TCP_IDLE_S (5 * 24 * 3600) /* as in the connection tracking of Linux */
 
 struct filter_connection_key {

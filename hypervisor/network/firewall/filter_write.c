@@ -11,7 +11,10 @@
 
 #define PROTOCOL(x) GANTRY__FIREWALL_PROTOCOL__FIREWALL_PROTOCOL_##x
 
-_Static_assert((int)FILTER_OUT == (int)GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_OUT, "directions are the same");
+_Static_assert((int)FILTER_OUT == (int)FIREWALL_DIRECTION(OUT) && (int)FILTER_INFRA == (int)FIREWALL_DIRECTION(INFRA) &&
+		       (int)FILTER_SPOOF == (int)FIREWALL_DIRECTION(SPOOF),
+	       "directions are the same");
+_Static_assert(FILTER_VXLAN_PORT == FIREWALL_VXLAN_PORT, "ports are the same");
 _Static_assert(LIMIT_FIREWALL_SETS <= 256, "filter_nic.sets has a byte for each");
 
 static const __u8 present = 1;
@@ -98,6 +101,29 @@ static void add_firewall_group_members(struct filter_rows *rows, size_t group, c
 	}
 }
 
+/* ---- the infrastructure ---- */
+
+void port_filter_set_infrastructure(struct port_filter *f, char *const *addresses, size_t n)
+{
+	filter_write__free_bpf_map_rows(&f->prefixes);
+	for (size_t i = 0; i < n; i++) {
+		struct filter_prefix_key key = {FILTER_PREFIX_BITS(128), .family = FILTER_MAC, .ip = {{0}}};
+		struct firewall_peer subnet;
+
+		if (!firewall_mac_parse(addresses[i], (uint8_t *)&key.mac)) {
+			if (firewall_peer_parse(addresses[i], &subnet, NULL) < 0 || subnet.kind != FIREWALL_PEER_SUBNET)
+				continue;
+			/* A guest without an address yet sends from these. */
+			if (strcmp(addresses[i], "0.0.0.0") == 0 || strcmp(addresses[i], "::") == 0)
+				continue;
+			memcpy(&key.ip, subnet.ip, sizeof(key.ip));
+			key.family = strchr(addresses[i], ':') ? FILTER_IPV6 : FILTER_IPV4;
+			key.bits = FILTER_PREFIX_BITS(subnet.bits);
+		}
+		ADD_ROW(&f->prefixes, key, present);
+	}
+}
+
 /* ---- NICs ---- */
 
 static int compare_firewall_domains(const void *a, const void *b)
@@ -113,16 +139,31 @@ static void add_firewall_nic_ip_rows(struct filter_rows *rows, uint32_t ifindex,
 		ADD_ROW(rows, key, present);
 }
 
+static void add_nic_row(struct filter_rows *rows, const struct filter_port *port, uint32_t ifindex,
+			struct filter_nic nic)
+{
+	const struct filter_nic_key key = {.ifindex = ifindex};
+
+	if (ifindex == 0)
+		return;
+	(void)firewall_mac_parse(port->mac, (uint8_t *)&nic.mac); /* without one it owns none */
+	nic.gateway = htonl(port->gateway);
+	ADD_ROW(&rows[FILTER_NICS], key, nic);
+	add_firewall_nic_ip_rows(&rows[FILTER_OWNED], ifindex, port->ip);
+}
+
 /* The NIC of a domain that the goals do not list gets no row, so that it can neither send nor receive. */
 static int add_firewall_nic_rows(struct filter_rows *rows, const Gantry__FirewallGoals *goals,
 				 const struct filter_port *ports, const uint32_t *ifindexes, size_t n, struct err *err)
 {
 	_cleanup_free_ Gantry__FirewallDomain **sorted = mem_alloc((goals->n_domains + 1) * sizeof(*sorted));
-	bool closes_out[LIMIT_FIREWALL_SETS];
+	bool closes_in[LIMIT_FIREWALL_SETS], closes_out[LIMIT_FIREWALL_SETS], spoofs[LIMIT_FIREWALL_SETS];
 
-	for (size_t i = 0; i < goals->n_sets; i++)
-		closes_out[i] = firewall_is_default_deny((const Gantry__FirewallSet *const *)&goals->sets[i], 1,
-							 (Gantry__FirewallDirection)FILTER_OUT);
+	for (size_t i = 0; i < goals->n_sets; i++) {
+		closes_in[i] = firewall_ruleset_protects(goals->sets[i]);
+		closes_out[i] = firewall_ruleset_has_direction(goals->sets[i], FIREWALL_DIRECTION(OUT));
+		spoofs[i] = firewall_ruleset_has_direction(goals->sets[i], FIREWALL_DIRECTION(SPOOF));
+	}
 	for (size_t i = 0; i < goals->n_domains; i++)
 		sorted[i] = goals->domains[i];
 	qsort(sorted, goals->n_domains, sizeof(*sorted), compare_firewall_domains);
@@ -130,23 +171,21 @@ static int add_firewall_nic_rows(struct filter_rows *rows, const Gantry__Firewal
 		const Gantry__FirewallDomain wanted = {.uuid = (char *)ports[i].uuid}, *name = &wanted;
 		Gantry__FirewallDomain **d =
 			bsearch(&name, sorted, goals->n_domains, sizeof(*sorted), compare_firewall_domains);
-		const struct filter_nic_key key = {.ifindex = ifindexes[i]};
 		struct filter_nic nic = {0};
 
-		if (!d || key.ifindex == 0)
+		if (!d)
 			continue;
-		(void)firewall_mac_parse(ports[i].mac, (uint8_t *)&nic.mac); /* without one it owns none */
 		for (; nic.n_sets < (*d)->n_sets; nic.n_sets++) {
 			const uint32_t set = (*d)->sets[nic.n_sets];
 
 			if (set >= goals->n_sets || nic.n_sets >= goals->n_sets)
 				return err_set(err, EINVAL, "a rule set of domain %s is missing", ports[i].uuid);
 			nic.sets[nic.n_sets] = set;
-			nic.closed[FILTER_IN] = true;
+			nic.may_spoof |= spoofs[set];
+			nic.closed[FILTER_IN] |= closes_in[set];
 			nic.closed[FILTER_OUT] |= closes_out[set];
 		}
-		ADD_ROW(&rows[FILTER_NICS], key, nic);
-		add_firewall_nic_ip_rows(&rows[FILTER_OWNED], key.ifindex, ports[i].ip);
+		add_nic_row(rows, &ports[i], ifindexes[i], nic);
 	}
 	return 0;
 }
@@ -173,10 +212,12 @@ static int compile_firewall_rules(struct filter_rows *rows, const Gantry__Firewa
 
 /* ---- the kernel's tables ---- */
 
-static void set_double_buffer_index_in_keys(struct filter_rows *rows, uint32_t half)
+static void set_double_buffer_index_in_keys(struct filter_rows *rows, enum filter_table table, uint32_t half)
 {
+	const size_t offset = table == FILTER_PREFIXES ? offsetof(struct filter_prefix_key, half) : 0;
+
 	for (size_t i = 0, size = rows->n ? rows->keys.len / rows->n : 0; i < rows->n; i++)
-		memcpy(rows->keys.data + i * size, &half, sizeof(half));
+		memcpy(rows->keys.data + i * size + offset, &half, sizeof(half));
 }
 
 static bool same_firewall_map_rows(const struct filter_rows *a, const struct filter_rows *b)
@@ -205,7 +246,7 @@ static int write_firewall_map_buffer(struct port_filter *f, enum filter_table ta
 	delete_firewall_map_rows(f->tables[table], written);
 	*written = *rows;
 	*rows = (struct filter_rows){0};
-	set_double_buffer_index_in_keys(written, half);
+	set_double_buffer_index_in_keys(written, table, half);
 	return n ? bpf_map_update_batch(f->tables[table], written->keys.data, written->values.data, &n, NULL) : 0;
 }
 
@@ -218,7 +259,7 @@ static int swap_in_firewall_maps(struct port_filter *f, struct filter_rows *rows
 		const uint32_t half = FILTER_HALF(writing, table);
 		int rc;
 
-		set_double_buffer_index_in_keys(&rows[table], half);
+		set_double_buffer_index_in_keys(&rows[table], table, half);
 		if (same_firewall_map_rows(&rows[table], &f->written[table][half]))
 			continue;
 		changed |= 1u << table;
@@ -236,10 +277,16 @@ int filter_write__update_bpf_maps(struct port_filter *f, const Gantry__FirewallG
 				  const struct filter_port *ports, const uint32_t *ifindexes, size_t n, struct err *err)
 {
 	struct filter_rows rows[FILTER_TABLES] = {0};
-	int rc = compile_firewall_rules(rows, goals, err);
+	int rc = 0;
 
-	if (rc == 0)
-		rc = add_firewall_nic_rows(rows, goals, ports, ifindexes, n, err);
+	if (goals)
+		rc = compile_firewall_rules(rows, goals, err)
+			     ?: add_firewall_nic_rows(rows, goals, ports, ifindexes, n, err);
+	for (size_t i = 0; !goals && i < n; i++)
+		add_nic_row(rows, &ports[i], ifindexes[i], (struct filter_nic){0});
+	buf_append(&rows[FILTER_PREFIXES].keys, f->prefixes.keys.data, f->prefixes.keys.len);
+	buf_append(&rows[FILTER_PREFIXES].values, f->prefixes.values.data, f->prefixes.values.len);
+	rows[FILTER_PREFIXES].n = f->prefixes.n;
 	if (rc == 0)
 		rc = swap_in_firewall_maps(f, rows, err);
 	for (size_t i = 0; i < FILTER_TABLES; i++)

@@ -141,7 +141,8 @@ static int find_bpf_maps(struct port_filter *f)
 	static const char *const names[FILTER_TABLES] = {[FILTER_NICS] = "nics",
 							 [FILTER_OWNED] = "owned",
 							 [FILTER_RULES] = "rules",
-							 [FILTER_MEMBERS] = "members"};
+							 [FILTER_MEMBERS] = "members",
+							 [FILTER_PREFIXES] = "prefixes"};
 	void *state = mmap(NULL, sizeof(*f->state), PROT_READ | PROT_WRITE, MAP_SHARED,
 			   bpf_object__find_map_fd_by_name(f->object, "state"), 0);
 
@@ -201,25 +202,12 @@ void port_filter_free(struct port_filter *f)
 		filter_write__free_bpf_map_rows(&f->written[i][0]);
 		filter_write__free_bpf_map_rows(&f->written[i][1]);
 	}
+	filter_write__free_bpf_map_rows(&f->prefixes);
 	free_firewall_tap_list(f);
 	free(f);
 }
 
 /* ---- the taps ---- */
-
-static int compare_firewall_taps(const void *a, const void *b)
-{
-	const struct filter_tap *x = a, *y = b;
-
-	return (x->ifindex > y->ifindex) - (x->ifindex < y->ifindex);
-}
-
-struct filter_tap *port_filter__find_tap(const struct port_filter *f, uint32_t ifindex)
-{
-	const struct filter_tap key = {.ifindex = ifindex};
-
-	return f->n_taps ? bsearch(&key, f->taps, f->n_taps, sizeof(key), compare_firewall_taps) : NULL;
-}
 
 /* A tap that fails does not keep the program from the others. */
 static int attach_missing_bpf_programs(struct port_filter *f, struct err *err)
@@ -244,13 +232,31 @@ static void replace_firewall_tap_list(struct port_filter *f, const struct filter
 		const struct filter_tap *old = port_filter__find_tap(f, ifindexes[i]);
 
 		if (ifindexes[i] != 0)
-			taps[n_taps++] =
-				(struct filter_tap){ifindexes[i], str_dup(ports[i].uuid), old && old->attached};
+			taps[n_taps++] = (struct filter_tap){ifindexes[i], str_dup(ports[i].uuid), old && old->attached,
+							     old ? old->connections : 0};
 	}
 	qsort(taps, n_taps, sizeof(*taps), compare_firewall_taps);
 	free_firewall_tap_list(f);
 	f->taps = taps;
 	f->n_taps = n_taps;
+}
+
+/* A NIC that accepts everything needs its table only to answer the infrastructure, so a small one does. */
+static int reserve_connection_tables(struct port_filter *f, struct err *err)
+{
+	const struct filter_rows *rows = &f->written[FILTER_NICS][FILTER_HALF(*f->state, FILTER_NICS)];
+	const struct filter_nic_key *keys = (const void *)rows->keys.data;
+	const struct filter_nic *nics = (const void *)rows->values.data;
+	int rc = 0;
+
+	filter_read__prune_connections(f);
+	for (uint32_t i = 0; i < rows->n; i++) {
+		const uint32_t n =
+			nics[i].closed[FILTER_IN] ? LIMIT_FIREWALL_CONNECTIONS : LIMIT_FIREWALL_OPEN_CONNECTIONS;
+
+		rc = filter_read__reserve_connections(f, port_filter__find_tap(f, keys[i].ifindex), n, err) ?: rc;
+	}
+	return rc;
 }
 
 int port_filter_set_rules(struct port_filter *f, const Gantry__FirewallGoals *goals, const struct filter_port *ports,
@@ -265,7 +271,8 @@ int port_filter_set_rules(struct port_filter *f, const Gantry__FirewallGoals *go
 	if (rc < 0)
 		return rc;
 	replace_firewall_tap_list(f, ports, ifindexes, n);
-	return attach_missing_bpf_programs(f, err);
+	rc = reserve_connection_tables(f, err);
+	return attach_missing_bpf_programs(f, err) ?: rc;
 }
 
 int port_filter_reattach_bpf(struct port_filter *f, bool *ret_mended, struct err *err)

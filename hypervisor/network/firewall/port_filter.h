@@ -16,7 +16,8 @@ struct filter_port {
 	const char *ifname; /* the tap */
 	const char *uuid;
 	const char *mac;
-	const char *ip; /* Nic.ip */
+	const char *ip;	  /* Nic.ip */
+	uint32_t gateway; /* the IPv4 address at which its network has DHCP and DNS, in host byte order; 0: none */
 };
 
 struct port_filter;
@@ -29,9 +30,13 @@ void port_filter_free(struct port_filter *f);
 /* Removes the programs from these taps, whichever process has attached them. */
 void port_filter_detach_from_taps(const struct filter_port *ports, size_t n);
 
+/* Sets the IP addresses, subnets and MAC addresses that guests can neither reach nor use, from the next
+ * port_filter_set_rules() on. Ignores other texts. */
+void port_filter_set_infrastructure(struct port_filter *f, char *const *addresses, size_t n);
 /* Replaces the rules of all taps, atomically for passing frames, and attaches the program to new taps. Only the tables
  * that change are written. If the goals are invalid (-EINVAL) or too large (-E2BIG), the old rules stay. Collect the
- * flows first: those of taps that are no longer listed are lost. Also fails like port_filter_reattach_bpf(). */
+ * flows first: those of taps that are no longer listed are lost. goals: NULL if the cluster has no rule set. Also fails
+ * like port_filter_reattach_bpf(). */
 int port_filter_set_rules(struct port_filter *f, const Gantry__FirewallGoals *goals, const struct filter_port *ports,
 			  size_t n, struct err *err);
 /* Attaches the program again wherever somebody has removed it, and then sets *ret_mended. -EBUSY: another filter has
@@ -41,8 +46,8 @@ int port_filter_reattach_bpf(struct port_filter *f, bool *ret_mended, struct err
 /* Moves the counters and flows from the kernel into the log. now_ms: wall clock. */
 void port_filter_collect_flows(struct port_filter *f, struct flow_log *log, uint64_t now_ms);
 
-/* Returns the open connections of these taps, at most `most`; MigrationConnection.nic is the position in `taps`. Reads
- * the connections of the whole host. Owner: caller. */
+/* Returns the open connections of these taps, at most `most`; MigrationConnection.nic is the position in `taps`.
+ * Owner: caller. */
 Gantry__MigrationConnections *port_filter_export_conntrack(struct port_filter *f, char *const *taps, size_t n,
 							   size_t most);
 /* Adds connections from another host, and skips invalid ones. The rules judge each at its next packet. */

@@ -8,8 +8,8 @@ from lab.support.ovs_by_hand import start_ovs
 
 from labkit.cluster import wait_until
 from labkit.codes import Status, assert_refused
-from labkit.layout import HUB_ADDRESS
 
+OUTSIDE = "10.79.0.200"  # of the hub, whose first address belongs to the infrastructure
 NIC_UP = "until ip link set eth1 up; do sleep 0.2; done"  # the guest takes a moment to find a new NIC
 marks = itertools.count(100)
 
@@ -41,6 +41,7 @@ def reaches(cluster, guest, whom):
 @pytest.fixture(scope="module")
 def guests(cluster):
     """Two hosts' domains, with a second NIC in the network `lan`, which takes its address by DHCP."""
+    assert cluster.lab.spawn_in_hub(["ip", "addr", "add", OUTSIDE, "dev", "lo"]).wait() == 0
     cluster.ctl("net", "create", "lan", "nat:10.5.0.0/24")
     wait_until("it has a gateway", lambda: network(cluster, "lan")["gateway"], 30)
     for name, host in (("one", "hostA"), ("two", "hostB")):
@@ -50,17 +51,18 @@ def guests(cluster):
         assert can(cluster, name, NIC_UP)
         wait_until("it has a lease", lambda name=name, mine=mine: can(
             cluster, name, f"udhcpc -i eth1 -n -q -f -s /bin/true 2>&1 | grep -q 'lease of {mine} '"), 30, 1)
-        assert can(cluster, name, f"ip addr add {mine}/24 dev eth1 && ip route add {HUB_ADDRESS} via 10.5.0.1")
+        assert can(cluster, name, f"ip addr add {mine}/24 dev eth1 && ip route add {OUTSIDE} via 10.5.0.1")
     return "one", "two"
 
 
 def test_domains_reach_each_other_and_outside_from_any_host(cluster, guests):
     one, two = guests
     assert address(cluster, one) != address(cluster, two)
-    assert reaches(cluster, two, address(cluster, one)) and reaches(cluster, two, HUB_ADDRESS)
+    assert reaches(cluster, two, address(cluster, one)) and reaches(cluster, two, OUTSIDE)
+    assert reaches(cluster, two, "10.5.0.1")
     assert can(cluster, two, "nslookup one 10.5.0.1 | grep -q 'Name:.*one'")
     cluster.ctl("migrate", one, "hostC")
-    assert reaches(cluster, two, address(cluster, one)) and reaches(cluster, one, HUB_ADDRESS)
+    assert reaches(cluster, two, address(cluster, one)) and reaches(cluster, one, OUTSIDE)
 
 
 def test_guest_cannot_spoof_ip_address(cluster, guests):
@@ -87,7 +89,7 @@ def test_nic_address_changes_on_running_domain(cluster, guests):
         cluster, one, f"ping -c 1 -W 2 -I {new} {address(cluster, two)}"), 10, 1)
     assert not can(cluster, one, f"ping -c 1 -W 2 -I {old} {address(cluster, two)}")
     assert can(cluster, one, f"ip addr del {old}/24 dev eth1 && ip addr add {new}/24 dev eth1; "
-                             f"ip route add {HUB_ADDRESS} via 10.5.0.1; true")
+                             f"ip route add {OUTSIDE} via 10.5.0.1; true")
 
 
 def test_new_nic_reuses_address_of_detached_nic_immediately(cluster, guests):
@@ -99,7 +101,7 @@ def test_new_nic_reuses_address_of_detached_nic_immediately(cluster, guests):
     assert can(cluster, two, NIC_UP)
     wait_until("it has the lease", lambda: can(
         cluster, two, f"udhcpc -i eth1 -n -q -f -s /bin/true 2>&1 | grep -q 'lease of {nic['ip']} '"), 30, 1)
-    assert can(cluster, two, f"ip addr add {nic['ip']}/24 dev eth1 && ip route add {HUB_ADDRESS} via 10.5.0.1")
+    assert can(cluster, two, f"ip addr add {nic['ip']}/24 dev eth1 && ip route add {OUTSIDE} via 10.5.0.1")
 
 
 def test_cloned_domain_gets_its_own_ip_address(cluster, guests):
@@ -115,7 +117,7 @@ def test_network_gateway_fails_over(cluster, guests):
     other = one if cluster.domain(one)["host"] != lost else two
     cluster.lab.kill(lost)
     wait_until("another host is it", lambda: network(cluster, "lan")["gateway"] != lost, 60, 1)
-    wait_until("the world is there again", lambda: reaches(cluster, other, HUB_ADDRESS), 60, 1)
+    wait_until("the world is there again", lambda: reaches(cluster, other, OUTSIDE), 60, 1)
     cluster.switch_on(lost)
 
 
@@ -133,12 +135,13 @@ def test_net_check_reports_blocked_forwarding_duplicate_ip_and_blocked_vxlan(clu
     firewall = "table ip filter { chain FORWARD { type filter hook forward priority 0; policy drop; }; }"
     lab.exec(gateway, ["nft", firewall])
     # A machine with the same address: the end of a cable into the bridge.
-    lab.exec(other, ["sh", "-c", "ip link add twin type veth peer name twinport && ip link set twinport master gnet1 up"
-                     f" && ip link set twin up && ip addr add {address(cluster, one)}/32 dev twin"])
+    lab.exec(other, ["sh", "-ec", "ip netns add twin; ip link add twinport type veth peer name twin netns twin; "
+                     "ip link set twinport master gnet1 up; ip -n twin link set twin up; "
+                     f"ip -n twin addr add {address(cluster, one)}/32 dev twin"])
     wrong = {("not-forwarded", f"network lan on {gateway}"), ("double-address", f"domain {one}")}
     assert found(cluster, "lan") == wrong
     lab.exec(gateway, ["nft", "delete", "table", "ip", "filter"])
-    lab.exec(other, ["ip", "link", "del", "twin"])
+    lab.exec(other, ["ip", "link", "del", "twinport"])
     # As when a switch lets nothing of the VXLAN pass.
     lab.exec(other, ["nft", "table inet cut { chain i { type filter hook input priority 0; udp dport 4789 drop; }; "
                             "chain o { type filter hook output priority 0; udp dport 4789 drop; }; }"])

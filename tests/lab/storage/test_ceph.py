@@ -135,6 +135,12 @@ def test_migration_on_ceph_blocklists_no_client(cluster, ceph):
     assert ceph.refused() == before
 
 
+def test_hosts_learn_the_addresses_of_ceph_daemons(cluster, ceph):
+    """To keep guests from them."""
+    learnt = lambda: cluster.lab.exec("hostA", ["cat", "/run/gantry/infrastructure"], check=False).stdout  # noqa: E731
+    wait_until("the monitors have named them", lambda: "10.79.0.254" in learnt().split(), 60)
+
+
 def test_rbd_volume_is_resized_online(cluster, ceph):
     size = info(ceph, IMAGE)["size"] + 16 * MIB
     cluster.ctl("vol", "resize", f"{POOL}/shop", "+16M")

@@ -60,13 +60,13 @@ def assert_firewall_holds(cluster, kind, link=None, nic=""):
     cluster.ctl("fw", "use", "jail", "--for", "@all")
     four, six = heard()
     run_guest(cluster, HOST, f"bridge=lan,mac={MAC}{nic}", f"{SUBNET}.5", f"{SUBNET}.1", "gw.ipv6=1")
-    tried = {(*way, host) for way in (("out", "udp/7900"), ("in", "udp/9")) for host in (f"{SUBNET}.1", HOST6)}
+    tried = {(*way, host) for way in (("infra", "udp/7900"), ("in", "udp/9")) for host in (f"{SUBNET}.1", HOST6)}
     wait_until("both directions are refused", lambda: tried <= refused(), 120, 1)
     assert heard() == (four, six)
-    cluster.ctl("fw", "add", "jail", "out", "udp", "to", f"{SUBNET}.1")
+    cluster.ctl("fw", "add", "jail", "infra", "udp", "to", f"{SUBNET}.1")
     wait_until("the rule lets IPv4 through", lambda: heard()[0] > four, 60, 1)
     assert heard()[1] == six
-    cluster.ctl("fw", "add", "jail", "out", "udp", "to", HOST6)
+    cluster.ctl("fw", "add", "jail", "infra", "udp", "to", HOST6)
     wait_until("the rule lets IPv6 through", lambda: heard()[1] > six, 60, 1)
     cluster.ctl("fw", "add", "jail", "in", "udp/9", "from", HOST6)
     wait_until("the rule lets IPv6 in", let_in, 60, 1)

@@ -35,6 +35,14 @@ def in_order(cluster, name):
     return cluster.ctl("net", "check", name, check=False, timeout=60).returncode == 0
 
 
+@pytest.fixture(scope="module", autouse=True)
+def hosts_hear_ticks(cluster):
+    cluster.ctl("fw", "add", "ticks", "infra", "udp/7900", "to", "any")
+    cluster.ctl("fw", "use", "ticks", "--for", "@all")
+    yield
+    cluster.ctl("fw", "delete", "ticks", "--force")
+
+
 @pytest.fixture
 def office(cluster):
     """VLAN 42 of the hosts' own bridge; HERE has an address in it."""

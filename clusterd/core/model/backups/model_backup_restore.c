@@ -166,7 +166,8 @@ static void schedule_uefi_vars_restore(struct model_apply *a, const Gantry__CmdB
 static void warn_of_missing_firewall(struct model_apply *a, Gantry__Task *task, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < a->s->n_firewall_sets; i++)
-		if (firewall_ruleset_covers_domain(a->s->firewall_sets[i], d))
+		if (firewall_ruleset_protects(a->s->firewall_sets[i]) &&
+		    firewall_ruleset_covers_domain(a->s->firewall_sets[i], d))
 			return;
 	if (a->s->n_firewall_sets && d->spec->n_nics && !d->spec->isolated)
 		model__task_add_note(a, task, WARNING, "no firewall rule set protects %s; see 'clusterctl fw use'",

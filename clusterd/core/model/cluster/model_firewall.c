@@ -178,7 +178,8 @@ static void report_firewall_change(struct model_apply *a, const Gantry__Firewall
 		n += !a->s->domains[i]->is_template && firewall_ruleset_covers_domain(set, a->s->domains[i]);
 	buf_printf(&text, "rule set %s %s; ", set->name, done);
 	if (set->n_who)
-		buf_printf(&text, "it protects %zu domain%s", n, n == 1 ? "" : "s");
+		buf_printf(&text, "it %s %zu domain%s",
+			   firewall_ruleset_protects(set) ? "protects" : "makes exceptions for", n, n == 1 ? "" : "s");
 	else
 		buf_printf(&text, "it is not in use");
 	if (rule_set_restricts_egress(set) != was_closed)
@@ -227,6 +228,20 @@ static void remove_firewall_selector(Gantry__FirewallSet *set, const char *name)
 	}
 }
 
+/* Appends `in none` or `infra none` if a change of one rule would make the set open or close its domains by accident.
+ * Returns that rule, or NULL. */
+static Gantry__FirewallRule *keep_rule_set_purpose(Gantry__FirewallSet *set, bool protected)
+{
+	Gantry__FirewallRule *none;
+
+	if (firewall_ruleset_protects(set) == protected)
+		return NULL;
+	none = PB_NEW(Gantry__FirewallRule, gantry__firewall_rule__init);
+	none->direction = protected ? FIREWALL_DIRECTION(IN) : FIREWALL_DIRECTION(INFRA);
+	PB_APPEND(set, rules, none);
+	return none;
+}
+
 /* ---- the commands -------------------------------------------------------------- */
 
 int model__firewall_rule_create(struct model_apply *a, const Gantry__CmdFirewallRuleCreate *c)
@@ -239,6 +254,8 @@ int model__firewall_rule_create(struct model_apply *a, const Gantry__CmdFirewall
 	_cleanup_free_ char *text = firewall_rule_to_string(c->rule), *done = str_printf("has the new rule '%s'", text);
 	set = old ? pb_clone(old) : new_firewall_rule_set(c->set);
 	PB_APPEND(set, rules, pb_clone(c->rule));
+	if (old && old->n_who && firewall_ruleset_protects(old))
+		keep_rule_set_purpose(set, true);
 	return store_firewall_rule_set(a, set, done);
 }
 
@@ -259,6 +276,8 @@ int model__firewall_rule_delete(struct model_apply *a, const Gantry__CmdFirewall
 			    *done = str_printf("no longer has the rule '%s'", text);
 	set = pb_clone(old);
 	PB_REMOVE(set, rules, at);
+	if (old->rules[at]->direction != FIREWALL_DIRECTION(IN) || *old->rules[at]->peer) /* not `in none` itself */
+		keep_rule_set_purpose(set, firewall_ruleset_protects(old));
 	return store_firewall_rule_set(a, set, done);
 }
 
@@ -357,7 +376,8 @@ void model__firewall_rename_domain(struct model_apply *a, const char *old, const
 /* Deleting a domain must not open anything: the last `out` rule of a set becomes `out none`. */
 static void drop_domain_firewall_rules(struct model_apply *a, Gantry__FirewallSet *set, const char *name)
 {
-	bool was_closed = rule_set_restricts_egress(set);
+	const bool was_closed = rule_set_restricts_egress(set), protected = firewall_ruleset_protects(set);
+	Gantry__FirewallRule *added;
 
 	for (size_t i = set->n_rules; i-- > 0;)
 		if (model_str_equal(set->rules[i]->peer, name))
@@ -369,6 +389,9 @@ static void drop_domain_firewall_rules(struct model_apply *a, Gantry__FirewallSe
 		none->direction = OUT;
 		PB_APPEND(set, rules, none);
 	}
+	added = keep_rule_set_purpose(set, protected);
+	if (added)
+		added->id = ++a->s->last_firewall_rule_id;
 }
 
 void model__firewall_remove_domain(struct model_apply *a, const char *name)

@@ -40,7 +40,7 @@ static int check_cluster_setting(struct model_apply *a, const Gantry__Setting *s
 
 	if (settings_validate_value(s, model_feature_level(a->m), &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "%s", err.text);
-	for (size_t i = 0; i < s->n_names; i++)
+	for (size_t i = 0; s->key != KEY(INFRASTRUCTURE) && i < s->n_names; i++)
 		if (s->names[i][0] != '@' && !model__is_domain_reference(a->m, s->names[i]))
 			return model__refuse(a, STATUS(NO_SUCH), "%s: no domain '%s'; see 'clusterctl list'",
 					     settings_key_name(s->key), s->names[i]);

@@ -19,7 +19,8 @@ void model__rename_domain_references(struct model_apply *a, const char *old, con
 	for (size_t i = 0; i < a->s->n_rules; i++)
 		rename_in_selector_list(a->s->rules[i]->who, a->s->rules[i]->n_who, old, name);
 	for (size_t i = 0; i < a->s->n_settings; i++)
-		rename_in_selector_list(a->s->settings[i]->names, a->s->settings[i]->n_names, old, name);
+		if (a->s->settings[i]->key != GANTRY__SETTING_KEY__SETTING_INFRASTRUCTURE) /* it has addresses */
+			rename_in_selector_list(a->s->settings[i]->names, a->s->settings[i]->n_names, old, name);
 	for (size_t i = 0; i < a->s->n_plans; i++)
 		rename_in_selector_list(a->s->plans[i]->who, a->s->plans[i]->n_who, old, name);
 	for (size_t i = 0; i < a->s->n_projects; i++)

@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "clusterd/core/model/cluster/infrastructure.h"
+#include "lib/cluster/firewall.h"
 #include "lib/cluster/network_kind.h"
 
 #define BRIDGES_MAX (LIMIT_BRIDGES + 1)		      /* with "" */
@@ -14,7 +16,7 @@ struct names {
 };
 
 struct network_health {
-	struct names bridges, lost, dead;
+	struct names bridges, lost, dead, addresses, servers;
 };
 
 static void add_sorted_name(struct names *names, char *name, size_t most)
@@ -41,6 +43,14 @@ static bool is_bridge_name_or_default(const char *name)
 	return !*name || (model__name_ok(name) && strlen(name) < NETWORK_IFNAME_BYTES);
 }
 
+/* No subnet: with one, a single host could cut all guests off. */
+static bool is_interface_address(const char *text)
+{
+	uint8_t address[FIREWALL_IP_BYTES];
+
+	return firewall_ip_parse(text, address) || firewall_mac_parse(text, address);
+}
+
 static void add_reported_faults(const struct model *m, struct names *names, char *const *list, size_t n)
 {
 	for (size_t i = 0; i < n && names->n < FAULTS_MAX; i++)
@@ -55,6 +65,12 @@ static struct network_health read_network_health(const struct model *m, const Ga
 	for (size_t i = 0; i < h->n_bridges; i++)
 		if (is_bridge_name_or_default(h->bridges[i]))
 			add_sorted_name(&health.bridges, h->bridges[i], BRIDGES_MAX);
+	for (size_t i = 0; i < h->n_interface_addresses; i++)
+		if (is_interface_address(h->interface_addresses[i]))
+			add_sorted_name(&health.addresses, h->interface_addresses[i], LIMIT_INFRA_HOST_ADDRESSES);
+	for (size_t i = 0; i < h->n_servers; i++)
+		if (infrastructure_is_server_name(h->servers[i]))
+			add_sorted_name(&health.servers, h->servers[i], LIMIT_INFRA_HOST_ADDRESSES);
 	add_reported_faults(m, &health.lost, h->lost_networks, h->n_lost_networks);
 	add_reported_faults(m, &health.dead, h->dead_uplinks, h->n_dead_uplinks);
 	return health;
@@ -65,6 +81,8 @@ static void free_network_health(struct network_health *health)
 	free(health->bridges.list);
 	free(health->lost.list);
 	free(health->dead.list);
+	free(health->addresses.list);
+	free(health->servers.list);
 }
 
 static struct network_health read_reported_network_health(const struct model *m, const Gantry__Host *h,
@@ -100,12 +118,26 @@ static void write_network_health(const struct network_health *health, Gantry__Ho
 	pb_set_string_array(&h->bridges, &h->n_bridges, health->bridges.list, health->bridges.n);
 	pb_set_string_array(&h->lost_networks, &h->n_lost_networks, health->lost.list, health->lost.n);
 	pb_set_string_array(&h->dead_uplinks, &h->n_dead_uplinks, health->dead.list, health->dead.n);
+	if (!health->addresses.n) /* they are not known now: the last ones stay closed to guests */
+		return;
+	pb_set_string_array(&h->interface_addresses, &h->n_interface_addresses, health->addresses.list,
+			    health->addresses.n);
+	pb_set_string_array(&h->servers, &h->n_servers, health->servers.list, health->servers.n);
+}
+
+/* Compares the part that is in the goals of the other hosts. */
+static bool is_same_for_other_hosts(const struct network_health *health, const Gantry__Host *h)
+{
+	return are_same_names(&health->bridges, h->bridges, h->n_bridges) &&
+	       (!health->addresses.n ||
+		(are_same_names(&health->addresses, h->interface_addresses, h->n_interface_addresses) &&
+		 are_same_names(&health->servers, h->servers, h->n_servers)));
 }
 
 bool model__network_health_is_current(const struct model *m, const Gantry__Host *h, const Gantry__AgentReport *report)
 {
 	struct network_health health = read_reported_network_health(m, h, report);
-	const bool same = are_same_names(&health.bridges, h->bridges, h->n_bridges) &&
+	const bool same = is_same_for_other_hosts(&health, h) &&
 			  are_same_names(&health.lost, h->lost_networks, h->n_lost_networks) &&
 			  are_same_names(&health.dead, h->dead_uplinks, h->n_dead_uplinks);
 
@@ -126,8 +158,7 @@ void model__network_health_update(struct model_apply *a, Gantry__Host *h, const 
 {
 	struct network_health health = read_network_health(a->m, reported);
 
-	/* They are in the goals of the other hosts. */
-	if (!are_same_names(&health.bridges, h->bridges, h->n_bridges))
+	if (!is_same_for_other_hosts(&health, h))
 		a->m->touched = a->m->touched_more = true;
 	write_network_health(&health, h);
 	free_network_health(&health);

@@ -1,4 +1,5 @@
-/* What a host reports about its side of the guests' networks: Host.bridges, Host.lost_networks, Host.dead_uplinks. */
+/* What a host reports about its side of the guests' networks: Host.bridges, Host.lost_networks, Host.dead_uplinks,
+ * Host.interface_addresses and Host.servers. */
 #pragma once
 
 #include "clusterd/core/model/model_internal.h"

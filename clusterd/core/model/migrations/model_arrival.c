@@ -326,7 +326,7 @@ static int check_incoming_firewall_rulesets(struct model_apply *a, const Gantry_
 	for (size_t i = 0; i < o->n_rule_sets; i++) {
 		const Gantry__FirewallSet *set = firewall_find_ruleset(a->s, o->rule_sets[i]);
 
-		if (!set || !firewall_ruleset_covers_domain(set, d))
+		if (!set || !firewall_ruleset_protects(set) || !firewall_ruleset_covers_domain(set, d))
 			return model__refuse(
 				a, STATUS(CONSTRAINT),
 				"no rule set '%.60s' would protect the domain there: its administrator can use "

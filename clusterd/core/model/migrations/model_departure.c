@@ -225,7 +225,8 @@ static void require_remote_firewall_rulesets(const struct model *m, const Gantry
 	size_t n = firewall_rulesets_of_domain(m->state, d, sets);
 
 	for (size_t i = 0; i < n; i++)
-		pb_string_append(&o->rule_sets, &o->n_rule_sets, sets[i]->name);
+		if (firewall_ruleset_protects(sets[i]))
+			pb_string_append(&o->rule_sets, &o->n_rule_sets, sets[i]->name);
 }
 
 static Gantry__PeerOffer *build_migration_offer(const struct model *m, const Gantry__Task *task)

@@ -7,7 +7,9 @@
 
 #include <cmocka.h>
 
+#include "clusterd/core/model/cluster/infrastructure.h"
 #include "lib/cluster/firewall.h"
+#include "lib/cluster/object_strings.h"
 #include "lib/view/cluster_verify.h"
 #include "clusterd/core/manager/firewall_test.h"
 #include "clusterd/core/model/access/access.h"
@@ -342,6 +344,58 @@ static void test_fw_test_names_denying_rule_set_and_reason(void **state)
 	expect_test(f, "1.1.1.1", "2.2.2.2", "22", false, "does not see this connection");
 }
 
+static void test_infrastructure_has_every_server_of_the_model(void **state)
+{
+	Gantry__ClusterModel *s = world_message(
+		"{'hosts': [{'links': ['10.0.0.1', '', 'fd00::1'], 'migration_address': '10.1.0.1', "
+		"'interface_addresses': ['10.0.0.1', 'fe80::1'], 'servers': ['qnetd'], 'fence': [{'params': ["
+		"{'key': 'ip', 'value': 'bmc:623'}, {'key': 'plug', 'value': 'fd00::b'}, {'key': 'username', 'value': "
+		"'x'}, "
+		"{'key': 'url', 'value': 'https://me@pdu/a'}, {'key': 'password', 'value': 'a://b', 'secret': "
+		"true}]}]}], "
+		"'pools': [{'target': '/srv'}, {'target': 'nfs://nas/a?b'}, {'target': "
+		"'rbd:vms@10.2.0.1,[fd00::2]:3300'}, "
+		"{'target': '/dev/vg', 'lun': 'iscsi://10.3.0.1:3261,[fd00::3]/iqn.a:b/1'}], "
+		"'repositories': [{'url': 'dir:/b'}, {'url': 'nfs://vault/b'}, {'url': 's3://cloud.example/bucket'}, "
+		"{'url': 's3://10.4.0.1:9000/bucket'}], 'peers': [{'addresses': ['far']}], 'networks': [{'subnet': "
+		"'10.5.0.0/24'}]}",
+		&gantry__cluster_model__descriptor);
+	Gantry__Infrastructure *all = infrastructure_of_model(s);
+	_cleanup_free_ char *hosts = strings_join_with_commas(all->hosts, all->n_hosts);
+	_cleanup_free_ char *servers = strings_join_with_commas(all->servers, all->n_servers);
+
+	assert_string_equal(hosts, "10.0.0.1, fe80::1, fd00::1, 10.1.0.1");
+	assert_string_equal(
+		servers,
+		"qnetd, bmc, fd00::b, pdu, nas, 10.2.0.1, fd00::2, 10.3.0.1, fd00::3, vault, 10.4.0.1, far, 10.5.0.1");
+	assert_int_equal(all->n_object_stores, 1);
+	infrastructure_free(all);
+	gantry__cluster_model__free_unpacked(s, NULL);
+}
+
+static void test_renaming_a_domain_does_not_change_the_infrastructure(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_int_equal(fixture_set(f, "infrastructure", "10.9.0.1"), 0);
+	world_domain(f, 9, "10.9.0.1", "br0", "");
+	fixture_ok(f, "{'domain_rename': {'domain': '10.9.0.1', 'name': 'other'}}");
+	assert_true(infrastructure_has_address(f->m.state, "10.9.0.1"));
+}
+
+static void test_removing_a_rule_neither_opens_nor_closes_domains_with_exceptions(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_ok(f, ADD("db", "'direction': 'infra', " ANY_FROM("any")));
+	fixture_ok(f, "{'firewall_rule_delete': {'set': 'db', 'rule_id': 1}}");
+	expect_set(f, "db", "@tier=db: 2 infra any to any; 3 in none");
+	fixture_ok(f, "{'firewall_rule_delete': {'set': 'db', 'rule_id': 3}}");
+	fixture_ok(f, "{'firewall_rule_delete': {'set': 'db', 'rule_id': 2}}");
+	expect_set(f, "db", "@tier=db: 4 infra none");
+	assert_false(firewall_ruleset_protects(firewall_find_ruleset(f->m.state, "db")));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void)
@@ -357,6 +411,9 @@ int main(void)
 		TEST(test_tenant_cannot_choose_nic_address_that_bypasses_firewall),
 		TEST(test_verify_reports_firewall_bypasses),
 		TEST(test_fw_test_names_denying_rule_set_and_reason),
+		TEST(test_infrastructure_has_every_server_of_the_model),
+		TEST(test_renaming_a_domain_does_not_change_the_infrastructure),
+		TEST(test_removing_a_rule_neither_opens_nor_closes_domains_with_exceptions),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -70,6 +70,7 @@ struct packet {
 	unsigned options;	    /* IPv6: extension headers */
 	unsigned tags;		    /* VLAN */
 	const struct buf *more;	    /* behind 8 bytes of ICMP */
+	const char *destination;    /* instead of that of `to` */
 };
 
 static void put_ip_packet(struct buf *b, const struct packet *p)
@@ -86,7 +87,7 @@ static void put_ip_packet(struct buf *b, const struct packet *p)
 	if (!p->v6)
 		buf_append(b, (uint8_t[]){64, p->protocol, 0, 0}, 4);
 	put_ip(b, p->source ? p->source : addresses[p->v6][p->from]);
-	put_ip(b, addresses[p->v6][p->to]);
+	put_ip(b, p->destination ?: addresses[p->v6][p->to]);
 	for (unsigned i = 1; i <= p->options; i++)
 		buf_append(b, (uint8_t[8]){i < p->options ? IPPROTO_DSTOPTS : behind_options}, 8);
 	if (p->v6 && p->fragment) {

@@ -311,6 +311,130 @@ static void test_firewall_counts_flows_and_drops(void **state)
 	flow_log_free(&log);
 }
 
+/* ---- the infrastructure, of which OUTSIDE is a server ---- */
+
+static void isolate(const char *exceptions_of_app)
+{
+	char *const list[] = {"192.0.2.0/28", "2001:db8::4", (char *)ports[OUTSIDE].mac, "0.0.0.0", "nas.example"};
+
+	clear_goals();
+	apply();
+	port_filter_set_infrastructure(filter, list, ARRAY_SIZE(list));
+	if (exceptions_of_app)
+		add_set(1 << APP, exceptions_of_app);
+	assert_int_equal(port_filter_set_rules(filter, exceptions_of_app ? goals : NULL, ports, GUESTS, NULL), 0);
+}
+
+static void test_guest_only_replies_to_the_infrastructure(void **state)
+{
+	isolate(NULL);
+	for (int v6 = 0; v6 < 2; v6++) {
+		for (int protocol = 1; protocol < 256; protocol++)
+			assert_int_equal(ARRIVES(APP, OUTSIDE, v6, protocol, 700, 2049),
+					 !v6 && protocol == IPPROTO_IGMP);
+		for (int flags = 0; flags < 64; flags++)
+			assert_false(ARRIVES(APP, OUTSIDE, v6, TCP, 22, 40000, flags, .tags = flags % 4));
+		assert_false(ARRIVES(APP, OUTSIDE, v6, UDP, 1, 2, .id = 7, .fragment = 0x2000));
+		assert_false(ARRIVES(APP, OUTSIDE, v6, UDP, 1, 2, .id = 7, .fragment = 3));
+		assert_true(ARRIVES(OUTSIDE, APP, v6, TCP, 40000, 22, SYN));
+		assert_true(ARRIVES(APP, OUTSIDE, v6, TCP, 22, 40000, SYN | ACK));
+		assert_false(ARRIVES(APP, OUTSIDE, v6, TCP, 22, 40000, SYN));
+		assert_true(ARRIVES(APP, DB, v6, TCP, 700, 2049, SYN));
+	}
+	assert_false(ARRIVES(APP, OUTSIDE, true, UDP, 1, 2, .destination = "fe80::4"));
+	assert_true(ARRIVES(APP, DB, true, UDP, 1, 2, .destination = "fe80::2"));
+	assert_true(ARRIVES(APP, OUTSIDE, false, UDP, 1, 2, .destination = "192.0.2.16")); /* it routes */
+	assert_true(ARRIVES(APP, OUTSIDE, false, UDP, 68, 67, .source = "0.0.0.0"));
+}
+
+static void test_only_infra_rules_open_the_infrastructure(void **state)
+{
+	isolate("out any to any, out any to 192.0.2.4");
+	assert_false(ARRIVES(APP, OUTSIDE, false, UDP, 1, 161));
+	isolate("infra udp to 192.0.2.4");
+	assert_true(ARRIVES(APP, OUTSIDE, false, UDP, 1, 161) && ARRIVES(OUTSIDE, APP, false, UDP, 161, 1));
+	assert_false(ARRIVES(APP, OUTSIDE, false, UDP, 1, FIREWALL_VXLAN_PORT));
+	assert_false(ARRIVES(APP, OUTSIDE, false, TCP, 1, 161, SYN));
+	assert_false(ARRIVES(APP, OUTSIDE, true, UDP, 1, 161));
+	assert_false(ARRIVES(DB, OUTSIDE, false, UDP, 1, 161));
+	assert_true(ARRIVES(DB, APP, false, UDP, 2, 3) && ARRIVES(APP, DB, false, UDP, 4, 5));
+	isolate(NULL);
+	assert_false(ARRIVES(APP, OUTSIDE, false, UDP, 1, 161));
+}
+
+static void test_guest_needs_a_spoof_rule_to_pose_as_the_infrastructure(void **state)
+{
+	for (int may = 0; may < 2; may++) {
+		isolate(may ? "spoof any from 192.0.2.4, spoof any from 2001:db8::4" : "infra any to any");
+		for (int v6 = 0; v6 < 2; v6++)
+			assert_int_equal(ARRIVES(APP, DB, v6, UDP, 1, 2, .source = addresses[v6][OUTSIDE]), may);
+		assert_int_equal(send_arp(APP, "192.0.2.4") != 0, may);
+		assert_int_equal(advertises(APP, DB, "2001:db8::4", 0), may);
+		assert_int_equal(send_packet(APP, &(struct packet){OUTSIDE, DB, .source = "10.0.0.1"}) != 0, may);
+		assert_int_equal(send_arp(APP, "192.0.2.5"), 0);
+	}
+}
+
+static bool sends_dhcp_request_for(int client, uint16_t source_port)
+{
+	uint8_t request[240] = {1, 1, 6};
+
+	memcpy(request + 28, ether_aton(ports[client].mac), 6);
+	return ARRIVES(APP, OUTSIDE, false, UDP, source_port, 67, .destination = "255.255.255.255",
+		       .more = &(struct buf){request, sizeof(request)});
+}
+
+static void test_gateway_serves_only_dns_ping_and_the_guests_own_lease(void **state)
+{
+	struct filter_port nics[] = {ports[APP], ports[DB]};
+
+	isolate(NULL);
+	nics[APP].gateway = 0xc0000204;
+	assert_int_equal(port_filter_set_rules(filter, NULL, nics, ARRAY_SIZE(nics), NULL), 0);
+	assert_true(ARRIVES(APP, OUTSIDE, false, UDP, 1, 53) && ARRIVES(APP, OUTSIDE, false, TCP, 1, 53, SYN));
+	assert_true(ARRIVES(APP, OUTSIDE, false, IPPROTO_ICMP, .flags = 8));
+	assert_false(ARRIVES(APP, OUTSIDE, false, TCP, 1, 22, SYN) || ARRIVES(DB, OUTSIDE, false, UDP, 1, 53));
+	assert_true(sends_dhcp_request_for(APP, 68));
+	assert_false(sends_dhcp_request_for(DB, 68) || sends_dhcp_request_for(DB, 69));
+}
+
+static void test_guest_cannot_evict_connections_or_flows_of_another(void **state)
+{
+	Gantry__FirewallRequest request = GANTRY__FIREWALL_REQUEST__INIT;
+	Gantry__FirewallFacts *facts;
+	struct flow_log log = {0};
+
+	protect_db();
+	connect_db(false, 40000);
+	assert_int_equal(system("ip link set vif2 nomaster"), 0); /* the hub would show its frames to all */
+	for (unsigned i = 0; i < 5 * LIMIT_FIREWALL_CONNECTIONS; i++) {
+		struct buf frame = {0};
+
+		put_ethernet(&frame, ATTACKER, OUTSIDE, 0, ETH_P_IP);
+		put_ip_packet(&frame, &(struct packet){ATTACKER, OUTSIDE, false, UDP, 1 + (i >> 16), i});
+		for (int k = 0; k < 2; k++) /* the kernel evicts connections with a single packet first */
+			assert_int_equal(write(taps[ATTACKER], frame.data, frame.len), frame.len);
+		buf_free(&frame);
+	}
+	assert_int_equal(system("ip link set vif2 master hub"), 0);
+	assert_true(db_can_send(40000));
+	assert_true(ARRIVES(APP, DB, false, UDP, 1, 53));
+	port_filter_collect_flows(filter, &log, 1000);
+	request.flows = true;
+	facts = flow_log_query(&log, &request, 1000);
+	assert_true(facts->domains[ATTACKER]->incomplete && !flow_of(facts->domains[DB], "10.0.0.1", 53)->refused);
+	gantry__firewall_facts__free_unpacked(facts, NULL);
+	flow_log_free(&log);
+}
+
+static void test_connections_survive_the_first_rule_set(void **state)
+{
+	apply();
+	connect_db(false, 40000);
+	protect_db();
+	assert_true(db_can_send(40000));
+}
+
 #define TEST(name) cmocka_unit_test_teardown(name, remove_filter)
 
 /* An argument is a pattern for the tests to run. */
@@ -331,6 +455,12 @@ int main(int argc, char **argv)
 		TEST(test_invalid_firewall_update_keeps_old_rules),
 		TEST(test_firewall_update_is_atomic),
 		TEST(test_firewall_counts_flows_and_drops),
+		TEST(test_guest_only_replies_to_the_infrastructure),
+		TEST(test_only_infra_rules_open_the_infrastructure),
+		TEST(test_guest_needs_a_spoof_rule_to_pose_as_the_infrastructure),
+		TEST(test_gateway_serves_only_dns_ping_and_the_guests_own_lease),
+		TEST(test_guest_cannot_evict_connections_or_flows_of_another),
+		TEST(test_connections_survive_the_first_rule_set),
 	};
 
 	if (argc > 1)

@@ -101,6 +101,8 @@ const ruleFields: Field[] = [
     options: [
       ["in", "To the domains that use the set"],
       ["out", "From them; then only such rules allow any"],
+      ["infra", "Exception: from them to the hosts or their servers"],
+      ["spoof", "Exception: they may send from addresses of hosts or servers"],
     ],
   },
   {
@@ -162,7 +164,7 @@ function SetActions({ set: { name, who } }: { set: FirewallSetStatus }) {
       <Change
         label="Use"
         title={`Use rule set ${name}`}
-        text="These domains then accept only the connections that a rule allows."
+        text="These domains then accept only the connections that a rule allows, unless all rules are exceptions."
         fields={[{ name: "who", label: "Domains, @ and a label, or @all", example: "db1 @tier=db" }]}
         {...use("use")}
       />

@@ -19,7 +19,8 @@ export function ruleOf(draft: Draft) {
 
 export function argsOfRule(draft: Draft): string[] {
   const { direction, protocol, comment } = draft;
-  const peer = protocol === "none" ? [] : [direction === "in" ? "from" : "to", peerOf(draft) || "PEER"];
+  const preposition = direction === "in" || direction === "spoof" ? "from" : "to";
+  const peer = protocol === "none" ? [] : [preposition, peerOf(draft) || "PEER"];
   const name = protocol === "other" ? `ip/${draft.number?.trim() || "NUMBER"}` : protocol!;
   const service = portsOf(draft) ? `${name}/${portsOf(draft)}` : name;
   return [direction!, service, ...peer, ...(comment ? ["--comment", comment] : [])];

@@ -22,7 +22,11 @@ options:
     type: list
     elements: dict
     suboptions:
-      direction: {description: Connections to the domains or from them., type: str, choices: [in, out], required: true}
+      direction:
+        description: To the domains, from them, from them to the infrastructure, or from its addresses.
+        type: str
+        choices: [in, out, infra, spoof]
+        required: true
       protocol:
         description: C(tcp), C(udp), C(sctp), C(icmp), C(other), C(any), or C(none).
         type: str
@@ -44,7 +48,7 @@ EXAMPLES = """
 """
 
 RULE = {
-    "direction": {"type": "str", "choices": ["in", "out"], "required": True},
+    "direction": {"type": "str", "choices": ["in", "out", "infra", "spoof"], "required": True},
     "protocol": {"type": "str", "required": True},
     "ip_protocol": {"type": "int", "default": 0},
     "port_first": {"type": "int", "default": 0},
