@@ -488,6 +488,10 @@ the last hour that would get another verdict.
 	*any*. _PEER_ is *any*, an address, a subnet, a domain, *@KEY=VALUE*, *@KEY* or *@all*. *in none* and *out
 	none* allow nothing.
 
+	No guest reaches the hosts and their servers, unless a rule *infra* _SERVICE_ *to* _PEER_ allows it.
+	*spoof any from* _PEER_ lets it send from their addresses. _PEER_ is no domain in these exceptions, and a set
+	that has only exceptions closes nothing.
+
 *fw remove* _SET_ _RULE_... [*--dry-run*]
 	Remove a rule, named by its ID or its words. Connections that only this rule has allowed are cut.
 

@@ -166,6 +166,8 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 	*evacuate-after*: a time, or *never*
 		How long a host has to be degraded, as by a dead uplink or a nearly full system disk, before its domains
 		migrate to healthy hosts. Default: 60s.
+	*infrastructure*: addresses and subnets, separated by commas
+		What guests must not reach, besides the hosts and the servers that the cluster uses. Default: none.
 	*notify-after*: a time
 		How long a finding of *cluster verify* has to last before a notification is sent. It counts as gone
 		after five times as long. Default: 60s.

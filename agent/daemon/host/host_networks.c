@@ -101,8 +101,13 @@ static void start_dnsmasq(struct local_network *m)
 {
 	_cleanup_free_ char *config = dnsmasq_file_path(m, ".conf"), *option = str_printf("--conf-file=%s", config);
 	/* The package creates the user; without it dnsmasq shares "nobody". A guest's requests are not logged. */
-	const char *const argv[] = {"dnsmasq", option, "--group", dnsmasq_group(), "--quiet-dhcp",
-				    getpwnam(DNSMASQ_USER) ? "--user=" DNSMASQ_USER : NULL, NULL};
+	const char *const argv[] = {"dnsmasq",
+				    option,
+				    "--group",
+				    dnsmasq_group(),
+				    "--quiet-dhcp",
+				    getpwnam(DNSMASQ_USER) ? "--user=" DNSMASQ_USER : NULL,
+				    NULL};
 	const struct subprocess_options options = {.argv = argv, .timeout_ms = DNSMASQ_MS};
 	struct err err;
 
