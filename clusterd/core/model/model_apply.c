@@ -100,7 +100,8 @@ static int check_and_apply_command(struct model_apply *a)
 	if (c->epoch && c->epoch < a->epoch && !MUTANT(stale_epoch_obeyed))
 		return model__refuse(a, STATUS(RETRY), "decided in epoch %llu, which is over: epoch %llu decides again",
 				     (unsigned long long)c->epoch, (unsigned long long)a->epoch);
-	if (!a->s->n_hosts && c->body_case != GANTRY__COMMAND__BODY_CLUSTER_INIT &&
+	/* A restore that replaces the only host has none for a moment. */
+	if (!a->s->n_hosts && !a->s->n_restores_ms && c->body_case != GANTRY__COMMAND__BODY_CLUSTER_INIT &&
 	    c->body_case != GANTRY__COMMAND__BODY_EPOCH_START)
 		return model__refuse(a, STATUS(NO_SUCH),
 				     "there is no cluster yet: make one with 'clusterctl cluster init'");
