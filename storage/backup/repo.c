@@ -61,8 +61,11 @@ void repo__ensure_gc_reserve(struct repo *repo)
 int repo__put_encrypted_protobuf(struct repo *repo, const char *path, const void *message, struct err *err)
 {
 	struct buf packed = {0};
-	int rc;
+	/* Each writer begins with a record. Those with the previous key must be able to tell it from damage. */
+	int rc = repo_retire_previous_key(repo, err);
 
+	if (rc < 0)
+		return rc;
 	pb_pack(message, &packed);
 	if (packed.len > LIMIT_REPO_RECORD_BYTES) {
 		rc = err_set(err, EFBIG, "'%s' would be larger than %u MiB", path, LIMIT_REPO_RECORD_BYTES >> 20);
@@ -74,22 +77,6 @@ int repo__put_encrypted_protobuf(struct repo *repo, const char *path, const void
 	return repo__prefix_error(repo, rc, err);
 }
 
-static int decrypt_repo_protobuf(struct repo *repo, const char *path, const ProtobufCMessageDescriptor *type,
-				 void **ret)
-{
-	uint64_t size;
-	void *content;
-	int rc = repo_crypt_decrypt_object(repo->crypt, path, &repo->object, &size);
-
-	if (rc < 0 || size > LIMIT_REPO_RECORD_BYTES)
-		return -EBADMSG;
-	content = mem_alloc(size + 1);
-	rc = repo_crypt_decompress(repo->crypt, &repo->object, content, size);
-	*ret = rc == 0 ? pb_unpack(type, size, content) : NULL;
-	free(content);
-	return *ret ? 0 : -EBADMSG;
-}
-
 int repo__get_encrypted_protobuf(struct repo *repo, const char *path, const ProtobufCMessageDescriptor *type, void *ret,
 				 struct err *err)
 {
@@ -98,8 +85,9 @@ int repo__get_encrypted_protobuf(struct repo *repo, const char *path, const Prot
 	repo->object.len = 0;
 	rc = repo->store->ops->get(repo->store, path, repo_crypt_max_object_size(LIMIT_REPO_RECORD_BYTES),
 				   &repo->object, err);
-	if (rc == 0 && decrypt_repo_protobuf(repo, path, type, ret) < 0)
-		rc = err_set(err, EBADMSG, "'%s' is damaged", path);
+	/* What a newer key has written is not damaged: a GC would take its runs for dead. */
+	if (rc == 0 && repo_crypt_decrypt_message(repo->crypt, path, &repo->object, type, ret) < 0)
+		rc = repo_keys_check_not_retired(repo->keys, err) ?: err_set(err, EBADMSG, "'%s' is damaged", path);
 	return repo__prefix_error(repo, rc, err);
 }
 
@@ -401,7 +389,7 @@ bool repo_can_reuse_chunk(const struct repo *repo, const struct chunk_name *name
 
 bool repo_can_reuse_backup(const struct repo *repo, const Gantry__Backup *b)
 {
-	return b->locked_until_ms == repo->run->locked_until_ms;
+	return b->locked_until_ms == repo->run->locked_until_ms && b->key_generation == repo_key_generation(repo);
 }
 
 /* ---- opening ---- */
@@ -425,7 +413,10 @@ static int write_repo_header(struct repo *repo, const Gantry__RepositoryMark *ma
 
 int repo__renew_header_object_lock(struct repo *repo, struct err *err)
 {
-	return repo__prefix_error(repo, write_repo_header(repo, repo->mark, err), err);
+	int rc = write_repo_header(repo, repo->mark, err)
+			 ?: repo_keys_store(repo->keys, repo->run ? repo->run->locked_until_ms : 0, err);
+
+	return repo__prefix_error(repo, rc, err);
 }
 
 static int fail_object_lock_unsupported(const struct repo *repo, struct err *err)
@@ -466,7 +457,6 @@ static int read_repo_header(struct repo *repo, struct err *err)
 {
 	const Gantry__Repository *r = repo->address;
 	struct buf packed = {0};
-	uint8_t check[REPO_DIGEST_BYTES];
 	int rc = repo->store->ops->get(repo->store, HEADER_PATH, LIMIT_REPO_MARK_BYTES, &packed, err);
 
 	if (rc == 0)
@@ -486,10 +476,6 @@ static int read_repo_header(struct repo *repo, struct err *err)
 			       "another repository is at '%s' now (%.40s, expected %s); "
 			       "check what is mounted there",
 			       r->url, repo->mark->id, r->id);
-	repo_crypt_key_check_value(r->key.data, repo->mark, check);
-	if (repo->mark->key_check.len != sizeof(check) ||
-	    CRYPTO_memcmp(repo->mark->key_check.data, check, sizeof(check)) != 0)
-		return err_set(err, EKEYREJECTED, "the repository at '%s' has another key", r->url);
 	if (r->lock_days && r->lock_days != repo->mark->lock_days)
 		return err_set(err, EINVAL,
 			       "the repository at '%s' exists already and locks backups for %" PRIu32
@@ -501,7 +487,9 @@ static int read_repo_header(struct repo *repo, struct err *err)
 	return 0;
 }
 
-int repo__open(struct store *store, const Gantry__Repository *r, bool create, struct repo **ret, struct err *err)
+/* Also accepts a retired key. */
+static int open_repo_handle(struct store *store, const Gantry__Repository *r, bool create, struct repo **ret,
+			    struct err *err)
 {
 	struct repo *repo = mem_alloc(sizeof(*repo));
 	int rc;
@@ -509,7 +497,6 @@ int repo__open(struct store *store, const Gantry__Repository *r, bool create, st
 	repo->store = store;
 	repo->address = pb_clone(r);
 	if (r->key.len == REPO_KEY_BYTES) {
-		repo->crypt = repo_crypt_new(r->key.data);
 		rc = read_repo_header(repo, err);
 		if (rc == -ENOENT && create && !*r->id) {
 			rc = create_repo_header(repo, err);
@@ -522,13 +509,75 @@ int repo__open(struct store *store, const Gantry__Repository *r, bool create, st
 	} else {
 		rc = err_set(err, EINVAL, "its key has %zu bytes instead of %d", r->key.len, REPO_KEY_BYTES);
 	}
+	if (rc == 0)
+		rc = repo_keys_load(store, repo->mark, repo->address, &repo->keys, err);
 	if (rc < 0) {
 		repo__prefix_error(repo, rc, err);
 		repo_close(repo);
 		return rc;
 	}
+	repo->crypt = repo_keys_new_crypt(repo->keys);
 	*ret = repo;
 	return 0;
+}
+
+static int open_repo_with_any_key(const Gantry__Repository *r, struct repo **ret, struct err *err)
+{
+	struct store *store;
+	int rc = repo_store_open_backend(r, &store, err);
+
+	return rc < 0 ? err_prefix(err, rc, "repository '%s'", r->name) : open_repo_handle(store, r, false, ret, err);
+}
+
+int repo__open(struct store *store, const Gantry__Repository *r, bool create, struct repo **ret, struct err *err)
+{
+	struct repo *repo = NULL;
+	int rc = open_repo_handle(store, r, create, &repo, err);
+
+	if (rc < 0)
+		return rc;
+	rc = repo__prefix_error(repo, repo_keys_check_current(repo->keys, err), err);
+	if (rc < 0) {
+		repo_close(repo);
+		return rc;
+	}
+	*ret = repo;
+	return 0;
+}
+
+int repo_retire_previous_key(struct repo *repo, struct err *err)
+{
+	return repo__prefix_error(repo, repo_keys_retire_previous(repo->keys, err), err);
+}
+
+uint32_t repo_key_generation(const struct repo *repo)
+{
+	return repo_keys_generation(repo->keys);
+}
+
+int repo_add_key(const Gantry__Repository *r, const ProtobufCBinaryData *key, struct err *err)
+{
+	Gantry__Repository changed = *r;
+	struct repo *repo = NULL;
+	int rc = key->len == REPO_KEY_BYTES ? repo_open(r, false, &repo, err)
+					    : err_set(err, EINVAL, "the new key must have %d bytes", REPO_KEY_BYTES);
+
+	if (rc == 0)
+		rc = repo_retire_previous_key(repo, err);
+	if (rc == 0 && !pb_bytes_equal(key, &r->key)) {
+		new_repo_session(repo, ""); /* for the period of locks */
+		rc = repo__prefix_error(repo, repo_keys_add(repo->keys, key->data, repo->run->locked_until_ms, err),
+					err);
+	}
+	repo_close(TAKE_PTR(repo));
+	changed.key = *key;
+	/* If the old key is retired, the new one has to be what another cluster has chosen. */
+	if (rc == 0)
+		rc = repo_open(&changed, false, &repo, err);
+	else if (rc == -EKEYREVOKED && repo_open(&changed, false, &repo, NULL) == 0)
+		rc = 0;
+	repo_close(repo);
+	return rc;
 }
 
 int repo_open(const Gantry__Repository *r, bool create, struct repo **ret, struct err *err)
@@ -541,6 +590,7 @@ int repo_open(const Gantry__Repository *r, bool create, struct repo **ret, struc
 
 int repo_roll_back_objects_to_time(const Gantry__Repository *r, uint64_t since_ms, uint64_t *ret_n, struct err *err)
 {
+	struct repo *repo = NULL;
 	struct store *store;
 	int rc = repo_store_open_backend(r, &store, err);
 
@@ -549,12 +599,16 @@ int repo_roll_back_objects_to_time(const Gantry__Repository *r, uint64_t since_m
 					 : err_set(err, ENOTSUP, "only S3 buckets keep what was deleted");
 		store->ops->close(store);
 	}
+	/* An intruder who has the key can also replace it. */
+	if (rc == 0 && open_repo_with_any_key(r, &repo, NULL) == 0)
+		rc = repo_keys_reinstate(repo->keys, err);
+	repo_close(repo);
 	return rc < 0 ? err_prefix(err, rc, "repository '%s'", r->name) : 0;
 }
 
 int repo_clone_handle(const struct repo *repo, struct repo **ret, struct err *err)
 {
-	int rc = repo_open(repo->address, false, ret, err);
+	int rc = open_repo_with_any_key(repo->address, ret, err);
 
 	if (rc == 0 && repo->run) {
 		(*ret)->run = repo->run;
@@ -574,6 +628,7 @@ void repo_close(struct repo *repo)
 	if (repo->mark)
 		gantry__repository_mark__free_unpacked(repo->mark, NULL);
 	repo_crypt_free(repo->crypt);
+	repo_keys_free(repo->keys);
 	buf_free(&repo->object);
 	free(repo);
 }
@@ -738,7 +793,7 @@ bool repo_confirm_damage(const Gantry__Repository *r, int rc)
 	struct err ignored = {0};
 	struct repo *repo;
 
-	if (!repo_error_is_damage(rc) || repo_open(r, false, &repo, &ignored) < 0)
+	if (!repo_error_is_damage(rc) || open_repo_with_any_key(r, &repo, &ignored) < 0)
 		return false;
 	repo_close(repo);
 	return true;

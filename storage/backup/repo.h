@@ -17,17 +17,26 @@
 struct repo;
 
 /* Opens a repository. create: makes one if the place is empty. -ENOENT: there is none; -EKEYREJECTED: it has another
- * key; -EMEDIUMTYPE: its id is another one than r->id; -EBADMSG: its mark is damaged; -ENOTEMPTY: it has backups but no
- * mark; -ENOTSUP: an unknown format, or a store that cannot lock objects; -EINVAL: an invalid address or key, or
- * another lock period. Owner of *ret: caller. */
+ * key; -EKEYREVOKED: the key was replaced; -EMEDIUMTYPE: its id is another one than r->id; -EBADMSG: its mark is
+ * damaged; -ENOTEMPTY: it has backups but no mark; -ENOTSUP: an unknown format, or a store that cannot lock objects;
+ * -EINVAL: an invalid address or key, or another lock period. Owner of *ret: caller. */
 int repo_open(const Gantry__Repository *r, bool create, struct repo **ret, struct err *err);
-/* Opens another handle for another thread, with the same keys and the run that has begun. Fails like repo_open(). Owner
- * of *ret: caller. */
+/* Opens another handle for another thread, with the same keys and the run that has begun, even if the key was replaced
+ * meanwhile. Fails like repo_open(). Owner of *ret: caller. */
 int repo_clone_handle(const struct repo *repo, struct repo **ret, struct err *err);
 void repo_close(struct repo *repo);
 const Gantry__RepositoryMark *repo_get_header(const struct repo *repo);
 /* Finds the capacity and the free space of the store in bytes; both are 0 if they are unknown. */
 void repo_get_space(struct repo *repo, uint64_t *ret_total, uint64_t *ret_free);
+
+/* ---- Keys. Makes the repository accept `key`, too; r->key works until the first write with the new one. Also succeeds
+ * if `key` has replaced r->key already. -EINVAL: it is an earlier key; -E2BIG: there were too many. Also fails like
+ * repo_open(). */
+int repo_add_key(const Gantry__Repository *r, const ProtobufCBinaryData *key, struct err *err);
+/* Makes the repository refuse the key before this one. Fails like repo_keys_retire_previous(). */
+int repo_retire_previous_key(struct repo *repo, struct err *err);
+/* Returns Backup.key_generation for new backups. */
+uint32_t repo_key_generation(const struct repo *repo);
 
 /* ---- A run writes or reads chunks. While it lasts, no chunk that it may use is deleted. */
 /* Begins a run. -EBADMSG: a list of chunks to avoid is damaged. */
@@ -68,7 +77,8 @@ int repo_record_damaged_chunks(struct repo *repo, const struct chunk_name *names
 /* Whether a chunk of an earlier backup may be used again without reading the disk. Ask for each chunk: it may be about
  * to be deleted, or damaged. */
 bool repo_can_reuse_chunk(const struct repo *repo, const struct chunk_name *name);
-/* Whether any chunks of this earlier backup may be used again: those of another period are locked too briefly. */
+/* Whether any chunks of this earlier backup may be used again: those of another period are locked too briefly, and
+ * those of an earlier key can be read with that. */
 bool repo_can_reuse_backup(const struct repo *repo, const Gantry__Backup *b);
 
 /* ---- Backups. Makes one visible; everything that it needs is stored. -ESTALE: as in repo_session_renew(); -EEXIST:

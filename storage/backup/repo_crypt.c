@@ -11,6 +11,8 @@
 #include <zstd.h>
 
 #include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
 
 /* An object: salt, encrypted zstd frame, tag. */
 #define SALT_BYTES 24
@@ -19,7 +21,8 @@
 #define ZSTD_LEVEL 1 /* half the time of level 3, for 10 % more space */
 
 struct repo_crypt {
-	uint8_t name_key[REPO_KEY_BYTES], object_key[REPO_KEY_BYTES];
+	uint8_t name_key[REPO_KEY_BYTES], object_keys[LIMIT_REPO_KEYS][REPO_KEY_BYTES];
+	size_t n_keys, last_used;
 	EVP_CIPHER_CTX *cipher;
 	ZSTD_CCtx *pack;
 	ZSTD_DCtx *unpack;
@@ -32,13 +35,15 @@ static void repo_hmac_sha256(const uint8_t key[REPO_KEY_BYTES], const void *data
 		abort();
 }
 
-struct repo_crypt *repo_crypt_new(const uint8_t key[REPO_KEY_BYTES])
+struct repo_crypt *repo_crypt_new(const uint8_t *keys, size_t n)
 {
 	static const char names[] = "gantry repository: names", objects[] = "gantry repository: objects";
 	struct repo_crypt *c = mem_alloc(sizeof(*c));
 
-	repo_hmac_sha256(key, names, strlen(names), c->name_key);
-	repo_hmac_sha256(key, objects, strlen(objects), c->object_key);
+	repo_hmac_sha256(keys, names, strlen(names), c->name_key);
+	for (; c->n_keys < n; c->n_keys++)
+		repo_hmac_sha256(keys + c->n_keys * REPO_KEY_BYTES, objects, strlen(objects),
+				 c->object_keys[c->n_keys]);
 	c->cipher = EVP_CIPHER_CTX_new();
 	c->pack = ZSTD_createCCtx();
 	c->unpack = ZSTD_createDCtx();
@@ -92,7 +97,7 @@ static void init_repo_object_cipher(struct repo_crypt *c, const uint8_t salt[SAL
 	uint8_t key[REPO_DIGEST_BYTES];
 	int n;
 
-	repo_hmac_sha256(c->object_key, salt, SALT_BYTES, key);
+	repo_hmac_sha256(c->object_keys[encrypt ? 0 : c->last_used], salt, SALT_BYTES, key);
 	if (EVP_CipherInit_ex(c->cipher, EVP_aes_256_gcm(), NULL, key, nonce, encrypt) != 1 ||
 	    EVP_CipherUpdate(c->cipher, NULL, &n, (const uint8_t *)path, (int)strlen(path)) != 1)
 		abort();
@@ -124,20 +129,35 @@ size_t repo_crypt_max_object_size(size_t len)
 	return SALT_BYTES + ZSTD_compressBound(len) + TAG_BYTES;
 }
 
+/* An object does not say which key it has. Those that are read together mostly have the same one. */
+static bool decrypt_with_any_key(struct repo_crypt *c, const char *path, uint8_t *object, size_t packed)
+{
+	uint8_t *frame = object + SALT_BYTES;
+	int n;
+
+	for (size_t i = 0; i < c->n_keys; i++) {
+		init_repo_object_cipher(c, object, path, false);
+		if (EVP_CipherUpdate(c->cipher, frame, &n, frame, (int)packed) != 1 ||
+		    EVP_CIPHER_CTX_ctrl(c->cipher, EVP_CTRL_AEAD_SET_TAG, TAG_BYTES, frame + packed) != 1)
+			abort();
+		if (EVP_CipherFinal_ex(c->cipher, frame + n, &n) == 1)
+			return true;
+		/* The same key stream once more restores the object. */
+		init_repo_object_cipher(c, object, path, false);
+		if (EVP_CipherUpdate(c->cipher, frame, &n, frame, (int)packed) != 1)
+			abort();
+		c->last_used = (c->last_used + 1) % c->n_keys;
+	}
+	return false;
+}
+
 int repo_crypt_decrypt_object(struct repo_crypt *c, const char *path, struct buf *object, uint64_t *ret_size)
 {
 	uint8_t *frame = object->data + SALT_BYTES;
 	size_t packed = object->len - SALT_BYTES - TAG_BYTES;
 	unsigned long long size;
-	int n;
 
-	if (object->len <= SALT_BYTES + TAG_BYTES)
-		return -EBADMSG;
-	init_repo_object_cipher(c, object->data, path, false);
-	if (EVP_CipherUpdate(c->cipher, frame, &n, frame, (int)packed) != 1 ||
-	    EVP_CIPHER_CTX_ctrl(c->cipher, EVP_CTRL_AEAD_SET_TAG, TAG_BYTES, frame + packed) != 1)
-		abort();
-	if (EVP_CipherFinal_ex(c->cipher, frame + n, &n) != 1)
+	if (object->len <= SALT_BYTES + TAG_BYTES || !decrypt_with_any_key(c, path, object->data, packed))
 		return -EBADMSG;
 	size = ZSTD_getFrameContentSize(frame, packed);
 	*ret_size = size;
@@ -150,4 +170,20 @@ int repo_crypt_decompress(struct repo_crypt *c, const struct buf *object, void *
 					 object->len - SALT_BYTES - TAG_BYTES);
 
 	return got == size ? 0 : -EBADMSG;
+}
+
+int repo_crypt_decrypt_message(struct repo_crypt *c, const char *path, struct buf *object,
+			       const ProtobufCMessageDescriptor *type, void **ret)
+{
+	uint64_t size;
+	void *content;
+	int rc = repo_crypt_decrypt_object(c, path, object, &size);
+
+	if (rc < 0 || size > LIMIT_REPO_RECORD_BYTES)
+		return -EBADMSG;
+	content = mem_alloc(size + 1);
+	rc = repo_crypt_decompress(c, object, content, size);
+	*ret = rc == 0 ? pb_unpack(type, size, content) : NULL;
+	free(content);
+	return *ret ? 0 : -EBADMSG;
 }

@@ -9,7 +9,8 @@
 #define REPO_DIGEST_BYTES 32
 
 struct repo_crypt;
-struct repo_crypt *repo_crypt_new(const uint8_t key[REPO_KEY_BYTES]);
+/* keys: 1 to LIMIT_REPO_KEYS of them. The first one names and encrypts; all of them decrypt. */
+struct repo_crypt *repo_crypt_new(const uint8_t *keys, size_t n);
 void repo_crypt_free(struct repo_crypt *c);
 
 /* Computes the digest by which a repository's mark shows that it belongs to this key. */
@@ -30,3 +31,6 @@ int repo_crypt_decrypt_object(struct repo_crypt *c, const char *path, struct buf
 /* Writes the content of an object that was decrypted, which has this size. -EBADMSG: it does not decompress to that
  * size. */
 int repo_crypt_decompress(struct repo_crypt *c, const struct buf *object, void *into, size_t size);
+/* Decrypts an object in place, and unpacks it. -EBADMSG: it is damaged. Owner of *ret: caller. */
+int repo_crypt_decrypt_message(struct repo_crypt *c, const char *path, struct buf *object,
+			       const ProtobufCMessageDescriptor *type, void **ret);

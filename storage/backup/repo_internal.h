@@ -8,6 +8,7 @@
 
 #include "storage/backup/repo.h"
 #include "storage/backup/repo_crypt.h"
+#include "storage/backup/repo_keys.h"
 #include "storage/backup/repo_store.h"
 #include "lib/base/uuid.h"
 
@@ -38,6 +39,7 @@ struct repo {
 	struct store *store;
 	Gantry__Repository *address;
 	Gantry__RepositoryMark *mark;
+	struct repo_keys *keys;
 	struct repo_crypt *crypt;
 	struct repo_run *run; /* NULL: none */
 	struct buf object;
@@ -54,8 +56,8 @@ bool repo__parse_backup_path(const char *path, char ret_domain[UUID_CHARS + 1], 
 void repo__add_chunk_names_to_set(struct name_set *set, const ProtobufCBinaryData *names);
 void repo__make_random_uuid(char ret[UUID_CHARS + 1]);
 
-/* Stores the repository's mark again, with a lock as long as that of the run's backup. Fails with the errors of
- * store_ops.put(). */
+/* Stores the repository's mark and keys again, with a lock as long as that of the run's backup. Fails with the errors
+ * of store_ops.put(). */
 int repo__renew_header_object_lock(struct repo *repo, struct err *err);
 
 /* Stores REPO_RESERVE_PATH if it is missing and there is space for it. */

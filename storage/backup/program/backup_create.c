@@ -169,6 +169,7 @@ static int back_up_disks(const Gantry__BackupJob *job, struct repo *repo, struct
 	if (job->base_ms && repo_read_manifest(repo, b->domain_uuid, job->base_ms, &base, NULL) != 0)
 		base = NULL;
 	b->locked_until_ms = repo_object_lock_expiry(repo);
+	b->key_generation = repo_key_generation(repo);
 	if (base && !repo_can_reuse_backup(repo, base)) {
 		gantry__backup__free_unpacked(base, NULL);
 		base = NULL;

@@ -369,6 +369,7 @@ static int copy_backup_between_repos(struct sync_run *c, struct sync_backup *it,
 	rc = copy_disks_between_repos(c, it, b, err);
 	b->stored_bytes = c->stored;
 	b->locked_until_ms = repo_object_lock_expiry(c->into);
+	b->key_generation = repo_key_generation(c->into);
 	if (!rc && it->broken)
 		rc = repo_delete_backup(c->into, it->domain_uuid, it->time_ms, err);
 	if (!rc)

@@ -20,7 +20,8 @@ static int report_repository_header(const Gantry__BackupJob *job, struct repo *r
 				    struct err *err)
 {
 	last->mark = pb_clone(repo_get_header(repo));
-	return 0;
+	/* A repository that is being added has no ID yet, and may be read-only. */
+	return *job->repository->id ? repo_retire_previous_key(repo, err) : 0;
 }
 
 /* One step a backup; of those that cannot be read only the name and the reason. */
@@ -137,6 +138,8 @@ static int run_repository_job(const Gantry__BackupJob *job, Gantry__BackupStep *
 	/* Also if the repository cannot be opened any more. */
 	if (job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_RECOVER)
 		return repo_roll_back_objects_to_time(job->repository, job->since_ms, &last->recovered, err);
+	if (job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_CHANGE_KEY)
+		return repo_add_key(job->repository, &job->new_key, err);
 	rc = repo_open(job->repository, job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_PROBE, &repo, err);
 	if (rc)
 		return rc;

@@ -81,3 +81,27 @@ def test_locked_backups_are_recoverable_after_s3_deletion_and_overwrite(tmp_path
     assert int(recovered) == len(names)
     assert world.listed() == [now_ms]
     assert world.restored(now_ms).read_bytes() == before.read_bytes()
+
+
+def test_key_of_locked_repository_is_changed_and_recovered_from_an_intruder(tmp_path, bucket):
+    world = in_bucket(tmp_path, bucket, "locked", lock_days=30)
+    world.run("PROBE")
+    now_ms = int(time.time() * 1000)
+    world.backup(now_ms)
+    before = world.copy("before")
+    own, intruders = b"o" * 32, b"i" * 32
+    world.run("CHANGE_KEY", new_key=own)
+    world.repository["key"] = own
+    (keys,) = [name for name in bucket.names("locked") if name.startswith("keys/")]
+    assert "COMPLIANCE" in bucket.request("GET", f"locked/{keys}?retention=")
+
+    time.sleep(2)  # the server's times have seconds
+    since_ms = int(time.time() * 1000)
+    world.run("CHANGE_KEY", new_key=intruders)
+    world.repository["key"] = intruders
+    world.backup(now_ms + 1)
+    world.repository["key"] = own
+    with pytest.raises(BackupError, match="key was replaced"):
+        world.run("PROBE")
+    world.run("RECOVER", since_ms=since_ms)
+    assert world.restored(now_ms).read_bytes() == before.read_bytes()

@@ -13,6 +13,7 @@
 
 #include <cmocka.h>
 
+#include "lib/base/cleanup.h"
 #include "storage/backup/disk_index.h"
 #include "storage/backup/repo_internal.h"
 #include "lib/pb/pb.h"
@@ -628,6 +629,134 @@ static void test_next_backup_repairs_missing_chunks(void **state)
 	end_run(repo);
 }
 
+/* ---- keys; they differ in their first byte */
+
+static int open_with_key(char first, struct repo **ret)
+{
+	Gantry__Repository r = address();
+	struct repo *repo = NULL;
+	int rc;
+
+	key[0] = (uint8_t)first;
+	rc = repo_open(&r, false, ret ?: &repo, &err);
+	key[0] = 'a';
+	repo_close(repo);
+	return rc;
+}
+
+static int add_key(char old, char new)
+{
+	Gantry__Repository r = address();
+	uint8_t next[REPO_KEY_BYTES];
+	int rc;
+
+	memcpy(next, key, sizeof(next));
+	next[0] = (uint8_t) new;
+	key[0] = (uint8_t)old;
+	rc = repo_add_key(&r, &(ProtobufCBinaryData){.data = next, .len = sizeof(next)}, &err);
+	key[0] = 'a';
+	return rc;
+}
+
+/* Begins a run, and stores the chunk "marker". */
+static struct repo *write_with_key(char first, struct chunk_name *ret)
+{
+	struct repo *repo = NULL;
+	uint64_t stored = 0;
+
+	assert_int_equal(open_with_key(first, &repo), 0);
+	assert_int_equal(repo_session_begin(repo, "test", &err), 0);
+	assert_int_equal(repo_put_chunk(repo, "marker", 7, ret, &stored, &err), 0);
+	return repo;
+}
+
+static void test_new_key_reads_everything_and_old_key_nothing_newer(void **state)
+{
+	struct repo *old = open_repo(), *newest;
+	struct chunk_name names[3];
+	char got[7];
+
+	end_run(write_with_key('a', &names[0]));
+	assert_int_equal(add_key('a', 'b'), 0);
+	end_run(write_with_key('b', &names[1]));
+	assert_int_equal(add_key('b', 'c'), 0);
+	newest = write_with_key('c', &names[2]);
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+		assert_int_equal(repo_get_chunk(newest, &names[i], got, sizeof(got), &err), 0);
+		assert_string_equal(got, "marker");
+		assert_int_equal(repo_get_chunk(old, &names[i], got, sizeof(got), &err), i ? -EBADMSG : 0);
+	}
+	assert_false(repo_can_reuse_backup(newest, &(Gantry__Backup){.key_generation = 1}));
+	assert_true(repo_can_reuse_backup(newest, &(Gantry__Backup){.key_generation = 2}));
+	assert_int_equal(open_with_key('a', NULL), -EKEYREVOKED);
+	assert_int_equal(open_with_key('b', NULL), -EKEYREVOKED);
+	assert_int_equal(open_with_key('x', NULL), -EKEYREJECTED);
+	assert_int_equal(add_key('c', 'a'), -EINVAL);
+	end_run(newest);
+	repo_close(old);
+}
+
+static void test_only_the_first_used_successor_of_a_key_counts(void **state)
+{
+	struct chunk_name name;
+
+	repo_close(open_repo());
+	assert_int_equal(add_key('a', 'b'), 0);
+	assert_int_equal(add_key('a', 'c'), 0);
+	end_run(write_with_key('a', &name));
+	end_run(write_with_key('c', &name));
+	assert_int_equal(open_with_key('b', NULL), -EKEYREVOKED);
+	assert_int_equal(add_key('a', 'd'), -EKEYREVOKED);
+	assert_int_equal(add_key('a', 'c'), 0);
+	assert_int_equal(add_key('b', 'c'), 0);
+}
+
+static void test_running_backup_survives_key_change(void **state)
+{
+	struct repo *old = begin_run(), *new, *thread;
+	Gantry__Backup b = GANTRY__BACKUP__INIT;
+	struct chunk_name name;
+
+	assert_int_equal(add_key('a', 'b'), 0);
+	new = write_with_key('b', &name);
+	assert_int_equal(repo_clone_handle(old, &thread, &err), 0);
+	check_chunk(thread, "later", 6);
+	b.domain_uuid = (char *)DOMAIN;
+	b.domain_name = (char *)"web1";
+	b.time_ms = 1000;
+	assert_int_equal(repo_publish_backup(old, &b, &err), 0);
+	assert_int_equal(list(new, NULL).n - list(new, NULL).damaged, 1);
+	repo_close(thread);
+	end_run(old);
+	end_run(new);
+}
+
+static void test_gc_with_replaced_key_spares_what_it_cannot_read(void **state)
+{
+	struct repo *old = open_repo(), *new;
+	uint64_t freed, waiting;
+	struct chunk_name name;
+
+	assert_int_equal(add_key('a', 'b'), 0);
+	new = write_with_key('b', &name);
+	assert_int_equal(repo_gc(old, &freed, &waiting, &err), -EKEYREVOKED);
+	assert_int_equal(repo_session_renew(new, &err), 0);
+	assert_int_equal(repo__check_chunk(new, &name, &err), 0);
+	repo_close(old);
+	end_run(new);
+}
+
+static void test_lost_list_of_keys_has_a_copy(void **state)
+{
+	char *keys = file_path("keys");
+
+	repo_close(open_repo());
+	assert_int_equal(add_key('a', 'b'), 0);
+	temp_dir_remove(keys);
+	assert_int_equal(open_with_key('b', NULL), 0);
+	free(keys);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, make_directory, remove_directory)
@@ -648,6 +777,11 @@ int main(void)
 		TEST(test_gc_waits_for_running_restore),
 		TEST(test_gc_deletes_nothing_while_a_backup_is_corrupt),
 		TEST(test_next_backup_repairs_missing_chunks),
+		TEST(test_new_key_reads_everything_and_old_key_nothing_newer),
+		TEST(test_only_the_first_used_successor_of_a_key_counts),
+		TEST(test_running_backup_survives_key_change),
+		TEST(test_gc_with_replaced_key_spares_what_it_cannot_read),
+		TEST(test_lost_list_of_keys_has_a_copy),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
