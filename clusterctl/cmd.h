@@ -123,6 +123,11 @@ int cmd_probe_pool(struct invocation *inv, Gantry__PoolCheck *check);
 /* Lets the host that answers open a repository of backups, or create it if the place is empty, and takes over its id.
  * Fails like repository_send_request(). */
 int cmd_open_or_init_repository(struct invocation *inv, Gantry__Repository *r);
+/* Sends a request that a CtlResult answers. -EREMOTEIO: that is a refusal. Also fails like ctl_call(). Owner of *ret:
+ * caller. */
+int cmd_call_for_result(struct invocation *inv, Gantry__CtlMessage *request, Gantry__CommandResult **ret);
+/* Tells the user that a former member still has the key of the CA. */
+void cmd_advise_ca_rotation(const struct invocation *inv, const char *host);
 /* Reads a password. how: "ask" on the terminal, with `what` in the prompt, or "file:/PATH". Owner of *ret: caller.
  * data: unused. -ENOTTY: there is no terminal; -ECANCELED: the password is empty. Also fails like cmd_read_file(). */
 int cmd_prompt_or_read_password(void *data, const char *what, const char *how, char **ret, struct err *err);
@@ -181,6 +186,7 @@ int cmd_cluster_token(struct invocation *inv);
 int cmd_cluster_recover(struct invocation *inv);
 int cmd_cluster_backup(struct invocation *inv);
 int cmd_cluster_restore(struct invocation *inv);
+int cmd_cluster_rotate_key(struct invocation *inv);
 int cmd_cluster_status(struct invocation *inv);
 int cmd_cluster_set(struct invocation *inv);
 int cmd_cluster_export(struct invocation *inv);
@@ -355,6 +361,7 @@ int cmd_backup_delete(struct invocation *inv);
 int cmd_backup_files(struct invocation *inv);
 int cmd_repo_gc(struct invocation *inv);
 int cmd_repo_recover(struct invocation *inv);
+int cmd_repo_rotate_key(struct invocation *inv);
 int cmd_backup_plan_set(struct invocation *inv);
 int cmd_backup_plan_delete(struct invocation *inv);
 int cmd_backup_plan_list(struct invocation *inv);

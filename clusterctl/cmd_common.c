@@ -238,3 +238,30 @@ int cmd_prompt_or_read_password(void *data, const char *what, const char *how, c
 	buf_free(&text);
 	return rc;
 }
+
+int cmd_call_for_result(struct invocation *inv, Gantry__CtlMessage *request, Gantry__CommandResult **ret)
+{
+	Gantry__CtlMessage *reply = NULL;
+	struct ctl_client *c;
+	int rc = invocation_get_ctl_client(inv, &c);
+
+	if (rc == 0)
+		rc = ctl_call(c, request, GANTRY__CTL_MESSAGE__BODY_RESULT, &reply, &inv->err);
+	if (rc == 0)
+		*ret = TAKE_PTR(reply->result->result);
+	gantry__ctl_message__free_unpacked(reply, NULL);
+	if (rc == 0 && !*ret)
+		return err_set(&inv->err, EBADMSG, "clusterd sent no result");
+	if (rc == 0 && (*ret)->status != STATUS(OK))
+		return err_set_status(&inv->err, EREMOTEIO, (*ret)->status, "%s", (*ret)->text);
+	return rc;
+}
+
+void cmd_advise_ca_rotation(const struct invocation *inv, const char *host)
+{
+	if (inv->format == OUTPUT_TABLE && !inv->quiet)
+		fprintf(stderr,
+			"clusterctl: as a member, %s had the cluster's keys. That of corosync is being replaced. "
+			"Unless you trust that machine, also run 'clusterctl cert rotate-ca'\n",
+			host);
+}

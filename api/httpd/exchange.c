@@ -397,7 +397,9 @@ static void on_api_login_succeeded(struct exchange *x, const Gantry__CtlLoggedIn
 {
 	x->reply.set_token = str_dup(in->token);
 	x->reply.set_token_s = (unsigned)(in->valid_ms / 1000);
-	respond_json(x, 200, json_pack("{s:I, s:s}", "valid_s", (json_int_t)(in->valid_ms / 1000), "user", in->user));
+	respond_json(x, 200,
+		     json_pack("{s:I, s:s, s:o*}", "valid_s", (json_int_t)(in->valid_ms / 1000), "user", in->user,
+			       "must_enroll", in->must_enroll ? json_true() : NULL));
 }
 
 /* ---- PATCH of an object: reads it, and sends the change. */
@@ -605,6 +607,16 @@ static void respond_file_transfer_chunk(struct exchange *x, const Gantry__CtlTra
 	snprintf(x->reply.file, sizeof(x->reply.file), "%s", part->transfer->file);
 	/* Browsers resume only what has a tag. An export never changes. */
 	snprintf(x->reply.etag, sizeof(x->reply.etag), "\"%s\"", part->transfer->id);
+}
+
+static void on_cluster_backup_part(struct exchange *x, const Gantry__CtlBackupPart *part)
+{
+	buf_append(&x->reply.body, part->data.data, part->data.len);
+	x->query->backup->offset = x->reply.body.len;
+	if (x->reply.body.len < part->total_bytes)
+		send_clusterd_query(x);
+	else
+		schedule_api_response(x, 200, "application/octet-stream");
 }
 
 /* Returns false if the message is not one that this file answers with. */
@@ -1055,6 +1067,9 @@ static void on_api_clusterd_message(struct rpc_conn *conn, const struct frame *f
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_BACKUP_STEP:
 		on_backup_repository_reply(x, m->backup_step);
+		break;
+	case GANTRY__CTL_MESSAGE__BODY_BACKUP_PART:
+		on_cluster_backup_part(x, m->backup_part);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_POOL_CHECKED:
 		on_new_pool_check_reply(x, m->pool_checked);

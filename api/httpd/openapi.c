@@ -423,6 +423,10 @@ static json_t *openapi_request_body_schema(json_t *schemas, const struct route *
 				 "description", "confirms what the request was refused for");
 	if (r->patch)
 		return openapi_patch_schema(schemas, r->patch);
+	if (strcmp(r->target, "repository_request") == 0 && strstr(r->path, "/rotate-key"))
+		return json_pack("{s:s, s:[s], s:{s:{s:s, s:s}}}", "type", "object", "required", "new_key",
+				 "properties", "new_key", "type", "string", "description",
+				 "32 random bytes in hexadecimal digits");
 	if (strcmp(r->target, "repository_request") == 0)
 		return strstr(r->path, "/restore") ? openapi_restore_schema() : json_pack("{s:s}", "type", "object");
 	if (strcmp(r->target, "transfer_request") == 0)
@@ -495,11 +499,16 @@ static json_t *openapi_response_schema(json_t *schemas, const struct route *r)
 	return json_object();
 }
 
+static json_t *describe_openapi_file(const char *description)
+{
+	return json_pack("{s:s, s:{s:{s:{s:s, s:s}}}}", "description", description, "content",
+			 "application/octet-stream", "schema", "type", "string", "format", "binary");
+}
+
 /* The data of a transfer are a file, of which a header can select a part. */
 static void describe_openapi_file_transfer(json_t *operation, bool upload)
 {
-	json_t *file = json_pack("{s:s, s:{s:{s:{s:s, s:s}}}}", "description", "the file, or a part of it", "content",
-				 "application/octet-stream", "schema", "type", "string", "format", "binary");
+	json_t *file = describe_openapi_file("the file, or a part of it");
 	json_t *range = upload ? openapi_query_parameter("Content-Range", "string", "bytes FIRST-LAST/SIZE")
 			       : openapi_query_parameter("Range", "string", "bytes=FIRST-");
 
@@ -561,6 +570,9 @@ static void add_openapi_route(json_t *paths, json_t *schemas, const struct route
 					      openapi_request_body_schema(schemas, r)));
 	if (strcmp(r->path, ROUTE_DATA) == 0)
 		describe_openapi_file_transfer(operation, strcmp(r->method, "PUT") == 0);
+	if (strcmp(r->target, "backup") == 0)
+		json_object_set_new(json_object_get(operation, "responses"), "200",
+				    describe_openapi_file("the encrypted file"));
 	if (strcmp(r->target, "repository_request") == 0 && strstr(r->path, "/verify"))
 		json_object_set_new(json_object_get(operation, "responses"), "200",
 				    json_pack("{s:s, s:{s:{s:o}}}", "description",

@@ -64,6 +64,19 @@ const struct command commands_backup[] = {
 	 .run = cmd_repo_gc,
 	 .summary = "Run garbage collection: free the space of deleted backups",
 	 .details = "The cluster does it once a day by itself."},
+	{.name = "repo rotate-key",
+	 .arguments = "NAME --key-file FILE",
+	 .min_args = 1,
+	 .max_args = 1,
+	 .kinds = {ARG_TEXT},
+	 .run = cmd_repo_rotate_key,
+	 .summary = "Replace the key of a repository",
+	 .details = "The new key opens all backups. The old one is refused, and cannot decrypt later backups; the "
+		    "earlier ones are not encrypted again. The next backup of each domain is a full one. Run the same "
+		    "command with the same file in each other cluster that uses the repository.\n\n  clusterctl repo "
+		    "rotate-key nas --key-file /root/nas-2.key",
+	 .options = {{"key-file", 0, "FILE", "the file with the new key; it is created if it does not exist",
+		      ARG_FILE}}},
 	{.name = "repo recover",
 	 .arguments = "NAME --since TIME",
 	 .min_args = 1,

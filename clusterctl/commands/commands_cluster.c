@@ -504,6 +504,12 @@ const struct command commands_cluster[] = {
 	 .details = "Run it on a remaining host, and name all lost hosts. Without --yes it only shows what would be "
 		    "lost.\n\n  clusterctl cluster recover hostB hostC --yes",
 	 .options = {{"yes", 0, NULL, "confirm that these hosts are off and will only return reinstalled", ARG_NONE}}},
+	{.name = "cluster rotate-key",
+	 .arguments = "",
+	 .run = cmd_cluster_rotate_key,
+	 .summary = "Replace corosync's key on all members",
+	 .details = "Nothing is restarted or interrupted. A member that is down gets the key when it returns. The "
+		    "cluster does this by itself when a member is deleted, replaced or demoted."},
 	{.name = "cluster backup",
 	 .arguments = "FILE|-",
 	 .min_args = 1,
@@ -512,8 +518,10 @@ const struct command commands_cluster[] = {
 	 .run = cmd_cluster_backup,
 	 .summary = "Back up the cluster's state to a file for 'cluster restore'",
 	 .details = "The file contains domains, pools, networks, users and all other settings, with keys and "
-		    "passwords, but not the domains' disks. It appears under its name when it is complete.",
-	 .options = {{"force", 0, NULL, "overwrite an existing file", ARG_NONE}}},
+		    "passwords, but not the domains' disks. It is encrypted with a passphrase, and appears under its "
+		    "name when it is complete.",
+	 .options = {{"passphrase-file", 0, "FILE", "read the passphrase from this file instead of asking", ARG_FILE},
+		     {"force", 0, NULL, "overwrite an existing file", ARG_NONE}}},
 	{.name = "cluster restore",
 	 .arguments = "FILE|-",
 	 .min_args = 1,
@@ -525,6 +533,7 @@ const struct command commands_cluster[] = {
 		 "The cluster continues with this host alone and with all domains stopped. Other hosts can join it "
 		 "again.\n\n  clusterctl cluster restore /mnt/usb/cluster.backup --host-name hostA --address 192.0.2.1",
 	 .options = {HOST_OPTIONS,
+		     {"passphrase-file", 0, "FILE", "read the passphrase from this file instead of asking", ARG_FILE},
 		     {"token", 0, "MS",
 		      "corosync's token timeout: a host that is silent for this long has failed; default 1000",
 		      ARG_TEXT}}},

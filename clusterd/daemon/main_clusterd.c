@@ -14,6 +14,7 @@
 #include "clusterd/daemon/auth/oidc_client.h"
 #include "clusterd/daemon/auth/pam_check.h"
 #include "lib/base/buf.h"
+#include "lib/base/fault.h"
 #include "lib/base/hostconf.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
@@ -219,6 +220,7 @@ int main(int argc, char **argv)
 	/* Closed connections and exceeded disk quotas are handled as errors of write(), not as signals. */
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGXFSZ, SIG_IGN);
+	fault_injection_init();
 	/* Writing to disk, connecting to corosync, leaving it and querying votequorum can hang, and must not block
 	 * each other. They take up to 4 threads, even if the audit log, the usage history, the transfers, a new
 	 * password and LIMIT_API_LOGINS logins have one each. */

@@ -290,6 +290,11 @@ change, the domain stays as it was.
 	the same key. *repo gc* runs the garbage collection, which frees the space of deleted backups. The cluster runs
 	it once a day by itself.
 
+*repo rotate-key* _NAME_ *--key-file* _FILE_
+	Replace the repository's key by the one in _FILE_, which is created if it does not exist. The new key opens all
+	backups. The old one is refused, and cannot decrypt later backups; earlier ones are not encrypted again. Run it
+	with the same file in each cluster that uses the repository.
+
 *repo recover* _NAME_ *--since* _TIME_
 	Bring back what was deleted or overwritten after _TIME_ in a repository with *--locked*.
 
@@ -674,12 +679,17 @@ the last hour that would get another verdict.
 	host has not received are lost: without *--yes* the command shows since when, and does nothing. Lost hosts
 	that return take no part, and have to join again.
 
-*cluster backup* _FILE_|- [*--force*]
+*cluster rotate-key*
+	Replace corosync's key on all members, without a restart. A member that is down gets it when it returns. The
+	cluster does this by itself when a member is deleted, replaced or demoted.
+
+*cluster backup* _FILE_|- [*--force*] [*--passphrase-file* _FILE_]
 	Back up the cluster's state to a file for *cluster restore*, with all keys and passwords but without the
 	domains' disks. The file appears when it is complete, and only its owner can read it. *--force* replaces an
 	existing file. For root, and users with the right _access_.
+	It is encrypted with a passphrase of at least 12 characters, from the terminal or from *--passphrase-file*.
 
-*cluster restore* _FILE_|- [_options of_ *cluster init*]
+*cluster restore* _FILE_|- [*--passphrase-file* _FILE_] [_options of_ *cluster init*]
 	For emergencies: all hosts are lost. Run it on a newly installed host. It restores the cluster with this
 	host alone and with all domains stopped. Make sure that no old host runs before you start them. The other
 	hosts join with *cluster join --replace*. *--force* moves the files of a former cluster aside.

@@ -168,6 +168,9 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 		migrate to healthy hosts. Default: 60s.
 	*infrastructure*: addresses and subnets, separated by commas
 		What guests must not reach, besides the hosts and the servers that the cluster uses. Default: none.
+	*require-mfa*: *off*, *local* or *all*
+		Who needs a second factor to log in: local and PAM users, or those of the OpenID provider as well.
+		Changing it needs the right _access_, too. Default: off.
 	*notify-after*: a time
 		How long a finding of *cluster verify* has to last before a notification is sent. It counts as gone
 		after five times as long. Default: 60s.

@@ -512,6 +512,11 @@ void rpc_conn_set_size_limits(struct rpc_conn *conn, size_t frame_bytes, size_t 
 	conn->max_queue = queue_bytes;
 }
 
+char *rpc_conn_remote_key_fingerprint(const struct rpc_conn *conn)
+{
+	return conn->tls ? rpc_tls_peer_key_fingerprint(conn->tls) : str_dup("");
+}
+
 const char *rpc_conn_remote_cert_hostname(const struct rpc_conn *conn)
 {
 	return conn->tls ? rpc_tls_peer_name(conn->tls) : NULL;

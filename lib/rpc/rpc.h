@@ -106,6 +106,8 @@ void rpc_conn_set_authenticated(struct rpc_conn *conn);
 void rpc_conn_release_client_slot(struct rpc_conn *conn);
 /* Returns the host name in the certificate of a TLS peer; NULL for unix sockets and peers without a certificate. */
 const char *rpc_conn_remote_cert_hostname(const struct rpc_conn *conn);
+/* Returns Certificate.key_fingerprint of a peer that has a host name, otherwise "". Owner: caller. */
+char *rpc_conn_remote_key_fingerprint(const struct rpc_conn *conn);
 /* Returns the user at the other end of a unix socket; (uid_t)-1: not known. */
 uid_t rpc_conn_remote_uid(const struct rpc_conn *conn);
 /* Sends a refusal text (optional), flushes the queue for at most 1 s, and closes; on_close comes later with rc 0. */

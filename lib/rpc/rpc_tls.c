@@ -8,6 +8,7 @@
 
 #include "lib/base/cleanup.h"
 #include "lib/rpc/host_keys.h"
+#include "lib/rpc/pki.h"
 
 enum {
 	RPC_TLS_RECORD_BYTES = 16 << 10,
@@ -311,4 +312,14 @@ int rpc_tls_export_keying_material(struct rpc_tls *t, const char *label, void *o
 			       SSL_export_keying_material(t->ssl, out, len, label, strlen(label), NULL, 0, 0) == 1
 		       ? 0
 		       : -EPROTO;
+}
+
+char *rpc_tls_peer_key_fingerprint(const struct rpc_tls *t)
+{
+	const X509 *cert = t->peer ? SSL_get0_peer_certificate(t->ssl) : NULL;
+	char *hex = mem_alloc(TLS_FINGERPRINT_HEX + 1);
+
+	if (cert)
+		pki_key_fingerprint(cert, hex);
+	return hex;
 }

@@ -32,6 +32,8 @@ int rpc_tls_write(struct rpc_tls *t, const void *data, size_t len);
 void rpc_tls_shutdown(struct rpc_tls *t);
 /* Exports keying material for other purposes (RFC 8446 section 7.5). -EPROTO: OpenSSL cannot derive it. */
 int rpc_tls_export_keying_material(struct rpc_tls *t, const char *label, void *out, size_t len);
+/* See rpc_conn_remote_key_fingerprint(). */
+char *rpc_tls_peer_key_fingerprint(const struct rpc_tls *t);
 /* Returns the peer's host name; NULL without a certificate or before the handshake. */
 const char *rpc_tls_peer_name(const struct rpc_tls *t);
 bool rpc_tls_has_revoked_key(const struct rpc_tls *t);

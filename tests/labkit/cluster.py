@@ -322,6 +322,11 @@ class Cluster:
             config.append(f"disk = ['{POOL}/{name},{volume_format},xvda,rw']")
         return "\n".join([*config, *more]) + "\n"
 
+    def passphrase(self, host):
+        """Returns the option that `cluster backup` and `cluster restore` need on this host."""
+        self.put_file(host, "/run/passphrase", "not-a-secret-at-all\n")
+        return "--passphrase-file=/run/passphrase"
+
     def put_file(self, host, path, text):
         self.lab.exec(host, ["tee", path], input=text)
 

@@ -154,6 +154,38 @@ int cmd_repo_create(struct invocation *inv)
 	return rc;
 }
 
+int cmd_repo_rotate_key(struct invocation *inv)
+{
+	Gantry__CtlRepositoryRequest body = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
+	char digits[2 * REPOSITORY_KEY_BYTES + 1];
+	Gantry__CommandResult *result = NULL;
+	ProtobufCBinaryData key = {0};
+	bool is_new = false;
+	int rc = read_or_create_repo_key(inv, &key, &is_new);
+
+	body.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_CHANGE_KEY;
+	body.repository = (char *)inv->args[0];
+	body.new_key = digits;
+	request.body_case = GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST;
+	request.repository_request = &body;
+	if (rc == 0) {
+		credential_bytes_to_hex(key.data, key.len, digits);
+		rc = cmd_call_for_result(inv, &request, &result);
+	}
+	if (rc == 0) {
+		_cleanup_free_ char *done = str_printf("%s\nKeep a copy of %s%s outside of the cluster: no other key "
+						       "opens the repository. Then make a new 'cluster backup'",
+						       result->text, invocation_option(inv, "key-file"),
+						       is_new ? ", which was created," : "");
+
+		rc = task_print_command_result(inv, result, done);
+	}
+	gantry__command_result__free_unpacked(result, NULL);
+	free(key.data);
+	return rc;
+}
+
 int cmd_repo_recover(struct invocation *inv)
 {
 	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;

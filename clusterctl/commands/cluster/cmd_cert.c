@@ -1,4 +1,5 @@
-/* cert list, show, set, delete, rotate-ca: the certificates of the CA, the hosts and the console. */
+/* cert list, show, set, delete, rotate-ca: the certificates of the CA, the hosts and the console.
+ * cluster rotate-key: corosync's key. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -104,29 +105,10 @@ static int cmd_cert_list(struct invocation *inv)
 	return rc;
 }
 
-/* Owner of *ret: caller. */
-static int call_for_result(struct invocation *inv, Gantry__CtlMessage *request, Gantry__CommandResult **ret)
-{
-	Gantry__CtlMessage *reply = NULL;
-	struct ctl_client *c;
-	int rc = invocation_get_ctl_client(inv, &c);
-
-	if (rc == 0)
-		rc = ctl_call(c, request, GANTRY__CTL_MESSAGE__BODY_RESULT, &reply, &inv->err);
-	if (rc == 0)
-		*ret = TAKE_PTR(reply->result->result);
-	gantry__ctl_message__free_unpacked(reply, NULL);
-	if (rc == 0 && !*ret)
-		return err_set(&inv->err, EBADMSG, "clusterd sent no result");
-	if (rc == 0 && (*ret)->status != STATUS(OK))
-		return err_set_status(&inv->err, EREMOTEIO, (*ret)->status, "%s", (*ret)->text);
-	return rc;
-}
-
 static int call_and_print_result(struct invocation *inv, Gantry__CtlMessage *request)
 {
 	Gantry__CommandResult *result = NULL;
-	int rc = call_for_result(inv, request, &result);
+	int rc = cmd_call_for_result(inv, request, &result);
 
 	if (rc == 0)
 		rc = task_print_command_result(inv, result, result->text);
@@ -214,7 +196,7 @@ static int cmd_cert_rotate_ca(struct invocation *inv)
 
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_CA_ROTATE;
 	request.ca_rotate = &body;
-	rc = call_for_result(inv, &request, &result);
+	rc = cmd_call_for_result(inv, &request, &result);
 	if (rc == 0 && waits)
 		rc = wait_for_ca_retirement(inv);
 	if (rc == 0)
@@ -223,6 +205,42 @@ static int cmd_cert_rotate_ca(struct invocation *inv)
 			waits ? "The cluster has a new CA. Give /etc/gantry/pki/ca.crt to all clients, and make a new "
 				"'cluster backup'."
 			      : "The rotation of the CA has begun; see 'clusterctl cert list'.");
+	gantry__command_result__free_unpacked(result, NULL);
+	return rc;
+}
+
+static int wait_for_corosync_key(struct invocation *inv, struct ctl_client *c)
+{
+	for (unsigned waited_ms = 0; waited_ms < ROTATION_WAIT_MS; waited_ms += ROTATION_POLL_MS) {
+		Gantry__CtlCertificates *list = NULL;
+		int rc = ctl_sleep(c, ROTATION_POLL_MS, &inv->err) ?: fetch_certificates(inv, &list);
+		bool done = rc == 0 && list->corosync_key && !list->corosync_key->requested &&
+			    !list->corosync_key->activating;
+
+		gantry__ctl_certificates__free_unpacked(list, NULL);
+		if (rc < 0 || done)
+			return rc;
+	}
+	return err_set_status(&inv->err, ETIMEDOUT, STATUS(TIMEOUT),
+			      "the rotation goes on: 'clusterctl cluster verify' shows what it waits for");
+}
+
+int cmd_cluster_rotate_key(struct invocation *inv)
+{
+	Gantry__CmdCorosyncKeyRotate body = GANTRY__CMD_COROSYNC_KEY_ROTATE__INIT;
+	Gantry__CommandResult *result = NULL;
+	struct ctl_client *c;
+	int rc = invocation_get_ctl_client(inv, &c);
+
+	if (rc == 0)
+		rc = ctl_propose_command(c, &body.base, &result, &inv->err);
+	if (rc == 0 && !inv->no_wait)
+		rc = wait_for_corosync_key(inv, c);
+	if (rc == 0)
+		rc = task_print_command_result(
+			inv, result,
+			inv->no_wait ? "The rotation of corosync's key has begun; see 'clusterctl events'."
+				     : "Corosync has a new key.");
 	gantry__command_result__free_unpacked(result, NULL);
 	return rc;
 }

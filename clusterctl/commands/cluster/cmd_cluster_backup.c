@@ -3,9 +3,9 @@
 #include <string.h>
 #include <time.h>
 
+#include "clusterctl/cluster_file/cluster_file.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/commands/cluster/cmd_cluster.h"
-#include "clusterctl/hosts/backup_file.h"
 #include "clusterctl/import/file_target.h"
 #include "clusterd/core/model/model.h"
 #include "clusterd/store/log_db.h"
@@ -14,6 +14,7 @@
 #include "lib/base/limits.h"
 #include "lib/base/paths.h"
 #include "lib/pb/pb.h"
+#include "lib/rpc/cluster_backup_file.h"
 
 static void wipe_buffer(struct buf *b)
 {
@@ -22,9 +23,38 @@ static void wipe_buffer(struct buf *b)
 	buf_free(b);
 }
 
+/* Owner of *ret: caller. */
+static int read_backup_passphrase(struct invocation *inv, const char *what, char **ret)
+{
+	const char *path = invocation_option(inv, "passphrase-file");
+	_cleanup_free_ char *how = path ? str_printf(CLUSTER_FILE_FILE "%s", path) : str_dup(CLUSTER_FILE_PROMPT);
+	int rc = cmd_prompt_or_read_password(NULL, what, how, ret, &inv->err);
+
+	if (rc == -ENOTTY)
+		err_set_status(&inv->err, ENOTTY, STATUS(USAGE),
+			       "cluster backups are encrypted, and there is no terminal to ask for the passphrase: use "
+			       "--passphrase-file FILE");
+	return rc;
+}
+
 /* ---- backup */
 
-static int fetch_cluster_state_backup(struct invocation *inv, struct buf *ret)
+static int read_new_backup_passphrase(struct invocation *inv, char **ret)
+{
+	_cleanup_free_ char *again = NULL;
+	int rc = read_backup_passphrase(inv, "a passphrase for the backup", ret);
+
+	if (rc == 0)
+		rc = cluster_backup_file_check_passphrase(*ret, &inv->err);
+	if (rc < 0 || invocation_option(inv, "passphrase-file"))
+		return rc;
+	rc = read_backup_passphrase(inv, "the same again", &again);
+	if (rc == 0 && strcmp(*ret, again) != 0)
+		rc = err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA), "the passphrases differ: try again");
+	return rc;
+}
+
+static int fetch_cluster_state_backup(struct invocation *inv, char *passphrase, struct buf *ret)
 {
 	struct ctl_client *c;
 	uint64_t total = 0;
@@ -35,6 +65,7 @@ static int fetch_cluster_state_backup(struct invocation *inv, struct buf *ret)
 		Gantry__CtlBackup body = GANTRY__CTL_BACKUP__INIT;
 
 		body.offset = ret->len;
+		body.passphrase = passphrase;
 		request.body_case = GANTRY__CTL_MESSAGE__BODY_BACKUP;
 		request.backup = &body;
 		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_BACKUP_PART, &reply, &inv->err);
@@ -68,26 +99,26 @@ static void warn_if_no_quorum(struct invocation *inv)
 int cmd_cluster_backup(struct invocation *inv)
 {
 	struct file_target t = {.fd = -1};
-	struct buf packed = {0}, file = {0};
+	_cleanup_free_ char *passphrase = NULL;
+	struct buf file = {0};
 	int rc = file_target_open(inv, inv->args[0], invocation_option(inv, "force") != NULL, &t);
 
 	if (rc == 0)
-		rc = fetch_cluster_state_backup(inv, &packed);
-	if (rc == 0) {
-		backup_file_pack_cluster_state(&packed, &file);
+		rc = read_new_backup_passphrase(inv, &passphrase);
+	if (rc == 0)
+		rc = fetch_cluster_state_backup(inv, passphrase, &file);
+	if (rc == 0)
 		rc = atomic_file_write(t.file, file.data, file.len, 0600, &inv->err);
-	}
 	if (rc == 0)
 		rc = file_target_sync_and_rename(inv, &t);
 	if (rc == 0)
 		warn_if_no_quorum(inv);
 	if (rc == 0 && inv->format == OUTPUT_TABLE)
 		fprintf(t.final ? stdout : stderr,
-			"The backup contains the cluster's keys and passwords: whoever can read it controls the "
-			"cluster. Store it in a safe place, not on the hosts.\n");
+			"The backup contains the cluster's keys and passwords, encrypted. Keep the file and its "
+			"passphrase apart, and not only on the hosts: a restore needs both.\n");
 	file_target_clear(&t);
-	wipe_buffer(&packed);
-	wipe_buffer(&file);
+	buf_free(&file);
 	return rc;
 }
 
@@ -105,13 +136,19 @@ struct restore {
 static int read_cluster_backup_file(struct invocation *inv, struct restore *r)
 {
 	struct buf file = {0};
-	int rc = cmd_read_file(inv->args[0], LIMIT_CLUSTER_STATE_BYTES, &file, &inv->err);
+	_cleanup_free_ char *passphrase = NULL;
+	int rc = cmd_read_file(inv->args[0], LIMIT_CLUSTER_BACKUP_BYTES, &file, &inv->err);
 
 	if (rc == 0)
-		rc = backup_file_parse_cluster_state(&file, inv->args[0], &r->backup, &inv->err);
-	wipe_buffer(&file);
+		rc = cluster_backup_file_check(&file, inv->args[0], &inv->err);
 	if (rc == 0)
-		rc = model_load_snapshot(&r->model, r->backup->state.data, r->backup->state.len, &inv->err);
+		rc = read_backup_passphrase(inv, "the passphrase of the backup", &passphrase);
+	if (rc == 0)
+		rc = cluster_backup_file_decrypt(&file, inv->args[0], passphrase, &r->backup, &inv->err);
+	buf_free(&file);
+	if (rc < 0)
+		return rc;
+	rc = model_load_snapshot(&r->model, r->backup->state.data, r->backup->state.len, &inv->err);
 	if (rc == -ESTALE)
 		return err_prefix(&inv->err, rc, "%s was made by gantry %s", inv->args[0], r->backup->release);
 	if (rc == -ENOTSUP)

@@ -85,12 +85,16 @@ int cmd_host_delete(struct invocation *inv)
 	rc = cmd_find_host(inv, m, &h);
 	if (rc == 0)
 		body.node_id = h->node_id;
+	bool was_member = rc == 0 && !h->worker;
 	gantry__ctl_model__free_unpacked(m, NULL);
 	if (rc < 0)
 		return rc;
 	body.name = (char *)inv->args[0];
 	body.lost = invocation_option(inv, "yes") != NULL;
-	return task_run(inv, &body.base, done);
+	rc = task_run(inv, &body.base, done);
+	if (rc == 0 && was_member)
+		cmd_advise_ca_rotation(inv, body.name);
+	return rc;
 }
 
 static void print_migration_counts(const Gantry__ClusterModel *m)

@@ -80,6 +80,8 @@ static int on_host_role_change_done(const void *data, struct invocation *inv, co
 		printf("%s has no vote any more, and becomes a worker when it is back\n", h->name);
 	else if (!inv->quiet)
 		printf("%s is a %s\n", h->name, host_view_cluster_role_name(m, h));
+	if (request->worker)
+		cmd_advise_ca_rotation(inv, h->name);
 	return 0;
 }
 

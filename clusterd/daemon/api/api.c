@@ -116,6 +116,9 @@ static void dispatch_api_query(struct api_client *client, Gantry__CtlMessage *m)
 		api__on_saved_image_read(client, m->id, m->image_read);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_POOL_CHECK)
 		api__on_pool_check(client, m->id, m->pool_check);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST &&
+		 m->repository_request->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_CHANGE_KEY)
+		api__on_repository_key_change(client, m->id, m->repository_request);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST)
 		api__on_repository_request(client, m->id, m->repository_request);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_NOTIFY_TEST)
@@ -288,6 +291,7 @@ static void api_client_free(struct api_client *client)
 	*at = client->next;
 	api__watches_free(client);
 	api__free_cluster_backup(client);
+	api__cancel_repository_key_change(client);
 	free(client->name);
 	free(client);
 }
@@ -345,6 +349,9 @@ static void handle_api_request(struct api_client *client, Gantry__CtlMessage *m)
 
 	if (!why && m->body_case == GANTRY__CTL_MESSAGE__BODY_LINK) {
 		on_member_link_request(client, m->id, m->link);
+	} else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_COROSYNC_KEY_REQUEST && client->remote &&
+		   rpc_conn_remote_cert_hostname(client->conn)) {
+		api__on_corosync_key_request(client, m->id, m->corosync_key_request);
 	} else {
 		client->message = m;
 		api__classify_remote_client(client, m);

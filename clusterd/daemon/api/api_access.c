@@ -2,6 +2,7 @@
  * Other users need a token, and their rights decide (clusterd/core/model/access/access.h). If a request of root
  * contains a token, the rights of the token's user apply. */
 #include <errno.h>
+#include <string.h>
 #include <time.h>
 
 #include "clusterd/core/model/access/access.h"
@@ -39,11 +40,30 @@ static void refuse_unauthenticated(struct api_client *client, const Gantry__CtlM
 	api__send(client, m->id, &message);
 }
 
+/* A session without the required second factor can add one, or end. */
+static int check_session_has_second_factor(const struct model *model, const char *hash, const Gantry__CtlMessage *m,
+					   struct err *err)
+{
+	const Gantry__Command *c = m->body_case == GANTRY__CTL_MESSAGE__BODY_PROPOSE ? m->propose->command : NULL;
+	const Gantry__Token *token = access_find_token(model, hash);
+
+	if (!access_session_lacks_factor(model, token) || m->body_case == GANTRY__CTL_MESSAGE__BODY_WHO_AM_I ||
+	    (m->body_case == GANTRY__CTL_MESSAGE__BODY_FACTORS && !*m->factors->user) ||
+	    (c && c->body_case == GANTRY__COMMAND__BODY_TOKEN_DELETE &&
+	     strcmp(c->token_delete->name, token->name) == 0))
+		return 0;
+	return err_set_status(
+		err, EACCES, STATUS(PERMISSION),
+		"the cluster requires a second factor, and user '%s' has none: add one in the web console",
+		token->user);
+}
+
 static bool check_request_rights(struct api_client *client, const struct model *model, Gantry__CtlMessage *m)
 {
 	struct err err = {0};
 
-	if (access_resolve_project(model, client->user, m, &err) == 0 &&
+	if ((!client->user || check_session_has_second_factor(model, client->token, m, &err) == 0) &&
+	    access_resolve_project(model, client->user, m, &err) == 0 &&
 	    (!client->user || access_check_query(model, client->user, m, &err) == 0))
 		return true;
 	api__audit_authorization_result(client, &err);

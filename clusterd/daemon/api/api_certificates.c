@@ -166,6 +166,8 @@ static void on_certificates_request(struct api_client *client, uint64_t id)
 		if (certificates_rotation_waits_for(s, s->hosts[i]))
 			pb_string_append(&list->waiting_for, &list->n_waiting_for, s->hosts[i]->name);
 	}
+	if (s->corosync_key)
+		list->corosync_key = pb_clone(s->corosync_key);
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_CERTIFICATES;
 	message.certificates = list;
 	api__send(client, id, &message);

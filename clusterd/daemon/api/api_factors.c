@@ -1,7 +1,6 @@
 /* Second factors: adds and deletes them, and checks them at a login whose password is right. */
 #include <errno.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/auth/totp.h"
@@ -71,39 +70,45 @@ void api__request_second_factor(struct api_request *r, const Gantry__CommandResu
 	gantry__ctl_factor_needed__free_unpacked(message.factor_needed, NULL);
 }
 
-/* A code has only six digits, so the limits for each address (login_limit.h) are not enough. */
-static void count_totp_failure(struct api_factor_user *u, uint64_t now_ms)
+static void on_wrong_code_counted(struct api_request *r, const Gantry__CommandResult *result)
 {
-	if (++u->failures >= LIMIT_TOTP_FAILURES)
-		u->retry_ms = now_ms + MIN((uint64_t)LIMIT_TOTP_PAUSE_MS << MIN(u->failures - LIMIT_TOTP_FAILURES, 16),
-					   LIMIT_TOTP_PAUSE_MAX_MS);
+	bool counted = result->status == STATUS(OK);
+
+	if (r->client)
+		api__send_error(r->client, r->id, counted ? STATUS(PERMISSION) : result->status, "%s",
+				counted ? r->secret : result->text);
 }
 
-static int check_totp_code(struct api *api, const Gantry__User *user, const char *code, Gantry__FactorUse *use,
-			   struct err *err)
+/* The client learns nothing about a code that the cluster has not counted. The command has no actor, because the audit
+ * log has the refused login. */
+void api__count_wrong_code(struct api_request *r, const char *user, const char *why)
 {
-	struct api_factor_user *u = api__second_factor_state(api, user->name);
-	uint64_t now_ms = uv_now(api->loop);
+	Gantry__CmdSecondFactorFail body = GANTRY__CMD_SECOND_FACTOR_FAIL__INIT;
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+
+	body.user = (char *)user;
+	command.body_case = GANTRY__COMMAND__BODY_SECOND_FACTOR_FAIL;
+	command.second_factor_fail = &body;
+	r->secret = str_dup(why);
+	r->then = on_wrong_code_counted;
+	r->api->ops.propose(r->api->data, &command, api__on_proposal_result, r);
+}
+
+static int check_totp_code(const Gantry__User *user, const char *code, Gantry__FactorUse *use, struct err *err)
+{
 	bool used = false;
 
-	if (u->password != str_hash(user->password_hash))
-		u->failures = u->retry_ms = 0;
-	u->password = str_hash(user->password_hash);
-	if (now_ms < u->retry_ms)
-		return err_set(err, EACCES,
-			       "too many wrong codes: wait %u s, or ask an administrator for a new password",
-			       (unsigned)((u->retry_ms - now_ms + 999) / 1000));
+	if (access_check_code_pause(user, api__wall_ms(), err) < 0)
+		return -EACCES;
 	for (size_t i = 0; i < user->n_factors; i++) {
 		use->name = user->factors[i]->name;
 		use->counter = totp_match_code(user->factors[i]->totp_secret, code, api__wall_ms());
-		if (use->counter > 0 && access_is_2fa_counter_fresh(user->factors[i], use->counter)) {
-			u->failures = 0;
+		if (use->counter > 0 && access_is_2fa_counter_fresh(user->factors[i], use->counter))
 			return 0;
-		}
 		used |= use->counter > 0;
 	}
-	count_totp_failure(u, now_ms);
-	return err_set(err, EACCES, used ? "this code was used already: wait for the next one" : "the code is wrong");
+	return err_set(err, EKEYREJECTED,
+		       used ? "this code was used already: wait for the next one" : "the code is wrong");
 }
 
 static int check_webauthn_key(struct api *api, const Gantry__User *user, const Gantry__KeyResponse *key,
@@ -140,7 +145,7 @@ int api__check_second_factor(struct api *api, const Gantry__CtlLogin *login, Gan
 	if (login->key)
 		return check_webauthn_key(api, user, login->key, use, err);
 	if (*login->code)
-		return check_totp_code(api, user, login->code, use, err);
+		return check_totp_code(user, login->code, use, err);
 	return err_set(err, ENOKEY, "a second factor is needed: repeat the login with 'code' or 'key'");
 }
 

@@ -65,6 +65,8 @@ struct api_request {
 	char *secret, *name;	   /* join: the token, and the host that uses it; login: the new token */
 	char **pam_groups;	   /* login: as in CmdTokenCreate */
 	size_t n_pam_groups;
+	char *origin;		   /* login: its failures are forgiven when the session begins */
+	bool oidc_mfa;		   /* login: as in Token */
 };
 
 struct api_watch {
@@ -119,6 +121,7 @@ struct api_client {
 	struct api_query *image, *guest_command, *pool, *network;
 	struct api_repository *repository;
 	struct api_notify_test *notify_test;
+	struct api_key_change *key_change;
 	struct api_firewall *firewall;
 	struct buf backup; /* the backup that the client is fetching */
 };
@@ -146,6 +149,7 @@ struct api {
 	size_t n_audit_queries;
 	LIST_HEAD(, api_request) requests; /* those that are left when the API ends get a NULL as their `api` */
 	bool join_running;
+	struct api_encryption *encryption; /* api_backup.c */
 	struct api_fence_test *fence_tests;
 	struct api_transfers *transfers;
 	struct api_check *checks; /* running checks of migrations */
@@ -192,9 +196,6 @@ struct api_factor_user {
 	char *name;
 	char challenge[CREDENTIAL_HEX + 1]; /* the newest one; "": none */
 	uint64_t challenge_ms;
-	unsigned failures; /* wrong codes in a row */
-	uint64_t retry_ms; /* no code is checked before */
-	uint32_t password; /* a hash of the password with which they were sent */
 };
 
 /* ---- api_forward.c */
@@ -211,11 +212,21 @@ void api__cache_backup_tpm_key(struct api *api, const Gantry__Backup *backup);
 /* Gives the specifications in a command the keys of their TPMs. -EIO: there are no random numbers. */
 int api__add_tpm_keys_to_command(struct api *api, Gantry__Command *command);
 
+/* ---- api_corosync_key.c. It checks the client itself. */
+void api__on_corosync_key_request(struct api_client *client, uint64_t id, const Gantry__CtlCorosyncKeyRequest *request);
+
+/* ---- api_repository_key.c */
+void api__on_repository_key_change(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryRequest *request);
+void api__cancel_repository_key_change(struct api_client *client);
+
 /* ---- api_factors.c */
 void api__on_second_factor_request(struct api_client *client, uint64_t id, const Gantry__CtlFactors *c);
 /* Checks the second factor of a login whose password is right. use->name, borrowed from the model, stays "" if the user
- * has none. -ENOKEY: the login has no code or key; -EACCES: it is wrong. */
+ * has none. -ENOKEY: the login has no code or key; -EKEYREJECTED: the code is wrong, which the cluster has to
+ * count; -EACCES: the key is wrong, or too many codes were. */
 int api__check_second_factor(struct api *api, const Gantry__CtlLogin *login, Gantry__FactorUse *use, struct err *err);
+/* Refuses the login for this reason once the cluster has counted its wrong code. */
+void api__count_wrong_code(struct api_request *r, const char *user, const char *why);
 /* An api_request.then after -ENOKEY: sends the factors of the user r->name, and a challenge. */
 void api__request_second_factor(struct api_request *r, const Gantry__CommandResult *result);
 

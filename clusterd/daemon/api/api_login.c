@@ -55,7 +55,11 @@ static void check_2fa_and_begin_session(struct api_login *l)
 	int rc = api__check_second_factor(l->api, l->requested, &use, &err);
 
 	if (rc == 0) {
-		login_limit_clear_failures(l->api->login_limit, l->origin, l->user);
+		/* The model may still refuse a code, and nothing must then show that it was right. */
+		if (*use.name)
+			l->request->origin = str_dup(l->origin);
+		else
+			login_limit_clear_failures(l->api->login_limit, l->origin, l->user);
 		api__begin_login_session(l->request, l->user, *use.name ? &use : NULL);
 		return;
 	}
@@ -66,7 +70,10 @@ static void check_2fa_and_begin_session(struct api_login *l)
 		log_warning("a login as '%.60s' with the right password was refused: %s", l->user, err.text);
 		api__audit_refused_login(l->api, l->request->by, l->user, err.text);
 	}
-	api__end_request_with_status(l->request, STATUS(PERMISSION), err.text);
+	if (rc == -EKEYREJECTED)
+		api__count_wrong_code(l->request, l->user, err.text);
+	else
+		api__end_request_with_status(l->request, STATUS(PERMISSION), err.text);
 }
 
 static void on_login_timer_closed(uv_handle_t *timer)

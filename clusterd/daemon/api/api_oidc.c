@@ -92,6 +92,7 @@ static void on_oidc_user_committed(struct api_request *r, const Gantry__CommandR
 		if (r->client)
 			api__send_error(r->client, r->id, STATUS(PERMISSION), "%s: ask an administrator", why);
 	} else if (r->client && (session = api__request_new_as_actor(r->client, r->id, r->by))) {
+		session->oidc_mfa = r->oidc_mfa;
 		api__begin_login_session(session, user->name, NULL);
 	}
 }
@@ -134,6 +135,7 @@ static void propose_oidc_user(struct api_request *r, const Gantry__OidcJob *job,
 	pb_set_string(&r->by->user, existing_or_new_oidc_user_name(api__model(r->api), user));
 	r->secret = str_dup(user->subject);
 	r->name = str_dup(user->name);
+	r->oidc_mfa = json_is_true(json_object_get(output, "mfa"));
 	r->then = on_oidc_user_committed;
 	command.body_case = GANTRY__COMMAND__BODY_OIDC_USER_ADMIT;
 	command.oidc_user_admit = user;

@@ -62,6 +62,7 @@ void api__request_free(struct api_request *r)
 	free(r->pam_groups);
 	free(r->secret);
 	free(r->name);
+	free(r->origin);
 	gantry__host__free_unpacked(r->host, NULL);
 	free(r);
 }

@@ -1,5 +1,6 @@
 /* Begins the session of a user who has logged in, with a password or by OpenID Connect. */
 #include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/auth/login_limit.h"
 #include "lib/base/credential.h"
 #include "lib/pb/pb.h"
 
@@ -9,6 +10,7 @@ void api__send_login_session(struct api_request *r, const Gantry__CommandResult 
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlLoggedIn in = GANTRY__CTL_LOGGED_IN__INIT;
+	char hash[CREDENTIAL_HEX + 1];
 
 	if (!r->client)
 		return;
@@ -16,6 +18,10 @@ void api__send_login_session(struct api_request *r, const Gantry__CommandResult 
 		api__send_error(r->client, r->id, result->status, "%s", result->text);
 		return;
 	}
+	if (r->origin)
+		login_limit_clear_failures(r->api->login_limit, r->origin, r->name);
+	credential_hash(r->secret, hash);
+	in.must_enroll = access_session_lacks_factor(api__model(r->api), access_find_token(api__model(r->api), hash));
 	in.token = r->secret;
 	in.user = r->name;
 	in.valid_ms = SESSION_MS;
@@ -48,6 +54,7 @@ void api__begin_login_session(struct api_request *r, const char *user, Gantry__F
 	token.session = true;
 	add.pam_groups = r->pam_groups;
 	add.n_pam_groups = r->n_pam_groups;
+	token.oidc_mfa = r->oidc_mfa;
 	add.token = &token;
 	add.valid_ms = SESSION_MS;
 	add.factor = factor;

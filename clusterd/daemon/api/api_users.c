@@ -42,6 +42,7 @@ static void on_who_am_i(struct api_client *client, uint64_t id)
 	message.body_case = BODY(ME);
 	message.me = access_view_own_rights(model, client->user, api__wall_ms());
 	pb_set_string(&message.me->token, access_find_token(model, client->token)->name);
+	message.me->must_enroll = access_session_lacks_factor(model, access_find_token(model, client->token));
 	api__send(client, id, &message);
 	gantry__ctl_me__free_unpacked(message.me, NULL);
 }

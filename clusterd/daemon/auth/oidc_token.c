@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
+#include "lib/pb/pb.h"
 
 #define CLOCK_SKEW_S 60
 #define USER_PREFIX "oidc:" /* keeps the names of local users free */
@@ -149,6 +150,25 @@ json_t *oidc_token_claim(const json_t *claims, const char *name)
 	return claim || !name[len] ? claim : oidc_token_claim(json_object_getn(claims, name, len), name + len + 1);
 }
 
+/* The methods are those of RFC 8176. A code or a key alone is a single factor. */
+static bool has_used_second_factor(const json_t *claims)
+{
+	static char *const known[] = {"pwd", "pin"}, *const owned[] = {"otp", "hwk", "swk", "sc", "sms"};
+	bool knows = false, owns = false;
+	const json_t *one;
+	size_t i;
+
+	json_array_foreach (json_object_get(claims, "amr"), i, one) {
+		const char *method = json_string_value(one) ?: "";
+
+		if (strcmp(method, "mfa") == 0)
+			return true;
+		knows |= pb_strings_contain(known, ARRAY_SIZE(known), method);
+		owns |= pb_strings_contain(owned, ARRAY_SIZE(owned), method);
+	}
+	return knows && owns;
+}
+
 int oidc_token_user(const json_t *claims, const Gantry__OidcProvider *p, json_t **ret, struct err *err)
 {
 	const char *given = json_string_value(oidc_token_claim(claims, p->user_claim));
@@ -178,5 +198,7 @@ int oidc_token_user(const json_t *claims, const Gantry__OidcProvider *p, json_t 
 			json_array_append(groups, one);
 	*ret = json_pack("{s:s, s:s, s:o}", "subject", get_json_string_field(claims, "sub"), "name", name, "groups",
 			 groups);
+	if (has_used_second_factor(claims))
+		json_object_set_new(*ret, "mfa", json_true());
 	return 0;
 }

@@ -18,6 +18,6 @@ int oidc_token_check_claims(const json_t *claims, const Gantry__OidcProvider *p,
 /* Returns a claim, or NULL. "a.b" is the claim of this name, or else the member b of the claim a. It is borrowed from
  * the claims. */
 json_t *oidc_token_claim(const json_t *claims, const char *name);
-/* Returns {"subject", "name", "groups"} from checked claims. The name is that of the user in the cluster. Owner of
- * *ret: caller. */
+/* Returns {"subject", "name", "groups"} from checked claims, and "mfa": true after a second factor. The name is that of
+ * the user in the cluster. Owner of *ret: caller. */
 int oidc_token_user(const json_t *claims, const Gantry__OidcProvider *p, json_t **ret, struct err *err);

@@ -289,7 +289,7 @@ static void sync_running_corosync(struct corosync_sync *s)
 		s->reload_fault = err;
 		return;
 	}
-	if (*s->check_fault.text || now < s->reload_due_ms ||
+	if (*s->check_fault.text || s->reload_forbidden || now < s->reload_due_ms ||
 	    (s->worker_in_ring && now < s->written_ms + LEAVE_WITHIN_MS))
 		return;
 	rc = take_corosync_step(s, file_is_wanted, &err);
@@ -306,6 +306,22 @@ void corosync_sync_run_round(struct corosync_sync *s)
 	s->running = query_corosync_status(s);
 	if (s->running)
 		sync_running_corosync(s);
+}
+
+int corosync_sync_check_key_reload(const struct corosync_sync *s, struct err *err)
+{
+	struct corosync_conf_reader r = {.at = s->text.len ? (const char *)s->text.data : ""};
+
+	if (*s->file_fault.text)
+		return err_set(err, EAGAIN, "%s", s->file_fault.text);
+	if (!s->running || s->wanted_changed || s->reload_pending || !corosync_nodes_equal(&s->status.nodes, &s->file))
+		return err_set(err, EAGAIN, "it does not run with the nodes of %s", s->path);
+	while (corosync_conf_next_line(&r))
+		if (r.type == COROSYNC_CONF_KEY && r.depth == 1 && !strcmp(r.section[0], "totem") &&
+		    (!strcmp(r.key, "key") ||
+		     (!strcmp(r.key, "keyfile") && strcmp(r.value, PATH_COROSYNC_AUTHKEY) != 0)))
+			return err_set(err, EAGAIN, "'%s' in %s overrides " PATH_COROSYNC_AUTHKEY, r.key, s->path);
+	return 0;
 }
 
 void corosync_sync_clear(struct corosync_sync *s)

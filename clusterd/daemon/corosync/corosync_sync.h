@@ -23,6 +23,8 @@ struct corosync_sync {
 	uint32_t ring[LIMIT_MEMBERS];
 	size_t n_ring;
 	bool worker_in_ring, runs_dlm;
+	bool reload_pending;   /* a round also sets it, and resets it after a reload */
+	bool reload_forbidden; /* the nodes of the ring may have different keys in their files */
 	/* The results of a round. */
 	struct corosync_nodes file;
 	bool running; /* `status` is valid */
@@ -34,12 +36,14 @@ struct corosync_sync {
 	/* private */
 	struct buf text;
 	struct err check_fault, write_fault;
-	bool edit_pending, reload_pending, connected;
+	bool edit_pending, connected;
 	uint64_t write_due_ms, reload_due_ms, restart_due_ms, query_due_ms;
 	cmap_handle_t cmap;
 	corosync_cfg_handle_t cfg;
 };
 
 void corosync_sync_run_round(struct corosync_sync *s);
+/* Checks that a reload would make corosync take the key in PATH_COROSYNC_AUTHKEY. -EAGAIN: it might not. */
+int corosync_sync_check_key_reload(const struct corosync_sync *s, struct err *err);
 /* Closes the connections to corosync. */
 void corosync_sync_clear(struct corosync_sync *s);

@@ -8,6 +8,7 @@
 #include "clusterd/daemon/corosync/corosync_sync.h"
 #include "clusterd/daemon/corosync/dlm_links.h"
 #include "clusterd/daemon/jobs/controller.h"
+#include "clusterd/daemon/jobs/key_rotation.h"
 #include "clusterd/daemon/jobs/link_health.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/local_address.h"
@@ -26,8 +27,9 @@
 #define RESET_TIMEOUT_MS 5000
 #define HOLD_MS 3000	     /* a shorter fault is no condition */
 #define RELOAD_HOLD_MS 15000 /* the members need some steps for a new address */
+#define KEY_HOLD_MS 20000
 
-enum { FAULT_MISSING, FAULT_MISMATCH, FAULT_COROSYNC, FAULT_DLM, N_FAULTS };
+enum { FAULT_MISSING, FAULT_MISMATCH, FAULT_COROSYNC, FAULT_DLM, FAULT_KEY, N_FAULTS };
 
 struct lasting_fault {
 	char message[CONDITION_MESSAGE_CHARS + 1]; /* "": none */
@@ -47,7 +49,7 @@ struct link_round {
 	unsigned reached; /* a bit for each link */
 	char missing[COROSYNC_VALUE_BYTES];
 	char file_address[COROSYNC_VALUE_BYTES]; /* of host.yaml */
-	struct err file_fault, dlm_fault, reset_fault;
+	struct err file_fault, dlm_fault, reset_fault, key_fault;
 };
 
 struct link_controller {
@@ -56,6 +58,7 @@ struct link_controller {
 	uv_work_t work;
 	bool busy, reporting;
 	struct link_round round;
+	struct key_rotation *rotation;
 	char cluster[COROSYNC_VALUE_BYTES + 1];
 	uint64_t layout, due_ms, probe_due_ms, logged_write_ms;
 	struct link_health health[LIMIT_LINKS];
@@ -176,6 +179,7 @@ static void observe_faults_of_round(struct link_controller *k)
 			      *c->file_fault.text ? c->file_fault.text : c->reload_fault.text,
 			      *c->file_fault.text ? HOLD_MS : RELOAD_HOLD_MS);
 	observe_lasting_fault(k, &k->faults[FAULT_DLM], r->dlm_fault.text, 0);
+	observe_lasting_fault(k, &k->faults[FAULT_KEY], r->key_fault.text, KEY_HOLD_MS);
 }
 
 /* Returns whether corosync has the wanted addresses on this link. */
@@ -258,7 +262,8 @@ static void add_conditions_to_link_report(const struct link_controller *k, const
 							      [FAULT_MISMATCH] = CONDITION(HOST_ADDRESS_MISMATCH),
 							      [FAULT_COROSYNC] =
 								      CONDITION(HOST_COROSYNC_CONFIG_FAILING),
-							      [FAULT_DLM] = CONDITION(HOST_DLM_LINK_MISMATCH)};
+							      [FAULT_DLM] = CONDITION(HOST_DLM_LINK_MISMATCH),
+							      [FAULT_KEY] = CONDITION(HOST_KEY_ROTATION_STALLED)};
 
 	for (size_t i = 0; i < N_FAULTS; i++) {
 		const Gantry__Condition *known = condition_find(own->conditions, own->n_conditions, types[i]);
@@ -433,6 +438,7 @@ static void prepare_round_of_member(struct link_controller *k, const Gantry__Hos
 
 		c->worker_in_ring |= h && h->worker;
 	}
+	key_rotation_step(k->rotation, c, &k->round.key_fault);
 }
 
 static void prepare_round_of_worker(struct link_controller *k, const Gantry__Host *own)
@@ -471,6 +477,7 @@ struct link_controller *link_controller_new(uv_loop_t *loop, struct cluster_node
 
 	controller_start_poll_timer(&k->controller, loop, node, POLL_MS, start_link_round_if_due);
 	k->conf = conf;
+	k->rotation = key_rotation_new(&k->controller);
 	k->work.data = k;
 	k->round.worker = node_is_worker(cluster_node_state_machine(node));
 	k->round.corosync.path = PATH_COROSYNC_CONF;
@@ -487,10 +494,12 @@ const char *link_controller_missing_address(const struct link_controller *k)
 void link_controller_close(struct link_controller *k, void (*on_closed)(void *data), void *data)
 {
 	controller_close(&k->controller, on_closed, data);
+	key_rotation_cancel_requests(k->rotation);
 }
 
 void link_controller_free(struct link_controller *k)
 {
 	corosync_sync_clear(&k->round.corosync);
+	key_rotation_free(k->rotation);
 	free(k);
 }

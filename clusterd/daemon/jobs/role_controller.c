@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "clusterd/daemon/corosync/corosync_key.h"
 #include "lib/cluster/derived.h"
 #include "clusterd/daemon/jobs/controller.h"
 #include "clusterd/daemon/membership_client.h"
@@ -173,7 +174,8 @@ static int stop_and_deconfigure_corosync(struct role_controller *k, struct err *
 		set_host_role_change_step(k, rc == 0 ? STEP_STOPPED : STEP_STOP);
 		return rc;
 	}
-	rc = atomic_file_delete(PATH_COROSYNC_AUTHKEY, err);
+	rc = atomic_file_delete(PATH_COROSYNC_AUTHKEY COROSYNC_KEY_NEXT_SUFFIX, err)
+		     ?: atomic_file_delete(PATH_COROSYNC_AUTHKEY, err);
 	if (rc == 0)
 		set_host_role_change_step(k, STEP_NONE);
 	return rc;

@@ -26,7 +26,7 @@ class Site(Cluster):
         if cluster_backup:
             own = ["--host-name", host, "--address", host_address(host), "--uplink", "eth1", "--accel", lab.accel]
             self.sh(f"mkdir -p {IMAGES}")
-            self.ctl("cluster", "restore", cluster_backup, *own)
+            self.ctl("cluster", "restore", cluster_backup, self.passphrase(host), *own)
             return
         self.create_all(pool=False, fence=False)
         self.sh(f"mkdir -p {IMAGES}; umask 077; echo {'5a' * 32} > {KEY}")
@@ -293,7 +293,7 @@ def test_drill_with_cluster_restore_reads_but_never_prunes_original_backups(site
     site.add_plan(db, "last=1")
     site.run_plan(db, 1)
     original = site.json("backup", "list", db)
-    site.ctl("cluster", "backup", file)
+    site.ctl("cluster", "backup", file, site.passphrase("hostA"))
     site.lab.host_path("hostC", file).write_bytes(site.lab.host_path("hostA", file).read_bytes())
     drill = Site(site.lab, "production", "hostC", cluster_backup=file)
     drill.ctl("host", "delete", "hostA", "--yes")

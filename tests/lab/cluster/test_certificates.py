@@ -344,13 +344,13 @@ def test_certificates_are_renewed_and_their_end_is_a_condition(cluster, tmp_path
 def test_cluster_is_restored_from_backup_after_ca_rotation(cluster, tmp_path):
     old_ca = pki_file(cluster, "hostA", "ca.crt")
     cluster.ctl("cert", "rotate-ca", host="hostA")
-    cluster.ctl("cluster", "backup", tmp_path / "backup", host="hostA")
+    cluster.ctl("cluster", "backup", tmp_path / "backup", cluster.passphrase("hostA"), host="hostA")
     new_ca = certificates(cluster)["ca"]["pem"]
     cluster.lab.kill(*cluster.hosts)
     cluster.lab.wipe("hostA")
     cluster.lab.on("hostA")
     own = ["--host-name", "hostA", "--address", host_address("hostA"), "--uplink", "eth1", "--accel", cluster.accel]
-    cluster.ctl("cluster", "restore", tmp_path / "backup", *own, host="hostA")
+    cluster.ctl("cluster", "restore", tmp_path / "backup", *own, cluster.passphrase("hostA"), host="hostA")
     wait_until("it has the chain", lambda: old_ca in pki_file(cluster, "hostA", "host.crt"), 30)
     assert pki_file(cluster, "hostA", "ca.crt") == new_ca
     cluster.ctl("cluster", "token", host="hostA")

@@ -30,7 +30,7 @@ def burn(cluster, *hosts):
 
 def restore(cluster, host, file=BACKUP, check=True):
     own = ["--host-name", host, "--address", host_address(host), "--uplink", "eth1", "--accel", cluster.accel]
-    return cluster.ctl("cluster", "restore", file, *own, host=host, check=check)
+    return cluster.ctl("cluster", "restore", file, *own, cluster.passphrase(host), host=host, check=check)
 
 
 def join(cluster, host, by):
@@ -40,12 +40,12 @@ def join(cluster, host, by):
 
 
 def test_cluster_backup_is_complete_private_and_overwrites_nothing(cluster):
-    output = cluster.ctl("cluster", "backup", BACKUP, host="hostB")
+    output = cluster.ctl("cluster", "backup", BACKUP, cluster.passphrase("hostB"), host="hostB")
     path = cluster.lab.host_path("hostB", BACKUP)
     assert "keys and passwords" in output.stdout
-    assert path.stat().st_mode & 0o777 == 0o600 and b"PRIVATE KEY" in path.read_bytes()
+    assert path.stat().st_mode & 0o777 == 0o600 and b"PRIVATE KEY" not in path.read_bytes()
     before = path.read_bytes()
-    again = cluster.ctl("cluster", "backup", BACKUP, host="hostB", check=False)
+    again = cluster.ctl("cluster", "backup", BACKUP, cluster.passphrase("hostB"), host="hostB", check=False)
     assert again.returncode == Status.EXISTS and "--force" in again.stderr and path.read_bytes() == before
     member = restore(cluster, "hostB", check=False)
     assert_refused(member, Status.EXISTS, "'hostB'", "'demo'")
@@ -66,7 +66,7 @@ def test_cluster_is_restored_from_backup_after_losing_all_hosts(cluster):
     cluster.ctl("destroy", "web2")
     before = {name: cluster.domain(name) for name in ("web1", "web2")}
     authority = cluster.lab.host_path("hostA", "/etc/gantry/pki/ca.crt").read_bytes()
-    cluster.ctl("cluster", "backup", BACKUP, "--force", host="hostA")
+    cluster.ctl("cluster", "backup", BACKUP, "--force", cluster.passphrase("hostA"), host="hostA")
     burn(cluster, *cluster.lab.hosts)
 
     file = cluster.lab.host_path("hostA", BACKUP)
@@ -97,7 +97,7 @@ def test_cluster_is_restored_from_backup_after_losing_all_hosts(cluster):
 
 def test_old_host_is_excluded_from_restored_cluster(cluster):
     """Not all were lost: hostC comes back with its old disk after hostA began again without it."""
-    cluster.ctl("cluster", "backup", BACKUP, "--force", host="hostA")
+    cluster.ctl("cluster", "backup", BACKUP, "--force", cluster.passphrase("hostA"), host="hostA")
     cluster.lab.kill("hostB", "hostC")
     burn(cluster, "hostA")
     restore(cluster, "hostA")

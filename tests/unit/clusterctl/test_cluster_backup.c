@@ -1,5 +1,6 @@
 /* The file of `cluster backup`, and the state that a cluster is restored with. */
 #include <errno.h>
+#include <openssl/sha.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,13 +9,14 @@
 #include <cmocka.h>
 
 #include "clusterctl/cmd.h"
-#include "clusterctl/hosts/backup_file.h"
 #include "lib/base/limits.h"
 #include "lib/cluster/settings.h"
+#include "lib/rpc/cluster_backup_file.h"
 #include "tests/unit/model_fixture.h"
 
 #define UUID "00000000-0000-4000-8000-00000000000"
 #define NOW_MS 5000000
+#define PASSPHRASE "right horse battery"
 #define CREATE(number, no_ha)                                                                                          \
 	"{'domain_create': {'start': true, 'no_ha': " no_ha ", 'spec': {'name': 'web" number                           \
 	"', 'uuid': '" UUID number "', 'memory_bytes': 1073741824, 'vcpus': 1, 'autostart': true}}}"
@@ -30,7 +32,7 @@ static void make_file(struct buf *ret)
 	backup.release = (char *)"0.2.0";
 	backup.host = (char *)"hostA";
 	pb_pack(&backup, &packed);
-	backup_file_pack_cluster_state(&packed, ret);
+	assert_int_equal(cluster_backup_file_encrypt(&packed, PASSPHRASE, 4, ret, NULL), 0);
 	buf_free(&packed);
 }
 
@@ -41,7 +43,7 @@ static void test_cluster_backup_file_round_trips(void **state)
 	struct err err = {0};
 
 	make_file(&file);
-	assert_int_equal(backup_file_parse_cluster_state(&file, "x", &read, &err), 0);
+	assert_int_equal(cluster_backup_file_decrypt(&file, "x", PASSPHRASE, &read, &err), 0);
 	assert_string_equal(read->host, "hostA");
 	gantry__cluster_backup__free_unpacked(read, NULL);
 	buf_free(&file);
@@ -58,13 +60,43 @@ static void test_modified_cluster_backup_file_is_rejected(void **state)
 		struct err err = {0};
 
 		file.data[i] ^= 1;
-		/* The end of the line alone says nothing. */
-		if (file.data[i] != ('\n' ^ 1))
-			assert_int_equal(backup_file_parse_cluster_state(&file, "x", &read, &err), -EINVAL);
+		assert_int_equal(cluster_backup_file_decrypt(&file, "x", PASSPHRASE, &read, &err), -EINVAL);
 		file.data[i] ^= 1;
-		assert_int_equal(backup_file_parse_cluster_state(&cut, "x", &read, &err), -EINVAL);
+		assert_int_equal(cluster_backup_file_decrypt(&cut, "x", PASSPHRASE, &read, &err), -EINVAL);
 		assert_int_equal(err.status, GANTRY__STATUS__STATUS_BAD_DATA);
 		free(cut.data);
+	}
+	buf_free(&file);
+}
+
+static void test_cluster_backup_is_unreadable_without_its_passphrase(void **state)
+{
+	Gantry__ClusterBackup *read = NULL;
+	struct buf file = {0}, again = {0};
+	struct err err = {0};
+
+	make_file(&file);
+	make_file(&again);
+	assert_null(memmem(file.data, file.len, "hostA", 5));
+	assert_memory_not_equal(file.data, again.data, file.len);
+	assert_int_equal(cluster_backup_file_decrypt(&file, "x", "wrong horse battery", &read, &err), -EKEYREJECTED);
+	assert_non_null(strstr(err.text, "passphrase of x is wrong"));
+	assert_int_equal(cluster_backup_file_check_passphrase("short", &err), -EINVAL);
+	buf_free(&file);
+	buf_free(&again);
+}
+
+static void test_forged_cluster_backup_with_right_checksum_is_rejected(void **state)
+{
+	Gantry__ClusterBackup *read = NULL;
+	struct buf file = {0};
+
+	make_file(&file);
+	for (size_t i = 0, n = file.len - SHA256_DIGEST_LENGTH; i < n; i++) {
+		file.data[i] ^= 1;
+		SHA256(file.data, n, file.data + n);
+		assert_true(cluster_backup_file_decrypt(&file, "x", PASSPHRASE, &read, NULL) < 0);
+		file.data[i] ^= 1;
 	}
 	buf_free(&file);
 }
@@ -157,6 +189,20 @@ static void test_cluster_restore_on_new_host_requires_unused_address(void **stat
 	fixture_end(&f);
 }
 
+static void test_only_host_is_restored_under_its_own_name(void **state)
+{
+	struct fixture f;
+	uint32_t id = 0;
+
+	fixture_start(&f);
+	fixture_ok(&f, "{'cluster_init': {'name': 'test', 'uuid': '" UUID
+		       "9', 'host': {'node_id': 1, 'name': 'hostA', 'address': '10.79.0.1'}}}");
+	assert_int_equal(model_restore_cluster(&f.m, "hostA", (char *[]){"10.79.0.1"}, 1, NOW_MS, &id, NULL), 0);
+	assert_int_equal(model_host(&f.m, "hostA")->node_id, id);
+	assert_sound(&f.m);
+	fixture_end(&f);
+}
+
 static void test_state_below_oldest_feature_level_is_rejected(void **state)
 {
 	struct buf packed = {0};
@@ -202,8 +248,11 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_cluster_backup_file_round_trips),
 		cmocka_unit_test(test_modified_cluster_backup_file_is_rejected),
+		cmocka_unit_test(test_cluster_backup_is_unreadable_without_its_passphrase),
+		cmocka_unit_test(test_forged_cluster_backup_with_right_checksum_is_rejected),
 		cmocka_unit_test(test_cluster_is_restored_on_one_of_its_hosts),
 		cmocka_unit_test(test_cluster_restore_on_new_host_requires_unused_address),
+		cmocka_unit_test(test_only_host_is_restored_under_its_own_name),
 		cmocka_unit_test(test_state_below_oldest_feature_level_is_rejected),
 		cmocka_unit_test(test_cluster_backup_of_earlier_build_is_restored),
 	};

@@ -450,6 +450,24 @@ static int check_revert_access(const struct model *m, const Gantry__User *user, 
 			      d->spec->name, why.text);
 }
 
+static bool sets_mfa_requirement(const Gantry__CmdClusterSet *c)
+{
+	for (size_t i = 0; i < c->n_settings; i++)
+		if (c->settings[i]->key == GANTRY__SETTING_KEY__SETTING_REQUIRE_MFA)
+			return true;
+	return false;
+}
+
+/* This one setting is about who gets in. */
+static bool changes_mfa_requirement(const Gantry__Command *c)
+{
+	for (size_t i = 0; c->body_case == GANTRY__COMMAND__BODY_CLUSTER_APPLY && i < c->cluster_apply->n_changes; i++)
+		if (c->cluster_apply->changes[i]->body_case == GANTRY__CLUSTER_CHANGE__BODY_CLUSTER_SET &&
+		    sets_mfa_requirement(c->cluster_apply->changes[i]->cluster_set))
+			return true;
+	return c->body_case == GANTRY__COMMAND__BODY_CLUSTER_SET && sets_mfa_requirement(c->cluster_set);
+}
+
 int access_check_command(const struct model *m, const Gantry__User *user, const Gantry__Command *command,
 			 struct err *err)
 {
@@ -459,6 +477,9 @@ int access_check_command(const struct model *m, const Gantry__User *user, const 
 
 	if (right == RIGHT_NONE)
 		return err_set_status(err, EACCES, STATUS(PERMISSION), "no user may do that");
+	if (changes_mfa_requirement(command) &&
+	    access_check(m, user, RIGHT_ACCESS, &(struct access_object){0}, err) < 0)
+		return -EACCES;
 	if (is_users_own_api_token(m, user, command))
 		return 0;
 	on.of_cluster |= !model_quotas_cover_command(command) && model_project_of_request(m, &on);

@@ -29,3 +29,6 @@ int access__check_new_devices(const struct model *m, const Gantry__User *user, e
 const char *access__limit_in_command(const struct model *m, const Gantry__Command *command,
 				     const struct access_object *on);
 const char *access__changed_limit(const Gantry__DomainSpec *was, const Gantry__DomainSpec *spec);
+
+/* Ends the sessions that the setting require-mfa does not allow, and so all that they have open. */
+void model__end_sessions_without_factor(struct model_apply *a);

@@ -2,7 +2,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/access/access_internal.h"
@@ -10,6 +9,7 @@
 #include "lib/base/credential.h"
 #include "lib/cluster/device_kind.h"
 #include "lib/cluster/project/quota.h"
+#include "lib/cluster/settings.h"
 #include "lib/cluster/wall_time.h"
 
 #define HASH_CHARS 64 /* SHA-256 */
@@ -113,6 +113,7 @@ int model__user_set(struct model_apply *a, const Gantry__CmdUserSet *c)
 		return a->result->status;
 	pb_set_string(&u->password_hash, c->password_hash);
 	copy_group_grants(a->s->access, u, NULL, 0);
+	u->code_failures = 0;
 	revoke_user_tokens(a, c->name, true);
 	log_access_event(a, c->name, "user-password",
 			 "has another password; who was logged in as that user is not any more");
@@ -368,12 +369,13 @@ bool access_is_2fa_counter_fresh(const Gantry__SecondFactor *factor, uint64_t co
 /* A code has only six digits, so the limits for each address are not enough. */
 int access_check_code_pause(const Gantry__User *u, uint64_t now_ms, struct err *err)
 {
-	uint64_t end_ms = wall_time_or_never(u->code_failed_ms, now_ms);
+	uint64_t end_ms = wall_time_or_never(u->code_failed_ms, now_ms), pause_ms = LIMIT_TOTP_PAUSE_MS;
 
 	if (u->code_failures < LIMIT_TOTP_FAILURES)
 		return 0;
-	end_ms += MIN((uint64_t)LIMIT_TOTP_PAUSE_MS << MIN(u->code_failures - LIMIT_TOTP_FAILURES, 16),
-		      LIMIT_TOTP_PAUSE_MAX_MS);
+	for (uint32_t n = LIMIT_TOTP_FAILURES; n < u->code_failures && pause_ms < LIMIT_TOTP_PAUSE_MAX_MS; n++)
+		pause_ms *= 2;
+	end_ms += pause_ms < LIMIT_TOTP_PAUSE_MAX_MS ? pause_ms : LIMIT_TOTP_PAUSE_MAX_MS;
 	if (now_ms >= end_ms)
 		return 0;
 	return err_set(err, EACCES, "too many wrong codes: wait %u s, or ask an administrator for a new password",
@@ -406,6 +408,25 @@ int model__second_factor_fail(struct model_apply *a, const Gantry__CmdSecondFact
 	return 0;
 }
 
+enum { REQUIRE_MFA_OFF, REQUIRE_MFA_LOCAL, REQUIRE_MFA_ALL };
+
+/* A user's first factor ends the other sessions, so each session of a user with factors has shown one. */
+bool access_session_lacks_factor(const struct model *m, const Gantry__Token *token)
+{
+	uint64_t required = SETTING(m->state, REQUIRE_MFA);
+	const Gantry__User *u =
+		required != REQUIRE_MFA_OFF && token && token->session ? access_find_user(m, token->user) : NULL;
+
+	return u && (*u->oidc_subject ? required == REQUIRE_MFA_ALL && !token->oidc_mfa : !u->n_factors);
+}
+
+void model__end_sessions_without_factor(struct model_apply *a)
+{
+	for (size_t i = get_access_control_state(a)->n_tokens; i-- > 0;)
+		if (access_session_lacks_factor(a->m, a->s->access->tokens[i]))
+			PB_REMOVE(a->s->access, tokens, i);
+}
+
 /* Refuses the session of a user with second factors, unless one of them is used for the first time. */
 static int check_login_second_factor_fresh(struct model_apply *a, const Gantry__CmdTokenCreate *c)
 {
@@ -415,6 +436,12 @@ static int check_login_second_factor_fresh(struct model_apply *a, const Gantry__
 	if (!f && (u->n_factors > 0 || c->factor))
 		return model__refuse(a, STATUS(PERMISSION),
 				     "the second factors of user '%s' have changed: log in again", u->name);
+	if (*u->oidc_subject && access_session_lacks_factor(a->m, c->token))
+		return model__refuse(a, STATUS(PERMISSION),
+				     "the cluster requires a second factor, and the OpenID provider has confirmed none "
+				     "(claim 'amr'): log in there with one");
+	if (f && *f->totp_secret && refuse_code_during_pause(a, u))
+		return a->result->status;
 	if (f && !access_is_2fa_counter_fresh(f, c->factor->counter))
 		return model__refuse(a, STATUS(PERMISSION),
 				     "this second factor was just used for another login: try again");
@@ -424,9 +451,12 @@ static int check_login_second_factor_fresh(struct model_apply *a, const Gantry__
 /* Stores the counter of the factor that check_login_second_factor_fresh() has accepted, if there is one. */
 static void record_second_factor_use(struct model_apply *a, const Gantry__CmdTokenCreate *c)
 {
-	if (c->token->session && c->factor)
-		find_second_factor(access_find_user(a->m, c->token->user), c->factor->name)->counter =
-			c->factor->counter;
+	Gantry__User *u = find_user_by_name(a, c->token->user);
+
+	if (!c->token->session || !c->factor)
+		return;
+	find_second_factor(u, c->factor->name)->counter = c->factor->counter;
+	u->code_failures = 0;
 }
 
 static void end_user_sessions(struct model_apply *a, const char *user, const char *except)
@@ -511,7 +541,9 @@ int model__second_factor_delete(struct model_apply *a, const Gantry__CmdSecondFa
 				 "user %s no longer has the second factor %s", u->name, u->factors[i]->name);
 		PB_REMOVE(u, factors, i);
 	}
-	if (!*c->name)
+	if (!u->n_factors)
+		u->code_failures = 0;
+	if (!*c->name || (!u->n_factors && SETTING(a->s, REQUIRE_MFA) != REQUIRE_MFA_OFF))
 		end_user_sessions(a, u->name, "");
 	return 0;
 }

@@ -68,11 +68,10 @@ static int update_backup_repository(struct model_apply *a, const Gantry__Reposit
 	Gantry__Repository *changed;
 
 	if (!pb_bytes_equal(&r->key, &(*old)->key) || (*r->id && *(*old)->id && !model_str_equal(r->id, (*old)->id)))
-		return model__refuse(
-			a, STATUS(CONSTRAINT),
-			"repository '%s': the key cannot be changed, because its backups are encrypted with "
-			"it; add another repository",
-			r->name);
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "repository '%s': the key cannot be changed this way: use 'clusterctl repo "
+				     "rotate-key', or add another repository",
+				     r->name);
 	changed = clone_repository_config(r);
 	changed->status = TAKE_PTR((*old)->status);
 	changed->sync = TAKE_PTR((*old)->sync);

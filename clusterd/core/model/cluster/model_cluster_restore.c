@@ -110,6 +110,9 @@ int model_restore_cluster(struct model *m, const char *name, char *const *links,
 		rc = add_first_restored_host(m, node_id, name, links, n_links, time_ms, err);
 	for (size_t i = 0; rc == 0 && i < m->state->n_domains; i++)
 		rc = stop_domain_on_cluster_restore(m, m->state->domains[i], time_ms, err);
+	/* The host begins with a new key. */
+	gantry__corosync_key__free_unpacked(m->state->corosync_key, NULL);
+	m->state->corosync_key = NULL;
 	*ret_node_id = node_id;
 	return rc;
 }

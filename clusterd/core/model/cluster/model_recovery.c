@@ -49,6 +49,9 @@ void model__apply_quorum_recovery(struct model_apply *a, const Gantry__CmdEpochS
 	s->recoveries_ms = mem_realloc(s->recoveries_ms, (s->n_recoveries_ms + 1) * sizeof(*s->recoveries_ms));
 	s->recoveries_ms[s->n_recoveries_ms++] = c->recovery_ms;
 	raise_min_domain_generation(s);
+	/* Perhaps only the lost hosts had the newest key. */
+	if (s->corosync_key)
+		s->corosync_key->activating = false;
 	for (size_t i = 0; i < s->n_hosts; i++) {
 		Gantry__Host *h = s->hosts[i];
 
@@ -60,6 +63,7 @@ void model__apply_quorum_recovery(struct model_apply *a, const Gantry__CmdEpochS
 		if (h->given_up)
 			continue;
 		h->given_up = true;
+		model__member_left(a, h);
 		/* No host can wake it: it has to join again. */
 		if (model_is_host_in_standby(h)) {
 			h->mode = GANTRY__HOST_MODE__HOST_MODE_ACTIVE;

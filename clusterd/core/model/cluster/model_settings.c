@@ -1,4 +1,5 @@
 /* `cluster set`: the settings of the cluster. lib/cluster/settings.c defines them. */
+#include "clusterd/core/model/access/access_internal.h"
 #include "lib/cluster/settings.h"
 
 #include <stdlib.h>
@@ -76,6 +77,8 @@ int model__cluster_set(struct model_apply *a, const Gantry__CmdClusterSet *c)
 		buf_printf(&done, "%s%s=%s", i ? " " : "", settings_key_name(c->settings[i]->key), text);
 		if (c->settings[i]->key == KEY(CPU_BASELINE))
 			model__update_cpu_conditions(a, NULL);
+		if (c->settings[i]->key == KEY(REQUIRE_MFA))
+			model__end_sessions_without_factor(a);
 	}
 	a->migrations_changed = true;
 	model__log_event(a, INFO, "cluster", a->s->cluster_name, "cluster-set", "%s", buf_str(&done));

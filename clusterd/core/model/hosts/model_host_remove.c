@@ -9,6 +9,7 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/cluster/derived.h"
 #include "lib/cluster/sync_replica.h"
 
 #define SNAP(x) GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_##x
@@ -280,6 +281,8 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 		rc = check_host_has_no_unique_data(a, h, c->lost);
 	if (rc)
 		return rc;
+	if (derived_is_corosync_member(h))
+		model__member_left(a, h);
 	model__log_event(a, INFO, "host", h->name, "host-removed", "%s is not a member any more", h->name);
 	h->state = HOST(DEAD); /* for those that are notified now */
 	model__async_replica_drop_host(a, h->name);

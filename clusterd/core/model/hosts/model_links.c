@@ -183,7 +183,8 @@ static bool is_link_condition(const Gantry__Condition *c)
 {
 	return condition_is_valid_host_report(c) &&
 	       (c->type == CONDITION(HOST_ADDRESS_MISSING) || c->type == CONDITION(HOST_ADDRESS_MISMATCH) ||
-		c->type == CONDITION(HOST_COROSYNC_CONFIG_FAILING) || c->type == CONDITION(HOST_DLM_LINK_MISMATCH));
+		c->type == CONDITION(HOST_COROSYNC_CONFIG_FAILING) || c->type == CONDITION(HOST_DLM_LINK_MISMATCH) ||
+		c->type == CONDITION(HOST_KEY_ROTATION_STALLED));
 }
 
 int model__link_report(struct model_apply *a, const Gantry__CmdLinkReport *c)

@@ -110,6 +110,7 @@ static void test_wrong_totp_code_is_audited_but_prompt_is_not(void **state)
 	send_request("", "{'login': {'user': 'anna', 'password': 'right horse'}}");
 	assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_FACTOR_NEEDED);
 	send_request("", "{'login': {'user': 'anna', 'password': 'right horse', 'code': 'horse'}}");
+	commit();
 	EXPECT_ERROR(&c, PERMISSION, "the code is wrong");
 	assert_string_equal(expect("login", REFUSED, "anna", "")->reason, "the code is wrong");
 	send_request(SECRET, "{'factors': {'verb': 'delete'}}");

@@ -1,5 +1,6 @@
 /* clusterd's API: rights, completed requests, hidden secrets, answers. */
 #include "clusterd/core/model/model_internal.h"
+#include "lib/rpc/cluster_backup_file.h"
 #include "tests/unit/clusterd_api_fixture.h"
 
 #include <sys/stat.h>
@@ -534,6 +535,7 @@ static void request_backup(struct client *c, const char *credential, uint64_t of
 	Gantry__CtlBackup request = GANTRY__CTL_BACKUP__INIT;
 
 	request.offset = offset;
+	request.passphrase = (char *)"right horse battery";
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_BACKUP;
 	m.backup = &request;
 	request_as(c, credential, &m);
@@ -562,8 +564,8 @@ static void test_paged_cluster_backup_is_consistent(void **state)
 		pb_set_string(&w.model.state->cluster_name, "changed meanwhile");
 	} while (packed.len < total);
 	assert_int_equal(c.n, 3);
-	backup = gantry__cluster_backup__unpack(NULL, packed.len, packed.data);
-	assert_non_null(backup);
+	assert_null(memmem(packed.data, packed.len, "PRIVATE KEY", 11));
+	assert_int_equal(cluster_backup_file_decrypt(&packed, "x", "right horse battery", &backup, NULL), 0);
 	assert_non_null(memmem(backup->state.data, backup->state.len, "demo", 4));
 	assert_null(memmem(backup->state.data, backup->state.len, "meanwhile", 9));
 	assert_memory_equal(backup->ca_key.data, w.ca_key.data, w.ca_key.len);

@@ -1,4 +1,5 @@
 /* Second factors and the OpenID provider at clusterd's socket, with a security key in software that can lie. */
+#include "lib/cluster/settings.h"
 #include "tests/unit/clusterd_api_fixture.h"
 
 #include <cjose/base64.h>
@@ -98,6 +99,66 @@ static void test_totp_guessing_is_rate_limited_across_addresses(void **state)
 	}
 	log_in(&c, NULL, code_in(1), NULL);
 	EXPECT_ERROR(&c, PERMISSION, "too many wrong codes");
+	drop_client(&c);
+}
+
+static void test_only_counted_codes_grow_the_log(void **state)
+{
+	Gantry__CtlLogin attacker = GANTRY__CTL_LOGIN__INIT;
+	struct client c;
+	uint64_t before;
+
+	start_with_codes(&c);
+	before = w.model.state->applied_index;
+	attacker.user = attacker.password = attacker.code = (char *)"anna";
+	REQUEST(&c, 1, LOGIN, login, &attacker);
+	EXPECT_ERROR(&c, PERMISSION, "password is wrong");
+	assert_int_equal(w.model.state->applied_index, before);
+	for (int i = 0; i < LIMIT_TOTP_FAILURES + 3; i++) {
+		log_in(&c, NULL, "wrong", NULL);
+		EXPECT_ERROR(&c, PERMISSION, "wrong");
+		w.model.state->access->users[0]->code_failed_ms = api__wall_ms(); /* the fixture's clock stands */
+	}
+	assert_int_equal(w.model.state->applied_index, before + LIMIT_TOTP_FAILURES);
+	drop_client(&c);
+}
+
+/* Sends an empty request of each kind that needs a token. */
+static void test_session_without_required_factor_can_only_enroll(void **state)
+{
+	static char *const others[] = {"login",	  "console_data", "console_close", "setup_request", "domain_act_more",
+				       "present", "link",	  "who_am_i",	   "factors"};
+	Gantry__Setting *required = PB_NEW(Gantry__Setting, gantry__setting__init);
+	struct client c;
+
+	add_anna("admin");
+	required->key = GANTRY__SETTING_KEY__SETTING_REQUIRE_MFA;
+	required->number = 1;
+	settings_store_in_model(w.model.state, required);
+	w.model.state->access->tokens[0]->session = true;
+	w.model.state->access->tokens[0]->created_ms = api__wall_ms();
+	for (unsigned i = 0; i < gantry__ctl_message__descriptor.n_fields; i++) {
+		const ProtobufCFieldDescriptor *field = &gantry__ctl_message__descriptor.fields[i];
+		Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
+
+		if (!(field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) ||
+		    pb_strings_contain(others, ARRAY_SIZE(others), field->name))
+			continue;
+		m.body_case = field->id;
+		m.propose = pb_unpack(field->descriptor, 0, (const uint8_t *)"");
+		open_unix(&c);
+		request_as(&c, SECRET, &m);
+		EXPECT_ERROR(&c, PERMISSION, "requires a second factor");
+		drop_client(&c);
+		protobuf_c_message_free_unpacked(&m.propose->base, NULL);
+	}
+	open_unix(&c);
+	add_codes(&c, SECRET, "anna");
+	EXPECT_ERROR(&c, PERMISSION, "requires a second factor");
+	add_codes(&c, SECRET, "");
+	assert_int_equal(result_of(&c)->status, STATUS(OK));
+	add_codes(&c, SECRET, "anna");
+	assert_int_equal(result_of(&c)->status, STATUS(EXISTS));
 	drop_client(&c);
 }
 
@@ -330,6 +391,8 @@ int main(int argc, char **argv)
 	static const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_totp_codes_match_rfc_vectors),
 		T(test_totp_guessing_is_rate_limited_across_addresses),
+		T(test_only_counted_codes_grow_the_log),
+		T(test_session_without_required_factor_can_only_enroll),
 		T(test_password_without_second_factor_does_not_reset_rate_limit),
 		T(test_changing_second_factors_requires_recent_login),
 		T(test_webauthn_relying_party_id_follows_origin),

@@ -4,6 +4,7 @@
 #include "tests/unit/clusterd_api_fixture.h"
 
 #include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/corosync/corosync_key.h"
 #include "clusterd/daemon/member_links.h"
 #include "clusterd/daemon/worker_config.h"
 #include "lib/base/cleanup.h"
@@ -225,6 +226,38 @@ static void test_worker_cannot_add_usage_of_others(void **state)
 	gantry__usage_samples__free_unpacked(batch, NULL);
 }
 
+static void test_rotated_corosync_key_goes_only_to_present_members(void **state)
+{
+	Gantry__CtlCorosyncKeyRequest request = GANTRY__CTL_COROSYNC_KEY_REQUEST__INIT;
+	struct corosync_key key;
+	struct client local, c;
+	Gantry__Host *z;
+
+	join_worker(&local);
+	z = model_host(&w.model, "hostZ");
+	assert_int_equal(corosync_key_generate(w.model.state, 1, &key, NULL), 0);
+	assert_int_equal(atomic_file_write(w.path[P_AUTHKEY], key.bytes, key.len, 0400, NULL), 0);
+	open_tls(&c, w.host_z);
+	/* This host has the key, but its model is from before the demotion. */
+	z->worker = false;
+	pb_set_string(&z->key_fingerprint, NULL);
+	REQUEST(&c, 1, COROSYNC_KEY_REQUEST, corosync_key_request, &request);
+	EXPECT_ERROR(&c, PERMISSION, "only members");
+	w.model.state->corosync_key = PB_NEW(Gantry__CorosyncKey, gantry__corosync_key__init);
+	w.model.state->corosync_key->generation = 1;
+	z->worker = true;
+	REQUEST(&c, 2, COROSYNC_KEY_REQUEST, corosync_key_request, &request);
+	EXPECT_ERROR(&c, PERMISSION, "only members");
+	z->worker = false;
+	REQUEST(&c, 3, COROSYNC_KEY_REQUEST, corosync_key_request, &request);
+	assert_int_equal(next_reply(&c)->corosync_key->installed.len, key.len);
+	pb_set_string(&z->key_fingerprint, "that of a replacement");
+	REQUEST(&c, 4, COROSYNC_KEY_REQUEST, corosync_key_request, &request);
+	EXPECT_ERROR(&c, PERMISSION, "only members");
+	drop_client(&c);
+	drop_client(&local);
+}
+
 /* ---- many connections */
 
 #define MANY (LIMIT_RPC_CLIENTS + 20)
@@ -309,6 +342,7 @@ int main(void)
 		T(test_key_of_replaced_member_is_refused_and_its_connection_ends),
 		T(test_host_that_seeks_members_accepts_unknown_keys_but_no_revoked_ones),
 		T(test_worker_cannot_add_usage_of_others),
+		T(test_rotated_corosync_key_goes_only_to_present_members),
 		T(test_worker_connections_are_exempt_from_client_limit),
 	};
 

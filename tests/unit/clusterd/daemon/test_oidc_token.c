@@ -173,12 +173,26 @@ static void test_oidc_name_and_group_claims_are_parsed(void **state)
 	}
 }
 
+static void test_second_factor_is_taken_from_amr_claim(void **state)
+{
+	static const char *const methods[] = {"['mfa']", "['otp', 'pwd']", "['pwd']", "['otp']", "[7]", "null"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(methods); i++) {
+		_cleanup_free_ char *more = str_printf("{'preferred_username': 'olga', 'amr': %s}", methods[i]);
+		json_auto_t *claims = claims_with(more), *user = NULL;
+
+		assert_int_equal(oidc_token_user(claims, &provider, &user, NULL), 0);
+		assert_int_equal(json_is_true(json_object_get(user, "mfa")), i < 2);
+	}
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_id_token_must_be_signed_by_provider_key),
 		cmocka_unit_test(test_id_token_is_bound_to_issuer_audience_and_login),
 		cmocka_unit_test(test_oidc_name_and_group_claims_are_parsed),
+		cmocka_unit_test(test_second_factor_is_taken_from_amr_claim),
 	};
 
 	return cmocka_run_group_tests(tests, set_up, tear_down);

@@ -53,6 +53,59 @@ static void test_totp_code_creates_only_one_session(void **state)
 	fixture_end(&f);
 }
 
+/* Many hosts have checked a code before any of them knows of the pause. */
+static void test_wrong_codes_are_counted_cluster_wide(void **state)
+{
+	static const char wrong[] = "{'second_factor_fail': {'user': 'anna'}}";
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, ADD("anna", "'name': 'phone', 'totp_secret': 'AAAA'"));
+	for (int i = 0; i < LIMIT_TOTP_FAILURES; i++)
+		fixture_ok(&f, wrong);
+	fixture_refused(&f, STATUS(PERMISSION), "too many wrong codes", wrong);
+	fixture_refused(&f, STATUS(PERMISSION), "too many wrong codes", SESSION("a", "anna", WITH("phone", 9)));
+	f.time_ms += LIMIT_TOTP_PAUSE_MS;
+	fixture_ok(&f, wrong);
+	f.time_ms += LIMIT_TOTP_PAUSE_MS;
+	fixture_refused(&f, STATUS(PERMISSION), "too many wrong codes", wrong);
+	f.time_ms += LIMIT_TOTP_PAUSE_MS;
+	fixture_ok(&f, SESSION("a", "anna", WITH("phone", 9)));
+	for (int i = 0; i < LIMIT_TOTP_FAILURES; i++)
+		fixture_ok(&f, wrong);
+	fixture_ok(&f, "{'user_set': {'name': 'anna'}}");
+	fixture_ok(&f, SESSION("b", "anna", WITH("phone", 10)));
+	fixture_end(&f);
+}
+
+static void test_requiring_mfa_ends_only_sessions_without_second_factor(void **state)
+{
+	const Gantry__Access *access;
+	struct fixture f;
+
+	start(&f);
+	access = f.m.state->access;
+	fixture_ok(&f, "{'user_set': {'name': 'paul', 'is_new': true, 'password_hash': 'pam'}}");
+	fixture_ok(&f, LOGIN("1", "oidc:olga", "'ops'"));
+	fixture_ok(&f, "{'token_create': {'token': {'name': 'script', 'user': 'paul', " HASH "}, 'valid_ms': 99999}}");
+	fixture_ok(&f, SESSION("own", "anna", ""));
+	fixture_ok(&f, ADD("anna", "'name': 'phone', 'totp_secret': 'AAAA'"));
+	fixture_ok(&f, SESSION("olga", "oidc:olga", ""));
+	fixture_ok(&f, SESSION("paul", "paul", ""));
+	assert_int_equal(fixture_set(&f, "require-mfa", "local"), 0);
+	assert_int_equal(access->n_tokens, 3);
+	assert_string_equal(access->tokens[2]->name, "olga");
+	assert_int_equal(fixture_set(&f, "require-mfa", "all"), 0);
+	assert_int_equal(access->n_tokens, 2);
+	fixture_ok(&f, "{'second_factor_delete': {'user': 'anna', 'name': 'phone'}}");
+	assert_int_equal(access->n_tokens, 1);
+	assert_string_equal(access->tokens[0]->name, "script");
+	fixture_refused(&f, STATUS(PERMISSION), "confirmed none", SESSION("olga", "oidc:olga", ""));
+	fixture_ok(&f, "{'token_create': {'token': {'name': 'olga', 'user': 'oidc:olga', 'session': true, 'oidc_mfa': "
+		       "true, " HASH "}, 'valid_ms': 99999}}");
+	fixture_end(&f);
+}
+
 static void test_webauthn_counter_is_optional_but_must_not_decrease(void **state)
 {
 	struct fixture f;
@@ -166,6 +219,8 @@ int main(void)
 {
 	static const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_totp_code_creates_only_one_session),
+		cmocka_unit_test(test_wrong_codes_are_counted_cluster_wide),
+		cmocka_unit_test(test_requiring_mfa_ends_only_sessions_without_second_factor),
 		cmocka_unit_test(test_webauthn_counter_is_optional_but_must_not_decrease),
 		cmocka_unit_test(test_new_second_factor_is_validated_and_ends_other_sessions),
 		cmocka_unit_test(test_oidc_login_refreshes_group_roles),

@@ -72,6 +72,7 @@ static const struct row rows[] = {
 	{"project_assign",   "{'project': 'p', 'domain': '@'}",          DOMAIN,  "cluster", CLUSTERS},
 	{"oidc_set",         "{'provider': {'issuer': 'https://thief'}}", NOTHING, "access", CLUSTERS},
 	{"oidc_delete",      "{}",                                       NOTHING, "access", CLUSTERS},
+	{"corosync_key_rotate", "{}",                                    NOTHING, "access", CLUSTERS},
 	{"token_create",        "{'token': {'name': 't'}}",                 NOTHING, "access", CLUSTERS},
 	{"token_delete",     "{'name': 't'}",                            NOTHING, "access", CLUSTERS},
 	{"fence_set",        "{'host': 'hostB'}",                        NOTHING, "cluster", CLUSTERS},
@@ -283,6 +284,7 @@ static const struct row rows[] = {
 	{"host_check",       "{}",                                       NOTHING, "", ROOT},
 	{"token",            "{}",                                       NOTHING, "access", CLUSTERS},
 	{"ca_key",           "{}",                                       NOTHING, "", ROOT},
+	{"corosync_key_request", "{}",                                   NOTHING, "", ROOT},
 	{"certificate_renew", "{}",                                      NOTHING, "", ROOT}, /* by its certificate */
 	{"certificates_request", "{}",                                   NOTHING, "view", CLUSTERS},
 	{"ca_rotate",        "{}",                                       NOTHING, "access", CLUSTERS},
@@ -303,6 +305,7 @@ static const struct row rows[] = {
 /* What clusterd says, and is never asked. */
 static const char *const replies[] = {
 	"ca_key_is",
+	"corosync_key",
 	"certificate_renewed",
 	"certificates",
 	"result",
