@@ -28,11 +28,11 @@ import { ProjectsPage, TargetProject } from "./pages/access/projects";
 import type { Project } from "./api/types";
 import { RulesPage } from "./pages/cluster/rules";
 import { Display } from "./pages/domains/display";
-import { SecondFactors } from "./pages/access/secondfactors";
+import { Enrollment, SecondFactors } from "./pages/access/secondfactors";
 import { SettingsPage } from "./pages/cluster/settings";
 import { StoragePage } from "./pages/storage/storage";
 import { targetProject } from "./api/api";
-import { begin, connected, domainByName, logout, seesCluster, session, useList } from "./api/store";
+import { begin, connected, domainByName, enrolling, logout, seesCluster, session, useList } from "./api/store";
 import { TasksPage } from "./pages/cluster/tasks";
 import { flipTheme, setTheme } from "./components/theme";
 import { TimelinePage } from "./pages/cluster/timeline";
@@ -163,6 +163,7 @@ function Frame() {
 }
 
 function App() {
+  if (enrolling.value) return <Enrollment />;
   if (session.value === undefined) return null;
   if (session.value === null)
     return (

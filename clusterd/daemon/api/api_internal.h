@@ -65,8 +65,8 @@ struct api_request {
 	char *secret, *name;	   /* join: the token, and the host that uses it; login: the new token */
 	char **pam_groups;	   /* login: as in CmdTokenCreate */
 	size_t n_pam_groups;
-	char *origin;		   /* login: its failures are forgiven when the session begins */
-	bool oidc_mfa;		   /* login: as in Token */
+	char *origin;  /* login: its failures are forgiven when the session begins */
+	bool oidc_mfa; /* login: as in Token */
 };
 
 struct api_watch {

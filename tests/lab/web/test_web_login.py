@@ -114,6 +114,44 @@ def test_totp_code_cannot_be_replayed_on_any_host(cluster, page):
     assert api_request("POST", "login", carl)[0] == 200
 
 
+def test_required_second_factor_is_enrolled_before_anything_else(cluster, page):
+    rita = add_user(cluster, "rita")
+    before = api_request("POST", "login", rita)[2]
+    cluster.ctl("cluster", "set", "require-mfa=local", host="hostA")
+    try:
+        assert api_request("GET", "hosts", token=before)[0] == 401
+        _, reply, token = api_request("POST", "login", rita)
+        assert reply["must_enroll"] and api_request("GET", "hosts", token=token)[0] == 403
+        assert api_request("POST", "logout", token=token)[0] == 200
+        type_password(page, "rita", CONSOLE)
+        page.find("main", "requires a second factor")
+        page.click("button", "Add authenticator app")
+        secret = page.find("[data-secret]").text
+        page.fill(code=code_of(secret))
+        page.click("dialog button[type=submit]")
+        page.find("nav a", "Domains")
+    finally:
+        cluster.ctl("cluster", "set", "require-mfa=off", host="hostA")
+
+
+def test_console_rotates_keys_and_downloads_cluster_backup(cluster, page, tmp_path):
+    (tmp_path / "nas").mkdir()
+    cluster.ctl("repo", "create", "nas", f"dir:{tmp_path}/nas", "--key-file", tmp_path / "key")
+    type_password(page, "boss", CONSOLE + "#/backups")
+    page.click("[data-repository=nas] button", "Rotate key")
+    page.click("[name=kept]")
+    page.click("dialog button[type=submit]")
+    wait_until("the repository has a new key", lambda: (tmp_path / "nas/retired").exists(), 30)
+    page.go("#/certificates")
+    page.submit_dialog("button", "Rotate corosync's key")
+    page.find("main", "Corosync's key was replaced", timeout=60)
+    page.go("#/settings")
+    page.driver.execute_cdp_cmd("Page.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
+    page.submit_dialog("button", "Back up the cluster", passphrase=PASSWORD, again=PASSWORD)
+    file = tmp_path / "cluster.backup"
+    wait_until("the download", lambda: file.exists() and file.read_bytes().startswith(b"gantry cluster backup"), 30)
+
+
 def test_user_enrolls_uses_and_deletes_totp_app(cluster, page):
     add_user(cluster, "dora")
     type_password(page, "dora", CONSOLE + "#/account")

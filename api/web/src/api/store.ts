@@ -8,6 +8,8 @@ import type { ClusterEvent, Domain, Finding, Host, Me, Status, Task } from "./ty
 
 /** undefined: not known yet; null: not logged in. */
 export const session = signal<Status | null | undefined>(undefined);
+/** The user has logged in, but has to add a second factor before anything else. */
+export const enrolling = signal(false);
 /** Why the server ended the session. */
 export const ended = signal("");
 export const connected = signal(true);
@@ -221,12 +223,17 @@ function leave() {
   heard = "";
   verified = { at: 0, took_ms: 0 };
   session.value = null;
+  enrolling.value = false;
   listen();
 }
 
 /** Continues an existing session, if there is one. */
 export async function begin() {
   try {
+    if ((await get<Me>("me")).must_enroll) {
+      enrolling.value = true;
+      return;
+    }
     const status = await ifAllowed<Status>("cluster", {
       cluster_name: "Gantry",
       host: "",
@@ -235,8 +242,10 @@ export async function begin() {
     await refresh();
     if (!me.value) throw new Error("the user is not known");
     session.value = status;
+    enrolling.value = false;
   } catch {
     session.value = null;
+    enrolling.value = false;
     return;
   }
   listen();

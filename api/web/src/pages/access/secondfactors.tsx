@@ -6,7 +6,7 @@ import { DialogButton, useAction, useFields } from "../../components/form";
 import { clock } from "../../components/format";
 import { Button, Dialog, Refusal, Table } from "../../components/parts";
 import { createKey, type Factor } from "./securitykey";
-import { events, useResponse } from "../../api/store";
+import { begin, enrolling, events, logout, useResponse } from "../../api/store";
 import type { CtlFactorOffer, CtlFactorsAre } from "../../api/types";
 
 const QR_MARGIN = 4;
@@ -83,7 +83,9 @@ function FactorRow({ factor, mine, reload }: { factor: Factor; mine: CtlFactorsA
           label="Delete"
           title={`Delete second factor ${factor.name}`}
           text={() =>
-            mine.factors.length > 1 ? "Your other factors stay." : "Afterwards your password is enough to log in."
+            mine.factors.length > 1
+              ? "Your other factors stay."
+              : "Afterwards your password is enough to log in. If the cluster requires a factor, you are logged out."
           }
           command={() => command("mfa", "delete", mine.user, factor.name)}
           run={() => post(pathOf("me", "factors", factor.name), {}, "DELETE").then(reload)}
@@ -99,6 +101,7 @@ export function SecondFactors() {
   // If the host does not answer, the frame says so.
   const reload = () => void get<CtlFactorsAre>("me/factors").then(setMine, () => {});
   useEffect(reload, [events.value, adding]);
+  useEffect(() => void (enrolling.value && mine?.factors.length && begin()), [mine?.factors.length]);
   if (!mine) return null;
   return (
     <>
@@ -132,10 +135,22 @@ export function SecondFactors() {
             ? "You log in at the OpenID provider, which also manages your second factors."
             : mine.factors.length > 0
               ? "You need one of them after your password. If you lose all of them, ask an administrator."
-              : "None. Your password is enough to log in."}
+              : enrolling.value
+                ? "This cluster requires a second factor. Add one to continue."
+                : "None. Your password is enough to log in."}
         </p>
       </section>
       {adding && <AddCodes user={mine.user} onClose={() => setAdding(false)} />}
     </>
+  );
+}
+
+/** The only page of a user without the second factor that the cluster requires. */
+export function Enrollment() {
+  return (
+    <main>
+      <SecondFactors />
+      <Button onClick={() => logout().catch(begin)}>Log out</Button>
+    </main>
   );
 }

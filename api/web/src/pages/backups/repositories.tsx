@@ -5,7 +5,7 @@ import { pathOf, post, Problem } from "../../api/api";
 import { newKey, PLACES, repositoryCommand, repositoryOf, secondsOf, TIME_PATTERN, timeText } from "./backups";
 import type { RepositoryDraft } from "./backups";
 import { Conditions } from "../../components/conditions";
-import { DialogButton } from "../../components/form";
+import { DialogButton, useAction } from "../../components/form";
 import { bytes, duration } from "../../components/format";
 import { act, Button, Command, Dialog, Refusal } from "../../components/parts";
 import { DeletedDomains } from "./restore";
@@ -120,6 +120,57 @@ function AddDialog({ onClose }: { onClose: () => void }) {
   );
 }
 
+function KeyDialog({ name, onClose }: { name: string; onClose: () => void }) {
+  const [key, setKey] = useState(newKey);
+  const { busy, refusal, perform } = useAction(onClose);
+  const title = `Replace the key of ${name}`;
+  const line = command("repo", "rotate-key", name, "--key-file", `${name}-new.key`);
+
+  function submit(event: Event) {
+    event.preventDefault();
+    perform(title, line, () => post(pathOf("repositories", name, "rotate-key"), { new_key: key }));
+  }
+
+  return (
+    <Dialog title={title} onClose={onClose}>
+      <form class="fields" onSubmit={submit}>
+        <label class="whole">
+          New key; if another cluster has replaced it already, enter that one
+          <input
+            name="key"
+            required
+            pattern="[0-9a-fA-F]{64}"
+            title="64 hexadecimal digits"
+            autocomplete="off"
+            value={key}
+            onInput={(event) => setKey(event.currentTarget.value.trim())}
+          />
+        </label>
+        <p>
+          <a class="button" download={`${name}-new.key`} href={`data:text/plain,${key}%0A`}>
+            Download the key
+          </a>
+        </p>
+        <p class="lost">
+          Afterwards only this key opens the repository. Existing backups are not encrypted again, and the next backup
+          of each domain is a full one.
+        </p>
+        <label class="check whole">
+          <input type="checkbox" name="kept" required />I have a copy of the key outside of the cluster
+        </label>
+        <Refusal text={refusal} />
+        <Command text={line} />
+        <footer>
+          <Button onClick={onClose}>Cancel</Button>
+          <Button type="submit" kind="danger" disabled={busy}>
+            Rotate
+          </Button>
+        </footer>
+      </form>
+    </Dialog>
+  );
+}
+
 function SyncDialog({
   repository,
   others,
@@ -213,7 +264,7 @@ function syncText({ sync }: Repository): string {
 }
 
 export function Repositories({ list }: { list: Repository[] }) {
-  const [open, setOpen] = useState<{ what: "add" | "sync" | "deleted"; repository?: Repository }>();
+  const [open, setOpen] = useState<{ what: "add" | "sync" | "deleted" | "key"; repository?: Repository }>();
   const close = () => setOpen(undefined);
   const one = open?.repository;
   return (
@@ -264,6 +315,14 @@ export function Repositories({ list }: { list: Repository[] }) {
                 >
                   Sync…
                 </Button>
+                <Button
+                  offered={may("cluster")}
+                  kind="plain"
+                  command={command("repo", "rotate-key", repository.name, "--key-file", "FILE")}
+                  onClick={() => setOpen({ what: "key", repository })}
+                >
+                  Rotate key…
+                </Button>
                 <DialogButton
                   offered={may("cluster")}
                   plain
@@ -284,6 +343,7 @@ export function Repositories({ list }: { list: Repository[] }) {
       {list.length === 0 && <p class="muted">Backups need a repository.</p>}
       {open?.what === "add" && <AddDialog onClose={close} />}
       {one && open.what === "deleted" && <DeletedDomains repository={one.name} onClose={close} />}
+      {one && open.what === "key" && <KeyDialog name={one.name} onClose={close} />}
       {one && open.what === "sync" && (
         <SyncDialog
           repository={one}

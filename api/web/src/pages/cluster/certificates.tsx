@@ -60,12 +60,27 @@ function Actions({ list: { host, hosts } }: { list: CtlCertificates }) {
         command={() => command("cert", "rotate-ca")}
         run={() => post("certificates/rotate-ca")}
       />
+      <DialogButton
+        offered={may("access")}
+        label="Rotate"
+        opener="Rotate corosync's key"
+        title="Replace corosync's key"
+        text={() => "The members change to a new key without a restart. One that is down gets it when it returns."}
+        command={() => command("cluster", "rotate-key")}
+        run={() => post("cluster/rotate-key")}
+      />
     </div>
   );
 }
 
+function keyText({ corosync_key: key }: CtlCertificates): string {
+  if (!key) return "Corosync has the key that the cluster began with.";
+  if (key.requested || key.activating) return "Corosync's key is being replaced.";
+  return `Corosync's key was replaced on ${new Date(key.rotated_ms).toLocaleString("en-GB")}.`;
+}
+
 export function CertificatesPage() {
-  const changes = events.value.filter(({ kind }) => /certificate|^ca-/.test(kind)).map(({ id }) => id);
+  const changes = events.value.filter(({ kind }) => /certificate|^ca-|-key/.test(kind)).map(({ id }) => id);
   const reply = useResponse(() => get<CtlCertificates>("certificates"), [Math.max(0, ...changes)]);
   const list = reply instanceof Problem ? undefined : reply;
   const ca = list?.authorities[0];
@@ -97,6 +112,7 @@ export function CertificatesPage() {
         </Table>
         {reply instanceof Problem && <p class="state bad">{reply.message}</p>}
         {!!list?.waiting_for.length && <p>The rotation of the CA waits for {list.waiting_for.join(", ")}.</p>}
+        {list && <p>{keyText(list)}</p>}
         {ca && (
           <p>
             <a download="ca.crt" href={`data:application/x-pem-file,${encodeURIComponent(ca.pem)}`}>

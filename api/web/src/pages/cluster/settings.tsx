@@ -1,7 +1,7 @@
 // The settings of the cluster. The server names and describes them, so a new one needs no change here.
 import { useEffect, useState } from "preact/hooks";
 import { command } from "../domains/actions";
-import { get, post } from "../../api/api";
+import { get, post, saveFile } from "../../api/api";
 import { DialogButton } from "../../components/form";
 import { Table } from "../../components/parts";
 import { may } from "../../api/rights";
@@ -25,6 +25,27 @@ async function descriptions(): Promise<Record<string, { description?: string }>>
   return paths["/cluster"].patch.requestBody.content["application/json"].schema.properties;
 }
 
+function ClusterBackup() {
+  return (
+    <DialogButton
+      offered={may("access")}
+      label="Download"
+      opener="Back up the cluster"
+      title="Back up the cluster's state"
+      text={() => "The file has all settings, keys and passwords, but no disks. A restore needs its passphrase."}
+      fields={[
+        { name: "passphrase", label: "Passphrase, at least 12 characters", type: "password" },
+        { name: "again", label: "The same again", type: "password" },
+      ]}
+      command={() => command("cluster", "backup", "cluster.backup")}
+      run={async ({ passphrase, again }) => {
+        if (passphrase !== again) throw new Error("The passphrases differ.");
+        await saveFile("cluster/backup", { passphrase }, "cluster.backup");
+      }}
+    />
+  );
+}
+
 export function SettingsPage() {
   const [settings, read] = useSettings();
   const described = useResponse(descriptions, []);
@@ -33,6 +54,9 @@ export function SettingsPage() {
     <>
       <header class="title">
         <h1>Settings</h1>
+        <div class="actions">
+          <ClusterBackup />
+        </div>
       </header>
       <section class="panel" aria-label="Settings">
         <Table columns={["Setting", "Value", "Meaning", ""]}>
@@ -43,7 +67,7 @@ export function SettingsPage() {
               <td class="muted">{help(key)}</td>
               <td class="actions">
                 <DialogButton
-                  offered={may("cluster")}
+                  offered={may("cluster") && (key !== "require-mfa" || may("access"))}
                   plain
                   label="Change"
                   title={`Change ${key}`}
