@@ -38,6 +38,8 @@ struct pool_fs_ops {
 	/* Makes a file longer, without content. NULL: not needed, as QEMU notices when such a file grows. */
 	int (*extend)(struct pool_fs *fs, const char *name, uint64_t length, struct err *err);
 	int (*rename)(struct pool_fs *fs, const char *from, const char *to, struct err *err);
+	/* Clears permission bits, if pool_fs__should_clear_mode(). NULL: the pool's files have none. */
+	int (*clear_mode)(struct pool_fs *fs, const char *name, unsigned bits, struct err *err);
 	/* For pool_stream.c: one file at a time is open, for writing if it was created. A pool that has only leases
 	 * needs none of these. */
 	int (*stream_open)(struct pool_fs *fs, const char *name, bool create, struct err *err);
@@ -142,7 +144,15 @@ struct pool_driver {
 	int (*forget)(const Gantry__Pool *pool, struct err *err);
 	const struct volume_ops *volumes;
 	const struct volume_locks *locks;
+	/* Fails all requests of this host that wait for the pool's server. NULL: not possible, or not needed. */
+	void (*abort_io)(const Gantry__Pool *pool);
 };
+
+/* Lets the kernel mount nfs:// pools, if it can, and returns whether it can. Call it before any pool is opened. In
+ * programs that do not call it, libnfs is the client. */
+bool pool_drivers_enable_nfs_mounts(void);
+/* Whether each program, and so QEMU, is its own NFS client for this pool. */
+bool pool_driver_is_libnfs(const Gantry__Pool *pool);
 
 /* Never NULL: opening a pool of an unknown kind fails. */
 const struct pool_driver *pool_driver(const Gantry__Pool *pool);
@@ -167,3 +177,5 @@ struct pool_fs {
 int pool_fs__check_file_name(const struct pool_fs *fs, const char *name, struct err *err);
 /* Puts the names of pool and file before the reason. Returns rc, but -EIO for -ESTALE. */
 int pool_fs__prefix_error(const struct pool_fs *fs, const char *name, int rc, struct err *err);
+/* Whether a file of this st_mode has any of the bits, and is a regular file or a directory, but none like /tmp. */
+bool pool_fs__should_clear_mode(unsigned mode, unsigned bits);

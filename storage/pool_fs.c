@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "lib/base/limits.h"
 #include "storage/driver.h"
@@ -42,6 +43,11 @@ int pool_fs__prefix_error(const struct pool_fs *fs, const char *name, int rc, st
 	if (rc == -ESTALE)
 		rc = -EIO;
 	return rc < 0 ? err_prefix(err, rc, "pool '%s': '%s'", fs->pool_name, name) : rc;
+}
+
+bool pool_fs__should_clear_mode(unsigned mode, unsigned bits)
+{
+	return (mode & bits) && (S_ISREG(mode) || (S_ISDIR(mode) && !(mode & S_ISVTX)));
 }
 
 /* Asks the kind of pool for one operation on the file `name`. */

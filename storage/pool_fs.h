@@ -51,7 +51,7 @@ int pool_fs_create_pool(struct pool_fs *fs, char *const *devices, size_t n, stru
 /* This host stops using the pool, whose content stays. Fails with the errors of volume_ops.leave_pool(). */
 int pool_fs_deactivate(struct pool_fs *fs, struct err *err);
 /* Removes the mount or the disk of a SAN that opening the pool has added to this host, unless it is in use. Fails like
- * nfs4__unmount() or lvm__disconnect_pool_lun(). */
+ * nfs_mount__unmount() or lvm__disconnect_pool_lun(). */
 int pool_fs_clean_up_host(const Gantry__Pool *pool, struct err *err);
 bool pool_fs_needs_host_cleanup(const Gantry__Pool *pool);
 /* Whether the server accepts clients that are not root on this host, and so have no port below 1024. False if that

@@ -17,6 +17,7 @@
 #include "lib/pb/pb.h"
 #include "storage/driver.h"
 #include "storage/pool_fs.h"
+#include "storage/pool_work.h"
 
 #define REPLY_MS 60000
 #define NAME_BYTES (REPLICA_SLOT_BYTES - FIRMWARE_STORE_BYTES)
@@ -117,7 +118,7 @@ void replica_volume_reserve(uv_loop_t *loop, const Gantry__Pool *pool, const Gan
 				  .creates = creates,
 				  .cb = cb,
 				  .data = data};
-	uv_queue_work(loop, &r->work, reserve_image_in_thread, on_image_reserved);
+	pool_work_queue(loop, r->pool->name, &r->work, reserve_image_in_thread, on_image_reserved);
 }
 
 /* ---- slots ---- */

@@ -5,12 +5,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/cleanup.h"
 #include "lib/cluster/iscsi_lun.h"
 #include "lib/base/buf.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
 #include "storage/driver.h"
 #include "storage/pool_marker.h"
+#include "storage/pool_modes.h"
+#include "storage/pool_work.h"
 #include "storage/storage_internal.h"
 
 #define CHECK_EVERY_MS 10000
@@ -29,6 +32,10 @@ struct pool_handle {
 	struct storage_op *queue, *running;
 	size_t n_queue, refs;
 	bool busy, gone, checking;
+	uv_work_t abort_work, repair_work; /* beside the queue; each has data and a reference while it runs */
+	bool modes_repaired;
+	int repair_rc;
+	struct err repair_err;
 	uint64_t checked_ms;	   /* when the last check began */
 	uint64_t ports_checked_ms; /* 0: never */
 	bool any_port;		   /* the result */
@@ -182,7 +189,7 @@ static void start_next_storage_op(struct pool_handle *h)
 	h->busy = true;
 	h->busy_since_ms = uv_now(h->storage->loop);
 	h->work.data = h;
-	uv_queue_work(h->storage->loop, &h->work, run_storage_op_in_thread, on_storage_op_done);
+	pool_work_queue(h->storage->loop, NULL, &h->work, run_storage_op_in_thread, on_storage_op_done);
 }
 
 int storage__enqueue_op(struct pool_handle *h, struct storage_op *op, struct err *err)
@@ -249,9 +256,9 @@ struct pool_check {
 	uint64_t total, available;
 	bool ports, any_port; /* asked for; the answer */
 	char *wwid;
-	bool sanlock;
 	char **servers;
 	size_t n_servers;
+	bool sanlock, has_modes;
 	struct pool_mark_search mark;
 };
 
@@ -270,6 +277,7 @@ static int check_pool_health_in_thread(struct pool_fs *fs, struct storage_op *op
 		c->wwid = str_dup(fs->wwid ? fs->wwid : "");
 		c->sanlock = fs->sanlock;
 		pb_set_string_array(&c->servers, &c->n_servers, fs->servers, fs->n_servers);
+		c->has_modes = fs->ops->clear_mode;
 	}
 	return rc;
 }
@@ -292,12 +300,50 @@ static void fill_pool_report(const struct storage_op *op, struct pool_check *c)
 	pb_set_string(&r->mark, c->mark.found);
 }
 
+/* For work that must not wait for the pool's queue, or hold it up. Does nothing while the same work runs. */
+static void start_work_beside_queue(struct pool_handle *h, uv_work_t *request, uv_work_cb work, uv_after_work_cb after)
+{
+	if (request->data)
+		return;
+	request->data = h;
+	h->refs++;
+	pool_work_queue(h->storage->loop, NULL, request, work, after);
+}
+
+static void end_work_beside_queue(uv_work_t *request, int status)
+{
+	storage__pool_unref(TAKE_PTR(request->data));
+}
+
+static void repair_pool_modes_in_thread(uv_work_t *request)
+{
+	struct pool_handle *h = request->data;
+	struct pool_fs *fs = NULL;
+
+	h->repair_rc = pool_fs_open(h->pool, &fs, &h->repair_err) ?: pool_modes_repair(fs, &h->repair_err);
+	pool_fs_close(fs);
+}
+
+static void on_pool_modes_repaired(uv_work_t *request, int status)
+{
+	struct pool_handle *h = request->data;
+
+	h->modes_repaired = h->repair_rc != -ETIMEDOUT;
+	if (h->modes_repaired && h->repair_rc < 0)
+		log_warning("pool '%s' may be open to other users: %s; use 'chmod go=' as the owner", h->pool->name,
+			    h->repair_err.text);
+	end_work_beside_queue(request, status);
+}
+
 static void on_pool_checked(struct storage_op *op)
 {
 	struct pool_check *c = op->data;
 
 	c->handle->checking = false;
 	fill_pool_report(op, c);
+	if (c->has_modes && !c->handle->modes_repaired && !c->handle->gone)
+		start_work_beside_queue(c->handle, &c->handle->repair_work, repair_pool_modes_in_thread,
+					on_pool_modes_repaired);
 	if (op->rc == 0 && c->ports) {
 		c->handle->any_port = c->any_port;
 		c->handle->ports_checked_ms = uv_now(c->handle->storage->loop);
@@ -586,11 +632,25 @@ const Gantry__Pool *storage_find_pool(const struct storage *st, const char *name
 	return h ? h->pool : NULL;
 }
 
-bool storage_allows_insecure_port(const struct storage *st, const char *pool)
+bool storage_needs_reserved_port(const struct storage *st, const char *pool)
 {
 	const struct pool_handle *h = find_pool_handle(st, pool);
 
-	return h && h->any_port;
+	return h && pool_driver_is_libnfs(h->pool) && !h->any_port;
+}
+
+static void abort_pool_io_in_thread(uv_work_t *request)
+{
+	const struct pool_handle *h = request->data;
+
+	pool_driver(h->pool)->abort_io(h->pool);
+}
+
+void storage_abort_io_of_lost_pools(struct storage *st)
+{
+	for (struct pool_handle *h = st->pools; h; h = h->next)
+		if (!h->gone && h->report->checked && !h->report->ok && pool_driver(h->pool)->abort_io)
+			start_work_beside_queue(h, &h->abort_work, abort_pool_io_in_thread, end_work_beside_queue);
 }
 
 /* A directory on a dead mount blocks its thread forever, so no check ever reports it. */

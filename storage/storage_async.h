@@ -27,9 +27,10 @@ void storage_set_cluster_info(struct storage *st, const Gantry__AgentGoals *goal
 void storage_set_pools(struct storage *st, Gantry__Pool *const *pools, size_t n);
 /* Returns the pool of this name (borrowed), or NULL. */
 const Gantry__Pool *storage_find_pool(const struct storage *st, const char *name);
-/* Whether a QEMU that is not root can connect to the pool's server, as of the last check. True for a pool without a
- * server. */
-bool storage_allows_insecure_port(const struct storage *st, const char *pool);
+/* Whether QEMU itself connects to the pool's NFS server, which is not known to accept ports above 1023. */
+bool storage_needs_reserved_port(const struct storage *st, const char *pool);
+/* Fails all requests that wait in the kernel for the mount of an unavailable pool, also those of running guests. */
+void storage_abort_io_of_lost_pools(struct storage *st);
 typedef void (*storage_pool_cb)(void *data, const Gantry__PoolReport *report);
 /* Checks whether this host can use a pool that the goals do not have (yet). A disk of a SAN or a mount that this adds
  * to the host is removed again, unless the goals have the pool soon. A failure is in the report, which cb borrows. */

@@ -131,6 +131,25 @@ static char *format_rbd_image_opts(const char *uri)
 			  at.pool_len, at.pool, at.image_len, at.image, at.user_len, at.user, at.conf);
 }
 
+/* Each overlay is listed before those below it. Owner: caller. */
+static char *current_disk_name_for_qemu_img(struct storage_snapshot *s, const char *uri)
+{
+	const Gantry__Disk *disk = current_disk_of_snapshot_op(s);
+	const char *volume = disk->volume;
+	char **chain = mem_alloc((s->n_overlays + 1) * sizeof(*chain)), *name;
+	size_t n = 0;
+
+	for (size_t i = 0; i < s->n_overlays; i++) {
+		if (strcmp(s->overlays[i]->pool, disk->pool) != 0 || strcmp(s->overlays[i]->name, volume) != 0)
+			continue;
+		chain[n++] = volume_backing_uri(storage_find_pool(s->storage, disk->pool), s->overlays[i]);
+		volume = s->overlays[i]->stands_on;
+	}
+	name = volume_name_for_qemu_img(uri, chain, n);
+	pool_fs_free_list(chain, n);
+	return name;
+}
+
 static int run_qemu_img_snapshot(struct storage_snapshot *s)
 {
 	static const char *const options[] = {
@@ -140,11 +159,11 @@ static int run_qemu_img_snapshot(struct storage_snapshot *s)
 	int rc = storage_disk_uri(s->storage, current_disk_of_snapshot_op(s), &uri, &s->err);
 	if (rc < 0)
 		return rc;
-	_cleanup_free_ char *in_ceph = format_rbd_image_opts(uri);
+	_cleanup_free_ char *in_ceph = format_rbd_image_opts(uri), *image = current_disk_name_for_qemu_img(s, uri);
 	const char *how_opened = in_ceph ? "--image-opts" : NULL;
 	const char *argv[] = {"qemu-img",
 			      "snapshot",
-			      in_ceph ?: uri,
+			      in_ceph ?: image,
 			      options[step],
 			      step == STEP_LIST ? how_opened : s->tag,
 			      step == STEP_LIST ? NULL : how_opened,

@@ -24,6 +24,8 @@
 #include "storage/image_sandbox.h"
 #include "storage/pool_fs.h"
 #include "storage/pool_marker.h"
+#include "storage/pool_modes.h"
+#include "storage/pool_work.h"
 #include "storage/qcow2_header.h"
 #include "storage/replica_volume.h"
 
@@ -446,7 +448,7 @@ static void on_volume_qemu_img_exit(void *data, const struct subprocess_result *
 		t->stage = reads ? STAGE_EXPORT_END : STAGE_CLEAN;
 		t->rc = err_prefix(&t->err, rc, "volume '%s/%s'", t->pool->name, t->volume->name);
 	}
-	uv_queue_work(t->loop, &t->work, run_volume_task_in_thread, on_volume_task_stage_done);
+	pool_work_queue(t->loop, t->pool->name, &t->work, run_volume_task_in_thread, on_volume_task_stage_done);
 }
 
 /* qemu-img -p prints "    (12.50/100%)" repeatedly. */
@@ -483,8 +485,19 @@ static void build_image_import_export_args(const struct volume_task *t, const ch
 	memcpy(ret, args, sizeof(args));
 }
 
-/* Does not open the backing volume (-u): it exists, and its size is known. Writes its full address into the overlay, as
- * a QEMU that gets the volume while it runs does not know the directory. */
+/* In an NFS pool the name is for hosts with libnfs, whose QEMU may have given up root when it gets the overlay. Hosts
+ * with a mount override it. Owner: caller. */
+static char *backing_name_for_header(const Gantry__Pool *pool, const Gantry__Volume *backing)
+{
+	_cleanup_free_ char *file = volume_file_name(backing);
+	size_t len = strlen(pool->target);
+
+	if (pool->type != GANTRY__POOL_TYPE__POOL_TYPE_NFS)
+		return volume_uri(pool, backing);
+	return str_printf("%.*s/%s?uid=0&gid=0", (int)(len - (pool->target[len - 1] == '/')), pool->target, file);
+}
+
+/* Does not open the backing volume (-u): it exists, and its size is known. */
 static void build_linked_clone_args(const struct volume_task *t, const char *base, const char *half, const char *size,
 				    const char **ret)
 {
@@ -502,6 +515,23 @@ char *volume_backing_uri(const Gantry__Pool *pool, const Gantry__Volume *overlay
 	below.name = overlay->stands_on;
 	below.format = overlay->stands_on_format;
 	return volume_uri(pool, &below);
+}
+
+static json_t *build_image_node(const char *path, char *const *below, size_t n)
+{
+	return json_pack("{s:s, s:{s:s, s:s}, s:o*}", "driver", volume_file_has_format(path, "qcow2") ? "qcow2" : "raw",
+			 "file", "driver", "file", "filename", path, "backing",
+			 n ? build_image_node(*below, below + 1, n - 1) : NULL);
+}
+
+char *volume_name_for_qemu_img(const char *uri, char *const *backing_uris, size_t n)
+{
+	if (n == 0 || strncmp(uri, PATH_NFS_MOUNTS "/", strlen(PATH_NFS_MOUNTS "/")) != 0)
+		return str_dup(uri);
+	json_auto_t *node = build_image_node(uri, backing_uris, n);
+	_cleanup_free_ char *text = json_dumps(node, JSON_COMPACT);
+
+	return str_printf("json:%s", text);
 }
 
 void volume_allow_backing_volumes(struct image_sandbox *s, const Gantry__Pool *pool, Gantry__Volume *const *overlays,
@@ -545,6 +575,9 @@ static void run_qemu_img_for_volume(struct volume_task *t)
 			    *source = t->volume->backup ? str_printf(NBD_SOCKET_URI "%s", socket)
 							: volume_uri(t->from, &other);
 	bool as_file = t->volume->n_snapshot_tags; /* a conversion would leave the snapshots out */
+	bool exports = t->stage == STAGE_EXPORT_BEGIN;
+	_cleanup_free_ char *input = volume_name_for_qemu_img(exports ? uri : source, t->volume->backing_uris,
+							      as_file && !exports ? 0 : t->volume->n_backing_uris);
 	/* -U: a domain that starts before an abandoned copy has ended need not wait for it. -t none, -W, -m: as domains
 	 * write, past the page cache, several requests at a time. -S: holes of 4 KiB would make these small. */
 	const char *copy[] = {"qemu-img",
@@ -562,13 +595,13 @@ static void run_qemu_img_for_volume(struct volume_task *t)
 			      t->volume->backup || as_file ? "raw" : volume_format_to_string(other.format),
 			      "-O",
 			      as_file ? "raw" : format,
-			      source,
+			      input,
 			      half,
 			      NULL};
 	Gantry__Volume below = get_backing_volume(t);
 	bool lacks = is_linked_clone(t) || t->volume->fill_task;
 	_cleanup_free_ char *base =
-		t->volume->fill_task ? str_dup(LIVE_RESTORE_BACKING_URI) : volume_uri(t->pool, &below);
+		t->volume->fill_task ? str_dup(LIVE_RESTORE_BACKING_URI) : backing_name_for_header(t->pool, &below);
 	_cleanup_free_ char *output = t->volume->file ? sandbox_output_path(t->volume->file->path) : NULL;
 	const char *args[13];
 	struct subprocess_options options = {.argv = t->volume->file || lacks			  ? args
@@ -578,7 +611,7 @@ static void run_qemu_img_for_volume(struct volume_task *t)
 					     .timeout_ms = (uint32_t)volume_task_timeout_ms(t)};
 
 	if (t->volume->file)
-		build_image_import_export_args(t, t->stage == STAGE_EXPORT_BEGIN ? uri : half, output, args);
+		build_image_import_export_args(t, exports ? input : half, output, args);
 	else if (lacks)
 		build_linked_clone_args(t, base, half, size, args);
 
@@ -592,7 +625,7 @@ static void run_qemu_img_for_volume(struct volume_task *t)
 		return;
 	err_prefix(&t->err, t->rc, "volume '%s/%s'", t->pool->name, t->volume->name);
 	t->stage = t->stage == STAGE_EXPORT_BEGIN ? STAGE_EXPORT_END : STAGE_CLEAN;
-	uv_queue_work(t->loop, &t->work, run_volume_task_in_thread, on_volume_task_stage_done);
+	pool_work_queue(t->loop, t->pool->name, &t->work, run_volume_task_in_thread, on_volume_task_stage_done);
 }
 
 static void on_import_image_probed(void *data, int rc, const char *format, uint64_t size_bytes, const struct err *err)
@@ -607,13 +640,13 @@ static void on_import_image_probed(void *data, int rc, const char *format, uint6
 				: "the program that had it open has ended, or its host was switched off: try again");
 		/* This host may have left an unfinished volume when it lost power. */
 		t->stage = STAGE_CLEAN;
-		uv_queue_work(t->loop, &t->work, run_volume_task_in_thread, on_volume_task_stage_done);
+		pool_work_queue(t->loop, t->pool->name, &t->work, run_volume_task_in_thread, on_volume_task_stage_done);
 		return;
 	}
 	t->file_format = str_dup(format);
 	t->volume->size_bytes = size_bytes;
 	t->stage = STAGE_RESERVE;
-	uv_queue_work(t->loop, &t->work, run_volume_task_in_thread, on_volume_task_stage_done);
+	pool_work_queue(t->loop, t->pool->name, &t->work, run_volume_task_in_thread, on_volume_task_stage_done);
 }
 
 /* For a volume that is created from a file: if it was created before, the file may be gone, and only the volume itself
@@ -683,7 +716,7 @@ static int start_volume_task(uv_loop_t *loop, const Gantry__Pool *pool, const Ga
 	t->work.data = t;
 	t->next = running;
 	running = t;
-	uv_queue_work(loop, &t->work, run_volume_task_in_thread, on_volume_task_stage_done);
+	pool_work_queue(loop, t->pool->name, &t->work, run_volume_task_in_thread, on_volume_task_stage_done);
 	return 0;
 }
 
@@ -748,7 +781,7 @@ int volume_import_or_export_file(uv_loop_t *loop, const Gantry__Pool *pool, cons
 }
 
 /* ---- Makes a volume of an image that is in the pool already: finds the file, and checks whether it can be a volume.
- * Writes nothing. */
+ * Changes only its mode. */
 
 #define PROBE_TIMEOUT_MS 60000
 #define FORMAT(x) GANTRY__DISK_FORMAT__DISK_FORMAT_##x
@@ -854,6 +887,12 @@ static void check_volume_to_adopt_in_thread(uv_work_t *w)
 	a->rc = find_volume_file_to_adopt(a, fs);
 	if (a->rc == 0)
 		a->rc = check_adopted_image_header(a, fs);
+	if (a->rc == 0) {
+		_cleanup_free_ char *file = volume_file_name(a->volume);
+
+		/* With root_squash only its owner can do that. */
+		pool_modes_make_private(fs, file, NULL);
+	}
 	pool_fs_close(fs);
 }
 
@@ -922,6 +961,6 @@ int volume_adopt(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *
 	a = mem_alloc(sizeof(*a));
 	*a = (struct adoption){.loop = loop, .pool = pb_clone(pool), .volume = volume, .cb = cb, .data = data};
 	a->work.data = a;
-	uv_queue_work(loop, &a->work, check_volume_to_adopt_in_thread, on_adopted_volume_file_found);
+	pool_work_queue(loop, a->pool->name, &a->work, check_volume_to_adopt_in_thread, on_adopted_volume_file_found);
 	return 0;
 }

@@ -105,6 +105,9 @@ const char *volume_format_to_string(Gantry__DiskFormat format);
 
 /* Returns volume_uri() of its backing volume. Owner: caller. */
 char *volume_backing_uri(const Gantry__Pool *pool, const Gantry__Volume *overlay);
+/* Returns the name by which qemu-img opens a volume with this backing chain, the nearest volume first. In a mounted NFS
+ * pool it overrides the URL in the image's header. Owner: caller. */
+char *volume_name_for_qemu_img(const char *uri, char *const *backing_uris, size_t n);
 struct image_sandbox;
 /* Lets a sandbox read the backing volumes of those overlays that are in this pool, which may be NULL. */
 void volume_allow_backing_volumes(struct image_sandbox *s, const Gantry__Pool *pool, Gantry__Volume *const *overlays,

@@ -13,6 +13,7 @@
 #include "storage/driver.h"
 #include "storage/image_sandbox.h"
 #include "storage/pool_fs.h"
+#include "storage/pool_work.h"
 #include "storage/volume.h"
 
 #define RESIZE_TIMEOUT_MS 60000
@@ -97,7 +98,7 @@ static void on_qemu_img_resize_exit(void *data, const struct subprocess_result *
 
 	r->rc = volume_check_qemu_img_result(result, &r->err);
 	r->image_done = true;
-	uv_queue_work(r->loop, &r->work, resize_volume_in_thread, on_volume_resize_work_done);
+	pool_work_queue(r->loop, r->pool->name, &r->work, resize_volume_in_thread, on_volume_resize_work_done);
 }
 
 static void on_volume_resize_work_done(uv_work_t *w, int status)
@@ -105,7 +106,8 @@ static void on_volume_resize_work_done(uv_work_t *w, int status)
 	struct resizing *r = w->data;
 	_cleanup_free_ char *uri = volume_uri(r->pool, r->volume),
 			    *size = str_printf("%" PRIu64, r->volume->new_size_bytes);
-	const char *argv[] = {"qemu-img", "resize", "-q", "-f", is_qcow2(r) ? "qcow2" : "raw", uri, size, NULL};
+	_cleanup_free_ char *image = volume_name_for_qemu_img(uri, r->volume->backing_uris, r->volume->n_backing_uris);
+	const char *argv[] = {"qemu-img", "resize", "-q", "-f", is_qcow2(r) ? "qcow2" : "raw", image, size, NULL};
 
 	if (!r->image_done) {
 		struct image_sandbox sandbox = {0};
@@ -134,7 +136,7 @@ static int start_volume_resize(uv_loop_t *loop, const Gantry__Pool *pool, Gantry
 	*r = (struct resizing){
 		.loop = loop, .pool = pb_clone(pool), .volume = volume, .in_use = in_use, .cb = cb, .data = data};
 	r->work.data = r;
-	uv_queue_work(loop, &r->work, resize_volume_in_thread, on_volume_resize_work_done);
+	pool_work_queue(loop, r->pool->name, &r->work, resize_volume_in_thread, on_volume_resize_work_done);
 	return 0;
 }
 

@@ -19,6 +19,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/credential.h"
 #include "lib/base/limits.h"
+#include "lib/cluster/pool_kind.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
 #include "lib/rpc/ctl_send.h"
@@ -518,7 +519,7 @@ static void forward_events_as_sse(struct exchange *x, const Gantry__CtlEvents *e
 /* Makes the first question of POST /pools. */
 static int build_pool_check_request(struct exchange *x, struct err *err)
 {
-	const Gantry__Pool *pool;
+	Gantry__Pool *pool;
 	int rc = route_build_clusterd_message(&x->match, x->body, &x->next, err);
 
 	if (rc < 0)
@@ -527,6 +528,7 @@ static int build_pool_check_request(struct exchange *x, struct err *err)
 	if (!pool)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "the body needs a 'pool' with 'name', 'type' and 'target'");
+	pool_kind_normalize_target(pool);
 	x->reply_ms = LIMIT_POOL_CHECK_MS;
 	x->query = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
 	x->query->body_case = GANTRY__CTL_MESSAGE__BODY_POOL_CHECK;

@@ -50,8 +50,12 @@ static int pool_from_json(json_t *fields, ProtobufCMessage **ret, struct err *er
 {
 	int rc = pbjson_to_message(fields, &gantry__pool__descriptor, ret, err);
 	Gantry__Pool *p = (Gantry__Pool *)*ret;
-	const struct pool_kind *kind = rc == 0 ? pool_kind(p->type) : NULL;
+	const struct pool_kind *kind;
 
+	if (rc < 0)
+		return rc;
+	pool_kind_normalize_target(p);
+	kind = pool_kind(p->type);
 	if (kind && kind->sharing != POOL_MAY_BE_SHARED)
 		p->shared = kind->sharing == POOL_IS_SHARED;
 	return rc;

@@ -535,7 +535,8 @@ the last hour that would get another verdict.
 
 *pool create* _NAME_ _TARGET_ [*--shared*] [*--replicas* 2] [*--create* _DEVICE_...] [*--share-with* _CLUSTER_] [*--force*], *pool list*, *pool show* _NAME_, *pool delete* _NAME_
 	_TARGET_ is *dir:/PATH*, a directory on each host (*--shared*: with the same files on all of them);
-	*nfs://ADDRESS/EXPORT*[*/PATH*]; *nfs4://ADDRESS/PATH*, which each host mounts; *lvm:VG*, a volume group on
+	*nfs://ADDRESS/EXPORT*[*/PATH*] or *ADDRESS:/EXPORT*, with NFS version 3 or else 4;
+	*nfs4://ADDRESS/PATH*, only with version 4; *lvm:VG*, a volume group on
 	each host's own disks; or *lvm-shared:VG*, a volume group that all hosts see, with the locks of dlm or, if
 	workers use it, of sanlock. *--create* creates the volume group on empty disks of the host that answers the
 	command, also when other hosts already have the pool. That host tests the pool first; *--force* adds it even

@@ -34,6 +34,8 @@ always does.
 Each QEMU gets an AppArmor profile of its own, unless _host.yaml_ has *apparmor: off*. Weaker confinement is a
 condition, unless it has *weak_confinement: accept*.
 
+With *nfs_mount: off* the host uses libnfs for *nfs://* pools, even if its kernel could mount them.
+
 *io_threads: off*, *io_uring: off* and *vhost_net: off* keep the QEMUs that start on this host from using these; the
 default is *auto*. That uses vhost-net only with KVM; *vhost_net: on* also without. _share_directories_ lists the
 directories below which domains may share directories with their guests; by default there are none.

@@ -258,6 +258,11 @@ static bool is_nfs_uri(const char *uri)
 	return !strncmp(uri, NFS_SCHEME, strlen(NFS_SCHEME));
 }
 
+static bool is_on_nfs_mount(const char *uri)
+{
+	return !strncmp(uri, PATH_NFS_MOUNTS "/", strlen(PATH_NFS_MOUNTS "/"));
+}
+
 static int set_disk_spec_error(struct qemu_args *a, const Gantry__Disk *disk, const char *why)
 {
 	return err_set_status(a->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA, "domain '%s': disk %s: %s",
@@ -375,8 +380,15 @@ static json_t *build_rbd_blockdev(const char *uri)
 static json_t *build_file_blockdev(const char *path)
 {
 	bool device = !strncmp(path, "/dev/", 5) && strncmp(path, "/dev/shm/", 9);
+	json_t *node = json_pack("{s:s, s:s}", "driver", device ? "host_device" : "file", "filename", path);
 
-	return json_pack("{s:s, s:s}", "driver", device ? "host_device" : "file", "filename", path);
+	/* The lease protects the volume, and the locks of a dead host would delay its failover. With aio=native a
+	 * killed QEMU does not exit while the kernel may still send one of its writes. */
+	if (is_on_nfs_mount(path)) {
+		json_object_set_new(node, "locking", json_string("off"));
+		json_object_set_new(node, "aio", json_string("native"));
+	}
+	return node;
 }
 
 /* A server on this host. Requests wait for as long as it is away. */
@@ -421,6 +433,37 @@ json_t *qemu_args__build_format_node(const Gantry__Disk *disk)
 	return node;
 }
 
+static const Gantry__Volume *find_overlay_volume(const struct qemu_args_disk *from, const char *pool, const char *name)
+{
+	for (size_t i = 0; i < from->n_overlays; i++)
+		if (!strcmp(from->overlays[i]->pool, pool) && !strcmp(from->overlays[i]->name, name))
+			return from->overlays[i];
+	return NULL;
+}
+
+/* Names the backing volumes, which lie beside the disk's. By itself QEMU would open them with locks, with the
+ * rights of its own user, and in an NFS pool with libnfs. */
+static void set_backing_chain(const struct qemu_args *a, const Gantry__Disk *disk, const struct qemu_args_disk *from,
+			      json_t *node)
+{
+	const Gantry__Volume *v = find_overlay_volume(from, disk->pool, disk->volume);
+	const char *slash = strrchr(from->uri, '/');
+	const Gantry__Disk readonly = {.readonly = true};
+
+	for (size_t depth = 0; v && slash && depth < from->n_overlays; depth++) {
+		const char *format = qemu_disk_format_driver(v->stands_on_format);
+		_cleanup_free_ char *uri =
+			str_printf("%.*s/%s.%s", (int)(slash - from->uri), from->uri, v->stands_on, format);
+		json_t *file = build_protocol_blockdev(a, uri), *backing;
+
+		set_common_blockdev_options(file, &readonly);
+		backing = json_pack("{s:s, s:b, s:o}", "driver", format, "read-only", 1, "file", file);
+		json_object_set_new(node, "backing", backing);
+		node = backing;
+		v = find_overlay_volume(from, disk->pool, v->stands_on);
+	}
+}
+
 int qemu_args__add_blockdevs(struct qemu_args *a, size_t i)
 {
 	const Gantry__Disk *disk = a->spec->disks[i];
@@ -430,7 +473,7 @@ int qemu_args__add_blockdevs(struct qemu_args *a, size_t i)
 	if (!below)
 		return set_disk_spec_error(a, disk, "its target is neither an absolute path nor nfs://ADDRESS/PATH");
 	json_object_set_new(below, "node-name", json_sprintf("disk-%s-file", disk->vdev));
-	/* aio=native needs no thread for each request. It is not for files: the whole guest would block
+	/* aio=native needs no thread for each request. It is not for local files: the whole guest would block
 	 * while the kernel allocates space. */
 	if (!strcmp(json_string_value(json_object_get(below, "driver")), "host_device"))
 		json_object_set_new(below, "aio", json_string("native"));
@@ -438,6 +481,9 @@ int qemu_args__add_blockdevs(struct qemu_args *a, size_t i)
 		json_object_set_new(below, "aio", json_string("io_uring"));
 	set_common_blockdev_options(below, disk);
 	above = qemu_args__build_format_node(disk);
+	if (disk->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2 && *from->uri == '/' &&
+	    (a->plugged || is_on_nfs_mount(from->uri)))
+		set_backing_chain(a, disk, from, above);
 	if (from->filled) {
 		_cleanup_free_ char *name = qemu_live_restore_node_name(disk);
 
@@ -951,6 +997,7 @@ char *qemu_args_nvram_name_for_qemu_img(const char *uri)
 	/* QEMU writes only the variables, and gantry-firmware only what is behind them. */
 	if (json_object_get(node, "filename"))
 		json_object_set_new(node, "locking", json_string("off"));
+	json_object_del(node, "aio");
 	raw = json_pack("{s:s, s:o}", "driver", "raw", "file", node);
 	_cleanup_free_ char *text = json_dumps(raw, JSON_COMPACT);
 	json_decref(raw);

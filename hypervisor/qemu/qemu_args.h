@@ -11,6 +11,7 @@
 
 #include "lib/base/err.h"
 #include "proto/domain.pb-c.h"
+#include "proto/storage.pb-c.h"
 
 /* IDs of the guest agent's port in QMP's answers and events: its chardev (RUN_DIR/agent.sock) and its device. */
 #define QEMU_GUEST_AGENT_ID "agent"
@@ -46,6 +47,8 @@ struct qemu_args_disk {
 	const char *filled; /* it is filled from this socket (qemu_live_restore.h); NULL: it is complete */
 	bool thread;	    /* a virtio disk gets an I/O thread; see "I/O threads" in docs/internals/agent.md */
 	bool io_uring;	    /* if it is a file */
+	Gantry__Volume *const *overlays; /* DomainGoal.overlays, with its backing chain */
+	size_t n_overlays;
 };
 struct qemu_args_nic {
 	const char *ifname; /* an existing tap; NULL if the domain is isolated */

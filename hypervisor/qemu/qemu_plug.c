@@ -54,9 +54,8 @@ void qemu_plug_plan_remove_fdset(const char *path, struct qemu_steps *ret)
 			       json_pack("{s:i}", "fdset-id", fdset_id_for_path(path)));
 }
 
-/* Passes a file to a QEMU that has given up root and cannot open it itself. The node keeps it open, so that it need not
- * stay available afterwards. */
-static void add_blockdev_by_fd(json_t *node, struct qemu_steps *ret)
+/* Passes a node's file to a QEMU that has given up root and cannot open it itself. */
+static void pass_file_of_node(json_t *node, struct qemu_steps *ret)
 {
 	const char *path = json_string_value(json_object_get(node, "filename"));
 	bool writes = !json_is_true(json_object_get(node, "read-only")),
@@ -70,9 +69,25 @@ static void add_blockdev_by_fd(json_t *node, struct qemu_steps *ret)
 	ret->v[ret->n - 1].writes = writes;
 	ret->v[ret->n - 1].direct = direct;
 	snprintf(name, sizeof(name), "/dev/fdset/%d", set);
-	qemu_steps_add_command(ret, QEMU_STEP_REQUIRED, "blockdev-add", node);
-	qemu_plug_plan_remove_fdset(path, ret);
 	json_object_set_new(node, "filename", json_string(name));
+}
+
+/* Adds a node with its file, or those of its backing chain. The nodes keep them open, so that they need not stay
+ * available afterwards. */
+static void add_blockdev_by_fd(json_t *node, struct qemu_steps *ret)
+{
+	size_t first = ret->n, end;
+
+	for (json_t *layer = node; layer && ret->n < QEMU_STEPS_MAX; layer = json_object_get(layer, "backing")) {
+		json_t *file = layer == node ? node : json_object_get(layer, "file");
+
+		if (json_object_get(file, "filename"))
+			pass_file_of_node(file, ret);
+	}
+	end = ret->n;
+	qemu_steps_add_command(ret, QEMU_STEP_REQUIRED, "blockdev-add", node);
+	for (size_t i = first; i < end; i++)
+		qemu_plug_plan_remove_fdset(ret->v[i].opens, ret);
 }
 
 /* Gives the key of a Ceph user to a QEMU that has given up root and cannot read it. The node keeps it. */
@@ -165,7 +180,8 @@ static int qemu_argv_to_qmp_steps(struct qemu_args *a, const char *ifname, struc
 			if (strcmp(a->v[i], commands[k].option))
 				continue;
 			json_t *json = json_loads(a->v[i + 1], 0, NULL);
-			if (a->host->uid != 0 && json_object_get(json, "filename"))
+			if (a->host->uid != 0 &&
+			    (json_object_get(json, "filename") || json_object_get(json, "backing")))
 				add_blockdev_by_fd(json, ret);
 			else if (a->host->uid != 0 && json_object_get(json, "conf"))
 				add_rbd_with_secret(json, ret);
@@ -238,6 +254,8 @@ int qemu_plug_plan_attach_disk(const Gantry__DomainSpec *spec, size_t i, const s
 		rc = qemu_args__add_disk(&a, i);
 	if (rc == 0)
 		rc = qemu_argv_to_qmp_steps(&a, NULL, ret);
+	if (rc == 0 && ret->n == QEMU_STEPS_MAX)
+		rc = refuse_hotplug(spec, "disk", spec->disks[i]->vdev, "has too many backing volumes", err);
 	if (rc == 0 && spec->disks[i]->limits)
 		qemu_plug_plan_io_limits(spec, i, ret);
 	strv_free(a.v);

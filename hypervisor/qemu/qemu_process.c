@@ -518,6 +518,15 @@ bool qemu_process_alive(const struct qemu_process *qp)
 	return !qp->exited;
 }
 
+/* Reads only the link in /proc: fstat() or close() of a disk on a dead NFS mount would block. */
+static bool may_be_socket(int directory, const char *name)
+{
+	char target[sizeof("socket:")] = "";
+
+	return readlinkat(directory, name, target, sizeof(target) - 1) < 0 ? errno == EACCES
+									   : strcmp(target, "socket:") == 0;
+}
+
 int qemu_process_dup_matching_socket(const struct qemu_process *qp, bool (*is_it)(int fd, void *data), void *data)
 {
 	char path[64];
@@ -529,15 +538,16 @@ int qemu_process_dup_matching_socket(const struct qemu_process *qp, bool (*is_it
 	if (!(dir = opendir(path)))
 		return -errno;
 	for (int n = 0; n < FDS_MAX && found < 0 && (entry = readdir(dir)); n++) {
-		struct stat st;
-		int fd =
-			entry->d_name[0] == '.' ? -1 : (int)syscall(SYS_pidfd_getfd, qp->pidfd, atoi(entry->d_name), 0);
+		int fd;
 
-		if (fd >= 0 && fstat(fd, &st) == 0 && S_ISSOCK(st.st_mode) && is_it(fd, data))
+		if (!may_be_socket(dirfd(dir), entry->d_name))
+			continue;
+		fd = (int)syscall(SYS_pidfd_getfd, qp->pidfd, atoi(entry->d_name), 0);
+		if (fd >= 0 && is_it(fd, data))
 			found = fd;
 		else if (fd >= 0)
 			close(fd);
-		else if (entry->d_name[0] != '.' && errno == EPERM)
+		else if (errno == EPERM)
 			found = -EPERM;
 	}
 	closedir(dir);

@@ -193,11 +193,9 @@ static int hostconf_check(const struct hostconf *conf, const char *path, const c
 		key = "bridge", value = conf->bridge, wanted = "the name of a bridge, at most 15 characters";
 	} else if (!hostconf_ifname_is_valid(conf->uplink)) {
 		key = "uplink", value = conf->uplink, wanted = "the name of a NIC, or empty";
-	} else if (conf->qemu_uid_first &&
-		   (conf->qemu_uid_first < HOSTCONF_UID_MIN || conf->qemu_uid_first > UINT32_MAX - LIMIT_QEMU_UIDS)) {
+	} else if (conf->qemu_uid_first < HOSTCONF_UID_MIN || conf->qemu_uid_first > UINT32_MAX - LIMIT_QEMU_UIDS) {
 		snprintf(number, sizeof(number), "%u", conf->qemu_uid_first);
-		key = "qemu_uid_first", value = number,
-		wanted = "0, or the first of 65536 unused user IDs, from 65536 on";
+		key = "qemu_uid_first", value = number, wanted = "the first of 65536 unused user IDs, from 65536 on";
 	} else if (*conf->watchdog && *conf->watchdog != '/') {
 		key = "watchdog", value = conf->watchdog, wanted = "the absolute path of a watchdog device, or empty";
 	} else if (conf->watchdog_timeout_s < HOSTCONF_WATCHDOG_MIN_S ||
@@ -395,10 +393,8 @@ int hostconf_write(const char *path, const struct hostconf *conf, struct err *er
 	hostconf_write_number(&out, "CPUs that domains can use; 0: all.", "cpus", conf->cpus);
 	hostconf_write_string_option(&out, "The QEMU that runs the domains.", "qemu_binary",
 				     conf->qemu_binary ? conf->qemu_binary : "qemu-system-x86_64");
-	hostconf_write_number(&out,
-			      "The first of 65536 user IDs, one for each domain's QEMU if possible "
-			      "(docs/internals/agent.md); 0: QEMU runs as root.",
-			      "qemu_uid_first", conf->qemu_uid_first);
+	hostconf_write_number(&out, "The first of 65536 user IDs, one for each domain's QEMU.", "qemu_uid_first",
+			      conf->qemu_uid_first ?: HOSTCONF_QEMU_UIDS);
 	hostconf_write_string_option(
 		&out, "A watchdog device (/dev/watchdog) that resets this host when it loses the quorum; empty: none.",
 		"watchdog", conf->watchdog ? conf->watchdog : "");

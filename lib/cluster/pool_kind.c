@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/paths.h"
 #include "lib/cluster/ceph_location.h"
 #include "lib/cluster/iscsi_lun.h"
 #include "lib/base/buf.h"
@@ -14,7 +15,7 @@
 /* Valid in the name of a volume group, see lvm(8). */
 #define GROUP_CHARS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+_.-"
 
-#define MOUNT_CHARS GROUP_CHARS "/:[]@=%~"
+#define MOUNT_CHARS GROUP_CHARS "/:[]@=%~$"
 #define VG_PARAMETER "?vg="
 
 static bool accept_any_pool_target(const char *rest)
@@ -22,16 +23,12 @@ static bool accept_any_pool_target(const char *rest)
 	return true;
 }
 
+/* The rest becomes an argument of mount.nfs, or part of a URL. */
 static bool is_valid_nfs_export(const char *rest)
 {
-	return strchr(rest, '/') > rest;
-}
+	const char *path = strchr(rest, '/');
 
-/* The rest becomes the name of a directory on each host, and a line in the list of mounts. */
-static bool is_valid_nfs_mount_source(const char *rest)
-{
-	return is_valid_nfs_export(rest) && rest[strspn(rest, MOUNT_CHARS)] == '\0' && !strstr(rest, "/.") &&
-	       !strstr(rest, "//") && *rest != '.' && *rest != '-';
+	return path && path > rest && rest[strspn(rest, MOUNT_CHARS)] == '\0' && !strstr(rest, "/..") && *rest != '-';
 }
 
 static bool is_valid_volume_group_name(const char *rest)
@@ -43,8 +40,8 @@ static const struct pool_kind kinds[] = {
 	{TYPE(DIR), "dir:/", "/", "dir:/PATH", accept_any_pool_target, POOL_MAY_BE_SHARED, POOL_OF_FILES, LEVEL_0_2},
 	{TYPE(NFS), "nfs://", "nfs://", "nfs://ADDRESS/EXPORT[/PATH]", is_valid_nfs_export, POOL_IS_SHARED,
 	 POOL_OF_FILES, LEVEL_0_2},
-	{TYPE(NFS4), "nfs4://", POOL_NFS4_MOUNTS, "nfs4://ADDRESS/PATH", is_valid_nfs_mount_source, POOL_IS_SHARED,
-	 POOL_OF_FILES, LEVEL_0_2},
+	{TYPE(NFS4), "nfs4://", "nfs4://", "nfs4://ADDRESS/PATH", is_valid_nfs_export, POOL_IS_SHARED, POOL_OF_FILES,
+	 LEVEL_0_2},
 	{TYPE(LVM), "lvm:", "/dev/", "lvm:VG", is_valid_volume_group_name, POOL_OF_ONE_HOST, POOL_OF_DEVICES,
 	 LEVEL_0_2},
 	{TYPE(LVM_SHARED), "lvm-shared:", "/dev/", "lvm-shared:VG", is_valid_volume_group_name, POOL_IS_SHARED,
@@ -54,9 +51,9 @@ static const struct pool_kind kinds[] = {
 };
 
 const char pool_kind_help[] =
-	"TARGET is dir:/PATH, a directory of each host; nfs://ADDRESS/EXPORT[/PATH]; nfs4://ADDRESS/PATH, which each "
-	"host "
-	"mounts; lvm:VG, a volume group of each host's own disks; lvm-shared:VG, one that every host sees, with "
+	"TARGET is dir:/PATH, a directory of each host; nfs://ADDRESS/EXPORT[/PATH] or ADDRESS:/EXPORT, with NFS "
+	"version 3 or else 4; nfs4://ADDRESS/PATH, only with version 4; "
+	"lvm:VG, a volume group of each host's own disks; lvm-shared:VG, one that every host sees, with "
 	"lvmlockd; iscsi://PORTAL[,PORTAL]/IQN, such a group on a disk of a SAN that each host logs in to; or "
 	"rbd:POOL@MONITOR[,MONITOR], a pool of a Ceph cluster. The host that is asked tries it first.";
 
@@ -211,8 +208,54 @@ static int parse_iscsi_lun_pool(const char *text, Gantry__Pool *pool, struct err
 	return 0;
 }
 
-int pool_kind_parse(const char *text, bool shared, Gantry__Pool *pool, struct err *err)
+/* Returns the URL for SERVER:/EXPORT, or NULL if the text is something else, such as dir:/PATH. Owner: caller. */
+static char *nfs_source_to_url(const char *scheme, const char *text)
 {
+	size_t len = *text == '[' ? strcspn(text, "]") : strspn(text, GROUP_CHARS);
+
+	len += text[len] == ']';
+	if (len == 0 || strncmp(text + len, ":/", 2) != 0 || text[len + 2] == '/')
+		return NULL;
+	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
+		if (strncmp(text, kinds[i].written, len + 1) == 0)
+			return NULL;
+	return str_printf("%s%.*s%s", scheme, (int)len, text, text + len + 1);
+}
+
+void pool_kind_normalize_target(Gantry__Pool *pool)
+{
+	/* A request without a type has that of a directory. */
+	Gantry__PoolType type = pool->type == TYPE(DIR) ? TYPE(NFS) : pool->type;
+	_cleanup_free_ char *url = NULL;
+
+	if (type == TYPE(NFS) || type == TYPE(NFS4))
+		url = nfs_source_to_url(pool_kind(type)->stored, pool->target);
+	if (!url)
+		return;
+	pool->type = type;
+	pb_set_string(&pool->target, url);
+}
+
+/* One directory for each target, so that no pool is mounted inside of another one. */
+char *pool_kind_mount_point(const Gantry__Pool *pool)
+{
+	const char *rest = strstr(pool->target, "://");
+	char *path;
+
+	if (pool->type != TYPE(NFS) && pool->type != TYPE(NFS4))
+		return NULL;
+	path = str_printf(PATH_NFS_MOUNTS "/%.100s-%08x", rest ? rest + 3 : "", (unsigned)str_hash(pool->target));
+	for (char *c = path + strlen(PATH_NFS_MOUNTS "/"); *c; c++)
+		if (!strchr(GROUP_CHARS, *c))
+			*c = '-';
+	return path;
+}
+
+int pool_kind_parse(const char *written, bool shared, Gantry__Pool *pool, struct err *err)
+{
+	_cleanup_free_ char *url = nfs_source_to_url("nfs://", written);
+	const char *text = url ?: written;
+
 	if (strncmp(text, ISCSI_SCHEME, strlen(ISCSI_SCHEME)) == 0)
 		return parse_iscsi_lun_pool(text, pool, err);
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++) {
@@ -231,7 +274,7 @@ int pool_kind_parse(const char *text, bool shared, Gantry__Pool *pool, struct er
 		pool->shared = kind->sharing == POOL_IS_SHARED || shared;
 		return 0;
 	}
-	return fail_unknown_pool_type(text, err);
+	return fail_unknown_pool_type(written, err);
 }
 
 char *pool_kind_to_string(const Gantry__Pool *pool)

@@ -9,9 +9,6 @@
 #include "lib/base/err.h"
 #include "proto/model.pb-c.h"
 
-/* Hosts mount nfs4://SERVER/PATH below this directory, at SERVER/PATH. */
-#define POOL_NFS4_MOUNTS "/run/gantry/nfs4/"
-
 #define POOL_REPLICAS_MAX 2
 
 struct pool_kind {
@@ -34,8 +31,12 @@ const struct pool_kind *pool_kind(Gantry__PoolType type);
 /* Reads what users write: "dir:/srv/vm", or iscsi://... for a volume group on that disk, which has the name of the pool
  * or that of ?vg=NAME. Sets type, target, lun (owner of both: caller) and shared. shared: the user says that all hosts
  * see the same content. -EINVAL: the text lists what is valid. */
-int pool_kind_parse(const char *text, bool shared, Gantry__Pool *pool, struct err *err);
-/* Returns that text for a pool. Owner: caller. */
+int pool_kind_parse(const char *written, bool shared, Gantry__Pool *pool, struct err *err);
+/* Rewrites a target SERVER:/EXPORT as the model stores it, and makes the pool one of NFS. Leaves other pools alone. */
+void pool_kind_normalize_target(Gantry__Pool *pool);
+/* Returns the directory at which hosts mount an NFS pool, or NULL for other pools. Owner: caller. */
+char *pool_kind_mount_point(const Gantry__Pool *pool);
+/* Returns what users write for a pool. Owner: caller. */
 char *pool_kind_to_string(const Gantry__Pool *pool);
 /* For `clusterctl help pool create`. */
 extern const char pool_kind_help[];

@@ -13,6 +13,7 @@
 #include "lib/base/limits.h"
 #include "storage/driver.h"
 #include "storage/pool_fs.h"
+#include "storage/pool_modes.h"
 
 #define NEW_DIRECTORY "new"
 #define NEW_KEPT_S (24 * 3600) /* nobody takes so long to write one object */
@@ -201,6 +202,18 @@ static void remove_stale_repo_temp_files(struct store *s)
 	pool_fs_free_list(l.directories, l.n_directories);
 }
 
+/* Closes the directories, and with them the objects, of which there may be millions. */
+static void repair_repo_modes(struct pool_fs *fs)
+{
+	static const char *const names[] = {"gantry-repository", "chunks",     "backups", "runs", "seen", "avoid",
+					    "reserve",		 NEW_DIRECTORY};
+
+	pool_modes_close_root(fs);
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+		if (pool_modes_make_private(fs, names[i], NULL) == -ETIMEDOUT)
+			return;
+}
+
 int store_files_open_repo(const Gantry__Repository *r, struct store **ret, struct err *err)
 {
 	Gantry__Pool pool = GANTRY__POOL__INIT;
@@ -220,6 +233,7 @@ int store_files_open_repo(const Gantry__Repository *r, struct store **ret, struc
 	f->fs = fs;
 	if (RAND_bytes((uint8_t *)&f->writer, sizeof(f->writer)) != 1)
 		abort();
+	repair_repo_modes(fs);
 	remove_stale_repo_temp_files(&f->store);
 	*ret = &f->store;
 	return 0;

@@ -21,6 +21,7 @@ struct dir_fs {
 	char *path;
 	int root;   /* keeps the file system mounted */
 	int stream; /* -1: closed */
+	bool shared;
 };
 
 int dir__error_from_errno(struct err *err, const char *what)
@@ -48,6 +49,16 @@ static int open_beneath_pool_root(struct pool_fs *fs, const char *name, int flag
 	return (int)syscall(SYS_openat2, dir_pool_root_fd(fs), name, &how, sizeof(how));
 }
 
+/* An NFS client notices changes by timestamps, and so misses one that another host has made in the same clock tick. */
+static int open_for_uncached_read(struct pool_fs *fs, const char *name, int flags)
+{
+	int fd = open_beneath_pool_root(fs, name, O_RDONLY | flags, 0);
+
+	if (fd >= 0 && ((struct dir_fs *)fs)->shared)
+		(void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+	return fd;
+}
+
 /* Opens the directory of the file; *ret_last: the last part of its name. */
 static int open_parent_dir_in_pool(struct pool_fs *fs, const char *name, const char **ret_last)
 {
@@ -67,7 +78,7 @@ static int write_and_fsync_pool_file(int fd, const void *data, size_t len, struc
 
 static int dir_pool_read_file(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
 {
-	_cleanup_close_ int fd = open_beneath_pool_root(fs, name, O_RDONLY, 0);
+	_cleanup_close_ int fd = open_for_uncached_read(fs, name, 0);
 
 	if (fd < 0)
 		return dir__error_from_errno(err, "open");
@@ -96,7 +107,7 @@ static int dir_pool_create_file(struct pool_fs *fs, const char *name, const void
 
 	if (parent < 0)
 		return dir__error_from_errno(err, "open the directory");
-	fd = openat(parent, last, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0644);
+	fd = openat(parent, last, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
 	if (fd < 0)
 		return dir__error_from_errno(err, "create");
 	rc = write_and_fsync_pool_file(fd, data, len, err);
@@ -144,7 +155,7 @@ static int dir_pool_mkdir(struct pool_fs *fs, const char *name, struct err *err)
 
 	if (parent < 0)
 		return dir__error_from_errno(err, "open the directory");
-	if (mkdirat(parent, last, 0755) < 0)
+	if (mkdirat(parent, last, 0700) < 0)
 		return dir__error_from_errno(err, "create the directory");
 	return fsync(parent) < 0 ? dir__error_from_errno(err, "fsync the directory") : 0;
 }
@@ -160,10 +171,24 @@ static int dir_pool_file_size(struct pool_fs *fs, const char *name, uint64_t *re
 	return 0;
 }
 
+static int dir_pool_clear_mode(struct pool_fs *fs, const char *name, unsigned bits, struct err *err)
+{
+	_cleanup_close_ int fd = open_beneath_pool_root(fs, name, O_PATH | O_NOFOLLOW, 0);
+	char path[32];
+	struct stat st;
+
+	if (fd < 0 || fstat(fd, &st) < 0)
+		return dir__error_from_errno(err, "look at it");
+	snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
+	if (pool_fs__should_clear_mode(st.st_mode, bits) && chmod(path, st.st_mode & ALLPERMS & ~bits) < 0)
+		return dir__error_from_errno(err, "change its mode");
+	return 0;
+}
+
 static int dir_pool_list_files(struct pool_fs *fs, const char *directory, int (*add)(void *data, const char *name),
 			       void *data, struct err *err)
 {
-	int fd = open_beneath_pool_root(fs, directory, O_RDONLY | O_DIRECTORY, 0);
+	int fd = open_for_uncached_read(fs, directory, O_DIRECTORY);
 	DIR *dir = fd < 0 ? NULL : fdopendir(fd);
 	struct dirent *entry;
 	int rc = 0;
@@ -311,6 +336,7 @@ static const struct pool_fs_ops dir_ops = {
 	.sync = dir_pool_fsync_file,
 	.space = dir_pool_get_space,
 	.rename = dir_pool_rename_file,
+	.clear_mode = dir_pool_clear_mode,
 	.stream_open = dir_pool_stream_open,
 	.stream_write = dir_pool_stream_write,
 	.stream_read = dir_pool_stream_read,
@@ -335,6 +361,7 @@ int dir__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *e
 	d = mem_alloc(sizeof(*d));
 	d->fs.ops = &dir_ops;
 	d->root = fd;
+	d->shared = pool->shared;
 	d->stream = -1;
 	d->path = str_dup(pool->target);
 	*ret = &d->fs;

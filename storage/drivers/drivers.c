@@ -17,19 +17,36 @@ static int reject_unknown_pool_type(const Gantry__Pool *pool, struct pool_fs **r
 
 static const struct pool_driver drivers[] = {
 	{TYPE(DIR), dir__open_pool, NULL, &files__volumes, &lease_locks},
-	{TYPE(NFS), nfs__open_pool, NULL, &files__volumes, &lease_locks}, /* by libnfs, without a mount */
-	{TYPE(NFS4), nfs4__mount_and_open_pool, nfs4__unmount, &files__volumes,
-	 &lease_locks}, /* mounted by the kernel */
+	{TYPE(NFS), nfs_mount__open_pool, nfs_mount__unmount, &files__mounted_volumes, &lease_locks,
+	 nfs_mount__abort_io},
+	{TYPE(NFS4), nfs_mount__open_pool, nfs_mount__unmount, &files__mounted_volumes, &lease_locks,
+	 nfs_mount__abort_io},
 	{TYPE(LVM), lvm__open_pool, NULL, &lvm__volumes, &lease_locks},
 	{TYPE(LVM_SHARED), lvm__open_pool, lvm__disconnect_pool_lun, &lvm__volumes, &lvm__locks},
 	{TYPE(CEPH), ceph__open_pool, ceph__remove_config, &ceph__volumes, &ceph__locks},
 };
 
+static bool mounts_nfs;
+
+bool pool_drivers_enable_nfs_mounts(void)
+{
+	mounts_nfs = nfs_mount__is_supported();
+	return mounts_nfs;
+}
+
+bool pool_driver_is_libnfs(const Gantry__Pool *pool)
+{
+	return pool->type == TYPE(NFS) && !mounts_nfs;
+}
+
 const struct pool_driver *pool_driver(const Gantry__Pool *pool)
 {
+	static const struct pool_driver libnfs = {TYPE(NFS), nfs__open_pool, NULL, &files__volumes, &lease_locks};
 	static const struct pool_driver unknown = {
 		.open = reject_unknown_pool_type, .volumes = &files__volumes, .locks = &lease_locks};
 
+	if (pool_driver_is_libnfs(pool))
+		return &libnfs;
 	for (size_t i = 0; i < ARRAY_SIZE(drivers); i++)
 		if (drivers[i].type == pool->type)
 			return &drivers[i];

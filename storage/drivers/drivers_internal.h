@@ -6,6 +6,9 @@
 /* Opens a pool in a directory. -EINVAL: its target is no absolute path; otherwise the errno of open(2). Owner of *ret:
  * caller. */
 int dir__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err);
+/* Opens it in a helper process. Once an operation has failed with -ETIMEDOUT, all others do. -EAGAIN: no process can be
+ * created. Also fails like dir__open_pool(). Owner of *ret: caller. */
+int dir_process__open_pool(const Gantry__Pool *pool, unsigned timeout_s, struct pool_fs **ret, struct err *err);
 /* Sets "cannot WHAT: " and the text for errno. Returns -errno. */
 int dir__error_from_errno(struct err *err, const char *what);
 /* Writes all of the data at offset. Fails with the errno of pwrite(2); -EIO: a write made no progress. */
@@ -14,11 +17,14 @@ int dir__write_at(int fd, uint64_t offset, const void *data, size_t len, struct 
 /* Opens a pool with libnfs. -EINVAL: its target is no NFS address. Also fails like nfs_server_run_with_retry(). Owner
  * of *ret: caller. */
 int nfs__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err);
+/* Whether this host has mount.nfs, and a kernel with NFS. */
+bool nfs_mount__is_supported(void);
 /* Mounts the pool's export, unless it is mounted, and opens it. Fails like path_make_dirs(),
- * command_run_get_first_line() or dir__open_pool(). Owner of *ret: caller. */
-int nfs4__mount_and_open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err);
+ * command_run_get_first_line() or dir_process__open_pool(). Owner of *ret: caller. */
+int nfs_mount__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err);
 /* Unmounts it, if it is mounted. Fails with the errno of umount2(2). */
-int nfs4__unmount(const Gantry__Pool *pool, struct err *err);
+int nfs_mount__unmount(const Gantry__Pool *pool, struct err *err);
+void nfs_mount__abort_io(const Gantry__Pool *pool);
 
 /* Opens a pool in a volume group. -ENOENT: there is no such group. Also fails like san_connect_lun(),
  * lvm_lockspace_check_lock_type(), lvm_lockspace_join() or lvm_run(). Owner of *ret: caller. */
@@ -37,7 +43,7 @@ int ceph__remove_config(const Gantry__Pool *pool, struct err *err);
 extern const struct volume_ops ceph__volumes;
 extern const struct volume_locks ceph__locks;
 
-extern const struct volume_ops files__volumes;
+extern const struct volume_ops files__volumes, files__mounted_volumes;
 /* Collects the facts of a pool of files, for `pool check`. Fails with the errors of fs->ops->list(). */
 int files__read_pool_facts(struct pool_fs *fs, const Gantry__Pool *pool, Gantry__PoolFacts *facts, struct err *err);
 /* Returns "TARGET/NAME". Owner: caller. */

@@ -6,6 +6,7 @@
 
 #include "lib/base/cleanup.h"
 #include "lib/base/fault.h"
+#include "lib/cluster/pool_kind.h"
 #include "storage/drivers/drivers_internal.h"
 #include "storage/qcow2_header.h"
 #include "storage/volume.h"
@@ -159,17 +160,18 @@ char *files__volume_uri(const Gantry__Pool *pool, const char *name)
 	return str_printf("%s%s%s", pool->target, len && pool->target[len - 1] == '/' ? "" : "/", name);
 }
 
-const struct volume_ops files__volumes = {
-	.create = file_volume_create,
-	.publish = file_volume_rename_to_final,
-	.maker = file_volume_get_creator_task,
-	.forget_maker = file_volume_clear_creator_task,
-	.remove = file_volume_remove,
-	.size = file_volume_size,
-	.resize = file_volume_check_resize_space,
-	.activate = file_volume_activate,
-	.deactivate = file_volume_deactivate_noop,
-	.peek = file_volume_read_head,
-	.address = files__volume_uri,
-	.facts = files__read_pool_facts,
-};
+static char *mounted_volume_path(const Gantry__Pool *pool, const char *name)
+{
+	_cleanup_free_ char *directory = pool_kind_mount_point(pool);
+
+	return str_printf("%s/%s", directory, name);
+}
+
+#define FILE_VOLUME_OPS                                                                                                \
+	.create = file_volume_create, .publish = file_volume_rename_to_final, .maker = file_volume_get_creator_task,   \
+	.forget_maker = file_volume_clear_creator_task, .remove = file_volume_remove, .size = file_volume_size,        \
+	.resize = file_volume_check_resize_space, .activate = file_volume_activate,                                    \
+	.deactivate = file_volume_deactivate_noop, .peek = file_volume_read_head, .facts = files__read_pool_facts
+
+const struct volume_ops files__volumes = {FILE_VOLUME_OPS, .address = files__volume_uri};
+const struct volume_ops files__mounted_volumes = {FILE_VOLUME_OPS, .address = mounted_volume_path};

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 
 #include "lib/base/cleanup.h"
@@ -50,6 +51,7 @@ struct file_args {
 	size_t len;
 	struct buf *into;
 	uint64_t *size;
+	unsigned mode_bits;
 };
 
 /* Small files are opened with O_SYNC: each write is durable when it is answered, without a commit of its own. */
@@ -149,7 +151,7 @@ static int try_nfs_create(struct nfs_server *n, void *data, struct err *err)
 	struct file_args *a = data;
 	struct nfs_call c = {.take = nfs_call_store_pointer, .into = &n->fh};
 	int rc = nfs_server_wait_for_call(
-		n, &c, nfs_create_async(n->ctx, a->path, O_EXCL | O_RDWR | O_SYNC, 0644, nfs_call_done, &c), "create",
+		n, &c, nfs_create_async(n->ctx, a->path, O_EXCL | O_RDWR | O_SYNC, 0600, nfs_call_done, &c), "create",
 		err);
 
 	if (rc == 0)
@@ -198,7 +200,7 @@ static int try_nfs_mkdir(struct nfs_server *n, void *data, struct err *err)
 	struct file_args *a = data;
 	struct nfs_call c = {0};
 
-	return nfs_server_wait_for_call(n, &c, nfs_mkdir2_async(n->ctx, a->path, 0755, nfs_call_done, &c),
+	return nfs_server_wait_for_call(n, &c, nfs_mkdir2_async(n->ctx, a->path, 0700, nfs_call_done, &c),
 					"create the directory", err);
 }
 
@@ -276,6 +278,32 @@ static int try_nfs_extend_file(struct nfs_server *n, void *data, struct err *err
 static int extend_nfs_pool_file(struct pool_fs *fs, const char *name, uint64_t length, struct err *err)
 {
 	return run_nfs_file_operation(fs, try_nfs_extend_file, name, &(struct file_args){.offset = length}, err);
+}
+
+static void copy_nfs_mode_result(struct nfs_call *c, void *data)
+{
+	*(unsigned *)c->into = (unsigned)((struct nfs_stat_64 *)data)->nfs_mode;
+}
+
+static int try_nfs_clear_mode(struct nfs_server *n, void *data, struct err *err)
+{
+	struct file_args *a = data;
+	unsigned mode = 0;
+	struct nfs_call c = {.take = copy_nfs_mode_result, .into = &mode};
+	int rc = nfs_server_wait_for_call(n, &c, nfs_lstat64_async(n->ctx, a->path, nfs_call_done, &c), "look at it",
+					  err);
+
+	if (rc < 0 || !pool_fs__should_clear_mode(mode, a->mode_bits))
+		return rc;
+	c = (struct nfs_call){0};
+	mode &= ALLPERMS & ~a->mode_bits;
+	return nfs_server_wait_for_call(n, &c, nfs_lchmod_async(n->ctx, a->path, (int)mode, nfs_call_done, &c),
+					"change its mode", err);
+}
+
+static int nfs_fs_clear_mode(struct pool_fs *fs, const char *name, unsigned bits, struct err *err)
+{
+	return run_nfs_file_operation(fs, try_nfs_clear_mode, name, &(struct file_args){.mode_bits = bits}, err);
 }
 
 struct list_args {
@@ -495,6 +523,7 @@ static const struct pool_fs_ops nfs_ops = {
 	.space = get_nfs_pool_space,
 	.takes_any_port = nfs_fs_allows_insecure_port,
 	.rename = nfs_fs_rename,
+	.clear_mode = nfs_fs_clear_mode,
 	.stream_open = nfs_fs_stream_open,
 	.stream_write = nfs_fs_stream_write,
 	.stream_read = nfs_fs_stream_read,

@@ -399,6 +399,14 @@ def link_programs(programs):
             os.symlink(target, path)
 
 
+def allow_post_copy():
+    """Does what the package's 60-gantry.conf does. The setting is the machine's, and lasts until its next boot."""
+    try:
+        Path("/proc/sys/vm/unprivileged_userfaultfd").write_text("1")
+    except OSError as error:
+        print(f"lab: migrations may be unable to use post-copy: {error}", flush=True)
+
+
 def mount_host(config):
     """Give the host its own /proc, /sys, /run and disks. Sources are opened first: /run will cover them."""
     state = Path(config["state"])
@@ -412,6 +420,10 @@ def mount_host(config):
     for path, source in sources.items():
         linux.bind(source, path)
         os.close(source)
+    # The host uses libnfs on any machine: a hard mount would outlive its power failure, and the lab.
+    if os.path.exists("/sbin/mount.nfs"):
+        linux.mount("/dev/null", "/sbin/mount.nfs", None, linux.MS_BIND)
+    allow_post_copy()
     make_run()
     link_programs(config["bin"])
     os.mkfifo(WATCHDOG_FIFO, 0o600)

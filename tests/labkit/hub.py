@@ -76,6 +76,23 @@ EXPORT {{
   PrivilegedPort = true;
   FSAL {{ Name = VFS; }}
 }}
+EXPORT {{
+  Export_Id = 3;
+  Path = {state}/squashed;
+  Pseudo = /squashed;
+  PrivilegedPort = true;
+  Squash = Root_Squash;
+  Anonymous_Uid = 65534;
+  Anonymous_Gid = 65534;
+  FSAL {{ Name = VFS; }}
+}}
+EXPORT {{
+  Export_Id = 4;
+  Path = {state}/only-v4;
+  Pseudo = /only-v4;
+  Protocols = 4;
+  FSAL {{ Name = VFS; }}
+}}
 LOG {{ Default_Log_Level = EVENT; }}
 """
 
@@ -209,7 +226,7 @@ class Store:
     def prepare(self):
         if not RPCBIND.exists():
             raise LabError(f"the NFS server is missing in {SYSROOT}: run tools/setup")
-        for directory in ("store", "low-ports", "nfs"):
+        for directory in ("store", "low-ports", "squashed", "only-v4", "nfs"):
             (self.state / directory).mkdir(exist_ok=True)
         (self.state / "nfs" / "passwd").write_text(RPCBIND_PASSWD)
         (self.state / "nfs" / "ganesha.conf").write_text(
@@ -220,6 +237,7 @@ class Store:
                 nfs_port=NFS_PORT,
                 mount_port=MOUNT_PORT,
                 store=self.state / "store",
+                state=self.state,
                 low_ports=self.state / "low-ports",
             )
         )

@@ -146,6 +146,7 @@ struct domain {
 	struct domain_change *change; /* domain_change.h */
 	struct domain_mirror *mirror; /* domain_mirror.h: moves a disk to another pool */
 	struct domain_backup *backup; /* domain_backup.h */
+	bool adds_nfs_disk;	      /* domain_nfs.h: the change or mirror needs a reserved port */
 	uint64_t mirrored_task; /* on record: only the cluster decides which of two volumes is the disk; 0: none */
 	int backup_tries;	/* domain_backup.c: backups in a row whose firmware store has changed */
 	size_t cdroms_checked;	/* domain_launch.c: the first ones of the spec are checked */
@@ -172,6 +173,9 @@ struct host {
 	const struct domain_part *const *parts; /* set by the agent: DOMAIN_PARTS */
 
 	struct nft_table ports, ovs_rules; /* domain_ports.h */
+	struct nft_table nfs_ports;	   /* domain_nfs.h */
+	uint64_t nfs_check_ms;
+	bool nfs_ports_failed;
 	struct ovs_ports *ovs;
 	uint64_t ports_check_ms; /* when the rules are checked next */
 	char *ports_error;	 /* why the nftables rules are not in force */

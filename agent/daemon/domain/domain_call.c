@@ -1,10 +1,17 @@
 #include "agent/daemon/domain/domain_call.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
 #include "lib/base/log.h"
+#include "storage/pool_work.h"
+
+#define OPEN_TIMEOUT_MS 10000
 
 struct domain_call {
 	struct domain_call *next;
@@ -95,6 +102,91 @@ int domain_job_send_qmp_fd(struct domain *d, enum job_kind job, const char *comm
 	return domain_call_end_if_start_failed(
 		call, fd < 0 ? qmp_execute(qmp, command, args, domain_call_run_qmp_callback, call)
 			     : qmp_execute_with_fd(qmp, command, args, fd, domain_call_run_qmp_callback, call));
+}
+
+struct qmp_file {
+	uv_work_t work;
+	uv_timer_t timeout;
+	struct domain_call *call; /* NULL: it has ended */
+	const char *command;
+	json_t *args;
+	char *path;
+	int flags, fd, error;
+};
+
+static void free_qmp_file(uv_handle_t *timeout)
+{
+	struct qmp_file *f = timeout->data;
+
+	json_decref(f->args);
+	free(f->path);
+	free(f);
+}
+
+static void close_qmp_file_in_thread(uv_work_t *work)
+{
+	cleanup_close_fd(&((struct qmp_file *)work->data)->fd);
+}
+
+static void on_qmp_file_closed(uv_work_t *work, int status)
+{
+	uv_close((uv_handle_t *)&((struct qmp_file *)work->data)->timeout, free_qmp_file);
+}
+
+static void fail_qmp_file(struct qmp_file *f, const char *reason)
+{
+	struct err err;
+	int rc = err_set(&err, EIO, "%s: %s", f->path, reason);
+
+	domain_call_run_qmp_callback(TAKE_PTR(f->call), rc, NULL, &err);
+}
+
+static void on_qmp_file_timeout(uv_timer_t *timeout)
+{
+	fail_qmp_file(timeout->data, "its storage does not answer");
+}
+
+static void open_qmp_file_in_thread(uv_work_t *work)
+{
+	struct qmp_file *f = work->data;
+
+	f->fd = open(f->path, f->flags);
+	f->error = errno;
+}
+
+static void on_qmp_file_opened(uv_work_t *work, int status)
+{
+	struct qmp_file *f = work->data;
+
+	uv_timer_stop(&f->timeout);
+	if (f->call && f->fd < 0) {
+		fail_qmp_file(f, strerror(f->error));
+	} else if (f->call) {
+		const struct domain_call call = *f->call;
+
+		if (domain_call_end_async(TAKE_PTR(f->call)))
+			domain_job_send_qmp_fd(call.domain, call.job, f->command, json_incref(f->args), f->fd,
+					       call.qmp_cb);
+	}
+	pool_work_queue(f->timeout.loop, f->path, work, close_qmp_file_in_thread, on_qmp_file_closed);
+}
+
+void domain_job_send_qmp_file(struct domain *d, enum job_kind job, const char *command, json_t *args, const char *path,
+			      int flags, qmp_reply_cb cb)
+{
+	struct qmp_file *f;
+
+	if (!domain_qmp(d)) {
+		json_decref(args);
+		return;
+	}
+	f = mem_alloc(sizeof(*f));
+	*f = (struct qmp_file){.command = command, .args = args, .path = str_dup(path), .flags = flags};
+	f->call = domain_call_new_async_qmp(d, job, cb);
+	uv_timer_init(d->host->loop, &f->timeout);
+	f->work.data = f->timeout.data = f;
+	uv_timer_start(&f->timeout, on_qmp_file_timeout, OPEN_TIMEOUT_MS, 0);
+	pool_work_queue(d->host->loop, path, &f->work, open_qmp_file_in_thread, on_qmp_file_opened);
 }
 
 int domain_job_send_qmp(struct domain *d, enum job_kind job, const char *command, json_t *args, qmp_reply_cb cb)

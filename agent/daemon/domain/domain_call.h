@@ -29,6 +29,10 @@ int domain_job_send_qmp(struct domain *d, enum job_kind job, const char *command
 /* The same with a file descriptor, which stays the caller's; -1: none. Fails like domain_job_send_qmp(). */
 int domain_job_send_qmp_fd(struct domain *d, enum job_kind job, const char *command, json_t *args, int fd,
 			   qmp_reply_cb cb);
+/* The same with a file, which a thread opens with these flags, because its server may hang. cb gets -EIO if that
+ * fails or takes 10 s. It is not called if the command cannot be sent. */
+void domain_job_send_qmp_file(struct domain *d, enum job_kind job, const char *command, json_t *args, const char *path,
+			      int flags, qmp_reply_cb cb);
 /* Sends a QMP command outside of any job. The reply requests a pass only if the domain is ending, because many
  * domains poll. Fails like domain_job_send_qmp(). */
 int domain_qmp_execute(struct domain *d, const char *command, json_t *args, qmp_reply_cb cb);

@@ -163,53 +163,22 @@ static int build_qemu_args(struct domain *d, const char *run_dir, char ***ret, s
 	return rc < 0 ? err_prefix(err, rc, "domain '%s'", d->name) : 0;
 }
 
-/* Only root may receive memory by post-copy, unless the host allows it to all users. Kernels without this switch allow
- * it. */
-static bool has_unprivileged_userfaultfd(void)
-{
-	FILE *f = fopen("/proc/sys/vm/unprivileged_userfaultfd", "re");
-	int allowed = f ? fgetc(f) : '1';
-
-	if (f)
-		fclose(f);
-	return allowed == '1';
-}
-
-bool domain_launch_disk_needs_root(const struct domain *d, const Gantry__Disk *disk)
-{
-	if (disk->empty || *disk->script)
-		return false;
-	return disk->pool[0] != '\0' ? !storage_allows_insecure_port(d->host->storage, disk->pool)
-				     : disk->path[0] != '/';
-}
-
-/* Whether QEMU can run as another user: that user must be able to reconnect to a disk's server, and to receive memory
- * by post-copy. */
-static bool qemu_can_drop_root(const struct domain *d)
-{
-	for (size_t i = 0; i < d->spec->n_disks; i++)
-		if (domain_launch_disk_needs_root(d, d->spec->disks[i]))
-			return false;
-	/* What another cluster sends is not for root to read, and needs no post-copy. */
-	return !d->life.run.incoming || has_unprivileged_userfaultfd() || domain_is_from_peer_cluster(d);
-}
-
 /* Usually the same on every host, and never a uid that another QEMU here has. */
 static uint32_t choose_qemu_uid(const struct domain *d)
 {
-	uint32_t first = qemu_can_drop_root(d) ? d->host->conf.qemu_uid_first : 0, place = 0;
+	uint32_t first = d->host->conf.qemu_uid_first, place = 0;
 	bool taken = true;
 
 	for (const char *c = d->uuid; *c != '\0'; c++)
 		place = place * 31 + (uint8_t)*c;
-	for (size_t tries = 0; first != 0 && taken && tries <= LIMIT_DOMAINS; tries++) {
+	for (size_t tries = 0; taken && tries <= LIMIT_DOMAINS; tries++) {
 		place = (place + 1) % LIMIT_QEMU_UIDS;
 		taken = false;
 		for (const struct domain *other = d->host->domains; other; other = other->next)
 			taken |= other != d && (other->qemu || other->life.actual == ACTUAL_STARTING) &&
 				 other->uid == first + place;
 	}
-	return first != 0 ? first + place : 0;
+	return first + place;
 }
 
 /* All files are available and the leases are held: starts the process. */
@@ -240,6 +209,7 @@ static int spawn_qemu(struct domain *d, struct err *err)
 		rc = qemu_process_create(d->host->loop, argv, run_dir, log_path, log_start, d->host->qemu_callbacks, d,
 					 &d->qemu, err);
 	domain_resources_reset_mempolicy(d);
+	d->host->nfs_check_ms = 0;
 	if (rc == 0 && d->spec->n_held) {
 		domain_devices_raise_memlock(d);
 		qemu_process_extend_qmp_timeout(d->qemu, domain_devices_vfio_timeout_ms(d));

@@ -14,9 +14,6 @@ void domain_launch(struct domain *d);
 void domain_launch_continue_after_probe(struct domain *d);
 /* Removes what was created for a QEMU that has ended. */
 void domain_launch_cleanup(struct domain *d);
-/* Whether the server of a disk accepts only ports below 1024, or may do so: a QEMU of another user could not reconnect
- * to it. */
-bool domain_launch_disk_needs_root(const struct domain *d, const Gantry__Disk *disk);
 /* Checks that a plain file or device can be used. -EEXIST if another domain of this host has it too and one of them
  * writes to it. Otherwise the errno of access(2). */
 int domain_launch_check_disk(const struct domain *d, const Gantry__Disk *disk, struct err *err);

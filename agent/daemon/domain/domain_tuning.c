@@ -44,7 +44,13 @@ static bool is_disk_local_file(const struct domain *d, const Gantry__Disk *disk,
 void domain_tuning_for_disk(const struct domain *d, const Gantry__Disk *disk, struct qemu_args_disk *choice)
 {
 	const struct hostconf *conf = &d->host->conf;
+	const Gantry__MigrationGoal *migration = host_find_migration_goal(d->host, d->uuid);
+	const Gantry__DomainGoal *goal = d->life.goal;
 
+	if (goal || migration) {
+		choice->overlays = goal ? goal->overlays : migration->overlays;
+		choice->n_overlays = goal ? goal->n_overlays : migration->n_overlays;
+	}
 	/* The job that fills a disk changes its nodes while the guest runs, which QEMU 7.2 does not survive in a
 	 * thread. */
 	choice->thread = d->spec->io_threads && strcmp(conf->io_threads, "off") != 0 && !choice->filled;

@@ -810,6 +810,8 @@ static int add_offline_nbd_server_disk(const struct domain *d, size_t i, struct 
 	int rc = storage_disk_uri(d->host->storage, spec->disks[i], &uri, err);
 
 	disks[i].uri = uri;
+	disks[i].overlays = d->life.goal->overlays;
+	disks[i].n_overlays = d->life.goal->n_overlays;
 	spec->disks[i]->readonly = true;
 	if (rc == 0)
 		rc = qemu_plug_plan_add_blockdevs(spec, i, &(struct qemu_args_host){.disks = disks}, &steps, err);

@@ -13,6 +13,7 @@
 #include "agent/daemon/domain/domain_cdrom.h"
 #include "agent/daemon/domain/domain_hotplug.h"
 #include "agent/daemon/domain/domain_launch.h"
+#include "agent/daemon/domain/domain_nfs.h"
 #include "agent/daemon/domain/hotplug_devs.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/domain_record.h"
@@ -483,13 +484,12 @@ static void on_hotplug_qmp_step_reply(void *data, int rc, json_t *ret, const str
 	}
 }
 
-/* The file is opened by the agent, with its rights. */
-static void send_qmp_step_with_fd(struct domain *d, const struct qemu_step *step)
+/* The tap is opened by the agent, with its rights. */
+static void send_qmp_step_with_tap(struct domain *d, const struct qemu_step *step)
 {
 	const struct domain_change *c = d->change;
-	_cleanup_close_ int fd = step->tap ? tap_open(step->opens, qemu_args_nic_queues(c->want, c->diff.at), NULL)
-					   : open(step->opens, qemu_step_open_flags(step));
-	_cleanup_free_ char *why = fd < 0 ? str_printf("%s: %s", step->opens, strerror(step->tap ? -fd : errno)) : NULL;
+	_cleanup_close_ int fd = tap_open(step->opens, qemu_args_nic_queues(c->want, c->diff.at), NULL);
+	_cleanup_free_ char *why = fd < 0 ? str_printf("%s: %s", step->opens, strerror(-fd)) : NULL;
 
 	if (fd >= 0)
 		domain_job_send_qmp_fd(d, JOB_CHANGE, step->command, json_incref(step->args), fd,
@@ -497,7 +497,7 @@ static void send_qmp_step_with_fd(struct domain *d, const struct qemu_step *step
 	else if (!d->change->failed)
 		fail_live_reconfig(d, why);
 	else
-		d->change->step++; /* when undoing: the previous medium is no longer available */
+		d->change->step++;
 }
 
 /* Returns true if all steps are done. */
@@ -508,8 +508,11 @@ static bool run_next_hotplug_qmp_step(struct domain *d, struct qemu_steps *steps
 
 	if (c->step >= steps->n)
 		return true;
-	if (step->opens)
-		send_qmp_step_with_fd(d, step);
+	if (step->tap)
+		send_qmp_step_with_tap(d, step);
+	else if (step->opens)
+		domain_job_send_qmp_file(d, JOB_CHANGE, step->command, json_incref(step->args), step->opens,
+					 qemu_step_open_flags(step), on_hotplug_qmp_step_reply);
 	else
 		domain_job_send_qmp(d, JOB_CHANGE, step->command, qemu_step_qmp_args(step), on_hotplug_qmp_step_reply);
 	return false;
@@ -552,12 +555,7 @@ static int plan_disk_hotplug_qmp_steps(struct domain *d, const Gantry__DomainSpe
 	_cleanup_free_ char *uri = NULL;
 	int rc = 0;
 
-	if (d->uid != 0 && domain_launch_disk_needs_root(d, disk))
-		rc = err_set(err, EACCES,
-			     "its server accepts only root (ports below 1024), and this QEMU runs as user %" PRIu32
-			     ": change it while the domain is stopped, or export with 'insecure'",
-			     d->uid);
-	else if (*disk->script)
+	if (*disk->script)
 		uri = hotplug_devs_block_dev_path(d, disk->vdev);
 	else if (disk->pool[0] != '\0' && !disk->empty)
 		rc = domain_disk_uri(d, disk, &uri, err);
@@ -565,6 +563,8 @@ static int plan_disk_hotplug_qmp_steps(struct domain *d, const Gantry__DomainSpe
 		uri = str_dup(disk->path);
 	disks[at].uri = uri;
 	domain_tuning_for_disk(d, disk, &disks[at]);
+	if (rc == 0)
+		rc = domain_nfs_prepare_hotplug(d, disk, err);
 	if (rc == 0)
 		rc = disk->cdrom ? qemu_plug_plan_change_medium(spec, at, &host, ret, err)
 				 : qemu_plug_plan_attach_disk(spec, at, &host, ret, err);

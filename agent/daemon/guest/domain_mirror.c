@@ -25,6 +25,7 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/domain_firmware.h"
+#include "agent/daemon/domain/domain_nfs.h"
 #include "agent/daemon/domain/domain_record.h"
 #include "agent/daemon/domain/domain_tuning.h"
 #include "agent/daemon/domain/job_slot.h"
@@ -256,17 +257,8 @@ static bool mirror_run_qmp_steps(struct domain *d)
 		return false;
 	}
 	/* The file is opened with the agent's rights: QEMU has its own user. */
-	_cleanup_close_ int fd = open(step->opens, qemu_step_open_flags(step));
-	if (fd >= 0) {
-		domain_job_send_qmp_fd(d, JOB_VOLUME_MOVE, step->command, json_incref(step->args), fd,
-				       mirror_on_qmp_reply);
-	} else {
-		_cleanup_free_ char *why = str_printf("%s: %s", step->opens, strerror(errno));
-		if (m->phase < PHASE_AWAIT_COMMIT)
-			mirror_fail(d, why);
-		else
-			mirror_schedule_retry(d);
-	}
+	domain_job_send_qmp_file(d, JOB_VOLUME_MOVE, step->command, json_incref(step->args), step->opens,
+				 qemu_step_open_flags(step), mirror_on_qmp_reply);
 	return false;
 }
 
@@ -401,6 +393,8 @@ static int mirror_plan_qmp_steps(struct domain *d, bool copy, bool detached, str
 	int rc = at < d->spec->n_disks ? domain_disk_uri(d, m->to, &uri, err)
 				       : err_set(err, ENOENT, "the domain no longer has this disk");
 
+	if (rc == 0)
+		rc = domain_nfs_prepare_hotplug(d, m->to, err);
 	if (rc == 0) {
 		disks[at].uri = uri;
 		pb_set_string(&spec->disks[at]->pool, m->to->pool);

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "agent/daemon/domain/domain_nfs.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/guest/arrival_check.h"
@@ -71,6 +72,7 @@ void host_links_reconcile(struct agent *a)
 	host_isolation_update(a, new_goals);
 	if (new_goals || host_now_ms(&a->host) >= a->host.links_check_ms)
 		reconcile_links(a, new_goals);
+	domain_nfs_reconcile_host(&a->host);
 	domain_ports_reconcile_tap_rules(&a->host);
 }
 

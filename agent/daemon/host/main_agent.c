@@ -31,6 +31,7 @@
 #include "lib/base/fault.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
+#include "storage/driver.h"
 
 #define SIGNALS 3
 #define BLACKBOX PATH_LOG "/gantry-agent.blackbox"
@@ -207,6 +208,8 @@ static int init_agent(struct agent *a, const char *config, struct err *err)
 	if (rc < 0)
 		return rc;
 	private_files_repair();
+	if (strcmp(a->host.conf.nfs_mount, "off") != 0 && !pool_drivers_enable_nfs_mounts())
+		log_info("nfs:// pools use libnfs: this host lacks nfs-common, or its kernel lacks NFS");
 	rc = storage_new(a->host.loop, a->host.conf.name, &a->host.storage);
 	if (rc < 0)
 		return err_set(err, -rc, "storage: %s", strerror(-rc));
@@ -249,7 +252,7 @@ int main(int argc, char **argv)
 	signal(SIGPIPE, SIG_IGN);
 	if (options.test_kvm)
 		return test_kvm(options.config);
-	/* libuv reads this once, at its first use: each stalled pool blocks one thread, and there may be many pools. */
+	/* libuv reads this once, at its first use. Pools have threads of their own (storage/pool_work.h). */
 	setenv("UV_THREADPOOL_SIZE", "16", 0);
 	log_open("gantry-agent", options.debug, BLACKBOX);
 	if (fault_injection_init())

@@ -14,3 +14,7 @@ test("pool form sends the same target as clusterctl", () => {
     assert.equal(pool.target, stored + typed.slice(written.length));
   }
 });
+
+test("pool form takes an export as mount does", () => {
+  assert.equal(poolOf({ name: "vms", type: "nfs", nfs: "nas:/export/vm" }).pool.target, "nfs://nas/export/vm");
+});

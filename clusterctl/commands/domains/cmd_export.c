@@ -12,6 +12,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/hostconf.h"
 #include "lib/base/paths.h"
+#include "lib/cluster/pool_kind.h"
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qemu_args.h"
 #include "lib/formats/libvirt_xml.h"
@@ -110,8 +111,11 @@ static char *qemu_disk_uri(const Gantry__CtlModel *model, const Gantry__Disk *di
 		return str_dup(disk->path);
 	for (size_t i = 0; model && i < model->model->n_pools; i++) {
 		const Gantry__Pool *pool = model->model->pools[i];
+		_cleanup_free_ char *mounted =
+			pool->type == GANTRY__POOL_TYPE__POOL_TYPE_NFS4 ? pool_kind_mount_point(pool) : NULL;
+
 		if (strcmp(pool->name, disk->pool) == 0)
-			return str_printf("%s/%s.%s", pool->target, disk->volume, suffix);
+			return str_printf("%s/%s.%s", mounted ?: pool->target, disk->volume, suffix);
 	}
 	return str_printf("/%s/%s.%s", disk->pool, disk->volume, suffix);
 }

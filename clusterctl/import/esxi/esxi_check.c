@@ -295,7 +295,7 @@ static void check_pool_space(struct esxi_job *job, const Gantry__Pool *pool, uin
 				   "free some space, or use --force if the disks are mostly empty");
 	if (job->warm && is_esxi_vm_running(job))
 		find(job, WARNING, "slow-pool", subject,
-		     "import into a dir: or nfs4: pool, and move the volumes afterwards with 'clusterctl vol move'",
+		     "import into a dir: or mounted NFS pool, then move the volumes with 'clusterctl vol move'",
 		     "its volumes are no files of this host, so the downtime includes a local copy of all data");
 }
 

@@ -6,6 +6,7 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 
+#include "lib/base/paths.h"
 #include "lib/cluster/pool_kind.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/import/esxi/esxi_internal.h"
@@ -179,8 +180,11 @@ static int lock_esxi_work_directory(struct esxi_job *job)
 int esxi__find_and_load_work_dir(struct esxi_job *job)
 {
 	const Gantry__Pool *pool = view_find_pool(job->model, job->options.pool);
-	struct stat st;
+	_cleanup_free_ char *mounted = pool ? pool_kind_mount_point(pool) : NULL;
+	struct stat st, above;
 
+	if (mounted && stat(mounted, &st) == 0 && stat(PATH_NFS_MOUNTS, &above) == 0 && st.st_dev != above.st_dev)
+		job->pool_directory = str_dup(mounted);
 	if (pool && pool->target[0] == '/' && !pool_kind_is_block(pool) && !pool_is_replicated(pool) &&
 	    stat(pool->target, &st) == 0 && S_ISDIR(st.st_mode))
 		job->pool_directory = str_dup(pool->target);

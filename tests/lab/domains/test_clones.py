@@ -55,7 +55,7 @@ def test_one_command_creates_six_linked_clones(cluster, template):
     assert all(d["state"] == "running" and int(d["spec"]["memory_bytes"]) == 48 << 20 for d in domains)
     assert {d["host"] for d in domains} == set(cluster.lab.hosts)
     assert len({d["spec"]["nics"][0]["mac"] for d in domains}) == 6
-    assert image(cluster, "web1")["backing-filename"].endswith("/pool/old.qcow2")
+    assert image(cluster, "web1")["backing-filename"].endswith("/pool/old.qcow2?uid=0&gid=0")
     done = cluster.ctl("template", "delete", template, check=False)
     assert_refused(done, Status.CONSTRAINT, "web1, web2", "vol move")
     done = cluster.ctl("vol", "resize", "vms/old", "+16M", check=False)

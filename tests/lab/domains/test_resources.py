@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from lab.support import uefi_guest
 
-from labkit.cluster import STORE, wait_until
+from labkit.cluster import wait_until
 from labkit.codes import Status, assert_refused
 
 
@@ -127,30 +127,13 @@ def test_unprivileged_qemu_migrates_and_survives_agent_restart(cluster, guest, s
     assert not cluster.lab.observer.faults(cluster.guests[guest], since=began)
 
 
-def test_qemu_stays_root_if_nfs_needs_privileged_port(cluster):
-    """A server that wants ports below 1024 would not have it back after a break."""
-    cluster.ctl("pool", "create", "low", f"nfs://{STORE}/low-ports")
-    cluster.put_file(
-        "hostA",
-        "/run/rooted.cfg",
-        "name = 'rooted'\ntype = 'hvm'\nmemory = 64\nvnc = 0\ndisk = ['low/rooted,raw,xvda,rw']\n",
-    )
-    cluster.put_file(
-        "hostA",
-        "/run/other.cfg",
-        "name = 'other'\ntype = 'hvm'\nmemory = 64\nvnc = 0\ndisk = ['vms/other,raw,xvda,rw']\n",
-    )
-    for volume in ("low/rooted", "low/more", "vms/other"):
-        cluster.ctl("vol", "create", volume, "8M", "--format", "raw")
-    for name in ("rooted", "other"):
-        cluster.ctl("create", f"/run/{name}.cfg", "--host", "hostA", host="hostA")
-    wait_until("one is root", lambda: process_status(cluster, "rooted").get("Uid") == "0", 30)
-    wait_until("the other is not", lambda: int(process_status(cluster, "other").get("Uid", 0)) >= 1900000000, 30)
-    refused = cluster.ctl("block-attach", "other", "low/more,raw,xvdb,rw", check=False)
-    assert refused.returncode == 1 and "'insecure'" in refused.stderr, refused.stderr
-    for name in ("rooted", "other"):
-        cluster.ctl("destroy", name)
-        cluster.ctl("undefine", name)
+@pytest.mark.alone
+def test_migrated_qemu_is_not_root_without_unprivileged_userfaultfd(cluster, guest, setting_of_machine):
+    setting_of_machine(Path("/proc/sys/vm/unprivileged_userfaultfd"), 0)
+    home = cluster.domain(guest)["host"]
+    for host in ("hostC" if home == "hostB" else "hostB", home):
+        cluster.ctl("migrate", guest, host)
+        assert int(wait_until("QEMU is known", lambda: process_status(cluster, guest), 30)["Uid"]) >= 1900000000
 
 
 @pytest.mark.alone

@@ -138,4 +138,4 @@ def test_domain_migrates_on_nfs4_pool(cluster):
     end_guest(cluster, "moves", "nfs42/moves")
     cluster.ctl("pool", "delete", "nfs42")
     mounts = lambda: cluster.lab.exec("hostB", ["cat", "/proc/mounts"]).stdout  # noqa: E731
-    wait_until("it is unmounted", lambda: "nfs4" not in mounts(), 30, 1)
+    wait_until("it is unmounted", lambda: "nfs42" not in mounts(), 30, 1)

@@ -20,11 +20,14 @@
 
 #include <cmocka.h>
 
+#include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
+#include "storage/drivers/drivers_internal.h"
 #include "storage/lease.h"
 #include "storage/pool_fs.h"
 #include "storage/driver.h"
 #include "storage/pool_stream.h"
+#include "storage/pool_work.h"
 #include "tests/sim/mem_pool.h"
 #include "tests/unit/temp_dir.h"
 
@@ -326,6 +329,73 @@ static void test_directory_pool_supports_all_file_operations(void **state)
 	check_all(opened(&pool), opened(&pool));
 }
 
+static struct pool_fs *opened_in_helper(unsigned timeout_s)
+{
+	Gantry__Pool pool = dir_pool();
+	struct pool_fs *fs;
+
+	assert_int_equal(dir_process__open_pool(&pool, timeout_s, &fs, &err), 0);
+	fs->driver = pool_driver(&pool);
+	fs->pool_name = str_dup(pool.name);
+	return fs;
+}
+
+static void test_helper_process_supports_all_file_operations(void **state)
+{
+	check_all(opened_in_helper(60), opened_in_helper(60));
+}
+
+/* Opening a FIFO blocks as a file on a dead mount does. */
+static void test_hung_directory_times_out(void **state)
+{
+	struct pool_fs *fs = opened_in_helper(3);
+	struct buf b = {0};
+	char path[100];
+
+	snprintf(path, sizeof(path), "%s/hangs", directory);
+	assert_int_equal(mkfifo(path, 0600), 0);
+	assert_int_equal(pool_fs_read(fs, "hangs", 1, &b, &err), -ETIMEDOUT);
+	assert_int_equal(pool_fs_file_exists(fs, "hangs", NULL, &err), -ETIMEDOUT);
+	pool_fs_close(fs);
+}
+
+static uv_sem_t server_reply;
+static size_t work_done;
+
+static void wait_for_server(uv_work_t *work)
+{
+	uv_sem_wait(&server_reply);
+}
+
+static void do_nothing(uv_work_t *work)
+{
+}
+
+static void count_work(uv_work_t *work, int status)
+{
+	work_done++;
+}
+
+static void test_hung_pool_leaves_threads_for_other_work(void **state)
+{
+	uv_work_t hung[5 * POOL_WORK_THREADS], other_pool, no_pool;
+	uv_loop_t loop;
+
+	uv_loop_init(&loop);
+	uv_sem_init(&server_reply, 0);
+	for (size_t i = 0; i < ARRAY_SIZE(hung); i++)
+		pool_work_queue(&loop, "hung", &hung[i], wait_for_server, count_work);
+	pool_work_queue(&loop, "other", &other_pool, do_nothing, count_work);
+	uv_queue_work(&loop, &no_pool, do_nothing, count_work);
+	while (work_done < 2)
+		uv_run(&loop, UV_RUN_ONCE);
+	for (size_t i = 0; i < ARRAY_SIZE(hung); i++)
+		uv_sem_post(&server_reply);
+	uv_run(&loop, UV_RUN_DEFAULT);
+	assert_int_equal(work_done, 2 + ARRAY_SIZE(hung));
+	assert_int_equal(uv_loop_close(&loop), 0);
+}
+
 static struct pool_fs *in_memory(struct mem_files *files)
 {
 	struct mem_pool *p = mem_alloc(sizeof(*p));
@@ -476,6 +546,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		WITH_DIRECTORY(test_directory_pool_supports_all_file_operations),
+		WITH_DIRECTORY(test_helper_process_supports_all_file_operations),
+		WITH_DIRECTORY(test_hung_directory_times_out),
+		cmocka_unit_test(test_hung_pool_leaves_threads_for_other_work),
 		cmocka_unit_test(test_in_memory_pool_supports_all_file_operations),
 		cmocka_unit_test(test_nfs_pool_supports_all_file_operations),
 		cmocka_unit_test(test_nfs_server_restart_only_delays_io),

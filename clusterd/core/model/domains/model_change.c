@@ -81,8 +81,7 @@ static int plan_vcpu_change(struct model_apply *a, struct planned_change *w, uin
 
 /* ---- disks and ISO images -------------------------------------------------------- */
 
-/* A running QEMU receives the disk itself, but not its backing volumes. It may read those that are files, but not
- * devices. */
+/* Only backing volumes that are files are passed to a running QEMU. */
 static int check_hotplug_backing_volumes(struct model_apply *a, const struct planned_change *w,
 					 const Gantry__Disk *disk)
 {

@@ -29,8 +29,8 @@ static void test_pool_targets_round_trip(void **state)
 	} cases[] = {
 		{"dir:/srv/vm", "/srv/vm", TYPE(DIR), false},
 		{"nfs://10.0.0.9/export/vm", "nfs://10.0.0.9/export/vm", TYPE(NFS), true},
-		{"nfs4://10.0.0.9/export/vm", "/run/gantry/nfs4/10.0.0.9/export/vm", TYPE(NFS4), true},
-		{"nfs4://[fd00::9]/", "/run/gantry/nfs4/[fd00::9]/", TYPE(NFS4), true},
+		{"nfs4://10.0.0.9/export/vm", "nfs4://10.0.0.9/export/vm", TYPE(NFS4), true},
+		{"nfs4://[fd00::9]/", "nfs4://[fd00::9]/", TYPE(NFS4), true},
 		{"lvm:vg0", "/dev/vg0", TYPE(LVM), false},
 		{"lvm-shared:san", "/dev/san", TYPE(LVM_SHARED), true},
 		{"rbd:vms@10.0.0.9", "rbd:vms@10.0.0.9", TYPE(CEPH), true},
@@ -82,6 +82,25 @@ static void test_only_local_pools_can_have_replicas(void **state)
 			assert_int_equal(pool.replicas, cases[i].replicas);
 		}
 		free(pool.target);
+	}
+}
+
+static void test_export_may_be_written_as_for_mount(void **state)
+{
+	static const char *const cases[][2] = {{"nas.example:/export/vm", "nfs://nas.example/export/vm"},
+					       {"[fd00::9]:/", "nfs://[fd00::9]/"}};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		Gantry__Pool parsed = GANTRY__POOL__INIT, sent = GANTRY__POOL__INIT;
+
+		assert_int_equal(pool_kind_parse(cases[i][0], false, &parsed, NULL), 0);
+		sent.target = str_dup(cases[i][0]);
+		pool_kind_normalize_target(&sent);
+		assert_string_equal(parsed.target, cases[i][1]);
+		assert_string_equal(sent.target, cases[i][1]);
+		assert_true(parsed.type == TYPE(NFS) && sent.type == TYPE(NFS));
+		free(parsed.target);
+		free(sent.target);
 	}
 }
 
@@ -392,6 +411,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_pool_targets_round_trip),
 		cmocka_unit_test(test_only_local_pools_can_have_replicas),
+		cmocka_unit_test(test_export_may_be_written_as_for_mount),
 		cmocka_unit_test(test_invalid_pool_target_is_rejected),
 		cmocka_unit_test(test_ceph_target_rejects_special_characters),
 		cmocka_unit_test(test_ceph_user_and_key_are_validated),

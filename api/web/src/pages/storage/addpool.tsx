@@ -24,8 +24,7 @@ export function AddPool() {
       opener="New pool"
       title="Add a pool"
       text={() =>
-        "The storage must exist: the cluster tries it first. " +
-        "Add NFSv4, SAN and Ceph pools with 'clusterctl pool create'."
+        "The storage must exist: the cluster tries it first. Add SAN and Ceph pools with 'clusterctl pool create'."
       }
       fields={fields}
       command={(draft) => {

@@ -4,7 +4,7 @@
 export const kinds = [
   {
     type: "nfs",
-    title: "An NFSv3 export",
+    title: "An NFS export",
     label: "Address and export",
     example: "192.0.2.9/export/vm",
     typed: "nfs://",
@@ -24,7 +24,8 @@ export const kinds = [
 /** draft: the values of the form. Returns the pool for the API, and its target for the command line. */
 export function poolOf(draft: Record<string, string>) {
   const { type, typed, stored } = kinds.find((kind) => kind.type === draft.type)!;
-  const place = draft[type]!.trim().replace(typed, "");
+  const written = draft[type]!.trim().replace(typed, "");
+  const place = type === "nfs" ? written.replace(/^([^/]+):\/(?!\/)/, "$1/") : written; // SERVER:/EXPORT
   const shared = type === "dir" && !!draft.shared;
   const replicas = type === "lvm" && draft.replicas ? 2 : 0;
   return { pool: { name: draft.name, type, target: stored + place, shared, replicas }, typed: typed + place };

@@ -15,6 +15,7 @@ options:
   target:
     description:
       - C(dir:/PATH), C(nfs://ADDRESS/EXPORT), C(nfs4://ADDRESS/PATH), C(lvm:VG) or C(lvm-shared:VG).
+      - C(ADDRESS:/EXPORT) is the same as C(nfs://ADDRESS/EXPORT).
       - A new pool needs it. The directory, export or volume group must exist.
     type: str
   shared: {description: The directory of a C(dir:) pool has the same files on every host., type: bool}
@@ -33,7 +34,7 @@ OPTIONS = {"target": {"type": "str"}, "shared": {"type": "bool"}, "replicas": {"
 TARGETS = {
     "dir:/": ("dir", "/"),
     "nfs://": ("nfs", "nfs://"),
-    "nfs4://": ("nfs4", "/run/gantry/nfs4/"),
+    "nfs4://": ("nfs4", "nfs4://"),
     "lvm:": ("lvm", "/dev/"),
     "lvm-shared:": ("lvm_shared", "/dev/"),
 }
@@ -43,6 +44,9 @@ def target_fields(target):
     for written, (kind, stored) in TARGETS.items():
         if target.startswith(written):
             return {"type": kind, "target": stored + target.removeprefix(written)}
+    server, found, export = target.partition(":/")
+    if server and found and not export.startswith("/"):
+        return {"type": "nfs", "target": f"nfs://{server}/{export}"}
     raise Refused(f"target: '{target}' must begin with {' or '.join(TARGETS)}; 'clusterctl pool create' adds others")
 
 
