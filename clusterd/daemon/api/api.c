@@ -8,6 +8,7 @@
 
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/auth/login_limit.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
@@ -510,6 +511,8 @@ void api_close(struct api *api, void (*on_closed)(void *data), void *data)
 	api__volume_transfers_close(api);
 	api__logins_close(api);
 	api__oidc_close(api);
+	for (size_t i = 0; i < API_REDACTED_BACKUPS; i++)
+		gantry__backup__free_unpacked(TAKE_PTR(api->redacted_backups[i]), NULL);
 	for (struct api_client *c = api->clients; c; c = c->next) {
 		if (c->closing)
 			continue;

@@ -126,13 +126,7 @@ struct api_client {
 	struct buf backup; /* the backup that the client is fetching */
 };
 
-/* The TPM key of a backup that was shown to a client without its secrets. */
-#define HIDDEN_TPM_KEYS 64
-struct hidden_tpm_key {
-	char uuid[UUID_CHARS + 1];
-	uint64_t time_ms;
-	uint8_t key[FIRMWARE_TPM_KEY_BYTES];
-};
+#define API_REDACTED_BACKUPS 64
 
 struct api {
 	uv_loop_t *loop;
@@ -143,8 +137,9 @@ struct api {
 	struct tls_context *tls;
 	struct api_client *clients;
 	struct join_tokens tokens;
-	struct hidden_tpm_key tpm_keys[HIDDEN_TPM_KEYS]; /* api_tpm_keys.c; the oldest is replaced */
-	size_t n_tpm_keys;
+	/* Those that clients were shown without their secrets (api_tpm_keys.c); the oldest is replaced. */
+	Gantry__Backup *redacted_backups[API_REDACTED_BACKUPS];
+	size_t n_redacted_backups;
 	struct api_hashing *hashing; /* api_users.c; the first one is in the thread pool */
 	size_t n_audit_queries;
 	LIST_HEAD(, api_request) requests; /* those that are left when the API ends get a NULL as their `api` */
@@ -208,7 +203,7 @@ void api__cancel_client_forwarding(struct api_client *client);
 
 /* ---- api_tpm_keys.c */
 /* Notes the key for a restore that this client may ask for next. */
-void api__cache_backup_tpm_key(struct api *api, const Gantry__Backup *backup);
+void api__cache_backup_secrets(struct api *api, const Gantry__Backup *backup);
 /* Gives the specifications in a command the keys of their TPMs. -EIO: there are no random numbers. */
 int api__add_tpm_keys_to_command(struct api *api, Gantry__Command *command);
 

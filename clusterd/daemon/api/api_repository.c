@@ -44,7 +44,7 @@ static void relay_repo_reply(struct api_repository *q, const Gantry__BackupStep 
 	reply.body_case = GANTRY__CTL_MESSAGE__BODY_BACKUP_STEP;
 	reply.backup_step = &shown;
 	if (!q->whole && q->report->verb == VERB(SHOW) && step->backup)
-		api__cache_backup_tpm_key(q->api, step->backup);
+		api__cache_backup_secrets(q->api, step->backup);
 	if (q->whole)
 		api__send_with_secrets(q->client, q->id, &reply);
 	else

@@ -1,12 +1,13 @@
 /* The keys that encrypt the state of TPMs. The model has no random numbers, and most clients do not see secrets, so the
- * clusterd that proposes a command fills them in. */
+ * clusterd that proposes a command fills them in. So it does with the other secrets of a backup. */
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
 
 #include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/api/spec_secrets.h"
 #include "lib/pb/pb.h"
+#include "lib/pb/secrets.h"
 
 /* Replaces what the client has sent: a clone must not get the key of its source. */
 static int set_new_tpm_key(Gantry__DomainSpec *spec)
@@ -48,29 +49,35 @@ static int set_tpm_key_for_incoming_domain(const Gantry__PeerRequest *request)
 	return 0;
 }
 
-void api__cache_backup_tpm_key(struct api *api, const Gantry__Backup *backup)
+void api__cache_backup_secrets(struct api *api, const Gantry__Backup *backup)
 {
-	struct hidden_tpm_key *noted;
+	Gantry__Backup part = GANTRY__BACKUP__INIT, **slot;
 
-	if (!backup->spec || !firmware_tpm_has_keys(backup->spec))
+	if (api->closing || !backup->spec || !secrets_present_in_message(backup->spec))
 		return;
-	noted = &api->tpm_keys[api->n_tpm_keys++ % HIDDEN_TPM_KEYS];
-	snprintf(noted->uuid, sizeof(noted->uuid), "%s", backup->domain_uuid);
-	noted->time_ms = backup->time_ms;
-	memcpy(noted->key, backup->spec->tpm_key.data, sizeof(noted->key));
+	part.domain_uuid = backup->domain_uuid;
+	part.time_ms = backup->time_ms;
+	part.spec = backup->spec;
+	slot = &api->redacted_backups[api->n_redacted_backups++ % API_REDACTED_BACKUPS];
+	gantry__backup__free_unpacked(*slot, NULL);
+	*slot = pb_clone(&part);
 }
 
 /* A client looks at a backup just before it restores it. The model checks its right to that backup, and refuses a TPM
  * without a key. */
-static void set_tpm_key_on_restore(const struct api *api, Gantry__CmdBackupRestore *c)
+static void set_secrets_on_restore(const struct api *api, Gantry__CmdBackupRestore *c)
 {
 	const Gantry__BackupPart *part = c->n_volumes ? c->volumes[0]->backup : NULL;
 
-	for (size_t i = 0; part && c->spec && i < api->n_tpm_keys && i < HIDDEN_TPM_KEYS; i++) {
-		const struct hidden_tpm_key *noted = &api->tpm_keys[i];
+	for (size_t i = 0; part && c->spec && i < API_REDACTED_BACKUPS; i++) {
+		const Gantry__Backup *b = api->redacted_backups[i];
 
-		if (noted->time_ms == part->time_ms && strcmp(noted->uuid, part->domain_uuid) == 0)
-			pb_set_bytes(&c->spec->tpm_key, noted->key, sizeof(noted->key));
+		if (!b || b->time_ms != part->time_ms || strcmp(b->domain_uuid, part->domain_uuid) != 0)
+			continue;
+		spec_secrets_fill_displays(b->spec, c->spec);
+		spec_secrets_fill_cloud_init(b->spec, c->spec);
+		if (firmware_tpm_has_keys(b->spec))
+			pb_set_bytes(&c->spec->tpm_key, b->spec->tpm_key.data, FIRMWARE_TPM_KEY_BYTES);
 	}
 }
 
@@ -90,7 +97,7 @@ int api__add_tpm_keys_to_command(struct api *api, Gantry__Command *command)
 			rc = set_new_tpm_key(command->domain_clone->clones[i]);
 		return rc;
 	case GANTRY__COMMAND__BODY_BACKUP_RESTORE:
-		set_tpm_key_on_restore(api, command->backup_restore);
+		set_secrets_on_restore(api, command->backup_restore);
 		return 0;
 	case GANTRY__COMMAND__BODY_PEER_REQUEST:
 		return set_tpm_key_for_incoming_domain(command->peer_request->request);

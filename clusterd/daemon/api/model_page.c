@@ -7,6 +7,7 @@
 
 #include "clusterd/core/model/access/access_projects.h"
 #include "clusterd/core/model/projects/projects.h"
+#include "clusterd/daemon/api/spec_secrets.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/reason.h"
 #include "clusterd/core/model/access/access.h"
@@ -234,14 +235,10 @@ static void reveal_spec_secrets(const struct page *p, const Gantry__DomainSpec *
 			  has_right_on_domain(p, RIGHT_CREATE, p->with_secrets) ||
 			  access_shares_template(p->m, p->user, RIGHT_CREATE, p->with_secrets);
 
-	if (!configures && !has_right_on_domain(p, RIGHT_CONSOLE, p->with_secrets))
-		return;
-	for (size_t i = 0; i < from->n_displays; i++)
-		pb_set_string(&to->displays[i]->vnc_password, from->displays[i]->vnc_password);
-	if (configures && from->cloud_init) {
-		pb_set_string(&to->cloud_init->password_hash, from->cloud_init->password_hash);
-		pb_set_string(&to->cloud_init->user_data, from->cloud_init->user_data);
-	}
+	if (configures || has_right_on_domain(p, RIGHT_CONSOLE, p->with_secrets))
+		spec_secrets_fill_displays(from, to);
+	if (configures)
+		spec_secrets_fill_cloud_init(from, to);
 }
 
 static void *copy_domain_with_secrets(const struct page *p, const Gantry__Domain *d)
