@@ -91,8 +91,11 @@ static void on_key_reply(void *data, int rc, Gantry__CtlMessage *reply, const st
 
 static void request_key_of_peer(struct key_rotation *k, struct key_peer *peer, const struct corosync_node *node)
 {
-	struct rpc_call_options options = {
-		.port = PORT_CTL, .host = node->name, .connect_ms = CONNECT_MS, .timeout_ms = REPLY_MS};
+	struct rpc_call_options options = {.port = PORT_CTL,
+					   .host = node->name,
+					   .seeks_members = true,
+					   .connect_ms = CONNECT_MS,
+					   .timeout_ms = REPLY_MS};
 	Gantry__CtlCorosyncKeyRequest request = GANTRY__CTL_COROSYNC_KEY_REQUEST__INIT;
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	_cleanup_free_ char *addresses = NULL;
