@@ -100,14 +100,10 @@ static void on_dnsmasq_started(void *data, const struct subprocess_result *resul
 static void start_dnsmasq(struct local_network *m)
 {
 	_cleanup_free_ char *config = dnsmasq_file_path(m, ".conf"), *option = str_printf("--conf-file=%s", config);
+	_cleanup_free_ char *group = str_printf("--group=%s", dnsmasq_group());
 	/* The package creates the user; without it dnsmasq shares "nobody". A guest's requests are not logged. */
-	const char *const argv[] = {"dnsmasq",
-				    option,
-				    "--group",
-				    dnsmasq_group(),
-				    "--quiet-dhcp",
-				    getpwnam(DNSMASQ_USER) ? "--user=" DNSMASQ_USER : NULL,
-				    NULL};
+	const char *const argv[] = {
+		"dnsmasq", option, group, "--quiet-dhcp", getpwnam(DNSMASQ_USER) ? "--user=" DNSMASQ_USER : NULL, NULL};
 	const struct subprocess_options options = {.argv = argv, .timeout_ms = DNSMASQ_MS};
 	struct err err;
 
