@@ -92,6 +92,11 @@ static void overlay_bridge_mac(const Gantry__Network *n, const struct net_place 
 		 place->gateway ? 0 : host & 255, n->number >> 8 & 255, n->number & 255);
 }
 
+void network_gateway_mac(const Gantry__Network *network, char ret[18])
+{
+	overlay_bridge_mac(network, &(struct net_place){.host = "", .gateway = true}, ret);
+}
+
 static int overlay_network_up(const Gantry__Network *n, const struct net_place *place, struct err *err)
 {
 	char link[NETWORK_IFNAME_BYTES], bridge[NETWORK_IFNAME_BYTES], mac[18], address[24], first[16];

@@ -28,3 +28,5 @@ int network_tear_down_on_host(const Gantry__Network *network, struct err *err);
 /* Returns the numbers of the networks for which something was created on this host. Fails with the netlink errors of
  * link_set_netlink_error(). Owner: caller. */
 int network_list_local_vxlan_ids(uint32_t **ret, size_t *ret_n, struct err *err);
+/* Writes the MAC address that an overlay's gateway has on whichever host it is. */
+void network_gateway_mac(const Gantry__Network *network, char ret[18]);

@@ -84,10 +84,15 @@ static void add_anti_spoofing_port(struct guard_sets *s, const struct port_guard
 	}
 }
 
+static bool has_anti_spoofing(const struct port_guard *p)
+{
+	return p->ip[0] != '\0' || p->in_subnet;
+}
+
 /* A name that cannot be written never reaches this: tap_create() refuses it. */
 static bool has_rate_limit_or_anti_spoofing(const struct port_guard *p)
 {
-	return (p->rate_bytes_per_s != 0 || p->ip[0] != '\0') && net_text_is_ifname(p->ifname);
+	return (p->rate_bytes_per_s != 0 || has_anti_spoofing(p)) && net_text_is_ifname(p->ifname);
 }
 
 static void add_nic_rate_limit_rule(struct guard_sets *s, const struct port_guard *p, size_t i)
@@ -180,7 +185,7 @@ char *port_guard_build_nft_rules(const struct port_guard *ports, size_t n, enum 
 			continue;
 		if (ports[i].rate_bytes_per_s != 0)
 			add_nic_rate_limit_rule(&s, &ports[i], i);
-		if (ports[i].ip[0] != '\0')
+		if (has_anti_spoofing(&ports[i]))
 			add_anti_spoofing_port(&s, &ports[i]);
 	}
 	if (s.guarded.len != 0)

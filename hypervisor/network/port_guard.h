@@ -3,6 +3,7 @@
  * where a frame is seen before Open vSwitch takes it, for those of its bridges. */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -14,6 +15,7 @@ struct port_guard {
 	const char *ip; /* the allowed addresses, IPv4 and IPv6, separated by blanks; empty: any, and any MAC address */
 	uint64_t rate_bytes_per_s; /* 0: no limit */
 	uint64_t burst_bytes;
+	bool in_subnet; /* of the cluster: an empty `ip` then means that the subnet was full, and allows no address */
 };
 
 enum port_guard_family { GUARD_BRIDGE, GUARD_NETDEV };

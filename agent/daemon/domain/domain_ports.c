@@ -228,6 +228,22 @@ int domain_ports_repair_taps(struct domain *d, const struct link_table *links, b
 	return rc;
 }
 
+static const Gantry__Network *find_cluster_network(const struct host *h, const Gantry__Nic *nic)
+{
+	for (size_t i = 0; nic && h->goals && i < h->goals->n_networks; i++)
+		if (strcmp(h->goals->networks[i]->name, nic->bridge) == 0)
+			return h->goals->networks[i];
+	return NULL;
+}
+
+static uint32_t gateway_address_of_nic(const struct host *h, const Gantry__Nic *nic)
+{
+	const Gantry__Network *n = find_cluster_network(h, nic);
+	struct subnet subnet;
+
+	return n && subnet_parse(n->subnet, &subnet) ? subnet.first - 1 : 0;
+}
+
 /* The guards of all taps, in bridges of the kernel or of Open vSwitch. */
 struct port_list {
 	struct port_guard *ports;
@@ -235,13 +251,14 @@ struct port_list {
 	size_t n, n_ovs;
 };
 
-static void tap_port_list_add(struct port_list *list, const char *tap, const Gantry__Nic *nic)
+static void tap_port_list_add(struct port_list *list, const struct host *h, const char *tap, const Gantry__Nic *nic)
 {
 	list->ports = mem_realloc(list->ports, (list->n + 1) * sizeof(*list->ports));
 	list->ports[list->n++] = (struct port_guard){
 		.ifname = tap,
 		.mac = nic->mac,
 		.ip = nic->ip,
+		.in_subnet = gateway_address_of_nic(h, nic) != 0,
 		.rate_bytes_per_s =
 			nic->rate_interval_us != 0 ? nic->rate_bytes_per_interval * 1000000 / nic->rate_interval_us : 0,
 		.burst_bytes = nic->rate_bytes_per_interval,
@@ -269,23 +286,7 @@ static void tap_port_list_add_ovs(struct port_list *list, const struct host *h, 
 	port = &list->ovs[list->n_ovs++];
 	*port = (struct ovs_port){.tap = tap, .vlan = network.vlan, .trunk = network.trunk};
 	memcpy(port->bridge, name, sizeof(name));
-	tap_port_list_add(list, tap, nic);
-}
-
-static const Gantry__Network *find_cluster_network(const struct host *h, const Gantry__Nic *nic)
-{
-	for (size_t i = 0; nic && h->goals && i < h->goals->n_networks; i++)
-		if (strcmp(h->goals->networks[i]->name, nic->bridge) == 0)
-			return h->goals->networks[i];
-	return NULL;
-}
-
-static uint32_t gateway_address_of_nic(const struct host *h, const Gantry__Nic *nic)
-{
-	const Gantry__Network *n = find_cluster_network(h, nic);
-	struct subnet subnet;
-
-	return n && subnet_parse(n->subnet, &subnet) ? subnet.first - 1 : 0;
+	tap_port_list_add(list, h, tap, nic);
 }
 
 int domain_ports_check_all_filtered(const struct host *h, struct err *err)
@@ -358,9 +359,9 @@ static int apply_tap_port_rules(struct host *h, struct err *err)
 
 			/* The rules for Open vSwitch hold for any tap, wherever a script has put it. */
 			if (nic && domain_nic_has_custom_script(d, nic))
-				tap_port_list_add(&in_ovs, *tap, nic);
+				tap_port_list_add(&in_ovs, h, *tap, nic);
 			else if (nic && host_resolve_bridge(h, nic, bridge))
-				tap_port_list_add(&in_bridges, *tap, nic);
+				tap_port_list_add(&in_bridges, h, *tap, nic);
 			else if (nic)
 				tap_port_list_add_ovs(&in_ovs, h, *tap, nic);
 		}

@@ -8,6 +8,7 @@
 #include "agent/daemon/domain/domain_ports.h"
 #include "hypervisor/network/host_guard.h"
 #include "hypervisor/network/infra_names.h"
+#include "hypervisor/network/net_driver.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/ip_prefix.h"
@@ -137,6 +138,18 @@ static void learn_addresses(struct agent *a, const struct infra_list *servers, s
 
 /* ---- enforcement ---- */
 
+/* No host reports these. A guest that sends from one would get all that its neighbours send to the gateway. */
+static void add_gateway_macs(const Gantry__AgentGoals *goals, struct infra_list *all)
+{
+	char mac[18];
+
+	for (size_t i = 0; i < goals->n_networks; i++) {
+		network_gateway_mac(goals->networks[i], mac);
+		if (goals->networks[i]->subnet[0] != '\0')
+			infra_list_add(all, mac);
+	}
+}
+
 static void update_filter_addresses(struct agent *a, struct buf *faults)
 {
 	struct host_isolation *iso = a->isolation;
@@ -153,6 +166,7 @@ static void update_filter_addresses(struct agent *a, struct buf *faults)
 	infra_list_add_all(&all, iso->goals->hosts, iso->goals->n_hosts);
 	infra_list_add_all(&all, iso->addresses.items, iso->addresses.n);
 	infra_list_add_all(&all, iso->local_addresses.items, iso->local_addresses.n);
+	add_gateway_macs(a->host.goals, &all);
 	domain_firewall_set_infrastructure(&a->host, &all);
 	infra_list_free(&servers);
 }

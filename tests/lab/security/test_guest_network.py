@@ -176,3 +176,28 @@ def test_domain_gets_only_its_share_of_the_gateways_connections(cluster, nics):
     assert share // 2 < conntrack("count") < before + share + 1000
     web = {(OUTSIDE, "udp", 443)}
     assert reached(cluster, nics["hostA"]["nat"], web) == web
+
+
+@pytest.fixture(scope="module")
+def intruder(cluster, nics):
+    """Two NICs, at positions that the host's other guest lacks: in a full subnet, and with a gateway's MAC address."""
+    cluster.ctl("net", "create", "tiny", "isolated:10.9.0.0/29")
+    gateway = f"0a:00:00:00:00:{cluster.json('net', 'show', 'nat')['number']:02x}"
+    yield add_guest(cluster, "intruder", "hostB", [*["tiny"] * (len(NETWORKS) + 1), f"nat,mac={gateway}"])
+    cluster.ctl("destroy", "intruder")
+
+
+def bridge_learns(cluster, nic):
+    send(cluster, nic, [("ff02::1", "udp", 9)], ["33:33:00:00:00:01"], dscp=0)
+    entries = json.loads(run(cluster, nic.host, "bridge -j fdb"))
+    return any(entry["mac"] == nic.mac and entry["ifname"].startswith("vif") for entry in entries)
+
+
+def test_nic_in_a_full_subnet_cannot_forge_addresses(cluster, intruder):
+    assert bridge_learns(cluster, intruder["tiny"])
+    assert not bridge_learns(cluster, intruder["tiny"]._replace(mac="02:00:00:00:00:99"))
+    assert "intruder" in cluster.events("subnet-full")[0]["text"]
+
+
+def test_guest_on_another_host_cannot_take_the_gateways_mac_address(cluster, nics, intruder):
+    assert not bridge_learns(cluster, intruder["nat"])

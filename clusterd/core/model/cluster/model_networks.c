@@ -336,6 +336,11 @@ void model__assign_nic_addresses(struct model_apply *a, Gantry__DomainSpec *spec
 			ipv4_to_string(subnet.first + at, text);
 			pb_set_string(&nic->ip, text);
 		}
+		if (!*nic->ip)
+			model__log_event(a, WARNING, "domain", spec->name, "subnet-full",
+					 "NIC %s of %s cannot be used, because network %s has no free address: free "
+					 "one, and attach the NIC again",
+					 nic->mac, spec->name, n->name);
 	}
 }
 
