@@ -450,6 +450,15 @@ static int check_revert_access(const struct model *m, const Gantry__User *user, 
 			      d->spec->name, why.text);
 }
 
+/* A host has few slots for migrations, which slow ones would keep from all other domains, and from a drain. */
+static int check_migration_bandwidth_access(const struct model *m, const Gantry__User *user,
+					    const Gantry__MigrationOptions *o, struct err *err)
+{
+	if (!o || !o->bandwidth_bytes_per_s || access_is_allowed(m, user, RIGHT_MIGRATE, &(struct access_part){0}))
+		return 0;
+	return check_limits_access(m, user, "the bandwidth of a migration", err);
+}
+
 static bool sets_mfa_requirement(const Gantry__CmdClusterSet *c)
 {
 	for (size_t i = 0; i < c->n_settings; i++)
@@ -486,6 +495,8 @@ int access_check_command(const struct model *m, const Gantry__User *user, const 
 	rc = access_check(m, user, right, &on, err);
 	if (!rc && command->body_case == GANTRY__COMMAND__BODY_SNAPSHOT_REVERT)
 		rc = check_revert_access(m, user, command->snapshot_revert, err);
+	if (!rc && command->body_case == GANTRY__COMMAND__BODY_MIGRATE_START)
+		rc = check_migration_bandwidth_access(m, user, command->migrate_start->options, err);
 	return rc ?: check_limits_access(m, user, access__limit_in_command(m, command, &on), err);
 }
 

@@ -30,5 +30,8 @@ const char *access__limit_in_command(const struct model *m, const Gantry__Comman
 				     const struct access_object *on);
 const char *access__changed_limit(const Gantry__DomainSpec *was, const Gantry__DomainSpec *spec);
 
+/* Replaces what would need the right 'limits' in a restore by what the backup's domain has now, or had last. */
+void access__keep_limits_in_restore(const Gantry__Domain *original, Gantry__CmdBackupRestore *c);
+
 /* Ends the sessions that the setting require-mfa does not allow, and so all that they have open. */
 void model__end_sessions_without_factor(struct model_apply *a);

@@ -105,6 +105,22 @@ static const char *limit_in_restore(const struct model *m, const Gantry__CmdBack
 	return limit_in_new_domains(original, on);
 }
 
+void access__keep_limits_in_restore(const Gantry__Domain *original, Gantry__CmdBackupRestore *c)
+{
+	const Gantry__DomainSpec *was = original->spec;
+
+	if (model_str_equal(was->uuid, c->spec->uuid) && original->policy &&
+	    policy_affects_others(original->policy, c->policy)) {
+		gantry__ha_policy__free_unpacked(c->policy, NULL);
+		c->policy = pb_clone(original->policy);
+	}
+	if (!limit_in_new_domains(original, &(struct access_object){.specs = &c->spec, .n_specs = 1}))
+		return;
+	c->spec->cpu_weight = was->cpu_weight;
+	pb_set_string_array(&c->spec->cpus, &c->spec->n_cpus, was->cpus, was->n_cpus);
+	pb_set_string_array(&c->spec->cpus_soft, &c->spec->n_cpus_soft, was->cpus_soft, was->n_cpus_soft);
+}
+
 static const char *limit_in_hotplug(const Gantry__DomainSpec *spec, const Gantry__CmdDomainChange *c)
 {
 	const Gantry__Disk *disk;

@@ -1,10 +1,12 @@
 #include "clusterd/core/model/access/access_projects.h"
 
 #include <errno.h>
+#include <stdio.h>
 
 #include "clusterd/core/model/access/access_internal.h"
 #include "clusterd/core/model/projects/projects.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/derived.h"
 
 struct project_choice {
 	const struct model *m;
@@ -70,6 +72,50 @@ static void choose_repository(const Gantry__Project *p, Gantry__CmdBackupCreate 
 		pb_set_string(&c->repository, p->repositories[0]);
 }
 
+static bool is_volume_name_foreign(const struct model *m, const Gantry__Volume *v, uint32_t project_id)
+{
+	const Gantry__Volume *same = model_volume(m, v->pool, v->name);
+
+	return same ? same->project_id != project_id : model__find_foreign_volume_user(m, v, project_id, "") != NULL;
+}
+
+/* Appends the first number that makes the name free. */
+static void rename_restored_volume(const struct model *m, uint32_t project_id, const Gantry__DomainSpec *spec,
+				   Gantry__Volume *v)
+{
+	Gantry__Disk *disk = (Gantry__Disk *)derived_disk_of_volume(spec, v);
+	char name[LIMIT_NAME_CHARS + 1];
+	unsigned n = 2;
+
+	if (!disk)
+		return;
+	do {
+		snprintf(name, sizeof(name), "%.*s-%u", LIMIT_NAME_CHARS - (int)strlen("-4294967295"), disk->volume,
+			 n++);
+		pb_set_string(&v->name, name);
+	} while (model_volume(m, v->pool, name) || is_volume_name_foreign(m, v, project_id) ||
+		 derived_disk_of_volume(spec, v));
+	pb_set_string(&disk->volume, name);
+}
+
+/* A client makes a restore from the backup alone. What others have done since must not prevent it: the user can
+ * neither see that, nor change the request. */
+static void adapt_restore(const struct model *m, const Gantry__User *user, uint32_t project_id,
+			  Gantry__CmdBackupRestore *c)
+{
+	const Gantry__BackupPart *part = c->n_volumes ? c->volumes[0]->backup : NULL;
+	const Gantry__Domain *original = part ? model_domain_of_backups(m, part->domain_uuid) : NULL;
+
+	if (!original || original->project_id != project_id || !c->spec || c->n_volumes > LIMIT_DOMAIN_DISKS ||
+	    c->spec->n_disks > LIMIT_DOMAIN_DISKS)
+		return;
+	for (size_t i = 0; i < c->n_volumes; i++)
+		if (is_volume_name_foreign(m, c->volumes[i], project_id))
+			rename_restored_volume(m, project_id, c->spec, c->volumes[i]);
+	if (!c->in_place && !access__rights_on_object(m, user, 1u << RIGHT_LIMITS, &(struct access_part){0}))
+		access__keep_limits_in_restore(original, c);
+}
+
 int access_resolve_project(const struct model *m, const Gantry__User *user, Gantry__CtlMessage *query, struct err *err)
 {
 	Gantry__Command *command =
@@ -102,6 +148,8 @@ int access_resolve_project(const struct model *m, const Gantry__User *user, Gant
 	*id = choice.id;
 	if (command && command->body_case == GANTRY__COMMAND__BODY_BACKUP_CREATE)
 		choose_repository(project_by_id(m->state, *id), command->backup_create);
+	if (command && command->body_case == GANTRY__COMMAND__BODY_BACKUP_RESTORE && user && *id)
+		adapt_restore(m, user, *id, command->backup_restore);
 	return rc;
 }
 

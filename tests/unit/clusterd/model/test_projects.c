@@ -143,6 +143,43 @@ static void test_backups_of_deleted_domain_stay_with_its_project(void **state)
 	assert_int_equal(f->m.state->n_deleted_domains, 0);
 }
 
+static void test_restore_avoids_volume_name_that_another_project_has_taken(void **state)
+{
+	world_run(f, "bert", CREATE_VOLUME("back", MIB_64));
+	world_run(f, "anna", CREATE_VOLUME("back-2", MIB_64));
+	world_run(f, "anna", RESTORE("copy", UUID(5), UUID(1), ""));
+	assert_string_equal(model_domain(&f->m, "copy")->spec->disks[0]->volume, "back-3");
+}
+
+static void test_restore_gets_limits_that_were_set_after_the_backup(void **state)
+{
+	world_run(f, "anna", MINE("backup_create", ""));
+	world_run(f, "anna", DESTROY);
+	world_run(f, "root", POLICY("'priority': 50"));
+	world_run(f, "root", EDIT("", "'cpu_weight': 300"));
+	world_run(f, "anna", MINE("domain_undefine", ""));
+	/* clang-format off */
+	world_run(f, "anna", "{'backup_restore': {'policy': {'priority': 200}, "
+		"'spec': " SPEC("mine", UUID(1), ", 'cpu_weight': 999, 'cpus': ['0'], 'disks': [" DISK("back") "]") ", "
+		"'volumes': [" NEW_VOLUME("back", FROM_BACKUP(UUID(1))) "]}}");
+	/* clang-format on */
+	assert_int_equal(model_domain(&f->m, "mine")->policy->priority, 50);
+	assert_int_equal(model_domain(&f->m, "mine")->spec->cpu_weight, 300);
+	assert_int_equal(model_domain(&f->m, "mine")->spec->n_cpus, 0);
+}
+
+static void test_migration_of_tenant_cannot_be_throttled_or_pose_as_drain(void **state)
+{
+	const char *slow =
+		"{'propose': {'command': " MINE("migrate_start", ", 'options': {'bandwidth_bytes_per_s': 1}") "}}";
+
+	world_expect(f, "anna", "'hosts'", MINE("migrate_start", ", 'drain': true"));
+	world_expect(f, "anna", "'hosts'", MINE("migrate_start", ", 'evacuation': true"));
+	assert_int_equal(query_status("anna", slow), STATUS(PERMISSION));
+	fixture_ok(f, "{'grant_set': {'user': 'anna', 'grant': {'role': 'operator'}}}");
+	assert_int_equal(query_status("anna", slow), 0);
+}
+
 static void test_naming_own_domain_gives_no_right_of_the_cluster(void **state)
 {
 	assert_int_equal(
@@ -309,6 +346,9 @@ int main(void)
 		TEST(test_import_of_unknown_size_reserves_rest_of_quota),
 		TEST(test_project_without_quotas_gets_only_share_of_cluster_limits),
 		TEST(test_backups_of_deleted_domain_stay_with_its_project),
+		TEST(test_restore_avoids_volume_name_that_another_project_has_taken),
+		TEST(test_restore_gets_limits_that_were_set_after_the_backup),
+		TEST(test_migration_of_tenant_cannot_be_throttled_or_pose_as_drain),
 		TEST(test_naming_own_domain_gives_no_right_of_the_cluster),
 		TEST(test_revert_does_not_bring_back_network_that_was_taken_away),
 		TEST(test_pending_edit_does_not_undo_detach_or_disk_limit),
