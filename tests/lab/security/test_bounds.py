@@ -1,6 +1,7 @@
 """What a guest or a user can make a host keep or run has a bound, and ends with the domain or the right."""
 
 import contextlib
+import json
 import os
 from subprocess import PIPE
 
@@ -104,6 +105,23 @@ def test_viewers_and_log_lines_of_domain_are_limited(cluster):
             assert start("console", "--read-only", "watched").stdout.read(1)
         assert start("console", "--read-only", "watched").wait(60) == EXIT_RETRY
     cluster.ctl("destroy", "watched")
+
+
+def test_viewer_is_disconnected_if_qemu_reads_no_input(cluster):
+    cluster.put_file(HOST, "/run/deaf.cfg", "name = 'deaf'\ntype = 'hvm'\nmemory = 32\nvnc = 1\n")
+    cluster.ctl("create", "/run/deaf.cfg", "--paused")
+    cluster.ctl("user", "create", "viewer", "--no-password")
+    cluster.ctl("grant", "viewer", "operator")
+    token = cluster.ctl("token", "create", "viewer", "--user", "viewer").stdout.strip()
+    pid = wait_until("its pid is known", lambda: cluster.domain("deaf").get("report", {}).get("pid"), 30)
+    messages = [{"id": 1, "console_open": {"domain": "deaf", "vnc": True}}]
+    messages += [{"console_data": {"data": "A" * 32768}}] * 800
+    sh(cluster, HOST, f"kill -STOP {pid}")
+    lines = "".join(json.dumps(message) + "\n" for message in messages)
+    reply = run(cluster, cluster.lab.build / "tests/lab/ctl_poke", token, input=lines)
+    sh(cluster, HOST, f"kill -CONT {pid}")
+    assert "does not read the input" in reply.stdout, reply.stderr
+    cluster.ctl("destroy", "deaf")
 
 
 def test_crash_loop_keeps_two_cores(cluster):

@@ -21,8 +21,9 @@ ROOT = {
     r"gantry-sandbox ": "it has not become the confined program yet",
     r"gantry-backup ": "it needs pools and repositories, and copies blocks without interpreting them",
     r"gantry-firmware ": "it stores the TPM's state in the pool, and relays commands without interpreting them",
-    r"qemu-img dd -f raw |qemu-io .*-f raw ": "the same",
+    r'qemu-img dd -f raw |qemu-io json:{"driver":"raw",': "the same",
     r"qemu-img create ": "it reads no image",
+    r"(sh -c .*)?rm -rf .?/var/cache/gantry/appliance": "supermin removes its previous output",
     r"xorriso ": "it copies user-data without interpreting it",
     r"virtiofsd ": "it creates files for any user of the guest, in a sandbox of its own",
     r"qemu-system-x86_64 (?!.*(-uuid|guestfs))": "the agent probes QEMU without a guest",
@@ -97,7 +98,8 @@ def test_only_listed_processes_are_root(cluster, tmp_path):
         by_pid = json.loads(sampler.communicate()[0])
     processes = [p for p in by_pid.values() if not builds_appliance(p, by_pid)]
     roots = [p["command"] for p in processes if p["uid"] == 0 and not is_dnsmasq_starter(p)]
-    assert [command for command in roots if not any(re.match(allowed, command) for allowed in ROOT)] == []
+    unlisted = [command for command in roots if not any(re.match(allowed, command) for allowed in ROOT)]
+    assert not unlisted, "\n".join(unlisted)
     confined = [(name, p["uid"]) for p in processes if p["uid"] and (name := p["command"].split()[0]) in SANDBOXED]
     assert {name for name, _ in confined} == SANDBOXED
     users = Counter(p["uid"] for p in processes)
