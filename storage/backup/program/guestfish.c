@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/random.h>
 #include <sys/stat.h>
@@ -55,21 +56,28 @@ static const char *raise_oom_score(const void *data)
  * from the host's packages whenever they have changed, as a "fixed appliance" (guestfs-internals(1)). */
 static int update_appliance(struct err *err)
 {
-	const struct spawn_options options = {.argv = (const char *[]){"supermin", "--build", "--if-newer", "--lock",
-								       APPLIANCE ".lock", "--copy-kernel", "--format",
-								       "ext2", "--host-cpu", "x86_64", APPLIANCE_RECIPE,
-								       "-o", APPLIANCE, NULL}};
+	const struct spawn_options options = {
+		.argv = (const char *[]){"supermin", "--build", "--if-newer", "--copy-kernel", "--format", "ext2",
+					 "--host-cpu", "x86_64", APPLIANCE_RECIPE, "-o", APPLIANCE, NULL}};
 	int rc;
 
 	if (access(GUESTFISH, X_OK) < 0)
 		return err_set(err, EIO, "cannot start guestfish: %s; install the package guestfish on this host",
 			       strerror(errno));
-	rc = path_make_dirs(PATH_CACHE, 0700, err) ?: spawn_run(&options, err);
+	rc = path_make_dirs(PATH_CACHE, 0700, err);
+	if (rc < 0)
+		return rc;
+	_cleanup_close_ int lock = open(PATH_CACHE, O_DIRECTORY | O_CLOEXEC);
+	if (lock < 0 || flock(lock, LOCK_EX) < 0)
+		return err_set(err, errno, "cannot lock " PATH_CACHE ": %s", strerror(errno));
+	rc = spawn_run(&options, err);
 	if (rc != 0)
 		return rc < 0 ? rc
 			      : err_set(err, EIO,
 					"supermin cannot build " APPLIANCE
 					": check the free space there, and run libguestfs-test-tool");
+	/* The copy has the date of the original, so --if-newer would always find it outdated. */
+	utimensat(AT_FDCWD, APPLIANCE "/kernel", NULL, 0);
 	_cleanup_close_ int mark = open(APPLIANCE "/README.fixed", O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	return mark < 0 ? err_set(err, errno, "cannot write to " APPLIANCE ": %s", strerror(errno)) : 0;
 }

@@ -76,9 +76,8 @@ def keep_host_busy(cluster, disk):
     assert cluster.ctl("backup", "files", "files@last", "/marker", host=HOST, timeout=600).stdout == "harmless"
 
 
-def builds_appliance(process, by_pid):
-    """supermin and the programs that it starts read only the host's packages."""
-    while process and not process["command"].startswith("supermin "):
+def descends_from(program, process, by_pid):
+    while process and not process["command"].startswith(f"{program} "):
         process = by_pid.get(process["parent"])
     return bool(process)
 
@@ -96,14 +95,15 @@ def test_only_listed_processes_are_root(cluster, tmp_path):
     with cluster.lab.spawn(HOST, argv, stdin=PIPE, stdout=PIPE) as sampler:
         keep_host_busy(cluster, tmp_path / "disk")
         by_pid = json.loads(sampler.communicate()[0])
-    processes = [p for p in by_pid.values() if not builds_appliance(p, by_pid)]
+    # supermin and the programs that it starts read only the host's packages.
+    processes = [p for p in by_pid.values() if not descends_from("supermin", p, by_pid)]
     roots = [p["command"] for p in processes if p["uid"] == 0 and not is_dnsmasq_starter(p)]
     unlisted = [command for command in roots if not any(re.match(allowed, command) for allowed in ROOT)]
     assert not unlisted, "\n".join(unlisted)
     confined = [(name, p["uid"]) for p in processes if p["uid"] and (name := p["command"].split()[0]) in SANDBOXED]
     assert {name for name, _ in confined} == SANDBOXED
-    users = Counter(p["uid"] for p in processes)
-    assert [name for name, uid in confined if users[uid] > 1 and name != "guestfish"] == []
+    users = Counter(p["uid"] for p in processes if not descends_from("guestfish", p, by_pid))
+    assert [name for name, uid in confined if users[uid] > 1] == []
 
 
 def test_adopted_image_is_probed_in_sandbox(cluster):
