@@ -16,11 +16,11 @@ from labkit.kvm_lab import KvmLab
 
 from .bench_domains import Stopwatch
 from .bench_log import STATE_DIR, Ours, schedule
-from .bench_sim import BaselineCluster, build_old
+from .bench_sim import build_old
 from .bench_unauthenticated import httpd_mib_200_unauthenticated, memory_mib_250_unauthenticated
 
 DOMAINS, ROLES, CHECKS = 1000, 100, 200_000
-BEFORE = "6232d0a"  # the last commit that asked for rights by name, and looked at specifications in the clients
+BEFORE = "966fbb56"  # the last commit without projects, and without limits for commands and workers
 CLIENTS, ROUNDS, SECONDS = 64, 3, 2
 START_ROUNDS, STARTS = 4, 3
 
@@ -37,10 +37,10 @@ def commands_to_before(build):
     os.environ.setdefault("GANTRY_LAB_DIR", STATE_DIR)
     name = f"bench-rights-{os.getpid()}"
     with (
-        Lab(f"{name}-old", hosts=3, build=build_old(build, BEFORE), with_parent=os.getpid()) as old,
+        Lab(f"{name}-old", hosts=3, build=build_old(build, BEFORE, "programs", "bench-tools"), with_parent=os.getpid()) as old,
         Lab(f"{name}-new", hosts=3, build=build, with_parent=os.getpid()) as new,
     ):
-        clusters = [Ours(old, lambda text: None, BaselineCluster), Ours(new, lambda text: None)]
+        clusters = [Ours(old, lambda text: None), Ours(new, lambda text: None)]
         for lab in (old, new):
             schedule(lab, realtime=False)
         rates = [[cluster.run(CLIENTS, SECONDS)["per_s"] for cluster in clusters] for _ in range(ROUNDS)]

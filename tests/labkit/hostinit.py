@@ -52,6 +52,8 @@ LATE_S = 1.0  # the init itself stood still (a frozen host): silence in that tim
 
 def accept_weak_confinement(path):
     """Namespace hosts have neither AppArmor nor the kernel's NFS client. A test may set the key itself."""
+    if b"weak_confinement" not in Path(f"{HOST_BIN}/gantry-agent").read_bytes():  # the baseline of a benchmark
+        return
     with open(path, "r+") as settings:
         if "\nweak_confinement:" not in settings.read():
             settings.write("\nweak_confinement: accept\n")

@@ -387,6 +387,8 @@ static void test_linked_clone_on_block_device_has_backing_file(void **state)
 	assert_int_equal(size, 3 << 20);
 	/* A copy is whole, and has capacity for that. */
 	copy.copy_of = (char *)"web1";
+	copy.backing_uris = &base;
+	copy.n_backing_uris = 1;
 	assert_int_equal(run(volume_create, &copy), 0);
 	assert_true(made.bytes > 3 << 20);
 	assert_null(qcow2_read_backing_file_name(copied));
