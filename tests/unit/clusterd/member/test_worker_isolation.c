@@ -323,8 +323,8 @@ static void test_worker_refuses_a_command_whose_secret_is_invalid(void **state)
 {
 	w.m[3].is_cut = true; /* it gets the entry later */
 	pass_time(2500);
-	propose(&w.m[1], parse_command("'notify_target_create': {'target': {'name': 'hook', 'url': "
-				       "'https://example.org', 'signing_key': 'two\\nlines'}}"));
+	propose(&w.m[1], parse_command("'notify_target_create': {'target': {'name': 'mail', 'to': ['a@example.org'], "
+				       "'server': 'smtp://example.org', 'user': 'u', 'password': 'two\\nlines'}}"));
 	assert_int_equal(w.status, STATUS(BAD_DATA));
 	w.m[3].is_cut = false;
 	assert_worker_has_not_diverged(2);
