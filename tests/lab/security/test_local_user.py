@@ -23,6 +23,7 @@ PUBLIC = [
     # clusterctl and gantry-httpd need these; they have no secret.
     "read /etc/gantry/host.yaml",
     "read /etc/gantry/pki/*.crt",
+    "read /etc/gantry/pki/host-keys",  # fingerprints
     # These require a token or a certificate.
     "connect /run/gantry/ctl.sock",
     "tcp 8001",

@@ -13,6 +13,7 @@ import stat
 import sys
 
 ROOTS = ["/run", "/dev/shm", "/etc/gantry", "/etc/corosync", "/var/lib/gantry", "/var/lib/corosync", "/var/log/gantry"]
+ROOTS += ["/var/cache/gantry"]
 NOT_GANTRYS = ("/run/lab", "/run/udev", "/run/lock")
 
 
