@@ -11,6 +11,8 @@
 #define SHARES "the weight, cap or pinning of vCPUs"
 #define DISK_LIMITS "the limits of a disk, or removing a disk that has some"
 #define NIC_RATE "the rate of a NIC, or removing a NIC that has one"
+#define VIDEO_MEMORY "more than 64 MiB of video memory"
+#define VIDEO_MEMORY_FREE_MIB 64 /* no quota counts it */
 
 /* Readiness counts, because other domains wait for it, and because a host probes its address. was NULL: the default. */
 static bool policy_affects_others(const Gantry__HaPolicy *was, const Gantry__HaPolicy *policy)
@@ -69,8 +71,17 @@ static bool keeps_nic_rates(const Gantry__DomainSpec *x, const Gantry__DomainSpe
 	return true;
 }
 
+/* was may be NULL. */
+static bool raises_video_memory(const Gantry__DomainSpec *was, const Gantry__DomainSpec *spec)
+{
+	return spec->video_memory_mib > VIDEO_MEMORY_FREE_MIB &&
+	       (!was || spec->video_memory_mib > was->video_memory_mib);
+}
+
 const char *access__changed_limit(const Gantry__DomainSpec *was, const Gantry__DomainSpec *spec)
 {
+	if (raises_video_memory(was, spec))
+		return VIDEO_MEMORY;
 	if ((was->cpu_weight ?: SPEC_DEFAULT_WEIGHT) != (spec->cpu_weight ?: SPEC_DEFAULT_WEIGHT) ||
 	    was->cap_percent != spec->cap_percent || !same_pinning(was, spec))
 		return SHARES;
@@ -85,6 +96,8 @@ static const char *limit_in_new_domains(const Gantry__Domain *original, const st
 	for (size_t i = 0; i < on->n_specs; i++) {
 		const Gantry__DomainSpec *spec = on->specs[i];
 
+		if (raises_video_memory(original ? original->spec : NULL, spec))
+			return VIDEO_MEMORY;
 		if ((spec->cpu_weight > SPEC_DEFAULT_WEIGHT &&
 		     !(original && spec->cpu_weight <= original->spec->cpu_weight)) ||
 		    ((spec->n_cpus || spec->n_cpus_soft) && !(original && same_pinning(original->spec, spec))))
@@ -114,6 +127,8 @@ void access__keep_limits_in_restore(const Gantry__Domain *original, Gantry__CmdB
 		gantry__ha_policy__free_unpacked(c->policy, NULL);
 		c->policy = pb_clone(original->policy);
 	}
+	if (raises_video_memory(was, c->spec))
+		c->spec->video_memory_mib = was->video_memory_mib;
 	if (!limit_in_new_domains(original, &(struct access_object){.specs = &c->spec, .n_specs = 1}))
 		return;
 	c->spec->cpu_weight = was->cpu_weight;

@@ -258,6 +258,8 @@ static void test_priority_and_limits_need_their_own_right(void **state)
 		MINE("domain_edit", ", 'seen': {}, 'spec': {}, 'policy': {'priority': 255}"),
 		RESTORE("back", UUID(5), UUID(1), ", 'policy': {'priority': 255}"),
 		EDIT("", "'cpu_weight': 999"),
+		EDIT("", "'video_memory_mib': 512"),
+		CREATE("new", UUID(6), ", 'video_memory_mib': 512"),
 		EDIT("'cap_percent': 10", ""),
 		EDIT("'nics': [{'rate_bytes_per_interval': 9}]", ""),
 		EDIT("'disks': [{'vdev': 'xvda', 'limits': {'iops': 50}}]", "'disks': [" DISK("mine") "]"),
