@@ -1,7 +1,10 @@
 #include "clusterd/core/model/access/access_worker.h"
 
+#include "clusterd/core/model/access/command_size.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/model_internal.h"
+#include "lib/base/ip_prefix.h"
+#include "lib/pb/secrets.h"
 
 #define REQUEST(x) GANTRY__CTL_MESSAGE__BODY_##x
 
@@ -62,6 +65,14 @@ static bool may_worker_set_mode(const Gantry__Host *worker, const Gantry__CmdHos
 	       (c->mode == GANTRY__HOST_MODE__HOST_MODE_CORDONED || c->mode == GANTRY__HOST_MODE__HOST_MODE_ACTIVE);
 }
 
+/* All hosts close it to their guests, so it must not be a subnet. */
+static bool has_valid_migration_address(const Gantry__Host *reported)
+{
+	char address[IP_SITE_CHARS];
+
+	return !*reported->migration_address || ip_canonical_address(reported->migration_address, address);
+}
+
 #define SELF(host) model_str_equal(host, worker->name)
 #define SOURCE worker_is_source(worker, model_task(m, c->task_id))
 #define DESTINATION worker_is_destination(worker, model_task(m, c->task_id))
@@ -69,7 +80,7 @@ static bool may_worker_set_mode(const Gantry__Host *worker, const Gantry__CmdHos
 /* clang-format off */
 /* body, field, when it is about the worker; `c` is the command's message */
 #define WORKER_COMMANDS(ROW) \
-	ROW(HOST_INFO, host_info, c->host && SELF(c->host->name)) \
+	ROW(HOST_INFO, host_info, c->host && SELF(c->host->name) && has_valid_migration_address(c->host)) \
 	ROW(HOST_MODE, host_mode, SELF(c->host) && may_worker_set_mode(worker, c)) \
 	ROW(EVENT_RECORD, event_record, strncmp(c->subject, "host ", 5) == 0 && SELF(c->subject + 5)) \
 	/* is about its proposer */ \
@@ -135,11 +146,12 @@ static bool is_root_of_worker(const Gantry__Host *worker, const Gantry__Actor *b
 	       strlen(by->address) <= LIMIT_NAME_CHARS && !by->base.n_unknown_fields;
 }
 
+/* A secret would come back to the worker as its mask, which tells whether it has guessed a password. */
 bool access_worker_may_propose(const struct model *m, const Gantry__Host *worker, const Gantry__Command *c)
 {
 	return c->proposer == worker->node_id && !worker->given_up && c->version <= model_feature_level(m) &&
 	       is_client_id_of_worker(worker, c->client) && (!c->by || is_root_of_worker(worker, c->by)) &&
-	       is_command_about_worker(m, worker, c);
+	       is_command_about_worker(m, worker, c) && command_size_fits_report(c) && !secrets_present_in_message(c);
 }
 
 bool access_worker_may_request(const Gantry__CtlMessage *request)

@@ -7,6 +7,22 @@
 #include "clusterd/core/model/model_commands.h"
 #include "lib/base/limits.h"
 
+#define REPORT_BYTES LIMIT_DATA_BYTES	/* of each text, and of most reports */
+#define REPORT_ITEMS LIMIT_HOST_DEVICES /* of each list: handlers compare each item with all others */
+
+/* Returns the field's values as an array, whether it is repeated or not. */
+static const void *command_field_values(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f, size_t *ret_n)
+{
+	const void *at = (const char *)m + f->offset, *count = (const char *)m + f->quantifier_offset;
+
+	if (f->label == PROTOBUF_C_LABEL_REPEATED) {
+		*ret_n = *(const size_t *)count;
+		return *(const void *const *)at;
+	}
+	*ret_n = !(f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) || *(const uint32_t *)count == f->id;
+	return at;
+}
+
 /* Adds the size of the specifications in the message to *spec_bytes. The model checks their texts, and those of
  * notification targets, with limits of their own. */
 static int check_fields(const ProtobufCMessage *m, const char *what, size_t *spec_bytes, struct err *err)
@@ -26,13 +42,9 @@ static int check_fields(const ProtobufCMessage *m, const char *what, size_t *spe
 	}
 	for (unsigned i = 0; !rc && i < m->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
-		const char *at = (const char *)m + f->offset, *count = (const char *)m + f->quantifier_offset;
-		bool repeated = f->label == PROTOBUF_C_LABEL_REPEATED;
-		size_t n = repeated ? *(const size_t *)count : 1;
-		const void *const *items = repeated ? *(const void *const *const *)at : (const void *const *)at;
+		size_t n;
+		const void *const *items = command_field_values(m, f, &n);
 
-		if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) && *(const uint32_t *)count != f->id)
-			continue;
 		for (size_t k = 0; !rc && k < n; k++) {
 			if (f->type == PROTOBUF_C_TYPE_MESSAGE && items[k])
 				rc = check_fields(items[k], what, spec_bytes, err);
@@ -62,4 +74,37 @@ int command_size_check(const Gantry__Command *command, struct err *err)
 		return err_set(err, E2BIG, "%s: the request has %zu bytes, the limit is %zu; shorten its lists", what,
 			       bytes, limit);
 	return 0;
+}
+
+static bool do_report_fields_fit(const ProtobufCMessage *m)
+{
+	bool fit = true;
+
+	for (unsigned i = 0; fit && m && i < m->descriptor->n_fields; i++) {
+		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
+		size_t n;
+		const void *items = command_field_values(m, f, &n);
+
+		fit = n <= REPORT_ITEMS;
+		for (size_t k = 0; fit && k < n; k++) {
+			if (f->type == PROTOBUF_C_TYPE_MESSAGE)
+				fit = do_report_fields_fit(((ProtobufCMessage *const *)items)[k]);
+			else if (f->type == PROTOBUF_C_TYPE_STRING)
+				fit = strlen(((char *const *)items)[k]) <= REPORT_BYTES;
+			else if (f->type == PROTOBUF_C_TYPE_BYTES)
+				fit = ((const ProtobufCBinaryData *)items)[k].len <= REPORT_BYTES;
+		}
+	}
+	return fit;
+}
+
+bool command_size_fits_report(const Gantry__Command *command)
+{
+	/* The state has only the last one of these, or their handlers have limits. So has the log. */
+	bool may_be_long = command->body_case == GANTRY__COMMAND__BODY_HOST_INFO ||
+			   command->body_case == GANTRY__COMMAND__BODY_HOST_CERTIFICATES ||
+			   command->body_case == GANTRY__COMMAND__BODY_XENSTORE_DATA_REPORT;
+
+	return do_report_fields_fit(&command->base) &&
+	       (may_be_long || gantry__command__get_packed_size(command) <= REPORT_BYTES);
 }

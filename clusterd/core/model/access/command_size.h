@@ -2,6 +2,8 @@
  * The bound follows from the right that the command needs, so a new command or field is covered. Pure. */
 #pragma once
 
+#include <stdbool.h>
+
 #include "lib/base/err.h"
 #include "proto/command.pb-c.h"
 
@@ -9,3 +11,5 @@
  * the right for has LIMIT_COMMAND_BYTES when packed, and more for each specification and new volume in it. Unknown
  * fields count; pb_pack() drops them. -E2BIG: the text names the limit. */
 int command_size_check(const Gantry__Command *command, struct err *err);
+/* Returns whether a worker's command is small enough. No report of an agent comes near these bounds. */
+bool command_size_fits_report(const Gantry__Command *command);

@@ -461,13 +461,15 @@ static bool is_pool_full_on_other_host(const struct model_apply *a, const Gantry
 static void update_host_full_pools(struct model_apply *a, Gantry__Host *h, const Gantry__Host *reported)
 {
 	for (size_t i = 0; i < reported->n_full_pools; i++)
-		if (!pb_strings_contain(h->full_pools, h->n_full_pools, reported->full_pools[i]) &&
+		if (model_pool(a->m, reported->full_pools[i]) &&
+		    !pb_strings_contain(h->full_pools, h->n_full_pools, reported->full_pools[i]) &&
 		    !is_pool_full_on_other_host(a, h, reported->full_pools[i]))
 			model__log_event(a, WARNING, "pool", reported->full_pools[i], "pool-full",
 					 "%s sees less than a tenth of pool %s free: a guest that finds no space waits",
 					 h->name, reported->full_pools[i]);
 	for (size_t i = 0; i < h->n_full_pools; i++)
-		if (!pb_strings_contain(reported->full_pools, reported->n_full_pools, h->full_pools[i]) &&
+		if (model_pool(a->m, h->full_pools[i]) &&
+		    !pb_strings_contain(reported->full_pools, reported->n_full_pools, h->full_pools[i]) &&
 		    !is_pool_full_on_other_host(a, h, h->full_pools[i]))
 			model__log_event(a, INFO, "pool", h->full_pools[i], "pool-has-space",
 					 "pool %s has free space again", h->full_pools[i]);

@@ -237,7 +237,66 @@ static void test_worker_cannot_end_an_administrators_cordon(void **state)
 	assert_false(gets_into_log(parse_command(activate)));
 }
 
+#define OWN_INFO(fields) "'host_info': {'host': {'name': 'host2', 'memory_bytes': 1073741824, " fields "}}"
+
+/* All hosts close that address to their guests. */
+static void test_worker_cannot_report_a_subnet_as_its_address(void **state)
+{
+	assert_true(gets_into_log(parse_command(OWN_INFO("'migration_address': 'fd00::2'"))));
+	assert_false(gets_into_log(parse_command(OWN_INFO("'migration_address': '0.0.0.0/0'"))));
+}
+
+static void test_worker_cannot_log_events_of_invented_pools(void **state)
+{
+	uint64_t next = state_of(1)->next_event_id;
+
+	assert_true(gets_into_log(parse_command(OWN_INFO("'full_pools': ['a']"))));
+	assert_true(gets_into_log(parse_command(OWN_INFO("'full_pools': ['b']"))));
+	assert_int_equal(state_of(1)->next_event_id, next);
+}
+
+static bool gets_into_log_repeated(const char *before, const char *item, size_t n, const char *after)
+{
+	struct buf text = {0};
+	bool taken;
+
+	buf_printf(&text, "%s", before);
+	while (n--)
+		buf_printf(&text, "%s", item);
+	buf_printf(&text, "%s", after);
+	taken = gets_into_log(parse_command(buf_str(&text)));
+	buf_free(&text);
+	return taken;
+}
+
+static void test_texts_lists_and_size_of_a_workers_report_are_bounded(void **state)
+{
+	static const struct {
+		const char *before, *item, *after;
+		size_t taken, refused;
+	} cases[] = {
+		{"'host_info': {'host': {'name': 'host2', 'qemu_version': '", "x", "'}}", 4000, 20000},
+		{"'host_info': {'host': {'name': 'host2', 'facts': {'cpu': {'features': '", "AAAA", "'}}}}", 100, 9000},
+		{"'host_info': {'host': {'name': 'host2', 'full_pools': [", "'a', ", "'a']}}", LIMIT_POOLS, 3000},
+		{"'host_info': {'host': {'name': 'host2', 'facts': {'devices': [", "{'product': '" HEX64 "'}, ",
+		 "{}]}}}", LIMIT_HOST_DEVICES - 1, 3000},
+		{"'domain_report': {'host': 'host2', 'reason': '", "x", "'}", 8000, 20000},
+		{"'domain_report': {'host': 'host2', 'away_cdroms': [", "'" HEX64 "', ", "'a']}", 64, 1000},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		assert_true(gets_into_log_repeated(cases[i].before, cases[i].item, cases[i].taken, cases[i].after));
+		assert_false(gets_into_log_repeated(cases[i].before, cases[i].item, cases[i].refused, cases[i].after));
+	}
+}
+
 /* ---- secrets */
+
+static void test_worker_cannot_get_the_mask_of_a_guessed_password(void **state)
+{
+	assert_false(gets_into_log(
+		parse_command(OWN_INFO("'fence': [{'params': [{'secret': true, 'value': 'a guess'}]}]"))));
+}
 
 static const char *const commands_with_secrets[] = {
 	"'user_set': {'name': 'anna', 'is_new': true, 'password_hash': '$y$" MARK "'}",
@@ -382,6 +441,10 @@ int main(void)
 		T(test_no_command_of_a_worker_changes_other_hosts_domains_or_tasks),
 		T(test_worker_cannot_forge_actor_client_or_time),
 		T(test_worker_cannot_end_an_administrators_cordon),
+		T(test_worker_cannot_report_a_subnet_as_its_address),
+		T(test_worker_cannot_log_events_of_invented_pools),
+		T(test_texts_lists_and_size_of_a_workers_report_are_bounded),
+		T(test_worker_cannot_get_the_mask_of_a_guessed_password),
 		T(test_no_secret_is_in_a_workers_entries_or_snapshot),
 		T(test_worker_refuses_a_command_whose_secret_is_invalid),
 		T(test_only_the_host_of_a_domain_gets_its_secrets),
