@@ -11,7 +11,8 @@
 #include "lib/pb/pb.h"
 #include "lib/rpc/pki.h"
 
-#define MAGIC "gantry cluster backup 2\n"
+#define TITLE "gantry cluster backup "
+#define MAGIC TITLE "2\n"
 #define COST_MAX 20 /* 1 GiB */
 #define KEY_BYTES 32
 #define NONCE_BYTES 12
@@ -90,9 +91,12 @@ int cluster_backup_file_check(const struct buf *file, const char *name, struct e
 	const struct file_header *h = (const struct file_header *)file->data;
 	uint8_t sum[SHA256_DIGEST_LENGTH];
 
-	if (file->len < sizeof(h->magic) || memcmp(file->data, MAGIC, sizeof(h->magic)) != 0)
+	if (file->len < sizeof(h->magic) || memcmp(file->data, TITLE, strlen(TITLE)) != 0)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "%s is not a cluster backup from 'clusterctl cluster backup'", name);
+	if (memcmp(file->data, MAGIC, sizeof(h->magic)) != 0)
+		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
+				      "%s has the format of another release: see docs/admin/upgrade.md", name);
 	if (file->len < OVERHEAD_BYTES || file->len > LIMIT_CLUSTER_BACKUP_BYTES || !h->cost || h->cost > COST_MAX ||
 	    memcmp(SHA256(file->data, file->len - sizeof(sum), sum), file->data + file->len - sizeof(sum),
 		   sizeof(sum)) != 0)

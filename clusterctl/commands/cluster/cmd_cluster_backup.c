@@ -11,6 +11,7 @@
 #include "clusterd/store/log_db.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/credential.h"
 #include "lib/base/limits.h"
 #include "lib/base/paths.h"
 #include "lib/pb/pb.h"
@@ -167,7 +168,7 @@ static int prepare_cluster_restore(struct invocation *inv, struct restore *r)
 	const Gantry__ClusterModel *s = r->model.state;
 	const Gantry__ClusterBackup *b = r->backup;
 	struct host_identity *id = &r->identity;
-	char *links[LIMIT_LINKS];
+	char *links[LIMIT_LINKS], mask_key[CREDENTIAL_HEX + 1];
 	size_t n_links = host_setup_addresses(&r->setup, links);
 
 	for (size_t i = 0; i < s->n_domains; i++)
@@ -175,8 +176,12 @@ static int prepare_cluster_restore(struct invocation *inv, struct restore *r)
 			buf_printf(&r->ran, " %s", s->domains[i]->spec->name);
 	int rc = model_restore_cluster(&r->model, r->setup.name, links, n_links, (uint64_t)time(NULL) * 1000,
 				       &r->node_id, &inv->err);
+	if (rc == 0)
+		rc = credential_generate(mask_key, &inv->err);
 	if (rc < 0)
 		return err_prefix(&inv->err, rc, "cannot restore the cluster on this host");
+	/* The lost hosts know the key in the backup, if that has one at all. */
+	pb_set_bytes_from_hex(&r->model.state->mask_key, mask_key);
 	buf_append(&id->ca, b->ca.data, b->ca.len);
 	buf_append(&id->ca_key, b->ca_key.data, b->ca_key.len);
 	return host_identity_make_cluster_keys(s->cluster_name, s->cluster_uuid, r->node_id, &r->setup, id, &inv->err);

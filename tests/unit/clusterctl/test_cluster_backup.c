@@ -101,6 +101,17 @@ static void test_forged_cluster_backup_with_right_checksum_is_rejected(void **st
 	buf_free(&file);
 }
 
+static void test_unencrypted_cluster_backup_is_refused_with_a_remedy(void **state)
+{
+	struct buf file = {0};
+	struct err err = {0};
+
+	buf_printf(&file, "gantry cluster backup 2%063d\n", 0);
+	assert_int_equal(cluster_backup_file_check(&file, "x", &err), -EINVAL);
+	assert_non_null(strstr(err.text, "upgrade.md"));
+	buf_free(&file);
+}
+
 /* ---- the state */
 
 static void make_cluster(struct fixture *f)
@@ -250,6 +261,7 @@ int main(void)
 		cmocka_unit_test(test_modified_cluster_backup_file_is_rejected),
 		cmocka_unit_test(test_cluster_backup_is_unreadable_without_its_passphrase),
 		cmocka_unit_test(test_forged_cluster_backup_with_right_checksum_is_rejected),
+		cmocka_unit_test(test_unencrypted_cluster_backup_is_refused_with_a_remedy),
 		cmocka_unit_test(test_cluster_is_restored_on_one_of_its_hosts),
 		cmocka_unit_test(test_cluster_restore_on_new_host_requires_unused_address),
 		cmocka_unit_test(test_only_host_is_restored_under_its_own_name),
