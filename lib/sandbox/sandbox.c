@@ -74,22 +74,35 @@ static bool is_access_denied(const char *path, bool writable)
 	       (errno == EACCES || errno == EPERM);
 }
 
-/* A file server knows nothing of capabilities. Programs open an image on their standard input again, by its name. */
-static bool do_files_need_root(const struct sandbox *s, uid_t uid)
-{
-	struct stat input;
-	bool denied;
+/* ---- the user ---- */
 
-	setfsuid(uid);
-	denied = fstat(STDIN_FILENO, &input) == 0 && S_ISREG(input.st_mode) &&
-		 is_access_denied(INPUT, is_input_writable());
-	for (size_t i = 0; !denied && i < s->n_paths; i++)
-		denied = is_access_denied(s->paths[i].path, s->paths[i].writable);
-	setfsuid(0);
-	return denied;
+static int set_user_and_group(uid_t id, bool opens_as_root, struct err *err)
+{
+	if (setresgid(id, id, id) < 0 || setresuid(id, id, id) < 0)
+		return sandbox__fail("change", "its user", err);
+	if (opens_as_root) {
+		setfsuid(0);
+		setfsgid(0);
+	}
+	return 0;
 }
 
-/* ---- the user ---- */
+/* Tries the files as the user and group *id, and sets it to 0 if one is denied: a file server knows nothing of
+ * capabilities, and FUSE by default serves only the IDs that have mounted it. Programs open an image on their standard
+ * input again, by its name. */
+static int keep_root_if_files_need_it(const struct sandbox *s, uid_t *id, struct err *err)
+{
+	struct stat input;
+	const bool has_image = fstat(STDIN_FILENO, &input) == 0 && S_ISREG(input.st_mode);
+	int rc = set_user_and_group(*id, s->flags & SANDBOX_LANDLOCK, err);
+	bool denied = has_image && is_access_denied(INPUT, is_input_writable());
+
+	for (size_t i = 0; !denied && i < s->n_paths; i++)
+		denied = is_access_denied(s->paths[i].path, s->paths[i].writable);
+	if (denied)
+		*id = 0;
+	return rc ?: set_user_and_group(0, false, err);
+}
 
 /* The first process of a new PID namespace still has its parent's /proc. */
 static uid_t choose_sandbox_uid(void)
@@ -115,15 +128,16 @@ static int keep_only_capabilities(uint32_t kept, struct err *err)
 static int confine_root(const struct sandbox *s, struct err *err)
 {
 	const bool landlock = s->flags & SANDBOX_LANDLOCK;
-	const uid_t id = choose_sandbox_uid();
+	uid_t id = choose_sandbox_uid();
 	const bool opens_files = !landlock || s->n_paths;
 	int rc;
 
 	/* From here on the capabilities do not depend on the user. */
-	if (prctl(PR_SET_SECUREBITS, SECBIT_NOROOT | SECBIT_NO_SETUID_FIXUP) < 0 || setgroups(0, NULL) < 0 ||
-	    setresgid(id, id, id) < 0)
-		return sandbox__fail("change", "its group", err);
-	const uid_t uid = !landlock && do_files_need_root(s, id) ? 0 : id;
+	if (prctl(PR_SET_SECUREBITS, SECBIT_NOROOT | SECBIT_NO_SETUID_FIXUP) < 0 || setgroups(0, NULL) < 0)
+		return sandbox__fail("leave", "its groups", err);
+	rc = keep_root_if_files_need_it(s, &id, err);
+	if (rc < 0)
+		return rc;
 	/* Abstract sockets belong to the network namespace. */
 	if (s->flags & SANDBOX_UNIX_SOCKETS && !(s->flags & SANDBOX_NETWORK) && unshare(CLONE_NEWNET) < 0)
 		return sandbox__fail("create", "a network namespace", err);
@@ -132,12 +146,9 @@ static int confine_root(const struct sandbox *s, struct err *err)
 		return rc;
 	if (s->output && symlink(INPUT, s->output) < 0)
 		return sandbox__fail("create", s->output, err);
-	if (setresuid(uid, uid, uid) < 0)
-		return sandbox__fail("change", "its user", err);
-	if (landlock && opens_files) {
-		setfsuid(0);
-		setfsgid(0);
-	}
+	rc = set_user_and_group(id, landlock && opens_files, err);
+	if (rc < 0)
+		return rc;
 	return keep_only_capabilities((opens_files ? 1u << CAP_DAC_OVERRIDE : 0) |
 					      (s->flags & SANDBOX_NFS_CLIENT ? 1u << CAP_NET_BIND_SERVICE : 0),
 				      err);

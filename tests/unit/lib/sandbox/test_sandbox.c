@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mount.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -131,6 +132,34 @@ static off_t size_of(const char *path)
 	return stat(path, &st) == 0 ? st.st_size : -1;
 }
 
+static int check_writable_file_opens(void)
+{
+	CHECK(open(writable, O_RDWR) >= 0);
+	return 0;
+}
+
+/* As sshfs or rclone mount a repository by default. */
+static void test_sandbox_opens_file_on_fuse_mount_of_root(void **state)
+{
+	if (close(open("/dev/fuse", O_RDWR)) < 0 || unshare(CLONE_NEWNS) < 0 ||
+	    mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) < 0)
+		skip();
+	_cleanup_free_ char *export =
+		str_printf("fuse,id=e,node-name=n,writable=on,allow-other=off,mountpoint=%s", writable);
+	const char *argv[] = {"qemu-storage-daemon", "--blockdev", "null-co,node-name=n", "--export", export, NULL};
+	pid_t pid;
+
+	assert_int_equal(spawn_start(&(struct spawn_options){.argv = argv, .parent_death_signal = SIGTERM}, &pid, NULL),
+			 0);
+	for (int i = 0; i < 3000 && size_of(writable) <= 0; i++)
+		usleep(10000);
+	assert_true(size_of(writable) > 0);
+	expect(0, check_writable_file_opens);
+	expect(SANDBOX_LANDLOCK, check_writable_file_opens);
+	kill(pid, SIGTERM);
+	spawn_wait(pid);
+}
+
 static void test_log_keeps_only_its_end(void **state)
 {
 	_cleanup_free_ char *filler = mem_alloc(LIMIT_LOG_FILE_BYTES),
@@ -159,6 +188,7 @@ int main(void)
 		cmocka_unit_test(test_sandbox_has_its_own_user),
 		cmocka_unit_test(test_sandbox_reaches_no_socket_or_process),
 		cmocka_unit_test(test_log_keeps_only_its_end),
+		cmocka_unit_test(test_sandbox_opens_file_on_fuse_mount_of_root),
 	};
 	int failed = mkstemp(readable) < 0 || mkstemp(writable) < 0 || mkstemp(other) < 0 ||
 		     cmocka_run_group_tests(tests, NULL, NULL);
