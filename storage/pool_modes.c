@@ -11,7 +11,8 @@
 #include "storage/lease.h"
 #include "storage/pool_marker.h"
 
-#define OWN_FILES "*@(.raw|.qcow2|" FIRMWARE_STORE_END ")?(" VOLUME_HALF "|.made)"
+#define IMAGES "*@(.raw|.qcow2)"
+#define OWN_FILES "@(" IMAGES "@(" VOLUME_HALF "|.made)|*" FIRMWARE_STORE_END "?(" VOLUME_HALF "|.made))"
 
 int pool_modes_make_private(struct pool_fs *fs, const char *name, struct err *err)
 {
@@ -33,9 +34,24 @@ static int collect_file_name(void *names, const char *name)
 	return 0;
 }
 
-/* Returns how many levels of a top-level name are Gantry's; 0: it is somebody else's. */
-static int count_own_levels(const char *name)
+/* Returns 1 if the image has had a lease, 0 if not, or a negative errno. One without may be the disk of a guest that
+ * runs on another hypervisor, as before a takeover. */
+static int was_image_leased(struct pool_fs *fs, const char *name, struct err *err)
 {
+	_cleanup_free_ char *leases = str_printf(LEASE_DIRECTORY "/%.*s", (int)(strrchr(name, '.') - name), name);
+	struct buf names = {0};
+	struct err why;
+	int rc = fs->ops->list(fs, leases, collect_file_name, &names, &why);
+
+	buf_free(&names);
+	return rc == 0 || rc == -ENOENT ? rc == 0 : err_set(err, -rc, "'%s': %s", leases, why.text);
+}
+
+/* Returns how many levels of a top-level name are Gantry's; 0: it is somebody else's; negative: an errno. */
+static int count_own_levels(struct pool_fs *fs, const char *name, struct err *err)
+{
+	if (fnmatch(IMAGES, name, FNM_EXTMATCH) == 0)
+		return was_image_leased(fs, name, err);
 	if (strcmp(name, LEASE_DIRECTORY) == 0)
 		return 3;
 	return strcmp(name, POOL_MARK_DIRECTORY) == 0 ? 2 : fnmatch(OWN_FILES, name, FNM_EXTMATCH) == 0;
@@ -50,8 +66,10 @@ static int repair_modes_below(struct pool_fs *fs, const char *directory, int lev
 	for (size_t at = 0; rc != -ETIMEDOUT && at < names.len; at += strlen((char *)names.data + at) + 1) {
 		const char *name = (char *)names.data + at;
 		_cleanup_free_ char *path = directory ? str_printf("%s/%s", directory, name) : str_dup(name);
-		int own = directory ? levels : count_own_levels(name);
+		int own = directory ? levels : count_own_levels(fs, name, err);
 
+		if (own < 0)
+			rc = own;
 		if (own > 0)
 			rc = pool_modes_make_private(fs, path, err) ?: rc;
 		if (own > 1)

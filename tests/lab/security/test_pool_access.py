@@ -71,11 +71,11 @@ def test_nothing_in_pool_or_repository_is_open_to_others(cluster, kind):
 def test_modes_of_existing_files_are_repaired(cluster, kind):
     target, pool = make_directory(cluster, kind, f"old-{kind}")
     (pool / ".gantry/a").mkdir(parents=True)
-    for name in ("a.raw", "b.qcow2", "c.qcow2.copy", "d.uefi", ".gantry/a/lease", "foreign.txt"):
+    for name in ("a.raw", "a.qcow2", "c.qcow2.copy", "d.uefi", ".gantry/a/lease", "foreign.qcow2"):
         (pool / name).touch()
         (pool / name).chmod(0o644)
     cluster.ctl("pool", "create", f"old-{kind}", target)
-    wait_until("they are repaired", lambda: open_to_others(pool) == [f"{pool}/foreign.txt -rw-r--r--"], 30)
+    wait_until("they are repaired", lambda: open_to_others(pool) == [f"{pool}/foreign.qcow2 -rw-r--r--"], 30)
 
 
 @pytest.mark.parametrize("kind", ["dir", "nfs"])
