@@ -10,6 +10,7 @@
 #include "lib/cluster/ceph_location.h"
 #include "lib/pb/pb.h"
 #include "lib/sandbox/sandbox.h"
+#include "storage/qcow2_header.h"
 
 #define ADD(s, ...) append_sandbox_args(s, (const char *const[]){__VA_ARGS__, NULL})
 
@@ -34,6 +35,16 @@ void image_sandbox_allow(struct image_sandbox *s, const char *uri, bool writable
 	} else {
 		ADD(s, "--nfs-client");
 	}
+}
+
+static void allow_backing_file(void *sandbox, const char *name, const char *real)
+{
+	image_sandbox_allow(sandbox, name, false);
+}
+
+void image_sandbox_allow_backing_files(struct image_sandbox *s, const char *path)
+{
+	qcow2_visit_backing_files_in_directory(path, allow_backing_file, s);
 }
 
 void image_sandbox_allow_file(struct image_sandbox *s, const char *path, bool writable)

@@ -1,6 +1,6 @@
 /* Runs qemu-img and its relatives in a sandbox (lib/sandbox/sandbox.h). The author of an image may be a tenant, or a
  * QEMU that its guest has taken over. So the program sees only the images that the cluster names, and never a backing
- * file because an image names it. */
+ * file because a volume names it. */
 #pragma once
 
 #include "lib/base/subprocess.h"
@@ -16,6 +16,8 @@ struct image_sandbox {
 
 /* Permits an image by its path or address, or a directory. Only an address on a server opens the network. */
 void image_sandbox_allow(struct image_sandbox *s, const char *uri, bool writable);
+/* Permits the backing files of a qcow2 disk outside the pools, if they are in its own directory. Blocks. */
+void image_sandbox_allow_backing_files(struct image_sandbox *s, const char *path);
 /* Makes a file from outside the pools SANDBOX_IMAGE (if writable, also sandbox_output_path()), and limits the program's
  * memory. */
 void image_sandbox_allow_file(struct image_sandbox *s, const char *path, bool writable);

@@ -10,6 +10,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 
+#define BACKING_FILES_MAX 64
 #define MAGIC 0x514649fbu
 #define LEAST_BYTES 72	 /* of version 2 */
 #define BLOCK_BYTES 4096 /* direct I/O reads whole blocks only */
@@ -68,6 +69,31 @@ char *qcow2_read_backing_file_name(const char *path)
 	/* The name may cross the end of a block. */
 	name = read_qcow2_cluster(fd, at - at % BLOCK_BYTES, 2ul * BLOCK_BYTES);
 	return name ? str_printf("%.*s", (int)length, name + at % BLOCK_BYTES) : NULL;
+}
+
+static int directory_length(const char *path)
+{
+	return (int)(strrchr(path, '/') + 1 - path);
+}
+
+void qcow2_visit_backing_files_in_directory(const char *path,
+					    void (*visit)(void *data, const char *name, const char *real), void *data)
+{
+	_cleanup_free_ char *image = realpath(path, NULL), *opened = str_dup(path);
+
+	for (int i = 0; image && i < BACKING_FILES_MAX && strncmp(image, "/dev/", strlen("/dev/")) != 0; i++) {
+		const int directory = directory_length(image);
+		_cleanup_free_ char *name = qcow2_read_backing_file_name(image);
+		_cleanup_free_ char *full =
+			name ? str_printf("%.*s%s", *name == '/' ? 0 : directory_length(opened), opened, name) : NULL;
+		_cleanup_free_ char *real = full ? realpath(full, NULL) : NULL;
+
+		if (!real || directory_length(real) != directory || strncmp(real, image, (size_t)directory) != 0)
+			return;
+		visit(data, full, real);
+		str_set(&image, real);
+		str_set(&opened, full);
+	}
 }
 
 bool qcow2_find_end_offset(int fd, uint64_t *ret_bytes)

@@ -11,7 +11,6 @@
 #include "lib/cluster/ceph_location.h"
 #include "storage/qcow2_header.h"
 
-#define BACKING_FILES_MAX 64
 #define PACKAGED_QEMU "/usr/bin/qemu-system-"
 
 /* Each start compiles these, so they include no abstraction. `deny` only keeps harmless attempts out of the log. */
@@ -83,28 +82,9 @@ static void write_file_rule(struct buf *out, const char *path, const char *acces
 	write_path_rule(out, real, "", access);
 }
 
-static int directory_length(const char *path)
+static void write_probed_backing_rule(void *out, const char *name, const char *real)
 {
-	return (int)(strrchr(path, '/') + 1 - path);
-}
-
-/* An earlier QEMU could write the header, so only files in the image's own directory count, and no devices. */
-static void write_probed_backing_rules(struct buf *out, const char *path)
-{
-	_cleanup_free_ char *image = resolve_path(path);
-	int directory = directory_length(image);
-
-	for (int i = 0; i < BACKING_FILES_MAX && strncmp(image, "/dev/", strlen("/dev/")) != 0; i++) {
-		_cleanup_free_ char *name = qcow2_read_backing_file_name(image);
-		_cleanup_free_ char *full =
-			name ? str_printf("%.*s%s", *name == '/' ? 0 : directory, image, name) : NULL;
-		_cleanup_free_ char *real = full ? realpath(full, NULL) : NULL;
-
-		if (!real || directory_length(real) != directory || strncmp(real, image, (size_t)directory) != 0)
-			return;
-		write_path_rule(out, real, "", "rk");
-		str_set(&image, real);
-	}
+	write_path_rule(out, real, "", "rk");
 }
 
 static void write_image_rules(struct buf *out, const char *path, const char *access, const json_t *grant)
@@ -116,7 +96,7 @@ static void write_image_rules(struct buf *out, const char *path, const char *acc
 	json_array_foreach (json_object_get(grant, GRANT_BACKING), i, backing)
 		write_file_rule(out, json_string_value(backing), "rk");
 	if (json_is_true(json_object_get(grant, GRANT_PROBE)))
-		write_probed_backing_rules(out, path);
+		qcow2_visit_backing_files_in_directory(path, write_probed_backing_rule, out);
 }
 
 static void write_program_rules(struct buf *out, const char *path)

@@ -817,6 +817,9 @@ static int add_offline_nbd_server_disk(const struct domain *d, size_t i, struct 
 		rc = qemu_plug_plan_add_blockdevs(spec, i, &(struct qemu_args_host){.disks = disks}, &steps, err);
 	if (rc == 0)
 		image_sandbox_allow(&w->sandbox, uri, false);
+	if (rc == 0 && !*spec->disks[i]->pool && *uri == '/' &&
+	    spec->disks[i]->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2)
+		image_sandbox_allow_backing_files(&w->sandbox, uri);
 	volume_allow_backing_volumes(&w->sandbox, storage_find_pool(d->host->storage, spec->disks[i]->pool),
 				     d->life.goal->overlays, d->life.goal->n_overlays);
 	for (size_t k = 0; rc == 0 && k < steps.n; k++) {

@@ -106,6 +106,14 @@ def test_only_listed_processes_are_root(cluster, tmp_path):
     assert [name for name, uid in confined if users[uid] > 1] == []
 
 
+def test_stopped_domain_with_overlay_outside_pools_is_backed_up(cluster):
+    for host in cluster.hosts:
+        sh(cluster, host, f"cd {STATE}; truncate -s 1M low.raw; qemu-img create -f qcow2 -F raw -b low.raw top.qcow2")
+    define(cluster, "overlay", [f"{STATE}/top.qcow2,qcow2,xvda,rw"], HOST)
+    cluster.ctl("backup", "create", "overlay")
+    assert len(cluster.json("backup", "list", "overlay")) == 1
+
+
 def test_adopted_image_is_probed_in_sandbox(cluster):
     script = "#!/bin/sh\n[ -e /etc/gantry ] || echo 'sees no keys' >&2\nexit 1\n"
     cluster.put_file(HOST, f"{STATE}/stand-in", script)
