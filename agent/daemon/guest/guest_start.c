@@ -1,5 +1,7 @@
 #include "agent/daemon/guest/guest_start.h"
 
+#include <unistd.h>
+
 #include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/guest/arrival_check.h"
@@ -30,7 +32,7 @@ void guest_start_query_vnc_address(struct domain *d)
 			_cleanup_free_ char *run_dir = domain_run_dir(d->uuid),
 					    *path = str_printf("%s/" QEMU_VNC_SOCKET, run_dir);
 
-			if (*d->spec->displays[i]->vnc_listen)
+			if (access(path, F_OK) < 0)
 				domain_qmp_execute(d, "query-vnc", NULL, on_vnc_info);
 			else
 				str_set(&d->vnc, path);
