@@ -73,6 +73,7 @@ def cluster():
             more = ("firmware = 'uefi'", "tpm = 1", "vif = ['bridge=lan']", "gantry_cloud_init = ['hostname=marker']")
             create(cluster, name, disks, *more)
         cluster.ctl("backup", "create", "victim")
+        wait_until("dnsmasq listens", lambda: any("udp 67" in reachable(lab, h, OTHER_UID) for h in cluster.hosts), 60)
         yield cluster
 
 
