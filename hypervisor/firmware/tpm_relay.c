@@ -200,7 +200,14 @@ static int start_swtpm(struct relay *r, struct err *err)
 		.parent_death_signal = SIGKILL,
 	};
 	r->ends[SWTPM_CONTROL].fd = pair[0];
-	return spawn_start(&options, NULL, err);
+	pid_t pid;
+	int rc = spawn_start(&options, &pid, err);
+
+	/* swtpm sets the mode of its state when it loads it, so it has to own it. That follows a command of QEMU. */
+	if (rc == 0 && r->stored.len > 0 && geteuid() == 0 &&
+	    fchownat(r->dir_fd, STATE_FILE, SANDBOX_UID_FIRST + (uid_t)pid, (gid_t)-1, AT_SYMLINK_NOFOLLOW) < 0)
+		return err_set(err, errno, "%s/" STATE_FILE ": %s", directory, strerror(errno));
+	return rc;
 }
 
 static int tpm_relay_main(void *data)
