@@ -93,7 +93,7 @@ STEPS = [
     ("create@all", "clone base twin --no-start"),
     ("create@pool", "undefine twin"),
     ("create@pool storage@pool snapshot", f"restore --backup mine@last --as back --pool {POOL}"),
-    ("snapshot storage", "backup delete mine@last"),
+    ("snapshot storage", "backup delete mine@last --yes"),
     ("operate", "start mine"),
     ("hosts@all", "host cordon hostB"),
     ("hosts@all", "host uncordon hostB"),

@@ -109,8 +109,8 @@ def test_member_authorizes_the_users_of_a_worker(cluster):
     assert anna.request("POST", "hosts/hostB/promote", {})[0] == 403
     ctl = ["env", f"GANTRY_TOKEN={cluster.admin_token()}", "clusterctl"]
     assert "of hostB" in cluster.lab.exec("hostB", [*ctl, "cert", "delete"]).stdout
-    cluster.lab.exec("hostB", ["mkdir", "/var/lib/own"])
-    cluster.ctl("pool", "create", "own", "dir:/var/lib/own", host="hostB")
+    cluster.lab.exec("hostB", ["mkdir", "/var/lib/gantry/own"])
+    cluster.ctl("pool", "create", "own", "dir:/var/lib/gantry/own", host="hostB")
     cluster.ctl("vol", "create", "own/v", "1M", host="hostB")
     assert [volume["host"] for volume in cluster.json("vol", "list") if volume["pool"] == "own"] == ["hostB"]
 
