@@ -2,7 +2,9 @@
 
 #include <errno.h>
 #include <openssl/evp.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "lib/cluster/pool_kind.h"
 #include "lib/view/view_find.h"
@@ -171,6 +173,17 @@ static int ensure_source_disk_unused(struct source *s, const json_t *disk, const
 	return rc == -EIO ? 0 : rc;
 }
 
+/* A volume is private, but the source's QEMU may not be the file's owner. If the source may not change the mode, then
+ * neither could the cluster. */
+static int restore_source_file_mode(struct source *s, const json_t *disk, const char *path)
+{
+	const unsigned mode = (unsigned)json_integer_value(json_object_get(disk, "mode")) & ACCESSPERMS;
+	_cleanup_free_ char *octal = str_printf("%o", mode);
+	int rc = mode ? source_ssh_command(s, ARGV("chmod", octal, "--", path), NULL) : 0;
+
+	return rc == -EIO ? 0 : rc;
+}
+
 int disk_location_move(struct source *s, const json_t *disk, bool back)
 {
 	const char *from_key = back ? "to" : "from", *to_key = back ? "from" : "to";
@@ -190,6 +203,8 @@ int disk_location_move(struct source *s, const json_t *disk, bool back)
 		rc = ensure_source_disk_unused(s, disk, from);
 	if (rc == 0 && has_from)
 		rc = rename_source_disk(s, disk, from, to);
+	if (rc == 0 && back)
+		rc = restore_source_file_mode(s, disk, to);
 	if (rc == 0 && back && storage_type_of_disk_path(to) == STORAGE_TYPE_LVM)
 		rc = source_ssh_command(s, ARGV("lvm", "lvchange", "-ay", rbd_or_lvm_short_name(to)), NULL);
 	return rc;
@@ -347,6 +362,7 @@ struct search {
 	const json_t *options;	  /* of rbd, or NULL */
 	const Gantry__Pool *pool; /* the result */
 	char *root;		  /* where that pool is at the source */
+	unsigned mode;		  /* of a file */
 };
 
 /* Returns whether the source sees this cluster's marker in a directory, which proves that it is a pool's. */
@@ -479,15 +495,17 @@ static int find_ceph_pool(struct search *f)
 
 /* ---- can it be a volume ---- */
 
-static int check_source_disk_file(struct source *s, const char *path, const char *format)
+static int check_source_disk_file(struct source *s, const char *path, const char *format, unsigned *ret_mode)
 {
 	_cleanup_free_ char *type = NULL;
 	json_auto_t *info = NULL;
-	int rc = source_ssh_command(s, ARGV("stat", "-c", "%F", "--", path), &type);
+	int rc = source_ssh_command(s, ARGV("stat", "-c", "%F:%a", "--", path), &type);
 
 	if (rc == 0 && !source_str_has_prefix(type, "regular"))
 		return err_set(s->err, EINVAL,
 			       "%s is a link or a device: put the image's own path into the configuration", path);
+	if (rc == 0 && strchr(type, ':'))
+		*ret_mode = (unsigned)strtoul(strchr(type, ':') + 1, NULL, 8);
 	if (rc < 0 || strcmp(format, "qcow2") != 0)
 		return rc;
 	rc = source_ssh_command_json(s, ARGV("qemu-img", "info", "-U", "-f", format, "--output=json", path), &info);
@@ -505,7 +523,8 @@ static int find_pool_of_source_disk(struct search *f, const char *format)
 	int rc;
 
 	if (place == STORAGE_TYPE_FILE)
-		return (rc = check_source_disk_file(f->s, f->address, format)) < 0 ? rc : find_directory_pool(f);
+		return (rc = check_source_disk_file(f->s, f->address, format, &f->mode)) < 0 ? rc
+											     : find_directory_pool(f);
 	str_set(&f->root, directory);
 	if (place == STORAGE_TYPE_CEPH)
 		return find_ceph_pool(f);
@@ -544,6 +563,8 @@ int disk_location_choose_pool(struct source *s, const struct machine *m, const G
 	json_auto_t *planned =
 		json_pack("{s:s, s:s, s:s, s:s, s:O*}", "from", disk->path, "to", to, "pool", f.pool->name, "volume",
 			  name, "options", json_object_get(m->facts, disk->path));
+	if (f.mode)
+		json_object_set_new(planned, "mode", json_integer(f.mode));
 	rc = disk_location_exists(s, planned, "from", &exists);
 	if (rc == 0 && !exists)
 		return err_set(s->err, ENOENT, "%s does not exist", disk->path);

@@ -260,6 +260,7 @@ def in_steps(machine, command):
 @pytest.mark.parametrize("kind", [Proxmox, Xen, Libvirt])
 def test_takeover_and_hand_back_round_trip(source, kind):
     machine = machine_of(source, kind)
+    source.path(machine.disk_path).chmod(0o664)
     source.cut_after(2)  # the record has taken two changes; the next one holds the machine
     machine.do("takeover", status=Status.UNAVAILABLE)
     source.cut_after(None)
@@ -267,6 +268,7 @@ def test_takeover_and_hand_back_round_trip(source, kind):
     machine.check_here()
     machine.do("hand-back")
     machine.check_there()
+    assert source.path(machine.disk_path).stat().st_mode & 0o777 == 0o664
 
 
 @pytest.mark.parametrize("kind", [Proxmox, Xen, Libvirt])
