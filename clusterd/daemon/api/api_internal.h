@@ -202,7 +202,7 @@ void api__on_forwarded_client_writable(struct api_client *client);
 void api__cancel_client_forwarding(struct api_client *client);
 
 /* ---- api_tpm_keys.c */
-/* Notes the key for a restore that this client may ask for next. */
+/* Notes the secrets for a restore that this client may ask for next. */
 void api__cache_backup_secrets(struct api *api, const Gantry__Backup *backup);
 /* Gives the specifications in a command the keys of their TPMs. -EIO: there are no random numbers. */
 int api__add_tpm_keys_to_command(struct api *api, Gantry__Command *command);
