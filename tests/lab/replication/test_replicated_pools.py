@@ -116,6 +116,7 @@ def test_absent_secondary_catches_up_with_resize_and_snapshot(cluster, monitors)
     disk.write(0, 48)
     switch_on(monitors, second)
     assert_both_have(cluster, disk)
+    cluster.wait_online(second)  # at first the model may not have shown that its agent probes QEMU
     cluster.ctl("migrate", "alone", second)
     cluster.ctl("snapshot", "revert", "alone", "one", "--force", "--host", second)
     disk.expected = then
