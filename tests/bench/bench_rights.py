@@ -36,8 +36,9 @@ def commands_to_before(build):
     """Commands that a cluster commits, to those of one of the commit BEFORE: two labs, measured in turn."""
     os.environ.setdefault("GANTRY_LAB_DIR", STATE_DIR)
     name = f"bench-rights-{os.getpid()}"
+    baseline = build_old(build, BEFORE, "programs", "bench-tools")
     with (
-        Lab(f"{name}-old", hosts=3, build=build_old(build, BEFORE, "programs", "bench-tools"), with_parent=os.getpid()) as old,
+        Lab(f"{name}-old", hosts=3, build=baseline, with_parent=os.getpid()) as old,
         Lab(f"{name}-new", hosts=3, build=build, with_parent=os.getpid()) as new,
     ):
         clusters = [Ours(old, lambda text: None), Ours(new, lambda text: None)]
