@@ -45,7 +45,8 @@ def home(cluster, seen_from=None):
 def wait_in_xenstore(cluster):
     """Until the store of its host has web1, and the daemon has reached the port of its QEMU from within its sandbox."""
     domain = cluster.domain("web1")
-    script = f"xenstore-read /local/domain/{domain['id']}/name; grep -c ' 03 .*/xenstore.sock$' /proc/net/unix"
+    sockets = "/proc/$(pidof gantry-xenstored)/net/unix"  # its sandbox has a network namespace
+    script = f"xenstore-read /local/domain/{domain['id']}/name; grep -c ' 03 .*/xenstore.sock$' {sockets}"
 
     def is_there():
         return cluster.lab.exec(domain["host"], ["sh", "-c", script], check=False).stdout == "web1\n1\n"
