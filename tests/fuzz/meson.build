@@ -29,6 +29,8 @@ fuzz_targets = {
   'qmp' : [dep_hypervisor],
   'replica_link' : [dep_replica_io, dep_replica_control, dep_xxhash],
   'replica_nbd' : [dep_replica_io],
+  'replica_round' : [dep_backup, dep_nbd,
+    declare_dependency(sources : files('../../storage/backup/program/replication_link.c'))],
   'rfb' : [dep_rfb],
   'rpc_tls' : [dep_rpc],
   's3_reply' : [dep_backup, dep_curl, dep_libxml],

@@ -154,11 +154,12 @@ static void add_sample(struct replica_store *s, size_t volume, const Gantry__Rou
 	for (size_t i = 0; i < w->n_samples; i++) {
 		if (strcmp(w->samples[i]->volume, s->job->volumes[volume]->name) != 0)
 			continue;
+		if (written && w->samples[i]->offset < block->offset + block->length &&
+		    block->offset < w->samples[i]->offset + w->samples[i]->length)
+			pb_set_bytes(&w->samples[i]->hash, NULL, 0);
 		sample = w->samples[i]->offset == block->offset ? w->samples[i] : sample;
 		oldest = n++ == SAMPLES ? i : oldest;
 	}
-	if (sample && written)
-		pb_set_bytes(&sample->hash, NULL, 0);
 	if (sample || (!written && n >= SAMPLES))
 		return;
 	if (n == 2 * SAMPLES)
