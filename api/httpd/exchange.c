@@ -821,8 +821,8 @@ static int read_restore_options(const struct exchange *x, struct restore_options
 	return 0;
 }
 
-/* Only root on a host gets a backup with its passwords. A display must not be open to everybody without its own. */
-static void protect_vnc_of_restored_domain(struct exchange *x, Gantry__DomainSpec *spec)
+/* A TCP port for a display needs the right 'cluster', and the original may still have it. */
+static void omit_vnc_ports_of_restored_domain(struct exchange *x, Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_displays; i++) {
 		if (!*spec->displays[i]->vnc_listen)
@@ -830,7 +830,7 @@ static void protect_vnc_of_restored_domain(struct exchange *x, Gantry__DomainSpe
 		pb_set_string(&spec->displays[i]->vnc_listen, NULL);
 		json_array_append_new(
 			x->warnings,
-			json_string("its VNC password is not restored: set 'vnclisten' and 'vncpasswd' again "
+			json_string("its VNC port is not restored: set 'vnclisten' again "
 				    "with 'clusterctl edit'; until then its display can only be reached over "
 				    "the console, and with 'clusterctl vnc'"));
 	}
@@ -855,7 +855,7 @@ static void restore_backup(struct exchange *x)
 		command->body_case = GANTRY__COMMAND__BODY_BACKUP_RESTORE;
 		x->warnings = json_array();
 		if (!command->backup_restore->in_place)
-			protect_vnc_of_restored_domain(x, command->backup_restore->spec);
+			omit_vnc_ports_of_restored_domain(x, command->backup_restore->spec);
 	}
 	m->body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	m->propose = PB_NEW(Gantry__CtlPropose, gantry__ctl_propose__init);

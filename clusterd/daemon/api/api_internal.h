@@ -204,6 +204,8 @@ void api__cancel_client_forwarding(struct api_client *client);
 /* ---- api_tpm_keys.c */
 /* Notes the secrets for a restore that this client may ask for next. */
 void api__cache_backup_secrets(struct api *api, const Gantry__Backup *backup);
+/* Puts them into the specification. Returns false if they are no longer cached, and it may lack some. */
+bool api__restore_backup_secrets(const struct api *api, Gantry__CmdBackupRestore *c);
 /* Gives the specifications in a command the keys of their TPMs. -EIO: there are no random numbers. */
 int api__add_tpm_keys_to_command(struct api *api, Gantry__Command *command);
 

@@ -106,6 +106,21 @@ static int assign_new_domain_uuids(const struct model *m, const Gantry__User *us
 	return 0;
 }
 
+static bool fill_in_restore(struct api_client *client, uint64_t id, Gantry__CmdBackupRestore *c)
+{
+	for (size_t i = 0; i < c->n_volumes; i++)
+		if (!c->volumes[i]->host[0])
+			pb_set_string(&c->volumes[i]->host, api__request_host(client));
+	/* Root got the backup with its secrets. */
+	if (!client->user || api__restore_backup_secrets(client->api, c))
+		return true;
+	api__send_error(
+		client, id, STATUS(CONSTRAINT),
+		"domain '%s' would lack its passwords, because its backup was read too long ago: restore it again",
+		c->spec->name);
+	return false;
+}
+
 /* Fills in what clients leave to clusterd. Returns false if this has failed, after sending the client an error. */
 static bool fill_in_client_command(struct api_client *client, uint64_t id, Gantry__Command *command)
 {
@@ -129,10 +144,7 @@ static bool fill_in_client_command(struct api_client *client, uint64_t id, Gantr
 			pb_set_string(&command->volume_create->volume->host, api__request_host(client));
 		return true;
 	case GANTRY__COMMAND__BODY_BACKUP_RESTORE:
-		for (size_t i = 0; i < command->backup_restore->n_volumes; i++)
-			if (!command->backup_restore->volumes[i]->host[0])
-				pb_set_string(&command->backup_restore->volumes[i]->host, api__request_host(client));
-		return true;
+		return fill_in_restore(client, id, command->backup_restore);
 	case GANTRY__COMMAND__BODY_CLUSTER_SET:
 		return !refuse_unknown_time_zone(client, id, command->cluster_set);
 	case GANTRY__COMMAND__BODY_CLUSTER_APPLY:

@@ -7,7 +7,6 @@
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/api/spec_secrets.h"
 #include "lib/pb/pb.h"
-#include "lib/pb/secrets.h"
 
 /* Replaces what the client has sent: a clone must not get the key of its source. */
 static int set_new_tpm_key(Gantry__DomainSpec *spec)
@@ -53,7 +52,7 @@ void api__cache_backup_secrets(struct api *api, const Gantry__Backup *backup)
 {
 	Gantry__Backup part = GANTRY__BACKUP__INIT, **slot;
 
-	if (api->closing || !backup->spec || !secrets_present_in_message(backup->spec))
+	if (api->closing || !backup->spec)
 		return;
 	part.domain_uuid = backup->domain_uuid;
 	part.time_ms = backup->time_ms;
@@ -63,13 +62,23 @@ void api__cache_backup_secrets(struct api *api, const Gantry__Backup *backup)
 	*slot = pb_clone(&part);
 }
 
-/* A client looks at a backup just before it restores it. The model checks its right to that backup, and refuses a TPM
- * without a key. */
-static void set_secrets_on_restore(const struct api *api, Gantry__CmdBackupRestore *c)
+/* The model refuses a TPM without a key by itself. */
+static bool may_have_lost_secrets(const Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; i < spec->n_displays; i++)
+		if (*spec->displays[i]->vnc_listen)
+			return true;
+	return spec->cloud_init;
+}
+
+/* A client looks at a backup just before it restores it. The model checks its right to that backup. */
+bool api__restore_backup_secrets(const struct api *api, Gantry__CmdBackupRestore *c)
 {
 	const Gantry__BackupPart *part = c->n_volumes ? c->volumes[0]->backup : NULL;
 
-	for (size_t i = 0; part && c->spec && i < API_REDACTED_BACKUPS; i++) {
+	if (!part || !c->spec)
+		return true;
+	for (size_t i = 0; i < API_REDACTED_BACKUPS; i++) {
 		const Gantry__Backup *b = api->redacted_backups[i];
 
 		if (!b || b->time_ms != part->time_ms || strcmp(b->domain_uuid, part->domain_uuid) != 0)
@@ -78,7 +87,9 @@ static void set_secrets_on_restore(const struct api *api, Gantry__CmdBackupResto
 		spec_secrets_fill_cloud_init(b->spec, c->spec);
 		if (firmware_tpm_has_keys(b->spec))
 			pb_set_bytes(&c->spec->tpm_key, b->spec->tpm_key.data, FIRMWARE_TPM_KEY_BYTES);
+		return true;
 	}
+	return !may_have_lost_secrets(c->spec);
 }
 
 int api__add_tpm_keys_to_command(struct api *api, Gantry__Command *command)
@@ -96,9 +107,6 @@ int api__add_tpm_keys_to_command(struct api *api, Gantry__Command *command)
 		for (size_t i = 0; rc == 0 && i < command->domain_clone->n_clones; i++)
 			rc = set_new_tpm_key(command->domain_clone->clones[i]);
 		return rc;
-	case GANTRY__COMMAND__BODY_BACKUP_RESTORE:
-		set_secrets_on_restore(api, command->backup_restore);
-		return 0;
 	case GANTRY__COMMAND__BODY_PEER_REQUEST:
 		return set_tpm_key_for_incoming_domain(command->peer_request->request);
 	default:

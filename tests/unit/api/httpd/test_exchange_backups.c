@@ -250,7 +250,7 @@ static void test_api_deletes_backup(void **state)
 	expect(bad, "time_ms");
 }
 
-/* The user may not restore labels, and gets no passwords: the display must not be open to everybody. */
+/* The user may not restore labels, or a display's TCP port. */
 static void test_api_restores_backup_within_user_permissions(void **state)
 {
 	static const struct turn turns[] = {
@@ -276,7 +276,7 @@ static void test_api_restores_backup_within_user_permissions(void **state)
 		request("POST", "domains/web1/backups/nas/5000/restore", "{'name': 'old'}", nothing, 400);
 
 	expect(got, "'task':7");
-	expect(got, "its VNC password is not restored");
+	expect(got, "its VNC port is not restored");
 	expect(got, "its labels are not restored");
 	expect(bad, "a restore takes");
 }

@@ -206,6 +206,32 @@ static void test_server_marks_fence_passwords_as_secret(void **state)
 	drop_client(&c);
 }
 
+static void test_restore_is_refused_once_the_secrets_of_its_backup_have_left_the_cache(void **state)
+{
+	static const char restore[] =
+		"{'propose': {'command': {'backup_restore': {'spec': {'name': 'web', 'cloud_init': {}}, "
+		"'volumes': [{'pool': 'p', 'backup': {'time_ms': 1}}]}}}}";
+	Gantry__DomainSpec spec = GANTRY__DOMAIN_SPEC__INIT;
+	Gantry__Backup backup = GANTRY__BACKUP__INIT;
+	struct client c;
+
+	log_in_anna(&c, "admin");
+	send_as(&c, "",
+		"{'propose': {'command': {'pool_create': {'pool': {'name': 'p', 'type': 'dir', 'target': '/p'}}}}}");
+	assert_int_equal(result_of(&c)->status, STATUS(OK));
+	backup.spec = &spec;
+	for (backup.time_ms = 1; backup.time_ms <= API_REDACTED_BACKUPS; backup.time_ms++)
+		api__cache_backup_secrets(w.api, &backup);
+	send_as(&c, SECRET, restore);
+	next_reply(&c);
+	assert_int_equal(w.n_proposed, 2);
+	api__cache_backup_secrets(w.api, &backup);
+	send_as(&c, SECRET, restore);
+	expect_refusal(&c, STATUS(CONSTRAINT), "would lack its passwords");
+	assert_int_equal(w.n_proposed, 2);
+	drop_client(&c);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -218,6 +244,7 @@ int main(void)
 		T(test_permission_revoked_during_password_hashing_is_enforced),
 		T(test_client_disconnect_during_password_hashing_is_harmless),
 		T(test_server_marks_fence_passwords_as_secret),
+		T(test_restore_is_refused_once_the_secrets_of_its_backup_have_left_the_cache),
 	};
 
 	signal(SIGPIPE, SIG_IGN);
