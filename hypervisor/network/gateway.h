@@ -7,6 +7,8 @@
 #include "lib/base/buf.h"
 #include "proto/agent.pb-c.h"
 
+/* The kernel modules that the rules of gateway_nft_rules_finish() need. */
+#define GATEWAY_NAT_MODULES "nft_chain_nat", "nft_connlimit", "nft_ct", "nft_fib_ipv4", "nft_masq", "nft_numgen"
 #define GATEWAY_DIRECTORY                                                                                              \
 	"/run/gantry-net" /* GNET.conf, .hosts, .names, .leases, .pid: readable for dnsmasq, which runs as nobody */
 

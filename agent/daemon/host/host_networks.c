@@ -35,6 +35,7 @@
 #define DNSMASQ_USER "gantry-dnsmasq"
 #define CONNTRACK_MAX_PATH "/proc/sys/net/netfilter/nf_conntrack_max"
 #define CONNTRACK_MAX_USUAL 262144
+#define MODPROBE_MS 120000
 #define DNSMASQ_MS 10000 /* before the process is in the background */
 
 /* A network that was created; kept as it was then, to know what to remove. */
@@ -52,6 +53,7 @@ struct local_network {
 struct host_networks {
 	struct local_network *made;
 	struct nft_table rules;
+	enum { MODULES_UNKNOWN, MODULES_LOADING, MODULES_TRIED } nat_modules;
 	uint64_t check_ms, goals_index;
 	struct buf goals; /* the networks of the last goals, packed */
 };
@@ -236,6 +238,32 @@ static uint32_t connections_per_domain(void)
 	return (most ?: CONNTRACK_MAX_USUAL) / LIMIT_GATEWAY_CONNTRACK_SHARE;
 }
 
+/* A module may be built in. If one is missing, nftables says so. */
+static void on_nat_modules_loaded(void *data, const struct subprocess_result *result)
+{
+	struct agent *a = data;
+
+	a->networks->nat_modules = MODULES_TRIED;
+	a->networks->check_ms = a->host.links_check_ms = 0;
+	if (!a->stopping)
+		host_schedule_reconcile(&a->host);
+}
+
+/* Returns false while they are loading. Otherwise the kernel loads them within the call that adds the rules, and a slow
+ * host's agent would stall until it fences itself. */
+static bool load_nat_modules(struct agent *a)
+{
+	static const char *const argv[] = {"modprobe", "-qa", GATEWAY_NAT_MODULES, NULL};
+	const struct subprocess_options options = {.argv = argv, .timeout_ms = MODPROBE_MS};
+	struct host_networks *all = a->networks;
+
+	if (all->nat_modules == MODULES_UNKNOWN)
+		all->nat_modules = subprocess_run(a->host.loop, &options, on_nat_modules_loaded, a, NULL, NULL) == 0
+					   ? MODULES_LOADING
+					   : MODULES_TRIED;
+	return all->nat_modules == MODULES_TRIED;
+}
+
 static int set_gateway_nft_rules(struct agent *a, struct err *err)
 {
 	struct host_networks *all = a->networks;
@@ -252,6 +280,8 @@ static int set_gateway_nft_rules(struct agent *a, struct err *err)
 	}
 	gateway_nft_rules_add_domains(&rules, a->host.goals->leases, a->host.goals->n_leases);
 	text = gateway_nft_rules_finish(&rules);
+	if (text && !load_nat_modules(a))
+		return 0;
 	rc = nft_table_replace(&all->rules, text, err) ?: nft_table_repair(&all->rules, &mended, err);
 	if (rc == 0 && mended)
 		log_warning("the nftables table 'ip gantry_networks' was modified externally; restored");

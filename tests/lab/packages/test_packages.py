@@ -140,6 +140,23 @@ def test_clusterd_sandbox_permits_repository_creation_and_shows_host_kernel(clus
     assert "modules.dep" in cluster.lab.exec("hostA", script).stdout
 
 
+def test_first_nat_network_loads_its_modules_without_stalling_the_agent(cluster):
+    """The watchdog of systemd ends an agent that stalls."""
+
+    def agents():
+        show = ["systemctl", "show", "-P", "MainPID", "gantry-agent"]
+        return [cluster.lab.exec(host, show).stdout for host in cluster.hosts]
+
+    def translates(host):
+        return "masquerade" in cluster.lab.exec(host, ["nft", "-t", "list", "ruleset", "ip"]).stdout
+
+    before = agents(), is_alive(cluster).boot
+    cluster.ctl("net", "create", "lan", "nat:10.5.0.0/24", timeout=180)
+    wait_until("the gateway has its rules", lambda: any(map(translates, cluster.hosts)), 180, 3)
+    assert (agents(), is_alive(cluster).boot) == before
+    cluster.ctl("net", "delete", "lan", timeout=180)
+
+
 def test_rebooting_host_is_drained_first_and_rejoins(cluster):
     host = home(cluster)
     other = next(name for name in cluster.hosts if name != host)  # its clusterd answers all the time
@@ -170,6 +187,6 @@ def test_package_removal_is_refused_while_domains_run_and_keeps_volumes(cluster)
     cluster.lab.exec(host, ["sh", "-c", "mkdir -p /var/lib/gantry/images && echo disk > /var/lib/gantry/images/a.raw"])
     cluster.lab.exec(host, remove, timeout=300)
     assert cluster.lab.exec(host, ["cat", "/var/lib/gantry/images/a.raw"]).stdout == "disk\n"
-    left = ["sh", "-c", "ls /etc/gantry /usr/sbin/clusterd; pgrep clusterd"]
+    left = ["sh", "-c", "ls /etc/gantry /usr/sbin/clusterd; pgrep clusterd; grep /run/gantry/nfs /proc/mounts"]
     assert cluster.lab.exec(host, left, check=False).stdout == ""
     assert is_alive(cluster)
