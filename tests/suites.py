@@ -198,6 +198,13 @@ def passed_earlier(path):
     return None if count(report)["failed"] else report
 
 
+def unit_test_errors(case):
+    """Returns the first lines in which cmocka or a sanitizer says what is wrong. CI may show only the summary."""
+    marks = ("ERROR", "[   LINE   ]", "[  FAILED  ] test_", "runtime error:")
+    lines = (case.findtext("system-err", "") + case.findtext("system-out", "")).splitlines()
+    return [line[:200] for line in lines if any(mark in line for mark in marks)][:6]
+
+
 def summarize(reports):
     """Prints a row for each suite, the tests that have not passed, and the totals. Returns the exit status."""
     print(f"\n{'SUITE':14}{'TESTS':>6}{'MINUTES':>9}  RESULT")
@@ -210,6 +217,8 @@ def summarize(reports):
         for case in (case for case in report.iter("testcase") if outcome(case) != "passed"):
             reason = "".join(child.get("message", "") for child in case).partition("\n")[0][:200]
             print(f"{outcome(case).upper()} {report.get('name')}: {case.get('classname')}::{case.get('name')} {reason}")
+            for line in unit_test_errors(case):
+                print(f"    {line}")
     total = sum(map(count, reports), Counter())
     print(f"{total['passed']} passed, {total['failed']} failed, {total['skipped']} skipped")
     return 1 if total["failed"] else 0

@@ -69,6 +69,13 @@ def test_each_lab_file_belongs_to_exactly_one_suite():
     assert sorted(listed) == sorted((TREE / suites.LAB).rglob("test_*.py"))
 
 
+def test_summary_says_where_a_unit_test_has_failed(capsys):
+    case = "<testcase><failure/><system-err>noise\n[   LINE   ] --- test_a.c:7: error</system-err></testcase>"
+    suites.summarize([ElementTree.fromstring(f'<testsuites name="a"><testsuite time="1">{case}</testsuite></testsuites>')])
+    summary = capsys.readouterr().out
+    assert "test_a.c:7" in summary and "noise" not in summary
+
+
 def test_each_meson_test_belongs_to_a_suite():
     stages = [stage for suite in suites.load().values() for stage in suite.meson.values()]
     listed = {f"gantry:{name}" for _, *names in stages for name in names}

@@ -57,7 +57,8 @@ static void connect_to(struct fixture *f, struct end *e, const char *addresses)
 
 static void assert_connected_at(const struct end *e, const char *address)
 {
-	assert_non_null(e->conn);
+	if (!e->conn)
+		fail_msg("no connection at %s: %s", address, e->err.text);
 	assert_memory_equal(rpc_conn_remote_address(e->conn), address, strlen(address));
 }
 
@@ -180,7 +181,7 @@ static void test_connection_survives_short_failure_of_all_links(void **state)
 	set_link_dead(LINK0, false);
 	set_link_dead(LINK1, false);
 	RUN_UNTIL(f, f->accepted[0].frames || c.closes);
-	assert_int_equal(c.closes, 0);
+	assert_connected_at(&c, LINK0);
 	disconnect(f, &c);
 	fixture_free(f);
 }
@@ -196,7 +197,7 @@ static void test_peer_that_does_not_read_is_no_dead_link(void **state)
 	for (int i = 0; i < 256; i++)
 		assert_int_equal(rpc_send(c.conn, FRAME_DATA, block, sizeof(block)), 0);
 	fixture_run_ms(f, 2000);
-	assert_int_equal(c.closes, 0);
+	assert_connected_at(&c, LINK0);
 	assert_true(rpc_conn_queued_bytes(c.conn) > 0);
 	disconnect(f, &c);
 	fixture_free(f);
