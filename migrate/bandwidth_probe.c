@@ -5,6 +5,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/limits.h"
 #include "migrate/bandwidth_probe.h"
+#include "lib/pb/pb.h"
 #include "proto/migration.pb-c.h"
 
 #define CONNECT_TIMEOUT_MS 3000
@@ -114,9 +115,10 @@ static void on_bandwidth_probe_drain(struct rpc_conn *conn, void *data)
 static void on_bandwidth_probe_reply(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct probe *p = data;
-	Gantry__MigrationMessage *m = frame->kind == FRAME_MIGRATION
-					      ? gantry__migration_message__unpack(NULL, frame->len, frame->payload)
-					      : NULL;
+	Gantry__MigrationMessage *m =
+		frame->kind == FRAME_MIGRATION
+			? pb_unpack_bounded(&gantry__migration_message__descriptor, frame->len, frame->payload)
+			: NULL;
 
 	if (m && m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_PROBED && m->probed->took_us) {
 		p->bytes_per_s = (uint64_t)((double)m->probed->bytes * 1e6 / (double)m->probed->took_us);

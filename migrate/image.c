@@ -353,7 +353,7 @@ static int read_saved_image_header(struct image_reader *r, struct err *err)
 	if (rc < 0)
 		return rc;
 	saved_image_digest_add(r->md, head);
-	r->header = gantry__image_header__unpack(NULL, rec.length, r->stored.data);
+	r->header = pb_unpack_bounded(&gantry__image_header__descriptor, rec.length, r->stored.data);
 	if (!r->header || !r->header->spec)
 		return err_set(err, EBADMSG, "the image's header names no domain");
 	return 0;
@@ -383,7 +383,7 @@ const Gantry__ImageHeader *image_reader_save_file_header(const struct image_read
 
 static int read_saved_image_trailer(struct image_reader *r, const struct record *rec, struct err *err)
 {
-	Gantry__ImageEnd *end = gantry__image_end__unpack(NULL, rec->length, r->stored.data);
+	Gantry__ImageEnd *end = pb_unpack_bounded(&gantry__image_end__descriptor, rec->length, r->stored.data);
 	uint8_t digest[DIGEST_BYTES], more;
 	bool same;
 	ssize_t n;

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "lib/base/limits.h"
+#include "lib/pb/pb.h"
 #include "proto/migration.pb-c.h"
 
 #define RECORD_BYTES 16 /* of the digest's input: sequence, length, crc32c, big endian */
@@ -55,7 +56,7 @@ int stream_chunk_parse(const uint8_t *payload, size_t len, struct stream_chunk *
 
 	if (head == 0 || head > STREAM_HEAD_MAX || head + 2 > len)
 		return err_set(err, EPROTO, "migration stream: a chunk without a header");
-	h = gantry__data_header__unpack(NULL, head, payload + 2);
+	h = pb_unpack_bounded(&gantry__data_header__descriptor, head, payload + 2);
 	if (!h)
 		return err_set(err, EPROTO, "migration stream: a chunk with an invalid header");
 	chunk = (struct stream_chunk){.channel = h->channel,

@@ -197,7 +197,7 @@ static void on_member_link_open(struct rpc_conn *conn, void *data)
 /* Handles the answer to the greeting: the same message, or an error. */
 static void on_member_link_hello_reply(struct link *l, const struct frame *frame)
 {
-	Gantry__CtlMessage *m = gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
+	Gantry__CtlMessage *m = pb_unpack_bounded(&gantry__ctl_message__descriptor, frame->len, frame->payload);
 
 	if (m && m->body_case == GANTRY__CTL_MESSAGE__BODY_LINK) {
 		set_member_link_up(l);

@@ -46,7 +46,7 @@ static uint64_t host_report_ttl_ms(const Gantry__HostSoft *soft)
 bool soft_state_store_host_report(struct soft_state *s, uint32_t sender, const uint8_t *data, size_t len,
 				  uint64_t now_ms, uint64_t wall_ms)
 {
-	Gantry__HostSoft *soft = gantry__host_soft__unpack(NULL, len, data), *old;
+	Gantry__HostSoft *soft = pb_unpack_bounded(&gantry__host_soft__descriptor, len, data), *old;
 	struct soft_host *h = find_host_report(s, sender);
 
 	if (!soft || soft->node_id != sender || (!h && (soft->progress_only || s->n == LIMIT_HOSTS))) {

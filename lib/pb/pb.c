@@ -213,34 +213,29 @@ void *pb_clone(const void *message)
 	return to;
 }
 
-/* Returns how many values the field has in the message at `base`. *ret: the first of them. */
-static size_t pb_get_field_values(const ProtobufCFieldDescriptor *f, const uint8_t *base, const uint8_t **ret)
+const void *pb_field_values(const void *message, const ProtobufCFieldDescriptor *f, size_t *ret_n)
 {
-	*ret = base + f->offset;
-	if (f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF)
-		return *(const uint32_t *)(base + f->quantifier_offset) == f->id;
-	if (f->label != PROTOBUF_C_LABEL_REPEATED)
-		return 1;
-	memcpy(ret, base + f->offset, sizeof(*ret));
-	return *(const size_t *)(base + f->quantifier_offset);
+	const void *at = (const char *)message + f->offset, *count = (const char *)message + f->quantifier_offset;
+
+	if (f->label == PROTOBUF_C_LABEL_REPEATED) {
+		*ret_n = *(const size_t *)count;
+		return *(const void *const *)at;
+	}
+	*ret_n = !(f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) || *(const uint32_t *)count == f->id;
+	return at;
 }
 
 static bool pb_has_unknown_fields(const ProtobufCMessage *m)
 {
-	const uint8_t *base = (const uint8_t *)m;
-
 	for (unsigned i = 0; i < m->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
-		const uint8_t *at = NULL;
-		size_t n = f->type == PROTOBUF_C_TYPE_MESSAGE ? pb_get_field_values(f, base, &at) : 0;
+		size_t n = 0;
+		const ProtobufCMessage *const *inner =
+			f->type == PROTOBUF_C_TYPE_MESSAGE ? pb_field_values(m, f, &n) : NULL;
 
-		for (size_t k = 0; k < n; k++) {
-			const ProtobufCMessage *inner;
-
-			memcpy(&inner, at + k * sizeof(inner), sizeof(inner));
-			if (inner && pb_has_unknown_fields(inner))
+		for (size_t k = 0; k < n; k++)
+			if (inner[k] && pb_has_unknown_fields(inner[k]))
 				return true;
-		}
 	}
 	return m->n_unknown_fields > 0;
 }
@@ -360,15 +355,16 @@ static bool pb_value_is_utf8(const ProtobufCFieldDescriptor *f, const void *at)
 bool pb_strings_are_utf8(const void *message)
 {
 	const ProtobufCMessage *m = message;
-	const uint8_t *from = message;
 
 	for (unsigned i = 0; i < m->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
 		const uint8_t *at;
+		size_t n;
 
 		if (f->type != PROTOBUF_C_TYPE_STRING && f->type != PROTOBUF_C_TYPE_MESSAGE)
 			continue;
-		for (size_t k = 0, n = pb_get_field_values(f, from, &at); k < n; k++)
+		at = pb_field_values(m, f, &n);
+		for (size_t k = 0; k < n; k++)
 			if (!pb_value_is_utf8(f, at + k * sizeof(void *)))
 				return false;
 	}
@@ -390,12 +386,18 @@ static void pb_allocator_free(void *budget, void *p)
 	free(p);
 }
 
-void *pb_unpack(const ProtobufCMessageDescriptor *descriptor, size_t len, const uint8_t *data)
+void *pb_unpack_bounded(const ProtobufCMessageDescriptor *descriptor, size_t len, const uint8_t *data)
 {
 	/* An empty part of two bytes can become a structure of several hundred. */
 	size_t budget = LIMIT_UNPACKED_BYTES + LIMIT_UNPACKED_TIMES * len;
 	ProtobufCAllocator allocator = {pb_alloc_within_budget, pb_allocator_free, &budget};
-	ProtobufCMessage *m = protobuf_c_message_unpack(descriptor, &allocator, len, data);
+
+	return protobuf_c_message_unpack(descriptor, &allocator, len, data);
+}
+
+void *pb_unpack(const ProtobufCMessageDescriptor *descriptor, size_t len, const uint8_t *data)
+{
+	ProtobufCMessage *m = pb_unpack_bounded(descriptor, len, data);
 
 	if (m && !pb_strings_are_utf8(m)) {
 		protobuf_c_message_free_unpacked(m, NULL);

@@ -48,6 +48,11 @@ bool pb_strings_are_utf8(const void *message);
 /* Unpacks a message from outside. Returns NULL if it is invalid, contains text that is not UTF-8, or would take far
  * more memory than its size suggests (LIMIT_UNPACKED_BYTES). Owner: caller. */
 void *pb_unpack(const ProtobufCMessageDescriptor *descriptor, size_t len, const uint8_t *data);
+/* The same for a message of another host, whose texts may quote a program's output and so need not be UTF-8. */
+void *pb_unpack_bounded(const ProtobufCMessageDescriptor *descriptor, size_t len, const uint8_t *data);
+/* Returns the field's *ret_n values as an array, whether it is repeated or not. An alternative of a oneof that is not
+ * selected has none; an absent message is one NULL. Borrowed. */
+const void *pb_field_values(const void *message, const ProtobufCFieldDescriptor *f, size_t *ret_n);
 /* Returns the size of a value of this type in its struct or array. */
 size_t pb_field_element_size(ProtobufCType type);
 /* Allocates a zeroed message: PB_NEW(Gantry__Host, gantry__host__init). */

@@ -42,19 +42,12 @@ size_t secrets_for_each(const void *message, secret_visitor visit, void *data)
 		marks++;
 	for (unsigned i = 0; i < m->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
-		const void *quantifier = (const char *)m + f->quantifier_offset;
 		bool nested = f->type == PROTOBUF_C_TYPE_MESSAGE;
-		void *slot = (char *)m + f->offset;
-		size_t n = 1;
+		size_t n;
 
-		if (((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) && *(const uint32_t *)quantifier != f->id) ||
-		    (!nested && !is_secret_field(m, marks, f->name)))
+		if (!nested && !is_secret_field(m, marks, f->name))
 			continue;
-		if (f->label == PROTOBUF_C_LABEL_REPEATED) {
-			n = *(const size_t *)quantifier;
-			slot = *(void **)slot;
-		}
-		for (; n--; slot = (char *)slot + pb_field_element_size(f->type))
+		for (char *slot = (char *)pb_field_values(m, f, &n); n--; slot += pb_field_element_size(f->type))
 			if (!nested)
 				found += visit_secret(&(struct secret){.of = m->descriptor, .field = f, .slot = slot},
 						      visit, data);

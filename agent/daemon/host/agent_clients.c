@@ -362,7 +362,7 @@ static void agent_clients_on_frame(struct rpc_conn *conn, const struct frame *fr
 		rpc_conn_close(conn, "this kind of frame is not valid here");
 		return;
 	}
-	message = gantry__agent_message__unpack(NULL, frame->len, frame->payload);
+	message = pb_unpack_bounded(&gantry__agent_message__descriptor, frame->len, frame->payload);
 	/* Goals are excepted: a domain with such texts is refused alone. */
 	if (!message || (message->body_case != BODY(GOALS) && !pb_strings_are_utf8(message))) {
 		rpc_conn_close(conn, "the frame holds no AgentMessage, or texts that are not UTF-8");

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "clusterd/core/member/node_internal.h"
+#include "lib/pb/pb.h"
 
 /* ---- the queue ----------------------------------------------------------------- */
 
@@ -384,9 +385,12 @@ static void send_node_gossip(struct node *n, const struct node_event *e)
 
 static void on_worker_message(struct node *n, const struct node_event *e)
 {
-	Gantry__WorkerMessage *m = gantry__worker_message__unpack(NULL, e->u.message.len, e->u.message.data);
 	bool pumping = n->pumping;
+	Gantry__WorkerMessage *m;
 
+	if (!n->worker && !node__admit_worker_message(n, e->u.message.sender, e->u.message.len))
+		return;
+	m = pb_unpack_bounded(&gantry__worker_message__descriptor, e->u.message.len, e->u.message.data);
 	if (!m)
 		return;
 	/* As with the log's actions, what callbacks ask for meanwhile is done afterwards. */

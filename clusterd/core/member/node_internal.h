@@ -175,7 +175,16 @@ struct node_served {
 	uint64_t lease_ms, lease_index;
 };
 
+/* The rate limit of a worker. It outlives the worker's connections. */
+struct node_worker_rate {
+	uint32_t node_id;
+	uint64_t paid_ms; /* when its messages so far are paid for */
+	uint64_t warn_ms; /* no warning before this time */
+};
+
 struct node_serve {
+	struct node_worker_rate *rates; /* sorted by node id */
+	size_t n_rates;
 	struct node_served *workers; /* sorted by node id */
 	size_t n;
 	uint32_t next_link_no;
@@ -331,6 +340,9 @@ void node__worker_free(struct node *n);
 /* ---- node_serve.c */
 void node__serve_workers_tick(struct node *n);
 void node__on_worker_conn_change(struct node *n, uint32_t worker, bool up, bool closed);
+/* Charges a message of len bytes to the worker's rate limit. Returns false if the message has to be dropped; the worker
+ * has no connection then. */
+bool node__admit_worker_message(struct node *n, uint32_t worker, size_t len);
 void node__on_worker_message(struct node *n, uint32_t worker, const Gantry__WorkerMessage *m);
 /* Sends the command that was just applied to the workers that wait for it. */
 void node__stream_log_to_workers(struct node *n, Gantry__Status status);

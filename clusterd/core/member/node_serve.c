@@ -6,9 +6,11 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "clusterd/core/model/access/access_worker.h"
 #include "lib/base/deadlines.h"
+#include "lib/pb/pb.h"
 #include "lib/pb/secret_mask.h"
 
 /* A message is recent if the pong that it names is. Older ones have waited in the network, or for a stopped process:
@@ -19,6 +21,10 @@
 #define SNAPSHOTS_AT_ONCE 8
 #define OUTCOMES_KEPT 8192 /* a worker that lags further may need a snapshot */
 #define SNAPSHOT_KEPT_MS 10000
+/* A worker's rate limit: 500 messages or 1 MiB a second, of which it can save up half a minute. */
+#define MESSAGE_COST_MS 2
+#define MESSAGE_BYTES_PER_MS 1024
+#define MESSAGE_BURST_MS 30000
 /* The cookie of a worker's command in the log: this bit, the number of the connection, and the worker's cookie. */
 #define COOKIE_WORKER (UINT64_C(1) << 63)
 #define COOKIE_BITS 40
@@ -321,7 +327,7 @@ static void propose_for_worker(struct node *n, const struct node_served *w, uint
 
 static void on_worker_proposal(struct node *n, struct node_served *w, const Gantry__WorkerPropose *p)
 {
-	Gantry__Command *c = gantry__command__unpack(NULL, p->command.len, p->command.data);
+	Gantry__Command *c = pb_unpack_bounded(&gantry__command__descriptor, p->command.len, p->command.data);
 	const Gantry__Host *own = model_host_by_node_id(&n->model, w->node_id);
 	Gantry__CommandResult refusal = GANTRY__COMMAND_RESULT__INIT;
 
@@ -334,6 +340,42 @@ static void on_worker_proposal(struct node *n, struct node_served *w, const Gant
 	else
 		propose_for_worker(n, w, p->cookie, c);
 	gantry__command__free_unpacked(c, NULL);
+}
+
+static struct node_worker_rate *find_or_add_worker_rate(struct node_serve *serve, uint32_t worker)
+{
+	struct node_worker_rate *rate =
+		node__array_find_by_node_id(serve->rates, serve->n_rates, sizeof(*rate), worker);
+
+	if (rate)
+		return rate;
+	serve->rates = mem_realloc(serve->rates, (serve->n_rates + 1) * sizeof(*rate));
+	return node__array_insert_by_node_id(serve->rates, serve->n_rates++, sizeof(*rate), worker);
+}
+
+/* The generic cell rate algorithm (ITU-T I.371). Dropping single messages would reorder the worker's commands, whereas
+ * it repeats them in order after a lost connection. */
+bool node__admit_worker_message(struct node *n, uint32_t worker, size_t len)
+{
+	struct node_worker_rate *rate;
+	const Gantry__Host *h;
+
+	if (!find_served_worker_host(n, worker))
+		return false;
+	rate = find_or_add_worker_rate(&n->serve, worker);
+	if (rate->paid_ms < n->now_ms + MESSAGE_BURST_MS) {
+		rate->paid_ms = MAX(rate->paid_ms, n->now_ms) + MESSAGE_COST_MS + len / MESSAGE_BYTES_PER_MS;
+		return true;
+	}
+	h = model_host_by_node_id(&n->model, worker);
+	if (n->now_ms >= rate->warn_ms) {
+		rate->warn_ms = n->now_ms + MESSAGE_BURST_MS;
+		node__log_message(n, NODE_WARNING, "worker %s exceeds its rate limit and is disconnected; see its log",
+				  h ? h->name : "?");
+	}
+	node__on_worker_conn_change(n, worker, false, false);
+	node__emit_action(n, &(struct node_action){.type = NODE_ACTION_WORKER_CLOSE, .u.send.to = worker});
+	return false;
 }
 
 void node__on_worker_message(struct node *n, uint32_t worker, const Gantry__WorkerMessage *m)
@@ -384,6 +426,7 @@ void node__serve_workers_tick(struct node *n)
 
 void node__serve_workers_free(struct node *n)
 {
+	free(n->serve.rates);
 	free(n->serve.workers);
 	free(n->serve.outcomes);
 	buf_free(&n->serve.snapshot);

@@ -108,7 +108,7 @@ static void relay_console_output(struct api_console *c, Gantry__ConsoleData *dat
 static void on_console_agent_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct api_console *c = data;
-	Gantry__AgentMessage *m = gantry__agent_message__unpack(NULL, frame->len, frame->payload);
+	Gantry__AgentMessage *m = pb_unpack_bounded(&gantry__agent_message__descriptor, frame->len, frame->payload);
 
 	if (!m || c->closing) {
 		if (!m)

@@ -195,7 +195,7 @@ static void on_migration_probe_open(struct rpc_conn *conn, void *data)
 static void on_migration_probe_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct agent_probe *s = data;
-	Gantry__AgentMessage *m = gantry__agent_message__unpack(NULL, frame->len, frame->payload);
+	Gantry__AgentMessage *m = pb_unpack_bounded(&gantry__agent_message__descriptor, frame->len, frame->payload);
 
 	if (m && !s->done && m->body_case == GANTRY__AGENT_MESSAGE__BODY_MIGRATION_CHECKED) {
 		s->reply = m->migration_checked;

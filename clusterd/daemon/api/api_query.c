@@ -99,7 +99,8 @@ static void relay_agent_reply(struct api_query *q, const Gantry__AgentMessage *m
 static void on_agent_query_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct api_query *q = data;
-	Gantry__AgentMessage *m = q->closing ? NULL : gantry__agent_message__unpack(NULL, frame->len, frame->payload);
+	Gantry__AgentMessage *m =
+		q->closing ? NULL : pb_unpack_bounded(&gantry__agent_message__descriptor, frame->len, frame->payload);
 
 	if (!m)
 		return;

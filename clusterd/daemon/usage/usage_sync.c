@@ -211,7 +211,7 @@ void usage_sync_on_gossip(struct usage_sync *sync, uint32_t sender, const uint8_
 	const Gantry__Host *host = model_host_by_node_id(cluster_node_model(sync->node), sender);
 	Gantry__UsageSamples *batch = sender == cluster_node_id(sync->node) || is_worker_host(sync)
 					      ? NULL
-					      : gantry__usage_samples__unpack(NULL, len, data);
+					      : pb_unpack_bounded(&gantry__usage_samples__descriptor, len, data);
 
 	if (!batch || !host || !host->worker) {
 		store_usage_batch(sync, batch);
@@ -371,7 +371,7 @@ static void on_usage_pull_frame(struct rpc_conn *conn, const struct frame *frame
 
 	if (p->ended || p->state != PULL_REQUESTED)
 		return;
-	m = p->reply = gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
+	m = p->reply = pb_unpack_bounded(&gantry__ctl_message__descriptor, frame->len, frame->payload);
 	if (!m || m->body_case != GANTRY__CTL_MESSAGE__BODY_USAGE_PULLED) {
 		/* A host that cannot read its file has no history. */
 		p->complete =

@@ -6,22 +6,10 @@
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/model_commands.h"
 #include "lib/base/limits.h"
+#include "lib/pb/pb.h"
 
 #define REPORT_BYTES LIMIT_DATA_BYTES	/* of each text, and of most reports */
 #define REPORT_ITEMS LIMIT_HOST_DEVICES /* of each list: handlers compare each item with all others */
-
-/* Returns the field's values as an array, whether it is repeated or not. */
-static const void *command_field_values(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f, size_t *ret_n)
-{
-	const void *at = (const char *)m + f->offset, *count = (const char *)m + f->quantifier_offset;
-
-	if (f->label == PROTOBUF_C_LABEL_REPEATED) {
-		*ret_n = *(const size_t *)count;
-		return *(const void *const *)at;
-	}
-	*ret_n = !(f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) || *(const uint32_t *)count == f->id;
-	return at;
-}
 
 /* Adds the size of the specifications in the message to *spec_bytes. The model checks their texts, and those of
  * notification targets, with limits of their own. */
@@ -43,7 +31,7 @@ static int check_fields(const ProtobufCMessage *m, const char *what, size_t *spe
 	for (unsigned i = 0; !rc && i < m->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
 		size_t n;
-		const void *const *items = command_field_values(m, f, &n);
+		const void *const *items = pb_field_values(m, f, &n);
 
 		for (size_t k = 0; !rc && k < n; k++) {
 			if (f->type == PROTOBUF_C_TYPE_MESSAGE && items[k])
@@ -83,7 +71,7 @@ static bool do_report_fields_fit(const ProtobufCMessage *m)
 	for (unsigned i = 0; fit && m && i < m->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
 		size_t n;
-		const void *items = command_field_values(m, f, &n);
+		const void *items = pb_field_values(m, f, &n);
 
 		fit = n <= REPORT_ITEMS;
 		for (size_t k = 0; fit && k < n; k++) {

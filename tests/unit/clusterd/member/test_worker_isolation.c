@@ -13,11 +13,14 @@
 #define WEB_UUID "00000000-0000-4000-8000-000000000001"
 
 static struct buf received[NODES_MAX + 1], last_goals[NODES_MAX + 1];
+static unsigned disconnects[NODES_MAX + 1];
 
 static void record_traffic(struct member *m, const struct node_action *a)
 {
 	if (a->type == NODE_ACTION_WORKER_SEND)
 		buf_append(&received[a->u.send.to], a->u.send.data, a->u.send.len);
+	if (a->type == NODE_ACTION_WORKER_CLOSE)
+		disconnects[a->u.send.to]++;
 	if (a->type == NODE_ACTION_GOALS) {
 		last_goals[m->id].len = 0;
 		pb_pack(a->u.goals, &last_goals[m->id]);
@@ -434,6 +437,34 @@ static void test_agent_gets_no_quorum_while_its_goals_lack_a_secret(void **state
 	assert_true(w.m[2].quorate && contains(&last_goals[2], "AQAAAA" HEX32));
 }
 
+/* Connects as host2, and returns how many of these messages the member takes at once, up to 20,000. */
+static unsigned count_admitted_messages(size_t len)
+{
+	_cleanup_free_ uint8_t *zeros = mem_alloc(len);
+	const unsigned before = disconnects[2];
+	unsigned n = 0;
+
+	give(&w.m[1], (struct node_event){.type = NODE_EVENT_WORKER_LINK, .u.link = {.node_id = 2, .up = true}});
+	for (; n < 20000; n++) {
+		give(&w.m[1], (struct node_event){.type = NODE_EVENT_WORKER_MESSAGE,
+						  .u.message = {.sender = 2, .data = zeros, .len = len}});
+		if (disconnects[2] != before)
+			break;
+	}
+	return n;
+}
+
+static void test_rate_limit_of_a_worker_outlives_its_connection_and_spares_others(void **state)
+{
+	assert_in_range(count_admitted_messages(1), 14000, 15000);
+	assert_int_equal(count_admitted_messages(1), 0);
+	start_web_on_host3();
+	assert_int_equal(disconnects[3], 0);
+	pass_time(30000);
+	assert_true(node_is_caught_up(w.m[2].node));
+	assert_in_range(count_admitted_messages(1u << 20), 28, 30);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -444,6 +475,7 @@ int main(void)
 		T(test_worker_cannot_report_a_subnet_as_its_address),
 		T(test_worker_cannot_log_events_of_invented_pools),
 		T(test_texts_lists_and_size_of_a_workers_report_are_bounded),
+		T(test_rate_limit_of_a_worker_outlives_its_connection_and_spares_others),
 		T(test_worker_cannot_get_the_mask_of_a_guessed_password),
 		T(test_no_secret_is_in_a_workers_entries_or_snapshot),
 		T(test_worker_refuses_a_command_whose_secret_is_invalid),
