@@ -27,6 +27,7 @@
 #include "lib/pb/pb.h"
 #include "lib/base/time_zone.h"
 #include "lib/cluster/settings.h"
+#include "lib/rpc/tick.h"
 
 struct cluster_node {
 	uv_loop_t *loop;
@@ -584,6 +585,7 @@ static void on_cluster_node_tick(uv_timer_t *timer)
 	update_member_links(node);
 	agent_probes_close_unused(node->probes);
 	pass_measurements_to_cluster_core(node);
+	tick_yield_if_overdue(timer);
 }
 
 static int open_replicated_log(struct cluster_node *node, const struct cluster_node_options *options, struct err *err)

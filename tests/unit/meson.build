@@ -64,6 +64,7 @@ unit_tests = {
   'lib/rpc/test_rpc_links': [dep_rpc, dep_daemon],
   'lib/rpc/test_rpc_tls': [dep_rpc, dep_daemon],
   'lib/rpc/test_rpc_unix': [dep_rpc],
+  'lib/rpc/test_tick': [dep_rpc],
   'lib/cluster/test_backup_plan': [dep_cluster, dep_system],
   'lib/cluster/test_firewall_rules': [dep_cluster],
   'lib/cluster/test_metrics': [dep_clusterctl, dep_monitoring],

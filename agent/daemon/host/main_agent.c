@@ -31,6 +31,7 @@
 #include "lib/base/fault.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
+#include "lib/rpc/tick.h"
 #include "storage/driver.h"
 
 #define SIGNALS 3
@@ -131,6 +132,7 @@ static int test_kvm(const char *config)
 static void reconcile_agent_on_tick(uv_timer_t *timer)
 {
 	agent_reconcile(timer->data);
+	tick_yield_if_overdue(timer);
 }
 
 static void on_systemd_watchdog(uv_timer_t *timer)
