@@ -237,7 +237,7 @@ bool manager__can_request_migration(const struct model *m, const Gantry__Domain 
 /* Returns why the model would refuse the migration, in buf; or NULL. forced: as with --force. */
 const char *manager__migration_obstacle(const struct model *m, const Gantry__Domain *d, const Gantry__Host *to,
 					bool forced, char *buf, size_t size);
-/* Counts the running and queued migrations from and to the host. */
+/* Counts the migrations from and to the host that a new one of the leader would follow. 0: it has none at all. */
 unsigned manager__count_host_migrations(const struct model *m, const char *host);
 /* Returns the planner of this step. */
 struct planner *manager__get_planner(struct manager *mgr, const struct model *m);

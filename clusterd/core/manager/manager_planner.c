@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "clusterd/core/manager/manager_internal.h"
+#include "clusterd/core/model/access/access_projects.h"
 #include "clusterd/core/model/migrations/migration_check.h"
 #include "lib/base/cleanup.h"
 
@@ -97,14 +98,22 @@ const char *manager__migration_obstacle(const struct model *m, const Gantry__Dom
 unsigned manager__count_host_migrations(const struct model *m, const char *host)
 {
 	unsigned n = 0;
+	bool tenant_waits = false;
 
 	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS) {
 		const Gantry__Task *task = m->state->tasks[i];
 
-		n += task->state == TASK(RUNNING) && task->kind == KIND(MIGRATE) &&
-		     (model_str_equal(task->source, host) || model_str_equal(task->destination, host));
+		if (task->state != TASK(RUNNING) || task->kind != KIND(MIGRATE) ||
+		    (!model_str_equal(task->source, host) && !model_str_equal(task->destination, host)))
+			continue;
+		if (model__migration_is_queued(task) && access_charged_project_of_migration(m, task))
+			tenant_waits = true;
+		else
+			n++;
 	}
-	return n;
+	/* The leader's migrations overtake those that wait for a project's share. These only keep the host from being
+	 * idle. */
+	return n ?: tenant_waits;
 }
 
 const Gantry__Host *manager__proposed_start_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d)

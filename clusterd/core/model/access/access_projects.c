@@ -153,6 +153,25 @@ int access_resolve_project(const struct model *m, const Gantry__User *user, Gant
 	return rc;
 }
 
+uint32_t access_charged_project(const struct model *m, const Gantry__User *user, enum right right, uint32_t project_id)
+{
+	if (!user || access__rights_on_object(m, user, 1u << right, &(struct access_part){0}))
+		return 0;
+	for (size_t i = 0; !project_id && i < user->n_grants; i++)
+		project_id = user->grants[i]->project_id;
+	return project_id;
+}
+
+uint32_t access_charged_project_of_migration(const struct model *m, const Gantry__Task *task)
+{
+	const Gantry__User *user;
+
+	if (!task->project_id || !task->by || !*task->by->token)
+		return 0;
+	user = access_find_user(m, task->by->user);
+	return user ? access_charged_project(m, user, RIGHT_MIGRATE, task->project_id) : task->project_id;
+}
+
 static void redact_reason(const struct model *m, const Gantry__User *user, const char *field, char **text)
 {
 	static const char *const reasons[] = {"reason", "text", "message", "evicted", "args", "notes"};

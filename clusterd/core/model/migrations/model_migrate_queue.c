@@ -4,9 +4,11 @@
  * no leader has to remember them.
  *
  * The oldest migration whose two hosts are free starts first. One that waits for its source does not block others to
- * its destination, so a long drain does not delay a single migration. */
+ * its destination, so a long drain does not delay a single migration. The users of one project get half of a host's
+ * slots. */
 #include <stdio.h>
 
+#include "clusterd/core/model/access/access_projects.h"
 #include "lib/cluster/migration.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
@@ -76,17 +78,53 @@ static bool is_at_migration_limit(const Gantry__ClusterModel *s, const Gantry__T
 	       (SETTING(s, MIGRATION_CONCURRENT) || (load->moves >= task->at_once && load->moves >= load->most));
 }
 
+/* The active migrations that use a project's share. */
+struct charged {
+	Gantry__Task **tasks;
+	size_t n_tasks;
+};
+
+static bool is_project_share_used(const struct model *m, const struct charged *active, uint32_t project_id,
+				  const char *host)
+{
+	unsigned n = 0;
+
+	for (size_t i = 0; i < active->n_tasks; i++)
+		n += active->tasks[i]->project_id == project_id &&
+		     (model_str_equal(active->tasks[i]->source, host) ||
+		      model_str_equal(active->tasks[i]->destination, host));
+	return n && n >= model_max_parallel_migrations(m->state) / 2;
+}
+
+static bool waits_for_project(const struct model *m, const struct charged *active, const Gantry__Task *task)
+{
+	const Gantry__Host *source = model_host(m, task->source);
+	uint32_t id = access_charged_project_of_migration(m, task);
+
+	/* A drain that has no migration of its own left waits for this one. */
+	if (!id || (source && source->drain && !model_find_drain_migration(m, task->source)))
+		return false;
+	return is_project_share_used(m, active, id, task->source) ||
+	       is_project_share_used(m, active, id, task->destination);
+}
+
+static void occupy_migration_slots(const struct model *m, Gantry__Task *task, struct load *loads,
+				   struct charged *active)
+{
+	count_active_migration(task, host_migration_counters(m, loads, task->source));
+	count_active_migration(task, host_migration_counters(m, loads, task->destination));
+	if (access_charged_project_of_migration(m, task))
+		PB_APPEND(active, tasks, task);
+}
+
 void model__start_queued_migrations(struct model_apply *a)
 {
 	_cleanup_free_ struct load *loads = mem_alloc((a->s->n_hosts + 1) * sizeof(*loads));
+	struct charged active = {0};
 
-	MODEL_EACH (i, a->m, MODEL_SET_MIGRATIONS) {
-		if (!is_migration_active(a->s->tasks[i]))
-			continue;
-		count_active_migration(a->s->tasks[i], host_migration_counters(a->m, loads, a->s->tasks[i]->source));
-		count_active_migration(a->s->tasks[i],
-				       host_migration_counters(a->m, loads, a->s->tasks[i]->destination));
-	}
+	MODEL_EACH (i, a->m, MODEL_SET_MIGRATIONS)
+		if (is_migration_active(a->s->tasks[i]))
+			occupy_migration_slots(a->m, a->s->tasks[i], loads, &active);
 	MODEL_EACH (i, a->m, MODEL_SET_MIGRATIONS) {
 		Gantry__Task *task = a->s->tasks[i];
 		struct load *source, *destination;
@@ -96,16 +134,18 @@ void model__start_queued_migrations(struct model_apply *a)
 			continue;
 		source = host_migration_counters(a->m, loads, task->source);
 		destination = host_migration_counters(a->m, loads, task->destination);
-		if (is_at_migration_limit(a->s, task, source)) {
+		if (waits_for_project(a->m, &active, task)) {
+			KEEP_WHY(task, WHY_TEXT(a, "queued: its project uses its share of a host's migrations"));
+		} else if (is_at_migration_limit(a->s, task, source)) {
 			set_migration_queued_reason(a, task, task->source, source);
 		} else if (is_at_migration_limit(a->s, task, destination)) {
 			set_migration_queued_reason(a, task, task->destination, destination);
 		} else {
 			begin_migration(a, task);
-			count_active_migration(task, source);
-			count_active_migration(task, destination);
+			occupy_migration_slots(a->m, task, loads, &active);
 		}
 	}
+	free(active.tasks);
 }
 
 /* Concurrent migrations share the host's limit equally. */

@@ -7,6 +7,8 @@
 #include <cmocka.h>
 
 #include "lib/base/credential.h"
+#include "lib/base/limits.h"
+#include "tests/unit/large_cluster.h"
 #include "tests/unit/project_world.h"
 
 #define MINE(body, more) "{'" body "': {'domain': 'mine'" more "}}"
@@ -180,6 +182,76 @@ static void test_migration_of_tenant_cannot_be_throttled_or_pose_as_drain(void *
 	assert_int_equal(query_status("anna", slow), 0);
 }
 
+/* Adds the domains vm10 to vm15 to anna's project, and migrates them from hostA. Returns the first one's task. */
+static const Gantry__Task *migrate_six_domains(const char *user, const char *token)
+{
+	for (unsigned n = 10; n < 16; n++) {
+		fixture_running_domain(f, n, 1, "hostA", "");
+		fixture_okf(f, "{'project_assign': {'project': 'shop', 'domain': 'vm%u'}}", n);
+		fixture_okf(f, "{'by': {'user': '%s', 'token': '%s'}, 'migrate_start': {'domain': 'vm%u'}}", user,
+			    token, n);
+	}
+	return model_domain_task(&f->m, model_domain(&f->m, "vm10"));
+}
+
+static bool is_migrating(const char *domain)
+{
+	const Gantry__Task *task = model_domain_task(&f->m, model_domain(&f->m, domain));
+
+	return task && !model__migration_is_queued(task);
+}
+
+static void test_project_gets_half_of_the_migration_slots(void **state)
+{
+	const Gantry__Task *first = migrate_six_domains("anna", "t");
+
+	assert_true(is_migrating("vm10") && !is_migrating("vm11"));
+	fixture_ok(f, "{'by': {'user': 'bert', 'token': 't'}, 'migrate_start': {'domain': 'victim'}}");
+	assert_true(is_migrating("victim"));
+	assert_int_equal(fixture_set(f, "migration-concurrent", "4"), 0);
+	assert_true(is_migrating("vm11") && !is_migrating("vm12"));
+	fixture_okf(f, "{'migrate_abort': {'task_id': %u, 'reason': 'test'}}", (unsigned)first->id);
+	assert_true(is_migrating("vm12") && !is_migrating("vm13"));
+}
+
+static void test_project_can_use_the_only_migration_slot(void **state)
+{
+	assert_int_equal(fixture_set(f, "migration-concurrent", "1"), 0);
+	migrate_six_domains("anna", "t");
+	assert_true(is_migrating("vm10"));
+}
+
+static void test_root_migrates_domains_of_a_project_in_all_slots(void **state)
+{
+	migrate_six_domains("root", "");
+	assert_true(is_migrating("vm11"));
+}
+
+static void test_cluster_operator_migrates_domains_of_a_project_in_all_slots(void **state)
+{
+	fixture_ok(f, "{'grant_set': {'user': 'anna', 'grant': {'role': 'operator'}}}");
+	migrate_six_domains("anna", "t");
+	assert_true(is_migrating("vm11"));
+}
+
+static void test_queued_migrations_of_a_project_do_not_hold_up_a_drain(void **state)
+{
+	struct large leader = {.mgr = manager_new(), .now_ms = 1000000};
+
+	world_run(f, "anna", DESTROY);
+	migrate_six_domains("anna", "t");
+	fixture_ok(f, "{'host_mode': {'host': 'hostA', 'mode': 'draining', 'drain': {}}}");
+	leader.f = *f;
+	large_members(&leader, SIZE_MAX);
+	large_settle(&leader);
+	manager_free(leader.mgr);
+	*f = leader.f;
+	assert_true(is_migrating("victim") && !is_migrating("vm11"));
+	/* The drain now waits only for the project's migrations, which get its slot. */
+	world_advance_domain(f, model_domain(&f->m, "victim"));
+	assert_true(is_migrating("vm11"));
+}
+
 static void test_naming_own_domain_gives_no_right_of_the_cluster(void **state)
 {
 	assert_int_equal(
@@ -351,6 +423,11 @@ int main(void)
 		TEST(test_restore_avoids_volume_name_that_another_project_has_taken),
 		TEST(test_restore_gets_limits_that_were_set_after_the_backup),
 		TEST(test_migration_of_tenant_cannot_be_throttled_or_pose_as_drain),
+		TEST(test_project_gets_half_of_the_migration_slots),
+		TEST(test_project_can_use_the_only_migration_slot),
+		TEST(test_root_migrates_domains_of_a_project_in_all_slots),
+		TEST(test_cluster_operator_migrates_domains_of_a_project_in_all_slots),
+		TEST(test_queued_migrations_of_a_project_do_not_hold_up_a_drain),
 		TEST(test_naming_own_domain_gives_no_right_of_the_cluster),
 		TEST(test_revert_does_not_bring_back_network_that_was_taken_away),
 		TEST(test_pending_edit_does_not_undo_detach_or_disk_limit),
