@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "clusterd/core/model/access/access_projects.h"
+#include "clusterd/core/model/projects/projects.h"
 #include "lib/cluster/backup_owner.h"
 #include "lib/cluster/repository_kind.h"
 #include "clusterd/core/model/backups/backups_internal.h"
@@ -15,7 +17,8 @@
 
 struct api_repository {
 	LIST_ENTRY(api_repository) of_api;
-	char *user; /* "": root */
+	char *user;		  /* "": root */
+	uint32_t charged_project; /* whose share of the host's queries it uses; 0: none */
 	Gantry__CtlRepositoryRequest *request;
 	struct api *api;
 	struct api_client *client; /* NULL: gone */
@@ -152,12 +155,31 @@ void api__repository_recheck_query(struct api_repository *q, const Gantry__User 
 	api__repository_cancel_query(q);
 }
 
+static uint32_t charged_project_of_query(const struct api_client *client, const char *uuid)
+{
+	const struct model *m = api__model(client->api);
+	const Gantry__Domain *d = model_domain_of_backups(m, uuid);
+
+	return access_charged_project(m, client->user, RIGHT_SNAPSHOT, d ? d->project_id : 0);
+}
+
+static bool refuse_excess_query(struct api_client *client, uint64_t id, bool files, unsigned n, const char *whose)
+{
+	api__send_error(
+		client, id, STATUS(RETRY),
+		"host '%s' is working on %u requests%s for %s, which is the limit: try again when one has ended",
+		client->api->config.host, n, whose, files ? "files of backups" : "repositories");
+	return false;
+}
+
 /* Root's queries are counted apart, so that users cannot keep root out. False: answered. */
-static bool is_below_query_limits(struct api_client *client, uint64_t id, Gantry__BackupVerb verb)
+static bool is_below_query_limits(struct api_client *client, uint64_t id, Gantry__BackupVerb verb, const char *uuid)
 {
 	const bool files = verb == VERB(FILES);
+	const unsigned limit = files ? LIMIT_FILE_RESTORES : LIMIT_REPOSITORY_QUERIES;
+	const uint32_t project = charged_project_of_query(client, uuid);
 	const struct api_repository *q;
-	unsigned all = 0, own = 0;
+	unsigned all = 0, own = 0, of_project = 0;
 
 	LIST_FOREACH(q, &client->api->repository_queries, of_api)
 	{
@@ -165,16 +187,15 @@ static bool is_below_query_limits(struct api_client *client, uint64_t id, Gantry
 			continue;
 		all++;
 		own += client->user && strcmp(q->user, client->user->name) == 0;
+		of_project += project && q->charged_project == project;
 	}
-	const bool full = all >= (files ? LIMIT_FILE_RESTORES : LIMIT_REPOSITORY_QUERIES);
-	if (!full && own < (files ? LIMIT_USER_FILE_RESTORES : LIMIT_USER_REPOSITORY_QUERIES))
-		return true;
-	api__send_error(
-		client, id, STATUS(RETRY),
-		"host '%s' is working on %u requests%s for %s, which is the limit: try again when one has ended",
-		client->api->config.host, full ? all : own, full ? "" : " of yours",
-		files ? "files of backups" : "repositories");
-	return false;
+	if (all >= limit)
+		return refuse_excess_query(client, id, files, all, "");
+	if (own >= (files ? LIMIT_USER_FILE_RESTORES : LIMIT_USER_REPOSITORY_QUERIES))
+		return refuse_excess_query(client, id, files, own, " of yours");
+	if (of_project >= limit / 2)
+		return refuse_excess_query(client, id, files, of_project, " of your project");
+	return true;
 }
 
 /* Finds the domain's uuid; "": the question is about all domains. False: answered. */
@@ -249,7 +270,7 @@ void api__on_repository_request(struct api_client *client, uint64_t id, const Ga
 	job.repository = find_requested_repository(client, id, request);
 	if (!job.repository || !find_backup_domain_uuid(client, id, request, &uuid))
 		return;
-	if (!may_delete_backup(client, id, request, uuid) || !is_below_query_limits(client, id, request->verb))
+	if (!may_delete_backup(client, id, request, uuid) || !is_below_query_limits(client, id, request->verb, uuid))
 		return;
 	job.verb = request->verb;
 	job.keeps_last = !request->force;
@@ -268,6 +289,7 @@ void api__on_repository_request(struct api_client *client, uint64_t id, const Ga
 				     .client = client,
 				     .id = id,
 				     .user = str_dup(client->user ? client->user->name : ""),
+				     .charged_project = charged_project_of_query(client, uuid),
 				     .request = pb_clone(request),
 				     .report = model_repository_report_new(&job),
 				     .whole = request->verb == VERB(SHOW) && !client->user};

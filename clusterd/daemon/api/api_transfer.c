@@ -11,6 +11,7 @@
 #include <strings.h>
 #include <sys/random.h>
 
+#include "clusterd/core/model/access/access_projects.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/image_location.h"
 #include "clusterd/daemon/api/api_internal.h"
@@ -32,7 +33,8 @@ struct transfer {
 	Gantry__CtlUploadBegin *upload; /* NULL: it is an export */
 	Gantry__ImageFile *image;	/* for its command */
 	Gantry__Actor *by;		/* who has begun it */
-	uint32_t project_id;		/* of the volume that is exported */
+	uint32_t project_id;		/* of the volume */
+	uint32_t charged_project;	/* whose share of the host's transfers it uses; 0: none */
 	struct spool_file *file;
 	char sha256[SPOOL_SHA256_CHARS + 1]; /* of a complete upload */
 	bool is_iso, was_read;
@@ -305,33 +307,44 @@ static void propose_volume_transfer_command(struct api_client *client, uint64_t 
 
 /* ---- the beginning */
 
-static int check_volume_transfer_limit(const struct api_client *client, struct err *err)
+static int refuse_excess_transfer(const struct api *api, size_t n, const char *whose, struct err *err)
 {
-	size_t all = 0, own = 0;
-
-	for (const struct transfer *t = client->api->transfers->all; t; t = t->next, all++)
-		own += client_owns_volume_transfer(client, t);
-	if (own < LIMIT_USER_TRANSFERS && all < LIMIT_TRANSFERS)
-		return check_volume_transfer_io_limit(client->api, err);
 	return err_set_status(err, ENOSPC, STATUS(CONSTRAINT),
 			      "%s has %zu uploads and exports%s, which is the limit: delete some, or use another host",
-			      client->api->config.host, all < LIMIT_TRANSFERS ? own : all,
-			      all < LIMIT_TRANSFERS ? " of yours" : "");
+			      api->config.host, n, whose);
+}
+
+static int check_volume_transfer_limit(const struct api_client *client, uint32_t charged_project, struct err *err)
+{
+	size_t all = 0, own = 0, of_project = 0;
+
+	for (const struct transfer *t = client->api->transfers->all; t; t = t->next, all++) {
+		own += client_owns_volume_transfer(client, t);
+		of_project += charged_project && t->charged_project == charged_project;
+	}
+	if (all >= LIMIT_TRANSFERS)
+		return refuse_excess_transfer(client->api, all, "", err);
+	if (own >= LIMIT_USER_TRANSFERS)
+		return refuse_excess_transfer(client->api, own, " of yours", err);
+	if (of_project >= LIMIT_TRANSFERS / 2)
+		return refuse_excess_transfer(client->api, of_project, " of your project", err);
+	return check_volume_transfer_io_limit(client->api, err);
 }
 
 static void on_spool_file_created(const struct transfer_io *s, struct transfer *t, const struct spool_result *result);
 
 /* Returns NULL after it has sent the client an error. */
 static struct transfer *begin_volume_upload_or_download(struct api_client *client, uint64_t id, const char *pool,
-							const char *name, uint64_t size_bytes)
+							const char *name, uint32_t project_id, uint64_t size_bytes)
 {
 	struct api *api = client->api;
+	uint32_t charged_project = access_charged_project(api__model(api), client->user, RIGHT_STORAGE, project_id);
 	uint64_t check_ms = api->config.transfer_idle_ms / CHECKS_PER_IDLE;
 	char uuid[UUID_CHARS + 1];
 	struct err err = {0};
 	uint8_t random[16];
 	struct transfer *t;
-	int rc = check_volume_transfer_limit(client, &err);
+	int rc = check_volume_transfer_limit(client, charged_project, &err);
 
 	if (rc == 0 && getrandom(random, sizeof(random), 0) != sizeof(random))
 		rc = err_set_status(&err, EIO, STATUS(FAILED), "no random numbers for the ID of a transfer");
@@ -341,6 +354,8 @@ static struct transfer *begin_volume_upload_or_download(struct api_client *clien
 	}
 	uuid_make(random, uuid);
 	t = mem_alloc(sizeof(*t));
+	t->project_id = project_id;
+	t->charged_project = charged_project;
 	t->by = api__request_actor(client);
 	t->image = PB_NEW(Gantry__ImageFile, gantry__image_file__init);
 	t->shown = PB_NEW(Gantry__Transfer, gantry__transfer__init);
@@ -457,7 +472,7 @@ static void on_volume_upload_request(struct api_client *client, uint64_t id, con
 		   check_forwarded_upload(client, c, &err) < 0 ||
 		   check_pool_space_for_upload(client->api, c, &err) < 0) {
 		api__send_error(client, id, (Gantry__Status)err.status, "%s", err.text);
-	} else if ((t = begin_volume_upload_or_download(client, id, c->pool, c->name, c->size_bytes))) {
+	} else if ((t = begin_volume_upload_or_download(client, id, c->pool, c->name, c->project_id, c->size_bytes))) {
 		t->upload = pb_clone(c);
 	}
 }
@@ -517,7 +532,7 @@ static void propose_volume_import(struct api_client *client, uint64_t id, struct
 	body.volume = &volume;
 	command.body_case = GANTRY__COMMAND__BODY_VOLUME_CREATE;
 	command.volume_create = &body;
-	command.project_id = t->upload->project_id;
+	command.project_id = t->project_id;
 	t->shown->state = STATE(IMPORTING);
 	pb_set_string(&t->shown->reason, NULL);
 	propose_volume_transfer_command(client, id, t, &command);
@@ -561,8 +576,8 @@ static void on_volume_download_request(struct api_client *client, uint64_t id, c
 		api__send_error(client, id, STATUS(BAD_DATA), "invalid format '%.40s': use qcow2 or raw", format);
 	} else if (raw && c->compress) {
 		api__send_error(client, id, STATUS(BAD_DATA), "only qcow2 can be compressed");
-	} else if ((t = begin_volume_upload_or_download(client, id, c->pool, c->name, max_exported_image_bytes(v)))) {
-		t->project_id = v->project_id;
+	} else if ((t = begin_volume_upload_or_download(client, id, c->pool, c->name, v->project_id,
+							max_exported_image_bytes(v)))) {
 		t->shown->state = STATE(EXPORTING);
 		t->shown->file = is_iso && raw ? str_dup(v->name) : str_printf("%s.%s", v->name, format);
 		pb_set_string(&t->image->format, format);

@@ -207,6 +207,99 @@ static void test_upload_with_invalid_name_checksum_or_size_is_rejected(void **st
 	upload(ROOT, "a", "");
 }
 
+/* The users s0 to s2 have the project shop, and m0 has mail. A user's name is also the token. */
+static void add_tenants(void)
+{
+	static const char *const users[] = {"s0", "s1", "s2", "m0"};
+	char hash[CREDENTIAL_HEX + 1];
+
+	happen("{'repository_create': {'repository': {'name': 'nas', 'url': 'dir:/nas', 'key': '" SHA256_OF_ABC "'}}}");
+	for (int i = 0; i < 2; i++) {
+		const char *name = i ? "mail" : "shop";
+
+		happen("{'project_create': {'project': {'name': '%s', 'pools': ['vms'], 'repositories': ['nas']}}}",
+		       name);
+		happen("{'project_id': %d, 'domain_create': {'spec': {'name': '%s', 'memory_bytes': 67108864, 'vcpus': "
+		       "1, "
+		       "'uuid': '00000000-0000-4000-8000-00000000000%d'}}}",
+		       i + 1, name, i);
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(users); i++) {
+		credential_hash(users[i], hash);
+		happen("{'user_set': {'name': '%s', 'is_new': true}}", users[i]);
+		happen("{'grant_set': {'user': '%s', 'project': '%s', 'grant': {'role': 'admin'}}}", users[i],
+		       *users[i] == 's' ? "shop" : "mail");
+		happen("{'token_create': {'token': {'name': 't%zu', 'user': '%s', 'hash': '%s'}, 'valid_ms': %lld}}", i,
+		       users[i], hash, (long long)INT64_MAX);
+	}
+}
+
+static void test_project_gets_half_of_the_transfers(void **state)
+{
+	add_tenants();
+	happen("{'project_id': 1, 'volume_create': {'volume': {'pool': 'vms', 'name': 'disk', 'size_bytes': 512, "
+	       "'host': 'hostA'}}}");
+	end_task("disk", true);
+	for (int i = 0; i < LIMIT_TRANSFERS / 2; i++) {
+		_cleanup_free_ char *name = str_printf("disk%d", i);
+
+		upload(i % 2 ? "s0" : "s1", name, "");
+	}
+	send_request("s2", "{'upload_begin': {'pool': 'vms', 'name': 'a', 'size_bytes': 3}}");
+	EXPECT_ERROR(&c, CONSTRAINT, "of your project, which is the limit");
+	send_request("s2", "{'export_begin': {'pool': 'vms', 'name': 'disk'}}");
+	EXPECT_ERROR(&c, CONSTRAINT, "of your project, which is the limit");
+	upload("m0", "a", "");
+	send_request(SECRET, "{'export_begin': {'pool': 'vms', 'name': 'disk'}}");
+	transfer();
+}
+
+/* Sends a query on a new connection. Returns whether clusterd has started a process for it. */
+static bool starts_query(struct client *client, const char *token, Gantry__BackupVerb verb, const char *domain)
+{
+	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
+	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
+	const void *newest = LIST_FIRST(&w.api->repository_queries);
+
+	request.verb = verb;
+	request.repository = (char *)"nas";
+	request.domain = (char *)domain;
+	m.body_case = GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST;
+	m.repository_request = &request;
+	open_unix(client);
+	request_as(client, token, &m);
+	UNTIL(client->n || LIST_FIRST(&w.api->repository_queries) != newest);
+	return !client->n;
+}
+
+static void test_project_gets_half_of_the_file_restores_and_repository_queries(void **state)
+{
+	const Gantry__BackupVerb files = GANTRY__BACKUP_VERB__BACKUP_VERB_FILES,
+				 list = GANTRY__BACKUP_VERB__BACKUP_VERB_LIST;
+	_cleanup_free_ char *program = str_printf("%s/gantry-backup", w.dir),
+			    *path = str_printf("%s:%s", w.dir, getenv("PATH"));
+	static struct client clients[LIMIT_REPOSITORY_QUERIES];
+	struct client *next = clients;
+	int fd = creat(program, 0700);
+
+	dprintf(fd, "#!/bin/sh\ncat >/dev/null\n");
+	close(fd);
+	setenv("PATH", path, 1);
+	add_tenants();
+	for (int i = 0; i < LIMIT_FILE_RESTORES / 2; i++)
+		assert_true(starts_query(next++, i % 2 ? "s0" : "s1", files, "shop"));
+	assert_false(starts_query(next, "s2", files, "shop"));
+	EXPECT_ERROR(next++, RETRY, "of your project");
+	assert_true(starts_query(next++, "m0", files, "mail"));
+	assert_true(starts_query(next++, SECRET, files, "shop"));
+	for (int i = LIMIT_FILE_RESTORES / 2; i < LIMIT_REPOSITORY_QUERIES / 2; i++)
+		assert_true(starts_query(next++, i % 2 ? "s0" : "s1", list, ""));
+	assert_false(starts_query(next++, "s2", list, ""));
+	assert_true(starts_query(next++, "m0", list, ""));
+	while (next > clients)
+		drop_client(--next);
+}
+
 static void test_idle_image_upload_is_deleted_after_timeout(void **state)
 {
 	_cleanup_free_ char *path = str_printf("%s/" UUID, w.path[P_TRANSFERS]);
@@ -269,6 +362,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_image_upload_is_writable_only_by_owner_who_still_has_permission,
 						begin, end),
 		cmocka_unit_test_setup_teardown(test_upload_with_invalid_name_checksum_or_size_is_rejected, begin, end),
+		cmocka_unit_test_setup_teardown(test_project_gets_half_of_the_transfers, begin, end),
+		cmocka_unit_test_setup_teardown(test_project_gets_half_of_the_file_restores_and_repository_queries,
+						begin, end),
 		cmocka_unit_test_setup_teardown(test_idle_image_upload_is_deleted_after_timeout, begin, end),
 		cmocka_unit_test_setup_teardown(test_deleted_volume_export_keeps_its_file_until_task_ends, begin, end),
 		cmocka_unit_test(test_upload_finishing_after_api_shutdown_does_not_crash_clusterd),
