@@ -14,6 +14,7 @@
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
+#include "clusterd/core/model/volumes/volume_event.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/paths.h"
 #include "lib/cluster/derived.h"
@@ -139,7 +140,7 @@ static void release_detached_replicas(struct model_apply *a, const Gantry__Volum
 		model__mark_host_dirty(a);
 		if (deletes)
 			continue;
-		model__log_event(a, WARNING, "volume", v->name, "replica-left",
+		LOG_VOLUME_EVENT(a, WARNING, v, "replica-left",
 				 "the replica of %s/%s stays on %s: 'clusterctl vol adopt' there makes a volume of it",
 				 v->pool, v->name, left->host);
 		PB_REMOVE(a->s, former_replicas, i);

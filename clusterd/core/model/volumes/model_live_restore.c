@@ -2,6 +2,7 @@
  * the backup while the guest runs. Until then it needs the backup, its repository and a QEMU that knows both, so
  * nothing else may read it or move it. It stays so when the domain stops or its host dies, and is filled further by the
  * next start. */
+#include "clusterd/core/model/volumes/volume_event.h"
 #include "lib/cluster/derived.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
@@ -75,8 +76,8 @@ int model__live_restore_report(struct model_apply *a, Gantry__Volume *v, const G
 		return 0;
 	}
 	model__note_skipped_damage(a, task, c);
-	model__log_event(a, INFO, "volume", v->name, "volume-filled", "%s/%s is completely restored from %s", v->pool,
-			 v->name, v->backup->repository);
+	LOG_VOLUME_EVENT(a, INFO, v, "volume-filled", "%s/%s is completely restored from %s", v->pool, v->name,
+			 v->backup->repository);
 	/* Plans may delete the backup now. */
 	model__recount_backups(model_domain_by_uuid(a->m, v->backup->domain_uuid), v->backup->repository);
 	gantry__backup_part__free_unpacked(v->backup, NULL);

@@ -7,6 +7,7 @@
  * replica. */
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
+#include "clusterd/core/model/volumes/volume_event.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/cluster/condition.h"
@@ -101,8 +102,8 @@ static void rebuild_secondary(struct model_apply *a, Gantry__Volume *v)
 	v->replica->partial = true;
 	model__replica_status_reset(a, v->replica_set->secondary);
 	model__set_secondary_state(a, v, SECONDARY(OLD), "it is being rebuilt");
-	model__log_event(a, INFO, "volume", v->name, "replica-rebuilding",
-			 "the replica of %s/%s on %s is rebuilt from %s", v->pool, v->name, v->replica->host, v->host);
+	LOG_VOLUME_EVENT(a, INFO, v, "replica-rebuilding", "the replica of %s/%s on %s is rebuilt from %s", v->pool,
+			 v->name, v->replica->host, v->host);
 }
 
 static void apply_transition(struct model_apply *a, Gantry__Volume *v, enum transition transition)
@@ -367,7 +368,7 @@ int model__volume_promote(struct model_apply *a, const Gantry__CmdVolumePromote 
 	}
 	model__volume_condition_set(a, v, CONDITION(REPLICA_DAMAGED), "");
 	model__replicas_changed(a, v);
-	model__log_event(a, WARNING, "volume", v->name, "replica-old-used",
+	LOG_VOLUME_EVENT(a, WARNING, v, "replica-old-used",
 			 "%s/%s has the content of its replica on %s now, as an administrator has decided", v->pool,
 			 v->name, v->host);
 	return 0;

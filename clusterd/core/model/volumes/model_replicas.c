@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "clusterd/core/model/migrations/migrations_internal.h"
+#include "clusterd/core/model/volumes/volume_event.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/domains/domains_internal.h"
@@ -415,8 +416,8 @@ static void replace_secondary_replica(struct model_apply *a, Gantry__Volume *v, 
 {
 	bool whole = v->replica && !v->replica->partial, is_there = false;
 
-	model__log_event(a, INFO, "volume", v->name, "replica-placed", "%s gets a replica of %s/%s%s%s", host, v->pool,
-			 v->name, v->replica ? " instead of " : "", v->replica ? v->replica->host : "");
+	LOG_VOLUME_EVENT(a, INFO, v, "replica-placed", "%s gets a replica of %s/%s%s%s", host, v->pool, v->name,
+			 v->replica ? " instead of " : "", v->replica ? v->replica->host : "");
 	for (size_t i = 0; i < a->s->n_former_replicas && !is_there; i++) {
 		is_there = a->s->former_replicas[i] == find_leftover_replica(a->m, v->pool, v->name, host);
 		if (is_there)
@@ -572,9 +573,8 @@ void model__swap_replica_roles(struct model_apply *a, Gantry__Volume *v)
 	if (stale)
 		model__set_secondary_state(a, v, SECONDARY(OLD), stale);
 	v->replica->intact = stale && !diskless;
-	model__log_event(a, INFO, "volume", v->name, "replica-switched",
-			 "%s/%s is written on %s now, and replicated to %s", v->pool, v->name, v->host,
-			 v->replica->host);
+	LOG_VOLUME_EVENT(a, INFO, v, "replica-switched", "%s/%s is written on %s now, and replicated to %s", v->pool,
+			 v->name, v->host, v->replica->host);
 }
 
 void model__replicas_make_primary(struct model_apply *a, const Gantry__DomainSpec *spec, const char *host,
@@ -645,8 +645,8 @@ void model__replicas_drop_host(struct model_apply *a, const char *host)
 			set->diskless = false;
 			pb_set_string(&v->host, v->replica->host);
 			if (v->replica->state == SECONDARY(OLD))
-				model__log_event(
-					a, WARNING, "volume", v->name, "replica-old-used",
+				LOG_VOLUME_EVENT(
+					a, WARNING, v, "replica-old-used",
 					"%s/%s has the old content of its replica on %s now, because %s is removed",
 					v->pool, v->name, v->host, host);
 		}
@@ -789,8 +789,8 @@ static void on_replica_created(struct model_apply *a, Gantry__Volume *v, const G
 		on_replica_state_changed(a, v);
 		return;
 	}
-	model__log_event(a, ERROR, "volume", v->name, "replica-failed", "%s could not create its replica of %s/%s: %s",
-			 c->host, v->pool, v->name, c->reason);
+	LOG_VOLUME_EVENT(a, ERROR, v, "replica-failed", "%s could not create its replica of %s/%s: %s", c->host,
+			 v->pool, v->name, c->reason);
 	gantry__volume_replica__free_unpacked(v->replica, NULL);
 	v->replica = NULL;
 	model__mark_host_dirty(a);

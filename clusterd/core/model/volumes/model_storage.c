@@ -10,6 +10,7 @@
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/projects/projects.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
+#include "clusterd/core/model/volumes/volume_event.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/uuid.h"
 #include "lib/cluster/ceph_location.h"
@@ -951,7 +952,7 @@ static void forget_lost_volume(struct model_apply *a, Gantry__Volume *v)
 
 	if (task && task->state == TASK(RUNNING))
 		model__task_end(a, task, TASK(FAILED), WHY(a, VOLUME_FORGOTTEN));
-	model__log_event(a, WARNING, "volume", v->name, "volume-forgotten",
+	LOG_VOLUME_EVENT(a, WARNING, v, "volume-forgotten",
 			 "volume %s/%s is forgotten; what may be left of it was not touched", v->pool, v->name);
 	if (v->replica)
 		gantry__volume_replica__free_unpacked(v->replica, NULL);

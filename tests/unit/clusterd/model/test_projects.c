@@ -321,6 +321,28 @@ static void test_history_and_reasons_do_not_show_other_projects(void **state)
 	assert_false(world_shows(f, "anna", "victim"));
 }
 
+static void test_tenant_sees_events_about_replicas_of_own_volume(void **state)
+{
+	const Gantry__Volume *v;
+
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'safe', 'target': '/safe', 'replicas': 2}}}");
+	world_run(f, "root",
+		  "{'volume_create': {'volume': {'pool': 'safe', 'name': 'data', 'host': 'hostA', 'size_bytes': " MIB_64
+		  "}}}");
+	v = model_volume(&f->m, "safe", "data");
+	fixture_ok(f, "{'project_assign': {'project': 'shop', 'volume': 'safe/data'}}");
+	fixture_okf(f,
+		    "{'epoch': 1, 'replica_place': {'pool': 'safe', 'volume': 'data', 'host': 'hostC', 'instead_of': "
+		    "'%s'}}",
+		    v->replica ? v->replica->host : "");
+	fixture_okf(
+		f,
+		"{'volume_report': {'pool': 'safe', 'name': 'data', 'host': 'hostC', 'task_id': %u, 'reason': 'test'}}",
+		(unsigned)v->replica->id);
+	assert_true(world_shows(f, "anna", "replica-placed") && world_shows(f, "anna", "replica-failed"));
+	assert_false(world_shows(f, "bert", "safe/data"));
+}
+
 static void test_priority_and_limits_need_their_own_right(void **state)
 {
 	static const char *const commands[] = {
@@ -434,6 +456,7 @@ int main(void)
 		TEST(test_pending_edit_does_not_capture_later_volume_of_another_project),
 		TEST(test_delayed_request_does_not_hit_namesake_of_another_project),
 		TEST(test_history_and_reasons_do_not_show_other_projects),
+		TEST(test_tenant_sees_events_about_replicas_of_own_volume),
 		TEST(test_priority_and_limits_need_their_own_right),
 		TEST(test_assigned_domain_takes_volumes_and_snapshots_along),
 		TEST(test_project_survives_renames_and_inherits_no_namesakes),
