@@ -53,7 +53,7 @@ const char *placement_unreachable_pool(const struct model *m, const Gantry__Host
 
 const char *placement_unavailable_network(const Gantry__Host *h, const Gantry__DomainSpec *spec)
 {
-	for (size_t i = 0; i < h->n_lost_networks; i++)
+	for (size_t i = 0; i < h->n_lost_networks && !spec->isolated; i++)
 		for (size_t k = 0; k < spec->n_nics; k++)
 			if (model_str_equal(spec->nics[k]->bridge, h->lost_networks[i]))
 				return h->lost_networks[i];

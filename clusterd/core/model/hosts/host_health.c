@@ -34,7 +34,7 @@ static bool is_network_cut_off(const Gantry__Host *h, const char *network)
 
 static bool uses_network(const Gantry__DomainSpec *spec, const char *network)
 {
-	for (size_t i = 0; i < spec->n_nics; i++)
+	for (size_t i = 0; i < spec->n_nics && !spec->isolated; i++)
 		if (model_str_equal(spec->nics[i]->bridge, network))
 			return true;
 	return false;

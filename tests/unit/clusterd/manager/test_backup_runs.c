@@ -453,6 +453,23 @@ static void test_restore_test_domain_is_isolated(void **state)
 	}
 }
 
+static void test_restore_test_needs_no_default_bridge(void **state)
+{
+	json_t *json = fixture_json("{\"name\": \"copy\", \"isolated\": true, \"nics\": [{}]}");
+	Gantry__DomainSpec *spec = fixture_message(json, &gantry__domain_spec__descriptor);
+	struct fixture f;
+
+	start_with_objective(&f);
+	for (size_t i = 0; i < f.m.state->n_hosts; i++)
+		pb_string_append(&f.m.state->hosts[i]->lost_networks, &f.m.state->hosts[i]->n_lost_networks, "");
+	assert_non_null(model_choose_restore_test_host(&f.m, spec));
+	spec->isolated = false;
+	assert_null(model_choose_restore_test_host(&f.m, spec));
+	gantry__domain_spec__free_unpacked(spec, NULL);
+	json_decref(json);
+	fixture_end(&f);
+}
+
 /* What the leader alone may do, and only while it tries this backup. */
 static void test_only_leader_may_start_restore_test_and_only_without_network(void **state)
 {
@@ -595,6 +612,7 @@ int main(void)
 		cmocka_unit_test(test_unreadable_backup_violates_recovery_objective),
 		cmocka_unit_test(test_restore_test_is_preempted_when_capacity_is_needed),
 		cmocka_unit_test(test_restore_test_domain_is_isolated),
+		cmocka_unit_test(test_restore_test_needs_no_default_bridge),
 		cmocka_unit_test(test_only_leader_may_start_restore_test_and_only_without_network),
 		cmocka_unit_test(test_restore_test_does_not_use_ha_reserve),
 		cmocka_unit_test(test_domain_cannot_be_renamed_to_selector),
