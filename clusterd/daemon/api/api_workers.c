@@ -57,10 +57,10 @@ void api__classify_remote_client(struct api_client *client, const Gantry__CtlMes
 
 static void refuse_root_of_worker(struct api_client *client, uint64_t id, const char *worker)
 {
-	_cleanup_free_ char *why =
-		str_printf("host %s is a worker, whose root is no administrator of the cluster: run this on a member, "
-			   "or put a token into GANTRY_TOKEN ('clusterctl token create' on a member)",
-			   worker);
+	_cleanup_free_ char *why = str_printf(
+		"host %s is a worker, whose root is no administrator of the cluster: %s, "
+		"or put a token into GANTRY_TOKEN ('clusterctl token create' on a member)",
+		worker, client->remote && !client->unprivileged ? "leave out --host" : "run this on a member");
 
 	api__audit_request(client, STATUS(PERMISSION), why);
 	api__send_error(client, id, STATUS(PERMISSION), "%s", why);

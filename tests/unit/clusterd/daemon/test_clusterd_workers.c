@@ -85,6 +85,23 @@ static void test_joining_worker_gets_member_list_but_no_keys(void **state)
 	drop_client(&local);
 }
 
+static void test_worker_does_not_tell_root_of_a_member_to_use_a_member(void **state)
+{
+	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
+	struct client local, c;
+
+	join_worker(&local);
+	model_host(&w.model, "hostZ")->worker = false;
+	open_tls(&c, w.host_z);
+	w.api->config.worker = true;
+	REQUEST(&c, 1, REPOSITORY_REQUEST, repository_request, &request);
+	EXPECT_ERROR(&c, PERMISSION, "leave out --host");
+	REQUEST(&local, 3, REPOSITORY_REQUEST, repository_request, &request);
+	EXPECT_ERROR(&local, PERMISSION, "run this on a member");
+	drop_client(&c);
+	drop_client(&local);
+}
+
 static void test_worker_cannot_impersonate_another_host(void **state)
 {
 	Gantry__CtlLink link = GANTRY__CTL_LINK__INIT;
@@ -337,6 +354,7 @@ int main(void)
 #define T(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 		cmocka_unit_test(test_corrupt_worker_config_file_is_rejected),
 		T(test_joining_worker_gets_member_list_but_no_keys),
+		T(test_worker_does_not_tell_root_of_a_member_to_use_a_member),
 		T(test_worker_cannot_impersonate_another_host),
 		T(test_each_request_with_only_a_workers_certificate_is_denied),
 		T(test_key_of_replaced_member_is_refused_and_its_connection_ends),
