@@ -85,7 +85,7 @@ static void test_joining_worker_gets_member_list_but_no_keys(void **state)
 	drop_client(&local);
 }
 
-static void test_worker_does_not_tell_root_of_a_member_to_use_a_member(void **state)
+static void test_worker_does_not_refer_root_of_a_member_to_a_member(void **state)
 {
 	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
 	struct client local, c;
@@ -354,7 +354,7 @@ int main(void)
 #define T(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 		cmocka_unit_test(test_corrupt_worker_config_file_is_rejected),
 		T(test_joining_worker_gets_member_list_but_no_keys),
-		T(test_worker_does_not_tell_root_of_a_member_to_use_a_member),
+		T(test_worker_does_not_refer_root_of_a_member_to_a_member),
 		T(test_worker_cannot_impersonate_another_host),
 		T(test_each_request_with_only_a_workers_certificate_is_denied),
 		T(test_key_of_replaced_member_is_refused_and_its_connection_ends),
