@@ -841,7 +841,7 @@ int model__replicas_check_host_removal(struct model_apply *a, const char *host, 
 		if (!d->replica)
 			continue;
 		if (dead && model_str_equal(d->replica->host, host)) {
-			if (!lost && model__async_replica_check_delete(a, d, "--yes gives it up"))
+			if (!lost && model__async_replica_check_delete(a, d, "'host delete --yes' gives it up"))
 				return (int)a->result->status;
 		} else if (model_str_equal(d->replica->host, host) || model_str_equal(d->replica->from, host)) {
 			/* The --yes of a removal only confirms the loss of what a dead host has. */

@@ -668,7 +668,7 @@ int model__check_host_has_no_last_replica(struct model_apply *a, const char *hos
 				a, set->diskless ? STATUS(CONSTRAINT) : STATUS(NEEDS_FORCE),
 				"host '%s' has the last replica of volume '%s/%s', as that on %s has failed: %s", host,
 				v->pool, v->name, v->host,
-				set->diskless ? "stop its domain first" : "--yes gives it up");
+				set->diskless ? "stop its domain first" : "'host delete --yes' gives it up");
 	}
 	return 0;
 }
