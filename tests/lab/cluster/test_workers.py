@@ -88,11 +88,11 @@ def test_worker_has_no_corosync_no_log_and_no_keys(cluster):
 
 
 def test_worker_refers_member_only_commands_to_members(cluster):
-    for args in (["token"], ["backup", "/run/backup"], ["recover", "hostA", "--yes"]):
+    backup = ["backup", "/run/backup", cluster.passphrase("hostD")]
+    for args in (["token"], backup, ["recover", "hostA", "--yes"]):
         done = cluster.ctl("cluster", *args, host="hostD", check=False)
         assert_refused(done, Status.CONSTRAINT, "hostD", "hostA, hostB, hostC")
-    done = cluster.ctl("--host", host_address("hostA"), "cluster", "backup", "/run/backup", cluster.passphrase("hostD"),
-                       host="hostD", check=False)
+    done = cluster.ctl("--host", host_address("hostA"), "cluster", *backup, host="hostD", check=False)
     assert_refused(done, Status.PERMISSION, "hostD", "worker")
 
 
