@@ -6,7 +6,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "clusterd/core/model/access/access_worker.h"
 #include "lib/base/deadlines.h"
@@ -363,8 +362,10 @@ bool node__admit_worker_message(struct node *n, uint32_t worker, size_t len)
 	if (!find_served_worker_host(n, worker))
 		return false;
 	rate = find_or_add_worker_rate(&n->serve, worker);
+	if (rate->paid_ms < n->now_ms)
+		rate->paid_ms = n->now_ms;
 	if (rate->paid_ms < n->now_ms + MESSAGE_BURST_MS) {
-		rate->paid_ms = MAX(rate->paid_ms, n->now_ms) + MESSAGE_COST_MS + len / MESSAGE_BYTES_PER_MS;
+		rate->paid_ms += MESSAGE_COST_MS + len / MESSAGE_BYTES_PER_MS;
 		return true;
 	}
 	h = model_host_by_node_id(&n->model, worker);

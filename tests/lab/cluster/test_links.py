@@ -72,7 +72,8 @@ def test_connect_timeout_is_reported_as_unavailable(cluster):
 def test_commands_continue_while_a_link_is_cut(cluster, tmp_path, link, hosts):
     wait_knet_connected(cluster, MEMBERS, 2)
     wait_links_down(cluster)
-    load, acked, began = LogLoad(cluster.lab), tmp_path / "acked", time.time() * 1000
+    load = LogLoad(cluster.lab, token=cluster.admin_token())  # for the worker
+    acked, began = tmp_path / "acked", time.time() * 1000
     name = f"cut{link}-{len(hosts)}"
     load.start("--clients", 4, "--seconds", 4, "--name", name, "--acked", acked)
     try:

@@ -69,9 +69,10 @@ def test_each_lab_file_belongs_to_exactly_one_suite():
     assert sorted(listed) == sorted((TREE / suites.LAB).rglob("test_*.py"))
 
 
-def test_summary_says_where_a_unit_test_has_failed(capsys):
+def test_summary_reports_where_a_unit_test_has_failed(capsys):
     case = "<testcase><failure/><system-err>noise\n[   LINE   ] --- test_a.c:7: error</system-err></testcase>"
-    suites.summarize([ElementTree.fromstring(f'<testsuites name="a"><testsuite time="1">{case}</testsuite></testsuites>')])
+    report = f'<testsuites name="a"><testsuite time="1">{case}</testsuite></testsuites>'
+    suites.summarize([ElementTree.fromstring(report)])
     summary = capsys.readouterr().out
     assert "test_a.c:7" in summary and "noise" not in summary
 
