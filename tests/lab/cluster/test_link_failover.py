@@ -180,13 +180,17 @@ def test_overlay_network_takes_the_next_link(cluster):
     cluster.ctl("net", "create", "inner", "isolated")
     bridge = f"gnet{cluster.json('net', 'show', 'inner')['number']}"
     hosts, show = ("hostA", WORKER), ["ip", "-o", "link"]
+    in_guest = ["nsenter", "--net=/run/netns/guest"]
     wait_until("both have the bridge", lambda: all(bridge in cluster.lab.exec(host, show).stdout for host in hosts), 30)
     for number, host in enumerate(hosts, 1):
-        port = f"link add near type veth peer far\nlink set far master {bridge} up\nlink set near up\n"
-        cluster.lab.exec(host, ["ip", "-batch", "-"], input=f"{port}addr add 10.9.0.{number}/24 dev near\n")
+        # A namespace stands for a guest: the host itself accepts nothing from an overlay.
+        port = f"netns add guest\nlink add far type veth peer near netns guest\nlink set far master {bridge} up\n"
+        cluster.lab.exec(host, ["ip", "-batch", "-"], input=port)
+        address = f"link set near up\naddr add 10.9.0.{number}/24 dev near\n"
+        cluster.lab.exec(host, [*in_guest, "ip", "-batch", "-"], input=address)
 
     def is_reachable():
-        connect = ["timeout", "1", "bash", "-c", ": < /dev/tcp/10.9.0.2/1"]
+        connect = [*in_guest, "timeout", "1", "bash", "-c", ": < /dev/tcp/10.9.0.2/1"]
         return "refused" in cluster.lab.exec("hostA", connect, check=False).stderr
 
     wait_until("the overlay works", is_reachable, 30)
