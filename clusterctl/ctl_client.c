@@ -30,7 +30,7 @@ struct ctl_client {
 	size_t n_inbox;
 	uint64_t next_id, seq;
 	char id[CLIENT_ID_CHARS + 1];
-	bool interrupted, timer_fired;
+	bool interrupted;
 	uint32_t refused_change; /* CommandResult.change of the last refusal */
 	bool overtaken;		 /* CommandResult.overtaken of it */
 };
@@ -56,9 +56,10 @@ void ctl_client_interrupt(struct ctl_client *c)
 	c->interrupted = true;
 }
 
+/* The timer may be due before the loop polls, which would then wait without a deadline. */
 static void on_ctl_deadline_timer(uv_timer_t *timer)
 {
-	((struct ctl_client *)timer->data)->timer_fired = true;
+	uv_stop(timer->loop);
 }
 
 static int make_random_client_id(struct ctl_client *c, struct err *err)
@@ -94,7 +95,7 @@ int ctl_client_new(const struct ctl_options *options, struct ctl_client **ret, s
 	uv_timer_init(&c->loop, &c->timer);
 	uv_signal_init(&c->loop, &c->sigint);
 	uv_signal_init(&c->loop, &c->sigterm);
-	c->timer.data = c->sigint.data = c->sigterm.data = c;
+	c->sigint.data = c->sigterm.data = c;
 	uv_signal_start(&c->sigint, interrupt_cli_on_signal, SIGINT);
 	uv_signal_start(&c->sigterm, interrupt_cli_on_signal, SIGTERM);
 	/* These handles must not keep the loop running on their own. */

@@ -661,9 +661,33 @@ static void test_failed_prediction_does_not_abort_drain(void **state)
 	assert_int_equal(f.n_proposed, 0);
 }
 
+static void delay_loop(uv_timer_t *timer)
+{
+	++*(int *)timer->data;
+	uv_sleep(60);
+	uv_update_time(timer->loop);
+}
+
+/* The timer's repetition would end a poll that has missed the deadline. */
+static void test_wait_ends_if_its_deadline_passes_before_the_loop_polls(void **state)
+{
+	struct ctl_client *c;
+	int calls = 0;
+	uv_timer_t timer = {.data = &calls};
+
+	assert_int_equal(ctl_client_new(&(struct ctl_options){0}, &c, NULL), 0);
+	uv_timer_init(ctl_client_get_event_loop(c), &timer);
+	uv_timer_start(&timer, delay_loop, 0, 20000);
+	assert_int_equal(ctl_sleep(c, 50, NULL), 0);
+	assert_true(calls <= 1);
+	uv_close((uv_handle_t *)&timer, NULL);
+	ctl_client_free(c);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_wait_ends_if_its_deadline_passes_before_the_loop_polls),
 		cmocka_unit_test(test_request_is_retried_with_same_id_after_lost_reply),
 		cmocka_unit_test(test_clusterctl_retries_command_after_transient_error),
 		cmocka_unit_test(test_rejected_command_is_not_retried),
