@@ -304,7 +304,7 @@ char *takeover_hand_back_config(const struct source *s, struct machine *m, const
 				      "maxvcpus",	  "vif",	  "disk",
 				      "gantry_autostart", "gantry_notes", "gantry_protected",
 				      "gantry_isolated",  "gantry_accel", "gantry_machine",
-				      "gantry_cpu",	  "tpm"};
+				      "gantry_cpu",	  "tpm",	  "ms_vm_genid"};
 	const ProtobufCMessageDescriptor *kind = &gantry__domain_spec__descriptor;
 	Gantry__DomainSpec *was = spec_with_original_network_names(m, m->spec),
 			   *now = spec_with_original_network_names(m, spec);
