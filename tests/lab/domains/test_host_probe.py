@@ -63,7 +63,7 @@ def sh(cluster, script, host=HOST):
 def install_qemu(cluster, version="", identity=""):
     """Replaces the program as dpkg does."""
     cluster.put_file(HOST, f"{QEMU}.new", WRAPPER.format(home=HOME, calls=CALLS, version=version, identity=identity))
-    sh(cluster, f"chmod +x {QEMU}.new; mv {QEMU}.new {QEMU}")
+    sh(cluster, f"chmod 700 {QEMU}.new; mv {QEMU}.new {QEMU}")  # the next agent would change a wider mode in HOME
 
 
 def configure(cluster, accel):

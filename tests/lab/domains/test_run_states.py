@@ -137,6 +137,7 @@ def test_suspended_guest_sleeps_until_it_is_woken_or_shut_down(cluster, guest):
     name = guest(bare=False, memory=160)
 
     def suspend():
+        cluster.console(name, "echo AWA''KE", "AWAKE")  # until then its UART drops input
         cluster.console(name, "echo SLE''EP; (sleep 1; echo mem > /sys/power/state) &", "SLEEP", again=90)
         finding(cluster, name, f"clusterctl trigger {name} s3resume")
 

@@ -181,9 +181,10 @@ def test_tpm_follows_its_volume_to_another_pool(cluster):
     cluster.ctl("vol", "move", f"{POOL}/moves", "own", timeout=300)
     new = Path(cluster.lab.host_path("hostA", f"/var/lib/gantry/own/{old.name}"))
     wait_until("the old store is deleted", lambda: not old.exists(), 60)
-    written = newest(new.read_bytes())[0]
-    cluster.ctl("trigger", "moves", "reset")
-    wait_until("the TPM writes to the new store", lambda: newest(new.read_bytes())[0] > written + 1, 60)
+    for _ in range(2):  # the first write may be the one that follows any move
+        written = newest(new.read_bytes())[0]
+        cluster.ctl("trigger", "moves", "reset")
+        wait_until("the TPM writes to the new store", lambda last=written: newest(new.read_bytes())[0] > last, 60)
     cluster.ctl("destroy", "moves")
     assert identity(new, key) == first
 
