@@ -271,8 +271,8 @@ unit_tests = {
 
 # Lab tests run these, with a Ceph cluster, an NFS server or another kernel. test_ceph can do nothing without.
 in_the_lab = ['test_ceph', 'test_numa', 'test_pool_fs', 'test_port_filter', 'test_resources', 'test_storage_async']
-# These need a CPU to themselves: both ends of 128 TLS handshakes must end within the product's timeout.
-alone = ['test_rpc_tls']
+# These need a CPU to themselves: both ends of their TLS connections must keep the product's timeouts.
+alone = ['test_rpc_links', 'test_rpc_tls']
 foreach path, deps : unit_tests
   name = path.split('/')[-1]
   program = executable(name, path + '.c', include_directories : root_inc, dependencies : [deps, dep_cmocka],
