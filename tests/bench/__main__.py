@@ -3,6 +3,8 @@
     tools/bench migration [--json FILE] [--runs N]   clusterctl migrate beside raw QEMU over TCP, in turn
     (bench_migration.py)
                           [--peers]              and beside libvirt: plain, tunnelled, TLS (bench_libvirt.py)
+    tools/bench memory    [--json FILE] [--runs N] [--only PART]   live updates, freed memory, snapshots with memory
+    and the pause with eight disks, each beside its limit (bench_memory.py)
     tools/bench failover  [--json FILE] [--runs N]   host killed to domain running, by part, beside QEMU's own start
     tools/bench log       [--json FILE] [--runs N]   commits of the replicated log, beside etcd and cibadmin
     (bench_log.py)
@@ -50,7 +52,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from labkit import Lab
+from labkit import Lab, qemu_release
 from labkit.cluster import Cluster, wait_until
 from labkit.layout import GUEST_OPTIONS, TREE
 from labkit.qmp import Qmp
@@ -69,6 +71,7 @@ from .bench_firewall import bench_firewall
 from .bench_io import bench_io
 from .bench_links import CUTS, bench_links
 from .bench_log import bench_log
+from .bench_memory import LIMITS as MEMORY_PARTS, QEMU as MEMORY_QEMU, bench_memory
 from .bench_migration import bench_migration
 from .bench_network import bench_network
 from .bench_rights import bench_rights
@@ -241,6 +244,7 @@ def ios(options):
 
 BENCHES = {
     "migration": (migrations, 7),
+    "memory": (bench_memory, 3),
     "failover": (failovers, 5),
     "log": (logs, 5),
     "domains": (domains, DOMAINS),
@@ -281,7 +285,7 @@ def main():
         "--runs",
         type=int,
         help="default: 7 migrations and channels, 100 domains, 3 seeds of sim, scale and balance, 3 backups, "
-        "50 cuts of links, 15 of api, 8 of io, 5 others",
+        "50 cuts of links, 15 of api, 8 of io, 3 of memory, 5 others",
     )
     parser.add_argument("--memory", type=int, help="MiB of the guest; default: 2048 migration, 512 failover")
     parser.add_argument("--rate", type=int, default=0, help="migration: MiB that the guest dirties in a second")
@@ -301,7 +305,8 @@ def main():
         help="migration: of a Linux guest; without KVM its pause is longer than the move's own",
     )
     parser.add_argument("--capabilities", action="store_true", help="migration: raw QEMU's downtime with each")
-    parser.add_argument("--qemu", metavar="PATH", help="migration: a QEMU other than the system's")
+    parser.add_argument("--qemu", choices=qemu_release.RELEASES, help=f"default: the system's; memory: {MEMORY_QEMU}")
+    parser.add_argument("--only", action="append", choices=list(MEMORY_PARTS), help="memory: this part; repeatable")
     parser.add_argument("--build", default=str(TREE / "build-release"))
     parser.add_argument("--old", metavar="REV", help=f"sim, scale: the commit beside it; default: {OLD}, {SCALE_OLD}")
     parser.add_argument(
@@ -319,6 +324,9 @@ def main():
     options = parser.parse_args()
     if options.peers and (options.what not in ("migration", "replication") or options.rate):
         parser.error("--peers goes with migration or replication, and without --rate: libvirt's pre-copy would not end")
+    options.qemu = options.qemu or (MEMORY_QEMU if options.what == "memory" else None)
+    if options.qemu and not qemu_release.is_current(options.qemu):
+        qemu_release.main(options.qemu, *sys.orig_argv)
     bench, runs = BENCHES[options.what]
     options.runs = options.runs or runs
     result = bench(options)

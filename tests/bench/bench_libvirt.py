@@ -12,7 +12,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from labkit import linux
+from labkit import linux, qemu_release
 from labkit.cluster import wait_until
 from labkit.layout import GUEST_OPTIONS, LabError, host_address
 
@@ -165,7 +165,7 @@ class LibvirtGuest:
     def __init__(self, lab, hosts, memory, command_line, bare):
         self.lab, self.hosts, self.turn, self.memory = lab, hosts, 0, memory
         kernel, initrd = lab.guest_files(bare)
-        wanted_kib = memory * 1024 - (8 if lab.accel == "tcg" else 0)
+        wanted_kib = qemu_release.safe_memory_kib(memory, lab.accel)
         with tempfile.TemporaryDirectory(prefix="gantry-bench-") as name:
             directory = Path(name)
             for part in ("etc", "tls"):

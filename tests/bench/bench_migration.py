@@ -12,17 +12,15 @@ The guest is the one without an operating system (bareguest): without KVM a good
 silence is its new QEMU translating the kernel's code anew. --linux measures that too.
 """
 
-import json
+import contextlib
 import os
 import shutil
-import socket
 import statistics
-import subprocess
 import tempfile
 import time
 from pathlib import Path
 
-from labkit import Lab, linux
+from labkit import Lab, linux, qemu_release
 from labkit.cluster import Cluster, wait_until
 from labkit.layout import GUEST_OPTIONS, host_address
 from labkit.qmp import Qmp
@@ -55,15 +53,12 @@ HOSTS = ("hostA", "hostB")
 class RawGuest:
     """The same guest without anything of ours: each migration starts a QEMU on the other host and ends the old one."""
 
-    def __init__(self, lab, memory, command_line, qemu, bare):
+    def __init__(self, lab, memory, command_line, bare):
         self.lab, self.turn, self.memory = lab, 0, memory
         self.directory = Path(tempfile.mkdtemp(prefix="gantry-bench-"))
         kernel, initrd = lab.guest_files(bare)
-        # No multiple of 256 KiB for a QEMU before 9.0, which loses pages under TCG otherwise; ours does the same.
-        version = subprocess.run([qemu, "--version"], capture_output=True, text=True, check=True).stdout
-        less = 8 if lab.accel == "tcg" and int(version.split("version ")[1].split(".")[0]) < 9 else 0
         self.argv = [
-            qemu,
+            "qemu-system-x86_64",
             "-accel",
             lab.accel,
             "-M",
@@ -75,7 +70,7 @@ class RawGuest:
             "-nodefaults",
             "-no-user-config",
             "-m",
-            f"{memory * 1024 - less}k",
+            f"{qemu_release.safe_memory_kib(memory, lab.accel)}k",
             "-kernel",
             str(kernel),
             *(["-initrd", str(initrd)] if initrd else []),
@@ -236,7 +231,7 @@ def beside_raw(cluster, address, options, work, result):
         if options.peers
         else None
     )
-    raw = RawGuest(cluster.lab, options.memory, work, options.qemu or "qemu-system-x86_64", not options.linux)
+    raw = RawGuest(cluster.lab, options.memory, work, not options.linux)
     runs = {kind: [] for kind in ("raw", *PLANES, *bench_libvirt.KINDS)}
     try:
         for run in range(options.runs + 1):
@@ -333,7 +328,7 @@ def hardly_used(cluster, options, result):
 
 def by_capability(lab, options, work):
     """Raw QEMU with each capability that it has, in turn: the downtime in ms."""
-    raw = RawGuest(lab, options.memory, work, options.qemu or "qemu-system-x86_64", not options.linux)
+    raw = RawGuest(lab, options.memory, work, not options.linux)
     try:
         runs = {names: [] for names in CAPABILITIES if set(names) <= set(raw.capabilities())}
         raw.migrate()
@@ -345,23 +340,22 @@ def by_capability(lab, options, work):
     return {", ".join(names) or "none": median(downtimes) for names, downtimes in runs.items()}
 
 
-def use_qemu(cluster, path):
-    for host in cluster.lab.hosts:
-        cluster.lab.exec(host, ["sed", "-i", f"s|^qemu_binary:.*|qemu_binary: {path}|", "/etc/gantry/host.yaml"])
-        cluster.lab.service(host, "restart", "gantry-agent")
-        cluster.wait_online(host)
-
-
-def bench_migration(options):
-    with Lab(f"bench-{os.getpid()}", hosts=3, build=options.build, with_parent=os.getpid()) as lab:
+@contextlib.contextmanager
+def migration_cluster(build):
+    """A new cluster of three hosts that allows both planes."""
+    with Lab(f"bench-{os.getpid()}", hosts=3, build=build, with_parent=os.getpid()) as lab:
         cluster = Cluster(lab, print)
         cluster.create_all(fence=False)
         cluster.ctl("cluster", "set", "migration-trusted=yes")
         # The agents avoid BBR, and so does what is measured beside them. A namespace may not be allowed to use cubic.
         for host in HOSTS:
             lab.exec(host, ["sysctl", "-qw", "net.ipv4.tcp_congestion_control=reno"])
-        if options.qemu:
-            use_qemu(cluster, options.qemu)
+        yield cluster
+
+
+def bench_migration(options):
+    with migration_cluster(options.build) as cluster:
+        lab = cluster.lab
         if options.unused:
             result = {"memory_mib": options.memory}
             hardly_used(cluster, options, result)

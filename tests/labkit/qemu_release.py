@@ -30,6 +30,11 @@ def is_current(release):
     return version.startswith(f"qemu-img version {release}.")
 
 
+def safe_memory_kib(mib, accel):
+    """Returns the size that the agent gives a guest: under TCG, QEMU 7.2 loses pages of a multiple of 256 KiB."""
+    return mib * 1024 - (8 if accel == "tcg" and is_current("7.2") else 0)
+
+
 def switch(release):
     """Gives the caller's mount namespace this release. Its mounts must be private."""
     if release not in RELEASES:
