@@ -109,6 +109,7 @@ const struct spec_field spec_fields[] = {
 	{"gantry_autostart", FIELD(autostart), "start the domain again when its host is back, even without HA"},
 	{"gantry_hugepages", FIELD(huge_pages), "size of the huge pages that back the memory", .choices = page_sizes},
 	{"gantry_mem_merge", FIELD(no_mem_merge), "do not merge memory pages with those of other domains (KSM)", ON},
+	{"gantry_free_page_reporting", FIELD(no_free_page_reporting), "do not return freed memory to the host", ON},
 	{"gantry_io_threads", FIELD(io_threads),
 	 "give each virtio disk a thread; its disks cannot be copied while it runs"},
 	{"gantry_isolated", FIELD(isolated), "connect its NICs to nothing"},

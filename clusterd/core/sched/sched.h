@@ -67,6 +67,7 @@ struct sched_domain {
 	double load_1m; /* processors in use */
 	double load_10m;
 	double dirty_bytes_per_s; /* memory that the guest writes */
+	uint64_t resident_bytes;  /* memory that a migration has to copy; 0: not measured */
 	int host;		  /* where it runs or is starting; or SCHED_NOWHERE */
 	int moving_to;		  /* destination of a migration in progress; or SCHED_NOWHERE */
 	uint32_t rested_s;	  /* since its last move or attempt; or SCHED_NEVER */
