@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "hypervisor/qemu/qemu_migration.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/fault.h"
@@ -272,27 +273,15 @@ void engine__pass_fd_to_qemu(struct engine *en, const char *fdname, int fd, engi
 		fail_migration_on_unsent_qmp(en, call, "getfd", rc);
 }
 
-/* late-block-activate: the destination opens its disks for writing at `cont`, not before. return-path: `completed`
- * means that the destination has everything. pause-before-switchover: the source waits, paused, for the leases.
- * dirty-bitmaps: the next backup reads only what has changed. A destination accepts them without the capability. */
 json_t *engine__migration_capabilities(enum engine_way way)
 {
-	bool post_copy = way == MODE_POST_COPY;
-	const struct {
-		const char *name;
-		bool on;
-	} wanted[] = {
-		{"late-block-activate", true},	   {"return-path", true},
-		{"pause-before-switchover", true}, {"events", true},
-		{"postcopy-ram", post_copy},	   {"multifd", way == MODE_MULTIFD},
-		{"auto-converge", !post_copy},	   {"dirty-bitmaps", true},
-	};
-	json_t *list = json_array();
+	unsigned mask = QEMU_CAP_LATE_BLOCK_ACTIVATE | QEMU_CAP_RETURN_PATH | QEMU_CAP_PAUSE_BEFORE_SWITCHOVER |
+			QEMU_CAP_DIRTY_BITMAPS;
 
-	for (size_t i = 0; i < sizeof(wanted) / sizeof(wanted[0]); i++)
-		json_array_append_new(list,
-				      json_pack("{s:s, s:b}", "capability", wanted[i].name, "state", wanted[i].on));
-	return json_pack("{s:o}", "capabilities", list);
+	mask |= way == MODE_POST_COPY ? QEMU_CAP_POSTCOPY_RAM : QEMU_CAP_AUTO_CONVERGE;
+	if (way == MODE_MULTIFD)
+		mask |= QEMU_CAP_MULTIFD;
+	return qemu_migration_capabilities(mask);
 }
 
 /* ---- the peer ---- */

@@ -3,14 +3,14 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "hypervisor/qemu/qemu_migration.h"
 #include "migrate/engine_internal.h"
 #include "lib/pb/pb.h"
 
 #define THROTTLE_NONE 1 /* per cent: the lowest value, which has no effect */
 #define THROTTLE_STEP 10
 #define THROTTLE_MAX 99
-#define NO_LIMIT_BYTES_PER_S (UINT64_C(1) << 40) /* QEMU's own default is 128 MiB/s */
-#define LIMIT_MOST_MS 2000000			 /* QEMU's maximum for downtime-limit */
+#define LIMIT_MOST_MS 2000000 /* QEMU's maximum for downtime-limit */
 #define REST_BYTES (1 << 20)
 #define PROGRESS_MS 500
 #define ROUND_POLL_MS 5
@@ -49,7 +49,7 @@ static void set_migration_parameter(struct engine *en, const char *name, uint64_
 
 static uint64_t effective_migration_bandwidth(const struct engine *en)
 {
-	return en->goal->bandwidth_bytes_per_s ? en->goal->bandwidth_bytes_per_s : NO_LIMIT_BYTES_PER_S;
+	return en->goal->bandwidth_bytes_per_s ? en->goal->bandwidth_bytes_per_s : QEMU_MIGRATION_UNLIMITED_BYTES_PER_S;
 }
 
 void engine_set_migration_bandwidth(struct engine *en, uint64_t bytes_per_s)

@@ -11,6 +11,7 @@
 #include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/guest/domain_image.h"
 #include "agent/daemon/guest/image_io.h"
+#include "hypervisor/qemu/qemu_migration.h"
 #include "lib/base/buf.h"
 #include "lib/base/fault.h"
 #include "lib/base/limits.h"
@@ -97,8 +98,11 @@ static int domain_restore_stream_image(struct domain *d, struct err *err)
 	if (fd < 0)
 		return fd;
 	/* QEMU handles one command after the other. */
-	rc = domain_job_send_qmp(d, JOB_RESTORE, "migrate-incoming", json_pack("{s:s}", "uri", "fd:" RESTORE_FD),
+	rc = domain_job_send_qmp(d, JOB_RESTORE, "migrate-set-capabilities", qemu_migration_capabilities(0),
 				 domain_restore_on_qmp_reply);
+	if (rc == 0)
+		rc = domain_job_send_qmp(d, JOB_RESTORE, "migrate-incoming",
+					 json_pack("{s:s}", "uri", "fd:" RESTORE_FD), domain_restore_on_qmp_reply);
 	if (rc < 0) {
 		close(fd);
 		return err_set(err, -rc, "QEMU accepts no stream: %s", strerror(-rc));

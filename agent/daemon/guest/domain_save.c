@@ -11,6 +11,7 @@
 #include "agent/daemon/guest/domain_restore.h"
 #include "agent/daemon/guest/domain_snapshot.h"
 #include "agent/daemon/guest/image_io.h"
+#include "hypervisor/qemu/qemu_migration.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -25,7 +26,6 @@
 
 #define SAVE_FD "gantry-save"
 #define QUERY_EVERY_MS 50
-#define NO_LIMIT_BYTES_PER_S (INT64_C(1) << 40) /* QEMU's own default is 128 MiB/s */
 
 enum save_phase {
 	SAVE_OPENING,	/* creating the file; the guest runs */
@@ -152,20 +152,6 @@ static void domain_save_on_image_io(void *data, int rc, const struct err *err)
 	}
 }
 
-static json_t *disable_migration_caps_args(json_t *capabilities)
-{
-	json_t *list = json_array(), *capability;
-	size_t i;
-
-	/* The settings of a live migration (return path, pause before the switchover) do not apply to a file. */
-	json_array_foreach (capabilities, i, capability) {
-		const char *name = json_string_value(json_object_get(capability, "capability"));
-		if (name && json_is_true(json_object_get(capability, "state")) && strcmp(name, "events") != 0)
-			json_array_append_new(list, json_pack("{s:s, s:b}", "capability", name, "state", 0));
-	}
-	return json_pack("{s:o}", "capabilities", list);
-}
-
 static void domain_save_on_qmp_step(void *data, int rc, json_t *ret, const struct err *err);
 
 /* The socket is created last: from then on QEMU holds one end, and the thread the other. */
@@ -179,26 +165,24 @@ static int domain_save_connect_stream(struct domain *d, struct err *err)
 	return 0;
 }
 
-enum { STEP_QUERY, STEP_CAPABILITIES, STEP_PARAMETERS, STEP_STOP, STEP_DISKS, STEP_FD, STEP_MIGRATE };
+enum { STEP_CAPABILITIES, STEP_PARAMETERS, STEP_STOP, STEP_DISKS, STEP_FD, STEP_MIGRATE };
 
-static void domain_save_send_qmp_step(struct domain *d, json_t *reply)
+static void domain_save_send_qmp_step(struct domain *d)
 {
 	struct save *s = d->save;
 	struct err err = {0};
 	int rc = 0;
 
 	switch (s->step) {
-	case STEP_QUERY:
-		rc = domain_job_send_qmp(d, JOB_SAVE, "query-migrate-capabilities", NULL, domain_save_on_qmp_step);
-		break;
 	case STEP_CAPABILITIES:
-		rc = domain_job_send_qmp(d, JOB_SAVE, "migrate-set-capabilities", disable_migration_caps_args(reply),
+		rc = domain_job_send_qmp(d, JOB_SAVE, "migrate-set-capabilities", qemu_migration_capabilities(0),
 					 domain_save_on_qmp_step);
 		break;
 	case STEP_PARAMETERS:
-		rc = domain_job_send_qmp(d, JOB_SAVE, "migrate-set-parameters",
-					 json_pack("{s:I}", "max-bandwidth", (json_int_t)NO_LIMIT_BYTES_PER_S),
-					 domain_save_on_qmp_step);
+		rc = domain_job_send_qmp(
+			d, JOB_SAVE, "migrate-set-parameters",
+			json_pack("{s:I}", "max-bandwidth", (json_int_t)QEMU_MIGRATION_UNLIMITED_BYTES_PER_S),
+			domain_save_on_qmp_step);
 		break;
 	case STEP_STOP:
 		rc = domain_job_send_qmp(d, JOB_SAVE, "stop", NULL, domain_save_on_qmp_step);
@@ -239,13 +223,13 @@ static void domain_save_on_qmp_step(void *data, int rc, json_t *ret, const struc
 	d->save->step++;
 	if (d->save->step == STEP_DISKS && d->save->image->tag[0] == '\0')
 		d->save->step++;
-	domain_save_send_qmp_step(d, ret);
+	domain_save_send_qmp_step(d);
 }
 
 static void domain_save_begin_stream(struct domain *d)
 {
-	d->save->step = STEP_QUERY;
-	domain_save_send_qmp_step(d, NULL);
+	d->save->step = STEP_CAPABILITIES;
+	domain_save_send_qmp_step(d);
 }
 
 /* ---- beginning ---- */
