@@ -59,6 +59,7 @@ struct engine_options {
 	 * memory follows. */
 	bool follow;
 	bool full;	 /* source: the guest has touched nearly all of its memory */
+	bool allocated;	 /* source: all of it is allocated on this host */
 	bool slow_start; /* QEMU takes long before it sends the first page: tcg_needs_unaligned_ram() */
 	const Gantry__MigrationPrediction *prediction; /* source: added to the final figures; copied; NULL: none */
 };

@@ -108,7 +108,7 @@ struct engine {
 	bool querying_progress;
 	bool destination_waits; /* destination: QEMU has read everything, and is paused */
 	bool committed;
-	bool full, slow_start; /* see engine_options */
+	bool full, allocated, slow_start; /* see engine_options */
 	uint64_t started_ms, state_since_ms, moved_ms, moved_bytes, requested_ms, reported_ms;
 	struct convergence convergence;
 	uint64_t limit_ms;    /* the current value of QEMU's downtime-limit */
