@@ -16,6 +16,8 @@ from labkit import linux, qemu_release
 from labkit.cluster import wait_until
 from labkit.layout import GUEST_OPTIONS, LabError, host_address
 
+from . import silence
+
 NAME = "peer"
 ADDRESS = "10.80.0.250"  # the cluster's guests count up from 51
 BRIDGE = "gbr0"  # of the agents, which make it with a host's first domain
@@ -226,7 +228,7 @@ class LibvirtGuest:
         return {
             "total_ms": total_ms,
             "command_ms": (ended - began) * 1000,
-            "outside_ms": self.lab.observer.silences(ADDRESS, began, ended - CHANGE_S)[0],
+            **silence.of_run(self.lab.observer.silences(ADDRESS, began, ended - CHANGE_S)),
         }
 
     def migrate_each(self):
@@ -243,7 +245,7 @@ def ratio(runs, others):
 
 
 def format_run(kind, run):
-    return f"{kind} {run['total_ms']} ms (command {run['command_ms']:.0f}, downtime {run['outside_ms']:.0f})"
+    return f"{kind} {run['total_ms']} ms (command {run['command_ms']:.0f}, {silence.describe(run)})"
 
 
 def add_results(result, runs):
@@ -251,14 +253,12 @@ def add_results(result, runs):
     its runs."""
     for kind in KINDS:
         mine = runs[kind]
-        outside = [run["outside_ms"] for run in mine]
         result[kind] = {
             "total_ms": median([run["total_ms"] for run in mine]),
             "command_ms": median([run["command_ms"] for run in mine]),
             "beyond_qemu_ms": median([run["command_ms"] - run["total_ms"] for run in mine]),
-            "downtime_ms": {"median": median(outside), "max": round(max(outside), 1)},
+            **silence.summary(mine),
             "runs_ms": [run["total_ms"] for run in mine],
-            "outside_runs_ms": [round(ms, 1) for ms in outside],
             "ratio_to_raw": ratio(mine, runs["raw"]),
         }
     for plane, rivals in RIVALS.items():

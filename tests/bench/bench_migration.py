@@ -4,8 +4,7 @@ one run.
 Every source is a QEMU that has been migrated to before, for all alike: QEMU's first look at memory that was never
 migrated takes long under TCG. Each kind has a first run that is not counted.
 
-downtime_ms is the guest's longest silence from the change of hosts on, as an observer on the network sees it.
-setup_silence_ms is the longest one before: QEMU before 9.0 stands still for it under TCG (docs/admin/migration.md);
+silence.py explains the downtime and the longest silence. A run ends with the table for the README.
 --qemu measures another QEMU, --capabilities what each of QEMU's capabilities adds to its own downtime.
 
 The guest is the one without an operating system (bareguest): without KVM a good part of a Linux guest's
@@ -25,7 +24,7 @@ from labkit.cluster import Cluster, wait_until
 from labkit.layout import GUEST_OPTIONS, host_address
 from labkit.qmp import Qmp
 
-from . import bench_libvirt
+from . import bench_libvirt, silence
 
 RAW_PORT = 7001
 RAW_ADDRESS = "10.80.0.249"  # the cluster's guests count up from 51
@@ -48,6 +47,13 @@ CAPABILITIES = (
 BARE_MIB = 8  # of the bare guest and of the firmware
 PLANES = ("direct", "secure")
 HOSTS = ("hostA", "hostB")
+TABLE_ROWS = {
+    "secure": "Gantry, encrypted (default)",
+    "libvirt_tls": "libvirt, encrypted",
+    "direct": "Gantry, unencrypted",
+    "libvirt": "libvirt, unencrypted",
+    "raw": "plain QEMU, unencrypted",
+}
 
 
 class RawGuest:
@@ -124,7 +130,7 @@ class RawGuest:
         self.process, self.qmp = process, destination
         return {
             "total_ms": info["total-time"],
-            "outside_ms": self.lab.observer.silences(RAW_ADDRESS, began, stopped)[0],
+            **silence.of_run(self.lab.observer.silences(RAW_ADDRESS, began, stopped)),
             "cpu_s_per_gib": cpu / (info["ram"]["transferred"] / (1 << 30)),
         }
 
@@ -178,13 +184,10 @@ def migrate_ours(cluster, name, address, memory, options):
     figures = task["figures"]
     gib = int(figures["transferred_bytes"]) / (1 << 30)
     ms = {key: int(figures.get(key, 0)) / 1000 for key in ("last_copy_us", "verify_us", "commit_us", "activation_us")}
-    committed = int(cluster.events("migration-committed")[-1]["time_ms"]) / 1000 - time.time() + time.monotonic()
-    outside_ms, setup_ms = cluster.lab.observer.silences(address, began, committed) if address else (0, 0)
     return {
         "total_ms": int(figures["active_ms"]),
         "command_ms": (ended - began) * 1000,
-        "outside_ms": outside_ms,
-        "setup_ms": setup_ms,
+        **silence.of_run(cluster.silences(address, began) if address else (0, 0)),
         "cpu_s_per_gib": max(agent_cpu_s(cluster.lab, host) - cpu[host] for host in HOSTS) / gib,
         "rounds": int(figures["rounds"]),
         "gib": gib,
@@ -203,25 +206,28 @@ def summary(runs):
         "total_ms": median([run["total_ms"] for run in runs]),
         "command_ms": median([run["command_ms"] for run in runs]),
         "beyond_qemu_ms": median(over),
-        "downtime_ms": {
-            "median": median([run["outside_ms"] for run in runs]),
-            "max": round(max(run["outside_ms"] for run in runs), 1),
-        },
-        "setup_silence_ms": median([run["setup_ms"] for run in runs]),
+        **silence.summary(runs),
         "downtime_parts_ms": {key: median([run["parts_ms"][key] for run in runs]) for key in runs[0]["parts_ms"]},
         "cpu_s_per_gib": median([run["cpu_s_per_gib"] for run in runs]),
         "rounds": median([run["rounds"] for run in runs]),
         "runs_ms": [run["total_ms"] for run in runs],
-        "outside_runs_ms": [round(run["outside_ms"], 1) for run in runs],
     }
 
 
 def format_run(name, run):
     return (
-        f"{name} {run['total_ms']} ms (command {run['command_ms']:.0f}, downtime {run['outside_ms']:.0f}, "
+        f"{name} {run['total_ms']} ms (command {run['command_ms']:.0f}, {silence.describe(run)}, "
         f"{run['cpu_s_per_gib']:.2f} CPU s/GiB, "
         f"{run['rounds']} rounds)"
     )
+
+
+def print_table(result):
+    print("| | duration | downtime at switchover | longest silence |\n|---|---|---|---|")
+    for kind, title in TABLE_ROWS.items():
+        if row := result.get(kind):
+            downtime, longest = (row[name]["median"] for name in silence.FIGURES.values())
+            print(f"| {title} | {row['total_ms'] / 1000:.1f} s | {downtime:.0f} ms | {longest:.0f} ms |")
 
 
 def beside_raw(cluster, address, options, work, result):
@@ -241,7 +247,7 @@ def beside_raw(cluster, address, options, work, result):
             }
             peers = libvirt.migrate_each() if libvirt else {}
             print(
-                f"run {run or 'warm-up'}: raw {plain['total_ms']} ms (downtime {plain['outside_ms']:.0f}, "
+                f"run {run or 'warm-up'}: raw {plain['total_ms']} ms ({silence.describe(plain)}, "
                 f"{plain['cpu_s_per_gib']:.2f} CPU s/GiB), "
                 + ", ".join(
                     [
@@ -259,7 +265,7 @@ def beside_raw(cluster, address, options, work, result):
         raw.close()
     result["raw"] = {
         "total_ms": median([run["total_ms"] for run in runs["raw"]]),
-        "downtime_ms": median([run["outside_ms"] for run in runs["raw"]]),
+        **silence.summary(runs["raw"]),
         "destination_cpu_s_per_gib": median([run["cpu_s_per_gib"] for run in runs["raw"]]),
         "runs_ms": [run["total_ms"] for run in runs["raw"]],
     }
@@ -269,10 +275,11 @@ def beside_raw(cluster, address, options, work, result):
             [ours["total_ms"] / theirs["total_ms"] for ours, theirs in zip(runs[plane], runs["raw"])]
         )
         result[plane]["downtime_to_raw"] = round(
-            result[plane]["downtime_ms"]["median"] / result["raw"]["downtime_ms"], 2
+            result[plane]["downtime_ms"]["median"] / result["raw"]["downtime_ms"]["median"], 2
         )
     if libvirt:
         bench_libvirt.add_results(result, runs)
+    print_table(result)
 
 
 def by_itself(cluster, address, options, work, result):
@@ -327,17 +334,17 @@ def hardly_used(cluster, options, result):
 
 
 def by_capability(lab, options, work):
-    """Raw QEMU with each capability that it has, in turn: the downtime in ms."""
+    """Raw QEMU with each capability that it has, in turn."""
     raw = RawGuest(lab, options.memory, work, not options.linux)
     try:
         runs = {names: [] for names in CAPABILITIES if set(names) <= set(raw.capabilities())}
         raw.migrate()
         for _ in range(options.runs):
-            for names, downtimes in runs.items():
-                downtimes.append(raw.migrate(names)["outside_ms"])
+            for names, measured in runs.items():
+                measured.append(raw.migrate(names))
     finally:
         raw.close()
-    return {", ".join(names) or "none": median(downtimes) for names, downtimes in runs.items()}
+    return {", ".join(names) or "none": silence.summary(measured) for names, measured in runs.items()}
 
 
 @contextlib.contextmanager
@@ -364,7 +371,7 @@ def bench_migration(options):
         fill = options.memory - (max(160, options.memory // 12) if options.linux else BARE_MIB)
         work = f"gw.mb={fill} gw.rate=1 gw.touch={options.rate}"
         if options.capabilities:
-            return {"memory_mib": options.memory, "downtime_ms": by_capability(lab, options, work)}
+            return {"memory_mib": options.memory, "capabilities": by_capability(lab, options, work)}
         address = cluster.add_guest(
             "bench",
             host=HOSTS[0],

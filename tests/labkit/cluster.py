@@ -352,6 +352,11 @@ class Cluster:
             raise LabError(f"guest {name} was created but sent no tick within 60 s")
         return address
 
+    def silences(self, address, began):
+        """Observer.silences() for the cluster's last migration."""
+        committed = int(self.events("migration-committed")[-1]["time_ms"]) / 1000 - time.time() + time.monotonic()
+        return self.lab.observer.silences(address, began, committed)
+
     def console(self, name, command, expect, timeout=30, host=None, again=5):
         """Types a line at the guest's serial console by `clusterctl console`; returns the line that holds `expect`."""
         began = time.monotonic()

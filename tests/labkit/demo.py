@@ -43,15 +43,18 @@ def migrate(cluster, progress, result):
         raise LabError(f"migrate failed ({process.returncode}): {err.strip()}")
     time.sleep(2)
     gap = lab.observer.gaps(since=began, guest=address)[0]
+    downtime, longest = cluster.silences(address, began)
     ok = gap.same_boot and not lab.observer.faults(address, since=began)
     verify = cluster.console(GUEST, "verify", "VERIFY")
     progress(
-        f"migrated in {total:.1f} s; longest gap between its packets: {gap.seconds * 1000:.0f} ms; memory: {verify}"
+        f"migrated in {total:.1f} s; downtime at switchover {downtime:.0f} ms, longest silence {longest:.0f} ms; "
+        f"memory: {verify}"
     )
     task = [task for task in cluster.json("task", "list") if task["kind"] == "migrate"][-1]
     result["migrate"] = {
         "ok": bool(ok and "VERIFY ok" in verify),
-        "downtime_ms": round(gap.seconds * 1000, 1),
+        "downtime_ms": round(downtime, 1),
+        "longest_silence_ms": round(longest, 1),
         "total_ms": round(total * 1000),
         "rounds": int(task.get("figures", {}).get("rounds", 0)),
     }
@@ -118,10 +121,9 @@ def maintain(cluster, progress, result):
     done = cluster.ctl("cluster", "roll", timeout=180)
     seconds = time.monotonic() - began
     gap = cluster.lab.observer.gaps(since=began, guest=address)[0]
-    progress(
-        f"{done.stdout.strip()} in {seconds:.1f} s; longest gap of {GUEST} in this time: {gap.seconds * 1000:.0f} ms"
-    )
-    result["roll"] = {"ok": gap.same_boot, "total_s": round(seconds, 1), "downtime_ms": round(gap.seconds * 1000, 1)}
+    longest = round(gap.seconds * 1000, 1)
+    progress(f"{done.stdout.strip()} in {seconds:.1f} s; longest silence of {GUEST} in this time: {longest:.0f} ms")
+    result["roll"] = {"ok": gap.same_boot, "total_s": round(seconds, 1), "longest_silence_ms": longest}
 
 
 def apply_policy(cluster, progress, settings, effect):

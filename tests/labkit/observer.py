@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from .linux import patience
 
 RECORD = struct.Struct("=QQ4sHHIIQQQQ")
+TICK_MAX_S = 1  # no guest ticks more slowly
 ORDER_SLACK_S = 0.1  # the records' times are in order but for scheduling between two clock readings
 
 
@@ -86,11 +87,10 @@ class Observer:
         return sorted(gaps, key=lambda gap: gap.seconds, reverse=True)[:count]
 
     def silences(self, guest, began, changed):
-        """ms without a tick: the longest that ended after `changed`, when the guest was between two hosts, and the
-        longest before."""
-        gaps = self.gaps(since=began, guest=guest, count=1000)
-        after = next(gap for gap in gaps if gap.end > changed)
-        return after.seconds * 1000, max((gap.seconds for gap in gaps if gap.end <= changed), default=0) * 1000
+        """Returns two times without a tick, in ms, for a migration since `began`: the downtime at switchover, which is
+        the longest that ended after `changed`, when the guest was between two hosts; and the longest of all."""
+        gaps = [gap for gap in self.gaps(since=began - TICK_MAX_S, guest=guest, count=None) if gap.end > began]
+        return next(gap for gap in gaps if gap.end > changed).seconds * 1000, gaps[0].seconds * 1000
 
     def last_tick(self, guest=None, until=None):
         ticks = self.ticks(guest, until=until)
