@@ -217,6 +217,7 @@ int cmd_shutdown(struct invocation *inv);
 int cmd_destroy(struct invocation *inv);
 int cmd_pause(struct invocation *inv);
 int cmd_unpause(struct invocation *inv);
+int cmd_live_update(struct invocation *inv);
 int cmd_migrate(struct invocation *inv);
 int cmd_cpu_baseline(struct invocation *inv);
 int cmd_save(struct invocation *inv);

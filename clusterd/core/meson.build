@@ -46,6 +46,7 @@ clusterd_core_sources = files(
   'model/hosts/model_roll.c',
   'model/images/model_firmware.c', 'model/images/model_restore.c', 'model/images/model_save.c',
   'model/images/model_snapshot.c', 'model/images/saved_images.c',
+  'model/migrations/live_update.c',
   'model/migrations/migration_check.c', 'model/migrations/model_migrate.c', 'model/migrations/model_migrate_disks.c',
   'model/migrations/model_migrate_policy.c', 'model/migrations/model_migrate_queue.c',
   'model/migrations/model_arrival.c', 'model/migrations/model_departure.c', 'model/migrations/peers.c',

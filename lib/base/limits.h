@@ -139,6 +139,7 @@
 #define LIMIT_MIGRATION_SOCKET_BYTES (512u << 10) /* buffer of each local socket in the migration stream */
 #define LIMIT_MIGRATION_CHANNELS 8		  /* data channels per migration */
 #define LIMIT_MIGRATION_DISKS 16		  /* volumes that migrate with a domain, each with its own channel */
+#define LIMIT_LIVE_UPDATES 2			  /* concurrent ones per host; further ones wait */
 #define LIMIT_PEERS 32				  /* other clusters */
 #define LIMIT_PEER_ADDRESSES 8
 #define LIMIT_PEER_NAMES 64		    /* pools or networks that a peer may use, or that a migration maps */

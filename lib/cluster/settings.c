@@ -102,6 +102,9 @@ static const struct setting_definition {
 			       "the CPU of domains without gantry_cpu; empty: what the hosts have in common"},
 	[KEY(EVACUATE_AFTER)] = {"evacuate-after", SECONDS, 5, 86400, 60, LEVEL_0_2, "never",
 				 "how long a host has to be degraded before its domains migrate to healthy hosts"},
+	[KEY(LIVE_UPDATE)] = {"live-update", CHOICE, 0, 1, 0, LEVEL_0_2, "off|on",
+			      "whether domains without gantry_live_update get shared memory, which live updates need "
+			      "and KSM does not merge"},
 };
 
 static const struct setting_definition *find_setting_definition(Gantry__SettingKey key)

@@ -23,6 +23,7 @@ static const char *const actions[] = {"",	  "destroy",	      "restart",	  "renam
 static const char *const systems[] = {"other", "windows", NULL};
 static const char *const genids[] = {"generate", "none", NULL};
 static const char *const host_stops[] = {"", "migrate", "save", "shutdown", NULL};
+static const char *const overrides[] = {"", "0", "1", NULL};
 static const char *const page_sizes[] = {"0", "2M", "1G", "1", NULL}; /* 1: the usual ones, 2M */
 
 #define HVM FIELD_HVM
@@ -109,6 +110,8 @@ const struct spec_field spec_fields[] = {
 	{"gantry_autostart", FIELD(autostart), "start the domain again when its host is back, even without HA"},
 	{"gantry_hugepages", FIELD(huge_pages), "size of the huge pages that back the memory", .choices = page_sizes},
 	{"gantry_mem_merge", FIELD(no_mem_merge), "do not merge memory pages with those of other domains (KSM)", ON},
+	{"gantry_live_update", FIELD(live_update),
+	 "shared memory, which live updates need; default: as set for the cluster", .choices = overrides},
 	{"gantry_free_page_reporting", FIELD(no_free_page_reporting), "do not return freed memory to the host", ON},
 	{"gantry_io_threads", FIELD(io_threads),
 	 "give each virtio disk a thread; its disks cannot be copied while it runs"},

@@ -143,6 +143,10 @@
 	ROW(MIGRATE_ABORT, migrate_abort, BY_HOST | BY_LEADER, LEVEL_0_2, TASK_ID(c->task_id), "aborting a migration") \
 	ROW(MIGRATE_GUEST_LOST, migrate_guest_lost, BY_HOST, LEVEL_0_2, TASK_ID(c->task_id), \
 	    "reporting a guest lost in post-copy") \
+	ROW(LIVE_UPDATE_START, live_update_start, BY_USER | BY_LEADER, LEVEL_0_2, NAMED(c->domain) ? ANY : NONE, \
+	    "updating a domain's QEMU") \
+	ROW(LIVE_UPDATE_REPORT, live_update_report, BY_HOST, LEVEL_0_2, TASK_ID(c->task_id), \
+	    "reporting on a live update") \
 	ROW(TASK_STAGE, task_stage, BY_HOST, LEVEL_0_2, TASK_ID(c->task_id), "reporting a task's progress") \
 	ROW(TASK_DONE, task_done, BY_HOST, LEVEL_0_2, TASK_ID(c->task_id), "ending a task") \
 	ROW(TASK_CANCEL, task_cancel, BY_USER, LEVEL_0_2, TASK_ID(c->task_id), "cancelling a task") \

@@ -2,6 +2,8 @@
 #include <stdlib.h>
 
 #include "clusterd/core/model/cluster/infrastructure.h"
+#include "clusterd/core/model/domains/model_run.h"
+#include "clusterd/core/model/migrations/live_update.h"
 #include "lib/cluster/backup_owner.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/model/migrations/migration_check.h"
@@ -58,6 +60,8 @@ void model__build_domain_goal(const struct model *m, const Gantry__Domain *d, Ga
 	g->restore = model_saved_image_to_restore(m, d);
 	g->volume_move = (Gantry__Task *)model__pending_volume_move(m, d);
 	g->backup = model__pending_backup_task(m, d);
+	g->live_update = live_update_active_task(m, d);
+	g->shared_memory = run_wants_shared_memory(m, g->spec);
 	g->labels = g->backup ? d->labels : NULL;
 	g->n_labels = g->backup ? d->n_labels : 0;
 	g->restore_task = g->restore ? d->task_id : 0;
@@ -97,6 +101,7 @@ static void add_migration_goal(const struct model *m, Gantry__AgentGoals *goals,
 	g->task = (Gantry__Task *)task;
 	g->incoming = incoming;
 	g->spec = d->spec;
+	g->shared_memory = run_wants_shared_memory(m, d->spec);
 	g->run = d->run;
 	g->domid = d->id;
 	g->overlays = list_overlays(m, g->spec, &g->n_overlays);

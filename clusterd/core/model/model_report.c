@@ -1,5 +1,6 @@
 #include <stdlib.h>
 
+#include "clusterd/core/model/migrations/live_update.h"
 #include "lib/cluster/condition.h"
 #include "lib/cluster/migration.h"
 #include "lib/cluster/pool_full.h"
@@ -311,6 +312,7 @@ static void add_domain_report_command(struct report_commands *f, const Gantry__D
 		pb_set_string_array(&r->away_cdroms, &r->n_away_cdroms, reported->away_cdroms, reported->n_away_cdroms);
 	pb_set_string(&r->kept, reported ? reported->kept : NULL);
 	pb_set_string(&r->qemu_version, reported ? reported->qemu_version : NULL);
+	r->shared_memory = reported && reported->shared_memory;
 	for (size_t i = 0; reported && i < reported->n_conditions; i++)
 		if (is_domain_condition_news(d, reported, i))
 			PB_APPEND(r, conditions, pb_clone(reported->conditions[i]));
@@ -446,7 +448,8 @@ static void report_active_domain_state(struct report_commands *f, const Gantry__
 	for (size_t i = 0; i < reported->n_conditions; i++)
 		news = news || is_domain_condition_news(d, reported, i);
 	if (reported->state == d->state && reported->state != DOM(STARTING) && !news && !has_lost_cdroms(d, reported) &&
-	    !has_iso_availability_changed(d, reported) && !model__run_qemu_differs(d, reported->qemu_version))
+	    !has_iso_availability_changed(d, reported) &&
+	    !model__run_qemu_differs(d, reported->qemu_version, reported->shared_memory))
 		return;
 	add_domain_report_command(f, d, reported->state, reported->reason, false, reported);
 }
@@ -506,6 +509,25 @@ static void report_backup_result(struct report_commands *f, const Gantry__Domain
 	c->sequence = reported->backup->sequence;
 	c->read_bytes = reported->backup->read_bytes;
 	c->stored_bytes = reported->backup->stored_bytes;
+}
+
+/* The state comes first, so that whoever waits for the task finds the conditions of the new QEMU. */
+static void report_live_update(struct report_commands *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
+{
+	bool ended = reported->live_update_task == d->task_id;
+	Gantry__CmdLiveUpdateReport *c;
+
+	report_active_domain_state(f, d, reported, !ended && reported->state != DOM(STARTING));
+	if (!ended)
+		return;
+	c = PB_NEW(Gantry__CmdLiveUpdateReport, gantry__cmd_live_update_report__init);
+	add_command_from_agent_report(f, GANTRY__COMMAND__BODY_LIVE_UPDATE_REPORT)->live_update_report = c;
+	c->task_id = d->task_id;
+	pb_set_string(&c->host, f->host);
+	pb_set_string(&c->error, reported->live_update_error);
+	pb_set_string(&c->qemu_version, reported->qemu_version);
+	if (reported->live_update_figures)
+		c->figures = pb_clone(reported->live_update_figures);
 }
 
 static void report_volume_move(struct report_commands *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
@@ -583,7 +605,10 @@ static void report_domain_state(struct report_commands *f, const Gantry__Domain 
 	case DOM(STARTING):
 	case DOM(RUNNING):
 	case DOM(PAUSED):
-		report_active_domain_state(f, d, reported, migrating);
+		if (live_update_active_task(f->m, d))
+			report_live_update(f, d, reported);
+		else
+			report_active_domain_state(f, d, reported, migrating);
 		break;
 	case DOM(STOPPED):
 	case DOM(CRASHED):

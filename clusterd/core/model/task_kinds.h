@@ -5,6 +5,7 @@
 #include "clusterd/core/model/cluster/model_selftest.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
+#include "clusterd/core/model/migrations/live_update.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
@@ -24,6 +25,8 @@
 	ROW(MIGRATE, (.doing = "already being migrated to ", .failed = REASON(CREATE_FAILED)), \
 	    .ended = model__migration_ended, .cancel = model__migration_cancel, \
 	    .host_died = model__migration_host_died) \
+	ROW(LIVE_UPDATE, (.doing = "getting a live update"), \
+	    .ended = model__live_update_ended, .cancel = model__live_update_cancel) \
 	ROW(CHANGE, (.doing = "being changed"), .ended = model__on_hotplug_task_ended) \
 	ROW(SAVE, (.doing = "being saved", .done = IS(STOPPED)), \
 	    .ended = model__on_save_task_ended, .cancel = model__save_cancel) \

@@ -104,7 +104,8 @@
 	ROW(MIGRATE_START,    migrate_start,    MIGRATE,  DOMAIN(c->domain), \
 	    .storage = c->options ? c->options->storage : NULL, .of_cluster = c->options && *c->options->cluster, \
 	    .against_hosts = (c->options && c->options->to_cordoned) || c->balance || c->at_once || c->drain || \
-			     c->evacuation) \
+			     c->evacuation || c->round_trip) \
+	ROW(LIVE_UPDATE_START, live_update_start, MIGRATE, DOMAIN(c->domain)) \
 	ROW(PEER_CLUSTER_CREATE,         peer_cluster_create,         CLUSTER,  CLUSTER) \
 	ROW(PEER_CLUSTER_DELETE,      peer_cluster_delete,      CLUSTER,  CLUSTER) \
 	ROW(PEER_MIGRATION_RESOLVE,     peer_migration_resolve,     CLUSTER,  CLUSTER, NAMES(c->domain)) \

@@ -102,6 +102,7 @@ static bool has_valid_migration_address(const Gantry__Host *reported)
 	ROW(IMAGE_REPORT, image_report, SELF(c->host)) \
 	ROW(SAVED_IMAGE_CONSUME, saved_image_consume, SELF(c->host)) \
 	ROW(SNAPSHOT_REPORT, snapshot_report, SELF(c->host)) \
+	ROW(LIVE_UPDATE_REPORT, live_update_report, SELF(c->host)) \
 	ROW(BACKUP_REPORT, backup_report, SELF(c->host)) \
 	/* these name no host */ \
 	ROW(MIGRATE_COMMIT, migrate_commit, DESTINATION) \

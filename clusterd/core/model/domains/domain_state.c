@@ -650,7 +650,7 @@ int model__domain_report(struct model_apply *a, const Gantry__CmdDomainReport *c
 		if (d->state == DOM(PAUSED))
 			model__domain_set_preserved(a, d, c->kept);
 		on_domain_reported_stalled(a, d, c->still, c->reason);
-		model__run_set_qemu(d, c->qemu_version);
+		model__run_set_qemu(d, c->qemu_version, c->shared_memory);
 		update_qemu_conditions(a, d, c);
 		for (size_t i = 0; i < c->n_lost_cdroms; i++)
 			model__eject_missing_cdrom(a, d, c->lost_cdroms[i]);
@@ -670,6 +670,8 @@ int model__domain_report(struct model_apply *a, const Gantry__CmdDomainReport *c
 		task = model_domain_task(a->m, d);
 		if (model_task_starts_domain(task))
 			KEEP_WHY(task, WHY_TEXT(a, c->reason));
+		else if (task && task->kind == KIND(LIVE_UPDATE))
+			model__task_end(a, task, TASK(FAILED), WHY(a, ENDED_BY_HOST, d->spec->name, d->host));
 		return 0;
 	case DOM(STOPPED):
 	case DOM(CRASHED):

@@ -13,6 +13,7 @@
 #include "lib/cluster/guest/guest_cpu.h"
 #include "lib/cluster/guest/run_record.h"
 #include "lib/cluster/guest/tcg_quirks.h"
+#include "lib/cluster/settings.h"
 #include "lib/spec/hyperv.h"
 
 const Gantry__RunRecord *model_domain_run(const Gantry__Domain *d)
@@ -110,6 +111,14 @@ static Gantry__RunRecord *new_run_for_restore(const Gantry__Domain *d, const Gan
 	return run;
 }
 
+bool run_wants_shared_memory(const struct model *m, const Gantry__DomainSpec *spec)
+{
+	if (spec->huge_pages)
+		return true;
+	return spec->live_update ? spec->live_update == GANTRY__LIVE_UPDATE__LIVE_UPDATE_ON
+				 : SETTING(m->state, LIVE_UPDATE) != 0;
+}
+
 void model__run_begin(struct model_apply *a, Gantry__Domain *d, const Gantry__Host *h)
 {
 	const Gantry__SavedImage *image = model_saved_image_to_restore(a->m, d);
@@ -117,18 +126,22 @@ void model__run_begin(struct model_apply *a, Gantry__Domain *d, const Gantry__Ho
 	model__run_end(a, d);
 	d->run = image ? new_run_for_restore(d, image, h) : new_run_for_boot(a->m, d, h);
 	pb_set_string(&d->run->qemu_version, h->qemu_version);
+	d->run->shared_memory = run_wants_shared_memory(a->m, d->spec);
 	model__vm_genid_assign(a, d, !image);
 }
 
-bool model__run_qemu_differs(const Gantry__Domain *d, const char *version)
+bool model__run_qemu_differs(const Gantry__Domain *d, const char *version, bool shared_memory)
 {
-	return d->run && *version && !model_str_equal(d->run->qemu_version, version);
+	return d->run && *version &&
+	       (!model_str_equal(d->run->qemu_version, version) || d->run->shared_memory != shared_memory);
 }
 
-void model__run_set_qemu(Gantry__Domain *d, const char *version)
+void model__run_set_qemu(Gantry__Domain *d, const char *version, bool shared_memory)
 {
-	if (model__run_qemu_differs(d, version))
-		pb_set_string(&d->run->qemu_version, version);
+	if (!model__run_qemu_differs(d, version, shared_memory))
+		return;
+	pb_set_string(&d->run->qemu_version, version);
+	d->run->shared_memory = shared_memory;
 }
 
 void model__run_end(struct model_apply *a, Gantry__Domain *d)

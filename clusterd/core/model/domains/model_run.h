@@ -11,12 +11,15 @@ const Gantry__RunRecord *model_domain_run(const Gantry__Domain *d);
  * Borrowed. */
 const Gantry__RunRecord *model_saved_image_run(const Gantry__SavedImage *image, Gantry__RunRecord *scratch);
 
+/* Returns whether the domain's next QEMU gets shared memory, which a live update needs. */
+bool run_wants_shared_memory(const struct model *m, const Gantry__DomainSpec *spec);
+
 /* The domain has got the host: it boots there with new hardware, or continues with that of its saved image. */
 void model__run_begin(struct model_apply *a, Gantry__Domain *d, const Gantry__Host *h);
-/* Records which QEMU runs the guest. version: empty if unknown. */
-void model__run_set_qemu(Gantry__Domain *d, const char *version);
+/* Records which QEMU runs the guest, and its kind of memory. version: empty if both are unknown. */
+void model__run_set_qemu(Gantry__Domain *d, const char *version, bool shared_memory);
 /* Returns whether model__run_set_qemu() would change anything. */
-bool model__run_qemu_differs(const Gantry__Domain *d, const char *version);
+bool model__run_qemu_differs(const Gantry__Domain *d, const char *version, bool shared_memory);
 /* The domain's guest has ended. */
 void model__run_end(struct model_apply *a, Gantry__Domain *d);
 

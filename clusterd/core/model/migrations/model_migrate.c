@@ -96,10 +96,11 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 	model__add_host_allocation(a->m, task->destination, d->spec, false);
 	task->generation = d->generation + 1;
 	task->drain = c->drain;
+	task->round_trip = c->round_trip;
 	task->evacuation = c->evacuation;
 	task->at_once = c->at_once;
 	/* The domain has a new place, or is on its way home. */
-	if (!c->drain)
+	if (!c->drain && !c->round_trip)
 		pb_set_string(&d->home, NULL);
 	pb_set_bytes(&task->token, c->token.data, c->token.len);
 	task->options = options;
@@ -233,10 +234,11 @@ int model__migrate_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 	pb_set_string(&d->previous_confirmation, confirmation);
 	if (model_str_equal(d->home, task->destination))
 		pb_set_string(&d->home, NULL);
-	else if (task->drain && source && source->drain && model_str_empty(d->home))
+	else if (source && (task->round_trip || (task->drain && source->drain)) && model_str_empty(d->home))
 		pb_set_string(&d->home, source->name);
 	model__set_domain_state(a, d, d->state, task->destination, task->generation, NULL);
-	model__run_set_qemu(d, model_host(a->m, task->destination)->qemu_version);
+	model__run_set_qemu(d, model_host(a->m, task->destination)->qemu_version,
+			    run_wants_shared_memory(a->m, d->spec));
 	if (task->options && task->options->arrive_paused)
 		d->goal = GOAL(PAUSED);
 	model__log_event(a, INFO, "domain", d->spec->name, "migration-committed",

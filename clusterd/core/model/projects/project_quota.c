@@ -300,6 +300,7 @@ static void demand_restore(struct demand *x, const Gantry__CmdBackupRestore *c)
 	ROW(DOMAIN_PIN,         domain_pin,         NOTHING) \
 	ROW(DOMAIN_SCHED,       domain_sched,       NOTHING) \
 	ROW(XENSTORE_DATA_SET,  xenstore_data_set,  NOTHING) \
+	ROW(LIVE_UPDATE_START,  live_update_start,  NOTHING) \
 	ROW(TASK_CANCEL,        task_cancel,        NOTHING) \
 	ROW(SAVED_IMAGE_DELETE, saved_image_delete, NOTHING) \
 	ROW(SNAPSHOT_DELETE,    snapshot_delete,    NOTHING)
