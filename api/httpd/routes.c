@@ -122,6 +122,7 @@ const struct route routes[] = {
 	{"POST",   "peers/{}/allow",            "peer_allow_token", {"name"},           NULL, "peer allow",
 	 .query = true},
 	{"DELETE", "peers/{}",                  "peer_cluster_delete", {"name"},        NULL, "peer delete"},
+	{"POST",   "domains/{}/live-update",    "live_update_start", {"domain"},        NULL, "live-update"},
 	{"POST",   "domains/{}/next-host",      "domain_next_host", {"domain"},         NULL, "migrate --cold"},
 	{"POST",   "domains/{}/rename",         "domain_rename",    {"domain"},         NULL, "rename"},
 	{"POST",   "domains/{}/change",         "domain_change",    {"domain"},         NULL, "mem-set"},
@@ -325,6 +326,8 @@ const struct route routes[] = {
 
 /* The dry run of creating a domain is in domain_config.h. */
 const struct route routes_dry[] = {
+	{"POST",   "domains/{}/live-update",    "plan_request",     {"name"},   "{'query': 'live_update'}",
+	 "live-update --dry-run", .query = true},
 	{"POST",   "domains/{}/migrate",        "migrate_check",    {"domain"}, "{'predict': true}",
 	 "migrate --dry-run", .query = true},
 	{"POST",   "hosts/{}/mode",             "plan_request",     {"name"},   "{'query': 'mode'}",

@@ -566,6 +566,8 @@ const struct command commands_cluster[] = {
 	 .options = {{"hosts", 0, "HOST,...", "hosts in this order; default: all", ARG_TEXT},
 		     {"at-once", 0, "N", "maintain up to N hosts at the same time if the others have enough capacity",
 		      ARG_TEXT},
+		     {"live-update", 0, NULL, "drain no host: after its steps, give its domains the installed QEMU",
+		      ARG_NONE},
 		     {"reboot", 0, NULL, "reboot each host after its steps", ARG_NONE},
 		     {"may-stop", 0, NULL, "save or shut down domains that cannot migrate, like 'host drain'",
 		      ARG_NONE},

@@ -207,6 +207,21 @@ const struct command commands_domain[] = {
 		     {"debug", 0, NULL, "(xl) the same as --progress all", ARG_NONE},
 		     {"ssh", 's', "COMMAND", "(xl) ignored: the agents have their own connection", ARG_TEXT},
 		     {"config", 'C', "FILE", "(xl) refused: the cluster has the configuration", ARG_FILE}}},
+	{.name = "live-update",
+	 .arguments = "[DOMAIN...]",
+	 .max_args = MANY,
+	 .kinds = {ARG_DOMAIN, ARG_DOMAIN, ARG_DOMAIN},
+	 .run = cmd_live_update,
+	 .summary = "Replace the QEMU of running domains by the installed one",
+	 .details = "A domain with shared memory ('cluster set live-update=on') stays on its host, and its memory is "
+		    "not copied. Others migrate to a host whose QEMU is at least as new. If an update fails, the old "
+		    "QEMU continues.\n\n"
+		    "  clusterctl live-update web1\n"
+		    "  clusterctl live-update --host hostA --dry-run",
+	 .options = {{"host", 0, "HOST", "update the outdated domains of HOST", ARG_HOST},
+		     {"force", 0, NULL, "--host: also those that are not outdated", ARG_NONE},
+		     {"in-place", 0, NULL, "refuse domains that would have to migrate", ARG_NONE},
+		     {"dry-run", 'N', NULL, "only show how each domain would be updated", ARG_NONE}}},
 	{.name = "cpu-baseline",
 	 .arguments = "",
 	 .run = cmd_cpu_baseline,

@@ -65,6 +65,7 @@ clusterd_core_sources = files(
   'manager/explain.c', 'manager/manager.c', 'manager/manager_planner.c', 'manager/manager_liveness.c',
   'manager/manager_propose.c', 'manager/manager_backups.c', 'manager/manager_balance.c',
   'manager/manager_domains.c',
+  'manager/manager_live_update.c',
   'manager/manager_power.c', 'manager/manager_objectives.c',
   'manager/manager_drain.c', 'manager/manager_health.c', 'manager/manager_hosts.c', 'manager/manager_pace.c',
   'manager/manager_networks.c', 'manager/manager_roll.c', 'manager/manager_volumes.c',

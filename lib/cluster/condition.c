@@ -173,11 +173,11 @@ static const struct condition_kind kinds[] = {
 						  "run 'clusterctl cluster verify' there, and remove the cause"},
 	[CONDITION(BACKUP_STALE)] = {"backup-old", "domain", WARNING,
 				     "see 'clusterctl backup list', and run 'clusterctl backup create'"},
-	[CONDITION(QEMU_OUTDATED)] =
-		{"qemu-outdated", "domain", WARNING,
-		 "migrate it, or run 'clusterctl cluster roll' for all domains; an emulated domain "
-		 "gets KVM when it is stopped and started",
-		 .of_qemu = true},
+	[CONDITION(QEMU_OUTDATED)] = {"qemu-outdated", "domain", WARNING,
+				      "run 'clusterctl live-update DOMAIN', or 'clusterctl cluster roll --live-update' "
+				      "for all; an emulated domain "
+				      "gets KVM when it is stopped and started",
+				      .of_qemu = true},
 	[CONDITION(QEMU_UNRESPONSIVE)] = {"qemu-unresponsive", "domain", ERROR,
 					  "check its storage, and whether the process was stopped; if it stays so, "
 					  "destroy the domain and start it",

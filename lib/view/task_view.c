@@ -152,6 +152,20 @@ static char *format_migration_summary(const Gantry__Task *task)
 	return buffer_to_owned_string(&text);
 }
 
+static char *format_live_update_summary(const Gantry__Task *task)
+{
+	const Gantry__MigrationFigures *f = task->figures;
+	struct buf text = {0};
+
+	buf_printf(&text, "%s updated on %s from QEMU %s to %s", task->domain_name, task->source, task->old_qemu,
+		   task->new_qemu);
+	if (f)
+		append_formatted_duration(&text, " in ", f->total_ms, "");
+	if (f && f->downtime_ms != 0)
+		buf_printf(&text, ", downtime %" PRIu64 " ms", f->downtime_ms);
+	return buffer_to_owned_string(&text);
+}
+
 static char *format_snapshot_task_summary(const Gantry__Task *task, const Gantry__Domain *d)
 {
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_SNAPSHOT_CREATE)
@@ -215,6 +229,8 @@ static char *format_task_summary(const Gantry__CtlTask *end)
 
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE)
 		return format_migration_summary(task);
+	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_LIVE_UPDATE)
+		return format_live_update_summary(task);
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_CLONE)
 		return format_clone_task_summary(task);
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_BACKUP_RESTORE)
@@ -315,13 +331,13 @@ json_t *task_progress_to_json(const Gantry__CtlTask *now)
 		json_object_set_new(json, "steps", selftest_steps_to_json(task->selftest));
 	if (now->progress && !now->ended && task->kind != GANTRY__TASK_KIND__TASK_KIND_MIGRATE)
 		set_task_json_progress(json, now->progress);
+	if (now->ended && task->figures)
+		json_object_set_new(json, "figures", pbjson_from_message(&task->figures->base, true));
 	if (task->kind != GANTRY__TASK_KIND__TASK_KIND_MIGRATE)
 		return json;
 	set_task_json_string(json, "stage", task_stage_to_string(task_migration_stage(now)));
 	set_task_json_number(json, "stage_number", (uint64_t)task_migration_stage(now));
 	if (!now->ended)
 		set_task_json_progress(json, now->progress);
-	else if (task->figures)
-		json_object_set_new(json, "figures", pbjson_from_message(&task->figures->base, true));
 	return json;
 }

@@ -5,19 +5,16 @@
 
 #include "lib/view/task_view.h"
 #include "clusterctl/cmd.h"
-#include "clusterctl/ctl_client.h"
+#include "clusterctl/task_batch.h"
 #include "clusterctl/task_wait.h"
-#include "clusterctl/task_watch.h"
 #include "lib/base/buf.h"
-#include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 
-/* Domains that stop at the same time, and their tasks. */
+/* Domains that stop at the same time. */
 struct bulk_stop {
 	struct invocation *inv;
 	char **names;
-	uint64_t *ids;
-	size_t n, n_ids, failed;
+	size_t n;
 };
 
 static Gantry__CmdDomainGoal build_domain_stop_command(const char *name, const char *how)
@@ -37,68 +34,17 @@ static int stop_domain(struct invocation *inv, const char *how)
 	return task_run(inv, &body.base, NULL);
 }
 
-static void print_domain_stop_error(struct bulk_stop *s, const char *text)
-{
-	fprintf(stderr, "clusterctl: %s\n", text);
-	s->failed++;
-}
-
-/* Reports a domain that cannot be stopped, and stops the others anyway. */
-static int begin_domain_stop(struct bulk_stop *s, const char *name, const char *how)
-{
-	Gantry__CmdDomainGoal body = build_domain_stop_command(name, how);
-	Gantry__CommandResult *result = NULL;
-	struct err err = {0};
-	struct ctl_client *c;
-	int rc = invocation_get_ctl_client(s->inv, &c);
-
-	if (rc < 0)
-		return rc;
-	rc = ctl_propose_command(c, &body.base, &result, &err);
-	if (rc == -EREMOTEIO && err.status != STATUS(NO_QUORUM)) {
-		print_domain_stop_error(s, err.text);
-		return 0;
-	}
-	if (rc < 0) {
-		s->inv->err = err;
-		return rc;
-	}
-	s->ids[s->n_ids++] = result->task_id;
-	if (s->inv->no_wait)
-		rc = task_print_command_result(s->inv, result, NULL);
-	gantry__command_result__free_unpacked(result, NULL);
-	return rc;
-}
-
-static void on_domain_stop_task_update(void *data, size_t which, const Gantry__CtlTask *news)
-{
-	struct bulk_stop *s = data;
-
-	if (!news->ended)
-		return;
-	if (news->task->state == GANTRY__TASK_STATE__TASK_STATE_DONE) {
-		task_print_outcome(s->inv, news, NULL);
-		fflush(stdout);
-		return;
-	}
-	_cleanup_free_ char *text = str_printf("%s was not stopped: %s", news->task->domain_name, news->task->reason);
-	print_domain_stop_error(s, text);
-}
-
 static int stop_domains(struct bulk_stop *s, const char *how)
 {
+	struct task_batch batch = {.inv = s->inv, .participle = "stopped"};
 	int rc = 0;
 
-	s->ids = mem_alloc((s->n + 1) * sizeof(*s->ids));
-	for (size_t i = 0; rc == 0 && i < s->n; i++)
-		rc = begin_domain_stop(s, s->names[i], how);
-	if (rc == 0 && s->n_ids > 0 && !s->inv->no_wait)
-		rc = task_watch(s->inv, s->ids, s->n_ids, on_domain_stop_task_update, s);
-	if (rc == -EINTR || rc == -ETIMEDOUT) {
-		fprintf(stderr, "clusterctl: this continues in the background; see 'clusterctl task list --running'\n");
-		return rc == -EINTR ? 130 : STATUS(TIMEOUT);
+	for (size_t i = 0; rc == 0 && i < s->n; i++) {
+		Gantry__CmdDomainGoal body = build_domain_stop_command(s->names[i], how);
+
+		rc = task_batch_add(&batch, &body.base);
 	}
-	return rc < 0 ? rc : s->failed > 0;
+	return task_batch_finish(&batch, rc);
 }
 
 /* Without HOST, or with ".", the host that answers is meant, as with xl. */
@@ -146,7 +92,6 @@ static int run_domain_stop_command(struct invocation *inv, const char *how, bool
 	while (s.n > 0)
 		free(s.names[--s.n]);
 	free(s.names);
-	free(s.ids);
 	return rc;
 }
 

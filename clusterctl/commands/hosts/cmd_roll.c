@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "clusterctl/commands/migration/cmd_live_update.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/object_strings.h"
 #include "lib/cluster/units.h"
@@ -59,6 +60,8 @@ static char *maintenance_step_to_string(const Gantry__CtlModel *m, const Gantry_
 		return str_dup(one ? "it reboots" : "they reboot");
 	case STEP(HEALTH):
 		return str_dup(one ? "waiting until it accepts domains" : "waiting until they accept domains");
+	case STEP(UPDATE):
+		return str_dup(one ? "updating its domains" : "updating their domains");
 	case STEP(RETURN):
 		return str_dup(one ? "migrating its domains back" : "migrating their domains back");
 	default:
@@ -72,6 +75,9 @@ static char *rolling_maintenance_to_string(const Gantry__CtlModel *m, const Gant
 	_cleanup_free_ char *step = maintenance_step_to_string(m, roll), *hosts = format_maintenance_batch_hosts(roll),
 			    *at = NULL;
 
+	if (roll->step == STEP(DONE) && roll->not_updated)
+		return str_printf("finished, but %u domain%s not updated: see 'clusterctl events'", roll->not_updated,
+				  roll->not_updated == 1 ? " was" : "s were");
 	if (roll->step == STEP(DONE))
 		return str_printf("finished: %zu host%s", roll->n_hosts, roll->n_hosts == 1 ? "" : "s");
 	if (roll->step == STEP(ABORTED))
@@ -89,7 +95,8 @@ static json_t *rolling_maintenance_to_json(const struct invocation *inv, const G
 {
 	json_t *json = pbjson_from_message(&roll->base, true);
 
-	static const char *const inner[] = {"at", "step_index", "failed", "boots", "in_hand", "worked"};
+	static const char *const inner[] = {"at",      "step_index", "failed",	     "boots",
+					    "in_hand", "worked",     "first_task_id"};
 	_cleanup_free_ char *hosts = format_maintenance_batch_hosts(roll);
 
 	json_object_set_new(json, "host", json_string(hosts));
@@ -132,6 +139,11 @@ static int on_rolling_maintenance_done(const void *data, struct invocation *inv,
 {
 	const Gantry__Roll *roll = m->model->roll;
 
+	if (roll && roll->step == STEP(DONE) && roll->not_updated) {
+		_cleanup_free_ char *text = rolling_maintenance_to_string(m, roll);
+
+		return err_set_status(&inv->err, ECANCELED, STATUS(FAILED), "the maintenance is %s", text);
+	}
 	if (roll && roll->step == STEP(DONE)) {
 		if (inv->format == OUTPUT_TABLE && !inv->quiet)
 			printf("%zu host%s maintained\n", roll->n_hosts, roll->n_hosts == 1 ? " is" : "s are");
@@ -191,6 +203,17 @@ static int preview_maintenance_domain_stops(struct invocation *inv, const Gantry
 	return rc;
 }
 
+static int preview_live_updates(struct invocation *inv, Gantry__CmdRollStart *roll)
+{
+	Gantry__CtlModel *m = NULL;
+	int rc = roll->n_hosts ? 0 : cmd_fetch_objects(inv, NEEDS(HOST), &m);
+
+	for (size_t i = 0; m && i < m->model->n_hosts; i++)
+		pb_string_append(&roll->hosts, &roll->n_hosts, m->model->hosts[i]->name);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc ?: live_update_print_roll_plan(inv, (const char *const *)roll->hosts, roll->n_hosts);
+}
+
 /* ---- the commands */
 
 static int start_rolling_maintenance(struct invocation *inv)
@@ -209,6 +232,7 @@ static int start_rolling_maintenance(struct invocation *inv)
 		cmd_split_comma_list(hosts, &body->hosts, &body->n_hosts);
 	body->reboot = invocation_option(inv, "reboot") != NULL;
 	body->may_stop = invocation_option(inv, "may-stop") != NULL;
+	body->live_update = invocation_option(inv, "live-update") != NULL;
 	body->dry_run = dry_run;
 	pb_set_string(&body->reason, invocation_option(inv, "reason"));
 	/* Lists the domains that would be stopped before anything happens. */
@@ -217,7 +241,8 @@ static int start_rolling_maintenance(struct invocation *inv)
 		rc = ctl_propose_command(c, &body->base, NULL, &inv->err);
 	body->dry_run = dry_run;
 	if (rc == 0)
-		rc = preview_maintenance_domain_stops(inv, body);
+		rc = dry_run && body->live_update ? preview_live_updates(inv, body)
+						  : preview_maintenance_domain_stops(inv, body);
 	if (rc == 0 && !dry_run)
 		rc = ctl_propose_command(c, &body->base, NULL, &inv->err);
 	gantry__cmd_roll_start__free_unpacked(body, NULL);

@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "clusterd/core/manager/manager.h"
+#include "clusterd/core/manager/manager_live_update.h"
 #include "clusterd/core/model/model_internal.h"
 #include "clusterd/core/sched/sched.h"
 #include "lib/base/cleanup.h"
@@ -87,21 +88,26 @@ static int explain_balance_plan(const struct model *m, struct planner *p, const 
 static int explain_scheduler_query(const struct model *m, const struct explain_by *by,
 				   const Gantry__CtlPlanRequest *request, Gantry__CtlPlanned **ret, struct err *err)
 {
-	const Gantry__Domain *d = request->query == QUERY(START) ? model_domain(m, request->name) : NULL;
+	bool updates = request->query >= QUERY(LIVE_UPDATE) && request->query <= QUERY(LIVE_UPDATE_ROLL);
+	bool of_domain = request->query == QUERY(START) || request->query == QUERY(LIVE_UPDATE);
+	bool of_host = request->query == QUERY(DRAIN) || request->query == QUERY(MODE) || (updates && !of_domain);
+	const Gantry__Domain *d = of_domain ? model_domain(m, request->name) : NULL;
 	Gantry__CtlPlanned *planned;
 	struct planner *p;
 	int rc = 0;
 
-	if (request->query == QUERY(START) && !d)
+	if (of_domain && !d)
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'",
 				      request->name);
-	if ((request->query == QUERY(DRAIN) || request->query == QUERY(MODE)) && !model_host(m, request->name))
+	if (of_host && !model_host(m, request->name))
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no host '%s'; see 'clusterctl host list'",
 				      request->name);
 	p = planner_new_with_loads(m, NULL, &by->loads, by->wall_ms);
 	planned = PB_NEW(Gantry__CtlPlanned, gantry__ctl_planned__init);
 	if (request->query == QUERY(RULES))
 		add_rule_violations(m, planner_get_scheduler(p), planned);
+	else if (updates)
+		manager_predict_live_updates(m, p, request, planned);
 	else if (d)
 		add_host_placement_scores(m, planner_get_scheduler(p), model_domain_array_index(m, d->id), planned);
 	else if (request->query == QUERY(DRAIN))
@@ -136,7 +142,7 @@ int explain_placement_query(const struct model *m, const struct explain_by *by, 
 		mode.stay = request->stay;
 		command.body_case = GANTRY__COMMAND__BODY_HOST_MODE;
 		command.host_mode = &mode;
-	} else if (request->spec) {
+	} else if (request->spec && request->query == QUERY(START)) {
 		create.spec = request->spec;
 		by_name.name = request->spec->uuid;
 		command.body_case = GANTRY__COMMAND__BODY_DOMAIN_CREATE;

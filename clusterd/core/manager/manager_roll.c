@@ -3,6 +3,7 @@
  * stays on. If a host is lost meanwhile, its domains need the capacity and the roll is paused. */
 #include <stdlib.h>
 
+#include "clusterd/core/manager/manager_live_update.h"
 #include "lib/cluster/derived.h"
 #include "clusterd/core/model/hosts/host_health.h"
 #include "lib/cluster/settings.h"
@@ -118,6 +119,20 @@ static bool have_domains_migrated_back(const struct model *m, const Gantry__Host
 	return true;
 }
 
+static bool is_live_update_blocked(struct manager *mgr, const struct model *m, const Gantry__Host *h, struct buf *why)
+{
+	const char *ill = m->state->roll->step == STEP(WORK) ? NULL : host_unhealthy_reason(mgr, m, h);
+
+	if (is_host_lost(h))
+		buf_printf(why, "%s is %s", h->name, model_host_state_string(h->state));
+	else if (h->mode != MODE(ACTIVE))
+		buf_printf(why, "%s is %s: 'clusterctl host %s %s' first", h->name, model_host_mode_string(h),
+			   model_host_mode_exit_cli_verb(h), h->name);
+	else if (ill && rolling_maint_step_elapsed_ms(mgr, m, h, "roll-health") >= HEALTHY_MS)
+		buf_printf(why, "the domains of %s cannot be updated: %s", h->name, ill);
+	return why->len || (m->state->roll->step == STEP(UPDATE) && manager__has_roll_update_failed(m, h, why));
+}
+
 static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, const Gantry__Host *h, struct buf *why)
 {
 	Gantry__RollStep step = m->state->roll->step;
@@ -130,6 +145,8 @@ static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, c
 		buf_printf(why, "%s cannot be rebooted: without it there is no quorum", h->name);
 		return true;
 	}
+	if (m->state->roll->live_update)
+		return is_live_update_blocked(mgr, m, h, why);
 	if ((step == STEP(DRAIN) && h->mode != MODE(DRAINING) && h->mode != MODE(MAINTENANCE)) ||
 	    (step > STEP(DRAIN) && step < STEP(RETURN) && h->mode != MODE(MAINTENANCE))) {
 		buf_printf(why, "somebody has ended the maintenance of %s", h->name);
@@ -260,6 +277,8 @@ static size_t next_maintenance_batch_size(const struct model *m, struct buf *ret
 	const Gantry__Roll *roll = m->state->roll;
 	size_t at = roll->at + derived_maintenance_batch_size(roll);
 
+	if (roll->live_update)
+		return roll->at_once;
 	return at < roll->n_hosts ? max_maintenance_batch_size(m, roll->hosts + at, roll->n_hosts - at, roll->at_once,
 							       roll->reboot, ret_why)
 				  : 1;
@@ -279,12 +298,32 @@ static Gantry__RollStep next_host_maintenance_step(const struct manager *mgr, co
 	case STEP(REBOOT):
 		return h->state == HOST(ONLINE) && model_rolling_maint_host_rebooted(m, i) ? STEP(HEALTH) : STEP(NONE);
 	case STEP(HEALTH):
-		return host_unhealthy_reason(mgr, m, h) ? STEP(NONE) : STEP(RETURN);
+		if (host_unhealthy_reason(mgr, m, h))
+			return STEP(NONE);
+		if (!m->state->roll->live_update)
+			return STEP(RETURN);
+		/* A domain that is still arriving may have the previous QEMU. */
+		return have_domains_migrated_back(m, h) ? STEP(UPDATE) : STEP(NONE);
 	case STEP(RETURN):
 		return have_domains_migrated_back(m, h) ? STEP(DRAIN) : STEP(NONE);
 	default:
 		return STEP(NONE);
 	}
+}
+
+/* Does the work of the step UPDATE, and returns the next one as above. */
+static Gantry__RollStep update_maintenance_batch(struct manager *mgr, const struct model *m)
+{
+	bool done = true;
+
+	for (size_t i = 0; i < derived_maintenance_batch_size(m->state->roll); i++) {
+		const Gantry__Host *h = model_rolling_maint_host(m, i);
+
+		if (h && (host_unhealthy_reason(mgr, m, h) ||
+			  !manager__update_host_domains(mgr, m, h, have_domains_migrated_back(m, h))))
+			done = false;
+	}
+	return done ? STEP(DRAIN) : STEP(NONE);
 }
 
 /* All hosts in hand take the next step together. */
@@ -307,6 +346,8 @@ static const char *rolling_maint_transition_text(Gantry__RollStep step)
 		return "the administrator's steps run";
 	case STEP(HEALTH):
 		return "it has booted";
+	case STEP(UPDATE):
+		return "its domains get the installed QEMU";
 	default:
 		return "its domains return";
 	}
@@ -372,15 +413,18 @@ static bool is_maintenance_batch_blocked(struct manager *mgr, const struct model
 
 void manager__advance_rolling_maint(struct manager *mgr, const struct model *m)
 {
-	Gantry__RollStep next;
+	Gantry__RollStep next = STEP(NONE);
 	struct buf why = {0};
 
 	if (!model_rolling_maint_is_active(m) || m->state->roll->paused || injected_bug_skips_rolling_maint(mgr, m))
 		return;
-	next = next_maintenance_batch_step(mgr, m);
 	if (is_maintenance_batch_blocked(mgr, m, &why))
 		propose_rolling_maint_pause(mgr, m, buf_str(&why));
-	else if (next != STEP(NONE))
+	else if (m->state->roll->step == STEP(UPDATE))
+		next = update_maintenance_batch(mgr, m);
+	else
+		next = next_maintenance_batch_step(mgr, m);
+	if (next != STEP(NONE))
 		propose_rolling_maint_step(mgr, m, next);
 	buf_free(&why);
 }
@@ -443,6 +487,11 @@ bool manager_precheck_rolling_maint(const struct model *m, Gantry__CmdRollStart 
 {
 	struct check check = {0};
 
+	/* It needs no capacity. */
+	if (c->live_update) {
+		c->in_hand = c->at_once;
+		return true;
+	}
 	if (c->at_once > 1 && !model_rolling_maint_is_active(m) && !set_first_maintenance_batch_size(m, c, ret_stays))
 		return false;
 	check.planner = planner_new(m);

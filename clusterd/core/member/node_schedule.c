@@ -2,7 +2,9 @@
  * destination breaks a rule, and whether a new rule can hold together with the others. The proposing host does it,
  * because applying a command must not depend on the planner of a release. Destinations that were chosen but not applied
  * yet are allocated in the planner, so that a series of such commands does not overfill one host. */
+#include "clusterd/core/manager/manager_live_update.h"
 #include "clusterd/core/model/hosts/host_qemu.h"
+#include "clusterd/core/model/migrations/live_update.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/manager/planner.h"
 #include "clusterd/core/member/node_internal.h"
@@ -34,6 +36,12 @@ static void repack_command(struct proposal *p, Gantry__Command *c)
 	pb_pack(c, &p->packed);
 }
 
+static void record_pending_move(struct proposal *p, const Gantry__Domain *d, const char *destination)
+{
+	snprintf(p->domain, sizeof(p->domain), "%s", d->spec->uuid);
+	snprintf(p->to, sizeof(p->to), "%s", destination);
+}
+
 static bool fill_migration_destination(const struct node *n, struct proposal *p, Gantry__Command *c,
 				       const Gantry__Domain *d, struct buf *ret_refusal)
 {
@@ -44,9 +52,33 @@ static bool fill_migration_destination(const struct node *n, struct proposal *p,
 	if (!found)
 		return false;
 	repack_command(p, c);
-	snprintf(p->domain, sizeof(p->domain), "%s", d->spec->uuid);
-	snprintf(p->to, sizeof(p->to), "%s", c->migrate_start->destination);
+	record_pending_move(p, d, c->migrate_start->destination);
 	return true;
+}
+
+/* Chooses the destination of a domain that cannot be updated in place. The model decides all other cases. */
+static bool fill_live_update_fallback(const struct node *n, struct proposal *p, Gantry__Command *c,
+				      struct buf *ret_refusal)
+{
+	const Gantry__Domain *d = model_domain(&n->model, c->live_update_start->domain);
+	char why[ERR_TEXT_MAX];
+	struct planner *planner;
+	Gantry__PlanUpdate *u;
+
+	if (!d || live_update_check(&n->model, d, why) != STATUS(CONSTRAINT))
+		return true;
+	planner = new_planner_with_pending_moves(n);
+	u = manager_plan_live_update(&n->model, planner, d, FALLBACK_ONE_WAY);
+	planner_free(planner);
+	if (*u->destination) {
+		pb_set_string(&c->live_update_start->destination, u->destination);
+		repack_command(p, c);
+		record_pending_move(p, d, u->destination);
+	} else {
+		buf_printf(ret_refusal, "domain '%s' cannot be updated: %s", d->spec->name, u->reason);
+	}
+	gantry__plan_update__free_unpacked(u, NULL);
+	return !ret_refusal->len;
 }
 
 /* A domain, existing or new, that a user starts. The leader's own starts (failovers, restarts) do not pass here,
@@ -182,6 +214,7 @@ bool node__command_needs_planner(const Gantry__Command *c, unsigned by)
 	       (c->body_case == GANTRY__COMMAND__BODY_MIGRATE_START &&
 		!(c->migrate_start->options && *c->migrate_start->options->cluster) &&
 		(!*c->migrate_start->destination || is_unforced_user_move_to_host(c, by))) ||
+	       (c->body_case == GANTRY__COMMAND__BODY_LIVE_UPDATE_START && !c->live_update_start->in_place) ||
 	       (c->body_case == GANTRY__COMMAND__BODY_RULE_CREATE && c->rule_create->rule) ||
 	       c->body_case == GANTRY__COMMAND__BODY_CLUSTER_APPLY || c->body_case == GANTRY__COMMAND__BODY_ROLL_START;
 }
@@ -198,6 +231,8 @@ static bool consult_planner_on_command(const struct node *n, struct proposal *p,
 		return planner_is_rule_satisfiable(&n->model, c->rule_create->rule, ret_refusal);
 	if (c->body_case == GANTRY__COMMAND__BODY_CLUSTER_APPLY)
 		return are_placement_rules_satisfiable(n, c, ret_refusal);
+	if (c->body_case == GANTRY__COMMAND__BODY_LIVE_UPDATE_START)
+		return fill_live_update_fallback(n, p, c, ret_refusal);
 	if (c->body_case == GANTRY__COMMAND__BODY_ROLL_START) {
 		if (!manager_precheck_rolling_maint(&n->model, c->roll_start, ret_refusal))
 			return false;

@@ -137,6 +137,9 @@ static bool fill_in_client_command(struct api_client *client, uint64_t id, Gantr
 	switch (command->body_case) {
 	case GANTRY__COMMAND__BODY_MIGRATE_START:
 		return fill_random_secret(client, id, &command->migrate_start->token);
+	case GANTRY__COMMAND__BODY_LIVE_UPDATE_START:
+		pb_set_string(&command->live_update_start->destination, NULL); /* the planner's choice */
+		return fill_random_secret(client, id, &command->live_update_start->token);
 	case GANTRY__COMMAND__BODY_CLUSTER_INIT:
 		return fill_random_secret(client, id, &command->cluster_init->mask_key);
 	case GANTRY__COMMAND__BODY_VOLUME_CREATE:

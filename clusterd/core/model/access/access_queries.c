@@ -7,6 +7,7 @@
 
 #define CLUSTER .domain = NULL
 #define DOMAIN(name) .named = &(name), .domain = (name)
+#define UPDATES_DOMAIN(c) ((c)->query == GANTRY__PLAN_QUERY__PLAN_QUERY_LIVE_UPDATE)
 
 /* clang-format off */
 /*	    body            field           right                what it is about; `c` is the question's message */
@@ -45,7 +46,8 @@
 	/* totals: he gets what he may see */ \
 	ROW(USAGE_REQUEST,  usage_request,  *c->domain || *c->host ? RIGHT_VIEW : RIGHT_NONE, DOMAIN(c->domain)) \
 	ROW(WHAT_IF,        what_if,        RIGHT_VIEW,          CLUSTER) \
-	ROW(PLAN_REQUEST,   plan_request,   RIGHT_VIEW,          CLUSTER) \
+	ROW(PLAN_REQUEST,   plan_request,   UPDATES_DOMAIN(c) ? RIGHT_MIGRATE : RIGHT_VIEW, \
+	    .domain = UPDATES_DOMAIN(c) ? c->name : NULL, .named = UPDATES_DOMAIN(c) ? &c->name : NULL) \
 	ROW(CPU_BASELINE,   cpu_baseline,   RIGHT_VIEW,          CLUSTER) \
 	ROW(FIREWALL_STATUS, firewall_status, RIGHT_VIEW,        CLUSTER) \
 	ROW(FIREWALL_TEST,  firewall_test,  RIGHT_VIEW,          CLUSTER) \

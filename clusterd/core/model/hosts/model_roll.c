@@ -5,11 +5,16 @@
  *   DRAIN --> WORK --> REBOOT --> HEALTH --> RETURN --> DRAIN of the next hosts ... DONE
  *                \---- no reboot requested ---^
  *
+ * With live updates the hosts stay active, and DRAIN only selects them:
+ *
+ *   WORK --> HEALTH --> UPDATE --> WORK of the next hosts ... DONE
+ *
  * Hosts in hand take each step together. If the roll is paused while they are being drained, they become active again,
  * so that guests have all of the capacity. Later they are empty and remain in maintenance. */
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "clusterd/core/model/migrations/live_update.h"
 #include "lib/cluster/derived.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 
@@ -129,6 +134,11 @@ static void enter_rolling_maintenance_step(struct model_apply *a, Gantry__RollSt
 		clear_host_name_list(&roll->worked, &roll->n_worked);
 		clear_host_name_list(&roll->boots, &roll->n_boots);
 	}
+	if (roll->live_update) {
+		roll->step = step == STEP(DRAIN) ? STEP(WORK) : step;
+		roll->first_task_id = a->s->next_task_id;
+		return;
+	}
 	for (size_t i = 0; i < derived_maintenance_batch_size(roll); i++) {
 		const Gantry__Host *h = model_rolling_maint_host(a->m, i);
 
@@ -139,16 +149,39 @@ static void enter_rolling_maintenance_step(struct model_apply *a, Gantry__RollSt
 	}
 }
 
+/* One event per host, however many domains it has. */
+static void note_domains_not_updated(struct model_apply *a, const Gantry__Host *h)
+{
+	struct buf names = {0};
+
+	MODEL_EACH_ON (i, a->m, h->name) {
+		if (!live_update_is_due_in_roll(a->s->roll, a->s->domains[i]))
+			continue;
+		buf_printf(&names, "%s%s", names.len ? ", " : "", a->s->domains[i]->spec->name);
+		a->s->roll->not_updated++;
+	}
+	if (names.len)
+		model__log_event(a, WARNING, "host", h->name, "roll-not-updated",
+				 "not all domains got the installed QEMU ('clusterctl live-update DOMAIN' tries again, "
+				 "or says why): %s",
+				 buf_str(&names));
+	buf_free(&names);
+}
+
 int model__roll_step(struct model_apply *a, const Gantry__CmdRollStep *c)
 {
 	Gantry__Roll *roll = a->s->roll;
+	Gantry__RollStep last = roll && roll->live_update ? STEP(UPDATE) : STEP(RETURN);
 
 	if (!model_rolling_maint_is_active(a->m) || roll->paused || roll->step_index != c->step_index)
 		return model__refuse(a, STATUS(RETRY),
 				     "the rolling maintenance has ended, or continued with another step");
-	if (c->next < STEP(DRAIN) || c->next > STEP(RETURN))
+	if (c->next != last && (c->next < STEP(DRAIN) || c->next > STEP(HEALTH)))
 		return model__refuse(a, STATUS(BAD_DATA), "a roll has no such step (%d)", c->next);
-	if (roll->step == STEP(RETURN) && c->next == STEP(DRAIN)) {
+	if (roll->step == last && c->next == STEP(DRAIN)) {
+		for (size_t i = 0; roll->live_update && i < derived_maintenance_batch_size(roll); i++)
+			if (model_rolling_maint_host(a->m, i))
+				note_domains_not_updated(a, model_rolling_maint_host(a->m, i));
 		roll->at += (uint32_t)derived_maintenance_batch_size(roll);
 		roll->in_hand = c->in_hand;
 	}
@@ -180,8 +213,8 @@ int model__roll_report(struct model_apply *a, const Gantry__CmdRollReport *c)
 		pb_string_append(&roll->failed, &roll->n_failed, c->host);
 		roll->paused = true;
 		pb_set_string(&roll->why_paused, c->text);
-		model__log_event(a, ERROR, "host", c->host, "roll-paused",
-				 "the roll is paused, and %s stays in maintenance: %s", c->host, c->text);
+		model__log_event(a, ERROR, "host", c->host, "roll-paused", "the roll is paused, and %s %s: %s", c->host,
+				 roll->live_update ? "updates no domain" : "stays in maintenance", c->text);
 		return 0;
 	}
 	model__log_event(a, INFO, "host", c->host, "host-maintained", "%s", c->text);
@@ -233,6 +266,10 @@ static int check_rolling_maintenance_start(struct model_apply *a, const Gantry__
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "a self-test is under way: wait for its end ('clusterctl task watch %llu')",
 				     (unsigned long long)selftest->id);
+	if (c->live_update && (c->reboot || c->may_stop))
+		return model__refuse(
+			a, STATUS(BAD_DATA),
+			"a roll with live updates drains no host: leave out --reboot and --may-stop, or --live-update");
 	if (c->at_once > LIMIT_HOSTS || c->in_hand > LIMIT_HOSTS)
 		return model__refuse(a, STATUS(BAD_DATA), "a cluster has at most %d hosts", LIMIT_HOSTS);
 	for (size_t i = 0; !rc && i < c->n_hosts; i++) {
@@ -265,6 +302,7 @@ int model__roll_start(struct model_apply *a, const Gantry__CmdRollStart *c)
 	roll->at_once = c->at_once;
 	roll->in_hand = c->in_hand;
 	roll->may_stop = c->may_stop;
+	roll->live_update = c->live_update;
 	pb_set_string(&roll->reason, c->reason);
 	if (c->at_once > 1)
 		snprintf(how, sizeof(how), "up to %u at the same time", c->at_once);
@@ -333,7 +371,7 @@ static void resume_rolling_maintenance(struct model_apply *a)
 		return;
 	/* The hosts may have been used meanwhile. Steps that are still running continue. */
 	is_any_batch_host_in_maintenance(a->m, &all);
-	if (!all)
+	if (!all && !roll->live_update)
 		enter_rolling_maintenance_step(a, STEP(DRAIN));
 	else if (roll->step != STEP(WORK) || roll->n_failed)
 		enter_rolling_maintenance_step(a, roll->step);

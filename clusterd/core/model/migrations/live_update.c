@@ -9,8 +9,10 @@
 #include "clusterd/core/model/model_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/cleanup.h"
+#include "lib/spec/hotplug_script.h"
 
 #define OBSTACLE(status, ...) (snprintf(ret_why, ERR_TEXT_MAX, __VA_ARGS__), STATUS(status))
+#define NOT_IN_PLACE ", so only a migration or a stop and start replaces its QEMU"
 
 /* ---- which domains can be updated in place ---- */
 
@@ -46,9 +48,7 @@ static Gantry__Status check_state_can_move(const struct model *m, const Gantry__
 				"it has a passthrough device (%s): detach that, or stop and start the domain",
 				d->spec->held[0]->item);
 	if (d->spec->n_shares)
-		return OBSTACLE(
-			CONSTRAINT,
-			"it shares directories (share=), so only a migration or a stop and start replaces its QEMU");
+		return OBSTACLE(CONSTRAINT, "it shares directories (share=)" NOT_IN_PLACE);
 	if (d->spec->nomigrate)
 		return OBSTACLE(CONSTRAINT,
 				"its configuration has nomigrate: remove that, or stop and start the domain");
@@ -59,6 +59,19 @@ static Gantry__Status check_state_can_move(const struct model *m, const Gantry__
 		return STATUS(OK);
 	snprintf(ret_why, ERR_TEXT_MAX, "%s", findings.v[0].text);
 	return findings.v[0].status;
+}
+
+/* Both QEMUs exist for a moment, each with taps of its own. */
+static Gantry__Status check_nics(const Gantry__DomainSpec *spec, char *ret_why)
+{
+	for (size_t i = 0; i < spec->n_nics; i++) {
+		const Gantry__Nic *nic = spec->nics[i];
+
+		if (*nic->ifname || (*nic->script && !model_str_equal(hotplug_script_name(nic->script), "vif-bridge")))
+			return OBSTACLE(CONSTRAINT, "its NIC %s has %s=" NOT_IN_PLACE, nic->mac,
+					*nic->ifname ? "vifname" : "script");
+	}
+	return STATUS(OK);
 }
 
 static Gantry__Status check_installed_qemu(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
@@ -88,12 +101,22 @@ static Gantry__Status check_shared_memory(const struct model *m, const Gantry__D
 Gantry__Status live_update_check(const struct model *m, const Gantry__Domain *d, char ret_why[ERR_TEXT_MAX])
 {
 	const Gantry__Host *h = model_host(m, d->host);
+	Gantry__Status status;
 
 	*ret_why = '\0';
 	if (!h)
 		return OBSTACLE(CONSTRAINT, "it is %s, and gets the installed QEMU when it starts",
 				model__domain_state_string(d->state));
-	return check_is_idle(m, d, h, ret_why) ?: check_state_can_move(m, d, ret_why) ?: check_installed_qemu(m, d, h, ret_why) ?: check_shared_memory(m, d, ret_why);
+	status = check_is_idle(m, d, h, ret_why) ?: check_state_can_move(m, d, ret_why);
+	if (status == STATUS(OK))
+		status = check_installed_qemu(m, d, h, ret_why) ?: check_nics(d->spec, ret_why);
+	return status ?: check_shared_memory(m, d, ret_why);
+}
+
+bool live_update_is_due_in_roll(const Gantry__Roll *roll, const Gantry__Domain *d)
+{
+	return d->run && d->state != DOM(STOPPING) && d->owned_index < roll->step_index &&
+	       d->live_update_index < roll->step_index;
 }
 
 /* ---- the task ---- */

@@ -9,6 +9,9 @@ struct model_apply;
 /* Returns whether the domain's QEMU can be replaced on its host: STATUS_OK, STATUS_RETRY if other work has to end
  * first, or STATUS_CONSTRAINT. ret_why gets the reason and the remedy; they refer to the domain as "it". */
 Gantry__Status live_update_check(const struct model *m, const Gantry__Domain *d, char ret_why[ERR_TEXT_MAX]);
+/* Returns whether the domain has a QEMU from before the roll's present step. Its version does not matter: a fix may be
+ * in one of its libraries. */
+bool live_update_is_due_in_roll(const Gantry__Roll *roll, const Gantry__Domain *d);
 /* Returns the live update that the domain's agent has to carry out; NULL if it has none, or that is still queued. */
 Gantry__Task *live_update_active_task(const struct model *m, const Gantry__Domain *d);
 
