@@ -281,10 +281,22 @@ json_t *engine__migration_capabilities(enum engine_way way)
 	mask |= way == MODE_POST_COPY ? QEMU_CAP_POSTCOPY_RAM : QEMU_CAP_AUTO_CONVERGE;
 	if (way == MODE_MULTIFD)
 		mask |= QEMU_CAP_MULTIFD;
+	if (way == MODE_SHARED_MEMORY)
+		mask |= QEMU_CAP_IGNORE_SHARED;
 	return qemu_migration_capabilities(mask);
 }
 
 /* ---- the peer ---- */
+
+static void deliver_local_messages(uv_timer_t *later)
+{
+	struct engine *en = later->data;
+
+	while (en->n_inbox > 0 && en->state < ENGINE_FAILED) {
+		en->side->on_message(en, en->inbox[0]);
+		PB_REMOVE(en, inbox, 0);
+	}
+}
 
 void engine__send_to_peer_host(struct engine *en, Gantry__MigrationMessage__BodyCase which, void *body)
 {
@@ -292,6 +304,10 @@ void engine__send_to_peer_host(struct engine *en, Gantry__MigrationMessage__Body
 
 	m.body_case = which;
 	m.hello = body; /* all members of the union are pointers to a message */
+	if (en->local_peer && which != GANTRY__MIGRATION_MESSAGE__BODY_FAILED) { /* their owner has both reports */
+		PB_APPEND(en->local_peer, inbox, pb_clone(&m));
+		uv_timer_start(&en->local_peer->later, deliver_local_messages, 0, 0);
+	}
 	/* The end of a connection is reported by on_close. */
 	if (en->conn_open)
 		(void)rpc_send_message(en->conn, FRAME_MIGRATION, &m.base);
@@ -556,6 +572,11 @@ void engine_free_migration(struct engine *en)
 	engine__close_control_connection(en);
 	source_recovery_cancel_rollback(en->rescue);
 	engine_channels__close(en);
+	if (en->local_peer)
+		en->local_peer->local_peer = NULL;
+	while (en->n_inbox > 0)
+		PB_REMOVE(en, inbox, 0);
+	free(en->inbox);
 	json_decref(en->bar_commands);
 	if (en->end)
 		gantry__migration_end__free_unpacked(en->end, NULL);

@@ -71,6 +71,13 @@ int engine_source_start_migration(uv_loop_t *loop, const struct engine_options *
  * provides it. -EINVAL: the task has no token. Owner of *ret: caller. */
 int engine_destination_new(uv_loop_t *loop, const struct engine_options *o, struct qemu_process *qemu,
 			   const struct engine_callbacks *cb, void *data, struct engine **ret, struct err *err);
+/* Starts both sides of a migration between two QEMUs of this host that share the guest's memory: a live update. Both
+ * use the same callbacks; the task needs neither options nor a token. The caller decides once the destination is ready
+ * to commit, and frees both; to abort it then calls engine_roll_back_migration_source(). Fails like
+ * qemu_channel_socketpair(). */
+int engine_start_local_migration(uv_loop_t *loop, const struct engine_options *o, struct qemu_process *qemu,
+				 const struct engine_callbacks *cb, void *data, struct engine **ret_source,
+				 struct engine **ret_destination, struct err *err);
 /* The agent's listener passes each new migration connection on with its hello; the engine checks token, task,
  * generation, hosts and the certificate's name. On 0 it owns conn from now on; otherwise the caller refuses the
  * connection with err->text. -EACCES: a wrong token, host or cluster; -ESTALE: another task, domain or generation;
@@ -102,10 +109,10 @@ const Gantry__MigrationReport *engine_get_migration_report(const struct engine *
 void engine_free_migration(struct engine *en);
 
 /* After a restart of the agent: returns a source QEMU, whose engine ended with the old agent, to normal operation
- * (abort): cancels or yanks the stalled migration, then resumes the guest if it is paused. Call it only after ABORT is
- * decided. qemu need not be ready: if its QMP is blocked by the stalled stream, that is cut at its socket. qemu must
+ * (abort): cancels or yanks the stalled migration, then resumes the guest unless keep_paused. Call it only after ABORT
+ * is decided. qemu need not be ready: if its QMP is blocked by the stalled stream, that is cut at its socket. qemu must
  * live until cb, which is called once, from the loop, within 30 s. -ESRCH: QEMU has ended. cb gets the errors of
  * source_recovery_roll_back_migration(). */
-int engine_roll_back_migration_source(uv_loop_t *loop, struct qemu_process *qemu,
+int engine_roll_back_migration_source(uv_loop_t *loop, struct qemu_process *qemu, bool keep_paused,
 				      void (*cb)(void *data, int rc, const struct err *err), void *data,
 				      struct err *err);

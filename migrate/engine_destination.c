@@ -358,7 +358,7 @@ static void commit_or_abort_incoming_migration(struct engine *en, bool commit)
 	engine__schedule_migration_end(en, 0, NULL);
 }
 
-static const struct engine_side destination = {
+const struct engine_side engine__destination = {
 	.on_message = on_incoming_migration_message,
 	.on_event = on_incoming_qemu_event,
 	.on_tick = engine_post_copy__tick,
@@ -452,7 +452,7 @@ int engine_destination_new(uv_loop_t *loop, const struct engine_options *o, stru
 {
 	if (!o->goal->task->token.len)
 		return err_set(err, EINVAL, "task %" PRIu64 ": has no token", o->goal->task->id);
-	*ret = engine__new_migration(&destination, loop, o, cb, data);
+	*ret = engine__new_migration(&engine__destination, loop, o, cb, data);
 	if (o->follow) {
 		(*ret)->qemu = qemu;
 		(*ret)->post_copy = true;

@@ -36,7 +36,7 @@ enum engine_state {
 /* How memory is sent. Post-copy with a separate channel for the pages that the guest waits for (postcopy-preempt) is
  * not used: QEMU 7.2 hangs or crashes when it has to recover with it (in about a quarter of the tests; without it 30 of
  * 30 recovered). */
-enum engine_way { MODE_PRE_COPY, MODE_POST_COPY, MODE_MULTIFD };
+enum engine_way { MODE_PRE_COPY, MODE_POST_COPY, MODE_MULTIFD, MODE_SHARED_MEMORY };
 
 struct engine;
 typedef void (*engine_reply_cb)(struct engine *en, int rc, json_t *ret, const struct err *err);
@@ -68,6 +68,7 @@ struct engine_side {
 	void (*on_ended)(struct engine *en); /* a data channel has carried all of its data */
 	void (*decide)(struct engine *en, bool commit);
 };
+extern const struct engine_side engine__source, engine__destination;
 
 struct engine {
 	const struct engine_side *side;
@@ -83,6 +84,9 @@ struct engine {
 	Gantry__MigrationFigures figures;   /* report->figures points here */
 	struct rpc_conn *conn;
 	bool conn_open;
+	struct engine *local_peer;	  /* MODE_SHARED_MEMORY: the other side, in place of conn; NULL: it was freed */
+	Gantry__MigrationMessage **inbox; /* from local_peer */
+	size_t n_inbox;
 	struct qemu_process *qemu; /* NULL: not started yet, or dead */
 	struct engine_channel channels[LIMIT_MIGRATION_CHANNELS + LIMIT_MIGRATION_DISKS];
 	unsigned n_channels, n_ended; /* all data of the guest have passed through the ended ones */

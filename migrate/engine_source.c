@@ -148,7 +148,7 @@ static void request_destination_reservation(struct engine *en)
 	struct err err = {0};
 
 	engine__set_migration_state(en, ENGINE_RESERVING);
-	if (engine_channels__connect(en, &err) < 0) {
+	if (en->way != MODE_SHARED_MEMORY && engine_channels__connect(en, &err) < 0) {
 		engine__fail_connection(en, "no data channel to", err.text);
 		return;
 	}
@@ -349,13 +349,13 @@ static void commit_or_abort_outgoing_migration(struct engine *en, bool commit)
 	engine__schedule_migration_end(en, err.text[0] ? -ESRCH : 0, &err);
 }
 
-int engine_roll_back_migration_source(uv_loop_t *loop, struct qemu_process *qemu,
+int engine_roll_back_migration_source(uv_loop_t *loop, struct qemu_process *qemu, bool keep_paused,
 				      void (*cb)(void *data, int rc, const struct err *err), void *data,
 				      struct err *err)
 {
 	if (!qemu_process_alive(qemu))
 		return err_set(err, ESRCH, "QEMU of the source has ended");
-	source_recovery_roll_back_migration(loop, qemu, false, false, cb, data);
+	source_recovery_roll_back_migration(loop, qemu, keep_paused, false, cb, data);
 	return 0;
 }
 
@@ -368,7 +368,7 @@ static void on_outgoing_migration_tick(struct engine *en)
 	engine_converge__tick(en);
 }
 
-static const struct engine_side source = {
+const struct engine_side engine__source = {
 	.on_open = on_outgoing_migration_open,
 	.on_message = on_outgoing_migration_message,
 	.on_event = on_outgoing_qemu_event,
@@ -385,7 +385,7 @@ int engine_source_start_migration(uv_loop_t *loop, const struct engine_options *
 
 	if (!qemu_process_qmp(qemu))
 		return err_set(err, ENOTCONN, "domain '%s': QEMU does not answer", o->goal->spec->name);
-	en = engine__new_migration(&source, loop, o, cb, data);
+	en = engine__new_migration(&engine__source, loop, o, cb, data);
 	en->qemu = qemu;
 	if (o->follow) {
 		en->post_copy = en->leases_gone = true;

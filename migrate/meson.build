@@ -6,7 +6,7 @@ lib_cipher = static_library('cipher', 'cipher.c', c_args : dep_ipsec.found() ? [
   dependencies : [dep_base, dep_openssl, dep_ipsec])
 lib_migrate = static_library('migrate',
   ['bandwidth_probe.c', 'engine.c', 'engine_stream.c', 'engine_flow_control.c', 'engine_converge.c',
-  'engine_destination.c', 'engine_disks.c', 'engine_post_copy.c',
+  'engine_destination.c', 'engine_disks.c', 'engine_local.c', 'engine_post_copy.c',
    'engine_source.c', 'image.c', 'data_channel.c', 'qemu_channel.c', 'source_recovery.c', 'compressor.c',
   'fake_destination.c', 'pci_bars.c',
    'stream.c'],

@@ -65,7 +65,7 @@ bool job_kind_has_pending_request(struct job_requests requests, enum job_kind ki
 
 	switch (kind) {
 	case JOB_MIGRATION:
-		return requests.migration;
+		return requests.migration || (goal && goal->live_update);
 	case JOB_VOLUME_MOVE:
 		return goal && goal->volume_move;
 	case JOB_SAVE:

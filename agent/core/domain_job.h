@@ -10,7 +10,7 @@
 /* In the order of priority. */
 enum job_kind {
 	JOB_NONE,
-	JOB_MIGRATION,
+	JOB_MIGRATION, /* also a live update */
 	JOB_VOLUME_MOVE,
 	JOB_SAVE, /* also a snapshot with memory */
 	JOB_RESTORE,

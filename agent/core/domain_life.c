@@ -488,6 +488,13 @@ static void on_outgoing_migration_ended(struct domain_life *l, const struct life
 	set_persisted_domain_stage(l, RECORD_RUNNING, todo);
 }
 
+static void on_qemu_replaced(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+{
+	l->run.task_id = l->run.cont_at_ms = 0;
+	l->run.jobs.active[JOB_MIGRATION] = false;
+	l->stage = RECORD_RUNNING;
+}
+
 static void on_disk_lease_handover(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	/* Set when the attempt begins: a record that may have been written must be taken back. */
@@ -633,6 +640,7 @@ static const struct transition table[] = {
 	{LIFE_LEASES_RECLAIMED, IS_HERE, 0, 0, STAYS, .also = roll_back_migration},
 	{LIFE_ROLLED_BACK, IS_HERE, FAILED, 0, STAYS, .also = on_migration_rollback_failed},
 	{LIFE_ROLLED_BACK, IS_HERE, 0, 0, ACTUAL_PAUSED, .also = on_migration_rollback_done},
+	{LIFE_QEMU_REPLACED, IS(OUTGOING_HELD), 0, 0, ACTUAL_PAUSED, .also = on_qemu_replaced},
 	{LIFE_SERVE, IS(OUTGOING_HELD) | IS(PAUSED), 0, 0, ACTUAL_SERVING, .also = on_source_enters_post_copy},
 
 	/* the destination; after COMMIT it takes the leases and resumes the guest */

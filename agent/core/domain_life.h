@@ -46,6 +46,7 @@ enum life_event_kind {
 	LIFE_OUTGOING_BEGINS,	/* the migration task_id begins with this domain as its source */
 	LIFE_OUTGOING_FAILED,	/* that migration could not begin */
 	LIFE_HANDS_OVER,	/* the leases are offered to the destination from now on */
+	LIFE_QEMU_REPLACED,	/* a live update is committed and on record: the guest is paused in the successor */
 	LIFE_SAVES,		/* the memory is being written into an image */
 	LIFE_SAVE_MISSED,	/* the save ended before the guest was stopped for it */
 	LIFE_SAVE_OVER,		/* the save is over, and QEMU can continue */

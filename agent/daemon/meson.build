@@ -3,7 +3,7 @@
 agent_sources = [
   'domain/client.c', 'domain/domain.c', 'domain/domain_event.c', 'domain/domain_firmware.c',
   'domain/domain_launch.c', 'domain/domain_leases.c', 'domain/domain_ports.c', 'domain/domain_record.c',
-  'domain/domain_run.c', 'domain/domain_profile.c', 'domain/domain_nfs.c',
+  'domain/domain_run.c', 'domain/domain_profile.c', 'domain/domain_nfs.c', 'domain/domain_memory.c',
   'domain/domain_cdrom.c', 'domain/domain_resources.c', 'domain/domain_seed.c', 'domain/exit_record.c',
   'domain/domain_firewall.c', 'domain/domain_shares.c', 'domain/domain_tuning.c',
   'domain/domain_logs.c', 'domain/domain_xenstore.c', 'domain/xenstore_scan.c',
@@ -18,7 +18,7 @@ agent_sources = [
   'guest/domain_restore.c', 'guest/domain_save.c', 'guest/domain_snapshot.c', 'guest/guest_agent.c',
   'guest/guest_start.c', 'guest/guest_disks.c', 'guest/guest_thaw.c', 'guest/guest_command.c', 'guest/image_io.c',
   'guest/xenstore_shutdown.c', 'guest/vnc_relay.c',
-  'migration/dirty_rate.c', 'migration/migration_facts.c', 'migration/migration_host.c',
+  'migration/dirty_rate.c', 'migration/migration_facts.c', 'migration/migration_host.c', 'migration/live_update.c',
   'host/agent_clients.c', 'host/agent_goals.c', 'host/agent_reconcile.c', 'host/agent_state.c', 'host/boot_id.c',
   'host/fence_keys.c', 'host/domain_actions.c', 'host/domain_adopt.c', 'host/domain_qemu.c', 'host/goals_record.c',
   'host/replica_receivers.c', 'host/host_bridge.c', 'host/host_certificates.c',

@@ -32,6 +32,7 @@ int firmware_read_helper_config(const char *run_dir, struct firmware_job *ret, s
 	if (rc == 0) {
 		*ret = (struct firmware_job){
 			.boots = boots, .enroll = enroll, .arrives = arrives, .has_tpm_state = has_tpm_state};
+		ret->instance = json_is_true(json_object_get(job, "instance"));
 		strcpy(ret->store, store);
 		strcpy(ret->tpm_key, key);
 		strcpy(ret->tpm_stream_key, stream_key ?: key);

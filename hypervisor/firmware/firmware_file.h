@@ -17,6 +17,7 @@ struct firmware_job {
 	bool enroll;  /* Microsoft's keys */
 
 	bool has_tpm_state; /* the TPM has run: a store without a state has lost it */
+	bool instance;	    /* see QEMU_SUCCESSOR_PREFIX() */
 };
 /* Reads QEMU_FIRMWARE_JOB in run_dir. -EINVAL: the file is missing or invalid. */
 int firmware_read_helper_config(const char *run_dir, struct firmware_job *ret, struct err *err);

@@ -185,7 +185,7 @@ static int start_swtpm(struct relay *r, struct err *err)
 {
 	_cleanup_close_ int key = create_swtpm_key_pipe(r->job.tpm_key),
 			    migration_key = create_swtpm_key_pipe(r->job.tpm_stream_key);
-	_cleanup_free_ char *directory = str_printf("%s/" QEMU_TPM_DIRECTORY, r->run_dir);
+	_cleanup_free_ char *directory = str_printf("%s/%s", r->run_dir, QEMU_TPM_DIRECTORY(r->job.instance));
 	_cleanup_free_ char *state = str_printf("dir=%s,mode=0600", directory);
 	int pair[2];
 
@@ -226,7 +226,7 @@ static int tpm_relay_main(void *data)
 
 static int create_swtpm_state_dir(struct relay *r, struct err *err)
 {
-	_cleanup_free_ char *path = str_printf("%s/" QEMU_TPM_DIRECTORY, r->run_dir);
+	_cleanup_free_ char *path = str_printf("%s/%s", r->run_dir, QEMU_TPM_DIRECTORY(r->job.instance));
 	_cleanup_close_ int fd = -1;
 
 	if ((mkdir(path, 0700) < 0 && errno != EEXIST) || (r->dir_fd = open(path, O_DIRECTORY | O_CLOEXEC)) < 0)

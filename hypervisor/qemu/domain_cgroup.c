@@ -101,6 +101,19 @@ int domain_cgroup_set_limits(const char *root, const char *name, pid_t pid, cons
 	return rc;
 }
 
+int domain_cgroup_join(const char *root, pid_t member, pid_t pid, struct err *err)
+{
+	_cleanup_free_ char *mount = str_printf("%.*s", (int)(strrchr(root, '/') - root), root);
+	_cleanup_free_ char *process = str_printf("%d", (int)pid), *path = str_printf("/proc/%d/cgroup", (int)member);
+	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
+	char text[FILE_BYTES_MAX + 1] = "";
+	char *line = fd >= 0 && read(fd, text, FILE_BYTES_MAX) > 0 ? strstr(text, "0::/") : NULL;
+	int rc = line ? set_cgroup_value(mount, strsep(&line, "\n") + strlen("0::/"), "cgroup.procs", process)
+		      : -ENODATA;
+
+	return rc < 0 ? err_set(err, -rc, "cannot join the control group in %s: %s", path, strerror(-rc)) : 0;
+}
+
 void domain_cgroup_remove_empty(const char *root)
 {
 	DIR *dir = opendir(root);

@@ -22,6 +22,9 @@ int domain_cgroup_prepare_root(const char *root, struct err *err);
  * the cgroup file system. */
 int domain_cgroup_set_limits(const char *root, const char *name, pid_t pid, const struct domain_cgroup *want,
 			     struct err *err);
+/* Moves a process into the group of another one, also into a scope of systemd. -ENODATA: that is in no group of
+ * cgroup v2. Also fails like domain_cgroup_set_limits(). */
+int domain_cgroup_join(const char *root, pid_t member, pid_t pid, struct err *err);
 /* Removes the groups without a process. A helper such as swtpm may outlive its QEMU, so a group may have to wait for
  * the next call. */
 void domain_cgroup_remove_empty(const char *root);

@@ -186,8 +186,11 @@ struct domain_scope *domain_scope_new_systemd_handle(struct domain_scopes *scope
 
 	s->scopes = scopes;
 	s->pid = pid;
-	/* The scope of the domain's previous QEMU may still exist. */
-	s->unit = str_printf("gantry-%s-%d.scope", uuid, (int)pid);
+	/* The scope of the domain's previous run may still exist. A live update keeps the scope. */
+	if (sd_pid_get_unit(pid, &s->unit) < 0 || !strstr(s->unit, uuid)) {
+		free(s->unit);
+		s->unit = str_printf("gantry-%s-%d.scope", uuid, (int)pid);
+	}
 	s->description = str_printf("Gantry domain %s", domain);
 	return s;
 }

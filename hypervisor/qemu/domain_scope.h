@@ -19,7 +19,8 @@ struct domain_scopes {
 	struct domain_scope *queue; /* the request of the first one is running */
 };
 
-/* Returns a handle of the scope gantry-UUID-PID.scope, which may exist already. Owner: caller. */
+/* Returns a handle of the scope gantry-UUID-PID.scope, or of the domain's scope in which the process is. Owner: caller.
+ */
 struct domain_scope *domain_scope_new_systemd_handle(struct domain_scopes *scopes, const char *uuid, const char *domain,
 						     pid_t pid);
 /* Creates the scope or changes its limits in the background, unless the process is already in it with these limits.

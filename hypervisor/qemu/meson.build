@@ -9,6 +9,7 @@ dep_qemu_args = declare_dependency(link_with : lib_qemu_args, dependencies : [de
 # ---- qemu: one QEMU process: QMP, life and death, accelerator.
 lib_hypervisor = static_library('hypervisor', ['accel.c', 'block_job.c', 'domain_cgroup.c', 'pidfile.c', 'qemu_facts.c',
   'qemu_process.c', 'qmp.c', 'qmp_parser.c', 'qga_parser.c', 'qga_disks.c', 'qga_addresses.c',
+  'shared_memory.c',
   'domain_scope.c', 'qemu_components.c', 'host_cpu.c', 'host_numa.c', 'thread_suspend.c', 'qemu_log.c', 'run_state.c'],
   include_directories : root_inc, dependencies : [dep_qemu_args, dep_messages, dep_daemon, dep_uv, dep_jansson,
     dep_sandbox,

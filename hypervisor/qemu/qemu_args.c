@@ -97,6 +97,14 @@ static char *qemu_args_escape(const char *text)
 	return (char *)out.data;
 }
 
+/* Returns what comes before the names of QEMU's sockets, escaped. Owner: caller. */
+static char *socket_path_prefix(const struct qemu_args *a)
+{
+	_cleanup_free_ char *prefix = str_printf("%s/%s", a->host->run_dir, a->host->successor ?: "");
+
+	return qemu_args_escape(prefix);
+}
+
 /* Checks the word before such options, where commas cannot be escaped: letters, digits and the characters in `more`.
  * key: its name in xl.cfg. */
 static int check_qemu_option_value(struct qemu_args *a, const char *key, const char *value, const char *more)
@@ -171,15 +179,31 @@ static void add_qemu_rtc_args(struct qemu_args *a)
 	add(a, "-rtc", "base=%s,driftfix=slew", date[0] ? date : spec->localtime ? "localtime" : "utc");
 }
 
-/* The backend has the name of the machine's ordinary memory, so that a migration treats them as the same block. Huge
- * pages need one, and so does virtiofsd, which maps the guest's memory. */
+/* virtiofsd maps the guest's memory. */
+static bool needs_memory_backend(const struct qemu_args *a)
+{
+	return a->run->shared_memory || a->spec->huge_pages || a->spec->n_shares;
+}
+
+/* x-ignore-shared of QEMU 10 leaves out only memory that QEMU has opened by a path. */
+static json_t *build_shared_memory_backend(const struct qemu_args *a)
+{
+	uint64_t alignment = a->spec->huge_pages ? huge_page_bytes(a->spec->huge_pages) : QEMU_MEMORY_ALIGNMENT;
+
+	return json_pack("{s:s, s:s, s:I, s:o, s:b, s:I, s:b}", "qom-type", "memory-backend-file", "id", QEMU_RAM_ID,
+			 "size", (json_int_t)a->run->ram_bytes, "mem-path",
+			 json_sprintf("/proc/self/fd/%d", QEMU_MEMORY_FD), "share", 1, "align", (json_int_t)alignment,
+			 "x-use-canonical-path-for-ramblock-id", 0);
+}
+
+/* The backend has the name of the machine's ordinary memory, so that a migration treats them as the same block. */
 static int add_qemu_memory_backend(struct qemu_args *a)
 {
 	const Gantry__DomainSpec *spec = a->spec;
 	uint64_t bytes = a->run->ram_bytes, page = huge_page_bytes(spec->huge_pages);
 	json_t *backend;
 
-	if (!spec->huge_pages && !spec->n_shares)
+	if (!needs_memory_backend(a))
 		return 0;
 	if (spec->huge_pages &&
 	    (page == 0 || tcg_needs_unaligned_ram(a->run->accel, QEMU_MAJOR(a->host->qemu_version)) ||
@@ -188,6 +212,10 @@ static int add_qemu_memory_backend(struct qemu_args *a)
 			a->err, EINVAL, GANTRY__STATUS__STATUS_CONSTRAINT,
 			"domain '%s': huge pages need KVM or QEMU 9 here, and memory that is a multiple of their size",
 			spec->name);
+	if (a->run->shared_memory) {
+		add_qemu_json_arg(a, "-object", build_shared_memory_backend(a));
+		return 0;
+	}
 	backend = json_pack("{s:s, s:s, s:I}", "qom-type", "memory-backend-memfd", "id", QEMU_RAM_ID, "size",
 			    (json_int_t)bytes);
 	if (spec->huge_pages)
@@ -228,8 +256,7 @@ static int add_qemu_machine_args(struct qemu_args *a)
 	add(a, "-machine", "%s,vmport=off,dump-guest-core=off%s%s%s%s%s", machine, spec->no_acpi ? ",acpi=off" : "",
 	    spec->no_hpet ? ",hpet=off" : "",
 	    firmware_has_nvram_store(spec) ? ",pflash0=uefi-code,pflash1=" QEMU_UEFI_NODE : "",
-	    spec->no_mem_merge ? ",mem-merge=off" : "",
-	    spec->huge_pages || spec->n_shares ? ",memory-backend=" QEMU_RAM_ID : "");
+	    spec->no_mem_merge ? ",mem-merge=off" : "", needs_memory_backend(a) ? ",memory-backend=" QEMU_RAM_ID : "");
 	add(a, "-accel", "%s", a->run->accel);
 	add(a, "-cpu", "%s%s", cpu, hyperv);
 	rc = add_qemu_vcpu_args(a);
@@ -805,7 +832,7 @@ static int add_qemu_nic_args(struct qemu_args *a)
 static int add_qemu_vnc_args(struct qemu_args *a, const Gantry__Display *display)
 {
 	const char *listen = display->vnc_listen, *password = *display->vnc_password ? ",password=on" : "";
-	_cleanup_free_ char *run = qemu_args_escape(a->host->run_dir);
+	_cleanup_free_ char *sockets = socket_path_prefix(a);
 	bool ipv6 = strchr(listen, ':') != NULL;
 	int rc = check_qemu_option_value(a, "vnclisten", listen, ".:-%");
 
@@ -816,11 +843,13 @@ static int add_qemu_vnc_args(struct qemu_args *a, const Gantry__Display *display
 	/* QEMU would take this word for a type of socket. */
 	if (!strcmp(listen, "unix"))
 		return set_unknown_spec_value_error(a, "vnclisten", listen, "an address");
-	if (*listen)
+	if (*listen && a->host->successor) /* its predecessor has the port */
+		add(a, "-vnc", "none%s", password);
+	else if (*listen)
 		add(a, "-vnc", "%s%s%s:%u%s%s", ipv6 ? "[" : "", listen, ipv6 ? "]" : "", display->vnc_display,
 		    display->vnc_unused ? ",to=99" : "", password);
 	else
-		add(a, "-vnc", "unix:%s/" QEMU_VNC_SOCKET "%s", run, password);
+		add(a, "-vnc", "unix:%s" QEMU_VNC_SOCKET "%s", sockets, password);
 	if (*display->keymap)
 		add(a, "-k", "%s", display->keymap);
 	return 0;
@@ -1083,18 +1112,18 @@ static int add_firmware_and_kernel_args(struct qemu_args *a)
 
 static void add_qmp_and_console_args(struct qemu_args *a)
 {
-	_cleanup_free_ char *run = qemu_args_escape(a->host->run_dir);
+	_cleanup_free_ char *run = qemu_args_escape(a->host->run_dir), *sockets = socket_path_prefix(a);
 
 	/* Two monitors: the second one, out of band, still answers when the first is frozen by a stalled migration. */
-	add(a, "-chardev", "socket,id=qmp,path=%s/qmp.sock,server=on,wait=off", run);
+	add(a, "-chardev", "socket,id=qmp,path=%sqmp.sock,server=on,wait=off", sockets);
 	add(a, "-mon", "chardev=qmp,mode=control");
-	add(a, "-chardev", "socket,id=oob,path=%s/oob.sock,server=on,wait=off", run);
+	add(a, "-chardev", "socket,id=oob,path=%soob.sock,server=on,wait=off", sockets);
 	add(a, "-mon", "chardev=oob,mode=control");
 	add(a, "-chardev",
-	    "socket,id=console,path=%s/console.sock,server=on,wait=off,logfile=%s/" QEMU_CONSOLE_FIFO ",logappend=on",
-	    run, run);
+	    "socket,id=console,path=%sconsole.sock,server=on,wait=off,logfile=%s/" QEMU_CONSOLE_FIFO ",logappend=on",
+	    sockets, run);
 	add(a, "-serial", "chardev:console");
-	add(a, "-chardev", "socket,id=" QEMU_GUEST_AGENT_ID ",path=%s/agent.sock,server=on,wait=off", run);
+	add(a, "-chardev", "socket,id=" QEMU_GUEST_AGENT_ID ",path=%sagent.sock,server=on,wait=off", sockets);
 }
 
 /* Adds a device that is alone in its slot, so that it always fits. */
@@ -1138,11 +1167,11 @@ static void add_qemu_standard_devices(struct qemu_args *a)
 /* Comes after the guest agent's port, whose number on the bus must not change. */
 static void add_xenstore_virtio_port_args(struct qemu_args *a)
 {
-	_cleanup_free_ char *run = qemu_args_escape(a->host->run_dir);
+	_cleanup_free_ char *sockets = socket_path_prefix(a);
 
 	if (!a->spec->xenstore_port)
 		return;
-	add(a, "-chardev", "socket,id=xenstore,path=%s/" QEMU_XENSTORE_SOCKET ",server=on,wait=off", run);
+	add(a, "-chardev", "socket,id=xenstore,path=%s" QEMU_XENSTORE_SOCKET ",server=on,wait=off", sockets);
 	add_qemu_json_arg(a, "-device",
 			  json_pack("{s:s, s:s, s:s, s:s, s:s}", "driver", "virtserialport", "id", "xenstore", "bus",
 				    "serial.0", "chardev", "xenstore", "name", "org.gantry.xenstore.0"));

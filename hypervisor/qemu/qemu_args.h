@@ -32,8 +32,15 @@
  * RUN_DIR, keeps the TPM's files in that directory, and hands QEMU the TPM's socket as this descriptor. */
 #define QEMU_FIRMWARE_PROGRAM "gantry-firmware"
 #define QEMU_FIRMWARE_JOB "firmware.json"
-#define QEMU_TPM_DIRECTORY "tpm"
+#define QEMU_TPM_DIRECTORY(instance) ((instance) ? "tpm-b" : "tpm")
 #define QEMU_TPM_FD 3
+
+/* The descriptor of shared memory (shared_memory.h), and the alignment that its transparent huge pages need. */
+#define QEMU_MEMORY_FD 4
+#define QEMU_MEMORY_ALIGNMENT (2 << 20)
+/* Each live update alternates between the instances 0 and 1 of a domain's QEMU. The names of the successor's sockets
+ * and pid file begin with this, until it has replaced the other one. */
+#define QEMU_SUCCESSOR_PREFIX(instance) ((instance) ? "b-" : "a-")
 
 /* Starts a program under an AppArmor profile (Debian's package apparmor). */
 #define QEMU_PROFILE_PROGRAM "/usr/bin/aa-exec"
@@ -65,6 +72,7 @@ struct qemu_args_host {
 	const struct qemu_args_disk *disks; /* in the order of spec->disks */
 	const struct qemu_args_nic *nics;   /* in the order of spec->nics */
 	const char *uefi_vars; /* the domain's UEFI variables, as the uri of a disk; NULL: a file in run_dir */
+	const char *successor; /* its QEMU_SUCCESSOR_PREFIX() in a live update, otherwise NULL */
 	bool incoming;	       /* -incoming defer */
 	uint32_t uid;	       /* user and group that QEMU switches to after the start; 0: none */
 	int64_t now_s;	       /* the host's time, for clocks with an offset */

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -34,13 +35,14 @@
 
 enum session { SESSION_MAIN, SESSION_OOB, SESSION_COUNT };
 static const char *const session_file[] = {"qmp.sock", "oob.sock"};
-static const char *const run_files[] = {"pid",		"qmp.sock",   "oob.sock",
-					"console.sock", "agent.sock", QEMU_XENSTORE_SOCKET};
+/* The pid file is renamed last. */
+static const char *const run_files[] = {"qmp.sock",	      "oob.sock",      "console.sock", "agent.sock",
+					QEMU_XENSTORE_SOCKET, QEMU_VNC_SOCKET, "pid"};
 
 struct session_slot {
 	struct qemu_process *owner;
 	struct qmp *qmp; /* NULL: none, or closed */
-	bool ready;
+	bool ready, had_session;
 };
 
 struct qemu_process {
@@ -48,6 +50,7 @@ struct qemu_process {
 	struct qemu_process_callbacks cb; /* all NULL once freed by its owner */
 	void *data;
 	char *run_dir, *log_path;
+	const char *prefix; /* of the names of run_files */
 	off_t log_start;
 	pid_t pid;
 	int pidfd;
@@ -56,7 +59,6 @@ struct qemu_process {
 	bool oob_kept; /* QEMU holds a copy of our end of the out-of-band session */
 	struct session_slot sessions[SESSION_COUNT];
 	struct block_jobs block_jobs;
-	bool had_session; /* the main one */
 	uv_poll_t poll;
 	uv_timer_t retry;
 	int open_handles; /* poll, retry and living sessions: the last one frees */
@@ -118,12 +120,11 @@ static void on_qmp_ready(void *data, struct qmp *qmp)
 	struct qemu_process *qp = slot->owner;
 
 	slot->ready = true;
-	if (slot == &qp->sessions[SESSION_OOB]) {
+	if (slot == &qp->sessions[SESSION_OOB])
 		qp->oob_kept = false;
-	} else {
-		block_jobs_attach_qmp(&qp->block_jobs, qmp, qp->is_child && !qp->had_session);
-		qp->had_session = true;
-	}
+	else
+		block_jobs_attach_qmp(&qp->block_jobs, qmp, qp->is_child && !slot->had_session);
+	slot->had_session = true;
 	if (!qp->sessions[SESSION_MAIN].ready || !qp->sessions[SESSION_OOB].ready)
 		return;
 	store_oob_qmp_fd_in_qemu(qp);
@@ -176,18 +177,20 @@ static void on_qmp_closed(void *data, int rc, const struct err *err)
 	qemu_process_unref(qp);
 }
 
+/* A socket that was renamed keeps its address. data: the run directory. */
 static bool is_oob_qmp_client_socket(int fd, void *data)
 {
 	struct sockaddr_un peer = {0};
-	socklen_t len = sizeof(peer);
+	socklen_t len = sizeof(peer) - 1;
 
 	return getpeername(fd, (struct sockaddr *)&peer, &len) == 0 && peer.sun_family == AF_UNIX &&
-	       strncmp(peer.sun_path, data, sizeof(peer.sun_path)) == 0;
+	       strncmp(peer.sun_path, data, strlen(data)) == 0 && strstr(peer.sun_path, session_file[SESSION_OOB]);
 }
 
 static void qmp_socket_path(const struct session_slot *slot, char ret[PATH_MAX])
 {
-	snprintf(ret, PATH_MAX, "%s/%s", slot->owner->run_dir, session_file[slot - slot->owner->sessions]);
+	snprintf(ret, PATH_MAX, "%s/%s%s", slot->owner->run_dir, slot->owner->prefix,
+		 session_file[slot - slot->owner->sessions]);
 }
 
 static bool is_socket_listening_at_path(int fd, void *data)
@@ -211,7 +214,7 @@ static bool set_qmp_listeners_nonblocking(void *data)
 	char path[PATH_MAX];
 	int fd;
 
-	if (!slot->owner->is_child)
+	if (!slot->owner->is_child || slot->had_session)
 		return true;
 	qmp_socket_path(slot, path);
 	fd = qemu_process_dup_matching_socket(slot->owner, is_socket_listening_at_path, path);
@@ -230,7 +233,7 @@ static int open_qmp_session(struct qemu_process *qp, enum session i, const struc
 
 	qmp_socket_path(slot, path);
 	if (i == SESSION_OOB && !qp->is_child)
-		fd = qemu_process_dup_matching_socket(qp, is_oob_qmp_client_socket, path);
+		fd = qemu_process_dup_matching_socket(qp, is_oob_qmp_client_socket, qp->run_dir);
 	if (fd >= 0)
 		return qmp_adopt_session_fd(qp->loop, fd, path, callbacks, slot, &slot->qmp, &qp->error);
 	return qmp_connect(qp->loop, path, qp->qmp_timeout_ms, i == SESSION_OOB, callbacks, slot, &slot->qmp,
@@ -348,6 +351,7 @@ static struct qemu_process *qemu_process_new(uv_loop_t *loop, const char *run_di
 	qp->loop = loop;
 	qp->run_dir = str_dup(run_dir);
 	qp->log_path = str_dup(log_path);
+	qp->prefix = "";
 	qp->cb = *cb;
 	qp->data = data;
 	qp->pidfd = qp->gate = -1;
@@ -383,13 +387,12 @@ static int open_qemu_log(const char *run_dir, const char *path, char *const *arg
 	return fd;
 }
 
-/* Removes the sockets of an earlier QEMU: we would connect to them before the new one listens. */
-static void remove_qemu_sockets_and_pidfile(const char *run_dir)
+void qemu_process_remove_files(const char *run_dir, const char *prefix)
 {
 	char path[PATH_MAX];
 
 	for (size_t i = 0; i < ARRAY_SIZE(run_files); i++) {
-		snprintf(path, sizeof(path), "%s/%s", run_dir, run_files[i]);
+		snprintf(path, sizeof(path), "%s/%s%s", run_dir, prefix, run_files[i]);
 		unlink(path);
 	}
 }
@@ -408,26 +411,31 @@ off_t qemu_process_log_size(const char *log_path)
 	return stat(log_path, &st) == 0 ? st.st_size : 0;
 }
 
-int qemu_process_create(uv_loop_t *loop, char *const *argv, const char *run_dir, const char *log_path, off_t log_start,
-			const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret, struct err *err)
+int qemu_process_create(uv_loop_t *loop, const struct qemu_process_options *o, const struct qemu_process_callbacks *cb,
+			void *data, struct qemu_process **ret, struct err *err)
 {
 	_cleanup_close_ int log_fd = -1;
 	struct qemu_process *qp;
 	char path[PATH_MAX];
 	int rc;
 
-	log_fd = open_qemu_log(run_dir, log_path, argv);
+	log_fd = open_qemu_log(o->run_dir, o->log_path, o->argv);
 	if (log_fd < 0)
-		return err_set(err, -log_fd, "log %s: %s", log_path, strerror(-log_fd));
-	remove_qemu_sockets_and_pidfile(run_dir);
-	qp = qemu_process_new(loop, run_dir, log_path, cb, data);
-	qp->log_start = log_start;
+		return err_set(err, -log_fd, "log %s: %s", o->log_path, strerror(-log_fd));
+	qp = qemu_process_new(loop, o->run_dir, o->log_path, cb, data);
+	qp->prefix = o->successor ?: "";
+	qp->log_start = o->log_start;
 	qp->is_child = true;
+	/* We would connect to the sockets of an earlier QEMU before the new one listens. */
+	qemu_process_remove_files(qp->run_dir, qp->prefix);
 	/* QEMU outlives the agent. */
-	const struct spawn_options options = {.argv = (const char *const *)argv,
-					      SPAWN_FDS(SPAWN_DEV_NULL, log_fd, log_fd),
-					      .new_session = true,
-					      .ret_gate = &qp->gate};
+	const struct spawn_options options = {
+		.argv = (const char *const *)o->argv,
+		.fds = {SPAWN_DEV_NULL, log_fd,
+			log_fd, [QEMU_TPM_FD] = SPAWN_DEV_NULL, [QEMU_MEMORY_FD] = o->memory_fd},
+		.n_fds = (o->memory_fd > 0 ? QEMU_MEMORY_FD : STDERR_FILENO) + 1,
+		.new_session = true,
+		.ret_gate = &qp->gate};
 	rc = spawn_start(&options, &qp->pid, err);
 	if (rc < 0) {
 		free_unsupervised_qemu_process(qp);
@@ -435,7 +443,7 @@ int qemu_process_create(uv_loop_t *loop, char *const *argv, const char *run_dir,
 	}
 	qp->pidfd = (int)syscall(SYS_pidfd_open, qp->pid, 0);
 	rc = qp->pidfd < 0 ? err_set(err, errno, "pidfd of process %d: %s", (int)qp->pid, strerror(errno)) : 0;
-	snprintf(path, sizeof(path), "%s/pid", run_dir);
+	snprintf(path, sizeof(path), "%s/%spid", qp->run_dir, qp->prefix);
 	if (rc == 0)
 		rc = pidfile_write(path, qp->pid, err);
 	/* Kill QEMU if it has no pid file: the next agent could not find it. If it has already exited, on_exit reports
@@ -459,6 +467,42 @@ void qemu_process_run(struct qemu_process *qp)
 	if (qp->gate >= 0)
 		spawn_open_gate(qp->gate);
 	qp->gate = -1;
+}
+
+static void rename_successor_files(const char *run_dir, const char *prefix)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(run_files); i++) {
+		_cleanup_free_ char *from = str_printf("%s/%s%s", run_dir, prefix, run_files[i]);
+		_cleanup_free_ char *to = str_printf("%s/%s", run_dir, run_files[i]);
+
+		rename(from, to); /* not every QEMU has all of them */
+	}
+}
+
+void qemu_process_swap(struct qemu_process *successor, struct qemu_process *predecessor)
+{
+	const struct qemu_process_callbacks callbacks = successor->cb;
+
+	rename_successor_files(successor->run_dir, successor->prefix);
+	predecessor->prefix = successor->prefix;
+	successor->prefix = "";
+	successor->cb = predecessor->cb;
+	predecessor->cb = callbacks;
+}
+
+void qemu_process_complete_swap(const char *run_dir, const char *prefix)
+{
+	_cleanup_free_ char *successor = str_printf("%s/%spid", run_dir, prefix);
+	_cleanup_free_ char *predecessor = str_printf("%s/pid", run_dir);
+	_cleanup_close_ int pidfd = -1;
+	struct err err;
+	pid_t pid;
+
+	if (access(successor, F_OK) < 0)
+		return;
+	if (pidfile_find_process(predecessor, &pid, &pidfd, &err) == 0)
+		syscall(SYS_pidfd_send_signal, pidfd, SIGKILL, NULL, 0);
+	rename_successor_files(run_dir, prefix);
 }
 
 int qemu_process_adopt(uv_loop_t *loop, const char *run_dir, const char *log_path,
@@ -518,6 +562,13 @@ bool qemu_process_alive(const struct qemu_process *qp)
 	return !qp->exited;
 }
 
+bool qemu_process_is_responsive(struct qemu_process *qp)
+{
+	struct qmp *qmp = qemu_process_qmp(qp);
+
+	return qmp && poll(&(struct pollfd){.fd = qmp_socket_fd(qmp), .events = POLLRDHUP}, 1, 0) == 0;
+}
+
 /* Reads only the link in /proc: fstat() or close() of a disk on a dead NFS mount would block. */
 static bool may_be_socket(int directory, const char *name)
 {
@@ -568,7 +619,7 @@ void qemu_process_free(struct qemu_process *qp)
 	qp->released = true;
 	qp->cb = (struct qemu_process_callbacks){0};
 	if (qp->exited)
-		remove_qemu_sockets_and_pidfile(qp->run_dir);
+		qemu_process_remove_files(qp->run_dir, qp->prefix);
 	close_qmp_sessions(qp);
 	uv_close((uv_handle_t *)&qp->poll, on_qemu_process_handle_closed);
 	uv_close((uv_handle_t *)&qp->retry, on_qemu_process_handle_closed);

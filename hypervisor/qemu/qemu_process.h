@@ -28,13 +28,26 @@ struct qemu_process_callbacks {
 	/* As in struct qmp_callbacks, for the in-band session. Called from within the call that sends the command. */
 	bool (*must_hold)(void *data, const char *command, const json_t *args, int fd);
 };
-/* Creates the process for argv (from qemu_args_build), which executes it after qemu_process_run(). run_dir has to exist
- * (0700). Appends to log_path, through QEMU_LOG_FIFO if run_dir has that. The log is quoted from the offset log_start
- * on. Either fails at once, with the errno of open(2) for the log or of pidfd_open(2), or with the errors of
- * spawn_start() and pidfile_write(); or reports by callbacks. */
-int qemu_process_create(uv_loop_t *loop, char *const *argv, const char *run_dir, const char *log_path, off_t log_start,
-			const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret,
-			struct err *err);
+struct qemu_process_options {
+	char *const *argv;     /* from qemu_args_build() */
+	const char *run_dir;   /* has to exist (0700) */
+	const char *log_path;  /* is appended to, through QEMU_LOG_FIFO if run_dir has that */
+	off_t log_start;       /* the log is quoted from this offset on */
+	int memory_fd;	       /* becomes QEMU_MEMORY_FD if it is positive, and stays the caller's */
+	const char *successor; /* static; as in struct qemu_args_host */
+};
+/* Creates the process, which executes QEMU after qemu_process_run(). Either fails at once, with the errno of open(2)
+ * for the log or of pidfd_open(2), or with the errors of spawn_start() and pidfile_write(); or reports by callbacks. */
+int qemu_process_create(uv_loop_t *loop, const struct qemu_process_options *o, const struct qemu_process_callbacks *cb,
+			void *data, struct qemu_process **ret, struct err *err);
+/* Gives a successor the names of the sockets and the pid file of its predecessor, which was killed, and exchanges
+ * their callbacks. */
+void qemu_process_swap(struct qemu_process *successor, struct qemu_process *predecessor);
+/* Before qemu_process_adopt(): if the previous agent has decided for the successor with this prefix, but not swapped
+ * it in, kills the predecessor and renames the files. */
+void qemu_process_complete_swap(const char *run_dir, const char *prefix);
+/* Removes the sockets and the pid file of a QEMU that has ended. prefix: that of a successor, or empty. */
+void qemu_process_remove_files(const char *run_dir, const char *prefix);
 /* Lets the process execute QEMU. May be called repeatedly. */
 void qemu_process_run(struct qemu_process *qp);
 /* Returns log_start for a QEMU whose helpers are started next. */
@@ -57,6 +70,8 @@ struct block_jobs *qemu_process_get_block_jobs(struct qemu_process *qp);
 pid_t qemu_process_pid(const struct qemu_process *qp);
 const char *qemu_process_run_dir(const struct qemu_process *qp); /* borrowed */
 bool qemu_process_alive(const struct qemu_process *qp);
+/* Whether its QMP session is open right now, even if the loop has not seen an end yet. */
+bool qemu_process_is_responsive(struct qemu_process *qp);
 /* Finds one of QEMU's sockets, such as one that it got from an earlier agent: calls is_it for a copy of each until it
  * returns true. The caller owns that copy. -ENOENT: none fits; -EPERM: no right to copy them. */
 int qemu_process_dup_matching_socket(const struct qemu_process *qp, bool (*is_it)(int fd, void *data), void *data);

@@ -187,8 +187,10 @@ static void side_start_qemu(struct side *s, bool incoming)
 
 	snprintf(memory, sizeof(memory), "%dK", FIXTURE_RAM_MIB * 1024 - 8);
 	snprintf(loader, sizeof(loader), "loader,file=%s,addr=0x1000000,force-raw=on", fixture_blob);
-	if (qemu_process_create(&s->pair->loop, (char *const *)argv, s->dir, s->log, qemu_process_log_size(s->log),
-				&side_callbacks, s, &s->qemu, &err) < 0)
+	if (qemu_process_create(
+		    &s->pair->loop,
+		    &(struct qemu_process_options){(char *const *)argv, s->dir, s->log, qemu_process_log_size(s->log)},
+		    &side_callbacks, s, &s->qemu, &err) < 0)
 		fail_msg("%s", err.text);
 	qemu_process_run(s->qemu);
 	s->readies = 0;
@@ -612,7 +614,7 @@ static void rescue(struct side *s)
 {
 	struct err err;
 
-	assert_int_equal(engine_roll_back_migration_source(&s->pair->loop, s->qemu, on_rescued, s, &err), 0);
+	assert_int_equal(engine_roll_back_migration_source(&s->pair->loop, s->qemu, false, on_rescued, s, &err), 0);
 	RUN_UNTIL(s->pair, s->settled);
 	if (s->settle_rc < 0)
 		fail_msg("%s", s->settle_err.text);

@@ -6,6 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "hypervisor/network/bridge.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
@@ -182,6 +183,18 @@ static uint64_t host_committed_memory(const struct host *h, Gantry__HugePages pa
 char *domain_run_dir(const char *uuid)
 {
 	return str_printf(PATH_DOMAINS "/%s", uuid);
+}
+
+char *domain_plain_tap_name(const struct domain *d, const Gantry__DomainSpec *spec, size_t nic)
+{
+	char *name;
+
+	if (*spec->nics[nic]->ifname)
+		return str_dup(spec->nics[nic]->ifname);
+	name = tap_name(d->uuid, qemu_args_nic_number(spec, nic));
+	if (d->instance)
+		*strchr(name, '.') = '-';
+	return name;
 }
 
 uint32_t domain_cluster_id(const struct domain *d)

@@ -20,6 +20,7 @@
 #include "lib/rpc/tls.h"
 #include "hypervisor/qemu/accel.h"
 #include "hypervisor/qemu/qemu_process.h"
+#include "hypervisor/qemu/shared_memory.h"
 #include "storage/storage_async.h"
 
 struct client;
@@ -44,6 +45,7 @@ struct save;
 	PART(domain_save)                                                                                              \
 	PART(domain_restore)                                                                                           \
 	PART(domain_snapshot)                                                                                          \
+	PART(live_update)                                                                                              \
 	PART(agent_reconcile)                                                                                          \
 	/* In the order of their reasons; the first one is reported: guest, storage, QEMU, what is missing. */         \
 	PART(domain_last)                                                                                              \
@@ -54,6 +56,7 @@ struct save;
 	PART(domain_hotplug)                                                                                           \
 	PART(domain_qemu)                                                                                              \
 	PART(domain_shares)                                                                                            \
+	PART(guest_start)                                                                                              \
 	PART(arrival_check)                                                                                            \
 	PART(domain_ready)                                                                                             \
 	PART(domain_resources)                                                                                         \
@@ -95,6 +98,8 @@ struct domain_part {
 	Gantry__StallCause (*stall_cause)(const struct domain *d);
 	/* Adds to the report about a QEMU of the goal's generation. */
 	void (*report)(const struct domain *d, Gantry__DomainReport *report);
+	/* Called in the pause of a live update, when the guest has got another QEMU process. */
+	void (*on_qemu_replaced)(struct domain *d);
 	/* Called when nothing of the QEMU is left, and before the domain is freed: frees what the data refer to, which
 	 * are zeroed then. */
 	void (*forget)(struct domain *d);
@@ -123,7 +128,10 @@ struct domain {
 	Gantry__DomainSpec *spec; /* NULL before the first start */
 	Gantry__RunRecord *run;	  /* likewise; domain_run.h */
 	struct qemu_process *qemu;
-	bool program_replaced; /* the file from which it was started is gone */
+	struct shared_memory_id memory_id; /* with run->shared_memory */
+	bool instance;			   /* see QEMU_SUCCESSOR_PREFIX(); the names of its taps depend on it */
+	uint64_t updated_task;		   /* the live update that has started it; 0: none */
+	bool program_replaced;		   /* the file from which it was started is gone */
 	uint64_t program_checked_ms;
 	bool qemu_dead; /* on_exit was called; freed in the next pass */
 	bool qmp_ready; /* QMP was connected once; the connection may be lost and come back */
@@ -240,6 +248,16 @@ static inline struct qmp *domain_qmp(const struct domain *d)
 	return domain_has_qemu(d) ? qemu_process_qmp(d->qemu) : NULL;
 }
 
+/* Returns a shallow copy that describes the successor in a live update, for functions that only read a domain. */
+static inline struct domain domain_successor_view(const struct domain *d)
+{
+	struct domain successor = *d;
+
+	successor.instance = !d->instance;
+	successor.life.run.incoming = true;
+	return successor;
+}
+
 /* Whether a paused guest is still without its disks, after it arrived or was about to leave: no operation that needs
  * them may begin until DO_ACTIVATE_DISKS is done. */
 static inline bool domain_has_inactive_disks(const struct domain *d)
@@ -274,5 +292,7 @@ uint64_t host_free_memory_bytes(const struct host *h, Gantry__HugePages pages);
 uint64_t host_guest_memory_capacity(const struct host *h);
 /* Returns the path of a domain's run directory. Owner: caller. */
 char *domain_run_dir(const char *uuid);
+/* Returns the name of a NIC's tap unless a script handles it. Owner: caller. */
+char *domain_plain_tap_name(const struct domain *d, const Gantry__DomainSpec *spec, size_t nic);
 /* Returns Domain.id, which no other domain of the cluster ever gets; 0: the goals do not have the domain. */
 uint32_t domain_cluster_id(const struct domain *d);

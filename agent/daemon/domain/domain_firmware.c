@@ -171,6 +171,7 @@ int domain_firmware_write_helper_config(const struct domain *d, struct err *err)
 						      "arrives", domain_arrives_with_disks(d)));
 	if (boots_with_nvram_state(d, GANTRY__NVRAM_STATE__NVRAM_STATE_REQUIRED) && d->life.goal->has_tpm_state)
 		json_object_set_new(job, "has_tpm_state", json_true());
+	json_object_set_new(job, "instance", json_boolean(d->instance));
 	_cleanup_free_ char *text = json_dumps(job, 0);
 	json_decref(job);
 	return atomic_file_write(path, text, strlen(text), 0600, err);

@@ -14,6 +14,7 @@
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_firmware.h"
 #include "agent/daemon/domain/domain_hotplug.h"
+#include "agent/daemon/domain/domain_memory.h"
 #include "agent/daemon/domain/domain_profile.h"
 #include "agent/daemon/domain/domain_logs.h"
 #include "agent/daemon/domain/domain_run.h"
@@ -25,6 +26,7 @@
 #include "agent/daemon/domain/domain_shares.h"
 #include "agent/daemon/domain/domain_tuning.h"
 #include "agent/daemon/domain/host_probe.h"
+#include "hypervisor/qemu/host_numa.h"
 #include "lib/cluster/device_kind.h"
 #include "lib/cluster/firmware_store.h"
 #include "lib/base/atomic_file.h"
@@ -91,14 +93,20 @@ static int check_domain_launch_files(const struct domain *d, struct err *err)
 	return rc;
 }
 
-static int create_domain_taps(struct domain *d, struct err *err)
+/* Adds to d->taps. owner: d, or the view of its successor. */
+static int create_domain_taps(struct domain *d, struct domain *owner, struct err *err)
 {
+	size_t n = 0;
 	int rc = 0;
 
-	d->taps = mem_alloc((d->spec->n_nics + 1) * sizeof(char *));
-	for (size_t i = 0, n = 0; i < d->spec->n_nics && !d->spec->isolated && rc == 0; i++)
+	while (d->taps && d->taps[n])
+		n++;
+	d->taps = mem_realloc(d->taps, (n + d->spec->n_nics + 1) * sizeof(char *));
+	owner->taps = d->taps;
+	memset(d->taps + n, 0, (d->spec->n_nics + 1) * sizeof(char *));
+	for (size_t i = 0; i < d->spec->n_nics && !d->spec->isolated && rc == 0; i++)
 		if (!device_assigned_to_nic(d->spec, d->spec->nics[i]->mac))
-			rc = domain_tap_create(d, d->spec, i, &d->taps[n++], err);
+			rc = domain_tap_create(owner, d->spec, i, &d->taps[n++], err);
 	if (rc == 0)
 		rc = domain_ports_update_tap_rules(d->host, err);
 	return rc < 0 ? err_prefix(err, rc, "domain '%s'", d->name) : 0;
@@ -111,13 +119,15 @@ static void free_disk_uris(char **uris, size_t n)
 	free(uris);
 }
 
-static int build_qemu_args(struct domain *d, const char *run_dir, char ***ret, struct err *err)
+static int build_qemu_args(const struct domain *d, const char *run_dir, const char *successor, char ***ret,
+			   struct err *err)
 {
 	size_t n_disks = d->spec->n_disks, n_nics = d->spec->n_nics;
 	char **uris = mem_alloc((n_disks + 1) * sizeof(*uris)), **filled = mem_alloc((n_disks + 1) * sizeof(*filled));
 	struct qemu_args_disk *disks = mem_alloc((n_disks + 1) * sizeof(*disks));
 	struct qemu_args_nic *nics = mem_alloc((n_nics + 1) * sizeof(*nics));
 	_cleanup_free_ char *uefi_vars = domain_firmware_nvram_uri(d);
+	char **taps = domain_tap_names(d);
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < n_disks; i++) {
@@ -136,8 +146,8 @@ static int build_qemu_args(struct domain *d, const char *run_dir, char ***ret, s
 	for (size_t i = 0, n = 0, last = 0; i < n_nics && !d->spec->isolated; i++) {
 		if (device_assigned_to_nic(d->spec, d->spec->nics[i]->mac))
 			continue;
-		nics[i] = n ? nics[last] : domain_tuning_for_nic(d);
-		nics[i].ifname = d->taps[n++];
+		nics[i] = n++ ? nics[last] : domain_tuning_for_nic(d);
+		nics[i].ifname = taps[i];
 		last = i;
 	}
 	if (rc == 0)
@@ -148,6 +158,7 @@ static int build_qemu_args(struct domain *d, const char *run_dir, char ***ret, s
 					     .run = d->run,
 					     .qemu_version = d->host->accel.qemu_version,
 					     .run_dir = run_dir,
+					     .successor = successor,
 					     .disks = disks,
 					     .nics = nics,
 					     .incoming = d->life.run.incoming || d->life.run.from_image,
@@ -160,6 +171,7 @@ static int build_qemu_args(struct domain *d, const char *run_dir, char ***ret, s
 	free_disk_uris(filled, n_disks);
 	free(disks);
 	free(nics);
+	strv_free(taps);
 	return rc < 0 ? err_prefix(err, rc, "domain '%s'", d->name) : 0;
 }
 
@@ -185,13 +197,15 @@ static uint32_t choose_qemu_uid(const struct domain *d)
 static int spawn_qemu(struct domain *d, struct err *err)
 {
 	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid), *log_path = domain_logs_path(d, "qemu");
-	_cleanup_close_ int log = -1;
+	_cleanup_close_ int log = -1, memory = -1;
 	char **argv = NULL;
 	int rc = domain_run_check_host(d, err);
 
 	if (!d->spec->n_held)
 		d->uid = choose_qemu_uid(d);
 	domain_resources_set_numa(d);
+	if (rc == 0)
+		rc = domain_memory_create(d, &memory, err);
 	if (rc == 0)
 		rc = domain_record_make_run_dir(d->uuid, d->uid, err);
 	if (rc == 0)
@@ -202,12 +216,13 @@ static int spawn_qemu(struct domain *d, struct err *err)
 		rc = log;
 	const off_t log_start = qemu_process_log_size(log_path);
 	if (rc == 0)
-		rc = build_qemu_args(d, run_dir, &argv, err);
+		rc = build_qemu_args(d, run_dir, NULL, &argv, err);
 	if (rc == 0)
 		rc = domain_shares_start_virtiofsd(d, log, err);
 	if (rc == 0)
-		rc = qemu_process_create(d->host->loop, argv, run_dir, log_path, log_start, d->host->qemu_callbacks, d,
-					 &d->qemu, err);
+		rc = qemu_process_create(d->host->loop,
+					 &(struct qemu_process_options){argv, run_dir, log_path, log_start, memory},
+					 d->host->qemu_callbacks, d, &d->qemu, err);
 	domain_resources_reset_mempolicy(d);
 	d->host->nfs_check_ms = 0;
 	if (rc == 0 && d->spec->n_held) {
@@ -216,6 +231,49 @@ static int spawn_qemu(struct domain *d, struct err *err)
 	}
 	if (rc == 0)
 		domain_resources_confine_and_run_qemu(d);
+	strv_free(argv);
+	return rc;
+}
+
+static int check_taps_can_be_doubled(const struct domain *successor, struct err *err)
+{
+	for (size_t i = 0; i < successor->spec->n_nics; i++) {
+		_cleanup_free_ char *scripted = hotplug_devs_tap_name(successor, successor->spec, i);
+
+		if (scripted || *successor->spec->nics[i]->ifname)
+			return err_set(err, ENOTSUP,
+				       "vif %s cannot have a second tap, because of its %s: migrate the domain",
+				       successor->spec->nics[i]->mac, scripted ? "script" : "vifname");
+	}
+	return 0;
+}
+
+int domain_launch_successor(struct domain *d, const struct qemu_process_callbacks *cb, struct qemu_process **ret,
+			    struct err *err)
+{
+	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid), *log_path = domain_logs_path(d, "qemu");
+	_cleanup_close_ int memory = shared_memory_open(qemu_process_pid(d->qemu), d->memory_id, NULL, err);
+	struct domain successor = domain_successor_view(d);
+	const char *prefix = QEMU_SUCCESSOR_PREFIX(successor.instance);
+	char **argv = NULL;
+	int rc = memory < 0 ? memory : domain_run_check_host(d, err);
+
+	domain_record_remove_spare_files(d);
+	rc = rc ?: check_domain_launch_files(d, err);
+	rc = rc ?: check_taps_can_be_doubled(&successor, err);
+	rc = rc ?: create_domain_taps(d, &successor, err);
+	rc = rc ?: domain_firmware_write_helper_config(&successor, err);
+	rc = rc ?: build_qemu_args(&successor, run_dir, prefix, &argv, err);
+	if (rc < 0)
+		return rc;
+	const struct qemu_process_options options = {argv,   run_dir, log_path, qemu_process_log_size(log_path),
+						     memory, prefix};
+	if (d->nodes != 0)
+		host_numa_set_preferred(d->nodes);
+	rc = qemu_process_create(d->host->loop, &options, cb, d, ret, err);
+	domain_resources_reset_mempolicy(d);
+	if (rc == 0)
+		domain_resources_confine_and_run_successor(d, *ret);
 	strv_free(argv);
 	return rc;
 }
@@ -284,7 +342,7 @@ static int set_up_taps_and_script_disks(struct domain *d, struct err *err)
 			rc = hotplug_devs_add_disk(d, d->spec, i, err);
 	if (rc < 0)
 		return err_prefix(err, rc, "domain '%s'", d->name);
-	rc = create_domain_taps(d, err);
+	rc = create_domain_taps(d, d, err);
 	/* If the agent is killed while a script runs, the next one finds the domain. */
 	if (rc == 0 && hotplug_devs_of_domain(d))
 		rc = domain_record_make_run_dir(d->uuid, 0, err);
@@ -369,6 +427,8 @@ void domain_launch_cleanup(struct domain *d)
 			log_warning("domain %s: %s", d->name, err.text);
 	strv_free(d->taps);
 	d->taps = NULL;
+	d->instance = 0;
+	d->updated_task = 0;
 	domain_profile_unload(d);
 	domain_shares_stop_virtiofsd(d);
 	domain_record_remove_run_dir(d->uuid);

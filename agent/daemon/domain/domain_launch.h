@@ -10,6 +10,11 @@ void domain_launch_set_spec(struct domain *d, const Gantry__DomainSpec *spec, co
 void domain_launch_precheck(struct domain *d);
 /* Results in LIFE_LAUNCHED. */
 void domain_launch(struct domain *d);
+/* Starts a second QEMU on the shared memory of the domain's, for a live update. Its taps are added to d->taps, also
+ * if it fails. The callbacks get d. Owner of *ret: caller. -ENOTSUP: a NIC cannot have a second tap. Also fails like
+ * shared_memory_open(), domain_tap_create(), qemu_args_build() or qemu_process_create(). */
+int domain_launch_successor(struct domain *d, const struct qemu_process_callbacks *cb, struct qemu_process **ret,
+			    struct err *err);
 /* Called in each pass: continues a launch that has found QEMU replaced, once the new one is probed. */
 void domain_launch_continue_after_probe(struct domain *d);
 /* Removes what was created for a QEMU that has ended. */

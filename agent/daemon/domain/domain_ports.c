@@ -23,12 +23,7 @@
 
 char *domain_tap_name(const struct domain *d, const Gantry__DomainSpec *spec, size_t nic)
 {
-	char *scripted = hotplug_devs_tap_name(d, spec, nic);
-
-	if (scripted)
-		return scripted;
-	return spec->nics[nic]->ifname[0] != '\0' ? str_dup(spec->nics[nic]->ifname)
-						  : tap_name(d->uuid, qemu_args_nic_number(spec, nic));
+	return hotplug_devs_tap_name(d, spec, nic) ?: domain_plain_tap_name(d, spec, nic);
 }
 
 char **domain_tap_names(const struct domain *d)
@@ -146,6 +141,49 @@ int domain_tap_create(struct domain *d, const Gantry__DomainSpec *spec, size_t n
 	return 0;
 }
 
+void domain_tap_delete(struct domain *d, const char *name)
+{
+	struct err err;
+
+	if (tap_delete(name, &err) < 0)
+		log_warning("domain %s: %s", d->name, err.text);
+	for (char **t = d->taps; t && *t; t++) {
+		if (strcmp(*t, name) != 0)
+			continue;
+		free(*t);
+		do
+			t[0] = t[1];
+		while (*t++);
+		return;
+	}
+}
+
+/* Returns the NIC behind a tap of the instance of QEMU that is not the domain's, or NULL. */
+static const Gantry__Nic *find_nic_of_spare_tap(const struct domain *d, const char *tap)
+{
+	const struct domain spare = domain_successor_view(d);
+
+	for (size_t i = 0; d->spec && i < d->spec->n_nics; i++) {
+		_cleanup_free_ char *name = domain_plain_tap_name(&spare, d->spec, i);
+
+		if (!*d->spec->nics[i]->ifname && strcmp(name, tap) == 0)
+			return d->spec->nics[i];
+	}
+	return NULL;
+}
+
+void domain_ports_delete_spare_taps(struct domain *d)
+{
+	for (char **tap = d->taps; tap && *tap;) {
+		if (!find_nic_of_spare_tap(d, *tap)) {
+			tap++;
+			continue;
+		}
+		domain_tap_delete(d, *tap);
+		d->host->ports_check_ms = 0;
+	}
+}
+
 /* Returns the NIC behind a tap. One that is being attached is in the goal only. */
 static const Gantry__Nic *find_nic_of_tap(const struct domain *d, const char *tap)
 {
@@ -159,7 +197,7 @@ static const Gantry__Nic *find_nic_of_tap(const struct domain *d, const char *ta
 				return specs[s]->nics[i];
 		}
 	}
-	return NULL;
+	return find_nic_of_spare_tap(d, tap);
 }
 
 bool domain_nic_has_custom_script(const struct domain *d, const Gantry__Nic *nic)

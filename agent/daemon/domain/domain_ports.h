@@ -24,6 +24,10 @@ bool domain_nic_has_custom_script(const struct domain *d, const Gantry__Nic *nic
  * *ret_name: owner: caller. -ENOTSUP: the bridge cannot enforce ip=, rate= or the firewall. Also fails like
  * network_set_up_on_host(), host_ensure_bridge(), tap_create() or hotplug_devs_add_nic(). */
 int domain_tap_create(struct domain *d, const Gantry__DomainSpec *spec, size_t nic, char **ret_name, struct err *err);
+/* Deletes a tap, and removes it from d->taps. Only logs a failure. */
+void domain_tap_delete(struct domain *d, const char *name);
+/* Deletes the taps of the instance of QEMU that is not the domain's, after a live update. */
+void domain_ports_delete_spare_taps(struct domain *d);
 /* Restores the bridge, state, VLAN and MTU of each tap whose bridge exists. *ret_reconnected: one was cut off. -ENODEV:
  * a tap is gone. Also fails like tap_attach() or network_set_up_on_host(). */
 int domain_ports_repair_taps(struct domain *d, const struct link_table *links, bool *ret_reconnected, struct err *err);

@@ -61,12 +61,22 @@ void domain_record_remove_run_dir(const char *uuid)
 	if (!dir)
 		return;
 	remove_domain_run_subdir(dirfd(dir), QEMU_OWN_DIRECTORY);
-	remove_domain_run_subdir(dirfd(dir), QEMU_TPM_DIRECTORY);
+	remove_domain_run_subdir(dirfd(dir), QEMU_TPM_DIRECTORY(0));
+	remove_domain_run_subdir(dirfd(dir), QEMU_TPM_DIRECTORY(1));
 	while ((e = readdir(dir)))
 		if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0)
 			unlinkat(dirfd(dir), e->d_name, 0);
 	closedir(dir);
 	rmdir(path);
+}
+
+void domain_record_remove_spare_files(const struct domain *d)
+{
+	_cleanup_free_ char *dir = domain_run_dir(d->uuid);
+	_cleanup_free_ char *tpm = str_printf("%s/%s", dir, QEMU_TPM_DIRECTORY(!d->instance));
+
+	remove_domain_run_subdir(AT_FDCWD, tpm);
+	qemu_process_remove_files(dir, QEMU_SUCCESSOR_PREFIX(!d->instance));
 }
 
 int domain_record_write_state_file(const struct domain *d, struct err *err)
@@ -90,6 +100,11 @@ int domain_record_write_state_file(const struct domain *d, struct err *err)
 		json_object_set_new(note, "run", pbjson_from_message(&d->run->base, false));
 	if (note && d->mirrored_task != 0)
 		json_object_set_new(note, "mirrored_task", json_integer((json_int_t)d->mirrored_task));
+	if (note && d->run->shared_memory)
+		json_object_update_new(note, json_pack("{s:I, s:I, s:b, s:I}", "memory_device",
+						       (json_int_t)d->memory_id.device, "memory_inode",
+						       (json_int_t)d->memory_id.inode, "instance", d->instance,
+						       "updated_task", (json_int_t)d->updated_task));
 	if (!note)
 		return err_set(err, EINVAL, "domain '%s': its record cannot be put into JSON", d->name);
 	char *text = json_dumps(note, JSON_INDENT(1));
@@ -131,6 +146,10 @@ static int parse_domain_state_file(json_t *json, const char *path, struct domain
 	note->uid = (uint32_t)uid;
 	note->nodes = (uint64_t)nodes;
 	note->mirrored_task = (uint64_t)mirrored;
+	note->memory_id.device = (uint64_t)json_integer_value(json_object_get(json, "memory_device"));
+	note->memory_id.inode = (uint64_t)json_integer_value(json_object_get(json, "memory_inode"));
+	note->instance = json_is_true(json_object_get(json, "instance"));
+	note->updated_task = (uint64_t)json_integer_value(json_object_get(json, "updated_task"));
 	for (i = 0; i < ARRAY_SIZE(stage_names); i++)
 		if (strcmp(stage, stage_names[i]) == 0)
 			break;

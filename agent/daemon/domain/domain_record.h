@@ -16,6 +16,9 @@ struct domain_record {
 	uint64_t nodes;
 	uint64_t running_since_ms;
 	uint64_t mirrored_task;
+	struct shared_memory_id memory_id;
+	bool instance;
+	uint64_t updated_task;
 	char **taps;
 };
 
@@ -31,3 +34,5 @@ void domain_record_free(struct domain_record *note);
  * directory of its own. Fails like path_make_dirs(), or with the errno of chown(2). */
 int domain_record_make_run_dir(const char *uuid, uint32_t uid, struct err *err);
 void domain_record_remove_run_dir(const char *uuid);
+/* Removes the files of the instance of QEMU that is not the domain's, after a live update. */
+void domain_record_remove_spare_files(const struct domain *d);

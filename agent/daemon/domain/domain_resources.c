@@ -290,6 +290,17 @@ void domain_resources_confine_and_run_qemu(struct domain *d)
 		qemu_process_run(d->qemu);
 }
 
+void domain_resources_confine_and_run_successor(struct domain *d, struct qemu_process *successor)
+{
+	const struct host_resources *host = d->host->resources;
+	struct err err;
+
+	if ((host->systemd || host->cgroups) &&
+	    domain_cgroup_join(PATH_CGROUP, qemu_process_pid(d->qemu), qemu_process_pid(successor), &err) < 0)
+		log_warning("domain %s: its new QEMU gets its limits later: %s", d->name, err.text);
+	qemu_process_run(successor);
+}
+
 static void run_qemu_once_in_scope(struct domain *d)
 {
 	struct domain_resources *r = resources_of(d);
@@ -333,16 +344,23 @@ static void reconcile_cgroup_and_pinning(struct domain *d)
 	r->check_at_ms = now + (r->gathering ? SOFT_PIN_MS : POLL_MS);
 }
 
+static void forget_process(struct domain *d)
+{
+	domain_scope_free_systemd_handle(resources_of(d)->scope);
+	free(resources_of(d)->threads);
+	*resources_of(d) = (struct domain_resources){0};
+}
+
 static void clear_domain_resources_state(struct domain *d)
 {
 	if (d->host->resources->cgroups)
 		domain_cgroup_remove_empty(PATH_CGROUP);
-	domain_scope_free_systemd_handle(resources_of(d)->scope);
-	free(resources_of(d)->threads);
+	forget_process(d);
 }
 
 const struct domain_part domain_resources_part = {.size = sizeof(struct domain_resources),
 						  .reconcile = reconcile_cgroup_and_pinning,
+						  .on_qemu_replaced = forget_process,
 						  .forget = clear_domain_resources_state};
 
 void domain_resources_report_vcpus(const struct domain *d, Gantry__DomainReport *r)

@@ -14,5 +14,7 @@ void domain_resources_reset_mempolicy(struct domain *d);
 /* Puts the process of a new QEMU into its control group, and then lets it run: vhost's threads and QEMU's memory stay
  * in the group in which they were created. With systemd that happens in a later pass. */
 void domain_resources_confine_and_run_qemu(struct domain *d);
+/* The same in a live update. The successor joins the group of the domain's QEMU, to which the memory stays charged. */
+void domain_resources_confine_and_run_successor(struct domain *d, struct qemu_process *successor);
 /* Reports where each vCPU is and how long it ran. */
 void domain_resources_report_vcpus(const struct domain *d, Gantry__DomainReport *r);

@@ -89,6 +89,7 @@ void domain_run_report(struct domain *d, Gantry__DomainReport *r)
 		return;
 	outdated = describe_outdated_run(d);
 	pb_set_string(&r->qemu_version, d->run->qemu_version);
+	r->shared_memory = d->run->shared_memory;
 	domain_condition_set(d, CONDITION(QEMU_OUTDATED), outdated);
 }
 

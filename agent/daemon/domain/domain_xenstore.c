@@ -129,7 +129,14 @@ static void clear_xenstore_state(struct domain *d)
 		TAKE_PTR(*link_of(d))->domain = NULL;
 }
 
-const struct domain_part domain_store_part = {.size = sizeof(struct xs_domain *), .forget = clear_xenstore_state};
+static void detach_xenstore_port(struct domain *d)
+{
+	if (*link_of(d))
+		(*link_of(d))->store.attached = false;
+}
+
+const struct domain_part domain_store_part = {
+	.size = sizeof(struct xs_domain *), .on_qemu_replaced = detach_xenstore_port, .forget = clear_xenstore_state};
 
 static struct xs_domain *xs_domain_find(const struct host *h, const char *uuid)
 {

@@ -141,7 +141,7 @@ char *hotplug_devs_tap_name(const struct domain *d, const Gantry__DomainSpec *sp
 	if (p)
 		return str_dup(p->tap);
 	/* It was connected without its script, before the host had that. */
-	plain = *vif->ifname ? str_dup(vif->ifname) : tap_name(d->uuid, number);
+	plain = domain_plain_tap_name(d, spec, nic);
 	for (char **tap = d->taps; tap && *tap; tap++)
 		if (!strcmp(*tap, plain))
 			return NULL;

@@ -157,6 +157,28 @@ void console_connect_to_qemu(struct domain *d, bool from_log)
 	uv_pipe_connect(&con->connect, &con->pipe, path, console_on_connected);
 }
 
+void console_reconnect_to_qemu(struct domain *d)
+{
+	struct console *old = TAKE_PTR(d->console);
+
+	console_connect_to_qemu(d, false);
+	if (!old)
+		return;
+	d->console->history = old->history;
+	old->history = (struct buf){0};
+	for (struct client *c = d->host->clients; c; c = c->next) {
+		bool writer = c->console_writer;
+
+		if (c->console != old)
+			continue;
+		console_detach_client(c);
+		c->console = d->console;
+		c->console_writer = writer;
+	}
+	old->domain = NULL;
+	uv_close((uv_handle_t *)&old->pipe, console_on_closed);
+}
+
 void console_detach_from_qemu(struct domain *d, const char *why)
 {
 	struct console *con = d->console;

@@ -11,6 +11,8 @@
 /* Connects once QEMU is up. from_log: the history begins with the end of the console's log (after a restart of the
  * agent). Idempotent. */
 void console_connect_to_qemu(struct domain *d, bool from_log);
+/* Moves the console to the successor of a live update, with its history and its clients. */
+void console_reconnect_to_qemu(struct domain *d);
 /* Tells the watchers why QEMU has ended. */
 void console_detach_from_qemu(struct domain *d, const char *why);
 /* Attaches a client to a domain's console, and sends the history first. -ENOENT: no such domain here; -EBUSY: the

@@ -1055,8 +1055,14 @@ void domain_backup_report_progress(const struct domain *d, Gantry__DomainReport 
 	pb_set_string(&p->note, "copies");
 }
 
+static void trust_migrated_bitmaps(struct domain *d)
+{
+	part_of(d)->leaves = false;
+}
+
 const struct domain_part domain_backup_part = {.size = sizeof(struct backup_part),
 					       .reconcile = reconcile_domain_backup,
 					       .reason = backup_status_reason,
 					       .report = report_backup_status,
+					       .on_qemu_replaced = trust_migrated_bitmaps,
 					       .forget = clear_domain_backup_state};

@@ -334,30 +334,13 @@ static void clear_live_reconfig_state(struct domain *d)
 	free(past_of(d)->reason);
 }
 
-static void drop_nic_tap(struct domain *d, const char *name)
-{
-	struct err err;
-
-	if (tap_delete(name, &err) < 0)
-		log_warning("domain %s: %s", d->name, err.text);
-	for (char **t = d->taps; t && *t; t++) {
-		if (strcmp(*t, name) != 0)
-			continue;
-		free(*t);
-		do
-			t[0] = t[1];
-		while (*t++);
-		return;
-	}
-}
-
 static void finish_live_reconfig(struct domain *d)
 {
 	struct domain_change *c = d->change;
 
 	fault_point("change.applied");
 	if (c->diff.op == DIFF_NIC_DETACH)
-		drop_nic_tap(d, c->tap);
+		domain_tap_delete(d, c->tap);
 	if (c->diff.op == DIFF_HOSTDEV_DETACH)
 		domain_devices_request_rescan(d->host);
 	domain_diff_apply(d->spec, c->want, &c->diff);
@@ -375,7 +358,7 @@ static void on_live_reconfig_rolled_back(struct domain *d)
 	struct domain_change *c = d->change;
 
 	if (c->diff.op == DIFF_NIC_ATTACH && c->tap)
-		drop_nic_tap(d, c->tap);
+		domain_tap_delete(d, c->tap);
 	log_warning("domain %s: %s", d->name, c->err.text);
 	if (c->task_id != 0) {
 		past_of(d)->task = c->task_id;

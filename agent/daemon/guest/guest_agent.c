@@ -530,6 +530,19 @@ static void report_guest_ip_addresses(const struct domain *d, Gantry__DomainRepo
 		pb_string_append(&report->guest_addresses, &report->n_guest_addresses, ga->addresses.result.text[i]);
 }
 
+/* The guest is the same, and keeps its addresses. Answers that were on their way are lost. */
+static void reattach_guest_agent(struct domain *d)
+{
+	const struct guest_agent *old = port_of(d)->agent;
+
+	if (!old)
+		return;
+	guest_agent_detach(d); /* it is freed later */
+	guest_agent_attach(d);
+	port_of(d)->agent->addresses.result = old->addresses.result;
+	guest_watch_reset_liveness(guest_agent_liveness(d));
+}
+
 static void clear_guest_agent_state(struct domain *d)
 {
 	guest_agent_detach(d);
@@ -544,6 +557,7 @@ const struct domain_part guest_agent_part = {
 					      {"WAKEUP", on_guest_standstill},
 					      {0}},
 	.report = report_guest_ip_addresses,
+	.on_qemu_replaced = reattach_guest_agent,
 	.forget = clear_guest_agent_state};
 
 /* ---- a disk that is to be detached */

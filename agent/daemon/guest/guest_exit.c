@@ -213,6 +213,12 @@ int guest_request_reboot(struct domain *d, struct err *err)
 	return 0;
 }
 
+static void keep_reboot_request(struct domain *d)
+{
+	if (last_of(d)->reboot == REBOOT_REQUESTED)
+		set_qemu_shutdown_action(d, "pause");
+}
+
 /* Asks a guest again that was not listening yet. */
 static void reconcile_guest_reboot(struct domain *d)
 {
@@ -340,5 +346,6 @@ const struct domain_part domain_last_part = {
 	.reason = guest_exit_status_reason,
 	.stall_cause = guest_exit_stall_cause,
 	.report = report_guest_exit_status,
+	.on_qemu_replaced = keep_reboot_request,
 	.forget = clear_guest_exit_state,
 };

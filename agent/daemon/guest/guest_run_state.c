@@ -240,6 +240,7 @@ static Gantry__StallCause run_state_stall_cause(const struct domain *d)
 static void clear_run_state(struct domain *d)
 {
 	free(run_state_of(d)->reason);
+	*run_state_of(d) = (struct guest_run_state){0};
 }
 
 static const struct qemu_event events[] = {
@@ -253,5 +254,6 @@ const struct domain_part guest_run_state_part = {
 	.reconcile = reconcile_run_state,
 	.reason = run_state_reason,
 	.stall_cause = run_state_stall_cause,
+	.on_qemu_replaced = clear_run_state,
 	.forget = clear_run_state,
 };

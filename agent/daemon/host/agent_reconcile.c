@@ -31,6 +31,7 @@
 #include "agent/daemon/host/volume_replicas.h"
 #include "agent/daemon/host/volume_task.h"
 #include "agent/daemon/migration/dirty_rate.h"
+#include "agent/daemon/migration/live_update.h"
 #include "agent/daemon/migration/migration_host.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -56,7 +57,7 @@ static void reconcile_domain_lifecycle(struct domain *d)
 		.held = guest_exit_blocks_resume(d) || !domain_io_error_allows_resume(d) ||
 			guest_run_state_blocks_resume(d) || domain_mirror_pauses_guest(d) ||
 			domain_backup_pauses_guest(d),
-		.migration = host_find_migration_goal(&a->host, d->uuid),
+		.migration = live_update_get_migration(d) ?: host_find_migration_goal(&a->host, d->uuid),
 	};
 
 	if (guest_exit_is_preserved(d) && d->life.actual == ACTUAL_PAUSED && goal &&

@@ -34,11 +34,12 @@
 #define CMDLINE_BYTES_MAX (256u << 10)
 #define STRAY_DIES_MS 1000
 
-/* Whether the process of this pidfd was started for this run directory: its arguments name the sockets there. */
-static bool process_uses_domain_run_dir(pid_t pid, const char *run_dir)
+/* Whether the process of this pidfd was started for this run directory: its arguments name the sockets there.
+ * successor: it has this QEMU_SUCCESSOR_PREFIX(); NULL: any, or none. */
+static bool process_uses_domain_run_dir(pid_t pid, const char *run_dir, const char *successor)
 {
-	_cleanup_free_ char *path = str_printf("/proc/%d/cmdline", (int)pid),
-			    *socket = str_printf("%s/qmp.sock", run_dir);
+	const char *const prefixes[] = {successor ?: "", QEMU_SUCCESSOR_PREFIX(0), QEMU_SUCCESSOR_PREFIX(1)};
+	_cleanup_free_ char *path = str_printf("/proc/%d/cmdline", (int)pid);
 	struct buf args = {0};
 	bool found = false;
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -48,14 +49,17 @@ static bool process_uses_domain_run_dir(pid_t pid, const char *run_dir)
 		n = read(fd, buf_reserve(&args, 4096), 4096);
 		args.len += n > 0 ? (size_t)n : 0;
 	}
-	if (args.len > 0)
-		found = memmem(args.data, args.len, socket, strlen(socket)) != NULL;
+	for (size_t i = 0; args.len > 0 && i < (successor ? 1 : ARRAY_SIZE(prefixes)); i++) {
+		_cleanup_free_ char *socket = str_printf("%s/%sqmp.sock", run_dir, prefixes[i]);
+
+		found |= memmem(args.data, args.len, socket, strlen(socket)) != NULL;
+	}
 	buf_free(&args);
 	return found;
 }
 
 /* Returns a pidfd of the next such process in /proc (NULL: none), or -1. */
-static int open_next_qemu(DIR *proc, const char *run_dir, pid_t *ret_pid)
+static int open_next_qemu(DIR *proc, const char *run_dir, const char *successor, pid_t *ret_pid)
 {
 	struct dirent *e;
 
@@ -65,21 +69,22 @@ static int open_next_qemu(DIR *proc, const char *run_dir, pid_t *ret_pid)
 		*ret_pid = (pid_t)strtol(e->d_name, NULL, 10);
 		if (*ret_pid <= 1 || (pidfd = (int)syscall(SYS_pidfd_open, *ret_pid, 0)) < 0)
 			continue;
-		if (process_uses_domain_run_dir(*ret_pid, run_dir))
+		if (process_uses_domain_run_dir(*ret_pid, run_dir, successor))
 			return pidfd;
 		close(pidfd);
 	}
 	return -1;
 }
 
-/* Kills a QEMU without a pid file: an agent that was killed right after starting the process leaves one. It has never
- * run a guest, but it holds taps and images. Blocks for STRAY_DIES_MS at most, at the agent's start. */
-static void domain_adopt_kill_stray_qemus(const struct domain *d, const char *run_dir)
+/* Kills a QEMU that is not on record: an agent leaves one if it is killed right after starting the process, or in a
+ * live update. It has never run a guest, but it holds taps and images. Blocks for STRAY_DIES_MS at most, at the agent's
+ * start. */
+static void domain_adopt_kill_stray_qemus(const struct domain *d, const char *run_dir, const char *successor)
 {
 	DIR *proc = opendir("/proc");
 	pid_t pid;
 
-	for (int pidfd; (pidfd = open_next_qemu(proc, run_dir, &pid)) >= 0; close(pidfd)) {
+	for (int pidfd; (pidfd = open_next_qemu(proc, run_dir, successor, &pid)) >= 0; close(pidfd)) {
 		log_warning("domain %s: process %d was started for it but is not on record: killed", d->name, (int)pid);
 		syscall(SYS_pidfd_send_signal, pidfd, SIGKILL, NULL, 0);
 		poll(&(struct pollfd){.fd = pidfd, .events = POLLIN}, 1, STRAY_DIES_MS);
@@ -99,7 +104,7 @@ static void find_unmanaged_qemus(struct agent *a, const char *run_dir, const cha
 	DIR *proc = opendir("/proc");
 	pid_t pid;
 
-	for (int pidfd; (pidfd = open_next_qemu(proc, run_dir, &pid)) >= 0;) {
+	for (int pidfd; (pidfd = open_next_qemu(proc, run_dir, NULL, &pid)) >= 0;) {
 		struct unmanaged_qemu *q = mem_alloc(sizeof(*q));
 
 		*q = (struct unmanaged_qemu){.next = a->unmanaged, .pidfd = pidfd};
@@ -145,6 +150,9 @@ static void adopt_running_domain(struct agent *a, const char *uuid, unsigned *fo
 	d->uid = note.uid;
 	d->nodes = note.nodes;
 	d->mirrored_task = note.mirrored_task;
+	d->memory_id = note.memory_id;
+	d->instance = note.instance;
+	d->updated_task = note.updated_task;
 	d->running_since_ms = note.running_since_ms;
 	d->taps = TAKE_PTR(note.taps);
 	hotplug_devs_load(d);
@@ -156,13 +164,16 @@ static void adopt_running_domain(struct agent *a, const char *uuid, unsigned *fo
 	d->life.run.task_id = note.task_id;
 	d->life.run.has_run = note.running_since_ms != 0;
 	log_path = domain_logs_path(d, "qemu");
+	qemu_process_complete_swap(run_dir, QEMU_SUCCESSOR_PREFIX(d->instance));
+	if (note.stage == RECORD_OUTGOING && d->run->shared_memory)
+		domain_adopt_kill_stray_qemus(d, run_dir, QEMU_SUCCESSOR_PREFIX(!d->instance));
 	rc = qemu_process_adopt(a->host.loop, run_dir, log_path, a->host.qemu_callbacks, d, &d->qemu, &err);
 	domain_life_adopt_running_qemu(&d->life, note.stage, rc == 0);
 	if (rc < 0) {
 		log_notice("domain %s: no QEMU is left of generation %" PRIu64 ": %s", d->name, d->life.generation,
 			   err.text);
 		d->qemu = NULL;
-		domain_adopt_kill_stray_qemus(d, run_dir);
+		domain_adopt_kill_stray_qemus(d, run_dir, NULL);
 		return;
 	}
 	(*found)++;

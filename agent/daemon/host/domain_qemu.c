@@ -14,6 +14,7 @@
 #include "agent/daemon/guest/domain_growth.h"
 #include "agent/daemon/guest/domain_save.h"
 #include "agent/daemon/guest/guest_agent.h"
+#include "agent/daemon/migration/live_update.h"
 #include "agent/daemon/migration/migration_host.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -43,6 +44,7 @@ static void on_qmp_event(void *data, struct qemu_process *qp, const char *event,
 			if (strcmp(e->name, event) == 0)
 				e->fn(d, event_data);
 	migration_host_qemu_event(d, event, event_data);
+	live_update_on_qemu_event(d, event, event_data);
 	host_schedule_reconcile(d->host);
 }
 
@@ -126,6 +128,7 @@ static void on_qemu_exit(void *data, struct qemu_process *qp, int exit_status, c
 	qemu_process_quote_log(qp, false, errors);
 	d->qemu_dead = true;
 	domain_save_qemu_died(d);
+	live_update_on_qemu_exit(d);
 	core_dump_on_qemu_lost(d, "QEMU ended");
 	domain_handle_event(
 		d, (struct life_event){.kind = LIFE_EXITED, .rc = busy ? -EBUSY : 0, .text = text, .output = errors},

@@ -139,6 +139,10 @@ static enum actual_state effective_domain_state(const struct domain *d)
 	if ((domain_mirror_pauses_guest(d) || domain_backup_pauses_guest(d)) && d->life.actual == ACTUAL_PAUSED &&
 	    d->life.goal && d->life.goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_RUNNING)
 		return ACTUAL_RUNNING;
+	if (d->life.goal && d->life.goal->live_update &&
+	    d->life.goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_PAUSED &&
+	    d->life.actual == ACTUAL_OUTGOING_HELD)
+		return ACTUAL_PAUSED;
 	return domain_io_error_message(d) && (d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_STARTING)
 		       ? ACTUAL_PAUSED
 		       : d->life.actual;

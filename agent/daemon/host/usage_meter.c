@@ -181,7 +181,14 @@ static void update_domain_usage(struct domain *d)
 		sample_domain_usage(d);
 }
 
-const struct domain_part usage_meter_part = {.size = sizeof(struct domain_meter), .reconcile = update_domain_usage};
+/* The counters of the new process and its taps begin at zero. */
+static void reset_domain_meter(struct domain *d)
+{
+	*meter_of(d) = (struct domain_meter){0};
+}
+
+const struct domain_part usage_meter_part = {
+	.size = sizeof(struct domain_meter), .reconcile = update_domain_usage, .on_qemu_replaced = reset_domain_meter};
 
 /* ---- the host */
 

@@ -454,6 +454,7 @@ static void on_migration_source_recovered(void *data, int rc, const struct err *
 
 void migration_host_abort_source(struct domain *d)
 {
+	bool paused = d->life.goal && d->life.goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_PAUSED;
 	struct domain_call *call;
 	struct migration *m = migration_of_domain(d);
 	struct err err;
@@ -465,8 +466,9 @@ void migration_host_abort_source(struct domain *d)
 		return;
 	}
 	call = domain_call_new_async(d, JOB_NONE, on_migration_source_recovered);
-	rc = domain_call_end_if_start_failed(
-		call, engine_roll_back_migration_source(d->host->loop, d->qemu, domain_call_run_callback, call, &err));
+	rc = domain_call_end_if_start_failed(call,
+					     engine_roll_back_migration_source(d->host->loop, d->qemu, paused,
+									       domain_call_run_callback, call, &err));
 	if (rc == 0)
 		return;
 	finish_migration_rollback(d, rc, &err);

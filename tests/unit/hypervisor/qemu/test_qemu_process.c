@@ -90,8 +90,9 @@ static void host_open(struct host *h)
 
 static int start_process(struct host *h, char *const *argv, struct err *err)
 {
-	int rc = qemu_process_create(&h->loop, argv, h->dir, h->log, qemu_process_log_size(h->log), &callbacks, h,
-				     &h->qp, err);
+	int rc = qemu_process_create(
+		&h->loop, &(struct qemu_process_options){argv, h->dir, h->log, qemu_process_log_size(h->log)},
+		&callbacks, h, &h->qp, err);
 
 	if (rc == 0)
 		qemu_process_run(h->qp);
@@ -239,7 +240,9 @@ static void test_created_process_waits_and_helper_output_is_quoted(void **state)
 	fputs("an earlier QEMU\n", log);
 	log_start = qemu_process_log_size(h.log);
 	fputs("helper\n", log);
-	assert_int_equal(qemu_process_create(&h.loop, argv, h.dir, h.log, log_start, &callbacks, &h, &h.qp, &err), 0);
+	assert_int_equal(qemu_process_create(&h.loop, &(struct qemu_process_options){argv, h.dir, h.log, log_start},
+					     &callbacks, &h, &h.qp, &err),
+			 0);
 	usleep(300000);
 	fputs("meanwhile\n", log);
 	fclose(log);
