@@ -71,6 +71,13 @@ static bool refuse_request_of_worker(struct api_client *client, const Gantry__Ct
 {
 	const Gantry__Host *peer = host_of_tls_client(client);
 
+	/* This host was just demoted. The user's client connects again, and is passed on to the worker's next member.
+	 */
+	if (m->forwarded && (!peer || client->api->config.worker)) {
+		client->closing = true;
+		rpc_conn_close(client->conn, "the worker's member is restarting, or is no member any more");
+		return true;
+	}
 	if (access_worker_may_request(m))
 		return false;
 	if (!peer)
