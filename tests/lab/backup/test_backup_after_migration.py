@@ -82,6 +82,17 @@ def test_backup_stays_incremental_after_migrations(cluster):
     assert is_increment(twice, once), twice
 
 
+def test_backup_stays_incremental_after_live_update(cluster):
+    cluster.ctl("cluster", "set", "live-update=yes")
+    migrate(cluster)  # to shared memory
+    cluster.ctl("cluster", "set", "live-update=no")
+    base = backup(cluster)
+    write(cluster, 110, 1)
+    cluster.ctl("live-update", "shop", "--in-place")
+    write(cluster, 150, 1)
+    assert is_increment(backup(cluster), base)
+
+
 def test_backup_stays_incremental_after_storage_migration(cluster):
     cluster.ctl("vol", "move", f"{POOL}/shop", "own", timeout=300)
     moved = backup(cluster)

@@ -110,6 +110,23 @@ def test_tpm_state_is_encrypted_and_persists_across_hosts(cluster):
     assert identity(path, key) == first
 
 
+def test_tpm_keeps_and_stores_its_state_after_live_updates(cluster):
+    create(cluster, "live", "gantry_live_update=1")
+    wait_written(cluster, "live")
+    cluster.ctl("pause", "live")
+    key, path, processes = key_of(cluster, "live"), store(cluster, "live"), len(helpers(cluster, "hostA"))
+    first = identity(path, key)
+    cluster.ctl("unpause", "live")
+    for _ in range(3):
+        cluster.ctl("live-update", "live", "--in-place")
+    wait_until("one swtpm is left", lambda: len(helpers(cluster, "hostA")) == processes, 30)
+    written = newest(path.read_bytes())[0]
+    cluster.ctl("reset", "live")
+    wait_written(cluster, "live", after=written)
+    cluster.ctl("destroy", "live")
+    assert first and identity(path, key) == first
+
+
 def test_snapshot_revert_restores_uefi_variables_and_tpm(cluster):
     create(cluster, "back")
     path = store(cluster, "back")

@@ -71,6 +71,15 @@ def test_tpm_sealed_disk_unlocks_after_migration(cluster):
     assert now(cluster) == "DISK open first"
 
 
+def test_tpm_sealed_disk_unlocks_after_live_updates(cluster):
+    cluster.ctl("cluster", "set", "live-update=yes")
+    cluster.ctl("migrate", "win", "hostA", timeout=300)  # to shared memory
+    cluster.ctl("cluster", "set", "live-update=no")
+    for _ in range(2):
+        cluster.ctl("live-update", "win", "--in-place")
+        assert now(cluster) == "DISK open first"
+
+
 def test_tpm_sealed_disk_unlocks_after_save_and_restore(cluster):
     cluster.ctl("save", "win", timeout=300)
     cluster.ctl("restore", "win", "--host", "hostC", timeout=300)

@@ -38,6 +38,23 @@ def test_paused_guest_migrates_and_running_guest_migrates_offline(cluster, guest
     guest.assert_intact()
 
 
+def test_live_update_keeps_guest_and_confinement(cluster, guests):
+    guest = guests.add("patched", "gantry_live_update = 1")
+    describe = "p=$(pgrep -nx qemu:patched); echo $p; cat /proc/$p/cgroup /proc/$p/attr/apparmor/current"
+
+    def process():
+        return cluster.lab.exec(cluster.domain("patched")["host"], ["sh", "-c", describe]).stdout.splitlines()
+
+    for _ in range(2):
+        old = process()
+        guest.ctl("live-update", "--in-place")
+        new = process()
+        assert new[0] != old[0] and new[1:] == old[1:] and "(enforce)" in new[-1]
+        guest.assert_intact()
+    guest.migrate()
+    guest.assert_intact()
+
+
 def test_guest_migrates_with_its_local_disk(cluster, guests):
     for host in cluster.hosts:
         cluster.lab.exec(host, ["mkdir", "-p", DIRECTORY])

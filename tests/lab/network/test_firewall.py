@@ -84,6 +84,7 @@ def assert_connection_lives(cluster):
 @pytest.fixture(scope="module")
 def guests(cluster):
     """Only app may connect, and only to port 5432 of db; it has done so. thief has no rules."""
+    cluster.ctl("cluster", "set", "live-update=yes")
     cluster.ctl("fw", "add", "db", *SQL)
     cluster.ctl("fw", "add", "app", "out", "tcp/5432", "to", "@tier=db")
     cluster.ctl("fw", "use", "db", "--for", "@tier=db")
@@ -119,6 +120,13 @@ def test_firewall_counters_and_dry_run_reflect_real_connection(cluster, guests):
 def test_firewall_holds_and_connections_survive_during_migration(cluster, guests):
     for name, host in (("db", "hostC"), ("app", "hostC")):
         cluster.ctl("migrate", name, host)
+        assert_connection_lives(cluster)
+    assert_walls_hold(cluster)
+
+
+def test_firewall_holds_and_connections_survive_live_update(cluster, guests):
+    for name in ("db", "app", "db"):
+        cluster.ctl("live-update", name, "--in-place")
         assert_connection_lives(cluster)
     assert_walls_hold(cluster)
 

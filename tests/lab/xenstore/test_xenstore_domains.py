@@ -194,6 +194,16 @@ def test_migration_preserves_last_xenstore_write(cluster, web):
     assert f"/{web.id} " not in left and web.shown()["uuid"] not in left, left
 
 
+def test_guest_reaches_xenstore_after_live_update(cluster, web):
+    cluster.ctl("cluster", "set", "live-update=yes")
+    cluster.ctl("migrate", NAME, web.other_host())  # to shared memory
+    cluster.ctl("cluster", "set", "live-update=no")
+    web.check_watch()
+    cluster.ctl("live-update", NAME, "--in-place")
+    assert web.inside("xenstore-read name") == NAME
+    web.check_watch()
+
+
 def test_xenstore_data_survives_agent_and_xenstored_restart(cluster, web):
     host = web.host()
     cluster.lab.service(host, "stop", "gantry-agent")
