@@ -144,6 +144,8 @@ static void publish_result(struct host *h)
 		log_notice("QEMU %s with %s (%s)", accel->qemu_version_text, accel->accel, accel->why);
 	h->accel = *accel;
 	h->accel_known = true;
+	for (struct domain *d = h->domains; d; d = d->next)
+		d->program_checked_ms = 0;
 	h->probe->serial++;
 	str_set(&h->accel_error, NULL);
 	host_condition_set(h, CONDITION(HOST_QEMU_UNUSABLE), NULL);
