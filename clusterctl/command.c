@@ -70,9 +70,11 @@ static const struct command *find_cli_command_by_token(const struct command *lik
 	return several ? NULL : found;
 }
 
-/* Common longer forms of short words. */
+/* Common longer forms of short words, and the abbreviations of `list` that xl's users type. */
 static const char *resolve_command_alias(const char *token)
 {
+	if (strcmp(token, "l") == 0 || strcmp(token, "li") == 0)
+		return "list";
 	return strcmp(token, "volume") == 0 ? "vol" : token;
 }
 

@@ -23,7 +23,7 @@ static const char *const actions[] = {"",	  "destroy",	      "restart",	  "renam
 static const char *const systems[] = {"other", "windows", NULL};
 static const char *const genids[] = {"generate", "none", NULL};
 static const char *const host_stops[] = {"", "migrate", "save", "shutdown", NULL};
-static const char *const overrides[] = {"", "0", "1", NULL};
+static const char *const overrides[] = {"default", "0", "1", NULL};
 static const char *const page_sizes[] = {"0", "2M", "1G", "1", NULL}; /* 1: the usual ones, 2M */
 
 #define HVM FIELD_HVM

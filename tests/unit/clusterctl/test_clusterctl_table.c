@@ -53,6 +53,8 @@ static void test_command_prefixes_resolve_or_report_ambiguity(void **state)
 		{{"cluster", "init"}, "cluster init"},
 		{{"clu", "i"}, "cluster init"},
 		{{"list", "web1"}, "list"},
+		{{"li"}, "list"},
+		{{"liv"}, "live-update"},
 		{{"suspend", "web1"}, "save"},
 		{{"resume", "web1"}, "restore"},
 		{{"frob"}, "error: unknown command 'frob'; see 'clusterctl help'"},
