@@ -28,3 +28,9 @@ test("domain edit shows the equivalent clusterctl commands", () => {
       "clusterctl rule label web1 tier=web new=1 os=",
   );
 });
+
+test("domain edit sets shared memory for live updates", () => {
+  const draft = { ...was, liveUpdate: "on" };
+  assert.deepEqual(patchOf(was, draft), { spec: { live_update: "on" } });
+  assert.equal(commandsOf("web1", was, draft), "clusterctl edit web1 gantry_live_update=1");
+});

@@ -326,6 +326,23 @@ def test_ui_changes_memory_of_running_domain_and_cancels_migration(cluster, page
     assert cluster.domain("web1")["host"] == source
 
 
+def test_ui_gives_domain_shared_memory_and_updates_its_qemu(cluster, page):
+    cluster.add_guest("patched", bare=True, disk=False, memory=64, mb=8)
+    page.log_in("boss")
+    page.go("#/maintenance")
+    page.press("button", "Update QEMU")
+    page.find("dialog li", "patched will migrate away and back")
+    page.click("dialog button", "Cancel")
+    page.go("#/domain/patched")
+    page.submit_dialog("[role=toolbar] button", "Edit", liveUpdate="on")
+    for event in ("moved from", "was updated from QEMU"):
+        page.submit_dialog("button", "Update QEMU")
+        page.find("[aria-label=History]", event)
+    cluster.ctl("destroy", "patched")
+    cluster.ctl("undefine", "patched")
+    del cluster.guests["patched"]
+
+
 def test_ui_switches_to_another_host_when_its_host_dies_and_shows_incident(cluster, page):
     if cluster.domain("web1")["host"] == "hostA":  # where the browser is
         cluster.ctl("migrate", "web1", "hostB")

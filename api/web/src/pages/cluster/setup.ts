@@ -15,6 +15,7 @@ export interface Draft {
   memory: string;
   vcpus: string;
   boot: string;
+  liveUpdate: string;
   priority: string;
   order: string;
   restarts: string;
@@ -26,6 +27,7 @@ export function draftOf({ spec, policy, labels }: Setup): Draft {
     memory: String(spec.memory_bytes / MIB),
     vcpus: String(spec.vcpus),
     boot: spec.boot_order ?? "",
+    liveUpdate: spec.live_update ?? "default",
     priority: String(policy.priority),
     order: String(policy.order),
     restarts: String(policy.restarts),
@@ -41,6 +43,7 @@ export function patchOf(was: Draft, draft: Draft) {
   if (differs("memory")) spec.memory_bytes = Number(draft.memory) * MIB;
   if (differs("vcpus")) spec.vcpus = Number(draft.vcpus);
   if (differs("boot")) spec.boot_order = draft.boot;
+  if (differs("liveUpdate")) spec.live_update = draft.liveUpdate as Spec["live_update"];
   for (const key of ["priority", "order", "restarts"] as const) if (differs(key)) policy[key] = Number(draft[key]);
   return {
     ...(Object.keys(spec).length && { spec }),
@@ -55,7 +58,10 @@ export function commandsOf(name: string, was: Draft, draft: Draft): string {
   const lines = [];
   if (spec) {
     const settings = (["memory", "vcpus", "boot"] as const).filter((key) => draft[key] !== was[key]);
-    lines.push(command("edit", name, ...settings.map((key) => `${key}=${draft[key]}`)));
+    const pairs = settings.map((key) => `${key}=${draft[key]}`);
+    if (spec.live_update)
+      pairs.push(`gantry_live_update=${{ default: "default", off: "0", on: "1" }[spec.live_update]}`);
+    lines.push(command("edit", name, ...pairs));
   }
   if (policy)
     lines.push(command("ha", "set", name, ...Object.entries(policy).flatMap(([key, n]) => [`--${key}`, String(n)])));

@@ -42,6 +42,13 @@ export const actions: Action[] = [
     warning: "The domain's memory is saved to an image, and the domain stops until you start it.",
   },
   {
+    name: "live-update",
+    label: "Update QEMU",
+    right: "migrate",
+    states: UP,
+    warning: "The guest continues in the installed QEMU. If that is not possible on its host, the domain migrates.",
+  },
+  {
     name: "destroy",
     label: "Power off",
     states: [...UP, "stopping", "starting"],

@@ -95,6 +95,17 @@ export function EditDialog({ name, runs, onClose }: { name: string; runs: boolea
             ))}
           </select>
         </Field>
+        <Field label="Shared memory, for live updates" lost={had("liveUpdate")}>
+          <select
+            name="liveUpdate"
+            value={draft.liveUpdate}
+            onChange={(e) => setDraft({ ...draft, liveUpdate: e.currentTarget.value })}
+          >
+            <option value="default">As set for the cluster</option>
+            <option value="on">On, from its next start or migration</option>
+            <option value="off">Off</option>
+          </select>
+        </Field>
         {may("cluster") && (
           <Field label="Labels" lost={had("labels")}>
             {input("labels", { placeholder: "tier=db rack=1" })}
