@@ -705,7 +705,7 @@ the last hour that would get another verdict.
 	failover, and switches the host on again. This is refused if other domains run there, or if the cluster would
 	lose its quorum.
 
-*cluster roll* [*--hosts* _HOST_,...] [*--at-once* _N_] [*--reboot*] [*--may-stop*] [*--reason* _TEXT_] [*-N*|*--dry-run*]
+*cluster roll* [*--hosts* _HOST_,...] [*--at-once* _N_] [*--live-update*] [*--reboot*] [*--may-stop*] [*--reason* _TEXT_] [*-N*|*--dry-run*]
 	Maintain hosts one after another (default: all) while the domains keep running. Each host is drained, runs
 	the executables in _/etc/gantry/maintenance.d_, reboots with *--reboot*, and gets its domains back before
 	the next host follows. If a domain cannot migrate, the command lists it and does nothing (status 113);
@@ -717,10 +717,15 @@ the last hour that would get another verdict.
 	quorum. Workers do not count for that: if the roll includes some, _N_ may be larger, and the cluster reboots
 	only as many members together as the quorum allows.
 
+	*--live-update* drains no host. Each runs its executables beside its guests, and then all of its domains get the
+	installed QEMU: in place, or by a migration to another host and back. A failed update in place pauses the
+	maintenance. If a domain can be updated in neither way, the maintenance continues, and ends with status 1.
+	*--dry-run* prints the table of *live-update*. Not with *--reboot* or *--may-stop*.
+
 *cluster roll status*|*pause*|*resume*|*abort* [*--reason* _TEXT_]
 	Show, pause, continue or cancel the maintenance. After *abort* a host that is being drained accepts domains
 	again, and a drained one stays in maintenance. JSON: _host_ (or "hostA, hostB"), _step_ (_drain_, _work_,
-	_reboot_, _health_, _return_, _done_, _aborted_), _paused_, _why_paused_, _hosts_.
+	_reboot_, _health_, _return_, _update_, _done_, _aborted_), _paused_, _why_paused_, _hosts_, _not_updated_.
 
 *host drain* _HOST_ [*--reason* _TEXT_] [*--migrate-only*] [*--to* _HOST_] [*--no-migrate*] [*--no-save*] [*--time* _TIME_] [*--save-time* _TIME_] [*--until-boot*] [*--switch-on*] [*-N*|*--dry-run*]
 	Migrate all domains off a host (_._: the one that receives the command), and keep it empty until *host
@@ -795,6 +800,17 @@ the last hour that would get another verdict.
 	as well; without it they are listed. A domain that loses a disk stays defined, and cannot start until a
 	volume of that name exists again or the disk is detached. Other HA domains that waited for the host start
 	elsewhere.
+
+*live-update* _DOMAIN_...|*--host* _HOST_ [*--force*] [*--in-place*] [*-N*|*--dry-run*]
+	Replace the QEMU of running domains by the installed one, and print the versions, the time and the downtime.
+	*--host* updates the outdated domains of a host, and with *--force* all of them. A domain with shared memory
+	(*cluster set live-update=on*, _gantry_live_update_) stays on its host, and its memory is not copied. Others
+	migrate to a host whose QEMU is at least as new; *--in-place* refuses them instead. If an update fails, the old
+	QEMU continues. The status is 1 if one of several domains was not updated.
+
+	*--dry-run* shows how each domain would be updated; the status is 113 if one would be refused. JSON: _domain_,
+	_host_, _method_ (_current_, _in_place_, _migration_, _busy_, _impossible_), _running_qemu_, _installed_qemu_,
+	_destination_, _reason_.
 
 *cpu-baseline* [*--pin*]
 	Show the CPU of domains without *gantry_cpu*, for each vendor: model, flags, x86-64 level and address width, and

@@ -166,6 +166,9 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 	*evacuate-after*: a time, or *never*
 		How long a host has to be degraded, as by a dead uplink or a nearly full system disk, before its domains
 		migrate to healthy hosts. Default: 60s.
+	*live-update*: *off* or *on*
+		Whether domains without *gantry_live_update* get shared memory, from their next start, restore or
+		migration on. *clusterctl live-update* needs it to update them in place. Default: off.
 	*infrastructure*: addresses and subnets, separated by commas
 		What guests must not reach, besides the hosts and the servers that the cluster uses. Default: none.
 	*require-mfa*: *off*, *local* or *all*

@@ -106,6 +106,10 @@ apply, unless the file has *type*, which only *xl* knows.
 *gantry_mem_merge*=0
 	Exclude the memory from kernel samepage merging (KSM).
 
+*gantry_live_update*=0|1|default
+	Whether the domain gets shared memory, from its next start, restore or migration on. *clusterctl live-update*
+	needs it to update the domain in place. KSM does not merge it. Default: the cluster's setting *live-update*.
+
 *gantry_io_threads*=1
 	Give each virtio disk a thread of its own in QEMU. While the domain runs, it cannot be backed up or replicated,
 	and its volumes cannot move.
