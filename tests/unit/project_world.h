@@ -101,6 +101,8 @@ static inline void world_advance_domain(struct fixture *f, const Gantry__Domain 
 	else if (d->state == DOM(STOPPING) || (d->state == DOM(STARTING) && !on_disks))
 		world_report(f, "{'domain_report': {'uuid': '%s', 'host': '%s', 'generation': %u, 'state': '%s'}}",
 			     d->spec->uuid, d->host, generation, d->state == DOM(STOPPING) ? "stopped" : "running");
+	else if (task && task->kind == KIND(LIVE_UPDATE))
+		world_report(f, "{'live_update_report': {'task_id': %u, 'host': '%s'}}", id, d->host);
 	else if (task && task->kind == KIND(MIGRATE))
 		world_report(f, "{'migrate_abort': {'task_id': %u, 'reason': 'test'}}", id);
 	else if (task && (task->kind == KIND(CHANGE) || (*task->volume && task->kind != KIND(SNAPSHOT_REVERT))))

@@ -100,6 +100,7 @@ def everything_about(name):
         {"xenstore_data_set": {"domain": name, "key": "role", "value": "taken"}},
         {"domain_sched": {"domain": name, "weight": 1}},
         {"domain_next_host": {"domain": name, "host": "hostB"}},
+        {"live_update_start": {"domain": name}},
         {"domain_save": {"domain": name, "pool": POOL}},
         {"domain_restore": {"image": name}},
         {"domain_clone": {"source": name, "clones": [spec("new")]}},
@@ -118,6 +119,7 @@ def everything_about(name):
         {"console_open": {"domain": name}},
         {"domain_act": {"domain": name, "guest_command": "reset"}},
         {"migrate_check": {"domain": name}},
+        {"plan_request": {"query": "live_update", "name": name}},
         *({"repository_request": {"verb": verb, "repository": "nas", "domain": name, "time_ms": 1}}
           for verb in ("list", "show", "verify", "delete")),
         {"model_request": {"kinds": ["domain"], "secrets_of": name}},

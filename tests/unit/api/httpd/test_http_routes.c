@@ -134,7 +134,7 @@ static void test_http_routes_offer_same_dry_runs_as_clusterctl(void **state)
 		}
 		free(text);
 	}
-	assert_int_equal(found, 10);
+	assert_int_equal(found, 11);
 }
 
 static Gantry__CtlMessage *dry(const char *path, const char *body)

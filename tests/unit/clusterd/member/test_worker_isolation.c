@@ -212,7 +212,7 @@ static void test_no_command_of_a_worker_changes_other_hosts_domains_or_tasks(voi
 		if (after.len != before.len || memcmp(after.data, before.data, after.len) != 0)
 			fail_msg("%s has changed what is not the worker's", f->name);
 	}
-	assert_int_equal(taken, 20);
+	assert_int_equal(taken, 21);
 	buf_free(&before);
 	buf_free(&after);
 }

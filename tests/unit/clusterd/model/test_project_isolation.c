@@ -102,11 +102,13 @@ static const char *const samples[] = {
 	ON("domain_start", ", 'discard': true"),
 	ON("domain_goal", ", 'goal': 'stopped', 'how': 'destroy'"),
 	ON("domain_next_host", ""),
+	ON("live_update_start", ""),
 	ON("domain_rename", ", 'name': '*'"),
 	ON("domain_pin", ", 'hard': '0'"),
 	ON("domain_sched", ", 'weight': 999"),
 	ON("xenstore_data_set", ", 'key': 'k', 'value': 'v'"),
 	"{'task_cancel': {'task_id': %}}",
+	"{'task_cancel': {'task_id': %}}", /* twice, because few tasks can be cancelled */
 };
 /* clang-format on */
 
@@ -318,6 +320,7 @@ static void apply_request(struct fixture *f, Gantry__Command *command)
 static void start_with_neighbours(struct fixture *f)
 {
 	world_start(f);
+	assert_int_equal(fixture_set(f, "live-update", "on"), 0);
 	world_run(f, "bert",
 		  "{'domain_clone': {'source': 'base', 'clones': [" SPEC(
 			  "secret", UUID(3), ", 'nics': [" NIC(3, "lan") "]") ", " SPEC("secret-gone", UUID(4),
