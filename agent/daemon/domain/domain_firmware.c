@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/daemon/domain/domain_record.h"
 #include "lib/cluster/firmware_store.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
@@ -132,20 +133,6 @@ void domain_firmware_free_snapshot_slot(struct domain *d, const char *tag)
 				       NULL, NULL);
 }
 
-static json_t *bytes_to_json_hex_string(const uint8_t *bytes, size_t n)
-{
-	_cleanup_free_ char *digits = mem_alloc(2 * n + 1);
-
-	for (size_t i = 0; i < n; i++)
-		snprintf(digits + 2 * i, 3, "%02x", bytes[i]);
-	return json_string(digits);
-}
-
-json_t *domain_firmware_tpm_key(const struct domain *d)
-{
-	return bytes_to_json_hex_string(d->spec->tpm_key.data, d->spec->tpm_key.len);
-}
-
 int domain_firmware_write_helper_config(const struct domain *d, struct err *err)
 {
 	const Gantry__DomainSpec *spec = d->spec;
@@ -160,14 +147,14 @@ int domain_firmware_write_helper_config(const struct domain *d, struct err *err)
 		return err_set(err, ENOENT, "domain '%s': the pool of its UEFI variables is not available", d->name);
 	if (spec->tpm && !firmware_tpm_has_keys(spec))
 		return err_set(err, EINVAL, "domain '%s': the cluster has sent no key for its TPM", d->name);
-	json_t *job =
-		json_pack("{s:s, s:o, s:b, s:b}", "store", store, "tpm_key",
-			  bytes_to_json_hex_string(spec->tpm_key.data, spec->tpm ? FIRMWARE_TPM_KEY_BYTES : 0), "boots",
-			  boots, "enroll", spec->secure_boot && (spec->enroll_keys || spec->uefi_vars[0] == '\0'));
+	json_t *job = json_pack("{s:s, s:o, s:b, s:b}", "store", store, "tpm_key",
+				domain_record_encode_bytes(spec->tpm_key.data, spec->tpm ? FIRMWARE_TPM_KEY_BYTES : 0),
+				"boots", boots, "enroll",
+				spec->secure_boot && (spec->enroll_keys || spec->uefi_vars[0] == '\0'));
 	if (spec->tpm)
 		json_object_update_new(job, json_pack("{s:o, s:b}", "tpm_stream_key",
-						      bytes_to_json_hex_string(firmware_tpm_migration_key(spec),
-									       FIRMWARE_TPM_KEY_BYTES),
+						      domain_record_encode_bytes(firmware_tpm_migration_key(spec),
+										 FIRMWARE_TPM_KEY_BYTES),
 						      "arrives", domain_arrives_with_disks(d)));
 	if (boots_with_nvram_state(d, GANTRY__NVRAM_STATE__NVRAM_STATE_REQUIRED) && d->life.goal->has_tpm_state)
 		json_object_set_new(job, "has_tpm_state", json_true());

@@ -36,5 +36,3 @@ int domain_firmware_revert_nvram(struct domain *d, const char *tag, storage_cb c
 /* Writes the job of gantry-firmware, if the domain needs one: before the start, and when the store has moved. -ENOENT:
  * the store's pool is not available; -EINVAL: the TPM has no key. Also fails like atomic_file_write(). */
 int domain_firmware_write_helper_config(const struct domain *d, struct err *err);
-/* Returns the key of its TPM in hexadecimal digits. Owner: caller. */
-json_t *domain_firmware_tpm_key(const struct domain *d);

@@ -9,7 +9,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "agent/daemon/domain/domain_firmware.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -79,6 +78,22 @@ void domain_record_remove_spare_files(const struct domain *d)
 	qemu_process_remove_files(dir, QEMU_SUCCESSOR_PREFIX(!d->instance));
 }
 
+json_t *domain_record_encode_bytes(const uint8_t *bytes, size_t n)
+{
+	_cleanup_free_ char *digits = mem_alloc(2 * n + 1);
+
+	for (size_t i = 0; i < n; i++)
+		snprintf(digits + 2 * i, 3, "%02x", bytes[i]);
+	return json_string(digits);
+}
+
+/* pbjson reads bytes, but does not write them. */
+static void add_bytes_field(json_t *message, const char *name, ProtobufCBinaryData bytes)
+{
+	if (bytes.len > 0)
+		json_object_set_new(message, name, domain_record_encode_bytes(bytes.data, bytes.len));
+}
+
 int domain_record_write_state_file(const struct domain *d, struct err *err)
 {
 	_cleanup_free_ char *path = str_printf(PATH_DOMAINS "/%s/state.json", d->uuid);
@@ -93,11 +108,11 @@ int domain_record_write_state_file(const struct domain *d, struct err *err)
 			 d->life.run.post_copy, "uid", (json_int_t)d->uid, "nodes", (json_int_t)d->nodes,
 			 "running_since_ms", (json_int_t)d->running_since_ms, "taps", taps, "spec",
 			 pbjson_from_message(&d->spec->base, false));
-	/* pbjson reads bytes, but does not write them. */
-	if (note && d->spec->tpm_key.len > 0)
-		json_object_set_new(json_object_get(note, "spec"), "tpm_key", domain_firmware_tpm_key(d));
-	if (note)
-		json_object_set_new(note, "run", pbjson_from_message(&d->run->base, false));
+	add_bytes_field(json_object_get(note, "spec"), "tpm_key", d->spec->tpm_key);
+	json_object_set_new(note, "run", pbjson_from_message(&d->run->base, false));
+	if (d->run->cpu)
+		add_bytes_field(json_object_get(json_object_get(note, "run"), "cpu"), "features",
+				d->run->cpu->features);
 	if (note && d->mirrored_task != 0)
 		json_object_set_new(note, "mirrored_task", json_integer((json_int_t)d->mirrored_task));
 	if (note && d->run->shared_memory)

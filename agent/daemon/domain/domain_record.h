@@ -36,3 +36,5 @@ int domain_record_make_run_dir(const char *uuid, uint32_t uid, struct err *err);
 void domain_record_remove_run_dir(const char *uuid);
 /* Removes the files of the instance of QEMU that is not the domain's, after a live update. */
 void domain_record_remove_spare_files(const struct domain *d);
+/* Returns bytes as a string of hexadecimal digits, for the files in the run directory. Owner: caller. */
+json_t *domain_record_encode_bytes(const uint8_t *bytes, size_t n);
