@@ -87,6 +87,7 @@ unit_tests = {
   'lib/spec/test_xm': [dep_spec],
   'hypervisor/qemu/test_qemu_args': [dep_hypervisor],
   'hypervisor/qemu/test_domain_scope': [dep_hypervisor],
+  'hypervisor/qemu/test_shared_memory': [dep_hypervisor],
   'hypervisor/qemu/test_qemu_io': [dep_hypervisor],
   'hypervisor/qemu/test_qemu_backup': [dep_qemu_args],
   'hypervisor/qemu/test_qemu_facts': [dep_hypervisor],

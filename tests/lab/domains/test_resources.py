@@ -172,6 +172,8 @@ def test_huge_pages_work_or_are_rejected_with_reason(cluster, setting_of_machine
     wait_until("its memory is in huge pages", lambda: huge_kib() > 0, 30)
     cluster.ctl("migrate", "huge", "hostC")
     wait_until("there, too", lambda: huge_kib() > 0, 30)
+    cluster.ctl("live-update", "huge", "--in-place")
+    wait_until("after a live update, too", lambda: huge_kib() > 0, 30)
     assert "hugetlb" in cluster.ctl("showcmd", "huge", host="hostA").stdout
     cluster.put_file("hostB", "/run/huge.cfg", config % 8000)
     refused = cluster.ctl("create", "/run/huge.cfg", "name=more", host="hostB", check=False)

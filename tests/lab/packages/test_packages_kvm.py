@@ -47,10 +47,23 @@ def test_guest_is_saved_restored_and_backed_up(cluster, guest):
     guest.assert_intact()
 
 
-def test_domain_with_huge_pages_starts(cluster):
+def test_live_update_keeps_the_scope_and_its_limits_can_change(cluster):
+    live = Guests(cluster).add("live", "gantry_live_update = 1")
+    scope = live.on_qemu("cut -d: -f3 /proc/$pid/cgroup").strip()
+    live.ctl("live-update", "--in-place")
+    live.ctl("sched", "--weight", "512")
+    wait_until("it has the weight", lambda: live.on_qemu(f"cat /sys/fs/cgroup{scope}/cpu.weight").strip() == "200", 60)
+    assert scope in live.on_qemu("cat /proc/$pid/cgroup")
+    live.assert_intact()
+    live.ctl("destroy")
+
+
+def test_domain_with_huge_pages_starts_and_is_updated(cluster):
     cluster.lab.exec("hostA", ["sysctl", "vm.nr_hugepages=16"])
     wait_until("hostA reports its pages", lambda: int(cluster.host("hostA")["huge_2m_bytes"]), 60)
     huge = Guests(cluster).add("huge", "gantry_hugepages = 1", pool=None)
+    huge.assert_intact()
+    huge.ctl("live-update", "--in-place")
     huge.assert_intact()
     huge.ctl("destroy")
 

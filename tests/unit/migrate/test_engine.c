@@ -384,12 +384,34 @@ static void test_source_qemu_crash_fails_migration(void **state)
 	pair_close(p);
 }
 
+/* The fixture's memory is private, so it is copied all the same. */
+static void test_local_migration_completes_without_a_connection(void **state)
+{
+	struct pair *p = pair_open();
+	const struct engine_options o = {
+		.goal = p->source.goal, .cluster_uuid = "", .host = "hostA", .qemu_version_text = ""};
+
+	engine_free_migration(p->destination.engine);
+	assert_int_equal(engine_start_local_migration(&p->loop, &o, p->source.qemu, &side_engine_callbacks, &p->source,
+						      &p->source.engine, &p->destination.engine, NULL),
+			 0);
+	p->destination.engine->data = &p->destination;
+	pair_reserve(p);
+	RUN_UNTIL(p, p->destination.ready_reported);
+	assert_int_equal(p->source.hand_overs, 1);
+	assert_false(side_runs(&p->source));
+	assert_false(side_runs(&p->destination));
+	assert_same_memory(p);
+	pair_close(p);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_encrypted_migration_completes),
 		cmocka_unit_test(test_direct_qemu_to_qemu_migration_completes),
 		cmocka_unit_test(test_migration_completes_with_preallocated_destination_memory),
+		cmocka_unit_test(test_local_migration_completes_without_a_connection),
 		cmocka_unit_test(test_pci_bars_are_mapped_before_switchover),
 		cmocka_unit_test(test_compressed_multichannel_migration_completes),
 		cmocka_unit_test(test_migration_can_be_aborted_after_transfer),
