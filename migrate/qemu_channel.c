@@ -30,6 +30,11 @@ void qemu_channel_set_send_buffer(int fd, bool much)
 	set_socket_buffer(fd, SO_SNDBUFFORCE, SO_SNDBUF, much ? LIMIT_MIGRATION_SOCKET_BYTES : LITTLE_BYTES);
 }
 
+void qemu_channel_set_backlog(int fd, int bytes)
+{
+	set_socket_buffer(fd, SO_SNDBUFFORCE, SO_SNDBUF, bytes / 2); /* the kernel doubles it */
+}
+
 static struct tcp_info get_tcp_info(int fd)
 {
 	struct tcp_info info = {0};

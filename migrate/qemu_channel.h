@@ -15,6 +15,9 @@
 /* Sets how far the writer of this socket may be ahead: much for speed, little if the last data are urgent
  * (post-copy). */
 void qemu_channel_set_send_buffer(int fd, bool much);
+/* Lets the writer of a local socket be so many bytes ahead. The kernel allocates them as they are written, and charges
+ * them to the writer's control group. */
+void qemu_channel_set_backlog(int fd, int bytes);
 /* Sizes a TCP connection by its round-trip time: by default the kernel lets tens of MiB queue up if QEMU reads more
  * slowly than the network delivers. */
 void qemu_channel_set_tcp_window(int fd);

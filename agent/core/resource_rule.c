@@ -1,5 +1,6 @@
 #include "agent/core/resource_rule.h"
 
+#include "agent/core/pre_copy_rule.h"
 #include "lib/base/limits.h"
 
 #define MIB (1ull << 20)
@@ -19,7 +20,7 @@
 static uint64_t qemu_overhead_mib(const Gantry__DomainSpec *spec, bool tcg)
 {
 	return QEMU_MIB + spec->video_memory_mib + spec->n_disks * DISK_MIB + LIMIT_MIGRATION_CHANNELS * CHANNEL_MIB +
-	       (spec->tpm ? TPM_MIB : 0) + (tcg ? TCG_MIB : 0);
+	       PRE_COPY_BUFFER_MIB + (spec->tpm ? TPM_MIB : 0) + (tcg ? TCG_MIB : 0);
 }
 
 struct resource_limits resource_compute_cgroup_limits(const Gantry__DomainSpec *spec, bool moving, bool tcg)

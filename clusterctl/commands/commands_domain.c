@@ -414,8 +414,8 @@ const struct command commands_domain[] = {
 	 .run = cmd_snapshot_create,
 	 .summary = "Create a snapshot of a domain's disks",
 	 .details = "All writable disks must be qcow2 volumes. A running domain continues. Without --memory the "
-		    "disks look as after a\npower failure; with it, the domain is paused until its memory is "
-		    "saved.\n\n  clusterctl snapshot create web1 before-upgrade --memory",
+		    "disks look as after a\npower failure; with it, the memory is copied while the guest runs, "
+		    "with a short pause at the end.\n\n  clusterctl snapshot create web1 before-upgrade --memory",
 	 .options = {{"memory", 0, NULL, "include its memory, so that it can continue from this point", ARG_NONE}}},
 	{.name = "snapshot list",
 	 .arguments = "[DOMAIN]",

@@ -267,7 +267,8 @@ change, the domain stays as it was.
 *snapshot create* _DOMAIN_ _NAME_ [*--memory*]
 	Create a snapshot of the domain's disks, with *--memory* also of its memory. All writable disks must be
 	qcow2 volumes. Without *--memory* a running guest hardly notices, and its disks look as after a power
-	failure; with it the guest is paused until its memory is saved.
+	failure; with it the memory is copied while the guest runs, with a short pause at the end. If the guest
+	changes its memory faster than the pool takes it, the snapshot fails: pause the domain first.
 
 *snapshot revert* _DOMAIN_ _NAME_ [*--host* _HOST_] [*--force*]
 	Revert the domain to a snapshot. With saved memory it continues from that point, on any host. Without, a

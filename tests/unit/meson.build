@@ -145,6 +145,7 @@ unit_tests = {
   'hypervisor/devices/test_host_devices': [dep_devices],
   'agent/test_agent_rules': [dep_agent_core],
   'agent/test_replica_rule': [dep_agent_core],
+  'agent/test_pre_copy_rule': [dep_agent_core],
   'agent/test_backup_pace': [dep_agent_core],
   'agent/test_disk_growth': [dep_agent_core],
   'agent/test_disk_keys': [dep_agent_core, dep_rpc, dep_daemon, dep_uv, dep_jansson,

@@ -9,7 +9,7 @@
 #include "lib/pb/pb.h"
 
 int domain_image_pass_socket_to_qemu(struct domain *d, enum job_kind job, const char *name, qmp_reply_cb cb,
-				     struct err *err)
+				     int *ret_qemu_fd, struct err *err)
 {
 	int fds[2], rc = domain_qmp(d) ? qemu_channel_socketpair(NULL, fds, err)
 				       : err_set(err, ENOTCONN, "QEMU does not answer");
@@ -17,7 +17,10 @@ int domain_image_pass_socket_to_qemu(struct domain *d, enum job_kind job, const 
 	if (rc < 0)
 		return rc;
 	rc = domain_job_send_qmp_fd(d, job, "getfd", json_pack("{s:s}", "fdname", name), fds[0], cb);
-	close(fds[0]);
+	if (rc == 0 && ret_qemu_fd)
+		*ret_qemu_fd = fds[0];
+	else
+		close(fds[0]);
 	if (rc == 0)
 		return fds[1];
 	close(fds[1]);

@@ -93,7 +93,8 @@ static void domain_restore_on_qmp_reply(void *data, int rc, json_t *ret, const s
 
 static int domain_restore_stream_image(struct domain *d, struct err *err)
 {
-	int fd = domain_image_pass_socket_to_qemu(d, JOB_RESTORE, RESTORE_FD, domain_restore_on_qmp_reply, err), rc;
+	int fd = domain_image_pass_socket_to_qemu(d, JOB_RESTORE, RESTORE_FD, domain_restore_on_qmp_reply, NULL, err);
+	int rc;
 
 	if (fd < 0)
 		return fd;

@@ -2,7 +2,11 @@
  * back; then the guest stays paused until the cluster decides: the image counts (and the domain ends), or it does not
  * (and the guest resumes). If a save fails before that, the guest resumes at once, and no file is left. A save that a
  * previous agent had begun has failed, but its guest waits for the decision as well, because nobody here knows how far
- * the save had come. */
+ * the save had come.
+ *
+ * The save is *live* if the guest is to continue anyway, as after a snapshot: its memory is pre-copied while it runs,
+ * it is paused only for the snapshot of its disks and the last round, and it waits neither for the file nor for the
+ * cluster (docs/internals/decisions/live-snapshots.md). */
 #pragma once
 
 #include "agent/daemon/domain/domain.h"

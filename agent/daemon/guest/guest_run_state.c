@@ -1,10 +1,12 @@
 #include "agent/daemon/guest/guest_run_state.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "agent/daemon/guest/guest_exit.h"
 #include "lib/base/buf.h"
@@ -52,6 +54,15 @@ static void crash_on_accelerator_error(struct domain *d)
 	guest_exit_run_lifecycle_action(d, GUEST_END_CRASH, reason);
 }
 
+/* A previous agent has died at the switchover of a snapshot, where QEMU would wait for ever. This needs no goals,
+ * because the guest cannot be on another host: the source of a migration is not ACTUAL_PAUSED. */
+static void cancel_orphaned_switchover(struct domain *d, const struct run_state *state)
+{
+	if (d->life.actual == ACTUAL_PAUSED && strcmp(state->name, "finish-migrate") == 0 &&
+	    !domain_job_is_active(d, JOB_SAVE) && !domain_job_is_active(d, JOB_MIGRATION))
+		domain_qmp_execute(d, "migrate_cancel", NULL, domain_log_qmp_failure);
+}
+
 void guest_run_state_apply(struct domain *d, const struct run_state *state)
 {
 	struct guest_run_state *s = run_state_of(d);
@@ -71,6 +82,8 @@ void guest_run_state_apply(struct domain *d, const struct run_state *state)
 		s->reason = str_dup("the guest has suspended itself to RAM");
 		break;
 	case RUN_RULE_BUSY:
+		cancel_orphaned_switchover(d, state);
+		/* fall through */
 	case RUN_RULE_FOREIGN:
 		s->reason = str_printf("QEMU is in the run state '%s', which the agent does not end", state->name);
 		break;

@@ -115,6 +115,14 @@ def test_domain_with_huge_pages_starts_and_migrates_under_apparmor(huge_pages, g
     assert int(guest.on_qemu("grep HugetlbPages /proc/$pid/status").split()[1]) > 0
 
 
+def test_guest_with_huge_pages_that_writes_during_snapshot_reverts(huge_pages, guests):
+    guest = guests.add("writer", "gantry_hugepages = 1", rate=1)
+    guest.ctl("snapshot create", "live", "--memory")
+    guest.assert_intact()
+    guest.ctl("snapshot revert", "live", "--force", "--host", "hostB")
+    guest.assert_intact()
+
+
 def test_linux_uses_share_and_cloud_init_drive(cluster, guests):
     lab = cluster.lab
     lab.exec("hostA", ["sh", "-c", f"mkdir -p -m 700 {SHARES} {SHARES}/data; echo note > {SHARES}/data/note"])

@@ -46,13 +46,13 @@ static void test_domain_spec_maps_to_cgroup_limits(void **state)
 	spec.max_memory_bytes = 4096 * MIB;
 	spec.video_memory_mib = 16;
 	assert_int_equal(resource_compute_cgroup_limits(&spec, false, false).memory_bytes,
-			 (4096 + 128 + 16 + 512 + 64) * MIB);
+			 (4096 + 128 + 16 + 512 + 64 + 320) * MIB);
 	assert_int_equal(resource_compute_cgroup_limits(&spec, false, true).memory_bytes,
-			 (4096 + 128 + 16 + 512 + 64 + 1024) * MIB);
+			 (4096 + 128 + 16 + 512 + 64 + 320 + 1024) * MIB);
 	spec.n_disks = 20;
 	spec.tpm = true;
 	assert_int_equal(resource_compute_cgroup_limits(&spec, false, false).memory_bytes,
-			 (4096 + 128 + 16 + 512 + 64 + 20 * 96 + 64) * MIB);
+			 (4096 + 128 + 16 + 512 + 64 + 320 + 20 * 96 + 64) * MIB);
 }
 
 /* ---- a directory in the place of /sys/fs/cgroup: the files are there, as the kernel would make them */
