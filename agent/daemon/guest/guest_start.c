@@ -91,7 +91,7 @@ static void set_vnc_passwords(struct domain *d)
 	}
 }
 
-static void set_disk_io_limits(struct domain *d)
+void guest_start_set_io_limits(struct domain *d)
 {
 	for (size_t i = 0; i < d->spec->n_disks; i++)
 		if (d->spec->disks[i]->limits)
@@ -101,10 +101,11 @@ static void set_disk_io_limits(struct domain *d)
 
 void guest_start_prepare(struct domain *d)
 {
-	if (!d->life.run.incoming)
+	if (!d->life.run.incoming) {
 		console_connect_to_qemu(d, false);
+		guest_start_set_io_limits(d);
+	}
 	set_vnc_passwords(d);
-	set_disk_io_limits(d);
 	if (d->leases)
 		storage_leases_on_disks_open(d->leases);
 	if (!d->life.run.incoming)

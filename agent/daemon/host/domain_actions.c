@@ -233,6 +233,8 @@ static int do_report_destination_reserved(struct domain *d, const struct life_ev
 
 	if (e->rc < 0)
 		err_set(&why, -e->rc, "%s", e->text);
+	else
+		guest_start_set_io_limits(d);
 	migration_host_on_dest_qemu_started(d, e->rc, &why);
 	return 0;
 }
