@@ -131,6 +131,7 @@ struct engine {
 	uint64_t received_bytes;			 /* destination, `direct`: at the last look */
 	uint64_t allowed_bytes;				 /* destination: the limit for the source */
 	char *note;					 /* of the progress */
+	uint64_t sent_ns;    /* source: when the stream ended, if it then had to wait for the leases */
 	uint64_t stopped_ns; /* source: when the guest was paused; destination: when it must have been */
 	uint64_t complete_ns, activating_ns; /* destination */
 	uv_timer_t tick, later, poll_timer;

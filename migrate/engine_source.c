@@ -31,7 +31,7 @@ static void send_end_of_migration_stream(struct engine *en)
 	engine_channels__stream_sha256(en, &end, digest);
 	if (en->test_damage_end)
 		digest[0] ^= 1;
-	end.paused_us = en->stopped_ns ? (uv_hrtime() - en->stopped_ns) / 1000 : 0;
+	end.paused_us = en->stopped_ns ? ((en->sent_ns ?: uv_hrtime()) - en->stopped_ns) / 1000 : 0;
 	engine__send_to_peer_host(en, GANTRY__MIGRATION_MESSAGE__BODY_END, &end);
 	en->progress.remaining_bytes = 0;
 	engine_converge__query_final_stats(en);
@@ -39,7 +39,11 @@ static void send_end_of_migration_stream(struct engine *en)
 
 static void on_outgoing_stream_ended(struct engine *en)
 {
-	if (en->state != ENGINE_SWITCHING || en->post_copy || !en->qemu_completed || en->n_ended < en->n_channels)
+	if (en->post_copy || !en->qemu_completed || en->n_ended < en->n_channels)
+		return;
+	if (en->state == ENGINE_HANDING_OVER && !en->sent_ns)
+		en->sent_ns = uv_hrtime();
+	if (en->state != ENGINE_SWITCHING)
 		return;
 	send_end_of_migration_stream(en);
 	engine__set_migration_state(en, ENGINE_VERIFYING);
