@@ -536,6 +536,7 @@ struct engine *engine__new_migration(const struct engine_side *side, uv_loop_t *
 	gantry__migration_figures__init(&en->figures);
 	en->figures.plane = en->direct ? GANTRY__DATA_PLANE__DATA_PLANE_DIRECT : GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
 	en->full = o->full;
+	en->allocated = o->allocated;
 	en->slow_start = o->slow_start;
 	en->figures.prediction = o->prediction ? pb_clone(o->prediction) : NULL;
 	en->report->progress = &en->progress;

@@ -234,6 +234,7 @@ static void handle_migration_reserve_request(struct engine *en, const Gantry__Mi
 		return;
 	}
 	en->full = reserve->full;
+	en->allocated = reserve->allocated;
 	en->bar_commands = pci_bars_build_hmp_map_commands(reserve);
 	engine__set_migration_state(en, ENGINE_RESERVING);
 	engine__report_migration(en);

@@ -1,5 +1,6 @@
-/* Lets the destination's QEMU keep up with the source. For a guest whose memory is full, it allocates that memory in
- * advance if there is time for that, and in `direct` mode it is woken for large batches of data, not for each packet.
+/* Lets the destination's QEMU keep up with the source. If the source has allocated all of the guest's memory, it
+ * does so in advance if there is time for that. For a nearly full guest in `direct` mode it is woken for large batches
+ * of data, not for each packet.
  *
  * The source is also kept from getting too far ahead. A page of zeros is 9 bytes on the wire: the
  * buffers between the two QEMUs hold more than a GiB of an empty guest's memory. The source's QEMU processes such
@@ -88,7 +89,7 @@ static void on_flow_control_poll(uv_timer_t *timer)
 		return;
 	}
 	arrived = en->direct ? set_migration_receive_batching(en, true) : engine_channels__ram_stream_bytes(en);
-	if (arrived && en->full && en->slow_start)
+	if (arrived && en->allocated && en->slow_start)
 		preallocate_guest_memory(en);
 }
 

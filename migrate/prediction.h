@@ -10,7 +10,7 @@
 #include "proto/model.pb-c.h"
 
 struct prediction_input {
-	uint64_t copy_bytes; /* memory that has to be copied: what the guest has ever touched */
+	uint64_t copy_bytes; /* memory that has to be copied: what the guest has touched and not returned */
 	uint64_t empty_bytes,
 		empty_bytes_per_s; /* the rest, which is scanned but not copied, and at what rate; 0: takes no time */
 	struct dirty_curve curve;  /* how the guest writes to its memory */

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "lib/base/buf.h"
@@ -118,10 +119,25 @@ void sys_usage_read_host_memory(uint64_t *ret_bytes, uint64_t *ret_used_bytes)
 	*ret_used_bytes = *ret_bytes - parse_meminfo_bytes(text, "MemAvailable:");
 }
 
-uint64_t sys_usage_process_memory(pid_t pid)
+static uint64_t allocated_bytes_of_open_file(pid_t pid, int fd)
+{
+	_cleanup_free_ char *path = str_printf("/proc/%d/fd/%d", (int)pid, fd);
+	struct stat st;
+
+	return stat(path, &st) == 0 ? (uint64_t)st.st_blocks * S_BLKSIZE : 0;
+}
+
+struct sys_process_memory sys_usage_process_memory(pid_t pid, int shared_fd)
 {
 	char text[TEXT_BYTES];
+	uint64_t in_ram;
 
 	read_kernel_stats_file(str_printf("/proc/%d/status", (int)pid), text);
-	return parse_meminfo_bytes(text, "\nVmRSS:") + parse_meminfo_bytes(text, "\nHugetlbPages:");
+	in_ram = parse_meminfo_bytes(text, "\nRssAnon:");
+	if (shared_fd >= 0)
+		in_ram += allocated_bytes_of_open_file(pid, shared_fd);
+	else
+		in_ram += parse_meminfo_bytes(text, "\nRssShmem:") + parse_meminfo_bytes(text, "\nHugetlbPages:");
+	return (struct sys_process_memory){.resident_bytes = in_ram + parse_meminfo_bytes(text, "\nRssFile:"),
+					   .data_bytes = in_ram + parse_meminfo_bytes(text, "\nVmSwap:")};
 }

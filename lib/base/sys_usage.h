@@ -12,6 +12,10 @@ struct sys_disks {
 struct sys_traffic {
 	uint64_t received_bytes, sent_bytes;
 };
+struct sys_process_memory {
+	uint64_t resident_bytes; /* what it occupies, including huge pages */
+	uint64_t data_bytes;	 /* the same without mapped files, but with what is swapped out */
+};
 
 /* Adds up the disks that are hardware, so that a request counts once, whatever it passes through. sys: PATH_SYS. */
 struct sys_disks sys_usage_sum_disk_io(const char *sys);
@@ -21,5 +25,6 @@ struct sys_traffic sys_usage_sum_nic_traffic(const char *sys, const char *also);
 void sys_usage_add_nic_traffic(const char *sys, const char *name, struct sys_traffic *total);
 /* Reads the host's memory, and how much of it the kernel cannot make available. */
 void sys_usage_read_host_memory(uint64_t *ret_bytes, uint64_t *ret_used_bytes);
-/* Returns the memory that a process occupies, including huge pages. */
-uint64_t sys_usage_process_memory(pid_t pid);
+/* Returns the memory of a process. shared_fd (or -1) is its descriptor of its shared memory: all allocated pages of
+ * that file count, also those that only another process has touched. */
+struct sys_process_memory sys_usage_process_memory(pid_t pid, int shared_fd);

@@ -1,5 +1,7 @@
 #include "agent/daemon/domain/domain_memory.h"
 
+#include "hypervisor/qemu/qemu_args.h"
+
 static bool wants_shared_memory(const struct domain *d)
 {
 	const Gantry__MigrationGoal *migration = host_find_migration_goal(d->host, d->uuid);
@@ -19,4 +21,11 @@ int domain_memory_create(struct domain *d, int *ret_fd, struct err *err)
 		return err_prefix(err, fd, "domain '%s'", d->name);
 	*ret_fd = fd;
 	return 0;
+}
+
+struct sys_process_memory domain_memory_usage(const struct domain *d)
+{
+	if (!d->qemu)
+		return (struct sys_process_memory){0};
+	return sys_usage_process_memory(qemu_process_pid(d->qemu), d->run->shared_memory ? QEMU_MEMORY_FD : -1);
 }

@@ -28,6 +28,7 @@
 #include "agent/daemon/host/replica_receivers.h"
 #include "agent/daemon/host/volume_replicas.h"
 #include "agent/daemon/host/volume_task.h"
+#include "agent/daemon/migration/dirty_rate.h"
 #include "agent/daemon/migration/migration_host.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -64,7 +65,7 @@ void reporter_force_next_report(struct agent *a)
 	host_schedule_reconcile(&a->host);
 }
 
-/* Processor times of a domain's QEMU, as of the last look. */
+/* Processor times and resident memory of a domain's QEMU, as of the last look. */
 struct cpu_stats {
 	Gantry__DomainReport *last;
 	uint64_t at_ms;
@@ -89,6 +90,7 @@ static void sample_cpu_stats(struct domain *d, uint64_t now, const struct proc_s
 
 	f->pid = pid;
 	f->cpu_time_ns = stat->cpu_ns;
+	f->resident_bytes = guest_resident_bytes(d);
 	if (before != 0 && now > figures->at_ms)
 		f->cpu_permille = (uint32_t)((stat->cpu_ns - before) / 1000 / (now - figures->at_ms));
 	domain_resources_report_vcpus(d, f);
@@ -125,6 +127,7 @@ static void report_cpu_stats(struct domain *d, Gantry__DomainReport *r)
 		f->at_ms = now;
 	}
 	r->cpu_time_ns = f->last->cpu_time_ns;
+	r->resident_bytes = f->last->resident_bytes;
 	r->cpu_permille = f->last->cpu_permille;
 	r->load_1m_permille = (uint32_t)(f->load.load_1m * 1000);
 	r->load_10m_permille = (uint32_t)(f->load.load_10m * 1000);

@@ -5,10 +5,10 @@
 #include <string.h>
 #include <sys/mman.h>
 
+#include "agent/daemon/domain/domain_memory.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "migrate/prediction.h"
-#include "lib/base/sys_usage.h"
 
 #define MIB (UINT64_C(1) << 20)
 #define GIB_OF(bytes) ((bytes) >> 30)
@@ -65,14 +65,16 @@ static uint64_t guest_max_memory_bytes(const struct domain *d)
 	return d->spec->max_memory_bytes > d->spec->memory_bytes ? d->spec->max_memory_bytes : d->spec->memory_bytes;
 }
 
-/* Resident memory of QEMU, with its huge pages: pages that the guest has never touched do not count, and no migration
- * sends them. */
-static uint64_t guest_resident_bytes(const struct domain *d)
+uint64_t guest_resident_bytes(const struct domain *d)
 {
-	uint64_t memory = guest_max_memory_bytes(d),
-		 bytes = d->qemu ? sys_usage_process_memory(qemu_process_pid(d->qemu)) : 0;
+	uint64_t memory = guest_max_memory_bytes(d), bytes = domain_memory_usage(d).data_bytes;
 
 	return bytes != 0 && bytes < memory ? bytes : memory;
+}
+
+bool guest_memory_is_all_resident(const struct domain *d)
+{
+	return guest_resident_bytes(d) == guest_max_memory_bytes(d);
 }
 
 static void dirty_rate_finish(struct dirty_rate_request *m, int rc, const struct err *err)
@@ -181,6 +183,14 @@ static void dirty_rate_begin(uv_timer_t *timer)
 	start_dirty_rate_sampling(m);
 }
 
+/* Reading a hole in shared memory allocates it, maybe as a transparent huge page, so the samples would take back what
+ * the guest has returned. Huge pages are reserved anyway, and a paused guest is not sampled. */
+static bool sampling_allocates_memory(const struct domain *d)
+{
+	return (d->run->shared_memory || d->spec->n_shares) && !d->spec->huge_pages &&
+	       d->life.actual != ACTUAL_PAUSED && !guest_memory_is_all_resident(d);
+}
+
 int dirty_rate_measure(struct host *h, const char *uuid, guest_measure_cb cb, void *data, struct err *err)
 {
 	const struct domain *d = host_find_domain(h, uuid);
@@ -192,6 +202,8 @@ int dirty_rate_measure(struct host *h, const char *uuid, guest_measure_cb cb, vo
 		return err_set(
 			err, ERANGE,
 			"guests with less than 128 MiB are not measured, because they migrate almost immediately");
+	if (sampling_allocates_memory(d))
+		return err_set(err, ENOTSUP, "a measurement would allocate the free pages of its shared memory");
 	m = mem_alloc(sizeof(*m));
 	*m = (struct dirty_rate_request){
 		.host = h, .uuid = str_dup(uuid), .memory_bytes = guest_max_memory_bytes(d), .cb = cb, .data = data};
@@ -228,7 +240,8 @@ void dirty_rate_measure_next_guest(struct host *h)
 	for (struct domain *d = h->domains; d; d = d->next) {
 		if (measured(d)->now)
 			return;
-		if (dirty_rate_is_due(d, now) && (!next || measured(d)->at_ms < measured(next)->at_ms))
+		if (dirty_rate_is_due(d, now) && (!next || measured(d)->at_ms < measured(next)->at_ms) &&
+		    !sampling_allocates_memory(d))
 			next = d;
 	}
 	if (next)

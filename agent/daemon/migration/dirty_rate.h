@@ -9,12 +9,17 @@
 typedef void (*guest_measure_cb)(void *data, int rc, const struct err *err);
 /* Measures the guest's dirty rate. Fails at once without a callback, or calls back once: after some 4 s, at once if the
  * guest is paused, later if a measurement is in progress. -ERANGE for guests that are too small to be measured.
+ * -ENOTSUP: the samples would allocate memory.
  * -ENOTCONN: the domain does not run here. cb gets -ETIMEDOUT if QEMU does not finish, or the errors of
  * qmp_execute(). */
 int dirty_rate_measure(struct host *h, const char *uuid, guest_measure_cb cb, void *data, struct err *err);
 /* Called in every pass: measures the next guest that is due. */
 void dirty_rate_measure_next_guest(struct host *h);
-/* Whether the guest has touched nine tenths of its memory. */
+/* Returns how much of the guest's memory a migration has to copy: all but the pages that it has never touched, or has
+ * returned to the host. QEMU's own data count too, up to the size of the guest. */
+uint64_t guest_resident_bytes(const struct domain *d);
+/* Whether that is all of its memory; nine tenths of it. */
+bool guest_memory_is_all_resident(const struct domain *d);
 bool guest_memory_is_mostly_resident(const struct domain *d);
 /* Predicts a migration of this guest from its last measurement; NULL: err says why not. limit: the share of the
  * connection's bytes_per_s that it may use, 0: all. Owner: caller. */

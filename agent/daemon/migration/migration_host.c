@@ -235,6 +235,7 @@ static void start_outgoing_migration(struct migration *m)
 	}
 	options = build_migration_engine_options(m);
 	options.full = guest_memory_is_mostly_resident(d);
+	options.allocated = guest_memory_is_all_resident(d);
 	rc = domain_handle_event(d, (struct life_event){.kind = LIFE_OUTGOING_BEGINS, .task_id = m->attempt_id}, &err);
 	options.prediction = prediction = dirty_rate_predict_migration(
 		d, m->goal->known_bandwidth_bytes_per_s, m->goal->bandwidth_bytes_per_s, m->goal->task->options, NULL);

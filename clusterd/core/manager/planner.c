@@ -567,6 +567,7 @@ static void apply_measured_host_load(struct planner *p, size_t i, const Gantry__
 			continue;
 		s->load_1m = r->load_1m_permille / 1000.0;
 		s->load_10m = r->load_10m_permille / 1000.0;
+		s->resident_bytes = r->resident_bytes;
 	}
 }
 
@@ -756,6 +757,7 @@ static void refresh_planner_domain(struct planner *p, size_t i)
 	now.load_1m = s->load_1m;
 	now.load_10m = s->load_10m;
 	now.dirty_bytes_per_s = s->dirty_bytes_per_s;
+	now.resident_bytes = s->resident_bytes;
 	now.rested_s = s->rested_s;
 	now.stays = s->stays;
 	now.alike = s->alike;

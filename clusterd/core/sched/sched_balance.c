@@ -472,7 +472,8 @@ static bool leads_whole_affinity_group(const struct balance *b, uint32_t d)
 static void add_load_and_move_cost(const struct even *e, const struct sched_domain *domain, struct even_domain *sum)
 {
 	const struct sched_balance *how = e->b->how;
-	double copying_s = (double)domain->memory_bytes / (how->link_bytes_per_s - domain->dirty_bytes_per_s);
+	uint64_t copy_bytes = domain->resident_bytes ?: domain->memory_bytes;
+	double copying_s = (double)copy_bytes / (how->link_bytes_per_s - domain->dirty_bytes_per_s);
 
 	sum->amount[SCHED_BY_MEMORY] += (double)domain->memory_bytes;
 	sum->amount[SCHED_BY_VCPUS] += domain->vcpus;

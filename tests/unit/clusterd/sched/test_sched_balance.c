@@ -112,6 +112,23 @@ static void test_balancer_acts_only_on_sustained_significant_imbalance(void **st
 	}
 }
 
+static void test_balancer_moves_domain_with_least_resident_memory(void **state)
+{
+	for (uint32_t sparse = 0; sparse < 2; sparse++) {
+		struct sched_domain domains[] = {test_domain("a", 0, 8, 2), test_domain("b", 0, 8, 2)};
+		struct test_cluster t;
+		struct sched_plan plan;
+
+		domains[sparse].resident_bytes = domains[sparse].memory_bytes / 4;
+		make(&t, SCHED_EVEN, 2, domains, 2);
+		plan = balance(&t);
+		assert_int_equal(plan.n_steps, 1);
+		assert_int_equal(plan.steps[0].domain, sparse);
+		sched_plan_clear(&plan);
+		test_cluster_free(&t);
+	}
+}
+
 /* Two domains beside others; which of them is busy changes each minute. The averages are as the agents make them. */
 static void test_fluctuating_load_causes_no_migration_ping_pong(void **state)
 {
@@ -270,6 +287,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_anti_affinity_violation_is_fixed_with_one_migration),
 		cmocka_unit_test(test_balancer_acts_only_on_sustained_significant_imbalance),
+		cmocka_unit_test(test_balancer_moves_domain_with_least_resident_memory),
 		cmocka_unit_test(test_fluctuating_load_causes_no_migration_ping_pong),
 		cmocka_unit_test(test_balancing_moves_affinity_group_as_one),
 		cmocka_unit_test(test_group_does_not_start_moving_before_all_of_it_fits),

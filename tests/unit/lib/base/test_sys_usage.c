@@ -4,9 +4,11 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <cmocka.h>
+#include <fcntl.h>
 #include <ftw.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "lib/base/atomic_file.h"
@@ -60,8 +62,25 @@ static void test_host_and_process_memory_usage_are_read(void **state)
 
 	sys_usage_read_host_memory(&bytes, &used_bytes);
 	assert_in_range(used_bytes, 1, bytes - 1);
-	assert_in_range(sys_usage_process_memory(getpid()), 100 << 10, bytes);
-	assert_int_equal(sys_usage_process_memory(-1), 0);
+	assert_in_range(sys_usage_process_memory(getpid(), -1).resident_bytes, 100 << 10, bytes);
+	assert_int_equal(sys_usage_process_memory(-1, -1).resident_bytes, 0);
+}
+
+/* As after a live update, when the new QEMU has touched little of the guest's memory. */
+static void test_memfd_counts_once_with_untouched_pages_and_without_holes(void **state)
+{
+	const off_t mib = 1 << 20;
+	int fd = memfd_create("ram", 0);
+	uint64_t before = sys_usage_process_memory(getpid(), -1).data_bytes;
+	void *page;
+
+	assert_int_equal(fallocate(fd, 0, 0, 64 * mib), 0);
+	assert_int_equal(fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 16 * mib, 32 * mib), 0);
+	page = mmap(NULL, 4 * mib, PROT_WRITE, MAP_SHARED | MAP_POPULATE, fd, 0);
+	memset(page, 1, 4 * mib);
+	assert_in_range(sys_usage_process_memory(getpid(), fd).data_bytes, 32 * mib, before + 35 * mib);
+	munmap(page, 4 * mib);
+	close(fd);
 }
 
 static int remove_one(const char *path, const struct stat *st, int kind, struct FTW *at)
@@ -74,6 +93,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_host_io_counts_only_physical_disks),
 		cmocka_unit_test(test_host_traffic_counts_only_physical_nics),
+		cmocka_unit_test(test_memfd_counts_once_with_untouched_pages_and_without_holes),
 		cmocka_unit_test(test_host_and_process_memory_usage_are_read),
 	};
 	int failed = mkdtemp(sys) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
