@@ -103,6 +103,9 @@ apply, unless the file has *type*, which only *xl* knows.
 *gantry_hugepages*=1|"2M"|"1G"
 	Use huge pages of this size (1: 2M), which have to be reserved on the hosts. *maxmem* has to equal *memory*.
 
+*gantry_free_page_reporting*=0
+	Keep memory that the guest frees allocated. By default the host gets it back, and migrations skip it.
+
 *gantry_mem_merge*=0
 	Exclude the memory from kernel samepage merging (KSM).
 

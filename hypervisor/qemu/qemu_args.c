@@ -1140,6 +1140,8 @@ static void add_qemu_standard_devices(struct qemu_args *a)
 	json_t *balloon =
 		json_pack("{s:s, s:s, s:b}", "driver", "virtio-balloon-pci", "id", "balloon", "deflate-on-oom", 1);
 
+	if (a->run->free_page_reporting)
+		json_object_set_new(balloon, "free-page-reporting", json_true());
 	if (a->spec->n_shares)
 		json_object_set_new(balloon, "multifunction", json_true());
 	if (a->q35)

@@ -127,6 +127,7 @@ const struct stable_object stable_objects[STABLE_KINDS] = {
 			 {"machine"},
 			 {"ram_bytes"},
 			 {"shared_memory"},
+			 {"free_page_reporting"},
 			 {"cpu_model", "cpu.model"},
 			 {"cpu_flags", "cpu.flags"},
 			 {"cpu_level", "cpu.level"}}},

@@ -106,6 +106,8 @@ int run_record_check(const Gantry__RunRecord *run, const Gantry__DomainSpec *spe
 		field = "machine type";
 	else if (run->ram_bytes == 0 || run->ram_bytes > aligned_ram_bytes(spec))
 		field = "memory size";
+	else if (run->free_page_reporting && spec->huge_pages)
+		field = "free page reporting";
 	else if (!run->cpu || !guest_cpu_is_well_formed(run->cpu))
 		field = "CPU";
 	else if (strlen(run->hyperv) > LIMIT_CPU_MODEL_CHARS)

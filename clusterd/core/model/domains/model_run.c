@@ -82,6 +82,12 @@ static void choose_enlightenments(const struct model *m, const Gantry__DomainSpe
 	pb_set_string(&run->hyperv, set);
 }
 
+/* A discarded huge page loses its reservation, so the guest might not get it back. A PCI device pins all memory. */
+static bool wants_free_page_reporting(const Gantry__DomainSpec *spec)
+{
+	return !spec->no_free_page_reporting && !spec->huge_pages && !spec->n_pci;
+}
+
 static Gantry__RunRecord *new_run_for_boot(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h)
 {
 	const char *accel = run_record_accel_at_boot(d->spec, h->accel);
@@ -89,6 +95,7 @@ static Gantry__RunRecord *new_run_for_boot(const struct model *m, const Gantry__
 	unsigned oldest = model_str_equal(accel, "tcg") ? oldest_qemu_release(m, h) : 0;
 	Gantry__RunRecord *run = run_record_new(d->spec, accel, h->qemu_version, oldest);
 
+	run->free_page_reporting = wants_free_page_reporting(d->spec);
 	cpu_baseline_assign(m, d->spec, h, run);
 	if (*run->hyperv)
 		choose_enlightenments(m, d->spec, h, run);

@@ -111,6 +111,7 @@ void guest_options_read(struct guest_options *ret_options)
 	option_text(line, "gw.disk=", options.disk, sizeof(options.disk));
 	options.observer_port = option_number(line, "gw.port=", 1, 7900);
 	options.memory_mb = option_number(line, "gw.mb=", 1, 16);
+	options.freed_mb = option_number(line, "gw.freed=", 0, 0);
 	options.rate_mb = option_number(line, "gw.rate=", 0, 1);
 	options.touch_mb = option_number(line, "gw.touch=", 0, 0);
 	options.tick_ms = option_number(line, "gw.tick_ms=", 1, 10);

@@ -94,6 +94,8 @@ static void line_act(struct guest *guest, char *line)
 		print_status(guest);
 	else if (strcmp(line, "damage") == 0)
 		guest_memory_damage();
+	else if (strncmp(line, "ballast ", strlen("ballast ")) == 0)
+		guest_memory_set_ballast(guest, (unsigned)atoi(line + strlen("ballast ")));
 	else if (strcmp(line, "poweroff") == 0)
 		guest_power_off();
 	else if (strcmp(line, "reboot") == 0)

@@ -74,6 +74,27 @@ size_t guest_memory_verify_all(struct guest *guest)
 	return bad;
 }
 
+void guest_memory_set_ballast(struct guest *guest, unsigned mb)
+{
+	static uint64_t *ballast, version;
+	static size_t count;
+	size_t bad = 0;
+
+	for (size_t page = 0; page < count; page++)
+		bad += !guest_page_is_good(ballast + page * PAGE_QWORDS, page, version, 0);
+	atomic_fetch_add(&guest->verify_errors, bad);
+	if (count)
+		munmap(ballast, count * PAGE_BYTES);
+	count = (size_t)mb * PAGES_PER_MB;
+	ballast = mmap(NULL, count * PAGE_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	if (ballast == MAP_FAILED)
+		count = 0;
+	version++;
+	for (size_t page = 0; page < count; page++)
+		guest_page_write(ballast + page * PAGE_QWORDS, page, version, 0);
+	guest_print("BALLAST mb=%zu bad=%zu", count / PAGES_PER_MB, bad);
+}
+
 /* Flip one bit, so that a test can see that a fault is found. */
 void guest_memory_damage(void)
 {

@@ -90,6 +90,10 @@ int main(void)
 		;
 	if (guest_memory_fill(&guest) < 0)
 		guest_print("MEMORY BAD cannot have %u MiB", guest.options.memory_mb);
+	if (guest.options.freed_mb) {
+		guest_memory_set_ballast(&guest, guest.options.freed_mb);
+		guest_memory_set_ballast(&guest, 0);
+	}
 	atomic_store(&guest.net_up, guest_net_raise(guest.options.address) == 0);
 	guest_print("READY boot=%016llx", (unsigned long long)guest.boot_id);
 	pthread_create(&thread, NULL, ticker_run, NULL);

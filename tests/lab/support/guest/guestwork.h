@@ -23,6 +23,7 @@ struct guest_options {
 	char disk[32];
 	unsigned observer_port;
 	unsigned memory_mb;
+	unsigned freed_mb;
 	unsigned rate_mb;  /* rewritten per second */
 	unsigned touch_mb; /* dirtied per second by one word a page */
 	unsigned tick_ms;
@@ -60,6 +61,8 @@ void *guest_memory_run(void *guest);
 size_t guest_memory_verify_all(struct guest *guest);
 size_t guest_memory_pages(void);
 void guest_memory_damage(void);
+/* Checks and frees the ballast, which is further memory with the pattern, and fills a new one of this size. */
+void guest_memory_set_ballast(struct guest *guest, unsigned mb);
 
 /* guest_disk.c: the log. */
 void *guest_disk_run(void *guest);

@@ -127,6 +127,11 @@ static void test_device_mapping_assigns_whole_iommu_group(void **state)
 	assert_int_equal(run(f, 3, "hostA", "'pci': ['0000:03:00.0', '0000:03:00.1']")->spec->n_held, 2);
 }
 
+static void test_domain_with_pci_device_reports_no_free_pages(void **state)
+{
+	assert_false(run(*state, 1, "hostA", GPU)->run->free_page_reporting);
+}
+
 static void test_overlapping_device_mappings_are_both_satisfied(void **state)
 {
 	fixture_ok(
@@ -315,6 +320,7 @@ int main(void)
 	static const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_pci_and_usb_specs_are_parsed_like_xl),
 		TEST(test_device_mapping_assigns_whole_iommu_group),
+		TEST(test_domain_with_pci_device_reports_no_free_pages),
 		TEST(test_overlapping_device_mappings_are_both_satisfied),
 		TEST(test_pci_address_pins_domain_to_one_host),
 		TEST(test_invalid_passthrough_config_is_rejected),

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "lib/cluster/condition.h"
+#include "lib/cluster/guest/run_record.h"
 #include "tests/unit/model_fixture.h"
 
 #define UUID "00000000-0000-4000-8000-000000000001"
@@ -115,6 +116,25 @@ static void test_image_has_version_of_guests_qemu_not_of_installed_one(void **st
 	assert_int_equal(d->run->ram_bytes, GIB - 8192);
 	assert_string_equal(d->run->qemu_version, "10.0.2");
 	fixture_end(&f);
+}
+
+static void test_free_page_reporting_is_default_except_with_huge_pages(void **state)
+{
+	static const char *const specs[] = {"", ", 'no_free_page_reporting': true", ", 'huge_pages': '2m'"};
+
+	for (size_t i = 0; i < sizeof(specs) / sizeof(*specs); i++) {
+		Gantry__Domain *d;
+		struct fixture f;
+		struct err err;
+
+		start_cluster(&f, "kvm", "7.2.22");
+		f.m.state->hosts[0]->huge_2m_bytes = GIB;
+		d = boot_on_host_a(&f, specs[i]);
+		assert_int_equal(d->run->free_page_reporting, i == 0);
+		d->run->free_page_reporting = true;
+		assert_int_equal(run_record_check(d->run, d->spec, &err) < 0, d->spec->huge_pages != 0);
+		fixture_end(&f);
+	}
 }
 
 static void test_machine_alias_keeps_version_of_boot(void **state)
@@ -245,6 +265,7 @@ int main(void)
 		cmocka_unit_test(test_emulated_guest_stays_emulated_when_its_host_gets_kvm),
 		cmocka_unit_test(test_kvm_guest_needs_kvm_after_its_host_has_lost_it),
 		cmocka_unit_test(test_image_has_version_of_guests_qemu_not_of_installed_one),
+		cmocka_unit_test(test_free_page_reporting_is_default_except_with_huge_pages),
 		cmocka_unit_test(test_machine_alias_keeps_version_of_boot),
 		cmocka_unit_test(test_domain_does_not_boot_on_host_without_its_machine_type),
 		cmocka_unit_test(test_emulated_ram_size_suits_oldest_qemu_of_cluster),

@@ -107,6 +107,7 @@ function Overview({ domain }: { domain: Domain }) {
           name="Memory"
           value={bytes(domain.memory_bytes) + (ballooned ? ` of ${bytes(domain.max_memory_bytes)}` : "")}
         />
+        {run && <Figure name="Free page reporting" value={run.free_page_reporting ? "on" : "off"} />}
         <Figure name="vCPUs" value={String(domain.vcpus)} />
         {domain.host && <Figure name="CPU usage" value={cpu == null ? "–" : percent(cpu)} />}
         {!!domain.guest_addresses?.length && <Figure name="IP addresses" value={domain.guest_addresses.join(", ")} />}
