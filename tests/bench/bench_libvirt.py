@@ -83,6 +83,7 @@ EMULATOR = """\
 exec qemu-system-x86_64 "${{@/\\"size\\":{rounded}/\\"size\\":{wanted}}}" -m {wanted_kib}k
 """
 
+NO_DEFAULT_DEVICES = "<controller type='usb' model='none'/><memballoon model='none'/>"
 DOMAIN = """\
 <domain type='{kind}'>
   <name>{name}</name>
@@ -95,10 +96,9 @@ DOMAIN = """\
   <cpu mode='custom' match='exact' check='none'><model fallback='forbid'>qemu64</model></cpu>
   <devices>
     <emulator>{home}/qemu</emulator>
-    <controller type='usb' model='none'/>
     <interface type='bridge'><source bridge='{bridge}'/><model type='virtio'/></interface>
     <serial type='null'/>
-    <memballoon model='none'/>
+    {omitted}
   </devices>
 </domain>
 """
@@ -134,7 +134,7 @@ def make_certificates(directory, addresses):
             "-addext",
             "basicConstraints=critical,CA:FALSE",
             "-addext",
-            "keyUsage=critical,digitalSignature",
+            "keyUsage=critical,digitalSignature,keyEncipherment",  # QEMU 10 demands both
             "-addext",
             "extendedKeyUsage=serverAuth,clientAuth",
             "-addext",
@@ -164,7 +164,7 @@ def qemu_total_ms(events):
 class LibvirtGuest:
     """The lab's guest under libvirt. The lab must be up, and its end is the end of all this."""
 
-    def __init__(self, lab, hosts, memory, command_line, bare):
+    def __init__(self, lab, hosts, memory, command_line, bare, default_devices=False):
         self.lab, self.hosts, self.turn, self.memory = lab, hosts, 0, memory
         kernel, initrd = lab.guest_files(bare)
         wanted_kib = qemu_release.safe_memory_kib(memory, lab.accel)
@@ -188,6 +188,7 @@ class LibvirtGuest:
                     initrd=f"<initrd>{initrd}</initrd>" if initrd else "",
                     home=HOME,
                     bridge=BRIDGE,
+                    omitted="" if default_devices else NO_DEFAULT_DEVICES,
                     command_line=f"{GUEST_OPTIONS} gw.ip={ADDRESS} gw.tick_ms=1 {command_line}",
                 )
             )
@@ -206,6 +207,9 @@ class LibvirtGuest:
 
     def virsh(self, host, *arguments):
         return self.lab.exec(host, ["virsh", "-c", URI, *arguments], timeout=MIGRATE_TIMEOUT_S).stdout
+
+    def set_paused(self, paused):
+        self.virsh(self.hosts[self.turn % 2], "suspend" if paused else "resume", NAME)
 
     def migrate(self, kind):
         """One move to the other host; its figures in ms."""
