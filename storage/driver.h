@@ -159,12 +159,21 @@ const struct pool_driver *pool_driver(const Gantry__Pool *pool);
 /* Tells the drivers of the hosts in goals that have just arrived. Does not block. */
 void pool_drivers_set_dead_hosts(const Gantry__AgentGoals *goals);
 
+/* How activate(), take(), share(), hand_over(), release() and drop() can run for different volumes at the same time.
+ * Nothing else runs beside them. */
+enum pool_concurrency {
+	POOL_SERIAL,	  /* not at all, or not yet */
+	POOL_THREAD_SAFE, /* the threads share the open pool */
+	POOL_PER_THREAD,  /* each thread opens the pool, which therefore must keep no state of its volumes */
+};
+
 /* An open pool. The first member of each driver's own struct. */
 struct pool_fs {
 	const struct pool_fs_ops *ops;
 	const struct pool_driver *driver; /* NULL: a pool that has only leases */
 	char *pool_name;
 	struct pool_fs *leases; /* where lease_locks keeps its files; NULL: in the pool */
+	enum pool_concurrency concurrency;
 	/* Set by space(). Borrowed. */
 	const char *warning; /* what is wrong with a pool that still works; NULL: nothing */
 	const char *wwid;    /* Gantry__Pool.wwid; NULL: the cluster need not know it */

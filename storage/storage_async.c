@@ -27,11 +27,9 @@ struct pool_handle {
 	struct pool_handle *next;
 	struct storage *storage;
 	Gantry__Pool *pool;
-	struct pool_fs *fs; /* used by the thread pool only, while busy */
-	uv_work_t work;
-	struct storage_op *queue, *running;
-	size_t n_queue, refs;
-	bool busy, gone, checking;
+	struct pool_queue *queue;
+	size_t refs;
+	bool gone, checking;
 	uv_work_t abort_work, repair_work; /* beside the queue; each has data and a reference while it runs */
 	bool modes_repaired;
 	int repair_rc;
@@ -39,7 +37,6 @@ struct pool_handle {
 	uint64_t checked_ms;	   /* when the last check began */
 	uint64_t ports_checked_ms; /* 0: never */
 	bool any_port;		   /* the result */
-	uint64_t busy_since_ms;
 	Gantry__PoolReport *report;
 	bool undo;	       /* after a failure remove the mount or disk from this host */
 	uint64_t wanted_by_ms; /* a successful trial: the goals should have the pool by then; 0: no trial */
@@ -55,23 +52,7 @@ struct storage {
 	bool closing, timer_closed;
 };
 
-/* ---- the queue of a pool ---- */
-
-struct storage_op *storage__op_new(storage_work work, storage_after after, void *data)
-{
-	struct storage_op *op = mem_alloc(sizeof(*op));
-
-	op->work = work;
-	op->after = after;
-	op->data = data;
-	return op;
-}
-
-static void storage_op_free(struct storage_op *op)
-{
-	free(op->text);
-	free(op);
-}
+/* ---- handles ---- */
 
 uv_loop_t *storage__event_loop(struct storage *st)
 {
@@ -112,103 +93,35 @@ static void pool_handle_free(struct pool_handle *h)
 	while (*at != h)
 		at = &(*at)->next;
 	*at = h->next;
-	pool_fs_close(h->fs);
+	pool_queue_free(h->queue);
 	gantry__pool__free_unpacked(h->pool, NULL);
 	gantry__pool_report__free_unpacked(h->report, NULL);
 	free(h);
 	storage_free_if_idle(st);
 }
 
-static void run_storage_op_in_thread(uv_work_t *work)
+static void undo_pool_after_failure(void *data, struct pool_fs *fs)
 {
-	struct pool_handle *h = work->data;
-	struct storage_op *op = h->running;
+	const struct pool_handle *h = data;
 
-	op->rc = h->fs ? 0 : pool_fs_open(h->pool, &h->fs, &op->err);
-	if (op->rc == 0)
-		op->rc = op->work(h->fs, op);
-	if (op->rc < 0 && h->undo) {
-		if (h->fs)
-			pool_fs_deactivate(h->fs, NULL);
-		pool_fs_clean_up_host(h->pool, NULL);
-	}
-	/* The server was unavailable, or another directory is at the path of the pool: the next operation opens it
-	 * again.
-	 */
-	if (op->rc == -ETIMEDOUT || op->rc == -EIO || op->rc == -ENXIO) {
-		pool_fs_close(h->fs);
-		h->fs = NULL;
-	}
-}
-
-static void start_next_storage_op(struct pool_handle *h);
-
-static void finish_storage_op(struct storage_op *op)
-{
-	op->after(op);
-	storage_op_free(op);
-}
-
-/* h stays busy meanwhile: what the callbacks queue has to wait. */
-static void on_storage_op_done(uv_work_t *work, int status)
-{
-	struct pool_handle *h = work->data;
-	struct storage_op *op = h->running, *waiting = NULL;
-	struct err err = op->err;
-
-	h->running = NULL;
-	if (op->rc == -ETIMEDOUT) {
-		waiting = h->queue;
-		h->queue = NULL;
-		h->n_queue = 0;
-	}
-	finish_storage_op(op);
-	while (waiting) {
-		op = waiting;
-		waiting = op->next;
-		op->rc = -ETIMEDOUT;
-		op->err = err;
-		finish_storage_op(op);
-	}
-	h->busy = false;
-	start_next_storage_op(h);
-}
-
-static void start_next_storage_op(struct pool_handle *h)
-{
-	if (h->busy)
+	if (!h->undo)
 		return;
-	if (!h->queue) {
-		if (h->gone && h->refs == 0)
-			pool_handle_free(h);
-		return;
-	}
-	h->running = h->queue;
-	h->queue = h->queue->next;
-	h->n_queue--;
-	h->busy = true;
-	h->busy_since_ms = uv_now(h->storage->loop);
-	h->work.data = h;
-	pool_work_queue(h->storage->loop, NULL, &h->work, run_storage_op_in_thread, on_storage_op_done);
+	if (fs)
+		pool_fs_deactivate(fs, NULL);
+	pool_fs_clean_up_host(h->pool, NULL);
+}
+
+static void pool_handle_free_if_unused(void *data)
+{
+	struct pool_handle *h = data;
+
+	if (h->gone && h->refs == 0 && pool_queue_is_idle(h->queue))
+		pool_handle_free(h);
 }
 
 int storage__enqueue_op(struct pool_handle *h, struct storage_op *op, struct err *err)
 {
-	struct storage_op **place = &h->queue;
-
-	if (h->n_queue >= LIMIT_POOL_QUEUE) {
-		storage_op_free(op);
-		return err_set(err, ETIMEDOUT, "pool '%s' does not answer: %d operations wait for it already",
-			       h->pool->name, LIMIT_POOL_QUEUE);
-	}
-	for (struct storage_op **at = &h->queue; *at; at = &(*at)->next)
-		if (op->turn != TURN_HURRIES || (*at)->turn != TURN_CAN_WAIT)
-			place = &(*at)->next;
-	op->next = *place;
-	*place = op;
-	h->n_queue++;
-	start_next_storage_op(h);
-	return 0;
+	return pool_queue_add(h->queue, op, err);
 }
 
 static struct pool_handle *find_pool_handle(const struct storage *st, const char *name)
@@ -244,7 +157,7 @@ struct pool_handle *storage__pool_unref(struct pool_handle *h)
 {
 	if (h) {
 		h->refs--;
-		start_next_storage_op(h);
+		pool_handle_free_if_unused(h);
 	}
 	return NULL;
 }
@@ -278,6 +191,7 @@ static int check_pool_health_in_thread(struct pool_fs *fs, struct storage_op *op
 		c->sanlock = fs->sanlock;
 		pb_set_string_array(&c->servers, &c->n_servers, fs->servers, fs->n_servers);
 		c->has_modes = fs->ops->clear_mode;
+		pool_queue_check_connections(c->handle->queue);
 	}
 	return rc;
 }
@@ -475,7 +389,7 @@ static void close_unconfigured_pools(struct storage *st, Gantry__Pool *const *po
 		if (h->undo)
 			storage__enqueue_op(h, storage__op_new(deactivate_pool_in_thread, on_pool_deactivated, h),
 					    NULL);
-		start_next_storage_op(h);
+		pool_handle_free_if_unused(h);
 	}
 }
 
@@ -495,6 +409,8 @@ static struct pool_handle *pool_handle_new(struct storage *st, const Gantry__Poo
 
 	h->storage = st;
 	h->pool = pb_clone(pool);
+	h->queue = pool_queue_new(
+		st->loop, &(struct pool_queue_owner){h->pool, h, undo_pool_after_failure, pool_handle_free_if_unused});
 	h->report = PB_NEW(Gantry__PoolReport, gantry__pool_report__init);
 	pb_set_string(&h->report->name, pool->name);
 	pb_set_string(&h->report->target, pool->target);
@@ -656,7 +572,7 @@ void storage_abort_io_of_lost_pools(struct storage *st)
 /* A directory on a dead mount blocks its thread forever, so no check ever reports it. */
 static void mark_pool_if_stalled(struct pool_handle *h)
 {
-	uint64_t since = h->busy ? uv_now(h->storage->loop) - h->busy_since_ms : 0;
+	uint64_t since = pool_queue_busy_ms(h->queue);
 	char text[80];
 
 	if (since < STALLED_AFTER_MS)

@@ -1,11 +1,13 @@
 /* The leases of all writable volumes of one domain: taken together, renewed while they are held. Each operation on a
- * set goes over its volumes one after the other (a "batch"); batches run in the order in which they were asked for. */
+ * set (a "batch") works on all its volumes at the same time, and ends when all have answered. Only a renewal goes over
+ * them one by one, so that it is never long in the way. Batches run in the order in which they were asked for. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "lib/cluster/firmware_store.h"
 #include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/cluster/pool_kind.h"
 #include "storage/driver.h"
@@ -30,16 +32,24 @@ struct batch {
 	struct batch *next;
 	struct storage_lease_set *set;
 	storage_work work;
-	size_t at, end, succeeded;
+	size_t at, end; /* the items that have not been queued yet */
+	size_t pending; /* operations in the pools' queues */
+	bool got_reply; /* one has ended without a timeout */
 	char *next_host;
 	uint64_t next_generation;
-	int rc; /* of the first failure, but -ESTALE takes precedence */
+	int rc; /* of the first item that has failed, but -ESTALE takes precedence */
+	size_t failed_item;
 	struct err err;
 	int cause_rc; /* why the acquisition that this batch undoes has failed */
 	struct err cause;
 	void (*done)(struct batch *s);
 	storage_cb cb;
 	void *data;
+};
+
+struct batch_op {
+	struct batch *batch;
+	size_t item;
 };
 
 struct storage_lease_set {
@@ -111,9 +121,10 @@ static int call_volume_lock_op(struct pool_fs *fs,
 			       int (*verb)(struct pool_fs *fs, const struct volume_lock *l, struct err *err),
 			       struct storage_op *op)
 {
-	const struct batch *s = op->data;
+	const struct batch_op *one = op->data;
+	const struct batch *s = one->batch;
 	const struct storage_lease_set *ls = s->set;
-	const struct lease_item *item = &ls->items[s->at];
+	const struct lease_item *item = &ls->items[one->item];
 	struct lease_id id = {.volume = item->volume,
 			      .host = ls->host,
 			      .domain_uuid = ls->uuid,
@@ -230,54 +241,71 @@ static void finish_volume_lease_batch(struct batch *s)
 		close_volume_lease_set(ls);
 }
 
+/* The result does not depend on the order of the answers. */
+static void record_lease_batch_failure(struct batch *s, size_t item, int rc, const struct err *err)
+{
+	bool stale = rc == -ESTALE, was_stale = s->rc == -ESTALE;
+
+	if (s->rc < 0 && (stale == was_stale ? item > s->failed_item : was_stale))
+		return;
+	s->rc = rc;
+	s->err = *err;
+	s->failed_item = item;
+}
+
 static void on_lease_batch_op_done(struct storage_op *op)
 {
-	struct batch *s = op->data;
-	const struct pool_handle *pool = s->set->items[s->at].pool;
+	_cleanup_free_ struct batch_op *one = op->data;
+	struct batch *s = one->batch;
+	const struct pool_handle *pool = s->set->items[one->item].pool;
 
-	if (op->rc < 0 && (s->rc == 0 || op->rc == -ESTALE)) {
-		s->rc = op->rc;
-		s->err = op->err;
-	}
-	s->succeeded += op->rc == 0;
-	s->at++;
-	/* All or none: the first failure ends an acquisition. */
-	if (s->rc < 0 && s->work == take_work)
-		s->at = s->end;
+	if (op->rc < 0)
+		record_lease_batch_failure(s, one->item, op->rc, &op->err);
+	s->got_reply |= op->rc != -ETIMEDOUT;
 	/* A pool that does not answer is asked only once. */
 	while (op->rc == -ETIMEDOUT && s->at < s->end && s->set->items[s->at].pool == pool)
 		s->at++;
+	if (--s->pending > 0)
+		return;
 	s->set->in_step = false;
 	step_volume_lease_batch(s);
 }
 
-static void step_volume_lease_batch(struct batch *s)
+static void queue_lease_batch_op(struct batch *s, size_t item)
 {
-	struct storage_lease_set *ls = s->set;
-	struct storage_op *op;
+	struct batch_op *one = mem_alloc(sizeof(*one));
+	struct storage_op *op = storage__op_new(s->work, on_lease_batch_op_done, one);
 	struct err err;
 	int rc;
 
-	if (!lease_batch_has_more_volumes(s)) {
-		finish_volume_lease_batch(s);
-		return;
-	}
-	op = storage__op_new(s->work, on_lease_batch_op_done, s);
+	*one = (struct batch_op){s, item};
+	op->text = str_dup(s->set->items[item].file);
+	op->concurrent = s->work != renew_work;
 	if (s->work == renew_work)
 		op->turn = TURN_CAN_WAIT;
 	else if (s->work == take_work || s->work == hand_over_work)
 		op->turn = TURN_HURRIES;
-	rc = storage__enqueue_op(ls->items[s->at].pool, op, &err);
+	rc = storage__enqueue_op(s->set->items[item].pool, op, &err);
 	if (rc == 0) {
-		ls->in_step = true;
+		s->pending++;
 		return;
 	}
-	if (s->rc == 0) {
-		s->rc = rc;
-		s->err = err;
+	record_lease_batch_failure(s, item, rc, &err);
+	free(one);
+}
+
+static void step_volume_lease_batch(struct batch *s)
+{
+	if (!lease_batch_has_more_volumes(s)) {
+		finish_volume_lease_batch(s);
+		return;
 	}
-	s->at = s->end;
-	schedule_lease_batch_step(ls);
+	do
+		queue_lease_batch_op(s, s->at++);
+	while (s->work != renew_work && lease_batch_has_more_volumes(s));
+	s->set->in_step = true;
+	if (s->pending == 0)
+		schedule_lease_batch_step(s->set);
 }
 
 static void invoke_lease_batch_callback(struct batch *s)
@@ -368,7 +396,7 @@ static void on_volume_leases_acquired(struct batch *s)
 	}
 	/* No lease was taken, and the server does not answer: to withdraw the claim would take as long again. The next
 	 * acquisition replaces it, and a new owner has a confirmation. */
-	if (s->rc == -ETIMEDOUT && s->succeeded == 0) {
+	if (!s->got_reply) {
 		ls->given_up = true;
 		invoke_lease_batch_callback(s);
 		return;

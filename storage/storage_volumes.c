@@ -123,6 +123,7 @@ static int activate_pool_file(struct activation_batch *r, struct pool_handle *po
 
 	*one = (struct volume_activation){.all = r, .pool = pool, .use = use};
 	op->text = file;
+	op->concurrent = true;
 	r->waiting++;
 	rc = storage__enqueue_op(pool, op, err);
 	if (rc < 0) {

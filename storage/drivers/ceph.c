@@ -743,6 +743,7 @@ int ceph__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *
 		return rc;
 	c = mem_alloc(sizeof(*c));
 	c->fs.ops = &ceph_ops;
+	c->fs.concurrency = POOL_THREAD_SAFE;
 	c->lib = lib;
 	c->pool = str_dup(place.pool);
 	rc = connect_to_ceph_cluster(c, pool, err);

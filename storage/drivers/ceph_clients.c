@@ -22,7 +22,6 @@
  * that was blocklisted. */
 #define CLIENTS ".gantry-clients"
 #define BLOCKLIST_DIR ".gantry-refused"
-#define BLOCKLISTED_SUFFIX " refused"
 #define BOOT PATH_RUN "/ceph/boot"
 #define BOOT_CHARS 36
 #define ADDRESS_CHARS 80
@@ -39,8 +38,7 @@ struct client {
 	char address[ADDRESS_CHARS + 1];
 	char uuid[LEASE_UUID_CHARS + 1], host[LIMIT_LEASE_HOST_CHARS + 1], boot[BOOT_CHARS + 1];
 	uint64_t generation;
-	bool noted;   /* it has a record */
-	bool refused; /* by Ceph */
+	bool noted; /* it has a record */
 };
 
 /* An image whose clients were noted. */
@@ -49,6 +47,9 @@ struct tracked_rbd_image {
 	char *file;
 	time_t again_s;
 };
+
+/* For ceph.noted and the file BOOT: the leases of several images are taken at the same time. */
+static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
 static struct ceph *as_ceph_pool(struct pool_fs *fs)
 {
@@ -182,7 +183,6 @@ static int collect_rbd_client_record(void *data, const char *key, const char *va
 	client->file = str_printf("%.*s", (int)(blank - key), key);
 	snprintf(client->address, sizeof(client->address), "%s", blank + 1);
 	sscanf(text, "%36s %" SCNu64 " %64s %36s", client->uuid, &client->generation, client->host, client->boot);
-	client->refused = strstr(text, BLOCKLISTED_SUFFIX) != NULL;
 	client->next = *list;
 	*list = client;
 	return 0;
@@ -198,8 +198,8 @@ static int read_rbd_client_records(struct ceph *c, struct client **ret, struct e
 static int write_rbd_client_record(struct ceph *c, const struct client *client, struct err *err)
 {
 	_cleanup_free_ char *key = str_printf("%s %s", client->file, client->address);
-	_cleanup_free_ char *value = str_printf("%s %" PRIu64 " %s %s%s", client->uuid, client->generation,
-						client->host, client->boot, client->refused ? BLOCKLISTED_SUFFIX : "");
+	_cleanup_free_ char *value =
+		str_printf("%s %" PRIu64 " %s %s", client->uuid, client->generation, client->host, client->boot);
 
 	return ceph__omap_put(c, CLIENTS, key, value, strlen(value), CEPH_PUT_ANY, err);
 }
@@ -216,13 +216,16 @@ static int remove_rbd_client_record(struct ceph *c, const struct client *client,
 static int host_boot_id(char ret[BOOT_CHARS + 1], struct err *err)
 {
 	struct buf text = {0};
-	int rc = atomic_file_read(BOOT, BOOT_CHARS + 1, &text, err);
+	int rc;
 
+	pthread_mutex_lock(&state_lock);
+	rc = atomic_file_read(BOOT, BOOT_CHARS + 1, &text, err);
 	if (rc == -ENOENT) {
 		rc = atomic_file_read("/proc/sys/kernel/random/uuid", BOOT_CHARS + 1, &text, err);
 		if (rc == 0)
 			rc = atomic_file_write(BOOT, text.data, text.len, 0600, err);
 	}
+	pthread_mutex_unlock(&state_lock);
 	snprintf(ret, BOOT_CHARS + 1, "%s", rc == 0 ? buf_str(&text) : "");
 	buf_free(&text);
 	return rc;
@@ -242,7 +245,6 @@ static void *blocklist_ceph_client(void *data)
 	struct blocklist_job *r = data;
 
 	r->rc = r->c->lib->rados_blocklist_add(r->c->cluster, r->client->address, BLOCKLIST_EXPIRY_S);
-	r->client->refused = r->rc == 0;
 	return NULL;
 }
 
@@ -267,8 +269,8 @@ static int blocklist_ceph_clients(struct ceph *c, struct client *list, struct er
 
 		for (; list && n < BLOCKLIST_THREADS_MAX && rc == 0; list = list->next) {
 			all[n] = (struct blocklist_job){.c = c, .client = list};
-			rc = list->refused ? 0 : record_blocklisted_ceph_client(c, list, err);
-			if (rc < 0 || list->refused)
+			rc = record_blocklisted_ceph_client(c, list, err);
+			if (rc < 0)
 				continue;
 			rc = -pthread_create(&all[n].thread, NULL, blocklist_ceph_client, &all[n]);
 			if (rc < 0)
@@ -288,18 +290,16 @@ static int blocklist_ceph_clients(struct ceph *c, struct client *list, struct er
 /* ---- taking over ---- */
 
 /* Moves those of `all` that must not write any more to the result: the domain has a newer generation, or another domain
- * has the volume. With the other disks of the domain, as one round of the monitors is enough for all. */
+ * has the volume. */
 static struct client *extract_stale_rbd_clients(struct client **all, const struct volume_lock *l)
 {
 	struct client *former = NULL;
 
 	for (struct client **at = all; *at;) {
 		struct client *client = *at;
-		bool same_file = strcmp(client->file, l->file) == 0;
-		bool over = strcmp(client->uuid, l->id->domain_uuid) == 0 ? client->generation < l->id->generation
-									  : same_file;
+		bool over = strcmp(client->uuid, l->id->domain_uuid) != 0 || client->generation < l->id->generation;
 
-		if (!over || (!same_file && l->moved)) {
+		if (!over || strcmp(client->file, l->file) != 0) {
 			at = &client->next;
 			continue;
 		}
@@ -338,19 +338,6 @@ static int break_rbd_exclusive_lock(struct ceph *c, const struct lock *lock)
 	return rc == -ENOENT ? 0 : rc;
 }
 
-/* The records of this file are no longer needed. Those of others wait for their lease. */
-static int prune_rbd_client_records(struct ceph *c, const struct client *former, const char *file, struct err *err)
-{
-	int rc = 0;
-
-	for (; former && rc == 0; former = former->next)
-		if (strcmp(former->file, file) == 0)
-			rc = remove_rbd_client_record(c, former, err);
-		else
-			rc = write_rbd_client_record(c, former, err);
-	return rc;
-}
-
 /* After a migration the source has handed over its lease, and its QEMU is paused and has nothing left to write: it
  * needs not be refused. The guest waits meanwhile. */
 static int fence_previous_rbd_clients(struct ceph *c, const struct volume_lock *l, rbd_image_t image, struct err *err)
@@ -376,8 +363,8 @@ static int fence_previous_rbd_clients(struct ceph *c, const struct volume_lock *
 		if (rc < 0)
 			ceph__error(err, rc, "break the lock of the former host");
 	}
-	if (rc == 0)
-		rc = prune_rbd_client_records(c, former, l->file, err);
+	for (const struct client *client = former; client && rc == 0; client = client->next)
+		rc = remove_rbd_client_record(c, client, err);
 	free_rbd_clients(all);
 	free_rbd_clients(former);
 	return rc;
@@ -394,21 +381,39 @@ static struct tracked_rbd_image **find_tracked_rbd_image(struct ceph *c, const c
 	return at;
 }
 
-static void untrack_rbd_image(struct tracked_rbd_image **at)
+static void track_rbd_image(struct ceph *c, const char *file)
 {
-	struct tracked_rbd_image *old = *at;
+	struct tracked_rbd_image **at;
 
-	if (!old)
-		return;
-	*at = old->next;
-	free(old->file);
-	free(old);
+	pthread_mutex_lock(&state_lock);
+	at = find_tracked_rbd_image(c, file);
+	if (!*at) {
+		*at = mem_alloc(sizeof(**at));
+		(*at)->file = str_dup(file);
+	}
+	(*at)->again_s = monotonic_seconds() + RECORD_INTERVAL_S;
+	pthread_mutex_unlock(&state_lock);
+}
+
+static void untrack_rbd_image(struct ceph *c, const char *file)
+{
+	struct tracked_rbd_image **at, *old;
+
+	pthread_mutex_lock(&state_lock);
+	at = find_tracked_rbd_image(c, file);
+	old = *at;
+	if (old) {
+		*at = old->next;
+		free(old->file);
+		free(old);
+	}
+	pthread_mutex_unlock(&state_lock);
 }
 
 void ceph__untrack_all_images(struct ceph *c)
 {
 	while (c->noted)
-		untrack_rbd_image(&c->noted);
+		untrack_rbd_image(c, c->noted->file);
 }
 
 struct pre_reboot_clients {
@@ -452,7 +457,6 @@ static void ceph_unblocklist_after_reboot(struct ceph *c, const char *host, cons
 /* Notes which clients of this host have the image open. */
 static int record_local_rbd_clients(struct ceph *c, const struct volume_lock *l, rbd_image_t image, struct err *err)
 {
-	struct tracked_rbd_image **at = find_tracked_rbd_image(c, l->file);
 	struct client *users = NULL;
 	char boot[BOOT_CHARS + 1];
 	bool any = false;
@@ -471,14 +475,9 @@ static int record_local_rbd_clients(struct ceph *c, const struct volume_lock *l,
 		any = true;
 	}
 	free_rbd_clients(users);
-	if (rc < 0 || !any)
-		return rc;
-	if (!*at) {
-		*at = mem_alloc(sizeof(**at));
-		(*at)->file = str_dup(l->file);
-	}
-	(*at)->again_s = monotonic_seconds() + RECORD_INTERVAL_S;
-	return 0;
+	if (rc == 0 && any)
+		track_rbd_image(c, l->file);
+	return rc;
 }
 
 /* ---- the locks ---- */
@@ -504,7 +503,7 @@ static int ceph_lock_acquire(struct pool_fs *fs, const struct volume_lock *l, st
 	int rc = lease_locks.take(fs, l, err);
 
 	/* Of a QEMU that has left this host. */
-	untrack_rbd_image(find_tracked_rbd_image(as_ceph_pool(fs), l->file));
+	untrack_rbd_image(as_ceph_pool(fs), l->file);
 	/* A new file has no domain yet. */
 	return rc < 0 || !l->id->domain_uuid ? rc : fence_and_record_rbd_clients(fs, l, true, err);
 }
@@ -533,7 +532,7 @@ static int remove_own_rbd_client_records(struct ceph *c, const struct volume_loc
 	rbd_image_t image;
 	int rc = ceph__open_image(c, l->file, false, &image, err);
 
-	untrack_rbd_image(find_tracked_rbd_image(c, l->file));
+	untrack_rbd_image(c, l->file);
 	if (rc < 0)
 		return rc;
 	rc = read_rbd_lock_owner(c, image, &lock);

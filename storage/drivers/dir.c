@@ -360,6 +360,7 @@ int dir__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *e
 	}
 	d = mem_alloc(sizeof(*d));
 	d->fs.ops = &dir_ops;
+	d->fs.concurrency = POOL_THREAD_SAFE;
 	d->root = fd;
 	d->shared = pool->shared;
 	d->stream = -1;

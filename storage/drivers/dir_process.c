@@ -369,6 +369,7 @@ int dir_process__open_pool(const Gantry__Pool *pool, unsigned timeout_s, struct 
 	close(pair[1]);
 	p = mem_alloc(sizeof(*p));
 	*p = (struct dir_process){.fs.ops = &dir_process_ops, .socket = pair[0], .timeout_s = timeout_s};
+	p->fs.concurrency = POOL_PER_THREAD;
 	if (child < 0 || spawn_wait(child) > 0)
 		rc = err_set(err, EAGAIN, "cannot create its helper process: the host is out of memory or processes");
 	else

@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <linux/fs.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -73,6 +74,9 @@ struct lvm {
 	Gantry__Pool *pool;
 	uint64_t joined; /* as of lvm_lockspace_join(); 0: not yet */
 	struct active_lv *held;
+	pthread_mutex_t held_lock;    /* for the list; an entry belongs to the thread that works on its volume */
+	pthread_mutex_t backing_lock; /* several volumes may have the same backing volume */
+	pthread_mutex_t release_lock; /* release_dead_hosts_once() */
 };
 
 static struct lvm *as_lvm_pool(struct pool_fs *fs)
@@ -87,40 +91,43 @@ static char *vg_qualified_lv_name(struct pool_fs *fs, const char *name)
 
 /* ---- what is active here ---- */
 
-static struct active_lv *find_active_lv(struct pool_fs *fs, const char *name)
+static struct active_lv **find_active_lv(struct pool_fs *fs, const char *name)
 {
-	struct active_lv *h = as_lvm_pool(fs)->held;
+	struct active_lv **at = &as_lvm_pool(fs)->held;
 
-	while (h && strcmp(h->name, name) != 0)
-		h = h->next;
-	return h;
+	while (*at && strcmp((*at)->name, name) != 0)
+		at = &(*at)->next;
+	return at;
 }
 
 static struct active_lv *track_active_lv(struct pool_fs *fs, const char *name)
 {
-	struct active_lv *h = find_active_lv(fs, name);
+	struct active_lv **at, *h;
 
-	if (h)
-		return h;
-	h = mem_alloc(sizeof(*h));
-	h->name = str_dup(name);
-	h->next = as_lvm_pool(fs)->held;
-	as_lvm_pool(fs)->held = h;
+	pthread_mutex_lock(&as_lvm_pool(fs)->held_lock);
+	at = find_active_lv(fs, name);
+	h = *at;
+	if (!h) {
+		h = *at = mem_alloc(sizeof(*h));
+		h->name = str_dup(name);
+	}
+	pthread_mutex_unlock(&as_lvm_pool(fs)->held_lock);
 	return h;
 }
 
 static void untrack_active_lv(struct pool_fs *fs, const char *name)
 {
-	for (struct active_lv **at = &as_lvm_pool(fs)->held; *at; at = &(*at)->next) {
-		struct active_lv *h = *at;
+	struct active_lv **at, *h;
 
-		if (strcmp(h->name, name) != 0)
-			continue;
+	pthread_mutex_lock(&as_lvm_pool(fs)->held_lock);
+	at = find_active_lv(fs, name);
+	h = *at;
+	if (h) {
 		*at = h->next;
 		free(h->name);
 		free(h);
-		return;
 	}
+	pthread_mutex_unlock(&as_lvm_pool(fs)->held_lock);
 }
 
 /* A host that had to join again has lost its locks: lvm_lock_renew() takes them anew. */
@@ -132,6 +139,8 @@ static int join_vg_lockspace(struct pool_fs *fs, struct err *err)
 	for (struct active_lv *h = as_lvm_pool(fs)->held; h && as_lvm_pool(fs)->joined != before; h = h->next)
 		if (h->taken && h->alone_ms == 0)
 			h->alone_ms = clock_monotonic_ms();
+	/* Until then each operation tries to join. */
+	fs->concurrency = as_lvm_pool(fs)->joined ? POOL_THREAD_SAFE : POOL_SERIAL;
 	return rc;
 }
 
@@ -253,9 +262,11 @@ static int activate_backing_chain(struct pool_fs *fs, const char *name, struct e
 		path = below;
 		if (!below || strncmp(below, directory, strlen(directory)) != 0)
 			return 0;
+		pthread_mutex_lock(&as_lvm_pool(fs)->backing_lock);
 		rc = n < BACKING_CHAIN_MAX
 			     ? activate_lv_nonexclusive(fs, below + strlen(directory), 0, err)
 			     : err_set(err, ELOOP, "it has more than %d backing volumes", BACKING_CHAIN_MAX);
+		pthread_mutex_unlock(&as_lvm_pool(fs)->backing_lock);
 		if (rc < 0)
 			return err_prefix(err, rc, "its backing volume %s", below);
 	}
@@ -292,6 +303,15 @@ static int refresh_lv_if_extended(struct pool_fs *fs, const char *name, struct e
 	return qcow2_find_end_offset(fd, &end) && end <= size ? 0 : refresh_lv(fs, name, err);
 }
 
+/* One release serves all volumes. The other threads retry their activation meanwhile. */
+static void release_dead_hosts_once(struct lvm *l)
+{
+	if (pthread_mutex_trylock(&l->release_lock) != 0)
+		return;
+	sanlock_release_dead_hosts(l->group);
+	pthread_mutex_unlock(&l->release_lock);
+}
+
 /* After a migration the guest is paused until this is done. The volume is active here already, and lvm_lock_renew()
  * makes that exclusive later. */
 static int lock_and_activate_lv(struct pool_fs *fs, const char *name, bool confirmed, bool moved, struct err *err)
@@ -301,7 +321,7 @@ static int lock_and_activate_lv(struct pool_fs *fs, const char *name, bool confi
 	int rc;
 
 	if (confirmed && !both && as_lvm_pool(fs)->scope.sanlock)
-		sanlock_release_dead_hosts(as_lvm_pool(fs)->group);
+		release_dead_hosts_once(as_lvm_pool(fs));
 	rc = both ? refresh_lv_if_extended(fs, name, err)
 		  : set_lv_activation(fs, name, "-aey", confirmed ? FREED_WITHIN_MS : 0, err);
 	if (rc == -EBUSY)
@@ -357,7 +377,7 @@ static int lvm_lock_acquire(struct pool_fs *fs, const struct volume_lock *l, str
  * has restarted does not know whether it is, and asks once. */
 static int lvm_lock_renew(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
-	struct active_lv *h = find_active_lv(fs, l->file);
+	struct active_lv *h = *find_active_lv(fs, l->file);
 	int rc;
 
 	if (h && (h->alone_ms == 0 || clock_monotonic_ms() < h->alone_ms))
@@ -424,7 +444,7 @@ static int deactivate_unused_lvs(struct pool_fs *fs, struct err *err)
 
 	for (size_t i = 0; rc == 0 && i < n; i++) {
 		const struct lvm_volume *v = &volumes[i];
-		struct active_lv *h = find_active_lv(fs, v->name);
+		struct active_lv *h = *find_active_lv(fs, v->name);
 
 		if (h && h->taken && !v->ours)
 			tag_adopted_lv(fs, h);
@@ -711,6 +731,9 @@ int lvm__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *e
 	device_files__init(&l->files, pool->target);
 	l->files.ops.close = lvm_close_pool;
 	l->files.ops.space = lvm_refresh_pool_and_get_space;
+	pthread_mutex_init(&l->held_lock, NULL);
+	pthread_mutex_init(&l->backing_lock, NULL);
+	pthread_mutex_init(&l->release_lock, NULL);
 	l->pool = pb_clone(pool);
 	l->group = str_dup(pool->target + strlen(DEVICES));
 	l->scope.shared = pool->type == GANTRY__POOL_TYPE__POOL_TYPE_LVM_SHARED;

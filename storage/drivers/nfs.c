@@ -554,6 +554,7 @@ int nfs__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *e
 			       "use that");
 	n = mem_alloc(sizeof(*n));
 	n->fs.ops = &nfs_ops;
+	n->fs.concurrency = POOL_PER_THREAD;
 	n->server.address = str_printf("%.*s", (int)(slash - address), address);
 	n->server.export = str_dup(slash);
 	rc = nfs_server_run_with_retry(&n->server, try_nfs_noop, NULL, err);

@@ -118,7 +118,7 @@ int nfs_server_run_with_retry(struct nfs_server *n, nfs_attempt attempt, void *a
 	int rc;
 
 	nfs_server_set_timeout(n, 0);
-	for (;;) {
+	for (bool was_open = n->ctx;; was_open = false) {
 		rc = connect_nfs_server(n, &last);
 		if (rc == 0)
 			rc = attempt(n, args, &last);
@@ -129,7 +129,9 @@ int nfs_server_run_with_retry(struct nfs_server *n, nfs_attempt attempt, void *a
 				err, ETIMEDOUT,
 				"NFS server %s gave no answer for %d s (%s); is it up and reachable from this host?",
 				n->address, NFS_DEADLINE_MS / 1000, last.text);
-		nanosleep(&(struct timespec){.tv_nsec = NFS_RETRY_MS * 1000000L}, NULL);
+		/* The server may have closed an idle connection long ago. */
+		if (!was_open)
+			nanosleep(&(struct timespec){.tv_nsec = NFS_RETRY_MS * 1000000L}, NULL);
 	}
 	if (rc < 0)
 		return err_set(err, -rc, "%s", last.text);

@@ -11,6 +11,7 @@ import contextlib
 import json
 import os
 import select
+import string
 import subprocess
 import time
 
@@ -352,9 +353,18 @@ class Cluster:
             raise LabError(f"guest {name} was created but sent no tick within 60 s")
         return address
 
+    def add_guest_with_disks(self, name, host, count, pool=POOL, memory=64, extra="gw.tick_ms=40"):
+        """add_guest() for an idle bare guest with the volumes NAME0, NAME1 and so on."""
+        for number in range(count):
+            self.ctl("vol", "create", f"{pool}/{name}{number}", "4M", "--format", "raw")
+        more = [f"disk = {[f'{pool}/{name}{n},raw,xvd{string.ascii_lowercase[n]},rw' for n in range(count)]}"]
+        return self.add_guest(name, host, memory=memory, mb=4, rate=0, disk=False, bare=True, extra=extra, more=more)
+
     def silences(self, address, began):
-        """Observer.silences() for the cluster's last migration."""
-        committed = int(self.events("migration-committed")[-1]["time_ms"]) / 1000 - time.time() + time.monotonic()
+        """Observer.silences() for the last migration of a guest."""
+        subjects = {f"domain {name}" for name, its in self.guests.items() if its == address}
+        event = [event for event in self.events("migration-committed") if event["subject"] in subjects][-1]
+        committed = int(event["time_ms"]) / 1000 - time.time() + time.monotonic()
         return self.lab.observer.silences(address, began, committed)
 
     def console(self, name, command, expect, timeout=30, host=None, again=5):

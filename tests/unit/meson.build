@@ -108,6 +108,8 @@ unit_tests = {
   'storage/test_ceph': [dep_storage],
   'storage/test_ceph_capacity': [dep_storage, dep_jansson],
   'storage/test_ceph_clients': [dep_storage, dep_jansson],
+  'storage/test_concurrent_leases': [dep_storage,
+    declare_dependency(link_args : '-Wl,--wrap=pool_fs_overwrite,--wrap=dir__open_pool')],
   'storage/test_device_files': [dep_storage],
   'lib/sandbox/test_sandbox': [dep_sandbox],
   'storage/test_image_sandbox': [dep_storage],
@@ -273,7 +275,8 @@ unit_tests = {
 }
 
 # Lab tests run these, with a Ceph cluster, an NFS server or another kernel. test_ceph can do nothing without.
-in_the_lab = ['test_ceph', 'test_numa', 'test_pool_fs', 'test_port_filter', 'test_resources', 'test_storage_async']
+in_the_lab = ['test_ceph', 'test_numa', 'test_pool_fs', 'test_port_filter', 'test_resources', 'test_storage_async',
+  'test_concurrent_leases']
 # These need a CPU to themselves: both ends of their TLS connections must keep the product's timeouts.
 alone = ['test_rpc_links', 'test_rpc_tls']
 foreach path, deps : unit_tests

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from lab.guests.test_windows import create as create_windows
+from lab.memory.test_many_disks import DISKS, fail_over
 from lab.support.failover import Watch, disklog, query_domain, whole_again
 from lab.support.labs import make_lab
 from labkit import ceph as labs_ceph
@@ -160,6 +161,21 @@ def test_failed_host_is_blocklisted_before_rbd_image_is_reopened(cluster, ceph):
     until = datetime.datetime.strptime(ceph.refused()[client], "%Y-%m-%dT%H:%M:%S.%f%z")
     assert abs(until - REFUSED_FOR - started_at(qemu_of(cluster))) < datetime.timedelta(hours=1)
     assert until - REFUSED_FOR < started_at(qemu_of(cluster))
+
+
+def test_failover_blocklists_the_client_of_each_disk(cluster, ceph):
+    source, home = (host for host in cluster.lab.hosts if host != cluster.domain("shop")["host"])
+    cluster.add_guest_with_disks("wide", source, DISKS)
+    cluster.ctl("migrate", "wide", home)
+    records = ceph.run("rados", "-p", labs_ceph.POOL, "listomapkeys", ".gantry-clients").splitlines()
+    clients = {record.split()[1] for record in records if record.startswith("wide")}
+    assert len(clients) == DISKS and not clients & set(ceph.refused())
+    fail_over(cluster, "wide")
+    assert clients <= set(ceph.refused())
+    cluster.ctl("destroy", "wide")
+    cluster.ctl("undefine", "wide")
+    del cluster.guests["wide"]
+    cluster.switch_on(home)
 
 
 def test_rbd_driver_unit_tests_pass_against_real_ceph(cluster, ceph):

@@ -37,3 +37,7 @@ def test_nfs_file_operations_survive_server_restart(lab):
 
 def test_storage_async_unit_tests_pass_against_real_nfs_server(lab):
     assert_passes(start(lab, "test_storage_async"))
+
+
+def test_leases_are_written_concurrently_on_real_nfs_server(lab):
+    assert_passes(start(lab, "test_concurrent_leases"))
