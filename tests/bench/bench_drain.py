@@ -2,7 +2,7 @@
 
 Twenty domains leave hostA for two other hosts. By hand means one `clusterctl migrate` after the other in each of N
 shells, to each of the other hosts in turn; the best N is what the drain is compared with. Afterwards the domains come
-back as they went, which is not measured.
+back as they went, which is not measured. One guest ticks fast enough to show its silences in a drain.
 """
 
 import os
@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from labkit import Lab
 from labkit.cluster import Cluster, wait_until
 
+from . import silence
 from .bench_domains import raise_cpu_count
 from .bench_log import BUSY_WARN, busy_elsewhere, middle
 from .bench_migration import BARE_MIB
@@ -32,7 +33,7 @@ def add_domains(cluster):
             memory=MEMORY_MIB,
             mb=MEMORY_MIB - BARE_MIB,
             rate=0,
-            extra="gw.tick_ms=1000",
+            extra=f"gw.tick_ms={5 if name == names[0] else 1000}",
             bare=True,
             disk=False,
         )
@@ -54,7 +55,7 @@ def move(cluster, names, at_once, hosts):
 
 
 def drain(cluster, names):
-    """Seconds of `host drain`, and how many migrations were under way at most."""
+    """Seconds of `host drain`, how many migrations were under way at most, and the first guest's silences."""
     cluster.ctl("cluster", "set", "migration-concurrent=auto")
     first = max((int(task["id"]) for task in cluster.json("task", "list")), default=0)
     began = time.monotonic()
@@ -63,7 +64,8 @@ def drain(cluster, names):
     tasks = [task for task in cluster.json("task", "list") if int(task["id"]) > first]
     cluster.ctl("host", "return", HOME, "--stay")
     wait_until("the host gets domains again", lambda: cluster.host(HOME).get("mode", "active") == "active", 20)
-    return took, max(int(task.get("at_once", 0)) for task in tasks)
+    silences = silence.of_run(cluster.silences(cluster.guests[names[0]], began))
+    return took, max(int(task.get("at_once", 0)) for task in tasks), silences
 
 
 def bench_drain(build, runs):
@@ -75,18 +77,19 @@ def bench_drain(build, runs):
         names = add_domains(cluster)
         others = [host for host in lab.hosts if host != HOME]
         measured = {"drain_s": [], **{f"by_hand_{n}_s": [] for n in BY_HAND}}
-        busy, at_once = [], []
+        busy, at_once, silences = [], [], []
         for run in range(runs):
             busy.append(busy_elsewhere())
             for n in BY_HAND:
                 measured[f"by_hand_{n}_s"].append(round(move(cluster, names, n, others), 2))
                 move(cluster, names, 4, [HOME])
-            took, most = drain(cluster, names)
+            took, most, silent = drain(cluster, names)
+            silences.append(silent)
             measured["drain_s"].append(round(took, 2))
             at_once.append(most)
             move(cluster, names, 4, [HOME])
             print(f"run {run + 1}: " + ", ".join(f"{n} {v[-1]}" for n, v in measured.items()), flush=True)
-    result = {name: middle(values, 2) for name, values in measured.items()}
+    result = {name: middle(values, 2) for name, values in measured.items()} | silence.summary(silences)
     best = min(BY_HAND, key=lambda n: result[f"by_hand_{n}_s"])
     result |= {"best_by_hand": best, "at_once": middle(at_once, 0), "busy_elsewhere": middle(busy)}
     ratio = round(result["drain_s"] / result[f"by_hand_{best}_s"], 3)
