@@ -112,6 +112,7 @@ struct volume_lock {
 	uint64_t void_generation;
 	const char *next_host; /* for hand_over() */
 	uint64_t next_generation;
+	bool new_clients; /* for renew(): a QEMU has opened the volume since the last one */
 };
 
 /* The locks say who may write a volume. lease_locks.c implements them with files, for pools without locks of their own.

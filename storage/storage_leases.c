@@ -25,7 +25,8 @@ struct lease_item {
 	char *file;
 	char *void_uuid; /* the leases of this deleted domain no longer count; NULL: none */
 	uint64_t void_generation;
-	bool beside; /* it is a small file beside the volumes, which QEMU writes as well */
+	bool beside;	  /* it is a small file beside the volumes, which QEMU writes as well */
+	bool new_clients; /* volume_lock.new_clients, until a renewal takes it along */
 };
 
 struct batch {
@@ -50,6 +51,7 @@ struct batch {
 struct batch_op {
 	struct batch *batch;
 	size_t item;
+	bool new_clients;
 };
 
 struct storage_lease_set {
@@ -142,7 +144,8 @@ static int call_volume_lock_op(struct pool_fs *fs,
 					  .void_uuid = item->void_uuid,
 					  .void_generation = item->void_generation,
 					  .next_host = s->next_host,
-					  .next_generation = s->next_generation},
+					  .next_generation = s->next_generation,
+					  .new_clients = one->new_clients},
 		    &op->err);
 }
 
@@ -281,10 +284,13 @@ static void queue_lease_batch_op(struct batch *s, size_t item)
 	*one = (struct batch_op){s, item};
 	op->text = str_dup(s->set->items[item].file);
 	op->concurrent = s->work != renew_work;
-	if (s->work == renew_work)
+	if (s->work == renew_work) {
 		op->turn = TURN_CAN_WAIT;
-	else if (s->work == take_work || s->work == hand_over_work)
+		one->new_clients = s->set->items[item].new_clients;
+		s->set->items[item].new_clients = false;
+	} else if (s->work == take_work || s->work == hand_over_work) {
 		op->turn = TURN_HURRIES;
+	}
 	rc = storage__enqueue_op(s->set->items[item].pool, op, &err);
 	if (rc == 0) {
 		s->pending++;
@@ -349,11 +355,14 @@ static void on_volume_lease_renewal_timer(uv_timer_t *timer)
 /* Other pools are left alone: QEMU is about to use them, and its guest waits. */
 void storage_leases_on_disks_open(struct storage_lease_set *ls)
 {
-	for (size_t i = 0; i < ls->n; i++)
-		if (ls->items[i].volume && storage__pool_driver(ls->items[i].pool)->locks->notes_clients) {
-			on_volume_lease_renewal_timer(&ls->renewal);
-			return;
-		}
+	bool any = false;
+
+	for (struct lease_item *item = ls->items; item < ls->items + ls->n; item++) {
+		item->new_clients = item->volume && storage__pool_driver(item->pool)->locks->notes_clients;
+		any |= item->new_clients;
+	}
+	if (any)
+		on_volume_lease_renewal_timer(&ls->renewal);
 }
 
 void storage_leases_set_lost_callback(struct storage_lease_set *ls, storage_cb cb, void *data)

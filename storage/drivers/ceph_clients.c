@@ -514,7 +514,7 @@ static int ceph_lock_renew(struct pool_fs *fs, const struct volume_lock *l, stru
 	int rc = lease_locks.renew(fs, l, err);
 	char boot[BOOT_CHARS + 1];
 
-	if (rc < 0 || (noted && monotonic_seconds() < noted->again_s))
+	if (rc < 0 || (noted && !l->new_clients && monotonic_seconds() < noted->again_s))
 		return rc;
 	rc = fence_and_record_rbd_clients(fs, l, false, err);
 	if (rc == 0)

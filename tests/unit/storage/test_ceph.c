@@ -17,6 +17,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "storage/driver.h"
+#include "storage/drivers/ceph.h"
 #include "storage/lease.h"
 #include "storage/pool_fs.h"
 #include "storage/pool_stream.h"
@@ -243,6 +244,27 @@ static void test_ceph_rejects_client_of_fenced_host(void **state)
 	OK(fs->driver->volumes->remove(fs, "disk.raw", &err));
 }
 
+/* The watch of a QEMU outlasts it by 30 s, so the lease of its successor may find only that one. */
+static void test_new_client_is_recorded_although_an_earlier_one_was(void **state)
+{
+	struct lease_id id = {.volume = "again", .host = "hostA", .domain_uuid = UUID, .generation = 1};
+	struct volume_lock lock = {.id = &id, .file = "again.raw", .new_clients = true};
+	struct pool_stream *earlier;
+	rbd_image_t image;
+	char **records;
+	size_t n;
+
+	OK(pool_stream_create_file(other, lock.file, &earlier, &err));
+	OK(fs->driver->locks->take(fs, &lock, &err));
+	OK(ceph__open_image((struct ceph *)fs, lock.file, true, &image, &err));
+	OK(fs->driver->locks->renew(fs, &lock, &err));
+	OK(pool_fs_list(fs, ".gantry-clients", &records, &n, &err));
+	assert_int_equal(n, 2);
+	pool_fs_free_list(records, n);
+	((struct ceph *)fs)->lib->rbd_close(image);
+	pool_stream_close(earlier);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -252,6 +274,7 @@ int main(void)
 		cmocka_unit_test(test_large_file_is_streamed_to_and_from_ceph),
 		cmocka_unit_test(test_rbd_clone_reads_from_its_parent),
 		cmocka_unit_test(test_ceph_rejects_client_of_fenced_host),
+		cmocka_unit_test(test_new_client_is_recorded_although_an_earlier_one_was),
 	};
 
 	if (!getenv("GANTRY_TEST_CEPH"))
