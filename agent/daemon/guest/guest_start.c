@@ -101,10 +101,10 @@ void guest_start_set_io_limits(struct domain *d)
 
 void guest_start_prepare(struct domain *d)
 {
-	if (!d->life.run.incoming) {
+	if (!d->life.run.incoming)
 		console_connect_to_qemu(d, false);
+	if (!d->life.run.incoming || d->updated_task)
 		guest_start_set_io_limits(d);
-	}
 	set_vnc_passwords(d);
 	if (d->leases)
 		storage_leases_on_disks_open(d->leases);
