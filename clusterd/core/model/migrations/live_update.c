@@ -9,7 +9,6 @@
 #include "clusterd/core/model/model_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/cleanup.h"
-#include "lib/spec/hotplug_script.h"
 
 #define OBSTACLE(status, ...) (snprintf(ret_why, ERR_TEXT_MAX, __VA_ARGS__), STATUS(status))
 #define NOT_IN_PLACE ", so only a migration or a stop and start replaces its QEMU"
@@ -61,13 +60,13 @@ static Gantry__Status check_state_can_move(const struct model *m, const Gantry__
 	return findings.v[0].status;
 }
 
-/* Both QEMUs exist for a moment, each with taps of its own. */
+/* Both QEMUs exist for a moment, each with taps of its own. Only a host knows whether it runs vif-bridge. */
 static Gantry__Status check_nics(const Gantry__DomainSpec *spec, char *ret_why)
 {
 	for (size_t i = 0; i < spec->n_nics; i++) {
 		const Gantry__Nic *nic = spec->nics[i];
 
-		if (*nic->ifname || (*nic->script && !model_str_equal(hotplug_script_name(nic->script), "vif-bridge")))
+		if (*nic->ifname || *nic->script)
 			return OBSTACLE(CONSTRAINT, "its NIC %s has %s=" NOT_IN_PLACE, nic->mac,
 					*nic->ifname ? "vifname" : "script");
 	}

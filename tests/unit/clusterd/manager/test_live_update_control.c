@@ -230,6 +230,9 @@ static void test_refusal_names_what_prevents_update_in_place(void **state)
 	fixture_refused(f, STATUS(CONSTRAINT), "(share=), so only", UPDATE("vm2"));
 	fixture_running_domain(f, 3, 1, "hostA", SHARED ", 'nics': [{'mac': '02:00:00:00:00:01', 'ifname': 'web'}]");
 	fixture_refused(f, STATUS(CONSTRAINT), "vifname=", UPDATE("vm3"));
+	fixture_running_domain(f, 5, 1, "hostA",
+			       SHARED ", 'nics': [{'mac': '02:00:00:00:00:02', 'script': 'vif-bridge'}]");
+	fixture_refused(f, STATUS(CONSTRAINT), "script=", UPDATE("vm5"));
 	fixture_running_domain(f, 4, 1, "hostA", SHARED);
 	install(f, "hostA", "7.2", ", 'probing': true");
 	fixture_refused(f, STATUS(RETRY), "probing", UPDATE("vm4"));
