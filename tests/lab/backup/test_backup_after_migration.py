@@ -83,9 +83,9 @@ def test_backup_stays_incremental_after_migrations(cluster):
 
 
 def test_backup_stays_incremental_after_live_update(cluster):
-    cluster.ctl("cluster", "set", "live-update=yes")
+    cluster.ctl("cluster", "set", "live-update=on")
     migrate(cluster)  # to shared memory
-    cluster.ctl("cluster", "set", "live-update=no")
+    cluster.ctl("cluster", "set", "live-update=off")
     base = backup(cluster)
     write(cluster, 110, 1)
     cluster.ctl("live-update", "shop", "--in-place")

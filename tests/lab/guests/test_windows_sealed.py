@@ -72,9 +72,9 @@ def test_tpm_sealed_disk_unlocks_after_migration(cluster):
 
 
 def test_tpm_sealed_disk_unlocks_after_live_updates(cluster):
-    cluster.ctl("cluster", "set", "live-update=yes")
+    cluster.ctl("cluster", "set", "live-update=on")
     cluster.ctl("migrate", "win", "hostA", timeout=300)  # to shared memory
-    cluster.ctl("cluster", "set", "live-update=no")
+    cluster.ctl("cluster", "set", "live-update=off")
     for _ in range(2):
         cluster.ctl("live-update", "win", "--in-place")
         assert now(cluster) == "DISK open first"

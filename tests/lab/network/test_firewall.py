@@ -84,7 +84,7 @@ def assert_connection_lives(cluster):
 @pytest.fixture(scope="module")
 def guests(cluster):
     """Only app may connect, and only to port 5432 of db; it has done so. thief has no rules."""
-    cluster.ctl("cluster", "set", "live-update=yes")
+    cluster.ctl("cluster", "set", "live-update=on")
     cluster.ctl("fw", "add", "db", *SQL)
     cluster.ctl("fw", "add", "app", "out", "tcp/5432", "to", "@tier=db")
     cluster.ctl("fw", "use", "db", "--for", "@tier=db")

@@ -195,9 +195,9 @@ def test_migration_preserves_last_xenstore_write(cluster, web):
 
 
 def test_guest_reaches_xenstore_after_live_update(cluster, web):
-    cluster.ctl("cluster", "set", "live-update=yes")
+    cluster.ctl("cluster", "set", "live-update=on")
     cluster.ctl("migrate", NAME, web.other_host())  # to shared memory
-    cluster.ctl("cluster", "set", "live-update=no")
+    cluster.ctl("cluster", "set", "live-update=off")
     web.check_watch()
     cluster.ctl("live-update", NAME, "--in-place")
     assert web.inside("xenstore-read name") == NAME
