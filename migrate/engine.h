@@ -106,6 +106,8 @@ void engine_qemu_died(struct engine *en, const char *log_tail);
 /* The agent passes on the events of the QEMU process (MIGRATION, MIGRATION_PASS, STOP, RESUME). */
 void engine_on_qemu_event(struct engine *en, const char *event, json_t *event_data);
 const Gantry__MigrationReport *engine_get_migration_report(const struct engine *en);
+/* Whether the source has begun something in its QEMU that an abort has to undo. */
+bool engine_source_needs_rollback(const struct engine *en);
 void engine_free_migration(struct engine *en);
 
 /* After a restart of the agent: returns a source QEMU, whose engine ended with the old agent, to normal operation

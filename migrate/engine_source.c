@@ -338,13 +338,18 @@ static void on_source_rollback_done(void *data, int rc, const struct err *err)
 	engine__schedule_migration_end(en, rc, err);
 }
 
+bool engine_source_needs_rollback(const struct engine *en)
+{
+	return en->qemu && en->qemu_touched;
+}
+
 static void commit_or_abort_outgoing_migration(struct engine *en, bool commit)
 {
 	struct err err = {0};
 
 	/* COMMIT: QEMU has a copy of our end, so that closing ours changes nothing for it until the agent kills it. */
 	engine__record_commit_or_abort(en, commit);
-	if (!en->committed && en->qemu && en->qemu_touched) {
+	if (!en->committed && engine_source_needs_rollback(en)) {
 		en->rescue = source_recovery_roll_back_migration(en->loop, en->qemu, en->was_paused, en->post_copy,
 								 on_source_rollback_done, en);
 		return;

@@ -1004,6 +1004,8 @@ static void reconcile_domain_backup(struct domain *d)
 	}
 	if (d->life.actual == ACTUAL_OUTGOING || d->life.actual == ACTUAL_OUTGOING_HELD)
 		part_of(d)->leaves = true;
+	else if (!domain_job_is_active(d, JOB_MIGRATION) && !domain_job_is_active(d, JOB_CLEANUP))
+		part_of(d)->leaves = false; /* it has ended without a rollback */
 	admitted = !b && wanted && domain_job_may_begin(d, JOB_BACKUP, domain_io_error_message(d));
 	if ((d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED) || domain_has_inactive_disks(d) ||
 	    !d->qmp_ready || !domain_qmp(d))
@@ -1055,14 +1057,8 @@ void domain_backup_report_progress(const struct domain *d, Gantry__DomainReport 
 	pb_set_string(&p->note, "copies");
 }
 
-static void trust_migrated_bitmaps(struct domain *d)
-{
-	part_of(d)->leaves = false;
-}
-
 const struct domain_part domain_backup_part = {.size = sizeof(struct backup_part),
 					       .reconcile = reconcile_domain_backup,
 					       .reason = backup_status_reason,
 					       .report = report_backup_status,
-					       .on_qemu_replaced = trust_migrated_bitmaps,
 					       .forget = clear_domain_backup_state};

@@ -15,6 +15,7 @@
 #include "agent/daemon/domain/domain_run.h"
 #include "agent/daemon/domain/host_probe.h"
 #include "agent/daemon/domain/job_slot.h"
+#include "agent/daemon/guest/domain_io.h"
 #include "hypervisor/qemu/qemu_args.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -23,7 +24,7 @@
 #include "lib/pb/pb.h"
 #include "migrate/engine.h"
 
-#define BEGIN_TIMEOUT_MS 60000 /* for the job slot, and for the probe of the installed QEMU */
+#define BEGIN_TIMEOUT_MS 60000 /* for the job slot, the storage, and the probe of the installed QEMU */
 
 enum update_phase {
 	UPDATE_NONE,
@@ -203,6 +204,8 @@ static int check_update_can_begin(struct domain *d, struct err *err)
 		return err_set(err, ENOEXEC, "the installed QEMU is unusable: %s", d->host->accel_error);
 	if (probe == HOST_PROBE_PENDING)
 		return err_set(err, EAGAIN, "the installed QEMU is still being probed: try again");
+	if (domain_io_error_message(d))
+		return err_set(err, EAGAIN, "it is paused: %s", domain_io_error_message(d));
 	if (blocker != JOB_NONE)
 		return err_set(err, EAGAIN, "an earlier %s has not ended: check the domain's storage",
 			       job_kind_name(blocker));
@@ -258,15 +261,22 @@ static void accept_task(struct domain *d, const Gantry__Task *task)
 
 /* ---- the decision ---- */
 
-/* Without its migration the domain's life rolls the old QEMU back, once the successor has exited. */
+/* Without its migration the domain's life rolls the old QEMU back, once the successor has exited. That ends a QEMU
+ * which does not answer, as in an outage of its storage, so it is skipped if there is nothing to undo. */
 static void abort_update(struct domain *d)
 {
 	struct live_update *u = update_of(d);
+	bool needs_rollback = u->source && engine_source_needs_rollback(u->source);
 
+	if (u->phase == UPDATE_WAITING) {
+		u->phase = UPDATE_ENDED;
+		return;
+	}
 	free_engines(u);
-	if (u->phase == UPDATE_UNDECIDED)
-		kill_spare(d);
-	u->phase = u->phase == UPDATE_UNDECIDED ? UPDATE_RESUMING : UPDATE_ENDED;
+	kill_spare(d);
+	u->phase = UPDATE_RESUMING;
+	if (!needs_rollback)
+		domain_handle_event(d, (struct life_event){.kind = LIFE_OUTGOING_FAILED}, NULL);
 }
 
 /* The point of no return: the next agent continues the QEMU that the record names. */

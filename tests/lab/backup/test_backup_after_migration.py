@@ -93,6 +93,25 @@ def test_backup_stays_incremental_after_live_update(cluster):
     assert is_increment(backup(cluster), base)
 
 
+def test_backup_stays_incremental_after_live_update_whose_qemu_does_not_start(cluster):
+    host = cluster.domain("shop")["host"]
+    cluster.lab.exec(host, ["truncate", "-s1M", "/run/gone.iso"])
+    config = "name = 'desk'\ntype = 'hvm'\nmemory = 32\ngantry_live_update = 1\n"
+    config += f"disk = ['{POOL}/desk,qcow2,xvda,rw', '/run/gone.iso,raw,hdc,cdrom']\n"
+    cluster.put_file(host, "/run/desk.cfg", config)
+    cluster.ctl("vol", "create", f"{POOL}/desk", "8M", "--format", "qcow2")
+    subprocess.run(["qemu-io", "-c", "write 1M 4M", cluster.lab.store_path("desk.qcow2")], check=True)
+    cluster.ctl("create", "/run/desk.cfg", "--host", host, host=host)
+    cluster.ctl("backup", "create", "desk")
+    cluster.lab.exec(host, ["rm", "/run/gone.iso"])
+    assert "gone.iso" in cluster.ctl("live-update", "desk", "--in-place", check=False).stderr
+    for _ in range(2):
+        cluster.ctl("backup", "create", "desk")
+        made, base = cluster.json("backup", "list", "desk")[:2]
+        assert made["base_ms"] == base["time_ms"] and int(made["read_bytes"]) == 0
+    cluster.ctl("destroy", "desk")
+
+
 def test_backup_stays_incremental_after_storage_migration(cluster):
     cluster.ctl("vol", "move", f"{POOL}/shop", "own", timeout=300)
     moved = backup(cluster)
