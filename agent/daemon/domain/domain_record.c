@@ -12,6 +12,7 @@
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/credential.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
@@ -82,8 +83,7 @@ json_t *domain_record_encode_bytes(const uint8_t *bytes, size_t n)
 {
 	_cleanup_free_ char *digits = mem_alloc(2 * n + 1);
 
-	for (size_t i = 0; i < n; i++)
-		snprintf(digits + 2 * i, 3, "%02x", bytes[i]);
+	credential_bytes_to_hex(bytes, n, digits);
 	return json_string(digits);
 }
 

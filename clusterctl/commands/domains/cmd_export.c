@@ -159,6 +159,8 @@ static int build_qemu_arguments(struct invocation *inv, const Gantry__DomainSpec
 	for (size_t i = 0; i < spec->n_nics; i++)
 		nics[i].ifname =
 			spec->nics[i]->ifname[0] != '\0' ? str_dup(spec->nics[i]->ifname) : str_printf("tap%zu", i);
+	if (d && d->run)
+		d->run->shared_memory = false; /* only the agent can create that */
 	int rc = qemu_args_build(spec,
 				 &(struct qemu_args_host){
 					 .binary = conf.qemu_binary ? conf.qemu_binary : "qemu-system-x86_64",
