@@ -23,7 +23,7 @@ def test_200_updates_damage_and_leak_nothing():
         cluster.create_all(fence=False)
         with UpdatedGuest(cluster, "web", volume_format="raw") as guest:
             resources, pids, usages = guest.host_resources(), set(), []
-            update = f"clusterctl live-update web --in-place -q >&2 && cat {guest.run_dir}/pid"
+            update = f"clusterctl live-update web --in-place >&2 && cat {guest.run_dir}/pid"
             for _ in range(ROUNDS):
                 script = " && ".join([update] * UPDATES_PER_ROUND)
                 pids.update(lab.exec("hostA", ["sh", "-c", script], timeout=300).stdout.splitlines())
