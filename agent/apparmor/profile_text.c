@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "agent/apparmor/grants.h"
-#include "hypervisor/qemu/shared_memory.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/paths.h"
@@ -30,7 +29,8 @@ static const char common_rules[] =
 	"deny /proc/*/{cmdline,maps,mounts} r,\n"
 	/* Memory in huge pages is a file without a name, which AppArmor calls "/". */
 	"/ rw,\n"
-	"/" SHARED_MEMORY_FILE " rw,\n"
+	/* Shared memory, in a file system that is attached nowhere (hypervisor/qemu/shared_memory.c). */
+	"/gantry-ram rw,\n"
 	/* Until QEMU has become its user: for that, for taps, for disks of other owners, and for userfaultfd. */
 	"capability setuid setgid net_admin dac_override dac_read_search sys_ptrace,\n"
 	/* QEMU asks whether a block device is a SCSI one, and VFIO whether it may exceed the limit of locked memory. */

@@ -3,7 +3,7 @@
 agent_sources = [
   'domain/client.c', 'domain/domain.c', 'domain/domain_event.c', 'domain/domain_firmware.c',
   'domain/domain_launch.c', 'domain/domain_leases.c', 'domain/domain_ports.c', 'domain/domain_record.c',
-  'domain/domain_run.c', 'domain/domain_profile.c', 'domain/domain_nfs.c', 'domain/domain_memory.c',
+  'domain/domain_run.c', 'domain/domain_profile.c', 'domain/domain_nfs.c',
   'domain/domain_cdrom.c', 'domain/domain_resources.c', 'domain/domain_seed.c', 'domain/exit_record.c',
   'domain/domain_firewall.c', 'domain/domain_shares.c', 'domain/domain_tuning.c',
   'domain/domain_logs.c', 'domain/domain_xenstore.c', 'domain/xenstore_scan.c',

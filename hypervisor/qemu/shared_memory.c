@@ -14,6 +14,8 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 
+#define SHARED_MEMORY_FILE "gantry-ram" /* also in agent/apparmor/profile_text.c */
+
 /* A memfd gets transparent huge pages only by a setting of the whole host, which is off by default. A tmpfs has an
  * option of its own; this one is attached nowhere. */
 static int create_in_private_tmpfs(uint64_t bytes)

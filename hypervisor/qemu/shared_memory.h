@@ -7,9 +7,6 @@
 
 #include "lib/base/err.h"
 
-/* AppArmor calls the file "/" and this name. */
-#define SHARED_MEMORY_FILE "gantry-ram"
-
 struct shared_memory_id {
 	uint64_t device, inode;
 };

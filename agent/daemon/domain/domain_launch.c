@@ -14,7 +14,6 @@
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_firmware.h"
 #include "agent/daemon/domain/domain_hotplug.h"
-#include "agent/daemon/domain/domain_memory.h"
 #include "agent/daemon/domain/domain_profile.h"
 #include "agent/daemon/domain/domain_logs.h"
 #include "agent/daemon/domain/domain_run.h"
@@ -205,7 +204,7 @@ static int spawn_qemu(struct domain *d, struct err *err)
 		d->uid = choose_qemu_uid(d);
 	domain_resources_set_numa(d);
 	if (rc == 0)
-		rc = domain_memory_create(d, &memory, err);
+		rc = domain_run_create_memory(d, &memory, err);
 	if (rc == 0)
 		rc = domain_record_make_run_dir(d->uuid, d->uid, err);
 	if (rc == 0)

@@ -6,6 +6,7 @@
 
 #include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/domain_record.h"
+#include "hypervisor/qemu/qemu_args.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/cluster/guest/run_record.h"
@@ -96,4 +97,34 @@ void domain_run_report(struct domain *d, Gantry__DomainReport *r)
 bool domain_is_emulated(const struct domain *d)
 {
 	return strcmp(d->run->accel, "kvm") != 0;
+}
+
+/* ---- memory ---- */
+
+static bool wants_shared_memory(const struct domain *d)
+{
+	const Gantry__MigrationGoal *migration = host_find_migration_goal(d->host, d->uuid);
+
+	if (d->life.run.incoming)
+		return migration && migration->shared_memory;
+	return d->life.goal && d->life.goal->shared_memory;
+}
+
+int domain_run_create_memory(struct domain *d, int *ret_fd, struct err *err)
+{
+	uint64_t page = d->spec->huge_pages ? huge_page_bytes(d->spec->huge_pages) : 0;
+	int fd = -1;
+
+	d->run->shared_memory = wants_shared_memory(d);
+	if (d->run->shared_memory && (fd = shared_memory_create(d->run->ram_bytes, page, &d->memory_id, err)) < 0)
+		return err_prefix(err, fd, "domain '%s'", d->name);
+	*ret_fd = fd;
+	return 0;
+}
+
+struct sys_process_memory domain_run_memory_usage(const struct domain *d)
+{
+	if (!d->qemu)
+		return (struct sys_process_memory){0};
+	return sys_usage_process_memory(qemu_process_pid(d->qemu), d->run->shared_memory ? QEMU_MEMORY_FD : -1);
 }

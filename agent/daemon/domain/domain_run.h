@@ -3,6 +3,7 @@
 #pragma once
 
 #include "agent/daemon/domain/domain.h"
+#include "lib/base/sys_usage.h"
 
 /* Sets the record for the next QEMU of d->spec, and copies it. NULL: the goal has none, and the guest gets what this
  * host has. */
@@ -15,3 +16,9 @@ void domain_run_on_qmp_ready(struct domain *d, const struct qmp *qmp);
 /* Adds the accelerator and the QEMU of a running domain to its report, and what a new QEMU here would have. */
 void domain_run_report(struct domain *d, Gantry__DomainReport *r);
 bool domain_is_emulated(const struct domain *d);
+
+/* Decides by the goals whether the QEMU that starts next gets shared memory, and creates that. *ret_fd: the caller's;
+ * -1: the memory is private. Fails like shared_memory_create(). */
+int domain_run_create_memory(struct domain *d, int *ret_fd, struct err *err);
+/* Returns the memory that its QEMU has allocated; zeros without a QEMU. */
+struct sys_process_memory domain_run_memory_usage(const struct domain *d);

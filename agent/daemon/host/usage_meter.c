@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/client.h"
-#include "agent/daemon/domain/domain_memory.h"
+#include "agent/daemon/domain/domain_run.h"
 #include "lib/cluster/usage.h"
 #include "lib/base/clock.h"
 #include "lib/base/cpu_load.h"
@@ -93,7 +93,7 @@ static void sample_domain_usage(struct domain *d)
 		sys_usage_add_nic_traffic(PATH_SYS, *tap, &taps);
 	now.value[USAGE_CPUS] = d->spec->vcpus;
 	now.value[USAGE_MEMORY_MIB] = d->spec->memory_bytes >> 20;
-	now.value[USAGE_MEMORY_USED_MIB] = domain_memory_usage(d).resident_bytes >> 20;
+	now.value[USAGE_MEMORY_USED_MIB] = domain_run_memory_usage(d).resident_bytes >> 20;
 	now.value[USAGE_CPU_MS] = stat.cpu_ns / 1000000;
 	/* A tap receives what the guest sends. */
 	now.value[USAGE_RECEIVED_BYTES] = taps.sent_bytes;

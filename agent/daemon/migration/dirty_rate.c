@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/mman.h>
 
-#include "agent/daemon/domain/domain_memory.h"
+#include "agent/daemon/domain/domain_run.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "migrate/prediction.h"
@@ -67,7 +67,7 @@ static uint64_t guest_max_memory_bytes(const struct domain *d)
 
 uint64_t guest_resident_bytes(const struct domain *d)
 {
-	uint64_t memory = guest_max_memory_bytes(d), bytes = domain_memory_usage(d).data_bytes;
+	uint64_t memory = guest_max_memory_bytes(d), bytes = domain_run_memory_usage(d).data_bytes;
 
 	return bytes != 0 && bytes < memory ? bytes : memory;
 }
