@@ -15,7 +15,6 @@
 #include "agent/daemon/domain/domain_run.h"
 #include "agent/daemon/domain/host_probe.h"
 #include "agent/daemon/domain/job_slot.h"
-#include "agent/daemon/guest/domain_io.h"
 #include "hypervisor/qemu/qemu_args.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -199,13 +198,14 @@ static int check_update_can_begin(struct domain *d, struct err *err)
 {
 	enum job_kind blocker = domain_job_find_blocker(d, JOB_MIGRATION);
 	enum host_probe_state probe = host_probe_refresh(d->host);
+	const char *io_error = d->host->parts[PART_domain_io]->reason(d);
 
 	if (probe == HOST_PROBE_FAILED)
 		return err_set(err, ENOEXEC, "the installed QEMU is unusable: %s", d->host->accel_error);
 	if (probe == HOST_PROBE_PENDING)
 		return err_set(err, EAGAIN, "the installed QEMU is still being probed: try again");
-	if (domain_io_error_message(d))
-		return err_set(err, EAGAIN, "it is paused: %s", domain_io_error_message(d));
+	if (io_error)
+		return err_set(err, EAGAIN, "it is paused: %s", io_error);
 	if (blocker != JOB_NONE)
 		return err_set(err, EAGAIN, "an earlier %s has not ended: check the domain's storage",
 			       job_kind_name(blocker));

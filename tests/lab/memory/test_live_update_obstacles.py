@@ -21,7 +21,7 @@ def result_of(cluster, task_id):
     return wait_until("the task ends", lambda: (state := state_of(cluster, task_id)) != "running" and state, 90)
 
 
-def test_qemu_that_does_not_answer_survives_its_failed_update(cluster):
+def test_unresponsive_qemu_survives_its_failed_update(cluster):
     with UpdatedGuest(cluster, "hung") as guest:
         old = guest.only_qemu()
         guest.on_host(f"kill -STOP {old}")
