@@ -58,17 +58,15 @@ int shared_memory_create(uint64_t bytes, uint64_t huge_page_bytes, struct shared
 }
 
 /* QEMU is not trusted with the descriptor: nothing here opens the file, or waits for a server. */
-int shared_memory_open(pid_t qemu, struct shared_memory_id id, uint64_t *ret_allocated_bytes, struct err *err)
+int shared_memory_open(pid_t qemu, struct shared_memory_id id, struct err *err)
 {
 	_cleanup_free_ char *path = str_printf("/proc/%d/fd/%d", (int)qemu, QEMU_MEMORY_FD);
 	_cleanup_close_ int fd = open(path, O_PATH | O_CLOEXEC);
 	struct statx st;
 
-	if (fd < 0 || statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO | STATX_BLOCKS, &st) < 0)
+	if (fd < 0 || statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &st) < 0)
 		return err_set(err, errno, "its shared memory at %s: %s", path, strerror(errno));
 	if (makedev(st.stx_dev_major, st.stx_dev_minor) != id.device || st.stx_ino != id.inode)
 		return err_set(err, ESTALE, "%s is not the memory with which its QEMU was started", path);
-	if (ret_allocated_bytes)
-		*ret_allocated_bytes = st.stx_blocks * S_BLKSIZE;
 	return TAKE_FD(fd);
 }

@@ -16,5 +16,5 @@ struct shared_memory_id {
  * fsopen(2), memfd_create(2) or ftruncate(2). */
 int shared_memory_create(uint64_t bytes, uint64_t huge_page_bytes, struct shared_memory_id *ret, struct err *err);
 /* Returns an O_PATH descriptor of the memory that a QEMU has as QEMU_MEMORY_FD, which the caller owns.
- * ret_allocated_bytes may be NULL. -ESTALE: that is another file than `id`; -ENOENT: there is none. */
-int shared_memory_open(pid_t qemu, struct shared_memory_id id, uint64_t *ret_allocated_bytes, struct err *err);
+ * -ESTALE: that is another file than `id`; -ENOENT: there is none. */
+int shared_memory_open(pid_t qemu, struct shared_memory_id id, struct err *err);

@@ -122,9 +122,10 @@ void sys_usage_read_host_memory(uint64_t *ret_bytes, uint64_t *ret_used_bytes)
 static uint64_t allocated_bytes_of_open_file(pid_t pid, int fd)
 {
 	_cleanup_free_ char *path = str_printf("/proc/%d/fd/%d", (int)pid, fd);
-	struct stat st;
+	struct statx st;
 
-	return stat(path, &st) == 0 ? (uint64_t)st.st_blocks * S_BLKSIZE : 0;
+	/* The process chooses the file, so never wait for a server. */
+	return statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_BLOCKS, &st) == 0 ? st.stx_blocks * S_BLKSIZE : 0;
 }
 
 struct sys_process_memory sys_usage_process_memory(pid_t pid, int shared_fd)

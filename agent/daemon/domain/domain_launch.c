@@ -251,7 +251,7 @@ int domain_launch_successor(struct domain *d, const struct qemu_process_callback
 			    struct err *err)
 {
 	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid), *log_path = domain_logs_path(d, "qemu");
-	_cleanup_close_ int memory = shared_memory_open(qemu_process_pid(d->qemu), d->memory_id, NULL, err);
+	_cleanup_close_ int memory = shared_memory_open(qemu_process_pid(d->qemu), d->memory_id, err);
 	struct domain successor = domain_successor_view(d);
 	const char *prefix = QEMU_SUCCESSOR_PREFIX(successor.instance);
 	char **argv = NULL;

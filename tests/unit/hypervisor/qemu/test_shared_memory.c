@@ -1,6 +1,7 @@
 /* This process stands in for the QEMU that has the memory. */
 #include <errno.h>
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -30,10 +31,12 @@ static struct shared_memory_id inherit_new_memory(void)
 
 static uint64_t allocated_bytes(struct shared_memory_id id)
 {
-	uint64_t bytes = UINT64_MAX;
+	int fd = shared_memory_open(getpid(), id, NULL);
+	struct stat st;
 
-	assert_int_equal(close(shared_memory_open(getpid(), id, &bytes, NULL)), 0);
-	return bytes;
+	assert_int_equal(fstat(fd, &st), 0);
+	close(fd);
+	return (uint64_t)st.st_blocks * S_BLKSIZE;
 }
 
 static void test_memory_is_allocated_when_it_is_used(void **state)
@@ -57,9 +60,9 @@ static void test_other_file_in_its_place_is_refused(void **state)
 	struct shared_memory_id id = inherit_new_memory();
 
 	inherit_new_memory();
-	assert_int_equal(shared_memory_open(getpid(), id, NULL, NULL), -ESTALE);
+	assert_int_equal(shared_memory_open(getpid(), id, NULL), -ESTALE);
 	close(QEMU_MEMORY_FD);
-	assert_int_equal(shared_memory_open(getpid(), id, NULL, NULL), -ENOENT);
+	assert_int_equal(shared_memory_open(getpid(), id, NULL), -ENOENT);
 }
 
 int main(void)
