@@ -101,7 +101,7 @@ static void add_snapshot_usage(struct quota_amounts *sum, const Gantry__ClusterM
 		    (uuid && !model_str_equal(image->domain_uuid, uuid)))
 			continue;
 		add_amount(sum, QUOTA_SNAPSHOTS, !*image->snapshot);
-		add_amount(sum, QUOTA_STORAGE, image->memory_bytes);
+		add_amount(sum, QUOTA_STORAGE, larger(image->memory_bytes, image->size_bytes));
 	}
 }
 

@@ -103,6 +103,16 @@ static void test_revert_cannot_regain_what_was_given_back(void **state)
 	world_expect(f, "anna", "quota for vcpus", CREATE("new", UUID(5), ""));
 }
 
+static void test_image_larger_than_memory_counts_with_its_size(void **state)
+{
+	uint64_t before = used(QUOTA_STORAGE);
+
+	fixture_ok(f, MINE("snapshot_create", ", 'name': 'busy', 'memory': true"));
+	fixture_okf(f, "{'image_report': {'task_id': %u, 'host': 'hostA', 'ok': true, 'size_bytes': %u}}",
+		    (unsigned)model_domain(&f->m, "mine")->task_id, 150u << 20);
+	assert_int_equal(used(QUOTA_STORAGE), before + (150 << 20));
+}
+
 static void test_import_of_unknown_size_reserves_rest_of_quota(void **state)
 {
 	world_run(f, "root", SET_QUOTA("storage", MIB_256));
@@ -439,6 +449,7 @@ int main(void)
 		TEST(test_quota_never_refuses_failover_drain_or_backup_plan),
 		TEST(test_project_over_lowered_quota_can_shrink_and_restart),
 		TEST(test_revert_cannot_regain_what_was_given_back),
+		TEST(test_image_larger_than_memory_counts_with_its_size),
 		TEST(test_import_of_unknown_size_reserves_rest_of_quota),
 		TEST(test_project_without_quotas_gets_only_share_of_cluster_limits),
 		TEST(test_backups_of_deleted_domain_stay_with_its_project),
