@@ -14,6 +14,7 @@
 #include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/domain/domain_run.h"
+#include "agent/daemon/domain/job_slot.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cpu_mask.h"
@@ -322,7 +323,8 @@ static void reconcile_cgroup_and_pinning(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	const Gantry__DomainSpec *spec = goal && goal->generation == d->life.generation ? goal->spec : d->spec;
-	bool moving = d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED;
+	bool moving = (d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED) ||
+		      domain_job_is_active(d, JOB_SAVE);
 	uint64_t now = host_now_ms(d->host), index = d->host->goals ? d->host->goals->index : 0;
 
 	run_qemu_once_in_scope(d);
