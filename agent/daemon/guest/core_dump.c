@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/domain_call.h"
+#include "agent/daemon/guest/domain_save.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -27,6 +28,7 @@ struct core_file {
 	core_file_cb cb; /* NULL: no core is being written */
 	void *data;
 	struct domain_call *call;
+	bool ready; /* QEMU has the file, but not the command */
 };
 
 bool core_dump_is_in_progress(const struct domain *d)
@@ -137,21 +139,33 @@ static void core_dump_on_started(void *data, int rc, json_t *ret, const struct e
 		core_dump_finish(d, rc, err);
 }
 
-static void core_dump_on_fd_passed(void *data, int rc, json_t *ret, const struct err *err)
+/* QEMU refuses a dump while it migrates. The save of a guest that has ended fails, so the wait is short. */
+static void core_dump_start_if_ready(struct domain *d)
 {
-	struct domain *d = data;
+	struct core_file *core = d->parts[PART_core_file];
 	struct err lost;
+	int rc;
 
-	if (rc < 0) {
-		core_dump_finish(d, rc, err);
+	if (!core->ready || domain_save_is_streaming(d))
 		return;
-	}
+	core->ready = false;
 	/* Detached: QEMU still answers, and can be ended, during the minutes that this may take. */
 	rc = domain_qmp_execute(d, "dump-guest-memory",
 				json_pack("{s:b, s:s, s:b}", "paging", 0, "protocol", "fd:" CORE_FD, "detach", 1),
 				core_dump_on_started);
 	if (rc < 0)
 		core_dump_finish(d, rc, (err_set(&lost, -rc, "QEMU does not answer"), &lost));
+}
+
+static void core_dump_on_fd_passed(void *data, int rc, json_t *ret, const struct err *err)
+{
+	struct domain *d = data;
+	struct core_file *core = d->parts[PART_core_file];
+
+	if (rc < 0)
+		core_dump_finish(d, rc, err);
+	core->ready = core_dump_is_in_progress(d);
+	core_dump_start_if_ready(d);
 }
 
 int core_dump_write(struct domain *d, int fd, core_file_cb cb, void *data, struct err *err)
@@ -195,4 +209,5 @@ void core_dump_on_qemu_lost(struct domain *d, const char *why)
 
 const struct domain_part core_file_part = {
 	.size = sizeof(struct core_file),
+	.reconcile = core_dump_start_if_ready,
 	.events = (const struct qemu_event[]){{"DUMP_COMPLETED", on_core_dump_completed}, {0}}};

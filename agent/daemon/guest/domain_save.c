@@ -31,7 +31,7 @@
 #define SAVE_FD "gantry-save"
 #define QUERY_EVERY_MS 50
 #define DOWNTIME_LIMIT_MS 10 /* QEMU ends the pre-copy by itself if the rest takes no longer */
-#define PAUSE_MAX_MS 10000   /* of a live save */
+#define PAUSE_MAX_MS 10000   /* of a live save, before and again after the snapshot of the disks */
 #define PAUSE_REMEDY "try again when it is less busy, or pause it first ('clusterctl pause %s')"
 
 enum save_phase {
@@ -174,6 +174,7 @@ static void domain_save_run_steps(struct domain *d, const enum save_step *steps)
 		break;
 	case STEP_END:
 		s->phase = s->live && s->phase == SAVE_PREPARING ? SAVE_PRE_COPY : SAVE_COPYING;
+		s->paused_at_ms = host_now_ms(d->host);
 		fault_point(s->phase == SAVE_PRE_COPY ? "save.pre-copy" : "save.copy");
 		return;
 	}
@@ -482,7 +483,8 @@ static void domain_save_check_stall(struct domain *d)
 	}
 }
 
-/* The guest comes first. If it waits for space, the image may be what has filled its pool. */
+/* The guest comes first. If it waits for space, the image may be what has filled its pool. QEMU cannot
+ * interrupt the snapshot of the disks, so a failure there would not shorten the pause. */
 static void domain_save_check_guest(struct domain *d)
 {
 	const struct save *s = d->save;
@@ -492,7 +494,8 @@ static void domain_save_check_guest(struct domain *d)
 		return;
 	if (guest_fault(d))
 		err_set(&err, EIO, "%s", guest_fault(d));
-	else if (s->phase >= SAVE_PAUSING && host_now_ms(d->host) - s->paused_at_ms >= PAUSE_MAX_MS)
+	else if ((s->phase == SAVE_PAUSING || s->phase == SAVE_COPYING) &&
+		 host_now_ms(d->host) - s->paused_at_ms >= PAUSE_MAX_MS)
 		err_set(&err, ETIMEDOUT, "its storage has kept the guest paused for %d s: " PAUSE_REMEDY,
 			PAUSE_MAX_MS / 1000, d->name);
 	else
@@ -536,6 +539,11 @@ static void reconcile_domain_save(struct domain *d)
 	domain_save_check_stall(d);
 	domain_save_check_guest(d);
 	domain_save_query_status(d);
+}
+
+bool domain_save_is_streaming(const struct domain *d)
+{
+	return d->save && (d->save->phase < SAVE_DRAINING || d->save->phase == SAVE_UNDOING);
 }
 
 void domain_save_qemu_died(struct domain *d)

@@ -5,6 +5,7 @@ import time
 
 import pytest
 
+from lab.domains.test_lifecycle import typed
 from lab.guests import test_windows as windows
 from lab.storage.test_snapshots import CONTINUE, FAULT, is_sound, tick, writes_on
 from labkit.cluster import POOL, STORE, wait_until
@@ -12,6 +13,7 @@ from labkit.io_guest import shell
 
 HOME, OTHER = "hostA", "hostB"
 MIB = 1 << 20
+LAST_ROUND_MAX_S = 10
 
 
 @pytest.fixture(scope="module")
@@ -146,6 +148,42 @@ def test_new_agent_ends_switchover_of_snapshot_that_was_cancelled_meanwhile(clus
     cluster.lab.service(HOME, "kill", "gantry-agent")
     writes_on(cluster, guest)
     assert_unharmed(cluster, guest, before)
+
+
+def test_slow_snapshot_of_disks_does_not_fail_snapshot(cluster):
+    with bare_guest(cluster, "large", 8) as guest:
+        cluster.put_file(HOME, FAULT, "save.switchover=pause\n")
+        snapshot = cluster.start_ctl("snapshot", "create", guest, "one", "--memory", host=OTHER)
+        wait_fault_point(cluster)
+        time.sleep(LAST_ROUND_MAX_S + 0.5)
+        cluster.put_file(HOME, CONTINUE, "")
+        status = snapshot.wait(60)
+        cluster.lab.exec(HOME, ["rm", "-f", CONTINUE])
+        assert status == 0, snapshot.stderr.read()
+
+
+def test_guest_that_crashes_during_snapshot_leaves_its_core(cluster):
+    more = ["on_crash = 'coredump-destroy'"]
+    cluster.add_guest("sick", host=HOME, mb=16, volume_format="qcow2", more=more)
+    with slow_pool(cluster):
+        snapshot = begin(cluster, "snapshot", "create", "sick", "one", "--memory")
+        refused = cluster.ctl("dump-core", "sick", "/run/sick.core", check=False)
+        with typed(cluster, "sick", "crash"):
+            assert snapshot.wait(60) != 0
+    wait_until("it has ended", lambda: not cluster.domain("sick").get("host"), 60)
+    assert "its memory is in" in cluster.domain("sick")["reason"]
+    assert refused.returncode and "is being saved" in refused.stderr, refused.stderr
+
+
+def test_guest_that_is_reset_during_snapshot_reverts_to_its_new_boot(cluster):
+    with bare_guest(cluster, "reset", 32) as guest:
+        first = tick(cluster, guest)
+        with slow_pool(cluster):
+            snapshot = begin(cluster, "snapshot", "create", guest, "one", "--memory")
+            cluster.ctl("trigger", guest, "reset")
+            wait_until("it has booted again", lambda: tick(cluster, guest).boot != first.boot, 60)
+        assert snapshot.wait(120) == 0, snapshot.stderr.read()
+        assert_reverts(cluster, guest, "one", writes=False)
 
 
 def test_full_pool_fails_snapshot_and_not_guest(cluster):
