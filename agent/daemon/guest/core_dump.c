@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/domain_call.h"
-#include "agent/daemon/guest/domain_save.h"
+#include "agent/daemon/domain/job_slot.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -146,7 +146,7 @@ static void core_dump_start_if_ready(struct domain *d)
 	struct err lost;
 	int rc;
 
-	if (!core->ready || domain_save_is_streaming(d))
+	if (!core->ready || domain_job_is_active(d, JOB_SAVE))
 		return;
 	core->ready = false;
 	/* Detached: QEMU still answers, and can be ended, during the minutes that this may take. */

@@ -541,11 +541,6 @@ static void reconcile_domain_save(struct domain *d)
 	domain_save_query_status(d);
 }
 
-bool domain_save_is_streaming(const struct domain *d)
-{
-	return d->save && (d->save->phase < SAVE_DRAINING || d->save->phase == SAVE_UNDOING);
-}
-
 void domain_save_qemu_died(struct domain *d)
 {
 	struct save *s = d->save;

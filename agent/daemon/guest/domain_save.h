@@ -11,8 +11,6 @@
 
 #include "agent/daemon/domain/domain.h"
 
-/* Whether QEMU migrates into an image, is about to, or has not finished cancelling that. */
-bool domain_save_is_streaming(const struct domain *d);
 /* QEMU has ended. A complete image stays valid. */
 void domain_save_qemu_died(struct domain *d);
 /* Adds the saves and restores of all domains to the report. changing: includes the figures that differ each time. */

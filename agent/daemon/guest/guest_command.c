@@ -10,9 +10,9 @@
 
 #include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/domain/domain_logs.h"
+#include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/guest/console.h"
 #include "agent/daemon/guest/core_dump.h"
-#include "agent/daemon/guest/domain_save.h"
 #include "agent/daemon/guest/guest_exit.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -425,7 +425,7 @@ static int guest_command_check_allowed(const struct client *c, const struct doma
 				       ? "domain '%s' on host '%s' is just being moved (%s): wait for it"
 				       : "domain '%s' is busy on host '%s' (%s): try again",
 			       d->name, c->host->conf.name, reconcile_state_to_string(d->life.actual));
-	if (act->guest_command == GUEST_COMMAND(CORE) && domain_save_is_streaming(d))
+	if (act->guest_command == GUEST_COMMAND(CORE) && domain_job_is_active(d, JOB_SAVE))
 		return err_set(err, EAGAIN, "domain '%s': its memory is being saved: try again afterwards", d->name);
 	if (act->guest_command == GUEST_COMMAND(SCREENSHOT) && d->spec->n_displays == 0 &&
 	    d->spec->type != GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM)
