@@ -100,6 +100,7 @@ static struct active_lv **find_active_lv(struct pool_fs *fs, const char *name)
 	return at;
 }
 
+/* Marks the volume as used. Another thread may free the entry of a backing volume at once. */
 static struct active_lv *track_active_lv(struct pool_fs *fs, const char *name)
 {
 	struct active_lv **at, *h;
@@ -111,6 +112,7 @@ static struct active_lv *track_active_lv(struct pool_fs *fs, const char *name)
 		h = *at = mem_alloc(sizeof(*h));
 		h->name = str_dup(name);
 	}
+	h->unused = false;
 	pthread_mutex_unlock(&as_lvm_pool(fs)->held_lock);
 	return h;
 }
@@ -243,7 +245,7 @@ static int activate_lv_nonexclusive(struct pool_fs *fs, const char *name, unsign
 	int rc = set_lv_activation(fs, name, as_lvm_pool(fs)->scope.shared ? "-asy" : "-ay", within_ms, err);
 
 	if (rc == 0 && as_lvm_pool(fs)->scope.shared)
-		track_active_lv(fs, name)->unused = false;
+		track_active_lv(fs, name);
 	return rc;
 }
 
@@ -303,12 +305,13 @@ static int refresh_lv_if_extended(struct pool_fs *fs, const char *name, struct e
 	return qcow2_find_end_offset(fd, &end) && end <= size ? 0 : refresh_lv(fs, name, err);
 }
 
-/* One release serves all volumes. The other threads retry their activation meanwhile. */
+/* One release serves all volumes. The other threads wait for it, and do not use up their retries. */
 static void release_dead_hosts_once(struct lvm *l)
 {
-	if (pthread_mutex_trylock(&l->release_lock) != 0)
-		return;
-	sanlock_release_dead_hosts(l->group);
+	if (pthread_mutex_trylock(&l->release_lock) == 0)
+		sanlock_release_dead_hosts(l->group);
+	else
+		pthread_mutex_lock(&l->release_lock);
 	pthread_mutex_unlock(&l->release_lock);
 }
 
@@ -451,7 +454,7 @@ static int deactivate_unused_lvs(struct pool_fs *fs, struct err *err)
 		if (!v->active || !(v->ours || h) || (h && h->taken))
 			continue;
 		if (v->open)
-			track_active_lv(fs, v->name)->unused = false;
+			track_active_lv(fs, v->name);
 		else if (h && h->unused)
 			deactivate_and_untrack_lv(fs, v->name, NULL);
 		else
