@@ -30,7 +30,7 @@ struct pool_queue {
 	struct slot slots[POOL_QUEUE_THREADS];
 	bool in_callback; /* what the callbacks queue has to wait */
 	int broken_rc;	  /* not 0: a concurrent operation has failed so, and the next one opens the pool again */
-	uint64_t serial_until_ms;
+	uint64_t serial_until_ms; /* 0: additional connections work */
 };
 
 struct storage_op *storage__op_new(storage_work work, storage_after after, void *data)
@@ -109,7 +109,7 @@ static void insert_storage_op(struct pool_queue *q, struct storage_op **place, s
 {
 	op->next = *place;
 	*place = op;
-	q->n_waiting++;
+	q->n_waiting += !op->bounded;
 }
 
 /* After a timeout the operations that wait fail as well. */
@@ -158,6 +158,8 @@ static void on_storage_op_done(uv_work_t *work, int status)
 			q->broken_rc = 0;
 		else if (error_needs_reopen(op->rc))
 			q->broken_rc = op->rc;
+		else if (s != q->slots && s->started_ms >= q->serial_until_ms)
+			q->serial_until_ms = 0;
 		finish_storage_op(q, op);
 	}
 	start_waiting_storage_ops(q);
@@ -188,10 +190,13 @@ static struct slot *find_slot_for_op(struct pool_queue *q, const struct storage_
 }
 
 /* Only while no operation runs alone: it may change the connection. */
-static bool pool_allows_concurrency(const struct pool_queue *q)
+static bool pool_allows_concurrency(const struct pool_queue *q, const struct storage_op *op)
 {
 	const struct pool_fs *fs = q->slots[0].fs;
 
+	/* To be refused again may take until the timeout, which a paused guest must not wait for. */
+	if (q->serial_until_ms && op->turn == TURN_HURRIES)
+		return false;
 	return fs && fs->concurrency != POOL_SERIAL && !q->broken_rc && clock_monotonic_ms() >= q->serial_until_ms;
 }
 
@@ -200,13 +205,13 @@ static void start_waiting_storage_ops(struct pool_queue *q)
 	struct slot *s;
 
 	while (q->waiting && !q->in_callback && (s = find_slot_for_op(q, q->waiting))) {
-		s->alone = !q->waiting->concurrent || !pool_allows_concurrency(q);
+		s->alone = !q->waiting->concurrent || !pool_allows_concurrency(q, q->waiting);
 		if (s->alone && q->n_running > 0)
 			return;
 		s->op = q->waiting;
 		s->started_ms = clock_monotonic_ms();
 		q->waiting = s->op->next;
-		q->n_waiting--;
+		q->n_waiting -= !s->op->bounded;
 		q->n_running++;
 		pool_work_queue(q->loop, NULL, &s->work, run_storage_op_in_thread, on_storage_op_done);
 	}
@@ -216,7 +221,7 @@ int pool_queue_add(struct pool_queue *q, struct storage_op *op, struct err *err)
 {
 	struct storage_op **place = &q->waiting;
 
-	if (q->n_waiting >= LIMIT_POOL_QUEUE) {
+	if (!op->bounded && q->n_waiting >= LIMIT_POOL_QUEUE) {
 		storage_op_free(op);
 		return err_set(err, ETIMEDOUT, "pool '%s' does not answer: %d operations wait for it already",
 			       q->owner.pool->name, LIMIT_POOL_QUEUE);

@@ -30,6 +30,7 @@ struct storage_op {
 	char *text;	 /* the name of a file; freed with the op */
 	bool concurrent; /* it is one of those that enum pool_concurrency names, for the volume file `text`
 			    (NAME.FORMAT) */
+	bool bounded;	 /* its caller limits their number, so it does not count towards LIMIT_POOL_QUEUE */
 	int rc;
 	struct err err;
 };

@@ -264,6 +264,7 @@ static void on_lease_batch_op_done(struct storage_op *op)
 
 	if (op->rc < 0)
 		record_lease_batch_failure(s, one->item, op->rc, &op->err);
+	s->set->items[one->item].new_clients |= one->new_clients && op->rc < 0;
 	s->got_reply |= op->rc != -ETIMEDOUT;
 	/* A pool that does not answer is asked only once. */
 	while (op->rc == -ETIMEDOUT && s->at < s->end && s->set->items[s->at].pool == pool)
@@ -284,6 +285,7 @@ static void queue_lease_batch_op(struct batch *s, size_t item)
 	*one = (struct batch_op){s, item};
 	op->text = str_dup(s->set->items[item].file);
 	op->concurrent = s->work != renew_work;
+	op->bounded = s->pending > 0; /* a batch counts once */
 	if (s->work == renew_work) {
 		op->turn = TURN_CAN_WAIT;
 		one->new_clients = s->set->items[item].new_clients;

@@ -109,7 +109,7 @@ unit_tests = {
   'storage/test_ceph_capacity': [dep_storage, dep_jansson],
   'storage/test_ceph_clients': [dep_storage, dep_jansson],
   'storage/test_concurrent_leases': [dep_storage,
-    declare_dependency(link_args : '-Wl,--wrap=pool_fs_overwrite,--wrap=dir__open_pool')],
+    declare_dependency(link_args : '-Wl,--wrap=pool_fs_overwrite,--wrap=dir__open_pool,--wrap=clock_gettime')],
   'storage/test_device_files': [dep_storage],
   'lib/sandbox/test_sandbox': [dep_sandbox],
   'storage/test_image_sandbox': [dep_storage],

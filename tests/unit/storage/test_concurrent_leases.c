@@ -14,10 +14,20 @@ static atomic_uint arrived, expected; /* at the barrier */
 static atomic_uint opened;
 static atomic_bool in_helper, refuses_connections;
 static atomic_int results[DISKS]; /* of the next write to each lease */
+static atomic_uint skipped_s;
 static Gantry__DomainSpec *spec;
 
 __typeof__(pool_fs_overwrite) __real_pool_fs_overwrite, __wrap_pool_fs_overwrite;
 __typeof__(dir__open_pool) __real_dir__open_pool, __wrap_dir__open_pool;
+__typeof__(clock_gettime) __real_clock_gettime, __wrap_clock_gettime;
+
+int __wrap_clock_gettime(clockid_t clock, struct timespec *ret)
+{
+	int rc = __real_clock_gettime(clock, ret);
+
+	ret->tv_sec += skipped_s;
+	return rc;
+}
 
 int __wrap_pool_fs_overwrite(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *e)
 {
@@ -197,6 +207,19 @@ static void test_disks_beyond_the_thread_limit_wait(void **state)
 	storage_leases_abandon(a);
 }
 
+static void test_many_domains_release_more_leases_than_the_queue_limit(void **state)
+{
+	struct storage_lease_set *sets[LIMIT_POOL_QUEUE / LIMIT_DOMAIN_DISKS + 1];
+
+	add_disks("one", LIMIT_DOMAIN_DISKS);
+	for (size_t i = 0; i < ARRAY_SIZE(sets); i++)
+		sets[i] = acquire(host_a, 1, NULL, 0);
+	for (size_t i = 1; i < ARRAY_SIZE(sets); i++)
+		storage_leases_release(sets[i], NULL, NULL);
+	storage_leases_release(sets[0], on_reply, new_reply());
+	assert_reply(0);
+}
+
 static void test_operations_on_one_volume_never_overlap(void **state)
 {
 	struct storage_lease_set *a;
@@ -221,6 +244,24 @@ static void test_refused_additional_connection_fails_no_lease(void **state)
 	refuses_connections = false;
 	assert_true(opened > 0);
 	assert_all_leases("held by hostA");
+}
+
+static void test_refused_connection_is_tried_again_only_outside_the_pause(void **state)
+{
+	struct storage_lease_set *a;
+
+	test_refused_additional_connection_fails_no_lease(state);
+	a = acquire(host_a, 1, NULL, 0);
+	skipped_s += 120;
+	opened = 0;
+	storage_leases_hand_over(a, "hostB", 2, on_reply, new_reply());
+	assert_reply(0);
+	assert_int_equal(opened, 0);
+	storage_leases_share_for_migration(a);
+	set_barrier(DISKS);
+	storage_leases_reacquire(a, on_reply, new_reply());
+	assert_reply(0);
+	storage_leases_abandon(a);
 }
 
 static void test_destination_opens_no_connection_while_guest_is_paused(void **state)
@@ -289,8 +330,10 @@ int main(void)
 		WITH("directory", test_lost_lease_outranks_other_failures),
 		WITH("directory", test_partly_failed_hand_over_is_taken_back_with_new_connection),
 		WITH("directory", test_disks_beyond_the_thread_limit_wait),
+		WITH("directory", test_many_domains_release_more_leases_than_the_queue_limit),
 		WITH("directory", test_operations_on_one_volume_never_overlap),
 		WITH("helper", test_refused_additional_connection_fails_no_lease),
+		WITH("helper", test_refused_connection_is_tried_again_only_outside_the_pause),
 		WITH("helper", test_destination_opens_no_connection_while_guest_is_paused),
 	};
 
