@@ -5,7 +5,7 @@ lib_storage_lease = static_library('storage_lease', storage_lease_sources,
 dep_storage_lease = declare_dependency(link_with : lib_storage_lease, dependencies : [dep_cluster, dep_isal])
 lib_storage = static_library('storage',
   ['drivers/drivers.c', 'drivers/files.c', 'drivers/file_facts.c', 'drivers/dir.c', 'drivers/nfs.c',
-  'drivers/nfs_server.c', 'drivers/nfs_handle_cache.c', 'drivers/nfs_mount.c', 'drivers/dir_process.c',
+  'drivers/nfs_server.c', 'drivers/nfs_leases.c', 'drivers/nfs_mount.c', 'drivers/dir_process.c',
   'pool_modes.c', 'pool_queue.c', 'pool_work.c', 'drivers/lvm.c', 'drivers/lvm_command.c',
   'drivers/device_files.c', 'drivers/device_facts.c', 'drivers/san.c', 'drivers/sanlock.c',
   'drivers/lvm_lockspace.c', 'drivers/ceph.c', 'drivers/ceph_records.c', 'drivers/ceph_clients.c',

@@ -7,6 +7,7 @@
 
 #include "lib/base/cleanup.h"
 #include "storage/drivers/drivers_internal.h"
+#include "storage/drivers/nfs_leases.h"
 #include "storage/drivers/nfs_server.h"
 
 #define NFS_READ_CHUNK 65536
@@ -78,49 +79,6 @@ static void copy_nfs_read_result(struct nfs_call *c, void *data)
 	buf_append(c->into, data, (size_t)c->status);
 }
 
-/* A file that stays open costs nothing, neither here nor on the server (NFSv3 has no open files). */
-static void evict_nfs_file_handle(struct nfs_server *n, const char *path)
-{
-	struct nfsfh *fh = nfs_handle_cache_take(&n->kept, path);
-
-	if (fh)
-		nfs_close_async(n->ctx, fh, nfs_call_done, NULL);
-}
-
-static int cache_nfs_file_handle(struct nfs_server *n, const char *path)
-{
-	struct nfsfh *last = nfs_handle_cache_put(&n->kept, path, n->fh);
-
-	n->fh = NULL;
-	if (last)
-		nfs_close_async(n->ctx, last, nfs_call_done, NULL);
-	return 0;
-}
-
-/* Uses the file handle of the last operation, if there is one. If another host has removed that file since, it is
- * opened again by its name. */
-static int with_cached_nfs_handle(struct nfs_server *n, struct file_args *a, int flags,
-				  int (*act)(struct nfs_server *n, struct file_args *a, struct err *err),
-				  struct err *err)
-{
-	int rc = -ESTALE;
-
-	n->fh = nfs_handle_cache_take(&n->kept, a->path);
-	n->may_be_gone = n->fh != NULL;
-	if (n->fh)
-		rc = act(n, a, err);
-	n->may_be_gone = false;
-	if (rc == 0)
-		return cache_nfs_file_handle(n, a->path);
-	if (rc == -ESTALE) {
-		close_nfs_file(n, rc, err);
-		rc = open_nfs_file(n, a->path, flags, err);
-		if (rc == 0)
-			rc = act(n, a, err);
-	}
-	return rc == 0 && flags != O_RDONLY ? cache_nfs_file_handle(n, a->path) : close_nfs_file(n, rc, err);
-}
-
 static int read_nfs_file(struct nfs_server *n, struct file_args *a, struct err *err)
 {
 	struct buf got = {0};
@@ -143,25 +101,37 @@ static int read_nfs_file(struct nfs_server *n, struct file_args *a, struct err *
 
 static int try_nfs_read(struct nfs_server *n, void *data, struct err *err)
 {
-	return with_cached_nfs_handle(n, data, O_RDONLY, read_nfs_file, err);
+	struct file_args *a = data;
+	int rc = nfs_leases_read(n, a->path, a->len, a->into, err);
+
+	if (rc != -ENOTSUP)
+		return rc;
+	return close_nfs_file(n, open_nfs_file(n, a->path, O_RDONLY, err) ?: read_nfs_file(n, a, err), err);
+}
+
+static int try_nfs_overwrite(struct nfs_server *n, void *data, struct err *err)
+{
+	struct file_args *a = data;
+	int rc = nfs_leases_write(n, a->path, a->data, a->len, err);
+
+	if (rc != -ENOTSUP)
+		return rc;
+	nfs_leases_forget(n);
+	return close_nfs_file(n, open_nfs_file(n, a->path, O_RDWR | O_SYNC, err) ?: write_nfs_file(n, a, err), err);
 }
 
 static int try_nfs_create(struct nfs_server *n, void *data, struct err *err)
 {
 	struct file_args *a = data;
 	struct nfs_call c = {.take = nfs_call_store_pointer, .into = &n->fh};
-	int rc = nfs_server_wait_for_call(
+	int rc = nfs_leases_create(n, a->path, err);
+
+	if (rc != -ENOTSUP)
+		return rc < 0 ? rc : try_nfs_overwrite(n, a, err);
+	rc = nfs_server_wait_for_call(
 		n, &c, nfs_create_async(n->ctx, a->path, O_EXCL | O_RDWR | O_SYNC, 0600, nfs_call_done, &c), "create",
 		err);
-
-	if (rc == 0)
-		rc = write_nfs_file(n, a, err);
-	return rc == 0 && a->len ? cache_nfs_file_handle(n, a->path) : close_nfs_file(n, rc, err);
-}
-
-static int try_nfs_overwrite(struct nfs_server *n, void *data, struct err *err)
-{
-	return with_cached_nfs_handle(n, data, O_RDWR | O_SYNC, write_nfs_file, err);
+	return close_nfs_file(n, rc ?: write_nfs_file(n, a, err), err);
 }
 
 static int try_nfs_fsync(struct nfs_server *n, void *data, struct err *err)
@@ -180,7 +150,7 @@ static int try_nfs_unlink(struct nfs_server *n, void *data, struct err *err)
 	struct file_args *a = data;
 	struct nfs_call c = {0};
 
-	evict_nfs_file_handle(n, a->path);
+	nfs_leases_forget(n);
 	return nfs_server_wait_for_call(n, &c, nfs_unlink_async(n->ctx, a->path, nfs_call_done, &c), "remove", err);
 }
 
@@ -306,38 +276,42 @@ static int nfs_fs_clear_mode(struct pool_fs *fs, const char *name, unsigned bits
 	return run_nfs_file_operation(fs, try_nfs_clear_mode, name, &(struct file_args){.mode_bits = bits}, err);
 }
 
-struct list_args {
-	const char *path;
-	int (*add)(void *data, const char *name);
-	void *data;
-};
-
-/* add() is called only after the whole directory was read, so a retry cannot report a name twice. */
+/* Appends names only after the whole directory was read, so a retry cannot report one twice. */
 static int try_nfs_list_directory(struct nfs_server *n, void *data, struct err *err)
 {
-	struct list_args *a = data;
+	struct file_args *a = data;
 	struct nfsdir *dir = NULL;
 	struct nfs_call c = {.take = nfs_call_store_pointer, .into = &dir};
-	int rc = nfs_server_wait_for_call(n, &c, nfs_opendir_async(n->ctx, a->path, nfs_call_done, &c),
-					  "read the directory", err);
+	int rc = nfs_leases_list(n, a->path, a->into, err);
 
+	if (rc != -ENOTSUP)
+		return rc;
+	rc = nfs_server_wait_for_call(n, &c, nfs_opendir_async(n->ctx, a->path, nfs_call_done, &c),
+				      "read the directory", err);
 	if (rc < 0)
 		return rc;
-	for (struct nfsdirent *e = nfs_readdir(n->ctx, dir); e && rc == 0; e = nfs_readdir(n->ctx, dir)) {
-		if (strcmp(e->name, ".") != 0 && strcmp(e->name, "..") != 0)
-			rc = a->add(a->data, e->name);
-	}
+	for (struct nfsdirent *e; (e = nfs_readdir(n->ctx, dir));)
+		buf_append(a->into, e->name, strlen(e->name) + 1);
 	nfs_closedir(n->ctx, dir);
-	return rc;
+	return 0;
 }
 
 static int nfs_fs_list(struct pool_fs *fs, const char *directory, int (*add)(void *data, const char *name), void *data,
 		       struct err *err)
 {
-	_cleanup_free_ char *path = str_printf("/%s", directory);
+	struct buf names = {0};
+	int rc =
+		run_nfs_file_operation(fs, try_nfs_list_directory, directory, &(struct file_args){.into = &names}, err);
 
-	return nfs_server_run_with_retry(get_pool_nfs_server(fs), try_nfs_list_directory,
-					 &(struct list_args){.path = path, .add = add, .data = data}, err);
+	for (size_t at = 0; rc == 0 && at < names.len;) {
+		const char *name = (char *)names.data + at;
+
+		if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0)
+			rc = add(data, name);
+		at += strlen(name) + 1;
+	}
+	buf_free(&names);
+	return rc;
 }
 
 static void copy_nfs_statvfs_result(struct nfs_call *c, void *data)
@@ -377,8 +351,7 @@ static int try_nfs_rename(struct nfs_server *n, void *data, struct err *err)
 	uint64_t size;
 	int rc;
 
-	evict_nfs_file_handle(n, a->from);
-	evict_nfs_file_handle(n, a->to);
+	nfs_leases_forget(n);
 	rc = nfs_server_wait_for_call(n, &c, nfs_rename_async(n->ctx, a->from, a->to, nfs_call_done, &c), "rename",
 				      err);
 
@@ -503,6 +476,7 @@ static void nfs_fs_close(struct pool_fs *fs)
 	struct nfs_server *n = get_pool_nfs_server(fs);
 
 	nfs_server_close(n);
+	nfs_leases_forget(n);
 	free(n->address);
 	free(n->export);
 	free(fs);
@@ -531,9 +505,9 @@ static const struct pool_fs_ops nfs_ops = {
 	.stream_close = nfs_fs_stream_close,
 };
 
-static int try_nfs_noop(struct nfs_server *n, void *args, struct err *err)
+static int try_nfs_open_root(struct nfs_server *n, void *args, struct err *err)
 {
-	return 0;
+	return nfs_leases_open_root(n, err) == -EAGAIN ? -EAGAIN : 0;
 }
 
 int nfs__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
@@ -557,7 +531,7 @@ int nfs__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *e
 	n->fs.concurrency = POOL_PER_THREAD;
 	n->server.address = str_printf("%.*s", (int)(slash - address), address);
 	n->server.export = str_dup(slash);
-	rc = nfs_server_run_with_retry(&n->server, try_nfs_noop, NULL, err);
+	rc = nfs_server_run_with_retry(&n->server, try_nfs_open_root, NULL, err);
 	if (rc < 0) {
 		nfs_fs_close(&n->fs);
 		return rc;

@@ -39,9 +39,11 @@ void nfs_server_close(struct nfs_server *n)
 		return;
 	/* Calls refer to the open file, so they are cancelled first. */
 	rpc_disconnect(nfs_get_rpc_context(n->ctx), "given up");
-	for (struct nfsfh *fh = n->fh; fh || (fh = nfs_handle_cache_take(&n->kept, NULL)); fh = NULL)
-		nfs_close_async(n->ctx, fh, nfs_call_done, NULL);
-	n->fh = NULL;
+	if (n->fh)
+		nfs_close_async(n->ctx, n->fh, nfs_call_done, NULL);
+	if (n->root)
+		nfs_close_async(n->ctx, n->root, nfs_call_done, NULL);
+	n->fh = n->root = NULL;
 	nfs_destroy_context(n->ctx);
 	n->ctx = NULL;
 }
@@ -78,7 +80,7 @@ int nfs_server_wait_for_call(struct nfs_server *n, struct nfs_call *c, int queue
 	}
 	if (c->status >= 0)
 		return 0;
-	if (is_nfs_connection_error(c->status) && !(c->status == -ESTALE && n->may_be_gone))
+	if (is_nfs_connection_error(c->status))
 		return drop_nfs_connection(n, what, err);
 	return err_set(err, -c->status, "cannot %s: %s", what, strerror(-c->status));
 }

@@ -9,15 +9,16 @@
 #include <stdint.h>
 
 #include "lib/base/err.h"
-#include "storage/drivers/nfs_handle_cache.h"
 
 struct nfs_server {
 	char *address, *export;	 /* owned */
 	struct nfs_context *ctx; /* NULL: not connected */
 	struct nfsfh *fh;	 /* the file of the current operation */
-	struct nfs_kept kept;	 /* files that stay open */
-	bool may_be_gone;	 /* fh was opened by an earlier operation: if the server does not know it, the file was
-				    removed, and the connection is fine */
+	/* For nfs_leases.c: */
+	struct nfsfh *root;	    /* NULL: not open */
+	struct nfs_handle *handles; /* of the last lease's directory and records */
+	bool just_created;	    /* a claim, whose directory is listed next */
+
 	int64_t deadline_ms;
 	char *stream; /* path of the stream that is open as fh, to open it again after the connection was lost */
 	int stream_flags;

@@ -115,7 +115,7 @@ unit_tests = {
   'storage/test_image_sandbox': [dep_storage],
   'storage/test_lease': [dep_storage],
   'storage/test_lease_model': [dep_storage],
-  'storage/test_nfs_handle_cache': [dep_storage],
+  'storage/test_nfs_leases': [dep_storage],
   'storage/test_pool_fs': [dep_storage, dep_mem_pool],
   'storage/test_pool_mark': [dep_storage],
   'storage/test_sanlock': [dep_storage, declare_dependency(link_args : '-Wl,--wrap=command_run_blocking')],
@@ -274,9 +274,9 @@ unit_tests = {
   'hypervisor/xenstore/test_xenstore_core': [dep_xenstore_core],
 }
 
-# Lab tests run these, with a Ceph cluster, an NFS server or another kernel. test_ceph can do nothing without.
+# Lab tests run these, with a Ceph cluster, an NFS server or another kernel. Two can do nothing without.
 in_the_lab = ['test_ceph', 'test_numa', 'test_pool_fs', 'test_port_filter', 'test_resources', 'test_storage_async',
-  'test_concurrent_leases']
+  'test_concurrent_leases', 'test_nfs_leases']
 # These need a CPU to themselves: both ends of their TLS connections must keep the product's timeouts.
 alone = ['test_rpc_links', 'test_rpc_tls']
 foreach path, deps : unit_tests
@@ -286,7 +286,7 @@ foreach path, deps : unit_tests
   if name in in_the_lab
     lab_tools += program
   endif
-  if name != 'test_ceph'
+  if name not in ['test_ceph', 'test_nfs_leases']
     unit_programs += program
     test(name, program, suite : 'unit', timeout : 300,
       depends : sandbox_programs + (name == 'test_replica' ? [gantry_replica] : []),

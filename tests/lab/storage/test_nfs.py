@@ -41,3 +41,7 @@ def test_storage_async_unit_tests_pass_against_real_nfs_server(lab):
 
 def test_leases_are_written_concurrently_on_real_nfs_server(lab):
     assert_passes(start(lab, "test_concurrent_leases"))
+
+
+def test_leases_take_few_requests_and_use_no_outdated_handle(lab):
+    assert_passes(start(lab, "test_nfs_leases"))
