@@ -121,7 +121,7 @@ def test_tpm_keeps_and_stores_its_state_after_live_updates(cluster):
         cluster.ctl("live-update", "live", "--in-place")
     wait_until("one swtpm is left", lambda: len(helpers(cluster, "hostA")) == processes, 30)
     written = newest(path.read_bytes())[0]
-    cluster.ctl("reset", "live")
+    cluster.ctl("trigger", "live", "reset")
     wait_written(cluster, "live", after=written)
     cluster.ctl("destroy", "live")
     assert first and identity(path, key) == first
