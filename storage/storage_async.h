@@ -100,6 +100,10 @@ int storage_activate_volumes(struct storage *st, const Gantry__DomainSpec *spec,
  * storage_activate_volumes(). */
 int storage_activate_incoming_volumes(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb, void *data,
 				      struct err *err);
+/* The part of that which a second QEMU on the same host needs, in a live update: qcow2 files that it opens with libnfs
+ * get their largest length. cb gets the errors of storage_activate_volumes(). */
+void storage_prepare_volumes_for_successor(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb,
+					   void *data);
 /* Returns what QEMU opens for the disk. -ENOENT: the pool is unknown; -EINVAL: the volume's name is invalid; -ENOTSUP:
  * its format is neither raw nor qcow2, or a script provides the disk. Owner: caller. */
 int storage_disk_uri(struct storage *st, const Gantry__Disk *disk, char **ret, struct err *err);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/cleanup.h"
 #include "lib/cluster/firmware_store.h"
 #include "lib/base/buf.h"
 #include "lib/cluster/pool_kind.h"
@@ -205,6 +206,22 @@ int storage_activate_incoming_volumes(struct storage *st, const Gantry__DomainSp
 				      struct err *err)
 {
 	return activate_domain_volumes(st, spec, true, cb, data);
+}
+
+void storage_prepare_volumes_for_successor(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb,
+					   void *data)
+{
+	_cleanup_free_ Gantry__Disk **disks = mem_alloc((spec->n_disks + 1) * sizeof(*disks));
+	Gantry__DomainSpec with_libnfs = GANTRY__DOMAIN_SPEC__INIT;
+
+	with_libnfs.disks = disks;
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		const Gantry__Pool *pool = storage_find_pool(st, spec->disks[i]->pool);
+
+		if (pool && pool_driver_is_libnfs(pool))
+			disks[with_libnfs.n_disks++] = spec->disks[i];
+	}
+	activate_domain_volumes(st, &with_libnfs, true, cb, data);
 }
 
 /* ---- created, changed and deleted ---- */

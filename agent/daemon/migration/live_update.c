@@ -178,7 +178,7 @@ static void kill_spare(struct domain *d)
 
 /* ---- the beginning ---- */
 
-static void on_profile_loaded(void *data, int rc, const struct err *err)
+static void launch_successor(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 	struct live_update *u = update_of(d);
@@ -191,6 +191,17 @@ static void on_profile_loaded(void *data, int rc, const struct err *err)
 	else if (domain_launch_successor(d, &spare_callbacks, &u->spare, &local) < 0)
 		fail_update(d, local.text);
 	fault_point("live-update.launched");
+}
+
+static void on_profile_loaded(void *data, int rc, const struct err *err)
+{
+	struct domain *d = data;
+
+	if (rc < 0 || update_of(d)->phase != UPDATE_UNDECIDED)
+		launch_successor(d, rc, err);
+	else
+		storage_prepare_volumes_for_successor(d->host->storage, d->spec, domain_call_run_callback,
+						      domain_call_new_async(d, JOB_NONE, launch_successor));
 }
 
 /* -EAGAIN: it may be possible later. */

@@ -5,9 +5,11 @@ import subprocess
 
 import pytest
 
+from lab.migration.test_migration_matrix import CONTINUE, arm, was_hit
 from lab.support.updated_guest import UpdatedGuest
 from labkit.cluster import POOL, console_talk, wait_until
 
+RECORDS_PER_CLUSTER = 128
 VNC_GREETING = "import socket; print(socket.create_connection(('127.0.0.1', 5907), 5).recv(3).decode())"
 
 
@@ -30,6 +32,20 @@ def test_guest_continues_in_new_qemu_on_the_same_memory(cluster, guest):
     assert 0 < int(cluster.json("task", "list")[-1]["figures"]["transferred_bytes"]) < 4 << 20
     assert [guest.domain()[key] for key in ("host", "generation")] == [before["host"], before["generation"]]
     assert guest.on_host(f"ps -o uid= -p {guest.only_qemu()}") != ["0"]
+
+
+def test_new_qemu_reads_clusters_that_were_allocated_after_its_start(cluster):
+    """QEMU's NFS client learns the length of a file only when it opens it."""
+    with UpdatedGuest(cluster, "grows", extra="gw.disk_ms=15") as guest:
+        arm(cluster, "hostA", "migrate.destination.reservation", "pause")
+        update = cluster.start_ctl("live-update", "grows", "--in-place")
+        wait_until("the new QEMU has opened the image", lambda: was_hit(cluster, "hostA"), 30)
+        wanted = guest.observer.wait_tick(guest.address).disk_records + RECORDS_PER_CLUSTER
+        wait_until("the image grows", lambda: guest.observer.wait_tick(guest.address).disk_records > wanted, 30)
+        cluster.put_file("hostA", CONTINUE, "")
+        assert update.wait(90) == 0, update.stderr.read()
+        cluster.lab.exec("hostA", ["rm", "-f", CONTINUE])
+        guest.assert_intact()
 
 
 def test_open_console_stays_connected(cluster, guest):

@@ -21,7 +21,7 @@ def test_200_updates_damage_and_leak_nothing():
     with make_lab("endurance", hosts=1) as lab:
         cluster = Cluster(lab)
         cluster.create_all(fence=False)
-        with UpdatedGuest(cluster, "web", volume_format="raw") as guest:
+        with UpdatedGuest(cluster, "web") as guest:
             resources, pids, usages = guest.host_resources(), set(), []
             update = f"clusterctl live-update web --in-place >&2 && cat {guest.run_dir}/pid"
             for _ in range(ROUNDS):
@@ -33,5 +33,6 @@ def test_200_updates_damage_and_leak_nothing():
             assert len(pids) == ROUNDS * UPDATES_PER_ROUND and guest.host_resources() == resources
             wait_until("no more descriptors than at first", lambda: usage(guest)[0] <= usages[0][0], 30)
             assert usages[-1][1] - usages[1][1] < 512
+        subprocess.run(["qemu-img", "convert", lab.store_path("web.qcow2"), lab.store_path("web.raw")], check=True)
         disklog = Path(__file__).parent.parent / "support/guest/disklog"
         assert subprocess.check_output([disklog, lab.store_path("web.raw")], text=True).startswith("ok")

@@ -23,11 +23,11 @@ for count in itertools.count():
 
 
 class UpdatedGuest:
-    def __init__(self, cluster, name, host="hostA", more=(), **config):
+    def __init__(self, cluster, name, host="hostA", more=(), extra="", **config):
         self.cluster, self.name, self.observer = cluster, name, cluster.lab.observer
         config = {"mb": 16, "rate": 2, "volume_format": "qcow2", **config}
         more = ["gantry_live_update = 1", *more]
-        self.address = cluster.add_guest(name, host=host, extra=f"gw.listen={PORT}", more=more, **config)
+        self.address = cluster.add_guest(name, host=host, extra=f"gw.listen={PORT} {extra}", more=more, **config)
         self.checked = self.observer.last_tick(self.address)
         self.run_dir = f"/run/gantry/domains/{self.domain()['spec']['uuid']}"
         cluster.console(name, "status", "STATUS")
@@ -68,7 +68,7 @@ class UpdatedGuest:
 
         def has_written():
             tick = self.observer.wait_tick(self.address, since=time.monotonic())
-            return tick and tick.disk_records > now.disk_records
+            return tick and (tick.disk_records > now.disk_records or tick.disk_errors)
 
         wait_until("it writes to its disk", has_written, 30)
         assert "VERIFY ok" in self.cluster.console(self.name, "verify", "VERIFY")
