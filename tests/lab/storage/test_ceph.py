@@ -136,6 +136,17 @@ def test_migration_on_ceph_blocklists_no_client(cluster, ceph):
     assert ceph.refused() == before
 
 
+def test_live_update_on_ceph_blocklists_no_client(cluster, ceph):
+    cluster.ctl("edit", "shop", "gantry_live_update=1")
+    cluster.ctl("migrate", "shop", other_host(cluster))  # to shared memory
+    cluster.ctl("edit", "shop", "gantry_live_update=default")
+    watch, before = CephWatch(cluster), ceph.refused()
+    cluster.ctl("live-update", "shop", "--in-place")
+    writes_on(cluster)
+    watch.check()
+    assert ceph.refused() == before
+
+
 def test_hosts_learn_the_addresses_of_ceph_daemons(cluster, ceph):
     """To keep guests from them."""
     learnt = lambda: cluster.lab.exec("hostA", ["cat", "/run/gantry/infrastructure"], check=False).stdout  # noqa: E731
@@ -176,6 +187,8 @@ def test_failover_blocklists_the_client_of_each_disk(cluster, ceph):
     cluster.ctl("undefine", "wide")
     del cluster.guests["wide"]
     cluster.switch_on(home)
+    for number in range(DISKS):
+        cluster.ctl("vol", "delete", f"{POOL}/wide{number}")
 
 
 def test_rbd_driver_unit_tests_pass_against_real_ceph(cluster, ceph):
