@@ -126,6 +126,8 @@ struct volume_locks {
 	/* A migration ends: the destination may take the lock. The guest is paused meanwhile. NULL: not needed, as the
 	 * destination shares the lock. */
 	int (*hand_over)(struct pool_fs *fs, const struct volume_lock *l, struct err *err);
+	/* A live update has killed the QEMU that used the volume, and its successor has not begun to. NULL: nothing. */
+	int (*pass_to_successor)(struct pool_fs *fs, const struct volume_lock *l, struct err *err);
 	int (*release)(struct pool_fs *fs, const struct volume_lock *l, struct err *err);
 	/* Releases only what is this host's: the domain runs elsewhere now, or the agent stops. */
 	int (*drop)(struct pool_fs *fs, const struct volume_lock *l, struct err *err);
@@ -160,8 +162,8 @@ const struct pool_driver *pool_driver(const Gantry__Pool *pool);
 /* Tells the drivers of the hosts in goals that have just arrived. Does not block. */
 void pool_drivers_set_dead_hosts(const Gantry__AgentGoals *goals);
 
-/* How activate(), take(), share(), hand_over(), release() and drop() can run for different volumes at the same time.
- * Nothing else runs beside them. */
+/* How activate(), take(), share(), hand_over(), pass_to_successor(), release() and drop() can run for different volumes
+ * at the same time. Nothing else runs beside them. */
 enum pool_concurrency {
 	POOL_SERIAL,	  /* not at all, or not yet */
 	POOL_THREAD_SAFE, /* the threads share the open pool */

@@ -76,6 +76,9 @@ int storage_leases_remove_nvram(struct storage_lease_set *ls, const char *pool, 
 void storage_leases_set_lost_callback(struct storage_lease_set *ls, storage_cb cb, void *data);
 /* QEMU has opened the disks, and the guest begins to run: locks that have to know its connections look at once. */
 void storage_leases_on_disks_open(struct storage_lease_set *ls);
+/* In a live update, before the successor uses the disks: frees the locks that the killed QEMU itself has held.
+ * -EALREADY: no pool has such locks, and cb is not called. */
+int storage_leases_pass_to_successor(struct storage_lease_set *ls, storage_cb cb, void *data);
 /* A migration begins: lets the destination open the volumes, where locks would prevent that. The source still writes.
  * Nobody waits for this: the destination retries. */
 void storage_leases_share_for_migration(struct storage_lease_set *ls);

@@ -153,6 +153,7 @@ LOCK_WORK(take)
 LOCK_WORK(renew)
 LOCK_WORK(share)
 LOCK_WORK(hand_over)
+LOCK_WORK(pass_to_successor)
 LOCK_WORK(release)
 LOCK_WORK(drop)
 
@@ -179,7 +180,8 @@ static struct batch *volume_lease_batch_new(struct storage_lease_set *ls, storag
 static bool lease_batch_covers_volume(const struct batch *s, const struct lease_item *item)
 {
 	return item->volume && !pool_is_replicated(storage__pool_spec(item->pool)) &&
-	       (s->work != hand_over_work || storage__pool_driver(item->pool)->locks->hand_over);
+	       (s->work != hand_over_work || storage__pool_driver(item->pool)->locks->hand_over) &&
+	       (s->work != pass_to_successor_work || storage__pool_driver(item->pool)->locks->pass_to_successor);
 }
 
 /* Skips disks that were removed. */
@@ -290,7 +292,7 @@ static void queue_lease_batch_op(struct batch *s, size_t item)
 		op->turn = TURN_CAN_WAIT;
 		one->new_clients = s->set->items[item].new_clients;
 		s->set->items[item].new_clients = false;
-	} else if (s->work == take_work || s->work == hand_over_work) {
+	} else if (s->work == take_work || s->work == hand_over_work || s->work == pass_to_successor_work) {
 		op->turn = TURN_HURRIES;
 	}
 	rc = storage__enqueue_op(s->set->items[item].pool, op, &err);
@@ -634,6 +636,17 @@ int storage_leases_hand_over(struct storage_lease_set *ls, const char *next_host
 	s->next_host = str_dup(next_host);
 	s->next_generation = next_generation;
 	submit_volume_lease_batch(s);
+	return 0;
+}
+
+int storage_leases_pass_to_successor(struct storage_lease_set *ls, storage_cb cb, void *data)
+{
+	_cleanup_free_ struct batch *s =
+		volume_lease_batch_new(ls, pass_to_successor_work, invoke_lease_batch_callback, cb, data);
+
+	if (!lease_batch_has_more_volumes(s))
+		return -EALREADY;
+	submit_volume_lease_batch(TAKE_PTR(s));
 	return 0;
 }
 

@@ -508,6 +508,26 @@ static int ceph_lock_acquire(struct pool_fs *fs, const struct volume_lock *l, st
 	return rc < 0 || !l->id->domain_uuid ? rc : fence_and_record_rbd_clients(fs, l, true, err);
 }
 
+/* Otherwise the successor's first write waits for half a minute, until the watch of the killed QEMU has expired. */
+static int ceph_lock_pass_to_successor(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+{
+	struct ceph *c = as_ceph_pool(fs);
+	struct client owner = {0};
+	struct lock lock;
+	rbd_image_t image;
+	int rc = ceph__open_image(c, l->file, false, &image, err);
+
+	if (rc < 0)
+		return rc;
+	rc = read_rbd_lock_owner(c, image, &lock);
+	if (rc == 0 && lock.held) {
+		set_rbd_client_address(&owner, lock.address);
+		rc = is_local_rbd_client(c, &owner) ? break_rbd_exclusive_lock(c, &lock) : 0;
+	}
+	c->lib->rbd_close(image);
+	return rc < 0 ? ceph__error(err, rc, "break the lock of the former QEMU") : 0;
+}
+
 static int ceph_lock_renew(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
 	struct tracked_rbd_image *noted = *find_tracked_rbd_image(as_ceph_pool(fs), l->file);
@@ -595,6 +615,7 @@ static int ceph_lock_remove_all(struct pool_fs *fs, const Gantry__Volume *volume
 const struct volume_locks ceph__locks = {
 	.take = ceph_lock_acquire,
 	.renew = ceph_lock_renew,
+	.pass_to_successor = ceph_lock_pass_to_successor,
 	.notes_clients = true,
 	.share = ceph_lock_share_for_migration,
 	.hand_over = ceph_lock_hand_over,

@@ -56,7 +56,7 @@ static void reconcile_domain_lifecycle(struct domain *d)
 		.qmp_connected = domain_qmp(d) != NULL,
 		.held = guest_exit_blocks_resume(d) || !domain_io_error_allows_resume(d) ||
 			guest_run_state_blocks_resume(d) || domain_mirror_pauses_guest(d) ||
-			domain_backup_pauses_guest(d),
+			domain_backup_pauses_guest(d) || live_update_pauses_guest(d),
 		.migration = live_update_get_migration(d) ?: host_find_migration_goal(&a->host, d->uuid),
 	};
 

@@ -42,6 +42,7 @@ struct live_update {
 	struct qemu_process *spare;
 	struct domain_call *spare_exit; /* it was killed */
 	bool clean;			/* nothing is left of a spare QEMU, not even by the previous agent */
+	bool passes_locks;		/* the guest waits for storage_leases_pass_to_successor() */
 	char *error;
 	Gantry__MigrationFigures *figures;
 };
@@ -307,7 +308,29 @@ static int record_commit(struct domain *d, struct err *err)
 	return 0;
 }
 
-/* Leaves the domain paused. Its life resumes it in the same pass, if it should run. */
+static void on_locks_passed(void *data, int rc, const struct err *err)
+{
+	struct domain *d = data;
+
+	update_of(d)->passes_locks = false;
+	if (rc < 0)
+		log_warning("domain %s: its first writes may have to wait: %s", d->name, err->text);
+}
+
+static void pass_locks(struct domain *d)
+{
+	struct domain_call *call = domain_call_new_async(d, JOB_NONE, on_locks_passed);
+	int rc = d->leases ? storage_leases_pass_to_successor(d->leases, domain_call_run_callback, call) : -ENOLCK;
+
+	update_of(d)->passes_locks = domain_call_end_if_start_failed(call, rc) == 0;
+}
+
+bool live_update_pauses_guest(const struct domain *d)
+{
+	return update_of(d)->passes_locks;
+}
+
+/* Leaves the domain paused. Its life resumes it if it should run, usually in the same pass. */
 static void commit_update(struct domain *d)
 {
 	struct live_update *u = update_of(d);
@@ -329,6 +352,7 @@ static void commit_update(struct domain *d)
 	kill_spare(d);
 	qemu_process_swap(successor, u->spare);
 	fault_point("live-update.replaced");
+	pass_locks(d);
 	domain_conditions_resolve_all(d);
 	d->program_replaced = false;
 	for (size_t i = 0; i < N_DOMAIN_PARTS; i++)
