@@ -158,17 +158,6 @@ static void check_migration_devices(const Gantry__Domain *d, struct migration_fi
 			     disk->vdev, qcow ? "qcow" : "vhd");
 			return;
 		}
-		/* Only volumes are extended beforehand: see extend_nfs_file_for_migration(). */
-		if (!disk->empty && !disk->readonly && !disk->cdrom &&
-		    !strncmp(disk->path, "nfs://", strlen("nfs://")) &&
-		    (disk->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2 ||
-		     disk->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QED)) {
-			fail(f, "devices",
-			     "its disk %s is a growing image at an nfs:// address, of which another QEMU would miss "
-			     "the newest data: make it a volume of a pool while the domain is off",
-			     disk->vdev);
-			return;
-		}
 	}
 	ok(f, "devices", "all of its disks can be moved");
 }

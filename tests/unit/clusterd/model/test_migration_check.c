@@ -108,11 +108,9 @@ static void test_migration_precheck_lists_all_blockers(void **state)
 static void test_unmigratable_disk_formats_are_rejected_early(void **state)
 {
 	static const struct {
-		const char *format, *refusal, *path;
+		const char *format, *refusal;
 	} cases[] = {{"vhd", "disk xvdb is a vhd image"},
 		     {"qcow", "disk xvdb is a qcow image"},
-		     {"qcow2", "disk xvdb is a growing image", "nfs://nas/b"},
-		     {"raw", NULL, "nfs://nas/b"},
 		     {"qcow2", NULL},
 		     {"raw", NULL}};
 	char disks[200];
@@ -122,8 +120,8 @@ static void test_unmigratable_disk_formats_are_rejected_early(void **state)
 
 		three_hosts(&f, OLD, OLD, OLD);
 		snprintf(disks, sizeof(disks),
-			 ", 'disks': [{'vdev': 'xvda', 'path': '/a'}, {'vdev': 'xvdb', 'path': '%s', 'format': '%s'}]",
-			 cases[i].path ?: "/b", cases[i].format);
+			 ", 'disks': [{'vdev': 'xvda', 'path': '/a'}, {'vdev': 'xvdb', 'path': '/b', 'format': '%s'}]",
+			 cases[i].format);
 		start(&f, disks, "hostA");
 		if (cases[i].refusal)
 			fixture_refused(&f, STATUS(CONSTRAINT), cases[i].refusal,
