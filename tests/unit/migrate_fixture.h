@@ -349,6 +349,7 @@ static void side_make_engine(struct side *s)
 				   .qemu_version_text = "7.2.22",
 				   .tls = s->tls,
 				   .full = fixture_full,
+				   .allocated = fixture_full,
 				   .slow_start = fixture_full,
 				   .follow = s->follow};
 	struct err err = {0};
