@@ -41,7 +41,8 @@ static void start_server(void)
 	server = fork();
 	if (server == 0) {
 		dup2(ends[1], STDOUT_FILENO);
-		execl("/usr/bin/python3", "python3", "-W", "ignore", S3_SERVER, directory, "127.0.0.1", number, NULL);
+		execl("/usr/bin/python3", "/usr/bin/python3", "-W", "ignore", S3_SERVER, directory, "127.0.0.1", number,
+		      NULL);
 		_exit(127);
 	}
 	close(ends[1]);
