@@ -10,6 +10,7 @@
 #include "clusterctl/output.h"
 #include "lib/base/buf.h"
 #include "lib/base/err.h"
+#include "proto/ctl.pb-c.h"
 
 #define COMMAND_OPTIONS_MAX 28
 #define COMMAND_TOKENS_MAX 2
@@ -45,6 +46,7 @@ enum arg_kind {
 	ARG_NIC,
 	ARG_RULE_SET,
 	ARG_DIRECTION,
+	ARG_CONTEXT,
 	ARG_SNAPSHOT /* of the domain in the first argument */
 };
 
@@ -72,6 +74,7 @@ struct command {
 	struct command_option options[COMMAND_OPTIONS_MAX]; /* ends with an option without a name */
 	/* Returns 0, a negative errno with inv->err, or the exit status. */
 	int (*run)(struct invocation *inv);
+	bool local; /* it works on the host where it runs, and is refused in a remote context */
 };
 
 /* The row of `NOUN show NAME` for a noun whose `list` function ends with cmd_list_or_show(). */
@@ -80,6 +83,7 @@ struct command {
 	.summary = summary_
 
 struct ctl_client;
+struct remote;
 
 struct invocation {
 	const struct command *command;
@@ -90,8 +94,9 @@ struct invocation {
 	bool format_given;
 	bool whole; /* --all-fields: print objects as in the model, with unstable names */
 	enum progress_form progress;
-	const char *socket, *host, *project;
-	uint32_t timeout_s; /* 0: not given */
+	const char *socket, *host, *project, *context;
+	struct remote *remote; /* the cluster is reached over HTTPS (remote/remote.h); NULL: through this host */
+	uint32_t timeout_s;    /* 0: not given */
 	bool no_wait, committed, help, version;
 	bool quiet;  /* print errors only */
 	bool warned; /* the warning that the answering host has no quorum was printed */
@@ -103,7 +108,7 @@ struct invocation {
 /* The tables end with a row without a name. */
 extern const struct command commands_domain[], commands_storage[], commands_cluster[], commands_access[],
 	commands_backup[], commands_cert[], commands_device[], commands_firewall[], commands_notify[], commands_peer[],
-	commands_takeover[];
+	commands_takeover[], commands_context[];
 /* Returns the command with this index, or NULL after the last one. */
 const struct command *command_table_get_nth(size_t i);
 extern const struct command_option command_globals[]; /* ends with an option without a name */
@@ -131,3 +136,12 @@ void completion_bash_script(struct buf *out);
 /* ---- for the commands */
 /* Returns the connection to clusterd, which the first call creates. It belongs to inv. Fails like ctl_client_new(). */
 int invocation_get_ctl_client(struct invocation *inv, struct ctl_client **ret);
+/* Creates a further connection. Fails like ctl_client_new(). Owner of *ret: caller. */
+int invocation_new_ctl_client(const struct invocation *inv, struct ctl_client **ret, struct err *err);
+/* Sends a request on the invocation's connection. Fails like ctl_call(). Owner of *ret: caller. */
+int invocation_call(struct invocation *inv, Gantry__CtlMessage *request, Gantry__CtlMessage__BodyCase want,
+		    Gantry__CtlMessage **ret);
+/* Returns whether the clusterd of this machine answers, so that both see the same files. */
+bool invocation_is_on_host(const struct invocation *inv);
+/* For `what`, which works on the host where it runs. -EINVAL: the context is a remote one. */
+int invocation_require_local(struct invocation *inv, const char *what);

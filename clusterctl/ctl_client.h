@@ -19,7 +19,10 @@
 #define CTL_REPLY_TIMEOUT_MS 30000
 #define CTL_ANY_ID 0
 
+struct remote;
+
 struct ctl_options {
+	struct remote *remote;	 /* over HTTPS, instead of the next four; borrowed */
 	const char *socket;	 /* NULL: PATH_CTL_SOCKET */
 	const char *host;	 /* address of another host's clusterd: TLS with this host's certificate */
 	struct tls_context *tls; /* used with `host` instead of this host's own files; borrowed */

@@ -1,5 +1,6 @@
 /* What a running command gets from its invocation: options, and the connection to clusterd. */
 #include <assert.h>
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -30,16 +31,48 @@ void invocation_clear(struct invocation *inv)
 	*inv = (struct invocation){0};
 }
 
-int invocation_get_ctl_client(struct invocation *inv, struct ctl_client **ret)
+int invocation_new_ctl_client(const struct invocation *inv, struct ctl_client **ret, struct err *err)
 {
 	struct ctl_options options = {.socket = inv->socket,
 				      .host = inv->host,
+				      .remote = inv->remote,
 				      .project = inv->project,
 				      .credential = getenv("GANTRY_TOKEN"),
 				      .timeout_ms = inv->timeout_s * 1000};
-	int rc = inv->client ? 0 : ctl_client_new(&options, &inv->client, &inv->err);
+
+	return ctl_client_new(&options, ret, err);
+}
+
+int invocation_get_ctl_client(struct invocation *inv, struct ctl_client **ret)
+{
+	int rc = inv->client ? 0 : invocation_new_ctl_client(inv, &inv->client, &inv->err);
 
 	if (rc == 0)
 		*ret = inv->client;
 	return rc;
+}
+
+int invocation_call(struct invocation *inv, Gantry__CtlMessage *request, Gantry__CtlMessage__BodyCase want,
+		    Gantry__CtlMessage **ret)
+{
+	struct ctl_client *c;
+	int rc = invocation_get_ctl_client(inv, &c);
+
+	return rc < 0 ? rc : ctl_call(c, request, want, ret, &inv->err);
+}
+
+bool invocation_is_on_host(const struct invocation *inv)
+{
+	return !inv->remote && !inv->host && !inv->socket;
+}
+
+int invocation_require_local(struct invocation *inv, const char *what)
+{
+	if (!inv->remote)
+		return 0;
+	return err_set_status(
+		&inv->err, EINVAL, STATUS(USAGE),
+		"'%s' works only on a host itself, not in a remote context: run it there as root; if this "
+		"is that host, add --context local",
+		what);
 }

@@ -133,17 +133,11 @@ int task_print_command_result(struct invocation *inv, const Gantry__CommandResul
 	return 0;
 }
 
-int task_run(struct invocation *inv, ProtobufCMessage *body, const char *done)
+int task_finish(struct invocation *inv, const Gantry__CommandResult *result, const char *done)
 {
-	Gantry__CommandResult *result = NULL;
 	Gantry__CtlTask *end = NULL;
-	struct ctl_client *c;
-	int rc = invocation_get_ctl_client(inv, &c);
+	int rc;
 
-	if (rc == 0)
-		rc = ctl_propose_command(c, body, &result, &inv->err);
-	if (rc < 0)
-		return rc;
 	/* The cluster's own choices, with the reasons. */
 	if (result->task_id != 0 && result->text[0] != '\0' && inv->progress != PROGRESS_NONE)
 		fprintf(stderr, "%s\n", result->text);
@@ -156,6 +150,20 @@ int task_run(struct invocation *inv, ProtobufCMessage *body, const char *done)
 	} else {
 		rc = task_print_command_result(inv, result, done);
 	}
+	return rc;
+}
+
+int task_run(struct invocation *inv, ProtobufCMessage *body, const char *done)
+{
+	Gantry__CommandResult *result = NULL;
+	struct ctl_client *c;
+	int rc = invocation_get_ctl_client(inv, &c);
+
+	if (rc == 0)
+		rc = ctl_propose_command(c, body, &result, &inv->err);
+	if (rc < 0)
+		return rc;
+	rc = task_finish(inv, result, done);
 	gantry__command_result__free_unpacked(result, NULL);
 	return rc;
 }

@@ -20,6 +20,8 @@ int task_print_outcome(struct invocation *inv, const Gantry__CtlTask *end, const
 /* Prints the result of a command without waiting: the number of its task, or `done`. Fails like output_print_object().
  */
 int task_print_command_result(struct invocation *inv, const Gantry__CommandResult *result, const char *done);
+/* The part of task_run() that follows the proposal. Fails like task_run(). */
+int task_finish(struct invocation *inv, const Gantry__CommandResult *result, const char *done);
 /* Proposes a command (ctl_propose_command()), waits for its task unless --no-wait is given, and prints the result.
  * Fails like ctl_propose_command() or output_print_object(), or like task_wait(), so also with a positive exit status.
  */

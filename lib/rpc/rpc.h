@@ -49,6 +49,18 @@ int rpc_connect_unix(uv_loop_t *loop, const char *path, uint32_t kinds, const st
 int rpc_connect_tls(uv_loop_t *loop, const char *address, int port, struct tls_context *tls, const char *expected_name,
 		    uint32_t timeout_ms, uint32_t kinds, const struct rpc_callbacks *cb, void *data,
 		    struct rpc_conn **ret, struct err *err);
+struct rpc_websocket_target {
+	const char *address;
+	int port;
+	struct tls_context *tls;  /* of tls_context_for_https() */
+	const char *server_name;  /* the DNS name or IP address that the certificate must have */
+	const char *path, *token; /* token: "": none */
+	uint32_t timeout_ms;
+};
+/* Connects to a websocket whose messages carry the bytes of the frames. Fails like rpc_connect_tls(); on_close also
+ * gets -EPROTO if the server refuses the websocket. */
+int rpc_connect_websocket(uv_loop_t *loop, const struct rpc_websocket_target *target, uint32_t kinds,
+			  const struct rpc_callbacks *cb, void *data, struct rpc_conn **ret, struct err *err);
 /* Extends the timeout of rpc_connect_tls() by LIMIT_RPC_HANDSHAKE_MS if the peer's kernel has accepted the connection.
  * For callers that would only connect again, which costs an overloaded peer another handshake. */
 void rpc_conn_allow_slow_handshake(struct rpc_conn *conn);

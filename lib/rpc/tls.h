@@ -16,6 +16,7 @@ struct tls_context {
 	char *host;
 	char *cluster_uuid;		  /* NULL: any (join) */
 	bool join;			  /* trusts a CA by its fingerprint */
+	bool https;			  /* for a client of gantry-httpd: names are checked as by a browser */
 	bool short_packets;		  /* for a host that checks whether long ones are lost */
 	unsigned char ca_fingerprint[32]; /* join: SHA-256 of the only trusted CA */
 
@@ -40,4 +41,12 @@ void tls_context_refresh(struct tls_context *tls);
 int tls_context_for_cluster_join(const char *ca_fingerprint_hex, struct tls_context **ret, struct err *err);
 /* The same for a host of a peer cluster. Fails like tls_context_for_cluster_join(). */
 int tls_context_for_peer_cluster(const char *ca_fingerprint_hex, struct tls_context **ret, struct err *err);
+enum tls_trust {
+	TLS_TRUST_GIVEN,  /* only the given CAs */
+	TLS_TRUST_SYSTEM, /* also those of the machine */
+	TLS_TRUST_ANY,	  /* nothing is verified, so nothing secret may be sent */
+};
+/* Creates a context for rpc_connect_websocket(). cas: PEM, may be empty. -EINVAL: it is damaged; -EIO: OpenSSL cannot
+ * be set up. Owner of *ret: caller. */
+int tls_context_for_https(const char *cas, enum tls_trust trust, struct tls_context **ret, struct err *err);
 void tls_context_free(struct tls_context *tls);

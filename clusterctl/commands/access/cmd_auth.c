@@ -15,15 +15,6 @@
 #define QR_MARGIN 4
 #define CODE_CHARS 32
 
-static int call_clusterd(struct invocation *inv, Gantry__CtlMessage *request, Gantry__CtlMessage__BodyCase want,
-			 Gantry__CtlMessage **ret)
-{
-	struct ctl_client *c;
-	int rc = invocation_get_ctl_client(inv, &c);
-
-	return rc < 0 ? rc : ctl_call(c, request, want, ret, &inv->err);
-}
-
 /* ---- second factors */
 
 /* Asks about the user in the first argument. Owner of *ret: caller. */
@@ -35,7 +26,7 @@ static int send_mfa_factor_request(struct invocation *inv, Gantry__CtlFactors *b
 	body->user = (char *)inv->args[0];
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_FACTORS;
 	request.factors = body;
-	return call_clusterd(inv, &request, want, ret);
+	return invocation_call(inv, &request, want, ret);
 }
 
 static int change_mfa_factors(struct invocation *inv, Gantry__CtlFactors *body, const char *done)
@@ -205,7 +196,7 @@ static int query_oidc_provider(struct invocation *inv, bool test, Gantry__CtlMes
 	query.test = test;
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_OIDC_REQUEST;
 	request.oidc_request = &query;
-	return call_clusterd(inv, &request, GANTRY__CTL_MESSAGE__BODY_OIDC_IS, ret);
+	return invocation_call(inv, &request, GANTRY__CTL_MESSAGE__BODY_OIDC_IS, ret);
 }
 
 int cmd_oidc_show(struct invocation *inv)

@@ -106,6 +106,7 @@ struct api_client {
 	char token[CREDENTIAL_HEX + 1]; /* its hash; "": none */
 	char *name;			/* the token's user */
 	bool session;
+	bool relayed; /* a clusterctl on another machine keeps this connection of gantry-httpd */
 	uint64_t expires_ms;
 	uint64_t reviewed; /* the model's index when the token was last found valid */
 	uint64_t since_ms; /* when the client connected, or its token ended */

@@ -24,6 +24,9 @@
 	ROW(LOGIN,          login,          RIGHT_NONE,          CLUSTER) \
 	ROW(PRESENT,        present,        RIGHT_NONE,          CLUSTER) \
 	ROW(SETUP_REQUEST,  setup_request,  RIGHT_NONE,          CLUSTER) \
+	ROW(ENDPOINTS_REQUEST, endpoints_request, RIGHT_NONE,    CLUSTER) \
+	/* it names any file of a host or pool */ \
+	ROW(IMAGE_READ,     image_read,     RIGHT_CLUSTER,       CLUSTER) \
 	/* about the user who asks */ \
 	ROW(WHO_AM_I,       who_am_i,       RIGHT_NONE,          CLUSTER) \
 	ROW(OWN_PASSWORD,   own_password,   RIGHT_NONE,          CLUSTER) \
