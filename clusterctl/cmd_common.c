@@ -7,7 +7,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "clusterctl/cluster_file/cluster_file.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "lib/base/buf.h"
@@ -16,6 +15,7 @@
 #include "lib/base/hostconf.h"
 #include "lib/base/paths.h"
 #include "lib/pb/pb.h"
+#include "lib/view/secret_source.h"
 
 int cmd_query_cluster_status(struct ctl_client *c, Gantry__CtlStatus **ret, struct err *err)
 {

@@ -3,15 +3,11 @@
 #include <inttypes.h>
 #include <stddef.h>
 #include <string.h>
-#include <strings.h>
 
+#include "lib/view/similar_name.h"
 #include "lib/view/task_view.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
-
-#define SUGGESTIONS_MAX 3
-#define LIST_MAX 240 /* all names are listed if they have at most this many characters */
-#define PREFIX_MIN 2 /* shorter names are too similar to each other */
 
 /* The names of all objects of one kind, separated by newlines. */
 static void add_name_suggestion_candidate(struct buf *names, const char *name)
@@ -69,41 +65,6 @@ static void collect_object_names(const Gantry__ClusterModel *m, enum arg_kind ki
 		add_disk_and_snapshot_names(names, m, kind, of);
 }
 
-/* Ways in which a name can match: exactly; except for case; except for one typing error; as a prefix of the other. */
-enum name_match { MATCH_EXACT, MATCH_IGNORE_CASE, MATCH_ONE_TYPO, MATCH_PREFIX, N_MATCH_KINDS };
-
-static bool is_similar_name(const char *a, const char *b, enum name_match how)
-{
-	size_t shorter = strlen(a) < strlen(b) ? strlen(a) : strlen(b);
-
-	switch (how) {
-	case MATCH_EXACT:
-		return strcmp(a, b) == 0;
-	case MATCH_IGNORE_CASE:
-		return strcasecmp(a, b) == 0;
-	case MATCH_ONE_TYPO:
-		return str_is_typo_of(a, b);
-	default:
-		return shorter >= PREFIX_MIN && strncasecmp(a, b, shorter) == 0;
-	}
-}
-
-/* Returns how many names match. The first ones are listed in `found`. */
-static size_t find_matching_names(const char *name, struct buf *names, enum name_match how, struct buf *found)
-{
-	_cleanup_free_ char *all = str_dup(buf_str(names));
-	char *rest = all;
-	size_t n = 0;
-
-	for (char *one; (one = strsep(&rest, "\n"));) {
-		if (*one == '\0' || !is_similar_name(one, name, how))
-			continue;
-		if (n++ < SUGGESTIONS_MAX && found)
-			buf_printf(found, "%s'%s'", found->len ? " or " : "", one);
-	}
-	return n;
-}
-
 static bool cluster_object_exists(const Gantry__ClusterModel *m, enum arg_kind kind, const Gantry__Domain *of,
 				  const char *name)
 {
@@ -112,9 +73,9 @@ static bool cluster_object_exists(const Gantry__ClusterModel *m, enum arg_kind k
 	if (kind == ARG_DOMAIN)
 		return find_domain_by_name_or_id(m, name) != NULL;
 	collect_object_names(m, kind, of, &names);
-	size_t n = find_matching_names(name, &names, MATCH_EXACT, NULL);
+	bool exists = similar_name_is_listed(name, &names);
 	buf_free(&names);
-	return n > 0;
+	return exists;
 }
 
 /* Explains that the name belongs to an object of another kind. */
@@ -146,61 +107,23 @@ static char *hint_running_tasks(const Gantry__ClusterModel *m)
 	return hint;
 }
 
-static size_t find_similar_names(const char *name, struct buf *names, struct buf *found)
-{
-	size_t n = 0;
-
-	for (enum name_match how = MATCH_IGNORE_CASE; n == 0 && how < N_MATCH_KINDS; how++)
-		n = find_matching_names(name, names, how, found);
-	return n;
-}
-
-static char *hint_existing_names(struct buf *names)
-{
-	_cleanup_free_ char *all = str_dup(buf_str(names));
-	struct buf text = {0};
-	char *rest = all, *ret;
-
-	for (char *one; (one = strsep(&rest, "\n"));)
-		if (*one != '\0')
-			buf_printf(&text, "%s%s", text.len ? ", " : "there are: ", one);
-	ret = text.len > 0 && text.len <= LIST_MAX ? str_dup(buf_str(&text)) : NULL;
-	buf_free(&text);
-	return ret;
-}
-
-char *name_hint_suggest_similar(const char *name, struct buf *names)
-{
-	struct buf found = {0};
-	size_t n = find_similar_names(name, names, &found);
-	char *hint = n > 0 && n <= SUGGESTIONS_MAX ? str_printf("did you mean %s?", buf_str(&found))
-						   : hint_existing_names(names);
-
-	buf_free(&found);
-	return hint;
-}
-
 static char *hint_for_unknown_name(const struct invocation *inv, const Gantry__ClusterModel *m, enum arg_kind kind,
 				   const char *name)
 {
 	const Gantry__Domain *of = inv->n_args > 0 && inv->command->kinds[0] == ARG_DOMAIN
 					   ? find_domain_by_name_or_id(m, inv->args[0])
 					   : NULL;
-	struct buf names = {0}, found = {0};
+	struct buf names = {0};
 	char *hint = NULL;
 
 	if (cluster_object_exists(m, kind, of, name))
 		return NULL;
 	collect_object_names(m, kind, of, &names);
-	/* Similar numbers do not indicate an error in typing. */
-	size_t n = kind != ARG_TASK ? find_similar_names(name, &names, &found) : 0;
 	hint = hint_name_is_other_object_type(inv, m, kind, name);
-	if (!hint && kind == ARG_TASK)
-		hint = hint_running_tasks(m);
-	else if (!hint && n > 0 && n <= SUGGESTIONS_MAX)
-		hint = str_printf("did you mean %s?", buf_str(&found));
+	/* Similar numbers do not indicate an error in typing. */
+	if (!hint)
+		hint = kind == ARG_TASK ? hint_running_tasks(m) : similar_name_suggest(name, &names);
 	buf_free(&names);
-	buf_free(&found);
 	return hint;
 }
 

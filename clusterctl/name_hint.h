@@ -8,6 +8,3 @@
 /* Returns "did you mean 'web2'?", "'hostC' is a host: ...", or NULL if there is no suggestion or all names exist.
  * Owner: caller. */
 char *name_hint_for_unknown_object(const struct invocation *inv, const Gantry__ClusterModel *m);
-/* Returns "did you mean 'balance'?" for a similar name in names, which has one a line; all names if there are few;
- * otherwise NULL. Owner: caller. */
-char *name_hint_suggest_similar(const char *name, struct buf *names);

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "clusterctl/text_wrap.h"
-#include "clusterctl/yaml_emit.h"
+#include "lib/view/yaml_emit.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"

@@ -166,28 +166,34 @@
 #define LIMIT_START_TRIES 2	   /* hosts that are tried for one start */
 #define LIMIT_STORE_MERGE 256	   /* log batches in one disk transaction */
 #define LIMIT_STORE_MERGE_BYTES (8u << 20)
-#define LIMIT_STORE_SNAPSHOT_EVERY 5000	   /* applied entries between two snapshots of the model */
-#define LIMIT_CHECKSUM_EVERY 1000	   /* applied entries between two comparisons of the hosts' states */
-#define LIMIT_CPG_DISPATCH 64		   /* corosync messages per turn of the loop */
-#define LIMIT_CPG_HELD_BYTES (32u << 20)   /* messages that wait for the ring ID of a new membership */
-#define LIMIT_CPG_QUEUE_BYTES (32u << 20)  /* messages that corosync does not accept yet; then the link closes */
-#define LIMIT_NODE_WAITING 1024		   /* clients' commands that wait for a sync or an answer */
-#define LIMIT_PAM_CHECK_MS 20000	   /* timeout of PAM */
-#define LIMIT_PAM_CHECK_BYTES 4096	   /* user name and password */
-#define LIMIT_API_PAGE_BYTES (1u << 20)	   /* part of the model in one answer, plus at most one item */
-#define LIMIT_API_ITEM_BYTES (2u << 20)	   /* larger items are shortened, because a page has to fit into a frame */
-#define LIMIT_API_NAMES 256		   /* domains named in one such query */
-#define LIMIT_API_FORWARDS 128		   /* clients that a worker connects to its member */
-#define LIMIT_API_WORKER 160		   /* connections that clusterd accepts from one worker */
-#define LIMIT_API_WATCHES 32		   /* watches per client */
-#define LIMIT_JOIN_TOKENS 64		   /* valid join tokens */
-#define LIMIT_POOL_CHECK_MS 180000	   /* enough to log in to a SAN and create a volume group */
-#define LIMIT_POOL_DEVICES 16		   /* devices of a new volume group */
-#define LIMIT_POOL_FACTS_NAMES 16384	   /* volumes that a host lists for `pool check` in one message */
-#define LIMIT_POOL_DIRECTORY_ENTRIES 65536 /* files in one directory of a pool; more are an error */
-#define LIMIT_POOL_QUEUE 1024		   /* waiting operations per pool; with more the pool counts as not answering */
-#define LIMIT_LEASE_RECORDS 256		   /* records per volume; more mean that somebody retries endlessly */
-#define LIMIT_LEASE_HOST_CHARS 64	   /* host name in a lease record */
+#define LIMIT_STORE_SNAPSHOT_EVERY 5000	     /* applied entries between two snapshots of the model */
+#define LIMIT_CHECKSUM_EVERY 1000	     /* applied entries between two comparisons of the hosts' states */
+#define LIMIT_CPG_DISPATCH 64		     /* corosync messages per turn of the loop */
+#define LIMIT_CPG_HELD_BYTES (32u << 20)     /* messages that wait for the ring ID of a new membership */
+#define LIMIT_CPG_QUEUE_BYTES (32u << 20)    /* messages that corosync does not accept yet; then the link closes */
+#define LIMIT_NODE_WAITING 1024		     /* clients' commands that wait for a sync or an answer */
+#define LIMIT_PAM_CHECK_MS 20000	     /* timeout of PAM */
+#define LIMIT_PAM_CHECK_BYTES 4096	     /* user name and password */
+#define LIMIT_API_PAGE_BYTES (1u << 20)	     /* part of the model in one answer, plus at most one item */
+#define LIMIT_API_ITEM_BYTES (2u << 20)	     /* larger items are shortened, because a page has to fit into a frame */
+#define LIMIT_API_NAMES 256		     /* domains named in one such query */
+#define LIMIT_API_FORWARDS 128		     /* clients that a worker connects to its member */
+#define LIMIT_API_WORKER 160		     /* connections that clusterd accepts from one worker */
+#define LIMIT_API_WATCHES 32		     /* watches per client */
+#define LIMIT_JOIN_TOKENS 64		     /* valid join tokens */
+#define LIMIT_POOL_CHECK_MS 180000	     /* enough to log in to a SAN and create a volume group */
+#define LIMIT_REPOSITORY_PROBE_MS 300000     /* it may be far away, and has to be mounted */
+#define LIMIT_API_PROBES 16		     /* probes and checks of pools, repositories and networks at a time */
+#define LIMIT_YAML_DEPTH 32		     /* nested mappings and lists */
+#define LIMIT_YAML_ANCHORS 256		     /* of one document */
+#define LIMIT_YAML_EXPANDED_BYTES (2u << 20) /* of a document whose aliases are replaced by their values */
+#define LIMIT_CLUSTER_FILE_SECRETS 4096	     /* passwords that come with the file of `cluster apply` */
+#define LIMIT_POOL_DEVICES 16		     /* devices of a new volume group */
+#define LIMIT_POOL_FACTS_NAMES 16384	     /* volumes that a host lists for `pool check` in one message */
+#define LIMIT_POOL_DIRECTORY_ENTRIES 65536   /* files in one directory of a pool; more are an error */
+#define LIMIT_POOL_QUEUE 1024	  /* waiting operations per pool; with more the pool counts as not answering */
+#define LIMIT_LEASE_RECORDS 256	  /* records per volume; more mean that somebody retries endlessly */
+#define LIMIT_LEASE_HOST_CHARS 64 /* host name in a lease record */
 #define LIMIT_MANAGER_ACTIONS 512 /* actions per step of the leader's manager; the others follow in the next step */
 #define LIMIT_AGENT_CHECKS 16	  /* concurrent migration checks per agent */
 #define LIMIT_API_CHECKS 16	  /* the same per clusterd */

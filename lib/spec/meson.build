@@ -15,7 +15,6 @@ lib_spec = static_library('spec', ['boot_disk.c', 'xlcfg.c', 'xlcfg_disk.c', 'xl
 dep_spec = declare_dependency(link_with : lib_spec, dependencies : dep_spec_rules)
 
 # ---- what a domain's file leaves open, and YAML with places: pure.
-dep_yaml = dependency('yaml-0.1')
 lib_finish = static_library('finish', ['domain_finish.c', 'yaml_tree.c'], include_directories : root_inc,
   dependencies : [dep_spec, dep_yaml])
 dep_finish = declare_dependency(link_with : lib_finish, dependencies : [dep_spec, dep_yaml])

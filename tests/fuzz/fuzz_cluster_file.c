@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "clusterctl/cluster_file/cluster_file.h"
+#include "clusterd/cluster_file/cluster_file.h"
 #include "lib/base/buf.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"

@@ -7,7 +7,7 @@ fuzz_targets = {
   'audit_entry' : [dep_clusterd_daemon, declare_dependency(sources : files('random_message.c'))],
   'certificate' : [dep_clusterd_core, dep_rpc],
   'cluster_backup' : [dep_clusterd_core, dep_rpc],
-  'cluster_file' : [dep_clusterctl],
+  'cluster_file' : [dep_cluster_file],
   'commands' : [dep_clusterd_core, dep_qemu_args, declare_dependency(sources : files('random_message.c'))],
   'firewall_rule' : [dep_cluster],
   'foreign_firmware' : [dep_firmware],

@@ -4,8 +4,8 @@
 
 #include "lib/cluster/project/quota.h"
 #include "lib/cluster/units.h"
+#include "lib/view/secret_source.h"
 #include "lib/view/stable_json.h"
-#include "clusterctl/cluster_file/cluster_file.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/task_wait.h"

@@ -3,7 +3,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "clusterctl/cluster_file/cluster_file.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/task_wait.h"
@@ -11,6 +10,7 @@
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
+#include "lib/view/secret_source.h"
 
 #define QR_MARGIN 4
 #define CODE_CHARS 32

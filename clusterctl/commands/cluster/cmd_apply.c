@@ -7,10 +7,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "clusterctl/cluster_file/cluster_file.h"
+#include "clusterd/cluster_file/cluster_file.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
-#include "clusterctl/yaml_emit.h"
+#include "lib/view/yaml_emit.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"

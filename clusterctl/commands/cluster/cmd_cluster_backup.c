@@ -3,7 +3,6 @@
 #include <string.h>
 #include <time.h>
 
-#include "clusterctl/cluster_file/cluster_file.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/commands/cluster/cmd_cluster.h"
 #include "clusterctl/import/file_target.h"
@@ -16,6 +15,7 @@
 #include "lib/base/paths.h"
 #include "lib/pb/pb.h"
 #include "lib/rpc/cluster_backup_file.h"
+#include "lib/view/secret_source.h"
 
 static void wipe_buffer(struct buf *b)
 {

@@ -6,16 +6,36 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "clusterctl/commands/cluster/cmd_ha.h"
 #include "lib/cluster/domain_etag.h"
 #include "lib/cluster/ha_defaults.h"
 #include "lib/cluster/units.h"
-#include "clusterctl/cluster_file/settings_write.h"
+#include "clusterctl/commands/cluster/settings_write.h"
 #include "clusterctl/cmd.h"
-#include "clusterctl/commands/cluster/ha_policy.h"
+#include "lib/view/ha_policy.h"
 #include "clusterctl/task_wait.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pbjson.h"
+
+int ha_policy_apply_options(const struct invocation *inv, Gantry__HaPolicy *p, bool *ret_changed, struct err *err)
+{
+	bool changed = false;
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && ha_policy_field_name(i); i++) {
+		const char *text = invocation_option(inv, ha_policy_field_name(i));
+		_cleanup_free_ char *what = str_printf("--%s", ha_policy_field_name(i));
+
+		if (!text)
+			continue;
+		rc = ha_policy_set_field(p, i, what, text, err);
+		changed = true;
+	}
+	if (rc == 0)
+		*ret_changed = changed;
+	return rc;
+}
 
 /* ---- set */
 

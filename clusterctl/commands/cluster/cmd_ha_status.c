@@ -9,7 +9,7 @@
 #include "lib/view/async_replica_view.h"
 #include "lib/view/plan_view.h"
 #include "clusterctl/cmd.h"
-#include "clusterctl/commands/cluster/ha_policy.h"
+#include "lib/view/ha_policy.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pbjson.h"

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "lib/cluster/notify_target.h"
-#include "clusterctl/cluster_file/cluster_file.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/task_wait.h"
@@ -12,6 +11,7 @@
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
+#include "lib/view/secret_source.h"
 
 #define MAIL "mail:"
 

@@ -1,5 +1,5 @@
 /* plan start, drain, balance; rule check: shows what the planner would do, and why. Nothing changes. */
-#include "clusterctl/cluster_file/cluster_state.h"
+#include "clusterctl/commands/cluster/cluster_state.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/import/domain_file.h"

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "lib/cluster/settings.h"
-#include "clusterctl/cluster_file/settings_write.h"
+#include "clusterctl/commands/cluster/settings_write.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/task_wait.h"
 #include "lib/base/buf.h"

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "clusterctl/cluster_file/settings_write.h"
+#include "clusterctl/commands/cluster/settings_write.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/task_wait.h"

@@ -4,7 +4,7 @@
 
 #include "lib/cluster/object_strings.h"
 #include "lib/cluster/units.h"
-#include "clusterctl/cluster_file/settings_write.h"
+#include "clusterctl/commands/cluster/settings_write.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/task_wait.h"
 #include "lib/base/buf.h"

@@ -4,7 +4,7 @@
 #include <sys/random.h>
 
 #include "lib/cluster/network_kind.h"
-#include "clusterctl/cluster_file/network_compare.h"
+#include "lib/view/network_compare.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "lib/base/cleanup.h"

@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "clusterctl/cluster_file/pool_compare.h"
+#include "lib/view/pool_compare.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "lib/base/buf.h"

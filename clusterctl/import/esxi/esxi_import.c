@@ -6,7 +6,6 @@
 #include <sys/stat.h>
 
 #include "lib/cluster/units.h"
-#include "clusterctl/cluster_file/cluster_file.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/import/esxi/esxi_internal.h"
 #include "clusterctl/import/esxi/esxi_libs.h"
@@ -17,6 +16,7 @@
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/clock.h"
 #include "lib/formats/foreign_text.h"
+#include "lib/view/secret_source.h"
 
 #define ROUNDS_MAX 4 /* of copying a source that changes meanwhile */
 #define POWER_POLL_MS 1000

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <cmocka.h>
 
+#include "clusterctl/commands/cluster/cmd_ha.h"
 #include "lib/cluster/settings.h"
 #include "lib/cluster/condition.h"
 #include "lib/cluster/units.h"
@@ -16,7 +17,7 @@
 #include "lib/view/host_view.h"
 #include "lib/view/plan_view.h"
 #include "lib/view/view_find.h"
-#include "clusterctl/commands/cluster/ha_policy.h"
+#include "lib/view/ha_policy.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"

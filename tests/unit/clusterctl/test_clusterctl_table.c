@@ -14,7 +14,7 @@
 #include "lib/cluster/units.h"
 #include "clusterctl/command.h"
 #include "clusterctl/name_hint.h"
-#include "clusterctl/yaml_emit.h"
+#include "lib/view/yaml_emit.h"
 #include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
 #include "lib/pb/pb.h"

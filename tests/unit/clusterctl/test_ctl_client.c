@@ -15,7 +15,7 @@
 #include <unistd.h>
 #include <cmocka.h>
 
-#include "clusterctl/cluster_file/settings_write.h"
+#include "clusterctl/commands/cluster/settings_write.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/task_wait.h"

@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "lib/cluster/network_kind.h"
-#include "clusterctl/cluster_file/network_compare.h"
+#include "lib/view/network_compare.h"
 #include "lib/base/buf.h"
 #include "lib/pb/pb.h"
 

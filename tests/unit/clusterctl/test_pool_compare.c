@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "clusterctl/cluster_file/pool_compare.h"
+#include "lib/view/pool_compare.h"
 #include "lib/base/buf.h"
 #include "lib/pb/pb.h"
 

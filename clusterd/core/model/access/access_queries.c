@@ -65,6 +65,13 @@
 	ROW(CONSOLE_CERTIFICATE_SET, console_certificate_set, RIGHT_ACCESS, CLUSTER) \
 	ROW(CONSOLE_CERTIFICATE_DELETE, console_certificate_delete, RIGHT_ACCESS, CLUSTER) \
 	ROW(CA_ROTATE,      ca_rotate,      RIGHT_ACCESS,        CLUSTER) \
+	ROW(CHECK_POOL,     check_pool,     RIGHT_CLUSTER,       CLUSTER) \
+	ROW(CHECK_NETWORK,  check_network,  RIGHT_CLUSTER,       CLUSTER) \
+	ROW(CLUSTER_EXPORT, cluster_export, RIGHT_VIEW,          CLUSTER) \
+	ROW(CLUSTER_FILE_COMPARE, cluster_file_compare, RIGHT_CLUSTER, CLUSTER) \
+	/* the commands that these two lead to are checked, too */ \
+	ROW(CLUSTER_FILE_APPLY, cluster_file_apply, RIGHT_CLUSTER, CLUSTER) \
+	ROW(HOST_LIVE_UPDATE, host_live_update, RIGHT_MIGRATE,   CLUSTER) \
 	ROW(POOL_CHECK,     pool_check,     RIGHT_CLUSTER,       CLUSTER) \
 	ROW(REPOSITORY_REQUEST, repository_request, right_for_backup_query(c),  DOMAIN(c->domain), \
 	    .backups_of = c->uuid, .repository = c->repository) \

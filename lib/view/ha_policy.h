@@ -3,13 +3,11 @@
 
 #include <stdbool.h>
 
-#include "clusterctl/command.h"
+#include "lib/base/err.h"
 #include "proto/model.pb-c.h"
 
 /* Returns a copy of the domain's policy, or the defaults. Owner: caller (gantry__ha_policy__free_unpacked). */
 Gantry__HaPolicy *ha_policy_of_domain(const Gantry__Domain *d);
-/* Changes the policy by the command's options. *ret_changed: at least one was given. -EINVAL, naming the option. */
-int ha_policy_apply_options(const struct invocation *inv, Gantry__HaPolicy *p, bool *ret_changed, struct err *err);
 /* Returns the name of each part of a policy, as in the options; NULL after the last one. */
 const char *ha_policy_field_name(size_t i);
 /* Sets item i of the policy from a text. -EINVAL: it is invalid; the error names `what`. */

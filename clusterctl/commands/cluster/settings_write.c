@@ -1,4 +1,4 @@
-#include "clusterctl/cluster_file/settings_write.h"
+#include "clusterctl/commands/cluster/settings_write.h"
 
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/task_wait.h"

@@ -1,7 +1,7 @@
 /* The section `replication` of a domain: its asynchronous replica. An empty one ends it. */
 #include "lib/cluster/async_replica.h"
 #include "lib/cluster/units.h"
-#include "clusterctl/cluster_file/cluster_file_internal.h"
+#include "clusterd/cluster_file/cluster_file_internal.h"
 #include "lib/base/cleanup.h"
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x

@@ -1,4 +1,4 @@
-#include "clusterctl/cluster_file/network_compare.h"
+#include "lib/view/network_compare.h"
 
 #include <string.h>
 

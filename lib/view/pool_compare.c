@@ -1,4 +1,4 @@
-#include "clusterctl/cluster_file/pool_compare.h"
+#include "lib/view/pool_compare.h"
 
 #include <string.h>
 

@@ -2,11 +2,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "clusterctl/cluster_file/cluster_file.h"
-#include "clusterctl/cluster_file/cluster_file_internal.h"
-#include "clusterctl/name_hint.h"
+#include "clusterd/cluster_file/cluster_file.h"
+#include "clusterd/cluster_file/cluster_file_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
+#include "lib/view/similar_name.h"
 
 struct cluster_plan_place file_yaml_node_position(const yaml_node_t *at)
 {
@@ -16,7 +16,7 @@ struct cluster_plan_place file_yaml_node_position(const yaml_node_t *at)
 int file_reject_unknown_yaml_name(struct file_reader *r, const yaml_node_t *at, const char *what, const char *name,
 				  struct buf *names)
 {
-	_cleanup_free_ char *hint = name_hint_suggest_similar(name, names);
+	_cleanup_free_ char *hint = similar_name_suggest_or_list(name, names);
 	int rc = yaml_tree_fail_at(&r->tree, at, r->err, "%s '%.60s'%s%s", what, name, hint ? "; " : "",
 				   hint ? hint : "");
 

@@ -1,11 +1,11 @@
-#include "clusterctl/cluster_file/cluster_file.h"
+#include "clusterd/cluster_file/cluster_file.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "clusterctl/cluster_file/cluster_file_internal.h"
+#include "clusterd/cluster_file/cluster_file_internal.h"
 #include "lib/base/uuid.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"

@@ -7,7 +7,7 @@
 #include "lib/cluster/objective.h"
 #include "lib/cluster/repository_kind.h"
 #include "lib/cluster/units.h"
-#include "clusterctl/cluster_file/cluster_file_internal.h"
+#include "clusterd/cluster_file/cluster_file_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"

@@ -1,4 +1,4 @@
-#include "clusterctl/cluster_file/cluster_plan.h"
+#include "clusterd/cluster_file/cluster_plan.h"
 
 #include <stdlib.h>
 #include <string.h>

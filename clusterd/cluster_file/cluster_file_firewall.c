@@ -4,7 +4,7 @@
 #include "lib/base/uuid.h"
 #include "lib/cluster/firewall.h"
 #include "lib/cluster/object_strings.h"
-#include "clusterctl/cluster_file/cluster_file_internal.h"
+#include "clusterd/cluster_file/cluster_file_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 

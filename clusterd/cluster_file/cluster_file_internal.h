@@ -2,7 +2,7 @@
  * text has the line and column. */
 #pragma once
 
-#include "clusterctl/cluster_file/cluster_file.h"
+#include "clusterd/cluster_file/cluster_file.h"
 #include "lib/base/buf.h"
 #include "lib/spec/yaml_tree.h"
 

@@ -1,7 +1,7 @@
 /* The section `projects`. Its keys are the options of `project set`. */
 #include <string.h>
 
-#include "clusterctl/cluster_file/cluster_file_internal.h"
+#include "clusterd/cluster_file/cluster_file_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/cluster/project/quota.h"
 #include "lib/pb/pb.h"

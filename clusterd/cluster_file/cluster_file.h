@@ -6,12 +6,9 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-#include "clusterctl/cluster_file/cluster_plan.h"
+#include "clusterd/cluster_file/cluster_plan.h"
 #include "lib/base/err.h"
-
-#define CLUSTER_FILE_KEPT "kept"  /* keep the current password */
-#define CLUSTER_FILE_PROMPT "ask" /* ask the user for it */
-#define CLUSTER_FILE_FILE "file:" /* read it from this file */
+#include "lib/view/secret_source.h"
 
 struct cluster_file {
 	const char *path; /* for error messages */

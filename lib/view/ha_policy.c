@@ -1,4 +1,4 @@
-#include "clusterctl/commands/cluster/ha_policy.h"
+#include "lib/view/ha_policy.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -192,25 +192,6 @@ char *ha_policy_get_field(const Gantry__HaPolicy *p, size_t i)
 		return names[i - ARRAY_SIZE(figures)].get(p);
 	return str_printf(figures[i].parse == units_parse_seconds ? "%us" : "%u",
 			  *(const uint32_t *)((const char *)p + figures[i].field));
-}
-
-int ha_policy_apply_options(const struct invocation *inv, Gantry__HaPolicy *p, bool *ret_changed, struct err *err)
-{
-	bool changed = false;
-	int rc = 0;
-
-	for (size_t i = 0; rc == 0 && ha_policy_field_name(i); i++) {
-		const char *text = invocation_option(inv, ha_policy_field_name(i));
-		_cleanup_free_ char *what = str_printf("--%s", ha_policy_field_name(i));
-
-		if (!text)
-			continue;
-		rc = ha_policy_set_field(p, i, what, text, err);
-		changed = true;
-	}
-	if (rc == 0)
-		*ret_changed = changed;
-	return rc;
 }
 
 /* ---- as text */

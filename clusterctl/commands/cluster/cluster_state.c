@@ -1,4 +1,4 @@
-#include "clusterctl/cluster_file/cluster_state.h"
+#include "clusterctl/commands/cluster/cluster_state.h"
 
 #include <errno.h>
 

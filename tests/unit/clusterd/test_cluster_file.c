@@ -10,9 +10,9 @@
 #include <cmocka.h>
 
 #include "lib/cluster/settings.h"
-#include "clusterctl/cluster_file/cluster_file.h"
-#include "clusterctl/cluster_file/cluster_state.h"
-#include "clusterctl/commands/cluster/ha_policy.h"
+#include "clusterd/cluster_file/cluster_file.h"
+#include "clusterctl/commands/cluster/cluster_state.h"
+#include "lib/view/ha_policy.h"
 #include "lib/base/cleanup.h"
 #include "tests/unit/model_fixture.h"
 

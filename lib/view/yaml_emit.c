@@ -1,4 +1,4 @@
-#include "clusterctl/yaml_emit.h"
+#include "lib/view/yaml_emit.h"
 
 #include <errno.h>
 #include <stdbool.h>

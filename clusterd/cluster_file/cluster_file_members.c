@@ -6,8 +6,8 @@
 
 #include "lib/cluster/object_strings.h"
 #include "lib/cluster/units.h"
-#include "clusterctl/cluster_file/cluster_file_internal.h"
-#include "clusterctl/commands/cluster/ha_policy.h"
+#include "clusterd/cluster_file/cluster_file_internal.h"
+#include "lib/view/ha_policy.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/key_value.h"
 #include "lib/pb/pb.h"

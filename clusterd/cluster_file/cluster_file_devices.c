@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "lib/cluster/device_kind.h"
-#include "clusterctl/cluster_file/cluster_file_internal.h"
+#include "clusterd/cluster_file/cluster_file_internal.h"
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 

@@ -12,8 +12,8 @@
 #include "lib/cluster/repository_kind.h"
 #include "lib/cluster/settings.h"
 #include "lib/cluster/units.h"
-#include "clusterctl/cluster_file/cluster_file.h"
-#include "clusterctl/commands/cluster/ha_policy.h"
+#include "clusterd/cluster_file/cluster_file.h"
+#include "lib/view/ha_policy.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 

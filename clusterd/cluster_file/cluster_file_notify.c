@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "lib/cluster/notify_target.h"
-#include "clusterctl/cluster_file/cluster_file_internal.h"
+#include "clusterd/cluster_file/cluster_file_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 
