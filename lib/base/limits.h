@@ -84,6 +84,9 @@
 #define LIMIT_SUBJECT_EVENTS 200 /* with more of the kept events, an object displaces only its own */
 #define LIMIT_REQUESTS_KEPT 1024 /* clients' request IDs in the model, for exactly-once commands (model_requests.c) */
 #define LIMIT_NAME_CHARS 200	 /* name of a domain, pool or volume */
+#define LIMIT_IDEMPOTENCY_RECORDS 4096 /* of all users; one counts once for each domain that it names */
+#define LIMIT_IDEMPOTENCY_KEY_CHARS 255
+#define LIMIT_COMMAND_CLONE_BYTES 128	/* more than LIMIT_COMMAND_BYTES for the options of each clone */
 #define LIMIT_SPEC_BYTES (128u << 10)	/* packed specification of a domain */
 #define LIMIT_COMMAND_BYTES (8u << 10)	/* packed command of a tenant, without its specifications */
 #define LIMIT_COMMAND_VOLUME_BYTES 1024 /* more for each volume that it creates */

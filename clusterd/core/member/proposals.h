@@ -22,6 +22,7 @@ struct proposal {
 	bool patient;	 /* may wait for a sync to end and be sent again */
 	bool repeatable; /* has a request id: it is applied once, however often it is sent */
 	bool first;	 /* creates the cluster: goes to a log without voters */
+	bool dry_run;	 /* is applied to a copy of the model in place of being sent */
 	bool sent;
 	bool needs_planner; /* the planner has to be asked first */
 	/* The domain that the planner has chosen a host for, and the host; "": none. */

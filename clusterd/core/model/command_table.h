@@ -178,6 +178,7 @@
 	ROW(BACKUP_RESTORE, backup_restore, BY_USER | BY_LEADER, specs_level(LEVEL_0_2, &c->spec, 1), ANY, \
 	    "restoring a backup") \
 	ROW(BACKUP_REPORT, backup_report, BY_HOST, LEVEL_0_2, ANY, "reporting on a backup") \
+	ROW(IDEMPOTENCY_KEY_CLAIM, idempotency_key_claim, BY_HOST, LEVEL_0_2, NONE, "using an idempotency key") \
 	ROW(STALENESS_CHECK, staleness_check, BY_LEADER, LEVEL_0_2, NONE, "noting old backups and replicas") \
 	ROW(BACKUP_COUNTED, backup_counted, BY_HOST, LEVEL_0_2, NONE, "counting backups") \
 	ROW(REPOSITORY_REPORT, repository_report, BY_HOST, LEVEL_0_2, ANY, "reporting on a repository") \

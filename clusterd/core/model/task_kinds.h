@@ -48,7 +48,7 @@
 	ROW(CLONE, (), .cancel = model__clone_cancel) \
 	ROW(VOLUME_CREATE, (.failed = REASON(CREATE_FAILED)), .ended = model__clone_subtask_ended) \
 	ROW(VOLUME_DELETE, (.failed = REASON(DELETE_FAILED))) \
-	ROW(VOLUME_RESIZE, (.failed = REASON(RESIZE_FAILED))) \
+	ROW(VOLUME_RESIZE, (.failed = REASON(RESIZE_FAILED)), .ended = model__clone_subtask_ended) \
 	ROW(VOLUME_VERIFY, (), .ended = model__volume_verify_ended, .cancel = model__volume_verify_cancel, \
 	    .host_died = model__volume_verify_host_died) \
 	ROW(VOLUME_EXPORT, (.failed = REASON(EXPORT_FAILED))) \

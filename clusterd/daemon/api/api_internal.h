@@ -67,6 +67,10 @@ struct api_request {
 	size_t n_pam_groups;
 	char *origin;  /* login: its failures are forgiven when the session begins */
 	bool oidc_mfa; /* login: as in Token */
+
+	bool dry_run;
+	Gantry__IdempotencyKey *idempotency; /* NULL: none */
+	Gantry__DomainAct *guest_command;    /* waits until its idempotency key is claimed */
 };
 
 struct api_watch {
@@ -425,6 +429,15 @@ struct api_request *api__request_new_as_actor(struct api_client *client, uint64_
 void api__request_free(struct api_request *r);
 /* Proposes the command, and sends the result to the client if it is still connected. */
 void api__propose(struct api_request *r, Gantry__Command *command);
+void api__send_result(struct api_client *client, uint64_t id, const Gantry__CommandResult *result);
+/* Tells the client that its dry run has passed the checks of a request that proposes no command. */
+void api__send_dry_run_passed(struct api_client *client, uint64_t id);
+/* Returns true after sending an error if the request asks for a dry run, and has none. */
+bool api__refuse_unsupported_dry_run(struct api_client *client, const Gantry__CtlMessage *m);
+/* Returns the key of the client's current request, or NULL if it has none. Owner: caller. */
+Gantry__IdempotencyKey *api__idempotency_key(const struct api_client *client);
+/* Returns true after answering a request whose idempotency key is invalid, or has been used. */
+bool api__replay_request(struct api_client *client, const Gantry__CtlMessage *m);
 /* Ends the request with this result, without proposing anything. */
 void api__end_request_with_status(struct api_request *r, Gantry__Status status, const char *text);
 /* Sends the result to the client, which has to be connected. */

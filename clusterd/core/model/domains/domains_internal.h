@@ -111,6 +111,12 @@ void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const str
 /* ---- model_ha.c */
 /* Sets the default policy. Every domain has one. */
 void model__set_default_ha_policy(Gantry__Domain *d);
+/* Checks the policy (NULL: the default) and labels of a new domain. STATUS_BAD_DATA, STATUS_CONSTRAINT: invalid. */
+int model__check_policy_and_labels(struct model_apply *a, const Gantry__DomainSpec *spec,
+				   const Gantry__HaPolicy *policy, char *const *labels, size_t n_labels);
+/* Gives them to the domain, after that check. */
+void model__set_policy_and_labels(struct model_apply *a, Gantry__Domain *d, const Gantry__HaPolicy *policy,
+				  char **labels, size_t n_labels);
 bool model_is_ha_disarmed(const struct model *m);
 /* Never returns NULL. */
 Gantry__HaState *model__ensure_ha_state(struct model_apply *a);
