@@ -23,7 +23,9 @@
 #include "lib/cluster/guest/run_record.h"
 #include "lib/cluster/guest/tcg_quirks.h"
 #include "lib/spec/cpu_topology.h"
+#include "lib/spec/disk_hardware.h"
 #include "lib/spec/hyperv.h"
+#include "lib/spec/smbios.h"
 #include "lib/spec/spec.h"
 #include "lib/spec/vdev.h"
 #include "proto/model.pb-c.h"
@@ -273,12 +275,7 @@ static int add_qemu_machine_args(struct qemu_args *a)
 /* ---- Disks: a -blockdev for the storage, one for the format, and a -device for the guest. */
 
 #define NFS_SCHEME "nfs://"
-#define IDE_PORTS_Q35 6
-#define IDE_PORTS_PC 4
-#define SCSI_TARGETS 256
 #define QUEUES_MAX 64 /* of a disk */
-
-enum bus { BUS_VIRTIO, BUS_SCSI, BUS_IDE };
 
 static bool is_nfs_uri(const char *uri)
 {
@@ -301,18 +298,6 @@ bool qemu_args__has_medium(const Gantry__Disk *disk)
 	return !disk->empty && disk->format != GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY;
 }
 
-/* virtio-blk needs a medium, so that paravirtual CD-ROM drives use virtio-scsi. */
-static enum bus effective_disk_bus(const Gantry__DomainSpec *spec, const Gantry__Disk *disk, const struct vdev *vdev)
-{
-	bool hvm = spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
-
-	if (hvm && vdev->family == VDEV_HD)
-		return BUS_IDE;
-	if (disk->cdrom || (hvm && vdev->family == VDEV_SD))
-		return BUS_SCSI;
-	return BUS_VIRTIO;
-}
-
 /* Sets the number of queues explicitly: by default it depends on the vCPUs at the start, which may differ between both
  * sides of a migration. */
 static uint32_t virtio_queue_count(const Gantry__DomainSpec *spec)
@@ -328,7 +313,7 @@ static size_t virtio_disk_index(const Gantry__DomainSpec *spec, const struct vde
 
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		if (vdev_parse(spec->disks[i]->vdev, &vdev) < 0 ||
-		    effective_disk_bus(spec, spec->disks[i], &vdev) != BUS_VIRTIO)
+		    disk_hardware_bus(spec, spec->disks[i]) != DISK_BUS_VIRTIO)
 			continue;
 		total++;
 		before += vdev_compare_disk_order(&vdev, mine) < 0;
@@ -341,7 +326,7 @@ bool qemu_args__disk_is_virtio(const Gantry__DomainSpec *spec, const Gantry__Dis
 {
 	struct vdev vdev;
 
-	return vdev_parse(disk->vdev, &vdev) == 0 && effective_disk_bus(spec, disk, &vdev) == BUS_VIRTIO;
+	return vdev_parse(disk->vdev, &vdev) == 0 && disk_hardware_bus(spec, disk) == DISK_BUS_VIRTIO;
 }
 
 bool qemu_args__disks_fit_pci_slots(const Gantry__DomainSpec *spec)
@@ -351,7 +336,7 @@ bool qemu_args__disks_fit_pci_slots(const Gantry__DomainSpec *spec)
 
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		if (vdev_parse(spec->disks[i]->vdev, &vdev) < 0 ||
-		    effective_disk_bus(spec, spec->disks[i], &vdev) != BUS_VIRTIO)
+		    disk_hardware_bus(spec, spec->disks[i]) != DISK_BUS_VIRTIO)
 			continue;
 		if (vdev.partition != 0 || vdev.disk >= QEMU_DISK_SLOTS || (taken & (1u << vdev.disk)))
 			return false;
@@ -522,39 +507,32 @@ int qemu_args__add_blockdevs(struct qemu_args *a, size_t i)
 	return 0;
 }
 
-static int assign_ide_address(struct qemu_args *a, const Gantry__Disk *disk, const struct vdev *vdev, json_t *device)
+static int assign_disk_bus(struct qemu_args *a, const Gantry__Disk *disk, const struct vdev *vdev, json_t *device)
 {
-	char bus[16];
-
-	if (vdev->disk >= (a->q35 ? IDE_PORTS_Q35 : IDE_PORTS_PC))
-		return set_disk_spec_error(a, disk,
-					   a->q35 ? "the machine has only hda to hdf; use xvd names"
-						  : "the machine has only hda to hdd; use xvd names");
-	snprintf(bus, sizeof(bus), "ide.%u", a->q35 ? vdev->disk : vdev->disk / 2);
-	json_object_set_new(device, "bus", json_string(bus));
-	json_object_set_new(device, "unit", json_integer(a->q35 ? 0 : vdev->disk % 2));
-	return 0;
-}
-
-static int assign_disk_bus(struct qemu_args *a, const Gantry__Disk *disk, const struct vdev *vdev, enum bus bus,
-			   json_t *device)
-{
+	enum disk_bus bus = disk_hardware_bus(a->spec, disk);
+	unsigned units = bus == DISK_BUS_IDE ? 2 : 1;
 	size_t place, total;
+	struct err why;
 
+	if (disk_hardware_check_address(a->spec, disk, &why) < 0)
+		return set_disk_spec_error(a, disk, why.text);
 	switch (bus) {
-	case BUS_IDE:
+	case DISK_BUS_IDE:
+	case DISK_BUS_SATA:
 		json_object_set_new(device, "driver", json_string(disk->cdrom ? "ide-cd" : "ide-hd"));
-		return assign_ide_address(a, disk, vdev, device);
-	case BUS_SCSI:
+		json_object_set_new(
+			device, "bus",
+			json_sprintf("%s.%u", bus == DISK_BUS_SATA && !a->q35 ? "sata" : "ide", vdev->disk / units));
+		json_object_set_new(device, "unit", json_integer(vdev->disk % units));
+		return 0;
+	case DISK_BUS_SCSI:
 		json_object_set_new(device, "driver", json_string(disk->cdrom ? "scsi-cd" : "scsi-hd"));
 		json_object_set_new(device, "bus", json_string("scsi.0"));
-		if (vdev->disk >= SCSI_TARGETS)
-			return set_disk_spec_error(a, disk, "the SCSI bus has only 256 places");
 		json_object_set_new(device, "scsi-id", json_integer(vdev->disk));
 		/* A partition's name has its own unit beside the whole disk's, so that sda and sda1 do not collide. */
 		json_object_set_new(device, "lun", json_integer(vdev->partition));
 		return 0;
-	case BUS_VIRTIO:
+	case DISK_BUS_VIRTIO:
 		break;
 	}
 	json_object_set_new(device, "driver", json_string("virtio-blk-pci"));
@@ -589,6 +567,23 @@ static void set_disk_queues_and_iothread(struct qemu_args *a, size_t i, json_t *
 	}
 }
 
+static void set_disk_identity(const Gantry__Disk *disk, json_t *device)
+{
+	uint32_t physical = disk->physical_block_size ?: disk->logical_block_size;
+
+	if (!disk->cdrom || *disk->serial)
+		json_object_set_new(device, "serial", json_string(disk_hardware_serial(disk)));
+	/* QEMU takes a negative number for its two's complement. */
+	if (*disk->wwn)
+		json_object_set_new(device, "wwn", json_integer((json_int_t)strtoull(disk->wwn, NULL, 16)));
+	if (disk->logical_block_size)
+		json_object_set_new(device, "logical_block_size", json_integer(disk->logical_block_size));
+	if (physical)
+		json_object_set_new(device, "physical_block_size", json_integer(physical));
+	if (disk->ssd)
+		json_object_set_new(device, "rotation_rate", json_integer(1));
+}
+
 int qemu_args__add_disk(struct qemu_args *a, size_t i)
 {
 	const Gantry__Disk *disk = a->spec->disks[i];
@@ -609,7 +604,7 @@ int qemu_args__add_disk(struct qemu_args *a, size_t i)
 		return rc;
 	snprintf(id, sizeof(id), "vdev-%s", disk->vdev);
 	device = json_pack("{s:s}", "id", id);
-	rc = assign_disk_bus(a, disk, &vdev, effective_disk_bus(a->spec, disk, &vdev), device);
+	rc = assign_disk_bus(a, disk, &vdev, device);
 	if (rc < 0) {
 		json_decref(device);
 		return rc;
@@ -627,8 +622,7 @@ int qemu_args__add_disk(struct qemu_args *a, size_t i)
 	}
 	if (qemu_args__disk_is_virtio(a->spec, disk))
 		set_disk_queues_and_iothread(a, i, device);
-	if (!disk->cdrom)
-		json_object_set_new(device, "serial", json_string(disk->vdev));
+	set_disk_identity(disk, device);
 	bootindex = qemu_args_bootindex(a->spec, disk->cdrom ? 'd' : 'c', disk_rank_in_boot_order(a->spec, i, &vdev));
 	if (bootindex >= 0 && !a->plugged)
 		json_object_set_new(device, "bootindex", json_integer(bootindex));
@@ -636,15 +630,24 @@ int qemu_args__add_disk(struct qemu_args *a, size_t i)
 	return 0;
 }
 
-static bool needs_scsi_controller(const Gantry__DomainSpec *spec)
+/* They are functions of one slot. A q35 machine has SATA of its own. */
+static void add_disk_controllers(struct qemu_args *a)
 {
-	struct vdev vdev;
+	const char *model = a->spec->scsi_controller;
+	json_t *controllers[2];
+	size_t n = 0;
 
-	for (size_t i = 0; i < spec->n_disks; i++)
-		if (vdev_parse(spec->disks[i]->vdev, &vdev) == 0 &&
-		    effective_disk_bus(spec, spec->disks[i], &vdev) == BUS_SCSI)
-			return true;
-	return false;
+	if (disk_hardware_has_bus(a->spec, DISK_BUS_SCSI))
+		controllers[n++] = disk_hardware_has_virtio_scsi(a->spec)
+					   ? json_pack("{s:s, s:s, s:i}", "driver", "virtio-scsi-pci", "id", "scsi",
+						       "num_queues", (int)virtio_queue_count(a->spec))
+					   : json_pack("{s:s, s:s}", "driver", model, "id", "scsi");
+	if (!a->q35 && disk_hardware_has_bus(a->spec, DISK_BUS_SATA))
+		controllers[n++] = json_pack("{s:s, s:s}", "driver", "ich9-ahci", "id", "sata");
+	for (size_t i = 0; i < n; i++) {
+		assign_pci_address(a, controllers[i], QEMU_SLOT_SCSI, 1, i, n);
+		add_qemu_json_arg(a, "-device", controllers[i]);
+	}
 }
 
 /* Adds the disk with cloud-init's data after all others, whose names do not change. It is not a CD-ROM: guests detect
@@ -666,13 +669,7 @@ static int add_qemu_disk_args(struct qemu_args *a)
 {
 	int rc = 0;
 
-	if (needs_scsi_controller(a->spec)) {
-		json_t *scsi = json_pack("{s:s, s:s, s:i}", "driver", "virtio-scsi-pci", "id", "scsi", "num_queues",
-					 (int)virtio_queue_count(a->spec));
-
-		assign_pci_address(a, scsi, QEMU_SLOT_SCSI, 1, 0, 1);
-		add_qemu_json_arg(a, "-device", scsi);
-	}
+	add_disk_controllers(a);
 	for (size_t i = 0; rc == 0 && i < a->spec->n_disks; i++)
 		rc = qemu_args__add_disk(a, i);
 	if (rc == 0 && a->spec->cloud_init)
@@ -725,6 +722,11 @@ static int set_unknown_spec_value_error(struct qemu_args *a, const char *what, c
 unsigned qemu_args_nic_number(const Gantry__DomainSpec *spec, size_t i)
 {
 	return spec->nics[i]->number ? spec->nics[i]->number - 1 : (unsigned)i;
+}
+
+json_t *qemu_link_down_args(const Gantry__DomainSpec *spec, size_t i)
+{
+	return json_pack("{s:o, s:b}", "name", json_sprintf("nic%u", qemu_args_nic_number(spec, i)), "up", 0);
 }
 
 bool qemu_args__nics_fit_pci_slots(const Gantry__DomainSpec *spec)
@@ -1200,6 +1202,17 @@ static void add_name_uuid_and_sandbox_args(struct qemu_args *a)
 		add(a, "-incoming", "defer");
 }
 
+static void add_smbios_args(struct qemu_args *a)
+{
+	for (size_t i = 0; i < a->spec->n_smbios; i++) {
+		const struct smbios_field *f = smbios_field_of(a->spec->smbios[i]);
+		_cleanup_free_ char *value = f ? qemu_args_escape(a->spec->smbios[i] + strlen(f->key) + 1) : NULL;
+
+		if (f)
+			add(a, "-smbios", "type=%u,%s=%s", f->table, f->name, value);
+	}
+}
+
 static int build_qemu_args(const Gantry__DomainSpec *spec, const Gantry__RunRecord *run,
 			   const struct qemu_args_host *host, char ***ret, struct err *err)
 {
@@ -1219,6 +1232,7 @@ static int build_qemu_args(const Gantry__DomainSpec *spec, const Gantry__RunReco
 		rc = add_qemu_memory_backend(&a);
 	if (rc == 0)
 		rc = add_firmware_and_kernel_args(&a);
+	add_smbios_args(&a);
 	add_qmp_and_console_args(&a);
 	add_qemu_standard_devices(&a);
 	add_xenstore_virtio_port_args(&a);

@@ -83,6 +83,8 @@ int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host 
 void strv_free(char **v);
 /* Returns the number of a NIC, which stays the same as long as it exists. Its tap, device and PCI slot depend on it. */
 unsigned qemu_args_nic_number(const Gantry__DomainSpec *spec, size_t i);
+/* Returns the arguments of the command set_link that unplug NIC i. No option of QEMU does that. Owner: caller. */
+json_t *qemu_link_down_args(const Gantry__DomainSpec *spec, size_t i);
 /* Returns the number of queues of NIC i, and so of its tap. */
 unsigned qemu_args_nic_queues(const Gantry__DomainSpec *spec, size_t i);
 /* Returns the path of a file that belongs to share i. A virtiofsd listens at the one that ends in ".sock". Owner:

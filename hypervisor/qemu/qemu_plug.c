@@ -105,7 +105,7 @@ static void add_rbd_with_secret(json_t *node, struct qemu_steps *ret)
 }
 
 static const char *const queue_keys[] = {"fds", "vhostfds"};
-static_assert(QEMU_STEPS_MAX >= 2 * LIMIT_NIC_QUEUES + 2, "a NIC has two files for each queue");
+static_assert(QEMU_STEPS_MAX >= 2 * LIMIT_NIC_QUEUES + 3, "a NIC has two files for each queue");
 
 static json_t *tap_queue_fdname_args(const char *netdev, size_t kind, unsigned queue)
 {
@@ -311,6 +311,8 @@ int qemu_plug_plan_attach_nic(const Gantry__DomainSpec *spec, size_t i, const st
 		rc = qemu_args__add_nic(&a, i);
 	if (rc == 0)
 		rc = qemu_argv_to_qmp_steps(&a, host->nics ? host->nics[i].ifname : NULL, ret);
+	if (rc == 0 && spec->nics[i]->link_down)
+		qemu_steps_add_command(ret, QEMU_STEP_REQUIRED, "set_link", qemu_link_down_args(spec, i));
 	strv_free(a.v);
 	return rc;
 }

@@ -96,6 +96,12 @@
 #define LIMIT_KERNEL_CMDLINE_CHARS 2047 /* maximum of Linux on x86 */
 #define LIMIT_NIC_ADDRESSES_CHARS 512
 #define LIMIT_DOMAIN_DISPLAYS 4
+#define LIMIT_DISK_SERIAL_CHARS 36 /* of SCSI; a guest sees 20 on the other buses */
+#define LIMIT_DISK_BLOCK_BYTES 32768
+#define LIMIT_SMBIOS_STRINGS 32
+#define LIMIT_SMBIOS_CHARS 300 /* of one, with its key */
+#define LIMIT_IMPORTED_UEFI_VARS_BYTES (96u << 10)
+#define LIMIT_IMPORT_SETTINGS 4096 /* keys and options in the file of another platform's machine */
 #define LIMIT_DOMAIN_NOTES_BYTES 4096
 #define LIMIT_XLCFG_BYTES (1u << 20)
 #define LIMIT_XLCFG_VALUE_BYTES (64u << 10) /* one value of an xl.cfg file; the longest is user-data */

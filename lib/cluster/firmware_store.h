@@ -10,6 +10,7 @@
 
 #define FIRMWARE_STORE_END ".uefi" /* the file is named after the domain's UUID */
 #define FIRMWARE_VARS_BYTES 540672 /* the flash chip of OVMF's 4M build */
+#define FIRMWARE_VARS_LIST_AT 100  /* where its list of variables begins */
 /* Two slots for the TPM's state, which libtpms keeps below 200 KiB. The whole store fits into a logical volume of
  * 1 MiB. */
 #define FIRMWARE_TPM_SLOT_BYTES (61 * 4096)

@@ -54,8 +54,9 @@ static bool same_disks_ignoring_io_limits(const Gantry__DomainSpec *a, const Gan
 bool next_spec_is_metadata_change(const ProtobufCFieldDescriptor *f, const Gantry__DomainSpec *spec,
 				  const Gantry__DomainSpec *next)
 {
-	static const char *const metadata_fields[] = {"name",  "autostart", "on_host_stop",  "nomigrate",  "tpm_key",
-						      "notes", "protected", "no_clock_sync", "live_update"};
+	static const char *const metadata_fields[] = {
+		"name",	 "autostart", "on_host_stop",  "nomigrate",   "tpm_key",
+		"notes", "protected", "no_clock_sync", "live_update", "imported_uefi_vars"};
 
 	for (size_t i = 0; i < sizeof(metadata_fields) / sizeof(metadata_fields[0]); i++)
 		if (!strcmp(f->name, metadata_fields[i]))

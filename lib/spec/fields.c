@@ -7,6 +7,8 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
+#include "lib/spec/disk_hardware.h"
+#include "lib/spec/smbios.h"
 #include "proto/model.pb-c.h"
 #include "lib/pb/pb.h"
 
@@ -78,6 +80,10 @@ const struct spec_field spec_fields[] = {
 	{"vga", FIELD(vga), "graphics card: std, cirrus, qxl, virtio or none", HVM | COMPOSED,
 	 TEXT(LIMIT_KEYWORD_CHARS, form_vga)},
 	{"disk", FIELD(disks), "disks and CD-ROM drives", COMPOSED},
+	{"gantry_scsi_controller", FIELD(scsi_controller), "controller of the sd disks; default: virtio-scsi", HVM,
+	 .max = LIMIT_KEYWORD_CHARS, .choices = disk_scsi_controllers},
+	{"smbios", FIELD(smbios), "texts of the SMBIOS tables, such as system_serial_number=A1", HVM | COMPOSED,
+	 TEXT(LIMIT_SMBIOS_CHARS, form_smbios)},
 	{"share", FIELD(shares), "directories of the host that the guest mounts with virtiofs", COMPOSED},
 	{"vif", FIELD(nics), "NICs", COMPOSED},
 	{"pci", FIELD(pci), "PCI devices of the host: names of the cluster's devices, or addresses", COMPOSED,
@@ -141,6 +147,8 @@ static const struct {
 	PART(Disk, disk, backend, "disk: backend", LIMIT_KEYWORD_CHARS, form_line),
 	PART(Disk, disk, backendtype, "disk: backendtype", LIMIT_KEYWORD_CHARS, form_token),
 	PART(Disk, disk, script, "disk: script", LIMIT_PATH_CHARS, form_script),
+	PART(Disk, disk, serial, "disk: serial", LIMIT_DISK_SERIAL_CHARS, form_disk_serial),
+	PART(Disk, disk, wwn, "disk: wwn", DISK_WWN_CHARS, form_disk_wwn),
 	PART(Share, share, tag, "share: tag", LIMIT_SHARE_TAG_CHARS, form_token),
 	PART(Share, share, path, "share: path", LIMIT_PATH_CHARS, form_path),
 	PART(Nic, nic, mac, "vif: mac", 17, form_mac),

@@ -14,6 +14,7 @@
 #include "lib/base/limits.h"
 #include "lib/base/uuid.h"
 #include "lib/cluster/guest/guest_cpu.h"
+#include "lib/spec/disk_hardware.h"
 #include "proto/model.pb-c.h"
 #include "lib/pb/pb.h"
 #include "lib/spec/cloud_init.h"
@@ -409,7 +410,8 @@ static int check_spec_io_limits_and_shares(struct check *c)
 	struct err why;
 
 	for (c->place.item = 0; c->place.item < spec->n_disks; c->place.item++)
-		if (disk_limits_check(spec->disks[c->place.item], &why) < 0)
+		if (disk_limits_check(spec->disks[c->place.item], &why) < 0 ||
+		    disk_hardware_check(spec, spec->disks[c->place.item], &why) < 0)
 			return fail_invalid_spec(c, "disk %s: %s", spec->disks[c->place.item]->vdev, why.text);
 	for (c->place.item = 0; c->place.item < spec->n_shares; c->place.item++)
 		if (shares_validate_virtiofs_dir(spec, c->place.item, &why) < 0)
@@ -478,6 +480,11 @@ static int check_spec_counts_and_size(struct check *c)
 	if (spec->n_pci + spec->n_usb > LIMIT_DOMAIN_DEVICES)
 		return fail_invalid_spec(c, "pci: more than %d devices, together with those of usbdev",
 					 LIMIT_DOMAIN_DEVICES);
+	if (spec->n_smbios > LIMIT_SMBIOS_STRINGS)
+		return fail_invalid_spec(c, "smbios: more than %d entries", LIMIT_SMBIOS_STRINGS);
+	if (spec->imported_uefi_vars.len > LIMIT_IMPORTED_UEFI_VARS_BYTES)
+		return fail_invalid_spec(c, "firmware: its imported UEFI variables have more than %u bytes",
+					 LIMIT_IMPORTED_UEFI_VARS_BYTES);
 	if (size > LIMIT_SPEC_BYTES)
 		return fail_invalid_spec(c, "specification: it has %zu bytes, the limit is %u", size, LIMIT_SPEC_BYTES);
 	return 0;

@@ -105,6 +105,7 @@ static int read_xlcfg_keys_into_spec(struct xlcfg_reader *r)
 		xlcfg__read_cloud_init,
 		xlcfg__read_virtiofs_shares,
 		xlcfg__read_passthrough,
+		xlcfg__read_smbios,
 		xlcfg__apply_os_defaults,
 	};
 

@@ -1,10 +1,11 @@
-/* Devices of the host in a domain's file: pci, usbdev, usbctrl, and the older usbdevice. */
+/* Devices of the host in a domain's file: pci, usbdev, usbctrl, and the older usbdevice. Also smbios. */
 #include <string.h>
 
 #include "lib/cluster/device_kind.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
+#include "lib/spec/smbios.h"
 #include "lib/spec/xlcfg_reader.h"
 
 static int add_xlcfg_passthrough_device(struct xlcfg_reader *r, Gantry__DeviceKind kind, const char *key,
@@ -63,5 +64,21 @@ int xlcfg__read_passthrough(struct xlcfg_reader *r)
 		rc = old->items[i].text ? parse_xlcfg_legacy_usb(r, &old->items[i]) : 0;
 	if (rc == 0 && controllers && !r->spec->n_usb)
 		xlcfg__warn(r, &controllers->pos, "'usbctrl' is not needed: each USB device brings its own controller");
+	return rc;
+}
+
+int xlcfg__read_smbios(struct xlcfg_reader *r)
+{
+	const struct xlcfg_setting *setting = NULL;
+	int rc = r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM ? xlcfg__read_list(r, "smbios", &setting) : 0;
+
+	for (size_t i = 0; rc == 0 && setting && i < setting->n_items; i++) {
+		const struct xlcfg_item *item = &setting->items[i];
+
+		if (smbios_field_of(item->text))
+			pb_string_append(&r->spec->smbios, &r->spec->n_smbios, item->text);
+		else
+			xlcfg__warn(r, &item->pos, "smbios: '%.60s' has no effect on this platform", item->text);
+	}
 	return rc;
 }

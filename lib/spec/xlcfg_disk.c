@@ -9,6 +9,8 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/cluster/units.h"
 #include "proto/model.pb-c.h"
 #include "lib/pb/pb.h"
 #include "lib/spec/disk_limits.h"
@@ -19,11 +21,12 @@
 /* The parameters so far. Strings are NULL until they are set; positional parameters skip those that are set. */
 struct disk_state {
 	const char *text, *at; /* all of it; the parameter in hand */
-	char *target, *vdev, *script, *backend, *backendtype;
+	char *target, *vdev, *script, *backend, *backendtype, *serial, *wwn;
+	uint64_t logical_block_size, physical_block_size;
 	bool have_format, have_access; /* have_access: by place */
 	Gantry__DiskFormat format;
 	Gantry__DiskLimits *limits;
-	bool readonly, cdrom, have_discard, discard, direct_io_safe;
+	bool readonly, cdrom, have_discard, discard, direct_io_safe, sata, ssd;
 	bool had_prefix; /* an outdated prefix: then the format slot is skipped, and the target is a path */
 	bool is_device;	 /* the prefix was phy: */
 	xlcfg_note_fn note;
@@ -130,6 +133,15 @@ static int set_xl_disk_io_limit(struct disk_state *s, const char *key, const cha
 	return disk_limits_set_option(&s->limits, key, value, &why) < 0 ? fail_xl_disk_parse(s, "%s", why.text) : 0;
 }
 
+static int set_xl_disk_block_size(struct disk_state *s, const char *key, const char *value, uint64_t *ret)
+{
+	struct err why;
+
+	return units_parse_number(key, value, 0, LIMIT_DISK_BLOCK_BYTES, ret, &why) < 0
+		       ? fail_xl_disk_parse(s, "%s", why.text)
+		       : 0;
+}
+
 /* key=value up to the comma. */
 static int parse_xl_disk_key_value(struct disk_state *s, const char *key, const char *value)
 {
@@ -148,6 +160,14 @@ static int parse_xl_disk_key_value(struct disk_state *s, const char *key, const 
 		return set_xl_disk_script(s, value);
 	if (disk_limits_is_option_name(key))
 		return set_xl_disk_io_limit(s, key, value);
+	if (strcmp(key, "serial") == 0)
+		return set_xl_disk_option_once(s, key, &s->serial, value, strlen(value));
+	if (strcmp(key, "wwn") == 0)
+		return set_xl_disk_option_once(s, key, &s->wwn, value, strlen(value));
+	if (strcmp(key, "logical-block-size") == 0)
+		return set_xl_disk_block_size(s, key, value, &s->logical_block_size);
+	if (strcmp(key, "physical-block-size") == 0)
+		return set_xl_disk_block_size(s, key, value, &s->physical_block_size);
 	if (strcmp(key, "vdev") == 0)
 		return set_xl_disk_option_once(s, "vdev", &s->vdev, value, strlen(value));
 	if (strcmp(key, "backend") == 0) {
@@ -182,6 +202,10 @@ static int parse_xl_disk_flag(struct disk_state *s, const char *token, bool *ret
 		s->have_discard = true, s->discard = token[0] == 'd';
 	else if (strcmp(token, "direct-io-safe") == 0)
 		s->direct_io_safe = true;
+	else if (strcmp(token, "sata") == 0)
+		s->sata = true;
+	else if (strcmp(token, "ssd") == 0)
+		s->ssd = true;
 	else if (strcmp(token, "colo") == 0)
 		emit_xl_disk_warning(s, "replication (colo) has no effect on this platform");
 	else if (strcmp(token, "no-colo") != 0 && strcmp(token, "trusted") != 0 && strcmp(token, "untrusted") != 0)
@@ -356,6 +380,12 @@ static int finish_xl_disk_parse(struct disk_state *s, Gantry__Disk **ret)
 	pb_set_string(&disk->script, s->script);
 	pb_set_string(&disk->backend, s->backend);
 	pb_set_string(&disk->backendtype, s->backendtype);
+	pb_set_string(&disk->serial, s->serial);
+	pb_set_string(&disk->wwn, s->wwn);
+	disk->logical_block_size = (uint32_t)s->logical_block_size;
+	disk->physical_block_size = (uint32_t)s->physical_block_size;
+	disk->sata = s->sata;
+	disk->ssd = s->ssd;
 	disk->cdrom = s->cdrom;
 	disk->readonly = s->readonly || s->cdrom;
 	disk->discard =
@@ -394,6 +424,8 @@ int xlcfg_disk_parse(const char *text, Gantry__Disk **ret, size_t *ret_offset, x
 	free(s.script);
 	free(s.backend);
 	free(s.backendtype);
+	free(s.serial);
+	free(s.wwn);
 	return rc;
 }
 

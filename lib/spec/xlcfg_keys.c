@@ -69,7 +69,7 @@ static const char no_effect[] =
 	"max_grant_version max_maptrack_frames mca_caps mmio_hole msr_relaxed nic p9 passthrough "
 	"pci_msitranslate pci_permissive pci_power_mgmt pci_seize pvcalls pvh pvshim pvshim_cmdline "
 	"pvshim_extra pvshim_path rdm rdm_mem_boundary seclabel smbios_firmware acpi_firmware "
-	"acpi_laptop_slate smbios spiceagent_mouse spicehost spiceport spicetls_port spicedisable_ticketing "
+	"acpi_laptop_slate spiceagent_mouse spicehost spiceport spicetls_port spicedisable_ticketing "
 	"spicepasswd spicevdagent spice_clipboard_sharing spiceusbredirection spice_image_compression "
 	"spice_streaming_video stubdomain_memory stubdomain_cmdline stubdomain_kernel stubdomain_ramdisk "
 	"suppress_spurious_page_faults suspend_cancel sve tee timer_mode timeoffset trap_unmapped_accesses "

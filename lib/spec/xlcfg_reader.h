@@ -55,6 +55,7 @@ int xlcfg__read_display(struct xlcfg_reader *r);
 int xlcfg__warn_if_usb_key_ignored(struct xlcfg_reader *r);
 int xlcfg__read_disks(struct xlcfg_reader *r);
 int xlcfg__read_virtiofs_shares(struct xlcfg_reader *r);
+int xlcfg__read_smbios(struct xlcfg_reader *r);
 int xlcfg__read_nics(struct xlcfg_reader *r);
 int xlcfg__read_cloud_init(struct xlcfg_reader *r);
 /* pci, usbdev, usbctrl and usbdevice. */

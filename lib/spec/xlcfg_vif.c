@@ -139,6 +139,12 @@ static int set_validated_vif_option(struct nic_state *s, const char *key, const 
 			emit_vif_warning(s, value, "is not a type and is ignored; known are ioemu and vif");
 		return 0;
 	}
+	if (strcmp(key, "link") == 0) {
+		s->nic->link_down = strcmp(value, "down") == 0;
+		if (!s->nic->link_down && strcmp(value, "up") != 0)
+			return fail_vif_parse(s->err, "link '%.60s' must be up or down", value);
+		return 0;
+	}
 	if (strcmp(key, "mtu") == 0) {
 		if (value[strspn(value, "0123456789")] != '\0' || !xlcfg__parse_integer(value, &number) ||
 		    number < 68 || number > 65535)
@@ -168,7 +174,7 @@ static bool is_in_string_list(const char *name, const char *const *names, size_t
 /* Reads a parameter: key=value or a single word. The last one of a key counts, as in xl. */
 static int parse_vif_parameter(struct nic_state *s, char *name)
 {
-	static const char *const checked[] = {"mac", "rate", "type", "mtu", "vlan"};
+	static const char *const checked[] = {"mac", "rate", "type", "mtu", "vlan", "link"};
 	static const char *const idle[] = {"devid", "trusted", "untrusted"};
 	Gantry__Nic *nic = s->nic;
 	char *equals = strchr(name, '=');

@@ -102,6 +102,11 @@ static char *disk_to_xlcfg_string(const Gantry__Disk *d)
 	append_xl_device_option(&out, "backend", d->backend);
 	append_xl_device_option(&out, "backendtype", d->backendtype);
 	append_xl_device_option(&out, "script", d->script);
+	append_xl_device_option(&out, "serial", d->serial);
+	append_xl_device_option(&out, "wwn", d->wwn);
+	append_xl_device_int_option(&out, "logical-block-size", d->logical_block_size);
+	append_xl_device_int_option(&out, "physical-block-size", d->physical_block_size);
+	buf_printf(&out, "%s%s", d->sata ? ",sata" : "", d->ssd ? ",ssd" : "");
 	_cleanup_free_ char *limits = disk_limits_to_string(d->limits);
 	buf_printf(&out, "%s%s", *limits ? "," : "", limits);
 	/* The target is last because it may contain commas. The reader drops one comma at the end. */
@@ -131,6 +136,7 @@ static char *nic_to_xlcfg_string(const Gantry__DomainSpec *s, const Gantry__Nic 
 	append_xl_device_option(&out, "gatewaydev", n->gatewaydev);
 	append_xl_device_int_option(&out, "mtu", n->mtu);
 	append_xl_device_option(&out, "vlan", n->vlan);
+	append_xl_device_option(&out, "link", n->link_down ? "down" : "");
 	if (n->rate_bytes_per_interval != 0 && n->rate_interval_us != 0) {
 		/* The smallest rate that gives this number of bytes in an interval. */
 		__uint128_t scaled = (__uint128_t)n->rate_bytes_per_interval * 1000000 + n->rate_interval_us - 1;
@@ -190,6 +196,12 @@ static void write_xlcfg_usb(struct buf *out, const Gantry__DomainSpec *s)
 {
 	for (size_t i = 0; i < s->n_usb; i++)
 		write_xlcfg_list_item(out, "usbdev", i, s->n_usb, str_dup(s->usb[i]));
+}
+
+static void write_xlcfg_smbios(struct buf *out, const Gantry__DomainSpec *s)
+{
+	for (size_t i = 0; i < s->n_smbios; i++)
+		write_xlcfg_list_item(out, "smbios", i, s->n_smbios, str_dup(s->smbios[i]));
 }
 
 /* vnc is always written: by default a full PC has a display. */
@@ -260,6 +272,7 @@ static const struct {
 	{"share", write_xlcfg_virtiofs_shares},
 	{"pci", write_xlcfg_pci},
 	{"usbdev", write_xlcfg_usb},
+	{"smbios", write_xlcfg_smbios},
 };
 
 static void write_xlcfg_field(struct buf *out, const Gantry__DomainSpec *s, const struct spec_field *f)

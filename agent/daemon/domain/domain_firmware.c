@@ -249,8 +249,12 @@ static int ensure_pool_nvram(struct domain *d, const struct buf *content, storag
 int domain_firmware_ensure_nvram(struct domain *d, storage_cb cb, void *data, struct err *err)
 {
 	struct buf content = {0};
+	const ProtobufCBinaryData *imported = &d->spec->imported_uefi_vars;
 	int rc = read_nvram_template(d, &content, err);
 
+	if (rc == 0 && imported->len > 0 && imported->len <= LIMIT_IMPORTED_UEFI_VARS_BYTES &&
+	    !has_nvram_state(d, GANTRY__NVRAM_STATE__NVRAM_STATE_RESET))
+		memcpy(content.data + FIRMWARE_VARS_LIST_AT, imported->data, imported->len);
 	if (rc == 0)
 		rc = (*firmware_nvram_pool_name(d->spec) ? ensure_pool_nvram : ensure_local_nvram)(d, &content, cb,
 												   data, err);

@@ -24,6 +24,7 @@
 #include "hypervisor/network/bridge.h"
 #include "hypervisor/qemu/qemu_args.h"
 #include "hypervisor/qemu/qemu_plug.h"
+#include "lib/cluster/derived.h"
 #include "lib/cluster/guest/tcg_quirks.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -31,6 +32,7 @@
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
+#include "lib/spec/disk_hardware.h"
 #include "lib/spec/spec.h"
 #include "lib/base/fault.h"
 
@@ -285,8 +287,12 @@ static bool step_vcpu_count_to_target(struct domain *d)
 /* Asks the guest agent, if it answers, whether the guest uses the disk that is to be detached. */
 static void query_disk_in_use_by_guest(struct domain *d, const char *vdev)
 {
+	const Gantry__Disk *disk = derived_disk_by_vdev(d->spec, vdev);
+	_cleanup_free_ char *serial =
+		str_printf("%.*s", DISK_VIRTIO_SERIAL_CHARS, disk ? disk_hardware_serial(disk) : vdev);
+
 	d->change->check_until_ms =
-		guest_agent_query_disk_in_use(d, vdev) ? host_now_ms(d->host) + FSINFO_TIMEOUT_MS : 0;
+		guest_agent_query_disk_in_use(d, serial) ? host_now_ms(d->host) + FSINFO_TIMEOUT_MS : 0;
 }
 
 static bool check_disk_unmounted_in_guest(struct domain *d)

@@ -79,6 +79,19 @@ static void on_disk_io_limits_set(void *data, int rc, json_t *ret, const struct 
 		report_setup_failure(data, "the I/O limits of a disk are not set", err);
 }
 
+static void on_link_set(void *data, int rc, json_t *ret, const struct err *err)
+{
+	if (rc < 0)
+		report_setup_failure(data, "a NIC with link=down is connected", err);
+}
+
+static void set_links_down(struct domain *d)
+{
+	for (size_t i = 0; i < d->spec->n_nics; i++)
+		if (d->spec->nics[i]->link_down)
+			domain_qmp_execute(d, "set_link", qemu_link_down_args(d->spec, i), on_link_set);
+}
+
 static void set_vnc_passwords(struct domain *d)
 {
 	for (size_t i = 0; i < d->spec->n_displays; i++) {
@@ -106,6 +119,7 @@ void guest_start_prepare(struct domain *d)
 	if (!d->life.run.incoming || d->updated_task)
 		guest_start_set_io_limits(d);
 	set_vnc_passwords(d);
+	set_links_down(d);
 	if (d->leases)
 		storage_leases_on_disks_open(d->leases);
 	if (!d->life.run.incoming)

@@ -68,6 +68,7 @@ void model__set_domain_state(struct model_apply *a, Gantry__Domain *d, Gantry__D
 	} else {
 		d->nvram = firmware_has_nvram_store(d->spec) ? NVRAM(REQUIRED) : NVRAM(UNUSED);
 		d->has_tpm_state = d->spec->tpm;
+		pb_set_bytes(&d->spec->imported_uefi_vars, NULL, 0);
 	}
 	d->restarting = false;
 	d->stall_cause = GANTRY__STALL_CAUSE__STALL_CAUSE_NONE;

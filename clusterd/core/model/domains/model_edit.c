@@ -133,7 +133,8 @@ static void apply_or_defer_spec_changes(struct model_apply *a, Gantry__Domain *d
 		bool chosen = model_str_equal(f->name, "spare_vcpu") || model_str_equal(f->name, "xenstore_port");
 
 		chosen = chosen || model_str_equal(f->name, "nic_queues") || model_str_equal(f->name, "held") ||
-			 model_str_equal(f->name, "device_ports") || model_str_equal(f->name, "vm_genid");
+			 model_str_equal(f->name, "device_ports") || model_str_equal(f->name, "vm_genid") ||
+			 model_str_equal(f->name, "imported_uefi_vars");
 		if (chosen || pb_field_equal(d->spec, next, f))
 			continue;
 		if (!waits || next_spec_is_metadata_change(f, d->spec, next)) {
