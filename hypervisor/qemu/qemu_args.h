@@ -62,7 +62,14 @@ struct qemu_args_nic {
 	bool vhost;	    /* the host has vhost-net, if the NIC can use it */
 };
 
+/* What a domain with a bootloader starts. */
+struct qemu_args_kernel {
+	const char *path;	      /* NULL: the firmware boots its disk */
+	const char *initrd, *cmdline; /* may be NULL */
+};
+
 struct qemu_args_host {
+	struct qemu_args_kernel kernel;
 	const char *binary;
 	const char *profile;		    /* AppArmor profile; NULL: none */
 	const Gantry__RunRecord *run;	    /* the guest's hardware; NULL: that of a boot with accel */

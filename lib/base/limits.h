@@ -110,6 +110,18 @@
 #define LIMIT_XLCFG_DEPTH 8		    /* nested lists */
 #define LIMIT_XLCFG_WARNINGS 200	    /* further ones are only counted */
 #define LIMIT_TAKEOVER_BYTES (128u << 20)   /* all configurations and records of a takeover's source */
+
+/* Reading a kernel from a guest's disk (lib/boot). */
+#define LIMIT_BOOT_TEXT_BYTES (1u << 20) /* a menu with all that it includes; a kernel's configuration */
+#define LIMIT_BOOT_ENTRIES 1024
+#define LIMIT_BOOT_NESTING 16 /* of a menu's blocks and included files */
+#define LIMIT_BOOT_PARTITIONS 128
+#define LIMIT_BOOT_FILES_BYTES (512u << 20) /* kernel and initrd */
+#define LIMIT_BOOT_READ_BYTES (2ull << 30)
+#define LIMIT_BOOT_MEMORY_BYTES (1u << 30)
+#define LIMIT_BOOT_MS 120000
+#define LIMIT_BOOT_STEADY_MS 10000 /* a reboot of such a guest after a shorter run counts as a failure */
+
 #define LIMIT_ESXI_MACHINES 4096	    /* on one ESXi host */
 #define LIMIT_ESXI_LAYERS 33		    /* files of a disk there: the base, and VMware's 32 snapshots */
 #define LIMIT_ESXI_DISK_BYTES (64ull << 40) /* VMware's maximum is 62 TiB */

@@ -31,8 +31,9 @@ struct spec_error_location {
 };
 /* As spec_check(), with the place of the fault. -EINVAL: the text begins with the key, and does not name the domain. */
 int spec_check_with_error_location(const Gantry__DomainSpec *spec, struct spec_error_location *ret, struct err *err);
-/* Returns whether QEMU loads the specification's kernel. A pv or pvh domain with a boot loader (pygrub, pv-grub) boots
- * from its disk. */
+/* Returns whether it is a pv or pvh domain whose kernel is read from its disk (pygrub, pv-grub; see lib/boot). */
+bool spec_has_bootloader(const Gantry__DomainSpec *spec);
+/* Returns whether QEMU loads the specification's kernel, a file of the host. */
 bool spec_is_direct_kernel_boot(const Gantry__DomainSpec *spec);
 /* Returns the kernel's command line with the names of disks and console on QEMU: in a pv or pvh domain root=/dev/xvda1
  * becomes root=/dev/vda1, and console=hvc0 or no console becomes console=ttyS0. Owner: caller. */

@@ -30,6 +30,11 @@ bool spec_is_direct_kernel_boot(const Gantry__DomainSpec *spec)
 	return true;
 }
 
+bool spec_has_bootloader(const Gantry__DomainSpec *spec)
+{
+	return !is_hvm_domain(spec) && (*spec->bootloader || *spec->kernel) && !spec_is_direct_kernel_boot(spec);
+}
+
 /* Returns the place of a disk among the virtio disks, which gives its name in the guest. CD-ROM drives do not count. */
 static size_t virtio_disk_index(const Gantry__DomainSpec *spec, const struct vdev *wanted)
 {
