@@ -244,7 +244,15 @@
 #define LIMIT_USER_CONNECTIONS 256	      /* to one clusterd with the tokens of one user, also over HTTPS */
 #define LIMIT_IMAGE_MEMORY_BYTES (4ull << 30) /* of a qemu-img that reads an image from outside */
 
+/* Downloads from URLs. */
+#define LIMIT_DOWNLOAD_URL_CHARS 4096
+#define LIMIT_DOWNLOAD_REDIRECTS 10
+#define LIMIT_DOWNLOAD_ATTEMPTS 8	  /* in a row that get no further than an earlier one */
+#define LIMIT_DOWNLOAD_SILENT_S 60	  /* a connection without data for this long is given up */
+#define LIMIT_DOWNLOAD_BYTES (2ull << 40) /* of the file, also when it is unpacked */
+
 /* Uploads and exports on one host. */
+#define LIMIT_OVA_DISKS 4 /* of an exported domain: the places on IDE, which every platform and guest knows */
 #define LIMIT_TRANSFERS 64
 #define LIMIT_USER_TRANSFERS 16
 #define LIMIT_TRANSFER_PART_BYTES (1u << 20)	   /* in one message */

@@ -136,14 +136,41 @@ static void add_host_migration_goals(const struct model *m, Gantry__AgentGoals *
 	}
 }
 
-static void add_overlays_of_volume_task(const struct model *m, Gantry__VolumeGoal *g)
+static Gantry__VolumeGoal *new_volume_goal(const struct model *m, Gantry__Volume *v)
 {
-	Gantry__Volume *v = g->volume;
+	Gantry__VolumeGoal *g = PB_NEW(Gantry__VolumeGoal, gantry__volume_goal__init);
 
+	g->volume = v;
 	if (v->state == GANTRY__VOLUME_STATE__VOLUME_STATE_CREATING)
 		v = *v->copy_of ? model_volume(m, *v->copy_from ? v->copy_from : v->pool, v->copy_of) : NULL;
 	for (; v && *v->stands_on && g->n_overlays < m->state->n_volumes; v = model_volume(m, v->pool, v->stands_on))
 		PB_APPEND(g, overlays, v);
+	return g;
+}
+
+static void add_exported_domain(const struct model *m, Gantry__VolumeGoal *g)
+{
+	const Gantry__Task *task = model_task(m, g->volume->task_id);
+
+	if (!task || task->kind != KIND(EXPORT))
+		return;
+	g->exported = model_domain_by_uuid(m, task->domain_uuid)->spec;
+	for (size_t i = 0; i < g->exported->n_disks; i++) {
+		Gantry__Volume *v = model_volume(m, g->exported->disks[i]->pool, g->exported->disks[i]->volume);
+
+		if (v && v != g->volume && v->task_id == task->id)
+			PB_APPEND(g, other_disks, new_volume_goal(m, v));
+	}
+}
+
+static void free_volume_goals(Gantry__VolumeGoal **goals, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		free_volume_goals(goals[i]->other_disks, goals[i]->n_other_disks);
+		free(goals[i]->overlays);
+		free(goals[i]);
+	}
+	free(goals);
 }
 
 static void add_storage_goals(const struct model *m, Gantry__AgentGoals *goals, const char *host)
@@ -158,9 +185,10 @@ static void add_storage_goals(const struct model *m, Gantry__AgentGoals *goals, 
 			continue;
 		if (sync_replica_set(v)->growth_task == v->task_id || model__volume_awaits_other_disks(m, v))
 			continue;
-		g = PB_NEW(Gantry__VolumeGoal, gantry__volume_goal__init);
-		g->volume = (Gantry__Volume *)v;
-		add_overlays_of_volume_task(m, g);
+		if (v->state == VOL(EXPORTING) && !v->file) /* it is among the other disks of a goal */
+			continue;
+		g = new_volume_goal(m, (Gantry__Volume *)v);
+		add_exported_domain(m, g);
 		PB_APPEND(goals, volumes, g);
 	}
 	model__add_sanlock_goals(m, goals);
@@ -264,9 +292,7 @@ void model_borrowed_goals_free(Gantry__AgentGoals *view)
 		free(view->migrations[i]->overlays);
 	free_borrowed_list(view->domains, view->n_domains);
 	free_borrowed_list(view->migrations, view->n_migrations);
-	for (size_t i = 0; i < view->n_volumes; i++)
-		free(view->volumes[i]->overlays);
-	free_borrowed_list(view->volumes, view->n_volumes);
+	free_volume_goals(view->volumes, view->n_volumes);
 	free_borrowed_list(view->peers, view->n_peers);
 	free_borrowed_list(view->leases, view->n_leases);
 	free_borrowed_list(view->replications, view->n_replications);

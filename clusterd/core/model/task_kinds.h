@@ -51,7 +51,10 @@
 	ROW(VOLUME_RESIZE, (.failed = REASON(RESIZE_FAILED)), .ended = model__clone_subtask_ended) \
 	ROW(VOLUME_VERIFY, (), .ended = model__volume_verify_ended, .cancel = model__volume_verify_cancel, \
 	    .host_died = model__volume_verify_host_died) \
-	ROW(VOLUME_EXPORT, (.failed = REASON(EXPORT_FAILED))) \
+	ROW(VOLUME_EXPORT, (.failed = REASON(EXPORT_FAILED)), \
+	    .ended = model__export_ended, .cancel = model__export_cancel) \
+	ROW(EXPORT, (.doing = "being exported", .failed = REASON(EXPORT_FAILED)), \
+	    .ended = model__export_ended, .cancel = model__export_cancel) \
 	ROW(VOLUME_MOVE, (.doing = "having a disk moved", .failed = REASON(MOVE_FAILED)), \
 	    .ended = model__volume_move_ended, .cancel = model__volume_move_cancel)
 /* clang-format on */

@@ -22,7 +22,7 @@ static const char *const right_names[RIGHTS] = {
 	[RIGHT_CHANGE] = "change",   [RIGHT_SNAPSHOT] = "snapshot", [RIGHT_CREATE] = "create",
 	[RIGHT_STORAGE] = "storage", [RIGHT_NETWORK] = "network",   [RIGHT_HOSTS] = "hosts",
 	[RIGHT_CLUSTER] = "cluster", [RIGHT_ACCESS] = "access",	    [RIGHT_DEVICES] = "devices",
-	[RIGHT_AUDIT] = "audit",     [RIGHT_LIMITS] = "limits",
+	[RIGHT_AUDIT] = "audit",     [RIGHT_LIMITS] = "limits",	    [RIGHT_DOWNLOAD] = "download",
 };
 
 #define SET(right) (1u << RIGHT_##right)
@@ -385,6 +385,21 @@ static int check_new_volume_access(const struct model *m, const Gantry__User *us
 	return rc;
 }
 
+static int check_domain_volumes_access(const struct model *m, const Gantry__User *user, enum right right,
+				       const Gantry__Domain *d, struct err *err)
+{
+	int rc = 0;
+
+	for (size_t i = 0; !rc && d && i < d->spec->n_disks; i++) {
+		const Gantry__Disk *disk = d->spec->disks[i];
+
+		if (!disk->cdrom && *disk->volume)
+			rc = check_volume_access(m, user, right, disk->pool, disk->volume, err)
+				     ?: check_pool_access(m, user, RIGHT_STORAGE, disk->pool, d->project_id, err);
+	}
+	return rc;
+}
+
 int access_check(const struct model *m, const Gantry__User *user, enum right right, const struct access_object *on,
 		 struct err *err)
 {
@@ -397,6 +412,8 @@ int access_check(const struct model *m, const Gantry__User *user, enum right rig
 		rc = check_pool_access(m, user, RIGHT_STORAGE, on->storage, project_id, err);
 	for (size_t i = 0; !rc && i < on->n_volumes; i++)
 		rc = check_new_volume_access(m, user, on->volumes[i], project_id, err);
+	if (!rc && on->with_volumes && *on->domain)
+		rc = check_domain_volumes_access(m, user, right, model_domain(m, on->domain), err);
 	if (!rc && on->against_hosts)
 		rc = check_cluster_access(m, user, RIGHT_HOSTS, err);
 	if (!rc && on->of_cluster)

@@ -22,6 +22,7 @@ enum right {
 	RIGHT_CHANGE,	/* change devices and settings of domains */
 	RIGHT_CREATE,	/* create and delete domains */
 	RIGHT_STORAGE,	/* volumes */
+	RIGHT_DOWNLOAD, /* make a host fetch a URL, from its own networks */
 	RIGHT_NETWORK,	/* connect NICs to the cluster's networks */
 	RIGHT_DEVICES,	/* give devices of the cluster to domains */
 	RIGHT_LIMITS,	/* what a domain gets at the cost of others: HA priority, CPU shares, I/O limits */
@@ -60,6 +61,7 @@ struct access_object {
 	 * was backed up, or on the cluster if that no longer exists. */
 	Gantry__Volume *const *volumes;
 	size_t n_volumes;
+	bool with_volumes;  /* the right, and 'storage', are also needed for the volumes of `domain` */
 	bool against_hosts; /* uses what the hosts' administrators reserve: needs 'hosts' */
 	bool of_cluster;    /* refers to a file of a host or similar: needs 'cluster' */
 };

@@ -74,7 +74,7 @@
 	ROW(VOLUME_RESIZE,    volume_resize,    STORAGE,  VOLUME(c)) \
 	ROW(VOLUME_VERIFY,    volume_verify,    STORAGE,  VOLUME(c)) \
 	ROW(VOLUME_PROMOTE,   volume_promote,   CLUSTER,  CLUSTER) \
-	ROW(VOLUME_EXPORT,    volume_export,    CLUSTER,  VOLUME(c)) \
+	ROW(VOLUME_EXPORT,    volume_export,    CLUSTER,  VOLUME(c), DOMAIN(c->domain), .of_cluster = true) \
 	/* a replica takes capacity on another host, and decides how much a failure may cost */ \
 	ROW(REPLICATION_SET,  replication_set,  STORAGE,  CLUSTER, NAMES(c->domain)) \
 	ROW(REPLICATION_DELETE,  replication_delete,  STORAGE,  CLUSTER, NAMES(c->domain)) \

@@ -79,7 +79,7 @@
 	    .project_id = c->project_id) \
 	/* it shows the data of a guest, as the files of a backup do */ \
 	ROW(EXPORT_BEGIN,   export_begin,   RIGHT_SNAPSHOT,      .pool = c->pool, .volume = c->name, \
-	    .storage = c->pool) \
+	    .storage = c->pool, DOMAIN(c->domain), .with_volumes = true) \
 	/* of the user's own transfers, whose rights api_transfer.c checks again */ \
 	ROW(TRANSFER_REQUEST, transfer_request, RIGHT_NONE,          CLUSTER) \
 	/* with it he has all that there is */ \

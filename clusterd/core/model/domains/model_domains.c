@@ -183,7 +183,7 @@ static int add_completed_task(struct model_apply *a, Gantry__Domain *d, Gantry__
 /* Stops a domain that runs nowhere by cancelling its start. */
 static int stop_unplaced_domain(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const char *how)
 {
-	if (task && task->restores)
+	if (task && (task->restores || task->kind == KIND(EXPORT)))
 		return model__refuse_domain_busy(a, d, task);
 	if (task)
 		model__task_end(a, task, TASK(CANCELLED), WHY(a, DOMAIN_STOPPED));

@@ -303,8 +303,8 @@ const Gantry__Volume *model__find_volume_missing_on_host(const struct model *m, 
 	return NULL;
 }
 
-/* ---- Resizes and exports volumes. A domain can run while its volume grows, but cannot be migrated, started, saved or
- * snapshotted, because memory and disks would have different sizes. Exports copy a volume into a file of a host. */
+/* ---- Resizes volumes. A domain can run while its volume grows, but cannot be migrated, started, saved or
+ * snapshotted, because memory and disks would have different sizes. */
 
 #define SECTOR_BYTES 512u
 
@@ -475,48 +475,6 @@ int model__volume_resize(struct model_apply *a, const Gantry__CmdVolumeResize *c
 	return 0;
 }
 
-/* ---- export --------------------------------------------------------------------------- */
-
-/* The file is on the host on which the command was given. */
-static int check_volume_export_host(struct model_apply *a, const Gantry__Volume *v, const char *host)
-{
-	const Gantry__Pool *p = model_pool(a->m, v->pool);
-	const Gantry__Host *h = model_host(a->m, host);
-
-	if (!h || h->state != HOST(ONLINE) || !h->agent_connected)
-		return model__refuse(a, STATUS(RETRY),
-				     "volume '%s/%s': the agent of %s is not connected: see the service gantry-agent "
-				     "there",
-				     v->pool, v->name, host);
-	if (!(p && p->shared) && !model_str_equal(v->host, host))
-		return model__refuse(a, STATUS(CONSTRAINT), "volume '%s/%s' is on %s alone: give the command there",
-				     v->pool, v->name, v->host);
-	return 0;
-}
-
-static int volume_check_no_writer(struct model_apply *a, const Gantry__Volume *v, const char *done);
-
-int model__volume_export(struct model_apply *a, const Gantry__CmdVolumeExport *c)
-{
-	Gantry__Volume *v = model_volume(a->m, c->pool, c->name);
-
-	if (model__volume_check_ready(a, v, c->pool, c->name))
-		return (int)a->result->status;
-	if (!c->file || !image_is_proc_fd_path(c->file->path) || !image_file_format_is_valid(c->file->format))
-		return model__refuse(a, STATUS(BAD_DATA),
-				     "volume '%s/%s': no file to export it to, of a format that is one of %s", c->pool,
-				     c->name, IMAGE_FILE_FORMATS);
-	if (v->move_task)
-		return model__volume_check_no_copy_or_overlay(a, v);
-	if (volume_check_no_writer(a, v, "exported") || check_volume_export_host(a, v, c->host))
-		return (int)a->result->status;
-	v->state = VOL(EXPORTING);
-	v->file = pb_clone(c->file);
-	pb_set_string(&v->host, c->host);
-	model__volume_task_new(a, v, KIND(VOLUME_EXPORT));
-	return 0;
-}
-
 /* ---- volumes ---------------------------------------------------------------------- */
 
 int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v)
@@ -587,8 +545,7 @@ Gantry__Task *model__volume_task_new(struct model_apply *a, Gantry__Volume *v, G
 	return task;
 }
 
-/* Refuses if a domain writes to the volume or is about to. done: "copied". */
-static int volume_check_no_writer(struct model_apply *a, const Gantry__Volume *v, const char *done)
+int model__volume_check_no_writer(struct model_apply *a, const Gantry__Volume *v, const char *done)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		const Gantry__Domain *d = a->s->domains[i];
@@ -625,7 +582,7 @@ static int check_volume_copy_source(struct model_apply *a, Gantry__Volume *v)
 		return model__volume_check_no_copy_or_overlay(a, source);
 	if (model__volume_check_restored(a, source))
 		return (int)a->result->status;
-	if (volume_check_no_writer(a, source, "copied"))
+	if (model__volume_check_no_writer(a, source, "copied"))
 		return (int)a->result->status;
 	v->format = source->format;
 	v->size_bytes = source->size_bytes;

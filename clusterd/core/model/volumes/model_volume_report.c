@@ -24,7 +24,12 @@ static void volume_clear_source(Gantry__Volume *v)
 static int on_volume_resize_or_export_done(struct model_apply *a, Gantry__Volume *v, Gantry__Task *task,
 					   const Gantry__CmdVolumeReport *c, const struct why *why)
 {
-	if (!c->ok)
+	const bool cancelled = !c->ok && v->give_up;
+
+	if (cancelled)
+		model__log_event(a, INFO, "volume", task->volume, "volume-cancelled",
+				 "%s is not exported: it was cancelled", task->volume);
+	else if (!c->ok)
 		model__log_event(a, ERROR, "volume", task->volume, "volume-failed", "%s could not be %s by %s: %s",
 				 task->volume, model_volume_activity_string(v), c->host, c->reason);
 	else if (v->state == VOL(EXPORTING))
@@ -39,12 +44,12 @@ static int on_volume_resize_or_export_done(struct model_apply *a, Gantry__Volume
 	/* The replicas may have grown although QEMU has not heard of it. */
 	if (v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && sync_replica_set(v)->capacity_bytes)
 		v->size_bytes = v->replica_set->capacity_bytes;
-	model__task_end(a, task, c->ok ? TASK(DONE) : TASK(FAILED), why);
+	model__task_end(a, task, c->ok ? TASK(DONE) : cancelled ? TASK(CANCELLED) : TASK(FAILED), why);
 	v->state = VOL(READY);
 	v->task_id = v->new_size_bytes = 0;
 	v->holder_dead = false;
 	volume_clear_source(v);
-	KEEP_WHY(v, c->ok ? NULL : why);
+	KEEP_WHY(v, c->ok || cancelled ? NULL : why);
 	return 0;
 }
 

@@ -104,7 +104,14 @@ int model__volume_verify_cancel(struct model_apply *a, Gantry__Task *task);
 /* Ends the resize or export of a volume without a report of its host. */
 void model__fail_resize_or_export(struct model_apply *a, Gantry__Volume *v, const struct why *why);
 
+/* ---- model_export.c */
+/* Tells the host to stop. The volumes stay busy until it has. Cannot fail. */
+int model__export_cancel(struct model_apply *a, Gantry__Task *task);
+void model__export_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
+
 /* ---- model_storage.c */
+/* STATUS_CONSTRAINT: a domain writes to the volume, or is about to. done: "copied". */
+int model__volume_check_no_writer(struct model_apply *a, const Gantry__Volume *v, const char *done);
 /* Checks that a domain can use its volumes: they exist, are ready, and no other domain has them. STATUS_NO_SUCH: one is
  * unknown; STATUS_RETRY: it is busy; STATUS_BAD_DATA: two disks have it; STATUS_CONSTRAINT: another domain uses it, or
  * it is a backing volume. */
