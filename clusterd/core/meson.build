@@ -25,6 +25,7 @@ clusterd_core_sources = files(
   'model/cluster/certificates.c', 'model/cluster/model_certificates.c',
   'model/cluster/model_corosync_key.c',
   'model/cluster/model_incident.c', 'model/cluster/model_notify.c', 'model/cluster/model_selftest.c',
+  'model/volumes/model_import.c',
   'model/cluster/model_devices.c', 'model/domains/device_choice.c',
   'model/domains/domain_owner.c', 'model/domains/domain_state.c', 'model/domains/model_change.c',
   'model/domains/model_vm_genid.c',

@@ -251,6 +251,11 @@
 #define LIMIT_DOWNLOAD_SILENT_S 60	  /* a connection without data for this long is given up */
 #define LIMIT_DOWNLOAD_BYTES (2ull << 40) /* of the file, also when it is unpacked */
 
+/* Imports. */
+#define LIMIT_IMPORTS 16	   /* that run on one host; a project gets half of them */
+#define LIMIT_IMPORT_STEPS 24	   /* lines of progress that a task keeps */
+#define LIMIT_IMPORT_PLANS_KEPT 32 /* finished imports that keep their plans and steps */
+
 /* Uploads and exports on one host. */
 #define LIMIT_OVA_DISKS 4 /* of an exported domain: the places on IDE, which every platform and guest knows */
 #define LIMIT_TRANSFERS 64

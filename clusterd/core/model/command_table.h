@@ -97,6 +97,8 @@
 	ROW(VOLUME_DELETE, volume_delete, BY_USER, LEVEL_0_2, ANY, "deleting a volume") \
 	ROW(VOLUME_ADOPT, volume_adopt, BY_USER, LEVEL_0_2, ANY, "adopting a volume") \
 	ROW(VOLUME_TAKE_OVER, volume_take_over, BY_LEADER, LEVEL_0_2, ANY, "taking over a dead host's volume") \
+	ROW(IMPORT_START, import_start, BY_USER, LEVEL_0_2, NONE, "beginning an import") \
+	ROW(IMPORT_REPORT, import_report, BY_HOST, LEVEL_0_2, NONE, "reporting on an import") \
 	ROW(VOLUME_MOVE, volume_move, BY_USER, LEVEL_0_2, ANY, "moving a volume") \
 	ROW(VOLUME_MOVED, volume_moved, BY_HOST, LEVEL_0_2, ANY, "reporting on a volume that moves") \
 	ROW(VOLUME_RESIZE, volume_resize, BY_USER, LEVEL_0_2, ANY, "resizing a volume") \

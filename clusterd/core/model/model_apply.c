@@ -112,7 +112,10 @@ static int check_and_apply_command(struct model_apply *a)
 				     feature_level_first_release(needed));
 	if (!row)
 		return model__refuse(a, STATUS(BAD_DATA), "a command without a body");
-	rc = model__refuse_in_remote_migration(a) ?: model__admit_to_project(a) ?: row->handle(a);
+	rc = model__refuse_in_remote_migration(a) ?: model__admit_import_command(a) ?: model__admit_to_project(a);
+	rc = rc ?: row->handle(a);
+	if (!rc && c->import_task)
+		model__import_command_applied(a);
 	if (!rc) {
 		mark_proposing_host_log_synced(a);
 		set_actor_on_tasks_and_events(a, first_task, first_event);
@@ -124,8 +127,10 @@ static int check_and_apply_command(struct model_apply *a)
 		model__prune_failed_incoming_domains(a);
 	if (!rc && a->migrations_changed)
 		model__start_queued_migrations(a);
-	if (!rc && a->clones_changed)
+	if (!rc && a->clones_changed) {
 		model__advance_clones(a);
+		model__advance_imports(a);
+	}
 	if (!rc)
 		model__set_project_of_events(a, first_event);
 	return rc;

@@ -143,8 +143,9 @@ static void check_model_lists_bounded(struct checker *l)
 		{"events", l->s->n_events, LIMIT_EVENTS_KEPT},
 		{"requests", l->s->n_requests, LIMIT_REQUESTS_KEPT},
 		{"hosts", l->s->n_hosts, LIMIT_HOSTS},
-		/* One task per domain and volume may be running. */
-		{"tasks", l->s->n_tasks, LIMIT_TASKS_KEPT + 2 * l->s->n_domains + l->s->n_volumes + 1},
+		/* Two tasks per domain and volume may be running, and the imports of each host. */
+		{"tasks", l->s->n_tasks,
+		 LIMIT_TASKS_KEPT + 2 * (l->s->n_domains + l->s->n_volumes) + LIMIT_IMPORTS * l->s->n_hosts + 1},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
@@ -232,7 +233,7 @@ static void check_task_domain_refs(struct checker *l)
 		const Gantry__Task *j = l->s->tasks[i];
 		const Gantry__Domain *d;
 
-		if (j->state != TASK(RUNNING) || !*j->domain_uuid || !task_needs_invariant_check(l, j))
+		if (j->state != TASK(RUNNING) || !*j->domain_uuid || j->import || !task_needs_invariant_check(l, j))
 			continue;
 		d = model_domain_by_uuid(l->m, j->domain_uuid);
 		if (!d ||

@@ -7,6 +7,7 @@
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/migrations/live_update.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
+#include "clusterd/core/model/volumes/model_import.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
 #define RUNS (1u << DOM(RUNNING) | 1u << DOM(PAUSED))
@@ -45,10 +46,11 @@
 	ROW(BACKUP_RESTORE, (.doing = "being restored from a backup"), .cancel = model__clone_cancel) \
 	ROW(REPOSITORY_SYNC, (), .ended = model__repository_sync_ended, .cancel = model__repository_sync_cancel) \
 	ROW(SELFTEST, (), .cancel = model__selftest_cancel) \
+	ROW(IMPORT, (), .cancel = model__import_cancel, .host_died = model__import_host_died) \
 	ROW(CLONE, (), .cancel = model__clone_cancel) \
 	ROW(VOLUME_CREATE, (.failed = REASON(CREATE_FAILED)), .ended = model__clone_subtask_ended) \
-	ROW(VOLUME_DELETE, (.failed = REASON(DELETE_FAILED))) \
 	ROW(VOLUME_RESIZE, (.failed = REASON(RESIZE_FAILED)), .ended = model__clone_subtask_ended) \
+	ROW(VOLUME_DELETE, (.failed = REASON(DELETE_FAILED)), .ended = model__clone_subtask_ended) \
 	ROW(VOLUME_VERIFY, (), .ended = model__volume_verify_ended, .cancel = model__volume_verify_cancel, \
 	    .host_died = model__volume_verify_host_died) \
 	ROW(VOLUME_EXPORT, (.failed = REASON(EXPORT_FAILED)), \

@@ -66,7 +66,10 @@
 	ROW(NOTIFY_TARGET_DELETE,    notify_target_delete,    CLUSTER,  CLUSTER) \
 	ROW(VOLUME_CREATE,    volume_create,    STORAGE,  POOL(c->volume ? c->volume->pool : NULL), \
 	    CREATES(true), .volumes = &c->volume, .n_volumes = c->volume ? 1 : 0, \
-	    .of_cluster = c->volume && (c->volume->file || *c->volume->firmware_of)) \
+	    .of_cluster = c->volume && ((c->volume->file && !command->import_task) || *c->volume->firmware_of)) \
+	/* each command of the import needs its own rights; ESXi lets the host connect to any address */ \
+	ROW(IMPORT_START,     import_start,     STORAGE,  POOL(c->pool), CREATES(true), \
+	    .of_cluster = *c->path || *c->directory || *c->temp_directory || c->esxi) \
 	/* files of a pool that are no volumes belong to no project, and count in no quota */ \
 	ROW(VOLUME_DELETE,    volume_delete,    STORAGE,  VOLUME(c), .whole_pool = c->forget) \
 	ROW(VOLUME_ADOPT,     volume_adopt,     STORAGE,  POOL(c->pool), CREATES(true), .whole_pool = true) \

@@ -107,6 +107,7 @@ static bool has_valid_migration_address(const Gantry__Host *reported)
 	/* these name no host */ \
 	ROW(MIGRATE_COMMIT, migrate_commit, DESTINATION) \
 	ROW(MIGRATE_ABORT, migrate_abort, SOURCE || DESTINATION) \
+	ROW(IMPORT_REPORT, import_report, DESTINATION && !c->plan) \
 	ROW(TASK_DONE, task_done, DESTINATION) \
 	ROW(PEER_DOMAIN_HANDOVER, peer_domain_handover, SOURCE) \
 	ROW(XENSTORE_DATA_REPORT, xenstore_data_report, is_own_xenstore_report(m, worker, c)) \

@@ -454,8 +454,7 @@ static Gantry__Volume *volume_created_for(const struct model *m, const Gantry__D
 	return v && v->created_for == domain_id ? v : NULL;
 }
 
-/* Returns whether the volume is complete, and nothing else has begun to use it. v may be NULL. */
-static bool is_created_volume_unused(const struct model *m, const Gantry__Volume *v)
+bool model__is_volume_unused(const struct model *m, const Gantry__Volume *v)
 {
 	for (size_t i = 0; v && i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
@@ -473,7 +472,7 @@ static void delete_created_volumes(struct model_apply *a, Gantry__DomainSpec *sp
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		Gantry__Volume *v = volume_created_for(a->m, spec->disks[i], domain_id);
 
-		if (!spec->disks[i]->cdrom && is_created_volume_unused(a->m, v))
+		if (!spec->disks[i]->cdrom && model__is_volume_unused(a->m, v))
 			model__start_volume_deletion(a, v, NULL);
 	}
 	gantry__domain_spec__free_unpacked(spec, NULL);
@@ -504,7 +503,7 @@ static void advance_clone_if_volumes_ready(struct model_apply *a, Gantry__Task *
 		/* A partial volume is being deleted after its host died. */
 		if (v && v->state == VOL(CREATING))
 			return;
-		missing |= task->restores ? !is_created_volume_unused(a->m, volume_created_for(a->m, disk, d->id))
+		missing |= task->restores ? !model__is_volume_unused(a->m, volume_created_for(a->m, disk, d->id))
 					  : !v || v->state == VOL(DELETING);
 	}
 	if (task->restores && missing) {

@@ -287,6 +287,7 @@ static void demand_restore(struct demand *x, const Gantry__CmdBackupRestore *c)
 	    demand_spec(x, x->domain, spec_of_revert(x->m, x->domain, c->name))) \
 	ROW(BACKUP_CREATE,      backup_create,      add_amount(&x->more, QUOTA_BACKUPS, 1)) \
 	ROW(BACKUP_RESTORE,     backup_restore,     demand_restore(x, c)) \
+	ROW(IMPORT_START,       import_start,       NOTHING) \
 	ROW(VOLUME_DELETE,      volume_delete,      NOTHING) \
 	ROW(VOLUME_VERIFY,      volume_verify,      NOTHING) \
 	ROW(VOLUME_EXPORT,      volume_export,      NOTHING) \
