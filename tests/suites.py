@@ -5,6 +5,7 @@ or simulator runs beside a lab. A stage that fails is not repeated, and ends its
 """
 
 import contextlib
+import json
 import os
 import shutil
 import signal
@@ -145,6 +146,15 @@ def was_interrupted(report):
     return report.find(f".//failure[@message='{INTERRUPTED}']") is not None
 
 
+def mark_timeouts(result, log):
+    """Meson's JUnit report shows a test that it has killed as passed. Its JSON log has the truth."""
+    runs = map(json.loads, log.read_text().splitlines())
+    killed = {run["name"] for run in runs if run["result"] == "TIMEOUT"}
+    for case in result:
+        if case.get("name") in killed and outcome(case) == "passed":
+            ElementTree.SubElement(case, "failure", message="timeout")
+
+
 def run_stage(stage):
     """Returns its JUnit <testsuite>. That has a failed test whenever the process has failed, or has skipped a test,
     or has run none."""
@@ -158,6 +168,7 @@ def run_stage(stage):
             # pytest leaves the test that was interrupted without a name.
             result.extend(ElementTree.parse(stage.report).findall(".//testcase[@name]"))
             stage.report.unlink()
+            mark_timeouts(result, stage.report.with_name("testlog.json"))
         error = error or (None if len(result) else "it has reported no test")
         error = error or ("it has skipped a test" if count(result)["skipped"] else None)
     if error == INTERRUPTED or (error and not count(result)["failed"]) or not (stage.report or stage.prerequisite):

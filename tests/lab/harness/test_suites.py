@@ -69,6 +69,14 @@ def test_each_lab_file_belongs_to_exactly_one_suite():
     assert sorted(listed) == sorted((TREE / suites.LAB).rglob("test_*.py"))
 
 
+def test_summary_names_a_unit_test_that_has_timed_out(run, tmp_path):
+    (tmp_path / "meson.build").write_text(
+        "project('a')\ntest('slow', find_program('sleep'), args : '60', suite : 'unit', timeout : 1)"
+    )
+    subprocess.run(["meson", "setup", "build"], cwd=tmp_path, check=True)
+    assert "slow timeout" in assert_ends(run(table='meson.unit = ["build", "unit"]'), 0, 1)
+
+
 def test_summary_reports_where_a_unit_test_has_failed(capsys):
     case = "<testcase><failure/><system-err>noise\n[   LINE   ] --- test_a.c:7: error</system-err></testcase>"
     report = f'<testsuites name="a"><testsuite time="1">{case}</testsuite></testsuites>'

@@ -322,8 +322,9 @@ static inline void serve(struct side *s, struct side *to)
 	close(bind_any(&port));
 	serve.port = (uint32_t)port;
 	order(s, GANTRY__REPLICA_ORDER__BODY_SERVE, &serve);
-	while (s->report->port != serve.port)
-		agent_read(s, 100);
+	for (double until = seconds() + WAIT_S; s->report->port != serve.port; agent_read(s, 100))
+		if (seconds() > until)
+			fail_msg("%s does not listen on port %d; see its log %s", s->host, port, s->log);
 	atomic_store(&network.to_port, port);
 }
 
