@@ -18,3 +18,7 @@ lib_storage = static_library('storage',
     dep_jansson, dep_nbd, dep_sandbox])
 dep_storage = declare_dependency(link_with : lib_storage, dependencies : [dep_storage_lease, dep_cluster, dep_daemon,
   dep_nfs, dep_uv])
+gantry_pool = executable('gantry-pool', 'drivers/main_pool.c', dependencies : dep_storage, install : true,
+  install_dir : get_option('sbindir'))
+programs += gantry_pool
+unit_programs += gantry_pool

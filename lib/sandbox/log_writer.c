@@ -30,7 +30,8 @@ static int pass_log_file(struct spawn_options *options, const char *path, const 
 
 int log_writer_start(const struct log_stream *streams, size_t n, struct err *err)
 {
-	struct spawn_options options = {.program = sandbox_log_program(),
+	_cleanup_free_ char *program = sandbox_find_program("lib/sandbox/gantry-log");
+	struct spawn_options options = {.program = program,
 					.argv = (const char *[]){"gantry-log", NULL},
 					SPAWN_FDS(SPAWN_DEV_NULL, SPAWN_DEV_NULL),
 					.daemon = true};

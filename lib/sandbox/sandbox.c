@@ -198,7 +198,7 @@ const char *sandbox_program(void)
 	return runs_from_build_directory() ? BUILD_ROOT "/lib/sandbox/gantry-sandbox" : "gantry-sandbox";
 }
 
-const char *sandbox_log_program(void)
+char *sandbox_find_program(const char *built)
 {
-	return runs_from_build_directory() ? BUILD_ROOT "/lib/sandbox/gantry-log" : "gantry-log";
+	return runs_from_build_directory() ? str_printf("%s/%s", BUILD_ROOT, built) : str_dup(basename(built));
 }

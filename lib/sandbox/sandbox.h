@@ -44,6 +44,7 @@ int sandbox_enter(const struct sandbox *s, struct err *err);
  * Owner: caller. */
 char *sandbox_output_path(const char *path);
 
-/* Return what to execute for gantry-sandbox, which runs another program in a sandbox, and for gantry-log. */
+/* Returns what to execute for gantry-sandbox, which runs another program in a sandbox. */
 const char *sandbox_program(void);
-const char *sandbox_log_program(void);
+/* Returns what to execute for another helper, given its path within the build directory. Owner: caller. */
+char *sandbox_find_program(const char *built);

@@ -1,15 +1,16 @@
 /* A pool in a directory that may hang. A helper process runs the operations of dir.c, and the caller waits for each
  * with a timeout. A thread would not do: while a process has a file with unwritten data on a dead NFS mount, it can
- * neither exit nor start a program, because both close the file. */
+ * neither exit nor start a program, because both close the file.
+ *
+ * The helper is a program of its own, gantry-pool: a copy of the caller would inherit the locks of its threads. */
 #include <errno.h>
-#include <signal.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "lib/base/cleanup.h"
 #include "lib/base/spawn.h"
+#include "lib/sandbox/sandbox.h"
 #include "storage/drivers/drivers_internal.h"
 
 #define BULK_TIMEOUT_FACTOR 6
@@ -81,11 +82,14 @@ static bool receive_into_buffer(int socket, struct buf *into, size_t len)
 
 /* ---- the helper ---- */
 
-struct helper {
-	const Gantry__Pool *pool;
-	int socket;
-	struct pool_fs *fs;
-};
+static int open_directory(const char *path, bool shared, struct pool_fs **ret, struct err *err)
+{
+	Gantry__Pool pool = GANTRY__POOL__INIT;
+
+	pool.target = (char *)path;
+	pool.shared = shared;
+	return dir__open_pool(&pool, ret, err);
+}
 
 static int append_listed_name(void *names, const char *name)
 {
@@ -104,15 +108,15 @@ static int read_with_stale_retry(struct pool_fs *fs, const char *name, size_t ma
 	return fs->ops->read(fs, name, max, out, err);
 }
 
-static int run_requested_operation(struct helper *h, struct message *m, const char *name, struct buf *in,
+static int run_requested_operation(struct pool_fs **opened, struct message *m, const char *name, struct buf *in,
 				   struct buf *out)
 {
-	struct pool_fs *fs = h->fs;
+	struct pool_fs *fs = *opened;
 	struct err *err = &m->err;
 	uint64_t *n = m->numbers;
 
 	if (!fs)
-		return dir__open_pool(h->pool, &h->fs, err);
+		return open_directory(name, n[0], opened, err);
 	switch (m->operation) {
 	case OP_READ:
 		return read_with_stale_retry(fs, name, n[0], out, err);
@@ -155,42 +159,27 @@ static int run_requested_operation(struct helper *h, struct message *m, const ch
 	return 0;
 }
 
-static int serve_pool_requests(void *data)
+void dir_process__serve(int socket)
 {
-	struct helper *h = data;
+	struct pool_fs *fs = NULL;
 	struct buf name = {0}, in = {0}, out = {0};
 	struct message m;
 
-	while (receive_exactly(h->socket, &m, sizeof(m)) && receive_into_buffer(h->socket, &name, m.name_len) &&
-	       receive_into_buffer(h->socket, &in, m.data_len)) {
+	while (receive_exactly(socket, &m, sizeof(m)) && receive_into_buffer(socket, &name, m.name_len) &&
+	       receive_into_buffer(socket, &in, m.data_len)) {
 		alarm(m.timeout_s); /* ends this process when nobody waits for it any more */
-		m.rc = run_requested_operation(h, &m, buf_str(&name), &in, &out);
+		m.rc = run_requested_operation(&fs, &m, buf_str(&name), &in, &out);
 		alarm(0);
 		m.data_len = out.len;
-		if (!send_exactly(h->socket, &m, sizeof(m)) || !send_exactly(h->socket, out.data, out.len))
+		if (!send_exactly(socket, &m, sizeof(m)) || !send_exactly(socket, out.data, out.len))
 			break;
 		name.len = in.len = out.len = 0;
 	}
 	buf_free(&name);
 	buf_free(&in);
 	buf_free(&out);
-	return 0;
-}
-
-/* The helper is a grandchild, so that nobody has to wait for its end. */
-static int detach_pool_helper(void *data)
-{
-	struct helper *h = data;
-	sigset_t none;
-
-	for (int sig = 1; sig < NSIG; sig++)
-		signal(sig, SIG_DFL);
-	sigemptyset(&none);
-	sigprocmask(SIG_SETMASK, &none, NULL);
-	prctl(PR_SET_NAME, "gantry-pool");
-	h->socket = dup2(h->socket, STDIN_FILENO);
-	closefrom(STDIN_FILENO + 1);
-	return spawn_function_in_child(serve_pool_requests, h) < 0;
+	if (fs)
+		fs->ops->close(fs);
 }
 
 /* ---- the caller ---- */
@@ -359,21 +348,23 @@ static const struct pool_fs_ops dir_process_ops = {
 
 int dir_process__open_pool(const Gantry__Pool *pool, unsigned timeout_s, struct pool_fs **ret, struct err *err)
 {
+	_cleanup_free_ char *program = sandbox_find_program("storage/gantry-pool");
 	struct dir_process *p;
 	int pair[2], rc;
-	pid_t child;
 
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
 		return dir__error_from_errno(err, "create a socket");
-	child = spawn_function_in_child(detach_pool_helper, &(struct helper){.pool = pool, .socket = pair[1]});
+	/* A daemon, so that nobody has to wait for its end. */
+	rc = spawn_start(
+		&(struct spawn_options){.argv = (const char *[]){program, NULL}, SPAWN_FDS(pair[1]), .daemon = true},
+		NULL, err);
 	close(pair[1]);
 	p = mem_alloc(sizeof(*p));
 	*p = (struct dir_process){.fs.ops = &dir_process_ops, .socket = pair[0], .timeout_s = timeout_s};
 	p->fs.concurrency = POOL_PER_THREAD;
-	if (child < 0 || spawn_wait(child) > 0)
-		rc = err_set(err, EAGAIN, "cannot create its helper process: the host is out of memory or processes");
-	else
-		rc = call_pool_helper(&p->fs, REQUEST(OP_OPEN), "", NULL, NULL, err);
+	if (rc == 0)
+		rc = call_pool_helper(&p->fs, REQUEST(OP_OPEN, .numbers = {pool->shared}), pool->target, NULL, NULL,
+				      err);
 	if (rc < 0)
 		dir_process_close(&p->fs);
 	else

@@ -6,9 +6,11 @@
 /* Opens a pool in a directory. -EINVAL: its target is no absolute path; otherwise the errno of open(2). Owner of *ret:
  * caller. */
 int dir__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err);
-/* Opens it in a helper process. Once an operation has failed with -ETIMEDOUT, all others do. -EAGAIN: no process can be
- * created. Also fails like dir__open_pool(). Owner of *ret: caller. */
+/* Opens it in a helper process. Once an operation has failed with -ETIMEDOUT, all others do. Also fails like
+ * spawn_start() or dir__open_pool(). Owner of *ret: caller. */
 int dir_process__open_pool(const Gantry__Pool *pool, unsigned timeout_s, struct pool_fs **ret, struct err *err);
+/* The helper's side: answers requests until the socket is closed. */
+void dir_process__serve(int socket);
 /* Sets "cannot WHAT: " and the text for errno. Returns -errno. */
 int dir__error_from_errno(struct err *err, const char *what);
 /* Writes all of the data at offset. Fails with the errno of pwrite(2); -EIO: a write made no progress. */

@@ -53,6 +53,7 @@ PROGRAMS = {
     "gantry-log": "lib/sandbox",
     "gantry-sandbox": "lib/sandbox",
     "gantry-notify": "clusterd/notify",
+    "gantry-pool": "storage",
     "gantry-replica": "storage/replica",
     "gantry-selftest-guest": "hypervisor/bareguest",
     "gantry-xenstored": "hypervisor/xenstore",

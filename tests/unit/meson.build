@@ -289,7 +289,7 @@ foreach path, deps : unit_tests
   if name not in ['test_ceph', 'test_nfs_leases']
     unit_programs += program
     test(name, program, suite : 'unit', timeout : 300,
-      depends : sandbox_programs + (name == 'test_replica' ? [gantry_replica] : []),
+      depends : sandbox_programs + [gantry_pool] + (name == 'test_replica' ? [gantry_replica] : []),
       is_parallel : name not in alone, priority : name in alone ? 1 : 0)
   endif
 endforeach

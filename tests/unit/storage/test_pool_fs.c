@@ -345,6 +345,21 @@ static void test_helper_process_supports_all_file_operations(void **state)
 	check_all(opened_in_helper(60), opened_in_helper(60));
 }
 
+static unsigned forks;
+
+static void count_fork(void)
+{
+	forks++;
+}
+
+/* A copy would wait for ever for a lock that another thread held during fork(). */
+static void test_helper_process_is_not_a_copy_of_the_caller(void **state)
+{
+	assert_int_equal(pthread_atfork(count_fork, NULL, NULL), 0);
+	pool_fs_close(opened_in_helper(60));
+	assert_int_equal(forks, 0);
+}
+
 /* Opening a FIFO blocks as a file on a dead mount does. */
 static void test_hung_directory_times_out(void **state)
 {
@@ -547,6 +562,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		WITH_DIRECTORY(test_directory_pool_supports_all_file_operations),
 		WITH_DIRECTORY(test_helper_process_supports_all_file_operations),
+		WITH_DIRECTORY(test_helper_process_is_not_a_copy_of_the_caller),
 		WITH_DIRECTORY(test_hung_directory_times_out),
 		cmocka_unit_test(test_hung_pool_leaves_threads_for_other_work),
 		cmocka_unit_test(test_in_memory_pool_supports_all_file_operations),
