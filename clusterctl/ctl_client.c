@@ -446,7 +446,7 @@ static void set_cluster_command_body(Gantry__Command *command, ProtobufCMessage 
 	*(ProtobufCMessage **)((char *)command + field->offset) = body;
 }
 
-int ctl_propose_command(struct ctl_client *c, ProtobufCMessage *body, Gantry__CommandResult **ret, struct err *err)
+static int send_cluster_command(struct ctl_client *c, ProtobufCMessage *body, bool dry_run, Gantry__CommandResult **ret, struct err *err)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
@@ -459,6 +459,7 @@ int ctl_propose_command(struct ctl_client *c, ProtobufCMessage *body, Gantry__Co
 	propose.command = &command;
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	request.propose = &propose;
+	request.dry_run = dry_run;
 	int rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_RESULT, &reply, err);
 	if (rc < 0)
 		return rc;
@@ -469,6 +470,16 @@ int ctl_propose_command(struct ctl_client *c, ProtobufCMessage *body, Gantry__Co
 	}
 	gantry__ctl_message__free_unpacked(reply, NULL);
 	return 0;
+}
+
+int ctl_propose_command(struct ctl_client *c, ProtobufCMessage *body, Gantry__CommandResult **ret, struct err *err)
+{
+	return send_cluster_command(c, body, false, ret, err);
+}
+
+int ctl_dry_run_command(struct ctl_client *c, ProtobufCMessage *body, Gantry__CommandResult **ret, struct err *err)
+{
+	return send_cluster_command(c, body, true, ret, err);
 }
 
 uint32_t ctl_refused_change_index(const struct ctl_client *c)

@@ -22,6 +22,9 @@ clusterd_daemon_sources = [
   'api/api_ca_key.c',
   'api/api_certificates.c',
   'api/api_clone.c',
+  'api/api_dry_run.c',
+  'api/api_idempotency.c',
+  'command_complete.c',
   'api/api_console.c',
   'api/api_corosync_key.c',
   'api/api_factors.c',
@@ -102,7 +105,7 @@ clusterd_daemon_sources = [
 ]
 clusterd_daemon_deps = [dep_store_db, dep_backup_program, dep_fencing, dep_daemon, dep_rpc, dep_sqlite, dep_isal,
   dep_corosync, dep_notify_program, dep_usage_db, dep_cluster_file,
-  dep_password, dep_pam,
+  dep_password, dep_pam, dep_finish,
   dep_curl, dependency('cjose'), dependency('liboath'), dependency('libqrencode'),
   dependency('libcorosync_common')]
 

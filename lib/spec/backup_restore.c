@@ -225,7 +225,7 @@ int backup_restore_build_command(const Gantry__ClusterModel *m, const Gantry__Ba
 	for (uint32_t i = 0; rc == 0 && i < b->n_disks; i++)
 		if (is_disk_selected(options, b->disks[i]->vdev))
 			rc = add_volume_to_restore_plan(m, b, i, options, c, err);
-	if (rc == 0) {
+	if (rc == 0 && random) {
 		spec_fill_defaults(c->spec, random);
 		rc = spec_check(c->spec, err);
 	}

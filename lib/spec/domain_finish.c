@@ -78,12 +78,8 @@ static void inherit_unset_spec_fields(Gantry__DomainSpec *spec, const Gantry__Do
 	cloud_init_inherit_unset_fields(spec, like);
 }
 
-int domain_complete_and_check_spec(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like, struct err *err)
+void domain_fill_defaults(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like)
 {
-	uint8_t random[64];
-
-	if (getrandom(random, sizeof(random), 0) != sizeof(random))
-		return err_set(err, EIO, "the system has no random numbers for the uuid");
 	if (like)
 		inherit_unset_spec_fields(spec, like);
 	/* A specification that is not from a file, and only names its system. */
@@ -93,9 +89,19 @@ int domain_complete_and_check_spec(Gantry__DomainSpec *spec, const Gantry__Domai
 		guest_os_set_windows_defaults(spec);
 	}
 	spec_default_hvm_nic_models(spec, "virtio");
-	spec_fill_defaults(spec, random);
+	spec_fill_defaults(spec, NULL);
 	if (like)
 		cloud_init_renew_instance_id(spec, like);
+}
+
+int domain_complete_and_check_spec(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like, struct err *err)
+{
+	uint8_t random[64];
+
+	if (getrandom(random, sizeof(random), 0) != sizeof(random))
+		return err_set(err, EIO, "the system has no random numbers for the uuid");
+	domain_fill_defaults(spec, like);
+	spec_fill_defaults(spec, random);
 	int rc = spec_check(spec, err);
 	if (rc == 0 && spec->cloud_init)
 		rc = cloud_init_check_user_data("user-data", spec->cloud_init->user_data, err);

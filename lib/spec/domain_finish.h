@@ -1,10 +1,12 @@
-/* Completes a domain that was read from a file, in clusterctl or gantry-httpd. */
+/* Completes the specification of a domain. */
 #pragma once
 
 #include "lib/base/err.h"
 #include "proto/model.pb-c.h"
 
-/* Fills in what the file leaves open; the uuid and the MAC addresses come from `like` if there is one. -EINVAL, status
+/* Fills in what the file leaves open; the uuid and the MAC addresses come from `like` if there is one. */
+void domain_fill_defaults(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like);
+/* The same with a random UUID and MAC addresses, to check or convert a file without a cluster. -EINVAL, status
  * 65: the result is not a valid domain. -EIO: there are no random numbers. */
 int domain_complete_and_check_spec(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like, struct err *err);
 /* Checks whether cloud-init will understand the user-data. name: for errors, which have line and column. -EINVAL,

@@ -105,8 +105,10 @@ void spec_default_hvm_nic_models(Gantry__DomainSpec *spec, const char *model)
 
 void spec_fill_defaults(Gantry__DomainSpec *spec, const uint8_t random[64])
 {
-	generate_missing_domain_uuid(spec, random);
-	generate_missing_macs(spec, random);
+	if (random) {
+		generate_missing_domain_uuid(spec, random);
+		generate_missing_macs(spec, random);
+	}
 	if (spec->machine[0] == '\0')
 		pb_set_string(&spec->machine, SPEC_DEFAULT_MACHINE);
 	if (spec->boot_order[0] == '\0')

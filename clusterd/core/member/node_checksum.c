@@ -104,7 +104,10 @@ static uint64_t hash_cluster_state(const struct model *m, bool whole, size_t *le
 	for (size_t k = 0; k < view.n_requests; k++)
 		h = state_hash_add(h, view.requests[k]->seq ^ (uint64_t)view.requests[k]->result->status << 40 ^
 					      view.requests[k]->result->log_index << 8);
-	view.n_events = view.n_requests = 0;
+	for (size_t k = 0; k < view.n_idempotency; k++)
+		for (size_t r = 0; r < view.idempotency[k]->n_records; r++)
+			h = state_hash_add(h, view.idempotency[k]->records[r]->result->log_index);
+	view.n_events = view.n_requests = view.n_idempotency = 0;
 	if (!whole) {
 		h = hash_domain_volume_owners(&view, h);
 		view.n_domains = view.n_volumes = 0;

@@ -1,4 +1,15 @@
 #include "clusterd/core/member/node_internal.h"
+#include "clusterd/core/model/model_trial.h"
+
+static void complete_dry_run(struct node *n, struct proposal *p)
+{
+	Gantry__Command *command = gantry__command__unpack(NULL, p->packed.len, p->packed.data);
+	Gantry__CommandResult *result = model_try_command(&n->model, command);
+
+	proposals_complete(&n->proposals, p, result);
+	gantry__command_result__free_unpacked(result, NULL);
+	gantry__command__free_unpacked(command, NULL);
+}
 
 static void send_proposal(struct node *n, struct proposal *p)
 {
@@ -6,6 +17,10 @@ static void send_proposal(struct node *n, struct proposal *p)
 
 	if (!p->sent && !node__check_command_placement(n, p))
 		return;
+	if (p->dry_run) {
+		complete_dry_run(n, p);
+		return;
+	}
 	/* A user creates the cluster on this host, so there is no lost log. */
 	if (p->first && n->forgetful)
 		node__mark_log_complete(n);
@@ -144,13 +159,14 @@ void node__propose(struct node *n, unsigned by, Gantry__Command *command, bool p
 	p->data = data;
 	p->free_data = free_data;
 	p->patient = patient;
-	p->repeatable = command->client[0] && command->seq;
+	p->repeatable = (command->client[0] && command->seq) || command->idempotency;
+	p->dry_run = command->dry_run;
 	p->needs_planner = node__command_needs_planner(command, by);
 	p->first = command->body_case == GANTRY__COMMAND__BODY_CLUSTER_INIT;
 	p->deadline_ms = n->now_ms + NODE_HOLD_MS;
 	if (count_waiting_proposals(n) > LIMIT_NODE_WAITING)
 		p->patient = false;
-	if (patient && !n->worker && command->body_case == GANTRY__COMMAND__BODY_FENCE_CONFIRM)
+	if (patient && !p->dry_run && !n->worker && command->body_case == GANTRY__COMMAND__BODY_FENCE_CONFIRM)
 		node__tiebreak_confirm_host_off(n, command->fence_confirm->host);
 	if (only)
 		refuse_unauthorized_proposer(n, p, command, only);

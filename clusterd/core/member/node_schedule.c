@@ -88,6 +88,7 @@ struct start {
 	const Gantry__DomainSpec *spec;
 	const char *host;
 	bool no_ha, breaks;
+	const Gantry__CmdDomainCreate *create;
 };
 
 static bool is_start_subject_to_ha_reserve(const Gantry__Command *c, struct start *ret)
@@ -101,7 +102,7 @@ static bool is_start_subject_to_ha_reserve(const Gantry__Command *c, struct star
 
 	if (c->body_case == GANTRY__COMMAND__BODY_DOMAIN_CREATE)
 		*ret = (struct start){"", create->spec, create->host, create->no_ha,
-				      create->break_reserve || !create->start};
+				      create->break_reserve || !create->start, create};
 	else if (c->body_case == GANTRY__COMMAND__BODY_DOMAIN_START)
 		*ret = (struct start){start->domain, NULL, start->host, false, start->break_reserve};
 	else if (c->body_case == GANTRY__COMMAND__BODY_DOMAIN_RESTORE)
@@ -144,6 +145,10 @@ static bool keeps_failover_reserve(const struct node *n, const struct start *sta
 		return true;
 	newcomer.spec = (Gantry__DomainSpec *)start->spec;
 	newcomer.ha = !start->no_ha;
+	if (start->create) {
+		newcomer.labels = start->create->labels;
+		newcomer.n_labels = start->create->n_labels;
+	}
 	planner = d ? new_planner_with_pending_moves(n) : planner_new_with_domain(m, &newcomer);
 	assume_hosts_available(planner, m);
 	breaks = planner_breaks_failover_reserve(planner, d ? d : &newcomer, start->host, &why);

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "clusterd/core/model/idempotency.h"
 #include "clusterd/core/model/model_commands.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
@@ -232,6 +233,8 @@ int model_apply_or_refuse(struct model *m, uint64_t index, uint64_t epoch, const
 	first = model__find_cached_request(m, a.cmd);
 	if (first) {
 		*ret = pb_clone(first);
+	} else if ((*ret = idempotency_replay(m, a.cmd->idempotency))) {
+		(*ret)->log_index = index;
 	} else {
 		a.result = PB_NEW(Gantry__CommandResult, gantry__command_result__init);
 		a.result->log_index = index;
@@ -242,6 +245,7 @@ int model_apply_or_refuse(struct model *m, uint64_t index, uint64_t epoch, const
 		else
 			apply_command_tracking_changes(&a);
 		model__cache_request_result(m, a.cmd, a.result);
+		idempotency_record(m, a.cmd, a.result);
 		*ret = a.result;
 	}
 	if (cmd) {

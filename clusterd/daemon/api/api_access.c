@@ -9,6 +9,7 @@
 #include "clusterd/core/model/access/access_worker.h"
 #include "clusterd/core/model/access/access_projects.h"
 #include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/command_complete.h"
 #include "lib/base/credential.h"
 
 /* ---- requests */
@@ -60,9 +61,13 @@ static int check_session_has_second_factor(const struct model *model, const char
 
 static bool check_request_rights(struct api_client *client, const struct model *model, Gantry__CtlMessage *m)
 {
+	Gantry__Command *command = m->body_case == GANTRY__CTL_MESSAGE__BODY_PROPOSE ? m->propose->command : NULL;
 	struct err err = {0};
+	int rc = client->user ? check_session_has_second_factor(model, client->token, m, &err) : 0;
 
-	if ((!client->user || check_session_has_second_factor(model, client->token, m, &err) == 0) &&
+	if (rc == 0 && api__replay_request(client, m))
+		return false;
+	if (rc == 0 && (!command || command_complete(model, command, &err) == 0) &&
 	    access_resolve_project(model, client->user, m, &err) == 0 &&
 	    (!client->user || access_check_query(model, client->user, m, &err) == 0))
 		return true;
@@ -103,7 +108,7 @@ bool api__authorize(struct api_client *client, Gantry__CtlMessage *m)
 
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PROPOSE)
 		api__mark_fence_secrets(m->propose->command);
-	if (!authorize_api_request(client, model, m))
+	if (!authorize_api_request(client, model, m) || api__refuse_unsupported_dry_run(client, m))
 		return false;
 	access_names_to_uuids(model, m);
 	api__audit_authorization_result(client, NULL);

@@ -120,7 +120,7 @@ void api__audit_authorization_result(struct api_client *client, const struct err
 {
 	struct access_object on;
 
-	if (!refusal && audit_entry_is_required(client->message))
+	if (!refusal && !client->message->dry_run && audit_entry_is_required(client->message))
 		api__audit_request(client, STATUS(OK), "");
 	/* The web console keeps asking about the cluster, also for users who may only see some domains. */
 	else if (refusal && access_right_for_query(client->message, &on) != RIGHT_VIEW)
@@ -133,7 +133,7 @@ void api__audit_unlogged_command(struct api_request *r, const Gantry__CommandRes
 	Gantry__AuditEntry *e;
 
 	/* Clients repeat a command after RETRY. */
-	if (result->log_index || result->status == STATUS(RETRY) || !r->command.len)
+	if (result->log_index || result->status == STATUS(RETRY) || !r->command.len || r->dry_run)
 		return;
 	command = gantry__command__unpack(NULL, r->command.len, r->command.data);
 	if (!command)

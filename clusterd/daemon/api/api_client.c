@@ -65,6 +65,17 @@ void api__send(struct api_client *client, uint64_t id, Gantry__CtlMessage *messa
 	gantry__ctl_message__free_unpacked(shown, NULL);
 }
 
+void api__send_result(struct api_client *client, uint64_t id, const Gantry__CommandResult *result)
+{
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlResult body = GANTRY__CTL_RESULT__INIT;
+
+	body.result = (Gantry__CommandResult *)result;
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_RESULT;
+	message.result = &body;
+	api__send(client, id, &message);
+}
+
 void api__send_error(struct api_client *client, uint64_t id, Gantry__Status status, const char *fmt, ...)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;

@@ -50,7 +50,7 @@ int api__check_clone_space(const struct api *api, const Gantry__CmdDomainClone *
 	const Gantry__Domain *source = model_domain(m, c->source);
 
 	/* The model refuses invalid commands and answers repeated ones. Linked clones need no capacity. */
-	if (!source || !c->n_clones || model_domain(m, c->clones[0]->uuid) || (source->is_template && !c->full))
+	if (!source || !c->n_clones || model_domain(m, c->clones[0]->name) || (source->is_template && !c->full))
 		return 0;
 	for (size_t i = 0; i < m->state->n_pools; i++) {
 		const Gantry__Pool *p = m->state->pools[i];

@@ -436,7 +436,7 @@ void api__send_dry_run_passed(struct api_client *client, uint64_t id);
 bool api__refuse_unsupported_dry_run(struct api_client *client, const Gantry__CtlMessage *m);
 /* Returns the key of the client's current request, or NULL if it has none. Owner: caller. */
 Gantry__IdempotencyKey *api__idempotency_key(const struct api_client *client);
-/* Returns true after answering a request whose idempotency key is invalid, or has been used. */
+/* Returns true after answering a request whose idempotency key has been used. */
 bool api__replay_request(struct api_client *client, const Gantry__CtlMessage *m);
 /* Ends the request with this result, without proposing anything. */
 void api__end_request_with_status(struct api_request *r, Gantry__Status status, const char *text);

@@ -6,9 +6,11 @@
 #include "clusterd/core/model/model_commands.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/jobs/selftest_runner.h"
+#include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 #include "lib/base/time_zone.h"
 #include "lib/base/uuid.h"
+#include "lib/spec/domain_finish.h"
 
 #define TOKEN_BYTES 32
 
@@ -30,29 +32,12 @@ static bool fill_random_secret(struct api_client *client, uint64_t id, ProtobufC
  * voter as soon as it contains the command, even if the model then refuses it. So such a command must not get there. */
 static bool refuse_if_dry_run_fails(struct api_client *client, uint64_t id, Gantry__Command *command)
 {
-	struct api *api = client->api;
-	const struct model *model = api->ops.model(api->data);
-	Gantry__CommandResult *result = NULL;
-	struct model trial = {0};
-	struct buf state = {0}, packed = {0};
 	struct err err = {0};
-	bool refused = false;
 
-	model_init(&trial);
-	model_serialize(model, &state);
-	pb_pack(command, &packed);
-	if (model_load_snapshot(&trial, state.data, state.len, &err) == 0 &&
-	    model_apply(&trial, model->state->applied_index + 1, model->state->applied_epoch, packed.data, packed.len,
-			&result, &err) == 0) {
-		refused = result->status != STATUS(OK);
-		if (refused)
-			api__send_error(client, id, result->status, "%s", result->text);
-		gantry__command_result__free_unpacked(result, NULL);
-	}
-	model_free(&trial);
-	buf_free(&state);
-	buf_free(&packed);
-	return refused;
+	if (model_dry_run(api__model(client->api), command, &err) == 0)
+		return false;
+	api__send_error(client, id, err_exit_status(&err, -EINVAL), "%s", err.text);
+	return true;
 }
 
 /* The model cannot read the time zone database. */
@@ -106,11 +91,37 @@ static int assign_new_domain_uuids(const struct model *m, const Gantry__User *us
 	return 0;
 }
 
+/* The model has no parser for YAML. What a domain or a backup has already is not checked again. */
+static int check_new_user_data(const struct model *m, const Gantry__Command *command, struct err *err)
+{
+	struct access_object on = {0};
+	enum right right = access_right_for_command(command, &on);
+	const Gantry__Domain *like = on.like ? model_domain(m, on.like) : NULL;
+	const char *checked = like && like->spec->cloud_init ? like->spec->cloud_init->user_data : "";
+	bool restores = right == RIGHT_SNAPSHOT || command->body_case == GANTRY__COMMAND__BODY_BACKUP_RESTORE;
+	int rc = 0;
+
+	for (size_t i = 0; !restores && rc == 0 && i < on.n_specs; i++) {
+		const Gantry__CloudInit *c = on.specs[i]->cloud_init;
+
+		if (!c || strcmp(c->user_data, checked) == 0)
+			continue;
+		checked = c->user_data;
+		rc = cloud_init_check_user_data("user-data", checked, err);
+	}
+	return rc;
+}
+
+static void fill_in_volume_hosts(const struct api_client *client, Gantry__Volume *const *volumes, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		if (!volumes[i]->host[0])
+			pb_set_string(&volumes[i]->host, api__request_host(client));
+}
+
 static bool fill_in_restore(struct api_client *client, uint64_t id, Gantry__CmdBackupRestore *c)
 {
-	for (size_t i = 0; i < c->n_volumes; i++)
-		if (!c->volumes[i]->host[0])
-			pb_set_string(&c->volumes[i]->host, api__request_host(client));
+	fill_in_volume_hosts(client, c->volumes, c->n_volumes);
 	/* Root got the backup with its secrets. */
 	if (!client->user || api__restore_backup_secrets(client->api, c))
 		return true;
@@ -143,8 +154,10 @@ static bool fill_in_client_command(struct api_client *client, uint64_t id, Gantr
 	case GANTRY__COMMAND__BODY_CLUSTER_INIT:
 		return fill_random_secret(client, id, &command->cluster_init->mask_key);
 	case GANTRY__COMMAND__BODY_VOLUME_CREATE:
-		if (command->volume_create->volume && !command->volume_create->volume->host[0])
-			pb_set_string(&command->volume_create->volume->host, api__request_host(client));
+		fill_in_volume_hosts(client, &command->volume_create->volume, command->volume_create->volume ? 1 : 0);
+		return true;
+	case GANTRY__COMMAND__BODY_DOMAIN_CREATE:
+		fill_in_volume_hosts(client, command->domain_create->planned_volumes, command->domain_create->n_planned_volumes);
 		return true;
 	case GANTRY__COMMAND__BODY_BACKUP_RESTORE:
 		return fill_in_restore(client, id, command->backup_restore);
@@ -207,7 +220,7 @@ struct api_request *api__prepare_proposal(struct api_client *client, uint64_t id
 				command_description(command), only);
 		return NULL;
 	}
-	if (command_size_check(command, &err) < 0) {
+	if (command_size_check(command, &err) < 0 || check_new_user_data(model, command, &err) < 0) {
 		api__send_error(client, id, STATUS(BAD_DATA), "%s", err.text);
 		return NULL;
 	}
@@ -221,6 +234,7 @@ struct api_request *api__prepare_proposal(struct api_client *client, uint64_t id
 	}
 	/* Not bound to an epoch: a user's command is valid under any leader. */
 	command->epoch = 0;
+	gantry__idempotency_key__free_unpacked(TAKE_PTR(command->idempotency), NULL);
 	if (!fill_in_client_command(client, id, command))
 		return NULL;
 	r = by ? api__request_new_as_actor(client, id, by) : api__request_new(client, id);

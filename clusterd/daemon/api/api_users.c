@@ -81,6 +81,10 @@ void api__send_token(struct api_request *r, const Gantry__CommandResult *result)
 
 	if (!r->client)
 		return;
+	if (result->dry_run || result->replayed || result->key_reused) {
+		api__send_command_result(r, result);
+		return;
+	}
 	if (result->status != STATUS(OK)) {
 		api__send_error(r->client, r->id, result->status, "%s", result->text);
 		return;

@@ -433,7 +433,7 @@ static Gantry__ClusterModel *copy_cluster_settings(const struct page *p)
 	for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
 		*(size_t *)((char *)&settings + lists[i].n) = 0;
 	/* The stored answers to clients are internal, and so is the outbox. */
-	settings.n_requests = settings.n_deleted_domains = 0;
+	settings.n_requests = settings.n_idempotency = settings.n_deleted_domains = 0;
 	settings.notify = NULL;
 	settings.n_authorities = 0; /* see CtlCertificatesRequest */
 	copy = pb_clone(&settings);

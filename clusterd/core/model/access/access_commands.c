@@ -83,9 +83,10 @@
 	ROW(REPLICATION_DELETE,  replication_delete,  STORAGE,  CLUSTER, NAMES(c->domain)) \
 	ROW(REPLICATION_PROMOTE,  replication_promote,  CLUSTER,  CLUSTER, NAMES(c->domain)) \
 	ROW(DOMAIN_CREATE,    domain_create,    CREATE,   .made = c->spec, SPEC(c->spec), CREATES(true), \
+	    .volumes = c->planned_volumes, .n_volumes = c->n_planned_volumes, .of_cluster = c->n_labels > 0, \
 	    .against_hosts = c->to_cordoned || c->break_reserve) \
 	ROW(DOMAIN_CLONE,     domain_clone,     CREATE,   CREATES(true), NAMES(c->source), .like = c->source, \
-	    .source = c->source, .specs = c->clones, .n_specs = c->n_clones) \
+	    .source = c->source, .specs = c->clones, .n_specs = c->n_clones, .of_cluster = do_clones_get_labels(c)) \
 	ROW(TEMPLATE_CREATE,  template_create,  CREATE,   CREATES(true), NAMES(c->domain), SPEC(c->spec), \
 	    .source = c->spec ? NULL : c->domain) \
 	ROW(DOMAIN_RESET_NVRAM, domain_reset_nvram, CREATE, DOMAIN(c->domain)) \
@@ -155,6 +156,14 @@ static const char *device_requested_by_command(const Gantry__CmdDomainChange *c)
 	if (c->what_case == GANTRY__CMD_DOMAIN_CHANGE__WHAT_ATTACH_PCI)
 		return c->attach_pci;
 	return c->what_case == GANTRY__CMD_DOMAIN_CHANGE__WHAT_ATTACH_USB ? c->attach_usb : NULL;
+}
+
+static bool do_clones_get_labels(const Gantry__CmdDomainClone *c)
+{
+	for (size_t i = 0; i < c->n_options; i++)
+		if (c->options[i]->n_labels)
+			return true;
+	return false;
 }
 
 #define CASE(BODY, field, right_, ...)                                                                                 \

@@ -57,6 +57,8 @@ int command_size_check(const Gantry__Command *command, struct err *err)
 		return rc;
 	if (on.n_volumes <= LIMIT_DOMAIN_DISKS)
 		limit += on.n_volumes * LIMIT_COMMAND_VOLUME_BYTES;
+	if (command->body_case == GANTRY__COMMAND__BODY_DOMAIN_CLONE && on.n_specs <= LIMIT_CLONES)
+		limit += on.n_specs * LIMIT_COMMAND_CLONE_BYTES;
 	bytes = gantry__command__get_packed_size(command);
 	if (bytes > limit)
 		return err_set(err, E2BIG, "%s: the request has %zu bytes, the limit is %zu; shorten its lists", what,

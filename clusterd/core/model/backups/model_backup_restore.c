@@ -136,16 +136,6 @@ static void restore_ha_policy(struct model_apply *a, const Gantry__CmdBackupRest
 		a->result->status = STATUS(OK);
 }
 
-static void set_restored_labels(struct model_apply *a, const Gantry__CmdBackupRestore *c)
-{
-	Gantry__CmdLabelSet labels = GANTRY__CMD_LABEL_SET__INIT;
-
-	labels.domain = c->spec->uuid;
-	labels.labels = c->labels;
-	labels.n_labels = c->n_labels;
-	(void)model__label_set(a, &labels);
-}
-
 /* The host that restores the volume beside the UEFI variables restores these, too. */
 static void schedule_uefi_vars_restore(struct model_apply *a, const Gantry__CmdBackupRestore *c,
 				       const Gantry__DomainSpec *spec)
@@ -243,7 +233,7 @@ static void begin_backup_restore(struct model_apply *a, const Gantry__CmdBackupR
 		d = model_domain_by_uuid(a->m, spec->uuid);
 		pb_set_string(&d->restore_test_of, c->restore_test_of);
 		restore_ha_policy(a, c);
-		set_restored_labels(a, c);
+		model__set_policy_and_labels(a, d, NULL, c->labels, c->n_labels);
 		warn_of_missing_firewall(a, task, d);
 	}
 	a->result->task_id = task->id;

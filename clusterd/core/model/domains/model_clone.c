@@ -3,6 +3,7 @@
  * a stopped domain, has complete copies.
  *
  *   DOMAIN_CLONE --> all domains exist, and their volumes are being created (VOLUME_REPORT)
+ *                --> a volume that is to be larger than the source's is resized
  *                --> each domain whose volumes are ready is started: the leader chooses its host as for any other
  *                --> the task ends with the result of each
  *
@@ -13,6 +14,7 @@
 #include <stdlib.h>
 
 #include "clusterd/core/model/backups/backups_internal.h"
+#include "clusterd/core/model/domains/clone_options.h"
 #include "lib/base/cleanup.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/volume_name.h"
@@ -93,6 +95,7 @@ int model__template_create(struct model_apply *a, const Gantry__CmdTemplateCreat
 /* ---- the new domains ----------------------------------------------------------------------- */
 
 struct plan {
+	const Gantry__CmdDomainClone *command;
 	const Gantry__Domain *source;
 	Gantry__DomainSpec **specs; /* with their own disks; owned */
 	size_t n;
@@ -263,6 +266,24 @@ static int check_clone_volumes(struct model_apply *a, const struct plan *p, cons
 	return rc;
 }
 
+static int check_clone_options(struct model_apply *a, const struct plan *p, size_t n)
+{
+	const Gantry__CloneOptions *o = clone_options_at(p->command, n);
+	const Gantry__Disk *disk = clone_resized_disk(p->source->spec);
+	const Gantry__Volume *v = disk ? model_volume(a->m, disk->pool, disk->volume) : NULL;
+	const char *name = p->specs[n]->name;
+
+	if (o->disk_bytes && !v)
+		return model__refuse(a, STATUS(CONSTRAINT), "clone '%s' has no writable disk: leave the size out", name);
+	if (o->disk_bytes > INT64_MAX / 2)
+		return model__refuse(a, STATUS(BAD_DATA), "clone '%s': no disk is that large", name);
+	if (o->disk_bytes && o->disk_bytes < v->size_bytes)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "clone '%s': disk %s cannot shrink: give it at least the source's %llu bytes", name,
+				     disk->vdev, (unsigned long long)v->size_bytes);
+	return model__check_policy_and_labels(a, p->specs[n], o->policy, o->labels, o->n_labels);
+}
+
 int model__clone_check_spec(struct model_apply *a, const Gantry__DomainSpec *spec,
 			    bool (*is_new)(const Gantry__Disk *disk))
 {
@@ -343,7 +364,7 @@ static int check_clone_plan(struct model_apply *a, const struct plan *p, bool st
 		if (!rc)
 			rc = check_clone_conflicts(a, p, i);
 		if (!rc)
-			rc = check_clone_volumes(a, p, p->specs[i]);
+			rc = check_clone_volumes(a, p, p->specs[i]) ?: check_clone_options(a, p, i);
 	}
 	return rc || !start ? rc : check_clone_capacity(a, p);
 }
@@ -380,24 +401,28 @@ void model__clone_add_domain(struct model_apply *a, Gantry__Task *task, const Ga
 
 static void begin_clone(struct model_apply *a, const struct plan *p, Gantry__Task *task, size_t n)
 {
+	const Gantry__CloneOptions *o = clone_options_at(p->command, n);
 	const Gantry__DomainSpec *spec = p->specs[n];
 
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Disk *was = p->source->spec->disks[i];
 		const Gantry__Volume *old =
 			derived_is_disk_writable(was) ? model_volume(a->m, was->pool, was->volume) : NULL;
+		Gantry__Volume *v;
 
-		if (old)
-			model__clone_add_volume(a, task, spec,
-						new_clone_volume(p, old, spec->disks[i]->volume,
-								 choose_clone_volume_host(a->m, old, n)));
+		if (!old)
+			continue;
+		v = new_clone_volume(p, old, spec->disks[i]->volume, choose_clone_volume_host(a->m, old, n));
+		v->grow_to_bytes = was == clone_resized_disk(p->source->spec) ? o->disk_bytes : 0;
+		model__clone_add_volume(a, task, spec, v);
 	}
-	model__clone_add_domain(a, task, spec, p->source->ha);
+	model__clone_add_domain(a, task, spec, o->ha_choice_case ? o->ha : p->source->ha);
+	model__set_policy_and_labels(a, model_domain_by_uuid(a->m, spec->uuid), o->policy, o->labels, o->n_labels);
 }
 
 int model__domain_clone(struct model_apply *a, const Gantry__CmdDomainClone *c)
 {
-	struct plan p = {.source = model_domain(a->m, c->source)};
+	struct plan p = {.command = c, .source = model_domain(a->m, c->source)};
 	Gantry__Task *task;
 	int rc;
 
@@ -432,12 +457,17 @@ int model__domain_clone(struct model_apply *a, const Gantry__CmdDomainClone *c)
 
 /* ---- progress ------------------------------------------------------------------------------ */
 
+static bool has_clone_failed(const Gantry__Clone *clone)
+{
+	return clone->why || !model_str_empty(clone->reason);
+}
+
 static void fail_clone(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone, const struct why *why)
 {
 	bool cancelled = task->cancel_requested && clone->state == CLONE(MAKING), copied = task->kind == KIND(CLONE);
 
 	clone->state = CLONE(FAILED);
-	if (!clone->why && model_str_empty(clone->reason))
+	if (!has_clone_failed(clone))
 		KEEP_WHY(clone, why);
 	model__log_event(a, cancelled ? INFO : ERROR, "domain", clone->name,
 			 !copied     ? cancelled ? "backup-restore-cancelled" : "backup-restore-failed"
@@ -488,6 +518,37 @@ void model__delete_domain_and_volumes(struct model_apply *a, const Gantry__Domai
 	delete_created_volumes(a, spec, id);
 }
 
+/* A refusal is the clone's failure, and not that of the command which is being applied. */
+static void begin_clone_resize(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone, Gantry__Volume *v)
+{
+	const Gantry__CmdVolumeResize resize = {.pool = v->pool, .name = v->name, .size_bytes = v->grow_to_bytes};
+	Gantry__CommandResult *outer = a->result;
+
+	a->result = PB_NEW(Gantry__CommandResult, gantry__command_result__init);
+	if (model__volume_resize(a, &resize)) {
+		KEEP_WHY(clone, WHY_TEXT(a, a->result->text));
+	} else {
+		Gantry__Task *part = model_task(a->m, v->task_id);
+
+		part->part_of = task->id;
+		pb_set_string(&part->domain_name, clone->name);
+		model__mark_host_dirty(a);
+	}
+	gantry__command_result__free_unpacked(a->result, NULL);
+	a->result = outer;
+}
+
+/* Returns whether the clone has to wait for the resize. v may be NULL. */
+static bool grow_clone_volume(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone, Gantry__Volume *v)
+{
+	if (!v)
+		return false;
+	if (v->grow_to_bytes > v->size_bytes && !has_clone_failed(clone))
+		begin_clone_resize(a, task, clone, v);
+	v->grow_to_bytes = 0;
+	return v->state == VOL(RESIZING) && model_task(a->m, v->task_id)->part_of == task->id;
+}
+
 static void advance_clone_if_volumes_ready(struct model_apply *a, Gantry__Task *task, Gantry__Clone *clone,
 					   Gantry__Domain *d)
 {
@@ -501,7 +562,7 @@ static void advance_clone_if_volumes_ready(struct model_apply *a, Gantry__Task *
 		if (!*disk->volume || disk->cdrom)
 			continue;
 		/* A partial volume is being deleted after its host died. */
-		if (v && v->state == VOL(CREATING))
+		if ((v && v->state == VOL(CREATING)) || grow_clone_volume(a, task, clone, volume_created_for(a->m, disk, d->id)))
 			return;
 		missing |= task->restores ? !model__is_volume_unused(a->m, volume_created_for(a->m, disk, d->id))
 					  : !v || v->state == VOL(DELETING);
@@ -520,7 +581,7 @@ static void advance_clone_if_volumes_ready(struct model_apply *a, Gantry__Task *
 	/* Another command uses the domain already, so it is complete. */
 	if (*d->host || model_domain_task(a->m, d) || model_domain_needs_placement(d)) {
 		clone->state = CLONE(DONE);
-	} else if (missing || task->cancel_requested) {
+	} else if (missing || task->cancel_requested || has_clone_failed(clone)) {
 		fail_clone(a, task, clone, WHY(a, VOLUME_NOT_MADE));
 		model__delete_domain_and_volumes(a, d);
 	} else if (task->starts) {
@@ -647,7 +708,7 @@ void model__clone_subtask_ended(struct model_apply *a, Gantry__Task *part, Gantr
 
 		if (!model_str_equal(clone->name, part->domain_name))
 			continue;
-		if (!clone->why && model_str_empty(clone->reason))
+		if (!has_clone_failed(clone))
 			KEEP_WHY(clone, WHY_OF(a, part));
 		cancel_clone_volumes(a, task, clone, part->id);
 	}

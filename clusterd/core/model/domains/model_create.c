@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "clusterd/core/model/projects/projects.h"
+#include "lib/cluster/derived.h"
 #include "lib/cluster/device_kind.h"
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
@@ -175,6 +176,24 @@ int model__check_domain_start(struct model_apply *a, const Gantry__DomainSpec *s
 	return rc;
 }
 
+static void add_created_domain_to_result(Gantry__CommandResult *result, const Gantry__DomainSpec *spec)
+{
+	Gantry__CreatedDomain *created = PB_NEW(Gantry__CreatedDomain, gantry__created_domain__init);
+
+	pb_set_string(&created->name, spec->name);
+	pb_set_string(&created->uuid, spec->uuid);
+	for (size_t i = 0; i < spec->n_nics; i++)
+		pb_string_append(&created->macs, &created->n_macs, spec->nics[i]->mac);
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		const Gantry__Disk *disk = spec->disks[i];
+		_cleanup_free_ char *volume = str_printf("%s/%s", disk->pool, disk->volume);
+
+		if (*disk->volume && derived_is_disk_writable(disk))
+			pb_string_append(&created->volumes, &created->n_volumes, volume);
+	}
+	PB_APPEND(result, created, created);
+}
+
 Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpec *spec, bool ha)
 {
 	Gantry__Domain *d = PB_NEW(Gantry__Domain, gantry__domain__init);
@@ -200,6 +219,7 @@ Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpe
 	model__index_domain_added(a->m);
 	model__attach_domain_references(a, d);
 	model__firewall_mark_dirty(a);
+	add_created_domain_to_result(a->result, d->spec);
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-created", "%s was created (%llu MiB, %u vCPU%s)",
 			 d->spec->name, MIB(d->spec->memory_bytes), d->spec->vcpus, d->ha ? ", HA" : "");
 	return d;
@@ -211,9 +231,12 @@ int model__domain_create(struct model_apply *a, const Gantry__CmdDomainCreate *c
 	Gantry__Domain *d;
 	int rc;
 
+	/* Their rights were checked as those of new volumes. */
+	if (c->n_planned_volumes)
+		return model__refuse(a, STATUS(USAGE), "only a dry run takes planned volumes: create them first");
 	if (c->spec)
 		model__tpm_key_reuse(a->m, c->spec);
-	rc = model__validate_domain_spec(a, c->spec, NULL);
+	rc = model__validate_domain_spec(a, c->spec, NULL) ?: model__check_policy_and_labels(a, c->spec, c->policy, c->labels, c->n_labels);
 	if (!rc && *c->host && !model_host(a->m, c->host))
 		rc = model__refuse(a, STATUS(NO_SUCH), "domain '%s': no host '%s'; see 'clusterctl host list'",
 				   c->spec->name, c->host);
@@ -224,6 +247,7 @@ int model__domain_create(struct model_apply *a, const Gantry__CmdDomainCreate *c
 	if (c->start && model__check_domain_start(a, &spec, c->host, c->to_cordoned))
 		return (int)a->result->status;
 	d = model__domain_add(a, &spec, !c->no_ha);
+	model__set_policy_and_labels(a, d, c->policy, c->labels, c->n_labels);
 	model__vm_genid_discard_if_taken(a->m, d);
 	d->generation = model__revoked_disk_lease_generation(a->m, d->spec);
 	pb_set_string(&a->result->uuid, d->spec->uuid);

@@ -60,12 +60,6 @@ static int merge_spec_changes(struct model_apply *a, const Gantry__CmdDomainEdit
 			rc = model__refuse(a, STATUS(CONSTRAINT),
 					   "domain '%s': an edit cannot change its name: use 'clusterctl rename'",
 					   next->name);
-		else if (!pb_field_equal(next, c->seen, f) && !model_str_empty(c->tag))
-			rc = model__refuse(a, STATUS(PERMISSION),
-					   "domain '%s': its %s %s a password, which the API does not show: "
-					   "use 'clusterctl edit %s'",
-					   next->name, f->name, f->label == PROTOBUF_C_LABEL_REPEATED ? "have" : "has",
-					   next->name);
 		else if (!pb_field_equal(next, c->seen, f))
 			rc = model__refuse(
 				a, STATUS(RETRY),

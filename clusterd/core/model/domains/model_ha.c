@@ -82,6 +82,13 @@ static int check_ha_policy(struct model_apply *a, const Gantry__Domain *d, const
 	return check_readiness_probe(a, d, p);
 }
 
+static void set_ha_policy(struct model_apply *a, Gantry__Domain *d, const Gantry__HaPolicy *policy)
+{
+	gantry__ha_policy__free_unpacked(d->policy, NULL);
+	d->policy = pb_clone(policy);
+	model__index_domain_changed(a->m, d);
+}
+
 int model__ha_set(struct model_apply *a, const Gantry__CmdHaSet *c)
 {
 	Gantry__Domain *d = model_domain(a->m, c->domain);
@@ -94,14 +101,34 @@ int model__ha_set(struct model_apply *a, const Gantry__CmdHaSet *c)
 	rc = check_ha_policy(a, d, c->policy);
 	if (rc)
 		return rc;
-	gantry__ha_policy__free_unpacked(d->policy, NULL);
-	d->policy = pb_clone(c->policy);
-	model__index_domain_changed(a->m, d);
+	set_ha_policy(a, d, c->policy);
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	model__log_event(a, INFO, "domain", d->spec->name, "ha-set",
 			 "%s has priority %u, order %u, %u restarts in a row%s", d->spec->name, d->policy->priority,
 			 d->policy->order, d->policy->restarts, d->policy->preemptible ? ", and is preemptible" : "");
 	return 0;
+}
+
+int model__check_policy_and_labels(struct model_apply *a, const Gantry__DomainSpec *spec,
+				   const Gantry__HaPolicy *policy, char *const *labels, size_t n_labels)
+{
+	int rc = model__labels_check(a, labels, n_labels);
+
+	return rc || !policy ? rc : check_ha_policy(a, &(Gantry__Domain){.spec = (Gantry__DomainSpec *)spec}, policy);
+}
+
+void model__set_policy_and_labels(struct model_apply *a, Gantry__Domain *d, const Gantry__HaPolicy *policy,
+				  char **labels, size_t n_labels)
+{
+	Gantry__CmdLabelSet set = GANTRY__CMD_LABEL_SET__INIT;
+
+	if (policy)
+		set_ha_policy(a, d, policy);
+	set.domain = d->spec->uuid;
+	set.labels = labels;
+	set.n_labels = n_labels;
+	if (n_labels)
+		(void)model__label_set(a, &set);
 }
 
 /* ---- on and off -------------------------------------------------------------- */

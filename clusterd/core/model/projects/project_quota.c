@@ -2,6 +2,7 @@
  * come to have without another command of a user. So starts, failovers and hosts' reports need no check. */
 #include <errno.h>
 
+#include "clusterd/core/model/domains/clone_options.h"
 #include "clusterd/core/model/model_internal.h"
 #include "clusterd/core/model/projects/projects.h"
 #include "lib/base/cleanup.h"
@@ -77,7 +78,7 @@ static void add_domain_usage(struct quota_amounts *sum, const struct model *m, c
 
 static uint64_t charged_volume_bytes(const Gantry__Volume *v)
 {
-	return round_up_to_sector(larger(v->size_bytes, larger(v->new_size_bytes, v->max_size_bytes)));
+	return round_up_to_sector(larger(larger(v->size_bytes, v->grow_to_bytes), larger(v->new_size_bytes, v->max_size_bytes)));
 }
 
 static void add_volume_usage(struct quota_amounts *sum, uint64_t bytes)
@@ -235,9 +236,14 @@ static void demand_disk_copies(struct demand *x, bool copies)
 
 static void demand_clones(struct demand *x, const Gantry__CmdDomainClone *c)
 {
+	const Gantry__Disk *disk = x->domain ? clone_resized_disk(x->domain->spec) : NULL;
+	const Gantry__Volume *v = disk ? model_volume(x->m, disk->pool, disk->volume) : NULL;
+
 	for (size_t i = 0; i < c->n_clones; i++) {
 		demand_spec(x, NULL, c->clones[i]);
 		demand_disk_copies(x, true);
+		if (v)
+			add_growth(&x->more, QUOTA_STORAGE, round_up_to_sector(v->size_bytes), round_up_to_sector(clone_options_at(c, i)->disk_bytes));
 	}
 }
 
