@@ -66,16 +66,16 @@ char *cmd_format_xl_state_flags(const Gantry__CtlModel *m, const Gantry__Domain 
 char *cmd_why_domain_not_running(const Gantry__CtlModel *m, const Gantry__Domain *d);
 /* Finds the domain named by the first argument; -ENOENT with a message. */
 int cmd_find_domain(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain **ret);
-/* Reads the domain named by the first argument, with its secrets, as it will be at its next start. -ENOENT: there is no
- * such domain. Also fails like ctl_call(). Owner of *ret: caller. */
-int cmd_fetch_next_boot_spec(struct invocation *inv, Gantry__DomainSpec **ret);
+/* Reads the domain named by the first argument, with or without secrets, as it will be at its next start. -ENOENT:
+ * there is no such domain. Also fails like ctl_call(). Owner of *ret: caller. */
+int cmd_fetch_next_boot_spec(struct invocation *inv, bool secrets, Gantry__DomainSpec **ret);
 /* Changes the domain from `seen` to `wanted`; properties that a file cannot express stay unchanged. Takes fields out of
  * `wanted`. *ret_text: the changes as text, or NULL if there are none; owner: caller. Fails like
  * xlcfg_parse_existing_domain() or ctl_propose_command(). */
 int cmd_submit_edited_domain_spec(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec *wanted,
 				  char **ret_text);
-/* Applies n "k=v" settings of xl.cfg to spec; everything else stays unchanged. -EINVAL: a setting is invalid; -EIO:
- * there are no random numbers for MAC addresses. */
+/* Applies n "k=v" settings of xl.cfg to spec; everything else stays unchanged. Further NICs get no MAC address.
+ * -EINVAL: a setting is invalid. */
 int cmd_apply_overrides_to_spec(struct invocation *inv, Gantry__DomainSpec *spec, const char *const *settings,
 				size_t n);
 /* Connects the VNC viewer on this socket to the domain's display until the viewer disconnects or the domain ends.

@@ -117,6 +117,9 @@ static json_t *command_result_to_json(const struct invocation *inv, const Gantry
 
 	if (!inv->whole)
 		json_object_del(json, "log_index");
+	/* These are for gantry-httpd. */
+	json_object_del(json, "replayed");
+	json_object_del(json, "key_reused");
 	return json;
 }
 

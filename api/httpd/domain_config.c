@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "lib/cluster/ha_defaults.h"
 #include "lib/view/view_find.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pbjson.h"
@@ -49,17 +50,16 @@ int domain_config_xlcfg_to_spec(const Gantry__CtlModel *m, json_t *body, json_t 
 	Gantry__DomainSpec *spec = NULL;
 	int rc;
 
-	if ((!config) == (!given))
+	if (given)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "to create a domain, send '" NAME "' or 'spec'");
-	rc = config ? parse_xlcfg_in_http_request(config, warnings, &spec, err)
-		    : pbjson_to_message(given, &gantry__domain_spec__descriptor, (ProtobufCMessage **)&spec, err);
+	rc = parse_xlcfg_in_http_request(config, warnings, &spec, err);
 	if (rc < 0) {
 		err->status = STATUS(BAD_DATA);
 		return rc;
 	}
 	rc = reject_relative_paths_in_spec(spec, err);
-	if (rc == 0)
-		rc = domain_complete_and_check_spec(spec, NULL, err);
+	if (rc == 0 && spec->cloud_init)
+		rc = cloud_init_check_user_data("user-data", spec->cloud_init->user_data, err);
 	if (rc == 0) {
 		bridge = view_bridge_no_uplink_warning(m, spec);
 		if (bridge)
@@ -69,4 +69,74 @@ int domain_config_xlcfg_to_spec(const Gantry__CtlModel *m, json_t *body, json_t 
 	}
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;
+}
+
+/* ---- In JSON, unlike in a message, a missing key differs from an empty value. */
+
+static void fill_policy_defaults(json_t *owner)
+{
+	json_t *defaults = json_pack("{s:i, s:i, s:i}", "priority", HA_PRIORITY_DEFAULT, "ready_s", HA_READY_S_DEFAULT,
+				     "restarts", HA_RESTARTS_DEFAULT);
+
+	json_object_update_missing(json_object_get(owner, "policy"), defaults);
+	json_decref(defaults);
+}
+
+/* GET shows a secret as "", so only null removes one. A list of displays keeps its passwords unless it is empty. */
+static bool keeps_secret_of_source(const char *key, const json_t *value)
+{
+	if (strcmp(key, "displays") == 0)
+		return json_array_size(value) > 0;
+	return !json_is_null(value) && (strcmp(key, "user_data") == 0 || strcmp(key, "password_hash") == 0);
+}
+
+static void list_given_fields(json_t *object, const char *prefix, json_t *ret)
+{
+	const char *key;
+	json_t *value;
+
+	json_object_foreach (object, key, value)
+		if (!json_is_object(value) && !keeps_secret_of_source(key, value))
+			json_array_append_new(ret, json_sprintf("%s%s", prefix, key));
+}
+
+/* Leaves only the fields of a specification in the clone, and returns its CloneOptions. */
+static json_t *take_clone_options(json_t *clone)
+{
+	const ProtobufCMessageDescriptor *kind = &gantry__clone_options__descriptor;
+	json_t *cleared = json_array(), *options = json_pack("{s:o}", "cleared", cleared);
+
+	for (unsigned i = 0; i < kind->n_fields; i++) {
+		const char *key = kind->fields[i].name;
+
+		if (!json_object_get(options, key) && json_object_set(options, key, json_object_get(clone, key)) == 0)
+			json_object_del(clone, key);
+	}
+	fill_policy_defaults(options);
+	list_given_fields(clone, "", cleared);
+	list_given_fields(json_object_get(clone, "cloud_init"), "cloud_init.", cleared);
+	return options;
+}
+
+int domain_config_adapt_body(const char *target, json_t *body, struct err *err)
+{
+	json_t *options, *clone;
+	size_t i;
+
+	if (strcmp(target, "domain_create") == 0)
+		fill_policy_defaults(body);
+	if (strcmp(target, "domain_clone") != 0 || !json_is_object(body))
+		return 0;
+	if (json_object_get(body, "options"))
+		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "unknown key 'options': put them into each clone");
+	options = json_array();
+	json_object_set_new(body, "options", options);
+	json_array_foreach (json_object_get(body, "clones"), i, clone) {
+		if (json_array_size(json_object_get(clone, "disks")) > 0)
+			return err_set_status(
+				err, EINVAL, STATUS(BAD_DATA),
+				"a clone has the disks of its source: leave 'disks' out; 'disk_bytes' sets the size");
+		json_array_append_new(options, take_clone_options(clone));
+	}
+	return 0;
 }

@@ -9,8 +9,6 @@
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
-#include "lib/spec/cloud_init.h"
-#include "lib/spec/spec.h"
 
 json_t *domain_patch_spec_to_json(const Gantry__Domain *d)
 {
@@ -69,6 +67,22 @@ static void update_implicit_maxmem_maxvcpus(Gantry__DomainSpec *spec, const Gant
 		spec->max_vcpus = spec->vcpus;
 }
 
+/* GET shows a secret as "", so only null removes one. */
+static void list_removed_secrets(const json_t *patch, Gantry__CmdDomainEdit *edit)
+{
+	const json_t *cloud_init = json_object_get(patch, "cloud_init");
+	const struct {
+		const json_t *owner;
+		const char *key;
+	} secrets[] = {{cloud_init, "user_data"},
+		       {cloud_init, "password_hash"},
+		       {json_array_get(json_object_get(patch, "displays"), 0), "vnc_password"}};
+
+	for (size_t i = 0; i < ARRAY_SIZE(secrets); i++)
+		if (json_is_null(json_object_get(secrets[i].owner, secrets[i].key)))
+			pb_string_append(&edit->removed_secrets, &edit->n_removed_secrets, secrets[i].key);
+}
+
 static int patch_domain_spec(const Gantry__Domain *d, const json_t *patch, Gantry__CmdDomainEdit *edit, struct err *err)
 {
 	int rc;
@@ -83,10 +97,10 @@ static int patch_domain_spec(const Gantry__Domain *d, const json_t *patch, Gantr
 	if (rc < 0)
 		return rc;
 	update_implicit_maxmem_maxvcpus(edit->spec, edit->seen);
-	cloud_init_renew_instance_id(edit->spec, edit->seen);
+	list_removed_secrets(patch, edit);
 	if (strcmp(edit->spec->name, edit->seen->name) != 0)
 		return err_set(err, EINVAL, "domain '%s': to rename it, use POST .../rename", edit->seen->name);
-	return spec_check(edit->spec, err);
+	return 0;
 }
 
 static bool json_array_has_label(const json_t *labels, const char *label)

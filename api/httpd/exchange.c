@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 
 #include "api/httpd/cluster_patch.h"
 #include "api/httpd/domain_config.h"
@@ -51,6 +50,10 @@ struct exchange {
 	json_t *warnings;
 	json_t *status; /* of the cluster, without its settings */
 	bool dry_run;
+	Gantry__CtlMessage *preview; /* sent when the dry run has passed */
+	char *idempotency_key;
+	char request_digest[CREDENTIAL_HEX + 1];
+	json_t *created; /* the new domains */
 	uint64_t wait_s;
 	Gantry__CtlMessage *query;
 	Gantry__CtlModel *model;	       /* the pages so far */
@@ -92,6 +95,9 @@ static void free_api_request_if_closed(struct exchange *x)
 	free(x->project);
 	free(x->if_match);
 	free(x->if_none_match);
+	free(x->idempotency_key);
+	gantry__ctl_message__free_unpacked(x->preview, NULL);
+	json_decref(x->created);
 	json_decref(x->body);
 	json_decref(x->warnings);
 	json_decref(x->status);
@@ -190,8 +196,20 @@ static void respond_with_etag(struct exchange *x, const char *setup, json_t *jso
 	}
 }
 
+/* Returns whether the question only reads what the request's command is made of. */
+static bool is_lookup_for_command(const Gantry__CtlMessage *m)
+{
+	return m->body_case == GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST ||
+	       (m->body_case == GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST &&
+		m->repository_request->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW);
+}
+
 static void send_clusterd_query(struct exchange *x)
 {
+	x->query->dry_run = x->dry_run && !is_lookup_for_command(x->query);
+	/* A lookup has the key, too: after the first request it would find something else. */
+	pb_set_string(&x->query->idempotency_key, x->idempotency_key);
+	pb_set_string(&x->query->request_digest, x->request_digest);
 	x->outstanding = true;
 	x->lasting |= x->query->body_case != GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST &&
 		      x->query->body_case != GANTRY__CTL_MESSAGE__BODY_PROPOSE;
@@ -278,9 +296,11 @@ static void respond_rest_collection(struct exchange *x)
 		respond_error(x, (Gantry__Status)err.status, false, err.text);
 }
 
-/* Adds the warnings that 'clusterctl create' would print. */
-static json_t *add_domain_create_warnings(const struct exchange *x, json_t *json)
+/* Adds the new domains, and the warnings that 'clusterctl create' would print. */
+static json_t *add_created_and_warnings(const struct exchange *x, json_t *json)
 {
+	if (json_array_size(x->created) > 0)
+		json_object_set(json, "created", x->created);
 	if (json_array_size(x->warnings) > 0)
 		json_object_set(json, "warnings", x->warnings);
 	return json;
@@ -300,12 +320,7 @@ static void create_domain(struct exchange *x)
 	}
 	gantry__ctl_message__free_unpacked(x->query, NULL);
 	x->query = create;
-	if (x->dry_run)
-		respond_json(
-			x, 200,
-			add_domain_create_warnings(x, json_pack("{s:O}", "spec", json_object_get(x->body, "spec"))));
-	else
-		send_clusterd_query(x);
+	send_clusterd_query(x);
 }
 
 static void respond_cluster_status(struct exchange *x)
@@ -391,7 +406,7 @@ static void build_logout_request(struct exchange *x)
 	x->query->body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	x->query->propose = PB_NEW(Gantry__CtlPropose, gantry__ctl_propose__init);
 	x->query->propose->command = command;
-	x->reply.set_token = str_dup("");
+	x->reply.set_token = x->dry_run ? NULL : str_dup("");
 }
 
 static void on_api_login_succeeded(struct exchange *x, const Gantry__CtlLoggedIn *in)
@@ -578,8 +593,7 @@ static int build_file_transfer_request(struct exchange *x, const struct exchange
 	int rc;
 
 	route_find_by_url_path(request->method, request->path, &x->match);
-	rc = x->dry_run ? route_build_dry_run_message(&x->match, NULL, &x->query, err)
-			: route_build_clusterd_message(&x->match, NULL, &x->query, err);
+	rc = route_build_clusterd_message(&x->match, NULL, &x->query, err);
 	if (rc < 0)
 		return rc;
 	x->query->transfer_request->offset = request->offset;
@@ -722,7 +736,7 @@ static bool retry_restore_without_labels(struct exchange *x, const Gantry__CtlEr
 {
 	Gantry__CmdBackupRestore *c = x->warnings ? x->query->propose->command->backup_restore : NULL;
 
-	if (!c || !c->n_labels || error->status != STATUS(PERMISSION))
+	if (!c || !c->n_labels || json_object_get(x->body, "labels") || error->status != STATUS(PERMISSION))
 		return false;
 	pb_set_string_array(&c->labels, &c->n_labels, NULL, 0);
 	json_array_append_new(x->warnings, json_string("its labels are not restored: that needs the right 'cluster'"));
@@ -801,14 +815,16 @@ static bool is_backup_restore_api_route(const struct route *r)
 static int read_restore_options(const struct exchange *x, struct restore_options *options, struct err *err)
 {
 	const char *as = "", *pool = "", *disks = "";
+	json_t *labels;
 	json_error_t why;
 	int start = 0, live = 0, skip_damaged = 0, force = 0;
 
-	if (x->body &&
-	    json_unpack_ex(x->body, &why, 0, "{s?s, s?s, s?s, s?b, s?b, s?b, s?b !}", "as", &as, "pool", &pool, "disks",
-			   &disks, "start", &start, "live", &live, "skip_damaged", &skip_damaged, "force", &force))
+	if (x->body && json_unpack_ex(x->body, &why, 0, "{s?s, s?s, s?s, s?b, s?b, s?b, s?b, s?o !}", "as", &as, "pool",
+				      &pool, "disks", &disks, "start", &start, "live", &live, "skip_damaged",
+				      &skip_damaged, "force", &force, "labels", &labels))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
-				      "a restore takes 'as', 'pool' and 'disks', and the booleans 'start', 'live', "
+				      "a restore takes 'as', 'pool', 'disks' and 'labels', and the booleans "
+				      "'start', 'live', "
 				      "'skip_damaged' and 'force': %s",
 				      why.text);
 	*options = (struct restore_options){.as = *as ? as : NULL,
@@ -836,26 +852,38 @@ static void omit_vnc_ports_of_restored_domain(struct exchange *x, Gantry__Domain
 	}
 }
 
+/* labels: of the request; NULL: none. */
+static int add_labels_to_restore(const json_t *labels, Gantry__CmdBackupRestore *c, struct err *err)
+{
+	const json_t *one;
+	size_t i;
+
+	if (labels && (!json_is_array(labels) || c->in_place))
+		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
+				      "'labels' must be a list, and is only for a restore that creates a domain");
+	json_array_foreach (labels, i, one)
+		pb_string_append(&c->labels, &c->n_labels, json_string_value(one) ?: "");
+	return 0;
+}
+
 static void restore_backup(struct exchange *x)
 {
 	Gantry__CtlMessage *m = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
 	Gantry__Command *command = PB_NEW(Gantry__Command, gantry__command__init);
 	struct restore_options options;
 	struct err err = {0};
-	uint8_t random[64];
 	int rc = read_restore_options(x, &options, &err);
 
 	options.repository = x->next->repository_request->repository;
-	if (rc == 0 && getrandom(random, sizeof(random), 0) != sizeof(random))
-		rc = err_set(&err, EIO, "the host has no random numbers");
 	if (rc == 0)
-		rc = backup_restore_build_command(x->model->model, x->backup, &options, random,
-						  &command->backup_restore, &err);
+		rc = backup_restore_build_command(x->model->model, x->backup, &options, NULL, &command->backup_restore,
+						  &err);
 	if (rc == 0) {
 		command->body_case = GANTRY__COMMAND__BODY_BACKUP_RESTORE;
 		x->warnings = json_array();
 		if (!command->backup_restore->in_place)
 			omit_vnc_ports_of_restored_domain(x, command->backup_restore->spec);
+		rc = add_labels_to_restore(json_object_get(x->body, "labels"), command->backup_restore, &err);
 	}
 	m->body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	m->propose = PB_NEW(Gantry__CtlPropose, gantry__ctl_propose__init);
@@ -956,12 +984,26 @@ static void on_cluster_command_result(struct exchange *x, const Gantry__CommandR
 
 	if (result && result->overtaken && retry_api_patch(x))
 		return;
+	free(TAKE_PTR(x->idempotency_key));
+	x->reply.replayed = result && result->replayed;
+	if (result && result->key_reused) {
+		respond_error_with_status(x, 422, result->status, result->text);
+		return;
+	}
 	if (!result || result->status != STATUS(OK)) {
 		respond_error(x, result ? result->status : STATUS(FAILED), false,
 			      result ? result->text : "clusterd sent no result");
 		return;
 	}
-	json = json_object();
+	if (x->preview) {
+		x->dry_run = false;
+		x->next = TAKE_PTR(x->preview);
+		send_next_clusterd_query(x);
+		return;
+	}
+	x->created = pbjson_from_field_path(&result->base, "created");
+	json = json_pack("{s:o*, s:o*}", "dry_run", result->dry_run ? json_true() : NULL, "spec",
+			 result->spec ? pbjson_from_message(&result->spec->base, false) : NULL);
 	if (result->task_id != 0)
 		json_object_set_new(json, "task", json_integer((json_int_t)result->task_id));
 	if (*result->uuid != '\0')
@@ -970,7 +1012,7 @@ static void on_cluster_command_result(struct exchange *x, const Gantry__CommandR
 		json_object_set_new(json, "text", json_string(result->text));
 	if (result->task_id != 0)
 		snprintf(x->reply.location, sizeof(x->reply.location), ROUTE_PREFIX "tasks/%" PRIu64, result->task_id);
-	add_domain_create_warnings(x, json);
+	add_created_and_warnings(x, json);
 	if (result->task_id == 0 || x->wait_s == 0) {
 		respond_json(x, result->task_id != 0 ? 202 : 200, json);
 		return;
@@ -987,7 +1029,7 @@ static void on_watched_task_update(struct exchange *x, const Gantry__CtlTask *no
 	if (!now->ended)
 		return;
 	if (now->task->state == GANTRY__TASK_STATE__TASK_STATE_DONE)
-		respond_json(x, 200, add_domain_create_warnings(x, view_task_json(NULL, now->task, false)));
+		respond_json(x, 200, add_created_and_warnings(x, view_task_json(NULL, now->task, false)));
 	else
 		respond_error(x, STATUS(FAILED), false, now->task->reason);
 }
@@ -1179,7 +1221,7 @@ static int build_clusterd_query_for_route(struct exchange *x, const struct excha
 {
 	const struct route *r = x->match.route;
 
-	if (r->patch && !x->dry_run) {
+	if (r->patch) {
 		x->body = x->body ? x->body : json_object();
 		build_patch_target_query(x);
 		return 0;
@@ -1188,21 +1230,47 @@ static int build_clusterd_query_for_route(struct exchange *x, const struct excha
 		return err_set_status(
 			err, EINVAL, STATUS(USAGE),
 			"If-Match only works with PATCH of the cluster, a domain, pool, network or rule: leave it out");
-	if (strcmp(r->target, "domain_create") == 0 && (x->dry_run || json_object_get(x->body, "config"))) {
+	if (domain_config_adapt_body(r->target, x->body, err) < 0)
+		return -EINVAL;
+	if (strcmp(r->target, "domain_create") == 0 && json_object_get(x->body, "config")) {
 		x->warnings = json_array();
 		build_cluster_model_query(x, KIND(HOST), create_domain);
 		return 0;
 	}
 	if (strcmp(r->target, "usage_request") == 0)
 		return build_resource_usage_query(x, request->since, err);
-	if (is_backup_repo_api_route(r) && !x->dry_run)
+	if (is_backup_repo_api_route(r))
 		return build_backup_repo_request(x, err);
-	if (strcmp(r->target, "pool_create") == 0 && !x->dry_run)
+	if (strcmp(r->target, "pool_create") == 0)
 		return build_pool_check_request(x, err);
 	if (strcmp(r->path, "cluster/verify") == 0)
 		x->verify = verify_steps_new_health_check();
-	return x->dry_run ? route_build_dry_run_message(&x->match, x->body, &x->query, err)
-			  : route_build_clusterd_message(&x->match, x->body, &x->query, err);
+	if (x->dry_run && route_find_dry_run_variant(r) &&
+	    route_build_dry_run_message(&x->match, x->body, &x->preview, err) < 0)
+		return -EINVAL;
+	return route_build_clusterd_message(&x->match, x->body, &x->query, err);
+}
+
+/* Two requests are the same if they differ at most in `wait`, and in the layout of their JSON. */
+static int take_idempotency_key(struct exchange *x, const struct exchange_request *request, struct err *err)
+{
+	const char *key = request->idempotency_key;
+	_cleanup_free_ char *body = NULL, *whole = NULL;
+	size_t len = 0;
+
+	if (!key || x->dry_run)
+		return 0;
+	while (key[len] >= ' ' && key[len] <= '~')
+		len++;
+	if (key[len] || len == 0 || len > LIMIT_IDEMPOTENCY_KEY_CHARS)
+		return err_set_status(err, EINVAL, STATUS(USAGE),
+				      "Idempotency-Key must have 1 to %d printable ASCII characters, such as a UUID",
+				      LIMIT_IDEMPOTENCY_KEY_CHARS);
+	body = json_dumps(x->body, JSON_COMPACT | JSON_SORT_KEYS);
+	whole = str_printf("%s %s\n%s\n%s\n%s", request->method, request->path, x->project, x->if_match, body ?: "{}");
+	credential_hash(whole, x->request_digest);
+	x->idempotency_key = str_dup(key);
+	return 0;
 }
 
 /* A misspelt dry run must not be carried out. */
@@ -1228,7 +1296,7 @@ static int build_clusterd_request(struct exchange *x, const struct exchange_requ
 		return build_file_transfer_request(x, request, err);
 	if (rc == 0 && request->body_len)
 		x->body = parse_request_json_body(request, err);
-	if (rc < 0 || (request->body_len && !x->body))
+	if (rc < 0 || (request->body_len && !x->body) || (!get && take_idempotency_key(x, request, err) < 0))
 		return -EINVAL;
 	if (get && strcmp(request->path, "metrics") == 0) {
 		build_cluster_model_query(x, ALL_KINDS, respond_metrics);

@@ -29,6 +29,7 @@ struct exchange_request {
 	const char *fields, *after, *limit, *order, *since, *wait, *dry_run; /* of the query */
 	const char *project;						     /* likewise; may be NULL */
 	const char *if_match, *if_none_match, *last_event_id;
+	const char *idempotency_key; /* NULL: none */
 };
 
 struct exchange_reply {
@@ -38,6 +39,7 @@ struct exchange_reply {
 	char etag[48], location[64]; /* "": none */
 	char *set_token;	     /* new value of the cookie; "": delete it; NULL: keep it. Owner: the exchange */
 	unsigned set_token_s;
+	bool replayed; /* that of an earlier request with the same idempotency key */
 	bool accepted; /* clusterd has accepted the token */
 
 	/* If the body is a part of a download: its name and its whole size. */

@@ -402,7 +402,27 @@ static json_t *openapi_restore_schema(void)
 	for (size_t i = 0; i < ARRAY_SIZE(fields); i++)
 		json_object_set_new(properties, fields[i][0],
 				    json_pack("{s:s, s:s}", "type", fields[i][1], "description", fields[i][2]));
+	json_object_set_new(properties, "labels", response_schema_of_type("[string]"));
 	return json_pack("{s:s, s:o}", "type", "object", "properties", properties);
+}
+
+/* Each clone has the fields of a specification and its options (domain_config.h). */
+static json_t *openapi_clone_schema(json_t *schemas)
+{
+	const ProtobufCMessageDescriptor *parts[] = {&gantry__domain_spec__descriptor,
+						     &gantry__clone_options__descriptor};
+	json_t *clone = json_object();
+
+	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
+		for (const ProtobufCFieldDescriptor *f = parts[i]->fields; f < parts[i]->fields + parts[i]->n_fields;
+		     f++)
+			json_object_set_new(clone, f->name, openapi_field_schema(schemas, parts[i], f));
+	json_object_del(clone, "disks");
+	json_object_del(clone, "cleared");
+	json_object_set_new(schemas, "CloneRequest", json_pack("{s:s, s:o}", "type", "object", "properties", clone));
+	return json_pack("{s:s, s:{s:o, s:o, s:o}}", "type", "object", "properties", "clones",
+			 response_schema_of_type("[CloneRequest]"), "full", response_schema_of_type("boolean"), "start",
+			 response_schema_of_type("boolean"));
 }
 
 /* The path of a DELETE says all else. */
@@ -432,6 +452,8 @@ static json_t *openapi_request_body_schema(json_t *schemas, const struct route *
 	if (strcmp(r->target, "transfer_request") == 0)
 		return json_pack("{s:s, s:{s:{s:s, s:s}}}", "type", "object", "properties", "format", "type", "string",
 				 "description", "of a disk image: " IMAGE_FILE_FORMATS "; all but raw are detected");
+	if (strcmp(r->target, "domain_clone") == 0)
+		return openapi_clone_schema(schemas);
 	message = openapi_schema_from_protobuf(schemas, route_protobuf_descriptor(r));
 	return strcmp(r->target, "domain_create") != 0
 		       ? message
@@ -533,6 +555,15 @@ static bool api_route_creates_in_project(const struct route *r)
 	return strstr(r->path, "/restore");
 }
 
+static void add_openapi_change_parameters(json_t *parameters)
+{
+	json_t *key = openapi_query_parameter("Idempotency-Key", "string", "a repetition gets the first reply");
+
+	json_object_set_new(key, "in", json_string("header"));
+	json_array_append_new(parameters, key);
+	json_array_append_new(parameters, openapi_query_parameter("dry_run", "boolean", "only check the request"));
+}
+
 static void add_openapi_route(json_t *paths, json_t *schemas, const struct route *r)
 {
 	json_t *parameters = json_array(), *operation;
@@ -553,9 +584,8 @@ static void add_openapi_route(json_t *paths, json_t *schemas, const struct route
 	if (api_route_creates_in_project(r))
 		json_array_append_new(parameters,
 				      openapi_query_parameter("project", "string", "that gets the new objects"));
-	if (route_find_dry_run_variant(r) || strcmp(r->target, "domain_create") == 0)
-		json_array_append_new(parameters,
-				      openapi_query_parameter("dry_run", "boolean", "only show what would happen"));
+	if (strcmp(r->method, "GET") != 0)
+		add_openapi_change_parameters(parameters);
 	operation = json_pack("{s:o, s:o}", "parameters", parameters, "responses",
 			      describe_openapi_responses(api_route_changes_cluster_state(r) ? "2XX" : "200",
 							 "done, or started as a task",
@@ -621,7 +651,8 @@ static void add_openapi_collection(json_t *paths, json_t *schemas, const struct 
 json_t *openapi_document(void)
 {
 	static const ProtobufCMessageDescriptor *const in_shapes[] = {
-		&gantry__ctl_status__descriptor, &gantry__backup__descriptor, &gantry__repository__descriptor};
+		&gantry__created_domain__descriptor, &gantry__ctl_status__descriptor, &gantry__backup__descriptor,
+		&gantry__repository__descriptor};
 	json_t *paths = json_object(), *schemas = json_object();
 
 	for (const struct collection *c = collections; c->name; c++)

@@ -51,6 +51,8 @@ static const char *http_status_title(int code)
 		return "too large";
 	case 416:
 		return "range not satisfiable";
+	case 422:
+		return "idempotency key reused";
 	case 429:
 		return "too many failures";
 	case 503:

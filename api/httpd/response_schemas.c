@@ -12,7 +12,8 @@ static const struct shape {
 	const char *base; /* a schema whose keys it also has, or NULL */
 } shapes[] = {
 	{"Problem", "title:string status:integer detail:string exit_status:integer"},
-	{"Result", "task:integer uuid:string text:string warnings:[string]"},
+	{"Result", "task:integer uuid:string text:string warnings:[string] created:[CreatedDomain] dry_run:boolean "
+		   "spec:DomainSpec"},
 	{"ClusterStatus", "settings:{string}", "CtlStatus"},
 	{"Finding", "severity:info|warning|error kind:string subject:string text:string remedy:string"},
 	{"Findings", "findings:[Finding]"},

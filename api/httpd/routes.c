@@ -324,7 +324,6 @@ const struct route routes[] = {
 	{NULL},
 };
 
-/* The dry run of creating a domain is in domain_config.h. */
 const struct route routes_dry[] = {
 	{"POST",   "domains/{}/live-update",    "plan_request",     {"name"},   "{'query': 'live_update'}",
 	 "live-update --dry-run", .query = true},
@@ -332,10 +331,6 @@ const struct route routes_dry[] = {
 	 "migrate --dry-run", .query = true},
 	{"POST",   "hosts/{}/mode",             "plan_request",     {"name"},   "{'query': 'mode'}",
 	 "host drain --dry-run", .query = true},
-	{"POST",   "cluster/roll",              "roll_start",       {0},        "{'dry_run': true}",
-	 "cluster roll --dry-run"},
-	{"POST",   "cluster/apply",             "cluster_apply",    {0},        "{'check': true}",
-	 "cluster apply --dry-run"},
 	{"PUT",    "rule-sets/{}",              "firewall_try",     {0},        NULL,
 	 NULL, .query = true},
 	{"DELETE", "rule-sets/{}",              "firewall_try",     {0},        NULL,
@@ -572,10 +567,6 @@ int route_build_dry_run_message(const struct route_match *match, const json_t *b
 	int rc;
 
 	dry.route = route_find_dry_run_variant(match->route);
-	if (!dry.route)
-		return err_set_status(err, EINVAL, STATUS(USAGE),
-				      "%s " ROUTE_PREFIX "%s has no dry run; nothing was changed", match->route->method,
-				      match->route->path);
 	/* The dry run refuses what the route refuses, and ignores fields that only the route has. */
 	rc = route_build_clusterd_message(match, body, ret, err);
 	if (rc < 0)

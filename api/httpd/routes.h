@@ -47,7 +47,7 @@ struct route {
 	const char *reply;		  /* response_schema_of_type(); NULL: it follows from `target` (openapi.c) */
 };
 
-/* What ?dry_run=true asks in place of the route with the same method and path. */
+/* What ?dry_run=true answers with after the dry run of the route with the same method and path has passed. */
 extern const struct route routes_dry[];
 
 /* A command without a route, and the reason. */
@@ -84,7 +84,8 @@ const struct object_patch *route_find_http_patch_handler(const struct collection
 unsigned route_clusterd_timeout_ms(const struct route *r, unsigned usual_ms);
 /* Returns the route's dry run, or NULL. */
 const struct route *route_find_dry_run_variant(const struct route *r);
-/* The same for the dry run of the route, with the route's body. -EINVAL also if it has no dry run. */
+/* Makes the message of that variant, which must exist, from the route's body. Fails like
+ * route_build_clusterd_message(). */
 int route_build_dry_run_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret,
 				struct err *err);
 /* Returns the type of the route's message. */

@@ -524,6 +524,7 @@ static int write_http_headers(struct http_session *s)
 	    add_http_header(s->wsi, "cache-control:", "no-store", &p, end) ||
 	    add_http_header(s->wsi, "etag:", s->reply.etag, &p, end) ||
 	    add_http_header(s->wsi, "location:", s->reply.location, &p, end) ||
+	    add_http_header(s->wsi, "idempotent-replayed:", s->reply.replayed ? "true" : "", &p, end) ||
 	    add_http_header(s->wsi, "set-cookie:", cookie, &p, end) ||
 	    add_http_header(s->wsi, "www-authenticate:", s->reply.status == 401 ? "Bearer" : "", &p, end) ||
 	    add_http_header(s->wsi, "content-range:", s->file.range, &p, end) ||
@@ -642,12 +643,25 @@ static bool url_query_to_json_body(struct http_session *s)
 	return ok;
 }
 
+/* Returns NULL if there is none. Owner: caller. */
+static char *read_idempotency_key(struct lws *wsi)
+{
+	static const char name[] = "idempotency-key:";
+	int len = lws_hdr_custom_length(wsi, name, sizeof(name) - 1);
+	char *key = len < 0 ? NULL : mem_alloc((size_t)len + 2);
+
+	if (key)
+		lws_hdr_custom_copy(wsi, key, len + 2, name, sizeof(name) - 1);
+	return key;
+}
+
 static void start_api_request(struct http_session *s, const char *method, const char *path, bool is_login)
 {
 	static const struct exchange_callbacks callbacks = {
 		.on_reply = on_api_response_ready, .on_part = on_http_response_chunk, .on_end = on_http_response_end};
 	char fields[FIELDS_CHARS], after[AFTER_CHARS], limit[NAME_CHARS], order[NAME_CHARS], wait[NAME_CHARS];
 	char project[AFTER_CHARS], since[NAME_CHARS], dry[NAME_CHARS], seen[64], tag[64], peer[48], last[24] = "";
+	_cleanup_free_ char *key = read_idempotency_key(s->wsi);
 
 	read_query_parameter(s->wsi, "fields=", fields, sizeof(fields));
 	read_query_parameter(s->wsi, "after=", after, sizeof(after));
@@ -678,6 +692,7 @@ static void start_api_request(struct http_session *s, const char *method, const 
 						 .wait = wait,
 						 .dry_run = dry,
 						 .if_match = seen,
+						 .idempotency_key = key,
 						 .if_none_match = tag,
 						 .last_event_id = last};
 	/* exchange.c has its own time-out for clusterd's answer. */

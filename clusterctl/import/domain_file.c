@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "clusterctl/cmd.h"
+#include "clusterctl/ctl_client.h"
 #include "clusterctl/import/xm_run.h"
 #include "clusterctl/task_wait.h"
 #include "lib/base/cleanup.h"
@@ -194,6 +195,23 @@ json_t *domain_file_to_json(const Gantry__DomainSpec *spec)
 	return json;
 }
 
+int domain_file_print(struct invocation *inv, const Gantry__DomainSpec *spec)
+{
+	return output_print_object(inv->format_given ? inv->format : OUTPUT_JSON, domain_file_to_json(spec), &inv->err);
+}
+
+static int dry_run_domain_create(struct invocation *inv, Gantry__CmdDomainCreate *body)
+{
+	Gantry__CommandResult *result = NULL;
+	struct ctl_client *c;
+	int rc = invocation_get_ctl_client(inv, &c) ?: ctl_dry_run_command(c, &body->base, &result, &inv->err);
+
+	if (rc == 0)
+		rc = domain_file_print(inv, result->spec ?: body->spec);
+	gantry__command_result__free_unpacked(result, NULL);
+	return rc;
+}
+
 int domain_file_define_in_cluster(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way)
 {
 	Gantry__CmdDomainCreate body = GANTRY__CMD_DOMAIN_CREATE__INIT;
@@ -207,5 +225,7 @@ int domain_file_define_in_cluster(struct invocation *inv, Gantry__DomainSpec *sp
 	body.no_ha = way->no_ha;
 	if (way->host)
 		body.host = (char *)way->host;
-	return task_run(inv, &body.base, done);
+	body.labels = way->labels;
+	body.n_labels = way->n_labels;
+	return way->dry_run ? dry_run_domain_create(inv, &body) : task_run(inv, &body.base, done);
 }

@@ -24,10 +24,15 @@ int domain_file_resolve_disk_path(struct invocation *inv, Gantry__Disk *disk);
 /* Returns the specification as JSON for programs: enums and booleans are always included, empty values are not. New
  * reference. */
 json_t *domain_file_to_json(const Gantry__DomainSpec *spec);
+/* Prints it, as JSON unless the user has chosen a format. Fails like output_print_object(). */
+int domain_file_print(struct invocation *inv, const Gantry__DomainSpec *spec);
 /* Defines the domain in the cluster. Does not read any options of `inv`. */
 struct domain_file_way {
 	const char *host; /* NULL: any host */
 	bool start, paused, no_ha, to_cordoned, break_reserve;
+	bool dry_run; /* prints the specification that the domain would get */
+	char **labels;
+	size_t n_labels;
 };
 /* Defines the domain in the cluster, and starts it if way->start is set. Fails like task_run(). */
 int domain_file_define_in_cluster(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way);

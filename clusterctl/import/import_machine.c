@@ -364,7 +364,7 @@ static int plan_vm_import(struct invocation *inv, const struct import_options *w
 		rc = cmd_apply_overrides_to_spec(inv, m->spec, w->settings, w->n_settings);
 	if (rc == 0)
 		rc = check_imported_disks(inv, w, m);
-	return rc == 0 ? spec_check(m->spec, &inv->err) : rc;
+	return rc == 0 ? domain_complete_and_check_spec(m->spec, NULL, &inv->err) : rc;
 }
 
 int import_machine_read(struct invocation *inv, const char *path, const struct import_options *w,

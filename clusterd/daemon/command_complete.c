@@ -107,14 +107,9 @@ static Gantry__DomainSpec *copy_spec_without_identity(const Gantry__DomainSpec *
 	Gantry__DomainSpec *spec = pb_clone(source);
 
 	pb_set_string(&spec->name, NULL);
-	pb_set_string(&spec->uuid, NULL);
+	spec_clear_identity(spec);
 	pb_set_string(&spec->uefi_vars_of, source->uuid);
 	spec->protected_ = false;
-	for (size_t i = 0; i < spec->n_nics; i++) {
-		pb_set_string(&spec->nics[i]->mac, NULL);
-		pb_set_string(&spec->nics[i]->ifname, NULL);
-		pb_set_string(&spec->nics[i]->ip, NULL);
-	}
 	/* The model adds them, with new volumes. */
 	while (spec->n_disks)
 		PB_REMOVE(spec, disks, spec->n_disks - 1);
@@ -160,13 +155,13 @@ static void complete_clone(struct completion *x, const Gantry__DomainSpec *sourc
 {
 	Gantry__DomainSpec *base = copy_spec_without_identity(source);
 
-	for (size_t i = 0; i < options->n_cleared; i++)
-		clear_spec_field(base, options->cleared[i]);
 	/* A maximum that was not set follows its value, and so does one that would be too low. */
 	if (base->max_memory_bytes == base->memory_bytes || base->max_memory_bytes < spec->memory_bytes)
 		base->max_memory_bytes = 0;
 	if (base->max_vcpus == base->vcpus || base->max_vcpus < spec->vcpus)
 		base->max_vcpus = 0;
+	for (size_t i = 0; i < options->n_cleared; i++)
+		clear_spec_field(base, options->cleared[i]);
 	/* With the source's UUID, the rights would be checked as for an edit of the source. */
 	if (strcmp(spec->uuid, source->uuid) == 0)
 		pb_set_string(&spec->uuid, NULL);
@@ -212,21 +207,23 @@ static void keep_unseen_secrets(const Gantry__DomainSpec *current, Gantry__CmdDo
 	if (!current->cloud_init || !seen)
 		return;
 	keep_unseen_secret(current->cloud_init->user_data, &seen->user_data, wanted ? &wanted->user_data : NULL);
-	keep_unseen_secret(current->cloud_init->password_hash, &seen->password_hash, wanted ? &wanted->password_hash : NULL);
+	keep_unseen_secret(current->cloud_init->password_hash, &seen->password_hash,
+			   wanted ? &wanted->password_hash : NULL);
 }
 
 static void remove_named_secret(const struct secret *s, void *data)
 {
 	const Gantry__CmdDomainEdit *c = data;
 
-	if (s->field->type == PROTOBUF_C_TYPE_STRING && pb_strings_contain(c->removed_secrets, c->n_removed_secrets, s->field->name))
+	if (s->field->type == PROTOBUF_C_TYPE_STRING &&
+	    pb_strings_contain(c->removed_secrets, c->n_removed_secrets, s->field->name))
 		pb_set_string(s->slot, NULL);
 }
 
 /* A NIC that is only connected to another network is the same NIC to the guest. */
 static void complete_edited_nics(struct completion *x, const Gantry__DomainSpec *seen, Gantry__DomainSpec *spec)
 {
-	for (size_t i = 0; i < spec->n_nics && i < LIMIT_DOMAIN_NICS; i++) {
+	for (size_t i = 0; i < spec->n_nics && spec->n_nics <= LIMIT_DOMAIN_NICS; i++) {
 		const Gantry__Nic *replaced = i < seen->n_nics ? seen->nics[i] : NULL;
 
 		if (*spec->nics[i]->mac)
@@ -268,7 +265,8 @@ int command_complete(const struct model *m, Gantry__Command *command, struct err
 	case GANTRY__COMMAND__BODY_TEMPLATE_CREATE:
 		complete_new_domain(&x, command->template_create->spec);
 		if (!*command->template_create->name && model_domain(m, command->template_create->domain))
-			pb_set_string(&command->template_create->name, model_domain(m, command->template_create->domain)->spec->name);
+			pb_set_string(&command->template_create->name,
+				      model_domain(m, command->template_create->domain)->spec->name);
 		break;
 	case GANTRY__COMMAND__BODY_BACKUP_RESTORE:
 		if (command->backup_restore->spec)
@@ -290,5 +288,7 @@ int command_complete(const struct model *m, Gantry__Command *command, struct err
 		break;
 	}
 	hash_table_free(&x.macs);
-	return x.lacks_random ? err_set_status(err, EIO, STATUS(FAILED), "no random numbers for a UUID or a MAC address") : 0;
+	return x.lacks_random
+		       ? err_set_status(err, EIO, STATUS(FAILED), "no random numbers for a UUID or a MAC address")
+		       : 0;
 }

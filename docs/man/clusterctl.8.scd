@@ -71,14 +71,15 @@ _all_), *-t*, *-T* and *-f*.
 _DOMAIN_ is a name, UUID or ID. All changes work for running and stopped domains. If the guest or its host refuses a
 change, the domain stays as it was.
 
-*create* _FILE_ [_KEY=VALUE_...] [*--host* _HOST_] [*--no-start*] [*--no-ha*] [*-c*|*--console*] [*-p*|*--paused*] [*-q*|*--quiet*] [*--python*] [*-N*|*--dry-run*]
+*create* _FILE_ [_KEY=VALUE_...] [*--host* _HOST_] [*--no-start*] [*--no-ha*] [*-c*|*--console*] [*-p*|*--paused*] [*-q*|*--quiet*] [*--python*] [*--label* _KEY=VALUE_,...] [*-N*|*--dry-run*]
 	Create a domain from an xl.cfg file (*gantry-xl.cfg*(5); _-_ is stdin) and start it, on a host that the
 	cluster chooses or on _HOST_. _KEY=VALUE_ overrides settings of the file. If the host fails, the domain
 	restarts on another one, unless *--no-ha* is given. *--console* attaches to its console; *--paused* starts
 	it paused, until *unpause*; *--quiet* prints errors only. *--python* runs a file of the older *xm*, which is
-	a Python program. *--dry-run* prints the resulting configuration as JSON, and works without a cluster. *-n*,
-	*--dryrun*, *-f*, *--defconfig* _FILE_ and *-e*, *--no-monitor* exist for scripts that were written for
-	*xl*.
+	a Python program. *--label* sets labels, so that rules for them apply from the first start. *--dry-run* fails
+	where the real command would, or prints the resulting configuration as JSON. Without a cluster it checks only
+	the file, as *-n*, *--dryrun* always does. *-f*, *--defconfig* _FILE_ and *-e*, *--no-monitor* exist for
+	scripts that were written for *xl*.
 
 	A domain with a disk that is a file or device of this host starts on this host.
 
@@ -143,12 +144,13 @@ change, the domain stays as it was.
 	options, too. Changes take effect at the next start; the guest then treats itself as a new machine.
 	*--forget* deletes user-data and password after the guest has used them.
 
-*clone* _TEMPLATE_|_DOMAIN_ _NAME_ [*--set* _KEY=VALUE_...] [*--full*] [*--no-start*]
+*clone* _TEMPLATE_|_DOMAIN_ _NAME_ [*--set* _KEY=VALUE_...] [*--full*] [*--no-start*] [*--no-ha*] [*--disk-size* _SIZE_] [*--label* _KEY=VALUE_,...] [*-N*|*--dry-run*]
 	Create domains from a template or a stopped domain, and start each on the host with the most free capacity.
 	_web[1-20]_ creates twenty. Each has its own volumes, UUID and MAC addresses; the contents of the disks are
 	not changed. *--set* overrides settings (*gantry-xl.cfg*(5)). The volumes of a template's clones store only
 	the differences, unless *--full* is given; those of a domain's clones are full copies. If a volume cannot be
-	created, that domain is removed again, and the others stay.
+	created, that domain is removed again, and the others stay. *--disk-size* enlarges the first writable disk.
+	*--no-ha* and *--label* are those of *create*; *--dry-run* only checks the request.
 
 *template create* _NAME_ *--from* _DOMAIN_
 	Turn a stopped domain into a template. It can no longer be started.
@@ -243,7 +245,7 @@ change, the domain stays as it was.
 	*suspend* and *resume* of *xm* are *save* and *restore*.
 
 *restore* *--backup* _DOMAIN@TIME_ [*--as* _NAME_] [*--pool* _POOL_] [*--repo* _REPOSITORY_] [*--disk* _VDEV_,...] \
-[*--skip-damaged*] [*--yes*] [*--start* | *--live*]
+[*--skip-damaged*] [*--label* _KEY=VALUE_,...] [*--yes*] [*--start* | *--live*]
 	Restore a backup (*backup list* _DOMAIN_) into new volumes. A stopped domain or a template gets them as its
 	disks when all are complete; it keeps its configuration, and its former volumes stay. *--yes* confirms that it
 	loses its snapshots, present UEFI variables and TPM, or asynchronous replica. An undefined domain is defined

@@ -182,13 +182,8 @@ static void restore_ha_policy_and_labels(const Gantry__Backup *b, bool other, Ga
 static void give_restored_domain_new_identity(Gantry__DomainSpec *spec, const char *name)
 {
 	pb_set_string(&spec->name, name);
-	pb_set_string(&spec->uuid, NULL);
 	spec->protected_ = false;
-	for (size_t i = 0; i < spec->n_nics; i++) {
-		pb_set_string(&spec->nics[i]->mac, NULL);
-		pb_set_string(&spec->nics[i]->ip, NULL);
-		pb_set_string(&spec->nics[i]->ifname, NULL);
-	}
+	spec_clear_identity(spec);
 }
 
 int backup_restore_build_command(const Gantry__ClusterModel *m, const Gantry__Backup *b,

@@ -107,3 +107,13 @@ int domain_complete_and_check_spec(Gantry__DomainSpec *spec, const Gantry__Domai
 		rc = cloud_init_check_user_data("user-data", spec->cloud_init->user_data, err);
 	return rc;
 }
+
+int domain_prepare_request(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like, struct err *err)
+{
+	Gantry__DomainSpec *complete = pb_clone(spec);
+	int rc = domain_complete_and_check_spec(complete, like, err);
+
+	gantry__domain_spec__free_unpacked(complete, NULL);
+	domain_fill_defaults(spec, like);
+	return rc;
+}

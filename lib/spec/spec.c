@@ -125,6 +125,16 @@ void spec_fill_defaults(Gantry__DomainSpec *spec, const uint8_t random[64])
 	cloud_init_fill_defaults(spec);
 }
 
+void spec_clear_identity(Gantry__DomainSpec *spec)
+{
+	pb_set_string(&spec->uuid, NULL);
+	for (size_t i = 0; i < spec->n_nics; i++) {
+		pb_set_string(&spec->nics[i]->mac, NULL);
+		pb_set_string(&spec->nics[i]->ip, NULL);
+		pb_set_string(&spec->nics[i]->ifname, NULL);
+	}
+}
+
 struct check {
 	const Gantry__DomainSpec *spec;
 	struct spec_error_location place; /* item: the one that is being checked */

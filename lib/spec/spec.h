@@ -13,6 +13,8 @@
 /* Fills in what is missing: uuid, MACs (00:16:3e), machine, max_memory, max_vcpus, boot order, cloud-init's instance.
  * `random`: 64 random bytes from the caller. NULL: UUID and MAC addresses are left to clusterd. */
 void spec_fill_defaults(Gantry__DomainSpec *spec, const uint8_t random[64]);
+/* Clears what a copy of a domain must not share with it: the UUID, and the addresses and interface names of NICs. */
+void spec_clear_identity(Gantry__DomainSpec *spec);
 /* Returns the model of a NIC. Without one it is e1000e in an hvm domain (type=ioemu). */
 const char *spec_nic_model(const Gantry__DomainSpec *spec, const Gantry__Nic *nic);
 /* Sets the model of an hvm domain's NICs that have neither a model nor type=ioemu. New domains get virtio. */

@@ -100,28 +100,48 @@ class Cluster:
             after = "/".join(str(page[-1][key]) for key in keys)
 
     def post(
-        self, path: str, body: Mapping[str, Any] | None = None, *, wait: bool = True, dry_run: bool = False
+        self,
+        path: str,
+        body: Mapping[str, Any] | None = None,
+        *,
+        wait: bool = True,
+        dry_run: bool = False,
+        idempotency_key: str = "",
     ) -> dict[str, Any]:
         """Creates an object or acts on one. If that begins a task, waits for it and returns it, like wait().
 
-        wait=False: returns at once, with the task's number under "task". dry_run: returns what would happen.
+        wait=False: returns at once, with the task's number under "task".
+        dry_run: raises what the real request would, and changes nothing.
+        idempotency_key: a later call with the same key gets the first one's reply; default: a random one.
         """
-        return self._change("POST", _target(path, dry_run="true" if dry_run else None), body, wait)
+        return self._change("POST", path, body, wait, dry_run, idempotency_key)
 
-    def put(self, path: str, body: Mapping[str, Any], *, wait: bool = True, dry_run: bool = False) -> dict[str, Any]:
+    def put(
+        self, path: str, body: Mapping[str, Any], *, wait: bool = True, dry_run: bool = False, idempotency_key: str = ""
+    ) -> dict[str, Any]:
         """Sets an object or a part of one, such as "rule-sets/db" or "domains/db1/replication". See post()."""
-        return self._change("PUT", _target(path, dry_run="true" if dry_run else None), body, wait)
+        return self._change("PUT", path, body, wait, dry_run, idempotency_key)
 
-    def patch(self, path: str, changes: Mapping[str, Any], *, seen: Object | None = None) -> dict[str, Any]:
-        """Changes only the given fields.
+    def patch(
+        self,
+        path: str,
+        changes: Mapping[str, Any],
+        *,
+        seen: Object | None = None,
+        dry_run: bool = False,
+        idempotency_key: str = "",
+    ) -> dict[str, Any]:
+        """Changes only the given fields. See post().
 
         seen: the object from get(). Raises Changed if somebody else has changed it since.
         """
-        return self._change("PATCH", _target(path), changes, True, seen.etag if seen else "")
+        return self._change("PATCH", path, changes, True, dry_run, idempotency_key, seen.etag if seen else "")
 
-    def delete(self, path: str, *, wait: bool = True, force: bool = False) -> dict[str, Any]:
-        """Deletes an object. Waits like post(). force: confirms the loss that NeedsForce has named."""
-        return self._change("DELETE", _target(path), {"force": True} if force else None, wait)
+    def delete(
+        self, path: str, *, wait: bool = True, force: bool = False, dry_run: bool = False, idempotency_key: str = ""
+    ) -> dict[str, Any]:
+        """Deletes an object. See post(). force: confirms the loss that NeedsForce has named."""
+        return self._change("DELETE", path, {"force": True} if force else None, wait, dry_run, idempotency_key)
 
     def upload(
         self,
@@ -221,18 +241,20 @@ class Cluster:
                     pass
             time.sleep(ROUND_PAUSE_S)
 
-    def _change(self, method: str, target: str, body: Any, wait: bool, etag: str = "") -> dict[str, Any]:
+    def _change(
+        self, method: str, path: str, body: Any, wait: bool, dry_run: bool, key: str, etag: str = ""
+    ) -> dict[str, Any]:
         # The server's ?wait= would tie the answer to one host for as long as the task runs.
+        target = _target(path, dry_run="true" if dry_run else None)
         reply: dict[str, Any]
-        reply, status = self._transport.change(method, target, body, etag)
+        reply, status = self._transport.change(method, target, body, etag, key)
         if status != 202 or not wait:
             return reply
         try:
             task = self.wait(reply["task"])
         except Unavailable as why:
             raise OutcomeUnknown(f"task {reply['task']} has begun, but {why}") from why
-        if "warnings" in reply:
-            task["warnings"] = reply["warnings"]
+        task.update({name: reply[name] for name in ("created", "warnings") if name in reply})
         return task
 
 

@@ -78,6 +78,7 @@ _BY_STATUS = {
     409: Conflict,
     412: Changed,
     413: BadRequest,
+    422: BadRequest,
     503: Unavailable,
     504: OutcomeUnknown,
 }

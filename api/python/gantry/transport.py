@@ -6,6 +6,7 @@ import json
 import re
 import ssl
 import time
+import uuid
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import closing
 from typing import Any, TypeVar
@@ -18,6 +19,7 @@ PREFIX = "/api/v1/"
 CONNECT_S = 5
 REPLY_S = 45  # gantry-httpd gives clusterd 30 s, and sends a stream's heartbeat every 15 s
 ROUND_PAUSE_S = 1
+EXIT_RETRY = 75  # the cluster has refused a change for now, for example while a domain is busy
 BROKEN = (OSError, http.client.HTTPException)
 UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
@@ -89,17 +91,38 @@ class Transport:
 
         return self._at_any_host(send_request)
 
-    def change(self, method: str, target: str, body: Any, etag: str = "") -> tuple[Any, int]:
-        """Sends a change at most once: a second reboot or clone is not the same as one. Returns body and status."""
-        with closing(self._at_any_host(lambda link: link)) as link:
-            try:
-                reply = self._send(link, method, target, body, etag)
-                return read_json(reply), reply.status
-            except BROKEN as why:
-                raise OutcomeUnknown(
-                    f"{method} {target}: {link.host} has not answered ({why}): the cluster may have made the change; "
-                    "look before you send it again"
-                ) from why
+    def change(self, method: str, target: str, body: Any, etag: str = "", key: str = "") -> tuple[Any, int]:
+        """Sends a change until a host answers. Its idempotency key lets it happen once. Returns body and status."""
+        headers = {"Idempotency-Key": key or str(uuid.uuid4()), **({"If-Match": etag} if etag else {})}
+        sent = False
+
+        def send_request(link: http.client.HTTPSConnection) -> tuple[Any, int] | OutcomeUnknown:
+            nonlocal sent
+            with closing(link):
+                sent_before, sent = sent, True
+                reply = self._send(link, method, target, body, headers)
+                try:
+                    return read_json(reply), reply.status
+                except Unavailable as refusal:
+                    sent = sent_before or refusal.exit_status != EXIT_RETRY
+                    raise
+                except OutcomeUnknown as unknown:
+                    if "Idempotent-Replayed" in reply.headers:
+                        return unknown  # every host would say the same
+                    raise
+
+        try:
+            outcome = self._at_any_host(send_request)
+        except Unavailable as why:
+            if not sent:
+                raise
+            raise OutcomeUnknown(
+                f"{method} {target}: {why}; the cluster may have made the change: "
+                f"send it again with idempotency_key='{headers['Idempotency-Key']}'"
+            ) from why
+        if isinstance(outcome, OutcomeUnknown):
+            raise outcome
+        return outcome
 
     def put_data(self, target: str, parts: Iterable[bytes], first: int, size: int) -> Any:
         """PUT of a file of this size from the offset first on. Returns the body. Raises BROKEN."""
@@ -129,11 +152,14 @@ class Transport:
         return self._at_any_host(send_request)
 
     def _send(
-        self, link: http.client.HTTPSConnection, method: str, target: str, body: Any = None, etag: str = ""
+        self,
+        link: http.client.HTTPSConnection,
+        method: str,
+        target: str,
+        body: Any = None,
+        extra_headers: Mapping[str, str] | None = None,
     ) -> http.client.HTTPResponse:
-        headers = dict(self._headers)
-        if etag:
-            headers["If-Match"] = etag
+        headers = {**self._headers, **(extra_headers or {})}
         if body is not None:
             headers["Content-Type"] = "application/json"
         link.request(method, PREFIX + target, None if body is None else json.dumps(body).encode(), headers)

@@ -1,10 +1,10 @@
 /* restore --backup: restores a backup into new volumes, for a new domain or in place. */
 #include <errno.h>
 #include <stdio.h>
-#include <sys/random.h>
 
 #include "clusterctl/cmd.h"
 #include "clusterctl/commands/backup/backup_find.h"
+#include "clusterctl/commands/domains/new_domain.h"
 #include "clusterctl/task_wait.h"
 #include "lib/spec/backup_restore.h"
 
@@ -14,7 +14,7 @@ static int run_backup_restore_task(struct invocation *inv, Gantry__CmdBackupRest
 	size_t n = body->n_labels;
 	int rc = task_run(inv, &body->base, NULL);
 
-	if (n == 0 || inv->err.status != GANTRY__STATUS__STATUS_PERMISSION)
+	if (n == 0 || invocation_option(inv, "label") || inv->err.status != GANTRY__STATUS__STATUS_PERMISSION)
 		return rc;
 	body->n_labels = 0;
 	inv->err = (struct err){0};
@@ -43,7 +43,6 @@ int restore_domain_from_backup(struct invocation *inv, const char *what)
 	Gantry__BackupStep *shown = NULL;
 	Gantry__CtlModel *m = NULL;
 	struct found_backups found;
-	uint8_t random[64];
 	int rc = backup_find_one(inv, what, &found);
 
 	if (rc == 0)
@@ -55,12 +54,14 @@ int restore_domain_from_backup(struct invocation *inv, const char *what)
 	}
 	if (rc == 0 && !shown->backup)
 		rc = err_set(&inv->err, EIO, "the repository did not show the backup");
-	if (rc == 0 && getrandom(random, sizeof(random), 0) != sizeof(random))
-		rc = err_set(&inv->err, EIO, "the system has no random numbers for the UUID");
 	if (rc == 0) {
 		options.repository = found.list[0].repository;
-		rc = backup_restore_build_command(m->model, shown->backup, &options, random, &body, &inv->err);
+		rc = backup_restore_build_command(m->model, shown->backup, &options, NULL, &body, &inv->err);
 	}
+	if (rc == 0 && body->in_place && invocation_option(inv, "label"))
+		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--label is for a new domain: add --as NAME");
+	if (rc == 0)
+		new_domain_add_labels(inv, &body->labels, &body->n_labels);
 	if (rc == 0)
 		rc = run_backup_restore_task(inv, body);
 	if (body)

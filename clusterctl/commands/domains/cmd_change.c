@@ -2,7 +2,6 @@
 #include <ctype.h>
 #include <errno.h>
 #include <string.h>
-#include <sys/random.h>
 
 #include "lib/cluster/units.h"
 #include "clusterctl/cmd.h"
@@ -261,19 +260,14 @@ int cmd_network_attach(struct invocation *inv)
 	Gantry__DomainSpec *spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
 	_cleanup_free_ char *text = concat_device_cli_args(inv, 1);
 	Gantry__Nic *nic = NULL;
-	uint8_t random[64];
 	size_t offset;
 	int rc = xlcfg_vif_parse(text, &nic, &offset, print_device_parse_warning, NULL, &inv->err);
 
 	if (rc < 0)
 		rc = fail_invalid_device_spec(inv, "NIC", text);
-	else if (getrandom(random, sizeof(random), 0) != sizeof(random))
-		rc = err_set(&inv->err, EIO, "cannot get random numbers: %s", strerror(errno));
 	if (nic)
 		PB_APPEND(spec, nics, nic);
 	if (rc == 0) {
-		spec_default_hvm_nic_models(spec, "virtio");
-		spec_fill_defaults(spec, random);
 		cmd_warn_of_missing_bridges(inv, spec);
 		body.what_case = WHAT(ATTACH_NIC);
 		body.attach_nic = nic;

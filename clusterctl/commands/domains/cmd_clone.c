@@ -1,10 +1,10 @@
-/* clone: creates domains from a template or a stopped domain. This program defines them; the cluster copies the volumes
- * and starts them, even if this program ends. */
+/* clone: creates domains from a template or a stopped domain. This program sends how they differ from it; the cluster
+ * completes them, copies the volumes and starts them, even if this program ends. */
 #include <errno.h>
 #include <string.h>
-#include <sys/random.h>
 
 #include "clusterctl/cmd.h"
+#include "clusterctl/commands/domains/new_domain.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/import/cloud_init_options.h"
 #include "clusterctl/name_range.h"
@@ -21,35 +21,29 @@ struct per_clone_values {
 	size_t n_names, n_addresses, n_hostnames;
 };
 
-/* Copies `like` with a new name, UUID and MAC addresses. The cluster names the volumes. */
-static int make_clone_spec(struct invocation *inv, const Gantry__DomainSpec *like, const char *source_uuid,
-			   const char *name, Gantry__DomainSpec **ret)
+/* Moves the fields that --set has changed from `after` to `changes`. */
+static void move_changed_fields(const Gantry__DomainSpec *before, Gantry__DomainSpec *after, bool has_secrets,
+				Gantry__DomainSpec *changes, Gantry__CloneOptions *options)
 {
-	Gantry__DomainSpec *spec = pb_clone(like);
-	uint8_t random[64];
-	int rc = 0;
+	const ProtobufCMessageDescriptor *kind = &gantry__domain_spec__descriptor;
 
-	pb_set_string(&spec->name, name);
-	pb_set_string(&spec->uuid, NULL);
-	pb_set_string(&spec->uefi_vars_of, source_uuid);
-	for (size_t i = 0; i < spec->n_nics; i++) {
-		pb_set_string(&spec->nics[i]->mac, NULL);
-		pb_set_string(&spec->nics[i]->ifname, NULL);
-		pb_set_string(&spec->nics[i]->ip, NULL);
+	for (const ProtobufCFieldDescriptor *f = kind->fields; f < kind->fields + kind->n_fields; f++) {
+		if (pb_field_equal(before, after, f))
+			continue;
+		pb_field_swap(changes, after, f);
+		/* Otherwise the displays would lose their passwords. */
+		if (has_secrets || strcmp(f->name, "displays") != 0 || !changes->n_displays)
+			pb_string_append(&options->cleared, &options->n_cleared, f->name);
 	}
-	if (getrandom(random, sizeof(random), 0) != sizeof(random))
-		rc = err_set(&inv->err, EIO, "cannot get random numbers for the UUID");
-	if (rc == 0) {
-		spec_fill_defaults(spec, random);
-		rc = spec_check(spec, &inv->err);
-	}
-	while (spec->n_disks > 0)
-		PB_REMOVE(spec, disks, spec->n_disks - 1);
-	if (rc < 0)
-		gantry__domain_spec__free_unpacked(spec, NULL);
-	else
-		*ret = spec;
-	return rc;
+	spec_clear_identity(changes);
+}
+
+static bool clone_needs_secrets(const struct invocation *inv)
+{
+	const char *first = invocation_option(inv, "set");
+
+	return first && (new_domain_settings_touch_secrets(&first, 1) ||
+			 new_domain_settings_touch_secrets(inv->args + 2, inv->n_args - 2));
 }
 
 /* In --set memory=2048 vcpus=2 the second setting is an argument. */
@@ -78,12 +72,26 @@ static int parse_clone_settings(struct invocation *inv, Gantry__DomainSpec *spec
 	return cmd_apply_overrides_to_spec(inv, spec, settings, n);
 }
 
+static int dry_run_domain_clone(struct invocation *inv, Gantry__CmdDomainClone *body)
+{
+	_cleanup_free_ char *text = str_printf("%zu clone%s would be created; nothing was changed", body->n_clones,
+					       body->n_clones == 1 ? "" : "s");
+	Gantry__CommandResult *result = NULL;
+	struct ctl_client *c;
+	int rc = invocation_get_ctl_client(inv, &c) ?: ctl_dry_run_command(c, &body->base, &result, &inv->err);
+
+	if (rc == 0)
+		rc = task_print_command_result(inv, result, text);
+	gantry__command_result__free_unpacked(result, NULL);
+	return rc;
+}
+
 static int propose_domain_clone(struct invocation *inv, const Gantry__Domain *d, Gantry__CmdDomainClone *body)
 {
-	body->source = d->spec->uuid;
+	pb_set_string(&body->source, d->spec->uuid);
 	body->full = invocation_option(inv, "full") != NULL;
 	body->start = !invocation_option(inv, "no-start");
-	return task_run(inv, &body->base, NULL);
+	return invocation_option(inv, "dry-run") ? dry_run_domain_clone(inv, body) : task_run(inv, &body->base, NULL);
 }
 
 /* Expands the option's value for n machines; 'dhcp' applies to all of them. */
@@ -123,31 +131,49 @@ static int set_per_clone_cloud_init(struct invocation *inv, const struct per_clo
 	return own->n_addresses > 0 ? cloud_init_parse_network(own->addresses[i], spec->cloud_init, &inv->err) : 0;
 }
 
-static int clone_domain(struct invocation *inv, const Gantry__Domain *d)
+/* Reads what all clones have in common. */
+static int parse_clone_changes(struct invocation *inv, const Gantry__Domain *d, Gantry__DomainSpec *changes,
+			       Gantry__CloneOptions *options)
 {
-	Gantry__CmdDomainClone body = GANTRY__CMD_DOMAIN_CLONE__INIT;
-	Gantry__DomainSpec *like = pb_clone(d->spec), *spec;
-	struct per_clone_values own = {0};
+	const char *size = invocation_option(inv, "disk-size");
+	Gantry__DomainSpec before = *d->spec, *after;
 	int rc;
 
-	like->protected_ = false;
-	rc = parse_clone_settings(inv, like);
+	before.protected_ = false; /* as a clone is, unless --set says otherwise */
+	after = pb_clone(&before);
+	rc = parse_clone_settings(inv, after);
+	move_changed_fields(&before, after, clone_needs_secrets(inv), changes, options);
+	gantry__domain_spec__free_unpacked(after, NULL);
+	new_domain_add_labels(inv, &options->labels, &options->n_labels);
+	if (invocation_option(inv, "no-ha"))
+		options->ha_choice_case = GANTRY__CLONE_OPTIONS__HA_CHOICE_HA;
+	if (invocation_option(inv, "user-data"))
+		pb_string_append(&options->cleared, &options->n_cleared, "cloud_init.user_data");
+	return rc == 0 && size ? cmd_parse_volume_size(inv, size, &options->disk_bytes) : rc;
+}
+
+static int clone_domain(struct invocation *inv, const Gantry__Domain *d)
+{
+	Gantry__CmdDomainClone *body = PB_NEW(Gantry__CmdDomainClone, gantry__cmd_domain_clone__init);
+	Gantry__CloneOptions *options = PB_NEW(Gantry__CloneOptions, gantry__clone_options__init);
+	Gantry__DomainSpec *like = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
+	struct per_clone_values own = {0};
+	int rc = parse_clone_changes(inv, d, like, options);
+
 	if (rc == 0)
 		rc = name_range_expand(inv->args[1], &own.names, &own.n_names, &inv->err);
 	if (rc == 0)
 		rc = parse_clone_cloud_init(inv, like, &own);
 	for (size_t i = 0; rc == 0 && i < own.n_names; i++) {
 		rc = set_per_clone_cloud_init(inv, &own, i, like);
-		if (rc == 0)
-			rc = make_clone_spec(inv, like, d->spec->uuid, own.names[i], &spec);
-		if (rc == 0)
-			PB_APPEND(&body, clones, spec);
+		pb_set_string(&like->name, own.names[i]);
+		PB_APPEND(body, clones, pb_clone(like));
+		PB_APPEND(body, options, pb_clone(options));
 	}
 	if (rc == 0)
-		rc = propose_domain_clone(inv, d, &body);
-	while (body.n_clones > 0)
-		PB_REMOVE(&body, clones, body.n_clones - 1);
-	free(body.clones);
+		rc = propose_domain_clone(inv, d, body);
+	gantry__cmd_domain_clone__free_unpacked(body, NULL);
+	gantry__clone_options__free_unpacked(options, NULL);
 	pb_set_string_array(&own.names, &own.n_names, NULL, 0);
 	pb_set_string_array(&own.addresses, &own.n_addresses, NULL, 0);
 	pb_set_string_array(&own.hostnames, &own.n_hostnames, NULL, 0);
@@ -158,7 +184,8 @@ static int clone_domain(struct invocation *inv, const Gantry__Domain *d)
 int cmd_clone(struct invocation *inv)
 {
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_domain_with_secrets(inv, inv->args[0], &m);
+	int rc = (clone_needs_secrets(inv) ? cmd_fetch_domain_with_secrets : cmd_fetch_domain_state)(inv, inv->args[0],
+												     &m);
 
 	if (rc < 0)
 		return rc;

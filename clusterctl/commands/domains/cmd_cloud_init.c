@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "clusterctl/task_wait.h"
 #include "lib/cluster/next_spec.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/import/cloud_init_options.h"
@@ -10,7 +11,6 @@
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
 #include "lib/spec/cloud_init.h"
-#include "lib/spec/spec.h"
 
 static int show_cloud_init(const struct invocation *inv, const Gantry__DomainSpec *spec, struct err *err)
 {
@@ -29,25 +29,24 @@ static int show_cloud_init(const struct invocation *inv, const Gantry__DomainSpe
 	return 0;
 }
 
-/* Keeps the instance ID, so that the guest does not run cloud-init again. */
-static void clear_cloud_init_secrets(Gantry__CloudInit *c)
+/* The instance ID stays, so that the guest does not run cloud-init again. */
+static int forget_cloud_init_secrets(struct invocation *inv, Gantry__DomainSpec *seen)
 {
-	pb_set_string(&c->user_data, NULL);
-	pb_set_string(&c->password_hash, NULL);
+	Gantry__CmdDomainEdit body = GANTRY__CMD_DOMAIN_EDIT__INIT;
+	char *secrets[] = {(char *)"user_data", (char *)"password_hash"};
+
+	body.domain = seen->uuid;
+	body.seen = body.spec = seen;
+	body.removed_secrets = secrets;
+	body.n_removed_secrets = ARRAY_SIZE(secrets);
+	return task_run(inv, &body.base, NULL);
 }
 
 static int update_domain_cloud_init(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec *spec)
 {
-	static const uint8_t zeros[64]; /* there is nothing left to choose */
 	_cleanup_free_ char *text = NULL;
 	int rc = cloud_init_options_apply(inv, spec);
 
-	spec_fill_defaults(spec, zeros);
-	cloud_init_renew_instance_id(spec, seen);
-	if (invocation_option(inv, "forget"))
-		clear_cloud_init_secrets(spec->cloud_init);
-	if (rc == 0)
-		rc = spec_check(spec, &inv->err);
 	if (rc == 0)
 		rc = cmd_submit_edited_domain_spec(inv, seen, spec, &text);
 	if (rc == 0 && inv->format == OUTPUT_TABLE)
@@ -63,13 +62,15 @@ int cmd_cloud_init(struct invocation *inv)
 	if (shows + forgets + cloud_init_options_given(inv) != 1)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "nothing to do: use --show, --forget or an option that changes the data");
-	int rc = cmd_fetch_next_boot_spec(inv, &seen);
+	int rc = cmd_fetch_next_boot_spec(inv, shows || invocation_option(inv, "user-data"), &seen);
 	if (rc < 0)
 		return rc;
 	spec = pb_clone(seen);
 	if ((shows || forgets) && !seen->cloud_init)
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "domain '%s' has no cloud-init data",
 				    seen->name);
+	else if (forgets)
+		rc = forget_cloud_init_secrets(inv, seen);
 	else
 		rc = shows ? show_cloud_init(inv, seen, &inv->err) : update_domain_cloud_init(inv, seen, spec);
 	gantry__domain_spec__free_unpacked(seen, NULL);

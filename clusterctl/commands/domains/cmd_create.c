@@ -4,6 +4,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "clusterctl/commands/domains/new_domain.h"
+#include "clusterctl/ctl_client.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/next_spec.h"
 #include "clusterctl/cmd.h"
@@ -128,7 +130,7 @@ static bool domain_specs_match_by_disks(const Gantry__DomainSpec *a, const Gantr
 }
 
 static int check_can_redefine_domain(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *d,
-				     const Gantry__DomainSpec *spec, bool no_ha)
+				     const Gantry__DomainSpec *spec, const struct domain_file_way *way)
 {
 	const char *name = d->spec->name;
 
@@ -147,10 +149,34 @@ static int check_can_redefine_domain(struct invocation *inv, const Gantry__CtlMo
 		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS),
 				      "domain '%s' already exists, with %s: use another name, or undefine it first",
 				      name, strcmp(d->spec->uuid, spec->uuid) != 0 ? "another uuid" : "other disks");
-	if (no_ha && d->ha)
+	for (size_t i = 0; i < way->n_labels; i++)
+		if (!pb_strings_contain(d->labels, d->n_labels, way->labels[i]))
+			return err_set_status(
+				&inv->err, EEXIST, STATUS(EXISTS),
+				"domain '%s' already exists without %s: set it with 'clusterctl rule label'", name,
+				way->labels[i]);
+	if (way->no_ha && d->ha)
 		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS),
 				      "domain '%s' already exists with HA: omit --no-ha, or undefine it first", name);
 	return 0;
+}
+
+/* These are two commands, so the start is checked with the present configuration. */
+static int dry_run_redefinition(struct invocation *inv, Gantry__DomainSpec *seen, Gantry__DomainSpec *spec,
+				Gantry__CmdDomainStart *start)
+{
+	Gantry__CmdDomainEdit edit = GANTRY__CMD_DOMAIN_EDIT__INIT;
+	struct ctl_client *c;
+	int rc = invocation_get_ctl_client(inv, &c);
+
+	edit.domain = seen->uuid;
+	edit.seen = seen;
+	edit.spec = spec;
+	if (rc == 0)
+		rc = ctl_dry_run_command(c, &edit.base, NULL, &inv->err);
+	if (rc == 0)
+		rc = ctl_dry_run_command(c, &start->base, NULL, &inv->err);
+	return rc ?: domain_file_print(inv, spec);
 }
 
 /* Updates the domain from its file, keeps its UUID and addresses, and starts it. */
@@ -160,13 +186,13 @@ static int redefine_and_start_domain(struct invocation *inv, const Gantry__CtlMo
 	Gantry__CmdDomainStart body = GANTRY__CMD_DOMAIN_START__INIT;
 	Gantry__DomainSpec *seen = next_spec_of_domain(d);
 	_cleanup_free_ char *changed = NULL;
-	int rc = domain_complete_and_check_spec(spec, seen, &inv->err);
+	int rc = domain_prepare_request(spec, seen, &inv->err);
 
 	if (rc == 0)
-		rc = check_can_redefine_domain(inv, m, d, spec, way->no_ha);
+		rc = check_can_redefine_domain(inv, m, d, spec, way);
 	if (rc == 0)
 		rc = domain_file_check_paths_exist(inv, spec, way);
-	if (rc == 0)
+	if (rc == 0 && !way->dry_run)
 		rc = cmd_submit_edited_domain_spec(inv, seen, spec, &changed);
 	if (rc == 0 && changed && !inv->quiet)
 		fprintf(stderr, "%s\n", changed);
@@ -176,7 +202,7 @@ static int redefine_and_start_domain(struct invocation *inv, const Gantry__CtlMo
 	body.to_cordoned = way->to_cordoned;
 	body.break_reserve = way->break_reserve;
 	if (rc == 0)
-		rc = task_run(inv, &body.base, NULL);
+		rc = way->dry_run ? dry_run_redefinition(inv, seen, spec, &body) : task_run(inv, &body.base, NULL);
 	gantry__domain_spec__free_unpacked(seen, NULL);
 	return rc;
 }
@@ -226,7 +252,7 @@ static int create_or_redefine_domain(struct invocation *inv, Gantry__DomainSpec 
 	if (rc == 0 && known) {
 		rc = redefine_and_start_domain(inv, m, known, spec, way);
 	} else if (rc == 0) {
-		rc = domain_complete_and_check_spec(spec, NULL, &inv->err);
+		rc = domain_prepare_request(spec, NULL, &inv->err);
 		rc = rc < 0 ? rc : domain_file_check_paths_exist(inv, spec, way);
 		rc = rc < 0 ? rc : domain_file_define_in_cluster(inv, spec, way);
 	}
@@ -236,15 +262,14 @@ static int create_or_redefine_domain(struct invocation *inv, Gantry__DomainSpec 
 	return rc;
 }
 
-static int dry_run_domain_create(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way)
+/* Needs no cluster. */
+static int print_domain_file(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way)
 {
 	int rc = domain_complete_and_check_spec(spec, NULL, &inv->err);
 
 	if (rc == 0)
 		rc = domain_file_check_paths_exist(inv, spec, way);
-	return rc < 0 ? rc
-		      : output_print_object(inv->format_given ? inv->format : OUTPUT_JSON, domain_file_to_json(spec),
-					    &inv->err);
+	return rc < 0 ? rc : domain_file_print(inv, spec);
 }
 
 /* xl accepts KEY=VALUE also before the file. Moves the file to the front. */
@@ -265,6 +290,8 @@ int cmd_create(struct invocation *inv)
 	const char *file = invocation_option(inv, "defconfig");
 	size_t first = !file ? 1 : 0;
 	bool dry = invocation_option(inv, "dry-run") || invocation_option(inv, "dryrun");
+	bool offline = invocation_option(inv, "dryrun") ||
+		       (dry && invocation_is_on_host(inv) && access(PATH_HOST_CONFIG, F_OK) < 0 && errno == ENOENT);
 	bool console = invocation_option(inv, "console") != NULL;
 	struct domain_file_way way = {
 		.host = invocation_option(inv, "host"),
@@ -273,6 +300,7 @@ int cmd_create(struct invocation *inv)
 		.start = !invocation_option(inv, "no-start"),
 		.paused = invocation_option(inv, "paused") != NULL,
 		.no_ha = invocation_option(inv, "no-ha") != NULL,
+		.dry_run = dry,
 	};
 	Gantry__DomainSpec *spec = NULL;
 
@@ -292,11 +320,13 @@ int cmd_create(struct invocation *inv)
 	int rc = domain_file_parse(inv, file ? file : inv->args[0], inv->args + first, inv->n_args - first, &spec);
 	if (rc < 0)
 		return rc;
+	new_domain_add_labels(inv, &way.labels, &way.n_labels);
 	rc = cloud_init_options_apply(inv, spec);
 	if (rc == 0)
-		rc = dry ? dry_run_domain_create(inv, spec, &way) : create_or_redefine_domain(inv, spec, &way);
+		rc = offline ? print_domain_file(inv, spec, &way) : create_or_redefine_domain(inv, spec, &way);
 	if (rc == 0 && console && !dry)
 		rc = attach_console(inv, spec->name);
+	pb_set_string_array(&way.labels, &way.n_labels, NULL, 0);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;
 }

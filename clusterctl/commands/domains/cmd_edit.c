@@ -4,10 +4,10 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "clusterctl/commands/domains/new_domain.h"
 #include "lib/cluster/next_spec.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
@@ -18,7 +18,6 @@
 #include "lib/base/spawn.h"
 #include "lib/base/write_all.h"
 #include "lib/pb/pb.h"
-#include "lib/spec/cloud_init.h"
 #include "lib/spec/domain_finish.h"
 #include "lib/spec/spec.h"
 #include "lib/spec/xlcfg.h"
@@ -48,11 +47,11 @@ static int propose_domain_edit(struct invocation *inv, const char *uuid, Gantry_
 	return task_run(inv, &body.base, NULL);
 }
 
-int cmd_fetch_next_boot_spec(struct invocation *inv, Gantry__DomainSpec **ret)
+int cmd_fetch_next_boot_spec(struct invocation *inv, bool secrets, Gantry__DomainSpec **ret)
 {
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Domain *d;
-	int rc = cmd_fetch_domain_with_secrets(inv, inv->args[0], &m);
+	int rc = (secrets ? cmd_fetch_domain_with_secrets : cmd_fetch_domain_state)(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;
@@ -134,12 +133,11 @@ static void merge_spec_edits(Gantry__DomainSpec *spec, const Gantry__DomainSpec 
 static int round_trip_spec_through_xlcfg(struct invocation *inv, const Gantry__DomainSpec *seen,
 					 Gantry__DomainSpec **ret)
 {
-	static const uint8_t zeros[64];
 	_cleanup_free_ char *text = spec_to_xlcfg(seen);
 	int rc = xlcfg_parse_existing_domain(seen->name, text, ret, &inv->err);
 
 	if (rc == 0)
-		spec_fill_defaults(*ret, zeros);
+		spec_fill_defaults(*ret, NULL);
 	return rc;
 }
 
@@ -148,19 +146,16 @@ int cmd_apply_overrides_to_spec(struct invocation *inv, Gantry__DomainSpec *spec
 	_cleanup_free_ char *text = spec_to_xlcfg(spec);
 	Gantry__DomainSpec *before = NULL, *after = NULL;
 	struct xlcfg_warnings warnings = {0};
-	uint8_t random[64];
 	int rc = round_trip_spec_through_xlcfg(inv, spec, &before);
 
 	if (rc == 0)
 		rc = xlcfg_parse(spec->name, text, strlen(text), settings, n, &after, &warnings, &inv->err);
-	if (rc == 0 && getrandom(random, sizeof(random), 0) != sizeof(random))
-		rc = err_set(&inv->err, EIO, "cannot get random numbers for the MAC addresses");
 	if (rc == 0) {
 		/* A NIC that is only connected to another network is the same NIC to the guest. */
 		for (size_t i = 0; i < after->n_nics && i < spec->n_nics; i++)
 			if (after->nics[i]->mac[0] == '\0')
 				pb_set_string(&after->nics[i]->mac, spec->nics[i]->mac);
-		spec_fill_defaults(after, random);
+		spec_fill_defaults(after, NULL);
 		merge_spec_edits(spec, before, after);
 	}
 	if (after)
@@ -183,11 +178,11 @@ static int edit_domain_config_file(struct invocation *inv, char *path, Gantry__D
 		rc = run_editor(inv, path);
 	}
 	if (rc == 0)
-		rc = domain_file_read(inv, path, inv->args + 1, inv->n_args - 1, NULL, &after);
-	if (rc == 0) {
-		cloud_init_renew_instance_id(after, spec);
+		rc = domain_file_parse(inv, path, inv->args + 1, inv->n_args - 1, &after);
+	if (rc == 0)
+		rc = domain_prepare_request(after, NULL, &inv->err);
+	if (rc == 0)
 		merge_spec_edits(spec, before, after);
-	}
 	if (before)
 		gantry__domain_spec__free_unpacked(before, NULL);
 	if (after)
@@ -227,7 +222,7 @@ static int update_domain_from_file(struct invocation *inv)
 {
 	Gantry__DomainSpec *seen = NULL, *wanted = NULL;
 	_cleanup_free_ char *text = NULL;
-	int rc = cmd_fetch_next_boot_spec(inv, &seen);
+	int rc = cmd_fetch_next_boot_spec(inv, true, &seen);
 
 	if (rc < 0)
 		return rc;
@@ -235,7 +230,7 @@ static int update_domain_from_file(struct invocation *inv)
 	if (rc == 0) {
 		/* The name is changed by 'rename' only. */
 		pb_set_string(&wanted->name, seen->name);
-		rc = domain_complete_and_check_spec(wanted, seen, &inv->err);
+		rc = domain_prepare_request(wanted, seen, &inv->err);
 	}
 	if (rc == 0)
 		rc = cmd_submit_edited_domain_spec(inv, seen, wanted, &text);
@@ -251,7 +246,8 @@ static int edit_domain_by_editor_or_args(struct invocation *inv)
 {
 	Gantry__DomainSpec *seen = NULL, *spec;
 	_cleanup_free_ char *path = NULL;
-	int rc = cmd_fetch_next_boot_spec(inv, &seen);
+	bool secrets = inv->n_args == 1 || new_domain_settings_touch_secrets(inv->args + 1, inv->n_args - 1);
+	int rc = cmd_fetch_next_boot_spec(inv, secrets, &seen);
 
 	if (rc < 0)
 		return rc;
@@ -301,7 +297,7 @@ static int set_domain_spec_flag(struct invocation *inv, size_t offset)
 	if (!on && strcmp(inv->args[1], "off") != 0)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "invalid value '%.20s': use on or off",
 				      inv->args[1]);
-	int rc = cmd_fetch_next_boot_spec(inv, &seen);
+	int rc = cmd_fetch_next_boot_spec(inv, false, &seen);
 	if (rc < 0)
 		return rc;
 	spec = pb_clone(seen);
@@ -345,7 +341,7 @@ int cmd_notes(struct invocation *inv)
 
 	if (inv->n_args == 1)
 		return print_domain_notes(inv);
-	int rc = cmd_fetch_next_boot_spec(inv, &seen);
+	int rc = cmd_fetch_next_boot_spec(inv, false, &seen);
 	if (rc < 0)
 		return rc;
 	spec = pb_clone(seen);
@@ -365,7 +361,7 @@ int cmd_notes(struct invocation *inv)
 int cmd_enroll_keys(struct invocation *inv)
 {
 	Gantry__DomainSpec *seen = NULL, *spec;
-	int rc = cmd_fetch_next_boot_spec(inv, &seen);
+	int rc = cmd_fetch_next_boot_spec(inv, false, &seen);
 
 	if (rc < 0)
 		return rc;

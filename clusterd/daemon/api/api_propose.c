@@ -10,7 +10,6 @@
 #include "lib/pb/pb.h"
 #include "lib/base/time_zone.h"
 #include "lib/base/uuid.h"
-#include "lib/spec/domain_finish.h"
 
 #define TOKEN_BYTES 32
 
@@ -91,27 +90,6 @@ static int assign_new_domain_uuids(const struct model *m, const Gantry__User *us
 	return 0;
 }
 
-/* The model has no parser for YAML. What a domain or a backup has already is not checked again. */
-static int check_new_user_data(const struct model *m, const Gantry__Command *command, struct err *err)
-{
-	struct access_object on = {0};
-	enum right right = access_right_for_command(command, &on);
-	const Gantry__Domain *like = on.like ? model_domain(m, on.like) : NULL;
-	const char *checked = like && like->spec->cloud_init ? like->spec->cloud_init->user_data : "";
-	bool restores = right == RIGHT_SNAPSHOT || command->body_case == GANTRY__COMMAND__BODY_BACKUP_RESTORE;
-	int rc = 0;
-
-	for (size_t i = 0; !restores && rc == 0 && i < on.n_specs; i++) {
-		const Gantry__CloudInit *c = on.specs[i]->cloud_init;
-
-		if (!c || strcmp(c->user_data, checked) == 0)
-			continue;
-		checked = c->user_data;
-		rc = cloud_init_check_user_data("user-data", checked, err);
-	}
-	return rc;
-}
-
 static void fill_in_volume_hosts(const struct api_client *client, Gantry__Volume *const *volumes, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
@@ -157,7 +135,8 @@ static bool fill_in_client_command(struct api_client *client, uint64_t id, Gantr
 		fill_in_volume_hosts(client, &command->volume_create->volume, command->volume_create->volume ? 1 : 0);
 		return true;
 	case GANTRY__COMMAND__BODY_DOMAIN_CREATE:
-		fill_in_volume_hosts(client, command->domain_create->planned_volumes, command->domain_create->n_planned_volumes);
+		fill_in_volume_hosts(client, command->domain_create->planned_volumes,
+				     command->domain_create->n_planned_volumes);
 		return true;
 	case GANTRY__COMMAND__BODY_BACKUP_RESTORE:
 		return fill_in_restore(client, id, command->backup_restore);
@@ -220,7 +199,7 @@ struct api_request *api__prepare_proposal(struct api_client *client, uint64_t id
 				command_description(command), only);
 		return NULL;
 	}
-	if (command_size_check(command, &err) < 0 || check_new_user_data(model, command, &err) < 0) {
+	if (command_size_check(command, &err) < 0) {
 		api__send_error(client, id, STATUS(BAD_DATA), "%s", err.text);
 		return NULL;
 	}

@@ -221,8 +221,8 @@ def lost_reply():
 
     cluster = gantry.Cluster([f"127.0.0.1:{listener.getsockname()[1]}", "hostB"])
     threading.Thread(target=relay, daemon=True).start()
-    with raises(gantry.OutcomeUnknown, "may have made the change"):  # a second try would be a Conflict
-        cluster.post("networks", {"network": {"name": "once", "type": "isolated"}})
+    cluster.post("networks", {"network": {"name": "once", "type": "isolated"}})  # without its key: a Conflict
+    assert cluster.host == "hostB"
     cluster.delete("networks/once")
 
 

@@ -351,7 +351,7 @@ def test_api_creates_domain_from_xl_config(cluster, users):
     assert boss.request("POST", "domains", body)[0] == 409
     status, problem = boss.request("POST", "domains", {"config": "name = 'x'\nmemory = lots"})
     assert status == 400 and "config:2" in problem["detail"]
-    assert boss.request("POST", "domains/small/destroy?dry_run=true")[0] == 400, "it is not done for want of a dry run"
+    assert boss.request("POST", "cluster/join-token?dry_run=true")[0] == 400, "it is not done for want of a dry run"
 
 
 def test_api_host_drain_dry_run_returns_plan_without_draining(cluster, users):

@@ -162,7 +162,7 @@ def test_xen_config_file_creates_domain_and_round_trips(cluster, guest):
     )
     assert "VERIFY ok" in console_talk(process, "verify", "VERIFY", 60)
     cluster.put_file("hostA", "/run/again.cfg", cluster.ctl("export", "xen1").stdout)
-    again = cluster.json("create", "-N", "/run/again.cfg", host="hostA")
+    again = cluster.json("create", "-n", "/run/again.cfg", host="hostA")
     assert again == cluster.json("export", "--format", "json", "xen1") and again["type"] == "pv"
     assert " -append 'console=ttyS0 quiet " in cluster.ctl("showcmd", "xen1").stdout
     cluster.ctl("destroy", "xen1")

@@ -368,7 +368,7 @@ disk = ["format=raw,vdev=xvda,target={quoted}/disk'", "vdev=hdc,devtype=cdrom,fo
     assert spec["kernel"] == f"{ODD}/k,1"
     for form in ("xl", "xml", "json"):
         cluster.put_file("hostA", f"{ODD}/odd.{form}", cluster.ctl("export", "odd", "--format", form).stdout)
-        again = json.loads(cluster.ctl("create", "--dry-run", f"{ODD}/odd.{form}", host="hostA").stdout)
+        again = json.loads(cluster.ctl("create", "--dryrun", f"{ODD}/odd.{form}", host="hostA").stdout)
         assert sorted(disk["path"] for disk in again["disks"]) == sorted(disk["path"] for disk in spec["disks"])
         assert (again["kernel"], again["ramdisk"]) == (spec["kernel"], spec["ramdisk"])
     cluster.ctl("destroy", "odd")

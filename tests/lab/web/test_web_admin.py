@@ -177,7 +177,7 @@ def test_ui_exports_config_that_recreates_same_domain(cluster, page, tmp_path):
     saved = tmp_path / "db1.json"
     wait_until("the file is saved", lambda: saved.exists() and saved.stat().st_size, 30)
     cluster.put_file("hostA", "/run/db1.json", saved.read_text())
-    again = cluster.ctl("create", "--dry-run", "/run/db1.json", host="hostA").stdout
+    again = cluster.ctl("create", "--dryrun", "/run/db1.json", host="hostA").stdout
     assert json.loads(again) == json.loads(cluster.ctl("export", "db1", "--format", "json").stdout)
 
 

@@ -110,7 +110,7 @@ static bool has_option(const struct command *c, const char *name)
 	return false;
 }
 
-/* Each route whose command has --dry-run has it, too. */
+/* Each route whose command predicts its effect with --dry-run does so, too. */
 static void test_http_routes_offer_same_dry_runs_as_clusterctl(void **state)
 {
 	size_t found = 0;
@@ -125,16 +125,17 @@ static void test_http_routes_offer_same_dry_runs_as_clusterctl(void **state)
 		if (second)
 			*second = '\0';
 		assert_int_equal(command_find_by_argv(argv, second && second[1] != '-' ? 2 : 1, &c, &used, &err), 0);
-		/* Others have a route of their own that only asks. */
-		if (has_option(c, "dry-run") && !r->query && strcmp(r->target, "domain_create") != 0 &&
-		    strcmp(r->target, "roll_control") != 0 && strcmp(r->target, "domain_next_host") != 0) {
+		/* The dry run of the others only gives the verdict. */
+		if (has_option(c, "dry-run") && !r->query &&
+		    !strstr("domain_create domain_clone cluster_apply roll_start roll_control domain_next_host",
+			    r->target)) {
 			if (!route_find_dry_run_variant(r))
 				fail_msg("%s %s needs a row in routes_dry[]", r->method, r->path);
 			found++;
 		}
 		free(text);
 	}
-	assert_int_equal(found, 11);
+	assert_int_equal(found, 9);
 }
 
 static Gantry__CtlMessage *dry(const char *path, const char *body)
@@ -145,8 +146,7 @@ static Gantry__CtlMessage *dry(const char *path, const char *body)
 	struct err err = {0};
 
 	assert_true(route_find_by_url_path("POST", path, &m));
-	if (route_build_dry_run_message(&m, json, &message, &err) < 0)
-		assert_int_equal(err.status, GANTRY__STATUS__STATUS_USAGE);
+	assert_int_equal(route_build_dry_run_message(&m, json, &message, &err), 0);
 	json_decref(json);
 	route_url_match_clear(&m);
 	return message;
@@ -166,11 +166,6 @@ static void test_http_dry_run_request_maps_to_preview_instead_of_real_command(vo
 	assert_string_equal(m->firewall_try->command->firewall_assign->set, "db");
 	assert_true(m->firewall_try->command->firewall_assign->stop);
 	gantry__ctl_message__free_unpacked(m, NULL);
-	m = dry("cluster/roll", "{\"dry_run\": false, \"reboot\": true}");
-	assert_true(m->propose->command->roll_start->dry_run);
-	assert_true(m->propose->command->roll_start->reboot);
-	gantry__ctl_message__free_unpacked(m, NULL);
-	assert_null(dry("domains/web1/destroy", "{}"));
 }
 
 static void test_url_paths_are_decoded_and_matched_to_routes(void **state)
@@ -239,7 +234,7 @@ static void test_xl_config_in_request_body_becomes_domain_spec(void **state)
 	assert_int_equal(domain_config_xlcfg_to_spec(&m, body, warnings, &err), 0);
 	spec = json_object_get(body, "spec");
 	assert_string_equal(json_string_value(json_object_get(spec, "name")), "web1");
-	assert_int_equal(json_string_length(json_object_get(spec, "uuid")), 36);
+	assert_null(json_object_get(spec, "uuid"));
 	assert_null(json_object_get(body, "config"));
 	assert_true(json_is_true(json_object_get(body, "start")));
 	assert_int_equal(json_array_size(warnings), 1);

@@ -94,6 +94,26 @@ static void test_clone_task_creates_and_starts_linked_clones(void **state)
 	fixture_end(&f);
 }
 
+static void test_clone_starts_after_its_resize_and_is_removed_if_that_fails(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f,
+		   "{'domain_clone': {'source': 'debian', 'start': true, 'options': [{'disk_bytes': 4194304}, "
+		   "{'disk_bytes': 4194304}], 'clones': [" SPEC("web1", "11", GIB) ", " SPEC("web2", "12", GIB) "]}}");
+	report_result(&f, "web1", true);
+	report_result(&f, "web2", true);
+	assert_int_equal(model_domain(&f.m, "web1")->state, GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED);
+	report_result(&f, "web1", true);
+	assert_int_equal(model_volume(&f.m, "vms", "web1")->size_bytes, 4194304);
+	assert_int_equal(model_domain(&f.m, "web1")->state, GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING);
+	report_result(&f, "web2", false);
+	assert_null(model_domain(&f.m, "web2"));
+	assert_int_equal(model_volume(&f.m, "vms", "web2")->state, VOL(DELETING));
+	fixture_end(&f);
+}
+
 static void test_removed_clone_does_not_block_clone_task(void **state)
 {
 	struct fixture f;
@@ -344,6 +364,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_clone_task_creates_and_starts_linked_clones),
+		cmocka_unit_test(test_clone_starts_after_its_resize_and_is_removed_if_that_fails),
 		cmocka_unit_test(test_removed_clone_does_not_block_clone_task),
 		cmocka_unit_test(test_partially_created_clone_is_removed),
 		cmocka_unit_test(test_cancelled_clone_task_removes_unfinished_clones),

@@ -1,8 +1,8 @@
 // Creates domains from a template, from an ISO image, from a disk image, or from an xl.cfg file.
 import { useEffect, useState } from "preact/hooks";
 import { command } from "./actions";
-import { awaited, get, pageOf, pathOf, post } from "../../api/api";
-import { cloneSpec, namesOf } from "./clone";
+import { awaited, get, pageOf, post } from "../../api/api";
+import { cloneRequest, namesOf } from "./clone";
 import { useFields, type Field } from "../../components/form";
 import { bytes, MIB } from "../../components/format";
 import { cdromField, networkField } from "./hardware";
@@ -11,7 +11,7 @@ import { act, Button, Command } from "../../components/parts";
 import { may, mayInAPool, mayInAProject } from "../../api/rights";
 import { useList } from "../../api/store";
 import { Upload } from "../storage/transfers";
-import type { Network, Pool, Spec, Template, Volume } from "../../api/types";
+import type { Network, Pool, Template, Volume } from "../../api/types";
 import { poolField, sizeField, withNewVolume } from "../storage/volumes";
 import { XlFileForm } from "./xlfile";
 
@@ -22,6 +22,9 @@ function TemplateForm() {
   const [memory, setMemory] = useState("");
   const [vcpus, setVcpus] = useState("");
   const [keys, setKeys] = useState("");
+  const [disk, setDisk] = useState("");
+  const [labelText, setLabelText] = useState("");
+  const labels = labelText.split(/[\s,]+/).filter(Boolean);
   useEffect(() => {
     get<Template[]>("templates").then(
       (list) => {
@@ -38,6 +41,8 @@ function TemplateForm() {
     name || "NAME",
     ...(settings.length ? ["--set", ...settings] : []),
     ...(keys ? ["--ssh-key", "KEYS.pub"] : []),
+    ...(disk ? ["--disk-size", `${disk}G`] : []),
+    ...(labels.length ? ["--label", labels.join()] : []),
   );
 
   async function submit(event: Event) {
@@ -46,11 +51,12 @@ function TemplateForm() {
       memory_mib: Number(memory) || undefined,
       vcpus: Number(vcpus) || undefined,
       ssh_keys: keys.split("\n").filter((key) => key.trim()),
+      disk_gib: Number(disk) || undefined,
+      labels,
     };
     const names = namesOf(name);
     const done = await act(`Create ${name}`, line, async () => {
-      const { spec } = await get<{ spec: Spec }>(pathOf("templates", chosen!.name));
-      const clones = names.map((one) => cloneSpec(spec, one, draft));
+      const clones = names.map((one) => cloneRequest(one, draft));
       await post(awaited("domains", chosen!.name, "clone"), { clones, start: true });
     });
     if (done) location.hash = names.length > 1 ? "#/domains" : pageOf(name);
@@ -103,6 +109,16 @@ function TemplateForm() {
         />
       </label>
       <label>
+        Enlarge the disk to (GiB)
+        <input type="number" min="1" value={disk} onInput={(event) => setDisk(event.currentTarget.value)} />
+      </label>
+      {may("cluster") && (
+        <label>
+          Labels, such as tier=web
+          <input value={labelText} onInput={(event) => setLabelText(event.currentTarget.value)} />
+        </label>
+      )}
+      <label>
         SSH public keys, one per line (needs cloud-init in the template)
         <textarea rows={2} value={keys} onInput={(event) => setKeys(event.currentTarget.value)} />
       </label>
@@ -154,7 +170,9 @@ function DiskForm({ ofImage }: { ofImage?: boolean }) {
     const config = configOf({ iso: "", ...draft }, image?.format ?? DEFAULT_FORMAT);
     const create = () => post(awaited("domains"), { config, start: true });
     const done = await act(`Create ${name}`, line, async () => {
-      await post("domains?dry_run=true", { config });
+      const size_bytes = Math.round(Number(draft.size) * 2 ** 30);
+      const volume = { pool: draft.pool, name: `${name}-xvda`, format: DEFAULT_FORMAT, size_bytes };
+      if (!ofImage) await post("domains?dry_run=true", { config, start: true, planned_volumes: [volume] });
       await (ofImage ? create() : withNewVolume(pool, `${name}-xvda`, draft.size!, create));
     });
     if (done) location.hash = pageOf(name, "display");

@@ -1,7 +1,6 @@
 // The disks, CD-ROM drives and NICs of a domain, and their changes. A running guest gets them at once.
 import { command } from "./actions";
 import { awaited, post } from "../../api/api";
-import { newMac } from "./clone";
 import { Conditions } from "../../components/conditions";
 import { DialogButton, type Field } from "../../components/form";
 import { bytes, diskName } from "../../components/format";
@@ -150,7 +149,7 @@ function Nics({ domain }: { domain: Domain }) {
             title={`Add a NIC to ${domain.name}`}
             fields={[networks]}
             command={({ network }) => command("network-attach", domain.name, ...(network ? [`bridge=${network}`] : []))}
-            run={({ network }) => change(domain.name, { attach_nic: { mac: newMac(), bridge: network } })}
+            run={({ network }) => change(domain.name, { attach_nic: { bridge: network } })}
           />
         </div>
       </header>

@@ -1,7 +1,7 @@
 // Resizes, exports, clones, renames and deletes a domain, makes a template of it, or resets its NVRAM.
 import { command, quote } from "./actions";
 import { awaited, get, pageOf, pathOf, post } from "../../api/api";
-import { cloneSpec, namesOf } from "./clone";
+import { namesOf } from "./clone";
 import { DialogButton } from "../../components/form";
 import { bytes, MIB } from "../../components/format";
 import { change } from "./hardware";
@@ -114,8 +114,7 @@ function Copies({ domain }: { domain: Domain }) {
         fields={name("Name; web[1-20] creates twenty domains", `${domain.name}-2`)}
         command={(draft) => command("clone", domain.name, draft.name!, "--full", "--no-start")}
         run={async (draft) => {
-          const { spec } = await get<Domain>(pathOf("domains", domain.name));
-          const clones = namesOf(draft.name!).map((one) => cloneSpec(spec!, one, {}));
+          const clones = namesOf(draft.name!).map((one) => ({ name: one }));
           await post(awaited("domains", domain.name, "clone"), { clones, full: true });
           if (clones.length === 1) show(draft.name!);
         }}
