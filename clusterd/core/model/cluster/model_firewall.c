@@ -309,8 +309,11 @@ int model__firewall_assign(struct model_apply *a, const Gantry__CmdFirewallAssig
 int model__firewall_set(struct model_apply *a, const Gantry__CmdFirewallSet *c)
 {
 	_cleanup_free_ char *done = str_printf("has %zu rule%s", c->n_rules, c->n_rules == 1 ? "" : "s");
-	Gantry__FirewallSet *set = new_firewall_rule_set(c->set);
+	Gantry__FirewallSet *set;
 
+	if (c->create_only && firewall_find_ruleset(a->s, c->set))
+		return model__refuse(a, STATUS(EXISTS), "rule set '%s' exists already: take another name", c->set);
+	set = new_firewall_rule_set(c->set);
 	for (size_t i = 0; i < c->n_rules && i <= LIMIT_FIREWALL_SET_RULES; i++)
 		PB_APPEND(set, rules, pb_clone(c->rules[i]));
 	add_firewall_selectors(set, c->who, c->n_who);
