@@ -112,8 +112,6 @@ struct file_target;
  * task_run(). */
 int cmd_volume_to_file(struct invocation *inv, const char *pool, const char *name, const struct file_target *t,
 		       const char *path, Gantry__ImageFile *file);
-/* Deletes a volume that was created for something that failed. Prints a message if the volume remains. */
-void cmd_delete_leftover_volume(struct invocation *inv, const char *pool, const char *name);
 /* Parses a size such as "20G" for the volume named by the first argument. -EINVAL: it is malformed, or too small for a
  * disk. */
 int cmd_parse_volume_size(struct invocation *inv, const char *text, uint64_t *ret);

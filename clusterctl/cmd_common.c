@@ -9,6 +9,7 @@
 
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
+#include "clusterctl/import/import_files.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
@@ -172,8 +173,8 @@ bool cmd_argument_is_file(const char *name)
 
 int cmd_read_file(const char *path, size_t max, struct buf *out, struct err *err)
 {
-	bool is_stdin = strcmp(path, "-") == 0;
-	_cleanup_close_ int opened = is_stdin ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+	bool is_stdin = strcmp(path, "-") == 0 && !import_files_get(0);
+	_cleanup_close_ int opened = is_stdin ? -1 : import_file_open(path, O_RDONLY | O_CLOEXEC);
 	int fd = is_stdin ? STDIN_FILENO : opened;
 
 	if (fd < 0)

@@ -9,7 +9,7 @@ xm_program = custom_target('xm_program', input : 'import/xm_program.py', output 
   command : [find_program('../tools/embed-text'), '@INPUT@', '@OUTPUT@'])
 clusterctl_deps = [dep_cluster_view, dep_finish, dep_password, dep_openssl, dep_rfb, dep_spec, dep_xxhash, dep_archive,
   dep_libvirt_xml, dep_qemu_args, dep_rpc, dep_pbjson, dep_daemon, dep_smartcols, dep_yaml, dep_jansson, dep_store_db,
-  dep_firmware, dep_curl.partial_dependency(compile_args : true)] # esxi/esxi_libs.h loads it
+  dep_firmware, dep_curl.partial_dependency(compile_args : true)]
 clusterctl_deps += dep_cluster_file
 lib_clusterctl = static_library('clusterctl', [xm_program,
   'cmd_common.c',
@@ -128,21 +128,14 @@ lib_clusterctl = static_library('clusterctl', [xm_program,
   'import/cloud_init_options.c',
   'import/domain_file.c',
   'import/file_target.c',
+  'import/import_client.c',
   'import/import_files.c',
   'import/import_machine.c',
+  'import/import_plan.c',
   'import/import_view.c',
   'import/ova_package.c',
   'import/xm_run.c',
   'import/xva_disks.c',
-  'import/esxi/esxi_check.c',
-  'import/esxi/esxi_convert.c',
-  'import/esxi/esxi_copy.c',
-  'import/esxi/esxi_import.c',
-  'import/esxi/esxi_job.c',
-  'import/esxi/esxi_libs.c',
-  'import/esxi/esxi_sandbox.c',
-  'import/esxi/esxi_session.c',
-  'import/esxi/vmdk_layer.c',
   'import/takeover/cmd_takeover.c',
   'import/takeover/disk_location.c',
   'import/takeover/firmware_import.c',
@@ -163,3 +156,21 @@ clusterctl = executable('clusterctl', 'main_clusterctl.c', include_directories :
 custom_target('clusterctl-completion', output : 'clusterctl.bash', command : [clusterctl, 'completion', 'bash'],
   capture : true,
   install : true, install_dir : get_option('datadir') / 'bash-completion' / 'completions', install_tag : 'runtime')
+
+importer_deps = [dep_clusterctl, dep_sandbox, dep_curl, dep_nbd, dep_threads]
+lib_importer = static_library('importer', [
+  'import/esxi/esxi_check.c',
+  'import/esxi/esxi_convert.c',
+  'import/esxi/esxi_copy.c',
+  'import/esxi/esxi_import.c',
+  'import/esxi/esxi_job.c',
+  'import/esxi/esxi_sandbox.c',
+  'import/esxi/esxi_session.c',
+  'import/esxi/vmdk_layer.c',
+  'import/program/import_file.c',
+  'import/program/import_job.c',
+],
+  include_directories : root_inc, dependencies : importer_deps)
+dep_importer = declare_dependency(link_with : lib_importer, dependencies : importer_deps)
+programs += executable('gantry-import', 'import/program/main_import.c', include_directories : root_inc,
+  dependencies : dep_importer, install : true, install_dir : get_option('sbindir'))

@@ -5,6 +5,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "lib/pb/pb.h"
 #include "lib/view/selftest_view.h"
 #include "lib/view/task_view.h"
 #include "clusterctl/commands/domains/image_view.h"
@@ -137,8 +138,39 @@ static void show_selftest_progress(struct progress_line *p, const Gantry__Selfte
 	}
 }
 
+void progress_print_import_warnings(const Gantry__ImportPlan *plan)
+{
+	for (size_t i = 0; i < plan->n_notes; i++)
+		fprintf(stderr, "clusterctl: warning: %s\n", plan->notes[i]);
+	for (size_t i = 0; i < plan->n_findings; i++) {
+		const Gantry__ImportFinding *f = plan->findings[i];
+
+		fprintf(stderr, "clusterctl: %s: %s: %s%s%s\n",
+			f->severity == GANTRY__EVENT_SEVERITY__EVENT_ERROR ? "error" : "warning", f->subject, f->text,
+			*f->remedy ? "; " : "", f->remedy);
+	}
+}
+
+static void show_import_steps(struct progress_line *p, const Gantry__Import *import)
+{
+	size_t unseen = import->step_count - p->steps;
+
+	if (import->plan && !(p->plan && pb_equal(p->plan, import->plan))) {
+		progress_line_erase(p);
+		progress_print_import_warnings(import->plan);
+		gantry__import_plan__free_unpacked(p->plan, NULL);
+		p->plan = pb_clone(import->plan);
+	}
+	for (size_t i = unseen < import->n_steps ? import->n_steps - unseen : 0; i < import->n_steps; i++)
+		if (p->form == PROGRESS_TEXT || p->form == PROGRESS_ALL)
+			print_progress_line(p, import->steps[i]);
+	p->steps = import->step_count;
+}
+
 void progress_line_show(struct progress_line *p, const Gantry__CtlTask *now)
 {
+	if (now->task->import && !now->task->import->plan_only)
+		show_import_steps(p, now->task->import);
 	if (p->form == PROGRESS_JSON) {
 		output_print_streamed_object(OUTPUT_JSON, task_progress_to_json(now));
 		fflush(stdout);
@@ -160,6 +192,7 @@ void progress_line_end(struct progress_line *p)
 	if (p->open)
 		fputc('\n', stderr);
 	p->open = false;
+	gantry__import_plan__free_unpacked(TAKE_PTR(p->plan), NULL);
 	free(p->reason);
 	free(p->note);
 	p->reason = p->note = NULL;

@@ -10,8 +10,9 @@ struct progress_line {
 	bool tty, open; /* open: the current line has no newline yet */
 	int stage;
 	uint32_t round;
-	size_t steps;	     /* of a self-test that were printed */
+	size_t steps;	     /* of a self-test or an import that were printed */
 	char *reason, *note; /* last printed values */
+	Gantry__ImportPlan *plan;
 };
 
 void progress_line_begin(struct progress_line *p, const struct invocation *inv);
@@ -21,3 +22,5 @@ void progress_line_overwrite(struct progress_line *p, const char *text);
 /* Call this before any other output: it ends or clears the line that is updated. */
 void progress_line_erase(struct progress_line *p);
 void progress_line_end(struct progress_line *p);
+/* Prints what an import leaves out or lacks. */
+void progress_print_import_warnings(const Gantry__ImportPlan *plan);

@@ -31,8 +31,8 @@ static int report_task_failure(struct invocation *inv, const Gantry__Task *task)
 {
 	bool cancelled = task->state == GANTRY__TASK_STATE__TASK_STATE_CANCELLED;
 
-	return err_set_status(&inv->err, EREMOTEIO, STATUS(FAILED), "%s: task %" PRIu64 " (%s) %s%s%s",
-			      task_target_object_name(task), task->id,
+	return err_set_status(&inv->err, EREMOTEIO, task->import ? task->import->status : STATUS(FAILED),
+			      "%s: task %" PRIu64 " (%s) %s%s%s", task_target_object_name(task), task->id,
 			      pbjson_enum_to_string(&gantry__task_kind__descriptor, task->kind),
 			      cancelled ? "was cancelled" : "failed", task->reason[0] ? ": " : "", task->reason);
 }

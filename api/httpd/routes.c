@@ -185,6 +185,7 @@ const struct route routes[] = {
 	{"POST",   "volumes/{}/{}/promote",     "volume_promote",   {"pool", "name"},   NULL, "vol promote"},
 	{"POST",   "volumes/{}/{}/export",      "export_begin",     {"pool", "name"},   NULL, "vol export",
 	 .query = true},
+	{"POST",   "imports",                   "import_start",     {0},                NULL, "import"},
 	{"POST",   "uploads",                   "upload_begin",     {0},                NULL, "vol import",
 	 .query = true},
 	{"GET",    "transfers",                 "transfer_request", {0},    "{'verb': 'list'}",   .query = true,

@@ -57,6 +57,10 @@ int file_target_open_temporary(struct invocation *inv, int *ret)
 {
 	_cleanup_free_ char *name = str_printf("%s/gantry-import-XXXXXX", file_target_temp_directory());
 
+	/* Other imports see the directory. Not every file system has O_TMPFILE. */
+	*ret = open(file_target_temp_directory(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+	if (*ret >= 0)
+		return 0;
 	*ret = mkostemp(name, O_CLOEXEC);
 	if (*ret < 0)
 		return file_target_set_errno_error(inv, "create a file in", file_target_temp_directory());

@@ -66,6 +66,8 @@ static int open_by_last_component(const char *path)
 
 int import_file_open(const char *path, int flags)
 {
+	if (n_files == 0 && !confined)
+		return open(path, flags | O_CLOEXEC);
 	for (size_t i = 0; i < n_files; i++)
 		if (strcmp(table[i].opened_as ?: table[i].file.name, path) == 0)
 			return open_table_entry(&table[i], path);

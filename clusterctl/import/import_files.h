@@ -1,6 +1,6 @@
 /* The files that an import reads. A machine's description names other files, so all of them are opened here: that
  * keeps a user's description from the files of the host, and tells clusterctl what it has to upload. The table is that
- * of the process, which reads one machine at a time. */
+ * of the process, which reads one machine at a time; while it is empty, files are simply opened. */
 #pragma once
 
 #include <stddef.h>

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "clusterctl/import/import_files.h"
 #include "lib/cluster/volume_name.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/import/domain_file.h"
@@ -40,7 +41,7 @@ enum form {
 static enum form detect_import_source_format(const char *path)
 {
 	_cleanup_free_ char *text = mem_alloc(PROBE_BYTES + 1);
-	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
+	_cleanup_close_ int fd = import_file_open(path, O_RDONLY | O_CLOEXEC);
 	ssize_t n = fd < 0 ? 0 : pread(fd, text, PROBE_BYTES, 0);
 
 	if (n <= 0)
@@ -56,19 +57,6 @@ static enum form detect_import_source_format(const char *path)
 	if (*first == '<')
 		return envelope && (!domain || envelope < domain) ? FORM_PACKAGE : FORM_DOMAIN;
 	return *first != '{' && qm_config_is_proxmox_format(text, (size_t)n) ? FORM_PROXMOX : FORM_DOMAIN;
-}
-
-bool import_is_ovf_or_xva_package(const char *path)
-{
-	return detect_import_source_format(path) == FORM_PACKAGE;
-}
-
-static void print_checksum_progress(void *data, const char *name)
-{
-	const struct invocation *inv = data;
-
-	if (inv->progress == PROGRESS_TEXT || inv->progress == PROGRESS_ALL)
-		fprintf(stderr, "checking %s\n", name);
 }
 
 /* Finds the disks of a XenServer export. */
@@ -99,7 +87,7 @@ static int read_xva_package(struct invocation *inv, struct import_machine *m)
 					    m->file, disk, (unsigned long long)bytes >> 20,
 					    (unsigned long long)sizes[i] >> 20);
 	}
-	return rc == 0 ? xva_verify_checksums(&m->package, print_checksum_progress, inv, &inv->err) : rc;
+	return rc;
 }
 
 static int read_ova_or_xva_package(struct invocation *inv, const char *path, struct import_machine *m)
@@ -115,7 +103,7 @@ static int read_ova_or_xva_package(struct invocation *inv, const char *path, str
 	if (rc == 0)
 		rc = ovf_parse_descriptor(name, buf_str(&text), text.len, &m->spec, &m->notes, &inv->err);
 	buf_free(&text);
-	return rc == 0 ? ova_verify_checksums(&m->package, print_checksum_progress, inv, &inv->err) : rc;
+	return rc ?: ova_find_manifest_files(&m->package, &inv->err);
 }
 
 static int read_proxmox_vm_config(struct invocation *inv, const char *path, const struct import_options *w,
@@ -147,7 +135,7 @@ static int read_import_source_by_format(struct invocation *inv, const char *path
 				      "--disk is only for Proxmox files; %s contains the paths of its disks", path);
 	if (form == FORM_PROXMOX)
 		return read_proxmox_vm_config(inv, path, w, m);
-	if (dot && strcasecmp(dot, ".ova") == 0 && access(path, R_OK) == 0)
+	if (dot && strcasecmp(dot, ".ova") == 0)
 		return err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA),
 				      "%s is not an OVA, because it is not a tar archive; copy the file again", path);
 	return domain_file_parse_with_warnings(inv, path, NULL, 0, &m->notes, &m->spec);
@@ -220,6 +208,20 @@ static const char *detect_disk_format(enum form form, const Gantry__Disk *disk, 
 	return fstat(fd, &st) == 0 && S_ISBLK(st.st_mode) ? "raw" : NULL;
 }
 
+static int open_disk_file(struct invocation *inv, const char *path, int *ret)
+{
+	_cleanup_close_ int fd = import_file_open(path, O_RDONLY | O_NONBLOCK);
+	struct stat st;
+
+	if (fd < 0 || fstat(fd, &st) < 0)
+		return file_target_set_errno_error(inv, "open", path);
+	if (!S_ISREG(st.st_mode) && !S_ISBLK(st.st_mode))
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "%s is neither a file nor a block device",
+				      path);
+	*ret = TAKE_FD(fd);
+	return 0;
+}
+
 /* Opens the disk only to examine it. */
 static int probe_import_disk(struct invocation *inv, struct import_machine *m, enum form form, const Gantry__Disk *disk,
 			     struct import_disk *ret)
@@ -241,7 +243,7 @@ static int probe_import_disk(struct invocation *inv, struct import_machine *m, e
 		ret->size_bytes = ova_disk_virtual_size(part);
 		return 0;
 	}
-	rc = cmd_open_disk_image_file(inv, disk->path, &file.fd);
+	rc = open_disk_file(inv, disk->path, &file.fd);
 	if (rc < 0)
 		return err_prefix(&inv->err, rc, "%s: disk %s", m->file, disk->vdev);
 	file.size = (uint64_t)lseek(file.fd, 0, SEEK_END);
@@ -367,12 +369,46 @@ static int plan_vm_import(struct invocation *inv, const struct import_options *w
 	return rc == 0 ? domain_complete_and_check_spec(m->spec, NULL, &inv->err) : rc;
 }
 
+/* An image does not describe its machine, so it gets a standard one with the user's settings. */
+static int plan_image_import(struct invocation *inv, const struct import_options *w, struct import_machine *m)
+{
+	struct ova_part file = {0};
+
+	if (!w->pool)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "--pool is missing: it selects the pool that %s is imported into", m->file);
+	if (!w->name || !volume_name_is_valid(w->name))
+		return err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA),
+				      "the template of %s needs a name: use " VOLUME_NAME_RULE, m->file);
+	_cleanup_free_ char *text = str_printf("name = \"%s\"\ntype = \"hvm\"\nmemory = 1024\nvcpus = 1\nvif = [ '' ]\n"
+					       "disk = [ '%s/%s,qcow2,xvda,rw' ]\n",
+					       w->name, w->pool, w->name);
+	int rc = xlcfg_parse(w->name, text, strlen(text), w->settings, w->n_settings, &m->spec, &m->notes, &inv->err);
+	rc = rc ?: open_disk_file(inv, m->file, &file.fd);
+	if (rc < 0)
+		return rc;
+	file.size = (uint64_t)lseek(file.fd, 0, SEEK_END);
+	m->disks = mem_alloc(sizeof(*m->disks));
+	m->disks[m->n_disks++] = (struct import_disk){.file = str_dup(m->file),
+						      .volume = str_dup(w->name),
+						      .vdev = str_dup("xvda"),
+						      .format = w->format,
+						      .size_bytes = ova_disk_virtual_size(&file)};
+	close(file.fd);
+	return domain_complete_and_check_spec(m->spec, NULL, &inv->err) ?: check_imported_disks(inv, w, m);
+}
+
 int import_machine_read(struct invocation *inv, const char *path, const struct import_options *w,
 			struct import_machine *m)
 {
 	enum form form = detect_import_source_format(path);
 
 	*m = (struct import_machine){.file = str_dup(path), .package.fd = -1};
+	if (w->template && form != FORM_PACKAGE)
+		return plan_image_import(inv, w, m);
+	if (w->format)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "--format is only for images, but %.60s is not one", path);
 	int rc = read_import_source_by_format(inv, path, w, m, form);
 	return rc < 0 ? rc : plan_vm_import(inv, w, m, form);
 }
@@ -462,13 +498,13 @@ static int extract_disk_from_archive(struct import_machine *m, const char *file,
 }
 
 /* qemu-img cannot read parts of files, so a disk is first copied out of its archive. */
-static int open_import_disk(struct invocation *inv, struct import_machine *m, const struct import_disk *disk, int *ret)
+int import_machine_open_disk(struct invocation *inv, struct import_machine *m, const struct import_disk *disk, int *ret)
 {
 	const struct ova_part *part;
 	int rc;
 
 	if (!m->package.path)
-		return cmd_open_disk_image_file(inv, disk->file, ret);
+		return open_disk_file(inv, disk->file, ret);
 	if (m->package.directory) {
 		rc = ova_find_file(&m->package, disk->file, &part, &inv->err);
 		if (rc < 0)
@@ -477,38 +513,14 @@ static int open_import_disk(struct invocation *inv, struct import_machine *m, co
 		return *ret < 0 ? err_set(&inv->err, errno, "%s: %s", disk->file, strerror(errno)) : 0;
 	}
 	rc = file_target_open_temporary(inv, ret);
-	if (rc == 0 && inv->progress != PROGRESS_NONE && inv->progress != PROGRESS_JSON)
-		fprintf(stderr, "extracting %s\n", disk->file);
 	return rc == 0 ? extract_disk_from_archive(m, disk->file, *ret, &inv->err) : rc;
 }
 
-int import_machine_create_volumes(struct invocation *inv, const char *pool, struct import_machine *m)
+int import_machine_verify(struct import_machine *m, void (*before)(void *data, const char *name), void *data,
+			  struct err *err)
 {
-	bool quiet = inv->quiet;
-	int rc = 0;
-
-	for (size_t i = 0; i < m->notes.n; i++)
-		fprintf(stderr, "clusterctl: warning: %s\n", m->notes.lines[i]);
-	inv->quiet = true;
-	for (size_t i = 0; i < m->n_disks && rc == 0; i++) {
-		Gantry__Volume volume = GANTRY__VOLUME__INIT;
-		_cleanup_close_ int fd = -1;
-		volume.pool = (char *)pool;
-		volume.name = m->disks[i].volume;
-		volume.format = GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
-		rc = open_import_disk(inv, m, &m->disks[i], &fd);
-		if (rc == 0)
-			rc = cmd_volume_from_file(inv, &volume, fd, m->disks[i].format);
-		/* A volume that failed is already deleted; one that was interrupted (rc > 0) is still being created. */
-		for (size_t k = 0; rc != 0 && k < i + (rc > 0); k++)
-			cmd_delete_leftover_volume(inv, pool, m->disks[k].volume);
-	}
-	inv->quiet = quiet;
-	return rc;
-}
-
-void import_machine_delete_volumes(struct invocation *inv, const char *pool, const struct import_machine *m)
-{
-	for (size_t i = 0; i < m->n_disks; i++)
-		cmd_delete_leftover_volume(inv, pool, m->disks[i].volume);
+	if (!m->package.path)
+		return 0;
+	return xva_is_archive(&m->package) ? xva_verify_checksums(&m->package, before, data, err)
+					   : ova_verify_checksums(&m->package, before, data, err);
 }

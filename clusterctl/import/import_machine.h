@@ -31,8 +31,12 @@ struct import_options {
 	size_t n_networks, n_disks;
 	const char **settings; /* "memory=2048" */
 	size_t n_settings;
-	bool many;    /* the file is one of a directory */
-	char **taken; /* names of the machines before it */
+	const char *format; /* of a plain image */
+	bool template;	    /* a file that is no package is a plain image */
+	bool start;
+	const Gantry__CmdImportStart *request; /* that has these options */
+	bool many;			       /* the file is one of a directory */
+	char **taken;			       /* names of the machines before it */
 	size_t n_taken;
 	char **macs; /* and their MAC addresses */
 	size_t n_macs;
@@ -40,8 +44,6 @@ struct import_options {
 	const Gantry__CtlModel *model; /* domains, volumes, pools and networks of the cluster; NULL: not known */
 };
 
-/* Returns whether the file describes a machine and includes its disks (OVA, OVF). */
-bool import_is_ovf_or_xva_package(const char *path);
 /* Reads the machine in any supported format and examines its disks; creates nothing. Clears *m first; always call
  * import_machine_clear() afterwards. -EINVAL: the file is invalid or damaged, or the options do not fit it; -ENOENT: a
  * file or volume that it names is missing; otherwise the errno of open(2) or read(2). */
@@ -57,9 +59,11 @@ bool import_machine_exists(const struct import_options *options, const struct im
  * there is no such pool. */
 int import_machine_check_conflicts(struct invocation *inv, const struct import_options *options,
 				   const struct import_machine *m);
-/* Prints to stderr what is not imported, and creates the volumes. If one of them fails, all are deleted. If a later
- * step fails, call import_machine_delete_volumes() to delete them. Fails like cmd_open_disk_image_file(),
- * ova_extract_file() or cmd_volume_from_file(). */
-int import_machine_create_volumes(struct invocation *inv, const char *pool, struct import_machine *m);
-void import_machine_delete_volumes(struct invocation *inv, const char *pool, const struct import_machine *m);
+/* Verifies the checksums of a package. Fails like ova_verify_checksums() or xva_verify_checksums(). */
+int import_machine_verify(struct import_machine *m, void (*before)(void *data, const char *name), void *data,
+			  struct err *err);
+/* Opens the disk as a file of its own. Fails with the errno of open(2), or like ova_extract_file(). Owner of *ret:
+ * caller, also after an error. */
+int import_machine_open_disk(struct invocation *inv, struct import_machine *m, const struct import_disk *disk,
+			     int *ret);
 void import_machine_clear(struct import_machine *m);

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "clusterctl/import/import_files.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/limits.h"
@@ -118,7 +119,7 @@ int ova_open(const char *path, struct ova_package *p, struct err *err)
 	uint8_t block[BLOCK];
 	struct stat st;
 
-	*p = (struct ova_package){.path = str_dup(path), .fd = open(path, O_RDONLY | O_CLOEXEC)};
+	*p = (struct ova_package){.path = str_dup(path), .fd = import_file_open(path, O_RDONLY | O_CLOEXEC)};
 	if (p->fd < 0 || fstat(p->fd, &st) < 0)
 		return err_set(err, errno, "cannot open %s: %s", path, strerror(errno));
 	ssize_t n = pread(p->fd, block, BLOCK, 0);
@@ -159,7 +160,7 @@ int ova_find_file(struct ova_package *p, const char *name, const struct ova_part
 		return err_set_status(err, ENOENT, STATUS(BAD_DATA), "%s does not contain the file '%.100s'", p->path,
 				      name);
 	/* Rejects links, because they could lead to files outside of the package. */
-	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+	_cleanup_close_ int fd = import_file_open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
 	if (fd < 0 || fstat(fd, &st) < 0)
 		return err_set_status(err, errno, STATUS(BAD_DATA), "%s needs %s: %s", p->path, path,
 				      errno == ELOOP ? "it is a link: replace it with the file itself"
@@ -226,8 +227,8 @@ int ova_file_digest(const char *path, const struct ova_part *part, const EVP_MD 
 }
 
 /* "SHA256(web-disk1.vmdk)= 3a7b...", or from VirtualBox "SHA1 (web-disk1.vmdk) = 3a7b..." */
-static int check_ova_manifest_line(struct ova_package *p, char *line, void (*before)(void *data, const char *name),
-				   void *data, struct err *err)
+static int check_ova_manifest_line(struct ova_package *p, char *line, bool verify,
+				   void (*before)(void *data, const char *name), void *data, struct err *err)
 {
 	char *open = strchr(line, '('), *close = open ? strrchr(open, ')') : NULL, sum[OVA_DIGEST_CHARS] = "";
 	const char *equals = close ? close + 1 + strspn(close + 1, " ") : NULL;
@@ -244,6 +245,8 @@ static int check_ova_manifest_line(struct ova_package *p, char *line, void (*bef
 	if (!kind)
 		return BAD("%s: the manifest has checksums of an unknown type, '%.20s'", p->path, line);
 	int rc = ova_find_file(p, open + 1, &part, err);
+	if (!verify)
+		return rc;
 	if (rc == 0 && before)
 		before(data, part->name);
 	if (rc == 0)
@@ -253,8 +256,8 @@ static int check_ova_manifest_line(struct ova_package *p, char *line, void (*bef
 	return rc;
 }
 
-int ova_verify_checksums(struct ova_package *p, void (*before)(void *data, const char *name), void *data,
-			 struct err *err)
+static int read_ova_manifest(struct ova_package *p, bool verify, void (*before)(void *data, const char *name),
+			     void *data, struct err *err)
 {
 	const struct ova_part *manifest = NULL;
 	struct buf text = {0};
@@ -274,9 +277,20 @@ int ova_verify_checksums(struct ova_package *p, void (*before)(void *data, const
 	int rc = ova_read_small_file(p, manifest, &text, err);
 	char *rest = rc == 0 ? (char *)buf_str(&text) : NULL;
 	for (char *line = strsep(&rest, "\n"); rc == 0 && line; line = strsep(&rest, "\n"))
-		rc = check_ova_manifest_line(p, line, before, data, err);
+		rc = check_ova_manifest_line(p, line, verify, before, data, err);
 	buf_free(&text);
 	return rc;
+}
+
+int ova_find_manifest_files(struct ova_package *p, struct err *err)
+{
+	return read_ova_manifest(p, false, NULL, NULL, err);
+}
+
+int ova_verify_checksums(struct ova_package *p, void (*before)(void *data, const char *name), void *data,
+			 struct err *err)
+{
+	return read_ova_manifest(p, true, before, data, err);
 }
 
 static int fail_ova_write(int code, struct err *err)

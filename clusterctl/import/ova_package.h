@@ -43,6 +43,8 @@ int ova_read_envelope(struct ova_package *p, const char **ret_name, struct buf *
  */
 int ova_verify_checksums(struct ova_package *p, void (*before)(void *data, const char *name), void *data,
 			 struct err *err);
+/* Only opens those files. Fails like ova_verify_checksums(). */
+int ova_find_manifest_files(struct ova_package *p, struct err *err);
 #define OVA_DIGEST_CHARS (2 * EVP_MAX_MD_SIZE + 1)
 /* Calculates the part's checksum as hexadecimal digits. path: the package's. ret: OVA_DIGEST_CHARS. -EINVAL: the part
  * is truncated; -EIO: OpenSSL has failed; otherwise the errno of pread(2). */

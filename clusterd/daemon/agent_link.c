@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "clusterd/daemon/api/api.h"
 #include "clusterd/daemon/jobs/repo_syncer.h"
 #include "clusterd/daemon/goals_sender.h"
 #include "clusterd/daemon/jobs/role_controller.h"
@@ -31,6 +32,7 @@ struct agent_link {
 	struct goals_sender goals;
 	struct soft_pace pace;
 	const struct repo_syncer *syncer;
+	const struct api *api;
 	struct usage_sync *usage;
 	struct role_controller *role;
 };
@@ -71,6 +73,11 @@ static void forward_quorum_to_agent(void *data, bool quorate, uint64_t epoch)
 }
 
 /* ---- gossip about this host */
+
+void agent_link_set_api(struct agent_link *al, const struct api *api)
+{
+	al->api = api;
+}
 
 void agent_link_set_quorum(struct agent_link *al, const struct quorum_info *info)
 {
@@ -176,6 +183,8 @@ static void gossip_host_status(struct agent_link *al)
 				PB_APPEND(&soft, progress, report->volumes[i]->progress);
 	}
 	repo_syncer_progress(al->syncer, &soft);
+	if (al->api && !al->closing)
+		api_import_progress(al->api, &soft);
 	send_host_gossip(al, &soft);
 	free(soft.progress);
 }

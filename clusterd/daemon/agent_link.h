@@ -12,6 +12,7 @@
 #define AGENT_LINK_RETRY_MS 500
 
 struct agent_link;
+struct api;
 struct role_controller;
 struct repo_syncer;
 struct usage_sync;
@@ -21,6 +22,8 @@ struct usage_sync;
 struct agent_link *agent_link_new(uv_loop_t *loop, const char *socket_path, struct cluster_node *node,
 				  const struct repo_syncer *syncer, struct usage_sync *usage,
 				  struct role_controller *role);
+/* The progress of its imports belongs to the gossip, too. */
+void agent_link_set_api(struct agent_link *al, const struct api *api);
 /* Stores the state of the quorum device. If the device gives this host no vote, that becomes a condition of the
  * host. */
 void agent_link_set_quorum(struct agent_link *al, const struct quorum_info *info);

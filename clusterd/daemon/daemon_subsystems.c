@@ -412,6 +412,7 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 	int rc;
 
 	parts->api = api_new(parts->loop, &config, &ops, parts);
+	agent_link_set_api(parts->agent, parts->api);
 	cluster_node_add_listener(parts->node, &listener);
 	rc = api_listen_unix(parts->api, PATH_CTL_SOCKET, err);
 	if (rc == 0)

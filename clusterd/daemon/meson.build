@@ -35,6 +35,7 @@ clusterd_daemon_sources = [
   'api/api_guest_command.c',
   'api/api_host_check.c',
   'api/api_image.c',
+  'api/api_import.c',
   'api/api_join.c',
   'api/api_link_probe.c',
   'api/api_login.c',

@@ -328,6 +328,11 @@ int subprocess_run(uv_loop_t *loop, const struct subprocess_options *options, su
 	return 0;
 }
 
+int subprocess_pid(const struct subprocess *sp)
+{
+	return sp->pid;
+}
+
 void subprocess_pause_output(struct subprocess *sp, bool pause)
 {
 	sp->paused = pause;

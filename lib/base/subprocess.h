@@ -42,6 +42,8 @@ const char *subprocess_describe_exit(const struct subprocess_result *result, cha
 /* Returns 0 for status 0, otherwise a negative errno (-ETIMEDOUT after its deadline, -EIO if it failed) with the
  * reason: the first line of its output, or how it ended, with the name `program`. */
 int subprocess_check_exit(const struct subprocess_result *result, const char *program, struct err *err);
+/* Returns its process ID. Cannot fail. */
+int subprocess_pid(const struct subprocess *sp);
 /* Stops reading its output, which makes it wait when the pipe is full, or goes on. For on_output(). */
 void subprocess_pause_output(struct subprocess *sp, bool pause);
 /* Sends one more byte to a program with stdin_stays. The byte is dropped if the program does not read its input. */

@@ -86,7 +86,7 @@ static int check_s3_keys_and_region(const Gantry__Repository *r, struct err *err
 	return 0;
 }
 
-/* Returns the first directory of the path if systemd shows clusterd an empty one in its place (ProtectHome in
+/* Returns the first directory of the path if systemd keeps clusterd from writing to it (ProtectHome in
  * clusterd.service), otherwise NULL. */
 static const char *find_systemd_sandboxed_dir(const char *path)
 {

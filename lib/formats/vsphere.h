@@ -10,6 +10,8 @@
 #include "proto/domain.pb-c.h"
 #include "lib/spec/xlcfg_warnings.h"
 
+#define ESXI_SCHEME "esxi://"
+
 /* The properties of a VirtualMachine to ask for. Each list ends with NULL. */
 extern const char *const vsphere_summary_properties[], *const vsphere_machine_properties[];
 

@@ -405,3 +405,10 @@ void *pb_unpack(const ProtobufCMessageDescriptor *descriptor, size_t len, const 
 	}
 	return m;
 }
+
+void pb_repair_utf8(char *text)
+{
+	for (size_t len; *text; text += len ?: 1)
+		if ((len = pb_utf8_char_length((const uint8_t *)text)) == 0)
+			*text = '?';
+}

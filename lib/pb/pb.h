@@ -45,6 +45,8 @@ void pb_field_swap(void *a, void *b, const ProtobufCFieldDescriptor *f);
 void pb_pack(const void *message, struct buf *out);
 /* Returns whether all texts in the message are UTF-8. protobuf-c does not check this, but JSON needs it. */
 bool pb_strings_are_utf8(const void *message);
+/* Replaces the bytes that are not UTF-8 by '?'. */
+void pb_repair_utf8(char *text);
 /* Unpacks a message from outside. Returns NULL if it is invalid, contains text that is not UTF-8, or would take far
  * more memory than its size suggests (LIMIT_UNPACKED_BYTES). Owner: caller. */
 void *pb_unpack(const ProtobufCMessageDescriptor *descriptor, size_t len, const uint8_t *data);

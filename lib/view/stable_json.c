@@ -88,6 +88,8 @@ const struct stable_object stable_objects[STABLE_KINDS] = {
 			  {"by", NULL, STABLE_ACTOR},
 			  {"old_qemu"},
 			  {"new_qemu"},
+			  {"domain_uuid"},
+			  {"import"},
 			  {"clones", NULL, STABLE_CLONE},
 			  {"steps", "selftest.steps", STABLE_SELFTEST_STEP},
 			  {"progress", NULL, STABLE_PROGRESS},

@@ -20,6 +20,9 @@ const char *task_stage_to_string(Gantry__MigrationStage stage)
 
 const char *task_target_object_name(const Gantry__Task *task)
 {
+	if (task->import && !task->domain_name[0] &&
+	    task->import->target != GANTRY__IMPORT_TARGET__IMPORT_TARGET_VOLUME)
+		return task->import->source;
 	return task->domain_name[0] ? task->domain_name : task->volume[0] ? task->volume : task->repository;
 }
 
@@ -254,6 +257,8 @@ static char *format_task_summary(const Gantry__CtlTask *end)
 	if (d && d->host[0] != '\0')
 		return str_printf("%s (ID %u) is %s on %s", d->spec->name, d->id,
 				  pbjson_enum_to_string(&gantry__domain_state__descriptor, d->state), d->host);
+	if (d && task->import)
+		return str_printf("%s is %s", d->spec->name, d->is_template ? "now a template" : "defined");
 	if (d)
 		return str_printf("%s is %s", d->spec->name,
 				  pbjson_enum_to_string(&gantry__domain_state__descriptor, d->state));
@@ -327,6 +332,8 @@ json_t *task_progress_to_json(const Gantry__CtlTask *now)
 	set_task_json_string(json, "reason", task->reason);
 	if (task->snapshot[0] != '\0')
 		set_task_json_string(json, "snapshot", task->snapshot);
+	if (task->import && task->import->n_steps)
+		set_task_json_string(json, "step", task->import->steps[task->import->n_steps - 1]);
 	if (task->selftest)
 		json_object_set_new(json, "steps", selftest_steps_to_json(task->selftest));
 	if (now->progress && !now->ended && task->kind != GANTRY__TASK_KIND__TASK_KIND_MIGRATE)

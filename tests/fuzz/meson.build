@@ -36,7 +36,7 @@ fuzz_targets = {
   's3_reply' : [dep_backup, dep_curl, dep_libxml],
   'takeover' : [dep_clusterctl],
   'values' : [dep_cluster, dep_system],
-  'vmdk_layer' : [dep_clusterctl],
+  'vmdk_layer' : [dep_importer],
   'vsphere' : [dep_libvirt_xml],
   'worker' : [dep_clusterd_core, dep_cmocka, declare_dependency(sources : files('random_message.c'))],
   'xenstore' : [dep_xenstore_core, dep_xenstore_relay],

@@ -52,6 +52,7 @@ PROGRAMS = {
     "gantry-firmware": "hypervisor/firmware",
     "gantry-log": "lib/sandbox",
     "gantry-sandbox": "lib/sandbox",
+    "gantry-import": "clusterctl",
     "gantry-notify": "clusterd/notify",
     "gantry-pool": "storage",
     "gantry-replica": "storage/replica",

@@ -253,7 +253,7 @@ unit_tests = {
   'clusterctl/test_clusterctl_output': [dep_clusterctl, dep_man],
   'clusterctl/test_clusterctl_table': [dep_clusterctl, dep_man],
   'clusterctl/test_ctl_client': [dep_clusterctl, dep_threads],
-  'clusterctl/test_esxi': [dep_clusterctl, dep_import_samples, dep_real_samples],
+  'clusterctl/test_esxi': [dep_importer, dep_import_samples, dep_real_samples],
   'clusterctl/test_host_check': [dep_clusterctl],
   'clusterctl/test_import': [dep_clusterctl, dep_import_samples],
   'clusterctl/test_interfaces_file': [dep_clusterctl],

@@ -6,10 +6,12 @@
 #include <sys/stat.h>
 
 #include "clusterctl/cmd.h"
-#include "clusterctl/import/esxi/esxi_import.h"
 #include "clusterctl/import/domain_file.h"
-#include "clusterctl/import/import_machine.h"
+#include "clusterctl/import/import_client.h"
+#include "clusterctl/import/import_files.h"
 #include "clusterctl/import/import_view.h"
+#include "clusterctl/progress_line.h"
+#include "clusterctl/task_wait.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 
@@ -18,27 +20,29 @@
 
 /* ---- arguments ---- */
 
-static int parse_import_options(struct invocation *inv, const char **settings, struct import_options *w)
+static int parse_import_options(struct invocation *inv, const char **settings, Gantry__CmdImportStart *c)
 {
 	const char *networks = invocation_option(inv, "network"), *disks = invocation_option(inv, "disk"),
 		   *first = invocation_option(inv, "set");
 
-	w->name = invocation_option(inv, "name");
-	w->pool = invocation_option(inv, "pool");
+	c->name = (char *)(invocation_option(inv, "name") ?: "");
+	c->pool = (char *)(invocation_option(inv, "pool") ?: "");
+	c->start = invocation_option(inv, "start") != NULL;
+	c->plan_only = invocation_option(inv, "dry-run") != NULL;
 	if (!first && inv->n_args > 1)
 		return err_set_status(
 			&inv->err, EINVAL, STATUS(USAGE),
 			"unexpected argument '%.60s': import one file or directory at a time; settings follow --set",
 			inv->args[1]);
 	if (networks)
-		cmd_split_comma_list(networks, &w->networks, &w->n_networks);
+		cmd_split_comma_list(networks, &c->networks, &c->n_networks);
 	if (disks)
-		cmd_split_comma_list(disks, &w->disks, &w->n_disks);
+		cmd_split_comma_list(disks, &c->disks, &c->n_disks);
 	if (first)
-		settings[w->n_settings++] = first;
-	for (size_t i = 1; i < inv->n_args && w->n_settings < SETTINGS_MAX; i++)
-		settings[w->n_settings++] = inv->args[i];
-	w->settings = settings;
+		settings[c->n_settings++] = first;
+	for (size_t i = 1; i < inv->n_args && c->n_settings < SETTINGS_MAX; i++)
+		settings[c->n_settings++] = inv->args[i];
+	c->settings = (char **)settings;
 	return 0;
 }
 
@@ -56,22 +60,27 @@ static int fetch_cluster_state_for_import(struct invocation *inv, bool dry, Gant
 
 /* ---- one machine ---- */
 
-static int create_imported_domain(struct invocation *inv, const struct import_options *w, struct import_machine *m)
+/* A machine without disks to copy needs no task. */
+static int create_imported_domain(struct invocation *inv, const struct import_options *w, struct import_machine *m,
+				  const Gantry__ImportPlan *plan)
 {
-	struct domain_file_way way = {.start = invocation_option(inv, "start") != NULL};
-	int rc = 0;
+	_cleanup_free_ char *done = w->start ? NULL : str_printf("%s is defined", m->spec->name);
+	Gantry__CmdDomainCreate body = import_machine_command(m, w->start);
 
-	if (m->n_disks == 0)
-		rc = domain_file_check_paths_exist(inv, m->spec, &way);
-	if (rc == 0)
-		rc = import_machine_create_volumes(inv, w->pool, m);
-	if (rc != 0)
-		return rc;
-	rc = domain_file_define_in_cluster(inv, m->spec, &way);
-	/* A domain that is created but does not start is kept, with its disks. */
-	if (rc < 0 && !way.start)
-		import_machine_delete_volumes(inv, w->pool, m);
-	return rc;
+	if (m->n_disks == 0 || inv->no_wait)
+		progress_print_import_warnings(plan);
+	if (m->n_disks > 0)
+		return import_run_files(inv, w->request, done);
+	int rc = domain_file_check_paths_exist(inv, m->spec, &(struct domain_file_way){.start = w->start});
+	return rc ?: task_run(inv, &body.base, done);
+}
+
+static void print_checksum_progress(void *data, const char *name)
+{
+	const struct invocation *inv = data;
+
+	if (inv->progress == PROGRESS_TEXT || inv->progress == PROGRESS_ALL)
+		fprintf(stderr, "checking %s\n", name);
 }
 
 /* *ret_name: the machine's name, if known; owner: caller. *ret_here: it was imported before */
@@ -79,24 +88,30 @@ static int import_vm_from_file(struct invocation *inv, const char *path, struct 
 			       bool *ret_here)
 {
 	bool dry = invocation_option(inv, "dry-run") != NULL;
-	struct import_machine m;
-	int rc = import_machine_read(inv, path, w, &m);
+	Gantry__ImportPlan *plan = PB_NEW(Gantry__ImportPlan, gantry__import_plan__init);
+	struct import_machine m = {.package.fd = -1};
+	int rc = import_begin_files(inv, path) ?: import_machine_read(inv, path, w, &m);
 
 	*ret_name = m.spec ? str_dup(m.spec->name) : NULL;
 	*ret_here = rc == 0 && w->model && import_machine_exists(w, &m);
 	if (rc == 0 && !*ret_here)
-		rc = import_machine_check_conflicts(inv, w, &m);
+		rc = import_machine_check(inv, w, &m);
+	if (rc == 0 && dry)
+		rc = import_machine_verify(&m, print_checksum_progress, inv, &inv->err);
+	import_machine_describe(&m, plan);
 	if (dry && (m.spec || w->many))
-		import_view_print_plan(inv, w->pool, &m,
+		import_view_print_plan(inv, path, w->pool, plan,
 				       !w->many	   ? NULL
 				       : *ret_here ? "it already exists"
 				       : rc < 0	   ? inv->err.text
 						   : NULL);
 	else if (rc == 0 && !*ret_here)
-		rc = create_imported_domain(inv, w, &m);
+		rc = create_imported_domain(inv, w, &m, plan);
 	for (size_t i = 0; rc == 0 && i < m.spec->n_nics; i++)
 		pb_string_append(&w->macs, &w->n_macs, m.spec->nics[i]->mac);
+	gantry__import_plan__free_unpacked(plan, NULL);
 	import_machine_clear(&m);
+	import_files_clear();
 	return rc;
 }
 
@@ -145,10 +160,11 @@ static int import_each_vm_file(struct invocation *inv, struct dirent *const *ent
 		if (rc == 0)
 			pb_string_append(&w->taken, &w->n_taken, name);
 		char *const cells[] = {str_dup(name ? name : "-"), str_dup(path),
-				       str_dup(rc < 0	? inv->err.text
-					       : rc > 0 ? "interrupted"
-					       : here	? "already exists"
-							: "imported")};
+				       str_dup(rc < 0	      ? inv->err.text
+					       : rc > 0	      ? "interrupted"
+					       : here	      ? "already exists"
+					       : inv->no_wait ? "begun"
+							      : "imported")};
 		json_t *row = json_pack("{s:s?, s:s, s:s, s:b}", "name", name, "file", path, "result", cells[2], "ok",
 					rc == 0);
 		output_table_add_row(t, cells, row);
@@ -187,7 +203,7 @@ static int import_vms_from_directory(struct invocation *inv, struct import_optio
 
 static int import_vms_from_local_path(struct invocation *inv, struct import_options *w)
 {
-	const char *misplaced = esxi_find_esxi_only_option(inv);
+	const char *misplaced = import_find_esxi_option(inv);
 	Gantry__CtlModel *model = NULL;
 	struct stat st;
 
@@ -206,11 +222,13 @@ static int import_vms_from_local_path(struct invocation *inv, struct import_opti
 int cmd_import(struct invocation *inv)
 {
 	const char *settings[SETTINGS_MAX];
-	struct import_options options = {0};
-	int rc = parse_import_options(inv, settings, &options);
+	Gantry__CmdImportStart request = GANTRY__CMD_IMPORT_START__INIT;
+	int rc = parse_import_options(inv, settings, &request);
+	struct import_options options = import_options_of_request(&request);
 
 	if (rc == 0)
-		rc = esxi_is_url(inv->args[0]) ? esxi_import(inv, &options) : import_vms_from_local_path(inv, &options);
+		rc = import_is_esxi_url(inv->args[0]) ? import_run_esxi(inv, &request)
+						      : import_vms_from_local_path(inv, &options);
 	pb_set_string_array(&options.networks, &options.n_networks, NULL, 0);
 	pb_set_string_array(&options.taken, &options.n_taken, NULL, 0);
 	pb_set_string_array(&options.disks, &options.n_disks, NULL, 0);

@@ -4,14 +4,12 @@
 
 #include "clusterctl/cmd.h"
 #include "clusterctl/import/domain_file.h"
-#include "clusterctl/import/import_machine.h"
+#include "clusterctl/import/import_client.h"
+#include "clusterctl/import/import_files.h"
 #include "clusterctl/task_wait.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
-#include "lib/base/cleanup_fd.h"
 #include "lib/pb/pb.h"
-#include "lib/spec/domain_finish.h"
-#include "lib/spec/xlcfg.h"
 
 /* ---- create ---- */
 
@@ -22,100 +20,26 @@ static int propose_template_create(struct invocation *inv, Gantry__CmdTemplateCr
 	return task_run(inv, &body->base, done);
 }
 
-static int import_template_image(struct invocation *inv, const char *pool, const char *name, const char *file)
+/* The file is read here first, to find errors before an upload, and the files that it refers to. */
+static int create_template_from_file(struct invocation *inv, const char *file)
 {
-	Gantry__Volume volume = GANTRY__VOLUME__INIT;
-	_cleanup_close_ int fd = -1;
-	bool quiet = inv->quiet;
-	int rc = cmd_open_disk_image_file(inv, file, &fd);
-
-	volume.pool = (char *)pool;
-	volume.name = (char *)name;
-	volume.format = GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
-	inv->quiet = true;
-	if (rc == 0)
-		rc = cmd_volume_from_file(inv, &volume, fd, invocation_option(inv, "format"));
-	inv->quiet = quiet;
-	return rc;
-}
-
-/* An image does not describe its machine, so it gets a standard one with the user's settings. */
-static int default_spec_for_disk_image(struct invocation *inv, const char *name, const char *place,
-				       Gantry__DomainSpec **ret)
-{
-	_cleanup_free_ char *text = str_printf("name = \"%s\"\ntype = \"hvm\"\nmemory = 1024\nvcpus = 1\nvif = [ '' ]\n"
-					       "disk = [ '%s,qcow2,xvda,rw' ]\n",
-					       name, place);
-	struct xlcfg_warnings warnings = {0};
-	int rc = xlcfg_parse(name, text, strlen(text), inv->args + 1, inv->n_args - 1, ret, &warnings, &inv->err);
-
-	xlcfg_warnings_free(&warnings);
-	if (rc == 0 && (rc = domain_complete_and_check_spec(*ret, NULL, &inv->err)) < 0)
-		gantry__domain_spec__free_unpacked(*ret, NULL);
-	return rc;
-}
-
-static int check_template_name_unused(struct invocation *inv, const char *name)
-{
-	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_domain_state(inv, name, &m);
-
-	if (rc == 0 && view_find_domain(m, name))
-		rc = err_set_status(&inv->err, EEXIST, STATUS(EXISTS), "'%.60s' already exists: use another name",
-				    name);
-	if (m)
-		gantry__ctl_model__free_unpacked(m, NULL);
-	return rc;
-}
-
-static int create_template_from_image(struct invocation *inv, const char *file)
-{
-	Gantry__CmdTemplateCreate body = GANTRY__CMD_TEMPLATE_CREATE__INIT;
-	const char *pool = invocation_option(inv, "pool"), *name = inv->args[0];
-	int rc;
-
-	if (!pool)
-		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
-				      "--pool is missing: it selects the pool that %s is imported into", file);
-	_cleanup_free_ char *place = str_printf("%s/%s", pool, name);
-	rc = default_spec_for_disk_image(inv, name, place, &body.spec);
-	if (rc < 0)
-		return rc;
-	rc = check_template_name_unused(inv, name);
-	if (rc == 0)
-		rc = import_template_image(inv, pool, name, file);
-	body.name = (char *)name;
-	if (rc == 0 && (rc = propose_template_create(inv, &body)) < 0)
-		cmd_delete_leftover_volume(inv, pool, name);
-	gantry__domain_spec__free_unpacked(body.spec, NULL);
-	return rc;
-}
-
-/* An OVA or OVF says itself what machine it is. */
-static int create_template_from_ova(struct invocation *inv, const char *file)
-{
-	Gantry__CmdTemplateCreate body = GANTRY__CMD_TEMPLATE_CREATE__INIT;
-	struct import_options options = {.name = inv->args[0],
-					 .pool = invocation_option(inv, "pool"),
-					 .settings = inv->args + 1,
-					 .n_settings = inv->n_args - 1};
+	Gantry__CmdImportStart request = GANTRY__CMD_IMPORT_START__INIT;
+	struct import_machine m = {.package.fd = -1};
 	Gantry__CtlModel *model = NULL;
-	struct import_machine m = {0};
 	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL), &model);
 
-	if (rc < 0)
-		return rc;
+	request.target = GANTRY__IMPORT_TARGET__IMPORT_TARGET_TEMPLATE;
+	request.name = (char *)inv->args[0];
+	request.pool = (char *)(invocation_option(inv, "pool") ?: "");
+	request.format = (char *)(invocation_option(inv, "format") ?: "");
+	request.settings = (char **)inv->args + 1;
+	request.n_settings = inv->n_args - 1;
+	struct import_options options = import_options_of_request(&request);
 	options.model = model;
-	rc = import_machine_read(inv, file, &options, &m);
-	if (rc == 0)
-		rc = import_machine_check_conflicts(inv, &options, &m);
-	if (rc == 0)
-		rc = import_machine_create_volumes(inv, options.pool, &m);
-	body.name = (char *)inv->args[0];
-	body.spec = m.spec;
-	if (rc == 0 && (rc = propose_template_create(inv, &body)) < 0)
-		import_machine_delete_volumes(inv, options.pool, &m);
+	rc = rc ?: import_begin_files(inv, file) ?: import_machine_read(inv, file, &options, &m);
+	rc = rc ?: import_machine_check(inv, &options, &m) ?: import_run_files(inv, &request, NULL);
 	import_machine_clear(&m);
+	import_files_clear();
 	gantry__ctl_model__free_unpacked(model, NULL);
 	return rc;
 }
@@ -128,13 +52,9 @@ int cmd_template_create(struct invocation *inv)
 	if (!from)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "the source is missing: use --from DOMAIN, or --from FILE --pool POOL");
-	if (invocation_option(inv, "format") && (!cmd_argument_is_file(from) || import_is_ovf_or_xva_package(from)))
-		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
-				      "--format is only for images, but %.60s is not one", from);
 	if (cmd_argument_is_file(from))
-		return import_is_ovf_or_xva_package(from) ? create_template_from_ova(inv, from)
-							  : create_template_from_image(inv, from);
-	if (inv->n_args > 1 || invocation_option(inv, "pool"))
+		return create_template_from_file(inv, from);
+	if (inv->n_args > 1 || invocation_option(inv, "pool") || invocation_option(inv, "format"))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "'%.60s' is not a file on this host; --pool and --format do not apply to a "
 				      "domain, which stays in its pool",

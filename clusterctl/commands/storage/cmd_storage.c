@@ -121,21 +121,6 @@ int cmd_vol_adopt(struct invocation *inv)
 	return task_run(inv, &body.base, done);
 }
 
-void cmd_delete_leftover_volume(struct invocation *inv, const char *pool, const char *name)
-{
-	Gantry__CmdVolumeDelete body = GANTRY__CMD_VOLUME_DELETE__INIT;
-	Gantry__CommandResult *result = NULL;
-	struct err err = {0};
-
-	body.pool = (char *)pool;
-	body.name = (char *)name;
-	if (ctl_propose_command(inv->client, &body.base, &result, &err) < 0)
-		fprintf(stderr, "clusterctl: volume %s/%s still exists; delete it with 'clusterctl vol delete'\n", pool,
-			name);
-	else
-		gantry__command_result__free_unpacked(result, NULL);
-}
-
 int cmd_vol_delete(struct invocation *inv)
 {
 	Gantry__CmdVolumeDelete body = GANTRY__CMD_VOLUME_DELETE__INIT;

@@ -74,7 +74,7 @@ static int plan_esxi_import(struct esxi_job *job)
 	struct import_machine *m = &job->plan;
 
 	import_machine_clear(m);
-	m->file = str_dup(job->inv->args[0]);
+	m->file = str_dup(job->request->url);
 	m->spec = pb_clone(job->source.spec);
 	display->vnc = display->vnc_unused = true;
 	PB_APPEND(m->spec, displays, display);
@@ -91,7 +91,7 @@ static int plan_esxi_import(struct esxi_job *job)
 	options.name = name;
 	options.model = job->model;
 	options.keep_macs = true;
-	int rc = import_machine_plan(job->inv, &options, m);
+	int rc = import_machine_plan(&job->task->session, &options, m);
 	for (size_t i = 0; i < m->n_disks; i++)
 		m->disks[i].size_bytes = job->source.disks[i].size_bytes;
 	m->spec->isolated |= job->trial;
@@ -136,11 +136,10 @@ static int record_esxi_disk_error(struct esxi_job *job, size_t i, int rc)
 		remedy = "try again when no other machine or backup uses the file";
 	else if (rc == -EACCES)
 		remedy = "give the user the privileges to browse the datastore and for low level file operations";
-	else if (rc == -EIO && invocation_option(job->inv, "vddk"))
+	else if (rc == -EIO && *job->request->vddk)
 		remedy = "install nbdkit's vddk plugin, and check the directory of --vddk and the way to port 902";
-	find(job, ERROR, rc == -EBUSY ? "locked" : "disk", job->source.disks[i].label, remedy, "%s",
-	     job->inv->err.text);
-	job->inv->err = (struct err){0};
+	find(job, ERROR, rc == -EBUSY ? "locked" : "disk", job->source.disks[i].label, remedy, "%s", job->err->text);
+	*job->err = (struct err){0};
 	return 0;
 }
 
@@ -191,7 +190,7 @@ static void require_program_installed(struct esxi_job *job, const char *program,
 
 static void check_windows_virtio_drivers(struct esxi_job *job)
 {
-	const char *drivers = invocation_option(job->inv, "virtio-win") ?: ESXI_VIRTIO_WIN,
+	const char *drivers = *job->request->virtio_win ? job->request->virtio_win : ESXI_VIRTIO_WIN,
 		   *tools = getenv("VIRT_TOOLS_DATA_DIR") ?: VIRT_TOOLS;
 	_cleanup_free_ char *one = str_printf("%s/rhsrvany.exe", tools), *other = str_printf("%s/pvvxsvc.exe", tools);
 	struct stat st;
@@ -232,7 +231,16 @@ static void check_guest_conversion_tools(struct esxi_job *job)
 
 /* ---- the cluster ---- */
 
-const Gantry__Volume *esxi__find_volume(const struct esxi_job *job, size_t i)
+size_t esxi__count_errors(const struct esxi_job *job)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < job->findings.n; i++)
+		n += job->findings.list[i].severity == ERROR;
+	return n;
+}
+
+static const Gantry__Volume *find_volume_of_disk(const struct esxi_job *job, size_t i)
 {
 	const Gantry__ClusterModel *model = job->model->model;
 
@@ -246,7 +254,8 @@ const Gantry__Volume *esxi__find_volume(const struct esxi_job *job, size_t i)
 static void check_import_name_conflicts(struct esxi_job *job)
 {
 	_cleanup_free_ struct import_disk *disks = mem_alloc((job->plan.n_disks + 1) * sizeof(*disks));
-	struct import_options options = {.pool = job->options.pool, .model = job->model};
+	struct import_options options = {
+		.pool = job->options.pool, .model = job->model, .start = job->options.start || job->trial};
 	struct import_machine others = job->plan;
 
 	others.disks = disks;
@@ -254,16 +263,23 @@ static void check_import_name_conflicts(struct esxi_job *job)
 	for (size_t i = 0; i < job->plan.n_disks; i++) {
 		const char *volume = job->plan.disks[i].volume;
 		_cleanup_free_ char *file = str_printf("%s/%s.qcow2", job->pool_directory ?: "", volume);
-		if (i < job->n_copies && job->copies[i].volume)
+		const Gantry__Volume *made = find_volume_of_disk(job, i);
+		bool linked = i < job->n_copies && job->copies[i].volume;
+
+		if (made && made->import_task == job->task->input->task_id)
 			continue;
 		disks[others.n_disks++] = job->plan.disks[i];
-		if (job->pool_directory && !esxi__find_volume(job, i) && access(file, F_OK) == 0)
+		if (job->pool_directory && !made && !linked && access(file, F_OK) == 0)
 			find(job, ERROR, "name", file, "delete it, or choose another name with --name",
 			     "the file is in the pool already");
 	}
-	if (import_machine_check_conflicts(job->inv, &options, &others) < 0)
-		find(job, ERROR, "name", job->source.summary.name, "", "%s", job->inv->err.text);
-	job->inv->err = (struct err){0};
+	if (import_machine_check_conflicts(&job->task->session, &options, &others) < 0)
+		find(job, ERROR, "name", job->source.summary.name, "", "%s", job->err->text);
+	/* Not again during the downtime, and not for what has been found already. */
+	if (!job->begun && !job->copy_only && esxi__count_errors(job) == 0 &&
+	    import_machine_check(&job->task->session, &options, &job->plan) < 0)
+		find(job, ERROR, "cluster", job->source.summary.name, "", "%s", job->err->text);
+	*job->err = (struct err){0};
 }
 
 static void require_free_space(struct esxi_job *job, const char *place, uint64_t needed, uint64_t free_bytes,
@@ -272,7 +288,7 @@ static void require_free_space(struct esxi_job *job, const char *place, uint64_t
 	_cleanup_free_ char *want = units_format_bytes(needed), *have = units_format_bytes(free_bytes);
 
 	if (needed > free_bytes)
-		find(job, invocation_option(job->inv, "force") ? WARNING : ERROR, "capacity", place, remedy,
+		find(job, job->request->force ? WARNING : ERROR, "capacity", place, remedy,
 		     "the import may need %s there, but %s are free", want, have);
 }
 
@@ -330,9 +346,11 @@ static int read_esxi_vm_and_cluster(struct esxi_job *job)
 {
 	struct vsphere_machine now;
 	Gantry__CtlModel *model;
-	int rc = esxi_get_vm_properties(job->esxi, job->id, &now, &job->inv->err);
+	int rc = esxi_get_vm_properties(job->esxi, job->id, &now, job->err);
 
-	rc = rc ?: cmd_fetch_objects(job->inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(HOST), &model);
+	rc = rc
+		     ?: cmd_fetch_objects(&job->task->session,
+					  NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(HOST), &model);
 	if (rc != 0) {
 		vsphere_vm_config_clear(&now);
 		return rc;

@@ -57,7 +57,7 @@ static int make_sandbox_directory(struct esxi_job *job, const char *name, bool e
 static int write_conversion_work_file(struct esxi_job *job, const char *name, struct buf *text)
 {
 	_cleanup_free_ char *path = esxi__path_in_work_dir(job, "guest/%s", name);
-	int rc = atomic_file_write(path, text->data, text->len, 0644, &job->inv->err);
+	int rc = atomic_file_write(path, text->data, text->len, 0644, job->err);
 
 	buf_free(text);
 	return rc == 0 && chmod(path, 0644) < 0 ? esxi__fail_with_errno(job, "write", path) : rc;
@@ -71,7 +71,7 @@ int esxi__inspect_guest_os(struct esxi_job *job)
 
 	if (rc < 0)
 		return rc;
-	esxi__print_status(job, "looking for the operating system in the copy");
+	import_job_step(job->task, "looking for the operating system in the copy");
 	add(&w, "guestfish");
 	add(&w, "--ro");
 	add(&w, "--format=qcow2");
@@ -84,7 +84,7 @@ int esxi__inspect_guest_os(struct esxi_job *job)
 		add(&w, "--inspector");
 	add(&w, whole ? "mounts" : "run");
 	rc = run_guest_conversion_tool(job, &w, NULL);
-	return rc == -EIO ? err_prefix(&job->inv->err, rc, "the guest cannot be converted (see --no-convert)") : rc;
+	return rc == -EIO ? err_prefix(job->err, rc, "the guest cannot be converted (see --no-convert)") : rc;
 }
 
 /* udev names a NIC after its PCI slot, which is another one here. The rules run after udev has chosen, and replace
@@ -152,9 +152,9 @@ static int install_guest_drivers(struct esxi_job *job, bool windows)
 			add(&w, "--mac=%s:ip:%s", mac, json_string_value(address));
 	rc = run_guest_conversion_tool(job, &w, &output);
 	for (const char *p = buf_str(&output); (p = strstr(p, V2V_WARNING)); p++)
-		fprintf(stderr, "%.*s\n", (int)strcspn(p, "\n"), p);
+		import_job_step(job->task, "%.*s", (int)strcspn(p, "\n"), p);
 	if (rc == 0 && !strstr(buf_str(&output), V2V_SUCCESS))
-		rc = err_set_status(&job->inv->err, ENOTSUP, STATUS(FAILED),
+		rc = err_set_status(job->err, ENOTSUP, STATUS(FAILED),
 				    "virt-v2v has found no virtio drivers for this guest: %s, or use --no-convert",
 				    windows ? "name a suitable release with --virtio-win" : "install a newer kernel");
 	buf_free(&output);
@@ -173,7 +173,7 @@ static int convert_guest_into_overlays(struct esxi_job *job)
 	}
 	if (rc < 0 || !job->convert)
 		return rc;
-	esxi__print_status(job, "installing the virtio drivers");
+	import_job_step(job->task, "installing the virtio drivers");
 	/* The rules come first, so that virt-v2v gives them their SELinux label. */
 	if (!windows && job->source.spec->n_nics > 0)
 		rc = keep_guest_nic_names(job);
@@ -189,7 +189,7 @@ int esxi__open_conversion_output(struct esxi_job *job, const char *name, int *re
 	if (fd < 0 || fstat(fd, &st) < 0)
 		return esxi__fail_with_errno(job, "open", path);
 	if (!S_ISREG(st.st_mode))
-		return err_set_status(&job->inv->err, EINVAL, STATUS(BAD_DATA), "%s is no file", path);
+		return err_set_status(job->err, EINVAL, STATUS(BAD_DATA), "%s is no file", path);
 	if (fsync(fd) < 0)
 		return esxi__fail_with_errno(job, "write", path);
 	*ret = TAKE_FD(fd);
@@ -238,7 +238,7 @@ int esxi__convert_guest_for_trial(struct esxi_job *job)
 
 	for (size_t i = 0; rc == 0 && i < job->n_copies; i++) {
 		_cleanup_free_ char *overlay = str_printf(OVERLAY, i), *trial = str_printf(ESXI_TRIAL, i);
-		esxi__print_status(job, "copying %s for the trial", job->source.disks[i].label);
+		import_job_step(job->task, "copying %s for the trial", job->source.disks[i].label);
 		rc = esxi__run_sandboxed(
 			job, (const char *[]){"qemu-img", "convert", "-fqcow2", "-Oqcow2", overlay, trial, NULL}, NULL);
 	}

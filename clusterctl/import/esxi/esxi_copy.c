@@ -8,11 +8,10 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <libnbd.h>
 
 #include "lib/cluster/units.h"
-#include "clusterctl/ctl_client.h"
 #include "clusterctl/import/esxi/esxi_internal.h"
-#include "clusterctl/import/esxi/esxi_libs.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/clock.h"
@@ -23,7 +22,7 @@
 #define CLUSTER_BYTES (64u << 10)
 #define DESCRIPTOR_BYTES (64u << 10)
 #define SAVE_MS 10000	  /* the work that a crash can lose */
-#define PROGRESS_LINES 10 /* lines of progress for a layer, without a terminal */
+#define PROGRESS_LINES 10 /* steps of the task for a layer */
 
 struct transfer {
 	struct esxi_job *job;
@@ -41,7 +40,7 @@ struct transfer {
 /* Returns the directory that --datastore gives for this datastore, or NULL. Owner: caller. */
 static char *datastore_mount_path(const struct esxi_job *job, const char *datastore)
 {
-	_cleanup_free_ char *list = str_dup(invocation_option(job->inv, "datastore") ?: "");
+	_cleanup_free_ char *list = str_dup(job->request->datastores);
 	size_t len = strlen(datastore);
 
 	for (char *rest = list, *item; (item = strsep(&rest, ","));)
@@ -67,7 +66,7 @@ static int read_mounted_datastore_file(struct esxi_job *job, const char *directo
 	if (n < 0)
 		return esxi__fail_with_errno(job, "read", path);
 	if (n == 0)
-		return err_set_status(&job->inv->err, EINVAL, STATUS(BAD_DATA), "%s is too short, or no file", path);
+		return err_set_status(job->err, EINVAL, STATUS(BAD_DATA), "%s is too short, or no file", path);
 	out->len = (size_t)n;
 	*ret_size = (uint64_t)st.st_size;
 	return 0;
@@ -79,13 +78,13 @@ static int read_datastore_file(struct esxi_job *job, const char *path, uint64_t 
 {
 	_cleanup_free_ char *datastore = NULL, *directory = NULL;
 	const char *file;
-	int rc = esxi_datastore_path_split(path, &datastore, &file, &job->inv->err);
+	int rc = esxi_datastore_path_split(path, &datastore, &file, job->err);
 
 	if (rc < 0)
 		return rc;
 	directory = datastore_mount_path(job, datastore);
 	return directory ? read_mounted_datastore_file(job, directory, file, offset, len, out, ret_size)
-			 : esxi_read_datastore_file(job->esxi, path, offset, len, out, ret_size, &job->inv->err);
+			 : esxi_read_datastore_file(job->esxi, path, offset, len, out, ret_size, job->err);
 }
 
 static char *vmdk_extent_path(const struct esxi_job *job, size_t disk, size_t layer)
@@ -102,7 +101,7 @@ static int read_vmdk_descriptor(struct esxi_job *job, const char *path, struct v
 {
 	_cleanup_free_ char *datastore = NULL, *directory = NULL;
 	struct buf text = {0}, mounted = {0};
-	struct err *err = &job->inv->err;
+	struct err *err = job->err;
 	const char *file;
 	uint64_t size;
 	int rc = esxi_datastore_path_split(path, &datastore, &file, err);
@@ -133,7 +132,7 @@ int esxi__read_vmdk_chain(struct esxi_job *job, size_t i)
 			return rc;
 		if (list[k].size_bytes != disk->size_bytes || (list[k].kind == VMDK_FLAT) != (k == 0) ||
 		    list[k].parent_cid != (k == 0 ? VMDK_NO_PARENT : list[k - 1].cid))
-			return err_set_status(&job->inv->err, EINVAL, STATUS(BAD_DATA),
+			return err_set_status(job->err, EINVAL, STATUS(BAD_DATA),
 					      "%.200s does not fit the disk's size or its other files",
 					      disk->layers[k]);
 	}
@@ -145,7 +144,7 @@ int esxi__read_vmdk_chain(struct esxi_job *job, size_t i)
 
 static bool uses_vddk(const struct esxi_job *job)
 {
-	return invocation_option(job->inv, "vddk") && job->source.summary.power != VSPHERE_OFF;
+	return *job->request->vddk && job->source.summary.power != VSPHERE_OFF;
 }
 
 /* Returns how many layers the copy has after its next step. VDDK shows all layers of a snapshot as one disk, so it is
@@ -210,7 +209,8 @@ void esxi__reset_stale_disk_copies(struct esxi_job *job)
 	if (all)
 		esxi__reset_import_state(job, job->source.n_disks);
 	if (had)
-		esxi__print_status(job, "%s has changed on ESXi since it was copied: its copy begins again", job->name);
+		import_job_step(job->task, "%s has changed on ESXi since it was copied: its copy begins again",
+				job->name);
 	json_array_clear(job->snapshots);
 	for (size_t i = 0; i < job->source.n_snapshots; i++)
 		json_array_append_new(job->snapshots, json_string(job->source.snapshots[i]));
@@ -228,11 +228,11 @@ bool esxi__are_disk_copies_complete(const struct esxi_job *job)
 
 static int fail_with_nbd_error(struct esxi_job *job, const char *what)
 {
-	_cleanup_free_ char *why = str_dup(libnbd.get_error() ?: "no reason");
+	_cleanup_free_ char *why = str_dup(nbd_get_error() ?: "no reason");
 
-	/* Ctrl-C ends the server as well. */
-	return esxi__sleep(job, 0, &job->inv->err)
-		       ?: err_set_status(&job->inv->err, EIO, STATUS(FAILED), "cannot %s: %s", what, why);
+	/* it has to end ends the server as well. */
+	return esxi__sleep(job, 0, job->err)
+		       ?: err_set_status(job->err, EIO, STATUS(FAILED), "cannot %s: %s", what, why);
 }
 
 /* Owner of *ret: caller (nbd_close()), also after an error. */
@@ -240,8 +240,8 @@ static int start_nbd_server(struct esxi_job *job, char **argv, struct nbd_handle
 {
 	_cleanup_free_ char *what = str_printf("open the disk with %s", argv[0]);
 
-	*ret = libnbd.create();
-	return *ret && libnbd.connect_systemd_socket_activation(*ret, argv) == 0 ? 0 : fail_with_nbd_error(job, what);
+	*ret = nbd_create();
+	return *ret && nbd_connect_systemd_socket_activation(*ret, argv) == 0 ? 0 : fail_with_nbd_error(job, what);
 }
 
 /* Opens the disk as it was at the current snapshot. */
@@ -249,7 +249,7 @@ static int open_vddk_disk(struct esxi_job *job, size_t i, struct nbd_handle **re
 {
 	const char *password = esxi_password(job->esxi);
 	_cleanup_close_ int secret = memfd_create("password", 0);
-	char *settings[] = {str_printf("libdir=%s", invocation_option(job->inv, "vddk")),
+	char *settings[] = {str_printf("libdir=%s", job->request->vddk),
 			    str_printf("server=%s", job->address.host),
 			    str_printf("port=%s", job->address.port),
 			    str_printf("user=%s", job->address.user),
@@ -265,8 +265,8 @@ static int open_vddk_disk(struct esxi_job *job, size_t i, struct nbd_handle **re
 						     : start_nbd_server(job, argv, ret);
 	for (size_t k = 0; k < ARRAY_SIZE(settings); k++)
 		free(settings[k]);
-	if (rc == 0 && libnbd.get_size(*ret) != (int64_t)job->source.disks[i].size_bytes)
-		return err_set_status(&job->inv->err, EINVAL, STATUS(BAD_DATA), "VDDK shows a disk of another size");
+	if (rc == 0 && nbd_get_size(*ret) != (int64_t)job->source.disks[i].size_bytes)
+		return err_set_status(job->err, EINVAL, STATUS(BAD_DATA), "VDDK shows a disk of another size");
 	return rc;
 }
 
@@ -283,7 +283,7 @@ int esxi__probe_vmdk_layers(struct esxi_job *job, size_t i)
 		_cleanup_free_ char *path = vmdk_extent_path(job, i, k);
 		rc = read_datastore_file(job, path, 0, 1, &data, &size);
 	}
-	libnbd.close(vddk);
+	nbd_close(vddk);
 	buf_free(&data);
 	return rc;
 }
@@ -293,7 +293,7 @@ int esxi__probe_vmdk_layers(struct esxi_job *job, size_t i)
 static int write_to_esxi_disk_copy(void *user, uint64_t offset, const void *data, size_t len)
 {
 	struct transfer *t = user;
-	int rc = data ? libnbd.pwrite(t->target, data, len, offset, 0) : libnbd.zero(t->target, len, offset, 0);
+	int rc = data ? nbd_pwrite(t->target, data, len, offset, 0) : nbd_zero(t->target, len, offset, 0);
 
 	return rc < 0 ? fail_with_nbd_error(t->job, "write to the copy") : esxi__check_interrupt(t->job);
 }
@@ -334,7 +334,7 @@ static int read_vmdk_extent_chunk(struct transfer *t, struct buf *part)
 		t->size = disk_bytes;
 		size_t len = t->size - t->offset < CHUNK_BYTES ? t->size - t->offset : CHUNK_BYTES;
 		part->len = 0;
-		rc = libnbd.pread(t->vddk, buf_reserve(part, len), len, t->offset, 0);
+		rc = nbd_pread(t->vddk, buf_reserve(part, len), len, t->offset, 0);
 		part->len = len;
 		return rc < 0 ? fail_with_nbd_error(t->job, "read with VDDK") : 0;
 	}
@@ -342,7 +342,7 @@ static int read_vmdk_extent_chunk(struct transfer *t, struct buf *part)
 	/* The tables of a delta need far less than its disk. */
 	if (rc == 0 && ((before && t->size != before) ||
 			(t->delta < 0 ? t->size != disk_bytes : t->size > 2 * disk_bytes + (1u << 30))))
-		return err_set_status(&t->job->inv->err, EINVAL, STATUS(BAD_DATA),
+		return err_set_status(t->job->err, EINVAL, STATUS(BAD_DATA),
 				      "%.200s has an unexpected size, %" PRIu64 " bytes", t->path, t->size);
 	return rc;
 }
@@ -351,7 +351,7 @@ static int save_esxi_copy_progress(struct transfer *t)
 {
 	if (t->delta >= 0 && fdatasync(t->delta) < 0)
 		return esxi__fail_with_errno(t->job, "write to", t->job->directory);
-	if (libnbd.flush(t->target, 0) < 0)
+	if (nbd_flush(t->target, 0) < 0)
 		return fail_with_nbd_error(t->job, "write to the copy");
 	t->copy->offset = t->offset;
 	t->saved_ms = clock_monotonic_ms();
@@ -367,11 +367,9 @@ static void show_esxi_copy_progress(struct transfer *t, uint64_t before)
 			    *text = str_printf("%s: %s of %s, %s/s, %s left", t->job->source.disks[t->disk].label, done,
 					       all, speed, left);
 
-	if (t->job->progress.tty)
-		progress_line_overwrite(&t->job->progress, text);
-	else if (t->job->progress.form == PROGRESS_ALL ||
-		 before * PROGRESS_LINES / t->size != t->offset * PROGRESS_LINES / t->size)
-		esxi__print_status(t->job, "%s", text);
+	import_job_progress(t->job->task, "copied", t->offset, t->size);
+	if (before * PROGRESS_LINES / t->size != t->offset * PROGRESS_LINES / t->size)
+		import_job_step(t->job->task, "%s", text);
 }
 
 /* The saved offset stays before the last part, so that a next run has something to ask for and learns the size. */
@@ -395,9 +393,9 @@ static int download_vmdk_extent(struct transfer *t)
 	}
 	buf_free(&part);
 	if (rc < 0) {
-		struct err why = t->job->inv->err;
+		struct err why = *t->job->err;
 		save_esxi_copy_progress(t);
-		t->job->inv->err = why;
+		*t->job->err = why;
 	}
 	return rc;
 }
@@ -407,7 +405,7 @@ static int fetch_and_apply_vmdk_delta(struct transfer *t)
 {
 	_cleanup_free_ char *path = esxi__path_in_work_dir(t->job, "delta%zu", t->disk);
 	_cleanup_close_ int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-	struct err *err = &t->job->inv->err;
+	struct err *err = t->job->err;
 
 	if (fd < 0 || ftruncate(fd, (off_t)t->copy->offset) < 0)
 		return esxi__fail_with_errno(t->job, "create", path);
@@ -431,15 +429,15 @@ static int copy_next_vmdk_layer(struct transfer *t)
 	size_t aim = vmdk_layers_after_next_copy(job, t->disk);
 	_cleanup_free_ char *path = t->path = vmdk_extent_path(job, t->disk, aim - 1);
 
-	esxi__print_status(job, "%s %s%s", t->copy->offset ? "continuing to copy" : "copying", path,
-			   uses_vddk(job) ? " and the layers below it with VDDK" : "");
+	import_job_step(job->task, "%s %s%s", t->copy->offset ? "continuing to copy" : "copying", path,
+			uses_vddk(job) ? " and the layers below it with VDDK" : "");
 	free(t->copy->chain);
 	t->copy->chain = vmdk_layer_chain_id(job, t->disk, aim);
 	int rc = esxi__save_import_state(job);
 	if (rc == 0 && uses_vddk(job))
 		rc = open_vddk_disk(job, t->disk, &t->vddk);
 	rc = rc ?: t->copy->done == 0 ? download_vmdk_extent(t) : fetch_and_apply_vmdk_delta(t);
-	libnbd.close(TAKE_PTR(t->vddk));
+	nbd_close(TAKE_PTR(t->vddk));
 	if (rc < 0)
 		return rc;
 	t->copy->done = aim;
@@ -475,7 +473,7 @@ static int copy_esxi_disk(struct esxi_job *job, size_t i)
 	rc = start_nbd_server(job, (char *[]){"qemu-nbd", "--format=qcow2", "--discard=unmap", path, NULL}, &t.target);
 	while (rc == 0 && vmdk_layers_after_next_copy(job, i) != t.copy->done)
 		rc = copy_next_vmdk_layer(&t);
-	libnbd.close(t.target);
+	nbd_close(t.target);
 	return rc;
 }
 

@@ -5,89 +5,56 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "lib/cluster/units.h"
 #include "clusterctl/ctl_client.h"
+#include "lib/cluster/units.h"
 #include "clusterctl/import/esxi/esxi_internal.h"
-#include "clusterctl/import/esxi/esxi_libs.h"
-#include "clusterctl/import/domain_file.h"
-#include "clusterctl/import/import_view.h"
-#include "clusterctl/task_wait.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/clock.h"
 #include "lib/formats/foreign_text.h"
-#include "lib/view/secret_source.h"
+#include "lib/pb/pb.h"
 
 #define ROUNDS_MAX 4 /* of copying a source that changes meanwhile */
 #define POWER_POLL_MS 1000
 #define REMIND_MS 60000
 
-bool esxi_is_url(const char *text)
-{
-	return strncmp(text, ESXI_SCHEME, strlen(ESXI_SCHEME)) == 0;
-}
-
-const char *esxi_find_esxi_only_option(const struct invocation *inv)
-{
-	static const char *const own[] = {"list",	"warm",	   "copy-only",	 "trial", "no-convert", "password-file",
-					  "thumbprint", "ca-file", "virtio-win", "vddk",  "datastore",	"force"};
-
-	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
-		if (invocation_option(inv, own[i]))
-			return own[i];
-	return NULL;
-}
-
 /* ---- the host ---- */
 
 static int connect_and_log_in_to_esxi(struct esxi_job *job)
 {
-	struct invocation *inv = job->inv;
-	const char *file = invocation_option(inv, "password-file");
-	_cleanup_free_ char *how = file ? str_printf(CLUSTER_FILE_FILE "%s", file) : str_dup(CLUSTER_FILE_PROMPT),
-			    *who = str_printf("%s@%s", job->address.user, job->address.host), *password = NULL;
 	struct esxi_options options = {.address = &job->address,
-				       .thumbprint = invocation_option(inv, "thumbprint"),
-				       .ca_file = invocation_option(inv, "ca-file"),
+				       .thumbprint = *job->request->thumbprint ? job->request->thumbprint : NULL,
+				       .ca = job->request->ca,
 				       .pause = esxi__sleep,
 				       .data = job};
-	int rc = esxi_connect(&options, &job->esxi, &inv->err);
 
-	rc = rc ?: cmd_prompt_or_read_password(NULL, who, how, &password, &inv->err);
-	rc = rc ?: esxi_login(job->esxi, password, &inv->err);
-	if (password)
-		explicit_bzero(password, strlen(password));
-	return rc;
+	return esxi_connect(&options, &job->esxi, job->err) ?: esxi_login(job->esxi, job->request->password, job->err);
 }
 
-static int print_esxi_vms(struct invocation *inv, const struct vsphere_list *list)
+static int report_esxi_vms(struct esxi_job *job, const struct vsphere_list *list)
 {
 	static const char *const states[] = {[VSPHERE_UNKNOWN] = "unknown",
 					     [VSPHERE_OFF] = "off",
 					     [VSPHERE_ON] = "running",
 					     [VSPHERE_SUSPENDED] = "suspended"};
-	static const struct output_column columns[] = {{"Name", false},	    {"ID", true},     {"State", false},
-						       {"vCPUs", true},	    {"Memory", true}, {"Storage", true},
-						       {"Snapshot", false}, {"Guest", false}};
-	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
+	Gantry__ImportPlan *plan = PB_NEW(Gantry__ImportPlan, gantry__import_plan__init);
 
 	for (const struct vsphere_summary *s = list->machines; s < list->machines + list->n; s++) {
-		char *const cells[] = {str_dup(s->name),
-				       str_dup(s->id),
-				       str_dup(states[s->power]),
-				       str_printf("%" PRIu64, s->vcpus),
-				       units_format_bytes(s->memory_bytes),
-				       units_format_bytes(s->storage_bytes),
-				       str_dup(s->has_snapshot ? "yes" : "no"),
-				       str_dup(s->guest)};
-		output_table_add_row(t, cells,
-				     json_pack("{s:s, s:s, s:s, s:I, s:I, s:I, s:b, s:s}", "name", s->name, "id", s->id,
-					       "state", states[s->power], "vcpus", (json_int_t)s->vcpus, "memory_bytes",
-					       (json_int_t)s->memory_bytes, "storage_bytes",
-					       (json_int_t)s->storage_bytes, "snapshot", s->has_snapshot, "guest",
-					       s->guest));
+		Gantry__EsxiMachine *machine = PB_NEW(Gantry__EsxiMachine, gantry__esxi_machine__init);
+
+		pb_set_string(&machine->name, s->name);
+		pb_set_string(&machine->id, s->id);
+		pb_set_string(&machine->state, states[s->power]);
+		pb_set_string(&machine->guest, s->guest);
+		machine->vcpus = s->vcpus;
+		machine->memory_bytes = s->memory_bytes;
+		machine->storage_bytes = s->storage_bytes;
+		machine->snapshot = s->has_snapshot;
+		PB_APPEND(plan, machines, machine);
 	}
-	return output_table_print_and_free(t, &inv->err);
+	int rc = import_job_report_plan(job->task, NULL, plan);
+	gantry__import_plan__free_unpacked(plan, NULL);
+	return rc;
 }
 
 static int choose_esxi_vm(struct esxi_job *job, const struct vsphere_list *list)
@@ -102,37 +69,48 @@ static int choose_esxi_vm(struct esxi_job *job, const struct vsphere_list *list)
 			found++;
 		}
 	if (found > 1)
-		return err_set_status(&job->inv->err, EINVAL, STATUS(USAGE),
+		return err_set_status(job->err, EINVAL, STATUS(USAGE),
 				      "%s has several machines '%.100s': use the ID that --list shows",
 				      job->address.host, wanted);
 	return found == 1 ? 0
-			  : err_set_status(&job->inv->err, ENOENT, STATUS(NO_SUCH),
-					   "%s has no machine '%.100s'; see --list", job->address.host, wanted);
+			  : err_set_status(job->err, ENOENT, STATUS(NO_SUCH), "%s has no machine '%.100s'; see --list",
+					   job->address.host, wanted);
 }
 
 /* ---- checks ---- */
 
-static size_t count_preflight_errors(const struct findings *f)
+static int report_esxi_plan(struct esxi_job *job)
 {
-	size_t n = 0;
+	Gantry__ImportPlan *plan = PB_NEW(Gantry__ImportPlan, gantry__import_plan__init);
 
-	for (size_t i = 0; i < f->n; i++)
-		n += f->list[i].severity == GANTRY__EVENT_SEVERITY__EVENT_ERROR;
-	return n;
+	for (size_t i = 0; i < job->findings.n; i++) {
+		Gantry__ImportFinding *finding = PB_NEW(Gantry__ImportFinding, gantry__import_finding__init);
+		const struct finding *f = &job->findings.list[i];
+
+		finding->severity = f->severity;
+		pb_set_string(&finding->kind, f->kind);
+		pb_set_string(&finding->subject, f->subject);
+		pb_set_string(&finding->text, f->text);
+		pb_set_string(&finding->remedy, f->remedy);
+		PB_APPEND(plan, findings, finding);
+	}
+	int rc = import_job_report_plan(job->task, &job->plan, plan);
+	gantry__import_plan__free_unpacked(plan, NULL);
+	return rc;
 }
 
 static int fail_on_preflight_errors(struct esxi_job *job)
 {
-	size_t n = count_preflight_errors(&job->findings);
+	size_t n = esxi__count_errors(job);
 
 	return n == 0 ? 0
-		      : err_set_status(&job->inv->err, EINVAL, STATUS(CONSTRAINT),
-				       "%s cannot be imported yet: %zu error%s", job->name, n, n == 1 ? "" : "s");
+		      : err_set_status(job->err, EINVAL, STATUS(CONSTRAINT), "%s cannot be imported yet: %zu error%s",
+				       job->name, n, n == 1 ? "" : "s");
 }
 
 static int fail_domain_exists(struct esxi_job *job)
 {
-	return err_set_status(&job->inv->err, EEXIST, STATUS(EXISTS), "domain '%s' already exists, with these disks",
+	return err_set_status(job->err, EEXIST, STATUS(EXISTS), "domain '%s' already exists, with these disks",
 			      job->plan.spec->name);
 }
 
@@ -141,8 +119,8 @@ static int repeat_preflight_checks(struct esxi_job *job)
 {
 	int rc = esxi__run_preflight_checks(job);
 
-	if (rc == 0 && count_preflight_errors(&job->findings) > 0)
-		cmd_write_health_issues(stderr, &job->findings);
+	if (rc == 0 && esxi__count_errors(job) > 0)
+		rc = report_esxi_plan(job);
 	return rc == -EALREADY ? fail_domain_exists(job) : rc ?: fail_on_preflight_errors(job);
 }
 
@@ -156,7 +134,7 @@ static int copy_esxi_disks_until_current(struct esxi_job *job)
 		if (rc != 0 || esxi__are_disk_copies_complete(job))
 			return rc;
 	}
-	return err_set_status(&job->inv->err, EAGAIN, STATUS(RETRY),
+	return err_set_status(job->err, EAGAIN, STATUS(RETRY),
 			      "%s keeps changing on ESXi: pause the backups that take and delete its snapshots",
 			      job->name);
 }
@@ -164,7 +142,7 @@ static int copy_esxi_disks_until_current(struct esxi_job *job)
 static int is_esxi_vm_powered_off(struct esxi_job *job, bool *ret)
 {
 	struct vsphere_machine now;
-	int rc = esxi_get_vm_properties(job->esxi, job->id, &now, &job->inv->err);
+	int rc = esxi_get_vm_properties(job->esxi, job->id, &now, job->err);
 
 	*ret = rc == 0 && now.summary.power == VSPHERE_OFF;
 	vsphere_vm_config_clear(&now);
@@ -175,27 +153,28 @@ static int is_esxi_vm_powered_off(struct esxi_job *job, bool *ret)
 static int shut_down_esxi_vm(struct esxi_job *job)
 {
 	uint64_t began = clock_monotonic_ms(), reminded = began;
-	struct err *err = &job->inv->err;
+	struct err *err = job->err;
 	bool off = false;
 	int rc = esxi__sleep(job, 0, err);
 
 	if (rc < 0)
 		return rc;
-	esxi__print_status(job, "shutting down %s on ESXi", job->name);
+	import_job_step(job->task, "shutting down %s on ESXi", job->name);
 	job->down_ms = began;
 	rc = esxi_shut_down_guest(job->esxi, job->id, err);
 	if (rc == -EREMOTEIO || rc == -EACCES) {
-		fprintf(stderr, "clusterctl: %s\nclusterctl: shut down %s yourself now; the import waits for it\n",
-			err->text, job->name);
+		import_job_step(job->task, "%.300s; shut down %s yourself now; the import waits for it", err->text,
+				job->name);
 		*err = (struct err){0};
 		rc = 0;
 	}
 	while (rc == 0 && (rc = is_esxi_vm_powered_off(job, &off)) == 0 && !off) {
-		if (job->inv->timeout_s > 0 && clock_monotonic_ms() - began > job->inv->timeout_s * 1000ull)
+		if (job->request->shutdown_timeout_s > 0 &&
+		    clock_monotonic_ms() - began > job->request->shutdown_timeout_s * 1000ull)
 			return err_set_status(err, ETIMEDOUT, STATUS(TIMEOUT), "%s has not shut down within %u s",
-					      job->name, job->inv->timeout_s);
+					      job->name, job->request->shutdown_timeout_s);
 		if (clock_monotonic_ms() - reminded > REMIND_MS) {
-			esxi__print_status(job, "%s is still running: look at its console on ESXi", job->name);
+			import_job_step(job->task, "%s is still running: look at its console on ESXi", job->name);
 			reminded = clock_monotonic_ms();
 		}
 		rc = esxi__sleep(job, POWER_POLL_MS, err);
@@ -208,7 +187,7 @@ static int check_esxi_vm_unchanged(struct esxi_job *job)
 {
 	if (job->source.summary.power == VSPHERE_OFF && esxi__are_disk_copies_complete(job))
 		return 0;
-	return err_set_status(&job->inv->err, EBUSY, STATUS(CONSTRAINT),
+	return err_set_status(job->err, EBUSY, STATUS(CONSTRAINT),
 			      "%s was started or changed on ESXi during the import, so it is not created here",
 			      job->name);
 }
@@ -231,51 +210,42 @@ static int adopt_disk_copy_as_volume(struct esxi_job *job, const char *name, int
 		return esxi__fail_with_errno(job, "create", to);
 	body.pool = (char *)job->options.pool;
 	body.name = (char *)name;
-	return task_run(job->inv, &body.base, NULL);
+	int rc = import_job_run(job->task, &body.base);
+	if (rc < 0)
+		unlink(to);
+	return rc;
 }
 
 static int make_esxi_import_volume(struct esxi_job *job, size_t i)
 {
 	_cleanup_free_ char *file = job->trial ? str_printf(ESXI_TRIAL, i) : str_printf(ESXI_COPY, i);
-	const Gantry__Volume *made = esxi__find_volume(job, i);
-	Gantry__Volume volume = GANTRY__VOLUME__INIT;
+	Gantry__Volume volume = import_disk_volume(&job->plan.disks[i], job->options.pool);
 	_cleanup_close_ int fd = -1;
 
-	volume.pool = (char *)job->options.pool;
-	volume.name = job->plan.disks[i].volume;
-	volume.format = GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
-	if (made && job->copies[i].volume && made->state == GANTRY__VOLUME_STATE__VOLUME_STATE_READY)
-		return 0;
-	if (made)
-		return err_set_status(&job->inv->err, EBUSY, STATUS(RETRY), "volume '%s/%s' is not ready yet",
-				      volume.pool, volume.name);
-	esxi__print_status(job, "creating the volume %s/%s", volume.pool, volume.name);
+	import_job_step(job->task, "creating the volume %s/%s", volume.pool, volume.name);
 	job->copies[i].volume = !job->trial;
 	int rc = esxi__save_import_state(job) ?: esxi__open_conversion_output(job, file, &fd);
 	if (rc < 0)
 		return rc;
-	job->inv->quiet = true;
-	rc = job->pool_directory ? adopt_disk_copy_as_volume(job, volume.name, fd)
-				 : cmd_volume_from_file(job->inv, &volume, fd, "qcow2");
-	job->inv->quiet = false;
-	/* Somebody else has taken the name in this very moment. */
-	if (rc < 0 && err_exit_status(&job->inv->err, rc) == STATUS(EXISTS)) {
-		job->copies[i].volume = false;
-		esxi__save_import_state(job);
-	}
-	return rc;
+	return job->pool_directory ? adopt_disk_copy_as_volume(job, volume.name, fd)
+				   : import_job_create_volume(job->task, &volume, fd, "qcow2");
 }
 
 static int make_esxi_import_volumes(struct esxi_job *job)
 {
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && i < job->n_copies; i++) {
+	for (size_t i = 0; rc == 0 && i < job->n_copies; i++)
 		rc = make_esxi_import_volume(job, i);
-		for (size_t k = 0; rc != 0 && job->trial && k < i; k++)
-			cmd_delete_leftover_volume(job->inv, job->options.pool, job->plan.disks[k].volume);
-	}
 	return rc;
+}
+
+static int create_esxi_domain(struct esxi_job *job)
+{
+	Gantry__CmdDomainCreate body = import_machine_command(&job->plan, job->trial || job->options.start);
+
+	body.no_ha |= job->trial;
+	return import_job_run(job->task, &body.base);
 }
 
 /* ---- the ways ---- */
@@ -286,18 +256,15 @@ static int run_esxi_trial_import(struct esxi_job *job)
 	int rc = esxi__convert_guest_for_trial(job) ?: make_esxi_import_volumes(job);
 
 	esxi__remove_directory_tree(scratch);
-	rc = rc
-		     ?: domain_file_define_in_cluster(job->inv, job->plan.spec,
-						      &(struct domain_file_way){.start = true, .no_ha = true});
+	rc = rc ?: create_esxi_domain(job);
 	if (rc == 0)
-		esxi__print_status(job, "its NICs are connected to nothing; see it with 'clusterctl vnc %s'",
-				   job->plan.spec->name);
+		import_job_step(job->task, "its NICs are connected to nothing; see it with 'clusterctl vnc %s'",
+				job->plan.spec->name);
 	return rc;
 }
 
 static int run_esxi_cutover(struct esxi_job *job)
 {
-	struct domain_file_way way = {.start = invocation_option(job->inv, "start") != NULL};
 	int rc = 0;
 
 	if (job->source.summary.power != VSPHERE_OFF && job->convert)
@@ -309,13 +276,13 @@ static int run_esxi_cutover(struct esxi_job *job)
 	rc = rc ?: make_esxi_import_volumes(job);
 	rc = rc ?: repeat_preflight_checks(job);
 	rc = rc ?: check_esxi_vm_unchanged(job);
-	rc = rc ?: domain_file_define_in_cluster(job->inv, job->plan.spec, &way);
+	rc = rc ?: create_esxi_domain(job);
 	if (rc != 0)
 		return rc;
 	_cleanup_free_ char *down = units_format_ms(clock_monotonic_ms() - job->down_ms);
 	if (job->down_ms)
-		esxi__print_status(job, "%s have passed since the shutdown began", down);
-	esxi__print_status(job, "do not start %s on ESXi while it runs here", job->name);
+		import_job_step(job->task, "%s have passed since the shutdown began", down);
+	import_job_step(job->task, "do not start %s on ESXi while it runs here", job->name);
 	return 0;
 }
 
@@ -328,19 +295,25 @@ static void remove_esxi_work_directory(struct esxi_job *job)
 	esxi__remove_directory_tree(job->directory);
 }
 
-static void explain_esxi_import_failure(const struct esxi_job *job)
+/* Hours of copying must not be lost to a failure, least of all during the downtime. */
+static void end_failed_esxi_import(struct esxi_job *job, bool had_copy)
 {
-	fprintf(stderr, "clusterctl: the same command continues the import; to give it up, delete %s%s\n",
-		job->directory, job->stage == ESXI_READY ? " and the new volumes" : "");
+	ctl_client_resume(job->task->session.client);
+	if (job->task->cancelled && !had_copy)
+		remove_esxi_work_directory(job);
+	else
+		import_job_step(job->task, "the same command continues the import; to give it up, delete %s",
+				job->directory);
 	if (job->down_ms)
-		fprintf(stderr,
-			"clusterctl: %s was asked to shut down on ESXi; start it there only if 'clusterctl list' does "
-			"not show it\n",
+		import_job_step(
+			job->task,
+			"%s was asked to shut down on ESXi; start it there only if 'clusterctl list' does not show it",
 			job->name);
 }
 
 static int transfer_esxi_vm(struct esxi_job *job)
 {
+	bool had_copy = job->lock >= 0;
 	int rc = esxi__create_work_dir(job);
 
 	if (rc < 0)
@@ -348,12 +321,11 @@ static int transfer_esxi_vm(struct esxi_job *job)
 	job->begun = true;
 	rc = copy_esxi_disks_until_current(job);
 	if (rc == 0 && job->copy_only)
-		esxi__print_status(job, "the copy of %s is kept in %s", job->name, job->directory);
+		import_job_step(job->task, "the copy of %s is kept in %s", job->name, job->directory);
 	else if (rc == 0)
 		rc = job->trial ? run_esxi_trial_import(job) : run_esxi_cutover(job);
-	progress_line_erase(&job->progress);
 	if (rc != 0)
-		explain_esxi_import_failure(job);
+		end_failed_esxi_import(job, had_copy);
 	else if (!job->trial && !job->copy_only)
 		remove_esxi_work_directory(job);
 	return rc;
@@ -368,19 +340,12 @@ static int run_esxi_import(struct esxi_job *job)
 		remove_esxi_work_directory(job);
 	if (rc != 0)
 		return rc == -EALREADY ? fail_domain_exists(job) : rc;
-	if (job->dry) {
-		import_view_print_plan(job->inv, job->options.pool, &job->plan, NULL);
-		return cmd_print_health_report(job->inv, &job->findings) ?: fail_on_preflight_errors(job);
-	}
-	for (size_t i = 0; i < job->plan.notes.n; i++)
-		fprintf(stderr, "clusterctl: warning: %s\n", job->plan.notes.lines[i]);
-	cmd_write_health_issues(stderr, &job->findings);
-	return fail_on_preflight_errors(job) ?: transfer_esxi_vm(job);
+	rc = report_esxi_plan(job) ?: fail_on_preflight_errors(job);
+	return rc != 0 || job->dry ? rc : transfer_esxi_vm(job);
 }
 
 static int check_esxi_import_arguments(const struct esxi_job *job, bool list)
 {
-	struct invocation *inv = job->inv;
 	const char *wrong = NULL;
 
 	if (list)
@@ -391,40 +356,36 @@ static int check_esxi_import_arguments(const struct esxi_job *job, bool list)
 		wrong = "use --pool to select a pool for the disks";
 	else if (job->warm + job->trial + job->copy_only > 1)
 		wrong = "use only one of --warm, --trial and --copy-only";
-	else if (inv->host || inv->no_wait || job->options.n_disks > 0)
-		wrong = "--host, --no-wait and --disk are not possible with ESXi";
-	if (wrong)
-		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "%s", wrong);
-	if (!list && geteuid() != 0)
-		return err_set_status(&inv->err, EPERM, STATUS(PERMISSION), "an import from ESXi has to run as root");
-	return 0;
+	else if (job->options.n_disks > 0 || job->task->request->target != GANTRY__IMPORT_TARGET__IMPORT_TARGET_DOMAIN)
+		wrong = "a machine of ESXi becomes a domain, and --disk is not possible";
+	return wrong ? err_set_status(job->err, EINVAL, STATUS(USAGE), "%s", wrong) : 0;
 }
 
-int esxi_import(struct invocation *inv, const struct import_options *options)
+int esxi_import(struct import_job *task)
 {
-	bool list = invocation_option(inv, "list") != NULL;
+	const Gantry__ImportEsxi *request = task->request->esxi;
+	bool list = request->list;
 	struct vsphere_list machines = {0};
-	struct esxi_job job = {.inv = inv,
-			       .options = *options,
-			       .dry = invocation_option(inv, "dry-run") != NULL,
-			       .warm = invocation_option(inv, "warm") != NULL,
-			       .trial = invocation_option(inv, "trial") != NULL,
-			       .copy_only = invocation_option(inv, "copy-only") != NULL,
-			       .convert = !invocation_option(inv, "no-convert"),
+	struct esxi_job job = {.task = task,
+			       .request = request,
+			       .err = task->err,
+			       .options = task->options,
+			       .dry = task->request->plan_only,
+			       .warm = request->warm,
+			       .trial = request->trial,
+			       .copy_only = request->copy_only,
+			       .convert = !request->no_convert,
 			       .plan.package.fd = -1,
 			       .lock = -1,
 			       .snapshots = json_array(),
 			       .addresses = json_object()};
-	int rc = esxi_address_parse(inv->args[0], &job.address, &inv->err);
+	int rc = esxi_address_parse(request->url, &job.address, job.err);
 
-	progress_line_begin(&job.progress, inv);
 	rc = rc ?: check_esxi_import_arguments(&job, list);
-	rc = rc ?: esxi_libs_load(&inv->err);
 	rc = rc ?: connect_and_log_in_to_esxi(&job);
-	rc = rc ?: esxi_list_vms(job.esxi, &machines, &inv->err);
+	rc = rc ?: esxi_list_vms(job.esxi, &machines, job.err);
 	if (rc == 0)
-		rc = list ? print_esxi_vms(inv, &machines) : choose_esxi_vm(&job, &machines) ?: run_esxi_import(&job);
-	progress_line_end(&job.progress);
+		rc = list ? report_esxi_vms(&job, &machines) : choose_esxi_vm(&job, &machines) ?: run_esxi_import(&job);
 	esxi_close(job.esxi);
 	vsphere_vm_list_clear(&machines);
 	vsphere_vm_config_clear(&job.source);

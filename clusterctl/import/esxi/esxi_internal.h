@@ -1,4 +1,4 @@
-/* What the steps of an import from ESXi share. All of them put their errors into job->inv->err. */
+/* What the steps of an import from ESXi share. All of them put their errors into job->err-> */
 #pragma once
 
 #include <jansson.h>
@@ -8,7 +8,6 @@
 #include "clusterctl/import/esxi/esxi_import.h"
 #include "clusterctl/import/esxi/esxi_session.h"
 #include "clusterctl/import/esxi/vmdk_layer.h"
-#include "clusterctl/progress_line.h"
 #include "lib/base/hostconf.h"
 #include "lib/base/limits.h"
 
@@ -25,7 +24,7 @@ struct esxi_copy {
 	char *chain;	 /* a line for each layer that it has, or is getting: path, content ID and size */
 	size_t done;	 /* number of complete layers */
 	uint64_t offset; /* bytes that have arrived for the others in the chain */
-	bool volume;	 /* the volume of its name is this import's */
+	bool volume;	 /* the pool's file of its name is this import's */
 };
 
 enum esxi_stage {
@@ -41,13 +40,14 @@ struct esxi_layers {
 };
 
 struct esxi_job {
-	struct invocation *inv;
+	struct import_job *task;
+	const Gantry__ImportEsxi *request;
+	struct err *err;
 	struct import_options options;
 	struct esxi_address address;
 	struct esxi *esxi;
 	char *id, *name; /* on ESXi; of the domain, even if this is a trial */
 	bool dry, warm, trial, copy_only, convert;
-	struct progress_line progress;
 	bool begun; /* the first check has passed */
 	uint64_t polled_ms,
 		down_ms; /* of clock_monotonic_ms(); down_ms: when the shutdown was asked for; 0: it was not */
@@ -72,13 +72,11 @@ struct esxi_job {
 	bool converted;
 };
 
-/* ---- esxi_job.c: the user, the work directory and its state ---- */
+/* ---- esxi_job.c: the work directory and its state ---- */
 
-/* Prints a step. */
-void esxi__print_status(struct esxi_job *job, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-/* Waits, and returns -EINTR after Ctrl-C. data: the job. */
+/* Waits, and returns -EINTR when the import has to end. data: the job. */
 int esxi__sleep(void *data, uint32_t ms, struct err *err);
-/* Returns -EINTR after Ctrl-C, for which it does not poll at each call. */
+/* Returns -EINTR when the import has to end, for which it does not poll at each call. */
 int esxi__check_interrupt(struct esxi_job *job);
 /* Returns the path of a file in the work directory. Owner: caller. */
 char *esxi__path_in_work_dir(const struct esxi_job *job, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
@@ -103,8 +101,8 @@ void esxi__remove_directory_tree(const char *directory);
  * job->findings what is missing. Changes nothing on either side. -EALREADY, without a text, if the domain exists. Also
  * fails like esxi_get_vm_properties(), ctl_call(), import_machine_plan() or esxi__find_and_load_work_dir(). */
 int esxi__run_preflight_checks(struct esxi_job *job);
-/* Returns the volume that disk i of the source becomes, or NULL if it does not exist. */
-const Gantry__Volume *esxi__find_volume(const struct esxi_job *job, size_t i);
+/* Returns how many of the findings are errors. */
+size_t esxi__count_errors(const struct esxi_job *job);
 
 /* ---- esxi_copy.c ---- */
 
@@ -119,7 +117,7 @@ void esxi__reset_stale_disk_copies(struct esxi_job *job);
 /* Returns whether nothing more can be copied in the source's present state. */
 bool esxi__are_disk_copies_complete(const struct esxi_job *job);
 /* Copies the layers of the disks that can be copied now. -EINVAL: a file has an unexpected size; -EIO: an NBD request
- * has failed; -EINTR: Ctrl-C; otherwise the errno of write(2), or the errors of esxi_read_datastore_file() and
+ * has failed; -EINTR: it has to end; otherwise the errno of write(2), or the errors of esxi_read_datastore_file() and
  * esxi__run_sandboxed(). */
 int esxi__copy_disks(struct esxi_job *job);
 
@@ -127,7 +125,7 @@ int esxi__copy_disks(struct esxi_job *job);
 
 /* Runs a program as ESXI_UID, without a network, in ESXI_SANDBOX. No process is left when this returns. The end of its
  * output goes to "programs.log" in the work directory, and to `output` unless that is NULL. -EIO: it has failed;
- * -EINTR: Ctrl-C. Also fails like spawn_start(). */
+ * -EINTR: it has to end. Also fails like spawn_start(). */
 int esxi__run_sandboxed(struct esxi_job *job, const char *const *argv, struct buf *output);
 /* The same with the right to write the copy of disk i, which it also syncs. Fails like esxi__run_sandboxed(). */
 int esxi__run_tool_on_disk_copy(struct esxi_job *job, size_t i, const char *const *argv);

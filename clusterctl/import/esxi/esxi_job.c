@@ -8,7 +8,6 @@
 
 #include "lib/base/paths.h"
 #include "lib/cluster/pool_kind.h"
-#include "clusterctl/ctl_client.h"
 #include "clusterctl/import/esxi/esxi_internal.h"
 #include "clusterctl/import/file_target.h"
 #include "lib/base/atomic_file.h"
@@ -20,35 +19,11 @@
 #define LOCK_TRIES 25 /* the children of a killed import need a moment to end */
 #define OPEN_DIRECTORIES 16
 
-/* ---- the user ---- */
-
-void esxi__print_status(struct esxi_job *job, const char *fmt, ...)
-{
-	char text[2 * ERR_TEXT_MAX];
-	va_list args;
-
-	va_start(args, fmt);
-	vsnprintf(text, sizeof(text), fmt, args);
-	va_end(args);
-	progress_line_erase(&job->progress);
-	if (job->progress.form == PROGRESS_JSON) {
-		output_print_streamed_object(OUTPUT_JSON,
-					     json_pack("{s:s, s:o?}", "name", job->name, "step", json_string(text)));
-		fflush(stdout);
-	} else if (job->progress.form != PROGRESS_NONE) {
-		fprintf(stderr, "%s\n", text);
-	}
-}
-
 int esxi__sleep(void *data, uint32_t ms, struct err *err)
 {
 	struct esxi_job *job = data;
 
-	/* The client has the handlers of the signals, and notices one only while its loop runs. */
-	if (job->inv->client)
-		return ctl_sleep(job->inv->client, ms + 2, err);
-	usleep(ms * 1000);
-	return 0;
+	return import_job_sleep(job->task, ms);
 }
 
 int esxi__check_interrupt(struct esxi_job *job)
@@ -56,12 +31,12 @@ int esxi__check_interrupt(struct esxi_job *job)
 	if (clock_monotonic_ms() - job->polled_ms < POLL_MS)
 		return 0;
 	job->polled_ms = clock_monotonic_ms();
-	return esxi__sleep(job, 0, &job->inv->err);
+	return esxi__sleep(job, 0, job->err);
 }
 
 int esxi__fail_with_errno(struct esxi_job *job, const char *what, const char *path)
 {
-	return err_set_status(&job->inv->err, errno, STATUS(FAILED), "cannot %s %s: %s", what, path, strerror(errno));
+	return err_set_status(job->err, errno, STATUS(FAILED), "cannot %s %s: %s", what, path, strerror(errno));
 }
 
 /* ---- the state ---- */
@@ -103,7 +78,7 @@ int esxi__save_import_state(struct esxi_job *job)
 				  "addresses", job->addresses, "disks", disks);
 	text = json_dumps(state, JSON_INDENT(1));
 	json_decref(state);
-	return atomic_file_write(path, text, strlen(text), 0600, &job->inv->err);
+	return atomic_file_write(path, text, strlen(text), 0600, job->err);
 }
 
 static bool esxi_import_state_from_json(struct esxi_job *job, json_t *state, const char **ret_uuid)
@@ -143,10 +118,9 @@ static int load_esxi_import_state(struct esxi_job *job)
 	if (!state && access(path, F_OK) < 0)
 		return 0;
 	if (!state || !esxi_import_state_from_json(job, state, &uuid))
-		rc = err_set_status(&job->inv->err, EINVAL, STATUS(BAD_DATA), "%s is damaged: delete its directory",
-				    path);
+		rc = err_set_status(job->err, EINVAL, STATUS(BAD_DATA), "%s is damaged: delete its directory", path);
 	else if (strcmp(uuid, job->source.spec->uuid) != 0)
-		rc = err_set_status(&job->inv->err, EEXIST, STATUS(EXISTS),
+		rc = err_set_status(job->err, EEXIST, STATUS(EXISTS),
 				    "%s has the copy of another machine: delete it, or choose another name with --name",
 				    job->directory);
 	json_decref(state);
@@ -161,17 +135,17 @@ static int lock_esxi_work_directory(struct esxi_job *job)
 	struct stat st;
 	int rc = 0;
 
-	/* Every user can create names in /var/tmp. */
+	/* Other users may be able to create names in TMPDIR. */
 	if (lstat(job->directory, &st) < 0 || !S_ISDIR(st.st_mode) || st.st_uid != 0 || (st.st_mode & 077))
-		return err_set_status(&job->inv->err, EPERM, STATUS(PERMISSION),
+		return err_set_status(job->err, EPERM, STATUS(PERMISSION),
 				      "%s is no directory that only root can use: delete it", job->directory);
 	_cleanup_close_ int fd = open(path, O_RDWR | O_CREAT, 0600);
 	if (fd < 0)
 		return esxi__fail_with_errno(job, "open", path);
 	for (int i = 0; rc == 0 && flock(fd, LOCK_EX | LOCK_NB) < 0; i++)
-		rc = i < LOCK_TRIES ? esxi__sleep(job, POLL_MS, &job->inv->err)
-				    : err_set_status(&job->inv->err, EBUSY, STATUS(RETRY),
-						     "another clusterctl is importing %s", job->name);
+		rc = i < LOCK_TRIES ? esxi__sleep(job, POLL_MS, job->err)
+				    : err_set_status(job->err, EBUSY, STATUS(RETRY), "another task is importing %s",
+						     job->name);
 	if (rc == 0)
 		job->lock = TAKE_FD(fd);
 	return rc;
@@ -186,7 +160,7 @@ int esxi__find_and_load_work_dir(struct esxi_job *job)
 	if (mounted && stat(mounted, &st) == 0 && stat(PATH_NFS_MOUNTS, &above) == 0 && st.st_dev != above.st_dev)
 		job->pool_directory = str_dup(mounted);
 	if (pool && pool->target[0] == '/' && !pool_kind_is_block(pool) && !pool_is_replicated(pool) &&
-	    stat(pool->target, &st) == 0 && S_ISDIR(st.st_mode))
+	    stat(pool->target, &st) == 0 && S_ISDIR(st.st_mode) && access(pool->target, W_OK) == 0)
 		job->pool_directory = str_dup(pool->target);
 	job->directory =
 		str_printf("%s/.gantry-import-%s", job->pool_directory ?: file_target_temp_directory(), job->name);

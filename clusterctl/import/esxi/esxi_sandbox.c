@@ -9,13 +9,10 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 
-#include "lib/cluster/units.h"
-#include "clusterctl/ctl_client.h"
 #include "clusterctl/import/esxi/esxi_internal.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
-#include "lib/base/clock.h"
 #include "lib/base/paths.h"
 #include "lib/base/spawn.h"
 
@@ -103,15 +100,11 @@ static void set_sandbox_environment(struct sandbox *s)
 }
 
 /* Keeps the end of the output, without what a guest could use to control the terminal. */
-static int collect_sandbox_output(struct esxi_job *job, const char *program, int fd, struct buf *out)
+static int collect_sandbox_output(struct esxi_job *job, int fd, struct buf *out)
 {
-	uint64_t began = clock_monotonic_ms();
 	int rc = 0;
 
 	while ((rc = esxi__check_interrupt(job)) == 0) {
-		_cleanup_free_ char *time = units_format_ms(clock_monotonic_ms() - began),
-				    *text = str_printf("%s has run for %s", program, time);
-		progress_line_overwrite(&job->progress, text);
 		if (poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, POLL_MS) <= 0)
 			continue;
 		uint8_t *data = buf_reserve(out, BUFSIZ);
@@ -124,7 +117,6 @@ static int collect_sandbox_output(struct esxi_job *job, const char *program, int
 		if (out->len > OUTPUT_BYTES)
 			buf_consume(out, out->len - OUTPUT_BYTES);
 	}
-	progress_line_erase(&job->progress);
 	return rc;
 }
 
@@ -133,7 +125,7 @@ static int fail_sandboxed_program(struct esxi_job *job, const char *program, con
 	const char *error = strstr(output, "error: "), *why = error ? error + strlen("error: ") : output;
 	int len = (int)strcspn(why, "\n");
 
-	return err_set_status(&job->inv->err, EIO, STATUS(FAILED), "%s has failed: %.*s; see %s", program,
+	return err_set_status(job->err, EIO, STATUS(FAILED), "%s has failed: %.*s; see %s", program,
 			      len < 250 ? len : 250, why, log);
 }
 
@@ -141,7 +133,8 @@ static int fail_sandboxed_program(struct esxi_job *job, const char *program, con
 static int start_sandboxed_program(struct esxi_job *job, const char *const *argv, int output, pid_t *ret)
 {
 	_cleanup_free_ char *directory = esxi__path_in_work_dir(job, "guest");
-	struct sandbox s = {.directory = directory, .drivers = invocation_option(job->inv, "virtio-win")};
+	struct sandbox s = {.directory = directory,
+			    .drivers = *job->request->virtio_win ? job->request->virtio_win : NULL};
 	struct stat kvm;
 	const struct spawn_user user = {ESXI_UID, ESXI_UID, stat("/dev/kvm", &kvm) == 0 ? kvm.st_gid : 0};
 	const struct spawn_options options = {
@@ -160,7 +153,7 @@ static int start_sandboxed_program(struct esxi_job *job, const char *const *argv
 
 	set_sandbox_environment(&s);
 	if (spawn_start(&options, ret, &err) < 0)
-		return err_set_status(&job->inv->err, EIO, STATUS(FAILED), "%s", err.text);
+		return err_set_status(job->err, EIO, STATUS(FAILED), "%s", err.text);
 	return 0;
 }
 
@@ -175,10 +168,10 @@ int esxi__run_sandboxed(struct esxi_job *job, const char *const *argv, struct bu
 		return esxi__fail_with_errno(job, "start", argv[0]);
 	int rc = start_sandboxed_program(job, argv, ends[1], &pid);
 	close(ends[1]);
-	rc = rc ?: collect_sandbox_output(job, argv[0], ends[0], out);
+	rc = rc ?: collect_sandbox_output(job, ends[0], out);
 	close(ends[0]);
 	while (rc == 0 && waitpid(pid, &status, WNOHANG) == 0)
-		rc = esxi__sleep(job, 0, &job->inv->err);
+		rc = esxi__sleep(job, 0, job->err);
 	if (rc < 0 && pid > 0 && kill(pid, SIGKILL) == 0)
 		spawn_wait(pid);
 	if (out->len > 0)

@@ -6,8 +6,8 @@
 #include <openssl/ssl.h>
 #include <stdio.h>
 #include <string.h>
+#include <curl/curl.h>
 
-#include "clusterctl/import/esxi/esxi_libs.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "proto/model.pb-c.h"
@@ -17,7 +17,7 @@
 #define LOGOUT_S 5L
 #define TRIES 7 /* with pauses that double: 32 s in all */
 #define FIRST_PAUSE_MS 500u
-#define POLL_US 200000 /* between two looks for Ctrl-C */
+#define POLL_US 200000 /* between two looks for it has to end */
 #define PAGE_MACHINES 50
 /* A host describes a machine with the types of the client's version, and the older one has none for a TPM. */
 #define API_OLDEST "6.5"
@@ -133,7 +133,7 @@ static size_t on_esxi_http_data(char *data, size_t size, size_t n, void *user)
 	struct esxi *e = user;
 	long status = 0;
 
-	libcurl.easy_getinfo(e->curl, CURLINFO_RESPONSE_CODE, &status);
+	curl_easy_getinfo(e->curl, CURLINFO_RESPONSE_CODE, &status);
 	/* The page of an error may be longer than the bytes that were asked for. */
 	if (e->reply->len + n > (status >= 300 ? LIMIT_XLCFG_BYTES : e->reply_max))
 		return 0;
@@ -147,7 +147,7 @@ static int on_esxi_http_progress(void *data, curl_off_t total, curl_off_t now, c
 	struct esxi *e = data;
 	curl_off_t us = 0;
 
-	libcurl.easy_getinfo(e->curl, CURLINFO_TOTAL_TIME_T, &us);
+	curl_easy_getinfo(e->curl, CURLINFO_TOTAL_TIME_T, &us);
 	if (e->closing || us - e->polled_at < POLL_US)
 		return 0;
 	e->polled_at = us;
@@ -158,38 +158,40 @@ static void set_soap_version(struct esxi *e, const char *version)
 {
 	_cleanup_free_ char *action = str_printf("SOAPAction: \"urn:vim25/%s\"", version);
 
-	libcurl.slist_free_all(e->soap_headers);
-	e->soap_headers = libcurl.slist_append(NULL, "Content-Type: text/xml; charset=utf-8");
-	e->soap_headers = libcurl.slist_append(e->soap_headers, action);
+	curl_slist_free_all(e->soap_headers);
+	e->soap_headers = curl_slist_append(NULL, "Content-Type: text/xml; charset=utf-8");
+	e->soap_headers = curl_slist_append(e->soap_headers, action);
 }
 
 static int set_up_esxi_curl(struct esxi *e, struct err *err)
 {
-	CURL *c = e->curl = libcurl.easy_init();
+	CURL *c = e->curl = curl_easy_init();
 
-	if (!c || libcurl.easy_setopt(c, CURLOPT_SSL_CTX_FUNCTION, set_esxi_tls_verify_callback) != CURLE_OK)
+	if (!c || curl_easy_setopt(c, CURLOPT_SSL_CTX_FUNCTION, set_esxi_tls_verify_callback) != CURLE_OK)
 		return err_set(err, ENOTSUP, "libcurl cannot be used: it has to be built with OpenSSL");
-	libcurl.easy_setopt(c, CURLOPT_SSL_CTX_DATA, e);
-	libcurl.easy_setopt(c, CURLOPT_SSL_VERIFYHOST, e->options.thumbprint ? 0L : 2L);
-	if (e->options.ca_file) {
-		libcurl.easy_setopt(c, CURLOPT_CAINFO, e->options.ca_file);
-		libcurl.easy_setopt(c, CURLOPT_CAPATH, NULL);
+	curl_easy_setopt(c, CURLOPT_SSL_CTX_DATA, e);
+	curl_easy_setopt(c, CURLOPT_SSL_VERIFYHOST, e->options.thumbprint ? 0L : 2L);
+	if (e->options.ca.len) {
+		struct curl_blob ca = {e->options.ca.data, e->options.ca.len, CURL_BLOB_COPY};
+
+		curl_easy_setopt(c, CURLOPT_CAINFO_BLOB, &ca);
+		curl_easy_setopt(c, CURLOPT_CAPATH, NULL);
 	}
-	libcurl.easy_setopt(c, CURLOPT_PROTOCOLS_STR, "https");
-	libcurl.easy_setopt(c, CURLOPT_PROXY, "");
-	libcurl.easy_setopt(c, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
-	libcurl.easy_setopt(c, CURLOPT_COOKIEFILE, ""); /* keeps the session's cookie in memory */
-	libcurl.easy_setopt(c, CURLOPT_NOSIGNAL, 1L);
-	libcurl.easy_setopt(c, CURLOPT_CONNECTTIMEOUT, CONNECT_S);
-	libcurl.easy_setopt(c, CURLOPT_LOW_SPEED_LIMIT, 1L);
-	libcurl.easy_setopt(c, CURLOPT_LOW_SPEED_TIME, STALL_S);
-	libcurl.easy_setopt(c, CURLOPT_BUFFERSIZE, 512L << 10);
-	libcurl.easy_setopt(c, CURLOPT_ERRORBUFFER, e->problem);
-	libcurl.easy_setopt(c, CURLOPT_WRITEFUNCTION, on_esxi_http_data);
-	libcurl.easy_setopt(c, CURLOPT_WRITEDATA, e);
-	libcurl.easy_setopt(c, CURLOPT_XFERINFOFUNCTION, on_esxi_http_progress);
-	libcurl.easy_setopt(c, CURLOPT_XFERINFODATA, e);
-	libcurl.easy_setopt(c, CURLOPT_NOPROGRESS, 0L);
+	curl_easy_setopt(c, CURLOPT_PROTOCOLS_STR, "https");
+	curl_easy_setopt(c, CURLOPT_PROXY, "");
+	curl_easy_setopt(c, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
+	curl_easy_setopt(c, CURLOPT_COOKIEFILE, ""); /* keeps the session's cookie in memory */
+	curl_easy_setopt(c, CURLOPT_NOSIGNAL, 1L);
+	curl_easy_setopt(c, CURLOPT_CONNECTTIMEOUT, CONNECT_S);
+	curl_easy_setopt(c, CURLOPT_LOW_SPEED_LIMIT, 1L);
+	curl_easy_setopt(c, CURLOPT_LOW_SPEED_TIME, STALL_S);
+	curl_easy_setopt(c, CURLOPT_BUFFERSIZE, 512L << 10);
+	curl_easy_setopt(c, CURLOPT_ERRORBUFFER, e->problem);
+	curl_easy_setopt(c, CURLOPT_WRITEFUNCTION, on_esxi_http_data);
+	curl_easy_setopt(c, CURLOPT_WRITEDATA, e);
+	curl_easy_setopt(c, CURLOPT_XFERINFOFUNCTION, on_esxi_http_progress);
+	curl_easy_setopt(c, CURLOPT_XFERINFODATA, e);
+	curl_easy_setopt(c, CURLOPT_NOPROGRESS, 0L);
 	set_soap_version(e, API_OLDEST);
 	return 0;
 }
@@ -215,8 +217,8 @@ static int esxi_http_request_once(struct esxi *e, struct err *err)
 	e->reply->len = 0;
 	e->polled_at = 0;
 	e->problem[0] = '\0';
-	CURLcode code = libcurl.easy_perform(e->curl);
-	libcurl.easy_getinfo(e->curl, CURLINFO_RESPONSE_CODE, &e->status);
+	CURLcode code = curl_easy_perform(e->curl);
+	curl_easy_getinfo(e->curl, CURLINFO_RESPONSE_CODE, &e->status);
 	if (code == CURLE_ABORTED_BY_CALLBACK)
 		return e->options.pause(e->options.data, 0, err);
 	if (code == CURLE_PEER_FAILED_VERIFICATION)
@@ -226,7 +228,7 @@ static int esxi_http_request_once(struct esxi *e, struct err *err)
 				      host, e->reply_max);
 	if (code != CURLE_OK)
 		return err_set_status(err, EAGAIN, STATUS(UNAVAILABLE), "no answer from %s: %s", host,
-				      e->problem[0] ? e->problem : libcurl.easy_strerror(code));
+				      e->problem[0] ? e->problem : curl_easy_strerror(code));
 	/* ESXi answers so while it limits the rate of requests. */
 	return e->status == 503 ? err_set_status(err, EAGAIN, STATUS(UNAVAILABLE), "%s is too busy (HTTP 503)", host)
 				: 0;
@@ -238,7 +240,7 @@ static int esxi_http_request_with_retry(struct esxi *e, const char *url, struct 
 
 	e->reply = reply;
 	e->reply_max = max;
-	libcurl.easy_setopt(e->curl, CURLOPT_URL, url);
+	curl_easy_setopt(e->curl, CURLOPT_URL, url);
 	rc = esxi_http_request_once(e, err);
 	/* Before the login, the address is probably wrong. */
 	for (unsigned i = 0; rc == -EAGAIN && e->logged_in && !e->closing && i + 1 < TRIES; i++)
@@ -278,9 +280,9 @@ static int esxi_soap_call_once(struct esxi *e, const char *method, const char *a
 		   "xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\"><Body><%s "
 		   "xmlns=\"urn:vim25\">%s</%s></Body></Envelope>",
 		   method, arguments, method);
-	libcurl.easy_setopt(e->curl, CURLOPT_RANGE, NULL);
-	libcurl.easy_setopt(e->curl, CURLOPT_HTTPHEADER, e->soap_headers);
-	libcurl.easy_setopt(e->curl, CURLOPT_POSTFIELDS, buf_str(&body));
+	curl_easy_setopt(e->curl, CURLOPT_RANGE, NULL);
+	curl_easy_setopt(e->curl, CURLOPT_HTTPHEADER, e->soap_headers);
+	curl_easy_setopt(e->curl, CURLOPT_POSTFIELDS, buf_str(&body));
 	int rc = esxi_http_request_with_retry(e, url, reply, LIMIT_XLCFG_BYTES, err);
 	wipe_buffer(&body);
 	if (rc == 0 && e->status != 200 && e->status != 500)
@@ -354,12 +356,12 @@ void esxi_close(struct esxi *e)
 		return;
 	e->closing = true;
 	if (e->logged_in) {
-		libcurl.easy_setopt(e->curl, CURLOPT_TIMEOUT, LOGOUT_S);
+		curl_easy_setopt(e->curl, CURLOPT_TIMEOUT, LOGOUT_S);
 		esxi_soap_call_once(e, "Logout", SESSIONS, &reply, NULL);
 	}
 	buf_free(&reply);
-	libcurl.easy_cleanup(e->curl);
-	libcurl.slist_free_all(e->soap_headers);
+	curl_easy_cleanup(e->curl);
+	curl_slist_free_all(e->soap_headers);
 	if (e->password)
 		explicit_bzero(e->password, strlen(e->password));
 	free(e->password);
@@ -466,9 +468,9 @@ static int get_esxi_http_range(struct esxi *e, const char *url, uint64_t offset,
 {
 	_cleanup_free_ char *range = str_printf("%" PRIu64 "-%" PRIu64, offset, offset + len - 1);
 
-	libcurl.easy_setopt(e->curl, CURLOPT_HTTPGET, 1L);
-	libcurl.easy_setopt(e->curl, CURLOPT_HTTPHEADER, NULL);
-	libcurl.easy_setopt(e->curl, CURLOPT_RANGE, range);
+	curl_easy_setopt(e->curl, CURLOPT_HTTPGET, 1L);
+	curl_easy_setopt(e->curl, CURLOPT_HTTPHEADER, NULL);
+	curl_easy_setopt(e->curl, CURLOPT_RANGE, range);
 	return esxi_http_request_with_retry(e, url, out, len, err);
 }
 
@@ -485,8 +487,7 @@ static int check_esxi_http_range(struct esxi *e, uint64_t offset, size_t len, si
 		return err_set_status(err, EACCES, STATUS(PERMISSION), "the user may not read the datastore");
 	if (e->status == 500)
 		return err_set_status(err, EBUSY, STATUS(UNAVAILABLE), "the host does not release the file (HTTP 500)");
-	if (e->status == 206 &&
-	    libcurl.easy_header(e->curl, "Content-Range", 0, CURLH_HEADER, -1, &range) == CURLHE_OK) {
+	if (e->status == 206 && curl_easy_header(e->curl, "Content-Range", 0, CURLH_HEADER, -1, &range) == CURLHE_OK) {
 		if (sscanf(range->value, "bytes %18" SCNu64 "-%*18[0-9]/%18" SCNu64, &first, &size) != 2)
 			first = UINT64_MAX;
 	} else if (e->status != 200) {

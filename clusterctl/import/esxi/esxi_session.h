@@ -12,8 +12,6 @@
 #include "lib/base/err.h"
 #include "lib/formats/vsphere.h"
 
-#define ESXI_SCHEME "esxi://"
-
 /* esxi://[USER@]HOST[:PORT][/MACHINE] */
 struct esxi_address {
 	char *user, *host, *port;
@@ -29,14 +27,14 @@ void esxi_address_clear(struct esxi_address *a);
 struct esxi_options {
 	const struct esxi_address *address;
 	const char *thumbprint; /* SHA-256 of the host's certificate; NULL: a CA has signed it */
-	const char *ca_file;	/* NULL: the system's CAs */
+	ProtobufCBinaryData ca; /* PEM; empty: the system's CAs */
 	int (*pause)(void *data, uint32_t ms, struct err *err); /* waits; -EINTR if the user gives up */
 	void *data;
 };
 
 struct esxi;
 
-/* Connects and verifies the certificate; sends no secret yet. Call esxi_libs_load() first. -EACCES: the certificate is
+/* Connects and verifies the certificate; sends no secret yet. -EACCES: the certificate is
  * not trusted; -EAGAIN: the host is unreachable or busy; -EPROTO: an unexpected HTTP status; -EMSGSIZE: the reply is
  * too large; -EINVAL: it is no ESXi host; -ENOTSUP: libcurl lacks OpenSSL. Also fails like vsphere_check_response().
  * Owner of *ret: caller, also after an error. */

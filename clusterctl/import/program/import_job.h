@@ -5,7 +5,7 @@
  * a command, or its task has failed; otherwise those of ctl_call(). */
 #pragma once
 
-#include "clusterctl/import/import_machine.h"
+#include "clusterctl/import/import_plan.h"
 #include "proto/import.pb-c.h"
 
 struct import_job {
@@ -14,7 +14,8 @@ struct import_job {
 	struct import_options options; /* from the request, without a model */
 	struct invocation session;     /* the connection to clusterd; it has no arguments, and prints nothing */
 	struct err *err;
-	uint64_t progress_ms; /* of the last report */
+	uint64_t progress_ms;	/* of the last report */
+	_Atomic bool cancelled; /* by the user */
 };
 
 /* Adds a line to the task's steps. Each one is an entry of the cluster's log. */

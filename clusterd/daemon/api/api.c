@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "clusterd/daemon/api/api_import.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/auth/login_limit.h"
 #include "lib/base/cleanup.h"
@@ -188,6 +189,8 @@ static void on_propose_command_request(struct api_client *client, uint64_t id, G
 	api__bind_cmd_to_volume_transfer(r, command);
 	if (command->body_case == GANTRY__COMMAND__BODY_LINK_SET && !command->link_set->force)
 		api__probe_and_propose_link_set(r, command);
+	else if (command->body_case == GANTRY__COMMAND__BODY_IMPORT_START)
+		api__propose_import(r, command);
 	else
 		api__propose(r, command);
 }
@@ -483,12 +486,14 @@ int api_port(const struct api *api)
 void api_model_changed(struct api *api)
 {
 	api__volume_transfers_poll(api);
+	api__imports_poll(api);
 	for (struct api_client *c = api->clients; c; c = c->next)
 		api__watches_update(c);
 }
 
 void api_host_reports_changed(struct api *api)
 {
+	api__imports_poll(api);
 	for (struct api_client *c = api->clients; c; c = c->next) {
 		resume_deferred_requests(c);
 		api__watches_update(c);
@@ -508,6 +513,7 @@ void api_close(struct api *api, void (*on_closed)(void *data), void *data)
 		rpc_listener_close(api->tls_listener);
 	api__fence_tests_close(api);
 	api__migrate_checks_close(api);
+	api__imports_close(api);
 	api__volume_transfers_close(api);
 	api__logins_close(api);
 	api__oidc_close(api);

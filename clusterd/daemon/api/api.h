@@ -82,5 +82,7 @@ int api_port(const struct api *api);
 /* Call these after a change, so that watches report it to their clients. */
 void api_model_changed(struct api *api);
 void api_host_reports_changed(struct api *api);
+/* Adds the progress of this host's imports, which `soft` borrows. */
+void api_import_progress(const struct api *api, Gantry__HostSoft *soft);
 /* Closes listeners and clients, frees the API later, and then calls on_closed once. */
 void api_close(struct api *api, void (*on_closed)(void *data), void *data);

@@ -8,6 +8,7 @@
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/access/access_worker.h"
 #include "clusterd/core/model/access/access_projects.h"
+#include "clusterd/daemon/api/api_import.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/command_complete.h"
 #include "lib/base/credential.h"
@@ -63,7 +64,8 @@ static bool check_request_rights(struct api_client *client, const struct model *
 {
 	Gantry__Command *command = m->body_case == GANTRY__CTL_MESSAGE__BODY_PROPOSE ? m->propose->command : NULL;
 	struct err err = {0};
-	int rc = client->user ? check_session_has_second_factor(model, client->token, m, &err) : 0;
+	int rc = client->user && !client->import_task ? check_session_has_second_factor(model, client->token, m, &err)
+						      : 0;
 
 	if (rc == 0 && api__replay_request(client, m))
 		return false;
@@ -81,6 +83,10 @@ static bool authorize_api_request(struct api_client *client, const struct model 
 	char hash[CREDENTIAL_HEX + 1];
 
 	client->user = NULL;
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PROPOSE && m->propose->command)
+		m->propose->command->import_task = 0;
+	if (api__identify_importer(client, m))
+		return api__admit_importer_request(client, m) && check_request_rights(client, model, m);
 	if (request_needs_no_token(m))
 		return true;
 	if (!*m->credential && !client->unprivileged)

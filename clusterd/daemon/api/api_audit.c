@@ -44,6 +44,10 @@ Gantry__Actor *api__request_actor(const struct api_client *client)
 {
 	const Gantry__CtlMessage *m = client->message;
 	const struct model *model = client->api->ops.model(client->api->data);
+	const Gantry__Task *import = client->import_task ? model_task(model, client->import_task) : NULL;
+
+	if (import && import->by)
+		return pb_clone(import->by);
 	Gantry__Actor *by = PB_NEW(Gantry__Actor, gantry__actor__init);
 	bool trusted = !client->unprivileged && (!client->remote || rpc_conn_remote_cert_hostname(client->conn));
 	const char *https = api__https_client_address(client, m);

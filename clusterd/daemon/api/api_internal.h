@@ -15,6 +15,7 @@
  *   api_watch.c     sends tasks and events whenever they change
  *   api_console.c   relays a console to the agent of the domain's host
  *   api_query.c  requests to an agent
+ *   api_import.c    runs gantry-import, and gives it the rights of its user
  *   api_image.c     the contents of a saved image
  *   api_transfer.c  uploads and exports of volumes; spool.c has their files
  *   api_pool.c      whether a host can use a pool
@@ -120,6 +121,7 @@ struct api_client {
 	size_t n_watches;
 	Gantry__CtlMessage **held; /* requests that wait for the reports of all hosts */
 	size_t n_held;
+	uint64_t import_task; /* the client is gantry-import, for this task; 0: it is not */
 	struct api_forward *forward;
 	struct api_console *console;
 	struct api_host_check *host_check;
@@ -152,6 +154,7 @@ struct api {
 	struct api_encryption *encryption; /* api_backup.c */
 	struct api_fence_test *fence_tests;
 	struct api_transfers *transfers;
+	struct api_import *imports;
 	struct api_check *checks; /* running checks of migrations */
 	unsigned n_peer_checks;	  /* the same, to other clusters */
 	unsigned n_forwards;

@@ -12,6 +12,7 @@
 #include <sys/random.h>
 
 #include "clusterd/core/model/access/access_projects.h"
+#include "clusterd/daemon/api/api_import.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/image_location.h"
 #include "clusterd/daemon/api/api_internal.h"
@@ -41,6 +42,7 @@ struct transfer {
 	struct api_request *proposed; /* its command, until that has a result */
 	bool deleted;		      /* an export that nobody wants, but whose task still writes the file */
 	uint64_t used_ms;
+	uint64_t import_task; /* that reads the upload, and deletes it */
 };
 
 /* A request that waits for the spool. */
@@ -102,7 +104,7 @@ static void free_volume_transfer(struct api *api, struct transfer *t)
 
 static bool is_volume_transfer_busy(const struct transfer *t)
 {
-	return t->proposed || t->shown->task;
+	return t->proposed || t->shown->task || t->import_task;
 }
 
 static void on_volume_transfer_expiry_timer(uv_timer_t *timer)
@@ -446,6 +448,13 @@ static int check_forwarded_upload(const struct api_client *client, const Gantry_
 			      c->pool, worker);
 }
 
+static bool is_same_import_upload(const struct api_client *client, const struct transfer *t,
+				  const Gantry__CtlUploadBegin *c)
+{
+	return t->upload && client_owns_volume_transfer(client, t) && pb_equal(t->upload, c) &&
+	       t->shown->state == STATE(UPLOADING);
+}
+
 static void on_volume_upload_request(struct api_client *client, uint64_t id, const Gantry__CtlUploadBegin *c)
 {
 	struct transfer *t = client->api->transfers->all;
@@ -460,6 +469,9 @@ static void on_volume_upload_request(struct api_client *client, uint64_t id, con
 		free_volume_transfer(client->api, t);
 		t = NULL;
 	}
+	/* Many machines have a file of the same name. */
+	while (t && c->for_import && !is_same_import_upload(client, t, c))
+		t = t->next;
 	if (t && upload_is_same_file(t->upload, c)) {
 		t->used_ms = uv_now(client->api->loop);
 		send_volume_transfer_status(client, id, t);
@@ -505,7 +517,7 @@ static int check_upload_complete(const struct transfer *t, const char *format, s
 		return err_set_status(err, EBADMSG, STATUS(BAD_DATA),
 				      "the file's SHA-256 is %s instead of %s: check the file and upload it again",
 				      t->sha256, t->upload->sha256);
-	if (image_is_iso_name(t->shown->name) && !t->is_iso)
+	if (image_is_iso_name(t->shown->name) && !t->is_iso && !t->upload->for_import)
 		return err_set_status(err, EBADMSG, STATUS(BAD_DATA),
 				      "the file is not an ISO image (ISO 9660, UDF): upload a disk image under a name "
 				      "without " IMAGE_ISO_SUFFIX);
@@ -549,6 +561,35 @@ static void finish_volume_upload(struct api_client *client, uint64_t id, struct 
 		refuse_volume_transfer_request(client, id, t, &err);
 	if (rc == -EBADMSG)
 		free_volume_transfer(client->api, t);
+}
+
+int api__add_upload_to_import(struct api *api, const char *id, const char *user, Gantry__ImportJob *job,
+			      struct err *err)
+{
+	struct transfer *t = find_volume_transfer(api, id);
+
+	if (!t || !t->upload || !t->upload->for_import || strcmp(t->shown->user, user) != 0 ||
+	    is_volume_transfer_busy(t))
+		return err_set_status(err, ENOENT, STATUS(NO_SUCH),
+				      "%s has no unused upload '%.40s' of yours with for_import: upload the file again",
+				      api->config.host, id);
+	if (!job->request->plan_only) {
+		t->import_task = job->task_id;
+		t->shown->state = STATE(IMPORTING);
+	}
+	pb_string_append(&job->upload_names, &job->n_upload_names, t->shown->name);
+	pb_string_append(&job->upload_paths, &job->n_upload_paths, t->image->path);
+	int rc = check_upload_complete(t, "", err);
+	return rc < 0 ? err_prefix(err, rc, "upload of %.100s", t->shown->name) : 0;
+}
+
+void api__delete_uploads_of_import(struct api *api, uint64_t task_id)
+{
+	for (struct transfer *t = api->transfers->all, *next; t; t = next) {
+		next = t->next;
+		if (t->import_task == task_id)
+			free_volume_transfer(api, t);
+	}
 }
 
 /* ---- exports */

@@ -18,11 +18,14 @@ int upload_check_request(const struct model *m, const Gantry__CtlUploadBegin *c,
 	if (!model_pool(m, c->pool))
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no pool '%.60s'; see 'clusterctl pool list'",
 				      c->pool);
-	if (!volume_name_is_valid(c->name))
+	if (c->for_import && (!*c->name || strlen(c->name) > LIMIT_PATH_CHARS))
+		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "the name of a file has 1 to %d characters",
+				      LIMIT_PATH_CHARS);
+	if (!c->for_import && !volume_name_is_valid(c->name))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "invalid volume name '%.60s': use " VOLUME_NAME_RULE ", at most %d characters",
 				      c->name, LIMIT_NAME_CHARS);
-	if (model_volume(m, c->pool, c->name))
+	if (!c->for_import && model_volume(m, c->pool, c->name))
 		return err_set_status(err, EEXIST, STATUS(EXISTS), "volume '%s/%s' exists already: take another name",
 				      c->pool, c->name);
 	if (c->size_bytes == 0)
@@ -36,6 +39,6 @@ int upload_check_request(const struct model *m, const Gantry__CtlUploadBegin *c,
 
 bool upload_is_same_file(const Gantry__CtlUploadBegin *a, const Gantry__CtlUploadBegin *b)
 {
-	return a->project_id == b->project_id && a->size_bytes == b->size_bytes && a->modified_ms == b->modified_ms &&
-	       strcasecmp(a->sha256, b->sha256) == 0;
+	return a->for_import == b->for_import && a->project_id == b->project_id && a->size_bytes == b->size_bytes &&
+	       a->modified_ms == b->modified_ms && strcasecmp(a->sha256, b->sha256) == 0;
 }

@@ -152,8 +152,9 @@ static bool is_root_of_worker(const Gantry__Host *worker, const Gantry__Actor *b
 bool access_worker_may_propose(const struct model *m, const Gantry__Host *worker, const Gantry__Command *c)
 {
 	return c->proposer == worker->node_id && !worker->given_up && c->version <= model_feature_level(m) &&
-	       !c->idempotency && !c->dry_run && is_client_id_of_worker(worker, c->client) && (!c->by || is_root_of_worker(worker, c->by)) &&
-	       is_command_about_worker(m, worker, c) && command_size_fits_report(c) && !secrets_present_in_message(c);
+	       !c->import_task && !c->idempotency && !c->dry_run && is_client_id_of_worker(worker, c->client) &&
+	       (!c->by || is_root_of_worker(worker, c->by)) && is_command_about_worker(m, worker, c) &&
+	       command_size_fits_report(c) && !secrets_present_in_message(c);
 }
 
 bool access_worker_may_request(const Gantry__CtlMessage *request)
