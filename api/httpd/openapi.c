@@ -546,8 +546,8 @@ static void describe_openapi_file_transfer(json_t *operation, bool upload)
 
 static bool api_route_creates_in_project(const struct route *r)
 {
-	static const char *const targets[] = {"domain_create", "domain_clone", "template_create",
-					      "volume_create", "volume_adopt", "upload_begin"};
+	static const char *const targets[] = {"domain_create", "domain_clone", "template_create", "volume_create",
+					      "volume_adopt",  "upload_begin", "import_start"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(targets); i++)
 		if (strcmp(r->target, targets[i]) == 0)

@@ -425,7 +425,8 @@ change, the domain stays as it was.
 	imports all machines in it that do not exist yet. Local disks become volumes of _POOL_; without *--pool*
 	they stay files. Unsupported settings are listed. *--network* maps the machine's networks to those of the
 	cluster; *--disk* gives the path of a Proxmox disk (_scsi0=/mnt/web.qcow2_); *--set* overrides settings.
-	*--dry-run* only prints the resulting configuration.
+	*--dry-run* only prints the resulting configuration. The import is a task: it outlives the terminal, and
+	leaves no volumes if it fails or is cancelled. Files that its host cannot read are uploaded first.
 
 *import* esxi://[_USER_@]_HOST_[:_PORT_] *--list* [*--password-file* _FILE_] [*--thumbprint* _SHA256_|*--ca-file* _FILE_]
 	List the machines of an ESXi host. The password is only sent to a host whose certificate has this thumbprint,

@@ -197,6 +197,7 @@ unit_tests = {
   'clusterd/model/test_model': [dep_scenarios],
   'clusterd/model/test_idempotency': [dep_scenarios],
   'clusterd/model/test_model_change': [dep_scenarios],
+  'clusterd/model/test_model_import': [dep_pbjson, dep_clusterd_core],
   'clusterd/model/test_model_clone': [dep_clusterctl, dep_clusterd_core],
   'clusterd/model/test_model_commands': [dep_scenarios],
   'clusterd/model/test_model_events': [dep_scenarios],

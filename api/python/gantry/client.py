@@ -159,15 +159,51 @@ class Cluster:
         calculated here. progress: is called with the bytes that were sent and those of the file.
         """
         pool, _, name = volume.partition("/")
-        with open(file, "rb") as image:
-            size = image.seek(0, os.SEEK_END)
-            image.seek(0)
-            sha256 = sha256 or hashlib.file_digest(image, "sha256").hexdigest()
-            host, upload = self._begin("uploads", {"pool": pool, "name": name, "size_bytes": size, "sha256": sha256})
-            transfers.send(host, upload, image, progress)
+        host, upload = self._send(self._transport, file, {"pool": pool, "name": name}, sha256, progress)
         path = f"transfers/{upload['id']}"
         self.wait(upload["task"] or host.change("POST", f"{path}/finish", {"format": format})[0]["task"])
         return self.get(f"volumes/{volume}")
+
+    def import_machine(
+        self,
+        *files: str | os.PathLike[str],
+        wait: bool = True,
+        project: str | None = None,
+        progress: transfers.Progress | None = None,
+        **request: Any,
+    ) -> dict[str, Any]:
+        """Imports a machine of another platform, and returns the task like post(). See task["import"]["plan"].
+
+        files: are uploaded: an OVA or a description, then the files that it names. Without them the request needs
+        `path`, `url` or `esxi`. request: the fields of POST imports, such as pool, name, settings, start,
+        target="template" and plan_only. progress: as for upload(), for each file.
+        """
+        host, uploads = self._transport, []
+        for file in files:
+            body = {"pool": request.get("pool", ""), "name": os.fspath(file), "for_import": True}
+            host, upload = self._send(host, file, body, "", progress, project)
+            uploads.append(upload["id"])
+        begun, _ = host.change("POST", _target("imports", project=project), {"uploads": uploads, **request})
+        return self.wait(begun["task"]) if wait else begun
+
+    @staticmethod
+    def _send(
+        hosts: Transport,
+        file: str | os.PathLike[str],
+        body: Mapping[str, Any],
+        sha256: str,
+        progress: transfers.Progress | None,
+        project: str | None = None,
+    ) -> tuple[Transport, dict[str, Any]]:
+        """Uploads a file. Returns like _begin()."""
+        with open(file, "rb") as image:
+            size = image.seek(0, os.SEEK_END)
+            image.seek(0)
+            body = {**body, "size_bytes": size, "sha256": sha256 or hashlib.file_digest(image, "sha256").hexdigest()}
+            upload, _ = hosts.change("POST", _target("uploads", project=project), body)
+            host = hosts.pinned()
+            transfers.send(host, upload, image, progress)
+        return host, upload
 
     def download(
         self,

@@ -1,12 +1,9 @@
 """Imports machines from a server that answers as ESXi does, and cuts the import in each of its phases."""
 
 import json
-import os
 import random
 import re
-import signal
 import subprocess
-from pathlib import Path
 
 import pytest
 
@@ -15,7 +12,7 @@ from esxi_server import DATASTORE, PASSWORD, Cut, Esxi
 from lab.support.labs import make_lab
 from labkit.cluster import Cluster, patience, wait_until
 from labkit.codes import Status
-from labkit.layout import HOST_BIN
+from labkit.layout import HOST_BIN, HOST_PATH
 from test_import import boot_disk, volumes, wait_boot
 
 HOST = "hostA"
@@ -52,9 +49,9 @@ class World:
     def __init__(self, cluster, directory):
         self.cluster, self.directory = cluster, directory
         self.esxi = Esxi(cluster.lab, HOST, directory)
-        self.pool, self.spool = directory / "pool", directory / "spool"
+        self.pool, self.spool = directory / "pool", cluster.lab.host_path(HOST, "/var/lib/gantry/imports")
         self.pool.mkdir()
-        self.spool.mkdir()
+        self.path = None
         (directory / "password").write_text(PASSWORD + "\n")
         cluster.ctl("pool", "create", "own", f"dir:{self.pool}")
         self.shell(f"mount -t tmpfs -o mode=755 tmpfs {STAND_INS}")
@@ -74,9 +71,19 @@ class World:
                     file.write((bytes([number]) + data).ljust(MIB, b"\0"))
         return self.esxi.add(name, *images, sample=sample)
 
-    def start(self, machine, *args, pool="own", trust=None, path=f"{STAND_INS}:$PATH", network="VM Network="):
-        settings = f"TMPDIR={self.spool} DATASTORE={self.esxi.datastore} VIRT_TOOLS_DATA_DIR={STAND_INS}"
-        argv = ["sh", "-c", f'PATH={path} {settings} exec clusterctl import "$@"', "-"]
+    def set_path(self, path):
+        """gantry-import has the environment of clusterd."""
+        if path != self.path:
+            self.path = path
+            self.cluster.lab.setenv(HOST, PATH=path, DATASTORE=str(self.esxi.datastore), VIRT_TOOLS_DATA_DIR=STAND_INS)
+            for action in ("stop", "start"):
+                self.cluster.lab.service(HOST, action, "clusterd")
+            self.cluster.wait_quorate()
+            self.cluster.wait_online(HOST)
+
+    def start(self, machine, *args, pool="own", trust=None, path=f"{STAND_INS}:{HOST_PATH}", network="VM Network="):
+        self.set_path(path)
+        argv = ["clusterctl", "import"]
         argv += [f"{self.esxi.url}/{machine.name}" if machine else self.esxi.url, "--pool", pool, "--network", network]
         argv += ["--thumbprint", self.esxi.thumbprint()] if trust is None else trust
         argv += ["--password-file", self.directory / "password", *args]
@@ -95,10 +102,12 @@ class World:
         self.start(machine, *args, **options)
         return self.finish(status, timeout)
 
-    def signal(self, number):
-        """clusterctl is the child of nsenter."""
-        pid = self.process.pid
-        os.kill(int(Path(f"/proc/{pid}/task/{pid}/children").read_text()), number)
+    def kill(self):
+        self.shell("kill -9 $(pidof gantry-import)")
+
+    def cancel(self):
+        (task,) = [task for task in self.cluster.json("task", "list") if task["state"] == "running"]
+        self.cluster.ctl("task", "cancel", task["id"], "--no-wait")
 
     def at(self, pattern, action):
         """Once, before the next request of this pattern is answered."""
@@ -253,9 +262,7 @@ def test_import_resumes_after_interruption_in_each_phase(world):
     """Each run gets a little further than the one before."""
     cluster, esxi = world.cluster, world.esxi
     web = world.machine("cut").power_on().take_snapshot()
-
-    def kill():
-        world.signal(signal.SIGKILL)
+    kill = world.kill
 
     def fails(status, *, running):
         output = world.run(web, "--warm", status=status)
@@ -281,23 +288,40 @@ def test_import_resumes_after_interruption_in_each_phase(world):
     assert "virt-v2v-in-place has failed: not enough free space" in fails(1, running=False)
     world.shell(f"mv {STAND_INS}/fail {STAND_INS}/hang")
     hangs = world.pool / ".gantry-import-cut/guest/scratch/hangs"
-    for number, status in ((signal.SIGINT, 130), (signal.SIGKILL, None)):
+    for end, expected in ((world.cancel, "was cancelled"), (kill, "killed by signal 9")):
         hangs.unlink(missing_ok=True)
         world.start(web, "--warm")
         wait_until("the conversion runs", hangs.exists, 60)
-        world.signal(number)
-        world.finish(status)
+        end()
+        assert expected in world.finish(None)
     world.shell(f"rm {STAND_INS}/hang")
 
     # After the volume is made, and before the domain is.
     esxi.before = lambda _: kill() if (world.pool / "cut.qcow2").exists() else None
     fails(None, running=False)
     esxi.before = lambda _: None
-    assert "own/cut" in volumes(cluster)
+    assert "own/cut" not in volumes(cluster)
     world.run(web, "--warm")
     assert world.fetched("cut-flat.vmdk") == []
     world.check_copy(web.disks[0], "own/cut", converted=True)
     world.check_tidy()
+
+
+def test_cancelled_esxi_import_leaves_neither_copy_nor_password(world):
+    web = world.machine("dropped")
+    world.esxi.before = lambda request: 503 if request.startswith(f"GET dropped-flat.vmdk {PART}-") else None
+    world.start(web, "--no-convert")
+
+    def copied():
+        tasks = json.loads(world.cluster.ctl("task", "list", "-o", "json").stdout)
+        return any((task["progress"] or {}).get("transferred_bytes") == PART for task in tasks)
+
+    wait_until("its progress is known", copied, 60)
+    world.cancel()
+    assert "was cancelled" in world.finish(Status.FAILED)
+    world.check_tidy()
+    stored = b"".join(path.read_bytes() for path in world.spool.parent.glob("*.db*"))
+    assert b"/dropped" in stored and PASSWORD.encode() not in stored
 
 
 def test_import_handles_flaky_network_and_free_esxi_license(world):
@@ -352,8 +376,7 @@ def test_source_vm_restarted_during_import_never_runs_twice(world):
     # Its copy lacks what it has written since.
     world.esxi.before = lambda _: None
     web.shut_down()
-    assert "volume 'own/twice' already exists" in world.run(web, "--no-convert", status=Status.CONSTRAINT)
-    world.cluster.ctl("vol", "delete", "own/twice")
+    assert "own/twice" not in volumes(world.cluster)
     world.run(web, "--no-convert")
     world.check_copy(web.disks[0], "own/twice")
 
@@ -408,7 +431,7 @@ def test_imported_debian_boots_on_virtio_and_keeps_its_nic(world, tmp_path):
     web = world.esxi.add("debian", esxi_guest.sata_only_image(tmp_path))
     web.busy = False  # random writes would damage its file system
     web.power_on().take_snapshot()
-    print(world.run(web, "--warm", "--start", path="$PATH", timeout=3600))
+    print(world.run(web, "--warm", "--start", path=HOST_PATH, timeout=3600))
 
     def report():
         log = world.cluster.lab.host_path(HOST, "/var/log/gantry/console-debian.log")

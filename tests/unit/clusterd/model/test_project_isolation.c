@@ -59,6 +59,7 @@ static const char *const samples[] = {
 	"{'volume_create': {'volume': " NEW_VOLUME("*", ", 'copy_of': '$'") "}}",
 	"{'volume_create': {'volume': " NEW_VOLUME("*", FROM_BACKUP(UUID(^))) "}}",
 	"{'volume_create': {'volume': {'pool': '$', 'name': '*', 'size_bytes': 1, 'host': 'hostA'}}}",
+	"{'proposer': 1, 'import_start': {'pool': 'vms', 'name': '*'}}",
 	"{'volume_adopt': {'pool': 'vms', 'name': '$', 'host': 'hostA'}}",
 	"{'volume_resize': {'pool': 'vms', 'name': '$', 'more_bytes': " MIB_64 "}}",
 	"{'volume_delete': {'pool': 'vms', 'name': '$'}}",
