@@ -5,9 +5,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/limits.h"
 #include "proto/model.pb-c.h"
 
 #define BAD_DATA GANTRY__STATUS__STATUS_BAD_DATA
+#define TOO_DEEP "nested more than %d levels deep, which is the limit"
 
 static int fail_yaml_syntax(const yaml_parser_t *parser, const char *path, struct err *err)
 {
@@ -21,12 +23,66 @@ static int fail_yaml_syntax(const yaml_parser_t *parser, const char *path, struc
 			      parser->context ? parser->context : "");
 }
 
+/* Checks the limits that have to hold before a tree is built. Errors of syntax are left to the parser. */
+static int check_yaml_tokens(const char *path, const char *text, size_t len, struct err *err)
+{
+	int flow = 0, anchors = 0, rc = 0;
+	yaml_token_type_t type = YAML_NO_TOKEN;
+	yaml_parser_t scanner;
+	yaml_token_t token;
+
+	if (!yaml_parser_initialize(&scanner))
+		return err_set(err, ENOMEM, "%s: not enough memory to read it", path);
+	yaml_parser_set_input_string(&scanner, (const unsigned char *)text, len);
+	while (rc == 0 && type != YAML_STREAM_END_TOKEN && yaml_parser_scan(&scanner, &token)) {
+		const struct yaml_tree t = {.path = path};
+		const yaml_node_t at = {.start_mark = token.start_mark};
+
+		type = token.type;
+		flow += type == YAML_FLOW_SEQUENCE_START_TOKEN || type == YAML_FLOW_MAPPING_START_TOKEN;
+		flow -= flow && (type == YAML_FLOW_SEQUENCE_END_TOKEN || type == YAML_FLOW_MAPPING_END_TOKEN);
+		if (flow > LIMIT_YAML_DEPTH)
+			rc = yaml_tree_fail_at(&t, &at, err, TOO_DEEP, LIMIT_YAML_DEPTH);
+		else if (type == YAML_ANCHOR_TOKEN && ++anchors > LIMIT_YAML_ANCHORS)
+			rc = yaml_tree_fail_at(&t, &at, err, "more than %d anchors, which is the limit",
+					       LIMIT_YAML_ANCHORS);
+		else if (type == YAML_TAG_DIRECTIVE_TOKEN)
+			rc = yaml_tree_fail_at(&t, &at, err, "%%TAG is not supported: remove it");
+		yaml_token_delete(&token);
+	}
+	yaml_parser_delete(&scanner);
+	return rc;
+}
+
+/* Visits a node as often as a reader would: once for each alias. */
+static int check_yaml_expansion(struct yaml_tree *t, const yaml_node_t *node, int depth, size_t *bytes, struct err *err)
+{
+	const yaml_node_t *key, *value;
+	int rc = 0;
+
+	*bytes += 1 + (node->type == YAML_SCALAR_NODE ? node->data.scalar.length : 0);
+	if (depth > LIMIT_YAML_DEPTH)
+		return yaml_tree_fail_at(t, node, err, TOO_DEEP, LIMIT_YAML_DEPTH);
+	if (*bytes > LIMIT_YAML_EXPANDED_BYTES)
+		return yaml_tree_fail_at(t, node, err,
+					 "with its aliases the text has more than %u bytes, which is the limit",
+					 LIMIT_YAML_EXPANDED_BYTES);
+	for (size_t i = 0; rc == 0 && yaml_tree_list_item(t, node, i, &value); i++)
+		rc = check_yaml_expansion(t, value, depth + 1, bytes, err);
+	for (size_t i = 0; rc == 0 && yaml_tree_mapping_pair(t, node, i, &key, &value); i++)
+		rc = check_yaml_expansion(t, key, depth + 1, bytes, err)
+			     ?: check_yaml_expansion(t, value, depth + 1, bytes, err);
+	return rc;
+}
+
 int yaml_tree_read(struct yaml_tree *t, const char *path, const char *text, size_t len, struct err *err)
 {
 	yaml_document_t second;
 	yaml_parser_t parser;
-	int rc = 0;
+	int rc = check_yaml_tokens(path, text, len, err);
 
+	if (rc < 0)
+		return rc;
 	if (!yaml_parser_initialize(&parser))
 		return err_set(err, ENOMEM, "%s: not enough memory to read it", path);
 	yaml_parser_set_input_string(&parser, (const unsigned char *)text, len);
@@ -43,6 +99,8 @@ int yaml_tree_read(struct yaml_tree *t, const char *path, const char *text, size
 						       "a second document begins here; only one is allowed");
 			yaml_document_delete(&second);
 		}
+		if (rc == 0)
+			rc = check_yaml_expansion(t, yaml_tree_root(t), 0, &(size_t){0}, err);
 		if (rc < 0)
 			yaml_tree_free(t);
 	}

@@ -12,9 +12,8 @@ struct yaml_tree {
 	const char *path; /* for errors */
 };
 
-/* Reads one document, which may be empty. -EINVAL, status 65, with line and column. Call yaml_tree_free() after
- * success.
- */
+/* Reads one document, which may be empty and need not be trusted: see LIMIT_YAML_*. -EINVAL, status 65, with line and
+ * column. Call yaml_tree_free() after success. */
 int yaml_tree_read(struct yaml_tree *t, const char *path, const char *text, size_t len, struct err *err);
 void yaml_tree_free(struct yaml_tree *t);
 /* Returns NULL if the document is empty. */
