@@ -95,7 +95,7 @@ struct volume_ops {
 	int (*facts)(struct pool_fs *fs, const Gantry__Pool *pool, Gantry__PoolFacts *facts, struct err *err);
 	/* Creates the pool on these empty devices; none are given if the pool has a disk already. NULL: a pool of this
 	 * kind needs no creation. */
-	int (*make_pool)(struct pool_fs *fs, char *const *devices, size_t n, struct err *err);
+	int (*make_pool)(struct pool_fs *fs, char *const *devices, size_t n, bool dry_run, struct err *err);
 	/* This host stops using the pool: releases what opening it has activated. NULL: nothing. */
 	int (*leave_pool)(struct pool_fs *fs, struct err *err);
 };

@@ -180,9 +180,9 @@ int pool_fs_get_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_fre
 	return 0;
 }
 
-int pool_fs_create_pool(struct pool_fs *fs, char *const *devices, size_t n, struct err *err)
+int pool_fs_create_pool(struct pool_fs *fs, char *const *devices, size_t n, bool dry_run, struct err *err)
 {
-	int rc = fs->driver->volumes->make_pool ? fs->driver->volumes->make_pool(fs, devices, n, err)
+	int rc = fs->driver->volumes->make_pool ? fs->driver->volumes->make_pool(fs, devices, n, dry_run, err)
 						: err_set(err, EINVAL, "a pool of files needs no --create");
 
 	return rc < 0 ? err_prefix(err, rc, "pool '%s'", fs->pool_name) : 0;

@@ -46,8 +46,9 @@ int pool_fs_mkdir(struct pool_fs *fs, const char *name, struct err *err);
  * was mounted or unmounted): open the pool again. */
 int pool_fs_get_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err);
 /* Creates the pool on an empty disk: that of its SAN, or these devices. -EINVAL: it is a pool of files. Also fails like
- * device_check_disk_empty() or lvm_run(). */
-int pool_fs_create_pool(struct pool_fs *fs, char *const *devices, size_t n, struct err *err);
+ * device_check_disk_empty() or lvm_run().
+ * dry_run: only checks the devices. */
+int pool_fs_create_pool(struct pool_fs *fs, char *const *devices, size_t n, bool dry_run, struct err *err);
 /* This host stops using the pool, whose content stays. Fails with the errors of volume_ops.leave_pool(). */
 int pool_fs_deactivate(struct pool_fs *fs, struct err *err);
 /* Removes the mount or the disk of a SAN that opening the pool has added to this host, unless it is in use. Fails like

@@ -438,8 +438,11 @@ struct pool_probe {
 static int probe_new_pool_in_thread(struct pool_fs *fs, struct storage_op *op)
 {
 	struct pool_probe *t = op->data;
-	int rc = t->request->create ? pool_fs_create_pool(fs, t->request->devices, t->request->n_devices, &op->err) : 0;
+	const Gantry__PoolCheck *c = t->request;
+	int rc = c->create ? pool_fs_create_pool(fs, c->devices, c->n_devices, c->dry_run, &op->err) : 0;
 
+	if (c->create && c->dry_run)
+		return rc;
 	if (rc == 0)
 		rc = pool_marker_check_exclusive(fs, t->request, &t->check.mark, &op->err);
 	return rc < 0 ? rc : check_pool_health_in_thread(fs, op);
@@ -451,7 +454,7 @@ static void on_pool_probed(struct storage_op *op)
 	struct pool_handle *h = t->check.handle;
 
 	fill_pool_report(op, &t->check);
-	if (h->undo && op->rc == 0 && !h->storage->closing) {
+	if (h->undo && op->rc == 0 && !t->request->dry_run && !h->storage->closing) {
 		h->undo = false;
 		h->refs++;
 		h->wanted_by_ms = uv_now(h->storage->loop) + PROBED_POOL_TTL_MS;
@@ -474,7 +477,9 @@ void storage_pool_probe(struct storage *st, const Gantry__PoolCheck *check, stor
 	struct pool_probe *t = mem_alloc(sizeof(*t));
 
 	*t = (struct pool_probe){.check.handle = h, .request = pb_clone(check), .cb = cb, .data = data};
-	pool_marker_search_init(&t->check.mark, &st->known, check->pool, true);
+	pool_marker_search_init(&t->check.mark, &st->known, check->pool, !check->dry_run);
+	if (check->dry_run)
+		free(TAKE_PTR(t->check.mark.witness));
 	/* find_pool_handle() skips it, and it is freed when it is idle again. */
 	h->gone = true;
 	h->undo = pool_fs_needs_host_cleanup(check->pool) && !is_pool_location_in_use(st, check->pool);

@@ -424,11 +424,8 @@ static int fail_object_lock_unsupported(const struct repo *repo, struct err *err
 	return err_set(err, ENOTSUP, "'%s' cannot lock objects: only S3 buckets can", repo->address->url);
 }
 
-static int create_repo_header(struct repo *repo, struct err *err)
+static int check_repo_can_be_created(const struct repo *repo, struct err *err)
 {
-	Gantry__RepositoryMark mark = GANTRY__REPOSITORY_MARK__INIT;
-	uint8_t check[REPO_DIGEST_BYTES];
-	char id[UUID_CHARS + 1];
 	bool used = false;
 	int rc = repo->store->ops->list(repo->store, "backups", flag_repo_as_nonempty, &used, err);
 
@@ -438,9 +435,18 @@ static int create_repo_header(struct repo *repo, struct err *err)
 		return err_set(err, ENOTEMPTY,
 			       "'%s' has backups, but its file '" HEADER_PATH "' is missing; restore it",
 			       repo->address->url);
-	if (repo->address->lock_days)
-		rc = repo->store->ops->verify_lock ? repo->store->ops->verify_lock(repo->store, err)
-						   : fail_object_lock_unsupported(repo, err);
+	return repo->address->lock_days && !repo->store->ops->verify_lock ? fail_object_lock_unsupported(repo, err) : 0;
+}
+
+static int create_repo_header(struct repo *repo, struct err *err)
+{
+	Gantry__RepositoryMark mark = GANTRY__REPOSITORY_MARK__INIT;
+	uint8_t check[REPO_DIGEST_BYTES];
+	char id[UUID_CHARS + 1];
+	int rc = check_repo_can_be_created(repo, err);
+
+	if (rc == 0 && repo->address->lock_days)
+		rc = repo->store->ops->verify_lock(repo->store, err);
 	if (rc < 0)
 		return rc;
 	repo__make_random_uuid(id);
@@ -586,6 +592,22 @@ int repo_open(const Gantry__Repository *r, bool create, struct repo **ret, struc
 	int rc = repo_store_open_backend(r, &store, err);
 
 	return rc < 0 ? err_prefix(err, rc, "repository '%s'", r->name) : repo__open(store, r, create, ret, err);
+}
+
+int repo_check_usable(const Gantry__Repository *r, struct err *err)
+{
+	struct repo *repo = NULL, empty = {.address = (Gantry__Repository *)r};
+	int rc = repo_open(r, false, &repo, err);
+
+	repo_close(repo);
+	if (rc != -ENOENT || *r->id)
+		return rc;
+	rc = repo_store_open_backend(r, &empty.store, err);
+	if (rc == 0) {
+		rc = check_repo_can_be_created(&empty, err);
+		empty.store->ops->close(empty.store);
+	}
+	return rc < 0 ? err_prefix(err, rc, "repository '%s'", r->name) : 0;
 }
 
 int repo_roll_back_objects_to_time(const Gantry__Repository *r, uint64_t since_ms, uint64_t *ret_n, struct err *err)

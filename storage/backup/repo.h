@@ -21,6 +21,8 @@ struct repo;
  * damaged; -ENOTEMPTY: it has backups but no mark; -ENOTSUP: an unknown format, or a store that cannot lock objects;
  * -EINVAL: an invalid address or key, or another lock period. Owner of *ret: caller. */
 int repo_open(const Gantry__Repository *r, bool create, struct repo **ret, struct err *err);
+/* Fails like repo_open() with `create`, as far as that can be told without writing. */
+int repo_check_usable(const Gantry__Repository *r, struct err *err);
 /* Opens another handle for another thread, with the same keys and the run that has begun, even if the key was replaced
  * meanwhile. Fails like repo_open(). Owner of *ret: caller. */
 int repo_clone_handle(const struct repo *repo, struct repo **ret, struct err *err);

@@ -495,7 +495,7 @@ static int lvm_refresh_pool_and_get_space(struct pool_fs *fs, uint64_t *ret_tota
 	return as_lvm_pool(fs)->scope.shared ? deactivate_unused_lvs(fs, err) : 0;
 }
 
-static int lvm_create_volume_group(struct pool_fs *fs, char *const *devices, size_t n, struct err *err)
+static int lvm_create_volume_group(struct pool_fs *fs, char *const *devices, size_t n, bool dry_run, struct err *err)
 {
 	const char *argv[LIMIT_POOL_DEVICES + 5] = {"vgcreate", "-y"};
 	struct lvm_scope scope = as_lvm_pool(fs)->scope;
@@ -508,7 +508,7 @@ static int lvm_create_volume_group(struct pool_fs *fs, char *const *devices, siz
 			       LIMIT_POOL_DEVICES);
 	if (scope.shared) {
 		argv[argc++] = "--shared";
-		rc = lvm_lockspace_prepare_vgcreate(&scope, as_lvm_pool(fs)->group, err);
+		rc = dry_run ? 0 : lvm_lockspace_prepare_vgcreate(&scope, as_lvm_pool(fs)->group, err);
 	}
 	argv[argc++] = as_lvm_pool(fs)->group;
 	if (as_lvm_pool(fs)->san)
@@ -517,7 +517,7 @@ static int lvm_create_volume_group(struct pool_fs *fs, char *const *devices, siz
 		argv[argc++] = devices[i];
 	for (size_t i = argc - (n ? n : 1); rc == 0 && i < argc; i++)
 		rc = device_check_disk_empty(argv[i], err);
-	return rc < 0 ? rc : lvm_run(&scope, argv, err);
+	return rc < 0 || dry_run ? rc : lvm_run(&scope, argv, err);
 }
 
 static int lvm_read_pool_facts(struct pool_fs *fs, const Gantry__Pool *pool, Gantry__PoolFacts *facts, struct err *err)

@@ -369,7 +369,13 @@ static int send_guest_file_from_backup(struct files *f, struct err *err)
 {
 	_cleanup_free_ char *fifo = str_printf("%s/file", f->directory);
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
+	struct buf size = {0};
+	int rc = guestfish_run(f->fish, ARGV("filesize", f->job->path), &size, err);
 
+	step.total_bytes = strtoull(buf_str(&size), NULL, 10);
+	buf_free(&size);
+	if (rc < 0)
+		return rc;
 	step.ready = true;
 	job_report_backup_progress(&step);
 	return guestfish_run_streaming(f->fish, ARGV("download", f->job->path, fifo), fifo, send_restored_file_data,

@@ -140,6 +140,8 @@ static int run_repository_job(const Gantry__BackupJob *job, Gantry__BackupStep *
 		return repo_roll_back_objects_to_time(job->repository, job->since_ms, &last->recovered, err);
 	if (job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_CHANGE_KEY)
 		return repo_add_key(job->repository, &job->new_key, err);
+	if (job->dry_run)
+		return repo_check_usable(job->repository, err);
 	rc = repo_open(job->repository, job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_PROBE, &repo, err);
 	if (rc)
 		return rc;
