@@ -115,12 +115,6 @@ int cmd_volume_to_file(struct invocation *inv, const char *pool, const char *nam
 /* Parses a size such as "20G" for the volume named by the first argument. -EINVAL: it is malformed, or too small for a
  * disk. */
 int cmd_parse_volume_size(struct invocation *inv, const char *text, uint64_t *ret);
-/* Checks whether the host that answers can use this pool, so that a wrong address is reported immediately.
- * -EHOSTUNREACH: it cannot; -EEXIST: another cluster uses the pool. Also fails like ctl_call(). */
-int cmd_probe_pool(struct invocation *inv, Gantry__PoolCheck *check);
-/* Lets the host that answers open a repository of backups, or create it if the place is empty, and takes over its id.
- * Fails like repository_send_request(). */
-int cmd_open_or_init_repository(struct invocation *inv, Gantry__Repository *r);
 /* Sends a request that a CtlResult answers. -EREMOTEIO: that is a refusal. Also fails like ctl_call(). Owner of *ret:
  * caller. */
 int cmd_call_for_result(struct invocation *inv, Gantry__CtlMessage *request, Gantry__CommandResult **ret);

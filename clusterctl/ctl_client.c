@@ -31,8 +31,7 @@ struct ctl_client {
 	uint64_t next_id, seq;
 	char id[CLIENT_ID_CHARS + 1];
 	bool interrupted;
-	uint32_t refused_change; /* CommandResult.change of the last refusal */
-	bool overtaken;		 /* CommandResult.overtaken of it */
+	bool overtaken; /* CommandResult.overtaken of it */
 };
 
 static void interrupt_cli_on_signal(uv_signal_t *handle, int signum)
@@ -372,23 +371,22 @@ static int call_clusterd_once(struct ctl_client *c, Gantry__CtlMessage *request,
 		rc = ctl_receive(c, id, deadline_ms, &reply, err);
 	if (rc < 0)
 		return rc;
-	if (reply->body_case != want) {
-		gantry__ctl_message__free_unpacked(reply, NULL);
-		return err_set_status(err, EREMOTEIO, STATUS(FAILED),
-				      "clusterd sent an answer that this clusterctl (%s) does not know",
-				      GANTRY_VERSION);
-	}
-	if (want == GANTRY__CTL_MESSAGE__BODY_RESULT && reply->result->result) {
+	if (reply->body_case == GANTRY__CTL_MESSAGE__BODY_RESULT && reply->result->result) {
 		/* A refusal with an index in the log is final: a repetition would get the same answer. */
 		const Gantry__CommandResult *result = reply->result->result;
 		if (result->status != STATUS(OK)) {
 			rc = error_from_clusterd_reply(result->status, result->text, err);
 			rc = rc == -EAGAIN && result->log_index != 0 ? -EREMOTEIO : rc;
-			c->refused_change = result->change;
 			c->overtaken = result->overtaken;
 			gantry__ctl_message__free_unpacked(reply, NULL);
 			return rc;
 		}
+	}
+	if (reply->body_case != want) {
+		gantry__ctl_message__free_unpacked(reply, NULL);
+		return err_set_status(err, EREMOTEIO, STATUS(FAILED),
+				      "clusterd sent an answer that this clusterctl (%s) does not know",
+				      GANTRY_VERSION);
 	}
 	*ret = reply;
 	return 0;
@@ -446,7 +444,8 @@ static void set_cluster_command_body(Gantry__Command *command, ProtobufCMessage 
 	*(ProtobufCMessage **)((char *)command + field->offset) = body;
 }
 
-static int send_cluster_command(struct ctl_client *c, ProtobufCMessage *body, bool dry_run, Gantry__CommandResult **ret, struct err *err)
+static int send_cluster_command(struct ctl_client *c, ProtobufCMessage *body, bool dry_run, Gantry__CommandResult **ret,
+				struct err *err)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
@@ -480,11 +479,6 @@ int ctl_propose_command(struct ctl_client *c, ProtobufCMessage *body, Gantry__Co
 int ctl_dry_run_command(struct ctl_client *c, ProtobufCMessage *body, Gantry__CommandResult **ret, struct err *err)
 {
 	return send_cluster_command(c, body, true, ret, err);
-}
-
-uint32_t ctl_refused_change_index(const struct ctl_client *c)
-{
-	return c->refused_change;
 }
 
 bool ctl_had_edit_conflict(const struct ctl_client *c)

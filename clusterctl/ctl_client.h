@@ -70,8 +70,6 @@ int ctl_call(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__CtlMessa
 int ctl_propose_command(struct ctl_client *c, ProtobufCMessage *body, Gantry__CommandResult **ret, struct err *err);
 /* Returns what ctl_propose_command() would, and changes nothing. Fails like ctl_propose_command(). */
 int ctl_dry_run_command(struct ctl_client *c, ProtobufCMessage *body, Gantry__CommandResult **ret, struct err *err);
-/* Returns which change of the last refused command was at fault, from 1 on, or 0. */
-uint32_t ctl_refused_change_index(const struct ctl_client *c);
 /* Returns whether the last command was refused because its object has been changed in the meantime. */
 bool ctl_had_edit_conflict(const struct ctl_client *c);
 

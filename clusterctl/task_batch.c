@@ -8,6 +8,24 @@
 #include "clusterctl/task_wait.h"
 #include "clusterctl/task_watch.h"
 
+static int note_refusal(struct task_batch *b, const char *text)
+{
+	fprintf(stderr, "clusterctl: %s\n", text);
+	b->failed++;
+	return 0;
+}
+
+int task_batch_add_result(struct task_batch *b, const Gantry__CommandResult *result)
+{
+	if (result->status != STATUS(OK))
+		return note_refusal(b, result->text);
+	b->ids = mem_realloc(b->ids, (b->n_ids + 1) * sizeof(*b->ids));
+	b->ids[b->n_ids++] = result->task_id;
+	if (*result->text && b->inv->progress != PROGRESS_NONE)
+		fprintf(stderr, "%s\n", result->text);
+	return b->inv->no_wait ? task_print_command_result(b->inv, result, NULL) : 0;
+}
+
 int task_batch_add(struct task_batch *b, ProtobufCMessage *body)
 {
 	Gantry__CommandResult *result = NULL;
@@ -18,21 +36,13 @@ int task_batch_add(struct task_batch *b, ProtobufCMessage *body)
 	if (rc < 0)
 		return rc;
 	rc = ctl_propose_command(c, body, &result, &err);
-	if (rc == -EREMOTEIO && err.status != STATUS(NO_QUORUM)) {
-		fprintf(stderr, "clusterctl: %s\n", err.text);
-		b->failed++;
-		return 0;
-	}
+	if (rc == -EREMOTEIO && err.status != STATUS(NO_QUORUM))
+		return note_refusal(b, err.text);
 	if (rc < 0) {
 		b->inv->err = err;
 		return rc;
 	}
-	b->ids = mem_realloc(b->ids, (b->n_ids + 1) * sizeof(*b->ids));
-	b->ids[b->n_ids++] = result->task_id;
-	if (*result->text && b->inv->progress != PROGRESS_NONE)
-		fprintf(stderr, "%s\n", result->text);
-	if (b->inv->no_wait)
-		rc = task_print_command_result(b->inv, result, NULL);
+	rc = task_batch_add_result(b, result);
 	gantry__command_result__free_unpacked(result, NULL);
 	return rc;
 }

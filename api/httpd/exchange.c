@@ -18,7 +18,6 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/credential.h"
 #include "lib/base/limits.h"
-#include "lib/cluster/pool_kind.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
 #include "lib/rpc/ctl_send.h"
@@ -59,11 +58,12 @@ struct exchange {
 	Gantry__CtlModel *model;	       /* the pages so far */
 	void (*use_model)(struct exchange *x); /* called when all pages are there */
 	struct verify_steps *verify;
-	json_t *found;		  /* what the repositories, or the fence devices, have answered */
-	size_t repository_index;  /* the repository that answers, in `found` */
-	Gantry__CtlMessage *next; /* sent when the repository or the pool has answered */
-	Gantry__Backup *backup;	  /* that is restored */
-	unsigned reply_ms;	  /* how long clusterd may take for an answer, or a part of it */
+	json_t *found;		 /* what the repositories, or the fence devices, have answered */
+	size_t repository_index; /* the repository that answers, in `found` */
+	uint64_t file_left;	 /* bytes of the answer's file that have not arrived */
+	Gantry__Backup *backup;	 /* that is restored */
+	char *repository;	 /* that has it */
+	unsigned reply_ms;	 /* how long clusterd may take for an answer, or a part of it */
 	struct exchange_reply reply;
 };
 
@@ -104,8 +104,7 @@ static void free_api_request_if_closed(struct exchange *x)
 	json_decref(x->found);
 	if (x->backup)
 		gantry__backup__free_unpacked(x->backup, NULL);
-	if (x->next)
-		gantry__ctl_message__free_unpacked(x->next, NULL);
+	free(x->repository);
 	free(x);
 }
 
@@ -220,15 +219,6 @@ static void send_clusterd_query(struct exchange *x)
 	x->query->credential = (char *)protobuf_c_empty_string;
 }
 
-/* Makes x->next the question, and sends it. */
-static void send_next_clusterd_query(struct exchange *x)
-{
-	gantry__ctl_message__free_unpacked(x->query, NULL);
-	x->query = x->next;
-	x->next = NULL;
-	send_clusterd_query(x);
-}
-
 /* Asks clusterd for these kinds of objects. `use` is called when all of them are there. */
 static void build_cluster_model_query(struct exchange *x, unsigned kinds, void (*use)(struct exchange *x))
 {
@@ -255,6 +245,31 @@ static void build_cluster_model_query(struct exchange *x, unsigned kinds, void (
 	x->query->body_case = GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST;
 	x->query->model_request = r;
 	x->use_model = use;
+}
+
+/* Returns NULL after answering with an error. */
+static const Gantry__Domain *find_domain_of_path(struct exchange *x)
+{
+	const Gantry__Domain *d = view_find_domain(x->model, x->match.names[0]);
+	struct err err;
+
+	if (!d) {
+		err_set(&err, ENOENT, "no domain '%.60s'; see 'clusterctl list'", x->match.names[0]);
+		respond_error(x, STATUS(NO_SUCH), false, err.text);
+	}
+	return d;
+}
+
+static void respond_view(struct exchange *x)
+{
+	const Gantry__Domain *d = x->match.n_names ? find_domain_of_path(x) : NULL;
+	struct err err = {0};
+	json_t *json = x->replied ? NULL : x->match.route->view(x->model, d, &err);
+
+	if (json)
+		respond_json(x, 200, json);
+	else if (!x->replied)
+		respond_error(x, STATUS(CONSTRAINT), false, err.text);
 }
 
 static void respond_metrics(struct exchange *x)
@@ -528,45 +543,6 @@ static void forward_events_as_sse(struct exchange *x, const Gantry__CtlEvents *e
 	buf_free(&part);
 }
 
-/* ---- Adding a pool. As with 'clusterctl pool create', this host's agent first tries the storage: it must answer, and
- * must not belong to another cluster. */
-
-/* Makes the first question of POST /pools. */
-static int build_pool_check_request(struct exchange *x, struct err *err)
-{
-	Gantry__Pool *pool;
-	int rc = route_build_clusterd_message(&x->match, x->body, &x->next, err);
-
-	if (rc < 0)
-		return rc;
-	pool = x->next->propose->command->pool_create->pool;
-	if (!pool)
-		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
-				      "the body needs a 'pool' with 'name', 'type' and 'target'");
-	pool_kind_normalize_target(pool);
-	x->reply_ms = LIMIT_POOL_CHECK_MS;
-	x->query = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
-	x->query->body_case = GANTRY__CTL_MESSAGE__BODY_POOL_CHECK;
-	x->query->pool_check = PB_NEW(Gantry__PoolCheck, gantry__pool_check__init);
-	x->query->pool_check->pool = pb_clone(pool);
-	return 0;
-}
-
-static void on_new_pool_check_reply(struct exchange *x, const Gantry__PoolReport *report)
-{
-	Gantry__Pool *pool = x->next->propose->command->pool_create->pool;
-
-	if (!report->ok) {
-		_cleanup_free_ char *text = str_printf("%s; the pool is not added", report->reason);
-
-		respond_error(x, report->facts ? STATUS(EXISTS) : STATUS(CONSTRAINT), false, text);
-		return;
-	}
-	pb_set_string(&pool->wwid, report->wwid);
-	pb_set_string(&pool->mark, report->mark);
-	send_next_clusterd_query(x);
-}
-
 /* ---- The test of a host's fence devices. clusterd answers it step by step; the client gets a FenceTestResult. */
 
 static void restart_clusterd_reply_timer(struct exchange *x);
@@ -635,9 +611,48 @@ static void on_cluster_backup_part(struct exchange *x, const Gantry__CtlBackupPa
 		schedule_api_response(x, 200, "application/octet-stream");
 }
 
+/* A screenshot, a core or a file of a backup is not stored anywhere: it comes as fast as the client reads it. */
+void exchange_request_file_part(struct exchange *x)
+{
+	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__DomainActMore more = GANTRY__DOMAIN_ACT_MORE__INIT;
+
+	if (x->replied)
+		return;
+	restart_clusterd_reply_timer(x);
+	rpc_conn_pause_reading(x->conn, false);
+	m.body_case = GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT_MORE;
+	m.domain_act_more = &more;
+	if (x->query->body_case == GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT)
+		ctl_send_to_clusterd(x->conn, &m);
+}
+
+static void relay_file_part(struct exchange *x, const ProtobufCBinaryData *part, bool last)
+{
+	if (part->len > x->file_left || (last && part->len < x->file_left)) {
+		respond_error(x, STATUS(FAILED), false, "the file does not have the size that was announced");
+		return;
+	}
+	x->file_left -= part->len;
+	if (part->len == 0 && x->file_left > 0) {
+		exchange_request_file_part(x);
+		return;
+	}
+	uv_timer_stop(&x->timer);
+	rpc_conn_pause_reading(x->conn, x->file_left > 0);
+	x->callbacks.on_file_part(x->data, part->len ? part->data : (const void *)"", part->len, x->file_left);
+	if (x->file_left == 0)
+		exchange_cancel_api_request(x);
+}
+
 /* Returns false if the message is not one that this file answers with. */
 static bool on_file_transfer_reply(struct exchange *x, const Gantry__CtlMessage *m)
 {
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACTED && x->match.route->sends_file) {
+		x->file_left = x->file_left ?: m->domain_acted->size_bytes;
+		relay_file_part(x, &m->domain_acted->data, m->domain_acted->ended);
+		return true;
+	}
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TRANSFERS)
 		respond_uploads_and_downloads(x, m->transfers);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TRANSFER_PART)
@@ -664,13 +679,6 @@ static void respond_resource_usage(struct exchange *x, const Gantry__CtlUsage *u
  * in more than one. */
 
 #define VERB(x) GANTRY__BACKUP_VERB__BACKUP_VERB_##x
-#define REPOSITORY_MS 300000 /* it may be far away, and has to be mounted */
-
-/* Returns whether the route asks a repository, or adds one. */
-static bool is_backup_repo_api_route(const struct route *r)
-{
-	return strcmp(r->target, "repository_request") == 0 || strcmp(r->target, "repository_create") == 0;
-}
 
 static Gantry__CtlRepositoryRequest *new_backup_repository_query(struct exchange *x, Gantry__BackupVerb verb)
 {
@@ -715,15 +723,11 @@ static void list_backups_in_next_repo(struct exchange *x)
 /* A user who may only see this domain learns of the repositories from the domain. */
 static void list_backups_in_all_repos(struct exchange *x)
 {
-	const Gantry__Domain *d = view_find_domain(x->model, x->match.names[0]);
+	const Gantry__Domain *d = find_domain_of_path(x);
 	const Gantry__ClusterModel *m = x->model->model;
-	struct err err;
 
-	if (!d) {
-		err_set(&err, ENOENT, "no domain '%.60s'; see 'clusterctl list'", x->match.names[0]);
-		respond_error(x, STATUS(NO_SUCH), false, err.text);
+	if (!d)
 		return;
-	}
 	for (size_t i = 0; i < m->n_repositories; i++)
 		queue_repo_for_backup_listing(x->found, m->repositories[i]->name);
 	for (size_t i = 0; i < d->n_backups; i++)
@@ -787,7 +791,10 @@ static void on_backup_verify_progress(struct exchange *x, const Gantry__BackupSt
 	json_t *json;
 
 	for (size_t i = 0; i < step->n_damage; i++)
-		json_array_append_new(x->found, json_string(step->damage[i]));
+		json_array_append_new(x->found, step->backup && x->match.n_names == 1
+							? json_sprintf("%s/%" PRIu64 ": %s", step->backup->domain_uuid,
+								       step->backup->time_ms, step->damage[i])
+							: json_string(step->damage[i]));
 	json = step->ended ? json_pack("{s:O}", "damage", x->found)
 			   : json_pack("{s:I, s:I}", "done_bytes", (json_int_t)step->done_bytes, "total_bytes",
 				       (json_int_t)step->total_bytes);
@@ -874,7 +881,7 @@ static void restore_backup(struct exchange *x)
 	struct err err = {0};
 	int rc = read_restore_options(x, &options, &err);
 
-	options.repository = x->next->repository_request->repository;
+	options.repository = x->repository;
 	if (rc == 0)
 		rc = backup_restore_build_command(x->model->model, x->backup, &options, NULL, &command->backup_restore,
 						  &err);
@@ -896,31 +903,41 @@ static void restore_backup(struct exchange *x)
 		send_clusterd_query(x);
 }
 
-/* The names of the new volumes must be free. */
-static void on_restore_backup_info_reply(struct exchange *x, const Gantry__BackupStep *step)
+/* A restore goes on with the model, because the names of the new volumes must be free. */
+static void on_backup_shown(struct exchange *x, const Gantry__BackupStep *step)
 {
 	if (!step->backup) {
 		respond_error(x, STATUS(NO_SUCH), false, "there is no such backup");
 		return;
 	}
+	if (!is_backup_restore_api_route(x->match.route)) {
+		respond_json(x, 200, view_backup_json(step->backup, x->query->repository_request->repository, NULL));
+		return;
+	}
 	x->backup = pb_clone(step->backup);
-	x->next = x->query;
+	x->repository = str_dup(x->query->repository_request->repository);
+	gantry__ctl_message__free_unpacked(x->query, NULL);
 	build_cluster_model_query(x, KIND(DOMAIN) | KIND(VOLUME), restore_backup);
 	send_clusterd_query(x);
 }
 
 /* ---- all of them ------------------------------------------------------------------------- */
 
-/* The repository was opened or created. */
-static void register_backup_repository(struct exchange *x, const Gantry__BackupStep *step)
+static void on_backup_files_step(struct exchange *x, const Gantry__BackupStep *step)
 {
-	Gantry__Repository *r = x->next->propose->command->repository_create->repository;
+	json_t *all;
 
-	if (step->mark) {
-		pb_set_string(&r->id, step->mark->id);
-		r->lock_days = step->mark->lock_days;
+	if (step->ready)
+		x->file_left = step->total_bytes;
+	if (step->ready || x->file_left) {
+		relay_file_part(x, &step->data, step->ended);
+	} else if (step->ended) {
+		all = pbjson_from_message(&step->base, true);
+		respond_json(x, 200,
+			     json_pack("{s:O, s:O}", "file_systems", json_object_get(all, "file_systems"), "files",
+				       json_object_get(all, "files")));
+		json_decref(all);
 	}
-	send_next_clusterd_query(x);
 }
 
 static void on_backup_repository_reply(struct exchange *x, const Gantry__BackupStep *step)
@@ -934,9 +951,13 @@ static void on_backup_repository_reply(struct exchange *x, const Gantry__BackupS
 	else if (verb == VERB(VERIFY))
 		on_backup_verify_progress(x, step);
 	else if (step->ended && verb == VERB(SHOW))
-		on_restore_backup_info_reply(x, step);
-	else if (step->ended && verb == VERB(PROBE))
-		register_backup_repository(x, step);
+		on_backup_shown(x, step);
+	else if (verb == VERB(FILES))
+		on_backup_files_step(x, step);
+	else if (step->ended && verb == VERB(GC))
+		respond_json(x, 200, json_pack("{s:I}", "freed_bytes", (json_int_t)step->freed_bytes));
+	else if (step->ended && verb == VERB(RECOVER))
+		respond_json(x, 200, json_pack("{s:I}", "recovered", (json_int_t)step->recovered));
 	else if (step->ended)
 		respond_json(x, 200,
 			     json_pack("{s:s}", "text",
@@ -947,7 +968,6 @@ static void on_backup_repository_reply(struct exchange *x, const Gantry__BackupS
 /* Makes its first question. */
 static int build_backup_repo_request(struct exchange *x, struct err *err)
 {
-	const Gantry__Repository *added;
 	bool is_restore = is_backup_restore_api_route(x->match.route);
 	struct restore_options options;
 	int rc = is_restore ? read_restore_options(x, &options, err) : 0;
@@ -956,23 +976,15 @@ static int build_backup_repo_request(struct exchange *x, struct err *err)
 		rc = route_build_clusterd_message(&x->match, is_restore ? NULL : x->body, &x->query, err);
 	if (rc < 0)
 		return rc;
-	x->reply_ms = REPOSITORY_MS;
+	x->reply_ms = LIMIT_REPOSITORY_PROBE_MS;
 	x->found = json_array();
-	if (x->query->body_case == GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST) {
-		x->is_stream = x->query->repository_request->verb == VERB(VERIFY);
-		if (*x->query->repository_request->domain && x->match.n_names == 1) {
-			gantry__ctl_message__free_unpacked(x->query, NULL);
-			build_cluster_model_query(x, KIND(DOMAIN), list_backups_in_all_repos);
-		}
-		return 0;
+	if (x->query->repository_request->verb == VERB(RECOVER) && !x->query->repository_request->time_ms)
+		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "name the time before the damage in 'time_ms'");
+	x->is_stream = x->query->repository_request->verb == VERB(VERIFY);
+	if (strcmp(x->match.route->path, "domains/{}/backups") == 0) {
+		gantry__ctl_message__free_unpacked(x->query, NULL);
+		build_cluster_model_query(x, KIND(DOMAIN), list_backups_in_all_repos);
 	}
-	added = x->query->propose->command->repository_create->repository;
-	if (!added)
-		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
-				      "the body needs a 'repository' with 'name', 'url' and 'key'");
-	x->next = x->query;
-	x->query = NULL;
-	new_backup_repository_query(x, VERB(PROBE))->probe = pb_clone(added);
 	return 0;
 }
 
@@ -997,8 +1009,9 @@ static void on_cluster_command_result(struct exchange *x, const Gantry__CommandR
 	}
 	if (x->preview) {
 		x->dry_run = false;
-		x->next = TAKE_PTR(x->preview);
-		send_next_clusterd_query(x);
+		gantry__ctl_message__free_unpacked(x->query, NULL);
+		x->query = TAKE_PTR(x->preview);
+		send_clusterd_query(x);
 		return;
 	}
 	x->created = pbjson_from_field_path(&result->base, "created");
@@ -1114,9 +1127,6 @@ static void on_api_clusterd_message(struct rpc_conn *conn, const struct frame *f
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_BACKUP_PART:
 		on_cluster_backup_part(x, m->backup_part);
-		break;
-	case GANTRY__CTL_MESSAGE__BODY_POOL_CHECKED:
-		on_new_pool_check_reply(x, m->pool_checked);
 		break;
 	default:
 		if (!on_file_transfer_reply(x, m))
@@ -1239,10 +1249,13 @@ static int build_clusterd_query_for_route(struct exchange *x, const struct excha
 	}
 	if (strcmp(r->target, "usage_request") == 0)
 		return build_resource_usage_query(x, request->since, err);
-	if (is_backup_repo_api_route(r))
+	if (strcmp(r->target, "repository_request") == 0)
 		return build_backup_repo_request(x, err);
-	if (strcmp(r->target, "pool_create") == 0)
-		return build_pool_check_request(x, err);
+	if (r->view) {
+		build_cluster_model_query(x, x->match.n_names ? KIND(HOST) | KIND(POOL) | KIND(DOMAIN) : KIND(SETTINGS),
+					  respond_view);
+		return 0;
+	}
 	if (strcmp(r->path, "cluster/verify") == 0)
 		x->verify = verify_steps_new_health_check();
 	if (x->dry_run && route_find_dry_run_variant(r) &&

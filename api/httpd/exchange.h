@@ -54,11 +54,15 @@ struct exchange_callbacks {
 	void (*on_part)(void *data, const void *part, size_t len);
 	/* Called when the stream has ended; the exchange ends with it. */
 	void (*on_end)(void *data);
+	/* Called for each part of a file, in place of on_reply, which only follows after an error. left: the bytes that
+	 * are still to come; with 0 the exchange ends, otherwise it waits for exchange_request_file_part(). */
+	void (*on_file_part)(void *data, const void *part, size_t len, uint64_t left);
 };
 
 /* Callbacks are called from the loop, never from within this function. Owner: caller, until on_reply or on_end
  * returns. */
 struct exchange *exchange_begin_api_request(struct exchange_upstream *upstream, const struct exchange_request *request,
 					    const struct exchange_callbacks *callbacks, void *data);
+void exchange_request_file_part(struct exchange *x);
 /* Cancels the request: no callback is called after this. NULL is allowed. */
 void exchange_cancel_api_request(struct exchange *x);

@@ -3,8 +3,9 @@ dep_websockets = dependency('libwebsockets')
 lib_httpd_words = static_library('httpd_words', ['cluster_patch.c', 'cookie.c', 'domain_config.c', 'domain_patch.c',
   'response_schemas.c', 'byte_range.c',
   'item_filter.c', 'object_lists.c', 'openapi.c', 'problem.c', 'routes.c', 'settings_patch.c', 'verify_steps.c',
-  'http_clients.c'], include_directories : root_inc, dependencies : [dep_cluster_view, dep_finish])
-dep_httpd_words = declare_dependency(link_with : lib_httpd_words, dependencies : [dep_cluster_view, dep_finish])
+  'http_clients.c'], include_directories : root_inc, dependencies : [dep_cluster_view, dep_finish, dep_qemu_args])
+dep_httpd_words = declare_dependency(link_with : lib_httpd_words,
+  dependencies : [dep_cluster_view, dep_finish, dep_qemu_args])
 lib_httpd = static_library('httpd', ['exchange.c',
   'idle_conns.c', 'display_relay.c', 'server.c', 'server_certificates.c'],
   include_directories : root_inc,

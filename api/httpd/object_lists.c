@@ -3,6 +3,12 @@
 #include <string.h>
 #include <time.h>
 
+#include "hypervisor/qemu/qemu_preview.h"
+#include "lib/base/cleanup.h"
+#include "lib/cluster/guest/run_record.h"
+#include "lib/cluster/next_spec.h"
+#include "lib/pb/pb.h"
+#include "lib/spec/xlcfg.h"
 #include "lib/view/device_view.h"
 #include "lib/view/objective_view.h"
 #include "lib/view/view_json.h"
@@ -105,3 +111,39 @@ LIST(list_peers, peers, true, pbjson_from_message(&x->base, true))
 LIST(list_notify, notify_targets, true, pbjson_from_message(&x->base, true))
 LIST(list_devices, devices, true, device_view_mapping_json(m->model, x))
 LIST(list_host_devices, hosts, true, host_devices_to_json(m->model, x))
+LIST(list_saved_images, images, true, pbjson_from_message(&x->base, true))
+
+json_t *render_domain_config(const Gantry__CtlModel *m, const Gantry__Domain *d, struct err *err)
+{
+	Gantry__DomainSpec *spec = pb_clone(d->spec);
+	_cleanup_free_ char *text = NULL;
+
+	next_spec_clear_auto_values(spec);
+	text = xlcfg_write(spec);
+	gantry__domain_spec__free_unpacked(spec, NULL);
+	return json_pack("{s:s}", "config", text);
+}
+
+json_t *render_qemu_command(const Gantry__CtlModel *m, const Gantry__Domain *d, struct err *err)
+{
+	const struct qemu_preview p = {.spec = d->spec,
+				       .state = m->model,
+				       .domain = d,
+				       .accel = d->run ? d->run->accel : run_record_accel_at_boot(d->spec, "kvm"),
+				       .now_s = time(NULL)};
+	char **arguments = NULL;
+	json_t *list;
+
+	if (qemu_preview_arguments(&p, &arguments, err) < 0)
+		return NULL;
+	list = json_array();
+	for (size_t i = 0; arguments[i]; i++)
+		json_array_append_new(list, json_string(arguments[i]));
+	strv_free(arguments);
+	return json_pack("{s:o}", "arguments", list);
+}
+
+json_t *render_roll(const Gantry__CtlModel *m, const Gantry__Domain *d, struct err *err)
+{
+	return json_pack("{s:o?}", "roll", m->model->roll ? pbjson_from_message(&m->model->roll->base, true) : NULL);
+}

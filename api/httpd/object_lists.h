@@ -4,6 +4,7 @@
 
 #include <jansson.h>
 
+#include "lib/base/err.h"
 #include "proto/ctl.pb-c.h"
 
 json_t *list_domains(const Gantry__CtlModel *m);
@@ -35,3 +36,9 @@ json_t *list_host_devices(const Gantry__CtlModel *m);
 /* The same with specifications and snapshots. */
 json_t *list_domains_in_full(const Gantry__CtlModel *m);
 json_t *list_templates_in_full(const Gantry__CtlModel *m);
+json_t *list_saved_images(const Gantry__CtlModel *m);
+
+/* For route.view. */
+json_t *render_domain_config(const Gantry__CtlModel *m, const Gantry__Domain *d, struct err *err);
+json_t *render_qemu_command(const Gantry__CtlModel *m, const Gantry__Domain *d, struct err *err);
+json_t *render_roll(const Gantry__CtlModel *m, const Gantry__Domain *d, struct err *err);

@@ -447,6 +447,8 @@ static json_t *openapi_request_body_schema(json_t *schemas, const struct route *
 		return json_pack("{s:s, s:[s], s:{s:{s:s, s:s}}}", "type", "object", "required", "new_key",
 				 "properties", "new_key", "type", "string", "description",
 				 "32 random bytes in hexadecimal digits");
+	if (strcmp(r->target, "repository_request") == 0 && (r->sends_file || strstr(r->path, "/recover")))
+		return response_schema_of_type(r->sends_file ? "BackupFilesRequest" : "RepositoryRecoveryRequest");
 	if (strcmp(r->target, "repository_request") == 0)
 		return strstr(r->path, "/restore") ? openapi_restore_schema() : json_pack("{s:s}", "type", "object");
 	if (strcmp(r->target, "transfer_request") == 0)
@@ -485,6 +487,10 @@ static json_t *openapi_response_schema(json_t *schemas, const struct route *r)
 			   {"firewall_test", &gantry__ctl_firewall_tested__descriptor},
 			   {"audit_query", &gantry__audit_page__descriptor},
 			   {"audit_verify", &gantry__audit_verified__descriptor},
+			   {"cluster_export", &gantry__cluster_file_text__descriptor},
+			   {"cluster_file_compare", &gantry__cluster_file_diff__descriptor},
+			   {"cluster_file_apply", &gantry__cluster_file_diff__descriptor},
+			   {"host_live_update", &gantry__ctl_planned__descriptor},
 			   {"what_if", &gantry__ctl_plan__descriptor},
 			   {"notify_test", &gantry__ctl_notify_tested__descriptor},
 			   {"certificates_request", &gantry__ctl_certificates__descriptor},
@@ -525,6 +531,16 @@ static json_t *describe_openapi_file(const char *description)
 {
 	return json_pack("{s:s, s:{s:{s:{s:s, s:s}}}}", "description", description, "content",
 			 "application/octet-stream", "schema", "type", "string", "format", "binary");
+}
+
+static void add_openapi_file_response(json_t *responses, bool or_json)
+{
+	json_t *file = describe_openapi_file("the file");
+
+	if (or_json)
+		json_object_update(json_object_get(file, "content"),
+				   json_object_get(json_object_get(responses, "200"), "content"));
+	json_object_set_new(responses, "200", file);
 }
 
 /* The data of a transfer are a file, of which a header can select a part. */
@@ -600,9 +616,8 @@ static void add_openapi_route(json_t *paths, json_t *schemas, const struct route
 					      openapi_request_body_schema(schemas, r)));
 	if (strcmp(r->path, ROUTE_DATA) == 0)
 		describe_openapi_file_transfer(operation, strcmp(r->method, "PUT") == 0);
-	if (strcmp(r->target, "backup") == 0)
-		json_object_set_new(json_object_get(operation, "responses"), "200",
-				    describe_openapi_file("the encrypted file"));
+	if (r->sends_file)
+		add_openapi_file_response(json_object_get(operation, "responses"), r->reply != NULL);
 	if (strcmp(r->target, "repository_request") == 0 && strstr(r->path, "/verify"))
 		json_object_set_new(json_object_get(operation, "responses"), "200",
 				    json_pack("{s:s, s:{s:{s:o}}}", "description",
@@ -638,6 +653,9 @@ static void add_openapi_collection(json_t *paths, json_t *schemas, const struct 
 			  "parameters", of_list, "responses",
 			  describe_openapi_responses("200", "all of them",
 						     json_pack("{s:s, s:O}", "type", "array", "items", item))));
+	if (c->clusterctl)
+		json_object_set_new(json_object_get(json_object_get(paths, list), "get"), "description",
+				    json_sprintf("clusterctl %s", c->clusterctl));
 	if (c->reply_in_full) {
 		json_decref(item);
 		item = response_schema_of_type(c->reply_in_full);
@@ -650,9 +668,13 @@ static void add_openapi_collection(json_t *paths, json_t *schemas, const struct 
 
 json_t *openapi_document(void)
 {
-	static const ProtobufCMessageDescriptor *const in_shapes[] = {
-		&gantry__created_domain__descriptor, &gantry__ctl_status__descriptor, &gantry__backup__descriptor,
-		&gantry__repository__descriptor};
+	static const ProtobufCMessageDescriptor *const in_shapes[] = {&gantry__created_domain__descriptor,
+								      &gantry__ctl_status__descriptor,
+								      &gantry__backup__descriptor,
+								      &gantry__repository__descriptor,
+								      &gantry__backup_file_system__descriptor,
+								      &gantry__backup_file__descriptor,
+								      &gantry__roll__descriptor};
 	json_t *paths = json_object(), *schemas = json_object();
 
 	for (const struct collection *c = collections; c->name; c++)

@@ -33,6 +33,14 @@ static const struct shape {
 	{"ObjectiveView", "who:string rpo_s:integer rto_s:integer at:string met:boolean domains:[ObjectiveDomain]"},
 	{"RepositoryView", "conditions:[ConditionView]", "Repository"},
 	{"BackupView", "repository:string damage:string?", "Backup"},
+	{"BackupFiles", "file_systems:[BackupFileSystem] files:[BackupFile]"},
+	{"BackupFilesRequest", "path:string file_system:string"},
+	{"GarbageCollection", "freed_bytes:integer"},
+	{"RepositoryRecovery", "recovered:integer"},
+	{"RepositoryRecoveryRequest", "time_ms:integer"},
+	{"DomainConfig", "config:string"},
+	{"QemuCommand", "arguments:[string]"},
+	{"RollStatus", "roll:Roll?"},
 	{"RepositoryBackups", "repository:string error:string backups:[BackupView]"},
 };
 

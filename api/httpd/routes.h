@@ -31,6 +31,7 @@ struct collection {
 	bool project_usage;			       /* Project.usage is needed */
 	const char *reply;	   /* response_schema_of_type() of an object that has no `message` */
 	const char *reply_in_full; /* the same for `in_full` */
+	const char *clusterctl;	   /* as in struct route */
 };
 
 /* A command to the cluster, or a question. */
@@ -39,12 +40,15 @@ struct route {
 	const char *target;		    /* a field of Command, or (question) of CtlMessage */
 	const char *names[ROUTE_NAMES_MAX]; /* the fields of its message that get the names in the path */
 	const char *fixed;		    /* JSON of further fields, with ' in place of "; NULL: none */
-	const char *clusterctl;		    /* the command of clusterctl that does the same */
+	const char *clusterctl;		    /* the commands of clusterctl that do the same, separated by ", " */
 	bool query;
 	const struct object_patch *patch; /* for PATCH; NULL: the body is the command */
 	unsigned reply_ms;		  /* how long clusterd may take for an answer, or a step; 0: as usual */
 	bool by_query;			  /* the parameters of the query are the fields of its message */
 	const char *reply;		  /* response_schema_of_type(); NULL: it follows from `target` (openapi.c) */
+	/* Makes the answer of a model_request. d: the domain in the path, if any. Returns NULL after setting err. */
+	json_t *(*view)(const Gantry__CtlModel *m, const Gantry__Domain *d, struct err *err);
+	bool sends_file; /* the answer is a file; with `reply` it may be */
 };
 
 /* What ?dry_run=true answers with after the dry run of the route with the same method and path has passed. */

@@ -40,7 +40,7 @@ struct server {
 
 /* The file in a request or in its answer. One part at a time is in memory. */
 struct http_file {
-	enum { FILE_NONE, FILE_UPLOAD, FILE_DOWNLOAD } way;
+	enum { FILE_NONE, FILE_UPLOAD, FILE_DOWNLOAD, FILE_RELAYED /* a download in one exchange */ } way;
 	uint64_t offset;		  /* of the next part */
 	uint64_t to_come;		  /* FILE_UPLOAD: bytes that the client has not sent yet */
 	uint64_t to_fetch;		  /* FILE_DOWNLOAD: bytes that clusterd has not sent yet */
@@ -321,6 +321,7 @@ static void on_download_chunk_reply(struct http_session *s)
 /* s->answer and s->out have clusterd's answer about a part. Returns whether the client gets them. */
 static bool on_http_file_chunk_reply(struct http_session *s)
 {
+	s->ended |= s->file.way == FILE_RELAYED; /* an error, which the client sees as a short body */
 	if (s->file.way == FILE_DOWNLOAD)
 		on_download_chunk_reply(s);
 	return s->file.way != FILE_UPLOAD || on_upload_chunk_reply(s);
@@ -468,6 +469,7 @@ static void on_api_response_ready(void *data, struct exchange_reply *reply)
 
 	s->exchange = NULL;
 	s->reply = *reply;
+	buf_free(&s->out);
 	s->out = reply->body;
 	reply->body = (struct buf){0};
 	reply->set_token = NULL;
@@ -491,6 +493,22 @@ static void on_http_response_chunk(void *data, const void *part, size_t len)
 	buf_append(&s->out, part, len);
 	if (s->out.len - s->sent > STREAM_QUEUE_BYTES)
 		s->ended = true;
+	schedule_http_write(s);
+}
+
+static void on_http_file_part(void *data, const void *part, size_t len, uint64_t left)
+{
+	struct http_session *s = data;
+
+	set_http_client_authenticated(s);
+	s->reply.status = 200;
+	s->reply.type = "application/octet-stream";
+	s->file.way = FILE_RELAYED;
+	s->file.to_fetch = left;
+	s->exchange = left ? s->exchange : NULL;
+	s->ready = s->close_after = true;
+	buf_append(&s->out, part, len);
+	lws_set_timeout(s->wsi, PENDING_TIMEOUT_HTTP_CONTENT, SLOW_CLIENT_S);
 	schedule_http_write(s);
 }
 
@@ -657,8 +675,10 @@ static char *read_idempotency_key(struct lws *wsi)
 
 static void start_api_request(struct http_session *s, const char *method, const char *path, bool is_login)
 {
-	static const struct exchange_callbacks callbacks = {
-		.on_reply = on_api_response_ready, .on_part = on_http_response_chunk, .on_end = on_http_response_end};
+	static const struct exchange_callbacks callbacks = {.on_reply = on_api_response_ready,
+							    .on_part = on_http_response_chunk,
+							    .on_end = on_http_response_end,
+							    .on_file_part = on_http_file_part};
 	char fields[FIELDS_CHARS], after[AFTER_CHARS], limit[NAME_CHARS], order[NAME_CHARS], wait[NAME_CHARS];
 	char project[AFTER_CHARS], since[NAME_CHARS], dry[NAME_CHARS], seen[64], tag[64], peer[48], last[24] = "";
 	_cleanup_free_ char *key = read_idempotency_key(s->wsi);
@@ -749,6 +769,11 @@ static void request_next_http_file_chunk(struct http_session *s)
 	suspend_http_connection(s);
 	s->ready = false;
 	buf_free(&s->out);
+	if (s->file.way == FILE_RELAYED) {
+		lws_set_timeout(s->wsi, NO_PENDING_TIMEOUT, 0);
+		exchange_request_file_part(s->exchange);
+		return;
+	}
 	if (s->begun)
 		start_api_request(s, s->file.way == FILE_UPLOAD ? "PUT" : "GET", api_path_of_uri(s->uri), false);
 	else

@@ -16,6 +16,7 @@
 #include "lib/view/ha_policy.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/view/yaml_emit.h"
 
 /* Writes numbers as 50 and not as "50", which is easier to read. */
 static json_t *number_or_string_to_json(char *text)
@@ -350,4 +351,24 @@ json_t *cluster_file_export_config(const Gantry__ClusterModel *m)
 	json_object_set_new(json, "hosts", export_hosts_to_json(m));
 	json_object_set_new(json, "domains", export_domains_to_json(m));
 	return json;
+}
+
+char *cluster_file_export_text(const Gantry__ClusterModel *m, bool as_json)
+{
+	_cleanup_free_ char *text = NULL;
+	size_t len;
+	FILE *out = open_memstream(&text, &len);
+	json_t *json;
+	int rc;
+
+	if (!out)
+		return NULL;
+	json = cluster_file_export_config(m);
+	if (!as_json)
+		fputs("# The configuration of this cluster. Edit it, then run 'clusterctl cluster apply FILE'. "
+		      "Reference: man gantry-cluster\n",
+		      out);
+	rc = as_json ? json_dumpf(json, out, JSON_COMPACT) : yaml_emit(json, out);
+	json_decref(json);
+	return fclose(out) == 0 && rc == 0 ? TAKE_PTR(text) : NULL;
 }

@@ -457,12 +457,14 @@ int cluster_file_plan_changes(const struct cluster_file *file, const Gantry__Clu
 		return rc;
 	cluster_plan_init_changeset(ret, now->revision);
 	if (yaml_tree_root(&r.tree))
-		rc = file_read_yaml_section(&r, yaml_tree_root(&r.tree), &file_whole, &head);
+		rc = file_check_yaml_sizes(&r)
+			     ?: file_read_yaml_section(&r, yaml_tree_root(&r.tree), &file_whole, &head);
 	if (rc == 0) {
 		cluster_plan_sort_changes(ret);
 		flag_outdated_cluster_yaml(&r, &head);
 	}
 	yaml_tree_free(&r.tree);
+	hash_table_free(&r.domains);
 	if (rc < 0)
 		cluster_plan_free_changeset(ret);
 	return rc;

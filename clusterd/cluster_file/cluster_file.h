@@ -15,7 +15,8 @@ struct cluster_file {
 	const char *text;
 	size_t len;
 	/* Gets a password: `how` is "ask" or "file:/PATH", `what` names it for the user. Owner of *ret: caller. */
-	int (*secret)(void *data, const char *what, const char *how, char **ret, struct err *err);
+	int (*secret)(void *data, const char *what, const char *how, struct cluster_plan_place at, char **ret,
+		      struct err *err);
 	void *data;
 };
 
@@ -25,6 +26,8 @@ int cluster_file_plan_changes(const struct cluster_file *file, const Gantry__Clu
 			      struct cluster_plan *ret, struct err *err);
 /* Returns the configuration of the cluster as such a file. Owner: caller. */
 json_t *cluster_file_export_config(const Gantry__ClusterModel *m);
+/* The same as YAML or JSON. Returns NULL if libyaml cannot write it. Owner: caller. */
+char *cluster_file_export_text(const Gantry__ClusterModel *m, bool as_json);
 /* Returns the i-th key with a fixed name, or NULL after the last one. Settings and HA policies have the keys of
  * `cluster set` and `ha set`. */
 const char *cluster_file_nth_schema_key(size_t i);

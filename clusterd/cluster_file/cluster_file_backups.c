@@ -72,10 +72,11 @@ static int read_repo_object_lock_days(struct file_reader *r, void *into, const y
 {
 	const char *text;
 	uint64_t days = 0;
+	struct err why = {0};
 	int rc = file_read_yaml_string(r, value, &text);
 
-	if (rc == 0)
-		rc = units_parse_number("lock-days", text, 0, LIMIT_LOCK_DAYS, &days, r->err);
+	if (rc == 0 && units_parse_number("lock-days", text, 0, LIMIT_LOCK_DAYS, &days, &why) < 0)
+		rc = yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
 	((struct repository_in_file *)into)->is->lock_days = (uint32_t)days;
 	return rc;
 }

@@ -1,6 +1,7 @@
 /* The section `firewall`: the rule sets. A rule has the words of `fw add`; one with a comment is "RULE: COMMENT". */
 #include <string.h>
 
+#include "lib/base/limits.h"
 #include "lib/base/uuid.h"
 #include "lib/cluster/firewall.h"
 #include "lib/cluster/object_strings.h"
@@ -25,6 +26,9 @@ static int read_fw_rule_set_domains(struct file_reader *r, void *into, const yam
 	Gantry__CmdFirewallSet *set = into;
 	int rc = file_read_yaml_string_list(r, value, &set->who, &set->n_who);
 
+	if (set->n_who > LIMIT_FIREWALL_WHO)
+		return yaml_tree_fail_at(&r->tree, value, r->err, "a rule set is for at most %d domains and labels",
+					 LIMIT_FIREWALL_WHO);
 	for (size_t i = 0; rc == 0 && i < set->n_who; i++) {
 		const yaml_node_t *at = value;
 

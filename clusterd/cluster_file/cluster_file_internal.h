@@ -4,6 +4,7 @@
 
 #include "clusterd/cluster_file/cluster_file.h"
 #include "lib/base/buf.h"
+#include "lib/base/hash_table.h"
 #include "lib/spec/yaml_tree.h"
 
 #define FILE_KEYS_MAX 16
@@ -14,6 +15,7 @@ struct file_reader {
 	const Gantry__ClusterModel *now;
 	struct cluster_plan *plan;
 	struct err *err;
+	struct hash_table domains; /* positions by name; filled at the first search */
 };
 
 /* into: the object that the section describes. */
@@ -53,6 +55,8 @@ int file_read_yaml_backup_plans(struct file_reader *r, void *into, const yaml_no
 int file_read_yaml_rpo_rto_targets(struct file_reader *r, void *into, const yaml_node_t *value);
 
 /* ---- cluster_file_values.c */
+/* Refuses lists, sections and values that are too large for any cluster. */
+int file_check_yaml_sizes(struct file_reader *r);
 struct cluster_plan_place file_yaml_node_position(const yaml_node_t *at);
 /* Reads KEY: VALUE lines, each with the function of its key. Refuses unknown keys and suggests a known one. */
 int file_read_yaml_section(struct file_reader *r, const yaml_node_t *node, const struct file_section *section,

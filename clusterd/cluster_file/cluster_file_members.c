@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/limits.h"
 #include "lib/cluster/object_strings.h"
 #include "lib/cluster/units.h"
 #include "clusterd/cluster_file/cluster_file_internal.h"
@@ -259,6 +260,9 @@ static int read_yaml_fence_devices(struct file_reader *r, void *into, const yaml
 
 	if (node->type != YAML_SEQUENCE_NODE && !yaml_tree_is_null(node))
 		return yaml_tree_fail_at(&r->tree, node, r->err, "expected a list of fence devices: - agent: ...");
+	if (yaml_tree_list_item(&r->tree, node, LIMIT_FENCE_DEVICES, &item))
+		return yaml_tree_fail_at(&r->tree, item, r->err, "a host has at most %d fence devices",
+					 LIMIT_FENCE_DEVICES);
 	body = PB_NEW(Gantry__CmdFenceSet, gantry__cmd_fence_set__init);
 	pb_set_string(&body->host, m->host->name);
 	for (size_t i = 0; rc == 0 && yaml_tree_list_item(&r->tree, node, i, &item); i++) {

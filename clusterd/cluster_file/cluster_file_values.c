@@ -1,12 +1,18 @@
 /* Reads keys and values, for all sections of the cluster file. */
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "clusterd/cluster_file/cluster_file.h"
 #include "clusterd/cluster_file/cluster_file_internal.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 #include "lib/view/similar_name.h"
+
+/* More than any object can have. They keep the work on a file in proportion to its size. */
+#define KEY_BYTES_MAX (2 * LIMIT_NAME_CHARS)
+#define VALUE_BYTES_MAX 65536
 
 struct cluster_plan_place file_yaml_node_position(const yaml_node_t *at)
 {
@@ -24,24 +30,59 @@ int file_reject_unknown_yaml_name(struct file_reader *r, const yaml_node_t *at, 
 	return rc;
 }
 
+int file_check_yaml_sizes(struct file_reader *r)
+{
+	const yaml_node_t *key, *value;
+
+	for (const yaml_node_t *node = r->tree.document.nodes.start; node < r->tree.document.nodes.top; node++) {
+		if (yaml_tree_list_item(&r->tree, node, LIMIT_DOMAINS, &value))
+			return yaml_tree_fail_at(&r->tree, value, r->err, "a list has at most %d items", LIMIT_DOMAINS);
+		if (yaml_tree_mapping_pair(&r->tree, node, LIMIT_DOMAINS, &key, &value))
+			return yaml_tree_fail_at(&r->tree, key, r->err, "a section has at most %d names",
+						 LIMIT_DOMAINS);
+		if (node->type == YAML_SCALAR_NODE && node->data.scalar.length > VALUE_BYTES_MAX)
+			return yaml_tree_fail_at(&r->tree, node, r->err, "a value has at most %d bytes",
+						 VALUE_BYTES_MAX);
+	}
+	return 0;
+}
+
+static int compare_yaml_keys(const void *a, const void *b)
+{
+	const yaml_node_t *x = *(const yaml_node_t *const *)a, *y = *(const yaml_node_t *const *)b;
+
+	return strcmp(yaml_tree_scalar(x), yaml_tree_scalar(y)) ?: (x > y) - (x < y);
+}
+
+static int check_yaml_keys(struct file_reader *r, const yaml_node_t *node)
+{
+	size_t n = (size_t)(node->data.mapping.pairs.top - node->data.mapping.pairs.start);
+	_cleanup_free_ const yaml_node_t **keys = mem_alloc((n + 1) * sizeof(*keys));
+	const yaml_node_t *ignored;
+
+	for (size_t i = 0; yaml_tree_mapping_pair(&r->tree, node, i, &keys[i], &ignored); i++)
+		if (!yaml_tree_scalar(keys[i]) || keys[i]->data.scalar.length > KEY_BYTES_MAX)
+			return yaml_tree_fail_at(&r->tree, keys[i], r->err, "expected a name");
+	qsort(keys, n, sizeof(*keys), compare_yaml_keys);
+	for (size_t i = 1; i < n; i++)
+		if (strcmp(yaml_tree_scalar(keys[i - 1]), yaml_tree_scalar(keys[i])) == 0)
+			return yaml_tree_fail_at(&r->tree, keys[i], r->err, "duplicate '%.60s', see line %zu",
+						 yaml_tree_scalar(keys[i]), keys[i - 1]->start_mark.line + 1);
+	return 0;
+}
+
 int file_next_yaml_key(struct file_reader *r, const yaml_node_t *node, size_t i, const char **ret_name,
 		       const yaml_node_t **ret_key, const yaml_node_t **ret_value)
 {
-	const yaml_node_t *before, *ignored;
-
 	if (yaml_tree_is_null(node))
 		return 0;
 	if (node->type != YAML_MAPPING_NODE)
 		return yaml_tree_fail_at(&r->tree, node, r->err, "expected lines of 'NAME: VALUE'");
+	if (i == 0 && check_yaml_keys(r, node) < 0)
+		return -EINVAL;
 	if (!yaml_tree_mapping_pair(&r->tree, node, i, ret_key, ret_value))
 		return 0;
 	*ret_name = yaml_tree_scalar(*ret_key);
-	if (!*ret_name)
-		return yaml_tree_fail_at(&r->tree, *ret_key, r->err, "expected a name");
-	for (size_t k = 0; k < i && yaml_tree_mapping_pair(&r->tree, node, k, &before, &ignored); k++)
-		if (strcmp(yaml_tree_scalar(before), *ret_name) == 0)
-			return yaml_tree_fail_at(&r->tree, *ret_key, r->err, "duplicate '%.60s', see line %zu",
-						 *ret_name, before->start_mark.line + 1);
 	return 1;
 }
 
@@ -165,7 +206,7 @@ int file_read_yaml_secret(struct file_reader *r, const yaml_node_t *value, const
 			"'%.40s' is a password and must not be in this file: use kept (unchanged), ask or "
 			"file:/PATH",
 			key);
-	if (r->file->secret(r->file->data, what, how, ret, &why) < 0)
+	if (r->file->secret(r->file->data, what, how, file_yaml_node_position(value), ret, &why) < 0)
 		return yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
 	return 0;
 }
@@ -175,10 +216,12 @@ int file_resolve_yaml_domain_name(struct file_reader *r, const yaml_node_t *at, 
 {
 	struct buf names = {0};
 
-	for (size_t i = 0; i < r->now->n_domains; i++) {
-		if (strcmp(r->now->domains[i]->spec->name, name) != 0)
+	for (size_t i = r->domains.n; i < r->now->n_domains; i++)
+		hash_table_add(&r->domains, hash_string(r->now->domains[i]->spec->name))->position = i;
+	HASH_TABLE_EACH_MATCH (e, &r->domains, hash_string(name)) {
+		if (strcmp(r->now->domains[e->position]->spec->name, name) != 0)
 			continue;
-		*ret = r->now->domains[i];
+		*ret = r->now->domains[e->position];
 		return 0;
 	}
 	for (size_t i = 0; i < r->now->n_domains; i++)

@@ -1,4 +1,5 @@
 lib_cluster_file = static_library('cluster_file', [
+  'cluster_diff.c',
   'cluster_export.c',
   'cluster_file.c',
   'cluster_file_backups.c',

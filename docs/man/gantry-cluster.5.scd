@@ -48,6 +48,12 @@ hosts and domains.
 
 A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and _false_ also mean _yes_ and _no_.
 
+clusterd compares and applies the file. It refuses if the cluster has changed since the changes were shown. It probes
+new pools and repositories first, also in a dry run, which creates nothing there. *clusterctl* reads the passwords that
+the file refers to on its own machine, and sends them along.
+
+The file has at most 1 MiB, or 2 MiB with its aliases expanded, 256 anchors, and 32 levels.
+
 # KEYS
 
 *cluster*

@@ -1,7 +1,7 @@
 # ---- qemu's arguments: pure; clusterctl shows them.
 lib_qemu_args = static_library('qemu_args', ['cloud_init_seed.c',
   'guest_end.c', 'qemu_args.c',
-  'qemu_limits.c', 'qemu_migration.c',
+  'qemu_limits.c', 'qemu_migration.c', 'qemu_preview.c',
   'qemu_backup.c', 'qemu_live_restore.c', 'qemu_mirror.c', 'qemu_plug.c'],
   include_directories : root_inc, dependencies : [dep_spec, dep_messages, dep_jansson])
 dep_qemu_args = declare_dependency(link_with : lib_qemu_args, dependencies : [dep_spec, dep_messages, dep_jansson])

@@ -155,6 +155,8 @@ const struct stable_object stable_objects[STABLE_KINDS] = {
 			    {"reason"},
 			    {"reason_codes", "why.codes"},
 			    {"host"},
+			    {"sha256"},
+			    {"sha256_bytes"},
 			    {"replica_host", "replica.host"},
 			    {"replica_state", "replica.state"},
 			    {"replica_since_ms", "replica.since_ms"},

@@ -1,28 +1,27 @@
-/* The file of `cluster apply`: any text gives a plan or an error that names the file. */
+/* The file of `cluster apply`: any text gives a plan or an error that names the file, and neither has the
+ * cluster's password. */
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "clusterd/cluster_file/cluster_file.h"
+#include "clusterd/cluster_file/cluster_diff.h"
 #include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static int give_secret(void *arg, const char *what, const char *how, char **ret, struct err *err)
-{
-	*ret = str_dup(how);
-	return 0;
-}
+#define PASSWORD "q7-stored-password-Zx"
 
 /* One of each thing that a file can name. */
 static Gantry__ClusterModel *cluster(void)
 {
 	static const char text[] =
 		"{\"cluster_name\": \"lab\", \"hosts\": [{\"name\": \"a\", \"labels\": [\"rack=r1\"], \"fence\": "
-		"[{\"agent\": \"fence_lab\", \"params\": [{\"key\": \"password\", \"value\": \"x\", \"secret\": "
+		"[{\"agent\": \"fence_lab\", \"params\": [{\"key\": \"password\", \"value\": \"" PASSWORD
+		"\", \"secret\": "
 		"true}]}]}], "
 		"\"domains\": [{\"spec\": {\"name\": \"web1\"}, \"labels\": [\"tier=db\"]}], \"pools\": [{\"name\": "
 		"\"vms\", \"target\": \"/srv\"}], \"rules\": [{\"name\": \"r\", \"kind\": \"hosts\", \"who\": "
@@ -40,19 +39,36 @@ static Gantry__ClusterModel *cluster(void)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static Gantry__ClusterModel *now;
-	struct cluster_file file = {.path = "fuzz", .text = (const char *)data, .len = size, .secret = give_secret};
-	struct cluster_plan plan;
+	_cleanup_free_ char *text = str_printf("%.*s", (int)size, size ? (const char *)data : "");
+	Gantry__ClusterFileSecret asked = GANTRY__CLUSTER_FILE_SECRET__INIT, *secrets[] = {&asked};
+	Gantry__CtlClusterFile request = GANTRY__CTL_CLUSTER_FILE__INIT;
+	struct cluster_diff *diff = NULL;
+	struct buf shown = {0};
 	struct err err = {0};
 
 	if (!now)
 		now = cluster();
-	if (cluster_file_plan_changes(&file, now, &plan, &err) < 0) {
+	asked.source = (char *)"ask";
+	asked.value = (char *)"3031323334353637383961626364656630313233343536373839616263646566";
+	request.file = (char *)"fuzz";
+	request.text = text;
+	request.secrets = secrets;
+	request.n_secrets = 1;
+	if (cluster_diff_new(&request, now, &diff, &err) < 0) {
 		if (strncmp(err.text, "fuzz:", 5) != 0)
 			abort();
-		return 0;
+	} else {
+		if ((diff->plan.n_lines == 0) != (diff->plan.command->n_changes == 0))
+			abort();
+		if (cluster_diff_check_applicable(diff, &request, &err) == 0)
+			cluster_diff_check_no_kept_secret(diff, &request, &err);
+		pb_pack(diff->shown, &shown);
 	}
-	if ((plan.n_lines == 0) != (plan.command->n_changes == 0))
+	buf_printf(&shown, "%s\n", err.text);
+	/* The fuzzer may learn the password, and write it with or without escapes. */
+	if (memmem(shown.data, shown.len, PASSWORD, strlen(PASSWORD)) && !strstr(text, PASSWORD) && !strchr(text, '\\'))
 		abort();
-	cluster_plan_free_changeset(&plan);
+	buf_free(&shown);
+	cluster_diff_free(diff);
 	return 0;
 }

@@ -26,8 +26,6 @@ int pool_task_probe_pool(struct client *c, const Gantry__PoolCheck *check, struc
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "a pool needs a name");
 	if (c->checks[CHECK_POOL])
 		return err_set(err, EBUSY, "this connection is checking a pool already");
-	if (c->remote && !check->facts)
-		return err_set(err, EPERM, "a new pool can only be tested by a client on the same host");
 	q = mem_alloc(sizeof(*q));
 	if (check->facts)
 		rc = storage_pool_inspect(c->host->storage, check->pool->name, on_pool_probed, q, err);

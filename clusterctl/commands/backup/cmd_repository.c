@@ -106,30 +106,12 @@ static int check_repo_config_before_keygen(struct invocation *inv, Gantry__Repos
 	return repository_check_config(r, &inv->err);
 }
 
-int cmd_open_or_init_repository(struct invocation *inv, Gantry__Repository *r)
-{
-	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
-	Gantry__BackupStep *last = NULL;
-	int rc;
-
-	request.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_PROBE;
-	request.probe = r;
-	rc = repository_send_request(inv, &request, NULL, NULL, &last);
-	if (rc < 0)
-		return err_prefix(&inv->err, rc, "repository %s cannot be used", r->name);
-	if (last->mark) {
-		pb_set_string(&r->id, last->mark->id);
-		r->lock_days = last->mark->lock_days;
-	}
-	gantry__backup_step__free_unpacked(last, NULL);
-	return 0;
-}
-
 int cmd_repo_create(struct invocation *inv)
 {
 	Gantry__CmdRepositoryCreate body = GANTRY__CMD_REPOSITORY_CREATE__INIT;
 	Gantry__Repository *r = PB_NEW(Gantry__Repository, gantry__repository__init);
 	_cleanup_free_ char *done = NULL;
+	struct ctl_client *c;
 	bool is_new = false;
 	int rc;
 
@@ -141,7 +123,7 @@ int cmd_repo_create(struct invocation *inv)
 	if (rc == 0)
 		rc = read_or_create_repo_key(inv, &r->key, &is_new);
 	if (rc == 0)
-		rc = cmd_open_or_init_repository(inv, r);
+		rc = cmd_client_with_pool_timeout(inv, &c);
 	body.repository = r;
 	if (rc == 0) {
 		done = str_printf(

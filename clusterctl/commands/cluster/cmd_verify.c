@@ -1,4 +1,5 @@
-/* cluster verify: prints the problems that it finds. */
+/* cluster verify, pool check, net check: print the problems that are found. */
+#include "clusterctl/ctl_client.h"
 #include "lib/view/cluster_verify.h"
 #include "clusterctl/cmd.h"
 #include "lib/base/buf.h"
@@ -63,4 +64,41 @@ int cmd_cluster_verify(struct invocation *inv)
 	if (status)
 		gantry__ctl_status__free_unpacked(status, NULL);
 	return rc;
+}
+
+static int run_check(struct invocation *inv, Gantry__CtlMessage__BodyCase which)
+{
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
+	Gantry__CtlCheck check = GANTRY__CTL_CHECK__INIT;
+	struct findings found = {0};
+	struct ctl_client *c;
+	int rc = cmd_client_with_pool_timeout(inv, &c);
+
+	check.name = (char *)(inv->n_args ? inv->args[0] : "");
+	request.body_case = which;
+	request.check_pool = &check; /* a union: check_network has the same place */
+	if (rc == 0)
+		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_FINDINGS, &reply, &inv->err);
+	if (rc < 0)
+		return rc;
+	for (size_t i = 0; i < reply->findings->n_findings; i++) {
+		const Gantry__CtlFinding *f = reply->findings->findings[i];
+
+		findings_add_health_issue(&found, f->severity, f->kind, str_dup(f->subject), str_dup(f->remedy), "%s",
+					  f->text);
+	}
+	rc = cmd_print_health_report(inv, &found) ?: found.n ? STATUS(FAILED) : 0;
+	findings_free_health_report(&found);
+	gantry__ctl_message__free_unpacked(reply, NULL);
+	return rc;
+}
+
+int cmd_pool_check(struct invocation *inv)
+{
+	return run_check(inv, GANTRY__CTL_MESSAGE__BODY_CHECK_POOL);
+}
+
+int cmd_net_check(struct invocation *inv)
+{
+	return run_check(inv, GANTRY__CTL_MESSAGE__BODY_CHECK_NETWORK);
 }

@@ -12,15 +12,11 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/hostconf.h"
 #include "lib/base/paths.h"
-#include "lib/cluster/pool_kind.h"
 #include "lib/pb/pb.h"
-#include "hypervisor/qemu/qemu_args.h"
+#include "hypervisor/qemu/qemu_preview.h"
 #include "lib/formats/libvirt_xml.h"
 #include "lib/spec/spec.h"
 #include "lib/spec/xlcfg.h"
-
-#define QEMU_VERSION 0x070200	   /* the oldest supported QEMU */
-#define QEMU_VERSION_HUGE 0x090000 /* QEMU that also supports huge pages without KVM */
 
 /* Returns the specification of DOMAIN|FILE. *ret_model: the model that has the domain, or NULL for a file. Owner of
  * both: caller. */
@@ -97,29 +93,6 @@ int cmd_export(struct invocation *inv)
 	return rc;
 }
 
-/* Returns the path that QEMU opens for a disk. Without the cluster the pool's location is unknown, so its name is used.
- */
-static char *qemu_disk_uri(const Gantry__CtlModel *model, const Gantry__Disk *disk)
-{
-	const char *suffix = disk->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW ? "raw" : "qcow2";
-
-	if (disk->empty)
-		return NULL;
-	if (disk->script[0] != '\0')
-		return str_printf("/dev/from-script/%s", disk->vdev);
-	if (disk->pool[0] == '\0')
-		return str_dup(disk->path);
-	for (size_t i = 0; model && i < model->model->n_pools; i++) {
-		const Gantry__Pool *pool = model->model->pools[i];
-		_cleanup_free_ char *mounted =
-			pool->type == GANTRY__POOL_TYPE__POOL_TYPE_NFS4 ? pool_kind_mount_point(pool) : NULL;
-
-		if (strcmp(pool->name, disk->pool) == 0)
-			return str_printf("%s/%s.%s", mounted ?: pool->target, disk->volume, suffix);
-	}
-	return str_printf("/%s/%s.%s", disk->pool, disk->volume, suffix);
-}
-
 /* Uses the host's settings if there are any, and KVM if it is available. */
 static const char *choose_qemu_accelerator(const Gantry__DomainSpec *spec, const struct hostconf *conf)
 {
@@ -130,55 +103,19 @@ static const char *choose_qemu_accelerator(const Gantry__DomainSpec *spec, const
 	return access("/dev/kvm", R_OK | W_OK) == 0 ? "kvm" : "tcg";
 }
 
-/* Uses the QEMU version of the domain's host. A domain with huge pages needs a QEMU that supports them. */
-static uint32_t qemu_version_for_domain(const char *domain, const Gantry__DomainSpec *spec,
-					const Gantry__CtlModel *model)
-{
-	const Gantry__Domain *d = model ? view_find_domain(model, domain) : NULL;
-	const Gantry__Host *host = d ? view_find_host(model, d->host) : NULL;
-	unsigned major = 0, minor = 0;
-
-	if (host && sscanf(host->qemu_version, "%u.%u", &major, &minor) == 2 && major < 256 && minor < 256)
-		return major << 16 | minor << 8;
-	return spec->huge_pages ? QEMU_VERSION_HUGE : QEMU_VERSION;
-}
-
 static int build_qemu_arguments(struct invocation *inv, const Gantry__DomainSpec *spec, const Gantry__CtlModel *model,
 				char ***ret)
 {
-	struct qemu_args_disk *disks = mem_alloc((spec->n_disks + 1) * sizeof(*disks));
-	struct qemu_args_nic *nics = mem_alloc((spec->n_nics + 1) * sizeof(*nics));
-	_cleanup_free_ char *run_dir = str_printf("%s/%s", PATH_DOMAINS, spec->uuid);
-	const Gantry__Domain *d = model ? view_find_domain(model, inv->args[0]) : NULL;
+	struct qemu_preview p = {.spec = spec, .state = model ? model->model : NULL, .now_s = time(NULL)};
 	struct hostconf conf = {0};
+	int rc;
 
 	if (hostconf_read(PATH_HOST_CONFIG, &conf, NULL) < 0)
 		conf = (struct hostconf){0};
-	for (size_t i = 0; i < spec->n_disks; i++)
-		disks[i].uri = qemu_disk_uri(model, spec->disks[i]);
-	for (size_t i = 0; i < spec->n_nics; i++)
-		nics[i].ifname =
-			spec->nics[i]->ifname[0] != '\0' ? str_dup(spec->nics[i]->ifname) : str_printf("tap%zu", i);
-	if (d && d->run)
-		d->run->shared_memory = false; /* only the agent can create that */
-	int rc = qemu_args_build(spec,
-				 &(struct qemu_args_host){
-					 .binary = conf.qemu_binary ? conf.qemu_binary : "qemu-system-x86_64",
-					 .accel = choose_qemu_accelerator(spec, &conf),
-					 .qemu_version = qemu_version_for_domain(inv->args[0], spec, model),
-					 .run = d ? d->run : NULL,
-					 .run_dir = run_dir,
-					 .disks = disks,
-					 .nics = nics,
-					 .now_s = time(NULL),
-				 },
-				 ret, &inv->err);
-	for (size_t i = 0; i < spec->n_disks; i++)
-		free((char *)disks[i].uri);
-	for (size_t i = 0; i < spec->n_nics; i++)
-		free((char *)nics[i].ifname);
-	free(disks);
-	free(nics);
+	p.domain = model ? view_find_domain(model, inv->args[0]) : NULL;
+	p.binary = conf.qemu_binary;
+	p.accel = choose_qemu_accelerator(spec, &conf);
+	rc = qemu_preview_arguments(&p, ret, &inv->err);
 	hostconf_free(&conf);
 	return rc;
 }

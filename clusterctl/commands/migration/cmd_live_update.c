@@ -120,29 +120,40 @@ static int update_named_domains(struct invocation *inv, Gantry__CmdLiveUpdateSta
 	return task_batch_finish(&batch, rc);
 }
 
-static int update_host(struct invocation *inv, Gantry__CtlPlanRequest *request, const char *host,
-		       Gantry__CmdLiveUpdateStart *body)
+static int update_host(struct invocation *inv, const char *host)
 {
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
+	Gantry__CtlHostLiveUpdate body = GANTRY__CTL_HOST_LIVE_UPDATE__INIT;
 	struct task_batch batch = {.inv = inv, .participle = "updated"};
-	Gantry__CtlPlanned *plan = NULL;
-	int rc = fetch_plan(inv, request, host, &plan);
 	bool verbose = inv->format == OUTPUT_TABLE && !inv->quiet;
+	const Gantry__CtlPlanned *plan;
+	struct ctl_client *c;
+	int rc = invocation_get_ctl_client(inv, &c);
 
+	body.host = (char *)host;
+	body.force = invocation_option(inv, "force") != NULL;
+	body.in_place = invocation_option(inv, "in-place") != NULL;
+	request.body_case = GANTRY__CTL_MESSAGE__BODY_HOST_LIVE_UPDATE;
+	request.host_live_update = &body;
+	if (rc == 0 && !inv->timeout_s)
+		ctl_client_set_timeout(c, PROBE_WAIT_MS);
+	if (rc == 0)
+		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_PLANNED, &reply, &inv->err);
 	if (rc < 0)
 		return rc;
+	plan = reply->planned;
 	if (plan->n_updates == 0 && verbose)
 		printf("no domains are running on %s\n", host);
 	for (size_t i = 0; rc == 0 && i < plan->n_updates; i++) {
 		const Gantry__PlanUpdate *u = plan->updates[i];
 
-		body->domain = u->domain;
-		if (u->method != METHOD(CURRENT))
-			rc = task_batch_add(&batch, &body->base);
+		if (u->result)
+			rc = task_batch_add_result(&batch, u->result);
 		else if (verbose)
 			printf("%s already has the installed QEMU %s; --force updates it nevertheless\n", u->domain,
 			       u->running_qemu);
 	}
-	gantry__ctl_planned__free_unpacked(plan, NULL);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return task_batch_finish(&batch, rc);
 }
 
@@ -162,6 +173,6 @@ int cmd_live_update(struct invocation *inv)
 	if (invocation_option(inv, "dry-run"))
 		return print_plans(inv, &request, host ? &host : inv->args, host ? 1 : inv->n_args);
 	if (host)
-		return update_host(inv, &request, host, &body);
+		return update_host(inv, host);
 	return check_named_domains(inv, &request) ?: update_named_domains(inv, &body);
 }

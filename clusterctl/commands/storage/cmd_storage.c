@@ -208,32 +208,7 @@ int cmd_client_with_pool_timeout(struct invocation *inv, struct ctl_client **ret
 	int rc = invocation_get_ctl_client(inv, ret);
 
 	if (rc == 0 && inv->timeout_s == 0)
-		ctl_client_set_timeout(*ret, LIMIT_POOL_CHECK_MS);
-	return rc;
-}
-
-int cmd_probe_pool(struct invocation *inv, Gantry__PoolCheck *check)
-{
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
-	struct ctl_client *c;
-	int rc = cmd_client_with_pool_timeout(inv, &c);
-
-	request.body_case = GANTRY__CTL_MESSAGE__BODY_POOL_CHECK;
-	request.pool_check = check;
-	if (rc == 0)
-		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_POOL_CHECKED, &reply, &inv->err);
-	if (rc < 0)
-		return rc;
-	pb_set_string(&check->pool->wwid, reply->pool_checked->wwid);
-	pb_set_string(&check->pool->mark, reply->pool_checked->mark);
-	if (!reply->pool_checked->ok && reply->pool_checked->facts)
-		rc = err_set_status(&inv->err, EEXIST, STATUS(EXISTS), "%s", reply->pool_checked->reason);
-	else if (!reply->pool_checked->ok)
-		rc = err_set_status(
-			&inv->err, EHOSTUNREACH, STATUS(CONSTRAINT),
-			"%.300s; the pool is not added. If the storage is only temporarily unavailable, use --force",
-			reply->pool_checked->reason);
-	gantry__ctl_message__free_unpacked(reply, NULL);
+		ctl_client_set_timeout(*ret, LIMIT_REPOSITORY_PROBE_MS);
 	return rc;
 }
 
@@ -293,25 +268,6 @@ static int read_ceph_key(struct invocation *inv, Gantry__Pool *pool)
 				   : "a pool of a Ceph cluster, and only that, needs --user and --key-file");
 }
 
-/* Refuses a name that is in use before it creates a volume group. But volume groups on the hosts' own disks are created
- * one by one: ret_more is set if the pool exists and this host adds its group. */
-static int check_pool_name_conflict(struct invocation *inv, const Gantry__PoolCheck *check, bool *ret_more)
-{
-	const Gantry__Pool *p, *wanted = check->pool;
-	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_objects(inv, NEEDS(POOL), &m);
-
-	if (rc < 0)
-		return rc;
-	p = view_find_pool(m, wanted->name);
-	*ret_more = p && check->create && pool_kind(wanted->type)->sharing == POOL_OF_ONE_HOST &&
-		    p->type == wanted->type && strcmp(p->target, wanted->target) == 0;
-	if (p && !*ret_more)
-		rc = err_set_status(&inv->err, EEXIST, STATUS(EXISTS), "pool '%s' exists already", wanted->name);
-	gantry__ctl_model__free_unpacked(m, NULL);
-	return rc;
-}
-
 int cmd_pool_create(struct invocation *inv)
 {
 	Gantry__CmdPoolCreate body = GANTRY__CMD_POOL_CREATE__INIT;
@@ -321,20 +277,20 @@ int cmd_pool_create(struct invocation *inv)
 	_cleanup_free_ char *text = str_printf("%s%s%s%s%s", inv->args[1], lun ? "/" : "", lun ? lun : "",
 					       group ? "?vg=" : "", group ? group : "");
 	bool san = strncmp(text, ISCSI_SCHEME, strlen(ISCSI_SCHEME)) == 0;
-	Gantry__PoolCheck check = GANTRY__POOL_CHECK__INIT;
+	Gantry__CommandResult *result = NULL;
 	Gantry__Pool *pool;
-	bool more = false;
+	struct ctl_client *c;
 	int rc;
 
-	check.create = invocation_option(inv, "create") != NULL;
-	check.devices = (char **)inv->args + 2;
-	check.n_devices = inv->n_args - 2;
+	body.create = invocation_option(inv, "create") != NULL;
+	body.devices = (char **)inv->args + 2;
+	body.n_devices = inv->n_args - 2;
 	if (invocation_option(inv, "share-with"))
-		check.share_with = (char *)invocation_option(inv, "share-with");
+		body.share_with = (char *)invocation_option(inv, "share-with");
 	if ((lun || group || invocation_option(inv, "chap-user")) && !san)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--lun, --vg and --chap-user are only for iSCSI: iscsi://PORTAL/IQN");
-	if ((check.n_devices > 0) != (check.create && !san))
+	if ((body.n_devices > 0) != (body.create && !san))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "devices are only for --create, which makes a volume group on them; for iSCSI it "
 				      "uses the target's disk");
@@ -347,15 +303,14 @@ int cmd_pool_create(struct invocation *inv)
 		rc = read_chap_credentials(inv, pool);
 	if (rc == 0)
 		rc = read_ceph_key(inv, pool);
-	check.pool = body.pool = pool;
+	body.pool = pool;
+	body.force = invocation_option(inv, "force") != NULL;
 	if (rc == 0)
-		rc = check_pool_name_conflict(inv, &check, &more);
-	if (rc == 0 && (check.create || !invocation_option(inv, "force")))
-		rc = cmd_probe_pool(inv, &check);
-	if (rc == 0 && !more)
-		rc = task_run(inv, &body.base, done);
-	else if (rc == 0 && inv->format == OUTPUT_TABLE)
-		printf("pool %s now has its volume group on this host, too\n", pool->name);
+		rc = cmd_client_with_pool_timeout(inv, &c) ?: ctl_propose_command(c, &body.base, &result, &inv->err);
+	/* The log gets nothing if the pool exists, and this host has only added its volume group. */
+	if (rc == 0)
+		rc = task_finish(inv, result, result->log_index ? done : NULL);
+	gantry__command_result__free_unpacked(result, NULL);
 	gantry__pool__free_unpacked(pool, NULL);
 	return rc;
 }

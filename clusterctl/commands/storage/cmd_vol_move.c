@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "clusterctl/ctl_client.h"
 #include "lib/cluster/units.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/commands/migration/cmd_migrate.h"
@@ -39,6 +40,25 @@ static bool disk_needs_storage_migration(const Gantry__Disk *disk, const char *t
 	return disk->volume[0] != '\0' && !disk->cdrom && strcmp(disk->pool, to) != 0;
 }
 
+/* Other refusals may concern only the host that the domain is about to leave. */
+static int check_right_to_move_disks(struct invocation *inv, const Gantry__DomainSpec *spec, const char *to)
+{
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		Gantry__CmdVolumeMove body = GANTRY__CMD_VOLUME_MOVE__INIT;
+		struct err why = {0};
+
+		body.pool = spec->disks[i]->pool;
+		body.name = spec->disks[i]->volume;
+		body.to = (char *)to;
+		if (disk_needs_storage_migration(spec->disks[i], to) &&
+		    ctl_dry_run_command(inv->client, &body.base, NULL, &why) < 0 && why.status == STATUS(PERMISSION))
+			return err_set_status(&inv->err, EACCES, why.status,
+					      "domain '%s' stays where it is, because you may not move its disks: %s",
+					      spec->name, why.text);
+	}
+	return 0;
+}
+
 static int choose_disk_move_method(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__DomainSpec *spec,
 				   const char *to, enum disks_move *ret)
 {
@@ -61,7 +81,7 @@ static int choose_disk_move_method(struct invocation *inv, const Gantry__CtlMode
 	if (*ret != DISKS_DURING && inv->no_wait)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--storage and --no-wait exclude each other: this migration has several steps");
-	return 0;
+	return *ret == DISKS_AFTER ? check_right_to_move_disks(inv, spec, to) : 0;
 }
 
 int migrate_choose_disk_method(struct invocation *inv, const char *to, enum disks_move *ret)

@@ -8,6 +8,7 @@
 
 #include "clusterd/daemon/api/api_import.h"
 #include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/api/checks/checks.h"
 #include "clusterd/daemon/auth/login_limit.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
@@ -116,8 +117,6 @@ static void dispatch_api_query(struct api_client *client, Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_IMAGE_READ)
 		api__on_saved_image_read(client, m->id, m->image_read);
-	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_POOL_CHECK)
-		api__on_pool_check(client, m->id, m->pool_check);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST &&
 		 m->repository_request->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_CHANGE_KEY)
 		api__on_repository_key_change(client, m->id, m->repository_request);
@@ -125,8 +124,6 @@ static void dispatch_api_query(struct api_client *client, Gantry__CtlMessage *m)
 		api__on_repository_request(client, m->id, m->repository_request);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_NOTIFY_TEST)
 		api__on_notify_test(client, m->id, m->notify_test);
-	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_NETWORK_CHECK)
-		api__on_network_check(client, m->id, m->network_check);
 	else
 		api__on_usage_request(client, m);
 }
@@ -168,6 +165,16 @@ static void dispatch_other_api_request(struct api_client *client, Gantry__CtlMes
 		api__on_peer_cluster_allow(client, m->id, m->peer_allow_token);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_CALL)
 		api__on_peer_cluster_request(client, m->id, m->peer_call);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_CHECK_POOL ||
+		 m->body_case == GANTRY__CTL_MESSAGE__BODY_CHECK_NETWORK)
+		api__on_host_comparison(client, m);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_CLUSTER_EXPORT)
+		api__on_cluster_export(client, m->id, m->cluster_export);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_CLUSTER_FILE_COMPARE ||
+		 m->body_case == GANTRY__CTL_MESSAGE__BODY_CLUSTER_FILE_APPLY)
+		api__on_cluster_file(client, m);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_HOST_LIVE_UPDATE)
+		api__on_host_live_update(client, m->id, m->host_live_update);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_OIDC_REQUEST)
 		api__on_oidc_request(client, m->id, m->oidc_request);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES)
@@ -192,7 +199,7 @@ static void on_propose_command_request(struct api_client *client, uint64_t id, G
 	else if (command->body_case == GANTRY__COMMAND__BODY_IMPORT_START)
 		api__propose_import(r, command);
 	else
-		api__propose(r, command);
+		api__probe_and_propose(r, command);
 }
 
 static void dispatch_api_request(struct api_client *client, Gantry__CtlMessage *m)
@@ -240,10 +247,8 @@ static void dispatch_api_request(struct api_client *client, Gantry__CtlMessage *
 		api__on_cpu_baseline(client, m->id);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_IMAGE_READ:
-	case GANTRY__CTL_MESSAGE__BODY_POOL_CHECK:
 	case GANTRY__CTL_MESSAGE__BODY_USAGE_REQUEST:
 	case GANTRY__CTL_MESSAGE__BODY_USAGE_PULL:
-	case GANTRY__CTL_MESSAGE__BODY_NETWORK_CHECK:
 	case GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST:
 	case GANTRY__CTL_MESSAGE__BODY_NOTIFY_TEST:
 		dispatch_api_query(client, m);
@@ -276,8 +281,6 @@ static void api_client_free(struct api_client *client)
 	api__console_client_gone(client);
 	api__agent_query_cancel(client->image);
 	api__agent_query_cancel(client->guest_command);
-	api__agent_query_cancel(client->pool);
-	api__agent_query_cancel(client->network);
 	api__repository_cancel_query(client->repository);
 	api__notify_test_cancel(client->notify_test);
 	api__firewall_cancel_query(client->firewall);
@@ -288,8 +291,11 @@ static void api_client_free(struct api_client *client)
 	api__cancel_client_forwarding(client);
 	free_deferred_requests(client);
 	api__join_precheck_client_gone(client);
-	for (struct api_request *r = client->requests; r; r = r->next)
+	for (struct api_request *r = client->requests; r; r = r->next) {
 		r->client = NULL;
+		if (r->cancel)
+			r->cancel(r->cancel_data);
+	}
 	while (*at != client)
 		at = &(*at)->next;
 	*at = client->next;

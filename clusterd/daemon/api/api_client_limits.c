@@ -4,6 +4,7 @@
 
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/api/checks/checks.h"
 #include "lib/base/limits.h"
 
 #define SESSION_RECHECK_MS 500
@@ -37,8 +38,7 @@ static void end_client_session(struct api_client *client, const char *why)
 	api__watches_end(client, why);
 	api__agent_query_deny(client->guest_command, why);
 	api__agent_query_deny(client->image, why);
-	api__agent_query_deny(client->pool, why);
-	api__agent_query_deny(client->network, why);
+	api__slow_requests_deny(client, why);
 	api__repository_recheck_query(client->repository, NULL, why);
 	api__firewall_cancel_query(client->firewall);
 	*client->token = '\0';

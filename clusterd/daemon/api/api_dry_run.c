@@ -13,12 +13,15 @@ bool api__refuse_unsupported_dry_run(struct api_client *client, const Gantry__Ct
 	case GANTRY__CTL_MESSAGE__BODY_TOKEN_MAKE:
 	case GANTRY__CTL_MESSAGE__BODY_OWN_TOKEN:
 	case GANTRY__CTL_MESSAGE__BODY_PEER_ALLOW_TOKEN:
+	case GANTRY__CTL_MESSAGE__BODY_CLUSTER_FILE_APPLY:
 	/* Their handlers stop after their checks. */
+	case GANTRY__CTL_MESSAGE__BODY_HOST_LIVE_UPDATE:
 	case GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT:
 		return false;
 	default:
 		if (m->dry_run)
-			api__send_error(client, m->id, STATUS(USAGE), "this request has no dry run; nothing was changed");
+			api__send_error(client, m->id, STATUS(USAGE),
+					"this request has no dry run; nothing was changed");
 		return m->dry_run;
 	}
 }

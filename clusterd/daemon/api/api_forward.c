@@ -42,8 +42,6 @@ static void handle_request_authorized_by_member(struct api_client *client, Gantr
 	client->message = m;
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_STATUS_REQUEST)
 		api__on_cluster_status(client, m->id);
-	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_POOL_CHECK)
-		api__on_pool_check(client, m->id, m->pool_check);
 	else
 		api__on_certificate_request(client, m);
 	client->message = NULL;

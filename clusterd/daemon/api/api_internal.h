@@ -18,9 +18,10 @@
  *   api_import.c    runs gantry-import, and gives it the rights of its user
  *   api_image.c     the contents of a saved image
  *   api_transfer.c  uploads and exports of volumes; spool.c has their files
- *   api_pool.c      whether a host can use a pool
+ *   checks/         probes of new pools and repositories; `pool check` and `net check`
  *   api_repository.c     what is in a repository of backups
- *   api_network.c   what a host finds at a network
+ *   api_cluster_file.c   export, diff and apply of the cluster's file
+ *   api_live_update.c    the live updates of a whole host
  *   api_firewall.c  what the hosts' firewalls have seen; tests of connections
  *   api_guest_command.c  commands for a running guest
  *   api_join.c      adds hosts; join_tokens.c stores the tokens
@@ -60,6 +61,11 @@ struct api_request {
 	void (*then)(struct api_request *r, const Gantry__CommandResult *result); /* NULL: answer with the result */
 	char *user;								  /* who sent the request; NULL: root */
 	Gantry__Actor *by;
+	void *context; /* for `then` */
+	void (*free_context)(void *context);
+	bool slow;		    /* see checks/checks.h */
+	void (*cancel)(void *data); /* called when the client is gone; must not free the request yet */
+	void *cancel_data;
 	struct buf command;	   /* what was proposed, packed */
 	Gantry__CtlJoined *joined; /* join: the answer if the host is accepted */
 	Gantry__Host *host;	   /* join: the new host */
@@ -125,7 +131,7 @@ struct api_client {
 	struct api_forward *forward;
 	struct api_console *console;
 	struct api_host_check *host_check;
-	struct api_query *image, *guest_command, *pool, *network;
+	struct api_query *image, *guest_command;
 	struct api_repository *repository;
 	struct api_notify_test *notify_test;
 	struct api_key_change *key_change;
@@ -151,6 +157,7 @@ struct api {
 	size_t n_audit_queries;
 	LIST_HEAD(, api_request) requests; /* those that are left when the API ends get a NULL as their `api` */
 	bool join_running;
+	struct thread_job *thread_jobs;	   /* checks/checks.h; the first one runs */
 	struct api_encryption *encryption; /* api_backup.c */
 	struct api_fence_test *fence_tests;
 	struct api_transfers *transfers;
@@ -379,7 +386,9 @@ void api__console_end(struct api_client *client, const char *why);
 /* Returns the uuid of the domain whose console is open, or NULL. */
 const char *api__console_domain(const struct api_client *client);
 void api__on_saved_image_read(struct api_client *client, uint64_t id, const Gantry__CtlImageRead *request);
-void api__on_pool_check(struct api_client *client, uint64_t id, const Gantry__PoolCheck *check);
+void api__on_cluster_export(struct api_client *client, uint64_t id, const Gantry__CtlClusterExport *request);
+/* Handles cluster_file_compare and cluster_file_apply. */
+void api__on_cluster_file(struct api_client *client, const Gantry__CtlMessage *m);
 void api__on_repository_request(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryRequest *query);
 /* Call this when the client's connection has sent its queue: reads the answers again. */
 void api__on_repo_client_writable(struct api_client *client);
@@ -387,7 +396,9 @@ void api__on_repo_client_writable(struct api_client *client);
 void api__repository_cancel_query(struct api_repository *q);
 /* Ends the query with this reason, unless the user may still send it. q and user may be NULL. */
 void api__repository_recheck_query(struct api_repository *q, const Gantry__User *user, const char *why);
-void api__on_network_check(struct api_client *client, uint64_t id, const Gantry__NetworkCheck *check);
+/* Returns NULL after sending the client an error. Owner: caller. */
+Gantry__CtlPlanned *api__ask_planner(struct api_client *client, uint64_t id, const Gantry__CtlPlanRequest *request);
+void api__on_host_live_update(struct api_client *client, uint64_t id, const Gantry__CtlHostLiveUpdate *request);
 void api__on_guest_command(struct api_client *client, uint64_t id, const Gantry__DomainAct *act);
 void api__on_guest_command_next_part(struct api_client *client);
 /* Sends a request to the agent of a host, and passes answers and errors on to the client. *at points to the question
@@ -463,6 +474,8 @@ void api__begin_login_session(struct api_request *r, const char *user, Gantry__F
 void api__send_login_session(struct api_request *r, const Gantry__CommandResult *result);
 
 /* ---- api_propose.c */
+/* Returns false after sending the client an error. */
+bool api__fill_random_secret(struct api_client *client, uint64_t id, ProtobufCBinaryData *secret);
 /* Checks and completes a client's command, and returns the request for api__propose(), or NULL after replying with an
  * error. by: the actor, if the client's message was handled earlier; otherwise NULL. */
 struct api_request *api__prepare_proposal(struct api_client *client, uint64_t id, const Gantry__Actor *by,

@@ -13,8 +13,7 @@
 
 #define TOKEN_BYTES 32
 
-/* Returns false after sending the client an error. */
-static bool fill_random_secret(struct api_client *client, uint64_t id, ProtobufCBinaryData *secret)
+bool api__fill_random_secret(struct api_client *client, uint64_t id, ProtobufCBinaryData *secret)
 {
 	uint8_t random[TOKEN_BYTES];
 
@@ -125,12 +124,12 @@ static bool fill_in_client_command(struct api_client *client, uint64_t id, Gantr
 	}
 	switch (command->body_case) {
 	case GANTRY__COMMAND__BODY_MIGRATE_START:
-		return fill_random_secret(client, id, &command->migrate_start->token);
+		return api__fill_random_secret(client, id, &command->migrate_start->token);
 	case GANTRY__COMMAND__BODY_LIVE_UPDATE_START:
 		pb_set_string(&command->live_update_start->destination, NULL); /* the planner's choice */
-		return fill_random_secret(client, id, &command->live_update_start->token);
+		return api__fill_random_secret(client, id, &command->live_update_start->token);
 	case GANTRY__COMMAND__BODY_CLUSTER_INIT:
-		return fill_random_secret(client, id, &command->cluster_init->mask_key);
+		return api__fill_random_secret(client, id, &command->cluster_init->mask_key);
 	case GANTRY__COMMAND__BODY_VOLUME_CREATE:
 		fill_in_volume_hosts(client, &command->volume_create->volume, command->volume_create->volume ? 1 : 0);
 		return true;

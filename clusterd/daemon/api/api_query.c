@@ -66,16 +66,6 @@ static void relay_agent_reply(struct api_query *q, const Gantry__AgentMessage *m
 		reply.body_case = GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACTED;
 		reply.domain_acted = m->domain_acted;
 		api__send(q->client, q->id, &reply);
-	} else if (m->body_case == GANTRY__AGENT_MESSAGE__BODY_POOL_CHECKED) {
-		q->replied = true;
-		reply.body_case = GANTRY__CTL_MESSAGE__BODY_POOL_CHECKED;
-		reply.pool_checked = m->pool_checked;
-		api__send(q->client, q->id, &reply);
-	} else if (m->body_case == GANTRY__AGENT_MESSAGE__BODY_NETWORK_FACTS) {
-		q->replied = true;
-		reply.body_case = GANTRY__CTL_MESSAGE__BODY_NETWORK_FACTS;
-		reply.network_facts = m->network_facts;
-		api__send(q->client, q->id, &reply);
 	} else if (m->body_case == GANTRY__AGENT_MESSAGE__BODY_IMAGE_IS) {
 		q->replied = m->image_is->ended;
 		reply.body_case = GANTRY__CTL_MESSAGE__BODY_IMAGE_IS;

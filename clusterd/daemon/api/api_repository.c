@@ -217,25 +217,6 @@ static bool find_backup_domain_uuid(struct api_client *client, uint64_t id, cons
 	return false;
 }
 
-/* Returns the repository, or NULL if the question was answered. */
-static Gantry__Repository *find_requested_repository(struct api_client *client, uint64_t id,
-						     const Gantry__CtlRepositoryRequest *request)
-{
-	const struct model *m = client->api->ops.model(client->api->data);
-	Gantry__Repository *r =
-		request->verb == VERB(PROBE) ? request->probe : model_backup_repository(m, request->repository);
-	struct err err = {0};
-
-	if (r && (request->verb != VERB(PROBE) || repository_check_config(r, &err) == 0))
-		return r;
-	if (err.text[0])
-		api__send_error(client, id, STATUS(BAD_DATA), "repository '%.60s': %s", r->name, err.text);
-	else
-		api__send_error(client, id, STATUS(NO_SUCH), "no repository '%.60s'; see 'clusterctl repo list'",
-				request->repository);
-	return NULL;
-}
-
 /* A live restore reads its backup until all is there. */
 static bool may_delete_backup(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryRequest *request,
 			      const char *uuid)
@@ -261,13 +242,16 @@ void api__on_repository_request(struct api_client *client, uint64_t id, const Ga
 	char run[LIMIT_NAME_CHARS];
 	struct err err = {0};
 
-	if (client->repository || request->verb < VERB(PROBE) || request->verb > VERB(RECOVER) ||
+	if (client->repository || request->verb <= VERB(PROBE) || request->verb > VERB(RECOVER) ||
 	    request->verb == VERB(CREATE) || request->verb == VERB(SERVE) || request->verb == VERB(SYNC)) {
 		api__send_error(client, id, STATUS(BAD_DATA),
 				"a connection asks one thing at a time about repositories");
 		return;
 	}
-	job.repository = find_requested_repository(client, id, request);
+	job.repository = model_backup_repository(api__model(api), request->repository);
+	if (!job.repository)
+		api__send_error(client, id, STATUS(NO_SUCH), "no repository '%.60s'; see 'clusterctl repo list'",
+				request->repository);
 	if (!job.repository || !find_backup_domain_uuid(client, id, request, &uuid))
 		return;
 	if (!may_delete_backup(client, id, request, uuid) || !is_below_query_limits(client, id, request->verb, uuid))

@@ -55,6 +55,8 @@ void api__request_free(struct api_request *r)
 	}
 	if (r->api)
 		LIST_REMOVE(r, of_api);
+	if (r->free_context)
+		r->free_context(r->context);
 	if (r->joined)
 		gantry__ctl_joined__free_unpacked(r->joined, NULL);
 	free(r->user);

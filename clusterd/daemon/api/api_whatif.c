@@ -38,19 +38,18 @@ void api__on_simulate_host_failure(struct api_client *client, uint64_t id, const
 	gantry__ctl_plan__free_unpacked(plan, NULL);
 }
 
-void api__on_plan_placement_request(struct api_client *client, uint64_t id, const Gantry__CtlPlanRequest *request)
+Gantry__CtlPlanned *api__ask_planner(struct api_client *client, uint64_t id, const Gantry__CtlPlanRequest *request)
 {
 	struct api *api = client->api;
 	const struct soft_state *soft = api->ops.soft(api->data);
 	const Gantry__HostSoft *hosts[LIMIT_HOSTS];
 	struct explain_by by = {.loads = {.hosts = hosts}, .wall_ms = (uint64_t)time(NULL) * 1000};
-	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlPlanned *planned = NULL;
 	struct err err = {0};
 	int rc;
 
 	if (refuse_if_model_stale(client, id))
-		return;
+		return NULL;
 	while (by.loads.n < soft->n && by.loads.n < LIMIT_HOSTS) {
 		hosts[by.loads.n] = soft->hosts[by.loads.n].soft;
 		by.loads.n++;
@@ -58,10 +57,18 @@ void api__on_plan_placement_request(struct api_client *client, uint64_t id, cons
 	rc = explain_placement_query(api->ops.model(api->data), &by, request, &planned, &err);
 	if (rc < 0) {
 		api__send_error(client, id, err_exit_status(&err, rc), "%s", err.text);
-		return;
+		return NULL;
 	}
+	return planned;
+}
+
+void api__on_plan_placement_request(struct api_client *client, uint64_t id, const Gantry__CtlPlanRequest *request)
+{
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_PLANNED;
-	message.planned = planned;
-	api__send(client, id, &message);
-	gantry__ctl_planned__free_unpacked(planned, NULL);
+	message.planned = api__ask_planner(client, id, request);
+	if (message.planned)
+		api__send(client, id, &message);
+	gantry__ctl_planned__free_unpacked(message.planned, NULL);
 }

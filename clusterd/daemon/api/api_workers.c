@@ -116,7 +116,6 @@ bool api__return_request_to_worker(struct api_client *client, Gantry__CtlMessage
 {
 	const char *worker = api__forwarding_worker(client, m);
 	bool sets = m->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_CERTIFICATE_SET;
-	bool tests_pool = m->body_case == GANTRY__CTL_MESSAGE__BODY_POOL_CHECK && !m->pool_check->facts;
 
 	if (!worker)
 		return false;
@@ -126,7 +125,7 @@ bool api__return_request_to_worker(struct api_client *client, Gantry__CtlMessage
 		/* The worker records the outcome, but does not know the user. */
 		api__audit_action(client, sets ? "console_certificate_set" : "console_certificate_delete", object,
 				  STATUS(OK), "");
-	} else if (!tests_pool && m->body_case != GANTRY__CTL_MESSAGE__BODY_STATUS_REQUEST) {
+	} else if (m->body_case != GANTRY__CTL_MESSAGE__BODY_STATUS_REQUEST) {
 		return false;
 	}
 	api__send_with_secrets(client, m->id, m);

@@ -258,7 +258,6 @@ static char *audit_action_of_request(const Gantry__CtlMessage *m)
 			       : NULL;
 	case GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST:
 		switch (m->repository_request->verb) {
-		case VERB(PROBE):
 		case VERB(LIST):
 		case VERB(SHOW):
 		case VERB(VERIFY):
@@ -288,6 +287,10 @@ static const char *audit_action_of_derived_command(const Gantry__CtlMessage *m)
 		return "peer_cluster_allow";
 	case GANTRY__CTL_MESSAGE__BODY_CA_ROTATE:
 		return "ca_add";
+	case GANTRY__CTL_MESSAGE__BODY_CLUSTER_FILE_APPLY:
+		return "cluster_apply";
+	case GANTRY__CTL_MESSAGE__BODY_HOST_LIVE_UPDATE:
+		return "live_update_start";
 	case GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN:
 		return "volume_export";
 	case GANTRY__CTL_MESSAGE__BODY_FACTORS:

@@ -56,6 +56,9 @@ except urllib.error.HTTPError as error:
 print(answer.status, flush=True)
 if len(sys.argv) > 6 and sys.argv[6] == "ETag":
     print(answer.headers["ETag"])
+elif len(sys.argv) > 6 and sys.argv[6] == "file":
+    data = answer.read()
+    print(len(data), data[:4])
 elif len(sys.argv) > 6:
     for _ in range(int(sys.argv[6])):
         print(answer.readline().decode(), end="", flush=True)

@@ -5,6 +5,7 @@ import subprocess
 
 import pytest
 
+from lab.api.test_api import Api
 from lab.support.labs import make_lab
 from labkit.cluster import POOL, STORE, Cluster
 from labkit.layout import KERNEL_OPTIONS
@@ -83,3 +84,13 @@ def test_file_restore_resolves_guest_mount_points(cluster):
 @pytest.mark.parametrize(("name", "path"), [("xvda2", "/btrfs"), ("xvda3", "/Program Files")])
 def test_file_restore_reads_unmounted_file_system(cluster, name, path):
     assert read(cluster, path, "--on", name).stdout == TEXT
+
+
+def test_api_reads_directory_and_file_of_backup(cluster):
+    cluster.ctl("user", "create", "boss", "--no-password")
+    cluster.ctl("grant", "boss", "admin")
+    api = Api(cluster, "hostA", cluster.ctl("token", "create", "boss", "--user", "boss").stdout.strip())
+    path = f"domains/web1/backups/nas/{api.get('repositories/nas/backups')[0]['time_ms']}/files"
+    assert api.send("POST", f"/api/v1/{path}", {"path": "/btrfs", "file_system": "xvda2"}).stdout == f"200\n{TEXT}\n"
+    status, listed = api.request("POST", path, {"path": "/", "file_system": "xvda2"})
+    assert status == 200 and "btrfs" in [file["name"] for file in listed["files"]]

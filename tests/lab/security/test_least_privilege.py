@@ -17,7 +17,7 @@ PASSWORD, USER_DATA = "hunter2", "#cloud-config marker"
 # In this order: the rights besides `view`, and the command. A right is granted on the domain `mine`; with "@pool",
 # "@network" or "@all" on the pool, on the network or everywhere.
 STEPS = [
-    ("cluster@all access@all", f"cluster apply {HOME}/cluster.yaml"),
+    ("cluster@all", f"cluster apply {HOME}/cluster.yaml"),
     ("", "list"),
     ("", "show mine"),
     ("", "domid mine"),

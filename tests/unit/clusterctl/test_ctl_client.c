@@ -433,7 +433,7 @@ static void test_unresponsive_clusterd_causes_timeout(void **state)
 	assert_int_equal(err.status, GANTRY__STATUS__STATUS_TIMEOUT);
 }
 
-/* 'pool create' reads the model before it logs in to a SAN. */
+/* 'cluster apply' reads the model before clusterd logs in to a SAN. */
 static void test_clusterctl_pool_command_raises_timeout_of_existing_client(void **state)
 {
 	static const enum act script[] = {SLOW_REPLY, END};

@@ -9,6 +9,8 @@
 
 #include <cmocka.h>
 
+#include "clusterd/cluster_file/cluster_diff.h"
+#include "lib/base/limits.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/cluster_file/cluster_file.h"
 #include "clusterctl/commands/cluster/cluster_state.h"
@@ -18,7 +20,8 @@
 
 #define KEY "3031323334353637383961626364656630313233343536373839616263646566" /* of model_fixture.h */
 
-static int give_secret(void *data, const char *what, const char *how, char **ret, struct err *err)
+static int give_secret(void *data, const char *what, const char *how, struct cluster_plan_place at, char **ret,
+		       struct err *err)
 {
 	if (strcmp(how, "file:/none") == 0)
 		return err_set(err, ENOENT, "/none cannot be read");
@@ -500,9 +503,140 @@ static void test_cluster_file_man_page_has_every_key_and_default(void **state)
 	gantry__ha_policy__free_unpacked(policy, NULL);
 }
 
+/* ---- requests of clients */
+
+#define FENCE(ip, password)                                                                                            \
+	"hosts: {hostA: {fence: [{agent: fence_ipmilan, parameters: {ip: " ip ", password: " password "}}]}}"
+
+/* Returns the status for a user without the right 'access'. */
+static int try_request(const struct fixture *f, Gantry__CtlClusterFile *request, const char *text, struct err *err)
+{
+	struct cluster_diff *diff = NULL;
+	int rc;
+
+	request->text = (char *)text;
+	rc = cluster_diff_new(request, f->m.state, &diff, err)
+		     ?: cluster_diff_check_applicable(diff, request, err) ?: cluster_diff_check_no_kept_secret(diff, request, err);
+	cluster_diff_free(diff);
+	return rc < 0 ? err->status : 0;
+}
+
+static void test_password_comes_from_the_request_and_never_from_a_file(void **state)
+{
+	Gantry__ClusterFileSecret secret = GANTRY__CLUSTER_FILE_SECRET__INIT, *secrets[] = {&secret};
+	Gantry__CtlClusterFile request = GANTRY__CTL_CLUSTER_FILE__INIT;
+	struct err err = {0};
+	struct fixture f;
+
+	two_domains(&f);
+	assert_int_equal(try_request(&f, &request, FENCE("10.0.0.2", "file:/etc/passwd"), &err), STATUS(BAD_DATA));
+	assert_non_null(strstr(err.text, "text:1:85: host hostA, fence_ipmilan, password: the cluster reads no files"));
+	secret.source = (char *)"file:/etc/passwd";
+	secret.value = (char *)"new";
+	request.secrets = secrets;
+	request.n_secrets = 1;
+	assert_int_equal(try_request(&f, &request, request.text, &err), 0);
+	secret.name = (char *)"host hostB, fence_ipmilan, password";
+	assert_int_equal(try_request(&f, &request, request.text, &err), STATUS(BAD_DATA));
+	fixture_end(&f);
+}
+
+static void test_kept_password_cannot_be_sent_to_another_server(void **state)
+{
+	Gantry__CtlClusterFile request = GANTRY__CTL_CLUSTER_FILE__INIT;
+	struct err err = {0};
+	struct fixture f;
+
+	two_domains(&f);
+	assert_int_equal(try_request(&f, &request, FENCE("10.0.0.1", "kept") "\nsettings: {balance: even}", &err), 0);
+	assert_int_equal(try_request(&f, &request, FENCE("10.0.0.2", "kept"), &err), STATUS(PERMISSION));
+	fixture_end(&f);
+}
+
+static void test_export_with_pool_secrets_has_none_and_changes_nothing(void **state)
+{
+	Gantry__CtlClusterFile request = GANTRY__CTL_CLUSTER_FILE__INIT;
+	struct cluster_diff *diff = NULL;
+	struct fixture f;
+
+	two_domains(&f);
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'san', 'type': 'lvm_shared', 'target': '/dev/san', "
+		       "'chap_user': 'u', 'chap_secret': 'hushhushhush'}}}");
+	request.text = cluster_file_export_text(f.m.state, false);
+	assert_null(strstr(request.text, "hush"));
+	assert_int_equal(cluster_diff_new(&request, f.m.state, &diff, NULL), 0);
+	assert_int_equal(diff->shown->n_changes, 0);
+	cluster_diff_free(diff);
+	free(request.text);
+	fixture_end(&f);
+}
+
+static void test_apply_is_refused_if_the_shown_diff_is_outdated(void **state)
+{
+	Gantry__CtlClusterFile request = GANTRY__CTL_CLUSTER_FILE__INIT;
+	struct cluster_diff *shown = NULL;
+	struct err err = {0};
+	struct fixture f;
+
+	two_domains(&f);
+	request.text = (char *)"rules:";
+	assert_int_equal(cluster_diff_new(&request, f.m.state, &shown, &err), 0);
+	request.digest = shown->shown->digest;
+	assert_int_equal(try_request(&f, &request, "rules:", &err), STATUS(NEEDS_FORCE));
+	request.allow_removal = true;
+	assert_int_equal(try_request(&f, &request, "rules:", &err), 0);
+	assert_int_equal(try_request(&f, &request, "pools:", &err), STATUS(CONSTRAINT));
+	fixture_ok(&f,
+		   "{'rule_create': {'rule': {'name': 'new', 'kind': 'hosts', 'who': ['db1'], 'hosts': ['hostA']}}}");
+	assert_int_equal(try_request(&f, &request, "rules:", &err), STATUS(CONSTRAINT));
+	cluster_diff_free(shown);
+	fixture_end(&f);
+}
+
+static void test_cluster_file_beyond_a_limit_is_refused(void **state)
+{
+	static const struct {
+		const char *head, *repeated;
+		size_t times;
+		const char *error;
+	} rows[] = {
+		{"", "#", LIMIT_CLUSTER_FILE_BYTES + 1, "apply it in parts"},
+		{"", "[", LIMIT_YAML_DEPTH + 1, "levels deep"},
+		{"", "- ", LIMIT_YAML_DEPTH + 1, "levels deep"},
+		{"", "- &a x\n", LIMIT_YAML_ANCHORS + 1, "anchors"},
+		{"- &a " KEY KEY "\n", "- *a\n", LIMIT_YAML_EXPANDED_BYTES / 128, "with its aliases"},
+		{"", "- x\n", LIMIT_DOMAINS + 1, "a list has at most"},
+		{"", "x: y\n", LIMIT_DOMAINS + 1, "a section has at most"},
+		{"cluster: ", KEY, 1025, "a value has at most"},
+		{"? ", KEY, 7, "expected a name"},
+	};
+	Gantry__CtlClusterFile request = GANTRY__CTL_CLUSTER_FILE__INIT;
+	struct fixture f;
+
+	two_domains(&f);
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		struct buf text = {0};
+		struct err err = {0};
+
+		buf_printf(&text, "%s", rows[i].head);
+		for (size_t k = 0; k < rows[i].times; k++)
+			buf_append(&text, rows[i].repeated, strlen(rows[i].repeated));
+		if (try_request(&f, &request, buf_str(&text), &err) != STATUS(BAD_DATA) ||
+		    !strstr(err.text, rows[i].error))
+			fail_msg("row %zu: %s", i, err.text);
+		buf_free(&text);
+	}
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_password_comes_from_the_request_and_never_from_a_file),
+		cmocka_unit_test(test_kept_password_cannot_be_sent_to_another_server),
+		cmocka_unit_test(test_export_with_pool_secrets_has_none_and_changes_nothing),
+		cmocka_unit_test(test_apply_is_refused_if_the_shown_diff_is_outdated),
+		cmocka_unit_test(test_cluster_file_beyond_a_limit_is_refused),
 		cmocka_unit_test(test_cluster_apply_changes_only_listed_objects),
 		cmocka_unit_test(test_cluster_apply_diffs_firewall_rules_individually),
 		cmocka_unit_test(test_cluster_apply_adds_pool_before_fence_device_that_uses_it),

@@ -111,6 +111,8 @@ enum right access_right_for_guest_action(const Gantry__DomainAct *act);
 /* Replaces names of domains by uuids, so that the request refers to the same domains even if they are renamed
  * meanwhile. Names of other objects stay. */
 void access_names_to_uuids(const struct model *m, Gantry__CtlMessage *query);
+/* The same for changes that clusterd has built itself. */
+void access_resolve_names_in_changes(const struct model *m, const Gantry__CmdClusterApply *c);
 /* Returns whether the user may see an item of the model: a Domain, Volume, Pool, Task, Event, Host... user NULL:
  * root. */
 bool access_user_sees_object(const struct model *m, const Gantry__User *user, const void *item);

@@ -69,10 +69,9 @@
 	ROW(CHECK_NETWORK,  check_network,  RIGHT_CLUSTER,       CLUSTER) \
 	ROW(CLUSTER_EXPORT, cluster_export, RIGHT_VIEW,          CLUSTER) \
 	ROW(CLUSTER_FILE_COMPARE, cluster_file_compare, RIGHT_CLUSTER, CLUSTER) \
-	/* the commands that these two lead to are checked, too */ \
+	/* the command that it leads to is checked, too */ \
 	ROW(CLUSTER_FILE_APPLY, cluster_file_apply, RIGHT_CLUSTER, CLUSTER) \
 	ROW(HOST_LIVE_UPDATE, host_live_update, RIGHT_MIGRATE,   CLUSTER) \
-	ROW(POOL_CHECK,     pool_check,     RIGHT_CLUSTER,       CLUSTER) \
 	ROW(REPOSITORY_REQUEST, repository_request, right_for_backup_query(c),  DOMAIN(c->domain), \
 	    .backups_of = c->uuid, .repository = c->repository) \
 	ROW(UPLOAD_BEGIN,   upload_begin,   RIGHT_STORAGE,       .pool = c->pool, .creates = true, \
@@ -186,7 +185,7 @@ static void replace_name_with_uuid(const struct model *m, char **name)
 		pb_set_string(name, d->spec->uuid);
 }
 
-static void resolve_names_in_changes(const struct model *m, const Gantry__CmdClusterApply *c)
+void access_resolve_names_in_changes(const struct model *m, const Gantry__CmdClusterApply *c)
 {
 	for (size_t i = 0; i < c->n_changes; i++) {
 		if (c->changes[i]->body_case == GANTRY__CLUSTER_CHANGE__BODY_HA_SET)
@@ -208,5 +207,5 @@ void access_names_to_uuids(const struct model *m, Gantry__CtlMessage *query)
 		access_right_for_query(query, &on);
 	replace_name_with_uuid(m, on.named);
 	if (command && command->body_case == GANTRY__COMMAND__BODY_CLUSTER_APPLY)
-		resolve_names_in_changes(m, command->cluster_apply);
+		access_resolve_names_in_changes(m, command->cluster_apply);
 }

@@ -183,6 +183,7 @@ bool access_worker_serves_root(const struct model *m, const char *name, const Ga
 	case REQUEST(WHAT_IF):
 	case REQUEST(PLAN_REQUEST):
 	case REQUEST(CPU_BASELINE):
+	case REQUEST(CLUSTER_EXPORT):
 	case REQUEST(CERTIFICATES_REQUEST):
 	case REQUEST(FIREWALL_STATUS):
 	case REQUEST(FIREWALL_TEST):
@@ -194,8 +195,6 @@ bool access_worker_serves_root(const struct model *m, const char *name, const Ga
 	case REQUEST(DOMAIN_ACT_MORE):
 	case REQUEST(CONSOLE_CERTIFICATE_SET):
 	case REQUEST(CONSOLE_CERTIFICATE_DELETE):
-	case REQUEST(POOL_CHECK):
-	case REQUEST(NETWORK_CHECK):
 	/* of other hosts */
 	case REQUEST(LINK_PROBE):
 	case REQUEST(AUDIT_FETCH):

@@ -39,6 +39,29 @@ static bool is_excused(const char *target)
 	return false;
 }
 
+/* Returns the first command of a list such as "list, vol show --all". */
+static const struct command *first_command_of(const char *list)
+{
+	_cleanup_free_ char *text = str_printf("%.*s", (int)strcspn(list, ","), list);
+	char *rest = text;
+	const char *first = strsep(&rest, " "), *argv[2] = {first, strsep(&rest, " ")};
+	const struct command *c = NULL;
+	struct err err = {0};
+	size_t used;
+
+	if (command_find_by_argv(argv, argv[1] && *argv[1] != '-' ? 2 : 1, &c, &used, &err) < 0)
+		fail_msg("%s: %s", list, err.text);
+	return c;
+}
+
+static bool names_command(const char *list, const struct command *c)
+{
+	for (; list; list = strchr(list, ',') ? strchr(list, ',') + 2 : NULL)
+		if (first_command_of(list) == c)
+			return true;
+	return false;
+}
+
 static void test_every_user_command_has_http_route_or_exemption(void **state)
 {
 	const ProtobufCMessageDescriptor *d = &gantry__command__descriptor;
@@ -54,16 +77,13 @@ static void test_every_user_command_has_http_route_or_exemption(void **state)
 	}
 }
 
-/* The fields that a route fills in are there, and so is the command that it names. */
-static void test_http_routes_reference_existing_fields_and_commands(void **state)
+/* The fields that a route fills in are there. */
+static void test_http_routes_reference_existing_fields(void **state)
 {
 	for (const struct route *r = routes; r->method; r++) {
 		struct route_match match = {.route = r};
 		Gantry__CtlMessage *m = NULL;
 		struct err err = {0};
-		const char *argv[2] = {0};
-		const struct command *c;
-		size_t used;
 
 		for (const char *p = r->path; (p = strstr(p, "{}")); p += 2)
 			match.names[match.n_names++] = str_dup("7");
@@ -71,16 +91,6 @@ static void test_http_routes_reference_existing_fields_and_commands(void **state
 			fail_msg("%s %s: %s", r->method, r->path, err.text);
 		gantry__ctl_message__free_unpacked(m, NULL);
 		route_url_match_clear(&match);
-		if (!r->clusterctl)
-			continue;
-		char *text = str_dup(r->clusterctl), *second = strchr(text, ' ');
-		if (second)
-			*second++ = '\0';
-		argv[0] = text;
-		argv[1] = second;
-		if (command_find_by_argv(argv, second && *second != '-' ? 2 : 1, &c, &used, &err) < 0)
-			fail_msg("%s: %s", r->clusterctl, err.text);
-		free(text);
 	}
 }
 
@@ -116,15 +126,8 @@ static void test_http_routes_offer_same_dry_runs_as_clusterctl(void **state)
 	size_t found = 0;
 
 	for (const struct route *r = routes; r->method; r++) {
-		char *text = str_dup(r->clusterctl ? r->clusterctl : "list"), *second = strchr(text, ' ');
-		const char *argv[2] = {text, second ? second + 1 : NULL};
-		const struct command *c;
-		struct err err;
-		size_t used;
+		const struct command *c = first_command_of(r->clusterctl ?: "list");
 
-		if (second)
-			*second = '\0';
-		assert_int_equal(command_find_by_argv(argv, second && second[1] != '-' ? 2 : 1, &c, &used, &err), 0);
 		/* The dry run of the others only gives the verdict. */
 		if (has_option(c, "dry-run") && !r->query &&
 		    !strstr("domain_create domain_clone cluster_apply roll_start roll_control domain_next_host",
@@ -133,7 +136,6 @@ static void test_http_routes_offer_same_dry_runs_as_clusterctl(void **state)
 				fail_msg("%s %s needs a row in routes_dry[]", r->method, r->path);
 			found++;
 		}
-		free(text);
 	}
 	assert_int_equal(found, 9);
 }
@@ -507,11 +509,39 @@ static void test_unauthenticated_connections_are_limited_per_address(void **stat
 	free(v);
 }
 
+/* Only these kinds of commands need no route. Do not add another kind. */
+#define OF_THIS_HOST                                                                                                   \
+	"cluster init, cluster join, cluster check-host, cluster make-bridge, cluster recover, cluster restore, "      \
+	"takeover, hand-back"
+#define OF_THE_CLIENT "help, completion, version"
+/* The websockets and /metrics, which the server handles without the table. */
+#define SERVED_DIRECTLY "console, vnc, metrics"
+
+static void test_every_clusterctl_command_has_a_route_or_is_local(void **state)
+{
+	const struct command *c;
+	struct buf wrong = {0};
+
+	for (size_t i = 0; (c = command_table_get_nth(i)); i++) {
+		bool routed = names_command(SERVED_DIRECTLY, c);
+
+		for (const struct route *r = routes; r->method; r++)
+			routed |= names_command(r->clusterctl, c);
+		for (const struct collection *list = collections; list->name; list++)
+			routed |= names_command(list->clusterctl, c);
+		if (routed == names_command(OF_THIS_HOST ", " OF_THE_CLIENT, c) || (c->local && routed))
+			buf_printf(&wrong, " '%s'", c->name);
+	}
+	if (wrong.len)
+		fail_msg("these commands must either be named in api/httpd/routes.c, or be local:%s", buf_str(&wrong));
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_every_clusterctl_command_has_a_route_or_is_local),
 		cmocka_unit_test(test_every_user_command_has_http_route_or_exemption),
-		cmocka_unit_test(test_http_routes_reference_existing_fields_and_commands),
+		cmocka_unit_test(test_http_routes_reference_existing_fields),
 		cmocka_unit_test(test_http_byte_ranges_are_parsed),
 		cmocka_unit_test(test_http_routes_offer_same_dry_runs_as_clusterctl),
 		cmocka_unit_test(test_http_dry_run_request_maps_to_preview_instead_of_real_command),

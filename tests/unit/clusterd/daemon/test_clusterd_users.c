@@ -217,7 +217,8 @@ static void test_restore_is_refused_once_the_secrets_of_its_backup_have_left_the
 
 	log_in_anna(&c, "admin");
 	send_as(&c, "",
-		"{'propose': {'command': {'pool_create': {'pool': {'name': 'p', 'type': 'dir', 'target': '/p'}}}}}");
+		"{'propose': {'command': {'pool_create': {'force': true, "
+		"'pool': {'name': 'p', 'type': 'dir', 'target': '/p'}}}}}");
 	assert_int_equal(result_of(&c)->status, STATUS(OK));
 	backup.spec = &spec;
 	for (backup.time_ms = 1; backup.time_ms <= API_REDACTED_BACKUPS; backup.time_ms++)
