@@ -320,6 +320,25 @@ def one_of_each(cluster):
     cluster.ctl("fw", "add", "base", "in", "tcp/22", "from", "10.0.0.0/8", "--comment", "ssh")
 
 
+def test_console_checks_pool_and_network(cluster, page):
+    cluster.ctl("net", "create", "checked", "isolated")
+    stray = cluster.lab.store_path("vms") / "stray.raw"
+    stray.write_bytes(bytes(512))
+    try:
+        page.go("#/storage")
+        page.click("[data-pool=vms] button", "Check")
+        page.find("dialog .findings", "stray.raw is not a volume of the cluster")
+        page.click("dialog button", "Done")
+        wait_until("all hosts have it", lambda: cluster.ctl("net", "check", "checked", check=False).returncode == 0, 60)
+        page.go("#/networks")
+        page.click("[data-network=checked] button", "Check")
+        page.find("dialog", "No problems found.")
+        page.click("dialog button", "Done")
+    finally:
+        stray.unlink()
+        cluster.ctl("net", "delete", "checked")
+
+
 def test_read_only_user_sees_no_modifying_buttons(page, one_of_each):
     """A button that changes something needs `offered` (rights.ts); add one that does not to `harmless`."""
     harmless = {"Copy", "Export…"}

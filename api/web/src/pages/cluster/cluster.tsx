@@ -3,6 +3,7 @@ import { byText } from "../../components/actor";
 import { command } from "../domains/actions";
 import { pageOf, pathOf } from "../../api/api";
 import { drag, dragged } from "../domains/drag";
+import { FindingList } from "../../components/findings";
 import { bytes, clock, count } from "../../components/format";
 import { CheckLine, MoveDialog, moving } from "../domains/move";
 import { Bar, Command, State } from "../../components/parts";
@@ -89,17 +90,7 @@ function Findings() {
   if (findings.value.length === 0) return null;
   return (
     <section aria-label="Problems">
-      <ul class="findings panel">
-        {findings.value.map((finding) => (
-          <li key={finding.kind + finding.subject}>
-            <State state={finding.severity} quiet />
-            <span>
-              <b>{finding.subject}</b>: {finding.text}
-              {finding.remedy && <span class="muted"> — {finding.remedy}</span>}
-            </span>
-          </li>
-        ))}
-      </ul>
+      <FindingList panel list={findings.value} />
     </section>
   );
 }

@@ -1,6 +1,7 @@
 // The cluster's networks, their problems, and the domains in them.
 import { command } from "../domains/actions";
 import { pathOf, post } from "../../api/api";
+import { CheckButton } from "../../components/findings";
 import { DialogButton, type Field, type Values } from "../../components/form";
 import { DomainLinks, Table, Problems } from "../../components/parts";
 import { may } from "../../api/rights";
@@ -72,6 +73,11 @@ export function NetworksPage() {
                 <DomainLinks names={members.map((member) => member.domain)} />
               </td>
               <td class="actions">
+                <CheckButton
+                  what={`network ${name}`}
+                  path={pathOf("networks", name, "check")}
+                  command={command("net", "check", name)}
+                />
                 {members.length === 0 && (
                   <DialogButton
                     offered={may("cluster")}

@@ -4,6 +4,7 @@ import { command } from "../domains/actions";
 import { AddPool } from "./addpool";
 import { awaited, pathOf, post } from "../../api/api";
 import { Conditions } from "../../components/conditions";
+import { CheckButton } from "../../components/findings";
 import { DialogButton } from "../../components/form";
 import { bytes, count } from "../../components/format";
 import { volumeName } from "../domains/newdomain";
@@ -50,6 +51,11 @@ function PoolRow({ pool }: { pool: Pool }) {
         <Problems hosts={pool.hosts} />
       </td>
       <td class="actions">
+        <CheckButton
+          what={`pool ${pool.name}`}
+          path={pathOf("pools", pool.name, "check")}
+          command={command("pool", "check", pool.name)}
+        />
         {may("cluster") && pool.provisioned_bytes === 0 && (
           <DialogButton
             plain

@@ -1,0 +1,55 @@
+// What `cluster verify`, `pool check` and `net check` find.
+import { useState } from "preact/hooks";
+import { post } from "../api/api";
+import { may } from "../api/rights";
+import { useResponse } from "../api/store";
+import type { Finding } from "../api/types";
+import { Button, Command, Dialog, State } from "./parts";
+
+export function FindingList({ list, panel }: { list: Finding[]; panel?: boolean }) {
+  return (
+    <ul class={panel ? "findings panel" : "findings"}>
+      {list.map((finding) => (
+        <li>
+          <State state={finding.severity} quiet />
+          <span>
+            <b>{finding.subject}</b>: {finding.text}
+            {finding.remedy && <span class="muted"> — {finding.remedy}</span>}
+          </span>
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+type Check = { what: string; path: string; command: string };
+
+function CheckDialog({ what, path, command, onClose }: Check & { onClose: () => void }) {
+  const result = useResponse(() => post<{ findings: Finding[] }>(path), [path]);
+  const found = result instanceof Error ? undefined : result?.findings;
+  return (
+    <Dialog wide title={`Check of ${what}`} onClose={onClose}>
+      <div role="status">
+        {!result && <p class="muted">Asking all hosts…</p>}
+        {result instanceof Error && <p class="refused">{result.message}</p>}
+        {found && (found.length > 0 ? <FindingList list={found} /> : <p>No problems found.</p>)}
+      </div>
+      <Command text={command} />
+      <footer>
+        <Button onClick={onClose}>Done</Button>
+      </footer>
+    </Dialog>
+  );
+}
+
+export function CheckButton(check: Check) {
+  const [open, setOpen] = useState(false);
+  return (
+    <>
+      <Button offered={may("cluster")} kind="plain" command={check.command} onClick={() => setOpen(true)}>
+        Check
+      </Button>
+      {open && <CheckDialog {...check} onClose={() => setOpen(false)} />}
+    </>
+  );
+}
