@@ -54,6 +54,11 @@ void image_sandbox_allow_file(struct image_sandbox *s, const char *path, bool wr
 	ADD(s, writable ? "--output" : "--input", path, "--memory", memory);
 }
 
+void image_sandbox_name_output(struct image_sandbox *s, const char *name)
+{
+	ADD(s, "--output-name", name);
+}
+
 void image_sandbox_allow_server(struct image_sandbox *s, const char *directory)
 {
 	ADD(s, "--unix-sockets", "--write", directory);

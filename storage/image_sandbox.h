@@ -21,6 +21,8 @@ void image_sandbox_allow_backing_files(struct image_sandbox *s, const char *path
 /* Makes a file from outside the pools SANDBOX_IMAGE (if writable, also sandbox_output_path()), and limits the program's
  * memory. */
 void image_sandbox_allow_file(struct image_sandbox *s, const char *path, bool writable);
+/* Call it before image_sandbox_allow_file(). name: as for sandbox_output_path(). */
+void image_sandbox_name_output(struct image_sandbox *s, const char *name);
 /* Lets the program listen on sockets in this directory. */
 void image_sandbox_allow_server(struct image_sandbox *s, const char *directory);
 void image_sandbox_free(struct image_sandbox *s);

@@ -92,7 +92,7 @@ struct volume_task {
 	void *data;
 };
 
-/* All tasks, for volume_cancel_create(). Used by the thread of the loop only. */
+/* All tasks, for volume_cancel_copy(). Used by the thread of the loop only. */
 static struct volume_task *running;
 
 static void volume_task_free(struct volume_task *t)
@@ -555,6 +555,8 @@ static int run_image_conversion(struct volume_task *t, const struct subprocess_o
 		image_sandbox_allow(&sandbox, from, false);
 	if (to)
 		image_sandbox_allow(&sandbox, to, true);
+	if (!to)
+		image_sandbox_name_output(&sandbox, t->volume->file->name);
 	if (!from || !to)
 		image_sandbox_allow_file(&sandbox, t->volume->file->path, !to);
 	for (size_t i = 0; i < t->volume->n_backing_uris; i++)
@@ -602,7 +604,7 @@ static void run_qemu_img_for_volume(struct volume_task *t)
 	bool lacks = is_linked_clone(t) || t->volume->fill_task;
 	_cleanup_free_ char *base =
 		t->volume->fill_task ? str_dup(LIVE_RESTORE_BACKING_URI) : backing_name_for_header(t->pool, &below);
-	_cleanup_free_ char *output = t->volume->file ? sandbox_output_path(t->volume->file->path) : NULL;
+	_cleanup_free_ char *output = t->volume->file ? sandbox_output_path(t->volume->file->path, t->volume->file->name) : NULL;
 	const char *args[13];
 	struct subprocess_options options = {.argv = t->volume->file || lacks			  ? args
 						     : is_full_clone_task(t) || t->volume->backup ? copy
@@ -720,10 +722,10 @@ static int start_volume_task(uv_loop_t *loop, const Gantry__Pool *pool, const Ga
 	return 0;
 }
 
-void volume_cancel_create(const Gantry__Volume *volume)
+void volume_cancel_copy(const Gantry__Volume *volume)
 {
 	for (struct volume_task *t = running; t; t = t->next) {
-		if (!t->qemu_img || t->stage != STAGE_RESERVE || strcmp(t->volume->name, volume->name) != 0 ||
+		if (!t->qemu_img || strcmp(t->volume->name, volume->name) != 0 ||
 		    strcmp(t->volume->pool, volume->pool) != 0)
 			continue;
 		subprocess_cancel(t->qemu_img);

@@ -89,10 +89,9 @@ volume_verb volume_resize;
 volume_verb volume_resize_storage_only;
 /* -EBUSY while a domain uses the volume, unless that ran on volume->dead_holder. Success if there is no such volume. */
 volume_verb volume_delete;
-/* Kills the qemu-img that creates this volume, if one runs: its callback gets an error, and what was created is
- * removed.
- */
-void volume_cancel_create(const Gantry__Volume *volume);
+/* Kills the qemu-img that creates or exports this volume, if one runs: its callback gets an error, and what was
+ * created is removed. */
+void volume_cancel_copy(const Gantry__Volume *volume);
 
 /* ---- volume_file_name.c */
 /* NAME.qcow2 or NAME.raw. Owner: caller (free). */

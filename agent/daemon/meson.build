@@ -25,7 +25,7 @@ agent_sources = [
   'host/host_isolation.c', 'host/host_links.c', 'host/host_networks.c', 'host/private_files.c',
   'host/host_info.c', 'host/host_watchdog.c', 'host/image_task.c', 'host/maintenance.c', 'host/maintenance_run.c',
   'host/network_task.c', 'host/overlay_peers.c', 'host/pool_task.c', 'host/reporter.c', 'host/usage_meter.c',
-  'host/volume_replicas.c', 'host/volume_task.c',
+  'host/volume_replicas.c', 'host/volume_task.c', 'host/volume_export.c',
 ]
 agent_deps = [dep_agent_core, dep_migrate, dep_hypervisor, dep_storage, dep_network, dep_rpc, dep_backup_program,
   dep_apparmor,

@@ -303,6 +303,7 @@ const struct route routes[] = {
 	{"POST",   "volumes/{}/{}/promote",     "volume_promote",   {"pool", "name"},   NULL, "vol promote"},
 	{"POST",   "volumes/{}/{}/export",      "export_begin",     {"pool", "name"},   NULL,
 	 "vol export, image check", .query = true},
+	{"POST",   "domains/{}/export",         "export_begin",     {"domain"},         NULL, "export", .query = true},
 	{"POST",   "imports",                   "import_start",     {0},                NULL, "import"},
 	{"POST",   "uploads",                   "upload_begin",     {0},                NULL,
 	 "vol import, image create", .query = true},

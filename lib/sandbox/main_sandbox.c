@@ -19,13 +19,14 @@
 
 #define EXIT_NOT_EXECUTED 127
 
-enum { READ = 256, WRITE, INPUT, OUTPUT, DESCRIPTORS, MEMORY, DIE_WITH_PARENT };
+enum { READ = 256, WRITE, INPUT, OUTPUT, OUTPUT_NAME, DESCRIPTORS, MEMORY, DIE_WITH_PARENT };
 
 static const struct option options[] = {
 	{"read", required_argument, NULL, READ},
 	{"write", required_argument, NULL, WRITE},
 	{"input", required_argument, NULL, INPUT},	       /* this file becomes descriptor 0 */
 	{"output", required_argument, NULL, OUTPUT},	       /* the same, writable */
+	{"output-name", required_argument, NULL, OUTPUT_NAME}, /* before --output */
 	{"descriptors", required_argument, NULL, DESCRIPTORS}, /* how many it keeps; default 3 */
 	{"memory", required_argument, NULL, MEMORY},	       /* bytes */
 	{"die-with-parent", no_argument, NULL, DIE_WITH_PARENT},
@@ -55,16 +56,19 @@ static int enter_sandbox_of_options(int argc, char **argv, struct err *err)
 	_cleanup_free_ struct sandbox_path *paths = mem_alloc((size_t)argc * sizeof(*paths));
 	struct sandbox s = {.flags = SANDBOX_LIBRARIES, .paths = paths};
 	_cleanup_free_ char *output = NULL;
+	const char *output_name = "";
 	rlim_t memory = 0;
 	int option = 0, descriptors = STDERR_FILENO + 1, rc = 0;
 
 	while (rc == 0 && (option = getopt_long(argc, argv, "+", options, NULL)) > 0 && option != '?') {
 		if (option == OUTPUT && !output)
-			s.output = output = sandbox_output_path(optarg);
+			s.output = output = sandbox_output_path(optarg, output_name);
 		if (option == READ || option == WRITE)
 			paths[s.n_paths++] = (struct sandbox_path){optarg, option == WRITE};
 		else if (option == INPUT || option == OUTPUT)
 			rc = open_as_standard_input(optarg, option == INPUT ? O_RDONLY : O_RDWR | O_CREAT, err);
+		else if (option == OUTPUT_NAME)
+			output_name = optarg;
 		else if (option == DESCRIPTORS)
 			descriptors = atoi(optarg);
 		else if (option == MEMORY)

@@ -179,9 +179,9 @@ int sandbox_enter(const struct sandbox *s, struct err *err)
 
 /* ---- the programs ---- */
 
-char *sandbox_output_path(const char *path)
+char *sandbox_output_path(const char *path, const char *name)
 {
-	return geteuid() == 0 ? str_printf(SANDBOX_TMP "/%s", basename(path)) : str_dup(path);
+	return geteuid() == 0 ? str_printf(SANDBOX_TMP "/%s", basename(*name ? name : path)) : str_dup(path);
 }
 
 /* Tests run programs of a build directory, which is not in PATH. BUILD_ROOT is empty in a build without tests. */

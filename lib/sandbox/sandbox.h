@@ -40,9 +40,9 @@ struct sandbox {
  * not fit; otherwise the errno of the step that the text names. */
 int sandbox_enter(const struct sandbox *s, struct err *err);
 
-/* Returns where a program finds the file of `gantry-sandbox --output`. It keeps its name, which a VMDK image contains.
- * Owner: caller. */
-char *sandbox_output_path(const char *path);
+/* Returns where a program finds the file of `gantry-sandbox --output`. A VMDK image contains its own name.
+ * name: "": that of the path. Owner: caller. */
+char *sandbox_output_path(const char *path, const char *name);
 
 /* Returns what to execute for gantry-sandbox, which runs another program in a sandbox. */
 const char *sandbox_program(void);

@@ -243,6 +243,8 @@ static char *format_task_summary(const Gantry__CtlTask *end)
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_VOLUME_VERIFY)
 		return str_printf("the replicas of %s are equal%s%s", task->volume, *task->reason ? " now: " : "",
 				  task->reason);
+	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_EXPORT || task->kind == GANTRY__TASK_KIND__TASK_KIND_VOLUME_EXPORT)
+		return str_printf("%s is exported", task_target_object_name(task));
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_SAVE)
 		return str_printf("%s is saved to %s", task->domain_name, task->volume);
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_VOLUME_MOVE)

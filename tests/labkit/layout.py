@@ -55,6 +55,7 @@ PROGRAMS = {
     "gantry-import": "clusterctl",
     "gantry-notify": "clusterd/notify",
     "gantry-pool": "storage",
+    "gantry-export": "storage/export",
     "gantry-replica": "storage/replica",
     "gantry-selftest-guest": "hypervisor/bareguest",
     "gantry-xenstored": "hypervisor/xenstore",

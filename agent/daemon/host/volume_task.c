@@ -9,6 +9,7 @@
 #include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/domain/volume_backup.h"
 #include "agent/daemon/guest/domain_mirror.h"
+#include "agent/daemon/host/volume_export.h"
 #include "agent/daemon/host/volume_replicas.h"
 #include "lib/base/limits.h"
 #include "lib/cluster/firmware_store.h"
@@ -26,7 +27,9 @@
 struct volume_task {
 	struct volume_task *next;
 	struct agent *agent;
-	Gantry__Volume *volume;
+	Gantry__VolumeGoal *goal;
+	Gantry__Volume *volume; /* the goal's */
+	struct volume_export *export; /* while one runs */
 	bool busy, done;
 	enum job_kind blocker; /* RESIZING: the job that it waits for */
 	uint64_t begun_ms, again_ms;
@@ -409,11 +412,12 @@ static void volume_task_resize(struct volume_task *t)
 
 /* ---- */
 
-/* The qemu-img of an agent that was killed may still be writing the file: waits for it. */
+/* The qemu-img of an agent that was killed may still have the volume open: waits for it. */
 static void on_volume_exported_to_file(void *data, int rc, const struct err *err)
 {
 	struct volume_task *t = data;
 
+	t->export = NULL;
 	if (rc == -EAGAIN) {
 		t->busy = false;
 		t->again_ms = host_now_ms(&t->agent->host) + AGAIN_MS;
@@ -428,6 +432,13 @@ static int check_replica_of_volume_task(const struct volume_task *t, struct err 
 {
 	const Gantry__Volume *v = t->volume;
 
+	for (size_t i = 0; i < t->goal->n_other_disks; i++) {
+		const Gantry__Volume *other = t->goal->other_disks[i]->volume;
+		int rc = volume_replicas_check_primary(t->agent, other->pool, other->name, err);
+
+		if (rc < 0)
+			return rc;
+	}
 	if (v->state == GANTRY__VOLUME_STATE__VOLUME_STATE_CREATING)
 		return *v->copy_of ? volume_replicas_check_primary(t->agent, v->copy_from, v->copy_of, err) : 0;
 	return v->state == GANTRY__VOLUME_STATE__VOLUME_STATE_DELETING
@@ -455,8 +466,7 @@ static void volume_task_begin(struct volume_task *t)
 	if (t->volume->state == GANTRY__VOLUME_STATE__VOLUME_STATE_DELETING)
 		rc = storage_volume_run_op(t->agent->host.storage, volume_delete, t->volume, volume_task_done, t, &err);
 	else if (t->volume->state == GANTRY__VOLUME_STATE__VOLUME_STATE_EXPORTING)
-		rc = storage_volume_run_op(t->agent->host.storage, volume_import_or_export_file, t->volume,
-					   on_volume_exported_to_file, t, &err);
+		rc = volume_export_start(&t->agent->host, t->goal, on_volume_exported_to_file, t, &t->export, &err);
 	else if (t->volume->adopt)
 		rc = storage_volume_run_op(t->agent->host.storage, volume_adopt, t->volume, volume_task_done, t, &err);
 	else if (t->volume->backup)
@@ -495,7 +505,10 @@ static void volume_task_cancel(struct volume_task *t)
 {
 	if (t->server && !t->making)
 		backup_program_stop(t->server);
-	volume_cancel_create(t->volume);
+	if (t->export)
+		volume_export_cancel(t->export);
+	else if (t->volume->state == GANTRY__VOLUME_STATE__VOLUME_STATE_CREATING)
+		volume_cancel_copy(t->volume);
 }
 
 static void prune_unwanted_volume_tasks(struct agent *a)
@@ -503,7 +516,7 @@ static void prune_unwanted_volume_tasks(struct agent *a)
 	for (struct volume_task **p = &a->volumes; *p;) {
 		struct volume_task *t = *p;
 		bool wanted = volume_task_is_wanted(a, t);
-		if (t->busy && !wanted && t->volume->state == GANTRY__VOLUME_STATE__VOLUME_STATE_CREATING)
+		if (t->busy && !wanted)
 			volume_task_cancel(t);
 		if (t->busy || wanted) {
 			p = &t->next;
@@ -514,7 +527,9 @@ static void prune_unwanted_volume_tasks(struct agent *a)
 			(void)storage_volume_run_op(a->host.storage, volume_clear_creator_task, t->volume,
 						    ignore_volume_op_result, NULL, NULL);
 		*p = t->next;
-		gantry__volume__free_unpacked(t->volume, NULL);
+		if (t->volume->state == GANTRY__VOLUME_STATE__VOLUME_STATE_EXPORTING)
+			volume_export_forget(t->volume->task_id);
+		gantry__volume_goal__free_unpacked(t->goal, NULL);
 		free(t->domain);
 		free(t->vdev);
 		free(t->skipped.list);
@@ -538,7 +553,7 @@ static bool is_volume_copy(const Gantry__Volume *v)
 {
 	if (v->state == GANTRY__VOLUME_STATE__VOLUME_STATE_CREATING)
 		return !v->give_up && !v->fill_task && (v->file || v->backup || *v->copy_of);
-	return v->state == GANTRY__VOLUME_STATE__VOLUME_STATE_EXPORTING;
+	return v->state == GANTRY__VOLUME_STATE__VOLUME_STATE_EXPORTING && !v->give_up;
 }
 
 /* Counts for each pool, so that one that hangs delays no other. A project gets half of the places. */
@@ -556,12 +571,12 @@ static bool is_volume_task_limit_reached(const struct agent *a, const Gantry__Vo
 	return all >= limit || of_project >= limit / 2;
 }
 
-static Gantry__Volume *clone_volume_of_goal(const struct agent *a, const Gantry__VolumeGoal *goal)
+static void resolve_backing_uris(const struct agent *a, Gantry__VolumeGoal *goal)
 {
-	Gantry__Volume given = *goal->volume, *v;
+	Gantry__Volume *v = goal->volume;
 
-	given.n_backing_uris = 0; /* only the agent says what a sandbox may read */
-	v = pb_clone(&given);
+	while (v->n_backing_uris) /* only the agent says what a sandbox may read */
+		free(v->backing_uris[--v->n_backing_uris]);
 	for (size_t i = 0; i < goal->n_overlays; i++) {
 		const Gantry__Pool *pool = storage_find_pool(a->host.storage, goal->overlays[i]->pool);
 		_cleanup_free_ char *uri = pool ? volume_backing_uri(pool, goal->overlays[i]) : NULL;
@@ -569,7 +584,8 @@ static Gantry__Volume *clone_volume_of_goal(const struct agent *a, const Gantry_
 		if (uri)
 			pb_string_append(&v->backing_uris, &v->n_backing_uris, uri);
 	}
-	return v;
+	for (size_t i = 0; i < goal->n_other_disks; i++)
+		resolve_backing_uris(a, goal->other_disks[i]);
 }
 
 void volume_task_reconcile_all(struct agent *a)
@@ -586,7 +602,7 @@ void volume_task_reconcile_all(struct agent *a)
 		if (t) {
 			if (!t->busy && !t->done && host_now_ms(&a->host) >= t->again_ms)
 				volume_task_begin(t);
-			else if (t->busy && v->give_up)
+			if (t->busy && v->give_up)
 				volume_task_cancel(t);
 			continue;
 		}
@@ -594,10 +610,14 @@ void volume_task_reconcile_all(struct agent *a)
 			continue;
 		t = mem_alloc(sizeof(*t));
 		t->agent = a;
-		t->volume = clone_volume_of_goal(a, a->host.goals->volumes[i]);
+		t->goal = pb_clone(a->host.goals->volumes[i]);
+		t->volume = t->goal->volume;
+		resolve_backing_uris(a, t->goal);
 		t->next = a->volumes;
 		a->volumes = t;
 		volume_task_begin(t);
+		if (t->export && v->give_up)
+			volume_task_cancel(t);
 	}
 }
 
@@ -608,16 +628,18 @@ static void volume_task_progress(const struct volume_task *t, Gantry__VolumeRepo
 
 	p->task_id = t->volume->task_id;
 	p->transferred_bytes = t->volume->done_bytes;
+	pb_set_string(&p->note, "copied");
+	if (t->export)
+		volume_export_progress(t->export, p);
 	p->elapsed_ms = elapsed_ms;
 	p->throughput_bytes_per_s = elapsed_ms != 0 ? p->transferred_bytes * 1000 / elapsed_ms : 0;
-	pb_set_string(&p->note, "copied");
 	r->progress = p;
 }
 
 void volume_task_report(const struct agent *a, Gantry__AgentReport *report)
 {
 	for (const struct volume_task *t = a->volumes; t; t = t->next) {
-		bool copies = t->busy && t->volume->done_bytes != 0;
+		bool copies = t->export || (t->busy && t->volume->done_bytes != 0);
 		if (!t->done && !copies)
 			continue;
 		Gantry__VolumeReport *r = PB_NEW(Gantry__VolumeReport, gantry__volume_report__init);

@@ -32,6 +32,7 @@ struct transfer {
 	struct transfer *next;
 	Gantry__Transfer *shown;
 	Gantry__CtlUploadBegin *upload; /* NULL: it is an export */
+	Gantry__CtlExportBegin *export; /* NULL: it is an upload */
 	Gantry__ImageFile *image;	/* for its command */
 	Gantry__Actor *by;		/* who has begun it */
 	uint32_t project_id;		/* of the volume */
@@ -73,6 +74,9 @@ static struct transfer *find_volume_transfer(const struct api *api, const char *
 	return t;
 }
 
+/* The arguments of "%s%s%s" for the domain or volume of a transfer. */
+#define OBJECT(t) *(t)->shown->domain ? (t)->shown->domain : (t)->shown->pool, *(t)->shown->domain ? "" : "/", (t)->shown->name
+
 static const char *client_user_name(const struct api_client *client)
 {
 	return client->user ? client->user->name : "";
@@ -95,6 +99,7 @@ static void free_volume_transfer(struct api *api, struct transfer *t)
 	spool_remove_file(t->file);
 	gantry__transfer__free_unpacked(t->shown, NULL);
 	gantry__ctl_upload_begin__free_unpacked(t->upload, NULL);
+	gantry__ctl_export_begin__free_unpacked(t->export, NULL);
 	gantry__image_file__free_unpacked(t->image, NULL);
 	gantry__actor__free_unpacked(t->by, NULL);
 	free(t);
@@ -115,7 +120,7 @@ static void on_volume_transfer_expiry_timer(uv_timer_t *timer)
 		next = t->next;
 		if (is_volume_transfer_busy(t) || uv_now(api->loop) - t->used_ms < api->config.transfer_idle_ms)
 			continue;
-		log_info("the abandoned transfer of %s/%s is deleted", t->shown->pool, t->shown->name);
+		log_info("the abandoned transfer of %s%s%s is deleted", OBJECT(t));
 		free_volume_transfer(api, t);
 	}
 }
@@ -136,8 +141,8 @@ static void refuse_volume_transfer_request(struct api_client *client, uint64_t i
 					   const struct err *why)
 {
 	if (client)
-		api__send_error(client, id, (Gantry__Status)why->status, "%s of '%s/%s' on %s: %s",
-				t->upload ? "upload" : "export", t->shown->pool, t->shown->name, t->shown->host,
+		api__send_error(client, id, (Gantry__Status)why->status, "%s of '%s%s%s' on %s: %s",
+				t->upload ? "upload" : "export", OBJECT(t), t->shown->host,
 				why->text);
 }
 
@@ -152,7 +157,7 @@ static void refuse_unknown_volume_transfer(struct api_client *client, uint64_t i
 static void audit_volume_transfer_request(struct api_client *client, const char *action, const struct transfer *t,
 					  const struct err *refusal)
 {
-	_cleanup_free_ char *volume = str_printf("%s/%s", t->shown->pool, t->shown->name);
+	_cleanup_free_ char *volume = str_printf("%s%s%s", OBJECT(t));
 
 	api__audit_action(client, action, volume, refusal ? STATUS(PERMISSION) : STATUS(OK),
 			  refusal ? refusal->text : "");
@@ -208,7 +213,7 @@ static void on_volume_download_size_known(const struct transfer_io *s, struct tr
 	t->shown->size_bytes = t->shown->done_bytes = result->bytes;
 	if (result->rc == 0)
 		return;
-	log_error("export of %s/%s: %s", t->shown->pool, t->shown->name, result->err.text);
+	log_error("export of %s%s%s: %s", OBJECT(t), result->err.text);
 	free_volume_transfer(s->api, t);
 }
 
@@ -384,6 +389,7 @@ static void propose_volume_export(struct api_client *client, uint64_t id, struct
 
 	body.pool = t->shown->pool;
 	body.name = t->shown->name;
+	body.domain = t->export->domain;
 	body.file = t->image;
 	command.body_case = GANTRY__COMMAND__BODY_VOLUME_EXPORT;
 	command.volume_export = &body;
@@ -594,12 +600,49 @@ void api__delete_uploads_of_import(struct api *api, uint64_t task_id)
 
 /* ---- exports */
 
-/* Returns the most that a file of this disk can have. qcow2's tables take 10 bytes for each cluster of 64 KiB. */
-static uint64_t max_exported_image_bytes(const Gantry__Volume *v)
+/* Returns the most that a file of this disk can have. For each 64 KiB qcow2 adds 10 bytes, and a compressed VMDK
+ * a sector; VHDX has large headers. */
+static uint64_t max_exported_image_bytes(const Gantry__Volume *v, const char *format)
 {
-	uint64_t bytes = v->size_bytes < INT64_MAX ? v->size_bytes : INT64_MAX;
+	const uint64_t most = INT64_MAX / LIMIT_OVA_DISKS, bytes = v->size_bytes < most ? v->size_bytes : most;
 
-	return bytes + bytes / 4096 + (1u << 20);
+	if (strcmp(format, "qcow2") == 0 || strcmp(format, "raw") == 0)
+		return bytes + bytes / 4096 + (1u << 20);
+	return bytes + bytes / 100 + (32u << 20);
+}
+
+/* Takes ownership of `file`, the name of the download. */
+static void describe_export(struct transfer *t, const Gantry__CtlExportBegin *c, const char *format, char *file)
+{
+	t->export = pb_clone(c);
+	t->shown->state = STATE(EXPORTING);
+	t->shown->file = file;
+	pb_set_string(&t->image->name, file);
+	pb_set_string(&t->image->format, format);
+	t->image->compress = c->compress;
+}
+
+static void on_domain_download_request(struct api_client *client, uint64_t id, const Gantry__CtlExportBegin *c)
+{
+	const struct model *m = api__model(client->api);
+	const Gantry__Domain *d = model_domain(m, c->domain);
+	uint64_t bytes = 0;
+	struct transfer *t;
+
+	for (size_t i = 0; d && i < d->spec->n_disks; i++) {
+		const Gantry__Volume *v = model_volume(m, d->spec->disks[i]->pool, d->spec->disks[i]->volume);
+
+		bytes += v && !d->spec->disks[i]->cdrom ? max_exported_image_bytes(v, "vmdk") : 0;
+	}
+	if (!d) {
+		api__send_error(client, id, STATUS(NO_SUCH), "no domain '%.60s'; see 'clusterctl list'", c->domain);
+	} else if (*c->format && strcmp(c->format, "ova") != 0) {
+		api__send_error(client, id, STATUS(BAD_DATA), "invalid format '%.40s': use ova", c->format);
+	} else if ((t = begin_volume_upload_or_download(client, id, "", "", d->project_id, bytes))) {
+		describe_export(t, c, "ova", str_printf("%s.ova", d->spec->name));
+		pb_set_string(&t->export->domain, d->spec->uuid);
+		pb_set_string(&t->shown->domain, d->spec->name);
+	}
 }
 
 static void on_volume_download_request(struct api_client *client, uint64_t id, const Gantry__CtlExportBegin *c)
@@ -613,16 +656,13 @@ static void on_volume_download_request(struct api_client *client, uint64_t id, c
 	if (!v) {
 		api__send_error(client, id, STATUS(NO_SUCH), "no volume '%.60s/%.200s'; see 'clusterctl vol list'",
 				c->pool, c->name);
-	} else if (!raw && strcmp(format, "qcow2") != 0) {
-		api__send_error(client, id, STATUS(BAD_DATA), "invalid format '%.40s': use qcow2 or raw", format);
-	} else if (raw && c->compress) {
-		api__send_error(client, id, STATUS(BAD_DATA), "only qcow2 can be compressed");
+	} else if (!image_file_format_is_valid(format)) {
+		api__send_error(client, id, STATUS(BAD_DATA), "invalid format '%.40s': use " IMAGE_FILE_FORMATS, format);
+	} else if (c->compress && strcmp(format, "qcow2") != 0 && strcmp(format, "vmdk") != 0) {
+		api__send_error(client, id, STATUS(BAD_DATA), "only qcow2 and vmdk can be compressed");
 	} else if ((t = begin_volume_upload_or_download(client, id, c->pool, c->name, v->project_id,
-							max_exported_image_bytes(v)))) {
-		t->shown->state = STATE(EXPORTING);
-		t->shown->file = is_iso && raw ? str_dup(v->name) : str_printf("%s.%s", v->name, format);
-		pb_set_string(&t->image->format, format);
-		t->image->compress = c->compress;
+							max_exported_image_bytes(v, format)))) {
+		describe_export(t, c, format, is_iso && raw ? str_dup(v->name) : str_printf("%s.%s", v->name, format));
 	}
 }
 
@@ -655,18 +695,15 @@ static bool user_can_see_volume_transfer(const struct api_client *client, const 
 /* Data need the rights that began the transfer. */
 static int check_volume_transfer_rights(const struct api_client *client, const struct transfer *t, struct err *err)
 {
-	Gantry__CtlExportBegin export = GANTRY__CTL_EXPORT_BEGIN__INIT;
 	Gantry__CtlMessage first = GANTRY__CTL_MESSAGE__INIT;
 
 	if (!client_owns_volume_transfer(client, t))
 		return err_set_status(err, EACCES, STATUS(PERMISSION), "it is another user's: begin one of your own");
-	export.pool = t->shown->pool;
-	export.name = t->shown->name;
 	first.body_case = t->upload ? GANTRY__CTL_MESSAGE__BODY_UPLOAD_BEGIN : GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN;
 	if (t->upload)
 		first.upload_begin = t->upload;
 	else
-		first.export_begin = &export;
+		first.export_begin = t->export;
 	return client->user ? access_check_query(client->api->ops.model(client->api->data), client->user, &first, err)
 			    : 0;
 }
@@ -776,6 +813,8 @@ bool api__on_upload_or_download(struct api_client *client, const Gantry__CtlMess
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_UPLOAD_BEGIN)
 		on_volume_upload_request(client, m->id, m->upload_begin);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN && *m->export_begin->domain)
+		on_domain_download_request(client, m->id, m->export_begin);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN)
 		on_volume_download_request(client, m->id, m->export_begin);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TRANSFER_REQUEST)
