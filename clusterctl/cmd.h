@@ -108,10 +108,12 @@ int cmd_open_disk_image_file(struct invocation *inv, const char *path, int *ret)
  * given. Also fails like task_run(). */
 int cmd_volume_from_file(struct invocation *inv, Gantry__Volume *volume, int fd, const char *format);
 struct file_target;
-/* Copies a volume to the empty file at path, in the directory of the target; file: its format. Fails like
- * task_run(). */
-int cmd_volume_to_file(struct invocation *inv, const char *pool, const char *name, const struct file_target *t,
-		       const char *path, Gantry__ImageFile *file);
+/* Exports a volume or domain into the file of the target. -EINVAL: --no-wait was given. Also fails like task_run() or
+ * transfer_download(). */
+int cmd_export_to_target(struct invocation *inv, Gantry__CtlExportBegin *what, const struct file_target *t);
+/* Calculates the SHA-256 (ret_sum: 65 bytes) and the size of a file. -EINVAL: it is no ISO image. Also fails like
+ * ova_file_sha256(). */
+int cmd_hash_iso_file(const char *file, int fd, char *ret_sum, uint64_t *ret_bytes, struct err *err);
 /* Parses a size such as "20G" for the volume named by the first argument. -EINVAL: it is malformed, or too small for a
  * disk. */
 int cmd_parse_volume_size(struct invocation *inv, const char *text, uint64_t *ret);
@@ -149,9 +151,8 @@ int migrate_precheck_and_print(struct invocation *inv, const char *domain, const
 int migrate_request_precheck(struct invocation *inv, const char *domain, const char *host,
 			     const Gantry__MigrationOptions *options, bool predict, Gantry__CtlMessage **ret);
 
-/* Carries out `export --format ova` for a stopped domain. -EINVAL: --to is missing, or an OVA cannot have its disks;
- * -EBUSY: it runs. Also fails like file_target_open(), cmd_volume_to_file() or ova_write(). */
-int cmd_export_ova(struct invocation *inv, const Gantry__Domain *d);
+/* Carries out `export --format ova`. -EINVAL: --to is missing. Also fails like cmd_export_to_target(). */
+int cmd_export_ova(struct invocation *inv);
 /* Runs `console` with its default options, for another command. Fails like cmd_console(). */
 int cmd_console_attach(struct invocation *inv);
 /* Carries out `migrate --cold`: a stopped domain starts on this host next time (host "": on any host). Ignores the

@@ -5,6 +5,10 @@ lib_rfb_messages = static_library('rfb_messages', 'vnc/rfb_message.c', include_d
 lib_rfb = static_library('rfb', ['vnc/rfb_password.c', 'vnc/rfb_relay.c'], include_directories : root_inc,
   dependencies : [dep_base, dep_openssl])
 dep_rfb = declare_dependency(link_with : [lib_rfb, lib_rfb_messages], dependencies : [dep_base, dep_openssl])
+# For gantry-import.
+lib_download = static_library('download', ['import/url/download.c', 'import/url/download_file.c',
+  'import/url/unpack.c'], include_directories : root_inc, dependencies : [dep_rpc, dep_curl, dep_archive])
+dep_download = declare_dependency(link_with : lib_download, dependencies : dep_rpc)
 xm_program = custom_target('xm_program', input : 'import/xm_program.py', output : 'xm_program.c',
   command : [find_program('../tools/embed-text'), '@INPUT@', '@OUTPUT@'])
 clusterctl_deps = [dep_cluster_view, dep_finish, dep_password, dep_openssl, dep_rfb, dep_spec, dep_xxhash, dep_archive,
@@ -70,7 +74,6 @@ lib_clusterctl = static_library('clusterctl', [xm_program,
   'commands/domains/cmd_device.c',
   'commands/domains/cmd_domain.c',
   'commands/domains/cmd_edit.c',
-  'commands/domains/cmd_export_ova.c',
   'commands/domains/cmd_export.c',
   'commands/domains/cmd_guest_command.c',
   'commands/domains/cmd_image.c',
@@ -106,6 +109,7 @@ lib_clusterctl = static_library('clusterctl', [xm_program,
   'commands/network/cmd_make_bridge.c',
   'commands/network/cmd_network.c',
   'commands/storage/cmd_replication.c',
+  'commands/storage/cmd_export_file.c',
   'commands/storage/cmd_forget.c',
   'commands/storage/cmd_storage.c',
   'commands/storage/cmd_vol_move.c',
@@ -154,7 +158,7 @@ custom_target('clusterctl-completion', output : 'clusterctl.bash', command : [cl
   capture : true,
   install : true, install_dir : get_option('datadir') / 'bash-completion' / 'completions', install_tag : 'runtime')
 
-importer_deps = [dep_clusterctl, dep_sandbox, dep_curl, dep_nbd, dep_threads]
+importer_deps = [dep_clusterctl, dep_download, dep_sandbox, dep_curl, dep_nbd, dep_threads]
 lib_importer = static_library('importer', [
   'import/esxi/esxi_check.c',
   'import/esxi/esxi_convert.c',
@@ -166,6 +170,8 @@ lib_importer = static_library('importer', [
   'import/esxi/vmdk_layer.c',
   'import/program/import_file.c',
   'import/program/import_job.c',
+  'import/program/import_url.c',
+  'import/program/import_volume.c',
 ],
   include_directories : root_inc, dependencies : importer_deps)
 dep_importer = declare_dependency(link_with : lib_importer, dependencies : importer_deps)

@@ -4,6 +4,7 @@
 #include "clusterctl/cmd.h"
 #include "clusterctl/commands/migration/migrate_options.h"
 #include "clusterctl/import/cloud_init_options.h"
+#include "clusterctl/import/import_client.h"
 
 #define MANY UINT_MAX
 
@@ -253,7 +254,7 @@ const struct command commands_domain[] = {
 		     {"dry-run", 'N', NULL, "only check whether they can be created and started", ARG_NONE},
 		     CLOUD_INIT_OPTIONS}},
 	{.name = "template create",
-	 .arguments = "NAME --from DOMAIN | NAME --from FILE --pool POOL [KEY=VALUE...]",
+	 .arguments = "NAME URL | NAME --from DOMAIN|FILE [KEY=VALUE...]",
 	 .min_args = 1,
 	 .max_args = 20,
 	 .kinds = {ARG_TEXT},
@@ -261,9 +262,11 @@ const struct command commands_domain[] = {
 	 .summary = "Create a template from a stopped domain, a disk image or an OVA",
 	 .details = "The domain becomes the template and can no longer be started; 'clone' it first if you still need "
 		    "it. KEY=VALUE is a setting of the domain's file.\n\n  clusterctl template create debian --from "
-		    "./debian-12.qcow2 --pool vms memory=2048",
+		    "./debian-12.qcow2 --pool vms memory=2048\n  clusterctl template create debian "
+		    "https://example.org/debian.qcow2 --sha256 DIGITS",
 	 .options = {{"from", 0, "DOMAIN|FILE", "the source", ARG_FILE},
-		     {"pool", 0, "POOL", "pool for the image", ARG_POOL},
+		     {"pool", 0, "POOL", "pool for the image; default for a URL: the only one", ARG_POOL},
+		     IMPORT_URL_OPTIONS,
 		     {"format", 0, "FORMAT", "format of the image; only needed for raw", ARG_IMAGE_FORMAT}}},
 	{.name = "template list", .arguments = "", .run = cmd_template_list, .summary = "List templates"},
 	{.name = "template show",
@@ -380,7 +383,7 @@ const struct command commands_domain[] = {
 		   "start it even if HA domains would no longer have capacity after a host failure", ARG_NONE},
 		  {"verify", 0, NULL, "only verify the whole image and show its contents", ARG_NONE}}},
 	{.name = "image create",
-	 .arguments = "FILE.iso --pool POOL",
+	 .arguments = "FILE.iso --pool POOL | URL",
 	 .min_args = 1,
 	 .max_args = 1,
 	 .kinds = {ARG_FILE},
@@ -390,7 +393,8 @@ const struct command commands_domain[] = {
 		    "clusterctl cd-insert web1 hdc vms/debian-12.iso",
 	 .options = {{"pool", 0, "POOL", "pool for the image; it should be shared, so that all hosts can read it",
 		      ARG_POOL},
-		     {"name", 0, "NAME", "name of the image; default: the file's name", ARG_TEXT}}},
+		     {"name", 0, "NAME", "name of the image; default: the file's name", ARG_TEXT},
+		     IMPORT_URL_OPTIONS}},
 	{.name = "image list",
 	 .arguments = "",
 	 .run = cmd_image_list,
@@ -591,7 +595,7 @@ const struct command commands_domain[] = {
 		    "it. 'restore --backup' keeps the domain and its rules.",
 	 .options = {{"yes", 0, NULL, "confirm the loss of its snapshots, TPM and asynchronous replica", ARG_NONE}}},
 	{.name = "import",
-	 .arguments = "FILE|DIRECTORY|esxi://HOST/MACHINE [--pool POOL]",
+	 .arguments = "FILE|DIRECTORY|URL|esxi://HOST/MACHINE [--pool POOL]",
 	 .min_args = 1,
 	 .max_args = 20,
 	 .kinds = {ARG_FILE, ARG_TEXT, ARG_TEXT},
@@ -615,6 +619,7 @@ const struct command commands_domain[] = {
 		      ARG_TEXT},
 		     {"start", 0, NULL, "start the domain afterwards", ARG_NONE},
 		     {"dry-run", 'N', NULL, "print the resulting configuration without importing", ARG_NONE},
+		     IMPORT_CHECKSUM_OPTIONS,
 		     {"list", 0, NULL, "ESXi: list the host's machines", ARG_NONE},
 		     {"warm", 0, NULL, "ESXi: copy while the machine runs, shut it down, copy the rest", ARG_NONE},
 		     {"copy-only", 0, NULL, "ESXi: only copy, for a later import; the machine keeps running", ARG_NONE},
@@ -623,7 +628,7 @@ const struct command commands_domain[] = {
 		     {"no-convert", 0, NULL, "ESXi: leave the guest's files as they are, and use SATA", ARG_NONE},
 		     {"password-file", 0, "FILE", "ESXi: read the password from FILE", ARG_FILE},
 		     {"thumbprint", 0, "SHA256", "ESXi: trust the certificate with this thumbprint", ARG_TEXT},
-		     {"ca-file", 0, "FILE", "ESXi: trust this CA instead of the system's", ARG_FILE},
+		     {"ca-file", 0, "FILE", "URL, ESXi: trust this CA instead of the system's", ARG_FILE},
 		     {"virtio-win", 0, "PATH", "ESXi: ISO image or directory with the drivers for Windows", ARG_FILE},
 		     {"vddk", 0, "DIRECTORY", "ESXi: read the disks of a running machine with VMware's VDDK", ARG_FILE},
 		     {"datastore", 0, "NAME=DIRECTORY,...", "ESXi: read a datastore where this host has mounted it",

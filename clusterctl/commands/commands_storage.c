@@ -1,6 +1,7 @@
 /* The commands about volumes and pools. */
 #include <limits.h>
 
+#include "clusterctl/import/import_client.h"
 #include "lib/cluster/image_location.h"
 #include "lib/cluster/pool_kind.h"
 #include "clusterctl/cmd.h"
@@ -88,16 +89,17 @@ const struct command commands_storage[] = {
 	 .details = "For a volume whose current replica is lost or damaged. Its domain must be stopped.",
 	 .options = {{"yes", 0, NULL, "confirm that what only the other replica has is lost", ARG_NONE}}},
 	{.name = "vol import",
-	 .arguments = "POOL/NAME FILE|-",
+	 .arguments = "POOL/NAME FILE|URL|-",
 	 .min_args = 2,
 	 .max_args = 2,
 	 .kinds = {ARG_POOL, ARG_FILE},
 	 .run = cmd_vol_import,
-	 .summary = "Create a volume from a disk image on this host or from stdin",
+	 .summary = "Create a volume from a disk image: a file, a URL or stdin",
 	 .details = "qcow2, vmdk, vhdx, vdi and vpc images are recognized; use --format for raw. Input from a pipe is "
 		    "first stored in TMPDIR (/var/tmp).\n\n  clusterctl vol import vms/debian debian-12.vmdk\n  xz -dc "
 		    "disk.xz | clusterctl vol import vms/web1 - --format raw",
 	 .options = {{"format", 0, "FORMAT", "format of the image: " IMAGE_FILE_FORMATS, ARG_IMAGE_FORMAT},
+		     IMPORT_URL_OPTIONS,
 		     {"to", 0, "FORMAT", "format of the volume: raw or qcow2; default qcow2", ARG_VOLUME_FORMAT}}},
 	{.name = "vol export",
 	 .arguments = "POOL/NAME FILE|-",
@@ -105,7 +107,7 @@ const struct command commands_storage[] = {
 	 .max_args = 2,
 	 .kinds = {ARG_VOLUME, ARG_FILE},
 	 .run = cmd_vol_export,
-	 .summary = "Export a volume to a file on this host, or to stdout",
+	 .summary = "Export a volume to a file, or to stdout",
 	 .details = "Domains that write to the volume must be stopped. The file appears under its name when it is "
 		    "complete.",
 	 .options = {{"format", 0, "FORMAT", "format of the file: " IMAGE_FILE_FORMATS "; default qcow2",

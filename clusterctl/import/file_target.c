@@ -91,6 +91,16 @@ int file_target_create_empty(struct invocation *inv, const char *path)
 	return 0;
 }
 
+int file_target_check_path(struct invocation *inv, const char *path, bool force)
+{
+	if (*basename(path) == '\0' || *basename(path) == '.')
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "'%s' is not a valid file name", path);
+	if (!force && access(path, F_OK) == 0)
+		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS), "%s already exists: --force replaces it",
+				      path);
+	return 0;
+}
+
 int file_target_open(struct invocation *inv, const char *path, bool force, struct file_target *t)
 {
 	const char *given = path ? path : "-", *slash = strrchr(given, '/'), *base = slash ? slash + 1 : given;
@@ -98,15 +108,13 @@ int file_target_open(struct invocation *inv, const char *path, bool force, struc
 	_cleanup_free_ char *beside = slash ? str_printf("%.*s", (int)(slash - path + 1), path) : str_dup("./");
 	_cleanup_free_ char *directory = out ? str_printf("%s/gantry-export-XXXXXX", file_target_temp_directory())
 					     : str_printf("%s.gantry-export-XXXXXX", beside);
+	int rc = out ? 0 : file_target_check_path(inv, path, force);
 
-	if (!out && (base[0] == '\0' || base[0] == '.'))
-		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "'%s' is not a valid file name", path);
+	if (rc < 0)
+		return rc;
 	if (out && path && isatty(STDOUT_FILENO) == 1)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "stdout is a terminal: redirect it with '>' or '|'");
-	if (!out && !force && access(path, F_OK) == 0)
-		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS), "%s already exists: --force replaces it",
-				      path);
 	if (!mkdtemp(directory))
 		return file_target_set_errno_error(inv, "create a directory in",
 						   out ? file_target_temp_directory() : beside);

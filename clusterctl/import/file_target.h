@@ -13,6 +13,8 @@ struct file_target {
 	bool force;			/* replace an existing file */
 };
 
+/* -EINVAL: the name is invalid; -EEXIST: the file exists, and force is not set. */
+int file_target_check_path(struct invocation *inv, const char *path, bool force);
 /* Creates an empty file. path: "-" is stdout; NULL: a temporary file that never gets another name. Always call
  * file_target_clear(); initialize *t with .fd = -1. -EEXIST: the file exists, and force is not set; -EINVAL: the name
  * is invalid, or stdout is a terminal; otherwise the errno of mkdir(2) or open(2). */

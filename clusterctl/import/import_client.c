@@ -19,6 +19,7 @@
 #include "lib/base/limits.h"
 #include "lib/formats/vsphere.h"
 #include "lib/pb/pb.h"
+#include "lib/spec/image_url.h"
 #include "lib/view/secret_source.h"
 
 static bool is_root_of_import_host(const struct invocation *inv)
@@ -131,6 +132,55 @@ int import_run_files(struct invocation *inv, const Gantry__CmdImportStart *reque
 	return rc;
 }
 
+/* ---- URLs */
+
+bool import_is_from_url(const struct invocation *inv, const char *source)
+{
+	return image_url_has_scheme(source) || invocation_option(inv, "sha256") || invocation_option(inv, "sha512");
+}
+
+static int print_url_import_plan(struct invocation *inv, const Gantry__CmdImportStart *request)
+{
+	Gantry__CommandResult *result = NULL;
+	Gantry__CtlTask *end = NULL;
+	int rc = propose_import(inv, request, &result) ?: task_wait(inv, result->task_id, &end);
+
+	if (rc == 0 && end->task->import->plan) {
+		_cleanup_free_ char *pool = str_printf("%.*s", (int)strcspn(end->task->volume, "/"), end->task->volume);
+
+		import_view_print_plan(inv, end->task->import->source, pool, end->task->import->plan, NULL);
+	}
+	gantry__ctl_task__free_unpacked(end, NULL);
+	gantry__command_result__free_unpacked(result, NULL);
+	return rc;
+}
+
+int import_run_url(struct invocation *inv, const char *source, const Gantry__CmdImportStart *request)
+{
+	const char *sha256 = invocation_option(inv, "sha256"), *sha512 = invocation_option(inv, "sha512");
+	const char *ca_file = invocation_option(inv, "ca-file");
+	Gantry__ImportUrl url = GANTRY__IMPORT_URL__INIT;
+	Gantry__CmdImportStart body = *request;
+	struct buf ca = {0};
+
+	if (!image_url_has_scheme(source))
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "a checksum is only for a URL: check a file with sha256sum");
+	/* A script's variable may be empty. */
+	if ((sha256 && !*sha256) || (sha512 && !*sha512))
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "the checksum is empty: give its digits");
+	int rc = ca_file ? cmd_read_file(ca_file, LIMIT_XLCFG_BYTES, &ca, &inv->err) : 0;
+	url.url = (char *)source;
+	url.sha256 = (char *)(sha256 ?: "");
+	url.sha512 = (char *)(sha512 ?: "");
+	url.ca = (ProtobufCBinaryData){.data = ca.data, .len = ca.len};
+	body.url = &url;
+	if (rc == 0)
+		rc = body.plan_only ? print_url_import_plan(inv, &body) : import_run_task(inv, &body, NULL);
+	buf_free(&ca);
+	return rc;
+}
+
 /* ---- ESXi */
 
 bool import_is_esxi_url(const char *text)
@@ -144,7 +194,8 @@ const char *import_find_esxi_option(const struct invocation *inv)
 					  "thumbprint", "ca-file", "virtio-win", "vddk",  "datastore",	"force"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
-		if (invocation_option(inv, own[i]))
+		if (invocation_option(inv, own[i]) &&
+		    !(strcmp(own[i], "ca-file") == 0 && image_url_has_scheme(inv->args[0])))
 			return own[i];
 	return NULL;
 }

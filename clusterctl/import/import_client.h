@@ -12,6 +12,19 @@ int import_begin_files(struct invocation *inv, const char *path);
  * task_run(). */
 int import_run_files(struct invocation *inv, const Gantry__CmdImportStart *request, const char *done);
 
+/* The options of a command that takes a URL. */
+/* clang-format off */
+#define IMPORT_CHECKSUM_OPTIONS \
+	{"sha256", 0, "DIGITS", "URL: the checksum of the file on the server", ARG_TEXT}, \
+	{"sha512", 0, "DIGITS", "URL: the same as SHA-512", ARG_TEXT}
+#define IMPORT_URL_OPTIONS IMPORT_CHECKSUM_OPTIONS, \
+	{"ca-file", 0, "FILE", "URL: trust this CA instead of the system's", ARG_FILE}
+/* clang-format on */
+/* Returns whether the source is a URL, or has to be one because of a checksum. */
+bool import_is_from_url(const struct invocation *inv, const char *source);
+/* Runs the import from this URL. -EINVAL: it is none. Also fails like cmd_read_file() or task_run(). */
+int import_run_url(struct invocation *inv, const char *source, const Gantry__CmdImportStart *request);
+
 bool import_is_esxi_url(const char *text);
 /* Returns the name of a given option that only an import from ESXi knows, or NULL. */
 const char *import_find_esxi_option(const struct invocation *inv);

@@ -372,6 +372,8 @@ static int plan_vm_import(struct invocation *inv, const struct import_options *w
 /* An image does not describe its machine, so it gets a standard one with the user's settings. */
 static int plan_image_import(struct invocation *inv, const struct import_options *w, struct import_machine *m)
 {
+	const Gantry__ClusterModel *s = w->model && w->request && w->request->url ? w->model->model : NULL;
+	const char *network = s && s->n_networks == 1 ? s->networks[0]->name : "";
 	struct ova_part file = {0};
 
 	if (!w->pool)
@@ -380,9 +382,10 @@ static int plan_image_import(struct invocation *inv, const struct import_options
 	if (!w->name || !volume_name_is_valid(w->name))
 		return err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA),
 				      "the template of %s needs a name: use " VOLUME_NAME_RULE, m->file);
-	_cleanup_free_ char *text = str_printf("name = \"%s\"\ntype = \"hvm\"\nmemory = 1024\nvcpus = 1\nvif = [ '' ]\n"
-					       "disk = [ '%s/%s,qcow2,xvda,rw' ]\n",
-					       w->name, w->pool, w->name);
+	_cleanup_free_ char *text =
+		str_printf("name = \"%s\"\ntype = \"hvm\"\nmemory = 1024\nvcpus = 1\nvif = [ '%s%s' ]\n"
+			   "disk = [ '%s/%s,qcow2,xvda,rw' ]\n",
+			   w->name, *network ? "bridge=" : "", network, w->pool, w->name);
 	int rc = xlcfg_parse(w->name, text, strlen(text), w->settings, w->n_settings, &m->spec, &m->notes, &inv->err);
 	rc = rc ?: open_disk_file(inv, m->file, &file.fd);
 	if (rc < 0)

@@ -21,7 +21,6 @@
 #define PARTS_MAX (1u << 22)	  /* XenServer splits disks into pieces */
 #define TEXT_MAX_BYTES (1u << 20) /* of an envelope or a manifest */
 #define STEP_BYTES (1u << 20)
-#define USTAR_MAX_BYTES ((UINT64_C(1) << 33) - 1)
 #define BAD(...) err_set_status(err, EINVAL, STATUS(BAD_DATA), __VA_ARGS__)
 
 /* ---- tar ---- */
@@ -334,59 +333,7 @@ uint64_t ova_disk_virtual_size(const struct ova_part *part)
 	return part->size;
 }
 
-/* ---- writing a package ---- */
-
 int ova_file_sha256(const char *name, int fd, uint64_t size, char *ret, struct err *err)
 {
 	return ova_file_digest(name, &(struct ova_part){.fd = fd, .size = size}, EVP_sha256(), ret, err);
-}
-
-static int fail_tar_write(struct archive *tar, struct err *err)
-{
-	int code = archive_errno(tar);
-
-	return code > 0 ? fail_ova_write(code, err) : err_set(err, EIO, "cannot write: %s", tar_error(tar));
-}
-
-static int write_ova_tar_member(struct archive *tar, const struct ova_part *part, struct err *err)
-{
-	_cleanup_free_ uint8_t *data = mem_alloc(STEP_BYTES);
-	struct archive_entry *entry = archive_entry_new();
-
-	if (!entry)
-		abort();
-	archive_entry_set_pathname(entry, part->name);
-	archive_entry_set_mode(entry, AE_IFREG | 0644);
-	archive_entry_set_size(entry, (la_int64_t)part->size);
-	int rc = archive_write_header(tar, entry) == ARCHIVE_OK ? 0 : fail_tar_write(tar, err);
-	archive_entry_free(entry);
-	for (uint64_t at = 0, step; rc == 0 && at < part->size; at += step) {
-		step = part->size - at < STEP_BYTES ? part->size - at : STEP_BYTES;
-		rc = read_ova_at(part->name, part->fd, data, (size_t)step, part->offset + at, err);
-		if (rc == 0 && archive_write_data(tar, data, (size_t)step) != (la_ssize_t)step)
-			rc = fail_tar_write(tar, err);
-	}
-	return rc < 0 ? err_prefix(err, rc, "%s", part->name) : 0;
-}
-
-int ova_write(int out, const struct ova_part *parts, size_t n, struct err *err)
-{
-	struct archive *tar = archive_write_new();
-	int format = ARCHIVE_FORMAT_TAR_USTAR, rc = 0;
-
-	if (!tar)
-		abort();
-	/* OVF prescribes ustar. For larger members GNU's format is closest to it: it needs no further header. */
-	for (size_t i = 0; i < n; i++)
-		if (parts[i].size > USTAR_MAX_BYTES)
-			format = ARCHIVE_FORMAT_TAR_GNUTAR;
-	if (archive_write_set_format(tar, format) != ARCHIVE_OK ||
-	    archive_write_set_bytes_per_block(tar, 0) != ARCHIVE_OK || archive_write_open_fd(tar, out) != ARCHIVE_OK)
-		rc = fail_tar_write(tar, err);
-	for (size_t i = 0; rc == 0 && i < n; i++)
-		rc = write_ova_tar_member(tar, &parts[i], err);
-	if (archive_write_close(tar) != ARCHIVE_OK && rc == 0)
-		rc = fail_tar_write(tar, err);
-	archive_write_free(tar);
-	return rc;
 }

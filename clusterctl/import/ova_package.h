@@ -54,11 +54,5 @@ int ova_file_digest(const char *path, const struct ova_part *part, const EVP_MD 
 int ova_extract_file(const struct ova_part *part, int fd, struct err *err);
 /* Returns the size that a guest sees: from the header of a vmdk or qcow2, otherwise the size of the file. */
 uint64_t ova_disk_virtual_size(const struct ova_part *part);
-
-/* ---- writing a package ---- */
-
 /* Calculates the SHA-256 of a file as hexadecimal digits. ret: 65 bytes. Fails like ova_file_digest(). */
 int ova_file_sha256(const char *name, int fd, uint64_t size, char *ret, struct err *err);
-/* Writes a complete archive of the parts to `out`; all descriptors stay open. Names have less than 100 bytes. -EINVAL:
- * a part's file is too short; otherwise the errno of reading or writing, such as -ENOSPC or -EIO. */
-int ova_write(int out, const struct ova_part *parts, size_t n, struct err *err);

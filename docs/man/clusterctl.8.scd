@@ -159,6 +159,11 @@ change, the domain stays as it was.
 	Import a disk image of this host as a template: a machine with 1024 MiB, one vCPU and one NIC,
 	unless _KEY=VALUE_ changes this. An OVA or OVF contains these settings, as for *import*.
 
+*template create* _NAME_ _URL_ [*--sha256*|*--sha512* _DIGITS_] [*--ca-file* _FILE_] [_KEY=VALUE_...]
+	The same with an image that a host downloads over HTTPS or HTTP, verifies and unpacks (xz, gzip, zstd, bzip2,
+	tar, ZIP). This needs the right *download*. The only pool and the only network are the defaults.
+	*image create*, *vol import* and *import* also take a _URL_ with these options instead of a file.
+
 *template list*, *template show* _NAME_
 	List the templates; show one, and the volumes that depend on it.
 
@@ -598,6 +603,7 @@ the last hour that would get another verdict.
 *vol export* _POOL/NAME_ _FILE_|- [*--format* _FORMAT_] [*--compress*] [*--force*]
 	Export a volume to a file on this host, or to stdout (through _$TMPDIR_). Domains that write to it must be
 	stopped. The file appears under its name when it is complete; only *--force* replaces an existing file.
+	For root on a host the task writes the file by itself, also with *--no-wait*. *task cancel* ends it.
 
 *vol clone* _POOL/NAME_ _POOL/NEW_
 	Copy a volume, within its pool or to another. Domains that write to it must be stopped; snapshots are not

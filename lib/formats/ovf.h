@@ -21,7 +21,7 @@ struct ovf_file {
 	uint64_t file_bytes, disk_bytes; /* disk_bytes: what the guest sees */
 };
 
-#define OVF_DISKS_MAX 4 /* places on IDE, which both platforms and every guest know */
-/* Writes the envelope of a machine with up to OVF_DISKS_MAX disks. What OVF cannot express is left out. Owner: caller.
+/* Writes the envelope of a machine with up to LIMIT_OVA_DISKS disks. What OVF cannot express is left out. Owner:
+ * caller.
  */
 char *ovf_write_descriptor(const Gantry__DomainSpec *spec, const struct ovf_file *disks, size_t n_disks);

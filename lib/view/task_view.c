@@ -243,7 +243,8 @@ static char *format_task_summary(const Gantry__CtlTask *end)
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_VOLUME_VERIFY)
 		return str_printf("the replicas of %s are equal%s%s", task->volume, *task->reason ? " now: " : "",
 				  task->reason);
-	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_EXPORT || task->kind == GANTRY__TASK_KIND__TASK_KIND_VOLUME_EXPORT)
+	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_EXPORT ||
+	    task->kind == GANTRY__TASK_KIND__TASK_KIND_VOLUME_EXPORT)
 		return str_printf("%s is exported", task_target_object_name(task));
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_SAVE)
 		return str_printf("%s is saved to %s", task->domain_name, task->volume);
@@ -259,6 +260,9 @@ static char *format_task_summary(const Gantry__CtlTask *end)
 	if (d && d->host[0] != '\0')
 		return str_printf("%s (ID %u) is %s on %s", d->spec->name, d->id,
 				  pbjson_enum_to_string(&gantry__domain_state__descriptor, d->state), d->host);
+	if (task->import && task->import->target == GANTRY__IMPORT_TARGET__IMPORT_TARGET_VOLUME &&
+	    !task->import->plan_only)
+		return str_printf("%s is imported", task->volume);
 	if (d && task->import)
 		return str_printf("%s is %s", d->spec->name, d->is_template ? "now a template" : "defined");
 	if (d)

@@ -214,14 +214,16 @@ class Cluster:
         compress: bool = False,
         progress: transfers.Progress | None = None,
     ) -> None:
-        """Writes the volume POOL/NAME, which no running domain may write, to a new file.
+        """Writes the volume POOL/NAME, which no running domain may write, to a new file; or a stopped domain.
 
-        format: "qcow2" or "raw"; the default is raw for an ISO image, else qcow2. progress: as for upload().
+        format: as for `vol export`; the default is raw for an ISO image, else qcow2. With "ova", volume is the name of
+        a domain. progress: as for upload().
         """
         with open(file, "xb") as image:
             try:
                 options = {"format": format, "compress": compress}
-                host, export = self._begin(_target(f"volumes/{volume}/export"), options)
+                kind = "domains" if format == "ova" else "volumes"
+                host, export = self._begin(_target(f"{kind}/{volume}/export"), options)
                 try:
                     self.wait(export["task"])
                     transfers.fetch(host, export, image, progress)

@@ -70,14 +70,9 @@ int cmd_export(struct invocation *inv)
 	if (strcmp(format, "ova") != 0 && invocation_option(inv, "to"))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--to is only for --format ova; redirect the output with '>' instead");
+	if (strcmp(format, "ova") == 0)
+		return cmd_export_ova(inv);
 	rc = load_spec_of_domain_or_file(inv, &spec, &model);
-	if (rc == 0 && strcmp(format, "ova") == 0) {
-		rc = model ? cmd_export_ova(inv, view_find_domain(model, inv->args[0]))
-			   : err_set_status(&inv->err, EINVAL, STATUS(USAGE),
-					    "an OVA contains disks: export a domain, not a file");
-		free_domain_spec_and_model(spec, model);
-		return rc;
-	}
 	if (rc == 0 && model)
 		next_spec_clear_auto_values(spec);
 	/* libvirt keeps the ID in the definition, for a guest that moves there. */

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "clusterctl/import/import_client.h"
 #include "lib/cluster/image_location.h"
 #include "lib/cluster/units.h"
 #include "lib/cluster/volume_name.h"
@@ -17,6 +18,7 @@
 #include "lib/base/cleanup_fd.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
+#include "lib/spec/image_url.h"
 
 static bool is_iso_volume(const Gantry__Volume *v)
 {
@@ -26,10 +28,9 @@ static bool is_iso_volume(const Gantry__Volume *v)
 /* ---- create ---- */
 
 /* Returns "debian-12.iso" for --name debian-12 or for the file's own name. */
-static int iso_volume_name(struct invocation *inv, char **ret)
+static int iso_volume_name(struct invocation *inv, const char *file, char **ret)
 {
-	const char *given = invocation_option(inv, "name"), *slash = strrchr(inv->args[0], '/');
-	const char *name = given ? given : slash ? slash + 1 : inv->args[0];
+	const char *name = invocation_option(inv, "name") ?: basename(file);
 
 	*ret = str_printf("%s%s", name, image_is_iso_name(name) ? "" : IMAGE_ISO_SUFFIX);
 	return volume_name_is_valid(*ret) ? 0
@@ -39,21 +40,32 @@ static int iso_volume_name(struct invocation *inv, char **ret)
 							   *ret);
 }
 
-static int validate_and_hash_iso_file(struct invocation *inv, int fd, char *ret_sum, uint64_t *ret_bytes)
+int cmd_hash_iso_file(const char *file, int fd, char *ret_sum, uint64_t *ret_bytes, struct err *err)
 {
-	const char *file = inv->args[0];
 	char mark[IMAGE_ISO_MAGIC_BYTES] = "";
 	struct stat st;
 
 	if (fstat(fd, &st) < 0)
-		return err_set(&inv->err, errno, "cannot read %s: %s", file, strerror(errno));
+		return err_set(err, errno, "cannot read %s: %s", file, strerror(errno));
 	if (pread(fd, mark, sizeof(mark), IMAGE_ISO_MAGIC_OFFSET) != sizeof(mark) || !image_is_iso_magic(mark))
 		return err_set_status(
-			&inv->err, EINVAL, STATUS(BAD_DATA),
+			err, EINVAL, STATUS(BAD_DATA),
 			"%s is not an ISO image (ISO 9660, UDF); to import a disk image use 'clusterctl vol import'",
 			file);
 	*ret_bytes = (uint64_t)st.st_size;
-	return ova_file_sha256(file, fd, *ret_bytes, ret_sum, &inv->err);
+	return ova_file_sha256(file, fd, *ret_bytes, ret_sum, err);
+}
+
+static int create_iso_from_url(struct invocation *inv, const char *pool)
+{
+	Gantry__CmdImportStart request = GANTRY__CMD_IMPORT_START__INIT;
+	_cleanup_free_ char *file = image_url_file_name(inv->args[0]), *name = NULL;
+	int rc = iso_volume_name(inv, file, &name);
+
+	request.target = GANTRY__IMPORT_TARGET__IMPORT_TARGET_VOLUME;
+	request.pool = (char *)(pool ?: "");
+	request.name = name;
+	return rc ?: import_run_url(inv, inv->args[0], &request);
 }
 
 int cmd_image_create(struct invocation *inv)
@@ -64,14 +76,16 @@ int cmd_image_create(struct invocation *inv)
 	_cleanup_close_ int fd = -1;
 	char sum[65] = "";
 
+	if (import_is_from_url(inv, inv->args[0]))
+		return create_iso_from_url(inv, pool);
 	if (!pool)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--pool is missing: it selects the pool for the ISO image");
-	int rc = iso_volume_name(inv, &name);
+	int rc = iso_volume_name(inv, inv->args[0], &name);
 	if (rc == 0)
 		rc = cmd_open_disk_image_file(inv, inv->args[0], &fd);
 	if (rc == 0)
-		rc = validate_and_hash_iso_file(inv, fd, sum, &volume.sha256_bytes);
+		rc = cmd_hash_iso_file(inv->args[0], fd, sum, &volume.sha256_bytes, &inv->err);
 	volume.sha256 = sum;
 	volume.pool = (char *)pool;
 	volume.name = name;
@@ -172,15 +186,17 @@ static const Gantry__Volume *find_iso_volume(const Gantry__ClusterModel *m, cons
 /* Copies the volume to a file, because only QEMU's tools can read some pools. */
 static int compute_iso_volume_sha256(struct invocation *inv, const Gantry__Volume *v, char *ret_sum)
 {
-	Gantry__ImageFile file = GANTRY__IMAGE_FILE__INIT;
+	Gantry__CtlExportBegin what = GANTRY__CTL_EXPORT_BEGIN__INIT;
 	struct file_target t = {.fd = -1};
 	_cleanup_close_ int fd = -1;
 	int rc = file_target_open(inv, NULL, false, &t);
 
-	file.format = "raw";
+	what.pool = v->pool;
+	what.name = v->name;
+	what.format = "raw";
 	inv->quiet = true;
 	if (rc == 0)
-		rc = cmd_volume_to_file(inv, v->pool, v->name, &t, t.file, &file);
+		rc = cmd_export_to_target(inv, &what, &t);
 	if (rc == 0 && (fd = open(t.file, O_RDONLY | O_CLOEXEC)) < 0)
 		rc = file_target_set_errno_error(inv, "read", t.file);
 	if (rc == 0)

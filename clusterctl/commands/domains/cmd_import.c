@@ -201,7 +201,7 @@ static int import_vms_from_directory(struct invocation *inv, struct import_optio
 	return rc;
 }
 
-static int import_vms_from_local_path(struct invocation *inv, struct import_options *w)
+static int import_vms_from_path_or_url(struct invocation *inv, struct import_options *w)
 {
 	const char *misplaced = import_find_esxi_option(inv);
 	Gantry__CtlModel *model = NULL;
@@ -209,6 +209,8 @@ static int import_vms_from_local_path(struct invocation *inv, struct import_opti
 
 	if (misplaced)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--%s is only for esxi://HOST", misplaced);
+	if (import_is_from_url(inv, inv->args[0]))
+		return import_run_url(inv, inv->args[0], w->request);
 	int rc = fetch_cluster_state_for_import(inv, invocation_option(inv, "dry-run") != NULL, &model);
 	w->model = model;
 	if (rc == 0)
@@ -228,7 +230,7 @@ int cmd_import(struct invocation *inv)
 
 	if (rc == 0)
 		rc = import_is_esxi_url(inv->args[0]) ? import_run_esxi(inv, &request)
-						      : import_vms_from_local_path(inv, &options);
+						      : import_vms_from_path_or_url(inv, &options);
 	pb_set_string_array(&options.networks, &options.n_networks, NULL, 0);
 	pb_set_string_array(&options.taken, &options.n_taken, NULL, 0);
 	pb_set_string_array(&options.disks, &options.n_disks, NULL, 0);

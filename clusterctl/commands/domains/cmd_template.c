@@ -21,23 +21,16 @@ static int propose_template_create(struct invocation *inv, Gantry__CmdTemplateCr
 }
 
 /* The file is read here first, to find errors before an upload, and the files that it refers to. */
-static int create_template_from_file(struct invocation *inv, const char *file)
+static int create_template_from_file(struct invocation *inv, const char *file, const Gantry__CmdImportStart *request)
 {
-	Gantry__CmdImportStart request = GANTRY__CMD_IMPORT_START__INIT;
 	struct import_machine m = {.package.fd = -1};
 	Gantry__CtlModel *model = NULL;
 	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL), &model);
 
-	request.target = GANTRY__IMPORT_TARGET__IMPORT_TARGET_TEMPLATE;
-	request.name = (char *)inv->args[0];
-	request.pool = (char *)(invocation_option(inv, "pool") ?: "");
-	request.format = (char *)(invocation_option(inv, "format") ?: "");
-	request.settings = (char **)inv->args + 1;
-	request.n_settings = inv->n_args - 1;
-	struct import_options options = import_options_of_request(&request);
+	struct import_options options = import_options_of_request(request);
 	options.model = model;
 	rc = rc ?: import_begin_files(inv, file) ?: import_machine_read(inv, file, &options, &m);
-	rc = rc ?: import_machine_check(inv, &options, &m) ?: import_run_files(inv, &request, NULL);
+	rc = rc ?: import_machine_check(inv, &options, &m) ?: import_run_files(inv, request, NULL);
 	import_machine_clear(&m);
 	import_files_clear();
 	gantry__ctl_model__free_unpacked(model, NULL);
@@ -47,13 +40,24 @@ static int create_template_from_file(struct invocation *inv, const char *file)
 int cmd_template_create(struct invocation *inv)
 {
 	Gantry__CmdTemplateCreate body = GANTRY__CMD_TEMPLATE_CREATE__INIT;
+	Gantry__CmdImportStart request = GANTRY__CMD_IMPORT_START__INIT;
 	const char *from = invocation_option(inv, "from");
+	const size_t first_setting = from ? 1 : 2;
 
-	if (!from)
+	if (!from && (inv->n_args < 2 || inv->args[1][strcspn(inv->args[1], "=/")] == '='))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
-				      "the source is missing: use --from DOMAIN, or --from FILE --pool POOL");
-	if (cmd_argument_is_file(from))
-		return create_template_from_file(inv, from);
+				      "the source is missing: use a URL, --from DOMAIN, or --from FILE --pool POOL");
+	from = from ?: inv->args[1];
+	request.target = GANTRY__IMPORT_TARGET__IMPORT_TARGET_TEMPLATE;
+	request.name = (char *)inv->args[0];
+	request.pool = (char *)(invocation_option(inv, "pool") ?: "");
+	request.format = (char *)(invocation_option(inv, "format") ?: "");
+	request.settings = (char **)inv->args + first_setting;
+	request.n_settings = inv->n_args - first_setting;
+	if (import_is_from_url(inv, from))
+		return import_run_url(inv, from, &request);
+	if (cmd_argument_is_file(from) || !invocation_option(inv, "from"))
+		return create_template_from_file(inv, from, &request);
 	if (inv->n_args > 1 || invocation_option(inv, "pool") || invocation_option(inv, "format"))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "'%.60s' is not a file on this host; --pool and --format do not apply to a "

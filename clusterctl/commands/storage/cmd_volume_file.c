@@ -1,4 +1,4 @@
-/* vol import, vol export: copy volumes from and to files of this host. clusterctl opens the files with the rights of
+/* vol import: creates volumes from URLs and from files of this host. clusterctl opens the files with the rights of
  * its user; the agent of this host accesses them through /proc. */
 #include <errno.h>
 #include <fcntl.h>
@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "clusterctl/import/import_client.h"
 #include "lib/cluster/image_location.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/import/file_target.h"
@@ -27,8 +28,6 @@ static int check_volume_file_arguments(struct invocation *inv, const char *forma
 				      "--no-wait is not possible: the file has to stay open until the end");
 	return 0;
 }
-
-/* ---- import ---- */
 
 /* qemu-img needs to seek, so input from a pipe is first written to a file. */
 static int open_seekable_stdin(struct invocation *inv, int *ret)
@@ -86,61 +85,32 @@ int cmd_volume_from_file(struct invocation *inv, Gantry__Volume *volume, int fd,
 	return task_run(inv, &body.base, done);
 }
 
+static int import_volume_from_url(struct invocation *inv, const Gantry__Volume *volume, const char *format)
+{
+	Gantry__CmdImportStart request = GANTRY__CMD_IMPORT_START__INIT;
+
+	request.target = GANTRY__IMPORT_TARGET__IMPORT_TARGET_VOLUME;
+	request.pool = volume->pool;
+	request.name = volume->name;
+	request.format = (char *)(format ?: "");
+	request.to_raw = volume->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
+	return import_run_url(inv, inv->args[1], &request);
+}
+
 int cmd_vol_import(struct invocation *inv)
 {
 	Gantry__Volume volume = GANTRY__VOLUME__INIT;
 	_cleanup_free_ char *pool = NULL, *name = NULL;
 	const char *format = invocation_option(inv, "format");
 	_cleanup_close_ int fd = -1;
-	int rc = check_volume_file_arguments(inv, format);
+	const bool from_url = import_is_from_url(inv, inv->args[1]);
+	int rc = from_url ? 0 : check_volume_file_arguments(inv, format);
 
 	if (rc == 0)
 		rc = cmd_parse_new_volume(inv, invocation_option(inv, "to"), &pool, &name, &volume);
+	if (rc == 0 && from_url)
+		return import_volume_from_url(inv, &volume, format);
 	if (rc == 0)
 		rc = cmd_open_disk_image_file(inv, inv->args[1], &fd);
 	return rc < 0 ? rc : cmd_volume_from_file(inv, &volume, fd, format);
-}
-
-/* ---- export ---- */
-
-int cmd_volume_to_file(struct invocation *inv, const char *pool, const char *name, const struct file_target *t,
-		       const char *path, Gantry__ImageFile *file)
-{
-	Gantry__CmdVolumeExport body = GANTRY__CMD_VOLUME_EXPORT__INIT;
-	_cleanup_free_ char *open_path = str_printf("/proc/%d/fd/%d%s", (int)getpid(), t->fd, strrchr(path, '/'));
-
-	file->path = open_path;
-	body.file = file;
-	body.pool = (char *)pool;
-	body.name = (char *)name;
-	return task_run(inv, &body.base, NULL);
-}
-
-int cmd_vol_export(struct invocation *inv)
-{
-	Gantry__ImageFile file = GANTRY__IMAGE_FILE__INIT;
-	_cleanup_free_ char *pool = NULL, *name = NULL;
-	const char *format = invocation_option(inv, "format");
-	struct file_target t = {.fd = -1};
-	int rc = check_volume_file_arguments(inv, format);
-
-	file.format = (char *)(format ? format : "qcow2");
-	file.compress = invocation_option(inv, "compress") != NULL;
-	if (rc == 0 && file.compress && strcmp(file.format, "qcow2") != 0 && strcmp(file.format, "vmdk") != 0)
-		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE), "only qcow2 and vmdk can be compressed");
-	if (rc == 0)
-		rc = cmd_split_pool_and_volume(inv, inv->args[0], &pool, &name);
-	if (rc == 0)
-		rc = file_target_open(inv, inv->args[1], invocation_option(inv, "force") != NULL, &t);
-	/* Reports success only once the file has its name, which is after the end of the task. */
-	bool to_stdout = strcmp(inv->args[1], "-") == 0, table = inv->format == OUTPUT_TABLE;
-	inv->quiet |= table || to_stdout;
-	if (rc == 0)
-		rc = cmd_volume_to_file(inv, pool, name, &t, t.file, &file);
-	if (rc == 0)
-		rc = file_target_sync_and_rename(inv, &t);
-	if (rc == 0 && table && !to_stdout && inv->progress != PROGRESS_JSON)
-		printf("%s is exported\n", inv->args[0]);
-	file_target_clear(&t);
-	return rc;
 }

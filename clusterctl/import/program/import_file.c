@@ -3,6 +3,9 @@
 #include <errno.h>
 
 #include "clusterctl/cmd.h"
+#include "clusterctl/import/program/import_url.h"
+#include "clusterctl/import/program/import_volume.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 
 #define TARGET(x) GANTRY__IMPORT_TARGET__IMPORT_TARGET_##x
@@ -68,8 +71,11 @@ static int import_machine_from_file(struct import_job *job, const char *path)
 int import_from_file(struct import_job *job)
 {
 	const Gantry__CmdImportStart *c = job->request;
+	_cleanup_free_ char *downloaded = NULL;
+	int rc = c->url ? import_url_fetch(job, &downloaded) : 0;
 
-	if (c->url || c->target == TARGET(VOLUME))
-		return err_set_status(job->err, ENOTSUP, STATUS(USAGE), "URLs and volumes cannot be imported yet");
-	return import_machine_from_file(job, *c->path ? c->path : job->input->upload_names[0]);
+	if (rc < 0)
+		return rc;
+	const char *path = downloaded ?: *c->path ? c->path : job->input->upload_names[0];
+	return c->target == TARGET(VOLUME) ? import_volume(job, path) : import_machine_from_file(job, path);
 }

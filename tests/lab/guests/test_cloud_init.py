@@ -4,7 +4,7 @@ import hashlib
 import json
 import time
 
-from lab.support import cloud_guest
+from lab.support import cloud_guest, image_server
 import pytest
 
 from labkit.cluster import POOL
@@ -162,6 +162,24 @@ def test_debian_gets_its_assigned_address_by_dhcp(cluster, base, tmp_path):
     gateway = next(net["gateway"] for net in cluster.json("net", "list") if net["name"] == "lan")
     assert cloud_guest.wait_identity(cluster, address, key, host=gateway)["name"] == "asks"
     cluster.ctl("destroy", "asks")
+
+
+def test_two_commands_lead_from_url_to_ssh_login(cluster, base, tmp_path):
+    key, file = cloud_guest.new_key(tmp_path / "key"), tmp_path / "image.qcow2"
+    cloud_guest.run("qemu-img", "convert", "-O", "qcow2", base, file)
+    with file.open("rb") as data:
+        checksum = hashlib.file_digest(data, "sha256").hexdigest()
+    if not cluster.json("net", "list"):
+        cluster.ctl("net", "create", "lan", "nat:10.5.0.0/24")
+    # The lab's image has no boot loader.
+    boot = [f"kernel={base.parent}/kernel", f"ramdisk={base.parent}/initrd", f"extra={KERNEL_OPTIONS} root=/dev/vda rw"]
+    with image_server.serving(cluster.lab, tmp_path):
+        cluster.ctl("template", "create", "cloud", f"{image_server.HTTPS}/breaks/image.qcow2", "--sha256", checksum,
+                    "--ca-file", tmp_path / "ca.crt", *boot, timeout=600)
+    cluster.ctl("clone", "cloud", "fetched", "--ssh-key", key.with_suffix(".pub"))
+    address, gateway = cluster.domain("fetched")["spec"]["nics"][0]["ip"], cluster.json("net", "list")[0]["gateway"]
+    assert cloud_guest.wait_identity(cluster, address, key, host=gateway)["name"] == "fetched"
+    cluster.ctl("destroy", "fetched")
 
 
 def test_twenty_debian_clones_get_distinct_identities(cluster, base, tmp_path):

@@ -20,6 +20,7 @@ ROOT = {
     r"(clusterd|gantry-agent|gantry-apparmor|corosync\S*|clusterctl) ": "they manage the host",
     r"gantry-sandbox ": "it has not become the confined program yet",
     r"gantry-backup ": "it needs pools and repositories, and copies blocks without interpreting them",
+    r"gantry-export ": "it writes where root has told it to, and copies images without interpreting them",
     r"gantry-firmware ": "it stores the TPM's state in the pool, and relays commands without interpreting them",
     r'qemu-img dd -f raw |qemu-io json:{"driver":"raw",': "the same",
     r"qemu-img create ": "it reads no image",

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from lab.support.certificates import curl, make_console_certificate
+from lab.support import image_server
 from labkit.cluster import STORE, wait_until
 from labkit.layout import host_address, link_address
 
@@ -219,6 +220,42 @@ def test_ui_creates_domain_from_uploaded_disk_image(cluster, page, tmp_path):
     assert cluster.lab.host_path("hostA", "/var/lib/gantry/back").read_bytes() == content
     cluster.ctl("undefine", "mine")
     cluster.ctl("vol", "delete", "vms/my_disk")
+
+
+def test_ui_imports_from_url_and_exports_and_imports_ova(cluster, page, tmp_path):
+    def finish(name):
+        page.click("dialog button[type=submit]", "Import")
+        page.find("dialog", f"{name} is imported")
+        assert faults(page) == []
+        page.click("dialog button", "Close")
+
+    cluster.ctl("vol", "export", "vms/mould", tmp_path / "cloud.qcow2")
+    with image_server.serving(cluster.lab, tmp_path):
+        page.go("#/storage")
+        page.click("button", "From a URL")
+        page.fill(url=f"{image_server.HTTP}/cloud.qcow2")
+        finish("cloud")
+    cluster.ctl("clone", "cloud", "leaves", "--no-start")
+    page.go("#/domain/leaves")
+    page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
+    page.submit_dialog("button", "Download disks", format="ova")
+    saved = tmp_path / "leaves.ova"
+    wait_until("the file is saved", lambda: saved.exists() and saved.stat().st_size, 60)
+    cluster.ctl("undefine", "leaves")
+    page.go("#/storage")
+    page.click("[data-transfer=leaves] button", "Discard")
+    page.go("#/domains")
+    page.click("button", "Import")
+    page.find("dialog [name=files]").send_keys(str(saved))
+    page.fill(name="returns")
+    page.click("dialog button", "Check")
+    page.find("dialog .outcome", "returns: 1 GiB")
+    assert "returns" not in cluster.ctl("vol", "list").stdout
+    finish("returns")
+    volume = cluster.domain("returns")["spec"]["disks"][0]["volume"]
+    for command in ("undefine returns", f"vol delete vms/{volume}", "vol delete vms/leaves", "template delete cloud",
+                    "vol delete vms/cloud"):
+        cluster.ctl(*command.split())
 
 
 def test_ui_sets_domain_notes_and_protection_and_downloads_disk(cluster, page, tmp_path):

@@ -435,43 +435,6 @@ static void test_tar_reader_keeps_utf8_names_and_skips_links(void **state)
 	ova_close(&p);
 }
 
-static void test_exported_ova_is_readable_by_gnu_tar(void **state)
-{
-	_cleanup_free_ char *path = str_printf("%s/w.ova", directory);
-	FILE *in = tmpfile(), *out = fopen(path, "w");
-	const struct ova_part parts[] = {{"a.ovf", fileno(in), 0, 3}, {"a.mf", fileno(in), 3, 5}};
-	struct err err = {0};
-
-	dprintf(fileno(in), "onethree");
-	assert_int_equal(ova_write(fileno(out), parts, ARRAY_SIZE(parts), &err), 0);
-	run_in_directory("test $(tar -xOf w.ova a.ovf),$(tar -xOf w.ova a.mf) = one,three");
-	fclose(in);
-	fclose(out);
-}
-
-/* The pipe takes the header and is then full, so that the test need not write 8 GiB. */
-static void test_ova_export_supports_disks_of_8_gib(void **state)
-{
-	const struct ova_part disk = {"a.vmdk", open("/dev/zero", O_RDONLY), 0, UINT64_C(8) << 30};
-	_cleanup_free_ char *path = str_printf("%s/large.ova", directory);
-	int pipe_fds[2], fd = creat(path, 0600);
-	struct ova_package p;
-	struct err err = {0};
-
-	assert_int_equal(pipe2(pipe_fds, O_NONBLOCK), 0);
-	assert_int_equal(ova_write(pipe_fds[1], &disk, 1, &err), -EAGAIN);
-	assert_int_equal(splice(pipe_fds[0], NULL, fd, NULL, 512, 0), 512);
-	assert_int_equal(ftruncate(fd, (off_t)disk.size + 3 * 512), 0);
-	assert_int_equal(ova_open(path, &p, &err), 0);
-	assert_int_equal(p.parts[0].offset, 512);
-	assert_int_equal(p.parts[0].size, disk.size);
-	ova_close(&p);
-	close(pipe_fds[0]);
-	close(pipe_fds[1]);
-	close(disk.fd);
-	close(fd);
-}
-
 /* ---- all disks, in their order ---- */
 
 /* "hda=a hdb=b", in the order in which the firmware meets them. */
@@ -785,8 +748,6 @@ int main(void)
 		cmocka_unit_test(test_import_override_cannot_drop_disks),
 		cmocka_unit_test(test_sparse_tar_member_is_rejected),
 		cmocka_unit_test(test_tar_reader_keeps_utf8_names_and_skips_links),
-		cmocka_unit_test(test_exported_ova_is_readable_by_gnu_tar),
-		cmocka_unit_test(test_ova_export_supports_disks_of_8_gib),
 	};
 
 	temp_dir_make(directory, sizeof(directory));

@@ -70,7 +70,7 @@ export async function getTagged<T>(path: string): Promise<{ tag: string; value: 
 export const targetProject = signal("");
 
 /** The requests that create domains or volumes. */
-const CREATES = /^(domains|volumes|uploads|.*\/(clone|adopt))(\?|$)/;
+const CREATES = /^(domains|volumes|uploads|imports|.*\/(clone|adopt))(\?|$)/;
 
 function inTargetProject(path: string): string {
   if (!targetProject.value || !CREATES.test(path)) return path;

@@ -16,6 +16,7 @@ export const RIGHTS = {
   change: "change domains",
   create: "create and delete domains",
   storage: "manage volumes",
+  download: "make the hosts fetch images from URLs",
   network: "connect domains to networks",
   devices: "give PCI and USB devices to domains",
   limits: "HA priority, CPU shares and I/O limits",

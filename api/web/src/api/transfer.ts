@@ -28,12 +28,17 @@ async function patiently<T>(request: () => Promise<T>, abort?: AbortSignal): Pro
   }
 }
 
-async function waitFor(id: number) {
+/** Returns the task when it has ended, with whatever result. */
+export async function endOfTask(id: number): Promise<Task> {
   for (; ; await pause()) {
     const task = await patiently(() => get<Task>(`tasks/${id}`));
-    if (task.state === "done") return;
-    if (task.state !== "running") throw new Problem(500, task.reason);
+    if (task.state !== "running") return task;
   }
+}
+
+async function waitFor(id: number) {
+  const task = await endOfTask(id);
+  if (task.state !== "done") throw new Problem(500, task.reason);
 }
 
 /** The server ignores what it has already, so a part can be sent again. */
@@ -49,6 +54,20 @@ async function sendPart(file: File, transfer: Transfer, abort: AbortSignal): Pro
   }
 }
 
+const beginUpload = (file: File, fields: object) =>
+  post<Transfer>("uploads", { ...fields, size_bytes: file.size, modified_ms: file.lastModified });
+
+async function sendRest(file: File, now: Transfer, show: (now: Transfer) => void, abort: AbortSignal) {
+  for (show(now); now.done_bytes < file.size; show(now)) now = await patiently(() => sendPart(file, now, abort), abort);
+}
+
+/** Returns the ID for POST /imports. A file that the host still has is not sent again. */
+export async function uploadForImport(file: File, pool: string, show: (now: Transfer) => void) {
+  const transfer = await beginUpload(file, { pool, name: file.name, for_import: true });
+  await sendRest(file, transfer, show, new AbortController().signal);
+  return transfer.id;
+}
+
 export interface UploadOptions {
   pool: string;
   name: string;
@@ -59,10 +78,9 @@ export interface UploadOptions {
 /** Begins or continues the upload of this file, and waits until the volume exists. `abort` deletes the upload. */
 export async function upload(file: File, options: UploadOptions, show: (now: Transfer) => void, abort: AbortSignal) {
   const { format, ...volume } = options;
-  let now = await post<Transfer>("uploads", { ...volume, size_bytes: file.size, modified_ms: file.lastModified });
+  const now = await beginUpload(file, volume);
   try {
-    for (show(now); now.done_bytes < file.size; show(now))
-      now = await patiently(() => sendPart(file, now, abort), abort);
+    await sendRest(file, now, show, abort);
     show({ ...now, state: "importing" });
     await waitFor(now.task || (await post<{ task: number }>(pathOf("transfers", now.id, "finish"), { format })).task);
   } catch (error) {
@@ -79,11 +97,15 @@ export async function download(volumes: { pool: string; name: string }[], format
   const exports = [];
   for (const { pool, name } of volumes)
     exports.push(await post<Transfer>(pathOf("volumes", pool, name, "export"), { format }));
-  for (const transfer of exports) {
-    await waitFor(transfer.task);
-    const link = document.createElement("a");
-    link.href = addressOf(dataOf(transfer));
-    link.download = transfer.file;
-    link.click();
-  }
+  for (const transfer of exports) await saveExport(transfer);
+}
+
+export const downloadOva = async (domain: string) => saveExport(await post(pathOf("domains", domain, "export")));
+
+async function saveExport(transfer: Transfer) {
+  await waitFor(transfer.task);
+  const link = document.createElement("a");
+  link.href = addressOf(dataOf(transfer));
+  link.download = transfer.file;
+  link.click();
 }

@@ -87,7 +87,7 @@ export function TaskProgress({ id, done }: { id: number; done?: string }) {
       <p class="route">
         <State state={task.state} quiet />
         {task.state === "running"
-          ? `${task.stage || "running"}${total ? `: ${bytes(copied)} of ${bytes(total)}` : ""}`
+          ? `${task.stage || progress?.note || "running"}${total ? `: ${bytes(copied)} of ${bytes(total)}` : ""}`
           : task.reason || done || "Done"}
       </p>
       <TaskNotes task={task} />

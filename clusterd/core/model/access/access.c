@@ -158,7 +158,7 @@ unsigned access__rights_on_object(const struct model *m, const Gantry__User *use
 				  const struct access_part *p)
 {
 	/* A role on single objects never gives these, whatever object a request names. */
-	const unsigned of_cluster = SET(AUDIT) | SET(LIMITS) | SET(HOSTS) | SET(CLUSTER) | SET(ACCESS);
+	const unsigned of_cluster = SET(AUDIT) | SET(DOWNLOAD) | SET(LIMITS) | SET(HOSTS) | SET(CLUSTER) | SET(ACCESS);
 	unsigned found = 0;
 
 	for (size_t i = 0; found != wanted && i < user->n_grants; i++)
@@ -514,6 +514,8 @@ int access_check_command(const struct model *m, const Gantry__User *user, const 
 		rc = check_revert_access(m, user, command->snapshot_revert, err);
 	if (!rc && command->body_case == GANTRY__COMMAND__BODY_MIGRATE_START)
 		rc = check_migration_bandwidth_access(m, user, command->migrate_start->options, err);
+	if (!rc && command->body_case == GANTRY__COMMAND__BODY_IMPORT_START && command->import_start->url)
+		rc = check_cluster_access(m, user, RIGHT_DOWNLOAD, err);
 	return rc ?: check_limits_access(m, user, access__limit_in_command(m, command, &on), err);
 }
 

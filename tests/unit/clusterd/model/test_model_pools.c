@@ -186,6 +186,42 @@ static void expect_reason(const struct fixture *f, const char *text, const char 
 	gantry__volume__free_unpacked(shown, NULL);
 }
 
+#define EXPORT_WEB1 "{'volume_export': {'domain': 'web1', 'host': 'hostC', 'file': {'path': '/a', 'format': 'ova'}}}"
+
+static void test_domain_export_holds_all_disks_until_its_host_has_stopped(void **state)
+{
+	Gantry__AgentGoals *goals;
+	struct fixture f;
+
+	start(&f);
+	fixture_refused(&f, STATUS(CONSTRAINT), "hostB", EXPORT_WEB1);
+	stop(&f);
+	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'new', 'name': 'b', 'format': 'raw', 'size_bytes': 512, "
+		       "'host': 'hostA'}}}");
+	report_result(&f, "new", "b", true);
+	fixture_ok(&f, "{'domain_change': {'domain': 'web1', 'attach_disk': {'vdev': 'xvdb', 'pool': 'new', "
+		       "'volume': 'b', 'format': 'raw'}}}");
+	fixture_ok(&f, EXPORT_WEB1);
+	const Gantry__Task *task = model_task(&f.m, f.result->task_id);
+	_cleanup_free_ char *cancel = str_printf("{'task_cancel': {'task_id': %llu}}", (unsigned long long)task->id);
+	fixture_ok(&f, cancel);
+	fixture_refused(&f, STATUS(RETRY), "exported", "{'domain_start': {'domain': 'web1'}}");
+	fixture_refused(&f, STATUS(RETRY), "exported",
+			"{'domain_goal': {'domain': 'web1', 'goal': 'stopped', 'how': 'destroy'}}");
+	fixture_refused(&f, STATUS(RETRY), "exported",
+			"{'volume_resize': {'pool': 'new', 'name': 'b', 'size_bytes': 1024}}");
+	goals = model_build_agent_goals(&f.m, "hostC", 1, 1);
+	assert_int_equal(goals->n_volumes, 1);
+	assert_true(goals->volumes[0]->volume->give_up);
+	assert_string_equal(goals->volumes[0]->other_disks[0]->volume->name, "b");
+	gantry__agent_goals__free_unpacked(goals, NULL);
+	report_result(&f, "vms", "web1", false);
+	assert_int_equal(task->state, TASK(CANCELLED));
+	fixture_ok(&f, EXPORT_WEB1);
+	assert_false(model_volume(&f.m, "vms", "web1")->give_up);
+	fixture_end(&f);
+}
+
 static void test_failed_volume_operation_has_reason_code(void **state)
 {
 	const char *export = "{'volume_export': {'pool': 'vms', 'name': 'a', 'host': 'hostC', 'file': "
@@ -339,6 +375,7 @@ int main(void)
 		cmocka_unit_test(test_pool_ownership_marker_is_set_once_by_this_cluster),
 		cmocka_unit_test(test_pool_forget_removes_permanently_lost_pool),
 		cmocka_unit_test(test_cancelled_volume_move_ends_immediately),
+		cmocka_unit_test(test_domain_export_holds_all_disks_until_its_host_has_stopped),
 		cmocka_unit_test(test_failed_volume_operation_has_reason_code),
 		cmocka_unit_test(test_ceph_pool_needs_its_key),
 		cmocka_unit_test(test_volumes_in_ceph_are_raw),

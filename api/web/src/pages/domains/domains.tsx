@@ -5,6 +5,7 @@ import { Bulk, Results } from "./bulk";
 import { bytes, duration } from "../../components/format";
 import { State } from "../../components/parts";
 import { mayInAPool } from "../../api/rights";
+import { ImportMachine } from "../storage/imports";
 import { search, searchFault } from "../../components/search";
 import { domains } from "../../api/store";
 import type { Domain } from "../../api/types";
@@ -122,6 +123,7 @@ export function DomainsPage({ find = "" }: { find?: string }) {
               New domain…
             </a>
           )}
+          <ImportMachine />
         </div>
       </header>
       <input

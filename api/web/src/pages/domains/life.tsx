@@ -155,7 +155,12 @@ export function Life({ domain }: { domain: Domain }) {
         }}
       />
       {disks.length > 0 && (
-        <Download opener="Download disks" title={`Download the disks of ${domain.name}`} volumes={disks} />
+        <Download
+          opener="Download disks"
+          title={`Download the disks of ${domain.name}`}
+          volumes={disks}
+          domain={domain.name}
+        />
       )}
       <ActionButton
         offered={may("create", { domain: domain.name }) && ["uefi", "ovmf"].includes(domain.spec?.firmware ?? "")}

@@ -12,6 +12,7 @@ import { Bar, DomainLinks, State, Table, Problems } from "../../components/parts
 import { may } from "../../api/rights";
 import { seesCluster, useList } from "../../api/store";
 import { Download, Transfers, Upload } from "./transfers";
+import { ImportUrl } from "./imports";
 import type { Pool, Template, Volume } from "../../api/types";
 import {
   createVolume,
@@ -121,6 +122,7 @@ function Volumes({ pools }: { pools: Pool[] }) {
         <h2>Volumes</h2>
         <div class="actions">
           <Upload />
+          <ImportUrl />
           <DialogButton
             offered={writable.length > 0}
             label="Create"

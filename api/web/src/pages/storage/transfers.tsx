@@ -8,14 +8,15 @@ import { isIso, volumeName, volumeOfFile } from "../domains/newdomain";
 import { act, Bar, Button, Command, Dialog, Refusal, Table } from "../../components/parts";
 import { may, mayInAPool } from "../../api/rights";
 import { useList } from "../../api/store";
-import { dataOf, deleteTransfer, download, upload } from "../../api/transfer";
+import { TaskProgress } from "../../components/taskprogress";
+import { dataOf, deleteTransfer, download, downloadOva, upload } from "../../api/transfer";
 import type { Pool, Transfer } from "../../api/types";
 import { poolField } from "./volumes";
 
 function Progress({ transfer }: { transfer: Transfer }) {
   const { state, done_bytes, size_bytes } = transfer;
   if (state === "importing") return <>It is being checked and copied into the pool.</>;
-  if (state === "exporting") return <>It is being exported.</>;
+  if (state === "exporting") return transfer.task ? <TaskProgress id={transfer.task} /> : <>It is being exported.</>;
   if (state === "ready") return <a href={addressOf(dataOf(transfer))}>Download {bytes(size_bytes)}</a>;
   return (
     <>
@@ -112,9 +113,16 @@ interface DownloadProps {
   opener?: string;
   title: string;
   volumes: { pool: string; name: string }[];
+  /** Whose disks they are. */
+  domain?: string;
 }
 
-export function Download({ opener, title, volumes }: DownloadProps) {
+export function Download({ opener, title, volumes, domain }: DownloadProps) {
+  const options = [
+    ["qcow2"],
+    ["raw"],
+    ...(domain ? [["ova", "OVA: the whole machine, for VirtualBox and VMware"]] : []),
+  ];
   const allIsos = volumes.every(isIso);
   return (
     <DialogButton
@@ -125,17 +133,26 @@ export function Download({ opener, title, volumes }: DownloadProps) {
       title={title}
       text={() =>
         `This host first makes a copy of ${volumes.map(volumeName).join(", ")}. ` +
-        "No domain can start with a volume while that is copied."
+        "No domain can start with a volume while that is copied. The page Storage shows the progress, and keeps the file."
       }
-      fields={allIsos ? [] : [{ name: "format", label: "Format", options: [["qcow2"], ["raw"]] }]}
+      fields={allIsos ? [] : [{ name: "format", label: "Format", options }]}
       command={({ format = "raw" }) =>
-        volumes
-          .map((one) =>
-            command("vol", "export", volumeName(one), allIsos ? one.name : `${one.name}.${format}`, "--format", format),
-          )
-          .join(" && ")
+        format === "ova"
+          ? command("export", domain!, "--format", "ova", "--to", `${domain}.ova`)
+          : volumes
+              .map((one) =>
+                command(
+                  "vol",
+                  "export",
+                  volumeName(one),
+                  allIsos ? one.name : `${one.name}.${format}`,
+                  "--format",
+                  format,
+                ),
+              )
+              .join(" && ")
       }
-      run={({ format = "raw" }) => download(volumes, format)}
+      run={({ format = "raw" }) => (format === "ova" ? downloadOva(domain!) : download(volumes, format))}
     />
   );
 }
@@ -146,10 +163,10 @@ export function Transfers() {
   return (
     <section class="panel" aria-label="Uploads and downloads">
       <h2>Uploads and downloads on {transfers[0]!.host}</h2>
-      <Table columns={["Volume", "User", "State", ""]}>
+      <Table columns={["Volume or domain", "User", "State", ""]}>
         {transfers.map((transfer) => (
-          <tr key={transfer.id} data-transfer={volumeName(transfer)}>
-            <th scope="row">{volumeName(transfer)}</th>
+          <tr key={transfer.id} data-transfer={transfer.domain || volumeName(transfer)}>
+            <th scope="row">{transfer.domain || volumeName(transfer)}</th>
             <td>{transfer.user}</td>
             <td>
               <Progress transfer={transfer} />

@@ -1,0 +1,234 @@
+// The dialogs that import an image from a URL, and a machine of another platform. Their tasks outlive them.
+import { useState } from "preact/hooks";
+import { command } from "../domains/actions";
+import { post } from "../../api/api";
+import { type Field, useAction, useFields, type Values } from "../../components/form";
+import { bytes } from "../../components/format";
+import { isIso, volumeOfFile } from "../domains/newdomain";
+import { Button, Command, Dialog, Refusal } from "../../components/parts";
+import { may, mayInAPool } from "../../api/rights";
+import { useList } from "../../api/store";
+import { TaskProgress } from "../../components/taskprogress";
+import { endOfTask, uploadForImport } from "../../api/transfer";
+import type { ImportPlan, Pool, Task } from "../../api/types";
+import { poolField } from "./volumes";
+
+interface Closes {
+  onClose: () => void;
+}
+
+const urlFields = (when?: Field["when"]): Field[] => [
+  { name: "url", label: "URL; the file may be compressed", pattern: "https?://.+", example: "https://", when },
+  { name: "checksum", label: "SHA-256 or SHA-512 of the file (optional)", optional: true, when },
+];
+
+const checksumKind = (sum: string) => (sum.trim().length > 64 ? "sha512" : "sha256");
+const urlOf = ({ url = "", checksum = "" }: Values) => ({ url: url.trim(), [checksumKind(checksum)]: checksum.trim() });
+const option = (name: string, value?: string) => (value ? [`--${name}`, value] : []);
+/** Commands are shown and kept, so they get no credentials. */
+const publicUrl = (url: string) => url.replace(/\/\/.*@/, "//").replace(/[?#].*/, "");
+const urlArguments = ({ url = "", checksum = "" }: Values) => [
+  publicUrl(url) || "URL",
+  ...option(checksumKind(checksum), checksum.trim()),
+];
+
+const usePoolField = () => poolField(useList<Pool>("pools").filter(({ name: pool }) => may("storage", { pool })));
+
+/** Runs imports one after the other. `last` is the task that has ended last. */
+function useImport() {
+  const [running, setRunning] = useState(0);
+  const [last, setLast] = useState<Task>();
+  const action = useAction(() => {});
+
+  async function run(request: object) {
+    setLast(undefined);
+    const { task: id } = await post<{ task: number }>("imports", request);
+    setRunning(id);
+    const task = await endOfTask(id).finally(() => setRunning(0));
+    setLast(task);
+    if (task.state !== "done") throw new Error(task.reason);
+  }
+
+  return { ...action, run, running, last, imported: last?.state === "done" && !last.import?.plan_only };
+}
+
+function Plan({ spec, disks = [], notes = [], findings = [] }: ImportPlan) {
+  return (
+    <div class="outcome" role="status">
+      {spec && (
+        <p>
+          {spec.name}: {bytes(spec.memory_bytes ?? 0)}, {spec.vcpus} vCPU{spec.vcpus === 1 ? "" : "s"}
+          {disks.map((disk) => `, ${disk.volume} (${bytes(disk.size_bytes ?? 0)})`)}
+        </p>
+      )}
+      <ul class="task-notes" aria-label="What changes">
+        {[...notes, ...findings.map(({ text, remedy }) => `${text} ${remedy ?? ""}`)].map((note) => (
+          <li>{note}</li>
+        ))}
+      </ul>
+    </div>
+  );
+}
+
+interface OutcomeProps extends Closes {
+  state: ReturnType<typeof useImport>;
+  line: string;
+  label: string;
+}
+
+function Outcome({ state: { busy, imported, last, refusal, running }, line, label, onClose }: OutcomeProps) {
+  return (
+    <>
+      {running > 0 && <TaskProgress id={running} />}
+      {last?.import?.plan && <Plan {...last.import.plan} />}
+      {imported && <p class="state good">{last!.domain || last!.volume} is imported.</p>}
+      <Refusal text={refusal} />
+      <Command text={line} />
+      <footer>
+        <Button onClick={onClose}>{busy ? "Hide" : "Close"}</Button>
+        <Button offered={!imported} type="submit" kind="primary" disabled={busy}>
+          {label}
+        </Button>
+      </footer>
+    </>
+  );
+}
+
+function UrlDialog({ onClose }: Closes) {
+  const state = useImport();
+  const [source, sourceInputs] = useFields(urlFields());
+  const file = publicUrl(source.url!).replace(/^.*\/|(\.(ova|tar|xz|gz|zst|bz2|zip))+$/g, "");
+  const [{ pool = "", name = "", template }, inputs] = useFields([
+    usePoolField(),
+    { name: "name", label: "Name; that of an ISO image ends in .iso", initial: volumeOfFile(file) },
+    {
+      name: "template",
+      type: "checkbox",
+      label: "Create a template with this disk",
+      initial: mayInAPool("create") ? "on" : "",
+      when: (values) => mayInAPool("create") && !isIso({ name: values.name! }),
+    },
+  ]);
+  const target = template && !isIso({ name }) ? "template" : "volume";
+  const line =
+    target === "template"
+      ? command("template", "create", name || "NAME", ...urlArguments(source), "--pool", pool)
+      : command("vol", "import", `${pool}/${name || "NAME"}`, ...urlArguments(source));
+
+  function submit(event: Event) {
+    event.preventDefault();
+    state.perform(`Import ${name}`, line, () => state.run({ target, name, pool, url: urlOf(source) }));
+  }
+
+  return (
+    <Dialog title="Import a cloud image or an ISO image from a URL" onClose={onClose}>
+      <form onSubmit={submit}>
+        {sourceInputs}
+        {inputs}
+        <Outcome state={state} line={line} label="Import" onClose={onClose} />
+      </form>
+    </Dialog>
+  );
+}
+
+function sourceFields(): Field[] {
+  const when = ({ source }: Values) => source === "esxi";
+  const options = [["files", "Files: an OVA, XVA, or an OVF or VMX with its disks"]];
+  if (may("download")) options.push(["url", "The URL of an OVA or XVA"]);
+  if (may("cluster")) options.push(["esxi", "An ESXi host; the machine is shut down there"]);
+  return [
+    { name: "source", label: "Source", options },
+    ...urlFields(({ source }) => source === "url"),
+    { name: "esxi", label: "Machine", example: "esxi://root@esx1/web1", pattern: "esxi://.+/.+", when },
+    { name: "password", label: "Password", type: "password", when },
+    { name: "thumbprint", label: "SHA-256 thumbprint of its certificate (optional)", optional: true, when },
+  ];
+}
+
+/** The server imports the first upload. */
+const describesMachine = (file: File) => Number(/\.(ov[af]|xva|vmx|xml|cfg|conf)$/i.test(file.name));
+
+function MachineDialog({ onClose }: Closes) {
+  const state = useImport();
+  const [files, setFiles] = useState<File[]>([]);
+  const [uploading, setUploading] = useState("");
+  const [checked, setChecked] = useState("");
+  const [from, sourceInputs] = useFields(sourceFields());
+  const [{ pool = "", name, networks = "" }, inputs] = useFields([
+    usePoolField(),
+    { name: "name", label: "Name (optional)", optional: true },
+    { name: "networks", label: "Their networks and ours (optional)", example: "VM Network=lan", optional: true },
+  ]);
+  const first = {
+    files: [files[0]?.name ?? "FILE"],
+    url: urlArguments(from),
+    esxi: [from.esxi || "esxi://HOST/MACHINE", ...option("thumbprint", from.thumbprint)],
+  }[from.source!]!;
+  const line = command("import", ...first, "--pool", pool, ...option("name", name), ...option("network", networks));
+  const plan_only = checked !== line;
+
+  async function source() {
+    if (from.source === "url") return { url: urlOf(from) };
+    if (from.source === "esxi")
+      return { esxi: { url: from.esxi, password: from.password, thumbprint: from.thumbprint } };
+    const uploads = [];
+    for (const file of files)
+      uploads.push(
+        await uploadForImport(file, pool, (now) =>
+          setUploading(`${file.name}: ${bytes(now.done_bytes)} of ${bytes(file.size)} uploaded`),
+        ),
+      );
+    return { uploads };
+  }
+
+  function submit(event: Event) {
+    event.preventDefault();
+    state.perform(`${plan_only ? "Check" : "Import"} ${first[0]}`, plan_only ? `${line} --dry-run` : line, async () => {
+      const given = await source().finally(() => setUploading(""));
+      await state.run({ ...given, pool, name, networks: networks.split(/\s*,\s*/).filter(Boolean), plan_only });
+      setChecked(line);
+    });
+  }
+
+  function choose(chosen: FileList | null) {
+    setFiles(Array.from(chosen ?? []).sort((a, b) => describesMachine(b) - describesMachine(a)));
+    setChecked("");
+  }
+
+  return (
+    <Dialog title="Import a machine of another platform" onClose={onClose}>
+      <form onSubmit={submit}>
+        {sourceInputs}
+        {from.source === "files" && (
+          <label>
+            Files
+            <input type="file" name="files" multiple required onChange={(event) => choose(event.currentTarget.files)} />
+          </label>
+        )}
+        {inputs}
+        {uploading && <p role="status">{uploading}</p>}
+        <Outcome state={state} line={line} label={plan_only ? "Check" : "Import"} onClose={onClose} />
+      </form>
+    </Dialog>
+  );
+}
+
+function Opener({ label, offered, Form }: { label: string; offered: boolean; Form: typeof UrlDialog }) {
+  const [open, setOpen] = useState(false);
+  return (
+    <>
+      <Button offered={offered} onClick={() => setOpen(true)}>
+        {label}…
+      </Button>
+      {open && <Form onClose={() => setOpen(false)} />}
+    </>
+  );
+}
+
+export const ImportUrl = () => (
+  <Opener label="From a URL" offered={may("download") && mayInAPool("storage")} Form={UrlDialog} />
+);
+
+export const ImportMachine = () => (
+  <Opener label="Import" offered={mayInAPool("create", "storage")} Form={MachineDialog} />
+);
