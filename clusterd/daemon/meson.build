@@ -108,7 +108,7 @@ clusterd_daemon_sources = [
   'usage/usage_store.c',
   'usage/usage_sync.c',
 ]
-clusterd_daemon_deps = [dep_store_db, dep_backup_program, dep_fencing, dep_daemon, dep_rpc, dep_sqlite, dep_isal,
+clusterd_daemon_deps = [dep_store_db, dep_backup_program, dep_fencing, dep_daemon, dep_rpc, dep_sqlite,
   dep_corosync, dep_notify_program, dep_usage_db, dep_cluster_file,
   dep_password, dep_pam, dep_finish,
   dep_curl, dependency('cjose'), dependency('liboath'), dependency('libqrencode'),

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <isa-l/crc.h>
 #include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "clusterd/store/crc32c.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 
@@ -67,10 +67,8 @@ struct store_db {
 static uint32_t log_row_crc32(uint64_t index, uint64_t epoch, const void *data, size_t len)
 {
 	uint64_t head[2] = {index, epoch};
-	uint32_t crc = crc32_iscsi((unsigned char *)head, sizeof(head), 0xffffffff);
 
-	/* Commands are far below 2 GiB (LIMIT_CLOG_COMMAND_BYTES); so are snapshots. */
-	return len ? crc32_iscsi((unsigned char *)data, (int)len, crc) : crc;
+	return crc32c_update(crc32c_update(0xffffffff, head, sizeof(head)), data, len);
 }
 
 static int set_sqlite_error(struct store_db *db, int sql_rc, const char *doing, struct err *err)
