@@ -6,6 +6,8 @@
 #include "proto/ctl.pb-c.h"
 #include "lib/rpc/rpc.h"
 
+#define CTL_WEBSOCKET_PATH "/api/v1/ctl" /* where gantry-httpd relays these messages */
+
 /* Sends a message to clusterd, and fails like rpc_send(). A message that exceeds the limit for unauthenticated clients
  * is preceded by one that contains the token. */
 int ctl_send_to_clusterd(struct rpc_conn *conn, const Gantry__CtlMessage *message);

@@ -90,6 +90,7 @@ struct rpc_conn *rpc__conn_new(uv_loop_t *loop, uint32_t kinds, char *label)
 static void rpc_conn_free(struct rpc_conn *c)
 {
 	rpc_tls_free(c->tls);
+	websocket_free(c->websocket);
 	frame_parser_free(&c->parser);
 	buf_free(&c->pending);
 	buf_free(&c->sending);
@@ -470,6 +471,8 @@ int rpc__conn_start_io(struct rpc_conn *c, struct tls_context *tls, bool server,
 		rc = rpc_tls_new(tls, server, cert_required, expected_name, c->label, &c->pending, &c->tls, err);
 	if (rc < 0)
 		return rc;
+	if (tls)
+		rpc_tls_use_websocket(c->tls, c->websocket);
 	rc = uv_read_start(&c->stream, rpc_alloc_read_buffer, rpc_on_read);
 	if (rc < 0)
 		return err_set(err, -rc, "%s: %s", c->label, uv_strerror(rc));

@@ -273,3 +273,14 @@ int rpc_connect_tls(uv_loop_t *loop, const char *address, int port, struct tls_c
 	*ret = c;
 	return 0;
 }
+
+int rpc_connect_websocket(uv_loop_t *loop, const struct rpc_websocket_target *target, uint32_t kinds,
+			  const struct rpc_callbacks *cb, void *data, struct rpc_conn **ret, struct err *err)
+{
+	int rc = rpc_connect_tls(loop, target->address, target->port, target->tls, target->server_name,
+				 target->timeout_ms, kinds, cb, data, ret, err);
+
+	if (rc == 0)
+		(*ret)->websocket = websocket_new(target->server_name, target->port, target->path, target->token);
+	return rc;
+}

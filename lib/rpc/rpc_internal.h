@@ -50,6 +50,7 @@ struct rpc_conn {
 	char *label; /* rpc_conn_remote_address() */
 
 	struct rpc_tls *tls;
+	struct websocket *websocket; /* NULL: frames travel directly in TLS */
 	struct frame_parser parser;
 	uint8_t *cipher_in; /* TLS: the result of one read, LIMIT_RPC_READ_BYTES */
 	/* Output: libuv has `sending` (while `writing`); `pending` collects further data. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <openssl/err.h>
+#include <openssl/x509v3.h>
 
 #include "lib/base/cleanup.h"
 #include "lib/rpc/host_keys.h"
@@ -26,6 +27,7 @@ struct rpc_tls {
 	struct buf *out;
 	char *label, *expected_name, *peer;
 	struct host_key *key;
+	struct websocket *websocket;
 	bool server, ready, broken, revoked;
 };
 
@@ -81,6 +83,14 @@ static BIO *rpc_tls_bio_new(struct rpc_tls *t)
 	return bio;
 }
 
+/* An address is not sent as the server's name (RFC 6066, 3). */
+static bool rpc_tls_expect_https_server(SSL *ssl, const char *name)
+{
+	SSL_set_hostflags(ssl, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT);
+	return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name) ||
+	       (*name && SSL_set1_host(ssl, name) && SSL_set_tlsext_host_name(ssl, name));
+}
+
 int rpc_tls_new(struct tls_context *tls, bool server, bool cert_required, const char *expected_name, const char *label,
 		struct buf *out, struct rpc_tls **ret, struct err *err)
 {
@@ -94,7 +104,7 @@ int rpc_tls_new(struct tls_context *tls, bool server, bool cert_required, const 
 			      .expected_name = str_dup(expected_name)};
 	tls_context_refresh(tls);
 	t->ssl = SSL_new(tls->ctx);
-	bio = t->ssl ? rpc_tls_bio_new(t) : NULL;
+	bio = t->ssl && (!tls->https || rpc_tls_expect_https_server(t->ssl, expected_name)) ? rpc_tls_bio_new(t) : NULL;
 	if (!bio) {
 		rpc_tls_free(t);
 		return err_set(err, ENOMEM, "%s: cannot create a TLS session", label);
@@ -125,6 +135,11 @@ struct rpc_tls *rpc_tls_free(struct rpc_tls *t)
 	return NULL;
 }
 
+void rpc_tls_use_websocket(struct rpc_tls *t, struct websocket *ws)
+{
+	t->websocket = ws;
+}
+
 void rpc_tls_feed_ciphertext(struct rpc_tls *t, const void *data, size_t len)
 {
 	t->in = data;
@@ -145,6 +160,13 @@ static int rpc_tls_explain_error(struct rpc_tls *t, struct err *err)
 
 	switch (ERR_GET_LIB(code) == ERR_LIB_SSL ? ERR_GET_REASON(code) : 0) {
 	case SSL_R_CERTIFICATE_VERIFY_FAILED:
+		if (t->context->https)
+			return err_set(err, EACCES, "the certificate of %s is not trusted (%s): log in with %s",
+				       t->label, X509_verify_cert_error_string(verify),
+				       verify == X509_V_ERR_HOSTNAME_MISMATCH ||
+						       verify == X509_V_ERR_IP_ADDRESS_MISMATCH
+					       ? "the host's own name, in the URL or in --server-name"
+					       : "the right --ca or --fingerprint");
 		if (t->context->join)
 			return err_set(err, EACCES,
 				       "%s: the CA of this host does not have the given fingerprint (or its "
@@ -234,6 +256,70 @@ static int rpc_tls_check_peer_cert(struct rpc_tls *t, struct err *err)
 	return rc;
 }
 
+/* The plaintext goes to the websocket if there is one. */
+static int rpc_tls_decrypt(struct rpc_tls *t, struct frame_parser *parser, struct err *err)
+{
+	for (;;) {
+		void *dest = t->websocket ? buf_reserve(&t->websocket->in, RPC_TLS_RECORD_BYTES)
+					  : frame_parser_reserve_buffer(parser, RPC_TLS_RECORD_BYTES);
+		size_t len = 0;
+		int rc, why;
+
+		ERR_clear_error();
+		rc = SSL_read_ex(t->ssl, dest, RPC_TLS_RECORD_BYTES, &len);
+		if (rc == 1) {
+			if (t->websocket)
+				t->websocket->in.len += len;
+			else
+				frame_parser_commit_bytes(parser, len);
+			continue;
+		}
+		why = SSL_get_error(t->ssl, rc);
+		if (why == SSL_ERROR_WANT_READ)
+			return 0;
+		if (why == SSL_ERROR_ZERO_RETURN)
+			return 1;
+		t->broken = true;
+		rc = rpc_tls_explain_error(t, err);
+		ERR_clear_error();
+		return rc;
+	}
+}
+
+static int rpc_tls_encrypt(struct rpc_tls *t, const void *data, size_t len)
+{
+	size_t written = 0;
+
+	assert(t->ready);
+	if (!len)
+		return 0;
+	ERR_clear_error();
+	/* The BIO accepts all data, so a retry is never needed. */
+	if (!t->broken && SSL_write_ex(t->ssl, data, len, &written) == 1 && written == len)
+		return 0;
+	t->broken = true;
+	return -EPIPE;
+}
+
+static int rpc_tls_flush_websocket(struct rpc_tls *t)
+{
+	int rc = rpc_tls_encrypt(t, t->websocket->out.data, t->websocket->out.len);
+
+	t->websocket->out.len = 0;
+	return rc;
+}
+
+static int rpc_tls_open_websocket(struct rpc_tls *t, struct err *err)
+{
+	int rc = rpc_tls_decrypt(t, NULL, err);
+
+	if (rc < 0)
+		return rc;
+	rpc_tls_flush_websocket(t);
+	rc = websocket_read_upgrade(t->websocket, err);
+	return rc < 0 ? err_prefix(err, rc, "%s", t->label) : rc;
+}
+
 int rpc_tls_handshake(struct rpc_tls *t, bool *ret_can_refuse, struct err *err)
 {
 	int rc, why;
@@ -251,6 +337,8 @@ int rpc_tls_handshake(struct rpc_tls *t, bool *ret_can_refuse, struct err *err)
 		return rc;
 	}
 	t->ready = true;
+	if (t->websocket)
+		return rpc_tls_open_websocket(t, err);
 	rc = rpc_tls_check_peer_cert(t, err);
 	*ret_can_refuse = rc < 0;
 	return rc < 0 ? rc : 1;
@@ -258,42 +346,21 @@ int rpc_tls_handshake(struct rpc_tls *t, bool *ret_can_refuse, struct err *err)
 
 int rpc_tls_read(struct rpc_tls *t, struct frame_parser *parser, struct err *err)
 {
-	for (;;) {
-		void *dest = frame_parser_reserve_buffer(parser, RPC_TLS_RECORD_BYTES);
-		size_t len = 0;
-		int rc, why;
+	int rc = rpc_tls_decrypt(t, parser, err);
 
-		ERR_clear_error();
-		rc = SSL_read_ex(t->ssl, dest, RPC_TLS_RECORD_BYTES, &len);
-		if (rc == 1) {
-			frame_parser_commit_bytes(parser, len);
-			continue;
-		}
-		why = SSL_get_error(t->ssl, rc);
-		if (why == SSL_ERROR_WANT_READ)
-			return 0;
-		if (why == SSL_ERROR_ZERO_RETURN)
-			return 1;
-		t->broken = true;
-		rc = rpc_tls_explain_error(t, err);
-		ERR_clear_error();
+	if (!t->websocket)
 		return rc;
-	}
+	rc = websocket_read(t->websocket, parser, err) ?: rc;
+	rpc_tls_flush_websocket(t);
+	return rc;
 }
 
 int rpc_tls_write(struct rpc_tls *t, const void *data, size_t len)
 {
-	size_t written = 0;
-
-	assert(t->ready);
-	if (!len)
-		return 0;
-	ERR_clear_error();
-	/* The BIO accepts all data, so a retry is never needed. */
-	if (!t->broken && SSL_write_ex(t->ssl, data, len, &written) == 1 && written == len)
-		return 0;
-	t->broken = true;
-	return -EPIPE;
+	if (!t->websocket)
+		return rpc_tls_encrypt(t, data, len);
+	websocket_write(t->websocket, data, len);
+	return rpc_tls_flush_websocket(t);
 }
 
 void rpc_tls_shutdown(struct rpc_tls *t)

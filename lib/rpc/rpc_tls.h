@@ -10,6 +10,7 @@
 #include "lib/base/err.h"
 #include "lib/rpc/frame.h"
 #include "lib/rpc/tls.h"
+#include "lib/rpc/websocket.h"
 
 struct rpc_tls;
 
@@ -18,6 +19,9 @@ struct rpc_tls;
 int rpc_tls_new(struct tls_context *tls, bool server, bool cert_required, const char *expected_name, const char *label,
 		struct buf *out, struct rpc_tls **ret, struct err *err);
 struct rpc_tls *rpc_tls_free(struct rpc_tls *t);
+/* Makes a client's session carry its data in this websocket, which it borrows, and whose opening becomes a part of the
+ * handshake. NULL: in none. */
+void rpc_tls_use_websocket(struct rpc_tls *t, struct websocket *ws);
 void rpc_tls_feed_ciphertext(struct rpc_tls *t, const void *data, size_t len);
 /* Returns 1 if the handshake is done and the peer is the expected one; 0 while waiting for the peer; -EACCES if one
  * side does not accept the other's certificate; -EPROTO for any other failure of TLS. *ret_can_refuse: the session

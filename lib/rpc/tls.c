@@ -234,6 +234,36 @@ int tls_context_for_cluster_join(const char *ca_fingerprint_hex, struct tls_cont
 	return rc;
 }
 
+/* Parsing the machine's whole bundle would take longer than most commands. Its directory is read on demand. */
+static void tls_trust_system_cas(SSL_CTX *ctx)
+{
+	SSL_CTX_set_default_verify_dir(ctx);
+	if (getenv(X509_get_default_cert_file_env()))
+		SSL_CTX_set_default_verify_file(ctx);
+}
+
+int tls_context_for_https(const char *cas, enum tls_trust trust, struct tls_context **ret, struct err *err)
+{
+	const struct buf pem = pki_borrow_text(cas);
+	STACK_OF(X509) *certs = pki_read_certs(&pem);
+	struct tls_context *tls;
+
+	if (*cas && !certs)
+		return err_set(err, EINVAL, "the certificate of the trusted CA is damaged");
+	tls = tls_context_new(err);
+	for (int i = 0; tls && i < sk_X509_num(certs); i++)
+		X509_STORE_add_cert(SSL_CTX_get_cert_store(tls->ctx), sk_X509_value(certs, i));
+	pki_free_certs(certs);
+	if (!tls)
+		return -EIO;
+	tls->https = true;
+	SSL_CTX_set_verify(tls->ctx, trust == TLS_TRUST_ANY ? SSL_VERIFY_NONE : SSL_VERIFY_PEER, NULL);
+	if (trust == TLS_TRUST_SYSTEM)
+		tls_trust_system_cas(tls->ctx);
+	*ret = tls;
+	return 0;
+}
+
 void tls_context_free(struct tls_context *tls)
 {
 	if (!tls)

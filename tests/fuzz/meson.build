@@ -38,6 +38,7 @@ fuzz_targets = {
   'values' : [dep_cluster, dep_system],
   'vmdk_layer' : [dep_importer],
   'vsphere' : [dep_libvirt_xml],
+  'websocket' : [dep_rpc],
   'worker' : [dep_clusterd_core, dep_cmocka, declare_dependency(sources : files('random_message.c'))],
   'xenstore' : [dep_xenstore_core, dep_xenstore_relay],
   'xlcfg' : [dep_spec],
