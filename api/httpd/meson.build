@@ -7,7 +7,7 @@ lib_httpd_words = static_library('httpd_words', ['cluster_patch.c', 'cookie.c', 
 dep_httpd_words = declare_dependency(link_with : lib_httpd_words,
   dependencies : [dep_cluster_view, dep_finish, dep_qemu_args])
 lib_httpd = static_library('httpd', ['exchange.c',
-  'idle_conns.c', 'display_relay.c', 'server.c', 'server_certificates.c'],
+  'idle_conns.c', 'ctl_relay.c', 'display_relay.c', 'server.c', 'server_certificates.c'],
   include_directories : root_inc,
   dependencies : [dep_httpd_words, dep_rpc, dep_daemon, dep_websockets])
 dep_httpd = declare_dependency(link_with : lib_httpd, dependencies : [dep_httpd_words, dep_rpc, dep_daemon])

@@ -12,6 +12,7 @@
 
 #include "api/httpd/byte_range.h"
 #include "api/httpd/cookie.h"
+#include "api/httpd/ctl_relay.h"
 #include "api/httpd/exchange.h"
 #include "api/httpd/problem.h"
 #include "api/httpd/routes.h"
@@ -65,7 +66,8 @@ struct http_session {
 	char token[TOKEN_CHARS];
 	/* websocket */
 	struct display_relay *relay;
-	char domain[256];
+	struct ctl_relay *ctl;
+	char domain[256]; /* "": the client is a clusterctl */
 	bool vnc, read_only;
 	bool opened; /* the client has to be told that it is open, even without output */
 	bool taken;  /* it ended because another client has taken over the console */
@@ -327,8 +329,8 @@ static bool on_http_file_chunk_reply(struct http_session *s)
 	return s->file.way != FILE_UPLOAD || on_upload_chunk_reply(s);
 }
 
-/* ---- Websockets: /api/v1/domains/NAME/console and /vnc, whose messages are the bytes of the serial port and of VNC.
- */
+/* ---- Websockets: /api/v1/domains/NAME/console and /vnc, whose messages are the bytes of the serial port and of VNC,
+ * and CTL_WEBSOCKET_PATH for clusterctl. */
 
 #define WEBSOCKET_CHUNK_BYTES 16384
 #define CLOSE_CONSOLE_TAKEN_OVER 4409 /* another client has taken over the console; as 409 */
@@ -363,8 +365,50 @@ static void on_display_relay_end(void *data, const char *reason, bool taken)
 	lws_callback_on_writable(s->wsi);
 }
 
+static void on_ctl_relay_accepted(void *data)
+{
+	set_http_client_authenticated(data);
+}
+
+static void on_ctl_relay_data(void *data, const void *bytes, size_t len)
+{
+	struct http_session *s = data;
+
+	buf_append(&s->out, bytes, len);
+	if (websocket_queued_bytes(s) > QUEUE_BYTES)
+		ctl_relay_pause(s->ctl, true);
+	lws_callback_on_writable(s->wsi);
+}
+
+static void on_ctl_relay_end(void *data)
+{
+	struct http_session *s = data;
+
+	s->ctl = NULL;
+	s->ended = true;
+	lws_set_timeout(s->wsi, PENDING_TIMEOUT_USER_REASON_BASE, SLOW_CLIENT_S);
+}
+
+/* An incomplete request has the limits of an HTTP body. Nonzero: close the connection. */
+static int on_ctl_websocket_data(struct http_session *s, const void *in, size_t len)
+{
+	size_t held = ctl_relay_receive(s->ctl, in, len);
+
+	release_http_request_body(s);
+	if (s->ended)
+		return 0;
+	if (held == 0)
+		lws_set_timeout(s->wsi, NO_PENDING_TIMEOUT, 0);
+	else if (held <= len)
+		lws_set_timeout(s->wsi, PENDING_TIMEOUT_USER_REASON_BASE, LIMIT_HTTPD_BODY_MS / 1000);
+	return held && !http_client_reserve_body_quota(&s->server->visitors, http_client_of_connection(s), s->token,
+						       held)
+		       ? -1
+		       : 0;
+}
+
 /* Reads the token, the domain and the kind of display from the request. Nonzero: refuse it. */
-static int accept_display_websocket(struct lws *wsi, struct http_session *s)
+static int accept_websocket(struct lws *wsi, struct http_session *s)
 {
 	char path[300], read_only[24];
 	bool cookie;
@@ -373,6 +417,8 @@ static int accept_display_websocket(struct lws *wsi, struct http_session *s)
 	if (lws_hdr_copy(wsi, path, sizeof(path), WSI_TOKEN_GET_URI) <= 0)
 		return -1;
 	read_auth_token(wsi, s->token, &cookie);
+	if (strcmp(path, CTL_WEBSOCKET_PATH) == 0) /* no page in a browser has any use for it */
+		return cookie || lws_hdr_total_length(wsi, WSI_TOKEN_ORIGIN) > 0 ? -1 : 0;
 	slash = strrchr(path, '/');
 	if (!*s->token || (cookie && !is_same_origin_request(wsi)) || strncmp(path, DOMAINS, strlen(DOMAINS)) != 0 ||
 	    slash <= path + strlen(DOMAINS))
@@ -414,7 +460,9 @@ static int write_websocket_chunk(struct http_session *s)
 		return -1;
 	s->sent += len;
 	if (websocket_queued_bytes(s) == 0) {
-		s->out.len = s->sent = 0;
+		buf_free(&s->out);
+		s->sent = 0;
+		ctl_relay_pause(s->ctl, false);
 		if (s->relay)
 			display_relay_pause(s->relay, false);
 	}
@@ -429,29 +477,37 @@ static int on_websocket_event(struct lws *wsi, enum lws_callback_reasons reason,
 {
 	static const struct display_callbacks callbacks = {.on_data = on_display_relay_data,
 							   .on_end = on_display_relay_end};
+	static const struct ctl_relay_callbacks ctl_callbacks = {
+		.on_accepted = on_ctl_relay_accepted, .on_data = on_ctl_relay_data, .on_end = on_ctl_relay_end};
 	struct server *server = lws_context_user(lws_get_context(wsi));
 	struct display_request request;
 	char peer[48];
 
 	switch (reason) {
 	case LWS_CALLBACK_FILTER_PROTOCOL_CONNECTION:
-		return accept_display_websocket(wsi, s);
+		return accept_websocket(wsi, s);
 	case LWS_CALLBACK_ESTABLISHED:
 		s->server = server;
 		s->wsi = wsi;
 		lws_get_peer_simple(wsi, peer, sizeof(peer));
+		if (!*s->domain) {
+			s->ctl =
+				ctl_relay_begin(server->loop, server->config.socket, s->token, peer, &ctl_callbacks, s);
+			return s->ctl ? 0 : -1;
+		}
 		request = (struct display_request){s->token, s->domain, s->vnc, s->read_only, peer};
 		s->relay = display_relay_begin(server->loop, server->config.socket, &request, &callbacks, s);
 		return 0;
 	case LWS_CALLBACK_RECEIVE:
 		if (s->relay)
 			display_relay_send_user_input(s->relay, in, len);
-		return 0;
+		return s->ctl && len > 0 ? on_ctl_websocket_data(s, in, len) : 0;
 	case LWS_CALLBACK_SERVER_WRITEABLE:
 		return write_websocket_chunk(s);
 	case LWS_CALLBACK_TIMER:
 		return close_websocket(s);
 	case LWS_CALLBACK_CLOSED:
+		ctl_relay_close(TAKE_PTR(s->ctl));
 		display_relay_close(s->relay);
 		s->relay = NULL;
 		buf_free(&s->out);

@@ -24,6 +24,7 @@ static bool request_needs_no_token(const Gantry__CtlMessage *m)
 	       m->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_DATA ||
 	       m->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_CLOSE ||
 	       m->body_case == GANTRY__CTL_MESSAGE__BODY_SETUP_REQUEST ||
+	       (m->body_case == GANTRY__CTL_MESSAGE__BODY_ENDPOINTS_REQUEST && !*m->credential) ||
 	       m->body_case == GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT_MORE;
 }
 

@@ -66,7 +66,9 @@ Gantry__Actor *api__request_actor(const struct api_client *client)
 		pb_set_string(&by->user, token->user);
 		pb_set_string(&by->token, token->name);
 	}
-	by->via = !https ? WAY(CLI) : !*m->credential || (token && token->session) ? WAY(CONSOLE) : WAY(API);
+	by->via = !https || m->relayed				 ? WAY(CLI)
+		  : !*m->credential || (token && token->session) ? WAY(CONSOLE)
+								 : WAY(API);
 	by->address = https && client->remote ? str_printf("%s via %s", https, own) : str_dup(https ?: own);
 	pb_set_string(&by->host, client->api->config.host);
 	return by;

@@ -8,6 +8,9 @@
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
 #include "clusterd/core/model/cluster/certificates.h"
+#include "lib/base/limits.h"
+#include "lib/base/paths.h"
+#include "lib/cluster/derived.h"
 #include "lib/pb/pb.h"
 
 /* Returns whether this host knows the present CA and hosts. If not, sends the client an error. */
@@ -174,6 +177,40 @@ static void on_certificates_request(struct api_client *client, uint64_t id)
 	gantry__ctl_certificates__free_unpacked(list, NULL);
 }
 
+/* Workers are left out: a client must not send its token to one unless its user has named it. */
+static void on_endpoints_request(struct api_client *client, uint64_t id)
+{
+	Gantry__CtlEndpoints *body = PB_NEW(Gantry__CtlEndpoints, gantry__ctl_endpoints__init);
+	const struct model *m = api__model(client->api);
+	bool sees_hosts =
+		client->user && access_check(m, client->user, RIGHT_VIEW, &(struct access_object){0}, NULL) == 0;
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	struct buf cas = {0};
+
+	certificates_append_trusted(m->state, &cas);
+	if (!cas.len) /* a new cluster records its CA a moment later */
+		atomic_file_read(PATH_PKI_CA, LIMIT_PEM_BYTES, &cas, NULL);
+	pb_set_string(&body->ca, buf_str(&cas));
+	body->quorate = client->api->ops.is_current(client->api->data);
+	if (client->user) {
+		pb_set_string(&body->user, client->user->name);
+		pb_set_string(&body->cluster_name, m->state->cluster_name);
+	}
+	for (size_t i = 0; sees_hosts && i < m->state->n_hosts; i++) {
+		Gantry__Endpoint member = GANTRY__ENDPOINT__INIT;
+
+		member.host = m->state->hosts[i]->name;
+		member.address = m->state->hosts[i]->address;
+		if (derived_is_corosync_member(m->state->hosts[i]))
+			PB_APPEND(body, members, pb_clone(&member));
+	}
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_ENDPOINTS;
+	message.endpoints = body;
+	api__send(client, id, &message);
+	gantry__ctl_endpoints__free_unpacked(body, NULL);
+	buf_free(&cas);
+}
+
 bool api__on_certificate_request(struct api_client *client, const Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_CERTIFICATE_RENEW)
@@ -186,6 +223,8 @@ bool api__on_certificate_request(struct api_client *client, const Gantry__CtlMes
 		on_console_certificate_delete(client, m->id);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_CERTIFICATES_REQUEST)
 		on_certificates_request(client, m->id);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_ENDPOINTS_REQUEST)
+		on_endpoints_request(client, m->id);
 	else
 		return false;
 	return true;

@@ -177,25 +177,34 @@ void api__limit_worker_client(struct api_client *client)
 	schedule_session_recheck(client->api);
 }
 
-/* Over HTTPS all users share the connections of gantry-httpd, and a stream occupies one. */
+/* Over HTTPS all users share the connections of gantry-httpd, and a stream or a clusterctl occupies one. */
 bool api__refuse_excess_stream(struct api_client *client, const Gantry__CtlMessage *m)
 {
 	const struct api *api = client->api;
 	unsigned n = 0;
 
-	if (m->body_case != GANTRY__CTL_MESSAGE__BODY_CONSOLE_OPEN &&
+	if (client->relayed)
+		return false;
+	if (!m->relayed && m->body_case != GANTRY__CTL_MESSAGE__BODY_CONSOLE_OPEN &&
 	    m->body_case != GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT &&
 	    m->body_case != GANTRY__CTL_MESSAGE__BODY_WATCH_EVENTS &&
 	    m->body_case != GANTRY__CTL_MESSAGE__BODY_WATCH_TASK)
 		return false;
 	for (const struct api_client *c = api->clients; c; c = c->next)
-		n += c != client && (c->console || c->guest_command || c->n_watches) && c->name &&
+		n += c != client && (c->relayed || c->console || c->guest_command || c->n_watches) && c->name &&
 		     strcmp(c->name, client->user->name) == 0;
-	if (n < LIMIT_USER_CONNECTIONS ||
-	    access_check(api->ops.model(api->data), client->user, RIGHT_CLUSTER, &(struct access_object){0}, NULL) == 0)
+	if (n < LIMIT_USER_CONNECTIONS || access_check(api->ops.model(api->data), client->user, RIGHT_CLUSTER,
+						       &(struct access_object){0}, NULL) == 0) {
+		client->relayed = m->relayed;
 		return false;
-	api__send_error(client, m->id, STATUS(RETRY),
-			"you have %d consoles and event streams open on host '%s', which is the limit: close some",
-			LIMIT_USER_CONNECTIONS, api->config.host);
+	}
+	api__send_error(
+		client, m->id, STATUS(RETRY),
+		"you have %d commands, consoles and event streams open on host '%s', which is the limit: close some",
+		LIMIT_USER_CONNECTIONS, api->config.host);
+	if (m->relayed) {
+		client->closing = true;
+		rpc_conn_close(client->conn, NULL);
+	}
 	return true;
 }

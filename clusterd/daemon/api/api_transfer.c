@@ -75,7 +75,8 @@ static struct transfer *find_volume_transfer(const struct api *api, const char *
 }
 
 /* The arguments of "%s%s%s" for the domain or volume of a transfer. */
-#define OBJECT(t) *(t)->shown->domain ? (t)->shown->domain : (t)->shown->pool, *(t)->shown->domain ? "" : "/", (t)->shown->name
+#define OBJECT(t)                                                                                                      \
+	*(t)->shown->domain ? (t)->shown->domain : (t)->shown->pool, *(t)->shown->domain ? "" : "/", (t)->shown->name
 
 static const char *client_user_name(const struct api_client *client)
 {
@@ -142,8 +143,7 @@ static void refuse_volume_transfer_request(struct api_client *client, uint64_t i
 {
 	if (client)
 		api__send_error(client, id, (Gantry__Status)why->status, "%s of '%s%s%s' on %s: %s",
-				t->upload ? "upload" : "export", OBJECT(t), t->shown->host,
-				why->text);
+				t->upload ? "upload" : "export", OBJECT(t), t->shown->host, why->text);
 }
 
 static void refuse_unknown_volume_transfer(struct api_client *client, uint64_t id, const char *transfer)
@@ -530,19 +530,21 @@ static int check_upload_complete(const struct transfer *t, const char *format, s
 	return 0;
 }
 
-static void propose_volume_import(struct api_client *client, uint64_t id, struct transfer *t, const char *format)
+static void propose_volume_import(struct api_client *client, uint64_t id, struct transfer *t,
+				  const Gantry__CtlTransferRequest *c)
 {
 	Gantry__CmdVolumeCreate body = GANTRY__CMD_VOLUME_CREATE__INIT;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__Volume volume = GANTRY__VOLUME__INIT;
 	bool is_iso = image_is_iso_name(t->shown->name);
 
-	pb_set_string(&t->image->format, is_iso ? "raw" : format);
+	pb_set_string(&t->image->format, is_iso ? "raw" : c->format);
 	volume.pool = t->shown->pool;
 	volume.name = t->shown->name;
 	volume.host = t->shown->host;
 	volume.file = t->image;
-	volume.format = is_iso ? GANTRY__DISK_FORMAT__DISK_FORMAT_RAW : GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
+	volume.format =
+		is_iso || c->to_raw ? GANTRY__DISK_FORMAT__DISK_FORMAT_RAW : GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
 	if (is_iso) {
 		volume.sha256 = t->sha256;
 		volume.sha256_bytes = t->shown->size_bytes;
@@ -556,13 +558,14 @@ static void propose_volume_import(struct api_client *client, uint64_t id, struct
 	propose_volume_transfer_command(client, id, t, &command);
 }
 
-static void finish_volume_upload(struct api_client *client, uint64_t id, struct transfer *t, const char *format)
+static void finish_volume_upload(struct api_client *client, uint64_t id, struct transfer *t,
+				 const Gantry__CtlTransferRequest *c)
 {
 	struct err err = {0};
-	int rc = check_upload_complete(t, format, &err);
+	int rc = check_upload_complete(t, c->format, &err);
 
 	if (rc == 0)
-		propose_volume_import(client, id, t, format);
+		propose_volume_import(client, id, t, c);
 	else
 		refuse_volume_transfer_request(client, id, t, &err);
 	if (rc == -EBADMSG)
@@ -657,7 +660,8 @@ static void on_volume_download_request(struct api_client *client, uint64_t id, c
 		api__send_error(client, id, STATUS(NO_SUCH), "no volume '%.60s/%.200s'; see 'clusterctl vol list'",
 				c->pool, c->name);
 	} else if (!image_file_format_is_valid(format)) {
-		api__send_error(client, id, STATUS(BAD_DATA), "invalid format '%.40s': use " IMAGE_FILE_FORMATS, format);
+		api__send_error(client, id, STATUS(BAD_DATA), "invalid format '%.40s': use " IMAGE_FILE_FORMATS,
+				format);
 	} else if (c->compress && strcmp(format, "qcow2") != 0 && strcmp(format, "vmdk") != 0) {
 		api__send_error(client, id, STATUS(BAD_DATA), "only qcow2 and vmdk can be compressed");
 	} else if ((t = begin_volume_upload_or_download(client, id, c->pool, c->name, v->project_id,
@@ -751,7 +755,7 @@ static void handle_upload_or_download_io(struct api_client *client, uint64_t id,
 		audit_volume_transfer_request(client, "volume_download", t, NULL);
 	t->was_read |= c->verb == VERB(READ);
 	if (c->verb == VERB(FINISH))
-		finish_volume_upload(client, id, t, c->format);
+		finish_volume_upload(client, id, t, c);
 	else if (c->verb == VERB(READ))
 		spool_read(t->file, c->offset, on_volume_transfer_io_done,
 			   volume_transfer_io_new(api, client, id, t, on_download_chunk_read));
