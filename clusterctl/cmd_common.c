@@ -95,7 +95,7 @@ void cmd_warn_of_missing_bridges(struct invocation *inv, const Gantry__DomainSpe
 {
 	struct hostconf conf = {0};
 
-	if (inv->quiet || inv->host || inv->socket || hostconf_read(PATH_HOST_CONFIG, &conf, NULL) < 0)
+	if (inv->quiet || !invocation_is_on_host(inv) || hostconf_read(PATH_HOST_CONFIG, &conf, NULL) < 0)
 		return;
 	for (size_t i = 0; i < spec->n_nics; i++) {
 		const char *bridge = spec->nics[i]->bridge;

@@ -70,11 +70,13 @@ static const struct command *find_cli_command_by_token(const struct command *lik
 	return several ? NULL : found;
 }
 
-/* Common longer forms of short words, and the abbreviations of `list` that xl's users type. */
+/* Common longer forms of short words, and the abbreviations that xl's users type. */
 static const char *resolve_command_alias(const char *token)
 {
 	if (strcmp(token, "l") == 0 || strcmp(token, "li") == 0)
 		return "list";
+	if (strcmp(token, "con") == 0)
+		return "console";
 	return strcmp(token, "volume") == 0 ? "vol" : token;
 }
 
@@ -173,6 +175,8 @@ static int set_global_cli_option(struct invocation *inv, const struct command_op
 		inv->format_given = true;
 	} else if (strcmp(option->name, "socket") == 0) {
 		inv->socket = value;
+	} else if (strcmp(option->name, "context") == 0) {
+		inv->context = value;
 	} else if (strcmp(option->name, "host") == 0) {
 		inv->host = value;
 	} else if (strcmp(option->name, "project") == 0) {
@@ -444,6 +448,8 @@ static const char *bash_completer_for_arg_kind(enum arg_kind kind)
 		return "_clusterctl_ask fw list";
 	case ARG_DIRECTION:
 		return "_clusterctl_words \"in out infra spoof\"";
+	case ARG_CONTEXT:
+		return "_clusterctl_ask context list";
 	case ARG_TASK:
 		return "_clusterctl_ask task list";
 	case ARG_COMMAND:
@@ -622,7 +628,8 @@ void completion_bash_script(struct buf *out)
 	buf_printf(out, "\tfi\n\tcase $verb in\n");
 	for (size_t i = 0; command_table_get_nth(i); i++)
 		append_bash_command_completion(out, command_table_get_nth(i));
-	buf_printf(out, "\tesac\n\tcase $previous in\n");
+	buf_printf(out, "\tesac\n\tcase $previous in\n\t--context) %s; return ;;\n",
+		   bash_completer_for_arg_kind(ARG_CONTEXT));
 	buf_printf(out,
 		   "\t-o|--output) %s; return ;;\n\t--timeout) return ;;\n\t--socket) %s; return ;;\n\t--progress) %s; "
 		   "return ;;\n",
@@ -723,9 +730,9 @@ const struct command_option command_globals[] = {
 	{"committed", 0, NULL,
 	 "fail if the host has no quorum, instead of answering with possibly outdated information", ARG_NONE},
 	{"project", 0, "PROJECT", "the project of new domains and volumes, of a list, or of a role", ARG_TEXT},
+	{"context", 0, "NAME", "the cluster, from 'context list'; local: that of this host", ARG_CONTEXT},
 	{"socket", 0, "PATH", "clusterd's socket on this host", ARG_FILE},
-	{"host", 0, "ADDRESS", "(before the command) send it to another host's clusterd, with this host's certificate",
-	 ARG_HOST},
+	{"host", 0, "ADDRESS", "(before the command) send it to this host of the cluster", ARG_HOST},
 	{"help", 'h', NULL, "show help for the command", ARG_NONE},
 	{"version", 0, NULL, "print the version", ARG_NONE},
 	{NULL},
@@ -733,10 +740,10 @@ const struct command_option command_globals[] = {
 
 const struct command *command_table_get_nth(size_t i)
 {
-	static const struct command *const parts[] = {commands_domain, commands_storage,  commands_cluster,
-						      commands_device, commands_access,	  commands_backup,
-						      commands_notify, commands_firewall, commands_peer,
-						      commands_cert,   commands_takeover, commands_builtin};
+	static const struct command *const parts[] = {
+		commands_domain,   commands_storage, commands_cluster,	commands_device, commands_access,
+		commands_backup,   commands_notify,  commands_firewall, commands_peer,	 commands_cert,
+		commands_takeover, commands_context, commands_builtin};
 
 	for (size_t part = 0; part < ARRAY_SIZE(parts); part++)
 		for (const struct command *c = parts[part]; c->name; c++)

@@ -4,8 +4,10 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 
+#include "clusterctl/remote/remote.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/clock.h"
@@ -28,6 +30,7 @@ struct ctl_client {
 	struct err close_err;
 	Gantry__CtlMessage **inbox;
 	size_t n_inbox;
+	size_t endpoint; /* of options.remote, to connect to */
 	uint64_t next_id, seq;
 	char id[CLIENT_ID_CHARS + 1];
 	bool interrupted;
@@ -219,7 +222,8 @@ static int fail_clusterd_unreachable(struct ctl_client *c, int rc, const struct 
 	    access(PATH_HOST_CONFIG, F_OK) < 0)
 		return err_set_status(err, ECONNREFUSED, STATUS(UNAVAILABLE),
 				      "this host is not in a cluster: create one with 'clusterctl cluster init NAME', "
-				      "or join one with 'clusterctl cluster join ADDRESS --token TOKEN'");
+				      "or join one with 'clusterctl cluster join ADDRESS --token TOKEN'; to manage one "
+				      "from here, run 'clusterctl login https://HOST'");
 	if (rc == -ENOENT || rc == -ECONNREFUSED)
 		return err_set_status(err, ECONNREFUSED, STATUS(UNAVAILABLE),
 				      "clusterd is not running on this host (%s %s): systemctl start clusterd",
@@ -227,11 +231,26 @@ static int fail_clusterd_unreachable(struct ctl_client *c, int rc, const struct 
 	return err_set_status(err, -rc, STATUS(UNAVAILABLE), "clusterd at %s does not answer: %s", socket, why->text);
 }
 
+static int start_websocket_connect(struct ctl_client *c, const struct rpc_callbacks *callbacks, struct err *err)
+{
+	struct rpc_websocket_target target;
+	int rc = remote_get_target(c->options.remote, c->endpoint, &target, err);
+
+	if (rc < 0)
+		return rc;
+	tls_context_free(c->own_tls);
+	c->own_tls = target.tls;
+	target.timeout_ms = MIN(CONNECT_TIMEOUT_MS, c->options.timeout_ms);
+	return rpc_connect_websocket(&c->loop, &target, 1u << FRAME_CTL, callbacks, c, &c->conn, err);
+}
+
 static int start_clusterd_connect(struct ctl_client *c, struct err *err)
 {
 	static const struct rpc_callbacks callbacks = {
 		.on_open = on_clusterd_conn_open, .on_frame = on_clusterd_frame, .on_close = on_clusterd_conn_close};
 
+	if (c->options.remote)
+		return start_websocket_connect(c, &callbacks, err);
 	if (!c->options.host)
 		return rpc_connect_unix(&c->loop, c->options.socket, 1u << FRAME_CTL, &callbacks, c, &c->conn, err);
 	if (!c->options.tls) {
@@ -268,12 +287,81 @@ static int connect_clusterd_once(struct ctl_client *c, struct err *err)
 	return c->open ? 0 : -ENOTCONN;
 }
 
+/* -ENOLCK: the host has no quorum; -EREMOTEIO, -EAGAIN: it refuses the user. */
+static int connect_to_endpoint(struct ctl_client *c, size_t endpoint, bool needs_quorum, struct err *err)
+{
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
+	Gantry__CtlEndpointsRequest body = GANTRY__CTL_ENDPOINTS_REQUEST__INIT;
+	uint64_t id;
+	int rc;
+
+	c->endpoint = endpoint;
+	request.body_case = GANTRY__CTL_MESSAGE__BODY_ENDPOINTS_REQUEST;
+	request.endpoints_request = &body;
+	rc = connect_clusterd_once(c, err) ?: ctl_send(c, &request, &id, err);
+	if (rc == 0)
+		rc = ctl_receive(c, id,
+				 clock_monotonic_ms() + (needs_quorum ? CONNECT_TIMEOUT_MS : c->options.timeout_ms),
+				 &reply, err);
+	if (rc == -ENOTCONN)
+		rc = err_set(err, -c->close_rc, "%s", c->close_err.text);
+	else if (rc == -EREMOTEIO && err->status == STATUS(UNAVAILABLE))
+		rc = -EHOSTUNREACH; /* a worker without a member */
+	else if (rc == 0 && reply->body_case != GANTRY__CTL_MESSAGE__BODY_ENDPOINTS)
+		rc = err_set(err, EPROTO, "the server is no host of Gantry");
+	else if (rc == 0 && needs_quorum && !reply->endpoints->quorate)
+		rc = -ENOLCK;
+	if (rc == 0)
+		remote_on_connected(c->options.remote, endpoint, reply->endpoints);
+	else
+		ctl_disconnect(c);
+	gantry__ctl_message__free_unpacked(reply, NULL);
+	return rc;
+}
+
+/* Uses the first host with a quorum, or else the first that answers. Reports the error of the first endpoint. */
+static int connect_to_any_endpoint(struct ctl_client *c, struct err *err)
+{
+	size_t n = c->options.remote->n_endpoints, without_quorum = n;
+	struct err first = {0};
+	int first_rc = 0;
+
+	for (size_t i = 0; i < n + (without_quorum < n); i++) {
+		struct err why = {0};
+		int rc = connect_to_endpoint(c, i < n ? i : without_quorum, n > 1 && i < n, &why);
+
+		if (rc == 0 || rc == -EINTR || rc == -EREMOTEIO || rc == -EAGAIN)
+			return rc < 0 ? err_set_status(err, -rc, why.status, "%s", why.text) : 0;
+		if (rc == -ENOLCK) {
+			without_quorum = MIN(without_quorum, i);
+		} else if (first_rc == 0) {
+			first_rc = rc;
+			first = why;
+		}
+	}
+	if (first_rc == -EACCES)
+		return err_set_status(err, EACCES, STATUS(PERMISSION), "%s", first.text);
+	return err_set_status(err, ECONNREFUSED, STATUS(UNAVAILABLE), "the cluster does not answer: %s", first.text);
+}
+
+static int connect_to_remote_cluster(struct ctl_client *c, uint64_t began, struct err *err)
+{
+	int rc = remote_list_endpoints(c->options.remote, err);
+
+	while (rc == 0 && (rc = connect_to_any_endpoint(c, err)) == -ECONNREFUSED &&
+	       clock_monotonic_ms() - began < CTL_RESTART_MS)
+		rc = ctl_sleep(c, CTL_RETRY_PAUSE_MS, err);
+	return rc;
+}
+
 int ctl_connect(struct ctl_client *c, struct err *err)
 {
 	uint64_t began = clock_monotonic_ms();
 
 	if (c->open)
 		return 0;
+	if (c->options.remote)
+		return connect_to_remote_cluster(c, began, err);
 	for (;;) {
 		int rc = connect_clusterd_once(c, err);
 		if (rc != -ENOTCONN)
@@ -296,7 +384,7 @@ int ctl_send(struct ctl_client *c, Gantry__CtlMessage *message, uint64_t *ret_id
 	if (!c->open)
 		return err_set_status(err, ENOTCONN, STATUS(UNAVAILABLE), "lost the connection to clusterd");
 	message->id = ++c->next_id;
-	if (c->options.credential)
+	if (c->options.credential && !c->options.remote)
 		message->credential = (char *)c->options.credential;
 	if (c->options.project)
 		message->project = (char *)c->options.project;

@@ -6,6 +6,7 @@
 
 #include "clusterctl/command.h"
 #include "clusterctl/ctl_client.h"
+#include "clusterctl/remote/remote.h"
 #include "proto/model.pb-c.h"
 
 const char *invocation_option(const struct invocation *inv, const char *name)
@@ -27,6 +28,7 @@ bool invocation_has_verb(const struct invocation *inv, const char *verb)
 void invocation_clear(struct invocation *inv)
 {
 	ctl_client_free(inv->client);
+	remote_free(inv->remote);
 	free(inv->args);
 	*inv = (struct invocation){0};
 }

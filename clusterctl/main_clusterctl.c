@@ -5,6 +5,7 @@
 
 #include "clusterctl/cmd.h"
 #include "clusterctl/name_hint.h"
+#include "clusterctl/remote/remote.h"
 #include "lib/base/cleanup.h"
 
 static int print_cli_error(const struct err *err, int rc)
@@ -33,7 +34,7 @@ static int fail_command_with_name_hint(struct invocation *inv, int rc)
 	int status = print_cli_error(&inv->err, rc);
 	Gantry__CtlModel *m = NULL;
 
-	if (status == STATUS(NO_SUCH) && query_object_names(inv, &m) == 0) {
+	if (status == STATUS(NO_SUCH) && (inv->client || !inv->remote) && query_object_names(inv, &m) == 0) {
 		_cleanup_free_ char *hint = name_hint_for_unknown_object(inv, m->model);
 		if (hint)
 			fprintf(stderr, "clusterctl: %s\n", hint);
@@ -68,7 +69,10 @@ int main(int argc, char **argv)
 	else if (inv.help)
 		status = print_cli_help(&inv);
 	else {
-		rc = inv.command->run(&inv);
+		inv.remote = inv.socket ? NULL : remote_select(inv.context, inv.host);
+		rc = inv.command->local ? invocation_require_local(&inv, inv.command->name) : 0;
+		if (rc == 0)
+			rc = inv.command->run(&inv);
 		status = rc < 0 ? fail_command_with_name_hint(&inv, rc) : rc;
 	}
 	invocation_clear(&inv);

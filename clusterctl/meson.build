@@ -115,6 +115,9 @@ lib_clusterctl = static_library('clusterctl', [xm_program,
   'commands/storage/cmd_vol_move.c',
   'commands/storage/cmd_volume.c',
   'commands/storage/cmd_volume_file.c',
+  'remote/cmd_login.c',
+  'remote/context_store.c',
+  'remote/remote.c',
   'remote/transfer.c',
   'hosts/host_address.c',
   'hosts/host_check.c',
@@ -157,6 +160,9 @@ clusterctl = executable('clusterctl', 'main_clusterctl.c', include_directories :
 custom_target('clusterctl-completion', output : 'clusterctl.bash', command : [clusterctl, 'completion', 'bash'],
   capture : true,
   install : true, install_dir : get_option('datadir') / 'bash-completion' / 'completions', install_tag : 'runtime')
+if get_option('client_only')
+  subdir_done()
+endif
 
 importer_deps = [dep_clusterctl, dep_download, dep_sandbox, dep_curl, dep_nbd, dep_threads]
 lib_importer = static_library('importer', [

@@ -108,7 +108,7 @@ static int edit_addresses_of_members(const Gantry__CmdLinkSet *change, const cha
 int host_readdress_offline(struct invocation *inv, const Gantry__CmdLinkSet *change)
 {
 	struct hostconf conf = {0};
-	int rc = host_setup_require_root(&inv->err);
+	int rc = invocation_require_local(inv, "host link set --offline") ?: host_setup_require_root(&inv->err);
 
 	if (rc == 0 && inv->host)
 		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--offline changes local files: run it on %s",

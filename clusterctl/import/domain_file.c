@@ -88,11 +88,22 @@ static int read_domain_spec_file(struct invocation *inv, const char *path, const
 	return rc;
 }
 
+/* These commands read a domain's disks themselves. All others leave that to a host. */
+static bool reads_disks_here(const struct invocation *inv)
+{
+	return strcmp(inv->command->name, "import") == 0 || strcmp(inv->command->name, "template create") == 0;
+}
+
 /* xl accepts relative paths of kernels, but the agent runs elsewhere and needs absolute ones. */
 static int make_path_absolute(struct invocation *inv, char **path)
 {
 	if ((*path)[0] == '\0' || (*path)[0] == '/')
 		return 0;
+	if (inv->remote && !reads_disks_here(inv))
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "the hosts cannot open '%.200s' on this machine: give its absolute path on them, "
+				      "or upload a disk with 'clusterctl vol import'",
+				      *path);
 	_cleanup_free_ char *here = getcwd(NULL, 0);
 	if (!here)
 		return err_set(&inv->err, errno, "cannot determine the current directory: %s", strerror(errno));

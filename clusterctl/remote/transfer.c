@@ -9,6 +9,7 @@
 
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/progress_line.h"
+#include "clusterctl/remote/remote.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/base/write_all.h"
@@ -17,17 +18,6 @@
 
 #define VERB(x) GANTRY__TRANSFER_VERB__TRANSFER_VERB_##x
 #define BODY(x) GANTRY__CTL_MESSAGE__BODY_##x
-
-int transfer_begin(struct invocation *inv, Gantry__CtlMessage *request, Gantry__Transfer **ret)
-{
-	Gantry__CtlMessage *reply = NULL;
-	int rc = invocation_call(inv, request, BODY(TRANSFER), &reply);
-
-	if (rc == 0)
-		*ret = pb_clone(reply->transfer);
-	gantry__ctl_message__free_unpacked(reply, NULL);
-	return rc;
-}
 
 static int send_transfer_request(struct invocation *inv, Gantry__TransferVerb verb, const char *id, uint64_t offset,
 				 const struct buf *data, Gantry__CtlMessage **ret)
@@ -42,7 +32,45 @@ static int send_transfer_request(struct invocation *inv, Gantry__TransferVerb ve
 		body.data = (ProtobufCBinaryData){.data = data->data, .len = data->len};
 	request.body_case = BODY(TRANSFER_REQUEST);
 	request.transfer_request = &body;
-	return invocation_call(inv, &request, verb == VERB(READ) ? BODY(TRANSFER_PART) : BODY(TRANSFER), ret);
+	return invocation_call(inv, &request,
+			       verb == VERB(READ)   ? BODY(TRANSFER_PART)
+			       : verb == VERB(LIST) ? BODY(TRANSFERS)
+						    : BODY(TRANSFER),
+			       ret);
+}
+
+/* An interrupted upload of another file would block its name for hours. Returns whether the user had one. */
+static bool delete_earlier_upload(struct invocation *inv, const Gantry__CtlUploadBegin *upload)
+{
+	Gantry__CtlMessage *reply = NULL;
+	bool found = false;
+
+	send_transfer_request(inv, VERB(LIST), "", 0, NULL, &reply);
+	for (size_t i = 0; reply && !found && i < reply->transfers->n_transfers; i++) {
+		const Gantry__Transfer *t = reply->transfers->transfers[i];
+
+		found = t->state == GANTRY__TRANSFER_STATE__TRANSFER_STATE_UPLOADING &&
+			strcmp(t->pool, upload->pool) == 0 && strcmp(t->name, upload->name) == 0 &&
+			strcmp(t->user, inv->remote->context->cluster->user) == 0;
+		if (found)
+			transfer_delete(inv, t->id);
+	}
+	gantry__ctl_message__free_unpacked(reply, NULL);
+	return found;
+}
+
+int transfer_begin(struct invocation *inv, Gantry__CtlMessage *request, Gantry__Transfer **ret)
+{
+	Gantry__CtlMessage *reply = NULL;
+	int rc = invocation_call(inv, request, BODY(TRANSFER), &reply);
+
+	if (rc == -EREMOTEIO && inv->err.status == STATUS(EXISTS) && inv->remote &&
+	    request->body_case == BODY(UPLOAD_BEGIN) && delete_earlier_upload(inv, request->upload_begin))
+		rc = invocation_call(inv, request, BODY(TRANSFER), &reply);
+	if (rc == 0)
+		*ret = pb_clone(reply->transfer);
+	gantry__ctl_message__free_unpacked(reply, NULL);
+	return rc;
 }
 
 static void show_transfer_progress(struct progress_line *line, const char *verb, uint64_t done, uint64_t size)

@@ -51,11 +51,15 @@ If an answer is lost, *clusterctl* repeats the request for 10 seconds. The clust
 *--project* _PROJECT_
 	The project that gets new domains and volumes, whose objects a list shows, or on which *grant* gives a role.
 
+*--context* _NAME_
+	The cluster that gets the command; see *FROM ANOTHER MACHINE*.
+
 *--socket* _PATH_
 	The socket of the clusterd on this host.
 
 *--host* _ADDRESS_
-	Before the command: send it to the clusterd of another host, over TLS with this host's certificate.
+	Before the command: send it to the clusterd of another host, over TLS with this host's certificate. In a
+	remote context only this host may answer.
 
 *-h*, *--help*
 	Show help for the command, or the list of commands.
@@ -932,6 +936,24 @@ the last hour that would get another verdict.
 	_reason_), _blocked_ (_domain_, _why_) and _waits_.
 
 All three, and *rule check*, accept *--state* _FILE_ from *cluster export --state* and then work without a cluster.
+
+# FROM ANOTHER MACHINE
+
+A _context_ is a cluster and your login there, stored in _~/.config/gantry/contexts_. The first of these chooses it:
+*--context*; _GANTRY_CONTEXT_; _GANTRY_HOSTS_ with _GANTRY_TOKEN_ and _GANTRY_CA_; *context use*. The context *local* is
+this host. When a host is down, another member answers.
+
+*login* [_URL_...] [*--user* _USER_] [*--password-file* _FILE_] [*--code* _CODE_] [*--token-file* _FILE_]
+	Log in over HTTPS, and make this the current context. It has the cluster's name, or that of *--context*. Without
+	a _URL_: log in again. If this machine does not trust the certificate, confirm the fingerprint of the cluster's
+	CA, or give *--fingerprint* _SHA256_ or *--ca* _FILE_. *--server-name* _NAME_ is the name in the certificate,
+	if the _URL_ has another one.
+
+*logout*
+	End the session, and forget the token.
+
+*context list*, *context show* _NAME_, *context use* _NAME_, *context delete* _NAME_
+	List the contexts, show one, make it the current one, or log out and delete it.
 
 # USERS AND RIGHTS
 

@@ -6,6 +6,10 @@ lib_qemu_args = static_library('qemu_args', ['cloud_init_seed.c',
   include_directories : root_inc, dependencies : [dep_spec, dep_messages, dep_jansson])
 dep_qemu_args = declare_dependency(link_with : lib_qemu_args, dependencies : [dep_spec, dep_messages, dep_jansson])
 
+if get_option('client_only')
+  subdir_done()
+endif
+
 # ---- qemu: one QEMU process: QMP, life and death, accelerator.
 lib_hypervisor = static_library('hypervisor', ['accel.c', 'block_job.c', 'domain_cgroup.c', 'pidfile.c', 'qemu_facts.c',
   'qemu_process.c', 'qmp.c', 'qmp_parser.c', 'qga_parser.c', 'qga_disks.c', 'qga_addresses.c',

@@ -4,6 +4,9 @@ lib_sandbox = static_library('sandbox', ['sandbox.c', 'sandbox_files.c', 'sandbo
 dep_sandbox = declare_dependency(link_with : lib_sandbox, dependencies : dep_system)
 
 sandbox_programs = []
+if get_option('client_only')
+  subdir_done()
+endif
 foreach name : ['sandbox', 'log']
   sandbox_programs += executable('gantry-' + name, 'main_' + name + '.c', dependencies : dep_sandbox, install : true,
     install_dir : get_option('sbindir'))

@@ -65,6 +65,7 @@ unit_tests = {
   'lib/rpc/test_rpc_tls': [dep_rpc, dep_daemon],
   'lib/rpc/test_rpc_unix': [dep_rpc],
   'lib/rpc/test_tick': [dep_rpc],
+  'lib/rpc/test_websocket': [dep_rpc],
   'lib/cluster/test_backup_plan': [dep_cluster, dep_system],
   'lib/cluster/test_firewall_rules': [dep_cluster],
   'lib/cluster/test_metrics': [dep_clusterctl, dep_monitoring],
@@ -265,6 +266,9 @@ unit_tests = {
   'clusterctl/test_rfb': [dep_rfb],
   'clusterctl/test_takeover_back': [dep_clusterctl],
   'clusterctl/test_takeover_plan': [dep_clusterctl, dep_real_samples],
+  'clusterctl/test_remote': [dep_clusterctl],
+  'clusterd/test_crc32c': [dep_store_db, dep_isal],
+  'api/httpd/test_ctl_relay': [dep_httpd],
   'api/httpd/test_domain_patch': [dep_httpd_words, dep_clusterd_core],
   'api/httpd/test_exchange_backups': [dep_httpd],
   'api/httpd/test_http_routes': [dep_httpd_words, dep_clusterctl, dep_clusterd_core],
@@ -306,5 +310,7 @@ pure_libraries = [lib_base, lib_messages, lib_cluster, lib_agent_core, lib_migra
   lib_clusterd_core, lib_spec_rules,
   lib_replica_core, lib_xenstore_wire, lib_xenstore_core, lib_xenstore_relay]
 test('pure', find_program('../../tools/check-pure'), args : pure_libraries, suite : 'tree')
+test('client', find_program('../../tools/check-client'), args : [clusterctl], suite : 'tree')
+unit_programs += clusterctl
 test('cycles', find_program('../../tools/check-cycles'), args : [meson.project_build_root()], suite : 'tree',
   timeout : 120)

@@ -6,6 +6,7 @@
 
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
+#include "clusterctl/remote/remote.h"
 #include "clusterctl/task_wait.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/clock.h"
@@ -105,11 +106,14 @@ static int cmd_cert_list(struct invocation *inv)
 	return rc;
 }
 
-static int call_and_print_result(struct invocation *inv, Gantry__CtlMessage *request)
+static int change_console_certificate(struct invocation *inv, Gantry__CtlMessage *request)
 {
 	Gantry__CommandResult *result = NULL;
-	int rc = cmd_call_for_result(inv, request, &result);
+	int rc;
 
+	if (inv->remote) /* it is that of the host that answers */
+		inv->remote->no_fallback = true;
+	rc = cmd_call_for_result(inv, request, &result);
 	if (rc == 0)
 		rc = task_print_command_result(inv, result, result->text);
 	gantry__command_result__free_unpacked(result, NULL);
@@ -142,7 +146,7 @@ static int cmd_cert_set(struct invocation *inv)
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_CONSOLE_CERTIFICATE_SET;
 	request.console_certificate_set = &body;
 	if (rc == 0)
-		rc = call_and_print_result(inv, &request);
+		rc = change_console_certificate(inv, &request);
 	pki_wipe(&cert);
 	pki_wipe(&key);
 	return rc;
@@ -155,7 +159,7 @@ static int cmd_cert_delete(struct invocation *inv)
 
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_CONSOLE_CERTIFICATE_DELETE;
 	request.console_certificate_delete = &body;
-	return call_and_print_result(inv, &request);
+	return change_console_certificate(inv, &request);
 }
 
 static int wait_for_ca_retirement(struct invocation *inv)

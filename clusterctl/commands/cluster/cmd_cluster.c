@@ -114,7 +114,7 @@ static int wait_until_host_online(struct invocation *inv, struct ctl_client *c, 
 
 /* ---- token */
 
-static int request_join_token(struct invocation *inv, char **ret, unsigned *ret_links)
+static int request_join_token(struct invocation *inv, char **ret, char **ret_address, unsigned *ret_links)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlToken body = GANTRY__CTL_TOKEN__INIT;
@@ -128,27 +128,14 @@ static int request_join_token(struct invocation *inv, char **ret, unsigned *ret_
 	if (rc < 0)
 		return rc;
 	*ret = str_dup(reply->token_is->token);
+	*ret_address = str_dup(inv->host && !inv->remote ? inv->host : reply->token_is->address);
 	*ret_links = reply->token_is->links;
 	gantry__ctl_message__free_unpacked(reply, NULL);
 	return 0;
 }
 
-/* Returns the address at which other hosts reach the host that answers. */
-static char *configured_local_host_address(void)
+static int print_join_token(struct invocation *inv, const char *token, const char *address, unsigned links)
 {
-	struct hostconf conf = {0};
-	char *address = NULL;
-
-	if (hostconf_read(PATH_HOST_CONFIG, &conf, NULL) == 0)
-		address = str_dup(conf.address);
-	hostconf_free(&conf);
-	return address ? address : str_dup("ADDRESS");
-}
-
-static int print_join_token(struct invocation *inv, const char *token, unsigned links)
-{
-	_cleanup_free_ char *address = inv->host ? str_dup(inv->host) : configured_local_host_address();
-
 	if (inv->format == OUTPUT_NAME) {
 		puts(token);
 		return 0;
@@ -167,11 +154,11 @@ static int print_join_token(struct invocation *inv, const char *token, unsigned 
 
 int cmd_cluster_token(struct invocation *inv)
 {
-	_cleanup_free_ char *token = NULL;
+	_cleanup_free_ char *token = NULL, *address = NULL;
 	unsigned links = 0;
-	int rc = request_join_token(inv, &token, &links);
+	int rc = request_join_token(inv, &token, &address, &links);
 
-	return rc < 0 ? rc : print_join_token(inv, token, links);
+	return rc < 0 ? rc : print_join_token(inv, token, address, links);
 }
 
 /* ---- init */
@@ -300,9 +287,8 @@ static int bootstrap_first_cluster_host(struct invocation *inv, struct ctl_clien
 	return rc;
 }
 
-static void print_web_ui_url(void)
+static void print_web_ui_url(const char *address)
 {
-	_cleanup_free_ char *address = configured_local_host_address();
 	bool ipv6 = strchr(address, ':') != NULL;
 
 	printf("The web console is at https://%s%s%s:%d/. Create its first user:\n"
@@ -312,7 +298,7 @@ static void print_web_ui_url(void)
 
 int cmd_cluster_init(struct invocation *inv)
 {
-	_cleanup_free_ char *token = NULL;
+	_cleanup_free_ char *token = NULL, *address = NULL;
 	unsigned links = 0;
 	struct ctl_client *c;
 	int rc = invocation_get_ctl_client(inv, &c);
@@ -328,14 +314,14 @@ int cmd_cluster_init(struct invocation *inv)
 	if (rc == 0)
 		rc = propose_cluster_init(inv, c, deadline);
 	if (rc == 0)
-		rc = request_join_token(inv, &token, &links);
+		rc = request_join_token(inv, &token, &address, &links);
 	if (rc < 0)
 		return rc;
 	if (inv->format != OUTPUT_TABLE)
-		return print_join_token(inv, token, links);
+		return print_join_token(inv, token, address, links);
 	printf("Cluster '%s' is created, with this host as its first member.\n", inv->args[0]);
-	rc = print_join_token(inv, token, links);
-	print_web_ui_url();
+	rc = print_join_token(inv, token, address, links);
+	print_web_ui_url(address);
 	return rc;
 }
 

@@ -7,6 +7,8 @@
 #include <unistd.h>
 
 #include "clusterctl/commands/cluster/cmd_ha.h"
+#include "clusterctl/ctl_client.h"
+#include "clusterctl/remote/remote.h"
 #include "lib/cluster/domain_etag.h"
 #include "lib/cluster/ha_defaults.h"
 #include "lib/cluster/units.h"
@@ -117,12 +119,15 @@ char *cmd_format_ha_disarmed_notice(const Gantry__ClusterModel *m)
 }
 
 /* Says who disarmed the cluster, so that others know whom to ask. */
-static char *format_ha_disarm_reason(const char *reason)
+static char *format_ha_disarm_reason(struct invocation *inv, const char *reason)
 {
+	struct ctl_client *c;
 	const char *user = getenv("SUDO_USER");
 	char host[65] = "";
 
 	user = user && user[0] ? user : getenv("USER");
+	if (inv->remote && invocation_get_ctl_client(inv, &c) == 0 && ctl_connect(c, NULL) == 0)
+		user = inv->remote->context->cluster->user;
 	gethostname(host, sizeof(host) - 1);
 	return str_printf("%s%sby %s on %s", reason ? reason : "", reason ? ", " : "", user && user[0] ? user : "root",
 			  host);
@@ -136,7 +141,7 @@ static int propose_ha_armed_state(struct invocation *inv, Gantry__CmdHaArm *body
 int cmd_ha_disarm(struct invocation *inv)
 {
 	const char *text = invocation_option(inv, "for");
-	_cleanup_free_ char *reason = format_ha_disarm_reason(invocation_option(inv, "reason"));
+	_cleanup_free_ char *reason = format_ha_disarm_reason(inv, invocation_option(inv, "reason"));
 	Gantry__CmdHaArm body = GANTRY__CMD_HA_ARM__INIT;
 	uint64_t seconds = HA_DISARM_MS_DEFAULT / 1000;
 	int rc = text ? units_parse_seconds("--for", text, 1, HA_DISARM_MS_MAX / 1000, &seconds, &inv->err) : 0;

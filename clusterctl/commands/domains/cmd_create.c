@@ -64,7 +64,7 @@ static bool find_missing_domain_file(const Gantry__DomainSpec *spec, char *buf, 
 static int check_domain_files_exist(struct invocation *inv, const Gantry__DomainSpec *spec, const struct hostconf *conf,
 				    const struct domain_file_way *way)
 {
-	bool is_requested = !way->host && !inv->host && !inv->socket;
+	bool is_requested = !way->host && invocation_is_on_host(inv);
 	char why[ERR_TEXT_MAX / 2];
 
 	if (!conf->name || (!is_requested && (!way->host || strcmp(way->host, conf->name) != 0)) ||
@@ -85,7 +85,9 @@ int domain_file_check_paths_exist(struct invocation *inv, const Gantry__DomainSp
 				  const struct domain_file_way *way)
 {
 	struct hostconf conf = {0};
-	int rc = hostconf_read(PATH_HOST_CONFIG, &conf, NULL) < 0 ? 0 : check_domain_files_exist(inv, spec, &conf, way);
+	int rc = inv->remote || hostconf_read(PATH_HOST_CONFIG, &conf, NULL) < 0
+			 ? 0
+			 : check_domain_files_exist(inv, spec, &conf, way);
 
 	hostconf_free(&conf);
 	return rc;
@@ -96,7 +98,7 @@ int domain_file_check_paths_exist(struct invocation *inv, const Gantry__DomainSp
 static void pick_this_host_if_disk_is_local(struct invocation *inv, const Gantry__DomainSpec *spec,
 					    const struct hostconf *conf, struct domain_file_way *way)
 {
-	const char *disk = !inv->host && !inv->socket ? find_host_local_disk(spec) : NULL;
+	const char *disk = invocation_is_on_host(inv) ? find_host_local_disk(spec) : NULL;
 
 	if (!conf->name || way->host || !disk || !way->start)
 		return;

@@ -34,6 +34,11 @@ int cmd_save(struct invocation *inv)
 	const char *place = path ? path : inv->n_args > 1 ? inv->args[1] : "";
 	int rc = 0;
 
+	if (path && inv->remote)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "a saved domain stays in the cluster: instead of '%.60s' give POOL/NAME, or an "
+				      "absolute path on the domain's host",
+				      inv->args[1]);
 	body.domain = (char *)inv->args[0];
 	body.stays_paused = invocation_option(inv, "leave-paused") != NULL;
 	body.stays = body.stays_paused || invocation_option(inv, "leave-running");
@@ -60,9 +65,9 @@ static const Gantry__SavedImage *find_saved_image(const Gantry__CtlModel *m, con
 }
 
 /* A path is on the host that answers the command, or on the one where the domain was saved to it. */
-static char *resolve_saved_image_location(const Gantry__CtlModel *m, const char *text)
+static char *resolve_saved_image_location(const Gantry__CtlModel *m, const char *text, bool remote)
 {
-	_cleanup_free_ char *path = text[0] == '/' ? str_dup(text) : absolute_file_path(text);
+	_cleanup_free_ char *path = text[0] == '/' ? str_dup(text) : remote ? NULL : absolute_file_path(text);
 	_cleanup_free_ char *here = path ? str_printf("%s:%s", m->host, path) : NULL;
 	const Gantry__SavedImage *only = here ? find_saved_image(m, here) : NULL;
 
@@ -213,7 +218,8 @@ int cmd_restore(struct invocation *inv)
 	if (rc < 0)
 		return rc;
 	image = view_find_saved_image(m, view_find_domain(m, inv->args[0]));
-	_cleanup_free_ char *place = image ? str_dup(image->place) : resolve_saved_image_location(m, inv->args[0]);
+	_cleanup_free_ char *place =
+		image ? str_dup(image->place) : resolve_saved_image_location(m, inv->args[0], inv->remote);
 	image = find_saved_image(m, place);
 	/* A name without a slash is a domain; the cluster reports what is wrong with it. */
 	bool known = !strchr(place, '/') || (image && view_find_domain(m, image->domain_uuid));

@@ -8,6 +8,8 @@
 #include <unistd.h>
 
 #include "clusterctl/import/import_client.h"
+#include "clusterctl/remote/transfer.h"
+#include "lib/base/clock.h"
 #include "lib/cluster/image_location.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/import/file_target.h"
@@ -21,7 +23,7 @@ static int check_volume_file_arguments(struct invocation *inv, const char *forma
 	if (format && !image_file_format_is_valid(format))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "invalid format '%.40s': use " IMAGE_FILE_FORMATS, format);
-	if (inv->host)
+	if (inv->host && !inv->remote)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "the file is on this host: omit --host");
 	if (inv->no_wait)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
@@ -68,6 +70,56 @@ int cmd_open_disk_image_file(struct invocation *inv, const char *path, int *ret)
 	return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "%s is neither a file nor a block device", path);
 }
 
+/* Begins the upload, or finds the one that was interrupted. Owner of *ret: caller. */
+static int begin_volume_upload(struct invocation *inv, const Gantry__Volume *volume, int fd, Gantry__Transfer **ret)
+{
+	Gantry__CtlUploadBegin body = GANTRY__CTL_UPLOAD_BEGIN__INIT;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
+	off_t size = lseek(fd, 0, SEEK_END);
+	struct stat st;
+
+	if (size < 0 || fstat(fd, &st) < 0)
+		return file_target_set_errno_error(inv, "read", "the image");
+	body.pool = volume->pool;
+	body.name = volume->name;
+	body.sha256 = volume->sha256;
+	body.size_bytes = (uint64_t)size;
+	/* The time of a block device says nothing about its data. */
+	body.modified_ms = S_ISREG(st.st_mode)
+				   ? (uint64_t)st.st_ctim.tv_sec * 1000 + (uint64_t)st.st_ctim.tv_nsec / 1000000
+				   : clock_wall_ms();
+	request.body_case = GANTRY__CTL_MESSAGE__BODY_UPLOAD_BEGIN;
+	request.upload_begin = &body;
+	return transfer_begin(inv, &request, ret);
+}
+
+static int upload_volume(struct invocation *inv, const Gantry__Volume *volume, int fd, const char *format,
+			 const char *done)
+{
+	Gantry__CtlTransferRequest finish = GANTRY__CTL_TRANSFER_REQUEST__INIT;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CommandResult *result = NULL;
+	Gantry__Transfer *upload = NULL;
+	int rc = begin_volume_upload(inv, volume, fd, &upload);
+
+	if (rc < 0)
+		return rc;
+	finish.verb = GANTRY__TRANSFER_VERB__TRANSFER_VERB_FINISH;
+	finish.id = upload->id;
+	finish.format = (char *)(format ?: "");
+	finish.to_raw = volume->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
+	request.body_case = GANTRY__CTL_MESSAGE__BODY_TRANSFER_REQUEST;
+	request.transfer_request = &finish;
+	rc = transfer_upload(inv, upload, fd) ?: cmd_call_for_result(inv, &request, &result);
+	if (rc == 0)
+		rc = task_finish(inv, result, done);
+	if (rc == -EREMOTEIO || rc == -EINTR) /* after a lost connection the same command continues */
+		transfer_delete(inv, upload->id);
+	gantry__command_result__free_unpacked(result, NULL);
+	gantry__transfer__free_unpacked(upload, NULL);
+	return rc;
+}
+
 int cmd_volume_from_file(struct invocation *inv, Gantry__Volume *volume, int fd, const char *format)
 {
 	Gantry__CmdVolumeCreate body = GANTRY__CMD_VOLUME_CREATE__INIT;
@@ -78,6 +130,8 @@ int cmd_volume_from_file(struct invocation *inv, Gantry__Volume *volume, int fd,
 
 	if (rc < 0)
 		return rc;
+	if (inv->remote)
+		return upload_volume(inv, volume, fd, format, done);
 	file.path = path;
 	file.format = (char *)(format ? format : "");
 	volume->file = &file;

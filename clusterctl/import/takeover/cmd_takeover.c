@@ -384,6 +384,7 @@ static int cmd_takeover_hand_back(struct invocation *inv)
 
 const struct command commands_takeover[] = {
 	{.name = "takeover",
+	 .local = true,
 	 .arguments = "SOURCE [MACHINE...]",
 	 .min_args = 1,
 	 .max_args = 1000,
@@ -404,6 +405,7 @@ const struct command commands_takeover[] = {
 		     {"rehearse", 0, NULL, "only start a copy of the machine, without a network", ARG_NONE},
 		     {"end-rehearsal", 0, NULL, "delete that copy", ARG_NONE}}},
 	{.name = "hand-back",
+	 .local = true,
 	 .arguments = "SOURCE [MACHINE...]",
 	 .min_args = 1,
 	 .max_args = 1000,

@@ -228,7 +228,7 @@ static void on_cluster_verify_exit(void *data, const struct subprocess_result *r
 /* As a client, so that the findings are those that users see, and the loop turns between the planner's answers. */
 static void start_cluster_verify(struct notify_controller *k)
 {
-	static const char *const argv[] = {"clusterctl", "cluster", "verify", "-o", "json", NULL};
+	static const char *const argv[] = {"clusterctl", "--context=local", "cluster", "verify", "-o", "json", NULL};
 	static const struct subprocess_options options = {
 		.argv = argv, .output_bytes = LIMIT_NOTIFY_VERIFY_BYTES, .timeout_ms = LIMIT_NOTIFY_VERIFY_MS};
 	struct err err = {0};

@@ -513,7 +513,8 @@ static void test_unauthenticated_connections_are_limited_per_address(void **stat
 #define OF_THIS_HOST                                                                                                   \
 	"cluster init, cluster join, cluster check-host, cluster make-bridge, cluster recover, cluster restore, "      \
 	"takeover, hand-back"
-#define OF_THE_CLIENT "help, completion, version"
+#define OF_THE_CLIENT                                                                                                  \
+	"help, completion, version, login, logout, context list, context show, context use, context delete"
 /* The websockets and /metrics, which the server handles without the table. */
 #define SERVED_DIRECTLY "console, vnc, metrics"
 

@@ -1,0 +1,76 @@
+/* URLs, and what a remote context takes from the hosts that answer. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <cmocka.h>
+
+#include "clusterctl/remote/remote.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+
+static void test_url_has_only_https_a_host_and_a_port(void **state)
+{
+	static const char *const valid[][2] = {{"https://a.example/", "a.example 8443"},
+					       {"a:443", "a 443"},
+					       {"https://[fd00::1]:1", "fd00::1 1"},
+					       {"fd00::1", "fd00::1 8443"}};
+	static const char *const invalid[] = {"", "http://a", "a:0", "a:65536", "a/b", "u@a", "[::1", "a\r\nb", "a,b"};
+	struct remote_endpoint e;
+
+	for (size_t i = 0; i < ARRAY_SIZE(valid); i++) {
+		assert_int_equal(remote_parse_url(valid[i][0], &e, NULL), 0);
+		_cleanup_free_ char *text = str_printf("%s %d", e.address, e.port);
+		assert_string_equal(text, valid[i][1]);
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(invalid); i++)
+		assert_int_equal(remote_parse_url(invalid[i], &e, NULL), -EINVAL);
+}
+
+static void test_fallback_comes_first_and_stale_host_replaces_no_ca(void **state)
+{
+	Gantry__CtlEndpoints cluster = GANTRY__CTL_ENDPOINTS__INIT;
+	struct remote *r = remote_select("x", NULL);
+
+	free(TAKE_PTR(r->name));
+	r->context = remote_new_context();
+	pb_string_append(&r->context->urls, &r->context->n_urls, "a");
+	pb_string_append(&r->context->urls, &r->context->n_urls, "b");
+	pb_set_string(&r->context->cluster->user, "anna");
+	cluster.user = "anna";
+	cluster.ca = "retired";
+	assert_int_equal(remote_list_endpoints(r, NULL), 0);
+	remote_on_connected(r, 1, &cluster);
+	assert_string_equal(r->context->cluster->ca, "");
+	assert_int_equal(remote_list_endpoints(r, NULL), 0);
+	assert_string_equal(r->endpoints[0].address, "b");
+	r->context->fallback_ms = 1;
+	assert_int_equal(remote_list_endpoints(r, NULL), 0);
+	assert_string_equal(r->endpoints[0].address, "a");
+	remote_free(r);
+}
+
+static void test_token_for_gantry_hosts_goes_to_no_context(void **state)
+{
+	struct remote *r;
+
+	setenv("GANTRY_HOSTS", "a", 1);
+	setenv("GANTRY_TOKEN", "t", 1);
+	r = remote_select("x", NULL);
+	assert_null(r->token);
+	remote_free(r);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_url_has_only_https_a_host_and_a_port),
+		cmocka_unit_test(test_fallback_comes_first_and_stale_host_replaces_no_ca),
+		cmocka_unit_test(test_token_for_gantry_hosts_goes_to_no_context),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
