@@ -51,6 +51,7 @@ class Suite:
     meson: dict = field(default_factory=dict)
     commands: dict = field(default_factory=dict)
     lab: list = field(default_factory=list)
+    remote: list = field(default_factory=list)
     realtime: bool = False
     ci: list = field(default_factory=list)
     ci_setup: list | None = None
@@ -115,6 +116,8 @@ def stages_of(suite, pytest_arguments):
         yield Stage(name, shell(f"set -x; {command}"))
     if suite.lab:
         yield lab_stage(suite, pytest_arguments)
+    if suite.remote:
+        yield replace(lab_stage(replace(suite, lab=suite.remote), ["--remote"]), name="remote")
 
 
 def execute(argv):
@@ -249,7 +252,7 @@ def choose(suites, args, pytest_arguments):
         if pytest_arguments and not known[arg].lab:
             sys.exit(f"tools/test: the suite {arg} has no lab tests, so it takes no arguments of pytest")
     chosen = [known[arg] for arg in dict.fromkeys(args or ["base"])]
-    return [replace(suite, meson={}, commands={}) for suite in chosen] if pytest_arguments else chosen
+    return [replace(suite, meson={}, commands={}, remote=[]) for suite in chosen] if pytest_arguments else chosen
 
 
 def main(arguments):

@@ -10,7 +10,7 @@
     (bench_log.py)
     tools/bench domains   [--json FILE] [--runs N]   N domains on one host: list, create, idle daemons
     (bench_domains.py)
-    tools/bench api       [--json FILE] [--runs N]   the cluster over HTTPS beside clusterctl (bench_api.py)
+    tools/bench api       [--json FILE] [--runs N] [--only PART]   HTTPS beside clusterctl (bench_api.py)
     tools/bench channel      [--json FILE] [--runs N]   a migration's data channel alone: processor time by part
     (bench_channel.py)
     tools/bench sim       [--json FILE] [--runs N] [--old REV]   the simulator, and a member's time for each command,
@@ -57,6 +57,7 @@ from labkit.cluster import Cluster, wait_until
 from labkit.layout import GUEST_OPTIONS, TREE
 from labkit.qmp import Qmp
 
+from .bench_api import PARTS as API_PARTS
 from .bench_api import bench_api
 from .bench_backup import DISK_GIB, bench_backup
 from .bench_balance import bench_balance
@@ -174,7 +175,7 @@ def domains(options):
 
 
 def apis(options):
-    return bench_api(options.build, options.runs)
+    return bench_api(options.build, options.runs, options.only)
 
 
 def data_channels(options):
@@ -306,7 +307,7 @@ def main():
     )
     parser.add_argument("--capabilities", action="store_true", help="migration: raw QEMU's downtime with each")
     parser.add_argument("--qemu", choices=qemu_release.RELEASES, help=f"default: the system's; memory: {MEMORY_QEMU}")
-    parser.add_argument("--only", action="append", choices=list(MEMORY_PARTS), help="memory: this part; repeatable")
+    parser.add_argument("--only", action="append", choices=[*MEMORY_PARTS, *API_PARTS], help="memory, api: this part")
     parser.add_argument("--build", default=str(TREE / "build-release"))
     parser.add_argument("--old", metavar="REV", help=f"sim, scale: the commit beside it; default: {OLD}, {SCALE_OLD}")
     parser.add_argument(

@@ -6,7 +6,9 @@ thousand idle streams of events, and the web console's pages in a browser, also 
 `api.rate_to_before` compares reads and changes per second with the build of 2026-12-22, which had no audit log.
 Each of the thousand domains also gets the usage history of a whole year: the size of that file, and the time for one
 domain's history over HTTPS, in the slowest range. `history.query_ms` has the file in the kernel's cache,
-`history.query_cold_ms` has not.
+`history.query_cold_ms` has not. All this is the part `http`.
+
+The part `remote` compares `clusterctl list` after a login with the same on the socket; the network adds no delay.
 """
 
 import contextlib
@@ -30,6 +32,7 @@ HOST = "hostA"
 AT_LEAST = {"rate_to_clusterctl": 5, "api.rate_to_before": 1.0}
 AT_MOST = {
     "list_to_clusterctl_1000": 2,
+    "remote.list_to_local_1000": 2,
     "web.usable_s_1000": 0.5,
     "web.usable_s_10000": 1.5,
     "history.disk_mib_year_1000_domains": 500,
@@ -88,8 +91,7 @@ def usage_history(cluster, build, token, runs):
     }, times
 
 
-def bench_api(build, runs):
-    os.environ.setdefault("GANTRY_LAB_DIR", STATE_DIR)
+def bench_http(build, runs):
     with one_host("api", build) as (cluster, token):
         cluster.put_file(HOST, "/run/password", PASSWORD + "\n")
         cluster.ctl("user", "create", "anna", "--password-file", "/run/password")
@@ -108,9 +110,28 @@ def bench_api(build, runs):
     result["figures"] |= history
     result["runs"] = times | queries
     result["runs"] |= {f"{name}_{n}": values for n, one in pages.items() for name, values in one.items()}
-    values = result | result["figures"]
-    for name, least in AT_LEAST.items():
-        print(f"{name}: {values[name]} (at least {least}: {'reached' if values[name] >= least else 'NOT reached'})")
-    for name, most in AT_MOST.items():
-        print(f"{name}: {values[name]} (at most {most}: {'reached' if values[name] <= most else 'NOT reached'})")
+    return result
+
+
+def bench_remote(build, runs):
+    with one_host("remote", build) as (cluster, token):
+        times = run_script(cluster, "remote_list.py", token, runs)
+    figures = {name: middle(values, 2) for name, values in times.items()}
+    figures["remote.list_to_local_1000"] = round(figures["remote.list_ms"] / figures["remote.local_list_ms"], 2)
+    return {"figures": figures, "runs": times}
+
+
+PARTS = {"http": bench_http, "remote": bench_remote}
+
+
+def bench_api(build, runs, only):
+    os.environ.setdefault("GANTRY_LAB_DIR", STATE_DIR)
+    result = {"figures": {}, "runs": {}}
+    for part in (PARTS[name](build, runs) for name in only or PARTS):
+        result |= part | {key: result[key] | part[key] for key in ("figures", "runs")}
+    for name, value in (result | result["figures"]).items():
+        if least := AT_LEAST.get(name):
+            print(f"{name}: {value} (at least {least}: {'reached' if value >= least else 'NOT reached'})")
+        if most := AT_MOST.get(name):
+            print(f"{name}: {value} (at most {most}: {'reached' if value <= most else 'NOT reached'})")
     return result

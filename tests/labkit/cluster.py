@@ -45,6 +45,7 @@ def wait_until(what, condition, timeout, interval=0.1):
 
 class Cluster:
     tick_ms = 10  # of Linux guests and all guests of virtual hosts, whose ticks are costly; their options prevail
+    remote = False  # create_all() sets Lab.remote once the hosts have joined
 
     def __init__(self, lab, progress=lambda text: None, name="demo", hosts=None, accel=None, workers=(), links=1):
         """hosts: only these of the lab; others may form another cluster. workers: those of them that join as such.
@@ -120,6 +121,7 @@ class Cluster:
         self.init()
         for host in self.hosts[1:]:
             self.join(host)
+        self.lab.remote = self.remote
         if fence:
             for host in self.hosts:
                 self.ctl("fence", "set", host, "fence_lab", f"ip={STORE}", "ipport=6230", f"plug={host}")

@@ -97,6 +97,7 @@ class Lab:
     vm_memory_mib = 0  # hosts are namespaces; vm_lab.py has the other kind
     systemd = False  # such hosts have services by it, and no programs but those that are installed in them
     deadline_scale = 1  # multiplies corosync's token timeout and the watchdog timeouts of the daemons
+    remote = False  # spawn() is spawn_with_laptop()
 
     def __init__(self, name="lab", hosts=3, build=None, token=None, with_parent=None):
         self.name = name
@@ -210,7 +211,17 @@ class Lab:
 
     def spawn(self, host, argv, **popen):
         """Start a command in a host; a Popen whose kill() takes the command with it."""
+        if self.remote:
+            return self.spawn_with_laptop(host, argv, **popen)
         return subprocess.Popen(self.enter_argv(host, argv), env=service_environment(), **popen)
+
+    def spawn_with_laptop(self, host, argv, **popen):
+        """The same, but each clusterctl that the command starts runs outside the hosts (laptop.py)."""
+        argv, env = self.enter_argv(host, argv), service_environment()
+        with open(f"/proc/{json.loads((self.state / 'supervisor.json').read_text())['pid']}/ns/net") as hub:
+            env["PATH"] = f"{Path(__file__).with_name('laptop_bin')}:{env['PATH']}"
+            env["LAB_HUB_NETWORK"] = str(hub.fileno())
+            return subprocess.Popen(argv, env=env, pass_fds=[hub.fileno()], **popen)
 
     def spawn_in_hub(self, argv, **popen):
         """Start a command in the hub, for what all hosts reach (a quorum device, say); its kill() takes the command
