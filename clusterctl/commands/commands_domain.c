@@ -602,7 +602,8 @@ const struct command commands_domain[] = {
 	 .run = cmd_import,
 	 .summary = "Import virtual machines from VirtualBox, VMware, Proxmox, libvirt or Xen, with their disks",
 	 .details =
-		 "FILE is an OVA, OVF or XVA, a .conf file of Proxmox, the output of 'virsh dumpxml', or an xl.cfg "
+		 "FILE is an OVA, OVF or XVA, a .vmx file, a .conf file of Proxmox, the output of 'virsh dumpxml', or "
+		 "an xl.cfg "
 		 "file; DIRECTORY contains such files. Disks become volumes of POOL. Unsupported settings are listed. "
 		 "If you import a directory again, only missing machines are imported.\n\nFrom ESXi, the guest also "
 		 "gets virtio drivers, and --dry-run names all that is missing. The source is only shut down, never "

@@ -2,12 +2,16 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "clusterctl/import/import_files.h"
+#include "clusterctl/import/import_uefi.h"
+#include "clusterctl/import/package_disk.h"
+#include "hypervisor/qemu/qemu_args.h"
 #include "lib/cluster/volume_name.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/import/domain_file.h"
@@ -17,6 +21,8 @@
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/key_value.h"
 #include "lib/base/limits.h"
+#include "lib/formats/foreign_host.h"
+#include "lib/formats/vmx.h"
 #include "lib/pb/pb.h"
 #include "lib/spec/boot_disk.h"
 #include "lib/spec/domain_finish.h"
@@ -30,8 +36,8 @@
 /* ---- the file ---- */
 
 enum form {
-	FORM_DOMAIN, /* any format that `create` reads */
-	FORM_PACKAGE,
+	FORM_DOMAIN,  /* any format that `create` reads */
+	FORM_PACKAGE, /* OVA, XVA; OVF or .vmx with the disks beside it */
 	FORM_PROXMOX,
 	FORM_GZIP, /* XenServer can compress exports */
 	FORM_ZSTD,
@@ -56,13 +62,14 @@ static enum form detect_import_source_format(const char *path)
 		   *domain = strstr(text, "<domain");
 	if (*first == '<')
 		return envelope && (!domain || envelope < domain) ? FORM_PACKAGE : FORM_DOMAIN;
+	if (vmx_is_format(text))
+		return FORM_PACKAGE;
 	return *first != '{' && qm_config_is_proxmox_format(text, (size_t)n) ? FORM_PROXMOX : FORM_DOMAIN;
 }
 
 /* Finds the disks of a XenServer export. */
 static int read_xva_package(struct invocation *inv, struct import_machine *m)
 {
-	_cleanup_free_ uint64_t *sizes = NULL;
 	const struct ova_part *part = NULL;
 	struct buf text = {0};
 	int rc = ova_find_file(&m->package, "ova.xml", &part, &inv->err);
@@ -70,22 +77,23 @@ static int read_xva_package(struct invocation *inv, struct import_machine *m)
 	if (rc == 0)
 		rc = ova_read_small_file(&m->package, part, &text, &inv->err);
 	if (rc == 0)
-		rc = xva_parse_ova_xml(part->name, buf_str(&text), text.len, &m->spec, &sizes, &m->notes, &inv->err);
+		rc = xva_parse_ova_xml(part->name, buf_str(&text), text.len, &m->spec, &m->extras, &m->notes,
+				       &inv->err);
 	buf_free(&text);
 	for (size_t i = 0; rc == 0 && i < m->spec->n_disks; i++) {
 		const char *disk = m->spec->disks[i]->path;
-		uint64_t bytes;
+		uint64_t bytes, size = foreign_extras_image(&m->extras, m->spec->disks[i]).size_bytes;
 		rc = *disk ? xva_disk_bytes(&m->package, disk, &bytes, &inv->err) : 0;
 		/* The last piece of a disk is always present. */
-		if (rc == 0 && *disk && bytes > sizes[i] + PROBE_BYTES * 16)
+		if (rc == 0 && *disk && bytes > size + PROBE_BYTES * 16)
 			rc = err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA),
 					    "%s is damaged: %s has %llu of %llu MiB; copy the file again", m->file,
-					    disk, (unsigned long long)bytes >> 20, (unsigned long long)sizes[i] >> 20);
-		if (rc == 0 && *disk && bytes < sizes[i])
+					    disk, (unsigned long long)bytes >> 20, (unsigned long long)size >> 20);
+		if (rc == 0 && *disk && bytes < size)
 			rc = err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA),
 					    "%s is incomplete: %s ends after %llu of %llu MiB; copy the file again",
 					    m->file, disk, (unsigned long long)bytes >> 20,
-					    (unsigned long long)sizes[i] >> 20);
+					    (unsigned long long)size >> 20);
 	}
 	return rc;
 }
@@ -100,8 +108,10 @@ static int read_ova_or_xva_package(struct invocation *inv, const char *path, str
 		return read_xva_package(inv, m);
 	if (rc == 0)
 		rc = ova_read_envelope(&m->package, &name, &text, &inv->err);
-	if (rc == 0)
-		rc = ovf_parse_descriptor(name, buf_str(&text), text.len, &m->spec, &m->notes, &inv->err);
+	if (rc == 0 && vmx_is_format(buf_str(&text)))
+		rc = vmx_read(name, buf_str(&text), text.len, &m->spec, &m->notes, &inv->err);
+	else if (rc == 0)
+		rc = ovf_parse_descriptor(name, buf_str(&text), text.len, &m->spec, &m->extras, &m->notes, &inv->err);
 	buf_free(&text);
 	return rc ?: ova_find_manifest_files(&m->package, &inv->err);
 }
@@ -113,8 +123,8 @@ static int read_proxmox_vm_config(struct invocation *inv, const char *path, cons
 	int rc = cmd_read_file(path, LIMIT_XLCFG_BYTES, &text, &inv->err);
 
 	if (rc == 0)
-		rc = qm_config_read(path, buf_str(&text), text.len, w->disks, w->n_disks, &m->spec, &m->notes,
-				    &inv->err);
+		rc = qm_config_read(path, buf_str(&text), text.len, w->disks, w->n_disks, &m->spec, &m->extras,
+				    &m->notes, &inv->err);
 	buf_free(&text);
 	return rc;
 }
@@ -143,22 +153,38 @@ static int read_import_source_by_format(struct invocation *inv, const char *path
 
 /* ---- its networks ---- */
 
-/* Uses the caller's mapping, or a cluster network of the same name. Other network names of the old platform have no
- * meaning here. */
+static bool has_network_or_bridge(const Gantry__CtlModel *model, const char *name)
+{
+	for (size_t i = 0; model && i < model->model->n_hosts; i++) {
+		const Gantry__Host *h = model->model->hosts[i];
+		if (strcmp(h->default_bridge, name) == 0 || pb_strings_contain(h->bridges, h->n_bridges, name))
+			return true;
+	}
+	return model && view_find_network(model, name);
+}
+
+/* Uses the caller's mapping, or a network or bridge of the same name. foreign: other names have no meaning here. */
 static void choose_import_networks(const struct import_options *w, struct import_machine *m, bool foreign)
 {
 	for (size_t i = 0; i < m->spec->n_nics; i++) {
 		Gantry__Nic *nic = m->spec->nics[i];
 		const char *chosen = key_value_find(w->networks, w->n_networks, nic->bridge);
-		if (chosen) {
+		if (chosen)
 			pb_set_string(&nic->bridge, chosen);
-		} else if (foreign && nic->bridge[0] != '\0' &&
-			   (!w->model || !view_find_network(w->model, nic->bridge))) {
+		if (nic->bridge[0] == '\0' || has_network_or_bridge(w->model, nic->bridge))
+			continue;
+		if (foreign && !chosen) {
 			xlcfg_warnings_add(&m->notes,
 					   str_printf("%s: NIC %zu: network '%s' does not exist, so the NIC uses the "
 						      "hosts' own bridge (or use --network '%s=NAME')",
 						      m->file, i + 1, nic->bridge, nic->bridge));
 			pb_set_string(&nic->bridge, NULL);
+		} else if (w->model) {
+			xlcfg_warnings_add(&m->notes,
+					   str_printf("%s: NIC %zu: no host has an uplink in the bridge '%s', so the "
+						      "guest reaches no network: "
+						      "choose one with --network, or see 'clusterctl net create'",
+						      m->file, i + 1, nic->bridge));
 		}
 	}
 }
@@ -226,7 +252,6 @@ static int open_disk_file(struct invocation *inv, const char *path, int *ret)
 static int probe_import_disk(struct invocation *inv, struct import_machine *m, enum form form, const Gantry__Disk *disk,
 			     struct import_disk *ret)
 {
-	const struct ova_part *part;
 	struct ova_part file = {.name = disk->path};
 	int rc;
 
@@ -237,11 +262,13 @@ static int probe_import_disk(struct invocation *inv, struct import_machine *m, e
 		return xva_disk_bytes(&m->package, disk->path, &ret->size_bytes, &inv->err);
 	}
 	if (form == FORM_PACKAGE) {
-		rc = ova_find_file(&m->package, disk->path, &part, &inv->err);
-		if (rc < 0)
-			return rc;
-		ret->size_bytes = ova_disk_virtual_size(part);
-		return 0;
+		struct foreign_image image = foreign_extras_image(&m->extras, disk);
+
+		ret->size_bytes = image.size_bytes;
+		ret->gzip = image.gzip;
+		ret->empty = image.empty;
+		ret->format = fnmatch("*.@(raw|img)?(.gz)", disk->path, FNM_EXTMATCH) == 0 ? "raw" : NULL;
+		return image.empty ? 0 : package_disk_probe(&m->package, ret, &inv->err);
 	}
 	rc = open_disk_file(inv, disk->path, &file.fd);
 	if (rc < 0)
@@ -350,11 +377,32 @@ static int check_imported_disks(struct invocation *inv, const struct import_opti
 	return 0;
 }
 
+/* Finds what only the agent would refuse, after all disks were copied. */
+static int check_qemu_arguments(const Gantry__DomainSpec *spec, struct err *err)
+{
+	static const struct qemu_args_disk disks[] = {[0 ... LIMIT_DOMAIN_DISKS] = {.uri = "/disk"}};
+	static const struct qemu_args_nic nics[] = {[0 ... LIMIT_DOMAIN_NICS] = {.ifname = "tap"}};
+	const struct qemu_args_host host = {
+		.binary = "qemu", .accel = "kvm", .run_dir = "/run", .disks = disks, .nics = nics};
+	char **args = NULL;
+	int rc = qemu_args_build(spec, &host, &args, err);
+
+	strv_free(args);
+	return rc;
+}
+
 static int plan_vm_import(struct invocation *inv, const struct import_options *w, struct import_machine *m,
 			  enum form form)
 {
 	if (w->name)
 		pb_set_string(&m->spec->name, w->name);
+	m->policy = foreign_extras_policy(&m->extras);
+	foreign_host_adapt(m->file, m->spec, w->model ? w->model->model : NULL, &m->notes);
+	import_uefi_variables(m);
+	if (spec_is_direct_kernel_boot(m->spec))
+		xlcfg_warnings_add(&m->notes,
+				   str_printf("%s: it boots %s, a file of the old host: copy that%s to each host",
+					      m->file, m->spec->kernel, *m->spec->ramdisk ? " and its RAM disk" : ""));
 	choose_import_networks(w, m, form != FORM_DOMAIN);
 	if (!w->keep_macs)
 		clear_conflicting_imported_macs(w, m);
@@ -366,7 +414,8 @@ static int plan_vm_import(struct invocation *inv, const struct import_options *w
 		rc = cmd_apply_overrides_to_spec(inv, m->spec, w->settings, w->n_settings);
 	if (rc == 0)
 		rc = check_imported_disks(inv, w, m);
-	return rc == 0 ? domain_complete_and_check_spec(m->spec, NULL, &inv->err) : rc;
+	rc = rc ?: domain_complete_and_check_spec(m->spec, NULL, &inv->err);
+	return rc ?: check_qemu_arguments(m->spec, &inv->err);
 }
 
 /* An image does not describe its machine, so it gets a standard one with the user's settings. */
@@ -431,6 +480,7 @@ void import_machine_clear(struct import_machine *m)
 	free(m->disks);
 	if (m->spec)
 		gantry__domain_spec__free_unpacked(m->spec, NULL);
+	gantry__ha_policy__free_unpacked(m->policy, NULL);
 	ova_close(&m->package);
 	xlcfg_warnings_free(&m->notes);
 	free(m->file);
@@ -490,25 +540,18 @@ int import_machine_check_conflicts(struct invocation *inv, const struct import_o
 	return 0;
 }
 
-static int extract_disk_from_archive(struct import_machine *m, const char *file, int fd, struct err *err)
-{
-	const struct ova_part *part;
-
-	if (xva_is_archive(&m->package))
-		return xva_extract_disk(&m->package, file, fd, err);
-	int rc = ova_find_file(&m->package, file, &part, err);
-	return rc == 0 ? ova_extract_file(part, fd, err) : rc;
-}
-
 /* qemu-img cannot read parts of files, so a disk is first copied out of its archive. */
 int import_machine_open_disk(struct invocation *inv, struct import_machine *m, const struct import_disk *disk, int *ret)
 {
 	const struct ova_part *part;
 	int rc;
 
+	*ret = -1;
+	if (disk->empty)
+		return 0;
 	if (!m->package.path)
 		return open_disk_file(inv, disk->file, ret);
-	if (m->package.directory) {
+	if (m->package.directory && !disk->gzip) {
 		rc = ova_find_file(&m->package, disk->file, &part, &inv->err);
 		if (rc < 0)
 			return rc;
@@ -516,7 +559,9 @@ int import_machine_open_disk(struct invocation *inv, struct import_machine *m, c
 		return *ret < 0 ? err_set(&inv->err, errno, "%s: %s", disk->file, strerror(errno)) : 0;
 	}
 	rc = file_target_open_temporary(inv, ret);
-	return rc == 0 ? extract_disk_from_archive(m, disk->file, *ret, &inv->err) : rc;
+	if (rc == 0 && xva_is_archive(&m->package))
+		return xva_extract_disk(&m->package, disk->file, *ret, &inv->err);
+	return rc ?: package_disk_extract(&m->package, disk, *ret, &inv->err);
 }
 
 int import_machine_verify(struct import_machine *m, void (*before)(void *data, const char *name), void *data,

@@ -5,6 +5,7 @@
 
 #include "clusterctl/command.h"
 #include "clusterctl/import/ova_package.h"
+#include "lib/formats/foreign_extras.h"
 #include "proto/ctl.pb-c.h"
 #include "lib/spec/xlcfg_warnings.h"
 
@@ -13,6 +14,7 @@ struct import_disk {
 	char *volume, *vdev; /* the volume that it becomes */
 	const char *format;  /* as qemu-img names it; NULL: detect it */
 	uint64_t size_bytes; /* size that the guest sees */
+	bool gzip, empty;    /* as in struct foreign_image */
 };
 
 struct import_machine {
@@ -22,6 +24,8 @@ struct import_machine {
 	struct import_disk *disks;
 	size_t n_disks;
 	struct xlcfg_warnings notes; /* settings that are not imported */
+	struct foreign_extras extras;
+	Gantry__HaPolicy *policy; /* NULL: the default */
 };
 
 /* The options of an import; all may be NULL. */
@@ -62,8 +66,8 @@ int import_machine_check_conflicts(struct invocation *inv, const struct import_o
 /* Verifies the checksums of a package. Fails like ova_verify_checksums() or xva_verify_checksums(). */
 int import_machine_verify(struct import_machine *m, void (*before)(void *data, const char *name), void *data,
 			  struct err *err);
-/* Opens the disk as a file of its own. Fails with the errno of open(2), or like ova_extract_file(). Owner of *ret:
- * caller, also after an error. */
+/* Opens the disk as a file of its own; *ret is -1 for an empty disk. Fails with the errno of open(2), or like
+ * package_disk_extract(). Owner of *ret: caller, also after an error. */
 int import_machine_open_disk(struct invocation *inv, struct import_machine *m, const struct import_disk *disk,
 			     int *ret);
 void import_machine_clear(struct import_machine *m);

@@ -5,6 +5,7 @@
 #include "clusterctl/ctl_client.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
+#include "lib/spec/spec.h"
 
 struct import_options import_options_of_request(const Gantry__CmdImportStart *c)
 {
@@ -39,6 +40,7 @@ Gantry__CmdDomainCreate import_machine_command(const struct import_machine *m, b
 
 	body.spec = m->spec;
 	body.start = start;
+	body.policy = m->policy;
 	return body;
 }
 
@@ -57,6 +59,18 @@ static int try_imported_domain(struct ctl_client *c, const char *pool, const str
 	return rc;
 }
 
+/* These put a domain before others, which not every user may do. Returns whether the machine had one. */
+static bool drop_precedence(struct import_machine *m, const char *why)
+{
+	if (!m->policy && m->spec->cpu_weight <= SPEC_DEFAULT_WEIGHT)
+		return false;
+	xlcfg_warnings_add(&m->notes,
+			   str_printf("%s: its start order and CPU weight are not imported: %s", m->file, why));
+	gantry__ha_policy__free_unpacked(TAKE_PTR(m->policy), NULL);
+	m->spec->cpu_weight = SPEC_DEFAULT_WEIGHT;
+	return true;
+}
+
 int import_machine_check(struct invocation *inv, const struct import_options *w, struct import_machine *m)
 {
 	struct err why = {0};
@@ -65,6 +79,10 @@ int import_machine_check(struct invocation *inv, const struct import_options *w,
 	if (rc < 0 || !w->model)
 		return rc;
 	rc = try_imported_domain(inv->client, w->pool, m, w->start && !w->template, &inv->err);
+	if (rc < 0 && inv->err.status == STATUS(PERMISSION) && drop_precedence(m, inv->err.text)) {
+		inv->err = (struct err){0};
+		rc = try_imported_domain(inv->client, w->pool, m, w->start && !w->template, &inv->err);
+	}
 	if (rc == 0 && !w->start && !w->template &&
 	    try_imported_domain(inv->client, w->pool, m, true, &why) == -EREMOTEIO)
 		xlcfg_warnings_add(&m->notes, str_printf("%s: it cannot start now: %s", m->file, why.text));

@@ -321,16 +321,19 @@ static uint64_t decode_u64(const uint8_t *p, bool little)
 	return value;
 }
 
+uint64_t ova_image_header_size(const uint8_t *head)
+{
+	if (memcmp(head, "QFI\xfb", 4) == 0)
+		return decode_u64(head + 24, false);
+	return memcmp(head, "KDMV", 4) == 0 ? decode_u64(head + 12, true) * 512 : 0;
+}
+
 uint64_t ova_disk_virtual_size(const struct ova_part *part)
 {
 	uint8_t head[32];
 	ssize_t n = pread(part->fd, head, sizeof(head), (off_t)part->offset);
 
-	if (n == sizeof(head) && memcmp(head, "QFI\xfb", 4) == 0)
-		return decode_u64(head + 24, false);
-	if (n == sizeof(head) && memcmp(head, "KDMV", 4) == 0)
-		return decode_u64(head + 12, true) * 512;
-	return part->size;
+	return (n == sizeof(head) ? ova_image_header_size(head) : 0) ?: part->size;
 }
 
 int ova_file_sha256(const char *name, int fd, uint64_t size, char *ret, struct err *err)

@@ -52,6 +52,8 @@ int ova_file_digest(const char *path, const struct ova_part *part, const EVP_MD 
 /* Writes the part to fd at its current position. -EINVAL: the part is truncated; otherwise the errno of pread(2) or
  * write(2). */
 int ova_extract_file(const struct ova_part *part, int fd, struct err *err);
+/* Returns the size of the disk if these 32 bytes begin a vmdk or qcow2 image, else 0. */
+uint64_t ova_image_header_size(const uint8_t *head);
 /* Returns the size that a guest sees: from the header of a vmdk or qcow2, otherwise the size of the file. */
 uint64_t ova_disk_virtual_size(const struct ova_part *part);
 /* Calculates the SHA-256 of a file as hexadecimal digits. ret: 65 bytes. Fails like ova_file_digest(). */

@@ -429,7 +429,8 @@ change, the domain stays as it was.
 	asynchronous replica, these are lost, too, which needs *--yes*.
 
 *import* _FILE_|_DIRECTORY_ [*--pool* _POOL_] [*--name* _NAME_] [*--network* _THEIRS=OURS_,...] [*--disk* _DISK=FILE_,...] [*--set* _KEY=VALUE_...] [*--start*] [*-N*|*--dry-run*]
-	Import a virtual machine of another platform: an OVA or OVF of VirtualBox or VMware, an XVA of XenServer or
+	Import a virtual machine of another platform: a _.vmx_ file,
+	an OVA or OVF of VirtualBox or VMware, an XVA of XenServer or
 	XCP-ng, a _.conf_ file of Proxmox, libvirt's XML as printed by *virsh dumpxml*, or an xl.cfg file. A directory
 	imports all machines in it that do not exist yet. Local disks become volumes of _POOL_; without *--pool*
 	they stay files. Unsupported settings are listed. *--network* maps the machine's networks to those of the

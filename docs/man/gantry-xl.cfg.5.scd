@@ -125,6 +125,21 @@ apply, unless the file has *type*, which only *xl* knows.
 *disk*=["...,_LIMIT_=_VALUE_", ...]
 	Limits of a disk, as *clusterctl block-limit* takes them: _vms/web1,raw,xvda,rw,iops=500,bps=50M_.
 
+*disk*=["...,serial=_TEXT_,wwn=_HEX_,logical-block-size=_N_,physical-block-size=_N_,ssd,sata", ...]
+	What the guest sees of a disk. The serial number has up to 36 characters, of which only SCSI shows more than
+	20; default: the disk's name. *wwn* (16 digits) and *ssd* are not for virtio, *logical-block-size* is not for
+	hd disks. *sata* puts an hd disk of an i440fx machine on SATA instead of IDE.
+
+*gantry_scsi_controller*="virtio-scsi|lsi53c895a|megasas|mptsas1068|pvscsi"
+	The controller of the sd disks. UEFI boots only from the first, which is the default and the fastest.
+
+*vif*=["...,link=down", ...]
+	The NIC's cable is unplugged. A change applies from the next start on.
+
+*smbios*=["_KEY_=_VALUE_", ...]
+	Texts of the SMBIOS tables. The keys are xl's, except those of the battery, and also bios_date, system_sku,
+	system_family, enclosure_version and enclosure_sku.
+
 *gantry_device_host*="HOST"
 	The host that addresses in *pci* and *usbdev* refer to; the domain runs only there. Default: the host on which
 	it is created. These keys also take the names of *clusterctl device list*, which any host may provide.

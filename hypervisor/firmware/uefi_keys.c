@@ -8,7 +8,7 @@
 #include "lib/base/cleanup.h"
 
 #define VOLUME_HEADER_BYTES 72
-#define LIST_BEGIN (VOLUME_HEADER_BYTES + 28)
+#define LIST_BEGIN FIRMWARE_VARS_LIST_AT
 #define LIST_END 0x40000 /* the rest of the chip serves the firmware's fault-tolerant writes */
 #define START_ID 0x55aa
 /* A flash chip can only clear bits: each step in a variable's life clears one more. */
@@ -202,4 +202,13 @@ int uefi_keys_import_vars(uint8_t *vars, const uint8_t *chip, size_t len, struct
 	memcpy(vars + LIST_BEGIN, chip + LIST_BEGIN, end - LIST_BEGIN);
 	memset(vars + end, 0xff, LIST_END - end);
 	return 0;
+}
+
+void uefi_keys_list_valid_vars(const uint8_t *vars, struct buf *out)
+{
+	const struct variable *v;
+
+	for (size_t at = LIST_BEGIN; (v = uefi_variable_at_offset(vars, at)); at += uefi_variable_size(v))
+		if (v->state == STATE_ADDED || v->state == STATE_REPLACED)
+			buf_append(out, v, uefi_variable_size(v));
 }

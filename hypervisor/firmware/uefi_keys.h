@@ -7,6 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/err.h"
 
 /* Debian's variables with a platform key, Microsoft's keys of 2011, and a list of revocations (package ovmf). */
@@ -27,5 +28,7 @@ int uefi_keys_enroll(uint8_t *vars, const uint8_t *template, struct err *err);
 /* Replaces the variables in vars by those in the flash chip of another OVMF, which may also be of the older 2M build.
  * chip is outside input. -ENOTSUP: it has another format; vars is unchanged. */
 int uefi_keys_import_vars(uint8_t *vars, const uint8_t *chip, size_t len, struct err *err);
+/* Appends the list of variables without the deleted ones. It belongs at FIRMWARE_VARS_LIST_AT of an empty store. */
+void uefi_keys_list_valid_vars(const uint8_t *vars, struct buf *out);
 /* Returns the value of PK, KEK, db or dbx, borrowed from vars; NULL: it is not set. */
 const uint8_t *uefi_keys_get_secure_boot_var(const uint8_t *vars, const char *name, size_t *ret_len);

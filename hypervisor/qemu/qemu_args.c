@@ -25,7 +25,7 @@
 #include "lib/spec/cpu_topology.h"
 #include "lib/spec/disk_hardware.h"
 #include "lib/spec/hyperv.h"
-#include "lib/spec/smbios.h"
+#include "lib/cluster/guest/smbios.h"
 #include "lib/spec/spec.h"
 #include "lib/spec/vdev.h"
 #include "proto/model.pb-c.h"
@@ -528,6 +528,9 @@ static int assign_disk_bus(struct qemu_args *a, const Gantry__Disk *disk, const 
 	case DISK_BUS_SCSI:
 		json_object_set_new(device, "driver", json_string(disk->cdrom ? "scsi-cd" : "scsi-hd"));
 		json_object_set_new(device, "bus", json_string("scsi.0"));
+		/* By default it is the serial number, which QEMU then cuts or refuses after 20 characters. */
+		if (*disk->serial)
+			json_object_set_new(device, "device_id", json_string(disk->serial));
 		json_object_set_new(device, "scsi-id", json_integer(vdev->disk));
 		/* A partition's name has its own unit beside the whole disk's, so that sda and sda1 do not collide. */
 		json_object_set_new(device, "lun", json_integer(vdev->partition));

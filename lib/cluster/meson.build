@@ -4,7 +4,8 @@ lib_cluster = static_library('cluster', ['backup_plan.c', 'ceph_location.c', 'gu
   'cluster_link.c',
   'condition.c', 'domain_etag.c', 'feature_level.c', 'firewall.c', 'firewall_owners.c',
   'iscsi_lun.c', 'network_kind.c', 'next_spec.c', 'notify_target.c', 'object_strings.c', 'pool_kind.c', 'objective.c',
-  'guest/run_record.c', 'project/quota.c',
+  'guest/run_record.c',
+  'guest/smbios.c', 'project/quota.c',
   'reason.c', 'repository_kind.c', 'settings.c',
   'staleness.c', 'sync_replica.c', 'units.c', 'usage.c'],
   include_directories : root_inc, dependencies : dep_messages)

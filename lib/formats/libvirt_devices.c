@@ -1,8 +1,9 @@
-/* <devices> of libvirt's XML: disks, NICs, the display. Devices that every domain has are skipped, all others
- * give a warning. */
+/* <devices> of libvirt's XML: disks, NICs, the display. */
+#include "lib/formats/foreign_hardware.h"
+#include "lib/formats/foreign_text.h"
 #include "lib/formats/libvirt_devices.h"
 
-#include <stdio.h>
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,19 +11,35 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
+#include "lib/spec/boot_disk.h"
+#include "lib/spec/disk_hardware.h"
 #include "lib/spec/vdev.h"
 
-#define RATE_INTERVAL_US 50000u /* xl's interval; libvirt has none */
+#define SCSI_CONTROLLERS 16
 
-/* Notes <boot order='N'/> of a device for the boot order. */
-static void record_libvirt_boot_order(struct xmlfile_reader *r, const xmlNode *device, char kind)
+const char *const libvirt__scsi_models[] = {"virtio-scsi", "lsilogic", "lsisas1078", "lsisas1068", "vmpvscsi"};
+
+struct devices {
+	struct foreign_reader *r;
+	const char *scsi[SCSI_CONTROLLERS]; /* the models, by their index */
+	char boot[64];			    /* [i]: the kind of device (c, d, n) that is tried at place i */
+	size_t boot_disk;		    /* the boot disk so far, its place in the order and its bus (NULL: none) */
+	uint64_t boot_order;
+	const char *boot_bus;
+	bool nic_has_slot;
+};
+
+/* Records <boot order='N'/> of a device, and returns N; UINT64_MAX if there is none. */
+static uint64_t record_libvirt_boot_order(struct devices *all, const xmlNode *device, char kind)
 {
-	uint64_t order;
+	uint64_t order = UINT64_MAX;
 
-	if (xmlfile__parse_number(xmlfile__attribute(xmlfile__child(device, "boot"), "order"), &order) &&
-	    order < sizeof(r->boot))
-		r->boot[order] = kind;
+	if (xmlfile__attribute_number(xmlfile__child(device, "boot"), "order", 0, sizeof(all->boot) - 1, &order))
+		all->boot[order] = kind;
+	return order;
 }
+
+/* ---- disks ---- */
 
 /* Translates the name of a disk: vda on virtio becomes xvda; on sata and ide hda; on scsi and usb sda. */
 static char *translate_libvirt_disk_name(const xmlNode *target)
@@ -42,7 +59,7 @@ static char *translate_libvirt_disk_name(const xmlNode *target)
 }
 
 /* Reads the disk's source. Returns 1 if the drive is empty. */
-static int parse_libvirt_disk_source(struct xmlfile_reader *r, const xmlNode *source, const char *type, Gantry__Disk *d)
+static int parse_libvirt_disk_source(struct foreign_reader *r, const xmlNode *source, const char *type, Gantry__Disk *d)
 {
 	const char *file = xmlfile__attribute(source, "file"), *dev = xmlfile__attribute(source, "dev");
 	const char *protocol = xmlfile__attribute(source, "protocol");
@@ -62,7 +79,7 @@ static int parse_libvirt_disk_source(struct xmlfile_reader *r, const xmlNode *so
 	return d->path[0] == '\0';
 }
 
-static int parse_libvirt_disk_format(struct xmlfile_reader *r, const xmlNode *driver, Gantry__Disk *d)
+static int parse_libvirt_disk_format(struct foreign_reader *r, const xmlNode *driver, Gantry__Disk *d)
 {
 	static const char *const formats[] = {"raw", "qcow2", "qcow", "vpc", "qed"}; /* in the order of DiskFormat */
 	const char *type = xmlfile__attribute(driver, "type");
@@ -73,75 +90,142 @@ static int parse_libvirt_disk_format(struct xmlfile_reader *r, const xmlNode *dr
 	if (type[0] != '\0' && d->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && strcmp(type, "raw") != 0 &&
 	    strcmp(type, "aio") != 0)
 		return xmlfile__fail(r, driver, "<disk>: unknown format '%.20s'; convert the image to qcow2", type);
-	d->discard = strcmp(xmlfile__attribute(driver, "discard"), "unmap") == 0;
+	d->discard = xmlfile__attribute_is(driver, "discard", "unmap");
 	return 0;
 }
 
 /* libvirt boots from the disk with the lowest <boot order>, else from the first one of the bus that it lists first. */
-static void record_libvirt_boot_disk(struct xmlfile_reader *r, const xmlNode *node)
+static void record_libvirt_boot_disk(struct devices *all, const char *bus, uint64_t order)
 {
-	const char *bus = xmlfile__attribute(xmlfile__child(node, "target"), "bus");
-	size_t i = r->spec->n_disks - 1;
+	const Gantry__DomainSpec *spec = all->r->spec;
+	size_t i = spec->n_disks - 1;
 	struct vdev mine, first;
-	uint64_t order;
 
-	if (!xmlfile__parse_number(xmlfile__attribute(xmlfile__child(node, "boot"), "order"), &order))
-		order = UINT64_MAX;
-	if (r->boot_bus && order == r->boot_order &&
-	    (strcmp(bus, r->boot_bus) != 0 || vdev_parse(r->spec->disks[i]->vdev, &mine) < 0 ||
-	     vdev_parse(r->spec->disks[r->boot_disk]->vdev, &first) < 0 || vdev_compare_disk_order(&mine, &first) >= 0))
+	if (all->boot_bus && order == all->boot_order &&
+	    (strcmp(bus, all->boot_bus) != 0 || vdev_parse(spec->disks[i]->vdev, &mine) < 0 ||
+	     vdev_parse(spec->disks[all->boot_disk]->vdev, &first) < 0 || vdev_compare_disk_order(&mine, &first) >= 0))
 		return;
-	if (r->boot_bus && order > r->boot_order)
+	if (all->boot_bus && order > all->boot_order)
 		return;
-	r->boot_disk = i;
-	r->boot_order = order;
-	r->boot_bus = bus;
+	all->boot_disk = i;
+	all->boot_order = order;
+	all->boot_bus = bus;
 }
 
-static int parse_libvirt_disk(struct xmlfile_reader *r, const xmlNode *node)
+static void parse_libvirt_scsi_controller(struct devices *all, const xmlNode *node)
 {
-	const xmlNode *target = xmlfile__child(node, "target");
-	const char *device = xmlfile__attribute(node, "device"), *type = xmlfile__attribute(node, "type");
+	uint64_t index = 0;
 
-	if (strcmp(device, "floppy") == 0) {
-		xmlfile__warn(r, node, "<disk device='floppy'> is ignored");
-		return 0;
+	if (!xmlfile__attribute_is(node, "type", "scsi"))
+		return;
+	const char *model = xmlfile__attribute(node, "model");
+	xmlfile__attribute_number(node, "index", 0, SCSI_CONTROLLERS - 1, &index);
+	all->scsi[index] = strstr(model, "virtio")		   ? "virtio-scsi"
+			   : !*model || strcmp(model, "auto") == 0 ? "lsi53c895a"
+								   : model;
+	for (size_t i = 0; disk_scsi_controllers[i]; i++)
+		if (strcmp(model, libvirt__scsi_models[i]) == 0)
+			all->scsi[index] = disk_scsi_controllers[i];
+}
+
+static const char *libvirt_controller_of(const struct devices *all, const xmlNode *disk, const struct vdev *vdev)
+{
+	const char *bus = xmlfile__attribute(xmlfile__child(disk, "target"), "bus");
+	uint64_t index = 0;
+
+	xmlfile__attribute_number(xmlfile__child(disk, "address"), "controller", 0, SCSI_CONTROLLERS - 1, &index);
+	if (*bus ? strcmp(bus, "scsi") == 0 : vdev->family == VDEV_SD)
+		return all->scsi[index] ?: "virtio-scsi";
+	if (!*bus)
+		return vdev->family == VDEV_HD ? "ide" : "virtio";
+	return strcmp(bus, "xen") == 0 ? "virtio" : bus;
+}
+
+/* A paravirtual guest, and a disk that stands for a partition, keep their names. */
+static Gantry__Disk *add_libvirt_disk(struct devices *all, const xmlNode *node, bool cdrom)
+{
+	_cleanup_free_ char *name = translate_libvirt_disk_name(xmlfile__child(node, "target"));
+	struct vdev vdev;
+
+	if (all->r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM && vdev_parse(name, &vdev) == 0 &&
+	    vdev.partition == 0)
+		return foreign__add_disk(all->r, xmlGetLineNo(node), libvirt_controller_of(all, node, &vdev), vdev.disk,
+					 cdrom);
+	Gantry__Disk *disk = foreign__add_disk(all->r, xmlGetLineNo(node), "virtio", 0, cdrom);
+	if (disk)
+		pb_set_string(&disk->vdev, name);
+	return disk;
+}
+
+static void parse_libvirt_iotune(const xmlNode *iotune, Gantry__Disk *d)
+{
+	static const char *const limits[][2] = {{"total_bytes", "bps"},	      {"read_bytes", "read-bps"},
+						{"write_bytes", "write-bps"}, {"total_iops", "iops"},
+						{"read_iops", "read-iops"},   {"write_iops", "write-iops"}};
+	uint64_t value;
+
+	for (size_t i = 0; i < 2 * ARRAY_SIZE(limits); i++) {
+		_cleanup_free_ char *theirs = str_printf("%s_sec%s", limits[i / 2][0], i % 2 ? "_max" : ""),
+				    *ours = str_printf("%s%s", limits[i / 2][1], i % 2 ? "-burst" : "");
+
+		if (xmlfile__text_number(xmlfile__child(iotune, theirs), 0, LIMIT_DISK_RATE, &value))
+			foreign__set_disk_limit(d, ours, value);
 	}
-	Gantry__Disk *d = PB_NEW(Gantry__Disk, gantry__disk__init);
-	_cleanup_free_ char *vdev = translate_libvirt_disk_name(target);
-	pb_set_string(&d->vdev, vdev);
-	d->cdrom = strcmp(device, "cdrom") == 0;
-	d->readonly = d->cdrom || xmlfile__child(node, "readonly");
-	int rc = parse_libvirt_disk_source(r, xmlfile__child(node, "source"), type, d);
+}
+
+static void parse_libvirt_disk_identity(struct foreign_reader *r, const xmlNode *node, Gantry__Disk *d)
+{
+	const xmlNode *sizes = xmlfile__child(node, "blockio"), *at = xmlfile__child(node, "address");
+	_cleanup_free_ char *serial = xmlfile__text(xmlfile__child(node, "serial")),
+			    *wwn = xmlfile__text(xmlfile__child(node, "wwn"));
+	/* Without a serial number, /dev/disk/by-id has this name for a SCSI disk. */
+	_cleanup_free_ char *drive =
+		str_printf("drive-scsi%s-%s-%s-%s", xmlfile__attribute(at, "controller"), xmlfile__attribute(at, "bus"),
+			   xmlfile__attribute(at, "target"), xmlfile__attribute(at, "unit"));
+	uint64_t bytes;
+
+	foreign__set_disk_identity(r, xmlGetLineNo(node), d,
+				   !*serial && at && !d->cdrom && d->vdev[0] == 's' ? drive : serial, wwn);
+	if (xmlfile__attribute_number(sizes, "logical_block_size", 0, LIMIT_DISK_BLOCK_BYTES, &bytes))
+		d->logical_block_size = (uint32_t)bytes;
+	if (xmlfile__attribute_number(sizes, "physical_block_size", 0, LIMIT_DISK_BLOCK_BYTES, &bytes))
+		d->physical_block_size = (uint32_t)bytes;
+	d->ssd = xmlfile__attribute_is(xmlfile__child(node, "target"), "rotation_rate", "1");
+}
+
+static int parse_libvirt_disk(struct devices *all, const xmlNode *node)
+{
+	struct foreign_reader *r = all->r;
+	bool cdrom = xmlfile__attribute_is(node, "device", "cdrom"),
+	     floppy = xmlfile__attribute_is(node, "device", "floppy");
+	Gantry__Disk *d = floppy ? NULL : add_libvirt_disk(all, node, cdrom);
+
+	if (floppy)
+		xmlfile__warn(r, node, "<disk device='floppy'> is ignored");
+	if (!d) {
+		xmlfile__skip(node);
+		return cdrom || floppy ? 0 : -EINVAL;
+	}
+	d->readonly = xmlfile__child(node, "readonly") || cdrom;
+	d->format = GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
+	int rc = parse_libvirt_disk_source(r, xmlfile__child(node, "source"), xmlfile__attribute(node, "type"), d);
 	d->empty = rc == 1;
 	rc = rc < 0 ? rc : parse_libvirt_disk_format(r, xmlfile__child(node, "driver"), d);
 	if (d->empty)
 		d->format = GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY;
-	PB_APPEND(r->spec, disks, d);
-	record_libvirt_boot_order(r, node, d->cdrom ? 'd' : 'c');
-	if (rc == 0 && !d->cdrom)
-		record_libvirt_boot_disk(r, node);
+	uint64_t order = record_libvirt_boot_order(all, node, cdrom ? 'd' : 'c');
+	if (!cdrom)
+		record_libvirt_boot_disk(all, xmlfile__attribute(xmlfile__child(node, "target"), "bus"), order);
 	if (xmlfile__child(node, "shareable"))
-		xmlfile__warn(r, node, "<disk> %s: <shareable> is ignored: a disk can only have one writer", vdev);
-	if (xmlfile__child(node, "encryption") || xmlfile__child(node, "iotune"))
-		xmlfile__warn(r, node, "<disk> %s: encryption and iotune are ignored", vdev);
+		xmlfile__warn(r, node, "<disk> %s: <shareable> is ignored: a disk can only have one writer", d->vdev);
+	parse_libvirt_disk_identity(r, node, d);
+	parse_libvirt_iotune(xmlfile__child(node, "iotune"), d);
 	return rc;
 }
 
-static void parse_libvirt_nic_bandwidth(const xmlNode *bandwidth, Gantry__Nic *n)
-{
-	uint64_t kilobytes_s;
+/* ---- NICs ---- */
 
-	/* xl limits what the guest sends. */
-	if (!xmlfile__parse_number(xmlfile__attribute(xmlfile__child(bandwidth, "outbound"), "average"),
-				   &kilobytes_s) ||
-	    kilobytes_s == 0 || kilobytes_s > UINT32_MAX)
-		return;
-	n->rate_interval_us = RATE_INTERVAL_US;
-	n->rate_bytes_per_interval = kilobytes_s * 1000 * RATE_INTERVAL_US / 1000000;
-}
-
-static void parse_libvirt_vlan(struct xmlfile_reader *r, const xmlNode *vlan, Gantry__Nic *n)
+static void parse_libvirt_vlan(struct foreign_reader *r, const xmlNode *vlan, Gantry__Nic *n)
 {
 	bool trunk = strcmp(xmlfile__attribute(vlan, "trunk"), "yes") == 0;
 	struct buf out = {0};
@@ -159,125 +243,157 @@ static void parse_libvirt_vlan(struct xmlfile_reader *r, const xmlNode *vlan, Ga
 	buf_free(&out);
 }
 
-static int parse_libvirt_interface(struct xmlfile_reader *r, const xmlNode *node)
+static void parse_libvirt_nic_addresses(const xmlNode *node, Gantry__Nic *n)
 {
+	struct buf list = {0};
+
+	XMLFILE_EACH (ip, node, "ip")
+		buf_printf(&list, "%s%s", list.len ? " " : "", xmlfile__attribute(ip, "address"));
+	pb_set_string(&n->ip, buf_str(&list));
+	buf_free(&list);
+}
+
+static void parse_libvirt_interface(struct devices *all, const xmlNode *node)
+{
+	struct foreign_reader *r = all->r;
 	const xmlNode *source = xmlfile__child(node, "source");
 	const char *type = xmlfile__attribute(node, "type"),
 		   *target = xmlfile__attribute(xmlfile__child(node, "target"), "dev");
-	uint64_t mtu;
-
-	Gantry__Nic *n = PB_NEW(Gantry__Nic, gantry__nic__init);
-	_cleanup_free_ char *mac = str_dup(xmlfile__attribute(xmlfile__child(node, "mac"), "address"));
-	for (char *p = mac; *p != '\0'; p++)
-		if (*p >= 'A' && *p <= 'F')
-			*p = (char)(*p - 'A' + 'a');
-	pb_set_string(&n->mac, mac);
 	/* The bridge of a libvirt network exists only there. */
-	if (strcmp(type, "network") != 0)
-		pb_set_string(&n->bridge, xmlfile__attribute(source, "bridge"));
-	pb_set_string(&n->model, xmlfile__attribute(xmlfile__child(node, "model"), "type"));
-	pb_set_string(&n->ip, xmlfile__attribute(xmlfile__child(node, "ip"), "address"));
+	Gantry__Nic *n =
+		foreign__add_nic(r, xmlGetLineNo(node), xmlfile__attribute(xmlfile__child(node, "model"), "type"),
+				 xmlfile__attribute(xmlfile__child(node, "mac"), "address"),
+				 strcmp(type, "network") == 0 ? "" : xmlfile__attribute(source, "bridge"));
+	uint64_t number;
+
 	/* Names that libvirt generates are dropped. */
 	if (strncmp(target, "vnet", 4) != 0 && strncmp(target, "macvtap", 7) != 0)
 		pb_set_string(&n->ifname, target);
-	if (xmlfile__parse_number(xmlfile__attribute(xmlfile__child(node, "mtu"), "size"), &mtu) && mtu >= 68 &&
-	    mtu <= 65535)
-		n->mtu = (uint32_t)mtu;
-	parse_libvirt_nic_bandwidth(xmlfile__child(node, "bandwidth"), n);
+	if (xmlfile__attribute_number(xmlfile__child(node, "mtu"), "size", 68, UINT16_MAX, &number))
+		n->mtu = (uint32_t)number;
+	/* xl limits what the guest sends. */
+	if (xmlfile__attribute_number(xmlfile__child(xmlfile__child(node, "bandwidth"), "outbound"), "average", 0,
+				      UINT32_MAX, &number))
+		foreign__set_nic_rate(n, number * 1000);
+	n->link_down = xmlfile__attribute_is(xmlfile__child(node, "link"), "state", "down");
+	parse_libvirt_nic_addresses(node, n);
 	parse_libvirt_vlan(r, xmlfile__child(node, "vlan"), n);
-	if (n->bridge[0] == '\0' && source)
+	if (n->bridge[0] == '\0' && (source || strcmp(type, "ethernet") != 0)) {
 		xmlfile__warn(r, node,
 			      "<interface type='%.20s'>: '%.40s' is ignored: the NIC uses the host's default bridge",
 			      type,
-			      source->properties && source->properties->children
-				      ? (const char *)source->properties->children->content
-				      : "");
+			      source && source->properties
+				      ? xmlfile__attribute(source, (const char *)source->properties->name)
+				      : type);
+		xmlfile__skip(source);
+	}
 	if (n->vlan[0] != '\0' && vlan_parse_untagged(n->vlan) == 0)
 		xmlfile__warn(r, node, "<interface>: <vlan> is not applied: a NIC is in one VLAN, without tags");
-	if (xmlfile__child(node, "filterref"))
-		xmlfile__warn(r, node, "<interface>: <filterref> is ignored");
-	PB_APPEND(r->spec, nics, n);
-	record_libvirt_boot_order(r, node, 'n');
-	return 0;
+	all->nic_has_slot |= xmlfile__child(node, "address") != NULL;
+	record_libvirt_boot_order(all, node, 'n');
 }
 
-static int parse_libvirt_graphics(struct xmlfile_reader *r, const xmlNode *node)
-{
-	const char *type = xmlfile__attribute(node, "type"), *listen = xmlfile__attribute(node, "listen");
-	uint64_t port;
+/* ---- the display, and the rest ---- */
 
-	if (strcmp(type, "vnc") != 0 && strcmp(type, "spice") != 0) {
-		xmlfile__warn(r, node, "<graphics type='%.20s'> is ignored", type);
-		return 0;
+static void parse_libvirt_graphics(struct foreign_reader *r, const xmlNode *node)
+{
+	const char *type = xmlfile__attribute(node, "type"), *listen = xmlfile__attribute(node, "listen"),
+		   *address = xmlfile__attribute(xmlfile__child(node, "listen"), "address");
+	bool vnc = strcmp(type, "vnc") == 0;
+	uint64_t port = 5900;
+
+	if (!vnc || r->spec->n_displays > 0) {
+		xmlfile__warn(r, node, "<graphics type='%.20s'>: the domain gets %s", type,
+			      vnc ? "only one display" : "VNC");
+		xmlfile__skip(node);
 	}
 	if (r->spec->n_displays > 0)
-		return 0;
-	if (type[0] == 's')
-		xmlfile__warn(r, node, "<graphics type='spice'>: the domain gets VNC");
-	Gantry__Display *d = PB_NEW(Gantry__Display, gantry__display__init);
-	d->vnc = true;
-	bool fixed = type[0] == 'v' && xmlfile__parse_number(xmlfile__attribute(node, "port"), &port) && port >= 5900 &&
-		     port <= 65535;
-	d->vnc_unused = !fixed || strcmp(xmlfile__attribute(node, "autoport"), "yes") == 0;
-	d->vnc_display = fixed && !d->vnc_unused ? (uint32_t)port - 5900 : 0;
-	pb_set_string(&d->vnc_listen,
-		      listen[0] != '\0' ? listen : xmlfile__attribute(xmlfile__child(node, "listen"), "address"));
+		return;
+	Gantry__Display *d = foreign__add_display(r);
+	d->vnc_unused = !vnc || xmlfile__attribute_is(node, "autoport", "yes") ||
+			!xmlfile__attribute_number(node, "port", 5900, UINT16_MAX, &port);
+	d->vnc_display = (uint32_t)port - 5900;
+	listen = *listen ? listen : address;
+	if (form_listen.is(listen))
+		pb_set_string(&d->vnc_listen, listen);
+	else
+		xmlfile__warn(r, node, "<graphics>: the display does not listen on '%.60s': use 'clusterctl vnc'",
+			      listen);
 	pb_set_string(&d->vnc_password, xmlfile__attribute(node, "passwd"));
 	pb_set_string(&d->keymap, xmlfile__attribute(node, "keymap"));
-	PB_APPEND(r->spec, displays, d);
-	return 0;
 }
 
-static int parse_libvirt_video(struct xmlfile_reader *r, const xmlNode *node)
+static void parse_libvirt_video(struct foreign_reader *r, const xmlNode *model)
 {
 	static const char *const models[][2] = {{"vga", "std"},	      {"cirrus", "cirrus"}, {"qxl", "qxl"},
 						{"virtio", "virtio"}, {"none", "none"},	    {"bochs", "std"},
 						{"xen", ""}};
-	const xmlNode *model = xmlfile__child(node, "model");
 	const char *type = xmlfile__attribute(model, "type");
 	uint64_t vram;
 
-	if (r->spec->vga[0] != '\0')
-		return 0;
 	for (size_t i = 0; i < ARRAY_SIZE(models); i++) {
 		if (strcmp(models[i][0], type) != 0)
 			continue;
 		pb_set_string(&r->spec->vga, models[i][1]);
-		if (strcmp(type, "vga") == 0 && xmlfile__parse_number(xmlfile__attribute(model, "vram"), &vram) &&
-		    vram >= 1024 && vram <= 4096 * 1024)
+		if (strcmp(type, "vga") == 0 && xmlfile__attribute_number(model, "vram", 1024, 4096 * 1024, &vram))
 			r->spec->video_memory_mib = (uint32_t)(vram / 1024);
-		return 0;
+		return;
 	}
-	xmlfile__warn(r, node, "<video>: '%.20s' is not supported: the guest gets a standard VGA", type);
-	return 0;
+	if (model)
+		xmlfile__warn(r, model, "<video>: '%.20s' is not supported: the guest gets a standard VGA", type);
 }
 
-int libvirt__read_devices(struct xmlfile_reader *r, const xmlNode *devices)
+static void parse_libvirt_standard_devices(struct foreign_reader *r, const xmlNode *devices)
 {
-	static const struct {
-		const char *element;
-		int (*read)(struct xmlfile_reader *r, const xmlNode *node);
-	} readers[] = {{"disk", parse_libvirt_disk},
-		       {"interface", parse_libvirt_interface},
-		       {"graphics", parse_libvirt_graphics},
-		       {"video", parse_libvirt_video}};
-	/* Every domain has these or an equivalent; the TPM is read with the firmware. */
-	static const char *const there[] = {"emulator", "controller", "serial",	 "console", "input", "memballoon",
-					    "panic",	"watchdog",   "channel", "audio",   "tpm"};
+	const xmlNode *watchdog = xmlfile__child(devices, "watchdog");
+
+	if (xmlfile__attribute_is(watchdog, "action", "reset"))
+		r->spec->on_watchdog = GANTRY__LIFECYCLE_ACTION__LIFECYCLE_RESTART;
+	else if (xmlfile__attribute_is(watchdog, "action", "poweroff"))
+		r->spec->on_watchdog = GANTRY__LIFECYCLE_ACTION__LIFECYCLE_DESTROY;
+	r->was.tpm = xmlfile__child(devices, "tpm");
+	/* Every domain has this channel. */
+	XMLFILE_EACH (channel, devices, "channel")
+		if (xmlfile__attribute_is(xmlfile__child(channel, "target"), "name", "org.qemu.guest_agent.0"))
+			xmlfile__skip(channel);
+}
+
+static void note_unread_of_libvirt_devices(struct foreign_reader *r, const xmlNode *devices)
+{
+	for (xmlNode *c = xmlFirstElementChild((xmlNode *)devices); c; c = xmlNextElementSibling(c)) {
+		_cleanup_free_ char *path = str_printf("devices/%s", c->name), *subject = str_printf("<%s>", c->name);
+
+		if (foreign_text_list_has("disk interface graphics video", (const char *)c->name))
+			xmlfile__note_unread(r, c, path, subject);
+	}
+}
+
+int libvirt__read_devices(struct foreign_reader *r, const xmlNode *devices)
+{
+	struct devices all = {.r = r};
 	int rc = 0;
 
-	for (const xmlNode *c = devices ? devices->children : NULL; c && rc == 0; c = c->next) {
-		bool known = c->type != XML_ELEMENT_NODE;
-		for (size_t i = 0; !known && i < ARRAY_SIZE(readers); i++) {
-			if (!xmlfile__is_element(c, readers[i].element))
-				continue;
-			rc = readers[i].read(r, c);
-			known = true;
-		}
-		for (size_t i = 0; !known && i < ARRAY_SIZE(there); i++)
-			known = xmlfile__is_element(c, there[i]);
-		if (!known)
-			xmlfile__warn(r, c, "<%s> is ignored", c->name);
-	}
-	return rc;
+	XMLFILE_EACH (controller, devices, "controller")
+		parse_libvirt_scsi_controller(&all, controller);
+	XMLFILE_EACH (disk, devices, "disk")
+		rc = rc ?: parse_libvirt_disk(&all, disk);
+	if (rc < 0)
+		return rc;
+	XMLFILE_EACH (nic, devices, "interface")
+		parse_libvirt_interface(&all, nic);
+	XMLFILE_EACH (graphics, devices, "graphics")
+		parse_libvirt_graphics(r, graphics);
+	parse_libvirt_video(r, xmlfile__child(xmlfile__child(devices, "video"), "model"));
+	parse_libvirt_standard_devices(r, devices);
+	note_unread_of_libvirt_devices(r, devices);
+	if (all.nic_has_slot)
+		foreign__note_nic_names(r);
+	if (all.boot_bus && boot_disk_of_spec(r->spec) != r->spec->disks[all.boot_disk])
+		boot_disk_move_to_first(r->spec, all.boot_disk);
+	/* The boot order of single devices takes precedence over <os>. */
+	if (!mem_is_zero(all.boot, sizeof(all.boot)))
+		pb_set_string(&r->spec->boot_order, NULL);
+	for (size_t i = 0; i < sizeof(all.boot); i++)
+		foreign__add_boot_device(r, all.boot[i]);
+	return 0;
 }

@@ -124,7 +124,7 @@ static void apply_metadata_device_diffs(json_t *spec, json_t *rest)
 	}
 }
 
-int libvirt__apply_metadata_to_spec(struct xmlfile_reader *r, const xmlNode *domain)
+int libvirt__apply_metadata_to_spec(struct foreign_reader *r, const xmlNode *domain)
 {
 	const xmlNode *metadata = xmlfile__child(domain, "metadata"), *ours = xmlfile__child(metadata, LIBVIRT_ELEMENT);
 	ProtobufCMessage *message = NULL;

@@ -12,4 +12,4 @@
 char *libvirt__spec_diff_json(const Gantry__DomainSpec *want, const Gantry__DomainSpec *have);
 /* Applies the differences that the domain's <metadata> has to the specification. -EINVAL: they are invalid; -ERANGE: a
  * number in them is out of range. */
-int libvirt__apply_metadata_to_spec(struct xmlfile_reader *r, const xmlNode *domain);
+int libvirt__apply_metadata_to_spec(struct foreign_reader *r, const xmlNode *domain);

@@ -9,12 +9,13 @@
 #include "lib/cluster/network_kind.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/formats/libvirt_devices.h"
 #include "lib/spec/cpu_topology.h"
 #include "lib/cluster/guest/guest_cpu.h"
 #include "lib/formats/libvirt_metadata.h"
 #include "lib/formats/libvirt_xml.h"
+#include "lib/spec/disk_hardware.h"
 #include "lib/spec/spec.h"
-#include "lib/spec/vdev.h"
 
 #define PERIOD_US 100000u
 
@@ -223,16 +224,37 @@ static void add_libvirt_features_cpu_clock_actions(xmlNode *domain, const Gantry
 	add_xml_text_element(domain, "on_crash", actions[s->on_crash % ARRAY_SIZE(actions)]);
 }
 
-static const char *libvirt_disk_bus_name(const Gantry__DomainSpec *s, const Gantry__Disk *d)
+static void add_libvirt_xml_disk_target(xmlNode *disk, const Gantry__DomainSpec *s, const Gantry__Disk *d)
 {
-	struct vdev vdev;
+	static const char *const buses[] = {[DISK_BUS_VIRTIO] = "virtio",
+					    [DISK_BUS_SCSI] = "scsi",
+					    [DISK_BUS_IDE] = "ide",
+					    [DISK_BUS_SATA] = "sata"};
+	xmlNode *target = add_xml_element(disk, "target", NULL);
 
-	if (vdev_parse(d->vdev, &vdev) < 0)
-		return "virtio";
-	if (vdev.family == VDEV_HD && s->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM)
-		return strstr(s->machine, "q35") ? "sata" : "ide";
-	return d->cdrom || (vdev.family == VDEV_SD && s->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM) ? "scsi"
-												       : "virtio";
+	set_xml_attribute(target, "dev", "%s", d->vdev);
+	set_xml_attribute(target, "bus", "%s", buses[disk_hardware_bus(s, d)]);
+	if (d->ssd)
+		set_xml_attribute(target, "rotation_rate", "1");
+	add_xml_text_element(disk, "serial", d->serial);
+	add_xml_text_element(disk, "wwn", d->wwn);
+	xmlNode *sizes =
+		d->logical_block_size || d->physical_block_size ? add_xml_element(disk, "blockio", NULL) : NULL;
+	if (d->logical_block_size)
+		set_xml_attribute(sizes, "logical_block_size", "%u", d->logical_block_size);
+	if (sizes)
+		set_xml_attribute(sizes, "physical_block_size", "%u", d->physical_block_size ?: d->logical_block_size);
+}
+
+/* Without it libvirt would choose an LSI controller. */
+static void add_libvirt_xml_scsi_controller(xmlNode *devices, const Gantry__DomainSpec *s)
+{
+	xmlNode *controller = add_xml_element(devices, "controller", NULL);
+
+	set_xml_attribute(controller, "type", "scsi");
+	for (size_t i = 0; disk_scsi_controllers[i]; i++)
+		if (i == 0 || strcmp(disk_scsi_controllers[i], s->scsi_controller) == 0)
+			set_xml_attribute(controller, "model", "%s", libvirt__scsi_models[i]);
 }
 
 static void add_libvirt_xml_disk(xmlNode *devices, const Gantry__DomainSpec *s, const Gantry__Disk *d)
@@ -265,9 +287,7 @@ static void add_libvirt_xml_disk(xmlNode *devices, const Gantry__DomainSpec *s, 
 			set_xml_attribute(source, device ? "dev" : "file", "%s", d->path);
 		}
 	}
-	xmlNode *target = add_xml_element(disk, "target", NULL);
-	set_xml_attribute(target, "dev", "%s", d->vdev);
-	set_xml_attribute(target, "bus", "%s", libvirt_disk_bus_name(s, d));
+	add_libvirt_xml_disk_target(disk, s, d);
 	if (d->readonly)
 		add_xml_element(disk, "readonly", NULL);
 }
@@ -292,8 +312,14 @@ static void add_libvirt_xml_nic(xmlNode *devices, const Gantry__Nic *n)
 		set_xml_attribute(add_xml_element(interface, "model", NULL), "type", "%s", n->model);
 	if (n->ifname[0] != '\0')
 		set_xml_attribute(add_xml_element(interface, "target", NULL), "dev", "%s", n->ifname);
-	if (n->ip[0] != '\0')
-		set_xml_attribute(add_xml_element(interface, "ip", NULL), "address", "%s", n->ip);
+	for (const char *p = n->ip; *(p += strspn(p, " ")); p += strcspn(p, " ")) {
+		xmlNode *ip = add_xml_element(interface, "ip", NULL);
+
+		set_xml_attribute(ip, "address", "%.*s", (int)strcspn(p, " "), p);
+		set_xml_attribute(ip, "family", "%s", p[strcspn(p, ": ")] == ':' ? "ipv6" : "ipv4");
+	}
+	if (n->link_down)
+		set_xml_attribute(add_xml_element(interface, "link", NULL), "state", "down");
 	if (n->mtu != 0)
 		set_xml_attribute(add_xml_element(interface, "mtu", NULL), "size", "%u", n->mtu);
 	if (n->rate_bytes_per_interval != 0 && n->rate_interval_us != 0) {
@@ -351,6 +377,8 @@ static char *render_libvirt_domain_xml(const Gantry__DomainSpec *s, const char *
 	xmlNode *devices = add_xml_element(domain, "devices", NULL);
 	for (size_t i = 0; i < s->n_disks; i++)
 		add_libvirt_xml_disk(devices, s, s->disks[i]);
+	if (disk_hardware_has_bus(s, DISK_BUS_SCSI))
+		add_libvirt_xml_scsi_controller(devices, s);
 	for (size_t i = 0; i < s->n_nics; i++)
 		add_libvirt_xml_nic(devices, s->nics[i]);
 	set_xml_attribute(add_xml_element(devices, "serial", NULL), "type", "pty");

@@ -1,3 +1,4 @@
+#include "lib/formats/foreign_hardware.h"
 #include "lib/formats/libvirt_xml.h"
 
 #include <errno.h>
@@ -14,7 +15,6 @@
 #include "lib/formats/foreign_text.h"
 #include "proto/model.pb-c.h"
 #include "lib/pb/pb.h"
-#include "lib/spec/boot_disk.h"
 #include "lib/cluster/guest/cpu_features.h"
 #include "lib/formats/libvirt_devices.h"
 #include "lib/formats/libvirt_metadata.h"
@@ -26,8 +26,52 @@
 #define CPU_SHARES_MAX 262144 /* of libvirt, as its longest period */
 #define PERIOD_MAX_US 1000000
 
-/* Reads <memory unit='GiB'>2</memory>, rounded up to MiB; without a unit it is in KiB. */
-static int parse_libvirt_memory(struct xmlfile_reader *r, const xmlNode *node, uint64_t *ret)
+static const struct irrelevant irrelevant[] = {
+	{"it is a fact of the old host or of a past run",
+	 "@(type|id) @(resource|seclabel)/* devices/emulator "
+	 "devices/@(disk|interface|video|memballoon|watchdog|input|panic|controller|serial|console|tpm)/alias/* "
+	 "devices/disk/source/seclabel/* devices/disk/@(source/index|backingStore|driver/name) "
+	 "devices/graphics/@(port|autoport|socket|listen/*) devices/@(serial|console)/source/path=/dev/pts/* "
+	 "devices/console/tty "
+	 "os/loader/@(readonly|type|format) os/nvram/@(format|templateFormat|type) devices/interface/source/portid"},
+	{"a domain lays out its own buses; a note says what that means for NICs",
+	 "devices/@(disk|interface|video|memballoon|watchdog|input|panic)/address/* "
+	 "devices/controller/type=@(pci|usb|sata|ide|virtio-serial|xenbus) "
+	 "devices/controller/@(index|ports|model|model/*|target/*|master/*|address/*)"},
+	{"each host tunes its own I/O",
+	 "iothreads devices/@(disk|controller|interface)/driver/@(io|iothread|queues|name)"},
+	{"every domain has it",
+	 "features/@(apic|pae|hap|smm/state) "
+	 "devices/@(serial|console)/@(type=pty|target/type=?(isa-)serial|target/port=0|target/model/name=isa-serial) "
+	 "devices/input/@(type=@(tablet|mouse|keyboard)|bus=*) devices/memballoon/@(model=virtio*|stats/*) "
+	 "devices/panic?(/model) devices/watchdog/model=i6300esb "
+	 "devices/tpm/@(model=tpm-crb|backend/type=emulator|backend/version=2.0) clock/timer:@(rtc|pit)/tickpolicy "
+	 "clock/timer:@(kvmclock|hypervclock)/present=yes"},
+	{"viridian stands for the enlightenments that all hosts have",
+	 "features/hyperv/"
+	 "@(mode|@(relaxed|vapic|spinlocks|vpindex|runtime|synic|stimer|reset|frequencies|tlbflush|ipi)/*)"},
+	{"it is the default here, too",
+	 "vcpu/placement=static features/vmport/state=off pm/*/enabled=no os/bootmenu/enable=no os/firmware=bios "
+	 "os/loader/secure=no "
+	 "cputune/quota=-1 devices/audio/@(id=*|type=none) "
+	 "devices/disk/@(device=disk|driver/cache=none|driver/discard=ignore|driver/error_policy=stop) "
+	 "devices/interface/@(link/state=up|ip/family=*) "
+	 "devices/video/model/@(heads=1|primary=yes|?(v)ram=65536|@(vram|vgamem)=16384)"},
+	{"the cluster checks the CPU, and derives the cores",
+	 "cpu/@(match|check|migratable|vendor|model/fallback|topology/@(cores|dies|clusters))"},
+	{NULL},
+};
+
+static char *libvirt_path_step(const xmlNode *node)
+{
+	return xmlfile__is_element(node, "timer") || xmlfile__is_element(node, "entry") ||
+			       xmlfile__is_element(node, "feature")
+		       ? str_printf("%s:%s", node->name, xmlfile__attribute(node, "name"))
+		       : NULL;
+}
+
+/* Reads <memory unit='GiB'>2</memory> or a NUMA cell, rounded up to MiB; without a unit it is in KiB. */
+static int parse_libvirt_memory(struct foreign_reader *r, const xmlNode *node, uint64_t *ret)
 {
 	static const struct {
 		const char *unit;
@@ -37,7 +81,8 @@ static int parse_libvirt_memory(struct xmlfile_reader *r, const xmlNode *node, u
 		     {"MB", 1000000},  {"G", 1024 * MIB},  {"GiB", 1024 * MIB},	 {"GB", 1000000000},
 		     {"T", MIB * MIB}, {"TiB", MIB * MIB}, {"TB", 1000000000000}};
 	const char *unit = xmlfile__attribute(node, "unit");
-	_cleanup_free_ char *text = xmlfile__text(node);
+	_cleanup_free_ char *text =
+		xmlfile__is_element(node, "cell") ? str_dup(xmlfile__attribute(node, "memory")) : xmlfile__text(node);
 	uint64_t value, bytes;
 
 	for (size_t i = 0; i < ARRAY_SIZE(units); i++) {
@@ -52,7 +97,20 @@ static int parse_libvirt_memory(struct xmlfile_reader *r, const xmlNode *node, u
 	return xmlfile__fail(r, node, "<%s>: unknown unit '%.20s'", node->name, unit);
 }
 
-static int parse_libvirt_memory_and_vcpus(struct xmlfile_reader *r, const xmlNode *domain)
+static int sum_libvirt_numa_cells(struct foreign_reader *r, const xmlNode *domain)
+{
+	XMLFILE_EACH (cell, xmlfile__child(xmlfile__child(domain, "cpu"), "numa"), "cell") {
+		uint64_t bytes = 0;
+		int rc = parse_libvirt_memory(r, cell, &bytes);
+
+		if (rc < 0)
+			return rc;
+		r->spec->max_memory_bytes += bytes;
+	}
+	return r->spec->max_memory_bytes ? 0 : xmlfile__fail(r, domain, "<memory> is missing");
+}
+
+static int parse_libvirt_memory_and_vcpus(struct foreign_reader *r, const xmlNode *domain)
 {
 	const xmlNode *memory = xmlfile__child(domain, "memory"), *current = xmlfile__child(domain, "currentMemory");
 	const xmlNode *vcpu = xmlfile__child(domain, "vcpu");
@@ -60,7 +118,7 @@ static int parse_libvirt_memory_and_vcpus(struct xmlfile_reader *r, const xmlNod
 	const char *now = xmlfile__attribute(vcpu, "current"), *cpuset = xmlfile__attribute(vcpu, "cpuset");
 	uint64_t max_vcpus = 1, vcpus;
 	int rc = memory ? parse_libvirt_memory(r, memory, &r->spec->max_memory_bytes)
-			: xmlfile__fail(r, domain, "<memory> is missing");
+			: sum_libvirt_numa_cells(r, domain);
 
 	r->spec->memory_bytes = r->spec->max_memory_bytes;
 	if (rc == 0 && current)
@@ -82,7 +140,7 @@ static int parse_libvirt_memory_and_vcpus(struct xmlfile_reader *r, const xmlNod
 }
 
 /* Reads the host CPUs of each vCPU. vCPUs without an entry are not pinned. */
-static int parse_libvirt_vcpu_pins(struct xmlfile_reader *r, const xmlNode *cputune)
+static int parse_libvirt_vcpu_pins(struct foreign_reader *r, const xmlNode *cputune)
 {
 	const char *sets[LIMIT_DOMAIN_VCPUS] = {0};
 	size_t n = 0;
@@ -108,19 +166,15 @@ static int parse_libvirt_vcpu_pins(struct xmlfile_reader *r, const xmlNode *cput
 	return 0;
 }
 
-static int parse_libvirt_cputune(struct xmlfile_reader *r, const xmlNode *cputune)
+static int parse_libvirt_cputune(struct foreign_reader *r, const xmlNode *cputune)
 {
 	uint64_t shares = 0, quota = 0, period = 100000;
 
 	if (!cputune)
 		return 0;
-	_cleanup_free_ char *shares_text = xmlfile__text(xmlfile__child(cputune, "shares"));
-	_cleanup_free_ char *quota_text = xmlfile__text(xmlfile__child(cputune, "quota"));
-	_cleanup_free_ char *period_text = xmlfile__text(xmlfile__child(cputune, "period"));
-	xmlfile__parse_number(shares_text, &shares);
-	xmlfile__parse_number(quota_text, &quota); /* -1: no limit */
-	if (!xmlfile__parse_number(period_text, &period) || period == 0 || period > PERIOD_MAX_US)
-		period = 100000;
+	xmlfile__text_number(xmlfile__child(cputune, "shares"), 0, UINT64_MAX, &shares);
+	xmlfile__text_number(xmlfile__child(cputune, "quota"), 0, UINT64_MAX, &quota);
+	xmlfile__text_number(xmlfile__child(cputune, "period"), 1, PERIOD_MAX_US, &period);
 	if (shares > CPU_SHARES_MAX)
 		shares = CPU_SHARES_MAX;
 	shares = (shares + SHARES_PER_WEIGHT - 1) / SHARES_PER_WEIGHT;
@@ -132,47 +186,83 @@ static int parse_libvirt_cputune(struct xmlfile_reader *r, const xmlNode *cputun
 }
 
 /* UEFI is requested by firmware='efi', or by the path of its code. */
-static void parse_libvirt_firmware(struct xmlfile_reader *r, const xmlNode *os)
+static void parse_libvirt_firmware(struct foreign_reader *r, const xmlNode *os)
 {
 	const xmlNode *loader = xmlfile__child(os, "loader"), *nvram = xmlfile__child(os, "nvram");
 	_cleanup_free_ char *code = xmlfile__text(loader), *store = xmlfile__text(nvram);
-	const char *template = xmlfile__attribute(nvram, "template");
-	bool is_uefi = strcmp(xmlfile__attribute(os, "firmware"), "efi") == 0 || strstr(code, "OVMF") ||
-		       strstr(code, "edk2") || strcmp(xmlfile__attribute(loader, "type"), "pflash") == 0;
+	const char *template = xmlfile__attribute(nvram, "template"),
+		   *file = xmlfile__attribute(xmlfile__child(nvram, "source"), "file");
+	bool is_uefi = xmlfile__attribute_is(os, "firmware", "efi") || strstr(code, "OVMF") || strstr(code, "edk2") ||
+		       strcmp(xmlfile__attribute(loader, "type"), "pflash") == 0;
 
 	if (is_uefi)
 		pb_set_string(&r->spec->firmware, "uefi");
 	else if (code[0] == '/' && !strstr(code, "hvmloader"))
 		pb_set_string(&r->spec->firmware, code);
-	if (is_uefi && (store[0] != '\0' || template[0] != '\0'))
-		pb_set_string(&r->spec->uefi_vars, store[0] != '\0' ? store : template);
+	if (is_uefi)
+		pb_set_string(&r->spec->uefi_vars, *file ? file : *store ? store : template);
+	r->was.secure_boot = xmlfile__attribute_is(loader, "secure", "yes");
+	/* Without keys, a firmware that has Secure Boot starts any program. */
+	XMLFILE_EACH (feature, xmlfile__child(os, "firmware"), "feature")
+		if (xmlfile__attribute_is(feature, "name", "enrolled-keys"))
+			r->was.secure_boot = strcmp(xmlfile__attribute(feature, "enabled"), "yes") == 0;
+		else if (xmlfile__attribute_is(feature, "name", "secure-boot") && loader)
+			xmlfile__skip(feature); /* <loader> says the same */
 }
 
-static void parse_libvirt_boot(struct xmlfile_reader *r, const xmlNode *os)
+static void parse_libvirt_boot(struct foreign_reader *r, const xmlNode *os)
 {
-	static const struct {
-		const char *dev;
-		char letter;
-	} devices[] = {{"hd", 'c'}, {"cdrom", 'd'}, {"network", 'n'}};
-	char order[4] = "";
+	static const char *const devices[] = {"hd", "cdrom", "network"};
 
-	for (const xmlNode *c = os ? os->children : NULL; c; c = c->next) {
-		const char *dev = xmlfile__attribute(c, "dev");
-		bool known = !xmlfile__is_element(c, "boot");
-		for (size_t i = 0; !known && i < ARRAY_SIZE(devices); i++) {
-			if (strcmp(devices[i].dev, dev) != 0)
-				continue;
-			known = true;
-			if (!strchr(order, devices[i].letter))
-				order[strlen(order)] = devices[i].letter;
-		}
-		if (!known)
-			xmlfile__warn(r, c, "<boot dev='%.20s'> is ignored", dev);
-	}
-	pb_set_string(&r->spec->boot_order, order);
+	XMLFILE_EACH (boot, os, "boot")
+		for (size_t i = 0; i < ARRAY_SIZE(devices); i++)
+			if (xmlfile__attribute_is(boot, "dev", devices[i]))
+				foreign__add_boot_device(r, "cdn"[i]);
 }
 
-static void parse_libvirt_os_element(struct xmlfile_reader *r, const xmlNode *domain)
+static void parse_libvirt_machine_type(struct foreign_reader *r, const xmlNode *domain, const xmlNode *type)
+{
+	const char *machine = xmlfile__attribute(type, "machine");
+
+	XMLFILE_EACH (disk, xmlfile__child(domain, "devices"), "disk")
+		if (!*machine && xmlfile__attribute_is(xmlfile__child(disk, "target"), "bus", "ide"))
+			machine = "pc";
+	if (strncmp(machine, "pc-q35-", 7) == 0 || strncmp(machine, "pc-i440fx-", 10) == 0) {
+		pb_set_string(&r->spec->machine, machine);
+		return;
+	}
+	if (*machine && !strstr(machine, "q35") && r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM)
+		pb_set_string(&r->spec->machine, FOREIGN_I440FX);
+	if (*machine && !foreign_text_list_has("pc q35", machine))
+		xmlfile__warn(r, type, "machine '%.40s' is not supported: the guest gets %s", machine,
+			      *r->spec->machine ? r->spec->machine : "the default one");
+}
+
+/* The guest sees <sysinfo> only with <smbios mode='sysinfo'/>. Its UUID has to be the domain's. */
+static void parse_libvirt_sysinfo(struct foreign_reader *r, const xmlNode *domain)
+{
+	static const char *const tables[] = {[SMBIOS_BIOS] = "bios",
+					     [SMBIOS_SYSTEM] = "system",
+					     [SMBIOS_BASEBOARD] = "baseBoard",
+					     [SMBIOS_ENCLOSURE] = "chassis",
+					     [SMBIOS_OEM] = "oemStrings"};
+	const xmlNode *sysinfo = xmlfile__child(domain, "sysinfo");
+
+	if (!xmlfile__attribute_is(xmlfile__child(xmlfile__child(domain, "os"), "smbios"), "mode", "sysinfo") ||
+	    !xmlfile__attribute_is(sysinfo, "type", "smbios"))
+		return;
+	for (size_t i = 0; i < ARRAY_SIZE(tables); i++) {
+		XMLFILE_EACH (entry, xmlfile__child(sysinfo, tables[i] ?: ""), "entry") {
+			const char *name = i == SMBIOS_OEM ? "value" : xmlfile__attribute(entry, "name");
+			_cleanup_free_ char *text = xmlfile__peek_text(entry);
+
+			if (strcmp(name, "uuid") == 0 || foreign__add_smbios(r, (enum smbios_table)i, name, text))
+				xmlfile__skip(entry);
+		}
+	}
+}
+
+static void parse_libvirt_os_element(struct foreign_reader *r, const xmlNode *domain)
 {
 	const xmlNode *os = xmlfile__child(domain, "os"), *type = xmlfile__child(os, "type");
 	const struct {
@@ -180,8 +270,9 @@ static void parse_libvirt_os_element(struct xmlfile_reader *r, const xmlNode *do
 		char **field;
 	} texts[] = {{"kernel", &r->spec->kernel}, {"initrd", &r->spec->ramdisk}, {"cmdline", &r->spec->cmdline}};
 	_cleanup_free_ char *kind = xmlfile__text(type),
-			    *bootloader = xmlfile__text(xmlfile__child(domain, "bootloader"));
-	const char *machine = xmlfile__attribute(type, "machine"), *arch = xmlfile__attribute(type, "arch");
+			    *bootloader = xmlfile__text(xmlfile__child(domain, "bootloader")),
+			    *arguments = xmlfile__text(xmlfile__child(domain, "bootloader_args"));
+	const char *arch = xmlfile__attribute(type, "arch");
 
 	if (strcmp(kind, "linux") == 0 || strcmp(kind, "xen") == 0)
 		r->spec->type = GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV;
@@ -189,20 +280,18 @@ static void parse_libvirt_os_element(struct xmlfile_reader *r, const xmlNode *do
 		r->spec->type = GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PVH;
 	if (strcmp(arch, "x86_64") != 0 && strcmp(arch, "i686") != 0 && arch[0] != '\0')
 		xmlfile__warn(r, type, "arch '%.20s' is not supported: the guest gets an x86-64 machine", arch);
-	if (strncmp(machine, "pc-q35-", 7) == 0 || strncmp(machine, "pc-i440fx-", 10) == 0)
-		pb_set_string(&r->spec->machine, machine);
-	else if (machine[0] != '\0' && strcmp(machine, "q35") != 0)
-		xmlfile__warn(r, type, "machine '%.40s' is not supported: the guest gets the default one", machine);
+	parse_libvirt_machine_type(r, domain, type);
 	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
 		_cleanup_free_ char *text = xmlfile__text(xmlfile__child(os, texts[i].element));
 		pb_set_string(texts[i].field, text);
 	}
 	pb_set_string(&r->spec->bootloader, bootloader);
+	pb_set_string(&r->spec->bootloader_args, arguments);
 	parse_libvirt_firmware(r, os);
 	parse_libvirt_boot(r, os);
 }
 
-static void parse_libvirt_cpu_feature(struct xmlfile_reader *r, const xmlNode *feature)
+static void parse_libvirt_cpu_feature(struct foreign_reader *r, const xmlNode *feature)
 {
 	const char *name = xmlfile__attribute(feature, "name"), *policy = xmlfile__attribute(feature, "policy");
 	bool off = strcmp(policy, "disable") == 0 || strcmp(policy, "forbid") == 0;
@@ -221,7 +310,7 @@ static void parse_libvirt_cpu_feature(struct xmlfile_reader *r, const xmlNode *f
 	}
 }
 
-static void parse_libvirt_cpu(struct xmlfile_reader *r, const xmlNode *cpu)
+static void parse_libvirt_cpu(struct foreign_reader *r, const xmlNode *cpu)
 {
 	const xmlNode *model = xmlfile__child(cpu, "model");
 	_cleanup_free_ char *name = xmlfile__text(model);
@@ -239,14 +328,15 @@ static void parse_libvirt_cpu(struct xmlfile_reader *r, const xmlNode *cpu)
 	} else if (strcmp(mode, "host-model") != 0) {
 		pb_set_string(&r->spec->cpu_model, name);
 	}
-	for (const xmlNode *c = cpu ? cpu->children : NULL; c; c = c->next)
-		if (xmlfile__is_element(c, "feature"))
-			parse_libvirt_cpu_feature(r, c);
-		else if (xmlfile__is_element(c, "numa"))
-			xmlfile__warn(r, c, "<cpu>: <numa> is ignored");
+	XMLFILE_EACH (feature, cpu, "feature")
+		parse_libvirt_cpu_feature(r, feature);
+	XMLFILE_EACH (numa, cpu, "numa") {
+		xmlfile__warn(r, numa, "<cpu>: <numa> is ignored");
+		xmlfile__skip(numa);
+	}
 }
 
-static void parse_libvirt_cpu_topology(struct xmlfile_reader *r, const xmlNode *topology)
+static void parse_libvirt_cpu_topology(struct foreign_reader *r, const xmlNode *topology)
 {
 	uint64_t sockets, threads;
 
@@ -264,7 +354,7 @@ static void parse_libvirt_cpu_topology(struct xmlfile_reader *r, const xmlNode *
 
 /* virt-manager notes the system. Hyper-V's interfaces also tell, unless the file is one of our own exports, which
  * have no <emulator>. */
-static bool is_libvirt_guest_windows(const struct xmlfile_reader *r, const xmlNode *domain)
+static bool is_libvirt_guest_windows(const struct foreign_reader *r, const xmlNode *domain)
 {
 	const xmlNode *noted = xmlfile__child(xmlfile__child(xmlfile__child(domain, "metadata"), "libosinfo"), "os");
 
@@ -272,17 +362,12 @@ static bool is_libvirt_guest_windows(const struct xmlfile_reader *r, const xmlNo
 		     : r->spec->viridian && xmlfile__child(xmlfile__child(domain, "devices"), "emulator");
 }
 
-static void parse_libvirt_guest_os(struct xmlfile_reader *r, const xmlNode *domain)
+static void parse_libvirt_guest_os(struct foreign_reader *r, const xmlNode *domain)
 {
-	const xmlNode *loader = xmlfile__child(xmlfile__child(domain, "os"), "loader");
 	bool localtime = r->spec->localtime, no_hpet = r->spec->no_hpet;
 
-	xmlfile__import_guest_os(
-		r, domain,
-		&(struct guest_os_import){.windows = r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM &&
-						     is_libvirt_guest_windows(r, domain),
-					  .secure_boot = strcmp(xmlfile__attribute(loader, "secure"), "yes") == 0,
-					  .tpm = xmlfile__child(xmlfile__child(domain, "devices"), "tpm")});
+	r->was.windows = is_libvirt_guest_windows(r, domain) && r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
+	foreign__finish_hardware(r);
 	/* A Windows can be set to a clock in UTC, or to use the HPET. */
 	if (xmlfile__child(domain, "clock")) {
 		r->spec->localtime = localtime;
@@ -290,19 +375,19 @@ static void parse_libvirt_guest_os(struct xmlfile_reader *r, const xmlNode *doma
 	}
 }
 
-static void parse_libvirt_features(struct xmlfile_reader *r, const xmlNode *domain)
+static void parse_libvirt_features(struct foreign_reader *r, const xmlNode *domain)
 {
 	const xmlNode *features = xmlfile__child(domain, "features"), *clock = xmlfile__child(domain, "clock");
 
 	r->spec->no_acpi =
-		r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM && features && !xmlfile__child(features, "acpi");
-	r->spec->viridian = xmlfile__child(features, "hyperv") != NULL;
+		features && !xmlfile__child(features, "acpi") && r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
+	r->spec->viridian = xmlfile__child(features, "hyperv") || xmlfile__child(features, "viridian");
 	for (const xmlNode *c = clock ? clock->children : NULL; c; c = c->next)
 		if (xmlfile__is_element(c, "timer") && strcmp(xmlfile__attribute(c, "name"), "hpet") == 0)
 			r->spec->no_hpet = strcmp(xmlfile__attribute(c, "present"), "no") == 0;
 }
 
-static void parse_libvirt_clock(struct xmlfile_reader *r, const xmlNode *clock)
+static void parse_libvirt_clock(struct foreign_reader *r, const xmlNode *clock)
 {
 	const char *offset = xmlfile__attribute(clock, "offset"), *adjustment = xmlfile__attribute(clock, "adjustment");
 
@@ -314,7 +399,7 @@ static void parse_libvirt_clock(struct xmlfile_reader *r, const xmlNode *clock)
 		xmlfile__warn(r, clock, "<clock offset='%.20s'> is not supported: the clock shows UTC", offset);
 }
 
-static void parse_libvirt_lifecycle_actions(struct xmlfile_reader *r, const xmlNode *domain)
+static void parse_libvirt_lifecycle_actions(struct foreign_reader *r, const xmlNode *domain)
 {
 	/* In the order of LifecycleAction. */
 	static const char *const actions[] = {"",	  "destroy",	      "restart",	 "rename-restart",
@@ -339,30 +424,13 @@ static void parse_libvirt_lifecycle_actions(struct xmlfile_reader *r, const xmlN
 	}
 }
 
-/* Warns of elements below <domain> that were not read. */
-static void warn_of_ignored_libvirt_xml(struct xmlfile_reader *r, const xmlNode *domain)
-{
-	static const char *const known[] = {
-		"name",		  "uuid",    "title",	 "description", "metadata",   "memory",
-		"currentMemory",  "vcpu",    "cputune",	 "os",		"bootloader", "bootloader_args",
-		"features",	  "cpu",     "clock",	 "on_poweroff", "on_reboot",  "on_crash",
-		"on_lockfailure", "devices", "resource", "pm",		"seclabel",   "genid"};
-
-	for (const xmlNode *c = domain->children; c; c = c->next) {
-		bool found = c->type != XML_ELEMENT_NODE;
-		for (size_t i = 0; !found && i < ARRAY_SIZE(known); i++)
-			found = strcmp((const char *)c->name, known[i]) == 0;
-		if (!found)
-			xmlfile__warn(r, c, "<%s> is ignored", c->name);
-	}
-}
-
-static int parse_libvirt_domain(struct xmlfile_reader *r, const xmlNode *domain)
+static int parse_libvirt_domain(struct foreign_reader *r, const xmlNode *domain)
 {
 	_cleanup_free_ char *name = xmlfile__text(xmlfile__child(domain, "name")),
 			    *uuid = xmlfile__text(xmlfile__child(domain, "uuid")),
-			    *genid = xmlfile__text(xmlfile__child(domain, "genid"));
-	size_t n = 0;
+			    *genid = xmlfile__text(xmlfile__child(domain, "genid")),
+			    *title = xmlfile__text(xmlfile__child(domain, "title")),
+			    *description = xmlfile__text(xmlfile__child(domain, "description"));
 
 	if (name[0] == '\0')
 		return xmlfile__fail(r, domain, "the domain has no <name>");
@@ -381,26 +449,26 @@ static int parse_libvirt_domain(struct xmlfile_reader *r, const xmlNode *domain)
 	parse_libvirt_clock(r, xmlfile__child(domain, "clock"));
 	parse_libvirt_features(r, domain);
 	parse_libvirt_lifecycle_actions(r, domain);
-	warn_of_ignored_libvirt_xml(r, domain);
+	parse_libvirt_sysinfo(r, domain);
+	foreign__add_description(r, 0, title);
+	foreign__add_description(r, 0, description);
 	rc = libvirt__read_devices(r, xmlfile__child(domain, "devices"));
-	if (rc == 0 && r->boot_bus && boot_disk_of_spec(r->spec) != r->spec->disks[r->boot_disk])
-		boot_disk_move_to_first(r->spec, r->boot_disk);
-	/* The boot order of single devices takes precedence over <os>. */
-	char order[4] = "";
-	for (size_t i = 0; i < sizeof(r->boot); i++)
-		if (r->boot[i] != '\0' && !strchr(order, r->boot[i]))
-			order[n++] = r->boot[i];
-	if (n > 0)
-		pb_set_string(&r->spec->boot_order, order);
-	if (rc == 0)
-		parse_libvirt_guest_os(r, domain);
-	return rc == 0 ? libvirt__apply_metadata_to_spec(r, domain) : rc;
+	if (rc < 0)
+		return rc;
+	parse_libvirt_guest_os(r, domain);
+	rc = libvirt__apply_metadata_to_spec(r, domain);
+	xmlfile__note_unread(r, domain, "", NULL);
+	return rc;
 }
 
 int libvirt_xml_read(const char *name, const char *text, size_t len, Gantry__DomainSpec **ret,
 		     struct xlcfg_warnings *warnings, struct err *err)
 {
-	struct xmlfile_reader r = {.name = name, .warnings = warnings, .err = err};
+	struct foreign_reader r = {.name = name,
+				   .warnings = warnings,
+				   .err = err,
+				   .irrelevant = irrelevant,
+				   .path_step = libvirt_path_step};
 	xmlDoc *doc;
 	int rc = xmlfile__parse_document(name, text, len, "domain", "a libvirt domain; 'virsh dumpxml NAME' prints one",
 					 &doc, err);
@@ -410,9 +478,5 @@ int libvirt_xml_read(const char *name, const char *text, size_t len, Gantry__Dom
 	r.spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
 	rc = parse_libvirt_domain(&r, xmlDocGetRootElement(doc));
 	xmlFreeDoc(doc);
-	if (rc == 0)
-		*ret = r.spec;
-	else
-		gantry__domain_spec__free_unpacked(r.spec, NULL);
-	return rc;
+	return foreign__return(&r, rc, ret, NULL);
 }

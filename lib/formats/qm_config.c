@@ -2,294 +2,269 @@
 
 #include <ctype.h>
 #include <errno.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
+#include <openssl/evp.h>
 
-#include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
-#include "lib/base/limits.h"
 #include "lib/base/uuid.h"
-#include "proto/model.pb-c.h"
+#include "lib/cluster/ha_defaults.h"
+#include "lib/formats/foreign_hardware.h"
+#include "lib/formats/foreign_settings.h"
+#include "lib/formats/foreign_text.h"
 #include "lib/pb/pb.h"
 #include "lib/spec/boot_disk.h"
-#include "lib/formats/foreign_text.h"
-#include "lib/spec/guest_os.h"
-#include "lib/spec/xlcfg_lex.h"
+#include "lib/spec/spec.h"
 
 #define MIB (1024ull * 1024)
-#define RATE_INTERVAL_US 50000u /* as in libvirt_devices.c */
+#define DEFAULT_MEMORY_MIB 512
+#define DEFAULT_CPU_UNITS 100
+#define CPU_UNITS_MAX 10000
+#define NICS_MAX 32
 
-/* A line with a disk or a CD-ROM drive. */
-struct drive {
-	const char *key, *value;
-	unsigned line, bus, number; /* bus: index in buses[] */
+static const struct irrelevant irrelevant[] = {
+	{"it is Proxmox's bookkeeping", "digest meta parent *.size efidisk0.@(efitype|format|ms-cert) smbios1.base64"},
+	{"every domain has it", "agent.enabled agent.type=virtio agent.freeze-fs*=1 serial0=socket tablet=1 hotplug "
+				"watchdog=?(model=)i6300esb"},
+	{"it is the default here, too", "@(numa|onboot|protection|template|freeze)=0 @(acpi|kvm|reboot)=1 bios=seabios "
+					"citype=nocloud *.@(backup|replicate)=1 "
+					"*.@(ro|ssd|shared|snapshot|firewall|link_down|pre-enrolled-keys|fstrim_cloned_"
+					"disks)=0 *.media=disk *.discard=ignore *.cache=none "
+					"tpmstate0.version=v2.0"},
+	{"no balloon shrinks a domain unless it is asked to", "balloon=0"},
+	{"each host tunes its own I/O", "*.@(iothread|aio|queues)"},
+	{NULL},
 };
 
 /* In the order in which Proxmox looks for a boot disk by default. */
-static const char *const buses[][2] = {{"ide", "hd"}, {"scsi", "sd"}, {"virtio", "xvd"}, {"sata", "hd"}};
+static const char *const buses[] = {"ide", "scsi", "virtio", "sata"};
 
 struct reader {
-	const char *name;
-	unsigned line;
-	Gantry__DomainSpec *spec;
+	struct foreign_reader r;
+	struct foreign_settings settings;
 	char *const *disks;
 	size_t n_disks;
-	uint64_t disks_used; /* a bit for each */
-	const char *boot, *boot_disk;
-	struct buf cdroms; /* ";ide2;" */
-	struct drive drives[LIMIT_DOMAIN_DISKS];
+	uint64_t disks_used;		      /* a bit for each */
 	const char *keys[LIMIT_DOMAIN_DISKS]; /* of the disks of the spec */
-	size_t n_drives;
-	uint64_t cores, sockets, vcpus;
-	struct guest_os_import was;
-	struct xlcfg_warnings *warnings;
-	struct err *err;
 };
 
-static void add_proxmox_warning(struct reader *r, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-static void add_proxmox_warning(struct reader *r, const char *fmt, ...)
+/* The options of a line, "a,b=1,c=2". When they go out of scope, the unread ones give a note. */
+struct options {
+	struct foreign_settings s;
+	struct foreign_reader *r;
+	const char *key; /* NULL: there is no such line */
+	long line;
+};
+
+/* unnamed: the key of a value that has none. */
+static struct options open_options(struct reader *q, const char *key, const char *unnamed)
 {
-	va_list args;
+	const struct foreign_setting *setting = settings__find(&q->settings, key);
+	struct options o = {.r = &q->r, .key = setting ? setting->key : NULL, .line = setting ? setting->line : 0};
+	_cleanup_free_ char *copy = str_dup(settings__text(&q->settings, key));
 
-	va_start(args, fmt);
-	xlcfg_warnings_add_at_line(r->warnings, r->name, r->line, fmt, args);
-	va_end(args);
-}
+	for (char *rest = copy; rest;) {
+		char *value = strsep(&rest, ","), *name = strsep(&value, "=");
 
-static int fail_at_proxmox_line(struct reader *r, const char *key, const char *value, const char *why)
-{
-	return err_set_status(r->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA, "%s:%u: %s: '%.100s' %s", r->name,
-			      r->line, key, value, why);
-}
-
-/* Returns the value of a word in "a,b=1,c=2", or ""; without a word, the first value, which has no name. Owner: caller.
- */
-static char *get_proxmox_suboption(const char *value, const char *key)
-{
-	size_t len = key ? strlen(key) : 0;
-
-	for (const char *p = value; *p != '\0'; p += strcspn(p, ","), p += *p == ',') {
-		size_t n = strcspn(p, ",");
-		if (!key)
-			return str_printf("%.*s", (int)n, p);
-		if (n > len && strncmp(p, key, len) == 0 && p[len] == '=')
-			return str_printf("%.*s", (int)(n - len - 1), p + len + 1);
+		if (*name || value)
+			settings__add(&o.s, o.line, value ? name : unnamed, value ?: name);
 	}
-	return str_dup("");
+	return o;
 }
 
-static int parse_proxmox_number(struct reader *r, const char *key, const char *value, uint64_t max, uint64_t *ret)
+static void close_options(struct options *o)
 {
-	const char *p = value;
-	uint64_t n;
+	settings__note_unread(o->r, irrelevant, &o->s, o->key);
+	settings__clear(&o->s);
+}
+#define _cleanup_options_ __attribute__((cleanup(close_options)))
 
-	if (!str_parse_number(&p, &n) || *p != '\0' || n == 0 || n > max)
-		return fail_at_proxmox_line(r, key, value, "is not a valid number");
-	*ret = n;
-	return 0;
+static bool is_on(struct foreign_settings *s, const char *key)
+{
+	return settings__is(s, key, "1") || settings__is(s, key, "on") || settings__is(s, key, "yes") ||
+	       settings__is(s, key, "true");
+}
+
+/* Returns a decimal fraction times the factor. 0: it is missing, or stays unread because it is invalid or above max. */
+static uint64_t read_fraction(struct foreign_settings *s, const char *key, uint64_t factor, uint64_t max)
+{
+	char *end;
+	double value = strtod(settings__peek(s, key), &end) * (double)factor;
+
+	if (*end || !(value >= 0 && value <= (double)max))
+		return 0;
+	settings__text(s, key);
+	return (uint64_t)(value + 0.5);
 }
 
 /* ---- disks ---- */
 
-/* Names the disk as on its own bus, or differently if another bus already uses the name. */
-static char *choose_proxmox_disk_name(const Gantry__DomainSpec *spec, const struct drive *d)
-{
-	char *vdev = boot_disk_find_unused_vdev(spec, buses[d->bus][1], d->number);
-
-	return vdev ? vdev : boot_disk_find_unused_vdev(spec, buses[d->bus][1], 0);
-}
-
-/* Finds the image: the caller's file for this disk, or the path in the configuration. */
-static int find_proxmox_disk_image(struct reader *r, const char *key, const char *place, char **ret)
+/* Returns the caller's file for this disk, or the path in the configuration; NULL if it is in a storage of Proxmox. */
+static const char *find_proxmox_disk_image(struct reader *q, const char *key, const char *volume)
 {
 	size_t len = strlen(key);
 
-	for (size_t i = 0; i < r->n_disks; i++) {
-		if (strncmp(r->disks[i], key, len) != 0 || r->disks[i][len] != '=')
+	for (size_t i = 0; i < q->n_disks; i++) {
+		if (strncmp(q->disks[i], key, len) != 0 || q->disks[i][len] != '=')
 			continue;
-		r->disks_used |= 1ull << i;
-		*ret = str_dup(r->disks[i] + len + 1);
-		return 0;
+		q->disks_used |= 1ull << i;
+		return q->disks[i] + len + 1;
 	}
-	if (place[0] != '/')
-		return err_set_status(r->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
-				      "%s:%u: %s is '%.100s' in a Proxmox storage: name its image with --disk %s=FILE "
-				      "('pvesm path %.100s' prints the path there)",
-				      r->name, r->line, key, place, key, place);
-	*ret = str_dup(place);
-	return 0;
+	return volume[0] == '/' ? volume : NULL;
 }
 
-/* Returns the volume: the first value, or "file=". */
-static char *proxmox_disk_volume_id(const char *value)
+static const char *proxmox_controller(struct reader *q, const char *bus)
 {
-	char *first = get_proxmox_suboption(value, NULL);
+	const char *model = settings__text(&q->settings, "scsihw");
 
-	if (!strchr(first, '='))
-		return first;
-	free(first);
-	return get_proxmox_suboption(value, "file");
+	if (strcmp(bus, "scsi") == 0)
+		return !*model || strcmp(model, "lsi") == 0 ? "lsi53c895a"
+		       : strstr(model, "virtio-scsi")	    ? "virtio-scsi"
+							    : model;
+	return strcmp(bus, "ide") == 0 && strstr(q->r.spec->machine, "q35") ? "sata" : bus;
 }
 
-static int parse_proxmox_disk(struct reader *r, const struct drive *d)
+static void parse_proxmox_disk_limits(struct foreign_settings *s, Gantry__Disk *disk)
 {
-	const char *key = d->key, *value = d->value;
-	_cleanup_free_ char *place = proxmox_disk_volume_id(value), *media = get_proxmox_suboption(value, "media"),
-			    *discard = get_proxmox_suboption(value, "discard"),
-			    *format = get_proxmox_suboption(value, "format"),
-			    *readonly = get_proxmox_suboption(value, "ro"), *image = NULL;
-	bool is_cdrom = strcmp(media, "cdrom") == 0;
-	int rc = 0;
+	static const char *const directions[][2] = {{"", ""}, {"_rd", "read-"}, {"_wr", "write-"}};
+	static const struct {
+		const char *theirs, *ours;
+		uint64_t factor;
+	} units[] = {{"bps", "bps", 1}, {"mbps", "bps", MIB}, {"iops", "iops", 1}};
 
-	/* Proxmox' cloud-init drive is not imported: ours is made from the settings. */
-	if (is_cdrom && strstr(place, "cloudinit"))
+	for (size_t u = 0; u < ARRAY_SIZE(units); u++) {
+		for (size_t i = 0; i < 2 * ARRAY_SIZE(directions); i++) {
+			_cleanup_free_ char *theirs = str_printf("%s%s%s", units[u].theirs, directions[i / 2][0],
+								 i % 2 ? "_max" : ""),
+					    *ours = str_printf("%s%s%s", directions[i / 2][1], units[u].ours,
+							       i % 2 ? "-burst" : "");
+			uint64_t value = read_fraction(s, theirs, units[u].factor, LIMIT_DISK_RATE);
+
+			if (value > 0)
+				foreign__set_disk_limit(disk, ours, value);
+		}
+	}
+}
+
+static void parse_proxmox_disk_options(struct options *o, Gantry__Disk *disk)
+{
+	/* Without a serial number, /dev/disk/by-id has the name of QEMU's drive for a SCSI disk. */
+	_cleanup_free_ char *serial = foreign_text_unescape(settings__text(&o->s, "serial"), '%'),
+			    *drive = str_printf("drive-%s", o->key);
+
+	foreign__set_disk_identity(o->r, o->line, disk, !*serial && disk->vdev[0] == 's' ? drive : serial,
+				   settings__text(&o->s, "wwn"));
+	disk->readonly = is_on(&o->s, "ro");
+	disk->discard = is_on(&o->s, "discard");
+	disk->ssd = is_on(&o->s, "ssd");
+	if (strcmp(settings__text(&o->s, "format"), "qcow2") == 0)
+		disk->format = GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
+	parse_proxmox_disk_limits(&o->s, disk);
+}
+
+static int parse_proxmox_disk(struct reader *q, const char *bus, unsigned number)
+{
+	_cleanup_free_ char *key = str_printf("%s%u", bus, number);
+	_cleanup_options_ struct options o = open_options(q, key, "file");
+	const char *volume = settings__text(&o.s, settings__find(&o.s, "volume") ? "volume" : "file"),
+		   *controller = proxmox_controller(q, bus);
+	bool cdrom = settings__is(&o.s, "media", "cdrom");
+
+	/* Our cloud-init drive is made from the settings. */
+	if (!o.key || (cdrom && strstr(volume, "cloudinit")))
 		return 0;
-	_cleanup_free_ char *vdev = choose_proxmox_disk_name(r->spec, d);
-	if (!vdev)
-		return fail_at_proxmox_line(r, key, value, "is one disk too many");
-	if (is_cdrom)
-		buf_printf(&r->cdroms, ";%s;", key);
-	if (is_cdrom && strcmp(place, "none") != 0)
-		add_proxmox_warning(r, "%s: the image %.100s is not imported: the CD-ROM drive is empty", key, place);
-	if (!is_cdrom && (strstr(value, ",serial=") || strstr(value, ",wwn=")))
-		add_proxmox_warning(
-			r, "%s: its serial number and WWN are not imported: the guest must not find the disk by them",
-			key);
-	if (!is_cdrom && (rc = find_proxmox_disk_image(r, key, place, &image)) < 0)
-		return rc;
-	Gantry__Disk *disk = PB_NEW(Gantry__Disk, gantry__disk__init);
-	pb_set_string(&disk->vdev, vdev);
+	const char *image = cdrom ? "" : find_proxmox_disk_image(q, key, volume);
+	if (!image)
+		return foreign__fail(&q->r, o.line,
+				     "%s is '%.100s' in a Proxmox storage: name its image with --disk %s=FILE "
+				     "('pvesm path %.100s' prints the path there)",
+				     key, volume, key, volume);
+	Gantry__Disk *disk = foreign__add_disk(&q->r, o.line, controller, number, cdrom);
+	if (!disk)
+		return cdrom ? 0 : -EINVAL;
+	q->keys[q->r.spec->n_disks - 1] = o.key;
 	pb_set_string(&disk->path, image);
-	disk->cdrom = disk->empty = is_cdrom;
-	disk->readonly = is_cdrom || strcmp(readonly, "1") == 0;
-	disk->discard = strcmp(discard, "on") == 0;
-	disk->format = is_cdrom			      ? GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY
-		       : strcmp(format, "qcow2") == 0 ? GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2
-						      : GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
-	r->keys[r->spec->n_disks] = key;
-	PB_APPEND(r->spec, disks, disk);
+	if (!cdrom)
+		parse_proxmox_disk_options(&o, disk);
+	else if (strcmp(volume, "none") != 0)
+		foreign__note(&q->r, o.line, "%s: the image %.100s is not imported: the CD-ROM drive is empty", key,
+			      volume);
 	return 0;
 }
 
-static int compare_proxmox_drives(const void *a, const void *b)
+/* Returns its index in the specification, or the number of disks. */
+static size_t find_proxmox_disk(const struct reader *q, const char *key)
 {
-	const struct drive *x = a, *y = b;
+	size_t i = 0;
 
-	return x->bus != y->bus ? (int)x->bus - (int)y->bus : (int)x->number - (int)y->number;
+	while (i < q->r.spec->n_disks && strcmp(q->keys[i], key) != 0)
+		i++;
+	return i;
 }
 
-/* Returns whether the machine boots from this disk: "order=scsi1;ide2;net0", or the older "bootdisk: scsi1". */
-static bool is_proxmox_boot_disk(const struct reader *r, const char *key)
+/* "order=scsi0;ide2;net0", or the older "cdn" with "bootdisk: scsi1". */
+static void parse_proxmox_boot_order(struct reader *q)
 {
-	const char *list = r->boot && strncmp(r->boot, "order=", 6) == 0 ? r->boot + 6 : NULL;
+	Gantry__DomainSpec *spec = q->r.spec;
+	_cleanup_options_ struct options o = open_options(q, "boot", "legacy");
+	_cleanup_free_ char *list = str_dup(settings__text(&o.s, "order"));
+	size_t n = spec->n_disks, boot = find_proxmox_disk(q, settings__text(&q->settings, "bootdisk"));
 
-	for (const char *p = list; p && *p != '\0'; p += strcspn(p, ";"), p += *p == ';') {
-		for (size_t i = 0; i < r->spec->n_disks; i++)
-			if (!r->spec->disks[i]->cdrom && strlen(r->keys[i]) == strcspn(p, ";") &&
-			    strncmp(r->keys[i], p, strlen(r->keys[i])) == 0)
-				return strcmp(r->keys[i], key) == 0;
+	for (char *rest = list; rest && *rest;) {
+		const char *key = strsep(&rest, ";");
+		size_t i = find_proxmox_disk(q, key);
+
+		if (i < n && !spec->disks[i]->cdrom && !strchr(spec->boot_order, 'c'))
+			boot = i;
+		if (i < n || strncmp(key, "net", 3) == 0)
+			foreign__add_boot_device(&q->r, i == n ? 'n' : spec->disks[i]->cdrom ? 'd' : 'c');
+		else if (settings__find(&q->settings, key))
+			foreign__note(&q->r, o.line, "boot: the guest cannot boot from %.40s", key);
 	}
-	return !list && r->boot_disk && strcmp(r->boot_disk, key) == 0;
-}
-
-/* Adds the disks by bus and number, and then moves the boot disk to the front. */
-static int parse_proxmox_disks(struct reader *r)
-{
-	size_t first = 0, boot;
-	int rc = 0;
-
-	qsort(r->drives, r->n_drives, sizeof(*r->drives), compare_proxmox_drives);
-	for (size_t i = 0; i < r->n_drives && rc == 0; i++) {
-		r->line = r->drives[i].line;
-		rc = i > 0 && compare_proxmox_drives(&r->drives[i - 1], &r->drives[i]) == 0
-			     ? fail_at_proxmox_line(r, r->drives[i].key, r->drives[i].value, "is given twice")
-			     : parse_proxmox_disk(r, &r->drives[i]);
-	}
-	if (rc < 0)
-		return rc;
-	while (first < r->spec->n_disks && r->spec->disks[first]->cdrom)
-		first++;
-	for (boot = first; boot < r->spec->n_disks && !is_proxmox_boot_disk(r, r->keys[boot]); boot++)
-		;
-	boot = boot < r->spec->n_disks ? boot : first;
-	if (boot < r->spec->n_disks)
-		boot_disk_move_to_first(r->spec, boot);
-	return 0;
-}
-
-static int collect_proxmox_drive_line(struct reader *r, const char *key, unsigned bus, const char *value)
-{
-	uint64_t number;
-	const char *digits = key + strlen(buses[bus][0]);
-
-	if (!str_parse_number(&digits, &number) || *digits != '\0' || number >= LIMIT_DOMAIN_DISKS ||
-	    r->n_drives == LIMIT_DOMAIN_DISKS)
-		return fail_at_proxmox_line(r, key, value, "is one disk too many");
-	r->drives[r->n_drives++] = (struct drive){key, value, r->line, bus, (unsigned)number};
-	return 0;
+	for (const char *p = settings__text(&o.s, "legacy"); *p; p++)
+		if (strchr("cdn", *p))
+			foreign__add_boot_device(&q->r, *p);
+	for (size_t i = 0; i < n && (boot == n || spec->disks[boot]->cdrom); i++)
+		boot = i;
+	if (boot < n && !spec->disks[boot]->cdrom)
+		boot_disk_move_to_first(spec, boot);
 }
 
 /* ---- NICs ---- */
 
-static int parse_proxmox_nic(struct reader *r, const char *key, const char *value)
+static void parse_proxmox_nic(struct reader *q, unsigned number)
 {
-	_cleanup_free_ char *first = get_proxmox_suboption(value, NULL),
-			    *bridge = get_proxmox_suboption(value, "bridge"),
-			    *tag = get_proxmox_suboption(value, "tag"), *rate = get_proxmox_suboption(value, "rate"),
-			    *mtu = get_proxmox_suboption(value, "mtu"),
-			    *trunks = get_proxmox_suboption(value, "trunks"),
-			    *down = get_proxmox_suboption(value, "link_down");
-	char *mac = strchr(first, '=');
-	Gantry__Nic *nic = PB_NEW(Gantry__Nic, gantry__nic__init);
-	double megabytes = strtod(rate, NULL);
-	long bytes = strtol(mtu, NULL, 10);
+	_cleanup_free_ char *key = str_printf("net%u", number);
+	_cleanup_options_ struct options o = open_options(q, key, "model");
+	const char *model = settings__text(&o.s, "model"), *mac = settings__text(&o.s, "macaddr");
+	uint64_t n;
 
-	if (mac)
-		*mac++ = '\0';
-	for (char *p = mac; p && *p != '\0'; p++)
-		*p = (char)tolower((unsigned char)*p);
-	pb_set_string(&nic->model, strncmp(first, "e1000-", 6) == 0 ? "e1000" : first);
-	pb_set_string(&nic->mac, mac);
-	pb_set_string(&nic->bridge, bridge);
-	if (tag[0] != '\0') {
-		_cleanup_free_ char *vlan = str_printf("%.8sp", tag);
+	if (!o.key)
+		return;
+	/* The usual form is MODEL=MAC. */
+	for (size_t i = 0; !*model && i < o.s.n; i++) {
+		if (strchr(o.s.v[i].value, ':') && !o.s.v[i].read) {
+			model = o.s.v[i].key;
+			mac = settings__text(&o.s, model);
+		}
+	}
+	Gantry__Nic *nic = foreign__add_nic(&q->r, o.line, model, mac, settings__text(&o.s, "bridge"));
+	if (settings__number(&o.s, "tag", 1, 4094, &n)) {
+		_cleanup_free_ char *vlan = str_printf("%up", (unsigned)n);
 		pb_set_string(&nic->vlan, vlan);
 	}
-	if (megabytes > 0 && megabytes < 100000) {
-		nic->rate_interval_us = RATE_INTERVAL_US;
-		nic->rate_bytes_per_interval = (uint64_t)(megabytes * RATE_INTERVAL_US);
-	}
-	nic->mtu = bytes >= 68 && bytes <= 65535 ? (uint32_t)bytes : 0;
-	if (trunks[0] != '\0' || strcmp(down, "1") == 0)
-		add_proxmox_warning(r, "%s: %s is not imported", key, trunks[0] != '\0' ? "trunks" : "link_down");
-	PB_APPEND(r->spec, nics, nic);
-	return 0;
+	if (settings__number(&o.s, "mtu", 68, UINT16_MAX, &n))
+		nic->mtu = (uint32_t)n;
+	foreign__set_nic_rate(nic, read_fraction(&o.s, "rate", 1000000, LIMIT_DISK_RATE));
+	nic->link_down = is_on(&o.s, "link_down");
+	if (!*nic->bridge)
+		foreign__note(&q->r, o.line, "%s: QEMU's own NAT is not imported: the NIC is on the hosts' bridge",
+			      key);
+	if (is_on(&o.s, "firewall"))
+		foreign__note(&q->r, o.line,
+			      "%s: the rules of Proxmox's firewall are not imported: see 'clusterctl firewall'", key);
 }
 
 /* ---- cloud-init ---- */
-
-static Gantry__CloudInit *ensure_spec_has_cloud_init(struct reader *r)
-{
-	if (!r->spec->cloud_init)
-		r->spec->cloud_init = PB_NEW(Gantry__CloudInit, gantry__cloud_init__init);
-	return r->spec->cloud_init;
-}
-
-static void parse_proxmox_ipconfig(struct reader *r, const char *value)
-{
-	_cleanup_free_ char *ip = get_proxmox_suboption(value, "ip"), *gateway = get_proxmox_suboption(value, "gw"),
-			    *ip6 = get_proxmox_suboption(value, "ip6");
-	Gantry__CloudInit *c = ensure_spec_has_cloud_init(r);
-
-	if (strcmp(ip, "dhcp") != 0) {
-		pb_set_string(&c->address, ip);
-		pb_set_string(&c->gateway, gateway);
-	}
-	if (ip6[0] != '\0')
-		add_proxmox_warning(r, "ipconfig0: ip6 is not imported");
-}
 
 static void split_into_string_list(const char *text, const char *between, char ***array, size_t *n)
 {
@@ -301,119 +276,188 @@ static void split_into_string_list(const char *text, const char *between, char *
 	}
 }
 
-static int parse_proxmox_cloud_init(struct reader *r, const char *key, const char *value)
+static void parse_proxmox_cloud_init(struct reader *q)
 {
-	if (strcmp(key, "ciuser") == 0) {
-		pb_set_string(&ensure_spec_has_cloud_init(r)->user, value);
-	} else if (strcmp(key, "cipassword") == 0) {
-		pb_set_string(&ensure_spec_has_cloud_init(r)->password_hash, value);
-	} else if (strcmp(key, "sshkeys") == 0) {
-		_cleanup_free_ char *keys = foreign_text_percent_decode(value);
-		split_into_string_list(keys, "\r\n", &ensure_spec_has_cloud_init(r)->ssh_keys,
-				       &ensure_spec_has_cloud_init(r)->n_ssh_keys);
-	} else if (strcmp(key, "nameserver") == 0) {
-		split_into_string_list(value, " ", &ensure_spec_has_cloud_init(r)->dns,
-				       &ensure_spec_has_cloud_init(r)->n_dns);
-	} else {
-		parse_proxmox_ipconfig(r, value);
+	static const Gantry__CloudInit nothing = GANTRY__CLOUD_INIT__INIT;
+	Gantry__CloudInit *c = PB_NEW(Gantry__CloudInit, gantry__cloud_init__init);
+	_cleanup_options_ struct options o = open_options(q, "ipconfig0", "ip");
+	_cleanup_free_ char *keys = foreign_text_unescape(settings__text(&q->settings, "sshkeys"), '%');
+
+	pb_set_string(&c->user, settings__text(&q->settings, "ciuser"));
+	if (settings__peek(&q->settings, "cipassword")[0] == '$')
+		pb_set_string(&c->password_hash, settings__text(&q->settings, "cipassword"));
+	split_into_string_list(keys, "\r\n", &c->ssh_keys, &c->n_ssh_keys);
+	split_into_string_list(settings__text(&q->settings, "nameserver"), " ", &c->dns, &c->n_dns);
+	if (!settings__is(&o.s, "ip", "dhcp")) {
+		pb_set_string(&c->address, settings__text(&o.s, "ip"));
+		pb_set_string(&c->gateway, settings__text(&o.s, "gw"));
 	}
-	return 0;
+	if (!o.key && pb_equal(c, &nothing)) {
+		gantry__cloud_init__free_unpacked(c, NULL);
+		return;
+	}
+	q->r.spec->cloud_init = c;
+	foreign__note(&q->r, 0,
+		      "its cloud-init instance is not imported: cloud-init runs again, and renews the SSH host keys");
 }
 
 /* ---- the machine ---- */
 
-static void parse_proxmox_smbios_uuid(struct reader *r, const char *value)
+static void parse_proxmox_identity(struct reader *q)
 {
-	_cleanup_free_ char *uuid = get_proxmox_suboption(value, "uuid");
+	_cleanup_options_ struct options o = open_options(q, "smbios1", "uuid");
+	_cleanup_free_ char *name = foreign_text_name_of_machine(settings__text(&q->settings, "name"), q->r.name),
+			    *uuid = str_dup(settings__text(&o.s, "uuid")),
+			    *genid = str_dup(settings__text(&q->settings, "vmgenid")),
+			    *description = foreign_text_unescape(settings__text(&q->settings, "description"), '%');
+	bool base64 = is_on(&o.s, "base64");
 
-	pb_set_string(&r->spec->uuid, foreign_text_to_lower(uuid));
+	pb_set_string(&q->r.spec->name, name);
+	pb_set_string(&q->r.spec->uuid, foreign_text_to_lower(uuid));
+	foreign__add_description(&q->r, 0, description);
+	/* 0 is none, and 1 a new one. */
+	q->r.spec->no_vm_genid = strcmp(genid, "0") == 0;
+	pb_set_string(&q->r.spec->vm_genid, uuid_is_valid(foreign_text_to_lower(genid)) ? genid : NULL);
+	for (size_t i = 0; i < o.s.n; i++) {
+		struct foreign_setting *s = &o.s.v[i];
+		_cleanup_free_ char *decoded = mem_alloc(strlen(s->value) + 1);
+
+		if (!s->read &&
+		    (!base64 || EVP_DecodeBlock((uint8_t *)decoded, (uint8_t *)s->value, (int)strlen(s->value)) >= 0))
+			s->read = foreign__add_smbios(&q->r, SMBIOS_SYSTEM, s->key, base64 ? decoded : s->value);
+	}
 }
 
-/* 0 is none, and 1 a new one. */
-static void parse_proxmox_vmgenid(struct reader *r, const char *value)
+static int parse_proxmox_cpus_and_memory(struct reader *q)
 {
-	_cleanup_free_ char *id = foreign_text_to_lower(str_dup(value));
+	Gantry__DomainSpec *spec = q->r.spec;
+	struct foreign_settings *s = &q->settings;
+	_cleanup_options_ struct options memory = open_options(q, "memory", "memory"),
+					 cpu = open_options(q, "cpu", "cputype");
+	uint64_t mib = DEFAULT_MEMORY_MIB, cores = 1, sockets = 1, vcpus = LIMIT_DOMAIN_VCPUS, units;
+	int rc = settings__count(&q->r, &memory.s, settings__find(&memory.s, "current") ? "current" : "memory",
+				 LIMIT_DOMAIN_MEMORY_BYTES / MIB, &mib);
 
-	r->spec->no_vm_genid = strcmp(id, "0") == 0;
-	pb_set_string(&r->spec->vm_genid, uuid_is_valid(id) ? id : NULL);
+	rc = rc ?: settings__count(&q->r, s, "cores", LIMIT_DOMAIN_VCPUS, &cores);
+	rc = rc ?: settings__count(&q->r, s, "sockets", LIMIT_DOMAIN_VCPUS, &sockets);
+	rc = rc ?: settings__count(&q->r, s, "vcpus", LIMIT_DOMAIN_VCPUS, &vcpus);
+	if (rc == 0 && cores * sockets > LIMIT_DOMAIN_VCPUS)
+		return foreign__fail(&q->r, 0, "%u CPUs are more than a domain can have (%d)",
+				     (unsigned)(cores * sockets), LIMIT_DOMAIN_VCPUS);
+	spec->memory_bytes = mib * MIB;
+	spec->max_vcpus = (uint32_t)(cores * sockets);
+	spec->vcpus = vcpus < spec->max_vcpus ? (uint32_t)vcpus : spec->max_vcpus;
+	spec->sockets = spec->max_vcpus > 1 ? (uint32_t)sockets : 0;
+	spec->cap_percent = (uint32_t)read_fraction(s, "cpulimit", 100, 100 * LIMIT_DOMAIN_VCPUS);
+	if (settings__number(s, "cpuunits", 1, CPU_UNITS_MAX, &units))
+		spec->cpu_weight = (uint32_t)(units * SPEC_DEFAULT_WEIGHT / DEFAULT_CPU_UNITS);
+	spec->nested_hvm = settings__is(&cpu.s, "flags", "+nested-virt") ||
+			   strstr(settings__peek(&cpu.s, "flags"), "+nested-virt");
+	if (*settings__peek(&cpu.s, "cputype"))
+		foreign__note(&q->r, cpu.line,
+			      "cpu: the guest gets the cluster's baseline instead of %.60s: see gantry_cpu",
+			      settings__text(&cpu.s, "cputype"));
+	return rc;
 }
 
-static int parse_proxmox_simple_setting(struct reader *r, const char *key, const char *value)
+static void parse_proxmox_firmware(struct reader *q)
 {
-	/* Settings that concern only Proxmox, or that every domain has. */
-	static const char *const silent[] = {"agent",	"digest", "meta",   "numa",	   "scsihw",	 "tablet",
-					     "machine", "tags",	  "parent", "startup",	   "protection", "description",
-					     "serial0", "vga",	  "rng0",   "searchdomain"};
-	_cleanup_free_ char *first =
-		get_proxmox_suboption(value, strncmp(value, "current=", 8) == 0 ? "current" : NULL);
+	_cleanup_options_ struct options efi = open_options(q, "efidisk0", "file"),
+					 tpm = open_options(q, "tpmstate0", "file"),
+					 machine = open_options(q, "machine", "type");
+	const char *type = settings__text(&machine.s, "type");
+	/* Without Proxmox's own revision, as in "pc-q35-8.1+pve0". */
+	_cleanup_free_ char *upstream = str_printf("%.*s", (int)strcspn(type, "+"), type);
+	bool uefi = settings__is(&q->settings, "bios", "ovmf");
 
-	if (strcmp(key, "name") == 0) {
-		_cleanup_free_ char *name = foreign_text_to_domain_name(value);
-		pb_set_string(&r->spec->name, name);
-		return 0;
+	pb_set_string(&q->r.spec->firmware, uefi ? "uefi" : "");
+	q->r.spec->no_acpi = settings__is(&q->settings, "acpi", "0");
+	q->r.was.windows = settings__text(&q->settings, "ostype")[0] == 'w';
+	q->r.was.tpm = *settings__text(&tpm.s, "file");
+	q->r.was.secure_boot = uefi && is_on(&efi.s, "pre-enrolled-keys") && settings__is(&efi.s, "efitype", "4m");
+	if (uefi && efi.key) {
+		pb_set_string(&q->r.spec->uefi_vars,
+			      find_proxmox_disk_image(q, efi.key, settings__text(&efi.s, "file")));
+		if (!*q->r.spec->uefi_vars)
+			foreign__note(&q->r, efi.line,
+				      "efidisk0: the UEFI variables, with the boot entries, are only imported with "
+				      "--disk efidisk0=FILE");
 	}
-	if (strcmp(key, "memory") == 0) {
-		int rc = parse_proxmox_number(r, key, first, LIMIT_DOMAIN_MEMORY_BYTES / MIB, &r->spec->memory_bytes);
-		r->spec->memory_bytes *= MIB;
-		return rc;
-	}
-	if (strcmp(key, "cores") == 0 || strcmp(key, "sockets") == 0 || strcmp(key, "vcpus") == 0)
-		return parse_proxmox_number(r, key, value, LIMIT_DOMAIN_VCPUS,
-					    key[0] == 'c'   ? &r->cores
-					    : key[0] == 's' ? &r->sockets
-							    : &r->vcpus);
-	if (strcmp(key, "cpu") == 0 && strstr(value, "+nested-virt")) {
-		r->spec->nested_hvm = true;
-		add_proxmox_warning(r, "cpu: of '%.100s' only nested-virt is imported, as nestedhvm", value);
-		return 0;
-	}
-	for (size_t i = 0; i < ARRAY_SIZE(silent); i++)
-		if (strcmp(silent[i], key) == 0)
-			return 0;
-	add_proxmox_warning(r, "%s: '%.100s' is not imported", key, value);
-	return 0;
-}
-
-static int parse_proxmox_setting(struct reader *r, const char *key, const char *value)
-{
-	static const char *const for_cloud_init[] = {"ciuser", "cipassword", "sshkeys", "nameserver", "ipconfig0"};
-	size_t letters = strcspn(key, "0123456789");
-	bool is_numbered = key[letters] != '\0';
-
-	for (unsigned i = 0; i < ARRAY_SIZE(buses); i++)
-		if (is_numbered && strlen(buses[i][0]) == letters && strncmp(key, buses[i][0], letters) == 0)
-			return collect_proxmox_drive_line(r, key, i, value);
-	for (size_t i = 0; i < ARRAY_SIZE(for_cloud_init); i++)
-		if (strcmp(for_cloud_init[i], key) == 0)
-			return parse_proxmox_cloud_init(r, key, value);
-	if (is_numbered && letters == 3 && strncmp(key, "net", 3) == 0)
-		return parse_proxmox_nic(r, key, value);
-	if (strcmp(key, "efidisk0") == 0)
-		r->was.secure_boot = strstr(value, "pre-enrolled-keys=1") && strstr(value, "efitype=4m");
-	if (strcmp(key, "arch") == 0)
-		return strcmp(value, "x86_64") == 0
-			       ? 0
-			       : fail_at_proxmox_line(r, key, value, "cannot run here: a domain is an x86 PC");
-	if (strcmp(key, "boot") == 0)
-		r->boot = value;
-	else if (strcmp(key, "bootdisk") == 0)
-		r->boot_disk = value;
-	else if (strcmp(key, "ostype") == 0)
-		r->was.windows = value[0] == 'w';
-	else if (strcmp(key, "tpmstate0") == 0)
-		r->was.tpm = true;
-	else if (strcmp(key, "smbios1") == 0)
-		parse_proxmox_smbios_uuid(r, value);
-	else if (strcmp(key, "vmgenid") == 0)
-		parse_proxmox_vmgenid(r, value);
-	else if (strcmp(key, "bios") == 0)
-		pb_set_string(&r->spec->firmware, strcmp(value, "ovmf") == 0 ? "uefi" : "");
-	else if (strcmp(key, "onboot") == 0)
-		r->spec->autostart = strcmp(value, "1") == 0;
+	if (strstr(type, "pc-q35-") || strstr(type, "pc-i440fx-"))
+		foreign__set_machine(&q->r, upstream);
 	else
-		return parse_proxmox_simple_setting(r, key, value);
+		foreign__set_machine(&q->r, strstr(type, "q35") ? FOREIGN_Q35 : FOREIGN_I440FX);
+	if (*type && !foreign_text_list_has("pc q35", upstream) && !strstr(type, "q35-") && !strstr(type, "i440fx-"))
+		foreign__note(&q->r, machine.line, "machine: the type %.60s is not imported", type);
+}
+
+static void parse_proxmox_display(struct reader *q)
+{
+	_cleanup_options_ struct options o = open_options(q, "vga", "type");
+	const char *type = settings__text(&o.s, "type");
+	uint64_t mib;
+
+	if (strcmp(type, "none") == 0 || strncmp(type, "serial", 6) == 0)
+		return;
+	pb_set_string(&foreign__add_display(&q->r)->keymap, settings__text(&q->settings, "keyboard"));
+	if (form_vga.is(type))
+		pb_set_string(&q->r.spec->vga, type);
+	else
+		foreign__note(&q->r, o.line, "vga: '%.20s' is not supported: the guest gets a standard VGA", type);
+	if (strncmp(type, "qxl", 3) == 0)
+		foreign__note(&q->r, o.line, "vga: the domain gets VNC instead of SPICE");
+	if ((!*type || strcmp(type, "std") == 0) && settings__number(&o.s, "memory", 1, 512, &mib))
+		q->r.spec->video_memory_mib = (uint32_t)mib;
+}
+
+static void parse_proxmox_lifecycle(struct reader *q)
+{
+	_cleanup_options_ struct options startup = open_options(q, "startup", "order");
+	struct options agent = open_options(q, "agent", "enabled");
+
+	close_options(&agent);
+	q->r.spec->autostart = is_on(&q->settings, "onboot");
+	q->r.spec->protected_ = is_on(&q->settings, "protection");
+	if (settings__is(&q->settings, "reboot", "0"))
+		q->r.spec->on_reboot = GANTRY__LIFECYCLE_ACTION__LIFECYCLE_DESTROY;
+	settings__number(&startup.s, "order", 1, HA_ORDER_MAX, &q->r.extras.start_order);
+	settings__number(&startup.s, "up", 0, HA_SECONDS_MAX, &q->r.extras.start_delay_s);
+}
+
+static int parse_proxmox_machine(struct reader *q)
+{
+	const struct foreign_setting *arch = settings__find(&q->settings, "arch");
+
+	if (arch && !settings__is(&q->settings, "arch", "x86_64"))
+		return foreign__fail(&q->r, arch->line, "arch: '%.100s' cannot run here: a domain is an x86 PC",
+				     arch->value);
+	int rc = parse_proxmox_cpus_and_memory(q);
+	parse_proxmox_identity(q);
+	parse_proxmox_firmware(q);
+	for (size_t bus = 0; bus < ARRAY_SIZE(buses); bus++)
+		for (unsigned i = 0; rc == 0 && i < LIMIT_DOMAIN_DISKS; i++)
+			rc = parse_proxmox_disk(q, buses[bus], i);
+	for (size_t i = 0; rc == 0 && i < q->n_disks; i++)
+		if ((q->disks_used >> i & 1) == 0)
+			rc = err_set_status(q->r.err, EINVAL, STATUS(USAGE), "--disk %.100s: %s has no such disk",
+					    q->disks[i], q->r.name);
+	if (rc < 0)
+		return rc;
+	parse_proxmox_boot_order(q);
+	for (unsigned i = 0; i < NICS_MAX; i++)
+		parse_proxmox_nic(q, i);
+	foreign__note_nic_names(&q->r);
+	parse_proxmox_display(q);
+	parse_proxmox_cloud_init(q);
+	parse_proxmox_lifecycle(q);
+	foreign__finish_hardware(&q->r);
+	if (is_on(&q->settings, "localtime") || settings__is(&q->settings, "localtime", "0"))
+		q->r.spec->localtime = is_on(&q->settings, "localtime");
+	settings__note_unread(&q->r, irrelevant, &q->settings, NULL);
 	return 0;
 }
+
+/* ---- lines ---- */
 
 /* Splits "key: value". Comments and empty lines have no key. False: the line is invalid. */
 static bool split_proxmox_key_value(char *line, char **ret_key, char **ret_value)
@@ -444,102 +488,63 @@ bool qm_config_is_proxmox_format(const char *text, size_t len)
 	return key != NULL;
 }
 
-static int parse_proxmox_config_lines(struct reader *r, char *text)
+/* Two lines for one disk would lose one of them. */
+static int add_proxmox_setting(struct reader *q, long line, const char *key, const char *value)
 {
-	char *key, *value, *rest = text;
-	int rc = 0;
-
-	for (char *line = strsep(&rest, "\n"); line && rc == 0; line = strsep(&rest, "\n")) {
-		r->line++;
-		if (line[0] == '[') {
-			add_proxmox_warning(r, "%.60s: snapshots are not imported", line);
-			break;
-		}
-		if (!split_proxmox_key_value(line, &key, &value))
-			return fail_at_proxmox_line(r, "a line", line, "is not 'key: value'");
-		if (key)
-			rc = parse_proxmox_setting(r, key, value);
-	}
-	return rc;
-}
-
-/* "order=scsi0;ide2;net0", or the older "cdn". */
-static void import_proxmox_boot_order(struct reader *r)
-{
-	const char *list = r->boot && strncmp(r->boot, "order=", 6) == 0 ? r->boot + 6 : NULL;
-	char order[4] = "";
-
-	for (const char *p = list ? list : r->boot; p && *p != '\0'; p++) {
-		char kind = *p;
-		if (list) {
-			size_t len = strcspn(p, ";");
-			_cleanup_free_ char *item = str_printf(";%.*s;", (int)len, p);
-			kind = strncmp(p, "net", 3) == 0 ? 'n' : strstr(buf_str(&r->cdroms), item) ? 'd' : 'c';
-			p += len - (p[len] == '\0');
-		}
-		if (strchr("cdn", kind) && !strchr(order, kind))
-			order[strlen(order)] = kind;
-	}
-	pb_set_string(&r->spec->boot_order, order);
-}
-
-static int finish_proxmox_import_spec(struct reader *r)
-{
-	uint64_t most = (r->cores ? r->cores : 1) * (r->sockets ? r->sockets : 1);
-	const char *slash = strrchr(r->name, '/'), *base = slash ? slash + 1 : r->name;
-	_cleanup_free_ char *number = str_printf("%.*s", (int)strcspn(base, "."), base),
-			    *name = foreign_text_to_domain_name(number);
-
-	for (size_t i = 0; i < r->n_disks; i++)
-		if ((r->disks_used >> i & 1) == 0)
-			return err_set_status(r->err, EINVAL, GANTRY__STATUS__STATUS_USAGE,
-					      "--disk %.100s: %s has no such disk", r->disks[i], r->name);
-	if (most > LIMIT_DOMAIN_VCPUS)
-		return err_set_status(r->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
-				      "%s: %u CPUs are more than a domain can have (%d)", r->name, (unsigned)most,
-				      LIMIT_DOMAIN_VCPUS);
-	import_proxmox_boot_order(r);
-	if (r->spec->name[0] == '\0')
-		pb_set_string(&r->spec->name, name);
-	if (r->spec->memory_bytes == 0)
-		r->spec->memory_bytes = 512 * MIB; /* as Proxmox */
-	r->spec->max_vcpus = (uint32_t)most;
-	r->spec->vcpus = (uint32_t)(r->vcpus != 0 && r->vcpus < most ? r->vcpus : most);
-	if (r->cores > 1 || r->sockets > 1)
-		r->spec->sockets = (uint32_t)(r->sockets ?: 1);
-	const char *warning = guest_os_apply_import_defaults(r->spec, &r->was);
-	if (warning)
-		add_proxmox_warning(r, "%s", warning);
+	if (q->settings.n == LIMIT_IMPORT_SETTINGS)
+		return foreign__fail(&q->r, line, "the file has more than %d settings", LIMIT_IMPORT_SETTINGS);
+	if (isdigit((unsigned char)key[strlen(key) - 1]) && settings__find(&q->settings, key))
+		return foreign__fail(&q->r, line, "%.60s is given twice", key);
+	settings__add(&q->settings, line, key, value);
 	return 0;
 }
 
-int qm_config_read(const char *name, const char *text, size_t len, char *const *disks, size_t n_disks,
-		   Gantry__DomainSpec **ret, struct xlcfg_warnings *warnings, struct err *err)
+/* Comments are the description. [special:...] has only Proxmox's bookkeeping. */
+static int parse_proxmox_config_lines(struct reader *q, char *rest)
 {
-	struct reader r = {.name = name, .disks = disks, .n_disks = n_disks, .warnings = warnings, .err = err};
+	struct buf comments = {0};
+	bool in_section = false;
+	char *key, *value;
+	int rc = 0;
 
-	if (len > LIMIT_XLCFG_BYTES || n_disks > LIMIT_DOMAIN_DISKS)
-		return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
-				      "%s: more than a machine's file can have", name);
-	for (size_t i = 0, n; i < len; i += n)
-		if ((n = xlcfg__utf8_char_length(text + i, text + len)) == 0)
-			return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
-					      "%s: byte %zu is not UTF-8; save the file as UTF-8", name, i + 1);
-	_cleanup_free_ char *copy = str_printf("%.*s", (int)len, text);
-	/* What follows a zero byte would be ignored. */
-	if (strlen(copy) != len)
-		return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
-				      "%s: byte %zu is 0: this is not a text file", name, strlen(copy) + 1);
-	r.spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
-	int rc = parse_proxmox_config_lines(&r, copy);
-	if (rc == 0)
-		rc = parse_proxmox_disks(&r);
-	if (rc == 0)
-		rc = finish_proxmox_import_spec(&r);
-	buf_free(&r.cdroms);
-	if (rc == 0)
-		*ret = r.spec;
-	else
-		gantry__domain_spec__free_unpacked(r.spec, NULL);
+	for (long n = 1; rest && rc == 0; n++) {
+		char *line = strsep(&rest, "\n");
+		bool valid = split_proxmox_key_value(line, &key, &value);
+
+		in_section |= line[0] == '[';
+		if (line[0] == '[' && strncmp(line, "[special:", 9) != 0)
+			foreign__note(&q->r, n, "%.60s: %s are not imported", line,
+				      strcasecmp(line, "[PENDING]") == 0 ? "changes that wait for a restart"
+									 : "snapshots");
+		if (in_section)
+			continue;
+		if (!valid)
+			rc = foreign__fail(&q->r, n, "a line: '%.100s' is not 'key: value'", line);
+		else if (key)
+			rc = add_proxmox_setting(q, n, key, value);
+		else if (line[0] == '#')
+			buf_printf(&comments, "%s%s", comments.len ? "\n" : "", line + 1);
+	}
+	_cleanup_free_ char *description = foreign_text_unescape(buf_str(&comments), '%');
+	foreign__add_description(&q->r, 0, description);
+	buf_free(&comments);
 	return rc;
+}
+
+int qm_config_read(const char *name, const char *text, size_t len, char *const *disks, size_t n_disks,
+		   Gantry__DomainSpec **ret, struct foreign_extras *ret_extras, struct xlcfg_warnings *warnings,
+		   struct err *err)
+{
+	struct reader q = {.r = {.name = name, .warnings = warnings, .err = err}, .disks = disks, .n_disks = n_disks};
+	int rc = n_disks > LIMIT_DOMAIN_DISKS
+			 ? foreign__fail(&q.r, 0, "the machine has more than %d disks", LIMIT_DOMAIN_DISKS)
+			 : foreign__check_text(name, text, len, err);
+
+	if (rc < 0)
+		return rc;
+	_cleanup_free_ char *copy = str_printf("%.*s", (int)len, text);
+	q.r.spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
+	rc = parse_proxmox_config_lines(&q, copy) ?: parse_proxmox_machine(&q);
+	settings__clear(&q.settings);
+	return foreign__return(&q.r, rc, ret, ret_extras);
 }

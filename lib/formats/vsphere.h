@@ -44,7 +44,7 @@ struct vsphere_nic {
 
 struct vsphere_machine {
 	struct vsphere_summary summary;
-	/* Has SATA disks, whose paths are the labels, and VMware's NICs, whose bridges are the port groups. */
+	/* Has the disks, whose paths are the labels, and VMware's NICs, whose bridges are the port groups. */
 	Gantry__DomainSpec *spec;
 	struct vsphere_disk *disks; /* in the order of spec->disks, which may end with a CD-ROM drive */
 	size_t n_disks;

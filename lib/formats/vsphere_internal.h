@@ -4,10 +4,6 @@
 #include "lib/formats/vsphere.h"
 #include "lib/formats/xmlfile_reader.h"
 
-#define VSPHERE_EACH(child, parent, element)                                                                           \
-	for (const xmlNode *child = xmlfile__child(parent, element); child; child = child->next)                       \
-		if (xmlfile__is_element(child, element))
-
 /* Parses an answer and checks it as vsphere_check_response() does. *ret_value: its <returnval>, or NULL. Fails like
  * vsphere_check_response(). Owner of *ret_doc: caller (xmlFreeDoc). */
 int vsphere__parse_response(const char *text, size_t len, xmlDoc **ret_doc, const xmlNode **ret_value, struct err *err);

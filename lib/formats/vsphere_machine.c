@@ -6,12 +6,15 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
+#include "lib/formats/foreign_hardware.h"
+#include "lib/formats/vmware.h"
+#include "lib/spec/boot_disk.h"
 #include "proto/model.pb-c.h"
 #include "lib/pb/pb.h"
 #include "lib/formats/foreign_text.h"
 #include "lib/formats/vsphere_internal.h"
 
-#define DISKS_MAX 26 /* of xmlfile__add_disk_to_spec() */
+#define DISKS_MAX 26 /* a letter for each */
 #define DNS_MAX 4
 /* A pciSlotNumber has the function of its bridge above these bits; systemd adds it to the slot. */
 #define SLOT_BITS 10
@@ -22,6 +25,10 @@ const char *const vsphere_machine_properties[] = {"name",
 						  "config.uuid",
 						  "config.firmware",
 						  "config.bootOptions",
+						  "config.annotation",
+						  "config.cpuAllocation",
+						  "config.memoryAllocation",
+						  "config.extraConfig",
 						  "config.nestedHVEnabled",
 						  "config.hardware.numCPU",
 						  "config.hardware.numCoresPerSocket",
@@ -35,24 +42,49 @@ const char *const vsphere_machine_properties[] = {"name",
 						  NULL};
 
 struct reader {
-	struct xmlfile_reader r;
+	struct foreign_reader r;
 	struct vsphere_machine *m;
-	const xmlNode *object;
-	bool tpm, drive;
+	const xmlNode *object, *devices;
 };
+
+static const struct irrelevant irrelevant[] = {
+	{"it is off or empty here, too", "*=@(|0|-1|false)"},
+	{"it is the API's bookkeeping, or the state of this run",
+	 "*/type @(guest.*|snapshot|summary.storage)/* "
+	 "device/@(key|device|deviceInfo/*|addressType|externalId|diskObjectId|vDiskId/*|vDiskVersion|connectable/*)"},
+	{"it is a fact of the old datastore or switch",
+	 "device/backing/?(*/)@(datastore|*Id|thinProvisioned|eagerlyScrub|delta*|network|port/*) "
+	 "device/virtualDiskFormat=native_512"},
+	{"a note says that the chipset, the graphics card and the disk models change",
+	 "device/@(controllerKey|unitNumber|busNumber|slotInfo/"
+	 "*|scsiCtlrUnitNumber|hotAddRemove|id|filterEnable|ehciEnabled|*SizeInKB|use3dRenderer|useAutoDetect) "
+	 "device/backing/@(hostPointingDevice|?(*/)uuid)"},
+	{"it is the default here, too",
+	 "*/share?(s)/@(shares=*|level=normal) */diskMode=?(independent_)persistent */sharing=sharingNone "
+	 "device/@(sharedBus=noSharing|numDisplays=1) "
+	 "config.bootOptions/@(bootRetryDelay=*|networkBootProtocol=ipv4) config.firmware=bios"},
+	{"it is for VMware's own use", "device/@(wakeOnLanEnabled|uptCompatibilityEnabled) */overheadLimit"},
+	{NULL},
+};
+
+static char *vsphere_path_step(const xmlNode *node)
+{
+	if (xmlfile__is_element(node, "propSet"))
+		return vsphere__xml_text(node, "name");
+	return xmlfile__is_element(node, "val") ? str_dup("") : NULL;
+}
 
 static int fail_invalid_vsphere_vm(struct reader *v, const char *why)
 {
 	return err_set_status(v->r.err, EINVAL, STATUS(BAD_DATA), "%.100s: %s", v->m->summary.name, why);
 }
 
-static void add_vsphere_warning(struct reader *v, const xmlNode *device, const char *text)
+static const xmlNode *find_vsphere_device(const struct reader *v, uint64_t key)
 {
-	_cleanup_free_ char *label = vsphere__xml_text(device, "deviceInfo/label");
-
-	if (v->m->notes.n < LIMIT_XLCFG_WARNINGS)
-		xlcfg_warnings_add(&v->m->notes,
-				   str_printf("%s: %s%s%s", v->r.spec->name, label, *label ? ": " : "", text));
+	XMLFILE_EACH (device, v->devices, "VirtualDevice")
+		if (vsphere__xml_number(device, "key") == key)
+			return device;
+	return NULL;
 }
 
 /* ---- disks ---- */
@@ -113,20 +145,53 @@ static int compare_vsphere_disks(const void *a, const void *b, void *boot_key)
 	return x == y ? 0 : x == boot ? -1 : y == boot ? 1 : x < y ? -1 : 1;
 }
 
-static void add_vsphere_disks_to_spec(struct reader *v)
+static const char *vsphere_controller_of(const struct reader *v, const xmlNode *device)
 {
-	const xmlNode *options = vsphere__find_property(v->object, "config.bootOptions");
+	const char *type =
+		xmlfile__attribute(find_vsphere_device(v, vsphere__xml_number(device, "controllerKey")), "type");
+
+	return strstr(type, "IDE") ? "ide" : strstr(type, "AHCI") ? "sata" : vmware__scsi_controller(&v->r, type);
+}
+
+/* Returns the key of the boot disk, or 0. */
+static uint64_t parse_vsphere_boot_order(struct reader *v)
+{
 	uint64_t boot = 0;
 
-	VSPHERE_EACH (entry, options, "bootOrder")
-		if (boot == 0 && strstr(xmlfile__attribute(entry, "type"), "Disk"))
-			boot = vsphere__xml_number(entry, "deviceKey");
-	if (v->m->n_disks > 0)
-		qsort_r(v->m->disks, v->m->n_disks, sizeof(*v->m->disks), compare_vsphere_disks, &boot);
-	for (size_t i = 0; i < v->m->n_disks; i++)
-		pb_set_string(&xmlfile__add_disk_to_spec(&v->r)->path, v->m->disks[i].label);
-	if (v->drive && !xmlfile__add_cdrom_to_spec(&v->r, v->object))
-		add_vsphere_warning(v, NULL, "the CD-ROM drive is not imported: there is no slot left");
+	XMLFILE_EACH (entry, vsphere__find_property(v->object, "config.bootOptions"), "bootOrder") {
+		const char *type = xmlfile__attribute(entry, "type");
+		uint64_t key = vsphere__xml_number(entry, "deviceKey");
+
+		if (!strstr(type, "Floppy"))
+			foreign__add_boot_device(&v->r, strstr(type, "Disk") ? 'c' : strstr(type, "Cdrom") ? 'd' : 'n');
+		if (boot == 0 && strstr(type, "Disk"))
+			boot = key;
+	}
+	return boot;
+}
+
+/* DISKS_MAX disks always find a place. */
+static void add_vsphere_disks_to_spec(struct reader *v)
+{
+	uint64_t boot = parse_vsphere_boot_order(v);
+	struct vsphere_machine *m = v->m;
+	bool ide = false;
+
+	if (m->n_disks == 0)
+		return;
+	qsort_r(m->disks, m->n_disks, sizeof(*m->disks), compare_vsphere_disks, &boot);
+	for (size_t i = 0; i < m->n_disks; i++)
+		ide |= strcmp(vsphere_controller_of(v, find_vsphere_device(v, m->disks[i].key)), "ide") == 0;
+	if (ide)
+		foreign__set_machine(&v->r, FOREIGN_I440FX);
+	for (unsigned i = 0; i < m->n_disks; i++) {
+		const xmlNode *device = find_vsphere_device(v, m->disks[i].key);
+		Gantry__Disk *disk = foreign__add_disk(&v->r, 0, vsphere_controller_of(v, device), i, false);
+
+		pb_set_string(&disk->path, m->disks[i].label);
+		foreign__set_disk_limit(disk, "iops", vsphere__xml_number(device, "storageIOAllocation/limit"));
+	}
+	boot_disk_move_to_first(m->spec, 0);
 }
 
 /* ---- NICs ---- */
@@ -158,12 +223,12 @@ static char *format_vsphere_nic_ip_config(const xmlNode *address, const xmlNode 
 	    !append_vsphere_ipv4(&out, "", address, "ipAddress"))
 		return NULL;
 	buf_printf(&out, ",");
-	VSPHERE_EACH (route, routes, "ipRoute")
+	XMLFILE_EACH (route, routes, "ipRoute")
 		if (!routed && vsphere__xml_text_equals(route, "network", "0.0.0.0") &&
 		    vsphere__xml_number(route, "gateway/device") == index)
 			routed = append_vsphere_ipv4(&out, "", route, "gateway/ipAddress");
 	buf_printf(&out, ",%u", (unsigned)length);
-	VSPHERE_EACH (server, dns, "ipAddress")
+	XMLFILE_EACH (server, dns, "ipAddress")
 		n_dns += n_dns < DNS_MAX && append_vsphere_ipv4(&out, ",", server, "");
 	char *text = str_dup(buf_str(&out));
 	buf_free(&out);
@@ -177,9 +242,9 @@ static char *vsphere_nic_static_ip(const struct reader *v, uint64_t key)
 	uint64_t index = 0;
 	char *text = NULL;
 
-	VSPHERE_EACH (nic, nics, "GuestNicInfo") {
+	XMLFILE_EACH (nic, nics, "GuestNicInfo") {
 		const xmlNode *config = xmlfile__child(nic, "ipConfig");
-		VSPHERE_EACH (address, config, "ipAddress")
+		XMLFILE_EACH (address, config, "ipAddress")
 			if (!text && vsphere__xml_number(nic, "deviceConfigId") == key)
 				text = format_vsphere_nic_ip_config(address, nic, stack, index);
 		index++;
@@ -189,8 +254,6 @@ static char *vsphere_nic_static_ip(const struct reader *v, uint64_t key)
 
 static int parse_vsphere_nic(struct reader *v, const xmlNode *device, const char *type)
 {
-	static const char *const models[][2] = {
-		{"VirtualVmxnet3", "vmxnet3"}, {"VirtualE1000e", "e1000e"}, {"VirtualPCNet32", "pcnet"}};
 	const xmlNode *backing = xmlfile__child(device, "backing");
 	_cleanup_free_ char *mac = vsphere__xml_text(device, "macAddress"),
 			    *network = vsphere__xml_text(backing, xmlfile__child(backing, "port") ? "port/portgroupKey"
@@ -202,78 +265,81 @@ static int parse_vsphere_nic(struct reader *v, const xmlNode *device, const char
 
 	if (n == LIMIT_DOMAIN_NICS)
 		return fail_invalid_vsphere_vm(v, "it has too many NICs");
-	Gantry__Nic *nic = PB_NEW(Gantry__Nic, gantry__nic__init);
-	pb_set_string(&nic->model, "e1000");
-	for (size_t i = 0; i < ARRAY_SIZE(models); i++)
-		if (strcmp(type, models[i][0]) == 0)
-			pb_set_string(&nic->model, models[i][1]);
-	pb_set_string(&nic->bridge, *network ? network : "none");
-	xmlfile__import_nic_mac(nic, mac);
-	PB_APPEND(v->r.spec, nics, nic);
+	Gantry__Nic *nic = foreign__add_nic(&v->r, 0, type + (strncmp(type, "Virtual", 7) == 0 ? 7 : 0), mac,
+					    *network ? network : "none");
 	v->m->nics = mem_realloc(v->m->nics, (n + 1) * sizeof(*v->m->nics));
 	v->m->nics[n] = (struct vsphere_nic){
 		.slot = slot < SLOT_NUMBER_MAX ? (unsigned)(slot % (1u << SLOT_BITS) + (slot >> SLOT_BITS)) : 0,
 		.address = vsphere_nic_static_ip(v, vsphere__xml_number(device, "key"))};
-	if (vsphere__xml_text_equals(device, "connectable/startConnected", "false"))
-		add_vsphere_warning(v, device, "it is disconnected on ESXi, but will be connected here");
+	nic->link_down = vsphere__xml_text_equals(device, "connectable/startConnected", "false") &&
+			 !vsphere__xml_text_equals(device, "connectable/connected", "true");
+	if (nic->link_down)
+		foreign__note(&v->r, 0, "NIC %zu is disconnected on ESXi, and stays so: see link= in gantry-xl.cfg(5)",
+			      n + 1);
 	return 0;
 }
 
 /* ---- the machine ---- */
 
-static int parse_vsphere_device(struct reader *v, const xmlNode *device)
+/* Reads a device after the disks, and notes the rest of it. A controller matters only to its disks. */
+static int finish_vsphere_device(struct reader *v, const xmlNode *device)
 {
-	static const char *const lost[] = {"VirtualPCIPassthrough", "VirtualSCSIPassthrough", "VirtualUSB",
-					   "VirtualSerialPort",	    "VirtualParallelPort",    "VirtualSoundCard",
-					   "VirtualHdAudioCard",    "VirtualNVDIMM"};
+	static const char known[] =
+		"VirtualDisk VirtualKeyboard VirtualPointingDevice VirtualMachineVideoCard VirtualMachineVMCIDevice";
 	const char *type = xmlfile__attribute(device, "type");
+	_cleanup_free_ char *label = vsphere__xml_text(device, "deviceInfo/label");
+	int rc = 0;
 
-	if (strcmp(type, "VirtualDisk") == 0)
-		return parse_vsphere_disk(v, device);
-	if (xmlfile__child(device, "macAddress") || xmlfile__child(device, "addressType"))
-		return parse_vsphere_nic(v, device, type);
-	v->tpm |= strcmp(type, "VirtualTPM") == 0;
-	v->drive |= strcmp(type, "VirtualCdrom") == 0;
-	for (size_t i = 0; i < ARRAY_SIZE(lost); i++)
-		if (strcmp(type, lost[i]) == 0)
-			add_vsphere_warning(v, device, "the device is not imported");
-	return 0;
+	if (xmlfile__child(device, "macAddress") || xmlfile__child(device, "addressType")) {
+		rc = parse_vsphere_nic(v, device, type);
+	} else if (strcmp(type, "VirtualCdrom") == 0) {
+		foreign__add_disk(&v->r, 0, "", (unsigned)v->r.spec->n_disks, true);
+	} else if (strcmp(type, "VirtualTPM") == 0) {
+		v->r.was.tpm = true;
+		xmlfile__skip(device);
+	} else if (!strstr(type, "Controller") && !foreign_text_list_has(known, type)) {
+		foreign__note(&v->r, 0, "%.60s: the device is not imported", label);
+		xmlfile__skip(device);
+	}
+	xmlfile__note_unread(&v->r, device, "device", label);
+	return rc;
 }
 
 /* libxml2 limits the depth. */
 static void parse_vsphere_snapshots(struct vsphere_machine *m, const xmlNode *parent, const char *list)
 {
-	VSPHERE_EACH (tree, parent, list) {
+	XMLFILE_EACH (tree, parent, list) {
 		_cleanup_free_ char *id = vsphere__xml_text(tree, "snapshot");
 		pb_string_append(&m->snapshots, &m->n_snapshots, id);
 		parse_vsphere_snapshots(m, tree, "childSnapshotList");
 	}
 }
 
-static void parse_vsphere_firmware_and_os(struct reader *v)
+static void parse_vsphere_settings(struct reader *v)
 {
 	const xmlNode *options = vsphere__find_property(v->object, "config.bootOptions");
-	struct guest_os_import was = {.windows = strncmp(v->m->summary.guest, "win", 3) == 0,
-				      .secure_boot = vsphere__xml_text_equals(options, "efiSecureBootEnabled", "true"),
-				      .tpm = v->tpm};
+	_cleanup_free_ char *annotation = xmlfile__text(vsphere__find_property(v->object, "config.annotation"));
+	_cleanup_settings_ struct foreign_settings extra = {0};
 
-	v->r.spec->nested_hvm =
-		vsphere__xml_text_equals(vsphere__find_property(v->object, "config.nestedHVEnabled"), "", "true");
-	if (vsphere__xml_text_equals(vsphere__find_property(v->object, "config.firmware"), "", "efi")) {
+	v->r.was.windows = strncmp(v->m->summary.guest, "win", 3) == 0;
+	v->r.was.secure_boot = vsphere__xml_text_equals(options, "efiSecureBootEnabled", "true");
+	v->r.spec->nested_hvm = xmlfile__text_is(vsphere__find_property(v->object, "config.nestedHVEnabled"), "true");
+	if (xmlfile__text_is(vsphere__find_property(v->object, "config.firmware"), "efi"))
 		pb_set_string(&v->r.spec->firmware, "uefi");
-		add_vsphere_warning(
-			v, NULL,
-			"the boot entries of UEFI are not imported: the guest starts from EFI/BOOT/BOOTX64.EFI");
+	foreign__add_description(&v->r, 0, annotation);
+	XMLFILE_EACH (option, vsphere__find_property(v->object, "config.extraConfig"), "OptionValue") {
+		_cleanup_free_ char *key = vsphere__xml_text(option, "key"),
+				    *value = vsphere__xml_text(option, "value");
+
+		settings__add(&extra, 0, key, value);
 	}
-	const char *warning = guest_os_apply_import_defaults(v->r.spec, &was);
-	if (warning)
-		add_vsphere_warning(v, NULL, warning);
+	vmware__read_settings(&v->r, &extra);
+	settings__note_unread(&v->r, vmware__irrelevant, &extra, NULL);
 }
 
 static int parse_vsphere_vm(struct reader *v)
 {
-	const xmlNode *devices = vsphere__find_property(v->object, "config.hardware.device"),
-		      *snapshots = vsphere__find_property(v->object, "snapshot");
+	const xmlNode *snapshots = vsphere__find_property(v->object, "snapshot");
 	const struct vsphere_summary *s = &v->m->summary;
 	_cleanup_free_ char *name = foreign_text_to_domain_name(s->name),
 			    *uuid = vsphere__xml_text(vsphere__find_property(v->object, "config.uuid"), "");
@@ -283,17 +349,26 @@ static int parse_vsphere_vm(struct reader *v)
 		return fail_invalid_vsphere_vm(
 			v, "the host reports no valid CPUs, memory or power state: is the machine inaccessible?");
 	pb_set_string(&v->r.spec->name, name);
-	pb_set_string(&v->r.spec->uuid, uuid);
+	v->r.name = v->r.spec->name;
+	v->devices = vsphere__find_property(v->object, "config.hardware.device");
+	parse_vsphere_settings(v);
+	vmware__set_uuid(&v->r, uuid);
+	foreign__add_display(&v->r);
 	v->r.spec->vcpus = (uint32_t)s->vcpus;
 	v->r.spec->memory_bytes = s->memory_bytes;
-	xmlfile__import_cpu_cores(
+	foreign__set_cores(
 		&v->r, vsphere__xml_number(vsphere__find_property(v->object, "config.hardware.numCoresPerSocket"), ""));
-	VSPHERE_EACH (device, devices, "VirtualDevice")
-		rc = rc ?: parse_vsphere_device(v, device);
+	XMLFILE_EACH (device, v->devices, "VirtualDevice")
+		if (rc == 0 && xmlfile__attribute_is(device, "type", "VirtualDisk"))
+			rc = parse_vsphere_disk(v, device);
+	add_vsphere_disks_to_spec(v);
+	XMLFILE_EACH (device, v->devices, "VirtualDevice")
+		rc = rc ?: finish_vsphere_device(v, device);
 	if (rc < 0)
 		return rc;
-	add_vsphere_disks_to_spec(v);
-	parse_vsphere_firmware_and_os(v);
+	xmlfile__note_unread(&v->r, v->object, "", NULL);
+	foreign__note_other_emulator(&v->r, "VMware");
+	foreign__finish_hardware(&v->r);
 	v->m->snapshot = vsphere__xml_text(snapshots, "currentSnapshot");
 	parse_vsphere_snapshots(v->m, snapshots, "rootSnapshotList");
 	return 0;
@@ -301,7 +376,12 @@ static int parse_vsphere_vm(struct reader *v)
 
 int vsphere_parse_vm_config(const char *text, size_t len, struct vsphere_machine *m, struct err *err)
 {
-	struct reader v = {.r = {.name = "the answer", .err = err}, .m = m};
+	struct reader v = {.r = {.warnings = &m->notes,
+				 .err = err,
+				 .no_lines = true,
+				 .irrelevant = irrelevant,
+				 .path_step = vsphere_path_step},
+			   .m = m};
 	const xmlNode *value;
 	xmlDoc *doc;
 

@@ -43,22 +43,19 @@ char *vsphere__xml_text(const xmlNode *node, const char *path)
 
 bool vsphere__xml_text_equals(const xmlNode *node, const char *path, const char *text)
 {
-	_cleanup_free_ char *actual = vsphere__xml_text(node, path);
-
-	return strcmp(actual, text) == 0;
+	return xmlfile__text_is(vsphere__element_at_path(node, path), text);
 }
 
 uint64_t vsphere__xml_number(const xmlNode *node, const char *path)
 {
-	_cleanup_free_ char *text = vsphere__xml_text(node, path);
 	uint64_t n;
 
-	return xmlfile__parse_number(text, &n) ? n : 0;
+	return xmlfile__text_number(vsphere__element_at_path(node, path), 0, UINT64_MAX, &n) ? n : 0;
 }
 
 const xmlNode *vsphere__find_property(const xmlNode *object, const char *name)
 {
-	VSPHERE_EACH (set, object, "propSet")
+	XMLFILE_EACH (set, object, "propSet")
 		if (vsphere__xml_text_equals(set, "name", name))
 			return xmlfile__child(set, "val");
 	return NULL;
@@ -171,7 +168,7 @@ int vsphere_vm_list_read(const char *text, size_t len, struct vsphere_list *list
 
 	if (rc < 0)
 		return rc;
-	VSPHERE_EACH (object, value, "objects") {
+	XMLFILE_EACH (object, value, "objects") {
 		if (list->n == LIMIT_ESXI_MACHINES) {
 			rc = err_set_status(err, EINVAL, STATUS(BAD_DATA), "the host lists more than %d machines",
 					    LIMIT_ESXI_MACHINES);
@@ -204,7 +201,7 @@ bool vsphere_vm_has_autostart(const char *text, size_t len, const char *id)
 	if (vsphere__parse_response(text, len, &doc, &value, NULL) < 0)
 		return false;
 	const xmlNode *config = vsphere__find_property(xmlfile__child(value, "objects"), "config");
-	VSPHERE_EACH (entry, config, "powerInfo")
+	XMLFILE_EACH (entry, config, "powerInfo")
 		starts |= vsphere__xml_text_equals(entry, "key", id) &&
 			  vsphere__xml_text_equals(config, "defaults/enabled", "true") &&
 			  (vsphere__xml_text_equals(entry, "startAction", "powerOn") ||

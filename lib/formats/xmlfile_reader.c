@@ -1,21 +1,15 @@
 #include "lib/formats/xmlfile_reader.h"
 
-#include <ctype.h>
 #include <errno.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <libxml/parser.h>
 
-#include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
-#include "lib/base/limits.h"
-#include "proto/model.pb-c.h"
-#include "lib/pb/pb.h"
-#include "lib/spec/xlcfg_lex.h"
+#include "lib/formats/foreign_text.h"
 
-#define SATA_DISKS 6
+/* In the _private field of elements and attributes, which libxml2 leaves to its user. */
+enum mark { SEEN = 1, VALUE_READ = 2, SKIPPED = 4 };
+#define MARKS(node) ((uintptr_t)(node)->_private)
 
 /* Reports a syntax error with libxml2's text. */
 static int fail_xml_syntax(const char *name, xmlParserCtxt *parser, struct err *err)
@@ -28,22 +22,10 @@ static int fail_xml_syntax(const char *name, xmlParserCtxt *parser, struct err *
 			      e ? e->line : 1, text);
 }
 
-static int check_xml_text_before_parse(const char *name, const char *text, size_t len, struct err *err)
-{
-	if (len > LIMIT_XLCFG_BYTES)
-		return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
-				      "%s: the file has %zu bytes, the limit is %u", name, len, LIMIT_XLCFG_BYTES);
-	for (size_t i = 0, n; i < len; i += n)
-		if ((n = xlcfg__utf8_char_length(text + i, text + len)) == 0)
-			return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
-					      "%s: byte %zu is not UTF-8; save the file as UTF-8", name, i + 1);
-	return 0;
-}
-
 int xmlfile__parse_document(const char *name, const char *text, size_t len, const char *root, const char *what,
 			    xmlDoc **ret, struct err *err)
 {
-	int rc = check_xml_text_before_parse(name, text, len, err);
+	int rc = foreign__check_text(name, text, len, err);
 
 	if (rc < 0)
 		return rc;
@@ -75,119 +57,191 @@ bool xmlfile__is_element(const xmlNode *node, const char *name)
 	return node->type == XML_ELEMENT_NODE && strcmp((const char *)node->name, name) == 0;
 }
 
+static const xmlNode *mark_element(const xmlNode *node, enum mark mark)
+{
+	if (node)
+		((xmlNode *)node)->_private = (void *)(MARKS(node) | SEEN | mark);
+	return node;
+}
+
+static const xmlNode *find_element_from(const xmlNode *node, const char *name)
+{
+	while (node && !xmlfile__is_element(node, name))
+		node = node->next;
+	return mark_element(node, SEEN);
+}
+
 const xmlNode *xmlfile__child(const xmlNode *node, const char *name)
 {
-	for (const xmlNode *c = node ? node->children : NULL; c; c = c->next)
-		if (xmlfile__is_element(c, name))
-			return c;
-	return NULL;
+	return node ? find_element_from(mark_element(node, SEEN)->children, name) : NULL;
+}
+
+const xmlNode *xmlfile__next(const xmlNode *node, const char *name)
+{
+	return node ? find_element_from(node->next, name) : NULL;
+}
+
+static const char *attribute_value(const xmlAttr *a)
+{
+	return a && a->children && a->children->content ? (const char *)a->children->content : "";
+}
+
+const char *xmlfile__peek_attribute(const xmlNode *node, const char *name)
+{
+	return attribute_value(xmlHasProp(node, (const xmlChar *)name));
 }
 
 const char *xmlfile__attribute(const xmlNode *node, const char *name)
 {
-	const xmlAttr *a = node ? xmlHasProp(node, (const xmlChar *)name) : NULL;
+	xmlAttr *a = xmlHasProp(node, (const xmlChar *)name);
 
-	return a && a->children && a->children->content ? (const char *)a->children->content : "";
+	if (a) {
+		a->_private = (void *)VALUE_READ;
+		mark_element(node, SEEN);
+	}
+	return attribute_value(a);
+}
+
+bool xmlfile__attribute_was_read(const xmlNode *node, const char *name)
+{
+	const xmlAttr *a = xmlHasProp(node, (const xmlChar *)name);
+
+	return a && MARKS(a);
+}
+
+bool xmlfile__attribute_is(const xmlNode *node, const char *name, const char *value)
+{
+	return strcmp(xmlfile__peek_attribute(node, name), value) == 0 && xmlfile__attribute(node, name);
+}
+
+bool xmlfile__attribute_number(const xmlNode *node, const char *name, uint64_t min, uint64_t max, uint64_t *ret)
+{
+	return foreign_text_to_number(xmlfile__peek_attribute(node, name), min, max, ret) &&
+	       xmlfile__attribute(node, name);
+}
+
+char *xmlfile__peek_text(const xmlNode *node)
+{
+	struct buf all = {0};
+
+	for (const xmlNode *c = node ? node->children : NULL; c; c = c->next)
+		if ((c->type == XML_TEXT_NODE || c->type == XML_CDATA_SECTION_NODE) && c->content)
+			buf_printf(&all, "%s", (const char *)c->content);
+	while (all.len > 0 && strchr(" \t\r\n", all.data[all.len - 1]))
+		all.len--;
+	const char *p = buf_str(&all);
+	char *text = str_dup(p + strspn(p, " \t\r\n"));
+	buf_free(&all);
+	return text;
 }
 
 char *xmlfile__text(const xmlNode *node)
 {
-	xmlChar *content = node ? xmlNodeGetContent(node) : NULL;
-	const char *p = content ? (const char *)content : "";
+	return xmlfile__peek_text(mark_element(node, VALUE_READ));
+}
 
-	p += strspn(p, " \t\r\n");
-	size_t len = strlen(p);
-	while (len > 0 && strchr(" \t\r\n", p[len - 1]))
-		len--;
-	char *text = str_printf("%.*s", (int)len, p);
-	xmlFree(content);
-	return text;
+bool xmlfile__text_is(const xmlNode *node, const char *value)
+{
+	_cleanup_free_ char *text = xmlfile__peek_text(node);
+
+	return strcmp(text, value) == 0 && mark_element(node, VALUE_READ);
+}
+
+bool xmlfile__text_number(const xmlNode *node, uint64_t min, uint64_t max, uint64_t *ret)
+{
+	_cleanup_free_ char *text = xmlfile__peek_text(node);
+
+	return foreign_text_to_number(text, min, max, ret) && mark_element(node, VALUE_READ);
 }
 
 bool xmlfile__parse_number(const char *text, uint64_t *ret)
 {
-	char *end;
-
-	if (*text < '0' || *text > '9')
-		return false;
-	errno = 0;
-	unsigned long long value = strtoull(text, &end, 10);
-	if (errno != 0 || *end != '\0')
-		return false;
-	*ret = value;
-	return true;
+	return foreign_text_to_number(text, 0, UINT64_MAX, ret);
 }
 
-void xmlfile__warn(struct xmlfile_reader *r, const xmlNode *node, const char *fmt, ...)
+void xmlfile__skip(const xmlNode *node)
 {
-	va_list args;
-
-	va_start(args, fmt);
-	xlcfg_warnings_add_at_line(r->warnings, r->name, xmlGetLineNo(node), fmt, args);
-	va_end(args);
+	mark_element(node, SKIPPED);
 }
 
-int xmlfile__fail(struct xmlfile_reader *r, const xmlNode *node, const char *fmt, ...)
-{
-	char text[ERR_TEXT_MAX];
-	va_list args;
+/* ---- what was not read. libxml2 limits the depth. ---- */
 
-	va_start(args, fmt);
-	vsnprintf(text, sizeof(text), fmt, args);
-	va_end(args);
-	return err_set_status(r->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA, "%s:%ld: %s", r->name,
-			      xmlGetLineNo(node), text);
+/* Owner of the results of these three: caller. */
+static char *join_path(const char *path, const char *step)
+{
+	return str_printf("%.*s%s%.*s", FOREIGN_PATH_CHARS, path, *path && *step ? "/" : "", FOREIGN_PATH_CHARS, step);
 }
 
-Gantry__Disk *xmlfile__add_disk_to_spec(struct xmlfile_reader *r)
+static char *path_of_attribute(const char *path, const xmlAttr *a)
 {
-	size_t n = r->spec->n_disks + r->skipped;
-	_cleanup_free_ char *vdev = str_printf("%s%c", n < SATA_DISKS ? "hd" : "xvd", 'a' + (char)(n % 26));
-
-	if (n >= 26)
-		return NULL;
-	Gantry__Disk *disk = PB_NEW(Gantry__Disk, gantry__disk__init);
-	pb_set_string(&disk->vdev, vdev);
-	PB_APPEND(r->spec, disks, disk);
-	return disk;
+	return join_path(path, strcmp((const char *)a->name, "value") == 0 ? "" : (const char *)a->name);
 }
 
-bool xmlfile__add_cdrom_to_spec(struct xmlfile_reader *r, const xmlNode *node)
+static char *path_of_element(const struct foreign_reader *r, const char *path, const xmlNode *node)
 {
-	Gantry__Disk *disk = r->spec->n_disks + r->skipped < SATA_DISKS ? xmlfile__add_disk_to_spec(r) : NULL;
+	_cleanup_free_ char *step = r->path_step(node);
 
-	if (!disk) {
-		xmlfile__warn(r, node, "the CD-ROM drive is not imported: there is no slot left after %zu disks",
-			      r->spec->n_disks);
-		return false;
+	return join_path(path, step ?: (const char *)node->name);
+}
+
+/* Returns whether the reader or its table knows any part of the element. */
+static bool mark_irrelevant(const struct foreign_reader *r, xmlNode *node, const char *path)
+{
+	if (MARKS(node) & SKIPPED)
+		return true;
+	_cleanup_free_ char *text = xmlfile__peek_text(node);
+	if (!(MARKS(node) & VALUE_READ) && (*text || (!node->properties && !xmlFirstElementChild(node))) &&
+	    foreign__is_irrelevant(r->irrelevant, path, text))
+		mark_element(node, VALUE_READ);
+	for (xmlAttr *a = node->properties; a; a = a->next) {
+		_cleanup_free_ char *below = path_of_attribute(path, a);
+
+		if (!MARKS(a) && foreign__is_irrelevant(r->irrelevant, below, attribute_value(a))) {
+			a->_private = (void *)VALUE_READ;
+			mark_element(node, SEEN);
+		}
 	}
-	disk->cdrom = disk->readonly = disk->empty = true;
-	disk->format = GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY;
-	return true;
+	for (xmlNode *c = xmlFirstElementChild(node); c; c = xmlNextElementSibling(c)) {
+		_cleanup_free_ char *below = path_of_element(r, path, c);
+
+		if (mark_irrelevant(r, c, below))
+			mark_element(node, SEEN);
+	}
+	return MARKS(node) != 0;
 }
 
-void xmlfile__import_nic_mac(Gantry__Nic *nic, const char *text)
+/* An element of which nothing is known is named once, without its parts. */
+static void collect_unread(struct unread *u, xmlNode *node, const char *path)
 {
-	_cleanup_free_ char *mac = str_dup(text);
+	if (MARKS(node) & SKIPPED)
+		return;
+	_cleanup_free_ char *text = xmlfile__peek_text(node);
+	bool whole = !MARKS(node) && (xmlFirstElementChild(node) || !node->properties);
+	if (whole || (*text && !(MARKS(node) & VALUE_READ)))
+		foreign__unread_add(u, xmlGetLineNo(node), path, text);
+	if (whole)
+		return;
+	for (const xmlAttr *a = node->properties; a; a = a->next) {
+		_cleanup_free_ char *below = path_of_attribute(path, a);
 
-	for (char *p = mac; *p != '\0'; p++)
-		*p = (char)tolower((unsigned char)*p);
-	if (strlen(mac) == 17 && strspn(mac, "0123456789abcdef:") == 17)
-		pb_set_string(&nic->mac, mac);
+		if (!MARKS(a))
+			foreign__unread_add(u, xmlGetLineNo(node), below, attribute_value(a));
+	}
+	for (xmlNode *c = xmlFirstElementChild(node); c; c = xmlNextElementSibling(c)) {
+		_cleanup_free_ char *below = path_of_element(u->r, path, c);
+
+		collect_unread(u, c, below);
+	}
 }
 
-void xmlfile__import_guest_os(struct xmlfile_reader *r, const xmlNode *node, const struct guest_os_import *was)
+void xmlfile__note_unread(struct foreign_reader *r, const xmlNode *node, const char *prefix, const char *subject)
 {
-	const char *warning = guest_os_apply_import_defaults(r->spec, was);
+	struct unread u = {r, subject};
 
-	if (warning)
-		xmlfile__warn(r, node, "%s", warning);
-}
-
-void xmlfile__import_cpu_cores(struct xmlfile_reader *r, uint64_t cores)
-{
-	uint32_t most = r->spec->max_vcpus ?: r->spec->vcpus;
-
-	if (cores > 1 && cores <= most && most % cores == 0)
-		r->spec->sockets = most / (uint32_t)cores;
+	if (!node || !r->warnings)
+		return;
+	mark_irrelevant(r, (xmlNode *)mark_element(node, SEEN), prefix);
+	collect_unread(&u, (xmlNode *)node, "");
+	foreign__unread_flush(&u);
+	xmlfile__skip(node);
 }

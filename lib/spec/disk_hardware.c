@@ -78,6 +78,8 @@ int disk_hardware_check_address(const Gantry__DomainSpec *spec, const Gantry__Di
 	if ((bus == DISK_BUS_IDE && vdev.disk >= IDE_PORTS) || (bus == DISK_BUS_SATA && vdev.disk >= SATA_PORTS))
 		return err_set(err, EINVAL, "the machine has only hda to %s; use xvd names",
 			       bus == DISK_BUS_IDE ? "hdd" : "hdf");
+	if ((bus == DISK_BUS_IDE || bus == DISK_BUS_SATA) && disk->readonly && !disk->cdrom)
+		return err_set(err, EINVAL, "IDE and SATA have no read-only disks; use an xvd or sd name");
 	if (bus == DISK_BUS_SCSI && vdev.disk >= targets)
 		return err_set(err, EINVAL, "the SCSI bus has only %u places", targets);
 	return 0;

@@ -22,7 +22,7 @@ bool disk_hardware_has_bus(const Gantry__DomainSpec *spec, enum disk_bus bus);
 bool disk_hardware_has_virtio_scsi(const Gantry__DomainSpec *spec);
 /* Borrowed from the disk. */
 const char *disk_hardware_serial(const Gantry__Disk *disk);
-/* Checks that the disk's bus has a place of its name. -EINVAL: the text does not name the disk. */
+/* Checks that the disk's bus has a place for it. -EINVAL: the text does not name the disk. */
 int disk_hardware_check_address(const Gantry__DomainSpec *spec, const Gantry__Disk *disk, struct err *err);
 /* Checks that the disk's bus supports its settings. -EINVAL: the text does not name the disk. */
 int disk_hardware_check(const Gantry__DomainSpec *spec, const Gantry__Disk *disk, struct err *err);

@@ -8,7 +8,6 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/spec/disk_hardware.h"
-#include "lib/spec/smbios.h"
 #include "proto/model.pb-c.h"
 #include "lib/pb/pb.h"
 

@@ -13,6 +13,7 @@
 #include "lib/base/ip_prefix.h"
 #include "lib/base/limits.h"
 #include "lib/base/uuid.h"
+#include "lib/cluster/guest/smbios.h"
 #include "proto/model.pb-c.h"
 #include "lib/spec/hotplug_script.h"
 
@@ -195,3 +196,10 @@ const struct text_form form_pci = {is_valid_pci_passthrough,
 				   "the name of a device, or an address such as 0000:03:00.0"};
 const struct text_form form_usb = {is_valid_usb_passthrough,
 				   "the name of a device, hostbus=N,hostaddr=N, or an ID such as 046d:c52b"};
+
+static bool is_smbios_item(const char *text)
+{
+	return !*text || (smbios_field_of(text) && form_line.is(text));
+}
+
+const struct text_form form_smbios = {is_smbios_item, "a line such as system_serial_number=A1; see gantry-xl.cfg(5)"};

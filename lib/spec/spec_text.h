@@ -10,7 +10,7 @@ struct text_form {
 
 extern const struct text_form form_any, form_line, form_lines, form_token, form_path, form_firmware, form_vga, form_cpu,
 	form_cpu_set, form_uuid, form_interface, form_mac, form_listen, form_addresses, form_vlan, form_script,
-	form_pci, form_usb;
+	form_pci, form_usb, form_smbios;
 
 /* Returns whether the text is a list of IPv4 and IPv6 addresses without prefixes, separated by blanks. It may be empty.
  */

@@ -5,7 +5,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
-#include "lib/spec/smbios.h"
+#include "lib/cluster/guest/smbios.h"
 #include "lib/spec/xlcfg_reader.h"
 
 static int add_xlcfg_passthrough_device(struct xlcfg_reader *r, Gantry__DeviceKind kind, const char *key,

@@ -1,26 +1,38 @@
 #include "lib/spec/xlcfg_warnings.h"
 
-#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "lib/base/buf.h"
-#include "lib/base/err.h"
-#include "lib/base/limits.h"
+#include "lib/spec/xlcfg_lex.h"
 
 void xlcfg_warnings_add(struct xlcfg_warnings *w, char *line)
 {
-	w->lines = mem_realloc(w->lines, (w->n + 1) * sizeof(*w->lines));
+	const char *end = line + strlen(line);
+
+	for (char *p = line; p < end;) {
+		const unsigned char *c = (const unsigned char *)p;
+		size_t n = xlcfg__utf8_char_length(p, end);
+
+		if (n == 0 || c[0] < ' ' || c[0] == 0x7f || (c[0] == 0xc2 && c[1] < 0xa0))
+			*p++ = '?';
+		else
+			p += n;
+	}
+	w->lines = mem_realloc(w->lines, mem_round_up_array_capacity(w->n + 1) * sizeof(*w->lines));
 	w->lines[w->n++] = line;
 }
 
-void xlcfg_warnings_add_at_line(struct xlcfg_warnings *w, const char *name, long line, const char *fmt, va_list args)
+void xlcfg_warnings_remove(struct xlcfg_warnings *w, const char *text)
 {
-	char text[ERR_TEXT_MAX];
+	size_t kept = 0;
 
-	if (!w || w->n >= LIMIT_XLCFG_WARNINGS)
-		return;
-	vsnprintf(text, sizeof(text), fmt, args);
-	xlcfg_warnings_add(w, str_printf("%s:%ld: %s", name, line, text));
+	for (size_t i = 0; i < w->n; i++)
+		if (strstr(w->lines[i], text))
+			free(w->lines[i]);
+		else
+			w->lines[kept++] = w->lines[i];
+	w->n = kept;
 }
 
 void xlcfg_warnings_free(struct xlcfg_warnings *w)

@@ -8,9 +8,9 @@ struct xlcfg_warnings {
 	char **lines;
 	size_t n;
 };
-/* Takes the line over. */
+/* Takes the line over. It quotes a stranger's file for terminals and JSON, so control characters and bytes that are
+ * not UTF-8 become '?'. */
 void xlcfg_warnings_add(struct xlcfg_warnings *w, char *line);
-/* Adds "NAME:LINE: ..." unless there are LIMIT_XLCFG_WARNINGS of them. w may be NULL. */
-void xlcfg_warnings_add_at_line(struct xlcfg_warnings *w, const char *name, long line, const char *fmt, va_list args)
-	__attribute__((format(printf, 4, 0)));
+/* Removes the lines that contain the text. */
+void xlcfg_warnings_remove(struct xlcfg_warnings *w, const char *text);
 void xlcfg_warnings_free(struct xlcfg_warnings *w);

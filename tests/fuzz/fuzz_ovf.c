@@ -16,7 +16,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	Gantry__DomainSpec *spec = NULL;
 	struct err err = {0};
 
-	int rc = ovf_parse_descriptor("fuzz", (const char *)data, size, &spec, &warnings, &err);
+	int rc = ovf_parse_descriptor("fuzz", (const char *)data, size, &spec, NULL, &warnings, &err);
 	if (rc < 0 && (err.text[0] == '\0' || spec))
 		abort();
 	xlcfg_warnings_free(&warnings);

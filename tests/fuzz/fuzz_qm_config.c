@@ -18,7 +18,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct err err = {0};
 
 	qm_config_is_proxmox_format((const char *)data, size);
-	int rc = qm_config_read("fuzz", (const char *)data, size, disks, 1, &spec, &warnings, &err);
+	int rc = qm_config_read("fuzz", (const char *)data, size, disks, 1, &spec, NULL, &warnings, &err);
 	if (rc < 0 && (err.text[0] == '\0' || spec))
 		abort();
 	xlcfg_warnings_free(&warnings);

@@ -5,7 +5,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "clusterctl/import/esxi/vmdk_layer.h"
+#include "clusterctl/import/vmdk_layer.h"
 
 #define DISK_BYTES (3u << 20) /* of the samples */
 

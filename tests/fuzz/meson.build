@@ -25,6 +25,7 @@ fuzz_targets = {
   'peer' : [dep_clusterd_core, dep_pbjson, dep_cmocka, declare_dependency(sources : files('random_message.c'))],
   'pool_files' : [dep_storage, dep_firmware],
   'qga' : [dep_hypervisor],
+  'vmx' : [dep_libvirt_xml],
   'qm_config' : [dep_libvirt_xml],
   'qmp' : [dep_hypervisor],
   'replica_link' : [dep_replica_io, dep_replica_control, dep_xxhash],

@@ -260,6 +260,7 @@ unit_tests = {
   'clusterctl/test_host_check': [dep_clusterctl],
   'clusterctl/test_download': [dep_download, dep_spec, dep_threads],
   'clusterctl/test_import': [dep_clusterctl, dep_import_samples],
+  'clusterctl/test_import_fidelity': [dep_clusterctl, dep_import_samples],
   'clusterctl/test_interfaces_file': [dep_clusterctl],
   'clusterctl/test_network_compare': [dep_clusterctl],
   'clusterctl/test_pool_compare': [dep_clusterctl],

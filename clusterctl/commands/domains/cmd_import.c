@@ -49,7 +49,7 @@ static int parse_import_options(struct invocation *inv, const char **settings, G
 /* A dry run also works without the cluster. */
 static int fetch_cluster_state_for_import(struct invocation *inv, bool dry, Gantry__CtlModel **ret)
 {
-	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL), ret);
+	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(HOST), ret);
 
 	if (rc == 0 || !dry)
 		return rc;
@@ -133,7 +133,7 @@ static int import_single_vm(struct invocation *inv, struct import_options *w)
 /* Matches files that describe a machine; xl.conf is Xen's own configuration. */
 static int is_vm_config_file(const struct dirent *entry)
 {
-	static const char *const ends[] = {".cfg", ".xml", ".ova", ".ovf", ".conf"};
+	static const char *const ends[] = {".cfg", ".xml", ".ova", ".ovf", ".vmx", ".conf"};
 	const char *dot = strrchr(entry->d_name, '.');
 
 	for (size_t i = 0; dot && dot != entry->d_name && i < ARRAY_SIZE(ends); i++)
@@ -193,7 +193,7 @@ static int import_vms_from_directory(struct invocation *inv, struct import_optio
 		return err_set(&inv->err, errno, "cannot read %s: %s", inv->args[0], strerror(errno));
 	rc = n > 0 ? import_each_vm_file(inv, entries, n, w)
 		   : err_set_status(&inv->err, ENOENT, STATUS(BAD_DATA),
-				    "%s contains no machines: no file ends in .cfg, .conf, .xml, .ova or .ovf",
+				    "%s contains no machines: no file ends in .cfg, .conf, .xml, .vmx, .ova or .ovf",
 				    inv->args[0]);
 	for (int i = 0; i < n; i++)
 		free(entries[i]);

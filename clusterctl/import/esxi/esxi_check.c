@@ -69,25 +69,26 @@ static void plan_esxi_nic_import(struct esxi_job *job, Gantry__Nic *nic)
 static int plan_esxi_import(struct esxi_job *job)
 {
 	_cleanup_free_ char *name = str_printf("%s%s", job->name, job->trial ? "-trial" : "");
-	Gantry__Display *display = PB_NEW(Gantry__Display, gantry__display__init);
 	struct import_options options = job->options;
 	struct import_machine *m = &job->plan;
 
 	import_machine_clear(m);
 	m->file = str_dup(job->request->url);
 	m->spec = pb_clone(job->source.spec);
-	display->vnc = display->vnc_unused = true;
-	PB_APPEND(m->spec, displays, display);
 	if (job->trial)
 		pb_set_string(&m->spec->uuid, NULL);
 	for (size_t i = 0; job->convert && i < job->source.n_disks; i++) {
 		char vdev[] = {'x', 'v', 'd', (char)('a' + i), '\0'};
 		pb_set_string(&m->spec->disks[i]->vdev, vdev);
+		m->spec->disks[i]->sata = false;
+		pb_set_string(&m->spec->scsi_controller, NULL);
 	}
 	for (size_t i = 0; i < m->spec->n_nics; i++)
 		plan_esxi_nic_import(job, m->spec->nics[i]);
 	for (size_t i = 0; i < job->source.notes.n; i++)
 		xlcfg_warnings_add(&m->notes, str_dup(job->source.notes.lines[i]));
+	if (job->convert)
+		xlcfg_warnings_remove(&m->notes, FOREIGN_NEEDS_DRIVER);
 	options.name = name;
 	options.model = job->model;
 	options.keep_macs = true;

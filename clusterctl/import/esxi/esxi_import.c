@@ -60,7 +60,7 @@ static int report_esxi_vms(struct esxi_job *job, const struct vsphere_list *list
 static int choose_esxi_vm(struct esxi_job *job, const struct vsphere_list *list)
 {
 	const char *wanted = job->address.machine;
-	_cleanup_free_ char *decoded = foreign_text_percent_decode(wanted);
+	_cleanup_free_ char *decoded = foreign_text_unescape(wanted, '%');
 	size_t found = 0;
 
 	for (const struct vsphere_summary *s = list->machines; s < list->machines + list->n; s++)

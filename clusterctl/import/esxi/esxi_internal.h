@@ -7,7 +7,7 @@
 #include "clusterctl/cmd.h"
 #include "clusterctl/import/esxi/esxi_import.h"
 #include "clusterctl/import/esxi/esxi_session.h"
-#include "clusterctl/import/esxi/vmdk_layer.h"
+#include "clusterctl/import/vmdk_layer.h"
 #include "lib/base/hostconf.h"
 #include "lib/base/limits.h"
 

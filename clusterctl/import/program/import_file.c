@@ -46,7 +46,7 @@ static int import_machine_from_file(struct import_job *job, const char *path)
 	struct import_options options = job->options;
 	Gantry__CtlModel *model = NULL;
 	struct import_machine m;
-	int rc = cmd_fetch_objects(&job->session, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL), &model);
+	int rc = cmd_fetch_objects(&job->session, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(HOST), &model);
 
 	if (rc < 0)
 		return rc;

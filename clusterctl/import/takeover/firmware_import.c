@@ -100,7 +100,7 @@ static void keep_secure_boot_keys(struct machine *m, const struct store *store)
 		uefi_keys_get_secure_boot_var(store->content, "PK", &len) && guest_os_supports_secure_boot(m->spec);
 	if (m->spec->secure_boot)
 		pb_set_string(&m->spec->uefi_vars, FIRMWARE_VARS_TEMPLATE);
-	machine_remove_import_warning(m, GUEST_OS_NEW_SECURE_BOOT);
+	xlcfg_warnings_remove(&m->losses, GUEST_OS_NEW_SECURE_BOOT);
 }
 
 int firmware_import_plan(struct source *s, struct machine *m)
@@ -115,7 +115,7 @@ int firmware_import_plan(struct source *s, struct machine *m)
 	if (!firmware_import_is_needed(m))
 		return 0;
 	if (json_object_get(m->facts, MACHINE_TPM))
-		machine_remove_import_warning(m, GUEST_OS_EMPTY_TPM);
+		xlcfg_warnings_remove(&m->losses, GUEST_OS_EMPTY_TPM);
 	int rc = init_uefi_tpm_state_image(&store, s->err);
 	_cleanup_free_ uint8_t *content = store.content;
 	if (rc < 0)

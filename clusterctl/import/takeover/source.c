@@ -126,6 +126,7 @@ void source_free_takeover_state(struct source *s)
 		json_decref(m->networks);
 		if (m->spec)
 			gantry__domain_spec__free_unpacked(m->spec, NULL);
+		gantry__ha_policy__free_unpacked(m->policy, NULL);
 		xlcfg_warnings_free(&m->losses);
 		xlcfg_warnings_free(&m->obstacles);
 		free(m);
@@ -144,7 +145,7 @@ static void add_unique_message(struct xlcfg_warnings *list, const char *fmt, va_
 	char text[ERR_TEXT_MAX];
 
 	vsnprintf(text, sizeof(text), fmt, args);
-	if (list->n < LIMIT_XLCFG_WARNINGS && !pb_strings_contain(list->lines, list->n, source_sanitize_text(text)))
+	if (!pb_strings_contain(list->lines, list->n, source_sanitize_text(text)))
 		xlcfg_warnings_add(list, str_dup(text));
 }
 
@@ -164,18 +165,6 @@ void machine_warn_not_imported(struct machine *m, const char *fmt, ...)
 	va_start(args, fmt);
 	add_unique_message(&m->losses, fmt, args);
 	va_end(args);
-}
-
-void machine_remove_import_warning(struct machine *m, const char *text)
-{
-	size_t kept = 0;
-
-	for (size_t i = 0; i < m->losses.n; i++)
-		if (strstr(m->losses.lines[i], text))
-			free(m->losses.lines[i]);
-		else
-			m->losses.lines[kept++] = m->losses.lines[i];
-	m->losses.n = kept;
 }
 
 void machine_set_firmware_location(struct machine *m, const char *part, const char *address, bool qcow2)

@@ -10,6 +10,7 @@
 #include "lib/base/err.h"
 #include "proto/domain.pb-c.h"
 #include "lib/spec/xlcfg_warnings.h"
+#include "proto/model.pb-c.h"
 
 #define SOURCE_TIMEOUT_S 120 /* of a command that does not wait for a guest or copy a disk */
 
@@ -23,6 +24,7 @@ struct machine {
 	/* NULL: the configuration is not readable. The path of a disk is its address at the source (disk_location.h),
 	 * until the plan has replaced it with a volume. */
 	Gantry__DomainSpec *spec;
+	Gantry__HaPolicy *policy;	 /* NULL: the default */
 	json_t *disks;			 /* the objects of disk_location.h */
 	json_t *networks;		 /* our name -> the source's */
 	struct xlcfg_warnings losses;	 /* what does not come along */
@@ -103,8 +105,6 @@ void source_free_takeover_state(struct source *s);
 const char *machine_domain_name(const struct machine *m);
 void machine_block_takeover(struct machine *m, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 void machine_warn_not_imported(struct machine *m, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-/* Removes the losses that contain this text. */
-void machine_remove_import_warning(struct machine *m, const char *text);
 
 /* The parts of its firmware: keys of its facts, whose values are images for disk_location_read_image_start(). */
 #define MACHINE_UEFI_VARS "uefi-vars"

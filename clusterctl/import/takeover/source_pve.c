@@ -213,13 +213,9 @@ static void examine_proxmox_config_line(struct machine *m, const char *line)
 		 (is_numbered_proxmox_key(line, "usb") && !strstr(line, "spice")))
 		machine_block_takeover(
 			m, "it uses a device or directory of its host (%s): remove that, and add it again here", line);
-	else if (is_numbered_proxmox_key(line, "net") && strstr(line, "firewall=1"))
-		machine_warn_not_imported(m, "the rules of Proxmox's firewall");
-	else if (source_str_has_prefix(line, "vga: none") || source_str_has_prefix(line, "vga: serial"))
-		json_object_set_new(m->facts, "headless", json_true());
 }
 
-/* Proxmox tells the format by the name, and gives each machine a display. */
+/* Proxmox tells the format by the name. The takeover finds the UEFI variables itself. */
 static void apply_proxmox_defaults(struct machine *m)
 {
 	for (size_t i = 0; i < m->spec->n_disks; i++) {
@@ -229,15 +225,7 @@ static void apply_proxmox_defaults(struct machine *m)
 			machine_block_takeover(m, "%s is a vmdk image: convert it ('qm disk move --format qcow2')",
 					       m->spec->disks[i]->path);
 	}
-	machine_remove_import_warning(m, " efidisk0: ");
-	if (m->spec->cloud_init)
-		machine_warn_not_imported(
-			m, "its cloud-init instance: cloud-init runs again, and renews the SSH host keys");
-	if (json_object_get(m->facts, "headless"))
-		return;
-	Gantry__Display *display = PB_NEW(Gantry__Display, gantry__display__init);
-	display->vnc = display->vnc_unused = true;
-	PB_APPEND(m->spec, displays, display);
+	xlcfg_warnings_remove(&m->losses, " efidisk0: ");
 }
 
 static int inspect_proxmox_vm(struct source *s, struct machine *m)
@@ -245,6 +233,7 @@ static int inspect_proxmox_vm(struct source *s, struct machine *m)
 	_cleanup_free_ char *copy = str_dup(m->config), *file = str_printf("%s.conf", m->id);
 	const char *sections = strstr(m->config, "\n[");
 	size_t len = sections ? (size_t)(sections - m->config) : strlen(m->config), n_disks = 0;
+	struct foreign_extras extras = {0};
 	char **disks = NULL;
 
 	FOR_LINES (line, copy) {
@@ -262,7 +251,8 @@ static int inspect_proxmox_vm(struct source *s, struct machine *m)
 		else
 			examine_proxmox_config_line(m, line);
 	}
-	int rc = qm_config_read(file, m->config, len, disks, n_disks, &m->spec, &m->losses, s->err);
+	int rc = qm_config_read(file, m->config, len, disks, n_disks, &m->spec, &extras, &m->losses, s->err);
+	m->policy = foreign_extras_policy(&extras);
 	pb_set_string_array(&disks, &n_disks, NULL, 0);
 	if (rc == 0)
 		apply_proxmox_defaults(m);

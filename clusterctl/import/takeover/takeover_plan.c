@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "lib/cluster/firmware_store.h"
+#include "lib/formats/foreign_host.h"
 #include "lib/view/view_find.h"
 #include "lib/cluster/volume_name.h"
 #include "clusterctl/import/takeover/disk_location.h"
@@ -105,10 +106,6 @@ static void strip_host_specific_settings(struct machine *m)
 	pb_set_string(&spec->uefi_vars, NULL);
 	pb_set_string(&spec->uefi_vars_of, NULL);
 	spec->enroll_keys = false;
-	for (size_t i = 0; i < spec->n_displays; i++) {
-		pb_set_string(&spec->displays[i]->vnc_listen, NULL);
-		spec->displays[i]->vnc_unused = true;
-	}
 	for (size_t i = 0; i < spec->n_nics; i++) {
 		Gantry__Nic *nic = spec->nics[i];
 		char **const texts[] = {&nic->script, &nic->backend, &nic->gatewaydev, &nic->ifname};
@@ -272,6 +269,7 @@ int takeover_plan_machine(struct source *s, struct machine *m, const Gantry__Ctl
 		pb_set_string(&disk->script, NULL);
 	}
 	strip_host_specific_settings(m);
+	foreign_host_adapt(m->id, m->spec, model->model, &m->losses);
 	plan_takeover_networks(m, model, c);
 	if (rc == 0 && m->obstacles.n == 0)
 		rc = firmware_import_plan(s, m);

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "lib/base/limits.h"
 #include "lib/cluster/domain_etag.h"
 #include "lib/cluster/next_spec.h"
 #include "clusterctl/cmd.h"
@@ -39,8 +40,9 @@ static void print_takeover_step(const struct takeover *t, const struct machine *
 int takeover_refresh_cluster_state(struct takeover *t)
 {
 	Gantry__CtlModel *model = NULL;
-	int rc = cmd_fetch_objects(t->inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(SNAPSHOT) | NEEDS(IMAGE),
-				   &model);
+	int rc = cmd_fetch_objects(
+		t->inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(SNAPSHOT) | NEEDS(IMAGE) | NEEDS(HOST),
+		&model);
 
 	if (rc < 0)
 		return rc;
@@ -84,13 +86,14 @@ static void strip_spec_to_placeholder(Gantry__DomainSpec *spec)
 	spec->protected_ = spec->tpm = false;
 }
 
-static int create_placeholder_domain(struct takeover *t, const Gantry__DomainSpec *whole)
+static int create_placeholder_domain(struct takeover *t, const Gantry__DomainSpec *whole, Gantry__HaPolicy *policy)
 {
 	Gantry__CmdDomainCreate body = GANTRY__CMD_DOMAIN_CREATE__INIT;
 	_cleanup_spec_ Gantry__DomainSpec *spec = pb_clone(whole);
 
 	strip_spec_to_placeholder(spec);
 	body.spec = spec;
+	body.policy = policy;
 	return run_cluster_command(t, &body.base);
 }
 
@@ -296,7 +299,7 @@ int takeover_start_rehearsal_vm(struct takeover *t, struct machine *m)
 	if (rc == 0)
 		rc = domain_complete_and_check_spec(spec, NULL, &t->inv->err);
 	if (rc == 0)
-		rc = create_placeholder_domain(t, spec);
+		rc = create_placeholder_domain(t, spec, NULL);
 	for (size_t i = 0; rc == 0 && i < json_array_size(copies); i++) {
 		print_takeover_step(t, m, "copying a disk");
 		rc = disk_location_copy(&t->source, json_array_get(copies, i));
@@ -337,7 +340,8 @@ static int begin_takeover(struct takeover *t, struct machine *m)
 						t->source.url, m->id);
 	int rc = recheck_takeover_plan(t, m);
 
-	pb_set_string(&m->spec->notes, notes);
+	_cleanup_free_ char *both = str_printf("%s\n%s", notes, m->spec->notes);
+	pb_set_string(&m->spec->notes, *m->spec->notes && strlen(both) <= LIMIT_DOMAIN_NOTES_BYTES ? both : notes);
 	m->spec->protected_ = true;
 	if (rc == 0)
 		rc = takeover_delete_rehearsal_vm(t, m);
@@ -346,7 +350,7 @@ static int begin_takeover(struct takeover *t, struct machine *m)
 	if (rc == 0)
 		rc = takeover_record_write(&t->source, t->model, m);
 	if (rc == 0)
-		rc = create_placeholder_domain(t, m->spec);
+		rc = create_placeholder_domain(t, m->spec, m->policy);
 	return rc == 0 ? edit_domain_spec_and_labels(t, m->spec, EDIT_NOTHING, STAGE_ARRIVING, m->record) : rc;
 }
 

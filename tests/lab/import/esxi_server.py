@@ -125,7 +125,7 @@ class Machine:
             "snapshot": self.snapshot_tree(),
             **({} if self.running else {"guest.net": "", "guest.ipStack": ""}),
         }
-        sets = "".join(f"<propSet><name>{n}</name>{values[n]}</propSet>" for n in sorted(names) if values[n])
+        sets = "".join(f"<propSet><name>{n}</name>{values[n]}</propSet>" for n in sorted(names) if values.get(n))
         return f'<objects><obj type="VirtualMachine">{self.id}</obj>{sets}</objects>'
 
 

@@ -223,7 +223,7 @@ def test_powered_off_esxi_vm_with_snapshots_is_imported(world):
     wait_boot(world.cluster, "cold", "cold has booted")
     world.check_copy(web.disks[0], "vms/cold")
     spec = world.cluster.domain("cold")["spec"]
-    assert (spec["uuid"], spec["disks"][0]["vdev"]) == (web.uuid, "hda")
+    assert (spec["uuid"], spec["disks"][0]["vdev"]) == (web.uuid, "sda")
     assert [(nic["mac"], nic["model"]) for nic in spec["nics"]] == [(web.macs[0], "vmxnet3")]
     assert "ShutdownGuest" not in world.esxi.requests
     assert "already exists" in world.run(web, "--no-convert", pool="vms", status=Status.EXISTS)

@@ -128,6 +128,13 @@ def test_tenant_imports_uploads_into_project_under_own_name(cluster, tenant, tmp
     assert {"import_start", "volume_create", "domain_create"} <= {entry["action"] for entry in entries}
 
 
+def test_tenant_imports_machine_without_its_start_order(cluster, tenant, tmp_path):
+    (tmp_path / "7.conf").write_text("memory: 64\nstartup: order=2\ncpuunits: 500\n")
+    task = api(cluster, tenant, f"cluster.import_machine('{tmp_path}/7.conf', pool='vms')")
+    assert "start order" in str(task["import"]["plan"]["notes"])
+    assert not api(cluster, tenant, "cluster.get('domains/vm7')")["policy"].get("order")
+
+
 def test_import_of_tenant_is_refused_before_it_copies(cluster, tenant, tmp_path):
     disk, large = str(boot_disk(tmp_path / "a.raw", "")), str(tmp_path / "large.qcow2")
     subprocess.run(["qemu-img", "create", "-q", "-f", "qcow2", large, "1G"], check=True)

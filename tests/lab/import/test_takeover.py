@@ -477,7 +477,7 @@ def test_proxmox_windows_takeover_keeps_uefi_variables_and_tpm(source):
     config = source.write(
         "/etc/pve/nodes/pve2/qemu-server/120.conf",
         "bios: ovmf\nefidisk0: nas:120/vm-120-disk-0.qcow2,efitype=4m,pre-enrolled-keys=1,size=528K\nmemory: 160\n"
-        "name: win\nostype: win11\nscsi0: nas:120/vm-120-disk-1.raw,size=4M\n"
+        "machine: q35\nscsihw: virtio-scsi-pci\nname: win\nostype: win11\nscsi0: nas:120/vm-120-disk-1.raw,size=4M\n"
         "tpmstate0: nas:120/vm-120-disk-2.raw,size=4M,version=v2.0\n",
     )
     before = variables.read_bytes(), state.read_bytes()
@@ -634,6 +634,7 @@ def test_takeover_adopts_ceph_rbd_images(source, tmp_path):
         source.write(
             "/etc/pve/nodes/pve2/qemu-server/111.conf",
             "bios: ovmf\nefidisk0: ceph:vm-111-disk-0,efitype=4m,pre-enrolled-keys=1\nmemory: 160\nname: dc\n"
+            "machine: q35\nscsihw: virtio-scsi-pci\n"
             "scsi0: ceph:vm-111-disk-1\ntpmstate0: ceph:vm-111-disk-2,version=v2.0\n",
         )
         assert plan(source, "pve", "dc")["dc"]["losses"] == []

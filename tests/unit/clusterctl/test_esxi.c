@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "clusterctl/import/esxi/esxi_session.h"
-#include "clusterctl/import/esxi/vmdk_layer.h"
+#include "clusterctl/import/vmdk_layer.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
@@ -96,7 +96,9 @@ static void test_vsphere_windows_vm_is_parsed(void **state)
 	assert_string_equal(spec->nics[1]->bridge, "dvportgroup-1014");
 	assert_true(m.nics[0].slot == 192 && m.nics[1].slot == 161 && !m.nics[1].address);
 
-	static const char *const notes[] = {"adapter 2: it is disconnected", "Serial port 1", "UEFI", "BitLocker"};
+	static const char *const notes[] = {"hda moves",     "hdb moves", "install.iso", "NIC 2 is disconnected",
+					    "Serial port 1", "chipset",	  "PCI slots",	 "UEFI",
+					    "BitLocker"};
 	assert_int_equal(m.notes.n, ARRAY_SIZE(notes));
 	for (size_t i = 0; i < ARRAY_SIZE(notes); i++)
 		assert_non_null(strstr(m.notes.lines[i], notes[i]));
@@ -113,7 +115,7 @@ static void test_real_vsphere_vm_description_is_parsed(void **state)
 	assert_true(m.spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS && m.spec->secure_boot && m.spec->vcpus == 2);
 	assert_true(m.n_disks == 1 && m.disks[0].size_bytes == 20ull << 30 && !m.disks[0].obstacle);
 	assert_string_equal(m.disks[0].layers[0], "[datastore1] Proof Server/Proof Server.vmdk");
-	assert_true(m.spec->n_nics == 1 && m.nics[0].slot == 192 && m.notes.n == 1);
+	assert_true(m.spec->n_nics == 1 && m.nics[0].slot == 192 && m.notes.n == 4);
 	assert_string_equal(m.spec->nics[0]->bridge, "VM Network");
 	vsphere_vm_config_clear(&m);
 	buf_free(&text);

@@ -57,20 +57,20 @@ static void test_vmware_ovf_is_parsed(void **state)
 	struct xlcfg_warnings notes = {0};
 	Gantry__DomainSpec *spec;
 
-	assert_int_equal(ovf_parse_descriptor("web.ovf", text, strlen(text), &spec, &notes, NULL), 0);
+	assert_int_equal(ovf_parse_descriptor("web.ovf", text, strlen(text), &spec, NULL, &notes, NULL), 0);
 	assert_string_equal(spec->name, "web-server");
 	assert_int_equal(spec->vcpus, 2);
 	assert_int_equal(spec->memory_bytes, 2048 * MIB);
 	assert_string_equal(spec->firmware, "uefi");
-	assert_int_equal(spec->n_disks, 3);
+	assert_int_equal(spec->n_disks, 4);
 	assert_string_equal(spec->disks[0]->vdev, "hda");
 	assert_string_equal(spec->disks[0]->path, "web server-1.vmdk");
 	assert_string_equal(spec->disks[1]->path, "data.vmdk");
-	assert_true(spec->disks[2]->cdrom && spec->disks[2]->empty);
+	assert_true(spec->disks[3]->cdrom && spec->disks[3]->empty);
 	assert_int_equal(spec->n_nics, 1);
 	assert_string_equal(spec->nics[0]->model, "vmxnet3");
 	assert_string_equal(spec->nics[0]->bridge, "VM Network");
-	assert_true(is_noted(&notes, "web.ovf:") && is_noted(&notes, "an empty disk is not imported"));
+	assert_true(is_noted(&notes, "web.ovf:"));
 	assert_true(is_noted(&notes, "'small' is used"));
 	xlcfg_warnings_free(&notes);
 	gantry__domain_spec__free_unpacked(spec, NULL);
@@ -82,12 +82,12 @@ static void test_virtualbox_ovf_is_parsed(void **state)
 	struct xlcfg_warnings notes = {0};
 	Gantry__DomainSpec *spec;
 
-	assert_int_equal(ovf_parse_descriptor("old.ovf", text, strlen(text), &spec, &notes, NULL), 0);
+	assert_int_equal(ovf_parse_descriptor("old.ovf", text, strlen(text), &spec, NULL, &notes, NULL), 0);
 	assert_string_equal(spec->name, "vm2019"); /* a number would be an ID */
 	assert_int_equal(spec->memory_bytes, 512 * MIB);
 	assert_string_equal(spec->firmware, "uefi");
 	assert_string_equal(spec->nics[0]->model, "e1000");
-	assert_int_equal(notes.n, 1);
+	assert_int_equal(notes.n, 4);
 	assert_true(is_noted(&notes, "'sound' (resource 35) is not imported"));
 	xlcfg_warnings_free(&notes);
 	gantry__domain_spec__free_unpacked(spec, NULL);
@@ -114,7 +114,7 @@ static void test_invalid_ovf_is_rejected(void **state)
 		{"disk/vmdisk2", "disk/vmdisk1", "two disks use the same file"},
 		{"disk/vmdisk2", "disk/other", "there is no disk 'other'"},
 		{"ovf:fileRef=\"file2\"", "ovf:fileRef=\"file9\"", "there is no file 'file9'"},
-		{"ovf:id=\"file2\"", "ovf:id=\"file2\" ovf:compression=\"gzip\"", "is compressed"},
+		{"ovf:id=\"file2\"", "ovf:id=\"file2\" ovf:compression=\"xz\"", "another method than gzip"},
 		{"ovf:fileRef=\"file2\"", "ovf:fileRef=\"file2\" ovf:parentRef=\"vmdisk1\"", "depends on another disk"},
 		{"<rasd:VirtualQuantity>2048<", "<rasd:VirtualQuantity>0<", "invalid memory size"},
 		{"<rasd:ResourceType>4<", "<rasd:ResourceType>1<", "the machine has no memory"},
@@ -127,7 +127,7 @@ static void test_invalid_ovf_is_rejected(void **state)
 		_cleanup_free_ char *text = changed(good, rows[i].from, rows[i].to);
 		Gantry__DomainSpec *spec = NULL;
 		struct err err = {0};
-		assert_int_equal(ovf_parse_descriptor("x.ovf", text, strlen(text), &spec, NULL, &err), -EINVAL);
+		assert_int_equal(ovf_parse_descriptor("x.ovf", text, strlen(text), &spec, NULL, NULL, &err), -EINVAL);
 		if (!strstr(err.text, rows[i].want))
 			assert_string_equal(err.text, rows[i].want);
 		assert_int_equal(err.status, GANTRY__STATUS__STATUS_BAD_DATA);
@@ -146,11 +146,11 @@ static void test_proxmox_vm_config_is_parsed(void **state)
 
 	assert_true(qm_config_is_proxmox_format(text, strlen(text)));
 	assert_false(qm_config_is_proxmox_format("name = 'web'\n", 13));
-	assert_int_equal(qm_config_read("100.conf", text, strlen(text), NULL, 0, &spec, NULL, &err), -EINVAL);
+	assert_int_equal(qm_config_read("100.conf", text, strlen(text), NULL, 0, &spec, NULL, NULL, &err), -EINVAL);
 	assert_non_null(strstr(err.text, "--disk scsi0=FILE"));
-	assert_int_equal(qm_config_read("100.conf", text, strlen(text), wrong, 2, &spec, NULL, &err), -EINVAL);
+	assert_int_equal(qm_config_read("100.conf", text, strlen(text), wrong, 2, &spec, NULL, NULL, &err), -EINVAL);
 	assert_non_null(strstr(err.text, "--disk sata1=x: 100.conf has no such disk"));
-	assert_int_equal(qm_config_read("100.conf", text, strlen(text), disks, 1, &spec, &notes, &err), 0);
+	assert_int_equal(qm_config_read("100.conf", text, strlen(text), disks, 1, &spec, NULL, &notes, &err), 0);
 	assert_string_equal(spec->name, "db");
 	assert_string_equal(spec->uuid, "6a1ad5d2-0d21-4d0c-8f9d-21b8f1c9b111");
 	assert_int_equal(spec->vcpus, 4);
@@ -181,11 +181,11 @@ static void test_proxmox_vm_config_is_parsed(void **state)
 static void test_xenserver_xva_metadata_is_parsed(void **state)
 {
 	_cleanup_free_ char *text = sample("xva/web-server.xml");
-	_cleanup_free_ uint64_t *bytes = NULL;
+	struct foreign_extras extras;
 	struct xlcfg_warnings notes = {0};
 	Gantry__DomainSpec *spec;
 
-	assert_int_equal(xva_parse_ova_xml("ova.xml", text, strlen(text), &spec, &bytes, &notes, NULL), 0);
+	assert_int_equal(xva_parse_ova_xml("ova.xml", text, strlen(text), &spec, &extras, &notes, NULL), 0);
 	assert_string_equal(spec->name, "Web-server");
 	assert_string_equal(spec->uuid, "6f1d6a3e-52c4-4a55-9d5e-0f1c2b3a4d5e");
 	assert_true(spec->vcpus == 2 && spec->max_vcpus == 4);
@@ -196,12 +196,12 @@ static void test_xenserver_xva_metadata_is_parsed(void **state)
 	assert_string_equal(spec->disks[0]->path, "Ref:4");
 	assert_string_equal(spec->disks[0]->vdev, "hda");
 	assert_string_equal(spec->disks[1]->path, "Ref:7");
-	assert_true(bytes[0] == 10240 * MIB && bytes[1] == 1049088);
+	assert_true(extras.images[0].size_bytes == 10240 * MIB && extras.images[1].size_bytes == 1049088);
 	assert_true(spec->disks[2]->cdrom && spec->disks[2]->empty);
 	assert_int_equal(spec->n_nics, 2);
 	assert_string_equal(spec->nics[0]->bridge, "Pool-wide network associated with eth0");
 	assert_string_equal(spec->nics[1]->mac, "aa:bb:cc:00:00:02");
-	assert_int_equal(notes.n, 3);
+	assert_int_equal(notes.n, 6);
 	assert_true(is_noted(&notes, "snapshots are not imported") && is_noted(&notes, "the TPM") &&
 		    is_noted(&notes, "the HA restart priority"));
 	gantry__domain_spec__free_unpacked(spec, NULL);
@@ -218,7 +218,7 @@ static void test_invalid_xva_metadata_is_rejected(void **state)
 		{"<boolean>1</boolean>", "<boolean>0</boolean>", "several VMs"},
 		{"<name>VCPUs_max</name><value>4<", "<name>VCPUs_max</name><value>0<", "VCPUs_max must be a number"},
 		{"<name>id</name><value>Ref:4</value>", "<name>id</name><value>Ref:5</value>", "'Ref:4' is missing"},
-		{"<name>VDI</name><value>Ref:7</value>", "<name>VDI</name><value>Ref:4</value>", "use the same image"},
+		{"<name>VDI</name><value>Ref:7</value>", "<name>VDI</name><value>Ref:4</value>", "use the same file"},
 	};
 	_cleanup_free_ char *good = sample("xva/web-server.xml");
 
@@ -228,9 +228,9 @@ static void test_invalid_xva_metadata_is_rejected(void **state)
 		_cleanup_free_ char *text =
 			str_printf("%.*s%s%s", (int)(at - good), good, rows[i].new, at + strlen(rows[i].old));
 		Gantry__DomainSpec *spec;
-		uint64_t *bytes;
+		struct foreign_extras extras;
 		struct err err = {0};
-		assert_int_equal(xva_parse_ova_xml("ova.xml", text, strlen(text), &spec, &bytes, NULL, &err), -EINVAL);
+		assert_int_equal(xva_parse_ova_xml("ova.xml", text, strlen(text), &spec, &extras, NULL, &err), -EINVAL);
 		if (!strstr(err.text, rows[i].want))
 			assert_string_equal(err.text, rows[i].want);
 	}
@@ -468,6 +468,7 @@ static void check_order(const struct order_row *row, int rc, Gantry__DomainSpec 
 		fail_msg("%s: %s", row->source, err->text);
 	_cleanup_free_ char *is = disks_of(spec);
 	assert_string_equal(is, row->want);
+	xlcfg_warnings_remove(notes, "become QEMU's");
 	if (row->note ? !is_noted(notes, row->note) : notes->n > 0)
 		fail_msg("%s: '%s' is noted, and not '%s'", row->source, notes->n ? notes->lines[0] : "nothing",
 			 row->note ? row->note : "nothing");
@@ -479,8 +480,8 @@ static void test_disks_of_proxmox_keep_their_order(void **state)
 {
 	static const struct order_row rows[] = {
 		{"scsi1: /b\nscsi0: /a\n", "sda=/a sdb=/b"},
-		{"scsi10: /k\nscsi2: /c\n", "sdc=/c sdk=/k"},
-		{"scsi0: /a\nscsi27: /z\n", "sda=/a sdab=/z"},
+		{"scsihw: pvscsi\nscsi10: /k\nscsi2: /c\n", "sdc=/c sdk=/k"},
+		{"scsihw: pvscsi\nscsi0: /a\nscsi27: /z\n", "sda=/a sdab=/z"},
 		{"scsi0: /data\nvirtio0: /root\nboot: order=ide2;virtio0\n", "xvda=/root sda=/data"},
 		{"virtio0: /data\nscsi0: /root\nboot: order=scsi0\n", "sda=/root xvdb=/data"},
 		{"scsi0: /data\nscsi1: /root\nboot: cdn\nbootdisk: scsi1\n", "sda=/root sdb=/data"},
@@ -494,12 +495,14 @@ static void test_disks_of_proxmox_keep_their_order(void **state)
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		struct xlcfg_warnings notes = {0};
-		int rc = qm_config_read("1.conf", rows[i].source, strlen(rows[i].source), NULL, 0, &spec, &notes, &err);
+		int rc = qm_config_read("1.conf", rows[i].source, strlen(rows[i].source), NULL, 0, &spec, NULL, &notes,
+					&err);
 		check_order(&rows[i], rc, spec, &notes, &err);
 	}
-	assert_int_equal(qm_config_read("1.conf", "scsi0: /a\nscsi0: /b\n", 20, NULL, 0, &spec, NULL, &err), -EINVAL);
+	assert_int_equal(qm_config_read("1.conf", "scsi0: /a\nscsi0: /b\n", 20, NULL, 0, &spec, NULL, NULL, &err),
+			 -EINVAL);
 	assert_non_null(strstr(err.text, "is given twice"));
-	assert_int_equal(qm_config_read("1.conf", "scsi0: /a\n\0\nscsi1: /b\n", 22, NULL, 0, &spec, NULL, &err),
+	assert_int_equal(qm_config_read("1.conf", "scsi0: /a\n\0\nscsi1: /b\n", 22, NULL, 0, &spec, NULL, NULL, &err),
 			 -EINVAL);
 	assert_non_null(strstr(err.text, "byte 11 is 0"));
 }
@@ -516,10 +519,10 @@ static void test_disks_of_an_ovf_keep_their_order(void **state)
 		{OVF_DISK("2", OVF_AT("7", "1")) OVF_DISK("1", OVF_AT("7", "0")), "hda=a hdb=b"},
 		{OVF_DISK("2", OVF_AT("7", "10")) OVF_DISK("1", OVF_AT("7", "9")), "hda=a hdb=b"},
 		{OVF_DISK("1", OVF_AT("8", "0")) OVF_DISK("2", OVF_AT("7", "1")), "hda=b hdb=a"},
-		{OVF_DISK("1", "") OVF_DISK("3", "") OVF_DISK("2", ""), "hda=a hdc=b", "an empty disk"},
+		{OVF_DISK("1", "") OVF_DISK("3", "") OVF_DISK("2", ""), "hda=a hdb=b", "an empty disk"},
 		{OVF_DISK("1", ""), "hda=a", "the disk '2' is not attached"},
 		{OVF_DISK("1", "") OVF_DISK("2", "") "</VirtualHardwareSection><BootOrderSection instanceId='12' "
-						     "type='disk'/><VirtualHardwareSection>",
+						     "type='disk'/><VirtualHardwareSection><Info/>",
 		 "hda=b hdb=a"},
 		{OVF_DISK("1", "") OVF_DISK("2", "") "<ExtraConfig key='bios.hddOrder' value='scsi0:1'/>",
 		 "hda=a hdb=b", "in the order scsi0:1"},
@@ -540,7 +543,7 @@ static void test_disks_of_an_ovf_keep_their_order(void **state)
 			"<Item><ResourceType>20</ResourceType><InstanceID>8</InstanceID></Item>%s"
 			"</VirtualHardwareSection></VirtualSystem></Envelope>",
 			all ? "<Disk diskId='3'/>" : "", rows[i].source);
-		int rc = ovf_parse_descriptor("x.ovf", text, strlen(text), &spec, &notes, &err);
+		int rc = ovf_parse_descriptor("x.ovf", text, strlen(text), &spec, NULL, &notes, &err);
 		check_order(&rows[i], rc, spec, &notes, &err);
 	}
 }
@@ -570,7 +573,7 @@ static void test_disks_of_xenserver_keep_their_order(void **state)
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		_cleanup_free_ uint64_t *bytes = NULL;
+		struct foreign_extras extras;
 		struct xlcfg_warnings notes = {0};
 		Gantry__DomainSpec *spec;
 		struct err err = {0};
@@ -580,7 +583,7 @@ static void test_disks_of_xenserver_keep_their_order(void **state)
 				XVA("name_label", "x") XVA("memory_static_max", "67108864") XVA("VCPUs_max", "1") XVA(
 					"HVM_boot_policy", "%s")) "%s</data></array></value></member></struct></value>",
 			rows[i].policy, rows[i].row.source);
-		int rc = xva_parse_ova_xml("ova.xml", text, strlen(text), &spec, &bytes, &notes, &err);
+		int rc = xva_parse_ova_xml("ova.xml", text, strlen(text), &spec, &extras, &notes, &err);
 		check_order(&rows[i].row, rc, spec, &notes, &err);
 	}
 }
@@ -688,12 +691,12 @@ static void test_nested_virtualization_is_imported(void **state)
 					       "<vmw:Config vmw:key=\"nestedHVEnabled\" vmw:value=\"true\"/>");
 	_cleanup_free_ char *xva = sample_with("xva/web-server.xml", "<member><name>viridian<",
 					       "<member><name>nested-virt</name><value>true</value></member>");
-	_cleanup_free_ uint64_t *bytes = NULL;
+	struct foreign_extras extras;
 	Gantry__DomainSpec *specs[3];
 
-	assert_int_equal(ovf_parse_descriptor("web.ovf", ovf, strlen(ovf), &specs[0], NULL, NULL), 0);
-	assert_int_equal(xva_parse_ova_xml("ova.xml", xva, strlen(xva), &specs[1], &bytes, NULL, NULL), 0);
-	assert_int_equal(qm_config_read("100.conf", proxmox, strlen(proxmox), NULL, 0, &specs[2], NULL, NULL), 0);
+	assert_int_equal(ovf_parse_descriptor("web.ovf", ovf, strlen(ovf), &specs[0], NULL, NULL, NULL), 0);
+	assert_int_equal(xva_parse_ova_xml("ova.xml", xva, strlen(xva), &specs[1], &extras, NULL, NULL), 0);
+	assert_int_equal(qm_config_read("100.conf", proxmox, strlen(proxmox), NULL, 0, &specs[2], NULL, NULL, NULL), 0);
 	for (size_t i = 0; i < ARRAY_SIZE(specs); i++) {
 		assert_true(specs[i]->nested_hvm);
 		gantry__domain_spec__free_unpacked(specs[i], NULL);

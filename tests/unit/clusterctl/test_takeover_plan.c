@@ -178,7 +178,7 @@ static void test_takeover_plan_reports_guest_visible_differences(void **state)
 	struct world w = {.config = "scsi0: sda1:100/a.raw,ro=1,serial=ledger\n"};
 	struct machine *m = plan(&w, &source_pve);
 
-	assert_true(m->spec->disks[0]->readonly && has_message(&m->losses, "serial number"));
+	assert_true(m->spec->disks[0]->readonly && strcmp(m->spec->disks[0]->serial, "ledger") == 0);
 	w.config = "arch: aarch64\n";
 	assert_true(has_message(&plan(&w, &source_pve)->obstacles, "x86"));
 	source_free_takeover_state(&w.s);

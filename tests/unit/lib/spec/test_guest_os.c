@@ -104,7 +104,8 @@ static void assert_warned(struct xlcfg_warnings *w, bool expected)
 static void test_guest_os_and_topology_are_read_from_proxmox_config(void **state)
 {
 	static const char *const cases[][2] = {
-		{"ostype: win11\nbios: ovmf\ncores: 4\ntpmstate0: local:vm-1-disk-2,version=v2.0\n", ALL "1x4x1"},
+		{"machine: q35\nostype: win11\nbios: ovmf\ncores: 4\ntpmstate0: local:vm-1-disk-2,version=v2.0\n",
+		 ALL "1x4x1"},
 		{"ostype: win7\ncores: 2\nsockets: 2\n", "hyperv local hdd 2x2x1"},
 		{"ostype: l26\nbios: ovmf\ncores: 4\nefidisk0: local:vm-1-disk-1,efitype=4m,pre-enrolled-keys=1\n",
 		 "uefi secure 1x4x1"},
@@ -116,8 +117,8 @@ static void test_guest_os_and_topology_are_read_from_proxmox_config(void **state
 		struct xlcfg_warnings w = {0};
 		Gantry__DomainSpec *spec;
 
-		assert_int_equal(qm_config_read("a.conf", cases[i][0], strlen(cases[i][0]), NULL, 0, &spec, &w, NULL),
-				 0);
+		assert_int_equal(
+			qm_config_read("a.conf", cases[i][0], strlen(cases[i][0]), NULL, 0, &spec, NULL, &w, NULL), 0);
 		assert_warned(&w, i == 0);
 		assert_gets(spec, cases[i][1]);
 	}
@@ -166,7 +167,7 @@ static void test_guest_os_and_topology_are_read_from_ovf(void **state)
 		struct xlcfg_warnings w = {0};
 		Gantry__DomainSpec *spec;
 
-		assert_int_equal(ovf_parse_descriptor("f", text, strlen(text), &spec, &w, NULL), 0);
+		assert_int_equal(ovf_parse_descriptor("f", text, strlen(text), &spec, NULL, &w, NULL), 0);
 		assert_warned(&w, true);
 		assert_gets(spec, cases[i][1]);
 	}
@@ -190,10 +191,10 @@ static void test_guest_os_and_topology_are_read_from_xva(void **state)
 		_cleanup_free_ char *text = str_printf(
 			"<value>" STRUCT(MEMBER("objects", "<array><data><value>%s</value></data></array>")) "</value>",
 			object);
-		_cleanup_free_ uint64_t *bytes = NULL;
+		struct foreign_extras extras;
 		Gantry__DomainSpec *spec;
 
-		assert_int_equal(xva_parse_ova_xml("f", text, strlen(text), &spec, &bytes, NULL, NULL), 0);
+		assert_int_equal(xva_parse_ova_xml("f", text, strlen(text), &spec, &extras, NULL, NULL), 0);
 		assert_gets(spec, cases[i][1]);
 	}
 }
@@ -229,8 +230,8 @@ static void test_vm_genid_of_proxmox_goes_to_libvirt_and_back(void **state)
 		struct xlcfg_warnings w = {0};
 		Gantry__DomainSpec *spec, *read;
 
-		assert_int_equal(qm_config_read("a.conf", cases[i][0], strlen(cases[i][0]), NULL, 0, &spec, &w, NULL),
-				 0);
+		assert_int_equal(
+			qm_config_read("a.conf", cases[i][0], strlen(cases[i][0]), NULL, 0, &spec, NULL, &w, NULL), 0);
 		_cleanup_free_ char *xml = libvirt_xml_write(spec);
 		assert_true(cases[i][2] ? strstr(xml, cases[i][2]) != NULL : !strstr(xml, "<genid"));
 		assert_null(strstr(xml, "\"vm_genid\""));

@@ -1,4 +1,4 @@
-#include "lib/spec/smbios.h"
+#include "lib/cluster/guest/smbios.h"
 
 #include <string.h>
 
@@ -34,10 +34,3 @@ const struct smbios_field *smbios_field_of(const char *item)
 			return f;
 	return NULL;
 }
-
-static bool is_smbios_item(const char *text)
-{
-	return !*text || (smbios_field_of(text) && form_line.is(text));
-}
-
-const struct text_form form_smbios = {is_smbios_item, "a line such as system_serial_number=A1; see gantry-xl.cfg(5)"};

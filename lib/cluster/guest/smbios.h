@@ -2,8 +2,6 @@
  * inventories identify a machine by them. Pure. */
 #pragma once
 
-#include "lib/spec/spec_text.h"
-
 /* The structure types of DMTF DSP0134. */
 enum smbios_table { SMBIOS_BIOS = 0, SMBIOS_SYSTEM = 1, SMBIOS_BASEBOARD = 2, SMBIOS_ENCLOSURE = 3, SMBIOS_OEM = 11 };
 
@@ -15,7 +13,6 @@ struct smbios_field {
 
 /* The last one has no key. */
 extern const struct smbios_field smbios_fields[];
-extern const struct text_form form_smbios;
 
 /* Returns the field that "KEY=VALUE" sets, or NULL. */
 const struct smbios_field *smbios_field_of(const char *item);

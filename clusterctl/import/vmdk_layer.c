@@ -1,6 +1,6 @@
 /* The descriptor and vmfsSparse follow VMware's "Virtual Disk Format 5.0". VMware has not published seSparse: its
  * layout is the one that QEMU reads, and tests/lab/import/test_import_esxi.py compares both readers. */
-#include "clusterctl/import/esxi/vmdk_layer.h"
+#include "clusterctl/import/vmdk_layer.h"
 
 #include <endian.h>
 #include <errno.h>
@@ -64,6 +64,9 @@ static int parse_vmdk_extent_line(const char *line, struct vmdk_descriptor *d, s
 	if (!str_parse_number(&p, &sectors) || sectors == 0 || sectors > LIMIT_ESXI_DISK_BYTES / SECTOR ||
 	    sscanf(p, " %15[A-Z] \"%255[^\"]", kind, d->extent) != 2)
 		return fail_vmdk_corrupt(err, "the descriptor has an invalid extent");
+	/* VMware Workstation has another name for it, and an offset after the file. */
+	if (strcmp(kind, "FLAT") == 0 && strtoull(strrchr(line, '"') + 1, NULL, 10) == 0)
+		strcpy(kind, kinds[VMDK_FLAT]);
 	while (i < ARRAY_SIZE(kinds) && strcmp(kind, kinds[i]) != 0)
 		i++;
 	if (i == ARRAY_SIZE(kinds) || !is_plain_file_name(d->extent))
