@@ -46,6 +46,7 @@ bench_tools = []
 subdir('proto')
 subdir('lib/base')
 subdir('lib/sandbox')
+subdir('lib/boot')
 subdir('lib/pb')
 subdir('lib/rpc')
 subdir('lib/cluster')

@@ -10,6 +10,7 @@ agent_sources = [
   'domain/domain_devices.c', 'domain/domain_hotplug.c', 'domain/hotplug_devs.c',
   'domain/conditions.c', 'domain/host_probe.c',
   'domain/domain_call.c', 'domain/job_slot.c', 'domain/volume_backup.c',
+  'domain/offline/disk_server.c', 'domain/offline/domain_bootloader.c',
   'guest/arrival_check.c', 'guest/console.c', 'guest/core_dump.c', 'guest/domain_change.c',
   'guest/domain_image.c', 'guest/domain_io.c', 'guest/guest_exit.c', 'guest/guest_run_state.c',
   'guest/domain_ready.c',
@@ -28,7 +29,7 @@ agent_sources = [
   'host/volume_replicas.c', 'host/volume_task.c', 'host/volume_export.c',
 ]
 agent_deps = [dep_agent_core, dep_migrate, dep_hypervisor, dep_storage, dep_network, dep_rpc, dep_backup_program,
-  dep_apparmor,
+  dep_apparmor, dep_boot,
   dep_devices, dep_firewall, dep_replica_control, dep_xenstore_client, dep_daemon, dep_systemd, dep_uv, dep_jansson]
 gantry_agent = executable('gantry-agent', ['host/main_agent.c'] + agent_sources, include_directories : root_inc,
   dependencies : agent_deps, install : true, install_dir : get_option('sbindir'))

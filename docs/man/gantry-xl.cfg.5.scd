@@ -23,7 +23,8 @@ other than strings in *disk*, *vif* or *vfb*, and an abbreviated *type*.
 
 *type="pv"*
 	(the default) Virtio disks and NICs. It boots a *kernel* from the host, or uses *bootloader* or
-	pv-grub, which stand for the boot loader on the first disk.
+	pv-grub, with which the kernel is read from the first disk at each start. *bootloader_args* takes
+	pygrub's *--entry*, *--kernel*, *--ramdisk*, *--args* and *--offset*.
 
 *type="pvh"*
 	Like *pv*, with only the necessary devices.

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
+#include "lib/spec/spec.h"
 
 #define ACTION(x) GANTRY__LIFECYCLE_ACTION__LIFECYCLE_##x
 
@@ -44,7 +45,8 @@ bool guest_end_pauses_qemu(const Gantry__DomainSpec *spec)
 
 bool guest_end_reboot_stops_domain(const Gantry__DomainSpec *spec)
 {
-	return spec->on_reboot == ACTION(DESTROY) ||
+	/* QEMU would start the kernel again that it has loaded, although the guest may have installed another. */
+	return spec_has_bootloader(spec) || spec->on_reboot == ACTION(DESTROY) ||
 	       guest_end_lifecycle_action(spec, GUEST_END_REBOOT) != GUEST_END_DESTROY;
 }
 

@@ -1104,14 +1104,16 @@ static int add_firmware_and_kernel_args(struct qemu_args *a)
 		return err_set_status(a->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
 				      "domain '%s': firmware '%s' is unknown: use bios, uefi or an absolute path",
 				      spec->name, fw);
-	if (spec_is_direct_kernel_boot(spec)) {
-		_cleanup_free_ char *cmdline = spec_guest_kernel_cmdline(spec);
-		add(a, "-kernel", "%s", spec->kernel);
-		if (*spec->ramdisk)
-			add(a, "-initrd", "%s", spec->ramdisk);
-		if (*cmdline)
-			add(a, "-append", "%s", cmdline);
-	}
+	_cleanup_free_ char *cmdline = spec_guest_kernel_cmdline(spec);
+	struct qemu_args_kernel kernel = a->host->kernel;
+	if (spec_is_direct_kernel_boot(spec))
+		kernel = (struct qemu_args_kernel){spec->kernel, spec->ramdisk, cmdline};
+	if (kernel.path)
+		add(a, "-kernel", "%s", kernel.path);
+	if (kernel.initrd && *kernel.initrd)
+		add(a, "-initrd", "%s", kernel.initrd);
+	if (kernel.cmdline && *kernel.cmdline)
+		add(a, "-append", "%s", kernel.cmdline);
 	return 0;
 }
 

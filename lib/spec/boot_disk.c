@@ -28,6 +28,15 @@ const Gantry__Disk *boot_disk_of_spec(const Gantry__DomainSpec *spec)
 	return first;
 }
 
+size_t boot_disk_for_bootloader(const Gantry__DomainSpec *spec)
+{
+	size_t i = 0;
+
+	while (i < spec->n_disks && spec->disks[i]->cdrom)
+		i++;
+	return i;
+}
+
 /* "sd", 27: "sdab". Owner: caller. */
 static char *format_vdev_name(const char *family, unsigned number)
 {

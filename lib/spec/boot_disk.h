@@ -11,5 +11,7 @@
 void boot_disk_move_to_first(Gantry__DomainSpec *spec, size_t i);
 /* Returns the disk that the firmware tries first, or NULL. Borrowed from spec. */
 const Gantry__Disk *boot_disk_of_spec(const Gantry__DomainSpec *spec);
+/* Returns the index of the disk that a bootloader reads, or n_disks. As for pygrub, it is the first in the list. */
+size_t boot_disk_for_bootloader(const Gantry__DomainSpec *spec);
 /* Returns the first free name of the family from this number on, or NULL if there is none. Owner: caller. */
 char *boot_disk_find_unused_vdev(const Gantry__DomainSpec *spec, const char *family, unsigned number);

@@ -3,12 +3,12 @@ lib_spec_rules = static_library('spec_rules', ['backup_restore.c', 'cloud_init.c
   'spec.c', 'disk_hardware.c',
   'cpu_topology.c', 'disk_limits.c', 'guest_os.c', 'hyperv.c', 'image_url.c',
   'shares.c',
-  'hotplug_script.c', 'spec_kernel.c', 'spec_text.c', 'vdev.c', 'xen_tree.c'],
+  'hotplug_script.c', 'spec_kernel.c', 'spec_text.c', 'vdev.c', 'boot_disk.c', 'xen_tree.c'],
   include_directories : root_inc, dependencies : dep_cluster)
 dep_spec_rules = declare_dependency(link_with : lib_spec_rules, dependencies : dep_cluster)
 
 # ---- spec: xl.cfg -> DomainSpec: pure.
-lib_spec = static_library('spec', ['boot_disk.c', 'xlcfg.c', 'xlcfg_disk.c', 'xlcfg_display.c',
+lib_spec = static_library('spec', ['xlcfg.c', 'xlcfg_disk.c', 'xlcfg_display.c',
   'xlcfg_cloud_init.c', 'xlcfg_devices.c', 'xlcfg_domain.c', 'xlcfg_share.c',
   'xlcfg_file.c', 'xlcfg_keys.c', 'xlcfg_lex.c', 'xlcfg_reader.c', 'xlcfg_vif.c', 'xlcfg_warnings.c',
   'xlcfg_write.c', 'xm_settings.c'],

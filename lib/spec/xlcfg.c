@@ -31,28 +31,6 @@ static void warn_kernel_cmdline_rewritten(struct xlcfg_reader *r)
 		    "disks and console have other names here, changed in the kernel command line: %.200s", cmdline);
 }
 
-/* Xen's pygrub could read a kernel from a disk that is a single partition; a PC's firmware needs a boot loader at the
- * beginning of the disk. */
-static void warn_of_partition_boot_disk(struct xlcfg_reader *r)
-{
-	const Gantry__Disk *first = NULL;
-	struct vdev vdev, least;
-
-	for (size_t i = 0; i < r->spec->n_disks; i++) {
-		if (r->spec->disks[i]->cdrom || vdev_parse(r->spec->disks[i]->vdev, &vdev) < 0 ||
-		    (first && vdev_compare_disk_order(&vdev, &least) > 0))
-			continue;
-		first = r->spec->disks[i];
-		least = vdev;
-	}
-	if (r->spec->type != GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM && !spec_is_direct_kernel_boot(r->spec) && first &&
-	    least.partition != 0)
-		xlcfg__warn(r, &xlcfg__find_key(r, "disk")->pos,
-			    "%s is a single partition, and only boots with its own boot loader; copy the guest's "
-			    "kernel out and name it in 'kernel'",
-			    first->vdev);
-}
-
 /* For the check, relative paths count as absolute ones. */
 static void prepend_slash_if_relative(char **path)
 {
@@ -115,7 +93,6 @@ static int read_xlcfg_keys_into_spec(struct xlcfg_reader *r)
 			return rc;
 	}
 	warn_kernel_cmdline_rewritten(r);
-	warn_of_partition_boot_disk(r);
 	return 0;
 }
 

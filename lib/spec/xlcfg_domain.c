@@ -285,12 +285,14 @@ static void warn_of_ignored_kernel_options(struct xlcfg_reader *r)
 			xlcfg__warn(r, &loader->pos, "'bootloader' has no effect with type=\"hvm\"");
 		return;
 	}
-	if (!is_hvm_domain(r) && loader)
-		xlcfg__warn(r, &loader->pos,
-			    "'bootloader' is not run: the domain boots from the loader on its first disk");
-	else if (!is_hvm_domain(r))
+	if (!is_hvm_domain(r) && *r->spec->bootloader) {
+		if (!strstr(r->spec->bootloader, "pygrub"))
+			xlcfg__warn(r, &loader->pos, "'bootloader' is not run: the kernel is read as pygrub would");
+		return;
+	}
+	if (!is_hvm_domain(r))
 		xlcfg__warn(r, kernel ? &kernel->pos : &xlcfg__find_key(r, "firmware")->pos,
-			    "Xen's boot loader is not run: the domain boots from the loader on its first disk");
+			    "Xen's boot loader is not run: the kernel is read as pygrub would");
 	for (size_t i = 0; i < ARRAY_SIZE(keys); i++) {
 		const struct xlcfg_setting *idle = xlcfg__find_key(r, keys[i]);
 		if (idle && !idle->is_list && idle->items[0].text[0] != '\0')
@@ -299,9 +301,26 @@ static void warn_of_ignored_kernel_options(struct xlcfg_reader *r)
 	}
 }
 
+/* xl takes a list, or a text that it splits. */
+static int parse_xlcfg_bootloader_args(struct xlcfg_reader *r)
+{
+	const struct xlcfg_setting *args = xlcfg__find_key(r, "bootloader_args");
+	struct buf line = {0};
+	int rc = args && args->is_list ? xlcfg__read_list(r, "bootloader_args", &args) : 0;
+
+	for (size_t i = 0; rc == 0 && args && i < args->n_items; i++) {
+		buf_printf(&line, "%s", i > 0 ? " " : "");
+		for (const char *p = args->items[i].text; *p; p++)
+			buf_printf(&line, "%s%c", args->is_list && strchr(" \"'\\$#;{}", *p) ? "\\" : "", *p);
+	}
+	pb_set_string(&r->spec->bootloader_args, buf_str(&line));
+	buf_free(&line);
+	return rc;
+}
+
 int xlcfg__read_boot(struct xlcfg_reader *r)
 {
-	int rc = parse_xlcfg_kernel_cmdline(r);
+	int rc = parse_xlcfg_kernel_cmdline(r) ?: parse_xlcfg_bootloader_args(r);
 
 	if (rc == 0 && is_hvm_domain(r)) {
 		drop_xlcfg_hvmloader_kernel(r);

@@ -62,7 +62,7 @@ static const struct key {
 /* The keys of KEY_NO_EFFECT and KEY_XM, each between blanks. */
 static const char no_effect[] =
 	" shadow_memory display xauthority usbversion soundhw device_model_args "
-	"device_model_args_pv device_model_args_hvm device_model_override device_model_user bootloader_args "
+	"device_model_args_pv device_model_args_hvm device_model_override device_model_user "
 	"bootloader_restrict bios_path_override cpuid altp2m altp2mhvm arch argo assist blkdev_start "
 	"claim_mode channel console_id dm_restrict driver_domain device_tree dtdev e820_host event_channels "
 	"gic_version grant_usage init_seclabel invtsc ioports iomem irqs max_event_channels max_grant_frames "

@@ -5,6 +5,7 @@
 # samples.
 fuzz_targets = {
   'audit_entry' : [dep_clusterd_daemon, declare_dependency(sources : files('random_message.c'))],
+  'boot_menu' : [dep_boot],
   'certificate' : [dep_clusterd_core, dep_rpc],
   'cluster_backup' : [dep_clusterd_core, dep_rpc],
   'cluster_file' : [dep_cluster_file],

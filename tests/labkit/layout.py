@@ -49,6 +49,7 @@ PROGRAMS = {
     "clusterctl": "clusterctl",
     "gantry-httpd": "api/httpd",
     "gantry-backup": "storage/backup/program",
+    "gantry-bootloader": "lib/boot",
     "gantry-firmware": "hypervisor/firmware",
     "gantry-log": "lib/sandbox",
     "gantry-sandbox": "lib/sandbox",

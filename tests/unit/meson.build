@@ -112,6 +112,8 @@ unit_tests = {
   'storage/test_concurrent_leases': [dep_storage,
     declare_dependency(link_args : '-Wl,--wrap=pool_fs_overwrite,--wrap=dir__open_pool,--wrap=clock_gettime')],
   'storage/test_device_files': [dep_storage],
+  'lib/boot/test_boot_menu': [dep_boot],
+  'lib/boot/test_bootloader': [dep_boot],
   'lib/sandbox/test_sandbox': [dep_sandbox],
   'storage/test_export': [dep_export],
   'storage/test_image_sandbox': [dep_storage],

@@ -70,6 +70,7 @@ struct save;
 	PART(domain_round)                                                                                             \
 	PART(domain_logs)                                                                                              \
 	PART(core_file)                                                                                                \
+	PART(domain_bootloader)                                                                                        \
 	PART(hotplug_devs)                                                                                             \
 	PART(domain_store)                                                                                             \
 	PART(guest_agent)                                                                                              \
@@ -133,12 +134,11 @@ struct domain {
 	uint64_t updated_task;		   /* the live update that has started it; 0: none */
 	bool program_replaced;		   /* the file from which it was started is gone */
 	uint64_t program_checked_ms;
-	bool qemu_dead;	    /* on_exit was called; freed in the next pass */
-	bool qmp_ready;	    /* QMP was connected once; the connection may be lost and come back */
-	uint32_t uid;	    /* the user of the QEMU process; 0: the agent's */
-	uint64_t nodes;	    /* domain_resources.h: bit i: memory and vCPUs are on NUMA node i; 0: on any node */
-	char *boot_cmdline; /* domain_bootloader.c: set while PATH_BOOT has its kernel */
-	char **taps;	    /* NULL-terminated */
+	bool qemu_dead; /* on_exit was called; freed in the next pass */
+	bool qmp_ready; /* QMP was connected once; the connection may be lost and come back */
+	uint32_t uid;	/* the user of the QEMU process; 0: the agent's */
+	uint64_t nodes; /* domain_resources.h: bit i: memory and vCPUs are on NUMA node i; 0: on any node */
+	char **taps;	/* NULL-terminated */
 	struct storage_lease_set *leases, *leases_new; /* leases_new: being acquired */
 	uint64_t leases_requested_ms;		       /* monotonic */
 	uint64_t running_since_ms;		       /* wall clock */

@@ -25,6 +25,7 @@
 #include "agent/daemon/domain/domain_shares.h"
 #include "agent/daemon/domain/domain_tuning.h"
 #include "agent/daemon/domain/host_probe.h"
+#include "agent/daemon/domain/offline/domain_bootloader.h"
 #include "hypervisor/qemu/host_numa.h"
 #include "lib/cluster/device_kind.h"
 #include "lib/cluster/firmware_store.h"
@@ -83,7 +84,8 @@ int domain_launch_check_disk(const struct domain *d, const Gantry__Disk *disk, s
 static int check_domain_launch_files(const struct domain *d, struct err *err)
 {
 	bool direct = spec_is_direct_kernel_boot(d->spec);
-	int rc = direct ? check_domain_file_access(d, "kernel", d->spec->kernel, R_OK, err) : 0;
+	int rc = direct ? check_domain_file_access(d, "kernel", d->spec->kernel, R_OK, err)
+			: domain_bootloader_write_reset_kernel(d, err);
 
 	if (rc == 0 && direct)
 		rc = check_domain_file_access(d, "ramdisk", d->spec->ramdisk, R_OK, err);
@@ -155,6 +157,7 @@ static int build_qemu_args(const struct domain *d, const char *run_dir, const ch
 					     .binary = d->host->conf.qemu_binary,
 					     .profile = domain_profile_name(d),
 					     .run = d->run,
+					     .kernel = domain_bootloader_kernel(d),
 					     .qemu_version = d->host->accel.qemu_version,
 					     .run_dir = run_dir,
 					     .successor = successor,
@@ -320,7 +323,7 @@ void domain_launch_continue_after_probe(struct domain *d)
 }
 
 /* The devices of the host are given to the user of its QEMU. */
-static void on_hotplug_scripts_done(void *data, int rc, const struct err *err)
+static void on_kernel_ready(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
@@ -330,6 +333,32 @@ static void on_hotplug_scripts_done(void *data, int rc, const struct err *err)
 	}
 	d->uid = choose_qemu_uid(d);
 	domain_devices_acquire_hostdevs(d, JOB_NONE, d->spec, on_hostdevs_ready);
+}
+
+/* Creates the files that QEMU opens, then calls `then`. */
+static void create_domain_boot_files(struct domain *d,
+				     int (*begin)(struct domain *d, storage_cb cb, void *data, struct err *err),
+				     storage_cb then)
+{
+	struct domain_call *call;
+	struct err err;
+	int rc;
+
+	call = domain_call_new_async(d, JOB_NONE, then);
+	rc = domain_call_end_if_start_failed(call, begin(d, domain_call_run_callback, call, &err));
+	if (rc == 0)
+		return;
+	err_prefix(&err, rc, "domain '%s'", d->name);
+	emit_launch_result_event(d, LIFE_LAUNCHED, rc, &err);
+}
+
+/* The disk with the kernel may come from a script. */
+static void on_hotplug_scripts_done(void *data, int rc, const struct err *err)
+{
+	if (rc == 0 && domain_bootloader_is_needed(data))
+		create_domain_boot_files(data, domain_bootloader_run, on_kernel_ready);
+	else
+		on_kernel_ready(data, rc, err);
 }
 
 static int set_up_taps_and_script_disks(struct domain *d, struct err *err)
@@ -376,23 +405,6 @@ static void on_nvram_ensured(void *data, int rc, const struct err *err)
 	struct err missing;
 
 	on_boot_files_ready(data, rc, domain_firmware_check_missing(data, rc, &missing) < 0 ? &missing : err);
-}
-
-/* Creates the files that QEMU opens, then calls `then`. */
-static void create_domain_boot_files(struct domain *d,
-				     int (*begin)(struct domain *d, storage_cb cb, void *data, struct err *err),
-				     storage_cb then)
-{
-	struct domain_call *call;
-	struct err err;
-	int rc;
-
-	call = domain_call_new_async(d, JOB_NONE, then);
-	rc = domain_call_end_if_start_failed(call, begin(d, domain_call_run_callback, call, &err));
-	if (rc == 0)
-		return;
-	err_prefix(&err, rc, "domain '%s'", d->name);
-	emit_launch_result_event(d, LIFE_LAUNCHED, rc, &err);
 }
 
 static void on_cloud_init_seed_ready(void *data, int rc, const struct err *err)

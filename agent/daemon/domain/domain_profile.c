@@ -13,6 +13,7 @@
 #include "agent/daemon/domain/domain_record.h"
 #include "agent/daemon/domain/hotplug_devs.h"
 #include "agent/daemon/domain/job_slot.h"
+#include "agent/daemon/domain/offline/domain_bootloader.h"
 #include "hypervisor/qemu/qemu_components.h"
 #include "hypervisor/qemu/qemu_plug.h"
 #include "lib/base/atomic_file.h"
@@ -109,6 +110,8 @@ static void add_boot_grants(json_t *grants, const struct domain *d)
 	if (program)
 		grants_add(grants, GRANT_PROGRAM, program);
 	grants_add_uri(grants, d->spec->firmware, false);
+	grants_add_uri(grants, domain_bootloader_kernel(d).path, false);
+	grants_add_uri(grants, domain_bootloader_kernel(d).initrd, false);
 	if (spec_is_direct_kernel_boot(d->spec)) {
 		grants_add_uri(grants, d->spec->kernel, false);
 		grants_add_uri(grants, d->spec->ramdisk, false);

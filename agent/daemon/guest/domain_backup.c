@@ -29,6 +29,7 @@
 #include "agent/daemon/domain/domain_launch.h"
 #include "agent/daemon/domain/firmware_moment.h"
 #include "agent/daemon/domain/job_slot.h"
+#include "agent/daemon/domain/offline/disk_server.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "agent/daemon/guest/domain_live_restore.h"
 #include "agent/daemon/guest/domain_replication.h"
@@ -787,56 +788,6 @@ static char *backup_scratch_file_path(const struct domain *d, const char *end)
 	return str_printf(PATH_SCRATCH "/%s%s", d->uuid, end);
 }
 
-struct arg_list {
-	char **v; /* NULL-terminated */
-	size_t n;
-	struct image_sandbox sandbox;
-};
-
-static void add_offline_nbd_server_arg(struct arg_list *w, char *arg)
-{
-	w->v = mem_realloc(w->v, mem_round_up_array_capacity(w->n + 2) * sizeof(*w->v));
-	w->v[w->n++] = arg;
-	w->v[w->n] = NULL;
-}
-
-/* Opens the disk as QEMU would, but does not write. */
-static int add_offline_nbd_server_disk(const struct domain *d, size_t i, struct arg_list *w, struct err *err)
-{
-	Gantry__DomainSpec *spec = pb_clone(d->spec);
-	struct qemu_args_disk *disks = mem_alloc(spec->n_disks * sizeof(*disks));
-	struct qemu_steps steps = {0};
-	_cleanup_free_ char *uri = NULL;
-	int rc = storage_disk_uri(d->host->storage, spec->disks[i], &uri, err);
-
-	disks[i].uri = uri;
-	disks[i].overlays = d->life.goal->overlays;
-	disks[i].n_overlays = d->life.goal->n_overlays;
-	spec->disks[i]->readonly = true;
-	if (rc == 0)
-		rc = qemu_plug_plan_add_blockdevs(spec, i, &(struct qemu_args_host){.disks = disks}, &steps, err);
-	if (rc == 0)
-		image_sandbox_allow(&w->sandbox, uri, false);
-	if (rc == 0 && !*spec->disks[i]->pool && *uri == '/' &&
-	    spec->disks[i]->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2)
-		image_sandbox_allow_backing_files(&w->sandbox, uri);
-	volume_allow_backing_volumes(&w->sandbox, storage_find_pool(d->host->storage, spec->disks[i]->pool),
-				     d->life.goal->overlays, d->life.goal->n_overlays);
-	for (size_t k = 0; rc == 0 && k < steps.n; k++) {
-		/* The sandbox would not see the socket of the next gantry-replica. */
-		json_object_del(steps.v[k].args, "reconnect-delay");
-		add_offline_nbd_server_arg(w, str_dup("--blockdev"));
-		add_offline_nbd_server_arg(w, json_dumps(steps.v[k].args, JSON_COMPACT));
-	}
-	add_offline_nbd_server_arg(w, str_dup("--export"));
-	add_offline_nbd_server_arg(w, str_printf("type=nbd,id=%s,name=%s,node-name=disk-%s", spec->disks[i]->vdev,
-						 spec->disks[i]->vdev, spec->disks[i]->vdev));
-	qemu_steps_clear(&steps);
-	free(disks);
-	gantry__domain_spec__free_unpacked(spec, NULL);
-	return rc;
-}
-
 static void on_offline_nbd_server_exit(void *data, const struct subprocess_result *result)
 {
 	struct domain *d = domain_call_end_async(data);
@@ -854,7 +805,8 @@ static void start_offline_backup_nbd_server(struct domain *d)
 	_cleanup_free_ char *directory = backup_scratch_file_path(d, "");
 	_cleanup_free_ char *socket = backup_scratch_file_path(d, "/sock"), *pid = backup_scratch_file_path(d, "/pid");
 	struct domain_call *call = domain_call_new_async(d, JOB_NONE, NULL); /* the leases stay until it has ended */
-	struct arg_list w = {0};
+	_cleanup_free_ char *address = str_printf("addr.type=unix,addr.path=%s", socket);
+	struct disk_server w = disk_server_new(address);
 	struct err err;
 	int rc = path_make_dirs(directory, 0700, &err);
 
@@ -862,20 +814,15 @@ static void start_offline_backup_nbd_server(struct domain *d)
 	unlink(socket);
 	unlink(pid);
 	image_sandbox_allow_server(&w.sandbox, directory);
-	add_offline_nbd_server_arg(&w, str_dup("qemu-storage-daemon"));
-	add_offline_nbd_server_arg(&w, str_dup("--nbd-server"));
-	add_offline_nbd_server_arg(&w, str_printf("addr.type=unix,addr.path=%s", socket));
 	for (size_t i = backup_next_disk(d, 0); rc == 0 && i < d->spec->n_disks; i = backup_next_disk(d, i + 1))
-		rc = add_offline_nbd_server_disk(d, i, &w, &err);
+		rc = disk_server_add_disk(&w, d, i, &err);
 	/* Written when all disks are served. */
-	add_offline_nbd_server_arg(&w, str_dup("--pidfile"));
-	add_offline_nbd_server_arg(&w, str_dup(pid));
+	disk_server_add_option(&w, "--pidfile", pid);
 	if (rc == 0)
 		rc = image_sandbox_run(&w.sandbox, d->host->loop,
-				       &(struct subprocess_options){.argv = (const char *const *)w.v},
+				       &(struct subprocess_options){.argv = (const char *const *)w.argv},
 				       on_offline_nbd_server_exit, call, &d->backup->server, &err);
-	image_sandbox_free(&w.sandbox);
-	strv_free(w.v);
+	disk_server_free(&w);
 	if (domain_call_end_if_start_failed(call, rc) < 0)
 		backup_fail(d, err.text);
 }

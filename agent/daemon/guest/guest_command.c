@@ -21,8 +21,10 @@
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qemu_args.h"
 #include "hypervisor/qemu/qmp.h"
+#include "lib/spec/spec.h"
 
 #define GUEST_COMMAND(x) GANTRY__DOMAIN_GUEST_COMMAND__GUEST_COMMAND_##x
+#define RESTART_GAP_MS 15000 /* between two QEMUs of a domain that the cluster starts here again */
 #define REBOOT_TIMEOUT_MS 60000
 #define KEYS_MAX 8 /* keys of one combination */
 
@@ -36,6 +38,7 @@ struct guest_command {
 	char *uuid;
 	uint64_t generation, until_ms;
 	unsigned resets;
+	uint64_t seen_ms; /* of a reboot that needs a new QEMU: when the domain was last here; otherwise 0 */
 	size_t next_key;
 	char *path; /* path of a screenshot that QEMU writes */
 	int fd;	    /* the file whose content is sent; -1: none */
@@ -331,13 +334,32 @@ static int guest_command_dump_core(struct guest_command *guest_command, struct d
 
 /* ---- restart ---- */
 
+static void guest_command_await_new_qemu(struct guest_command *guest_command, const struct domain *d)
+{
+	struct err err;
+
+	if (d && d->life.actual == ACTUAL_RUNNING)
+		guest_command_send_reply(guest_command, NULL, 0, true, "");
+	else if (host_now_ms(guest_command->host) >= guest_command->seen_ms + RESTART_GAP_MS)
+		guest_command_fail(guest_command,
+				   err_set(&err, ECANCELED,
+					   "the domain has shut down, and has not started on this host again; see "
+					   "'clusterctl events'"),
+				   &err);
+}
+
 static void guest_command_poll_reboot(struct guest_command *guest_command)
 {
 	const struct domain *d = host_find_domain(guest_command->host, guest_command->uuid);
+	const bool ended = !d || d->life.actual == ACTUAL_STOPPING || d->life.actual == ACTUAL_ENDED ||
+			   d->life.actual == ACTUAL_ABSENT;
 	struct err err;
 
-	if (!d || d->life.generation != guest_command->generation || d->life.actual == ACTUAL_STOPPING ||
-	    d->life.actual == ACTUAL_ENDED || d->life.actual == ACTUAL_ABSENT)
+	if (!ended && guest_command->seen_ms)
+		guest_command->seen_ms = host_now_ms(guest_command->host);
+	if (guest_command->seen_ms && (ended || d->life.generation != guest_command->generation))
+		guest_command_await_new_qemu(guest_command, d);
+	else if (ended || d->life.generation != guest_command->generation)
 		guest_command_fail(
 			guest_command, -ECANCELED,
 			(err_set(&err, ECANCELED, "the domain has ended instead; see 'clusterctl events'"), &err));
@@ -368,6 +390,7 @@ static int guest_command_reboot(struct guest_command *guest_command, struct doma
 	if (rc < 0)
 		return rc;
 	guest_command->resets = guest_reset_count(d);
+	guest_command->seen_ms = spec_has_bootloader(d->spec) ? host_now_ms(d->host) : 0;
 	guest_command->until_ms = host_now_ms(d->host) + REBOOT_TIMEOUT_MS;
 	if (guest_command->request->no_wait)
 		guest_command_send_reply(guest_command, NULL, 0, true, "");

@@ -14,6 +14,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/base/paths.h"
+#include "lib/spec/spec.h"
 #include "migrate/bandwidth_probe.h"
 #include "hypervisor/network/bridge.h"
 #include "hypervisor/network/l2_probe.h"
@@ -118,8 +119,10 @@ static void precheck_migration_files(struct migration_facts *f)
 {
 	const Gantry__DomainSpec *spec = f->check->spec;
 
-	add_file_to_migration_precheck(f->reply, spec->kernel);
-	add_file_to_migration_precheck(f->reply, spec->ramdisk);
+	if (spec_is_direct_kernel_boot(spec)) {
+		add_file_to_migration_precheck(f->reply, spec->kernel);
+		add_file_to_migration_precheck(f->reply, spec->ramdisk);
+	}
 	add_file_to_migration_precheck(f->reply, spec->firmware);
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (*spec->disks[i]->pool == '\0')

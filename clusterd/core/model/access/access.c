@@ -954,6 +954,9 @@ static int check_spec_file_access(const struct spec_access_check *p, const Gantr
 	bool own_store = model_str_equal(p->had->uuid, spec->uefi_vars_of);
 	int rc = 0;
 
+	/* Without the bootloader, a path in the guest becomes one on the host. */
+	if (*p->had->kernel && spec_has_bootloader(p->had) && !spec_has_bootloader(spec))
+		rc = check_host_resource_access(p, "the kernel", p->had->kernel);
 	for (size_t i = 0; !rc && i < ARRAY_SIZE(files); i++) {
 		const char *text = *(char *const *)((const char *)spec + files[i].offset);
 

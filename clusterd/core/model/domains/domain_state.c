@@ -197,12 +197,31 @@ static void on_domain_evicted(struct model_apply *a, Gantry__Domain *d, const ch
 			 "%s has ended on %s and is started again where it can be", d->spec->name, d->previous_host);
 }
 
+/* Each of its reboots needs a new QEMU. Only a series of short runs counts against its restart policy. */
+static void reboot_domain_with_bootloader(struct model_apply *a, Gantry__Domain *d, const char *confirmation)
+{
+	const struct why *why = WHY(a, GUEST_ENDED, d->spec->name, d->host, "it reboots with the kernel on its disk");
+
+	if (d->state == DOM(STARTING) || a->cmd->time_ms < d->state_since_ms + LIMIT_BOOT_STEADY_MS) {
+		restart_domain_by_policy(a, d, why, confirmation);
+		return;
+	}
+	d->restart_failures = 0;
+	fail_domain_task_unless_start(a, d, true, why);
+	model__domain_clear_owner(a, d, DOM(WAITING), why, confirmation);
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-restarting", "%s", why->text);
+}
+
 static void on_domain_stopped_by_guest(struct model_apply *a, Gantry__Domain *d, bool reboot, const char *reported,
 				       const char *confirmation)
 {
 	const struct why *why = *reported ? WHY(a, GUEST_ENDED, d->spec->name, d->host, reported)
 					  : WHY(a, GUEST_SHUT_DOWN, d->spec->name, d->host);
 
+	if (reboot && spec_has_bootloader(d->spec) && lifecycle_action_restarts(d->spec->on_reboot, true)) {
+		reboot_domain_with_bootloader(a, d, confirmation);
+		return;
+	}
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-shutdown", "%s", why->text);
 	if (reboot ? lifecycle_action_restarts(d->spec->on_reboot, true)
 		   : lifecycle_action_restarts(d->spec->on_poweroff, false))

@@ -642,6 +642,25 @@ static void test_user_sees_no_objects_of_other_users(void **state)
 	fixture_end(&f);
 }
 
+static void test_removing_bootloader_does_not_boot_file_of_host(void **state)
+{
+	const struct row kept = {"domain_edit", EDIT(", 'type': 'pv', 'kernel': '/k', 'bootloader': 'pygrub'"), DOMAIN};
+	const struct row removed = {"domain_edit", EDIT(", 'type': 'pv', 'kernel': '/k'"), DOMAIN};
+	struct person attacker;
+	struct fixture f;
+
+	start(&f);
+	with_his_own(&attacker);
+	Gantry__DomainSpec *spec = model_domain(&f.m, "mine")->spec, before = *spec;
+	spec->type = GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV;
+	spec->kernel = "/k";
+	spec->bootloader = "pygrub";
+	assert_int_equal(check_access(&f, &attacker.user, &kept, "mine", NULL), 0);
+	assert_int_equal(check_access(&f, &attacker.user, &removed, "mine", NULL), STATUS(PERMISSION));
+	*spec = before;
+	fixture_end(&f);
+}
+
 /* ---- names ----------------------------------------------------------------------------- */
 
 static void test_domain_name_cannot_resemble_id_or_uuid(void **state)
@@ -700,6 +719,7 @@ static void test_rename_cannot_redirect_authorized_command(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_removing_bootloader_does_not_boot_file_of_host),
 		cmocka_unit_test(test_permission_table_covers_every_request),
 		cmocka_unit_test(test_each_request_needs_exactly_its_permissions),
 		cmocka_unit_test(test_objects_of_other_users_are_indistinguishable_from_missing_ones),

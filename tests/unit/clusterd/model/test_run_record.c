@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "lib/base/limits.h"
 #include "lib/cluster/condition.h"
 #include "lib/cluster/guest/run_record.h"
 #include "tests/unit/model_fixture.h"
@@ -259,9 +260,29 @@ static void test_unknown_file_without_run_record_restores_with_cpu_of_its_header
 	fixture_end(&f);
 }
 
+static void test_only_quick_reboots_of_bootloader_guest_count_as_failures(void **state)
+{
+	const Gantry__Domain *d;
+	struct fixture f;
+
+	start_cluster(&f, "kvm", "7.2.22");
+	d = boot_on_host_a(&f, ", 'type': 'pv', 'bootloader': 'pygrub'");
+	for (unsigned i = 0; i <= 2 * d->policy->restarts; i++) {
+		f.time_ms += LIMIT_BOOT_STEADY_MS;
+		report(&f, d, "stopped", ", 'guest_reboot': true");
+		assert_int_equal(d->restart_failures, 0);
+		place(&f, d, "hostA");
+		report(&f, d, "running", "");
+	}
+	report(&f, d, "stopped", ", 'guest_reboot': true");
+	assert_int_equal(d->restart_failures, 1);
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_only_quick_reboots_of_bootloader_guest_count_as_failures),
 		cmocka_unit_test(test_emulated_guest_stays_emulated_when_its_host_gets_kvm),
 		cmocka_unit_test(test_kvm_guest_needs_kvm_after_its_host_has_lost_it),
 		cmocka_unit_test(test_image_has_version_of_guests_qemu_not_of_installed_one),
