@@ -9,11 +9,14 @@ dep_rfb = declare_dependency(link_with : [lib_rfb, lib_rfb_messages], dependenci
 lib_download = static_library('download', ['import/url/download.c', 'import/url/download_file.c',
   'import/url/unpack.c'], include_directories : root_inc, dependencies : [dep_rpc, dep_curl, dep_archive])
 dep_download = declare_dependency(link_with : lib_download, dependencies : dep_rpc)
+disk_users_script = custom_target('disk_users_script', input : 'import/takeover/disk_users_script.sh',
+  output : 'disk_users_script.c', command : [find_program('../tools/embed-text'), '@INPUT@', '@OUTPUT@'])
 xm_program = custom_target('xm_program', input : 'import/xm_program.py', output : 'xm_program.c',
   command : [find_program('../tools/embed-text'), '@INPUT@', '@OUTPUT@'])
 clusterctl_deps = [dep_cluster_view, dep_finish, dep_password, dep_openssl, dep_rfb, dep_spec, dep_xxhash, dep_archive,
   dep_libvirt_xml, dep_qemu_args, dep_rpc, dep_pbjson, dep_daemon, dep_smartcols, dep_yaml, dep_jansson, dep_store_db,
   dep_firmware, dep_curl.partial_dependency(compile_args : true)]
+clusterctl_deps += dep_boot
 lib_clusterctl = static_library('clusterctl', [xm_program,
   'cmd_common.c',
   'command.c',
@@ -143,7 +146,9 @@ lib_clusterctl = static_library('clusterctl', [xm_program,
   'import/vmdk_layer.c',
   'import/xm_run.c',
   'import/xva_disks.c',
+  'import/takeover/boot_check.c',
   'import/takeover/cmd_takeover.c',
+  'import/takeover/disk_users.c', disk_users_script,
   'import/takeover/disk_location.c',
   'import/takeover/firmware_import.c',
   'import/takeover/source.c',

@@ -174,21 +174,50 @@ def pvesh(verb, path, *args):
 # ---- Xen
 
 
+def xen_domains():
+    """name -> ID, which is the pid of its QEMU here."""
+    files = [name for name in os.listdir(HOME) if re.fullmatch(r"xen-.*\.pid", name)]
+    domains = {}
+    for file in files:
+        with contextlib.suppress(FileNotFoundError, ValueError):  # it ends or begins just now
+            domains[file[4:-4]] = int(read(f"{HOME}/{file}"))
+    return domains
+
+
 def xl(verb, *args):
     if verb == "list":
         print(f"{'Name':<40}    ID   Mem VCPUs\tState\tTime(s)")
-        names = [name[4:-4] for name in os.listdir(HOME) if re.fullmatch(r"xen-.*\.pid", name)]
-        for number, name in enumerate(["Domain-0", *names]):
+        for name, number in ({"Domain-0": 0} | xen_domains()).items():
             print(f"{name:<40} {number:5} {1024:5} {1:5}     {'-b----' if number else 'r-----'}  {12.5:8.1f}")
     elif verb == "create":
         config = {}
-        exec(read(args[-1]), config)  # the tests' files are valid Python, as xm's were
+        exec("\n".join([read(args[0]), *args[1:]]), config)  # the tests' files are valid Python, as xm's were
         disks = [re.search(r"/[^,]+", disk)[0] for disk in config["disk"] if "cdrom" not in disk]
+        write(f"{HOME}/xen-{config['name']}.disks", "\n".join(disks))
         start(f"xen-{config['name']}", disks)
+    elif verb in ("block-attach", "block-detach"):  # as with Xen's blkback, no process has this disk open
+        disks = read(f"{HOME}/xen-{args[0]}.disks").split("\n")
+        write(f"{HOME}/xen-{args[0]}.disks", "\n".join([*disks, args[1]] if verb == "block-attach" else disks[:-1]))
+    elif verb == "destroy":
+        os.kill(xen_domains()[args[0]], 15)
+        while runs(f"xen-{args[0]}"):
+            time.sleep(0.02)
     elif verb == "shutdown" and runs(f"xen-{args[-1]}"):
         press_button(f"xen-{args[-1]}")
     else:
         die(f"{args[-1]} is an invalid domain identifier (rc=-6)")
+
+
+def xenstore_ls(*_):
+    print('/local/domain/0/name = "Domain-0"')
+    for name, number in xen_domains().items():
+        for i, disk in enumerate(read(f"{HOME}/xen-{name}.disks").split("\n")):
+            for key, value in (("params", f"aio:{disk}"), ("device-type", "disk")):
+                print(f'/local/domain/0/backend/qdisk/{number}/{51712 + 16 * i}/{key} = "{value}"')
+
+
+def xenstore_read(path):
+    print(re.fullmatch(r"/local/domain/(\d+)/image/device-model-pid", path)[1])
 
 
 def findmnt(*args):
@@ -198,4 +227,4 @@ def findmnt(*args):
 
 
 if __name__ == "__main__":
-    {"pvesh": pvesh, "xl": xl, "findmnt": findmnt}[os.path.basename(sys.argv[0])](*sys.argv[1:])
+    globals()[os.path.basename(sys.argv[0]).replace("-", "_")](*sys.argv[1:])

@@ -52,6 +52,7 @@ mount --bind "$0/var" /var
 mount -t tmpfs tmpfs /run
 mount -t sysfs sysfs /sys
 mkdir /run/sshd
+ln -s {HOME} /run/qemu-server
 /usr/sbin/sshd -D -e &
 wait
 """
@@ -79,12 +80,38 @@ exit $status
 """
 
 
-class ForeignHost:
+class SshSource:
+    """A process in the hub that answers SSH at PORT."""
+
     def __init__(self, cluster):
         self.cluster = cluster
         self.lab = cluster.lab
+        self.process = self.fingerprint = None
+
+    def __exit__(self, *_):
+        self.process.kill()
+        self.process.wait()
+
+    def use_keys(self, login_key, host_key):
+        self.fingerprint = subprocess.check_output(["ssh-keygen", "-lf", host_key], text=True).split()[1]
+        for host in self.lab.hosts:
+            shutil.copy(login_key, self.lab.host_path(host, KEY))
+
+    def run(self, command, check=True):
+        """Runs a line of its shell, as its administrator would."""
+        trust = ["-oStrictHostKeyChecking=no", "-oUserKnownHostsFile=/dev/null", "-oLogLevel=error"]
+        argv = ["ssh", *trust, "-i", KEY, f"-p{PORT}", STORE, command]
+        return self.lab.exec(self.lab.hosts[0], argv, check=check, timeout=600)
+
+    def arguments(self, scheme):
+        """What names this source in a command."""
+        return [f"{scheme}://{STORE}:{PORT}", "--identity", KEY, "--fingerprint", self.fingerprint]
+
+
+class ForeignHost(SshSource):
+    def __init__(self, cluster):
+        super().__init__(cluster)
         self.root = self.lab.state / "foreign"
-        self.sshd = self.fingerprint = None
 
     def __enter__(self):
         for directory in (f"{HOME}/bin", STORAGE, "/etc/xen/auto", "/var/lib", "/var/log", "/var/cache", "/var/tmp"):
@@ -95,7 +122,7 @@ class ForeignHost:
         shutil.copy("/etc/ld.so.cache", self.path("/etc"))
         shutil.copytree("/etc/alternatives", self.path("/etc/alternatives"), symlinks=True)
         self.write(f"{HOME}/login", LOGIN).chmod(0o755)
-        for command in ("pvesh", "xl", "findmnt"):
+        for command in ("pvesh", "xl", "xenstore-ls", "xenstore-read", "findmnt"):
             shutil.copy(Path(__file__).with_name("foreign_commands.py"), self.path(f"{HOME}/bin/{command}"))
         self.write_json("ha", [])
         self.write_json("storage", [])
@@ -103,28 +130,19 @@ class ForeignHost:
         with self.path(f"{HOME}/sshd.log").open("w") as log:
             argv = ["unshare", "-m", "-u", "-p", "--kill-child", "--mount-proc"]
             argv += ["sh", "-c", BOOT, str(self.root), str(self.lab.store_path())]
-            self.sshd = self.lab.spawn_in_hub(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = self.lab.spawn_in_hub(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         wait_until("the source's sshd listens", self.listens, 20, interval=0.05)
         return self
-
-    def __exit__(self, *_):
-        self.sshd.kill()
-        self.sshd.wait()
 
     def make_keys(self):
         home = self.path(HOME)
         for name in ("key", "host-key"):
             subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", home / name], check=True)
-        output = subprocess.run(
-            ["ssh-keygen", "-lf", home / "host-key.pub"], check=True, capture_output=True, text=True
-        )
-        self.fingerprint = output.stdout.split()[1]
-        for host in self.lab.hosts:
-            shutil.copy(home / "key", self.lab.host_path(host, KEY))
+        self.use_keys(home / "key", home / "host-key.pub")
 
     def listens(self):
         log = self.path(f"{HOME}/sshd.log").read_text()
-        if self.sshd.poll() is not None:
+        if self.process.poll() is not None:
             raise LabError(f"the source's sshd has ended: {log}")
         return "listening" in log
 
@@ -146,18 +164,9 @@ class ForeignHost:
     def read_json(self, name):
         return json.loads(self.path(f"{HOME}/{name}.json").read_text())
 
-    def run(self, command, check=True):
-        """Runs a line of its shell, as its administrator would."""
-        trust = ["-oStrictHostKeyChecking=no", "-oUserKnownHostsFile=/dev/null", "-oLogLevel=error"]
-        return self.lab.exec(self.lab.hosts[0], ["ssh", *trust, "-i", KEY, f"-p{PORT}", STORE, command], check=check)
-
     def start_libvirt(self):
         self.run("setsid -f libvirtd < /dev/null > libvirtd.log 2>&1")
         wait_until("libvirtd answers", lambda: self.run("virsh list", check=False).returncode == 0, 60)
-
-    def arguments(self, scheme):
-        """What names this source in a command."""
-        return [f"{scheme}://{STORE}:{PORT}", "--identity", KEY, "--fingerprint", self.fingerprint]
 
     def cut_after(self, changes, forget=True):
         """Cuts the connection after the change that follows so many others; None: never. forget: changes that were

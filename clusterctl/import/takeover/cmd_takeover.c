@@ -2,6 +2,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "clusterctl/import/takeover/boot_check.h"
+#include "clusterctl/import/takeover/disk_users.h"
 #include "lib/cluster/next_spec.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
@@ -149,6 +151,20 @@ static int choose_takeover_vms(struct run *r, bool only_taken)
 
 /* ---- the actions ---- */
 
+/* Adds the obstacles that do not keep a rehearsal from running. */
+static int check_planned_machine(struct run *r, struct machine *m)
+{
+	struct source *s = &r->t.source;
+	int rc = machine_block_takeover_on_error(s, m, disk_users_check_machine(s, m, m->running));
+
+	if (rc == 0 && !invocation_option(r->t.inv, "no-boot-check"))
+		rc = boot_check_machine(s, m);
+	/* These domains would be in the way. The takeover asks when it has deleted them. */
+	if (rc < 0 || m->old_uuid || takeover_find_rehearsal_domain(r->t.model, m))
+		return rc;
+	return machine_block_takeover_on_error(s, m, takeover_try_creation(&r->t, m));
+}
+
 static int plan_takeover(struct run *r, struct machine *m, const char **ret_status)
 {
 	const Gantry__Domain *d = m->record ? view_find_domain(r->t.model, m->spec->uuid) : NULL;
@@ -158,6 +174,8 @@ static int plan_takeover(struct run *r, struct machine *m, const char **ret_stat
 	if (m->record && m->obstacles.n == 0 && (!d || takeover_stage_of_domain(d) == STAGE_DONE))
 		*ret_status = d ? "already taken over" : "taken over and deleted";
 	int rc = takeover_plan_machine(&r->t.source, m, r->t.model, &r->choices);
+	if (rc == 0 && !m->record && m->spec && m->obstacles.n == 0)
+		rc = check_planned_machine(r, m);
 	if (!m->record && !m->running && !r->t.source.kind->is_cluster && r->t.inv->n_args == 1)
 		machine_block_takeover(
 			m, "it is stopped, so another host may run it: if none does, name it in the command");
@@ -311,6 +329,8 @@ static int plan_and_run_takeover(struct run *r, const struct action *action)
 	int rc = parse_takeover_timeout(inv, &r->t.shutdown_s);
 	if (rc == 0)
 		rc = open_takeover_source(r);
+	if (rc == 0 && action == &take)
+		rc = disk_users_index_configurations(&r->t.source);
 	if (rc == 0)
 		rc = choose_takeover_vms(r, action == &hand_back);
 	for (struct takeover_result *result = r->results; rc == 0 && result < r->results + r->n_results; result++) {
@@ -402,6 +422,7 @@ const struct command commands_takeover[] = {
 		     {"network", 0, "THEIRS=OURS,...", "map their bridges to the cluster's networks", ARG_TEXT},
 		     {"pool", 0, "PLACE=POOL,...", "the pool that a directory or /dev/VG of the source is", ARG_TEXT},
 		     {"name", 0, "NAME", "name of the new domain", ARG_TEXT},
+		     {"no-boot-check", 0, NULL, "also take machines that do not seem to boot here", ARG_NONE},
 		     {"rehearse", 0, NULL, "only start a copy of the machine, without a network", ARG_NONE},
 		     {"end-rehearsal", 0, NULL, "delete that copy", ARG_NONE}}},
 	{.name = "hand-back",

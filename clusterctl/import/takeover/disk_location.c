@@ -1,6 +1,7 @@
 #include "clusterctl/import/takeover/disk_location.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <openssl/evp.h>
 #include <stdlib.h>
 #include <string.h>
@@ -137,7 +138,7 @@ static int rename_source_disk(struct source *s, const json_t *disk, const char *
 }
 
 /* Each client that has the image open watches it. The watch of one that was killed expires, by default after 30 s. */
-static int ensure_rbd_image_unused(struct source *s, const json_t *disk, const char *address)
+static int ensure_rbd_image_unused(struct source *s, const json_t *disk, const char *address, size_t own_watchers)
 {
 	const char *argv[RBD_ARGS_MAX + 1];
 
@@ -145,32 +146,35 @@ static int ensure_rbd_image_unused(struct source *s, const json_t *disk, const c
 	for (unsigned attempt = 1;; attempt++) {
 		json_auto_t *status = NULL;
 		int rc = source_ssh_command_json(s, argv, &status);
-		const json_t *watcher = json_array_get(json_object_get(status, "watchers"), 0);
+		const json_t *watcher = json_array_get(json_object_get(status, "watchers"), own_watchers);
 
 		if (rc < 0 || !watcher)
 			return rc;
 		if (attempt == RBD_WATCH_ATTEMPTS)
 			return err_set(s->err, EBUSY, "%s is in use by %.60s: stop the machine there", address,
-				       source_json_get_string(watcher, "address"));
+				       own_watchers ? "a second client (see 'rbd status')"
+						    : source_json_get_string(watcher, "address"));
 		rc = source_ssh_command(s, ARGV("sleep", RBD_WATCH_RETRY_S), NULL);
 		if (rc < 0)
 			return rc;
 	}
 }
 
-/* Fails if the source can tell that a program still writes to the disk, such as a QEMU on another of its hosts. */
-static int ensure_source_disk_unused(struct source *s, const json_t *disk, const char *address)
+int disk_location_check_locks(struct source *s, const json_t *disk, bool own_lock)
 {
-	if (storage_type_of_disk_path(address) == STORAGE_TYPE_LVM)
-		return source_ssh_command(s, ARGV("lvm", "lvchange", "-an", rbd_or_lvm_short_name(address)), NULL);
-	if (storage_type_of_disk_path(address) == STORAGE_TYPE_CEPH)
-		return ensure_rbd_image_unused(s, disk, address);
 	/* qemu-io only takes the lock. A Xen host may not have it. */
-	int rc = source_ssh_command(s, ARGV("qemu-io", "-f", "raw", "-c", "quit", address), NULL);
+	static const char try_lock[] = "! command -v qemu-io || qemu-io -f raw -c quit \"$1\"";
+	const char *address = source_json_get_string(disk, "from");
+
+	if (storage_type_of_disk_path(address) == STORAGE_TYPE_CEPH)
+		return ensure_rbd_image_unused(s, disk, address, own_lock);
+	if (own_lock || storage_type_of_disk_path(address) == STORAGE_TYPE_LVM)
+		return 0;
+	int rc = source_ssh_command(s, ARGV("sh", "-c", try_lock, "sh", address), NULL);
 	/* -EBUSY interrupts the takeover: undoing it would start a second writer. */
 	if (rc == -EIO && strstr(s->err->text, "another process"))
 		return err_set(s->err, EBUSY, "%s is in use: find the host on which the machine still runs", address);
-	return rc == -EIO ? 0 : rc;
+	return rc == -EIO ? err_prefix(s->err, -EBUSY, "cannot tell whether %s is in use", address) : rc;
 }
 
 /* A volume is private, but the source's QEMU may not be the file's owner. If the source may not change the mode, then
@@ -200,7 +204,9 @@ int disk_location_move(struct source *s, const json_t *disk, bool back)
 		return err_set(s->err, EIO,
 			       "the source has neither %s nor %s: check that the storage is available there", from, to);
 	if (rc == 0 && has_from && !back)
-		rc = ensure_source_disk_unused(s, disk, from);
+		rc = storage_type_of_disk_path(from) == STORAGE_TYPE_LVM
+			     ? source_ssh_command(s, ARGV("lvm", "lvchange", "-an", rbd_or_lvm_short_name(from)), NULL)
+			     : disk_location_check_locks(s, disk, false);
 	if (rc == 0 && has_from)
 		rc = rename_source_disk(s, disk, from, to);
 	if (rc == 0 && back)
@@ -321,6 +327,42 @@ int disk_location_read_image_start(struct source *s, const json_t *image, struct
 					     source_json_get_string(image, "format"), "-O", "raw", from),
 					&text);
 	return rc == 0 ? decode_base64(text, ret, s->err) : rc;
+}
+
+/* These print block $3, of $2 bytes, of the disk $1. Direct reads bypass what the source has cached of a device that a
+ * guest writes to. The count of `qemu-img dd` includes the blocks that it skips. */
+#define IN_SCRATCH(command) "d=$(mktemp -d) || exit; trap 'rm -rf \"$d\"' EXIT; " command " && base64 -w0 \"$d/block\""
+#define DD_BLOCK "if=\"$1\" of=\"$d/block\" bs=$2 skip=$3"
+#define READ_FILE IN_SCRATCH("dd " DD_BLOCK " count=1 iflag=fullblock")
+#define READ_DEVICE IN_SCRATCH("{ dd " DD_BLOCK " count=1 iflag=direct || dd " DD_BLOCK " count=1; }")
+#define READ_QCOW2 IN_SCRATCH("qemu-img dd -U -f qcow2 " DD_BLOCK " count=$(($3 + 1))")
+#define READ_RBD                                                                                                       \
+	"i=$1 n=$2 at=$(($2 * $3 + 1)); shift 3; rbd export \"$@\" \"$i\" - | tail -c +$at | head -c $n | base64 -w0"
+
+int disk_location_read_block(struct source *s, const json_t *disk, void *ret, size_t size, uint64_t number)
+{
+	const char *from = source_json_get_string(disk, "from"), *name = rbd_or_lvm_short_name(from);
+	const enum storage_type type = storage_type_of_disk_path(from);
+	const bool qcow2 = strcmp(strrchr(source_json_get_string(disk, "to"), '.'), ".qcow2") == 0;
+	const char *script = qcow2 ? READ_QCOW2 : type == STORAGE_TYPE_LVM ? READ_DEVICE : READ_FILE;
+	_cleanup_free_ char *bytes = str_printf("%zu", size), *skip = str_printf("%" PRIu64, number), *text = NULL;
+	struct buf block = {0};
+	bool active = true;
+	int rc = type == STORAGE_TYPE_LVM ? source_has_remote_file(s, from, &active) : 0;
+
+	if (rc == 0 && !active)
+		rc = source_ssh_command(s, ARGV("lvm", "lvchange", "-ay", name), NULL);
+	if (rc == 0 && type == STORAGE_TYPE_CEPH)
+		rc = run_rbd(s, disk, ARGV("sh", "-c", READ_RBD, "sh", name, bytes, skip), &text);
+	else if (rc == 0)
+		rc = source_ssh_command(s, ARGV("sh", "-c", script, "sh", from, bytes, skip), &text);
+	if (rc == 0 && !active)
+		rc = source_ssh_command(s, ARGV("lvm", "lvchange", "-an", name), NULL);
+	rc = rc ?: decode_base64(text, &block, s->err);
+	if (rc == 0)
+		memcpy(ret, block.data, block.len < size ? block.len : size);
+	buf_free(&block);
+	return rc;
 }
 
 json_t *disk_location_new_in_same_pool(const json_t *disk, const char *name)
@@ -499,11 +541,14 @@ static int check_source_disk_file(struct source *s, const char *path, const char
 {
 	_cleanup_free_ char *type = NULL;
 	json_auto_t *info = NULL;
-	int rc = source_ssh_command(s, ARGV("stat", "-c", "%F:%a", "--", path), &type);
+	int rc = source_ssh_command(s, ARGV("stat", "-c", "%F:%a %h links", "--", path), &type);
 
 	if (rc == 0 && !source_str_has_prefix(type, "regular"))
 		return err_set(s->err, EINVAL,
 			       "%s is a link or a device: put the image's own path into the configuration", path);
+	if (rc == 0 && strstr(type, " links") && !strstr(type, " 1 links"))
+		return err_set(s->err, EINVAL,
+			       "%s has a hard link, by which the source could still open it: remove that", path);
 	if (rc == 0 && strchr(type, ':'))
 		*ret_mode = (unsigned)strtoul(strchr(type, ':') + 1, NULL, 8);
 	if (rc < 0 || strcmp(format, "qcow2") != 0)

@@ -15,6 +15,13 @@ int disk_location_choose_pool(struct source *s, const struct machine *m, const G
 			      const Gantry__CtlModel *model, char *const *pools, size_t n, json_t **ret);
 /* Sets *ret to whether the disk's address `key` ("from" or "to") exists. Fails like source_ssh_command(). */
 int disk_location_exists(struct source *s, const json_t *disk, const char *key, bool *ret);
+/* Looks for users on other hosts, as far as the storage shows them: QEMU's lock on a file, the watchers of an image in
+ * Ceph. own_lock: the machine may be one. -EBUSY: it is in use, or that is unknown. Also fails like
+ * source_ssh_command(). */
+int disk_location_check_locks(struct source *s, const json_t *disk, bool own_lock);
+/* Reads a block of at most 512 KiB of a planned disk, which a guest may have open. What lies beyond its end is left as
+ * it is in ret. -EPROTO: the reply is not base64. Also fails like source_ssh_command(). */
+int disk_location_read_block(struct source *s, const json_t *disk, void *ret, size_t size, uint64_t number);
 /* Renames the disk to its volume, or back. Can be repeated, and never replaces anything. -EEXIST: both names exist;
  * -EIO: neither does; -EBUSY: the disk is in use. Also fails like source_ssh_command(). */
 int disk_location_move(struct source *s, const json_t *disk, bool back);

@@ -76,6 +76,16 @@ int source_has_remote_file(struct source *s, const char *path, bool *ret)
 	return rc == -EIO ? 0 : rc;
 }
 
+int source_add_own_process(struct source *s, const char *const *argv, struct live_disks *live)
+{
+	_cleanup_free_ char *pid = NULL;
+	int rc = source_ssh_command(s, argv, &pid);
+
+	if (rc == 0)
+		json_object_setn_new(live->own_users, pid, strspn(pid, "0123456789"), json_true());
+	return rc == -EIO ? 0 : rc;
+}
+
 char *source_sanitize_text(char *text)
 {
 	for (char *p = text; *p != '\0'; p++)
@@ -133,6 +143,7 @@ void source_free_takeover_state(struct source *s)
 	}
 	free(s->machines);
 	json_decref(s->facts);
+	json_decref(s->configured);
 }
 
 const char *machine_domain_name(const struct machine *m)

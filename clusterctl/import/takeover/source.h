@@ -35,6 +35,13 @@ struct machine {
 
 struct source;
 
+/* What the running domains of the source's host have. The members are objects. */
+struct live_disks {
+	json_t *own;	   /* keys: the paths of one machine's disks */
+	json_t *own_users; /* keys: the pid of its QEMU, and its loop devices */
+	json_t *others;	   /* path -> who has it; only needed for disks that no process has open */
+};
+
 /* A kind of source. Each function that changes something can be repeated. */
 struct source_kind {
 	const char *scheme;
@@ -47,6 +54,8 @@ struct source_kind {
 	/* Fills in spec, losses and obstacles. Only errors of the connection are errors. */
 	int (*examine)(struct source *s, struct machine *m);
 	int (*is_running)(struct source *s, const struct machine *m, bool *ret);
+	/* Adds to *live. own: a machine that runs, or NULL. */
+	int (*read_live_disks)(struct source *s, const struct machine *own, struct live_disks *live);
 	/* Keeps the source from starting the machine; one that runs goes on. Its first change makes it `held`. */
 	int (*hold)(struct source *s, const struct machine *m);
 	/* Asks the guest to shut down; may wait for it. */
@@ -71,6 +80,7 @@ struct source {
 	struct machine **machines;
 	size_t n_machines;
 	json_t *facts;	     /* what only its kind understands */
+	json_t *configured;  /* disk_users.c: path -> the ids of the machines that have it, as keys */
 	bool listing;	     /* its answers are kept, */
 	size_t listed_bytes; /* so their sum is limited */
 	struct err *err;
@@ -95,6 +105,9 @@ int source_ssh_command_json(struct source *s, const char *const *argv, json_t **
 int source_write_remote_file(struct source *s, const struct machine *m, const char *path, const char *text);
 /* Sets *ret to whether the path exists at the source. Fails like source_ssh_command(). */
 int source_has_remote_file(struct source *s, const char *path, bool *ret);
+/* Adds the pid that a command prints to live->own_users; none if it fails, as for a machine without a QEMU on this
+ * host. Otherwise fails like source_ssh_command(). */
+int source_add_own_process(struct source *s, const char *const *argv, struct live_disks *live);
 /* Adds a machine. *ret is borrowed from the source. -E2BIG: there are more machines than a cluster can have. */
 int source_add_takeover_vm(struct source *s, const char *id, const char *place, struct machine **ret);
 /* Returns the machine with this id, or NULL. */

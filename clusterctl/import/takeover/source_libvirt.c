@@ -169,6 +169,32 @@ static int is_libvirt_domain_running(struct source *s, const struct machine *m, 
 	return rc;
 }
 
+static int read_live_libvirt_disks(struct source *s, const struct machine *own, struct live_disks *live)
+{
+	if (!own)
+		return 0;
+	_cleanup_free_ char *file = str_printf("/run/libvirt/qemu/%s.pid", own->id), *xml = NULL;
+	xmlDoc *doc = NULL;
+	int rc = source_ssh_command(s, VIRSH("dumpxml", "--domain", own->id), &xml);
+	if (rc == 0)
+		rc = xmlfile__parse_document(own->id, xml, strlen(xml), "domain", "a libvirt domain", &doc, s->err);
+	if (rc < 0)
+		return rc;
+	const xmlNode *devices = xmlfile__child(xmlDocGetRootElement(doc), "devices");
+	for (const xmlNode *disk = devices ? devices->children : NULL; disk; disk = disk->next) {
+		const char *type = xmlfile__attribute(disk, "type"),
+			   *key = strcmp(type, "block") == 0	 ? "dev"
+				  : strcmp(type, "network") == 0 ? "name"
+								 : "file",
+			   *path = xmlfile__attribute(xmlfile__child(disk, "source"), key);
+
+		if (strcmp(xmlfile__attribute(disk, "device"), "disk") == 0 && path[0] != '\0')
+			json_object_set_new(live->own, path, json_true());
+	}
+	xmlFreeDoc(doc);
+	return source_add_own_process(s, ARGV("cat", file), live);
+}
+
 static void remove_xml_node(const xmlNode *node)
 {
 	xmlUnlinkNode((xmlNode *)node);
@@ -306,6 +332,7 @@ const struct source_kind source_libvirt = {
 	.read_config = read_libvirt_domain_xml,
 	.examine = inspect_libvirt_domain,
 	.is_running = is_libvirt_domain_running,
+	.read_live_disks = read_live_libvirt_disks,
 	.hold = make_libvirt_domain_unbootable,
 	.shut_down = shut_down_libvirt_domain,
 	.rewrite = rewrite_libvirt_domain_xml,

@@ -271,6 +271,14 @@ static int is_proxmox_vm_running(struct source *s, const struct machine *m, bool
 	return rc;
 }
 
+/* A configuration without pending changes has the disks that the machine runs with. */
+static int read_live_proxmox_disks(struct source *s, const struct machine *own, struct live_disks *live)
+{
+	_cleanup_free_ char *file = own ? str_printf("/var/run/qemu-server/%s.pid", own->id) : NULL;
+
+	return own ? source_add_own_process(s, ARGV("cat", file), live) : 0;
+}
+
 static int set_proxmox_ha_state(struct source *s, const struct machine *m, const char *state)
 {
 	_cleanup_free_ char *path = str_printf("/cluster/ha/resources/vm:%s", m->id);
@@ -416,6 +424,7 @@ const struct source_kind source_pve = {
 	.read_config = read_proxmox_vm_config,
 	.examine = inspect_proxmox_vm,
 	.is_running = is_proxmox_vm_running,
+	.read_live_disks = read_live_proxmox_disks,
 	.hold = lock_proxmox_vm,
 	.shut_down = shut_down_proxmox_vm,
 	.rewrite = rewrite_proxmox_vm_config,

@@ -2,6 +2,7 @@
  * with the host. A machine that is held has neither: its file is /etc/xen/NAME.cfg.taken-over. */
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "clusterctl/import/takeover/source.h"
@@ -26,7 +27,7 @@ static int read_xen_config(struct source *s, const struct machine *m, char **ret
 	return source_ssh_command(s, ARGV("cat", "--", m->place), ret);
 }
 
-/* Returns the names of the running domains as the keys of an object. *ret: a new reference. */
+/* Returns an object with the IDs of the running domains by their names. *ret: a new reference. */
 static int list_running_xen_domains(struct source *s, json_t **ret)
 {
 	_cleanup_free_ char *table = NULL;
@@ -42,9 +43,10 @@ static int list_running_xen_domains(struct source *s, json_t **ret)
 			while (end > line && end[-1] == ' ')
 				end--;
 		}
+		const int id = atoi(end);
 		*end = '\0';
 		if (line != table && line[0] != '\0' && strcmp(line, "Domain-0") != 0)
-			json_object_set_new(*ret, line, json_true());
+			json_object_set_new(*ret, line, json_integer(id));
 	}
 	return rc;
 }
@@ -154,6 +156,93 @@ static int is_xen_domain_running(struct source *s, const struct machine *m, bool
 	return rc;
 }
 
+/* Reverses the quoting of xenstore-ls in place. text: after the opening quote. */
+static char *unquote_xenstore_value(char *text)
+{
+	char *out = text;
+
+	for (const char *p = text; p[0] != '\0' && p[1] != '\0'; out++) {
+		int len = 0;
+
+		if (sscanf(p, "\\x%2hhx%n", (unsigned char *)out, &len) != 1) {
+			len = 1 + (p[0] == '\\');
+			*out = p[0] == '\\' && p[1] == 't' ? '\t' : p[len - 1];
+		}
+		p += len;
+	}
+	*out = '\0';
+	return text;
+}
+
+/* Returns the backends of disks by their paths in XenStore, each with its keys and "domain". They are also there for a
+ * domain that is dying, or that another toolstack has created. *ret: a new reference. */
+static int read_xen_backends(struct source *s, json_t **ret)
+{
+	static const char script[] =
+		"all=$(xenstore-ls -f /local/domain/0) && printf '%s\\n' \"$all\" | "
+		"sed -nE '\\,^/local/domain/0/backend/[^ ]*/(params|node|physical-device-path|device-type) = ,p'";
+	_cleanup_free_ char *out = NULL;
+	int rc = source_ssh_command(s, ARGV("sh", "-c", script), &out);
+
+	*ret = json_object();
+	FOR_LINES (line, out) {
+		int domain, end = 0, value = 0;
+		char key[32];
+
+		if (sscanf(line, "/local/domain/0/backend/%*[^/]/%9d/%*[^/]%n/%31s = \"%n", &domain, &end, key,
+			   &value) != 2 ||
+		    value == 0)
+			continue;
+		line[end] = '\0';
+		if (!json_object_get(*ret, line))
+			json_object_set_new(*ret, line, json_pack("{s:i}", "domain", domain));
+		json_object_set_new(json_object_get(*ret, line), key,
+				    json_string(unquote_xenstore_value(line + value)));
+	}
+	return rc;
+}
+
+static void add_xen_backend(json_t *running, const struct machine *own, const json_t *backend, struct live_disks *live)
+{
+	const json_t *domain = json_object_get(backend, "domain");
+	/* The path follows "aio:" or "qcow2:" if QEMU serves the disk. */
+	const char *params = source_json_get_string(backend, "params"), *path = strchr(params, '/') ?: params;
+	const char *device = json_string_value(json_object_get(backend, "node"))
+				     ?: source_json_get_string(backend, "physical-device-path");
+	const char *name = json_integer_value(domain) == 0 ? "Domain-0" : "?", *key;
+	_cleanup_free_ char *stub = own ? str_printf("%s-dm", own->id) : NULL;
+	json_t *id;
+
+	json_object_foreach (running, key, id)
+		name = json_equal(id, domain) ? key : name;
+	if (own && (strcmp(name, own->id) == 0 || strcmp(name, stub) == 0)) {
+		json_object_set_new(live->own_users, device, json_true());
+		if (path[0] != '\0' && strcmp(source_json_get_string(backend, "device-type"), "cdrom") != 0)
+			json_object_set_new(live->own, path, json_true());
+		return;
+	}
+	json_auto_t *user = json_sprintf("the running domain %s (ID %lld)", name, json_integer_value(domain));
+	json_object_set(live->others, path, user);
+	json_object_set(live->others, device, user);
+}
+
+static int read_live_xen_disks(struct source *s, const struct machine *own, struct live_disks *live)
+{
+	json_auto_t *running = NULL, *backends = NULL;
+	const char *key;
+	json_t *backend;
+	int rc = read_xen_backends(s, &backends);
+
+	if (rc < 0 || json_object_size(backends) == 0)
+		return rc;
+	rc = list_running_xen_domains(s, &running);
+	json_object_foreach (backends, key, backend)
+		add_xen_backend(running, own, backend, live);
+	const json_t *id = own ? json_object_get(running, own->id) : NULL;
+	_cleanup_free_ char *pid = str_printf("/local/domain/%lld/image/device-model-pid", json_integer_value(id));
+	return rc == 0 && id ? source_add_own_process(s, ARGV("xenstore-read", pid), live) : rc;
+}
+
 /* Owner: caller. */
 static char *moved_aside_xen_config_path(const struct machine *m)
 {
@@ -236,6 +325,7 @@ const struct source_kind source_xen = {
 	.read_config = read_xen_config,
 	.examine = inspect_xen_domain,
 	.is_running = is_xen_domain_running,
+	.read_live_disks = read_live_xen_disks,
 	.hold = move_xen_config_aside,
 	.shut_down = shut_down_xen_domain,
 	.rewrite = rewrite_xen_config,

@@ -1,3 +1,4 @@
+#include "clusterctl/import/takeover/disk_users.h"
 #include "clusterctl/import/takeover/takeover_steps.h"
 
 #include <errno.h>
@@ -332,6 +333,28 @@ static int recheck_takeover_plan(struct takeover *t, struct machine *m)
 	return rc == 0 ? s->kind->is_running(s, m, &m->running) : rc;
 }
 
+int takeover_try_creation(struct takeover *t, const struct machine *m)
+{
+	Gantry__CmdDomainCreate *body = PB_NEW(Gantry__CmdDomainCreate, gantry__cmd_domain_create__init);
+
+	body->spec = pb_clone(m->spec);
+	body->start = m->running;
+	for (size_t i = 0; i < m->spec->n_disks; i++) {
+		const Gantry__Disk *disk = m->spec->disks[i];
+		if (disk->cdrom)
+			continue;
+		Gantry__Volume *volume = PB_NEW(Gantry__Volume, gantry__volume__init);
+		pb_set_string(&volume->pool, disk->pool);
+		pb_set_string(&volume->name, disk->volume);
+		volume->format = disk->format;
+		volume->size_bytes = 1 << 20; /* an adopted disk needs no space */
+		PB_APPEND(body, planned_volumes, volume);
+	}
+	int rc = ctl_dry_run_command(t->inv->client, &body->base, NULL, &t->inv->err);
+	gantry__cmd_domain_create__free_unpacked(body, NULL);
+	return rc;
+}
+
 /* The cluster checks the domain before the machine is shut down. */
 static int begin_takeover(struct takeover *t, struct machine *m)
 {
@@ -347,6 +370,8 @@ static int begin_takeover(struct takeover *t, struct machine *m)
 		rc = takeover_delete_rehearsal_vm(t, m);
 	if (rc == 0)
 		rc = drop_old_takeover_attempt(t, m);
+	if (rc == 0)
+		rc = takeover_try_creation(t, m);
 	if (rc == 0)
 		rc = takeover_record_write(&t->source, t->model, m);
 	if (rc == 0)
@@ -364,6 +389,20 @@ static int expect_takeover_stage(struct takeover *t, const struct machine *m, en
 	return rc;
 }
 
+/* The last look, also for a takeover that continues days later. A refusal undoes it. */
+static int check_before_shutdown(struct takeover *t, const struct machine *m)
+{
+	Gantry__CmdDomainStart start = GANTRY__CMD_DOMAIN_START__INIT;
+	const Gantry__Domain *d = find_domain(t, m->spec->uuid);
+	int rc = disk_users_check_machine(&t->source, m, true);
+
+	if (rc == -EBUSY)
+		t->inv->err.status = STATUS(CONSTRAINT);
+	start.domain = m->spec->uuid;
+	return rc < 0 || d->goal == GOAL_RUNNING ? rc
+						 : ctl_dry_run_command(t->inv->client, &start.base, NULL, &t->inv->err);
+}
+
 static int shut_down_source_vm(struct takeover *t, struct machine *m, uint64_t *ret_requested_ms)
 {
 	struct source *s = &t->source;
@@ -372,6 +411,9 @@ static int shut_down_source_vm(struct takeover *t, struct machine *m, uint64_t *
 	int rc = s->kind->is_running(s, m, &running);
 
 	if (rc < 0 || !running)
+		return rc;
+	rc = check_before_shutdown(t, m);
+	if (rc < 0)
 		return rc;
 	print_takeover_step(t, m, "shutting down at the source");
 	*ret_requested_ms = clock_monotonic_ms();
@@ -403,6 +445,25 @@ static int check_source_vm_still_stopped(struct source *s, const struct machine 
 	return rc == 0 && running ? err_set(s->err, EIO, "the source has started it again after its shutdown") : rc;
 }
 
+static int rename_unused_disk(struct source *s, const json_t *disk)
+{
+	bool has_old_name;
+	int rc = disk_location_exists(s, disk, "from", &has_old_name);
+
+	if (rc == 0 && has_old_name)
+		rc = disk_users_check_none(s, source_json_get_string(disk, "from"));
+	return rc ?: disk_location_move(s, disk, false);
+}
+
+/* Somebody may have opened it just before it was renamed. Nobody can find it now. */
+static int adopt_unused_disk(struct takeover *t, const struct machine *m, const json_t *disk)
+{
+	int rc = disk_users_check_none(&t->source, source_json_get_string(disk, "to"));
+
+	rc = rc ?: expect_takeover_stage(t, m, STAGE_ARRIVING);
+	return rc ?: adopt_takeover_volume(t, disk);
+}
+
 static int move_source_vm_into_cluster(struct takeover *t, struct machine *m, uint64_t *ret_requested_ms)
 {
 	int rc = t->source.kind->hold(&t->source, m);
@@ -414,12 +475,12 @@ static int move_source_vm_into_cluster(struct takeover *t, struct machine *m, ui
 	for (size_t i = 0; rc == 0 && i < json_array_size(m->disks); i++) {
 		rc = expect_takeover_stage(t, m, STAGE_ARRIVING);
 		if (rc == 0)
-			rc = disk_location_move(&t->source, json_array_get(m->disks, i), false);
-		if (rc == 0)
-			rc = adopt_takeover_volume(t, json_array_get(m->disks, i));
+			rc = rename_unused_disk(&t->source, json_array_get(m->disks, i));
 	}
 	if (rc == 0)
 		rc = check_source_vm_still_stopped(&t->source, m);
+	for (size_t i = 0; rc == 0 && i < json_array_size(m->disks); i++)
+		rc = adopt_unused_disk(t, m, json_array_get(m->disks, i));
 	if (rc == 0)
 		rc = stop_domain_in_cluster(t, m->spec->uuid, "destroy");
 	if (rc == 0)
@@ -546,6 +607,8 @@ static int restore_vm_on_source_hypervisor(struct takeover *t, struct machine *m
 
 	if (rc == 0)
 		rc = s->kind->is_running(s, m, &running);
+	for (size_t i = 0; rc == 0 && start && !running && i < json_array_size(m->disks); i++)
+		rc = disk_users_check_none(s, source_json_get_string(json_array_get(m->disks, i), "from"));
 	if (rc == 0 && start && !running) {
 		print_takeover_step(t, m, "starting at the source");
 		rc = s->kind->start(s, m) ?: s->kind->is_running(s, m, &running);

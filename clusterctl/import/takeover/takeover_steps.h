@@ -18,6 +18,9 @@ struct takeover {
 
 /* Reads the cluster's state again. Fails like ctl_call(). */
 int takeover_refresh_cluster_state(struct takeover *t);
+/* Asks the cluster whether it would create a planned machine, and start it if it runs. Fails like
+ * ctl_dry_run_command(). */
+int takeover_try_creation(struct takeover *t, const struct machine *m);
 /* Takes the machine over. m has a plan or a record, and no obstacles. -EAGAIN: it was changed after the plan was made;
  * -EEXIST: an obstacle has appeared; -ETIMEDOUT: the guest does not shut down; -EBUSY: another command is moving it;
  * -EIO: the source has started it again; -ENOENT: its domain was deleted. Also fails like disk_location_move(),

@@ -1,9 +1,11 @@
 """`clusterctl takeover` and `hand-back` against a ForeignHost. The directory takeover/ has its configurations."""
 
 import contextlib
+import gzip
 import itertools
 import json
 import os
+import shlex
 import shutil
 import struct
 import subprocess
@@ -17,6 +19,7 @@ from labkit import ceph as labs_ceph
 from labkit.cluster import STORE, Cluster, wait_until
 from labkit.codes import Status, assert_refused
 from labkit.foreign_host import DISK_BYTES, HOME, KEY, PORT, STORAGE, ForeignHost, counts_of, make_boot_disk
+from labkit.pygrub_guest import make_file_system
 from lab.guests.test_windows import KEYS, VARS_BYTES, identity, identity_in, key_of, newest, store
 
 DATA = Path(__file__).with_name("takeover")
@@ -232,13 +235,30 @@ def test_takeover_rolls_back_on_shutdown_timeout(web1):
     os.pwrite(web1.disk.fileno(), struct.pack("<H", 0), 512 + 6)
 
 
+def take_with_hosts_cordoned(machine):
+    for host in machine.cluster.hosts:
+        machine.cluster.ctl("host", "cordon", host)
+    done = machine.command("takeover")
+    for host in machine.cluster.hosts:
+        machine.cluster.ctl("host", "uncordon", host)
+    return done
+
+
+def test_takeover_does_not_stop_vm_that_no_host_can_start(source, web1):
+    before = web1.counts()
+    assert has(json.loads(take_with_hosts_cordoned(web1).stdout)[0]["obstacles"], "cordon")
+    source.cut_after(2)  # it is held, and still runs
+    web1.do("takeover", status=Status.UNAVAILABLE)
+    source.cut_after(None)
+    assert "failed, undone" in take_with_hosts_cordoned(web1).stdout
+    web1.check_there()
+    assert web1.counts() == before
+
+
 def test_takeover_restarts_vm_at_source_if_start_fails(source, web1):
     boots = web1.counts().boots
-    for host in source.cluster.hosts:
-        source.cluster.ctl("host", "cordon", host)
-    done = web1.command("takeover")
-    for host in source.cluster.hosts:
-        source.cluster.ctl("host", "uncordon", host)
+    die(web1, "takeover", ["VolumeAdopt"])
+    done = take_with_hosts_cordoned(web1)
     assert done.returncode != 0 and "cordon" in done.stderr and "failed, undone" in done.stdout, done
     web1.check_there()
     assert web1.counts().boots == boots + 1
@@ -391,6 +411,74 @@ def test_takeover_rejects_disk_open_on_another_host(source):
     assert "is in use" in done.stderr and not mail.runs_here() and not mail.runs_there(), done
     mail.do("hand-back")
     mail.check_there()
+
+
+HOLD_OPEN = "sleep 600 3< /var/link < /dev/null > /dev/null 2>&1 & echo $! > holder"
+LET_GO = "kill $(cat holder)"
+OTHER = "echo \"name='other'; type='hvm'; memory=64; disk=['%s,xvda,w']\" > /etc/xen/other.cfg"
+OVERLAY = "qemu-img create -qf qcow2 -uF raw -b /var/link /var/top.qcow2 4M"
+# The kind of machine, the commands that begin and end the use of its disk /var/link, and a part of the obstacle.
+USES = {
+    "process": (Proxmox, HOLD_OPEN, LET_GO, "sleep 600"),
+    "loop": (Libvirt, "losetup -rf --show /var/link > loop", "losetup -d $(cat loop)", "loop device"),
+    "hard-link": (Proxmox, f"ln -L /var/link {STORAGE}/hard", f"rm {STORAGE}/hard", "hard link"),
+    "configured": (Xen, OTHER % "/var/link,raw", "rm /etc/xen/other.cfg", "the machine other"),
+    "backing": (Xen, f"{OVERLAY}; {OTHER % '/var/top.qcow2,qcow2'}", "rm /etc/xen/other.cfg", "the machine other"),
+    "attached": (
+        Xen,
+        "xl create /etc/xen/mail.cfg 'name=\"twin\"' 'disk=[]' && xl block-attach twin /var/link",
+        "xl destroy twin",
+        "the running domain twin",
+    ),
+    "unlisted": (Xen, "xl block-attach mail /var/data", "xl block-detach mail xvdb", "/var/data, which its config"),
+    "unknown": (Xen, "ln -s /bin/false bin/losetup", "rm bin/losetup", "cannot tell"),
+}
+
+
+@pytest.mark.parametrize("use", USES)
+def test_takeover_blocks_disk_in_use_before_shutdown(source, use):
+    kind, begin, end, obstacle = USES[use]
+    machine = machine_of(source, kind)
+    before = machine.counts()
+    source.run(f"ln -sf {shlex.quote(machine.disk_path)} /var/link; {begin}")
+    done = machine.command("takeover")
+    source.run(end)
+    assert done.returncode == Status.CONSTRAINT and has(json.loads(done.stdout)[0]["obstacles"], obstacle), done
+    assert machine.counts() == before
+
+
+def test_takeover_does_not_adopt_disk_opened_just_before_its_rename(source):
+    mail = machine_of(source, Xen)
+    hook = source.write(f"{HOME}/bin/qemu-io", f'#!/bin/sh\nexec 3< "$5"\n{HOLD_OPEN.replace("3< /var/link", "")}\n')
+    hook.chmod(0o755)
+    done = mail.command("takeover")
+    hook.unlink()
+    assert "is in use by process" in done.stderr and source.cluster.json("vol", "list") == [], done
+    assert "is in use by process" in mail.command("hand-back").stderr and not mail.runs_there()
+    source.run(LET_GO)
+    mail.do("hand-back")
+    mail.check_there()
+
+
+@pytest.mark.parametrize(
+    ("setting", "obstacle"),
+    [
+        ("type = 'hvm'", "xvda has no boot sector"),
+        ("type = 'hvm'; boot = 'd'", "boot order has no disk"),
+        ("bootloader = 'pygrub'", "/boot/xenlinux only runs under Xen"),
+    ],
+)
+def test_takeover_does_not_stop_vm_that_would_not_boot(source, tmp_path, setting, obstacle):
+    files = {"boot/grub/menu.lst": "title a\nkernel /boot/xenlinux\n", "boot/xenlinux": gzip.compress(b"")}
+    make_file_system(tmp_path / "disk", files, 64)
+    subprocess.run(["qemu-img", "convert", "-Oqcow2", tmp_path / "disk", source.path(f"{STORAGE}/o.qcow2")], check=True)
+    source.write("/etc/xen/old.cfg", f"name = 'old'; memory = 64; {setting}; disk = ['{STORAGE}/o.qcow2,qcow2,xvda,w']")
+    source.run("xl create /etc/xen/old.cfg")
+    done = source.cluster.ctl("takeover", *source.arguments("xen"), "old", "--shutdown-timeout=1", check=False)
+    unchecked = plan(source, "xen", "old", "--dry-run", "--no-boot-check")["old"]
+    source.run("xl destroy old && rm /etc/xen/old.cfg")
+    assert done.returncode == Status.CONSTRAINT and obstacle in done.stdout, done
+    assert unchecked["result"] == "ready"
 
 
 def test_takeover_aborts_if_xen_restarts_guest(source):
@@ -619,8 +707,7 @@ def test_takeover_adopts_ceph_rbd_images(source, tmp_path):
         assert has(obstacles, "another Ceph cluster")
         with watcher_of(source, ceph, "vms/vm-110-disk-0"):
             done = erp.command("takeover")
-        assert "is in use by" in done.stderr and not erp.runs_here() and not erp.runs_there(), done
-        erp.do("hand-back")
+        assert done.returncode == Status.CONSTRAINT and "is in use by" in done.stdout, done
         erp.check_there()
 
         rehearse_take_and_hand_back(erp)
