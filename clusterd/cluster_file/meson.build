@@ -11,5 +11,6 @@ lib_cluster_file = static_library('cluster_file', [
   'cluster_file_replication.c',
   'cluster_file_values.c',
   'cluster_plan.c',
-], include_directories : root_inc, dependencies : [dep_cluster_view, dep_finish])
-dep_cluster_file = declare_dependency(link_with : lib_cluster_file, dependencies : [dep_cluster_view, dep_finish])
+], include_directories : root_inc, dependencies : [dep_cluster_view, dep_finish, dep_rpc])
+dep_cluster_file = declare_dependency(link_with : lib_cluster_file,
+  dependencies : [dep_cluster_view, dep_finish, dep_rpc])

@@ -44,7 +44,8 @@ def call(api, method, path, body=None, status=200):
 
 
 def pools_text(**directories):
-    pools = {name: {"target": f"nfs://{STORE}/pool/{at}"} for name, at in {POOL: POOL, **directories}.items()}
+    pools = {name: {"target": f"nfs://{STORE}/pool/{at}"} for name, at in directories.items()}
+    pools[POOL] = {"target": f"nfs://{STORE}/pool"}
     return f"pools: {json.dumps(pools)}"
 
 
@@ -119,7 +120,7 @@ def test_cluster_file_respects_rights_and_secrets(cluster, boss):
     cluster.put_file("hostB", "/run/c.yaml", with_file)
     assert "done" in cluster.ctl("cluster", "apply", "/run/c.yaml", host="hostB").stdout
     assert "password: kept" in viewer.get("cluster/file")["text"]
-    for change in (text % (2, "kept"), "settings: {require-mfa: yes}"):
+    for change in (text % (2, "kept"), "settings: {require-mfa: all}"):
         assert "'access'" in call(setup, "PUT", "cluster/file", {"text": change}, 403)
     assert call(boss, "PUT", "cluster/file", {"text": text % (2, "kept")})["changes"]
     call(viewer, "PUT", "cluster/file", {"text": text % (1, "topsecret")}, 403)
@@ -133,7 +134,7 @@ def test_cluster_file_respects_rights_and_secrets(cluster, boss):
 
 def test_checks_find_the_same_in_api_and_clusterctl(cluster, boss):
     assert call(boss, "POST", f"pools/{POOL}/check") == {"findings": []}
-    (cluster.lab.store_path(POOL) / "stray.raw").write_bytes(bytes(512))
+    cluster.lab.store_path("stray.raw").write_bytes(bytes(512))
     cluster.ctl("net", "create", "lost", "bridge:br77", host="hostB")
     for path, command, subjects in (
         (f"pools/{POOL}", ("pool", "check", POOL), {f"pool {POOL}"}),
@@ -185,3 +186,13 @@ def test_one_request_updates_all_domains_of_a_host(cluster, boss):
     cluster.ctl("task", "watch", str(result["task_id"]), host="hostB")
     assert boss.get(f"tasks/{result['task_id']}")["by"]["user"] == "boss"
     call(boss, "POST", "hosts/none/live-update", status=404)
+
+
+def test_worker_probes_the_pool_that_is_added_through_it(cluster, boss):
+    cluster.ctl("host", "demote", "hostB", host="hostA", timeout=120)
+    wait_until("it is a worker", lambda: boss.request("GET", "cluster")[1].get("follows"), 60)
+    for host in ("hostA", "hostB"):
+        cluster.lab.exec(host, ["mkdir", f"/run/of-{host}"])
+    for host, status in (("hostA", 409), ("hostB", 200)):
+        call(boss, "POST", "pools", {"pool": {"name": "local", "type": "dir", "target": f"/run/of-{host}"}}, status)
+    assert call(boss, "POST", "pools/own/check") == {"findings": []}

@@ -359,7 +359,7 @@ def one_of_each(cluster):
 
 def test_console_checks_pool_and_network(cluster, page):
     cluster.ctl("net", "create", "checked", "isolated")
-    stray = cluster.lab.store_path("vms") / "stray.raw"
+    stray = cluster.lab.store_path("stray.raw")
     stray.write_bytes(bytes(512))
     try:
         page.go("#/storage")

@@ -350,7 +350,8 @@ static const struct {
 	{"rules: {a: {domains: [db1, db2]}}", "f:1:9: rule 'a' needs a kind: apart, together, hosts or not-hosts"},
 	{"rules: {a: {kind: hosts, hosts: hostX}}",
 	 "f:1:33: no host 'hostX'; did you mean 'hostA' or 'hostB' or 'hostC'?"},
-	{"pools:\n  a: {}\n  a: {}\n", "f:2:3: pool 'a' needs a target"},
+	{"pools:\n  a: {}\n  a: {}\n", "f:3:3: duplicate 'a', see line 2"},
+	{"pools:\n  a:\n", "f:2:3: pool 'a' needs a target"},
 	{"domains:\n  db1: {}\n  db1: {}\n", "f:3:3: duplicate 'db1', see line 2"},
 	{"pools: {a: {target: /srv}}", "f:1:21: invalid pool '/srv': use dir:/PATH, "
 				       "nfs://ADDRESS/EXPORT[/PATH], nfs4://ADDRESS/PATH, lvm:VG, "
