@@ -19,7 +19,7 @@
 #include "lib/base/limits.h"
 #include "lib/formats/vsphere.h"
 #include "lib/pb/pb.h"
-#include "lib/spec/image_url.h"
+#include "lib/view/image_url.h"
 #include "lib/view/secret_source.h"
 
 static bool is_root_of_import_host(const struct invocation *inv)

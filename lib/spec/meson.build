@@ -1,8 +1,7 @@
 # ---- the rules of a DomainSpec, also for the cluster's model: pure.
 lib_spec_rules = static_library('spec_rules', ['backup_restore.c', 'cloud_init.c', 'fields.c', 'host_component.c',
   'spec.c', 'disk_hardware.c',
-  'cpu_topology.c', 'disk_limits.c', 'guest_os.c', 'hyperv.c', 'image_url.c',
-  'shares.c',
+  'cpu_topology.c', 'disk_limits.c', 'guest_os.c', 'hyperv.c', 'shares.c',
   'hotplug_script.c', 'spec_kernel.c', 'spec_text.c', 'vdev.c', 'boot_disk.c', 'xen_tree.c'],
   include_directories : root_inc, dependencies : dep_cluster)
 dep_spec_rules = declare_dependency(link_with : lib_spec_rules, dependencies : dep_cluster)

@@ -260,7 +260,7 @@ unit_tests = {
   'clusterctl/test_ctl_client': [dep_clusterctl, dep_threads],
   'clusterctl/test_esxi': [dep_importer, dep_import_samples, dep_real_samples],
   'clusterctl/test_host_check': [dep_clusterctl],
-  'clusterctl/test_download': [dep_download, dep_spec, dep_threads],
+  'clusterctl/test_download': [dep_download, dep_cluster_view, dep_threads],
   'clusterctl/test_import': [dep_clusterctl, dep_import_samples],
   'clusterctl/test_import_fidelity': [dep_clusterctl, dep_import_samples],
   'clusterctl/test_interfaces_file': [dep_clusterctl],

@@ -18,7 +18,7 @@
 #include "lib/base/cleanup_fd.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
-#include "lib/spec/image_url.h"
+#include "lib/view/image_url.h"
 
 static bool is_iso_volume(const Gantry__Volume *v)
 {

@@ -12,7 +12,7 @@
 #include "clusterctl/import/url/unpack.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/limits.h"
-#include "lib/spec/image_url.h"
+#include "lib/view/image_url.h"
 
 #define TARGET(x) GANTRY__IMPORT_TARGET__IMPORT_TARGET_##x
 #define RETRY_MS 500

@@ -60,7 +60,8 @@ static int open_packed_file(int fd, const struct packing *p, struct archive **re
 	if (p->enable(a) != ARCHIVE_OK || lseek(fd, 0, SEEK_SET) < 0 ||
 	    archive_read_open_fd(a, fd, STEP_BYTES) != ARCHIVE_OK)
 		return fail_unpacking(a, err);
-	return 0;
+	/* Each decompressor may take gigabytes of memory. The file itself counts as a filter. */
+	return archive_filter_count(a) > 2 ? BAD(err, "the file is compressed twice: unpack it, and import that") : 0;
 }
 
 /* Returns 1, or 0 at the end. A name that is not ASCII causes a warning. */

@@ -10,7 +10,7 @@
 #include "clusterd/core/model/access/access_projects.h"
 #include "clusterd/daemon/api/api_import.h"
 #include "clusterd/daemon/api/api_internal.h"
-#include "clusterd/daemon/api/import_request.h"
+#include "clusterd/daemon/import_request.h"
 #include "clusterd/daemon/command_complete.h"
 #include "lib/base/credential.h"
 

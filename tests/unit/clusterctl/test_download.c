@@ -20,7 +20,7 @@
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
-#include "lib/spec/image_url.h"
+#include "lib/view/image_url.h"
 
 #define REPLY(status, headers, body) "HTTP/1.1 " #status " X\r\nConnection: close\r\n" headers "\r\n" body
 #define V1 "ETag: \"1\"\r\n"
@@ -285,6 +285,7 @@ static void test_incomplete_or_ambiguous_archive_is_refused(void **state)
 	assert_int_equal(unpack("gzip < disk.raw | head -c -40 > packed"), -EBADMSG);
 	assert_int_equal(unpack("zstd < disk.raw | head -c -10 > packed"), -EBADMSG);
 	assert_int_equal(unpack("tar -c disk.raw | head -c -99999 > packed"), -EBADMSG);
+	assert_int_equal(unpack("gzip < disk.raw | gzip > packed"), -EBADMSG);
 	assert_int_equal(unpack("echo > b.qcow2; tar -cf packed disk.raw b.qcow2"), -EBADMSG);
 }
 

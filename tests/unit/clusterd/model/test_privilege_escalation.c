@@ -108,6 +108,7 @@ static const struct row rows[] = {
 	{"import_start",     "{'pool': '@', 'path': '/etc/shadow'}",     POOL,    "storage cluster", CLUSTERS},
 	{"import_start",     "{'pool': '@', 'directory': '/etc'}",       POOL,    "storage cluster", CLUSTERS},
 	{"import_start",     "{'pool': '@', 'temp_directory': '/etc'}",  POOL,    "storage cluster", CLUSTERS},
+	{"import_start",     "{'pool': '@', 'url': {}}",                 POOL,    "storage download", CLUSTERS},
 	{"import_start",     "{'pool': '@', 'esxi': {}}",                POOL,    "storage cluster", CLUSTERS},
 	{"replication_set",  "{'domain': '@', 'host': 'hostC'}",         DOMAIN,  "storage", CLUSTERS},
 	{"replication_delete",  "{'domain': '@'}",                          DOMAIN,  "storage", CLUSTERS},
@@ -116,6 +117,7 @@ static const struct row rows[] = {
 	{"volume_resize",    "{'pool': '@', 'name': 'disk'}",            POOL,    "storage", OWNER},
 	{"volume_verify",    "{'pool': '@', 'name': 'disk'}",            POOL,    "storage", OWNER},
 	{"volume_promote",   "{'pool': '@', 'name': 'disk'}",            POOL,    "cluster", CLUSTERS},
+	{"volume_export",    "{'domain': '@'}",                          DOMAIN,  "cluster", CLUSTERS},
 	{"volume_export",    "{'pool': '@', 'name': 'disk'}",            POOL,    "cluster", CLUSTERS},
 	{"domain_create",    SPEC("}"),                                  POOL,    "create", OWNER},
 	{"domain_create",    SPEC(", 'kernel': '/etc/shadow'}"),         POOL,    "create cluster", CLUSTERS},
@@ -291,6 +293,7 @@ static const struct row rows[] = {
 	{"repository_request", "{'verb': 'gc'}",                        NOTHING, "cluster", CLUSTERS},
 	{"repository_request", "{'verb': 'probe'}",                        NOTHING, "cluster", CLUSTERS},
 	{"upload_begin",     "{'pool': '@', 'name': 'a'}",               POOL,    "storage", OWNER},
+	{"export_begin",     "{'domain': '@'}",                          DOMAIN,  "snapshot storage", OWNER},
 	{"export_begin",     "{'pool': '@', 'name': 'disk'}",            POOL,    "snapshot storage", OWNER},
 	{"transfer_request", "{}",                                       NOTHING, "", OWNER}, /* of his own */
 	{"backup",           "{}",                                       NOTHING, "access", CLUSTERS},

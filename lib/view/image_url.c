@@ -1,4 +1,4 @@
-#include "lib/spec/image_url.h"
+#include "lib/view/image_url.h"
 
 #include <errno.h>
 #include <string.h>

@@ -1,11 +1,11 @@
-#include "clusterd/daemon/api/import_request.h"
+#include "clusterd/daemon/import_request.h"
 
 #include <errno.h>
 
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/projects/projects.h"
 #include "lib/pb/pb.h"
-#include "lib/spec/image_url.h"
+#include "lib/view/image_url.h"
 
 static int choose_only_pool(const struct model *m, const Gantry__User *user, const Gantry__Project *project, char **ret,
 			    struct err *err)
