@@ -11,4 +11,5 @@
 #define EXPORT_PROGRAM "gantry-export"
 #define EXPORT_DISK "disk "	/* PATH NAME */
 #define EXPORT_PACKED "packed " /* PERCENT */
+#define EXPORT_FULL "full"	/* when it gives up: the file system is full */
 #define EXPORT_DONE "done"

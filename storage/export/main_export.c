@@ -4,6 +4,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "lib/base/buf.h"
@@ -13,6 +14,8 @@
 #include "storage/export/export_file.h"
 #include "storage/export/export_protocol.h"
 #include "storage/export/ova_write.h"
+
+#define FULL_BYTES (1u << 20)
 
 static int fail_cancelled_export(struct err *err)
 {
@@ -33,9 +36,16 @@ static void request_disk_image(int fd, const char *name)
 	printf(EXPORT_DISK "/proc/%d/fd/%d %.*s\n", (int)getpid(), fd, (int)strcspn(name, "\n"), name);
 }
 
-static int wait_for_disk_images(struct err *err)
+/* qemu-img does not always say that the disk is full (findings/qemu-img-vmdk-hides-full-disk.sh). */
+static int wait_for_disk_images(const struct export_file *f, struct err *err)
 {
-	return getchar() == EOF ? fail_cancelled_export(err) : 0;
+	struct statvfs fs;
+
+	if (getchar() != EOF)
+		return 0;
+	if (fstatvfs(f->fd, &fs) == 0 && fs.f_blocks && fs.f_bavail * fs.f_frsize < FULL_BYTES)
+		puts(EXPORT_FULL);
+	return fail_cancelled_export(err);
 }
 
 static int write_exported_data(const Gantry__VolumeGoal *goal, const struct export_file *f, struct err *err)
@@ -45,7 +55,7 @@ static int write_exported_data(const Gantry__VolumeGoal *goal, const struct expo
 
 	if (!goal->exported) {
 		request_disk_image(f->fd, *f->target->name ? f->target->name : basename(f->target->path));
-		return wait_for_disk_images(err);
+		return wait_for_disk_images(f, err);
 	}
 	for (size_t i = 0; i < n; i++) {
 		_cleanup_free_ char *name = ova_disk_file_name(goal->exported, i);
@@ -55,7 +65,7 @@ static int write_exported_data(const Gantry__VolumeGoal *goal, const struct expo
 			return rc;
 		request_disk_image(disks[i], name);
 	}
-	return wait_for_disk_images(err)
+	return wait_for_disk_images(f, err)
 		       ?: ova_write_domain(f->fd, goal->exported, disks, n, report_packing_progress, err);
 }
 

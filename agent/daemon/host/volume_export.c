@@ -123,6 +123,8 @@ static void handle_export_helper_line(struct volume_export *e, char *line)
 		add_exported_disk(e, line + strlen(EXPORT_DISK));
 	else if (strncmp(line, EXPORT_PACKED, strlen(EXPORT_PACKED)) == 0)
 		e->packed_percent = (unsigned)atoi(line + strlen(EXPORT_PACKED));
+	else if (strcmp(line, EXPORT_FULL) == 0)
+		err_prefix(&e->err, e->rc, "no space is left for the file: free some, or choose another place");
 	else
 		e->published = strcmp(line, EXPORT_DONE) == 0;
 }

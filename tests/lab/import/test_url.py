@@ -6,6 +6,7 @@ import lzma
 import random
 import subprocess
 import tarfile
+from pathlib import Path
 
 import pytest
 
@@ -18,6 +19,7 @@ DISK = (bytes(510) + b"\x55\xaa" + random.Random(1).randbytes(1 << 19)).ljust(2 
 ISO = (bytes(32769) + b"CD001").ljust(65536, b"\0")
 FAULT = "/run/gantry/fault"
 HOST = "hostA"
+PYTHON = Path(__file__).parents[3] / "api/python"
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -83,7 +85,8 @@ def test_failed_download_leaves_nothing(cluster, served):
     for expected, arguments in {
         "wrong checksum": [*create, f"{HTTP}/disk.qcow2", "--sha256", "0" * 64],
         "404": [*create, f"{HTTP}/missing"],
-        "--ca-file": [*create, f"{HTTPS}/disk.qcow2"],
+        "connect to hostB": [*create, "http://hostB:1/disk.qcow2"],
+        "signed certificate; --ca-file": [*create, f"{HTTPS}/disk.qcow2"],
         "another protocol": [*create, f"{HTTPS}/to-http/disk.qcow2", "--ca-file", served / "ca.crt"],
         "backing file": [*create, f"{HTTP}/overlay.qcow2"],
         "cannot be detected": [*create, f"{HTTP}/ca.crt"],
@@ -163,6 +166,18 @@ def test_ova_export_outlives_terminal_and_agent_and_is_imported_from_url(cluster
     assert f"vms/{point}" in cluster.ctl(*command, "--dry-run").stdout
     cluster.ctl(*command)
     assert contents(cluster, f"vms/{cluster.domain(point)['spec']['disks'][1]['volume']}") == DISK
+
+
+def test_python_package_imports_from_url_and_downloads_ova(cluster, tmp_path):
+    request = {"target": "template", "name": "scripted", "pool": "vms", "url": {"url": f"{HTTP}/disk.qcow2"}}
+    script = f"""import gantry
+cluster = gantry.Cluster(["hostB"], "{cluster.admin_token()}")
+cluster.post("imports", {request})
+cluster.download("scripted", "{tmp_path}/a.ova", format="ova")
+"""
+    cluster.lab.exec(HOST, ["env", f"PYTHONPATH={PYTHON}", "/usr/bin/python3", "-B", "-c", script])
+    with tarfile.open(tmp_path / "a.ova") as archive:
+        assert "scripted-disk1.vmdk" in archive.getnames()
 
 
 def test_cancelled_export_leaves_nothing(cluster, export, tmp_path):
