@@ -5,10 +5,6 @@ lib_rfb_messages = static_library('rfb_messages', 'vnc/rfb_message.c', include_d
 lib_rfb = static_library('rfb', ['vnc/rfb_password.c', 'vnc/rfb_relay.c'], include_directories : root_inc,
   dependencies : [dep_base, dep_openssl])
 dep_rfb = declare_dependency(link_with : [lib_rfb, lib_rfb_messages], dependencies : [dep_base, dep_openssl])
-# For gantry-import.
-lib_download = static_library('download', ['import/url/download.c', 'import/url/download_file.c',
-  'import/url/unpack.c'], include_directories : root_inc, dependencies : [dep_rpc, dep_curl, dep_archive])
-dep_download = declare_dependency(link_with : lib_download, dependencies : dep_rpc)
 disk_users_script = custom_target('disk_users_script', input : 'import/takeover/disk_users_script.sh',
   output : 'disk_users_script.c', command : [find_program('../tools/embed-text'), '@INPUT@', '@OUTPUT@'])
 xm_program = custom_target('xm_program', input : 'import/xm_program.py', output : 'xm_program.c',
@@ -172,6 +168,9 @@ if get_option('client_only')
   subdir_done()
 endif
 
+lib_download = static_library('download', ['import/url/download.c', 'import/url/download_file.c',
+  'import/url/unpack.c'], include_directories : root_inc, dependencies : [dep_rpc, dep_curl, dep_archive])
+dep_download = declare_dependency(link_with : lib_download, dependencies : dep_rpc)
 importer_deps = [dep_clusterctl, dep_download, dep_sandbox, dep_curl, dep_nbd, dep_threads]
 lib_importer = static_library('importer', [
   'import/esxi/esxi_check.c',

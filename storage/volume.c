@@ -604,7 +604,8 @@ static void run_qemu_img_for_volume(struct volume_task *t)
 	bool lacks = is_linked_clone(t) || t->volume->fill_task;
 	_cleanup_free_ char *base =
 		t->volume->fill_task ? str_dup(LIVE_RESTORE_BACKING_URI) : backing_name_for_header(t->pool, &below);
-	_cleanup_free_ char *output = t->volume->file ? sandbox_output_path(t->volume->file->path, t->volume->file->name) : NULL;
+	_cleanup_free_ char *output =
+		t->volume->file ? sandbox_output_path(t->volume->file->path, t->volume->file->name) : NULL;
 	const char *args[13];
 	struct subprocess_options options = {.argv = t->volume->file || lacks			  ? args
 						     : is_full_clone_task(t) || t->volume->backup ? copy

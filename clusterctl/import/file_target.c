@@ -81,7 +81,7 @@ void file_target_clear(struct file_target *t)
 	free(t->final);
 }
 
-int file_target_create_empty(struct invocation *inv, const char *path)
+static int file_target_create_empty(struct invocation *inv, const char *path)
 {
 	int fd = open(path, O_CREAT | O_EXCL | O_WRONLY | O_CLOEXEC, 0666);
 

@@ -19,8 +19,6 @@ int file_target_check_path(struct invocation *inv, const char *path, bool force)
  * file_target_clear(); initialize *t with .fd = -1. -EEXIST: the file exists, and force is not set; -EINVAL: the name
  * is invalid, or stdout is a terminal; otherwise the errno of mkdir(2) or open(2). */
 int file_target_open(struct invocation *inv, const char *path, bool force, struct file_target *t);
-/* Creates an empty file that belongs to the caller, whoever writes it. Fails with the errno of open(2). */
-int file_target_create_empty(struct invocation *inv, const char *path);
 /* Syncs the file to disk and gives it its name. Replaces an existing file only if requested. Fails with the errno of
  * fsync(2), rename(2) or link(2), or the errors of file_target_copy(). */
 int file_target_sync_and_rename(struct invocation *inv, const struct file_target *t);

@@ -1,7 +1,7 @@
 /* The file of an export. It has no name until it is complete, so that no failure leaves anything behind. On a file
  * system without O_TMPFILE, such as NFS, it has a hidden name meanwhile.
  *
- * Errors of all functions: the errno of the system call that the text names. */
+ * Errors of all functions: -EEXIST, or the errno of open(2), write(2), fsync(2), link(2) or rename(2). */
 #pragma once
 
 #include <stdbool.h>

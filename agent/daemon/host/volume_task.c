@@ -28,7 +28,7 @@ struct volume_task {
 	struct volume_task *next;
 	struct agent *agent;
 	Gantry__VolumeGoal *goal;
-	Gantry__Volume *volume; /* the goal's */
+	Gantry__Volume *volume;	      /* the goal's */
 	struct volume_export *export; /* while one runs */
 	bool busy, done;
 	enum job_kind blocker; /* RESIZING: the job that it waits for */

@@ -28,7 +28,8 @@ def served(cluster, tmp_path_factory):
     (directory / "disk.raw").write_bytes(DISK)
     (directory / "tools.iso.xz").write_bytes(lzma.compress(ISO))
     subprocess.run("qemu-img convert -O qcow2 disk.raw disk.qcow2 && tar -Sczf disk.tar.gz disk.raw && "
-                   "qemu-img create -q -f qcow2 -b disk.raw -F raw overlay.qcow2", shell=True, cwd=directory, check=True)
+                   "qemu-img create -q -f qcow2 -b disk.raw -F raw overlay.qcow2",
+                   shell=True, cwd=directory, check=True)
     with image_server.serving(cluster.lab, directory):
         yield directory
 
@@ -119,7 +120,8 @@ def test_credentials_in_url_are_recorded_nowhere(cluster):
     failed = cluster.ctl("vol", "import", "vms/none", f"{private}/none?signature=hush-query", host=HOST, check=False)
     for shown in (failed.stderr, *(cluster.whole_json(*what.split(), host=HOST) for what in ("task list", "audit"))):
         assert f"{HTTP}/private/none" in shown and "hush-" not in shown
-    assert not cluster.lab.exec(HOST, ["grep", "-rl", "hush-", "/var/lib/gantry", "/var/log/gantry"], check=False).stdout
+    found = cluster.lab.exec(HOST, ["grep", "-rl", "hush-", "/var/lib/gantry", "/var/log/gantry"], check=False)
+    assert not found.stdout
 
 
 def test_tenant_needs_right_and_quota_for_download(cluster, tmp_path):
@@ -187,7 +189,7 @@ def test_cancelled_export_leaves_nothing(cluster, export, tmp_path):
     try:
         number = begin(cluster, *export, tmp_path / "two.ova")
         wait_until("it copies", lambda: cluster.lab.exec(HOST, ["pgrep", "-xf", "sleep 9999"], check=False).stdout, 30)
-        wait_until("it has a total", lambda: (task(cluster, number)["progress"] or {}).get("total_bytes") == 3 << 20, 30)
+        wait_until("it reports", lambda: (task(cluster, number)["progress"] or {}).get("total_bytes") == 3 << 20, 30)
         cluster.ctl("task", "cancel", number)
         assert outcome(cluster, number) == "cancelled"
     finally:

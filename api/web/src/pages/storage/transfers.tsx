@@ -133,7 +133,7 @@ export function Download({ opener, title, volumes, domain }: DownloadProps) {
       title={title}
       text={() =>
         `This host first makes a copy of ${volumes.map(volumeName).join(", ")}. ` +
-        "No domain can start with a volume while that is copied. The page Storage shows the progress, and keeps the file."
+        "No domain can start with a volume while that is copied. The page Storage shows the progress."
       }
       fields={allIsos ? [] : [{ name: "format", label: "Format", options }]}
       command={({ format = "raw" }) =>
