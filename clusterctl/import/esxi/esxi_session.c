@@ -17,7 +17,7 @@
 #define LOGOUT_S 5L
 #define TRIES 7 /* with pauses that double: 32 s in all */
 #define FIRST_PAUSE_MS 500u
-#define POLL_US 200000 /* between two looks for it has to end */
+#define POLL_US 200000 /* between two looks whether the import has to end */
 #define PAGE_MACHINES 50
 /* A host describes a machine with the types of the client's version, and the older one has none for a TPM. */
 #define API_OLDEST "6.5"

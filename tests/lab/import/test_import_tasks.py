@@ -124,7 +124,7 @@ def test_tenant_imports_uploads_into_project_under_own_name(cluster, tenant, tmp
     domain = api(cluster, tenant, "cluster.get('domains/mine')")
     assert (domain["project"], domain["uuid"]) == ("shop", task["domain_uuid"])
     assert api(cluster, tenant, "list(cluster.list('transfers'))") == []
-    entries = cluster.json("audit", "list", "--user", "anna", host=HOST)
+    entries = cluster.json("audit", "--user", "anna", host=HOST)
     assert {"import_start", "volume_create", "domain_create"} <= {entry["action"] for entry in entries}
 
 
@@ -146,7 +146,7 @@ def test_import_of_tenant_is_refused_before_it_copies(cluster, tenant, tmp_path)
         files = config(tmp_path, "thief", path, more=more), disk, large
         assert expected in api(cluster, tenant, f"cluster.import_machine(*{files}, pool='vms')")
         check_nothing_left(cluster, "thief")
-    assert not [t for t in cluster.json("task", "list", "--all") if t["kind"] != "import" and "thief" in t["volume"]]
+    assert not [t for t in cluster.json("task", "list") if t["kind"] != "import" and "thief" in t["volume"]]
     for source in ({"path": disk}, {"esxi": {"url": "esxi://127.0.0.1/a"}}):
         assert "the right 'cluster'" in api(cluster, tenant, f"cluster.import_machine(pool='vms', **{source})")
 

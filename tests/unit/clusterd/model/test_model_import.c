@@ -63,7 +63,8 @@ static void end(struct fixture *f, Gantry__TaskState state, size_t volumes)
 static void kill_host(struct fixture *f)
 {
 	fixture_ok(f, "{'host_state': {'name': 'hostB', 'state': 'lost', 'incarnation': 1}}");
-	fixture_ok(f, "{'fence_confirm': {'host': 'hostB'}}");
+	fixture_ok(f, "{'host_state': {'name': 'hostB', 'state': 'fencing', 'incarnation': 1}}");
+	fixture_ok(f, "{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'confirmation': 'off'}}");
 }
 
 static void test_cancelled_import_deletes_volume_that_completes_late(void **state)
