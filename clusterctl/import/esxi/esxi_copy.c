@@ -230,7 +230,7 @@ static int fail_with_nbd_error(struct esxi_job *job, const char *what)
 {
 	_cleanup_free_ char *why = str_dup(nbd_get_error() ?: "no reason");
 
-	/* it has to end ends the server as well. */
+	/* A signal to the process group ends the server as well. */
 	return esxi__sleep(job, 0, job->err)
 		       ?: err_set_status(job->err, EIO, STATUS(FAILED), "cannot %s: %s", what, why);
 }

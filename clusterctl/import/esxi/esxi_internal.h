@@ -117,7 +117,7 @@ void esxi__reset_stale_disk_copies(struct esxi_job *job);
 /* Returns whether nothing more can be copied in the source's present state. */
 bool esxi__are_disk_copies_complete(const struct esxi_job *job);
 /* Copies the layers of the disks that can be copied now. -EINVAL: a file has an unexpected size; -EIO: an NBD request
- * has failed; -EINTR: it has to end; otherwise the errno of write(2), or the errors of esxi_read_datastore_file() and
+ * has failed; -EINTR: cancelled; otherwise the errno of write(2), or the errors of esxi_read_datastore_file() and
  * esxi__run_sandboxed(). */
 int esxi__copy_disks(struct esxi_job *job);
 
@@ -125,7 +125,7 @@ int esxi__copy_disks(struct esxi_job *job);
 
 /* Runs a program as ESXI_UID, without a network, in ESXI_SANDBOX. No process is left when this returns. The end of its
  * output goes to "programs.log" in the work directory, and to `output` unless that is NULL. -EIO: it has failed;
- * -EINTR: it has to end. Also fails like spawn_start(). */
+ * -EINTR: cancelled. Also fails like spawn_start(). */
 int esxi__run_sandboxed(struct esxi_job *job, const char *const *argv, struct buf *output);
 /* The same with the right to write the copy of disk i, which it also syncs. Fails like esxi__run_sandboxed(). */
 int esxi__run_tool_on_disk_copy(struct esxi_job *job, size_t i, const char *const *argv);

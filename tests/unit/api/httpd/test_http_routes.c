@@ -128,8 +128,8 @@ static void test_http_routes_offer_same_dry_runs_as_clusterctl(void **state)
 	for (const struct route *r = routes; r->method; r++) {
 		const struct command *c = first_command_of(r->clusterctl ?: "list");
 
-		/* The dry run of the others only gives the verdict. */
-		if (has_option(c, "dry-run") && !r->query &&
+		/* The dry run of the others only gives the verdict. An import predicts with a task: plan_only. */
+		if (has_option(c, "dry-run") && !r->query && strcmp(r->target, "import_start") != 0 &&
 		    !strstr("domain_create domain_clone cluster_apply roll_start roll_control domain_next_host",
 			    r->target)) {
 			if (!route_find_dry_run_variant(r))

@@ -300,6 +300,8 @@ static const struct row rows[] = {
 	{"join",             "{}",                                       NOTHING, "", ROOT},
 	{"host_check",       "{}",                                       NOTHING, "", ROOT},
 	{"token",            "{}",                                       NOTHING, "access", CLUSTERS},
+	{"import_report",    "{}",                                       NOTHING, "", ROOT}, /* of gantry-import */
+	{"import_progress",  "{}",                                       NOTHING, "", ROOT},
 	{"ca_key",           "{}",                                       NOTHING, "", ROOT},
 	{"corosync_key_request", "{}",                                   NOTHING, "", ROOT},
 	{"certificate_renew", "{}",                                      NOTHING, "", ROOT}, /* by its certificate */
