@@ -147,6 +147,11 @@ char *view_bridge_no_uplink_warning(const Gantry__CtlModel *m, const Gantry__Dom
 
 Gantry__MigrationProgress *view_find_task_progress(const Gantry__CtlModel *m, const Gantry__Task *task)
 {
+	/* While an import creates a volume, the task of that has the progress. */
+	for (size_t i = 0; m && task->import && i < m->model->n_tasks; i++)
+		if (m->model->tasks[i]->part_of == task->id &&
+		    m->model->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)
+			task = m->model->tasks[i];
 	for (size_t i = 0; m && i < m->n_soft; i++)
 		for (size_t k = 0; k < m->soft[i]->n_progress; k++)
 			if (m->soft[i]->progress[k]->task_id == task->id)

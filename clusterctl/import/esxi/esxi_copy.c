@@ -367,9 +367,9 @@ static void show_esxi_copy_progress(struct transfer *t, uint64_t before)
 			    *text = str_printf("%s: %s of %s, %s/s, %s left", t->job->source.disks[t->disk].label, done,
 					       all, speed, left);
 
-	import_job_progress(t->job->task, "copied", t->offset, t->size);
 	if (before * PROGRESS_LINES / t->size != t->offset * PROGRESS_LINES / t->size)
 		import_job_step(t->job->task, "%s", text);
+	import_job_progress(t->job->task, "copied", t->offset, t->size);
 }
 
 /* The saved offset stays before the last part, so that a next run has something to ask for and learns the size. */

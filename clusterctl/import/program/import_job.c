@@ -35,6 +35,7 @@ void import_job_step(struct import_job *job, const char *fmt, ...)
 	va_end(args);
 	pb_repair_utf8(text);
 	report.step = text;
+	job->progress_ms = 0; /* a step ends the copy that clusterd shows */
 	send_import_report(job, &report, &(struct err){0});
 }
 
