@@ -57,7 +57,7 @@ def cluster(tmp_path_factory):
         lab.store_path("backup").mkdir()
         cluster = Cluster(lab)
         cluster.create_all()
-        cluster.ctl("repo", "create", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/etc/gantry/nas.key")
+        cluster.ctl("repo", "create", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/run/nas.key")
         cluster.ctl("vol", "import", f"{POOL}/web1", disk, "--format", "raw", "--to", "raw", timeout=300)
         disk.unlink()
         cluster.put_file("hostA", "/run/web1.cfg", cluster.guest_config("web1", "10.80.0.51", bare=True))

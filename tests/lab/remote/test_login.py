@@ -98,6 +98,17 @@ def test_laptop_reaches_no_cluster_without_a_login(laptop):
     assert laptop("context list -o name").stdout == ""
 
 
+def test_web_page_cannot_open_the_websocket(cluster):
+    headers = ["Upgrade: websocket", "Connection: Upgrade", "Sec-WebSocket-Version: 13"]
+    headers.append(f"Sec-WebSocket-Key: {'A' * 22}==")
+    for header in ("Accept: */*", f"Origin: {URL}:8443", f"Cookie: __Host-gantry={'0' * 64}"):
+        curl = ["curl", "-siN", "--cacert", "/run/ca.crt", *(f"-H{one}" for one in (*headers, header))]
+        with cluster.lab.spawn("hostA", [*curl, f"{URL}:8443/api/v1/ctl"], stdout=subprocess.PIPE) as process:
+            status = process.stdout.readline()
+            process.kill()
+        assert (b" 101 " in status) == header.startswith("Accept")
+
+
 def test_audit_log_has_user_and_address(cluster, anna):
     anna("host label hostA rack=1")
     entries = cluster.json("audit", "--user", "anna", host="hostB")
@@ -135,7 +146,7 @@ def test_server_is_verified_before_the_password_is_sent(cluster, laptop, tmp_pat
     laptop("--host hostB cert delete")
 
 
-def test_terminal_asks_for_fingerprint_user_and_code(cluster, anna):
+def test_terminal_prompts_for_fingerprint_user_and_code(cluster, anna):
     def code(when):
         return subprocess.check_output(["oathtool", "--totp", "--base32", "--now", when, secret])
 
@@ -193,7 +204,7 @@ def test_serial_console_and_display_reach_the_laptop(cluster, anna):
         process = cluster.lab.spawn_in_hub([PYTHON, "-c", viewer], stdout=subprocess.PIPE)
         assert b"RFB 003" in process.communicate(timeout=patience(30))[0]
     anna.refuses("save web1 web1.save", Status.USAGE, "POOL/NAME")
-    anna.refuses("block-attach web1 ./in.raw,raw,xvdb", Status.USAGE, "vol import")
+    anna.refuses("block-attach web1 file:./in.raw,xvdb,w", Status.USAGE, "vol import")
     anna("destroy web1")
 
 
@@ -204,7 +215,7 @@ def test_context_follows_ca_rotation_and_drops_retired_ca(cluster, anna):
     assert old not in anna.stored()["cluster"]["ca"] and "own_ca" not in anna.stored()
 
 
-def test_another_member_answers_when_the_host_fails(cluster, anna):
+def test_another_member_replies_when_the_host_fails(cluster, anna):
     with anna.start("events --watch") as watch:
         read_until(watch.stdout.fileno(), "hostA")
         cluster.lab.kill("hostB")

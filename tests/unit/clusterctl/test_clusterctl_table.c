@@ -116,8 +116,9 @@ static void test_each_noun_with_named_objects_has_create_list_show_and_delete(vo
 	/* There is at most one cluster, HA policy of a domain, and OpenID provider; the others are queries. */
 	static const char unnamed[] = " cluster ha oidc plan whatif ";
 	/* A host joins, the first rule creates a rule set, and commands start tasks, which expire. Groups are those of
-	 * PAM or the OpenID provider. */
-	static const char implicit[] = ",host create,fw create,task create,task delete,group create,group delete,";
+	 * PAM or the OpenID provider. A login creates a context. */
+	static const char implicit[] =
+		",host create,fw create,task create,task delete,group create,group delete,context create,";
 
 	for (size_t i = 0; command_table_get_nth(i); i++) {
 		const char *name = command_table_get_nth(i)->name;

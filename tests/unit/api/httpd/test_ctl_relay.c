@@ -14,7 +14,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
-#include "lib/rpc/rpc.h"
+#include "lib/rpc/ctl_send.h"
 
 #define HELLO "{\"endpoints_request\": {}}"
 
@@ -22,7 +22,7 @@ static char *socket_path;
 static struct rpc_listener *listener;
 static struct ctl_relay *relay;
 static Gantry__CtlMessage *arrived;
-static bool accepted, answered;
+static bool accepted, replied;
 
 static void on_request(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
@@ -64,7 +64,7 @@ static void on_accepted(void *data)
 
 static void on_data(void *data, const void *bytes, size_t len)
 {
-	answered = true;
+	replied = true;
 }
 
 static void on_end(void *data)
@@ -82,9 +82,9 @@ static bool is_relayed(const char *text)
 	pb_pack(m, &packed);
 	frame_append_to_buffer(&framed, FRAME_CTL, packed.data, packed.len);
 	gantry__ctl_message__free_unpacked(TAKE_PTR(arrived), NULL);
-	answered = false;
+	replied = false;
 	ctl_relay_receive(relay, framed.data, framed.len);
-	while (!answered)
+	while (!replied)
 		uv_run(uv_default_loop(), UV_RUN_ONCE);
 	protobuf_c_message_free_unpacked(m, NULL);
 	json_decref(json);
@@ -115,7 +115,7 @@ static void test_client_cannot_choose_credential_or_address(void **state)
 	assert_string_equal(arrived->login->address, "192.0.2.1");
 }
 
-static void test_requests_of_hosts_and_of_strangers_end_the_relay(void **state)
+static void test_host_only_and_unauthenticated_requests_end_the_relay(void **state)
 {
 	static const char *const rows[][2] = {
 		{"good", "link"},  {"good", "membership_check"}, {"good", "corosync_key_request"},
@@ -145,7 +145,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_client_cannot_choose_credential_or_address, listen_as_clusterd,
 						stop_listening),
-		cmocka_unit_test_setup_teardown(test_requests_of_hosts_and_of_strangers_end_the_relay,
+		cmocka_unit_test_setup_teardown(test_host_only_and_unauthenticated_requests_end_the_relay,
 						listen_as_clusterd, stop_listening),
 		cmocka_unit_test_setup_teardown(test_large_request_needs_a_valid_token, listen_as_clusterd,
 						stop_listening),

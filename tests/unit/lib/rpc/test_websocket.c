@@ -26,7 +26,7 @@ static void test_upgrade_needs_status_101_and_the_digest_of_the_key(void **state
 	}
 }
 
-static void test_fragments_are_joined_and_a_ping_between_them_is_answered(void **state)
+static void test_fragments_are_joined_and_a_ping_between_them_gets_a_pong(void **state)
 {
 	static const uint8_t wire[] = {2,   1, 'a', 0x89, 1, 'p', 0, 126, 0, 1,	  'b',	0x80,
 				       127, 0, 0,   0,	  0, 0,	  0, 0,	  1, 'c', 0x88, 0};
@@ -62,7 +62,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_upgrade_needs_status_101_and_the_digest_of_the_key),
-		cmocka_unit_test(test_fragments_are_joined_and_a_ping_between_them_is_answered),
+		cmocka_unit_test(test_fragments_are_joined_and_a_ping_between_them_gets_a_pong),
 		cmocka_unit_test(test_text_masks_extensions_and_long_pings_are_refused),
 	};
 
