@@ -358,6 +358,7 @@ def one_of_each(cluster):
 
 
 def test_console_checks_pool_and_network(cluster, page):
+    page.log_in("boss")
     cluster.ctl("net", "create", "checked", "isolated")
     stray = cluster.lab.store_path("stray.raw")
     stray.write_bytes(bytes(512))
