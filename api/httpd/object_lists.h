@@ -38,7 +38,7 @@ json_t *list_domains_in_full(const Gantry__CtlModel *m);
 json_t *list_templates_in_full(const Gantry__CtlModel *m);
 json_t *list_saved_images(const Gantry__CtlModel *m);
 
-/* For route.view. */
+/* For route.view. That of QEMU's command line fails like qemu_preview_arguments(); the others cannot fail. */
 json_t *render_domain_config(const Gantry__CtlModel *m, const Gantry__Domain *d, struct err *err);
 json_t *render_qemu_command(const Gantry__CtlModel *m, const Gantry__Domain *d, struct err *err);
 json_t *render_roll(const Gantry__CtlModel *m, const Gantry__Domain *d, struct err *err);

@@ -28,8 +28,8 @@ static char *format_position(const struct cluster_diff *diff, struct cluster_pla
 }
 
 /* A missing secret gets a placeholder, so that one pass finds the others, too. */
-static int look_up_secret(void *data, const char *what, const char *how, struct cluster_plan_place at, char **ret,
-			  struct err *err)
+static int find_secret(void *data, const char *what, const char *how, struct cluster_plan_place at, char **ret,
+		       struct err *err)
 {
 	struct secret_search *search = data;
 	_cleanup_free_ char *position = format_position(search->diff, at);
@@ -61,7 +61,7 @@ static int plan_changes(const Gantry__CtlClusterFile *request, const Gantry__Clu
 			struct cluster_diff *diff, struct err *err)
 {
 	struct secret_search search = {.request = request, .diff = diff};
-	const struct cluster_file file = {diff->file, request->text, strlen(request->text), look_up_secret, &search};
+	const struct cluster_file file = {diff->file, request->text, strlen(request->text), find_secret, &search};
 	Gantry__ClusterModel view = *now, pools = GANTRY__CLUSTER_MODEL__INIT, *redacted;
 	int rc;
 

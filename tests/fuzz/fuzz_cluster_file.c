@@ -40,7 +40,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static Gantry__ClusterModel *now;
 	_cleanup_free_ char *text = str_printf("%.*s", (int)size, size ? (const char *)data : "");
-	Gantry__ClusterFileSecret asked = GANTRY__CLUSTER_FILE_SECRET__INIT, *secrets[] = {&asked};
+	Gantry__ClusterFileSecret given = GANTRY__CLUSTER_FILE_SECRET__INIT, *secrets[] = {&given};
 	Gantry__CtlClusterFile request = GANTRY__CTL_CLUSTER_FILE__INIT;
 	struct cluster_diff *diff = NULL;
 	struct buf shown = {0};
@@ -48,8 +48,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	if (!now)
 		now = cluster();
-	asked.source = (char *)"ask";
-	asked.value = (char *)"3031323334353637383961626364656630313233343536373839616263646566";
+	given.source = (char *)"ask";
+	given.value = (char *)"3031323334353637383961626364656630313233343536373839616263646566";
 	request.file = (char *)"fuzz";
 	request.text = text;
 	request.secrets = secrets;

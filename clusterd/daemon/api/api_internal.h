@@ -397,7 +397,7 @@ void api__repository_cancel_query(struct api_repository *q);
 /* Ends the query with this reason, unless the user may still send it. q and user may be NULL. */
 void api__repository_recheck_query(struct api_repository *q, const Gantry__User *user, const char *why);
 /* Returns NULL after sending the client an error. Owner: caller. */
-Gantry__CtlPlanned *api__ask_planner(struct api_client *client, uint64_t id, const Gantry__CtlPlanRequest *request);
+Gantry__CtlPlanned *api__query_planner(struct api_client *client, uint64_t id, const Gantry__CtlPlanRequest *request);
 void api__on_host_live_update(struct api_client *client, uint64_t id, const Gantry__CtlHostLiveUpdate *request);
 void api__on_guest_command(struct api_client *client, uint64_t id, const Gantry__DomainAct *act);
 void api__on_guest_command_next_part(struct api_client *client);

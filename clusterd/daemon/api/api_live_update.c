@@ -90,7 +90,7 @@ void api__on_host_live_update(struct api_client *client, uint64_t id, const Gant
 	r->context = u = mem_alloc(sizeof(*u));
 	r->free_context = free_host_update;
 	u->request = r;
-	u->plan = api__ask_planner(client, id, &query);
+	u->plan = api__query_planner(client, id, &query);
 	ok = u->plan && !*u->plan->waits;
 	if (u->plan && !ok)
 		api__send_error(client, id, STATUS(RETRY), "host '%s': %s: try again", request->host, u->plan->waits);

@@ -38,7 +38,7 @@ void api__on_simulate_host_failure(struct api_client *client, uint64_t id, const
 	gantry__ctl_plan__free_unpacked(plan, NULL);
 }
 
-Gantry__CtlPlanned *api__ask_planner(struct api_client *client, uint64_t id, const Gantry__CtlPlanRequest *request)
+Gantry__CtlPlanned *api__query_planner(struct api_client *client, uint64_t id, const Gantry__CtlPlanRequest *request)
 {
 	struct api *api = client->api;
 	const struct soft_state *soft = api->ops.soft(api->data);
@@ -67,7 +67,7 @@ void api__on_plan_placement_request(struct api_client *client, uint64_t id, cons
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_PLANNED;
-	message.planned = api__ask_planner(client, id, request);
+	message.planned = api__query_planner(client, id, request);
 	if (message.planned)
 		api__send(client, id, &message);
 	gantry__ctl_planned__free_unpacked(message.planned, NULL);

@@ -1,4 +1,4 @@
-"""What clusterd does for every client: the cluster's file, probes of storage, checks; and the routes that send files."""
+"""What clusterd does for every client: the cluster's file, probes of storage, checks, and downloads."""
 
 import json
 

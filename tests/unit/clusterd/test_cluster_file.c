@@ -516,8 +516,9 @@ static int try_request(const struct fixture *f, Gantry__CtlClusterFile *request,
 	int rc;
 
 	request->text = (char *)text;
-	rc = cluster_diff_new(request, f->m.state, &diff, err)
-		     ?: cluster_diff_check_applicable(diff, request, err) ?: cluster_diff_check_no_kept_secret(diff, request, err);
+	rc = cluster_diff_new(request, f->m.state, &diff, err) ?: cluster_diff_check_applicable(diff, request, err);
+	if (rc == 0)
+		rc = cluster_diff_check_no_kept_secret(diff, request, err);
 	cluster_diff_free(diff);
 	return rc < 0 ? err->status : 0;
 }

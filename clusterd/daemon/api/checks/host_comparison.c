@@ -16,7 +16,7 @@
 #define BODY(x) GANTRY__AGENT_MESSAGE__BODY_##x
 #define NETWORK_REPLY_MS 15000
 
-struct asked_host {
+struct queried_host {
 	const Gantry__Host *host;
 	struct agent_call call;
 };
@@ -27,7 +27,7 @@ struct comparison {
 	const Gantry__Pool *pool; /* NULL: it is about networks */
 	size_t round, last_round; /* 0: the pool, or the hosts' default bridges; else a network, counted from 1 */
 	uint64_t run;		  /* marks the frames of this round */
-	struct asked_host *hosts;
+	struct queried_host *hosts;
 	size_t n_hosts, n_waiting;
 	struct thread_job job;
 	struct findings found;
@@ -116,7 +116,7 @@ static void on_round_compared(void *data)
 	api__slow_request_end(api);
 }
 
-static void on_host_answered(void *data)
+static void on_host_reply(void *data)
 {
 	struct comparison *c = data;
 
@@ -169,17 +169,17 @@ static void begin_round(struct comparison *c)
 	Gantry__AgentMessage *request = build_agent_request(c);
 
 	c->n_waiting = c->n_hosts + 1; /* so that a round without hosts ends, too */
-	for (struct asked_host *h = c->hosts; h < c->hosts + c->n_hosts; h++) {
+	for (struct queried_host *h = c->hosts; h < c->hosts + c->n_hosts; h++) {
 		if (!c->pool)
 			request->network_check->node_id = h->host->node_id;
 		h->call = (struct agent_call){.want = c->pool ? BODY(POOL_CHECKED) : BODY(NETWORK_FACTS),
 					      .timeout_ms = c->pool ? LIMIT_POOL_CHECK_MS : NETWORK_REPLY_MS,
-					      .on_end = on_host_answered,
+					      .on_end = on_host_reply,
 					      .data = c};
 		api__agent_call(c->request->api, h->host, request, &h->call);
 	}
 	gantry__agent_message__free_unpacked(request, NULL);
-	on_host_answered(c);
+	on_host_reply(c);
 }
 
 /* ---- the request */
