@@ -21,9 +21,9 @@ struct restore_options {
 };
 
 /* Returns the command that restores the backup: a specification with free names for its volumes, and for a new domain
- * with an own UUID and MAC addresses. m: needs the domains and volumes. random: 64 bytes for these; NULL: they are left to clusterd. Errors
- * have a status. -ENOENT: the backup lacks one of options->disks; -EBADMSG: it lacks the configuration; -EINVAL: a disk
- * needs a pool, or the specification is invalid. Owner of *ret: caller. */
+ * with an own UUID and MAC addresses. m: needs the domains and volumes. random: 64 bytes for these; NULL: they are left
+ * to clusterd. Errors have a status. -ENOENT: the backup lacks one of options->disks; -EBADMSG: it lacks the
+ * configuration; -EINVAL: a disk needs a pool, or the specification is invalid. Owner of *ret: caller. */
 int backup_restore_build_command(const Gantry__ClusterModel *m, const Gantry__Backup *b,
 				 const struct restore_options *options, const uint8_t random[64],
 				 Gantry__CmdBackupRestore **ret, struct err *err);

@@ -272,7 +272,7 @@ unit_tests = {
   'clusterctl/test_remote': [dep_clusterctl],
   'clusterd/test_crc32c': [dep_store_db, dep_isal],
   'api/httpd/test_ctl_relay': [dep_httpd],
-  'api/httpd/test_domain_patch': [dep_httpd_words, dep_clusterd_core],
+  'api/httpd/test_domain_patch': [dep_httpd_words, dep_clusterd_daemon],
   'api/httpd/test_exchange_backups': [dep_httpd],
   'api/httpd/test_http_routes': [dep_httpd_words, dep_clusterctl, dep_clusterd_core],
   'api/httpd/test_idle_conns': [dep_httpd],

@@ -101,8 +101,8 @@ static bool is_start_subject_to_ha_reserve(const Gantry__Command *c, struct star
 						 : NULL;
 
 	if (c->body_case == GANTRY__COMMAND__BODY_DOMAIN_CREATE)
-		*ret = (struct start){"", create->spec, create->host, create->no_ha,
-				      create->break_reserve || !create->start, create};
+		*ret = (struct start){
+			"", create->spec, create->host, create->no_ha, create->break_reserve || !create->start, create};
 	else if (c->body_case == GANTRY__COMMAND__BODY_DOMAIN_START)
 		*ret = (struct start){start->domain, NULL, start->host, false, start->break_reserve};
 	else if (c->body_case == GANTRY__COMMAND__BODY_DOMAIN_RESTORE)

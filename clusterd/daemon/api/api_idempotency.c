@@ -25,7 +25,8 @@ Gantry__IdempotencyKey *api__idempotency_key(const struct api_client *client)
 	Gantry__IdempotencyKey *key;
 
 	/* The reply to an export is a transfer, which only one host knows. */
-	if (!m || !client->user || !*m->idempotency_key || m->dry_run || m->body_case == GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN)
+	if (!m || !client->user || !*m->idempotency_key || m->dry_run ||
+	    m->body_case == GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN)
 		return NULL;
 	key = PB_NEW(Gantry__IdempotencyKey, gantry__idempotency_key__init);
 	pb_set_string(&key->user, client->user->name);

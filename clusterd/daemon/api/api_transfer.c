@@ -340,7 +340,7 @@ static int check_volume_transfer_limit(const struct api_client *client, uint32_t
 
 static void on_spool_file_created(const struct transfer_io *s, struct transfer *t, const struct spool_result *result);
 
-/* Returns NULL after it has sent the client an error. */
+/* Returns NULL after it has sent the client an error, or the result of a dry run. */
 static struct transfer *begin_volume_upload_or_download(struct api_client *client, uint64_t id, const char *pool,
 							const char *name, uint32_t project_id, uint64_t size_bytes)
 {
@@ -357,6 +357,10 @@ static struct transfer *begin_volume_upload_or_download(struct api_client *clien
 		rc = err_set_status(&err, EIO, STATUS(FAILED), "no random numbers for the ID of a transfer");
 	if (rc < 0) {
 		api__send_error(client, id, (Gantry__Status)err.status, "%s", err.text);
+		return NULL;
+	}
+	if (client->message->dry_run) {
+		api__send_dry_run_passed(client, id);
 		return NULL;
 	}
 	uuid_make(random, uuid);
@@ -472,7 +476,8 @@ static void on_volume_upload_request(struct api_client *client, uint64_t id, con
 	/* The user has repaired a file that could not be imported. */
 	if (t && *t->sha256 && *t->shown->reason && t->shown->state == STATE(UPLOADING) &&
 	    !upload_is_same_file(t->upload, c)) {
-		free_volume_transfer(client->api, t);
+		if (!client->message->dry_run)
+			free_volume_transfer(client->api, t);
 		t = NULL;
 	}
 	/* Many machines have a file of the same name. */

@@ -164,6 +164,11 @@ def test_dry_run_checks_planned_volumes(boss, tenant):
     assert boss.request("GET", "volumes/vms/v1")[0] == 404
 
 
+def test_dry_run_of_upload_begins_no_transfer(boss):
+    assert done(boss, "POST", "uploads?dry_run=true", {"pool": "vms", "name": "u1", "size_bytes": MIB})["dry_run"]
+    assert boss.get("transfers") == []
+
+
 def test_unrepeatable_replies_are_not_repeated(boss):
     done(boss, "POST", "domains?wait=90", {"spec": spec("r1"), "start": True, "no_ha": True})
     assert "token" not in done(boss, "POST", "tokens?dry_run=true", {"name": "ci", "user": "boss"})

@@ -172,9 +172,10 @@ def test_user_input_cannot_inject_qemu_or_nft_syntax(cluster, boss):
     """Whoever may do everything is refused as well: so it is not for want of a right. By all doors."""
     api = Api(cluster, "hostA", boss.token)
     wait_until("it answers", lambda: api.send("GET", "/api/v1/hosts").stdout.startswith("200"), 30, 1)
+    seen = api.get("domains/mine")["spec"]
     for trick in TRICKS:
         bad = {**spec("new"), **trick}
-        edit = {"domain_edit": {"domain": "mine", "seen": spec("mine"), "spec": {**spec("mine"), **trick}}}
+        edit = {"domain_edit": {"domain": "mine", "seen": seen, "spec": {**seen, **trick}}}
         clone = {"domain_clone": {"source": "mine", "clones": [{**bad, "disks": []}]}}
         commands = [{"domain_create": {"spec": bad}}, edit, *([] if "disks" in trick else [clone])]
         for status, text in boss.propose(*commands):

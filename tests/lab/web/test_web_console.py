@@ -102,7 +102,9 @@ def test_edit_dialog_shows_concurrent_change(cluster, page):
 def test_ui_checks_xl_config_and_creates_domain_from_it(cluster, page):
     page.log_in("boss")
     page.go("#/create/file")
-    page.type("[name=config]", "name = 'filed'\ntype = 'hvm'\nmemory = 64\nvuart = 'x'\n")
+    cluster.ctl("vol", "create", "vms/filed", "4M")  # a TPM needs one
+    disk = "disk = ['vms/filed,qcow2,xvda,rw']"
+    page.type("[name=config]", f"name = 'filed'\ntype = 'hvm'\nmemory = 64\nvuart = 'x'\n{disk}\n")
     page.click("button", "Check")
     page.find(".outcome .good", "filed: 64")
     page.find(".outcome .busy", "vuart")
@@ -114,6 +116,7 @@ def test_ui_checks_xl_config_and_creates_domain_from_it(cluster, page):
     page.find("h1", "filed", timeout=60)
     cluster.ctl("destroy", "filed")
     cluster.ctl("undefine", "filed")
+    cluster.ctl("vol", "delete", "vms/filed")
 
 
 def test_drag_and_drop_migrates_domain_and_shows_progress(cluster, page):

@@ -177,7 +177,8 @@ const char *access__limit_in_command(const struct model *m, const Gantry__Comman
 	case GANTRY__COMMAND__BODY_DOMAIN_CHANGE:
 		return limit_in_hotplug(d->spec, command->domain_change);
 	case GANTRY__COMMAND__BODY_DOMAIN_CREATE:
-		return policy_affects_others(NULL, command->domain_create->policy) ? POLICY : limit_in_new_domains(d, on);
+		return policy_affects_others(NULL, command->domain_create->policy) ? POLICY
+										   : limit_in_new_domains(d, on);
 	case GANTRY__COMMAND__BODY_DOMAIN_CLONE:
 		for (size_t i = 0; i < command->domain_clone->n_options; i++)
 			if (policy_affects_others(NULL, command->domain_clone->options[i]->policy))

@@ -274,13 +274,14 @@ static int check_clone_options(struct model_apply *a, const struct plan *p, size
 	const char *name = p->specs[n]->name;
 
 	if (o->disk_bytes && !v)
-		return model__refuse(a, STATUS(CONSTRAINT), "clone '%s' has no writable disk: leave the size out", name);
+		return model__refuse(a, STATUS(CONSTRAINT), "clone '%s' has no writable disk: leave the size out",
+				     name);
 	if (o->disk_bytes > INT64_MAX / 2)
 		return model__refuse(a, STATUS(BAD_DATA), "clone '%s': no disk is that large", name);
 	if (o->disk_bytes && o->disk_bytes < v->size_bytes)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "clone '%s': disk %s cannot shrink: give it at least the source's %llu bytes", name,
-				     disk->vdev, (unsigned long long)v->size_bytes);
+				     "clone '%s': disk %s cannot shrink: give it at least the source's %llu bytes",
+				     name, disk->vdev, (unsigned long long)v->size_bytes);
 	return model__check_policy_and_labels(a, p->specs[n], o->policy, o->labels, o->n_labels);
 }
 
@@ -562,7 +563,8 @@ static void advance_clone_if_volumes_ready(struct model_apply *a, Gantry__Task *
 		if (!*disk->volume || disk->cdrom)
 			continue;
 		/* A partial volume is being deleted after its host died. */
-		if ((v && v->state == VOL(CREATING)) || grow_clone_volume(a, task, clone, volume_created_for(a->m, disk, d->id)))
+		if ((v && v->state == VOL(CREATING)) ||
+		    grow_clone_volume(a, task, clone, volume_created_for(a->m, disk, d->id)))
 			return;
 		missing |= task->restores ? !model__is_volume_unused(a->m, volume_created_for(a->m, disk, d->id))
 					  : !v || v->state == VOL(DELETING);

@@ -236,7 +236,8 @@ int model__domain_create(struct model_apply *a, const Gantry__CmdDomainCreate *c
 		return model__refuse(a, STATUS(USAGE), "only a dry run takes planned volumes: create them first");
 	if (c->spec)
 		model__tpm_key_reuse(a->m, c->spec);
-	rc = model__validate_domain_spec(a, c->spec, NULL) ?: model__check_policy_and_labels(a, c->spec, c->policy, c->labels, c->n_labels);
+	rc = model__validate_domain_spec(a, c->spec, NULL)
+		     ?: model__check_policy_and_labels(a, c->spec, c->policy, c->labels, c->n_labels);
 	if (!rc && *c->host && !model_host(a->m, c->host))
 		rc = model__refuse(a, STATUS(NO_SUCH), "domain '%s': no host '%s'; see 'clusterctl host list'",
 				   c->spec->name, c->host);

@@ -78,7 +78,8 @@ static void add_domain_usage(struct quota_amounts *sum, const struct model *m, c
 
 static uint64_t charged_volume_bytes(const Gantry__Volume *v)
 {
-	return round_up_to_sector(larger(larger(v->size_bytes, v->grow_to_bytes), larger(v->new_size_bytes, v->max_size_bytes)));
+	return round_up_to_sector(
+		larger(larger(v->size_bytes, v->grow_to_bytes), larger(v->new_size_bytes, v->max_size_bytes)));
 }
 
 static void add_volume_usage(struct quota_amounts *sum, uint64_t bytes)
@@ -243,7 +244,8 @@ static void demand_clones(struct demand *x, const Gantry__CmdDomainClone *c)
 		demand_spec(x, NULL, c->clones[i]);
 		demand_disk_copies(x, true);
 		if (v)
-			add_growth(&x->more, QUOTA_STORAGE, round_up_to_sector(v->size_bytes), round_up_to_sector(clone_options_at(c, i)->disk_bytes));
+			add_growth(&x->more, QUOTA_STORAGE, round_up_to_sector(v->size_bytes),
+				   round_up_to_sector(clone_options_at(c, i)->disk_bytes));
 	}
 }
 

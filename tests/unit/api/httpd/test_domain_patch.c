@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "api/httpd/domain_patch.h"
+#include "clusterd/daemon/command_complete.h"
 #include "tests/unit/model_fixture.h"
 
 #define MIB (1ull << 20)
@@ -52,7 +53,7 @@ static Gantry__CtlMessage *message(const struct fixture *f, const char *patch)
 
 static int apply(struct fixture *f, Gantry__CtlMessage *m)
 {
-	int status = fixture_apply(f, m->propose->command);
+	int status = command_complete(&f->m, m->propose->command, NULL) ?: fixture_apply(f, m->propose->command);
 
 	gantry__ctl_message__free_unpacked(m, NULL);
 	return status;
@@ -126,21 +127,28 @@ static void test_domain_patch_is_atomic(void **state)
 	assert_int_equal(model_domain(&f.m, "web")->spec->vcpus, 2);
 	assert_int_equal(model_domain(&f.m, "web")->n_labels, 2);
 	assert_int_not_equal(model_domain(&f.m, "web")->policy->priority, 7);
-	/* He would take a password away that he cannot see. */
-	assert_int_equal(apply(&f, message(&f, "{'spec': {'displays': []}}")), GANTRY__STATUS__STATUS_PERMISSION);
+	assert_int_equal(apply(&f, message(&f, "{'spec': {'vcpus': 9, 'max_vcpus': 8}}")), STATUS(BAD_DATA));
+	fixture_end(&f);
+}
+
+static void test_domain_patch_removes_password_only_with_null(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	assert_int_equal(apply(&f, message(&f, "{'spec': {'displays': [{'keymap': 'de', 'vnc_password': ''}]}}")), 0);
+	assert_string_equal(model_domain(&f.m, "web")->spec->displays[0]->vnc_password, "secret");
+	assert_int_equal(apply(&f, message(&f, "{'spec': {'displays': [{'vnc_password': null}]}}")), 0);
+	assert_string_equal(model_domain(&f.m, "web")->spec->displays[0]->vnc_password, "");
 	fixture_end(&f);
 }
 
 static void test_malformed_domain_patch_is_rejected_early(void **state)
 {
 	static const char *const bad[][2] = {
-		{"{'memory_bytes': 1}", "'spec' and 'policy'"},
-		{"[]", "'spec' and 'policy'"},
-		{"{'spec': 7}", "'spec' and 'policy'"},
-		{"{'labels': [7]}", "list of strings"},
-		{"{'spec': {'nonsense': 1}}", "nonsense"},
-		{"{'spec': {'name': 'db'}}", "rename"},
-		{"{'spec': {'vcpus': 9, 'max_vcpus': 8}}", "vcpus"},
+		{"{'memory_bytes': 1}", "'spec' and 'policy'"}, {"[]", "'spec' and 'policy'"},
+		{"{'spec': 7}", "'spec' and 'policy'"},		{"{'labels': [7]}", "list of strings"},
+		{"{'spec': {'nonsense': 1}}", "nonsense"},	{"{'spec': {'name': 'db'}}", "rename"},
 	};
 	struct fixture f;
 
@@ -164,6 +172,7 @@ int main(void)
 		cmocka_unit_test(test_domain_patch_changes_only_sent_fields),
 		cmocka_unit_test(test_domain_patch_with_stale_etag_is_rejected),
 		cmocka_unit_test(test_domain_patch_is_atomic),
+		cmocka_unit_test(test_domain_patch_removes_password_only_with_null),
 		cmocka_unit_test(test_malformed_domain_patch_is_rejected_early),
 	};
 

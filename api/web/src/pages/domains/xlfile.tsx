@@ -47,7 +47,8 @@ export function XlFileForm() {
   }
 
   async function check() {
-    setChecked(await post<Checked>("domains?dry_run=true", { config }).catch((error) => ({ refusal: error.message })));
+    const verdict = post<Checked>("domains?dry_run=true", { config, start: true });
+    setChecked(await verdict.catch((error) => ({ refusal: error.message })));
   }
 
   async function submit(event: Event) {
