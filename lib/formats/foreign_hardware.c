@@ -292,4 +292,6 @@ void foreign__finish_hardware(struct foreign_reader *r)
 	const char *warning = guest_os_apply_import_defaults(r->spec, &r->was);
 	if (warning)
 		foreign__note(r, 0, "%s", warning);
+	if (r->was.tpm && r->was.secure_boot && !r->spec->secure_boot) /* that warning was about the TPM */
+		foreign__note(r, 0, "Secure Boot is not imported: it needs UEFI and a q35 machine");
 }

@@ -18,6 +18,9 @@ bool foreign__is_irrelevant(const struct irrelevant *table, const char *path, co
 			    *both = str_printf("%s=%.*s", alone, FOREIGN_PATH_CHARS, value);
 	char pattern[PATTERN_CHARS];
 
+	/* Otherwise "*=" would also match a value that ends with '='. */
+	for (char *p = both + strlen(alone) + 1; (p = strchr(p, '='));)
+		*p = '?';
 	for (; table->reason; table++) {
 		for (const char *p = table->patterns; *p; p += strspn(p, " ")) {
 			size_t len = strcspn(p, " ");

@@ -469,6 +469,7 @@ static void note_unread_of_ovf(struct ovf *o)
 			      xmlfile__attribute(disk, "diskId"));
 		xmlfile__skip(disk);
 	}
+	xmlfile__child(o->envelope, "References"); /* it may be empty */
 	xmlfile__note_unread(&o->r, o->envelope, "", NULL);
 }
 

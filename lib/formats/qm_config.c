@@ -242,7 +242,7 @@ static void parse_proxmox_nic(struct reader *q, unsigned number)
 		return;
 	/* The usual form is MODEL=MAC. */
 	for (size_t i = 0; !*model && i < o.s.n; i++) {
-		if (strchr(o.s.v[i].value, ':') && !o.s.v[i].read) {
+		if (*o.s.v[i].key && strchr(o.s.v[i].value, ':') && !o.s.v[i].read) {
 			model = o.s.v[i].key;
 			mac = settings__text(&o.s, model);
 		}

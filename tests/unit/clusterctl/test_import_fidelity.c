@@ -337,7 +337,7 @@ static void test_unknown_setting_gives_a_note_wherever_it_is(void **state)
 						NIC("<mtu size='1400'/>"), OVF_ON(6, "VirtualSCSI"),
 						VBOX("<Network><Adapter enabled='true'/></Network>")};
 	static const char proxmox[] = "scsi0: " RAW "\nnet0: e1000\nmemory: 64\ncpu: host\nvga: std\nmachine: "
-						    "q35\nagent: 1\nboot: c\nstartup: 1\nipconfig0: ip=dhcp\n";
+				      "q35\nagent: 1\nboot: c\nstartup: 1\nipconfig0: ip=dhcp\n";
 	_cleanup_free_ char *xva = sample("xva/web-server.xml", "Halted</value></member>", MEMBER("novel", "1")),
 			    *plain = sample("xva/web-server.xml", "", ""), *esxi = sample("vsphere/debian.xml", "", "");
 
@@ -347,7 +347,7 @@ static void test_unknown_setting_gives_a_note_wherever_it_is(void **state)
 	}
 	check_noted_everywhere(import, proxmox, "\n", ",novel=1");
 	check_noted_everywhere(import, proxmox, "\n", "\nnovel: 1");
-	check_noted_everywhere(import, VMX(VMX_DISK("ide0:0", "a.raw")), "\n", "\nide0:0.novel = 1");
+	check_noted_everywhere(import, VMX(VMX_DISK("ide0:0", "a.raw")), "\n", "\nide0:0.novel = eA==");
 	check_noted_everywhere(import, OVF("", "", ""), "<Item>", "<Config key='novel' value='1'/>");
 	check(read_xva, &(struct row){xva, {"novel=1"}}, 1);
 	check_noted_everywhere(read_xva, plain, "<member><name>MAC<", MEMBER("novel", "1"));
