@@ -29,6 +29,18 @@ static bool all_hosts_have_machine(const Gantry__ClusterModel *cluster, const ch
 	return reported || fnmatch(COMMON_MACHINES, machine, FNM_EXTMATCH) == 0;
 }
 
+static bool host_has_cpu_model(const Gantry__HostFacts *facts, const struct cpu_request *request)
+{
+	const Gantry__CpuModel *model = guest_cpu_find_model(facts, request->model);
+
+	if (!model || *model->missing)
+		return false;
+	struct cpu_features needed =
+		cpu_features_difference(cpu_features_union(cpu_features_unpack(model->feature_set), request->on),
+					cpu_features_union(request->off, cpu_features_of_kind(CPU_FEATURES_NESTED)));
+	return cpu_features_count(cpu_features_difference(needed, cpu_features_unpack(facts->cpu->features))) == 0;
+}
+
 /* Also true if no host has reported its CPU. */
 static bool some_host_has_cpu(const Gantry__ClusterModel *cluster, const char *cpu)
 {
@@ -39,11 +51,11 @@ static bool some_host_has_cpu(const Gantry__ClusterModel *cluster, const char *c
 	for (size_t i = 0; cluster && i < cluster->n_hosts; i++) {
 		const Gantry__Host *h = cluster->hosts[i];
 
-		if (!h->facts)
+		if (!h->facts || !h->facts->cpu)
 			continue;
 		if (guest_cpu_is_host(cpu)
 			    ? strcmp(h->accel, "kvm") == 0
-			    : cpu_request_is_passthrough(&request) || guest_cpu_find_model(h->facts, request.model))
+			    : cpu_request_is_passthrough(&request) || host_has_cpu_model(h->facts, &request))
 			return true;
 		reported = true;
 	}

@@ -49,7 +49,11 @@ static int parse_import_options(struct invocation *inv, const char **settings, G
 /* A dry run also works without the cluster. */
 static int fetch_cluster_state_for_import(struct invocation *inv, bool dry, Gantry__CtlModel **ret)
 {
-	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(HOST), ret);
+	int rc = cmd_fetch_cluster_state_subset(
+		inv,
+		&(struct model_needs){.kinds = NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(HOST),
+				      .host_facts = true},
+		ret);
 
 	if (rc == 0 || !dry)
 		return rc;

@@ -350,8 +350,11 @@ static int read_esxi_vm_and_cluster(struct esxi_job *job)
 	int rc = esxi_get_vm_properties(job->esxi, job->id, &now, job->err);
 
 	rc = rc
-		     ?: cmd_fetch_objects(&job->task->session,
-					  NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(HOST), &model);
+		     ?: cmd_fetch_cluster_state_subset(&job->task->session,
+						       &(struct model_needs){.kinds = NEEDS(DOMAIN) | NEEDS(VOLUME) |
+										      NEEDS(POOL) | NEEDS(HOST),
+									     .host_facts = true},
+						       &model);
 	if (rc != 0) {
 		vsphere_vm_config_clear(&now);
 		return rc;

@@ -46,7 +46,11 @@ static int import_machine_from_file(struct import_job *job, const char *path)
 	struct import_options options = job->options;
 	Gantry__CtlModel *model = NULL;
 	struct import_machine m;
-	int rc = cmd_fetch_objects(&job->session, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(HOST), &model);
+	int rc = cmd_fetch_cluster_state_subset(
+		&job->session,
+		&(struct model_needs){.kinds = NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(HOST),
+				      .host_facts = true},
+		&model);
 
 	if (rc < 0)
 		return rc;

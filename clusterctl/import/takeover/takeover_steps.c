@@ -41,9 +41,12 @@ static void print_takeover_step(const struct takeover *t, const struct machine *
 int takeover_refresh_cluster_state(struct takeover *t)
 {
 	Gantry__CtlModel *model = NULL;
-	int rc = cmd_fetch_objects(
-		t->inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(SNAPSHOT) | NEEDS(IMAGE) | NEEDS(HOST),
-		&model);
+	int rc = cmd_fetch_cluster_state_subset(t->inv,
+						&(struct model_needs){.kinds = NEEDS(DOMAIN) | NEEDS(VOLUME) |
+									       NEEDS(POOL) | NEEDS(SNAPSHOT) |
+									       NEEDS(IMAGE) | NEEDS(HOST),
+								      .host_facts = true},
+						&model);
 
 	if (rc < 0)
 		return rc;

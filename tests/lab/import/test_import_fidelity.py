@@ -9,6 +9,8 @@ import pytest
 from test_import import BOOT_SECTOR, boot_disk, wait_boot
 from test_takeover import OWN_VARIABLE, variables_with_a_mark
 
+from labkit.codes import Status
+
 ACCEL = "tcg"
 DOMAIN = """<domain type='kvm'><name>a</name><memory unit='MiB'>{memory}</memory>{more}
 <os><type machine='{machine}'>hvm</type>{os}</os><devices>
@@ -49,6 +51,8 @@ MACHINES = {
     "rhel": (OLD_HOST, ["rhel9.2.0", "pinning", "'host'", "192.0.2.53", "ovirtmgmt"], ["pc-q35-7.2"]),
     "ubuntu": (libvirt("pc-i440fx-jammy", devices=DATA_DISK), ["jammy"], ["i440fx", "0f6a3b52", 'block_size":4096']),
     "newer": (libvirt("pc-q35-99.0", devices="<graphics type='vnc' listen='0'/>"), ["99.0"], ["pc-q35-7.2"]),
+    "xeon": (libvirt(more="<cpu><model>Skylake-Server</model></cpu>"), ["Skylake-Server"], []),
+    "old": (libvirt("pc-q35-3.1", more="<cpu><model>Nehalem</model></cpu>"), [], ["pc-q35-3.1", "Nehalem"]),
     "lsi": (PROXMOX + "smbios1: serial=QSwx,base64=1\n", [], ["lsi53c895a", "ich9-ahci", "i440fx", "serial=A,,1"]),
     "megasas": (PROXMOX + "scsihw: megasas\n", [], ['"driver":"megasas"']),
     "pvscsi": (PROXMOX + "scsihw: pvscsi\n", [], ['"driver":"pvscsi"']),
@@ -125,8 +129,8 @@ def test_guest_sees_the_link_state_of_its_nic(cluster, run_import, tmp_path, dow
 
 
 def test_dry_run_gives_the_verdict_of_a_start(cluster, run_import):
-    huge = libvirt(memory=900 << 10)
-    dry, real = (run_import("huge", huge, "--start", *more, check=False) for more in (["--dry-run"], []))
-    assert dry.returncode == real.returncode != 0 and "memory" in dry.stderr, (dry, real)
-    assert cluster.domain("huge") is None
-    assert "cannot start" in run_import("huge", huge, "--dry-run").stdout
+    args = ["fast", libvirt(), "--set", "gantry_accel=kvm"]
+    dry, real = (run_import(*args, "--start", *more, check=False) for more in (["--dry-run"], []))
+    assert dry.returncode == real.returncode == Status.CONSTRAINT and "KVM" in dry.stderr, (dry, real)
+    assert cluster.domain("fast") is None
+    assert "cannot start" in run_import(*args, "--dry-run").stdout
