@@ -368,7 +368,7 @@ static void on_cluster_state_page_reply(struct exchange *x, Gantry__CtlMessage *
 	x->use_model(x);
 }
 
-static void subscribe_to_task_updates(struct exchange *x, uint64_t task_id)
+static void build_task_subscription(struct exchange *x, uint64_t task_id)
 {
 	Gantry__CtlMessage *m = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
 
@@ -377,7 +377,6 @@ static void subscribe_to_task_updates(struct exchange *x, uint64_t task_id)
 	m->watch_task->task_id = task_id;
 	gantry__ctl_message__free_unpacked(x->query, NULL);
 	x->query = m;
-	send_clusterd_query(x);
 }
 
 /* The client's time to wait is over, and the task still runs. */
@@ -385,7 +384,36 @@ static void on_task_wait_timeout(uv_timer_t *timer)
 {
 	struct exchange *x = timer->data;
 
-	schedule_api_response(x, 202, JSON_TYPE);
+	schedule_api_response(x, x->match.collection ? 200 : 202, JSON_TYPE);
+}
+
+/* GET /tasks/ID?wait=S subscribes to the task instead of reading the model. */
+static void build_task_long_poll(struct exchange *x)
+{
+	const char *end = x->match.n_names == 1 ? x->match.names[0] : "";
+	uint64_t id;
+
+	if (x->wait_s && strcmp(x->match.collection->name, "tasks") == 0 && str_parse_number(&end, &id) && !*end)
+		build_task_subscription(x, id);
+}
+
+/* Keeps the newest state of the task as the response, which is sent when the task or the wait ends. */
+static void on_polled_task_update(struct exchange *x, const Gantry__CtlTask *now)
+{
+	struct err err = {0};
+	json_t *task = view_task_json(NULL, now->task, false);
+
+	task = item_filter_apply_to_api_list(&x->filter, json_pack("[o]", task), &err);
+	if (!task) {
+		respond_error(x, (Gantry__Status)err.status, false, err.text);
+		return;
+	}
+	if (now->ended || x->reply.body.len == 0)
+		uv_timer_start(&x->timer, on_task_wait_timeout, now->ended ? 0 : x->wait_s * 1000, 0);
+	_cleanup_free_ char *text = json_dumps(task, JSON_COMPACT);
+	json_decref(task);
+	buf_free(&x->reply.body);
+	buf_printf(&x->reply.body, "%s\n", text);
 }
 
 /* ---- Logins and logouts. The token of a session goes into a cookie. */
@@ -1034,7 +1062,8 @@ static void on_cluster_command_result(struct exchange *x, const Gantry__CommandR
 	json_decref(json);
 	buf_printf(&x->reply.body, "%s\n", text);
 	uv_timer_start(&x->timer, on_task_wait_timeout, x->wait_s * 1000, 0);
-	subscribe_to_task_updates(x, result->task_id);
+	build_task_subscription(x, result->task_id);
+	send_clusterd_query(x);
 }
 
 static void on_watched_task_update(struct exchange *x, const Gantry__CtlTask *now)
@@ -1108,7 +1137,7 @@ static void on_api_clusterd_message(struct rpc_conn *conn, const struct frame *f
 		on_cluster_command_result(x, m->result->result);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_TASK:
-		on_watched_task_update(x, m->task);
+		(x->match.collection ? on_polled_task_update : on_watched_task_update)(x, m->task);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_EVENTS:
 		forward_events_as_sse(x, m->events);
@@ -1328,6 +1357,7 @@ static int build_clusterd_request(struct exchange *x, const struct exchange_requ
 		rc = item_filter_from_http_request(&x->filter, x->match.collection->keys, x->match.names,
 						   x->match.n_names, &query, err);
 		build_cluster_model_query(x, x->match.collection->kinds, respond_rest_collection);
+		build_task_long_poll(x);
 	} else {
 		rc = build_clusterd_query_for_route(x, request, err);
 	}

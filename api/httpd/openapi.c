@@ -646,6 +646,9 @@ static void add_openapi_collection(json_t *paths, json_t *schemas, const struct 
 	if (c->kinds & (KIND(DOMAIN) | KIND(VOLUME) | KIND(TASK) | KIND(EVENT)))
 		json_array_append_new(of_list, openapi_query_parameter("project", "string",
 								       "only its domains, volumes, tasks and events"));
+	if (c->stable == STABLE_TASK)
+		json_array_append_new(of_one,
+				      openapi_query_parameter("wait", "integer", "seconds to wait for its end"));
 	json_array_append_new(of_one, openapi_query_parameter("fields", "string", "only these, separated by commas"));
 	add_openapi_operation(
 		paths, list, "GET",
