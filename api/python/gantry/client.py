@@ -14,8 +14,7 @@ from gantry.errors import Error, NotFound, OutcomeUnknown, TaskFailed, TaskTimeo
 from gantry.transport import BROKEN, ROUND_PAUSE_S, Transport
 
 HOSTS_CA = "/etc/gantry/pki/ca.crt"
-POLL_FIRST_S = 0.05
-POLL_MAX_S = 1.0
+POLL_S = 1
 # The fields by which a list is sorted, if that is not the name.
 SORTED_BY = {
     "volumes": ("pool", "name"),
@@ -44,10 +43,16 @@ class Cluster:
     token: from 'clusterctl token create'; default: $GANTRY_TOKEN.
     ca: the file of the cluster's CA; default: $GANTRY_CA, or its place on a host.
     retry_s: how long a request tries the hosts again if none of them answers.
+    project: of new domains and volumes, as --project of clusterctl.
     """
 
     def __init__(
-        self, hosts: Sequence[str] | None = None, token: str | None = None, ca: str | None = None, retry_s: float = 30
+        self,
+        hosts: Sequence[str] | None = None,
+        token: str | None = None,
+        ca: str | None = None,
+        retry_s: float = 30,
+        project: str | None = None,
     ):
         hosts = hosts or os.environ.get("GANTRY_HOSTS", "")
         if isinstance(hosts, str):
@@ -58,6 +63,12 @@ class Cluster:
         if not token:
             raise Error("the token is missing: pass it, or set GANTRY_TOKEN; 'clusterctl token create' makes one")
         self._transport = Transport(hosts, token, ca or os.environ.get("GANTRY_CA") or HOSTS_CA, retry_s)
+        self._project = project or None
+
+    @property
+    def uuid(self) -> str:
+        """The cluster's UUID according to its CA; empty if `ca` is another one."""
+        return self._transport.cluster_uuid
 
     @property
     def host(self) -> str:
@@ -168,7 +179,8 @@ class Cluster:
         self,
         *files: str | os.PathLike[str],
         wait: bool = True,
-        project: str | None = None,
+        sha256: str = "",
+        idempotency_key: str = "",
         progress: transfers.Progress | None = None,
         **request: Any,
     ) -> dict[str, Any]:
@@ -176,31 +188,33 @@ class Cluster:
 
         files: are uploaded: an OVA or a description, then the files that it names. Without them the request needs
         `path`, `url` or `esxi`. request: the fields of POST imports, such as pool, name, settings, start,
-        target="template" and plan_only. progress: as for upload(), for each file.
+        target="template" and plan_only. progress: as for upload(), for each file. sha256: of the first one.
         """
-        host, uploads = self._transport, []
+        host = self._transport
+        uploads: list[str] = []
+        begun: dict[str, Any]
         for file in files:
             body = {"pool": request.get("pool", ""), "name": os.fspath(file), "for_import": True}
-            host, upload = self._send(host, file, body, "", progress, project)
+            host, upload = self._send(host, file, body, "" if uploads else sha256, progress)
             uploads.append(upload["id"])
-        begun, _ = host.change("POST", _target("imports", project=project), {"uploads": uploads, **request})
+        target = _target("imports", project=self._project)
+        begun, _ = host.change("POST", target, {"uploads": uploads, **request}, key=idempotency_key)
         return self.wait(begun["task"]) if wait else begun
 
-    @staticmethod
     def _send(
+        self,
         hosts: Transport,
         file: str | os.PathLike[str],
         body: Mapping[str, Any],
         sha256: str,
         progress: transfers.Progress | None,
-        project: str | None = None,
     ) -> tuple[Transport, dict[str, Any]]:
         """Uploads a file. Returns like _begin()."""
         with open(file, "rb") as image:
             size = image.seek(0, os.SEEK_END)
             image.seek(0)
             body = {**body, "size_bytes": size, "sha256": sha256 or hashlib.file_digest(image, "sha256").hexdigest()}
-            upload, _ = hosts.change("POST", _target("uploads", project=project), body)
+            upload, _ = hosts.change("POST", _target("uploads", project=self._project), body)
             host = hosts.pinned()
             transfers.send(host, upload, image, progress)
         return host, upload
@@ -246,14 +260,13 @@ class Cluster:
 
         progress: is called with the task while it runs, about once a second.
         """
-        began, pause_s = time.monotonic(), POLL_FIRST_S
-        while (task := self.get(f"tasks/{task_id}"))["state"] == "running":
+        began, path = time.monotonic(), f"tasks/{task_id}"
+        target = _target(path, wait=POLL_S if timeout_s != 0 else None)
+        while (task := Object(self._transport.read(target)[0]))["state"] == "running":
             if progress:
-                progress(task)
+                progress(self.get(path))
             if timeout_s is not None and time.monotonic() - began >= timeout_s:
                 raise TaskTimeout(task, timeout_s)
-            time.sleep(pause_s)
-            pause_s = min(2 * pause_s, POLL_MAX_S)
         if task["state"] != "done":
             raise TaskFailed(task)
         return task
@@ -283,7 +296,7 @@ class Cluster:
         self, method: str, path: str, body: Any, wait: bool, dry_run: bool, key: str, etag: str = ""
     ) -> dict[str, Any]:
         # The server's ?wait= would tie the answer to one host for as long as the task runs.
-        target = _target(path, dry_run="true" if dry_run else None)
+        target = _target(path, dry_run="true" if dry_run else None, project=self._project)
         reply: dict[str, Any]
         reply, status = self._transport.change(method, target, body, etag, key)
         if status != 202 or not wait:

@@ -3,12 +3,13 @@
 import copy
 import http.client
 import json
+import os
 import re
 import ssl
 import time
 import uuid
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import closing
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager, suppress
 from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
@@ -19,11 +20,18 @@ PREFIX = "/api/v1/"
 CONNECT_S = 5
 REPLY_S = 45  # gantry-httpd gives clusterd 30 s, and sends a stream's heartbeat every 15 s
 ROUND_PAUSE_S = 1
+QUORUM_VALID_S = 0.25  # less than a host needs to notice that it has lost the quorum
 EXIT_RETRY = 75  # the cluster has refused a change for now, for example while a domain is busy
 BROKEN = (OSError, http.client.HTTPException)
 UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 T = TypeVar("T")
+
+
+class Link(http.client.HTTPSConnection):
+    """A connection to one host."""
+
+    checked_at = 0.0  # when the host has last shown its quorum, by time.monotonic()
 
 
 def tls_context(ca: str) -> ssl.SSLContext:
@@ -36,11 +44,15 @@ def tls_context(ca: str) -> ssl.SSLContext:
         context = ssl.create_default_context(cafile=ca)
     except OSError as why:
         raise Error(f"cannot read the CA '{ca}': {why.strerror}; copy /etc/gantry/pki/ca.crt from a host") from None
-    trusted: list[Any] = context.get_ca_certs()
-    # During a rotation the file has several CAs of the cluster.
-    owners = {dict(part[0] for part in one["subject"]).get("organizationName", "") for one in trusted}
-    context.check_hostname = not (len(owners) == 1 and UUID.fullmatch(owners.pop()))
+    context.check_hostname = not cluster_uuid(context)
     return context
+
+
+def cluster_uuid(context: ssl.SSLContext) -> str:
+    """Returns the UUID of the only cluster that the context trusts, or "". During a rotation that has several CAs."""
+    trusted: list[Any] = context.get_ca_certs()
+    owners = " ".join({dict(part[0] for part in one["subject"]).get("organizationName", "") for one in trusted})
+    return owners if UUID.fullmatch(owners) else ""
 
 
 def address_of(host: str) -> tuple[str, int]:
@@ -66,12 +78,15 @@ def read_json(reply: http.client.HTTPResponse) -> Any:
 
 
 class Transport:
-    """Stays with one host as long as it answers. Each request has its own connection, so threads can share this."""
+    """Stays with one host as long as it answers. A connection serves one request at a time: threads can share this."""
 
     def __init__(self, hosts: Sequence[str], token: str, ca: str, retry_s: float):
         self._addresses = {host: address_of(host) for host in hosts}
         self._headers = {"Authorization": f"Bearer {token}"}
         self._tls = tls_context(ca)
+        # By process, because a child must not use its parent's.
+        self._idle: dict[tuple[int, str, int], list[Link]] = {}
+        self.cluster_uuid = cluster_uuid(self._tls)
         self.retry_s = retry_s
         self.host = hosts[0]
 
@@ -84,8 +99,8 @@ class Transport:
     def read(self, target: str) -> tuple[Any, str]:
         """GET. Returns the body and its ETag. If a host fails, the next one is asked."""
 
-        def send_request(link: http.client.HTTPSConnection) -> tuple[Any, str]:
-            with closing(link):
+        def send_request(link: Link) -> tuple[Any, str]:
+            with self._reusing(link):
                 reply = self._send(link, "GET", target)
                 return read_json(reply), reply.headers.get("ETag", "")
 
@@ -96,9 +111,9 @@ class Transport:
         headers = {"Idempotency-Key": key or str(uuid.uuid4()), **({"If-Match": etag} if etag else {})}
         sent = False
 
-        def send_request(link: http.client.HTTPSConnection) -> tuple[Any, int] | OutcomeUnknown:
+        def send_request(link: Link) -> tuple[Any, int] | OutcomeUnknown:
             nonlocal sent
-            with closing(link):
+            with self._reusing(link):
                 sent_before, sent = sent, True
                 reply = self._send(link, method, target, body, headers)
                 try:
@@ -135,14 +150,10 @@ class Transport:
             link.request("PUT", PREFIX + target, parts, {**self._headers, **headers})
             return read_json(link.getresponse())
 
-    def stream(
-        self, target: str, headers: Mapping[str, str] | None = None
-    ) -> tuple[http.client.HTTPSConnection, http.client.HTTPResponse]:
+    def stream(self, target: str, headers: Mapping[str, str] | None = None) -> tuple[Link, http.client.HTTPResponse]:
         """GET of server-sent events, or of a file. The caller closes the connection and the answer."""
 
-        def send_request(
-            link: http.client.HTTPSConnection,
-        ) -> tuple[http.client.HTTPSConnection, http.client.HTTPResponse]:
+        def send_request(link: Link) -> tuple[Link, http.client.HTTPResponse]:
             link.request("GET", PREFIX + target, None, {**self._headers, **(headers or {})})
             reply = link.getresponse()
             if reply.status not in (200, 206):
@@ -153,7 +164,7 @@ class Transport:
 
     def _send(
         self,
-        link: http.client.HTTPSConnection,
+        link: Link,
         method: str,
         target: str,
         body: Any = None,
@@ -165,19 +176,46 @@ class Transport:
         link.request(method, PREFIX + target, None if body is None else json.dumps(body).encode(), headers)
         return link.getresponse()
 
-    def _prepare(self, link: http.client.HTTPSConnection) -> None:
-        """Connects, and makes sure that the host has the quorum: without it a host answers with what it knew last."""
+    @contextmanager
+    def _reusing(self, link: Link) -> Iterator[None]:
+        """Keeps the connection for another request. After an error _at_any_host() closes it."""
+        yield
+        self._idle.setdefault((os.getpid(), link.host, link.port), []).append(link)
+
+    def _link_to(self, host: str) -> Link:
+        """Returns an idle connection, or one that is not connected yet."""
+        with suppress(LookupError):
+            return self._idle[(os.getpid(), *self._addresses[host])].pop()
+        return Link(*self._addresses[host], context=self._tls)
+
+    def _prepare(self, link: Link) -> None:
+        """Connects, unless the connection still works, and checks the quorum."""
+        if link.sock and time.monotonic() - link.checked_at > QUORUM_VALID_S:
+            try:
+                link.sock.settimeout(CONNECT_S)
+                self._check_quorum(link)
+            except BROKEN:
+                link.close()
+        if link.sock:
+            link.sock.settimeout(REPLY_S)
+            return
+        link.timeout = CONNECT_S
         link.connect()
         link.timeout = REPLY_S
         link.sock.settimeout(REPLY_S)
+        self._check_quorum(link)
+
+    def _check_quorum(self, link: Link) -> None:
+        """Without the quorum a host answers with what it knew last."""
         try:
             if not read_json(self._send(link, "GET", "cluster"))["quorate"]:
                 raise Unavailable("it has no quorum")
         except Denied as denied:
             if denied.status != 403:  # a user who may see only some domains cannot ask
                 raise
+        link.checked_at = time.monotonic()
 
-    def _at_any_host(self, use: Callable[[http.client.HTTPSConnection], T]) -> T:
+    def _at_any_host(self, use: Callable[[Link], T]) -> T:
         """Calls use() with a connection to one host after the other, until it succeeds or retry_s is over."""
         deadline = time.monotonic() + self.retry_s
         hosts = list(self._addresses)
@@ -185,7 +223,7 @@ class Transport:
         while True:
             failures: dict[str, Exception] = {}
             for host in hosts[first:] + hosts[:first]:
-                link = http.client.HTTPSConnection(*self._addresses[host], timeout=CONNECT_S, context=self._tls)
+                link = self._link_to(host)
                 try:
                     self._prepare(link)
                     result = use(link)

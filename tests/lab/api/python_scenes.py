@@ -16,6 +16,7 @@ from contextlib import chdir, closing, contextmanager
 from pathlib import Path
 
 import gantry
+from gantry import messages
 
 
 @contextmanager
@@ -31,6 +32,13 @@ def raises(kind, text):
 def lab(request):
     print(f"lab: {request}", flush=True)
     assert sys.stdin.readline()
+
+
+def addresses():
+    domain = {"spec": {"nics": [{"ip": ""}]}, "guest_addresses": ["fd00::7", "192.0.2.7"]}
+    assert messages.address_of(domain) == "192.0.2.7"
+    assert messages.address_of(domain | {"guest_addresses": None}) == ""
+    assert messages.address_of(domain | {"spec": {"nics": [{"ip": "10.5.0.3 10.5.0.4"}]}}) == "10.5.0.3"
 
 
 def pages():
@@ -190,6 +198,11 @@ def errors():
     with raises(gantry.TaskTimeout, f"clusterctl task watch {number}"):
         cluster.wait(number, timeout_s=0, progress=reports.append)
     assert [task["state"] for task in reports] == ["running"]
+    began = time.monotonic()
+    assert cluster._transport.read(f"tasks/{number}?wait=1&fields=state")[0] == {"state": "running"}
+    assert time.monotonic() - began > 0.9, "the server has waited"
+    with raises(gantry.NotFound, "task"):
+        cluster.wait(number + 1000)
     cluster.post("domains/deaf/destroy")
     cluster.delete("domains/deaf")
 

@@ -1,11 +1,13 @@
 """Tests the Python package and the Ansible collection (python/) with a cluster. Both run in hostA."""
 
+import hashlib
 import json
 import re
 import subprocess
 import sys
 from pathlib import Path
 
+from lab.support import image_server
 import pytest
 
 from labkit.cluster import STORE, wait_until
@@ -102,7 +104,7 @@ def test_python_client_passes_mypy(tmp_path):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@pytest.mark.parametrize("scene", ["pages", "users", "firewall", "errors", "lost_reply", "certificates"])
+@pytest.mark.parametrize("scene", ["addresses", "pages", "users", "firewall", "errors", "lost_reply", "certificates"])
 def test_python_client_manages_cluster(cluster, env, scene):
     play_scene(cluster, env, scene)
 
@@ -226,6 +228,28 @@ def test_ansible_playbook_creates_changes_and_removes_domain(cluster, env):
         ("rule_set", {"name": "web", "state": "absent", "force": True}),
     ).converges()
     assert [volume["name"] for volume in shown(cluster, "vol", "list")] == ["data"]
+
+
+def test_ansible_clones_template_from_url(cluster, env, tmp_path):
+    image = tmp_path / "base.qcow2"
+    subprocess.run(["qemu-img", "create", "-q", "-f", "qcow2", image, "8M"], check=True)
+    with image_server.serving(cluster.lab, tmp_path):
+        Playbook(
+            cluster, env,
+            ("template", {"name": "base", "pool": "vms", "url": f"{image_server.HTTP}/{image.name}",
+                          "sha256": hashlib.sha256(image.read_bytes()).hexdigest(), "settings": {"memory": 32}}),
+            ("volume", {"name": "vms/more", "size": "1M"}),
+            ("domain", {"name": "app1", "template": "base", "disk_size": "12M", "labels": {"app": "x"},
+                        "disks": [{"vdev": "xvdb", "volume": "vms/more"}], "cloud_init": {"address": "192.0.2.7/24"}}),
+        ).converges()
+    assert [disk["volume"] for disk in cluster.domain("app1")["spec"]["disks"]] == ["app1", "more"]
+    assert [volume["size_bytes"] for volume in shown(cluster, "vol", "list") if volume["name"] == "app1"] == [12 << 20]
+    cluster.put_file("hostA", "/run/gantry.yml", "plugin: gantry.cluster.domains\n")
+    argv = [*env, "ansible", "-i", "/run/gantry.yml", "app_x", "-m", "debug", "-a", "var=ansible_host"]
+    assert '"192.0.2.7"' in cluster.lab.exec("hostA", argv).stdout
+    cluster.ctl("undefine", "app1")
+    cluster.ctl("vol", "delete", "vms/app1")
+    Playbook(cluster, env, ("template", {"name": "base", "state": "absent"})).converges()
 
 
 def check_inventory(cluster, env, address):

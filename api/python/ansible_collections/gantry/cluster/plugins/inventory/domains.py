@@ -7,6 +7,7 @@ from ansible.plugins.inventory import BaseInventoryPlugin
 from ansible.utils.unsafe_proxy import wrap_var
 
 import gantry
+from gantry import messages
 
 DOCUMENTATION = """
 name: domains
@@ -15,7 +16,8 @@ description:
   - The name of the file must end in C(gantry.yml).
   - A domain with the label C(tier=db) is in the group C(tier_db). Other characters than letters and digits become C(_).
   - Each domain has the variables C(gantry_state), C(gantry_host), C(gantry_uuid) and C(gantry_labels).
-  - C(ansible_host) is its address in a network of the cluster, if it has one. Otherwise Ansible resolves its name.
+  - C(ansible_host) is the address that cloud-init or a network of the cluster gives it, or else one that its guest
+    agent reports. Without any, Ansible resolves its name.
 extends_documentation_fragment: gantry.cluster.api
 options:
   plugin:
@@ -49,15 +51,14 @@ class InventoryModule(BaseInventoryPlugin):
         self._read_config_data(path)
         try:
             cluster = gantry.Cluster(*map(self.get_option, ("api_hosts", "api_token", "api_ca")))
-            domains = list(cluster.list("domains", ["state", "host", "uuid", "labels"]))
-            nics = [nic for network in cluster.list("networks", ["members"]) for nic in network["members"]]
+            for listed in cluster.list("domains", ["uuid", "labels"]):
+                labels = dict(label.split("=", 1) for label in listed["labels"])
+                if not all(wanted in labels or wanted in listed["labels"] for wanted in self.get_option("labels")):
+                    continue
+                if domain := cluster.find(f"domains/{listed['uuid']}"):
+                    self._add({**domain, "labels": labels}, messages.address_of(domain))
         except gantry.Error as error:
             raise AnsibleParserError(str(error)) from None
-        addresses = {nic["domain"]: nic["ip"].split()[0] for nic in reversed(nics) if nic["ip"].strip()}
-        for domain in domains:
-            labels = dict(label.split("=", 1) for label in domain["labels"])
-            if all(wanted in labels or wanted in domain["labels"] for wanted in self.get_option("labels")):
-                self._add({**domain, "labels": labels}, addresses.get(domain["name"]))
 
     def _add(self, domain, address):
         name = self.inventory.add_host(domain["name"])

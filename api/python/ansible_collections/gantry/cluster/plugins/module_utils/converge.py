@@ -6,8 +6,9 @@ from ansible.module_utils.basic import AnsibleModule, missing_required_lib
 
 try:
     import gantry
+    from gantry import messages
 except ImportError:
-    gantry = None
+    gantry = messages = None
 
 COMMON_OPTIONS = {
     "api_hosts": {"type": "list", "elements": "str"},

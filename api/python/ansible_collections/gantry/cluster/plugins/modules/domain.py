@@ -1,6 +1,13 @@
 """The module gantry.cluster.domain."""
 
-from ansible_collections.gantry.cluster.plugins.module_utils.converge import Refused, named, run
+from ansible_collections.gantry.cluster.plugins.module_utils.converge import (
+    Refused,
+    gantry,
+    messages,
+    named,
+    run,
+    size_bytes,
+)
 from ansible_collections.gantry.cluster.plugins.module_utils.domain_fields import (
     SECRETS,
     changed_only,
@@ -13,7 +20,7 @@ DOCUMENTATION = """
 module: domain
 short_description: A domain (virtual machine) of a Gantry cluster
 description:
-  - Defines, changes, starts, stops or undefines a domain. Fields, labels, disks and NICs that the task does
+  - Defines, clones, changes, starts, stops or undefines a domain. Fields, labels, disks and NICs that the task does
     not name stay as they are, and the cluster chooses the host.
   - The module never restarts a guest. What a running guest gets only at its next start is returned as C(pending).
 extends_documentation_fragment: gantry.cluster.api
@@ -32,7 +39,10 @@ options:
     type: bool
     default: false
   timeout: {description: The seconds to wait for a start or a stop., type: int, default: 300}
-  memory: {description: The memory such as C(2G). A new domain needs it., type: str}
+  template: {description: A new domain is a clone of this template. An existing one is not compared., type: str}
+  full_clone: {description: The new clone gets complete copies of the volumes., type: bool, default: false}
+  disk_size: {description: The size of the new clone's first disk such as C(20G)., type: str}
+  memory: {description: The memory such as C(2G). A new domain without I(template) needs it., type: str}
   vcpus: {description: The number of virtual processors., type: int}
   notes: {description: Notes for people. An empty text deletes them., type: str}
   protected:
@@ -91,11 +101,12 @@ EXAMPLES = """
 - gantry.cluster.domain:
     name: web1
     state: running
+    template: debian
     memory: 2G
     vcpus: 2
-    disks: [{vdev: xvda, volume: vms/web1}]
+    disks: [{vdev: xvdb, volume: vms/data}]
     nics: [{bridge: lan}]
-    spec: {firmware: uefi}
+    cloud_init: {ssh_keys: ["{{ lookup('file', 'team.pub') }}"]}
     policy: {priority: 150}
     labels: {tier: web}
 """
@@ -105,6 +116,10 @@ domain:
   description: The domain as the API shows it, with C(state), C(host), C(spec) and C(pending).
   returned: if the domain exists; in check mode as it is without the changes
   type: dict
+address:
+  description: Its IP address as in the inventory. It is empty until one is known.
+  returned: like C(domain)
+  type: str
 """
 
 TEXT = {"type": "str"}
@@ -124,6 +139,9 @@ OPTIONS = {
     "force": {**FLAG, "default": False},
     "accept_data_loss": {**FLAG, "default": False},
     "timeout": {"type": "int", "default": 300},
+    "template": TEXT,
+    "full_clone": {**FLAG, "default": False},
+    "disk_size": TEXT,
     "memory": TEXT,
     "vcpus": {"type": "int"},
     "notes": TEXT,
@@ -138,30 +156,41 @@ OPTIONS = {
 WITHOUT_GUEST = ("stopped", "saved", "failed")
 
 
-def complete(cluster, spec):
-    """Has the cluster check a new specification, and add defaults, a UUID and MAC addresses."""
-    reply = cluster.post("domains", {"spec": spec}, dry_run=True)
-    return reply["spec"], reply.get("warnings", [])
+def clone(module, cluster, spec, rest):
+    """Clones the template, and then lays the task's disks over those of the clone."""
+    params = module.params
+    fields = {key: value for key, value in spec.items() if key != "disks" and (key != "nics" or params["nics"])}
+    if params["disk_size"]:
+        fields["disk_bytes"] = size_bytes("disk_size", params["disk_size"])
+    request = {"clones": [fields | rest], "full": params["full_clone"]}
+    reply = cluster.post(f"templates/{params['template']}/clone", request, dry_run=module.check_mode)
+    if params["disks"] and not module.check_mode:
+        edit(module, cluster, cluster.get(f"domains/{params['name']}"))
+    return reply
 
 
 def define(module, cluster):
-    """Defines the domain without starting it: rules must see its labels first. Returns what the diff shows."""
+    """Defines the domain without starting it. Returns what the diff shows."""
     params = module.params
-    if not params["memory"]:
-        raise Refused(f"domain '{params['name']}' does not exist: to create it, set memory")
-    spec = spec_after({"name": params["name"], "disks": [], "nics": []}, params, is_new=True)
-    if spec.get("type", "hvm") == "hvm":
+    if not params["memory"] and not params["template"]:
+        raise Refused(f"domain '{params['name']}' does not exist: to create it, set template or memory")
+    options = {**params, "disks": []} if params["template"] else params
+    spec = spec_after({"name": params["name"], "disks": [], "nics": []}, options, is_new=True)
+    rest = named({"labels": labels_of([], params["labels"] or {}) or None, "policy": params["policy"]})
+    if not params["template"] and spec.get("type", "hvm") == "hvm":
         spec.setdefault("displays", [{"vnc": True, "vnc_unused": True}])  # as xl.cfg has it
-    whole, warnings = complete(cluster, spec)
-    for warning in warnings:
+    try:
+        if params["template"]:
+            reply = clone(module, cluster, spec, rest)
+        else:
+            reply = cluster.post("domains", {"spec": spec, **rest}, dry_run=module.check_mode)
+    except gantry.NotFound as error:
+        if not module.check_mode:
+            raise
+        reply = {"warnings": [f"{error} (unless an earlier task creates it)"]}
+    for warning in reply.get("warnings", []):
         module.warn(warning)
-    rest = {"labels": labels_of([], params["labels"] or {}), "policy": params["policy"]}
-    rest = {key: value for key, value in rest.items() if value}
-    if not module.check_mode:
-        cluster.post("domains", {"spec": whole})
-        if rest:
-            cluster.patch(f"domains/{params['name']}", rest)
-    return {"spec": spec, **rest}
+    return {"spec": spec, **rest, **named(params, ["template"])}
 
 
 def edit(module, cluster, now):
@@ -179,11 +208,6 @@ def edit(module, cluster, now):
         },
     )
     if after and not module.check_mode:
-        # PATCH does not complete a new NIC.
-        for nic in after.get("spec", {}).get("nics", []):
-            if "mac" not in nic or "model" not in nic:
-                alone = {"name": now["name"], "memory_bytes": now["memory_bytes"], "nics": [nic]}
-                nic.update(complete(cluster, alone)[0]["nics"][0])
         cluster.patch(f"domains/{params['name']}", after, seen=now)
     return before, after
 
@@ -232,7 +256,7 @@ def converge(module, cluster):
             act(module, cluster, path, action)
     if before != after and not module.check_mode:
         now = cluster.get(path)
-    return before, after, named({"domain": now and dict(now)})
+    return before, after, named({"domain": now and dict(now), "address": now and messages.address_of(now)})
 
 
 if __name__ == "__main__":

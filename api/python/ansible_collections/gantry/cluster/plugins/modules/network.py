@@ -1,8 +1,6 @@
 """The module gantry.cluster.network."""
 
-import re
-
-from ansible_collections.gantry.cluster.plugins.module_utils.converge import Refused, converge_setting, named, run
+from ansible_collections.gantry.cluster.plugins.module_utils.converge import converge_setting, messages, named, run
 
 DOCUMENTATION = """
 module: network
@@ -28,23 +26,9 @@ EXAMPLES = """
 
 OPTIONS = {"kind": {"type": "str"}}
 
-# POST takes the parts of a kind (lib/cluster/network_kind.c), and checks their values.
-KINDS = (
-    r"(?P<type>bridge):(?P<bridge>.+)",
-    r"(?P<type>vlan):(?P<bridge>.+)\.(?P<vlan>[1-9]\d*)",
-    r"(?P<type>ovs):(?P<bridge>[^,]+),trunk=(?P<trunk>.+)",
-    r"(?P<type>ovs|sriov):(?P<bridge>[^,]+)(,vlan=(?P<vlan>[1-9]\d*))?",
-    r"(?P<type>nat|routed|isolated):(?P<subnet>.+)",
-    r"(?P<type>isolated)",
-)
-
 
 def message_of(wanted):
-    for pattern in KINDS:
-        match = re.fullmatch(pattern, wanted["kind"])
-        if match:
-            return {key: int(value) if key == "vlan" else value for key, value in named(match.groupdict()).items()}
-    raise Refused(f"kind: '{wanted['kind']}' is no kind of network: see 'ansible-doc gantry.cluster.network'")
+    return messages.network_kind(wanted["kind"])
 
 
 def converge(module, cluster):

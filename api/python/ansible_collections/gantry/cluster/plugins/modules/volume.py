@@ -1,6 +1,6 @@
 """The module gantry.cluster.volume."""
 
-from ansible_collections.gantry.cluster.plugins.module_utils.converge import Refused, run, size_bytes
+from ansible_collections.gantry.cluster.plugins.module_utils.converge import Refused, messages, run, size_bytes
 
 DOCUMENTATION = """
 module: volume
@@ -37,9 +37,7 @@ def create(module, cluster, size):
     pool_name, volume_name = name.split("/")
     if not size:
         raise Refused(f"volume '{name}' does not exist: to create it, set size")
-    pool = cluster.find(f"pools/{pool_name}")  # in check mode an earlier task has not added it
-    only_raw = pool and pool["type"] == "ceph"
-    fields = {"size_bytes": size, "format": module.params["format"] or ("raw" if only_raw else "qcow2")}
+    fields = {"size_bytes": size, "format": module.params["format"] or messages.default_format(cluster, pool_name)}
     if not module.check_mode:
         cluster.post("volumes", {"volume": {"pool": pool_name, "name": volume_name, **fields}})
     return {"name": name, **fields}
