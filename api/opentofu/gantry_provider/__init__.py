@@ -1,0 +1,1 @@
+"""Gantry's provider for OpenTofu and Terraform."""
