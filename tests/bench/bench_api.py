@@ -9,6 +9,7 @@ domain's history over HTTPS, in the slowest range. `history.query_ms` has the fi
 `history.query_cold_ms` has not. All this is the part `http`.
 
 The part `remote` compares `clusterctl list` after a login with the same on the socket; the network adds no delay.
+The part `tofu` is in bench_tofu.py.
 """
 
 import contextlib
@@ -24,6 +25,7 @@ from labkit.layout import PYTHON
 
 from .bench_log import STATE_DIR, middle
 from .bench_sim import BaselineCluster, build_old
+from .bench_tofu import bench_tofu
 
 DOMAINS, MANY_DOMAINS = 1000, 10000
 BEFORE = "6f45fef3a4c555036499d1c4dc53062d4a4e3e23"
@@ -33,6 +35,7 @@ AT_LEAST = {"rate_to_clusterctl": 5, "api.rate_to_before": 1.0}
 AT_MOST = {
     "list_to_clusterctl_1000": 2,
     "remote.list_to_local_1000": 2,
+    "tofu.apply_20_to_clone": 2,
     "web.usable_s_1000": 0.5,
     "web.usable_s_10000": 1.5,
     "history.disk_mib_year_1000_domains": 500,
@@ -121,7 +124,7 @@ def bench_remote(build, runs):
     return {"figures": figures, "runs": times}
 
 
-PARTS = {"http": bench_http, "remote": bench_remote}
+PARTS = {"http": bench_http, "remote": bench_remote, "tofu": bench_tofu}
 
 
 def bench_api(build, runs, only):
