@@ -455,7 +455,8 @@ change, the domain stays as it was.
 	Take machines over from _pve://HOST_, _xen://HOST_ or _qemu+ssh://HOST_: lock each at the source, shut it down,
 	rename its disks to volumes in the same storage, copy its UEFI variables and its TPM, and start it here. Without
 	machines, or with *--dry-run*, print the plan.
-	A machine is blocked if another one uses its disks, or if it would not boot here; *--no-boot-check* overrides the latter.
+	A machine is blocked if another one uses its disks, or if it would not boot here;
+	*--no-boot-check* overrides the latter.
 	A failed takeover is undone; an interrupted one continues when you run the command again, on any host.
 	*--pool* says which pool a directory or _/dev/VG_ of the source is. *--rehearse* only starts a copy without a
 	network. The login is by SSH: *--identity* _FILE_ names the key, and *--fingerprint* _SHA256:..._ the source's

@@ -7,14 +7,14 @@
 #include "lib/base/cleanup.h"
 #include "lib/boot/menu_reader.h"
 
-/* Cuts the first word from a text. */
-static char *take_word(char **text)
+/* Cuts the first token from a text. */
+static char *take_token(char **text)
 {
-	char *word = *text, *end = word + strcspn(word, MENU_BLANKS);
+	char *token = *text, *end = token + strcspn(token, MENU_BLANKS);
 
 	*text = end + strspn(end, MENU_BLANKS);
 	*end = '\0';
-	return word;
+	return token;
 }
 
 static const char *path_beside_menu(struct menu_reader *r, const char *path)
@@ -48,10 +48,10 @@ static void read_grub_legacy_menu(struct menu_reader *r, char *text, unsigned de
 		if (strcmp(key, "title") == 0) {
 			menu__add_entry(r, value, "");
 		} else if (strcmp(key, "default") == 0) {
-			menu__set(r, "default", take_word(&value));
+			menu__set(r, "default", take_token(&value));
 		} else if (strcmp(key, "kernel") == 0) {
 			do
-				e->kernel = take_word(&value);
+				e->kernel = take_token(&value);
 			while (*e->kernel == '-');
 			e->args = value;
 		} else if (strcmp(key, "initrd") == 0) {
@@ -75,12 +75,12 @@ static void set_extlinux_initrds(struct menu_reader *r, struct menu_entry *e, ch
 static void set_extlinux_args(struct menu_reader *r, struct menu_entry *e, char *line)
 {
 	for (e->args = ""; *line;) {
-		char *word = take_word(&line);
+		char *token = take_token(&line);
 
-		if (strncmp(word, "initrd=", strlen("initrd=")) == 0)
-			set_extlinux_initrds(r, e, word + strlen("initrd="));
-		else if (strcmp(word, "-") != 0)
-			e->args = menu__join(r, e->args, word);
+		if (strncmp(token, "initrd=", strlen("initrd=")) == 0)
+			set_extlinux_initrds(r, e, token + strlen("initrd="));
+		else if (strcmp(token, "-") != 0)
+			e->args = menu__join(r, e->args, token);
 	}
 }
 
@@ -99,17 +99,17 @@ static void read_extlinux_menu(struct menu_reader *r, char *text, unsigned depth
 			e->args = r->chosen.args;
 			e->initrds = r->chosen.initrds;
 		} else if (strcasecmp(key, "default") == 0) {
-			menu__set(r, "default", take_word(&value));
+			menu__set(r, "default", take_token(&value));
 		} else if (strcasecmp(key, "menu") == 0 && strcasecmp(value, "default") == 0) {
 			menu__set(r, "default", e->id);
 		} else if (strcasecmp(key, "kernel") == 0 || strcasecmp(key, "linux") == 0) {
-			e->kernel = path_beside_menu(r, take_word(&value));
+			e->kernel = path_beside_menu(r, take_token(&value));
 		} else if (strcasecmp(key, "initrd") == 0) {
 			set_extlinux_initrds(r, e, value);
 		} else if (strcasecmp(key, "append") == 0) {
 			set_extlinux_args(r, e, value);
 		} else if (strcasecmp(key, "include") == 0) {
-			read_extlinux_menu(r, menu__read_file(r, path_beside_menu(r, take_word(&value)), depth + 1),
+			read_extlinux_menu(r, menu__read_file(r, path_beside_menu(r, take_token(&value)), depth + 1),
 					   depth + 1);
 		}
 	}

@@ -9,20 +9,20 @@
 
 #define CPIO_ALIGNMENT 4
 
-/* *room: the bytes that are left for files. */
-static int find_boot_file(struct guest_fs *fs, const char *path, uint64_t *room, struct guest_file *ret,
+/* *space: the bytes that are left for files. */
+static int find_boot_file(struct guest_fs *fs, const char *path, uint64_t *space, struct guest_file *ret,
 			  struct err *err)
 {
 	if (!guest_fs_find(fs, path, ret))
 		return err_set(err, ENOEXEC,
 			       "%.200s does not exist: choose another entry with bootloader_args = \"--entry=N\"",
 			       path);
-	if (ret->size > *room)
+	if (ret->size > *space)
 		return err_set(
 			err, ENOEXEC,
 			"%.200s is too large: kernel and initrd must fit into the domain's memory, and into %u MiB",
 			path, LIMIT_BOOT_FILES_BYTES >> 20);
-	*room -= ret->size;
+	*space -= ret->size;
 	return 0;
 }
 
@@ -30,10 +30,10 @@ static int load_entry(struct guest_fs *fs, const struct boot_entry *entry, const
 		      struct boot_result *ret, struct err *err)
 {
 	_cleanup_free_ char *args = boot_option_value(request->options, "--args", request->args);
-	uint64_t room = request->max_bytes;
+	uint64_t space = request->max_bytes;
 	struct guest_file file;
 	char *rest;
-	int rc = find_boot_file(fs, entry->kernel, &room, &file, err);
+	int rc = find_boot_file(fs, entry->kernel, &space, &file, err);
 
 	rc = rc
 		     ?: boot_image_check_kernel(&(struct boot_image){guest_fs_read, &file}, entry->kernel,
@@ -44,7 +44,7 @@ static int load_entry(struct guest_fs *fs, const struct boot_entry *entry, const
 	     path = strtok_r(NULL, " \t", &rest)) {
 		while (ret->initrd.len % CPIO_ALIGNMENT != 0)
 			buf_append(&ret->initrd, "", 1);
-		rc = find_boot_file(fs, path, &room, &file, err) ?: guest_fs_append(&file, &ret->initrd, err);
+		rc = find_boot_file(fs, path, &space, &file, err) ?: guest_fs_append(&file, &ret->initrd, err);
 	}
 	if (rc == 0 && request->only_check) {
 		rc = guest_drivers_check_virtio(fs, entry->kernel, &ret->initrd, err);

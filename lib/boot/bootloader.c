@@ -68,12 +68,12 @@ static int read_through_parent(void *data, void *buffer, size_t len, uint64_t of
 	struct cache *cache = data;
 
 	for (size_t done = 0, n; done < len; done += n, offset += n) {
-		struct message ask = {.chunk = offset / CHUNK};
-		struct cached_chunk *chunk = &cache->chunks[ask.chunk % CACHED_CHUNKS];
+		struct message request = {.chunk = offset / CHUNK};
+		struct cached_chunk *chunk = &cache->chunks[request.chunk % CACHED_CHUNKS];
 
-		if (!chunk->data || chunk->number != ask.chunk) {
-			*chunk = (struct cached_chunk){ask.chunk, chunk->data ?: mem_alloc(CHUNK)};
-			if (transfer(cache->channel, POLLOUT, &ask, sizeof(ask), err) < 0 ||
+		if (!chunk->data || chunk->number != request.chunk) {
+			*chunk = (struct cached_chunk){request.chunk, chunk->data ?: mem_alloc(CHUNK)};
+			if (transfer(cache->channel, POLLOUT, &request, sizeof(request), err) < 0 ||
 			    transfer(cache->channel, POLLIN, chunk->data, CHUNK, err) < 0)
 				_exit(EXIT_FAILURE);
 		}

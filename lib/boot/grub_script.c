@@ -11,11 +11,11 @@ struct branches {
 	size_t innermost;
 };
 
-/* words: each between blanks. */
-static bool is_one_of(const char *word, const char *words)
+/* tokens: each between blanks. */
+static bool is_one_of(const char *token, const char *tokens)
 {
-	for (const char *p = words; *word && (p = strstr(p + 1, word));)
-		if (p[-1] == ' ' && p[strlen(word)] == ' ')
+	for (const char *p = tokens; *token && (p = strstr(p + 1, token));)
+		if (p[-1] == ' ' && p[strlen(token)] == ' ')
 			return true;
 	return false;
 }
@@ -49,21 +49,21 @@ static enum branch evaluate_condition(struct menu_reader *r, const char *const *
 /* Follows the keywords at the beginning of a command, and removes them. Returns whether the rest has to run. */
 static bool follow_keywords(struct menu_reader *r, struct branches *b, struct menu_command *c)
 {
-	while (c->n > 0 && is_one_of(c->words[0], " if then elif else fi for while until do done ")) {
-		const char *keyword = c->words[0];
+	while (c->n > 0 && is_one_of(c->tokens[0], " if then elif else fi for while until do done ")) {
+		const char *keyword = c->tokens[0];
 		enum branch *branch = &b->open[b->innermost];
 
-		memmove(c->words, c->words + 1, --c->n * sizeof(*c->words));
+		memmove(c->tokens, c->tokens + 1, --c->n * sizeof(*c->tokens));
 		if (is_one_of(keyword, " if for while until ")) {
 			r->exceeded |= b->innermost == LIMIT_BOOT_NESTING;
 			if (!r->exceeded)
 				b->open[++b->innermost] = *branch == BRANCH_RUNS && strcmp(keyword, "if") == 0
-								  ? evaluate_condition(r, c->words, c->n)
+								  ? evaluate_condition(r, c->tokens, c->n)
 								  : BRANCH_SKIPS;
 			return false;
 		}
 		if (strcmp(keyword, "elif") == 0) {
-			*branch = *branch == BRANCH_WAITS ? evaluate_condition(r, c->words, c->n) : BRANCH_SKIPS;
+			*branch = *branch == BRANCH_WAITS ? evaluate_condition(r, c->tokens, c->n) : BRANCH_SKIPS;
 			return false;
 		}
 		if (strcmp(keyword, "else") == 0)
@@ -87,7 +87,7 @@ static void load_environment(struct menu_reader *r, const struct menu_command *c
 
 static void run_grub_command(struct menu_reader *r, const struct menu_command *c, unsigned depth)
 {
-	const char *name = c->words[0], *first = c->n > 1 ? c->words[1] : "";
+	const char *name = c->tokens[0], *first = c->n > 1 ? c->tokens[1] : "";
 	const char *assignment = strcmp(name, "set") == 0 ? first : name, *equals = strchr(assignment, '=');
 
 	if (equals) {
@@ -96,9 +96,9 @@ static void run_grub_command(struct menu_reader *r, const struct menu_command *c
 		menu__set(r, first, "");
 	} else if (is_one_of(name, " linux linux16 linuxefi ")) {
 		r->chosen.kernel = first;
-		r->chosen.args = menu__join_words(r, c, 2);
+		r->chosen.args = menu__join_tokens(r, c, 2);
 	} else if (is_one_of(name, " initrd initrd16 initrdefi ")) {
-		r->chosen.initrds = menu__join_words(r, c, 1);
+		r->chosen.initrds = menu__join_tokens(r, c, 1);
 	} else if (strcmp(name, "load_env") == 0) {
 		load_environment(r, c);
 	} else if (strcmp(name, "blscfg") == 0) {
@@ -112,9 +112,9 @@ static const char *title_of_entry(const struct menu_command *c)
 {
 	size_t i = 1;
 
-	while (i < c->n && strncmp(c->words[i], "--", 2) == 0)
-		i += 1 + is_one_of(c->words[i], " --class --users --hotkey --id ");
-	return i < c->n ? c->words[i] : "";
+	while (i < c->n && strncmp(c->tokens[i], "--", 2) == 0)
+		i += 1 + is_one_of(c->tokens[i], " --class --users --hotkey --id ");
+	return i < c->n ? c->tokens[i] : "";
 }
 
 void menu__run_grub_script(struct menu_reader *r, const char *script, unsigned depth)
@@ -125,7 +125,7 @@ void menu__run_grub_script(struct menu_reader *r, const char *script, unsigned d
 	while (menu__next_command(r, &script, &c)) {
 		const bool runs = follow_keywords(r, &branches, &c);
 
-		if (runs && c.brace == '{' && is_one_of(c.words[0], " menuentry submenu "))
+		if (runs && c.brace == '{' && is_one_of(c.tokens[0], " menuentry submenu "))
 			menu__add_entry(r, title_of_entry(&c), menu__option(&c, "--id", ""))->script = script;
 		else if (runs)
 			run_grub_command(r, &c, depth);

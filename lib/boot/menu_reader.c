@@ -87,21 +87,21 @@ void menu__set(struct menu_reader *r, const char *name, const char *value)
 	r->variables[i].value = value;
 }
 
-/* ---- GRUB's words ---- */
+/* ---- GRUB's tokens ---- */
 
 struct lexer {
 	struct menu_reader *r;
 	struct menu_command *command;
-	struct buf word;
-	bool quoted; /* the word counts even if it is empty */
+	struct buf token;
+	bool quoted; /* the token counts even if it is empty */
 };
 
-static void end_word(struct lexer *l)
+static void end_token(struct lexer *l)
 {
-	l->r->exceeded |= l->command->n == MENU_WORDS_MAX;
-	if (!l->r->exceeded && (l->word.len > 0 || l->quoted))
-		l->command->words[l->command->n++] = menu__keep(l->r, str_dup(buf_str(&l->word)));
-	l->word.len = 0;
+	l->r->exceeded |= l->command->n == MENU_TOKENS_MAX;
+	if (!l->r->exceeded && (l->token.len > 0 || l->quoted))
+		l->command->tokens[l->command->n++] = menu__keep(l->r, str_dup(buf_str(&l->token)));
+	l->token.len = 0;
 	l->quoted = false;
 }
 
@@ -117,9 +117,9 @@ static const char *expand_variable(struct lexer *l, const char *p, bool in_quote
 	spend(l->r, strlen(value));
 	for (; *value; value++)
 		if (!in_quotes && strchr(MENU_BLANKS, *value))
-			end_word(l);
+			end_token(l);
 		else
-			buf_append(&l->word, value, 1);
+			buf_append(&l->token, value, 1);
 	return end + (braces && *end == '}');
 }
 
@@ -138,22 +138,22 @@ bool menu__next_command(struct menu_reader *r, const char **text, struct menu_co
 			l.quoted = true;
 		} else if (c == '\\' && quote != '\'' && *p && (!quote || strchr("$\"\\\n", *p))) {
 			if (*p++ != '\n')
-				buf_append(&l.word, p - 1, 1);
+				buf_append(&l.token, p - 1, 1);
 		} else if (c == '$' && quote != '\'') {
 			p = expand_variable(&l, p, quote);
-		} else if (!quote && c == '#' && l.word.len == 0 && !l.quoted) {
+		} else if (!quote && c == '#' && l.token.len == 0 && !l.quoted) {
 			p += strcspn(p, "\n");
 		} else if (!quote && strchr("\n;{}", c)) {
 			ret->brace = c == '{' || c == '}' ? c : 0;
 			break;
 		} else if (!quote && strchr(MENU_BLANKS, c)) {
-			end_word(&l);
+			end_token(&l);
 		} else {
-			buf_append(&l.word, &c, 1);
+			buf_append(&l.token, &c, 1);
 		}
 	}
-	end_word(&l);
-	buf_free(&l.word);
+	end_token(&l);
+	buf_free(&l.token);
 	spend(r, (size_t)(p - begin));
 	*text = p;
 	return p != begin && !r->exceeded;
@@ -165,19 +165,19 @@ const char *menu__option(const struct menu_command *c, const char *option, const
 	const char *value = absent;
 
 	for (size_t i = 0; i < c->n; i++)
-		if (strcmp(c->words[i], option) == 0 && i + 1 < c->n)
-			value = c->words[++i];
-		else if (strncmp(c->words[i], option, len) == 0 && c->words[i][len] == '=')
-			value = c->words[i] + len + 1;
+		if (strcmp(c->tokens[i], option) == 0 && i + 1 < c->n)
+			value = c->tokens[++i];
+		else if (strncmp(c->tokens[i], option, len) == 0 && c->tokens[i][len] == '=')
+			value = c->tokens[i] + len + 1;
 	return value;
 }
 
-const char *menu__join_words(struct menu_reader *r, const struct menu_command *c, size_t first)
+const char *menu__join_tokens(struct menu_reader *r, const struct menu_command *c, size_t first)
 {
 	const char *line = "";
 
-	for (const char *const *word = c->words + first; word < c->words + c->n; word++)
-		line = menu__join(r, line, strchr(*word, ' ') ? menu__keep(r, str_printf("\"%s\"", *word)) : *word);
+	for (const char *const *token = c->tokens + first; token < c->tokens + c->n; token++)
+		line = menu__join(r, line, strchr(*token, ' ') ? menu__keep(r, str_printf("\"%s\"", *token)) : *token);
 	return line;
 }
 
@@ -198,7 +198,7 @@ static const char *expand_bls_value(struct menu_reader *r, const char *value)
 {
 	struct menu_command c;
 
-	return strchr(value, '$') && menu__next_command(r, &value, &c) ? menu__join_words(r, &c, 0) : value;
+	return strchr(value, '$') && menu__next_command(r, &value, &c) ? menu__join_tokens(r, &c, 0) : value;
 }
 
 static void add_bls_entry(struct menu_reader *r, const char *directory, const char *id)
@@ -218,7 +218,7 @@ static void add_bls_entry(struct menu_reader *r, const char *directory, const ch
 	r->n_entries -= !*e->kernel;
 }
 
-/* As in RPM's versions a number is newer than a word: 5.14.0-70.13.1.el9 follows 5.14.0-70.el9. */
+/* As in RPM's versions a number is newer than a letter: 5.14.0-70.13.1.el9 follows 5.14.0-70.el9. */
 static int compare_newest_first(const void *a, const void *b)
 {
 	const char *x = ((const struct menu_entry *)a)->id, *y = ((const struct menu_entry *)b)->id;

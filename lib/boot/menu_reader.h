@@ -6,7 +6,7 @@
 #include "lib/boot/boot_menu.h"
 
 #define MENU_BLANKS " \t\r"
-#define MENU_WORDS_MAX 256
+#define MENU_TOKENS_MAX 256
 #define MENU_VARIABLES_MAX 256
 
 struct menu_entry {
@@ -29,7 +29,7 @@ struct menu_reader {
 };
 
 struct menu_command {
-	const char *words[MENU_WORDS_MAX];
+	const char *tokens[MENU_TOKENS_MAX];
 	size_t n;
 	char brace; /* '{' or '}' if that has ended it */
 };
@@ -47,8 +47,8 @@ bool menu__next_setting(struct menu_reader *r, char **text, char **ret_key, char
 bool menu__next_command(struct menu_reader *r, const char **text, struct menu_command *ret);
 /* Returns the last value of "--option VALUE" or "--option=VALUE", or `absent`. */
 const char *menu__option(const struct menu_command *c, const char *option, const char *absent);
-/* Returns the words from `first` on, as a kernel's command line. */
-const char *menu__join_words(struct menu_reader *r, const struct menu_command *c, size_t first);
+/* Returns the tokens from `first` on, as a kernel's command line. */
+const char *menu__join_tokens(struct menu_reader *r, const struct menu_command *c, size_t first);
 /* Returns "" for a variable that is not set. */
 const char *menu__get(const struct menu_reader *r, const char *name);
 void menu__set(struct menu_reader *r, const char *name, const char *value);

@@ -1,5 +1,5 @@
 """A Linux guest as xen-tools lays it out: a bare file system with its kernel and a menu, and no boot sector. It runs on
-Xen and on QEMU. It appends its command line to /boots, prints `BOOT NUMBER LINE`, and runs what is typed at its console.
+Xen and on QEMU. It appends its command line to /boots, prints `BOOT NUMBER LINE`, and runs the input of its console.
 """
 
 import gzip
@@ -27,7 +27,7 @@ START = """#!/bin/busybox sh
 for button in /dev/input/event*; do (head -c 24 $button > /dev/null 2>&1 && /sbin/poweroff) & done
 cat /proc/cmdline >> /boots && sync
 echo BOOT $(wc -l < /boots) $(cat /proc/cmdline)
-while :; do read -r line && eval "$line"; done
+while :; do read -r line && eval "$line" || sleep 1; done
 """
 POWEROFF = "#!/bin/busybox sh\nmount -o remount,ro /\npoweroff -f\n"
 

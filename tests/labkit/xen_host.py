@@ -8,7 +8,7 @@ import shutil
 import subprocess
 
 from .cluster import STORE, wait_until
-from .foreign_host import PORT, SshSource
+from .foreign_host import KEY, PORT, SshSource
 from .initramfs import newest_kernel, write_kernel
 from .layout import GUEST_OPTIONS, LabError, find_build_dir
 from .pygrub_guest import make_initrd, write_files
@@ -95,11 +95,21 @@ def make_image():
 
 
 class XenHost(SshSource):
+    def trust_host_key(self, key):
+        """ssh-keyscan, which --fingerprint needs, gets no answer through the emulator's port forwarding."""
+        for host in self.lab.hosts:
+            self.lab.exec(host, ["mount", "-t", "tmpfs", "tmpfs", "/etc/ssh"])
+            self.cluster.put_file(host, "/etc/ssh/ssh_known_hosts", f"[{STORE}]:{PORT} {key.read_text()}")
+
+    def arguments(self, scheme):
+        return [f"{scheme}://{STORE}:{PORT}", "--identity", KEY]
+
     def __enter__(self):
         image, console = image_directory(), self.lab.state / "xen-console.log"
         if not (image / "dom0.img").exists():
             raise LabError(f"there is no Xen in {image}: run 'tools/test xen'")
         self.use_keys(image / "root/etc/ssh/key", image / "root/etc/ssh/key.pub")
+        self.trust_host_key(image / "root/etc/ssh/key.pub")
         options = GUEST_OPTIONS.replace("ttyS0", "hvc0").replace(",", ",,")
         argv = ["qemu-system-x86_64", "-M", "q35", "-accel", "tcg", "-cpu", "qemu64,+svm,+npt", "-m", "1536"]
         argv += ["-smp", "1,maxcpus=2", "-nodefaults", "-display", "none", "-no-reboot", "-serial", f"file:{console}"]

@@ -120,7 +120,7 @@ static int find_other_user(struct source *s, struct live_disks *live, const char
 }
 
 /* Returns true after a pause. Otherwise *rc is final, and doubt counts as use. */
-static bool should_look_again(struct source *s, unsigned attempt, int *rc)
+static bool should_check_again(struct source *s, unsigned attempt, int *rc)
 {
 	if (*rc == 0 || *rc == -ENOTCONN || *rc == -EINTR)
 		return false;
@@ -160,7 +160,7 @@ int disk_users_check_machine(struct source *s, const struct machine *m, bool run
 
 	do
 		rc = check_machine_once(s, m, running, may_lock);
-	while (should_look_again(s, ++attempt, &rc));
+	while (should_check_again(s, ++attempt, &rc));
 	for (size_t i = 0; rc == 0 && i < json_array_size(m->disks); i++)
 		rc = disk_location_check_locks(s, json_array_get(m->disks, i), may_lock[i]);
 	return rc;
@@ -175,6 +175,6 @@ int disk_users_check_none(struct source *s, const char *address)
 		_cleanup_live_ struct live_disks live = new_live_disks();
 
 		rc = s->kind->read_live_disks(s, NULL, &live) ?: find_other_user(s, &live, address, &(bool){false});
-	} while (should_look_again(s, ++attempt, &rc));
+	} while (should_check_again(s, ++attempt, &rc));
 	return rc;
 }

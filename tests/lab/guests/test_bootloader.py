@@ -66,7 +66,8 @@ def test_imported_linux_finds_its_root_and_reboots_into_updated_kernel(cluster, 
     cluster.ctl("reboot", "linux")
     wait_until("it reboots", lambda: "BOOT 3 new=1" in consoles(cluster, "linux"), 120)
     assert "from=file" in consoles(cluster, "linux")
-    assert not [file for host in cluster.hosts for file in cluster.lab.host_path(host, "/var/lib/gantry").glob("boot/*")]
+    for host in cluster.hosts:
+        assert not list(cluster.lab.host_path(host, "/var/lib/gantry").glob("boot/*"))
 
 
 def test_bootloader_guest_survives_migration_save_and_live_update(cluster, image):

@@ -1,4 +1,4 @@
-"""`clusterctl takeover` and `hand-back` against a real Xen. The tests follow one PV guest with pygrub, in their order."""
+"""`clusterctl takeover` and `hand-back` against a real Xen, which runs a PV guest with pygrub."""
 
 import json
 import re
@@ -61,9 +61,20 @@ def test_takeover_blocks_disk_of_renamed_xen_domain(xen):
     assert "in use by the running domain pv1-prod" in obstacle
 
 
+def test_running_pygrub_guest_of_real_xen_boots_after_takeover_and_hand_back(xen):
+    assert do(xen, "takeover", "pv1")["result"] == "taken over"
+    console = xen.lab.host_path("hostA", "/var/log/gantry/console-pv1.log")
+    wait_until("it boots here", lambda: b"BOOT 2 root=/dev/vdb console=ttyS0" in console.read_bytes(), 120)
+    assert not re.search("pv1|/dev/loop", xen.run("xl list; losetup -l; ls /etc/xen/auto").stdout)
+
+    assert do(xen, "hand-back", "pv1")["result"] == "handed back"
+    wait_boot_on_xen(xen, 3)
+    assert xen.run("ls /etc/xen/auto").stdout == "pv1.cfg\n" and xen.cluster.json("list") == []
+
+
 def test_takeover_blocks_disk_attached_to_other_xen_domain_by_a_link(xen):
     define(xen, "pc", "pc.img,raw,xvda", boots='type = "hvm"')
-    xen.run(f"ln -s {STORAGE}/pc.img /ä.img && xl block-attach pv1 /ä.img raw xvdc w")
+    xen.run(f"ln -s {STORAGE}/pc.img /link.img && xl block-attach pv1 /link.img raw xvdc w")
     obstacle = obstacle_of(xen, "pc")
     xen.run("xl block-detach pv1 xvdc && rm /etc/xen/pc.cfg")
     assert "in use by the running domain pv1" in obstacle
@@ -72,16 +83,3 @@ def test_takeover_blocks_disk_attached_to_other_xen_domain_by_a_link(xen):
 def test_takeover_blocks_pygrub_guest_without_kernel(xen):
     define(xen, "empty", "empty.img,raw,xvda2")
     assert "no kernel found" in obstacle_of(xen, "empty")
-
-
-def test_running_pygrub_guest_of_real_xen_boots_after_takeover(xen):
-    assert do(xen, "takeover", "pv1")["result"] == "taken over"
-    console = xen.lab.host_path("hostA", "/var/log/gantry/console-pv1.log")
-    wait_until("it boots here", lambda: b"BOOT 2 root=/dev/vdb console=ttyS0" in console.read_bytes(), 120)
-    assert not re.search("pv1|/dev/loop", xen.run("xl list; losetup -l; ls /etc/xen/auto").stdout)
-
-
-def test_pygrub_guest_boots_on_real_xen_after_hand_back(xen):
-    assert do(xen, "hand-back", "pv1")["result"] == "handed back"
-    wait_boot_on_xen(xen, 3)
-    assert xen.run("ls /etc/xen/auto").stdout == "pv1.cfg\n" and xen.cluster.json("list") == []
