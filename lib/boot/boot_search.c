@@ -78,8 +78,8 @@ static int search_file_system(struct guest_fs *fs, const char *kernel, const str
 	return rc;
 }
 
-int boot_search_disk(const struct boot_image *disk, const struct boot_request *request, struct boot_result *ret,
-		     struct err *err)
+static int search_partitions(const struct boot_image *disk, bool with_journal, const struct boot_request *request,
+			     struct boot_result *ret, struct err *err)
 {
 	_cleanup_free_ char *kernel = boot_option_value(request->options, "--kernel", request->kernel),
 			    *offset = boot_option_value(request->options, "--offset", "");
@@ -91,6 +91,8 @@ int boot_search_disk(const struct boot_image *disk, const struct boot_request *r
 		struct guest_fs *fs = guest_fs_open(disk, layout.offsets[i]);
 
 		has_file_system |= !!fs;
+		if (fs && with_journal)
+			guest_fs_replay_journal(fs);
 		if (fs && !found) {
 			rc = search_file_system(fs, kernel, request, ret, err);
 			found = rc != -ENOENT;
@@ -111,4 +113,17 @@ int boot_search_disk(const struct boot_image *disk, const struct boot_request *r
 		       "no kernel found: it has no boot sector, and no %s; the disk with /boot must be the first one",
 		       has_file_system ? "grub.cfg, menu.lst, extlinux.conf or loader/entries"
 				       : "ext2, ext3 or ext4 file system");
+}
+
+/* After a crash only the journal may have a new kernel, and a guest that does not boot never replays it. It can be as
+ * large as 1 GiB, so a failover reads it only if it has to. That of a running guest changes while it is read. */
+int boot_search_disk(const struct boot_image *disk, const struct boot_request *request, struct boot_result *ret,
+		     struct err *err)
+{
+	int rc = search_partitions(disk, false, request, ret, err);
+
+	if (rc != -ENOEXEC || request->only_check)
+		return rc;
+	ret->kernel.len = ret->initrd.len = ret->cmdline.len = 0;
+	return search_partitions(disk, true, request, ret, err);
 }

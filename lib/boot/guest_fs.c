@@ -7,12 +7,14 @@
 #include <ext2fs/ext2fs.h>
 
 #include "lib/base/cleanup.h"
+#include "lib/boot/guest_journal.h"
 
 struct guest_fs {
 	struct struct_io_channel channel;
 	const struct boot_image *disk;
 	uint64_t offset;
 	ext2_filsys ext;
+	struct guest_journal journal; /* its copies are blocks of the file system here */
 };
 
 static struct guest_fs *opening; /* libext2fs passes only a name to open_channel() */
@@ -39,8 +41,18 @@ static errcode_t read_blocks64(io_channel channel, unsigned long long block, int
 {
 	const struct guest_fs *fs = channel->private_data;
 	const size_t size = (size_t)channel->block_size, len = count < 0 ? (size_t)-count : (size_t)count * size;
+	int rc = fs->disk->read(fs->disk->data, memset(buffer, 0, len), len, fs->offset + block * size, NULL);
 
-	return -fs->disk->read(fs->disk->data, memset(buffer, 0, len), len, fs->offset + block * size, NULL);
+	for (size_t i = 0; rc == 0 && i < len / size; i++) {
+		const struct journal_record *newer = guest_journal_find(&fs->journal, block + i);
+		char *part = (char *)buffer + i * size;
+
+		if (newer)
+			rc = fs->disk->read(fs->disk->data, part, size, fs->offset + newer->copy * size, NULL);
+		if (newer && newer->escaped)
+			memcpy(part, GUEST_JOURNAL_MAGIC, sizeof(GUEST_JOURNAL_MAGIC) - 1);
+	}
+	return -rc;
 }
 
 static errcode_t read_blocks(io_channel channel, unsigned long block, int count, void *buffer)
@@ -70,10 +82,29 @@ struct guest_fs *guest_fs_open(const struct boot_image *disk, uint64_t offset)
 	return TAKE_PTR(fs);
 }
 
+void guest_fs_replay_journal(struct guest_fs *fs)
+{
+	struct guest_file file = {fs, fs->ext->super->s_journal_inum};
+	struct guest_journal journal =
+		guest_journal_read(&(struct boot_image){guest_fs_read, &file}, fs->ext->blocksize);
+
+	for (size_t i = 0; i < journal.n; i++) {
+		blk64_t physical = 0;
+
+		if (ext2fs_bmap2(fs->ext, file.inode, NULL, NULL, 0, journal.records[i].copy, NULL, &physical) != 0)
+			journal.n = 0;
+		journal.records[i].copy = physical;
+	}
+	fs->journal = journal;
+	ext2fs_flush_icache(fs->ext);
+}
+
 void guest_fs_close(struct guest_fs *fs)
 {
-	if (fs)
-		ext2fs_free(fs->ext);
+	if (!fs)
+		return;
+	ext2fs_free(fs->ext);
+	free(fs->journal.records);
 	free(fs);
 }
 

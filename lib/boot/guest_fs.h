@@ -1,5 +1,5 @@
-/* Reads files of ext2, ext3 and ext4. Only for use in the sandbox. Like GRUB, it does not replay a journal. Paths may
- * begin with a device of GRUB, which is ignored, and with /boot even if the file system is mounted there. */
+/* Reads files of ext2, ext3 and ext4. Only for use in the sandbox. Paths may begin with a device of GRUB, which is
+ * ignored, and with /boot even if the file system is mounted there. */
 #pragma once
 
 #include "lib/base/buf.h"
@@ -15,6 +15,8 @@ struct guest_file {
 
 /* Returns the file system at this offset in bytes, or NULL. Owner: caller. */
 struct guest_fs *guest_fs_open(const struct boot_image *disk, uint64_t offset);
+/* Lets later reads see what the journal has committed. Nothing is written. At most once. */
+void guest_fs_replay_journal(struct guest_fs *fs);
 void guest_fs_close(struct guest_fs *fs);
 /* Finds a regular file, through symbolic links. Returns false if there is none. */
 bool guest_fs_find(struct guest_fs *fs, const char *path, struct guest_file *ret);

@@ -5,6 +5,7 @@
 
 #include "lib/base/cleanup.h"
 #include "lib/boot/boot_image.h"
+#include "lib/boot/guest_journal.h"
 #include "tests/unit/lib/boot/text_files.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -23,5 +24,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	boot_image_read_layout(&image, &(struct boot_layout){0}, &err);
 	boot_image_check_boot_sector(&image, false, &(bool){false}, &err);
 	boot_image_check_kernel(&image, "it", true, &err);
+	free(guest_journal_read(&image, 1024).records);
 	return 0;
 }

@@ -20,6 +20,12 @@
 	"linux() { printf '%514sHdrS%8s\\020\\000%s' '' '' $1 > r/boot/vmlinuz-1; };"                                  \
 	"mkdir -p r/boot/grub r/etc; linux 6.1; printf abcde > r/boot/initrd; ln -s boot/vmlinuz-1 r/vmlinuz;"         \
 	"printf 'title a\nkernel (hd0,0)/boot/vmlinuz-1 ro\ninitrd /boot/initrd' > r/boot/grub/menu.lst;"
+/* The directory /boot lacks the initrd. The file `new` has the block $b with it, and `old` without. */
+#define CRASHED(mkfs, journal)                                                                                         \
+	"mkfs.ext4 -qF -b 1024 " mkfs " -d r disk; edit() { debugfs -w \"$@\" disk 2> /dev/null; };"                   \
+	"b=$(edit -R 'bmap /boot 0'); save() { dd if=disk of=$1 bs=1k skip=$b count=1 status=none; };"                 \
+	"save new; edit -R 'unlink /boot/initrd'; save old; cat old new > both;"                                       \
+	"printf \"" journal "\njc\n\" | edit -f - > /dev/null"
 #define BOOTS "531 5 ro extra"
 
 static struct boot_request request;
@@ -99,6 +105,16 @@ static void test_check_finds_guest_that_would_miss_its_disks(void **state)
 	      "mounts /srv from /dev/xvdb");
 }
 
+static void test_kernel_update_is_found_in_journal_after_crash(void **state)
+{
+	check(CRASHED("", "jo\njw -b $b old\njw -b 8000,$b both"), BOOTS);
+	check(CRASHED("", "jo -c -v 3\njw -r $b\njw -b 8000,$b both"), BOOTS);
+	check(CRASHED("", "jo -c -v 2\njw -b 8000,$b both"), BOOTS);
+	check(CRASHED("-O ^64bit,^extent", "jo\njw -b 8000,$b both"), BOOTS);
+	check(CRASHED("", "jo\njw -b $b -c new"), "/boot/initrd does not exist");
+	check(CRASHED("", "jo\njw -b $b new\njw -r $b"), "/boot/initrd does not exist");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -107,6 +123,7 @@ int main(void)
 		cmocka_unit_test_setup(test_disk_that_cannot_boot_is_explained, reset_request),
 		cmocka_unit_test_setup(test_size_and_time_are_limited, reset_request),
 		cmocka_unit_test_setup(test_check_finds_guest_that_would_miss_its_disks, reset_request),
+		cmocka_unit_test_setup(test_kernel_update_is_found_in_journal_after_crash, reset_request),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
