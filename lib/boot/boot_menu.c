@@ -115,7 +115,7 @@ static void read_extlinux_menu(struct menu_reader *r, char *text, unsigned depth
 	}
 }
 
-/* Reads the first menu, in pygrub's order of the formats. Returns its path, or NULL. */
+/* Reads the first menu with entries, in pygrub's order of the formats. Returns its path, or NULL. */
 static const char *read_first_menu(struct menu_reader *r)
 {
 	static const struct {
@@ -135,10 +135,10 @@ static const char *read_first_menu(struct menu_reader *r)
 		const char *path = path_beside_menu(r, menus[i / 2].name);
 		char *text = menu__read_file(r, path, 0);
 
-		if (text) {
+		if (text)
 			menus[i / 2].read(r, text, 0);
+		if (r->n_entries > 0 || *r->chosen.kernel || r->exceeded)
 			return path;
-		}
 	}
 	menu__add_bls_entries(r);
 	return r->n_entries > 0 ? "loader/entries" : NULL;
@@ -170,6 +170,8 @@ static int choose_entry(struct menu_reader *r, const char *menu, const char *wan
 			return err_set(err, ENOEXEC, "%s has no entry '%.100s': correct bootloader_args", menu, wanted);
 		r->chosen = e ? *e : r->entries[0];
 		r->n_entries = 0;
+		/* Ubuntu first tries without its initrd, and relies on GRUB to record that this has failed. */
+		menu__set(r, "initrdfail", "1");
 		menu__run_grub_script(r, r->chosen.script ?: "", 0);
 	}
 	if (r->exceeded)

@@ -234,6 +234,9 @@ void menu__add_bls_entries(struct menu_reader *r)
 	static const char *const directories[] = {"/boot/loader/entries", "/loader/entries"};
 	const size_t first = r->n_entries;
 
+	/* RHEL 8: its grubenv may be a link into the EFI partition. */
+	if (!*menu__get(r, "kernelopts"))
+		menu__set(r, "kernelopts", menu__get(r, "default_kernelopts"));
 	for (size_t i = 0; i < ARRAY_SIZE(directories) && r->n_entries == first; i++) {
 		char *names = menu__keep(r, r->files->list(r->files->data, directories[i])), *name;
 

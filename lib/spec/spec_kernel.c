@@ -47,7 +47,8 @@ static size_t virtio_disk_index(const Gantry__DomainSpec *spec, const struct vde
 	return before;
 }
 
-/* Finds the disk of a device name: the disk with this name, or the one that has it as a partition. */
+/* Finds the disk of a device name: the disk with this name, or the one that has it as a partition. Under
+ * Xen, Linux also calls hda and sda xvda. */
 static bool find_disk_by_guest_dev_name(const Gantry__DomainSpec *spec, const char *name, size_t *ret_place,
 					uint32_t *ret_partition)
 {
@@ -55,10 +56,12 @@ static bool find_disk_by_guest_dev_name(const Gantry__DomainSpec *spec, const ch
 
 	if (vdev_parse(name, &wanted) < 0 || name[0] == 'd' || (name[0] >= '0' && name[0] <= '9'))
 		return false;
-	for (int exact = 1; exact >= 0; exact--) {
+	for (int pass = 0; pass < (wanted.family == VDEV_XVD ? 4 : 2); pass++) {
+		const bool exact = pass % 2 == 0, any_family = pass >= 2;
+
 		for (size_t i = 0; i < spec->n_disks; i++) {
 			if (spec->disks[i]->cdrom || vdev_parse(spec->disks[i]->vdev, &have) < 0 ||
-			    have.disk != wanted.disk || have.family != wanted.family ||
+			    have.disk != wanted.disk || (!any_family && have.family != wanted.family) ||
 			    have.partition != (exact ? wanted.partition : 0))
 				continue;
 			*ret_place = virtio_disk_index(spec, &have);
@@ -73,14 +76,14 @@ static bool find_disk_by_guest_dev_name(const Gantry__DomainSpec *spec, const ch
 /* Appends a word of the command line, translated for the guest. */
 static void translate_xen_cmdline_arg(const Gantry__DomainSpec *spec, const char *arg, size_t len, struct buf *out)
 {
-	static const char root[] = "root=/dev/";
 	_cleanup_free_ char *text = str_printf("%.*s", (int)len, arg);
+	const char *key = strncmp(text, "root=", strlen("root=")) == 0 ? "root=/dev/" : "resume=/dev/";
 	uint32_t partition;
 	size_t place;
 
-	if (strncmp(text, root, strlen(root)) == 0 &&
-	    find_disk_by_guest_dev_name(spec, text + strlen(root), &place, &partition)) {
-		buf_printf(out, "%svd%c", root, (char)('a' + place));
+	if (strncmp(text, key, strlen(key)) == 0 &&
+	    find_disk_by_guest_dev_name(spec, text + strlen(key), &place, &partition)) {
+		buf_printf(out, "%svd%c", key, (char)('a' + place));
 		if (partition != 0)
 			buf_printf(out, "%u", partition);
 	} else if (strcmp(text, "console=hvc0") == 0 || strcmp(text, "console=xvc0") == 0) {

@@ -92,6 +92,23 @@ static void test_endless_menus_are_refused(void **state)
 	check("/extlinux.conf\ninclude extlinux.conf", "", "too large");
 }
 
+static void test_ubuntu_boots_with_its_initrd(void **state)
+{
+	check(CFG
+	      "menuentry U {\nif [ \"${initrdfail}\" = 1 ]; then\nlinux /k\ninitrd /i\nelse\nlinux /k panic=-1\nfi\n}",
+	      "", "/k|/i|");
+}
+
+static void test_bls_without_grubenv_has_default_options(void **state)
+{
+	check(BLS CFG "set default_kernelopts=\"root=x ro \"; blscfg", "m-5.9", "/9|/9.img|root=x ro");
+}
+
+static void test_menu_without_entries_is_skipped(void **state)
+{
+	check(CFG "set timeout=5\f/boot/grub/menu.lst\n" LEGACY, "", "/a||");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -101,6 +118,9 @@ int main(void)
 		cmocka_unit_test(test_extlinux_paths_are_relative_to_menu),
 		cmocka_unit_test(test_bls_boots_newest_or_saved_entry),
 		cmocka_unit_test(test_endless_menus_are_refused),
+		cmocka_unit_test(test_ubuntu_boots_with_its_initrd),
+		cmocka_unit_test(test_bls_without_grubenv_has_default_options),
+		cmocka_unit_test(test_menu_without_entries_is_skipped),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

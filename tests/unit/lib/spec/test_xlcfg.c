@@ -523,6 +523,8 @@ static void test_kernel_cmdline_maps_xen_disk_names_to_virtio(void **state)
 		{"disk=['/a,raw,xvda']\ncmdline='myroot=/dev/xvda1'", "myroot=/dev/xvda1 console=ttyS0", false},
 		{"disk=['/a,raw,xvda']\ncmdline='quiet  root=/dev/xvda1\\tx'", "quiet  root=/dev/vda1\tx console=ttyS0",
 		 true},
+		{"disk=['/b,raw,sda2','/a,raw,sda1']\nroot='/dev/xvda2'", "root=/dev/vdb console=ttyS0", true},
+		{"disk=['/a,raw,hda']\nextra='resume=/dev/xvda2'", "resume=/dev/vda2 console=ttyS0", true},
 		{"extra='console=hvc0 1'", "console=ttyS0 1", true},
 		{"extra='console=tty0'", "console=tty0", false},
 		{"vfb=['']", "", false},
