@@ -84,7 +84,7 @@ static int search_partitions(const struct boot_image *disk, bool with_journal, c
 	_cleanup_free_ char *kernel = boot_option_value(request->options, "--kernel", request->kernel),
 			    *offset = boot_option_value(request->options, "--offset", "");
 	struct boot_layout layout = {.offsets = {strtoull(offset, NULL, 10)}, .n = 1};
-	bool has_file_system = false, found = false;
+	bool has_file_system = false, found = request->only_fstab;
 	int rc = *offset ? 0 : boot_image_read_layout(disk, &layout, err);
 
 	for (size_t i = 0; rc == 0 && i < layout.n && (!found || request->only_check); i++) {
@@ -102,8 +102,14 @@ static int search_partitions(const struct boot_image *disk, bool with_journal, c
 			rc = guest_drivers_check_fstab(fs, err);
 		guest_fs_close(fs);
 	}
-	if (rc == 0 && !found && !*kernel)
+	if (rc == 0 && !found && !*kernel) {
 		rc = boot_image_check_boot_sector(disk, false, &found, err);
+		/* Xen has never run that sector, and an initrd that dracut has made there lacks virtio. */
+		if (rc == 0 && found && request->only_check)
+			return err_set(err, ENOEXEC,
+				       "it has no menu on ext2, ext3 or ext4, so it depends on an untried boot sector, "
+				       "and on virtio in its initrd");
+	}
 	if (rc < 0 || found)
 		return rc;
 	if (has_file_system && *kernel)

@@ -20,6 +20,7 @@ struct boot_request {
 	uint32_t timeout_ms;
 	bool only_check;     /* returns no files, but also checks that the guest would find its disks */
 	bool needs_virtio_1; /* see boot_image_check_kernel() */
+	bool only_fstab;     /* with only_check: the kernel comes from elsewhere */
 };
 
 /* With pv-grub as `kernel` the other keys are meant for that program. */

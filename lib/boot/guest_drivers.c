@@ -9,7 +9,7 @@
 #include "lib/base/cleanup.h"
 
 struct modules {
-	bool virtio, xen;
+	bool virtio_blk, virtio_pci, xen;
 	bool unreadable; /* there may be more */
 };
 
@@ -23,7 +23,8 @@ static size_t scan_first_archive(const uint8_t *data, size_t len, struct modules
 	archive_read_support_format_cpio(a);
 	int status = archive_read_open_memory(a, data, len);
 	while (status == ARCHIVE_OK && (status = archive_read_next_header(a, &entry)) == ARCHIVE_OK) {
-		found->virtio |= !!strstr(archive_entry_pathname(entry) ?: "", "virtio_blk.ko");
+		found->virtio_pci |= !!strstr(archive_entry_pathname(entry) ?: "", "virtio_pci.ko");
+		found->virtio_blk |= !!strstr(archive_entry_pathname(entry) ?: "", "virtio_blk.ko");
 		found->xen |= !!strstr(archive_entry_pathname(entry) ?: "", "xen-blkfront.ko");
 	}
 	found->unreadable |= status != ARCHIVE_EOF;
@@ -38,23 +39,24 @@ int guest_drivers_check_virtio(struct guest_fs *fs, const char *kernel, const st
 	const char *name = basename(kernel);
 	_cleanup_free_ char *path = str_printf("%.*sconfig%s", (int)(name - kernel), kernel, strchrnul(name, '-')),
 			    *config = guest_fs_read_text(fs, path);
-	struct modules found = {0};
+	struct modules found = {.virtio_blk = config && strstr(config, "CONFIG_VIRTIO_BLK=y"),
+				.virtio_pci = !config || !strstr(config, "CONFIG_VIRTIO_PCI=m")};
 
-	if (config && strstr(config, "CONFIG_VIRTIO_BLK=y"))
+	if (found.virtio_blk && found.virtio_pci)
 		return 0;
-	if (config && !strstr(config, "CONFIG_VIRTIO_BLK=m"))
+	if (config && !found.virtio_blk && !strstr(config, "CONFIG_VIRTIO_BLK=m"))
 		return err_set(
 			err, ENOEXEC,
 			"the kernel %.200s only runs under Xen (it has no virtio_blk): install a standard kernel",
 			kernel);
 	for (size_t at = 0; at < initrd->len;)
 		at += initrd->data[at] ? scan_first_archive(initrd->data + at, initrd->len - at, &found) : 1;
-	if (found.virtio || found.unreadable || (!config && !found.xen))
+	if ((found.virtio_blk && found.virtio_pci) || found.unreadable || (!config && !found.xen))
 		return 0;
 	return err_set(err, ENOEXEC,
-		       "the initrd of %.200s lacks virtio_blk: in the guest, add virtio_pci and virtio_blk to it "
+		       "the initrd of %.200s lacks %s: in the guest, add virtio_pci and virtio_blk to it "
 		       "(/etc/initramfs-tools/modules, or dracut --add-drivers)",
-		       kernel);
+		       kernel, found.virtio_blk ? "virtio_pci" : "virtio_blk");
 }
 
 /* The kernel's command line names the root, and a guest boots without its swap. */

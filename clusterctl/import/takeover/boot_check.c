@@ -48,19 +48,20 @@ static bool needs_virtio_1(const Gantry__DomainSpec *spec)
 	return spec->type != GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM && (!*spec->machine || strstr(spec->machine, "q35"));
 }
 
-static int check_bootloader(struct source *s, const struct machine *m)
+static int check_paravirtual_disk(struct source *s, const struct machine *m, size_t i)
 {
-	const Gantry__Disk *first = m->spec->disks[boot_disk_for_bootloader(m->spec)];
-	struct source_disk disk = find_source_disk(s, m, first);
+	struct source_disk disk = find_source_disk(s, m, m->spec->disks[i]);
 	struct boot_request request = BOOT_REQUEST_OF_SPEC(m->spec);
 	struct boot_result result = {0};
 
 	request.only_check = true;
+	request.only_fstab = !spec_has_bootloader(m->spec) || i != boot_disk_for_bootloader(m->spec);
+	request.options = request.only_fstab ? "" : request.options;
 	request.needs_virtio_1 = needs_virtio_1(m->spec);
 	request.timeout_ms *= REMOTE_SLOWDOWN;
 	int rc = bootloader_read(&(struct boot_image){read_source_disk, &disk}, &request, &result, s->err);
 	boot_result_free(&result);
-	return rc < 0 ? err_prefix(s->err, rc, "%s", first->vdev) : 0;
+	return rc < 0 ? err_prefix(s->err, rc, "%s", m->spec->disks[i]->vdev) : 0;
 }
 
 /* A BIOS tries only the first disk. */
@@ -98,13 +99,17 @@ static int check_boot(struct source *s, const struct machine *m)
 		return 0;
 	if (!boot_disk_of_spec(spec))
 		return err_set(s->err, ENOEXEC, "it has no disk, and CD-ROMs do not come along");
-	return spec_has_bootloader(spec) ? check_bootloader(s, m) : check_boot_sector(s, m);
+	return spec_has_bootloader(spec) ? 0 : check_boot_sector(s, m);
 }
 
 int boot_check_machine(struct source *s, struct machine *m)
 {
 	int rc = check_boot(s, m);
 
+	for (size_t i = 0; rc == 0 && m->spec->type != GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM && i < m->spec->n_disks;
+	     i++)
+		if (!m->spec->disks[i]->cdrom)
+			rc = check_paravirtual_disk(s, m, i);
 	if (rc == 0 || rc == -ENOTCONN || rc == -EINTR)
 		return rc;
 	machine_block_takeover(m, "%s: %s (if a rehearsal boots, pass --no-boot-check)",

@@ -100,6 +100,10 @@ static void test_check_finds_guest_that_would_miss_its_disks(void **state)
 	check("(modules xen-blkfront.ko; modules virtio_blk.ko.xz | zstd) > r/boot/initrd; fs r 0", "0 0 ro extra");
 	check("echo CONFIG_VIRTIO_BLK=y > r/boot/config-1; modules xen-blkfront.ko > r/boot/initrd; fs r 0",
 	      "0 0 ro extra");
+	check("echo CONFIG_VIRTIO_BLK=m CONFIG_VIRTIO_PCI=m > r/boot/config-1; modules virtio_blk.ko > r/boot/initrd;"
+	      "fs r 0",
+	      "lacks virtio_pci");
+	check("table '2048,1M\n'; echo code 1<> disk", "untried boot sector");
 	check("linux 3.16; fs r 0", "older than Linux 4.0");
 	check("printf '/dev/xvda2 / ext4\n/dev/xvda1 none swap sw\n/dev/xvdb /srv xfs' > r/etc/fstab; fs r 0",
 	      "mounts /srv from /dev/xvdb");
@@ -115,6 +119,13 @@ static void test_kernel_update_is_found_in_journal_after_crash(void **state)
 	check(CRASHED("", "jo\njw -b $b new\njw -r $b"), "/boot/initrd does not exist");
 }
 
+static void test_fstab_is_checked_on_disk_without_kernel(void **state)
+{
+	request.only_check = request.only_fstab = true;
+	check("true", "0 0 ");
+	check("rm -r r/boot; echo /dev/xvda3 /var ext4 > r/etc/fstab; fs r 0", "mounts /var from /dev/xvda3");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -124,6 +135,7 @@ int main(void)
 		cmocka_unit_test_setup(test_size_and_time_are_limited, reset_request),
 		cmocka_unit_test_setup(test_check_finds_guest_that_would_miss_its_disks, reset_request),
 		cmocka_unit_test_setup(test_kernel_update_is_found_in_journal_after_crash, reset_request),
+		cmocka_unit_test_setup(test_fstab_is_checked_on_disk_without_kernel, reset_request),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
