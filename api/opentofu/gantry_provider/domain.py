@@ -1,5 +1,6 @@
 """The resource gantry_domain. No attribute names its host, so a migration or failover changes none."""
 
+import re
 import time
 from contextlib import suppress
 
@@ -19,6 +20,7 @@ from gantry_provider.schema import (
     size_bytes,
     size_text,
 )
+from gantry_provider.template import Template
 
 WITHOUT_GUEST = ("stopped", "saved", "failed")
 SECRETS = ("user_data", "password_hash")
@@ -120,12 +122,32 @@ def plan_nics(state, plan, config):
             nic["ip"] = old["ip"] if old and old["network"] == nic["network"] else UNKNOWN
 
 
+def own_volumes(domain, volumes, before):
+    """Returns those of its volumes that end with a domain. before: the last result; None for an import."""
+
+    def base(name):
+        return name.partition("/")[2]
+
+    def is_named_after(owner, vdev, name):
+        """As by a clone, or by a restore from a backup."""
+        return re.fullmatch(rf"{re.escape(owner)}(-{re.escape(vdev)}(-\d+)?)?", base(name))
+
+    def is_own(vdev, name):
+        if before is None:  # the first volume still has the name that the domain had before a rename
+            return any(is_named_after(owner, vdev, name) for owner in (domain, base(next(iter(volumes.values())))))
+        succeeds = vdev in before and (base(name) == base(before[vdev]) or is_named_after(domain, vdev, name))
+        return succeeds or name in before.values()
+
+    return {vdev: name for vdev, name in volumes.items() if is_own(vdev, name)}
+
+
 class Domain(Machine):
     """A virtual machine, cloned from a template."""
 
     NOUN, COLLECTION = "domain", "domains"
     ATTRIBUTES = Machine.ATTRIBUTES | {
         "template": Attribute(TEXT, "Its UUID or name", required=True, replaces=True, write_only=True),
+        "template_id": Attribute(TEXT, "The UUID of its template, if that is known", output=True),
         "full_clone": Attribute(FLAG, "At its creation: copy the template's volumes", False),
         "memory": Attribute(TEXT, "Such as 2G. Default: the template's", parse=size_bytes),
         "vcpus": Attribute(NUMBER, "Default: the template's"),
@@ -151,10 +173,11 @@ class Domain(Machine):
     # ---- reading
 
     def describe(self, state, found):
-        spec, volumes, own = found["spec"], volumes_of(found["spec"]), state["own_volumes"]
-        if own is None:  # imported: the first one, and those that are named as in a clone
-            own = [*volumes][:1] + [at for at, name in volumes.items() if name.endswith(f"/{found['name']}-{at}")]
-        own = {vdev: name for vdev, name in volumes.items() if vdev in own or name in own}
+        spec, volumes = found["spec"], volumes_of(found["spec"])
+        own = own_volumes(found["name"], volumes, state["own_volumes"])
+        for name in sorted({*(state["own_volumes"] or {}).values()} - {*own.values()}):
+            if self.cluster.find(f"volumes/{name}"):
+                self.warn(f"volume '{name}' has left {self.title(found)}, and will outlive it: delete it yourself")
         first = own and self.cluster.find(f"volumes/{next(iter(own.values()))}")
         return {
             **{name: spec[name] for name in ("vcpus", "notes", "protected")},
@@ -185,16 +208,25 @@ class Domain(Machine):
         state = super().import_state(name)
         for template in self.cluster.list("templates") if state else ():
             if set(template["used_by"]) & set(state["own_volumes"].values()):
-                state["template"] = template["uuid"]
+                state["template"] = state["template_id"] = template["uuid"]
         return state
 
     # ---- planning
 
+    def _template_id(self, name):
+        return (self.cluster.find(f"templates/{name}") or {}).get("uuid")
+
+    def _is_same_template(self, state, name):
+        uuid = Template.planned_names.get(name) or self._template_id(name)
+        if not uuid:
+            self.warn(f"there is no template '{name}' yet: check the name, or {self.title(state)} is only deleted")
+        return uuid and uuid == state["template_id"]
+
     def adjust_plan(self, state, plan, config):
-        if is_known(plan["template"]) and plan["template"] != state["template"]:
-            template = self.cluster.find(f"templates/{plan['template']}")
-            if template and state["template"] in (template["uuid"], template["name"]):
+        if plan["template"] not in (UNKNOWN, state["template"]) and self._is_same_template(state, plan["template"]):
+            if state["template"] == state["template_id"]:  # as after an import
                 plan["template"] = state["template"]
+            state = state | {"template": plan["template"]}
         if isinstance(config["nics"], list) and UNKNOWN not in config["nics"]:
             plan_nics(state["nics"], plan["nics"], config["nics"])
         if plan["disks"] is UNKNOWN:
@@ -222,7 +254,8 @@ class Domain(Machine):
     def identify(self, plan, reply):
         """The reply has no devices, so the volumes stand for themselves until the domain is read."""
         (created,) = reply["created"]
-        return {"id": created["uuid"], "own_volumes": {name: name for name in created.get("volumes", ())}}
+        volumes = {name: name for name in created.get("volumes", ())}
+        return {"id": created["uuid"], "own_volumes": volumes, "template_id": self._template_id(plan["template"])}
 
     def update(self, state, plan):
         path = self.path(state)
@@ -247,12 +280,13 @@ class Domain(Machine):
         for vdev in own.keys() & plan["disks"].keys():
             if own[vdev] != plan["disks"][vdev]:
                 raise gantry.Error(f"{self.title(plan)} has its own volume as {vdev}: take another device in `disks`")
-        changes = [
-            {"detach_disk": vdev}
-            for vdev in state["disks"]
-            if vdev in attached and attached[vdev] != plan["disks"].get(vdev)
-        ]
+        changes = [{"detach_disk": vdev} for vdev in state["disks"] if vdev in attached and vdev not in plan["disks"]]
         for vdev, name in changed(attached, plan["disks"]).items():
+            if vdev in attached:
+                raise gantry.Error(
+                    f"{self.title(plan)} has {attached[vdev]} as {vdev}, not {name}. If the data were moved or "
+                    f"restored, import that volume. To exchange them, first apply without {vdev} in `disks`"
+                )
             pool, volume = name.split("/")
             changes.append({"attach_disk": {"vdev": vdev, "pool": pool, "volume": volume, "discard": True}})
         for change in changes:

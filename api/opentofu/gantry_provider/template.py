@@ -23,6 +23,12 @@ class Template(Machine):
         "format": Source(TEXT, "Needed for a raw image: raw"),
         "settings": Source(TEXT_MAP, "Keys of xl.cfg, such as memory or firmware"),
     }
+    planned_names = {}  # UUIDs by the name after the apply. OpenTofu plans a template before the domains that name it
+
+    def adjust_plan(self, state, plan, config):
+        replaced_for = super().adjust_plan(state, plan, config)
+        self.planned_names[plan["name"]] = UNKNOWN if replaced_for else state["id"]
+        return replaced_for
 
     def validate(self, config):
         sources = [config["url"], config["file"]]

@@ -169,6 +169,27 @@ def test_data_is_not_lost_by_accident(cluster, tofu, site):
     converge(tofu, site)
 
 
+def test_renamed_template_keeps_its_domains(tofu, site):
+    site[WEB].update(template=f"${{{BASE}.name}}", running=False)
+    converge(tofu, site)
+    site[BASE]["name"] = "renamed"
+    assert converge(tofu, site) == {BASE: "update", WEB: "update"}
+
+
+def test_volumes_that_were_exchanged_outside_are_kept(cluster, tofu, site):
+    site[WEB]["running"] = False
+    converge(tofu, site)
+    for vdev, volume in {"xvda": "vms/foreign", "xvdb": "vms/restored"}.items():
+        cluster.ctl("vol", "create", volume, "1M")
+        cluster.ctl("block-detach", "web", vdev)
+        cluster.ctl("block-attach", "web", f"{volume},qcow2,{vdev},w")
+    output = refusal(tofu, site)
+    assert "has vms/restored as xvdb" in output and "'vms/web' has left" in output
+    tofu.destroy()
+    for volume in ("vms/foreign", "vms/restored", "vms/web"):
+        cluster.ctl("vol", "delete", volume)
+
+
 def test_values_may_be_unknown_until_the_apply(cluster, tofu, site):
     def late(**values):
         site["terraform_data.late"] = {"input": values}
