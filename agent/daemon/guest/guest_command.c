@@ -14,6 +14,7 @@
 #include "agent/daemon/guest/console.h"
 #include "agent/daemon/guest/core_dump.h"
 #include "agent/daemon/guest/guest_exit.h"
+#include "hypervisor/qemu/guest_end.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
@@ -145,15 +146,23 @@ static void guest_command_done(void *data, int rc, json_t *ret, const struct err
 		guest_command_send_reply(data, NULL, 0, true, "");
 }
 
+/* A QEMU that a reset ends may not answer it. */
+static void guest_command_final_reset_done(void *data, int rc, json_t *ret, const struct err *err)
+{
+	guest_command_done(data, rc == -ECONNRESET ? 0 : rc, ret, err);
+}
+
 static int guest_command_send_power_or_nmi(struct guest_command *guest_command, struct domain *d)
 {
 	static const char *const commands[] = {[GUEST_COMMAND(RESET)] = "system_reset",
 					       [GUEST_COMMAND(POWER)] = "system_powerdown",
 					       [GUEST_COMMAND(WAKE)] = "system_wakeup",
 					       [GUEST_COMMAND(NMI)] = "inject-nmi"};
+	const bool ends =
+		guest_command->request->guest_command == GUEST_COMMAND(RESET) && guest_end_reboot_stops_domain(d->spec);
 
 	return guest_command_send_qmp(guest_command, d, commands[guest_command->request->guest_command], NULL,
-				      guest_command_done);
+				      ends ? guest_command_final_reset_done : guest_command_done);
 }
 
 /* ---- keys ---- */

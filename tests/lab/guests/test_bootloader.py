@@ -83,6 +83,15 @@ def test_bootloader_guest_survives_migration_save_and_live_update(cluster, image
     wait_boots(cluster, "moved", 2)
 
 
+def test_bootloader_guest_without_ha_is_reverted_and_reset(cluster, image):
+    create(cluster, "back", image, "--no-ha")
+    wait_boots(cluster, "back", 1)
+    cluster.ctl("snapshot", "create", "back", "warm", "--memory")
+    cluster.ctl("snapshot", "revert", "back", "warm", "--force")
+    cluster.ctl("reboot", "-F", "back")
+    wait_boots(cluster, "back", 2)
+
+
 def test_guest_migrated_before_its_kernel_was_loaded_boots(cluster, image):
     create(cluster, "early", image, "--paused")
     cluster.ctl("migrate", "early", "hostB")
