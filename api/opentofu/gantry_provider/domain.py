@@ -305,6 +305,9 @@ class Domain(Machine):
         return found
 
     def _run(self, path, found, plan):
+        if found["state"] == "saved":  # it continues with its old hardware
+            self.act(f"{path}/start")
+            found = self.cluster.get(path)
         if found["state"] == "crashed" or (found["pending"] and plan["restart_on_change"]):
             self._stop(path, plan["shutdown_timeout_s"])
         elif found["state"] not in WITHOUT_GUEST:
@@ -356,3 +359,7 @@ class Domain(Machine):
             self._stop(path, state["shutdown_timeout_s"] if state["disks"] else 0)  # only those outlive it
             self._idle(path)
         super().delete(state)
+        for image in self.cluster.list("images") if not found or found["state"] == "saved" else ():
+            if image["domain_uuid"] == state["id"] and image["pool"]:  # a file of a host is the user's
+                with suppress(gantry.NotFound):
+                    self.act("images/remove", {"place": image["place"]})

@@ -18,6 +18,7 @@ POLL_S = 1
 # The fields by which a list is sorted, if that is not the name.
 SORTED_BY = {
     "volumes": ("pool", "name"),
+    "images": ("place",),
     "tasks": ("id",),
     "events": ("id",),
     "objectives": ("who",),

@@ -185,9 +185,21 @@ def test_volumes_that_were_exchanged_outside_are_kept(cluster, tofu, site):
         cluster.ctl("block-attach", "web", f"{volume},qcow2,{vdev},w")
     output = refusal(tofu, site)
     assert "has vms/restored as xvdb" in output and "'vms/web' has left" in output
+    cluster.ctl("vol", "delete", "vms/web")
     tofu.destroy()
-    for volume in ("vms/foreign", "vms/restored", "vms/web"):
+    for volume in ("vms/foreign", "vms/restored"):
         cluster.ctl("vol", "delete", volume)
+
+
+def test_saved_domain_gets_changes_and_leaves_no_image(cluster, tofu, site):
+    converge(tofu, site)
+    cluster.ctl("save", "web")
+    site[WEB].update(memory="48M", restart_on_change=True)
+    converge(tofu, site)
+    assert cluster.domain("web")["pending"] == {}
+    cluster.ctl("save", "web")
+    tofu.destroy()
+    wait_until("its image is gone", lambda: cluster.json("image", "list") == [], 60)
 
 
 def test_values_may_be_unknown_until_the_apply(cluster, tofu, site):
