@@ -258,6 +258,22 @@ static json_t *drain_result_to_json(const struct drain *d, const Gantry__CtlMode
 	return json_pack("{s:s, s:o, s:o}", "host", d->host, "moved", moved, "stay", stay);
 }
 
+/* A drain does not wait for them: any tenant could hold it up with a slow download. */
+static void warn_of_tasks_on_drained_host(const Gantry__ClusterModel *m, const char *host)
+{
+	for (size_t i = 0; i < m->n_tasks; i++) {
+		const Gantry__Task *task = m->tasks[i];
+
+		if (task->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING && !task->part_of &&
+		    strcmp(task->destination, host) == 0)
+			fprintf(stderr,
+				"clusterctl: warning: task %llu (%s) still needs %s: wait for it before you switch the "
+				"host off\n",
+				(unsigned long long)task->id,
+				pbjson_enum_to_string(&gantry__task_kind__descriptor, task->kind), host);
+	}
+}
+
 static int on_host_drain_done(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
 {
 	const struct drain *d = data;
@@ -267,6 +283,7 @@ static int on_host_drain_done(const void *data, struct invocation *inv, const Ga
 	if (!*d->stalled && (!h || h->mode != MODE(MAINTENANCE)))
 		return err_set_status(&inv->err, ECANCELED, STATUS(FAILED),
 				      "another user has cancelled the drain of %s; see 'clusterctl events'", d->host);
+	warn_of_tasks_on_drained_host(m->model, d->host);
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
 		rc = output_print_object(inv->format, drain_result_to_json(d, m), &inv->err);
 	else if (inv->format == OUTPUT_TABLE && !inv->quiet && inv->progress != PROGRESS_JSON)

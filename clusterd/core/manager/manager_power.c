@@ -10,6 +10,7 @@
  * switched on again, or must stay online for SETTLE_MS before it receives domains. */
 #include <stdio.h>
 
+#include "clusterd/core/model/volumes/model_import.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/cluster/model_selftest.h"
@@ -350,7 +351,7 @@ static bool can_power_off_host(struct manager *mgr, const struct model *m, size_
 	const Gantry__Host *h = m->state->hosts[i];
 
 	return h->node_id != m->state->leader && model_host_has_power_control(h) && can_quorum_spare_host(mgr, m, h) &&
-	       is_spare_host(mgr, m, i, none);
+	       !model_is_host_copying_images(m, h->name) && is_spare_host(mgr, m, i, none);
 }
 
 /* If administrators switch hosts off themselves, an event lists the spare ones, once per change. */

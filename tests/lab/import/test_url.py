@@ -114,6 +114,14 @@ def test_download_shows_progress_and_can_be_cancelled(cluster):
     assert_nothing_left(cluster, "slow")
 
 
+def test_drain_names_import_of_its_host(cluster):
+    number = begin(cluster, "vol", "import", "vms/slow", f"{HTTP}/stalls/disk.raw")
+    drained = cluster.ctl("host", "drain", HOST)
+    cluster.ctl("host", "return", HOST)
+    cluster.ctl("task", "cancel", number)
+    assert f"task {number} (import) still needs {HOST}" in drained.stderr
+
+
 def test_credentials_in_url_are_recorded_nowhere(cluster):
     private = HTTP.replace("//", f"//{USER}@") + "/private"
     cluster.ctl("vol", "import", "vms/private", f"{private}/disk.raw?signature=hush-query", host=HOST)

@@ -11,6 +11,7 @@
  * A sleeping host accepts no domains even by force, because it may be switched off at any moment (manager_power.c). */
 #include <stdio.h>
 
+#include "clusterd/core/model/volumes/model_import.h"
 #include "lib/cluster/ha_defaults.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
@@ -256,7 +257,7 @@ static int enter_host_maintenance(struct model_apply *a, Gantry__Host *h)
 
 static int enter_host_standby(struct model_apply *a, Gantry__Host *h, const char *reason)
 {
-	if (h->mode != MODE(ACTIVE) || h->state != HOST(ONLINE) ||
+	if (h->mode != MODE(ACTIVE) || h->state != HOST(ONLINE) || model_is_host_copying_images(a->m, h->name) ||
 	    (!model_is_host_drained(a->m, h) && !MUTANT(sleeps_full)))
 		return model__refuse(a, STATUS(RETRY), "host '%s' is needed: it is not switched off", h->name);
 	h->mode = MODE(ASLEEP);

@@ -301,6 +301,7 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 			break;
 		}
 	}
+	a->clones_changed = true; /* its imports end */
 	model__update_cpu_conditions(a, NULL);
 	return 0;
 }

@@ -102,6 +102,7 @@ int model__host_demote(struct model_apply *a, const Gantry__CmdHostDemote *c)
 		return model__refuse(a, STATUS(RETRY), "host '%s' runs dlm_controld, and stays in corosync", h->name);
 	h->demoting = false;
 	h->worker = true;
+	a->clones_changed = true; /* its imports end */
 	model__member_left(a, h);
 	model__log_event(a, INFO, "host", h->name, "host-demoted", "%s is a worker: it has no vote and keeps no log",
 			 h->name);

@@ -181,12 +181,29 @@ int model__import_cancel(struct model_apply *a, Gantry__Task *task)
 	return 0;
 }
 
+static void abandon_import(struct model_apply *a, Gantry__Task *task, const struct why *why)
+{
+	record_import_exit(a, task, task->committed ? STATUS(OK) : STATUS(FAILED), task->committed ? NULL : why);
+}
+
 void model__import_host_died(struct model_apply *a, Gantry__Task *task, const char *host)
 {
 	a->clones_changed = true;
 	if (!task->import->exited && model_str_equal(task->destination, host))
-		record_import_exit(a, task, task->committed ? STATUS(OK) : STATUS(FAILED),
-				   task->committed ? NULL : WHY(a, HOST_DIED));
+		abandon_import(a, task, WHY(a, HOST_DIED));
+}
+
+bool model_is_host_copying_images(const struct model *m, const char *host)
+{
+	MODEL_EACH (i, m, MODEL_SET_RUNNING) {
+		const Gantry__Task *task = m->state->tasks[i];
+
+		if (task->state == TASK(RUNNING) && model_str_equal(task->destination, host) &&
+		    (task->import || task->kind == KIND(VOLUME_CREATE) || task->kind == KIND(EXPORT) ||
+		     task->kind == KIND(VOLUME_EXPORT)))
+			return true;
+	}
+	return false;
 }
 
 static void discard_imported_volume(struct model_apply *a, Gantry__Volume *v)
@@ -226,8 +243,24 @@ static void end_import(struct model_apply *a, Gantry__Task *task)
 	model__task_end(a, task, failed ? TASK(FAILED) : task->cancel_requested ? TASK(CANCELLED) : TASK(DONE), why);
 }
 
+/* Only a member reports the exit, and a host in maintenance can be off for weeks without being declared dead. */
+static void give_up_orphaned_import(struct model_apply *a, Gantry__Task *task)
+{
+	const Gantry__Host *h = model_host(a->m, task->destination);
+
+	if (!h)
+		abandon_import(a, task, WHY(a, HOST_REMOVED));
+	else if (h->worker)
+		abandon_import(a, task, WHY_TEXT(a, "its host has become a worker: import it again"));
+	else if (task->cancel_requested && h->state != HOST(ONLINE))
+		abandon_import(a, task, WHY(a, CANCELLED));
+}
+
 void model__advance_imports(struct model_apply *a)
 {
+	for (size_t i = 0; i < a->s->n_tasks; i++)
+		if (is_running_import(a->s->tasks[i]) && !a->s->tasks[i]->import->exited)
+			give_up_orphaned_import(a, a->s->tasks[i]);
 	for (size_t i = 0; i < a->s->n_volumes; i++) {
 		Gantry__Volume *v = a->s->volumes[i];
 		const Gantry__Task *task = v->import_task ? model_task(a->m, v->import_task) : NULL;

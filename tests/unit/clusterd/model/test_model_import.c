@@ -7,10 +7,12 @@
 #include <cmocka.h>
 
 #include "clusterd/core/model/model_internal.h"
+#include "lib/base/cleanup.h"
 #include "tests/unit/model_fixture.h"
 
 #define START "{'proposer': 2, 'import_start': {'pool': 'vms', 'name': 'web'}}"
 #define CANCEL "{'task_cancel': {'task_id': 1}}"
+#define DEMOTE "{'host_demote': {'node_id': 2}}"
 #define EXIT(status) "{'import_report': {'task_id': 1, 'exited': true, 'status': '" status "', 'reason': 'why'}}"
 #define CREATE_DOMAIN(task)                                                                                            \
 	"{'import_task': " task ", 'domain_create': {'spec': {'name': 'web', 'vcpus': 1, "                             \
@@ -31,12 +33,17 @@ static void finish_work(struct fixture *f, const char *name, Gantry__VolumeState
 		    name, volume(f, name)->host, (unsigned)volume(f, name)->task_id);
 }
 
-/* Task 1 on hostB has created the volume a, and is creating b. */
-static void start(struct fixture *f)
+static void start_cluster(struct fixture *f)
 {
 	fixture_start(f);
 	fixture_three_hosts(f);
 	fixture_ok(f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.79.0.254/pool'}}}");
+}
+
+/* Task 1 on hostB has created the volume a, and is creating b. */
+static void start(struct fixture *f)
+{
+	start_cluster(f);
 	fixture_ok(f, START);
 	for (char name = 'a'; name <= 'b'; name++)
 		fixture_okf(
@@ -134,6 +141,40 @@ static void test_imports_and_their_steps_are_bounded(void **state)
 	fixture_end(&f);
 }
 
+static void test_import_ends_when_its_host_cannot_report(void **state)
+{
+	static const struct {
+		Gantry__TaskState state;
+		const char *commands[4];
+	} rows[] = {
+		{TASK(FAILED), {"{'host_remove': {'name': 'hostB', 'node_id': 2}}"}},
+		{TASK(FAILED), {"{'host_role': {'name': 'hostB', 'worker': true}}", DEMOTE, DEMOTE}},
+		{TASK(CANCELLED), {"{'host_state': {'name': 'hostB', 'state': 'lost', 'incarnation': 1}}", CANCEL}},
+	};
+	struct fixture f;
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		start_cluster(&f);
+		fixture_ok(&f, START);
+		for (const char *const *command = rows[i].commands; *command; command++)
+			fixture_ok(&f, *command);
+		end(&f, rows[i].state, 0);
+	}
+}
+
+static void test_importing_host_is_not_switched_off_to_save_power(void **state)
+{
+	const char *standby = "{'host_mode': {'host': 'hostB', 'mode': 'asleep'}}";
+	struct fixture f;
+
+	start_cluster(&f);
+	fixture_ok(&f, START);
+	fixture_refused(&f, STATUS(RETRY), "is needed", standby);
+	fixture_ok(&f, EXIT("ok"));
+	fixture_ok(&f, standby);
+	end(&f, TASK(DONE), 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -142,6 +183,8 @@ int main(void)
 		cmocka_unit_test(test_failed_import_spares_volume_that_a_user_has_attached),
 		cmocka_unit_test(test_import_whose_domain_exists_survives_cancel_and_death),
 		cmocka_unit_test(test_imports_and_their_steps_are_bounded),
+		cmocka_unit_test(test_import_ends_when_its_host_cannot_report),
+		cmocka_unit_test(test_importing_host_is_not_switched_off_to_save_power),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
