@@ -104,7 +104,7 @@ int cmd_parse_new_volume(struct invocation *inv, const char *format, char **ret_
  * otherwise the errno of open(2) or the errors of file_target_copy(). Owner of *ret: caller. */
 int cmd_open_disk_image_file(struct invocation *inv, const char *path, int *ret);
 /* Creates the volume (pool, name and format are set) from the image in fd and waits until it is done. format: the
- * image's format as qemu-img names it; NULL: detect it. -EINVAL: the format is invalid, or --host or --no-wait is
+ * image's format as qemu-img names it; NULL: detect it. -EINVAL: the format is invalid, or --host is
  * given. Also fails like task_run(). */
 int cmd_volume_from_file(struct invocation *inv, Gantry__Volume *volume, int fd, const char *format);
 struct file_target;

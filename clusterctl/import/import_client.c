@@ -181,6 +181,15 @@ int import_run_url(struct invocation *inv, const char *source, const Gantry__Cmd
 	return rc;
 }
 
+int import_run_image(struct invocation *inv, const char *source, const Gantry__CmdImportStart *request)
+{
+	if (import_is_from_url(inv, source))
+		return import_run_url(inv, source, request);
+	int rc = import_begin_files(inv, source) ?: import_run_files(inv, request, NULL);
+	import_files_clear();
+	return rc;
+}
+
 /* ---- ESXi */
 
 bool import_is_esxi_url(const char *text)

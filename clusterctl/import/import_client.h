@@ -24,6 +24,9 @@ int import_run_files(struct invocation *inv, const Gantry__CmdImportStart *reque
 bool import_is_from_url(const struct invocation *inv, const char *source);
 /* Runs the import from this URL. -EINVAL: it is none. Also fails like cmd_read_file() or task_run(). */
 int import_run_url(struct invocation *inv, const char *source, const Gantry__CmdImportStart *request);
+/* Runs the import of one image, from a URL or a file. Fails like import_run_url(), import_begin_files() or
+ * import_run_files(). */
+int import_run_image(struct invocation *inv, const char *source, const Gantry__CmdImportStart *request);
 
 bool import_is_esxi_url(const char *text);
 /* Returns the name of a given option that only an import from ESXi knows, or NULL. */

@@ -56,7 +56,7 @@ int cmd_hash_iso_file(const char *file, int fd, char *ret_sum, uint64_t *ret_byt
 	return ova_file_sha256(file, fd, *ret_bytes, ret_sum, err);
 }
 
-static int create_iso_from_url(struct invocation *inv, const char *pool)
+static int run_iso_import_task(struct invocation *inv, const char *pool)
 {
 	Gantry__CmdImportStart request = GANTRY__CMD_IMPORT_START__INIT;
 	_cleanup_free_ char *file = image_url_file_name(inv->args[0]), *name = NULL;
@@ -65,7 +65,7 @@ static int create_iso_from_url(struct invocation *inv, const char *pool)
 	request.target = GANTRY__IMPORT_TARGET__IMPORT_TARGET_VOLUME;
 	request.pool = (char *)(pool ?: "");
 	request.name = name;
-	return rc ?: import_run_url(inv, inv->args[0], &request);
+	return rc ?: import_run_image(inv, inv->args[0], &request);
 }
 
 int cmd_image_create(struct invocation *inv)
@@ -76,8 +76,8 @@ int cmd_image_create(struct invocation *inv)
 	_cleanup_close_ int fd = -1;
 	char sum[65] = "";
 
-	if (import_is_from_url(inv, inv->args[0]))
-		return create_iso_from_url(inv, pool);
+	if (import_is_from_url(inv, inv->args[0]) || (pool && inv->no_wait))
+		return run_iso_import_task(inv, pool);
 	if (!pool)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--pool is missing: it selects the pool for the ISO image");

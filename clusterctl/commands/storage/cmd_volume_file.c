@@ -25,9 +25,6 @@ static int check_volume_file_arguments(struct invocation *inv, const char *forma
 				      "invalid format '%.40s': use " IMAGE_FILE_FORMATS, format);
 	if (inv->host && !inv->remote)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "the file is on this host: omit --host");
-	if (inv->no_wait)
-		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
-				      "--no-wait is not possible: the file has to stay open until the end");
 	return 0;
 }
 
@@ -139,7 +136,7 @@ int cmd_volume_from_file(struct invocation *inv, Gantry__Volume *volume, int fd,
 	return task_run(inv, &body.base, done);
 }
 
-static int import_volume_from_url(struct invocation *inv, const Gantry__Volume *volume, const char *format)
+static int run_volume_import_task(struct invocation *inv, const Gantry__Volume *volume, const char *format)
 {
 	Gantry__CmdImportStart request = GANTRY__CMD_IMPORT_START__INIT;
 
@@ -148,7 +145,7 @@ static int import_volume_from_url(struct invocation *inv, const Gantry__Volume *
 	request.name = volume->name;
 	request.format = (char *)(format ?: "");
 	request.to_raw = volume->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
-	return import_run_url(inv, inv->args[1], &request);
+	return import_run_image(inv, inv->args[1], &request);
 }
 
 int cmd_vol_import(struct invocation *inv)
@@ -157,13 +154,13 @@ int cmd_vol_import(struct invocation *inv)
 	_cleanup_free_ char *pool = NULL, *name = NULL;
 	const char *format = invocation_option(inv, "format");
 	_cleanup_close_ int fd = -1;
-	const bool from_url = import_is_from_url(inv, inv->args[1]);
-	int rc = from_url ? 0 : check_volume_file_arguments(inv, format);
+	const bool as_task = inv->no_wait || import_is_from_url(inv, inv->args[1]);
+	int rc = as_task ? 0 : check_volume_file_arguments(inv, format);
 
 	if (rc == 0)
 		rc = cmd_parse_new_volume(inv, invocation_option(inv, "to"), &pool, &name, &volume);
-	if (rc == 0 && from_url)
-		return import_volume_from_url(inv, &volume, format);
+	if (rc == 0 && as_task)
+		return run_volume_import_task(inv, &volume, format);
 	if (rc == 0)
 		rc = cmd_open_disk_image_file(inv, inv->args[1], &fd);
 	return rc < 0 ? rc : cmd_volume_from_file(inv, &volume, fd, format);

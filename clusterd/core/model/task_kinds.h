@@ -48,7 +48,8 @@
 	ROW(SELFTEST, (), .cancel = model__selftest_cancel) \
 	ROW(IMPORT, (), .cancel = model__import_cancel, .host_died = model__import_host_died) \
 	ROW(CLONE, (), .cancel = model__clone_cancel) \
-	ROW(VOLUME_CREATE, (.failed = REASON(CREATE_FAILED)), .ended = model__clone_subtask_ended) \
+	ROW(VOLUME_CREATE, (.failed = REASON(CREATE_FAILED)), \
+	    .ended = model__clone_subtask_ended, .cancel = model__volume_import_cancel) \
 	ROW(VOLUME_RESIZE, (.failed = REASON(RESIZE_FAILED)), .ended = model__clone_subtask_ended) \
 	ROW(VOLUME_DELETE, (.failed = REASON(DELETE_FAILED)), .ended = model__clone_subtask_ended) \
 	ROW(VOLUME_VERIFY, (), .ended = model__volume_verify_ended, .cancel = model__volume_verify_cancel, \

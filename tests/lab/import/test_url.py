@@ -81,6 +81,13 @@ def test_volume_and_iso_from_url_are_unpacked(cluster, served):
     assert cluster.json("image", "check", "vms/tools.iso")["sha256"] == hashlib.sha256(ISO).hexdigest()
 
 
+def test_volume_and_iso_from_file_need_no_terminal(cluster, served):
+    (served / "local.iso").write_bytes(ISO)
+    assert outcome(cluster, begin(cluster, "vol", "import", "vms/local", served / "disk.qcow2")) == "done"
+    assert outcome(cluster, begin(cluster, "image", "create", served / "local.iso", "--pool", "vms")) == "done"
+    assert (contents(cluster, "vms/local"), contents(cluster, "vms/local.iso")) == (DISK, ISO)
+
+
 def test_failed_download_leaves_nothing(cluster, served):
     create = ["template", "create", "bad"]
     for expected, arguments in {

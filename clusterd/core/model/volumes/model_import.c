@@ -181,6 +181,14 @@ int model__import_cancel(struct model_apply *a, Gantry__Task *task)
 	return 0;
 }
 
+int model__volume_import_cancel(struct model_apply *a, Gantry__Task *task)
+{
+	MODEL_EACH (i, a->m, MODEL_SET_VOLUMES)
+		if (a->s->volumes[i]->task_id == task->id && a->s->volumes[i]->file)
+			return model__export_cancel(a, task);
+	return model__refuse_task_cancel(a, task);
+}
+
 static void abandon_import(struct model_apply *a, Gantry__Task *task, const struct why *why)
 {
 	record_import_exit(a, task, task->committed ? STATUS(OK) : STATUS(FAILED), task->committed ? NULL : why);

@@ -12,6 +12,8 @@ void model__import_command_applied(struct model_apply *a);
 void model__advance_imports(struct model_apply *a);
 /* STATUS_CONSTRAINT: its domain exists already. */
 int model__import_cancel(struct model_apply *a, Gantry__Task *task);
+/* Cancels a VOLUME_CREATE. STATUS_CONSTRAINT: it copies no file or upload. */
+int model__volume_import_cancel(struct model_apply *a, Gantry__Task *task);
 void model__import_host_died(struct model_apply *a, Gantry__Task *task, const char *host);
 /* Returns whether an import or export would fail if the host were switched off. */
 bool model_is_host_copying_images(const struct model *m, const char *host);

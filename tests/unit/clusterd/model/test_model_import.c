@@ -175,6 +175,18 @@ static void test_importing_host_is_not_switched_off_to_save_power(void **state)
 	end(&f, TASK(DONE), 0);
 }
 
+static void test_volume_from_file_can_be_cancelled(void **state)
+{
+	struct fixture f;
+
+	start_cluster(&f);
+	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'a', 'host': 'hostB', "
+		       "'file': {'path': '/proc/9/fd/3'}}}}");
+	fixture_ok(&f, CANCEL);
+	fixture_ok(&f, "{'volume_report': {'pool': 'vms', 'name': 'a', 'host': 'hostB', 'task_id': 1}}");
+	end(&f, TASK(CANCELLED), 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -185,6 +197,7 @@ int main(void)
 		cmocka_unit_test(test_imports_and_their_steps_are_bounded),
 		cmocka_unit_test(test_import_ends_when_its_host_cannot_report),
 		cmocka_unit_test(test_importing_host_is_not_switched_off_to_save_power),
+		cmocka_unit_test(test_volume_from_file_can_be_cancelled),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
