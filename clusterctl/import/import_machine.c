@@ -418,12 +418,11 @@ static int plan_vm_import(struct invocation *inv, const struct import_options *w
 	return rc ?: check_qemu_arguments(m->spec, &inv->err);
 }
 
-/* An image does not describe its machine, so it gets a standard one with the user's settings. */
-static int plan_image_import(struct invocation *inv, const struct import_options *w, struct import_machine *m)
+int import_machine_plan_image(struct invocation *inv, const struct import_options *w, uint64_t size_bytes,
+			      struct import_machine *m)
 {
 	const Gantry__ClusterModel *s = w->model && w->request && w->request->url ? w->model->model : NULL;
 	const char *network = s && s->n_networks == 1 ? s->networks[0]->name : "";
-	struct ova_part file = {0};
 
 	if (!w->pool)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
@@ -436,18 +435,26 @@ static int plan_image_import(struct invocation *inv, const struct import_options
 			   "disk = [ '%s/%s,qcow2,xvda,rw' ]\n",
 			   w->name, *network ? "bridge=" : "", network, w->pool, w->name);
 	int rc = xlcfg_parse(w->name, text, strlen(text), w->settings, w->n_settings, &m->spec, &m->notes, &inv->err);
-	rc = rc ?: open_disk_file(inv, m->file, &file.fd);
 	if (rc < 0)
 		return rc;
-	file.size = (uint64_t)lseek(file.fd, 0, SEEK_END);
 	m->disks = mem_alloc(sizeof(*m->disks));
 	m->disks[m->n_disks++] = (struct import_disk){.file = str_dup(m->file),
 						      .volume = str_dup(w->name),
 						      .vdev = str_dup("xvda"),
 						      .format = w->format,
-						      .size_bytes = ova_disk_virtual_size(&file)};
-	close(file.fd);
+						      .size_bytes = size_bytes};
 	return domain_complete_and_check_spec(m->spec, NULL, &inv->err) ?: check_imported_disks(inv, w, m);
+}
+
+static int plan_image_import(struct invocation *inv, const struct import_options *w, struct import_machine *m)
+{
+	_cleanup_close_ int fd = -1;
+	int rc = open_disk_file(inv, m->file, &fd);
+
+	if (rc < 0)
+		return rc;
+	const struct ova_part file = {.fd = fd, .size = (uint64_t)lseek(fd, 0, SEEK_END)};
+	return import_machine_plan_image(inv, w, ova_disk_virtual_size(&file), m);
 }
 
 int import_machine_read(struct invocation *inv, const char *path, const struct import_options *w,

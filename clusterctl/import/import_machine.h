@@ -57,6 +57,10 @@ int import_machine_read(struct invocation *inv, const char *path, const struct i
  * spec and notes; the paths of the disks are only names. The caller sets the sizes of m->disks. -EINVAL: the options do
  * not fit, or the result is no valid domain; -ENOENT: a volume that it names is missing. */
 int import_machine_plan(struct invocation *inv, const struct import_options *options, struct import_machine *m);
+/* An image does not describe its machine, so it gets a standard one with the user's settings. m has only its file,
+ * which is not opened. Fails like import_machine_plan(). */
+int import_machine_plan_image(struct invocation *inv, const struct import_options *options, uint64_t size_bytes,
+			      struct import_machine *m);
 /* Returns whether the cluster has a domain of this name with these disks, so that the machine was already imported. */
 bool import_machine_exists(const struct import_options *options, const struct import_machine *m);
 /* Checks that the cluster can take the machine. -EEXIST: its name, its UUID or the name of a volume is in use; -ENOENT:

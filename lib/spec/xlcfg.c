@@ -223,3 +223,15 @@ int xlcfg_parse_existing_domain(const char *name, const char *text, Gantry__Doma
 	return parse_xen_config_to_spec(
 		&(struct source){parse_xl_config_settings, name, text, strlen(text), NULL, 0, true}, ret, NULL, err);
 }
+
+int xlcfg_check_settings(const char *const *settings, size_t n, struct err *err)
+{
+	static const char text[] = "name = 'any'\ntype = 'hvm'\n";
+	Gantry__DomainSpec *spec = NULL;
+	int rc = parse_xen_config_to_spec(
+		&(struct source){parse_xl_config_settings, "settings", text, strlen(text), settings, n, true}, &spec,
+		NULL, err);
+
+	gantry__domain_spec__free_unpacked(spec, NULL);
+	return rc;
+}

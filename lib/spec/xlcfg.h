@@ -16,6 +16,8 @@
  * Owner of *ret: caller. */
 int xlcfg_parse(const char *name, const char *text, size_t len, const char *const *extra, size_t n_extra,
 		Gantry__DomainSpec **ret, struct xlcfg_warnings *warnings, struct err *err);
+/* Checks "KEY=VALUE" settings as far as that is possible without their domain. Fails like xlcfg_parse(). */
+int xlcfg_check_settings(const char *const *settings, size_t n, struct err *err);
 /* Reads what xlcfg_write() wrote of an existing domain. spec_check() is not applied: older domains may not pass it.
  * Fails like xlcfg_parse(). Owner of *ret: caller. */
 int xlcfg_parse_existing_domain(const char *name, const char *text, Gantry__DomainSpec **ret, struct err *err);

@@ -1,6 +1,7 @@
 #include "clusterctl/import/program/import_url.h"
 
 #include <errno.h>
+#include <fnmatch.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -10,24 +11,44 @@
 #include "clusterctl/import/program/import_volume.h"
 #include "clusterctl/import/url/download.h"
 #include "clusterctl/import/url/unpack.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/limits.h"
+#include "lib/spec/xlcfg.h"
 #include "lib/view/image_url.h"
 
 #define TARGET(x) GANTRY__IMPORT_TARGET__IMPORT_TARGET_##x
 #define RETRY_MS 500
 
-/* A download may take hours, so this does not wait for its end. */
-static int check_import_name(struct import_job *job)
+static int check_template_of_image(struct import_job *job, const Gantry__CtlModel *model, const char *file)
+{
+	struct import_machine m = {.file = str_dup(file), .package.fd = -1};
+	struct import_options options = job->options;
+
+	options.model = model;
+	int rc = import_machine_plan_image(&job->session, &options, 1, &m);
+	rc = rc ?: import_machine_check(&job->session, &options, &m);
+	import_machine_clear(&m);
+	return rc;
+}
+
+/* A download may take hours, so what does not depend on the file is checked first. */
+static int check_before_download(struct import_job *job, const char *file)
 {
 	const Gantry__CmdImportStart *c = job->request;
 	Gantry__CtlModel *m = NULL;
 
 	if (c->target == TARGET(VOLUME))
 		return import_volume_check(job, 1);
-	int rc = *c->name ? cmd_fetch_domain_state(&job->session, c->name, &m) : 0;
-	if (m && view_find_domain(m, c->name))
+	int rc = cmd_fetch_objects(&job->session, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL), &m);
+	if (rc < 0)
+		return rc;
+	if (*c->name && view_find_domain(m, c->name))
 		rc = err_set_status(job->err, EEXIST, STATUS(EXISTS), "'%s' already exists: use another name", c->name);
+	else if (c->target == TARGET(TEMPLATE) && *c->name && fnmatch("*.[ox]va", file, FNM_CASEFOLD) != 0)
+		rc = check_template_of_image(job, m, file);
+	else
+		rc = xlcfg_check_settings(job->options.settings, job->options.n_settings, job->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -74,7 +95,8 @@ int import_url_fetch(struct import_job *job, char **ret_name)
 {
 	const Gantry__ImportUrl *url = job->request->url;
 	_cleanup_close_ int fd = -1;
-	int rc = check_import_name(job), layers = 0;
+	_cleanup_free_ char *name = image_url_file_name(url->shown);
+	int rc = check_before_download(job, name), layers = 0;
 
 	if (rc < 0)
 		return rc;
@@ -85,7 +107,7 @@ int import_url_fetch(struct import_job *job, char **ret_name)
 	rc = rc < 0 ? rc : check_downloaded_file(job, fd);
 	if (rc < 0)
 		return err_prefix(job->err, rc, "%s", url->shown);
-	*ret_name = image_url_file_name(url->shown);
+	*ret_name = TAKE_PTR(name);
 	import_files_add(*ret_name, TAKE_FD(fd));
 	return 0;
 }

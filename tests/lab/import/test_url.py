@@ -108,6 +108,18 @@ def test_failed_download_leaves_nothing(cluster, served):
     assert_nothing_left(cluster, "bad")
 
 
+def test_wrong_settings_are_refused_before_the_download(cluster):
+    create = ["template", "create", "bad", f"{HTTP}/missing.qcow2"]
+    machine = ["import", f"{HTTP}/missing.ova", "--set"]
+    for expected, arguments in {
+        "did you mean 'memory'": [*create, "memroy=64"],
+        "would omit its disk": [*create, "disk=[]"],
+        "did you mean 'vcpus'": [*machine, "vcpu=2"],
+        "404": [*machine, "vcpus=2"],
+    }.items():
+        assert expected in cluster.ctl(*arguments, check=False).stderr
+
+
 def test_download_shows_progress_and_can_be_cancelled(cluster):
     number = begin(cluster, "vol", "import", "vms/slow", f"{HTTP}/stalls/disk.raw")
 
