@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <openssl/evp.h>
 #include <stdbool.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
@@ -240,6 +241,8 @@ static void configure_download(struct download *d, const Gantry__ImportUrl *url)
 
 	curl_easy_setopt(d->curl, CURLOPT_URL, url->url);
 	curl_easy_setopt(d->curl, CURLOPT_PROTOCOLS_STR, needs_tls ? "https" : "http,https");
+	/* Fence agents would inherit an https_proxy of clusterd, too. */
+	curl_easy_setopt(d->curl, CURLOPT_PROXY, getenv("GANTRY_DOWNLOAD_PROXY"));
 	curl_easy_setopt(d->curl, CURLOPT_FOLLOWLOCATION, 1L);
 	curl_easy_setopt(d->curl, CURLOPT_MAXREDIRS, (long)LIMIT_DOWNLOAD_REDIRECTS);
 	curl_easy_setopt(d->curl, CURLOPT_USERAGENT, "gantry/" GANTRY_VERSION);

@@ -305,6 +305,18 @@ static void test_download_and_unpacking_can_be_cancelled(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
+static void test_download_has_a_proxy_of_its_own(void **state)
+{
+	_cleanup_free_ char *proxy = str_printf("http://127.0.0.1:%u", w.port);
+
+	unsetenv("no_proxy");
+	unsetenv("NO_PROXY");
+	setenv("GANTRY_DOWNLOAD_PROXY", proxy, 1);
+	expect_abc(DOWNLOAD(WHOLE("", "abc")));
+	unsetenv("GANTRY_DOWNLOAD_PROXY");
+	assert_non_null(strstr(w.requests[0], "GET http://"));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -317,6 +329,7 @@ int main(void)
 		TEST(test_redirects_are_bounded_and_only_to_http),
 		TEST(test_redirect_to_other_host_gets_no_credentials),
 		TEST(test_download_is_bounded_by_size),
+		TEST(test_download_has_a_proxy_of_its_own),
 		TEST(test_shown_url_has_no_credentials),
 		TEST(test_packed_images_become_sparse_files),
 		TEST(test_disks_and_ovas_are_not_unpacked),
