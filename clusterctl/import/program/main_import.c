@@ -16,6 +16,7 @@
 #include "clusterctl/import/esxi/esxi_import.h"
 #include "clusterctl/import/import_files.h"
 #include "clusterctl/import/program/import_file.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/limits.h"
 #include "lib/base/paths.h"
@@ -107,7 +108,6 @@ static int open_import_files(struct import_job *job)
 		return err_set(job->err, errno, "cannot enter %s: %s", c->directory, strerror(errno));
 	if (mkdir(SCRATCH, 0700) < 0 && errno != EEXIST)
 		return err_set(job->err, errno, "cannot create " SCRATCH ": %s", strerror(errno));
-	setenv("TMPDIR", *c->temp_directory ? c->temp_directory : SCRATCH, 1);
 	return 0;
 }
 
@@ -119,15 +119,31 @@ static int connect_as_importer(struct import_job *job)
 	return ctl_client_new(&options, &job->session.client, job->err) ?: import_job_report_plan(job, NULL, NULL);
 }
 
+/* For clusterd's children /root and /home are read-only (ProtectHome in clusterd.service). Owner: caller. */
+static char *choose_temp_directory(struct import_job *job)
+{
+	const char *wanted = job->request->temp_directory;
+	_cleanup_free_ char *real = realpath(wanted, NULL);
+
+	if (real && access(real, W_OK) == 0)
+		return TAKE_PTR(real);
+	if (*wanted)
+		import_job_step(job, "using " SCRATCH ", because clusterd cannot write to %s (TMPDIR): %s", wanted,
+				strerror(errno));
+	return str_dup(SCRATCH);
+}
+
 static int confine_importer(struct import_job *job)
 {
-	const struct sandbox_path paths[] = {{SCRATCH, true}, {job->request->temp_directory, true}};
+	_cleanup_free_ char *temp = choose_temp_directory(job);
+	const struct sandbox_path paths[] = {{SCRATCH, true}, {temp, true}};
 	const struct sandbox sandbox = {.flags = SANDBOX_LIBRARIES | (job->request->url ? SANDBOX_NETWORK : 0),
 					.paths = paths,
-					.n_paths = *job->request->temp_directory ? 2 : 1};
+					.n_paths = strcmp(temp, SCRATCH) != 0 ? 2 : 1};
 	/* clusterd is spared when memory runs short. Its child must go before a guest does. */
 	_cleanup_close_ int score = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
 
+	setenv("TMPDIR", temp, 1);
 	write_all(score, "1000", strlen("1000"));
 	/* Their user may read the files of the host. */
 	if (*job->request->path || job->request->esxi)

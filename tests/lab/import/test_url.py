@@ -108,6 +108,13 @@ def test_failed_download_leaves_nothing(cluster, served):
     assert_nothing_left(cluster, "bad")
 
 
+def test_import_works_with_read_only_and_relative_tmpdir(cluster):
+    cluster.lab.exec(HOST, ["sh", "-c", "mkdir /run/near && mount --mkdir -t tmpfs -o ro none /run/home"])
+    for name in ("home", "near"):
+        script = f"cd /run && TMPDIR={name} clusterctl vol import vms/{name} {HTTP}/disk.raw"
+        assert ("cannot write to" in cluster.lab.exec(HOST, ["sh", "-c", script]).stderr) == (name == "home")
+
+
 def test_wrong_settings_are_refused_before_the_download(cluster):
     create = ["template", "create", "bad", f"{HTTP}/missing.qcow2"]
     machine = ["import", f"{HTTP}/missing.ova", "--set"]
