@@ -128,7 +128,7 @@ static int validate_image_info(struct image_probe *l, json_t *info)
 		return err_set(
 			&l->err, EINVAL,
 			"its format cannot be detected: use --format raw for a plain copy of a disk, --format vpc "
-			"for a VHD of fixed size");
+			"for a VHD of fixed size; unpack a compressed file first");
 	if (!image_file_format_is_valid(format))
 		return err_set(&l->err, ENOTSUP, "unsupported format %s: use " IMAGE_FILE_FORMATS, format);
 	if (json_is_true(json_object_get(info, "encrypted")))

@@ -18,8 +18,9 @@ static int check_export_host(struct model_apply *a, const Gantry__Volume *v, con
 				     "there",
 				     v->pool, v->name, host);
 	if (!(p && p->shared) && !model_str_equal(v->host, host))
-		return model__refuse(a, STATUS(CONSTRAINT), "volume '%s/%s' is on %s alone: give the command there",
-				     v->pool, v->name, v->host);
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "volume '%s/%s' is on %s alone: give the command there, or with --host", v->pool,
+				     v->name, v->host);
 	return 0;
 }
 
