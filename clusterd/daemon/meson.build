@@ -8,6 +8,7 @@ clusterd_daemon_sources = [
   'replicated_log_file.c',
   'member_links.c',
   'membership_client.c',
+  'request_queue.c',
   'soft_pace.c',
   'soft_state.c',
   'log_store.c',

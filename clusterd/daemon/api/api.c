@@ -10,6 +10,7 @@
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/api/checks/checks.h"
 #include "clusterd/daemon/auth/login_limit.h"
+#include "clusterd/daemon/request_queue.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
@@ -290,6 +291,7 @@ static void api_client_free(struct api_client *client)
 	api__usage_client_gone(client);
 	api__cancel_client_forwarding(client);
 	free_deferred_requests(client);
+	request_queue_drop_client(client->api->queue, client);
 	api__join_precheck_client_gone(client);
 	for (struct api_request *r = client->requests; r; r = r->next) {
 		r->client = NULL;
@@ -319,6 +321,18 @@ static void on_member_link_request(struct api_client *client, uint64_t id, const
 	api->ops.take_link(api->data, host->node_id, link->worker != 0, conn);
 }
 
+static void on_request_scheduled(void *data, Gantry__CtlMessage *m, bool has_waited)
+{
+	struct api_client *client = data;
+
+	if (has_waited)
+		rpc_conn_pause_reading(client->conn, false);
+	if (client->closing)
+		gantry__ctl_message__free_unpacked(m, NULL);
+	else if (remote_request_denial_reason(client, m) || !defer_until_host_reports_arrive(client, m))
+		handle_api_request(client, m);
+}
+
 static void on_api_client_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct api_client *client = data;
@@ -336,8 +350,8 @@ static void on_api_client_frame(struct rpc_conn *conn, const struct frame *frame
 		rpc_conn_close(conn, "clusterd cannot read this request, or a text in it is not UTF-8");
 		return;
 	}
-	if (remote_request_denial_reason(client, m) || !defer_until_host_reports_arrive(client, m))
-		handle_api_request(client, m);
+	if (request_queue_submit(client->api->queue, client, m))
+		rpc_conn_pause_reading(conn, true);
 }
 
 static void authorize_and_dispatch_request(struct api_client *client, Gantry__CtlMessage *m)
@@ -445,6 +459,7 @@ struct api *api_new(uv_loop_t *loop, const struct api_config *config, const stru
 	api->config = *config;
 	api->ops = *ops;
 	api->data = data;
+	api->queue = request_queue_new(loop, on_request_scheduled);
 	uv_timer_init(loop, &api->timer);
 	uv_timer_init(loop, &api->review);
 	api->timer.data = api->review.data = api;

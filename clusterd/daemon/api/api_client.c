@@ -9,6 +9,7 @@
 
 #include "clusterd/core/model/access/access_projects.h"
 #include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/request_queue.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/secrets.h"
@@ -115,6 +116,7 @@ static void on_session_recheck_timer_closed(uv_handle_t *handle)
 {
 	struct api *api = handle->data;
 
+	request_queue_close(api->queue);
 	uv_close((uv_handle_t *)&api->timer, on_api_timer_closed);
 }
 

@@ -149,6 +149,7 @@ struct api {
 	struct rpc_listener *unix_listener, *tls_listener;
 	struct tls_context *tls;
 	struct api_client *clients;
+	struct request_queue *queue;
 	struct join_tokens tokens;
 	/* Those that clients were shown without their secrets (api_tpm_keys.c); the oldest is replaced. */
 	Gantry__Backup *redacted_backups[API_REDACTED_BACKUPS];

@@ -2,6 +2,7 @@
 #include "tests/unit/clusterd_api_fixture.h"
 
 #include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/request_queue.h"
 #include "lib/base/cleanup.h"
 #include "lib/rpc/password.h"
 #include "lib/pb/pbjson.h"
@@ -233,6 +234,40 @@ static void test_restore_is_refused_once_the_secrets_of_its_backup_have_left_the
 	drop_client(&c);
 }
 
+static unsigned n_slow_requests;
+
+static Gantry__CtlStatus *op_slow_status(void *data)
+{
+	usleep(REQUEST_QUEUE_SLICE_MS * 1000);
+	n_slow_requests++;
+	return op_status(data);
+}
+
+static void test_burst_of_slow_requests_blocks_neither_loop_nor_other_tokens(void **state)
+{
+	struct client burst[12], other;
+
+	add_anna("viewer");
+	w.api->ops.status = op_slow_status;
+	open_unix(&other);
+	for (size_t i = 0; i < ARRAY_SIZE(burst); i++)
+		open_unix(&burst[i]);
+	for (size_t i = 0; i < ARRAY_SIZE(burst); i++) {
+		send_as(&burst[i], SECRET, "{'status_request': {}}");
+		send_as(&burst[i], "", "{'setup_request': {}}");
+	}
+	UNTIL(n_slow_requests > 0);
+	send_as(&other, "another token", "{'status_request': {}}");
+	expect_refusal(&other, STATUS(PERMISSION), "invalid");
+	assert_true(n_slow_requests < ARRAY_SIZE(burst));
+	for (size_t i = 0; i < ARRAY_SIZE(burst); i++) {
+		assert_int_equal(next_reply(&burst[i])->body_case, GANTRY__CTL_MESSAGE__BODY_STATUS);
+		assert_int_equal(next_reply(&burst[i])->body_case, GANTRY__CTL_MESSAGE__BODY_SETUP);
+		drop_client(&burst[i]);
+	}
+	drop_client(&other);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -246,6 +281,7 @@ int main(void)
 		T(test_client_disconnect_during_password_hashing_is_harmless),
 		T(test_server_marks_fence_passwords_as_secret),
 		T(test_restore_is_refused_once_the_secrets_of_its_backup_have_left_the_cache),
+		T(test_burst_of_slow_requests_blocks_neither_loop_nor_other_tokens),
 	};
 
 	signal(SIGPIPE, SIG_IGN);
