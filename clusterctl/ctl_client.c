@@ -306,7 +306,7 @@ static int connect_to_endpoint(struct ctl_client *c, size_t endpoint, bool needs
 	if (rc == -ENOTCONN)
 		rc = err_set(err, -c->close_rc, "%s", c->close_err.text);
 	else if (rc == -EREMOTEIO && err->status == STATUS(UNAVAILABLE))
-		rc = -EHOSTUNREACH; /* a worker without a member */
+		rc = -EHOSTUNREACH; /* it cannot check the token */
 	else if (rc == 0 && reply->body_case != GANTRY__CTL_MESSAGE__BODY_ENDPOINTS)
 		rc = err_set(err, EPROTO, "the server is no host of Gantry");
 	else if (rc == 0 && needs_quorum && !reply->endpoints->quorate)

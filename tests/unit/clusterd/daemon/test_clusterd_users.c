@@ -268,6 +268,19 @@ static void test_burst_of_slow_requests_blocks_neither_loop_nor_other_tokens(voi
 	drop_client(&other);
 }
 
+static void test_host_without_quorum_does_not_call_a_newer_token_invalid(void **state)
+{
+	struct client c;
+
+	open_unix(&c);
+	send_as(&c, SECRET, "{'endpoints_request': {}}");
+	expect_refusal(&c, STATUS(PERMISSION), "invalid");
+	w.no_quorum = true;
+	send_as(&c, SECRET, "{'endpoints_request': {}}");
+	expect_refusal(&c, STATUS(UNAVAILABLE), "no quorum");
+	drop_client(&c);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -282,6 +295,7 @@ int main(void)
 		T(test_server_marks_fence_passwords_as_secret),
 		T(test_restore_is_refused_once_the_secrets_of_its_backup_have_left_the_cache),
 		T(test_burst_of_slow_requests_blocks_neither_loop_nor_other_tokens),
+		T(test_host_without_quorum_does_not_call_a_newer_token_invalid),
 	};
 
 	signal(SIGPIPE, SIG_IGN);
