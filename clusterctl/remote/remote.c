@@ -158,16 +158,20 @@ static int add_remote_endpoint(struct remote *r, const char *url, const char *se
 	if (*server_name)
 		snprintf(e->server_name, sizeof(e->server_name), "%s", server_name);
 	e->is_url = is_url;
-	e->is_fallback = r->n_endpoints++ > 0;
+	e->is_fallback = r->n_endpoints++ > 0 && !r->host;
 	return 0;
+}
+
+static bool is_dns_name_of_host(const char *name, const char *host)
+{
+	size_t len = strlen(host);
+
+	return strncasecmp(host, name, len) == 0 && (name[len] == '\0' || name[len] == '.');
 }
 
 static bool is_member_at(const Gantry__Endpoint *member, const char *name)
 {
-	size_t len = strlen(member->host);
-
-	return strcmp(member->address, name) == 0 ||
-	       (strncasecmp(member->host, name, len) == 0 && (name[len] == '\0' || name[len] == '.'));
+	return strcmp(member->address, name) == 0 || is_dns_name_of_host(name, member->host);
 }
 
 /* Adds the members that have this name or address, or all others. */
@@ -199,6 +203,21 @@ static void move_recent_fallback_first(struct remote *r)
 	}
 }
 
+/* A member's address is in the cluster network, which this machine may not reach. */
+static int add_endpoints_of_chosen_host(struct remote *r, struct err *err)
+{
+	const Gantry__ClientContext *c = r->context;
+	struct remote_endpoint e;
+	bool has_url;
+
+	for (size_t i = 0; i < c->n_urls; i++)
+		if (remote_parse_url(c->urls[i], &e, NULL) == 0 && is_dns_name_of_host(e.address, r->host))
+			add_remote_endpoint(r, c->urls[i], c->server_name, true, NULL);
+	has_url = r->n_endpoints > 0;
+	add_member_endpoints(r, r->host, true);
+	return has_url ? 0 : add_remote_endpoint(r, r->host, "", true, err);
+}
+
 int remote_list_endpoints(struct remote *r, struct err *err)
 {
 	int rc = load_remote_context(r, err);
@@ -207,11 +226,9 @@ int remote_list_endpoints(struct remote *r, struct err *err)
 	if (rc < 0)
 		return rc;
 	r->n_endpoints = 0;
-	r->endpoints = mem_realloc(r->endpoints, (c->n_urls + c->cluster->n_members) * sizeof(*r->endpoints));
-	if (r->host) {
-		add_member_endpoints(r, r->host, true);
-		return r->n_endpoints ? 0 : add_remote_endpoint(r, r->host, "", true, err);
-	}
+	r->endpoints = mem_realloc(r->endpoints, (c->n_urls + c->cluster->n_members + 1) * sizeof(*r->endpoints));
+	if (r->host)
+		return add_endpoints_of_chosen_host(r, err);
 	for (size_t i = 0; rc == 0 && i < (r->no_fallback ? 1 : c->n_urls); i++)
 		rc = add_remote_endpoint(r, c->urls[i], c->server_name, true, err);
 	if (rc < 0 || r->no_fallback)
@@ -256,7 +273,7 @@ void remote_on_connected(struct remote *r, size_t endpoint, const Gantry__CtlEnd
 	if (e->is_fallback && !r->announced)
 		fprintf(stderr, "clusterctl: %s was not available, so %s answers\n", c->urls[0], e->server_name);
 	r->announced |= e->is_fallback;
-	if (endpoint > 0) {
+	if (endpoint > 0 && !r->host) {
 		pb_set_string(&c->fallback, e->is_fallback ? e->address : NULL);
 		c->fallback_ms = clock_wall_ms();
 	}

@@ -64,12 +64,34 @@ static void test_token_for_gantry_hosts_goes_to_no_context(void **state)
 	remote_free(r);
 }
 
+static void test_chosen_host_is_reached_outside_the_cluster_network(void **state)
+{
+	Gantry__Endpoint member = GANTRY__ENDPOINT__INIT;
+	struct remote r = {.context = remote_new_context(), .host = "b"};
+
+	member.host = "b";
+	member.address = "192.0.2.2";
+	PB_APPEND(r.context->cluster, members, pb_clone(&member));
+	pb_string_append(&r.context->urls, &r.context->n_urls, "bb.example");
+	assert_int_equal(remote_list_endpoints(&r, NULL), 0);
+	assert_int_equal(r.n_endpoints, 2);
+	assert_string_equal(r.endpoints[1].address, "b");
+	pb_string_append(&r.context->urls, &r.context->n_urls, "b.example:443");
+	assert_int_equal(remote_list_endpoints(&r, NULL), 0);
+	assert_int_equal(r.n_endpoints, 2);
+	assert_int_equal(r.endpoints[0].port, 443);
+	assert_false(r.endpoints[1].is_fallback);
+	gantry__client_context__free_unpacked(r.context, NULL);
+	free(r.endpoints);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_url_has_only_https_a_host_and_a_port),
 		cmocka_unit_test(test_fallback_comes_first_and_stale_host_replaces_no_ca),
 		cmocka_unit_test(test_token_for_gantry_hosts_goes_to_no_context),
+		cmocka_unit_test(test_chosen_host_is_reached_outside_the_cluster_network),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
