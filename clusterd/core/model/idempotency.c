@@ -105,6 +105,13 @@ void idempotency_record(struct model *m, const Gantry__Command *command, const G
 		;
 }
 
+void idempotency_forget_user(struct model *m, const char *user)
+{
+	for (size_t i = m->state->n_idempotency; i-- > 0;)
+		if (model_str_equal(m->state->idempotency[i]->user, user))
+			PB_REMOVE(m->state, idempotency, i);
+}
+
 /* The record is its only effect. */
 int model__idempotency_key_claim(struct model_apply *a, const Gantry__CmdIdempotencyKeyClaim *c)
 {

@@ -11,3 +11,5 @@
 Gantry__CommandResult *idempotency_replay(const struct model *m, const Gantry__IdempotencyKey *key);
 /* Records the result of a command if it has a key and has succeeded. */
 void idempotency_record(struct model *m, const Gantry__Command *command, const Gantry__CommandResult *result);
+/* Deletes the user's records, which a later user of this name must not get. */
+void idempotency_forget_user(struct model *m, const char *user);

@@ -66,13 +66,19 @@ static void claim_key_for_guest_command(struct api_client *client, uint64_t id, 
 	api__propose(r, &command);
 }
 
+static bool only_reads_guest(const Gantry__DomainAct *act)
+{
+	return act->guest_command == GANTRY__DOMAIN_GUEST_COMMAND__GUEST_COMMAND_SCREENSHOT ||
+	       act->guest_command == GANTRY__DOMAIN_GUEST_COMMAND__GUEST_COMMAND_CORE;
+}
+
 void api__on_guest_command(struct api_client *client, uint64_t id, const Gantry__DomainAct *act)
 {
 	if (!check_guest_command(client, id, act))
 		return;
 	if (client->message->dry_run)
 		api__send_dry_run_passed(client, id);
-	else if (*client->message->idempotency_key)
+	else if (*client->message->idempotency_key && !only_reads_guest(act))
 		claim_key_for_guest_command(client, id, act);
 	else
 		send_guest_command(client, id, act);

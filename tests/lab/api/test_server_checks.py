@@ -153,7 +153,8 @@ def test_checks_find_the_same_in_api_and_clusterctl(cluster, boss):
 
 @pytest.mark.parametrize(("route", "magic", "size"), [("screenshot", "PNG", 100), ("dump-core", "ELF", 63 << 20)])
 def test_api_streams_screenshot_and_core(boss, route, magic, size):
-    done = boss.send("POST", f"/api/v1/domains/web1/{route}", more=["file"])
+    for _ in range(2):  # it changes nothing, so its key does not count
+        done = boss.send("POST", f"/api/v1/domains/web1/{route}", None, {"Idempotency-Key": route}, ["file"])
     assert done.returncode == 0, done.stderr
     status, length, beginning = done.stdout.split()
     assert status == "200" and int(length) > size and magic in beginning

@@ -6,6 +6,7 @@
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/access/access_internal.h"
 #include "clusterd/core/model/access/access_projects.h"
+#include "clusterd/core/model/idempotency.h"
 #include "lib/base/credential.h"
 #include "lib/cluster/device_kind.h"
 #include "lib/cluster/project/quota.h"
@@ -131,6 +132,7 @@ int model__user_delete(struct model_apply *a, const Gantry__CmdUserDelete *c)
 	for (size_t i = access->n_users; i-- > 0;)
 		if (access->users[i] == u)
 			PB_REMOVE(access, users, i);
+	idempotency_forget_user(a->m, c->name);
 	log_access_event(a, c->name, "user-deleted", "was deleted, with all tokens");
 	return 0;
 }

@@ -56,11 +56,25 @@ static void test_busy_user_displaces_only_own_keys(void **state)
 	fixture_end(&f);
 }
 
+static void test_keys_are_deleted_with_their_user(void **state)
+{
+	struct fixture f;
+
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	fixture_ok(&f, "{'user_set': {'name': 'anna', 'is_new': true}}");
+	fixture_ok(&f, CREATE("anna", "r", "1"));
+	fixture_ok(&f, "{'user_delete': {'name': 'anna'}}");
+	fixture_refused(&f, STATUS(EXISTS), "exists already", CREATE("anna", "r", "2"));
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_duplicate_in_log_gets_first_result),
 		cmocka_unit_test(test_busy_user_displaces_only_own_keys),
+		cmocka_unit_test(test_keys_are_deleted_with_their_user),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
