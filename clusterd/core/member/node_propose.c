@@ -1,6 +1,9 @@
 #include "clusterd/core/member/node_internal.h"
 #include "clusterd/core/model/model_trial.h"
 
+/* Each one copies the model, and all that have waited for a sync run in one turn of the loop. */
+#define WAITING_DRY_RUNS_MAX 8
+
 static void complete_dry_run(struct node *n, struct proposal *p)
 {
 	Gantry__Command *command = gantry__command__unpack(NULL, p->packed.len, p->packed.data);
@@ -164,7 +167,7 @@ void node__propose(struct node *n, unsigned by, Gantry__Command *command, bool p
 	p->needs_planner = node__command_needs_planner(command, by);
 	p->first = command->body_case == GANTRY__COMMAND__BODY_CLUSTER_INIT;
 	p->deadline_ms = n->now_ms + NODE_HOLD_MS;
-	if (count_waiting_proposals(n) > LIMIT_NODE_WAITING)
+	if (count_waiting_proposals(n) > (p->dry_run ? WAITING_DRY_RUNS_MAX : LIMIT_NODE_WAITING))
 		p->patient = false;
 	if (patient && !p->dry_run && !n->worker && command->body_case == GANTRY__COMMAND__BODY_FENCE_CONFIRM)
 		node__tiebreak_confirm_host_off(n, command->fence_confirm->host);

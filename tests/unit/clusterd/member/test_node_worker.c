@@ -408,6 +408,26 @@ static void test_only_an_online_worker_is_promoted(void **state)
 	end();
 }
 
+static void test_dry_runs_do_not_pile_up_while_the_log_is_unavailable(void **state)
+{
+	struct member *worker;
+
+	make_cluster(3);
+	worker = add_worker();
+	worker->is_cut = true;
+	for (int i = 0; i < 200 && host_of(worker)->state == HOST(ONLINE); i++)
+		pass_time(NODE_TICK_MS);
+	for (int i = 0; i < 20; i++) {
+		Gantry__Command *c = command(GANTRY__COMMAND__BODY_EVENT_RECORD);
+
+		c->event_record = PB_NEW(Gantry__CmdEventRecord, gantry__cmd_event_record__init);
+		c->dry_run = true;
+		propose(worker, c);
+	}
+	STATUS_IS(RETRY);
+	end();
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -427,6 +447,7 @@ int main(void)
 		cmocka_unit_test(test_demotion_waits_for_the_agents_report_on_dlm),
 		cmocka_unit_test(test_all_voting_members_but_the_last_can_be_demoted_to_worker),
 		cmocka_unit_test(test_only_an_online_worker_is_promoted),
+		cmocka_unit_test(test_dry_runs_do_not_pile_up_while_the_log_is_unavailable),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
