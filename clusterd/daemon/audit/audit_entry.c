@@ -177,6 +177,12 @@ static const char *audit_action_of_domain_goal(const Gantry__CmdDomainGoal *c)
 	return c->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_PAUSED ? "domain_pause" : "domain_unpause";
 }
 
+/* That of a clusterctl shows only in its name (credential_login_token_name()). */
+static bool is_login_session(const Gantry__Actor *by)
+{
+	return by->via == GANTRY__WAY__WAY_CONSOLE || strncmp(by->token, "login-", strlen("login-")) == 0;
+}
+
 /* Returns the user's word for a command that serves several purposes, or NULL. */
 static const char *audit_action_alias_of_command(const Gantry__Command *c)
 {
@@ -191,9 +197,7 @@ static const char *audit_action_alias_of_command(const Gantry__Command *c)
 			       ? "login"
 			       : NULL;
 	case GANTRY__COMMAND__BODY_TOKEN_DELETE:
-		return c->by->via == GANTRY__WAY__WAY_CONSOLE && strcmp(c->token_delete->name, c->by->token) == 0
-			       ? "logout"
-			       : NULL;
+		return is_login_session(c->by) && strcmp(c->token_delete->name, c->by->token) == 0 ? "logout" : NULL;
 	default:
 		return NULL;
 	}

@@ -125,6 +125,7 @@ def test_token_is_private_and_logout_revokes_it(cluster, anna):
         assert watch.wait(patience(30)) == Status.PERMISSION
     anna.refuses("list", Status.PERMISSION, "clusterctl login")
     anna.refuses("list", Status.PERMISSION, env=f"GANTRY_TOKEN={token}")
+    assert "logout" in [one["action"] for one in cluster.json("audit", "--user", "anna", host="hostB")]
     anna("login --password-file password")
     anna("list")
 
