@@ -80,7 +80,7 @@ static void list_removed_secrets(const json_t *patch, Gantry__CmdDomainEdit *edi
 
 	for (size_t i = 0; i < ARRAY_SIZE(secrets); i++)
 		if (json_is_null(json_object_get(secrets[i].owner, secrets[i].key)))
-			pb_string_append(&edit->removed_secrets, &edit->n_removed_secrets, secrets[i].key);
+			pb_string_append(&edit->removed_fields, &edit->n_removed_fields, secrets[i].key);
 }
 
 static int patch_domain_spec(const Gantry__Domain *d, const json_t *patch, Gantry__CmdDomainEdit *edit, struct err *err)

@@ -18,7 +18,7 @@
 #include "lib/spec/spec.h"
 
 #define CLOUD_INIT_PREFIX "cloud_init."
-#define REMOVABLE_SECRETS 3 /* that CmdDomainEdit.removed_secrets can name */
+#define REMOVABLE_SECRETS 3 /* that CmdDomainEdit.removed_fields can name */
 
 struct completion {
 	const struct model *m;
@@ -216,7 +216,7 @@ static void remove_named_secret(const struct secret *s, void *data)
 	const Gantry__CmdDomainEdit *c = data;
 
 	if (s->field->type == PROTOBUF_C_TYPE_STRING &&
-	    pb_strings_contain(c->removed_secrets, c->n_removed_secrets, s->field->name))
+	    pb_strings_contain(c->removed_fields, c->n_removed_fields, s->field->name))
 		pb_set_string(s->slot, NULL);
 }
 
@@ -250,7 +250,7 @@ static void complete_edit(struct completion *x, Gantry__CmdDomainEdit *c)
 	cloud_init_fill_defaults(c->spec);
 	cloud_init_renew_instance_id(c->spec, c->seen);
 	/* Last, so that the guest does not run cloud-init again only because its data were forgotten. */
-	if (c->n_removed_secrets <= REMOVABLE_SECRETS)
+	if (c->n_removed_fields <= REMOVABLE_SECRETS)
 		secrets_for_each(c->spec, remove_named_secret, c);
 }
 

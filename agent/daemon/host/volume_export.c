@@ -102,7 +102,7 @@ static void convert_next_disk(struct volume_export *e)
 static void add_exported_disk(struct volume_export *e, char *text)
 {
 	const Gantry__VolumeGoal *g = e->goal;
-	Gantry__Volume v = *(e->n_disks ? g->other_disks[e->n_disks - 1] : g)->volume;
+	Gantry__Volume v = *(e->n_disks ? g->other_disks[e->n_disks - 1]->volume : g->volume);
 	Gantry__ImageFile file = *g->volume->file;
 
 	file.path = strsep(&text, " ");

@@ -571,21 +571,27 @@ static bool is_volume_task_limit_reached(const struct agent *a, const Gantry__Vo
 	return all >= limit || of_project >= limit / 2;
 }
 
-static void resolve_backing_uris(const struct agent *a, Gantry__VolumeGoal *goal)
+static void set_backing_uris(const struct agent *a, Gantry__Volume *v, Gantry__Volume *const *overlays, size_t n)
 {
-	Gantry__Volume *v = goal->volume;
-
 	while (v->n_backing_uris) /* only the agent says what a sandbox may read */
 		free(v->backing_uris[--v->n_backing_uris]);
-	for (size_t i = 0; i < goal->n_overlays; i++) {
-		const Gantry__Pool *pool = storage_find_pool(a->host.storage, goal->overlays[i]->pool);
-		_cleanup_free_ char *uri = pool ? volume_backing_uri(pool, goal->overlays[i]) : NULL;
+	for (size_t i = 0; i < n; i++) {
+		const Gantry__Pool *pool = storage_find_pool(a->host.storage, overlays[i]->pool);
+		_cleanup_free_ char *uri = pool ? volume_backing_uri(pool, overlays[i]) : NULL;
 
 		if (uri)
 			pb_string_append(&v->backing_uris, &v->n_backing_uris, uri);
 	}
-	for (size_t i = 0; i < goal->n_other_disks; i++)
-		resolve_backing_uris(a, goal->other_disks[i]);
+}
+
+static void resolve_backing_uris(const struct agent *a, Gantry__VolumeGoal *goal)
+{
+	set_backing_uris(a, goal->volume, goal->overlays, goal->n_overlays);
+	for (size_t i = 0; i < goal->n_other_disks; i++) {
+		const Gantry__ExportedDisk *disk = goal->other_disks[i];
+
+		set_backing_uris(a, disk->volume, disk->overlays, disk->n_overlays);
+	}
 }
 
 void volume_task_reconcile_all(struct agent *a)

@@ -37,8 +37,8 @@ static int forget_cloud_init_secrets(struct invocation *inv, Gantry__DomainSpec 
 
 	body.domain = seen->uuid;
 	body.seen = body.spec = seen;
-	body.removed_secrets = secrets;
-	body.n_removed_secrets = ARRAY_SIZE(secrets);
+	body.removed_fields = secrets;
+	body.n_removed_fields = ARRAY_SIZE(secrets);
 	return task_run(inv, &body.base, NULL);
 }
 

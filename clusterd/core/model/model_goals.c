@@ -148,6 +148,18 @@ static Gantry__VolumeGoal *new_volume_goal(const struct model *m, Gantry__Volume
 	return g;
 }
 
+static Gantry__ExportedDisk *new_exported_disk(const struct model *m, Gantry__Volume *v)
+{
+	Gantry__ExportedDisk *disk = PB_NEW(Gantry__ExportedDisk, gantry__exported_disk__init);
+	Gantry__VolumeGoal *g = new_volume_goal(m, v);
+
+	disk->volume = v;
+	disk->overlays = g->overlays;
+	disk->n_overlays = g->n_overlays;
+	free(g);
+	return disk;
+}
+
 static void add_exported_domain(const struct model *m, Gantry__VolumeGoal *g)
 {
 	const Gantry__Task *task = model_task(m, g->volume->task_id);
@@ -159,14 +171,18 @@ static void add_exported_domain(const struct model *m, Gantry__VolumeGoal *g)
 		Gantry__Volume *v = model_volume(m, g->exported->disks[i]->pool, g->exported->disks[i]->volume);
 
 		if (v && v != g->volume && v->task_id == task->id)
-			PB_APPEND(g, other_disks, new_volume_goal(m, v));
+			PB_APPEND(g, other_disks, new_exported_disk(m, v));
 	}
 }
 
 static void free_volume_goals(Gantry__VolumeGoal **goals, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
-		free_volume_goals(goals[i]->other_disks, goals[i]->n_other_disks);
+		for (size_t k = 0; k < goals[i]->n_other_disks; k++) {
+			free(goals[i]->other_disks[k]->overlays);
+			free(goals[i]->other_disks[k]);
+		}
+		free(goals[i]->other_disks);
 		free(goals[i]->overlays);
 		free(goals[i]);
 	}

@@ -493,16 +493,17 @@ static bool is_marked(const ProtobufCMessageDescriptor *of, const char *field)
 	return of == &gantry__ctl_model_request__descriptor && strcmp(field, "secrets_of") == 0;
 }
 
-/* Recursion ends with the message types, which do not contain themselves. */
-static void check_marks(const ProtobufCMessageDescriptor *of)
+static void check_marks(const ProtobufCMessageDescriptor *of, unsigned depth)
 {
 	static const char *const names[] = {"password", "passwd", "secret", "private"};
 
+	if (depth > 100)
+		fail_msg("%s contains itself: the schemas must bound the depth of a message", of->name);
 	for (unsigned i = 0; i < of->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &of->fields[i];
 
 		if (f->type == PROTOBUF_C_TYPE_MESSAGE)
-			check_marks(f->descriptor);
+			check_marks(f->descriptor, depth + 1);
 		if (f->type != PROTOBUF_C_TYPE_STRING && f->type != PROTOBUF_C_TYPE_BYTES)
 			continue;
 		for (size_t k = 0; k < sizeof(names) / sizeof(names[0]); k++)
@@ -514,9 +515,9 @@ static void check_marks(const ProtobufCMessageDescriptor *of)
 
 static void test_fields_with_secret_like_names_are_marked_secret(void **state)
 {
-	check_marks(&gantry__ctl_message__descriptor);
-	check_marks(&gantry__agent_message__descriptor);
-	check_marks(&gantry__cluster_model__descriptor);
+	check_marks(&gantry__ctl_message__descriptor, 0);
+	check_marks(&gantry__agent_message__descriptor, 0);
+	check_marks(&gantry__cluster_model__descriptor, 0);
 }
 
 /* In each place where a message can have one: alone, in a list, in a message below, and in the chosen one of several.
