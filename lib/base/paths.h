@@ -28,8 +28,9 @@
 #define PATH_SCRATCH "/var/lib/gantry/scratch"	   /* what guests overwrite during a backup: files without a name */
 #define PATH_TRANSFERS "/var/lib/gantry/transfers" /* ID: an image that is uploaded or downloaded */
 #define PATH_CORES "/var/lib/gantry/cores" /* memory of guests that ended with coredump-*; host.yaml can change it */
-#define PATH_BOOT "/var/lib/gantry/boot" /* UUID.kernel, UUID.initrd: from a guest's disk, until QEMU has loaded them  \
-					  */
+#define PATH_BOOT                                                                                                      \
+	"/var/lib/gantry/boot" /* UUID.kernel, UUID.initrd: from a guest's disk, until QEMU has loaded them            \
+				*/
 #define PATH_RUN "/run/gantry"
 #define PATH_CTL_SOCKET "/run/gantry/ctl.sock"
 #define PATH_AGENT_SOCKET "/run/gantry/agent.sock"

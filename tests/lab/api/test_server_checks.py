@@ -72,6 +72,10 @@ def test_every_route_refuses_unusable_pool(cluster, boss, directory, why):
     cluster.ctl("pool", "delete", "spare")
 
 
+def test_empty_request_for_a_repository_is_refused(boss):
+    assert "a repository needs a name" in call(boss, "POST", "repositories", {}, 400)
+
+
 def test_only_an_accepted_real_run_writes_to_new_storage(cluster, boss):
     places = [cluster.lab.store_path(name) for name in ("fresh", "backup")]
     for place in places:

@@ -203,25 +203,19 @@ static void test_permission_error_is_not_reported_as_repository_failure(void **s
 	expect(other, "no domain");
 }
 
-static void test_api_probes_backup_repository_before_adding_it(void **state)
+static void test_api_leaves_probe_of_new_repository_to_clusterd(void **state)
 {
 	static const char body[] =
 		"{'repository': {'name': 'nas', 'url': 'dir:/srv', 'key': '" KEY "', 'access_key': ''}}";
 	static const struct turn turns[] = {
-		{"{'verb':'probe','probe':{'name':'nas','url':'dir:/srv'}}",
-		 {"{'backup_step': {'ended': true, 'mark': {'id': 'one'}}}"}},
-		{"'repository_create':{'repository':{'name':'nas','url':'dir:/srv','id':'one'}}",
-		 {"{'result': {'result': {}}}"}},
+		{"'repository_create':{'repository':{'name':'nas','url':'dir:/srv'}}", {"{'result': {'result': {}}}"}},
 		{0}};
-	static const struct turn refused[] = {{"'probe'", {"{'error': {'status': 'failed', 'text': 'wrong key'}}"}},
-					      {0}};
-	static const struct turn nothing[] = {{0}};
+	static const struct turn refused[] = {
+		{"'repository_create'", {"{'error': {'status': 'failed', 'text': 'wrong key'}}"}}, {0}};
 	_cleanup_free_ char *got = request("POST", "repositories", body, turns, 200);
 	_cleanup_free_ char *wrong = request("POST", "repositories", body, refused, 500);
-	_cleanup_free_ char *empty = request("POST", "repositories", "{}", nothing, 400);
 
 	expect(wrong, "wrong key");
-	expect(empty, "the body needs");
 }
 
 static void test_backup_verify_streams_progress_events(void **state)
@@ -286,7 +280,7 @@ int main(void)
 	static const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_backup_list_queries_every_repository),
 		cmocka_unit_test(test_permission_error_is_not_reported_as_repository_failure),
-		cmocka_unit_test(test_api_probes_backup_repository_before_adding_it),
+		cmocka_unit_test(test_api_leaves_probe_of_new_repository_to_clusterd),
 		cmocka_unit_test(test_backup_verify_streams_progress_events),
 		cmocka_unit_test(test_api_deletes_backup),
 		cmocka_unit_test(test_api_restores_backup_within_user_permissions),

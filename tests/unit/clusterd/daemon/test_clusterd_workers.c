@@ -152,7 +152,10 @@ static void test_each_request_with_only_a_workers_certificate_is_denied(void **s
 			continue;
 		open_tls(&c, w.host_z);
 		reply = send_empty_request(&c, f, forwarded);
-		if (reply->body_case != GANTRY__CTL_MESSAGE__BODY_ERROR || reply->error->status != STATUS(PERMISSION))
+		if (forwarded && reply->body_case == GANTRY__CTL_MESSAGE__BODY_ENDPOINTS)
+			assert_int_equal(reply->endpoints->n_members, 0); /* only the CA, as before a login */
+		else if (reply->body_case != GANTRY__CTL_MESSAGE__BODY_ERROR ||
+			 reply->error->status != STATUS(PERMISSION))
 			fail_msg("%s is not denied", f->name);
 		drop_client(&c);
 	}
