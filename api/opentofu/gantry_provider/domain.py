@@ -170,6 +170,12 @@ class Domain(Machine):
         "address": Attribute(TEXT, "Its IP address; empty if none is known", output=True),
     }
 
+    def validate(self, config):
+        for part in (config["cloud_init"], *known(config).get("nics", [])):
+            for name in ("mac", "ip", "hostname"):
+                if known(part).get(name) == "":
+                    raise gantry.Error(f"{name}: it is empty: use null to let the cluster choose")
+
     # ---- reading
 
     def describe(self, state, found):

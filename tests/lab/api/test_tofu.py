@@ -219,6 +219,7 @@ def test_values_may_be_unknown_until_the_apply(cluster, tofu, site):
 def test_wrong_values_and_missing_rights_are_named(cluster, tofu, site):
     output = refusal(tofu, {DATA: site[DATA] | {"size": "20"}, LAN: site[LAN] | {"kind": "wifi"}})
     assert "size: '20' is not a size" in output and "'wifi' is no kind of network" in output
+    assert "ip: it is empty" in refusal(tofu, site | {WEB: site[WEB] | {"nics": [{"ip": ""}]}})
     cluster.ctl("user", "create", "anna", "--no-password")
     cluster.ctl("grant", "anna", "viewer")
     token = cluster.ctl("token", "create", "anna", "--user", "anna").stdout.strip()
