@@ -150,6 +150,14 @@ int cmd_apply_overrides_to_spec(struct invocation *inv, Gantry__DomainSpec *spec
 
 	if (rc == 0)
 		rc = xlcfg_parse(spec->name, text, strlen(text), settings, n, &after, &warnings, &inv->err);
+	/* A file from Xen may have keys of its own, but these are the user's. */
+	for (size_t i = 0; rc == 0 && i < warnings.n; i++) {
+		const char *unknown = strstr(warnings.lines[i], "unknown key '");
+
+		if (unknown)
+			rc = err_set(&inv->err, EINVAL, "%.*s'; 'man gantry-xl.cfg' lists the keys",
+				     (int)(strrchr(unknown, '\'') - unknown), unknown);
+	}
 	if (rc == 0) {
 		/* A NIC that is only connected to another network is the same NIC to the guest. */
 		for (size_t i = 0; i < after->n_nics && i < spec->n_nics; i++)
