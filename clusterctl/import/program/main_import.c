@@ -25,7 +25,6 @@
 #include "lib/rpc/frame.h"
 #include "lib/sandbox/sandbox.h"
 
-#define SCRATCH PATH_STATE "/imports"
 #define WATCH_MS 100
 #define SCRATCH_SLACK_BYTES (64u << 20) /* that others may write to a disk that was nearly full before */
 #define TIDY_UP_S 10
@@ -57,30 +56,38 @@ static Gantry__ImportJob *read_import_job(void)
 	return input;
 }
 
+/* Copies from ESXi outlast their import, so they lie apart from what the sandboxes of other users' imports can reach.
+ */
+static const char *scratch_directory(const struct import_job *job)
+{
+	return job->request->esxi ? PATH_STATE "/esxi-imports" : PATH_STATE "/imports";
+}
+
 /* ---- the watchdog */
 
-static uint64_t free_scratch_bytes(void)
+static uint64_t free_scratch_bytes(const struct import_job *job)
 {
 	struct statvfs fs;
 
-	return statvfs(SCRATCH, &fs) == 0 ? (uint64_t)fs.f_bavail * fs.f_frsize : 0;
+	return statvfs(scratch_directory(job), &fs) == 0 ? (uint64_t)fs.f_bavail * fs.f_frsize : 0;
 }
 
 /* Ends the import wherever it is: if it is not wanted, or before it fills the disk of the cluster's log. */
 static void *watch_import(void *data)
 {
 	struct import_job *job = data;
-	uint64_t at_first = free_scratch_bytes();
+	uint64_t at_first = free_scratch_bytes(job);
 	struct err err = {0};
 	char byte;
 
 	while (poll(&(struct pollfd){.fd = STDIN_FILENO, .events = POLLIN}, 1, WATCH_MS) <= 0) {
-		uint64_t now = free_scratch_bytes();
+		uint64_t now = free_scratch_bytes(job);
 
 		if (now < LIMIT_SCRATCH_FREE_BYTES && now + SCRATCH_SLACK_BYTES < at_first)
 			end_importer(err_set_status(&err, ENOSPC, STATUS(CONSTRAINT),
-						    "the disk of " SCRATCH " is nearly full: free some space there, "
-						    "or use another host"),
+						    "the disk of %s is nearly full: free some space there, "
+						    "or use another host",
+						    scratch_directory(job)),
 				     &err);
 	}
 	job->cancelled = read(STDIN_FILENO, &byte, 1) == 1;
@@ -106,8 +113,8 @@ static int open_import_files(struct import_job *job)
 	}
 	if (*c->directory && chdir(c->directory) < 0)
 		return err_set(job->err, errno, "cannot enter %s: %s", c->directory, strerror(errno));
-	if (mkdir(SCRATCH, 0700) < 0 && errno != EEXIST)
-		return err_set(job->err, errno, "cannot create " SCRATCH ": %s", strerror(errno));
+	if (mkdir(scratch_directory(job), 0700) < 0 && errno != EEXIST)
+		return err_set(job->err, errno, "cannot create %s: %s", scratch_directory(job), strerror(errno));
 	return 0;
 }
 
@@ -128,18 +135,18 @@ static char *choose_temp_directory(struct import_job *job)
 	if (real && access(real, W_OK) == 0)
 		return TAKE_PTR(real);
 	if (*wanted)
-		import_job_step(job, "using " SCRATCH ", because clusterd cannot write to %s (TMPDIR): %s", wanted,
-				strerror(errno));
-	return str_dup(SCRATCH);
+		import_job_step(job, "using %s, because clusterd cannot write to %s (TMPDIR): %s",
+				scratch_directory(job), wanted, strerror(errno));
+	return str_dup(scratch_directory(job));
 }
 
 static int confine_importer(struct import_job *job)
 {
 	_cleanup_free_ char *temp = choose_temp_directory(job);
-	const struct sandbox_path paths[] = {{SCRATCH, true}, {temp, true}};
+	const struct sandbox_path paths[] = {{scratch_directory(job), true}, {temp, true}};
 	const struct sandbox sandbox = {.flags = SANDBOX_LIBRARIES | (job->request->url ? SANDBOX_NETWORK : 0),
 					.paths = paths,
-					.n_paths = strcmp(temp, SCRATCH) != 0 ? 2 : 1};
+					.n_paths = strcmp(temp, scratch_directory(job)) != 0 ? 2 : 1};
 	/* clusterd is spared when memory runs short. Its child must go before a guest does. */
 	_cleanup_close_ int score = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
 

@@ -49,7 +49,7 @@ class World:
     def __init__(self, cluster, directory):
         self.cluster, self.directory = cluster, directory
         self.esxi = Esxi(cluster.lab, HOST, directory)
-        self.pool, self.spool = directory / "pool", cluster.lab.host_path(HOST, "/var/lib/gantry/imports")
+        self.pool, self.spool = directory / "pool", cluster.lab.host_path(HOST, "/var/lib/gantry/esxi-imports")
         self.pool.mkdir()
         self.path = None
         (directory / "password").write_text(PASSWORD + "\n")
