@@ -125,7 +125,7 @@ static bool place_disk(Gantry__DomainSpec *spec, Gantry__Disk *disk, const char 
 static void note_other_controller(struct foreign_reader *r, long line, const Gantry__Disk *disk, const char *was,
 				  const char *now)
 {
-	if (!disk->cdrom && strcmp(was, now) != 0)
+	if (!disk->cdrom)
 		foreign__note(r, line, "disk %s moves from the controller %.40s to %s: " FOREIGN_NEEDS_DRIVER,
 			      disk->vdev, was, now);
 }
@@ -142,7 +142,8 @@ Gantry__Disk *foreign__add_disk(struct foreign_reader *r, long line, const char 
 	for (size_t i = 0; choices[i] && r->spec->n_disks < LIMIT_DOMAIN_DISKS; i++) {
 		if (!place_disk(r->spec, disk, choices[i], number))
 			continue;
-		note_other_controller(r, line, disk, choices[0], choices[i]);
+		if (strcmp(choices[0], choices[i]) != 0)
+			note_other_controller(r, line, disk, choices[0], choices[i]);
 		PB_APPEND(r->spec, disks, disk);
 		return disk;
 	}
