@@ -255,3 +255,9 @@ def test_libvirt_domain_is_imported_and_boots(cluster, tmp_path):
     spec = cluster.domain("virsh1")["spec"]
     assert spec["nics"][0]["mac"] == "52:54:00:00:00:07", spec
     assert [disk["volume"] for disk in spec["disks"]] == ["virsh1", "virsh1-xvdb", ""], spec
+
+
+def test_import_refuses_unknown_setting(cluster, tmp_path):
+    (tmp_path / "red.cfg").write_text('name = "red"\ntype = "hvm"\nmemory = 64\n')
+    done = cluster.ctl("import", tmp_path / "red.cfg", "--set", "colour=red", check=False)
+    assert done.returncode and "unknown key 'colour'" in done.stderr, done

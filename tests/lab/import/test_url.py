@@ -127,11 +127,6 @@ def test_wrong_settings_are_refused_before_the_download(cluster):
         assert expected in cluster.ctl(*arguments, check=False).stderr
 
 
-def test_unknown_setting_is_refused(cluster):
-    done = cluster.ctl("template", "create", "red", f"{HTTP}/missing.qcow2", "colour=red", check=False)
-    assert done.returncode and "unknown key 'colour'" in done.stderr
-
-
 def test_download_shows_progress_and_can_be_cancelled(cluster):
     number = begin(cluster, "vol", "import", "vms/slow", f"{HTTP}/stalls/disk.raw")
 
