@@ -80,7 +80,8 @@ def test_ui_adds_and_removes_storage_pools(cluster, page):
     assert pools["local"] == ("/var/lib/gantry", False)
     cluster.ctl("vol", "create", "more/first", "1M")
     page.find("[data-volume='more/first']")
-    wait_until("a pool with a volume cannot be removed", lambda: not page.find_visible("[data-pool=more] button"), 30)
+    remove = ("[data-pool=more] button", "Remove")
+    wait_until("a pool with a volume cannot be removed", lambda: not page.find_visible(*remove), 30)
     page.submit_dialog("[data-volume='more/first'] button", "Delete")
     for name in ("more", "local"):
         page.submit_dialog(f"[data-pool={name}] button", "Remove")
