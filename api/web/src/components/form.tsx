@@ -111,7 +111,7 @@ export function useAction(onDone: () => void) {
   return { ...state, perform };
 }
 
-interface DialogButtonProps {
+export interface DialogButtonProps {
   /** Of the button that confirms; the one that opens the dialog has `opener`, or this with dots. */
   label: string;
   opener?: string;
@@ -126,7 +126,16 @@ interface DialogButtonProps {
   run: (values: Values) => Promise<unknown>;
 }
 
-function ActionDialog({ label, title, text, fields = [], danger, command, run, onClose }: DialogButtonProps & Closes) {
+export function ActionDialog({
+  label,
+  title,
+  text,
+  fields = [],
+  danger,
+  command,
+  run,
+  onClose,
+}: DialogButtonProps & Closes) {
   const [values, inputs] = useFields(fields);
   const { busy, refusal, perform } = useAction(onClose);
 

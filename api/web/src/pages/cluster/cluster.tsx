@@ -5,7 +5,7 @@ import { pageOf, pathOf } from "../../api/api";
 import { drag, dragged } from "../domains/drag";
 import { FindingList } from "../../components/findings";
 import { bytes, clock, count } from "../../components/format";
-import { CheckLine, MoveDialog, moving } from "../domains/move";
+import { CheckLine, moving } from "../domains/move";
 import { Bar, Command, State } from "../../components/parts";
 import { may } from "../../api/rights";
 import { connected, domains, events, findings, hosts, running, seesCluster, tasks } from "../../api/store";
@@ -301,7 +301,6 @@ export function ClusterPage() {
         </section>
       </div>
       <Held />
-      <MoveDialog />
     </>
   );
 }

@@ -11,7 +11,7 @@ import { DialogButton } from "../../components/form";
 import { bytes, clock, duration } from "../../components/format";
 import { Hardware } from "./hardware";
 import { Export, Life, Resize } from "./life";
-import { Figure, MoveDialog, moving } from "./move";
+import { Figure, moving } from "./move";
 import { Notes } from "./notes";
 import { act, Button, State } from "../../components/parts";
 import { may, type Right } from "../../api/rights";
@@ -195,7 +195,6 @@ export function DomainPage({ name, tab: wanted = "" }: { name: string; tab?: str
       ) : (
         <Overview domain={domain} />
       )}
-      <MoveDialog />
     </>
   );
 }
