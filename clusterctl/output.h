@@ -35,7 +35,7 @@ size_t output_terminal_width(void);
 void output_table_free(struct output_table *t);
 /* Prints and frees the table. -EPIPE: nobody reads stdout any more; -EIO: it cannot be written. */
 int output_table_print_and_free(struct output_table *t, struct err *err);
-/* Prints one object: as `key: value` lines in YAML's form for OUTPUT_TABLE, only its "name" for OUTPUT_NAME. Takes over
+/* Prints one object: for people (describe.h) with OUTPUT_TABLE, only its "name" for OUTPUT_NAME. Takes over
  * item. -EINVAL: item is NULL, as for a text that is not UTF-8. Also fails like output_table_print_and_free(). */
 int output_print_object(enum output_format format, json_t *item, struct err *err);
 /* Prints one of several successive objects, as a line for OUTPUT_JSON, so that readers can process it immediately, and

@@ -9,7 +9,7 @@
  *   api_propose.c   commands of clients: which are allowed, what clusterd adds to them
  *   api_users.c     who the client is; passwords and tokens for clients that cannot hash them
  *   api_clone.c     whether the pools have capacity for full clones
- *   api_read.c      status and model; secrets only of the requested domain
+ *   api_read.c      status, overview and model; secrets only of the requested domain
  *   api_client.c    replies; api_request.c: commands on their way through the log
  *   api_forward.c   on a worker: passes the requests of users on to a member
  *   api_watch.c     sends tasks and events whenever they change
@@ -364,6 +364,7 @@ void api__on_membership_check(struct api_client *client, uint64_t id, const Gant
 void api__on_quorum_recovery(struct api_client *client, uint64_t id, const Gantry__CtlRecover *request);
 void api__on_cluster_backup(struct api_client *client, uint64_t id, const Gantry__CtlBackup *request);
 void api__free_cluster_backup(struct api_client *client);
+void api__on_overview(struct api_client *client, uint64_t id);
 void api__on_simulate_host_failure(struct api_client *client, uint64_t id, const Gantry__CtlWhatIf *request);
 void api__on_plan_placement_request(struct api_client *client, uint64_t id, const Gantry__CtlPlanRequest *request);
 void api__on_usage_request(struct api_client *client, const Gantry__CtlMessage *m);
