@@ -7,6 +7,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "clusterctl/arg_kind.h"
 #include "clusterctl/output.h"
 #include "lib/base/buf.h"
 #include "lib/base/err.h"
@@ -14,41 +15,6 @@
 
 #define COMMAND_OPTIONS_MAX 28
 #define COMMAND_TOKENS_MAX 2
-
-/* The kind of an argument or of an option's value, for completion. */
-enum arg_kind {
-	ARG_NONE,
-	ARG_TEXT,
-	ARG_FILE,
-	ARG_DOMAIN,
-	ARG_HOST,
-	ARG_POOL,
-	ARG_VOLUME,
-	ARG_IMAGE,
-	ARG_TASK,
-	ARG_COMMAND,
-	ARG_FORMAT,
-	ARG_READY,
-	ARG_ISOLATION,
-	ARG_YES_NO,
-	ARG_SETTING,
-	ARG_PLANE,
-	ARG_COMPRESSION,
-	ARG_PROGRESS,
-	ARG_DOMAIN_FORMAT,
-	ARG_ON_OFF,
-	ARG_TRIGGER,
-	ARG_VOLUME_FORMAT,
-	ARG_IMAGE_FORMAT,
-	ARG_ACCEL,
-	ARG_CONSOLE,
-	ARG_DISK,
-	ARG_NIC,
-	ARG_RULE_SET,
-	ARG_DIRECTION,
-	ARG_CONTEXT,
-	ARG_SNAPSHOT /* of the domain in the first argument */
-};
 
 /* How to show the progress of a task: one line that is updated, one line per report, JSON on stdout, or nothing. */
 enum progress_form { PROGRESS_TEXT, PROGRESS_ALL, PROGRESS_JSON, PROGRESS_NONE };
@@ -72,7 +38,7 @@ struct command {
 	const char *summary;
 	const char *details;				    /* or NULL */
 	struct command_option options[COMMAND_OPTIONS_MAX]; /* ends with an option without a name */
-	/* Returns 0, a negative errno with inv->err, or the exit status. */
+	/* Returns 0, a negative errno with inv->err, or the exit status. NULL for `help`, which main() runs. */
 	int (*run)(struct invocation *inv);
 	bool local; /* it works on the host where it runs, and is refused in a remote context */
 };
@@ -111,27 +77,22 @@ extern const struct command commands_domain[], commands_storage[], commands_clus
 	commands_takeover[], commands_context[];
 /* Returns the command with this index, or NULL after the last one. */
 const struct command *command_table_get_nth(size_t i);
+/* Returns the command with exactly this name, or NULL. */
+const struct command *command_table_find(const char *name);
 extern const struct command_option command_globals[]; /* ends with an option without a name */
 
 /* Parses the program's arguments (without argv[0]) into inv. Errors are -EINVAL with a message and status 64.
  * inv->command may stay NULL with --help or --version. Free inv with invocation_clear(). */
 int command_parse_argv(int argc, char *const *argv, struct invocation *inv, struct err *err);
 void invocation_clear(struct invocation *inv);
-/* Finds a command by its words, which may be abbreviated if unique. *ret_used: number of words used. -EINVAL: it is
- * unknown or ambiguous. */
-int command_find_by_argv(const char *const *tokens, size_t n, const struct command **ret, size_t *ret_used,
-			 struct err *err);
+/* Returns the kind of the argument with this index. */
+enum arg_kind command_arg_kind(const struct command *command, size_t i);
+/* Returns the command's own option of this name, or NULL. */
+const struct command_option *command_find_option(const struct command *command, const char *name);
 /* Returns an option's value, "" for a flag, or NULL if it is not given. The name has to be in the table. */
 const char *invocation_option(const struct invocation *inv, const char *name);
 /* Returns whether the command is a noun with this verb, for a function that serves several verbs. */
 bool invocation_has_verb(const struct invocation *inv, const char *verb);
-
-void command_help_overview(struct buf *out);
-void command_help_for_subcommand(const struct command *command, struct buf *out);
-/* Prints text to stdout, wrapped to the terminal's width, and frees it. */
-void command_help_print(struct buf *text);
-/* Returns a completion script for bash. */
-void completion_bash_script(struct buf *out);
 
 /* ---- for the commands */
 /* Returns the connection to clusterd, which the first call creates. It belongs to inv. Fails like ctl_client_new(). */

@@ -7,7 +7,25 @@
 #include "clusterctl/command.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/remote/remote.h"
+#include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
+
+enum arg_kind command_arg_kind(const struct command *command, size_t i)
+{
+	size_t at = 0;
+
+	while (at < i && at + 1 < ARRAY_SIZE(command->kinds) && command->kinds[at + 1] != ARG_NONE)
+		at++;
+	return command->kinds[at];
+}
+
+const struct command_option *command_find_option(const struct command *command, const char *name)
+{
+	for (size_t i = 0; i < COMMAND_OPTIONS_MAX && command->options[i].name; i++)
+		if (strcmp(command->options[i].name, name) == 0)
+			return &command->options[i];
+	return NULL;
+}
 
 const char *invocation_option(const struct invocation *inv, const char *name)
 {

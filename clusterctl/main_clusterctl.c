@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "clusterctl/cmd.h"
+#include "clusterctl/cmdline/help.h"
 #include "clusterctl/name_hint.h"
 #include "clusterctl/remote/remote.h"
 #include "lib/base/cleanup.h"
@@ -68,6 +69,8 @@ int main(int argc, char **argv)
 		status = cmd_version(&inv);
 	else if (inv.help)
 		status = print_cli_help(&inv);
+	else if (!inv.command->run)
+		status = (rc = cmd_help(&inv)) < 0 ? print_cli_error(&inv.err, rc) : 0;
 	else {
 		inv.remote = inv.socket ? NULL : remote_select(inv.context, inv.host);
 		rc = inv.command->local ? invocation_require_local(&inv, inv.command->name) : 0;

@@ -16,18 +16,19 @@
 	{"group", 0, NULL, "USER is a group of the OpenID provider, or pam:GROUP", ARG_NONE},                          \
 		{"domain", 0, "DOMAIN", "only on this domain", ARG_DOMAIN},                                            \
 		{"pool", 0, "POOL", "on this pool, its volumes, and domains with all of their disks in it", ARG_POOL}, \
-		{"label", 0, "KEY=VALUE", "on all domains with this label", ARG_TEXT},                                 \
-		{"device", 0, "DEVICE", "on this device; the right 'devices' allows giving it to domains", ARG_TEXT},  \
+		{"label", 0, "KEY=VALUE", "on all domains with this label", ARG_LABEL},                                \
+		{"device", 0, "DEVICE", "on this device; the right 'devices' allows giving it to domains",             \
+		 ARG_DEVICE},                                                                                          \
 	{                                                                                                              \
 		"network", 0, "NETWORK", "on this network; the right 'network' allows connecting domains to it",       \
-			ARG_TEXT                                                                                       \
+			ARG_NETWORK                                                                                    \
 	}
 /* clang-format off */
 #define PROJECT_OPTIONS \
 	{"pools", 0, "POOLS", "pools that it may use, separated by commas", ARG_POOL}, \
-	{"networks", 0, "NETWORKS", "networks that it may use", ARG_TEXT}, \
-	{"repositories", 0, "REPOS", "repositories that it may use", ARG_TEXT}, \
-	{"templates", 0, "TEMPLATES", "templates of the cluster that it may clone", ARG_TEXT}, \
+	{"networks", 0, "NETWORKS", "networks that it may use", ARG_NETWORK}, \
+	{"repositories", 0, "REPOS", "repositories that it may use", ARG_REPOSITORY}, \
+	{"templates", 0, "TEMPLATES", "templates of the cluster that it may clone", ARG_TEMPLATE}, \
 	{"vcpus", 0, "N", "quota: vCPUs of all its domains, running or not", ARG_TEXT}, \
 	{"memory", 0, "SIZE", "quota: their memory, such as 64G", ARG_TEXT}, \
 	{"storage", 0, "SIZE", "quota: size of its volumes and saved memory", ARG_TEXT}, \
@@ -43,7 +44,7 @@ const struct command commands_access[] = {
 	 .arguments = "USER",
 	 .min_args = 1,
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_NAME},
 	 .run = cmd_user_create,
 	 .summary = "Create a user",
 	 .details = "New users have no rights until 'grant' gives them a role. The password is for HTTPS logins. "
@@ -54,24 +55,24 @@ const struct command commands_access[] = {
 	 .arguments = "USER",
 	 .min_args = 1,
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_USER},
 	 .run = cmd_user_passwd,
 	 .summary = "Change a user's password and end all sessions of the old one",
 	 .options = {PASSWORD_FILE, PAM}},
 	{.name = "user list", .arguments = "", .run = cmd_user_list, .summary = "List the users and their roles"},
-	{COMMAND_SHOW("user show", "USER", ARG_TEXT, cmd_user_list, "Show a user and the user's roles")},
+	{COMMAND_SHOW("user show", "USER", ARG_USER, cmd_user_list, "Show a user and the user's roles")},
 	{.name = "user delete",
 	 .arguments = "USER",
 	 .min_args = 1,
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_USER},
 	 .run = cmd_user_delete,
 	 .summary = "Delete a user and all of the user's tokens"},
 	{.name = "mfa create",
 	 .arguments = "USER NAME",
 	 .min_args = 2,
 	 .max_args = 2,
-	 .kinds = {ARG_TEXT, ARG_TEXT},
+	 .kinds = {ARG_USER, ARG_NAME},
 	 .run = cmd_mfa_create,
 	 .summary = "Give a user one-time codes (TOTP) as a second factor",
 	 .details = "Shows a secret for an authenticator app, and asks for the app's first code. From then on the user "
@@ -81,21 +82,21 @@ const struct command commands_access[] = {
 	 .arguments = "USER",
 	 .min_args = 1,
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_USER},
 	 .run = cmd_mfa_list,
 	 .summary = "List a user's second factors"},
 	{.name = "mfa show",
 	 .arguments = "USER NAME",
 	 .min_args = 2,
 	 .max_args = 2,
-	 .kinds = {ARG_TEXT, ARG_TEXT},
+	 .kinds = {ARG_USER, ARG_FACTOR},
 	 .run = cmd_mfa_list,
 	 .summary = "Show a second factor of a user"},
 	{.name = "mfa delete",
 	 .arguments = "USER [NAME]",
 	 .min_args = 1,
 	 .max_args = 2,
-	 .kinds = {ARG_TEXT, ARG_TEXT},
+	 .kinds = {ARG_USER, ARG_FACTOR},
 	 .run = cmd_mfa_delete,
 	 .summary = "Delete a second factor that a user has lost",
 	 .options = {{"all", 0, NULL, "delete all of them, and end the user's sessions", ARG_NONE}}},
@@ -134,23 +135,23 @@ const struct command commands_access[] = {
 	 .arguments = "ROLE RIGHT...",
 	 .min_args = 2,
 	 .max_args = MANY,
-	 .kinds = {ARG_TEXT, ARG_TEXT},
+	 .kinds = {ARG_NAME, ARG_RIGHT},
 	 .run = cmd_role_create,
 	 .summary = "Create a role from rights; 'role list' shows all rights"},
 	{.name = "role list", .arguments = "", .run = cmd_role_list, .summary = "List the roles and their rights"},
-	{COMMAND_SHOW("role show", "ROLE", ARG_TEXT, cmd_role_list, "Show a role and its rights")},
+	{COMMAND_SHOW("role show", "ROLE", ARG_ROLE, cmd_role_list, "Show a role and its rights")},
 	{.name = "role delete",
 	 .arguments = "ROLE",
 	 .min_args = 1,
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_ROLE},
 	 .run = cmd_role_delete,
 	 .summary = "Delete a role that no user has"},
 	{.name = "grant",
 	 .arguments = "USER ROLE",
 	 .min_args = 2,
 	 .max_args = 2,
-	 .kinds = {ARG_TEXT, ARG_TEXT},
+	 .kinds = {ARG_USER, ARG_ROLE},
 	 .run = cmd_grant_or_revoke,
 	 .summary = "Grant a role to a user, on everything or on some objects",
 	 .details = "Users only see objects that they have rights to.\n\n  clusterctl grant prometheus scraper\n  "
@@ -160,7 +161,7 @@ const struct command commands_access[] = {
 	 .arguments = "USER ROLE",
 	 .min_args = 2,
 	 .max_args = 2,
-	 .kinds = {ARG_TEXT, ARG_TEXT},
+	 .kinds = {ARG_USER, ARG_ROLE},
 	 .run = cmd_grant_or_revoke,
 	 .summary = "Revoke a role from a user, with the same options as in 'grant'",
 	 .options = {WHERE}},
@@ -168,12 +169,12 @@ const struct command commands_access[] = {
 	 .arguments = "",
 	 .run = cmd_group_list,
 	 .summary = "List the roles of PAM and OpenID groups"},
-	{COMMAND_SHOW("group show", "GROUP", ARG_TEXT, cmd_group_list, "Show the roles of a group")},
+	{COMMAND_SHOW("group show", "GROUP", ARG_GROUP, cmd_group_list, "Show the roles of a group")},
 	{.name = "project create",
 	 .arguments = "PROJECT",
 	 .min_args = 1,
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_NAME},
 	 .run = cmd_project_create,
 	 .summary = "Create a project: a tenant with its own domains, volumes and quotas",
 	 .details = "Its users see only what it owns or is given.\n\n  clusterctl project create shop --pools vms "
@@ -183,23 +184,23 @@ const struct command commands_access[] = {
 	 .arguments = "PROJECT",
 	 .min_args = 1,
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_PROJECT},
 	 .run = cmd_project_set,
 	 .summary = "Change a project's quotas, or what it may use",
 	 .details = "Each option replaces one setting; the value 'none' removes it. A quota below the present usage "
 		    "stops no domain: the project just cannot grow.",
-	 .options = {PROJECT_OPTIONS, {"name", 0, "NAME", "rename it", ARG_TEXT}}},
+	 .options = {PROJECT_OPTIONS, {"name", 0, "NAME", "rename it", ARG_NAME}}},
 	{.name = "project list",
 	 .arguments = "",
 	 .run = cmd_project_list,
 	 .summary = "List the projects with their usage and quotas"},
-	{COMMAND_SHOW("project show", "PROJECT", ARG_TEXT, cmd_project_show,
+	{COMMAND_SHOW("project show", "PROJECT", ARG_PROJECT, cmd_project_show,
 		      "Show what a project may use, its usage and its quotas")},
 	{.name = "project assign",
 	 .arguments = "PROJECT DOMAIN|POOL/VOLUME...",
 	 .min_args = 2,
 	 .max_args = MANY,
-	 .kinds = {ARG_TEXT, ARG_DOMAIN},
+	 .kinds = {ARG_PROJECT, ARG_DOMAIN},
 	 .run = cmd_project_assign,
 	 .summary = "Move domains or volumes to a project, or with 'none' out of it",
 	 .details = "A domain takes its volumes, snapshots and backups along, and keeps running."},
@@ -207,7 +208,7 @@ const struct command commands_access[] = {
 	 .arguments = "PROJECT",
 	 .min_args = 1,
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_PROJECT},
 	 .run = cmd_project_delete,
 	 .summary = "Delete an empty project and the roles on it",
 	 .options = {{"yes", 0, NULL, "leave the backups of its deleted domains to the administrators", ARG_NONE}}},
@@ -215,21 +216,21 @@ const struct command commands_access[] = {
 	 .arguments = "NAME",
 	 .min_args = 1,
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_NAME},
 	 .run = cmd_token_create,
 	 .summary = "Create an API token for a user; it is shown only once",
-	 .options = {{"user", 0, "USER", "user that the token acts as (required)", ARG_TEXT},
+	 .options = {{"user", 0, "USER", "user that the token acts as (required)", ARG_USER},
 		     {"days", 0, "N", "days until the token expires; default 90", ARG_TEXT}}},
 	{.name = "token list",
 	 .arguments = "",
 	 .run = cmd_token_list,
 	 .summary = "List the tokens and their expiry dates"},
-	{COMMAND_SHOW("token show", "NAME", ARG_TEXT, cmd_token_list, "Show a token's user and expiry date")},
+	{COMMAND_SHOW("token show", "NAME", ARG_TOKEN, cmd_token_list, "Show a token's user and expiry date")},
 	{.name = "token delete",
 	 .arguments = "NAME",
 	 .min_args = 1,
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_TOKEN},
 	 .run = cmd_token_delete,
 	 .summary = "Revoke a token immediately"},
 	{NULL},

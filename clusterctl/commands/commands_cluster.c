@@ -15,7 +15,7 @@
 		{"link", 0, "IP[,IP]", "addresses of this host on further cluster links, for redundancy", ARG_TEXT},   \
 		{"migration-address", 0, "IP",                                                                         \
 		 "address of this host on a separate migration network; default: --address", ARG_TEXT},                \
-		{"host-name", 0, "NAME", "name of this host in the cluster; default: its hostname", ARG_TEXT},         \
+		{"host-name", 0, "NAME", "name of this host in the cluster; default: its hostname", ARG_NAME},         \
 		{"bridge", 0, "BRIDGE", "default bridge for domains; default gbr0", ARG_TEXT},                         \
 		{"uplink", 0, "INTERFACE", "NIC to add to that bridge; default: none", ARG_TEXT},                      \
 		{"watchdog", 0, "DEVICE",                                                                              \
@@ -39,7 +39,7 @@ const struct command commands_cluster[] = {
 	 .arguments = "NAME KIND",
 	 .min_args = 2,
 	 .max_args = 2,
-	 .kinds = {ARG_TEXT, ARG_TEXT},
+	 .kinds = {ARG_NAME, ARG_TEXT},
 	 .run = cmd_net_create,
 	 .summary = "Create a network for domains, on every host",
 	 .details = "KIND is bridge:BRIDGE, an existing bridge of the hosts; vlan:BRIDGE.VLAN, a VLAN on it; "
@@ -56,13 +56,13 @@ const struct command commands_cluster[] = {
 	 .arguments = "NAME",
 	 .min_args = 1,
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_NETWORK},
 	 .run = cmd_net_show,
 	 .summary = "Show a network and its assigned addresses"},
 	{.name = "net check",
 	 .arguments = "[NAME]",
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_NETWORK},
 	 .run = cmd_net_check,
 	 .summary = "Check that all hosts have a network configured alike",
 	 .details = "Without NAME: all networks and the hosts' own bridges. Asks all online hosts and lists each "
@@ -73,7 +73,7 @@ const struct command commands_cluster[] = {
 	 .arguments = "NAME",
 	 .min_args = 1,
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_NETWORK},
 	 .run = cmd_net_delete,
 	 .summary = "Delete a network that no domain uses"},
 	{.name = "host list", .arguments = "", .run = cmd_host_list, .summary = "List the hosts"},
@@ -159,7 +159,7 @@ const struct command commands_cluster[] = {
 	{.name = "host link",
 	 .arguments = "[list | add HOST=ADDRESS... | set HOST=ADDRESS... | remove NUMBER]",
 	 .max_args = LIMIT_HOSTS + 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_LINK_ACTION, ARG_HOST},
 	 .run = cmd_host_link,
 	 .summary = "List, add or remove the cluster links, or change the hosts' addresses",
 	 .details = "With two links, the failure of one network stops nothing. Every member needs an address on each "
@@ -176,7 +176,7 @@ const struct command commands_cluster[] = {
 	 .arguments = "HOST KEY=VALUE...",
 	 .min_args = 2,
 	 .max_args = MANY,
-	 .kinds = {ARG_HOST, ARG_TEXT, ARG_TEXT},
+	 .kinds = {ARG_HOST, ARG_HOST_LABEL},
 	 .run = cmd_host_label,
 	 .summary = "Set labels of a host, such as rack=r1; KEY= removes a label"},
 	{.name = "host delete",
@@ -194,7 +194,7 @@ const struct command commands_cluster[] = {
 	 .arguments = "NAME apart|together|hosts|not-hosts DOMAIN|@LABEL|HOST...",
 	 .min_args = 3,
 	 .max_args = MANY,
-	 .kinds = {ARG_TEXT, ARG_TEXT, ARG_TEXT},
+	 .kinds = {ARG_NAME, ARG_CHOICE, ARG_RULE_MEMBER},
 	 .run = cmd_rule_create,
 	 .summary = "Create a rule that keeps domains together, apart, or on certain hosts",
 	 .details =
@@ -203,11 +203,11 @@ const struct command commands_cluster[] = {
 		 "create racks apart @tier=db --across rack\n  clusterctl rule create licence hosts hostA hostB --for "
 		 "erp",
 	 .options = {{"for", 0, "DOMAINS", "with hosts, not-hosts: the domains or @labels, separated by commas",
-		      ARG_TEXT},
-		     {"across", 0, "LABEL", "with apart: on hosts with different values of this label", ARG_TEXT},
+		      ARG_DOMAIN},
+		     {"across", 0, "LABEL", "with apart: on hosts with different values of this label", ARG_HOST_LABEL},
 		     {"soft", 0, NULL, "a preference: it affects the choice of a host but rules none out", ARG_NONE}}},
 	{.name = "rule list", .arguments = "", .run = cmd_rule_list, .summary = "List the rules"},
-	{COMMAND_SHOW("rule show", "NAME", ARG_TEXT, cmd_rule_list, "Show a rule")},
+	{COMMAND_SHOW("rule show", "NAME", ARG_RULE, cmd_rule_list, "Show a rule")},
 	{.name = "rule check",
 	 .arguments = "",
 	 .run = cmd_rule_check,
@@ -218,14 +218,14 @@ const struct command commands_cluster[] = {
 	 .arguments = "DOMAIN KEY=VALUE...",
 	 .min_args = 2,
 	 .max_args = MANY,
-	 .kinds = {ARG_DOMAIN, ARG_TEXT, ARG_TEXT},
+	 .kinds = {ARG_DOMAIN, ARG_LABEL},
 	 .run = cmd_rule_label,
 	 .summary = "Set labels of a domain, for use in rules; KEY= removes a label"},
 	{.name = "rule delete",
 	 .arguments = "NAME",
 	 .min_args = 1,
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_RULE},
 	 .run = cmd_rule_delete,
 	 .summary = "Delete a rule"},
 	{.name = "fence list",
@@ -413,14 +413,14 @@ const struct command commands_cluster[] = {
 	{.name = "audit",
 	 .arguments = "[verify]",
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_CHOICE},
 	 .run = cmd_audit,
 	 .summary = "Show who did what, or verify that this record is unchanged",
 	 .details =
 		 "The audit log has the commands, logins, consoles and refusals of all hosts, for a year. Without "
 		 "--since and --lines it shows the last 50 entries. 'audit verify' checks the hashes in the files of "
 		 "all hosts, and compares the files.\n\n  clusterctl audit --user anna --since 30d",
-	 .options = {{"user", 'u', "USER", "only this user; root of a host is 'root'", ARG_TEXT},
+	 .options = {{"user", 'u', "USER", "only this user; root of a host is 'root'", ARG_USER},
 		     {"object", 0, "NAME", "only this domain, host, POOL/VOLUME or other object", ARG_DOMAIN},
 		     {"action", 0, "TEXT", "only actions that begin with TEXT, such as login or domain", ARG_TEXT},
 		     {"refused", 0, NULL, "only refusals", ARG_NONE},
@@ -441,7 +441,7 @@ const struct command commands_cluster[] = {
 	 .arguments = "NAME",
 	 .min_args = 1,
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_NAME},
 	 .run = cmd_cluster_init,
 	 .summary = "Create a cluster with this host as its first member",
 	 .details = "Writes the host's configuration (/etc/gantry, corosync), starts the services, and prints the "
@@ -482,7 +482,7 @@ const struct command commands_cluster[] = {
 	 .local = true,
 	 .arguments = "BRIDGE NIC | --keep",
 	 .max_args = 2,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_NAME},
 	 .run = cmd_cluster_make_bridge,
 	 .summary = "Move this host's NIC and its addresses to a new bridge",
 	 .details = "Creates the bridge for --bridge of 'cluster init' and 'cluster join' on a host with a single NIC "
@@ -562,14 +562,14 @@ const struct command commands_cluster[] = {
 	{.name = "cluster roll",
 	 .arguments = "[status|pause|resume|abort]",
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_CHOICE},
 	 .run = cmd_rolling_maintenance,
 	 .summary = "Maintain all hosts one after another while the domains keep running",
 	 .details = "Each host is drained, runs the executables in /etc/gantry/maintenance.d, reboots with --reboot, "
 		    "and gets its domains back before the next host follows. It only starts if every domain can "
 		    "migrate; no guest is stopped. If a host fails or a step fails, the operation pauses. The cluster "
 		    "carries it out even if the leader changes; Ctrl-C only ends the progress display.",
-	 .options = {{"hosts", 0, "HOST,...", "hosts in this order; default: all", ARG_TEXT},
+	 .options = {{"hosts", 0, "HOST,...", "hosts in this order; default: all", ARG_HOST},
 		     {"at-once", 0, "N", "maintain up to N hosts at the same time if the others have enough capacity",
 		      ARG_TEXT},
 		     {"live-update", 0, NULL, "drain no host: after its steps, give its domains the installed QEMU",

@@ -432,13 +432,13 @@ const struct command commands_context[] = {
 		 "Without a URL you log in to the current context again.\n\n"
 		 "  clusterctl login https://hostA.example.com --user anna\n"
 		 "  clusterctl login https://192.0.2.1 --ca ca.crt --token-file token",
-	 .options = {{"user", 'u', "USER", "the user; default: ask", ARG_TEXT},
+	 .options = {{"user", 'u', "USER", "the user; default: ask", ARG_NAME},
 		     {"password-file", 0, "FILE", "read the password from this file (-: stdin)", ARG_FILE},
 		     {"code", 0, "CODE", "a one-time code; default: ask if the user needs one", ARG_TEXT},
 		     {"token-file", 0, "FILE", "use the token in this file (-: stdin) instead of a password", ARG_FILE},
 		     {"ca", 0, "FILE", "trust this CA instead of those of the machine", ARG_FILE},
 		     {"fingerprint", 0, "SHA256", "trust the cluster's CA if it has this fingerprint", ARG_TEXT},
-		     {"server-name", 0, "NAME", "the name in the certificate, if the URL has another one", ARG_TEXT}}},
+		     {"server-name", 0, "NAME", "the name in the certificate, if the URL has another one", ARG_NAME}}},
 	{.name = "logout",
 	 .arguments = "",
 	 .run = cmd_logout,

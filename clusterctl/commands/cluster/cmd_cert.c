@@ -254,7 +254,7 @@ const struct command commands_cert[] = {
 	 .arguments = "",
 	 .run = cmd_cert_list,
 	 .summary = "List the certificates of the CA, the hosts and their consoles"},
-	{COMMAND_SHOW("cert show", "NAME", ARG_TEXT, cmd_cert_list,
+	{COMMAND_SHOW("cert show", "NAME", ARG_CERTIFICATE, cmd_cert_list,
 		      "Show a certificate: ca, host/HOST or console/HOST")},
 	{.name = "cert set",
 	 .arguments = "CERTIFICATE [KEY]",

@@ -155,7 +155,7 @@ static int cmd_notify_test(struct invocation *inv)
 
 #define TARGET_OPTIONS                                                                                                 \
 	{"server", 0, "URL", "mail: smtps://HOST[:PORT], or smtp://HOST[:PORT] for STARTTLS", ARG_TEXT},               \
-		{"user", 0, "USER", "mail: the account on the server", ARG_TEXT},                                      \
+		{"user", 0, "USER", "mail: the account on the server", ARG_NAME},                                      \
 		{"password-file", 0, "FILE", "mail: file with its password", ARG_FILE},                                \
 		{"from", 0, "ADDRESS", "mail: the sender; default: the user, or gantry@ the recipient's domain",       \
 		 ARG_TEXT},                                                                                            \
@@ -171,7 +171,7 @@ const struct command commands_notify[] = {
 	 .arguments = "NAME TARGET",
 	 .min_args = 2,
 	 .max_args = 2,
-	 .kinds = {ARG_TEXT, ARG_TEXT},
+	 .kinds = {ARG_NAME, ARG_TEXT},
 	 .run = cmd_notify_create,
 	 .summary = "Send mail or call a webhook when something goes wrong",
 	 .details = "TARGET is mail:ADDRESS[,ADDRESS...], the URL of a webhook, or file:PATH with that URL in the "
@@ -184,7 +184,7 @@ const struct command commands_notify[] = {
 	 .arguments = "NAME TARGET",
 	 .min_args = 2,
 	 .max_args = 2,
-	 .kinds = {ARG_TEXT, ARG_TEXT},
+	 .kinds = {ARG_NOTIFY_TARGET, ARG_TEXT},
 	 .run = cmd_notify_create,
 	 .summary = "Replace a notification target; its waiting messages stay",
 	 .details = "The arguments are those of 'notify create'.",
@@ -193,12 +193,12 @@ const struct command commands_notify[] = {
 	 .arguments = "",
 	 .run = cmd_notify_list,
 	 .summary = "List the notification targets, and whether their messages are delivered"},
-	{COMMAND_SHOW("notify show", "NAME", ARG_TEXT, cmd_notify_list, "Show a notification target")},
+	{COMMAND_SHOW("notify show", "NAME", ARG_NOTIFY_TARGET, cmd_notify_list, "Show a notification target")},
 	{.name = "notify test",
 	 .arguments = "NAME",
 	 .min_args = 1,
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_NOTIFY_TARGET},
 	 .run = cmd_notify_test,
 	 .summary = "Send a test message, and show what the server answers",
 	 .details = "The host that answers sends it. Each host can become the leader, which sends the real messages, "
@@ -207,7 +207,7 @@ const struct command commands_notify[] = {
 	 .arguments = "NAME",
 	 .min_args = 1,
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_NOTIFY_TARGET},
 	 .run = cmd_notify_delete,
 	 .summary = "Delete a notification target, and the messages that wait for it"},
 	{NULL},

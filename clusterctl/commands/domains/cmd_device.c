@@ -277,7 +277,7 @@ static int list_domain_pci_or_usb(struct invocation *inv)
 
 #define OF_DOMAIN(name_, arguments_, least, most, run_)                                                                \
 	.name = name_, .xl = name_, .arguments = arguments_, .min_args = least, .max_args = most,                      \
-	.kinds = {ARG_DOMAIN, most > 1 ? ARG_TEXT : ARG_NONE}, .run = run_
+	.kinds = {ARG_DOMAIN, ARG_DEVICE}, .run = run_
 
 const struct command commands_device[] = {
 	{.name = "device list",
@@ -286,13 +286,13 @@ const struct command commands_device[] = {
 	 .kinds = {ARG_HOST},
 	 .run = cmd_device_list,
 	 .summary = "List the cluster's devices, or all PCI and USB devices of a host"},
-	{COMMAND_SHOW("device show", "NAME", ARG_TEXT, cmd_device_list,
+	{COMMAND_SHOW("device show", "NAME", ARG_DEVICE, cmd_device_list,
 		      "Show a device of the cluster, and the hosts that have it")},
 	{.name = "device create",
 	 .arguments = "NAME MATCH",
 	 .min_args = 2,
 	 .max_args = 2,
-	 .kinds = {ARG_TEXT, ARG_TEXT},
+	 .kinds = {ARG_NAME, ARG_TEXT},
 	 .run = cmd_device_create,
 	 .summary = "Give a name to devices of the hosts that can replace each other",
 	 .details = "MATCH is pci:VENDOR:PRODUCT, usb:VENDOR:PRODUCT[,serial=TEXT] or mdev:TYPE, as 'clusterctl device "
@@ -302,7 +302,7 @@ const struct command commands_device[] = {
 	 .arguments = "NAME MATCH",
 	 .min_args = 2,
 	 .max_args = 2,
-	 .kinds = {ARG_TEXT, ARG_TEXT},
+	 .kinds = {ARG_DEVICE, ARG_TEXT},
 	 .run = cmd_device_create,
 	 .summary = "Replace the devices that a name matches",
 	 .details = "The arguments are those of 'device create'."},
@@ -310,7 +310,7 @@ const struct command commands_device[] = {
 	 .arguments = "NAME",
 	 .min_args = 1,
 	 .max_args = 1,
-	 .kinds = {ARG_TEXT},
+	 .kinds = {ARG_DEVICE},
 	 .run = cmd_device_delete,
 	 .summary = "Delete the name of a device that no domain has"},
 	{OF_DOMAIN("pci-attach", "DOMAIN NAME|ADDRESS", 2, 2, cmd_pci_attach),

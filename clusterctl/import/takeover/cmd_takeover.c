@@ -421,7 +421,7 @@ const struct command commands_takeover[] = {
 	 .options = {COMMON_OPTIONS,
 		     {"network", 0, "THEIRS=OURS,...", "map their bridges to the cluster's networks", ARG_TEXT},
 		     {"pool", 0, "PLACE=POOL,...", "the pool that a directory or /dev/VG of the source is", ARG_TEXT},
-		     {"name", 0, "NAME", "name of the new domain", ARG_TEXT},
+		     {"name", 0, "NAME", "name of the new domain", ARG_NAME},
 		     {"no-boot-check", 0, NULL, "also take machines that do not seem to boot here", ARG_NONE},
 		     {"rehearse", 0, NULL, "only start a copy of the machine, without a network", ARG_NONE},
 		     {"end-rehearsal", 0, NULL, "delete that copy", ARG_NONE}}},

@@ -11,6 +11,9 @@
 #include <string.h>
 #include <cmocka.h>
 
+#include "clusterctl/cmdline/completion.h"
+#include "clusterctl/cmdline/help.h"
+#include "clusterctl/cmdline/lookup.h"
 #include "lib/cluster/units.h"
 #include "clusterctl/command.h"
 #include "clusterctl/name_hint.h"
@@ -224,7 +227,7 @@ static void test_command_table_has_no_ambiguous_names_or_options(void **state)
 		const char *const argv[] = {first, second};
 		assert_int_equal(command_find_by_argv(argv, second ? 2 : 1, &found, &used, NULL), 0);
 		assert_ptr_equal(found, c);
-		assert_non_null(c->run);
+		assert_true(c->run || strcmp(c->name, "help") == 0);
 		assert_true(c->min_args <= c->max_args);
 		assert_true(isupper((unsigned char)c->summary[0]));
 		assert_int_not_equal(c->summary[strlen(c->summary) - 1], '.');

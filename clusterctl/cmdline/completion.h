@@ -1,0 +1,6 @@
+/* Completion. */
+#pragma once
+
+#include "clusterctl/command.h"
+
+void completion_bash_script(struct buf *out);
