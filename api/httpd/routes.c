@@ -246,7 +246,7 @@ const struct route routes[] = {
 	{"DELETE", "domains/{}/replication",    "replication_delete", {"domain"},       NULL, "replication delete"},
 	{"POST",   "domains/{}/replication/promote", "replication_promote", {"domain"}, NULL, "replication promote"},
 	{"POST",   "domains/{}/reset-nvram",    "domain_reset_nvram", {"domain"},       NULL, "reset-nvram"},
-	{"POST",   "domains/{}/labels",         "label_set",        {"domain"},         NULL, "rule label"},
+	{"POST",   "domains/{}/labels",         "label_set",        {"domain"},         NULL, "label"},
 	{"POST",   "domains/{}/save",           "domain_save",      {"domain"},         NULL, "save"},
 	{"POST",   "domains/{}/restore",        "domain_restore",   {"image"},          NULL, "restore"},
 	{"POST",   "domains/{}/clone",          "domain_clone",     {"source"},         NULL, "clone"},

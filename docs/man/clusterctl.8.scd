@@ -791,7 +791,7 @@ the last hour that would get another verdict.
 
 	*remove* removes a link other than link 0. It needs *--force* if a host has no other link that is up.
 
-*rule label* _DOMAIN_ _KEY=VALUE_..., *host label* _HOST_ _KEY=VALUE_...
+*label* _DOMAIN_ _KEY=VALUE_..., *host label* _HOST_ _KEY=VALUE_...
 	Set labels, for use in rules. _KEY=_ removes a label.
 
 *rule create* _NAME_ *apart*|*together* _DOMAIN_|_@LABEL_... [*--across* _LABEL_] [*--soft*], *rule create* _NAME_ *hosts*|*not-hosts* _HOST_... *--for* _DOMAIN_|_@LABEL_,... [*--soft*]

@@ -25,7 +25,7 @@ test("domain edit shows the equivalent clusterctl commands", () => {
   assert.equal(
     commandsOf("web1", was, { ...was, vcpus: "4", boot: "dc", priority: "7", labels: "tier=web, new=1" }),
     "clusterctl edit web1 vcpus=4 boot=dc && clusterctl ha set web1 --priority 7 && " +
-      "clusterctl rule label web1 tier=web new=1 os=",
+      "clusterctl label web1 tier=web new=1 os=",
   );
 });
 

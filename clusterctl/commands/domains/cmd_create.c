@@ -155,7 +155,7 @@ static int check_can_redefine_domain(struct invocation *inv, const Gantry__CtlMo
 		if (!pb_strings_contain(d->labels, d->n_labels, way->labels[i]))
 			return err_set_status(
 				&inv->err, EEXIST, STATUS(EXISTS),
-				"domain '%s' already exists without %s: set it with 'clusterctl rule label'", name,
+				"domain '%s' already exists without %s: set it with 'clusterctl label'", name,
 				way->labels[i]);
 	if (way->no_ha && d->ha)
 		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS),

@@ -191,7 +191,7 @@ def test_ansible_playbook_creates_changes_and_removes_domain(cluster, env):
     was = shown(cluster, "list", "--long", "web1")[0]
     assert (was["state"], was["host"]) == ("running", "hostB"), "the rule has seen its label"
 
-    cluster.ctl("rule", "label", "web1", "owner={{6*7}}")
+    cluster.ctl("label", "web1", "owner={{6*7}}")
     cluster.ctl("vol", "create", "vms/data", "1M")
     output = Playbook(
         cluster, env,

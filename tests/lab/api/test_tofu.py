@@ -118,7 +118,7 @@ def test_changes_are_made_in_place(cluster, tofu, site):
 def test_drift_is_shown_and_repaired(cluster, tofu, site):
     converge(tofu, site)
     uuid = cluster.domain("web")["spec"]["uuid"]
-    for command in ("destroy web", "block-detach web xvdb", "vol delete vms/data", "rule label web tier=db",
+    for command in ("destroy web", "block-detach web xvdb", "vol delete vms/data", "label web tier=db",
                     "ha set web --priority 1", "rename web stray", "rule delete web", "fw unuse web --for @tier=web"):
         cluster.ctl(*command.split())
     assert tofu.converge() == {WEB: "update", DATA: "create", RULE: "create", RULE_SET: "update"}

@@ -104,7 +104,7 @@ def test_restore_in_place_keeps_identity_rules_and_old_disks(cluster):
     back_up(cluster, db)
     later = overwrite(cluster, volume)
     cluster.ctl("rename", db, "shop")
-    cluster.ctl("rule", "label", "shop", "tier=db")
+    cluster.ctl("label", "shop", "tier=db")
     cluster.ctl("rule", "create", "sep", "apart", "shop", other)
     cluster.ctl("fw", "add", "closed", "in", "tcp/5432", "from", other)
     cluster.ctl("fw", "use", "closed", "--for", "shop")

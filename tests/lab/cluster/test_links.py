@@ -84,7 +84,7 @@ def test_commands_continue_while_a_link_is_cut(cluster, tmp_path, link, hosts):
         load.kill()
     assert figures["acked"] == len(set(acked.read_text().splitlines())), "each command is acknowledged once"
     for host in cluster.hosts:
-        cluster.ctl("rule", "label", "web1", f"{host}={name}", host=host)
+        cluster.ctl("label", "web1", f"{host}={name}", host=host)
     assert {f"{host}={name}" for host in cluster.hosts} <= set(cluster.domain("web1", "hostB")["labels"])
 
     wait_links_down(cluster, *((host, link) for host in hosts or MEMBERS))

@@ -180,7 +180,7 @@ def test_cross_cluster_migration_with_disk_round_trip(sites):
 
 def test_cross_cluster_migration_carries_allowed_labels_for_firewall(sites):
     here, there = sites
-    here.ctl("rule", "label", "web1", "tier=web", "team=admins")
+    here.ctl("label", "web1", "tier=web", "team=admins")
     for site in sites:
         site.ctl("fw", "add", "web", "in", "tcp/443", "from", "any")
         site.ctl("fw", "use", "web", "--for", "@tier=web")

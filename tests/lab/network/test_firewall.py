@@ -94,7 +94,7 @@ def guests(cluster):
     for name, host in (("app", "hostA"), ("db", "hostB"), ("thief", "hostB")):
         options = {"memory": 160, "mb": 4, "rate": 1, "disk": False, "extra": "gw.tick_ms=100"}
         cluster.add_guest(name, host, f"10.80.0.{NUMBERS[name]}", wait=False, **options)
-        cluster.ctl("rule", "label", name, f"tier={name}")
+        cluster.ctl("label", name, f"tier={name}")
     cluster.ctl("fw", "add", "db", "out", "none")
     cluster.ctl("fw", "delete", "first", "--force")
     for name in NUMBERS:

@@ -83,7 +83,7 @@ def pair(cluster, tmp_path_factory):
     for name, host, own, priority in (("lb1", "hostA", "10.5.0.11", 200), ("lb2", "hostB", "10.5.0.12", 100)):
         more = [f'ramdisk = "{initramfs}"', f"vif = ['', 'bridge=lan,ip={own} {SHARED}']"]
         cluster.add_guest(name, host=host, memory=224, mb=1, rate=0, disk=False, extra=f"gw.listen={PORT}", more=more)
-        cluster.ctl("rule", "label", name, "tier=lb")
+        cluster.ctl("label", name, "tier=lb")
         cluster.console(name, "status", "STATUS", timeout=60)  # a guest that still boots loses the beginning of a line
         started = shell(cluster, name, f"keepalived-start {own} {priority}")
         assert "Entering BACKUP" in started, started

@@ -66,7 +66,7 @@ SCRIPTS = {
         device create k usb:1234:0001; device set k usb:1234:0002; device list; device show k; device delete k
         notify create n https://127.0.0.1:9/a; notify set n https://127.0.0.1:9/b; notify list; notify show n
         notify test n => FAILED; notify delete n; rule create r hosts hostA --for idle
-        rule list; rule show r; rule check; rule delete r; rule label idle a=b
+        rule list; rule show r; rule check; rule delete r; label idle a=b
         cluster export | sed s,UTC,Europe/Berlin, > cluster.yaml; cluster apply cluster.yaml --yes
         host list; host show hostB; host label hostB a=b; host link; host cordon hostC; host uncordon hostC
         host drain hostC; host return hostC; cluster roll abort => NO_SUCH; cluster selftest; fence list

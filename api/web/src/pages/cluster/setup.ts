@@ -69,7 +69,7 @@ export function commandsOf(name: string, was: Draft, draft: Draft): string {
     const gone = splitList(was.labels).filter((label) => !labels.includes(label));
     const keys = labels.map((label) => label.split("=")[0]);
     const emptied = gone.map((label) => label.split("=")[0]).filter((key) => !keys.includes(key));
-    lines.push(command("rule", "label", name, ...labels, ...emptied.map((key) => `${key}=`)));
+    lines.push(command("label", name, ...labels, ...emptied.map((key) => `${key}=`)));
   }
   return lines.join(" && ");
 }

@@ -65,7 +65,7 @@ function jobs(): Job[] {
       text: "Other labels stay. Rules, roles and backup plans can select domains by their labels.",
       fields: [labelsField],
       concerns: () => may("cluster"),
-      command: (name, { labels }) => command("rule", "label", name, ...splitList(labels!)),
+      command: (name, { labels }) => command("label", name, ...splitList(labels!)),
       run: (name, { labels }) => post(awaited("domains", name, "labels"), { labels: splitList(labels!) }),
     },
     {
