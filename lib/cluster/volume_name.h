@@ -17,6 +17,15 @@ static inline bool volume_name_allows_char(char c)
 	return isalnum((unsigned char)c) || (c && strchr("._-", c));
 }
 
+/* Replaces the characters that names of domains may have, and those of volumes may not. Returns name. */
+static inline char *volume_name_sanitize(char *name)
+{
+	for (char *c = name; *c; c++)
+		if (!volume_name_allows_char(*c))
+			*c = '_';
+	return name;
+}
+
 static inline bool volume_name_is_valid(const char *name)
 {
 	size_t len = strlen(name);

@@ -47,6 +47,7 @@
 	ROW(REPOSITORY_SYNC, (), .ended = model__repository_sync_ended, .cancel = model__repository_sync_cancel) \
 	ROW(SELFTEST, (), .cancel = model__selftest_cancel) \
 	ROW(IMPORT, (), .cancel = model__import_cancel, .host_died = model__import_host_died) \
+	ROW(CREATE, (), .cancel = model__clone_cancel) \
 	ROW(CLONE, (), .cancel = model__clone_cancel) \
 	ROW(VOLUME_CREATE, (.failed = REASON(CREATE_FAILED)), \
 	    .ended = model__clone_subtask_ended, .cancel = model__volume_import_cancel) \

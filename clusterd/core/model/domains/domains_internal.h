@@ -54,8 +54,6 @@ int model__validate_domain_spec(struct model_apply *a, const Gantry__DomainSpec 
 /* The part of the check that needs no other objects: spec_check(), and whether some host knows the machine type and the
  * processor. STATUS_BAD_DATA: it is invalid; STATUS_CONSTRAINT: no host supports it. */
 int model__validate_spec_fields(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);
-
-/* ---- model_clone.c */
 /* Checks the specification of a new domain whose volumes do not exist yet: those of the disks that is_new() selects.
  * Fails like model__validate_domain_spec(). */
 int model__clone_check_spec(struct model_apply *a, const Gantry__DomainSpec *spec,
@@ -66,6 +64,8 @@ void model__clone_add_volume(struct model_apply *a, const Gantry__Task *task, co
 /* Adds the new domain, after its volumes. It cannot start before they are ready. If that fails, the task removes
  * both. */
 void model__clone_add_domain(struct model_apply *a, Gantry__Task *task, const Gantry__DomainSpec *spec, bool ha);
+
+/* ---- model_clone.c */
 /* Removes a domain that nobody uses, with the volumes that were created for it. */
 void model__delete_domain_and_volumes(struct model_apply *a, const Gantry__Domain *d);
 /* Cancels the task; complete clones stay. STATUS_CONSTRAINT: a domain that it restores runs already. */

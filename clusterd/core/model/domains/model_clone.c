@@ -112,13 +112,7 @@ static void clone_plan_free(struct plan *p)
 /* The first volume has the domain's name; the others add the device's name in the guest. */
 static char *clone_volume_name(const Gantry__DomainSpec *spec, const Gantry__Disk *disk, bool first)
 {
-	char *name = str_printf("%s%s%s", spec->name, first ? "" : "-", first ? "" : disk->vdev);
-
-	/* Names of domains may have characters that those of volumes may not. */
-	for (char *c = name; *c; c++)
-		if (!volume_name_allows_char(*c))
-			*c = '_';
-	return name;
+	return volume_name_sanitize(str_printf("%s%s%s", spec->name, first ? "" : "-", first ? "" : disk->vdev));
 }
 
 static void plan_clone_disks(Gantry__DomainSpec *spec, const Gantry__DomainSpec *source)
@@ -285,23 +279,6 @@ static int check_clone_options(struct model_apply *a, const struct plan *p, size
 	return model__check_policy_and_labels(a, p->specs[n], o->policy, o->labels, o->n_labels);
 }
 
-int model__clone_check_spec(struct model_apply *a, const Gantry__DomainSpec *spec,
-			    bool (*is_new)(const Gantry__Disk *disk))
-{
-	Gantry__DomainSpec shared = *spec;
-	int rc;
-
-	shared.tpm = false; /* it depends on the disks that are left out here */
-	shared.n_disks = 0;
-	shared.disks = mem_alloc((spec->n_disks + 1) * sizeof(*shared.disks));
-	for (size_t i = 0; i < spec->n_disks; i++)
-		if (!is_new(spec->disks[i]))
-			shared.disks[shared.n_disks++] = spec->disks[i];
-	rc = model__validate_domain_spec(a, &shared, NULL);
-	free(shared.disks);
-	return rc ? rc : model__tpm_check(a, spec, NULL);
-}
-
 /* Returns how many of them, from the first one on, fit on this host in addition to its own domains. */
 static size_t count_fitting_clones(const struct model *m, const struct plan *p, size_t from, const Gantry__Host *h,
 				   char *why, size_t size)
@@ -371,34 +348,6 @@ static int check_clone_plan(struct model_apply *a, const struct plan *p, bool st
 }
 
 /* ---- start --------------------------------------------------------------------------------- */
-
-void model__clone_add_volume(struct model_apply *a, const Gantry__Task *task, const Gantry__DomainSpec *spec,
-			     Gantry__Volume *v)
-{
-	Gantry__Task *part;
-
-	/* model__clone_add_domain() follows. */
-	v->created_for = task->restores ? model_domain_by_uuid(a->m, spec->uuid)->id : a->s->next_domain_id;
-	v->project_id = a->project_id;
-	model__volume_insert(a, v);
-	part = model__volume_task_new(a, v, KIND(VOLUME_CREATE));
-	part->part_of = task->id;
-	pb_set_string(&part->domain_name, spec->name);
-}
-
-void model__clone_add_domain(struct model_apply *a, Gantry__Task *task, const Gantry__DomainSpec *spec, bool ha)
-{
-	Gantry__Clone *clone = PB_NEW(Gantry__Clone, gantry__clone__init);
-
-	pb_set_string(&clone->name, spec->name);
-	pb_set_string(&clone->uuid, spec->uuid);
-	PB_APPEND(task, clones, clone);
-	/* Sets the disks' formats from the volumes. */
-	if (!model_domain_by_uuid(a->m, spec->uuid))
-		model__vm_genid_discard(model__domain_add(a, spec, ha));
-	/* A domain without disks can continue immediately. */
-	a->clones_changed = true;
-}
 
 static void begin_clone(struct model_apply *a, const struct plan *p, Gantry__Task *task, size_t n)
 {

@@ -225,6 +225,53 @@ Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpe
 	return d;
 }
 
+/* ---- domains that wait for their volumes: model_clone.c continues their tasks */
+
+int model__clone_check_spec(struct model_apply *a, const Gantry__DomainSpec *spec,
+			    bool (*is_new)(const Gantry__Disk *disk))
+{
+	Gantry__DomainSpec shared = *spec;
+	int rc;
+
+	shared.tpm = false; /* it depends on the disks that are left out here */
+	shared.n_disks = 0;
+	shared.disks = mem_alloc((spec->n_disks + 1) * sizeof(*shared.disks));
+	for (size_t i = 0; i < spec->n_disks; i++)
+		if (!is_new(spec->disks[i]))
+			shared.disks[shared.n_disks++] = spec->disks[i];
+	rc = model__validate_domain_spec(a, &shared, NULL);
+	free(shared.disks);
+	return rc ? rc : model__tpm_check(a, spec, NULL);
+}
+
+void model__clone_add_volume(struct model_apply *a, const Gantry__Task *task, const Gantry__DomainSpec *spec,
+			     Gantry__Volume *v)
+{
+	Gantry__Task *part;
+
+	/* model__clone_add_domain() follows. */
+	v->created_for = task->restores ? model_domain_by_uuid(a->m, spec->uuid)->id : a->s->next_domain_id;
+	v->project_id = a->project_id;
+	model__volume_insert(a, v);
+	part = model__volume_task_new(a, v, KIND(VOLUME_CREATE));
+	part->part_of = task->id;
+	pb_set_string(&part->domain_name, spec->name);
+}
+
+void model__clone_add_domain(struct model_apply *a, Gantry__Task *task, const Gantry__DomainSpec *spec, bool ha)
+{
+	Gantry__Clone *clone = PB_NEW(Gantry__Clone, gantry__clone__init);
+
+	pb_set_string(&clone->name, spec->name);
+	pb_set_string(&clone->uuid, spec->uuid);
+	PB_APPEND(task, clones, clone);
+	/* Sets the disks' formats from the volumes. */
+	if (!model_domain_by_uuid(a->m, spec->uuid))
+		model__vm_genid_discard(model__domain_add(a, spec, ha));
+	/* A domain without disks can continue immediately. */
+	a->clones_changed = true;
+}
+
 int model__domain_create(struct model_apply *a, const Gantry__CmdDomainCreate *c)
 {
 	Gantry__DomainSpec spec;

@@ -130,6 +130,9 @@ int model__volume_check_ready(struct model_apply *a, const Gantry__Volume *v, co
  * unknown; STATUS_EXISTS: the name is in use; STATUS_RETRY: it cannot be created yet; STATUS_CONSTRAINT: there are too
  * many, or the pool cannot replicate it. */
 int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v);
+/* Returns the checked volume that a user asks for, not yet in the model. NULL: the command is refused. Owner: caller.
+ */
+Gantry__Volume *model__volume_from_request(struct model_apply *a, const Gantry__Volume *request);
 /* Refuses if the volume is being copied or moved (STATUS_RETRY), or is a backing volume (STATUS_CONSTRAINT). */
 int model__volume_check_no_copy_or_overlay(struct model_apply *a, const Gantry__Volume *v);
 /* Adds a volume that is being created. Takes ownership. */
