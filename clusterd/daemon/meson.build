@@ -44,7 +44,7 @@ clusterd_daemon_sources = [
   'api/api_login.c',
   'api/api_session.c',
   'api/api_migrate_check.c',
-  'api/api_live_update.c',
+  'api/api_plan_apply.c',
   'api/api_notify.c',
   'api/api_oidc.c',
   'api/api_peers.c',

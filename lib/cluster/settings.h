@@ -27,6 +27,8 @@ const char *settings_key_name(Gantry__SettingKey key);
 /* The value of s, or the current one in the model, as settings_parse_key_value() reads it. Owner: caller. */
 char *settings_format_value(const Gantry__Setting *s);
 char *settings_current_value_string(const Gantry__ClusterModel *m, Gantry__SettingKey key);
+/* Returns what a form needs to know about a setting. Owner: caller. */
+Gantry__SettingDescription *settings_describe(const Gantry__ClusterModel *m, Gantry__SettingKey key);
 /* Reads a value. -EINVAL, status 64: no such setting, or an invalid value. Owner of *ret: caller. */
 int settings_parse_key_value(const char *name, const char *text, Gantry__Setting **ret, struct err *err);
 /* Checks a setting that came as a message. -EINVAL: no such setting at this feature level, or an invalid value. */

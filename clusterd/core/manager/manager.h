@@ -91,6 +91,8 @@ void manager_predict_host_mode_change(const struct model *m, struct planner *pla
 				      Gantry__CtlPlanned *planned);
 /* Plans the moves that the cluster's balancing policy requires now. plan: must be empty. Returns 0 or -ENOMEM. */
 int manager_balance_plan(const struct model *m, struct planner *planner, struct sched_plan *plan);
+/* Returns why nobody may start moves for balancing now, for users, or NULL. */
+const char *manager_balance_blocker(const struct model *m);
 /* Returns why the leader does not balance now, for users, or NULL. */
 const char *manager_balance_wait_reason(const struct model *m, const struct planner_loads *loads);
 /* Returns whether all domains could move away from each host of a rolling maintenance in its turn. ret_stays: the

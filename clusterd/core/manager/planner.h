@@ -54,6 +54,10 @@ struct planner *planner_free(struct planner *p);
  * by position in the model, that are missing although the model has them online. */
 struct planner *planner_new_with_loads(const struct model *m, const struct sched_hosts *absent,
 				       const struct planner_loads *loads, uint64_t wall_ms);
+/* Plans by this balancing policy instead of the cluster's. */
+void planner_set_policy(struct planner *p, Gantry__BalancePolicy policy);
+/* Returns what planner_get_scheduler() plans with. Borrowed. */
+const struct sched_cluster *planner_get_snapshot(struct planner *p);
 /* Takes all allocations back. */
 void planner_forget_allocations(struct planner *p);
 /* Takes all allocations back and applies the changes of the domains in MODEL_SET_NEW_TO_PLANNER, which costs far less

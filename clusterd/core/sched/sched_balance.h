@@ -30,3 +30,15 @@ extern const struct sched_balance sched_balance_default;
  * plan: must be empty. Returns 0 or
  * -ENOMEM. */
 int sched_balance(struct sched *s, const struct sched_balance *how, struct sched_plan *plan);
+
+/* Why balancing leaves a running domain where it is, whatever the loads are. */
+enum sched_hold { SCHED_MOVABLE, SCHED_HOLD_STAYS, SCHED_HOLD_RESTS, SCHED_HOLD_DIRTY, SCHED_HOLDS };
+enum sched_hold sched_balance_hold(const struct sched_balance *how, const struct sched_domain *domain);
+
+struct sched_load {
+	double cpus, cpus_used;	    /* over 10 minutes */
+	double memory, memory_used; /* bytes */
+	bool busy;
+};
+/* Returns the load of a host as balancing sees it. */
+struct sched_load sched_balance_host_load(const struct sched *s, const struct sched_balance *how, int host);

@@ -21,7 +21,7 @@
  *   checks/         probes of new pools and repositories; `pool check` and `net check`
  *   api_repository.c     what is in a repository of backups
  *   api_cluster_file.c   export, diff and apply of the cluster's file
- *   api_live_update.c    the live updates of a whole host
+ *   api_plan_apply.c     starts the tasks of a plan: the live updates of a host, the moves of balancing
  *   api_firewall.c  what the hosts' firewalls have seen; tests of connections
  *   api_guest_command.c  commands for a running guest
  *   api_join.c      adds hosts; join_tokens.c stores the tokens
@@ -401,6 +401,7 @@ void api__repository_recheck_query(struct api_repository *q, const Gantry__User 
 /* Returns NULL after sending the client an error. Owner: caller. */
 Gantry__CtlPlanned *api__query_planner(struct api_client *client, uint64_t id, const Gantry__CtlPlanRequest *request);
 void api__on_host_live_update(struct api_client *client, uint64_t id, const Gantry__CtlHostLiveUpdate *request);
+void api__on_balance_apply(struct api_client *client, uint64_t id, const Gantry__CtlBalanceApply *request);
 void api__on_guest_command(struct api_client *client, uint64_t id, const Gantry__DomainAct *act);
 void api__on_guest_command_next_part(struct api_client *client);
 /* Sends a request to the agent of a host, and passes answers and errors on to the client. *at points to the question
