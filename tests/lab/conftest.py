@@ -45,6 +45,7 @@ def pytest_addoption(parser):
     parser.addoption("--soak-logs", help="a directory for the lab's logs when a step fails")
     parser.addoption("--vm-lab", metavar="NAME", help="use the lab of this name, made if it is not up, and leave it up")
     parser.addoption("--remote", action="store_true", help="clusterctl runs outside the hosts (labkit/laptop.py)")
+    parser.addoption("--screenshots", help="a directory for a picture of each inspected view, and of each failure")
     parser.addoption("--all-ways", action="store_true", help="the console's jobs in all eight ways, not in two")
     parser.addoption(
         "--pictures", help="a directory in which the console's jobs save the pictures of the documentation"

@@ -1,11 +1,16 @@
 """The console in a real Chromium, in the network of hostA, which only reaches the lab."""
 
+import base64
 import contextlib
 import ctypes
+import itertools
 import json
 import os
+import re
+from pathlib import Path
 
 import pytest
+from hands import Keyboard, Mouse
 from selenium import webdriver
 from selenium.common.exceptions import StaleElementReferenceException
 from selenium.webdriver import ActionChains
@@ -17,13 +22,31 @@ from selenium.webdriver.support.select import Select
 from labkit.cluster import wait_until
 from labkit.layout import host_address
 
+pytest.register_assert_rewrite("steps")
+
 PASSWORD = "not-a-secret"
+HANDS = {"mouse": Mouse, "keyboard": Keyboard}
+HEIGHTS = {1440: 900, 390: 844}
+WAYS = [("mouse", 1440, "light"), ("keyboard", 390, "dark")]
 CLONE_NEWNET = 0x40000000
+VIEW = 'return [location.hash.slice(2), document.querySelector("dialog[open]")?.ariaLabel ?? "", innerWidth]'
 # Leaves out what cannot have the text: WebDriver takes long to tell what an element shows.
 CANDIDATES = """
 const [css, text] = arguments, bare = (words) => words.replace(/\\s/g, "");
 return [...document.querySelectorAll(css)].filter((one) => bare(one.textContent).includes(bare(text)));
 """
+
+
+def pytest_generate_tests(metafunc):
+    ways = list(itertools.product(HANDS, HEIGHTS, ("light", "dark"))) if metafunc.config.option.all_ways else WAYS
+    if "way" in metafunc.fixturenames:
+        metafunc.parametrize("way", ways, ids=lambda way: "-".join(map(str, way)), scope="module")
+
+
+def pytest_exception_interact(node):
+    if page := getattr(node, "funcargs", {}).get("browser"):
+        with contextlib.suppress(Exception):  # the browser may have ended
+            page.save_screenshot(f"failed {node.name}")
 
 
 def address_of(host):
@@ -52,8 +75,21 @@ def network_of(lab, host):
 class Page:
     """What a user does: looks for something, clicks it, types."""
 
-    def __init__(self, driver):
+    def __init__(self, driver, screenshots=None):
         self.driver = driver
+        self.screenshots = screenshots and Path(screenshots)
+
+    def save_screenshot(self, prefix=""):
+        """With --screenshots, saves the whole page, or the open dialog, under its name and the window's width."""
+        if not self.screenshots:
+            return
+        view, dialog, width = self.driver.execute_script(VIEW)
+        name = re.sub(r"\W+", "-", f"{prefix} {view or 'home'} {dialog} {width}").strip("-")
+        size = self.driver.execute_cdp_cmd("Page.getLayoutMetrics", {})["cssContentSize"]
+        options = {} if dialog else {"captureBeyondViewport": True, "clip": size | {"scale": 1}}
+        image = self.driver.execute_cdp_cmd("Page.captureScreenshot", options)["data"]
+        self.screenshots.mkdir(parents=True, exist_ok=True)
+        (self.screenshots / f"{name}.png").write_bytes(base64.b64decode(image))
 
     def find_visible(self, css, text=""):
         """The first that is shown and has the text; None."""
@@ -121,7 +157,7 @@ class Page:
 
 
 @pytest.fixture(scope="module")
-def browser(cluster):
+def browser(request, cluster):
     options = webdriver.ChromeOptions()
     for arg in ("headless=new", "no-sandbox", "disable-dev-shm-usage", "disable-gpu", "window-size=1440,900"):
         options.add_argument(f"--{arg}")
@@ -134,7 +170,7 @@ def browser(cluster):
     with network_of(cluster.lab, "hostA"):
         driver = webdriver.Chrome(service=Service("/usr/bin/chromedriver"), options=options)
         try:
-            yield Page(driver)
+            yield Page(driver, request.config.option.screenshots)
         finally:
             driver.quit()
 
@@ -147,3 +183,28 @@ def page(cluster, browser):
         cluster.ctl("user", "create", user, "--password-file", "/run/password", host="hostA")
         cluster.ctl("grant", user, role)
     return browser
+
+
+@pytest.fixture(scope="module")
+def hand(page, way):
+    """Runs a test once for each of WAYS, logged in as boss. A `cluster` fixture that takes `way` is new for each."""
+    kind, width, theme = way
+    size = {"width": width, "height": HEIGHTS[width], "deviceScaleFactor": 1, "mobile": False}
+    media = [{"name": "prefers-color-scheme", "value": theme}, {"name": "prefers-reduced-motion", "value": "reduce"}]
+    page.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", size)
+    page.driver.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": media})
+    page.log_in("boss")
+    return HANDS[kind](page)
+
+
+@pytest.fixture
+def picture(request, page, way):
+    """Saves the page as NAME.png, if --pictures was given and the window has this width."""
+
+    def save(name, width=1440):
+        directory = request.config.option.pictures
+        if directory and way[1] == width:
+            wait_until("the notifications have gone", lambda: not page.find_visible(".note"), 30)
+            assert page.driver.save_screenshot(f"{directory}/{name}.png")
+
+    return save

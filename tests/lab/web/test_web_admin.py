@@ -2,34 +2,14 @@
 
 import json
 import os
-from pathlib import Path
 
 import pytest
+from steps import TOO_WIDE, faults
 
 from lab.support.certificates import curl, make_console_certificate
 from lab.support import image_server
 from labkit.cluster import STORE, wait_until
 from labkit.layout import host_address, link_address
-
-AXE = Path(__file__).resolve().parents[3] / "api/web/node_modules/axe-core/axe.min.js"
-RUN_AXE = """
-const [done] = arguments, part = document.querySelector("dialog[open]") ?? document;
-axe.run(part, { resultTypes: ["violations"] }).then(({ violations }) => done(violations
-  .filter(({ impact }) => impact === "serious" || impact === "critical")
-  .flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html.slice(0, 120)}: ${node.failureSummary}`))),
-  (error) => done([String(error)]));
-"""
-TOO_WIDE = """
-return [...document.querySelectorAll("html, .top nav, dialog")].some((one) => one.scrollWidth > one.clientWidth);
-"""
-
-
-def faults(page):
-    """Returns the serious findings of axe-core in the open dialog, or else on the page."""
-    if not page.driver.execute_script("return !!window.axe"):
-        page.driver.set_script_timeout(120)
-        page.driver.execute_script(AXE.read_text())
-    return page.driver.execute_async_script(RUN_AXE)
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -495,6 +475,7 @@ def test_pages_pass_axe_accessibility_check(page, one_of_each, phone, desktop):
             size = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
             page.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", size)
             page.driver.execute_script("document.documentElement.dataset.theme = arguments[0]", theme)
+            page.save_screenshot(theme)
             for fault in faults(page):
                 found.setdefault(fault, f"{what}, {width}, {theme}")
             if page.driver.execute_script(TOO_WIDE):

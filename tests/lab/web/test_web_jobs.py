@@ -8,7 +8,6 @@ docs/admin/console-clicks.md has the counts, and those of Proxmox VE.
 """
 
 import contextlib
-import itertools
 import json
 import os
 import re
@@ -17,29 +16,13 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from hands import Keyboard, Mouse
-from test_web_admin import TOO_WIDE, faults
+from steps import confirm, inspect, submit, submit_dialog
 
 from labkit import Lab
 from labkit.cluster import STORE, Cluster, wait_until
 
 MANUAL = Path(__file__).resolve().parents[3] / "docs/admin/console-clicks.md"
 PASSWORD = "not-a-secret"
-HANDS = {"mouse": Mouse, "keyboard": Keyboard}
-HEIGHTS = {1440: 900, 390: 844}
-WAYS = [("mouse", 1440, "light"), ("keyboard", 390, "dark")]
-SUBMIT = "dialog button[type=submit]"
-IS_NEW_VIEW = """
-const view = document.querySelector("dialog[open], .login")?.textContent ?? location.hash;
-window.inspected ??= new Set();
-return !inspected.has(view) && !!inspected.add(view);
-"""
-
-
-def pytest_generate_tests(metafunc):
-    ways = list(itertools.product(HANDS, HEIGHTS, ("light", "dark"))) if metafunc.config.option.all_ways else WAYS
-    if "way" in metafunc.fixturenames:
-        metafunc.parametrize("way", ways, ids=lambda way: "-".join(map(str, way)), scope="module")
 
 
 def manual():
@@ -100,24 +83,6 @@ def put_on(cluster, host, *domains):
             cluster.ctl("migrate", name, host)
 
 
-@pytest.fixture(scope="module")
-def hand(page, way):
-    kind, width, theme = way
-    size = {"width": width, "height": HEIGHTS[width], "deviceScaleFactor": 1, "mobile": False}
-    media = [{"name": "prefers-color-scheme", "value": theme}, {"name": "prefers-reduced-motion", "value": "reduce"}]
-    page.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", size)
-    page.driver.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": media})
-    page.log_in("boss")
-    return HANDS[kind](page)
-
-
-def inspect(page):
-    """axe-core takes long, so it sees each page and each dialog only once."""
-    assert not page.driver.execute_script(TOO_WIDE)
-    if page.driver.execute_script(IS_NEW_VIEW):
-        assert not faults(page)
-
-
 @pytest.fixture
 def job(page, hand):
     """`with job(TITLE)` goes to the page Cluster, counts the clicks from there, and inspects the page at the end."""
@@ -134,43 +99,6 @@ def job(page, hand):
         assert hand.clicks == manual()[title][0], f"{MANUAL.name} has another count for '{title}'"
 
     return count
-
-
-@pytest.fixture
-def picture(request, page, way):
-    """Saves the page as NAME.png, if --pictures was given and the window has this width."""
-
-    def save(name, width=1440):
-        directory = request.config.option.pictures
-        if directory and way[1] == width:
-            wait_until("the notifications have gone", lambda: not page.find_visible(".note"), 30)
-            assert page.driver.save_screenshot(f"{directory}/{name}.png")
-
-    return save
-
-
-def confirm(hand, button=SUBMIT, text=""):
-    """Inspects the dialog, and confirms it."""
-    hand.page.find(button, text)
-    inspect(hand.page)
-    hand.click(button, text)
-
-
-def submit(hand):
-    """Confirms the dialog, and waits until its action has succeeded."""
-    confirm(hand)
-    page = hand.page
-    wait_until(
-        "the action has ended", lambda: page.find_visible("dialog .refused") or not page.find_visible("dialog form"), 90
-    )
-    assert not page.find_visible("dialog .refused"), page.find("dialog .refused").text
-
-
-def submit_dialog(hand, css, opener, **values):
-    """Opens a dialog by a button, types the values, and submits it."""
-    hand.click(css, opener)
-    hand.fill(**values)
-    submit(hand)
 
 
 def open_domain(hand, name):

@@ -4,7 +4,7 @@ import pytest
 
 from lab.support.labs import make_lab
 from labkit.cluster import Cluster
-from test_web_admin import faults
+from steps import faults
 
 
 @pytest.fixture(scope="module")

@@ -4,7 +4,7 @@ import random
 from pathlib import Path
 
 import pytest
-from lab.web.test_web_admin import TOO_WIDE, faults
+from steps import TOO_WIDE, faults
 
 from labkit.cluster import STORE, wait_until
 

@@ -8,7 +8,7 @@ import time
 import pytest
 from selenium.common.exceptions import WebDriverException
 from selenium.webdriver.common.keys import Keys
-from test_web_admin import faults
+from steps import faults
 
 from labkit import Lab
 from labkit.cluster import STORE, Cluster, wait_until
