@@ -2,17 +2,20 @@
 
 `GET /domains` beside `clusterctl list -o json`; and one domain asked for again and again over a kept connection, beside
 as many starts of clusterctl. In turn, on the same host; what a scrape of /metrics costs, too. Then the memory of a
-thousand idle streams of events, and the web console's pages in a browser, also with ten thousand domains.
+thousand idle streams of events.
 `api.rate_to_before` compares reads and changes per second with the build of 2026-12-22, which had no audit log.
 Each of the thousand domains also gets the usage history of a whole year: the size of that file, and the time for one
 domain's history over HTTPS, in the slowest range. `history.query_ms` has the file in the kernel's cache,
 `history.query_cold_ms` has not. All this is the part `http`.
 
+The part `web` loads the console in a browser with 20, 1,000 and 10,000 domains, in turn with the build of 2026-12-31,
+which had tabs and no compression. `web.first_load_bytes_to_before` is the worst ratio of the three.
 The part `remote` compares `clusterctl list` after a login with the same on the socket; the network adds no delay.
 The part `tofu` is in bench_tofu.py.
 """
 
 import contextlib
+import itertools
 import json
 import os
 import re
@@ -27,7 +30,8 @@ from .bench_log import STATE_DIR, middle
 from .bench_sim import BaselineCluster, build_old
 from .bench_tofu import bench_tofu
 
-DOMAINS, MANY_DOMAINS = 1000, 10000
+FEW_DOMAINS, DOMAINS, MANY_DOMAINS = 20, 1000, 10000
+WEB_BEFORE = "26a0f35c70c6184d68ec02521688be76a8941d89"
 BEFORE = "6f45fef3a4c555036499d1c4dc53062d4a4e3e23"
 TARGETS = ("clusterd/daemon/clusterd", "agent/daemon/gantry-agent", "clusterctl/clusterctl", "httpd/gantry-httpd")
 HOST = "hostA"
@@ -38,6 +42,8 @@ AT_MOST = {
     "tofu.apply_20_to_clone": 2,
     "web.usable_s_1000": 0.5,
     "web.usable_s_10000": 1.5,
+    "web.usable_10000_to_before": 1.0,
+    "web.first_load_bytes_to_before": 0.4,
     "history.disk_mib_year_1000_domains": 500,
     "history.query_ms": 50,
     "scrape_cpu_ms": 50,
@@ -52,8 +58,8 @@ def run_script(cluster, name, *arguments):
 
 
 @contextlib.contextmanager
-def one_host(name, build, kind=Cluster):
-    """Yields a cluster with DOMAINS domains, and the token of an administrator."""
+def one_host(name, build, kind=Cluster, domains=DOMAINS):
+    """Yields a cluster with so many stopped domains, and the token of an administrator."""
     with Lab(f"bench-{name}-{os.getpid()}", hosts=1, build=build, with_parent=os.getpid()) as lab:
         cluster = kind(lab, print)
         cluster.create_all(pool=False, fence=False)
@@ -61,7 +67,7 @@ def one_host(name, build, kind=Cluster):
         cluster.ctl("grant", "bench", "admin")
         token = cluster.ctl("token", "create", "bench", "--user", "bench").stdout.strip()
         wait_until("the server runs", lambda: lab.services(HOST)["gantry-httpd"]["pid"], 20)
-        run_script(cluster, "api_load.py", "create", token, 0, DOMAINS)
+        run_script(cluster, "api_load.py", "create", token, 0, domains)
         yield cluster, token
 
 
@@ -96,24 +102,46 @@ def usage_history(cluster, build, token, runs):
 
 def bench_http(build, runs):
     with one_host("api", build) as (cluster, token):
-        cluster.put_file(HOST, "/run/password", PASSWORD + "\n")
-        cluster.ctl("user", "create", "anna", "--password-file", "/run/password")
-        cluster.ctl("grant", "anna", "viewer")
         # The rates come first, while this cluster is as new as the baseline's.
         times = rates(cluster, token, runs) | run_script(cluster, "api_load.py", "measure", token, runs)
-        pages = {DOMAINS: run_script(cluster, "web_load.py", "anna", PASSWORD, runs)}
         history, queries = usage_history(cluster, build, token, runs)
-        run_script(cluster, "api_load.py", "create", token, DOMAINS, MANY_DOMAINS)
-        pages[MANY_DOMAINS] = run_script(cluster, "web_load.py", "anna", PASSWORD, runs)
     result = {name: middle(values, 2) for name, values in times.items()}
     result["list_to_clusterctl_1000"] = round(result["list_ms"] / result["clusterctl_list_ms"], 2)
     result["rate_to_clusterctl"] = round(result["clusterctl_one_ms"] / result["one_ms"], 1)
-    result["figures"] = {f"web.usable_s_{n}": round(max(map(middle, one.values())), 2) for n, one in pages.items()}
-    result["figures"]["api.rate_to_before"] = round(result["rate"] / result["rate_before"], 2)
-    result["figures"] |= history
+    result["figures"] = {"api.rate_to_before": round(result["rate"] / result["rate_before"], 2)} | history
     result["runs"] = times | queries
-    result["runs"] |= {f"{name}_{n}": values for n, one in pages.items() for name, values in one.items()}
     return result
+
+
+def load_console(clusters, runs):
+    """Returns for each cluster the times in s of its slower page, and the median of the bytes of its first page."""
+    rounds = [[run_script(one, "web_load.py", "anna", PASSWORD, 3) for one in clusters] for _ in range(0, runs, 3)]
+    results = []
+    for loads in zip(*rounds):
+        pages = [[time for load in loads for time in load["seconds"][page]] for page in loads[0]["seconds"]]
+        results.append((max(pages, key=middle), middle([load["bytes"] for load in loads])))
+    return results
+
+
+def bench_web(build, runs):
+    old = build_old(build, WEB_BEFORE, "programs").absolute()
+    subprocess.run([old.parent / "source/tools/build", "--web", old], check=True, capture_output=True)
+    figures, times, ratios = {}, {}, []
+    with one_host("web", build, domains=0) as now, one_host("web-before", old, domains=0) as before:
+        for cluster, _ in (now, before):
+            cluster.put_file(HOST, "/run/password", PASSWORD + "\n")
+            cluster.ctl("user", "create", "anna", "--password-file", "/run/password")
+            cluster.ctl("grant", "anna", "viewer")
+        for first, count in itertools.pairwise((0, FEW_DOMAINS, DOMAINS, MANY_DOMAINS)):
+            for cluster, token in (now, before):
+                run_script(cluster, "api_load.py", "create", token, first, count)
+            (seconds, size), (old_seconds, old_size) = load_console((now[0], before[0]), runs)
+            figures[f"web.usable_s_{count}"] = middle(seconds, 2)
+            figures[f"web.usable_{count}_to_before"] = round(middle(seconds) / middle(old_seconds), 2)
+            figures |= {f"web.first_load_bytes_{count}": size, f"web.first_load_bytes_{count}_before": old_size}
+            times |= {f"web_{count}": seconds, f"web_{count}_before": old_seconds}
+            ratios.append(size / old_size)
+    return {"figures": figures | {"web.first_load_bytes_to_before": round(max(ratios), 2)}, "runs": times}
 
 
 def bench_remote(build, runs):
@@ -124,7 +152,7 @@ def bench_remote(build, runs):
     return {"figures": figures, "runs": times}
 
 
-PARTS = {"http": bench_http, "remote": bench_remote, "tofu": bench_tofu}
+PARTS = {"http": bench_http, "web": bench_web, "remote": bench_remote, "tofu": bench_tofu}
 
 
 def bench_api(build, runs, only):

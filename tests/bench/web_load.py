@@ -1,5 +1,5 @@
 """Runs in a host for tools/bench api: prints the time in s from reloading a page of the console in Chromium until its
-content is there, as JSON.
+content is there, and the bytes that the first page transfers with an empty cache, as JSON.
 
 web_load.py USER PASSWORD RUNS
 """
@@ -11,7 +11,7 @@ from selenium import webdriver
 from selenium.webdriver.chrome.service import Service
 
 ADDRESS = "https://127.0.0.1:8443/"
-PAGES = {"cluster": ("#/", "[data-host]"), "domains": ("#/domains", "tr[aria-rowindex='2']")}
+PAGES = {"cluster": ("#/", "main [data-host]"), "domains": ("#/domains", "tr[aria-rowindex='2']")}
 LOG_IN = """const [user, password, done] = arguments;
 fetch("api/v1/login", {method: "POST", body: JSON.stringify({user, password}),
                        headers: {"Content-Type": "application/json"}}).then((answer) => done(answer.status));"""
@@ -19,6 +19,9 @@ fetch("api/v1/login", {method: "POST", body: JSON.stringify({user, password}),
 READY = """const [css, done] = arguments;
 const look = () => (document.querySelector(css) ? done(performance.now()) : requestAnimationFrame(look));
 look();"""
+# With headers, and with what the page requests in the two seconds after its content is there.
+TRANSFERRED = """const [done] = arguments;
+setTimeout(() => done(performance.getEntries().reduce((sum, entry) => sum + (entry.transferSize ?? 0), 0)), 2000);"""
 
 
 def main():
@@ -37,9 +40,14 @@ def main():
             driver.get(ADDRESS + place)
             driver.refresh()
             times[name].append(driver.execute_async_script(READY, css) / 1000)
+        driver.get("about:blank")
+        driver.execute_cdp_cmd("Network.clearBrowserCache", {})
+        driver.get(ADDRESS)
+        driver.execute_async_script(READY, PAGES["cluster"][1])
+        transferred = driver.execute_async_script(TRANSFERRED)
     finally:
         driver.quit()
-    print(json.dumps(times))
+    print(json.dumps({"seconds": times, "bytes": transferred}))
 
 
 main()
