@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "api/httpd/byte_range.h"
+#include "api/httpd/content_coding.h"
 #include "api/httpd/cookie.h"
 #include "api/httpd/ctl_relay.h"
 #include "api/httpd/exchange.h"
@@ -62,6 +63,7 @@ struct http_session {
 	size_t sent;
 	struct exchange_reply reply;
 	bool begun, ready, headers_sent, is_stream, ended, close_after;
+	bool gzip; /* `out` is compressed */
 	struct http_file file;
 	char token[TOKEN_CHARS];
 	/* websocket */
@@ -103,6 +105,14 @@ static void read_http_header(struct lws *wsi, enum lws_token_indexes token, char
 {
 	if (lws_hdr_copy(wsi, ret, (int)size, token) <= 0)
 		*ret = '\0';
+}
+
+static bool client_accepts_coding(struct lws *wsi, const char *coding)
+{
+	char header[256];
+
+	read_http_header(wsi, WSI_TOKEN_HTTP_ACCEPT_ENCODING, header, sizeof(header));
+	return content_coding_is_accepted(header, coding);
 }
 
 /* A token that is too long is not one of ours, but must not count as missing. */
@@ -519,6 +529,13 @@ static int on_websocket_event(struct lws *wsi, enum lws_callback_reasons reason,
 
 /* ---- Sending a response */
 
+/* Only replies to GET: others may have a secret, such as a new token, about which the compressed size would tell. */
+static bool may_compress_reply(const struct http_session *s)
+{
+	return s->file.way == FILE_NONE && !s->is_stream && strcmp(http_method_name(s->wsi), "GET") == 0 &&
+	       client_accepts_coding(s->wsi, "gzip");
+}
+
 static void on_api_response_ready(void *data, struct exchange_reply *reply)
 {
 	struct http_session *s = data;
@@ -534,6 +551,7 @@ static void on_api_response_ready(void *data, struct exchange_reply *reply)
 		set_http_client_authenticated(s);
 	if (!on_http_file_chunk_reply(s))
 		return;
+	s->gzip = may_compress_reply(s) && content_coding_gzip(&s->out);
 	s->ready = true;
 	schedule_http_write(s);
 }
@@ -596,6 +614,7 @@ static int write_http_headers(struct http_session *s)
 			 s->reply.set_token_s);
 	if (lws_add_http_common_headers(s->wsi, (unsigned)s->reply.status, s->reply.type, len, &p, end) ||
 	    add_http_header(s->wsi, "cache-control:", "no-store", &p, end) ||
+	    add_http_header(s->wsi, "content-encoding:", s->gzip ? "gzip" : "", &p, end) ||
 	    add_http_header(s->wsi, "etag:", s->reply.etag, &p, end) ||
 	    add_http_header(s->wsi, "location:", s->reply.location, &p, end) ||
 	    add_http_header(s->wsi, "idempotent-replayed:", s->reply.replayed ? "true" : "", &p, end) ||
@@ -856,6 +875,24 @@ static const char *mime_type_of_file(const char *file)
 	return "application/octet-stream";
 }
 
+/* Sends a file, or a compressed form that the console's build has put beside it. Returns like lws_serve_http_file(). */
+static int send_static_file(struct lws *wsi, const char *file)
+{
+	static const struct {
+		const char *name, *suffix;
+	} codings[] = {{"br", ".br"}, {"gzip", ".gz"}};
+
+	for (size_t i = 0; i < ARRAY_SIZE(codings); i++) {
+		_cleanup_free_ char *packed = str_printf("%s%s", file, codings[i].suffix), *headers = NULL;
+
+		if (!client_accepts_coding(wsi, codings[i].name) || access(packed, R_OK) < 0)
+			continue;
+		headers = str_printf("content-encoding: %s\r\nvary: accept-encoding\r\n", codings[i].name);
+		return lws_serve_http_file(wsi, packed, mime_type_of_file(file), headers, (int)strlen(headers));
+	}
+	return lws_serve_http_file(wsi, file, mime_type_of_file(file), NULL, 0);
+}
+
 /* Serves the web console. It needs no token: its files say nothing about the cluster. */
 static int serve_web_ui_static_file(struct http_session *s, const char *uri)
 {
@@ -870,7 +907,7 @@ static int serve_web_ui_static_file(struct http_session *s, const char *uri)
 		send_http_error(s, 404, STATUS(NO_SUCH), "page not found; the API is below " ROUTE_PREFIX);
 		return 0;
 	}
-	rc = lws_serve_http_file(s->wsi, file, mime_type_of_file(file), NULL, 0);
+	rc = send_static_file(s->wsi, file);
 	return rc < 0 || (rc > 0 && lws_http_transaction_completed(s->wsi)) ? -1 : 0;
 }
 

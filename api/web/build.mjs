@@ -1,6 +1,7 @@
 // node build.mjs DIR: the console as static files. node build.mjs --tests DIR: its unit tests, for node --test.
 import { build } from "esbuild";
-import { cp, readdir } from "node:fs/promises";
+import { cp, readdir, readFile, writeFile } from "node:fs/promises";
+import { brotliCompressSync, gzipSync } from "node:zlib";
 
 const tests = process.argv[2] === "--tests";
 const directory = process.argv[tests ? 3 : 2];
@@ -15,8 +16,9 @@ if (tests) {
     outExtension: { ".js": ".mjs" },
   });
 } else {
-  await build({
+  const { metafile } = await build({
     ...common,
+    metafile: true,
     entryPoints: { console: "src/main.tsx" },
     splitting: true,
     minify: true,
@@ -26,4 +28,10 @@ if (tests) {
     jsxImportSource: "preact",
   });
   await cp("static", directory, { recursive: true });
+  // gantry-httpd sends these to the browsers that accept them.
+  for (const file of Object.keys(metafile.outputs).filter((name) => /\.(js|css)$/.test(name))) {
+    const content = await readFile(file);
+    await writeFile(`${file}.br`, brotliCompressSync(content));
+    await writeFile(`${file}.gz`, gzipSync(content));
+  }
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "api/httpd/byte_range.h"
+#include "api/httpd/content_coding.h"
 #include "api/httpd/item_filter.h"
 #include "api/httpd/routes.h"
 #include "lib/base/buf.h"
@@ -74,6 +75,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	path = text + strcspn(text, " ");
 	if (*path)
 		*path++ = '\0';
+	if (content_coding_is_accepted(body, "gzip") && !strcasestr(body, "gzip"))
+		abort();
 	if (route_is_upload_or_download(text, path))
 		try_range(body);
 	if (route_find_by_url_path(text, path, &match) && match.route)

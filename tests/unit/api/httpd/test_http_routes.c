@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "api/httpd/content_coding.h"
 #include "clusterctl/command.h"
 #include "clusterd/core/model/model_commands.h"
 #include "api/httpd/byte_range.h"
@@ -92,6 +93,17 @@ static void test_http_routes_reference_existing_fields(void **state)
 		gantry__ctl_message__free_unpacked(m, NULL);
 		route_url_match_clear(&match);
 	}
+}
+
+static void test_content_coding_needs_its_name_and_a_positive_weight(void **state)
+{
+	static const char *const accepting[] = {"gzip", "br, GZip", "gzip ; q=0.001", "br;q=0,gzip", ",gzip,br;q=0"};
+	static const char *const refusing[] = {"", ",", "identity", "gzipped", "gzip;q=0", "br, gzip; Q=0.000"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(accepting); i++)
+		assert_true(content_coding_is_accepted(accepting[i], "gzip"));
+	for (size_t i = 0; i < ARRAY_SIZE(refusing); i++)
+		assert_false(content_coding_is_accepted(refusing[i], "gzip"));
 }
 
 static void test_http_byte_ranges_are_parsed(void **state)
@@ -543,6 +555,7 @@ int main(void)
 		cmocka_unit_test(test_every_clusterctl_command_has_a_route_or_is_local),
 		cmocka_unit_test(test_every_user_command_has_http_route_or_exemption),
 		cmocka_unit_test(test_http_routes_reference_existing_fields),
+		cmocka_unit_test(test_content_coding_needs_its_name_and_a_positive_weight),
 		cmocka_unit_test(test_http_byte_ranges_are_parsed),
 		cmocka_unit_test(test_http_routes_offer_same_dry_runs_as_clusterctl),
 		cmocka_unit_test(test_http_dry_run_request_maps_to_preview_instead_of_real_command),
