@@ -51,6 +51,8 @@ static int set_global_cli_option(struct invocation *inv, const struct command_op
 		inv->whole = true;
 	} else if (strcmp(option->name, "no-wait") == 0) {
 		inv->no_wait = true;
+	} else if (strcmp(option->name, "yes") == 0) {
+		inv->yes = true;
 	} else if (strcmp(option->name, "committed") == 0) {
 		inv->committed = true;
 	} else if (strcmp(option->name, "help") == 0) {
@@ -210,7 +212,8 @@ int command_parse_argv(int argc, char *const *argv, struct invocation *inv, stru
 	}
 	if (rc < 0 || inv->help || inv->version)
 		return rc;
-	if (inv->n_args < inv->command->min_args || inv->n_args > inv->command->max_args)
+	if (inv->n_args < inv->command->min_args ||
+	    (inv->n_args > inv->command->max_args && (!inv->command->names || inv->command->names & NAMES_ONE_WORD)))
 		return err_set_status(err, EINVAL, STATUS(USAGE), "%s: %s; usage: clusterctl %s %s", inv->command->name,
 				      inv->n_args < inv->command->min_args ? "missing argument" : "too many arguments",
 				      inv->command->name, inv->command->arguments);
@@ -223,6 +226,7 @@ const struct command_option command_globals[] = {
 	{"timeout", 0, "S", "timeout in seconds; default: 30 for answers, none for tasks", ARG_TEXT},
 	{"progress", 0, "FORM", "progress of a task: text, all (every report), json (one line each, on stdout) or none",
 	 ARG_PROGRESS},
+	{"yes", 'y', NULL, "do not ask before data are destroyed", ARG_NONE},
 	{"no-wait", 0, NULL, "do not wait for the task; print its number", ARG_NONE},
 	{"committed", 0, NULL,
 	 "fail if the host has no quorum, instead of answering with possibly outdated information", ARG_NONE},

@@ -27,6 +27,30 @@ struct command_option {
 	enum arg_kind kind; /* kind of the value */
 };
 
+/* How a command takes several objects in place of its first argument (selection.h). min_args, max_args and kinds
+ * describe the command for one object. */
+enum names_flags {
+	NAMES_DOMAINS = 1 << 0,	  /* names, ranges and @labels of domains */
+	NAMES_LISTED = 1 << 1,	  /* names and ranges of what `NOUN list` shows */
+	NAMES_UNCHECKED = 1 << 2, /* names and ranges that need not be in such a list */
+	NAMES_QUERY = 1 << 3,	  /* it changes nothing; the answers make one table or array */
+	NAMES_TOGETHER = 1 << 4,  /* it runs once, with all names as its arguments */
+	/* Without one of these, the names end before the other required arguments. */
+	NAMES_THEN_SETTINGS = 1 << 5, /* they end before a KEY=VALUE or a file */
+	NAMES_THEN_HOST = 1 << 6,     /* a host may follow */
+	NAMES_ONE_WORD = 1 << 7,      /* anything may follow, so only commas separate them */
+	NAMES_AFTER_FIRST = 1 << 8,   /* they are all arguments but the first */
+};
+
+/* What a command asks before it destroys something (confirm.h). */
+struct command_confirm {
+	const char *loss; /* completes "it asks before it ..."; NULL: it never asks */
+	/* With one of these two, `loss` and the arguments are the question. Otherwise the loss depends on the cluster's
+	 * state, and the command refuses with STATUS_NEEDS_FORCE and a text that names it and --yes. */
+	bool always;
+	const char *option; /* whenever this option is given */
+};
+
 struct invocation;
 
 struct command {
@@ -40,6 +64,8 @@ struct command {
 	struct command_option options[COMMAND_OPTIONS_MAX]; /* ends with an option without a name */
 	/* Returns 0, a negative errno with inv->err, or the exit status. NULL for `help`, which main() runs. */
 	int (*run)(struct invocation *inv);
+	unsigned names; /* enum names_flags; 0: one object */
+	struct command_confirm confirm;
 	bool local; /* it works on the host where it runs, and is refused in a remote context */
 };
 
@@ -50,6 +76,7 @@ struct command {
 
 struct ctl_client;
 struct remote;
+struct task_batch;
 
 struct invocation {
 	const struct command *command;
@@ -64,9 +91,12 @@ struct invocation {
 	struct remote *remote; /* the cluster is reached over HTTPS (remote/remote.h); NULL: through this host */
 	uint32_t timeout_s;    /* 0: not given */
 	bool no_wait, committed, help, version;
-	bool quiet;  /* print errors only */
-	bool warned; /* the warning that the answering host has no quorum was printed */
-	bool python; /* execute a domain's file as a Python program of xm */
+	bool quiet;		  /* print errors only */
+	bool warned;		  /* the warning that the answering host has no quorum was printed */
+	bool python;		  /* execute a domain's file as a Python program of xm */
+	bool yes;		  /* the loss is confirmed, by --yes or on the terminal */
+	bool trial;		  /* task_run() only checks its command */
+	struct task_batch *batch; /* task_run() leaves the waiting to it; or NULL */
 	struct ctl_client *client;
 	struct err err;
 };

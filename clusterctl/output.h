@@ -41,3 +41,11 @@ int output_print_object(enum output_format format, json_t *item, struct err *err
 /* Prints one of several successive objects, as a line for OUTPUT_JSON, so that readers can process it immediately, and
  * as a document for OUTPUT_YAML. Takes over item. */
 void output_print_streamed_object(enum output_format format, json_t *item);
+
+/* Until output_collect_end(), tables, and objects for JSON or YAML, are collected instead of printed. */
+void output_collect_begin(void);
+/* Says which domain the next tables are about. Those that do not name it get a column for it. Borrows the name. */
+void output_collect_set_domain(const char *name);
+/* Returns the rows of all collected tables as one table, or NULL, and an array of the objects. Owner of both: caller.
+ */
+struct output_table *output_collect_end(json_t **ret_objects);

@@ -77,7 +77,7 @@ int cmd_project_delete(struct invocation *inv)
 	_cleanup_free_ char *done = str_printf("project %s is deleted", inv->args[0]);
 
 	body.name = (char *)inv->args[0];
-	body.force = invocation_option(inv, "yes") != NULL;
+	body.force = inv->yes;
 	return task_run(inv, &body.base, done);
 }
 

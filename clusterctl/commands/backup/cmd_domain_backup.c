@@ -194,7 +194,7 @@ int cmd_backup_delete(struct invocation *inv)
 				    inv->args[0]);
 	if (rc == 0) {
 		request.verb = VERB(DELETE);
-		request.force = invocation_option(inv, "yes") != NULL;
+		request.force = invocation_option(inv, "force") != NULL;
 		backup_set_id_in_repo_request(&found, &found.list[0], &request);
 		rc = repository_send_request(inv, &request, NULL, NULL, NULL);
 	}

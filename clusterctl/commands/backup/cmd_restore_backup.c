@@ -36,7 +36,7 @@ int restore_domain_from_backup(struct invocation *inv, const char *what)
 		.live = invocation_option(inv, "live"),
 		.disks = invocation_option(inv, "disk"),
 		.skip_damaged = invocation_option(inv, "skip-damaged"),
-		.force = invocation_option(inv, "yes"),
+		.force = inv->yes,
 	};
 	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
 	Gantry__CmdBackupRestore *body = NULL;

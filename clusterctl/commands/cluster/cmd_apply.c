@@ -159,7 +159,7 @@ static int apply_shown_diff(struct invocation *inv, Gantry__CtlClusterFile *file
 	int rc;
 
 	pb_set_string(&file->digest, (*diff)->digest);
-	file->allow_removal = dry_run || invocation_option(inv, "yes");
+	file->allow_removal = dry_run || inv->yes;
 	file->force = invocation_option(inv, "force") != NULL;
 	rc = send_cluster_file(inv, BODY(CLUSTER_FILE_APPLY), file, diff);
 	if (rc < 0 || inv->format != OUTPUT_TABLE || inv->quiet)

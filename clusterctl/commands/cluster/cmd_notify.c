@@ -207,6 +207,7 @@ const struct command commands_notify[] = {
 	 .arguments = "NAME",
 	 .min_args = 1,
 	 .max_args = 1,
+	 .names = NAMES_LISTED,
 	 .kinds = {ARG_NOTIFY_TARGET},
 	 .run = cmd_notify_delete,
 	 .summary = "Delete a notification target, and the messages that wait for it"},

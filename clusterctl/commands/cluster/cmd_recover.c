@@ -74,7 +74,7 @@ int cmd_cluster_recover(struct invocation *inv)
 	struct ctl_client *c;
 	int rc = invocation_get_ctl_client(inv, &c);
 
-	if (rc == 0 && (!invocation_option(inv, "yes") || inv->n_args == 0)) {
+	if (rc == 0 && (!inv->yes || inv->n_args == 0)) {
 		rc = cmd_query_cluster_status(c, &status, &inv->err);
 		if (rc == 0)
 			rc = explain_quorum_recovery_risk(inv, status);

@@ -310,6 +310,7 @@ const struct command commands_device[] = {
 	 .arguments = "NAME",
 	 .min_args = 1,
 	 .max_args = 1,
+	 .names = NAMES_UNCHECKED,
 	 .kinds = {ARG_DEVICE},
 	 .run = cmd_device_delete,
 	 .summary = "Delete the name of a device that no domain has"},

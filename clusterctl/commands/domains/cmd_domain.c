@@ -44,7 +44,7 @@ int cmd_reset_nvram(struct invocation *inv)
 	_cleanup_free_ char *done = str_printf("%s gets a new NVRAM at its next start", inv->args[0]);
 
 	body.domain = (char *)inv->args[0];
-	body.force = invocation_option(inv, "yes") != NULL;
+	body.force = inv->yes;
 	return task_run(inv, &body.base, done);
 }
 
@@ -53,6 +53,6 @@ int cmd_undefine(struct invocation *inv)
 	Gantry__CmdDomainUndefine body = GANTRY__CMD_DOMAIN_UNDEFINE__INIT;
 
 	body.domain = (char *)inv->args[0];
-	body.force = invocation_option(inv, "yes") != NULL;
+	body.force = inv->yes;
 	return task_run(inv, &body.base, NULL);
 }

@@ -377,7 +377,7 @@ int cmd_enroll_keys(struct invocation *inv)
 	spec->secure_boot = true;
 	spec->enroll_keys = spec->uefi_vars[0] != '\0';
 	rc = spec_check(spec, &inv->err);
-	if (rc == 0 && !pb_equal(spec, seen) && !invocation_option(inv, "yes"))
+	if (rc == 0 && !pb_equal(spec, seen) && !inv->yes)
 		rc = err_set_status(
 			&inv->err, EPERM, STATUS(NEEDS_FORCE),
 			"domain '%s' would boot with Secure Boot and Microsoft's keys of 2011 and 2023 from "

@@ -224,7 +224,7 @@ int cmd_fence_confirm(struct invocation *inv)
 	_cleanup_free_ char *done =
 		str_printf("host %s is confirmed off; its domains restart on other hosts", inv->args[0]);
 
-	if (!invocation_option(inv, "yes"))
+	if (!inv->yes)
 		return err_set_status(&inv->err, EPERM, STATUS(NEEDS_FORCE),
 				      "if host '%s' is still running, two hosts will write to the same disks and "
 				      "corrupt them: switch it off, check that it is off, then confirm with --yes",

@@ -61,7 +61,7 @@ int cmd_fence_test(struct invocation *inv)
 	struct ctl_client *c;
 	int rc = 0;
 
-	if (really && !invocation_option(inv, "yes"))
+	if (really && !inv->yes)
 		rc = err_set_status(
 			&inv->err, EPERM, STATUS(NEEDS_FORCE),
 			"--really switches host '%s' off and on again with each of its devices; confirm with --yes",
@@ -169,7 +169,7 @@ int cmd_fence_run(struct invocation *inv)
 	struct ctl_client *c;
 	int rc = 0;
 
-	if (!invocation_option(inv, "yes"))
+	if (!inv->yes)
 		rc = err_set_status(&inv->err, EPERM, STATUS(NEEDS_FORCE),
 				    "this switches host '%s' off immediately, and its domains restart on other hosts; "
 				    "confirm with --yes",

@@ -90,7 +90,7 @@ int cmd_host_delete(struct invocation *inv)
 	if (rc < 0)
 		return rc;
 	body.name = (char *)inv->args[0];
-	body.lost = invocation_option(inv, "yes") != NULL;
+	body.lost = inv->yes;
 	rc = task_run(inv, &body.base, done);
 	if (rc == 0 && was_member)
 		cmd_advise_ca_rotation(inv, body.name);

@@ -66,7 +66,7 @@ int cmd_cluster_selftest(struct invocation *inv)
 
 	if (host && !*host)
 		return err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA), "--fence needs the name of a host");
-	if (host && !invocation_option(inv, "yes"))
+	if (host && !inv->yes)
 		return err_set_status(&inv->err, EPERM, STATUS(NEEDS_FORCE),
 				      "this cuts the power of host '%s' without a shutdown, and switches it on again; "
 				      "confirm with --yes",

@@ -173,6 +173,7 @@ const struct command commands_peer[] = {
 	 .arguments = "NAME",
 	 .min_args = 1,
 	 .max_args = 1,
+	 .names = NAMES_LISTED,
 	 .kinds = {ARG_PEER},
 	 .run = cmd_peer_delete,
 	 .summary = "Forget another cluster, and revoke its token",

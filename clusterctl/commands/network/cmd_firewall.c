@@ -424,6 +424,7 @@ const struct command commands_firewall[] = {
 	 .arguments = "SET",
 	 .min_args = 1,
 	 .max_args = 1,
+	 .names = NAMES_LISTED,
 	 .kinds = {ARG_RULE_SET},
 	 .run = cmd_fw_delete,
 	 .summary = "Delete a rule set",

@@ -56,7 +56,7 @@ int cmd_pool_forget(struct invocation *inv)
 	Gantry__CmdPoolDelete body = GANTRY__CMD_POOL_DELETE__INIT;
 	_cleanup_free_ char *done = str_printf("pool %s is removed, with everything in it", inv->args[0]);
 
-	if (!invocation_option(inv, "yes"))
+	if (!inv->yes)
 		return require_pool_forget_confirmation(inv, inv->args[0]);
 	body.name = (char *)inv->args[0];
 	body.forget = true;
@@ -69,7 +69,7 @@ int cmd_vol_forget(struct invocation *inv)
 	_cleanup_free_ char *pool = NULL, *name = NULL, *done = str_printf("%s is removed", inv->args[0]);
 	int rc = cmd_split_pool_and_volume(inv, inv->args[0], &pool, &name);
 
-	if (rc == 0 && !invocation_option(inv, "yes"))
+	if (rc == 0 && !inv->yes)
 		rc = err_set_status(&inv->err, EPERM, STATUS(NEEDS_FORCE),
 				    "this removes volume '%s' from the cluster, and no domain can use it any more; if "
 				    "the storage is lost for good, confirm with --yes",

@@ -71,7 +71,7 @@ static int set_domain_replication(struct invocation *inv, const Gantry__Domain *
 			"domain '%s' has no asynchronous replica: 'clusterctl replication set %s --to HOST' begins one",
 			d->spec->name, d->spec->name);
 	body.domain = d->spec->uuid;
-	body.force = invocation_option(inv, "yes") != NULL;
+	body.force = inv->yes;
 	body.host = to ? (char *)to : d->replica->host;
 	body.every_s = d->replica ? d->replica->every_s : DEFAULT_INTERVAL_S;
 	body.rpo_s = d->replica ? d->replica->rpo_s : 0;
@@ -94,7 +94,7 @@ static int delete_async_replica(struct invocation *inv, const Gantry__Domain *d)
 	_cleanup_free_ char *done = str_printf("%s is no longer replicated, and its replica is deleted", d->spec->name);
 
 	body.domain = d->spec->uuid;
-	body.force = invocation_option(inv, "yes") != NULL;
+	body.force = inv->yes;
 	return task_run(inv, &body.base, done);
 }
 
@@ -109,7 +109,7 @@ static int promote_replica(struct invocation *inv, const Gantry__Domain *d)
 										     : "it starts there");
 
 	body.domain = d->spec->uuid;
-	body.force = invocation_option(inv, "yes") != NULL;
+	body.force = inv->yes;
 	body.undo = invocation_option(inv, "undo") != NULL;
 	return task_run(inv, &body.base, body.undo ? "it has its former disks again" : done);
 }

@@ -47,7 +47,7 @@ int cmd_vol_promote(struct invocation *inv)
 	body.pool = pool;
 	body.name = name;
 	body.host = (char *)inv->args[1];
-	body.force = invocation_option(inv, "yes") != NULL;
+	body.force = inv->yes;
 	return rc ?: task_run(inv, &body.base, done);
 }
 

@@ -430,6 +430,7 @@ const struct command commands_takeover[] = {
 	 .arguments = "SOURCE [MACHINE...]",
 	 .min_args = 1,
 	 .max_args = 1000,
+	 .confirm = {.loss = "discards what a TPM has got here"},
 	 .kinds = {ARG_TEXT, ARG_DOMAIN, ARG_DOMAIN},
 	 .run = cmd_takeover_hand_back,
 	 .summary = "Return machines to the platform that they were taken over from",
@@ -437,6 +438,6 @@ const struct command commands_takeover[] = {
 		    "the present memory, vCPUs and NICs, starts the machine there, and undefines the domain. "
 		    "It also undoes an interrupted takeover. Without machines it prints the plan.\n\n  clusterctl "
 		    "hand-back pve://pve1 web1",
-	 .options = {COMMON_OPTIONS, {"yes", 0, NULL, "confirm that what a TPM has got here is lost", ARG_NONE}}},
+	 .options = {COMMON_OPTIONS}},
 	{NULL},
 };

@@ -560,7 +560,7 @@ int takeover_check_hand_back(struct takeover *t, struct machine *m)
 
 	check_volumes_for_hand_back(m, t->model, d);
 	if (d && takeover_stage_of_domain(d) == STAGE_DONE && d->spec->tpm &&
-	    d->nvram == GANTRY__NVRAM_STATE__NVRAM_STATE_REQUIRED && !invocation_option(t->inv, "yes"))
+	    d->nvram == GANTRY__NVRAM_STATE__NVRAM_STATE_REQUIRED && !t->inv->yes)
 		machine_block_takeover(m, "it would lose the keys that it has stored in its TPM here: suspend "
 					  "BitLocker if you have set that up here, and confirm with --yes");
 	for (size_t i = 0; rc == 0 && i < json_array_size(m->disks); i++) {

@@ -61,6 +61,8 @@ struct access_object {
 	 * was backed up, or on the cluster if that no longer exists. */
 	Gantry__Volume *const *volumes;
 	size_t n_volumes;
+	char *const *deleted_volumes; /* POOL/NAME; each needs 'storage' */
+	size_t n_deleted_volumes;
 	bool with_volumes;  /* the right, and 'storage', are also needed for the volumes of `domain` */
 	bool against_hosts; /* uses what the hosts' administrators reserve: needs 'hosts' */
 	bool of_cluster;    /* refers to a file of a host or similar: needs 'cluster' */
