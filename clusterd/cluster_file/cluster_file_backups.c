@@ -46,7 +46,11 @@ struct repository_in_file {
 
 static int read_repository_url(struct file_reader *r, void *into, const yaml_node_t *value)
 {
-	return read_yaml_string_field(r, value, &((struct repository_in_file *)into)->is->url);
+	Gantry__Repository *repository = ((struct repository_in_file *)into)->is;
+	int rc = read_yaml_string_field(r, value, &repository->url);
+
+	repository_normalize_url(repository);
+	return rc;
 }
 
 static int read_repo_s3_region(struct file_reader *r, void *into, const yaml_node_t *value)

@@ -291,7 +291,7 @@ change, the domain stays as it was.
 
 *repo create* _NAME_ _URL_ *--key-file* _FILE_ [*--access-key* _KEY_ *--secret-key-file* _FILE_] [*--region* _REGION_] \
 [*--http*] [*--locked* _TIME_]
-	Add a repository for backups: _dir:/PATH_, _nfs://SERVER/EXPORT[/PATH]_ or
+	Add a repository for backups: _dir:/PATH_, _nfs://SERVER/EXPORT[/PATH]_, _SERVER:/EXPORT_ or
 	_s3://HOST[:PORT]/BUCKET[/PREFIX]_. Everything in it is encrypted with the key in _FILE_, 64 hexadecimal
 	digits. If the file does not exist, it is created with a new key. Keep a copy outside of the cluster: without
 	it the backups cannot be read. The other options are for S3: the account, the region, access without

@@ -227,7 +227,7 @@ The file has at most 1 MiB, or 2 MiB with its aliases expanded, 256 anchors, and
 
 # REPOSITORIES, BACKUP PLANS AND RECOVERY OBJECTIVES
 
-	*url*: dir:/PATH, nfs://SERVER/EXPORT[/PATH] or s3://HOST[:PORT]/BUCKET[/PREFIX]
+	*url*: dir:/PATH, nfs://SERVER/EXPORT[/PATH], SERVER:/EXPORT or s3://HOST[:PORT]/BUCKET[/PREFIX]
 		Required. A new repository is created if the place is empty.
 	*key*: kept, ask or file:/PATH
 		Required. All backups are encrypted with this key, which has 64 hexadecimal digits and never changes.

@@ -208,8 +208,7 @@ static int parse_iscsi_lun_pool(const char *text, Gantry__Pool *pool, struct err
 	return 0;
 }
 
-/* Returns the URL for SERVER:/EXPORT, or NULL if the text is something else, such as dir:/PATH. Owner: caller. */
-static char *nfs_source_to_url(const char *scheme, const char *text)
+char *pool_kind_nfs_source_to_url(const char *scheme, const char *text)
 {
 	size_t len = *text == '[' ? strcspn(text, "]") : strspn(text, GROUP_CHARS);
 
@@ -229,7 +228,7 @@ void pool_kind_normalize_target(Gantry__Pool *pool)
 	_cleanup_free_ char *url = NULL;
 
 	if (type == TYPE(NFS) || type == TYPE(NFS4))
-		url = nfs_source_to_url(pool_kind(type)->stored, pool->target);
+		url = pool_kind_nfs_source_to_url(pool_kind(type)->stored, pool->target);
 	if (!url)
 		return;
 	pool->type = type;
@@ -253,7 +252,7 @@ char *pool_kind_mount_point(const Gantry__Pool *pool)
 
 int pool_kind_parse(const char *written, bool shared, Gantry__Pool *pool, struct err *err)
 {
-	_cleanup_free_ char *url = nfs_source_to_url("nfs://", written);
+	_cleanup_free_ char *url = pool_kind_nfs_source_to_url("nfs://", written);
 	const char *text = url ?: written;
 
 	if (strncmp(text, ISCSI_SCHEME, strlen(ISCSI_SCHEME)) == 0)

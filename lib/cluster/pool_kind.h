@@ -32,6 +32,9 @@ const struct pool_kind *pool_kind(Gantry__PoolType type);
  * or that of ?vg=NAME. Sets type, target, lun (owner of both: caller) and shared. shared: the user says that all hosts
  * see the same content. -EINVAL: the text lists what is valid. */
 int pool_kind_parse(const char *written, bool shared, Gantry__Pool *pool, struct err *err);
+/* Returns the URL with this scheme ("nfs://") for SERVER:/EXPORT, or NULL if the text is something else, such as
+ * dir:/PATH. Owner: caller. */
+char *pool_kind_nfs_source_to_url(const char *scheme, const char *text);
 /* Rewrites a target SERVER:/EXPORT as the model stores it, and makes the pool one of NFS. Leaves other pools alone. */
 void pool_kind_normalize_target(Gantry__Pool *pool);
 /* Returns the directory at which hosts mount an NFS pool, or NULL for other pools. Owner: caller. */

@@ -6,6 +6,8 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/base/uuid.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/pb/pb.h"
 
 #define LOWER "abcdefghijklmnopqrstuvwxyz"
 #define LETTERS LOWER "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -65,6 +67,15 @@ enum repository_kind repository_kind_from_url(const char *url)
 			return forms[i].kind;
 	}
 	return REPOSITORY_NONE;
+}
+
+void repository_normalize_url(Gantry__Repository *r)
+{
+	_cleanup_free_ char *url = pool_kind_nfs_source_to_url("nfs://", r->url);
+
+	/* s3:/BUCKET lacks a slash, and names no NFS server. */
+	if (url && strncmp(r->url, "s3:", strlen("s3:")) != 0)
+		pb_set_string(&r->url, url);
 }
 
 static int check_s3_keys_and_region(const Gantry__Repository *r, struct err *err)

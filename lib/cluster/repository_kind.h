@@ -10,12 +10,14 @@
 #define REPOSITORY_SYNC_MIN_S 600 /* how often the cluster syncs one into another */
 #define REPOSITORY_SYNC_MAX_S (31 * 86400)
 /* For help texts. */
-#define REPOSITORY_FORMS "dir:/PATH, nfs://SERVER/EXPORT[/PATH] or s3://HOST[:PORT]/BUCKET[/PREFIX]"
+#define REPOSITORY_FORMS "dir:/PATH, nfs://SERVER/EXPORT[/PATH], SERVER:/EXPORT or s3://HOST[:PORT]/BUCKET[/PREFIX]"
 
 enum repository_kind { REPOSITORY_NONE, REPOSITORY_DIR, REPOSITORY_NFS, REPOSITORY_S3 };
 
 /* Returns REPOSITORY_NONE if the address has none of the forms, or characters that do not belong there. */
 enum repository_kind repository_kind_from_url(const char *url);
+/* Rewrites an address SERVER:/EXPORT as the model stores it. Leaves other addresses alone. */
+void repository_normalize_url(Gantry__Repository *r);
 /* Checks everything but the name. -EINVAL: the text says what is invalid. */
 int repository_check_config(const Gantry__Repository *r, struct err *err);
 

@@ -104,6 +104,8 @@ test("only S3 repositories have credentials", () => {
   const account = { access_key: "AKIA", secret_key: "s", region: "eu", http: false, lock_days: "30" };
   const s3: RepositoryDraft = { name: "off", kind: "s3", place: "s3.example.com/b-1", key: ` ${key}\n`, ...account };
   assert.deepEqual(repositoryOf(s3), { name: "off", url: "s3://s3.example.com/b-1", key, ...account, lock_days: 30 });
+  for (const place of ["nas/b", "nas:/b", "nfs://nas/b"])
+    assert.equal(repositoryOf({ ...s3, kind: "nfs", place }).url, "nfs://nas/b");
   for (const place of ["/srv/b", "dir:/srv/b"])
     assert.deepEqual(repositoryOf({ ...s3, kind: "dir", place }), { name: "off", url: "dir:/srv/b", key });
   assert.equal(

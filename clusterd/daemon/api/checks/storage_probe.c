@@ -9,6 +9,7 @@
 #include "clusterd/daemon/api/checks/checks.h"
 #include "lib/base/cleanup.h"
 #include "lib/cluster/pool_kind.h"
+#include "lib/cluster/repository_kind.h"
 #include "lib/pb/pb.h"
 #include "lib/rpc/backup_program.h"
 
@@ -263,9 +264,12 @@ void api__probe_and_propose(struct api_request *r, Gantry__Command *command)
 	Gantry__CommandResult *result;
 	struct storage_probe *p;
 
-	for (size_t i = 0; i < count_changes(command); i++)
+	for (size_t i = 0; i < count_changes(command); i++) {
 		if (added_pool(command, i) && added_pool(command, i)->pool)
 			normalize_added_pool(m, added_pool(command, i)->pool);
+		if (added_repository(command, i))
+			repository_normalize_url(added_repository(command, i));
+	}
 	if (find_change_to_probe(command, 0) == count_changes(command)) {
 		api__propose(r, command);
 		return;

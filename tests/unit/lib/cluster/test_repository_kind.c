@@ -96,11 +96,32 @@ static void test_repository_keys_and_credentials_are_validated(void **state)
 	check(s3, &r.access_key, "a\r\nb", &r, "access key");
 }
 
+static void test_repository_accepts_nfs_source_as_mount_writes_it(void **state)
+{
+	static const char *const rows[][2] = {
+		{"nas:/export/backup", "nfs://nas/export/backup"},
+		{"[2001:db8::9]:/backup", "nfs://[2001:db8::9]/backup"},
+		{"nfs://nas/backup", "nfs://nas/backup"},
+		{"dir:/srv/backup", "dir:/srv/backup"},
+		{"s3:/bucket", "s3:/bucket"},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		Gantry__Repository *r = PB_NEW(Gantry__Repository, gantry__repository__init);
+
+		pb_set_string(&r->url, rows[i][0]);
+		repository_normalize_url(r);
+		assert_string_equal(r->url, rows[i][1]);
+		gantry__repository__free_unpacked(r, NULL);
+	}
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_repository_urls_are_parsed),
 		cmocka_unit_test(test_repository_keys_and_credentials_are_validated),
+		cmocka_unit_test(test_repository_accepts_nfs_source_as_mount_writes_it),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

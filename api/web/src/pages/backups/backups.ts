@@ -1,5 +1,6 @@
 // Plans and backups: their texts, commands and groups.
 import { command } from "../domains/actions";
+import { nfsPlace } from "../storage/poolkinds";
 import type { Backup, BackupPlan, Domain } from "../../api/types";
 
 const DAYS = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
@@ -164,7 +165,7 @@ export interface RepositoryDraft {
 /** The address may also be complete. */
 function urlOf({ kind, place }: RepositoryDraft): string {
   const { begin } = PLACES[kind];
-  return place.startsWith(begin) ? place : begin + place;
+  return place.startsWith(begin) ? place : begin + (kind === "nfs" ? nfsPlace(place) : place);
 }
 
 export function newKey(): string {

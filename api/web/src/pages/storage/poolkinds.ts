@@ -21,11 +21,14 @@ export const kinds = [
   },
 ];
 
+/** Turns SERVER:/EXPORT into what follows "nfs://". Leaves other texts alone. */
+export const nfsPlace = (written: string) => written.replace(/^([^/]+):\/(?!\/)/, "$1/");
+
 /** draft: the values of the form. Returns the pool for the API, and its target for the command line. */
 export function poolOf(draft: Record<string, string>) {
   const { type, typed, stored } = kinds.find((kind) => kind.type === draft.type)!;
   const written = draft[type]!.trim().replace(typed, "");
-  const place = type === "nfs" ? written.replace(/^([^/]+):\/(?!\/)/, "$1/") : written; // SERVER:/EXPORT
+  const place = type === "nfs" ? nfsPlace(written) : written;
   const shared = type === "dir" && !!draft.shared;
   const replicas = type === "lvm" && draft.replicas ? 2 : 0;
   return { pool: { name: draft.name, type, target: stored + place, shared, replicas }, typed: typed + place };
