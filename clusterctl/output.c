@@ -181,8 +181,11 @@ int output_table_print_and_free(struct output_table *t, struct err *err)
 		fputs(buf_str(&text), stdout);
 		buf_free(&text);
 	}
+	rc = flush_stdout(rc, err);
+	if (rc == 0 && t->format == OUTPUT_TABLE && t->n_rows == 0)
+		fprintf(stderr, "No %s.\n", t->columns[0].rows ?: "entries");
 	output_table_free(t);
-	return flush_stdout(rc, err);
+	return rc;
 }
 
 int output_print_object(enum output_format format, json_t *item, struct err *err)

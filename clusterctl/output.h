@@ -13,7 +13,8 @@ enum output_format { OUTPUT_TABLE, OUTPUT_JSON, OUTPUT_YAML, OUTPUT_NAME };
 
 struct output_column {
 	const char *title;
-	bool right; /* aligned to the right: numbers */
+	bool right;	  /* aligned to the right: numbers */
+	const char *rows; /* of the first column: what the rows are, such as "pools", for the note on an empty table */
 };
 
 struct output_table;
@@ -33,7 +34,8 @@ void output_table_to_string(const struct output_table *t, size_t width, struct b
 size_t output_terminal_width(void);
 /* Frees the table without printing it. */
 void output_table_free(struct output_table *t);
-/* Prints and frees the table. -EPIPE: nobody reads stdout any more; -EIO: it cannot be written. */
+/* Prints and frees the table. An empty one gets a note on stderr, which no script takes for a row.
+ * -EPIPE: nobody reads stdout any more; -EIO: it cannot be written. */
 int output_table_print_and_free(struct output_table *t, struct err *err);
 /* Prints one object: for people (describe.h) with OUTPUT_TABLE, only its "name" for OUTPUT_NAME. Takes over
  * item. -EINVAL: item is NULL, as for a text that is not UTF-8. Also fails like output_table_print_and_free(). */

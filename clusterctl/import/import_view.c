@@ -28,7 +28,7 @@ static json_t *import_plan_to_json(const char *file, const char *pool, const Gan
 static void print_import_plan_disks(const char *pool, const Gantry__ImportPlan *plan)
 {
 	static const struct output_column columns[] = {
-		{"Disk", false}, {"Size", true}, {"Of", false}, {"Volume", false}};
+		{"Disk", .rows = "disks"}, {"Size", true}, {"Of", false}, {"Volume", false}};
 	struct output_table *t = output_table_new(OUTPUT_TABLE, columns, ARRAY_SIZE(columns));
 	struct err err;
 
@@ -81,9 +81,14 @@ struct findings import_view_findings(const Gantry__ImportPlan *plan)
 
 int import_view_print_esxi_machines(struct invocation *inv, const Gantry__ImportPlan *plan)
 {
-	static const struct output_column columns[] = {{"Name", false},	    {"ID", true},     {"State", false},
-						       {"vCPUs", true},	    {"Memory", true}, {"Storage", true},
-						       {"Snapshot", false}, {"Guest", false}};
+	static const struct output_column columns[] = {{"Name", .rows = "machines"},
+						       {"ID", true},
+						       {"State", false},
+						       {"vCPUs", true},
+						       {"Memory", true},
+						       {"Storage", true},
+						       {"Snapshot", false},
+						       {"Guest", false}};
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 
 	for (size_t i = 0; i < plan->n_machines; i++) {

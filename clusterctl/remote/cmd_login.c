@@ -380,7 +380,8 @@ static void add_context_row(struct output_table *t, const char *name, const Gant
 
 static int cmd_context_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Name"}, {"Current"}, {"URL"}, {"User"}, {"Login ends"}};
+	static const struct output_column columns[] = {
+		{"Name", .rows = "contexts"}, {"Current"}, {"URL"}, {"User"}, {"Login ends"}};
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	const char *current = inv->remote && inv->remote->name ? inv->remote->name : "";
 	char **names = NULL;

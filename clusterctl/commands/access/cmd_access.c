@@ -113,7 +113,7 @@ static char *role_grant_to_string(const Gantry__CtlModel *m, const Gantry__Grant
 
 int cmd_user_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"User", false}, {"PAM", false}, {"Roles", false}};
+	static const struct output_column columns[] = {{"User", .rows = "users"}, {"PAM", false}, {"Roles", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = query_users_roles_and_tokens(inv, &m);
 
@@ -149,7 +149,7 @@ int cmd_user_list(struct invocation *inv)
 
 int cmd_group_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Group", false}, {"Role", false}};
+	static const struct output_column columns[] = {{"Group", .rows = "groups with a role"}, {"Role", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = query_users_roles_and_tokens(inv, &m);
 
@@ -208,7 +208,7 @@ static void add_rbac_role_table_row(struct output_table *t, const char *name, un
 
 int cmd_role_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Role", false}, {"Rights", false}};
+	static const struct output_column columns[] = {{"Role", .rows = "roles"}, {"Rights", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = query_users_roles_and_tokens(inv, &m);
 
@@ -305,7 +305,8 @@ int cmd_token_delete(struct invocation *inv)
 
 int cmd_token_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Token", false}, {"User", false}, {"Valid until", false}};
+	static const struct output_column columns[] = {
+		{"Token", .rows = "API tokens"}, {"User", false}, {"Valid until", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = query_users_roles_and_tokens(inv, &m);
 

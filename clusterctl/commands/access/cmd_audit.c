@@ -74,9 +74,14 @@ static char *audit_entry_result_to_string(const Gantry__AuditEntry *e)
 /* entries: the newest first. */
 static int print_audit_entries(struct invocation *inv, const Gantry__AuditPage *all)
 {
-	static const struct output_column columns[] = {{"Time", false},	  {"User", false},   {"From", false},
-						       {"Action", false}, {"Object", false}, {"Result", false},
-						       {"Token", false},  {"Details", false}};
+	static const struct output_column columns[] = {{"Time", .rows = "matching audit entries"},
+						       {"User", false},
+						       {"From", false},
+						       {"Action", false},
+						       {"Object", false},
+						       {"Result", false},
+						       {"Token", false},
+						       {"Details", false}};
 	size_t n_columns = ARRAY_SIZE(columns) - (invocation_option(inv, "long") ? 0 : 2);
 	struct output_table *t = output_table_new(inv->format, columns, n_columns);
 
@@ -170,8 +175,11 @@ static int list_audit_entries(struct invocation *inv)
 
 static int print_audit_hash_chains(struct invocation *inv, const Gantry__AuditVerified *found)
 {
-	static const struct output_column columns[] = {
-		{"Host", false}, {"Chain", true}, {"Entries", true}, {"Newest", false}, {"Hash", false}};
+	static const struct output_column columns[] = {{"Host", .rows = "audit entries"},
+						       {"Chain", true},
+						       {"Entries", true},
+						       {"Newest", false},
+						       {"Hash", false}};
 	struct output_table *t = output_table_new(OUTPUT_TABLE, columns, ARRAY_SIZE(columns));
 	int rc;
 

@@ -114,7 +114,7 @@ int cmd_mfa_delete(struct invocation *inv)
 int cmd_mfa_list(struct invocation *inv)
 {
 	static const struct output_column columns[] = {
-		{"Name", false}, {"Kind", false}, {"Added", false}, {"Works at", false}};
+		{"Name", .rows = "second factors"}, {"Kind", false}, {"Added", false}, {"Works at", false}};
 	Gantry__CtlFactors body = GANTRY__CTL_FACTORS__INIT;
 	Gantry__CtlMessage *reply = NULL;
 	int rc = send_mfa_factor_request(inv, &body, GANTRY__CTL_MESSAGE__BODY_FACTORS_ARE, &reply);

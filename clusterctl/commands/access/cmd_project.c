@@ -110,8 +110,12 @@ static char *format_usage(const Gantry__Project *p, enum quota_resource r)
 
 int cmd_project_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Project", false}, {"Domains", true}, {"vCPUs", true},
-						       {"Memory", true},   {"Storage", true}, {"Snapshots", true},
+	static const struct output_column columns[] = {{"Project", .rows = "projects"},
+						       {"Domains", true},
+						       {"vCPUs", true},
+						       {"Memory", true},
+						       {"Storage", true},
+						       {"Snapshots", true},
 						       {"Backups", true}};
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_cluster_state_subset(

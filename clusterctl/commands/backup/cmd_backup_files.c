@@ -44,7 +44,7 @@ static void write_restored_file_chunk(void *data, const Gantry__BackupStep *step
 
 static int show_backup_file_systems(struct invocation *inv, const Gantry__BackupStep *last)
 {
-	static const struct output_column columns[] = {{"File system", false}, {"Type", false}};
+	static const struct output_column columns[] = {{"File system", .rows = "file systems"}, {"Type", false}};
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 
 	for (size_t i = 0; i < last->n_file_systems; i++) {
@@ -59,7 +59,7 @@ static int show_backup_file_systems(struct invocation *inv, const Gantry__Backup
 static int list_directory_in_backup(struct invocation *inv, const Gantry__BackupStep *last)
 {
 	static const struct output_column columns[] = {
-		{"Mode", false}, {"Size", true}, {"Changed", false}, {"Name", false}};
+		{"Mode", .rows = "files"}, {"Size", true}, {"Changed", false}, {"Name", false}};
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 
 	for (size_t i = 0; i < last->n_files; i++) {

@@ -60,8 +60,11 @@ int cmd_backup_plan_set(struct invocation *inv)
 
 int cmd_backup_plan_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {
-		{"Plan", false}, {"Domains", false}, {"At", false}, {"Repository", false}, {"Keeps", false}};
+	static const struct output_column columns[] = {{"Plan", .rows = "backup plans"},
+						       {"Domains", false},
+						       {"At", false},
+						       {"Repository", false},
+						       {"Keeps", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_objects(inv, 0, &m);
 

@@ -46,9 +46,9 @@ static void add_backup_row(struct output_table *t, const Gantry__Domain *d, cons
 /* Of all domains, as the cluster knows them. */
 static int list_backups_of_all_domains(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Domain", false}, {"Repository", false},
-						       {"Plan", false},	  {"Last backup", false},
-						       {"Backups", true}, {"Last run", false}};
+	static const struct output_column columns[] = {
+		{"Domain", .rows = "backups"}, {"Repository", false}, {"Plan", false},
+		{"Last backup", false},	       {"Backups", true},     {"Last run", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN), &m);
 
@@ -65,8 +65,12 @@ static int list_backups_of_all_domains(struct invocation *inv)
 
 int cmd_backup_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Backup", false}, {"Cluster", false}, {"Repository", false},
-						       {"Plan", false},	  {"Size", true},     {"Stored", true},
+	static const struct output_column columns[] = {{"Backup", .rows = "backups"},
+						       {"Cluster", false},
+						       {"Repository", false},
+						       {"Plan", false},
+						       {"Size", true},
+						       {"Stored", true},
 						       {"State", false}};
 	struct found_backups found;
 	int rc;

@@ -92,8 +92,11 @@ static void add_domain_rpo_rto_rows(struct output_table *t, const Gantry__Cluste
 
 int cmd_objective_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {
-		{"Objective", false}, {"Domain", false}, {"RPO", true}, {"RTO", true}, {"State", false}};
+	static const struct output_column columns[] = {{"Objective", .rows = "recovery objectives"},
+						       {"Domain", false},
+						       {"RPO", true},
+						       {"RTO", true},
+						       {"State", false}};
 	uint64_t now_ms = (uint64_t)time(NULL) * 1000;
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN), &m);

@@ -117,6 +117,7 @@ int cmd_repo_create(struct invocation *inv)
 
 	pb_set_string(&r->name, inv->args[0]);
 	pb_set_string(&r->url, inv->args[1]);
+	repository_normalize_url(r);
 	rc = read_s3_options(inv, r);
 	if (rc == 0)
 		rc = check_repo_config_before_keygen(inv, r);
@@ -272,8 +273,12 @@ static size_t count_domains_in_repository(const Gantry__ClusterModel *m, const c
 
 int cmd_repo_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Repository", false},  {"Address", false},   {"Domains", true},
-						       {"Last backup", false}, {"Last sync", false}, {"Free", true},
+	static const struct output_column columns[] = {{"Repository", .rows = "backup repositories"},
+						       {"Address", false},
+						       {"Domains", true},
+						       {"Last backup", false},
+						       {"Last sync", false},
+						       {"Free", true},
 						       {"State", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN), &m);

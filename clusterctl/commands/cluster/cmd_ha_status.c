@@ -135,9 +135,14 @@ static int print_host_failover_table(struct invocation *inv, const Gantry__CtlMo
 
 static int print_ha_status_table(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan *const *plans)
 {
-	static const struct output_column columns[] = {{"Domain", false},  {"Host", false}, {"State", false},
-						       {"Priority", true}, {"Order", true}, {"Ready", false},
-						       {"Restarts", true}, {"Notes", false}};
+	static const struct output_column columns[] = {{"Domain", .rows = "HA domains"},
+						       {"Host", false},
+						       {"State", false},
+						       {"Priority", true},
+						       {"Order", true},
+						       {"Ready", false},
+						       {"Restarts", true},
+						       {"Notes", false}};
 	_cleanup_free_ char *disarmed = cmd_format_ha_disarmed_notice(m->model);
 	struct output_table *t = output_table_new(OUTPUT_TABLE, columns, ARRAY_SIZE(columns));
 

@@ -106,8 +106,12 @@ static char *notify_target_state_to_string(const Gantry__NotifyProgress *p)
 
 static int cmd_notify_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Name", false},	     {"To", false},	{"For", false},
-						       {"Last sent", false}, {"Waiting", true}, {"State", false}};
+	static const struct output_column columns[] = {{"Name", .rows = "notification targets"},
+						       {"To", false},
+						       {"For", false},
+						       {"Last sent", false},
+						       {"Waiting", true},
+						       {"State", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_objects(inv, 0, &m);
 

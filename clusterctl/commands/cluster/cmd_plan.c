@@ -44,7 +44,8 @@ static int query_placement_live_or_offline(struct invocation *inv, Gantry__CtlPl
 
 int cmd_rule_check(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Rule", false}, {"Moves", true}, {"Broken", false}};
+	static const struct output_column columns[] = {
+		{"Rule", .rows = "violated rules"}, {"Moves", true}, {"Broken", false}};
 	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
 	Gantry__CtlPlanned *plan = NULL;
 	bool hard = false;

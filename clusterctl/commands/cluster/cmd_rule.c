@@ -63,8 +63,11 @@ int cmd_rule_delete(struct invocation *inv)
 
 int cmd_rule_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {
-		{"Rule", false}, {"Kind", false}, {"Domains", false}, {"Hosts", false}, {"Across", false}};
+	static const struct output_column columns[] = {{"Rule", .rows = "placement rules"},
+						       {"Kind", false},
+						       {"Domains", false},
+						       {"Hosts", false},
+						       {"Across", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_objects(inv, NEEDS(SETTINGS), &m);
 

@@ -44,9 +44,15 @@ static void add_task_row(const struct invocation *inv, struct output_table *t, c
 
 int cmd_task_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Task", true},	 {"Kind", false}, {"Of", false},
-						       {"State", false}, {"From", false}, {"To", false},
-						       {"Began", false}, {"By", false},	  {"Reason", false}};
+	static const struct output_column columns[] = {{"Task", true, .rows = "tasks"},
+						       {"Kind", false},
+						       {"Of", false},
+						       {"State", false},
+						       {"From", false},
+						       {"To", false},
+						       {"Began", false},
+						       {"By", false},
+						       {"Reason", false}};
 	bool running = invocation_has_verb(inv, "list") && invocation_option(inv, "running");
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_objects(inv, NEEDS(TASK), &m);

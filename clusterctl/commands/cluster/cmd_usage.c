@@ -48,7 +48,7 @@ static struct output_table *resource_usage_table_new(enum output_format format, 
 {
 	static struct output_column columns[1 + ARRAY_SIZE(figures)];
 
-	columns[0].title = first;
+	columns[0] = (struct output_column){first, .rows = "measurements in this period"};
 	for (size_t i = 0; i < ARRAY_SIZE(figures); i++)
 		columns[1 + i] = (struct output_column){figures[i].title, true};
 	return output_table_new(format, columns, ARRAY_SIZE(columns));
@@ -109,8 +109,6 @@ static int print_resource_usage_history(struct invocation *inv, const json_t *hi
 		if (begun)
 			add_resource_usage_row(t, str_dup(text), history, i);
 	}
-	if (!begun)
-		fputs("nothing was measured in this time\n", stderr);
 	return output_table_print_and_free(t, &inv->err);
 }
 

@@ -168,8 +168,11 @@ static void add_domain_failover_row(struct output_table *t, const Gantry__CtlMod
 
 static int print_failover_plan(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__CtlPlan *plan)
 {
-	static const struct output_column columns[] = {
-		{"Domain", false}, {"From", false}, {"To", false}, {"Priority", true}, {"Why", false}};
+	static const struct output_column columns[] = {{"Domain", .rows = "affected domains"},
+						       {"From", false},
+						       {"To", false},
+						       {"Priority", true},
+						       {"Why", false}};
 
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
 		return output_print_object(inv->format, plan_failover_to_json(m, plan, inv->args, inv->n_args),

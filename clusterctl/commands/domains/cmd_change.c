@@ -320,7 +320,7 @@ static void add_disk_table_row(struct output_table *t, const Gantry__Disk *disk)
 int cmd_block_list(struct invocation *inv)
 {
 	static const struct output_column columns[] = {
-		{"Vdev", false}, {"Target", false}, {"Format", false}, {"Access", false}, {"Limits", false}};
+		{"Vdev", .rows = "disks"}, {"Target", false}, {"Format", false}, {"Access", false}, {"Limits", false}};
 	const Gantry__Domain *d;
 	Gantry__CtlModel *m = NULL;
 	int rc = fetch_domain(inv, &m, &d);
@@ -354,7 +354,7 @@ static void add_nic_row(struct output_table *t, const Gantry__Nic *nic, size_t i
 int cmd_network_list(struct invocation *inv)
 {
 	static const struct output_column columns[] = {
-		{"Idx", true}, {"Mac", false}, {"Bridge", false}, {"Model", false}};
+		{"Idx", true, .rows = "NICs"}, {"Mac", false}, {"Bridge", false}, {"Model", false}};
 	const Gantry__Domain *d;
 	Gantry__CtlModel *m = NULL;
 	int rc = fetch_domain(inv, &m, &d);

@@ -87,7 +87,8 @@ static char *format_free_devices_per_host(const Gantry__ClusterModel *s, const j
 
 static int list_device_mappings(struct invocation *inv, const Gantry__ClusterModel *s)
 {
-	static const struct output_column columns[] = {{"Device", false}, {"Match", false}, {"Hosts", false}};
+	static const struct output_column columns[] = {
+		{"Device", .rows = "device mappings"}, {"Match", false}, {"Hosts", false}};
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 
 	for (size_t i = 0; i < s->n_devices; i++) {
@@ -103,8 +104,12 @@ static int list_device_mappings(struct invocation *inv, const Gantry__ClusterMod
 /* The second column is what 'device create' takes. */
 static int list_host_devices(struct invocation *inv, const Gantry__ClusterModel *s, const Gantry__Host *h)
 {
-	static const struct output_column columns[] = {{"Address", false},    {"Match", false}, {"Group", true},
-						       {"Driver", false},     {"Names", false}, {"Domains", false},
+	static const struct output_column columns[] = {{"Address", .rows = "devices"},
+						       {"Match", false},
+						       {"Group", true},
+						       {"Driver", false},
+						       {"Names", false},
+						       {"Domains", false},
 						       {"Description", false}};
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 
@@ -239,7 +244,8 @@ static const Gantry__HeldDevice *find_assigned_host_device(const Gantry__DomainS
 
 static int list_passthrough_devices(struct invocation *inv, const Gantry__Domain *d, char *const *items, size_t n)
 {
-	static const struct output_column columns[] = {{"Device", false}, {"Host", false}, {"Addresses", false}};
+	static const struct output_column columns[] = {
+		{"Device", .rows = "attached devices"}, {"Host", false}, {"Addresses", false}};
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 
 	for (size_t i = 0; i < n; i++) {

@@ -407,7 +407,8 @@ static char *format_uptime(uint64_t seconds)
 
 int cmd_uptime(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Name", false}, {"ID", true}, {"Uptime", true}};
+	static const struct output_column columns[] = {
+		{"Name", .rows = "running domains"}, {"ID", true}, {"Uptime", true}};
 	uint64_t now_ms = (uint64_t)time(NULL) * 1000;
 	const Gantry__Domain *one = NULL;
 	Gantry__CtlModel *m = NULL;

@@ -154,7 +154,7 @@ static void add_saved_image_row(struct output_table *t, const Gantry__SavedImage
 int cmd_image_list(struct invocation *inv)
 {
 	static const struct output_column columns[] = {
-		{"Image", false}, {"Domain", false}, {"Size", true}, {"State", false}, {"Saved", false}};
+		{"Image", .rows = "images"}, {"Domain", false}, {"Size", true}, {"State", false}, {"Saved", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_objects(inv, NEEDS(IMAGE) | NEEDS(VOLUME) | NEEDS(DOMAIN), &m);
 

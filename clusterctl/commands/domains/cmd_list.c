@@ -169,10 +169,17 @@ static int fetch_domains_for_listing(struct invocation *inv, Gantry__CtlModel **
 
 int cmd_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Name", false},	     {"ID", true},	{"Mem", true},
-						       {"VCPUs", true},	     {"State", false},	{"Time(s)", true},
-						       {"Host", false},	     {"Status", false}, {"UUID", false},
-						       {"Addresses", false}, {"Reason", false}};
+	static const struct output_column columns[] = {{"Name", .rows = "domains"},
+						       {"ID", true},
+						       {"Mem", true},
+						       {"VCPUs", true},
+						       {"State", false},
+						       {"Time(s)", true},
+						       {"Host", false},
+						       {"Status", false},
+						       {"UUID", false},
+						       {"Addresses", false},
+						       {"Reason", false}};
 	bool verbose = invocation_option(inv, "verbose") != NULL;
 	Gantry__CtlModel *m = NULL;
 	int rc = fetch_domains_for_listing(inv, &m);

@@ -51,7 +51,7 @@ static json_t *snapshot_to_json(const Gantry__Snapshot *s, const char *domain)
 int cmd_snapshot_list(struct invocation *inv)
 {
 	static const struct output_column columns[] = {
-		{"Snapshot", false}, {"Domain", false}, {"Of", false}, {"State", false}, {"Made", false}};
+		{"Snapshot", .rows = "snapshots"}, {"Domain", false}, {"Of", false}, {"State", false}, {"Made", false}};
 	const Gantry__Domain *only = NULL;
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_cluster_state_subset(inv,

@@ -72,8 +72,11 @@ int cmd_template_create(struct invocation *inv)
 
 int cmd_template_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {
-		{"Template", false}, {"Mem", true}, {"VCPUs", true}, {"Volumes", true}, {"Used by", true}};
+	static const struct output_column columns[] = {{"Template", .rows = "templates"},
+						       {"Mem", true},
+						       {"VCPUs", true},
+						       {"Volumes", true},
+						       {"Used by", true}};
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN) | NEEDS(VOLUME), &m);
 

@@ -95,9 +95,14 @@ static struct output_table *build_top_hosts_table(enum output_format format, con
 static struct output_table *build_top_domains_table(enum output_format format, const Gantry__CtlModel *m,
 						    const struct row *rows, size_t n, json_t *list)
 {
-	static const struct output_column columns[] = {{"Name", false}, {"ID", true},	   {"State", false},
-						       {"CPU%", true},	{"Time(s)", true}, {"VCPUs", true},
-						       {"Mem", true},	{"Host", false}};
+	static const struct output_column columns[] = {{"Name", .rows = "running domains"},
+						       {"ID", true},
+						       {"State", false},
+						       {"CPU%", true},
+						       {"Time(s)", true},
+						       {"VCPUs", true},
+						       {"Mem", true},
+						       {"Host", false}};
 	struct output_table *t = output_table_new(format, columns, ARRAY_SIZE(columns));
 
 	for (size_t i = 0; i < n; i++) {

@@ -57,7 +57,7 @@ static void add_vcpu_row(struct output_table *t, const Gantry__Domain *d, const 
 
 int cmd_vcpu_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Name", false},
+	static const struct output_column columns[] = {{"Name", .rows = "domains"},
 						       {"ID", true},
 						       {"VCPU", true},
 						       {"CPU", true},
@@ -111,7 +111,8 @@ int cmd_vcpu_pin(struct invocation *inv)
 
 static int list_domain_cpu_weights(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *one)
 {
-	static const struct output_column columns[] = {{"Name", false}, {"ID", true}, {"Weight", true}, {"Cap", true}};
+	static const struct output_column columns[] = {
+		{"Name", .rows = "domains"}, {"ID", true}, {"Weight", true}, {"Cap", true}};
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 
 	for (size_t i = 0; i < m->model->n_domains; i++) {

@@ -34,7 +34,7 @@ static char *fence_params_to_string(const Gantry__Host *h, const Gantry__FenceDe
 int cmd_fence_list(struct invocation *inv)
 {
 	static const struct output_column columns[] = {
-		{"Host", false}, {"Level", true}, {"Agent", false}, {"Parameters", false}};
+		{"Host", .rows = "fence devices"}, {"Level", true}, {"Agent", false}, {"Parameters", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_objects(inv, NEEDS(HOST), &m);
 

@@ -55,8 +55,8 @@ static char *describe_method(const Gantry__PlanUpdate *u, bool roll)
 
 static int print_plans(struct invocation *inv, Gantry__CtlPlanRequest *request, const char *const *names, size_t n)
 {
-	static const struct output_column columns[] = {{"Domain"},    {"Host"},	  {"Running"},
-						       {"Installed"}, {"Update"}, {"Reason"}};
+	static const struct output_column columns[] = {
+		{"Domain", .rows = "domains to update"}, {"Host"}, {"Running"}, {"Installed"}, {"Update"}, {"Reason"}};
 	struct output_table *table = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	bool roll = request->query == QUERY(LIVE_UPDATE_ROLL), refused = false;
 

@@ -84,8 +84,12 @@ static char *join_string_list(char *const *items, size_t n)
 
 static int cmd_peer_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Name", false},	 {"Addresses", false}, {"May send here", false},
-						       {"Pools", false}, {"Networks", false},  {"Labels", false}};
+	static const struct output_column columns[] = {{"Name", .rows = "peer clusters"},
+						       {"Addresses", false},
+						       {"May send here", false},
+						       {"Pools", false},
+						       {"Networks", false},
+						       {"Labels", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_objects(inv, 0, &m);
 

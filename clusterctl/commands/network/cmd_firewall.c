@@ -58,8 +58,12 @@ static char *firewall_flow_remote_to_string(const Gantry__FirewallDomainFlow *f)
 
 static int print_firewall_flows(struct invocation *inv, const Gantry__CtlFirewallFlows *flows, bool dry)
 {
-	static const struct output_column columns[] = {{"Domain", false}, {"Direction", false}, {"Service", false},
-						       {"Peer", false},	  {"Count", true},	{"Last", false},
+	static const struct output_column columns[] = {{"Domain", .rows = "connections"},
+						       {"Direction", false},
+						       {"Service", false},
+						       {"Peer", false},
+						       {"Count", true},
+						       {"Last", false},
 						       {"Verdict", false}};
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 
@@ -257,7 +261,7 @@ static int cmd_fw_delete(struct invocation *inv)
 static int cmd_fw_list(struct invocation *inv)
 {
 	static const struct output_column columns[] = {
-		{"Set", false}, {"Rules", true}, {"Used for", false}, {"Domains", true}};
+		{"Set", .rows = "rule sets"}, {"Rules", true}, {"Used for", false}, {"Domains", true}};
 	Gantry__CtlMessage *reply = NULL;
 	int rc = query_firewall_status(inv, "", false, &reply);
 
@@ -284,7 +288,7 @@ static int cmd_fw_list(struct invocation *inv)
 static int print_firewall_rule_set(struct invocation *inv, const Gantry__FirewallSetStatus *set)
 {
 	static const struct output_column columns[] = {
-		{"ID", true}, {"Allows", false}, {"Connections", true}, {"Comment", false}};
+		{"ID", true, .rows = "rules"}, {"Allows", false}, {"Connections", true}, {"Comment", false}};
 	_cleanup_free_ char *who = strings_join_with_commas(set->who, set->n_who),
 			    *domains = strings_join_with_commas(set->domains, set->n_domains);
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));

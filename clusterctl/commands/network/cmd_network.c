@@ -59,8 +59,11 @@ static char *network_status_to_string(const Gantry__CtlModel *m, const Gantry__N
 
 int cmd_net_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {
-		{"Network", false}, {"Kind", false}, {"Gateway", false}, {"Domains", true}, {"Condition", false}};
+	static const struct output_column columns[] = {{"Network", .rows = "networks"},
+						       {"Kind", false},
+						       {"Gateway", false},
+						       {"Domains", true},
+						       {"Condition", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_objects(inv, NEEDS(HOST) | NEEDS(DOMAIN), &m);
 

@@ -36,8 +36,12 @@ static void add_replica_table_row(struct output_table *t, const Gantry__Domain *
 /* only: NULL for all. */
 static int list_replicas(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *only)
 {
-	static const struct output_column columns[] = {{"Domain", false}, {"From", false}, {"To", false},
-						       {"Every", true},	  {"RPO", true},   {"Last sent", true},
+	static const struct output_column columns[] = {{"Domain", .rows = "replicated domains"},
+						       {"From", false},
+						       {"To", false},
+						       {"Every", true},
+						       {"RPO", true},
+						       {"Last sent", true},
 						       {"State", false}};
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 

@@ -173,8 +173,12 @@ int cmd_vol_show(struct invocation *inv)
 
 int cmd_vol_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Volume", false}, {"Format", false}, {"Size", true},
-						       {"State", false},  {"Host", false},   {"Used by", false}};
+	static const struct output_column columns[] = {{"Volume", .rows = "volumes"},
+						       {"Format", false},
+						       {"Size", true},
+						       {"State", false},
+						       {"Host", false},
+						       {"Used by", false}};
 	const char *pool = inv->n_args ? inv->args[0] : NULL;
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_objects(inv, NEEDS(VOLUME) | (inv->format == OUTPUT_NAME ? 0 : NEEDS(DOMAIN) | NEEDS(POOL)),
@@ -355,9 +359,9 @@ static char *pool_status_to_string(const Gantry__CtlModel *m, const Gantry__Pool
 
 int cmd_pool_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Pool", false},	  {"Type", false},     {"Shared", false},
-						       {"Size", true},	  {"Free", true},      {"Provisioned", true},
-						       {"Target", false}, {"Condition", false}};
+	static const struct output_column columns[] = {
+		{"Pool", .rows = "pools"}, {"Type", false},   {"Shared", false},   {"Size", true}, {"Free", true},
+		{"Provisioned", true},	   {"Target", false}, {"Condition", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_objects(inv, NEEDS(HOST) | NEEDS(POOL) | NEEDS(VOLUME), &m);
 

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 #include <cmocka.h>
 
 #include "lib/view/stable_json.h"
@@ -279,6 +280,28 @@ static void test_next_free_disk_name_is_chosen(void **state)
 	}
 }
 
+static void test_empty_table_notes_that_there_is_nothing(void **state)
+{
+	static const struct output_column pools[] = {{"Pool", .rows = "pools"}}, unnamed[] = {{"Name"}};
+	struct output_table *filled = output_table_new(OUTPUT_TABLE, pools, 1);
+	int saved = dup(STDERR_FILENO);
+	FILE *notes = tmpfile();
+	char text[100] = "";
+
+	output_table_add_row(filled, (char *const[]){str_dup("vms")}, NULL);
+	dup2(fileno(notes), STDERR_FILENO);
+	output_table_print_and_free(filled, NULL);
+	output_table_print_and_free(output_table_new(OUTPUT_TABLE, pools, 1), NULL);
+	output_table_print_and_free(output_table_new(OUTPUT_TABLE, unnamed, 1), NULL);
+	output_table_print_and_free(output_table_new(OUTPUT_JSON, pools, 1), NULL);
+	output_table_print_and_free(output_table_new(OUTPUT_NAME, pools, 1), NULL);
+	dup2(saved, STDERR_FILENO);
+	close(saved);
+	assert_true(pread(fileno(notes), text, sizeof(text) - 1, 0) >= 0);
+	assert_string_equal(text, "No pools.\nNo entries.\n");
+	fclose(notes);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -291,6 +314,7 @@ int main(void)
 		cmocka_unit_test(test_saved_domain_is_listed_as_saved),
 		cmocka_unit_test(test_failed_start_reports_retry_on_another_host),
 		cmocka_unit_test(test_next_free_disk_name_is_chosen),
+		cmocka_unit_test(test_empty_table_notes_that_there_is_nothing),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
