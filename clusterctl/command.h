@@ -35,20 +35,22 @@ enum names_flags {
 	NAMES_UNCHECKED = 1 << 2, /* names and ranges that need not be in such a list */
 	NAMES_QUERY = 1 << 3,	  /* it changes nothing; the answers make one table or array */
 	NAMES_TOGETHER = 1 << 4,  /* it runs once, with all names as its arguments */
+	NAMES_IN_TURN = 1 << 5,	  /* it runs for one name after the other */
 	/* Without one of these, the names end before the other required arguments. */
-	NAMES_THEN_SETTINGS = 1 << 5, /* they end before a KEY=VALUE or a file */
-	NAMES_THEN_HOST = 1 << 6,     /* a host may follow */
-	NAMES_ONE_WORD = 1 << 7,      /* anything may follow, so only commas separate them */
-	NAMES_AFTER_FIRST = 1 << 8,   /* they are all arguments but the first */
+	NAMES_THEN_SETTINGS = 1 << 6, /* they end before a KEY=VALUE */
+	NAMES_THEN_FILE = 1 << 7,     /* a file may follow a single name */
+	NAMES_THEN_HOST = 1 << 8,     /* a host may follow */
+	NAMES_ONE_WORD = 1 << 9,      /* anything may follow, so only commas separate them */
+	NAMES_AFTER_FIRST = 1 << 10,  /* they are all arguments but the first */
 };
 
 /* What a command asks before it destroys something (confirm.h). */
 struct command_confirm {
 	const char *loss; /* completes "it asks before it ..."; NULL: it never asks */
-	/* With one of these two, `loss` and the arguments are the question. Otherwise the loss depends on the cluster's
+	/* If set, `loss` and the arguments are the question. Otherwise the loss depends on the cluster's
 	 * state, and the command refuses with STATUS_NEEDS_FORCE and a text that names it and --yes. */
 	bool always;
-	const char *option; /* whenever this option is given */
+	const char *option; /* it asks only with this option; or NULL */
 };
 
 struct invocation;
@@ -72,11 +74,10 @@ struct command {
 /* The row of `NOUN show NAME` for a noun whose `list` function ends with cmd_list_or_show(). */
 #define COMMAND_SHOW(name_, argument, kind, list, summary_)                                                            \
 	.name = name_, .arguments = argument, .min_args = 1, .max_args = 1, .kinds = {kind}, .run = list,              \
-	.summary = summary_
+	.names = NAMES_UNCHECKED | NAMES_QUERY, .summary = summary_
 
 struct ctl_client;
 struct remote;
-struct task_batch;
 
 struct invocation {
 	const struct command *command;
@@ -91,12 +92,11 @@ struct invocation {
 	struct remote *remote; /* the cluster is reached over HTTPS (remote/remote.h); NULL: through this host */
 	uint32_t timeout_s;    /* 0: not given */
 	bool no_wait, committed, help, version;
-	bool quiet;		  /* print errors only */
-	bool warned;		  /* the warning that the answering host has no quorum was printed */
-	bool python;		  /* execute a domain's file as a Python program of xm */
-	bool yes;		  /* the loss is confirmed, by --yes or on the terminal */
-	bool trial;		  /* task_run() only checks its command */
-	struct task_batch *batch; /* task_run() leaves the waiting to it; or NULL */
+	bool quiet;  /* print errors only */
+	bool warned; /* the warning that the answering host has no quorum was printed */
+	bool python; /* execute a domain's file as a Python program of xm */
+	bool yes;    /* the loss is confirmed, by --yes or on the terminal */
+	bool trial;  /* task_run() only checks its command */
 	struct ctl_client *client;
 	struct err err;
 };

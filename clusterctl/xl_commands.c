@@ -11,7 +11,7 @@ static const struct {
 	const char *name, *here;
 } same[] = {
 	{"info", "host show"},	   {"sched-credit", "sched"}, {"sched-credit2", "sched"}, {"vncviewer", "vnc"},
-	{"config-update", "edit"}, {"delete", "undefine"},    {"new", "create"},	  {"dominfo", "show"},
+	{"config-update", "edit"}, {"undefine", "delete"},    {"new", "create"},	  {"dominfo", "show"},
 	{"vm-list", "list"},	   {"suspend", "save"},	      {"resume", "restore"},	  {"button-press", "trigger"},
 };
 

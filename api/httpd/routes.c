@@ -187,7 +187,7 @@ const struct route routes[] = {
 	{"POST",   "domains",                   "domain_create",    {0},                NULL, "create"},
 	{"PATCH",  "domains/{}",                "domain_edit",      {"domain"},         NULL,
 	 "edit, autostart, protect, notes, cloud-init, enroll-keys", .patch = &patch_domain},
-	{"DELETE", "domains/{}",                "domain_undefine",  {"domain"},         NULL, "undefine"},
+	{"DELETE", "domains/{}",                "domain_undefine",  {"domain"},         NULL, "delete"},
 	{"POST",   "domains/{}/start",          "domain_start",     {"domain"},         NULL, "start"},
 	{"POST",   "domains/{}/shutdown",       "domain_goal",      {"domain"},
 	 "{'goal': 'stopped', 'how': 'shutdown'}",

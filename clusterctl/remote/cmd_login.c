@@ -455,6 +455,7 @@ const struct command commands_context[] = {
 	 .summary = "Choose the cluster for further commands; 'local' is this host"},
 	{.name = "context delete",
 	 ONE_CONTEXT,
+	 .names = NAMES_LISTED | NAMES_IN_TURN,
 	 .run = cmd_context_delete,
 	 .summary = "Log out of a context and delete it"},
 	{.name = NULL}};

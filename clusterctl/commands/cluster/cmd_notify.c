@@ -208,7 +208,7 @@ const struct command commands_notify[] = {
 	 .details = "The host that answers sends it. Each host can become the leader, which sends the real messages, "
 		    "so try it on all of them."},
 	{.name = "notify delete",
-	 .arguments = "NAME",
+	 .arguments = "NAME...",
 	 .min_args = 1,
 	 .max_args = 1,
 	 .names = NAMES_LISTED,

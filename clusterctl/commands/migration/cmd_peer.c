@@ -174,7 +174,7 @@ const struct command commands_peer[] = {
 	 .summary = "List the clusters with which this one exchanges domains"},
 	{COMMAND_SHOW("peer show", "NAME", ARG_PEER, cmd_peer_list, "Show another cluster, and what it may use here")},
 	{.name = "peer delete",
-	 .arguments = "NAME",
+	 .arguments = "NAME...",
 	 .min_args = 1,
 	 .max_args = 1,
 	 .names = NAMES_LISTED,
