@@ -48,6 +48,7 @@ static json_t *domain_details_to_json(const Gantry__CtlModel *m, const Gantry__D
 	json_object_set_new(json, "snapshots", snapshots);
 	if (d->is_template) {
 		json_object_set_new(json, "spec", pbjson_from_message(&d->spec->base, false));
+		json_object_set_new(json, "firewall_sets", pbjson_from_field_path(&d->base, "firewall_sets"));
 		return json;
 	}
 	/* The specification as PATCH takes it, with changes that wait for the next start. */

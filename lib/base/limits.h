@@ -273,6 +273,8 @@
 #define LIMIT_AUDIT_LOG_QUEUE 32768		/* entries that wait for the disk; further ones are only counted */
 #define LIMIT_AUDIT_LOG_REFUSALS 100		/* refusals of one kind in a row; further ones are only counted */
 #define LIMIT_AUDIT_LOG_REFUSAL_MS 300000	/* time until one more is recorded */
+#define LIMIT_AUDIT_LOG_SCREENSHOT_MS 3600000	/* one entry stands for a client's screenshots of a domain so long */
+#define LIMIT_AUDIT_LOG_SCREENSHOTS 256		/* such entries that a host remembers */
 #define LIMIT_AUDIT_LOG_PAGE 1000		/* entries in one answer */
 #define LIMIT_AUDIT_LOG_SCAN 100000		/* entries that are examined for one page */
 #define LIMIT_AUDIT_LOG_FAULTS 50		/* that one host lists */

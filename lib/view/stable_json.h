@@ -39,7 +39,7 @@ struct stable_key {
 
 struct stable_object {
 	const char *title;	    /* as in docs/admin/json.md */
-	struct stable_key keys[32]; /* ends with an entry without a key */
+	struct stable_key keys[40]; /* ends with an entry without a key */
 };
 
 extern const struct stable_object stable_objects[STABLE_KINDS];

@@ -9,6 +9,7 @@
 #include "lib/cluster/network_kind.h"
 #include "lib/cluster/object_strings.h"
 #include "lib/cluster/repository_kind.h"
+#include "lib/view/domain_summary.h"
 #include "lib/view/host_view.h"
 #include "lib/view/pool_capacity.h"
 #include "lib/view/stable_json.h"
@@ -78,6 +79,18 @@ static json_t *async_replica_to_json(const Gantry__Domain *d)
 	return json;
 }
 
+static void add_domain_summary(json_t *json, const Gantry__Domain *d, const Gantry__DomainReport *report)
+{
+	json_t *macs = json_array();
+
+	for (size_t i = 0; i < d->spec->n_nics; i++)
+		json_array_append_new(macs, json_string(d->spec->nics[i]->mac));
+	json_object_set_new(json, "macs", macs);
+	json_object_set_new(json, "addresses", domain_summary_addresses(d, report));
+	json_object_set_new(json, "cpu_percent", report ? json_real(report->cpu_permille / 10.0) : json_null());
+	json_object_set_new(json, "last_backup_ms", json_integer((json_int_t)domain_summary_last_backup_ms(d)));
+}
+
 json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, bool whole)
 {
 	const Gantry__DomainReport *report = m ? view_find_domain_status(m, d) : NULL;
@@ -94,6 +107,7 @@ json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, boo
 		return json;
 	if (m)
 		json_object_set_new(json, "state", json_string(view_domain_state_name(m, d)));
+	add_domain_summary(json, d, report);
 	json_object_set_new(json, "data", xenstore_data_to_json(d->data));
 	json_object_set_new(json, "data_cut", json_boolean(d->data && d->data->cut));
 	json_object_set_new(json, "conditions", conditions_to_json(d->conditions, d->n_conditions));

@@ -15,6 +15,7 @@ import { targetProject } from "./api/api";
 import { begin, connected, domainByName, enrolling, logout, seesCluster, session, useList } from "./api/store";
 import { flipTheme, setTheme } from "./components/theme";
 import { lazy } from "./components/lazy";
+import { loaded } from "./api/reply";
 import { groups, mayOpen, pages } from "./frame/pages";
 
 const route = signal(location.hash);
@@ -62,7 +63,8 @@ function Frame() {
   // New disks of a domain go to its project. Any other choice ends with its page.
   const project = (path === "domain" && domainByName.value.get(name)?.project) || "";
   useEffect(() => void (targetProject.value = project), [path, project]);
-  const projects = useList<Project>("projects");
+  const reply = useList<Project>("projects");
+  const projects = loaded(reply) ? reply : [];
   const current = path === "domain" || path === "create" ? "domains" : path;
   return (
     <>

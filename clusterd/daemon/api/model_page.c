@@ -9,6 +9,7 @@
 #include "clusterd/core/model/projects/projects.h"
 #include "clusterd/daemon/api/spec_secrets.h"
 #include "lib/cluster/derived.h"
+#include "lib/cluster/firewall.h"
 #include "lib/cluster/reason.h"
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/daemon/api/metrics_only.h"
@@ -339,6 +340,14 @@ static void set_project_name(const Gantry__ClusterModel *s, Gantry__ModelKind ki
 		pb_set_string(&v->project, project_name(s, v->project_id));
 }
 
+static void add_firewall_set_names(const Gantry__ClusterModel *s, Gantry__Domain *copy)
+{
+	for (size_t i = 0; i < s->n_firewall_sets; i++)
+		if (firewall_ruleset_protects(s->firewall_sets[i]) &&
+		    firewall_ruleset_covers_domain(s->firewall_sets[i], copy))
+			pb_string_append(&copy->firewall_sets, &copy->n_firewall_sets, s->firewall_sets[i]->name);
+}
+
 static void add_object_to_reply_page(struct page *p, const struct list *list, const void *item)
 {
 	char *model = (char *)p->out->model;
@@ -347,6 +356,8 @@ static void add_object_to_reply_page(struct page *p, const struct list *list, co
 
 	reason_render_into_object(copy);
 	set_project_name(p->m->state, list->kind, copy);
+	if (list->kind == KIND(DOMAIN) && p->request->n_domains && !p->request->brief && !p->request->metrics)
+		add_firewall_set_names(p->m->state, (Gantry__Domain *)copy);
 	p->bytes += protobuf_c_message_get_packed_size(copy);
 	pb_array_insert(model + list->items, n, *n, copy);
 	if (list->kind == KIND(DOMAIN) && p->request->n_kinds && !p->request->brief)

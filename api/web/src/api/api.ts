@@ -104,11 +104,15 @@ export async function putPart<T>(path: string, part: Blob, at: number, signal: A
   return (await sendRequest(path, { method: "PUT", headers, body: part, signal })).json();
 }
 
-/** Sends a request that is answered by a file, and lets the browser save that under this name. */
-export async function saveFile(path: string, body: object, name: string) {
+/** Sends a request that is answered by a file. */
+export async function postForFile(path: string, body: object = {}): Promise<Blob> {
   const headers = { "Content-Type": "application/json" };
-  const reply = await sendRequest(path, { method: "POST", headers, body: JSON.stringify(body) });
-  const href = URL.createObjectURL(await reply.blob());
+  return (await sendRequest(path, { method: "POST", headers, body: JSON.stringify(body) })).blob();
+}
+
+/** Lets the browser save the answer of postForFile() under this name. */
+export async function saveFile(path: string, body: object, name: string) {
+  const href = URL.createObjectURL(await postForFile(path, body));
   Object.assign(document.createElement("a"), { href, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }

@@ -3,6 +3,7 @@
 import { batch, computed, effect, signal, type Signal } from "@preact/signals";
 import { useEffect, useState } from "preact/hooks";
 import { get, post, Problem, stream } from "./api";
+import { loaded, type Reply } from "./reply";
 import { me } from "./rights";
 import type { ClusterEvent, Domain, Finding, Host, Me, Status, Task } from "./types";
 
@@ -17,6 +18,8 @@ export const hosts = signal<Host[]>([]);
 export const domains = signal<Domain[]>([]);
 export const tasks = signal<Task[]>([]);
 export const events = signal<ClusterEvent[]>([]);
+/** Whether `events` has the stored events yet. The other lists are read before any page is shown. */
+export const eventsRead = signal<Reply<true>>(undefined);
 export const findings = signal<Finding[]>([]);
 
 export const domainByName = computed(() => new Map(domains.value.map((domain) => [domain.name, domain])));
@@ -32,6 +35,10 @@ const CHEAP_MS = 300;
 /** A dead host does not refuse requests: it does not answer. */
 const SILENT_MS = 8000;
 const GIVE_UP_MS = 30_000;
+const RESOURCE_MS = 15_000;
+/** The addresses and loads of domains change without events. A long list is read less often. */
+const DOMAINS_MS = 8000;
+const MS_PER_DOMAIN = 10;
 const EVENTS_KEPT = 2000;
 let source: EventSource | undefined;
 let heard = ""; // the last event's id
@@ -40,6 +47,7 @@ let news: ClusterEvent[] = [];
 let waiting = false;
 let verified = { at: 0, took_ms: 0 };
 let replied = 0;
+let domainsDue = 0;
 let reading: Promise<void> | undefined;
 /** Whether the domains have to be read: loads and progress change without them. */
 let changed = false;
@@ -77,7 +85,7 @@ function withoutRepeated(list: ClusterEvent[]): ClusterEvent[] {
 async function read() {
   const abort = AbortSignal.timeout(GIVE_UP_MS);
   const fresh = [...news];
-  const withDomains = changed || fresh.length > 0 || !connected.value;
+  const withDomains = changed || fresh.length > 0 || !connected.value || Date.now() > domainsDue;
   const silence = setTimeout(() => (connected.value = false), SILENT_MS);
   changed = false;
   const [who, h, t, d, f] = await Promise.all([
@@ -88,6 +96,7 @@ async function read() {
     verify(fresh, abort),
   ]);
   replied = Date.now();
+  if (withDomains) domainsDue = replied + DOMAINS_MS + d.length * MS_PER_DOMAIN;
   news = news.slice(fresh.length);
   // Users who do not see the whole cluster get no event when their roles change.
   changed ||= !withDomains && who !== me.value;
@@ -119,58 +128,66 @@ export function refresh(withDomains = true): Promise<void> {
   return (reading ??= readWhileChanged());
 }
 
-/** The lists that only some pages need, by path, with the number of components that show each. */
-const lists = new Map<string, { items: Signal<unknown[]>; users: number; stop?: () => void }>();
-
-/** Reads a list after each event, and now and then. Returns the function that ends this. */
-function watch(path: string, items: Signal<unknown[]>): () => void {
-  return effect(() => {
-    void [events.value, tasks.value];
-    let stale = false;
-    const load = () =>
-      ifAllowed<unknown[]>(path, []).then(
-        (reply) => stale || (items.value = reply),
-        () => {},
-      );
-    const again = window.setInterval(() => document.hidden || !connected.value || load(), FINDINGS_MS);
-    load();
-    return () => {
-      stale = true;
-      clearInterval(again);
-    };
-  });
+/** Something that only some pages need. */
+interface Resource {
+  reply: Signal<Reply<unknown>>;
+  /** The number of components that show it. */
+  users: number;
+  watcher?: ReturnType<typeof watch>;
 }
 
-/** Returns a list that only some pages need. Components that show the same list share its requests. */
-export function useList<T>(path: string): T[] {
-  if (!lists.has(path)) lists.set(path, { items: signal([]), users: 0 });
-  const list = lists.get(path)!;
+const resources = new Map<string, Resource>();
+
+/**
+ * Sends the request after each event and at an interval, one at a time. If a repetition fails, the last answer stays,
+ * and with it the dialogs that the user has opened.
+ */
+function watch(request: () => Promise<unknown>, reply: Resource["reply"], everyMs: number) {
+  let [busy, due, stopped] = [false, false, false];
+  async function load() {
+    due = busy;
+    if (busy || stopped) return;
+    busy = true;
+    const next = await request().catch((error) => (loaded(reply.peek()) ? reply.peek() : error));
+    busy = false;
+    if (!stopped) reply.value = next;
+    if (due) load();
+  }
+  const timer = window.setInterval(() => document.hidden || !connected.value || load(), everyMs);
+  const dispose = effect(() => void [events.value, tasks.value, connected.value, load()]);
+  return { load, stop: () => ((stopped = true), clearInterval(timer), dispose()) };
+}
+
+function useShared<T>(path: string, request: (abort: AbortSignal) => Promise<T>, everyMs = RESOURCE_MS): Reply<T> {
+  if (!resources.has(path)) resources.set(path, { reply: signal(undefined), users: 0 });
+  const resource = resources.get(path)!;
   useEffect(() => {
-    if (list.users++ === 0) list.stop = watch(path, list.items);
+    if (resource.users++ === 0)
+      resource.watcher = watch(() => request(AbortSignal.timeout(GIVE_UP_MS)), resource.reply, everyMs);
     return () => {
-      if (--list.users > 0) return;
-      list.stop!();
-      list.items.value = [];
+      if (--resource.users > 0) return;
+      resource.watcher!.stop();
+      resource.reply.value = undefined;
     };
   }, [path]);
-  return list.items.value as T[];
+  return resource.reply.value as Reply<T>;
 }
 
-/** Reads a list of useList() again, after a change that has no event. */
-export function reload(path: string) {
-  const list = lists.get(path);
-  if (list?.users)
-    get<unknown[]>(path).then(
-      (reply) => (list.items.value = reply),
-      () => {},
-    );
-}
+/** Reads a path and keeps it current. Components that show the same path share its requests. */
+export const useResource = <T>(path: string, everyMs?: number): Reply<T> =>
+  useShared(path, (abort) => get<T>(path, abort), everyMs);
+
+/** The same for a list, which is empty for a user who may not see it. */
+export const useList = <T>(path: string): Reply<T[]> => useShared(path, (abort) => ifAllowed<T[]>(path, [], abort));
+
+/** Reads a resource or a list again, after a change that has no event. */
+export const reload = (path: string) => void resources.get(path)?.watcher?.load();
 
 /**
  * Sends a request, and again when `inputs` change. Returns its answer or its error; undefined until there is one, or if
  * `request` sends none.
  */
-export function useResponse<T>(request: () => Promise<T> | undefined, inputs: unknown[]): T | Problem | undefined {
+export function useResponse<T>(request: () => Promise<T> | undefined, inputs: unknown[]): Reply<T> {
   const [reply, setReply] = useState<T | Problem>();
   useEffect(() => {
     let stale = false;
@@ -207,7 +224,16 @@ function listen() {
   if (!wanted) return;
   source = stream(heard);
   source.onmessage = hear;
-  source.onerror = () => refresh(false);
+  // The stored events follow at once, and are shown by the refresh that they cause.
+  source.onopen = () =>
+    setTimeout(async () => {
+      await (reading ?? (news.length > 0 && refresh()));
+      eventsRead.value = true;
+    }, 2 * QUIET_MS);
+  source.onerror = () => {
+    eventsRead.value ??= new Problem(0, "The server sends no events.");
+    refresh(false);
+  };
   source.addEventListener("end", (event) => {
     ended.value = JSON.parse((event as MessageEvent).data).detail;
     refresh();
@@ -219,6 +245,7 @@ document.addEventListener("visibilitychange", listen);
 function leave() {
   clearInterval(timer);
   events.value = [];
+  eventsRead.value = undefined;
   news = [];
   heard = "";
   verified = { at: 0, took_ms: 0 };

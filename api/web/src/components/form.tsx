@@ -1,6 +1,7 @@
 // A button that opens a dialog with a few fields, and carries out one action with their values.
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
+import { Loading, type Reply } from "./loading";
 import { act, Button, Command, Dialog, Refusal } from "./parts";
 
 export type Values = Record<string, string>;
@@ -12,6 +13,8 @@ export interface Field {
   type?: "number" | "checkbox" | "password" | "lines";
   /** Values and their texts. */
   options?: string[][];
+  /** What the options are made of, if that has to be loaded. */
+  source?: Reply<unknown>;
   initial?: string;
   example?: string;
   pattern?: string;
@@ -59,6 +62,7 @@ function Input({ field, value, set }: { field: Field; value: string; set: (value
           onInput={(e) => set(e.currentTarget.value)}
         />
       )}
+      {"source" in field && <Loading reply={field.source} />}
     </label>
   );
 }

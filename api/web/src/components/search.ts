@@ -1,5 +1,5 @@
 // The syntax of the search fields: all words have to match. `web` is part of the name (web*: its beginning) or
-// a whole state, host or label,
+// a whole state, host or label; a word with a dot or a colon may be the beginning of an IP or MAC address. `ip:`, `mac:`,
 // `host:hostB`, `state:running`, `ha:no` compare a field, `label:tier=web` or `@tier=web` a label, `memory>4G` and
 // `vcpus<2` numbers; NOT or a minus negates the next word.
 import type { Domain } from "../api/types";
@@ -31,6 +31,13 @@ function textTest(value: string): (text: string) => boolean {
   return (text) => pattern.test(text.toLowerCase());
 }
 
+const ADDRESS = /^(\d+\.[\d.*]*|[\da-f]{0,4}:[\da-f:.*]*)$/i;
+
+/** A whole IPv4 address finds only itself: an action on what 10.0.0.1 finds must not reach 10.0.0.17. */
+function addressTest(term: string): (address: string) => boolean {
+  return /^(\d+\.){3}\d+$/.test(term) ? (address) => address === term : textTest(`${term}*`);
+}
+
 function termTest(term: string): Test {
   const number = /^(\w+)([<>=])(\d+(?:\.\d+)?)([KMGT]?)$/i.exec(term);
   if (number && NUMBERS[number[1]!]) {
@@ -39,6 +46,10 @@ function termTest(term: string): Test {
     return (d) => Math.sign(NUMBERS[key!]!(d) - value) === { "<": -1, "=": 0, ">": 1 }[sign!];
   }
   if (term.startsWith("@")) return labelTest(term.slice(1));
+  if (ADDRESS.test(term)) {
+    const address = addressTest(term);
+    return (d) => d.addresses.some(address) || d.macs.some(address) || d.name.includes(term);
+  }
   const colon = term.indexOf(":");
   const value = term.slice(colon + 1);
   const text = textTest(value);
@@ -51,6 +62,12 @@ function termTest(term: string): Test {
       return labelTest(value);
     case "ha":
       return (d) => d.ha === /^(y|true|on)/i.test(value);
+    case "ip": {
+      const address = addressTest(value);
+      return (d) => d.addresses.some(address);
+    }
+    case "mac":
+      return (d) => d.macs.some(text);
     case "uuid":
       return (d) => text(d.uuid);
     case "name":
@@ -69,8 +86,10 @@ function labelTest(label: string): Test {
 
 /** Returns why a search text cannot find anything. */
 export function searchFault(line: string): string | undefined {
-  const fields = ["name", "host", "state", "label", "ha", "uuid"];
-  const wrong = [...line.matchAll(/(?:^|\s)-?(\w+):/g)].find(([, field]) => !fields.includes(field!.toLowerCase()));
+  const fields = ["name", "host", "state", "label", "ha", "ip", "mac", "uuid"];
+  const wrong = [...line.matchAll(/(?:^|\s)-?(\w+):/g)].find(
+    ([, field]) => !fields.includes(field!.toLowerCase()) && !ADDRESS.test(`${field}:`),
+  );
   return wrong && `There is no field '${wrong[1]}'. Use ${fields.join(", ")}.`;
 }
 

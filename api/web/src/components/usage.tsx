@@ -4,6 +4,7 @@ import { get, Problem } from "../api/api";
 import { bytes, duration } from "./format";
 import { Command } from "./parts";
 import { Plot, type Line } from "./plot";
+import { Loading } from "./loading";
 import type { Figures, UsageHistory } from "../api/types";
 
 const REFRESH_MS = 10_000;
@@ -97,7 +98,7 @@ export function Usage({ path, name, command }: { path: string; name: string; com
         ))}
         {usage && <span class="muted">Averages of {duration(usage.step_s * 1000)}. A gap was not measured.</span>}
       </div>
-      {reply instanceof Error && <p class="refused">{reply.message}</p>}
+      <Loading reply={reply} />
       {usage?.note && <p class="state busy">{usage.note}</p>}
       {usage && <Graphs usage={usage} name={name} />}
       <Command text={`${command} --since ${since}`} />

@@ -6,6 +6,7 @@ import { bytes, GIB } from "../../components/format";
 import { Bar, DomainLinks, Table } from "../../components/parts";
 import { may } from "../../api/rights";
 import { domains, useList } from "../../api/store";
+import { loaded, Loading } from "../../components/loading";
 import type { Project, QuotaUsage } from "../../api/types";
 
 const LISTS = ["pools", "networks", "repositories", "templates"] as const;
@@ -177,6 +178,7 @@ export function TargetProject({ projects }: { projects: Project[] }) {
 
 export function ProjectsPage() {
   const projects = useList<Project>("projects");
+  if (!loaded(projects)) return <Loading reply={projects} title="Projects" />;
   return (
     <>
       <header class="title">

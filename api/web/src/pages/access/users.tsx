@@ -8,6 +8,7 @@ import { Command, Table } from "../../components/parts";
 import { me, RIGHTS } from "../../api/rights";
 import { useList } from "../../api/store";
 import { NewToken, TokenTable } from "./tokens";
+import { all, loaded, Loading } from "../../components/loading";
 import type { Grant, Role, Token, User } from "../../api/types";
 
 // ---- users
@@ -83,6 +84,7 @@ function GrantRole({ user, roles }: { user?: string; roles: Role[] }) {
 
 function Groups({ roles }: { roles: Role[] }) {
   const grants = useList<Grant>("group-grants");
+  if (!loaded(grants)) return <Loading reply={grants} />;
   return (
     <section class="panel" aria-label="Groups">
       <header class="title">
@@ -235,9 +237,9 @@ function Roles({ roles, users }: { roles: Role[]; users: User[] }) {
 }
 
 export function UsersPage() {
-  const users = useList<User>("users");
-  const roles = useList<Role>("roles");
-  const tokens = useList<Token>("tokens");
+  const reply = all(useList<User>("users"), useList<Role>("roles"), useList<Token>("tokens"));
+  if (!loaded(reply)) return <Loading reply={reply} title="Users" />;
+  const [users, roles, tokens] = reply;
   return (
     <>
       <header class="title">

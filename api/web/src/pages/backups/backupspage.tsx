@@ -1,7 +1,7 @@
 // The page of all backups: the last result of each domain, the plans, the objectives and the repositories.
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { command } from "../domains/actions";
-import { get, pageOf, pathOf, post } from "../../api/api";
+import { pageOf, pathOf, post } from "../../api/api";
 import { health, keepText, KEEPS, MOMENTS_PATTERN, planCommand, planOf, when, draftOfPlan } from "./backups";
 import { DialogButton } from "../../components/form";
 import { clock, count, duration } from "../../components/format";
@@ -10,7 +10,8 @@ import { Objectives } from "./objectives";
 import { Repositories } from "./repositories";
 import { may, mayInAProject } from "../../api/rights";
 import { useSettings } from "../cluster/settings";
-import { domains, events, seesCluster } from "../../api/store";
+import { domains, seesCluster, useList } from "../../api/store";
+import { all, loaded, Loading } from "../../components/loading";
 import type { BackupPlan, RecoveryObjective, Repository } from "../../api/types";
 
 const SHOWN = 200;
@@ -227,15 +228,13 @@ function Plans({ plans, repositories }: { plans: BackupPlan[]; repositories: Rep
 }
 
 export function BackupsPage() {
-  const [plans, setPlans] = useState<BackupPlan[]>([]);
-  const [objectives, setObjectives] = useState<RecoveryObjective[]>([]);
-  const [repositories, setRepositories] = useState<Repository[]>();
-  useEffect(() => {
-    get<BackupPlan[]>("backup-plans").then(setPlans, () => {});
-    get<RecoveryObjective[]>("objectives").then(setObjectives, () => {});
-    get<Repository[]>("repositories").then(setRepositories, () => setRepositories([]));
-  }, [events.value]);
-  if (!repositories) return null;
+  const reply = all(
+    useList<BackupPlan>("backup-plans"),
+    useList<RecoveryObjective>("objectives"),
+    useList<Repository>("repositories"),
+  );
+  if (!loaded(reply)) return <Loading reply={reply} title="Backups" />;
+  const [plans, objectives, repositories] = reply;
   return (
     <>
       <header class="title">

@@ -11,6 +11,7 @@ import { RestoreDialog } from "./restore";
 import { may, mayInAPool } from "../../api/rights";
 import { running } from "../../api/store";
 import { TaskProgress } from "../../components/taskprogress";
+import { loaded, Loading, type Reply } from "../../components/loading";
 import type { Backup, BackupsThere, Domain } from "../../api/types";
 
 interface RowProps {
@@ -70,16 +71,15 @@ function Row({ domain, backup: listed, latest, restore, changed }: RowProps) {
 }
 
 export function DomainBackups({ domain }: { domain: Domain }) {
-  const [there, setThere] = useState<BackupsThere[] | Error>();
+  const [there, setThere] = useState<Reply<BackupsThere[]>>();
   const [restored, setRestored] = useState<Backup>();
   const [to, setTo] = useState("");
   const busy = running.value.find((task) => task.kind === "backup" && task.domain === domain.name);
   const path = pathOf("domains", domain.name, "backups");
   const read = () => void get<BackupsThere[]>(path).then(setThere, setThere);
-  useEffect(read, [domain.name, busy?.id]);
+  useEffect(read, [domain.name, busy?.id, domain.last_backup_ms]);
 
-  if (!there) return <p class="muted">Reading the repositories…</p>;
-  if (there instanceof Error) return <p class="refused">{there.message}</p>;
+  if (!loaded(there)) return <Loading reply={there} text="Reading the repositories…" />;
   const list = there.flatMap((one) => one.backups);
   const repository = to || (there.length > 1 ? there[0]!.repository : "");
   const create = command("backup", "create", domain.name, ...(repository ? ["--to", repository] : []));
@@ -112,7 +112,7 @@ export function DomainBackups({ domain }: { domain: Domain }) {
           </p>
         ))}
       {list.length === 0 ? (
-        <p class="muted">No backups</p>
+        there.every((one) => !one.error) && <p class="muted">No backups</p>
       ) : (
         <States
           key={domain.name}

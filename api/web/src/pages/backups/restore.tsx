@@ -8,6 +8,7 @@ import { bytes, clock } from "../../components/format";
 import { Button, Command, Dialog, Refusal, State } from "../../components/parts";
 import { domainByName, domains, useResponse, useList } from "../../api/store";
 import { TaskProgress } from "../../components/taskprogress";
+import { loaded, Loading } from "../../components/loading";
 import type { Backup, Pool } from "../../api/types";
 
 interface RestoreProps {
@@ -123,10 +124,9 @@ export function RestoreDialog({ path, domain, backup, deleted, onClose }: Restor
           Pool for its disks
           <select name="pool" value={draft.pool} onChange={(event) => set({ pool: event.currentTarget.value })}>
             <option value="">The original pools</option>
-            {pools.map((one) => (
-              <option value={one.name}>{one.name}</option>
-            ))}
+            {loaded(pools) && pools.map((one) => <option value={one.name}>{one.name}</option>)}
           </select>
+          <Loading reply={pools} />
         </label>
         {backup.disks.length > 1 &&
           backup.disks.map(({ vdev, size_bytes }) => (
@@ -192,8 +192,7 @@ export function DeletedDomains({ repository, onClose }: { repository: string; on
       title={domain ? `Restore ${newest.get(domain)!.domain_name}` : `Deleted domains in ${repository}`}
       onClose={onClose}
     >
-      {!list && <p class="muted">Reading the repository…</p>}
-      {list instanceof Error && <p class="refused">{list.message}</p>}
+      <Loading reply={list} text="Reading the repository…" />
       {Array.isArray(list) && newest.size === 0 && <p>All domains with backups still exist.</p>}
       {domain ? (
         <States

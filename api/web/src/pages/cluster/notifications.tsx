@@ -7,6 +7,7 @@ import { clock, count } from "../../components/format";
 import { act, Button, Command, State, Table } from "../../components/parts";
 import { may } from "../../api/rights";
 import { useList } from "../../api/store";
+import { loaded, Loading } from "../../components/loading";
 import type { NotifyTarget } from "../../api/types";
 
 const isMail = ({ kind }: Values) => kind === "mail";
@@ -126,6 +127,7 @@ function TargetRow({ target: { name, to, server, errors_only, progress } }: { ta
 
 export function NotificationsPage() {
   const targets = useList<NotifyTarget>("notifications");
+  if (!loaded(targets)) return <Loading reply={targets} title="Notifications" />;
   return (
     <>
       <header class="title">

@@ -6,6 +6,7 @@ import { DialogButton, type Field, type Values } from "../../components/form";
 import { Command, DomainLinks, State, Table } from "../../components/parts";
 import { may } from "../../api/rights";
 import { domains, hosts, useList } from "../../api/store";
+import { Loaded } from "../../components/loading";
 import type { PlanBreach, Rule } from "../../api/types";
 
 const KINDS: Record<string, string> = {
@@ -97,7 +98,14 @@ function RuleRow({ rule, breaches }: { rule: Rule; breaches?: PlanBreach[] }) {
 }
 
 export function RulesPage() {
-  const rules = useList<Rule>("rules");
+  return (
+    <Loaded reply={useList<Rule>("rules")} title="Rules">
+      {(rules) => <Rules rules={rules} />}
+    </Loaded>
+  );
+}
+
+function Rules({ rules }: { rules: Rule[] }) {
   const breaches = useBreaches(rules);
   return (
     <>

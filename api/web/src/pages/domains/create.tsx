@@ -13,6 +13,7 @@ import { useList } from "../../api/store";
 import { Upload } from "../storage/transfers";
 import type { Network, Pool, Template, Volume } from "../../api/types";
 import { poolField, sizeField, withNewVolume } from "../storage/volumes";
+import { all, loaded } from "../../components/loading";
 import { XlFileForm } from "./xlfile";
 
 function TemplateForm() {
@@ -134,9 +135,10 @@ function TemplateForm() {
 
 /** ofImage: an existing volume becomes its disk; else it gets a new disk, and an ISO image to install from. */
 function DiskForm({ ofImage }: { ofImage?: boolean }) {
-  const pools = useList<Pool>("pools").filter(({ name: pool }) => may("create", { pool }) && may("storage", { pool }));
-  const volumes = useList<Volume>("volumes");
-  const networks = networkField(useList<Network>("networks"));
+  const reply = all(useList<Pool>("pools"), useList<Volume>("volumes"), useList<Network>("networks"));
+  const [allPools, volumes, allNetworks] = loaded(reply) ? reply : [[], [], []];
+  const pools = allPools.filter(({ name: pool }) => may("create", { pool }) && may("storage", { pool }));
+  const networks = { ...networkField(allNetworks), source: reply };
   const [uploaded, setUploaded] = useState<string>();
   const unused = volumes.filter((volume) => !isIso(volume) && volume.used_by.length === 0);
   const source: Field = ofImage

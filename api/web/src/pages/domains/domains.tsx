@@ -1,14 +1,20 @@
 // The list of all domains, with search and actions on several domains; scrolls smoothly with ten thousand.
+import type { ComponentChildren } from "preact";
 import { useMemo, useRef, useState } from "preact/hooks";
 import { pageOf } from "../../api/api";
-import { Bulk, Results } from "./bulk";
+import { lazy } from "../../components/lazy";
+import { backupFailure, cpuUsage, lastBackup } from "./summary";
+import { Results } from "../../components/results";
 import { bytes, duration } from "../../components/format";
 import { State } from "../../components/parts";
 import { mayInAPool } from "../../api/rights";
-import { ImportMachine } from "../storage/imports";
 import { search, searchFault } from "../../components/search";
 import { domains } from "../../api/store";
 import type { Domain } from "../../api/types";
+import "./domains.css";
+
+const Bulk = lazy(() => import("./bulk"), "Bulk");
+const ImportMachine = lazy(() => import("../storage/imports"), "ImportMachine");
 
 const ROW_PX = 34;
 const SPARE_ROWS = 10;
@@ -16,19 +22,37 @@ const SPARE_ROWS = 10;
 interface Column {
   title: string;
   value: (domain: Domain) => string | number;
-  text?: (domain: Domain) => string;
-  narrow?: boolean;
+  text?: (domain: Domain) => ComponentChildren;
 }
 
 const columns: Column[] = [
-  { title: "State", value: (d) => d.state },
+  { title: "State", value: (d) => d.state, text: (d) => <State state={d.state} /> },
   { title: "Host", value: (d) => d.host },
+  {
+    title: "Address",
+    value: (d) => d.addresses[0] ?? "",
+    text: ({ addresses }) => (
+      <span title={addresses.join(", ")}>
+        {addresses[0]} {addresses.length > 1 && <small>+{addresses.length - 1}</small>}
+      </span>
+    ),
+  },
+  { title: "CPU", value: (d) => -(cpuUsage(d) ?? -1), text: (d) => d.cpu_percent !== null && `${cpuUsage(d)} %` },
+  { title: "vCPUs", value: (d) => d.vcpus },
   {
     title: "Memory",
     value: (d) => d.memory_bytes,
     text: (d) => bytes(d.memory_bytes),
   },
-  { title: "vCPUs", value: (d) => d.vcpus },
+  {
+    title: "Last backup",
+    value: (d) => d.last_backup_ms,
+    text: (d) => (
+      <span class={backupFailure(d) ? "state bad" : d.last_backup_ms ? "" : "muted"} title={backupFailure(d)}>
+        {lastBackup(d)}
+      </span>
+    ),
+  },
   {
     title: "Uptime",
     value: (d) => -d.up_since_ms,
@@ -72,8 +96,8 @@ function Row({ domain, index, chosen, choose }: RowProps) {
         <a href={pageOf(domain.name)}>{domain.name}</a>
       </th>
       {columns.map((column) => (
-        <td key={column.title}>
-          {column.title === "State" ? <State state={domain.state} /> : (column.text ?? column.value)(domain)}
+        <td key={column.title} data-column={column.title}>
+          {(column.text ?? column.value)(domain)}
         </td>
       ))}
     </tr>
@@ -129,7 +153,7 @@ export function DomainsPage({ find = "" }: { find?: string }) {
       <input
         type="search"
         aria-label="Search"
-        placeholder="web*  host:hostB  state:running  @tier=db  memory>4G  NOT ha:yes"
+        placeholder="web*  10.0.0.7  host:hostB  state:running  @tier=db  memory>4G  NOT ha:yes"
         value={searchText}
         onInput={(event) => {
           const matches = search(event.currentTarget.value);
@@ -159,6 +183,7 @@ export function DomainsPage({ find = "" }: { find?: string }) {
               {[nameColumn, ...columns].map((column) => (
                 <th
                   key={column.title}
+                  data-column={column.title}
                   aria-sort={order.column !== column ? "none" : order.down ? "descending" : "ascending"}
                 >
                   <button
@@ -201,7 +226,7 @@ export function DomainsPage({ find = "" }: { find?: string }) {
           </p>
         )}
       </div>
-      <Results />
+      <Results thing="domain" />
     </>
   );
 }

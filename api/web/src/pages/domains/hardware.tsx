@@ -7,7 +7,8 @@ import { bytes, diskName } from "../../components/format";
 import { DEFAULT_FORMAT, freeVdev, isIso, volumeName } from "./newdomain";
 import { grantedOn, may } from "../../api/rights";
 import { useList } from "../../api/store";
-import type { Disk, Domain, Network, Pool, Volume } from "../../api/types";
+import type { Disk, Domain, DomainInFull, Network, Pool, Volume } from "../../api/types";
+import { all, loaded, Loading } from "../../components/loading";
 import { poolField, Replicas, sizeField, VolumeActions, withNewVolume } from "../storage/volumes";
 
 export const change = (domain: string, what: object) => post(awaited("domains", domain, "change"), what);
@@ -134,9 +135,8 @@ function DiskRow({ owner, disk, pools, volumes }: { owner: Domain; disk: Disk; p
   );
 }
 
-function Nics({ domain }: { domain: Domain }) {
-  const networks = networkField(useList<Network>("networks"));
-  const nics = domain.spec?.nics ?? [];
+function Nics({ domain, networks }: { domain: DomainInFull; networks: Field }) {
+  const nics = domain.spec.nics ?? [];
   return (
     <>
       <header class="title">
@@ -181,10 +181,17 @@ function Nics({ domain }: { domain: Domain }) {
   );
 }
 
-export function Hardware({ domain }: { domain: Domain }) {
-  const pools = useList<Pool>("pools");
-  const volumes = useList<Volume>("volumes");
-  const disks = domain.spec?.disks ?? [];
+export function Hardware({ domain }: { domain: DomainInFull }) {
+  const reply = all(useList<Pool>("pools"), useList<Volume>("volumes"), useList<Network>("networks"));
+  if (!loaded(reply))
+    return (
+      <div class="panel">
+        <h2>Disks and NICs</h2>
+        <Loading reply={reply} />
+      </div>
+    );
+  const [pools, volumes, networks] = reply;
+  const disks = domain.spec.disks ?? [];
   return (
     <section class="panel" aria-label="Disks and NICs">
       <header class="title">
@@ -201,7 +208,7 @@ export function Hardware({ domain }: { domain: Domain }) {
         </tbody>
       </table>
       {disks.length === 0 && <p class="muted">None</p>}
-      <Nics domain={domain} />
+      <Nics domain={domain} networks={networkField(networks)} />
     </section>
   );
 }

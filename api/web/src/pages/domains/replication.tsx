@@ -9,6 +9,7 @@ import { ActionButton } from "../../components/parts";
 import { lossText } from "../storage/replicas";
 import { may } from "../../api/rights";
 import { hosts, useList } from "../../api/store";
+import { loaded } from "../../components/loading";
 import type { Domain, Pool } from "../../api/types";
 
 function SetReplication({ domain: { name, replica, host, last_host } }: { domain: Domain }) {
@@ -52,9 +53,11 @@ function SetReplication({ domain: { name, replica, host, last_host } }: { domain
 
 export function Replication({ domain }: { domain: Domain }) {
   const { name, replica } = domain;
-  const local = useList<Pool>("pools").filter((pool) => !pool.shared && pool.replicas < 2);
+  const pools = useList<Pool>("pools");
+  const isLocal = (name: string) =>
+    loaded(pools) && pools.some((pool) => pool.name === name && !pool.shared && pool.replicas < 2);
   const written = (domain.spec?.disks ?? []).filter((disk) => !disk.cdrom && !disk.readonly);
-  const possible = written.length > 0 && written.every((disk) => local.some((pool) => pool.name === disk.pool));
+  const possible = written.length > 0 && written.every((disk) => isLocal(disk.pool));
   const promote = awaited("domains", name, "replication", "promote");
   if (!replica && !possible) return null;
   return (

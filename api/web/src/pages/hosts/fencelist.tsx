@@ -7,6 +7,7 @@ import { duration } from "../../components/format";
 import { Button, Command, Dialog, State, Table } from "../../components/parts";
 import { may } from "../../api/rights";
 import { useResponse, useList } from "../../api/store";
+import { loaded, Loading } from "../../components/loading";
 import type { FenceDevices, FenceTest } from "../../api/types";
 
 function TestDialog({ host, onClose }: { host: string; onClose: () => void }) {
@@ -42,6 +43,7 @@ function TestDialog({ host, onClose }: { host: string; onClose: () => void }) {
 export function FenceList() {
   const list = useList<FenceDevices>("fence-devices");
   const [tested, setTested] = useState("");
+  if (!loaded(list)) return <Loading reply={list} />;
   return (
     <section class="panel" aria-label="Fence devices">
       <h2>Fence devices</h2>

@@ -6,6 +6,7 @@ import { DialogButton, type Field, type Values } from "../../components/form";
 import { DomainLinks, Table, Problems } from "../../components/parts";
 import { may } from "../../api/rights";
 import { useList } from "../../api/store";
+import { loaded, Loading } from "../../components/loading";
 import type { Network } from "../../api/types";
 
 const onBridge = ({ type }: Values) => type === "bridge" || type === "vlan";
@@ -51,6 +52,7 @@ function AddNetwork() {
 
 export function NetworksPage() {
   const networks = useList<Network>("networks");
+  if (!loaded(networks)) return <Loading reply={networks} title="Networks" />;
   return (
     <>
       <header class="title">

@@ -7,11 +7,10 @@ import { bytes } from "../../components/format";
 import { isIso, volumeOfFile } from "../domains/newdomain";
 import { Button, Command, Dialog, Refusal } from "../../components/parts";
 import { may, mayInAPool } from "../../api/rights";
-import { useList } from "../../api/store";
 import { TaskProgress } from "../../components/taskprogress";
 import { endOfTask, uploadForImport } from "../../api/transfer";
-import type { ImportPlan, Pool, Task } from "../../api/types";
-import { poolField } from "./volumes";
+import type { ImportPlan, Task } from "../../api/types";
+import { usePoolField } from "./volumes";
 
 interface Closes {
   onClose: () => void;
@@ -31,8 +30,6 @@ const urlArguments = ({ url = "", checksum = "" }: Values) => [
   publicUrl(url) || "URL",
   ...option(checksumKind(checksum), checksum.trim()),
 ];
-
-const usePoolField = () => poolField(useList<Pool>("pools").filter(({ name: pool }) => may("storage", { pool })));
 
 /** Runs imports one after the other. `last` is the task that has ended last. */
 function useImport() {

@@ -11,9 +11,11 @@ import { volumeName } from "../domains/newdomain";
 import { Bar, DomainLinks, State, Table, Problems } from "../../components/parts";
 import { may } from "../../api/rights";
 import { seesCluster, useList } from "../../api/store";
-import { Download, Transfers, Upload } from "./transfers";
+import { downloadForm, mayDownload, Transfers, Upload } from "./transfers";
 import { ImportUrl } from "./imports";
 import type { Pool, Template, Volume } from "../../api/types";
+import { loaded, Loading } from "../../components/loading";
+import { Results, runAll } from "../../components/results";
 import {
   createVolume,
   deleteVolume,
@@ -73,11 +75,67 @@ function PoolRow({ pool }: { pool: Pool }) {
   );
 }
 
-function VolumeRow({ volume, pools }: { volume: Volume; pools: Pool[] }) {
+const isDeletable = (volume: Volume) => volume.used_by.length === 0 && may("storage", { pool: volume.pool });
+
+interface Selects {
+  selected: Volume[];
+  choose: (volumes: Volume[]) => void;
+}
+
+function Selection({ unused, selected, choose }: Selects & { unused: Volume[] }) {
+  const names = selected.map(volumeName);
+  async function deleteAll() {
+    runAll(
+      "Delete",
+      selected.map((volume) => ({ name: volumeName(volume), run: () => deleteVolume(volume) })),
+    );
+    choose([]);
+  }
+  return (
+    <div class="title" role="toolbar" aria-label="Actions for the volumes selected">
+      <label class="check">
+        <input
+          type="checkbox"
+          checked={selected.length === unused.length}
+          onChange={(event) => choose(event.currentTarget.checked ? unused : [])}
+        />
+        Select all unused
+      </label>
+      {selected.length > 0 && (
+        <DialogButton
+          danger
+          label="Delete"
+          opener={`Delete ${count(names.length, "volume")}`}
+          title={`Delete ${count(names.length, "volume")}`}
+          text={() => `All data on these volumes are lost: ${names.join(", ")}.`}
+          command={() => command("vol", "delete", ...names)}
+          run={deleteAll}
+        />
+      )}
+    </div>
+  );
+}
+
+function VolumeRow({ volume, pools, selected, choose }: Selects & { volume: Volume; pools: Pool[] }) {
   const name = volumeName(volume);
   return (
     <tr data-volume={name}>
-      <th scope="row">{name}</th>
+      <th scope="row">
+        <label class="check">
+          {may("storage", { pool: volume.pool }) && (
+            <input
+              type="checkbox"
+              aria-label={`Select ${name}`}
+              disabled={!isDeletable(volume)}
+              checked={selected.includes(volume)}
+              onChange={(event) =>
+                choose(event.currentTarget.checked ? [...selected, volume] : selected.filter((one) => one !== volume))
+              }
+            />
+          )}
+          {name}
+        </label>
+      </th>
       <td>
         {bytes(volume.size_bytes)} <span class="muted">{volume.format}</span>
       </td>
@@ -92,7 +150,7 @@ function VolumeRow({ volume, pools }: { volume: Volume; pools: Pool[] }) {
       <td class="actions">
         <ReplicaActions volume={volume} />
         <VolumeActions volume={volume} pools={pools} />
-        <Download title={`Download ${name}`} volumes={[volume]} />
+        <DialogButton offered={mayDownload([volume])} plain title={`Download ${name}`} {...downloadForm([volume])} />
         {volume.used_by.length === 0 && (
           <DialogButton
             offered={may("storage", { pool: volume.pool })}
@@ -113,9 +171,14 @@ function VolumeRow({ volume, pools }: { volume: Volume; pools: Pool[] }) {
 function Volumes({ pools }: { pools: Pool[] }) {
   const [searchText, setSearchText] = useState("");
   const writable = pools.filter((pool) => may("storage", { pool: pool.name }));
-  const list = useList<Volume>("volumes").filter((volume) =>
-    `${volumeName(volume)} ${volume.used_by}`.includes(searchText),
-  );
+  const [chosen, setChosen] = useState<string[]>([]);
+  const volumes = useList<Volume>("volumes");
+  if (!loaded(volumes)) return <Loading reply={volumes} />;
+  const list = volumes.filter((volume) => `${volumeName(volume)} ${volume.used_by}`.includes(searchText));
+  // No action concerns a volume that the table does not show.
+  const unused = list.slice(0, SHOWN).filter(isDeletable);
+  const selected = unused.filter((volume) => chosen.includes(volumeName(volume)));
+  const choose = (some: Volume[]) => setChosen(some.map(volumeName));
   return (
     <section class="panel" aria-label="Volumes">
       <header class="title">
@@ -147,18 +210,22 @@ function Volumes({ pools }: { pools: Pool[] }) {
         value={searchText}
         onInput={(event) => setSearchText(event.currentTarget.value)}
       />
+      {unused.length > 0 && <Selection unused={unused} selected={selected} choose={choose} />}
       <Table columns={["Volume", "Size", "State", "Used by", ""]}>
         {list.slice(0, SHOWN).map((volume) => (
-          <VolumeRow key={volumeName(volume)} volume={volume} pools={pools} />
+          <VolumeRow key={volumeName(volume)} volume={volume} pools={pools} selected={selected} choose={choose} />
         ))}
       </Table>
       {list.length > SHOWN && <p class="muted">and {list.length - SHOWN} more</p>}
+      {list.length === 0 && <p class="muted">{searchText ? "No volume matches." : "There are no volumes yet."}</p>}
+      <Results thing="volume" />
     </section>
   );
 }
 
 function Templates() {
   const templates = useList<Template>("templates");
+  if (!loaded(templates)) return <Loading reply={templates} />;
   if (templates.length === 0) return null;
   return (
     <section class="panel" aria-label="Templates">
@@ -189,6 +256,7 @@ function Templates() {
 
 export function StoragePage() {
   const pools = useList<Pool>("pools");
+  if (!loaded(pools)) return <Loading reply={pools} title="Storage" />;
   return (
     <>
       <header class="title">

@@ -2,7 +2,7 @@
 import { useRef, useState } from "preact/hooks";
 import { command } from "../domains/actions";
 import { addressOf } from "../../api/api";
-import { DialogButton, useAction, useFields } from "../../components/form";
+import { useAction, useFields, type Values } from "../../components/form";
 import { bytes } from "../../components/format";
 import { isIso, volumeName, volumeOfFile } from "../domains/newdomain";
 import { act, Bar, Button, Command, Dialog, Refusal, Table } from "../../components/parts";
@@ -10,8 +10,9 @@ import { may, mayInAPool } from "../../api/rights";
 import { useList } from "../../api/store";
 import { TaskProgress } from "../../components/taskprogress";
 import { dataOf, deleteTransfer, download, downloadOva, upload } from "../../api/transfer";
-import type { Pool, Transfer } from "../../api/types";
-import { poolField } from "./volumes";
+import type { Transfer } from "../../api/types";
+import { loaded, Loading } from "../../components/loading";
+import { usePoolField } from "./volumes";
 
 function Progress({ transfer }: { transfer: Transfer }) {
   const { state, done_bytes, size_bytes } = transfer;
@@ -37,7 +38,7 @@ function UploadDialog({ onDone, onClose }: UploadProps & { onClose: () => void }
   const { busy, refusal, perform } = useAction(onClose);
   const abort = useRef<AbortController>();
   const [values, inputs] = useFields([
-    poolField(useList<Pool>("pools").filter(({ name: pool }) => may("storage", { pool }))),
+    usePoolField(),
     { name: "volume", label: "Name; that of an ISO image ends in .iso", initial: volumeOfFile(file?.name ?? "") },
     {
       name: "format",
@@ -109,56 +110,47 @@ export function Upload({ onDone }: UploadProps) {
   );
 }
 
-interface DownloadProps {
-  opener?: string;
-  title: string;
-  volumes: { pool: string; name: string }[];
-  /** Whose disks they are. */
-  domain?: string;
-}
+type Named = { pool: string; name: string };
 
-export function Download({ opener, title, volumes, domain }: DownloadProps) {
+export const mayDownload = (volumes: Named[]) =>
+  volumes.every(({ pool }) => may("storage", { pool }) && may("snapshot", { pool }));
+
+/** Returns the contents of the dialog. domain: whose disks the volumes are. */
+export function downloadForm(volumes: Named[], domain?: string) {
   const options = [
     ["qcow2"],
     ["raw"],
     ...(domain ? [["ova", "OVA: the whole machine, for VirtualBox and VMware"]] : []),
   ];
   const allIsos = volumes.every(isIso);
-  return (
-    <DialogButton
-      offered={volumes.every(({ pool }) => may("storage", { pool }) && may("snapshot", { pool }))}
-      plain={!opener}
-      label="Download"
-      opener={opener}
-      title={title}
-      text={() =>
-        `This host first makes a copy of ${volumes.map(volumeName).join(", ")}. ` +
-        "No domain can start with a volume while that is copied. The page Storage shows the progress."
-      }
-      fields={allIsos ? [] : [{ name: "format", label: "Format", options }]}
-      command={({ format = "raw" }) =>
-        format === "ova"
-          ? command("export", domain!, "--format", "ova", "--to", `${domain}.ova`)
-          : volumes
-              .map((one) =>
-                command(
-                  "vol",
-                  "export",
-                  volumeName(one),
-                  allIsos ? one.name : `${one.name}.${format}`,
-                  "--format",
-                  format,
-                ),
-              )
-              .join(" && ")
-      }
-      run={({ format = "raw" }) => (format === "ova" ? downloadOva(domain!) : download(volumes, format))}
-    />
-  );
+  return {
+    label: "Download",
+    text: () =>
+      `This host first makes a copy of ${volumes.map(volumeName).join(", ")}. ` +
+      "No domain can start with a volume while that is copied. The page Storage shows the progress.",
+    fields: allIsos ? [] : [{ name: "format", label: "Format", options }],
+    command: ({ format = "raw" }: Values) =>
+      format === "ova"
+        ? command("export", domain!, "--format", "ova", "--to", `${domain}.ova`)
+        : volumes
+            .map((one) =>
+              command(
+                "vol",
+                "export",
+                volumeName(one),
+                allIsos ? one.name : `${one.name}.${format}`,
+                "--format",
+                format,
+              ),
+            )
+            .join(" && "),
+    run: ({ format = "raw" }: Values) => (format === "ova" ? downloadOva(domain!) : download(volumes, format)),
+  };
 }
 
 export function Transfers() {
   const transfers = useList<Transfer>("transfers");
+  if (!loaded(transfers)) return <Loading reply={transfers} />;
   if (transfers.length === 0) return null;
   return (
     <section class="panel" aria-label="Uploads and downloads">

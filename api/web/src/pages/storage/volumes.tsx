@@ -7,6 +7,8 @@ import { DEFAULT_FORMAT, isIso, volumeName } from "../domains/newdomain";
 import { State } from "../../components/parts";
 import { replicasOf } from "./replicas";
 import { may } from "../../api/rights";
+import { loaded } from "../../components/loading";
+import { useList } from "../../api/store";
 import type { Pool, Volume } from "../../api/types";
 
 const pathTo = (volume: { pool: string; name: string }, ...more: string[]) =>
@@ -42,6 +44,15 @@ export const poolField = (pools: Pool[], label = "Pool"): Field => ({
     `${pool.name} (${isFinite(freeIn(pool)) ? `${bytes(freeIn(pool))} free` : "unreachable"})`,
   ]),
 });
+
+/** Offers the pools in which the user may create volumes. */
+export function usePoolField(): Field {
+  const pools = useList<Pool>("pools");
+  return {
+    ...poolField(loaded(pools) ? pools.filter(({ name: pool }) => may("storage", { pool })) : []),
+    source: pools,
+  };
+}
 
 export const sizeField: Field = { name: "size", label: "Size (GiB)", type: "number", initial: "32" };
 

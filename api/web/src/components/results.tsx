@@ -1,0 +1,63 @@
+// Runs an action on several objects, and shows a result for each.
+import { signal } from "@preact/signals";
+import { refresh } from "../api/store";
+import { count } from "./format";
+import { Dialog, State } from "./parts";
+
+/** Each takes one of the browser's six connections until its task ends, and the page needs some to stay current. */
+const AT_ONCE = 3;
+const SHOWN = 200; // results
+
+interface Result {
+  name: string;
+  run: () => Promise<unknown>;
+  state: "waiting" | "done" | "failed";
+  text?: string;
+}
+
+const results = signal<{ label: string; list: Result[] } | null>(null);
+
+/** Sends the requests, a few at a time. <Results> shows how each has ended. */
+export async function runAll(label: string, requests: Pick<Result, "name" | "run">[]) {
+  const list = requests.map((request): Result => ({ ...request, state: "waiting" }));
+  let next = 0;
+  async function work() {
+    for (let item = list[next++]; item; item = list[next++]) {
+      try {
+        // The reply names the task if that has not ended within the time to wait.
+        const { task } = (await item.run()) as { task?: number };
+        if (task) item.text = `continues as task ${task}`;
+        else item.state = "done";
+      } catch (error) {
+        Object.assign(item, { state: "failed", text: (error as Error).message });
+      }
+      // A dialog that was closed opens again only for a failure.
+      if (results.value?.list === list || item.state === "failed") results.value = { label, list };
+    }
+  }
+  results.value = { label, list };
+  await Promise.all(Array.from({ length: AT_ONCE }, work));
+  refresh();
+}
+
+/** The dialog with the results of the last action, failures first. */
+export function Results({ thing }: { thing: string }) {
+  const now = results.value;
+  if (!now) return null;
+  const done = now.list.filter((item) => item.state === "done").length;
+  const failed = now.list.filter((item) => item.state === "failed");
+  return (
+    <Dialog wide title={`${now.label}: ${done} of ${now.list.length} done`} onClose={() => (results.value = null)}>
+      {failed.length > 0 && <p class="refused">It failed for {count(failed.length, thing)}.</p>}
+      <ul class="results" aria-live="polite">
+        {[...failed, ...now.list.filter((item) => item.state !== "failed")].slice(0, SHOWN).map((item) => (
+          <li key={item.name}>
+            <State state={item.state} quiet />
+            <b>{item.name}</b>
+            <span class="muted">{item.text || item.state}</span>
+          </li>
+        ))}
+      </ul>
+    </Dialog>
+  );
+}
