@@ -16,6 +16,7 @@ struct model_needs {
 	size_t n_domains;	/* 0: all */
 	const char *secrets_of; /* the only domain to include passwords of */
 	bool brief;		/* only ID, name, UUID and host of domains */
+	bool their_volumes;	/* of the volumes only those of `domains` */
 	bool fence_secrets;	/* include those of fence devices and repositories */
 	bool host_facts;	/* include the features of the hosts' CPUs and QEMUs */
 	bool access;		/* include users, roles and tokens */

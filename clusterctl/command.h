@@ -13,7 +13,7 @@
 #include "lib/base/err.h"
 #include "proto/ctl.pb-c.h"
 
-#define COMMAND_OPTIONS_MAX 28
+#define COMMAND_OPTIONS_MAX 40
 #define COMMAND_TOKENS_MAX 2
 
 /* How to show the progress of a task: one line that is updated, one line per report, JSON on stdout, or nothing. */
