@@ -15,9 +15,10 @@ const Gantry__Domain *plan_find_failover_domain(const Gantry__CtlModel *m, const
 
 bool plan_failover_lacks_capacity(const Gantry__CtlModel *m, const Gantry__PlanMove *move)
 {
-	const Gantry__Domain *d = plan_find_failover_domain(m, move);
+	bool has_no_host = move->to[0] == '\0' && move->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_NONE;
+	const Gantry__Domain *d = has_no_host ? plan_find_failover_domain(m, move) : NULL;
 
-	return move->to[0] == '\0' && d && d->ha && move->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_NONE;
+	return d && d->ha;
 }
 
 struct plan_sum plan_count_failover_outcomes(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan)

@@ -40,10 +40,10 @@ char *replica_view_hosts_text(const Gantry__CtlModel *m, const Gantry__Volume *v
 
 const Gantry__Volume *replica_view_find_degraded_volume(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
-	for (size_t i = 0; i < m->model->n_volumes; i++) {
-		const Gantry__Volume *v = m->model->volumes[i];
+	for (size_t i = 0; i < d->spec->n_disks; i++) {
+		const Gantry__Volume *v = view_find_volume(m, d->spec->disks[i]->pool, d->spec->disks[i]->volume);
 
-		if (!(v->replica && v->replica->state == CURRENT) && derived_disk_of_volume(d->spec, v) &&
+		if (v && !(v->replica && v->replica->state == CURRENT) &&
 		    pool_is_replicated(view_find_pool(m, v->pool)))
 			return v;
 	}

@@ -1,6 +1,7 @@
 #include "lib/view/view_find.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "lib/cluster/condition.h"
@@ -39,6 +40,24 @@ const Gantry__Pool *view_find_pool(const Gantry__CtlModel *m, const char *name)
 		if (strcmp(m->model->pools[i]->name, name) == 0)
 			return m->model->pools[i];
 	return NULL;
+}
+
+static int compare_volume_names(const void *key, const void *item)
+{
+	const Gantry__Volume *a = key, *b = *(Gantry__Volume *const *)item;
+
+	return strcmp(a->pool, b->pool) ?: strcmp(a->name, b->name);
+}
+
+const Gantry__Volume *view_find_volume(const Gantry__CtlModel *m, const char *pool, const char *name)
+{
+	const Gantry__ClusterModel *s = m->model;
+	const Gantry__Volume key = {.pool = (char *)pool, .name = (char *)name};
+	Gantry__Volume **found =
+		s->n_volumes ? bsearch(&key, s->volumes, s->n_volumes, sizeof(*s->volumes), compare_volume_names)
+			     : NULL;
+
+	return found ? *found : NULL;
 }
 
 const Gantry__Network *view_find_network(const Gantry__CtlModel *m, const char *name)

@@ -9,6 +9,7 @@ const Gantry__Host *view_find_host(const Gantry__CtlModel *m, const char *name);
 const Gantry__Host *view_host_by_node_id(const Gantry__CtlModel *m, uint32_t node_id);
 const Gantry__HostSoft *view_find_host_status(const Gantry__CtlModel *m, uint32_t node_id);
 const Gantry__Pool *view_find_pool(const Gantry__CtlModel *m, const char *name);
+const Gantry__Volume *view_find_volume(const Gantry__CtlModel *m, const char *pool, const char *name);
 const Gantry__Network *view_find_network(const Gantry__CtlModel *m, const char *name);
 /* Finds a domain by name, UUID or ID. */
 const Gantry__Domain *view_find_domain(const Gantry__CtlModel *m, const char *name);

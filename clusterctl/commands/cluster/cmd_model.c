@@ -76,6 +76,7 @@ int cmd_fetch_cluster_state_subset(struct invocation *inv, const struct model_ne
 	body.host_facts = needs->host_facts;
 	body.access = needs->access;
 	body.project_usage = needs->project_usage;
+	body.their_volumes = needs->their_volumes;
 	if (inv->project && (strcmp(inv->command->name, "list") == 0 || invocation_has_verb(inv, "list")))
 		body.project = (char *)inv->project;
 	if (needs->secrets_of)

@@ -234,7 +234,7 @@ const struct why *model__reason_copy(struct model_apply *a, const char *text, co
 void model__set_reason_fields(const struct why *why, char **text, Gantry__Reason **reason);
 void model__reasons_free(struct why *whys);
 
-/* ---- cluster/model_incident.c: they do nothing in a cluster without notification targets */
+/* ---- cluster/model_incident.c */
 /* The host is about to get another state. */
 void model__incident_host_changed(struct model_apply *a, const Gantry__Host *h, Gantry__HostState to);
 /* The domain's host is confirmed dead. */

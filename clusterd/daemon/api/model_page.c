@@ -102,6 +102,12 @@ static bool object_matches_domain_filter(const struct page *p, Gantry__ModelKind
 {
 	const char *uuid = NULL;
 
+	if (kind == KIND(VOLUME) && p->request->their_volumes) {
+		for (size_t i = 0; i < p->n_named; i++)
+			if (derived_disk_of_volume(p->named[i]->spec, item))
+				return true;
+		return false;
+	}
 	if (kind == KIND(DOMAIN))
 		uuid = ((const Gantry__Domain *)item)->spec->uuid;
 	else if (kind == KIND(IMAGE))
@@ -446,7 +452,8 @@ static Gantry__ClusterModel *copy_cluster_settings(const struct page *p)
 	/* The stored answers to clients are internal, and so is the outbox. */
 	settings.n_requests = settings.n_idempotency = settings.n_deleted_domains = 0;
 	settings.notify = NULL;
-	settings.n_authorities = 0; /* see CtlCertificatesRequest */
+	settings.last_incident = NULL; /* see CtlOverviewRequest */
+	settings.n_authorities = 0;    /* see CtlCertificatesRequest */
 	copy = pb_clone(&settings);
 	secrets_redact(copy);
 	for (size_t i = 0; i < copy->n_peers; i++)
