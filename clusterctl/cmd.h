@@ -15,7 +15,7 @@ struct model_needs {
 		*domains;	/* names, UUIDs or IDs: only these domains, with their tasks, images and snapshots */
 	size_t n_domains;	/* 0: all */
 	const char *secrets_of; /* the only domain to include passwords of */
-	bool brief;		/* only ID, name, UUID and host of domains */
+	bool brief;		/* only ID, name, UUID, host, labels and is_template of domains */
 	bool their_volumes;	/* of the volumes only those of `domains` */
 	bool fence_secrets;	/* include those of fence devices and repositories */
 	bool host_facts;	/* include the features of the hosts' CPUs and QEMUs */

@@ -121,12 +121,16 @@ enum arg_kind command_arg_kind(const struct command *command, size_t i);
 const struct command_option *command_find_option(const struct command *command, const char *name);
 /* Returns an option's value, "" for a flag, or NULL if it is not given. The name has to be in the table. */
 const char *invocation_option(const struct invocation *inv, const char *name);
+/* Returns whether the option is given. The command need not have it. */
+bool invocation_has_option(const struct invocation *inv, const char *name);
 /* Returns whether the command is a noun with this verb, for a function that serves several verbs. */
 bool invocation_has_verb(const struct invocation *inv, const char *verb);
 
 /* ---- for the commands */
 /* Returns the connection to clusterd, which the first call creates. It belongs to inv. Fails like ctl_client_new(). */
 int invocation_get_ctl_client(struct invocation *inv, struct ctl_client **ret);
+/* Ends it; the next call of invocation_get_ctl_client() creates a new one. */
+void invocation_close_ctl_client(struct invocation *inv);
 /* Creates a further connection. Fails like ctl_client_new(). Owner of *ret: caller. */
 int invocation_new_ctl_client(const struct invocation *inv, struct ctl_client **ret, struct err *err);
 /* Sends a request on the invocation's connection. Fails like ctl_call(). Owner of *ret: caller. */
