@@ -1,5 +1,4 @@
 // The frame around all pages, and the choice of the page.
-import { signal } from "@preact/signals";
 import { render } from "preact";
 import { useEffect } from "preact/hooks";
 import "./console.css";
@@ -9,20 +8,26 @@ import { LoginPage } from "./pages/access/login";
 import { MoveDialog, moving } from "./pages/domains/move";
 import { Outage } from "./components/outage";
 import { CommandLine, dropFailures, Notes } from "./components/parts";
-import { hasRole, me } from "./api/rights";
+import { hasRole } from "./api/rights";
 import type { Project } from "./api/types";
 import { targetProject } from "./api/api";
-import { begin, connected, domainByName, enrolling, logout, seesCluster, session, useList } from "./api/store";
-import { flipTheme, setTheme } from "./components/theme";
+import { begin, connected, domainByName, enrolling, overview, seesCluster, session, useList } from "./api/store";
+import { setTheme } from "./components/theme";
 import { lazy } from "./components/lazy";
 import { loaded } from "./api/reply";
-import { groups, mayOpen, pages } from "./frame/pages";
+import { opened, OpenedDialog } from "./components/offer";
+import { Header } from "./frame/header";
+import { pageAt } from "./frame/pages";
+import { route, segments } from "./frame/route";
+import { Sidebar } from "./frame/sidebar";
 
-const route = signal(location.hash);
+function closeDialogs() {
+  opened.value = undefined;
+  moving.value = null;
+}
 
 addEventListener("hashchange", () => {
-  route.value = location.hash;
-  moving.value = null;
+  closeDialogs();
   dropFailures();
   scrollTo(0, 0);
   document.querySelector<HTMLElement>("main")?.focus({ preventScroll: true });
@@ -35,19 +40,17 @@ const Enrollment = lazy(() => import("./pages/access/secondfactors"), "Enrollmen
 const NoRole = lazy(() => import("./pages/access/account"), "NoRole");
 const TargetProject = lazy(() => import("./pages/access/projects"), "TargetProject");
 
-const segments = () => route.value.replace(/^#\/?/, "").split("/").map(decodeURIComponent);
-
 /** A window that only contains a domain's console or display. */
 function BareWindow() {
-  const [, name = "", what] = segments();
+  const [, name = "", what] = segments.value;
   useEffect(() => void (document.title = name), [name]);
   return <main class="window">{what === "display" ? <Display domain={name} /> : <Console domain={name} />}</main>;
 }
 
 function Page() {
-  const [path = "", name = "", tab = ""] = segments();
+  const [path = "", name = "", tab = ""] = segments.value;
   if (path === "domain" && name) return <DomainPage key={name} name={name} tab={tab} />;
-  const found = pages.find((page) => page.path === path) ?? pages[0]!;
+  const found = pageAt(path);
   if (!found.withoutRole && !hasRole.value) return <NoRole />;
   if (found.offered?.() === false)
     return <p class="empty">Your roles do not allow you to use this page. Ask your administrator for another one.</p>;
@@ -58,14 +61,26 @@ function Page() {
   return <found.page key={route.value} find={name} />;
 }
 
+/** Names the browser's tab. */
+function Title() {
+  const [path, name] = segments.value;
+  const problems = overview.value?.problem_count;
+  const page = (["domain", "hosts"].includes(path!) && name) || pageAt(path).title;
+  useEffect(() => {
+    document.title = `${problems ? `(${problems}) ` : ""}${page} · ${session.value?.cluster_name}`;
+    return () => void (document.title = "Gantry");
+  }, [page, problems]);
+  return null;
+}
+
 function Frame() {
-  const [path, name = ""] = segments();
+  const [path, name = ""] = segments.value;
   // New disks of a domain go to its project. Any other choice ends with its page.
   const project = (path === "domain" && domainByName.value.get(name)?.project) || "";
   useEffect(() => void (targetProject.value = project), [path, project]);
   const reply = useList<Project>("projects");
   const projects = loaded(reply) ? reply : [];
-  const current = path === "domain" || path === "create" ? "domains" : path;
+  useEffect(() => closeDialogs, []); // the next user must not find them
   return (
     <>
       <a
@@ -75,37 +90,18 @@ function Frame() {
       >
         Skip to content
       </a>
-      <header class="top">
-        <a class="brand" href="#/">
-          <img src="icon.svg" alt="" width="20" height="20" />
-          <span>{session.value!.cluster_name}</span>
-        </a>
-        <nav aria-label="Pages">
-          {groups
-            .flatMap((group) => group.pages)
-            .filter(mayOpen)
-            .filter((page) => page.path !== "projects" || projects.length > 0)
-            .map((page) => (
-              <a href={`#/${page.path}`} aria-current={page.path === current ? "page" : undefined}>
-                {page.title}
-              </a>
-            ))}
-        </nav>
-        <button class="plain" onClick={flipTheme} aria-label="Switch between light and dark">
-          ◐
-        </button>
-        <a class="user" href="#/account" title="Your account">
-          {me.value!.user.name}
-        </a>
-        <button class="plain" onClick={logout}>
-          Log out
-        </button>
-      </header>
-      {!connected.value && <Outage />}
-      <main tabIndex={-1} class={connected.value ? "" : "old"}>
-        {["create", "storage"].includes(path!) && <TargetProject projects={projects} />}
-        <Page />
-      </main>
+      <Title />
+      <Header>
+        <Sidebar hasProjects={projects.length > 0} />
+      </Header>
+      <div class="content">
+        {!connected.value && <Outage />}
+        <main id="main" tabIndex={-1} class={connected.value ? "" : "old"}>
+          {["create", "storage"].includes(path!) && <TargetProject projects={projects} />}
+          <Page />
+        </main>
+      </div>
+      <OpenedDialog />
       <MoveDialog />
       <Confirmation />
       <Notes />
@@ -124,7 +120,7 @@ function App() {
         <LoginPage />
       </>
     );
-  return segments()[0] === "window" ? <BareWindow /> : <Frame />;
+  return segments.value[0] === "window" ? <BareWindow /> : <Frame />;
 }
 
 setTheme();

@@ -2,10 +2,11 @@
 // which change without events, every few seconds.
 import { batch, computed, effect, signal, type Signal } from "@preact/signals";
 import { useEffect, useState } from "preact/hooks";
+import { byPlace } from "../frame/inventory";
 import { get, post, Problem, stream } from "./api";
 import { loaded, type Reply } from "./reply";
 import { me } from "./rights";
-import type { ClusterEvent, Domain, Finding, Host, Me, Status, Task } from "./types";
+import type { ClusterEvent, Domain, Host, Me, Overview, Status, Task } from "./types";
 
 /** undefined: not known yet; null: not logged in. */
 export const session = signal<Status | null | undefined>(undefined);
@@ -20,17 +21,21 @@ export const tasks = signal<Task[]>([]);
 export const events = signal<ClusterEvent[]>([]);
 /** Whether `events` has the stored events yet. The other lists are read before any page is shown. */
 export const eventsRead = signal<Reply<true>>(undefined);
-export const findings = signal<Finding[]>([]);
+/** The cluster at a glance: sentences, findings and the checklist. undefined: the user may not see it. */
+export const overview = signal<Overview | undefined>(undefined);
 
 export const domainByName = computed(() => new Map(domains.value.map((domain) => [domain.name, domain])));
 /** Whether the user has a role on the whole cluster: others do not see its hosts. */
 export const seesCluster = computed(() => hosts.value.length > 0);
+/** A text, so that new loads of the hosts do not sort all domains again. */
+const hostNames = computed(() => hosts.value.map((host) => host.name).join(" "));
+export const places = computed(() => byPlace(domains.value, hostNames.value.split(" ")));
 export const running = computed(() => tasks.value.filter((task) => task.state === "running"));
 
 const QUIET_MS = 250;
 const LOADS_MS = 3000;
 const FINDINGS_MS = 15_000;
-/** A verification that takes longer is only repeated for events that tell of trouble or of hosts. */
+/** An overview that takes longer is only read again for events that tell of trouble or of hosts. */
 const CHEAP_MS = 300;
 /** A dead host does not refuse requests: it does not answer. */
 const SILENT_MS = 8000;
@@ -65,14 +70,16 @@ async function ifAllowed<T>(path: string, otherwise: T, abort?: AbortSignal): Pr
   }
 }
 
-async function verify(fresh: ClusterEvent[], abort: AbortSignal): Promise<Finding[]> {
+/** afterChange: there were events, or the user has done something. */
+async function readOverview(afterChange: boolean, fresh: ClusterEvent[], abort: AbortSignal) {
   const began = Date.now();
-  const matters = (event: ClusterEvent) =>
-    verified.took_ms < CHEAP_MS || event.severity !== "info" || event.kind.startsWith("host-");
-  if (began - verified.at < FINDINGS_MS && !fresh.some(matters)) return findings.value;
-  const reply = await ifAllowed<{ findings: Finding[] }>("cluster/verify", { findings: [] }, abort);
+  const matters = (event: ClusterEvent) => event.severity !== "info" || event.kind.startsWith("host-");
+  // The end of a problem need not have an event.
+  const wanted = verified.took_ms < CHEAP_MS ? afterChange || overview.value?.problem_count : fresh.some(matters);
+  if (began - verified.at < FINDINGS_MS && !wanted) return overview.value;
+  const reply = await ifAllowed<Overview | undefined>("cluster/overview", undefined, abort);
   verified = { at: began, took_ms: Date.now() - began };
-  return reply.findings;
+  return reply;
 }
 
 /** An event that counts repetitions replaces its earlier occurrences. */
@@ -88,12 +95,12 @@ async function read() {
   const withDomains = changed || fresh.length > 0 || !connected.value || Date.now() > domainsDue;
   const silence = setTimeout(() => (connected.value = false), SILENT_MS);
   changed = false;
-  const [who, h, t, d, f] = await Promise.all([
+  const [who, h, t, d, o] = await Promise.all([
     get<Me>("me", abort),
     get<Host[]>("hosts", abort).finally(() => clearTimeout(silence)),
     get<Task[]>("tasks", abort),
     withDomains ? get<Domain[]>("domains", abort) : domains.value,
-    verify(fresh, abort),
+    readOverview(withDomains, fresh, abort),
   ]);
   replied = Date.now();
   if (withDomains) domainsDue = replied + DOMAINS_MS + d.length * MS_PER_DOMAIN;
@@ -105,7 +112,7 @@ async function read() {
     hosts.value = h;
     tasks.value = t;
     domains.value = d;
-    findings.value = f;
+    overview.value = o;
     if (fresh.length > 0) events.value = withoutRepeated([...events.value, ...fresh]).slice(-EVENTS_KEPT);
     connected.value = true;
   });

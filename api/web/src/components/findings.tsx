@@ -1,4 +1,5 @@
 // What `cluster verify`, `pool check` and `net check` find.
+import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { post } from "../api/api";
 import { may } from "../api/rights";
@@ -6,16 +7,17 @@ import { useResponse } from "../api/store";
 import type { Finding } from "../api/types";
 import { Button, Command, Dialog, State } from "./parts";
 
-export function FindingList({ list, panel }: { list: Finding[]; panel?: boolean }) {
+export function FindingList({ list, button }: { list: Finding[]; button?: (finding: Finding) => ComponentChildren }) {
   return (
-    <ul class={panel ? "findings panel" : "findings"}>
+    <ul class="findings">
       {list.map((finding) => (
-        <li>
+        <li data-finding={finding.kind}>
           <State state={finding.severity} quiet />
           <span>
             <b>{finding.subject}</b>: {finding.text}
-            {finding.remedy && <span class="muted"> — {finding.remedy}</span>}
+            {finding.remedy && <span class="muted remedy">Remedy: {finding.remedy}</span>}
           </span>
+          {button?.(finding)}
         </li>
       ))}
     </ul>

@@ -22,26 +22,27 @@ function NotLoaded() {
   );
 }
 
-/** Returns a component that stands for the export `name` of a module: `lazy(() => import("./x"), "X")`. */
+/**
+ * Returns a component that stands for the export `name` of a module: `lazy(() => import("./x"), "X")`.
+ * optional: the page makes sense without it, so that a failure is not shown.
+ */
 export function lazy<Name extends string, Module extends Record<Name, FunctionComponent<never>>>(
   load: () => Promise<Module>,
   name: Name,
+  { optional = false } = {},
 ): Module[Name] {
   const loaded = signal<FunctionComponent<never>>();
+  const Missing = optional ? () => null : NotLoaded;
   function Lazy(props: object) {
     useEffect(() => {
       load().then(
         (module) => (loaded.value = module[name]),
-        () => (loaded.value = NotLoaded),
+        () => (loaded.value = Missing),
       );
     }, []);
     const Component = loaded.value as FunctionComponent | undefined;
     if (Component) return <Component {...props} />;
-    return connected.value ? (
-      <span class="loading-code" role="status" aria-busy="true" aria-label="Loading" />
-    ) : (
-      <NotLoaded />
-    );
+    return connected.value ? <span class="hidden" role="status" aria-busy="true" aria-label="Loading" /> : <Missing />;
   }
   return Lazy as unknown as Module[Name];
 }

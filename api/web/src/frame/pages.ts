@@ -201,5 +201,8 @@ const unlisted: Page[] = [
 
 export const pages = [...groups.flatMap((group) => group.pages), ...unlisted];
 
+/** An unknown address leads to the first page. */
+export const pageAt = (path = "") => pages.find((page) => page.path === path) ?? pages[0]!;
+
 export const mayOpen = (page: Page) =>
   !!page.withoutRole || (hasRole.value && (seesCluster.value || !page.ofCluster) && page.offered?.() !== false);

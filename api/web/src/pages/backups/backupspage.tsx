@@ -59,7 +59,7 @@ interface PlanProps {
   onClose: () => void;
 }
 
-function PlanDialog({ plan, repositories, onClose }: PlanProps) {
+export function PlanDialog({ plan, repositories, onClose }: PlanProps) {
   const [draft, setDraft] = useState(() => {
     const first = draftOfPlan(plan);
     return { ...first, repository: first.repository || (repositories[0]?.name ?? "") };

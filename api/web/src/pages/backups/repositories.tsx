@@ -14,7 +14,7 @@ import { running } from "../../api/store";
 import { TaskProgress } from "../../components/taskprogress";
 import type { Repository } from "../../api/types";
 
-function AddDialog({ onClose }: { onClose: () => void }) {
+export function AddDialog({ onClose, onAdded = onClose }: { onClose: () => void; onAdded?: () => void }) {
   const [draft, setDraft] = useState<RepositoryDraft>(() => ({
     ...{ name: "", kind: "nfs", place: "", key: newKey() },
     ...{ access_key: "", secret_key: "", region: "", http: false, lock_days: "0" },
@@ -30,7 +30,7 @@ function AddDialog({ onClose }: { onClose: () => void }) {
     setState({ busy: true, refused: "" });
     try {
       await post("repositories", { repository: repositoryOf(draft) });
-      onClose();
+      onAdded();
     } catch (problem) {
       setState({ busy: false, refused: (problem as Problem).message });
     }

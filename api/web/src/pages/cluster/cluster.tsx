@@ -1,103 +1,71 @@
-// The overview: problems, hosts with their domains, running tasks, recent events.
-import { byText } from "../../components/actor";
-import { command } from "../domains/actions";
+// The first page: is all well, what has happened, and what would the next failure do? The sentences are the cluster's.
+import { useState } from "preact/hooks";
 import { pageOf, pathOf } from "../../api/api";
-import { drag, dragged } from "../domains/drag";
-import { FindingList } from "../../components/findings";
-import { bytes, clock, count } from "../../components/format";
-import { CheckLine, moving } from "../domains/move";
-import { Bar, Command, State } from "../../components/parts";
 import { may } from "../../api/rights";
-import { connected, domains, events, findings, hosts, running, seesCluster, tasks } from "../../api/store";
-import { CancelTask } from "../../components/taskprogress";
-import type { ClusterEvent, Domain, Host, Task } from "../../api/types";
+import { connected, domains, events, eventsRead, hosts, overview, places, running, seesCluster } from "../../api/store";
+import type { ClusterEvent, Domain, Host, Overview } from "../../api/types";
+import { byText } from "../../components/actor";
+import { bytes, clock, count } from "../../components/format";
+import { Loading } from "../../components/loading";
+import { Bar, Button, State } from "../../components/parts";
+import { foremost, isNotUp, listOf } from "../../frame/inventory";
+import { doneShare, PresentProblems, Risks, RunningTasks } from "../../frame/problems";
+import { command } from "../domains/actions";
+import { drag, dragged } from "../domains/drag";
+import { CheckLine, Figure, moving } from "../domains/move";
+import { Checklist } from "./checklist";
+import "./cluster.css";
 
-const SHOWN = 200; // domains per host; the list shows all
+// How many of each the page shows.
+const HOSTS = 12;
+const DOMAINS_PER_HOST = 40;
+const STOPPED = 8;
 const EVENTS = 12;
-/** Findings of `cluster verify` which mean that a host failure would leave domains down. */
-const NO_RESERVE = [
-  "no-capacity",
-  "no-other-host",
-  "one-host-only",
-  "quorum-margin",
-  "no-quorum",
-  "disarmed",
-  "no-fence-device",
-  "fence-share",
-];
 
-function sum(numbers: number[]): number {
-  return numbers.reduce((total, n) => total + n, 0);
-}
-
-function Summary() {
-  if (!seesCluster.value)
-    return (
-      <>
-        <h1>Your domains</h1>
-        {domains.value.length === 0 && <p class="empty">Your roles do not show you any domain.</p>}
-      </>
-    );
+function Summary({ health, incident, memory_bytes, memory_used_bytes }: Overview) {
   const online = hosts.value.filter((host) => host.state === "online");
-  const up = domains.value.filter((domain) => domain.state === "running").length;
-  const memory = sum(online.map((host) => host.memory_bytes));
-  const used = memory - sum(online.map((host) => host.memory_free_bytes ?? 0));
-  const wrong = findings.value.filter((finding) => finding.severity !== "info").length;
-  const missing = hosts.value.filter((host) => host.state !== "online" && host.state !== "joining");
-  const headline = !connected.value
-    ? "State unknown"
-    : wrong
-      ? count(wrong, "problem")
-      : missing.length > 0
-        ? `${count(missing.length, "host")} not online`
-        : "No problems";
-  const reserve = !findings.value.some((finding) => NO_RESERVE.includes(finding.kind));
+  const state = !connected.value ? "unknown" : health.severity === "info" ? "ok" : health.severity;
   return (
     <header class="summary">
-      <h1>{headline}</h1>
-      <dl class="figures">
-        <div>
-          <dt>Hosts online</dt>
-          <dd>
-            {online.length}
-            <small> of {hosts.value.length}</small>
-          </dd>
-        </div>
-        <div>
-          <dt>Domains running</dt>
-          <dd>
-            {up}
-            <small> of {domains.value.length}</small>
-          </dd>
-        </div>
-        <div>
-          <dt>Memory in use</dt>
-          <dd>
-            {bytes(used)}
-            <small> of {bytes(memory)}</small>
-          </dd>
-        </div>
-        <div>
-          <dt>If a host fails</dt>
-          <dd class={reserve ? "" : "bad"}>{reserve ? "HA domains restart" : "some domains stay down"}</dd>
-        </div>
-      </dl>
+      <div>
+        <h1 data-command={command("status")}>
+          <State state={state} quiet />
+          <span data-health>{connected.value ? health.text : "State unknown"}</span>
+        </h1>
+        {incident && (
+          <p data-incident>
+            {incident.title} at {clock(incident.time_ms)}: {incident.text}. <a href="#/timeline">Step by step</a>
+          </p>
+        )}
+      </div>
+      {seesCluster.value && (
+        <dl class="figures">
+          <Figure name="Hosts online" value={`${online.length} of ${hosts.value.length}`} />
+          <Figure name="Memory of domains" value={`${bytes(memory_used_bytes)} of ${bytes(memory_bytes)}`} />
+        </dl>
+      )}
     </header>
   );
 }
 
-function Findings() {
-  if (findings.value.length === 0) return null;
+/** Nothing in here is broken yet, so it has no colour. */
+function NextFailure({ next_failure, risk_count }: Overview) {
+  const [open, setOpen] = useState(false);
+  if (!next_failure) return null;
   return (
-    <section aria-label="Problems">
-      <FindingList panel list={findings.value} />
+    <section class="panel next-failure" aria-label="The next failure">
+      <header class="title">
+        <h2>The next failure</h2>
+        <p>{next_failure.text}</p>
+        {risk_count > 0 && (
+          <button aria-expanded={open} onClick={() => setOpen(!open)}>
+            {open ? "Hide" : "Show"} {count(risk_count, "risk")}
+          </button>
+        )}
+      </header>
+      {open && <Risks />}
     </section>
   );
-}
-
-function share(task: Task): number {
-  const progress = task.progress;
-  return progress?.total_bytes ? 1 - progress.remaining_bytes / progress.total_bytes : 0;
 }
 
 function DomainChip({ domain }: { domain: Domain }) {
@@ -119,24 +87,32 @@ function DomainChip({ domain }: { domain: Domain }) {
       >
         <State state={domain.state} quiet />
         <span class="name">{domain.name}</span>
-        <span class="muted">{task?.kind === "migrate" ? `→ ${task.destination}` : bytes(domain.memory_bytes)}</span>
+        <span class="muted">
+          {task?.kind === "migrate"
+            ? `→ ${task.destination}`
+            : isNotUp(domain)
+              ? domain.state
+              : bytes(domain.memory_bytes)}
+        </span>
         {task?.kind === "migrate" && (
-          <Bar share={share(task)} label={`${domain.name} migrates to ${task.destination}`} />
+          <Bar share={doneShare(task)} label={`${domain.name} migrates to ${task.destination}`} />
         )}
       </a>
     </li>
   );
 }
 
-function Chips({ list, more }: { list: Domain[]; more: string }) {
+/** more: the search that finds them all. flowing: in several columns. */
+export function Chips({ list, more, flowing }: { list: Domain[]; more: string; flowing?: boolean }) {
   return (
-    <ul class="chips">
-      {list.slice(0, SHOWN).map((domain) => (
+    <ul class={flowing ? "chips flowing" : "chips"}>
+      {foremost(list, DOMAINS_PER_HOST, isNotUp).map((domain) => (
         <DomainChip key={domain.uuid} domain={domain} />
       ))}
-      {list.length > SHOWN && (
-        <li>
-          <a href={`#/domains/${encodeURIComponent(more)}`}>and {list.length - SHOWN} more</a>
+      {list.length === 0 && <li class="remark">No domain runs here.</li>}
+      {list.length > DOMAINS_PER_HOST && (
+        <li class="remark">
+          <a href={listOf(more)}>and {list.length - DOMAINS_PER_HOST} more</a>
         </li>
       )}
     </ul>
@@ -182,35 +158,53 @@ function HostColumn({ host, list }: { host: Host; list: Domain[] }) {
 }
 
 function Columns() {
-  const byHost = new Map<string, Domain[]>();
-  for (const domain of domains.value) {
-    const at = byHost.get(domain.host);
-    if (at) at.push(domain);
-    else byHost.set(domain.host, [domain]);
-  }
-  const known = new Set(hosts.value.map((host) => host.name));
-  const nowhere = domains.value.filter((domain) => !known.has(domain.host));
+  const [all, setAll] = useState(false);
+  const { onHost } = places.value;
+  const others = onHost.get("")!;
+  const title = seesCluster.value ? "Without a host" : "Your domains";
   return (
-    <div class="columns">
-      {hosts.value.map((host) => (
-        <HostColumn key={host.name} host={host} list={byHost.get(host.name) ?? []} />
-      ))}
-      {nowhere.length > 0 && (
-        <section class="host nowhere" aria-label="Other domains">
-          <header>
-            <h2>{known.size > 0 ? "Not running" : "Your domains"}</h2>
-          </header>
-          <Chips list={nowhere} more="NOT state:running" />
-        </section>
+    <>
+      <div class="columns wrapped">
+        {foremost(hosts.value, all ? Infinity : HOSTS, isNotUp).map((host) => (
+          <HostColumn key={host.name} host={host} list={onHost.get(host.name) ?? []} />
+        ))}
+        {others.length > 0 && (
+          <section class={seesCluster.value ? "host nowhere" : "host"} aria-label={title}>
+            <header>
+              <h2>{title}</h2>
+            </header>
+            <Chips list={others} more={seesCluster.value ? "-running -paused -stopped -saved" : ""} flowing />
+          </section>
+        )}
+      </div>
+      {!all && hosts.value.length > HOSTS && (
+        <Button onClick={() => setAll(true)}>Show all {hosts.value.length} hosts</Button>
       )}
-    </div>
+    </>
+  );
+}
+
+/** One line, however many there are. */
+function Stopped() {
+  const { stopped } = places.value;
+  if (stopped.length === 0) return null;
+  return (
+    <section class="stopped" aria-label="Stopped domains">
+      <h2>Stopped</h2>
+      {stopped.slice(0, STOPPED).map(({ name }) => (
+        <a key={name} href={pageOf(name)} data-domain={name}>
+          {name}
+        </a>
+      ))}
+      {stopped.length > STOPPED && <a href={listOf("NOT running")}>and {stopped.length - STOPPED} more</a>}
+    </section>
   );
 }
 
 export function EventText({ event }: { event: ClusterEvent }) {
   return (
     <span>
-      {event.text} {event.by && <span class="muted">by {byText(event.by)}</span>}
+      {event.text} {event.by && <span class="muted">· {byText(event.by)}</span>}
       {event.count > 1 && (
         <span class="muted">
           {event.count} times since {clock(event.first_time_ms)}
@@ -234,48 +228,6 @@ export function EventLines({ list }: { list: ClusterEvent[] }) {
   );
 }
 
-function Tasks() {
-  const list = running.value;
-  return (
-    <section class="panel" aria-label="Running tasks">
-      <h2>Running tasks</h2>
-      {list.length === 0 && <p class="muted">None. {tasks.value.length > 0 && `Last: ${lastTask()}`}</p>}
-      <ul class="tasks">
-        {list.map((task) => (
-          <li key={task.id}>
-            <span>
-              {task.kind} <b>{task.domain || task.volume}</b> {task.destination && `→ ${task.destination}`}
-            </span>
-            {task.kind === "migrate" ? (
-              <button
-                class="plain"
-                onClick={() =>
-                  (moving.value = {
-                    domain: task.domain,
-                    host: task.destination,
-                    task: task.id,
-                  })
-                }
-              >
-                <Bar share={share(task)} label="Show the progress" />
-              </button>
-            ) : (
-              <span class="muted">{task.stage}</span>
-            )}
-            <CancelTask id={task.id} />
-          </li>
-        ))}
-      </ul>
-      {list.length > 0 && <Command text={command("task", "list", "--running")} />}
-    </section>
-  );
-}
-
-function lastTask(): string {
-  const last = tasks.value.reduce((a, b) => (a.id > b.id ? a : b));
-  return `${last.kind} ${last.domain || last.volume}, ${last.state}`;
-}
-
 function Held() {
   const held = dragged.value;
   if (!held) return null;
@@ -287,19 +239,30 @@ function Held() {
 }
 
 export function ClusterPage() {
-  const newest = events.value.slice(-EVENTS).reverse();
+  const now = overview.value;
   return (
     <>
-      <Summary />
-      <Findings />
-      <Columns />
-      <div class="two">
-        <Tasks />
-        <section class="panel" aria-label="Recent events">
-          <h2>Recent events</h2>
-          <EventLines list={newest} />
+      {now ? <Summary {...now} /> : <h1>Overview</h1>}
+      {!!now?.problem_count && (
+        <section class="panel" aria-label="Problems">
+          <PresentProblems />
         </section>
-      </div>
+      )}
+      {now && may("cluster") && <Checklist steps={now.checklist} empty={domains.value.length === 0} />}
+      <Columns />
+      <Stopped />
+      {now && <NextFailure {...now} />}
+      {running.value.length > 0 && (
+        <section class="panel" aria-label="Running tasks">
+          <h2>Running tasks</h2>
+          <RunningTasks />
+        </section>
+      )}
+      <section class="panel" aria-label="Recent events">
+        <h2>Recent events</h2>
+        <Loading reply={eventsRead.value} />
+        <EventLines list={events.value.slice(-EVENTS).reverse()} />
+      </section>
       <Held />
     </>
   );

@@ -110,7 +110,7 @@ function Rules({ rules }: { rules: Rule[] }) {
   return (
     <>
       <header class="title">
-        <h1>Rules</h1>
+        <h1>Placement rules</h1>
         <div class="actions">
           <DialogButton
             offered={may("cluster")}

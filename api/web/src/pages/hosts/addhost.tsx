@@ -8,7 +8,7 @@ import { may } from "../../api/rights";
 import { hosts, useResponse } from "../../api/store";
 import type { CtlTokenIs } from "../../api/types";
 
-function JoinDialog({ onClose }: { onClose: () => void }) {
+export function JoinDialog({ onClose }: { onClose: () => void }) {
   const made = useResponse(() => post<CtlTokenIs>("cluster/join-token"), []);
   const [before] = useState(() => new Set(hosts.value.map((host) => host.name)));
   return (

@@ -2,84 +2,79 @@
 import { command } from "../domains/actions";
 import { pathOf, post } from "../../api/api";
 import { devicesOf, fenceCommand } from "./fencedevices";
-import { DialogButton } from "../../components/form";
+import { DialogButton, type DialogButtonProps } from "../../components/form";
 import { may } from "../../api/rights";
 import { domains } from "../../api/store";
 import type { Host } from "../../api/types";
 
-function Devices({ host }: { host: string }) {
-  return (
-    <DialogButton
-      offered={may("cluster")}
-      plain
-      label="Replace"
-      opener="Fence device"
-      title={`Set the fence device of ${host}`}
-      text={() => `This replaces all fence devices of ${host}. Test the new one in the list below the hosts.`}
-      fields={[
-        { name: "agent", label: "Agent", initial: "fence_ipmilan" },
-        { name: "params", label: "Parameters", example: "ip=192.0.2.102 username=admin lanplus=1", optional: true },
-        { name: "password", label: "Password", type: "password", optional: true },
-        { name: "watchdog", label: "If it fails, rely on the host's watchdog", type: "checkbox" },
-      ]}
-      command={(draft) => fenceCommand(host, draft)}
-      run={async (draft) => post(pathOf("hosts", host, "fence", "devices"), { devices: devicesOf(draft) }, "PUT")}
-    />
-  );
+export function setFenceDevice({ name: host }: Host): DialogButtonProps {
+  return {
+    offered: may("cluster"),
+    plain: true,
+    label: "Save",
+    opener: "Fence device",
+    title: `Set the fence device of ${host}`,
+    text: () =>
+      `The cluster uses it to switch ${host} off, before it restarts its domains elsewhere. ` +
+      "It replaces all earlier devices of this host. Test it on the page Hosts.",
+    fields: [
+      { name: "agent", label: "Agent", initial: "fence_ipmilan" },
+      { name: "params", label: "Parameters", example: "ip=192.0.2.102 username=admin lanplus=1", optional: true },
+      { name: "password", label: "Password", type: "password", optional: true },
+      { name: "watchdog", label: "If it fails, rely on the host's watchdog", type: "checkbox" },
+    ],
+    command: (draft) => fenceCommand(host, draft),
+    run: async (draft) => post(pathOf("hosts", host, "fence", "devices"), { devices: devicesOf(draft) }, "PUT"),
+  };
 }
 
-function Fence({ host }: { host: string }) {
+export function fenceNow({ name: host, state }: Host): DialogButtonProps {
   const text = () => {
     const names = domains.value.filter((domain) => domain.host === host).map((domain) => domain.name);
     const lost = `These domains stop, and those with HA restart on other hosts: ${names.join(", ")}.`;
     return `The cluster switches ${host} off, like pulling the plug. ${names.length > 0 ? lost : "It has no domains."}`;
   };
-  return (
-    <DialogButton
-      offered={may("hosts")}
-      plain
-      danger
-      label="Fence"
-      opener="Fence now"
-      title={`Fence ${host}`}
-      text={text}
-      fields={[{ name: "reason", label: "Reason, for the history" }]}
-      command={({ reason }) => command("fence", "run", host, "--yes", "--reason", reason || "TEXT")}
-      run={({ reason }) => post(pathOf("hosts", host, "fence"), { reason })}
-    />
-  );
+  return {
+    offered: may("hosts") && ["online", "lost"].includes(state),
+    plain: true,
+    danger: true,
+    label: "Fence",
+    opener: "Fence now",
+    title: `Fence ${host}`,
+    text: text,
+    fields: [{ name: "reason", label: "Reason, for the history" }],
+    command: ({ reason }) => command("fence", "run", host, "--yes", "--reason", reason || "TEXT"),
+    run: ({ reason }) => post(pathOf("hosts", host, "fence"), { reason }),
+  };
 }
 
-function ConfirmOff({ host }: { host: string }) {
-  return (
-    <DialogButton
-      offered={may("hosts")}
-      plain
-      danger
-      label="Confirm"
-      opener="Confirm off"
-      title={`Confirm that ${host} is off`}
-      text={() =>
-        `Go and check that ${host} is off. Its domains then restart on other hosts. ` +
-        "If it still runs, two guests write to the same disks and destroy them."
-      }
-      fields={[{ name: "host", label: `Type ${host} if you have checked it` }]}
-      command={() => command("fence", "confirm", host, "--yes")}
-      run={async (draft) => {
-        if (draft.host !== host) throw new Error(`Nothing was confirmed: type ${host} if that host is off.`);
-        await post(pathOf("hosts", host, "fence", "confirm"));
-      }}
-    />
-  );
+export function confirmOff({ name: host, state }: Host): DialogButtonProps {
+  return {
+    offered: may("hosts") && ["lost", "fencing"].includes(state),
+    plain: true,
+    danger: true,
+    label: "Confirm",
+    opener: "Confirm off",
+    title: `Confirm that ${host} is off`,
+    text: () =>
+      `Go and check that ${host} is off. Its domains then restart on other hosts. ` +
+      "If it still runs, two guests write to the same disks and destroy them.",
+    fields: [{ name: "host", label: `Type ${host} if you have checked it` }],
+    command: () => command("fence", "confirm", host, "--yes"),
+    run: async (draft) => {
+      if (draft.host !== host) throw new Error(`Nothing was confirmed: type ${host} if that host is off.`);
+      await post(pathOf("hosts", host, "fence", "confirm"));
+    },
+  };
 }
 
 /** The buttons that the state of the host allows. */
 export function Fencing({ host }: { host: Host }) {
   return (
     <>
-      <Devices host={host.name} />
-      {["online", "lost"].includes(host.state) && <Fence host={host.name} />}
-      {["lost", "fencing"].includes(host.state) && <ConfirmOff host={host.name} />}
+      <DialogButton {...setFenceDevice(host)} />
+      <DialogButton {...fenceNow(host)} />
+      <DialogButton {...confirmOff(host)} />
     </>
   );
 }

@@ -11,9 +11,17 @@ import { DialogButton, labelsField } from "../../components/form";
 import { bytes, count } from "../../components/format";
 import { Bar, Command, State, Table } from "../../components/parts";
 import { may } from "../../api/rights";
-import { findings, hosts } from "../../api/store";
+import { hosts, overview, places } from "../../api/store";
 import type { Host } from "../../api/types";
+import { OfferButton } from "../../components/offer";
+import { listOf } from "../../frame/inventory";
+import { Findings } from "../../frame/problems";
+import { Chips } from "../cluster/cluster";
+import { hostActions, ModeButtons } from "./hostactions";
 import { Usage } from "../../components/usage";
+
+const findingsOf = (host: Host) =>
+  (overview.value?.findings ?? []).filter(({ subject }) => subject === `host ${host.name}`);
 
 /** Promotes a worker, or demotes a member. */
 function ChangeRole({ host }: { host: Host }) {
@@ -37,7 +45,7 @@ function ChangeRole({ host }: { host: Host }) {
 function HostRow({ host, alone }: { host: Host; alone: boolean }) {
   const online = host.state === "online";
   const used = host.memory_bytes - (host.memory_free_bytes ?? 0);
-  const problems = findings.value.filter((finding) => finding.subject === `host ${host.name}`);
+  const problems = alone ? [] : findingsOf(host);
   return (
     <tr data-host={host.name}>
       <th scope="row">
@@ -60,7 +68,7 @@ function HostRow({ host, alone }: { host: Host; alone: boolean }) {
       </td>
       <td>{online && `${(host.cpus_busy ?? 0).toFixed(1)} of ${host.cpus} CPUs`}</td>
       <td>
-        <a href={`#/domains/${encodeURIComponent(`host:${host.name}`)}`}>{count(host.domains, "domain")}</a>
+        <a href={listOf(`host:${host.name}`)}>{count(host.domains, "domain")}</a>
       </td>
       <td>
         Gantry {host.version}, QEMU {host.qemu_version} <span class="muted">{host.accel}</span>
@@ -85,29 +93,64 @@ function HostRow({ host, alone }: { host: Host; alone: boolean }) {
   );
 }
 
-/** find: the name of a host, whose page then has its row and its usage. */
-export function HostsPage({ find }: { find?: string }) {
-  const shown = hosts.value.filter((host) => !find || host.name === find);
-  if (find && shown.length === 0) return <p class="empty">Host {find} does not exist.</p>;
+function HostTable({ list, alone = false }: { list: Host[]; alone?: boolean }) {
+  return (
+    <section class="panel" aria-label="Hosts">
+      <Table columns={["Host", "State", "Memory", "Load", "Domains", "Versions", "Labels", ""]}>
+        {list.map((host) => (
+          <HostRow key={host.name} host={host} alone={alone} />
+        ))}
+      </Table>
+      <Command text={command("host", "list")} />
+    </section>
+  );
+}
+
+function HostPage({ name }: { name: string }) {
+  const host = hosts.value.find((one) => one.name === name);
+  if (!host) return <p class="empty">Host {name} does not exist.</p>;
+  const problems = findingsOf(host).filter(({ kind }) => !host.conditions.some(({ type }) => type === kind));
   return (
     <>
       <header class="title">
-        <h1>{find || "Hosts"}</h1>
-        <div class="actions">{!find && <AddHost />}</div>
+        <h1>{name}</h1>
+        <div class="actions">
+          <ModeButtons host={host} />
+          <OfferButton offer={hostActions(host).delete} />
+        </div>
       </header>
-      {find && <Conditions panel list={shown[0]!.conditions} />}
-      <section class="panel" aria-label="Hosts">
-        <Table columns={["Host", "State", "Memory", "Load", "Domains", "Versions", "Labels", ""]}>
-          {shown.map((host) => (
-            <HostRow key={host.name} host={host} alone={!!find} />
-          ))}
-        </Table>
-        <Command text={command("host", "list")} />
+      <Conditions panel list={host.conditions} />
+      {problems.length > 0 && (
+        <section class="panel" aria-label="Problems">
+          <Findings list={problems} atObject />
+        </section>
+      )}
+      <HostTable list={[host]} alone />
+      <section class="panel" aria-label="Domains">
+        <h2>Domains</h2>
+        <Chips list={places.value.onHost.get(name) ?? []} more={`host:${name}`} flowing />
       </section>
-      <Links shown={shown} />
-      {!find && <FenceList />}
-      {!find && <CpuBaselines />}
-      {find && <Usage path={pathOf("hosts", find)} name={find} command={command("top", "--of-host", find)} />}
+      <Usage path={pathOf("hosts", name)} name={name} command={command("top", "--of-host", name)} />
+      <Links shown={[host]} />
+    </>
+  );
+}
+
+/** find: the name of a host, for the page of that one. */
+export function HostsPage({ find }: { find?: string }) {
+  if (find) return <HostPage name={find} />;
+  return (
+    <>
+      <header class="title">
+        <h1>Hosts</h1>
+        <div class="actions">
+          <AddHost />
+        </div>
+      </header>
+      <HostTable list={hosts.value} />
+      <Links shown={hosts.value} />
+      <FenceList />
+      <CpuBaselines />
     </>
   );
 }

@@ -1,7 +1,7 @@
 // The cluster links: each host's address and state on them (docs/admin/cluster-network.md).
 import { command } from "../domains/actions";
 import { pathOf, post } from "../../api/api";
-import { DialogButton, type Field, type Values } from "../../components/form";
+import { DialogButton, type DialogButtonProps, type Field, type Values } from "../../components/form";
 import { Command, State, Table } from "../../components/parts";
 import { may } from "../../api/rights";
 import { hosts } from "../../api/store";
@@ -55,6 +55,18 @@ function LinkActions({ link }: { link: number }) {
   );
 }
 
+export const addLink = (): DialogButtonProps => ({
+  offered: may("cluster"),
+  plain: true,
+  label: "Add",
+  opener: "Add a link",
+  title: "Add a cluster link",
+  text: () => "Configure the addresses on the hosts first, on a network with a switch of its own.",
+  fields: addressFields(),
+  command: (values) => command("host", "link", "add", ...pairs(values)),
+  run: (values) => post("links", { addresses: newAddresses(values) }),
+});
+
 /** shown: all hosts, or the one of this page. */
 export function Links({ shown }: { shown: Host[] }) {
   const links = [...new Set(shown.flatMap((host) => host.links.map((one) => one.link)))].sort();
@@ -66,17 +78,7 @@ export function Links({ shown }: { shown: Host[] }) {
           {links.map((link) => (
             <LinkActions key={link} link={link} />
           ))}
-          <DialogButton
-            offered={may("cluster")}
-            plain
-            label="Add"
-            opener="Add a link"
-            title="Add a cluster link"
-            text={() => "Configure the addresses on the hosts first, on a network with a switch of its own."}
-            fields={addressFields()}
-            command={(values) => command("host", "link", "add", ...pairs(values))}
-            run={(values) => post("links", { addresses: newAddresses(values) })}
-          />
+          <DialogButton {...addLink()} />
         </div>
       </header>
       <Table columns={["Host", ...links.map((link) => `Link ${link}`)]}>

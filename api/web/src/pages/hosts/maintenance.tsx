@@ -1,82 +1,17 @@
 // Drains hosts for maintenance, a single one or all in turn.
 import { useState } from "preact/hooks";
 import { command } from "../domains/actions";
-import { pathOf, post, Problem } from "../../api/api";
+import { post, Problem } from "../../api/api";
 import { useAction } from "../../components/form";
 import { count } from "../../components/format";
 import { act, Button, Command, Dialog, Refusal, State } from "../../components/parts";
 import { may } from "../../api/rights";
 import { hosts, useResponse } from "../../api/store";
+import { ModeButtons } from "./hostactions";
 import { Selftest } from "./selftest";
 import type { CtlPlanned, Host } from "../../api/types";
 
-const setMode = (host: string, mode: string, more = {}) => post(pathOf("hosts", host, "mode"), { mode, ...more });
-
-function Prediction({ plan }: { plan: CtlPlanned }) {
-  const moves = plan.steps.filter((step) => step.action === "migrate");
-  const ended = plan.steps.filter((step) => step.action !== "migrate");
-  return (
-    <>
-      <p>
-        {moves.length > 0
-          ? `${count(moves.length, "domain")} will migrate while running.`
-          : "No domain has to migrate."}
-        {ended.length === 0 && plan.blocked.length === 0 && " No guest is stopped."}
-      </p>
-      <ul class="findings">
-        {ended.map((step) => (
-          <li key={step.domain}>
-            <State state="warning" quiet />
-            <span>
-              <b>{step.domain}</b> will be {step.action === "save" ? "saved" : "shut down"}: {step.reason}
-            </span>
-          </li>
-        ))}
-        {plan.blocked.map((block) => (
-          <li key={block.domain}>
-            <State state="failed" quiet />
-            <span>
-              <b>{block.domain}</b> {block.why}
-            </span>
-          </li>
-        ))}
-      </ul>
-    </>
-  );
-}
-
-function DrainDialog({ host, onClose }: { host: string; onClose: () => void }) {
-  const plan = useResponse(() => post<CtlPlanned>("cluster/plan", { query: "drain", name: host }), [host]);
-  const line = command("host", "drain", host);
-  return (
-    <Dialog wide title={`Maintenance of ${host}`} onClose={onClose}>
-      {!plan && <p class="muted">Planning the migrations…</p>}
-      {plan instanceof Problem && <p class="refused">{plan.message}</p>}
-      {plan && !(plan instanceof Problem) && <Prediction plan={plan} />}
-      <Command text={line} />
-      <footer>
-        <Button onClick={onClose}>Cancel</Button>
-        <Button
-          kind="primary"
-          disabled={!plan || plan instanceof Problem}
-          onClick={() => {
-            onClose();
-            act(`Drain ${host}`, line, () => setMode(host, "draining", { drain: {} }));
-          }}
-        >
-          Drain {host}
-        </Button>
-      </footer>
-    </Dialog>
-  );
-}
-
-function HostRow({ host, drain }: { host: Host; drain: () => void }) {
-  const does = (text: string, verb: string, mode: string) => ({
-    offered: may("hosts"),
-    command: command("host", verb, host.name),
-    onClick: () => act(text, command("host", verb, host.name), () => setMode(host.name, mode)),
-  });
+function HostRow({ host }: { host: Host }) {
   const status = host.state === "online" ? host.mode : host.state;
   return (
     <tr>
@@ -87,18 +22,7 @@ function HostRow({ host, drain }: { host: Host; drain: () => void }) {
       <td>{count(host.domains, "domain")}</td>
       <td class="muted">{host.state === "online" ? host.mode_reason : host.reason}</td>
       <td class="actions">
-        {host.mode === "active" && <Button {...does(`Cordon ${host.name}`, "cordon", "cordoned")}>Cordon</Button>}
-        {host.mode === "cordoned" && <Button {...does(`Uncordon ${host.name}`, "uncordon", "active")}>Uncordon</Button>}
-        {["active", "cordoned"].includes(host.mode) && (
-          <Button offered={may("hosts")} command={command("host", "drain", host.name)} onClick={drain}>
-            Maintenance…
-          </Button>
-        )}
-        {["draining", "maintenance"].includes(host.mode) && (
-          <Button kind="primary" {...does(`End the maintenance of ${host.name}`, "return", "active")}>
-            End maintenance
-          </Button>
-        )}
+        <ModeButtons host={host} />
       </td>
     </tr>
   );
@@ -204,7 +128,6 @@ function Roll() {
 }
 
 export function MaintenancePage() {
-  const [drained, setDrained] = useState("");
   return (
     <>
       <header class="title">
@@ -214,14 +137,13 @@ export function MaintenancePage() {
         <table>
           <tbody>
             {hosts.value.map((host) => (
-              <HostRow key={host.name} host={host} drain={() => setDrained(host.name)} />
+              <HostRow key={host.name} host={host} />
             ))}
           </tbody>
         </table>
       </section>
       {may("hosts") && <Roll />}
       <Selftest />
-      {drained && <DrainDialog host={drained} onClose={() => setDrained("")} />}
     </>
   );
 }

@@ -1,7 +1,7 @@
 // Starts the self-test of the cluster, and shows the steps of the last one.
 import { command } from "../domains/actions";
 import { post } from "../../api/api";
-import { DialogButton } from "../../components/form";
+import { DialogButton, type DialogButtonProps } from "../../components/form";
 import { clock, duration } from "../../components/format";
 import { State, Table } from "../../components/parts";
 import { may } from "../../api/rights";
@@ -51,9 +51,24 @@ function Result({ task }: { task: Task }) {
   );
 }
 
+export function runSelftest(): DialogButtonProps {
+  const choices = [["", "None"], ...hosts.value.map((host) => [host.name, host.name])];
+  return {
+    label: "Run the self-test",
+    title: "Run the self-test",
+    offered: may("hosts"),
+    text: ({ fence }) =>
+      fence
+        ? `This cuts the power of ${fence} without a shutdown, and switches it on again.`
+        : "Your domains are not touched. The guest and its volumes are removed afterwards.",
+    fields: [{ name: "fence", label: "Host to switch off for a failover", options: choices, optional: true }],
+    command: ({ fence }) => command("cluster", "selftest", ...(fence ? ["--fence", fence, "--yes"] : [])),
+    run: ({ fence }) => post("cluster/selftest", { fence_host: fence }),
+  };
+}
+
 export function Selftest() {
   const last = tasks.value.filter((task) => task.kind === "selftest").sort((a, b) => b.id - a.id)[0];
-  const choices = [["", "None"], ...hosts.value.map((host) => [host.name, host.name])];
   return (
     <section class="panel" aria-label="Self-test">
       <h2>Self-test</h2>
@@ -63,23 +78,7 @@ export function Selftest() {
       </p>
       {last && <Result task={last} />}
       <div class="actions">
-        {last?.state === "running" ? (
-          <CancelTask id={last.id} />
-        ) : (
-          <DialogButton
-            label="Run the self-test"
-            title="Run the self-test"
-            offered={may("hosts")}
-            text={({ fence }) =>
-              fence
-                ? `This cuts the power of ${fence} without a shutdown, and switches it on again.`
-                : "Your domains are not touched. The guest and its volumes are removed afterwards."
-            }
-            fields={[{ name: "fence", label: "Host to switch off for a failover", options: choices, optional: true }]}
-            command={({ fence }) => command("cluster", "selftest", ...(fence ? ["--fence", fence, "--yes"] : []))}
-            run={({ fence }) => post("cluster/selftest", { fence_host: fence })}
-          />
-        )}
+        {last?.state === "running" ? <CancelTask id={last.id} /> : <DialogButton {...runSelftest()} />}
       </div>
     </section>
   );
