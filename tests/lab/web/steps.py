@@ -12,7 +12,7 @@ axe.run(part, { resultTypes: ["violations"] }).then(({ violations }) => done(vio
   (error) => done([String(error)]));
 """
 TOO_WIDE = """
-return [...document.querySelectorAll("html, .top nav, dialog")].some((one) => one.scrollWidth > one.clientWidth);
+return [...document.querySelectorAll("html, .top, dialog")].some((one) => one.scrollWidth > one.clientWidth);
 """
 SUBMIT = "dialog button[type=submit]"
 IS_NEW_VIEW = """
@@ -60,3 +60,15 @@ def submit_dialog(hand, css, opener, **values):
     hand.click(css, opener)
     hand.fill(**values)
     submit(hand)
+
+
+def open_menu(hand):
+    """Opens the drawer, if the window is too narrow for the side bar. That click is not counted."""
+    hand.page.find(".top")
+    if not hand.page.find_visible(".side, .drawer dialog"):
+        hand.on(".drawer > button", "Menu", hand.activate)
+
+
+def open_page(hand, title):
+    open_menu(hand)
+    hand.click("[data-page] > a", title)

@@ -277,9 +277,9 @@ def test_tasks_history_and_audit_pages_show_acting_user(cluster, page):
     page.driver.execute_script("fetch('api/v1/domains/who/destroy', {method: 'POST'})")
     boss = "boss (console, "
     page.go("#/domain/who")
-    page.find("[aria-label=History] li", f"it was powered off by {boss}")
+    page.find("[aria-label=History] li", f"it was powered off · {boss}")
     page.go("#/timeline")
-    page.find(".events li", f"who is stopped: it was powered off by {boss}")
+    page.find(".events li", f"who is stopped: it was powered off · {boss}")
     page.go("#/tasks")
     assert boss in page.find("[data-task]", "stop who").text
     page.go("#/audit")
@@ -298,11 +298,11 @@ def test_ui_hides_cluster_actions_from_user_without_cluster_role(cluster, page):
     cluster.ctl("user", "create", "dora", "--password-file", "/run/password", host="hostA")
     page.log_in("dora")
     page.find(".empty", "you have no role yet")
-    assert not page.find_visible(".top nav a")
+    assert not page.find_visible(".pages a")
     cluster.ctl("grant", "dora", "operator", "--domain", "db1")
     page.find("[data-domain=db1]")
     assert page.find(".user").text == "dora"
-    assert page.find_visible(".top nav a", "Tasks") and not page.find_visible(".top nav a", "Maintenance")
+    assert page.find_visible(".pages a", "Tasks") and not page.find_visible(".pages a", "Maintenance")
     page.go("#/maintenance")
     page.find(".empty", "needs a role on the whole cluster")
     page.go("#/domains")
@@ -389,7 +389,7 @@ def test_read_only_user_sees_no_modifying_buttons(page, one_of_each):
     page.go("#/domains")
     page.click("[aria-label='Select all']")
     assert page.find("[role=toolbar] button").text == "Clear"
-    assert not page.find_visible("a", "New domain") and not page.find_visible(".top nav a", "Users")
+    assert not page.find_visible("a", "New domain") and not page.find_visible(".pages a", "Users")
 
 
 def test_ui_shows_usage_graphs_of_domains_and_hosts(page):
@@ -520,8 +520,8 @@ def test_pages_pass_axe_accessibility_check(page, one_of_each, phone, desktop):
         "security": "[aria-label='Second factors']",
         "rules": "[data-rule]",
     }
-    page.find(".top nav")
-    menu = page.driver.execute_script("return [...document.querySelectorAll('.top nav a')].map((a) => a.hash.slice(2))")
+    page.find(".top")
+    menu = page.driver.execute_script("return [...document.querySelectorAll('[data-page]')].map((li) => li.dataset.page)")
     assert set(menu) <= set(pages)
     for place, shown in pages.items():
         page.go(f"#/{place}")

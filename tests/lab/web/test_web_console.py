@@ -27,7 +27,7 @@ def test_ui_creates_and_starts_domain_from_template(cluster, page):
     page.click("button", "Create and start")
     page.find("h1", "web1", timeout=60)
     cluster.wait_state("web1", "running")
-    page.find(".state", "running")
+    page.find("main .state", "running")
 
 
 def test_ui_serial_console_sends_text_and_shows_guest_output(cluster, page):
@@ -358,7 +358,7 @@ def test_ui_switches_to_another_host_when_its_host_dies_and_shows_incident(clust
     page.find("h1", "State unknown")
     wait_until("it continues on hostA", lambda: host_address("hostA") in page.driver.current_url, 60)
     page.find(f"[data-host={lost}] h2", "dead", timeout=60)
-    assert "No problems" not in page.find("h1").text
+    assert "All is well" not in page.find("h1").text
     page.go("#/hosts")
     page.find(f"[data-host={lost}] .state", "dead")
     page.go("#/timeline")

@@ -16,7 +16,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from steps import confirm, inspect, submit, submit_dialog
+from steps import confirm, inspect, open_menu, open_page, submit, submit_dialog
 
 from labkit import Lab
 from labkit.cluster import STORE, Cluster, wait_until
@@ -85,13 +85,13 @@ def put_on(cluster, host, *domains):
 
 @pytest.fixture
 def job(page, hand):
-    """`with job(TITLE)` goes to the page Cluster, counts the clicks from there, and inspects the page at the end."""
+    """`with job(TITLE)` goes to the first page, counts the clicks from there, and inspects the page at the end."""
 
     @contextlib.contextmanager
     def count(title):
         if page.find_visible("dialog"):
             hand.click("dialog [aria-label=Close]")
-        hand.click(".top nav a", "Cluster")
+        open_page(hand, "Overview")
         page.find(".summary")
         hand.clicks = 0
         yield
@@ -106,15 +106,12 @@ def open_domain(hand, name):
     hand.page.find("[data-disk]", "iB")  # its details are read
 
 
-def open_page(hand, title):
-    hand.click(".top nav a", title)
-
-
 # ---- looking
 
 
 def test_ui_logs_in(page, hand, job):
     with job("log in"):
+        open_menu(hand)
         hand.click("button", "Log out")
         hand.clicks = 0
         hand.fill(user="boss", password=PASSWORD)
@@ -124,18 +121,17 @@ def test_ui_logs_in(page, hand, job):
 
 def test_ui_shows_cluster_health(cluster, page, job, picture):
     with job("see whether all is well"):
-        page.find("h1", "No problems")
+        page.find("h1", "All is well")
         picture("phone", 390)
         cluster.ctl("fence", "delete", "hostC")
-        page.find("[aria-label=Problems]", "hostC")
-        summary = page.find(".summary").text
-        assert "No problems" not in summary and "some domains stay down" in summary
+        page.click(".next-failure button", "Show")
+        page.find(".next-failure [data-finding=no-fence-device]", "hostC")
     cluster.ctl("fence", "set", "hostC", "fence_lab", f"ip={STORE}", "ipport=6230", "plug=hostC")
 
 
 def test_navigation_resets_scroll_position(page, hand):
     """With the offset of the page before, its title and its buttons would be behind the menu."""
-    open_page(hand, "Cluster")
+    open_page(hand, "Overview")
     page.find(".summary")
     assert page.driver.execute_script("document.body.style.minHeight = '200vh'; scrollTo(0, 60); return scrollY") == 60
     page.driver.execute_script("location.hash = '#/hosts'")  # the keyboard's way to the menu would scroll
@@ -249,7 +245,7 @@ def test_ui_pauses_resumes_powers_off_and_starts_domain(cluster, page, hand, job
         submit_dialog(hand, "[role=toolbar] button", "Power off")
         cluster.wait_state("app3", "stopped")
     with job("see who has just stopped a domain"):
-        assert "by boss (console, " in page.find("[aria-label='Recent events'] li", "app3 is stopped").text
+        assert "· boss (console, " in page.find("[aria-label='Recent events'] li", "app3 is stopped").text
     with job("start a domain"):
         open_domain(hand, "app3")
         hand.click("[role=toolbar] button", "Start")
@@ -437,7 +433,7 @@ def test_ui_adds_network_and_anti_affinity_rule(cluster, page, hand, job):
         page.find("[data-network=test]", "isolated")
     assert "test" in names(cluster, "net", "list")
     with job("add a rule that keeps domains apart"):
-        open_page(hand, "Rules")
+        open_page(hand, "Placement rules")
         submit_dialog(hand, "button", "New rule", name="apps", who="app1 app2")
         page.find("[data-rule=apps]", "On different hosts")
     assert names(cluster, "rule", "list") == ["apps"]

@@ -72,7 +72,7 @@ def test_ui_lets_administrator_manage_users_roles_and_tokens(cluster, page):
     row = "[data-user=otto]"
     cluster.ctl("net", "create", "lan", "isolated:10.77.0.0/24")
     page.log_in("boss")
-    page.click(".top nav a", "Users")
+    page.click(".pages a", "Users")
     page.submit_dialog("button", "New user", name="otto", password="his password")
     page.find(row, "no role")
     page.press("button", "New role")
@@ -98,7 +98,7 @@ def test_ui_lets_administrator_manage_users_roles_and_tokens(cluster, page):
     page.log_in("otto", "another password")
     page.find(".empty", "Your roles do not show you any domain")
     page.log_in("boss")
-    page.click(".top nav a", "Users")
+    page.click(".pages a", "Users")
     page.submit_dialog(f"{row} button", "Delete")
     assert "otto" not in cluster.ctl("user", "list").stdout
 
@@ -129,7 +129,7 @@ def test_ui_lets_user_create_api_token_and_change_own_password(cluster, page):
 
 def test_ui_shows_working_host_join_command_and_tests_fence_device(cluster, page):
     page.log_in("boss")
-    page.click(".top nav a", "Hosts")
+    page.click(".pages a", "Hosts")
     page.press("button", "Add a host")
     command = shlex.split(page.find("dialog .command code").text)
     assert not faults(page)
