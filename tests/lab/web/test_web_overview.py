@@ -131,6 +131,9 @@ def test_search_finds_domain_by_name_label_address_and_mac(page, hand, way, doma
 def test_search_runs_actions_with_their_confirmations(cluster, page, hand, way, domains):
     assert search(hand, "start web1", "Start: web1").get_attribute("aria-disabled") == "true"
     assert not page.find_visible("[role=option]", "web10")
+    hand.type("[role=combobox]", "start web")
+    page.find("[role=option]", "Start: web10")
+    assert not page.find_visible(SELECTED), "Enter would start a domain that the user has not named"
     choose(hand, way, "start web10", "Start: web10")
     cluster.wait_state("web10", "running")
     choose(hand, way, "power off web10", "Power off: web10")

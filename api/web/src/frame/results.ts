@@ -17,6 +17,8 @@ import { pages } from "./pages";
 export interface Result extends Offer {
   kind: string;
   detail?: string;
+  /** An action whose object the user has not named in full. It is never selected in advance. */
+  guessed?: boolean;
 }
 
 const OF_A_KIND = 6;
@@ -82,9 +84,15 @@ function pageResults(line: string): Result[] {
 const allowing = <T>(list: T[], allows: (item: T) => boolean) =>
   list.length > 1 ? list.filter(allows).slice(0, OF_A_KIND) : list;
 
-function actionResult(offer: Offer, name: string, state: string): Result {
+function actionResult(offer: Offer, name: string, typed: string, state: string): Result {
   const detail = offer.offered === false ? `its state (${state}) or your roles do not allow this` : state;
-  return { ...offer, label: `${offer.label.replace("…", "")}: ${name}`, kind: "Action", detail };
+  return {
+    ...offer,
+    label: `${offer.label.replace("…", "")}: ${name}`,
+    kind: "Action",
+    detail,
+    guessed: name.toLowerCase() !== typed.toLowerCase(),
+  };
 }
 
 function domainActionResults(line: string): Result[] {
@@ -96,8 +104,11 @@ function domainActionResults(line: string): Result[] {
     const toHost = action.name === "migrate" && hosts.value.some(({ name }) => name === host);
     const typed = toHost ? before : object;
     return allowing(targets(findDomains(typed), typed), (domain) => possible(action, domain)).map((domain) => ({
-      ...actionResult(domainOffer(action, domain), toHost ? `${domain.name} → ${host}` : domain.name, stateOf(domain)),
-      ...(toHost && { take: () => (moving.value = { domain: domain.name, host }) }),
+      ...actionResult(domainOffer(action, domain), domain.name, typed, stateOf(domain)),
+      ...(toHost && {
+        label: `${action.label}: ${domain.name} → ${host}`,
+        take: () => (moving.value = { domain: domain.name, host }),
+      }),
     }));
   });
 }
@@ -108,7 +119,7 @@ function hostActionResults(line: string): Result[] {
     const typed = objectOf(line, [verb, label]);
     if (typed === undefined) return [];
     return allowing(targets(findHosts(typed), typed), (host) => isOffered(offersOf(host)[verb])).map((host) =>
-      actionResult(offersOf(host)[verb]!, host.name, `${host.state}, ${host.mode}`),
+      actionResult(offersOf(host)[verb]!, host.name, typed, `${host.state}, ${host.mode}`),
     );
   });
 }

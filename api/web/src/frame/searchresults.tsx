@@ -26,7 +26,7 @@ export function SearchResults({
     [line, loaded(pools), loaded(networks)],
   );
   const [chosen, choose] = useState<Result>();
-  const at = Math.max(0, list.indexOf(chosen!));
+  const at = Math.max(list[0]?.guessed ? -1 : 0, list.indexOf(chosen!));
 
   function take(result?: Result) {
     if (!isOffered(result)) return;
@@ -38,7 +38,8 @@ export function SearchResults({
     const step = { ArrowDown: 1, ArrowUp: -1, Enter: 0 }[event.key];
     if (step === undefined || event.isComposing) return;
     event.preventDefault();
-    (step ? choose : take)(list.at((at + step) % list.length));
+    if (step) choose(list.at(Math.max(-1, at + step) % list.length));
+    else take(list[at]);
   }
 
   useLayoutEffect(() => {

@@ -242,16 +242,16 @@ export function ClusterPage() {
   const now = overview.value;
   return (
     <>
-      {now ? <Summary {...now} /> : <h1>Overview</h1>}
+      {now ? <Summary {...now} /> : <h1 class="summary">Overview</h1>}
       {!!now?.problem_count && (
         <section class="panel" aria-label="Problems">
           <PresentProblems />
         </section>
       )}
+      {now && <NextFailure {...now} />}
       {now && may("cluster") && <Checklist steps={now.checklist} empty={domains.value.length === 0} />}
       <Columns />
       <Stopped />
-      {now && <NextFailure {...now} />}
       {running.value.length > 0 && (
         <section class="panel" aria-label="Running tasks">
           <h2>Running tasks</h2>
