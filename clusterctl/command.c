@@ -173,13 +173,13 @@ static int apply_xl_dry_run_flag(struct parse *p)
 /* Parses the options before the command, then the command's words. */
 static int parse_cli_command(struct parse *p)
 {
-	const char *tokens[COMMAND_TOKENS_MAX];
+	const char *tokens[LOOKUP_TOKENS_MAX];
 	size_t n = 0, used;
 	int rc = 0;
 
 	for (; rc == 0 && p->at < p->argc && is_cli_option(p->argv[p->at]); p->at++)
 		rc = parse_xl_flags(p) ? 0 : parse_cli_option(p);
-	while (p->at + (int)n < p->argc && n < COMMAND_TOKENS_MAX && !is_cli_option(p->argv[p->at + (int)n])) {
+	while (p->at + (int)n < p->argc && n < LOOKUP_TOKENS_MAX && !is_cli_option(p->argv[p->at + (int)n])) {
 		tokens[n] = p->argv[p->at + (int)n];
 		n++;
 	}

@@ -8,13 +8,13 @@
 #include <stdio.h>
 
 #include "clusterctl/arg_kind.h"
+#include "clusterctl/cmdline/token_list.h"
 #include "clusterctl/output.h"
 #include "lib/base/buf.h"
 #include "lib/base/err.h"
 #include "proto/ctl.pb-c.h"
 
 #define COMMAND_OPTIONS_MAX 40
-#define COMMAND_TOKENS_MAX 2
 
 /* How to show the progress of a task: one line that is updated, one line per report, JSON on stdout, or nothing. */
 enum progress_form { PROGRESS_TEXT, PROGRESS_ALL, PROGRESS_JSON, PROGRESS_NONE };
@@ -81,6 +81,9 @@ struct remote;
 
 struct invocation {
 	const struct command *command;
+	bool has_command_token;		      /* the line has more than options, even if that is no command */
+	struct token noun;		      /* if no verb follows it; otherwise "" */
+	const struct command_option *implied; /* the first argument is the value of this option; or NULL */
 	const char **args;
 	size_t n_args;
 	const char *values[COMMAND_OPTIONS_MAX]; /* values of command->options; "" for a flag that is given */
@@ -117,6 +120,10 @@ int command_parse_argv(int argc, char *const *argv, struct invocation *inv, stru
 void invocation_clear(struct invocation *inv);
 /* Returns the kind of the argument with this index. */
 enum arg_kind command_arg_kind(const struct command *command, size_t i);
+/* The same for this command line, whose options and other arguments may change the kind. */
+enum arg_kind invocation_arg_kind(const struct invocation *inv, size_t i);
+/* Returns the own or global option that "--name[=value]" or "-x" means, or NULL. command may be NULL. */
+const struct command_option *command_match_option(const struct command *command, const char *arg);
 /* Returns the command's own option of this name, or NULL. */
 const struct command_option *command_find_option(const struct command *command, const char *name);
 /* Returns an option's value, "" for a flag, or NULL if it is not given. The name has to be in the table. */

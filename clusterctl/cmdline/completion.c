@@ -54,7 +54,7 @@ static const char *bash_completer_for_arg_kind(enum arg_kind kind)
 		return "_clusterctl_words \"text all json none\"";
 	case ARG_ON_OFF:
 		return "_clusterctl_words \"on off\"";
-	case ARG_TRIGGER:
+	case ARG_CHOICE:
 		return "_clusterctl_words \"nmi reset power sleep s3resume\"";
 	case ARG_VOLUME_FORMAT:
 		return "_clusterctl_words \"raw qcow2\"";
