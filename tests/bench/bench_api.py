@@ -34,6 +34,7 @@ FEW_DOMAINS, DOMAINS, MANY_DOMAINS = 20, 1000, 10000
 WEB_BEFORE = "26a0f35c70c6184d68ec02521688be76a8941d89"
 BEFORE = "6f45fef3a4c555036499d1c4dc53062d4a4e3e23"
 TARGETS = ("clusterd/daemon/clusterd", "agent/daemon/gantry-agent", "clusterctl/clusterctl", "httpd/gantry-httpd")
+WEB_TARGETS = (*TARGETS[:3], "api/httpd/gantry-httpd")
 HOST = "hostA"
 AT_LEAST = {"rate_to_clusterctl": 5, "api.rate_to_before": 1.0}
 AT_MOST = {
@@ -124,7 +125,7 @@ def load_console(clusters, runs):
 
 
 def bench_web(build, runs):
-    old = build_old(build, WEB_BEFORE, "programs").absolute()
+    old = build_old(build, WEB_BEFORE, *WEB_TARGETS).absolute()
     subprocess.run([old.parent / "source/tools/build", "--web", old], check=True, capture_output=True)
     figures, times, ratios = {}, {}, []
     with one_host("web", build, domains=0) as now, one_host("web-before", old, domains=0) as before:

@@ -47,6 +47,6 @@ def test_compressed_reply_equals_plain_reply(fetch, path, accepted, expected):
 
 
 def test_reply_to_post_is_not_compressed(fetch):
-    body = '{"spec": {"name": "web1", "memory_bytes": 134217728}}'
+    body = '{"spec": {"name": "web1", "memory_bytes": 134217728, "notes": "%s"}}' % ("a" * 1024)
     coding, size, _ = fetch("api/v1/domains?dry_run=true", "gzip", "--json", body)
     assert coding == "" and size > 1024
