@@ -489,6 +489,7 @@ static json_t *openapi_response_schema(json_t *schemas, const struct route *r)
 			   {"firewall_status", &gantry__ctl_firewall_sets__descriptor},
 			   {"firewall_log", &gantry__ctl_firewall_flows__descriptor},
 			   {"firewall_test", &gantry__ctl_firewall_tested__descriptor},
+			   {"overview_request", &gantry__overview__descriptor},
 			   {"audit_query", &gantry__audit_page__descriptor},
 			   {"audit_verify", &gantry__audit_verified__descriptor},
 			   {"cluster_export", &gantry__cluster_file_text__descriptor},

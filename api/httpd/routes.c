@@ -398,6 +398,7 @@ const struct route routes[] = {
 	 .query = true, .by_query = true},
 	{"GET",    "cluster",                   "status_request", {0},                NULL, "cluster status",
 	 .query = true, .reply = "ClusterStatus"},
+	{"GET",    "cluster/overview",          "overview_request", {0},                NULL, "status", .query = true},
 	{"GET",    "cluster/verify",            "status_request", {0},                NULL, "cluster verify",
 	 .query = true, .reply = "Findings"},
 	{"GET",    "cluster/usage",             "usage_request",    {0},                NULL, "top --since",

@@ -35,7 +35,6 @@
 #define WARNING GANTRY__EVENT_SEVERITY__EVENT_WARNING
 #define HOST(x) GANTRY__HOST_STATE__HOST_STATE_##x
 #define DOM(x) GANTRY__DOMAIN_STATE__DOMAIN_STATE_##x
-#define WATCHDOG "watchdog" /* FENCE_WATCHDOG of fencing/fence_agent.h */
 
 void findings_add_health_issue(struct findings *f, Gantry__EventSeverity severity, const char *kind, char *subject,
 			       char *remedy, const char *fmt, ...)
@@ -46,7 +45,7 @@ void findings_add_health_issue(struct findings *f, Gantry__EventSeverity severit
 	va_start(args, fmt);
 	vsnprintf(text, sizeof(text), fmt, args);
 	va_end(args);
-	f->list = mem_realloc(f->list, (f->n + 1) * sizeof(*f->list));
+	f->list = mem_realloc(f->list, mem_round_up_array_capacity(f->n + 1) * sizeof(*f->list));
 	f->list[f->n++] = (struct finding){
 		.severity = severity, .kind = kind, .subject = subject, .text = str_dup(text), .remedy = remedy};
 }
@@ -155,22 +154,18 @@ static void verify_host_state(const struct verify_input *in, const Gantry__Host 
 
 static void verify_host_fence_devices(const Gantry__Host *h, struct findings *f)
 {
-	size_t n_watchdog = 0;
-
-	for (size_t i = 0; i < h->n_fence; i++)
-		n_watchdog += strcmp(h->fence[i]->agent, WATCHDOG) == 0;
 	if (h->n_fence == 0)
 		add(f, ERROR, "no-fence-device", health_issue_host_label(h),
 		    str_printf("clusterctl fence set %s AGENT KEY=VALUE...", h->name),
 		    "no fence device: if it fails, its domains stay down until an administrator confirms that it is "
 		    "off");
-	else if (n_watchdog == h->n_fence && !h->watchdog[0])
+	else if (!host_view_can_be_fenced(h))
 		add(f, ERROR, "no-watchdog", health_issue_host_label(h),
 		    str_printf("set 'watchdog' in its /etc/gantry/host.yaml, or run 'clusterctl fence set %s AGENT'",
 			       h->name),
 		    "its only fence device is a watchdog, but its agent does not report one: its failure cannot be "
 		    "confirmed");
-	else if (n_watchdog != 0 && !h->watchdog[0])
+	else if (host_view_count_watchdogs(h) && !h->watchdog[0])
 		add(f, WARNING, "no-watchdog", health_issue_host_label(h),
 		    str_printf("set 'watchdog' in its /etc/gantry/host.yaml"),
 		    "one of its fence devices is a watchdog, but its agent does not report one: this level fails");

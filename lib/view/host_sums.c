@@ -48,26 +48,38 @@ struct host_sum *host_sums_of_domain_resources(const Gantry__CtlModel *m)
 	return sums;
 }
 
-bool *host_sums_pick_failures_to_simulate(const Gantry__CtlModel *m)
+/* Picks the fullest hosts as far as the budget of domains goes, and `members` members beyond it. */
+static bool *pick_fullest_hosts(const Gantry__CtlModel *m, size_t budget, size_t members)
 {
 	const Gantry__ClusterModel *s = m->model;
-	_cleanup_free_ struct host_sort_key *workers = mem_alloc((s->n_hosts + 1) * sizeof(*workers));
+	_cleanup_free_ struct host_sort_key *online = mem_alloc((s->n_hosts + 1) * sizeof(*online));
 	_cleanup_free_ struct host_sum *sums = host_sums_of_domain_resources(m);
 	bool *predicted = mem_alloc((s->n_hosts + 1) * sizeof(*predicted));
-	size_t n = 0;
+	size_t n = 0, spent = 0;
 
-	for (size_t i = 0; i < s->n_hosts; i++) {
-		const Gantry__Host *h = s->hosts[i];
-
-		if (h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE && h->worker)
-			workers[n++] =
-				(struct host_sort_key){.name = h->name, .at = i, .bytes = sums[i].ha_memory_bytes};
+	for (size_t i = 0; i < s->n_hosts; i++)
+		if (s->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE)
+			online[n++] = (struct host_sort_key){
+				.name = s->hosts[i]->name, .at = i, .bytes = sums[i].ha_memory_bytes};
+	qsort(online, n, sizeof(*online), compare_hosts_fullest_first);
+	for (size_t i = 0; i < n; i++) {
+		if (members && !s->hosts[online[i].at]->worker)
+			members--;
+		else if (spent < budget)
+			spent += s->n_domains + HOST_COST_IN_DOMAINS * s->n_hosts;
 		else
-			predicted[i] = h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE;
+			continue;
+		predicted[online[i].at] = true;
 	}
-	qsort(workers, n, sizeof(*workers), compare_hosts_fullest_first);
-	for (size_t i = 0;
-	     i < n && i * (s->n_domains + HOST_COST_IN_DOMAINS * s->n_hosts) < HOST_SUMS_PREDICTED_DOMAINS; i++)
-		predicted[workers[i].at] = true;
 	return predicted;
+}
+
+bool *host_sums_pick_failures_to_simulate(const Gantry__CtlModel *m)
+{
+	return pick_fullest_hosts(m, HOST_SUMS_PREDICTED_DOMAINS, SIZE_MAX);
+}
+
+bool *host_sums_pick_worst_failures(const Gantry__CtlModel *m)
+{
+	return pick_fullest_hosts(m, HOST_SUMS_OVERVIEW_DOMAINS, 1);
 }

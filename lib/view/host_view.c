@@ -45,6 +45,7 @@ bool host_view_is_missing_from_corosync(const Gantry__CtlModel *m, const Gantry_
 	       h->mode != GANTRY__HOST_MODE__HOST_MODE_ASLEEP;
 }
 
+#define WATCHDOG "watchdog" /* FENCE_WATCHDOG of fencing/fence_agent.h */
 #define MODE(x) GANTRY__HOST_MODE__HOST_MODE_##x
 
 static uint32_t count_domains_on_host(const Gantry__CtlModel *m, const Gantry__Host *h)
@@ -142,4 +143,18 @@ char *host_view_long_state_reason(const Gantry__CtlModel *m, const Gantry__Host 
 				  ? "drained, but the cluster would lose its quorum without it"
 				  : "safe to switch off",
 			  reason[0] ? ": " : "", reason);
+}
+
+size_t host_view_count_watchdogs(const Gantry__Host *h)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < h->n_fence; i++)
+		n += strcmp(h->fence[i]->agent, WATCHDOG) == 0;
+	return n;
+}
+
+bool host_view_can_be_fenced(const Gantry__Host *h)
+{
+	return h->n_fence > (*h->watchdog ? 0 : host_view_count_watchdogs(h));
 }

@@ -25,3 +25,7 @@ char *host_view_state_with_drain_count(const Gantry__CtlModel *m, const Gantry__
 /* Like host_view_state_reason(), with its conditions, or a note whether a host in maintenance can be switched off.
  * Owner: caller. */
 char *host_view_long_state_reason(const Gantry__CtlModel *m, const Gantry__Host *h);
+/* Returns how many of its fence devices are watchdogs. */
+size_t host_view_count_watchdogs(const Gantry__Host *h);
+/* Returns whether a device or its watchdog can confirm that the host is off. */
+bool host_view_can_be_fenced(const Gantry__Host *h);

@@ -26,6 +26,7 @@ static bool request_needs_host_reports(const struct api_client *client, const Ga
 	if ((client->unprivileged && !*m->credential) || api__is_request_for_member(client, m))
 		return false;
 	return m->body_case == GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST ||
+	       m->body_case == GANTRY__CTL_MESSAGE__BODY_OVERVIEW_REQUEST ||
 	       m->body_case == GANTRY__CTL_MESSAGE__BODY_PLAN_REQUEST;
 }
 
@@ -164,6 +165,8 @@ static void dispatch_other_api_request(struct api_client *client, Gantry__CtlMes
 		api__on_second_factor_request(client, m->id, m->factors);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_ALLOW_TOKEN)
 		api__on_peer_cluster_allow(client, m->id, m->peer_allow_token);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_OVERVIEW_REQUEST)
+		api__on_overview(client, m->id);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_CALL)
 		api__on_peer_cluster_request(client, m->id, m->peer_call);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_CHECK_POOL ||

@@ -4,6 +4,7 @@
 #include "clusterd/core/model/access/access_view.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/api/model_page.h"
+#include "clusterd/daemon/api/overview_reply.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 
@@ -15,6 +16,21 @@ void api__on_cluster_status(struct api_client *client, uint64_t id)
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_STATUS;
 	message.status = status;
 	api__send(client, id, &message);
+	gantry__ctl_status__free_unpacked(status, NULL);
+}
+
+void api__on_overview(struct api_client *client, uint64_t id)
+{
+	struct api *api = client->api;
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlStatus *status = api->ops.status(api->data);
+
+	status->quorate = api->ops.is_current(api->data);
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_OVERVIEW;
+	message.overview =
+		overview_reply_build(api__model(api), api->ops.soft(api->data), status, client->user, api__wall_ms());
+	api__send(client, id, &message);
+	gantry__overview__free_unpacked(message.overview, NULL);
 	gantry__ctl_status__free_unpacked(status, NULL);
 }
 

@@ -16,6 +16,7 @@
 	/* else he gets what he may see */ \
 	ROW(MODEL_REQUEST, model_request, right_for_model_query(c),   .domain = c->secrets_of, \
 	    .named = *c->secrets_of ? &c->secrets_of : NULL) \
+	ROW(OVERVIEW_REQUEST, overview_request, RIGHT_NONE,      CLUSTER) \
 	ROW(WATCH_EVENTS,   watch_events,   RIGHT_NONE,          CLUSTER) \
 	ROW(WATCH_TASK,     watch_task,     RIGHT_VIEW,          .task_id = c->task_id) \
 	/* users manage their own */ \

@@ -178,6 +178,7 @@ bool access_worker_serves_root(const struct model *m, const char *name, const Ga
 		return worker && worker_runs_domain(worker, model_domain(m, request->domain_act->domain));
 	/* from the model */
 	case REQUEST(STATUS_REQUEST):
+	case REQUEST(OVERVIEW_REQUEST):
 	case REQUEST(WATCH_TASK):
 	case REQUEST(WATCH_EVENTS):
 	case REQUEST(WHAT_IF):

@@ -1,17 +1,18 @@
-/* Records the course of an incident until it has been told (clusterd/core/manager/notices.h). The events would not do:
- * a host with some hundred domains causes more of them than the cluster keeps. */
+/* Records the course of an incident. The events would not do: a host with some hundred domains causes more of them than
+ * the cluster keeps. There are two records, which differ in when they end: the overview's lasts until the next incident
+ * begins, and that of the notifications until it has been told (clusterd/core/manager/notices.h). */
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "lib/cluster/derived.h"
 
-/* The planner also works on a state from a client, which has targets but no NotifyState. */
-static bool is_incident_tracking_enabled(const struct model_apply *a)
-{
-	return a->s->n_notify_targets && a->s->notify;
-}
+#define SAME_INCIDENT_MS 600000 /* a failure so soon after another, whose domains still wait, belongs to it */
 
-static Gantry__Incident *current_ha_incident(const struct model_apply *a)
+/* Returns where a record is kept, or NULL after the last one. */
+static Gantry__Incident **incident_record(const struct model_apply *a, size_t i)
 {
-	return a->s->notify ? a->s->notify->incident : NULL;
+	if (i == 0)
+		return &a->s->last_incident;
+	/* The planner also works on a state from a client, which has targets but no NotifyState. */
+	return i == 1 && a->s->n_notify_targets && a->s->notify ? &a->s->notify->incident : NULL;
 }
 
 static Gantry__IncidentHost *find_host_in_ha_incident(const Gantry__Incident *incident, const char *name)
@@ -37,14 +38,14 @@ static uint64_t ha_incident_timestamp(const struct model_apply *a)
 }
 
 /* Begins an incident if there is none, and adds the host unless it is lost in it already. */
-static Gantry__IncidentHost *record_host_lost(struct model_apply *a, const char *name)
+static Gantry__IncidentHost *record_host_lost(struct model_apply *a, Gantry__Incident **record, const char *name)
 {
-	Gantry__IncidentHost *h = find_host_in_ha_incident(current_ha_incident(a), name);
+	Gantry__IncidentHost *h = find_host_in_ha_incident(*record, name);
 	Gantry__Incident *incident;
 
-	if (!current_ha_incident(a))
-		a->s->notify->incident = PB_NEW(Gantry__Incident, gantry__incident__init);
-	incident = current_ha_incident(a);
+	if (!*record)
+		*record = PB_NEW(Gantry__Incident, gantry__incident__init);
+	incident = *record;
 	incident->untold = true;
 	incident->index = a->index;
 	if (h && !h->back_ms)
@@ -68,38 +69,40 @@ static bool is_planned_outage(const Gantry__Host *h)
 	return h->mode == MODE(MAINTENANCE) || h->mode == MODE(ASLEEP) || h->mode_until_boot;
 }
 
-void model__incident_host_changed(struct model_apply *a, const Gantry__Host *h, Gantry__HostState to)
+static bool is_host_failing(const Gantry__Host *h, Gantry__HostState to)
 {
-	Gantry__IncidentHost *known = find_host_in_ha_incident(current_ha_incident(a), h->name);
+	return h->state == HOST(ONLINE) && to != HOST(ONLINE) && !is_planned_outage(h);
+}
 
-	if (!is_incident_tracking_enabled(a))
-		return;
-	if (h->state == HOST(ONLINE) && to != HOST(ONLINE) && !is_planned_outage(h))
-		known = record_host_lost(a, h->name);
+static void record_host_changed(struct model_apply *a, Gantry__Incident **record, const Gantry__Host *h,
+				Gantry__HostState to)
+{
+	Gantry__IncidentHost *known = find_host_in_ha_incident(*record, h->name);
+
+	if (is_host_failing(h, to))
+		known = record_host_lost(a, record, h->name);
 	if (!known || known->back_ms)
 		return;
 	if (to == HOST(DEAD))
 		known->dead_ms = ha_incident_timestamp(a);
 	else if (to == HOST(ONLINE))
 		known->back_ms = ha_incident_timestamp(a);
-	current_ha_incident(a)->index = a->index;
+	(*record)->index = a->index;
 }
 
-void model__incident_domain_lost(struct model_apply *a, const Gantry__Domain *d)
+static void record_domain_lost(struct model_apply *a, Gantry__Incident **record, const Gantry__Domain *d)
 {
-	Gantry__IncidentDomain *lost = find_domain_in_ha_incident(current_ha_incident(a), d->spec->uuid);
+	Gantry__IncidentDomain *lost = find_domain_in_ha_incident(*record, d->spec->uuid);
 	Gantry__IncidentHost *h;
 
-	if (!is_incident_tracking_enabled(a) || derived_is_test_domain(d))
-		return;
-	h = record_host_lost(a, d->host);
+	h = record_host_lost(a, record, d->host);
 	h->dead_ms = ha_incident_timestamp(a);
 	if (!lost) {
-		if (current_ha_incident(a)->n_domains == LIMIT_DOMAINS)
-			PB_REMOVE(current_ha_incident(a), domains, 0);
+		if ((*record)->n_domains == LIMIT_DOMAINS)
+			PB_REMOVE(*record, domains, 0);
 		lost = PB_NEW(Gantry__IncidentDomain, gantry__incident_domain__init);
 		pb_set_string(&lost->uuid, d->spec->uuid);
-		PB_APPEND(current_ha_incident(a), domains, lost);
+		PB_APPEND(*record, domains, lost);
 	}
 	pb_set_string(&lost->name, d->spec->name);
 	/* One that has not run since its last loss has been down since then. */
@@ -108,13 +111,68 @@ void model__incident_domain_lost(struct model_apply *a, const Gantry__Domain *d)
 	lost->runs_ms = 0;
 }
 
-void model__incident_domain_recovered(struct model_apply *a, const Gantry__Domain *d)
+static void record_domain_recovered(struct model_apply *a, Gantry__Incident **record, const Gantry__Domain *d)
 {
-	Gantry__IncidentDomain *lost = find_domain_in_ha_incident(current_ha_incident(a), d->spec->uuid);
+	Gantry__IncidentDomain *lost = find_domain_in_ha_incident(*record, d->spec->uuid);
 
 	if (!lost || lost->runs_ms)
 		return;
 	lost->runs_ms = ha_incident_timestamp(a);
 	pb_set_string(&lost->runs_on, d->host);
-	current_ha_incident(a)->index = a->index;
+	(*record)->index = a->index;
+}
+
+static bool is_incident_going_on(const struct model_apply *a, const Gantry__Incident *incident)
+{
+	bool recent = false;
+
+	for (size_t i = 0; i < incident->n_hosts; i++) {
+		const Gantry__IncidentHost *h = incident->hosts[i];
+
+		/* One command may declare several hosts dead. */
+		if (!h->back_ms && (!h->dead_ms || incident->index == a->index) && model_host(a->m, h->name))
+			return true;
+		recent |= h->dead_ms + SAME_INCIDENT_MS > ha_incident_timestamp(a);
+	}
+	for (size_t i = 0; recent && i < incident->n_domains; i++) {
+		const Gantry__Domain *d = model_domain_by_uuid(a->m, incident->domains[i]->uuid);
+
+		if (d && d->goal != GOAL(STOPPED) && !incident->domains[i]->runs_ms)
+			return true;
+	}
+	return false;
+}
+
+/* Call this before the host is recorded as lost. */
+static void drop_finished_incident(struct model_apply *a, const char *host)
+{
+	const Gantry__IncidentHost *known = find_host_in_ha_incident(a->s->last_incident, host);
+
+	if (!a->s->last_incident || (known && !known->back_ms) || is_incident_going_on(a, a->s->last_incident))
+		return;
+	gantry__incident__free_unpacked(a->s->last_incident, NULL);
+	a->s->last_incident = NULL;
+}
+
+void model__incident_host_changed(struct model_apply *a, const Gantry__Host *h, Gantry__HostState to)
+{
+	if (is_host_failing(h, to))
+		drop_finished_incident(a, h->name);
+	for (size_t i = 0; incident_record(a, i); i++)
+		record_host_changed(a, incident_record(a, i), h, to);
+}
+
+void model__incident_domain_lost(struct model_apply *a, const Gantry__Domain *d)
+{
+	if (derived_is_test_domain(d))
+		return;
+	drop_finished_incident(a, d->host);
+	for (size_t i = 0; incident_record(a, i); i++)
+		record_domain_lost(a, incident_record(a, i), d);
+}
+
+void model__incident_domain_recovered(struct model_apply *a, const Gantry__Domain *d)
+{
+	for (size_t i = 0; incident_record(a, i); i++)
+		record_domain_recovered(a, incident_record(a, i), d);
 }

@@ -425,6 +425,8 @@ static void end_selftest(struct model_apply *a, Gantry__Task *task)
 	}
 	model__log_event(a, INFO, "cluster", cluster, task->cancel_requested ? "selftest-cancelled" : "selftest-passed",
 			 "task %llu: the self-test %s", id, task->cancel_requested ? "was cancelled" : "has passed");
+	if (!task->cancel_requested)
+		a->s->selftest_passed_ms = a->cmd->time_ms;
 	model__task_end(a, task, task->cancel_requested ? TASK(CANCELLED) : TASK(DONE), NULL);
 }
 

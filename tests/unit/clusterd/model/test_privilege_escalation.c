@@ -243,6 +243,7 @@ static const struct row rows[] = {
 	{"token_make",       "{'name': 't', 'user': 'thief'}",           NOTHING, "access", CLUSTERS},
 	{"watch_task",       "{'task_id': @}",                           TASK,    "view", OWNER},
 	{"watch_events",     "{}",                                       NOTHING, "", OWNER}, /* the same */
+	{"overview_request", "{}",                                       NOTHING, "", OWNER}, /* the same */
 	{"factors",          "{'verb': 'add'}",                          NOTHING, "", OWNER}, /* his own */
 	{"factors",          "{'verb': 'list', 'user': 'otto'}",         NOTHING, "access", CLUSTERS},
 	{"factors",          "{'verb': 'delete', 'user': 'otto'}",       NOTHING, "access", CLUSTERS},
