@@ -8,7 +8,9 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "clusterctl/describe.h"
 #include "clusterctl/text_wrap.h"
+#include "lib/base/clock.h"
 #include "lib/view/yaml_emit.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -115,7 +117,8 @@ static void append_overflow_table_cells(struct buf *out, const struct output_tab
 		const char *cell = t->cells[row * t->n_columns + i];
 		if (!cell || cell[0] == '\0' || strcmp(cell, "-") == 0)
 			continue;
-		_cleanup_free_ char *line = str_printf("    %s:  %s\n", t->columns[i].title, cell);
+		_cleanup_free_ char *printable = text_escape_controls(cell, false);
+		_cleanup_free_ char *line = str_printf("    %s:  %s\n", t->columns[i].title, printable);
 		text_wrap(out, line, width);
 	}
 }
@@ -188,6 +191,17 @@ int output_table_print_and_free(struct output_table *t, struct err *err)
 	return rc;
 }
 
+static void print_description(json_t *item)
+{
+	struct buf text = {0}, wrapped = {0};
+
+	describe_object(&text, item, clock_wall_ms());
+	text_wrap(&wrapped, buf_str(&text), output_terminal_width());
+	fputs(buf_str(&wrapped), stdout);
+	buf_free(&text);
+	buf_free(&wrapped);
+}
+
 int output_print_object(enum output_format format, json_t *item, struct err *err)
 {
 	int rc = 0;
@@ -198,8 +212,10 @@ int output_print_object(enum output_format format, json_t *item, struct err *err
 		const char *name = json_string_value(json_object_get(item, "name"));
 		if (name)
 			puts(name);
+	} else if (format == OUTPUT_TABLE) {
+		print_description(item);
 	} else {
-		rc = print_json_or_yaml(format == OUTPUT_TABLE ? OUTPUT_YAML : format, item);
+		rc = print_json_or_yaml(format, item);
 	}
 	json_decref(item);
 	return flush_stdout(rc, err);

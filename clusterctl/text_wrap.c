@@ -1,6 +1,5 @@
 #include "clusterctl/text_wrap.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #define MAX_INDENT_DIVISOR 2 /* an indentation takes at most this part of the line */
@@ -94,4 +93,39 @@ void text_unwrap_paragraphs(struct buf *out, const char *text)
 		buf_append(out, joins ? " " : "\n", 1);
 		text += len + 1;
 	}
+}
+
+/* Returns the length of the printable UTF-8 character at p, or 0. */
+static size_t printable_char_length(const unsigned char *p)
+{
+	/* Smaller ones are overlong, or C1 controls. */
+	static const uint32_t smallest[] = {[2] = 0xa0, [3] = 0x800, [4] = 0x10000};
+	size_t len = *p >= 0xf0 ? 4 : *p >= 0xe0 ? 3 : 2;
+	uint32_t c = *p & (0xffu >> len);
+
+	if (*p < 0xc0)
+		return *p >= ' ' && *p < 0x7f;
+	for (size_t i = 1; i < len; i++) {
+		if ((p[i] & 0xc0) != 0x80)
+			return 0;
+		c = c << 6 | (p[i] & 0x3f);
+	}
+	bool reorders = (c >= 0x2028 && c <= 0x202e) || (c >= 0x2066 && c <= 0x2069);
+	return c < smallest[len] || c > 0x10ffff || (c >= 0xd800 && c <= 0xdfff) || reorders ? 0 : len;
+}
+
+char *text_escape_controls(const char *text, bool keep_newlines)
+{
+	struct buf out = {0};
+
+	for (const unsigned char *p = (const unsigned char *)text; *p;) {
+		size_t len = *p == '\n' ? keep_newlines : printable_char_length(p);
+
+		if (len)
+			buf_append(&out, p, len);
+		else
+			buf_printf(&out, "\\x%02x", *p);
+		p += len ?: 1;
+	}
+	return (char *)buf_str(&out);
 }

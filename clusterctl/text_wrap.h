@@ -1,6 +1,7 @@
 /* Wraps text for a terminal. Pure. */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/buf.h"
@@ -14,3 +15,6 @@ void text_wrap(struct buf *out, const char *text, size_t width);
 void text_unwrap_paragraphs(struct buf *out, const char *text);
 /* Returns the number of UTF-8 characters in the first len bytes. */
 size_t text_count_chars(const char *text, size_t len);
+/* Returns the text with \xNN for the bytes of all that could control a terminal or reorder a line, and of invalid
+ * UTF-8. Owner: caller. */
+char *text_escape_controls(const char *text, bool keep_newlines);

@@ -554,6 +554,13 @@ const struct command commands_cluster[] = {
 		     {"token", 0, "MS",
 		      "corosync's token timeout: a host that is silent for this long has failed; default 1000",
 		      ARG_TEXT}}},
+	{.name = "status",
+	 .arguments = "",
+	 .run = cmd_status,
+	 .summary = "Show whether all is well, and what has happened",
+	 .details = "The cluster on one screen: its hosts and domains, the last failure of a host, problems, running "
+		    "tasks, what the next failure would do, and what is left to set up. For monitoring use 'cluster "
+		    "verify', whose exit status tells of problems.\n\n  clusterctl status"},
 	{.name = "cluster verify",
 	 .arguments = "",
 	 .run = cmd_cluster_verify,

@@ -11,21 +11,44 @@
 const struct command commands_domain[] = {
 	{.name = "create",
 	 .xl = "create",
-	 .arguments = "FILE [KEY=VALUE...]",
+	 .arguments = "NAME|FILE [KEY=VALUE...]",
 	 .max_args = MANY,
 	 .kinds = {ARG_FILE, ARG_TEXT, ARG_TEXT},
-	 .summary = "Create a domain from an xl.cfg file and start it",
+	 .summary = "Create a domain from an image, a template or a file, and start it",
 	 .run = cmd_create,
-	 .details =
-		 "FILE is an xl.cfg file ('-': stdin) or the output of 'export'; each KEY=VALUE overrides a setting of "
-		 "the file. The cluster chooses the host, and restarts the domain on another one if that host fails. A "
-		 "domain whose disks include a file or device of this host starts here. If the domain exists and is "
-		 "stopped, it gets the new configuration and starts.\n\n  clusterctl create -N web1.cfg memory=2048",
-	 .options = {{"host", 0, "HOST", "start it on HOST", ARG_HOST},
+	 .details = "NAME needs --image, --template or --iso. An image from a URL or a file stays in the pool for "
+		    "further domains. Cloud images have no password, so give them --ssh-key. The cluster chooses the "
+		    "host, and restarts the domain on another one if that host fails.\n\n"
+		    "FILE is an xl.cfg file ('-': stdin) or the output of 'export'. If its disks include a file or "
+		    "device of this host, the domain starts here. If it exists and is stopped, it gets the new "
+		    "configuration and starts. With both forms, KEY=VALUE sets any key of xl.cfg.\n\n"
+		    "  clusterctl create web1 --image debian-13.qcow2 --disk 20G --ssh-key id.pub\n"
+		    "  clusterctl create web[2-5] --template debian --memory 4G --label tier=web\n"
+		    "  clusterctl create win1 --iso vms/win11.iso --memory 8G os=windows\n"
+		    "  clusterctl create web1.cfg memory=2048",
+	 .options = {{"image", 0, "SOURCE", "its disk is a copy of this image: a URL, a file or POOL/VOLUME",
+		      ARG_VOLUME},
+		     {"template", 0, "TEMPLATE", "it is a clone of TEMPLATE, whose settings are the defaults",
+		      ARG_TEMPLATE},
+		     {"iso", 0, "SOURCE", "install it from this ISO image: a URL, a file or POOL/NAME.iso", ARG_IMAGE},
+		     {"memory", 0, "SIZE", "its memory; default: 2G", ARG_TEXT},
+		     {"vcpus", 0, "N", "its virtual CPUs; default: 2", ARG_TEXT},
+		     {"disk", 0, "SIZE", "its disk; default: as the image, or 32G with --iso", ARG_TEXT},
+		     {"pool", 0, "POOL", "the pool of its disk; default: that of the image, or the only one", ARG_POOL},
+		     {"network", 0, "NETWORK,...",
+		      "a NIC in each, or 'none'; default: the only network, or the host's bridge", ARG_NETWORK},
+		     CLOUD_INIT_OPTIONS,
+		     {"firmware", 0, "bios|uefi", "its firmware; default: bios", ARG_CHOICE},
+		     {"max-memory", 0, "SIZE", "the memory to which it can grow while it runs", ARG_TEXT},
+		     {"max-vcpus", 0, "N", "the vCPUs to which it can grow while it runs", ARG_TEXT},
+		     {"full", 0, NULL, "copy the template's volumes completely", ARG_NONE},
+		     IMPORT_URL_OPTIONS,
+		     {"host", 0, "HOST", "start it on HOST", ARG_HOST},
 		     {"force", 0, NULL, "start it even if that host is cordoned", ARG_NONE},
 		     {"break-reserve", 0, NULL,
 		      "start it even if HA domains would no longer have capacity after a host failure", ARG_NONE},
 		     {"no-start", 0, NULL, "only define it", ARG_NONE},
+		     {"ha", 0, NULL, "restart it on another host when its host fails (the default)", ARG_NONE},
 		     {"no-ha", 0, NULL, "do not restart it on another host when its host fails", ARG_NONE},
 		     {"console", 'c', NULL, "attach to its console after the start", ARG_NONE},
 		     {"paused", 'p', NULL, "start it paused, until 'unpause'", ARG_NONE},
@@ -37,8 +60,7 @@ const struct command commands_domain[] = {
 		     {"dryrun", 'n', NULL, "(xl) print the file's configuration, without asking the cluster", ARG_NONE},
 		     {"label", 0, "KEY=VALUE,...", "labels, which apply from the first start", ARG_LABEL},
 		     {"defconfig", 'f', "FILE", "(xl) the same as FILE", ARG_FILE},
-		     {"no-monitor", 'e', NULL, "(xl) ignored: the cluster always monitors the domain", ARG_NONE},
-		     CLOUD_INIT_OPTIONS}},
+		     {"no-monitor", 'e', NULL, "(xl) ignored: the cluster always monitors the domain", ARG_NONE}}},
 	{.name = "start",
 	 .arguments = "DOMAIN...",
 	 .min_args = 1,
@@ -121,7 +143,8 @@ const struct command commands_domain[] = {
 	 .names = NAMES_DOMAINS | NAMES_QUERY,
 	 .kinds = {ARG_DOMAIN},
 	 .run = cmd_show,
-	 .summary = "Show all details of a domain"},
+	 .summary = "Show a domain's state, addresses, hardware and backups",
+	 .details = "-o yaml and -o json print all fields, for programs.\n\n  clusterctl show web1"},
 	{.name = "console",
 	 .xl = "console",
 	 .arguments = "DOMAIN",

@@ -77,8 +77,9 @@ int cloud_init_parse_network(const char *value, Gantry__CloudInit *c, struct err
 
 bool cloud_init_options_given(const struct invocation *inv)
 {
-	return invocation_option(inv, "ssh-key") || invocation_option(inv, "user-data") ||
-	       invocation_option(inv, "hostname") || invocation_option(inv, "ip");
+	return invocation_option(inv, "ssh-key") || invocation_option(inv, "user") ||
+	       invocation_option(inv, "user-data") || invocation_option(inv, "hostname") ||
+	       invocation_option(inv, "ip");
 }
 
 int cloud_init_options_apply(struct invocation *inv, Gantry__DomainSpec *spec)
@@ -97,6 +98,8 @@ int cloud_init_options_apply(struct invocation *inv, Gantry__DomainSpec *spec)
 		rc = read_cloud_init_user_data(inv, user_data, spec->cloud_init);
 	if (rc == 0 && ip)
 		rc = cloud_init_parse_network(ip, spec->cloud_init, &inv->err);
+	if (invocation_option(inv, "user"))
+		pb_set_string(&spec->cloud_init->user, invocation_option(inv, "user"));
 	if (hostname)
 		pb_set_string(&spec->cloud_init->hostname, hostname);
 	return rc;

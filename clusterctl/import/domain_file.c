@@ -223,10 +223,9 @@ static int dry_run_domain_create(struct invocation *inv, Gantry__CmdDomainCreate
 	return rc;
 }
 
-int domain_file_define_in_cluster(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way)
+Gantry__CmdDomainCreate domain_file_create_request(Gantry__DomainSpec *spec, const struct domain_file_way *way)
 {
 	Gantry__CmdDomainCreate body = GANTRY__CMD_DOMAIN_CREATE__INIT;
-	_cleanup_free_ char *done = way->start ? NULL : str_printf("%s is defined", spec->name);
 
 	body.spec = spec;
 	body.start = way->start;
@@ -238,5 +237,13 @@ int domain_file_define_in_cluster(struct invocation *inv, Gantry__DomainSpec *sp
 		body.host = (char *)way->host;
 	body.labels = way->labels;
 	body.n_labels = way->n_labels;
+	return body;
+}
+
+int domain_file_define_in_cluster(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way)
+{
+	Gantry__CmdDomainCreate body = domain_file_create_request(spec, way);
+	_cleanup_free_ char *done = way->start ? NULL : str_printf("%s is defined", spec->name);
+
 	return way->dry_run ? dry_run_domain_create(inv, &body) : task_run(inv, &body.base, done);
 }

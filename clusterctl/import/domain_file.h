@@ -34,6 +34,8 @@ struct domain_file_way {
 	char **labels;
 	size_t n_labels;
 };
+/* Returns the command for that, which borrows from both arguments. */
+Gantry__CmdDomainCreate domain_file_create_request(Gantry__DomainSpec *spec, const struct domain_file_way *way);
 /* Defines the domain in the cluster, and starts it if way->start is set. Fails like task_run(). */
 int domain_file_define_in_cluster(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way);
 /* Checks whether this host has the domain's kernel and disks if it will start here, or if no host is given. Only a

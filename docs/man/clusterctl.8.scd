@@ -75,6 +75,14 @@ _all_), *-t*, *-T* and *-f*.
 _DOMAIN_ is a name, UUID or ID. All changes work for running and stopped domains. If the guest or its host refuses a
 change, the domain stays as it was.
 
+*create* _NAME_ *--image* _SOURCE_|*--iso* _SOURCE_|*--template* _TEMPLATE_ [*--memory* _SIZE_] [*--vcpus* _N_] [*--disk* _SIZE_] [*--pool* _POOL_] [*--network* _NETWORK_,...] [_KEY=VALUE_...]
+	Create a domain without a file, start it, and say how to log in. _SOURCE_ is _POOL/VOLUME_, a file or a URL
+	(with *--sha256*, *--sha512*, *--ca-file*); the image stays in the pool. *--template* works like *clone*, also
+	with *--full* and a range of names. Otherwise the defaults are 2G of memory, 2 vCPUs, a disk of the image's
+	size (32G with *--iso*, for Windows 64G), a NIC in the only network or else in the host's bridge, *--firmware*
+	bios, and *--ha*. *--max-memory* and *--max-vcpus* leave room to grow. The options of *cloud-init* and of the
+	next form apply, too.
+
 *create* _FILE_ [_KEY=VALUE_...] [*--host* _HOST_] [*--no-start*] [*--no-ha*] [*-c*|*--console*] [*-p*|*--paused*] [*-q*|*--quiet*] [*--python*] [*--label* _KEY=VALUE_,...] [*-N*|*--dry-run*]
 	Create a domain from an xl.cfg file (*gantry-xl.cfg*(5); _-_ is stdin) and start it, on a host that the
 	cluster chooses or on _HOST_. _KEY=VALUE_ overrides settings of the file. If the host fails, the domain
@@ -108,8 +116,9 @@ change, the domain stays as it was.
 	Print the ID of a domain, or the name that belongs to an ID.
 
 *show* _DOMAIN_
-	Show all details of a domain: its configuration, state, host and generation. _pending_ lists changes that
-	take effect at its next start.
+	Show a domain's state, addresses, hardware, last backup, replicas and rule sets. Like all *show* commands it
+	writes for people; *-o yaml* and *-o json* have all fields, where _pending_ lists changes that take effect at
+	its next start.
 
 *top* [*-b*|*--batch*] [*-n*|*--count* _N_] [*-d*|*--delay* _S_]
 	Show the CPU usage (in percent of one CPU) and memory of hosts and domains every 3 seconds until Ctrl-C.
@@ -143,7 +152,8 @@ change, the domain stays as it was.
 	Pause and resume a domain.
 
 *cloud-init* _DOMAIN_
-	*--show* the domain's cloud-init data, or change them with *--ssh-key* _FILE_, *--user-data* _FILE_,
+	*--show* the domain's cloud-init data, or change them with *--ssh-key* _FILE_, *--user* _NAME_,
+	*--user-data* _FILE_,
 	*--hostname* _NAME_ and *--ip* _ADDRESS_/_PREFIX_[,gateway=_A_][,dns=_A_]. *create* and *clone* accept these
 	options, too. Changes take effect at the next start; the guest then treats itself as a new machine.
 	*--forget* deletes user-data and password after the guest has used them.
@@ -834,6 +844,10 @@ the last hour that would get another verdict.
 	which features each host lacks. *--pin* writes it to the setting *cpu-baseline*, so that it no longer follows
 	the hosts. JSON: _baselines_, each with _accel_, _vendor_, _model_, _flags_, _level_, _phys_bits_, _pinned_,
 	_pin_, _warnings_ and _hosts_.
+
+*status*
+	Show the cluster on one screen: whether all is well, the last failure of a host and what became of its
+	domains, problems, running tasks, what the next failure would do, and what is left to set up.
 
 *cluster verify*
 	Check the cluster for problems, and for those that a host failure would cause, and show a remedy for each:

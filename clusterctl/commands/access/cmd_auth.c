@@ -209,7 +209,7 @@ int cmd_oidc_show(struct invocation *inv)
 		return rc;
 	shown = pbjson_from_message(&reply->oidc_is->base, false);
 	if (!reply->oidc_is->provider)
-		json_object_set_new(shown, "provider", json_null());
+		json_object_set_new(shown, "provider", inv->format == OUTPUT_TABLE ? json_string("none") : json_null());
 	gantry__ctl_message__free_unpacked(reply, NULL);
 	return output_print_object(inv->format, shown, &inv->err);
 }

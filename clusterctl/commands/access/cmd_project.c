@@ -150,6 +150,7 @@ int cmd_project_show(struct invocation *inv)
 		return rc;
 	json = pbjson_from_message(&p->base, true);
 	if (inv->format == OUTPUT_TABLE) {
+		json_object_del(json, "id");
 		json_object_del(json, "quotas");
 		json_object_del(json, "usage");
 		for (enum quota_resource r = 0; r < QUOTA_RESOURCES; r++) {

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "clusterctl/commands/domains/describe_domain.h"
 #include "lib/cluster/units.h"
 #include "lib/view/view_json.h"
 #include "clusterctl/cmd.h"
@@ -109,14 +110,29 @@ int cmd_backup_list(struct invocation *inv)
 	return rc;
 }
 
+static json_t *describe_backup(const struct found_backups *found)
+{
+	const Gantry__Backup *b = found->list[0].backup;
+	json_t *page = view_backup_json(b, found->list[0].repository, found->list[0].damage), *hardware = json_object();
+
+	if (b->spec)
+		describe_domain_hardware(hardware, NULL, b->spec);
+	json_object_set_new(page, "hardware", hardware);
+	return page;
+}
+
 int cmd_backup_show(struct invocation *inv)
 {
 	struct found_backups found;
 	int rc = backup_find_one(inv, inv->args[0], &found);
 
 	if (rc == 0) {
-		secrets_redact(found.list[0].backup);
-		rc = output_print_object(inv->format, pbjson_from_message(&found.list[0].backup->base, true),
+		Gantry__Backup *b = found.list[0].backup;
+
+		secrets_redact(b);
+		rc = output_print_object(inv->format,
+					 inv->format == OUTPUT_TABLE ? describe_backup(&found)
+								     : pbjson_from_message(&b->base, true),
 					 &inv->err);
 	}
 	found_backups_free(&found);

@@ -38,38 +38,22 @@ static void move_changed_fields(const Gantry__DomainSpec *before, Gantry__Domain
 	spec_clear_identity(changes);
 }
 
-static bool clone_needs_secrets(const struct invocation *inv)
+static bool clone_needs_secrets(const struct clone_order *order)
 {
-	const char *first = invocation_option(inv, "set");
-
-	return first && (new_domain_settings_touch_secrets(&first, 1) ||
-			 new_domain_settings_touch_secrets(inv->args + 2, inv->n_args - 2));
+	return new_domain_settings_touch_secrets(order->settings, order->n_settings);
 }
 
-/* In --set memory=2048 vcpus=2 the second setting is an argument. */
-static int parse_clone_settings(struct invocation *inv, Gantry__DomainSpec *spec)
+static int apply_clone_settings(struct invocation *inv, const struct clone_order *order, Gantry__DomainSpec *spec)
 {
 	static const char *const own[] = {"name=", "uuid=", "disk="};
-	const char *first = invocation_option(inv, "set"), *settings[COMMAND_OPTIONS_MAX];
-	size_t n = 0;
 
-	if (!first && inv->n_args > 2)
-		return err_set_status(
-			&inv->err, EINVAL, STATUS(USAGE),
-			"unexpected argument '%.60s': settings follow --set; for several clones use a range: web[1-20]",
-			inv->args[2]);
-	if (!first)
-		return 0;
-	settings[n++] = first;
-	for (size_t i = 2; i < inv->n_args && n < ARRAY_SIZE(settings); i++)
-		settings[n++] = inv->args[i];
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < order->n_settings; i++)
 		for (size_t k = 0; k < ARRAY_SIZE(own); k++)
-			if (strncmp(settings[i], own[k], strlen(own[k])) == 0)
+			if (strncmp(order->settings[i], own[k], strlen(own[k])) == 0)
 				return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 						      "'%.60s' cannot be set: the cluster chooses it for each clone",
-						      settings[i]);
-	return cmd_apply_overrides_to_spec(inv, spec, settings, n);
+						      order->settings[i]);
+	return order->n_settings ? cmd_apply_overrides_to_spec(inv, spec, order->settings, order->n_settings) : 0;
 }
 
 static int dry_run_domain_clone(struct invocation *inv, Gantry__CmdDomainClone *body)
@@ -86,12 +70,13 @@ static int dry_run_domain_clone(struct invocation *inv, Gantry__CmdDomainClone *
 	return rc;
 }
 
-static int propose_domain_clone(struct invocation *inv, const Gantry__Domain *d, Gantry__CmdDomainClone *body)
+static int propose_domain_clone(struct invocation *inv, const struct clone_order *order, const Gantry__Domain *d,
+				Gantry__CmdDomainClone *body)
 {
 	pb_set_string(&body->source, d->spec->uuid);
 	body->full = invocation_option(inv, "full") != NULL;
 	body->start = !invocation_option(inv, "no-start");
-	return invocation_option(inv, "dry-run") ? dry_run_domain_clone(inv, body) : task_run(inv, &body->base, NULL);
+	return order->dry_run ? dry_run_domain_clone(inv, body) : task_run(inv, &body->base, NULL);
 }
 
 /* Expands the option's value for n machines; 'dhcp' applies to all of them. */
@@ -132,36 +117,37 @@ static int set_per_clone_cloud_init(struct invocation *inv, const struct per_clo
 }
 
 /* Reads what all clones have in common. */
-static int parse_clone_changes(struct invocation *inv, const Gantry__Domain *d, Gantry__DomainSpec *changes,
-			       Gantry__CloneOptions *options)
+static int parse_clone_changes(struct invocation *inv, const struct clone_order *order, const Gantry__Domain *d,
+			       Gantry__DomainSpec *changes, Gantry__CloneOptions *options)
 {
-	const char *size = invocation_option(inv, "disk-size");
+	const char *size = order->disk_size;
 	Gantry__DomainSpec before = *d->spec, *after;
 	int rc;
 
 	before.protected_ = false; /* as a clone is, unless --set says otherwise */
 	after = pb_clone(&before);
-	rc = parse_clone_settings(inv, after);
-	move_changed_fields(&before, after, clone_needs_secrets(inv), changes, options);
+	rc = apply_clone_settings(inv, order, after);
+	move_changed_fields(&before, after, clone_needs_secrets(order), changes, options);
 	gantry__domain_spec__free_unpacked(after, NULL);
 	new_domain_add_labels(inv, &options->labels, &options->n_labels);
-	if (invocation_option(inv, "no-ha"))
+	options->ha = order->ha;
+	if (order->ha || invocation_option(inv, "no-ha"))
 		options->ha_choice_case = GANTRY__CLONE_OPTIONS__HA_CHOICE_HA;
 	if (invocation_option(inv, "user-data"))
 		pb_string_append(&options->cleared, &options->n_cleared, "cloud_init.user_data");
 	return rc == 0 && size ? cmd_parse_volume_size(inv, size, &options->disk_bytes) : rc;
 }
 
-static int clone_domain(struct invocation *inv, const Gantry__Domain *d)
+static int clone_domain(struct invocation *inv, const struct clone_order *order, const Gantry__Domain *d)
 {
 	Gantry__CmdDomainClone *body = PB_NEW(Gantry__CmdDomainClone, gantry__cmd_domain_clone__init);
 	Gantry__CloneOptions *options = PB_NEW(Gantry__CloneOptions, gantry__clone_options__init);
 	Gantry__DomainSpec *like = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
 	struct per_clone_values own = {0};
-	int rc = parse_clone_changes(inv, d, like, options);
+	int rc = parse_clone_changes(inv, order, d, like, options);
 
 	if (rc == 0)
-		rc = name_range_expand(inv->args[1], &own.names, &own.n_names, &inv->err);
+		rc = name_range_expand(order->names, &own.names, &own.n_names, &inv->err);
 	if (rc == 0)
 		rc = parse_clone_cloud_init(inv, like, &own);
 	for (size_t i = 0; rc == 0 && i < own.n_names; i++) {
@@ -171,7 +157,7 @@ static int clone_domain(struct invocation *inv, const Gantry__Domain *d)
 		PB_APPEND(body, options, pb_clone(options));
 	}
 	if (rc == 0)
-		rc = propose_domain_clone(inv, d, body);
+		rc = propose_domain_clone(inv, order, d, body);
 	gantry__cmd_domain_clone__free_unpacked(body, NULL);
 	gantry__clone_options__free_unpacked(options, NULL);
 	pb_set_string_array(&own.names, &own.n_names, NULL, 0);
@@ -181,20 +167,41 @@ static int clone_domain(struct invocation *inv, const Gantry__Domain *d)
 	return rc;
 }
 
-int cmd_clone(struct invocation *inv)
+int new_domain_clone(struct invocation *inv, const struct clone_order *order)
 {
 	Gantry__CtlModel *m = NULL;
-	int rc = (clone_needs_secrets(inv) ? cmd_fetch_domain_with_secrets : cmd_fetch_domain_state)(inv, inv->args[0],
-												     &m);
+	int rc = (clone_needs_secrets(order) ? cmd_fetch_domain_with_secrets
+					     : cmd_fetch_domain_state)(inv, order->source, &m);
 
 	if (rc < 0)
 		return rc;
-	const Gantry__Domain *d = view_find_domain(m, inv->args[0]);
-	rc = d ? clone_domain(inv, d)
+	const Gantry__Domain *d = view_find_domain(m, order->source);
+	rc = d ? clone_domain(inv, order, d)
 	       : err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
 				"no template or domain '%.60s'; see 'clusterctl template list' and "
 				"'clusterctl list'",
-				inv->args[0]);
+				order->source);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
+}
+
+int cmd_clone(struct invocation *inv)
+{
+	const char *settings[COMMAND_OPTIONS_MAX] = {invocation_option(inv, "set")};
+	struct clone_order order = {.source = inv->args[0],
+				    .names = inv->args[1],
+				    .disk_size = invocation_option(inv, "disk-size"),
+				    .settings = settings,
+				    .n_settings = settings[0] != NULL,
+				    .dry_run = invocation_option(inv, "dry-run")};
+
+	if (!settings[0] && inv->n_args > 2)
+		return err_set_status(
+			&inv->err, EINVAL, STATUS(USAGE),
+			"unexpected argument '%.60s': settings follow --set; for several clones use a range: web[1-20]",
+			inv->args[2]);
+	/* In --set memory=2048 vcpus=2 the second setting is an argument. */
+	for (size_t i = 2; i < inv->n_args && order.n_settings < ARRAY_SIZE(settings); i++)
+		settings[order.n_settings++] = inv->args[i];
+	return new_domain_clone(inv, &order);
 }

@@ -1,9 +1,10 @@
 /* create FILE: reads a domain's file and creates the domain. As with xl, 'create' also starts a stopped domain that the
- * cluster already knows. */
+ * cluster already knows. create_from_options.h has the form without a file. */
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "clusterctl/commands/domains/create_from_options.h"
 #include "clusterctl/commands/domains/new_domain.h"
 #include "clusterctl/ctl_client.h"
 #include "lib/cluster/derived.h"
@@ -153,10 +154,9 @@ static int check_can_redefine_domain(struct invocation *inv, const Gantry__CtlMo
 				      name, strcmp(d->spec->uuid, spec->uuid) != 0 ? "another uuid" : "other disks");
 	for (size_t i = 0; i < way->n_labels; i++)
 		if (!pb_strings_contain(d->labels, d->n_labels, way->labels[i]))
-			return err_set_status(
-				&inv->err, EEXIST, STATUS(EXISTS),
-				"domain '%s' already exists without %s: set it with 'clusterctl label'", name,
-				way->labels[i]);
+			return err_set_status(&inv->err, EEXIST, STATUS(EXISTS),
+					      "domain '%s' already exists without %s: set it with 'clusterctl label'",
+					      name, way->labels[i]);
 	if (way->no_ha && d->ha)
 		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS),
 				      "domain '%s' already exists with HA: omit --no-ha, or undefine it first", name);
@@ -287,13 +287,32 @@ static void move_config_file_arg_first(const char **args, size_t n)
 	}
 }
 
+static int create_from_file(struct invocation *inv, struct domain_file_way *way, Gantry__DomainSpec **ret)
+{
+	const char *option = invocation_option(inv, "defconfig"), *file = option ?: inv->n_args ? inv->args[0] : NULL;
+	size_t first = option ? 0 : 1;
+	bool offline = invocation_option(inv, "dryrun") || (way->dry_run && invocation_is_on_host(inv) &&
+							    access(PATH_HOST_CONFIG, F_OK) < 0 && errno == ENOENT);
+
+	if (!file)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "the domain's name or file is missing: clusterctl create NAME --image URL, or "
+				      "clusterctl create FILE");
+	if (!option && !strpbrk(file, "/.") && strcmp(file, "-") != 0 && access(file, F_OK) < 0)
+		return err_set_status(
+			&inv->err, EINVAL, STATUS(USAGE),
+			"there is no file '%.60s'; for a new domain of this name add --image, --template or --iso",
+			file);
+	int rc = domain_file_parse(inv, file, inv->args + first, inv->n_args - first, ret);
+	rc = rc ?: cloud_init_options_apply(inv, *ret);
+	if (rc < 0)
+		return rc;
+	return offline ? print_domain_file(inv, *ret, way) : create_or_redefine_domain(inv, *ret, way);
+}
+
 int cmd_create(struct invocation *inv)
 {
-	const char *file = invocation_option(inv, "defconfig");
-	size_t first = !file ? 1 : 0;
 	bool dry = invocation_option(inv, "dry-run") || invocation_option(inv, "dryrun");
-	bool offline = invocation_option(inv, "dryrun") ||
-		       (dry && invocation_is_on_host(inv) && access(PATH_HOST_CONFIG, F_OK) < 0 && errno == ENOENT);
 	bool console = invocation_option(inv, "console") != NULL;
 	struct domain_file_way way = {
 		.host = invocation_option(inv, "host"),
@@ -309,25 +328,19 @@ int cmd_create(struct invocation *inv)
 	inv->quiet = invocation_option(inv, "quiet") != NULL;
 	inv->python = invocation_option(inv, "python") != NULL;
 	inv->progress = inv->quiet ? PROGRESS_NONE : inv->progress;
-	if (inv->n_args < first)
-		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
-				      "the domain's file is missing: clusterctl create FILE [KEY=VALUE...]");
+	if (way.no_ha && invocation_option(inv, "ha"))
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--ha and --no-ha exclude each other");
 	if ((console || way.paused) && !way.start)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--%s and --no-start exclude each other",
 				      console ? "console" : "paused");
 	if (console && inv->no_wait)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--console and --no-wait exclude each other");
-	if (!file)
+	if (!invocation_option(inv, "defconfig"))
 		move_config_file_arg_first(inv->args, inv->n_args);
-	int rc = domain_file_parse(inv, file ? file : inv->args[0], inv->args + first, inv->n_args - first, &spec);
-	if (rc < 0)
-		return rc;
 	new_domain_add_labels(inv, &way.labels, &way.n_labels);
-	rc = cloud_init_options_apply(inv, spec);
-	if (rc == 0)
-		rc = offline ? print_domain_file(inv, spec, &way) : create_or_redefine_domain(inv, spec, &way);
+	int rc = create_find_machine_option(inv) ? create_from_options(inv, &way) : create_from_file(inv, &way, &spec);
 	if (rc == 0 && console && !dry)
-		rc = attach_console(inv, spec->name);
+		rc = attach_console(inv, spec ? spec->name : inv->args[0]);
 	pb_set_string_array(&way.labels, &way.n_labels, NULL, 0);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;

@@ -141,15 +141,12 @@ static int round_trip_spec_through_xlcfg(struct invocation *inv, const Gantry__D
 	return rc;
 }
 
-int cmd_apply_overrides_to_spec(struct invocation *inv, Gantry__DomainSpec *spec, const char *const *settings, size_t n)
+int new_domain_parse_settings(struct invocation *inv, const char *name, const char *text, const char *const *settings,
+			      size_t n, Gantry__DomainSpec **ret)
 {
-	_cleanup_free_ char *text = spec_to_xlcfg(spec);
-	Gantry__DomainSpec *before = NULL, *after = NULL;
 	struct xlcfg_warnings warnings = {0};
-	int rc = round_trip_spec_through_xlcfg(inv, spec, &before);
+	int rc = xlcfg_parse(name, text, strlen(text), settings, n, ret, &warnings, &inv->err);
 
-	if (rc == 0)
-		rc = xlcfg_parse(spec->name, text, strlen(text), settings, n, &after, &warnings, &inv->err);
 	/* A file from Xen may have keys of its own, but these are the user's. */
 	for (size_t i = 0; rc == 0 && i < warnings.n; i++) {
 		const char *unknown = strstr(warnings.lines[i], "unknown key '");
@@ -158,6 +155,18 @@ int cmd_apply_overrides_to_spec(struct invocation *inv, Gantry__DomainSpec *spec
 			rc = err_set(&inv->err, EINVAL, "%.*s'; 'man gantry-xl.cfg' lists the keys",
 				     (int)(strrchr(unknown, '\'') - unknown), unknown);
 	}
+	xlcfg_warnings_free(&warnings);
+	return rc;
+}
+
+int cmd_apply_overrides_to_spec(struct invocation *inv, Gantry__DomainSpec *spec, const char *const *settings, size_t n)
+{
+	_cleanup_free_ char *text = spec_to_xlcfg(spec);
+	Gantry__DomainSpec *before = NULL, *after = NULL;
+	int rc = round_trip_spec_through_xlcfg(inv, spec, &before);
+
+	if (rc == 0)
+		rc = new_domain_parse_settings(inv, spec->name, text, settings, n, &after);
 	if (rc == 0) {
 		/* A NIC that is only connected to another network is the same NIC to the guest. */
 		for (size_t i = 0; i < after->n_nics && i < spec->n_nics; i++)
@@ -170,7 +179,6 @@ int cmd_apply_overrides_to_spec(struct invocation *inv, Gantry__DomainSpec *spec
 		gantry__domain_spec__free_unpacked(after, NULL);
 	if (before)
 		gantry__domain_spec__free_unpacked(before, NULL);
-	xlcfg_warnings_free(&warnings);
 	return rc;
 }
 

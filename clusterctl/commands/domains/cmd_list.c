@@ -3,6 +3,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "clusterctl/commands/domains/describe_domain.h"
+#include "lib/base/clock.h"
 #include "lib/cluster/derived.h"
 #include "lib/view/task_view.h"
 #include "clusterctl/cmd.h"
@@ -204,15 +206,25 @@ int cmd_list(struct invocation *inv)
 
 int cmd_show(struct invocation *inv)
 {
+	const struct model_needs needs = {.kinds = NEEDS(HOST) | NEEDS(TASK) | NEEDS(DOMAIN) | NEEDS(IMAGE) |
+						   NEEDS(SNAPSHOT) | NEEDS(VOLUME),
+					  .domains = inv->args,
+					  .n_domains = 1,
+					  .their_volumes = true};
+	enum output_format format = inv->format == OUTPUT_TABLE && inv->whole ? OUTPUT_YAML : inv->format;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_domain_state(inv, inv->args[0], &m);
+	int rc = format == OUTPUT_TABLE ? cmd_fetch_cluster_state_subset(inv, &needs, &m)
+					: cmd_fetch_domain_state(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;
 	const Gantry__Domain *d;
 	rc = cmd_find_domain(inv, m, &d);
 	if (rc == 0)
-		rc = output_print_object(inv->format, domain_details_to_json(inv, m, d), &inv->err);
+		rc = output_print_object(format,
+					 format == OUTPUT_TABLE ? describe_domain(m, d, clock_wall_ms())
+								: domain_details_to_json(inv, m, d),
+					 &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "clusterctl/cmd.h"
+#include "clusterctl/commands/domains/describe_domain.h"
 #include "clusterctl/import/domain_file.h"
 #include "clusterctl/import/import_client.h"
 #include "clusterctl/import/import_files.h"
@@ -122,7 +123,14 @@ int cmd_template_show(struct invocation *inv)
 	rc = find_template(inv, m, &d);
 	if (rc == 0) {
 		json_t *json = view_template_json(m, d);
-		json_object_set_new(json, "spec", domain_file_to_json(d->spec));
+		if (inv->format == OUTPUT_TABLE) {
+			json_object_del(json, "memory_bytes");
+			json_object_del(json, "vcpus");
+			json_object_del(json, "volumes");
+			describe_domain_hardware(json, m, d->spec);
+		} else {
+			json_object_set_new(json, "spec", domain_file_to_json(d->spec));
+		}
 		rc = output_print_object(inv->format, json, &inv->err);
 	}
 	gantry__ctl_model__free_unpacked(m, NULL);

@@ -7,6 +7,22 @@
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 
+/* What `clone` and `create --template` spell differently. */
+struct clone_order {
+	const char *source, *names, *disk_size;
+	const char *const *settings; /* KEY=VALUE */
+	size_t n_settings;
+	bool ha; /* also if the source has no HA */
+	bool dry_run;
+};
+
+/* Creates the clones, with the options that both commands have. -ENOENT: there is no such source; -EINVAL: a setting is
+ * invalid. Also fails like task_run(). */
+int new_domain_clone(struct invocation *inv, const struct clone_order *order);
+/* Parses an xl.cfg with the user's KEY=VALUE. -EINVAL: one is invalid or unknown. Owner of *ret, also then: caller. */
+int new_domain_parse_settings(struct invocation *inv, const char *name, const char *text, const char *const *settings,
+			      size_t n, Gantry__DomainSpec **ret);
+
 /* Appends the labels of --label. */
 static inline void new_domain_add_labels(const struct invocation *inv, char ***labels, size_t *n)
 {

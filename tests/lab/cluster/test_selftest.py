@@ -87,6 +87,7 @@ def test_guest_visits_all_hosts_and_pools(cluster):
     done = cluster.ctl("cluster", "selftest", "-o", "json", timeout=240)
     task = json.loads(done.stdout)["task"]
     assert task["state"] == "done" and {step["state"] for step in task["steps"]} == {"passed"}
+    assert "selftest" in [step["id"] for step in cluster.json("status")["checklist"] if step["done"]]
     assert [host for host, _ in steps(task, "query_fence")] == ["hostA", "hostB", "hostC"]
     assert [host for host, _ in steps(task, "verify")] == ["hostA", "hostB", "hostC", "hostA"]
     assert all(step["downtime_ms"] and step["took_ms"] for step in task["steps"] if step["action"] == "migrate")

@@ -59,6 +59,7 @@ SCRIPTS = {
     """,
     "cluster": """
         help; version; completion bash; cluster status; cluster verify => FAILED; cluster set time-zone=UTC; metrics
+        status
         events; cpu-baseline; task list; task show 1; task watch 1; task cancel 1 => CONSTRAINT; ha disarm; ha status
         ha arm; whatif fail hostB; plan drain hostB; plan balance; net create n isolated; net list; net show n
         net check n; net delete n; fw add f in tcp/22 from any; fw use f --for idle; fw list; fw show f; fw log

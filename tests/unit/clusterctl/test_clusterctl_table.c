@@ -38,7 +38,7 @@ static void test_command_prefixes_resolve_or_report_ambiguity(void **state)
 		 "peer"},
 		{{"s"},
 		 "error: 's' is ambiguous: start, show, shutdown, sched, save, snapshot, sysrq, send-key, screenshot, "
-		 "showcmd, set-data"},
+		 "showcmd, set-data, status"},
 		{{"sh"}, "error: 'sh' is ambiguous: show, shutdown, showcmd"},
 		{{"vol", "cr"}, "vol create"},
 		{{"volume", "cr"}, "vol create"},
