@@ -148,14 +148,15 @@ static void on_fence_device_confirmed(struct fence_run *r)
 	double seconds = (uv_now(r->loop) - r->device_started_ms) / 1000.0;
 
 	r->confirmed_by = fence_level_confirmation_method(r, d);
-	buf_printf(&r->agreed, "%s%s at level %u: ", r->agreed.len ? "; " : "", d->agent, d->level);
+	buf_printf(&r->agreed, "%s%s", r->agreed.len ? "; " : "", d->agent);
+	if (d->level > 1)
+		buf_printf(&r->agreed, " (level %u)", d->level);
 	if (is_watchdog_fence_device(d))
-		buf_printf(&r->agreed, "no keepalive for %u s", DEADLINE_WATCHDOG_FENCE_MS / 1000);
+		buf_printf(&r->agreed, " reset it after %u s without a keepalive", DEADLINE_WATCHDOG_FENCE_MS / 1000);
 	else if (r->goal == GOAL_VERIFY_OFF)
-		buf_printf(&r->agreed, "already off, %.1f s", seconds);
+		buf_printf(&r->agreed, " found it already off");
 	else
-		buf_printf(&r->agreed, "%s, status %s, %.1f s", fence_power_action_name(r), fence_power_action_name(r),
-			   seconds);
+		buf_printf(&r->agreed, " switched it %s in %.1f s", fence_power_action_name(r), seconds);
 	if (r->at + 1 < r->n && r->devices[r->at + 1]->level == d->level) {
 		r->at++;
 		try_next_fence_device(r);

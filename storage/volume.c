@@ -124,7 +124,7 @@ static int set_volume_name_taken_error(struct volume_task *t, const char *file)
 {
 	return err_set(&t->err, EEXIST,
 		       "volume '%s/%s': the file %s is in the pool already: 'clusterctl vol adopt %s/%s' takes it over "
-		       "as it is; or take another name",
+		       "as it is; or choose another name",
 		       t->pool->name, t->volume->name, file, t->pool->name, t->volume->name);
 }
 

@@ -592,7 +592,7 @@ static const struct transition table[] = {
 	{LIFE_ADOPTED_STATUS, IS(OUTGOING_HELD), 0, 0, STAYS},
 	{LIFE_ADOPTED_STATUS, IS_HERE, RUNS, 0, ACTUAL_RUNNING},
 	{LIFE_ADOPTED_STATUS, IS_HERE, CUT_SHORT, 0, STAYS, .end = END_RETRY,
-	 .reason = "the start was cut short by the end of the agent"},
+	 .reason = "the start was interrupted by a restart of gantry-agent"},
 	{LIFE_ADOPTED_STATUS, IS_HERE, 0, 0, ACTUAL_PAUSED},
 	{LIFE_LEASE_AGAIN, IS(RUNNING) | IS(PAUSED), ADOPTED, 0, STAYS, .also = reacquire_disk_leases},
 	{LIFE_LEASED_AGAIN, IS_HERE, FAILED, 0, STAYS, .also = on_disk_lease_reacquire_failed},
@@ -900,9 +900,9 @@ bool domain_life_is_ready_for_job(const struct domain_life *l, enum job_kind job
 void domain_life_adopt_running_qemu(struct domain_life *l, enum record_stage stage, bool lives)
 {
 	static const char *const texts[] = {
-		[END_GONE] = "the destination QEMU ended while the agent was away",
-		[END_RETRY] = "the start was cut short by the end of the agent",
-		[END_CRASHED] = "QEMU ended while the agent was away",
+		[END_GONE] = "the destination QEMU ended while gantry-agent was not running",
+		[END_RETRY] = "the start was interrupted by a restart of gantry-agent",
+		[END_CRASHED] = "QEMU ended while gantry-agent was not running",
 	};
 	enum domain_end outcome = domain_outcome_of_missed_exit(stage);
 

@@ -93,7 +93,8 @@ static const struct row table[] = {
 	{WANT_OWN, ROLE_ANY, IS_DESTINATION, AGE_SAME, BAN_ANY, OP_KILL,
 	 "the destination QEMU belongs to no committed migration"},
 	/* The image is lost: a fresh start would hide that the migration lost the guest. */
-	{WANT_OWN, ROLE_DEST_COMMITTED, IS(ABSENT), AGE_ANY, BAN_ANY, OP_NONE, "its image was lost after the commit"},
+	{WANT_OWN, ROLE_DEST_COMMITTED, IS(ABSENT), AGE_ANY, BAN_ANY, OP_NONE,
+	 "its memory was lost after the switchover of a migration"},
 
 	/* The domain belongs to this host and should stop. */
 	{WANT_STOP, ROLE_ANY, IS(ABSENT), AGE_ANY, BAN_ANY, OP_NONE, "it is stopped"},

@@ -100,7 +100,7 @@ const char *goals_sender_failure(const struct goals_sender *s, uint64_t now_ms, 
 {
 	if (!s->refused[0] && (!s->since_ms || now_ms - s->since_ms < GOALS_ACCEPT_TIMEOUT_MS))
 		return NULL;
-	snprintf(text, GOALS_ERROR_CHARS, "its agent does not accept its goals: %s%s%s",
+	snprintf(text, GOALS_ERROR_CHARS, "its agent rejects the cluster's instructions: %s%s%s",
 		 s->refused[0] ? s->refused : "it has not confirmed them",
 		 s->largest[0] ? "; the largest part is that of domain " : "", s->largest);
 	return text;

@@ -756,7 +756,7 @@ the last hour that would get another verdict.
 
 *host drain* _HOST_ [*--reason* _TEXT_] [*--migrate-only*] [*--to* _HOST_] [*--no-migrate*] [*--no-save*] [*--time* _TIME_] [*--save-time* _TIME_] [*--until-boot*] [*--switch-on*] [*-N*|*--dry-run*]
 	Migrate all domains off a host (_._: the one that receives the command), and keep it empty until *host
-	return*, or with *--until-boot* until it has booted again. A failed migration is repeated with another host.
+	return*, or with *--until-boot* until it has rebooted. A failed migration is repeated with another host.
 	Domains that cannot migrate are listed first, with the reason. They are saved or shut down (*cluster set
 	on-host-stop=*, _gantry_on_host_stop_), and continue when the host returns. *--no-migrate* treats all domains
 	like that, and *--no-save* always shuts them down. With *--migrate-only* they keep running instead, and the

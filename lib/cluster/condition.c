@@ -47,7 +47,7 @@ static const struct condition_kind kinds[] = {
 				       "or set gantry_cpu for the domains that need more"},
 	[CONDITION(REPLICA_STALE)] =
 		{"replica-old", "volume", WARNING,
-		 "see that both hosts are online and have free space; the replica then catches up by itself"},
+		 "make sure that both hosts are online and have free space; the replica then catches up by itself"},
 	[CONDITION(REPLICA_MISSING)] = {"replica-missing", "volume", ERROR,
 					"it is rebuilt as soon as the other replica is current and online; if that is "
 					"old, put the disk back or see 'clusterctl vol promote'"},
@@ -61,11 +61,11 @@ static const struct condition_kind kinds[] = {
 		ASYNC_REPLICA_MISSING)] = {"async-replica-missing", "domain", ERROR,
 					   "put its volumes back, or let the domain run: the replica is then rebuilt"},
 	[CONDITION(ASYNC_REPLICA_STALE)] = {"async-replica-old", "domain", WARNING,
-					    "see that the domain runs, that the replica's host is online and has free "
-					    "space, and that the clocks are right"},
+					    "make sure that the domain runs, that the replica's host is online and has "
+					    "free space, and that the clocks are right"},
 	[CONDITION(HOST_MIGRATION_PORT_UNAVAILABLE)] =
 		{"migration-port-unavailable", "host", WARNING,
-		 "give the host that address, or end the program that uses the port; its agent keeps trying"},
+		 "give the host that address, or stop the program that uses the port; its agent keeps trying"},
 	[CONDITION(HOST_KVM_UNAVAILABLE)] =
 		{"kvm-unavailable", "host", WARNING,
 		 "enable virtualization in its firmware (in a virtual machine: nested virtualization), and load "
@@ -102,7 +102,7 @@ static const struct condition_kind kinds[] = {
 					   "free some space there: on a full disk the host drops out of the cluster"},
 	[CONDITION(HOST_MEMORY_PRESSURE)] =
 		{"memory-pressure", "host", ERROR,
-		 "end the programs that use its memory, or raise memory_reserve_mib in its host.yaml"},
+		 "stop the programs that use its memory, or raise memory_reserve_mib in its host.yaml"},
 	[CONDITION(HOST_CLOCK_DIFFERS)] =
 		{"clock-differs", "host", WARNING,
 		 "apt install chrony on all hosts; 'chronyc makestep' corrects the clock immediately"},
@@ -161,7 +161,7 @@ static const struct condition_kind kinds[] = {
 	[CONDITION(HOST_CONSOLE_CERTIFICATE_EXPIRED)] = {"console-certificate-expired", "host", ERROR, CONSOLE_REMEDY},
 	[CONDITION(HOST_API_PORT_UNAVAILABLE)] =
 		{"api-port-unavailable", "host", ERROR,
-		 "give the host that address, or end the program that uses the port; its clusterd keeps trying"},
+		 "give the host that address, or stop the program that uses the port; its clusterd keeps trying"},
 	[CONDITION(HOST_BRIDGE_ALONE)] = {"bridge-alone", "host", WARNING,
 					  "set 'uplink' to a free NIC in /etc/gantry/host.yaml, or 'bridge' to a "
 					  "bridge that has a network; then 'systemctl restart gantry-agent'"},
@@ -193,10 +193,9 @@ static const struct condition_kind kinds[] = {
 		DOMAIN_LIMITS_FAILING)] = {"limits-failing", "domain", WARNING,
 					   "check systemd and the control groups on its host; the agent keeps trying",
 					   .of_qemu = true},
-	[CONDITION(
-		DOMAIN_PINNING_FAILING)] = {"pinning-failing", "domain", WARNING,
-					    "name processors that its host has ('clusterctl vcpu-pin'), or migrate it",
-					    .of_qemu = true},
+	[CONDITION(DOMAIN_PINNING_FAILING)] = {"pinning-failing", "domain", WARNING,
+					       "choose CPUs that its host has ('clusterctl vcpu-pin'), or migrate it",
+					       .of_qemu = true},
 	[CONDITION(DOMAIN_DISK_GROWTH_FAILING)] =
 		{"disk-growth-failing", "domain", ERROR,
 		 "free space in the pool, or repair it: the guest is paused when the volume is full", .of_qemu = true},

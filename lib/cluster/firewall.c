@@ -178,14 +178,14 @@ static int parse_prefix_length(const char *text, const char *length, struct fire
 	if (*length++ && (!str_parse_number(&length, &bits) || *length || bits > most))
 		return INVALID(err, "subnet '%.60s': the length must be a number from 0 to %u", text, most);
 	if (most == 128 && is_ipv4(ret->ip))
-		return INVALID(err, "subnet '%.60s' is one of IPv4: write it as such", text);
+		return INVALID(err, "subnet '%.60s' is an IPv4 subnet: write it as such", text);
 	ret->kind = FIREWALL_PEER_SUBNET;
 	ret->bits = (unsigned)bits + 128 - most;
 	for (unsigned bit = ret->bits; bit < 128; bit++)
 		if (ip_address_bit(ret->ip, bit))
 			return INVALID(err,
-				       "subnet '%.60s' has bits set behind its length: name its first address, or "
-				       "leave out the length to mean this address alone",
+				       "subnet '%.60s' has host bits set: name its first address, or leave out the "
+				       "length to mean this address alone",
 				       text);
 	return 0;
 }

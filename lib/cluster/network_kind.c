@@ -134,15 +134,14 @@ bool network_kind_is_valid(const Gantry__Network *n)
 static int fail_invalid_network(const char *text, const struct network_kind *kind, struct err *err)
 {
 	static const char *const wanted[] = {
-		[OF_BRIDGE] = "behind 'bridge:' stands a bridge that the hosts have, such as br0",
-		[OF_VLAN] = "behind 'vlan:' stand a bridge of the hosts, with a name of at most 10 characters, and the "
-			    "VLAN, such as br0.42",
-		[OF_OVS] = "behind 'ovs:' stands a bridge of Open vSwitch that the hosts have, such as br1, and "
-			   "',vlan=42' "
-			   "for domains in one VLAN or ',trunk=1-10:20' for tags of these",
-		[OF_NIC] = "behind 'sriov:' stands a NIC of the hosts that has virtual functions, such as eno2, "
+		[OF_BRIDGE] = "'bridge:' must be followed by a bridge that the hosts have, such as br0",
+		[OF_VLAN] = "'vlan:' must be followed by a bridge of the hosts, with a name of at most 10 characters, "
+			    "and the VLAN, such as br0.42",
+		[OF_OVS] = "'ovs:' must be followed by a bridge of Open vSwitch that the hosts have, such as br1, and "
+			   "',vlan=42' for domains in one VLAN or ',trunk=1-10:20' for tags of these",
+		[OF_NIC] = "'sriov:' must be followed by a NIC of the hosts that has virtual functions, such as eno2, "
 			   "and ',vlan=42' for domains in a VLAN",
-		[OF_SUBNET] = "its subnet is one of IPv4 such as 10.5.0.0/24, from /8 to /29",
+		[OF_SUBNET] = "it needs an IPv4 subnet such as 10.5.0.0/24, from /8 to /29",
 		[OF_NOTHING] = "",
 	};
 

@@ -26,9 +26,9 @@ static const struct reason_template {
 	[CODE(START_FAILED)] = {3, "$1 failed to start on $2: $3"},
 	[CODE(DISKS_FAILED)] = {3, "$2 failed to change the disks of $1: $3"},
 	[CODE(MEMORY_LOST)] = {4, "memory of $1 was lost during its migration from $2 to $3: $4"},
-	[CODE(HOST_DEAD)] = {2, "$1 died ($2)"},
+	[CODE(HOST_DEAD)] = {2, "$1 failed ($2)"},
 	[CODE(HOST_CONFIRMED_OFF)] = {1, "$1 was confirmed to be off"},
-	[CODE(HOST_GIVEN_UP)] = {1, "$1 was given up with 'cluster recover'"},
+	[CODE(HOST_GIVEN_UP)] = {1, "$1 was excluded by 'cluster recover'"},
 	[CODE(HOST_LEFT_OUT)] = {1, "$1 was fenced before half of the voters continued alone"},
 	[CODE(DISK_LOST)] = {5, "disk $1 was lost with host $2: restore a copy to a new volume $3/$4, or detach the "
 				"disk ('clusterctl block-detach $5 $1')"},
@@ -98,7 +98,7 @@ static const struct reason_template {
 	[CODE(HOST_DIED)] = {0, "its host failed"},
 	[CODE(SOURCE_DIED)] = {1, "the source $1 failed"},
 	[CODE(DESTINATION_DIED)] = {1, "the destination $1 failed"},
-	[CODE(DESTINATION_DIED_LATE)] = {1, "the destination $1 failed after the commit"},
+	[CODE(DESTINATION_DIED_LATE)] = {1, "the destination $1 failed after the switchover"},
 	[CODE(CREATE_FAILED)] = {2, "$1 failed to create the volume: $2"},
 	[CODE(ADOPT_FAILED)] = {2, "$1 failed to adopt the volume: $2"},
 	[CODE(DELETE_FAILED)] = {2, "$1 failed to delete the volume: $2"},
@@ -114,7 +114,7 @@ static const struct reason_template {
 	[CODE(DELETER_DIED)] =
 		{2, "$1 failed while deleting the volume, which the cluster has removed; if its file is still there "
 		    "when the host is back, delete it, or take it over with 'clusterctl vol adopt $2'"},
-	[CODE(REPLICA_OLD)] = {3, "the replica of volume $1/$2 on $3 is old now"},
+	[CODE(REPLICA_OLD)] = {3, "the replica of volume $1/$2 on $3 is outdated now"},
 	[CODE(REPLICAS_AWAITED)] = {1, "waiting until $1 has current replicas of its volumes"},
 	[CODE(REPLICAS_DIFFER)] = {4, "the replicas of $1 differ in $2: 'clusterctl vol verify $1 --repair' keeps what "
 				      "$3 has, 'clusterctl vol promote $1 $4' what $4 has"},
@@ -130,7 +130,7 @@ static const struct reason_template {
 
 	/* A clone has failed, or a snapshot is incomplete. */
 	[CODE(VOLUME_NOT_MADE)] = {0, "one of its volumes could not be created"},
-	[CODE(UNDEFINED_MEANWHILE)] = {0, "it was undefined meanwhile"},
+	[CODE(UNDEFINED_MEANWHILE)] = {0, "it was deleted meanwhile"},
 	[CODE(STOPPED_MEANWHILE)] = {0, "it was stopped"},
 	[CODE(DISK_OF_SNAPSHOT_LOST)] = {4, "disk $1 ($2/$3) was lost with host $4"},
 

@@ -66,7 +66,7 @@ static char *stale_replica_message(const Gantry__Domain *d, uint64_t now_ms)
 	bool settles = now_ms - d->state_since_ms < ASYNC_REPLICA_SKEW_MS && (!runs || r->time_ms < d->state_since_ms);
 
 	if (*r->reason)
-		return str_printf("the last round to its replica on %s has failed: %s", r->host, r->reason);
+		return str_printf("the last replication to %s has failed: %s", r->host, r->reason);
 	if (r->time_ms && !runs && async_replica_find_missing_disk(d))
 		return str_printf("its replica on %s lacks the disk %s", r->host,
 				  async_replica_find_missing_disk(d)->vdev);

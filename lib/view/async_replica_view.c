@@ -27,7 +27,7 @@ char *async_replica_view_status_text(const Gantry__Domain *d, uint64_t now_ms)
 	else
 		buf_printf(&text, "%s old", age);
 	if (c->time_ms && !c->rpo_s)
-		buf_printf(&text, ", used only by an administrator");
+		buf_printf(&text, ", needs a manual promotion");
 	else if (c->time_ms && async_replica_lag_ms(d, now_ms) != ASYNC_REPLICA_UNKNOWN &&
 		 async_replica_lag_ms(d, now_ms) > c->rpo_s * 1000ull)
 		buf_printf(&text, ", more than --rpo %s", limit);

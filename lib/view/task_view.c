@@ -207,7 +207,7 @@ static char *format_clone_task_summary(const Gantry__Task *task)
 
 	for (size_t i = 0; i < task->n_clones; i++) {
 		const Gantry__Clone *clone = task->clones[i];
-		buf_printf(&text, "%s%s is %s%s", i ? "\n" : "", clone->name, clone->host[0] ? "on " : "made",
+		buf_printf(&text, "%s%s is %s%s", i ? "\n" : "", clone->name, clone->host[0] ? "on " : "created",
 			   clone->host);
 	}
 	return buffer_to_owned_string(&text);

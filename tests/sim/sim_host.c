@@ -100,8 +100,7 @@ static bool check_fence_wanted(struct sim *s, struct sim_host *by, const Gantry_
 	/* Its clock may be wrong: as long as was asked for is long enough. */
 	if (!target->fence_requested && ha && ha->disarmed && sim_wall_ms(s, by) < ha->until_ms &&
 	    s->now_us - s->disarmed_us < ha->for_ms * 900)
-		sim_violation(s, "disarmed", "%s fences %s by itself although automatic action is off", by->name,
-			      target->name);
+		sim_violation(s, "disarmed", "%s fences %s by itself although HA is disarmed", by->name, target->name);
 	return target->fence_requested || target->mode == GANTRY__HOST_MODE__HOST_MODE_ASLEEP;
 }
 

@@ -258,7 +258,7 @@ static void detect_virtiofsd_exit(struct domain *d)
 		_cleanup_close_ int pidfd = find_virtiofsd(d, i);
 
 		if (pidfd < 0)
-			fault = str_printf("virtiofsd of share %s has ended, and the guest waits for it in vain",
+			fault = str_printf("virtiofsd of share %s has exited, so the guest's access to the share hangs",
 					   d->spec->shares[i]->tag);
 	}
 	if (d->spec->n_shares)

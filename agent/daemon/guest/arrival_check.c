@@ -91,8 +91,7 @@ static void check_vcpus_run_after_migration(struct domain *d)
 
 static const char *post_migration_status_reason(const struct domain *d)
 {
-	return arrival_of(d)->still ? "its processors have done nothing since it arrived here: look at its console"
-				    : NULL;
+	return arrival_of(d)->still ? "its vCPUs have not run since the migration: check its console" : NULL;
 }
 
 static void report_vcpus_stuck_on_arrival(const struct domain *d, Gantry__DomainReport *report)

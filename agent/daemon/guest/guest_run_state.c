@@ -85,7 +85,8 @@ void guest_run_state_apply(struct domain *d, const struct run_state *state)
 		cancel_orphaned_switchover(d, state);
 		/* fall through */
 	case RUN_RULE_FOREIGN:
-		s->reason = str_printf("QEMU is in the run state '%s', which the agent does not end", state->name);
+		s->reason = str_printf("QEMU is in the run state '%s', from which the agent does not resume it",
+				       state->name);
 		break;
 	case RUN_RULE_FAILED:
 		/* At once, also in a migration or a save: they would replace the state, and pass the guest on. */

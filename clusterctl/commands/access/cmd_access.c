@@ -234,13 +234,8 @@ int cmd_grant_or_revoke(struct invocation *inv)
 	const char *domain = invocation_option(inv, "domain"), *pool = invocation_option(inv, "pool");
 	const char *label = invocation_option(inv, "label"), *network = invocation_option(inv, "network");
 	bool group = invocation_option(inv, "group") != NULL;
-	_cleanup_free_ char *done = NULL;
 
 	body.take = strcmp(inv->command->name, "revoke") == 0;
-	done = str_printf("%s %s has the role %s%s", group ? "group" : "user", inv->args[0], inv->args[1],
-			  body.take ? " no more"
-			  : group   ? "; its members get it at their next login"
-				    : "");
 	grant.role = (char *)inv->args[1];
 	if (pool)
 		grant.pool = (char *)pool;
@@ -254,7 +249,7 @@ int cmd_grant_or_revoke(struct invocation *inv)
 		body.domain = (char *)domain;
 	*(group ? &body.group : &body.user) = (char *)inv->args[0];
 	body.grant = &grant;
-	return task_run(inv, &body.base, done);
+	return task_run(inv, &body.base, NULL);
 }
 
 /* ---- tokens */

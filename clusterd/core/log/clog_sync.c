@@ -304,7 +304,7 @@ void clog_get_status(const struct clog *c, struct clog_status *ret)
 		ret->phase = CLOG_IDLE;
 	switch (ret->phase) {
 	case CLOG_IDLE:
-		ret->text = c->n_members ? "no quorum: too few voters are here" : "corosync is not connected";
+		ret->text = c->n_members ? "no quorum: too few voters are online" : "corosync is not connected";
 		break;
 	case CLOG_SYNC:
 		ret->text =

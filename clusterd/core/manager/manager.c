@@ -230,11 +230,11 @@ static void rearm_ha_if_due(struct manager *mgr, const struct model *m)
 		return;
 	if (!manager__may_propose(mgr, "arm", "cluster", ha->until_ms))
 		return;
-	c = manager__propose(mgr, "automatic action is on again: its time was over");
+	c = manager__propose(mgr, "HA is armed again: the timeout has expired");
 	c->body_case = GANTRY__COMMAND__BODY_HA_ARM;
 	c->ha_arm = PB_NEW(Gantry__CmdHaArm, gantry__cmd_ha_arm__init);
 	c->ha_arm->armed = true;
-	pb_set_string(&c->ha_arm->reason, "the time for which it was off is over");
+	pb_set_string(&c->ha_arm->reason, "the timeout of 'ha disarm' has expired");
 }
 
 /* ---- the step -------------------------------------------------------------- */

@@ -470,7 +470,7 @@ static void start_domain_elsewhere(struct manager *mgr, const struct model *m, c
 	buf_free(&why);
 	if (!h || !manager__may_propose(mgr, "elsewhere", d->spec->uuid, d->generation))
 		return;
-	snprintf(text, sizeof(text), "%s has not come back for it, or is cordoned: it continues elsewhere",
+	snprintf(text, sizeof(text), "%s is not back in time, or is cordoned: the domain starts on another host",
 		 d->last_host);
 	manager__log_event(mgr, WARNING, "domain", d->spec->name, "domain-waits-no-longer", text);
 	c = manager__propose(mgr, "%s has waited for %s long enough", d->spec->name, d->last_host);
@@ -502,11 +502,11 @@ static void place_domain_in_start_order(struct manager *mgr, const struct model 
 		return;
 	}
 	if (manager__has_many_waiting_domains(m))
-		snprintf(text, sizeof(text), "order %u: domains of a lower order come first and are not ready",
+		snprintf(text, sizeof(text), "start order %u: domains of a lower order come first and are not ready",
 			 d->policy->order);
 	else
-		snprintf(text, sizeof(text), "order %u: '%s' (order %u) comes first and is not ready", d->policy->order,
-			 first->spec->name, first->policy->order);
+		snprintf(text, sizeof(text), "start order %u: '%s' (order %u) comes first and is not ready",
+			 d->policy->order, first->spec->name, first->policy->order);
 	propose_domain_wait_reason(mgr, d, text, true);
 }
 
@@ -645,7 +645,7 @@ static void decide_domain_placement(struct manager *mgr, const struct model *m, 
 	struct buf reason = {0};
 
 	if (manager__is_ha_disarmed(m) && !is_started_by_user(m, d)) {
-		propose_domain_wait_reason(mgr, d, "automatic action is off ('clusterctl ha arm')", true);
+		propose_domain_wait_reason(mgr, d, "HA is disarmed ('clusterctl ha arm')", true);
 		return;
 	}
 	if ((d->state == DOM(FAILED) && !is_start_retry_due(mgr, d)) || is_in_crash_restart_backoff(mgr, d) ||

@@ -66,9 +66,9 @@ static const char *drain_target_rejection_reason(const void *data, const struct 
 	const Gantry__HostDrain *drain = model_host(m, d->host)->drain;
 
 	if (rule->tries && count_failed_migrations(m, d, h->name) >= rule->tries)
-		return "moving it there has failed: 'clusterctl task list' says why";
+		return "a migration to this host has failed: see 'clusterctl task list'";
 	if (drain && !drain->no_move && !should_migrate_on_drain(m, drain, d))
-		return "its on_host_stop does not let it migrate";
+		return "its setting on_host_stop forbids migration";
 	return manager__migration_obstacle(m, d, h, rule->forced, buf, size);
 }
 
@@ -184,8 +184,8 @@ static void report_unmovable_domain(struct manager *mgr, const struct model *m, 
 
 	if (!manager__may_repeat_decision(mgr, "note", d->spec->uuid, h->drain->first_task_id, NOTE_AGAIN_MS))
 		return;
-	snprintf(text, sizeof(text), "%s cannot move away from %s, which is being drained: %s", d->spec->name, h->name,
-		 why);
+	snprintf(text, sizeof(text), "%s cannot migrate away from %s, which is being drained: %s", d->spec->name,
+		 h->name, why);
 	manager__log_event(mgr, WARNING, "domain", d->spec->name, "drain-stays", text);
 }
 
@@ -298,7 +298,7 @@ static const Gantry__Host *reserve_restart_host(const struct model *m, struct pl
 	if (!d->spec->n_held || !should_migrate_on_drain(m, h->drain, d))
 		return NULL;
 	if (manager__is_ha_disarmed(m))
-		buf_printf(ret_why, "automatic action is off ('clusterctl ha arm')");
+		buf_printf(ret_why, "HA is disarmed ('clusterctl ha arm')");
 	else
 		to = planner_choose_host(planner, d, &(struct planner_request){.keeps_reserve = true}, ret_why);
 	if (to)
@@ -354,7 +354,8 @@ static void escalate_overdue_save_or_stop(struct manager *mgr, const struct mode
 	else if (model_str_equal(d->stop_how, "destroy") && drain_waited_ms(mgr, d, "drain-end") >= DESTROY_MS &&
 		 manager__may_propose(mgr, "stuck", d->spec->uuid, d->generation))
 		manager__log_event(mgr, ERROR, "domain", d->spec->name, "drain-stuck",
-				   "its QEMU does not end: see the journal of gantry-agent on its host");
+				   "its QEMU process does not exit, which blocks the drain: see 'journalctl -u "
+				   "gantry-agent' on its host");
 }
 
 static void stop_domains_left_after_drain(struct manager *mgr, const struct model *m, const Gantry__Host *h)
@@ -417,7 +418,7 @@ static void report_drain_waiting(struct manager *mgr, const Gantry__Host *h, con
 					  NOTE_AGAIN_MS))
 		return;
 	snprintf(text, sizeof(text),
-		 "the drain of %s ends no domain before it is known what has become of %s; if that is off: 'clusterctl "
+		 "the drain of %s stops no domain until %s is back or fenced; if that host is off, run 'clusterctl "
 		 "fence confirm %s'",
 		 h->name, for_whom->name, for_whom->name);
 	manager__log_event(mgr, WARNING, "host", h->name, "drain-waits", text);
@@ -549,10 +550,10 @@ static void predict_domain_stop_on_drain(const struct model *m, struct planner *
 	char why[ERR_TEXT_MAX];
 
 	snprintf(why, sizeof(why), "%s",
-		 h->drain && h->drain->no_move ? "it stays with its host" : "on_host_stop says so");
+		 h->drain && h->drain->no_move ? "it stays with its host" : "its setting on_host_stop requires it");
 	for (size_t i = 0; i < planned->n_blocked; i++)
 		if (model_str_equal(planned->blocked[i]->domain, d->spec->name))
-			snprintf(why, sizeof(why), "it cannot move: %s", planned->blocked[i]->why);
+			snprintf(why, sizeof(why), "it cannot migrate: %s", planned->blocked[i]->why);
 	if (elsewhere.len)
 		snprintf(why, sizeof(why), "it has a device of its host (%s) and cannot migrate%s%s",
 			 d->spec->held[0]->item, to ? "" : ", nor start elsewhere: ", to ? "" : buf_str(&elsewhere));

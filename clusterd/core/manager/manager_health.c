@@ -121,7 +121,8 @@ static const char *find_recent_evacuation(const struct evacuation *e, const stru
 		if (task->evacuation && model_str_equal(task->domain_uuid, d->spec->uuid) &&
 		    model_str_equal(done ? task->source : task->destination, h->name) &&
 		    !wall_time_is_due(task->ended_ms, done ? RETURN_HOLDS * e->hold_ms : e->hold_ms, e->mgr->wall_ms))
-			return done ? "it has just been evacuated from there" : "moving it there has just failed";
+			return done ? "it has just been evacuated from there"
+				    : "a migration to this host has just failed";
 	}
 	return NULL;
 }

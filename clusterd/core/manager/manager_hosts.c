@@ -62,9 +62,9 @@ static bool defer_fencing_in_storm(struct manager *mgr, const struct model *m, c
 	if (!should_log_host_event(mgr, h, h->incarnation | 1ull << 63))
 		return true;
 	snprintf(text, sizeof(text),
-		 "not fenced: more than %u %% of the other hosts seem lost at once, so it is rather this side that is "
-		 "cut off. Confirm hosts that are off with 'clusterctl fence confirm', or fence one with 'clusterctl "
-		 "fence run'",
+		 "not fenced: more than %u %% of the other hosts seem lost at once, which suggests that the leader "
+		 "itself is isolated. Confirm hosts that are off with 'clusterctl fence confirm', or fence one with "
+		 "'clusterctl fence run'",
 		 (unsigned)SETTING(m->state, FENCE_SHARE));
 	manager__log_event(mgr, ERROR, "host", h->name, "fence-held", text);
 	return true;
@@ -72,7 +72,7 @@ static bool defer_fencing_in_storm(struct manager *mgr, const struct model *m, c
 
 static const char *host_loss_reason(const Gantry__Host *h)
 {
-	return h->worker ? "no member hears it" : "it left the membership";
+	return h->worker ? "no member has contact with it" : "it left the corosync membership";
 }
 
 static void handle_lost_host(struct manager *mgr, const struct model *m, const Gantry__Host *h)
@@ -86,11 +86,10 @@ static void handle_lost_host(struct manager *mgr, const struct model *m, const G
 		return; /* it has returned but is not synced yet: it will be online or leave again */
 	if (!h->n_fence) {
 		if (should_log_host_event(mgr, h, h->incarnation))
-			manager__log_event(
-				mgr, ERROR, "host", h->name, "host-unfenceable",
-				"it cannot be confirmed dead: it has no fence device, so its domains stay where "
-				"they are. Give it one with 'clusterctl fence set', or confirm that it is off "
-				"with 'clusterctl fence confirm'");
+			manager__log_event(mgr, ERROR, "host", h->name, "host-unfenceable",
+					   "it cannot be confirmed dead: it has no fence device, so its domains are "
+					   "not restarted elsewhere. Add one with 'clusterctl fence set', or confirm "
+					   "that it is off with 'clusterctl fence confirm'");
 		return;
 	}
 	if (manager__is_ha_disarmed(m) || defer_fencing_in_storm(mgr, m, h))
@@ -121,7 +120,8 @@ static void decide_fencing(struct manager *mgr, const struct model *m, const Gan
 		return;
 	}
 	if (MUTANT(restart_before_fencing) || MUTANT(lease_without_confirmation)) {
-		manager__propose_host_state(mgr, h, HOST(DEAD), "it left the membership", "it left the membership");
+		manager__propose_host_state(mgr, h, HOST(DEAD), "it left the corosync membership",
+					    "it left the corosync membership");
 		return;
 	}
 	if (f->running) {
@@ -169,21 +169,19 @@ static void handle_absent_host(struct manager *mgr, const Gantry__Host *h)
 		return;
 	if (manager__may_host_rejoin(mgr, h))
 		manager__log_event(mgr, WARNING, "host", h->name, "corosync-stopped",
-				   "its corosync has ended: its domains keep running. If it does not return within 20 "
-				   "seconds, the host ends its HA domains, and is fenced");
+				   "its corosync has stopped: its domains keep running. Unless corosync is back within "
+				   "20 seconds, the host stops its HA domains and is fenced");
 	else if (is_worker_silent(mgr, h))
-		manager__log_event(
-			mgr, WARNING, "host", h->name, "worker-awaited",
-			"no member hears it: its clusterd may be restarting, or looking for a member. It gets "
-			"nothing new, and is lost if it does not come soon");
+		manager__log_event(mgr, WARNING, "host", h->name, "worker-awaited",
+				   "no member has contact with it: its clusterd may be restarting, or looking for a "
+				   "member. It accepts no new domains, and is declared lost unless it reconnects soon");
 	else if (headless)
 		manager__log_event(mgr, ERROR, "host", h->name, "clusterd-gone",
 				   h->worker ? CLUSTERD_GONE("agent") : CLUSTERD_GONE("corosync"));
 	else
-		manager__log_event(
-			mgr, WARNING, "host", h->name, "host-awaited",
-			"it has not come yet since the quorum formed, and is awaited: it gets nothing new, and "
-			"is lost if it does not come soon");
+		manager__log_event(mgr, WARNING, "host", h->name, "host-awaited",
+				   "it has not rejoined since the quorum formed, and may still be booting: it accepts "
+				   "no new domains, and is declared lost unless it rejoins soon");
 	c = manager__propose(mgr, "%s takes nothing new until %s", h->name,
 			     headless ? "its clusterd is back" : "it has joined");
 	c->body_case = GANTRY__COMMAND__BODY_HOST_INFO;
@@ -251,9 +249,9 @@ static void decide_host_state(struct manager *mgr, const struct model *m, const 
 static const char *watchdog_fence_invalid_reason(const struct fence_state *f, const Gantry__Host *h)
 {
 	if (f->came_back && !MUTANT(timeout_always_confirms))
-		return "it was here again while its watchdog was waited for";
+		return "it reappeared before its watchdog timeout had expired";
 	return h->unguarded && !MUTANT(timeout_always_confirms)
-		       ? "automatic action was off, and so was its self-fence: its watchdog confirms nothing"
+		       ? "it failed while HA was disarmed, so its watchdog cannot confirm that it is off"
 		       : NULL;
 }
 
@@ -293,7 +291,7 @@ void manager__on_fence_result(struct manager *mgr, const struct model *m, const 
 		snprintf(note, sizeof(note), "fencing failed: %s; the host is alive, so it is not tried again",
 			 f->text);
 	else
-		snprintf(note, sizeof(note), "fencing failed (attempt %u): %s; again in %" PRIu64 " s", f->failures,
+		snprintf(note, sizeof(note), "fencing failed (attempt %u): %s; retrying in %" PRIu64 " s", f->failures,
 			 f->text, (f->again_ms - mgr->now_ms) / 1000);
 	manager__log_event(mgr, ERROR, "host", h->name, "fence-failed", note);
 }

@@ -25,7 +25,7 @@ static const char *fallback_obstacle(const void *data, const struct model *m, co
 		return "it has an older QEMU";
 	if (*fallback == FALLBACK_ROUND_TRIP && (run_blocker(model_domain_run(d), source, buf, size) ||
 						 host_qemu_component_blocker(m, source, d->spec, buf, size)))
-		return "it could not return from there";
+		return "it could not migrate back from there";
 	return manager__migration_obstacle(m, d, h, false, buf, size);
 }
 

@@ -82,7 +82,7 @@ static const char *host_power_off_blocker(const struct manager *mgr, const struc
 					  const struct fence_state *f)
 {
 	if (f->confirmed)
-		return "its fence device says that it is off, and it is here";
+		return "its fence device reports that it is off, but it is online";
 	if (f->failures)
 		return f->text;
 	if (h->waking)
@@ -90,10 +90,10 @@ static const char *host_power_off_blocker(const struct manager *mgr, const struc
 	if (!model_is_host_drained(m, h) && !MUTANT(sleeps_full))
 		return "it is not empty";
 	if (h->node_id == m->state->leader)
-		return "it leads the cluster now";
+		return "it is the cluster's leader now";
 	if (manager__is_ha_disarmed(m))
-		return "automatic action is off";
-	return can_quorum_spare_host(mgr, m, h) ? NULL : "without it the quorum would hang on every single host";
+		return "HA is disarmed";
+	return can_quorum_spare_host(mgr, m, h) ? NULL : "without it one more host failure would lose the quorum";
 }
 
 static void power_off_host(struct manager *mgr, const Gantry__Host *h, struct fence_state *f, bool here)
@@ -163,7 +163,10 @@ void manager__on_power_on_result(struct manager *mgr, const struct model *m, con
 	char note[ERR_TEXT_MAX];
 
 	f->again_ms = mgr->now_ms + (rc == 0 ? BOOT_MS : WAKE_AGAIN_MS);
-	snprintf(f->text, sizeof(f->text), "%s", rc == 0 ? "it was switched on, and has not come" : text ? text : "");
+	snprintf(f->text, sizeof(f->text), "%s",
+		 rc == 0 ? "it was switched on, but has not rejoined the cluster"
+		 : text	 ? text
+			 : "");
 	if (rc == 0 ||
 	    !(model_is_host_in_standby(h) || manager__was_fenced_in_reboot(h) || model_selftest_has_fenced(m, h)))
 		return;
@@ -249,7 +252,7 @@ static bool wake_host_for_domain(struct manager *mgr, const struct model *m, con
 
 	if (!d)
 		return false;
-	snprintf(why, sizeof(why), "%s finds no capacity", d->spec->name);
+	snprintf(why, sizeof(why), "no host has capacity for %s", d->spec->name);
 	if (!h->waking)
 		propose_wake_host(mgr, h, why);
 	return true;
@@ -269,11 +272,11 @@ static void wake_one_host_if_needed(struct manager *mgr, const struct model *m, 
 		if (!model_is_host_in_standby(h))
 			continue;
 		if (fragile && !h->worker)
-			why = "the quorum would hang on every single host";
+			why = "one more host failure would lose the quorum";
 		else if (without && count_domains_without_failover(mgr, m, host_set_of_one(i), true) < without)
-			why = "the capacity reserved for HA domains gets short";
+			why = "the capacity reserved for HA domains is running low";
 		else if (busy)
-			why = "the others are busy, or take no domains";
+			why = "the other hosts are busy, or accept no domains";
 		if (!why)
 			continue;
 		propose_wake_host(mgr, h, why);
@@ -301,7 +304,7 @@ static void decide_host_power_on(struct manager *mgr, const struct model *m, boo
 		return;
 	for (size_t i = 0; i < mgr->n_watched; i++)
 		if (model_is_host_in_standby(hosts[i]) && !hosts[i]->waking && !is_power_saving_on(m->state))
-			propose_wake_host(mgr, hosts[i], "hosts are not switched off any more");
+			propose_wake_host(mgr, hosts[i], "power saving was turned off");
 	if (!is_power_saving_on(m->state))
 		return;
 	/* Hosts that are already starting come first, because they may suffice. */
@@ -378,7 +381,7 @@ static void report_spare_hosts(struct manager *mgr, const struct model *m)
 		 names,
 		 !voters || keeps_quorum_without_hosts(mgr, m, off, 1)
 			 ? ""
-			 : ", but then the quorum hangs on every single host");
+			 : ", but then one more host failure loses the quorum");
 	manager__log_event(mgr, INFO, "cluster", m->state->cluster_name, "hosts-spare", text);
 }
 

@@ -60,7 +60,7 @@ static const char *host_unhealthy_reason(const struct manager *mgr, const struct
 	if (h->state != HOST(ONLINE) || !manager__is_host_in_membership(mgr, h))
 		return "it is not in the cluster";
 	if (!manager__contains_node_id(mgr->synced, mgr->n_synced, h->node_id))
-		return "it does not have the whole log yet";
+		return "it is not synchronized with the cluster yet";
 	if (!h->agent_connected)
 		return "its agent does not answer";
 	if (host_qemu_is_being_probed(h))
@@ -71,7 +71,7 @@ static const char *host_unhealthy_reason(const struct manager *mgr, const struct
 		return "it does not reach all pools: see 'clusterctl pool list'";
 	if (is_degraded_for_its_domains(m, h))
 		return "it is degraded: see 'clusterctl cluster verify'";
-	return h->leftovers ? "it has QEMUs that the cluster does not know" : NULL;
+	return h->leftovers ? "it runs QEMU processes that the cluster does not know" : NULL;
 }
 
 static bool drain_is_blocked(struct manager *mgr, const struct model *m, const Gantry__Host *h, struct buf *why)
@@ -149,7 +149,7 @@ static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, c
 		return is_live_update_blocked(mgr, m, h, why);
 	if ((step == STEP(DRAIN) && h->mode != MODE(DRAINING) && h->mode != MODE(MAINTENANCE)) ||
 	    (step > STEP(DRAIN) && step < STEP(RETURN) && h->mode != MODE(MAINTENANCE))) {
-		buf_printf(why, "somebody has ended the maintenance of %s", h->name);
+		buf_printf(why, "the maintenance of %s was ended manually", h->name);
 		return true;
 	}
 	if ((step == STEP(DRAIN) || step == STEP(WORK) || step == STEP(RETURN)) && is_host_lost(h)) {
@@ -167,7 +167,7 @@ static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, c
 	if (ill && rolling_maint_step_elapsed_ms(mgr, m, h, "roll-health") >= HEALTHY_MS)
 		buf_printf(why, "%s stays in maintenance: %s", h->name, ill);
 	if (step == STEP(REBOOT) && rolling_maint_step_elapsed_ms(mgr, m, h, "roll-boot") >= BOOT_MS)
-		buf_printf(why, "%s has not booted again", h->name);
+		buf_printf(why, "%s has not rebooted", h->name);
 	return why->len;
 }
 
@@ -207,7 +207,7 @@ static bool has_capacity_without_hosts(const struct model *m, char *const *hosts
 		if (to)
 			planner_allocate_group(p, d, to);
 		else
-			buf_printf(why, "%s would have no place: %s", d->spec->name, buf_str(&text));
+			buf_printf(why, "no host could run %s: %s", d->spec->name, buf_str(&text));
 		buf_free(&text);
 	}
 	if (!why->len && count_domains_without_failover(m, p) > before)
@@ -341,7 +341,7 @@ static const char *rolling_maint_transition_text(Gantry__RollStep step)
 {
 	switch (step) {
 	case STEP(DRAIN):
-		return "its domains are home";
+		return "its domains have migrated back";
 	case STEP(WORK):
 		return "the administrator's steps run";
 	case STEP(HEALTH):
@@ -381,7 +381,7 @@ static void propose_rolling_maint_pause(struct manager *mgr, const struct model 
 
 	if (!manager__may_propose(mgr, "roll", "pause", m->state->roll->step_index))
 		return;
-	c = manager__propose(mgr, "the roll is paused: %s", why);
+	c = manager__propose(mgr, "rolling maintenance is paused: %s", why);
 	c->body_case = GANTRY__COMMAND__BODY_ROLL_CONTROL;
 	c->roll_control = PB_NEW(Gantry__CmdRollControl, gantry__cmd_roll_control__init);
 	c->roll_control->verb = GANTRY__ROLL_VERB__ROLL_VERB_PAUSE;
@@ -472,8 +472,8 @@ static bool set_first_maintenance_batch_size(const struct model *m, Gantry__CmdR
 		all_vote = all_vote && is_host_voter(m, c->n_hosts ? c->hosts[i] : hosts[i]);
 	if (c->reboot && all_vote && c->at_once > spared)
 		buf_printf(ret_refusal,
-			   "%u hosts cannot be rebooted at the same time: without them there is no quorum; "
-			   "--at-once %zu is the most",
+			   "%u hosts cannot be rebooted at the same time: without them there is no quorum; --at-once "
+			   "%zu is the maximum",
 			   c->at_once, spared);
 	else
 		c->in_hand = (uint32_t)max_maintenance_batch_size(m, c->n_hosts ? c->hosts : hosts, n, c->at_once,

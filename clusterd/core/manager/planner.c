@@ -223,7 +223,7 @@ static void add_host_rejection_reasons(const struct planner *p, const Gantry__Do
 	if (model_str_empty(request->host) && p->cluster.n_hosts > PLANNER_REASONS_MAX &&
 	    any_host_lacks_only_capacity(p)) {
 		buf_printf(ret,
-			   "no host that may take it has capacity for its %" PRIu64
+			   "no eligible host has capacity for its %" PRIu64
 			   " MiB and %u vCPUs ('clusterctl plan start %s' has each host's reason)",
 			   d->spec->memory_bytes >> 20, d->spec->vcpus, d->spec->name);
 		return;
@@ -256,12 +256,12 @@ static void describe_best_host(const struct planner *p, const Gantry__Domain *d,
 	planner_remaining_capacity(p, h, d->spec->huge_pages, &memory, &vcpus);
 	if (!request->disks_only)
 		memory -= memory < d->spec->memory_bytes ? memory : d->spec->memory_bytes;
-	buf_printf(ret, "%s suits it best", h->name);
+	buf_printf(ret, "%s is the best", h->name);
 	for (size_t i = 0; should_score_all_hosts(p) && i < p->cluster.n_hosts; i++)
 		fitting += !p->results[i].filter;
 	if (should_score_all_hosts(p))
 		buf_printf(ret, " of %u host%s with capacity", fitting, fitting == 1 ? "" : "s");
-	buf_printf(ret, " (%" PRIu64 " MiB are free there after it)", memory >> 20);
+	buf_printf(ret, " (%" PRIu64 " MiB remain free there)", memory >> 20);
 }
 
 /* Returns the best host that leaves the reserve intact and that the request allows. */
@@ -300,7 +300,7 @@ const Gantry__Host *planner_choose_host(struct planner *p, const Gantry__Domain 
 		buf_printf(ret_reason, "%s", buf_str(&why));
 		buf_free(&why);
 	} else if (!model_str_empty(request->host)) {
-		buf_printf(ret_reason, "%s was asked for", h->name);
+		buf_printf(ret_reason, "%s was requested", h->name);
 	} else if (best == planner_host_index(p->m, request->prefer)) {
 		buf_printf(ret_reason, "%s", request->prefer_why);
 	} else {
@@ -359,7 +359,7 @@ static void describe_failover_shortfall(struct planner *p, size_t i, int host, s
 		buf_printf(ret, "%s'%s'", k ? ", " : "", p->domains[gaps[k].domain].name);
 	if (n > MAX_GAPS_SHOWN)
 		buf_printf(ret, " and %zu more", n - MAX_GAPS_SHOWN);
-	buf_printf(ret, " would have no place");
+	buf_printf(ret, " could not be restarted");
 }
 
 bool planner_breaks_failover_reserve(struct planner *p, const Gantry__Domain *d, const char *host,
@@ -420,7 +420,7 @@ static enum sched_mode to_sched_host_mode(struct planner *p, size_t i)
 	if (placement_host_blocker(h, why, PLANNER_WHY_MAX))
 		return h->state == HOST(ONLINE) && !model_is_host_in_standby(h) ? SCHED_CORDONED : SCHED_LOST;
 	if (sched_hosts_contains(&p->absent, (int)i)) {
-		snprintf(why, PLANNER_WHY_MAX, "awaited: it is not a member now");
+		snprintf(why, PLANNER_WHY_MAX, "it has not rejoined the cluster yet");
 		return SCHED_CORDONED;
 	}
 	/* A host that is away intentionally is one of the losses that the reserve covers. */
@@ -865,9 +865,9 @@ bool planner_is_rule_satisfiable(const struct model *m, const Gantry__PlacementR
 	while (i < n && found[i].rule != at && found[i].other != at)
 		i++;
 	if (i < n && found[i].rule == found[i].other)
-		buf_printf(ret_refusal, "rule '%s' cannot hold: %s", rule->name, found[i].why);
+		buf_printf(ret_refusal, "rule '%s' cannot be satisfied: %s", rule->name, found[i].why);
 	else if (i < n)
-		buf_printf(ret_refusal, "rule '%s' cannot hold together with rule '%s': %s", rule->name,
+		buf_printf(ret_refusal, "rule '%s' cannot be satisfied together with rule '%s': %s", rule->name,
 			   p->rules[found[i].rule == at ? found[i].other : found[i].rule].name, found[i].why);
 	planner_free(p);
 	return i == n;

@@ -53,7 +53,7 @@ bool planner_fill_migration_target(struct planner *p, const Gantry__Domain *d, G
 		pb_set_string(&c->destination, h->name);
 		pb_set_string(&c->why, buf_str(&why));
 	} else {
-		buf_printf(ret_refusal, "domain '%s' finds no other host: %s", d->spec->name, buf_str(&why));
+		buf_printf(ret_refusal, "no other host can run domain '%s': %s", d->spec->name, buf_str(&why));
 	}
 	buf_free(&why);
 	return h;

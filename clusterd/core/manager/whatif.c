@@ -260,7 +260,7 @@ static void predict_self_fenced_domains(const struct model *m, char *const *fail
 
 		if (!h || pb_strings_contain(failed, n, h->name) || !model_stops_on_quorum_loss(m, d))
 			continue;
-		snprintf(reason, sizeof(reason), "%s loses the quorum, and ends it after %d s", h->name,
+		snprintf(reason, sizeof(reason), "%s loses the quorum, and stops the domain after %d s", h->name,
 			 DEADLINE_KILL_MS / 1000);
 		move = PB_NEW(Gantry__PlanMove, gantry__plan_move__init);
 		move->outcome = OUTCOME(NO_QUORUM);
@@ -294,12 +294,10 @@ static void add_whatif_fencing_notes(const struct model *m, char *const *failed,
 		others += h->state == HOST(ONLINE);
 		lost += fails && h->state == HOST(ONLINE);
 		if (fails && h->state == HOST(ONLINE) && !h->n_fence)
-			add_whatif_note(
-				plan,
-				"%s has no fence device: its domains stay where they are until an administrator "
-				"confirms "
-				"that it is off",
-				h->name);
+			add_whatif_note(plan,
+					"%s has no fence device: its domains stay down until an administrator confirms "
+					"that it is off",
+					h->name);
 	}
 	/* The observing host is not one of the others. */
 	if (lost && others > 2 && lost * 100 > (others - 1) * SETTING(m->state, FENCE_SHARE))
@@ -309,7 +307,7 @@ static void add_whatif_fencing_notes(const struct model *m, char *const *failed,
 			"confirm that they are off",
 			(unsigned)SETTING(m->state, FENCE_SHARE));
 	if (model_is_ha_disarmed(m))
-		add_whatif_note(plan, "automatic action is off: nothing of this happens until it is on again");
+		add_whatif_note(plan, "HA is disarmed: none of this happens until it is armed again");
 }
 
 static void add_whatif_quorum_notes(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)

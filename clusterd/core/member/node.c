@@ -280,7 +280,7 @@ static void on_log_write_done(struct node *n, const struct node_event *e)
 		buf_printf(&why, "its log cannot be written: %s; %s",
 			   e->u.disk_done.text ? e->u.disk_done.text : strerror(-e->u.disk_done.rc),
 			   e->u.disk_done.rc == -ENOSPC ? "free some space, and it continues"
-							: "mend the disk, then restart clusterd");
+							: "repair the disk, then restart clusterd");
 		node_stop(n, buf_str(&why));
 		buf_free(&why);
 	}

@@ -261,7 +261,7 @@ void node__check_state_invariants(struct node *n)
 	free(n->faults);
 	n->faults = model_check_invariants(&n->model, &faults) ? str_dup(buf_str(&faults)) : NULL;
 	if (n->faults)
-		node__log_message(n, NODE_ERROR,
-				  "the cluster's state breaks its own rules, which is a bug of gantry: %s", n->faults);
+		node__log_message(n, NODE_ERROR, "the cluster's state is inconsistent, which is a bug in Gantry: %s",
+				  n->faults);
 	buf_free(&faults);
 }

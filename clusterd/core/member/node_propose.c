@@ -130,8 +130,8 @@ static void refuse_unsupported_command(struct node *n, struct proposal *p, uint3
 			   feature_level_first_release(needed));
 	else
 		buf_printf(&text,
-			   "not yet: every host has %s now, and the cluster is about to go over to it; try again in a "
-			   "moment",
+			   "not yet: every host has %s now, and the cluster is about to enable its features; try again "
+			   "in a moment",
 			   feature_level_first_release(needed));
 	proposals_refuse(&n->proposals, p, who.len ? STATUS(CONSTRAINT) : STATUS(RETRY), buf_str(&text));
 	buf_free(&who);

@@ -51,10 +51,9 @@ static bool refuse_if_quorum_unrecoverable(struct node *n, const struct clog_sta
 
 	node_state_text(n, &text);
 	if (node_is_caught_up(n))
-		refuse_quorum_recovery(
-			n, STATUS(CONSTRAINT),
-			"the cluster has its quorum and needs no recovery; a host that is gone for good is taken out "
-			"with 'clusterctl host delete'");
+		refuse_quorum_recovery(n, STATUS(CONSTRAINT),
+				       "the cluster has its quorum and needs no recovery; a host that is gone for good "
+				       "is removed with 'clusterctl host delete'");
 	else if (n->worker)
 		refuse_quorum_recovery(n, STATUS(CONSTRAINT),
 				       "host %s is a worker and has no log: ask a remaining member", n->host);
@@ -67,7 +66,7 @@ static bool refuse_if_quorum_unrecoverable(struct node *n, const struct clog_sta
 				       n->host);
 	else if (st->phase != CLOG_IDLE)
 		refuse_quorum_recovery(n, STATUS(RETRY),
-				       "enough hosts are here, and agree on the log just now: wait for them (%.400s)",
+				       "enough hosts are online, and are synchronizing: wait for them (%.400s)",
 				       buf_str(&text));
 	else
 		refused = false;
@@ -94,7 +93,7 @@ static bool refuse_wrong_recovery_hosts(struct node *n, const struct clog_status
 		if (h->worker)
 			continue;
 		if (!is_corosync_member_absent(st, h) || node__id_in_list(n->ring, n->n_ring, h->node_id)) {
-			refuse_quorum_recovery(n, STATUS(CONSTRAINT), "host '%s' is not gone: its %s is here", h->name,
+			refuse_quorum_recovery(n, STATUS(CONSTRAINT), "host '%s' is not gone: its %s responds", h->name,
 					       is_corosync_member_absent(st, h) ? "corosync" : "clusterd");
 			return true;
 		}
@@ -132,7 +131,7 @@ static bool refuse_recovery_if_workers_unsafe(struct node *n, char *const *names
 		if (knows == NODE_WORKER_LOG_UNKNOWN && !named)
 			buf_printf(&unheard, " %s", name);
 		else if (knows != NODE_WORKER_LOG_UNKNOWN && named)
-			refuse_quorum_recovery(n, STATUS(CONSTRAINT), "host '%s' is not gone: its clusterd is here",
+			refuse_quorum_recovery(n, STATUS(CONSTRAINT), "host '%s' is not gone: its clusterd responds",
 					       name);
 		else if (knows == NODE_WORKER_LOG_AHEAD)
 			buf_printf(&ahead, " %s", name);
@@ -174,7 +173,7 @@ void node__recover_quorum(struct node *n, char *const *hosts, size_t n_hosts, pr
 		Gantry__CommandResult busy = GANTRY__COMMAND_RESULT__INIT;
 
 		busy.status = STATUS(RETRY);
-		busy.text = (char *)"a recovery is under way already: see 'clusterctl cluster status'";
+		busy.text = (char *)"a recovery is in progress already: see 'clusterctl cluster status'";
 		cb(data, &busy);
 		return;
 	}
@@ -201,11 +200,10 @@ void node__on_quorum_recovery_reply(struct node *n, uint32_t node_id, int rc)
 	if (!r->cb || !h || !node__id_in_list(r->requested, r->n_requested, node_id))
 		return;
 	if (rc == 0) {
-		refuse_quorum_recovery(
-			n, STATUS(CONSTRAINT),
-			"host '%s' is not gone: its clusterd answers at %s; mend the network between the hosts, or "
-			"switch it off first",
-			h->name, h->address);
+		refuse_quorum_recovery(n, STATUS(CONSTRAINT),
+				       "host '%s' is not gone: its clusterd answers at %s; repair the network between "
+				       "the hosts, or switch it off first",
+				       h->name, h->address);
 		return;
 	}
 	for (size_t i = 0; i < r->n_requested; i++)
@@ -229,7 +227,7 @@ void node__quorum_recovery_tick(struct node *n)
 	if (node_is_caught_up(n) && model_last_quorum_recovery(&n->model) == r->time_ms)
 		finish_quorum_recovery(n, STATUS(OK), "");
 	else if (node_is_caught_up(n))
-		refuse_quorum_recovery(n, STATUS(CONSTRAINT), "not done: a quorum is here again");
+		refuse_quorum_recovery(n, STATUS(CONSTRAINT), "not done: the cluster has its quorum again");
 	else if (n->now_ms >= r->until_ms)
 		refuse_quorum_recovery(
 			n, STATUS(RETRY),

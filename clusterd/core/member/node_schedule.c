@@ -184,7 +184,7 @@ static bool satisfies_placement_rules(const struct node *n, const Gantry__Domain
 	planner = new_planner_with_pending_moves(n);
 	breaks = planner_rule_forbids_host(planner, d, to, &why);
 	if (breaks)
-		buf_printf(ret_refusal, "domain '%s' cannot move to %s: %s: choose another host, or --force",
+		buf_printf(ret_refusal, "domain '%s' cannot migrate to %s: %s: choose another host, or --force",
 			   d->spec->name, to->name, buf_str(&why));
 	planner_free(planner);
 	buf_free(&why);

@@ -245,7 +245,7 @@ void node__on_proposal_dropped(struct node *n, uint64_t cookie, int rc)
 		proposals_refuse(&n->proposals, p, STATUS(BAD_DATA), "the command is too large for the log");
 	} else if (rc == -EBUSY) {
 		proposals_refuse(&n->proposals, p, STATUS(RETRY),
-				 "too many commands are under way on this host; try again");
+				 "too many commands are in progress on this host; try again");
 	} else if (p->patient && (unsent || p->repeatable)) {
 		/* The model applies a request id only once, however often it is sent. */
 		p->sent = false;
@@ -254,7 +254,7 @@ void node__on_proposal_dropped(struct node *n, uint64_t cookie, int rc)
 	} else {
 		proposals_refuse(&n->proposals, p, STATUS(RETRY),
 				 unsent ? "the cluster's membership changed; try again"
-					: "the cluster's membership changed while the command was under way: it may "
-					  "have been done; look, then try again");
+					: "the cluster's membership changed while the command was in progress: it may "
+					  "have been done; check that before you try again");
 	}
 }

@@ -86,15 +86,15 @@ static void describe_quorum_tie(const struct node *n, const struct clog_status *
 				"'journalctl -u clusterd' there");
 		break;
 	case NODE_TIE_RETURN:
-		buf_printf(out, "its corosync has ended: it has a few seconds to return before it is fenced");
+		buf_printf(out, "its corosync has stopped: it has a few seconds to return before it is fenced");
 		break;
 	case NODE_TIE_OTHERS:
-		buf_printf(out, "the host of the lowest node id here sees to it that they are confirmed dead");
+		buf_printf(out, "the online host with the lowest node ID fences them");
 		break;
 	case NODE_TIE_CONFIRMATION:
 		buf_printf(out,
-			   "this clusterd has just begun and may have slept through what %s did: bring %s back; or, if "
-			   "it is off and did not run longer than this host, confirm that it is off with 'clusterctl "
+			   "this clusterd has just started and may have missed what %s did: bring %s back; or, if it "
+			   "is off and did not run longer than this host, confirm that it is off with 'clusterctl "
 			   "fence confirm %s --yes'",
 			   confirm, confirm, confirm);
 		break;
@@ -115,8 +115,8 @@ static void describe_quorum_tie(const struct node *n, const struct clog_status *
 		break;
 	case NODE_TIE_DISARMED:
 		buf_printf(out,
-			   "automatic action is off: no host is fenced until its time is over; bring %s back, or "
-			   "confirm that it is off with 'clusterctl fence confirm %s --yes'",
+			   "HA is disarmed: no host is fenced until it is armed again; bring %s back, or confirm that "
+			   "it is off with 'clusterctl fence confirm %s --yes'",
 			   confirm, confirm);
 		break;
 	case NODE_TIE_OTHER_FIRST:
@@ -130,7 +130,7 @@ static void describe_no_quorum(const struct node *n, const struct clog_status *s
 	size_t here = count_present_voters(st), missing = st->n_voters - here;
 	struct buf more = {0};
 
-	buf_printf(out, "no quorum: %zu of %zu voters %s here", here, st->n_voters, here == 1 ? "is" : "are");
+	buf_printf(out, "no quorum: %zu of %zu voters %s online", here, st->n_voters, here == 1 ? "is" : "are");
 	if (here) {
 		buf_printf(out, " (");
 		format_voter_names(n, st, true, out);
@@ -166,6 +166,7 @@ const char *node_state_text(const struct node *n, struct buf *out)
 	else if (!node__membership_has_quorum(n, &st))
 		describe_no_quorum(n, &st, out);
 	else
-		buf_printf(out, "syncing: %s", st.phase == CLOG_ADOPT ? "taking over the log" : "agreeing on the log");
+		buf_printf(out, "syncing: %s",
+			   st.phase == CLOG_ADOPT ? "copying the cluster's log" : "agreeing on the log");
 	return buf_str(out);
 }

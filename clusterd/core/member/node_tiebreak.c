@@ -161,9 +161,10 @@ static void fence_other_partition(struct node *n, const struct clog_status *st, 
 			t->noted = true;
 			continue;
 		}
-		node__log_message(n, NODE_WARNING,
-				  "half of the voters are here: %s must be confirmed dead before they continue alone%s",
-				  a.u.fence.host->name, check_only ? "; is it off?" : "");
+		node__log_message(
+			n, NODE_WARNING,
+			"half of the voters are online: %s must be confirmed dead before they continue alone%s",
+			a.u.fence.host->name, check_only ? "; is it off?" : "");
 		add_node_id(t->fencing, &t->n_fencing, id);
 		t->running = true;
 		t->checking = check_only;
@@ -247,7 +248,7 @@ bool node__tiebreak_on_fenced(struct node *n, const char *host, int rc, const ch
 	/* Both halves would wait for the other's watchdog, and both would continue. */
 	if (confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_TIME && !MUTANT(timeout_always_confirms)) {
 		rc = -1;
-		text = "only its watchdog says so, and it would say the same of us over there";
+		text = "a watchdog cannot break the tie, because the other half would draw the same conclusion";
 	}
 	if (rc == 0) {
 		node__log_message(n, NODE_NOTICE, "%s is confirmed dead: %s", host, text);
@@ -279,7 +280,7 @@ void node__tiebreak_confirm_host_off(struct node *n, const char *host)
 	if (!h || n->stopped || !is_even_voter_split(n, &st) || node__id_in_list(st.members, st.n_members, h->node_id))
 		return;
 	if (node__id_in_list(n->ring, n->n_ring, h->node_id)) {
-		node__log_message(n, NODE_WARNING, "%s is not off: its corosync is here", host);
+		node__log_message(n, NODE_WARNING, "%s is not off: its corosync responds", host);
 		return;
 	}
 	node__log_message(n, NODE_WARNING, "an administrator has confirmed that %s is off", host);

@@ -179,7 +179,7 @@ void model__condition_set(struct model_apply *a, const char *name, Gantry__Condi
 	} else if (at < *n) {
 		gantry__condition__free_unpacked((*list)[at], NULL);
 		pb_array_remove(list, n, at);
-		model__log_event(a, INFO, kind->object, name, "condition-resolved", "%s %s: %s is resolved",
+		model__log_event(a, INFO, kind->object, name, "condition-resolved", "%s %s: the problem %s is resolved",
 				 kind->object, name, kind->name);
 	}
 }

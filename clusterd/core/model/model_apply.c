@@ -105,7 +105,7 @@ static int check_and_apply_command(struct model_apply *a)
 	if (!a->s->n_hosts && !a->s->n_restores_ms && c->body_case != GANTRY__COMMAND__BODY_CLUSTER_INIT &&
 	    c->body_case != GANTRY__COMMAND__BODY_EPOCH_START)
 		return model__refuse(a, STATUS(NO_SUCH),
-				     "there is no cluster yet: make one with 'clusterctl cluster init'");
+				     "there is no cluster yet: create one with 'clusterctl cluster init'");
 	if (!a->s->n_hosts || c->body_case == GANTRY__COMMAND__BODY_FEATURE_LEVEL_RAISE)
 		needed = LEVEL_OLDEST; /* these commands set the level */
 	if (needed > model_feature_level(a->m))

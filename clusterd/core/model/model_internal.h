@@ -253,7 +253,7 @@ static inline bool model_is_host_ready(const Gantry__Host *h)
 	return h && h->state == HOST(ONLINE) && h->agent_connected;
 }
 /* The confirmation for hosts that an administrator has given up. */
-#define RECOVERY_CONFIRMATION "given up by a person ('cluster recover')"
+#define RECOVERY_CONFIRMATION "excluded by an administrator ('cluster recover')"
 
 /* ---- tasks.c */
 /* Creates a RUNNING task and sets the result's task id. d may be NULL. */

@@ -228,7 +228,7 @@ static void add_migrate_lost_command(struct report_commands *f, const Gantry__Ta
 	c->migrate_guest_lost->task_id = task->id;
 	pb_set_string(&c->migrate_guest_lost->host, f->host);
 	pb_set_string(&c->migrate_guest_lost->reason,
-		      *reported->reason ? reported->reason : "the rest of it cannot be had");
+		      *reported->reason ? reported->reason : "the remaining memory cannot be fetched");
 }
 
 static void add_migrate_abort_command(struct report_commands *f, const Gantry__Task *task,
@@ -237,7 +237,8 @@ static void add_migrate_abort_command(struct report_commands *f, const Gantry__T
 	Gantry__Command *c = add_command_from_agent_report(f, GANTRY__COMMAND__BODY_MIGRATE_ABORT);
 	char *text = reported->peer_reply
 			     ? str_dup(reported->reason)
-			     : str_printf("%s: %s", f->host, *reported->reason ? reported->reason : "it cannot go on");
+			     : str_printf("%s: %s", f->host,
+					  *reported->reason ? reported->reason : "the migration cannot continue");
 
 	c->migrate_abort = PB_NEW(Gantry__CmdMigrateAbort, gantry__cmd_migrate_abort__init);
 	c->migrate_abort->task_id = task->id;
@@ -339,8 +340,9 @@ static void report_migration_activation(struct report_commands *f, const Gantry_
 		add_task_done_command(f, task, reported);
 	else if (!runs && !paused && (reported ? reported->failed && !reported->ready_to_commit : !here))
 		add_domain_report_command(f, d, DOM(CRASHED),
-					  reported && *reported->reason ? reported->reason
-									: "its image was lost after the commit",
+					  reported && *reported->reason
+						  ? reported->reason
+						  : "its memory was lost after the switchover of a migration",
 					  false, NULL);
 }
 

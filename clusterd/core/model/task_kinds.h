@@ -21,7 +21,7 @@
 	ROW(STOP, (.doing = "being stopped", .done = IS(STOPPED))) \
 	ROW(PAUSE, (.doing = "being paused", .done = IS(PAUSED))) \
 	ROW(UNPAUSE, (.doing = "being unpaused", .done = IS(RUNNING))) \
-	ROW(FAILOVER, (.doing = "being restarted after the death of its host", .done = RUNS), \
+	ROW(FAILOVER, (.doing = "being restarted after the failure of its host", .done = RUNS), \
 	    .placed = model__set_failover_task_target) \
 	ROW(MIGRATE, (.doing = "already being migrated to ", .failed = REASON(CREATE_FAILED)), \
 	    .ended = model__migration_ended, .cancel = model__migration_cancel, \
@@ -35,10 +35,10 @@
 	    .placed = model__on_restore_host_chosen) \
 	ROW(SNAPSHOT_CREATE, (.doing = "being snapshotted", .disk_work = WORK(CREATE)), \
 	    .ended = model__snapshot_ended, .cancel = model__snapshot_cancel) \
-	ROW(SNAPSHOT_REVERT, (.doing = "going back to a snapshot", .disk_work = WORK(REVERT), .reads_image = true), \
+	ROW(SNAPSHOT_REVERT, (.doing = "being reverted to a snapshot", .disk_work = WORK(REVERT), .reads_image = true), \
 	    .ended = model__snapshot_ended, .placed = model__on_snapshot_revert_host_chosen, \
 	    .stopped = model__on_domain_stopped_for_revert) \
-	ROW(SNAPSHOT_DELETE, (.doing = "losing a snapshot", .disk_work = WORK(DELETE)), \
+	ROW(SNAPSHOT_DELETE, (.doing = "having a snapshot deleted", .disk_work = WORK(DELETE)), \
 	    .ended = model__snapshot_ended) \
 	ROW(BACKUP, (.doing = "being backed up", .preemptible = true), \
 	    .ended = model__on_backup_task_ended, .cancel = model__backup_cancel, \

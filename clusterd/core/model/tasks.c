@@ -105,7 +105,7 @@ const char *model__describe_task(const Gantry__Task *task, char *buf, size_t siz
 {
 	const char *doing = model_task_traits(task)->doing;
 
-	snprintf(buf, size, "%s%s by task %llu", doing ? doing : "in hand",
+	snprintf(buf, size, "%s%s by task %llu", doing ? doing : "locked",
 		 task->kind == KIND(MIGRATE) ? task->destination : "", (unsigned long long)task->id);
 	return buf;
 }
@@ -117,8 +117,8 @@ const char *model__lost_host_hint(const struct model_apply *a, const Gantry__Dom
 	*ret = '\0';
 	if (h && (h->state == HOST(LOST) || h->state == HOST(FENCING)))
 		snprintf(ret, MODEL_HINT_MAX,
-			 ". Its host %s is %s, and may still run it: look at that machine, and once it is off, say so "
-			 "with 'clusterctl fence confirm %s'",
+			 ". Its host %s is %s, and may still run it: check that machine, and once it is off, run "
+			 "'clusterctl fence confirm %s'",
 			 h->name, model_host_state_string(h->state), h->name);
 	else if (h && h->state == HOST(ONLINE) && !h->agent_connected)
 		snprintf(ret, MODEL_HINT_MAX,
@@ -137,8 +137,8 @@ int model__refuse_domain_busy(struct model_apply *a, const Gantry__Domain *d, co
 	/* The domain has no host yet and may never get one. */
 	if (!*d->host)
 		return model__refuse(a, STATUS(RETRY),
-				     "domain '%s' is %s: wait for it ('clusterctl task watch %llu'), or give that up "
-				     "('clusterctl destroy %s')",
+				     "domain '%s' is %s: wait for it ('clusterctl task watch %llu'), or power the "
+				     "domain off ('clusterctl destroy %s')",
 				     d->spec->name, doing, (unsigned long long)task->id, d->spec->name);
 	return model__refuse(a, STATUS(RETRY), "domain '%s' is %s: wait for it ('clusterctl task watch %llu')%s",
 			     d->spec->name, doing, (unsigned long long)task->id, model__lost_host_hint(a, d, way_on));

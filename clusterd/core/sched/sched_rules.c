@@ -164,7 +164,7 @@ void sched__describe_rule_objection(const struct sched *s, const struct sched__r
 				    size_t size)
 {
 	if (r->is->kind == SCHED_HOSTS || r->is->kind == SCHED_NOT_HOSTS) {
-		snprintf(why, size, "rule '%s' keeps it from this host", r->is->name);
+		snprintf(why, size, "rule '%s' excludes this host", r->is->name);
 		return;
 	}
 	for (size_t i = 0; i < r->n; i++) {

@@ -25,7 +25,7 @@ static const char *token_invalid_reason(const struct model *m, const struct api_
 	if (!access_find_user(m, client->name))
 		return "your user was deleted";
 	if (access_find_token(m, client->token))
-		return client->session ? "your login is over: log in again" : "your token has expired";
+		return client->session ? "your session has expired: log in again" : "your token has expired";
 	return client->session ? "you were logged out, or your password was changed: log in again"
 			       : "your token was deleted";
 }
@@ -52,7 +52,7 @@ static void end_client_session(struct api_client *client, const char *why)
 /* The token is still valid: ends what the user no longer has the right for. */
 static void recheck_client_rights(const struct model *m, struct api_client *client, const Gantry__User *user)
 {
-	static const char why[] = "your right to do this was taken away";
+	static const char why[] = "your right to do this was revoked";
 	const Gantry__DomainAct *act = api__guest_command_of_query(client->guest_command);
 	const char *console = api__console_domain(client);
 

@@ -82,7 +82,7 @@ static void log_fence_test_event(struct api_fence_test *t, Gantry__EventSeverity
 	body.severity = severity;
 	body.subject = str_printf("host %s", t->host->name);
 	body.kind = (char *)"fence-test";
-	body.text = str_printf("test of %s at level %u, asked for on %s: %s", d->agent, d->level, t->api->config.host,
+	body.text = str_printf("test of %s at level %u, requested on %s: %s", d->agent, d->level, t->api->config.host,
 			       what);
 	command.body_case = GANTRY__COMMAND__BODY_EVENT_RECORD;
 	command.event_record = &body;
@@ -168,7 +168,7 @@ static void after_fence_test_status(struct api_fence_test *t, int rc, const char
 	if (t->really && off)
 		send_fence_test_result(
 			t, "status", false,
-			"off already, so that switching would show nothing: switch it on and test again");
+			"the host is already off, so the test would prove nothing: switch it on and test again");
 	else
 		send_fence_test_result(t, "status", rc == 0, text);
 	if (t->really && rc == 0 && !off)
@@ -243,7 +243,7 @@ static bool is_fence_test_power_off_unsafe(struct api_fence_test *t)
 			 "not done: host %s has lost the quorum, and does not know which domains run there",
 			 t->api->config.host);
 	else if (names.len)
-		snprintf(text, sizeof(text), "not done: it has got domains meanwhile: %.160s", buf_str(&names));
+		snprintf(text, sizeof(text), "not done: it runs domains by now: %.160s", buf_str(&names));
 	buf_free(&names);
 	if (!text[0])
 		return false;
@@ -284,7 +284,7 @@ static void send_watchdog_test_result(struct api_fence_test *t)
 	char *text = there ? str_printf("its agent feeds %s%s", h->watchdog,
 					t->really ? "; whether that resets the host is not tried" : "")
 			   : str_dup("its agent reports no watchdog: set 'watchdog' in its /etc/gantry/host.yaml, or "
-				     "take this device away");
+				     "remove this fence device");
 
 	send_fence_test_result(t, "status", there, text);
 	free(text);
@@ -422,7 +422,8 @@ void api__on_fence_test(struct api_client *client, uint64_t id, const Gantry__Ct
 	}
 	if (is_fence_test_running(api, h->name)) {
 		api__send_error(client, id, STATUS(RETRY),
-				"host '%s': a test of its fence devices is under way: wait for its end", h->name);
+				"host '%s': a test of its fence devices is under way: wait until it has finished",
+				h->name);
 		return;
 	}
 	if (request->really && !fence_test_may_power_off(client, id, h))

@@ -122,7 +122,7 @@ static int check_host_name_taken(const struct model *model, const Gantry__CtlJoi
 	if (!dead)
 		return err_set_status(
 			err, EEXIST, STATUS(EXISTS),
-			"a host %s is in the cluster already: take another name (--host-name), or remove that one "
+			"a host %s is in the cluster already: choose another name (--host-name), or remove that one "
 			"first ('clusterctl host delete %s'); if this is its machine, installed anew, say there that "
 			"it is off ('clusterctl fence confirm %s --yes') and join with --replace",
 			host->name, host->name, host->name);

@@ -350,7 +350,8 @@ static void check_dest_host_placement_rules(const struct model *m, const Gantry_
 		return;
 	p = planner_new(m);
 	if (!planner_rule_forbids_host(p, d, h, &why))
-		migration_check_add_finding(findings, "rules", OK, STATUS(OK), "no rule keeps it from %s", h->name);
+		migration_check_add_finding(findings, "rules", OK, STATUS(OK), "no placement rule excludes %s",
+					    h->name);
 	else if (forced)
 		migration_check_add_finding(findings, "rules", WARNING, STATUS(OK), "%s", buf_str(&why));
 	else

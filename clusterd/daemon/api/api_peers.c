@@ -289,7 +289,7 @@ void api__on_remote_migrate_check(struct api_client *client, uint64_t id, const 
 	pb_set_string(&c->checked->destination, requested->options->cluster);
 	request = build_dry_run_migration_offer(api__model(api), requested, &err);
 	add_remote_migration_finding(c->checked, "source", request,
-				     request ? "it runs, and all of its disks can go along" : err.text);
+				     request ? "it runs, and all of its disks can be migrated" : err.text);
 	if (request)
 		peer_cluster_call_start(api->loop, model_peer_cluster(api__model(api), requested->options->cluster), 0,
 					request, on_remote_migrate_checked, c);

@@ -65,10 +65,11 @@ static void show_ended_local_domains_as_stopped(Gantry__ClusterModel *m, const G
 			d->state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED;
 			gantry__reason__free_unpacked(d->why, NULL);
 			d->why = NULL;
-			pb_set_string(&d->reason,
-				      *report->reason
-					      ? report->reason
-					      : "it has ended here, and without a quorum the cluster does not know it");
+			pb_set_string(
+				&d->reason,
+				*report->reason
+					? report->reason
+					: "it has stopped on this host, which cannot record that without a quorum");
 		}
 	}
 }

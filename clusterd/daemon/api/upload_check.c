@@ -26,7 +26,7 @@ int upload_check_request(const struct model *m, const Gantry__CtlUploadBegin *c,
 				      "invalid volume name '%.60s': use " VOLUME_NAME_RULE ", at most %d characters",
 				      c->name, LIMIT_NAME_CHARS);
 	if (!c->for_import && model_volume(m, c->pool, c->name))
-		return err_set_status(err, EEXIST, STATUS(EXISTS), "volume '%s/%s' exists already: take another name",
+		return err_set_status(err, EEXIST, STATUS(EXISTS), "volume '%s/%s' exists already: choose another name",
 				      c->pool, c->name);
 	if (c->size_bytes == 0)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "the file is empty, or size_bytes is missing");

@@ -76,7 +76,7 @@ static const char *cs_error_to_string(cs_error_t rc)
 	case CS_ERR_TRY_AGAIN:
 		return "it is not ready yet";
 	case CS_ERR_ACCESS:
-		return "it does not let this user in";
+		return "it denies access to this user";
 	default:
 		return cs_strerror(rc);
 	}

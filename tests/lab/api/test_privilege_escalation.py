@@ -179,7 +179,7 @@ def test_user_input_cannot_inject_qemu_or_nft_syntax(cluster, boss):
         clone = {"domain_clone": {"source": "mine", "clones": [{**bad, "disks": []}]}}
         commands = [{"domain_create": {"spec": bad}}, edit, *([] if "disks" in trick else [clone])]
         for status, text in boss.propose(*commands):
-            fixed = "its uuid" in text or "cannot change its name" in text
+            fixed = "its UUID" in text or "cannot change its name" in text
             assert status == ("constraint" if fixed else "bad_data"), (trick, status, text)
     for trick in (TRICKS[0], TRICKS[9]):
         status, problem = api.request("POST", "domains", {"spec": {**spec("new"), **trick}, "start": False})

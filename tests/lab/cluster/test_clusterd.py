@@ -61,7 +61,7 @@ def test_minority_reports_no_quorum_and_keeps_last_state(cluster):
     assert refused.returncode == Status.NO_QUORUM and time.monotonic() - began < patience(
         10
     ), "it is said at once, not when the patience of clusterctl is at its end"
-    assert "no quorum: 1 of 3 voters is here (hostC); hostA, hostB are missing" in refused.stderr
+    assert "no quorum: 1 of 3 voters is online (hostC); hostA, hostB are missing" in refused.stderr
     assert "before" in pool_names(cluster, "hostC")
     cluster.ctl("pool", "create", "meanwhile", "dir:/srv", host="hostA")
     cluster.lab.heal()

@@ -129,7 +129,7 @@ def test_guest_stalled_after_migration_is_reported(cluster, guest):
     cluster.console("frozen", "freeze", "FROZEN")
     cluster.ctl("migrate", "frozen", "hostC")
     wait_until("the cluster says so", lambda: cluster.events("domain-stands-still"), 60)
-    assert "done nothing since it arrived here" in cluster.domain("frozen")["reason"]
+    assert "have not run since the migration" in cluster.domain("frozen")["reason"]
     cluster.ctl("destroy", "frozen")
     cluster.ctl("undefine", "frozen")
     del cluster.guests["frozen"]

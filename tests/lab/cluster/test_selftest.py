@@ -135,7 +135,7 @@ def test_failing_migration_and_fence_device_are_both_found(cluster):
 def test_ctrl_c_cancels_and_second_test_is_refused(cluster):
     with held_on(cluster, "hostB", "--fence", "hostC", "--yes") as (process, _):
         second = cluster.ctl("cluster", "selftest", check=False)
-        assert second.returncode and "under way already" in second.stderr
+        assert second.returncode and "in progress already" in second.stderr
         signal_client(cluster, "INT")
         assert "is cancelled" in process.communicate(timeout=60)[1] and process.returncode == 130
         task = wait_for_end(cluster)

@@ -65,7 +65,7 @@ def test_domain_is_placed_on_host_with_free_passthrough_device(cluster):
     assert '"hostbus":1,"hostport":"2"' in sh(cluster, "hostB", "cat /var/log/gantry/qemu-one.log")
     assert sh(cluster, "hostB", "stat -c %u /dev/bus/usb/001/004") != "0"
     assert [d["domains"] for d in cluster.json("device", "list", "hostB") if d["kind"] == "usb"] == [["one"]]
-    assert "whose state cannot move" in refused(cluster, "migrate", "one", "hostA")
+    assert "which cannot migrate" in refused(cluster, "migrate", "one", "hostA")
     assert "cannot be saved" in refused(cluster, "save", "one", "vms/one")
     assert_refused(cluster.ctl("device", "delete", "dongle", check=False), Status.CONSTRAINT, "'one'", "usbdev-detach")
 
@@ -88,7 +88,7 @@ def test_failed_start_releases_passthrough_device(cluster):
     assert "vfio-pci does not accept 0000:03:00.0" in output
     wait_given_back(cluster, "hostA")
     assert sh(cluster, "hostA", "cd /sys/bus/pci/devices/*; cat driver_override reset") == "1"
-    assert "is one of hostA" in refused(cluster, "start", "gamer", "--host", "hostB")
+    assert "belongs to hostA" in refused(cluster, "start", "gamer", "--host", "hostB")
     cluster.ctl("undefine", "gamer")
 
 

@@ -105,7 +105,7 @@ def test_guest_initiated_reboot_is_logged_as_event(cluster, guest):
     with typed(cluster, guest, "reboot"):
         wait_boot(cluster, guest, old, since)
     news = [e["text"] for e in cluster.events() if int(e["id"]) > int(last_event) and e["subject"] == f"domain {guest}"]
-    assert news == [f"{guest}: its guest restarted itself (on {HOME})"]
+    assert news == [f"{guest}: its guest rebooted (on {HOME})"]
 
 
 class Viewer:
@@ -176,7 +176,7 @@ def test_console_and_vnc_sessions_survive_migration_and_failover(cluster, guest)
 
 def test_guest_panic_dumps_core_and_restart_applies_pending_config(cluster, guest):
     assert (
-        "at its next start: memory_bytes"
+        "at its next start: memory"
         in cluster.ctl("edit", guest, "memory=144", "on_crash=preserve", host=AWAY).stdout
     )
     assert (
@@ -330,7 +330,7 @@ def test_drain_saves_unmigratable_domain_and_resumes_it_after_reboot(cluster, gu
     assert cluster.lab.observer.wait_tick(cluster.guests[guest], since=time.monotonic(), timeout=30)
     assert f"{guest} will be saved" in cluster.ctl("host", "drain", "--dry-run", HOME, host=AWAY).stderr
     done = cluster.ctl("host", "drain", "--until-boot", HOME, host=AWAY)
-    assert f"{HOME} is drained" in done.stdout and f"{guest} will be saved, because it cannot move" in done.stderr, done
+    assert f"{HOME} is drained" in done.stdout and f"{guest} will be saved, because it cannot migrate" in done.stderr, done
     boot, domain = boots(cluster, guest, 0)[-1], cluster.domain(guest)
     assert domain["state"] == "stopped" and domain["ended_by_host"]
     assert (

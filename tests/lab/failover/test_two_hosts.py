@@ -237,7 +237,7 @@ def test_one_of_two_hosts_booting_alone_needs_manual_fence_confirmation(cluster)
     cluster.lab.on("hostB")
     output = wait_until(
         "hostB says what it waits for",
-        lambda: (lambda text: text if "just begun" in text else None)(log_state(cluster, "hostB")),
+        lambda: (lambda text: text if "just started" in text else None)(log_state(cluster, "hostB")),
         60,
     )
     assert (

@@ -86,7 +86,7 @@ def test_cloud_init_change_renews_instance_id_at_next_start(cluster, guest):
     cluster.put_file("hostA", "/run/bad", "#cloud-config\npackages: [nginx\nruncmd: []\n")
     refused = cluster.ctl("cloud-init", guest, "--user-data", "/run/bad", host="hostA", check=False)
     assert_refused(refused, Status.BAD_DATA, "/run/bad:3:7: invalid YAML")
-    assert "at its next start: cloud_init" in cluster.ctl("cloud-init", guest, "--hostname", "other").stdout
+    assert "at its next start: gantry_cloud_init" in cluster.ctl("cloud-init", guest, "--hostname", "other").stdout
     assert instance(cluster, guest) == uuid
     cluster.ctl("shutdown", guest)
     cluster.ctl("create", "/run/web1.cfg", host="hostA")  # its file says nothing of cloud-init, and takes nothing away

@@ -278,7 +278,7 @@ def test_migration_can_be_cancelled_in_every_stage_before_handover(cluster, gues
         cluster.put_file(destination, CONTINUE, "")
         where = settled(cluster, guest)["host"]
         if stage == "activation":
-            assert_refused(done, Status.CONSTRAINT, "is committed")
+            assert_refused(done, Status.CONSTRAINT, "is past the switchover")
             assert where == destination, done.stderr
         else:
             assert last_task(cluster, guest)["state"] == "cancelled" and where == source, stage

@@ -168,7 +168,7 @@ def test_invalid_network_definitions_are_rejected(cluster, guests):
     for kind, why in (
         ("nat:10.5.0.128/25", "overlaps with 10.5.0.0/24 of network 'lan'"),
         ("nat:10.79.0.0/24", "the hosts' own addresses"),
-        ("nat:10.6.0.1/24", "its subnet is one of IPv4"),
+        ("nat:10.6.0.1/24", "it needs an IPv4 subnet"),
         ("vlan:br0.5000", "such as br0.42"),
         ("wifi", "must be bridge:"),
     ):

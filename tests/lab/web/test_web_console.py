@@ -338,7 +338,7 @@ def test_ui_gives_domain_shared_memory_and_updates_its_qemu(cluster, page):
     page.click("dialog button", "Cancel")
     page.go("#/domain/patched")
     page.submit_dialog("[role=toolbar] button", "Edit", liveUpdate="on")
-    for event in ("moved from", "was updated from QEMU"):
+    for event in ("migrated from", "was updated from QEMU"):
         page.submit_dialog("button", "Update QEMU")
         page.find("[aria-label=History]", event)
     cluster.ctl("destroy", "patched")

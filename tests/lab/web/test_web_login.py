@@ -245,7 +245,7 @@ def test_oidc_login_requires_group_with_role(cluster, provider):
     assert len(api_request("GET", "hosts", token=token, host="hostB")[1]) == 2
     assert api_request("GET", "oidc", token=token, host="hostB")[0] == 403
     provider.set_user("mallory", ["ops"], nick="nils")
-    assert "somebody else" in refusal(at_provider(provider, "mallory"))
+    assert "another identity" in refusal(at_provider(provider, "mallory"))
     provider.set_user("nils", ["staff"], new=False)
     assert "no group that has a role" in refusal(at_provider(provider, "nils"))
     assert api_request("GET", "hosts", token=token)[0] == 401

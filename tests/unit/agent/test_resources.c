@@ -315,8 +315,8 @@ static void test_placement_accounts_for_huge_pages(void **state)
 	model_host_allocation(&f.m, "hostB", &memory, NULL);
 	assert_int_equal(memory, 0);
 	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT,
-			"hostB: needs 1024 MiB in huge pages of 2M, 512 of 1536 MiB are free (set more aside there: "
-			"1024 in /sys/kernel/mm/hugepages/hugepages-2048kB/nr_hugepages)",
+			"hostB: needs 1024 MiB in huge pages of 2M, 512 of 1536 MiB are free (reserve more there: 1024 "
+			"in /sys/kernel/mm/hugepages/hugepages-2048kB/nr_hugepages)",
 			HUGE_DOMAIN("web2", "2"));
 	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "which a balloon cannot give back",
 			"{'domain_change': {'domain': 'web1', 'memory_bytes': 536870912}}");
@@ -337,7 +337,7 @@ static void test_volume_is_not_writable_while_being_cloned(void **state)
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'here', 'name': 'web1', 'format': 'qcow2', 'size_bytes': "
 		       "1048576, 'host': 'hostB'}}}");
 	fixture_refused(
-		&f, GANTRY__STATUS__STATUS_RETRY, "is being made",
+		&f, GANTRY__STATUS__STATUS_RETRY, "is being created",
 		"{'volume_create': {'volume': {'pool': 'here', 'name': 'web2', 'copy_of': 'web1', 'host': 'hostA'}}}");
 	fixture_ok(&f,
 		   "{'volume_report': {'pool': 'here', 'name': 'web1', 'host': 'hostB', 'task_id': 1, 'ok': true}}");

@@ -358,13 +358,13 @@ static void test_verify_reports_unhealthy_hosts(void **state)
 	h[0]->agent_connected = false;
 	h[0]->leftovers = 2;
 	h[1]->state = GANTRY__HOST_STATE__HOST_STATE_LOST;
-	pb_set_string(&h[1]->state_reason, "it left the membership");
+	pb_set_string(&h[1]->state_reason, "it left the corosync membership");
 	h[1]->unguarded = true;
 	h[2]->state = GANTRY__HOST_STATE__HOST_STATE_JOINING;
 	expect(w,
 	       "error agent-not-connected host hostA: its agent is not connected: its domains keep running, but it "
 	       "accepts no new ones\nwarning leftovers host hostA: 2 unknown QEMU processes run there, so it accepts "
-	       "no new domains\nerror host-not-online host hostB: lost: it left the membership\nwarning "
+	       "no new domains\nerror host-not-online host hostB: lost: it left the corosync membership\nwarning "
 	       "host-unguarded host hostB: it failed while HA was disarmed, so its watchdog cannot confirm that it "
 	       "is off\nwarning host-not-seen host hostC: it was added but has never been online\n");
 	h[0]->agent_connected = true;
@@ -598,14 +598,15 @@ static void test_verify_reports_quorum_loss_and_inconsistent_state(void **state)
 	pb_set_string(&w->m->model->hosts[0]->accel, "tcg");
 	pb_set_string(&w->m->soft[1]->version, "1.1");
 	pb_set_string(&w->m->model->hosts[1]->migration_address, "10.1.0.2");
-	expect(w, "error no-quorum cluster demo: no quorum: 1 of 3 voters is here\nerror state-wrong cluster demo: its "
-		  "state is inconsistent: a domain's task is under way: web1, task 7\nwarning not-synced host hostB: "
-		  "its log is not synchronized yet\nwarning not-synced host hostC: it has no vote yet\nwarning "
-		  "disarmed cluster demo: HA is disarmed: by root on hostA\nwarning differ cluster demo: different "
-		  "versions of clusterd: hostA 1.0, hostB 1.1, hostC 1.0\nwarning differ cluster demo: different "
-		  "versions of QEMU: hostA 7.2.0, hostB 7.2.0, hostC 10.0.2\nwarning differ cluster demo: different "
-		  "accelerations: hostA tcg, hostB kvm, hostC kvm\nwarning differ cluster demo: different migration "
-		  "networks: hostA the cluster's, hostB a separate one, hostC the cluster's\n");
+	expect(w,
+	       "error no-quorum cluster demo: no quorum: 1 of 3 voters is online\nerror state-wrong cluster demo: its "
+	       "state is inconsistent: a domain's task is under way: web1, task 7\nwarning not-synced host hostB: "
+	       "its log is not synchronized yet\nwarning not-synced host hostC: it has no vote yet\nwarning "
+	       "disarmed cluster demo: HA is disarmed: by root on hostA\nwarning differ cluster demo: different "
+	       "versions of clusterd: hostA 1.0, hostB 1.1, hostC 1.0\nwarning differ cluster demo: different "
+	       "versions of QEMU: hostA 7.2.0, hostB 7.2.0, hostC 10.0.2\nwarning differ cluster demo: different "
+	       "accelerations: hostA tcg, hostB kvm, hostC kvm\nwarning differ cluster demo: different migration "
+	       "networks: hostA the cluster's, hostB a separate one, hostC the cluster's\n");
 }
 
 static void test_verify_warns_of_a_single_link(void **state)
@@ -647,10 +648,10 @@ static void test_verify_reports_domains_without_failover_host(void **state)
 	struct world *w = *state;
 
 	add_domain(w, "db1", true);
-	add_move(w->plans[0], "db1", "", "hostB: the domain wants KVM, which does not work there")->outcome =
+	add_move(w->plans[0], "db1", "", "hostB: the domain requires KVM, which does not work there")->outcome =
 		GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_BOUND;
-	expect(w, "warning no-other-host domain db1: if hostA fails, no other host can run it: hostB: the domain wants "
-		  "KVM, which does not work there\n");
+	expect(w, "warning no-other-host domain db1: if hostA fails, no other host can run it: hostB: the domain "
+		  "requires KVM, which does not work there\n");
 	w->m->model->pools[0]->shared = false;
 	w->m->model->domains[0]->ha = false;
 	expect(w, "warning one-host-only domain db1: its disk xvda is in pool 'vms', which is local to each host, so "
@@ -666,11 +667,13 @@ static void test_verify_without_quorum_warns_of_self_fencing(void **state)
 	pb_set_string(&w->status->host, "hostA");
 	w->status->guests_end = true;
 	w->status->guests_end_ms = 13500;
-	expect(w, "error no-quorum cluster demo: no quorum: 1 of 3 voters is here\nerror guests-end host hostA: its HA "
-		  "domains are stopped in 14 s because it has no quorum\n");
+	expect(w,
+	       "error no-quorum cluster demo: no quorum: 1 of 3 voters is online\nerror guests-end host hostA: its HA "
+	       "domains are stopped in 14 s because it has no quorum\n");
 	w->status->guests_end_ms = 0;
-	expect(w, "error no-quorum cluster demo: no quorum: 1 of 3 voters is here\nerror guests-end host hostA: its HA "
-		  "domains were stopped because it has no quorum\n");
+	expect(w,
+	       "error no-quorum cluster demo: no quorum: 1 of 3 voters is online\nerror guests-end host hostA: its HA "
+	       "domains were stopped because it has no quorum\n");
 }
 
 static void test_verify_warns_if_next_host_failure_is_not_tolerated(void **state)

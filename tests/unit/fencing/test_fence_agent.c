@@ -12,7 +12,7 @@ static void test_fencing_is_confirmed_by_off_then_status(void **state)
 	device(b, "fence_good", 1, 5, NULL);
 	assert_int_equal(fence(b), 0);
 	assert_file(b, "calls", "fence_good off\nfence_good status\n");
-	assert_has(b->confirmation, "fence_good at level 1: off, status off, ");
+	assert_has(b->confirmation, "fence_good switched it off in ");
 	assert_int_equal(b->confirmed_by, BY(DEVICE));
 }
 
@@ -150,8 +150,8 @@ static void test_all_devices_of_fence_level_must_succeed(void **state)
 	device(b, "fence_psu2", 1, 5, NULL);
 	assert_int_equal(fence(b), 0);
 	assert_file(b, "calls", "fence_psu1 off\nfence_psu1 status\nfence_psu2 off\nfence_psu2 status\n");
-	assert_has(b->confirmation, "fence_psu1 at level 1: off");
-	assert_has(b->confirmation, "; fence_psu2 at level 1: off");
+	assert_has(b->confirmation, "fence_psu1 switched it off");
+	assert_has(b->confirmation, "; fence_psu2 switched it off");
 }
 
 static void test_one_failing_device_fails_its_fence_level(void **state)
@@ -184,7 +184,7 @@ static void test_next_fence_level_is_tried_after_failure(void **state)
 	assert_file(b, "calls",
 		    "fence_good off\nfence_good status\nfence_bad off\nfence_last off\nfence_last status\n");
 	/* What the failed level said is no part of the confirmation. */
-	assert_int_equal(strncmp(b->confirmation, "fence_last at level 2: off, status off", 38), 0);
+	assert_int_equal(strncmp(b->confirmation, "fence_last (level 2) switched it off", 36), 0);
 	assert_has_not(b->confirmation, "fence_good");
 }
 
@@ -437,7 +437,7 @@ static void test_power_status_confirms_fencing_only_if_all_devices_of_level_are_
 	assert_string_equal(b->err, "hostB is not off yet: fence_psu2 (level 1): it is on");
 	agent(b, "both", "");
 	assert_int_equal(query_power_status(b), 0);
-	assert_has(b->confirmation, "fence_psu1 at level 1: already off, ");
+	assert_has(b->confirmation, "fence_psu1 found it already off");
 	assert_file(b, "calls", "fence_psu1 status\nfence_psu2 status\nfence_psu1 status\nfence_psu2 status\n");
 }
 
@@ -460,7 +460,7 @@ static void test_power_on_polls_status_until_on(void **state)
 	agent(b, "fence_good", "[ $A = on ] && exit 0\n[ -e $D/first ] && exit 0\n: >$D/first\nexit 2\n");
 	device(b, "fence_good", 1, 5, NULL);
 	assert_int_equal(switch_on(b), 0);
-	assert_has(b->confirmation, "fence_good at level 1: on, status on, ");
+	assert_has(b->confirmation, "fence_good switched it on in ");
 	assert_file(b, "calls", "fence_good on\nfence_good status\nfence_good status\n");
 	bench_forget_devices(b);
 	agent(b, "fence_dead", "[ $A = on ] && exit 0\nexit 2\n");
@@ -506,8 +506,8 @@ static void pass_the_watchdogs_time(struct bench *b)
 static void test_watchdog_confirms_fencing_after_its_timeout(void **state)
 {
 	struct bench *b = *state;
-	_cleanup_free_ char *confirmation =
-		str_printf("watchdog at level 2: no keepalive for %d s", DEADLINE_WATCHDOG_FENCE_MS / 1000);
+	_cleanup_free_ char *confirmation = str_printf("watchdog (level 2) reset it after %d s without a keepalive",
+						       DEADLINE_WATCHDOG_FENCE_MS / 1000);
 
 	/* Behind a device that fails, its time begins with its own turn. */
 	agent(b, "fence_bad", "exit 1\n");
@@ -560,8 +560,8 @@ static void test_fence_level_with_watchdog_counts_as_time_based(void **state)
 	end(b);
 	assert_int_equal(b->rc, 0);
 	assert_int_equal(b->confirmed_by, BY(TIME));
-	assert_has(b->confirmation, "watchdog at level 1");
-	assert_has(b->confirmation, "fence_good at level 1: off, status off");
+	assert_has(b->confirmation, "watchdog reset it");
+	assert_has(b->confirmation, "fence_good switched it off");
 	bench_forget_devices(b);
 	/* One that agreed by time in a level that then failed does not make a later one rest on it. */
 	agent(b, "fence_bad", "exit 1\n");

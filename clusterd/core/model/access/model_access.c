@@ -7,6 +7,7 @@
 #include "clusterd/core/model/access/access_internal.h"
 #include "clusterd/core/model/access/access_projects.h"
 #include "clusterd/core/model/idempotency.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/credential.h"
 #include "lib/cluster/device_kind.h"
 #include "lib/cluster/project/quota.h"
@@ -105,7 +106,7 @@ int model__user_set(struct model_apply *a, const Gantry__CmdUserSet *c)
 	Gantry__User *u = find_user_by_name(a, c->name);
 
 	if (c->is_new && u)
-		return model__refuse(a, STATUS(EXISTS), "user '%s' is there already", c->name);
+		return model__refuse(a, STATUS(EXISTS), "user '%s' exists already", c->name);
 	if (c->is_new)
 		return add_user(a, c);
 	if (!u)
@@ -116,8 +117,7 @@ int model__user_set(struct model_apply *a, const Gantry__CmdUserSet *c)
 	copy_group_grants(a->s->access, u, NULL, 0);
 	u->code_failures = 0;
 	revoke_user_tokens(a, c->name, true);
-	log_access_event(a, c->name, "user-password",
-			 "has another password; who was logged in as that user is not any more");
+	log_access_event(a, c->name, "user-password", "has a new password, and was logged out of all sessions");
 	return 0;
 }
 
@@ -150,7 +150,7 @@ int model__role_create(struct model_apply *a, const Gantry__CmdRoleCreate *c)
 			return model__refuse(a, STATUS(BAD_DATA), "role '%s': there is no right '%s'", r->name,
 					     r->rights[i]);
 	if (access_role_rights(a->m, r->name))
-		return model__refuse(a, STATUS(EXISTS), "role '%s' is there already", r->name);
+		return model__refuse(a, STATUS(EXISTS), "role '%s' exists already", r->name);
 	if (get_access_control_state(a)->n_roles >= LIMIT_USERS)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "role '%s': the cluster has %d roles already, which is the limit", r->name,
@@ -179,20 +179,23 @@ int model__role_delete(struct model_apply *a, const Gantry__CmdRoleDelete *c)
 			continue;
 		for (size_t k = 0; k < access->n_group_grants; k++)
 			if (model_str_equal(access->group_grants[k]->role, c->name))
-				return model__refuse(
-					a, STATUS(CONSTRAINT),
-					"role '%s': group '%s' has it: 'clusterctl revoke --group' takes it away",
-					c->name, access->group_grants[k]->group);
+				return model__refuse(a, STATUS(CONSTRAINT),
+						     "role '%s' is still granted to group '%s': revoke it first "
+						     "('clusterctl revoke --group')",
+						     c->name, access->group_grants[k]->group);
 		if (u)
-			return model__refuse(a, STATUS(CONSTRAINT),
-					     "role '%s': user '%s' has it: 'clusterctl revoke' takes it away", c->name,
-					     u->name);
+			return model__refuse(
+				a, STATUS(CONSTRAINT),
+				"role '%s' is still granted to user '%s': revoke it first ('clusterctl revoke')",
+				c->name, u->name);
 		PB_REMOVE(access, roles, i);
 		model__log_event(a, INFO, "role", c->name, "role-deleted", "role %s was deleted", c->name);
 		return 0;
 	}
 	return model__refuse(a, STATUS(NO_SUCH),
-			     access_role_rights(a->m, c->name) ? "role '%s' is there always" : "no role '%s'", c->name);
+			     access_role_rights(a->m, c->name) ? "role '%s' is built in, and cannot be deleted"
+							       : "no role '%s'; see 'clusterctl role list'",
+			     c->name);
 }
 
 static int check_role_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
@@ -207,7 +210,9 @@ static int check_role_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
 		return model__refuse(a, STATUS(NO_SUCH), "no role '%s'; see 'clusterctl role list'", g ? g->role : "");
 	if (!!*c->domain + !!*g->pool + !!*g->label + !!*g->network + !!*g->device + !!*c->project > 1 ||
 	    *g->domain_uuid || g->project_id)
-		return model__refuse(a, STATUS(BAD_DATA), "a role is granted on one thing at a time");
+		return model__refuse(
+			a, STATUS(BAD_DATA),
+			"a role is granted on one thing at a time: a domain, label, project, pool, network or device");
 	if (*c->domain && !c->take && !model_domain(a->m, c->domain))
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", c->domain);
 	if (*c->project && !project_by_name(a->s, c->project))
@@ -219,6 +224,39 @@ static int check_role_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
 	if (*g->device && !c->take && !device_find_mapping_by_name(a->s, g->device))
 		return model__refuse(a, STATUS(NO_SUCH), "no device '%s'; see 'clusterctl device list'", g->device);
 	return 0;
+}
+
+/* Returns what the role is granted on: "pool vms". Owner: caller. */
+static char *grant_scope_to_string(const struct model *m, const Gantry__CmdGrantSet *c)
+{
+	const Gantry__Domain *d = *c->domain ? model_domain(m, c->domain) : NULL;
+	const char *const scopes[][2] = {
+		{"domain", d ? d->spec->name : c->domain},
+		{"project", c->project},
+		{"pool", c->grant->pool},
+		{"network", c->grant->network},
+		{"device", c->grant->device},
+		{"domains with the label", c->grant->label},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(scopes); i++)
+		if (*scopes[i][1])
+			return str_printf("%s %s", scopes[i][0], scopes[i][1]);
+	return str_dup("the whole cluster");
+}
+
+/* Answers the command, and logs an event if it has changed something. */
+static void report_grant(struct model_apply *a, const Gantry__CmdGrantSet *c, bool changed)
+{
+	const char *kind = *c->group ? "group" : "user", *name = *c->group ? c->group : c->user;
+	_cleanup_free_ char *scope = grant_scope_to_string(a->m, c);
+	_cleanup_free_ char *text = str_printf("%s %s %s the role %s on %s%s", kind, name,
+					       c->take ? "no longer has" : "has", c->grant->role, scope,
+					       *c->group && !c->take ? "; its members get it at their next login" : "");
+
+	if (changed)
+		model__log_event(a, INFO, kind, name, c->take ? "role-revoked" : "role-granted", "%s", text);
+	pb_set_string(&a->result->text, text);
 }
 
 static int set_oidc_group_grant(struct model_apply *a, const Gantry__CmdGrantSet *c, Gantry__Grant *g);
@@ -245,20 +283,22 @@ int model__grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c)
 		i++;
 	if (!c->take && i == u->n_grants && i < LIMIT_GRANTS) {
 		PB_APPEND(u, grants, g);
-		model__log_event(a, INFO, "user", u->name, "role-granted", "user %s has the role %s", u->name, g->role);
+		report_grant(a, c, true);
 		return 0;
 	}
 	gantry__grant__free_unpacked(g, NULL);
-	if (!c->take && i < u->n_grants)
+	if (!c->take && i < u->n_grants) {
+		report_grant(a, c, false);
 		return 0;
+	}
 	if (i == u->n_grants)
-		return model__refuse(a, c->take ? STATUS(NO_SUCH) : STATUS(CONSTRAINT),
-				     c->take ? "user '%s' does not have the role '%s' there"
-					     : "user '%s' has too many roles for '%s'",
-				     u->name, c->grant->role);
+		return model__refuse(
+			a, c->take ? STATUS(NO_SUCH) : STATUS(CONSTRAINT),
+			c->take ? "user '%s' does not have the role '%s' with this scope; see 'clusterctl user list'"
+				: "user '%s' has too many roles to get '%s': revoke one first",
+			u->name, c->grant->role);
 	PB_REMOVE(u, grants, i);
-	model__log_event(a, INFO, "user", u->name, "role-revoked", "user %s no longer has the role %s", u->name,
-			 c->grant->role);
+	report_grant(a, c, true);
 	return 0;
 }
 
@@ -300,7 +340,7 @@ static int check_new_auth_token(struct model_apply *a, const Gantry__CmdTokenCre
 			continue;
 		valid++;
 		if (model_str_equal(access->tokens[i]->name, t->name))
-			return model__refuse(a, STATUS(EXISTS), "token '%s' is there already", t->name);
+			return model__refuse(a, STATUS(EXISTS), "token '%s' exists already", t->name);
 	}
 	if (valid >= LIMIT_TOKENS)
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -328,7 +368,8 @@ int model__token_create(struct model_apply *a, const Gantry__CmdTokenCreate *c)
 	t->expires_ms = a->cmd->time_ms + c->valid_ms;
 	PB_APPEND(a->s->access, tokens, t);
 	if (!t->session)
-		model__log_event(a, INFO, "user", t->user, "token-added", "user %s has the token %s", t->user, t->name);
+		model__log_event(a, INFO, "user", t->user, "token-added", "user %s has a new API token, %s", t->user,
+				 t->name);
 	return 0;
 }
 
@@ -341,8 +382,10 @@ int model__token_delete(struct model_apply *a, const Gantry__CmdTokenDelete *c)
 
 		if (!model_str_equal(t->name, c->name))
 			continue;
-		model__log_event(a, INFO, "user", t->user, "token-deleted", "the token %s of user %s is void", t->name,
-				 t->user);
+		/* Logins and logouts are only in the audit log. */
+		if (!t->session)
+			model__log_event(a, INFO, "user", t->user, "token-deleted",
+					 "API token %s of user %s was revoked", t->name, t->user);
 		PB_REMOVE(access, tokens, i);
 		return 0;
 	}
@@ -404,8 +447,8 @@ int model__second_factor_fail(struct model_apply *a, const Gantry__CmdSecondFact
 	u->code_failed_ms = a->cmd->time_ms;
 	if (++u->code_failures == LIMIT_TOTP_FAILURES)
 		model__log_event(a, WARNING, "user", u->name, "wrong-codes",
-				 "user %s has sent %d wrong codes with the right password: if that was somebody else, "
-				 "change the password",
+				 "user %s has sent %d wrong one-time codes with the right password: if that was "
+				 "somebody else, change the password",
 				 u->name, LIMIT_TOTP_FAILURES);
 	return 0;
 }
@@ -521,7 +564,7 @@ int model__second_factor_create(struct model_apply *a, const Gantry__CmdSecondFa
 	f->created_ms = a->cmd->time_ms;
 	PB_APPEND(u, factors, f);
 	end_user_sessions(a, u->name, c->session);
-	model__log_event(a, INFO, "user", u->name, "factor-added", "user %s has the second factor %s", u->name,
+	model__log_event(a, INFO, "user", u->name, "factor-added", "user %s has a new second factor, %s", u->name,
 			 f->name);
 	return 0;
 }
@@ -667,7 +710,7 @@ int model__oidc_set(struct model_apply *a, const Gantry__CmdOidcSet *c)
 	set_oidc_default(&access->oidc->scopes, "profile");
 	set_oidc_default(&access->oidc->user_claim, "preferred_username");
 	set_oidc_default(&access->oidc->groups_claim, "groups");
-	model__log_event(a, INFO, "cluster", a->s->cluster_name, "oidc-set", "the OpenID provider is %s",
+	model__log_event(a, INFO, "cluster", a->s->cluster_name, "oidc-set", "the OpenID provider was set to %s",
 			 access->oidc->issuer);
 	return 0;
 }
@@ -694,8 +737,6 @@ static void revoke_oidc_group_grant(struct model_apply *a, size_t at)
 		for (size_t k = access->users[i]->n_grants; k-- > 0;)
 			if (pb_equal(access->users[i]->grants[k], g))
 				PB_REMOVE(access->users[i], grants, k);
-	model__log_event(a, INFO, "group", g->group, "role-revoked", "group %s no longer has the role %s", g->group,
-			 g->role);
 	PB_REMOVE(access, group_grants, at);
 }
 
@@ -714,17 +755,18 @@ static int set_oidc_group_grant(struct model_apply *a, const Gantry__CmdGrantSet
 	} else if (at < n) {
 		if (c->take)
 			revoke_oidc_group_grant(a, at);
+		report_grant(a, c, c->take);
 	} else if (c->take) {
-		rc = model__refuse(a, STATUS(NO_SUCH),
-				   "group '%s' does not have the role '%s' there; see 'clusterctl group list'",
-				   c->group, g->role);
+		rc = model__refuse(
+			a, STATUS(NO_SUCH),
+			"group '%s' does not have the role '%s' with this scope; see 'clusterctl group list'", c->group,
+			g->role);
 	} else if (n >= LIMIT_GRANTS) {
 		rc = model__refuse(a, STATUS(CONSTRAINT), "the groups have %d roles already, which is the limit",
 				   LIMIT_GRANTS);
 	} else {
 		PB_APPEND(ensure_access_control_state(a), group_grants, pb_clone(g));
-		model__log_event(a, INFO, "group", g->group, "role-granted", "group %s has the role %s", g->group,
-				 g->role);
+		report_grant(a, c, true);
 	}
 	gantry__grant__free_unpacked(g, NULL);
 	return rc;
@@ -740,7 +782,8 @@ static int add_oidc_user(struct model_apply *a, const Gantry__CmdOidcUserAdmit *
 
 	if (access_find_user(a->m, c->name))
 		return model__refuse(a, STATUS(PERMISSION),
-				     "user '%s' is somebody else: an administrator has to delete that user first",
+				     "user '%s' exists already with another identity: an administrator has to delete "
+				     "that user first",
 				     c->name);
 	add.name = c->name;
 	add.is_new = true;

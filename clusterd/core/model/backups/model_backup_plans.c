@@ -33,9 +33,8 @@ int model__backup_plan_set(struct model_apply *a, const Gantry__CmdBackupPlanSet
 				     "some of them earlier: keep more with --keep",
 				     c->plan->name, r->name, r->lock_days);
 	if (!old && a->s->n_plans >= LIMIT_BACKUP_PLANS)
-		return model__refuse(a, STATUS(CONSTRAINT),
-				     "plan '%s': there are %d plans already, the most there can be", c->plan->name,
-				     LIMIT_BACKUP_PLANS);
+		return model__refuse(a, STATUS(CONSTRAINT), "plan '%s': there are %d plans already, which is the limit",
+				     c->plan->name, LIMIT_BACKUP_PLANS);
 	while (at < a->s->n_plans && strcmp(a->s->plans[at]->name, c->plan->name) < 0)
 		at++;
 	plan = pb_clone(c->plan);
@@ -44,7 +43,7 @@ int model__backup_plan_set(struct model_apply *a, const Gantry__CmdBackupPlanSet
 	if (old)
 		PB_REMOVE(a->s, plans, at);
 	PB_INSERT(a->s, plans, at, plan);
-	model__log_event(a, INFO, "plan", plan->name, "backup-plan-set", "plan %s of backups was %s", plan->name,
+	model__log_event(a, INFO, "plan", plan->name, "backup-plan-set", "backup plan %s was %s", plan->name,
 			 old ? "changed" : "added");
 	return 0;
 }
@@ -59,7 +58,7 @@ int model__backup_plan_delete(struct model_apply *a, const Gantry__CmdBackupPlan
 	while (a->s->plans[at] != plan)
 		at++;
 	model__log_event(a, INFO, "plan", plan->name, "backup-plan-deleted",
-			 "plan %s of backups was deleted; its backups stay", plan->name);
+			 "backup plan %s was deleted; its backups are kept", plan->name);
 	PB_REMOVE(a->s, plans, at);
 	return 0;
 }

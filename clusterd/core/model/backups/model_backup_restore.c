@@ -116,9 +116,8 @@ static int check_live_restore(struct model_apply *a, const Gantry__CmdBackupRest
 		if (!pool_supports(p, POOL_LIVE_RESTORE) || v->format != QCOW2)
 			return model__refuse(
 				a, STATUS(CONSTRAINT),
-				"domain '%s' cannot run while it is restored, because volume '%s/%s' would "
-				"be no qcow2 file: choose a pool of files (--pool), or restore it without "
-				"--live",
+				"domain '%s' cannot run while it is restored, because volume '%s/%s' would not be a "
+				"qcow2 file: choose a pool of files (--pool), or restore it without --live",
 				c->spec->name, v->pool, v->name);
 	}
 	return 0;

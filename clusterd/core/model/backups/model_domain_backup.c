@@ -8,6 +8,7 @@
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "lib/cluster/repository_kind.h"
+#include "lib/cluster/units.h"
 #include "lib/cluster/wall_time.h"
 #include "lib/base/cleanup.h"
 #include "lib/cluster/staleness.h"
@@ -80,8 +81,8 @@ int model__backup_create(struct model_apply *a, const Gantry__CmdBackupCreate *c
 	if (!rc)
 		rc = model__refuse_if_half_reverted(a, d);
 	if (!rc && !derived_first_writable_disk(d->spec))
-		rc = model__refuse(a, STATUS(CONSTRAINT), "domain '%s' writes to no disk: there is nothing to back up",
-				   d->spec->name);
+		rc = model__refuse(a, STATUS(CONSTRAINT),
+				   "domain '%s' has no writable disk: there is nothing to back up", d->spec->name);
 	/* The run of a plan fails on the host, so that the failure is on record. */
 	if (!rc && !*c->plan)
 		rc = model__refuse_blockcopy_if_iothreads(a, d);
@@ -141,10 +142,10 @@ int model__backup_report(struct model_apply *a, const Gantry__CmdBackupReport *c
 	r->counted = false;
 	r->at_rest = task->on_disks;
 	KEEP_WHY(r, NULL);
+	_cleanup_free_ char *read = units_format_bytes(c->read_bytes), *stored = units_format_bytes(c->stored_bytes);
 	model__log_event(a, INFO, "domain", d->spec->name, "backup-done",
-			 "task %llu: %s is backed up to %s: %llu MiB read, %llu MiB stored",
-			 (unsigned long long)task->id, d->spec->name, task->repository,
-			 (unsigned long long)c->read_bytes >> 20, (unsigned long long)c->stored_bytes >> 20);
+			 "task %llu: %s was backed up to %s: %s read, %s stored", (unsigned long long)task->id,
+			 d->spec->name, task->repository, read, stored);
 	task->disks_done = true;
 	/* The task of a stopped domain ends when the host has released it. */
 	if (task->on_disks)
@@ -175,8 +176,8 @@ void model__on_backup_task_ended(struct model_apply *a, Gantry__Task *task, Gant
 		return;
 	model__log_event(a, task->state == TASK(CANCELLED) ? INFO : ERROR, "domain", task->domain_name,
 			 task->state == TASK(CANCELLED) ? "backup-cancelled" : "backup-failed",
-			 "task %llu, backup of %s to %s: %s", (unsigned long long)task->id, task->domain_name,
-			 task->repository, why->text);
+			 "task %llu, backup of %s to %s did not complete: %s", (unsigned long long)task->id,
+			 task->domain_name, task->repository, why->text);
 	if (!d)
 		return;
 	r = ensure_domain_backup_status(d, task);

@@ -33,7 +33,7 @@ int model__objective_set(struct model_apply *a, const Gantry__CmdObjectiveSet *c
 	old = backup_objective_matches_at(a->s, at, c->objective->who);
 	if (!old && a->s->n_objectives >= LIMIT_OBJECTIVES)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "objective '%s': there are %d objectives already, the most there can be",
+				     "objective '%s': there are %d objectives already, which is the limit",
 				     c->objective->who, LIMIT_OBJECTIVES);
 	p = pb_clone(c->objective);
 	p->created_ms = old ? a->s->objectives[at]->created_ms : a->cmd->time_ms;

@@ -39,7 +39,8 @@ static int check_repo_name_and_url_unique(struct model_apply *a, const Gantry__R
 		if (model_str_equal(one->name, r->name))
 			return model__refuse(a, STATUS(EXISTS), "repository '%s' exists already", r->name);
 		if (model_str_equal(one->url, r->url) || (*r->id && model_str_equal(one->id, r->id)))
-			return model__refuse(a, STATUS(EXISTS), "repository '%s': it is '%s' already", r->name,
+			return model__refuse(a, STATUS(EXISTS),
+					     "repository '%s': this location is already added as '%s'", r->name,
 					     one->name);
 	}
 	return 0;
@@ -111,8 +112,8 @@ int model__repository_create(struct model_apply *a, const Gantry__CmdRepositoryC
 		return update_backup_repository(a, r, &a->s->repositories[at]);
 	if (a->s->n_repositories >= LIMIT_REPOSITORIES)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "repository '%s': there are %d repositories already, the most there can be",
-				     r->name, LIMIT_REPOSITORIES);
+				     "repository '%s': there are %d repositories already, which is the limit", r->name,
+				     LIMIT_REPOSITORIES);
 	PB_INSERT(a->s, repositories, at, clone_repository_config(r));
 	status = a->s->repositories[at]->status = PB_NEW(Gantry__RepositoryStatus, gantry__repository_status__init);
 	status->last_probe_ms = status->last_gc_ms = status->last_verify_ms = a->cmd->time_ms;
@@ -133,8 +134,8 @@ int model__repository_key_set(struct model_apply *a, const Gantry__CmdRepository
 	/* A restore opens the repository again and again, with the key that it began with. */
 	if (model_backup_is_in_use(a->m, c->name, NULL, 0))
 		return model__refuse(a, STATUS(RETRY),
-				     "a domain is still being restored from repository '%s', so its key stays: wait "
-				     "for that ('clusterctl task list')",
+				     "a domain is still being restored from repository '%s', so its key cannot be "
+				     "changed: wait for that ('clusterctl task list')",
 				     c->name);
 	pb_set_bytes(&r->key, c->key.data, c->key.len);
 	r->status->key_changed_ms = a->cmd->time_ms;
@@ -178,8 +179,8 @@ int model__repository_delete(struct model_apply *a, const Gantry__CmdRepositoryD
 	for (size_t i = 0; i < a->s->n_repositories; i++)
 		if (a->s->repositories[i]->sync && model_str_equal(a->s->repositories[i]->sync->into, c->name))
 			return model__refuse(a, STATUS(CONSTRAINT),
-					     "repository '%s' is the sync target of '%s': end that first ('clusterctl "
-					     "repo sync %s %s --stop')",
+					     "repository '%s' is the sync target of '%s': stop the sync first "
+					     "('clusterctl repo sync %s %s --stop')",
 					     c->name, a->s->repositories[i]->name, a->s->repositories[i]->name,
 					     c->name);
 	if (task)
@@ -192,7 +193,7 @@ int model__repository_delete(struct model_apply *a, const Gantry__CmdRepositoryD
 		    model__volume_check_restored(a, a->s->volumes[i]))
 			return (int)a->result->status;
 	model__log_event(a, INFO, "repository", c->name, "repository-removed",
-			 "repository %s was removed; the backups in it stay", c->name);
+			 "repository %s was removed; the backups in it are kept", c->name);
 	for (size_t i = 0; model_domain_of_backups_at(a->m, i); i++) {
 		Gantry__Domain *d = model_domain_of_backups_at(a->m, i);
 
@@ -233,24 +234,25 @@ int model__repository_sync_set(struct model_apply *a, const Gantry__CmdRepositor
 		return model__refuse(a, STATUS(NO_SUCH), "repository '%s' is not synced to '%s'", c->name, c->into);
 	if (is_synced && !same)
 		return model__refuse(a, STATUS(EXISTS),
-				     "repository '%s' is synced to '%s' already: end that first ('clusterctl repo sync "
-				     "%s %s --stop')",
+				     "repository '%s' is synced to '%s' already: stop the sync first ('clusterctl repo "
+				     "sync %s %s --stop')",
 				     c->name, r->sync->into, c->name, r->sync->into);
 	if (c->every_s && (c->every_s < REPOSITORY_SYNC_MIN_S || c->every_s > REPOSITORY_SYNC_MAX_S))
-		return model__refuse(a, STATUS(BAD_DATA), "a repository is synced every %d minutes to %d days",
+		return model__refuse(a, STATUS(BAD_DATA), "the sync interval must be from %d minutes to %d days",
 				     REPOSITORY_SYNC_MIN_S / 60, REPOSITORY_SYNC_MAX_S / 86400);
 	if (!c->every_s) {
 		clear_repo_sync_config(r);
 		model__log_event(a, INFO, "repository", r->name, "repository-sync-ended",
-				 "repository %s is no longer synced to %s; the backups there stay", r->name, c->into);
+				 "repository %s is no longer synced to %s; the backups there are kept", r->name,
+				 c->into);
 		return 0;
 	}
 	if (!r->sync) {
 		r->sync = PB_NEW(Gantry__RepositorySync, gantry__repository_sync__init);
 		pb_set_string(&r->sync->into, c->into);
 		r->sync->since_ms = a->cmd->time_ms;
-		model__log_event(a, INFO, "repository", r->name, "repository-sync-set", "repository %s is synced to %s",
-				 r->name, c->into);
+		model__log_event(a, INFO, "repository", r->name, "repository-sync-set",
+				 "repository %s will be synced to %s regularly", r->name, c->into);
 	}
 	r->sync->every_s = c->every_s;
 	return 0;

@@ -132,7 +132,7 @@ const char *certificate_renewal_reason(const Gantry__ClusterModel *s, const Gant
 	if (now_ms < has->host->not_before_ms || now_ms >= has->host->not_after_ms)
 		return "it is not valid at this time";
 	if (has->host->not_after_ms - now_ms < RENEW_BEFORE_MS)
-		return "it ends within a year";
+		return "it expires within a year";
 	return has_same_names(has->host, wanted) ? NULL : "the host's names or addresses have changed";
 }
 

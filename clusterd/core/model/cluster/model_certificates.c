@@ -26,7 +26,7 @@ int model__ca_add(struct model_apply *a, const Gantry__CmdCaAdd *c)
 		return (int)a->result->status;
 	if (!ca || !certificate_is_well_formed(ca->certificate) || ca->retired || !*ca->pem ||
 	    strlen(ca->pem) > CA_PEM_BYTES || strlen(ca->cross_pem) > CA_PEM_BYTES)
-		return model__refuse(a, STATUS(BAD_DATA), "that is no certificate authority");
+		return model__refuse(a, STATUS(BAD_DATA), "the certificate is not that of a certificate authority");
 	if (!model_str_equal(c->previous, newest_ca_fingerprint(a->s)))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "the CA was replaced meanwhile; see 'clusterctl cert list'");

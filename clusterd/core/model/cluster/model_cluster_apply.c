@@ -88,11 +88,10 @@ int model__cluster_apply(struct model_apply *a, const Gantry__CmdClusterApply *c
 
 	if (c->revision != a->s->revision) {
 		a->result->overtaken = true;
-		return model__refuse(
-			a, STATUS(RETRY),
-			"another user has changed the cluster's settings in between (revision %llu, now %llu): "
-			"look at what is different now, and try again",
-			(unsigned long long)c->revision, (unsigned long long)a->s->revision);
+		return model__refuse(a, STATUS(RETRY),
+				     "another user has changed the cluster's settings in between (revision %llu, now "
+				     "%llu): review the differences, and try again",
+				     (unsigned long long)c->revision, (unsigned long long)a->s->revision);
 	}
 	copy = (struct model){.state = pb_clone(a->s), .max_level = a->m->max_level};
 	trial.m = &copy;
@@ -110,7 +109,7 @@ int model__cluster_apply(struct model_apply *a, const Gantry__CmdClusterApply *c
 	pb_set_string(&a->result->uuid, NULL);
 	if (!c->check)
 		model__log_event(a, INFO, "cluster", a->s->cluster_name, "cluster-applied",
-				 "%zu change%s of the cluster's settings at once", c->n_changes,
+				 "the cluster's configuration was applied: %zu change%s", c->n_changes,
 				 c->n_changes == 1 ? "" : "s");
 	return 0;
 }

@@ -7,7 +7,7 @@
 
 #define EPOCHS_SKIPPED 1000000 /* more than the cluster had after the backup */
 #define TASKS_SKIPPED 10000000 /* likewise: their IDs order the backups of domains */
-#define RESTORE_REASON "the cluster begins again out of a backup"
+#define RESTORE_REASON "the cluster was restored from a backup"
 
 static int abort_rolling_maint_on_restore(struct model *m, uint64_t time_ms, struct err *err)
 {

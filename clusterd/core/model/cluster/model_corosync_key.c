@@ -27,7 +27,7 @@ void model__member_left(struct model_apply *a, const Gantry__Host *h)
 {
 	request_corosync_key_rotation(a->s);
 	model__log_event(a, INFO, "host", h->name, "member-keys-exposed",
-			 "%s had the cluster's keys: that of corosync is replaced now; unless you trust that machine, "
+			 "%s had the cluster's keys: corosync's key is being rotated; unless you trust that machine, "
 			 "also run 'clusterctl cert rotate-ca'",
 			 h->name);
 }

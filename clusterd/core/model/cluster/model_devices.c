@@ -19,11 +19,10 @@ static int check_device_mapping_unused(struct model_apply *a, const char *name)
 
 		if (spec_uses_device(d->spec, name) || spec_uses_device(d->change, name) ||
 		    spec_uses_device(d->next_spec, name))
-			return model__refuse(
-				a, STATUS(CONSTRAINT),
-				"device '%s': domain '%s' has it: detach it first ('clusterctl pci-detach', "
-				"'clusterctl usbdev-detach')",
-				name, d->spec->name);
+			return model__refuse(a, STATUS(CONSTRAINT),
+					     "device '%s' is attached to domain '%s': detach it first ('clusterctl "
+					     "pci-detach', 'clusterctl usbdev-detach')",
+					     name, d->spec->name);
 	}
 	return 0;
 }
@@ -68,8 +67,8 @@ int model__device_mapping_create(struct model_apply *a, const Gantry__CmdDeviceM
 	if (was && device_parse_match_rule(was->match, &before, NULL) == 0 &&
 	    (before.kind == DEVICE(USB)) != (match.kind == DEVICE(USB)) && check_device_mapping_unused(a, was->name))
 		return (int)a->result->status;
-	model__log_event(a, INFO, "device", c->device->name, "device-added", "device %s stands for %s", c->device->name,
-			 c->device->match);
+	model__log_event(a, INFO, "device", c->device->name, "device-added", "device mapping %s was set to %s",
+			 c->device->name, c->device->match);
 	size_t at = device_mapping_index(a, c->device->name);
 
 	if (was)
@@ -86,7 +85,7 @@ int model__device_mapping_delete(struct model_apply *a, const Gantry__CmdDeviceM
 		return model__refuse(a, STATUS(NO_SUCH), "no device '%s'; see 'clusterctl device list'", c->name);
 	if (check_device_mapping_unused(a, c->name))
 		return (int)a->result->status;
-	model__log_event(a, INFO, "device", c->name, "device-removed", "device %s was removed", c->name);
+	model__log_event(a, INFO, "device", c->name, "device-removed", "device mapping %s was removed", c->name);
 	PB_REMOVE(a->s, devices, at);
 	return 0;
 }

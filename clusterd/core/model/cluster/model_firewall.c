@@ -312,7 +312,7 @@ int model__firewall_set(struct model_apply *a, const Gantry__CmdFirewallSet *c)
 	Gantry__FirewallSet *set;
 
 	if (c->create_only && firewall_find_ruleset(a->s, c->set))
-		return model__refuse(a, STATUS(EXISTS), "rule set '%s' exists already: take another name", c->set);
+		return model__refuse(a, STATUS(EXISTS), "rule set '%s' exists already: choose another name", c->set);
 	set = new_firewall_rule_set(c->set);
 	for (size_t i = 0; i < c->n_rules && i <= LIMIT_FIREWALL_SET_RULES; i++)
 		PB_APPEND(set, rules, pb_clone(c->rules[i]));
@@ -329,8 +329,8 @@ int model__firewall_delete(struct model_apply *a, const Gantry__CmdFirewallDelet
 		return refuse_unknown_rule_set(a, c->set);
 	if (set->n_who && !c->force)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "rule set '%s' is in use, and a domain without a set accepts all connections: end "
-				     "that first ('clusterctl fw unuse'), or add --force",
+				     "rule set '%s' is in use, and a domain without a set accepts all connections: "
+				     "unassign it first ('clusterctl fw unuse'), or add --force",
 				     set->name);
 	model__log_event(a, INFO, "firewall", set->name, "firewall-deleted", "rule set %s was deleted", set->name);
 	PB_REMOVE(a->s, firewall_sets, at);
@@ -355,7 +355,7 @@ int model__firewall_check_vm_rename(struct model_apply *a, const Gantry__Domain 
 		if (model__rule_set_names_domain(a->s->firewall_sets[i], d->spec->name))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "domain '%s' is named in the firewall, where '%s' means something else: "
-					     "take another name",
+					     "choose another name",
 					     d->spec->name, name);
 	return 0;
 }

@@ -57,18 +57,17 @@ static int check_network_subnet_overlap(struct model_apply *a, const Gantry__Net
 
 		if (has_subnet && subnet_parse(one->subnet, &other) && subnet_overlaps(&own, &other))
 			return model__refuse(a, STATUS(CONSTRAINT),
-					     "network '%s': %s overlaps with %s of network '%s': take another subnet",
+					     "network '%s': %s overlaps with %s of network '%s': choose another subnet",
 					     n->name, n->subnet, one->subnet, one->name);
 	}
 	for (size_t i = 0; has_subnet && i < a->s->n_hosts; i++) {
 		const char *address = find_host_address_in_subnet(a->s->hosts[i], n->subnet);
 
 		if (address)
-			return model__refuse(
-				a, STATUS(CONSTRAINT),
-				"network '%s': the hosts' own addresses, such as %s of %s, are in %s: take "
-				"another subnet",
-				n->name, address, a->s->hosts[i]->name, n->subnet);
+			return model__refuse(a, STATUS(CONSTRAINT),
+					     "network '%s': the hosts' own addresses, such as %s of %s, are in %s: "
+					     "choose another subnet",
+					     n->name, address, a->s->hosts[i]->name, n->subnet);
 	}
 	return 0;
 }
@@ -86,7 +85,7 @@ static int check_sriov_network(struct model_apply *a, const Gantry__Network *n)
 				     "network '%s': the cluster has %d SR-IOV networks already, which is the limit",
 				     n->name, LIMIT_SRIOV_NETWORKS);
 	return d ? model__refuse(a, STATUS(CONSTRAINT),
-				 "network '%s': domain '%s' is in a bridge of this name: take another name", n->name,
+				 "network '%s': domain '%s' uses a bridge of this name: choose another name", n->name,
 				 d->spec->name)
 		 : 0;
 }
@@ -145,7 +144,7 @@ int model__network_delete(struct model_apply *a, const Gantry__CmdNetworkDelete 
 		return model__refuse(a, STATUS(NO_SUCH), "no network '%s'; see 'clusterctl net list'", c->name);
 	if (d)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "network '%s': domain '%s' is in it: take its NIC out first ('clusterctl "
+				     "network '%s' is used by domain '%s': detach its NIC first ('clusterctl "
 				     "network-detach', 'clusterctl edit')",
 				     c->name, d->spec->name);
 	model__log_event(a, INFO, "network", c->name, "network-removed", "network %s was removed", c->name);
@@ -238,8 +237,8 @@ static int check_nic_addresses_in_subnet(struct model_apply *a, const Gantry__Do
 		owner = find_ip_address_owner(a->m, spec, nic, address, nic_address_role(nic, address));
 		if (owner)
 			return model__refuse(a, STATUS(EXISTS),
-					     "domain '%s': the address %s is that of domain '%s'; NICs can share only "
-					     "addresses that follow their first one in ip=",
+					     "domain '%s': the address %s is already used by domain '%s'; NICs can "
+					     "share only addresses that follow their first one in ip=",
 					     spec->name, ip, owner);
 	}
 	return 0;
@@ -251,13 +250,12 @@ static int check_ovs_nic(struct model_apply *a, const Gantry__DomainSpec *spec, 
 {
 	if (*nic->ip && *n->trunk)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s': ip= cannot be held for frames with tags, which network '%s' has "
-				     "(trunk=%s): leave it out",
+				     "domain '%s': ip= cannot be enforced for VLAN-tagged frames, which network '%s' "
+				     "has (trunk=%s): leave it out",
 				     spec->name, n->name, n->trunk);
 	if (*nic->vlan && (n->vlan || *n->trunk))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s': network '%s' says itself which VLANs its domains are in: leave out "
-				     "vlan=%s",
+				     "domain '%s': network '%s' sets the VLANs of its domains: leave out vlan=%s",
 				     spec->name, n->name, nic->vlan);
 	return 0;
 }
@@ -282,8 +280,8 @@ static int check_nic_mac(struct model_apply *a, const Gantry__DomainSpec *spec, 
 		for (size_t k = 0; k < other->n_nics; k++)
 			if (strcasecmp(other->nics[k]->mac, mac) == 0)
 				return model__refuse(a, STATUS(EXISTS),
-						     "domain '%s': MAC address %s is that of domain '%s'", spec->name,
-						     mac, other->name);
+						     "domain '%s': MAC address %s is already used by domain '%s'",
+						     spec->name, mac, other->name);
 	}
 	return 0;
 }

@@ -96,7 +96,7 @@ int model__notify_target_create(struct model_apply *a, const Gantry__CmdNotifyTa
 		t->progress->done_id = a->s->notify->last_id;
 	text = notify_target_to_string(t);
 	model__log_event(a, INFO, "notification", t->name, was ? "notify-changed" : "notify-added",
-			 "notifications for %s go to %s", t->name, text);
+			 "notification target %s was set: %s", t->name, text);
 	size_t at = notify_target_position(a->s, t->name);
 	if (was)
 		PB_REMOVE(a->s, notify_targets, at);
@@ -188,7 +188,7 @@ static void skip_refused_notifications(struct model_apply *a, const Gantry__Noti
 	     notice && notice->id < delivered_id; notice = notify_target_unsent_notice_after(a->s, t, notice->id)) {
 		t->progress->refused++;
 		model__log_event(a, WARNING, "notification", t->name, "notify-refused",
-				 "a message for %s is skipped, because its server refuses it: %s", t->name,
+				 "a notification to %s was dropped, because its server rejects it: %s", t->name,
 				 notice->title);
 	}
 }
@@ -204,10 +204,11 @@ int model__notify_sent(struct model_apply *a, const Gantry__CmdNotifySent *c)
 		return model__refuse(a, STATUS(RETRY), "the report on a notice is outdated or too long");
 	if (*c->reason && !p->failing_ms)
 		model__log_event(a, WARNING, "notification", t->name, "notify-failed",
-				 "a message for %s cannot be delivered, and is tried again: %s", t->name, c->reason);
+				 "a notification to %s cannot be delivered, and will be retried: %s", t->name,
+				 c->reason);
 	else if (!*c->reason && p->failing_ms)
 		model__log_event(a, INFO, "notification", t->name, "notify-works",
-				 "messages for %s are delivered again", t->name);
+				 "notifications to %s are delivered again", t->name);
 	pb_set_string(&p->reason, c->reason);
 	p->failing_ms = *c->reason ? p->failing_ms ?: a->cmd->time_ms : 0;
 	if (*c->reason)

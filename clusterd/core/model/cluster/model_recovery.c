@@ -69,10 +69,10 @@ void model__apply_quorum_recovery(struct model_apply *a, const Gantry__CmdEpochS
 			h->mode = GANTRY__HOST_MODE__HOST_MODE_ACTIVE;
 			h->waking = false;
 		}
-		model__log_event(
-			a, ERROR, "host", h->name, "host-given-up",
-			"%s was given up by an administrator: its last changes may be lost, and it has to join again",
-			h->name);
+		model__log_event(a, ERROR, "host", h->name, "host-given-up",
+				 "%s was excluded by 'clusterctl cluster recover': its last changes may be lost, and "
+				 "it has to join again",
+				 h->name);
 		if (h->state != HOST(DEAD))
 			model__host_died(a, h, REASON(HOST_GIVEN_UP), RECOVERY_CONFIRMATION);
 	}
@@ -117,7 +117,7 @@ bool model_is_host_expelled(const struct model *m, const Gantry__CtlMembershipCh
 		: m->state->applied_index < request->commit_index)
 		return false;
 	if (old)
-		buf_printf(why, "cluster %s was recovered without host %s, whose log is of the past now",
+		buf_printf(why, "cluster %s was recovered without host %s, whose state is outdated now",
 			   m->state->cluster_name, request->name);
 	else
 		buf_printf(why, "host %s was removed from cluster %s", request->name, m->state->cluster_name);

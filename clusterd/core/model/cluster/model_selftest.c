@@ -165,11 +165,12 @@ int model__selftest_start(struct model_apply *a, const Gantry__CmdSelftestStart 
 
 	if (other)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "a self-test is under way already: see 'clusterctl task watch %llu'",
+				     "a self-test is in progress already: see 'clusterctl task watch %llu'",
 				     (unsigned long long)other->id);
 	if (model_rolling_maint_is_active(a->m))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "a roll is under way: wait for its end ('clusterctl cluster roll status')");
+				     "rolling maintenance is in progress: wait until it has finished ('clusterctl "
+				     "cluster roll status')");
 	if (!start || !is_plan_valid(c->plan))
 		return model__refuse(a, STATUS(BAD_DATA), "the self-test has no valid plan");
 	if (*c->fence_host && check_fence_host(a, c->fence_host))
@@ -418,7 +419,7 @@ static void end_selftest(struct model_apply *a, Gantry__Task *task)
 	for (size_t i = 0; i < t->n_steps; i++) {
 		if (t->steps[i]->state != SELFTEST(FAILED))
 			continue;
-		model__log_event(a, WARNING, "cluster", cluster, "selftest-failed",
+		model__log_event(a, ERROR, "cluster", cluster, "selftest-failed",
 				 "task %llu: the self-test has failed: %s", id, t->steps[i]->text);
 		model__task_end(a, task, TASK(FAILED), WHY_TEXT(a, t->steps[i]->text));
 		return;

@@ -98,7 +98,7 @@ static bool describe_device_spec_error(const struct model *m, const Gantry__Doma
 			return snprintf(buf, size, "the cluster has no device '%s'; see 'clusterctl device list'",
 					need->name);
 		if (need->usb != (need->match.kind == DEVICE(USB)))
-			return snprintf(buf, size, "'%s' is a %s device: it belongs into %s", need->name,
+			return snprintf(buf, size, "'%s' is a %s device: it belongs in %s", need->name,
 					need->usb ? "PCI" : "USB", need->usb ? "pci" : "usbdev");
 		if (!need->usb && spec->max_memory_bytes > spec->memory_bytes)
 			return snprintf(buf, size,
@@ -273,13 +273,13 @@ static void describe_missing_device(struct device_inventory *s, const struct dev
 			holder = find_domain_using_device(s, need, d);
 	}
 	if (need->by_address && *need->match.host && strcmp(need->match.host, s->host->name))
-		snprintf(buf, size, "the address %s is one of %s (gantry_device_host)", need->name, need->match.host);
+		snprintf(buf, size, "the address %s belongs to %s (gantry_device_host)", need->name, need->match.host);
 	else if (holder && holder != &s->own)
 		snprintf(buf, size, "it has no free %s '%s': domain '%s' has %s", what, need->name, holder->name,
 			 need->by_address ? "it" : "one");
 	else if (unfit)
-		snprintf(buf, size, "it cannot give away %s %s: %s", device_kind_to_string(unfit->kind), unfit->address,
-			 unfit->obstacle);
+		snprintf(buf, size, "it cannot pass through %s %s: %s", device_kind_to_string(unfit->kind),
+			 unfit->address, unfit->obstacle);
 	else
 		snprintf(buf, size, "it has no %s%s '%s' ('clusterctl device list %s')", holder ? "further " : "", what,
 			 need->name, s->host->name);

@@ -127,16 +127,16 @@ int model__refuse_if_half_reverted(struct model_apply *a, const Gantry__Domain *
 	if (model_str_empty(d->half_reverted))
 		return 0;
 	return model__refuse(a, STATUS(CONSTRAINT),
-			     "domain '%s': its disks are only half back at snapshot '%s': 'clusterctl snapshot revert "
-			     "%s %s' finishes that",
+			     "domain '%s': its disks are only partly reverted to snapshot '%s': 'clusterctl snapshot "
+			     "revert %s %s' finishes that",
 			     d->spec->name, d->half_reverted, d->spec->name, d->half_reverted);
 }
 
 int model__refuse_if_template(struct model_apply *a, const Gantry__Domain *d)
 {
 	return d->is_template ? model__refuse(a, STATUS(CONSTRAINT),
-					      "'%s' is a template, and stays as it is: 'clusterctl clone %s NAME' "
-					      "makes a domain of it",
+					      "'%s' is a template, and cannot be started or changed: 'clusterctl clone "
+					      "%s NAME' creates a domain from it",
 					      d->spec->name, d->spec->name)
 			      : 0;
 }

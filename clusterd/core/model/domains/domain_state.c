@@ -57,8 +57,9 @@ static void fail_domain_task_unless_start(struct model_apply *a, Gantry__Domain 
 	if (!task || (starts_go_on && task_awaits_domain_start(task)))
 		return;
 	if (task->kind == KIND(MIGRATE))
-		model__log_event(a, ERROR, "domain", d->spec->name, "migration-failed", "task %llu, %s to %s: %s",
-				 (unsigned long long)task->id, task->source, task->destination, why->text);
+		model__log_event(a, ERROR, "domain", d->spec->name, "migration-failed",
+				 "task %llu, migration of %s to %s aborted: %s", (unsigned long long)task->id,
+				 task->source, task->destination, why->text);
 	model__task_end(a, task, TASK(FAILED), why);
 }
 
@@ -81,10 +82,10 @@ static void stop_domain_for_restart(struct model_apply *a, Gantry__Domain *d, co
 	/* The domain will be paused again after its start. */
 	if (paused)
 		model__log_event(a, ERROR, "domain", d->spec->name, "domain-memory-lost",
-				 "%s; it was paused, and what it had in memory is lost: it boots when it is unpaused",
+				 "%s; it was paused, and its memory state is lost: it boots when it is unpaused",
 				 why->text);
 	else
-		model__log_event(a, WARNING, "domain", d->spec->name, "domain-restarting", "%s; it is started again",
+		model__log_event(a, WARNING, "domain", d->spec->name, "domain-restarting", "%s; it is being restarted",
 				 why->text);
 }
 
@@ -97,7 +98,7 @@ static const struct why *domain_stop_reason(struct model_apply *a, const Gantry_
 
 	if (d->ended_by_host)
 		return waits ? WHY(a, HOST_DRAINED_WAITS, d->host) : WHY(a, HOST_DRAINED, d->host);
-	if (task && task->kind == KIND(SAVE))
+	if ((task && task->kind == KIND(SAVE)) || (d->disks_only && task && task->disks_done))
 		return WHY_TEXT(a, "");
 	if (model_str_equal(d->stop_how, "destroy"))
 		return WHY(a, DESTROYED);
@@ -109,14 +110,16 @@ static void on_requested_domain_stop(struct model_apply *a, Gantry__Domain *d, c
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
 	const struct why *why = domain_stop_reason(a, d, task, reported);
+	bool had_guest = !d->disks_only;
 	bool goes_on = task && !task->on_disks && a->kinds[task->kind].stopped,
 	     done = task && (model__domain_state_completes_task(task, DOM(STOPPED)) || task->disks_done);
 
 	if (task && !goes_on)
 		model__task_end(a, task, done ? TASK(DONE) : TASK(CANCELLED), why);
 	model__domain_clear_owner(a, d, DOM(STOPPED), why, confirmation);
-	model__log_event(a, INFO, "domain", d->spec->name, "domain-stopped", "%s is stopped%s%s", d->spec->name,
-			 *why->text ? ": " : "", why->text);
+	if (had_guest)
+		model__log_event(a, INFO, "domain", d->spec->name, "domain-stopped", "%s is stopped%s%s", d->spec->name,
+				 *why->text ? ": " : "", why->text);
 	if (goes_on)
 		a->kinds[task->kind].stopped(a, task, d);
 }
@@ -188,13 +191,14 @@ static void on_domain_evicted(struct model_apply *a, Gantry__Domain *d, const ch
 	if (!d->ha && !d->spec->n_held) {
 		stop_domain_without_restart(a, d, DOM(CRASHED), why, confirmation);
 		model__log_event(a, ERROR, "domain", d->spec->name, "domain-crashed",
-				 "%s; it is not HA: start it by hand", why->text);
+				 "%s; it is not HA: start it manually", why->text);
 		return;
 	}
 	fail_domain_task_unless_start(a, d, true, why);
 	model__domain_clear_owner(a, d, DOM(WAITING), why, confirmation);
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-restarting",
-			 "%s has ended on %s and is started again where it can be", d->spec->name, d->previous_host);
+			 "%s has stopped on %s, and is restarted as soon as a host can run it", d->spec->name,
+			 d->previous_host);
 }
 
 /* Each of its reboots needs a new QEMU. Only a series of short runs counts against its restart policy. */
@@ -244,7 +248,8 @@ static void on_domain_stopped_by_host(struct model_apply *a, Gantry__Domain *d, 
 	}
 	stop_domain_without_restart(a, d, DOM(STOPPED), why, confirmation);
 	d->ended_by_host = true;
-	model__log_event(a, WARNING, "domain", d->spec->name, "domain-stopped", "%s; it is not HA", why->text);
+	model__log_event(a, WARNING, "domain", d->spec->name, "domain-stopped",
+			 "%s; it is not HA, so it is not restarted", why->text);
 	h = model_host(a->m, d->last_host);
 	if (h)
 		model__autostart_domain(a, d, h);
@@ -261,7 +266,7 @@ static void give_up_domain_start(struct model_apply *a, Gantry__Domain *d, const
 	if (task)
 		model__task_end(a, task, TASK(FAILED), why);
 	model__log_event(a, ERROR, "domain", d->spec->name, "domain-failed", "%s%s", why->text,
-			 d->goal == GOAL(STOPPED) ? "" : "; it is tried again later");
+			 d->goal == GOAL(STOPPED) ? "" : "; the start will be retried");
 }
 
 static void on_domain_start_failed(struct model_apply *a, Gantry__Domain *d, const char *reported,
@@ -362,7 +367,7 @@ void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const str
 		fail_domain_task_unless_start(a, d, true, why);
 		model__domain_clear_owner(a, d, DOM(WAITING), why, confirmation);
 		model__log_event(a, WARNING, "domain", d->spec->name, "domain-lost",
-				 "%s was lost: %s; it is restarted elsewhere", d->spec->name, confirmation);
+				 "%s went down: %s; HA restarts it on another host", d->spec->name, confirmation);
 		if (!d->task_id) {
 			Gantry__Task *failover = model__task_new(a, KIND(FAILOVER), d);
 
@@ -372,7 +377,7 @@ void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const str
 		why = d->spec->autostart ? WHY_AND(a, why, WAITS_FOR_HOST) : WHY_AND(a, why, NOT_HA);
 		stop_domain_without_restart(a, d, DOM(STOPPED), why, confirmation);
 		d->ended_by_host = true;
-		model__log_event(a, ERROR, "domain", d->spec->name, "domain-lost", "%s was lost: %s", d->spec->name,
+		model__log_event(a, ERROR, "domain", d->spec->name, "domain-lost", "%s went down: %s", d->spec->name,
 				 why->text);
 	}
 }
@@ -465,9 +470,8 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 	}
 	model__set_domain_state(a, d, DOM(STARTING), h->name, c->generation, WHY_TEXT(a, c->reason));
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-placed",
-			 disks_only ? "%s is assigned to %s to work on its disks (generation %llu): %s"
-				    : "%s starts on %s (generation %llu): %s",
-			 d->spec->name, h->name, (unsigned long long)d->generation, c->reason);
+			 disks_only ? "%s is assigned to %s to work on its disks: %s" : "%s starts on %s: %s",
+			 d->spec->name, h->name, c->reason);
 	if (!disks_only)
 		warn_of_poor_host(a, d, h, task);
 	if (task && a->kinds[task->kind].placed)
@@ -502,8 +506,8 @@ int model__domain_wait(struct model_apply *a, const Gantry__CmdDomainWait *c)
 	task = model_domain_task(a->m, d);
 	if (task)
 		KEEP_WHY(task, WHY_TEXT(a, c->reason));
-	model__log_event(a, WARNING, "domain", d->spec->name, "domain-waiting", "%s waits: %s", d->spec->name,
-			 c->reason);
+	model__log_event(a, WARNING, "domain", d->spec->name, "domain-waiting", "%s is waiting to start: %s",
+			 d->spec->name, c->reason);
 	return 0;
 }
 
@@ -568,7 +572,7 @@ static void on_domain_reported_alive(struct model_apply *a, Gantry__Domain *d, c
 		log_domain_pause_event(a, d, c);
 	} else if (from != to) {
 		model__log_event(a, INFO, "domain", name, "domain-unpaused",
-				 restarted ? "%s has restarted: its guest boots" : "%s runs again", name);
+				 restarted ? "%s has restarted: its guest boots" : "%s was resumed", name);
 	}
 	if (task && model__domain_state_completes_task(task, to))
 		model__task_end(a, task, TASK(DONE), NULL);
@@ -580,7 +584,7 @@ static void on_domain_reported_stopped(struct model_apply *a, Gantry__Domain *d,
 	const Gantry__Host *home = model_str_equal(d->home, d->host) ? model_host(a->m, d->host) : NULL;
 
 	/* The owner's report is the best confirmation. */
-	snprintf(confirmation, sizeof(confirmation), "%s said that it has ended", d->host);
+	snprintf(confirmation, sizeof(confirmation), "%s reported that it has stopped", d->host);
 	if (handle_domain_stop_in_doubt(a, d, confirmation))
 		return;
 	if (d->goal == GOAL(STOPPED))
@@ -634,8 +638,8 @@ int model__guest_restarted(struct model_apply *a, const Gantry__CmdGuestRestarte
 	d->guest_restarted_ms = c->at_ms;
 	if (c->restarts > 1)
 		snprintf(times, sizeof(times), " %u times", c->restarts);
-	model__log_event(a, INFO, "domain", d->spec->name, "domain-guest-restarted",
-			 "%s: its guest restarted itself%s (on %s)", d->spec->name, times, d->host);
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-guest-restarted", "%s: its guest rebooted%s (on %s)",
+			 d->spec->name, times, d->host);
 	return 0;
 }
 
@@ -682,7 +686,7 @@ int model__domain_report(struct model_apply *a, const Gantry__CmdDomainReport *c
 			return 0;
 		if (d->state != DOM(STARTING))
 			model__log_event(a, WARNING, "domain", d->spec->name, "domain-restarting",
-					 "%s starts %s again%s%s", d->host, d->spec->name, *c->reason ? ": " : "",
+					 "%s is restarting %s%s%s", d->host, d->spec->name, *c->reason ? ": " : "",
 					 c->reason);
 		model__set_domain_state(a, d, DOM(STARTING), d->host, d->generation, WHY_TEXT(a, c->reason));
 		/* For users who watch the task. */

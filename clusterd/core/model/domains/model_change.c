@@ -54,7 +54,7 @@ static int plan_memory_change(struct model_apply *a, struct planned_change *w, u
 		return refuse_huge_page_memory_change(a, w->spec);
 	if (bytes < LIMIT_DOMAIN_MEMORY_MIN_BYTES)
 		return model__refuse(a, STATUS(BAD_DATA),
-				     "domain '%s': %llu MiB are too little for a guest; the least is %llu MiB",
+				     "domain '%s': %llu MiB is too little memory; the minimum is %llu MiB",
 				     w->spec->name, MIB(bytes), MIB(LIMIT_DOMAIN_MEMORY_MIN_BYTES));
 	if (bytes > most)
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -72,7 +72,8 @@ static int plan_vcpu_change(struct model_apply *a, struct planned_change *w, uin
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s' needs at least one vCPU", w->spec->name);
 	if (vcpus > w->spec->max_vcpus)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s' can have at most %u vCPU%s, not %u: its file says so (maxvcpus)",
+				     "domain '%s' can have at most %u vCPU%s, not %u: raise maxvcpus with 'clusterctl "
+				     "edit', and restart it",
 				     w->spec->name, w->spec->max_vcpus, w->spec->max_vcpus == 1 ? "" : "s", vcpus);
 	w->spec->vcpus = vcpus;
 	w->what = WHY(a, VCPUS_CHANGED, w->spec->name, NUMBER(a, vcpus));
@@ -89,10 +90,11 @@ static int check_hotplug_backing_volumes(struct model_apply *a, const struct pla
 
 	if (!v || model_str_empty(v->stands_on) || !*w->d->host || !pool_kind_is_block(model_pool(a->m, v->pool)))
 		return 0;
-	return model__refuse(a, STATUS(CONSTRAINT),
-			     "domain '%s': volume '%s/%s' has only what differs from '%s', and comes to a domain in a "
-			     "volume group while that is stopped; 'clusterctl vol move' to another pool makes it whole",
-			     w->spec->name, v->pool, v->name, v->stands_on);
+	return model__refuse(
+		a, STATUS(CONSTRAINT),
+		"domain '%s': volume '%s/%s' is a linked clone of '%s' in a volume group, and cannot be hot-plugged: "
+		"stop the domain first, or make the volume independent with 'clusterctl vol move' to another pool",
+		w->spec->name, v->pool, v->name, v->stands_on);
 }
 
 /* The host of a running domain may have an old replica of the volume. */
@@ -120,13 +122,12 @@ static int plan_disk_attach(struct model_apply *a, struct planned_change *w, con
 			"domain '%s': a disk needs a name for the guest (xvdb) and a target (POOL/VOLUME, or a path)",
 			w->spec->name);
 	if (disk->cdrom)
-		return model__refuse(
-			a, STATUS(CONSTRAINT),
-			"domain '%s': a CD-ROM drive comes with the domain's file; an ISO image goes into it "
-			"by 'clusterctl cd-insert'",
-			w->spec->name);
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "domain '%s': a CD-ROM drive cannot be attached this way: add it with 'clusterctl "
+				     "edit', or put an ISO image into an existing one with 'clusterctl cd-insert'",
+				     w->spec->name);
 	if (disk_index_by_vdev(w->spec, disk->vdev) < w->spec->n_disks)
-		return model__refuse(a, STATUS(EXISTS), "domain '%s' has a disk %s already: take another name",
+		return model__refuse(a, STATUS(EXISTS), "domain '%s' has a disk %s already: choose another name",
 				     w->spec->name, disk->vdev);
 	if (w->spec->n_disks >= LIMIT_DOMAIN_DISKS)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' has %d disks already, which is the limit",
@@ -157,10 +158,10 @@ static int plan_disk_detach(struct model_apply *a, struct planned_change *w, con
 	if (i == w->spec->n_disks)
 		return refuse_unknown_disk(a, w, vdev);
 	if (w->spec->disks[i]->cdrom)
-		return model__refuse(
-			a, STATUS(CONSTRAINT),
-			"domain '%s': %s is a CD-ROM drive, which stays; 'clusterctl cd-eject %s %s' ejects the image",
-			w->spec->name, vdev, w->spec->name, vdev);
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "domain '%s': %s is a CD-ROM drive, which cannot be detached; 'clusterctl "
+				     "cd-eject %s %s' ejects the image",
+				     w->spec->name, vdev, w->spec->name, vdev);
 	if (model__refuse_protected_disk(a, w->spec, w->spec->disks[i]))
 		return (int)a->result->status;
 	if (*w->d->host &&
@@ -242,12 +243,11 @@ void model__set_unavailable_cdroms(struct model_apply *a, Gantry__Domain *d, cha
 	for (size_t i = 0; i < n; i++)
 		if (!pb_strings_contain(d->away_cdroms, d->n_away_cdroms, vdevs[i]) &&
 		    model__has_cdrom_medium(d, vdevs[i]))
-			model__log_event(
-				a, WARNING, "domain", name, "cdrom-away",
-				"%s cannot reach pool %s: the drive %s of %s is empty until it can ('clusterctl "
-				"cd-eject %s %s' forgets the image)",
-				d->host, d->spec->disks[disk_index_by_vdev(d->spec, vdevs[i])]->pool, vdevs[i], name,
-				name, vdevs[i]);
+			model__log_event(a, WARNING, "domain", name, "cdrom-away",
+					 "%s cannot reach pool %s: the drive %s of %s is empty until it can "
+					 "('clusterctl cd-eject %s %s' ejects the image for good)",
+					 d->host, d->spec->disks[disk_index_by_vdev(d->spec, vdevs[i])]->pool, vdevs[i],
+					 name, name, vdevs[i]);
 	for (size_t i = 0; i < d->n_away_cdroms; i++)
 		if (!pb_strings_contain(vdevs, n, d->away_cdroms[i]) && model__has_cdrom_medium(d, d->away_cdroms[i]))
 			model__log_event(a, INFO, "domain", name, "cdrom-back",
@@ -389,7 +389,7 @@ static int check_host_memory_for_increase(struct model_apply *a, const struct pl
 	if (more > free_bytes)
 		return model__refuse(
 			a, STATUS(CONSTRAINT),
-			"domain '%s' needs %llu MiB more and %s has %llu MiB left: migrate something away first",
+			"domain '%s' needs %llu MiB more and %s has %llu MiB left: migrate other domains away first",
 			w->spec->name, MIB(more), h->name, MIB(free_bytes));
 	return 0;
 }
@@ -404,10 +404,10 @@ static int set_max_memory(struct model_apply *a, Gantry__Domain *d, uint64_t byt
 	if (model__check_passthrough_devices(a, &next, NULL))
 		return (int)a->result->status;
 	if (bytes < d->spec->memory_bytes || bytes > LIMIT_DOMAIN_MEMORY_BYTES)
-		return model__refuse(
-			a, STATUS(CONSTRAINT),
-			"domain '%s' has %llu MiB: its maximum cannot be %llu MiB; 'clusterctl mem-set' comes first",
-			d->spec->name, MIB(d->spec->memory_bytes), MIB(bytes));
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "domain '%s' has %llu MiB: its maximum cannot be %llu MiB; reduce its memory "
+				     "first ('clusterctl mem-set')",
+				     d->spec->name, MIB(d->spec->memory_bytes), MIB(bytes));
 	if (*d->host) {
 		d->next_max_memory_bytes = bytes;
 		model__log_event(a, INFO, "domain", d->spec->name, "domain-changed",
@@ -439,7 +439,7 @@ static int check_domain_changeable(struct model_apply *a, const Gantry__Domain *
 		return model__refuse_domain_busy(a, d, task);
 	if (model_saved_image_of_domain(a->m, d))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s' is saved, and its memory knows what it had: restore it first "
+				     "domain '%s' is saved, so its hardware cannot be changed: restore it first "
 				     "('clusterctl restore %s')",
 				     d->spec->name, d->spec->name);
 	/* A waiting or failed domain can be changed, to remove what prevents its start. */

@@ -38,8 +38,7 @@ static int check_domain_stopped_and_idle(struct model_apply *a, const Gantry__Do
 		return model__refuse_domain_busy(a, d, task);
 	if (*d->host || model_domain_needs_placement(d))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s' is %s%s%s: others are made of a stopped one ('clusterctl shutdown "
-				     "%s')",
+				     "domain '%s' is %s%s%s: shut it down first ('clusterctl shutdown %s')",
 				     d->spec->name, model__domain_state_string(d->state), *d->host ? " on " : "",
 				     d->host, d->spec->name);
 	if (model__volume_check_restored(a, model__find_restoring_disk(a->m, d->spec)))
@@ -61,8 +60,8 @@ static int check_new_template(struct model_apply *a, const Gantry__Domain *d)
 	for (size_t i = 0; !rc && i < a->s->n_snapshots; i++)
 		if (model_str_equal(a->s->snapshots[i]->domain_uuid, d->spec->uuid))
 			rc = model__refuse(a, STATUS(CONSTRAINT),
-					   "domain '%s' has the snapshot '%s', and a template has none: delete it "
-					   "first ('clusterctl snapshot delete %s %s')",
+					   "domain '%s' has the snapshot '%s', and a template cannot have snapshots: "
+					   "delete it first ('clusterctl snapshot delete %s %s')",
 					   d->spec->name, a->s->snapshots[i]->name, d->spec->name,
 					   a->s->snapshots[i]->name);
 	return rc;
@@ -88,7 +87,8 @@ int model__template_create(struct model_apply *a, const Gantry__CmdTemplateCreat
 	d->is_template = true;
 	d->ended_by_host = false;
 	pb_set_string(&a->result->uuid, d->spec->uuid);
-	model__log_event(a, INFO, "domain", d->spec->name, "template-created", "%s is a template now", d->spec->name);
+	model__log_event(a, INFO, "domain", d->spec->name, "template-created", "%s was converted to a template",
+			 d->spec->name);
 	return 0;
 }
 
@@ -179,8 +179,8 @@ static int check_clone_disk(struct model_apply *a, const struct plan *p, const G
 
 	if (!*disk->volume)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s': disk %s is '%.200s', no volume of a pool: the cluster cannot copy "
-				     "it, and two domains cannot write it",
+				     "domain '%s': disk %s is '%.200s', not a volume of a pool: the cluster cannot "
+				     "copy it, and two domains cannot write it",
 				     name, disk->vdev, disk->path);
 	v = model_volume(a->m, disk->pool, disk->volume);
 	pool = model_pool(a->m, disk->pool);
@@ -271,11 +271,11 @@ static int check_clone_options(struct model_apply *a, const struct plan *p, size
 		return model__refuse(a, STATUS(CONSTRAINT), "clone '%s' has no writable disk: leave the size out",
 				     name);
 	if (o->disk_bytes > INT64_MAX / 2)
-		return model__refuse(a, STATUS(BAD_DATA), "clone '%s': no disk is that large", name);
+		return model__refuse(a, STATUS(BAD_DATA), "clone '%s': the size exceeds the maximum for a disk", name);
 	if (o->disk_bytes && o->disk_bytes < v->size_bytes)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "clone '%s': disk %s cannot shrink: give it at least the source's %llu bytes",
-				     name, disk->vdev, (unsigned long long)v->size_bytes);
+				     "clone '%s': disk %s cannot shrink: give it at least the source's %llu MiB", name,
+				     disk->vdev, ((unsigned long long)(v->size_bytes - 1) >> 20) + 1);
 	return model__check_policy_and_labels(a, p->specs[n], o->policy, o->labels, o->n_labels);
 }
 
@@ -318,8 +318,8 @@ static int check_clone_capacity(struct model_apply *a, const struct plan *p)
 	}
 	if (n < p->n)
 		rc = model__refuse(a, STATUS(CONSTRAINT),
-				   "%zu of %zu clones of '%s' find a host: make fewer, smaller ones (--set memory=MIB) "
-				   "or leave them stopped (--no-start). %s",
+				   "only %zu of %zu clones of '%s' fit on the hosts: create fewer or smaller ones "
+				   "(--set memory=MIB), or leave them stopped (--no-start). %s",
 				   n, p->n, p->source->spec->name, buf_str(&hosts));
 	buf_free(&hosts);
 	return rc;
@@ -572,14 +572,14 @@ int model__clone_cancel(struct model_apply *a, Gantry__Task *task)
 {
 	if (task->kind == KIND(BACKUP_RESTORE) && is_live_restoring(a->m, task->clones[0]))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "task %llu: domain '%s' runs already; to give it up, destroy and undefine it, and "
-				     "delete its volumes",
+				     "task %llu: domain '%s' runs already; to abandon the restore, stop it, and delete "
+				     "it and its volumes",
 				     (unsigned long long)task->id, task->domain_name);
 	if (!task->cancel_requested)
 		model__log_event(a, INFO, "domain", task->domain_name,
 				 task->kind == KIND(CLONE) ? "clone-cancel-requested"
 							   : "backup-restore-cancel-requested",
-				 "task %llu is to be cancelled", (unsigned long long)task->id);
+				 "cancellation of task %llu was requested", (unsigned long long)task->id);
 	task->cancel_requested = a->clones_changed = true;
 	for (size_t i = 0; i < task->n_clones; i++) {
 		if (task->clones[i]->state != CLONE(MAKING))

@@ -43,11 +43,11 @@ static int check_domain_identity(struct model_apply *a, const Gantry__DomainSpec
 	other = model__domain_by_name(a->m, spec->name);
 	if (other && other != self)
 		return model__refuse(a, STATUS(EXISTS),
-				     "domain '%s' exists already: take another name, or undefine it first", spec->name);
+				     "domain '%s' exists already: choose another name, or delete it first", spec->name);
 	other = model_domain_by_uuid(a->m, spec->uuid);
 	if (other && other != self)
-		return model__refuse(a, STATUS(EXISTS), "domain '%s': its uuid %s is that of domain '%s'", spec->name,
-				     spec->uuid, other->spec->name);
+		return model__refuse(a, STATUS(EXISTS), "domain '%s': its uuid %s is already used by domain '%s'",
+				     spec->name, spec->uuid, other->spec->name);
 	return 0;
 }
 
@@ -73,7 +73,7 @@ static int check_any_host_has_enough_ram(struct model_apply *a, const Gantry__Do
 		rc = model__refuse(
 			a, STATUS(CONSTRAINT), "domain '%s' needs %llu MiB%s and no host has that: %s%s", spec->name,
 			MIB(spec->memory_bytes), spec->huge_pages ? " in huge pages" : "", buf_str(&figures),
-			spec->huge_pages ? "; set them aside in /sys/kernel/mm/hugepages, or leave gantry_hugepages out"
+			spec->huge_pages ? "; reserve them in /sys/kernel/mm/hugepages, or leave gantry_hugepages out"
 					 : "");
 out:
 	buf_free(&figures);
@@ -96,11 +96,10 @@ static int check_cloud_init_size(struct model_apply *a, const Gantry__DomainSpec
 			       cloud_init_data_size(a->s->domains[i]->next_spec);
 	if (all <= LIMIT_USER_DATA_BYTES)
 		return 0;
-	return model__refuse(
-		a, STATUS(CONSTRAINT),
-		"domain '%s': with its %zu KiB the cluster had more than %u KiB of user-data: take away what "
-		"guests have used ('clusterctl cloud-init DOMAIN --forget')",
-		spec->name, own >> 10, LIMIT_USER_DATA_BYTES >> 10);
+	return model__refuse(a, STATUS(CONSTRAINT),
+			     "domain '%s': with its %zu KiB the cluster would have more than %u KiB of user-data: "
+			     "remove that of guests which no longer need it ('clusterctl cloud-init DOMAIN --forget')",
+			     spec->name, own >> 10, LIMIT_USER_DATA_BYTES >> 10);
 }
 
 /* Checks that some host knows the machine type and processor. Succeeds if no host has reported any. */
@@ -170,7 +169,7 @@ int model__check_domain_start(struct model_apply *a, const Gantry__DomainSpec *s
 				     spec->name, wanted);
 	if (!placement_any_host_fits(a->m, spec,
 				     &(struct placement_request){.host = wanted, .to_cordoned = to_cordoned}, &reason))
-		rc = model__refuse(a, STATUS(CONSTRAINT), "domain '%s' can be started nowhere now: %s", spec->name,
+		rc = model__refuse(a, STATUS(CONSTRAINT), "domain '%s' cannot start on any host now: %s", spec->name,
 				   buf_str(&reason));
 	buf_free(&reason);
 	return rc;

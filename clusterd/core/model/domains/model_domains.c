@@ -89,10 +89,10 @@ int model__domain_undefine(struct model_apply *a, const Gantry__CmdDomainUndefin
 	if (!d)
 		return refuse_unknown_domain(a, c->domain);
 	if (d->spec->protected_)
-		return model__refuse(
-			a, STATUS(CONSTRAINT),
-			"domain '%s' is protected against deletion: end that first ('clusterctl protect %s off')",
-			d->spec->name, d->spec->name);
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "domain '%s' is protected against deletion: remove the protection first "
+				     "('clusterctl protect %s off')",
+				     d->spec->name, d->spec->name);
 	task = model_domain_task(a->m, d);
 	if (task)
 		return model__refuse_domain_busy(a, d, task);
@@ -103,9 +103,9 @@ int model__domain_undefine(struct model_apply *a, const Gantry__CmdDomainUndefin
 				     "('clusterctl task cancel %llu')",
 				     d->spec->name, (unsigned long long)task->id);
 	if (*d->host || model_domain_needs_placement(d))
-		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s' is %s: stop it first ('clusterctl destroy %s')%s", d->spec->name,
-				     model__domain_state_string(d->state), d->spec->name,
+		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' is %s: stop it first ('clusterctl %s %s')%s",
+				     d->spec->name, model__domain_state_string(d->state),
+				     d->state == DOM(RUNNING) ? "shutdown" : "destroy", d->spec->name,
 				     model__lost_host_hint(a, d, way_on));
 	if (model__template_check_no_linked_clones(a, d) || (!c->force && confirm_undefine_losses(a, d)))
 		return (int)a->result->status;
@@ -230,7 +230,7 @@ static int request_domain_stop(struct model_apply *a, Gantry__Domain *d, const c
 
 	if (!destroy && !model_str_equal(how, "shutdown"))
 		return model__refuse(a, STATUS(BAD_DATA),
-				     "domain '%s': '%s' is no way to stop it (shutdown or destroy)", d->spec->name,
+				     "domain '%s': '%s' is not a valid stop mode (shutdown or destroy)", d->spec->name,
 				     how);
 	if (!*d->host)
 		return stop_unplaced_domain(a, d, task, how);
@@ -356,7 +356,7 @@ int model__domain_next_host(struct model_apply *a, const Gantry__CmdDomainNextHo
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' cannot start on %s: %s%s", d->spec->name,
 				     h->name, obstacle,
 				     model__find_volume_missing_on_host(a->m, d->spec, h->name)
-					     ? "; what is in a pool that is not shared does not move with it"
+					     ? "; volumes in a local pool do not move with it"
 					     : "");
 	pb_set_string(&d->next_host, c->host);
 	pb_set_string(&a->result->uuid, d->spec->uuid);

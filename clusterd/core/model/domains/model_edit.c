@@ -10,7 +10,16 @@
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/spec/fields.h"
 #include "lib/spec/spec.h"
+
+/* Returns the name by which users know a field of DomainSpec: its key in a domain's file and in `clusterctl edit`. */
+static const char *setting_name(const ProtobufCFieldDescriptor *f)
+{
+	const struct spec_field *field = spec_field_at_offset(&gantry__domain_spec__descriptor, f->offset);
+
+	return field ? field->key : f->name;
+}
 
 static void discard_pending_edits(Gantry__Domain *d)
 {
@@ -53,8 +62,8 @@ static int merge_spec_changes(struct model_apply *a, const Gantry__CmdDomainEdit
 		if (pb_field_equal(c->seen, wanted, f) || pb_field_equal(next, wanted, f))
 			continue;
 		if (model_str_equal(f->name, "uuid"))
-			rc = model__refuse(a, STATUS(CONSTRAINT),
-					   "domain '%s': its uuid is what it is known by, and stays", next->name);
+			rc = model__refuse(a, STATUS(CONSTRAINT), "domain '%s': its UUID cannot be changed",
+					   next->name);
 		/* Rules refer to the name, and only follow a rename. */
 		else if (model_str_equal(f->name, "name"))
 			rc = model__refuse(a, STATUS(CONSTRAINT),
@@ -64,7 +73,7 @@ static int merge_spec_changes(struct model_apply *a, const Gantry__CmdDomainEdit
 			rc = model__refuse(
 				a, STATUS(RETRY),
 				"domain '%s': another user has changed its %s meanwhile: check it and try again",
-				next->name, f->name);
+				next->name, setting_name(f));
 		else
 			pb_field_swap(next, wanted, f);
 		*ret_changed = true;
@@ -78,8 +87,8 @@ int model__refuse_protected_disk(struct model_apply *a, const Gantry__DomainSpec
 	if (!spec->protected_ || disk->cdrom)
 		return 0;
 	return model__refuse(a, STATUS(CONSTRAINT),
-			     "domain '%s' is protected, so its disk %s cannot be detached: end that first ('clusterctl "
-			     "protect %s off')",
+			     "domain '%s' is protected, so its disk %s cannot be detached: remove the protection first "
+			     "('clusterctl protect %s off')",
 			     spec->name, disk->vdev, spec->name);
 }
 
@@ -133,10 +142,10 @@ static void apply_or_defer_spec_changes(struct model_apply *a, Gantry__Domain *d
 			continue;
 		if (!waits || next_spec_is_metadata_change(f, d->spec, next)) {
 			pb_field_swap(d->spec, next, f);
-			buf_printf(now, "%s%s", now->len ? ", " : "", f->name);
+			buf_printf(now, "%s%s", now->len ? ", " : "", setting_name(f));
 		} else {
 			pb_string_append(&d->pending, &d->n_pending, f->name);
-			buf_printf(later, "%s%s", later->len ? ", " : "", f->name);
+			buf_printf(later, "%s%s", later->len ? ", " : "", setting_name(f));
 		}
 	}
 	if (d->n_pending)
@@ -149,7 +158,7 @@ static void report_spec_changes(struct model_apply *a, const Gantry__Domain *d, 
 {
 	char text[ERR_TEXT_MAX];
 
-	snprintf(text, sizeof(text), "%s is as it was", d->spec->name);
+	snprintf(text, sizeof(text), "%s is unchanged", d->spec->name);
 	if (now->len || later->len) {
 		snprintf(text, sizeof(text), "%s is changed: %s%s%s%s", d->spec->name, buf_str(now),
 			 now->len && later->len ? "; " : "", later->len ? "at its next start: " : "", buf_str(later));
@@ -215,7 +224,7 @@ int model__domain_edit(struct model_apply *a, const Gantry__CmdDomainEdit *c)
 	if (!rc && next->io_threads && d->replica)
 		rc = model__refuse(a, STATUS(CONSTRAINT),
 				   "domain '%s' has an asynchronous replica, which does not work with "
-				   "gantry_io_threads: end that first",
+				   "gantry_io_threads: delete the replica first ('clusterctl replication delete')",
 				   d->spec->name);
 	if (!rc)
 		rc = check_protected_disks(a, d->spec, next);
@@ -250,8 +259,8 @@ int model__domain_rename(struct model_apply *a, const Gantry__CmdDomainRename *c
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", c->domain);
 	if (!spec_name_is_valid(c->name))
 		return model__refuse(a, STATUS(BAD_DATA),
-				     "domain '%s': '%.60s' is no name: use at most %d letters, digits and . _ - +, and "
-				     "do not begin with . or -",
+				     "domain '%s': '%.60s' is not a valid name: use at most %d letters, digits and . _ "
+				     "- +, and do not begin with . or -",
 				     d->spec->name, c->name, LIMIT_NAME_CHARS);
 	rc = model_str_equal(d->spec->name, c->name) ? 0 : model__refuse_id_like_domain_name(a, c->name);
 	if (!rc)
@@ -259,7 +268,7 @@ int model__domain_rename(struct model_apply *a, const Gantry__CmdDomainRename *c
 	if (rc)
 		return rc;
 	if (other && other != d && model_str_equal(other->spec->name, c->name))
-		return model__refuse(a, STATUS(EXISTS), "domain '%s' exists already: take another name", c->name);
+		return model__refuse(a, STATUS(EXISTS), "domain '%s' exists already: choose another name", c->name);
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	if (model_str_equal(d->spec->name, c->name))
 		return 0;
@@ -270,7 +279,8 @@ int model__domain_rename(struct model_apply *a, const Gantry__CmdDomainRename *c
 	for (size_t i = 0; i < a->s->n_images; i++)
 		if (model_str_equal(a->s->images[i]->domain_uuid, d->spec->uuid))
 			pb_set_string(&a->s->images[i]->domain_name, c->name);
-	model__log_event(a, INFO, "domain", d->spec->name, "domain-renamed", "%s is called %s now", old, d->spec->name);
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-renamed", "%s was renamed to %s", old,
+			 d->spec->name);
 	return 0;
 }
 
@@ -283,7 +293,7 @@ void model__domain_set_preserved(struct model_apply *a, Gantry__Domain *d, const
 	pb_set_string(&d->kept, end);
 	d->goal = GOAL(PAUSED);
 	model__log_event(a, WARNING, "domain", d->spec->name, "domain-kept",
-			 "%s on %s has ended (%s) and is kept as it was: 'clusterctl dump-core' takes its memory, "
-			 "'clusterctl destroy' ends it",
+			 "%s on %s has ended (%s) and is kept for inspection: 'clusterctl dump-core' dumps its memory, "
+			 "'clusterctl destroy' stops it",
 			 d->spec->name, d->host, end);
 }

@@ -2,9 +2,11 @@
  * domains that their host gives up, and domains that seem to bring hosts down. */
 #include <assert.h>
 
+#include "lib/base/cleanup.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/ha_defaults.h"
 #include "clusterd/core/model/domains/domains_internal.h"
+#include "lib/cluster/units.h"
 
 /* ---- policies -------------------------------------------------------------- */
 
@@ -75,10 +77,11 @@ static int check_ha_policy(struct model_apply *a, const Gantry__Domain *d, const
 				     "domain '%s': a guest counts as hung after %d s at the earliest, or never (0)",
 				     name, HA_HUNG_S_MIN);
 	if (p->isolation == GANTRY__ISOLATION__ISOLATION_LEAVE && !are_writable_disks_leased(d->spec))
-		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s' cannot be left running on a host without quorum: only a lease keeps "
-				     "a second one from its disks, and not all that it writes are volumes of a pool",
-				     name);
+		return model__refuse(
+			a, STATUS(CONSTRAINT),
+			"domain '%s' cannot be left running on a host without quorum: only a lease keeps a second "
+			"instance from writing to its disks, so all writable disks must be volumes of a pool",
+			name);
 	return check_readiness_probe(a, d, p);
 }
 
@@ -104,8 +107,9 @@ int model__ha_set(struct model_apply *a, const Gantry__CmdHaSet *c)
 	set_ha_policy(a, d, c->policy);
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	model__log_event(a, INFO, "domain", d->spec->name, "ha-set",
-			 "%s has priority %u, order %u, %u restarts in a row%s", d->spec->name, d->policy->priority,
-			 d->policy->order, d->policy->restarts, d->policy->preemptible ? ", and is preemptible" : "");
+			 "%s has HA priority %u, start order %u, at most %u restarts in a row%s", d->spec->name,
+			 d->policy->priority, d->policy->order, d->policy->restarts,
+			 d->policy->preemptible ? ", and is preemptible" : "");
 	return 0;
 }
 
@@ -156,12 +160,13 @@ bool model_stops_on_quorum_loss(const struct model *m, const Gantry__Domain *d)
 
 int model__ha_arm(struct model_apply *a, const Gantry__CmdHaArm *c)
 {
+	_cleanup_free_ char *duration = units_format_ms(c->for_ms);
 	const char *name = a->s->cluster_name;
 	Gantry__HaState *ha;
 
 	if (!c->armed && (!c->for_ms || c->for_ms > HA_DISARM_MS_MAX))
 		return model__refuse(a, STATUS(BAD_DATA),
-				     "cluster '%s': HA is disarmed for at least a moment and at most %d hours", name,
+				     "cluster '%s': disarming HA needs a duration of at most %d hours", name,
 				     HA_DISARM_MS_MAX / 3600000);
 	if (c->armed && !model_is_ha_disarmed(a->m))
 		return 0;
@@ -176,13 +181,12 @@ int model__ha_arm(struct model_apply *a, const Gantry__CmdHaArm *c)
 	ha->for_ms = c->armed ? 0 : c->for_ms;
 	pb_set_string(&ha->reason, c->armed ? "" : c->reason);
 	if (c->armed)
-		model__log_event(a, INFO, "cluster", name, "ha-armed", "automatic action is on again%s%s",
-				 *c->reason ? ": " : "", c->reason);
+		model__log_event(a, INFO, "cluster", name, "ha-armed", "HA is armed again%s%s", *c->reason ? ": " : "",
+				 c->reason);
 	else
-		model__log_event(
-			a, WARNING, "cluster", name, "ha-disarmed",
-			"automatic action is off for %llu s: nothing is fenced, restarted or moved by itself%s%s",
-			(unsigned long long)c->for_ms / 1000, *c->reason ? ": " : "", c->reason);
+		model__log_event(a, WARNING, "cluster", name, "ha-disarmed",
+				 "HA is disarmed for %s: nothing is fenced, restarted or migrated automatically%s%s",
+				 duration, *c->reason ? ": " : "", c->reason);
 	return 0;
 }
 
@@ -215,8 +219,8 @@ int model__domain_evict(struct model_apply *a, const Gantry__CmdDomainEvict *c)
 	why = *c->lost_pool ? WHY(a, POOL_LOST, d->host, c->lost_pool) : WHY_TEXT(a, c->reason);
 	pb_set_string(&d->evicted, why->text);
 	model__set_domain_state(a, d, DOM(STOPPING), d->host, d->generation, why);
-	model__log_event(a, WARNING, "domain", d->spec->name, "domain-evicted", "%s on %s is ended: %s", d->spec->name,
-			 d->host, why->text);
+	model__log_event(a, WARNING, "domain", d->spec->name, "domain-evicted", "%s on %s is being stopped: %s",
+			 d->spec->name, d->host, why->text);
 	return 0;
 }
 

@@ -39,14 +39,14 @@ static int check_cpu_pinning(struct model_apply *a, const Gantry__Domain *d, con
 	if (model_str_empty(text))
 		return 0;
 	if (strlen(text) > LIMIT_CPU_MASK_CHARS)
-		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': a list of processors has at most %d characters",
+		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': a list of CPUs has at most %d characters",
 				     d->spec->name, LIMIT_CPU_MASK_CHARS);
 	mistake = cpu_mask_parse(text, NULL, NULL);
 	if (mistake)
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': '%.60s': %s", d->spec->name, text, mistake);
 	if (hard && is_cpu_mask_invalid_on_host(h, text))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s': '%.60s': %s, where it runs, has only %u processors, from 0 on",
+				     "domain '%s': '%.60s': %s, where it runs, has only %u CPUs, numbered from 0",
 				     d->spec->name, text, h->name, h->cpus);
 	return 0;
 }
@@ -101,8 +101,9 @@ int model__domain_pin(struct model_apply *a, const Gantry__CmdDomainPin *c)
 		store_cpu_pinning(d->spec, &d->spec->cpus_soft, &d->spec->n_cpus_soft, c, c->soft);
 	if (!c->all)
 		snprintf(vcpu, sizeof(vcpu), "vCPU %u", c->vcpu);
-	model__log_event(a, INFO, "domain", d->spec->name, "domain-pinned", "%s of %s: processors %s, rather %s", vcpu,
-			 d->spec->name, cpu_mask_text_of_vcpu(d->spec->cpus, d->spec->n_cpus, c->vcpu),
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-pinned",
+			 "%s of %s: hard affinity %s, soft affinity %s", vcpu, d->spec->name,
+			 cpu_mask_text_of_vcpu(d->spec->cpus, d->spec->n_cpus, c->vcpu),
 			 cpu_mask_text_of_vcpu(d->spec->cpus_soft, d->spec->n_cpus_soft, c->vcpu));
 	pb_set_string(&a->result->text, a->s->events[a->s->n_events - 1]->text);
 	return 0;
@@ -118,13 +119,13 @@ int model__domain_sched(struct model_apply *a, const Gantry__CmdDomainSched *c)
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': a weight is from 1 to %d", d->spec->name,
 				     WEIGHT_MAX);
 	if (c->set_cap && c->cap_percent > 100 * LIMIT_DOMAIN_VCPUS)
-		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': a cap is at most %d per cent of one processor",
+		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': a cap is at most %d percent of one CPU",
 				     d->spec->name, 100 * LIMIT_DOMAIN_VCPUS);
 	if (c->weight)
 		d->spec->cpu_weight = c->weight;
 	if (c->set_cap)
 		d->spec->cap_percent = c->cap_percent;
-	model__log_event(a, INFO, "domain", d->spec->name, "domain-sched", "%s has weight %u and cap %u", d->spec->name,
-			 d->spec->cpu_weight, d->spec->cap_percent);
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-sched", "%s has CPU weight %u and cap %u",
+			 d->spec->name, d->spec->cpu_weight, d->spec->cap_percent);
 	return 0;
 }

@@ -49,7 +49,7 @@ static int check_placement_rule_hosts(struct model_apply *a, const Gantry__Place
 				     is_vm_to_vm_affinity_rule(r) ? "takes no" : "needs");
 	if (*r->across && r->kind != RULE(APART))
 		return model__refuse(a, STATUS(BAD_DATA),
-				     "rule '%s': only domains that are apart can be so across '%s'", r->name,
+				     "rule '%s': only an 'apart' rule can spread domains across '%s'", r->name,
 				     r->across);
 	for (size_t i = 0; i < r->n_hosts; i++)
 		if (!model_host(a->m, r->hosts[i]))
@@ -68,7 +68,7 @@ int model__rule_create(struct model_apply *a, const Gantry__CmdRuleCreate *c)
 	if (!protobuf_c_enum_descriptor_get_value(&gantry__rule_kind__descriptor, r->kind) || r->kind == RULE(NONE))
 		return model__refuse(a, STATUS(BAD_DATA), "rule '%s': an unknown kind (%d)", r->name, r->kind);
 	if (placement_rule_position(a->s, r->name) < a->s->n_rules)
-		return model__refuse(a, STATUS(EXISTS), "rule '%s' is there already", r->name);
+		return model__refuse(a, STATUS(EXISTS), "rule '%s' exists already", r->name);
 	if (a->s->n_rules >= LIMIT_RULES)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "rule '%s': the cluster has %d rules already, which is the limit", r->name,
@@ -79,7 +79,7 @@ int model__rule_create(struct model_apply *a, const Gantry__CmdRuleCreate *c)
 	if (rc)
 		return rc;
 	PB_APPEND(a->s, rules, pb_clone(r));
-	model__log_event(a, INFO, "cluster", a->s->cluster_name, "rule-added", "rule %s holds from now on", r->name);
+	model__log_event(a, INFO, "cluster", a->s->cluster_name, "rule-added", "placement rule %s was added", r->name);
 	return 0;
 }
 
@@ -88,9 +88,10 @@ int model__rule_delete(struct model_apply *a, const Gantry__CmdRuleDelete *c)
 	size_t i = placement_rule_position(a->s, c->name);
 
 	if (i == a->s->n_rules)
-		return model__refuse(a, STATUS(NO_SUCH), "no rule '%s'", c->name);
+		return model__refuse(a, STATUS(NO_SUCH), "no rule '%s'; see 'clusterctl rule list'", c->name);
 	PB_REMOVE(a->s, rules, i);
-	model__log_event(a, INFO, "cluster", a->s->cluster_name, "rule-deleted", "rule %s holds no more", c->name);
+	model__log_event(a, INFO, "cluster", a->s->cluster_name, "rule-deleted", "placement rule %s was deleted",
+			 c->name);
 	return 0;
 }
 
@@ -124,7 +125,8 @@ void model__remove_from_placement_rules(struct model_apply *a, const char *domai
 		if (!placement_rule_has_no_effect(r))
 			continue;
 		model__log_event(a, WARNING, "cluster", a->s->cluster_name, "rule-deleted",
-				 "rule %s holds no more: without %s it says nothing", r->name, domain ? domain : host);
+				 "placement rule %s was deleted, because it has no effect without %s", r->name,
+				 domain ? domain : host);
 		PB_REMOVE(a->s, rules, i);
 	}
 }
@@ -142,8 +144,9 @@ int model__labels_check(struct model_apply *a, char *const *labels, size_t n)
 		const char *l = labels[i];
 
 		if (!label_key_length(l) || !strchr(l, '=') || strlen(l) > LIMIT_NAME_CHARS || strpbrk(l, " @,\t\n"))
-			return model__refuse(a, STATUS(BAD_DATA),
-					     "'%s' is no label: KEY=VALUE without blanks; KEY= takes it away", l);
+			return model__refuse(
+				a, STATUS(BAD_DATA),
+				"'%s' is not a valid label: write KEY=VALUE without spaces, or KEY= to remove it", l);
 	}
 	return 0;
 }

@@ -94,10 +94,10 @@ const char *placement_host_blocker(const Gantry__Host *h, char *buf, size_t size
 	else if (h->state != HOST(ONLINE))
 		snprintf(buf, size, "%s", model_host_state_string(h->state));
 	else if (h->leftovers && !h->agent_connected)
-		snprintf(buf, size, "%u QEMU%s of an earlier time still run%s there", h->leftovers,
+		snprintf(buf, size, "%u stale QEMU instance%s still run%s there", h->leftovers,
 			 h->leftovers == 1 ? "" : "s", h->leftovers == 1 ? "s" : "");
 	else if (!h->agent_connected)
-		snprintf(buf, size, "its clusterd or its agent is away");
+		snprintf(buf, size, "its clusterd or gantry-agent is not connected");
 	else
 		return host_qemu_blocker(h, buf, size);
 	return buf;
@@ -134,7 +134,7 @@ static const char *find_host_incompatibility(const struct model *m, const Gantry
 	if (placement_host_blocker(h, buf, size) || host_qemu_component_blocker(m, h, spec, buf, size))
 		return buf;
 	if (model_str_equal(accel, "kvm") && !model_str_equal(h->accel, "kvm"))
-		snprintf(buf, size, "the domain wants KVM, which does not work there");
+		snprintf(buf, size, "the domain requires KVM, which does not work there");
 	else if (spec->huge_pages && tcg_needs_unaligned_ram(accel, qemu_release(h->qemu_version) / 100))
 		snprintf(buf, size,
 			 "huge pages need KVM, or QEMU %d there instead of %s (or set the domain's gantry_hugepages to "
@@ -153,7 +153,7 @@ static const char *find_host_incompatibility(const struct model *m, const Gantry
 	else if (elsewhere && !moves)
 		model__describe_volume_location(elsewhere, h->name, buf, size);
 	else if (nvram_host && !model_str_equal(nvram_host, h->name))
-		snprintf(buf, size, "its UEFI variables are only on %s ('clusterctl reset-nvram %s' gives them up)",
+		snprintf(buf, size, "its UEFI variables are only on %s ('clusterctl reset-nvram %s' discards them)",
 			 nvram_host, spec->name);
 	else if (lost)
 		snprintf(buf, size, "it cannot reach pool %s", lost);
@@ -189,7 +189,7 @@ void placement_describe_ram_shortage(const Gantry__Host *h, const Gantry__Domain
 
 	if (page && n > 0 && (size_t)n < size)
 		snprintf(buf + n, size - (size_t)n,
-			 " (set more aside there: %" PRIu64 " in /sys/kernel/mm/hugepages/hugepages-%" PRIu64
+			 " (reserve more there: %" PRIu64 " in /sys/kernel/mm/hugepages/hugepages-%" PRIu64
 			 "kB/nr_hugepages)",
 			 (all - free_bytes + spec->memory_bytes + page - 1) / page, page >> 10);
 }
@@ -207,7 +207,7 @@ const char *placement_domain_blocker(const struct model *m, const Gantry__Host *
 	if (spec->memory_bytes > memory)
 		placement_describe_ram_shortage(h, spec, memory, buf, size);
 	else if (spec->vcpus > vcpus)
-		snprintf(buf, size, "needs %u vCPUs, %u of %u are taken", spec->vcpus, all - vcpus, all);
+		snprintf(buf, size, "needs %u vCPUs, %u of %u are allocated", spec->vcpus, all - vcpus, all);
 	else
 		return devices_unavailable_reason(m, h, spec, buf, size);
 	return buf;

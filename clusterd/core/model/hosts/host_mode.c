@@ -46,8 +46,9 @@ static void cancel_drain_migration(struct model_apply *a, Gantry__Task *task, co
 		model__mark_host_dirty(a);
 		return;
 	}
-	model__log_event(a, INFO, "domain", task->domain_name, "migration-cancelled", "task %llu, %s to %s: %s",
-			 (unsigned long long)task->id, task->source, task->destination, why->text);
+	model__log_event(a, INFO, "domain", task->domain_name, "migration-cancelled",
+			 "task %llu, migration of %s to %s aborted: %s", (unsigned long long)task->id, task->source,
+			 task->destination, why->text);
 	model__task_end(a, task, TASK(CANCELLED), why);
 }
 
@@ -93,9 +94,9 @@ static void cordon_host(struct model_apply *a, Gantry__Host *h, const Gantry__Cm
 	h->mode_until_boot = c->until_boot;
 	pb_set_string(&h->mode_reason, c->reason);
 	model__cancel_host_autostarts(a, h);
-	model__log_event(a, WARNING, "host", h->name, "host-cordoned", "%s gets nothing new until %s%s%s", h->name,
-			 c->until_boot ? "it has booted again" : "somebody uncordons it", *c->reason ? ": " : "",
-			 c->reason);
+	model__log_event(a, WARNING, "host", h->name, "host-cordoned",
+			 "%s is cordoned, and accepts no new domains until %s%s%s", h->name,
+			 c->until_boot ? "it has rebooted" : "it is uncordoned", *c->reason ? ": " : "", c->reason);
 }
 
 void model__cordon_until_reboot(struct model_apply *a, Gantry__Host *h, char *reason)
@@ -142,7 +143,7 @@ static void set_host_mode_active(struct model_apply *a, Gantry__Host *h, const c
 	h->mode_until_boot = false;
 	pb_set_string(&h->mode_reason, NULL);
 	if (!was_asleep)
-		model__log_event(a, INFO, "host", h->name, "host-uncordoned", "%s gets domains again%s%s", h->name,
+		model__log_event(a, INFO, "host", h->name, "host-uncordoned", "%s accepts domains again%s%s", h->name,
 				 *why ? ": " : "", why);
 	if (h->state != HOST(ONLINE))
 		return;
@@ -212,7 +213,7 @@ static int begin_host_drain(struct model_apply *a, Gantry__Host *h, const Gantry
 	model__cancel_host_autostarts(a, h);
 	cancel_queued_migrations_to_host(a, h);
 	if (h->mode != MODE(DRAINING))
-		model__log_event(a, WARNING, "host", h->name, "host-draining", "%s is being drained of %u domain%s%s%s",
+		model__log_event(a, INFO, "host", h->name, "host-draining", "%s is being drained of %u domain%s%s%s",
 				 h->name, h->drain->domains, h->drain->domains == 1 ? "" : "s", *c->reason ? ": " : "",
 				 c->reason);
 	h->mode = MODE(DRAINING);
@@ -246,8 +247,8 @@ static int enter_host_maintenance(struct model_apply *a, Gantry__Host *h)
 	h->mode = MODE(MAINTENANCE);
 	(void)model_count_host_replicas(a->m, h->name, &halved);
 	model__log_event(a, INFO, "host", h->name, "host-drained",
-			 "nothing runs on %s any more: it may be switched off%s%s", h->name,
-			 halved.len ? "; until it is back, the disks of these domains are on one host alone: " : "",
+			 "%s is drained and in maintenance: it may be switched off%s%s", h->name,
+			 halved.len ? "; until it is back, the disks of these domains have only one replica: " : "",
 			 buf_str(&halved));
 	buf_free(&halved);
 	return 0;
@@ -289,7 +290,7 @@ static void abort_host_standby(struct model_apply *a, Gantry__Host *h, const cha
 				 reason);
 	} else {
 		model__log_event(a, ERROR, "host", h->name, "host-sleeps-on",
-				 "%s does not wake up: %s; switch it on by hand", h->name, reason);
+				 "%s does not wake up: %s; switch it on manually", h->name, reason);
 		KEEP_HOST_WHY(h, WHY(a, HOST_SLEEPS_ON, reason));
 	}
 	set_host_mode_active(a, h, reason, false);
@@ -350,7 +351,7 @@ void model__on_host_booted(struct model_apply *a, Gantry__Host *h, const char *b
 		return;
 	pb_set_string(&h->boot, boot);
 	if (again && (h->mode_until_boot || model_is_host_in_standby(h)))
-		set_host_mode_active(a, h, "it has booted again", false);
+		set_host_mode_active(a, h, "it has rebooted", false);
 }
 
 void model__autostart_domain(struct model_apply *a, Gantry__Domain *d, const Gantry__Host *h)
@@ -361,8 +362,8 @@ void model__autostart_domain(struct model_apply *a, Gantry__Domain *d, const Gan
 	    !model_str_empty(d->half_reverted) || !model_str_equal(d->last_host, h->name) || model_is_host_cordoned(h))
 		return;
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-autostart", "%s %s %s %s", d->spec->name,
-			 image ? "goes on" : "starts", h->state == HOST(ONLINE) ? "with its host" : "elsewhere than on",
-			 h->name);
+			 image ? "resumes" : "starts",
+			 h->state == HOST(ONLINE) ? "with its host" : "on another host instead of", h->name);
 	if (image)
 		model__resume_saved_domain(a, d, image, h);
 	else

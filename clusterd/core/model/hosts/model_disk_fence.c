@@ -59,10 +59,9 @@ int model__check_disk_fence(struct model_apply *a, const Gantry__Host *h, const 
 		if (!p)
 			return model__refuse(a, STATUS(NO_SUCH), "no pool '%s'; see 'clusterctl pool list'", name);
 		if (model_str_empty(p->lun))
-			return model__refuse(a, STATUS(CONSTRAINT),
-					     "pool '%s' cannot refuse a single host: only one that was added as "
-					     "iscsi://... can",
-					     name);
+			return model__refuse(
+				a, STATUS(CONSTRAINT),
+				"pool '%s' cannot fence a host: only one that was added as iscsi://... can", name);
 	}
 	return 0;
 }
@@ -99,7 +98,7 @@ char *model_find_unfenced_storage(const struct model *m, const char *host, const
 	char *text = NULL;
 
 	if (h && h->leftovers)
-		return str_printf("%s runs what the cluster knows nothing of", host);
+		return str_printf("%s runs QEMU processes that the cluster does not know", host);
 	for (size_t i = 0; i < m->state->n_domains && !text; i++)
 		if (model_str_equal(m->state->domains[i]->host, host))
 			text = domain_writes_unfenced_pool(m, m->state->domains[i], covered);

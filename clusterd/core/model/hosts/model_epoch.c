@@ -14,7 +14,7 @@ static void mark_omitted_voters_dead(struct model_apply *a, const Gantry__CmdEpo
 			stays = stays || c->voters[k] == h->node_id;
 		if (!stays && model_is_voter(a->s, h->node_id) && h->state != HOST(DEAD))
 			model__host_died(a, h, REASON(HOST_LEFT_OUT),
-					 "confirmed off before half of the voters went on alone");
+					 "confirmed off before half of the voters continued alone");
 	}
 }
 
@@ -39,8 +39,7 @@ int model__epoch_start(struct model_apply *a, const Gantry__CmdEpochStart *c)
 	record_log_synced_hosts(a, c);
 	a->s->leader = c->leader;
 	if (changed && h)
-		model__log_event(a, INFO, "host", h->name, "leader-changed", "%s leads from epoch %llu on", h->name,
-				 (unsigned long long)a->epoch);
+		model__log_event(a, INFO, "host", h->name, "leader-changed", "%s is the cluster's leader now", h->name);
 	if (!c->n_voters)
 		return 0;
 	if (c->recovery_ms) {

@@ -106,18 +106,17 @@ static int check_host_has_no_domain_or_task(struct model_apply *a, const Gantry_
 {
 	for (size_t i = 0; i < a->s->n_domains; i++)
 		if (model_str_equal(a->s->domains[i]->host, h->name))
-			return model__refuse(
-				a, STATUS(CONSTRAINT),
-				"host '%s' runs domain '%s': migrate or stop its domains first%s", h->name,
-				a->s->domains[i]->spec->name,
-				h->state == HOST(ONLINE)
-					? ""
-					: "; if it is off for good, say so with 'clusterctl fence confirm'");
+			return model__refuse(a, STATUS(CONSTRAINT),
+					     "host '%s' runs domain '%s': migrate or stop its domains first%s", h->name,
+					     a->s->domains[i]->spec->name,
+					     h->state == HOST(ONLINE)
+						     ? ""
+						     : "; if it is off for good, run 'clusterctl fence confirm'");
 	for (size_t i = 0; i < a->s->n_tasks; i++) {
 		const Gantry__Task *j = a->s->tasks[i];
 
 		if (task_needs_host(a, j, h))
-			return model__refuse(a, STATUS(RETRY), "host '%s' has a part in task %llu: wait for it%s",
+			return model__refuse(a, STATUS(RETRY), "host '%s' is involved in task %llu: wait for it%s",
 					     h->name, (unsigned long long)j->id,
 					     j->kind == KIND(MIGRATE) && !j->committed ? ", or cancel it" : "");
 	}
@@ -134,17 +133,17 @@ static int check_host_has_no_unique_data(struct model_apply *a, const Gantry__Ho
 	else if (h->state == HOST(ONLINE))
 		rc = model__refuse(
 			a, STATUS(CONSTRAINT),
-			"host '%s' alone has what would be lost: delete it first, or copy it into a shared pool: %s",
+			"host '%s' has the only copy of some data: delete it first, or move it to a shared pool: %s",
 			h->name, buf_str(&things));
 	else if (h->state != HOST(DEAD))
 		rc = model__refuse(a, STATUS(CONSTRAINT),
-				   "host '%s' is %s, and alone has what would be lost: bring it back, or if it is off "
-				   "for good, say so first ('clusterctl fence confirm %s --yes'): %s",
+				   "host '%s' is %s, and has the only copy of some data: bring it back, or if it is "
+				   "off for good, confirm that first ('clusterctl fence confirm %s --yes'): %s",
 				   h->name, model_host_state_string(h->state), h->name, buf_str(&things));
 	else if (!lost)
 		rc = model__refuse(a, STATUS(NEEDS_FORCE),
-				   "host '%s' is dead, and what it alone had is lost with it: if that is so, "
-				   "'clusterctl host delete %s --yes'; domains stay defined. It had: %s",
+				   "host '%s' is dead, and has the only copy of some data: 'clusterctl host delete %s "
+				   "--yes' accepts the loss; domains stay defined. It had: %s",
 				   h->name, h->name, buf_str(&things));
 	buf_free(&things);
 	return rc;
@@ -202,7 +201,8 @@ static void on_saved_image_lost(struct model_apply *a, const Gantry__SavedImage 
 			pb_set_string(&a->s->snapshots[i]->image, NULL);
 	if (image->state != GANTRY__IMAGE_STATE__IMAGE_STATE_REMOVING)
 		model__log_event(a, WARNING, "domain", image->domain_name, "image-lost",
-				 "the memory of %s in %s was lost with %s", image->domain_name, image->place, host);
+				 "the saved memory of %s in %s was lost with %s", image->domain_name, image->place,
+				 host);
 }
 
 static void on_host_storage_lost(struct model_apply *a, const char *host)
@@ -283,7 +283,7 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 		return rc;
 	if (derived_is_corosync_member(h))
 		model__member_left(a, h);
-	model__log_event(a, INFO, "host", h->name, "host-removed", "%s is not a member any more", h->name);
+	model__log_event(a, INFO, "host", h->name, "host-removed", "%s was removed from the cluster", h->name);
 	h->state = HOST(DEAD); /* for those that are notified now */
 	model__async_replica_drop_host(a, h->name);
 	model__revert_incomplete_replicas(a, h->name);

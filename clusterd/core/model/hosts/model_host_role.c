@@ -29,8 +29,8 @@ static int request_host_demotion(struct model_apply *a, Gantry__Host *h)
 		return 0;
 	if (!has_other_online_voter(a, h))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "host '%s' is the last member that is online and stays one: promote a worker "
-				     "first ('clusterctl host promote')",
+				     "host '%s' is the last member that is online: promote a worker first ('clusterctl "
+				     "host promote')",
 				     h->name);
 	/* dlm needs corosync, and the other hosts would fence one that leaves with its locks. */
 	for (size_t i = 0; i < a->s->n_pools; i++)
@@ -48,7 +48,7 @@ static int request_host_demotion(struct model_apply *a, Gantry__Host *h)
 				     h->name);
 	h->demoting = true;
 	h->state_index = a->index;
-	model__log_event(a, INFO, "host", h->name, "host-demoting", "%s is to become a worker", h->name);
+	model__log_event(a, INFO, "host", h->name, "host-demoting", "%s is being demoted to a worker", h->name);
 	return 0;
 }
 
@@ -60,7 +60,7 @@ static int promote_worker_to_member(struct model_apply *a, Gantry__Host *h)
 		return 0;
 	if (h->worker && model__is_at_corosync_host_limit(a))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "host '%s': the cluster has %d members already, the most it can have: demote one "
+				     "host '%s': the cluster has %d members already, which is the limit: demote one "
 				     "first ('clusterctl host demote')",
 				     h->name, LIMIT_MEMBERS);
 	/* Corosync would count its vote from now on. */
@@ -72,7 +72,7 @@ static int promote_worker_to_member(struct model_apply *a, Gantry__Host *h)
 		return model__refuse(a, err.status, "%s", err.text);
 	h->worker = h->demoting = false;
 	model__log_event(a, INFO, "host", h->name, "host-promoted",
-			 "%s is to be a member, and votes once it has the log", h->name);
+			 "%s is being promoted to a member, and votes once it is synchronized", h->name);
 	return 0;
 }
 
@@ -83,7 +83,8 @@ int model__host_role(struct model_apply *a, const Gantry__CmdHostRole *c)
 	if (!h)
 		return model__refuse(a, STATUS(NO_SUCH), "no host '%s'; see 'clusterctl host list'", c->name);
 	if (h->given_up)
-		return model__refuse(a, STATUS(CONSTRAINT), "host '%s' was given up: it has to join again", h->name);
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "host '%s' was excluded by a recovery: it has to join again", h->name);
 	return c->worker ? request_host_demotion(a, h) : promote_worker_to_member(a, h);
 }
 
@@ -104,7 +105,7 @@ int model__host_demote(struct model_apply *a, const Gantry__CmdHostDemote *c)
 	h->worker = true;
 	a->clones_changed = true; /* its imports end */
 	model__member_left(a, h);
-	model__log_event(a, INFO, "host", h->name, "host-demoted", "%s is a worker: it has no vote and keeps no log",
+	model__log_event(a, INFO, "host", h->name, "host-demoted", "%s is a worker now, and has no vote in the quorum",
 			 h->name);
 	return 0;
 }

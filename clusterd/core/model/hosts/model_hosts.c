@@ -177,33 +177,32 @@ static int validate_new_host(struct model_apply *a, const Gantry__Host *h)
 		return model__refuse(a, STATUS(BAD_DATA), "a host needs a node id, a name and an address");
 	if (a->s->n_hosts >= LIMIT_HOSTS)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "host '%s': the cluster has %d hosts already, the most it can have", h->name,
+				     "host '%s': the cluster has %d hosts already, which is the limit", h->name,
 				     LIMIT_HOSTS);
 	if (!h->worker && model__is_at_corosync_host_limit(a))
-		return model__refuse(a, STATUS(CONSTRAINT),
-				     "host '%s': the cluster has %d members already, the most it can have: join with "
-				     "--worker",
-				     h->name, LIMIT_MEMBERS);
+		return model__refuse(
+			a, STATUS(CONSTRAINT),
+			"host '%s': the cluster has %d members already, which is the limit: join with --worker",
+			h->name, LIMIT_MEMBERS);
 	if (h->n_fence > LIMIT_FENCE_DEVICES)
 		return model__refuse(a, STATUS(BAD_DATA), "host '%s': more than %d fence devices", h->name,
 				     LIMIT_FENCE_DEVICES);
 	other = model_host_by_node_id(a->m, h->node_id);
 	if (other)
-		return model__refuse(a, STATUS(EXISTS), "host '%s': node id %u is that of '%s'", h->name, h->node_id,
-				     other->name);
+		return model__refuse(a, STATUS(EXISTS), "host '%s': node id %u is already used by '%s'", h->name,
+				     h->node_id, other->name);
 	/* Logs, certificates and fence histories identify hosts by their node id. */
 	if (h->node_id <= a->s->removed_node_id)
-		return model__refuse(
-			a, STATUS(EXISTS),
-			"host '%s': node id %u was that of a host that was removed, and is not given again", h->name,
-			h->node_id);
+		return model__refuse(a, STATUS(EXISTS),
+				     "host '%s': node id %u belonged to a removed host, and cannot be reused", h->name,
+				     h->node_id);
 	if (model_host(a->m, h->name))
 		return model__refuse(a, STATUS(EXISTS),
-				     "host '%s' is a member already: remove it first, or take another name", h->name);
+				     "host '%s' is a member already: remove it first, or choose another name", h->name);
 	for (size_t i = 0; i < a->s->n_hosts; i++)
 		if (model_str_equal(a->s->hosts[i]->address, h->address))
-			return model__refuse(a, STATUS(EXISTS), "host '%s': address %s is that of '%s'", h->name,
-					     h->address, a->s->hosts[i]->name);
+			return model__refuse(a, STATUS(EXISTS), "host '%s': address %s is already used by '%s'",
+					     h->name, h->address, a->s->hosts[i]->name);
 	if (model_check_links_of_new_host(a->m, h, &err) < 0)
 		return model__refuse(a, err.status, "%s", err.text);
 	return 0;
@@ -231,7 +230,7 @@ int model__cluster_init(struct model_apply *a, const Gantry__CmdClusterInit *c)
 	pb_set_bytes(&a->s->mask_key, c->mask_key.data, c->mask_key.len);
 	insert_host_into_model(a, c->host);
 	pb_set_string(&a->result->uuid, c->uuid);
-	model__log_event(a, INFO, "cluster", c->name, "cluster-created", "cluster %s was made on %s", c->name,
+	model__log_event(a, INFO, "cluster", c->name, "cluster-created", "cluster %s was created on %s", c->name,
 			 c->host->name);
 	return 0;
 }
@@ -248,7 +247,7 @@ int model__feature_level_raise(struct model_apply *a, const Gantry__CmdFeatureLe
 		a->s->hosts[i]->level =
 			c->level; /* Each host supports the level, otherwise it would not have been raised. */
 	model__log_event(a, INFO, "cluster", a->s->cluster_name, "level-raised",
-			 "every host has %s: its features can be used now, and no host can go back to %s",
+			 "every host has %s: its features can be used now, and no host can be downgraded to %s",
 			 feature_level_first_release(c->level), feature_level_first_release(was));
 	return 0;
 }
@@ -265,7 +264,7 @@ int model__host_admit(struct model_apply *a, const Gantry__CmdHostAdmit *c)
 	    model_str_equal(h->address, c->host->address)) {
 		certificates_revoke_host_key(a->s, h);
 		pb_set_string(&h->key_fingerprint, c->host->key_fingerprint);
-		model__log_event(a, INFO, "host", h->name, "host-admitted-again", "%s asked again to be let in",
+		model__log_event(a, INFO, "host", h->name, "host-admitted-again", "%s has repeated its request to join",
 				 h->name);
 		return 0;
 	}
@@ -273,8 +272,8 @@ int model__host_admit(struct model_apply *a, const Gantry__CmdHostAdmit *c)
 	if (rc)
 		return rc;
 	insert_host_into_model(a, c->host);
-	model__log_event(a, INFO, "host", c->host->name, "host-admitted", "%s (%s) may join%s", c->host->name,
-			 c->host->address, c->host->worker ? " as a worker" : "");
+	model__log_event(a, INFO, "host", c->host->name, "host-admitted", "%s (%s) is joining the cluster%s",
+			 c->host->name, c->host->address, c->host->worker ? " as a worker" : "");
 	return 0;
 }
 
@@ -284,7 +283,7 @@ int model__host_add(struct model_apply *a, const Gantry__CmdHostAdd *c)
 	int rc;
 
 	if (h && !model_str_equal(h->name, c->host->name))
-		return model__refuse(a, STATUS(EXISTS), "host '%s': node id %u is that of '%s'", c->host->name,
+		return model__refuse(a, STATUS(EXISTS), "host '%s': node id %u is already used by '%s'", c->host->name,
 				     h->node_id, h->name);
 	if (!h) {
 		rc = validate_new_host(a, c->host);
@@ -294,8 +293,8 @@ int model__host_add(struct model_apply *a, const Gantry__CmdHostAdd *c)
 	}
 	if (model_is_voter(a->s, c->host->node_id))
 		return 0;
-	model__log_event(a, INFO, "host", c->host->name, "host-added", "%s is a member; its disk counts for the quorum",
-			 c->host->name);
+	model__log_event(a, INFO, "host", c->host->name, "host-added",
+			 "%s is a member now, and has a vote in the quorum", c->host->name);
 	return 0;
 }
 
@@ -356,7 +355,7 @@ void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode
 				 confirmation);
 	/* The host may still run. dlm has given its locks away, and dlm and LVM need a reboot to recover. */
 	if (model__is_host_disk_fenced(h))
-		model__cordon_until_reboot(a, h, "it was fenced by its disks, and has lost its locks there");
+		model__cordon_until_reboot(a, h, "it was fenced from its storage, and has lost its locks there");
 	model__tasks_host_died(a, h->name);
 	MODEL_EACH_ON (i, a->m, h->name)
 		if (i || !MUTANT(failover_forgets_domain))
@@ -438,10 +437,10 @@ int model__fence_confirm(struct model_apply *a, const Gantry__CmdFenceConfirm *c
 	/* The host has returned since the confirmation was sent. */
 	if (h->in_step || h->node_id == a->cmd->proposer)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "host '%s' is not off: it is a member of the cluster again; to have it off: "
+				     "host '%s' is not off: it is a member of the cluster again; to fence it: "
 				     "'clusterctl fence run %s'",
 				     h->name, h->name);
-	model__host_died(a, h, REASON(HOST_CONFIRMED_OFF), "confirmed by hand: it is off");
+	model__host_died(a, h, REASON(HOST_CONFIRMED_OFF), "an administrator has confirmed that it is off");
 	return 0;
 }
 
@@ -465,7 +464,8 @@ static void update_host_full_pools(struct model_apply *a, Gantry__Host *h, const
 		    !pb_strings_contain(h->full_pools, h->n_full_pools, reported->full_pools[i]) &&
 		    !is_pool_full_on_other_host(a, h, reported->full_pools[i]))
 			model__log_event(a, WARNING, "pool", reported->full_pools[i], "pool-full",
-					 "%s sees less than a tenth of pool %s free: a guest that finds no space waits",
+					 "%s reports less than 10 %% free space in pool %s: guests are paused when it "
+					 "is full; delete volumes, or enlarge it",
 					 h->name, reported->full_pools[i]);
 	for (size_t i = 0; i < h->n_full_pools; i++)
 		if (model_pool(a->m, h->full_pools[i]) &&
@@ -528,8 +528,9 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 	if (h->agent_connected != c->host->agent_connected)
 		model__log_event(a, c->host->agent_connected ? INFO : WARNING, "host", h->name,
 				 c->host->agent_connected ? "agent-connected" : "agent-disconnected",
-				 c->host->agent_connected ? "the agent of %s is connected"
-							  : "%s gets no new domains: its clusterd or its agent is away",
+				 c->host->agent_connected
+					 ? "the agent of %s is connected"
+					 : "%s accepts no new domains: its clusterd or gantry-agent is not connected",
 				 h->name);
 	h->agent_connected = c->host->agent_connected;
 	/* Without its agent, clusterd does not know the host's figures: keeps the previous ones. */
@@ -562,7 +563,8 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 	model__network_health_update(a, h, c->host);
 	if (c->host->leftovers && c->host->leftovers != h->leftovers)
 		model__log_event(a, WARNING, "host", h->name, "host-leftovers",
-				 "%s still runs %u QEMU%s of an earlier time: it gets nothing until they have ended",
+				 "%s still runs %u stale QEMU instance%s: it accepts no new domains until its agent "
+				 "has stopped them",
 				 h->name, c->host->leftovers, c->host->leftovers == 1 ? "" : "s");
 	h->leftovers = c->host->leftovers;
 	if (!c->host->unguarded && !model_is_ha_disarmed(a->m))
@@ -578,8 +580,8 @@ int model__fence_set(struct model_apply *a, const Gantry__CmdFenceSet *c)
 		return model__refuse(a, STATUS(NO_SUCH), "no host '%s'; see 'clusterctl host list'", c->host);
 	if (model__is_host_disk_fenced(h))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "host '%s' is held off its disks alone, and may still run: its fence devices can "
-				     "be changed when it is back",
+				     "host '%s' is only fenced from its storage, and may still run: its fence devices "
+				     "can be changed when it is back",
 				     h->name);
 	if (c->n_devices > LIMIT_FENCE_DEVICES)
 		return model__refuse(a, STATUS(BAD_DATA), "host '%s': at most %d fence devices", h->name,

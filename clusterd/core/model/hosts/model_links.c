@@ -326,7 +326,7 @@ int model__link_add(struct model_apply *a, const Gantry__CmdLinkAdd *c)
 	while (member && cluster_link_address(member, change.link))
 		change.link++;
 	if (change.link == LIMIT_LINKS)
-		return model__refuse(a, STATUS(CONSTRAINT), "the cluster has %d links already, the most it can have",
+		return model__refuse(a, STATUS(CONSTRAINT), "the cluster has %d links already, which is the limit",
 				     LIMIT_LINKS);
 	rc = check_link_change(a, &change);
 	if (rc)
@@ -337,7 +337,8 @@ int model__link_add(struct model_apply *a, const Gantry__CmdLinkAdd *c)
 					     "every member needs an address on the new link: add %s=ADDRESS",
 					     a->s->hosts[i]->name);
 	apply_link_change(a, &change);
-	model__log_event(a, INFO, "cluster", a->s->cluster_name, "link-added", "link %u is added", change.link);
+	model__log_event(a, INFO, "cluster", a->s->cluster_name, "link-added", "cluster link %u was added",
+			 change.link);
 	return 0;
 }
 
@@ -392,6 +393,7 @@ int model__link_remove(struct model_apply *a, const Gantry__CmdLinkRemove *c)
 		remove_link_fault(a->s->hosts[i], c->link);
 	}
 	update_all_link_conditions(a);
-	model__log_event(a, INFO, "cluster", a->s->cluster_name, "link-removed", "link %u is removed", c->link);
+	model__log_event(a, INFO, "cluster", a->s->cluster_name, "link-removed", "cluster link %u was removed",
+			 c->link);
 	return 0;
 }

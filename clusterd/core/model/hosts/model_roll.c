@@ -124,8 +124,9 @@ static void enter_rolling_maintenance_step(struct model_apply *a, Gantry__RollSt
 	roll->step_index = a->index;
 	clear_host_name_list(&roll->failed, &roll->n_failed);
 	if (roll->step == STEP(DONE)) {
-		model__log_event(a, INFO, "cluster", a->s->cluster_name, "roll-done", "the roll is over: %zu host%s %s",
-				 roll->n_hosts, roll->n_hosts == 1 ? "" : "s",
+		model__log_event(a, INFO, "cluster", a->s->cluster_name, "roll-done",
+				 "rolling maintenance has finished: %zu host%s %s", roll->n_hosts,
+				 roll->n_hosts == 1 ? "" : "s",
 				 roll->n_hosts == 1 ? "was maintained" : "were maintained");
 		return;
 	}
@@ -213,7 +214,8 @@ int model__roll_report(struct model_apply *a, const Gantry__CmdRollReport *c)
 		pb_string_append(&roll->failed, &roll->n_failed, c->host);
 		roll->paused = true;
 		pb_set_string(&roll->why_paused, c->text);
-		model__log_event(a, ERROR, "host", c->host, "roll-paused", "the roll is paused, and %s %s: %s", c->host,
+		model__log_event(a, ERROR, "host", c->host, "roll-paused",
+				 "rolling maintenance is paused, and %s %s: %s", c->host,
 				 roll->live_update ? "updates no domain" : "stays in maintenance", c->text);
 		return 0;
 	}
@@ -247,7 +249,7 @@ static int check_no_host_missing(struct model_apply *a)
 
 		if (h->state != HOST(ONLINE) && h->mode == MODE(ACTIVE))
 			return model__refuse(a, STATUS(CONSTRAINT),
-					     "host '%s' is %s: bring it back first, or say that it is to be away: "
+					     "host '%s' is %s: bring it back first, or put it into maintenance: "
 					     "'clusterctl host drain %s'",
 					     h->name, model_host_state_string(h->state), h->name);
 	}
@@ -260,12 +262,14 @@ static int check_rolling_maintenance_start(struct model_apply *a, const Gantry__
 	int rc = 0;
 
 	if (model_rolling_maint_is_active(a->m))
-		return model__refuse(a, STATUS(EXISTS),
-				     "a roll is under way already: see 'clusterctl cluster roll status'");
+		return model__refuse(
+			a, STATUS(EXISTS),
+			"rolling maintenance is in progress already: see 'clusterctl cluster roll status'");
 	if (selftest)
-		return model__refuse(a, STATUS(CONSTRAINT),
-				     "a self-test is under way: wait for its end ('clusterctl task watch %llu')",
-				     (unsigned long long)selftest->id);
+		return model__refuse(
+			a, STATUS(CONSTRAINT),
+			"a self-test is in progress: wait until it has finished ('clusterctl task watch %llu')",
+			(unsigned long long)selftest->id);
 	if (c->live_update && (c->reboot || c->may_stop))
 		return model__refuse(
 			a, STATUS(BAD_DATA),
@@ -306,7 +310,7 @@ int model__roll_start(struct model_apply *a, const Gantry__CmdRollStart *c)
 	pb_set_string(&roll->reason, c->reason);
 	if (c->at_once > 1)
 		snprintf(how, sizeof(how), "up to %u at the same time", c->at_once);
-	model__log_event(a, WARNING, "cluster", a->s->cluster_name, "roll-started",
+	model__log_event(a, INFO, "cluster", a->s->cluster_name, "roll-started",
 			 "%zu host%s will be maintained, %s%s%s", roll->n_hosts, roll->n_hosts == 1 ? "" : "s", how,
 			 *c->reason ? ": " : "", c->reason);
 	enter_rolling_maintenance_step(a, STEP(DRAIN));
@@ -332,11 +336,11 @@ static void pause_rolling_maintenance(struct model_apply *a, const char *reason)
 
 	if (roll->paused)
 		return;
-	cancel_maintenance_batch_drain(a, "the roll is paused");
+	cancel_maintenance_batch_drain(a, "rolling maintenance is paused");
 	roll->paused = true;
-	pb_set_string(&roll->why_paused, *reason ? reason : "somebody has paused it");
+	pb_set_string(&roll->why_paused, *reason ? reason : "an administrator has paused it");
 	model__log_event(a, WARNING, "cluster", a->s->cluster_name, "roll-paused",
-			 "the roll is paused at %s: %s; 'clusterctl cluster roll resume' continues it",
+			 "rolling maintenance is paused at %s: %s; 'clusterctl cluster roll resume' continues it",
 			 model_rolling_maint_host_names(roll, names, sizeof(names)), roll->why_paused);
 }
 
@@ -365,7 +369,8 @@ static void resume_rolling_maintenance(struct model_apply *a)
 		return;
 	roll->paused = false;
 	pb_set_string(&roll->why_paused, NULL);
-	model__log_event(a, INFO, "cluster", a->s->cluster_name, "roll-resumed", "the roll continues at %s",
+	model__log_event(a, INFO, "cluster", a->s->cluster_name, "roll-resumed",
+			 "rolling maintenance continues with %s",
 			 model_rolling_maint_host_names(roll, names, sizeof(names)));
 	if (roll->step == STEP(RETURN))
 		return;
@@ -383,25 +388,27 @@ static void abort_rolling_maintenance(struct model_apply *a, const char *reason)
 	char names[ROLL_NAMES_MAX];
 	bool all, left;
 
-	cancel_maintenance_batch_drain(a, "the roll was aborted");
+	cancel_maintenance_batch_drain(a, "rolling maintenance was aborted");
 	left = is_any_batch_host_in_maintenance(a->m, &all);
 	model_rolling_maint_host_names(roll, names, sizeof(names));
 	roll->step = STEP(ABORTED);
 	roll->paused = false;
 	if (left)
 		model__log_event(a, WARNING, "cluster", a->s->cluster_name, "roll-aborted",
-				 "the roll was aborted%s%s; %s stay%s in maintenance until 'clusterctl host return %s'",
+				 "rolling maintenance was aborted%s%s; %s stay%s in maintenance until 'clusterctl host "
+				 "return %s'",
 				 *reason ? ": " : "", reason, names, roll->in_hand > 1 ? "" : "s",
 				 roll->in_hand > 1 ? "HOST" : names);
 	else
-		model__log_event(a, WARNING, "cluster", a->s->cluster_name, "roll-aborted", "the roll was aborted%s%s",
-				 *reason ? ": " : "", reason);
+		model__log_event(a, WARNING, "cluster", a->s->cluster_name, "roll-aborted",
+				 "rolling maintenance was aborted%s%s", *reason ? ": " : "", reason);
 }
 
 int model__roll_control(struct model_apply *a, const Gantry__CmdRollControl *c)
 {
 	if (!model_rolling_maint_is_active(a->m))
-		return model__refuse(a, STATUS(NO_SUCH), "no roll is under way: 'clusterctl cluster roll' begins one");
+		return model__refuse(a, STATUS(NO_SUCH),
+				     "no rolling maintenance is in progress: 'clusterctl cluster roll' starts it");
 	if (c->step_index && c->step_index != a->s->roll->step_index)
 		return model__refuse(a, STATUS(RETRY),
 				     "the rolling maintenance has ended, or continued with another step");

@@ -27,8 +27,8 @@ static int check_saved_image_restorable(struct model_apply *a, const Gantry__Sav
 				     image->place, image->domain_name);
 	if (image->state == IMAGE(USED))
 		return model__refuse(a, STATUS(NEEDS_FORCE),
-				     "image '%s': domain '%s' has run since it was saved: its disks have moved on, and "
-				     "this memory would destroy what is on them; 'clusterctl start %s' boots it. If "
+				     "image '%s': domain '%s' has run since it was saved: its disks have changed, and "
+				     "resuming from this image would corrupt them; 'clusterctl start %s' boots it. If "
 				     "the disks were put back too: --force",
 				     image->place, d->spec->name, d->spec->name);
 	return 0;
@@ -42,7 +42,7 @@ static int check_domain_restorable(struct model_apply *a, const Gantry__Domain *
 		return model__refuse_domain_busy(a, d, task);
 	if (*d->host || model_domain_needs_placement(d))
 		return model__refuse(a, STATUS(EXISTS),
-				     "domain '%s' is %s%s%s: end it before it is restored ('clusterctl destroy %s')",
+				     "domain '%s' is %s%s%s: stop it before it is restored ('clusterctl destroy %s')",
 				     d->spec->name, model__domain_state_string(d->state), *d->host ? " on " : "",
 				     d->host, d->spec->name);
 	return model__refuse_if_template(a, d) || model__refuse_if_half_reverted(a, d)
@@ -64,8 +64,8 @@ static int check_host_for_image_restore(struct model_apply *a, const Gantry__Sav
 	if (!placement_any_host_fits(a->m, spec, &(struct placement_request){.host = host, .image = &requested},
 				     &reason))
 		rc = model__refuse(a, STATUS(CONSTRAINT),
-				   "domain '%s' can be restored nowhere now ('clusterctl start --discard %s' boots it "
-				   "instead): %s",
+				   "domain '%s' cannot be restored on any host now ('clusterctl start --discard %s' "
+				   "boots it instead): %s",
 				   spec->name, spec->name, buf_str(&reason));
 	buf_free(&reason);
 	return rc;
@@ -137,7 +137,7 @@ static int ensure_domain_of_saved_image(struct model_apply *a, const Gantry__Cmd
 	struct err err;
 
 	if (!spec || !model_str_equal(spec->uuid, image->domain_uuid))
-		return model__refuse(a, STATUS(BAD_DATA), "image '%s': nothing says what its domain is like",
+		return model__refuse(a, STATUS(BAD_DATA), "image '%s': the configuration of its domain is missing",
 				     image->place);
 	if (!rc && image->run && run_record_check(image->run, spec, &err) < 0)
 		rc = model__refuse(a, STATUS(BAD_DATA), "image '%s' does not fit domain '%s': %s", image->place,
@@ -235,7 +235,7 @@ void model__discard_domain_saved_state(struct model_apply *a, const Gantry__Doma
 	if (image) {
 		model__queue_saved_image_deletion(a, image);
 		model__log_event(a, WARNING, "domain", d->spec->name, "image-discarded",
-				 "the memory of %s that was saved in %s is thrown away", d->spec->name, image->place);
+				 "the memory of %s that was saved in %s was discarded", d->spec->name, image->place);
 	}
 	mark_saved_images_used(a, d);
 }
@@ -262,7 +262,7 @@ void model__on_restore_host_chosen(struct model_apply *a, Gantry__Task *task, Ga
 	pb_set_string(&task->source, d->host);
 	if (!model_saved_image_to_restore(a->m, d))
 		model__log_event(a, WARNING, "domain", d->spec->name, "restore-lost",
-				 "%s had begun to continue from %s when its host was lost: it boots", d->spec->name,
+				 "%s was resuming from %s when its host failed: it boots instead", d->spec->name,
 				 task->volume);
 }
 
@@ -276,7 +276,7 @@ void model__consume_saved_image_on_start(struct model_apply *a, Gantry__Domain *
 	if (!image)
 		return;
 	if (image->used_generation == d->generation)
-		model__log_event(a, INFO, "domain", d->spec->name, "domain-restored", "%s continues on %s from %s",
+		model__log_event(a, INFO, "domain", d->spec->name, "domain-restored", "%s has resumed on %s from %s",
 				 d->spec->name, d->host, image->place);
 	if (!image->keep)
 		model__queue_saved_image_deletion(a, image);

@@ -40,11 +40,11 @@ static int check_domain_can_be_saved(struct model_apply *a, const Gantry__CmdDom
 	    model__volume_check_restored(a, model__find_restoring_disk(a->m, d->spec)))
 		return (int)a->result->status;
 	if (c->stays && disk)
-		return model__refuse(
-			a, STATUS(CONSTRAINT),
-			"domain '%s' writes to its disk %s: if it went on, the disk would not fit the saved memory any "
-			"more; save it without --leave-running and --leave-paused, which ends it",
-			d->spec->name, disk->vdev);
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "domain '%s' writes to its disk %s: if it kept running, the disk would no longer "
+				     "match the saved memory; save it without --leave-running and --leave-paused, or "
+				     "take a snapshot with --memory",
+				     d->spec->name, disk->vdev);
 	return 0;
 }
 
@@ -71,7 +71,7 @@ static int choose_saved_image_location(struct model_apply *a, const Gantry__CmdD
 				     "; shut it down, or take a snapshot without its memory",
 				     d->spec->name);
 	if (len && (*c->path != '/' || c->path[len - 1] == '/' || len > PATH_CHARS_MAX))
-		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': '%.200s' is no absolute path of a file",
+		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': '%.200s' is not an absolute path of a file",
 				     d->spec->name, c->path);
 	if (!len && !*pool)
 		return model__refuse(a, STATUS(BAD_DATA),
@@ -83,7 +83,7 @@ static int choose_saved_image_location(struct model_apply *a, const Gantry__CmdD
 				     d->spec->name, pool);
 	if (!len && !model__name_ok(name))
 		return model__refuse(a, STATUS(BAD_DATA),
-				     "domain '%s': '%s' is no name for an image: letters, digits and . _ - + : @ are",
+				     "domain '%s': '%s' is not a valid image name: use letters, digits and . _ - + : @",
 				     d->spec->name, name);
 	place = len ? str_printf("%s:%s", d->host, c->path) : str_printf("%s/%s", pool, name);
 	pb_set_string(&image->place, place);
@@ -94,7 +94,7 @@ static int choose_saved_image_location(struct model_apply *a, const Gantry__CmdD
 	if (model_saved_image_by_name(a->m, image->place))
 		return model__refuse(
 			a, STATUS(EXISTS),
-			"image '%s' exists already: take another name, or delete it ('clusterctl image delete %s')",
+			"image '%s' exists already: choose another name, or delete it ('clusterctl image delete %s')",
 			image->place, image->place);
 	if (a->s->n_images >= LIMIT_IMAGES)
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -184,7 +184,7 @@ static void on_domain_saved(struct model_apply *a, Gantry__Domain *d, Gantry__Ta
 		image->run = pb_clone(d->run);
 	if (model_str_empty(image->snapshot))
 		model__log_event(a, INFO, "domain", d->spec->name, "domain-saved", "%s is saved in %s%s", d->spec->name,
-				 image->place, image->domain_stays ? "; it stays" : "");
+				 image->place, image->domain_stays ? "; it was not stopped" : "");
 	if (image->domain_stays) {
 		if (image->stays_paused)
 			d->goal = GOAL(PAUSED);
@@ -215,8 +215,8 @@ int model__image_report(struct model_apply *a, const Gantry__CmdImageReport *c)
 		return 0;
 	}
 	model__log_event(a, ERROR, "domain", d->spec->name, "save-failed",
-			 "task %llu: %s continues, it could not be saved in %s: %s", (unsigned long long)task->id,
-			 d->spec->name, image->place, c->reason);
+			 "task %llu: %s was not stopped, because it could not be saved in %s: %s",
+			 (unsigned long long)task->id, d->spec->name, image->place, c->reason);
 	model__task_end(a, task, TASK(FAILED), WHY_TEXT(a, c->reason));
 	return 0;
 }
@@ -236,7 +236,7 @@ int model__save_cancel(struct model_apply *a, Gantry__Task *task)
 
 	if (!image || image->state != IMAGE(WRITING))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "task %llu: %s is saved already; 'clusterctl restore %s' brings it back",
+				     "task %llu: %s is saved already; 'clusterctl restore %s' resumes it",
 				     (unsigned long long)task->id, task->domain_name, task->domain_name);
 	model__log_event(a, INFO, "domain", task->domain_name, "save-cancelled",
 			 "task %llu was cancelled: %s continues", (unsigned long long)task->id, task->domain_name);
@@ -258,8 +258,8 @@ int model__saved_image_delete(struct model_apply *a, const Gantry__CmdSavedImage
 		return model__refuse_domain_busy(a, d, task);
 	if (d && model__refuse_if_image_of_snapshot(a, image, "delete"))
 		return a->result->status;
-	model__log_event(a, INFO, "image", image->place, "image-removed", "the image %s of %s is deleted", image->place,
-			 image->domain_name);
+	model__log_event(a, INFO, "image", image->place, "image-removed", "the saved image %s of %s was deleted",
+			 image->place, image->domain_name);
 	model__delete_saved_image_by_name(a, image->place);
 	return 0;
 }

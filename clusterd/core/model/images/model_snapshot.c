@@ -85,11 +85,11 @@ static int check_disks_support_snapshots(struct model_apply *a, const Gantry__Do
 			continue;
 		written++;
 		if (model_str_empty(disk->volume))
-			return model__refuse(
-				a, STATUS(CONSTRAINT),
-				"domain '%s': its disk %s is '%.200s', no volume of a pool, and cannot be snapshotted: "
-				"copy it into a qcow2 volume, or detach it ('clusterctl block-detach %s %s')",
-				spec->name, disk->vdev, disk->path, spec->name, disk->vdev);
+			return model__refuse(a, STATUS(CONSTRAINT),
+					     "domain '%s': its disk %s is '%.200s', not a volume of a pool, and cannot "
+					     "be snapshotted: copy it into a qcow2 volume, or detach it ('clusterctl "
+					     "block-detach %s %s')",
+					     spec->name, disk->vdev, disk->path, spec->name, disk->vdev);
 		if (!pool_kind_has_snapshots(model_pool(a->m, disk->pool), disk->format))
 			return model__refuse(
 				a, STATUS(CONSTRAINT),
@@ -99,7 +99,7 @@ static int check_disks_support_snapshots(struct model_apply *a, const Gantry__Do
 	}
 	if (!written && !memory)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s' writes to no disk: there is nothing to be snapshotted", spec->name);
+				     "domain '%s' has no writable disk: there is nothing to snapshot", spec->name);
 	return 0;
 }
 
@@ -120,8 +120,8 @@ static int check_snapshot_disks_match(struct model_apply *a, const Gantry__Domai
 
 		if (derived_is_disk_writable(disk) && !model_volume(a->m, disk->pool, disk->volume))
 			return model__refuse(a, STATUS(CONSTRAINT),
-					     "domain '%s': the volume %s/%s, its disk %s in snapshot '%s', is deleted: "
-					     "there is no way back to it",
+					     "domain '%s': the volume %s/%s, its disk %s in snapshot '%s', was "
+					     "deleted, so the domain cannot be reverted",
 					     now->name, disk->pool, disk->volume, disk->vdev, s->name);
 		if (derived_is_disk_writable(disk) && !spec_has_writable_volume(now, disk))
 			return model__refuse(a, STATUS(CONSTRAINT),
@@ -134,8 +134,8 @@ static int check_snapshot_disks_match(struct model_apply *a, const Gantry__Domai
 
 		if (derived_is_disk_writable(disk) && !spec_has_writable_volume(s->spec, disk))
 			return model__refuse(a, STATUS(CONSTRAINT),
-					     "domain '%s' got its disk %s (%s%s%s) after snapshot '%s', which knows "
-					     "nothing of it: detach it first ('clusterctl block-detach %s %s')",
+					     "domain '%s' got its disk %s (%s%s%s) after snapshot '%s', which does not "
+					     "include it: detach it first ('clusterctl block-detach %s %s')",
 					     now->name, disk->vdev, *disk->pool ? disk->pool : disk->path,
 					     *disk->pool ? "/" : "", disk->volume, s->name, now->name, disk->vdev);
 	}
@@ -203,8 +203,8 @@ static int check_disk_task_placement(struct model_apply *a, const Gantry__Domain
 	if (!placement_any_host_fits(
 		    a->m, spec, &(struct placement_request){.host = host, .image = image, .disks_only = stays_stopped},
 		    &reason))
-		rc = model__refuse(a, STATUS(CONSTRAINT), "domain '%s': no host can do it now: %s", spec->name,
-				   buf_str(&reason));
+		rc = model__refuse(a, STATUS(CONSTRAINT), "domain '%s': no host can work on its disks now: %s",
+				   spec->name, buf_str(&reason));
 	buf_free(&reason);
 	return rc;
 }
@@ -263,21 +263,22 @@ static int check_snapshot_create(struct model_apply *a, const Gantry__CmdSnapsho
 
 	if (!rc && !model__name_ok(c->name))
 		rc = model__refuse(a, STATUS(BAD_DATA),
-				   "domain '%s': '%.60s' is no name for a snapshot: letters, digits and . _ - + : @ "
-				   "are, at most %d characters",
+				   "domain '%s': '%.60s' is not a valid snapshot name: use letters, digits and . _ - + "
+				   ": @, at most %d characters",
 				   d->spec->name, c->name, LIMIT_NAME_CHARS);
 	if (!rc && old && old->state != SNAP(INCOMPLETE))
 		rc = model__refuse(a, STATUS(EXISTS),
-				   "domain '%s' has a snapshot '%s' already: take another name, or delete it "
+				   "domain '%s' has a snapshot '%s' already: choose another name, or delete it "
 				   "('clusterctl snapshot delete %s %s')",
 				   d->spec->name, c->name, d->spec->name, c->name);
 	if (!rc && !old && a->s->n_snapshots >= LIMIT_SNAPSHOTS)
 		rc = model__refuse(a, STATUS(CONSTRAINT), "the cluster has %d snapshots already, which is the limit",
 				   LIMIT_SNAPSHOTS);
 	if (!rc && c->memory && !*d->host)
-		rc = model__refuse(a, STATUS(CONSTRAINT),
-				   "domain '%s' is %s and has no memory to be kept: without --memory its disks are",
-				   d->spec->name, model__domain_state_string(d->state));
+		rc = model__refuse(
+			a, STATUS(CONSTRAINT),
+			"domain '%s' is %s and has no memory to save: leave out --memory to snapshot only its disks",
+			d->spec->name, model__domain_state_string(d->state));
 	if (!rc && c->memory)
 		rc = model__refuse_passthrough_save(a, d);
 	if (!rc)
@@ -350,8 +351,8 @@ int model__snapshot_create(struct model_apply *a, const Gantry__CmdSnapshotCreat
 static void on_snapshot_created(struct model_apply *a, const Gantry__Domain *d, Gantry__Snapshot *s)
 {
 	s->state = SNAP(READY);
-	model__log_event(a, INFO, "domain", d->spec->name, "snapshot-created", "snapshot %s of %s is made%s", s->name,
-			 d->spec->name, model_str_empty(s->image) ? "" : ", with its memory");
+	model__log_event(a, INFO, "domain", d->spec->name, "snapshot-created", "snapshot %s of %s was created%s",
+			 s->name, d->spec->name, model_str_empty(s->image) ? "" : ", with its memory");
 }
 
 /* ---- delete -------------------------------------------------------------------------------- */
@@ -433,13 +434,13 @@ int model__snapshot_revert(struct model_apply *a, const Gantry__CmdSnapshotRever
 		rc = check_snapshot_revert(a, d, s, c->host, !*d->host && model_str_empty(s->image));
 	if (!rc && *d->host && !c->force)
 		rc = model__refuse(a, STATUS(NEEDS_FORCE),
-				   "domain '%s' is %s on %s, and would lose its memory and all that its disks got "
-				   "since then: stop it first, or --force",
+				   "domain '%s' is %s on %s, and would lose its memory and all disk writes since the "
+				   "snapshot: stop it first, or use --force",
 				   d->spec->name, model__domain_state_string(d->state), d->host);
 	if (!rc && !c->force && model_saved_image_of_domain(a->m, d))
 		rc = model__refuse(
 			a, STATUS(NEEDS_FORCE),
-			"domain '%s' is saved, and its memory would be thrown away: --force, if that is right",
+			"domain '%s' is saved, and its saved memory would be discarded: --force confirms that",
 			d->spec->name);
 	if (rc)
 		return rc;
@@ -448,7 +449,7 @@ int model__snapshot_revert(struct model_apply *a, const Gantry__CmdSnapshotRever
 	pb_set_string(&task->destination, c->host);
 	s->task_id = a->result->task_id = task->id;
 	pb_set_string(&a->result->uuid, d->spec->uuid);
-	model__log_event(a, INFO, "domain", d->spec->name, "snapshot-revert", "task %llu takes %s back to snapshot %s",
+	model__log_event(a, INFO, "domain", d->spec->name, "snapshot-revert", "task %llu reverts %s to snapshot %s",
 			 (unsigned long long)task->id, d->spec->name, s->name);
 	if (!*d->host) {
 		task->stays_stopped = model_str_empty(s->image);
@@ -527,11 +528,11 @@ static void on_snapshot_disks_done(struct model_apply *a, Gantry__Domain *d, con
 			d->nvram = NVRAM(UNUSED);
 		pb_set_string(&d->half_reverted, NULL);
 		model__log_event(a, INFO, "domain", name, "snapshot-reverted",
-				 "the disks of %s are as they were in snapshot %s", name, task->snapshot);
+				 "the disks of %s were reverted to snapshot %s", name, task->snapshot);
 	} else if (task->kind == KIND(SNAPSHOT_CREATE)) {
 		on_snapshot_created(a, d, model_snapshot(a->m, d, task->snapshot));
 	} else {
-		model__log_event(a, INFO, "domain", name, "snapshot-deleted", "snapshot %s of %s is deleted",
+		model__log_event(a, INFO, "domain", name, "snapshot-deleted", "snapshot %s of %s was deleted",
 				 task->snapshot, name);
 		snapshot_unregister(a, model_snapshot(a->m, d, task->snapshot));
 	}
@@ -594,8 +595,8 @@ void model__snapshot_ended(struct model_apply *a, Gantry__Task *task, Gantry__Do
 	model__on_save_task_ended(a, task, d);
 	if (task->state != TASK(DONE))
 		model__log_event(a, ERROR, "domain", task->domain_name, "snapshot-failed",
-				 "task %llu, snapshot %s of %s: %s", (unsigned long long)task->id, task->snapshot,
-				 task->domain_name, WHY_OF(a, task)->text);
+				 "task %llu, snapshot %s of %s did not complete: %s", (unsigned long long)task->id,
+				 task->snapshot, task->domain_name, WHY_OF(a, task)->text);
 	if (!s || (s->state != SNAP(CREATING) && s->state != SNAP(DELETING)))
 		return;
 	if (task->state == TASK(DONE)) {

@@ -62,7 +62,7 @@ static void check_task_blocks_migration(const struct model *m, const Gantry__Dom
 			model__describe_task(task, doing, sizeof(doing)), may_cancel ? ", or cancel it" : "",
 			may_cancel ? "cancel" : "watch", (unsigned long long)task->id);
 	else
-		ok(f, "task", "no other task has it in hand");
+		ok(f, "task", "no other task is working on it");
 }
 
 static void check_state_allows_migration(const struct model *m, const Gantry__Domain *d, struct migration_findings *f)
@@ -84,13 +84,13 @@ static void check_state_allows_migration(const struct model *m, const Gantry__Do
 		return;
 	if (!source || source->state != HOST(ONLINE))
 		not_now(f, "source",
-			"its host %s is %s: nothing can be moved from there; it is restarted elsewhere once %s is "
+			"its host %s is %s: nothing can migrate from there; it is restarted elsewhere once %s is "
 			"confirmed dead",
 			d->host, source ? model_host_state_string(source->state) : "unknown", d->host);
 	else if (!source->agent_connected)
-		not_now(f, "source", "the agent of %s is not connected: see the service gantry-agent there", d->host);
+		not_now(f, "source", "the agent of %s is not connected: check the service gantry-agent there", d->host);
 	else
-		ok(f, "source", "%s is online, and its agent too", d->host);
+		ok(f, "source", "%s is online, and its agent is connected", d->host);
 }
 
 static void check_nomigrate(const Gantry__Domain *d, struct migration_findings *f)
@@ -140,9 +140,8 @@ static void check_migration_devices(const Gantry__Domain *d, struct migration_fi
 {
 	if (d->spec->n_held) {
 		fail(f, "devices",
-		     "it has a device of %s (%s), whose state cannot move: detach it first, or shut the domain down "
-		     "and "
-		     "start it on the other host",
+		     "it has a passthrough device of %s (%s), which cannot migrate: detach it first, or shut the "
+		     "domain down and start it on the other host",
 		     d->host, d->spec->held[0]->item);
 		return;
 	}
@@ -153,13 +152,13 @@ static void check_migration_devices(const Gantry__Domain *d, struct migration_fi
 
 		if (!disk->empty && (qcow || vhd)) {
 			fail(f, "devices",
-			     "its disk %s is a %s image, with which QEMU moves no guest: make a qcow2 image of it "
-			     "while the domain is off ('qemu-img convert')",
+			     "its disk %s is a %s image, which QEMU cannot migrate: convert it to qcow2 while the "
+			     "domain is off ('qemu-img convert')",
 			     disk->vdev, qcow ? "qcow" : "vhd");
 			return;
 		}
 	}
-	ok(f, "devices", "all of its disks can be moved");
+	ok(f, "devices", "all of its disks support migration");
 }
 
 /* ---- the destination --------------------------------------------------------------- */
@@ -182,7 +181,8 @@ static bool check_migration_dest_host(const Gantry__Domain *d, const Gantry__Hos
 		fail(f, "destination", "%s is %s: choose another host ('clusterctl host list')", name,
 		     model_host_state_string(h->state));
 	else if (!h->agent_connected)
-		not_now(f, "destination", "the agent of %s is not connected: see the service gantry-agent there", name);
+		not_now(f, "destination", "the agent of %s is not connected: check the service gantry-agent there",
+			name);
 	else if (host_qemu_is_being_probed(h))
 		not_now(f, "destination", "%s: %s; try again in a moment", name,
 			host_qemu_blocker(h, text, sizeof(text)));
@@ -193,7 +193,7 @@ static bool check_migration_dest_host(const Gantry__Domain *d, const Gantry__Hos
 		     model_host_mode_string(h), *h->mode_reason ? ": " : "", h->mode_reason,
 		     model_host_mode_exit_cli_verb(h), name);
 	else
-		ok(f, "destination", "%s is online, and its agent too", name);
+		ok(f, "destination", "%s is online, and its agent is connected", name);
 	return h && !model_str_equal(d->host, name);
 }
 
@@ -218,8 +218,8 @@ static void check_migration_volumes(const struct model *m, const Gantry__Domain 
 		fail(f, "volumes", "%s: %s", h->name, where);
 	else if (v)
 		fail(f, "volumes",
-		     "volume '%s/%s' is on %s alone: 'clusterctl migrate %s %s --storage POOL' takes it along", v->pool,
-		     v->name, v->host, d->spec->name, h->name);
+		     "volume '%s/%s' is on %s alone: 'clusterctl migrate %s %s --storage POOL' migrates it, too",
+		     v->pool, v->name, v->host, d->spec->name, h->name);
 	else if (lost)
 		fail(f, "volumes", "%s cannot reach pool '%s' now: 'clusterctl pool list' says why", h->name, lost);
 	else if (follows && follows->replica && model_str_equal(follows->replica->host, h->name))
@@ -277,7 +277,7 @@ static void check_migration_cpu(const Gantry__RunRecord *run, const Gantry__Host
 		     "that uses it instead of a paravirtual clock loses or gains time",
 		     (run->cpu->tsc_khz + 500) / 1000, (facts->cpu->tsc_khz + 500) / 1000, h->name);
 	else
-		ok(f, "cpu", "%s has all of %s", h->name, run->cpu->model);
+		ok(f, "cpu", "%s provides all features of %s", h->name, run->cpu->model);
 }
 
 static void check_migration_hyperv(const Gantry__RunRecord *run, const Gantry__Host *h, struct migration_findings *f)
@@ -298,8 +298,8 @@ static void check_migration_machine_type(const Gantry__RunRecord *run, const Gan
 	else if (*run->machine && !strchr(run->machine, '.') &&
 		 qemu_release(run->qemu_version) != qemu_release(h->qemu_version))
 		fail(f, "machine",
-		     "'%s' is another machine with QEMU %s than with %s: start the domain with a type that has its "
-		     "version in its name",
+		     "'%s' is a different machine type with QEMU %s than with %s: start the domain with a type that "
+		     "has its version in its name",
 		     run->machine, run->qemu_version, h->qemu_version);
 	else
 		ok(f, "machine", "%s knows %s", h->name, *run->machine ? run->machine : "its machine type");
@@ -318,8 +318,8 @@ static void check_migration_qemu_version(const Gantry__RunRecord *run, const Gan
 		     run->qemu_version);
 	else if (from > to && to)
 		warn(f, "qemu",
-		     "%s has QEMU %s, older than the %s that runs the guest: QEMU's makers support only the way to a "
-		     "newer one",
+		     "%s has QEMU %s, older than the %s that runs the guest: QEMU supports migration only to the same "
+		     "or a newer version",
 		     h->name, h->qemu_version, run->qemu_version);
 	else
 		ok(f, "qemu", "version %s", *h->qemu_version ? h->qemu_version : "not known yet");
@@ -465,7 +465,8 @@ static void check_file_on_both_hosts(const Gantry__Domain *d, const Gantry__File
 	bool written = is_file_written_by_guest(d->spec, here->path);
 
 	if (drive && !here->found && (!there || !there->found))
-		warn(f, "files", "there is no %s any more: the drive %s is empty after the move", here->path, drive);
+		warn(f, "files", "there is no %s any more: the drive %s is empty after the migration", here->path,
+		     drive);
 	else if (drive && (!there || !there->found))
 		fail(f, "files", "%s has no %s: put it there, or 'clusterctl cd-eject %s %s'", host, here->path,
 		     d->spec->name, drive);
@@ -476,12 +477,11 @@ static void check_file_on_both_hosts(const Gantry__Domain *d, const Gantry__File
 		     here->path);
 	else if (here->size_bytes != there->size_bytes)
 		fail(f, "files",
-		     "%s is another file on %s (%" PRIu64 " bytes, not %" PRIu64
+		     "%s is a different file on %s (%" PRIu64 " bytes, not %" PRIu64
 		     "): copy it there, or put it on a shared pool",
 		     here->path, host, there->size_bytes, here->size_bytes);
 	else if (written && here->inode != there->inode)
-		fail(f, "files",
-		     "%s is a file of each host by itself, and the guest writes to it: put it on a shared pool",
+		fail(f, "files", "%s is a local file on each host, and the guest writes to it: put it on a shared pool",
 		     here->path);
 	else
 		ok(f, "files", "%s is on both hosts", here->path);
@@ -492,7 +492,7 @@ static void check_migration_bridge(const Gantry__BridgeFact *b, const char *sour
 {
 	if (!b->found)
 		warn(f, "network",
-		     "%s has no bridge %s: it will be made there, but leads nowhere until it gets an uplink",
+		     "%s has no bridge %s: it will be created there, but has no connectivity until it gets an uplink",
 		     destination, b->name);
 	else if (listened && !b->heard)
 		warn(f, "network",
@@ -518,11 +518,11 @@ static void check_migration_certificate(const char *host, const Gantry__Migratio
 		     host);
 	else if (c->certificate_until_ms - c->clock_ms < CERTIFICATE_SOON_MS)
 		warn(f, "certificate",
-		     "the certificate of %s ends in %" PRIu64
+		     "the certificate of %s expires in %" PRIu64
 		     " days: see why it is not renewed ('clusterctl cluster verify')",
 		     host, days);
 	else
-		ok(f, "certificate", "that of %s is valid for %" PRIu64 " days", host, days);
+		ok(f, "certificate", "the certificate of %s is valid for %" PRIu64 " days", host, days);
 }
 
 void migration_check_agent_probes(const Gantry__Domain *d, const char *source_host,
@@ -533,7 +533,7 @@ void migration_check_agent_probes(const Gantry__Domain *d, const char *source_ho
 	uint64_t a = source->clock_ms, b = destination->clock_ms, skew = a > b ? a - b : b - a;
 
 	for (size_t i = 0; i < source->n_blockers; i++)
-		fail(f, "devices", "QEMU cannot move it as it is: %s", source->blockers[i]);
+		fail(f, "devices", "QEMU cannot migrate it as it is: %s", source->blockers[i]);
 	for (size_t i = 0; i < source->n_files; i++)
 		check_file_on_both_hosts(d, source->files[i], destination_host,
 					 find_file_in_migration_probe(destination, source->files[i]->path), f);
@@ -592,7 +592,7 @@ Gantry__Status migration_check_result(const struct migration_findings *f, const 
 	}
 	if (!failed)
 		return STATUS(OK);
-	buf_printf(ret_text, "domain '%s' cannot move to %s", domain, destination);
+	buf_printf(ret_text, "domain '%s' cannot migrate to %s", domain, destination);
 	if (failed > 1)
 		buf_printf(ret_text, ", for %u reasons", failed);
 	for (size_t i = 0; i < f->n; i++) {

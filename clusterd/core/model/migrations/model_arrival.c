@@ -294,8 +294,9 @@ static int check_no_nvram_deletion_pending(struct model_apply *a, const Gantry__
 {
 	if (!model__is_nvram_being_deleted(a, d, firmware_nvram_pool_name(d->spec)))
 		return 0;
-	return model__refuse(a, STATUS(RETRY),
-			     "the UEFI variables of its last stay are still being deleted: try again");
+	return model__refuse(
+		a, STATUS(RETRY),
+		"the UEFI variables from its previous time in this cluster are still being deleted: try again");
 }
 
 /* Removes the labels that the peer may not bring from the offer. A domain has one value for each key. */
@@ -403,7 +404,7 @@ static int choose_incoming_migration_host(struct model_apply *a, const Gantry__P
 		}
 	}
 	if (!*ret)
-		model__refuse(a, STATUS(CONSTRAINT), "domain '%s' finds no host: %s", o->spec->name, buf_str(&why));
+		model__refuse(a, STATUS(CONSTRAINT), "no host can run domain '%s': %s", o->spec->name, buf_str(&why));
 	buf_free(&why);
 	return (int)a->result->status;
 }
@@ -488,8 +489,8 @@ static int handle_migration_offer(struct model_apply *a, const Gantry__Peer *pee
 
 	if (left && *left)
 		model__log_event(a, WARNING, "domain", own->offer->spec->name, "labels-dropped",
-				 "%s arrives without the labels that %s may not bring: %s", own->offer->spec->name,
-				 peer->name, model__sanitize_peer_text(left, text));
+				 "%s arrives without the labels that %s is not allowed to set: %s",
+				 own->offer->spec->name, peer->name, model__sanitize_peer_text(left, text));
 	gantry__peer_request__free_unpacked(own, NULL);
 	return rc;
 }
@@ -527,8 +528,8 @@ int model__peer_request(struct model_apply *a, const Gantry__CmdPeerRequest *c)
 		task->stage = STAGE(COMMITMENT);
 	} else if (task) {
 		model__log_event(a, INFO, "domain", task->domain_name, "migration-cancelled",
-				 "task %llu: %s stays in %s", (unsigned long long)task->id, task->domain_name,
-				 peer->name);
+				 "task %llu: the migration was cancelled, and %s stays in %s",
+				 (unsigned long long)task->id, task->domain_name, peer->name);
 		model__task_end(a, task, TASK(CANCELLED), WHY(a, PEER_REPLY, peer->name, "the domain stays there"));
 	} else {
 		/* Its offer may still be on the way. */
@@ -567,8 +568,8 @@ int model__incoming_migration_commit(struct model_apply *a, const Gantry__CmdMig
 	model__set_domain_state(a, d, paused ? DOM(PAUSED) : DOM(RUNNING), h->name, task->generation, NULL);
 	d->goal = paused ? GOAL(PAUSED) : GOAL(RUNNING);
 	model__log_event(a, INFO, "domain", d->spec->name, "migration-committed",
-			 "task %llu: %s has come from %s, and is %s's now", (unsigned long long)task->id, d->spec->name,
-			 task->source, h->name);
+			 "task %llu: %s has arrived from %s, and switched over to %s", (unsigned long long)task->id,
+			 d->spec->name, task->source, h->name);
 	return 0;
 }
 

@@ -74,7 +74,7 @@ static const char *find_remote_migration_blocker(const Gantry__Domain *d)
 	if (d->n_pending)
 		return "it has changes that wait for its next start: restart it first";
 	if (d->replica)
-		return "it has an asynchronous replica: end that first ('clusterctl replication delete DOMAIN')";
+		return "it has an asynchronous replica: delete that first ('clusterctl replication delete DOMAIN')";
 	if (protobuf_c_message_get_packed_size(&spec->base) > LIMIT_PEER_SPEC_BYTES)
 		return "its configuration is too large: remove its user-data ('clusterctl cloud-init DOMAIN --forget')";
 	return NULL;
@@ -89,14 +89,14 @@ static int check_disk_for_remote_migration(struct model_apply *a, const Gantry__
 		return 0;
 	if (disk->cdrom)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s' has a file of its host in drive %s, which does not go along: "
+				     "domain '%s' has a file of its host in drive %s, which cannot be migrated: "
 				     "'clusterctl cd-eject %s %s' first",
 				     spec->name, disk->vdev, spec->name, disk->vdev);
 	if (!v || disk->readonly)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s': disk %s does not go along, because it is %s: 'clusterctl "
+				     "domain '%s': disk %s cannot be migrated, because it is %s: 'clusterctl "
 				     "block-detach %s %s' first",
-				     spec->name, disk->vdev, v ? "read-only" : "no volume", spec->name, disk->vdev);
+				     spec->name, disk->vdev, v ? "read-only" : "not a volume", spec->name, disk->vdev);
 	return model__volume_check_movable(a, v, v->pool) ?: model__refuse_replicated_move(a, v, v->pool);
 }
 
@@ -294,8 +294,9 @@ static void keep_domain_on_source(struct model_apply *a, Gantry__Task *task, con
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 
-	model__log_event(a, ERROR, "domain", task->domain_name, "migration-failed", "task %llu, %s to %s: %s",
-			 (unsigned long long)task->id, task->source, task->destination, why->text);
+	model__log_event(a, ERROR, "domain", task->domain_name, "migration-failed",
+			 "task %llu, migration of %s to %s aborted: %s", (unsigned long long)task->id, task->source,
+			 task->destination, why->text);
 	model__task_end(a, task, TASK(FAILED), why);
 	if (!*d->host)
 		KEEP_WHY(d, why);
@@ -313,7 +314,7 @@ static void hand_domain_to_peer_cluster(struct model_apply *a, Gantry__Task *tas
 	task->committed_index = a->index;
 	task->stage = STAGE(ACTIVATION);
 	model__log_event(a, why ? WARNING : INFO, "domain", task->domain_name,
-			 why ? "migration-failed" : "migration-done", "task %llu: %s moved from %s to %s%s%s",
+			 why ? "migration-failed" : "migration-done", "task %llu: %s migrated from %s to %s%s%s",
 			 (unsigned long long)task->id, task->domain_name, task->source, task->destination,
 			 why ? ": " : "",
 			 why ? why->text : migration_check_format_timing(task->figures, score, sizeof(score)));

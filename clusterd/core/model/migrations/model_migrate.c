@@ -242,9 +242,8 @@ int model__migrate_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 	if (task->options && task->options->arrive_paused)
 		d->goal = GOAL(PAUSED);
 	model__log_event(a, INFO, "domain", d->spec->name, "migration-committed",
-			 "task %llu: %s is %s's now (generation %llu)%s%s", (unsigned long long)task->id, d->spec->name,
-			 d->host, (unsigned long long)d->generation,
-			 task->post_copy ? "; the rest of its memory follows from " : "",
+			 "task %llu: %s has switched over to %s%s%s", (unsigned long long)task->id, d->spec->name,
+			 d->host, task->post_copy ? "; the rest of its memory follows from " : "",
 			 task->post_copy ? task->source : "");
 	return 0;
 }
@@ -258,17 +257,17 @@ int model__migrate_abort(struct model_apply *a, const Gantry__CmdMigrateAbort *c
 	if (rc)
 		return rc;
 	if (task->committed && !MUTANT(abort_after_commit))
-		return model__refuse(a, STATUS(CONSTRAINT), "task %llu is committed: it can only be finished now%s",
-				     (unsigned long long)task->id,
-				     task->post_copy ? ", as its memory is on two hosts" : "");
+		return model__refuse(
+			a, STATUS(CONSTRAINT), "task %llu is past the switchover: it can only be finished now%s",
+			(unsigned long long)task->id, task->post_copy ? ", as its memory is on two hosts" : "");
 	if (c->connection_lost && model__migration_retry(a, task, c->reason)) {
 		model__replicas_move_to_target(a, model_domain_by_uuid(a->m, task->domain_uuid), task);
 		return 0;
 	}
 	model__log_event(a, c->cancelled ? INFO : ERROR, "domain", task->domain_name,
-			 c->cancelled ? "migration-cancelled" : "migration-failed", "task %llu, %s to %s: %s",
-			 (unsigned long long)task->id, task->source, task->destination,
-			 *c->reason ? c->reason : "no reason was given");
+			 c->cancelled ? "migration-cancelled" : "migration-failed",
+			 "task %llu, migration of %s to %s aborted: %s", (unsigned long long)task->id, task->source,
+			 task->destination, *c->reason ? c->reason : "no reason was given");
 	model__task_end(a, task, c->cancelled ? TASK(CANCELLED) : TASK(FAILED), WHY_TEXT(a, c->reason));
 	return 0;
 }
@@ -283,19 +282,20 @@ int model__migration_cancel(struct model_apply *a, Gantry__Task *task)
 				     "and %s), and cancelling would lose it",
 				     (unsigned long long)task->id, task->domain_name, task->source, task->destination);
 	if (task->committed)
-		return model__refuse(a, STATUS(CONSTRAINT), "task %llu is committed: %s runs on %s from now on",
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "task %llu is past the switchover: %s runs on %s from now on",
 				     (unsigned long long)task->id, task->domain_name, task->destination);
 	/* No agent knows of the migration yet. */
 	if (model__migration_is_queued(task)) {
 		model__log_event(a, INFO, "domain", task->domain_name, "migration-cancelled",
-				 "task %llu, %s to %s: cancelled before it began", (unsigned long long)task->id,
-				 task->source, task->destination);
+				 "task %llu, migration of %s to %s: cancelled before it began",
+				 (unsigned long long)task->id, task->source, task->destination);
 		model__task_end(a, task, TASK(CANCELLED), WHY(a, CANCELLED_UNBEGUN));
 		return 0;
 	}
 	if (!task->cancel_requested)
 		model__log_event(a, INFO, "domain", task->domain_name, "migration-cancel-requested",
-				 "task %llu is to be cancelled", (unsigned long long)task->id);
+				 "cancellation of task %llu was requested", (unsigned long long)task->id);
 	task->cancel_requested = true;
 	return 0;
 }
@@ -325,7 +325,7 @@ int model__task_done(struct model_apply *a, const Gantry__CmdTaskDone *c)
 				     (unsigned long long)task->id);
 	set_migration_stats(task, c->figures);
 	model__log_event(a, INFO, "domain", task->domain_name, "migration-done",
-			 "task %llu: %s moved from %s to %s%s%s", (unsigned long long)task->id, task->domain_name,
+			 "task %llu: %s migrated from %s to %s%s%s", (unsigned long long)task->id, task->domain_name,
 			 task->source, task->destination,
 			 migration_check_format_timing(task->figures, score, sizeof(score)),
 			 task->cancel_requested ? "; the request to cancel came too late" : "");
@@ -376,7 +376,7 @@ int model__migrate_guest_lost(struct model_apply *a, const Gantry__CmdMigrateGue
 	if (!task->committed || !task->post_copy)
 		return model__refuse(a, STATUS(RETRY), "task %llu: no memory of %s is on two hosts",
 				     (unsigned long long)task->id, task->domain_name);
-	snprintf(text, sizeof(text), "%s cannot have the rest of it", c->host);
+	snprintf(text, sizeof(text), "%s cannot fetch the remaining memory", c->host);
 	why = *c->reason ? c->reason : text;
 	if (model_str_equal(c->host, task->source))
 		on_migration_source_lost(a, task, why);
@@ -401,7 +401,8 @@ void model__migration_host_died(struct model_apply *a, Gantry__Task *task, const
 	}
 	if (peer_migration_in_doubt(task) || (task->committed ? !destination : !source && !destination))
 		return;
-	model__log_event(a, ERROR, "domain", task->domain_name, "migration-failed", "task %llu, %s to %s: %s",
-			 (unsigned long long)task->id, task->source, task->destination, why->text);
+	model__log_event(a, ERROR, "domain", task->domain_name, "migration-failed",
+			 "task %llu, migration of %s to %s aborted: %s", (unsigned long long)task->id, task->source,
+			 task->destination, why->text);
 	model__task_end(a, task, TASK(FAILED), why);
 }

@@ -43,18 +43,18 @@ static int check_migration_target_pool(struct model_apply *a, const Gantry__Doma
 		return model__refuse(a, STATUS(NO_SUCH), "no pool '%s'; see 'clusterctl pool list'", pool);
 	if (p->shared)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "pool '%s' is on every host: the disks of domain '%s' move there by 'clusterctl "
-				     "vol move' before it does",
+				     "pool '%s' is shared: move the disks of domain '%s' there with 'clusterctl vol "
+				     "move', then migrate it",
 				     pool, name);
 	if (!*d->host)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s' is %s, and takes its disks to another host only while it runs: "
+				     "domain '%s' is %s, and its disks can migrate to another host only while it runs: "
 				     "'clusterctl start %s' first",
 				     name, model__domain_state_string(d->state), name);
 	/* QEMU writes the variables that it has received when the guest continues. */
 	if (*firmware_nvram_pool_name(d->spec) && d->goal == GOAL(PAUSED))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s' is paused, and takes its UEFI variables to another host's disks only "
+				     "domain '%s' is paused, and its UEFI variables can migrate to another host only "
 				     "while it runs: 'clusterctl unpause %s' first",
 				     name, name);
 	return 0;
@@ -138,9 +138,10 @@ int model__disk_migration_plan(struct model_apply *a, const Gantry__Domain *d, c
 			continue;
 		rc = plan_disk_migration(a, spec, i, pool);
 		if (!rc && ++n > LIMIT_MIGRATION_DISKS)
-			rc = model__refuse(a, STATUS(CONSTRAINT),
-					   "domain '%s' has more than %d disks: so many cannot go along", spec->name,
-					   LIMIT_MIGRATION_DISKS);
+			rc = model__refuse(
+				a, STATUS(CONSTRAINT),
+				"domain '%s' has more than %d disks, which is the limit for a storage migration",
+				spec->name, LIMIT_MIGRATION_DISKS);
 	}
 	if (rc)
 		gantry__domain_spec__free_unpacked(spec, NULL);

@@ -95,7 +95,7 @@ int model__require_migration_dest(struct model_apply *a, const Gantry__Domain *d
 	if (emptied)
 		return model__refuse(
 			a, STATUS(CONSTRAINT),
-			"domain '%s' cannot move to %s: it is being drained itself (task %llu); choose another host",
+			"domain '%s' cannot migrate to %s: it is being drained itself (task %llu); choose another host",
 			d->spec->name, c->destination, (unsigned long long)emptied->id);
 	*ret = c->destination;
 	if (!model_str_empty(c->destination))

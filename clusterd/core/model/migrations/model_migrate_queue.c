@@ -46,8 +46,9 @@ static void begin_migration(struct model_apply *a, Gantry__Task *task)
 	/* The command that ended another migration may not concern the hosts of this one. */
 	if (own && (model_str_equal(own, task->source) || model_str_equal(own, task->destination)))
 		model__mark_host_dirty(a);
-	model__log_event(a, INFO, "domain", task->domain_name, "migration-started", "task %llu moves %s from %s to %s",
-			 (unsigned long long)task->id, task->domain_name, task->source, task->destination);
+	model__log_event(a, INFO, "domain", task->domain_name, "migration-started",
+			 "task %llu migrates %s from %s to %s", (unsigned long long)task->id, task->domain_name,
+			 task->source, task->destination);
 }
 
 static void set_migration_queued_reason(struct model_apply *a, Gantry__Task *task, const char *busy, struct load *load)
@@ -61,8 +62,8 @@ static void set_migration_queued_reason(struct model_apply *a, Gantry__Task *tas
 	KEEP_WHY(task, why);
 	if (is_new)
 		model__log_event(a, INFO, "domain", task->domain_name, "migration-waits",
-				 "task %llu, %s from %s to %s, %s", (unsigned long long)task->id, task->domain_name,
-				 task->source, task->destination, why->text);
+				 "task %llu, migration of %s from %s to %s, %s", (unsigned long long)task->id,
+				 task->domain_name, task->source, task->destination, why->text);
 }
 
 static void count_active_migration(const Gantry__Task *task, struct load *load)

@@ -175,9 +175,10 @@ static int check_peer_cluster_allowlists(struct model_apply *a, const Gantry__Cm
 				     LIMIT_PEER_NAMES);
 	for (size_t i = 0; i < c->n_labels; i++)
 		if (!is_valid_peer_allowlist_label(c->labels[i]))
-			return model__refuse(a, STATUS(BAD_DATA),
-					     "peer '%s': '%.60s' is no label: write KEY=VALUE, or KEY for any value",
-					     c->name, c->labels[i]);
+			return model__refuse(
+				a, STATUS(BAD_DATA),
+				"peer '%s': '%.60s' is not a valid label: write KEY=VALUE, or KEY for any value",
+				c->name, c->labels[i]);
 	for (size_t i = 0; i < c->n_pools; i++)
 		if (!model_pool(a->m, c->pools[i]))
 			return model__refuse(a, STATUS(NO_SUCH), "no pool '%.200s'; see 'clusterctl pool list'",
@@ -211,7 +212,7 @@ int model__peer_cluster_allow(struct model_apply *a, const Gantry__CmdPeerCluste
 	pb_set_string_array(&peer->pools, &peer->n_pools, c->pools, c->n_pools);
 	pb_set_string_array(&peer->networks, &peer->n_networks, c->networks, c->n_networks);
 	pb_set_string_array(&peer->labels, &peer->n_labels, c->labels, c->n_labels);
-	model__log_event(a, INFO, "peer", c->name, "peer-allowed", "cluster %s may send domains here", c->name);
+	model__log_event(a, INFO, "peer", c->name, "peer-allowed", "cluster %s may migrate domains here", c->name);
 	return 0;
 }
 
@@ -239,7 +240,7 @@ int model__peer_cluster_delete(struct model_apply *a, const Gantry__CmdPeerClust
 		return (int)a->result->status;
 	if (task)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "peer '%s': domain '%s' is on its way there: wait for it, or cancel it "
+				     "peer '%s': domain '%s' is being migrated there: wait for it, or cancel it "
 				     "('clusterctl task cancel %llu')",
 				     c->name, task->domain_name, (unsigned long long)task->id);
 	while ((task = find_undecided_remote_migration(a->m, c->name, true)))

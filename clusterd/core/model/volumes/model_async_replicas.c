@@ -578,9 +578,8 @@ static int check_replication_period_and_rpo(struct model_apply *a, const Gantry_
 {
 	if (c->every_s < ASYNC_REPLICA_EVERY_S_MIN || c->every_s > ASYNC_REPLICA_S_MAX ||
 	    c->rpo_s > ASYNC_REPLICA_S_MAX)
-		return model__refuse(a, STATUS(BAD_DATA),
-				     "domain '%s': the times of a replica are from %d s to %d days", d->spec->name,
-				     ASYNC_REPLICA_EVERY_S_MIN, ASYNC_REPLICA_S_MAX / 86400);
+		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': --every and --rpo must be from %d s to %d days",
+				     d->spec->name, ASYNC_REPLICA_EVERY_S_MIN, ASYNC_REPLICA_S_MAX / 86400);
 	if (c->rpo_s && c->rpo_s <= c->every_s)
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "domain '%s': --rpo has to be longer than --every, because a replica gets older "
@@ -659,7 +658,7 @@ int model__replication_set(struct model_apply *a, const Gantry__CmdReplicationSe
 	retry_replica_volume_creation(a, d->replica);
 	model__log_event(a, INFO, "domain", d->spec->name, "replication-set",
 			 "%s is replicated to %s every %s; a failover may lose %s", d->spec->name, c->host, every,
-			 c->rpo_s ? rpo : "nothing, so only an administrator uses it");
+			 c->rpo_s ? rpo : "nothing, so it needs a manual promotion");
 	return 0;
 }
 
@@ -752,9 +751,10 @@ static void on_replicated_disks_changed(struct model_apply *a, Gantry__Domain *d
 		return;
 	}
 	update_replica_volume_list(a, d, home);
-	model__log_event(a, WARNING, "domain", d->spec->name, "replica-renewed",
-			 "the disks of %s have changed: it does not fail over until the next round to %s has ended",
-			 d->spec->name, d->replica->host);
+	model__log_event(
+		a, WARNING, "domain", d->spec->name, "replica-renewed",
+		"the disks of %s have changed: it does not fail over until the next replication to %s is complete",
+		d->spec->name, d->replica->host);
 }
 
 static bool is_final_round_due(const struct model *m, const Gantry__Domain *d)
@@ -841,7 +841,7 @@ int model__replicas_check_host_removal(struct model_apply *a, const char *host, 
 		if (!d->replica)
 			continue;
 		if (dead && model_str_equal(d->replica->host, host)) {
-			if (!lost && model__async_replica_check_delete(a, d, "'host delete --yes' gives it up"))
+			if (!lost && model__async_replica_check_delete(a, d, "'host delete --yes' discards it"))
 				return (int)a->result->status;
 		} else if (model_str_equal(d->replica->host, host) || model_str_equal(d->replica->from, host)) {
 			/* The --yes of a removal only confirms the loss of what a dead host has. */

@@ -13,13 +13,13 @@ static int check_export_host(struct model_apply *a, const Gantry__Volume *v, con
 	const Gantry__Host *h = model_host(a->m, host);
 
 	if (!h || h->state != HOST(ONLINE) || !h->agent_connected)
-		return model__refuse(a, STATUS(RETRY),
-				     "volume '%s/%s': the agent of %s is not connected: see the service gantry-agent "
-				     "there",
-				     v->pool, v->name, host);
+		return model__refuse(
+			a, STATUS(RETRY),
+			"volume '%s/%s': the agent of %s is not connected: check the service gantry-agent there",
+			v->pool, v->name, host);
 	if (!(p && p->shared) && !model_str_equal(v->host, host))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "volume '%s/%s' is on %s alone: give the command there, or with --host", v->pool,
+				     "volume '%s/%s' is on %s alone: run the command there, or with --host", v->pool,
 				     v->name, v->host);
 	return 0;
 }
@@ -39,7 +39,7 @@ static int check_exported_volume(struct model_apply *a, const char *pool, const 
 		return (int)a->result->status;
 	if (!is_export_file_valid(c))
 		return model__refuse(a, STATUS(BAD_DATA),
-				     "volume '%s/%s': no file to export it to, of a format that is one of %s", pool,
+				     "volume '%s/%s': the export needs a file name, and one of the formats %s", pool,
 				     name, *c->domain ? "ova" : IMAGE_FILE_FORMATS);
 	if (v->move_task)
 		return model__volume_check_no_copy_or_overlay(a, v);

@@ -246,7 +246,7 @@ static void end_import(struct model_apply *a, Gantry__Task *task)
 	bool failed = task->import->status != STATUS(OK) && !task->cancel_requested;
 
 	if (failed && !task->import->plan_only)
-		model__log_event(a, ERROR, "host", task->destination, "import-failed", "import of %s: %s",
+		model__log_event(a, ERROR, "host", task->destination, "import-failed", "import of %s failed: %s",
 				 task->import->source, why->text);
 	model__task_end(a, task, failed ? TASK(FAILED) : task->cancel_requested ? TASK(CANCELLED) : TASK(DONE), why);
 }

@@ -70,7 +70,7 @@ int model__live_restore_report(struct model_apply *a, Gantry__Volume *v, const G
 				     c->name, c->host);
 	/* The guest continues with what can be read. */
 	if (!c->ok) {
-		model__log_event(a, ERROR, "domain", d->spec->name, "backup-restore-failed", "restore of %s: %s",
+		model__log_event(a, ERROR, "domain", d->spec->name, "backup-restore-failed", "restore of %s failed: %s",
 				 d->spec->name, c->reason);
 		model__task_end(a, task, TASK(FAILED), WHY_TEXT(a, c->reason));
 		return 0;

@@ -69,12 +69,13 @@ void model__describe_volume_location(const Gantry__Volume *v, const char *host, 
 	else if (replica->state == SECONDARY(NEW))
 		snprintf(buf, size, "its replica of volume %s/%s is still being created", v->pool, v->name);
 	else if (*sync_replica_set(v)->primary->fault && !replica->partial)
-		snprintf(buf, size,
-			 "its replica is old, since %02u:%02u UTC; 'clusterctl vol promote %s/%s %s' uses it anyway",
-			 minutes / 60, minutes % 60, v->pool, v->name, host);
+		snprintf(
+			buf, size,
+			"its replica is outdated since %02u:%02u UTC; 'clusterctl vol promote %s/%s %s' uses it anyway",
+			minutes / 60, minutes % 60, v->pool, v->name, host);
 	else
 		snprintf(buf, size,
-			 "it has only an old replica of volume %s/%s, since %02u:%02u UTC; %s has the present one",
+			 "it has only an old replica of volume %s/%s, since %02u:%02u UTC; %s has the current one",
 			 v->pool, v->name, minutes / 60, minutes % 60, v->host);
 }
 
@@ -496,8 +497,8 @@ void model__abort_migrations_to_secondary(struct model_apply *a, const Gantry__V
 			continue;
 		}
 		model__log_event(a, ERROR, "domain", d->spec->name, "migration-failed",
-				 "task %" PRIu64 ", %s to %s: %s", task->id, task->source, task->destination,
-				 why->text);
+				 "task %" PRIu64 ", migration of %s to %s aborted: %s", task->id, task->source,
+				 task->destination, why->text);
 		model__task_end(a, task, TASK(FAILED), why);
 	}
 }
@@ -526,8 +527,8 @@ int model__secondary_state(struct model_apply *a, const Gantry__CmdSecondaryStat
 				     c->pool, c->volume);
 	snprintf(name, sizeof(name), "%s/%s", v->pool, v->name);
 	if (c->state == SECONDARY(CURRENT) && replica->state != c->state)
-		model__log_event(a, INFO, "volume", name, "replica-current", "%s is on %s and %s again", name, v->host,
-				 replica->host);
+		model__log_event(a, INFO, "volume", name, "replica-current",
+				 "%s has current replicas on %s and %s again", name, v->host, replica->host);
 	model__set_secondary_state(a, v, c->state, c->state == SECONDARY(OLD) ? c->reason : NULL);
 	if (c->state == SECONDARY(OLD))
 		model__abort_migrations_to_secondary(a, v);
@@ -556,7 +557,7 @@ void model__swap_replica_roles(struct model_apply *a, Gantry__Volume *v)
 	const char *stale = *former->fault ? "its disk has failed"
 			    : !was || was->state != HOST(ONLINE)
 				    ? "its host was not online when the domain started on the other one"
-			    : v->replica->torn ? "the domain did not end properly there"
+			    : v->replica->torn ? "the domain did not stop cleanly there"
 					       : NULL;
 	char *host = v->host;
 
@@ -668,7 +669,7 @@ int model__check_host_has_no_last_replica(struct model_apply *a, const char *hos
 				a, set->diskless ? STATUS(CONSTRAINT) : STATUS(NEEDS_FORCE),
 				"host '%s' has the last replica of volume '%s/%s', as that on %s has failed: %s", host,
 				v->pool, v->name, v->host,
-				set->diskless ? "stop its domain first" : "'host delete --yes' gives it up");
+				set->diskless ? "stop its domain first" : "'host delete --yes' discards it");
 	}
 	return 0;
 }
@@ -1058,8 +1059,8 @@ static void on_replica_sync_stuck(struct model_apply *a, const Gantry__Volume *v
 		why = WHY(a, REPLICA_STUCK, v->pool, v->name, task->destination,
 			  *reason ? reason : "it receives nothing");
 		model__log_event(a, ERROR, "domain", task->domain_name, "migration-failed",
-				 "task %" PRIu64 ", %s to %s: %s", task->id, task->source, task->destination,
-				 why->text);
+				 "task %" PRIu64 ", migration of %s to %s aborted: %s", task->id, task->source,
+				 task->destination, why->text);
 		model__task_end(a, task, TASK(FAILED), why);
 	}
 }

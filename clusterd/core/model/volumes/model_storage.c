@@ -37,7 +37,7 @@ static int record_pool_uses_sanlock(struct model_apply *a, Gantry__Pool *p, cons
 				     "pool '%s': its lock manager is known, or it has another volume group by now",
 				     c->pool);
 	p->sanlock = true;
-	model__log_event(a, INFO, "pool", p->name, "pool-disk", "pool %s has the locks of sanlock", p->name);
+	model__log_event(a, INFO, "pool", p->name, "pool-disk", "pool %s uses sanlock for locking", p->name);
 	return 0;
 }
 
@@ -120,7 +120,7 @@ int model__pool_delete(struct model_apply *a, const Gantry__CmdPoolDelete *c)
 			return refuse_pool_with_saved_images(a, a->s->images[i]);
 	if (model__find_host_using_fence_pool(a->m, c->name))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "pool '%s' fences host %s: take that device away first, with 'clusterctl fence "
+				     "pool '%s' fences host %s: remove that fence device first, with 'clusterctl fence "
 				     "set' or 'fence delete'",
 				     c->name, model__find_host_using_fence_pool(a->m, c->name)->name);
 	/* A later pool of this name is a different one. */
@@ -129,8 +129,7 @@ int model__pool_delete(struct model_apply *a, const Gantry__CmdPoolDelete *c)
 		model__update_lost_pools_condition(a, a->s->hosts[i]);
 		remove_name_from_list(a->s->hosts[i]->full_pools, &a->s->hosts[i]->n_full_pools, c->name);
 	}
-	model__log_event(a, INFO, "pool", c->name, "pool-removed", "pool %s is not used any more; what is in it stays",
-			 c->name);
+	model__log_event(a, INFO, "pool", c->name, "pool-removed", "pool %s was removed; its data is kept", c->name);
 	for (size_t i = 0; i < a->s->n_pools; i++) {
 		if (a->s->pools[i] == p) {
 			PB_REMOVE(a->s, pools, i);
@@ -176,7 +175,7 @@ static int check_volume_sharing_conflicts(struct model_apply *a, const Gantry__D
 					     disk->pool, disk->volume,
 					     is_disk_writable(other->disks[k]) ? " for writing" : "", other->name,
 					     replicas ? "a volume with two replicas belongs to one domain"
-						      : "one writer has a volume to itself",
+						      : "a writable volume cannot be shared",
 					     model__lost_host_hint(a, d, way_on));
 		}
 	}
@@ -234,8 +233,8 @@ static int check_disk_volume_usable(struct model_apply *a, const Gantry__DomainS
 	if (!v)
 		return model__refuse(
 			a, STATUS(NO_SUCH),
-			"domain '%s', disk %s: no volume '%s' in pool '%s'; make it with 'clusterctl vol create %s/%s "
-			"SIZE', or take over an image that lies there with 'clusterctl vol adopt %s/%s'",
+			"domain '%s', disk %s: no volume '%s' in pool '%s'; create it with 'clusterctl vol create "
+			"%s/%s SIZE', or adopt an existing image with 'clusterctl vol adopt %s/%s'",
 			spec->name, disk->vdev, disk->volume, disk->pool, disk->pool, disk->volume, disk->pool,
 			disk->volume);
 	self = model_domain_by_uuid(a->m, spec->uuid);
@@ -261,7 +260,7 @@ static int check_disk_volume_usable(struct model_apply *a, const Gantry__DomainS
 		if (disk_uses_volume(spec->disks[i], disk->pool, disk->volume) &&
 		    (is_disk_writable(disk) || is_disk_writable(spec->disks[i])))
 			return model__refuse(a, STATUS(BAD_DATA),
-					     "domain '%s': volume '%s/%s' is two of its disks (%s, %s)", spec->name,
+					     "domain '%s': volume '%s/%s' is attached twice (%s, %s)", spec->name,
 					     v->pool, v->name, spec->disks[i]->vdev, disk->vdev);
 	return check_volume_sharing_conflicts(a, spec, disk);
 }
@@ -312,7 +311,7 @@ const char *model_volume_activity_string(const Gantry__Volume *v)
 {
 	switch (v->state) {
 	case VOL(CREATING):
-		return "made";
+		return "created";
 	case VOL(RESIZING):
 		return "resized";
 	case VOL(EXPORTING):
@@ -399,7 +398,7 @@ static int check_domain_allows_resize(struct model_apply *a, const Gantry__Domai
 	if (disk->readonly || disk->cdrom)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "volume '%s/%s': domain '%s' runs and only reads it, so it would not see the new "
-				     "size: stop it first, or take the disk away ('clusterctl vol detach')",
+				     "size: stop it first, or detach the disk ('clusterctl vol detach')",
 				     v->pool, v->name, d->spec->name);
 	if ((d->state != DOM(RUNNING) && d->state != DOM(PAUSED)) || !h || h->state != HOST(ONLINE) ||
 	    !h->agent_connected)
@@ -418,12 +417,13 @@ static int check_new_volume_size(struct model_apply *a, const Gantry__Volume *v,
 	uint64_t size = c->more_bytes ? v->size_bytes + c->more_bytes : c->size_bytes;
 
 	if (size > INT64_MAX - SECTOR_BYTES || c->more_bytes > INT64_MAX)
-		return model__refuse(a, STATUS(BAD_DATA), "volume '%s/%s': no disk is that large", c->pool, c->name);
+		return model__refuse(a, STATUS(BAD_DATA), "volume '%s/%s': the size exceeds the maximum for a disk",
+				     c->pool, c->name);
 	*ret = (size + SECTOR_BYTES - 1) / SECTOR_BYTES * SECTOR_BYTES;
 	if (*ret < v->size_bytes)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "volume '%s/%s' has %llu MiB and cannot shrink to %llu: what the guest has behind "
-				     "the new end would be lost. Make a smaller volume, and copy in the guest",
+				     "volume '%s/%s' has %llu MiB and cannot shrink to %llu MiB: data beyond the new "
+				     "size would be lost. Create a smaller volume, and copy the data in the guest",
 				     c->pool, c->name, MIB(v->size_bytes), MIB(*ret));
 	return 0;
 }
@@ -502,7 +502,7 @@ int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v)
 	/* That domain would get the new volume at its next start. */
 	if (model__find_foreign_volume_user(a->m, v, v->project_id ?: a->project_id, ""))
 		return model__refuse(a, STATUS(EXISTS),
-				     "the name '%s/%s' is still in use in another project: take another one", v->pool,
+				     "the name '%s/%s' is still in use in another project: choose another one", v->pool,
 				     v->name);
 	if (v->file && (!image_is_proc_fd_path(v->file->path) || *v->copy_of || v->adopt))
 		return model__refuse(a, STATUS(BAD_DATA), "volume '%s/%s': invalid file to import", v->pool, v->name);
@@ -524,9 +524,9 @@ int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v)
 				     v->pool, v->name, v->host);
 	if (h->state != HOST(ONLINE) || !h->agent_connected)
 		return model__refuse(
-			a, STATUS(RETRY), "volume '%s/%s': %s cannot make it: %s", v->pool, v->name, h->name,
+			a, STATUS(RETRY), "volume '%s/%s': %s cannot create it: %s", v->pool, v->name, h->name,
 			h->state != HOST(ONLINE) ? model_host_state_string(h->state)
-						 : "its agent is not connected; see the service gantry-agent there");
+						 : "its agent is not connected; check the service gantry-agent there");
 	return model__replica_check_new(a, v);
 }
 
@@ -688,7 +688,7 @@ int model__volume_refuse_no_host(struct model_apply *a, const Gantry__Volume *v)
 				     v->name);
 	if (h->state == HOST(ONLINE))
 		return model__refuse(a, STATUS(RETRY),
-				     "volume '%s/%s' is on %s alone, whose agent is not connected: see the service "
+				     "volume '%s/%s' is on %s alone, whose agent is not connected: check the service "
 				     "gantry-agent there",
 				     v->pool, v->name, h->name);
 	return model__refuse(a, STATUS(RETRY),
@@ -722,9 +722,8 @@ int model__volume_delete(struct model_apply *a, const Gantry__CmdVolumeDelete *c
 			if (disk_uses_volume(spec->disks[k], c->pool, c->name))
 				return model__refuse(
 					a, STATUS(CONSTRAINT),
-					"volume '%s/%s' is disk %s of domain '%s': undefine the domain first%s",
-					c->pool, c->name, spec->disks[k]->vdev, spec->name,
-					model__lost_host_hint(a, d, way_on));
+					"volume '%s/%s' is disk %s of domain '%s': delete the domain first%s", c->pool,
+					c->name, spec->disks[k]->vdev, spec->name, model__lost_host_hint(a, d, way_on));
 	}
 	if (model__volume_check_no_copy_or_overlay(a, v) ||
 	    (!c->force && model__check_volume_has_no_async_replica(a, v)))
@@ -883,8 +882,8 @@ static int check_volume_forget(struct model_apply *a, const Gantry__Volume *v)
 
 	if (d)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "volume '%s/%s' is a disk of domain '%s': undefine the domain first, or take the "
-				     "disk from it ('clusterctl vol detach %s/%s')",
+				     "volume '%s/%s' is a disk of domain '%s': delete the domain first, or detach the "
+				     "disk ('clusterctl vol detach %s/%s')",
 				     v->pool, v->name, d->spec->name, v->pool, v->name);
 	/* Creating or deleting it may never end. */
 	return v->state == VOL(READY) || v->move_task ? model__volume_check_no_copy_or_overlay(a, v) : 0;
@@ -1008,10 +1007,9 @@ int model__template_check_no_linked_clones(struct model_apply *a, const Gantry__
 
 		if (v && count_volume_overlays(a->m, v, &names))
 			rc = model__refuse(a, STATUS(CONSTRAINT),
-					   "template '%s' is in use: %s ha%s only what differs from its disk %s; "
-					   "'clusterctl vol move' to another pool makes a disk whole",
-					   d->spec->name, buf_str(&names), strchr(buf_str(&names), ' ') ? "ve" : "s",
-					   disk->vdev);
+					   "template '%s' is in use: its disk %s has linked clones (%s); 'clusterctl "
+					   "vol move' to another pool makes them independent",
+					   d->spec->name, disk->vdev, buf_str(&names));
 		buf_free(&names);
 	}
 	return rc;
@@ -1030,7 +1028,7 @@ static int pool_check_conflicts(struct model_apply *a, const Gantry__Pool *p)
 			return model__refuse(a, STATUS(EXISTS), "pool '%s': pool '%s' is on that disk already", p->name,
 					     other->name);
 		if (p->type == GANTRY__POOL_TYPE__POOL_TYPE_CEPH && ceph_location_same_pool(p->target, other->target))
-			return model__refuse(a, STATUS(EXISTS), "pool '%s': pool '%s' is that pool of Ceph already",
+			return model__refuse(a, STATUS(EXISTS), "pool '%s': pool '%s' uses that Ceph pool already",
 					     p->name, other->name);
 		if (of_group && model_str_equal(other->target, p->target))
 			return model__refuse(a, STATUS(EXISTS),
@@ -1100,7 +1098,7 @@ int model__pool_create(struct model_apply *a, const Gantry__CmdPoolCreate *c)
 	while (at < a->s->n_pools && strcmp(a->s->pools[at]->name, p->name) < 0)
 		at++;
 	PB_INSERT(a->s, pools, at, p);
-	model__log_event(a, INFO, "pool", p->name, "pool-added", "pool %s is %s%s", p->name, p->target,
+	model__log_event(a, INFO, "pool", p->name, "pool-added", "pool %s was added: %s%s", p->name, p->target,
 			 p->shared ? ", shared by all hosts" : "");
 	return 0;
 }

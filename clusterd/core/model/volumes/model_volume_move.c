@@ -30,8 +30,8 @@ static bool disk_matches_volume(const Gantry__Disk *disk, const char *pool, cons
 static int check_volume_state_for_move(struct model_apply *a, const Gantry__Volume *v)
 {
 	if (v->state != VOL(READY))
-		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' is being made or deleted by task %llu", v->pool,
-				     v->name, (unsigned long long)v->task_id);
+		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' is being created or deleted by task %llu",
+				     v->pool, v->name, (unsigned long long)v->task_id);
 	return model__volume_check_restored(a, v) ? (int)a->result->status
 						  : model__volume_check_no_copy_or_overlay(a, v);
 }
@@ -46,8 +46,8 @@ static int find_volume_to_move(struct model_apply *a, const Gantry__CmdVolumeMov
 	if (model_str_equal(c->pool, c->to))
 		return model__refuse(a, STATUS(BAD_DATA), "volume '%s/%s' is in that pool already", c->pool, c->name);
 	if (v->state != VOL(READY))
-		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' is being made or deleted by task %llu", c->pool,
-				     c->name, (unsigned long long)v->task_id);
+		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' is being created or deleted by task %llu",
+				     c->pool, c->name, (unsigned long long)v->task_id);
 	*ret = v;
 	return model__volume_check_restored(a, v) ? (int)a->result->status
 						  : model__volume_check_no_copy_or_overlay(a, v);
@@ -64,8 +64,8 @@ static int find_sole_domain_using_volume(struct model_apply *a, const Gantry__Vo
 			continue;
 		if (*ret)
 			return model__refuse(a, STATUS(CONSTRAINT),
-					     "volume '%s/%s' is a disk of '%s' and of '%s': only one that has a single "
-					     "domain can move",
+					     "volume '%s/%s' is a disk of '%s' and of '%s': detach it from one of them "
+					     "before it is moved",
 					     v->pool, v->name, (*ret)->spec->name, d->spec->name);
 		*ret = d;
 	}
@@ -156,7 +156,7 @@ static int check_domain_for_volume_move(struct model_apply *a, const Gantry__Dom
 				     v->pool, v->name, name, name, derived_disk_of_volume(d->spec, v)->vdev);
 	if (model_saved_image_of_domain(a->m, d))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s' is saved, and its memory knows this disk: restore it first "
+				     "domain '%s' is saved, so its disks cannot be moved: restore it first "
 				     "('clusterctl restore %s')",
 				     name, name);
 	if (*d->host ? d->state != DOM(RUNNING) && d->state != DOM(PAUSED) : model_domain_needs_placement(d))
@@ -329,8 +329,8 @@ int model__on_volume_move_target_created(struct model_apply *a, Gantry__Volume *
 	if (!c->ok) {
 		if (task->kind == KIND(MIGRATE))
 			model__log_event(a, ERROR, "domain", task->domain_name, "migration-failed",
-					 "task %llu, %s to %s: %s", (unsigned long long)task->id, task->source,
-					 task->destination, c->reason);
+					 "task %llu, migration of %s to %s aborted: %s", (unsigned long long)task->id,
+					 task->source, task->destination, c->reason);
 		/* Nothing of it exists. */
 		model__volume_unregister(a, new);
 		model__task_end(a, task, TASK(FAILED), why);
@@ -378,7 +378,8 @@ int model__volume_moved(struct model_apply *a, const Gantry__CmdVolumeMoved *c)
 int model__volume_move_cancel(struct model_apply *a, Gantry__Task *task)
 {
 	if (task->committed)
-		return model__refuse(a, STATUS(CONSTRAINT), "task %llu is committed: %s is in pool '%s' from now on",
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "task %llu is past the switchover: %s is in pool '%s' from now on",
 				     (unsigned long long)task->id, task->volume, task->move_to);
 	/* The host that copies sees it in its goals, and needs some time for it. */
 	model__task_end(a, task, TASK(CANCELLED), WHY(a, CANCELLED));
@@ -425,8 +426,8 @@ void model__volume_move_ended(struct model_apply *a, Gantry__Task *task, Gantry_
 
 	if (!task->committed)
 		model__log_event(a, task->state == TASK(CANCELLED) ? INFO : ERROR, "volume", task->volume,
-				 "volume-move-failed", "task %llu: %s stays where it is: %s",
-				 (unsigned long long)task->id, task->volume, WHY_OF(a, task)->text);
+				 "volume-move-failed", "task %llu: %s was not moved: %s", (unsigned long long)task->id,
+				 task->volume, WHY_OF(a, task)->text);
 	if (old)
 		old->move_task = 0;
 	if (new)

@@ -3,10 +3,10 @@
 
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/base/cleanup.h"
 #include "lib/cluster/pool_kind.h"
 #include "lib/cluster/sync_replica.h"
-
-#define MIB(bytes) ((unsigned long long)(bytes) >> 20)
+#include "lib/cluster/units.h"
 
 static void volume_clear_source(Gantry__Volume *v)
 {
@@ -27,10 +27,10 @@ static int on_volume_resize_or_export_done(struct model_apply *a, Gantry__Volume
 	const bool cancelled = !c->ok && v->give_up;
 
 	if (cancelled)
-		model__log_event(a, INFO, "volume", task->volume, "volume-cancelled",
-				 "%s is not exported: it was cancelled", task->volume);
+		model__log_event(a, INFO, "volume", task->volume, "volume-cancelled", "the export of %s was cancelled",
+				 task->volume);
 	else if (!c->ok)
-		model__log_event(a, ERROR, "volume", task->volume, "volume-failed", "%s could not be %s by %s: %s",
+		model__log_event(a, ERROR, "volume", task->volume, "volume-failed", "%s could not be %s on %s: %s",
 				 task->volume, model_volume_activity_string(v), c->host, c->reason);
 	else if (v->state == VOL(EXPORTING))
 		model__log_event(a, INFO, "volume", task->volume, "volume-exported", "%s was exported on %s",
@@ -38,8 +38,9 @@ static int on_volume_resize_or_export_done(struct model_apply *a, Gantry__Volume
 	if (c->ok && v->state == VOL(RESIZING)) {
 		v->size_bytes = c->size_bytes > v->size_bytes ? c->size_bytes : v->new_size_bytes;
 		model__async_replica_volume_changed(a, v, false);
-		model__log_event(a, INFO, "volume", task->volume, "volume-resized", "%s has %llu MiB now", task->volume,
-				 MIB(v->size_bytes));
+		_cleanup_free_ char *size = units_format_bytes(v->size_bytes);
+		model__log_event(a, INFO, "volume", task->volume, "volume-resized", "%s was resized to %s",
+				 task->volume, size);
 	}
 	/* The replicas may have grown although QEMU has not heard of it. */
 	if (v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && sync_replica_set(v)->capacity_bytes)
@@ -98,18 +99,18 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 	creating = v->state == VOL(CREATING);
 	if (creating && v->move_task)
 		return model__on_volume_move_target_created(a, v, task, c, why);
-	did = v->adopt ? "taken over" : creating ? "made" : "deleted";
+	did = v->adopt ? "adopted" : creating ? "created" : "deleted";
 	if (c->ok)
 		model__log_event(a, INFO, "volume", task->volume,
 				 v->adopt   ? "volume-adopted"
 				 : creating ? "volume-created"
 					    : "volume-deleted",
-				 "%s was %s by %s", task->volume, did, c->host);
+				 "%s was %s on %s", task->volume, did, c->host);
 	else if (v->give_up)
 		model__log_event(a, INFO, "volume", task->volume, "volume-cancelled",
-				 "%s is not made: it was cancelled", task->volume);
+				 "the creation of %s was cancelled", task->volume);
 	else
-		model__log_event(a, ERROR, "volume", task->volume, "volume-failed", "%s could not be %s by %s: %s",
+		model__log_event(a, ERROR, "volume", task->volume, "volume-failed", "%s could not be %s on %s: %s",
 				 task->volume, did, c->host, c->reason);
 	if (creating && v->backup)
 		model__note_skipped_damage(a, model_task(a->m, task->part_of), c);
@@ -213,8 +214,9 @@ int model__volume_take_over(struct model_apply *a, const Gantry__CmdVolumeTakeOv
 		abandon_volume_of_dead_host(a, v, task, next);
 		return 0;
 	}
-	model__log_event(a, WARNING, "volume", task->volume, "volume-taken-over", "%s died while it %s %s: %s does it",
-			 v->host, model_volume_activity_string(v), task->volume, next->name);
+	model__log_event(a, WARNING, "volume", task->volume, "volume-taken-over",
+			 "%s failed before it had %s %s: %s takes over", v->host, model_volume_activity_string(v),
+			 task->volume, next->name);
 	v->holder_dead = v->state == VOL(RESIZING);
 	pb_set_string(&v->host, next->name);
 	pb_set_string(&task->destination, next->name);

@@ -174,7 +174,7 @@ static void probe_pool(struct storage_probe *p, const Gantry__CmdPoolCreate *add
 
 	if (!host) {
 		finish_storage_probe(p, STATUS(NO_SUCH),
-				     "this host is in no cluster yet: make one with 'clusterctl cluster init'");
+				     "this host is in no cluster yet: create one with 'clusterctl cluster init'");
 		return;
 	}
 	check.pool = add->pool;

@@ -151,14 +151,14 @@ static void test_real_fence_test_power_cycles_host(void **state)
 	open_unix(&c);
 	request_fence_test(&c, "hostB", true);
 	expect_step(&c, "fence_test/1 status ok: on");
-	expect_step(&c, "fence_test/1 off ok: fence_test at level 1: off, status off, ");
+	expect_step(&c, "fence_test/1 off ok: fence_test switched it off in ");
 	/* It is switched on when the cluster has dealt with its death, not before. */
 	note(&c, 10, "still there");
 	assert_int_equal(next_reply(&c)->id, 10);
 	assert_calls("status\noff\nstatus\n");
 	h->state = GANTRY__HOST_STATE__HOST_STATE_DEAD;
 	expect_step(&c, "fence_test/1 seen ok: the cluster considers it dead");
-	expect_step(&c, "fence_test/1 on ok: fence_test at level 1: on, status on, ");
+	expect_step(&c, "fence_test/1 on ok: fence_test switched it on in ");
 	expect_step(&c, "end ok");
 	assert_calls("status\noff\nstatus\non\nstatus\n");
 	assert_int_equal(count_notes("is switched off"), 1);
@@ -185,8 +185,8 @@ static void test_fence_test_reports_stuck_device_and_powers_on(void **state)
 	expect_step(&c, "fence_test/2 seen ok: ");
 	expect_step(&c, "fence_test/2 on ok: ");
 	expect_step(&c, "end failed");
-	assert_int_equal(count_notes("level 1, asked for on hostA: failed"), 1);
-	assert_int_equal(count_notes("level 2, asked for on hostA: it switched"), 1);
+	assert_int_equal(count_notes("level 1, requested on hostA: failed"), 1);
+	assert_int_equal(count_notes("level 2, requested on hostA: it switched"), 1);
 	drop_client(&c);
 }
 
@@ -291,7 +291,7 @@ static void test_fence_test_aborts_if_domain_arrives_on_host(void **state)
 	add_domain("late", "hostB");
 	let_go_on();
 	expect_step(&c, "fence_test/1 status ok: on");
-	expect_step(&c, "fence_test/1 off failed: not done: it has got domains meanwhile: late");
+	expect_step(&c, "fence_test/1 off failed: not done: it runs domains by now: late");
 	expect_step(&c, "end failed");
 	assert_calls("status\n");
 	drop_client(&c);

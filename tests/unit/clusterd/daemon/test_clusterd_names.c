@@ -55,7 +55,7 @@ static void test_domain_name_is_resolved_at_request_time(void **state)
 /* What the model says about others is told to root, and not to users who may not see them. */
 static void test_error_does_not_leak_names_of_other_users_domains(void **state)
 {
-	static const char *const want[] = {"that of domain '(not yours)'", "that of domain 'victim'"};
+	static const char *const want[] = {"already used by domain '(not yours)'", "already used by domain 'victim'"};
 	static char *rights[] = {(char *)"create", (char *)"network"};
 	Gantry__Nic nic = GANTRY__NIC__INIT, *nics = &nic;
 	Gantry__Command create = GANTRY__COMMAND__INIT, role_create = GANTRY__COMMAND__INIT;

@@ -321,7 +321,7 @@ static void test_deleted_volume_export_keeps_its_file_until_task_ends(void **sta
 
 	happen("{'volume_create': {'volume': {'pool': 'vms', 'name': 'disk', 'size_bytes': 512, 'host': 'hostA'}}}");
 	send_request(SECRET, "{'export_begin': {'pool': 'vms', 'name': 'disk'}}");
-	assert_non_null(strstr(result_of(&c)->text, "being made"));
+	assert_non_null(strstr(result_of(&c)->text, "being created"));
 	end_task("disk", true);
 	send_request(SECRET, "{'export_begin': {'pool': 'vms', 'name': 'disk'}}");
 	id = transfer()->id;

@@ -304,7 +304,7 @@ static void test_console_closes_when_permission_is_revoked(void **state)
 	command_now(&command);
 	a = next_reply(&console);
 	assert_int_equal(a->body_case, GANTRY__CTL_MESSAGE__BODY_CONSOLE_CLOSE);
-	assert_string_equal(a->console_close->reason, "your right to do this was taken away");
+	assert_string_equal(a->console_close->reason, "your right to do this was revoked");
 	drop_client(&console);
 	drop_client(&events);
 }

@@ -339,7 +339,7 @@ static void test_join_as_member_is_rejected_at_member_limit(void **state)
 	large_start(&l, LIMIT_MEMBERS - 1, 1);
 	fixture_ok(&l.f, "{'host_admit': {'host': {'node_id': 100, 'name': 'last', 'address': '10.80.0.1'}}}");
 	fixture_refused(&l.f, GANTRY__STATUS__STATUS_CONSTRAINT,
-			"has 32 members already, the most it can have: join with --worker",
+			"has 32 members already, which is the limit: join with --worker",
 			"{'host_admit': {'host': {'node_id': 101, 'name': 'more', 'address': '10.80.0.2'}}}");
 	fixture_ok(
 		&l.f,

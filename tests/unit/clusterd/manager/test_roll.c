@@ -48,7 +48,7 @@ static void test_parallel_reboots_preserve_quorum(void **state)
 	fixture_three_hosts(&f);
 	assert_int_equal(in_hand(&f, 2, true, &why), 0);
 	assert_string_equal(buf_str(&why), "2 hosts cannot be rebooted at the same time: without them there is no "
-					   "quorum; --at-once 1 is the most");
+					   "quorum; --at-once 1 is the maximum");
 	buf_free(&why);
 	fixture_end(&f);
 }

@@ -166,7 +166,7 @@ static void test_roll_is_refused_during_a_selftest(void **state)
 	start_cluster(&f);
 	fixture_ok(&f, "{'roll_start': {'dry_run': true}}");
 	assert_int_equal(start_test(&f, ""), 0);
-	fixture_refused(&f, STATUS(CONSTRAINT), "a self-test is under way", "{'roll_start': {}}");
+	fixture_refused(&f, STATUS(CONSTRAINT), "a self-test is in progress", "{'roll_start': {}}");
 	fixture_end(&f);
 }
 

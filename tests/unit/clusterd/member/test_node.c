@@ -83,7 +83,7 @@ static void test_cluster_continues_without_newly_elected_leader_that_hangs(void 
 	w.m[1].hung = true;
 	regroup();
 	pass_time(20000);
-	assert_state(2, "taking over the log");
+	assert_state(2, "copying the cluster's log");
 	pass_time(15000);
 	w.replies = 0;
 	note(&w.m[2], "goes on");
@@ -101,7 +101,7 @@ static void test_lost_log_is_recovered_from_temporarily_silent_leader(void **sta
 	regroup();
 	/* It may state nothing, so it cannot ask the others for a new round either: it stays in theirs. */
 	pass_time(10000);
-	assert_state(3, "taking over the log");
+	assert_state(3, "copying the cluster's log");
 	w.m[2].disk_is_slow = false;
 	goes_on(&w.m[1]);
 	pass_time(5000);

@@ -37,7 +37,7 @@ static void test_lower_node_id_fences_peer_without_delay_and_continues(void **st
 	assert_true(node_is_caught_up(w.node[1]) && node_is_caught_up(w.node[2]));
 	view(&w, "A", "");
 	assert_fences(&w, "A:hostB ");
-	assert_state_text(&w, 1, "no quorum: 1 of 2 voters is here (hostA); hostB is missing: hostB is being fenced");
+	assert_state_text(&w, 1, "no quorum: 1 of 2 voters is online (hostA); hostB is missing: hostB is being fenced");
 	off(&w, 2);
 	fenced(&w, 1, "hostB", 0, "off");
 	pass(&w, 100);
@@ -179,7 +179,7 @@ static void test_freshly_started_host_waits_for_manual_fence_confirmation(void *
 	view(&w, "A", "");
 	pass(&w, 60000);
 	assert_fences(&w, "");
-	assert_state_text(&w, 1, "this clusterd has just begun and may have slept through what hostB did");
+	assert_state_text(&w, 1, "this clusterd has just started and may have missed what hostB did");
 	confirm(&w, 1, host, &status);
 	assert_int_equal(status, GANTRY__STATUS__STATUS_OK);
 	assert_true(node_is_caught_up(w.node[1]));
@@ -288,7 +288,7 @@ static void test_two_of_four_hosts_continue_only_with_qdevice(void **state)
 	pass(&w, 20000);
 	assert_fences(&w, "");
 	assert_state_text(&w, 3, "two of four continue alone only with a quorum device");
-	assert_state_text(&w, 4, "the host of the lowest node id here sees to it");
+	assert_state_text(&w, 4, "the online host with the lowest node ID fences them");
 	for (size_t i = 3; i <= 4; i++)
 		inject_quorum_event(&w, i, true, true);
 	pass(&w, 100);
@@ -373,7 +373,7 @@ static void test_watchdog_timeout_does_not_confirm_fencing_with_two_nodes(void *
 	run(&w);
 	pass(&w, 1000);
 	assert_false(node_is_caught_up(w.node[1]));
-	assert_state_text(&w, 1, "only its watchdog says so");
+	assert_state_text(&w, 1, "a watchdog cannot break the tie");
 	end_world(&w);
 }
 
@@ -391,7 +391,7 @@ static void test_disarmed_two_node_cluster_does_not_fence(void **state)
 	view(&w, "A", "");
 	pass(&w, 50000);
 	assert_fences(&w, "");
-	assert_state_text(&w, 1, "automatic action is off");
+	assert_state_text(&w, 1, "HA is disarmed");
 	/* Nobody can arm it again without a quorum. */
 	pass(&w, 15000);
 	assert_fences(&w, "A:hostB ");

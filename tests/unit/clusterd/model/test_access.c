@@ -221,7 +221,7 @@ static void test_roles_can_be_scoped_to_label_or_domain(void **state)
 /* A refusal of the model's names whatever it is about. */
 static void test_errors_do_not_name_invisible_domains(void **state)
 {
-	static const char text[] = "domain 'web1': MAC address 00:16:3e:00:00:01 is that of domain 'db1'";
+	static const char text[] = "domain 'web1': MAC address 00:16:3e:00:00:01 is already used by domain 'db1'";
 	struct buf output = {0};
 	struct fixture f;
 	char *reported;
@@ -229,7 +229,8 @@ static void test_errors_do_not_name_invisible_domains(void **state)
 	start(&f);
 	fixture_ok(&f, GRANT("admin", ", 'pool': 'vms'"));
 	reported = access_redact_domain_names(&f.m, access_find_user(&f.m, "anna"), text, &output);
-	assert_string_equal(reported, "domain 'web1': MAC address 00:16:3e:00:00:01 is that of domain '(not yours)'");
+	assert_string_equal(reported,
+			    "domain 'web1': MAC address 00:16:3e:00:00:01 is already used by domain '(not yours)'");
 	free(reported);
 	buf_printf(&output, "rename to db1");
 	reported = access_redact_domain_names(&f.m, access_find_user(&f.m, "anna"), "domain 'db1' exists already",
@@ -286,13 +287,13 @@ static void test_custom_roles_are_validated_and_enforced(void **state)
 	fixture_refused(&f, STATUS(BAD_DATA), "no right 'fly'",
 			"{'role_create': {'role': {'name': 'x', 'rights': ['fly']}}}");
 	fixture_ok(&f, "{'role_create': {'role': {'name': 'starter', 'rights': ['operate']}}}");
-	fixture_refused(&f, STATUS(EXISTS), "there already",
+	fixture_refused(&f, STATUS(EXISTS), "exists already",
 			"{'role_create': {'role': {'name': 'viewer', 'rights': ['view']}}}");
 	fixture_ok(&f, GRANT("starter", ""));
 	assert_int_equal(check_access(&f, START_WEB, NULL), 0);
 	/* Without the right to view, the denial does not reveal the domain. */
 	assert_int_equal(check_access(&f, "{'domain_undefine': {'domain': 'web1'}}", NULL), STATUS(NO_SUCH));
-	fixture_refused(&f, STATUS(CONSTRAINT), "user 'anna' has it", "{'role_delete': {'name': 'starter'}}");
+	fixture_refused(&f, STATUS(CONSTRAINT), "still granted to user 'anna'", "{'role_delete': {'name': 'starter'}}");
 	fixture_refused(&f, STATUS(NO_SUCH), "no role 'pilot'", GRANT("pilot", ""));
 	fixture_refused(&f, STATUS(NO_SUCH), "no user 'otto'",
 			"{'grant_set': {'user': 'otto', 'grant': {'role': 'viewer'}}}");
@@ -312,7 +313,7 @@ static void test_tokens_expire_and_can_be_deleted(void **state)
 	assert_non_null(access_user_by_token(&f.m, HASH, f.time_ms + 4999));
 	assert_null(access_user_by_token(&f.m, HASH, f.time_ms + 5000));
 	assert_null(access_user_by_token(&f.m, "", f.time_ms));
-	fixture_refused(&f, STATUS(EXISTS), "there already",
+	fixture_refused(&f, STATUS(EXISTS), "exists already",
 			"{'token_create': {'token': {'name': 't', 'user': 'anna', 'hash': '" HASH
 			"'}, 'valid_ms': 5000}}");
 	fixture_ok(&f, "{'token_delete': {'name': 't'}}");

@@ -76,12 +76,12 @@ static void test_start_that_uses_ha_reserve_is_rejected_by_default(void **state)
 	three_hosts();
 	done(create(1, ""));
 	done(create(2, ""));
-	assert_refused("would have no place. Stop domains, add memory or a host, or start it with --break-reserve",
+	assert_refused("could not be restarted. Stop domains, add memory or a host, or start it with --break-reserve",
 		       third);
 	assert_non_null(
 		strstr(w.text, "domain 'd3' would take the capacity reserved for HA domains: with it, if host"));
 	/* One that is not HA needs no place itself, but takes theirs. */
-	assert_refused("would have no place", plain);
+	assert_refused("could not be restarted", plain);
 	done(create(3, ", 'break_reserve': true"));
 	end();
 	free(third);
@@ -113,7 +113,7 @@ static void test_migration_to_explicit_host_obeys_placement_rules(void **state)
 	done(create(1, ", 'host': 'host1'"));
 	assert_admitted(
 		"{'rule_create': {'rule': {'name': 'old', 'kind': 'not_hosts', 'who': ['d1'], 'hosts': ['host3']}}}");
-	assert_refused("domain 'd1' cannot move to host3: rule 'old'",
+	assert_refused("domain 'd1' cannot migrate to host3: rule 'old'",
 		       "{'migrate_start': {'domain': 'd1', 'destination': 'host3'}}");
 	/* Then only the model has a word to say: it has not started yet. */
 	submit_command("{'migrate_start': {'domain': 'd1', 'destination': 'host3', 'options': {'to_cordoned': true}}}");
@@ -140,7 +140,7 @@ static void test_contradictory_affinity_rules_in_one_batch_are_rejected(void **s
 	done(create(1, ""));
 	done(create(2, ""));
 	both = all_at_once(only, near);
-	assert_refused("cannot hold together with rule", both);
+	assert_refused("cannot be satisfied together with rule", both);
 	assert_admitted(near);
 	done(all_at_once("{'rule_delete': {'name': 'near'}}", only));
 	end();

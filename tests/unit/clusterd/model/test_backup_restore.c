@@ -111,7 +111,7 @@ static void test_restore_recreates_deleted_domain_with_its_identity(void **state
 	assert_true(d->spec->disks[2]->empty);
 	assert_int_equal(model_volume(&w.f.m, "vms", "web-xvdb")->backup->disk, 1);
 
-	fixture_refused(&w.f, STATUS(RETRY), "being made", "{'domain_start': {'domain': 'web'}}");
+	fixture_refused(&w.f, STATUS(RETRY), "being created", "{'domain_start': {'domain': 'web'}}");
 	fixture_refused(&w.f, STATUS(CONSTRAINT), "in use by task", "{'repository_delete': {'name': 'nas'}}");
 	report_result(&w.f, "web", true);
 	assert_int_equal(task->state, TASK(RUNNING));
@@ -416,7 +416,8 @@ static void test_incomplete_restore_request_is_rejected(void **state)
 		{SPEC(DISK("xvda", "a") ", " DISK("xvdb", "b")) ", 'volumes': [" VOLUME("a", "") ", " VOLUME(
 			 "b", ", 'time_ms': 7") "]",
 		 "not a disk of its own"},
-		{SPEC(DISK("xvda", "a")) ", 'labels': ['bad'], 'volumes': [" VOLUME("a", "") "]", "is no label"},
+		{SPEC(DISK("xvda", "a")) ", 'labels': ['bad'], 'volumes': [" VOLUME("a", "") "]",
+		 "is not a valid label"},
 		{SPEC("{'vdev': 'nonsense', 'pool': 'vms', 'volume': 'a'}") ", 'volumes': [" VOLUME("a", "") "]",
 		 "nonsense"},
 	};

@@ -41,7 +41,7 @@ static void test_storage_fencing_requires_san_pool(void **state)
 	struct fixture f;
 
 	start(&f);
-	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "cannot refuse a single host",
+	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "cannot fence a host",
 			"{'fence_set': {'host': 'hostB', 'devices': [{'agent': 'fence_pool', 'params': [{'key': "
 			"'pool', 'value': 'san,nfs'}]}]}}");
 	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "needs pool=NAME",

@@ -243,7 +243,7 @@ static void test_what_if_shows_moves_and_changes_nothing(void **state)
 	assert_string_equal(move_of(plan, "big")->to, "");
 	/* Nothing happens to hostB, but it loses the quorum. */
 	assert_string_equal(move_of(plan, "fill")->from, "hostB");
-	assert_string_equal(move_of(plan, "fill")->reason, "hostB loses the quorum, and ends it after 20 s");
+	assert_string_equal(move_of(plan, "fill")->reason, "hostB loses the quorum, and stops the domain after 20 s");
 	assert_int_equal(move_of(plan, "fill")->outcome, GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_NO_QUORUM);
 	assert_int_equal(plan->n_moves, 4);
 	gantry__ctl_plan__free_unpacked(plan, NULL);

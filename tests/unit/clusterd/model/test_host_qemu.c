@@ -188,7 +188,7 @@ static void test_host_cpu_needs_kvm_without_changing_the_accelerator_setting(voi
 {
 	struct fixture *f = *state;
 
-	fixture_refused(f, STATUS(CONSTRAINT), "wants KVM", CREATE(", 'cpu_model': 'host'", ""));
+	fixture_refused(f, STATUS(CONSTRAINT), "requires KVM", CREATE(", 'cpu_model': 'host'", ""));
 	pb_set_string(&model_host(&f->m, "hostB")->accel, "kvm");
 	fixture_ok(f, CREATE(", 'cpu_model': 'host'", ""));
 	assert_true(is_placed_on(f, "hostB"));

@@ -339,12 +339,12 @@ static void test_migration_destination_is_chosen_and_explained(void **state)
 	move(&f, "a1", "");
 	assert_string_equal(model_task(&f.m, f.result->task_id)->destination, "hostB");
 	assert_string_equal(f.result->text,
-			    "hostB suits it best of 2 hosts with capacity (7168 MiB are free there after it)");
+			    "hostB suits it best of 2 hosts with capacity (7168 MiB remain free there)");
 	/* hostB emulates. */
 	pb_set_string(&model_domain(&f.m, "a2")->run->accel, "kvm");
 	fixture_ok(&f, "{'host_state': {'name': 'hostC', 'state': 'lost', 'incarnation': 1, 'reason': 'x'}}");
 	fixture_refused(&f, STATUS(CONSTRAINT),
-			"domain 'a2' finds no other host: hostA: it runs there; hostB: the guest runs with KVM, "
+			"no other host can run domain 'a2': hostA: it runs there; hostB: the guest runs with KVM, "
 			"which does not work there; hostC: lost",
 			"{'migrate_start': {'domain': 'a2'}}");
 	fixture_end(&f);
@@ -358,7 +358,8 @@ static void test_migration_to_draining_host_is_rejected(void **state)
 	add_domain(&f, 7, "b1", "hostB");
 	fixture_ok(&f, "{'migrate_start': {'domain': 'a1', 'destination': 'hostB', 'drain': true}}");
 	uint64_t drain = f.result->task_id;
-	fixture_refused(&f, STATUS(CONSTRAINT), "domain 'b1' cannot move to hostA: it is being drained itself (task 8)",
+	fixture_refused(&f, STATUS(CONSTRAINT),
+			"domain 'b1' cannot migrate to hostA: it is being drained itself (task 8)",
 			"{'migrate_start': {'domain': 'b1', 'destination': 'hostA', 'drain': true}}");
 	fixture_ok(&f, "{'migrate_start': {'domain': 'b1', 'drain': true}}");
 	assert_string_equal(model_task(&f.m, f.result->task_id)->destination, "hostC");

@@ -241,6 +241,8 @@ static void test_offline_backup_leaves_domain_stopped(void **state)
 		fixture_ok(&f, "{'domain_report': {'uuid': '" WEB "', 'host': 'hostB', 'generation': 2, 'state': "
 			       "'stopped'}}");
 		assert_int_equal(backup_state(&f), states[i]);
+		/* No guest has run, so none was powered off. */
+		assert_string_not_equal(f.m.state->events[f.m.state->n_events - 1]->kind, "domain-stopped");
 		assert_int_equal(web(&f)->state, GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED);
 		fixture_end(&f);
 	}
@@ -305,7 +307,7 @@ static void test_duplicate_invalid_or_ambiguous_backup_repository_is_rejected(vo
 
 	start(&f);
 	fixture_refused(&f, GANTRY__STATUS__STATUS_EXISTS, "exists already", REPOSITORY("nas"));
-	fixture_refused(&f, GANTRY__STATUS__STATUS_EXISTS, "it is 'nas' already",
+	fixture_refused(&f, GANTRY__STATUS__STATUS_EXISTS, "already added as 'nas'",
 			"{'repository_create': {'repository': {'name': 'same', 'url': 'dir:/srv/nas'}}}");
 	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "needs a name", REPOSITORY("a/b"));
 	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "invalid repository",

@@ -82,7 +82,7 @@ static void test_clone_task_creates_and_starts_linked_clones(void **state)
 		assert_string_not_equal(v->host, model_volume(&f.m, "vms", names[(i + 1) % 3])->host);
 		assert_int_equal(model_domain(&f.m, names[i])->spec->disks[0]->format, v->format);
 	}
-	fixture_refused(&f, STATUS(RETRY), "being made", "{'domain_start': {'domain': 'web1'}}");
+	fixture_refused(&f, STATUS(RETRY), "being created", "{'domain_start': {'domain': 'web1'}}");
 	for (size_t i = 0; i < 3; i++) {
 		report_result(&f, names[i], true);
 		assert_int_equal(model_domain(&f.m, names[i])->state, GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING);
@@ -124,7 +124,7 @@ static void test_removed_clone_does_not_block_clone_task(void **state)
 	fixture_ok(&f, "{'domain_undefine': {'domain': 'web1'}}");
 	assert_int_equal(task->state, TASK(FAILED));
 	reason_render_into_object(task);
-	assert_non_null(strstr(task->reason, "undefined meanwhile"));
+	assert_non_null(strstr(task->reason, "deleted meanwhile"));
 	fixture_end(&f);
 }
 
@@ -277,7 +277,7 @@ static void test_linked_clones_work_in_lvm_but_cannot_be_hotplugged(void **state
 	fixture_ok(&f, "{'domain_create': {'spec': " SPEC("runs", "12", GIB) "}}");
 	fixture_ok(&f, "{'domain_start': {'domain': 'runs'}}");
 	run_on(&f, "runs", "hostA", "running");
-	fixture_refused(&f, STATUS(CONSTRAINT), "while that is stopped",
+	fixture_refused(&f, STATUS(CONSTRAINT), "cannot be hot-plugged",
 			"{'domain_change': {'domain': 'runs', 'attach_disk': {'vdev': 'xvdb', 'pool': 'san', 'volume': "
 			"'web1'}}}");
 	fixture_end(&f);
@@ -308,7 +308,7 @@ static void test_invalid_clone_request_creates_nothing(void **state)
 	fixture_refused(&f, STATUS(RETRY), "being started",
 			"{'domain_clone': {'source': 'web2', 'clones': [" SPEC("web1", "11", GIB) "]}}");
 	run_on(&f, "web2", "hostA", "running");
-	fixture_refused(&f, STATUS(CONSTRAINT), "stopped one",
+	fixture_refused(&f, STATUS(CONSTRAINT), "shut it down first",
 			"{'domain_clone': {'source': 'web2', 'clones': [" SPEC("web1", "11", GIB) "]}}");
 	fixture_end(&f);
 }

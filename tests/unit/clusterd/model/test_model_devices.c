@@ -147,7 +147,7 @@ static void test_pci_address_pins_domain_to_one_host(void **state)
 
 	fixture_ok(f, creation(1, "", "'pci': ['0000:03:00.*']"));
 	assert_string_equal(model_domain(&f->m, "d1")->spec->device_host, "hostB");
-	refused(f, "is one of hostB", "{'domain_place': {'uuid': '" UUID "1', 'host': 'hostA', 'generation': 1}}");
+	refused(f, "belongs to hostB", "{'domain_place': {'uuid': '" UUID "1', 'host': 'hostA', 'generation': 1}}");
 }
 
 static void test_invalid_passthrough_config_is_rejected(void **state)
@@ -155,7 +155,7 @@ static void test_invalid_passthrough_config_is_rejected(void **state)
 	struct fixture *f = *state;
 
 	refused(f, "has no device 'tpu'", creation(1, "", "'pci': ['tpu']"));
-	refused(f, "belongs into pci", creation(1, "", "'usb': ['gpu']"));
+	refused(f, "belongs in pci", creation(1, "", "'usb': ['gpu']"));
 	refused(f, "must be equal", creation(1, "", GPU ", 'max_memory_bytes': 268435456"));
 	fixture_refused(f, STATUS(BAD_DATA), "pci: ", creation(1, "", "'pci': ['../../x']"));
 	fixture_refused(f, STATUS(BAD_DATA),
@@ -163,7 +163,7 @@ static void test_invalid_passthrough_config_is_rejected(void **state)
 	run(f, 1, "hostA", GPU);
 	refused(f, "must be equal", "{'domain_change': {'domain': 'd1', 'memory_bytes': 67108864}}");
 	refused(f, "must be equal", "{'domain_change': {'domain': 'd1', 'max_memory_bytes': 268435456}}");
-	refused(f, "whose state cannot move", "{'migrate_start': {'domain': 'd1', 'destination': 'hostB'}}");
+	refused(f, "which cannot migrate", "{'migrate_start': {'domain': 'd1', 'destination': 'hostB'}}");
 	refused(f, "cannot be saved", "{'domain_save': {'domain': 'd1', 'path': '/x'}}");
 	refused(f, "cannot be saved", "{'snapshot_create': {'domain': 'd1', 'name': 's', 'memory': true}}");
 	refused(f, "domain 'd1' has it", "{'device_mapping_delete': {'name': 'gpu'}}");

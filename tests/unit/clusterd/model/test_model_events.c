@@ -109,6 +109,57 @@ static void test_flapping_object_displaces_only_its_own_events(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+static const char *newest_text(void)
+{
+	return f.m.state->events[f.m.state->n_events - 1]->text;
+}
+
+static void test_grant_names_its_scope(void **state)
+{
+	static const char *const rows[][2] = {
+		{"'user': 'otto', 'grant': {'role': 'admin'}", "user otto has the role admin on the whole cluster"},
+		{"'user': 'otto', 'grant': {'role': 'admin', 'label': 'tier=web'}",
+		 "user otto has the role admin on domains with the label tier=web"},
+		{"'group': 'ops', 'domain': 'vm1', 'grant': {'role': 'viewer'}",
+		 "group ops has the role viewer on domain vm1; its members get it at their next login"},
+		{"'group': 'ops', 'domain': 'vm1', 'grant': {'role': 'viewer'}, 'take': true",
+		 "group ops no longer has the role viewer on domain vm1"},
+	};
+
+	fixture_running_domain(&f, 1, 1, "hostA", "");
+	fixture_ok(&f, "{'user_set': {'name': 'otto', 'is_new': true}}");
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		fixture_okf(&f, "{'grant_set': {%s}}", rows[i][0]);
+		assert_string_equal(f.result->text, rows[i][1]);
+		assert_string_equal(newest_text(), rows[i][1]);
+	}
+}
+
+static void test_logout_is_not_logged_as_revoked_token(void **state)
+{
+	fixture_ok(&f, "{'user_set': {'name': 'otto', 'is_new': true}}");
+	fixture_okf(&f,
+		    "{'token_create': {'token': {'name': 's', 'user': 'otto', 'session': true, 'hash': '%064d'}, "
+		    "'valid_ms': 50000}}",
+		    1);
+	fixture_ok(&f, "{'token_delete': {'name': 's'}}");
+	assert_string_equal(newest_text(), "user otto was added");
+}
+
+static void test_edit_is_logged_with_the_keys_that_users_write(void **state)
+{
+	fixture_running_domain(&f, 1, 1, "hostA", "");
+	fixture_ok(&f, "{'domain_edit': {'domain': 'vm1', 'seen': {'memory_bytes': 1073741824}, 'spec': "
+		       "{'memory_bytes': 536870912}}}");
+	assert_string_equal(newest_text(), "vm1 is changed: at its next start: memory");
+}
+
+static void test_delete_of_running_domain_recommends_shutdown(void **state)
+{
+	fixture_running_domain(&f, 1, 1, "hostA", "");
+	fixture_refused(&f, STATUS(CONSTRAINT), "'clusterctl shutdown vm1'", "{'domain_undefine': {'domain': 'vm1'}}");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -118,6 +169,10 @@ int main(void)
 		TEST(test_migrations_and_requests_of_users_are_not_counted),
 		TEST(test_event_after_a_quiet_hour_is_new),
 		TEST(test_flapping_object_displaces_only_its_own_events),
+		TEST(test_grant_names_its_scope),
+		TEST(test_logout_is_not_logged_as_revoked_token),
+		TEST(test_edit_is_logged_with_the_keys_that_users_write),
+		TEST(test_delete_of_running_domain_recommends_shutdown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

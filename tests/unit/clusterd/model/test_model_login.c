@@ -173,7 +173,7 @@ static void test_oidc_users_are_bound_to_their_provider(void **state)
 
 	start(&f);
 	fixture_ok(&f, LOGIN("1", "oidc:olga", "'ops'"));
-	fixture_refused(&f, STATUS(PERMISSION), "somebody else", LOGIN("2", "oidc:olga", "'ops'"));
+	fixture_refused(&f, STATUS(PERMISSION), "another identity", LOGIN("2", "oidc:olga", "'ops'"));
 	fixture_refused(&f, STATUS(PERMISSION), "somebody else", LOGIN("2", "anna", "'ops'"));
 	fixture_refused(&f, STATUS(PERMISSION), "subject", LOGIN("", "anna", "'ops'"));
 	fixture_refused(&f, STATUS(CONSTRAINT), "a password",
@@ -211,7 +211,7 @@ static void test_invalid_oidc_providers_and_grants_are_rejected(void **state)
 			"{'grant_set': {'group': 'ops', 'grant': {'role': 'admin'}, 'take': true}}");
 	fixture_ok(&f, "{'role_create': {'role': {'name': 'desk', 'rights': ['view']}}}");
 	fixture_ok(&f, "{'grant_set': {'group': 'ops', 'grant': {'role': 'desk'}}}");
-	fixture_refused(&f, STATUS(CONSTRAINT), "group 'ops' has it", "{'role_delete': {'name': 'desk'}}");
+	fixture_refused(&f, STATUS(CONSTRAINT), "still granted to group 'ops'", "{'role_delete': {'name': 'desk'}}");
 	fixture_end(&f);
 }
 

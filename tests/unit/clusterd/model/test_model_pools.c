@@ -265,7 +265,7 @@ static void test_ceph_pool_needs_its_key(void **state)
 	fixture_ok(&f, "{'pool_create': {'pool': {" CEPH ", " KEY "}}}");
 	assert_true(model_pool(&f.m, "ceph")->shared);
 	fixture_refused(
-		&f, GANTRY__STATUS__STATUS_EXISTS, "pool 'ceph' is that pool",
+		&f, GANTRY__STATUS__STATUS_EXISTS, "pool 'ceph' uses that Ceph pool",
 		"{'pool_create': {'pool': {'name': 'x', 'type': 'ceph', 'target': 'rbd:vms@10.79.0.253,10.79.0.254', "
 		"'ceph_user': 'other', " KEY "}}}");
 	fixture_end(&f);

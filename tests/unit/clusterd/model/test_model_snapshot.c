@@ -115,7 +115,7 @@ static void test_snapshot_of_running_domain_is_created_and_deleted(void **state)
 	assert_int_equal(f.m.state->snapshots[0]->state, SNAP(READY));
 	assert_int_equal(work(&f, NULL), WORK(NONE));
 	assert_int_equal(web(&f)->state, DOM(RUNNING));
-	fixture_refused(&f, STATUS(EXISTS), "take another name", CREATE);
+	fixture_refused(&f, STATUS(EXISTS), "choose another name", CREATE);
 	fixture_refused(&f, STATUS(NEEDS_FORCE), "--force", REVERT);
 
 	fixture_ok(&f, "{'snapshot_delete': {'domain': 'web', 'name': 'before'}}");
@@ -163,7 +163,7 @@ static void test_offline_snapshot_uses_no_capacity_and_leaves_domain_stopped(voi
 	uint64_t task, memory = 1;
 
 	start(&f);
-	fixture_refused(&f, STATUS(CONSTRAINT), "without --memory", CREATE_MEMORY);
+	fixture_refused(&f, STATUS(CONSTRAINT), "leave out --memory", CREATE_MEMORY);
 	fixture_ok(&f, CREATE);
 	task = f.result->task_id;
 	place(&f, "hostB");
@@ -214,13 +214,14 @@ static void test_partly_reverted_domain_is_never_started(void **state)
 	assert_int_equal(work(&f, NULL), WORK(NONE));
 	report_from_host(&f, "stopped");
 	assert_string_equal(web(&f)->half_reverted, "before");
-	fixture_refused(&f, STATUS(CONSTRAINT), "half back at snapshot 'before'",
+	fixture_refused(&f, STATUS(CONSTRAINT), "partly reverted to snapshot 'before'",
 			"{'domain_start': {'domain': 'web'}}");
-	fixture_refused(&f, STATUS(CONSTRAINT), "half back", "{'snapshot_create': {'domain': 'web', 'name': 'other'}}");
-	fixture_refused(&f, STATUS(CONSTRAINT), "half back",
+	fixture_refused(&f, STATUS(CONSTRAINT), "partly reverted",
+			"{'snapshot_create': {'domain': 'web', 'name': 'other'}}");
+	fixture_refused(&f, STATUS(CONSTRAINT), "partly reverted",
 			"{'snapshot_delete': {'domain': 'web', 'name': 'before'}}");
 	fixture_refused(
-		&f, STATUS(CONSTRAINT), "half back",
+		&f, STATUS(CONSTRAINT), "partly reverted",
 		"{'volume_create': {'volume': {'pool': 'vms', 'name': 'copy', 'copy_of': 'web', 'host': 'hostA'}}}");
 	fixture_ok(&f, REVERT);
 	place(&f, "hostC");
@@ -350,7 +351,7 @@ static void test_snapshot_rejects_raw_disk_and_revert_rejects_changed_disk_set(v
 	fixture_ok(&f, "{'domain_change': {'domain': 'web', 'detach_disk': 'xvdb'}}");
 	fixture_ok(&f, "{'domain_change': {'domain': 'web', 'detach_disk': 'xvda'}}");
 	fixture_refused(&f, STATUS(CONSTRAINT), "does not have the volume vms/web any more", REVERT);
-	fixture_refused(&f, STATUS(CONSTRAINT), "writes to no disk",
+	fixture_refused(&f, STATUS(CONSTRAINT), "has no writable disk",
 			"{'snapshot_create': {'domain': 'web', 'name': 'none'}}");
 	fixture_end(&f);
 }

@@ -117,7 +117,7 @@ static const char *const bad_offers[][2] = {
 	{"{'labels': ['tier=a', 'tier=b']}", "labels of the offer"},
 	{"{'labels': ['tier=']}", "labels of the offer"},
 	{"{'labels': ['tier']}", "labels of the offer"},
-	{"{'labels': ['tier=a b']}", "is no label"},
+	{"{'labels': ['tier=a b']}", "is not a valid label"},
 	{DISK("'pool': 'vms', 'volume': 'theirs', 'cdrom': true"), "has the ISO image"},
 	{"{'spec': {'machine': 'pc-q35-7.2,kernel=/etc/shadow'}}", "machine"},
 	{"{'spec': {'name': 'secret'}}", "exists already"},
@@ -257,8 +257,8 @@ static void test_domain_migrated_from_peer_cluster_keeps_only_allowed_labels(voi
 	struct pair *p = *state;
 	const Gantry__Domain *d;
 
-	fixture_refused(&p->south, STATUS(BAD_DATA), "is no label", ALLOW("'@tier'"));
-	fixture_refused(&p->south, STATUS(BAD_DATA), "is no label", ALLOW("''"));
+	fixture_refused(&p->south, STATUS(BAD_DATA), "is not a valid label", ALLOW("'@tier'"));
+	fixture_refused(&p->south, STATUS(BAD_DATA), "is not a valid label", ALLOW("''"));
 	fixture_ok(&p->south, ALLOW("'tier', 'team=a', 'zone=a', 'note'"));
 	fixture_ok(&p->north, "{'label_set': {'domain': 'web1', 'labels': ['tier=web', 'tiers=x', 'team=admins', "
 			      "'zone=a', 'note=\\u001b[2J']}}");
@@ -371,7 +371,7 @@ static void test_migration_offer_omits_firmware_key_and_source_paths(void **stat
 	fixture_ok(&p->south, "{'peer_cluster_delete': {'name': 'other'}}");
 	assert_int_equal(model_saved_image_by_name(&p->south.m, "vms/" WEB1 ".uefi")->state, IMAGE(REMOVING));
 	fixture_ok(&p->south, ALLOW(""));
-	assert_offer(p, NULL, "UEFI variables of its last stay");
+	assert_offer(p, NULL, "UEFI variables from its previous time");
 }
 
 static void test_peer_cluster_cannot_claim_unreleased_domain(void **state)

@@ -70,7 +70,8 @@ static const struct placement_case cases[] = {
 	 2 * GIB,
 	 1,
 	 .expected = NULL,
-	 .reason = "host1: dead; host2: its clusterd or its agent is away; host3: needs 2048 MiB, 1024 of 2048 MiB are "
+	 .reason = "host1: dead; host2: its clusterd or gantry-agent is not connected; host3: needs 2048 MiB, 1024 of "
+		   "2048 MiB are "
 		   "free"},
 	{"exact memory fit is accepted",
 	 {{.memory_bytes = GIB, .cpus = 1, ON}, {.state = GANTRY__HOST_STATE__HOST_STATE_JOINING}, {ON}},
@@ -118,7 +119,7 @@ static const struct placement_case cases[] = {
 	 1,
 	 .wanted = "host3",
 	 .expected = "host3",
-	 .reason = "was asked for"},
+	 .reason = "was requested"},
 	{"requested host without capacity is rejected",
 	 {EMPTY, EMPTY, {.memory_bytes = GIB, .cpus = 4, ON}},
 	 2 * GIB,
@@ -253,7 +254,7 @@ static void test_no_capacity_reason_is_aggregated_over_hosts(void **state)
 	}
 	p = planner_new(&m);
 	assert_null(planner_choose_host(p, m.state->domains[0], &(struct planner_request){0}, &why));
-	assert_string_equal(buf_str(&why), "no host that may take it has capacity for its 2048 MiB and 1 vCPUs "
+	assert_string_equal(buf_str(&why), "no eligible host has capacity for its 2048 MiB and 1 vCPUs "
 					   "('clusterctl plan start web1' has each host's reason)");
 	buf_free(&why);
 	planner_free(p);

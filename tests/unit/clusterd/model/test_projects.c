@@ -322,7 +322,7 @@ static void test_history_and_reasons_do_not_show_other_projects(void **state)
 	world_run(f, "bert", "{'domain_rename': {'domain': 'secret', 'name': 'web'}}");
 	world_run(f, "bert", "{'domain_undefine': {'domain': 'web'}}");
 	world_run(f, "anna", CREATE("web", UUID(6), ""));
-	assert_true(world_shows(f, "bert", "secret is called web"));
+	assert_true(world_shows(f, "bert", "secret was renamed to web"));
 	assert_false(world_shows(f, "anna", "secret"));
 	fixture_ok(f,
 		   "{'domain_evict': {'uuid': '" UUID(

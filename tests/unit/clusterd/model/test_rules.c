@@ -119,10 +119,10 @@ static void test_invalid_placement_rule_is_rejected(void **state)
 		{"'name': 'a', 'kind': 'hosts', 'who': ['db1']", "needs hosts", STATUS(BAD_DATA)},
 		{"'name': 'a', 'kind': 'hosts', 'who': ['db1'], 'hosts': ['hostX']", "no host 'hostX'",
 		 STATUS(NO_SUCH)},
-		{"'name': 'a', 'kind': 'together', 'who': ['@x'], 'across': 'rack'", "only domains that are apart",
+		{"'name': 'a', 'kind': 'together', 'who': ['@x'], 'across': 'rack'", "only an 'apart' rule",
 		 STATUS(BAD_DATA)},
 		{"'name': 'a', 'who': ['db1']", "unknown kind", STATUS(BAD_DATA)},
-		{"'name': 'dbs', 'kind': 'apart', 'who': ['db1', 'db2']", "is there already", STATUS(EXISTS)},
+		{"'name': 'dbs', 'kind': 'apart', 'who': ['db1', 'db2']", "exists already", STATUS(EXISTS)},
 	};
 	struct fixture f;
 
@@ -135,7 +135,8 @@ static void test_invalid_placement_rule_is_rejected(void **state)
 		free(text);
 	}
 	fixture_refused(&f, STATUS(NO_SUCH), "no rule 'x'", "{'rule_delete': {'name': 'x'}}");
-	fixture_refused(&f, STATUS(BAD_DATA), "is no label", "{'label_set': {'domain': 'db1', 'labels': ['tier']}}");
+	fixture_refused(&f, STATUS(BAD_DATA), "is not a valid label",
+			"{'label_set': {'domain': 'db1', 'labels': ['tier']}}");
 	fixture_refused(&f, STATUS(NO_SUCH), "no host 'x'", "{'label_set': {'host': 'x', 'labels': ['a=b']}}");
 	fixture_end(&f);
 }
@@ -172,7 +173,7 @@ static void test_conflicting_placement_rules_are_reported(void **state)
 	assert_true(planner_is_rule_satisfiable(&f.m, &rule, &refusal));
 	rule.kind = GANTRY__RULE_KIND__RULE_TOGETHER;
 	assert_false(planner_is_rule_satisfiable(&f.m, &rule, &refusal));
-	if (!strstr(buf_str(&refusal), "rule 'near' cannot hold together with rule 'dbs'") ||
+	if (!strstr(buf_str(&refusal), "rule 'near' cannot be satisfied together with rule 'dbs'") ||
 	    !strstr(buf_str(&refusal), "db1"))
 		fail_msg("%s", buf_str(&refusal));
 	buf_free(&refusal);

@@ -68,8 +68,8 @@ static void test_scheduler_reports_filter_that_excludes_host(void **state)
 		{1, 63, SCHED_ACTIVE, NULL, {"vcpus", NULL, "place"}, "needs 63 vCPUs, 62 of 64 are free"},
 		{1, 1, SCHED_CORDONED, NULL, {"mode", NULL, "place"}, "it is cordoned"},
 		{1, 1, SCHED_ACTIVE, &apart, {"rules", NULL, "place"}, "rule 'dbs' (apart): 'db1' is on hostA"},
-		{1, 1, SCHED_ACTIVE, &hosts, {"rules", NULL, "place"}, "rule 'lic' keeps it from this host"},
-		{1, 1, SCHED_ACTIVE, &not_hosts, {"rules", NULL, "place"}, "rule 'old' keeps it from this host"},
+		{1, 1, SCHED_ACTIVE, &hosts, {"rules", NULL, "place"}, "rule 'lic' excludes this host"},
+		{1, 1, SCHED_ACTIVE, &not_hosts, {"rules", NULL, "place"}, "rule 'old' excludes this host"},
 		{1, 1, SCHED_ACTIVE, &near, {NULL, "rules", "place"}, "rule 'near' (together): 'db1' is on hostA"},
 	};
 
@@ -317,10 +317,10 @@ static void test_violated_affinity_rule_reports_reason_and_migration_count(void 
 		 "a is on hostA; rule 'r' (together): 'b' is on hostB"},
 		{{.name = "r", .kind = SCHED_HOSTS, .hosts = {{1}}, WHO("a", "b", "c")},
 		 2,
-		 "b is on hostB; rule 'r' keeps it from this host"},
+		 "b is on hostB; rule 'r' excludes this host"},
 		{{.name = "r", .kind = SCHED_NOT_HOSTS, .hosts = {{1}}, WHO("a", "b", "c")},
 		 1,
-		 "a is on hostA; rule 'r' keeps it from this host"},
+		 "a is on hostA; rule 'r' excludes this host"},
 	};
 
 	(void)state;

@@ -80,8 +80,8 @@ static void test_invalid_firewall_rule_is_rejected_with_reason(void **state)
 		{"in any from 10.0.0.0/33", "from 0 to 32"},
 		{"in any from 10.0.0.0/", "from 0 to 32"},
 		{"in any from fd00::/129", "from 0 to 128"},
-		{"in any from 10.0.0.5/24", "bits set behind"},
-		{"in any from ::ffff:10.0.0.0/104", "one of IPv4"},
+		{"in any from 10.0.0.5/24", "host bits set"},
+		{"in any from ::ffff:10.0.0.0/104", "an IPv4 subnet"},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
