@@ -87,6 +87,9 @@ static bool agent_is_ready(const struct report_commands *f, const Gantry__Host *
 	/* It cannot accept its goals. */
 	if (f->report->untaken_index)
 		return false;
+	/* Its online_index is not set yet. A readiness reported now would be withdrawn, with a warning, once it is. */
+	if (h->state == HOST(JOINING) || h->state == HOST(DEAD))
+		return h->agent_connected;
 	return h->agent_connected || (!f->report->host->leftovers && f->report->goals_index >= h->online_index);
 }
 

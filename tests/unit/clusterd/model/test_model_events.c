@@ -160,6 +160,40 @@ static void test_delete_of_running_domain_recommends_shutdown(void **state)
 	fixture_refused(&f, STATUS(CONSTRAINT), "'clusterctl shutdown vm1'", "{'domain_undefine': {'domain': 'vm1'}}");
 }
 
+/* Returns the command that follows from a report of hostD's agent. Owner: caller. */
+static Gantry__Command *host_report(uint64_t goals_index)
+{
+	Gantry__AgentReport report = GANTRY__AGENT_REPORT__INIT;
+	Gantry__Host host = GANTRY__HOST__INIT;
+	_cleanup_free_ Gantry__Command **commands = NULL;
+	size_t n;
+
+	host.memory_bytes = 1 << 30;
+	report.host = &host;
+	report.goals_index = goals_index;
+	model_commands_from_agent_report(&f.m, "hostD", &report, &commands, &n);
+	assert_int_equal(n, 1);
+	return commands[0];
+}
+
+static void test_join_logs_no_warning_when_reports_cross_the_host_going_online(void **state)
+{
+	Gantry__Command *reports[3];
+
+	fixture_ok(&f, "{'host_add': {'host': {'node_id': 4, 'name': 'hostD', 'address': '10.79.0.4'}}}");
+	reports[0] = host_report(1);
+	fixture_ok(&f, "{'host_state': {'name': 'hostD', 'state': 'online', 'incarnation': 1}}");
+	reports[1] = host_report(1);
+	reports[2] = host_report(model_host(&f.m, "hostD")->online_index);
+	for (size_t i = 0; i < ARRAY_SIZE(reports); i++) {
+		assert_int_equal(fixture_apply(&f, reports[i]), 0);
+		gantry__command__free_unpacked(reports[i], NULL);
+	}
+	assert_true(model_host(&f.m, "hostD")->agent_connected);
+	for (size_t i = n_before; i < f.m.state->n_events; i++)
+		assert_string_not_equal(f.m.state->events[i]->kind, "agent-disconnected");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -173,6 +207,7 @@ int main(void)
 		TEST(test_logout_is_not_logged_as_revoked_token),
 		TEST(test_edit_is_logged_with_the_keys_that_users_write),
 		TEST(test_delete_of_running_domain_recommends_shutdown),
+		TEST(test_join_logs_no_warning_when_reports_cross_the_host_going_online),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
