@@ -39,6 +39,7 @@ struct target_rule {
 	unsigned tries; /* excludes hosts that have failed this often in the drain; 0: not a drain */
 	bool forced;	/* the host may be cordoned */
 	bool alone;	/* without its group */
+	bool predicts;	/* judges the domain as it will be after the work that the drain waits for */
 };
 
 /* Counts the failed moves of this drain to the destination; NULL: to any. */
@@ -59,6 +60,15 @@ static unsigned count_failed_migrations(const struct model *m, const Gantry__Dom
 	return n;
 }
 
+/* Returns whether a drain waits for work on the domain, after which it still runs. */
+static bool is_domain_busy(const struct model *m, const Gantry__Domain *d)
+{
+	const Gantry__Task *task = model_domain_task(m, d);
+
+	return !manager__can_request_migration(m, d) && d->state != DOM(STOPPING) &&
+	       !(task && task->kind == KIND(SAVE));
+}
+
 static const char *drain_target_rejection_reason(const void *data, const struct model *m, const Gantry__Domain *d,
 						 const Gantry__Host *h, char *buf, size_t size)
 {
@@ -69,7 +79,10 @@ static const char *drain_target_rejection_reason(const void *data, const struct 
 		return "a migration to this host has failed: see 'clusterctl task list'";
 	if (drain && !drain->no_move && !should_migrate_on_drain(m, drain, d))
 		return "its setting on_host_stop forbids migration";
-	return manager__migration_obstacle(m, d, h, rule->forced, buf, size);
+	return manager__migration_obstacle(m, d, h,
+					   (rule->forced ? OBSTACLE_FORCED : 0) |
+						   (rule->predicts && is_domain_busy(m, d) ? OBSTACLE_ONCE_IDLE : 0),
+					   buf, size);
 }
 
 /* Returns the host (NULL: any) if the domain could move there now; otherwise NULL and the reason. */
@@ -87,9 +100,9 @@ static const Gantry__Host *find_migration_target(struct planner *planner, const 
 
 /* Returns the host if the domain can move there, whatever the rules and a cordon demand; otherwise NULL and why. */
 static const Gantry__Host *forced_drain_target(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
-					       struct buf *ret_why)
+					       bool predicts, struct buf *ret_why)
 {
-	const struct target_rule rule = {.tries = TRIES, .forced = true};
+	const struct target_rule rule = {.tries = TRIES, .forced = true, .predicts = predicts};
 	char text[ERR_TEXT_MAX];
 	/* The drain stays in effect, so the destination's own drain may have begun long after the command. */
 	const char *obstacle = h->drain ? "it is draining or in maintenance itself: choose another host"
@@ -101,14 +114,15 @@ static const Gantry__Host *forced_drain_target(const struct model *m, const Gant
 
 /* Hosts without failures are preferred. */
 static const Gantry__Host *find_drain_destination(struct planner *planner, const Gantry__HostDrain *drain,
-						  const Gantry__Domain *d, bool failed, bool alone, struct buf *ret_why)
+						  const Gantry__Domain *d, bool failed, struct target_rule rule,
+						  struct buf *ret_why)
 {
 	const Gantry__Host *h = NULL;
 
 	for (unsigned tries = 1; !h && tries <= (failed ? TRIES : 1); tries++) {
 		ret_why->len = 0;
-		h = find_migration_target(planner, d, drain ? drain->destination : NULL,
-					  (struct target_rule){.tries = failed ? tries : 0, .alone = alone}, ret_why);
+		rule.tries = failed ? tries : 0;
+		h = find_migration_target(planner, d, drain ? drain->destination : NULL, rule, ret_why);
 	}
 	return h;
 }
@@ -116,21 +130,22 @@ static const Gantry__Host *find_drain_destination(struct planner *planner, const
 /* Returns the destination of a drained domain and the reason for it, or NULL and why there is none. *ret_alone: its
  * group does not move along. A group that cannot move as one is only split if the alternative is to stop all of it. */
 static const Gantry__Host *choose_drain_target(struct planner *planner, const struct model *m, const Gantry__Domain *d,
-					       bool *ret_alone, struct buf *ret_why)
+					       bool predicts, bool *ret_alone, struct buf *ret_why)
 {
 	const Gantry__HostDrain *drain = model_host(m, d->host)->drain;
 	_cleanup_free_ const Gantry__Domain **group = planner_affinity_group(planner, d);
 	const Gantry__Host *h;
+	struct target_rule rule = {.predicts = predicts};
 	bool failed = false;
 
 	*ret_alone = drain && drain->migration && drain->migration->to_cordoned && model_host(m, drain->destination);
 	if (*ret_alone)
-		return forced_drain_target(m, d, model_host(m, drain->destination), ret_why);
+		return forced_drain_target(m, d, model_host(m, drain->destination), predicts, ret_why);
 	for (size_t i = 0; drain && group[i]; i++)
 		failed = failed || count_failed_migrations(m, group[i], NULL);
-	h = find_drain_destination(planner, drain, d, failed, false, ret_why);
-	*ret_alone = !h && group[1] && drain && !drain->move_only;
-	return *ret_alone ? find_drain_destination(planner, drain, d, failed, true, ret_why) : h;
+	h = find_drain_destination(planner, drain, d, failed, rule, ret_why);
+	*ret_alone = rule.alone = !h && group[1] && drain && !drain->move_only;
+	return *ret_alone ? find_drain_destination(planner, drain, d, failed, rule, ret_why) : h;
 }
 
 /* Returns whether the domain has to wait for work on another one of its group. A host that is going down cannot wait.
@@ -139,13 +154,9 @@ static bool is_group_busy(struct manager *mgr, const struct model *m, const Gant
 {
 	_cleanup_free_ const Gantry__Domain **group = planner_affinity_group(manager__get_planner(mgr, m), d);
 
-	for (size_t i = 1; group[i] && !model_host(m, d->host)->mode_until_boot; i++) {
-		const Gantry__Task *task = model_domain_task(m, group[i]);
-
-		if (!manager__can_request_migration(m, group[i]) && group[i]->state != DOM(STOPPING) &&
-		    !(task && task->kind == KIND(SAVE)))
+	for (size_t i = 1; group[i] && !model_host(m, d->host)->mode_until_boot; i++)
+		if (is_domain_busy(m, group[i]))
 			return true;
-	}
 	return false;
 }
 
@@ -208,7 +219,7 @@ static bool migrate_domains_off_host(struct manager *mgr, const struct model *m,
 		    (d->spec->n_held && !h->drain->move_only) ||
 		    planner_is_domain_moving(manager__get_planner(mgr, m), d) || is_group_busy(mgr, m, d))
 			continue;
-		to = choose_drain_target(manager__get_planner(mgr, m), m, d, &alone, &why);
+		to = choose_drain_target(manager__get_planner(mgr, m), m, d, false, &alone, &why);
 		if (to)
 			moves += propose_drain_migration(mgr, m, d, to, alone, at_once, buf_str(&why));
 		else
@@ -466,7 +477,7 @@ bool manager__only_unmovable_vms_left(struct manager *mgr, const struct model *m
 		bool may, alone;
 
 		may = !manager__can_request_migration(m, d) || is_group_busy(mgr, m, d) ||
-		      choose_drain_target(manager__get_planner(mgr, m), m, d, &alone, &why);
+		      choose_drain_target(manager__get_planner(mgr, m), m, d, false, &alone, &why);
 		if (!may)
 			buf_printf(ret_who, "%s%s cannot leave %s: %s", ret_who->len ? "; " : "", d->spec->name,
 				   h->name, buf_str(&why));
@@ -519,6 +530,7 @@ static void predict_drain_migration(const struct model *m, struct planner *plann
 {
 	unsigned at_once = model_max_parallel_migrations(m->state);
 	_cleanup_free_ const Gantry__Domain **group = planner_affinity_group(planner, d);
+	const Gantry__Task *moving = model_domain_migration(m, d);
 	Gantry__PlanBlock *block;
 	const Gantry__Host *to;
 	struct buf why = {0};
@@ -526,9 +538,15 @@ static void predict_drain_migration(const struct model *m, struct planner *plann
 
 	if (planner_is_domain_moving(planner, d) && drain_plan_has_domain(planned, d))
 		return;
-	to = host ? find_migration_target(planner, d, host, (struct target_rule){0}, &why)
-		  : choose_drain_target(planner, m, d, &alone, &why);
+	if (!host && moving && !model_str_equal(moving->destination, d->host)) {
+		add_drain_plan_step(planned, "migrate", d, moving->destination, 0, "it is already being migrated");
+		return;
+	}
+	to = host ? find_migration_target(planner, d, host, (struct target_rule){.predicts = !moving}, &why)
+		  : choose_drain_target(planner, m, d, true, &alone, &why);
 	for (size_t i = 0; to && group[i] && !(alone && i); i++) {
+		if (i && planner_is_domain_moving(planner, group[i]))
+			continue;
 		add_drain_plan_step(planned, "migrate", group[i], to->name,
 				    planned->n_steps < at_once ? 0 : planned->n_steps - at_once + 1, buf_str(&why));
 		planner_allocate_domain(planner, group[i], to);

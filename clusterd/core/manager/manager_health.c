@@ -136,7 +136,7 @@ static const char *evacuation_obstacle(const void *data, const struct model *m, 
 		return "it has the same fault";
 	if (placement_unreachable_pool(m, e->source, d->spec))
 		return "it cannot migrate while its host does not reach its pool";
-	return manager__migration_obstacle(m, d, h, false, buf, size)
+	return manager__migration_obstacle(m, d, h, 0, buf, size)
 		       ?: MUTANT(evacuation_returns) ? NULL
 						     : find_recent_evacuation(e, m, d, h);
 }

@@ -234,9 +234,13 @@ unsigned manager__propose_group_migration(struct manager *mgr, const struct mode
 					  const char *why);
 /* Returns whether the domain runs and no other work keeps it from migrating now. */
 bool manager__can_request_migration(const struct model *m, const Gantry__Domain *d);
-/* Returns why the model would refuse the migration, in buf; or NULL. forced: as with --force. */
+enum obstacle_flags {
+	OBSTACLE_FORCED = 1,	/* as with --force */
+	OBSTACLE_ONCE_IDLE = 2, /* after the present work on the domain and its volumes */
+};
+/* Returns why the model would refuse the migration, in buf; or NULL. */
 const char *manager__migration_obstacle(const struct model *m, const Gantry__Domain *d, const Gantry__Host *to,
-					bool forced, char *buf, size_t size);
+					enum obstacle_flags flags, char *buf, size_t size);
 /* Counts the migrations from and to the host that a new one of the leader would follow. 0: it has none at all. */
 unsigned manager__count_host_migrations(const struct model *m, const char *host);
 /* Returns the planner of this step. */

@@ -26,7 +26,7 @@ static const char *fallback_obstacle(const void *data, const struct model *m, co
 	if (*fallback == FALLBACK_ROUND_TRIP && (run_blocker(model_domain_run(d), source, buf, size) ||
 						 host_qemu_component_blocker(m, source, d->spec, buf, size)))
 		return "it could not migrate back from there";
-	return manager__migration_obstacle(m, d, h, false, buf, size);
+	return manager__migration_obstacle(m, d, h, 0, buf, size);
 }
 
 static void plan_fallback(const struct model *m, struct planner *p, const Gantry__Domain *d,

@@ -82,13 +82,15 @@ bool manager__can_request_migration(const struct model *m, const Gantry__Domain 
 }
 
 const char *manager__migration_obstacle(const struct model *m, const Gantry__Domain *d, const Gantry__Host *to,
-					bool forced, char *buf, size_t size)
+					enum obstacle_flags flags, char *buf, size_t size)
 {
 	struct migration_findings findings; /* not zeroed: it is large, and each host is asked about */
 
 	findings.n = 0;
 	findings.failed_only = true;
-	migration_check_cluster_state(m, d, to->name, &(Gantry__MigrationOptions){.to_cordoned = forced}, &findings);
+	findings.once_idle = flags & OBSTACLE_ONCE_IDLE;
+	migration_check_cluster_state(
+		m, d, to->name, &(Gantry__MigrationOptions){.to_cordoned = !!(flags & OBSTACLE_FORCED)}, &findings);
 	if (!findings.n)
 		return NULL;
 	snprintf(buf, size, "%s", findings.v[0].text);

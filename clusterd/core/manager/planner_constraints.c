@@ -104,6 +104,7 @@ static enum verdict evaluate_host_constraints(const struct model *m, const Gantr
 		return FREE;
 	findings.n = 0;
 	findings.failed_only = true;
+	findings.once_idle = false;
 	migration_check_compatible(m, d, h, &findings);
 	if (!findings.n)
 		return FREE;

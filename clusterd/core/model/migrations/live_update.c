@@ -53,6 +53,7 @@ static Gantry__Status check_state_can_move(const struct model *m, const Gantry__
 				"its configuration has nomigrate: remove that, or stop and start the domain");
 	findings.n = 0;
 	findings.failed_only = true;
+	findings.once_idle = false;
 	migration_check_source(m, d, &findings);
 	if (!findings.n)
 		return STATUS(OK);

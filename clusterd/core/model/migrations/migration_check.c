@@ -74,7 +74,7 @@ static void check_state_allows_migration(const struct model *m, const Gantry__Do
 		     "it is %s, and only a running domain can be migrated: start it where you want it ('clusterctl "
 		     "start %s')",
 		     model__domain_state_string(d->state), d->spec->name);
-	else if (d->state != DOM(RUNNING) && d->state != DOM(PAUSED) &&
+	else if (!f->once_idle && d->state != DOM(RUNNING) && d->state != DOM(PAUSED) &&
 		 !model_domain_blocking_task(m, d)) /* the task has been reported already */
 		not_now(f, "state", "it is %s on %s: try again when it runs", model__domain_state_string(d->state),
 			d->host);
@@ -207,10 +207,10 @@ static void check_migration_volumes(const struct model *m, const Gantry__Domain 
 	const Gantry__Volume *fills = model__find_restoring_disk(m, d->spec);
 	const char *lost = placement_unreachable_pool(m, h, d->spec);
 
-	if (grows)
+	if (grows && !f->once_idle)
 		not_now(f, "volumes", "volume '%s/%s' is being resized by task %llu: wait for it", grows->pool,
 			grows->name, (unsigned long long)grows->task_id);
-	else if (fills)
+	else if (fills && !f->once_idle)
 		not_now(f, "volumes",
 			"volume '%s/%s' is still being restored while the domain runs: wait for task %llu", fills->pool,
 			fills->name, (unsigned long long)fills->fill_task);
@@ -395,7 +395,8 @@ void migration_check_compatible(const struct model *m, const Gantry__Domain *d, 
 
 void migration_check_source(const struct model *m, const Gantry__Domain *d, struct migration_findings *f)
 {
-	check_task_blocks_migration(m, d, f);
+	if (!f->once_idle)
+		check_task_blocks_migration(m, d, f);
 	check_state_allows_migration(m, d, f);
 	check_nomigrate(d, f);
 	check_shares_can_leave(m, d, f);

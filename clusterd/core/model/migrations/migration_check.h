@@ -17,6 +17,7 @@ struct migration_findings {
 	struct migration_finding v[MIGRATION_FINDINGS_MAX]; /* further ones are omitted */
 	size_t n;
 	bool failed_only; /* set by the caller: skips all other findings */
+	bool once_idle;	  /* set by the caller: ignores the work in progress on the domain and its volumes */
 };
 
 /* Checks what the model knows and appends to findings. */

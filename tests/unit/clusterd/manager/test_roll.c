@@ -168,6 +168,23 @@ static void test_forced_drain_does_not_migrate_to_drained_host(void **state)
 	fixture_end(&f);
 }
 
+static void test_drain_predicts_what_happens_to_busy_domains_after_their_tasks(void **state)
+{
+	struct fixture f;
+
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	for (unsigned n = 1; n <= 3; n++)
+		fixture_running_domain(&f, n, 1, "hostA", ", 'live_update': 'on'");
+	fixture_ok(&f, "{'live_update_start': {'domain': 'vm1'}}");
+	fixture_ok(&f,
+		   "{'migrate_start': {'domain': 'vm2', 'destination': 'hostC', 'token': 'MDEyMzQ1Njc4OWFiY2RlZg=='}}");
+	fixture_ok(&f, "{'live_update_start': {'domain': 'vm3'}}");
+	model_domain(&f.m, "vm3")->spec->nomigrate = true;
+	assert_drain(&f, "", "vm1 hostB; vm2 hostC; vm3 save; .");
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -177,6 +194,7 @@ int main(void)
 		cmocka_unit_test(test_forced_drain_does_not_migrate_to_drained_host),
 		cmocka_unit_test(test_parallel_maintenance_is_limited_by_spare_capacity),
 		cmocka_unit_test(test_parallel_reboots_preserve_quorum),
+		cmocka_unit_test(test_drain_predicts_what_happens_to_busy_domains_after_their_tasks),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
