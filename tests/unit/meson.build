@@ -258,6 +258,8 @@ unit_tests = {
   'clusterctl/test_clusterctl_migrate': [dep_clusterctl],
   'clusterctl/test_clusterctl_output': [dep_clusterctl, dep_man],
   'clusterctl/test_clusterctl_table': [dep_clusterctl, dep_man],
+  'clusterctl/test_recommended_commands': [dep_clusterctl,
+    declare_dependency(compile_args : '-DSOURCE_ROOT="' + root + '"')],
   'clusterctl/test_ctl_client': [dep_clusterctl, dep_threads],
   'clusterctl/test_esxi': [dep_importer, dep_import_samples, dep_real_samples],
   'clusterctl/test_host_check': [dep_clusterctl],
