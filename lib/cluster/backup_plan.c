@@ -127,9 +127,7 @@ int backup_plan_check(const Gantry__BackupPlan *plan, struct err *err)
 	for (size_t i = 0; i < plan->n_who; i++)
 		if (!*plan->who[i] || strcmp(plan->who[i], "@") == 0 || strlen(plan->who[i]) > LIMIT_NAME_CHARS + 1)
 			return err_set_status(err, EINVAL, STATUS(BAD_DATA),
-					      "'%.60s' is no name of a domain and no "
-					      "label",
-					      plan->who[i]);
+					      "'%.60s' is neither a domain name nor a label", plan->who[i]);
 	if (!plan->n_at_minutes || plan->n_at_minutes > LIMIT_BACKUP_TIMES ||
 	    !is_schedule_sorted_and_in_range(plan->at_minutes, plan->n_at_minutes, DAY_MINUTES))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
@@ -264,7 +262,7 @@ int backup_retention_parse(const char *text, Gantry__BackupKeep **ret, struct er
 
 		if (!field || !item[len])
 			rc = err_set_status(err, EINVAL, STATUS(USAGE),
-					    "'%.60s' does not say what is kept: use last=N, hourly=N, daily=N, "
+					    "'%.60s' is not a valid retention: use last=N, hourly=N, daily=N, "
 					    "weekly=N, monthly=N, yearly=N, separated by commas",
 					    item);
 		else
@@ -336,7 +334,7 @@ static int parse_backup_time_of_day(const char *item, uint32_t *ret, struct err 
 	int end = 0;
 
 	if (sscanf(item, "%2u:%2u%n", &hour, &minute, &end) != 2 || item[end] || hour > 23 || minute > 59)
-		return err_set_status(err, EINVAL, STATUS(USAGE), "'%.60s' is no time of a day such as 02:00", item);
+		return err_set_status(err, EINVAL, STATUS(USAGE), "'%.60s' is not a time of day such as 02:00", item);
 	*ret = hour * 60 + minute;
 	return 0;
 }
@@ -349,8 +347,8 @@ static int parse_backup_weekday(const char *item, uint32_t *ret, struct err *err
 		*ret = i;
 		return 0;
 	}
-	return err_set_status(err, EINVAL, STATUS(USAGE), "'%.60s' is no day: use mon, tue, wed, thu, fri, sat, sun",
-			      item);
+	return err_set_status(err, EINVAL, STATUS(USAGE),
+			      "'%.60s' is not a day of the week: use mon, tue, wed, thu, fri, sat, sun", item);
 }
 
 int backup_times_parse(const char *text, uint32_t **ret, size_t *ret_n, struct err *err)

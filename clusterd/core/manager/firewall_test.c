@@ -47,7 +47,8 @@ static int resolve_firewall_endpoint(const struct model *m, const char *text, st
 		ret->d = model_domain(m, text);
 		return ret->d ? 0
 			      : err_set_status(err, ENOENT, STATUS(NO_SUCH),
-					       "'%.200s' is no domain and no IP address; see 'clusterctl list'", text);
+					       "'%.200s' is neither a domain nor an IP address; see 'clusterctl list'",
+					       text);
 	}
 	owners = firewall_address_owners_build(m->state);
 	if (firewall_address_owners_find(&owners, text, &owner))

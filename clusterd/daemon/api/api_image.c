@@ -53,12 +53,11 @@ void api__on_saved_image_read(struct api_client *client, uint64_t id, const Gant
 	Gantry__AgentMessage *request;
 
 	if (!host || client->image) {
-		api__send_error(
-			client, id, host ? STATUS(EXISTS) : STATUS(NO_SUCH),
-			host ? "this connection reads an image already"
-			     : "'%s' is no image: POOL/NAME, HOST:/PATH, or /PATH on this host; see 'clusterctl "
-			       "image list'",
-			read->image);
+		api__send_error(client, id, host ? STATUS(EXISTS) : STATUS(NO_SUCH),
+				host ? "this connection reads an image already"
+				     : "'%s' is not an image: use POOL/NAME, HOST:/PATH, or /PATH on this host; see "
+				       "'clusterctl image list'",
+				read->image);
 		if (image)
 			gantry__saved_image__free_unpacked(image, NULL);
 		return;

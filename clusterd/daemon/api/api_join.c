@@ -128,8 +128,8 @@ static int check_host_name_taken(const struct model *model, const Gantry__CtlJoi
 			host->name, host->name, host->name);
 	if (model_host_has_unique_data(model, host->name, &lost))
 		err_set_status(err, EEXIST, STATUS(EXISTS),
-			       "a host %s is in the cluster already, and dead: --replace takes its place; what it "
-			       "alone had is forgotten then: %s",
+			       "a host %s is in the cluster already, and dead: --replace takes its place; data that "
+			       "only this host had is lost then: %s",
 			       host->name, buf_str(&lost));
 	else
 		err_set_status(err, EEXIST, STATUS(EXISTS),
@@ -169,7 +169,7 @@ static int check_join_request(struct api *api, const Gantry__CtlJoin *join, stru
 	}
 	if (!pki_host_name_is_valid(join->name))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
-				      "'%s' is no name for a host: use letters, digits, '-', '.', '_'", join->name);
+				      "'%s' is not a valid host name: use letters, digits, '-', '.', '_'", join->name);
 	if (join->level < model_feature_level(model))
 		return err_set_status(err, ENOTSUP, STATUS(CONSTRAINT),
 				      "host %s runs %s, and this cluster is at %s: install that release there first",
@@ -385,7 +385,7 @@ void api__on_join(struct api_client *client, uint64_t id, const Gantry__CtlJoin 
 
 	/* Only one host can join at a time, because two would get the same node id. */
 	if (api->join_running) {
-		api__send_error(client, id, STATUS(RETRY), "another host is being let in; try again");
+		api__send_error(client, id, STATUS(RETRY), "another host is joining; try again");
 		return;
 	}
 	joined = PB_NEW(Gantry__CtlJoined, gantry__ctl_joined__init);

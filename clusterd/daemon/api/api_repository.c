@@ -208,7 +208,7 @@ static bool find_backup_domain_uuid(struct api_client *client, uint64_t id, cons
 	if (!*ret)
 		api__send_error(client, id, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", request->domain);
 	else if (**ret && !uuid_is_valid(*ret))
-		api__send_error(client, id, STATUS(BAD_DATA), "'%.60s' is no uuid of a domain", *ret);
+		api__send_error(client, id, STATUS(BAD_DATA), "'%.60s' is not the UUID of a domain", *ret);
 	else if (!**ret &&
 		 (request->verb == VERB(SHOW) || request->verb == VERB(DELETE) || request->verb == VERB(FILES)))
 		api__send_error(client, id, STATUS(BAD_DATA), "the domain of the backup is missing");

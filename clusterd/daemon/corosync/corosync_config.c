@@ -37,7 +37,7 @@ int corosync_config_render(const char *cluster, const struct corosync_nodes *nod
 
 	if (rc < 0)
 		return err_set(err, -rc, "corosync.conf cannot be made from the hosts of the cluster%s",
-			       old ? ": the braces of the present one do not match; mend it" : "");
+			       old ? ": the braces of the present one do not match; repair it" : "");
 	return 0;
 }
 

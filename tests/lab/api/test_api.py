@@ -112,7 +112,7 @@ def test_pool_add_probes_storage_first(cluster, users):
     status, why = add(boss, **more)
     assert status == 409 and "the pool is not added" in why
     status, why = add(boss, type="nfs", target="/srv")
-    assert status == 400 and "is no target" in why
+    assert status == 400 and "is not a valid target" in why
     assert boss.request("POST", "pools", {})[0] == 400
     cluster.lab.store_path("more").mkdir()
     assert add(anna, **more)[0] == 403

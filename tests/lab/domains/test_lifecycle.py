@@ -330,7 +330,8 @@ def test_drain_saves_unmigratable_domain_and_resumes_it_after_reboot(cluster, gu
     assert cluster.lab.observer.wait_tick(cluster.guests[guest], since=time.monotonic(), timeout=30)
     assert f"{guest} will be saved" in cluster.ctl("host", "drain", "--dry-run", HOME, host=AWAY).stderr
     done = cluster.ctl("host", "drain", "--until-boot", HOME, host=AWAY)
-    assert f"{HOME} is drained" in done.stdout and f"{guest} will be saved, because it cannot migrate" in done.stderr, done
+    assert f"{HOME} is drained" in done.stdout, done
+    assert f"{guest} will be saved, because it cannot migrate" in done.stderr, done
     boot, domain = boots(cluster, guest, 0)[-1], cluster.domain(guest)
     assert domain["state"] == "stopped" and domain["ended_by_host"]
     assert (

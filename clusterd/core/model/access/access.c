@@ -984,8 +984,7 @@ static int check_uuid_reuse_access(const struct spec_access_check *p, const char
 	if (!saved || model_domain_by_uuid(p->m, uuid) || check_cluster_access(p->m, p->user, RIGHT_CLUSTER, &why) == 0)
 		return 0;
 	return err_set_status(p->err, EACCES, STATUS(PERMISSION),
-			      "the memory of a domain that was undefined is saved, and uuid %.36s is its: take another "
-			      "one: %s",
+			      "a deleted domain with the UUID %.36s still has a saved image: choose another UUID: %s",
 			      uuid, why.text);
 }
 

@@ -33,8 +33,8 @@ static int check_link_address(const Gantry__ClusterModel *s, const char *host, c
 
 static int refuse_address_in_use(const char *host, const char *address, const char *owner, struct err *err)
 {
-	return err_set_status(err, EEXIST, STATUS(EXISTS), "host %s: address %s is that of host %s", host, address,
-			      owner);
+	return err_set_status(err, EEXIST, STATUS(EXISTS), "host %s: address %s is already used by host %s", host,
+			      address, owner);
 }
 
 static int refuse_address_family(const char *host, const char *address, unsigned link, struct err *err)

@@ -35,12 +35,12 @@ static Gantry__Volume *replicable_volume_of_disk(const struct model *m, const Ga
 	Gantry__Volume *v = p ? model_volume(m, disk->pool, disk->volume) : NULL;
 
 	if (!v)
-		err_set(why, EINVAL, "its disk %s is no volume of a pool: 'clusterctl vol import' makes one of it",
+		err_set(why, EINVAL, "its disk %s is not a volume of a pool: import it with 'clusterctl vol import'",
 			disk->vdev);
 	else if (!pool_supports(p, POOL_ASYNC_REPLICAS))
 		err_set(why, EINVAL,
 			"its disk %s is in pool '%s', which %s: an asynchronous replica needs all disks in local "
-			"pools, or they would be of different moments",
+			"pools, or they would be inconsistent after a failover",
 			disk->vdev, p->name, p->shared ? "all hosts share" : "keeps two replicas itself");
 	else if (*v->stands_on)
 		err_set(why, EINVAL, "its disk %s depends on the volume '%s/%s': use a clone that was made with --full",
@@ -72,7 +72,7 @@ static const char *find_host_of_domain_disks(const struct model *m, const Gantry
 		home = v->host;
 	}
 	if (!home)
-		err_set(why, EINVAL, "it writes to no disk");
+		err_set(why, EINVAL, "it has no writable disk");
 	return home;
 }
 

@@ -1050,11 +1050,11 @@ int model_check_new_pool(const struct model *m, const Gantry__Pool *p, struct er
 	if (!kind || model_feature_level(m) < kind->level)
 		return err_set(err, EINVAL, "pool '%s': an unknown type (%d)", p->name, p->type);
 	if (!pool_kind_target_is_valid(kind, p->target))
-		return err_set(err, EINVAL, "pool '%s': '%s' is no target of one like %s", p->name, p->target,
+		return err_set(err, EINVAL, "pool '%s': '%s' is not a valid target: use %s", p->name, p->target,
 			       kind->form);
 	if (p->lun[0] != '\0' &&
 	    (kind->volumes != POOL_OF_DEVICES_OR_SAN || iscsi_lun_parse(p->lun, &(struct iscsi_lun){0}, NULL) < 0))
-		return err_set(err, EINVAL, "pool '%s': '%.200s' is no disk of a SAN", p->name, p->lun);
+		return err_set(err, EINVAL, "pool '%s': '%.200s' is not a SAN disk", p->name, p->lun);
 	if (!iscsi_account_is_valid(p->chap_user, p->chap_secret) ||
 	    !iscsi_account_is_valid(p->chap_mutual_user, p->chap_mutual_secret) ||
 	    (p->chap_mutual_user[0] && !p->chap_user[0]))

@@ -140,7 +140,8 @@ static void test_failed_host_is_replaced_only_after_fence_confirmation(void **st
 	EXPECT_ERROR(&c, EXISTS, "'clusterctl fence confirm hostB --yes'");
 	model_host(&w.model, "hostB")->state = GANTRY__HOST_STATE__HOST_STATE_DEAD;
 	request_join(&c, token, "hostB", "10.0.0.2");
-	EXPECT_ERROR(&c, EXISTS, "--replace takes its place; what it alone had is forgotten then: volumes local/data");
+	EXPECT_ERROR(&c, EXISTS,
+		     "--replace takes its place; data that only this host had is lost then: volumes local/data");
 	assert_int_equal(w.n_proposed, 0);
 	request_join_as(&c, LEVEL_NEWEST, token, "hostB", "10.0.0.2", true);
 	/* Its number is not given again. */

@@ -324,8 +324,8 @@ static void test_duplicate_invalid_or_ambiguous_backup_repository_is_rejected(vo
 static void test_recovery_objectives_are_sorted_and_follow_rename(void **state)
 {
 	static const char *const bad[][2] = {
-		{"{'objective_set': {'objective': {'who': '', 'rpo_s': 60, 'rto_s': 60}}}", "no name of a domain"},
-		{"{'objective_set': {'objective': {'who': '@', 'rpo_s': 60, 'rto_s': 60}}}", "no name of a domain"},
+		{"{'objective_set': {'objective': {'who': '', 'rpo_s': 60, 'rto_s': 60}}}", "neither a domain name"},
+		{"{'objective_set': {'objective': {'who': '@', 'rpo_s': 60, 'rto_s': 60}}}", "neither a domain name"},
 		{"{'objective_set': {'objective': {'who': 'web', 'rto_s': 60}}}", "needs both times"},
 		{"{'objective_set': {'objective': {'who': 'web', 'rpo_s': 60, 'rto_s': 60, 'at_minutes': [1440]}}}",
 		 "times of a day"},

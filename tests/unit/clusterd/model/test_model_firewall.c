@@ -340,7 +340,7 @@ static void test_fw_test_names_denying_rule_set_and_reason(void **state)
 	fixture_ok(f, "{'firewall_assign': {'set': 'jail', 'who': ['app1']}}");
 	expect_test(f, "app1", "db1", "5432", false,
 		    "app1: refused by jail, which has no 'out' rule for tcp/5432|db1: a");
-	expect_test(f, "nobody", "db1", "22", false, "is no domain and no IP address");
+	expect_test(f, "nobody", "db1", "22", false, "is neither a domain nor an IP address");
 	expect_test(f, "1.1.1.1", "2.2.2.2", "22", false, "does not see this connection");
 }
 
