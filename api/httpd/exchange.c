@@ -52,7 +52,8 @@ struct exchange {
 	Gantry__CtlMessage *preview; /* sent when the dry run has passed */
 	char *idempotency_key;
 	char request_digest[CREDENTIAL_HEX + 1];
-	json_t *created; /* the new domains */
+	json_t *affected;	/* the lists of new domains, and of deleted and kept volumes */
+	size_t awaited_volumes; /* of the deleted ones */
 	uint64_t wait_s;
 	Gantry__CtlMessage *query;
 	Gantry__CtlModel *model;	       /* the pages so far */
@@ -97,7 +98,7 @@ static void free_api_request_if_closed(struct exchange *x)
 	free(x->if_none_match);
 	free(x->idempotency_key);
 	gantry__ctl_message__free_unpacked(x->preview, NULL);
-	json_decref(x->created);
+	json_decref(x->affected);
 	json_decref(x->body);
 	json_decref(x->warnings);
 	json_decref(x->status);
@@ -312,10 +313,9 @@ static void respond_rest_collection(struct exchange *x)
 }
 
 /* Adds the new domains, and the warnings that 'clusterctl create' would print. */
-static json_t *add_created_and_warnings(const struct exchange *x, json_t *json)
+static json_t *add_affected_and_warnings(const struct exchange *x, json_t *json)
 {
-	if (json_array_size(x->created) > 0)
-		json_object_set(json, "created", x->created);
+	json_object_update(json, x->affected);
 	if (json_array_size(x->warnings) > 0)
 		json_object_set(json, "warnings", x->warnings);
 	return json;
@@ -366,6 +366,21 @@ static void on_cluster_state_page_reply(struct exchange *x, Gantry__CtlMessage *
 		return;
 	}
 	x->use_model(x);
+}
+
+static json_t *affected_objects_to_json(const Gantry__CommandResult *result)
+{
+	static const char *const lists[] = {"created", "deleted_volumes", "kept_volumes"};
+	json_t *json = json_object();
+
+	for (size_t i = 0; i < ARRAY_SIZE(lists); i++) {
+		json_t *list = pbjson_from_field_path(&result->base, lists[i]);
+
+		if (json_array_size(list) > 0)
+			json_object_set(json, lists[i], list);
+		json_decref(list);
+	}
+	return json;
 }
 
 static void build_task_subscription(struct exchange *x, uint64_t task_id)
@@ -1042,7 +1057,7 @@ static void on_cluster_command_result(struct exchange *x, const Gantry__CommandR
 		send_clusterd_query(x);
 		return;
 	}
-	x->created = pbjson_from_field_path(&result->base, "created");
+	x->affected = affected_objects_to_json(result);
 	json = json_pack("{s:o*, s:o*}", "dry_run", result->dry_run ? json_true() : NULL, "spec",
 			 result->spec ? pbjson_from_message(&result->spec->base, false) : NULL);
 	if (result->task_id != 0)
@@ -1053,7 +1068,7 @@ static void on_cluster_command_result(struct exchange *x, const Gantry__CommandR
 		json_object_set_new(json, "text", json_string(result->text));
 	if (result->task_id != 0)
 		snprintf(x->reply.location, sizeof(x->reply.location), ROUTE_PREFIX "tasks/%" PRIu64, result->task_id);
-	add_created_and_warnings(x, json);
+	add_affected_and_warnings(x, json);
 	if (result->task_id == 0 || x->wait_s == 0) {
 		respond_json(x, result->task_id != 0 ? 202 : 200, json);
 		return;
@@ -1068,12 +1083,21 @@ static void on_cluster_command_result(struct exchange *x, const Gantry__CommandR
 
 static void on_watched_task_update(struct exchange *x, const Gantry__CtlTask *now)
 {
+	/* Each has a task. That of the last one is the command's, and was awaited first. */
+	const json_t *volumes = json_object_get(x->affected, "deleted_volumes");
+
 	if (!now->ended)
 		return;
-	if (now->task->state == GANTRY__TASK_STATE__TASK_STATE_DONE)
-		respond_json(x, 200, add_created_and_warnings(x, view_task_json(NULL, now->task, false)));
-	else
+	if (now->task->state != GANTRY__TASK_STATE__TASK_STATE_DONE) {
 		respond_error(x, STATUS(FAILED), false, now->task->reason);
+	} else if (x->awaited_volumes + 1 < json_array_size(volumes)) {
+		const json_t *task = json_object_get(json_array_get(volumes, x->awaited_volumes++), "task");
+
+		build_task_subscription(x, (uint64_t)json_integer_value(task));
+		send_clusterd_query(x);
+	} else {
+		respond_json(x, 200, add_affected_and_warnings(x, view_task_json(NULL, now->task, false)));
+	}
 }
 
 static void on_cluster_status_reply(struct exchange *x, const Gantry__CtlStatus *status)

@@ -677,6 +677,8 @@ static void add_openapi_collection(json_t *paths, json_t *schemas, const struct 
 json_t *openapi_document(void)
 {
 	static const ProtobufCMessageDescriptor *const in_shapes[] = {&gantry__created_domain__descriptor,
+								      &gantry__deleted_volume__descriptor,
+								      &gantry__kept_volume__descriptor,
 								      &gantry__ctl_status__descriptor,
 								      &gantry__backup__descriptor,
 								      &gantry__repository__descriptor,

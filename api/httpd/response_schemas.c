@@ -13,6 +13,7 @@ static const struct shape {
 } shapes[] = {
 	{"Problem", "title:string status:integer detail:string exit_status:integer"},
 	{"Result", "task:integer uuid:string text:string warnings:[string] created:[CreatedDomain] dry_run:boolean "
+		   "deleted_volumes:[DeletedVolume] kept_volumes:[KeptVolume] "
 		   "spec:DomainSpec"},
 	{"ClusterStatus", "settings:{string}", "CtlStatus"},
 	{"Finding", "severity:info|warning|error kind:string subject:string text:string remedy:string"},

@@ -6,6 +6,7 @@
 #include <sys/random.h>
 
 #include "clusterd/core/model/domains/clone_options.h"
+#include "clusterd/core/model/domains/model_delete.h"
 #include "clusterd/daemon/api/spec_secrets.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/hash_table.h"
@@ -274,6 +275,9 @@ int command_complete(const struct model *m, Gantry__Command *command, struct err
 		break;
 	case GANTRY__COMMAND__BODY_DOMAIN_CLONE:
 		complete_clones(&x, command->domain_clone);
+		break;
+	case GANTRY__COMMAND__BODY_DOMAIN_UNDEFINE:
+		model_list_volumes_to_delete(m, command->domain_undefine);
 		break;
 	case GANTRY__COMMAND__BODY_DOMAIN_EDIT:
 		complete_edit(&x, command->domain_edit);

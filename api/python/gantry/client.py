@@ -150,10 +150,19 @@ class Cluster:
         return self._change("PATCH", path, changes, True, dry_run, idempotency_key, seen.etag if seen else "")
 
     def delete(
-        self, path: str, *, wait: bool = True, force: bool = False, dry_run: bool = False, idempotency_key: str = ""
+        self,
+        path: str,
+        *,
+        wait: bool = True,
+        force: bool = False,
+        volumes: bool = False,
+        dry_run: bool = False,
+        idempotency_key: str = "",
     ) -> dict[str, Any]:
-        """Deletes an object. See post(). force: confirms the loss that NeedsForce has named."""
-        return self._change("DELETE", path, {"force": True} if force else None, wait, dry_run, idempotency_key)
+        """Deletes an object. See post(). force: confirms the loss that NeedsForce has named. volumes: also deletes the
+        volumes that only this domain or template uses; that is such a loss."""
+        body = {name: True for name, given in (("force", force), ("volumes", volumes)) if given}
+        return self._change("DELETE", path, body or None, wait, dry_run, idempotency_key)
 
     def upload(
         self,
@@ -303,10 +312,13 @@ class Cluster:
         if status != 202 or not wait:
             return reply
         try:
+            for volume in reply.get("deleted_volumes", [])[:-1]:  # the last one has the reply's task
+                self.wait(volume["task"])
             task = self.wait(reply["task"])
         except Unavailable as why:
             raise OutcomeUnknown(f"task {reply['task']} has begun, but {why}") from why
-        task.update({name: reply[name] for name in ("created", "warnings") if name in reply})
+        lists = ("created", "deleted_volumes", "kept_volumes", "warnings")
+        task.update({name: reply[name] for name in lists if name in reply})
         return task
 
 

@@ -70,6 +70,8 @@ Gantry__CommandResult *model_try_command(const struct model *m, const Gantry__Co
 	result->spec = created ? pb_clone(created->spec) : NULL;
 	result->dry_run = true;
 	result->task_id = result->log_index = 0;
+	for (size_t i = 0; i < result->n_deleted_volumes; i++)
+		result->deleted_volumes[i]->task = 0;
 	model_free(&trial);
 	return result;
 }

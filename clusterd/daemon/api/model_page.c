@@ -197,6 +197,10 @@ static void *copy_domain_summary(const struct page *p, const Gantry__Domain *d)
 		copy.starts = d->starts;
 		copy.objective = d->objective;
 		copy.restore_test = d->restore_test;
+	} else {
+		copy.is_template = d->is_template;
+		copy.labels = d->labels;
+		copy.n_labels = d->n_labels;
 	}
 	return pb_clone(&copy);
 }

@@ -86,7 +86,8 @@ static int check_not_last_backup(const Gantry__BackupJob *job, struct repo *repo
 	if (!rc && !s.found) {
 		step.needs_force = true;
 		job_report_backup_progress(&step);
-		rc = err_set(err, EBUSY, "repository '%s' has no other good backup of '%s': --yes deletes the last one",
+		rc = err_set(err, EBUSY,
+			     "repository '%s' has no other good backup of '%s': --force deletes the last one",
 			     job->repository->name, s.deleted->domain_name);
 	}
 	gantry__backup__free_unpacked(s.deleted, NULL);

@@ -400,6 +400,16 @@ static int check_domain_volumes_access(const struct model *m, const Gantry__User
 	return rc;
 }
 
+static int check_deleted_volume_access(const struct model *m, const Gantry__User *user, const char *place,
+				       struct err *err)
+{
+	_cleanup_free_ char *pool = str_dup(place);
+	char *name = pool;
+
+	strsep(&name, "/");
+	return check_volume_access(m, user, RIGHT_STORAGE, pool, name ?: "", err);
+}
+
 int access_check(const struct model *m, const Gantry__User *user, enum right right, const struct access_object *on,
 		 struct err *err)
 {
@@ -412,6 +422,8 @@ int access_check(const struct model *m, const Gantry__User *user, enum right rig
 		rc = check_pool_access(m, user, RIGHT_STORAGE, on->storage, project_id, err);
 	for (size_t i = 0; !rc && i < on->n_volumes; i++)
 		rc = check_new_volume_access(m, user, on->volumes[i], project_id, err);
+	for (size_t i = 0; !rc && i < on->n_deleted_volumes; i++)
+		rc = check_deleted_volume_access(m, user, on->deleted_volumes[i], err);
 	if (!rc && on->with_volumes && *on->domain)
 		rc = check_domain_volumes_access(m, user, right, model_domain(m, on->domain), err);
 	if (!rc && on->against_hosts)

@@ -90,7 +90,8 @@
 	ROW(TEMPLATE_CREATE,  template_create,  CREATE,   CREATES(true), NAMES(c->domain), SPEC(c->spec), \
 	    .source = c->spec ? NULL : c->domain) \
 	ROW(DOMAIN_RESET_NVRAM, domain_reset_nvram, CREATE, DOMAIN(c->domain)) \
-	ROW(DOMAIN_UNDEFINE,  domain_undefine,  CREATE,   DOMAIN(c->domain)) \
+	ROW(DOMAIN_UNDEFINE,  domain_undefine,  CREATE,   DOMAIN(c->domain), \
+	    .deleted_volumes = c->checked_volumes, .n_deleted_volumes = c->n_checked_volumes) \
 	ROW(DOMAIN_START,     domain_start,     OPERATE,  DOMAIN(c->domain), \
 	    .against_hosts = c->to_cordoned || c->break_reserve) \
 	ROW(DOMAIN_GOAL,      domain_goal,      OPERATE,  DOMAIN(c->domain)) \

@@ -1,10 +1,7 @@
-#include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
-#include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/domains/placement.h"
-#include "lib/base/cleanup.h"
 #include "lib/cluster/firmware_store.h"
 #include <stdio.h>
 
@@ -12,8 +9,6 @@ static int refuse_unknown_domain(struct model_apply *a, const char *key)
 {
 	return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", key);
 }
-
-/* ---- create and undefine ------------------------------------------------------ */
 
 int model__domain_reset_nvram(struct model_apply *a, const Gantry__CmdDomainResetNvram *c)
 {
@@ -36,86 +31,6 @@ int model__domain_reset_nvram(struct model_apply *a, const Gantry__CmdDomainRese
 	model__log_event(a, WARNING, "domain", d->spec->name, "nvram-reset",
 			 "%s gets new UEFI variables%s at its next start", d->spec->name,
 			 d->spec->tpm ? " and a new TPM" : "");
-	return 0;
-}
-
-/* Names what a new domain with the same volumes would not have. */
-static void describe_undefine(struct model_apply *a, const Gantry__Domain *d, size_t snapshots)
-{
-	struct buf lost = {0}, text = {0};
-	char limited[ERR_TEXT_MAX];
-
-	if (snapshots)
-		buf_printf(&lost, ", its snapshots");
-	if (d->nvram == NVRAM(REQUIRED))
-		buf_printf(&lost, ", its UEFI variables%s", d->spec->tpm ? " and TPM" : "");
-	if (d->replica)
-		buf_printf(&lost, ", its replica on %s", d->replica->host);
-	buf_printf(&text, "%s is undefined; its volumes still exist%s%s", d->spec->name,
-		   lost.len ? ". Lost with it:" : "", buf_str(&lost) + !!lost.len);
-	model__describe_detached_references(a->s, d, &text);
-	snprintf(limited, sizeof(limited), "%s", buf_str(&text));
-	pb_set_string(&a->result->text, limited);
-	buf_free(&lost);
-	buf_free(&text);
-}
-
-/* Refuses to delete what neither the volumes nor a new domain have. */
-static int confirm_undefine_losses(struct model_apply *a, const Gantry__Domain *d)
-{
-	bool tpm = d->spec->tpm && d->nvram == NVRAM(REQUIRED);
-	const Gantry__Snapshot *s = NULL;
-	_cleanup_free_ char *lost = NULL, *remedy = NULL;
-
-	for (size_t i = 0; i < a->s->n_snapshots; i++)
-		if (model_str_equal(a->s->snapshots[i]->domain_uuid, d->spec->uuid))
-			s = a->s->snapshots[i];
-	lost = str_printf("%s%s%s%s%s", tpm ? "its TPM with the keys of encrypted disks" : "", tpm && s ? " and " : "",
-			  s ? "all its snapshots, such as '" : "", s ? s->name : "", s ? "'" : "");
-	remedy = str_printf("--yes deletes it%s%s", *lost ? ", and " : "", lost);
-	if (model__async_replica_check_delete(a, d, remedy) || !*lost)
-		return (int)a->result->status;
-	return model__refuse(a, STATUS(NEEDS_FORCE), "domain '%s' would lose %s: --yes confirms that", d->spec->name,
-			     lost);
-}
-
-int model__domain_undefine(struct model_apply *a, const Gantry__CmdDomainUndefine *c)
-{
-	const Gantry__Domain *d = model_domain(a->m, c->domain);
-	char way_on[MODEL_HINT_MAX];
-	const Gantry__Task *task;
-	size_t snapshots;
-
-	if (!d)
-		return refuse_unknown_domain(a, c->domain);
-	if (d->spec->protected_)
-		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s' is protected against deletion: remove the protection first "
-				     "('clusterctl protect %s off')",
-				     d->spec->name, d->spec->name);
-	task = model_domain_task(a->m, d);
-	if (task)
-		return model__refuse_domain_busy(a, d, task);
-	task = model__find_backup_restore_task(a->m, d);
-	if (task)
-		return model__refuse(a, STATUS(RETRY),
-				     "domain '%s' is being restored: cancel that, which also deletes its volumes "
-				     "('clusterctl task cancel %llu')",
-				     d->spec->name, (unsigned long long)task->id);
-	if (*d->host || model_domain_needs_placement(d))
-		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' is %s: stop it first ('clusterctl %s %s')%s",
-				     d->spec->name, model__domain_state_string(d->state),
-				     d->state == DOM(RUNNING) ? "shutdown" : "destroy", d->spec->name,
-				     model__lost_host_hint(a, d, way_on));
-	if (model__template_check_no_linked_clones(a, d) || (!c->force && confirm_undefine_losses(a, d)))
-		return (int)a->result->status;
-	pb_set_string(&a->result->uuid, d->spec->uuid);
-	snapshots = model__unregister_domain_snapshots(a, d);
-	model__log_event(a, INFO, "domain", d->spec->name, "domain-undefined", "%s was removed; its volumes stay%s",
-			 d->spec->name, snapshots ? ", its snapshots are forgotten and their memory is deleted" : "");
-	describe_undefine(a, d, snapshots);
-	model__invalidate_disk_leases(a, d);
-	model__domain_unregister(a, d);
 	return 0;
 }
 

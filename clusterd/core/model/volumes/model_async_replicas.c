@@ -311,7 +311,7 @@ int model__check_volume_has_no_async_replica(struct model_apply *a, const Gantry
 
 	MODEL_EACH (i, a->m, MODEL_SET_REPLICATED)
 		if (!rc && replica_volume_index(a->s->domains[i]->replica, v) >= 0)
-			rc = model__async_replica_check_delete(a, a->s->domains[i], "--yes deletes this volume's");
+			rc = model__async_replica_check_delete(a, a->s->domains[i], "--force deletes this volume's");
 	return rc;
 }
 

@@ -29,11 +29,15 @@ options:
   state:
     description:
       - C(present) neither starts nor stops the domain. C(stopped) shuts its guest down.
-      - C(absent) shuts it down and undefines it. Its volumes stay.
+      - C(absent) shuts it down and deletes it. Its volumes stay unless I(delete_volumes) is set.
     type: str
     choices: [present, running, stopped, absent]
     default: present
   force: {description: Destroy the guest instead of asking it to shut down., type: bool, default: false}
+  delete_volumes:
+    description: With C(state=absent), also delete the volumes that only it uses, and its snapshots and TPM.
+    type: bool
+    default: false
   accept_data_loss:
     description: With C(state=absent), also delete what may be the last good data, such as an asynchronous replica.
     type: bool
@@ -137,6 +141,7 @@ CLOUD_INIT = {
 OPTIONS = {
     "state": {"type": "str", "choices": ["present", "running", "stopped", "absent"], "default": "present"},
     "force": {**FLAG, "default": False},
+    "delete_volumes": {**FLAG, "default": False},
     "accept_data_loss": {**FLAG, "default": False},
     "timeout": {"type": "int", "default": 300},
     "template": TEXT,
@@ -247,7 +252,8 @@ def converge(module, cluster):
         if now and not module.check_mode:
             if action:
                 act(module, cluster, path, action)
-            cluster.delete(path, force=params["accept_data_loss"])
+            volumes = params["delete_volumes"]
+            cluster.delete(path, force=params["accept_data_loss"] or volumes, volumes=volumes)
         return now and {"name": now["name"], "state": state}, None
     before, after = edit(module, cluster, now) if now else (None, define(module, cluster))
     if action:
