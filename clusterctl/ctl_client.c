@@ -460,11 +460,11 @@ static int call_clusterd_once(struct ctl_client *c, Gantry__CtlMessage *request,
 	if (rc < 0)
 		return rc;
 	if (reply->body_case == GANTRY__CTL_MESSAGE__BODY_RESULT && reply->result->result) {
-		/* A refusal with an index in the log is final: a repetition would get the same answer. */
+		/* A refusal by the model is final: a repetition would get the same answer. */
 		const Gantry__CommandResult *result = reply->result->result;
 		if (result->status != STATUS(OK)) {
 			rc = error_from_clusterd_reply(result->status, result->text, err);
-			rc = rc == -EAGAIN && result->log_index != 0 ? -EREMOTEIO : rc;
+			rc = rc == -EAGAIN && (result->log_index != 0 || result->dry_run) ? -EREMOTEIO : rc;
 			c->overtaken = result->overtaken;
 			gantry__ctl_message__free_unpacked(reply, NULL);
 			return rc;

@@ -36,6 +36,14 @@ const char *invocation_option(const struct invocation *inv, const char *name)
 	return NULL;
 }
 
+bool invocation_has_option(const struct invocation *inv, const char *name)
+{
+	for (size_t i = 0; i < COMMAND_OPTIONS_MAX; i++)
+		if (inv->values[i] && strcmp(inv->command->options[i].name, name) == 0)
+			return true;
+	return false;
+}
+
 bool invocation_has_verb(const struct invocation *inv, const char *verb)
 {
 	const char *space = strchr(inv->command->name, ' ');
@@ -70,6 +78,12 @@ int invocation_get_ctl_client(struct invocation *inv, struct ctl_client **ret)
 	if (rc == 0)
 		*ret = inv->client;
 	return rc;
+}
+
+void invocation_close_ctl_client(struct invocation *inv)
+{
+	ctl_client_free(inv->client);
+	inv->client = NULL;
 }
 
 int invocation_call(struct invocation *inv, Gantry__CtlMessage *request, Gantry__CtlMessage__BodyCase want,

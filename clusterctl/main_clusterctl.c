@@ -3,8 +3,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "clusterctl/bulk.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/cmdline/help.h"
+#include "clusterctl/confirm.h"
 #include "clusterctl/name_hint.h"
 #include "clusterctl/remote/remote.h"
 #include "lib/base/cleanup.h"
@@ -44,6 +46,24 @@ static int fail_command_with_name_hint(struct invocation *inv, int rc)
 	return status;
 }
 
+static int run_cli_command(struct invocation *inv)
+{
+	struct selection s = {0};
+	int rc = inv->command->local ? invocation_require_local(inv, inv->command->name) : 0;
+
+	rc = rc ?: selection_resolve(inv, &s);
+	if (rc == 0)
+		rc = s.several ? bulk_run(inv, &s) : confirm_and_run(inv);
+	/* Of several names, only the unknown one gets a hint. */
+	if (s.several) {
+		inv->args[s.begin] = s.unknown;
+		inv->n_args = s.unknown && s.unknown[0] != '@' ? s.begin + 1 : 0;
+	}
+	rc = rc < 0 ? fail_command_with_name_hint(inv, rc) : rc;
+	selection_free(&s);
+	return rc;
+}
+
 static int print_cli_help(const struct invocation *inv)
 {
 	struct buf text = {0};
@@ -73,10 +93,7 @@ int main(int argc, char **argv)
 		status = (rc = cmd_help(&inv)) < 0 ? print_cli_error(&inv.err, rc) : 0;
 	else {
 		inv.remote = inv.socket ? NULL : remote_select(inv.context, inv.host);
-		rc = inv.command->local ? invocation_require_local(&inv, inv.command->name) : 0;
-		if (rc == 0)
-			rc = inv.command->run(&inv);
-		status = rc < 0 ? fail_command_with_name_hint(&inv, rc) : rc;
+		status = run_cli_command(&inv);
 	}
 	invocation_clear(&inv);
 	if (fflush(stdout) != 0 && status == 0)

@@ -41,8 +41,8 @@ int name_range_expand(const char *text, char ***ret, size_t *ret_n, struct err *
 				      text);
 	if (to - from >= LIMIT_CLONES)
 		return err_set_status(err, EINVAL, STATUS(USAGE),
-				      "'%.60s' stands for %" PRIu32 " domains, but one command creates at most %d",
-				      text, to - from + 1, LIMIT_CLONES);
+				      "'%.60s' stands for %" PRIu32 " names, but a range has at most %d", text,
+				      to - from + 1, LIMIT_CLONES);
 	/* In 01 to 20 all numbers have the width of the first. */
 	width = open[1] == '0' ? width : 0;
 	for (uint32_t i = from; i <= to; i++) {

@@ -20,10 +20,18 @@ struct output_table {
 	enum output_format format;
 	const struct output_column *columns;
 	size_t n_columns;
-	char **cells; /* row by row */
+	struct output_column *own_columns; /* of a collected table */
+	char **cells;			   /* row by row */
 	size_t n_rows;
 	json_t *json;
 };
+
+/* See output_collect_begin(). */
+static struct output_collection {
+	json_t *objects; /* NULL: nothing is being collected */
+	struct output_table *table;
+	const char *domain;
+} collection;
 
 int output_format_parse(const char *text, enum output_format *ret, struct err *err)
 {
@@ -69,7 +77,7 @@ static int print_json_or_yaml(enum output_format format, const json_t *json)
 {
 	if (format == OUTPUT_YAML)
 		return yaml_emit(json, stdout);
-	int rc = json_dumpf(json, stdout, JSON_INDENT(2) | JSON_PRESERVE_ORDER);
+	int rc = json_dumpf(json, stdout, JSON_INDENT(2) | JSON_ENCODE_ANY | JSON_PRESERVE_ORDER);
 	putchar('\n');
 	return rc < 0 ? -EIO : 0;
 }
@@ -165,8 +173,64 @@ void output_table_free(struct output_table *t)
 	for (size_t i = 0; i < t->n_rows * t->n_columns; i++)
 		free(t->cells[i]);
 	free(t->cells);
+	free(t->own_columns);
 	json_decref(t->json);
 	free(t);
+}
+
+void output_collect_begin(void)
+{
+	collection.objects = json_array();
+}
+
+void output_collect_set_domain(const char *name)
+{
+	collection.domain = name;
+}
+
+struct output_table *output_collect_end(json_t **ret_objects)
+{
+	struct output_table *t = collection.table;
+
+	*ret_objects = collection.objects;
+	collection = (struct output_collection){0};
+	return t;
+}
+
+static bool table_needs_domain_column(const struct output_table *t)
+{
+	for (size_t i = 0; i < t->n_columns; i++)
+		if (strcmp(t->columns[i].title, "Domain") == 0)
+			return false;
+	return collection.domain && t->format != OUTPUT_NAME && strcmp(t->columns[0].title, "Name") != 0;
+}
+
+/* All tables of a collection have the same columns. */
+static int collect_table(struct output_table *t)
+{
+	size_t added = table_needs_domain_column(t), n = added + t->n_columns;
+	_cleanup_free_ char **cells = mem_alloc(n * sizeof(*cells));
+
+	if (!collection.table) {
+		struct output_column *columns = mem_alloc(n * sizeof(*columns));
+
+		columns[0] = (struct output_column){"Domain", .rows = t->columns[0].rows};
+		memcpy(columns + added, t->columns, t->n_columns * sizeof(*columns));
+		collection.table = output_table_new(t->format, columns, n);
+		collection.table->own_columns = columns;
+	}
+	for (size_t row = 0; row < t->n_rows; row++) {
+		json_t *item = json_incref(json_array_get(t->json, row));
+
+		if (added && !json_object_get(item, "domain"))
+			json_object_set_new(item, "domain", json_string(collection.domain));
+		cells[0] = added ? str_dup(collection.domain) : NULL;
+		memcpy(cells + added, t->cells + row * t->n_columns, t->n_columns * sizeof(*cells));
+		output_table_add_row(collection.table, cells, item);
+	}
+	t->n_rows = 0;
+	output_table_free(t);
+	return 0;
 }
 
 int output_table_print_and_free(struct output_table *t, struct err *err)
@@ -174,6 +238,8 @@ int output_table_print_and_free(struct output_table *t, struct err *err)
 	struct buf text = {0};
 	int rc = 0;
 
+	if (collection.objects)
+		return collect_table(t);
 	if (t->format == OUTPUT_NAME) {
 		for (size_t i = 0; i < t->n_rows; i++)
 			puts(t->cells[i * t->n_columns]);
@@ -208,6 +274,8 @@ int output_print_object(enum output_format format, json_t *item, struct err *err
 
 	if (!item)
 		return err_set(err, EINVAL, "cannot print the answer: it contains text that is not UTF-8");
+	if (collection.objects && (format == OUTPUT_JSON || format == OUTPUT_YAML))
+		return json_array_append_new(collection.objects, item);
 	if (format == OUTPUT_NAME) {
 		const char *name = json_string_value(json_object_get(item, "name"));
 		if (name)

@@ -117,6 +117,10 @@ static json_t *command_result_to_json(const struct invocation *inv, const Gantry
 
 	if (!inv->whole)
 		json_object_del(json, "log_index");
+	if (result->n_deleted_volumes == 0)
+		json_object_del(json, "deleted_volumes");
+	if (result->n_kept_volumes == 0)
+		json_object_del(json, "kept_volumes");
 	/* These are for gantry-httpd. */
 	json_object_del(json, "replayed");
 	json_object_del(json, "key_reused");
@@ -136,11 +140,38 @@ int task_print_command_result(struct invocation *inv, const Gantry__CommandResul
 	return 0;
 }
 
+/* Waits for the volumes of a deleted domain, which have a task each. */
+static int finish_volume_deletions(struct invocation *inv, const Gantry__CommandResult *result)
+{
+	Gantry__CommandResult finished = *result;
+	int status = 0;
+
+	for (size_t i = 0; i < result->n_deleted_volumes; i++) {
+		Gantry__CtlTask *end = NULL;
+		int rc = task_wait(inv, result->deleted_volumes[i]->task, &end);
+
+		gantry__ctl_task__free_unpacked(end, NULL);
+		if (rc != 0 && rc != -EREMOTEIO)
+			return rc;
+		if (rc < 0)
+			fprintf(stderr, "clusterctl: %s\n", inv->err.text);
+		status = status ?: rc;
+	}
+	if (status < 0)
+		return err_set_status(
+			&inv->err, EREMOTEIO, STATUS(FAILED),
+			"the domain is deleted, but not all of its volumes: try again with 'clusterctl vol delete'");
+	finished.task_id = 0;
+	return task_print_command_result(inv, &finished, NULL);
+}
+
 int task_finish(struct invocation *inv, const Gantry__CommandResult *result, const char *done)
 {
 	Gantry__CtlTask *end = NULL;
 	int rc;
 
+	if (result->n_deleted_volumes > 0 && !inv->no_wait)
+		return finish_volume_deletions(inv, result);
 	/* The cluster's own choices, with the reasons. */
 	if (result->task_id != 0 && result->text[0] != '\0' && inv->progress != PROGRESS_NONE)
 		fprintf(stderr, "%s\n", result->text);
@@ -162,6 +193,8 @@ int task_run(struct invocation *inv, ProtobufCMessage *body, const char *done)
 	struct ctl_client *c;
 	int rc = invocation_get_ctl_client(inv, &c);
 
+	if (rc == 0 && inv->trial)
+		return ctl_dry_run_command(c, body, NULL, &inv->err);
 	if (rc == 0)
 		rc = ctl_propose_command(c, body, &result, &inv->err);
 	if (rc < 0)

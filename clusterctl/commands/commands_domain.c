@@ -399,7 +399,7 @@ const struct command commands_domain[] = {
 	 .arguments = "DOMAIN... | POOL/NAME | [HOST:]/PATH | --backup DOMAIN@TIME",
 	 .max_args = 1,
 	 .names = NAMES_DOMAINS,
-	 .confirm = {.loss = "replaces a domain's disks by those of a backup", .option = "backup"},
+	 .confirm = {.loss = "deletes the domain's snapshots, NVRAM or replica", .option = "backup"},
 	 .kinds = {ARG_IMAGE},
 	 .run = cmd_restore,
 	 .summary = "Restore a saved domain on any host that can read its image, or a domain from a backup",

@@ -25,6 +25,14 @@ set. Other verbs, such as *test* or *drain*, are actions.
 
 If an answer is lost, *clusterctl* repeats the request for 10 seconds. The cluster carries it out only once.
 
+# SEVERAL NAMES
+
+In place of one domain, commands take several (*web1 web2* or *web1,web2*), ranges (*'app[01-20]'*) and labels
+(*@tier=web*). The commands that show or delete other objects take several names and ranges. If a name is unknown or a
+label matches nothing, nothing is done. Otherwise up to 32 actions run at a time, and one that fails does not stop the
+others. The exit status is that of the failures, or 1 if they differ. *-o json* prints one array. See
+*docs/admin/several-domains.md*.
+
 # OPTIONS OF EVERY COMMAND
 
 *-o*, *--output* _FORMAT_
@@ -40,6 +48,10 @@ If an answer is lost, *clusterctl* repeats the request for 10 seconds. The clust
 *--progress* _FORM_
 	Progress of a task: _text_ on stderr (the default), _all_ (one line for each report), _none_, or _json_: one
 	object a line on stdout, the last of which is the finished task. *docs/admin/migration.md* lists the fields.
+
+*-y*, *--yes*
+	Do not ask. A command that destroys data names them and asks once on the terminal. Without a terminal it needs
+	this option, and otherwise ends with status 107.
 
 *--no-wait*
 	Do not wait for the task; print its number.
@@ -181,8 +193,8 @@ change, the domain stays as it was.
 *template list*, *template show* _NAME_
 	List the templates; show one, and the volumes that depend on it.
 
-*template delete* _NAME_ [*--yes*]
-	Delete a template. Refused while volumes depend on it. Its own volumes stay. *--yes* is as for *undefine*.
+*template delete* _NAME_... [*--volumes*]
+	Delete a template. Refused while volumes depend on it. *--volumes* is as for *delete*.
 
 *set-data* _DOMAIN_ _KEY_ [_VALUE_]
 	Set a key in the domain's own part of XenStore, whether it runs or not. The guest finds it as _data/KEY_ on
@@ -335,7 +347,7 @@ change, the domain stays as it was.
 *backup show* _DOMAIN@TIME_, *backup verify* [_DOMAIN_[_@TIME_]], *backup delete* _DOMAIN@TIME_ [*--repo* _REPOSITORY_]
 	Show a backup, read backups completely and verify their checksums, or delete one. _TIME_ is that of *backup
 	list*, in UTC; its beginning is enough if it is unique. _web1@last_ is this cluster's last backup.
-	The last good backup of a domain in a repository is deleted only with *--yes*.
+	The last good backup of a domain in a repository is deleted only with *--force*.
 
 *backup files* _DOMAIN@TIME_ [_PATH_ [_FILE_]] [*--on* _FILE_SYSTEM_] [*--repo* _REPOSITORY_] [*--force*]
 	Read single files of a backup: _PATH_ is a file, which is printed or saved as _FILE_, or a directory, which is
@@ -434,9 +446,10 @@ change, the domain stays as it was.
 	domain migrates or restarts on another host. They are disconnected when it is shut down, or has had no
 	display for 10 minutes.
 
-*undefine* _DOMAIN_ [*--yes*]
-	Delete a stopped domain's definition and its UEFI variables. Its volumes stay. If it has snapshots, a TPM or an
-	asynchronous replica, these are lost, too, which needs *--yes*.
+*delete* _DOMAIN_... [*--volumes*]
+	Delete a stopped domain's definition, UEFI variables, snapshots, TPM and asynchronous replica. The answer names
+	the volumes that stay. *--volumes* deletes them, too, except ISO images, read-only disks, volumes that another
+	domain uses, and backing volumes of clones. It asks first if data are lost.
 
 *import* _FILE_|_DIRECTORY_ [*--pool* _POOL_] [*--name* _NAME_] [*--network* _THEIRS=OURS_,...] [*--disk* _DISK=FILE_,...] [*--set* _KEY=VALUE_...] [*--start*] [*-N*|*--dry-run*]
 	Import a virtual machine of another platform: a _.vmx_ file,
@@ -590,8 +603,8 @@ the last hour that would get another verdict.
 	Remove a pool or a volume whose storage is lost for good. Without *--yes* the command only lists what is
 	lost. The storage itself is not touched.
 
-*vol create* _POOL/NAME_ _SIZE_ [*--format* raw|qcow2], *vol list* [_POOL_], *vol delete* _POOL/NAME_ [*--yes*]
-	*vol delete* needs *--yes* if the volume is still part of the asynchronous replica of a stopped domain.
+*vol create* _POOL/NAME_ _SIZE_ [*--format* raw|qcow2], *vol list* [_POOL_], *vol delete* _POOL/NAME_... [*--force*]
+	*vol delete* needs *--force* if the volume is still part of the asynchronous replica of a stopped domain.
 	Sizes have units, such as 512M or 10G, which are powers of 1024. The default format is qcow2; volumes in a Ceph
 	pool, or in a replicated pool, are always raw.
 
@@ -1212,7 +1225,7 @@ clusterctl cluster verify
 # FOR USERS OF XEN
 
 Replace *xl* with *clusterctl*: most commands have the same names. Commands with another name accept both: *info* is
-*host show*, *vncviewer* is *vnc*, *sched-credit2* is *sched*, *config-update* is *edit*, *delete* is *undefine*.
+*host show*, *vncviewer* is *vnc*, *sched-credit2* is *sched*, *config-update* is *edit*, *undefine* is *delete*.
 For commands and options that do not exist here, such as *dmesg* or *cpupool-list*, the error names the alternative.
 
 # SEE ALSO

@@ -99,7 +99,7 @@ apply, unless the file has *type*, which only *xl* knows.
 	Notes for people, at most 4096 bytes. \\n begins a new line.
 
 *gantry_protected*=1
-	Refuse to undefine the domain and to detach its disks.
+	Refuse to delete the domain and to detach its disks.
 
 *gantry_hugepages*=1|"2M"|"1G"
 	Use huge pages of this size (1: 2M), which have to be reserved on the hosts. *maxmem* has to equal *memory*.

@@ -127,7 +127,7 @@ class Ours:
         self.cluster.ctl("undefine", "copy")
         for volume in self.cluster.json("vol", "list", POOL):
             if volume["name"] != NAME:
-                self.cluster.ctl("vol", "delete", f"{POOL}/{volume['name']}", timeout=300)
+                self.cluster.ctl("vol", "delete", f"{POOL}/{volume['name']}", "--yes", timeout=300)
 
     def change(self, number):
         """Turns the letters of one MiB into others and writes it elsewhere, once every 100 MiB."""

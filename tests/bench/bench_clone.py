@@ -57,7 +57,7 @@ def delete_clones(cluster):
     for name in [domain["name"] for domain in cluster.json("list")]:
         cluster.ctl("destroy", name)
         cluster.ctl("undefine", name)
-        cluster.ctl("vol", "delete", f"{POOL}/{name}")
+        cluster.ctl("vol", "delete", f"{POOL}/{name}", "--yes")
 
 
 def by_hand(lab, commands):

@@ -27,7 +27,7 @@ def take_snapshot(cluster, address, paused):
         "total_ms": total_ms,
         "image_mib": sum(path.stat().st_size for path in cluster.lab.store_path().glob("*.image")) >> 20,
     }
-    cluster.ctl("snapshot", "delete", NAME, "one")
+    cluster.ctl("snapshot", "delete", NAME, "one", "--yes")
     wait_until("the image is deleted", lambda: not list(cluster.lab.store_path().glob("*.image")), 60)
     print("paused:" if paused else "live:", {key: round(value) for key, value in run.items()}, flush=True)
     return run

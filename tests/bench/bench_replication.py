@@ -164,7 +164,7 @@ def verification_times(cluster, pool, directory, rounds):
         if "read_on_both" in seconds:
             seconds["read_on_both"].append(seconds_of(lab, [home, second], read))
         print(f"{pool}: " + ", ".join(f"{what} {those[-1]} s" for what, those in seconds.items()), flush=True)
-    cluster.ctl("vol", "delete", f"{pool}/{name}")
+    cluster.ctl("vol", "delete", f"{pool}/{name}", "--yes")
     return seconds, max(shares)
 
 

@@ -57,7 +57,7 @@ def domain(cluster, name, size, form, **config):
     yield cluster.add_guest(name, more=disk, wait=config.get("address") != SILENT, **GUEST, **config)
     cluster.ctl("destroy", name)
     cluster.ctl("undefine", name)
-    cluster.ctl("vol", "delete", f"{POOL}/{name}", timeout=120)
+    cluster.ctl("vol", "delete", f"{POOL}/{name}", "--yes", timeout=120)
 
 
 @contextlib.contextmanager
@@ -171,7 +171,7 @@ def snapshot(cluster, runs):
             for found, since, until in ((gaps, began, ended), (quiet, ended, 2 * ended - began)):
                 found.append(round(cluster.lab.observer.gaps(since, until, address, 1)[0].seconds * 1000, 1))
         for run in range(runs):
-            cluster.ctl("snapshot", "delete", "snapped", f"run{run}", timeout=120)
+            cluster.ctl("snapshot", "delete", "snapped", f"run{run}", "--yes", timeout=120)
     return {"gap_ms": middle(gaps), "quiet_gap_ms": middle(quiet), "grown_mib": max(grown)}, [gaps, quiet]
 
 

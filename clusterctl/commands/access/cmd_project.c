@@ -84,18 +84,13 @@ int cmd_project_delete(struct invocation *inv)
 int cmd_project_assign(struct invocation *inv)
 {
 	const char *project = strcmp(inv->args[0], "none") == 0 ? "" : inv->args[0];
-	int rc = 0;
+	Gantry__CmdProjectAssign body = GANTRY__CMD_PROJECT_ASSIGN__INIT;
+	_cleanup_free_ char *done =
+		str_printf("%s belongs to %s%s", inv->args[1], *project ? "project " : "no project", project);
 
-	for (size_t i = 1; rc == 0 && i < inv->n_args; i++) {
-		Gantry__CmdProjectAssign body = GANTRY__CMD_PROJECT_ASSIGN__INIT;
-		_cleanup_free_ char *done =
-			str_printf("%s belongs to %s%s", inv->args[i], *project ? "project " : "no project", project);
-
-		body.project = (char *)project;
-		*(strchr(inv->args[i], '/') ? &body.volume : &body.domain) = (char *)inv->args[i];
-		rc = task_run(inv, &body.base, done);
-	}
-	return rc;
+	body.project = (char *)project;
+	*(strchr(inv->args[1], '/') ? &body.volume : &body.domain) = (char *)inv->args[1];
+	return task_run(inv, &body.base, done);
 }
 
 /* Returns "3 / 8", or "3" without a limit. Owner: caller. */

@@ -212,6 +212,13 @@ int cmd_backup_delete(struct invocation *inv)
 	if (rc == 0 && !strrchr(inv->args[0], '@'))
 		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE), "name the backup with its time: %.60s@TIME",
 				    inv->args[0]);
+	if (rc == 0 && !inv->yes) {
+		_cleanup_free_ char *time = found_backup_time(&found, found.list[0].backup);
+
+		rc = err_set_status(&inv->err, EPERM, STATUS(NEEDS_FORCE),
+				    "repository '%s' would lose the backup %s@%s: --yes confirms that",
+				    found.list[0].repository, found.list[0].backup->domain_name, time);
+	}
 	if (rc == 0) {
 		request.verb = VERB(DELETE);
 		request.force = invocation_option(inv, "force") != NULL;

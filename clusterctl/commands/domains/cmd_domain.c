@@ -54,5 +54,6 @@ int cmd_undefine(struct invocation *inv)
 
 	body.domain = (char *)inv->args[0];
 	body.force = inv->yes;
+	body.volumes = invocation_option(inv, "volumes") != NULL;
 	return task_run(inv, &body.base, NULL);
 }

@@ -1,21 +1,11 @@
-/* shutdown and destroy: stop one domain, several, or all of a host. */
+/* shutdown and destroy: stop one domain, or all of a host. */
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/view/task_view.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/task_batch.h"
 #include "clusterctl/task_wait.h"
-#include "lib/base/buf.h"
-#include "lib/pb/pb.h"
-
-/* Domains that stop at the same time. */
-struct bulk_stop {
-	struct invocation *inv;
-	char **names;
-	size_t n;
-};
 
 static Gantry__CmdDomainGoal build_domain_stop_command(const char *name, const char *how)
 {
@@ -34,28 +24,13 @@ static int stop_domain(struct invocation *inv, const char *how)
 	return task_run(inv, &body.base, NULL);
 }
 
-static int stop_domains(struct bulk_stop *s, const char *how)
-{
-	struct task_batch batch = {.inv = s->inv, .participle = "stopped"};
-	int rc = 0;
-
-	for (size_t i = 0; rc == 0 && i < s->n; i++) {
-		Gantry__CmdDomainGoal body = build_domain_stop_command(s->names[i], how);
-
-		rc = task_batch_add(&batch, &body.base);
-	}
-	return task_batch_finish(&batch, rc);
-}
-
 /* Without HOST, or with ".", the host that answers is meant, as with xl. */
-static int find_domains_on_host(struct bulk_stop *s)
+static int shut_down_domains_of_host(struct invocation *inv)
 {
-	struct invocation *inv = s->inv;
+	struct task_batch batch = {.inv = inv, .participle = "stopped"};
 	Gantry__CtlModel *m = NULL;
-	int rc = inv->n_args > 1
-			 ? err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--all accepts only one host")
-			 : cmd_fetch_cluster_state_subset(
-				   inv, &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN), .brief = true}, &m);
+	int rc = cmd_fetch_cluster_state_subset(
+		inv, &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN), .brief = true}, &m);
 
 	if (rc < 0)
 		return rc;
@@ -63,44 +38,29 @@ static int find_domains_on_host(struct bulk_stop *s)
 	if (!view_find_host(m, host))
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'",
 				    host);
-	for (size_t i = 0; rc == 0 && i < m->model->n_domains; i++)
+	for (size_t i = 0; rc == 0 && i < m->model->n_domains; i++) {
+		Gantry__CmdDomainGoal body = build_domain_stop_command(m->model->domains[i]->spec->name, "shutdown");
+
 		if (strcmp(m->model->domains[i]->host, host) == 0)
-			pb_string_append(&s->names, &s->n, m->model->domains[i]->spec->name);
-	if (rc == 0 && s->n == 0 && inv->format == OUTPUT_TABLE)
+			rc = task_batch_add(&batch, &body.base);
+	}
+	if (rc == 0 && batch.n_ids + batch.failed == 0 && inv->format == OUTPUT_TABLE)
 		printf("no domains are running on %s\n", host);
 	gantry__ctl_model__free_unpacked(m, NULL);
-	return rc;
-}
-
-static int run_domain_stop_command(struct invocation *inv, const char *how, bool all)
-{
-	struct bulk_stop s = {.inv = inv};
-	int rc = 0;
-
-	if (!all && inv->n_args == 0)
-		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
-				      "%s: the domain is missing: clusterctl %s DOMAIN...", inv->command->name,
-				      inv->command->name);
-	if (!all && inv->n_args == 1)
-		return stop_domain(inv, how);
-	for (size_t i = 0; !all && i < inv->n_args; i++)
-		pb_string_append(&s.names, &s.n, inv->args[i]);
-	if (all)
-		rc = find_domains_on_host(&s);
-	if (rc == 0)
-		rc = stop_domains(&s, how);
-	while (s.n > 0)
-		free(s.names[--s.n]);
-	free(s.names);
-	return rc;
+	return task_batch_finish(&batch, rc);
 }
 
 int cmd_shutdown(struct invocation *inv)
 {
-	return run_domain_stop_command(inv, "shutdown", invocation_option(inv, "all") != NULL);
+	if (invocation_option(inv, "all"))
+		return shut_down_domains_of_host(inv);
+	if (inv->n_args == 0)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "shutdown: the domain is missing: clusterctl shutdown DOMAIN...");
+	return stop_domain(inv, "shutdown");
 }
 
 int cmd_destroy(struct invocation *inv)
 {
-	return run_domain_stop_command(inv, "destroy", false);
+	return stop_domain(inv, "destroy");
 }

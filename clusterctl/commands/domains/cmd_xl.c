@@ -1,7 +1,7 @@
 /* Small commands for scripts that were written for xl. */
 #include "clusterctl/cmd.h"
 
-static int print_domain_property(struct invocation *inv, void (*print)(const Gantry__Domain *d))
+static int print_domain_property(struct invocation *inv, bool id)
 {
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Domain *d;
@@ -10,28 +10,22 @@ static int print_domain_property(struct invocation *inv, void (*print)(const Gan
 	if (rc < 0)
 		return rc;
 	rc = cmd_find_domain(inv, m, &d);
-	if (rc == 0)
-		print(d);
+	if (rc == 0 && (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML))
+		rc = output_print_object(inv->format, id ? json_integer(d->id) : json_string(d->spec->name), &inv->err);
+	else if (rc == 0 && id)
+		printf("%u\n", d->id);
+	else if (rc == 0)
+		puts(d->spec->name);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
 
-static void print_domain_id(const Gantry__Domain *d)
-{
-	printf("%u\n", d->id);
-}
-
-static void print_domain_name(const Gantry__Domain *d)
-{
-	puts(d->spec->name);
-}
-
 int cmd_domid(struct invocation *inv)
 {
-	return print_domain_property(inv, print_domain_id);
+	return print_domain_property(inv, true);
 }
 
 int cmd_domname(struct invocation *inv)
 {
-	return print_domain_property(inv, print_domain_name);
+	return print_domain_property(inv, false);
 }

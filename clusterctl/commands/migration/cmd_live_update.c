@@ -92,32 +92,16 @@ int live_update_print_roll_plan(struct invocation *inv, const char *const *hosts
 
 /* ---- updates */
 
-/* Waits for the hosts of the named domains, and rejects an unknown name before anything begins. */
-static int check_named_domains(struct invocation *inv, Gantry__CtlPlanRequest *request)
+/* Asks for the plan first, because that waits until the domain's host has probed its QEMU. */
+static int update_named_domain(struct invocation *inv, Gantry__CtlPlanRequest *request,
+			       Gantry__CmdLiveUpdateStart *body)
 {
-	int rc = 0;
+	Gantry__CtlPlanned *plan = NULL;
+	int rc = fetch_plan(inv, request, inv->args[0], &plan);
 
-	for (size_t i = 0; rc == 0 && i < inv->n_args; i++) {
-		Gantry__CtlPlanned *plan = NULL;
-
-		rc = fetch_plan(inv, request, inv->args[i], &plan);
-		gantry__ctl_planned__free_unpacked(plan, NULL);
-	}
-	return rc;
-}
-
-static int update_named_domains(struct invocation *inv, Gantry__CmdLiveUpdateStart *body)
-{
-	struct task_batch batch = {.inv = inv, .participle = "updated"};
-	int rc = 0;
-
-	for (size_t i = 0; rc == 0 && i < inv->n_args; i++) {
-		body->domain = (char *)inv->args[i];
-		if (inv->n_args == 1)
-			return task_run(inv, &body->base, NULL);
-		rc = task_batch_add(&batch, &body->base);
-	}
-	return task_batch_finish(&batch, rc);
+	gantry__ctl_planned__free_unpacked(plan, NULL);
+	body->domain = (char *)inv->args[0];
+	return rc ?: task_run(inv, &body->base, NULL);
 }
 
 static int update_host(struct invocation *inv, const char *host)
@@ -174,5 +158,5 @@ int cmd_live_update(struct invocation *inv)
 		return print_plans(inv, &request, host ? &host : inv->args, host ? 1 : inv->n_args);
 	if (host)
 		return update_host(inv, host);
-	return check_named_domains(inv, &request) ?: update_named_domains(inv, &body);
+	return update_named_domain(inv, &request, &body);
 }

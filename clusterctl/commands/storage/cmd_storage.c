@@ -130,7 +130,7 @@ int cmd_vol_delete(struct invocation *inv)
 	if (rc < 0)
 		return rc;
 	/* `image delete` comes here for ISO images, which have no replicas. */
-	body.force = strcmp(inv->command->name, "vol delete") == 0 && invocation_option(inv, "force");
+	body.force = invocation_has_option(inv, "force");
 	body.pool = pool;
 	body.name = name;
 	return task_run(inv, &body.base, done);

@@ -212,7 +212,7 @@ def needs_force():
     cluster.post("domains/kept/backups", {"repository": "nas"})
     (there,) = cluster.list("domains/kept/backups")
     backup = f"domains/kept/backups/nas/{there['backups'][0]['time_ms']}"
-    with raises(gantry.NeedsForce, "--yes"):
+    with raises(gantry.NeedsForce, "--force"):
         cluster.delete(backup)
     cluster.delete(backup, force=True)
     assert cluster.get("repositories/nas")["conditions"] == []

@@ -142,7 +142,7 @@ def test_protected_domain_is_not_deleted(cluster, env):
     cluster.ctl("protect", "db1", "off")
     cluster.ctl("template", "delete", "db1")
     for name in ("db1", "db2"):
-        cluster.ctl("vol", "delete", f"vms/{name}")
+        cluster.ctl("vol", "delete", f"vms/{name}", "--yes")
 
 
 def test_clients_give_up_last_good_data_only_with_force(cluster, env):
@@ -163,9 +163,10 @@ def test_clients_give_up_last_good_data_only_with_force(cluster, env):
     outcomes, output = Playbook(cluster, env, ("domain", absent)).run()
     assert outcomes == ["fatal"] and "would lose its replica on hostB" in output, output
     assert cluster.domain("kept")["state"] == "running"
-    outcomes, output = Playbook(cluster, env, ("domain", {**absent, "accept_data_loss": True})).run()
+    volumes = {"delete_volumes": True}
+    outcomes, output = Playbook(cluster, env, ("domain", {**absent, "accept_data_loss": True, **volumes})).run()
     assert outcomes == ["changed"] and not cluster.domain("kept"), output
-    cluster.ctl("vol", "delete", "own/kept")
+    assert not cluster.json("vol", "list", "own")
     cluster.ctl("repo", "delete", "nas")
     cluster.ctl("pool", "delete", "own")
 
@@ -248,7 +249,7 @@ def test_ansible_clones_template_from_url(cluster, env, tmp_path):
     argv = [*env, "ansible", "-i", "/run/gantry.yml", "app_x", "-m", "debug", "-a", "var=ansible_host"]
     assert '"192.0.2.7"' in cluster.lab.exec("hostA", argv).stdout
     cluster.ctl("undefine", "app1")
-    cluster.ctl("vol", "delete", "vms/app1")
+    cluster.ctl("vol", "delete", "vms/app1", "--yes")
     Playbook(cluster, env, ("template", {"name": "base", "state": "absent"})).converges()
 
 

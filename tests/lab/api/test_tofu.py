@@ -118,7 +118,7 @@ def test_changes_are_made_in_place(cluster, tofu, site):
 def test_drift_is_shown_and_repaired(cluster, tofu, site):
     converge(tofu, site)
     uuid = cluster.domain("web")["spec"]["uuid"]
-    for command in ("destroy web", "block-detach web xvdb", "vol delete vms/data", "label web tier=db",
+    for command in ("destroy web", "block-detach web xvdb", "vol delete vms/data --yes", "label web tier=db",
                     "ha set web --priority 1", "rename web stray", "rule delete web", "fw unuse web --for @tier=web"):
         cluster.ctl(*command.split())
     assert tofu.converge() == {WEB: "update", DATA: "create", RULE: "create", RULE_SET: "update"}
@@ -129,12 +129,12 @@ def test_drift_is_shown_and_repaired(cluster, tofu, site):
     cluster.ctl("undefine", "web")  # its volume stays, as after a destroy that was killed
     assert tofu.converge() == {WEB: "replace"}
 
-    for command in ("destroy web", "undefine web", "vol delete vms/web", "clone base web --no-start"):
+    for command in ("destroy web", "undefine web", "vol delete vms/web --yes", "clone base web --no-start"):
         cluster.ctl(*command.split())
     assert "import it" in refusal(tofu, site)
     assert cluster.domain("web")["state"] == "stopped"
     cluster.ctl("undefine", "web")
-    cluster.ctl("vol", "delete", "vms/web")
+    cluster.ctl("vol", "delete", "vms/web", "--yes")
 
 
 def test_existing_objects_are_refused_until_they_are_imported(cluster, tofu, site, tmp_path_factory):
@@ -185,10 +185,10 @@ def test_volumes_that_were_exchanged_outside_are_kept(cluster, tofu, site):
         cluster.ctl("block-attach", "web", f"{volume},qcow2,{vdev},w")
     output = refusal(tofu, site)
     assert "has vms/restored as xvdb" in output and "'vms/web' has left" in output
-    cluster.ctl("vol", "delete", "vms/web")
+    cluster.ctl("vol", "delete", "vms/web", "--yes")
     tofu.destroy()
     for volume in ("vms/foreign", "vms/restored"):
-        cluster.ctl("vol", "delete", volume)
+        cluster.ctl("vol", "delete", volume, "--yes")
 
 
 def test_saved_domain_gets_changes_and_leaves_no_image(cluster, tofu, site):

@@ -53,7 +53,7 @@ def backup(cluster):
     cluster.ctl("unpause", "shop")
     copy = cluster.domain("copy")["spec"]["disks"][0]["volume"]
     cluster.ctl("undefine", "copy")
-    cluster.ctl("vol", "delete", f"{POOL}/{copy}")
+    cluster.ctl("vol", "delete", f"{POOL}/{copy}", "--yes")
     return cluster.json("backup", "list", "shop")[0]
 
 

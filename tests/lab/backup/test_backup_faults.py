@@ -142,7 +142,7 @@ def test_full_repository_is_reported_restored_from_and_freed(site, nas):
     site.sh(f"! cat /dev/zero >> {nas}/of-others")
     site.assert_last_backup_equals_disks(db)
     wait_until("it is reported", lambda: "repository-nearly-full" in site.findings(), 30)
-    site.ctl("backup", "delete", f"{db}@last")
+    site.ctl("backup", "delete", f"{db}@last", "--yes")
     site.sh(f"! cat /dev/zero >> {nas}/of-others")
     site.ctl("repo", "gc", "nas")
     assert len(data_chunks(site, nas)) == 6
@@ -185,7 +185,7 @@ def test_stopped_domain_is_backed_up_again_after_its_backup_is_deleted(site, nas
     db = site.add_domain()
     site.add_plan(db, "daily=14")
     site.run_plan(db, 1)
-    site.ctl("backup", "delete", f"{db}@last", "--yes")
+    site.ctl("backup", "delete", f"{db}@last", "--yes", "--force")
     site.run_plan(db, 2)
 
 
@@ -281,8 +281,8 @@ def test_other_cluster_neither_prunes_nor_supersedes_backups(site):
     drill.run_plan(db, 2)
     assert [b["cluster_name"] for b in site.json("backup", "list", db)] == ["production", "drill"]
     site.assert_last_backup_equals_disks(db)
-    assert_refused(site.ctl("backup", "delete", f"{db}@last", check=False), Status.NEEDS_FORCE, db, "--yes")
-    site.ctl("backup", "delete", f"{db}@last", "--yes")
+    assert_refused(site.ctl("backup", "delete", f"{db}@last", "-y", check=False), Status.NEEDS_FORCE, db, "--force")
+    site.ctl("backup", "delete", f"{db}@last", "--yes", "--force")
     assert "only other clusters" in site.ctl("restore", "--backup", f"{db}@last", "--as", "x", check=False).stderr
 
 
@@ -345,7 +345,7 @@ def test_backups_of_deleted_domain_are_found_while_namesake_exists(site, nas):
         assert_refused(site.ctl("backup", "delete", vague, "--yes", check=False), Status.NO_SUCH, "no backup")
     site.ctl("backup", "create", db)
     assert f"backup list {uuid}" in site.ctl("backup", "list", db).stderr
-    site.ctl("backup", "delete", f"{db}@last", "--yes")  # it may be of the same second
+    site.ctl("backup", "delete", f"{db}@last", "--yes", "--force")  # it may be of the same second
     assert site.ctl("restore", "--backup", backup, check=False).returncode != 0
     for number, name in enumerate([backup, f"{uuid}@last"]):
         site.ctl("restore", "--backup", name, "--as", f"former{number}")
@@ -371,5 +371,5 @@ def test_tenant_cannot_reach_backups_of_deleted_domain_by_its_uuid(site, nas):
     assert created.returncode == 0 and site.domain("own")["spec"]["uuid"] != uuid, created.stderr
     for name in "own", uuid:
         assert as_tenant("restore", "--backup", f"{name}@last", "--as", "got", "--repo", "nas").returncode != 0
-        assert as_tenant("backup", "delete", f"{name}@last", "--repo", "nas", "--yes").returncode != 0
+        assert as_tenant("backup", "delete", f"{name}@last", "--repo", "nas", "--yes", "--force").returncode != 0
     assert len(site.json("backup", "list", victim)) == 1

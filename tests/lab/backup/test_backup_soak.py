@@ -149,7 +149,7 @@ class World:
             listed = self.listed(guest)
             old = [time.gmtime(int(b["time_ms"]) / 1000) for b in listed[max(1, min(len(listed) - 1, KEPT)) :]]
             names = [f"{guest}@{time.strftime('%Y-%m-%dT%H:%M:%SZ', at)}" for at in old]
-            return [["backup", "delete", name, "--repo", "nas", "--yes"] for name in names]
+            return [["backup", "delete", name, "--repo", "nas", "--yes", "--force"] for name in names]
         if what == "restore":
             args = ["restore", "--backup", f"{guest}@last", "--repo", "nas", "--as", "copy"]
             return [args] if self.listed(guest) else []
@@ -214,7 +214,7 @@ class World:
         if cluster.domain("copy"):
             volume = cluster.domain("copy")["spec"]["disks"][0]["volume"]
             cluster.ctl("undefine", "copy")
-            cluster.ctl("vol", "delete", f"{POOL}/{volume}")
+            cluster.ctl("vol", "delete", f"{POOL}/{volume}", "--yes")
 
     def restored(self, backup):
         """Read by another program than the clusters'."""

@@ -101,7 +101,7 @@ def test_stopped_domain_is_backed_up_and_stays_stopped(cluster):
 
 def test_deleting_newest_backup_leaves_older_one_valid(cluster):
     newest = cluster.json("backup", "list", "shop")[0]
-    cluster.ctl("backup", "delete", "shop@last")
+    cluster.ctl("backup", "delete", "shop@last", "--yes")
     wait_until("the leader has counted them", lambda: records(cluster)[0]["kept"] == 1, 60)
     assert int(records(cluster)[0]["good_ms"]) < int(newest["time_ms"])
     cluster.ctl("repo", "gc", "nas", timeout=300)
@@ -149,7 +149,7 @@ def test_repo_sync_mirrors_backups_to_second_site(cluster):
         assert expected in cluster.ctl("cluster", "apply", "/run/cluster.yaml", host="hostA").stdout
     assert copied()["every_s"] == 3600
     assert listed("far") == listed("nas")
-    several = cluster.ctl("backup", "delete", "shop@last", check=False)
+    several = cluster.ctl("backup", "delete", "shop@last", "--yes", check=False)
     assert several.returncode != 0 and "--repo" in several.stderr, several.stderr
 
     cluster.ctl("restore", "--backup", "shop@last", "--repo", "far", "--as", "again", timeout=300)

@@ -119,7 +119,7 @@ class Restore:
         part = f'json:{{"driver": "raw", "offset": {DATA_AT_MIB << 20}, "file": {read}}}'
         subprocess.run(["qemu-img", "compare", "-q", "-f", "raw", data, part], check=True)
         self.cluster.ctl("undefine", self.name)
-        self.cluster.ctl("vol", "delete", f"{self.pool}/{self.volume}")
+        self.cluster.ctl("vol", "delete", f"{self.pool}/{self.volume}", "--yes")
 
 
 def test_live_restore_boots_guest_before_disk_is_complete(cluster):
@@ -127,7 +127,7 @@ def test_live_restore_boots_guest_before_disk_is_complete(cluster):
     other = next(host for host in cluster.lab.hosts if host != restore.host)
     refused = cluster.ctl("migrate", "early", other, check=False)
     assert refused.returncode != 0 and "still being restored" in refused.stderr, refused.stderr
-    refused = cluster.ctl("backup", "delete", "shop@last", check=False)
+    refused = cluster.ctl("backup", "delete", "shop@last", "--yes", check=False)
     assert_refused(refused, Status.RETRY, "clusterctl task list")
     restore.servers("-CONT")
     restore.check()
@@ -192,9 +192,9 @@ def test_live_restore_completes_after_server_of_second_disk_is_killed(cluster):
         restore.check()
         restored = cluster.lab.store_path("pair-xvdb.qcow2")
         subprocess.run(["qemu-img", "compare", "-q", second, restored], check=True)
-        cluster.ctl("vol", "delete", "vms/pair-xvdb")
+        cluster.ctl("vol", "delete", "vms/pair-xvdb", "--yes")
     finally:
-        cluster.ctl("backup", "delete", "shop@last")
+        cluster.ctl("backup", "delete", "shop@last", "--yes")
         cluster.ctl("block-detach", "shop", "xvdb")
 
 
@@ -261,7 +261,7 @@ def test_guest_survives_agent_restart_at_end_of_live_restore(cluster):
     cluster.lab.service(restore.host, "kill", "gantry-agent")
     restore.process.wait(120)
     cluster.ctl("snapshot", "create", "late", "after")  # it needs the job slot
-    cluster.ctl("snapshot", "delete", "late", "after")
+    cluster.ctl("snapshot", "delete", "late", "after", "--yes")
     restore.check(pid)
 
 

@@ -124,7 +124,7 @@ def test_restore_in_place_keeps_identity_rules_and_old_disks(cluster):
     assert kept() == before
     assert_disks(cluster, "shop", [volume])
     assert_has_data(cluster, volume, later)
-    cluster.ctl("vol", "delete", volume)
+    cluster.ctl("vol", "delete", volume, "--yes")
     cluster.ctl("start", "shop")
     assert cluster.domain("shop")["run"]["vm_genid"] not in ("", generation_id), "the guest must learn of the restore"
     cluster.ctl("destroy", "shop")
@@ -213,7 +213,7 @@ def test_restore_in_place_replaces_lost_volume_on_its_host(cluster):
     assert cluster.domain(db)["host"] == "hostB"
     cluster.ctl("destroy", db)
     assert_disks(cluster, db, volumes)
-    cluster.ctl("vol", "delete", volumes[1])
+    cluster.ctl("vol", "delete", "--yes", volumes[1])
 
 
 def test_restore_in_place_gives_up_asynchronous_replica_only_with_yes(cluster):
@@ -304,7 +304,7 @@ def test_failed_live_restore_is_replaced_by_older_backup(cluster):
     older = cluster.ctl("backup", "list", db).stdout.split("\n")[2].split()[0]
     cluster.ctl("restore", "--backup", older)
     assert_disks(cluster, db, volumes)
-    cluster.ctl("vol", "delete", partial)
+    cluster.ctl("vol", "delete", partial, "--yes")
 
 
 # ---- rights

@@ -175,7 +175,7 @@ def test_undeletable_image_is_a_condition(cluster):
     with guest(cluster, "saved"):
         cluster.ctl("save", "saved", image, host=HOST)
         with fault(cluster, f"mount --bind {image} {image}", f"umount {image}"):
-            cluster.ctl("image", "delete", cluster.json("image", "list")[0]["place"])
+            cluster.ctl("image", "delete", "--yes", cluster.json("image", "list")[0]["place"])
             assert image in wait_raised(cluster, "image-removal-failing")
         wait_resolved(cluster, "image-removal-failing")
 

@@ -279,5 +279,5 @@ def test_shutdown_and_destroy_stop_domain(cluster, guest):
     assert cluster.domain(guest)["state"] == "stopped"
     cluster.ctl("undefine", guest)
     assert cluster.domain(guest) is None
-    cluster.ctl("vol", "delete", f"vms/{guest}")
+    cluster.ctl("vol", "delete", f"vms/{guest}", "--yes")
     assert not cluster.json("vol", "list")

@@ -50,7 +50,7 @@ def test_volume_create_during_storage_outage_names_pool_in_error(cluster, guest)
         lambda: cluster.ctl("vol", "create", f"{POOL}/late", "8M", check=False, timeout=120).returncode == 0,
         60,
     )
-    cluster.ctl("vol", "delete", f"{POOL}/late")
+    cluster.ctl("vol", "delete", f"{POOL}/late", "--yes")
 
 
 def test_qemu_startup_error_is_shown_to_user(cluster):
@@ -111,7 +111,7 @@ def test_local_volume_pins_domain_to_its_host(cluster):
     )
     cluster.ctl("destroy", "stay")
     cluster.ctl("undefine", "stay")
-    cluster.ctl("vol", "delete", "local/own")
+    cluster.ctl("vol", "delete", "local/own", "--yes")
     cluster.ctl("pool", "delete", "local")
 
 

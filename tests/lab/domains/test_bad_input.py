@@ -92,7 +92,7 @@ def test_error_names_unknown_host_pool_or_volume(cluster, guest):
     refused(cluster, Status.NO_SUCH, ["nosuch"], "migrate", "nosuch", "hostB")
     refused(cluster, Status.NO_SUCH, ["hostZ"], "migrate", guest, "hostZ")
     refused(cluster, Status.NO_SUCH, ["nopool"], "vol", "create", "nopool/x", "1M")
-    refused(cluster, Status.NO_SUCH, ["novol"], "vol", "delete", "vms/novol")
+    refused(cluster, Status.NO_SUCH, ["novol"], "vol", "delete", "vms/novol", "--yes")
     refused(cluster, Status.NO_SUCH, ["hostZ"], "host", "show", "hostZ")
     refused(cluster, Status.NO_SUCH, ["9999"], "task", "cancel", "9999")
 
@@ -117,7 +117,7 @@ def test_existing_image_in_pool_is_adopted_as_volume(cluster):
     )
     cluster.ctl("destroy", "debian")
     cluster.ctl("undefine", "debian")
-    cluster.ctl("vol", "delete", "vms/debian")
+    cluster.ctl("vol", "delete", "vms/debian", "--yes")
 
 
 def test_pool_add_rejects_unusable_target(cluster):
@@ -298,7 +298,7 @@ def test_migration_to_current_host_is_rejected(cluster, guest):
 
 
 def test_volume_in_use_is_not_deleted(cluster, guest):
-    refused(cluster, Status.CONSTRAINT, [guest], "vol", "delete", f"vms/{guest}")
+    refused(cluster, Status.CONSTRAINT, [guest], "vol", "delete", f"vms/{guest}", "--yes")
 
 
 def test_second_writer_of_volume_is_rejected_naming_the_first(cluster, config, guest):

@@ -41,10 +41,8 @@ def image(cluster, name):
 
 
 def gone(cluster, *names):
-    for name in names:
-        cluster.ctl("destroy", name)
-        cluster.ctl("undefine", name)
-        cluster.ctl("vol", "delete", f"vms/{name}")
+    cluster.ctl("destroy", *names)
+    cluster.ctl("delete", *names, "--volumes", "--yes")
 
 
 def test_one_command_creates_six_linked_clones(cluster, template):
@@ -90,14 +88,14 @@ def test_template_is_created_from_disk_image(cluster):
     cluster.ctl("clone", "blank", "whole", "--full", "--no-start")
     assert "backing-filename" not in image(cluster, "whole")
     cluster.ctl("template", "delete", "blank")
-    cluster.ctl("vol", "delete", "vms/blank")
+    cluster.ctl("vol", "delete", "vms/blank", "--yes")
     cluster.lab.exec("hostA", ["truncate", "-s", "16M", "/run/disk.img"])
     bare = ["template", "create", "bare", "--from", "/run/disk.img", "--pool", "vms"]
     refused = cluster.ctl(*bare, host="hostA", check=False)
     assert refused.returncode != 0 and "--format raw" in refused.stderr, refused.stderr
     cluster.ctl(*bare, "--format", "raw", host="hostA")
     cluster.ctl("template", "delete", "bare")
-    cluster.ctl("vol", "delete", "vms/bare")
+    cluster.ctl("vol", "delete", "vms/bare", "--yes")
 
 
 def test_full_clone_can_be_cancelled_midway(cluster):
@@ -133,4 +131,4 @@ def test_full_clones_require_free_space(cluster):
     assert_refused(done, Status.CONSTRAINT, "'wide'", "'vms'", "MiB")
     assert cluster.domain("wider1") is None
     cluster.ctl("undefine", "wide")
-    cluster.ctl("vol", "delete", "vms/wide")
+    cluster.ctl("vol", "delete", "vms/wide", "--yes")

@@ -102,8 +102,8 @@ def test_busy_guest_with_iothreads_supports_hotplug_snapshot_and_save(cluster):
     wait_until("the NIC has queues", lambda: "rx-1" in shell(cluster, "busy", "ls /sys/class/net/eth1/queues"), 30)
     cluster.ctl("vol", "resize", "vms/busy", "+16M")
     cluster.ctl("snapshot", "create", "busy", "one", "--memory")
-    cluster.ctl("snapshot", "revert", "busy", "one", "--force")
-    cluster.ctl("snapshot", "delete", "busy", "one")
+    cluster.ctl("snapshot", "revert", "busy", "one", "--force", "--yes")
+    cluster.ctl("snapshot", "delete", "busy", "one", "--yes")
     assert cluster.lab.observer.wait_tick(cluster.guests["busy"], since=time.monotonic(), timeout=30)
     reverted = time.monotonic()  # its ticks have gone back
     cluster.ctl("save", "busy")

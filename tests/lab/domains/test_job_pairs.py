@@ -61,7 +61,7 @@ def guest_stays_intact(cluster):
     if cluster.json("image", "list") and not cluster.domain(GUEST).get("host"):
         cluster.ctl("restore", GUEST)
     for snapshot in cluster.json("snapshot", "list", GUEST):
-        cluster.ctl("snapshot", "delete", GUEST, snapshot["name"])
+        cluster.ctl("snapshot", "delete", GUEST, snapshot["name"], "--yes")
     last = tick(cluster)
     assert last.boot == boot and not last.verify_errors
     assert f"mb={DISK_MIB} bad=0" in cluster.console(GUEST, "check", "DISK checked")

@@ -44,7 +44,7 @@ def guest(cluster):
     assert len({tick.boot for tick in cluster.lab.observer.ticks(cluster.guests["old"], since=began)}) == 1
     cluster.ctl("destroy", "old")
     cluster.ctl("undefine", "old")
-    cluster.ctl("vol", "delete", "vms/old")
+    cluster.ctl("vol", "delete", "vms/old", "--yes")
 
 
 def test_guest_of_replaced_qemu_migrates_between_releases(cluster, guest):

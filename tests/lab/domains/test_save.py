@@ -84,7 +84,7 @@ def test_restoring_saved_image_twice_requires_force(cluster, guest):
     new.write_bytes(content)
     cluster.ctl("restore", guest)
     goes_on(cluster, guest, began)
-    cluster.ctl("image", "delete", "vms/once")
+    cluster.ctl("image", "delete", "vms/once", "--yes")
     wait_until("the image is deleted", lambda: not files(cluster), 30)
 
 

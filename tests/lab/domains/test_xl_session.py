@@ -90,7 +90,7 @@ def test_start_waits_for_free_space_in_pool(cluster):
     for expected in (
         ["destroy", "small"],
         ["undefine", "small"],
-        ["vol", "delete", "small/v"],
+        ["vol", "delete", "small/v", "--yes"],
         ["pool", "delete", "small"],
     ):
         cluster.ctl(*expected)

@@ -87,7 +87,7 @@ def test_bootloader_guest_without_ha_is_reverted_and_reset(cluster, image):
     create(cluster, "back", image, "--no-ha")
     wait_boots(cluster, "back", 1)
     cluster.ctl("snapshot", "create", "back", "warm", "--memory")
-    cluster.ctl("snapshot", "revert", "back", "warm", "--force")
+    cluster.ctl("snapshot", "revert", "back", "warm", "--force", "--yes")
     cluster.ctl("reboot", "-F", "back")
     wait_boots(cluster, "back", 2)
 

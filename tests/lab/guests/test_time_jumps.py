@@ -117,7 +117,7 @@ def test_each_revert_sets_clock_and_notifies_guest_of_new_genid(cluster, guest):
     assert genid(cluster, guest) == seen[0]
     time.sleep(PAUSE_S)
     for _ in range(2):
-        cluster.ctl("snapshot", "revert", guest, "before", "--force")
+        cluster.ctl("snapshot", "revert", guest, "before", "--force", "--yes")
         wait_right_clock(cluster, guest)
         assert notifications(cluster, guest) == notified + 1
         seen.append(genid(cluster, guest))

@@ -137,7 +137,7 @@ def test_snapshot_revert_restores_uefi_variables_and_tpm(cluster):
     cluster.ctl("start", "back")
     wait_written(cluster, "back", after=newest(then)[0])
     cluster.ctl("destroy", "back")
-    cluster.ctl("snapshot", "revert", "back", "one")
+    cluster.ctl("snapshot", "revert", "back", "one", "--yes")
     assert path.read_bytes() == then
 
     cluster.ctl("undefine", "back", "--yes")

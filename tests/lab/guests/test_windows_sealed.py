@@ -116,9 +116,9 @@ def test_tpm_sealed_disk_unlocks_after_reverting_cleared_tpm(cluster, how):
     cluster.ctl("snapshot", "create", "win", "before", *how, timeout=300)
     run_in_guest(cluster, f"clear_tpm | sed s/CLEARED/CLEARED{len(how)}/", f"CLEARED{len(how)} 0")
     assert now(cluster) == "DISK locked"
-    cluster.ctl("snapshot", "revert", "win", "before", "--force", timeout=300)
+    cluster.ctl("snapshot", "revert", "win", "before", "--force", "--yes", timeout=300)
     assert (now(cluster) if how else at_boot(cluster)) == "DISK open first"
-    cluster.ctl("snapshot", "delete", "win", "before", timeout=300)
+    cluster.ctl("snapshot", "delete", "win", "before", "--yes", timeout=300)
 
 
 def test_tpm_sealed_disk_unlocks_after_backup_restore(cluster):

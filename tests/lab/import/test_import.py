@@ -193,10 +193,10 @@ def test_uploaded_iso_is_checksummed_and_not_deletable_while_inserted(cluster, t
         file.write(b"x")
     changed = cluster.ctl("image", "check", "vms/tools.iso", host="hostC", check=False)
     assert_refused(changed, Status.BAD_DATA, "vms/tools.iso", checksum)
-    refused = cluster.ctl("image", "delete", "vms/tools.iso", check=False)
+    refused = cluster.ctl("image", "delete", "vms/tools.iso", "--yes", check=False)
     assert refused.returncode != 0 and "cd" in refused.stderr, refused
     cluster.ctl("cd-eject", "cd", "hdc")
-    cluster.ctl("image", "delete", "vms/tools.iso")
+    cluster.ctl("image", "delete", "vms/tools.iso", "--yes")
     assert "vms/tools.iso" not in volumes(cluster)
     wrong = cluster.ctl("image", "create", "/run/cd.cfg", "--pool", "vms", host="hostA", check=False)
     assert_refused(wrong, Status.BAD_DATA, "/run/cd.cfg", "vol import")

@@ -374,7 +374,7 @@ def test_hand_back_of_deleted_domain_restores_source_vm_without_starting_it(sour
     assert has(web1.do("hand-back", status=Status.CONSTRAINT)["obstacles"], "did not come from the source")
     cluster.ctl("protect", "web1", "off")
     cluster.ctl("undefine", "web1")
-    cluster.ctl("vol", "delete", "vms/new")
+    cluster.ctl("vol", "delete", "vms/new", "--yes")
     assert web1.do("takeover")["result"] == "taken over and deleted"
     unnamed = cluster.ctl("hand-back", *source.arguments("pve"), "--all", check=False)
     assert unnamed.returncode == Status.CONSTRAINT and "name the machine" in unnamed.stdout, unnamed

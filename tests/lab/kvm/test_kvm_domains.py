@@ -32,10 +32,10 @@ def test_snapshot_with_memory_reverts_memory_and_disk(guests):
     guest.console("fill", "DISK filled")
     guest.ctl("snapshot create", "full", "--memory")
     guest.console("damage\nverify", "VERIFY BAD")
-    guest.ctl("snapshot revert", "empty", "--force")
+    guest.ctl("snapshot revert", "empty", "--force", "--yes")
     assert not guest.console("check", "DISK checked").endswith("bad=0")
-    guest.ctl("snapshot revert", "full", "--force", "--host", "hostB")
-    guest.ctl("snapshot delete", "empty")
+    guest.ctl("snapshot revert", "full", "--force", "--host", "hostB", "--yes")
+    guest.ctl("snapshot delete", "empty", "--yes")
     guest.assert_intact()
 
 
@@ -119,7 +119,7 @@ def test_guest_with_huge_pages_that_writes_during_snapshot_reverts(huge_pages, g
     guest = guests.add("writer", "gantry_hugepages = 1", rate=1)
     guest.ctl("snapshot create", "live", "--memory")
     guest.assert_intact()
-    guest.ctl("snapshot revert", "live", "--force", "--host", "hostB")
+    guest.ctl("snapshot revert", "live", "--force", "--host", "hostB", "--yes")
     guest.assert_intact()
 
 
@@ -152,7 +152,7 @@ def test_display_cdrom_io_thread_and_core_dump_work_under_apparmor(cluster, gues
     assert cluster.lab.exec("hostA", ["head", "-c", "4", "/tmp/desk.core"]).stdout == "\x7fELF"
     guest.migrate()
     guest.ctl("cd-eject", "xvdd")
-    cluster.ctl("image", "delete", f"{POOL}/disc.iso")
+    cluster.ctl("image", "delete", f"{POOL}/disc.iso", "--yes")
     guest.assert_intact()
 
 

@@ -86,7 +86,7 @@ def test_images_neither_contain_nor_allocate_freed_memory(cluster, start):
     assert_still_free(cluster, full)
     cluster.ctl("snapshot", "create", NAME, "sparse", "--memory")
     assert_still_free(cluster, full)
-    cluster.ctl("snapshot", "delete", NAME, "sparse")
+    cluster.ctl("snapshot", "delete", NAME, "sparse", "--yes")
 
 
 def test_snapshot_is_intact_if_guest_frees_memory_meanwhile(cluster, start):
@@ -96,8 +96,8 @@ def test_snapshot_is_intact_if_guest_frees_memory_meanwhile(cluster, start):
     while snapshot.poll() is None:
         set_ballast(cluster, NAME, 32)
     assert snapshot.returncode == 0
-    cluster.ctl("snapshot", "revert", NAME, "busy", "--force")
-    cluster.ctl("snapshot", "delete", NAME, "busy")
+    cluster.ctl("snapshot", "revert", NAME, "busy", "--force", "--yes")
+    cluster.ctl("snapshot", "delete", NAME, "busy", "--yes")
     cluster.console(NAME, "status", "STATUS")  # the snapshot may have interrupted a command
     fill_and_free(cluster, NAME, FREED_MIB)
 

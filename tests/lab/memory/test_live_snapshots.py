@@ -74,7 +74,7 @@ def assert_reverts(cluster, guest, snapshot, writes=True):
     """The Linux guest notices a disk that is one record older or newer than its memory."""
     proceed = writes_on if writes else tick
     before = proceed(cluster, guest)
-    cluster.ctl("snapshot", "revert", guest, snapshot, "--force", "--host", HOME)
+    cluster.ctl("snapshot", "revert", guest, snapshot, "--force", "--host", HOME, "--yes")
     proceed(cluster, guest)
     assert min(t.seq for t in cluster.lab.observer.ticks(cluster.guests[guest], since=before.time)) < before.seq
     assert_unharmed(cluster, guest, before)
@@ -238,7 +238,7 @@ def test_snapshot_of_running_guest_has_its_tpm_and_uefi_variables(cluster):
     cluster.ctl("destroy", "win")
     identity = windows.identity(path, key)
     path.write_bytes(bytes(path.stat().st_size))
-    cluster.ctl("snapshot", "revert", "win", "one")
+    cluster.ctl("snapshot", "revert", "win", "one", "--yes")
     cluster.wait_state("win", "running")
     cluster.ctl("destroy", "win")
     assert identity and windows.identity(path, key) == identity

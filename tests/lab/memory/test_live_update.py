@@ -62,7 +62,7 @@ def test_paused_guest_stays_paused(cluster, guest):
     guest.update()
     guest.update()
     cluster.ctl("snapshot", "create", "web", "paused")
-    cluster.ctl("snapshot", "delete", "web", "paused")
+    cluster.ctl("snapshot", "delete", "web", "paused", "--yes")
     assert guest.domain()["state"] == "paused" and guest.observer.last_tick(guest.address) == last
     cluster.ctl("unpause", "web")
     guest.assert_intact()

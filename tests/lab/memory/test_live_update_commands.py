@@ -57,7 +57,7 @@ def test_domain_without_shared_memory_migrates_and_gets_it(cluster):
 
 def test_refused_domain_does_not_stop_update_of_others(cluster):
     done = cluster.ctl("live-update", "private", "shared", "--in-place", check=False)
-    assert done.returncode == 1 and "'private' cannot be updated" in done.stderr
+    assert done.returncode == Status.CONSTRAINT and "'private' cannot be updated" in done.stderr
     assert "shared updated on" in done.stdout and "downtime" in done.stdout
 
 

@@ -245,7 +245,7 @@ def win(sites):
         wait_until("its tasks have ended", lambda site=site: not site.running_tasks(), 60)
         for volume in site.json("vol", "list"):
             if volume["name"] != "web1":
-                site.ctl("vol", "delete", f"{volume['pool']}/{volume['name']}")
+                site.ctl("vol", "delete", f"{volume['pool']}/{volume['name']}", "--yes")
 
 
 def test_cross_cluster_migration_persists_uefi_and_tpm_state_of_paused_guest(sites, win):

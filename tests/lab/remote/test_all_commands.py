@@ -17,12 +17,13 @@ SCRIPTS = {
         vol attach vms/more d; vol detach vms/more; network-attach d; network-list d; network-detach d 0; vcpu-set d 1
         mem-set d 64; reset-nvram d --yes => CONSTRAINT; ha set d --priority 7
         image create a.iso --pool vms; image list; image show vms/a.iso; image check vms/a.iso
-        cd-insert d hdc vms/a.iso; cd-eject d hdc; image delete vms/a.iso; start d --host hostA; list; show d; domid d
+        cd-insert d hdc vms/a.iso; cd-eject d hdc; image delete vms/a.iso --yes
+        start d --host hostA; list; show d; domid d
         domname 1; uptime d; top --batch --count 1; vcpu-list d; vcpu-pin d all all; sched d --weight 300
         set-data d role web; send-key d a; sysrq d h; screenshot d d.png; dump-core d d.core; trigger d reset
         reboot d --force; pause d; unpause d; migrate d hostB; live-update d --dry-run; save d; restore d --verify
         restore d; shutdown d --no-wait; destroy d; snapshot create d s; snapshot list; snapshot show d s
-        snapshot revert d s; snapshot delete d s; rename d e; export e --format ova --to e.ova
+        snapshot revert d s --yes; snapshot delete d s --yes; rename d e; export e --format ova --to e.ova
         template create t --from e; template list; template show t; clone t c --no-start; undefine c --yes
         vol delete vms/c --yes; template delete t --yes; import e.ova --pool vms --name imported
         create u.cfg --no-start; enroll-keys u --yes; device create g pci:1234:0001; pci-attach u g; pci-list u
@@ -38,7 +39,7 @@ SCRIPTS = {
         replication delete idle --yes => NO_SUCH
         repo create r nfs://{STORE}/pool/r --key-file r.key; repo create q nfs://{STORE}/pool/q --key-file r.key
         repo list; backup create idle --to r; repo show r; backup list idle; backup show idle@last; backup verify idle
-        restore --backup idle@last --as again; repo sync r q; backup delete idle@last --repo q --yes; repo gc q
+        restore --backup idle@last --as again; repo sync r q; backup delete idle@last --repo q --yes --force; repo gc q
         repo rotate-key r --key-file new.key; repo recover r --since 2026-01-01 => FAILED; repo delete q
         backup-plan set p --for idle --at 02:00 --to r; backup-plan list; backup-plan show p; backup-plan delete p
         objective set idle --rpo 24h --rto 15m; objective list; objective show idle; objective delete idle

@@ -222,13 +222,13 @@ def test_replica_of_forgotten_volume_can_be_adopted(site):
     site.ctl("destroy", db)
     site.image(HOME, name).unlink()
     site.ctl("vol", "detach", volume)
-    assert "may be all that is left" in site.refusal("vol", "delete", volume)
+    assert "may be all that is left" in site.refusal("vol", "delete", volume, "--yes")
     site.ctl("start", db)
     site.next_round(db)
     site.ctl("vol", "forget", volume, "--yes")
     site.ctl("vol", "adopt", volume, host=THERE)
     assert site.image(THERE, name).read_bytes() == data
-    site.ctl("vol", "delete", volume)
+    site.ctl("vol", "delete", volume, "--yes")
 
 
 def test_resize_and_attach_keep_complete_replica(site):

@@ -203,7 +203,7 @@ def test_disk_resize_and_hotplug_preempt_replication_and_reach_replica(cluster):
     ctl(cluster, "block-detach", "db", "xvdc", "--force")
     next_round(cluster)
     assert image(cluster, there, "more.qcow2").exists(), "the replica of a volume that still exists is gone"
-    ctl(cluster, "vol", "delete", f"{POOL}/more")
+    ctl(cluster, "vol", "delete", f"{POOL}/more", "--yes")
     wait_until("its replica is deleted", lambda: not image(cluster, there, "more.qcow2").exists(), 60)
     cluster.lab.exec(home, ["pkill", "-KILL", "-x", "gantry-agent"])
     cluster.lab.exec(there, ["pkill", "-KILL", "-x", "gantry-agent"])

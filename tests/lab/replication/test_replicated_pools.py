@@ -118,7 +118,7 @@ def test_absent_secondary_catches_up_with_resize_and_snapshot(cluster, monitors)
     assert_both_have(cluster, disk)
     cluster.wait_online(second)  # at first the model may not have shown that its agent probes QEMU
     cluster.ctl("migrate", "alone", second)
-    cluster.ctl("snapshot", "revert", "alone", "one", "--force", "--host", second)
+    cluster.ctl("snapshot", "revert", "alone", "one", "--force", "--host", second, "--yes")
     disk.expected = then
     assert_both_have(cluster, disk)
 
@@ -138,18 +138,18 @@ def test_snapshots_of_replicated_volume_survive_failover(cluster, monitors):
     fail_over(monitors, "snap")
     assert_both_have(cluster, disk)
 
-    cluster.ctl("snapshot", "revert", "snap", "disks", "--force")
+    cluster.ctl("snapshot", "revert", "snap", "disks", "--force", "--yes")
     disk.expected = contents["disks"]
     assert_both_have(cluster, disk)
-    cluster.ctl("snapshot", "delete", "snap", "disks")
-    cluster.ctl("snapshot", "revert", "snap", "all", "--force")
+    cluster.ctl("snapshot", "delete", "snap", "disks", "--yes")
+    cluster.ctl("snapshot", "revert", "snap", "all", "--force", "--yes")
     disk.expected = contents["all"]
     assert_both_have(cluster, disk)
     assert cluster.domain("snap")["host"] == home, "only that host has the memory"
     wait_until("the first boot continues", lambda: cluster.lab.observer.last_tick(address).boot == boot, 60)
 
     cluster.ctl("destroy", "snap")
-    cluster.ctl("snapshot", "delete", "snap", "all")
+    cluster.ctl("snapshot", "delete", "snap", "all", "--yes")
     cluster.ctl("snapshot", "create", "snap", "stopped")
     for image in images(cluster, "snap"):
         subprocess.run(["qemu-img", "check", "-q", "-U", image], check=True)
@@ -259,11 +259,11 @@ def test_tpm_in_replicated_pool_follows_snapshots_moves_and_resets(cluster, moni
     cluster.ctl("start", "back", "--host", hosts_of(cluster, "back")[1])
     wait_until("it has a new TPM", lambda: identity(stores(cluster, "back")[1], key) not in (None, first), 90, 1)
     cluster.ctl("destroy", "back")
-    cluster.ctl("snapshot", "revert", "back", "stopped")
+    cluster.ctl("snapshot", "revert", "back", "stopped", "--yes")
     assert [store.read_bytes() == then for store in stores(cluster, "back")] == [True, True]
-    cluster.ctl("snapshot", "revert", "back", "running")
+    cluster.ctl("snapshot", "revert", "back", "running", "--yes")
     for snapshot in ("running", "stopped"):
-        cluster.ctl("snapshot", "delete", "back", snapshot)
+        cluster.ctl("snapshot", "delete", "back", snapshot, "--yes")
 
     cluster.ctl("vol", "move", f"{SAFE}/back", POOL)
     assert identity(cluster.lab.store_path(cluster.domain("back")["spec"]["uuid"] + ".uefi"), key) == first

@@ -100,8 +100,8 @@ def test_profile_follows_cdrom_hotplug_and_volume_move_across_agent_restart(clus
 def test_snapshot_core_dump_backup_and_live_restore_work_under_the_profile(cluster, guests):
     guest = guests.add("shop", pool=POOL)
     guest.ctl("snapshot create", "full", "--memory")
-    guest.ctl("snapshot revert", "full", "--force")
-    guest.ctl("snapshot delete", "full")
+    guest.ctl("snapshot revert", "full", "--force", "--yes")
+    guest.ctl("snapshot delete", "full", "--yes")
     guest.ctl("dump-core", "/tmp/shop.core")
     guest.ctl("backup create")
     guest.assert_intact()

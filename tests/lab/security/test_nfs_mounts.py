@@ -80,7 +80,7 @@ def test_linked_clone_runs_with_both_clients(cluster):
     cluster.ctl("migrate", "linked", "hostA", timeout=180)
     cluster.ctl("destroy", "linked")
     cluster.ctl("snapshot", "create", "linked", "offline")
-    cluster.ctl("snapshot", "delete", "linked", "offline")
+    cluster.ctl("snapshot", "delete", "linked", "offline", "--yes")
     cluster.ctl("vol", "resize", "vms/linked", "2M", host="hostA")
     cluster.lab.store_path("backups").mkdir()
     repository = (f"nfs://{STORE}/pool/backups", "--key-file", "/etc/gantry/nas.key")

@@ -132,7 +132,7 @@ def test_backups_of_deleted_domain_stay_with_project(users):
     anna("restore --backup web@last")
     anna("undefine web")
     assert anna.used("backups") == 1
-    anna("backup delete web@last --yes")
+    anna("backup delete web@last --yes --force")
     wait_until("the backups are counted again", lambda: anna.used("backups") == 0, 60, 1)
 
 

@@ -124,7 +124,7 @@ def remove(cluster, *domains):
         cluster.ctl("destroy", name, check=False)
         cluster.ctl("undefine", name, "--yes")
         for disk in disks:
-            cluster.ctl("vol", "delete", f"{disk['pool']}/{disk['volume']}")
+            cluster.ctl("vol", "delete", f"{disk['pool']}/{disk['volume']}", "--yes")
         cluster.guests.pop(name, None)
 
 
@@ -188,7 +188,7 @@ def test_failover_blocklists_the_client_of_each_disk(cluster, ceph):
     del cluster.guests["wide"]
     cluster.switch_on(home)
     for number in range(DISKS):
-        cluster.ctl("vol", "delete", f"{POOL}/wide{number}")
+        cluster.ctl("vol", "delete", f"{POOL}/wide{number}", "--yes")
 
 
 def test_rbd_driver_unit_tests_pass_against_real_ceph(cluster, ceph):
@@ -224,7 +224,7 @@ def test_missing_tpm_in_ceph_refuses_start(cluster, ceph):
     cluster.ctl("start", "win")
     cluster.ctl("destroy", "win")
     cluster.ctl("undefine", "win", "--yes")
-    cluster.ctl("vol", "delete", f"{POOL}/win")
+    cluster.ctl("vol", "delete", f"{POOL}/win", "--yes")
     wait_until("the store is deleted", lambda: images(ceph) == [IMAGE], 90)
 
 
@@ -235,16 +235,16 @@ def test_rbd_snapshots_are_created_and_reverted(cluster, ceph):
     assert len(snapshots(ceph, IMAGE)) == 2
     late = writes_on(cluster, more=60)
     requested_at = time.monotonic()
-    cluster.ctl("snapshot", "revert", "shop", "all", "--force", "--host", other_host(cluster))
+    cluster.ctl("snapshot", "revert", "--yes", "shop", "all", "--force", "--host", other_host(cluster))
     assert writes_on(cluster).boot == then.boot
     back = min(one.disk_records for one in cluster.lab.observer.ticks(cluster.guests["shop"], since=requested_at))
     assert then.disk_records <= back < late.disk_records
     cluster.ctl("destroy", "shop")
-    cluster.ctl("snapshot", "revert", "shop", "disks")
+    cluster.ctl("snapshot", "revert", "shop", "disks", "--yes")
     assert then.disk_records <= records(ceph.export(IMAGE)) <= back
-    cluster.ctl("snapshot", "delete", "shop", "disks")
+    cluster.ctl("snapshot", "delete", "shop", "disks", "--yes")
     cluster.ctl("start", "shop")
-    cluster.ctl("snapshot", "delete", "shop", "all")
+    cluster.ctl("snapshot", "delete", "shop", "all", "--yes")
     writes_on(cluster)
     assert not snapshots(ceph, IMAGE)
     wait_until("the memory is deleted", lambda: images(ceph) == [IMAGE], 60)
@@ -274,7 +274,7 @@ def test_template_clones_use_rbd_cloning(cluster, ceph):
     remove(cluster, "web1", "web2", "whole")
     assert not snapshots(ceph, "old.raw")
     cluster.ctl("template", "delete", "mould")
-    cluster.ctl("vol", "delete", f"{POOL}/old")
+    cluster.ctl("vol", "delete", f"{POOL}/old", "--yes")
     assert images(ceph) == [IMAGE]
 
 
@@ -293,7 +293,7 @@ def test_image_is_imported_attached_and_exported(cluster, ceph):
     cluster.ctl("vol", "clone", f"{POOL}/data", "nfs/data")
     assert filecmp.cmp(given, cluster.lab.store_path("data.raw"), shallow=False)
     for pool in (POOL, "nfs"):
-        cluster.ctl("vol", "delete", f"{pool}/data")
+        cluster.ctl("vol", "delete", f"{pool}/data", "--yes")
     assert images(ceph) == [IMAGE]
 
 
@@ -382,7 +382,7 @@ def test_nearfull_ceph_warns_and_full_ceph_only_blocks_guest(cluster, ceph):
         ceph.run("ceph", "osd", f"set-{ratio}-ratio", mark)
     wait_until("cluster verify says so", lambda: "Ceph is full" in problems(cluster), 90)
     time.sleep(40)  # leases have to be renewed meanwhile
-    cluster.ctl("vol", "delete", f"{POOL}/spare")
+    cluster.ctl("vol", "delete", f"{POOL}/spare", "--yes")
     for ratio, usual in (("full", 0.95), ("backfillfull", 0.9), ("nearfull", 0.85)):
         ceph.run("ceph", "osd", f"set-{ratio}-ratio", usual)
     watch.check()

@@ -52,7 +52,7 @@ def test_replicated_logical_volume_grows_for_snapshots_until_the_group_is_full(c
         disk.write(4)
         for image in images(cluster, "db.qcow2"):
             disk.assert_is_in(image)
-        cluster.ctl("snapshot", "revert", "db", "one", "--force", "--host", "hostB")
+        cluster.ctl("snapshot", "revert", "db", "one", "--force", "--host", "hostB", "--yes")
         disk.expected = then
         for image in images(cluster, "db.qcow2"):
             disk.assert_is_in(image)
@@ -117,6 +117,6 @@ def test_snapshots_move_into_volume_group_and_out(cluster):
         cluster.ctl("destroy", "db")
         cluster.ctl("vol", "move", "group/db", POOL)
         disk.assert_is_in(cluster.lab.store_path("db.qcow2"))
-        cluster.ctl("snapshot", "revert", "db", "one")
+        cluster.ctl("snapshot", "revert", "db", "one", "--yes")
         disk.expected = then
         disk.assert_is_in(cluster.lab.store_path("db.qcow2"))

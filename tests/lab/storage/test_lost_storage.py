@@ -24,7 +24,7 @@ def test_unmounted_pool_directory_is_detected(cluster, tmp_path):
     assert not cluster.lab.exec("hostB", ["ls", "-A", directory]).stdout
     cluster.lab.exec("hostB", ["umount", directory])
     cluster.ctl("vol", "create", "mounted/disk", "8M", host="hostB")
-    cluster.ctl("vol", "delete", "mounted/disk")
+    cluster.ctl("vol", "delete", "mounted/disk", "--yes")
     cluster.ctl("pool", "delete", "mounted")
 
 
@@ -38,7 +38,7 @@ def test_volume_leased_by_fenced_host_can_be_deleted(cluster):
     wait_until("it is known to be dead", lambda: cluster.host("hostC")["state"] == "dead", 60)
     cluster.ctl("destroy", "gone")
     cluster.ctl("undefine", "gone")
-    cluster.ctl("vol", "delete", f"{POOL}/gone")
+    cluster.ctl("vol", "delete", f"{POOL}/gone", "--yes")
     cluster.switch_on("hostC")
 
 
@@ -87,7 +87,7 @@ def test_pool_forget_removes_permanently_lost_storage(cluster, tmp_path):
     cluster.ctl("pool", "create", "old", f"dir:{directory}", "--shared")
     cluster.ctl("vol", "create", "old/data", "8M")
     directory.rename(directory.with_name("lost"))
-    assert "clusterctl pool forget old" in refused(cluster, "vol", "delete", "old/data")
+    assert "clusterctl pool forget old" in refused(cluster, "vol", "delete", "old/data", "--yes")
     assert_refused(cluster.ctl("pool", "delete", "old", check=False), Status.CONSTRAINT, "clusterctl pool forget old")
     assert_refused(cluster.ctl("pool", "forget", "old", check=False), Status.NEEDS_FORCE, "'old'", "data", "--yes")
     cluster.ctl("pool", "forget", "old", "--yes")

@@ -61,11 +61,11 @@ def test_memory_snapshot_reverts_on_another_host(cluster, guest):
     cluster.ctl("migrate", guest, "hostC")
     cluster.ctl("rename", guest, "bazaar")
     now = writes_on(cluster, guest, more=30)
-    refused = cluster.ctl("snapshot", "revert", "bazaar", "before-upgrade", check=False)
+    refused = cluster.ctl("snapshot", "revert", "bazaar", "before-upgrade", "--yes", check=False)
     assert_refused(refused, Status.NEEDS_FORCE, "--force")
 
     requested_at = time.monotonic()
-    cluster.ctl("snapshot", "revert", "bazaar", "before-upgrade", "--host", "hostB", "--force")
+    cluster.ctl("snapshot", "revert", "bazaar", "before-upgrade", "--host", "hostB", "--force", "--yes")
     cluster.ctl("rename", "bazaar", guest)
     began = time.monotonic()
     tick(cluster, guest)
@@ -108,7 +108,7 @@ def test_paused_guest_accepts_disk_operations_after_migration(cluster, guest):
     cluster.ctl("migrate", guest, there)
     cluster.ctl("snapshot", "create", guest, "paused")
     cluster.ctl("migrate", guest, further)
-    cluster.ctl("snapshot", "delete", guest, "paused")
+    cluster.ctl("snapshot", "delete", guest, "paused", "--yes")
     cluster.ctl("snapshot", "create", guest, "paused-memory", "--memory")
     # QEMU sends a memory once, until it has changed.
     assert "unpause it first" in cluster.ctl("migrate", guest, there, check=False).stderr
@@ -117,7 +117,7 @@ def test_paused_guest_accepts_disk_operations_after_migration(cluster, guest):
     cluster.ctl("unpause", guest)
     assert writes_on(cluster, guest).boot == before.boot, "its memory was lost"
     is_sound(cluster, guest, began)
-    cluster.ctl("snapshot", "delete", guest, "paused-memory")
+    cluster.ctl("snapshot", "delete", guest, "paused-memory", "--yes")
 
 
 def test_disk_only_snapshot_reverts_despite_agent_crash(cluster, guest):
@@ -130,7 +130,7 @@ def test_disk_only_snapshot_reverts_despite_agent_crash(cluster, guest):
     # The agent of whichever host gets it ends when the disks are done and nobody knows it yet: they are done again.
     for host in cluster.lab.hosts:
         cluster.put_file(host, FAULT, "snapshot.disks=exit\n")
-    assert "stopped" in cluster.ctl("snapshot", "revert", guest, "disks").stdout
+    assert "stopped" in cluster.ctl("snapshot", "revert", guest, "disks", "--yes").stdout
     left = [host for host in cluster.lab.hosts if cluster.lab.exec(host, ["rm", FAULT], check=False).returncode == 0]
     assert len(left) == len(cluster.lab.hosts) - 1, "no agent has ended meanwhile"
     cluster.ctl("snapshot", "create", guest, "cold")
@@ -145,7 +145,7 @@ def test_snapshot_revert_survives_host_failure(cluster, guest):
     have(cluster, guest, "before-upgrade")
     cluster.ctl("destroy", guest)
     cluster.put_file("hostC", FAULT, "snapshot.disks=pause\n")
-    revert = cluster.start_ctl("snapshot", "revert", guest, "before-upgrade", "--host", "hostC", host="hostA")
+    revert = cluster.start_ctl("snapshot", "revert", guest, "before-upgrade", "--host", "hostC", "--yes", host="hostA")
     wait_until(
         "hostC works on its disks",
         lambda: cluster.lab.exec("hostC", ["test", "-e", FAULT], check=False).returncode != 0,
@@ -162,9 +162,9 @@ def test_snapshot_revert_survives_host_failure(cluster, guest):
 def test_snapshot_delete_removes_disk_and_memory_state(cluster, guest):
     have(cluster, guest, "before-upgrade", "disks", "cold")
     assert [s["name"] for s in cluster.json("snapshot", "list", guest)] == ["before-upgrade", "disks", "cold"]
-    cluster.ctl("snapshot", "delete", guest, "disks")
+    cluster.ctl("snapshot", "delete", guest, "disks", "--yes")
     cluster.ctl("suspend", guest)
-    cluster.ctl("snapshot", "delete", guest, "cold")
+    cluster.ctl("snapshot", "delete", guest, "cold", "--yes")
     assert in_volume(cluster, guest) == 1
     cluster.ctl("resume", guest)
     tick(cluster, guest)
@@ -172,7 +172,7 @@ def test_snapshot_delete_removes_disk_and_memory_state(cluster, guest):
     # Somebody has been at its volume: nothing is reverted, and the domain is not held up by that.
     tag = cluster.json("snapshot", "list", guest)[0]["tag"]
     subprocess.run(["qemu-img", "snapshot", "-d", tag, cluster.lab.store_path(f"{guest}.qcow2")], check=True)
-    refused = cluster.ctl("snapshot", "revert", guest, "before-upgrade", check=False)
+    refused = cluster.ctl("snapshot", "revert", guest, "before-upgrade", "--yes", check=False)
     assert refused.returncode == 1 and "nothing was reverted" in refused.stderr, refused.stderr
     wait_until("it is stopped", lambda: cluster.domain(guest)["state"] == "stopped", 60)
     cluster.ctl("start", guest)

@@ -79,7 +79,7 @@ def writer(cluster, group):
     yield "thin"
     cluster.ctl("destroy", "thin")
     cluster.ctl("undefine", "thin")
-    cluster.ctl("vol", "delete", "san/thin")
+    cluster.ctl("vol", "delete", "san/thin", "--yes")
 
 
 def test_thin_volume_is_extended_before_it_fills(cluster, group, writer):
@@ -118,7 +118,7 @@ def test_guest_resumes_when_full_file_pool_has_space_again(cluster):
     cluster.wait_state("full", "running", 20)
     cluster.ctl("destroy", "full")
     cluster.ctl("undefine", "full")
-    cluster.ctl("vol", "delete", "small/full")
+    cluster.ctl("vol", "delete", "small/full", "--yes")
     cluster.ctl("pool", "delete", "small")
 
 
@@ -158,7 +158,7 @@ def test_thin_volume_moves_to_file_pool_and_back(cluster, group):
     assert device not in files_of(cluster, "mover", "hostB")
     cluster.ctl("destroy", "mover")
     cluster.ctl("undefine", "mover")
-    cluster.ctl("vol", "delete", f"{POOL}/mover")
+    cluster.ctl("vol", "delete", f"{POOL}/mover", "--yes")
 
 
 def test_thin_volumes_of_linked_clones_are_extended_automatically(cluster, group):
@@ -192,9 +192,9 @@ def test_thin_volumes_of_linked_clones_are_extended_automatically(cluster, group
         assert_refused(cluster.ctl("template", "delete", "mould", check=False), Status.CONSTRAINT, name, "vol move")
         cluster.ctl("destroy", name)
         cluster.ctl("undefine", name)
-        cluster.ctl("vol", "delete", f"san/{name}")
+        cluster.ctl("vol", "delete", f"san/{name}", "--yes")
     cluster.ctl("template", "delete", "mould")
-    cluster.ctl("vol", "delete", "san/old")
+    cluster.ctl("vol", "delete", "san/old", "--yes")
 
 
 def test_uefi_variables_move_into_lvm_pool(cluster, group):

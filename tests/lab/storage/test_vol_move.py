@@ -79,7 +79,7 @@ def test_volume_moves_while_guest_runs(cluster, guest):
     cluster.ctl("snapshot", "create", guest, "there")
     refused = cluster.ctl("vol", "move", f"{SECOND}/{guest}", POOL, check=False)
     assert_refused(refused, Status.CONSTRAINT, "snapshot delete")
-    cluster.ctl("snapshot", "delete", guest, "there")
+    cluster.ctl("snapshot", "delete", guest, "there", "--yes")
     cluster.ctl("migrate", guest, "hostB")
     is_sound(cluster, guest, began)
 

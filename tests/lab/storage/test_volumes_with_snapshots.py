@@ -37,7 +37,7 @@ def test_revert_gives_resized_volume_the_size_of_the_snapshot(cluster, monitors)
     assert disk.mib_seen_by_guest() == 64
 
     for snapshot in ("small", "large", "medium"):
-        cluster.ctl("snapshot", "revert", "grows", snapshot, "--force")
+        cluster.ctl("snapshot", "revert", "grows", snapshot, "--force", "--yes")
         disk.expected = contents[snapshot]
         disk.assert_is_in(image)
         (listed,) = (volume for volume in cluster.json("vol", "list") if volume["name"] == "grows")
@@ -64,7 +64,7 @@ def test_snapshots_move_with_volume_of_stopped_domain(cluster, monitors):
     wait_until("the old volume is deleted", lambda: not cluster.lab.store_path("moves.qcow2").exists(), 60)
 
     for snapshot, state in (("disks", "stopped"), ("all", "running")):
-        cluster.ctl("snapshot", "revert", "moves", snapshot)
+        cluster.ctl("snapshot", "revert", "moves", snapshot, "--yes")
         assert cluster.domain("moves")["state"] == state
         disk.expected = contents[snapshot]
         disk.assert_is_in(image)
@@ -80,7 +80,7 @@ def test_detached_volume_does_not_lose_its_snapshots_in_a_move(cluster, monitors
     cluster.ctl("vol", "detach", f"{POOL}/apart")
     refused = cluster.ctl("vol", "move", f"{POOL}/apart", SECOND, check=False)
     assert_refused(refused, Status.CONSTRAINT, "attach", "snapshot delete apart one")
-    cluster.ctl("snapshot", "delete", "apart", "one")
+    cluster.ctl("snapshot", "delete", "apart", "one", "--yes")
     cluster.ctl("vol", "move", f"{POOL}/apart", SECOND)
 
 
@@ -95,7 +95,7 @@ def test_tpm_of_snapshot_moves_with_first_volume(cluster, monitors):
     wait_until("the old stores are deleted", lambda: not list(old.parent.glob(f"{old.stem}*.uefi")), 60)
     new = cluster.lab.store_path(f"{SECOND}/{old.name}")
     new.unlink()
-    cluster.ctl("snapshot", "revert", "win", "one")
+    cluster.ctl("snapshot", "revert", "win", "one", "--yes")
     assert new.read_bytes() == then and identity(new, key)
     cluster.ctl("undefine", "win", "--yes")
     wait_until("the new stores are deleted", lambda: not list(new.parent.glob("*.uefi")), 60)

@@ -66,4 +66,4 @@ def add_guest(cluster):
 def delete_guest(cluster):
     cluster.ctl("destroy", "web1")
     cluster.ctl("undefine", "web1")
-    cluster.ctl("vol", "delete", "san/web1", timeout=120)
+    cluster.ctl("vol", "delete", "san/web1", "--yes", timeout=120)

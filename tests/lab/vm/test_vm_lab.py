@@ -56,5 +56,5 @@ def test_domain_runs_from_local_directory_pool(cluster):
     assert cluster.lab.observer.wait_tick(GUEST, since=since, timeout=120)
     cluster.ctl("destroy", "tiny")
     cluster.ctl("undefine", "tiny")
-    cluster.ctl("vol", "delete", "local/tiny", host="hostB")
+    cluster.ctl("vol", "delete", "local/tiny", "--yes", host="hostB")
     cluster.ctl("pool", "delete", "local")

@@ -25,7 +25,7 @@ def cluster(request):
 def take_locks_on_both_hosts(cluster):
     name = f"san/v{time.monotonic_ns()}"
     cluster.ctl("vol", "create", name, "4M", "--format", "raw", host="hostA", timeout=180)
-    cluster.ctl("vol", "delete", name, host="hostB", timeout=180)
+    cluster.ctl("vol", "delete", name, "--yes", host="hostB", timeout=180)
 
 
 @pytest.mark.parametrize("link", [0, 1])

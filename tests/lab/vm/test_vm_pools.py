@@ -27,7 +27,7 @@ def run_guest(cluster, name, volume, host):
 def end_guest(cluster, name, volume):
     cluster.ctl("destroy", name)
     cluster.ctl("undefine", name)
-    cluster.ctl("vol", "delete", volume, timeout=120)
+    cluster.ctl("vol", "delete", volume, "--yes", timeout=120)
 
 
 def volumes(cluster, host, group):
@@ -89,7 +89,7 @@ def test_restore_to_lvm_overwrites_stale_data(cluster, device):
     key = ["--key-file", "/etc/gantry/nas.key"]
     cluster.ctl("repo", "create", "nas", f"nfs://{STORE}/pool/backup", *key, host="hostA", timeout=120)
     cluster.ctl("backup", "create", "kept", host="hostA", timeout=300)
-    cluster.ctl("vol", "delete", "own/noise", host="hostA", timeout=180)
+    cluster.ctl("vol", "delete", "own/noise", "--yes", host="hostA", timeout=180)
     cluster.ctl("restore", "--backup", "kept@last", "--as", "again", host="hostA", timeout=300)
     assert "again-xvda.raw" in volumes(cluster, "hostA", "own")
     digests = "clusterctl vol export own/again-xvda - --format raw | sha256sum; sha256sum < /run/image"
@@ -97,7 +97,7 @@ def test_restore_to_lvm_overwrites_stale_data(cluster, device):
     assert restored == expected
     for name, volume in (("kept", "image"), ("again", "again-xvda")):
         cluster.ctl("undefine", name, host="hostA")
-        cluster.ctl("vol", "delete", f"own/{volume}", host="hostA", timeout=120)
+        cluster.ctl("vol", "delete", f"own/{volume}", "--yes", host="hostA", timeout=120)
     cluster.ctl("repo", "delete", "nas", host="hostA")
     cluster.ctl("pool", "delete", "own", host="hostA")
     cluster.lab.exec("hostA", ["vgremove", "-ff", "-y", "own"])

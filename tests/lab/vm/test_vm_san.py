@@ -47,7 +47,7 @@ def test_saved_memory_and_uefi_variables_are_stored_on_san(cluster, guest, san):
     assert store in volumes(cluster)
     cluster.ctl("destroy", "efi")
     cluster.ctl("undefine", "efi")
-    cluster.ctl("vol", "delete", f"{san}/efi", timeout=120)
+    cluster.ctl("vol", "delete", f"{san}/efi", "--yes", timeout=120)
     wait_until("nothing is left of them", lambda: not {store, "web1.image"} & volumes(cluster), 60, 1)
 
 
@@ -61,7 +61,7 @@ def test_round_trip_of_backup_on_san(cluster, san):
     new = round_trip.volumes_of(cluster, db)
     cluster.ctl("undefine", db)
     for volume in old + new:
-        cluster.ctl("vol", "delete", volume, timeout=120)
+        cluster.ctl("vol", "delete", volume, "--yes", timeout=120)
     cluster.ctl("repo", "delete", "nas")
 
 
@@ -80,7 +80,7 @@ def test_volume_creation_survives_agent_and_host_failure(cluster, san):
     for name in ("made1", "made2"):
         wait_until("its maker is forgotten", lambda name=name: tags(name).split() == ["gantry"], 60, 1)
         cluster.ctl("vol", "resize", f"{san}/{name}", "16M", host="hostA", timeout=120)
-        cluster.ctl("vol", "delete", f"{san}/{name}", host="hostA", timeout=120)
+        cluster.ctl("vol", "delete", f"{san}/{name}", "--yes", host="hostA", timeout=120)
     cluster.switch_on("hostB", timeout=240)
     wait_pool(cluster, san)
 
@@ -95,7 +95,7 @@ def test_online_resize_on_san_exposes_only_zeros(cluster, san, guest):
     cluster.ctl("vol", "create", f"{san}/old", "32M", "--format", "raw", host=home, timeout=120)
     run(f"lvm lvchange --config global/use_lvmlockd=1 -aey {san}/old.raw")
     run(f"tr '\\0' x < /dev/zero | head -c 32M > /dev/{san}/old.raw && sync")
-    cluster.ctl("vol", "delete", f"{san}/old", host=home, timeout=120)
+    cluster.ctl("vol", "delete", f"{san}/old", "--yes", host=home, timeout=120)
     cluster.ctl("vol", "resize", f"{san}/web1", "+32M", timeout=120)
     assert int(cluster.json("vol", "show", f"{san}/web1")["size_bytes"]) == 48 << 20
     assert int(run(f"blockdev --getsize64 /dev/{san}/web1.raw")) == 48 << 20

@@ -43,9 +43,9 @@ def test_linked_clones_on_all_hosts_share_one_base_volume(cluster, san):
         assert_refused(cluster.ctl("template", "delete", "mould", check=False), Status.CONSTRAINT, name, "vol move")
         cluster.ctl("destroy", name)
         cluster.ctl("undefine", name)
-        cluster.ctl("vol", "delete", f"{san}/{name}", timeout=120)
+        cluster.ctl("vol", "delete", f"{san}/{name}", "--yes", timeout=120)
     cluster.ctl("template", "delete", "mould")
-    cluster.ctl("vol", "delete", f"{san}/old", timeout=180)
+    cluster.ctl("vol", "delete", f"{san}/old", "--yes", timeout=180)
     assert not volumes(cluster) & {"old.raw", "thin1.qcow2", "thin2.qcow2"}
 
 
@@ -70,7 +70,7 @@ def writer(cluster, san):
     yield "thin"
     cluster.ctl("destroy", "thin")
     cluster.ctl("undefine", "thin")
-    cluster.ctl("vol", "delete", f"{san}/thin", timeout=120)
+    cluster.ctl("vol", "delete", f"{san}/thin", "--yes", timeout=120)
 
 
 def test_thin_san_volume_is_extended_before_it_fills(cluster, writer, san):

@@ -200,7 +200,7 @@ def test_ui_creates_domain_from_uploaded_disk_image(cluster, page, tmp_path):
     cluster.ctl("vol", "export", "vms/my_disk", "/var/lib/gantry/back", "--format", "raw", host="hostA")
     assert cluster.lab.host_path("hostA", "/var/lib/gantry/back").read_bytes() == content
     cluster.ctl("undefine", "mine")
-    cluster.ctl("vol", "delete", "vms/my_disk")
+    cluster.ctl("vol", "delete", "vms/my_disk", "--yes")
 
 
 def test_ui_imports_from_url_and_exports_and_imports_ova(cluster, page, tmp_path):
@@ -234,8 +234,8 @@ def test_ui_imports_from_url_and_exports_and_imports_ova(cluster, page, tmp_path
     assert "returns" not in cluster.ctl("vol", "list").stdout
     finish("returns")
     volume = cluster.domain("returns")["spec"]["disks"][0]["volume"]
-    for command in ("undefine returns", f"vol delete vms/{volume}", "vol delete vms/leaves", "template delete cloud",
-                    "vol delete vms/cloud"):
+    for command in ("undefine returns", f"vol delete vms/{volume} vms/leaves --yes", "template delete cloud",
+                    "vol delete vms/cloud --yes"):
         cluster.ctl(*command.split())
 
 

@@ -116,7 +116,7 @@ def test_ui_checks_xl_config_and_creates_domain_from_it(cluster, page):
     page.find("h1", "filed", timeout=60)
     cluster.ctl("destroy", "filed")
     cluster.ctl("undefine", "filed")
-    cluster.ctl("vol", "delete", "vms/filed")
+    cluster.ctl("vol", "delete", "vms/filed", "--yes")
 
 
 def test_drag_and_drop_migrates_domain_and_shows_progress(cluster, page):
@@ -187,7 +187,7 @@ def test_ui_adds_repository_and_plan_then_backs_up_and_restores_domain(cluster, 
 def test_ui_restores_deleted_domain_from_backup_chosen_in_calendar(cluster, page):
     cluster.ctl("backup", "create", "web1-restored", timeout=300)
     cluster.ctl("undefine", "web1-restored")
-    cluster.ctl("vol", "delete", "vms/web1-restored-xvda")
+    cluster.ctl("vol", "delete", "vms/web1-restored-xvda", "--yes")
     page.log_in("boss")
     page.go("#/backups")
     page.click("[data-repository=nas] button", "Deleted domains")

@@ -96,17 +96,17 @@ def test_ui_restores_one_disk_in_place(cluster, page, inspect):
 
 def test_ui_deletes_last_backup_only_after_confirmation(cluster, page, inspect):
     define_with_backup(cluster, "last", ["xvda"])
-    message = cluster.ctl("backup", "delete", "last@last", check=False).stderr
+    message = cluster.ctl("backup", "delete", "last@last", "--yes", check=False).stderr
     page.go("#/domain/last/backups")
     page.click(".backups button", "Delete")
     page.click("dialog button[type=submit]")
     assert page.find("[data-confirmation]").text in message
     inspect("confirmation")
-    reply(page, "--yes", "Cancel")
+    reply(page, "--force", "Cancel")
     page.find("dialog .refused", "nothing was changed")
     assert len(cluster.json("backup", "list", "last")) == 1
     page.click("dialog button[type=submit]")
-    reply(page, "--yes", "Yes")
+    reply(page, "--force", "Yes")
     page.find(".backups", "No backups")
 
 
