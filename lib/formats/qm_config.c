@@ -261,7 +261,8 @@ static void parse_proxmox_nic(struct reader *q, unsigned number)
 			      key);
 	if (is_on(&o.s, "firewall"))
 		foreign__note(&q->r, o.line,
-			      "%s: the rules of Proxmox's firewall are not imported: see 'clusterctl firewall'", key);
+			      "%s: the rules of Proxmox's firewall are not imported: see 'clusterctl help fw add'",
+			      key);
 }
 
 /* ---- cloud-init ---- */

@@ -77,8 +77,6 @@ static const char *host_loss_reason(const Gantry__Host *h)
 
 static void handle_lost_host(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
-	char reason[80];
-
 	/* The host is empty: no confirmation is needed, and fencing a booting host does not help. */
 	if (model_rolling_maint_is_rebooting(m, h) || manager__is_down_for_maintenance(m, h))
 		return;
@@ -94,8 +92,7 @@ static void handle_lost_host(struct manager *mgr, const struct model *m, const G
 	}
 	if (manager__is_ha_disarmed(m) || defer_fencing_in_storm(mgr, m, h))
 		return;
-	snprintf(reason, sizeof(reason), "%s; it is being fenced", host_loss_reason(h));
-	manager__propose_host_state(mgr, h, HOST(FENCING), reason, "");
+	manager__propose_host_state(mgr, h, HOST(FENCING), host_loss_reason(h), "");
 }
 
 /* A host that only has its watchdog needs no process, and its wait should begin at once. */
@@ -202,7 +199,7 @@ static void propose_host_lost(struct manager *mgr, const struct model *m, const 
 	char reason[80];
 
 	snprintf(reason, sizeof(reason), "%s%s", host_loss_reason(h),
-		 manager__is_idle_in_maintenance(m, h) ? ", empty: it is not fenced" : "");
+		 manager__is_idle_in_maintenance(m, h) ? "; it is drained, so it is not fenced" : "");
 	manager__propose_host_state(mgr, h, HOST(LOST), reason, "");
 }
 

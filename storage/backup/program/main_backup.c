@@ -182,7 +182,7 @@ int main(int argc, char **argv)
 	int rc;
 
 	if (argc > 1 || isatty(STDIN_FILENO)) {
-		fputs("gantry-backup is started by gantry-agent; use 'clusterctl backup'\n", stderr);
+		fputs("gantry-backup is started by gantry-agent; use 'clusterctl backup create'\n", stderr);
 		return 64;
 	}
 	signal(SIGPIPE, SIG_IGN);

@@ -131,7 +131,7 @@ def test_stopped_clusterd_does_not_get_its_host_fenced(cluster):
         lambda: (lambda text: text if "corosync runs there" in text else None)(log_state(cluster, "hostA")),
         40,
     )
-    assert "1 of 2 voters is here (hostA); hostB is missing" in output
+    assert "1 of 2 voters is online (hostA); hostB is missing" in output
     time.sleep(2)
     assert power(cluster, "hostB") == "on"
     cluster.lab.service("hostB", "start", "clusterd")
@@ -241,7 +241,7 @@ def test_one_of_two_hosts_booting_alone_needs_manual_fence_confirmation(cluster)
         60,
     )
     assert (
-        "1 of 2 voters is here (hostB); hostA is missing" in output and "clusterctl fence confirm hostA --yes" in output
+        "1 of 2 voters is online (hostB); hostA is missing" in output and "clusterctl fence confirm hostA --yes" in output
     )
     refused = cluster.ctl("pool", "create", "dark", "dir:/srv", host="hostB", check=False)
     assert_refused(refused, Status.NO_QUORUM, "fence confirm hostA")

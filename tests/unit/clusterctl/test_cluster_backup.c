@@ -196,7 +196,7 @@ static void test_cluster_restore_on_new_host_requires_unused_address(void **stat
 	fixture_end(&f);
 	make_cluster(&f);
 	assert_int_equal(model_restore_cluster(&f.m, "hostD", (char *[]){"10.79.0.2"}, 1, NOW_MS, &id, &err), -EINVAL);
-	assert_non_null(strstr(err.text, "address 10.79.0.2 is that of 'hostB'"));
+	assert_non_null(strstr(err.text, "address 10.79.0.2 is already used by 'hostB'"));
 	fixture_end(&f);
 }
 

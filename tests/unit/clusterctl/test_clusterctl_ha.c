@@ -587,7 +587,7 @@ static void test_verify_reports_quorum_loss_and_inconsistent_state(void **state)
 	struct world *w = *state;
 
 	w->status->quorate = false;
-	pb_set_string(&w->status->log_state, "1 of 3 voters is here");
+	pb_set_string(&w->status->log_state, "1 of 3 voters is online");
 	pb_set_string(&w->status->faults, "a domain's task is under way: web1, task 7");
 	w->status->members[1]->synced = false;
 	w->status->members[2]->voter = false;
@@ -663,7 +663,7 @@ static void test_verify_without_quorum_warns_of_self_fencing(void **state)
 	struct world *w = *state;
 
 	w->status->quorate = false;
-	pb_set_string(&w->status->log_state, "1 of 3 voters is here");
+	pb_set_string(&w->status->log_state, "1 of 3 voters is online");
 	pb_set_string(&w->status->host, "hostA");
 	w->status->guests_end = true;
 	w->status->guests_end_ms = 13500;

@@ -85,7 +85,8 @@ static int check_source_file(const char *path, const struct stat *st, int type)
 		const char *rest = at + strlen(PROGRAM);
 		_cleanup_free_ char *line = str_printf("%.*s", (int)strcspn(rest, "'\"\\\n|;"), rest);
 
-		if (at[-1] != '\'' && at[-1] != '"')
+		/* Only the remedy of a finding may be a command without quotes. */
+		if (at[-1] != '\'' && !(at[-1] == '"' && strstr(path, "/lib/view/")))
 			continue;
 		n_checked++;
 		if (!is_valid_command_line(line)) {

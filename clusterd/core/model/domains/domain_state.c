@@ -58,7 +58,7 @@ static void fail_domain_task_unless_start(struct model_apply *a, Gantry__Domain 
 		return;
 	if (task->kind == KIND(MIGRATE))
 		model__log_event(a, ERROR, "domain", d->spec->name, "migration-failed",
-				 "task %llu, migration of %s to %s aborted: %s", (unsigned long long)task->id,
+				 "task %llu, migration from %s to %s aborted: %s", (unsigned long long)task->id,
 				 task->source, task->destination, why->text);
 	model__task_end(a, task, TASK(FAILED), why);
 }

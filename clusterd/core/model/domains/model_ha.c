@@ -160,7 +160,7 @@ bool model_stops_on_quorum_loss(const struct model *m, const Gantry__Domain *d)
 
 int model__ha_arm(struct model_apply *a, const Gantry__CmdHaArm *c)
 {
-	_cleanup_free_ char *duration = units_format_ms(c->for_ms);
+	_cleanup_free_ char *duration = units_format_seconds(c->for_ms / 1000);
 	const char *name = a->s->cluster_name;
 	Gantry__HaState *ha;
 

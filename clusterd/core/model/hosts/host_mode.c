@@ -47,7 +47,7 @@ static void cancel_drain_migration(struct model_apply *a, Gantry__Task *task, co
 		return;
 	}
 	model__log_event(a, INFO, "domain", task->domain_name, "migration-cancelled",
-			 "task %llu, migration of %s to %s aborted: %s", (unsigned long long)task->id, task->source,
+			 "task %llu, migration from %s to %s aborted: %s", (unsigned long long)task->id, task->source,
 			 task->destination, why->text);
 	model__task_end(a, task, TASK(CANCELLED), why);
 }

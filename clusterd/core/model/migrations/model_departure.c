@@ -295,7 +295,7 @@ static void keep_domain_on_source(struct model_apply *a, Gantry__Task *task, con
 	Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 
 	model__log_event(a, ERROR, "domain", task->domain_name, "migration-failed",
-			 "task %llu, migration of %s to %s aborted: %s", (unsigned long long)task->id, task->source,
+			 "task %llu, migration from %s to %s aborted: %s", (unsigned long long)task->id, task->source,
 			 task->destination, why->text);
 	model__task_end(a, task, TASK(FAILED), why);
 	if (!*d->host)

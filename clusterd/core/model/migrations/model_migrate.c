@@ -266,7 +266,7 @@ int model__migrate_abort(struct model_apply *a, const Gantry__CmdMigrateAbort *c
 	}
 	model__log_event(a, c->cancelled ? INFO : ERROR, "domain", task->domain_name,
 			 c->cancelled ? "migration-cancelled" : "migration-failed",
-			 "task %llu, migration of %s to %s aborted: %s", (unsigned long long)task->id, task->source,
+			 "task %llu, migration from %s to %s aborted: %s", (unsigned long long)task->id, task->source,
 			 task->destination, *c->reason ? c->reason : "no reason was given");
 	model__task_end(a, task, c->cancelled ? TASK(CANCELLED) : TASK(FAILED), WHY_TEXT(a, c->reason));
 	return 0;
@@ -288,7 +288,7 @@ int model__migration_cancel(struct model_apply *a, Gantry__Task *task)
 	/* No agent knows of the migration yet. */
 	if (model__migration_is_queued(task)) {
 		model__log_event(a, INFO, "domain", task->domain_name, "migration-cancelled",
-				 "task %llu, migration of %s to %s: cancelled before it began",
+				 "task %llu, migration from %s to %s: cancelled before it began",
 				 (unsigned long long)task->id, task->source, task->destination);
 		model__task_end(a, task, TASK(CANCELLED), WHY(a, CANCELLED_UNBEGUN));
 		return 0;
@@ -402,7 +402,7 @@ void model__migration_host_died(struct model_apply *a, Gantry__Task *task, const
 	if (peer_migration_in_doubt(task) || (task->committed ? !destination : !source && !destination))
 		return;
 	model__log_event(a, ERROR, "domain", task->domain_name, "migration-failed",
-			 "task %llu, migration of %s to %s aborted: %s", (unsigned long long)task->id, task->source,
+			 "task %llu, migration from %s to %s aborted: %s", (unsigned long long)task->id, task->source,
 			 task->destination, why->text);
 	model__task_end(a, task, TASK(FAILED), why);
 }

@@ -497,7 +497,7 @@ void model__abort_migrations_to_secondary(struct model_apply *a, const Gantry__V
 			continue;
 		}
 		model__log_event(a, ERROR, "domain", d->spec->name, "migration-failed",
-				 "task %" PRIu64 ", migration of %s to %s aborted: %s", task->id, task->source,
+				 "task %" PRIu64 ", migration from %s to %s aborted: %s", task->id, task->source,
 				 task->destination, why->text);
 		model__task_end(a, task, TASK(FAILED), why);
 	}
@@ -1059,7 +1059,7 @@ static void on_replica_sync_stuck(struct model_apply *a, const Gantry__Volume *v
 		why = WHY(a, REPLICA_STUCK, v->pool, v->name, task->destination,
 			  *reason ? reason : "it receives nothing");
 		model__log_event(a, ERROR, "domain", task->domain_name, "migration-failed",
-				 "task %" PRIu64 ", migration of %s to %s aborted: %s", task->id, task->source,
+				 "task %" PRIu64 ", migration from %s to %s aborted: %s", task->id, task->source,
 				 task->destination, why->text);
 		model__task_end(a, task, TASK(FAILED), why);
 	}

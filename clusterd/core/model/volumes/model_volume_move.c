@@ -329,7 +329,7 @@ int model__on_volume_move_target_created(struct model_apply *a, Gantry__Volume *
 	if (!c->ok) {
 		if (task->kind == KIND(MIGRATE))
 			model__log_event(a, ERROR, "domain", task->domain_name, "migration-failed",
-					 "task %llu, migration of %s to %s aborted: %s", (unsigned long long)task->id,
+					 "task %llu, migration from %s to %s aborted: %s", (unsigned long long)task->id,
 					 task->source, task->destination, c->reason);
 		/* Nothing of it exists. */
 		model__volume_unregister(a, new);

@@ -208,7 +208,7 @@ static void test_oidc_namesake_is_not_audited_as_existing_user(void **state)
 	add_user("oidc:otto", "");
 	log_in_at_provider("ops");
 	commit();
-	EXPECT_ERROR(&c, PERMISSION, "somebody else");
+	EXPECT_ERROR(&c, PERMISSION, "another identity");
 	expect("oidc_user_admit", REFUSED, "", "oidc:otto");
 	expect("login", REFUSED, "", "");
 }

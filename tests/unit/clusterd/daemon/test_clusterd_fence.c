@@ -199,7 +199,7 @@ static void test_fence_test_leaves_powered_off_host_off(void **state)
 	fclose(fopen(path, "w"));
 	open_unix(&c);
 	request_fence_test(&c, "hostB", true);
-	expect_step(&c, "fence_test/1 status failed: off already");
+	expect_step(&c, "fence_test/1 status failed: the host is already off");
 	expect_step(&c, "end failed");
 	assert_calls("status\n");
 	drop_client(&c);

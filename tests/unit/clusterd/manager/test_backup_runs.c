@@ -509,8 +509,10 @@ static void test_domain_cannot_be_renamed_to_selector(void **state)
 
 	start(&f);
 	add_domain(&f, 1, NULL);
-	fixture_refused(&f, STATUS(BAD_DATA), "is no name", "{'domain_rename': {'domain': 'vm1', 'name': '@all'}}");
-	fixture_refused(&f, STATUS(BAD_DATA), "is no name", "{'template_create': {'domain': 'vm1', 'name': '@all'}}");
+	fixture_refused(&f, STATUS(BAD_DATA), "is not a valid name",
+			"{'domain_rename': {'domain': 'vm1', 'name': '@all'}}");
+	fixture_refused(&f, STATUS(BAD_DATA), "is not a valid name",
+			"{'template_create': {'domain': 'vm1', 'name': '@all'}}");
 	fixture_end(&f);
 }
 

@@ -177,8 +177,8 @@ static void test_drain_predicts_what_happens_to_busy_domains_after_their_tasks(v
 	for (unsigned n = 1; n <= 3; n++)
 		fixture_running_domain(&f, n, 1, "hostA", ", 'live_update': 'on'");
 	fixture_ok(&f, "{'live_update_start': {'domain': 'vm1'}}");
-	fixture_ok(&f,
-		   "{'migrate_start': {'domain': 'vm2', 'destination': 'hostC', 'token': 'MDEyMzQ1Njc4OWFiY2RlZg=='}}");
+	fixture_ok(&f, "{'migrate_start': {'domain': 'vm2', 'destination': 'hostC', 'token': "
+		       "'000102030405060708090a0b0c0d0e0f'}}");
 	fixture_ok(&f, "{'live_update_start': {'domain': 'vm3'}}");
 	model_domain(&f.m, "vm3")->spec->nomigrate = true;
 	assert_drain(&f, "", "vm1 hostB; vm2 hostC; vm3 save; .");

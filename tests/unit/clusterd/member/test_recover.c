@@ -143,7 +143,7 @@ static void test_forced_quorum_recovery_refuses_to_drop_live_hosts(void **state)
 	off(&w, 3);
 	view(&w, "A", "B");
 	recover(&w, 1, "BC", &outcome);
-	assert_refused(&outcome, GANTRY__STATUS__STATUS_CONSTRAINT, "'hostB' is not gone: its corosync is here");
+	assert_refused(&outcome, GANTRY__STATUS__STATUS_CONSTRAINT, "'hostB' is not gone: its corosync responds");
 	/* The ring is cut, the network is not. */
 	view(&w, "A", "");
 	recover(&w, 1, "BC", &outcome);

@@ -338,8 +338,7 @@ static void test_migration_destination_is_chosen_and_explained(void **state)
 	five_on_a(&f);
 	move(&f, "a1", "");
 	assert_string_equal(model_task(&f.m, f.result->task_id)->destination, "hostB");
-	assert_string_equal(f.result->text,
-			    "hostB suits it best of 2 hosts with capacity (7168 MiB remain free there)");
+	assert_string_equal(f.result->text, "hostB is the best of 2 hosts with capacity (7168 MiB remain free there)");
 	/* hostB emulates. */
 	pb_set_string(&model_domain(&f.m, "a2")->run->accel, "kvm");
 	fixture_ok(&f, "{'host_state': {'name': 'hostC', 'state': 'lost', 'incarnation': 1, 'reason': 'x'}}");

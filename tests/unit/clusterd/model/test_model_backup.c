@@ -365,7 +365,7 @@ static void test_repository_has_one_sync_target(void **state)
 	nas = f.m.state->repositories[2];
 	fixture_refused(&f, GANTRY__STATUS__STATUS_NO_SUCH, "no repository 'x'", SYNC("nas", "x", "3600"));
 	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "to itself", SYNC("nas", "nas", "3600"));
-	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "every 10 minutes", SYNC("nas", "far", "1"));
+	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "from 10 minutes", SYNC("nas", "far", "1"));
 	fixture_refused(&f, GANTRY__STATUS__STATUS_NO_SUCH, "is not synced", SYNC("nas", "far", "0"));
 	fixture_ok(&f, SYNC("nas", "far", "3600"));
 	fixture_refused(&f, GANTRY__STATUS__STATUS_EXISTS, "synced to 'far' already", SYNC("nas", "further", "3600"));

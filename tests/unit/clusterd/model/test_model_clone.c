@@ -232,7 +232,8 @@ static void test_template_with_linked_clones_is_immutable(void **state)
 	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'new', 'type': 'nfs', 'target': 'nfs://10.79.0.254/new'}}}");
 	fixture_ok(&f, "{'domain_clone': {'source': 'debian', 'clones': [" SPEC("web1", "11", GIB) "]}}");
 	report_result(&f, "web1", true);
-	fixture_refused(&f, STATUS(CONSTRAINT), "in use: web1 has", "{'domain_undefine': {'domain': 'debian'}}");
+	fixture_refused(&f, STATUS(CONSTRAINT), "has linked clones (web1)",
+			"{'domain_undefine': {'domain': 'debian'}}");
 	fixture_refused(&f, STATUS(CONSTRAINT), "depend on it: web1",
 			"{'volume_resize': {'pool': 'vms', 'name': 'old', 'more_bytes': 1048576}}");
 	fixture_refused(&f, STATUS(CONSTRAINT), "depend on it: web1",
@@ -297,7 +298,7 @@ static void test_invalid_clone_request_creates_nothing(void **state)
 				"web1", "12", GIB) "]}}");
 	/* Each host has 8 GiB: one of 5 finds capacity on each of them, and no fourth one. */
 	fixture_refused(
-		&f, STATUS(CONSTRAINT), "3 of 4 clones of 'debian' find a host",
+		&f, STATUS(CONSTRAINT), "3 of 4 clones of 'debian' fit on the hosts",
 		"{'domain_clone': {'source': 'debian', 'start': true, 'clones': [" SPEC(
 			"web3", "13",
 			"5368709120") ", " SPEC("web4", "14",

@@ -166,7 +166,7 @@ static void test_invalid_passthrough_config_is_rejected(void **state)
 	refused(f, "which cannot migrate", "{'migrate_start': {'domain': 'd1', 'destination': 'hostB'}}");
 	refused(f, "cannot be saved", "{'domain_save': {'domain': 'd1', 'path': '/x'}}");
 	refused(f, "cannot be saved", "{'snapshot_create': {'domain': 'd1', 'name': 's', 'memory': true}}");
-	refused(f, "domain 'd1' has it", "{'device_mapping_delete': {'name': 'gpu'}}");
+	refused(f, "is attached to domain 'd1'", "{'device_mapping_delete': {'name': 'gpu'}}");
 }
 
 static void test_mediated_devices_are_counted_and_exclude_parent_device(void **state)

@@ -217,7 +217,7 @@ static void test_domain_rename_cannot_bypass_firewall(void **state)
 		_cleanup_free_ char *text = str_printf("{'domain_rename': {'domain': 'web1', 'name': '%s'}}", names[i]);
 
 		if (strpbrk(names[i], "@:"))
-			fixture_refused(f, STATUS(BAD_DATA), "is no name", text);
+			fixture_refused(f, STATUS(BAD_DATA), "is not a valid name", text);
 		else
 			fixture_refused(f, STATUS(CONSTRAINT), "means something else", text);
 	}
@@ -225,7 +225,8 @@ static void test_domain_rename_cannot_bypass_firewall(void **state)
 			"{'domain_edit': {'domain': 'web1', 'seen': {'name': 'web1'}, 'spec': {'name': 'free'}}}");
 	/* No domain can be called like a label, and take the label along. */
 	fixture_ok(f, ADD("db", ANY_FROM("@tier")));
-	fixture_refused(f, STATUS(BAD_DATA), "is no name", "{'domain_rename': {'domain': 'app2', 'name': '@tier'}}");
+	fixture_refused(f, STATUS(BAD_DATA), "is not a valid name",
+			"{'domain_rename': {'domain': 'app2', 'name': '@tier'}}");
 	expect_set(f, "db", "@tier=db: 1 in tcp/5432 from @tier=app; 3 in any from @tier");
 	fixture_ok(f, "{'domain_rename': {'domain': 'web1', 'name': 'web2'}}");
 	expect_set(f, "own", "web2 db1: 2 out any to web2");

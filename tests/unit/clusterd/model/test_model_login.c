@@ -174,7 +174,7 @@ static void test_oidc_users_are_bound_to_their_provider(void **state)
 	start(&f);
 	fixture_ok(&f, LOGIN("1", "oidc:olga", "'ops'"));
 	fixture_refused(&f, STATUS(PERMISSION), "another identity", LOGIN("2", "oidc:olga", "'ops'"));
-	fixture_refused(&f, STATUS(PERMISSION), "somebody else", LOGIN("2", "anna", "'ops'"));
+	fixture_refused(&f, STATUS(PERMISSION), "another identity", LOGIN("2", "anna", "'ops'"));
 	fixture_refused(&f, STATUS(PERMISSION), "subject", LOGIN("", "anna", "'ops'"));
 	fixture_refused(&f, STATUS(CONSTRAINT), "a password",
 			"{'user_set': {'name': 'oidc:olga', 'password_hash': 'x'}}");

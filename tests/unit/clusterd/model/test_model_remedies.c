@@ -91,7 +91,7 @@ static const struct {
 	  OFF("hostC"), REMOVE_C_YES},
 	 START,
 	 STATUS(NO_SUCH),
-	 "no volume 'data' in pool 'local'; make it with",
+	 "no volume 'data' in pool 'local'; create it with",
 	 {VOLUME("local", "hostB", "4")},
 	 NULL},
 	{"domain that does without the disk that was lost",

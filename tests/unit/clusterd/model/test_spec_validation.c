@@ -134,8 +134,10 @@ static void test_rename_refuses_name_that_create_refuses(void **state)
 	struct fixture f;
 
 	start(&f);
-	fixture_refused(&f, STATUS(BAD_DATA), "is no name", "{'domain_rename': {'domain': 'vm1', 'name': 'vm:1'}}");
-	fixture_refused(&f, STATUS(BAD_DATA), "is no name", "{'domain_rename': {'domain': 'vm1', 'name': 'vm@1'}}");
+	fixture_refused(&f, STATUS(BAD_DATA), "is not a valid name",
+			"{'domain_rename': {'domain': 'vm1', 'name': 'vm:1'}}");
+	fixture_refused(&f, STATUS(BAD_DATA), "is not a valid name",
+			"{'domain_rename': {'domain': 'vm1', 'name': 'vm@1'}}");
 	fixture_end(&f);
 }
 
