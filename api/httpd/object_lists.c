@@ -7,6 +7,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/cluster/guest/run_record.h"
 #include "lib/cluster/next_spec.h"
+#include "lib/cluster/settings.h"
 #include "lib/pb/pb.h"
 #include "lib/spec/xlcfg.h"
 #include "lib/view/device_view.h"
@@ -147,4 +148,18 @@ json_t *render_qemu_command(const Gantry__CtlModel *m, const Gantry__Domain *d, 
 json_t *render_roll(const Gantry__CtlModel *m, const Gantry__Domain *d, struct err *err)
 {
 	return json_pack("{s:o?}", "roll", m->model->roll ? pbjson_from_message(&m->model->roll->base, true) : NULL);
+}
+
+json_t *render_settings(const Gantry__CtlModel *m, const Gantry__Domain *d, struct err *err)
+{
+	json_t *list = json_array();
+
+	/* Who may not see the cluster gets a model without its UUID and settings. */
+	for (Gantry__SettingKey key = 1; *m->model->cluster_uuid && settings_key_name(key); key++) {
+		Gantry__SettingDescription *setting = settings_describe(m->model, key);
+
+		json_array_append_new(list, pbjson_from_message(&setting->base, true));
+		gantry__setting_description__free_unpacked(setting, NULL);
+	}
+	return list;
 }

@@ -42,3 +42,4 @@ json_t *list_saved_images(const Gantry__CtlModel *m);
 json_t *render_domain_config(const Gantry__CtlModel *m, const Gantry__Domain *d, struct err *err);
 json_t *render_qemu_command(const Gantry__CtlModel *m, const Gantry__Domain *d, struct err *err);
 json_t *render_roll(const Gantry__CtlModel *m, const Gantry__Domain *d, struct err *err);
+json_t *render_settings(const Gantry__CtlModel *m, const Gantry__Domain *d, struct err *err);

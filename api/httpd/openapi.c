@@ -496,6 +496,7 @@ static json_t *openapi_response_schema(json_t *schemas, const struct route *r)
 			   {"cluster_file_compare", &gantry__cluster_file_diff__descriptor},
 			   {"cluster_file_apply", &gantry__cluster_file_diff__descriptor},
 			   {"host_live_update", &gantry__ctl_planned__descriptor},
+			   {"balance_apply", &gantry__ctl_planned__descriptor},
 			   {"what_if", &gantry__ctl_plan__descriptor},
 			   {"notify_test", &gantry__ctl_notify_tested__descriptor},
 			   {"certificates_request", &gantry__ctl_certificates__descriptor},

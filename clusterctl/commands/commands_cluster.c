@@ -27,6 +27,7 @@
 		"force", 0, NULL, "replace the files of a former cluster, and continue despite errors", ARG_NONE       \
 	}
 
+#define POLICY_OPTION {"policy", 0, "even|pack|rules", "plan by this policy, not by the cluster's", ARG_CHOICE}
 #define STATE_OPTION                                                                                                   \
 	{                                                                                                              \
 		"state", 0, "FILE",                                                                                    \
@@ -388,8 +389,37 @@ const struct command commands_cluster[] = {
 	 .arguments = "",
 	 .run = cmd_plan_balance,
 	 .summary = "Show which domains balancing would migrate, and why",
-	 .details = "Nothing changes.",
-	 .options = {STATE_OPTION}},
+	 .details = "Nothing changes. It shows the same as 'balance status'.",
+	 .options = {POLICY_OPTION, STATE_OPTION}},
+	{.name = "balance status",
+	 .arguments = "",
+	 .run = cmd_plan_balance,
+	 .summary = "Show the balancing policy, the load of the hosts, and the proposed moves",
+	 .details = "Nothing changes. While balancing is off, it shows what the policy 'even' would do.\n\n"
+		    "  clusterctl balance status --policy pack",
+	 .options = {POLICY_OPTION, STATE_OPTION}},
+	{.name = "balance set",
+	 .arguments = "even|pack|rules|off",
+	 .min_args = 1,
+	 .max_args = 1,
+	 .kinds = {ARG_CHOICE},
+	 .run = cmd_balance_set,
+	 .summary = "Switch load balancing on or off by choosing its policy",
+	 .details = "'even' migrates domains from busy hosts to others, and 'pack' gathers them on few hosts. Both also "
+		    "repair broken placement rules; 'rules', the default, does only that. The settings balance-* of "
+		    "'cluster set' tune them.\n\n  clusterctl balance set even",
+	 .options = {{"mode", 0, "auto|advise", "start the moves, or only propose them for 'balance apply'", ARG_CHOICE}}},
+	{.name = "balance apply",
+	 .arguments = "",
+	 .run = cmd_balance_apply,
+	 .summary = "Start the proposed moves now, and wait for them",
+	 .details = "The moves are those of 'balance status'. This also works while balancing is off or only advises, "
+		    "and does not change the policy.\n\n  clusterctl balance apply --policy even",
+	 .options = {POLICY_OPTION, {"dry-run", 0, NULL, "only show the moves", ARG_NONE}}},
+	{.name = "balance history",
+	 .arguments = "",
+	 .run = cmd_balance_history,
+	 .summary = "List the recent moves of balancing, with their reasons"},
 	{.name = "task list",
 	 .arguments = "",
 	 .run = cmd_task_list,

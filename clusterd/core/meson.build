@@ -65,7 +65,8 @@ clusterd_core_sources = files(
   'sched/sched_place.c', 'sched/sched_plan.c', 'sched/sched_reserve.c', 'sched/sched_rules.c',
   'sched/sched_state.c',
   # manager
-  'manager/explain.c', 'manager/manager.c', 'manager/manager_planner.c', 'manager/manager_liveness.c',
+  'manager/explain.c',
+  'manager/explain_balance.c', 'manager/manager.c', 'manager/manager_planner.c', 'manager/manager_liveness.c',
   'manager/manager_propose.c', 'manager/manager_backups.c', 'manager/manager_balance.c',
   'manager/manager_domains.c',
   'manager/manager_live_update.c',

@@ -1,4 +1,6 @@
-/* plan start, drain, balance; rule check: shows what the planner would do, and why. Nothing changes. */
+/* plan start, drain; rule check: shows what the planner would do, and why. Nothing changes. */
+#include "clusterctl/commands/cluster/cmd_plan.h"
+
 #include "clusterctl/commands/cluster/cluster_state.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
@@ -30,9 +32,7 @@ int cmd_query_placement_planner(struct invocation *inv, Gantry__CtlPlanRequest *
 	return 0;
 }
 
-/* With --state it reads the cluster's state from a file. */
-static int query_placement_live_or_offline(struct invocation *inv, Gantry__CtlPlanRequest *request,
-					   Gantry__CtlPlanned **ret)
+int cmd_plan_query(struct invocation *inv, Gantry__CtlPlanRequest *request, Gantry__CtlPlanned **ret)
 {
 	const char *state = invocation_option(inv, "state");
 
@@ -49,7 +49,7 @@ int cmd_rule_check(struct invocation *inv)
 	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
 	Gantry__CtlPlanned *plan = NULL;
 	bool hard = false;
-	int rc = query_placement_live_or_offline(inv, &request, &plan);
+	int rc = cmd_plan_query(inv, &request, &plan);
 
 	if (rc < 0)
 		return rc;
@@ -96,7 +96,7 @@ static int query_domain_start_placement(struct invocation *inv, Gantry__CtlPlann
 	else
 		request.name = (char *)inv->args[0];
 	if (rc == 0)
-		rc = query_placement_live_or_offline(inv, &request, ret);
+		rc = cmd_plan_query(inv, &request, ret);
 	if (request.spec)
 		gantry__domain_spec__free_unpacked(request.spec, NULL);
 	return rc;
@@ -135,7 +135,7 @@ int cmd_plan_start(struct invocation *inv)
 	return rc == 0 && nowhere ? STATUS(CONSTRAINT) : rc;
 }
 
-/* ---- plan drain, plan balance */
+/* ---- plan drain */
 
 static int print_migration_plan_steps(struct invocation *inv, const Gantry__CtlPlanned *plan)
 {
@@ -170,15 +170,15 @@ static int print_migration_plan_steps(struct invocation *inv, const Gantry__CtlP
 	return rc;
 }
 
-static int show_drain_or_balance_plan(struct invocation *inv, Gantry__PlanQuery query, const char *name)
+int cmd_plan_drain(struct invocation *inv)
 {
 	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
 	Gantry__CtlPlanned *plan = NULL;
 	int rc;
 
-	request.query = query;
-	request.name = (char *)name;
-	rc = query_placement_live_or_offline(inv, &request, &plan);
+	request.query = QUERY(DRAIN);
+	request.name = (char *)inv->args[0];
+	rc = cmd_plan_query(inv, &request, &plan);
 
 	if (rc < 0)
 		return rc;
@@ -187,14 +187,4 @@ static int show_drain_or_balance_plan(struct invocation *inv, Gantry__PlanQuery 
 		rc = STATUS(CONSTRAINT);
 	gantry__ctl_planned__free_unpacked(plan, NULL);
 	return rc;
-}
-
-int cmd_plan_drain(struct invocation *inv)
-{
-	return show_drain_or_balance_plan(inv, QUERY(DRAIN), inv->args[0]);
-}
-
-int cmd_plan_balance(struct invocation *inv)
-{
-	return show_drain_or_balance_plan(inv, QUERY(BALANCE), "");
 }

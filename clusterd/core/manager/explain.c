@@ -2,6 +2,7 @@
 
 #include <errno.h>
 
+#include "clusterd/core/manager/explain_balance.h"
 #include "clusterd/core/manager/manager.h"
 #include "clusterd/core/manager/manager_live_update.h"
 #include "clusterd/core/model/model_internal.h"
@@ -56,35 +57,6 @@ static void add_host_placement_scores(const struct model *m, struct sched *s, si
 	}
 }
 
-static void add_planned_migrations(const struct model *m, const struct sched_plan *plan, Gantry__CtlPlanned *planned)
-{
-	for (size_t i = 0; i < plan->n_steps; i++) {
-		const struct sched_step *is = &plan->steps[i];
-		Gantry__PlanStep *step = PB_NEW(Gantry__PlanStep, gantry__plan_step__init);
-
-		pb_set_string(&step->action, "migrate");
-		pb_set_string(&step->domain, m->state->domains[is->domain]->spec->name);
-		pb_set_string(&step->from, host_name_at_index(m, is->from));
-		pb_set_string(&step->to, host_name_at_index(m, is->to));
-		pb_set_string(&step->reason, is->reason);
-		step->after = is->after;
-		PB_APPEND(planned, steps, step);
-	}
-}
-
-/* Uses the same functions as the leader. */
-static int explain_balance_plan(const struct model *m, struct planner *p, const struct planner_loads *loads,
-				Gantry__CtlPlanned *planned)
-{
-	struct sched_plan found = {0};
-	int rc = manager_balance_plan(m, p, &found);
-
-	add_planned_migrations(m, &found, planned);
-	pb_set_string(&planned->waits, manager_balance_wait_reason(m, loads));
-	sched_plan_clear(&found);
-	return rc;
-}
-
 static int explain_scheduler_query(const struct model *m, const struct explain_by *by,
 				   const Gantry__CtlPlanRequest *request, Gantry__CtlPlanned **ret, struct err *err)
 {
@@ -96,6 +68,8 @@ static int explain_scheduler_query(const struct model *m, const struct explain_b
 	struct planner *p;
 	int rc = 0;
 
+	if ((unsigned)request->policy > GANTRY__BALANCE_POLICY__BALANCE_POLICY_OFF)
+		return err_set_status(err, EINVAL, STATUS(USAGE), "the balancing policy must be rules, even, pack or off");
 	if (of_domain && !d)
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'",
 				      request->name);
@@ -115,7 +89,7 @@ static int explain_scheduler_query(const struct model *m, const struct explain_b
 	else if (request->query == QUERY(MODE))
 		manager_predict_host_mode_change(m, p, model_host(m, request->name), planned);
 	else
-		rc = explain_balance_plan(m, p, &by->loads, planned);
+		rc = explain_balance(m, p, &by->loads, request->policy, planned);
 	planner_free(p);
 	if (rc < 0) {
 		gantry__ctl_planned__free_unpacked(planned, NULL);

@@ -63,18 +63,18 @@ static bool balances_only_for_affinity_rules(const struct model *m)
 	return SETTING(m->state, BALANCE) == POLICY(RULES);
 }
 
-static const char *cluster_rebalance_blocker(const struct model *m)
+const char *manager_balance_blocker(const struct model *m)
 {
 	const char *why = NULL;
 
 	if (manager__is_ha_disarmed(m))
-		return "automatic action is off ('clusterctl ha arm')";
+		return "HA is disarmed ('clusterctl ha arm' ends that)";
 	if (model_rolling_maint_is_active(m))
-		return "a roll is under way";
+		return "a rolling maintenance is running";
 	if (model_selftest_task(m))
 		return "a self-test is under way";
 	if (is_too_busy_to_balance(m))
-		return "domains are being moved already, or wait for their way home";
+		return "domains are migrating, restarting after a failure, or returning after maintenance";
 	for (size_t i = 0; !why && i < m->state->n_hosts; i++)
 		why = host_rebalance_blocker(m, m->state->hosts[i]);
 	return why;
@@ -82,17 +82,17 @@ static const char *cluster_rebalance_blocker(const struct model *m)
 
 const char *manager_balance_wait_reason(const struct model *m, const struct planner_loads *loads)
 {
-	const char *why = cluster_rebalance_blocker(m);
+	const char *why = manager_balance_blocker(m);
 
 	if (!why && !balances_only_for_affinity_rules(m) && !planner_has_load_data(m, loads))
-		why = "not every host has measured its load for long enough yet (balance-warmup)";
+		why = "the hosts are still measuring their load (balance-warmup)";
 	return why;
 }
 
 /* Decisions of this step come first. */
 bool manager__is_cluster_idle(const struct manager *mgr, const struct model *m)
 {
-	if (mgr->n_actions || cluster_rebalance_blocker(m))
+	if (mgr->n_actions || manager_balance_blocker(m))
 		return false;
 	for (size_t i = 0; i < m->state->n_hosts; i++)
 		if (m->state->hosts[i]->state == HOST(ONLINE) &&

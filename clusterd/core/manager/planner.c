@@ -534,7 +534,7 @@ static void add_planner_rules(struct planner *p, const Gantry__PlacementRule *th
 	p->cluster.rules = p->rules;
 }
 
-static enum sched_policy to_sched_policy(const struct model *m)
+static enum sched_policy to_sched_policy(uint64_t policy)
 {
 	static const enum sched_policy policies[] = {
 		[GANTRY__BALANCE_POLICY__BALANCE_POLICY_RULES] = SCHED_RULES,
@@ -543,7 +543,12 @@ static enum sched_policy to_sched_policy(const struct model *m)
 		[GANTRY__BALANCE_POLICY__BALANCE_POLICY_OFF] = SCHED_OFF,
 	};
 
-	return policies[SETTING(m->state, BALANCE)];
+	return policies[policy];
+}
+
+void planner_set_policy(struct planner *p, Gantry__BalancePolicy policy)
+{
+	p->cluster.policy = to_sched_policy(policy);
 }
 
 /* ---- what is used -------------------------------------------------------------------- */
@@ -646,7 +651,7 @@ static struct planner *build_planner(const struct model *m, const struct planner
 		.constraint = planner_host_constraint,
 		.harms = planner_host_harms_domain,
 		.constraint_data = p,
-		.policy = to_sched_policy(m),
+		.policy = to_sched_policy(SETTING(m->state, BALANCE)),
 		.reserve_hosts = (uint32_t)SETTING(m->state, RESERVE_HOSTS),
 	};
 	p->devices = planner_devices_add_passthrough(m, more->newcomer, &p->cluster, p->hosts, p->domains);
@@ -884,6 +889,12 @@ struct sched *planner_get_scheduler(struct planner *p)
 			planner_constraints_is_vm_pinned(p->m, p->m->state->domains[i], &p->domains[i], p->wall_ms);
 	}
 	return p->sched;
+}
+
+const struct sched_cluster *planner_get_snapshot(struct planner *p)
+{
+	planner_get_scheduler(p);
+	return &p->cluster;
 }
 
 /* ---- capacity --------------------------------------------------------------------------- */

@@ -163,12 +163,12 @@ static bool keeps_failover_reserve(const struct node *n, const struct start *sta
 	return !breaks;
 }
 
-/* The planner has already approved what the leader moves. */
+/* The planner has already approved what the leader moves, and the moves of `balance apply`. */
 static bool is_unforced_user_move_to_host(const Gantry__Command *c, unsigned by)
 {
 	const Gantry__CmdMigrateStart *start = c->migrate_start;
 
-	return by & BY_USER && *start->destination && !(start->options && start->options->to_cordoned);
+	return by & BY_USER && *start->destination && !start->balance && !(start->options && start->options->to_cordoned);
 }
 
 static bool satisfies_placement_rules(const struct node *n, const Gantry__Domain *d, const char *destination,

@@ -51,12 +51,18 @@ const struct sched_balance sched_balance_default = {
 	.parallel = 2,
 };
 
+enum sched_hold sched_balance_hold(const struct sched_balance *how, const struct sched_domain *domain)
+{
+	if (domain->stays || domain->moving_to >= 0)
+		return SCHED_HOLD_STAYS;
+	if (domain->rested_s < how->rest_s)
+		return SCHED_HOLD_RESTS;
+	return domain->dirty_bytes_per_s < COPIES * how->link_bytes_per_s ? SCHED_MOVABLE : SCHED_HOLD_DIRTY;
+}
+
 static bool may_move_domain(const struct balance *b, uint32_t d)
 {
-	const struct sched_domain *domain = &b->s->c->domains[d];
-
-	return !domain->stays && domain->rested_s >= b->how->rest_s && domain->moving_to < 0 && b->s->at[d] >= 0 &&
-	       domain->dirty_bytes_per_s < COPIES * b->how->link_bytes_per_s;
+	return b->s->at[d] >= 0 && sched_balance_hold(b->how, &b->s->c->domains[d]) == SCHED_MOVABLE;
 }
 
 /* ---- rules */
@@ -418,12 +424,11 @@ static void list_moved_domains(struct even *e)
 
 /* ---- preparation */
 
-static bool is_host_cpu_busy(const struct even *e, int h)
+static bool is_host_cpu_busy(const struct sched *s, const struct sched_balance *how, int h)
 {
-	const struct sched__use *use = &e->b->s->use[h];
-	double least = e->b->how->busy * e->b->s->c->hosts[h].cpus;
+	double least = how->busy * s->c->hosts[h].cpus;
 
-	return use->load >= least && use->load_1m >= least;
+	return s->use[h].load >= least && s->use[h].load_1m >= least;
 }
 
 static double host_total_memory(const struct sched *s, int h)
@@ -435,6 +440,18 @@ static double host_total_memory(const struct sched *s, int h)
 	return sum > 0 ? sum : 1;
 }
 
+struct sched_load sched_balance_host_load(const struct sched *s, const struct sched_balance *how, int host)
+{
+	struct sched_load load = {.cpus = s->c->hosts[host].cpus ?: 1,
+				  .cpus_used = s->use[host].load,
+				  .memory = host_total_memory(s, host),
+				  .busy = is_host_cpu_busy(s, how, host)};
+
+	for (int p = 0; p < SCHED_PAGES_KINDS; p++)
+		load.memory_used += (double)s->use[host].memory[p];
+	return load;
+}
+
 static void measure_host_loads(struct even *e)
 {
 	const struct sched *s = e->b->s;
@@ -444,15 +461,13 @@ static void measure_host_loads(struct even *e)
 	e->hosts = s->open;
 	e->n_hosts = (double)sched_hosts_count(&e->hosts);
 	for (int h = 0; h < (int)s->c->n_hosts; h++) {
-		double cpus = s->c->hosts[h].cpus ? s->c->hosts[h].cpus : 1, memory = 0;
+		const struct sched_load load = sched_balance_host_load(s, e->b->how, h);
 
-		for (int p = 0; p < SCHED_PAGES_KINDS; p++)
-			memory += (double)s->use[h].memory[p];
-		e->per[h][SCHED_BY_MEMORY] = 1 / host_total_memory(s, h);
-		e->per[h][SCHED_BY_VCPUS] = e->per[h][SCHED_BY_LOAD] = 1 / cpus;
-		e->value[h][SCHED_BY_MEMORY] = memory * e->per[h][SCHED_BY_MEMORY];
-		e->value[h][SCHED_BY_VCPUS] = s->use[h].vcpus / cpus;
-		e->value[h][SCHED_BY_LOAD] = s->use[h].load / cpus;
+		e->per[h][SCHED_BY_MEMORY] = 1 / load.memory;
+		e->per[h][SCHED_BY_VCPUS] = e->per[h][SCHED_BY_LOAD] = 1 / load.cpus;
+		e->value[h][SCHED_BY_MEMORY] = load.memory_used * e->per[h][SCHED_BY_MEMORY];
+		e->value[h][SCHED_BY_VCPUS] = s->use[h].vcpus / load.cpus;
+		e->value[h][SCHED_BY_LOAD] = load.cpus_used / load.cpus;
 	}
 	sum_host_loads(e);
 }
@@ -492,7 +507,7 @@ static void find_movable_domains(struct even *e)
 		int h = e->b->home[d];
 
 		if (!e->b->free[d] || !leads_whole_affinity_group(e->b, d) || !sched_hosts_contains(&e->hosts, h) ||
-		    (s->at[d] == h && !is_host_cpu_busy(e, h)))
+		    (s->at[d] == h && !is_host_cpu_busy(s, e->b->how, h)))
 			continue;
 		e->domains[e->n] = (struct even_domain){.domain = d, .home = (int16_t)h, .at = s->at[d]};
 		for (size_t i = 0, n = sched__gather_affinity_group(s, d); i < n; i++)
@@ -710,13 +725,13 @@ static bool plan_balance_move(struct balance *b, uint32_t d)
 	char reason[SCHED_TEXT_MAX];
 
 	if (b->why[d] == BALANCE_EVACUATE)
-		snprintf(reason, sizeof(reason), "%s is not needed", b->s->c->hosts[b->home[d]].name);
+		snprintf(reason, sizeof(reason), "%s is not needed, and can be emptied", b->s->c->hosts[b->home[d]].name);
 	else if (broken)
 		sched__describe_rule_objection(b->s, broken, d, b->s->at[d], reason, sizeof(reason));
+	else if (b->why[d] == BALANCE_REPAIR_RULE)
+		snprintf(reason, sizeof(reason), "this repairs a broken placement rule");
 	else
-		snprintf(reason, sizeof(reason), "%s",
-			 b->why[d] == BALANCE_REPAIR_RULE ? "it mends a rule that is broken"
-							  : "it makes the hosts more equally loaded");
+		snprintf(reason, sizeof(reason), "this evens out the load of %s and %s", b->s->c->hosts[b->home[d]].name, b->s->c->hosts[b->goal[d]].name);
 	return sched__plan_affinity_group_move(b->s, &b->run, d, b->goal[d], reason);
 }
 

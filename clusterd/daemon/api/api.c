@@ -179,6 +179,8 @@ static void dispatch_other_api_request(struct api_client *client, Gantry__CtlMes
 		api__on_cluster_file(client, m);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_HOST_LIVE_UPDATE)
 		api__on_host_live_update(client, m->id, m->host_live_update);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_BALANCE_APPLY)
+		api__on_balance_apply(client, m->id, m->balance_apply);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_OIDC_REQUEST)
 		api__on_oidc_request(client, m->id, m->oidc_request);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES)

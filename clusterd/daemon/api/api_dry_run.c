@@ -16,6 +16,7 @@ bool api__refuse_unsupported_dry_run(struct api_client *client, const Gantry__Ct
 	case GANTRY__CTL_MESSAGE__BODY_CLUSTER_FILE_APPLY:
 	/* Their handlers stop after their checks. */
 	case GANTRY__CTL_MESSAGE__BODY_HOST_LIVE_UPDATE:
+	case GANTRY__CTL_MESSAGE__BODY_BALANCE_APPLY:
 	case GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT:
 	case GANTRY__CTL_MESSAGE__BODY_UPLOAD_BEGIN:
 		return false;

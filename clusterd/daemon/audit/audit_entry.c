@@ -293,6 +293,8 @@ static const char *audit_action_of_derived_command(const Gantry__CtlMessage *m)
 		return "ca_add";
 	case GANTRY__CTL_MESSAGE__BODY_CLUSTER_FILE_APPLY:
 		return "cluster_apply";
+	case GANTRY__CTL_MESSAGE__BODY_BALANCE_APPLY:
+		return "migrate_start";
 	case GANTRY__CTL_MESSAGE__BODY_HOST_LIVE_UPDATE:
 		return "live_update_start";
 	case GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN:

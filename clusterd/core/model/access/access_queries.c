@@ -72,6 +72,7 @@
 	ROW(CLUSTER_FILE_COMPARE, cluster_file_compare, RIGHT_CLUSTER, CLUSTER) \
 	/* the command that it leads to is checked, too */ \
 	ROW(CLUSTER_FILE_APPLY, cluster_file_apply, RIGHT_CLUSTER, CLUSTER) \
+	ROW(BALANCE_APPLY,  balance_apply,  RIGHT_HOSTS,         CLUSTER) \
 	ROW(HOST_LIVE_UPDATE, host_live_update, RIGHT_MIGRATE,   CLUSTER) \
 	ROW(REPOSITORY_REQUEST, repository_request, right_for_backup_query(c),  DOMAIN(c->domain), \
 	    .backups_of = c->uuid, .repository = c->repository) \

@@ -99,6 +99,8 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 	task->round_trip = c->round_trip;
 	task->evacuation = c->evacuation;
 	task->at_once = c->at_once;
+	if (c->balance)
+		pb_set_string(&task->balance_reason, c->why);
 	/* The domain has a new place, or is on its way home. */
 	if (!c->drain && !c->round_trip)
 		pb_set_string(&d->home, NULL);
@@ -114,7 +116,7 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 		KEEP_WHY(task, WHY_TEXT(a, c->why));
 		model__log_event(a, c->balance ? INFO : WARNING, "domain", d->spec->name,
 				 c->balance ? "balance-move" : "evacuation-move",
-				 "%s is migrated automatically from %s to %s: %s", d->spec->name, d->host, destination,
+				 "%s is migrated %s from %s to %s: %s", d->spec->name, task->by ? "on request" : "automatically", d->host, destination,
 				 c->why);
 	}
 	pb_set_string(&a->result->uuid, d->spec->uuid);
