@@ -1305,8 +1305,8 @@ static int build_clusterd_query_for_route(struct exchange *x, const struct excha
 	if (strcmp(r->target, "repository_request") == 0)
 		return build_backup_repo_request(x, err);
 	if (r->view) {
-		build_cluster_model_query(x, KIND(HOST) | (x->match.n_names ? KIND(POOL) | KIND(DOMAIN) : KIND(SETTINGS)),
-					  respond_view);
+		build_cluster_model_query(
+			x, KIND(HOST) | (x->match.n_names ? KIND(POOL) | KIND(DOMAIN) : KIND(SETTINGS)), respond_view);
 		return 0;
 	}
 	if (strcmp(r->path, "cluster/verify") == 0)

@@ -595,11 +595,14 @@ static void add_openapi_route(json_t *paths, json_t *schemas, const struct route
 	if (api_route_changes_cluster_state(r))
 		json_array_append_new(parameters, openapi_query_parameter("wait", "integer",
 									  "seconds to wait for the end of the task"));
-	for (unsigned i = 0; r->by_query && i < route_protobuf_descriptor(r)->n_fields; i++)
-		json_array_append_new(
-			parameters, json_pack("{s:s, s:s, s:o}", "name", route_protobuf_descriptor(r)->fields[i].name,
-					      "in", "query", "schema",
-					      openapi_value_schema(schemas, &route_protobuf_descriptor(r)->fields[i])));
+	for (unsigned i = 0; r->by_query && i < route_protobuf_descriptor(r)->n_fields; i++) {
+		const ProtobufCFieldDescriptor *field = &route_protobuf_descriptor(r)->fields[i];
+
+		if (!r->names[0] || strcmp(r->names[0], field->name) == 0)
+			json_array_append_new(parameters,
+					      json_pack("{s:s, s:s, s:o}", "name", field->name, "in", "query", "schema",
+							openapi_value_schema(schemas, field)));
+	}
 	if (strcmp(r->target, "usage_request") == 0)
 		json_array_append_new(parameters, openapi_query_parameter("since", "string",
 									  "how far back, up to 366d; default: 1h"));
@@ -685,7 +688,8 @@ json_t *openapi_document(void)
 								      &gantry__repository__descriptor,
 								      &gantry__backup_file_system__descriptor,
 								      &gantry__backup_file__descriptor,
-								      &gantry__roll__descriptor};
+								      &gantry__roll__descriptor,
+								      &gantry__setting_description__descriptor};
 	json_t *paths = json_object(), *schemas = json_object();
 
 	for (const struct collection *c = collections; c->name; c++)

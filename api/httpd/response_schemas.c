@@ -28,8 +28,8 @@ static const struct shape {
 	{"TemplateInFull", "snapshots:[SnapshotView] spec:DomainSpec", "TemplateView"},
 	{"HostDeviceView", "host:string kind:string address:string id:string mdev_type:string instances:integer "
 			   "serial:string product:string nic:string driver:string group:string obstacle:string "
-			   "names:[string] domains:[string]"},
-	{"DeviceView", "name:string match:string devices:[HostDeviceView]"},
+			   "match:string names:[string] domains:[string]"},
+	{"DeviceView", "name:string match:string availability:string attached_to:[string] devices:[HostDeviceView]"},
 	{"HostDevicesView", "name:string devices:[HostDeviceView]"},
 	{"ObjectiveDomain", "domain:string met:boolean breaches:[string] backup_ms:integer tested_ms:integer "
 			    "took_ms:integer test_running:boolean"},

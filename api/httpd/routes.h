@@ -44,7 +44,7 @@ struct route {
 	bool query;
 	const struct object_patch *patch; /* for PATCH; NULL: the body is the command */
 	unsigned reply_ms;		  /* how long clusterd may take for an answer, or a step; 0: as usual */
-	bool by_query;			  /* the parameters of the query are the fields of its message */
+	bool by_query;			  /* the parameters of the query are its message's fields, or names[0] */
 	const char *reply;		  /* response_schema_of_type(); NULL: it follows from `target` (openapi.c) */
 	/* Makes the answer of a model_request. d: the domain in the path, if any. Returns NULL after setting err. */
 	json_t *(*view)(const Gantry__CtlModel *m, const Gantry__Domain *d, struct err *err);

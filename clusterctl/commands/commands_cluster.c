@@ -27,7 +27,10 @@
 		"force", 0, NULL, "replace the files of a former cluster, and continue despite errors", ARG_NONE       \
 	}
 
-#define POLICY_OPTION {"policy", 0, "even|pack|rules", "plan by this policy, not by the cluster's", ARG_CHOICE}
+#define POLICY_OPTION                                                                                                  \
+	{                                                                                                              \
+		"policy", 0, "even|pack|rules", "plan by this policy, not by the cluster's", ARG_CHOICE                \
+	}
 #define STATE_OPTION                                                                                                   \
 	{                                                                                                              \
 		"state", 0, "FILE",                                                                                    \
@@ -405,10 +408,12 @@ const struct command commands_cluster[] = {
 	 .kinds = {ARG_CHOICE},
 	 .run = cmd_balance_set,
 	 .summary = "Switch load balancing on or off by choosing its policy",
-	 .details = "'even' migrates domains from busy hosts to others, and 'pack' gathers them on few hosts. Both also "
-		    "repair broken placement rules; 'rules', the default, does only that. The settings balance-* of "
-		    "'cluster set' tune them.\n\n  clusterctl balance set even",
-	 .options = {{"mode", 0, "auto|advise", "start the moves, or only propose them for 'balance apply'", ARG_CHOICE}}},
+	 .details =
+		 "'even' migrates domains from busy hosts to others, and 'pack' gathers them on few hosts. Both also "
+		 "repair broken placement rules; 'rules', the default, does only that. The settings balance-* of "
+		 "'cluster set' tune them.\n\n  clusterctl balance set even",
+	 .options = {{"mode", 0, "auto|advise", "start the moves, or only propose them for 'balance apply'",
+		      ARG_CHOICE}}},
 	{.name = "balance apply",
 	 .arguments = "",
 	 .run = cmd_balance_apply,

@@ -30,82 +30,112 @@ static const struct setting_definition {
 	const char *group, *title; /* in the console */
 } rows[] = {
 	[KEY(FENCE_SHARE)] = {"fence-share", NUMBER, 1, 100, 50, LEVEL_0_2, NULL,
-			      "percentage of the other hosts; if more of them are lost at once, no host is fenced", "High availability", "Most hosts fenced at once, in percent"},
+			      "percentage of the other hosts; if more of them are lost at once, no host is fenced",
+			      "High availability", "Most hosts fenced at once, in percent"},
 	[KEY(ON_HOST_STOP)] = {"on-host-stop", CHOICE, 1, 3, 1, LEVEL_0_2, "migrate|save|shutdown",
-			       "what 'host drain' does with domains that do not set it themselves", "High availability", "Domains of a drained host"},
+			       "what 'host drain' does with domains that do not set it themselves", "High availability",
+			       "Domains of a drained host"},
 	[KEY(MIGRATION_PLANE)] = {"migration-plane", CHOICE, 1, 2, 1, LEVEL_0_2, "secure|direct",
-				  "how migrations send the memory of guests: encrypted, or faster and unencrypted", "Migration", "Transport"},
+				  "how migrations send the memory of guests: encrypted, or faster and unencrypted",
+				  "Migration", "Transport"},
 	[KEY(MIGRATION_COMPRESSION)] = {"migration-compression", CHOICE, 1, 3, 1, LEVEL_0_2, "off|zstd|auto",
 					"compression of migrations that do not choose one", "Migration", "Compression"},
 	[KEY(MIGRATION_TRUSTED)] =
 		{"migration-trusted", CHOICE, 0, 1, 0, LEVEL_0_2, "no|yes",
-		 "whether only hosts have access to the migration network: migration-plane=direct needs it", "Migration", "Trusted migration network"},
+		 "whether only hosts have access to the migration network: migration-plane=direct needs it",
+		 "Migration", "Trusted migration network"},
 	[KEY(MIGRATION_CONCURRENT)] = {"migration-concurrent", NUMBER, 1, 32, 0, LEVEL_0_2, "auto",
 				       "maximum of concurrent migrations per host; auto: 2, and more while a host is "
-				       "drained", "Migration", "Migrations per host"},
+				       "drained",
+				       "Migration", "Migrations per host"},
 	[KEY(MIGRATION_BANDWIDTH)] = {"migration-bandwidth", RATE, MIGRATION_BANDWIDTH_MIN, UINT64_MAX, 0, LEVEL_0_2,
-				      "0", "limit for all migrations from one host together; 0: no limit", "Migration", "Migration bandwidth"},
+				      "0", "limit for all migrations from one host together; 0: no limit", "Migration",
+				      "Migration bandwidth"},
 	[KEY(HOST_RETURN)] = {"host-return", SECONDS, HA_HOST_BOOT_S, 604800, 600, LEVEL_0_2, NULL,
 			      "how long HA domains that were stopped with their host wait for it, before they start "
-			      "on another one", "High availability", "Wait for a stopped host"},
+			      "on another one",
+			      "High availability", "Wait for a stopped host"},
 	[KEY(RESERVE_HOSTS)] =
 		{"reserve-hosts", NUMBER, 0, HA_RESERVE_HOSTS_MAX, 1, LEVEL_0_2, NULL,
 		 "number of hosts that can fail while there is capacity for all HA domains on the others; "
-		 "with fewer than three hosts the default is 0", "High availability", "Host failures to reserve for"},
+		 "with fewer than three hosts the default is 0",
+		 "High availability", "Host failures to reserve for"},
 	[KEY(BALANCE)] = {"balance", CHOICE, 1, 4, 1, LEVEL_0_2, "rules|even|pack|off",
-			  "why the cluster migrates domains by itself: to repair broken rules; also to balance the "
-			  "load; also to use as few hosts as possible", "Balancing", "Policy"},
-	[KEY(BALANCE_MODE)] = {"balance-mode", CHOICE, 0, 1, 0, LEVEL_0_2, "auto|advise",
-			       "whether these migrations are done, or only proposed in an event", "Balancing", "Mode"},
+			  "why the cluster migrates domains by itself: to repair broken rules (rules); also to balance "
+			  "the load (even); also to use as few hosts as possible (pack)",
+			  "Balancing", "Policy"},
+	[KEY(BALANCE_MODE)] =
+		{"balance-mode", CHOICE, 0, 1, 0, LEVEL_0_2, "auto|advise",
+		 "whether the cluster starts the moves of balancing (auto), or only proposes them (advise)",
+		 "Balancing", "Mode"},
 	[KEY(BALANCE_POWER)] = {"balance-power", CHOICE, 0, 1, 0, LEVEL_0_2, "off|on",
-				"whether balance=pack switches off hosts that are not needed", "Balancing", "Switch off unused hosts"},
+				"whether balance=pack switches off hosts that are not needed", "Balancing",
+				"Switch off unused hosts"},
 	[KEY(BALANCE_AT_ONCE)] = {"balance-at-once", NUMBER, 1, 16, 2, LEVEL_0_2, NULL,
 				  "maximum of concurrent migrations for balancing", "Balancing", "Moves at once"},
 	[KEY(BALANCE_REST)] = {"balance-rest", SECONDS, 60, 604800, 1800, LEVEL_0_2, NULL,
-			       "how long balancing leaves a domain alone after a migration", "Balancing", "Rest after a move"},
+			       "how long balancing leaves a domain alone after a migration", "Balancing",
+			       "Rest after a move"},
 	[KEY(BALANCE_WARMUP)] = {"balance-warmup", SECONDS, 5, 600, 600, LEVEL_0_2, NULL,
-				 "how long every host must have measured its load before even and pack begin", "Balancing", "Warm-up"},
+				 "how long every host must have measured its load before even and pack begin",
+				 "Balancing", "Warm-up"},
 	[KEY(BALANCE_NEVER)] = {"balance-never", NAMES, 0, LIMIT_BALANCE_NEVER, 0, LEVEL_0_2, NULL,
 				"domains that balancing never migrates", "Balancing", "Never move"},
 	[KEY(BALANCE_HOURS)] = {"balance-hours", HOURS, 0, LIMIT_BALANCE_NEVER, 0, LEVEL_0_2, NULL,
-				"domains that balancing migrates only at these hours (UTC)", "Balancing", "Move only at certain hours"},
+				"domains that balancing migrates only at these hours (UTC)", "Balancing",
+				"Move only at certain hours"},
 	[KEY(BACKUP_PER_HOST)] = {"backup-per-host", NUMBER, 1, 32, 2, LEVEL_0_2, NULL,
-				  "maximum of concurrent backups from one host that plans begin", "Backups", "Backups per host"},
+				  "maximum of concurrent backups from one host that plans begin", "Backups",
+				  "Backups per host"},
 	[KEY(BACKUP_PER_REPOSITORY)] = {"backup-per-repository", NUMBER, 1, 256, 2, LEVEL_0_2, NULL,
-					"maximum of concurrent backups to one repository that plans begin", "Backups", "Backups per repository"},
+					"maximum of concurrent backups to one repository that plans begin", "Backups",
+					"Backups per repository"},
 	[KEY(BACKUP_START_WITHIN)] = {"backup-start-within", SECONDS, 60, 604800, 28800, LEVEL_0_2, NULL,
-				      "how long after the time of its plan a backup may begin; later it is left out", "Backups", "Backup window"},
+				      "how long after the time of its plan a backup may begin; later it is left out",
+				      "Backups", "Backup window"},
 	[KEY(BACKUP_BANDWIDTH)] = {"backup-bandwidth", RATE, 1 << 20, UINT64_MAX, 0, LEVEL_0_2, "0",
 				   "limit for the backups from one host; each gets the same share of it, one of "
-				   "backup-per-host; 0: no limit", "Backups", "Backup bandwidth"},
+				   "backup-per-host; 0: no limit",
+				   "Backups", "Backup bandwidth"},
 	[KEY(BACKUP_VERIFY_EVERY)] = {"backup-verify-every", SECONDS, 3600, 366 * 86400, 30 * 86400, LEVEL_0_2, "never",
-				      "how often the cluster reads and verifies all backups of each repository", "Backups", "Verify backups every"},
+				      "how often the cluster reads and verifies all backups of each repository",
+				      "Backups", "Verify backups every"},
 	[KEY(REPLICA_TIMEOUT)] = {"replica-timeout", SECONDS, 30, 604800, 3600, LEVEL_0_2, NULL,
 				  "how long the secondary replica of a volume may be on a host that is off, before "
-				  "another host gets one instead", "Replicas", "Replace a missing replica after"},
+				  "another host gets one instead",
+				  "Replicas", "Replace a missing replica after"},
 	[KEY(REPLICA_VERIFY_EVERY)] = {"replica-verify-every", SECONDS, 10, 366 * 86400, 30 * 86400, LEVEL_0_2, "never",
-				       "how often the cluster compares the two replicas of each volume", "Replicas", "Verify replicas every"},
+				       "how often the cluster compares the two replicas of each volume", "Replicas",
+				       "Verify replicas every"},
 	[KEY(REPLICA_AUTO_REPAIR)] = {"replica-auto-repair", CHOICE, 0, 1, 0, LEVEL_0_2, "off|on",
 				      "whether these comparisons overwrite the secondary replica where it differs, "
-				      "although it may be the correct one", "Replicas", "Repair differences"},
+				      "although it may be the correct one",
+				      "Replicas", "Repair differences"},
 	[KEY(REQUIRE_MFA)] = {"require-mfa", CHOICE, 0, 2, 0, LEVEL_0_2, "off|local|all",
 			      "who needs a second factor to log in: users with a password here or in PAM (local), or "
-			      "those of the OpenID provider as well (all)", "Security", "Require a second factor"},
+			      "those of the OpenID provider as well (all)",
+			      "Security", "Require a second factor"},
 	[KEY(NOTIFY_AFTER)] = {"notify-after", SECONDS, 1, 86400, 60, LEVEL_0_2, NULL,
-			       "how long a finding of 'cluster verify' has to last before a notification is sent", "General", "Notify after"},
+			       "how long a finding of 'cluster verify' has to last before a notification is sent",
+			       "General", "Notify after"},
 	[KEY(INFRASTRUCTURE)] = {"infrastructure", SUBNETS, 0, LIMIT_INFRA_SUBNETS, 0, LEVEL_0_2, NULL,
 				 "addresses and subnets that guests must not reach, besides the hosts and the servers "
-				 "that the cluster uses", "Security", "Addresses closed to guests"},
-	[KEY(TIME_ZONE)] =
-		{"time-zone", ZONE, 0, 0, 0, LEVEL_0_2, NULL,
-		 "the time zone of backup plans and restore tests, such as Europe/Berlin; empty: that of the leader's host", "General", "Time zone"},
+				 "that the cluster uses",
+				 "Security", "Addresses closed to guests"},
+	[KEY(TIME_ZONE)] = {"time-zone", ZONE, 0, 0, 0, LEVEL_0_2, NULL,
+			    "the time zone of backup plans and restore tests, such as Europe/Berlin; empty: that of "
+			    "the leader's host",
+			    "General", "Time zone"},
 	[KEY(CPU_BASELINE)] = {"cpu-baseline", CPUS, 0, 0, 0, LEVEL_0_2, NULL,
-			       "the CPU of domains without gantry_cpu; empty: what the hosts have in common", "General", "CPU baseline"},
+			       "the CPU of domains without gantry_cpu; empty: what the hosts have in common", "General",
+			       "CPU baseline"},
 	[KEY(EVACUATE_AFTER)] = {"evacuate-after", SECONDS, 5, 86400, 60, LEVEL_0_2, "never",
-				 "how long a host has to be degraded before its domains migrate to healthy hosts", "High availability", "Evacuate a degraded host after"},
+				 "how long a host has to be degraded before its domains migrate to healthy hosts",
+				 "High availability", "Evacuate a degraded host after"},
 	[KEY(LIVE_UPDATE)] = {"live-update", CHOICE, 0, 1, 0, LEVEL_0_2, "off|on",
 			      "whether domains without gantry_live_update get shared memory, which live updates need "
-			      "and KSM does not merge", "General", "Prepare domains for live updates"},
+			      "and KSM does not merge",
+			      "General", "Prepare domains for live updates"},
 };
 
 static const struct setting_definition *find_setting_definition(Gantry__SettingKey key)
@@ -383,13 +413,13 @@ int settings_parse_key_value(const char *name, const char *text, Gantry__Setting
 	return fail_invalid_setting_value(&rows[key], text, err);
 }
 
-/* n_hosts: see settings_get_number(). */
-static char *default_value_string(Gantry__SettingKey key, size_t n_hosts)
+/* Like settings_current_value_string(), but "30m" for "1800s". */
+static char *readable_value_string(const Gantry__ClusterModel *m, Gantry__SettingKey key)
 {
-	Gantry__ClusterModel unset = GANTRY__CLUSTER_MODEL__INIT;
+	uint64_t number = settings_get_number(m, key);
 
-	unset.n_hosts = n_hosts;
-	return settings_current_value_string(&unset, key);
+	return rows[key].kind == SECONDS && number ? units_format_seconds(number)
+						   : settings_current_value_string(m, key);
 }
 
 Gantry__SettingDescription *settings_describe(const Gantry__ClusterModel *m, Gantry__SettingKey key)
@@ -406,8 +436,8 @@ Gantry__SettingDescription *settings_describe(const Gantry__ClusterModel *m, Gan
 	pb_set_string(&d->type, types[row->kind]);
 	pb_set_string(&d->help, row->help);
 	d->allowed = describe_valid_setting_values(row);
-	d->default_value = default_value_string(key, m->n_hosts);
-	d->value = settings_current_value_string(m, key);
+	d->default_value = readable_value_string(&(Gantry__ClusterModel){.n_hosts = m->n_hosts}, key);
+	d->value = readable_value_string(m, key);
 	for (uint64_t i = row->min; row->kind == CHOICE && i <= row->max; i++) {
 		_cleanup_free_ char *choice = setting_choice_to_string(row, i);
 
@@ -419,8 +449,10 @@ Gantry__SettingDescription *settings_describe(const Gantry__ClusterModel *m, Gan
 char *settings_help_for_key(Gantry__SettingKey key)
 {
 	const struct setting_definition *row = &rows[key];
-	_cleanup_free_ char *value = default_value_string(key, 3);
+	Gantry__ClusterModel unset = GANTRY__CLUSTER_MODEL__INIT;
 
+	unset.n_hosts = 3; /* see settings_get_number() */
+	_cleanup_free_ char *value = settings_current_value_string(&unset, key);
 	return str_printf("%s%s%s%s%s", row->kind == CHOICE ? row->names : "", row->kind == CHOICE ? "; " : "",
 			  row->help, *value ? "; default " : "", value);
 }

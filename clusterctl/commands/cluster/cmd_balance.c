@@ -35,7 +35,8 @@ static int fetch_balance_plan(struct invocation *inv, Gantry__BalancePolicy poli
 
 	request.query = GANTRY__PLAN_QUERY__PLAN_QUERY_BALANCE;
 	request.policy = policy;
-	return inv->command->run == cmd_plan_balance ? cmd_plan_query(inv, &request, ret) : cmd_query_placement_planner(inv, &request, ret);
+	return inv->command->run == cmd_plan_balance ? cmd_plan_query(inv, &request, ret)
+						     : cmd_query_placement_planner(inv, &request, ret);
 }
 
 /* ---- balance status */
@@ -167,7 +168,8 @@ static int wait_for_moves(struct invocation *inv, const Gantry__CtlPlanned *plan
 		if (plan->steps[i]->result)
 			rc = task_batch_add_result(&batch, plan->steps[i]->result);
 		else
-			fprintf(stderr, "clusterctl: %s can only move after the others: apply again when they have ended\n",
+			fprintf(stderr,
+				"clusterctl: %s can only move after the others: apply again when they have ended\n",
 				plan->steps[i]->domain);
 	return task_batch_finish(&batch, rc);
 }
@@ -194,8 +196,14 @@ int cmd_balance_apply(struct invocation *inv)
 
 static int print_past_moves(struct invocation *inv, const Gantry__BalanceReport *r)
 {
-	static const struct output_column columns[] = {{"Task", true, .rows = "recent moves of balancing"}, {"Time"},    {"Domain"}, {"From"},
-						       {"To"},	       {"Started"}, {"State"},	{"Why"}};
+	static const struct output_column columns[] = {{"Task", true, .rows = "recent moves of balancing"},
+						       {"Time"},
+						       {"Domain"},
+						       {"From"},
+						       {"To"},
+						       {"Started"},
+						       {"State"},
+						       {"Why"}};
 
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < r->n_history; i++) {

@@ -44,47 +44,6 @@ static char *json_array_to_table_cell(const json_t *list)
 
 /* ---- the cluster's devices ---- */
 
-/* Returns "hostA: 1 of 2 free; hostB: ...". The functions of an IOMMU group count once. Owner: caller. */
-static char *format_free_devices_per_host(const Gantry__ClusterModel *s, const json_t *device)
-{
-	struct buf text = {0};
-	char *joined;
-
-	for (size_t h = 0; h < s->n_hosts; h++) {
-		json_t *groups = json_object();
-		const char *obstacle = NULL;
-		json_int_t all = 0, free_ones = 0;
-		const json_t *one;
-		size_t i;
-
-		json_array_foreach (json_object_get(device, "devices"), i, one) {
-			json_int_t n = json_integer_value(json_object_get(one, "instances"));
-			json_int_t used = (json_int_t)json_array_size(json_object_get(one, "domains"));
-
-			if (strcmp(get_json_string(one, "host"), s->hosts[h]->name) ||
-			    json_object_get(groups, get_json_string(one, "group")))
-				continue;
-			if (*get_json_string(one, "obstacle")) {
-				obstacle = get_json_string(one, "obstacle");
-				continue;
-			}
-			if (*get_json_string(one, "group"))
-				json_object_set_new(groups, get_json_string(one, "group"), json_true());
-			all += n;
-			free_ones += used < n ? n - used : 0;
-		}
-		if (all)
-			buf_printf(&text, "%s%s: %lld of %lld free", text.len ? "; " : "", s->hosts[h]->name, free_ones,
-				   all);
-		else if (obstacle)
-			buf_printf(&text, "%s%s: %s", text.len ? "; " : "", s->hosts[h]->name, obstacle);
-		json_decref(groups);
-	}
-	joined = str_dup(text.len ? buf_str(&text) : "no host has one");
-	buf_free(&text);
-	return joined;
-}
-
 static int list_device_mappings(struct invocation *inv, const Gantry__ClusterModel *s)
 {
 	static const struct output_column columns[] = {
@@ -94,7 +53,7 @@ static int list_device_mappings(struct invocation *inv, const Gantry__ClusterMod
 	for (size_t i = 0; i < s->n_devices; i++) {
 		json_t *json = device_view_mapping_json(s, s->devices[i]);
 		char *const cells[] = {str_dup(s->devices[i]->name), str_dup(s->devices[i]->match),
-				       format_free_devices_per_host(s, json)};
+				       str_dup(get_json_string(json, "availability"))};
 
 		output_table_add_row(t, cells, json);
 	}
@@ -118,8 +77,7 @@ static int list_host_devices(struct invocation *inv, const Gantry__ClusterModel 
 		json_t *json = device_view_host_device_json(s, h, d);
 		char *const cells[] = {
 			str_dup(d->address),
-			str_printf("%s:%s%s%s", device_kind_to_string(d->kind), *d->mdev_type ? d->mdev_type : d->id,
-				   *d->serial ? ",serial=" : "", d->serial),
+			str_dup(get_json_string(json, "match")),
 			table_cell_or_dash(d->group),
 			table_cell_or_dash(d->driver),
 			json_array_to_table_cell(json_object_get(json, "names")),
@@ -167,7 +125,7 @@ static int cmd_device_create(struct invocation *inv)
 	body.change = invocation_has_verb(inv, "set");
 
 	json_t *json = device_view_mapping_json(m->model, &device);
-	_cleanup_free_ char *hosts = format_free_devices_per_host(m->model, json);
+	const char *hosts = get_json_string(json, "availability");
 	_cleanup_free_ char *done = str_printf("device %s is set (%s); domains use it with %s = [ '%s' ]", device.name,
 					       hosts, match.kind == DEVICE(USB) ? "usbdev" : "pci", device.name);
 

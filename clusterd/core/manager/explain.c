@@ -69,7 +69,8 @@ static int explain_scheduler_query(const struct model *m, const struct explain_b
 	int rc = 0;
 
 	if ((unsigned)request->policy > GANTRY__BALANCE_POLICY__BALANCE_POLICY_OFF)
-		return err_set_status(err, EINVAL, STATUS(USAGE), "the balancing policy must be rules, even, pack or off");
+		return err_set_status(err, EINVAL, STATUS(USAGE),
+				      "the balancing policy must be rules, even, pack or off");
 	if (of_domain && !d)
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'",
 				      request->name);

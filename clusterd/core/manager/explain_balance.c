@@ -100,7 +100,8 @@ static void add_hosts(const struct explanation *e)
 }
 
 /* Domains that a rule keeps together start to migrate with the first of them. */
-static bool starts_with_its_group(const struct explanation *e, const struct sched_plan *plan, const struct sched_step *s)
+static bool starts_with_its_group(const struct explanation *e, const struct sched_plan *plan,
+				  const struct sched_step *s)
 {
 	const uint32_t *group;
 	size_t n = sched_affinity_group(planner_get_scheduler(e->planner), s->domain, &group);
@@ -260,7 +261,8 @@ int explain_balance(const struct model *m, struct planner *p, const struct plann
 	r->policy = (Gantry__BalancePolicy)SETTING(m->state, BALANCE);
 	r->planned_policy = policy ?: r->policy == POLICY(OFF) ? POLICY(EVEN) : r->policy;
 	pb_set_string(&r->blocker, manager_balance_blocker(m));
-	pb_set_string(&planned->waits, r->policy == POLICY(OFF) ? "balancing is off" : manager_balance_wait_reason(m, loads));
+	pb_set_string(&planned->waits,
+		      r->policy == POLICY(OFF) ? "balancing is off" : manager_balance_wait_reason(m, loads));
 	planner_set_policy(p, r->planned_policy);
 	e.how.parallel = UINT32_MAX;
 	rc = sched_balance(planner_get_scheduler(p), &e.how, &plan);

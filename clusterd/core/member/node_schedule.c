@@ -168,7 +168,8 @@ static bool is_unforced_user_move_to_host(const Gantry__Command *c, unsigned by)
 {
 	const Gantry__CmdMigrateStart *start = c->migrate_start;
 
-	return by & BY_USER && *start->destination && !start->balance && !(start->options && start->options->to_cordoned);
+	return by & BY_USER && *start->destination && !start->balance &&
+	       !(start->options && start->options->to_cordoned);
 }
 
 static bool satisfies_placement_rules(const struct node *n, const Gantry__Domain *d, const char *destination,

@@ -725,13 +725,15 @@ static bool plan_balance_move(struct balance *b, uint32_t d)
 	char reason[SCHED_TEXT_MAX];
 
 	if (b->why[d] == BALANCE_EVACUATE)
-		snprintf(reason, sizeof(reason), "%s is not needed, and can be emptied", b->s->c->hosts[b->home[d]].name);
+		snprintf(reason, sizeof(reason), "%s is not needed, and can be emptied",
+			 b->s->c->hosts[b->home[d]].name);
 	else if (broken)
 		sched__describe_rule_objection(b->s, broken, d, b->s->at[d], reason, sizeof(reason));
 	else if (b->why[d] == BALANCE_REPAIR_RULE)
 		snprintf(reason, sizeof(reason), "this repairs a broken placement rule");
 	else
-		snprintf(reason, sizeof(reason), "this evens out the load of %s and %s", b->s->c->hosts[b->home[d]].name, b->s->c->hosts[b->goal[d]].name);
+		snprintf(reason, sizeof(reason), "this evens out the load of %s and %s",
+			 b->s->c->hosts[b->home[d]].name, b->s->c->hosts[b->goal[d]].name);
 	return sched__plan_affinity_group_move(b->s, &b->run, d, b->goal[d], reason);
 }
 

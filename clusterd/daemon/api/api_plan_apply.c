@@ -13,7 +13,7 @@ struct plan_run {
 	struct {
 		Gantry__Command *command;
 		Gantry__CommandResult **result; /* in the plan */
-	} *items;
+	} * items;
 	size_t n_items, at;
 };
 

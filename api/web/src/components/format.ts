@@ -35,6 +35,9 @@ export function clock(ms: number, now = Date.now()): string {
   return day ? hours : `${time.toLocaleDateString("en-GB", { day: "numeric", month: "short" })} ${hours}`;
 }
 
+/** Makes a sentence of a phrase of the server. It must not begin with a name. */
+export const sentence = (phrase: string) => `${phrase.charAt(0).toUpperCase()}${phrase.slice(1)}.`;
+
 /** "1 host", "3 hosts". */
 export function count(n: number, thing: string): string {
   return `${n.toLocaleString("en-GB").replaceAll(",", "\u202f")} ${thing}${n === 1 ? "" : "s"}`;

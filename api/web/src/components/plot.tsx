@@ -26,7 +26,7 @@ interface Props {
 
 const HEIGHT = 220;
 const STEPS = Array.from({ length: 50 }, (_, i) => 2 ** i); // bytes, as round numbers in binary units
-const COLOURS = ["--accent", "--warn", "--muted"];
+const COLOURS = ["--accent", "--warn", "--muted", "--bad"]; // further lines are dashed
 
 const DAY_S = 86_400;
 
@@ -95,9 +95,10 @@ function options({ lines, dates = false, decimal }: Props, place: HTMLElement): 
       ...lines.map((line, i) => ({
         label: line.name,
         scale: line.rate ? "rate" : "size",
-        stroke: colour(COLOURS[i]!),
+        stroke: colour(COLOURS[i % COLOURS.length]!),
+        dash: i < COLOURS.length ? [] : [6, 4],
         width: line.fill ? 2 : 1.5,
-        points: { show: false, filter: lonely, fill: colour(COLOURS[i]!) },
+        points: { show: false, filter: lonely, fill: colour(COLOURS[i % COLOURS.length]!) },
         value: (_: uPlot, n: number | null) => (n == null ? "–" : line.format(n)),
         ...(line.fill ? { fill: colour("--accent-soft") } : {}),
       })),

@@ -8,7 +8,7 @@ import { Loading } from "./loading";
 import type { Figures, UsageHistory } from "../api/types";
 
 const REFRESH_MS = 10_000;
-const RANGES = { Hour: "1h", Day: "1d", Week: "7d", Month: "31d", Year: "366d" };
+export const RANGES = { Hour: "1h", Day: "1d", Week: "7d", Month: "31d", Year: "366d" };
 
 const rounded = (unit: string) => (n: number) => `${+n.toPrecision(3)}${unit}`;
 const rate = (n: number) => `${bytes(n)}/s`;

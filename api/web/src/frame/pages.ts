@@ -41,8 +41,15 @@ export const groups: { title: string; pages: Page[] }[] = [
       {
         path: "hosts",
         title: "Hosts",
-        keywords: "nodes servers fencing links",
+        keywords: "nodes servers fencing",
         page: lazy(() => import("../pages/hosts/hosts"), "HostsPage"),
+        ofCluster: true,
+      },
+      {
+        path: "balancing",
+        title: "Balancing",
+        keywords: "load balancer rebalance drs scheduler policy",
+        page: lazy(() => import("../pages/cluster/balancing"), "BalancingPage"),
         ofCluster: true,
       },
     ],
@@ -81,6 +88,20 @@ export const groups: { title: string; pages: Page[] }[] = [
         page: lazy(() => import("../pages/network/firewall"), "FirewallPage"),
         ofCluster: true,
       },
+      {
+        path: "links",
+        title: "Cluster links",
+        keywords: "corosync rings redundancy",
+        page: lazy(() => import("../pages/hosts/links"), "LinksPage"),
+        ofCluster: true,
+      },
+      {
+        path: "peers",
+        title: "Peer clusters",
+        keywords: "peers remote cross-cluster migration",
+        page: lazy(() => import("../pages/cluster/peers"), "PeersPage"),
+        ofCluster: true,
+      },
     ],
   },
   {
@@ -98,6 +119,13 @@ export const groups: { title: string; pages: Page[] }[] = [
         title: "Maintenance",
         keywords: "rolling update self-test",
         page: lazy(() => import("../pages/hosts/maintenance"), "MaintenancePage"),
+        ofCluster: true,
+      },
+      {
+        path: "live-update",
+        title: "Live update",
+        keywords: "qemu upgrade outdated",
+        page: lazy(() => import("../pages/hosts/liveupdate"), "LiveUpdatePage"),
         ofCluster: true,
       },
       {
@@ -139,8 +167,15 @@ export const groups: { title: string; pages: Page[] }[] = [
       {
         path: "settings",
         title: "Settings",
-        keywords: "options configuration",
+        keywords: "options configuration cluster file yaml",
         page: lazy(() => import("../pages/cluster/settings"), "SettingsPage"),
+        ofCluster: true,
+      },
+      {
+        path: "devices",
+        title: "Devices",
+        keywords: "pci usb gpu passthrough",
+        page: lazy(() => import("../pages/hosts/devices"), "DevicesPage"),
         ofCluster: true,
       },
       {

@@ -115,8 +115,8 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 	if (c->balance || c->evacuation) {
 		KEEP_WHY(task, WHY_TEXT(a, c->why));
 		model__log_event(a, c->balance ? INFO : WARNING, "domain", d->spec->name,
-				 c->balance ? "balance-move" : "evacuation-move",
-				 "%s is migrated %s from %s to %s: %s", d->spec->name, task->by ? "on request" : "automatically", d->host, destination,
+				 c->balance ? "balance-move" : "evacuation-move", "%s is migrated %s from %s to %s: %s",
+				 d->spec->name, task->by ? "on request" : "automatically", d->host, destination,
 				 c->why);
 	}
 	pb_set_string(&a->result->uuid, d->spec->uuid);

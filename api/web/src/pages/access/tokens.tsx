@@ -16,6 +16,18 @@ interface NewTokenProps {
   command: (values: Values) => string;
 }
 
+export function TokenDialog({ title, token, onClose }: { title: string; token: string; onClose: () => void }) {
+  return (
+    <Dialog wide title={title} onClose={onClose}>
+      <p>Copy the token now. The cluster stores only its hash and cannot show it again.</p>
+      <Command text={token} />
+      <footer>
+        <Button onClick={onClose}>Done</Button>
+      </footer>
+    </Dialog>
+  );
+}
+
 export function NewToken({ path, fields, command }: NewTokenProps) {
   const [made, setMade] = useState<CtlTokenMade>();
   return (
@@ -33,15 +45,7 @@ export function NewToken({ path, fields, command }: NewTokenProps) {
         command={command}
         run={async (draft) => setMade(await post<CtlTokenMade>(path, { ...draft, days: Number(draft.days) }))}
       />
-      {made && (
-        <Dialog wide title={`Token ${made.name}`} onClose={() => setMade(undefined)}>
-          <p>Copy the token now. The cluster stores only its hash and cannot show it again.</p>
-          <Command text={made.token} />
-          <footer>
-            <Button onClick={() => setMade(undefined)}>Done</Button>
-          </footer>
-        </Dialog>
-      )}
+      {made && <TokenDialog title={`Token ${made.name}`} token={made.token} onClose={() => setMade(undefined)} />}
     </>
   );
 }

@@ -9,7 +9,7 @@ import { act, Button, Command, Dialog, State } from "../../components/parts";
 import { Objectives } from "./objectives";
 import { Repositories } from "./repositories";
 import { may, mayInAProject } from "../../api/rights";
-import { useSettings } from "../cluster/settings";
+import { useSettings } from "../cluster/settingsform";
 import { domains, seesCluster, useList } from "../../api/store";
 import { all, loaded, Loading } from "../../components/loading";
 import type { BackupPlan, RecoveryObjective, Repository } from "../../api/types";
@@ -158,7 +158,8 @@ export function PlanDialog({ plan, repositories, onClose }: PlanProps) {
 
 function Plans({ plans, repositories }: { plans: BackupPlan[]; repositories: Repository[] }) {
   const [edited, setEdited] = useState<BackupPlan | "new">();
-  const zone = useSettings()[0]["time-zone"];
+  const settings = useSettings();
+  const zone = loaded(settings) ? settings.find(({ name }) => name === "time-zone")?.value : undefined;
   return (
     <section class="panel" aria-label="Plans">
       <header class="title">

@@ -1,29 +1,12 @@
-// The settings of the cluster. The server names and describes them, so a new one needs no change here.
-import { useEffect, useState } from "preact/hooks";
+// The settings of the cluster by group, and its file.
+import { useState } from "preact/hooks";
 import { command } from "../domains/actions";
-import { get, post, saveFile } from "../../api/api";
+import { saveFile } from "../../api/api";
 import { DialogButton } from "../../components/form";
-import { Table } from "../../components/parts";
+import { loaded, Loading } from "../../components/loading";
 import { may } from "../../api/rights";
-import { events, useResponse } from "../../api/store";
-import type { ClusterStatus } from "../../api/types";
-
-/** Returns the settings, and a function that reads them again. */
-export function useSettings(): [ClusterStatus["settings"], () => void] {
-  const [settings, setSettings] = useState({});
-  const read = () =>
-    void get<ClusterStatus>("cluster").then(
-      (status) => setSettings(status.settings),
-      () => {},
-    );
-  useEffect(read, [events.value]);
-  return [settings, read];
-}
-
-async function descriptions(): Promise<Record<string, { description?: string }>> {
-  const { paths } = await get<any>("openapi.json");
-  return paths["/cluster"].patch.requestBody.content["application/json"].schema.properties;
-}
+import { ClusterFile } from "./clusterfile";
+import { SettingsForm, useSettings } from "./settingsform";
 
 function ClusterBackup() {
   return (
@@ -46,10 +29,33 @@ function ClusterBackup() {
   );
 }
 
-export function SettingsPage() {
-  const [settings, read] = useSettings();
-  const described = useResponse(descriptions, []);
-  const help = (key: string) => (described instanceof Error ? "" : (described?.[key]?.description ?? ""));
+function Groups() {
+  const [search, setSearch] = useState("");
+  const settings = useSettings();
+  if (!loaded(settings)) return <Loading reply={settings} />;
+  const found = settings.filter(({ name, group, title, help }) =>
+    `${name} ${group} ${title} ${help}`.toLowerCase().includes(search.trim().toLowerCase()),
+  );
+  return (
+    <>
+      <input
+        type="search"
+        name="setting"
+        aria-label="Find a setting"
+        placeholder="Find a setting"
+        value={search}
+        onInput={(e) => setSearch(e.currentTarget.value)}
+      />
+      {[...new Set(found.map(({ group }) => group))].map((group) => (
+        <SettingsForm key={group} title={group} settings={found.filter((one) => one.group === group)} />
+      ))}
+      {found.length === 0 && <p class="empty">No setting matches.</p>}
+    </>
+  );
+}
+
+export function SettingsPage({ find }: { find?: string }) {
+  const file = find === "file";
   return (
     <>
       <header class="title">
@@ -58,29 +64,15 @@ export function SettingsPage() {
           <ClusterBackup />
         </div>
       </header>
-      <section class="panel" aria-label="Settings">
-        <Table columns={["Setting", "Value", "Meaning", ""]}>
-          {Object.keys(settings).map((key) => (
-            <tr key={key} data-setting={key}>
-              <th scope="row">{key}</th>
-              <td>{settings[key]}</td>
-              <td class="muted">{help(key)}</td>
-              <td class="actions">
-                <DialogButton
-                  offered={may("cluster") && (key !== "require-mfa" || may("access"))}
-                  plain
-                  label="Change"
-                  title={`Change ${key}`}
-                  text={() => help(key)}
-                  fields={[{ name: "value", label: "Value", initial: settings[key], optional: true }]}
-                  command={({ value }) => command("cluster", "set", `${key}=${value}`)}
-                  run={({ value }) => post("cluster", { [key]: value }, "PATCH").then(read)}
-                />
-              </td>
-            </tr>
-          ))}
-        </Table>
-      </section>
+      <nav class="tabs" aria-label="Views of the settings">
+        <a href="#/settings" aria-current={file ? undefined : "page"}>
+          All settings
+        </a>
+        <a href="#/settings/file" aria-current={file ? "page" : undefined}>
+          Cluster file
+        </a>
+      </nav>
+      {file ? <ClusterFile /> : <Groups />}
     </>
   );
 }

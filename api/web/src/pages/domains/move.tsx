@@ -49,7 +49,7 @@ export function CheckLine({ domain, host }: { domain: string; host: string }) {
   );
 }
 
-function CheckResult({ checked }: { checked: Checked }) {
+export function CheckResult({ checked }: { checked: Checked }) {
   if (!checked) return <p class="muted">Checking both hosts and measuring the guest…</p>;
   if (checked instanceof Problem) return <p class="refused">{checked.message}</p>;
   const found = obstaclesOf(checked);

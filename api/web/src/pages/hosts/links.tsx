@@ -73,7 +73,7 @@ export function Links({ shown }: { shown: Host[] }) {
   return (
     <section class="panel" aria-label="Cluster links">
       <header class="title">
-        <h2>Cluster links</h2>
+        <h2>Addresses on the cluster links</h2>
         <div class="actions">
           {links.map((link) => (
             <LinkActions key={link} link={link} />
@@ -98,5 +98,22 @@ export function Links({ shown }: { shown: Host[] }) {
       </Table>
       <Command text={command("host", "link", "list")} />
     </section>
+  );
+}
+
+export function LinksPage() {
+  const single = hosts.value.length > 1 && hosts.value.every((host) => host.links.length < 2);
+  return (
+    <>
+      <header class="title">
+        <h1>Cluster links</h1>
+      </header>
+      <p class="muted">
+        Links are the independent networks over which the hosts reach each other. The cluster uses all of them, and
+        works as long as one does.
+      </p>
+      {single && <p class="state busy">There is only one link: if its switch fails, the hosts lose each other.</p>}
+      <Links shown={hosts.value} />
+    </>
   );
 }
