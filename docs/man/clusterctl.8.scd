@@ -961,11 +961,27 @@ the last hour that would get another verdict.
 
 *plan drain* _HOST_, *plan balance*
 	Show what the leader would do now: the migrations of a drain with their order and reasons, and the domains
-	that it would save or shut down; or the migrations of the balancing, and what it waits for. Nothing changes.
+	that it would save or shut down; or the same as *balance status*. Nothing changes.
 	The status is 113 if a domain cannot migrate. JSON: _steps_ (_action_, _domain_, _from_, _to_, _after_,
 	_reason_), _blocked_ (_domain_, _why_) and _waits_.
 
 All three, and *rule check*, accept *--state* _FILE_ from *cluster export --state* and then work without a cluster.
+
+*balance status* [*--policy* _POLICY_]
+	Show the balancing policy, each host's load before and after the proposed moves, and their reasons, or why
+	there is no move. *--policy* previews another policy; while balancing is off, _even_ is previewed. JSON: as for
+	*plan balance*, with _balance_ (_policy_, _summary_, _hosts_, _history_).
+
+*balance set* even|pack|rules|off [*--mode* auto|advise]
+	Choose the policy, and whether the cluster starts the moves or only proposes them. These are the settings
+	_balance_ and _balance-mode_ of *cluster set*.
+
+*balance apply* [*--policy* _POLICY_] [*--dry-run*]
+	Start the moves of *balance status* now, and wait for them. The policy stays as it is. The status is 113 while
+	balancing has to wait, for instance for a drain or another migration.
+
+*balance history*
+	List the recent moves of balancing, with their reasons and results.
 
 # FROM ANOTHER MACHINE
 

@@ -25,14 +25,19 @@ NOBODY = 65534
 CLONE_NEWNS, PR_SET_PDEATHSIG = 0x20000, 1
 
 
+def commands_in(text):
+    """Returns the commands that a manual names: `vol list/show` are two."""
+    parts = (command.rpartition(" ") for command in re.findall("`(.*?)`", text))
+    return [noun + space + verb for noun, space, verbs in parts for verb in verbs.split("/")]
+
+
 def documented_rights():
     """Returns {command: (the rights that it needs, those that it may need)}; None for a command of root."""
     rights = {}
     for row in re.findall(r"^\| (`.*?) \| (.*?) \|(.*)\|$", PAGE.read_text(), re.M):
-        commands, needed, optional = (re.findall("`(.*?)`", cell) for cell in row)
-        for noun, space, verbs in (command.rpartition(" ") for command in commands):
-            for verb in verbs.split("/"):
-                rights[noun + space + verb] = None if "root" in row[1] else ({"view", *needed}, set(optional))
+        needed, optional = (re.findall("`(.*?)`", cell) for cell in row[1:])
+        for name in commands_in(row[0]):
+            rights[name] = None if "root" in row[1] else ({"view", *needed}, set(optional))
     return rights
 
 

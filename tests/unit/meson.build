@@ -239,6 +239,7 @@ unit_tests = {
   'clusterd/manager/test_notices': [dep_scenarios],
   'clusterd/manager/test_backup_runs': [dep_scenarios],
   'clusterd/manager/test_degraded_hosts': [dep_scenarios],
+  'clusterd/manager/test_explain_balance': [dep_scenarios],
   'clusterd/manager/test_live_update_control': [dep_scenarios],
   'clusterd/manager/test_roll': [dep_scenarios],
   'clusterd/manager/test_selftest': [dep_scenarios],

@@ -63,6 +63,7 @@ SCRIPTS = {
         status
         events; cpu-baseline; task list; task show 1; task watch 1; task cancel 1 => CONSTRAINT; ha disarm; ha status
         ha arm; whatif fail hostB; plan drain hostB; plan balance; net create n isolated; net list; net show n
+        balance set rules; balance status; balance apply --dry-run; balance history
         net check n; net delete n; fw add f in tcp/22 from any; fw use f --for idle; fw list; fw show f; fw log
         fw test 192.0.2.1 idle:22; fw unuse f --for idle; fw remove f in tcp/22 from any; fw delete f
         device create k usb:1234:0001; device set k usb:1234:0002; device list; device show k; device delete k

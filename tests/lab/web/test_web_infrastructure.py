@@ -1,5 +1,7 @@
 """A job on each of the pages Devices, Live update, Cluster links and Peer clusters."""
 
+import itertools
+
 import pytest
 from steps import confirm, inspect, open_page, submit, submit_dialog
 
@@ -8,6 +10,8 @@ from lab.migration.test_cross_cluster import DIRECTORY, Site
 from lab.support.labs import make_lab
 from labkit.cluster import wait_until
 from labkit.layout import host_address, link_address
+
+NUMBERS = itertools.count(1)  # all ways share the lab
 
 
 @pytest.fixture(scope="module")
@@ -34,8 +38,8 @@ def start(site, name, *lines):
     return name
 
 
-def test_device_is_named_attached_and_detached(cluster, page, hand, way):
-    name, row = start(cluster, f"licence-{way[1]}-{way[0]}-{way[2]}"), "[data-device=dongle]"
+def test_device_is_named_attached_and_detached(cluster, page, hand):
+    name, row = start(cluster, f"licence{next(NUMBERS)}"), "[data-device=dongle]"
     cluster.ctl("destroy", name)
     open_page(hand, "Devices")
     submit_dialog(hand, "[data-address='1-2'] button", "Give a name", name="dongle")
@@ -53,11 +57,11 @@ def test_device_is_named_attached_and_detached(cluster, page, hand, way):
     assert not cluster.json("usb-list", name) and not cluster.json("device", "list")
 
 
-def test_live_update_replaces_qemu(cluster, page, hand, way):
+def test_live_update_replaces_qemu(cluster, page, hand):
     def qemu():
         return cluster.lab.exec("hostA", ["pgrep", "-f", f"^[^ ]*qemu-system.*{name}"]).stdout.split()
 
-    name = start(cluster, f"db-{way[1]}-{way[0]}-{way[2]}", "gantry_live_update = 1")
+    name = start(cluster, f"db{next(NUMBERS)}", "gantry_live_update = 1")
     (old,) = qemu()
     open_page(hand, "Live update")
     hand.click("[data-qemu=hostA] button", "Update")
@@ -83,9 +87,9 @@ def test_link_is_added_and_removed(cluster, page, hand):
     wait_until("it is gone", lambda: len(cluster.host("hostA")["links"]) == 1, 60)
 
 
-def test_domain_migrates_to_a_peer_and_back(sites, page, hand, way):
+def test_domain_migrates_to_a_peer_and_back(sites, page, hand):
     north, south = sites
-    name = f"web-{way[1]}-{way[0]}-{way[2]}"
+    name = f"web{next(NUMBERS)}"
     north.ctl("vol", "create", f"north/{name}", "4M", "--format", "raw")
     start(north, name, f"disk = ['north/{name},raw,xvda,rw']")
     token = south.ctl("peer", "allow", "north", "--pool", "south").stdout.strip()

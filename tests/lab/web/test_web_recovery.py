@@ -219,8 +219,8 @@ def test_ui_resets_nvram_only_after_confirmation(cluster, page):
 def test_ui_sets_time_zone(cluster, page, inspect):
     page.go("#/settings")
     page.find("[data-setting=replica-verify-every] .muted", "replica")
-    page.submit_dialog("[data-setting=time-zone] button", "Change", value="Europe/Berlin")
-    page.find("[data-setting=time-zone]", "Europe/Berlin")
+    page.type("[name=time-zone]", "Europe/Berlin\n")
+    page.find(".note.done", "time-zone=Europe/Berlin")
     inspect("settings")
     page.go("#/backups")
     page.find("[aria-label=Plans] h2", "Europe/Berlin")

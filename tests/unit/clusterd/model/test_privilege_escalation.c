@@ -284,6 +284,7 @@ static const struct row rows[] = {
 	{"cluster_export",   "{}",                                       NOTHING, "view", CLUSTERS},
 	{"cluster_file_compare", "{}",                                   NOTHING, "cluster", CLUSTERS},
 	{"cluster_file_apply", "{}",                                     NOTHING, "cluster", CLUSTERS},
+	{"balance_apply",   "{}",                                        NOTHING, "hosts", CLUSTERS},
 	{"host_live_update", "{'host': 'hostA'}",                        NOTHING, "migrate", CLUSTERS},
 	{"repository_request", "{'verb': 'list', 'domain': '@'}",          DOMAIN,  "snapshot", OWNER},
 	{"repository_request", "{'verb': 'list'}",                         NOTHING, "snapshot", CLUSTERS},

@@ -149,9 +149,31 @@ static void test_setting_limits_are_enforced_server_side(void **state)
 	fixture_end(&f);
 }
 
+static void test_each_setting_is_described_with_values_that_it_accepts(void **state)
+{
+	const Gantry__ClusterModel m = GANTRY__CLUSTER_MODEL__INIT;
+
+	for (Gantry__SettingKey key = 1; settings_key_name(key); key++) {
+		Gantry__SettingDescription *d = settings_describe(&m, key);
+
+		assert_true(*d->group && *d->title && *d->type);
+		assert_string_equal(d->value, d->default_value);
+		assert_int_equal(d->n_choices > 1, strcmp(d->type, "choice") == 0);
+		for (size_t i = 0; i <= d->n_choices; i++) {
+			const char *text = i < d->n_choices ? d->choices[i] : d->value;
+			Gantry__Setting *s;
+
+			assert_int_equal(settings_parse_key_value(d->name, text, &s, &(struct err){0}), 0);
+			gantry__setting__free_unpacked(s, NULL);
+		}
+		gantry__setting_description__free_unpacked(d, NULL);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_each_setting_is_described_with_values_that_it_accepts),
 		cmocka_unit_test(test_every_setting_round_trips),
 		cmocka_unit_test(test_setting_defaults_are_valid),
 		cmocka_unit_test(test_invalid_setting_error_names_its_limits),
