@@ -69,8 +69,8 @@ static const struct setting_definition {
 		 "whether the cluster starts the moves of balancing (auto), or only proposes them (advise)",
 		 "Balancing", "Mode"},
 	[KEY(BALANCE_POWER)] = {"balance-power", CHOICE, 0, 1, 0, LEVEL_0_2, "off|on",
-				"whether balance=pack switches off hosts that are not needed", "Balancing",
-				"Switch off unused hosts"},
+				"whether the policy pack (fewest hosts) switches off hosts that are not needed",
+				"Balancing", "Switch off unused hosts"},
 	[KEY(BALANCE_AT_ONCE)] = {"balance-at-once", NUMBER, 1, 16, 2, LEVEL_0_2, NULL,
 				  "maximum of concurrent migrations for balancing", "Balancing", "Moves at once"},
 	[KEY(BALANCE_REST)] = {"balance-rest", SECONDS, 60, 604800, 1800, LEVEL_0_2, NULL,
@@ -336,7 +336,7 @@ static bool is_valid_setting_value(const struct setting_definition *row, const G
 /* Returns which values are allowed: "a number from 1 to 100". Owner: caller. */
 static char *describe_valid_setting_values(const struct setting_definition *row)
 {
-	_cleanup_free_ char *least = units_format_ms(row->min * 1000), *most = units_format_ms(row->max * 1000);
+	_cleanup_free_ char *least = units_format_seconds(row->min), *most = units_format_seconds(row->max);
 
 	switch (row->kind) {
 	case SECONDS:

@@ -14,9 +14,9 @@ static const struct {
 	{POLICY(OFF), "Off", "No domain is migrated, even if a placement rule is broken."},
 	{POLICY(RULES), "Rules only", "Migrates domains only to repair broken placement rules, not because of load.",
 	 "only to repair broken placement rules"},
-	{POLICY(EVEN), "Even load", "Also migrates domains from busy hosts to hosts with less load.",
+	{POLICY(EVEN), "Even load", "Migrates domains from busy hosts to hosts with less load, and repairs rules.",
 	 "to even out the load of the hosts"},
-	{POLICY(PACK), "Fewest hosts", "Also gathers the domains on few hosts, so that the others can be switched off.",
+	{POLICY(PACK), "Fewest hosts", "Gathers the domains so that hosts can be switched off, and repairs rules.",
 	 "to use as few hosts as possible"},
 };
 
@@ -58,6 +58,14 @@ static uint32_t percent(double used, double all)
 	return used > 0 && all > 0 ? (uint32_t)(100 * used / all + 0.5) : 0;
 }
 
+static void describe_change(struct buf *out, uint32_t before, uint32_t after)
+{
+	if (before == after)
+		buf_printf(out, "stays at %u %%", after);
+	else
+		buf_printf(out, "from %u to %u %%", before, after);
+}
+
 static void shift_host_load(const struct explanation *e, int host, const struct sched_domain *d, int sign,
 			    struct buf *effect)
 {
@@ -69,9 +77,10 @@ static void shift_host_load(const struct explanation *e, int host, const struct 
 	h->cpu_percent_after = percent(load->cpus_used, load->cpus);
 	h->memory_percent_after = percent(load->memory_used, load->memory);
 	h->domains_after += (uint32_t)sign;
-	buf_printf(effect, "%s%s: CPU %u to %u %%, memory %u to %u %%", effect->len ? "; " : "", h->host,
-		   before.cpu_percent_after, h->cpu_percent_after, before.memory_percent_after,
-		   h->memory_percent_after);
+	buf_printf(effect, "%s%s: CPU ", effect->len ? "; " : "", h->host);
+	describe_change(effect, before.cpu_percent_after, h->cpu_percent_after);
+	buf_printf(effect, ", memory ");
+	describe_change(effect, before.memory_percent_after, h->memory_percent_after);
 }
 
 static void add_hosts(const struct explanation *e)

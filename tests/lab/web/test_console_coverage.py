@@ -38,6 +38,8 @@ UNNAMED = {
     "function Console": "`console`",
     "function Display": "`vnc`",
     "command(name, domain.name)": "`start`, `shutdown`, `reboot`, `destroy`, `pause`, `unpause`, `save`",
+    'verb("reset-nvram"': "`reset-nvram`",
+    'name, "screenshot")': "`screenshot`",
     'command("host", verb': "`host promote/demote`",
     'command("block-detach"': "`vol detach`",
 }

@@ -97,8 +97,8 @@ static void test_disabled_balancing_previews_moves_with_their_effect(void **stat
 	assert_int_equal(fixture_set(&w->f, "balance", "off"), 0);
 	expect(w, POLICY(DEFAULT), 2, "Nothing moves unless you apply them");
 	assert_int_equal(w->plan->balance->planned_policy, POLICY(EVEN));
-	assert_non_null(strstr(w->plan->steps[0]->effect, "hostA: CPU 75 to 50 %"));
-	assert_non_null(strstr(w->plan->steps[1]->effect, "hostA: CPU 50 to 25 %"));
+	assert_non_null(strstr(w->plan->steps[0]->effect, "hostA: CPU from 75 to 50 %"));
+	assert_non_null(strstr(w->plan->steps[1]->effect, "hostA: CPU from 50 to 25 %"));
 	for (int i = 0; i < HOSTS; i++) {
 		const Gantry__BalanceHost *h = w->plan->balance->hosts[i];
 

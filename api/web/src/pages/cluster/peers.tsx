@@ -247,7 +247,7 @@ export function PeersPage() {
         sender, and gets a token. With that token the sender adds it as a destination.
       </p>
       {running.value
-        .filter((task) => task.reason_codes.includes("in_doubt"))
+        .filter((task) => task.reason_codes?.includes("in_doubt"))
         .map((task) => (
           <InDoubt key={task.id} {...task} />
         ))}

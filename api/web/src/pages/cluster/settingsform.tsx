@@ -41,7 +41,7 @@ function Setting({ setting, value, set }: { setting: SettingDescription; value: 
           <input {...field} autocomplete="off" spellcheck={false} onInput={(e) => set(e.currentTarget.value)} />
         )}
         <Button offered={editable && value !== default_value} kind="plain" onClick={() => set(default_value)}>
-          Reset <span class="hidden">{title}</span>to default
+          Reset to default<span class="hidden">: {title}</span>
         </Button>
       </div>
       <p class="muted" id={`${id}-help`}>

@@ -112,14 +112,16 @@ function HostDeviceTable({ name, devices }: HostDevicesView) {
               {one.product} <code class="muted lines">{one.match}</code>
             </td>
             <td>
-              {one.obstacle ? (
-                <span class="muted">Not for domains: {one.obstacle}</span>
-              ) : one.domains.length > 0 ? (
-                <DomainLinks names={one.domains} />
-              ) : (
-                <span class="state good">free</span>
-              )}
-              {one.names.length > 0 && <small> as {one.names.join(", ")}</small>}
+              <p>
+                {one.obstacle ? (
+                  <span class="muted">Not for domains: {one.obstacle}</span>
+                ) : one.domains.length > 0 ? (
+                  <DomainLinks names={one.domains} />
+                ) : (
+                  <span class="state good">free</span>
+                )}
+                {one.names.length > 0 && <small> as {one.names.join(", ")}</small>}
+              </p>
             </td>
             <td class="actions">{!one.obstacle && <NameDevice opener="Give a name" match={one.match} />}</td>
           </tr>

@@ -80,7 +80,7 @@ function UpdateDialog({ host, onClose }: { host: string; onClose: () => void }) 
 function HostRow({ host }: { host: Host }) {
   const [open, setOpen] = useState(false);
   const running = domains.value.filter((domain) => domain.host === host.name && domain.run);
-  const outdated = running.filter((domain) => domain.conditions.some(({ type }) => type === "qemu_outdated"));
+  const outdated = running.filter((domain) => domain.conditions.some(({ type }) => type === "qemu-outdated"));
   const online = host.state === "online";
   return (
     <tr data-qemu={host.name}>
@@ -90,12 +90,12 @@ function HostRow({ host }: { host: Host }) {
         {!online ? (
           <State state={host.state} />
         ) : outdated.length > 0 ? (
-          <>
+          <p>
             <span class="state busy">
               {outdated.length} of {running.length} outdated:
             </span>{" "}
             <DomainLinks names={outdated.map(({ name }) => name)} />
-          </>
+          </p>
         ) : running.length > 0 ? (
           <span class="state good">{count(running.length, "domain")} up to date</span>
         ) : (
