@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "clusterctl/cmdline/lookup.h"
+#include "clusterctl/cmdline/other_tools.h"
 #include "clusterctl/command.h"
-#include "clusterctl/xl_commands.h"
 #include "lib/base/cleanup.h"
 #include "lib/cluster/units.h"
 #include "proto/model.pb-c.h"
@@ -73,6 +73,22 @@ static const struct command_option *find_cli_option(const struct command_option 
 	return NULL;
 }
 
+static const struct command_option *match_option_in(const struct command_option *options, const char *arg)
+{
+	return arg[1] == '-' ? find_cli_option(options, COMMAND_OPTIONS_MAX, arg + 2, strcspn(arg + 2, "="), 0)
+			     : find_cli_option(options, COMMAND_OPTIONS_MAX, "", 0, arg[1]);
+}
+
+static const struct command_option *match_own_option(const struct command *command, const char *arg)
+{
+	return command ? match_option_in(command->options, arg) ?: lookup_option_synonym(command, arg) : NULL;
+}
+
+const struct command_option *command_match_option(const struct command *command, const char *arg)
+{
+	return match_own_option(command, arg) ?: match_option_in(command_globals, arg);
+}
+
 struct parse {
 	int argc, at;
 	char *const *argv;
@@ -89,12 +105,8 @@ static int parse_cli_single_option(struct parse *p, const char *arg)
 	const char *name = is_long ? arg + 2 : arg + 1;
 	size_t len = is_long ? strcspn(name, "=") : 1;
 	const struct command *command = p->inv->command;
-	const struct command_option *own = NULL, *option;
-
-	if (command)
-		own = find_cli_option(command->options, COMMAND_OPTIONS_MAX, name, len, is_long ? 0 : *name);
-	option = own ? own : find_cli_option(command_globals, SIZE_MAX, name, len, is_long ? 0 : *name);
-	const char *hint = command ? xl_option_hint(command->name, arg) : NULL;
+	const struct command_option *own = match_own_option(command, arg), *option = command_match_option(command, arg);
+	const char *hint = command ? other_tools_option_hint(command->name, arg) : NULL;
 	if (!option && hint)
 		return err_set_status(p->err, EINVAL, STATUS(USAGE), "%s has no option '%s': %s", command->name, arg,
 				      hint);
@@ -174,7 +186,7 @@ static int apply_xl_dry_run_flag(struct parse *p)
 static int parse_cli_command(struct parse *p)
 {
 	const char *tokens[LOOKUP_TOKENS_MAX];
-	size_t n = 0, used;
+	size_t n = 0;
 	int rc = 0;
 
 	for (; rc == 0 && p->at < p->argc && is_cli_option(p->argv[p->at]); p->at++)
@@ -185,9 +197,40 @@ static int parse_cli_command(struct parse *p)
 	}
 	if (rc < 0 || n == 0)
 		return rc;
-	rc = command_find_by_argv(tokens, n, &p->inv->command, &used, p->err);
-	p->at += rc < 0 ? 0 : (int)used;
-	return rc == 0 && p->dry_run ? apply_xl_dry_run_flag(p) : rc;
+	p->inv->has_command_token = true;
+	int used = lookup_command(tokens, n, p->inv, p->err);
+	if (used < 0) {
+		p->inv->help |= token_list_matches("-h --help", p->argv[p->argc - 1]);
+		return p->inv->help && *p->inv->noun.text ? 0 : used;
+	}
+	p->at += used;
+	return p->dry_run ? apply_xl_dry_run_flag(p) : 0;
+}
+
+/* Makes "restore --backup X" of "backup restore X". */
+static int apply_implied_option(struct invocation *inv, struct err *err)
+{
+	if (inv->n_args != 1)
+		return err_set_status(err, EINVAL, STATUS(USAGE), "%s: name one %s", inv->command->name,
+				      inv->implied->value);
+	inv->values[inv->implied - inv->command->options] = inv->args[0];
+	inv->args[--inv->n_args] = NULL;
+	inv->implied = NULL;
+	return 0;
+}
+
+static int refuse_argument_count(const struct invocation *inv, struct err *err)
+{
+	const struct command *c = inv->command;
+	struct buf advice = {0};
+
+	if (c->max_args == 0)
+		other_tools_explain_verb(&advice, c->name, "\n  ");
+	int rc = err_set_status(err, EINVAL, STATUS(USAGE), "%s: %s; usage: clusterctl %s %s%s", c->name,
+				inv->n_args < c->min_args ? "missing argument" : "too many arguments", c->name,
+				c->arguments, buf_str(&advice));
+	buf_free(&advice);
+	return rc;
 }
 
 int command_parse_argv(int argc, char *const *argv, struct invocation *inv, struct err *err)
@@ -214,10 +257,8 @@ int command_parse_argv(int argc, char *const *argv, struct invocation *inv, stru
 		return rc;
 	if (inv->n_args < inv->command->min_args ||
 	    (inv->n_args > inv->command->max_args && (!inv->command->names || inv->command->names & NAMES_ONE_WORD)))
-		return err_set_status(err, EINVAL, STATUS(USAGE), "%s: %s; usage: clusterctl %s %s", inv->command->name,
-				      inv->n_args < inv->command->min_args ? "missing argument" : "too many arguments",
-				      inv->command->name, inv->command->arguments);
-	return 0;
+		return refuse_argument_count(inv, err);
+	return inv->implied ? apply_implied_option(inv, err) : 0;
 }
 
 const struct command_option command_globals[] = {

@@ -27,6 +27,22 @@ const struct command_option *command_find_option(const struct command *command, 
 	return NULL;
 }
 
+static bool has_option(const struct invocation *inv, const char *name)
+{
+	return command_find_option(inv->command, name) && invocation_option(inv, name);
+}
+
+enum arg_kind invocation_arg_kind(const struct invocation *inv, size_t i)
+{
+	enum arg_kind kind = command_arg_kind(inv->command, i);
+
+	if (kind == ARG_RULE_MEMBER)
+		return inv->n_args > 1 && strstr(inv->args[1], "hosts") ? ARG_HOST : ARG_DOMAIN;
+	if (kind == ARG_USER && has_option(inv, "group"))
+		return ARG_GROUP;
+	return strcmp(inv->command->name, "shutdown") == 0 && has_option(inv, "all") ? ARG_HOST : kind;
+}
+
 const char *invocation_option(const struct invocation *inv, const char *name)
 {
 	for (size_t i = 0; i < COMMAND_OPTIONS_MAX && inv->command->options[i].name; i++)

@@ -9,11 +9,19 @@ disk_users_script = custom_target('disk_users_script', input : 'import/takeover/
   output : 'disk_users_script.c', command : [find_program('../tools/embed-text'), '@INPUT@', '@OUTPUT@'])
 xm_program = custom_target('xm_program', input : 'import/xm_program.py', output : 'xm_program.c',
   command : [find_program('../tools/embed-text'), '@INPUT@', '@OUTPUT@'])
+completion_scripts = []
+foreach shell, place : {'bash': 'bash-completion/completions/clusterctl', 'zsh': 'zsh/vendor-completions/_clusterctl',
+  'fish': 'fish/vendor_completions.d/clusterctl.fish'}
+  script = 'cmdline/completion_@0@.@0@'.format(shell)
+  completion_scripts += custom_target('completion_' + shell, input : script, output : '@BASENAME@.c',
+    command : [find_program('../tools/embed-text'), '@INPUT@', '@OUTPUT@'])
+  install_data(script, rename : place, install_dir : get_option('datadir'), install_tag : 'runtime')
+endforeach
 clusterctl_deps = [dep_cluster_view, dep_finish, dep_password, dep_openssl, dep_rfb, dep_spec, dep_xxhash, dep_archive,
   dep_libvirt_xml, dep_qemu_args, dep_rpc, dep_pbjson, dep_daemon, dep_smartcols, dep_yaml, dep_jansson, dep_store_db,
   dep_firmware, dep_curl.partial_dependency(compile_args : true)]
 clusterctl_deps += dep_boot
-lib_clusterctl = static_library('clusterctl', [xm_program,
+lib_clusterctl = static_library('clusterctl', [xm_program, completion_scripts,
   'cmd_common.c',
   'bulk.c',
   'command.c',
@@ -31,10 +39,12 @@ lib_clusterctl = static_library('clusterctl', [xm_program,
   'task_wait.c',
   'task_watch.c',
   'text_wrap.c',
-  'xl_commands.c',
+  'cmdline/candidates.c',
   'cmdline/completion.c',
   'cmdline/help.c',
   'cmdline/lookup.c',
+  'cmdline/other_tools.c',
+  'cmdline/token_list.c',
   'commands/commands.c',
   'commands/commands_access.c',
   'commands/commands_backup.c',
@@ -173,9 +183,6 @@ lib_clusterctl = static_library('clusterctl', [xm_program,
 dep_clusterctl = declare_dependency(link_with : lib_clusterctl, dependencies : clusterctl_deps)
 clusterctl = executable('clusterctl', 'main_clusterctl.c', include_directories : root_inc,
   dependencies : dep_clusterctl, install : true)
-custom_target('clusterctl-completion', output : 'clusterctl.bash', command : [clusterctl, 'completion', 'bash'],
-  capture : true,
-  install : true, install_dir : get_option('datadir') / 'bash-completion' / 'completions', install_tag : 'runtime')
 if get_option('client_only')
   subdir_done()
 endif

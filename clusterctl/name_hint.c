@@ -139,13 +139,9 @@ static char *object_name_from_argument(enum arg_kind kind, const char *text)
 
 static enum arg_kind object_type_of_cli_argument(const struct invocation *inv, size_t i)
 {
-	const struct command *c = inv->command;
+	enum arg_kind kind = invocation_arg_kind(inv, i);
 
-	/* In shutdown, --all refers to a host. */
-	for (size_t k = 0; k < COMMAND_OPTIONS_MAX && c->options[k].name; k++)
-		if (strcmp(c->options[k].name, "all") == 0 && inv->values[k])
-			return ARG_HOST;
-	return c->kinds[i < ARRAY_SIZE(c->kinds) ? i : ARRAY_SIZE(c->kinds) - 1];
+	return kind == ARG_TEMPLATE || kind == ARG_BACKUP || kind == ARG_OBJECTIVE ? ARG_DOMAIN : kind;
 }
 
 char *name_hint_for_unknown_object(const struct invocation *inv, const Gantry__ClusterModel *m)

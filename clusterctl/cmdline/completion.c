@@ -1,225 +1,215 @@
 #include "clusterctl/cmdline/completion.h"
 
-#include <errno.h>
+#include <ctype.h>
+#include <signal.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "clusterctl/cmdline/candidates.h"
+#include "clusterctl/cmdline/lookup.h"
+#include "clusterctl/remote/remote.h"
 #include "lib/base/cleanup.h"
-#include "lib/cluster/settings.h"
-#include "proto/model.pb-c.h"
 
-static const char *bash_completer_for_arg_kind(enum arg_kind kind)
+/* For one host, unless the line has --timeout. Twice that is the limit for all, so a dead host can be skipped. */
+#define COMPLETION_TIMEOUT_S 1
+
+struct completion {
+	char **argv; /* without the program; argv[argc] is the argument at the cursor */
+	int argc;
+	char quote;	   /* the quote or backslash that is open at the cursor, or 0 */
+	const char *typed; /* the end of that argument which is completed: behind "--option=" or "a," */
+	struct invocation inv;
+	struct buf candidates; /* lines */
+	bool described;	       /* they are our own, and may have a tab and a description */
+	bool files;
+};
+
+/* Splits the line in place and removes its quotes, as a shell would, but expands nothing. */
+static void split_line(struct completion *c, char *line)
 {
-	switch (kind) {
-	case ARG_FILE:
-		return "_clusterctl_files";
-	case ARG_DOMAIN:
-		return "_clusterctl_ask list";
-	case ARG_HOST:
-		return "_clusterctl_ask host list";
-	case ARG_POOL:
-		return "_clusterctl_ask pool list";
-	case ARG_VOLUME:
-		return "_clusterctl_ask vol list";
-	case ARG_IMAGE:
-		return "_clusterctl_ask image list";
-	case ARG_DISK:
-		return "_clusterctl_ask block-list \"$first\"";
-	case ARG_NIC:
-		return "_clusterctl_ask network-list \"$first\"";
-	case ARG_SNAPSHOT:
-		return "_clusterctl_ask snapshot list \"$first\"";
-	case ARG_RULE_SET:
-		return "_clusterctl_ask fw list";
-	case ARG_DIRECTION:
-		return "_clusterctl_words \"in out infra spoof\"";
-	case ARG_CONTEXT:
-		return "_clusterctl_ask context list";
-	case ARG_TASK:
-		return "_clusterctl_ask task list";
-	case ARG_TOPIC:
-		return "_clusterctl_words \"$_clusterctl_commands\"";
-	case ARG_READY:
-		return "_clusterctl_words \"running agent time port:\"";
-	case ARG_ISOLATION:
-		return "_clusterctl_words \"stop leave\"";
-	case ARG_YES_NO:
-		return "_clusterctl_words \"yes no\"";
-	case ARG_SETTING:
-		return "_clusterctl_words \"$_clusterctl_settings\"";
-	case ARG_PLANE:
-		return "_clusterctl_words \"secure direct\"";
-	case ARG_COMPRESSION:
-		return "_clusterctl_words \"off zstd auto\"";
-	case ARG_PROGRESS:
-		return "_clusterctl_words \"text all json none\"";
-	case ARG_ON_OFF:
-		return "_clusterctl_words \"on off\"";
-	case ARG_CHOICE:
-		return "_clusterctl_words \"nmi reset power sleep s3resume\"";
-	case ARG_VOLUME_FORMAT:
-		return "_clusterctl_words \"raw qcow2\"";
-	case ARG_IMAGE_FORMAT:
-		return "_clusterctl_words \"qcow2 raw vmdk vhdx vdi vpc\"";
-	case ARG_ACCEL:
-		return "_clusterctl_words \"auto kvm tcg\"";
-	case ARG_CONSOLE:
-		return "_clusterctl_words \"pv serial\"";
-	case ARG_DOMAIN_FORMAT:
-		return "_clusterctl_words \"xl xml json ova\"";
-	case ARG_FORMAT:
-		return "_clusterctl_words \"table json yaml name\"";
-	default:
-		return "COMPREPLY=()";
-	}
-}
+	bool has_program = false;
+	char *to = line;
 
-static void append_bash_completion_options(struct buf *out, const struct command_option *options, size_t max,
-					   bool valued)
-{
-	for (size_t i = 0; i < max && options[i].name; i++)
-		if (!valued || options[i].value)
-			buf_printf(out, "%s--%s", out->len ? " " : "", options[i].name);
-}
-
-/* Collects the distinct first words, or the second words of a group. */
-static void append_cli_subcommand_names(struct buf *out, const char *below)
-{
-	size_t below_len = below ? strcspn(below, " ") : 0;
-	const char *last = "";
-	size_t last_len = 0;
-
-	for (size_t i = 0; command_table_get_nth(i); i++) {
-		const char *name = command_table_get_nth(i)->name;
-		size_t len = strcspn(name, " ");
-		if (below) {
-			if (len != below_len || strncmp(name, below, len) != 0)
-				continue;
-			buf_printf(out, "%s%s", out->len ? " " : "", name + len + 1);
-		} else if (len != last_len || strncmp(name, last, len) != 0) {
-			buf_printf(out, "%s%.*s", out->len ? " " : "", (int)len, name);
-			last = name;
-			last_len = len;
+	c->argv = mem_alloc((strlen(line) + 1) * sizeof(*c->argv));
+	c->argv[0] = to;
+	for (const char *p = line + strspn(line, " \t\n"); *p; p++) {
+		if (*p == '\\' && c->quote != '\'') {
+			if (!*++p) {
+				c->quote = '\\';
+				break;
+			}
+			if (*p != '\n')
+				*to++ = *p;
+		} else if (c->quote ? *p == c->quote : *p == '\'' || *p == '"') {
+			c->quote = c->quote ? 0 : *p;
+		} else if (c->quote || !isspace((unsigned char)*p)) {
+			*to++ = *p;
+		} else if (to > c->argv[c->argc]) {
+			*to++ = '\0';
+			c->argc += has_program;
+			has_program = has_program || !strchr(c->argv[0], '=');
+			c->argv[c->argc] = to;
 		}
 	}
+	*to = '\0';
+	c->typed = c->argv[c->argc];
 }
 
-static void append_bash_command_completion(struct buf *out, const struct command *c)
+/* Offers the verbs of a noun, or for "" the first tokens of all commands. */
+static void offer_commands(struct completion *c, const char *noun)
 {
-	struct buf names = {0};
+	const struct command *command;
 
-	append_bash_completion_options(&names, c->options, COMMAND_OPTIONS_MAX, false);
-	append_bash_completion_options(&names, command_globals, SIZE_MAX, false);
-	buf_printf(out, "\t\"%s\")\n\t\toptions=\"%s\"\n", c->name, buf_str(&names));
-	buf_free(&names);
-	for (size_t i = 0; i < COMMAND_OPTIONS_MAX && c->options[i].name; i++)
-		if (c->options[i].value)
-			buf_printf(out, "\t\t[ \"$previous\" = --%s ] && { %s; return; }\n", c->options[i].name,
-				   bash_completer_for_arg_kind(c->options[i].kind));
-	buf_printf(out, "\t\tcase $n in\n");
-	for (size_t i = 0; i < 3; i++)
-		buf_printf(out, "\t\t%s) argument='%s' ;;\n",
-			   i == 0   ? "0"
-			   : i == 1 ? "1"
-				    : "*",
-			   bash_completer_for_arg_kind(c->kinds[i]));
-	buf_printf(out, "\t\tesac ;;\n");
+	c->described = true;
+	for (size_t i = 0; (command = command_table_get_nth(i)); i++) {
+		const char *rest = *noun ? lookup_verb_of(command, noun) : command->name;
+		struct token first;
+		if (rest && token_list_next(&rest, &first))
+			buf_printf(&c->candidates, "%s%s%s\n", first.text, *rest ? "" : "\t",
+				   *rest ? "" : command->summary);
+	}
 }
 
-static void append_bash_subcommand_cases(struct buf *out)
+static void offer_options(struct completion *c, const struct command_option *options)
 {
-	const char *last = "";
+	c->described = true;
+	for (size_t i = 0; i < COMMAND_OPTIONS_MAX && options[i].name; i++) {
+		_cleanup_free_ char *name = str_printf("--%s", options[i].name);
+		if (command_match_option(c->inv.command, name) == &options[i])
+			buf_printf(&c->candidates, "%s\t%s\n", name, options[i].help);
+	}
+}
 
-	buf_printf(out, "\tcase $verb in\n");
-	for (size_t i = 0; command_table_get_nth(i); i++) {
-		const char *name = command_table_get_nth(i)->name;
-		size_t len = strcspn(name, " ");
-		struct buf tokens = {0};
-		if (name[len] == '\0' || strncmp(name, last, len + 1) == 0)
+static void offer_values(struct completion *c, enum arg_kind kind, const char *placeholder)
+{
+	if (strchr(c->typed, ','))
+		c->typed = strrchr(c->typed, ',') + 1;
+	c->files = kind == ARG_FILE || kind == ARG_IMAGE || strstr(placeholder, "|FILE");
+	if (!c->files || !token_list_matches("[./~]*", c->typed))
+		candidates_append(&c->inv, kind, placeholder, c->typed, &c->candidates);
+}
+
+static void offer_arguments(struct completion *c)
+{
+	enum arg_kind kind = invocation_arg_kind(&c->inv, c->inv.n_args);
+	const struct command *command = c->inv.command;
+	bool several = command->names && !(command->names & (NAMES_ONE_WORD | NAMES_AFTER_FIRST));
+	const char *usage = command->arguments;
+	struct token placeholder = {""};
+	struct invocation about = {0};
+
+	if (kind == ARG_TOPIC && c->inv.n_args > 0) {
+		lookup_command(c->inv.args, c->inv.n_args, &about, NULL);
+		if (*about.noun.text)
+			offer_commands(c, about.noun.text);
+		return;
+	}
+	if (kind == ARG_TOPIC)
+		offer_commands(c, "");
+	for (size_t i = 0; i <= c->inv.n_args; i++)
+		token_list_next(&usage, &placeholder);
+	if (c->inv.n_args < command->max_args || several)
+		offer_values(c, kind, placeholder.text);
+	/* It may be a further name instead. All of these would hide the few values. */
+	if (several && *c->typed && kind != invocation_arg_kind(&c->inv, 0) && kind != ARG_NAME)
+		candidates_append(&c->inv, command->kinds[0], "", c->typed, &c->candidates);
+}
+
+static void collect_candidates(struct completion *c)
+{
+	const struct command *command = c->inv.command;
+	const char *previous = c->argc > 0 ? c->argv[c->argc - 1] : "";
+	bool lacks_value = token_list_matches("-? --*", previous) && !strchr(previous, '=');
+	const struct command_option *option = lacks_value ? command_match_option(command, previous) : NULL;
+
+	if (option && option->value) {
+		offer_values(c, option->kind, option->value);
+	} else if (token_list_matches("--*=*", c->typed)) {
+		option = command_match_option(command, c->typed);
+		c->typed = strchr(c->typed, '=') + 1;
+		if (option && option->value)
+			offer_values(c, option->kind, option->value);
+	} else if (*c->typed == '-') {
+		if (command)
+			offer_options(c, command->options);
+		offer_options(c, command_globals);
+	} else if (*c->inv.noun.text || !c->inv.has_command_token) {
+		offer_commands(c, c->inv.noun.text);
+	} else if (command && c->inv.implied) {
+		offer_values(c, c->inv.implied->kind, c->inv.implied->value);
+	} else if (command) {
+		offer_arguments(c);
+	}
+}
+
+/* Other users choose names. None may act as an option, or control the terminal. */
+static bool is_harmless_name(const char *name)
+{
+	for (const unsigned char *p = (const unsigned char *)name; *p; p++)
+		if (*p < ' ' || *p == 0x7f || (*p == 0xc2 && p[1] < 0xa0))
+			return false;
+	return *name != '-';
+}
+
+/* bash inserts a candidate as it is, whereas zsh and fish quote it. */
+static void print_for_bash(const struct completion *c, const char *rest)
+{
+	if (c->quote == '\\' || (c->quote && strcspn(rest, "'\"\\$`!") < strcspn(rest, "\t")))
+		return;
+	for (; *rest && *rest != '\t'; rest++) {
+		if (!c->quote && isascii(*rest) && !isalnum(*rest) && !strchr("_.,:/@=+-", *rest))
+			putchar('\\');
+		putchar(*rest);
+	}
+	putchar('\n');
+}
+
+/* Returns whether any candidate matches. */
+static bool print_candidates(struct completion *c, const char *shell)
+{
+	_cleanup_free_ char *lines = str_dup(buf_str(&c->candidates));
+	size_t len = strlen(c->typed);
+	json_t *seen = json_object();
+
+	for (char *rest = lines, *line; (line = strsep(&rest, "\n"));) {
+		/* jansson refuses a key that is not UTF-8. */
+		if (!*line || strncmp(line, c->typed, len) != 0 || !(c->described || is_harmless_name(line)) ||
+		    json_object_get(seen, line) || json_object_set_new(seen, line, json_true()) < 0)
 			continue;
-		last = name;
-		append_cli_subcommand_names(&tokens, name);
-		buf_printf(out, "\t%.*s) _clusterctl_words \"%s\"; return ;;\n", (int)len, name, buf_str(&tokens));
-		buf_free(&tokens);
+		if (strcmp(shell, "bash") == 0)
+			print_for_bash(c, line + len);
+		else
+			printf("%s%s\n", c->argv[c->argc], line + len);
 	}
-	buf_printf(out, "\tesac\n");
+	bool any = json_object_size(seen) > 0;
+	json_decref(seen);
+	return any;
 }
 
-static const char helpers[] =
-	"_clusterctl_words() { COMPREPLY=($(compgen -W \"$1\" -- \"$current\")); }\n"
-	"_clusterctl_ask() { _clusterctl_words \"$(clusterctl \"$@\" -o name --timeout 2 2>/dev/null)\"; }\n"
-	"_clusterctl_files() { compopt -o filenames 2>/dev/null; COMPREPLY=($(compgen -f -- \"$current\")); }\n";
-
-/* The script finds the command's words, its first argument, and the number of arguments before the cursor. */
-static const char scan[] =
-	"_clusterctl() {\n"
-	"\tlocal current=${COMP_WORDS[COMP_CWORD]} previous=${COMP_WORDS[COMP_CWORD-1]} verb= first= options= "
-	"argument= n=-1 i word skip=\n"
-	"\tCOMPREPLY=()\n"
-	"\tfor ((i = 1; i < COMP_CWORD; i++)); do\n"
-	"\t\tword=${COMP_WORDS[i]}\n"
-	"\t\tif [ -n \"$skip\" ]; then skip=; continue; fi\n"
-	"\t\tcase $word in\n"
-	"\t\t-*=*) continue ;;\n"
-	"\t\t-*) [[ \" $_clusterctl_valued \" == *\" $word \"* ]] && skip=1; continue ;;\n"
-	"\t\tesac\n"
-	"\t\tif [ -z \"$verb\" ]; then verb=$word; [[ \" $_clusterctl_groups \" == *\" $word \"* ]] || n=0\n"
-	"\t\telif [ $n -lt 0 ]; then verb=\"$verb $word\"; n=0\n"
-	"\t\telse n=$((n + 1)); first=${first:-$word}; fi\n"
-	"\tdone\n";
-
-static void append_bash_completion_lists(struct buf *out)
+static void exit_silently(int signal)
 {
-	struct buf tokens = {0}, groups = {0}, valued = {0}, settings = {0};
-	const char *last = "";
-
-	append_cli_subcommand_names(&tokens, NULL);
-	append_bash_completion_options(&valued, command_globals, SIZE_MAX, true);
-	buf_printf(&valued, " -o");
-	for (size_t i = 0; command_table_get_nth(i); i++) {
-		const char *name = command_table_get_nth(i)->name;
-		size_t len = strcspn(name, " ");
-		append_bash_completion_options(&valued, command_table_get_nth(i)->options, COMMAND_OPTIONS_MAX, true);
-		if (name[len] != '\0' && strncmp(name, last, len + 1) != 0) {
-			buf_printf(&groups, "%s%.*s", groups.len ? " " : "", (int)len, name);
-			last = name;
-		}
-	}
-	for (Gantry__SettingKey key = 1; settings_key_name(key); key++)
-		buf_printf(&settings, "%s%s=", key > 1 ? " " : "", settings_key_name(key));
-	buf_printf(out,
-		   "_clusterctl_commands=\"%s\"\n_clusterctl_groups=\"%s\"\n_clusterctl_valued=\"%s\"\n_clusterctl_"
-		   "settings=\"%s\"\n",
-		   buf_str(&tokens), buf_str(&groups), buf_str(&valued), buf_str(&settings));
-	buf_free(&tokens);
-	buf_free(&groups);
-	buf_free(&valued);
-	buf_free(&settings);
+	_exit(0);
 }
 
-void completion_bash_script(struct buf *out)
+int completion_run(const char *shell, const char *line)
 {
-	struct buf names = {0};
+	_cleanup_free_ char *copy = str_dup(line);
+	struct completion c = {0};
 
-	buf_printf(out, "# bash completion for clusterctl %s\n", GANTRY_VERSION);
-	append_bash_completion_lists(out);
-	buf_printf(out, "%s%s", helpers, scan);
-	append_bash_completion_options(&names, command_globals, SIZE_MAX, false);
-	buf_printf(out, "\tif [ -z \"$verb\" ]; then _clusterctl_words \"$_clusterctl_commands %s\"; return; fi\n",
-		   buf_str(&names));
-	buf_free(&names);
-	buf_printf(out, "\tif [ $n -lt 0 ]; then\n");
-	append_bash_subcommand_cases(out);
-	buf_printf(out, "\tfi\n\tcase $verb in\n");
-	for (size_t i = 0; command_table_get_nth(i); i++)
-		append_bash_command_completion(out, command_table_get_nth(i));
-	buf_printf(out, "\tesac\n\tcase $previous in\n\t--context) %s; return ;;\n",
-		   bash_completer_for_arg_kind(ARG_CONTEXT));
-	buf_printf(out,
-		   "\t-o|--output) %s; return ;;\n\t--timeout) return ;;\n\t--socket) %s; return ;;\n\t--progress) %s; "
-		   "return ;;\n",
-		   bash_completer_for_arg_kind(ARG_FORMAT), bash_completer_for_arg_kind(ARG_FILE),
-		   bash_completer_for_arg_kind(ARG_PROGRESS));
-	buf_printf(out, "\tesac\n\tcase $current in\n\t-*) _clusterctl_words \"$options\" ;;\n"
-			"\t*) [ -n \"$argument\" ] && eval \"$argument\" ;;\n\tesac\n}\n"
-			"complete -F _clusterctl clusterctl\n");
+	if (!freopen("/dev/null", "w", stderr))
+		return 0;
+	split_line(&c, copy);
+	/* The line is incomplete, so this usually fails; inv keeps what was understood. */
+	command_parse_argv(c.argc, c.argv, &c.inv, &c.inv.err);
+	c.inv.remote = c.inv.socket ? NULL : remote_select(c.inv.context, c.inv.host);
+	signal(SIGALRM, exit_silently);
+	c.inv.timeout_s = c.inv.timeout_s ?: COMPLETION_TIMEOUT_S;
+	alarm(2 * c.inv.timeout_s);
+	collect_candidates(&c);
+	alarm(0);
+	bool any = print_candidates(&c, shell);
+	invocation_clear(&c.inv);
+	buf_free(&c.candidates);
+	free(c.argv);
+	return !any && c.files ? COMPLETION_EXIT_FILES : 0;
 }

@@ -1,11 +1,9 @@
-/* The help. */
+/* The help: a first page, and one for each subject, noun, command and other tool. */
 #pragma once
 
 #include "clusterctl/command.h"
 
-void command_help_overview(struct buf *out);
-void command_help_for_subcommand(const struct command *command, struct buf *out);
-/* Prints text to stdout, wrapped to the terminal's width, and frees it. */
-void command_help_print(struct buf *text);
-/* Fails like command_find_by_argv(). */
-int cmd_help(struct invocation *inv);
+/* Appends what `help ...` or --help shows, for a terminal of this width (0: none). Fails like lookup_command(). */
+int help_write(struct invocation *inv, size_t width, struct buf *out);
+/* Appends the topics other than commands and nouns, each with a blank behind it. */
+void help_list_topics(struct buf *out);

@@ -3,144 +3,332 @@
 #include <errno.h>
 #include <string.h>
 
-#include "clusterctl/xl_commands.h"
+#include "clusterctl/cmdline/other_tools.h"
 #include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
 
-/* Finds the n-th word of a command's name; returns its length, or 0 if there is none. */
-static size_t nth_token_of_cli_command(const struct command *command, size_t n, const char **ret)
-{
-	const char *p = command->name;
+#define USAGE_ERROR(err, ...) err_set_status(err, EINVAL, STATUS(USAGE), __VA_ARGS__)
 
-	for (; n > 0 && *p != '\0'; n--) {
-		p += strcspn(p, " ");
-		p += strspn(p, " ");
+struct synonym {
+	const char *ours, *others;
+};
+
+/* Each noun also has a plural with "s". */
+static const struct synonym nouns[] = {
+	{NOUN_DOMAIN, "vm guest pod"},
+	{"host", "node"},
+	{"vol", "volume"},
+	{"pool", "storage"},
+	{"net", "network"},
+	{"fw", "firewall"},
+	{"repo", "repository repositories"},
+	{"cert", "certificate"},
+	{"notify", "notification"},
+	{"project", "namespace"},
+	{"balance", "balancing"},
+	{"fence", "fencing"},
+	{NULL},
+};
+
+/* The first row counts whose verb the noun has. */
+static const struct synonym verbs[] = {
+	{"create", "add new"},
+	{"add", "create"},
+	{"remove", "rm"},
+	{"delete", "remove rm del undefine"},
+	{"list", "ls get l li"},
+	{"show", "describe inspect info get status"},
+	{"status", "show describe info get"},
+	{"shutdown", "stop"},
+	{"reboot", "restart"},
+	{"migrate", "move"},
+	{"console", "con"},
+	{NULL},
+};
+
+/* Pairs of tokens that stand for a command or for a noun. */
+static const struct phrase {
+	const char *first, *second, *ours;
+	const char *option; /* takes the first argument as its value */
+} phrases[] = {
+	{"backup", "restore", "restore", "backup"},
+	{"backup", "plan", "backup-plan", NULL},
+	{"backup", "plans", "backup-plans", NULL},
+	{"snapshot", "restore", "snapshot revert", NULL},
+	{"snapshot", "rollback", "snapshot revert", NULL},
+	{"template", "clone", "clone", NULL},
+	{"cluster", "create", "cluster init", NULL},
+	{"rule", "label", "label", NULL},
+	{NOUN_DOMAIN, "status", "show", NULL},
+	{NULL},
+};
+
+/* Returns whether the command can lose data, end guests without a shutdown, or lock somebody out. */
+static bool is_destructive(const struct command *c)
+{
+	return c->confirm.loss ||
+	       token_list_matches("destroy trigger sysrq revoke takeover *delete *remove *forget *detach "
+				  "*revert *restore *recover *resolve *unuse *gc *rotate-*",
+				  c->name);
+}
+
+const char *lookup_verb_of(const struct command *command, const char *noun)
+{
+	const char *rest = command->name;
+	struct token first;
+
+	token_list_next(&rest, &first);
+	if (strcmp(*rest ? first.text : NOUN_DOMAIN, noun) != 0)
+		return NULL;
+	return *rest ? rest : command->name;
+}
+
+/* verb NULL: any */
+static const struct command *find_exactly(const char *noun, const char *verb)
+{
+	const struct command *c;
+
+	for (size_t i = 0; (c = command_table_get_nth(i)); i++) {
+		const char *own = lookup_verb_of(c, noun);
+		if (own && (!verb || strcmp(own, verb) == 0))
+			break;
 	}
-	*ret = p;
-	return strcspn(p, " ");
+	return c;
 }
 
-enum match { MATCH_NO, MATCH_PREFIX, MATCH_EXACT };
-
-static enum match match_cli_command_token(const struct command *command, size_t n, const char *token)
+static bool resolve_singular(const char *text, struct token *ret)
 {
-	const char *have;
-	size_t len = nth_token_of_cli_command(command, n, &have), want = strlen(token);
-
-	if (len < want || want == 0 || strncmp(have, token, want) != 0)
-		return MATCH_NO;
-	return len == want ? MATCH_EXACT : MATCH_PREFIX;
+	for (const struct synonym *s = nouns; s->ours; s++)
+		if (token_list_matches(s->others, text))
+			text = s->ours;
+	return find_exactly(text, NULL) && token_list_next(&text, ret);
 }
 
-/* Finds the one command whose word n matches, among those that share the first n words of `like` (NULL: among all).
- * Lists candidates if there are several or none. */
-static const struct command *find_cli_command_by_token(const struct command *like, size_t n, const char *token,
-						       struct buf *candidates)
+static bool is_plural(const char *text)
 {
-	const struct command *found = NULL, *last = NULL;
-	bool several = false;
-	const char *have, *first_have;
+	return token_list_matches("*s", text);
+}
 
-	for (size_t i = 0; command_table_get_nth(i); i++) {
-		const struct command *c = command_table_get_nth(i);
-		if (like) {
-			size_t len = nth_token_of_cli_command(like, 0, &first_have);
-			if (nth_token_of_cli_command(c, 0, &have) != len || strncmp(have, first_have, len) != 0)
-				continue;
-		}
-		enum match match = match_cli_command_token(c, n, token);
-		if (match == MATCH_EXACT)
-			return c;
-		size_t len = nth_token_of_cli_command(c, n, &have);
-		if (len == 0 || (match == MATCH_NO && !like))
+static bool resolve_noun(const char *text, struct token *ret)
+{
+	_cleanup_free_ char *singular = str_printf("%.*s", (int)strlen(text) - is_plural(text), text);
+
+	return resolve_singular(text, ret) || resolve_singular(singular, ret);
+}
+
+/* named: an argument follows, so `get` means one object. */
+static const struct command *find_verb(const char *noun, const char *verb, bool named)
+{
+	const struct command *c = find_exactly(noun, named && strcmp(verb, "get") == 0 ? "show" : verb);
+
+	for (const struct synonym *s = verbs; !c && s->ours; s++)
+		if (token_list_matches(s->others, verb))
+			c = find_exactly(noun, s->ours);
+	return c;
+}
+
+const struct command *lookup_verb_and_noun(const char *verb, const char *noun)
+{
+	struct token ours;
+
+	return resolve_noun(noun, &ours) ? find_verb(ours.text, verb, false) : NULL;
+}
+
+/* Returns the verbs of a noun (NULL: the first tokens of all commands) that begin with prefix, as "a, b". */
+static char *list_by_prefix(const char *noun, const char *prefix)
+{
+	const struct command *c;
+	struct buf list = {0};
+
+	for (size_t i = 0; (c = command_table_get_nth(i)); i++) {
+		const char *rest = noun ? lookup_verb_of(c, noun) : c->name;
+		struct token t;
+		if (rest && token_list_next(&rest, &t) && strncmp(t.text, prefix, strlen(prefix)) == 0 &&
+		    (!*rest || find_exactly(t.text, NULL) == c))
+			buf_printf(&list, "%s%s", list.len ? ", " : "", t.text);
+	}
+	char *text = str_dup(buf_str(&list));
+	buf_free(&list);
+	return text;
+}
+
+static int refuse_if_destructive(struct invocation *inv, int used, struct err *err)
+{
+	if (used < 0 || !is_destructive(inv->command))
+		return used;
+	return USAGE_ERROR(err, "'%s' can do damage, so it cannot be abbreviated: write it in full if you mean it",
+			   TAKE_PTR(inv->command)->name);
+}
+
+static int refuse_verb(const char *noun, const char *verb, struct err *err)
+{
+	_cleanup_free_ char *all = strcmp(noun, NOUN_DOMAIN) ? list_by_prefix(noun, "")
+							     : str_dup("the commands of 'clusterctl help domains'");
+
+	if (!verb)
+		return USAGE_ERROR(err, "'%s' needs one of: %s", noun, all);
+	if (token_list_matches("create add join", verb) && strcmp(noun, "host") == 0)
+		return USAGE_ERROR(err,
+				   "a host adds itself: 'clusterctl cluster token' prints the command to run on it");
+	return USAGE_ERROR(err, "unknown command '%s %.40s'; use one of: %s", noun, verb, all);
+}
+
+/* Finds the command for a noun, as it was typed, and the n tokens behind it. Returns how many of these it has used. */
+static int find_after_noun(const char *typed, const char *const *tokens, size_t n, struct invocation *inv,
+			   struct err *err)
+{
+	struct token noun;
+
+	resolve_noun(typed, &noun);
+	if (n == 0) {
+		inv->noun = noun;
+		inv->command = is_plural(typed) ? find_exactly(noun.text, "list") : NULL;
+		return inv->command ? 0 : refuse_verb(noun.text, NULL, err);
+	}
+	for (const struct phrase *p = phrases; p->ours; p++) {
+		if (strcmp(p->first, noun.text) != 0 || strcmp(p->second, tokens[0]) != 0)
 			continue;
-		bool same = last && nth_token_of_cli_command(last, n, &first_have) == len &&
-			    strncmp(have, first_have, len) == 0;
-		if (!same)
-			buf_printf(candidates, "%s%.*s", candidates->len ? ", " : "", (int)len, have);
-		if (match == MATCH_PREFIX) {
-			several = several || (found && !same);
-			found = found ? found : c;
-		}
-		last = c;
+		inv->command = command_table_find(p->ours);
+		inv->implied = p->option ? command_find_option(inv->command, p->option) : NULL;
+		int used = inv->command ? 0 : find_after_noun(p->ours, tokens + 1, n - 1, inv, err);
+		return used < 0 ? used : used + 1;
 	}
-	return several ? NULL : found;
+	if ((inv->command = find_verb(noun.text, tokens[0], n > 1)))
+		return 1;
+	_cleanup_free_ char *full = list_by_prefix(noun.text, tokens[0]);
+	if (*tokens[0] && (inv->command = find_exactly(noun.text, full)))
+		return refuse_if_destructive(inv, 1, err);
+	return refuse_verb(noun.text, tokens[0], err);
 }
 
-/* Common longer forms of short words, and the abbreviations that xl's users type. */
-static const char *resolve_command_alias(const char *token)
+/* Finds "VERB NOUN", or returns 0. A domain may be called like a noun, so our own verbs keep their meaning: main()
+ * tries the other one if there is no such domain. */
+static int find_verb_first(const char *const *tokens, size_t n, struct invocation *inv, struct err *err)
 {
-	if (strcmp(token, "l") == 0 || strcmp(token, "li") == 0)
-		return "list";
-	if (strcmp(token, "con") == 0)
-		return "console";
-	return strcmp(token, "volume") == 0 ? "vol" : token;
-}
+	const struct command *c, *of_domains = find_verb(NOUN_DOMAIN, tokens[0], false);
+	bool named = n > 2 && !strchr(tokens[2], '=');
+	struct token noun;
 
-/* Returns the verb that other tools' "add" or "remove" stands for, or NULL. */
-static const char *canonical_cli_verb(const char *verb)
-{
-	return strcmp(verb, "add") == 0 ? "create" : strcmp(verb, "remove") == 0 ? "delete" : NULL;
-}
-
-/* Finds a command by the name that Xen's users know. */
-static int find_xl_command(const char *token, const struct command **ret, struct err *err)
-{
-	const char *here = xl_command_equivalent(token), *hint = xl_command_hint(token);
-
-	for (size_t i = 0; here && command_table_get_nth(i); i++)
-		if (strcmp(command_table_get_nth(i)->name, here) == 0) {
-			*ret = command_table_get_nth(i);
-			return 0;
-		}
-	for (size_t i = 0; !hint && command_table_get_nth(i); i++)
-		if (str_is_typo_of(token, command_table_get_nth(i)->name))
-			return err_set_status(err, EINVAL, STATUS(USAGE), "unknown command '%.40s'; did you mean '%s'?",
-					      token, command_table_get_nth(i)->name);
-	return err_set_status(err, EINVAL, STATUS(USAGE), "unknown command '%.40s'%s%s", token,
-			      hint ? ": " : "; see 'clusterctl help'", hint ? hint : "");
-}
-
-int command_find_by_argv(const char *const *tokens, size_t n, const struct command **ret, size_t *ret_used,
-			 struct err *err)
-{
-	struct buf candidates = {0};
-	const struct command *first = find_cli_command_by_token(NULL, 0, resolve_command_alias(tokens[0]), &candidates),
-			     *second;
-	const char *second_name;
-	int rc = 0;
-
-	if (!first) {
-		rc = candidates.len ? err_set_status(err, EINVAL, STATUS(USAGE), "'%.40s' is ambiguous: %s", tokens[0],
-						     buf_str(&candidates))
-				    : find_xl_command(tokens[0], ret, err);
-		*ret_used = rc == 0 ? 1 : *ret_used;
-		buf_free(&candidates);
-		return rc;
-	}
-	buf_free(&candidates);
-	if (nth_token_of_cli_command(first, 1, &second_name) == 0) {
-		*ret = first;
-		*ret_used = 1;
+	if (n < 2 || !resolve_noun(tokens[1], &noun) || !(c = find_verb(noun.text, tokens[0], named)))
 		return 0;
+	if (!named && (c->min_args > 0 || !token_list_matches("*list *show *status *verify", c->name)))
+		return 0;
+	if (of_domains && strcmp(of_domains->name, "delete") == 0 && c != of_domains)
+		return USAGE_ERROR(
+			err, "'%s' could be a domain: write 'clusterctl %s ...', or 'clusterctl domain %s %s ...'",
+			tokens[1], c->name, tokens[0], tokens[1]);
+	if (of_domains && strcmp(of_domains->name, "create") != 0 &&
+	    (command_table_find(tokens[0]) || !token_list_matches("list show", of_domains->name)))
+		return 0;
+	inv->command = c;
+	return 2;
+}
+
+static const struct command *find_verb_of_other_tool(const char *verb)
+{
+	for (const struct other_tool *tool = other_tools; tool->name; tool++) {
+		const struct tool_verb *row = other_tool_find_verb(tool, verb);
+		if (row && row->runs)
+			return command_table_find(row->ours);
 	}
-	const char *group;
-	int group_len = (int)nth_token_of_cli_command(first, 0, &group);
-	second = find_cli_command_by_token(first, 1, n > 1 ? tokens[1] : "", &candidates);
-	if (!second && n > 1 && canonical_cli_verb(tokens[1])) {
-		buf_free(&candidates);
-		second = find_cli_command_by_token(first, 1, canonical_cli_verb(tokens[1]), &candidates);
+	return NULL;
+}
+
+/* "qm destroy 100" never runs anything, because the arguments of other tools differ from ours. */
+static int translate_other_tool(const struct other_tool *tool, const char *verb, struct err *err)
+{
+	const struct tool_verb *row = other_tool_find_verb(tool, verb), same = {.ours = verb};
+	const struct command *c = command_table_find(verb);
+	struct buf text = {0};
+
+	if (row || token_list_matches(tool->same, verb) || (c && c->xl && strcmp(tool->name, "xl") == 0))
+		other_tool_append_advice(&text, row ?: &same);
+	else
+		buf_printf(&text, "see 'clusterctl help %s'", tool->name);
+	int rc = USAGE_ERROR(err, "%s%s%.40s: %s", tool->name, *verb ? " " : "", verb, buf_str(&text));
+	buf_free(&text);
+	return rc;
+}
+
+/* Suggests the commands that have the token as their verb, and the first tokens that are spelled similarly. */
+static int refuse_unknown(const char *token, struct err *err)
+{
+	const struct command *c;
+	struct buf text = {0};
+
+	for (size_t i = 0; (c = command_table_get_nth(i)); i++) {
+		const char *verb = c->name;
+		struct token first;
+		token_list_next(&verb, &first);
+		bool similar = str_is_typo_of(token, first.text) && (!*verb || find_exactly(first.text, NULL) == c);
+		if (similar || (*verb && strcmp(verb, token) == 0))
+			buf_printf(&text, "%s'%s'", text.len ? " or " : "did you mean ",
+				   similar ? first.text : c->name);
 	}
-	if (!second && n > 1)
-		rc = err_set_status(err, EINVAL, STATUS(USAGE), "unknown command '%.*s %.40s'; use one of: %s",
-				    group_len, group, tokens[1], buf_str(&candidates));
-	else if (!second)
-		rc = err_set_status(err, EINVAL, STATUS(USAGE), "'%.*s' needs one of: %s", group_len, group,
-				    buf_str(&candidates));
-	buf_free(&candidates);
+	buf_printf(&text, text.len ? "?" : "see 'clusterctl help'");
+	int rc = USAGE_ERROR(err, "unknown command '%.40s'; %s", token, buf_str(&text));
+	buf_free(&text);
+	return rc;
+}
+
+/* A verb of another tool is no abbreviation: virsh's "reset" does not mean "reset-nvram". */
+static int find_abbreviation(const char *const *tokens, size_t n, struct invocation *inv, struct err *err)
+{
+	_cleanup_free_ char *full = list_by_prefix(NULL, tokens[0]);
+	struct buf advice = {0};
+
+	other_tools_explain_verb(&advice, tokens[0], "; ");
+	int rc = advice.len ? USAGE_ERROR(err, "unknown command '%.40s':%s", tokens[0], buf_str(&advice) + 1) : 0;
+	buf_free(&advice);
 	if (rc < 0)
 		return rc;
-	*ret = second;
-	*ret_used = 2;
-	return 0;
+	if (!*full || !*tokens[0])
+		return refuse_unknown(tokens[0], err);
+	if (strchr(full, ','))
+		return USAGE_ERROR(err, "'%.40s' is ambiguous: %s", tokens[0], full);
+	if (!(inv->command = command_table_find(full)))
+		rc = find_after_noun(full, tokens + 1, n - 1, inv, err);
+	return rc < 0 ? rc : refuse_if_destructive(inv, rc + 1, err);
+}
+
+int lookup_command(const char *const *tokens, size_t n, struct invocation *inv, struct err *err)
+{
+	const struct other_tool *tool = other_tool_find(tokens[0]);
+	struct token noun;
+	int used;
+
+	if (tool)
+		return translate_other_tool(tool, n > 1 ? tokens[1] : "", err);
+	if (resolve_noun(tokens[0], &noun)) {
+		used = find_after_noun(tokens[0], tokens + 1, n - 1, inv, err);
+		return used < 0 ? used : used + 1;
+	}
+	if ((used = find_verb_first(tokens, n, inv, err)) != 0)
+		return used;
+	/* Without a noun, "add" is more likely meant for a host or a pool. */
+	if (strcmp(tokens[0], "add") != 0)
+		inv->command = find_verb_of_other_tool(tokens[0]) ?: find_verb(NOUN_DOMAIN, tokens[0], n > 1);
+	return inv->command ? 1 : find_abbreviation(tokens, n, inv, err);
+}
+
+const struct command_option *lookup_option_synonym(const struct command *command, const char *arg)
+{
+	return token_list_matches("--token --token=*", arg) ? command_find_option(command, "token-timeout") : NULL;
+}
+
+static void append_synonym_table(struct buf *out, const char *title, const struct synonym *s)
+{
+	for (buf_printf(out, "\n%s:\n", title); s->ours; s++)
+		buf_printf(out, "  %-16s  %s\n", s->ours, s->others);
+}
+
+void lookup_append_synonyms(struct buf *out)
+{
+	append_synonym_table(out, "Nouns and their synonyms", nouns);
+	append_synonym_table(out, "Verbs and their synonyms", verbs);
+	buf_printf(out, "\nCommands and their synonyms:\n");
+	for (const struct phrase *p = phrases; p->ours; p++) {
+		_cleanup_free_ char *ours = str_printf("%s%s%s", p->ours, p->option ? " --" : "", p->option ?: "");
+		buf_printf(out, "  %-16s  %s %s\n", ours, p->first, p->second);
+	}
 }

@@ -3,21 +3,24 @@
 #include <string.h>
 
 #include "clusterctl/cmd.h"
-#include "clusterctl/cmdline/completion.h"
 #include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
 
+extern const char completion_bash[], completion_zsh[], completion_fish[]; /* the scripts in clusterctl/cmdline */
+
 static int cmd_completion(struct invocation *inv)
 {
-	struct buf text = {0};
+	static const struct {
+		const char *shell, *script;
+	} shells[] = {{"bash", completion_bash}, {"zsh", completion_zsh}, {"fish", completion_fish}};
 
-	if (strcmp(inv->args[0], "bash") != 0)
-		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
-				      "completion is only available for bash, not for '%.40s'", inv->args[0]);
-	completion_bash_script(&text);
-	fputs(buf_str(&text), stdout);
-	buf_free(&text);
-	return 0;
+	for (size_t i = 0; i < ARRAY_SIZE(shells); i++)
+		if (strcmp(inv->args[0], shells[i].shell) == 0) {
+			fputs(shells[i].script, stdout);
+			return 0;
+		}
+	return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+			      "there is no completion for '%.40s': use bash, zsh or fish", inv->args[0]);
 }
 
 int cmd_version(struct invocation *inv)
@@ -30,19 +33,24 @@ int cmd_version(struct invocation *inv)
 
 static const struct command commands_builtin[] = {
 	{.name = "completion",
-	 .arguments = "bash",
+	 .arguments = "bash|zsh|fish",
 	 .min_args = 1,
 	 .max_args = 1,
 	 .kinds = {ARG_CHOICE},
 	 .run = cmd_completion,
-	 .summary = "Print a shell script that completes commands and names"},
+	 .summary = "Print a shell script that completes commands and names",
+	 .details = "The package installs all three. Without it, load one in the shell's startup file:\n\n"
+		    "  source <(clusterctl completion bash)\n"
+		    "  source <(clusterctl completion zsh)\n"
+		    "  clusterctl completion fish | source"},
 	{.name = "help",
 	 .xl = "help",
-	 .arguments = "[COMMAND]",
-	 .max_args = 2,
+	 .arguments = "[SUBJECT|NOUN|COMMAND|TOOL]",
+	 .max_args = 3,
 	 .kinds = {ARG_TOPIC},
-	 .summary = "List the commands, or explain one",
-	 .options = {{"long", 0, NULL, "(xl) ignored: the help is always complete", ARG_NONE}}},
+	 .summary = "Explain a subject or a command",
+	 .options = {{"all", 'a', NULL, "list all commands, by subject", ARG_NONE},
+		     {"long", 0, NULL, "(xl) the same as --all", ARG_NONE}}},
 	{.name = "version", .arguments = "", .run = cmd_version, .summary = "Print the version"},
 	{.name = NULL}};
 

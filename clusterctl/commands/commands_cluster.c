@@ -51,7 +51,8 @@ const struct command commands_cluster[] = {
 		    "domains get virtual functions of a NIC; nat:SUBNET, whose domains reach "
 		    "other networks through the address of a host; routed:SUBNET, which the other networks have a "
 		    "route to; or isolated[:SUBNET]. In a SUBNET, such as 10.5.0.0/24, the cluster assigns the "
-		    "addresses. Domains use the network with bridge=NAME in their vif."},
+		    "addresses. Domains use the network with bridge=NAME in their vif.\n\n"
+		    "  clusterctl net create dmz vlan:br0.20"},
 	{.name = "net list",
 	 .arguments = "",
 	 .run = cmd_net_list,
@@ -106,7 +107,8 @@ const struct command commands_cluster[] = {
 		    "only ends the progress display. 'host list' shows when the host can be switched off. To change "
 		    "what happens to all domains or to one:\n\n"
 		    "  clusterctl cluster set on-host-stop=save\n"
-		    "  clusterctl edit web1 gantry_on_host_stop=shutdown",
+		    "  clusterctl edit web1 gantry_on_host_stop=shutdown\n"
+		    "  clusterctl host drain hostA --reason 'new memory'",
 	 .options = {{"reason", 0, "TEXT", "reason, for 'host list' and the history", ARG_TEXT},
 		     {"dry-run", 'N', NULL, "only show what would happen to each domain", ARG_NONE},
 		     {"migrate-only", 0, NULL, "leave domains running that cannot migrate, and fail", ARG_NONE},
@@ -231,7 +233,8 @@ const struct command commands_cluster[] = {
 	 .names = NAMES_DOMAINS | NAMES_THEN_SETTINGS,
 	 .kinds = {ARG_DOMAIN, ARG_LABEL},
 	 .run = cmd_rule_label,
-	 .summary = "Set labels of a domain, such as tier=web; KEY= removes a label"},
+	 .summary = "Set labels of a domain, such as tier=web; KEY= removes a label",
+	 .details = "  clusterctl label web1 tier=web"},
 	{.name = "rule delete",
 	 .arguments = "NAME...",
 	 .min_args = 1,
@@ -491,9 +494,10 @@ const struct command commands_cluster[] = {
 	 .run = cmd_cluster_init,
 	 .summary = "Create a cluster with this host as its first member",
 	 .details = "Writes the host's configuration (/etc/gantry, corosync), starts the services, and prints the "
-		    "command that other hosts join with. If it was interrupted, run it again.",
+		    "command that other hosts join with. If it was interrupted, run it again.\n\n"
+		    "  clusterctl cluster init mycluster --bridge br0",
 	 .options = {HOST_OPTIONS,
-		     {"token", 0, "MS",
+		     {"token-timeout", 0, "MS",
 		      "corosync's token timeout: a host that is silent for this long has failed; default 1000",
 		      ARG_TEXT}}},
 	{.name = "cluster join",
@@ -505,7 +509,8 @@ const struct command commands_cluster[] = {
 	 .run = cmd_cluster_join,
 	 .summary = "Join this host to the cluster of the host at ADDRESS",
 	 .details = "The host becomes a member, which votes and keeps the log. Three to nine members are enough: join "
-		    "further hosts with --worker. Workers run domains like members do.",
+		    "further hosts with --worker. Workers run domains like members do.\n\n"
+		    "  clusterctl cluster join 192.0.2.1 --token TOKEN --bridge br0",
 	 .options = {{"token", 0, "TOKEN", "printed by 'cluster init' or 'cluster token' on that host", ARG_TEXT},
 		     {"replace", 0, NULL, "replace the dead host of this name; data that only it had are lost",
 		      ARG_NONE},
@@ -586,7 +591,7 @@ const struct command commands_cluster[] = {
 		 "again.\n\n  clusterctl cluster restore /mnt/usb/cluster.backup --host-name hostA --address 192.0.2.1",
 	 .options = {HOST_OPTIONS,
 		     {"passphrase-file", 0, "FILE", "read the passphrase from this file instead of asking", ARG_FILE},
-		     {"token", 0, "MS",
+		     {"token-timeout", 0, "MS",
 		      "corosync's token timeout: a host that is silent for this long has failed; default 1000",
 		      ARG_TEXT}}},
 	{.name = "status",
@@ -621,7 +626,8 @@ const struct command commands_cluster[] = {
 	 .details = "Each host is drained, runs the executables in /etc/gantry/maintenance.d, reboots with --reboot, "
 		    "and gets its domains back before the next host follows. It only starts if every domain can "
 		    "migrate; no guest is stopped. If a host fails or a step fails, the operation pauses. The cluster "
-		    "carries it out even if the leader changes; Ctrl-C only ends the progress display.",
+		    "carries it out even if the leader changes; Ctrl-C only ends the progress display.\n\n"
+		    "  clusterctl cluster roll --reboot --dry-run",
 	 .options = {{"hosts", 0, "HOST,...", "hosts in this order; default: all", ARG_HOST},
 		     {"at-once", 0, "N", "maintain up to N hosts at the same time if the others have enough capacity",
 		      ARG_TEXT},
@@ -637,7 +643,8 @@ const struct command commands_cluster[] = {
 	 .max_args = MANY,
 	 .kinds = {ARG_SETTING, ARG_SETTING, ARG_SETTING},
 	 .run = cmd_cluster_set,
-	 .summary = "Change cluster settings; without arguments: show them"},
+	 .summary = "Change cluster settings; without arguments: show them",
+	 .details = "  clusterctl cluster set balance=even time-zone=Europe/Berlin"},
 	{.name = "cluster export",
 	 .arguments = "",
 	 .run = cmd_cluster_export,

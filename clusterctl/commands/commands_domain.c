@@ -70,7 +70,8 @@ const struct command commands_domain[] = {
 	 .kinds = {ARG_DOMAIN},
 	 .run = cmd_start,
 	 .summary = "Start a stopped domain",
-	 .details = "A saved domain continues from its image.",
+	 .details = "A saved domain continues from its image.\n\n"
+		    "  clusterctl start web1 --host hostB",
 	 .options = {{"host", 0, "HOST", "where to start it", ARG_HOST},
 		     {"force", 0, NULL, "start it even if that host is cordoned", ARG_NONE},
 		     {"break-reserve", 0, NULL,
@@ -87,7 +88,8 @@ const struct command commands_domain[] = {
 	 .summary = "List the domains of the cluster",
 	 .details = "State uses xl's letters: r running, b blocked (nearly idle), p paused, s shut down or shutting "
 		    "down, c crashed, d dying.\nA saved domain, or one that waits for a host, has no letter: see "
-		    "Status, and the reasons below the list.",
+		    "Status, and the reasons below the list.\n\n"
+		    "  clusterctl list @tier=web",
 	 .options = {{"long", 'l', NULL, "all details, as JSON", ARG_NONE},
 		     {"verbose", 'v', NULL, "with UUIDs, the guests' IP addresses and the reason for each state",
 		      ARG_NONE}}},
@@ -155,7 +157,8 @@ const struct command commands_domain[] = {
 	 .summary = "Attach to a domain's serial console, on any host",
 	 .details = "Ctrl-] detaches. One user can type, others can watch. The connection survives migrations of the "
 		    "domain. Without a terminal, stdin is sent to the console, and its output is printed until it "
-		    "falls silent.",
+		    "falls silent.\n\n"
+		    "  clusterctl console web1",
 	 .options = {{"history", 0, "SIZE", "print this much earlier output first; default 64K", ARG_TEXT},
 		     {"read-only", 0, NULL, "watch only", ARG_NONE},
 		     {"type", 't', "TYPE", "(xl) pv or serial: both are the domain's only console", ARG_CONSOLE},
@@ -184,7 +187,8 @@ const struct command commands_domain[] = {
 	 .run = cmd_reboot,
 	 .summary = "Restart a domain through its guest",
 	 .details = "Presses the ACPI power button. When the guest is down, it boots again in the same QEMU on the "
-		    "same host.",
+		    "same host.\n\n"
+		    "  clusterctl reboot web1",
 	 .options = {{"force", 'F', NULL, "reset it immediately, without asking the guest", ARG_NONE}}},
 	{.name = "destroy",
 	 .xl = "destroy",
@@ -195,6 +199,7 @@ const struct command commands_domain[] = {
 	 .kinds = {ARG_DOMAIN, ARG_DOMAIN, ARG_DOMAIN},
 	 .run = cmd_destroy,
 	 .summary = "Stop domains immediately, like pulling the plug",
+	 .details = "  clusterctl destroy web1",
 	 .options = {{"force", 'f', NULL, "(xl) ignored: 'destroy' always uses force", ARG_NONE}}},
 	{.name = "pause",
 	 .xl = "pause",

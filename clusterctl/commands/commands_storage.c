@@ -16,6 +16,7 @@ const struct command commands_storage[] = {
 	 .kinds = {ARG_POOL, ARG_TEXT},
 	 .run = cmd_vol_create,
 	 .summary = "Create a volume",
+	 .details = "  clusterctl vol create vms/data 100G",
 	 .options = {{"format", 0, "FORMAT", "raw or qcow2; default qcow2; always raw in Ceph", ARG_VOLUME_FORMAT}}},
 	{.name = "vol clone",
 	 .arguments = "POOL/NAME POOL/NEW",

@@ -20,8 +20,7 @@ struct host_setup {
 };
 
 /* Reads the options --host-name, --address, --link, --migration-address, --bridge, --uplink, --watchdog, --accel,
- * --token and
- * --force, and determines missing values on this host: the address is the one that reaches `peer` (NULL:
+ * and --force, and determines missing values on this host: the address is the one that reaches `peer` (NULL:
  * host_address_find_local()). -EINVAL: a value is invalid. Also fails like host_address_find_local(). The caller clears
  * *ret with host_setup_clear(). */
 int host_setup_read_options(struct invocation *inv, const char *peer, struct host_setup *ret);

@@ -12,7 +12,7 @@
 	{"ssh-key", 0, "FILE", "SSH public keys that may log in to the guest", ARG_FILE}, \
 	{"user", 0, "NAME", "the guest's user for these keys; default: that of the image", ARG_NAME}, \
 	{"user-data", 0, "FILE", "a #cloud-config, or a script, for the guest", ARG_FILE}, \
-	{"hostname", 0, "NAME", "the guest's host name; default: the domain's name", ARG_TEXT}, \
+	{"hostname", 0, "NAME", "the guest's host name; default: the domain's name", ARG_NAME}, \
 	{"ip", 0, "ADDRESS", "the guest's address, as 192.0.2.7/24[,gateway=A][,dns=A]; default: dhcp", ARG_TEXT}
 /* clang-format on */
 

@@ -13,7 +13,8 @@ clusterctl - manage a cluster of hosts that run virtual machines
 *clusterctl* sends commands and queries to *clusterd*(8), on this host or another one. Every command works on every
 host of the cluster, wherever a domain (a virtual machine) runs.
 
-Commands can be abbreviated if they stay unique: *clusterctl mig web1 hostB*. Data go to stdout; progress, warnings
+Commands can be abbreviated if they stay unique: *clusterctl mig web1 hostB*. Those that can do damage, such as
+*destroy* or *vol delete*, have to be written in full. Data go to stdout; progress, warnings
 and errors go to stderr. A command that starts a task waits until the task ends. Ctrl-C ends the waiting, not the
 task.
 
@@ -22,6 +23,14 @@ verbs: *create* makes a new object; *set* configures something, whether it was c
 a line for each object; *show* prints one with all its details; *delete* undoes *create* or *set*. *add*
 and *remove* are accepted for *create* and *delete*, except that *fw add* and *fw remove* change single rules of a rule
 set. Other verbs, such as *test* or *drain*, are actions.
+
+Common synonyms work as well: *ls*, *rm*, *get*, *describe*, *firewall*, *node*, *domain start*, *backup restore*, a
+plural for a list (*pools*), and the verb before the noun (*get pools*, *create user anna*). *stop* is *shutdown*. A
+domain that is called like a noun comes first in *list* and *show*; *delete pool vms* is refused as ambiguous.
+
+Verbs of *virsh*, *qm* and *kubectl* run if they mean the same here and lose no data (*dominfo*, *drain*); for the
+others the error names the command to use. Where these tools disagree, Xen's meaning counts: *destroy* pulls the plug
+and deletes nothing, and *suspend* is *save*. *clusterctl qm destroy* only prints the translation.
 
 If an answer is lost, *clusterctl* repeats the request for 10 seconds. The cluster carries it out only once.
 
@@ -669,7 +678,7 @@ the last hour that would get another verdict.
 
 # HOSTS
 
-*cluster init* _NAME_ [*--address* _IP_] [*--link* _IP_,...] [*--migration-address* _IP_] [*--host-name* _NAME_] [*--bridge* _BRIDGE_] [*--uplink* _INTERFACE_] [*--watchdog* _DEVICE_] [*--accel* _MODE_] [*--token* _MS_] [*--no-start*] [*--force*]
+*cluster init* _NAME_ [*--address* _IP_] [*--link* _IP_,...] [*--migration-address* _IP_] [*--host-name* _NAME_] [*--bridge* _BRIDGE_] [*--uplink* _INTERFACE_] [*--watchdog* _DEVICE_] [*--accel* _MODE_] [*--token-timeout* _MS_] [*--no-start*] [*--force*]
 	Create a cluster with this host as its first member: write the CA and its keys, corosync's configuration and
 	_/etc/gantry/host.yaml_, start the services, and print the command that other hosts join with, the
 	address of the web console, and the commands that create its first user. If it was interrupted, run it again.
@@ -679,7 +688,8 @@ the last hour that would get another verdict.
 
 	*--address* is only needed if the host has several suitable addresses. *--bridge* (gbr0) is the default
 	bridge for domains; *--uplink* adds a NIC to it that the host does not use itself. Without either,
-	domains can only reach each other. *--token* is corosync's token timeout, 200 to 5000 ms: with a longer one,
+	domains can only reach each other. *--token-timeout* (or *--token*) is
+	corosync's token timeout, 200 to 5000 ms: with a longer one,
 	the failure of one host could make all others fence themselves. With *--no-start* something else
 	has to start the services, and the command waits for them. *--force* also moves the files of a former
 	cluster aside; nothing is deleted.
@@ -1159,10 +1169,16 @@ The hosts renew their own certificates.
 
 # MORE
 
-*completion* bash
-	Print a script that completes commands, options and names.
+*completion* bash|zsh|fish
+	Print the script that completes commands, options, settings, labels and the names of all objects; the package
+	installs it. Names come from the current context, or that of *--context*, with your rights. If the cluster does
+	not answer within two seconds, or twice the *--timeout* on the line, none are offered.
 
-*help* [_COMMAND_] [*--long*], *version*
+*help* [_SUBJECT_|_NOUN_|_COMMAND_|_TOOL_] [*-a*|*--all*|*--long*]
+	Without an argument: the first steps and the subjects. *--all* lists all commands. _TOOL_ is *xl*, *virsh*, *qm*,
+	*kubectl*, *pvecm*, *pvesm*, *ha-manager* or *vzdump*. See also *help options* and *help synonyms*.
+
+*version*
 
 # OUTPUT FOR PROGRAMS
 

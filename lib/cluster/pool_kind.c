@@ -55,7 +55,8 @@ const char pool_kind_help[] =
 	"version 3 or else 4; nfs4://ADDRESS/PATH, only with version 4; "
 	"lvm:VG, a volume group of each host's own disks; lvm-shared:VG, one that every host sees, with "
 	"lvmlockd; iscsi://PORTAL[,PORTAL]/IQN, such a group on a disk of a SAN that each host logs in to; or "
-	"rbd:POOL@MONITOR[,MONITOR], a pool of a Ceph cluster. The host that is asked tries it first.";
+	"rbd:POOL@MONITOR[,MONITOR], a pool of a Ceph cluster. The host that is asked tries it first.\n\n"
+	"  clusterctl pool create vms nfs://192.0.2.9/vms";
 
 const struct pool_kind *pool_kind(Gantry__PoolType type)
 {

@@ -257,6 +257,7 @@ unit_tests = {
   'clusterd/test_cluster_file': [dep_cluster_file, dep_clusterctl, dep_clusterd_core, dep_man],
   'clusterctl/test_clusterctl_files': [dep_clusterctl, dep_xlcfg_corpus],
   'clusterctl/test_clusterctl_ha': [dep_clusterctl],
+  'clusterctl/test_clusterctl_help': [dep_clusterctl],
   'clusterctl/test_clusterctl_migrate': [dep_clusterctl],
   'clusterctl/test_clusterctl_output': [dep_clusterctl, dep_man],
   'clusterctl/test_clusterctl_table': [dep_clusterctl, dep_man],

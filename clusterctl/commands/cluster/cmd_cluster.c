@@ -256,13 +256,13 @@ static bool is_interrupted_cluster_init(const struct host_setup *s)
 
 int cluster_read_bootstrap_options(struct invocation *inv, struct host_setup *ret)
 {
-	const char *token = invocation_option(inv, "token");
+	const char *token = invocation_option(inv, "token-timeout");
 	uint64_t token_ms = 0;
 	int rc = host_setup_require_root(&inv->err);
 
 	if (rc == 0 && token)
-		rc = units_parse_number("--token", token, COROSYNC_CONF_TOKEN_MIN_MS, COROSYNC_CONF_TOKEN_MAX_MS,
-					&token_ms, &inv->err);
+		rc = units_parse_number("--token-timeout", token, COROSYNC_CONF_TOKEN_MIN_MS,
+					COROSYNC_CONF_TOKEN_MAX_MS, &token_ms, &inv->err);
 	if (rc == 0)
 		rc = host_setup_read_options(inv, NULL, ret);
 	if (rc == 0)

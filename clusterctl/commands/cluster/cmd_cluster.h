@@ -4,8 +4,8 @@
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/hosts/host_setup.h"
 
-/* Reads the host's options, and --token in ms. -EPERM: the user is not root; -EINVAL: an option is invalid. Also fails
- * like host_setup_read_options(). Owner of what is in *ret: caller, host_setup_clear(). */
+/* Reads the host's options, and --token-timeout in ms. -EPERM: the user is not root; -EINVAL: an option is invalid.
+ * Also fails like host_setup_read_options(). Owner of what is in *ret: caller, host_setup_clear(). */
 int cluster_read_bootstrap_options(struct invocation *inv, struct host_setup *ret);
 /* Fails with -EEXIST if a clusterd runs here as a member, because its files are in use. force: the user wants to
  * replace them, so the error is -EBUSY and says how to stop it. */

@@ -261,7 +261,8 @@ const struct command commands_device[] = {
 	 .summary = "Give a name to devices of the hosts that can replace each other",
 	 .details = "MATCH is pci:VENDOR:PRODUCT, usb:VENDOR:PRODUCT[,serial=TEXT] or mdev:TYPE, as 'clusterctl device "
 		    "list HOST' shows it; ,host=HOST and ,address=ADDRESS narrow it. A domain with pci = [ 'NAME' ] or "
-		    "usbdev = [ 'NAME' ] starts on a host that has a free one. It cannot migrate while it runs."},
+		    "usbdev = [ 'NAME' ] starts on a host that has a free one. It cannot migrate while it runs.\n\n"
+		    "  clusterctl device create dongle usb:1234:0001"},
 	{.name = "device set",
 	 .arguments = "NAME MATCH",
 	 .min_args = 2,

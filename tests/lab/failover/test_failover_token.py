@@ -12,7 +12,7 @@ from labkit.lab import TOKEN_MAX_MS
 def test_corosync_token_timeout_above_the_maximum_is_refused():
     with make_lab("token-refused", hosts=1) as lab:
         done = Cluster(lab).ctl("cluster", "init", "demo", "--token", TOKEN_MAX_MS + 1, host="hostA", check=False)
-        assert_refused(done, Status.USAGE, "--token", str(TOKEN_MAX_MS))
+        assert_refused(done, Status.USAGE, "--token-timeout", str(TOKEN_MAX_MS))
 
 
 @pytest.mark.parametrize("hosts", [2, 3])

@@ -113,7 +113,7 @@ def shell(cluster):
 
 
 def test_each_command_has_documented_rights_and_a_test(shell):
-    overview = shell("clusterctl help").stdout.split("Commands:")[1].split("Commands can")[0]
+    overview = shell("clusterctl help --all").stdout.split("Options of every command:")[0]
     assert set(re.findall(r"^  (\S+(?: \S+)?)(?:  |$)", overview, re.M)) == set(RIGHTS)
     tested = {name for script in SCRIPTS.values() for name, _, _ in steps_of(script)}
     assert tested | ELSEWHERE == {name for name in RIGHTS if RIGHTS[name]}

@@ -2,9 +2,7 @@
 
 import contextlib
 import json
-import os
 import pty
-import select
 import subprocess
 import time
 
@@ -12,6 +10,7 @@ import pytest
 
 from lab.support.certificates import PKI, make_console_certificate
 from lab.support.labs import make_lab
+from lab.support.terminal import read_until
 from labkit.cluster import STORE, Cluster, console_talk, wait_until
 from labkit.codes import Status, assert_refused
 from labkit.layout import PYTHON, host_address
@@ -77,14 +76,6 @@ def laptop(cluster):
 def anna(laptop):
     laptop(f"login {URL} --ca ca.crt {ANNA}")
     return laptop
-
-
-def read_until(fd, text):
-    seen = ""
-    while text not in seen:
-        assert select.select([fd], [], [], patience(60))[0] and (data := os.read(fd, 65536)), f"no {text!r} in {seen!r}"
-        seen += data.decode(errors="replace")
-    return seen
 
 
 def ca_fingerprint(cluster):

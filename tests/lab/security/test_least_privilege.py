@@ -155,7 +155,7 @@ def test_commands_work_with_their_least_rights(cluster):
 
 
 def test_every_list_works_without_root(cluster):
-    lists = set(re.findall(r"^  ([a-z-]+ (?:list|status))  ", cluster.ctl("help").stdout, re.MULTILINE))
+    lists = set(re.findall(r"^  ([a-z-]+ (?:list|status))  ", cluster.ctl("help", "--all").stdout, re.MULTILINE))
     assert len(lists) > 20
     steps = [("access@all", "mfa list user0" if command == "mfa list" else command) for command in sorted(lists)]
     failed = failures(cluster, [*steps, ("view@all", "cluster export"), ("metrics@all", "metrics")])

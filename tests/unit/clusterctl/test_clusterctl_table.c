@@ -1,4 +1,4 @@
-/* The command table: abbreviations, options, completion; also sizes, times and YAML. */
+/* The command table: verbs, options; also sizes, times and YAML. */
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -11,9 +11,6 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "clusterctl/cmdline/completion.h"
-#include "clusterctl/cmdline/help.h"
-#include "clusterctl/cmdline/lookup.h"
 #include "lib/cluster/units.h"
 #include "clusterctl/command.h"
 #include "clusterctl/name_hint.h"
@@ -21,61 +18,6 @@
 #include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
 #include "lib/pb/pb.h"
-
-static void test_command_prefixes_resolve_or_report_ambiguity(void **state)
-{
-	static const struct {
-		const char *argv[2];
-		const char *want; /* the command's name, or the error */
-	} rows[] = {
-		{{"list"}, "list"},
-		{{"l"}, "list"},
-		{{"mig"}, "migrate"},
-		{{"pause"}, "pause"},
-		{{"pa"}, "pause"},
-		{{"p"},
-		 "error: 'p' is ambiguous: pause, protect, pool, plan, pci-attach, pci-detach, pci-list, project, "
-		 "peer"},
-		{{"s"},
-		 "error: 's' is ambiguous: start, show, shutdown, sched, save, snapshot, sysrq, send-key, screenshot, "
-		 "showcmd, set-data, status"},
-		{{"sh"}, "error: 'sh' is ambiguous: show, shutdown, showcmd"},
-		{{"vol", "cr"}, "vol create"},
-		{{"volume", "cr"}, "vol create"},
-		{{"pool", "add"}, "pool create"},
-		{{"repo", "remove"}, "repo delete"},
-		{{"fw", "remove"}, "fw remove"},
-		{{"vo", "cr"}, "vol create"},
-		{{"v", "cr"}, "error: 'v' is ambiguous: vcpu-list, vcpu-pin, vnc, vcpu-set, vol, version"},
-		{{"vol"},
-		 "error: 'vol' needs one of: create, clone, adopt, list, move, show, resize, verify, promote, import, "
-		 "export, attach, detach, delete, forget"},
-		{{"vol", "x"},
-		 "error: unknown command 'vol x'; use one of: create, clone, adopt, list, move, show, resize, verify, "
-		 "promote, import, export, attach, detach, delete, forget"},
-		{{"cluster", "init"}, "cluster init"},
-		{{"clu", "i"}, "cluster init"},
-		{{"list", "web1"}, "list"},
-		{{"li"}, "list"},
-		{{"liv"}, "live-update"},
-		{{"suspend", "web1"}, "save"},
-		{{"resume", "web1"}, "restore"},
-		{{"frob"}, "error: unknown command 'frob'; see 'clusterctl help'"},
-		{{""}, "error: unknown command ''; see 'clusterctl help'"},
-		{{"listing"}, "error: unknown command 'listing'; see 'clusterctl help'"},
-	};
-
-	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		const struct command *command = NULL;
-		struct err err = {0};
-		size_t used = 0;
-		int rc = command_find_by_argv(rows[i].argv, rows[i].argv[1] ? 2 : 1, &command, &used, &err);
-		_cleanup_free_ char *got = rc < 0 ? str_printf("error: %s", err.text) : str_dup(command->name);
-		assert_string_equal(got, rows[i].want);
-		assert_int_equal(used, rc < 0 ? 0 : strchr(command->name, ' ') ? 2 : 1);
-		assert_int_equal(err.status, rc < 0 ? GANTRY__STATUS__STATUS_USAGE : 0);
-	}
-}
 
 static bool has_verb(const char *noun, const char *verb)
 {
@@ -212,21 +154,13 @@ static void test_xl_commands_work_or_suggest_replacement(void **state)
 	}
 }
 
-/* No name is a prefix trap, no group is torn apart, and no letter or option has two meanings. */
+/* No name, letter or option has two meanings. */
 static void test_command_table_has_no_ambiguous_names_or_options(void **state)
 {
 	for (size_t i = 0; command_table_get_nth(i); i++) {
-		const struct command *c = command_table_get_nth(i), *found = NULL;
-		char first[32] = "", *second;
-		size_t used;
+		const struct command *c = command_table_get_nth(i);
 
-		snprintf(first, sizeof(first), "%s", c->name);
-		second = strchr(first, ' ');
-		if (second)
-			*second++ = '\0';
-		const char *const argv[] = {first, second};
-		assert_int_equal(command_find_by_argv(argv, second ? 2 : 1, &found, &used, NULL), 0);
-		assert_ptr_equal(found, c);
+		assert_ptr_equal(command_table_find(c->name), c);
 		assert_true(c->run || strcmp(c->name, "help") == 0);
 		assert_true(c->min_args <= c->max_args);
 		assert_true(isupper((unsigned char)c->summary[0]));
@@ -395,65 +329,6 @@ static void test_misspelled_name_gets_suggestion(void **state)
 	gantry__cluster_model__free_unpacked(m, NULL);
 }
 
-/* The script knows every command and option, and bash can read it. */
-static void test_bash_completion_covers_all_commands_and_options(void **state)
-{
-	struct buf text = {0};
-	FILE *bash = popen("bash -n", "w");
-
-	completion_bash_script(&text);
-	for (size_t i = 0; command_table_get_nth(i); i++) {
-		_cleanup_free_ char *label = str_printf("\t\"%s\")\n\t\toptions=\"", command_table_get_nth(i)->name);
-		const char *at = strstr(buf_str(&text), label);
-		assert_non_null(at);
-		_cleanup_free_ char *line =
-			str_printf("%.*s", (int)strcspn(at + strlen(label), "\n"), at + strlen(label));
-		for (size_t j = 0; j < COMMAND_OPTIONS_MAX && command_table_get_nth(i)->options[j].name; j++)
-			assert_non_null(strstr(line, command_table_get_nth(i)->options[j].name));
-	}
-	assert_non_null(bash);
-	assert_int_equal(fwrite(text.data, 1, text.len, bash), text.len);
-	assert_int_equal(pclose(bash), 0);
-	buf_free(&text);
-}
-
-/* What is asked of clusterd depends on the domain that stands there already. */
-static void test_bash_completion_offers_devices_of_given_domain(void **state)
-{
-	static const char check[] = "clusterctl() { case \"$*\" in 'block-list web1 -o name'*) echo xvda hdc;; "
-				    "'network-list web1 -o name'*) echo 0 1;; esac; }\n"
-				    "try() { COMP_WORDS=(clusterctl \"${@:2}\"); COMP_CWORD=$#; ((COMP_CWORD--)); "
-				    "_clusterctl; [ \"${COMPREPLY[*]}\" = \"$1\" ] || exit 1; }\n"
-				    "try 'xvda hdc' block-detach web1 ''\ntry hdc cd-insert web1 h\ntry '0 1' "
-				    "network-detach --no-wait web1 ''\ntry '' block-detach web2 ''\n";
-	struct buf text = {0};
-	FILE *bash = popen("bash", "w");
-
-	completion_bash_script(&text);
-	buf_append(&text, check, sizeof(check) - 1);
-	assert_non_null(bash);
-	assert_int_equal(fwrite(text.data, 1, text.len, bash), text.len);
-	assert_int_equal(pclose(bash), 0);
-	buf_free(&text);
-}
-
-static void test_help_lists_all_commands_and_options(void **state)
-{
-	struct buf all = {0};
-
-	command_help_overview(&all);
-	for (size_t i = 0; command_table_get_nth(i); i++) {
-		struct buf one = {0};
-		assert_non_null(strstr(buf_str(&all), command_table_get_nth(i)->summary));
-		command_help_for_subcommand(command_table_get_nth(i), &one);
-		assert_non_null(strstr(buf_str(&one), command_table_get_nth(i)->arguments));
-		for (size_t j = 0; j < COMMAND_OPTIONS_MAX && command_table_get_nth(i)->options[j].name; j++)
-			assert_non_null(strstr(buf_str(&one), command_table_get_nth(i)->options[j].help));
-		buf_free(&one);
-	}
-	buf_free(&all);
-}
-
 /* A man page that lacks a command or an option is wrong the day it is read. */
 static void test_clusterctl_man_page_lists_all_commands_and_options(void **state)
 {
@@ -581,14 +456,10 @@ int main(void)
 		cmocka_unit_test(test_clusterctl_subcommands_use_consistent_verbs),
 		cmocka_unit_test(test_each_noun_with_named_objects_has_create_list_show_and_delete),
 		cmocka_unit_test(test_xl_commands_work_or_suggest_replacement),
-		cmocka_unit_test(test_command_prefixes_resolve_or_report_ambiguity),
 		cmocka_unit_test(test_command_table_has_no_ambiguous_names_or_options),
 		cmocka_unit_test(test_clusterctl_options_are_parsed),
 		cmocka_unit_test(test_invalid_clusterctl_arguments_give_specific_usage_errors),
-		cmocka_unit_test(test_bash_completion_offers_devices_of_given_domain),
 		cmocka_unit_test(test_misspelled_name_gets_suggestion),
-		cmocka_unit_test(test_bash_completion_covers_all_commands_and_options),
-		cmocka_unit_test(test_help_lists_all_commands_and_options),
 		cmocka_unit_test(test_clusterctl_man_page_lists_all_commands_and_options),
 		cmocka_unit_test(test_sizes_with_units_are_parsed),
 		cmocka_unit_test(test_sizes_and_durations_are_formatted),

@@ -16,39 +16,23 @@
 
 static unsigned n_checked, n_invalid;
 
-static bool has_option(const struct command_option *options, const char *name)
-{
-	size_t len = strcspn(name, "=");
-
-	for (size_t i = 0; i < COMMAND_OPTIONS_MAX && options[i].name; i++)
-		if (strlen(options[i].name) == len && strncmp(options[i].name, name, len) == 0)
-			return true;
-	return false;
-}
-
 /* line: what follows the program's name. A command whose name is filled in at run time passes. */
 static bool is_valid_command_line(const char *line)
 {
 	_cleanup_free_ char *copy = str_dup(line);
-	const struct command *command;
+	struct invocation inv = {0};
 	const char *tokens[32] = {"", ""};
-	size_t n = 0, used;
+	size_t n = 0;
 
 	for (char *t = strtok(copy, " "); t && n < ARRAY_SIZE(tokens); t = strtok(NULL, " "))
 		tokens[n++] = t;
 	if (!islower(*tokens[0]) || strchr(tokens[0], '%'))
 		return true;
-	if (command_find_by_argv(tokens, n, &command, &used, NULL) < 0) {
-		_cleanup_free_ char *noun = str_printf("%s ", tokens[0]);
-
-		for (size_t i = 0; *tokens[1] == '%' && command_table_get_nth(i); i++)
-			if (strncmp(command_table_get_nth(i)->name, noun, strlen(noun)) == 0)
-				return true;
-		return false;
-	}
-	for (size_t i = used; i < n; i++)
+	if (lookup_command(tokens, *tokens[1] == '%' ? 1 : n, &inv, NULL) < 0)
+		return *tokens[1] == '%' && *inv.noun.text;
+	for (size_t i = 1; i < n; i++)
 		if (strncmp(tokens[i], "--", 2) == 0 && islower(tokens[i][2]) &&
-		    !has_option(command->options, tokens[i] + 2) && !has_option(command_globals, tokens[i] + 2))
+		    !command_match_option(inv.command, tokens[i]))
 			return false;
 	return true;
 }

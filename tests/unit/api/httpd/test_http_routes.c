@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "api/httpd/content_coding.h"
-#include "clusterctl/command.h"
+#include "clusterctl/cmdline/lookup.h"
 #include "clusterd/core/model/model_commands.h"
 #include "api/httpd/byte_range.h"
 #include "api/httpd/cookie.h"
@@ -46,13 +46,12 @@ static const struct command *first_command_of(const char *list)
 	_cleanup_free_ char *text = str_printf("%.*s", (int)strcspn(list, ","), list);
 	char *rest = text;
 	const char *first = strsep(&rest, " "), *argv[2] = {first, strsep(&rest, " ")};
-	const struct command *c = NULL;
+	struct invocation inv = {0};
 	struct err err = {0};
-	size_t used;
 
-	if (command_find_by_argv(argv, argv[1] && *argv[1] != '-' ? 2 : 1, &c, &used, &err) < 0)
+	if (lookup_command(argv, argv[1] && *argv[1] != '-' ? 2 : 1, &inv, &err) < 0)
 		fail_msg("%s: %s", list, err.text);
-	return c;
+	return inv.command;
 }
 
 static bool names_command(const char *list, const struct command *c)
