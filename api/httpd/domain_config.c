@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "lib/base/limits.h"
 #include "lib/cluster/ha_defaults.h"
 #include "lib/view/view_find.h"
 #include "lib/base/cleanup.h"
@@ -10,6 +11,7 @@
 #include "lib/spec/domain_finish.h"
 #include "lib/spec/xlcfg.h"
 
+#define CLOUD_CONFIG "#cloud-config\n"
 #define NAME "config" /* of the file, in errors */
 
 /* Refuses relative paths: a request has no current directory. */
@@ -125,6 +127,8 @@ int domain_config_adapt_body(const char *target, json_t *body, struct err *err)
 
 	if (strcmp(target, "domain_create") == 0)
 		fill_policy_defaults(body);
+	if (strcmp(target, "import_start") == 0)
+		fill_policy_defaults(json_object_get(body, "domain"));
 	if (strcmp(target, "domain_clone") != 0 || !json_is_object(body))
 		return 0;
 	if (json_object_get(body, "options"))
@@ -139,4 +143,44 @@ int domain_config_adapt_body(const char *target, json_t *body, struct err *err)
 		json_array_append_new(options, take_clone_options(clone));
 	}
 	return 0;
+}
+
+/* ---- user-data */
+
+/* Returns the specification at this position in the body, or NULL. */
+static const json_t *requested_spec(const char *target, const json_t *body, size_t i)
+{
+	if (strcmp(target, "domain_clone") == 0)
+		return json_array_get(json_object_get(body, "clones"), i);
+	if (strcmp(target, "import_start") == 0)
+		body = json_object_get(body, "domain");
+	else if (strcmp(target, "domain_create") != 0 && strcmp(target, "domain_edit") != 0)
+		return NULL;
+	return i == 0 ? json_object_get(body, "spec") : NULL;
+}
+
+/* Returns NULL for other kinds of user-data: programs also send MIME archives. */
+static const char *cloud_config_of_spec(const json_t *spec)
+{
+	const char *text = json_string_value(json_object_get(json_object_get(spec, "cloud_init"), "user_data"));
+
+	return text && strncmp(text, CLOUD_CONFIG, strlen(CLOUD_CONFIG)) == 0 ? text : NULL;
+}
+
+bool domain_config_has_user_data(const char *target, const json_t *body)
+{
+	for (size_t i = 0; requested_spec(target, body, i); i++)
+		if (cloud_config_of_spec(requested_spec(target, body, i)))
+			return true;
+	return false;
+}
+
+int domain_config_check_user_data(const char *target, const json_t *body, struct err *err)
+{
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < LIMIT_CLONES && requested_spec(target, body, i); i++)
+		rc = cloud_init_check_user_data("user-data",
+						cloud_config_of_spec(requested_spec(target, body, i)) ?: "", err);
+	return rc;
 }

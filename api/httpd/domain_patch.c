@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "api/httpd/domain_config.h"
 #include "lib/cluster/domain_etag.h"
 #include "lib/cluster/next_spec.h"
 #include "api/httpd/object_patch.h"
@@ -152,7 +153,7 @@ static int apply_domain_patch(const Gantry__Domain *d, const json_t *patch, Gant
 		return err_set(err, EINVAL,
 			       "domain '%s': only the objects 'spec' and 'policy' and the list 'labels' can be changed",
 			       d->spec->name);
-	rc = patch_domain_spec(d, spec, edit, err);
+	rc = domain_config_check_user_data("domain_edit", patch, err) ?: patch_domain_spec(d, spec, edit, err);
 	if (rc == 0 && policy)
 		rc = merge_patch_into_protobuf(domain_patch_ha_policy_to_json(d), policy,
 					       &gantry__ha_policy__descriptor, &edit->policy, err);

@@ -325,7 +325,8 @@ static void create_domain(struct exchange *x)
 {
 	Gantry__CtlMessage *create;
 	struct err err = {0};
-	int rc = domain_config_xlcfg_to_spec(x->model, x->body, x->warnings, &err);
+	int rc = x->warnings ? domain_config_xlcfg_to_spec(x->model, x->body, x->warnings, &err)
+			     : domain_config_check_user_data(x->match.route->target, x->body, &err);
 
 	if (rc == 0)
 		rc = route_build_clusterd_message(&x->match, x->body, &create, &err);
@@ -1295,8 +1296,10 @@ static int build_clusterd_query_for_route(struct exchange *x, const struct excha
 			"If-Match only works with PATCH of the cluster, a domain, pool, network or rule: leave it out");
 	if (domain_config_adapt_body(r->target, x->body, err) < 0)
 		return -EINVAL;
-	if (strcmp(r->target, "domain_create") == 0 && json_object_get(x->body, "config")) {
+	if (strcmp(r->target, "domain_create") == 0 && json_object_get(x->body, "config"))
 		x->warnings = json_array();
+	/* These texts are parsed only after clusterd has accepted the token. */
+	if (x->warnings || domain_config_has_user_data(r->target, x->body)) {
 		build_cluster_model_query(x, KIND(HOST), create_domain);
 		return 0;
 	}

@@ -38,7 +38,7 @@ clusterd_daemon_sources = [
   'api/api_host_check.c',
   'api/api_image.c',
   'api/api_import.c',
-  'import_request.c',
+  'storage_request.c',
   'api/api_join.c',
   'api/api_link_probe.c',
   'api/api_login.c',

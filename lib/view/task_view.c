@@ -213,14 +213,14 @@ static char *format_clone_task_summary(const Gantry__Task *task)
 	return buffer_to_owned_string(&text);
 }
 
-static char *format_restore_summary(const Gantry__Task *task)
+static char *format_new_domain_summary(const Gantry__Task *task, const char *made)
 {
 	struct buf text = {0};
 
 	if (task->starts)
-		buf_printf(&text, "%s is restored, and runs on %s", task->domain_name, task->clones[0]->host);
+		buf_printf(&text, "%s is %s, and runs on %s", task->domain_name, made, task->clones[0]->host);
 	else
-		buf_printf(&text, "%s is restored; start it with 'clusterctl start %s'", task->domain_name,
+		buf_printf(&text, "%s is %s; start it with 'clusterctl start %s'", task->domain_name, made,
 			   task->domain_name);
 	return buffer_to_owned_string(&text);
 }
@@ -237,7 +237,9 @@ static char *format_task_summary(const Gantry__CtlTask *end)
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_CLONE)
 		return format_clone_task_summary(task);
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_BACKUP_RESTORE)
-		return format_restore_summary(task);
+		return format_new_domain_summary(task, "restored");
+	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_CREATE)
+		return format_new_domain_summary(task, "created");
 	if (task->selftest)
 		return selftest_view_summary(task);
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_VOLUME_VERIFY)
@@ -260,7 +262,7 @@ static char *format_task_summary(const Gantry__CtlTask *end)
 	if (d && d->host[0] != '\0')
 		return str_printf("%s (ID %u) is %s on %s", d->spec->name, d->id,
 				  pbjson_enum_to_string(&gantry__domain_state__descriptor, d->state), d->host);
-	if (task->import && task->import->target == GANTRY__IMPORT_TARGET__IMPORT_TARGET_VOLUME &&
+	if (!d && task->import && task->import->target == GANTRY__IMPORT_TARGET__IMPORT_TARGET_VOLUME &&
 	    !task->import->plan_only)
 		return str_printf("%s is imported", task->volume);
 	if (d && task->import)

@@ -39,6 +39,14 @@ void import_job_step(struct import_job *job, const char *fmt, ...)
 	send_import_report(job, &report, &(struct err){0});
 }
 
+int import_job_keep_volumes(struct import_job *job)
+{
+	Gantry__CmdImportReport report = GANTRY__CMD_IMPORT_REPORT__INIT;
+
+	report.keep_volumes = true;
+	return send_import_report(job, &report, job->err);
+}
+
 int import_job_sleep(struct import_job *job, uint32_t ms)
 {
 	/* The client notices a signal only while its loop runs. */

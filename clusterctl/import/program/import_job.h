@@ -16,6 +16,7 @@ struct import_job {
 	struct err *err;
 	uint64_t progress_ms;	/* of the last report */
 	_Atomic bool cancelled; /* by the user */
+	bool domain_checked;	/* CmdImportStart.domain has had its dry run */
 };
 
 /* Adds a line to the task's steps. Each one is an entry of the cluster's log. */
@@ -29,3 +30,5 @@ int import_job_report_plan(struct import_job *job, const struct import_machine *
 int import_job_run(struct import_job *job, ProtobufCMessage *body);
 /* Creates the volume from the image in fd, or empty if that is -1. format: as in ImageFile, or NULL. */
 int import_job_create_volume(struct import_job *job, const Gantry__Volume *volume, int fd, const char *format);
+/* The volumes that it has created stay, even if it fails now. Fails like ctl_call(). */
+int import_job_keep_volumes(struct import_job *job);

@@ -424,8 +424,9 @@ enum invariant_scope { ANYTHING, VOLUMES, ALL };
 static enum invariant_scope command_invariant_scope(const Gantry__Command *c)
 {
 	switch (c->body_case) {
-	case GANTRY__COMMAND__BODY_EVENT_RECORD:
 	case GANTRY__COMMAND__BODY_DOMAIN_CREATE:
+		return c->domain_create->n_new_volumes ? ALL : ANYTHING;
+	case GANTRY__COMMAND__BODY_EVENT_RECORD:
 	case GANTRY__COMMAND__BODY_DOMAIN_WAIT:
 	case GANTRY__COMMAND__BODY_TASK_STAGE:
 	case GANTRY__COMMAND__BODY_HA_SET:

@@ -55,7 +55,7 @@ Gantry__CommandResult *model_try_command(const struct model *m, const Gantry__Co
 	struct model trial;
 
 	model_copy(m, &trial);
-	if (own.body_case == GANTRY__COMMAND__BODY_DOMAIN_CREATE) {
+	if (own.body_case == GANTRY__COMMAND__BODY_DOMAIN_CREATE && !own.domain_create->n_new_volumes) {
 		create = *own.domain_create;
 		for (size_t i = 0; !result && i < create.n_planned_volumes; i++)
 			result = create_planned_volume(&trial, own.project_id, create.planned_volumes[i]);

@@ -10,8 +10,8 @@
 #include "clusterd/core/model/access/access_projects.h"
 #include "clusterd/daemon/api/api_import.h"
 #include "clusterd/daemon/api/api_internal.h"
-#include "clusterd/daemon/import_request.h"
 #include "clusterd/daemon/command_complete.h"
+#include "clusterd/daemon/storage_request.h"
 #include "lib/base/credential.h"
 
 /* ---- requests */
@@ -77,8 +77,8 @@ static bool check_request_rights(struct api_client *client, const struct model *
 
 	if (rc == 0 && api__replay_request(client, m))
 		return false;
-	if (rc == 0 && (!command || command_complete(model, command, &err) == 0) &&
-	    import_request_complete(model, client->user, m, &err) == 0 &&
+	if (rc == 0 && storage_request_complete(model, client->user, m, &err) == 0 &&
+	    (!command || command_complete(model, command, &err) == 0) &&
 	    access_resolve_project(model, client->user, m, &err) == 0 &&
 	    (!client->user || access_check_query(model, client->user, m, &err) == 0))
 		return true;

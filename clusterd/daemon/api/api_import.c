@@ -241,6 +241,9 @@ static int check_import_request(const struct api_client *client, const Gantry__C
 	if ((*c->path || c->n_uploads) + !!c->url + !!c->esxi != 1)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "an import needs one source: path or uploads, url, or esxi");
+	if (c->domain && (c->target != GANTRY__IMPORT_TARGET__IMPORT_TARGET_VOLUME || c->esxi))
+		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
+				      "'domain' is made of an imported image: set 'target' to \"volume\"");
 	if (c->esxi && strncmp(c->esxi->url, "esxi://", strlen("esxi://")) != 0)
 		return err_set_status(err, EINVAL, STATUS(USAGE),
 				      "invalid address: use esxi://[USER@]HOST[:PORT]/MACHINE");

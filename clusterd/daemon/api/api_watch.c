@@ -44,7 +44,7 @@ static const Gantry__Task *find_running_subtask(const struct model *model, const
 	for (size_t i = 0; i < model->state->n_tasks; i++)
 		if (model->state->tasks[i]->part_of == task->id &&
 		    model->state->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)
-			return model->state->tasks[i];
+			return find_running_subtask(model, model->state->tasks[i]);
 	return task;
 }
 

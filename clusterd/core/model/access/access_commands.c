@@ -83,7 +83,8 @@
 	ROW(REPLICATION_DELETE,  replication_delete,  STORAGE,  CLUSTER, NAMES(c->domain)) \
 	ROW(REPLICATION_PROMOTE,  replication_promote,  CLUSTER,  CLUSTER, NAMES(c->domain)) \
 	ROW(DOMAIN_CREATE,    domain_create,    CREATE,   .made = c->spec, SPEC(c->spec), CREATES(true), \
-	    .volumes = c->planned_volumes, .n_volumes = c->n_planned_volumes, .of_cluster = c->n_labels > 0, \
+	    .volumes = c->n_new_volumes ? c->new_volumes : c->planned_volumes, \
+	    .n_volumes = c->n_new_volumes ?: c->n_planned_volumes, .of_cluster = c->n_labels > 0, \
 	    .against_hosts = c->to_cordoned || c->break_reserve) \
 	ROW(DOMAIN_CLONE,     domain_clone,     CREATE,   CREATES(true), NAMES(c->source), .like = c->source, \
 	    .source = c->source, .specs = c->clones, .n_specs = c->n_clones, .of_cluster = do_clones_get_labels(c)) \

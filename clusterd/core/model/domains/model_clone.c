@@ -9,7 +9,8 @@
  *
  * The task derives each step from the present state (update_clone_state()), so failed hosts and other commands for
  * these domains do not disturb it. If a volume cannot be created, its domain is removed with its other volumes. If the
- * task is cancelled, so are the domains whose volumes are not ready. */
+ * task is cancelled, so are the domains whose volumes are not ready. DOMAIN_CREATE with new volumes and BACKUP_RESTORE
+ * take the same steps. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -414,7 +415,8 @@ static bool has_clone_failed(const Gantry__Clone *clone)
 
 static void fail_clone(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone, const struct why *why)
 {
-	bool cancelled = task->cancel_requested && clone->state == CLONE(MAKING), copied = task->kind == KIND(CLONE);
+	bool cancelled = task->cancel_requested && clone->state == CLONE(MAKING),
+	     copied = task->kind != KIND(BACKUP_RESTORE);
 
 	clone->state = CLONE(FAILED);
 	if (!has_clone_failed(clone))
@@ -499,6 +501,18 @@ static bool grow_clone_volume(struct model_apply *a, const Gantry__Task *task, G
 	return v->state == VOL(RESIZING) && model_task(a->m, v->task_id)->part_of == task->id;
 }
 
+static void start_new_domain(struct model_apply *a, const Gantry__Task *task, Gantry__Domain *d)
+{
+	/* The wanted host may have failed while the volumes were made. */
+	const Gantry__Host *h = task->kind == KIND(CREATE) ? model_host(a->m, task->destination) : NULL;
+	Gantry__Task *start = model__domain_begin_start(a, d, KIND(START), h && h->state != HOST(DEAD) ? h->name : "");
+
+	start->part_of = task->id;
+	start->to_cordoned = *start->destination && task->to_cordoned;
+	if (task->starts_paused)
+		d->goal = GOAL(PAUSED);
+}
+
 static void advance_clone_if_volumes_ready(struct model_apply *a, Gantry__Task *task, Gantry__Clone *clone,
 					   Gantry__Domain *d)
 {
@@ -537,7 +551,7 @@ static void advance_clone_if_volumes_ready(struct model_apply *a, Gantry__Task *
 		model__delete_domain_and_volumes(a, d);
 	} else if (task->starts) {
 		clone->state = CLONE(STARTING);
-		model__domain_begin_start(a, d, KIND(START), "")->part_of = task->id;
+		start_new_domain(a, task, d);
 	} else {
 		clone->state = CLONE(DONE);
 	}
@@ -577,8 +591,8 @@ int model__clone_cancel(struct model_apply *a, Gantry__Task *task)
 				     (unsigned long long)task->id, task->domain_name);
 	if (!task->cancel_requested)
 		model__log_event(a, INFO, "domain", task->domain_name,
-				 task->kind == KIND(CLONE) ? "clone-cancel-requested"
-							   : "backup-restore-cancel-requested",
+				 task->kind != KIND(BACKUP_RESTORE) ? "clone-cancel-requested"
+								    : "backup-restore-cancel-requested",
 				 "cancellation of task %llu was requested", (unsigned long long)task->id);
 	task->cancel_requested = a->clones_changed = true;
 	for (size_t i = 0; i < task->n_clones; i++) {

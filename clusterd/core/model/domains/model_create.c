@@ -271,38 +271,192 @@ void model__clone_add_domain(struct model_apply *a, Gantry__Task *task, const Ga
 	a->clones_changed = true;
 }
 
+/* ---- DOMAIN_CREATE */
+
+struct creation {
+	const Gantry__CmdDomainCreate *command;
+	Gantry__DomainSpec spec;
+	const char *host;			     /* where it has to run; "": anywhere */
+	Gantry__Volume *volumes[LIMIT_DOMAIN_DISKS]; /* checked, and not yet in the model; owned */
+	size_t n_volumes;
+};
+
+/* Returns whether the new volumes are exactly the writable disks. */
+static bool do_new_volumes_match_disks(const Gantry__CmdDomainCreate *c)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < c->spec->n_disks; i++) {
+		const Gantry__Disk *disk = c->spec->disks[i];
+
+		if (derived_is_disk_writable(disk) &&
+		    (n == c->n_new_volumes || derived_disk_of_volume(c->spec, c->new_volumes[n++]) != disk))
+			return false;
+	}
+	return n == c->n_new_volumes;
+}
+
+static int check_created_spec(struct model_apply *a, const Gantry__CmdDomainCreate *c)
+{
+	if (!c->spec || !c->n_new_volumes)
+		return model__validate_domain_spec(a, c->spec, NULL);
+	if (model__clone_check_spec(a, c->spec, derived_is_disk_writable) ||
+	    model__validate_spec_fields(a, c->spec, NULL))
+		return (int)a->result->status;
+	if (!do_new_volumes_match_disks(c))
+		return model__refuse(a, STATUS(BAD_DATA),
+				     "domain '%s': give one new volume for each writable disk, in their order",
+				     c->spec->name);
+	if (a->s->n_volumes + c->n_new_volumes > LIMIT_VOLUMES)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "domain '%s': the cluster would have more than %d volumes, which is the limit",
+				     c->spec->name, LIMIT_VOLUMES);
+	return 0;
+}
+
+/* A domain stays with its volumes in a local pool. So the best host can run it now, and has the most free memory. */
+static const char *choose_new_volume_host(const struct model *m, const Gantry__DomainSpec *spec)
+{
+	const char *best = "";
+	uint64_t most = 0;
+	int best_rank = -1;
+
+	for (size_t i = 0; i < m->state->n_hosts; i++) {
+		const Gantry__Host *h = m->state->hosts[i];
+		char why[256];
+		uint64_t memory;
+		uint32_t vcpus;
+		int rank = !model_is_host_ready(h)				     ? 0
+			   : placement_unreachable_pool(m, h, spec)		     ? 1
+			   : placement_incompatibility(m, h, spec, why, sizeof(why)) ? 2
+			   : placement_cordon_reason(h, why, sizeof(why)) ||
+					   placement_domain_blocker(m, h, spec, why, sizeof(why))
+				   ? 3
+				   : 4;
+
+		placement_remaining_capacity(m, h, spec->huge_pages, &memory, &vcpus);
+		if (rank < best_rank || (rank == best_rank && memory <= most))
+			continue;
+		best = h->name;
+		best_rank = rank;
+		most = memory;
+	}
+	return best;
+}
+
+static int plan_new_volume(struct model_apply *a, struct creation *x, Gantry__Volume request)
+{
+	Gantry__Volume *v;
+
+	/* These need other rights. */
+	if (request.file || request.backup || *request.firmware_of)
+		return model__refuse(a, STATUS(BAD_DATA),
+				     "domain '%s': a new volume is empty, or a copy of another one", x->spec.name);
+	request.host = (char *)(*x->host ? x->host : choose_new_volume_host(a->m, &x->spec));
+	v = model__volume_from_request(a, &request);
+	if (!v)
+		return (int)a->result->status;
+	x->volumes[x->n_volumes++] = v;
+	if (request.size_bytes && request.size_bytes < v->size_bytes)
+		return model__refuse(
+			a, STATUS(CONSTRAINT),
+			"domain '%s': its disk cannot be smaller than the image %s/%s: give it at least %llu MiB",
+			x->spec.name, v->copy_from, v->copy_of, MIB(v->size_bytes - 1) + 1);
+	if (request.size_bytes > v->size_bytes)
+		v->grow_to_bytes = request.size_bytes;
+	if (model_pool(a->m, v->pool)->shared)
+		return 0;
+	if (*x->host && !model_str_equal(x->host, v->host))
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "domain '%s' cannot be on %s, because only %s has the image %s/%s: keep the image "
+				     "in a shared pool ('clusterctl vol move')",
+				     x->spec.name, x->host, v->host, v->copy_from, v->copy_of);
+	x->host = v->host;
+	return 0;
+}
+
+static bool may_lack_login(const Gantry__DomainSpec *spec)
+{
+	const Gantry__CloudInit *c = spec->cloud_init;
+
+	return spec->os != GANTRY__GUEST_OS__GUEST_OS_WINDOWS &&
+	       !(c && (c->n_ssh_keys || *c->password_hash || *c->user_data));
+}
+
+static void begin_creation_task(struct model_apply *a, struct creation *x)
+{
+	const Gantry__CmdDomainCreate *c = x->command;
+	const Gantry__Volume *first = x->volumes[0];
+	Gantry__Task *task = model__task_new(a, KIND(CREATE), NULL);
+
+	pb_set_string(&task->domain_name, x->spec.name);
+	/* A role on the pool is enough to follow the task, also when the domain is gone. */
+	task->volume = str_printf("%s/%s", first->pool, first->name);
+	pb_set_string(&task->destination, c->host);
+	task->starts = c->start;
+	task->starts_paused = c->paused;
+	task->to_cordoned = c->to_cordoned;
+	for (size_t i = 0; i < x->n_volumes; i++)
+		model__clone_add_volume(a, task, &x->spec, TAKE_PTR(x->volumes[i]));
+	model__clone_add_domain(a, task, &x->spec, !c->no_ha);
+	if (*first->copy_of && may_lack_login(&x->spec))
+		model__task_add_note(a, task, INFO,
+				     "if %s is a cloud image, nobody can log in: add a key ('clusterctl cloud-init %s "
+				     "--ssh-key FILE'), which applies at the next start",
+				     first->copy_of, x->spec.name);
+	model__mark_host_dirty(a);
+	a->result->task_id = task->id;
+}
+
+static void add_checked_domain(struct model_apply *a, struct creation *x)
+{
+	const Gantry__CmdDomainCreate *c = x->command;
+	Gantry__Domain *d;
+
+	if (x->n_volumes)
+		begin_creation_task(a, x);
+	else
+		model__domain_add(a, &x->spec, !c->no_ha);
+	d = model_domain_by_uuid(a->m, x->spec.uuid);
+	model__set_policy_and_labels(a, d, c->policy, c->labels, c->n_labels);
+	model__vm_genid_discard_if_taken(a->m, d);
+	d->generation = model__revoked_disk_lease_generation(a->m, d->spec);
+	pb_set_string(&a->result->uuid, d->spec->uuid);
+	if (!c->start || x->n_volumes)
+		return;
+	model__domain_begin_start(a, d, KIND(START), c->host)->to_cordoned = c->to_cordoned;
+	if (c->paused)
+		d->goal = GOAL(PAUSED);
+}
+
 int model__domain_create(struct model_apply *a, const Gantry__CmdDomainCreate *c)
 {
-	Gantry__DomainSpec spec;
-	Gantry__Domain *d;
+	struct creation x = {.command = c, .host = c->host};
 	int rc;
 
 	/* Their rights were checked as those of new volumes. */
 	if (c->n_planned_volumes)
-		return model__refuse(a, STATUS(USAGE), "only a dry run takes planned volumes: create them first");
+		return model__refuse(a, STATUS(USAGE),
+				     "only a dry run without new volumes takes planned volumes: create them first");
 	if (c->spec)
 		model__tpm_key_reuse(a->m, c->spec);
-	rc = model__validate_domain_spec(a, c->spec, NULL)
-		     ?: model__check_policy_and_labels(a, c->spec, c->policy, c->labels, c->n_labels);
+	rc = check_created_spec(a, c) ?: model__check_policy_and_labels(a, c->spec, c->policy, c->labels, c->n_labels);
 	if (!rc && *c->host && !model_host(a->m, c->host))
 		rc = model__refuse(a, STATUS(NO_SUCH), "domain '%s': no host '%s'; see 'clusterctl host list'",
 				   c->spec->name, c->host);
 	if (rc)
 		return rc;
-	spec = *c->spec;
-	spec.device_host = (char *)model__passthrough_host(a, c->spec, NULL, c->host);
-	if (c->start && model__check_domain_start(a, &spec, c->host, c->to_cordoned))
-		return (int)a->result->status;
-	d = model__domain_add(a, &spec, !c->no_ha);
-	model__set_policy_and_labels(a, d, c->policy, c->labels, c->n_labels);
-	model__vm_genid_discard_if_taken(a->m, d);
-	d->generation = model__revoked_disk_lease_generation(a->m, d->spec);
-	pb_set_string(&a->result->uuid, d->spec->uuid);
-	if (c->start)
-		model__domain_begin_start(a, d, KIND(START), c->host)->to_cordoned = c->to_cordoned;
-	if (c->start && c->paused)
-		d->goal = GOAL(PAUSED);
-	return 0;
+	x.spec = *c->spec;
+	x.spec.device_host = (char *)model__passthrough_host(a, c->spec, NULL, c->host);
+	for (size_t i = 0; !rc && i < c->n_new_volumes; i++)
+		rc = plan_new_volume(a, &x, *c->new_volumes[i]);
+	if (!rc && c->start)
+		rc = model__check_domain_start(a, &x.spec, x.host, c->to_cordoned);
+	if (!rc)
+		add_checked_domain(a, &x);
+	for (size_t i = 0; i < x.n_volumes; i++)
+		gantry__volume__free_unpacked(x.volumes[i], NULL);
+	return rc;
 }
 
 void model__domain_unregister(struct model_apply *a, const Gantry__Domain *d)

@@ -204,7 +204,8 @@ static void demand_spec(struct demand *x, const Gantry__Domain *d, const Gantry_
 		demand_source(x, former->project_id);
 }
 
-static void demand_volume(struct demand *x, const Gantry__Volume *v)
+/* grows_to: the size of a copy, if that is larger than its source. */
+static void demand_volume(struct demand *x, const Gantry__Volume *v, uint64_t grows_to)
 {
 	const Gantry__Volume *source =
 		v ? model_volume(x->m, *v->copy_from ? v->copy_from : v->pool, v->copy_of) : NULL;
@@ -212,7 +213,14 @@ static void demand_volume(struct demand *x, const Gantry__Volume *v)
 	if (source)
 		demand_source(x, source->project_id);
 	if (v)
-		add_volume_usage(&x->more, source ? source->size_bytes : declared_volume_bytes(v) ?: 1);
+		add_volume_usage(&x->more, source ? larger(source->size_bytes, grows_to) : declared_volume_bytes(v) ?: 1);
+}
+
+static void demand_domain(struct demand *x, const Gantry__CmdDomainCreate *c)
+{
+	demand_spec(x, NULL, c->spec);
+	for (size_t i = 0; i < c->n_new_volumes; i++)
+		demand_volume(x, c->new_volumes[i], c->new_volumes[i]->size_bytes);
 }
 
 static void demand_resize(struct demand *x, const Gantry__CmdVolumeResize *c)
@@ -278,10 +286,10 @@ static void demand_restore(struct demand *x, const Gantry__CmdBackupRestore *c)
 #define NOTHING (void)0
 /*	    body                field               what it adds; `c` is the command's message */
 #define DEMANDS(ROW) \
-	ROW(VOLUME_CREATE,      volume_create,      demand_volume(x, c->volume)) \
+	ROW(VOLUME_CREATE,      volume_create,      demand_volume(x, c->volume, 0)) \
 	ROW(VOLUME_ADOPT,       volume_adopt,       add_volume_usage(&x->more, 1)) \
 	ROW(VOLUME_RESIZE,      volume_resize,      demand_resize(x, c)) \
-	ROW(DOMAIN_CREATE,      domain_create,      demand_spec(x, NULL, c->spec)) \
+	ROW(DOMAIN_CREATE,      domain_create,      demand_domain(x, c)) \
 	ROW(TEMPLATE_CREATE,    template_create,    demand_spec(x, NULL, c->spec)) \
 	ROW(DOMAIN_CLONE,       domain_clone,       demand_clones(x, c)) \
 	ROW(DOMAIN_EDIT,        domain_edit,        demand_spec(x, x->domain, c->spec)) \

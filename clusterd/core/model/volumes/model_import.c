@@ -97,13 +97,18 @@ int model__admit_import_command(struct model_apply *a)
 			     (unsigned long long)a->cmd->import_task);
 }
 
+static void keep_imported_volumes(struct model_apply *a, const Gantry__Task *task)
+{
+	for (size_t i = 0; i < a->s->n_volumes; i++)
+		if (a->s->volumes[i]->import_task == task->id)
+			a->s->volumes[i]->import_task = 0;
+}
+
 /* From now on the import can neither be cancelled nor lose its volumes. */
 static void commit_import(struct model_apply *a, Gantry__Task *task)
 {
 	task->committed = true;
-	for (size_t i = 0; i < a->s->n_volumes; i++)
-		if (a->s->volumes[i]->import_task == task->id)
-			a->s->volumes[i]->import_task = 0;
+	keep_imported_volumes(a, task);
 }
 
 void model__import_command_applied(struct model_apply *a)
@@ -116,8 +121,15 @@ void model__import_command_applied(struct model_apply *a)
 
 	if (spec) {
 		pb_set_string(&task->domain_uuid, spec->uuid);
-		set_import_name(task, task->volume, spec->name);
+		pb_set_string(&task->domain_name, spec->name);
+		if (task->import->target != GANTRY__IMPORT_TARGET__IMPORT_TARGET_VOLUME)
+			set_import_name(task, task->volume, spec->name);
 		commit_import(a, task);
+	}
+	if (part && part->kind == KIND(CREATE)) {
+		part->part_of = task->id;
+		for (size_t i = 0; i < part->n_notes; i++)
+			pb_string_append(&task->notes, &task->n_notes, part->notes[i]);
 	} else if (part && part->kind == KIND(VOLUME_CREATE)) {
 		part->part_of = task->id;
 		for (size_t i = 0; i < a->s->n_volumes; i++)
@@ -157,6 +169,8 @@ int model__import_report(struct model_apply *a, const Gantry__CmdImportReport *c
 	if (strlen(c->step) > LIMIT_PATH_CHARS || gantry__cmd_import_report__get_packed_size(c) > LIMIT_SPEC_BYTES)
 		return model__refuse(a, STATUS(BAD_DATA), "the plan of the import has more than %u bytes",
 				     LIMIT_SPEC_BYTES);
+	if (c->keep_volumes && !task->cancel_requested)
+		keep_imported_volumes(a, task);
 	if (*c->step)
 		add_import_step(task->import, c->step);
 	if (c->plan) {
@@ -175,6 +189,10 @@ int model__import_report(struct model_apply *a, const Gantry__CmdImportReport *c
 
 int model__import_cancel(struct model_apply *a, Gantry__Task *task)
 {
+	/* Its image is complete, and it waits for the domain that is made of it. */
+	MODEL_EACH (i, a->m, MODEL_SET_RUNNING)
+		if (a->s->tasks[i]->part_of == task->id && a->s->tasks[i]->kind == KIND(CREATE))
+			return model__clone_cancel(a, a->s->tasks[i]);
 	if (task->committed || task->import->exited)
 		return model__refuse_task_cancel(a, task);
 	task->cancel_requested = a->clones_changed = true;

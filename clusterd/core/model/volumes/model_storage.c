@@ -608,20 +608,22 @@ void model__volume_insert(struct model_apply *a, Gantry__Volume *v)
 	model__index_volumes_shifted(a->m, at, true);
 }
 
-/* Takes ownership of v; NULL is refused. */
-static int begin_volume_creation(struct model_apply *a, Gantry__Volume *v)
+/* Returns v, or frees it and returns NULL if it is refused, as NULL is. */
+static Gantry__Volume *admit_new_volume(struct model_apply *a, Gantry__Volume *v)
 {
-	int rc = v && *v->copy_of ? check_volume_copy_source(a, v) : 0;
-
 	if (v)
 		v->project_id = a->project_id;
-	if (!rc)
-		rc = model__volume_check_new(a, v);
-	if (rc) {
-		if (v)
-			gantry__volume__free_unpacked(v, NULL);
-		return rc;
-	}
+	if (!(v && *v->copy_of && check_volume_copy_source(a, v)) && !model__volume_check_new(a, v))
+		return v;
+	gantry__volume__free_unpacked(v, NULL);
+	return NULL;
+}
+
+/* Takes ownership of v; NULL: it was refused. */
+static int begin_volume_creation(struct model_apply *a, Gantry__Volume *v)
+{
+	if (!v)
+		return (int)a->result->status;
 	model__volume_insert(a, v);
 	model__volume_task_new(a, v, KIND(VOLUME_CREATE));
 	return 0;
@@ -648,9 +650,14 @@ static Gantry__Volume *new_requested_volume(const Gantry__Volume *request)
 	return pb_clone(&v);
 }
 
+Gantry__Volume *model__volume_from_request(struct model_apply *a, const Gantry__Volume *request)
+{
+	return admit_new_volume(a, request ? new_requested_volume(request) : NULL);
+}
+
 int model__volume_create(struct model_apply *a, const Gantry__CmdVolumeCreate *c)
 {
-	return begin_volume_creation(a, c->volume ? new_requested_volume(c->volume) : NULL);
+	return begin_volume_creation(a, model__volume_from_request(a, c->volume));
 }
 
 int model__volume_adopt(struct model_apply *a, const Gantry__CmdVolumeAdopt *c)
@@ -662,7 +669,7 @@ int model__volume_adopt(struct model_apply *a, const Gantry__CmdVolumeAdopt *c)
 	pb_set_string(&v->pool, c->pool);
 	pb_set_string(&v->name, c->name);
 	pb_set_string(&v->host, c->host);
-	return begin_volume_creation(a, v);
+	return begin_volume_creation(a, admit_new_volume(a, v));
 }
 
 const Gantry__Host *model__volume_choose_host(const struct model *m, const Gantry__Volume *v)
