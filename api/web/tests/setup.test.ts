@@ -34,3 +34,14 @@ test("domain edit sets shared memory for live updates", () => {
   assert.deepEqual(patchOf(was, draft), { spec: { live_update: "on" } });
   assert.equal(commandsOf("web1", was, draft), "clusterctl edit web1 gantry_live_update=1");
 });
+
+test("domain edit sends only the changed parts of cloud-init, and shows no secret", () => {
+  const draft = { ...was, keys: " ssh-ed25519 A\n\n", hash: "$6$hush", forget: "on" };
+  const cloud_init = { ssh_keys: ["ssh-ed25519 A"], password_hash: "$6$hush", user_data: null };
+  assert.deepEqual(patchOf(was, draft), { spec: { cloud_init } });
+  assert.doesNotMatch(commandsOf("web1", was, draft), /hush/);
+});
+
+test("emptied maximum becomes the value itself", () => {
+  assert.deepEqual(patchOf({ ...was, maxvcpus: "8" }, was), { spec: { max_vcpus: 2 } });
+});

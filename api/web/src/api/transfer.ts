@@ -36,7 +36,8 @@ export async function endOfTask(id: number): Promise<Task> {
   }
 }
 
-async function waitFor(id: number) {
+/** Throws the reason if the task fails. */
+export async function waitFor(id: number) {
   const task = await endOfTask(id);
   if (task.state !== "done") throw new Problem(500, task.reason);
 }
@@ -57,14 +58,27 @@ async function sendPart(file: File, transfer: Transfer, abort: AbortSignal): Pro
 const beginUpload = (file: File, fields: object) =>
   post<Transfer>("uploads", { ...fields, size_bytes: file.size, modified_ms: file.lastModified });
 
+/** `abort` deletes the upload. */
 async function sendRest(file: File, now: Transfer, show: (now: Transfer) => void, abort: AbortSignal) {
-  for (show(now); now.done_bytes < file.size; show(now)) now = await patiently(() => sendPart(file, now, abort), abort);
+  try {
+    for (show(now); now.done_bytes < file.size; show(now))
+      now = await patiently(() => sendPart(file, now, abort), abort);
+  } catch (error) {
+    if (!abort.aborted) throw error;
+    await deleteTransfer(now);
+    throw new Error("The upload is cancelled.");
+  }
 }
 
 /** Returns the ID for POST /imports. A file that the host still has is not sent again. */
-export async function uploadForImport(file: File, pool: string, show: (now: Transfer) => void) {
+export async function uploadForImport(
+  file: File,
+  pool: string,
+  show: (now: Transfer) => void,
+  abort = new AbortController().signal,
+) {
   const transfer = await beginUpload(file, { pool, name: file.name, for_import: true });
-  await sendRest(file, transfer, show, new AbortController().signal);
+  await sendRest(file, transfer, show, abort);
   return transfer.id;
 }
 
@@ -83,10 +97,6 @@ export async function upload(file: File, options: UploadOptions, show: (now: Tra
     await sendRest(file, now, show, abort);
     show({ ...now, state: "importing" });
     await waitFor(now.task || (await post<{ task: number }>(pathOf("transfers", now.id, "finish"), { format })).task);
-  } catch (error) {
-    if (!abort.aborted) throw error;
-    await deleteTransfer(now);
-    throw new Error("The upload is cancelled.");
   } finally {
     reload("transfers");
   }

@@ -3,6 +3,7 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Loading, type Reply } from "./loading";
 import { act, Button, Command, Dialog, Refusal } from "./parts";
+import "./form.css";
 
 export type Values = Record<string, string>;
 
@@ -17,13 +18,18 @@ export interface Field {
   source?: Reply<unknown>;
   initial?: string;
   example?: string;
+  /** Shown below the field. */
+  hint?: string;
+  rows?: number;
+  /** In a .field-grid it takes a whole row. */
+  wide?: boolean;
   pattern?: string;
   optional?: boolean;
   /** Whether the field is needed with these values. */
   when?: (values: Values) => boolean;
 }
 
-function Input({ field, value, set }: { field: Field; value: string; set: (value: string) => void }) {
+export function Input({ field, value, set }: { field: Field; value: string; set: (value: string) => void }) {
   const { name, label, type, options } = field;
   if (type === "checkbox")
     return (
@@ -33,7 +39,7 @@ function Input({ field, value, set }: { field: Field; value: string; set: (value
       </label>
     );
   return (
-    <label>
+    <label class={field.wide || type === "lines" ? "whole" : undefined}>
       {label}
       {options ? (
         <select name={name} value={value} required={!field.optional} onChange={(e) => set(e.currentTarget.value)}>
@@ -44,7 +50,8 @@ function Input({ field, value, set }: { field: Field; value: string; set: (value
       ) : type === "lines" ? (
         <textarea
           name={name}
-          rows={6}
+          rows={field.rows ?? 6}
+          placeholder={field.example}
           required={!field.optional}
           value={value}
           onInput={(e) => set(e.currentTarget.value)}
@@ -62,6 +69,7 @@ function Input({ field, value, set }: { field: Field; value: string; set: (value
           onInput={(e) => set(e.currentTarget.value)}
         />
       )}
+      {field.hint && <span class="hint">{field.hint}</span>}
       {"source" in field && <Loading reply={field.source} />}
     </label>
   );

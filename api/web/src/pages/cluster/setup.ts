@@ -1,5 +1,6 @@
 // A domain's configuration in the form of its page, and the differences after editing.
 import { command, splitList } from "../domains/actions";
+import { cloudInitChanges, cloudInitValues, shownCloudInitSettings } from "../domains/cloudinit";
 import { MIB } from "../../components/format";
 import type { Policy, Spec } from "../../api/types";
 
@@ -11,23 +12,18 @@ export interface Setup {
 }
 
 /** The contents of the form's fields. */
-export interface Draft {
-  memory: string;
-  vcpus: string;
-  boot: string;
-  liveUpdate: string;
-  priority: string;
-  order: string;
-  restarts: string;
-  labels: string;
-}
+export type Draft = ReturnType<typeof draftOf>;
 
-export function draftOf({ spec, policy, labels }: Setup): Draft {
+export function draftOf({ spec, policy, labels }: Setup) {
   return {
     memory: String(spec.memory_bytes / MIB),
     vcpus: String(spec.vcpus),
+    maxmem: spec.max_memory_bytes! > spec.memory_bytes ? String(spec.max_memory_bytes! / MIB) : "",
+    maxvcpus: spec.max_vcpus! > spec.vcpus ? String(spec.max_vcpus) : "",
+    ...cloudInitValues(spec.cloud_init),
+    forget: "",
     boot: spec.boot_order ?? "",
-    liveUpdate: spec.live_update ?? "default",
+    liveUpdate: String(spec.live_update ?? "default"),
     priority: String(policy.priority),
     order: String(policy.order),
     restarts: String(policy.restarts),
@@ -35,13 +31,27 @@ export function draftOf({ spec, policy, labels }: Setup): Draft {
   };
 }
 
+/** An empty maximum is the value itself. */
+const settingsOf = ({ memory, vcpus, maxmem, maxvcpus, boot }: Draft) => ({
+  memory,
+  vcpus,
+  maxmem: maxmem || memory,
+  maxvcpus: maxvcpus || vcpus,
+  boot,
+});
+
 /** Only the differences, so that changes by others to the rest are kept. */
 export function patchOf(was: Draft, draft: Draft) {
   const differs = (key: keyof Draft) => draft[key] !== was[key];
-  const spec: Partial<Spec> = {};
+  const spec: Partial<Omit<Spec, "cloud_init">> & { cloud_init?: object } = {};
+  const cloudInit = cloudInitChanges(draft, was);
   const policy: Partial<Policy> = {};
   if (differs("memory")) spec.memory_bytes = Number(draft.memory) * MIB;
   if (differs("vcpus")) spec.vcpus = Number(draft.vcpus);
+  if (differs("maxmem")) spec.max_memory_bytes = Number(settingsOf(draft).maxmem) * MIB;
+  if (differs("maxvcpus")) spec.max_vcpus = Number(settingsOf(draft).maxvcpus);
+  if (cloudInit || draft.forget)
+    spec.cloud_init = { ...(draft.forget && { user_data: null, password_hash: null }), ...cloudInit };
   if (differs("boot")) spec.boot_order = draft.boot;
   if (differs("liveUpdate")) spec.live_update = draft.liveUpdate as Spec["live_update"];
   for (const key of ["priority", "order", "restarts"] as const) if (differs(key)) policy[key] = Number(draft[key]);
@@ -57,11 +67,15 @@ export function commandsOf(name: string, was: Draft, draft: Draft): string {
   const { spec, policy, labels } = patchOf(was, draft);
   const lines = [];
   if (spec) {
-    const settings = (["memory", "vcpus", "boot"] as const).filter((key) => draft[key] !== was[key]);
-    const pairs = settings.map((key) => `${key}=${draft[key]}`);
+    const settings = (["memory", "vcpus", "maxmem", "maxvcpus", "boot"] as const).filter(
+      (key) => draft[key] !== was[key],
+    );
+    const pairs = settings.map((key) => `${key}=${settingsOf(draft)[key]}`);
+    if (cloudInitChanges(draft, was)) pairs.push(...shownCloudInitSettings(draft));
     if (spec.live_update)
       pairs.push(`gantry_live_update=${{ default: "default", off: "0", on: "1" }[spec.live_update]}`);
-    lines.push(command("edit", name, ...pairs));
+    if (draft.forget) lines.push(command("cloud-init", name, "--forget"));
+    if (pairs.length) lines.push(command("edit", name, ...pairs));
   }
   if (policy)
     lines.push(command("ha", "set", name, ...Object.entries(policy).flatMap(([key, n]) => [`--${key}`, String(n)])));

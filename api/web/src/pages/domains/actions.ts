@@ -11,3 +11,6 @@ export const splitList = (text: string) => text.split(/[\s,]+/).filter(Boolean);
 export function command(...args: string[]): string {
   return ["clusterctl", ...args.map(quote)].join(" ");
 }
+
+/** The words of an option in a command; none without a value. */
+export const option = (name: string, value?: string) => (value ? [`--${name}`, value] : []);

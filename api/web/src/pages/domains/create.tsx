@@ -1,231 +1,300 @@
-// Creates domains from a template, from an ISO image, from a disk image, or from an xl.cfg file.
-import { useEffect, useState } from "preact/hooks";
-import { command } from "./actions";
-import { awaited, get, pageOf, post } from "../../api/api";
-import { cloneRequest, namesOf } from "./clone";
-import { useFields, type Field } from "../../components/form";
-import { bytes, MIB } from "../../components/format";
-import { cdromField, networkField } from "./hardware";
-import { configOf, DEFAULT_FORMAT, isIso, volumeName } from "./newdomain";
-import { act, Button, Command } from "../../components/parts";
-import { may, mayInAPool, mayInAProject } from "../../api/rights";
+// The form for a new domain, from any source. It sends one request, which the cluster completes without this page.
+import type { ComponentChildren } from "preact";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { AddPool } from "../storage/addpool";
+import { pageOf, post } from "../../api/api";
+import { namesOf } from "./clone";
+import { cloudInitSettings, hasLogin, shownCloudInitSettings } from "./cloudinit";
+import { formOf, type Inventory, originsOf } from "./createfields";
+import { commandOf, domainOf, requestOf, settingsOf } from "./createrequest";
+import { type Field, Input, useAction, type Values } from "../../components/form";
+import { MachineForm } from "../storage/imports";
+import { all, Loaded } from "../../components/loading";
+import { AddNetwork } from "../network/networks";
+import { volumeName } from "./newdomain";
+import { Button, Command, Refusal } from "../../components/parts";
+import { may, mayInAPool, mayInAProject, me } from "../../api/rights";
 import { useList } from "../../api/store";
-import { Upload } from "../storage/transfers";
-import type { Network, Pool, Template, Volume } from "../../api/types";
-import { poolField, sizeField, withNewVolume } from "../storage/volumes";
-import { all, loaded } from "../../components/loading";
+import { TaskProgress } from "../../components/taskprogress";
+import { uploadForImport, waitFor } from "../../api/transfer";
+import { Progress } from "../storage/transfers";
+import type { Network, Pool, Template, Transfer, Volume } from "../../api/types";
 import { XlFileForm } from "./xlfile";
+import "./create.css";
 
-function TemplateForm() {
-  const [templates, setTemplates] = useState<Template[]>();
-  const [chosen, setChosen] = useState<Template>();
-  const [name, setName] = useState("");
-  const [memory, setMemory] = useState("");
-  const [vcpus, setVcpus] = useState("");
-  const [keys, setKeys] = useState("");
-  const [disk, setDisk] = useState("");
-  const [labelText, setLabelText] = useState("");
-  const labels = labelText.split(/[\s,]+/).filter(Boolean);
-  useEffect(() => {
-    get<Template[]>("templates").then(
-      (list) => {
-        setTemplates(list);
-        setChosen(list[0]);
-      },
-      () => setTemplates([]),
-    );
-  }, []);
-  const settings = [memory && `memory=${memory}`, vcpus && `vcpus=${vcpus}`].filter(Boolean);
-  const line = command(
-    "clone",
-    chosen?.name ?? "TEMPLATE",
-    name || "NAME",
-    ...(settings.length ? ["--set", ...settings] : []),
-    ...(keys ? ["--ssh-key", "KEYS.pub"] : []),
-    ...(disk ? ["--disk-size", `${disk}G`] : []),
-    ...(labels.length ? ["--label", labels.join()] : []),
-  );
+/** Value, title and description of the sources that the user may use. */
+const sourcesOffered = () => [
+  ...(mayInAProject("create") ? [["template", "Template", "A clone, in seconds"]] : []),
+  ...(mayInAPool("create", "storage")
+    ? [
+        ["image", "Cloud image", "Or any disk image"],
+        ["iso", "ISO image", "Install a system"],
+        ["import", "Import", "OVA, XVA, ESXi"],
+      ]
+    : []),
+  ["file", "xl.cfg file", "All settings, as text"],
+];
 
-  async function submit(event: Event) {
-    event.preventDefault();
-    const draft = {
-      memory_mib: Number(memory) || undefined,
-      vcpus: Number(vcpus) || undefined,
-      ssh_keys: keys.split("\n").filter((key) => key.trim()),
-      disk_gib: Number(disk) || undefined,
-      labels,
-    };
-    const names = namesOf(name);
-    const done = await act(`Create ${name}`, line, async () => {
-      const clones = names.map((one) => cloneRequest(one, draft));
-      await post(awaited("domains", chosen!.name, "clone"), { clones, start: true });
-    });
-    if (done) location.hash = names.length > 1 ? "#/domains" : pageOf(name);
-  }
+/** Where the browser keeps the public keys of this user's last domain. */
+const keysItem = () => `ssh-keys ${me.value?.user.name}`;
 
-  if (templates?.length === 0)
-    return (
-      <div class="empty">
-        <p>
-          There are no templates yet. <a href="#/create/iso">Install a domain from an ISO image</a> and convert it, or
-          create one from a disk image:
-        </p>
-        <Command text="clusterctl template create debian --from debian-12.qcow2 --pool vms" />
-      </div>
-    );
+interface ChoiceProps {
+  name: string;
+  legend: string;
+  options: string[][];
+  value?: string;
+  set: (value: string) => void;
+}
+
+function Choice({ name, legend, options, value, set }: ChoiceProps) {
+  if (options.length === 0) return null;
   return (
-    <form class="panel create" onSubmit={submit}>
-      <fieldset class="choice">
-        <legend>Template</legend>
-        {templates?.map((template) => (
-          <label key={template.name}>
-            <input type="radio" name="template" checked={template === chosen} onChange={() => setChosen(template)} />
-            {template.name}
-            <span class="muted">{bytes(template.memory_bytes)}</span>
-          </label>
-        ))}
-      </fieldset>
-      <label>
-        Name; web[1-20] creates twenty domains
-        <input name="name" required value={name} onInput={(event) => setName(event.currentTarget.value)} />
-      </label>
-      <label>
-        Memory (MiB)
-        <input
-          type="number"
-          min="16"
-          placeholder={chosen && String(chosen.memory_bytes / MIB)}
-          value={memory}
-          onInput={(event) => setMemory(event.currentTarget.value)}
-        />
-      </label>
-      <label>
-        vCPUs
-        <input
-          type="number"
-          min="1"
-          placeholder={chosen && String(chosen.vcpus)}
-          value={vcpus}
-          onInput={(event) => setVcpus(event.currentTarget.value)}
-        />
-      </label>
-      <label>
-        Enlarge the disk to (GiB)
-        <input type="number" min="1" value={disk} onInput={(event) => setDisk(event.currentTarget.value)} />
-      </label>
-      {may("cluster") && (
-        <label>
-          Labels, such as tier=web
-          <input value={labelText} onInput={(event) => setLabelText(event.currentTarget.value)} />
+    <fieldset class={`choice ${name}`}>
+      <legend class="hidden">{legend}</legend>
+      {options.map(([option, title, text]) => (
+        <label key={option}>
+          <input type="radio" name={name} value={option} checked={option === value} onChange={() => set(option!)} />
+          {title}
+          {text && <small>{text}</small>}
         </label>
-      )}
-      <label>
-        SSH public keys, one per line (needs cloud-init in the template)
-        <textarea rows={2} value={keys} onInput={(event) => setKeys(event.currentTarget.value)} />
-      </label>
-      <Command text={line} />
-      <footer>
-        <Button type="submit" kind="primary" disabled={!chosen}>
-          Create and start
-        </Button>
-      </footer>
-    </form>
+      ))}
+    </fieldset>
   );
 }
 
-/** ofImage: an existing volume becomes its disk; else it gets a new disk, and an ISO image to install from. */
-function DiskForm({ ofImage }: { ofImage?: boolean }) {
-  const reply = all(useList<Pool>("pools"), useList<Volume>("volumes"), useList<Network>("networks"));
-  const [allPools, volumes, allNetworks] = loaded(reply) ? reply : [[], [], []];
-  const pools = allPools.filter(({ name: pool }) => may("create", { pool }) && may("storage", { pool }));
-  const networks = { ...networkField(allNetworks), source: reply };
-  const [uploaded, setUploaded] = useState<string>();
-  const unused = volumes.filter((volume) => !isIso(volume) && volume.used_by.length === 0);
-  const source: Field = ofImage
-    ? { name: "image", label: "Volume that becomes its disk", options: unused.map((volume) => [volumeName(volume)]) }
-    : cdromField(volumes);
-  const [draft, inputs] = useFields([
-    { name: "name", label: "Name" },
-    { ...source, initial: source.options!.find(([volume]) => volume === uploaded)?.[0] },
-    {
-      name: "os",
-      label: "Operating system",
-      optional: true,
-      options: [
-        ["", "Linux or other"],
-        ["windows", "Windows: Secure Boot, TPM 2.0, a drive for virtio drivers"],
-      ],
-    },
-    { name: "memory", label: "Memory (MiB)", type: "number", initial: "4096" },
-    { name: "vcpus", label: "vCPUs", type: "number", initial: "2" },
-    ...(ofImage ? [] : [poolField(pools, "Pool of the new disk"), sizeField]),
-    { ...networks, options: [...networks.options!, ["-", "None"]] },
-  ]);
-  const name = draft.name || "NAME";
-  const disk = ofImage ? [] : [command("vol", "create", `${draft.pool}/${name}-xvda`, `${draft.size}G`)];
-  const line = [...disk, command("create", `${name}.cfg`)].join(" && ");
+function Notice({ text, children }: { text: string; children?: ComponentChildren }) {
+  return (
+    <div class="create-notice">
+      <p>{text}</p>
+      {children}
+    </div>
+  );
+}
 
-  async function submit(event: Event) {
-    event.preventDefault();
-    const pool = pools.find((one) => one.name === draft.pool);
-    const image = unused.find((volume) => volumeName(volume) === draft.image);
-    const config = configOf({ iso: "", ...draft }, image?.format ?? DEFAULT_FORMAT);
-    const create = () => post(awaited("domains"), { config, start: true });
-    const done = await act(`Create ${name}`, line, async () => {
-      const size_bytes = Math.round(Number(draft.size) * 2 ** 30);
-      const volume = { pool: draft.pool, name: `${name}-xvda`, format: DEFAULT_FORMAT, size_bytes };
-      if (!ofImage) await post("domains?dry_run=true", { config, start: true, planned_volumes: [volume] });
-      await (ofImage ? create() : withNewVolume(pool, `${name}-xvda`, draft.size!, create));
-    });
-    if (done) location.hash = pageOf(name, "display");
+function useCreation(values: Values, installs: boolean, file?: File) {
+  const [upload, setUpload] = useState<Transfer>();
+  const [task, setTask] = useState(0);
+  const abort = useRef<AbortController>();
+  const line = commandOf(values, file?.name);
+  const { busy, refusal, perform } = useAction(() => {
+    const [name, another] = namesOf(values.name!);
+    location.hash = another ? "#/domains" : pageOf(name!, installs && values.start ? "display" : "");
+  });
+
+  async function sendFile() {
+    await post("domains?dry_run=true", domainOf({ ...values, size: values.size || "1" }));
+    abort.current = new AbortController();
+    return uploadForImport(file!, values.pool!, setUpload, abort.current.signal).finally(() => setUpload(undefined));
   }
 
+  function submit(event: Event) {
+    event.preventDefault();
+    if (busy) return;
+    perform(`Create ${values.name}`, line, async () => {
+      const begun = await post<{ task: number }>(
+        ...requestOf(values, values.from === "upload" ? await sendFile() : ""),
+      );
+      setTask(begun.task);
+      await waitFor(begun.task).finally(() => setTask(0));
+      if (values.keys) localStorage.setItem(keysItem(), values.keys);
+    });
+  }
+
+  const footer = (
+    <>
+      <Command text={line} />
+      {upload && (
+        <div class="create-progress" data-progress={upload.done_bytes}>
+          <Progress transfer={upload} />
+          <p class="muted">Keep this tab open. After an interruption, the same file continues where it stopped.</p>
+        </div>
+      )}
+      {task > 0 && (
+        <div class="create-progress">
+          <TaskProgress id={task} />
+          <p class="muted">You can leave this page: the cluster completes the domain.</p>
+        </div>
+      )}
+      <Refusal text={refusal} />
+      <footer>
+        <Button type="submit" kind="primary" disabled={busy}>
+          {values.start ? "Create and start" : "Create"}
+        </Button>
+        {upload && <Button onClick={() => abort.current!.abort()}>Cancel the upload</Button>}
+      </footer>
+    </>
+  );
+  return { busy, submit, footer };
+}
+
+interface SectionProps {
+  form: ReturnType<typeof formOf>;
+  set: (changes: Values) => void;
+}
+
+function Inputs({ fields, form, set }: SectionProps & { fields: Field[] }) {
+  return (
+    <div class="field-grid">
+      {fields.map((field) => (
+        <Input
+          key={field.name}
+          field={field}
+          value={form.values[field.name]!}
+          set={(value) => set({ [field.name]: value })}
+        />
+      ))}
+    </div>
+  );
+}
+
+/** What all sources have in common. */
+function Settings(props: SectionProps) {
+  const { values, installs, machine, login, cloudInit, growth, start } = props.form;
   return (
     <>
-      <div class="actions">
-        <Upload onDone={setUploaded} />
-      </div>
-      <form class="panel create" onSubmit={submit}>
-        {inputs}
-        <Command text={line} />
-        <footer>
-          <Button type="submit" kind="primary">
-            Create and start
-          </Button>
-        </footer>
-      </form>
+      <h2>Machine</h2>
+      <Inputs fields={machine} {...props} />
+      <details>
+        <summary>Room to grow while it runs</summary>
+        <Inputs fields={growth} {...props} />
+      </details>
+      {!installs && (
+        <>
+          <h2>Login, by cloud-init</h2>
+          <Inputs fields={login} {...props} />
+          <details>
+            <summary>User, password, fixed address, user-data</summary>
+            <Inputs fields={cloudInit} {...props} />
+          </details>
+          {!hasLogin(values) && !values.os && values.source !== "import" && (
+            <Notice
+              text={`Cloud images have no password. Without a key nobody can log in, unless this ${values.source} has a login of its own.`}
+            />
+          )}
+        </>
+      )}
+      <Inputs fields={start} {...props} />
     </>
   );
 }
 
-const sources = [
-  { path: "", title: "From a template", form: TemplateForm, offered: () => mayInAProject("create") },
-  { path: "iso", title: "From an ISO image", form: () => <DiskForm />, offered: () => mayInAPool("create", "storage") },
-  {
-    path: "image",
-    title: "From a disk image",
-    form: () => <DiskForm ofImage />,
-    offered: () => mayInAPool("create", "storage"),
-  },
-  { path: "file", title: "From an xl.cfg file", form: XlFileForm, offered: () => true },
-];
+function DomainForm({ typed, set, inventory }: { typed: Values; set: SectionProps["set"]; inventory: Inventory }) {
+  const [file, setFile] = useState<File>();
+  const origins = originsOf(typed.source!, inventory);
+  const from = (origins.find(([origin]) => origin === typed.from) ?? origins[0])?.[0] ?? "";
+  const form = formOf({ ...typed, from }, inventory, file?.name);
+  const { values, installs } = form;
+  const { busy, submit, footer } = useCreation(values, installs, file);
+  const stored = !busy && inventory.volumes.find(({ pool, name }) => pool === values.pool && name === values.volume);
+  // The default origin changes when an image arrives.
+  const props = { form, set: (changes: Values) => set({ from, ...changes }) };
+  const takeStored = (volume: Volume, source = installs ? "iso" : "image") =>
+    set({ source, from: "pool", [source]: volumeName(volume) });
+
+  if (values.source === "import")
+    return (
+      <div class="panel create">
+        <MachineForm
+          settings={[...settingsOf(values), ...cloudInitSettings(values)]}
+          shownSettings={[...settingsOf(values), ...shownCloudInitSettings(values)]}
+          start={!!values.start}
+        >
+          <Settings {...props} />
+        </MachineForm>
+      </div>
+    );
+  return (
+    <form class="panel create" onSubmit={submit}>
+      <fieldset disabled={busy}>
+        <Choice name="from" legend="Where the image is" options={origins} value={from} set={(from) => set({ from })} />
+        {from === "upload" && (
+          <label>
+            {typed.source === "iso" ? "ISO file" : "File: qcow2, raw, vmdk, vhdx or vdi"}
+            <input type="file" name="file" required onChange={(event) => setFile(event.currentTarget.files?.[0])} />
+          </label>
+        )}
+        <Inputs fields={form.source} {...props} />
+        {stored && (
+          <Notice text={`The cluster already has ${volumeName(stored)}. A new image needs another name.`}>
+            <Button offered={installs || stored.used_by.length === 0} onClick={() => takeStored(stored)}>
+              Use that image
+            </Button>
+          </Notice>
+        )}
+        <Settings {...props} />
+      </fieldset>
+      {footer}
+    </form>
+  );
+}
+
+function NewDomain({ find = "", inventory }: { find?: string; inventory: Inventory }) {
+  const { pools, networks, templates } = inventory;
+  const sources = sourcesOffered();
+  const has = (source?: string) => sources.some(([one]) => one === source);
+  const first = has(find) ? find : templates.length === 0 && has("image") ? "image" : sources[0]![0]!;
+  const [typed, setTyped] = useState<Values>({ source: first, lastKeys: localStorage.getItem(keysItem()) ?? "" });
+  const set = (changes: Values) => setTyped((before) => ({ ...before, ...changes }));
+  const choose = (source: string) => set({ source, from: "" });
+  const { source } = typed;
+  useEffect(() => void (source === first || choose(first)), [find]);
+
+  return (
+    <div class="new-domain">
+      <Choice name="source" legend="Source" options={sources} value={source} set={choose} />
+      {source === "file" ? (
+        <XlFileForm />
+      ) : source === "template" && templates.length === 0 ? (
+        <Notice text="There are no templates yet. To get one, set up a domain, shut it down, and convert it.">
+          <Button offered={has("image")} onClick={() => choose("image")}>
+            Use a cloud image
+          </Button>
+        </Notice>
+      ) : source !== "template" && pools.length === 0 ? (
+        <Notice
+          text={`A domain keeps its disks in a pool, and there is none yet. ${may("cluster") ? "Add one, and continue here." : "Ask an administrator for one."}`}
+        >
+          {may("cluster") && <AddPool />}
+        </Notice>
+      ) : (
+        <>
+          {networks.length === 0 && source !== "template" && may("cluster") && (
+            <Notice text="The cluster has no network yet, so the domain would use the hosts' default bridge. A private network with NAT needs no setup on the hosts.">
+              <AddNetwork kind="nat" />
+            </Notice>
+          )}
+          <DomainForm typed={typed} set={set} inventory={inventory} />
+        </>
+      )}
+    </div>
+  );
+}
 
 export function CreatePage({ find }: { find?: string }) {
-  const offered = sources.filter((source) => source.offered());
-  const chosen = offered.find((source) => source.path === find) ?? offered[0]!;
+  const lists = all(
+    useList<Pool>("pools"),
+    useList<Volume>("volumes"),
+    useList<Network>("networks"),
+    useList<Template>("templates"),
+  );
   return (
     <>
       <header class="title">
         <h1>New domain</h1>
       </header>
-      <nav class="tabs" aria-label="Source">
-        {offered.map((source) => (
-          <a href={`#/create/${source.path}`} aria-current={source === chosen ? "page" : undefined}>
-            {source.title}
-          </a>
-        ))}
-      </nav>
-      <chosen.form />
+      <Loaded reply={lists}>
+        {([pools, volumes, networks, templates]) => (
+          <NewDomain
+            find={find}
+            inventory={{
+              pools: pools.filter(({ name: pool }) => may("create", { pool }) && may("storage", { pool })),
+              volumes: volumes.filter(({ state }) => state === "ready"),
+              networks,
+              templates,
+            }}
+          />
+        )}
+      </Loaded>
     </>
   );
 }

@@ -14,7 +14,6 @@ import type { Domain } from "../../api/types";
 import "./domains.css";
 
 const Bulk = lazy(() => import("./bulk"), "Bulk");
-const ImportMachine = lazy(() => import("../storage/imports"), "ImportMachine");
 
 const ROW_PX = 34;
 const SPARE_ROWS = 10;
@@ -147,7 +146,11 @@ export function DomainsPage({ find = "" }: { find?: string }) {
               New domain…
             </a>
           )}
-          <ImportMachine />
+          {mayInAPool("create", "storage") && (
+            <a class="button" href="#/create/import">
+              Import…
+            </a>
+          )}
         </div>
       </header>
       <input

@@ -1,6 +1,9 @@
 // The dialog that changes a domain. If another user was faster, it shows their changes instead of overwriting them.
 import { useEffect, useState } from "preact/hooks";
 import { getTagged, pathOf, Problem, send } from "../../api/api";
+import { keysField, moreCloudInitFields } from "./cloudinit";
+import { type Field as FormField, Input } from "../../components/form";
+import { maximumFields } from "./newdomain";
 import { act, Button, Command, Dialog } from "../../components/parts";
 import { may } from "../../api/rights";
 import { commandsOf, patchOf, draftOf, type Setup, type Draft } from "../cluster/setup";
@@ -11,6 +14,12 @@ const ORDERS = [
   ["dc", "CD-ROM, then disk"],
   ["nc", "Network, then disk"],
   ["cn", "Disk, then network"],
+];
+
+const cloudInitFields: FormField[] = [
+  keysField,
+  ...moreCloudInitFields,
+  { name: "forget", type: "checkbox", label: "Remove the stored user-data and password" },
 ];
 
 interface FieldProps {
@@ -57,6 +66,21 @@ export function EditDialog({ name, runs, onClose }: { name: string; runs: boolea
   const number = (key: keyof Draft, min: number, max?: number) =>
     input(key, { type: "number", required: true, min, max });
   const had = (key: keyof Draft) => (lost && lost[key] !== seen.was[key] ? lost[key] : undefined);
+  const inputs = (fields: FormField[]) =>
+    fields
+      .filter(({ when }) => when?.(draft) ?? true)
+      .map((field) => {
+        const key = field.name as keyof Draft;
+        const hint = had(key) === undefined ? field.hint : `You entered ${had(key) || "nothing"}`;
+        return (
+          <Input
+            key={key}
+            field={{ ...field, hint }}
+            value={draft[key]}
+            set={(value) => setDraft({ ...draft, [key]: value })}
+          />
+        );
+      });
 
   async function submit(event: Event) {
     event.preventDefault();
@@ -74,7 +98,7 @@ export function EditDialog({ name, runs, onClose }: { name: string; runs: boolea
   }
 
   return (
-    <Dialog title={`Edit ${name}`} onClose={onClose}>
+    <Dialog wide title={`Edit ${name}`} onClose={onClose}>
       <form class="fields" onSubmit={submit}>
         {lost && (
           <p role="alert">Somebody else has changed this domain in the meantime. The form shows the current values.</p>
@@ -85,6 +109,7 @@ export function EditDialog({ name, runs, onClose }: { name: string; runs: boolea
         <Field label="vCPUs" lost={had("vcpus")}>
           {number("vcpus", 1)}
         </Field>
+        {inputs(maximumFields)}
         <Field label="Boot order" lost={had("boot")}>
           <select name="boot" value={draft.boot} onChange={(e) => setDraft({ ...draft, boot: e.currentTarget.value })}>
             {!ORDERS.some(([order]) => order === seen.was.boot) && (
@@ -127,7 +152,19 @@ export function EditDialog({ name, runs, onClose }: { name: string; runs: boolea
             {number("restarts", 0)}
           </Field>
         </fieldset>
-        {runs && <p class="muted">Changes to memory, vCPUs and boot order take effect at the next start.</p>}
+        <details class="whole">
+          <summary>Login and address, by cloud-init</summary>
+          <div class="field-grid">
+            <p class="muted">
+              After a change, the guest sets itself up again at its next start, with new SSH host keys. Stored user-data
+              and passwords are not shown; empty fields keep them.
+            </p>
+            {inputs(cloudInitFields)}
+          </div>
+        </details>
+        {runs && (
+          <p class="muted">Changes to memory, vCPUs, their maxima and boot order take effect at the next start.</p>
+        )}
         {line && <Command text={line} />}
         <footer>
           <Button onClick={onClose}>Cancel</Button>

@@ -1,4 +1,5 @@
-// What the forms for new domains and disks send: an xl.cfg, names of volumes and of disks.
+// What the forms for new domains and disks share: names of volumes and of disks, the maxima.
+import type { Field } from "../../components/form";
 import type { Disk } from "../../api/types";
 
 export const volumeName = (volume: { pool: string; name: string }) => `${volume.pool}/${volume.name}`;
@@ -23,24 +24,14 @@ export function freeVdev(disks: Disk[]): string {
   return `xvd${[..."abcdefghijklmnopqrstuvwxyz"].find((letter) => !taken.includes(letter)) ?? ""}`;
 }
 
-/** A string of xl.cfg has the same escapes as one of JSON, as far as names need any. */
-const quoted = JSON.stringify;
+const maximum = { type: "number", optional: true, example: "No more than at its start" } as const;
 
-/** draft: the values of the form. The disk is the first to boot from: while it is empty, the CD-ROM is next. */
-export function configOf(draft: Record<string, string>, format: string): string {
-  const volume = draft.image ?? `${draft.pool}/${draft.name}-xvda`;
-  const disks = [`${volume},${format},xvda,rw`, `${draft.iso},${draft.iso && "raw"},hdc,cdrom`];
-  return [
-    `name = ${quoted(draft.name)}`,
-    'type = "hvm"',
-    draft.os && `os = ${quoted(draft.os)}`,
-    `memory = ${Number(draft.memory)}`,
-    `vcpus = ${Number(draft.vcpus)}`,
-    `disk = ${quoted(disks)}`,
-    draft.network !== "-" && `vif = ${quoted([draft.network ? `bridge=${draft.network}` : ""])}`,
-    'boot = "cd"',
-    "vnc = 1",
-  ]
-    .filter(Boolean)
-    .join("\n");
-}
+export const maximumFields: Field[] = [
+  {
+    ...maximum,
+    name: "maxmem",
+    label: "Maximum memory (MiB)",
+    hint: "The guest needs a balloon driver; Linux has one.",
+  },
+  { ...maximum, name: "maxvcpus", label: "Maximum vCPUs", hint: "Quotas count both maxima." },
+];

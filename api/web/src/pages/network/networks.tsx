@@ -29,14 +29,15 @@ const fields: Field[] = [
   { name: "subnet", label: "Subnet", initial: "10.5.0.0/24", when: (values) => !onBridge(values) },
 ];
 
-function AddNetwork() {
+/** kind: the one that is selected at first. */
+export function AddNetwork({ kind }: { kind?: string }) {
   return (
     <DialogButton
       offered={may("cluster")}
       label="Add"
       opener="New network"
       title="Add a network"
-      fields={fields}
+      fields={fields.map((field) => (field.name === "type" ? { ...field, initial: kind } : field))}
       command={(draft) => {
         const place = onBridge(draft) ? draft.bridge + (draft.type === "vlan" ? `.${draft.vlan}` : "") : draft.subnet;
         return command("net", "create", draft.name || "NAME", `${draft.type}:${place}`);

@@ -1,10 +1,12 @@
-// The dialogs that import an image from a URL, and a machine of another platform. Their tasks outlive them.
+// The forms that import an image from a URL, and a machine of another platform. Their tasks outlive them.
+import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import { command } from "../domains/actions";
-import { post } from "../../api/api";
+import { command, option } from "../domains/actions";
+import { pageOf, post } from "../../api/api";
 import { type Field, useAction, useFields, type Values } from "../../components/form";
 import { bytes } from "../../components/format";
-import { isIso, volumeOfFile } from "../domains/newdomain";
+import { checksumField, urlArguments, urlField, urlOf, volumeOfUrl } from "./imageurl";
+import { isIso } from "../domains/newdomain";
 import { Button, Command, Dialog, Refusal } from "../../components/parts";
 import { may, mayInAPool } from "../../api/rights";
 import { TaskProgress } from "../../components/taskprogress";
@@ -15,21 +17,6 @@ import { usePoolField } from "./volumes";
 interface Closes {
   onClose: () => void;
 }
-
-const urlFields = (when?: Field["when"]): Field[] => [
-  { name: "url", label: "URL; the file may be compressed", pattern: "https?://.+", example: "https://", when },
-  { name: "checksum", label: "SHA-256 or SHA-512 of the file (optional)", optional: true, when },
-];
-
-const checksumKind = (sum: string) => (sum.trim().length > 64 ? "sha512" : "sha256");
-const urlOf = ({ url = "", checksum = "" }: Values) => ({ url: url.trim(), [checksumKind(checksum)]: checksum.trim() });
-const option = (name: string, value?: string) => (value ? [`--${name}`, value] : []);
-/** Commands are shown and kept, so they get no credentials. */
-const publicUrl = (url: string) => url.replace(/\/\/.*@/, "//").replace(/[?#].*/, "");
-const urlArguments = ({ url = "", checksum = "" }: Values) => [
-  publicUrl(url) || "URL",
-  ...option(checksumKind(checksum), checksum.trim()),
-];
 
 /** Runs imports one after the other. `last` is the task that has ended last. */
 function useImport() {
@@ -67,7 +54,7 @@ function Plan({ spec, disks = [], notes = [], findings = [] }: ImportPlan) {
   );
 }
 
-interface OutcomeProps extends Closes {
+interface OutcomeProps extends Partial<Closes> {
   state: ReturnType<typeof useImport>;
   line: string;
   label: string;
@@ -82,10 +69,17 @@ function Outcome({ state: { busy, imported, last, refusal, running }, line, labe
       <Refusal text={refusal} />
       <Command text={line} />
       <footer>
-        <Button onClick={onClose}>{busy ? "Hide" : "Close"}</Button>
+        <Button offered={!!onClose} onClick={onClose}>
+          {busy ? "Hide" : "Close"}
+        </Button>
         <Button offered={!imported} type="submit" kind="primary" disabled={busy}>
           {label}
         </Button>
+        {imported && !onClose && (
+          <a class="button" href={pageOf(last!.domain)}>
+            Open {last!.domain}
+          </a>
+        )}
       </footer>
     </>
   );
@@ -93,11 +87,10 @@ function Outcome({ state: { busy, imported, last, refusal, running }, line, labe
 
 function UrlDialog({ onClose }: Closes) {
   const state = useImport();
-  const [source, sourceInputs] = useFields(urlFields());
-  const file = publicUrl(source.url!).replace(/^.*\/|(\.(ova|tar|xz|gz|zst|bz2|zip))+$/g, "");
+  const [source, sourceInputs] = useFields([urlField, checksumField]);
   const [{ pool = "", name = "", template }, inputs] = useFields([
     usePoolField(),
-    { name: "name", label: "Name; that of an ISO image ends in .iso", initial: volumeOfFile(file) },
+    { name: "name", label: "Name; that of an ISO image ends in .iso", initial: volumeOfUrl(source.url!) },
     {
       name: "template",
       type: "checkbox",
@@ -129,13 +122,13 @@ function UrlDialog({ onClose }: Closes) {
 }
 
 function sourceFields(): Field[] {
-  const when = ({ source }: Values) => source === "esxi";
+  const when = ({ origin }: Values) => origin === "esxi";
   const options = [["files", "Files: an OVA, XVA, or an OVF or VMX with its disks"]];
   if (may("download")) options.push(["url", "The URL of an OVA or XVA"]);
   if (may("cluster")) options.push(["esxi", "An ESXi host; the machine is shut down there"]);
   return [
-    { name: "source", label: "Source", options },
-    ...urlFields(({ source }) => source === "url"),
+    { name: "origin", label: "Machine of another platform", options },
+    ...[urlField, checksumField].map((field) => ({ ...field, when: ({ origin }: Values) => origin === "url" })),
     { name: "esxi", label: "Machine", example: "esxi://root@esx1/web1", pattern: "esxi://.+/.+", when },
     { name: "password", label: "Password", type: "password", when },
     { name: "thumbprint", label: "SHA-256 thumbprint of its certificate (optional)", optional: true, when },
@@ -145,7 +138,17 @@ function sourceFields(): Field[] {
 /** The server imports the first upload. */
 const describesMachine = (file: File) => Number(/\.(ov[af]|xva|vmx|xml|cfg|conf)$/i.test(file.name));
 
-function MachineDialog({ onClose }: Closes) {
+interface MachineProps {
+  /** KEY=VALUE, as in an xl.cfg; the same without secrets. */
+  settings: string[];
+  shownSettings: string[];
+  start: boolean;
+  /** The fields for these. */
+  children: ComponentChildren;
+}
+
+/** Its button first checks the machine, and shows what the import would change. */
+export function MachineForm({ settings, shownSettings, start, children }: MachineProps) {
   const state = useImport();
   const [files, setFiles] = useState<File[]>([]);
   const [uploading, setUploading] = useState("");
@@ -160,13 +163,22 @@ function MachineDialog({ onClose }: Closes) {
     files: [files[0]?.name ?? "FILE"],
     url: urlArguments(from),
     esxi: [from.esxi || "esxi://HOST/MACHINE", ...option("thumbprint", from.thumbprint)],
-  }[from.source!]!;
-  const line = command("import", ...first, "--pool", pool, ...option("name", name), ...option("network", networks));
+  }[from.origin!]!;
+  const line = command(
+    "import",
+    ...first,
+    "--pool",
+    pool,
+    ...option("name", name),
+    ...option("network", networks),
+    ...(start ? ["--start"] : []),
+    ...shownSettings,
+  );
   const plan_only = checked !== line;
 
   async function source() {
-    if (from.source === "url") return { url: urlOf(from) };
-    if (from.source === "esxi")
+    if (from.origin === "url") return { url: urlOf(from) };
+    if (from.origin === "esxi")
       return { esxi: { url: from.esxi, password: from.password, thumbprint: from.thumbprint } };
     const uploads = [];
     for (const file of files)
@@ -182,7 +194,15 @@ function MachineDialog({ onClose }: Closes) {
     event.preventDefault();
     state.perform(`${plan_only ? "Check" : "Import"} ${first[0]}`, plan_only ? `${line} --dry-run` : line, async () => {
       const given = await source().finally(() => setUploading(""));
-      await state.run({ ...given, pool, name, networks: networks.split(/\s*,\s*/).filter(Boolean), plan_only });
+      await state.run({
+        ...given,
+        pool,
+        name,
+        networks: networks.split(/\s*,\s*/).filter(Boolean),
+        settings,
+        start,
+        plan_only,
+      });
       setChecked(line);
     });
   }
@@ -193,39 +213,32 @@ function MachineDialog({ onClose }: Closes) {
   }
 
   return (
-    <Dialog title="Import a machine of another platform" onClose={onClose}>
-      <form onSubmit={submit}>
+    <form onSubmit={submit}>
+      <div class="field-grid">
         {sourceInputs}
-        {from.source === "files" && (
+        {from.origin === "files" && (
           <label>
             Files
             <input type="file" name="files" multiple required onChange={(event) => choose(event.currentTarget.files)} />
           </label>
         )}
         {inputs}
-        {uploading && <p role="status">{uploading}</p>}
-        <Outcome state={state} line={line} label={plan_only ? "Check" : "Import"} onClose={onClose} />
-      </form>
-    </Dialog>
+      </div>
+      {children}
+      {uploading && <p role="status">{uploading}</p>}
+      <Outcome state={state} line={line} label={plan_only ? "Check" : "Import"} />
+    </form>
   );
 }
 
-function Opener({ label, offered, Form }: { label: string; offered: boolean; Form: typeof UrlDialog }) {
+export function ImportUrl() {
   const [open, setOpen] = useState(false);
   return (
     <>
-      <Button offered={offered} onClick={() => setOpen(true)}>
-        {label}…
+      <Button offered={may("download") && mayInAPool("storage")} onClick={() => setOpen(true)}>
+        From a URL…
       </Button>
-      {open && <Form onClose={() => setOpen(false)} />}
+      {open && <UrlDialog onClose={() => setOpen(false)} />}
     </>
   );
 }
-
-export const ImportUrl = () => (
-  <Opener label="From a URL" offered={may("download") && mayInAPool("storage")} Form={UrlDialog} />
-);
-
-export const ImportMachine = () => (
-  <Opener label="Import" offered={mayInAPool("create", "storage")} Form={MachineDialog} />
-);

@@ -14,7 +14,7 @@ import type { Transfer } from "../../api/types";
 import { loaded, Loading } from "../../components/loading";
 import { usePoolField } from "./volumes";
 
-function Progress({ transfer }: { transfer: Transfer }) {
+export function Progress({ transfer }: { transfer: Transfer }) {
   const { state, done_bytes, size_bytes } = transfer;
   if (state === "importing") return <>It is being checked and copied into the pool.</>;
   if (state === "exporting") return transfer.task ? <TaskProgress id={transfer.task} /> : <>It is being exported.</>;
@@ -27,12 +27,7 @@ function Progress({ transfer }: { transfer: Transfer }) {
   );
 }
 
-interface UploadProps {
-  /** Gets the new volume as POOL/NAME. */
-  onDone?: (volume: string) => void;
-}
-
-function UploadDialog({ onDone, onClose }: UploadProps & { onClose: () => void }) {
+function UploadDialog({ onClose }: { onClose: () => void }) {
   const [file, setFile] = useState<File>();
   const [now, setNow] = useState<Transfer>();
   const { busy, refusal, perform } = useAction(onClose);
@@ -65,7 +60,6 @@ function UploadDialog({ onDone, onClose }: UploadProps & { onClose: () => void }
     const { signal } = (abort.current = new AbortController());
     perform(`Upload ${file!.name}`, line, async () => {
       await upload(file!, draft, setNow, signal).finally(() => setNow(undefined));
-      onDone?.(volumeName(draft));
     });
   }
 
@@ -98,14 +92,14 @@ function UploadDialog({ onDone, onClose }: UploadProps & { onClose: () => void }
   );
 }
 
-export function Upload({ onDone }: UploadProps) {
+export function Upload() {
   const [open, setOpen] = useState(false);
   return (
     <>
       <Button offered={mayInAPool("storage")} onClick={() => setOpen(true)}>
         Upload an image…
       </Button>
-      {open && <UploadDialog onDone={onDone} onClose={() => setOpen(false)} />}
+      {open && <UploadDialog onClose={() => setOpen(false)} />}
     </>
   );
 }
