@@ -164,6 +164,32 @@ def test_dry_run_checks_planned_volumes(boss, tenant):
     assert boss.request("GET", "volumes/vms/v1")[0] == 404
 
 
+def test_disk_from_image_needs_rights_and_quota(cluster, boss, tenant):
+    def create(image, mib):
+        storage = {"image": image, "disk_bytes": mib * MIB}
+        return tenant.request("POST", "domains?wait=90", {"spec": spec("own"), "storage": storage})
+
+    done(tenant, "POST", "volumes?wait=90", {"volume": {"pool": "vms", "name": "own", "size_bytes": MIB}})
+    assert create("vms/base", 4)[0] == create("vms/absent", 4)[0] == 404
+    assert "quota for storage" in create("vms/own", 16)[1]["detail"]
+    assert create("vms/own", 2)[1]["created"][0]["volumes"] == ["vms/own-2"]
+    volume = boss.get("volumes/vms/own-2")
+    assert (volume["project"], volume["size_bytes"]) == ("shop", 2 * MIB)
+    for path in ("domains/own", "volumes/vms/own-2", "volumes/vms/own"):
+        done(tenant, "DELETE", f"{path}?wait=90", {"force": True} if "volumes" in path else None)
+
+
+def test_invalid_cloud_config_is_refused_with_its_line(boss):
+    broken = {"cloud_init": {"user_data": "#cloud-config\na: b: c\n"}}
+    for method, path, body in (
+        ("POST", "domains", {"spec": spec("y1", **broken)}),
+        ("POST", CLONE, {"clones": [{"name": "y1"}, {"name": "y2", **broken}]}),
+        ("PATCH", "domains/base", {"spec": broken}),
+    ):
+        status, reply = boss.request(method, path, body)
+        assert status == 400 and "user-data:2:" in reply["detail"], reply
+
+
 def test_dry_run_of_upload_begins_no_transfer(boss):
     assert done(boss, "POST", "uploads?dry_run=true", {"pool": "vms", "name": "u1", "size_bytes": MIB})["dry_run"]
     assert boss.get("transfers") == []

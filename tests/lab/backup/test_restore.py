@@ -87,6 +87,17 @@ def test_round_trip_of_template_and_clone(cluster, pool):
     round_trip.check_template_and_clone(cluster, pool)
 
 
+def test_new_domain_gets_grown_copy_of_image(cluster, pool):
+    """It is here for this file's pools. The image is in the domain's pool, or on NFS."""
+    for image in (f"{where}/{new_name('image')}" for where in {pool, "vms"}):
+        name = new_name("fresh")
+        round_trip.import_volume(cluster, image, "qcow2", "hostB")
+        cluster.ctl("create", name, "--image", image, "--pool", pool, "--disk", "16M", "--memory", "32M")
+        cluster.ctl("destroy", name)
+        assert int(round_trip.find_volume(cluster, f"{pool}/{name}")["size_bytes"]) >= 16 * MIB
+        round_trip.assert_has_data(cluster, f"{pool}/{name}", image)
+
+
 def test_round_trip_of_file_of_host(cluster, pool):
     round_trip.check_file_of_host(cluster, pool)
 

@@ -1,7 +1,8 @@
 """A web server with disk images in the lab's hub, for HTTP and HTTPS.
 
 Below /breaks/ a connection breaks in the middle of the file, unless it asks for a range. Below /stalls/ it sends half
-of the file and then nothing more. /private/ needs USER, and /to-http/ redirects to HTTP.
+of the file and then nothing more. /private/ needs USER, and /to-http/ redirects to HTTP. While the directory has a
+file `held`, the answers wait.
 """
 
 import base64
@@ -12,6 +13,7 @@ import ssl
 import subprocess
 import sys
 import threading
+import time
 from pathlib import Path
 
 ADDRESS = "10.79.0.254"
@@ -43,6 +45,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         path = Path(self.path.partition("?")[0])
         mode, file = path.parent.name, Path(sys.argv[1], path.name)
+        while Path(sys.argv[1], "held").exists():
+            time.sleep(0.1)
         if mode == "to-http":
             self.reply(302, {"Location": f"{HTTP}/{path.name}"})
         elif mode == "private" and self.headers["Authorization"] != f"Basic {base64.b64encode(USER.encode()).decode()}":

@@ -177,7 +177,7 @@ def test_ui_creates_domain_from_uploaded_disk_image(cluster, page, tmp_path):
 
     content = os.urandom(9 << 20)
     (tmp_path / "my disk.raw").write_bytes(content)
-    page.go("#/create/image")
+    page.go("#/storage")
     limit(10_000)
     choose("my disk.raw")
     page.click("dialog button", "Cancel the upload")
@@ -192,8 +192,8 @@ def test_ui_creates_domain_from_uploaded_disk_image(cluster, page, tmp_path):
     limit(-1)
     cluster.lab.service("hostA", "start", "gantry-httpd")
     wait_until("the upload has ended", lambda: not page.find_visible("dialog"), 90)
-    page.find("[name=image]", "vms/my_disk")
-    page.fill(name="mine", memory="32", vcpus="1", network="-")
+    page.go("#/create/image")
+    page.fill(image="vms/my_disk", name="mine", memory="32", vcpus="1", network="-")
     page.click("button", "Create and start")
     page.find("h1", "mine")
     cluster.ctl("destroy", "mine")
@@ -201,14 +201,14 @@ def test_ui_creates_domain_from_uploaded_disk_image(cluster, page, tmp_path):
     assert cluster.lab.host_path("hostA", "/var/lib/gantry/back").read_bytes() == content
     cluster.ctl("undefine", "mine")
     cluster.ctl("vol", "delete", "vms/my_disk", "--yes")
+    cluster.ctl("vol", "delete", "vms/mine", "--yes")
 
 
 def test_ui_imports_from_url_and_exports_and_imports_ova(cluster, page, tmp_path):
     def finish(name):
-        page.click("dialog button[type=submit]", "Import")
-        page.find("dialog", f"{name} is imported")
+        page.press("button[type=submit]", "Import")
+        page.find("form", f"{name} is imported")
         assert faults(page) == []
-        page.click("dialog button", "Close")
 
     cluster.ctl("vol", "export", "vms/mould", tmp_path / "cloud.qcow2")
     with image_server.serving(cluster.lab, tmp_path):
@@ -216,6 +216,7 @@ def test_ui_imports_from_url_and_exports_and_imports_ova(cluster, page, tmp_path
         page.click("button", "From a URL")
         page.fill(url=f"{image_server.HTTP}/cloud.qcow2")
         finish("cloud")
+        page.click("dialog button", "Close")
     cluster.ctl("clone", "cloud", "leaves", "--no-start")
     page.go("#/domain/leaves")
     page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
@@ -226,11 +227,11 @@ def test_ui_imports_from_url_and_exports_and_imports_ova(cluster, page, tmp_path
     page.go("#/storage")
     page.click("[data-transfer=leaves] button", "Discard")
     page.go("#/domains")
-    page.click("button", "Import")
-    page.find("dialog [name=files]").send_keys(str(saved))
+    page.click("main a", "Import")
+    page.find("[name=files]").send_keys(str(saved))
     page.fill(name="returns")
-    page.click("dialog button", "Check")
-    page.find("dialog .outcome", "returns: 1 GiB")
+    page.press("form button", "Check")
+    page.find(".outcome", "returns: 1 GiB")
     assert "returns" not in cluster.ctl("vol", "list").stdout
     finish("returns")
     volume = cluster.domain("returns")["spec"]["disks"][0]["volume"]
@@ -520,8 +521,9 @@ def test_pages_pass_axe_accessibility_check(page, one_of_each, phone, desktop):
         "audit": "[data-action]",
         "projects": ".empty",
         "create": "[name=template]",
-        "create/iso": "[name=iso]",
-        "create/image": "[name=image]",
+        "create/iso": "[value=iso]:checked",
+        "create/image": "[value=image]:checked",
+        "create/import": "[name=files]",
         "create/file": "[name=config]",
         "domain/db1": "[data-disk]",
         "domain/idle": "[aria-label=Notes] .lines",

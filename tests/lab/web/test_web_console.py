@@ -268,7 +268,7 @@ def test_ui_manages_domain_from_creation_with_iso_to_deletion(cluster, page):
     page.fill(name="life", iso="vms/setup.iso", memory="64", vcpus="1", pool="vms", size="1", network="lan")
     page.click("button", "Create and start")
     page.find(".remote .state", "connected", timeout=60)
-    assert disks("life") == {"xvda": "life-xvda", "hdc": "setup.iso"}
+    assert disks("life") == {"xvda": "life", "hdc": "setup.iso"}
 
     page.click(".tabs a", "Overview")
     page.submit_dialog("[data-disk=hdc] button", "Change", iso="")
@@ -284,7 +284,7 @@ def test_ui_manages_domain_from_creation_with_iso_to_deletion(cluster, page):
     page.submit_dialog("button", "Add NIC", network="lan")
     page.submit_dialog("button", "Rename", name="renamed")
     page.find("h1", "renamed")
-    assert disks("renamed") == {"xvda": "life-xvda", "hdc": ""}
+    assert disks("renamed") == {"xvda": "life", "hdc": ""}
     assert [nic["bridge"] for nic in cluster.domain("renamed")["spec"]["nics"]] == ["lan"]
 
     page.submit_dialog("button", "Clone", name="twin")
@@ -293,9 +293,9 @@ def test_ui_manages_domain_from_creation_with_iso_to_deletion(cluster, page):
     page.go("#/networks")
     page.click("[data-network=lan] a", "renamed")
     page.click(".title button", "Delete")
-    page.click("dialog label", "Also delete vms/life-xvda")
+    page.click("dialog label", "Also delete vms/life")
     page.click("dialog button.danger")
-    wait_until("its disk is deleted", lambda: "life-xvda" not in volumes(), 60)
+    wait_until("its disk is deleted", lambda: "life" not in volumes(), 60)
     assert volumes()["life-xvdb"] == 3
     page.go("#/storage")
     page.find("[data-pool=vms] .good")

@@ -212,14 +212,14 @@ def test_ui_uploads_iso_creates_domain_with_it_and_changes_cdrom(cluster, page, 
     with job("create a domain with an ISO image"):
         open_page(hand, "Domains")
         hand.click("a", "New domain")
-        hand.click(".tabs a", "From an ISO image")
+        hand.click("[name=source][value=iso]")
         for field, offered in (("iso", "vms/setup.iso"), ("pool", "vms"), ("network", "lan")):
             page.find(f"[name={field}]", offered)
         hand.fill(name="git", memory="32", vcpus="1", size="1")
         confirm(hand, "button", "Create and start")
         page.find(".remote .state", "connected", timeout=60)
     spec = cluster.wait_state("git", "running")["spec"]
-    assert [disk["volume"] for disk in spec["disks"]] == ["git-xvda", "setup.iso"]
+    assert [disk["volume"] for disk in spec["disks"]] == ["git", "setup.iso"]
     assert [nic["bridge"] for nic in spec["nics"]] == ["lan"]
     cluster.ctl("vol", "create", "vms/tools.iso", "1M", "--format", "raw")
     with job("change the CD-ROM in a drive"):

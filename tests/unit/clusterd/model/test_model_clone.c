@@ -8,6 +8,7 @@
 
 #include "lib/cluster/reason.h"
 #include "clusterctl/name_range.h"
+#include "clusterd/core/model/model_internal.h"
 #include "lib/base/cleanup.h"
 #include "tests/unit/model_fixture.h"
 
@@ -361,9 +362,70 @@ static void test_numeric_ranges_in_clone_names_are_expanded(void **state)
 	}
 }
 
+/* ---- DOMAIN_CREATE with new volumes */
+
+#define CREATE(pool, volume, more)                                                                                     \
+	"{'domain_create': {'start': true, " more "'new_volumes': [{'pool': '" pool "', " volume "}], 'spec': {"       \
+	"'name': 'new', 'uuid': '00000000-0000-4000-8000-000000000021', 'memory_bytes': " GIB ", 'vcpus': 1, "         \
+	"'disks': [{'vdev': 'xvda', 'pool': '" pool "', 'volume': 'new', 'format': 'qcow2'}]}}}"
+#define COPY(bytes) "'name': 'new', 'copy_of': 'old', 'size_bytes': " bytes
+
+static void test_domain_starts_on_wanted_host_with_grown_copy_of_image(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, CREATE("vms", COPY("4194304"), "'host': 'hostC', "));
+	const Gantry__Task *task = model_task(&f.m, f.result->task_id);
+	assert_non_null(strstr(task->notes[0], "nobody can log in"));
+	report_result(&f, "new", true);
+	assert_null(model_domain_task(&f.m, model_domain(&f.m, "new")));
+	report_result(&f, "new", true);
+	assert_string_equal(model_domain_task(&f.m, model_domain(&f.m, "new"))->destination, "hostC");
+	run_on(&f, "new", "hostC", "running");
+	assert_int_equal(task->state, TASK(DONE));
+	assert_int_equal(model_volume(&f.m, "vms", "new")->size_bytes, 4194304);
+	assert_int_equal(model_volume(&f.m, "vms", "old")->size_bytes, 1048576);
+	fixture_end(&f);
+}
+
+static void test_failed_or_refused_creation_leaves_only_image(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_refused(&f, STATUS(CONSTRAINT), "at least 1 MiB", CREATE("vms", COPY("512"), ""));
+	fixture_refused(&f, STATUS(BAD_DATA), "each writable disk", CREATE("vms", "'name': 'other'", ""));
+	fixture_refused(&f, STATUS(BAD_DATA), "empty, or a copy",
+			CREATE("vms", "'name': 'new', 'file': {'path': '/proc/9/fd/3'}", ""));
+	fixture_ok(&f, CREATE("vms", COPY("0"), ""));
+	const Gantry__Task *task = model_task(&f.m, f.result->task_id);
+	report_result(&f, "new", false);
+	assert_int_equal(task->state, TASK(FAILED));
+	assert_null(model_domain(&f.m, "new"));
+	assert_int_equal(f.m.state->n_volumes, 1);
+	fixture_end(&f);
+}
+
+static void test_local_disk_of_new_domain_avoids_cordoned_host(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'own', 'type': 'dir', 'target': '/srv/vm'}}}");
+	fixture_ok(&f, "{'host_mode': {'host': 'hostA', 'mode': 'cordoned'}}");
+	fixture_ok(&f, "{'host_mode': {'host': 'hostB', 'mode': 'cordoned'}}");
+	fixture_ok(&f, CREATE("own", "'name': 'new', 'size_bytes': 512", ""));
+	assert_string_equal(model_volume(&f.m, "own", "new")->host, "hostC");
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_domain_starts_on_wanted_host_with_grown_copy_of_image),
+		cmocka_unit_test(test_failed_or_refused_creation_leaves_only_image),
+		cmocka_unit_test(test_local_disk_of_new_domain_avoids_cordoned_host),
 		cmocka_unit_test(test_clone_task_creates_and_starts_linked_clones),
 		cmocka_unit_test(test_clone_starts_after_its_resize_and_is_removed_if_that_fails),
 		cmocka_unit_test(test_removed_clone_does_not_block_clone_task),

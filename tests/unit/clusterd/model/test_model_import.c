@@ -187,9 +187,28 @@ static void test_volume_from_file_can_be_cancelled(void **state)
 	end(&f, TASK(CANCELLED), 0);
 }
 
+static void test_cancelled_domain_of_import_is_removed_and_its_image_stays(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	finish_work(&f, "b", VOL(CREATING));
+	fixture_ok(&f, "{'import_task': 1, 'domain_create': {'spec': {'name': 'web', 'vcpus': 1, "
+		       "'uuid': '00000000-0000-4000-8000-000000000001', 'memory_bytes': 1073741824, "
+		       "'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'web'}]}, "
+		       "'new_volumes': [{'pool': 'vms', 'name': 'web', 'copy_of': 'a'}]}}");
+	fixture_ok(&f, CANCEL);
+	finish_work(&f, "web", VOL(CREATING));
+	finish_work(&f, "web", VOL(DELETING));
+	fixture_ok(&f, EXIT("failed"));
+	assert_null(model_domain(&f.m, "web"));
+	end(&f, TASK(FAILED), 2);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_cancelled_domain_of_import_is_removed_and_its_image_stays),
 		cmocka_unit_test(test_cancelled_import_deletes_volume_that_completes_late),
 		cmocka_unit_test(test_other_host_deletes_volumes_of_dead_importer),
 		cmocka_unit_test(test_failed_import_spares_volume_that_a_user_has_attached),
