@@ -77,7 +77,8 @@ static int print_json_or_yaml(enum output_format format, const json_t *json)
 {
 	if (format == OUTPUT_YAML)
 		return yaml_emit(json, stdout);
-	int rc = json_dumpf(json, stdout, JSON_INDENT(2) | JSON_ENCODE_ANY | JSON_PRESERVE_ORDER);
+	int rc = json_dumpf(json, stdout,
+			    JSON_INDENT(2) | JSON_ENCODE_ANY | JSON_PRESERVE_ORDER | JSON_REAL_PRECISION(15));
 	putchar('\n');
 	return rc < 0 ? -EIO : 0;
 }

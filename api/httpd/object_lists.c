@@ -49,9 +49,9 @@ static json_t *domain_details_to_json(const Gantry__CtlModel *m, const Gantry__D
 	json_object_set_new(json, "snapshots", snapshots);
 	if (d->is_template) {
 		json_object_set_new(json, "spec", pbjson_from_message(&d->spec->base, false));
-		json_object_set_new(json, "firewall_sets", pbjson_from_field_path(&d->base, "firewall_sets"));
 		return json;
 	}
+	json_object_set_new(json, "firewall_sets", pbjson_from_field_path(&d->base, "firewall_sets"));
 	/* The specification as PATCH takes it, with changes that wait for the next start. */
 	json_object_set_new(json, "spec", domain_patch_spec_to_json(d));
 	json_object_set_new(json, "policy", domain_patch_ha_policy_to_json(d));

@@ -91,8 +91,7 @@ const struct command commands_domain[] = {
 		    "Status, and the reasons below the list.\n\n"
 		    "  clusterctl list @tier=web",
 	 .options = {{"long", 'l', NULL, "all details, as JSON", ARG_NONE},
-		     {"verbose", 'v', NULL, "with UUIDs, the guests' IP addresses and the reason for each state",
-		      ARG_NONE}}},
+		     {"verbose", 'v', NULL, "with UUIDs, all IP addresses and the reason for each state", ARG_NONE}}},
 	{.name = "domid",
 	 .xl = "domid",
 	 .arguments = "DOMAIN...",

@@ -128,8 +128,8 @@ change, the domain stays as it was.
 	host fails in the meantime and the domain is HA.
 
 *list* [*-l*|*--long*] [*-v*|*--verbose*] [_DOMAIN_...]
-	List domains in xl's columns, with their host and status. *--long* prints all details, *--verbose* UUIDs,
-	the guests' IP addresses and reasons.
+	List domains in xl's columns, with their host, status, CPU usage (100 is one CPU), IP address and the date of
+	their last backup. *--long* prints all details, *--verbose* UUIDs, all IP addresses and reasons.
 	The letters are xl's: *r* running, *b* blocked (nearly idle), *p* paused, *s* shut down or shutting
 	down, *c* crashed, *d* dying. Reasons why domains wait or have failed follow on stderr.
 

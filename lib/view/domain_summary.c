@@ -33,6 +33,8 @@ json_t *domain_summary_addresses(const Gantry__Domain *d, const Gantry__DomainRe
 	for (int ipv6 = 0; ipv6 <= 1; ipv6++) {
 		for (size_t i = 0; report && i < report->n_guest_addresses; i++)
 			append_addresses(list, report->guest_addresses[i], ipv6);
+		if (d->spec->cloud_init)
+			append_addresses(list, d->spec->cloud_init->address, ipv6);
 		for (size_t i = 0; i < d->spec->n_nics; i++)
 			append_addresses(list, d->spec->nics[i]->ip, ipv6);
 	}

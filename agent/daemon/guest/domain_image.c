@@ -35,6 +35,8 @@ Gantry__MigrationProgress *domain_image_transfer_progress(const struct domain *d
 	p->task_id = task_id;
 	p->transferred_bytes = moved;
 	p->total_bytes = d->spec ? d->spec->memory_bytes : 0;
+	/* An estimate: the stream leaves out zero pages, and repeats those that a running guest has changed. */
+	p->remaining_bytes = p->total_bytes > moved ? p->total_bytes - moved : 0;
 	p->elapsed_ms = host_now_ms(d->host) - began_ms;
 	p->throughput_bytes_per_s = p->elapsed_ms > 0 ? moved * 1000 / p->elapsed_ms : 0;
 	pb_set_string(&p->note, note);

@@ -19,6 +19,7 @@ import { opened, OpenedDialog } from "./components/offer";
 import { Header } from "./frame/header";
 import { pageAt } from "./frame/pages";
 import { route, segments } from "./frame/route";
+import { DomainContextMenu } from "./frame/contextmenu";
 import { Sidebar } from "./frame/sidebar";
 
 function closeDialogs() {
@@ -103,7 +104,8 @@ function Frame() {
       </div>
       <OpenedDialog />
       <MoveDialog />
-      <Confirmation />
+      <DomainContextMenu />
+<Confirmation />
       <Notes />
       <CommandLine />
     </>

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { actions, possible } from "../src/pages/domains/actions";
 import { grantedOn, hasRole, may, mayInAPool, me, RIGHTS } from "../src/api/rights";
 import type { Domain, Me } from "../src/api/types";
 
@@ -30,13 +29,15 @@ test("creating a domain needs all its permissions on one pool", () => {
   assert.ok(mayInAPool("create", "storage"));
 });
 
-test("saving a domain needs another right than stopping it", () => {
+test("saving a domain needs another right than stopping it", async () => {
+  Object.assign(globalThis, { document: new EventTarget(), matchMedia: () => new EventTarget() });
+  const { actions, possible } = await import("../src/pages/domains/domainactions");
   const web1 = { name: "web1", state: "paused" } as Domain;
   const offered = () => actions.filter((action) => possible(action, web1)).map((action) => action.name);
   logIn(["operate"]);
   assert.deepEqual(offered(), ["unpause", "destroy"]);
   logIn(["snapshot"]);
-  assert.deepEqual(offered(), ["save"]);
+  assert.deepEqual(offered(), ["save", "backup", "snapshot"]);
   logIn([]);
   assert.ok(offered().length === 0 && !hasRole.value);
 });

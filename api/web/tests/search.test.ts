@@ -4,12 +4,23 @@ import { search, searchFault } from "../src/components/search";
 import type { Domain } from "../src/api/types";
 
 const domain = (name: string, more: Partial<Domain> = {}) =>
-  ({ name, host: "hostA", state: "running", ha: true, memory_bytes: 2 ** 30, vcpus: 1, labels: [], ...more }) as Domain;
+  ({
+    name,
+    host: "hostA",
+    state: "running",
+    ha: true,
+    memory_bytes: 2 ** 30,
+    vcpus: 1,
+    labels: [],
+    addresses: [],
+    macs: [],
+    ...more,
+  }) as Domain;
 
 const all = [
-  domain("web1", { labels: ["tier=web", "env=prod"] }),
+  domain("web1", { labels: ["tier=web", "env=prod"], addresses: ["10.0.0.1", "fd00::1"], macs: ["00:16:3e:ab:00:01"] }),
   domain("web2", { host: "hostB", labels: ["tier=web"], state: "paused" }),
-  domain("db1", { memory_bytes: 8 * 2 ** 30, vcpus: 4, ha: false }),
+  domain("db1", { memory_bytes: 8 * 2 ** 30, vcpus: 4, ha: false, addresses: ["10.0.0.17"] }),
   domain("oldweb", { host: "" }),
 ];
 
@@ -57,4 +68,10 @@ test("plain search term matches state, host or label; unknown fields are reporte
   assert.equal(found("name:db"), "db1");
   assert.match(searchFault("web -nonsense:3")!, /no field 'nonsense'/);
   assert.equal(searchFault("host:hostB"), undefined);
+});
+
+test("a whole address finds only its domain, and a prefix finds all", () => {
+  for (const line of ["10.0.0.1", "fd00::1", "00:16:3E:AB", "mac:ab:00"]) assert.equal(found(line), "web1", line);
+  assert.equal(found("10.0.0."), "web1 db1");
+  assert.equal(searchFault("fd00::2"), undefined);
 });

@@ -2,10 +2,12 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <time.h>
 
 #include "clusterctl/commands/domains/describe_domain.h"
 #include "lib/base/clock.h"
 #include "lib/cluster/derived.h"
+#include "lib/view/domain_summary.h"
 #include "lib/view/task_view.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/import/domain_file.h"
@@ -76,13 +78,26 @@ static json_t *domain_details_to_json(const struct invocation *inv, const Gantry
 	return json;
 }
 
-static char *guest_addresses_to_string(const Gantry__DomainReport *report)
+/* Returns the first address, or all of them. */
+static char *addresses_to_string(const Gantry__Domain *d, const Gantry__DomainReport *report, bool all)
 {
+	json_t *addresses = domain_summary_addresses(d, report);
 	struct buf text = {0};
 
-	for (size_t i = 0; report && i < report->n_guest_addresses; i++)
-		buf_printf(&text, "%s%s", i > 0 ? "," : "", report->guest_addresses[i]);
+	for (size_t i = 0; i < json_array_size(addresses) && (all || i == 0); i++)
+		buf_printf(&text, "%s%s", i > 0 ? "," : "", json_string_value(json_array_get(addresses, i)));
+	json_decref(addresses);
 	return text.len > 0 ? (char *)buf_str(&text) : str_dup("-");
+}
+
+/* Returns only the date: a cell with a blank would break the scripts that split xl's columns. */
+static char *last_backup_to_string(const Gantry__Domain *d)
+{
+	time_t at = (time_t)(domain_summary_last_backup_ms(d) / 1000);
+	char date[32];
+	struct tm tm;
+
+	return str_dup(at && localtime_r(&at, &tm) && strftime(date, sizeof(date), "%F", &tm) ? date : "never");
 }
 
 /* The table ignores cells beyond its columns. */
@@ -102,8 +117,10 @@ static void add_domain_list_row(const struct invocation *inv, struct output_tabl
 		str_printf("%" PRIu64 ".%" PRIu64, cpu_ms / 1000, cpu_ms % 1000 / 100),
 		str_dup(d->host[0] ? d->host : "-"),
 		str_dup(view_domain_state_name(m, d)),
+		report ? str_printf("%.1f", report->cpu_permille / 10.0) : str_dup("-"),
+		addresses_to_string(d, report, verbose),
+		last_backup_to_string(d),
 		verbose ? str_dup(d->spec->uuid) : NULL,
-		verbose ? guest_addresses_to_string(report) : NULL,
 		verbose ? why ? TAKE_PTR(why) : str_dup(d->reason) : NULL,
 	};
 
@@ -171,17 +188,10 @@ static int fetch_domains_for_listing(struct invocation *inv, Gantry__CtlModel **
 
 int cmd_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Name", .rows = "domains"},
-						       {"ID", true},
-						       {"Mem", true},
-						       {"VCPUs", true},
-						       {"State", false},
-						       {"Time(s)", true},
-						       {"Host", false},
-						       {"Status", false},
-						       {"UUID", false},
-						       {"Addresses", false},
-						       {"Reason", false}};
+	static const struct output_column columns[] = {
+		{"Name", .rows = "domains"}, {"ID", true},    {"Mem", true},	 {"VCPUs", true}, {"State", false},
+		{"Time(s)", true},	     {"Host", false}, {"Status", false}, {"CPU%", true},  {"Address", false},
+		{"Backup", false},	     {"UUID", false}, {"Reason", false}};
 	bool verbose = invocation_option(inv, "verbose") != NULL;
 	Gantry__CtlModel *m = NULL;
 	int rc = fetch_domains_for_listing(inv, &m);
@@ -190,7 +200,7 @@ int cmd_list(struct invocation *inv)
 		return rc;
 	if (invocation_option(inv, "long") && !inv->format_given)
 		inv->format = OUTPUT_JSON;
-	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns) - (verbose ? 0 : 3));
+	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns) - (verbose ? 0 : 2));
 	rc = add_domain_list_rows(inv, m, t);
 	if (rc == 0) {
 		rc = output_table_print_and_free(t, &inv->err);

@@ -39,6 +39,12 @@ struct refusals {
 	Gantry__AuditEntry *held; /* the newest one that was only counted */
 };
 
+/* A screenshot that has an entry. */
+struct screenshot {
+	char *key;	   /* who has taken it of which domain */
+	uint64_t until_ms; /* time of the loop */
+};
+
 /* What the worker does in one turn. The loop does not touch it meanwhile. */
 struct write_batch {
 	Gantry__AuditPage *batch;
@@ -61,6 +67,7 @@ struct audit_log {
 	struct pending_details *undescribed;
 	struct job *jobs;
 	struct refusals refusals[KINDS];
+	struct screenshot screenshots[LIMIT_AUDIT_LOG_SCREENSHOTS];
 	uint64_t lost; /* entries that were not written, and that no entry tells of yet */
 	struct err why_lost;
 	bool syslog_hangs;
@@ -204,6 +211,8 @@ static void on_audit_batch_timer_closed(uv_handle_t *handle)
 	audit_db_close(log->db);
 	gantry__audit_page__free_unpacked(log->queue, NULL);
 	gantry__audit_fetch__free_unpacked(log->state.heads, NULL);
+	for (size_t i = 0; i < ARRAY_SIZE(log->screenshots); i++)
+		free(log->screenshots[i].key);
 	free(log);
 	on_closed(data);
 }
@@ -274,10 +283,34 @@ static void flush_rate_limited_audit_entry(struct audit_log *log, struct refusal
 	enqueue_audit_entry(log, TAKE_PTR(r->held));
 }
 
+/* The console's preview takes a screenshot every few seconds. Like an open display, it gets one entry. */
+static bool is_repeated_screenshot(struct audit_log *log, const Gantry__AuditEntry *e)
+{
+	struct screenshot *oldest = log->screenshots;
+	_cleanup_free_ char *key = NULL;
+
+	if (e->outcome != GANTRY__AUDIT_OUTCOME__AUDIT_OUTCOME_OK || strcmp(e->action, "domain_screenshot") != 0)
+		return false;
+	key = str_printf("%s\n%s\n%s\n%s", e->by->user, e->by->token, e->by->address, e->object);
+	for (struct screenshot *s = log->screenshots; s < log->screenshots + ARRAY_SIZE(log->screenshots); s++) {
+		if (s->until_ms > uv_now(log->loop) && strcmp(s->key, key) == 0)
+			return true;
+		if (s->until_ms < oldest->until_ms)
+			oldest = s;
+	}
+	free(oldest->key);
+	*oldest = (struct screenshot){TAKE_PTR(key), uv_now(log->loop) + LIMIT_AUDIT_LOG_SCREENSHOT_MS};
+	return false;
+}
+
 void audit_log_add(struct audit_log *log, Gantry__AuditEntry *e)
 {
 	struct refusals *r = &log->refusals[audit_rate_limit_class(e)];
 
+	if (is_repeated_screenshot(log, e)) {
+		gantry__audit_entry__free_unpacked(e, NULL);
+		return;
+	}
 	if (e->outcome == GANTRY__AUDIT_OUTCOME__AUDIT_OUTCOME_OK || e->log_index) {
 		enqueue_audit_entry(log, e);
 		return;

@@ -18,7 +18,8 @@ struct audit_log *audit_log_new(uv_loop_t *loop, const struct audit_log_options 
 void audit_log_close(struct audit_log *log, void (*on_closed)(void *data), void *data);
 
 /* Takes ownership of the entry. Of entries that are neither OK nor in the replicated log, it records
- * LIMIT_AUDIT_LOG_REFUSALS in a row, and then one every LIMIT_AUDIT_LOG_REFUSAL_MS with the number of the others. */
+ * LIMIT_AUDIT_LOG_REFUSALS in a row, and then one every LIMIT_AUDIT_LOG_REFUSAL_MS with the number of the others. Of a
+ * client's screenshots of a domain it records one in LIMIT_AUDIT_LOG_SCREENSHOT_MS. */
 void audit_log_add(struct audit_log *log, Gantry__AuditEntry *e);
 /* Records a packed command of the replicated log if it is a user's. It may be called again for the same command.
  * own_only: for a worker, which leaves the commands that other hosts have received to the members. */

@@ -85,8 +85,8 @@ def test_api_lists_match_clusterctl_output(cluster, users):
     for kind, command in (("hosts", ("host", "list")), ("pools", ("pool", "list")), ("volumes", ("vol", "list"))):
         assert {item["name"] for item in boss.get(kind)} == {item["name"] for item in cluster.json(*command)}
     shown, listed = boss.get("domains/web1"), json.loads(cluster.ctl("list", "web1", "-o", "json").stdout)[0]
-    assert {key: shown[key] for key in listed if key != "cpu_time_ns"} == {
-        key: listed[key] for key in listed if key != "cpu_time_ns"}
+    assert {key: shown[key] for key in listed if not key.startswith("cpu_")} == {
+        key: listed[key] for key in listed if not key.startswith("cpu_")}
     assert boss.get("domains?fields=name,state") == [{"name": "web1", "state": "running"}]
 
 

@@ -134,6 +134,13 @@ class Page:
         )
         assert not self.find_visible("dialog .refused"), self.find("dialog .refused").text
 
+    def menu(self):
+        """Opens the menu Actions of a domain, or of the selected ones. Returns the selector of its items."""
+        if not self.find_visible("[role=menu]"):
+            self.press("[role=toolbar] button", "Actions")
+        self.find("[role=menu]")
+        return "[role=menuitem]"
+
     def go(self, place, host="hostA"):
         self.driver.get(address_of(host) + place)
 

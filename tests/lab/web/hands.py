@@ -18,6 +18,7 @@ MAX_KEYS = 150
 WHERE = """
 const [goal] = arguments, focus = document.activeElement;
 if (focus === goal) return "here";
+if (goal.role === "menuitem") return "in a menu";
 if (focus.closest(".tty, .display")) return "in a guest";
 return focus.compareDocumentPosition(goal) & Node.DOCUMENT_POSITION_PRECEDING ? "before" : "after";
 """
@@ -65,6 +66,10 @@ class Hand:
         self.on(css, text, self.activate)
         self.clicks += 1
 
+    def right_click(self, css, text=""):
+        self.on(css, text, self.open_context_menu)
+        self.clicks += 1
+
     def type(self, css, text):
         self.on(css, "", self.enter)
         chain = ActionChains(self.page.driver).key_down(Keys.CONTROL).send_keys("a").key_up(Keys.CONTROL)
@@ -94,6 +99,9 @@ class Mouse(Hand):
 
     enter = activate
 
+    def open_context_menu(self, element):
+        ActionChains(self.page.driver).context_click(element).perform()
+
     def choose(self, field, value):
         Select(field).select_by_value(value)
 
@@ -104,7 +112,9 @@ class Keyboard(Hand):
             where = self.page.driver.execute_script(WHERE, element)
             if where == "here":
                 return
-            if where == "in a guest":
+            if where == "in a menu":
+                self.keys(element.text[0])
+            elif where == "in a guest":
                 self.keys("]", holding=Keys.CONTROL)
             else:
                 tabs = 1 if attempt > 1 else self.page.driver.execute_script(DISTANCE, element)
@@ -112,6 +122,10 @@ class Keyboard(Hand):
         raise AssertionError(f"the keyboard does not reach {element.get_attribute('outerHTML')}")
 
     enter = reach
+
+    def open_context_menu(self, element):
+        self.reach(element)
+        self.keys(Keys.F10, holding=Keys.SHIFT)
 
     def activate(self, element):
         if element.get_attribute("type") == "radio":  # Tab only reaches the one that is checked

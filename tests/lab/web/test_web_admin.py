@@ -35,7 +35,7 @@ def boss(page):
 
 def on_many(page, action, **values):
     """Runs an action on the selected domains; returns the text of its results."""
-    page.click("[role=toolbar] button", action)
+    page.click("[role=toolbar] button" if action == "Migrate" else page.menu(), action)
     page.fill(**values)
     page.click("dialog button[type=submit]")
     wait_until(
@@ -155,7 +155,7 @@ def test_ui_previews_enables_tests_and_deletes_firewall_rule_set(cluster, page):
 def test_ui_exports_config_that_recreates_same_domain(cluster, page, tmp_path):
     page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
     page.go("#/domain/db1")
-    page.submit_dialog("button", "Export")
+    page.submit_dialog(page.menu(), "Export")
     saved = tmp_path / "db1.json"
     wait_until("the file is saved", lambda: saved.exists() and saved.stat().st_size, 30)
     cluster.put_file("hostA", "/run/db1.json", saved.read_text())
@@ -220,7 +220,7 @@ def test_ui_imports_from_url_and_exports_and_imports_ova(cluster, page, tmp_path
     cluster.ctl("clone", "cloud", "leaves", "--no-start")
     page.go("#/domain/leaves")
     page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
-    page.submit_dialog("button", "Download disks", format="ova")
+    page.submit_dialog(page.menu(), "Download disks", format="ova")
     saved = tmp_path / "leaves.ova"
     wait_until("the file is saved", lambda: saved.exists() and saved.stat().st_size, 60)
     cluster.ctl("undefine", "leaves")
@@ -248,20 +248,20 @@ def test_ui_sets_domain_notes_and_protection_and_downloads_disk(cluster, page, t
     cluster.put_file("hostA", "/run/mine.cfg", config)
     cluster.ctl("create", "/run/mine.cfg", "--no-start", host="hostA")
     page.go("#/domain/mine")
-    page.submit_dialog("button", "Write notes", notes="one\ntwo")
-    page.submit_dialog("button", "Protect")
-    page.find("[aria-label=Notes]", "protected against deletion")
-    page.find("button", "Download disks")
+    page.submit_dialog(page.menu(), "Write notes", notes="one\ntwo")
+    page.submit_dialog(page.menu(), "Protect")
+    page.find("[aria-label=Protection]", "protected against deletion")
+    page.find(page.menu(), "Download disks")
     assert cluster.ctl("notes", "mine").stdout == "one\ntwo\n" and not page.find_visible(
-        "[role=toolbar] button", "Delete"
+        page.menu(), "Delete"
     )
     page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
-    page.submit_dialog("button", "Download disks", format="raw")
+    page.submit_dialog(page.menu(), "Download disks", format="raw")
     saved = tmp_path / "my_disk.raw"
     wait_until("the file is saved", lambda: saved.exists() and saved.stat().st_size == len(content), 60)
     assert saved.read_bytes() == content
-    page.submit_dialog("button", "Unprotect")
-    page.submit_dialog("[role=toolbar] button", "Delete")
+    page.submit_dialog(page.menu(), "Unprotect")
+    page.submit_dialog(page.menu(), "Delete")
     page.go("#/storage")
     page.click("[data-transfer='vms/my_disk'] button", "Discard")
     wait_until(
@@ -309,7 +309,7 @@ def test_ui_hides_cluster_actions_from_user_without_cluster_role(cluster, page):
     page.go("#/domains")
     page.click("[aria-label='Select db1']")
     page.find("[role=toolbar] button", "Migrate")
-    assert not page.find_visible("a", "New domain") and not page.find_visible("button", "Set labels")
+    assert not page.find_visible("a", "New domain") and not page.find_visible(page.menu(), "Set labels")
     for place, shown in (("storage", "You have no role on any pool"), ("backups", "db1")):
         page.go(f"#/{place}")
         page.find("main", shown)
@@ -361,7 +361,7 @@ def test_console_checks_pool_and_network(cluster, page):
 
 def test_read_only_user_sees_no_modifying_buttons(page, one_of_each):
     """A button that changes something needs `offered` (rights.ts); add one that does not to `harmless`."""
-    harmless = {"Copy", "Export…"}
+    harmless = {"Copy", "Actions"}
     pages = {
         "hosts": "[data-fence=hostA]",
         "storage": "main:has([data-template]) [data-volume]",
@@ -393,6 +393,9 @@ def test_read_only_user_sees_no_modifying_buttons(page, one_of_each):
         page.find(shown)
         buttons = "return [...document.querySelectorAll('main button')].map((button) => button.textContent)"
         assert set(page.driver.execute_script(buttons)) <= harmless, place
+        if place.startswith("domain/"):
+            page.menu()
+            assert page.find("[role=menu]").text == "Export configuration…"
     page.go("#/domains")
     page.click("[aria-label='Select all']")
     assert page.find("[role=toolbar] button").text == "Clear"
@@ -404,7 +407,7 @@ def test_ui_shows_usage_graphs_of_domains_and_hosts(page):
         return len(page.driver.find_elements("css selector", f"[data-step='{step_s}'] canvas"))
 
     page.go("#/domain/db1")
-    page.find(".figures dd", " %", timeout=90)
+    page.find("[data-fact=CPU]", " %", timeout=90)
     page.click(".tabs a", "Usage")
     wait_until("an hour has six graphs", lambda: graphs(10) == 6, 90)
     page.click("[aria-label='Time range'] button", "Year")

@@ -84,7 +84,7 @@ def test_many_ui_tabs_do_not_exhaust_browser_connections(page):
 def test_edit_dialog_shows_concurrent_change(cluster, page):
     page.log_in("boss")
     page.go("#/domain/web1")
-    page.click("button", "Edit")
+    page.click(page.menu(), "Edit")
     page.find("[name=priority]").clear()
     page.type("[name=priority]", "150")
     cluster.ctl("ha", "set", "web1", "--priority", "42")
@@ -139,8 +139,8 @@ def test_drag_and_drop_migrates_domain_and_shows_progress(cluster, page):
 def test_ui_hides_domain_actions_without_permission(page):
     page.log_in("anna")
     page.go("#/domain/web1")
-    page.find("button", "Export")
-    assert not page.find_visible("button", "Pause") and not page.find_visible(".tabs a", "Console")
+    page.find(page.menu(), "Export")
+    assert not page.find_visible(page.menu(), "Pause") and not page.find_visible(".tabs a", "Console")
 
 
 def test_ui_shows_domain_scoped_user_the_domain_but_no_hosts(cluster, page):
@@ -282,17 +282,17 @@ def test_ui_manages_domain_from_creation_with_iso_to_deletion(cluster, page):
     page.submit_dialog("[data-disk=xvdb] button", "Detach")
     page.submit_dialog("[data-nic] button", "Remove")
     page.submit_dialog("button", "Add NIC", network="lan")
-    page.submit_dialog("button", "Rename", name="renamed")
+    page.submit_dialog(page.menu(), "Rename", name="renamed")
     page.find("h1", "renamed")
     assert disks("renamed") == {"xvda": "life", "hdc": ""}
     assert [nic["bridge"] for nic in cluster.domain("renamed")["spec"]["nics"]] == ["lan"]
 
-    page.submit_dialog("button", "Clone", name="twin")
+    page.submit_dialog(page.menu(), "Clone", name="twin")
     page.find("h1", "twin")
-    page.submit_dialog("button", "Convert", name="model")
+    page.submit_dialog(page.menu(), "Convert", name="model")
     page.go("#/networks")
     page.click("[data-network=lan] a", "renamed")
-    page.click(".title button", "Delete")
+    page.click(page.menu(), "Delete")
     page.click("dialog label", "Also delete vms/life")
     page.click("dialog button.danger")
     wait_until("its disk is deleted", lambda: "life" not in volumes(), 60)
@@ -309,17 +309,17 @@ def test_ui_changes_memory_of_running_domain_and_cancels_migration(cluster, page
     source = cluster.domain("web1")["host"]
     page.log_in("boss")
     page.go("#/domain/web1/display")
-    page.find(".empty", "has no display")
+    page.find(".no-picture", "has no display")
     page.click(".tabs a", "Overview")
-    page.click("button", "Resize")
+    page.click(page.menu(), "Resize")
     page.fill(memory="4096")
     page.click("dialog button.primary")
     page.find("dialog .refused", "can have at most")
     page.fill(memory="120")
     page.click("dialog button.primary")
-    page.find(".figures dd", "120 MiB of 128 MiB", timeout=60)
+    page.find("[data-fact=Memory]", "120 MiB of 128 MiB", timeout=60)
     wait_until("the dialog is closed", lambda: not page.find_visible("dialog"), 30)
-    page.click("button", "Migrate")
+    page.click(page.menu(), "Migrate")
     page.click("dialog button.primary", "Migrate")
     page.find(".migration[data-state=running]")
     page.go("#/tasks")
@@ -337,9 +337,9 @@ def test_ui_gives_domain_shared_memory_and_updates_its_qemu(cluster, page):
     page.find("dialog li", "patched will migrate away and back")
     page.click("dialog button", "Cancel")
     page.go("#/domain/patched")
-    page.submit_dialog("[role=toolbar] button", "Edit", liveUpdate="on")
+    page.submit_dialog(page.menu(), "Edit", liveUpdate="on")
     for event in ("migrated from", "was updated from QEMU"):
-        page.submit_dialog("button", "Update QEMU")
+        page.submit_dialog(page.menu(), "Update QEMU")
         page.find("[aria-label=History]", event)
     cluster.ctl("destroy", "patched")
     cluster.ctl("undefine", "patched")

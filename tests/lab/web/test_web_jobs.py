@@ -106,6 +106,10 @@ def open_domain(hand, name):
     hand.page.find("[data-disk]", "iB")  # its details are read
 
 
+def open_actions(hand, name):
+    hand.right_click(f"[data-domain={name}]")
+
+
 # ---- looking
 
 
@@ -168,7 +172,7 @@ def test_ui_shows_usage_graphs_and_free_space(cluster, page, hand, job):
     with job("see the graphs of a domain"):
         open_domain(hand, "web1")
         page.find("[aria-label='CPU of web1 over time'] canvas", timeout=90)
-        page.find(".figures dd", " %", timeout=90)
+        page.find("[data-fact=CPU]", " %", timeout=90)
     with job("see the graphs of a host"):
         hand.click("[data-host=hostA] h2 a")
         page.find("[aria-label='Memory of hostA over time'] canvas", timeout=90)
@@ -233,16 +237,16 @@ def test_ui_uploads_iso_creates_domain_with_it_and_changes_cdrom(cluster, page, 
 
 def test_ui_pauses_resumes_powers_off_and_starts_domain(cluster, page, hand, job):
     with job("pause a domain"):
-        open_domain(hand, "app3")
-        hand.click("[role=toolbar] button", "Pause")
+        open_actions(hand, "app3")
+        hand.click("[role=menuitem]", "Pause")
         cluster.wait_state("app3", "paused")
     with job("resume a domain"):
         open_domain(hand, "app3")
         hand.click("[role=toolbar] button", "Resume")
         cluster.wait_state("app3", "running")
     with job("power a domain off"):
-        open_domain(hand, "app3")
-        submit_dialog(hand, "[role=toolbar] button", "Power off")
+        open_actions(hand, "app3")
+        submit_dialog(hand, "[role=menuitem]", "Power off")
         cluster.wait_state("app3", "stopped")
     with job("see who has just stopped a domain"):
         assert "· boss (console, " in page.find("[aria-label='Recent events'] li", "app3 is stopped").text
@@ -284,40 +288,42 @@ def test_ui_changes_hardware_of_running_domain(cluster, page, hand, job):
         submit_dialog(hand, f"[data-nic='{added['mac']}'] button", "Remove")
     assert spec_of(cluster, "web1")["nics"] == [first]
     with job("change the memory"):
-        open_domain(hand, "web1")
-        submit_dialog(hand, "button", "Resize", memory="120")
-        page.find(".figures dd", "120 MiB of 128 MiB")
+        open_actions(hand, "web1")
+        submit_dialog(hand, "[role=menuitem]", "Resize", memory="120")
+    open_domain(hand, "web1")
+    page.find("[data-fact=Memory]", "120 MiB of 128 MiB")
     assert int(spec_of(cluster, "web1")["memory_bytes"]) == 120 << 20
 
 
 def test_ui_edits_domain_vcpus_labels_notes_and_name(cluster, page, hand, job, tmp_path):
     define(cluster, "wiki")
     with job("change the number of vCPUs"):
-        open_domain(hand, "wiki")
-        submit_dialog(hand, "button", "Edit", vcpus="2")
+        open_actions(hand, "wiki")
+        submit_dialog(hand, "[role=menuitem]", "Edit", vcpus="2")
     assert spec_of(cluster, "wiki")["vcpus"] == 2
     with job("label a domain"):
-        open_domain(hand, "wiki")
-        submit_dialog(hand, "button", "Edit", labels="tier=web")
+        open_actions(hand, "wiki")
+        submit_dialog(hand, "[role=menuitem]", "Edit", labels="tier=web")
     assert cluster.domain("wiki")["labels"] == ["tier=web"]
     with job("write notes"):
-        open_domain(hand, "wiki")
-        submit_dialog(hand, "button", "Write notes", notes="Ask Eva")
-        page.find("[aria-label=Notes] .lines", "Ask Eva")
+        open_actions(hand, "wiki")
+        submit_dialog(hand, "[role=menuitem]", "Write notes", notes="Ask Eva")
+    open_domain(hand, "wiki")
+    page.find("[aria-label=Notes] .lines", "Ask Eva")
     assert cluster.ctl("notes", "wiki").stdout == "Ask Eva\n"
     with job("rename a domain"):
-        open_domain(hand, "wiki")
-        submit_dialog(hand, "button", "Rename", name="docs")
+        open_actions(hand, "wiki")
+        submit_dialog(hand, "[role=menuitem]", "Rename", name="docs")
         page.find("h1", "docs")
     assert cluster.domain("docs") and not cluster.domain("wiki")
     with job("protect a domain against deletion"):
-        open_domain(hand, "docs")
-        submit_dialog(hand, "button", "Protect")
+        open_actions(hand, "docs")
+        submit_dialog(hand, "[role=menuitem]", "Protect")
     assert "protected" in cluster.ctl("undefine", "docs", check=False).stderr
     page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
     with job("export the configuration of a domain"):
-        open_domain(hand, "docs")
-        submit_dialog(hand, "button", "Export")
+        open_actions(hand, "docs")
+        submit_dialog(hand, "[role=menuitem]", "Export")
     saved = tmp_path / "docs.json"
     wait_until("the file is saved", lambda: saved.exists() and saved.stat().st_size, 30)
     assert json.loads(saved.read_text()).items() >= {"name": "docs", "vcpus": 2, "notes": "Ask Eva"}.items()
@@ -345,18 +351,18 @@ def test_ui_takes_reverts_and_deletes_snapshot(cluster, page, hand, job):
 def test_ui_clones_converts_to_template_and_deletes_domain(cluster, page, hand, job):
     define(cluster, "old")
     with job("clone a stopped domain"):
-        open_domain(hand, "old")
-        submit_dialog(hand, "button", "Clone", name="twin")
+        open_actions(hand, "old")
+        submit_dialog(hand, "[role=menuitem]", "Clone", name="twin")
         page.find("h1", "twin")
     assert spec_of(cluster, "twin")["disks"][0]["volume"] in set(names(cluster, "vol", "list")) - {"old"}
     with job("convert a domain to a template"):
-        open_domain(hand, "twin")
-        submit_dialog(hand, "button", "Convert to template", name="model")
+        open_actions(hand, "twin")
+        submit_dialog(hand, "[role=menuitem]", "Convert to template", name="model")
         page.find(".choice label", "model")
     assert "model" in cluster.ctl("template", "list").stdout
     with job("delete a domain with its volumes"):
-        open_domain(hand, "old")
-        hand.click("[role=toolbar] button", "Delete")
+        open_actions(hand, "old")
+        hand.click("[role=menuitem]", "Delete")
         hand.click("dialog [name=volumes]")
         submit(hand)
         wait_until("its volume is deleted", lambda: not volume(cluster, "old"), 60)
@@ -372,8 +378,8 @@ def test_ui_starts_and_cancels_migration(cluster, page, hand, job, picture):
     assert cluster.wait_state("web1", "running")["host"] == source
     cluster.ctl("cluster", "set", "migration-bandwidth=24M")  # so that there is something to draw
     with job("migrate a domain"):
-        open_domain(hand, "web1")
-        hand.click("button", "Migrate")
+        open_actions(hand, "web1")
+        hand.click("[role=menuitem]", "Migrate")
         confirm(hand, "dialog button.primary", "Migrate")
         page.find(".migration[data-state=done]", timeout=90)
         picture("migration")

@@ -210,7 +210,7 @@ def test_ui_resets_nvram_only_after_confirmation(cluster, page):
     define(cluster, "efi", "vms/efi,qcow2,xvda,rw", more="firmware = 'uefi'\n")
     page.go("#/domain/efi")
     for button, state in (("Cancel", "unused"), ("Yes", "reset")):
-        page.press("[role=toolbar] button", "Reset NVRAM")
+        page.press(page.menu(), "Reset NVRAM")
         reply(page, "would lose its boot entries", button)
         wait_until("the action has ended", lambda: not page.find_visible(".note.busy"), 30)
         assert cluster.domain("efi")["nvram"] == state

@@ -302,6 +302,29 @@ static void test_empty_table_notes_that_there_is_nothing(void **state)
 	fclose(notes);
 }
 
+static void test_domain_json_has_each_address_once_and_newest_backup(void **state)
+{
+	Gantry__Domain *d = PB_NEW(Gantry__Domain, gantry__domain__init);
+	json_t *json, *expected = json_pack("[s, s, s]", "10.0.0.5", "10.0.0.6", "fd00::5");
+
+	d->spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
+	d->spec->cloud_init = PB_NEW(Gantry__CloudInit, gantry__cloud_init__init);
+	pb_set_string(&d->spec->cloud_init->address, "10.0.0.5/24");
+	PB_APPEND(d->spec, nics, PB_NEW(Gantry__Nic, gantry__nic__init));
+	pb_set_string(&d->spec->nics[0]->ip, "fd00::5 10.0.0.6 10.0.0.5");
+	for (size_t i = 0; i < 3; i++) {
+		PB_APPEND(d, backups, PB_NEW(Gantry__BackupRecord, gantry__backup_record__init));
+		d->backups[i]->good_ms = i == 1 ? 9000 : 1000;
+	}
+	json = view_domain_json(NULL, d, false);
+	assert_true(json_equal(json_object_get(json, "addresses"), expected));
+	assert_int_equal(json_integer_value(json_object_get(json, "last_backup_ms")), 9000);
+	assert_true(json_is_null(json_object_get(json, "cpu_percent")));
+	json_decref(json);
+	json_decref(expected);
+	gantry__domain__free_unpacked(d, NULL);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -311,6 +334,7 @@ int main(void)
 		cmocka_unit_test(test_since_option_parses_times_and_dates),
 		cmocka_unit_test(test_man_page_lists_exactly_the_json_output_keys),
 		cmocka_unit_test(test_json_output_hides_internal_fields),
+		cmocka_unit_test(test_domain_json_has_each_address_once_and_newest_backup),
 		cmocka_unit_test(test_saved_domain_is_listed_as_saved),
 		cmocka_unit_test(test_failed_start_reports_retry_on_another_host),
 		cmocka_unit_test(test_next_free_disk_name_is_chosen),

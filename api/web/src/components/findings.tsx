@@ -5,6 +5,7 @@ import { post } from "../api/api";
 import { may } from "../api/rights";
 import { useResponse } from "../api/store";
 import type { Finding } from "../api/types";
+import { Loading } from "./loading";
 import { Button, Command, Dialog, State } from "./parts";
 
 export function FindingList({ list, button }: { list: Finding[]; button?: (finding: Finding) => ComponentChildren }) {
@@ -32,8 +33,7 @@ function CheckDialog({ what, path, command, onClose }: Check & { onClose: () => 
   return (
     <Dialog wide title={`Check of ${what}`} onClose={onClose}>
       <div role="status">
-        {!result && <p class="muted">Asking all hosts…</p>}
-        {result instanceof Error && <p class="refused">{result.message}</p>}
+        <Loading reply={result} text="Asking all hosts…" />
         {found && (found.length > 0 ? <FindingList list={found} /> : <p>No problems found.</p>)}
       </div>
       <Command text={command} />

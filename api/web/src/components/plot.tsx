@@ -18,7 +18,7 @@ interface Props {
   label: string;
   x: number[];
   lines: Line[];
-  /** x has seconds since 1970, and the legend shows the values under the pointer. */
+  /** x has seconds since 1970, and the legend shows the values under the pointer, or else the newest ones. */
   dates?: boolean;
   /** The values are no bytes. */
   decimal?: boolean;
@@ -44,6 +44,14 @@ function lonely(plot: uPlot, line: number): number[] {
   const values = [...plot.data[line]!];
   return values.flatMap((value, i) => (value !== null && values[i - 1] == null && values[i + 1] == null ? [i] : []));
 }
+
+/** Formats the value of a line for the legend. */
+const legendValue =
+  (format: Line["format"]) => (plot: uPlot, _: number | null, line: number, pointed: number | null) => {
+    const values = (i: number) => [...(plot.data?.[i] ?? [])];
+    const value = values(line)[pointed ?? values(1).findLastIndex((one) => one != null)];
+    return value == null ? "–" : format(value);
+  };
 
 function options({ lines, dates = false, decimal }: Props, place: HTMLElement): uPlot.Options {
   const colour = (name: string) => {
@@ -91,7 +99,7 @@ function options({ lines, dates = false, decimal }: Props, place: HTMLElement): 
       },
     ],
     series: [
-      dates ? { label: "Time", value: (_, at) => (at == null ? "–" : clock(at * 1000)) } : {},
+      dates ? { label: "Time", value: legendValue((at) => clock(at * 1000)) } : {},
       ...lines.map((line, i) => ({
         label: line.name,
         scale: line.rate ? "rate" : "size",
@@ -99,7 +107,7 @@ function options({ lines, dates = false, decimal }: Props, place: HTMLElement): 
         dash: i < COLOURS.length ? [] : [6, 4],
         width: line.fill ? 2 : 1.5,
         points: { show: false, filter: lonely, fill: colour(COLOURS[i % COLOURS.length]!) },
-        value: (_: uPlot, n: number | null) => (n == null ? "–" : line.format(n)),
+        value: legendValue(line.format),
         ...(line.fill ? { fill: colour("--accent-soft") } : {}),
       })),
     ],

@@ -1,5 +1,5 @@
 // The syntax of the search fields: all words have to match. `web` is part of the name (web*: its beginning) or
-// a whole state, host or label; a word with a dot or a colon may be the beginning of an IP or MAC address. `ip:`, `mac:`,
+// a whole state, host or label. `10.0.3.` or `00:16:3e` is the beginning of an IP or MAC address.
 // `host:hostB`, `state:running`, `ha:no` compare a field, `label:tier=web` or `@tier=web` a label, `memory>4G` and
 // `vcpus<2` numbers; NOT or a minus negates the next word.
 import type { Domain } from "../api/types";
@@ -62,10 +62,6 @@ function termTest(term: string): Test {
       return labelTest(value);
     case "ha":
       return (d) => d.ha === /^(y|true|on)/i.test(value);
-    case "ip": {
-      const address = addressTest(value);
-      return (d) => d.addresses.some(address);
-    }
     case "mac":
       return (d) => d.macs.some(text);
     case "uuid":
@@ -86,7 +82,7 @@ function labelTest(label: string): Test {
 
 /** Returns why a search text cannot find anything. */
 export function searchFault(line: string): string | undefined {
-  const fields = ["name", "host", "state", "label", "ha", "ip", "mac", "uuid"];
+  const fields = ["name", "host", "state", "label", "ha", "mac", "uuid"];
   const wrong = [...line.matchAll(/(?:^|\s)-?(\w+):/g)].find(
     ([, field]) => !fields.includes(field!.toLowerCase()) && !ADDRESS.test(`${field}:`),
   );

@@ -2,10 +2,11 @@
 import { useEffect, useState } from "preact/hooks";
 import { command } from "../domains/actions";
 import { origin } from "../../components/actor";
-import { get } from "../../api/api";
+import { get, type Problem } from "../../api/api";
 import { clock, count } from "../../components/format";
 import { useFields, type Field, type Values } from "../../components/form";
 import { Button, Command, Table } from "../../components/parts";
+import { Loading } from "../../components/loading";
 import type { AuditEntry, AuditPage, AuditVerified } from "../../api/types";
 
 const DAY_MS = 86_400_000;
@@ -89,26 +90,26 @@ export function AuditPage() {
   const [draft, form] = useFields(fields);
   const [shown, setShown] = useState<AuditPage>();
   const [after, setAfter] = useState({ draft: "", next: "" });
-  const [problem, setProblem] = useState("");
+  const [problem, setProblem] = useState<Problem>();
   const [verified, setVerified] = useState<AuditVerified>();
   const key = JSON.stringify(draft);
   const next = after.draft === key ? after.next : "";
   useEffect(() => {
     let stale = false;
     const show = (page: AuditPage) => {
-      setProblem("");
+      setProblem(undefined);
       setShown((old) => (next && old ? { ...page, entries: [...old.entries, ...page.entries] } : page));
     };
     const request = () =>
       read(draft, next).then(
         (page) => stale || show(page),
-        (error) => stale || setProblem(error.message),
+        (error) => stale || setProblem(error),
       );
     const timer = setTimeout(request, shown && !next ? TYPING_MS : 0);
     if (!next) setAfter({ draft: "", next: "" });
     return () => ((stale = true), clearTimeout(timer));
   }, [key, next]);
-  const verify = () => get<AuditVerified>("audit/verify").then(setVerified, (error) => setProblem(error.message));
+  const verify = () => get<AuditVerified>("audit/verify").then(setVerified, setProblem);
   return (
     <>
       <header class="title">
@@ -122,9 +123,9 @@ export function AuditPage() {
       <div role="status">
         {verified?.faults.length === 0 && <p class="state good">No entry was changed or removed.</p>}
         <Warnings
-          texts={[...new Set([problem, verified?.faults, verified?.missing, shown?.missing].flat())].filter(
-            (text): text is string => !!text,
-          )}
+          texts={[
+            ...new Set([shown && problem?.message, verified?.faults, verified?.missing, shown?.missing].flat()),
+          ].filter((text): text is string => !!text)}
         />
       </div>
       <section class="panel audit" aria-label="Audit log">
@@ -134,6 +135,7 @@ export function AuditPage() {
             <EntryRow key={`${entry.chain}-${entry.number}`} entry={entry} />
           ))}
         </Table>
+        <Loading reply={shown ?? problem} />
         {shown?.entries.length === 0 && !shown.next && <p class="muted">No entries</p>}
         {shown?.next && <button onClick={() => setAfter({ draft: key, next: shown.next })}>Show older entries</button>}
         <Command text={commandOf(draft)} />

@@ -7,6 +7,7 @@ import { clock } from "../../components/format";
 import { Button, Dialog, Refusal, Table } from "../../components/parts";
 import { createKey, type Factor } from "./securitykey";
 import { begin, enrolling, events, logout, useResponse } from "../../api/store";
+import { loaded, Loading, type Reply } from "../../components/loading";
 import type { CtlFactorOffer, CtlFactorsAre } from "../../api/types";
 
 const QR_MARGIN = 4;
@@ -96,13 +97,13 @@ function FactorRow({ factor, mine, reload }: { factor: Factor; mine: CtlFactorsA
 }
 
 export function SecondFactors() {
-  const [mine, setMine] = useState<CtlFactorsAre>();
+  const [mine, setMine] = useState<Reply<CtlFactorsAre>>();
   const [adding, setAdding] = useState(false);
-  // If the host does not answer, the frame says so.
-  const reload = () => void get<CtlFactorsAre>("me/factors").then(setMine, () => {});
+  const reload = () => void get<CtlFactorsAre>("me/factors").then(setMine, setMine);
   useEffect(reload, [events.value, adding]);
-  useEffect(() => void (enrolling.value && mine?.factors.length && begin()), [mine?.factors.length]);
-  if (!mine) return null;
+  const enrolled = loaded(mine) && mine.factors.length > 0;
+  useEffect(() => void (enrolling.value && enrolled && begin()), [enrolled]);
+  if (!loaded(mine)) return <Loading reply={mine} title="Second factors" />;
   return (
     <>
       <header class="title">

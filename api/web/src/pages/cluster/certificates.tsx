@@ -1,10 +1,11 @@
 // The certificates of the CA, the hosts and their consoles (docs/admin/certificates.md).
 import { command } from "../domains/actions";
-import { get, post, Problem } from "../../api/api";
+import { post } from "../../api/api";
 import { DialogButton, type Field } from "../../components/form";
 import { Command, Table } from "../../components/parts";
 import { may } from "../../api/rights";
-import { events, useResponse } from "../../api/store";
+import { useResource } from "../../api/store";
+import { loaded, Loading } from "../../components/loading";
 import type { Certificate, CtlCertificates } from "../../api/types";
 
 const fields: Field[] = [
@@ -80,26 +81,25 @@ function keyText({ corosync_key: key }: CtlCertificates): string {
 }
 
 export function CertificatesPage() {
-  const changes = events.value.filter(({ kind }) => /certificate|^ca-|-key/.test(kind)).map(({ id }) => id);
-  const reply = useResponse(() => get<CtlCertificates>("certificates"), [Math.max(0, ...changes)]);
-  const list = reply instanceof Problem ? undefined : reply;
-  const ca = list?.authorities[0];
+  const list = useResource<CtlCertificates>("certificates");
+  if (!loaded(list)) return <Loading reply={list} title="Certificates" />;
+  const ca = list.authorities[0];
   return (
     <>
       <header class="title">
         <h1>Certificates</h1>
-        {list && <Actions list={list} />}
+        <Actions list={list} />
       </header>
       <section class="panel" aria-label="Certificates">
         <Table columns={["Certificate", "State", "Expires", "For"]}>
-          {list?.authorities.map(({ certificate, retired }, i) => (
+          {list.authorities.map(({ certificate, retired }, i) => (
             <Row
               name={i ? `ca/previous-${i}` : "ca"}
               certificate={certificate}
               state={i > 0 && (retired ? "retired" : "retiring")}
             />
           ))}
-          {list?.hosts.map(({ name, certificates: has }) => (
+          {list.hosts.map(({ name, certificates: has }) => (
             <>
               <Row
                 name={`host/${name}`}
@@ -110,8 +110,8 @@ export function CertificatesPage() {
             </>
           ))}
         </Table>
-        {reply instanceof Problem && <p class="state bad">{reply.message}</p>}
-        {!!list?.waiting_for.length && <p>The rotation of the CA waits for {list.waiting_for.join(", ")}.</p>}
+
+        {!!list.waiting_for.length && <p>The rotation of the CA waits for {list.waiting_for.join(", ")}.</p>}
         {list && <p>{keyText(list)}</p>}
         {ca && (
           <p>

@@ -5,7 +5,8 @@ import { EventLines, EventText } from "./cluster";
 import { clock, count, duration } from "../../components/format";
 import { incidents, type Incident } from "./incidents";
 import { Command, State } from "../../components/parts";
-import { events } from "../../api/store";
+import { Loading } from "../../components/loading";
+import { events, eventsRead } from "../../api/store";
 
 function outcome({ lost, restarted, restored_ms }: Incident): string {
   const down = lost.filter((name) => !restarted.includes(name));
@@ -63,6 +64,7 @@ export function TimelinePage() {
           value={searchText}
           onInput={(event) => setSearchText(event.currentTarget.value)}
         />
+        <Loading reply={eventsRead.value} />
         <EventLines list={list.reverse()} />
         <Command text={command("events", "--watch")} />
       </section>

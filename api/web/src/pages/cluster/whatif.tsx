@@ -1,10 +1,11 @@
 // Select hosts that fail, and see where their domains would restart. Nothing changes.
 import { useState } from "preact/hooks";
 import { command } from "../domains/actions";
-import { post, Problem } from "../../api/api";
+import { post } from "../../api/api";
 import { count } from "../../components/format";
 import { Command, State } from "../../components/parts";
 import { domainByName, hosts, useResponse } from "../../api/store";
+import { Loaded } from "../../components/loading";
 import type { CtlPlan, PlanMove } from "../../api/types";
 
 function Group({ title, moves }: { title: string; moves: PlanMove[] }) {
@@ -83,8 +84,7 @@ export function WhatIfPage() {
         ))}
       </div>
       {failed.length === 0 && <p class="muted">Select one or more hosts. Nothing happens to them.</p>}
-      {plan instanceof Problem && <p class="refused">{plan.message}</p>}
-      {plan && !(plan instanceof Problem) && <Outcome plan={plan} />}
+      {failed.length > 0 && <Loaded reply={plan}>{(found) => <Outcome plan={found} />}</Loaded>}
       {failed.length > 0 && <Command text={command("whatif", "fail", ...failed)} />}
     </>
   );

@@ -12,7 +12,7 @@ type Job = Action & Request;
 
 const jobs = actions.filter((action): action is Job => "run" in action && !!action.bulk);
 /** These have buttons; the others are in the menu. */
-const FREQUENT = ["start", "shutdown", "migrate"];
+const FREQUENT = ["start", "shutdown", "destroy", "migrate"];
 
 function JobDialog({ job, chosen, onClose }: { job: Job; chosen: Domain[]; onClose: () => void }) {
   const [values, inputs] = useFields(job.fields?.() ?? []);

@@ -6,7 +6,7 @@ import { domainByName, useResource } from "../../api/store";
 import type { Domain, DomainInFull } from "../../api/types";
 import { Conditions } from "../../components/conditions";
 import { loaded, Loaded, type Reply } from "../../components/loading";
-import { Menu } from "../../components/menu";
+import { Menu, Popup, type Point } from "../../components/menu";
 import { Button, State } from "../../components/parts";
 import { Usage } from "../../components/usage";
 import { DomainBackups } from "../backups/domainbackups";
@@ -41,6 +41,23 @@ function Actions({ domain }: { domain: Domain }) {
       />
       {chosen && <RunAction action={chosen} domain={domain} onClose={() => setChosen(undefined)} />}
     </div>
+  );
+}
+
+/** The context menu of a link to the domain, and then the action that the user has chosen in it. */
+export function DomainMenu({ domain, at, onClose }: { domain: Domain; at: Point; onClose: () => void }) {
+  const [chosen, setChosen] = useState<Action>();
+  if (chosen) return <RunAction action={chosen} domain={domain} onClose={onClose} />;
+  const items = [
+    { label: "Open in new tab", onSelect: () => (window.open(pageOf(domain.name)), onClose()) },
+    ...actions
+      .filter((action) => possible(action, domain))
+      .map((action) => ({ ...entryOf(action, domain), onSelect: () => setChosen(action) })),
+  ];
+  return (
+    <section aria-label="Context menu">
+      <Popup label={`Actions for ${domain.name}`} items={items} at={at} onCancel={onClose} />
+    </section>
   );
 }
 

@@ -3,8 +3,8 @@ import type { ComponentChildren } from "preact";
 import { useEffect } from "preact/hooks";
 import { awaited, pageOf, pathOf, post } from "../../api/api";
 import { may, type Right } from "../../api/rights";
-import { hosts, useResource } from "../../api/store";
-import type { Domain } from "../../api/types";
+import { hosts, useList, useResource } from "../../api/store";
+import type { Domain, Repository } from "../../api/types";
 import { ActionDialog, labelsField, type Field, type Values } from "../../components/form";
 import { bytes, diskName, MIB } from "../../components/format";
 import { loaded, Loading } from "../../components/loading";
@@ -206,7 +206,26 @@ const configuration: Row[] = [
   protection("Unprotect", false, "The domain and its volumes can be deleted again."),
 ];
 
+function BackupDialog({ domain: { name }, onClose }: Target) {
+  const source = useList<Repository>("repositories");
+  const options = loaded(source) ? source.map((repository) => [repository.name]) : [];
+  return (
+    <ActionDialog
+      label="Back up"
+      title={`Back up: ${name}`}
+      text={() => "A running guest keeps running. The domain's tab Backups shows the progress."}
+      fields={
+        loaded(source) && options.length === 0 ? [] : [{ name: "repository", label: "Repository", options, source }]
+      }
+      command={({ repository }) => command("backup", "create", name, ...(repository ? ["--to", repository] : []))}
+      run={(values) => post(pathOf("domains", name, "backups"), values)}
+      onClose={onClose}
+    />
+  );
+}
+
 const copies: Row[] = [
+  { name: "backup", label: "Back up", right: "snapshot", Dialog: BackupDialog },
   {
     name: "snapshot",
     label: "Snapshot",
@@ -327,7 +346,7 @@ export function possible(action: Action, domain: Domain): boolean {
   return (action.when?.(domain) ?? true) && may(action.right, { domain: domain.name });
 }
 
-/** Returns how a button or a menu shows the action: with dots if it asks first, and with its command if that is known. */
+/** Returns how a button or a menu shows the action: with dots if it asks first, and with its command if known. */
 export function entryOf(action: Action, domain: Domain) {
   const own = "Dialog" in action;
   return {

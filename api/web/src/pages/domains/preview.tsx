@@ -10,7 +10,9 @@ import { command } from "./actions";
 const REFRESH_MS = 10_000;
 const WIDTH_PX = 720;
 
-export const hasDisplay = ({ spec }: DomainInFull) => !!spec.displays?.some((one) => one.vnc);
+/** The spec includes the changes that wait for the next start. */
+export const hasDisplay = ({ spec, pending, vnc }: DomainInFull) =>
+  pending.displays ? !!vnc : !!spec.displays?.some((one) => one.vnc);
 
 export function NoDisplay({ domain: { name, pending } }: { domain: DomainInFull }) {
   const comes = !!pending.displays?.length;

@@ -1,10 +1,10 @@
 // The CPU that guests get, which hosts limit it, and pinning it.
-import { useRef } from "preact/hooks";
 import { command } from "../domains/actions";
-import { get, post } from "../../api/api";
+import { post } from "../../api/api";
 import { ActionButton, Command, Table } from "../../components/parts";
 import { may } from "../../api/rights";
-import { events, useResponse } from "../../api/store";
+import { useResource } from "../../api/store";
+import { loaded, Loading } from "../../components/loading";
 import type { CpuBaseline, CtlCpuBaselineIs } from "../../api/types";
 
 const levelName = (level?: number) => (level ? `x86-64-v${level}` : "");
@@ -44,11 +44,9 @@ function Baseline({ baseline }: { baseline: CpuBaseline }) {
 }
 
 export function CpuBaselines() {
-  const reply = useResponse(() => get<CtlCpuBaselineIs>("cluster/cpu-baseline"), [events.value]);
-  // The last reply stays while the next one is on its way.
-  const last = useRef<CpuBaseline[]>([]);
-  if (reply && !(reply instanceof Error)) last.current = reply.baselines ?? [];
-  const baselines = last.current;
+  const reply = useResource<CtlCpuBaselineIs>("cluster/cpu-baseline");
+  if (!loaded(reply)) return <Loading reply={reply} />;
+  const baselines = reply.baselines ?? [];
   if (baselines.length === 0) return null;
   const pinned = baselines.some((baseline) => baseline.pinned);
   const pins = baselines.flatMap((baseline) => baseline.pin || []).join(" ");

@@ -2,13 +2,14 @@
 import { signal } from "@preact/signals";
 import { useEffect, useState } from "preact/hooks";
 import { command, splitList } from "../domains/actions";
-import { get, pathOf, post } from "../../api/api";
+import { pathOf, post } from "../../api/api";
 import { ruleOf, takesPorts, argsOfRule } from "./firewallrule";
 import { DialogButton, useFields, type Field, type Values } from "../../components/form";
 import { clock, count } from "../../components/format";
 import { Command, DomainLinks, Table } from "../../components/parts";
 import { may } from "../../api/rights";
-import { events } from "../../api/store";
+import { events, useResource } from "../../api/store";
+import { loaded, Loading } from "../../components/loading";
 import type { CtlFirewallFlows, CtlFirewallTested, FirewallDomainFlow, FirewallSetStatus } from "../../api/types";
 
 const AGAIN_MS = 10_000;
@@ -18,12 +19,9 @@ const FLOWS_SHOWN = 100;
 /** The last dry run, until the next change. */
 const tried = signal<{ line: string; found: CtlFirewallFlows } | undefined>(undefined);
 
-/**
- * Asks after each change of a rule set, and now and then: counters and labels change without events. question: what
- * the user has typed for a POST; null while it is incomplete.
- */
-function useResponse<T>(path: string, query?: object | null): { value?: T; problem?: string } {
-  const [reply, setReply] = useState<{ key?: string; value?: T; problem?: string }>({});
+/** Repeats the test now and then, because labels change without events. query: null while it is incomplete. */
+function useConnectionTest(query: object | null): { value?: CtlFirewallTested; problem?: string } {
+  const [reply, setReply] = useState<{ key?: string; value?: CtlFirewallTested; problem?: string }>({});
   const key = JSON.stringify(query);
   const change = events.value.filter((event) => event.kind.startsWith("firewall-")).pop();
   useEffect(() => {
@@ -31,13 +29,13 @@ function useResponse<T>(path: string, query?: object | null): { value?: T; probl
     let timer = 0;
     async function read() {
       if (!document.hidden)
-        await (query ? post<T>(path, query) : get<T>(path)).then(
+        await post<CtlFirewallTested>("firewall/test", query!).then(
           (value) => stale || setReply({ key, value }),
           (error) => stale || setReply({ key, problem: error.message }),
         );
       if (!stale) timer = window.setTimeout(read, AGAIN_MS);
     }
-    if (query !== null) timer = window.setTimeout(read, query ? TYPING_MS : 0);
+    if (query !== null) timer = window.setTimeout(read, TYPING_MS);
     return () => ((stale = true), clearTimeout(timer));
   }, [key, change]);
   return reply.key === key ? reply : {};
@@ -299,7 +297,7 @@ const testFields: Field[] = [
 function TestPanel() {
   const [{ source, target, service }, inputs] = useFields(testFields);
   const query = source && target && service ? { from: source, to: target, service } : null;
-  const { value, problem } = useResponse<CtlFirewallTested>("firewall/test", query);
+  const { value, problem } = useConnectionTest(query);
   return (
     <section class="panel audit" aria-label="Test a connection">
       <h2>Test a connection</h2>
@@ -320,23 +318,23 @@ function TestPanel() {
 }
 
 function LogPanel() {
-  const { value, problem } = useResponse<CtlFirewallFlows>("firewall/log");
+  const value = useResource<CtlFirewallFlows>("firewall/log", AGAIN_MS);
+  if (!loaded(value)) return <Loading reply={value} />;
   return (
     <section class="panel" aria-label="Refusals">
       <h2>Refused in the last hour</h2>
-      {value && <FlowTable flows={value.flows} />}
-      {value?.flows.length === 0 && <p class="muted">Nothing.</p>}
-      <Remarks texts={value?.notes} problem={problem} />
+      <FlowTable flows={value.flows} />
+      {value.flows.length === 0 && <p class="muted">Nothing.</p>}
+      <Remarks texts={value.notes} />
       <Command text={command("fw", "log")} />
     </section>
   );
 }
 
 export function FirewallPage() {
-  const { value, problem } = useResponse<{ sets: FirewallSetStatus[]; unprotected: number; notes: string[] }>(
-    "firewall",
-  );
+  const value = useResource<{ sets: FirewallSetStatus[]; unprotected: number; notes: string[] }>("firewall", AGAIN_MS);
   useEffect(() => () => void (tried.value = undefined), []);
+  if (!loaded(value)) return <Loading reply={value} title="Firewall" />;
   return (
     <>
       <header class="title">
@@ -346,16 +344,16 @@ export function FirewallPage() {
         </div>
       </header>
       {tried.value && <DryRun {...tried.value} />}
-      {value?.sets.map((set) => (
+      {value.sets.map((set) => (
         <SetPanel key={set.name} set={set} />
       ))}
-      {value?.sets.length === 0 && <p class="empty">There is no rule set. All domains accept all connections.</p>}
-      {!!value?.sets.length && value.unprotected > 0 && (
+      {value.sets.length === 0 && <p class="empty">There is no rule set. All domains accept all connections.</p>}
+      {!!value.sets.length && value.unprotected > 0 && (
         <p class="muted">Without a set, and open to all connections: {count(value.unprotected, "domain")}.</p>
       )}
-      <Remarks texts={value?.notes} problem={problem} />
+      <Remarks texts={value.notes} />
       <TestPanel />
-      {!!value?.sets.length && <LogPanel />}
+      {!!value.sets.length && <LogPanel />}
     </>
   );
 }
