@@ -44,7 +44,7 @@ def desk(cluster):
     """It shows the messages of its firmware, and has an address and a backup."""
     cluster.lab.store_path("backup").mkdir()
     cluster.ctl("repo", "create", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/etc/gantry/nas.key")
-    cluster.ctl("fw", "add", "database", "in", "tcp/5432")
+    cluster.ctl("fw", "add", "database", "in", "tcp/5432", "from", "any")
     cluster.ctl("fw", "use", "database", "--for", "@tier=db")
     define(cluster, "desk", f"vnc = 1\nvif = ['mac={MAC},ip={ADDRESS}']")
     cluster.ctl("backup", "create", "desk")
@@ -74,7 +74,7 @@ def test_restore_in_place_returns_data_and_keeps_rule_sets(cluster, page, hand, 
         return cluster.lab.store_path(f"{cluster.domain(name)['spec']['disks'][0]['volume']}.raw")
 
     define(cluster, name, "vif = ['']")
-    cluster.ctl("fw", "add", name, "in", "tcp/22")
+    cluster.ctl("fw", "add", name, "in", "tcp/22", "from", "any")
     cluster.ctl("fw", "use", name, "--for", name)
     cluster.ctl("label", name, "tier=db")
     data = random.Random(name).randbytes(MIB)
