@@ -1,5 +1,5 @@
 """Tests how a user finds the way: the checklist of a new cluster, the side bar, the search, and the first page after a
-host has failed. Each test continues with the cluster of the one before."""
+host has failed. The first test needs the cluster empty, and the last ones leave hostB dead."""
 
 import os
 
@@ -33,10 +33,22 @@ def define(cluster, name, *options, more=""):
 @pytest.fixture(scope="module")
 def domains(cluster):
     """web1 runs on hostC, with nothing but its firmware. web10 to web21 are stopped."""
+    if not cluster.json("pool", "list"):  # the test of the checklist has not run
+        cluster.ctl("pool", "create", "vms", f"nfs://{STORE}/pool")
+        for host in cluster.hosts:
+            cluster.ctl("fence", "set", host, "fence_lab", f"ip={STORE}", "ipport=6230", f"plug={host}")
     define(cluster, "web1", "--host", "hostC", more=f"vif = ['mac={MAC},ip=10.80.0.77']\n")
     cluster.ctl("label", "web1", "tier=front")
     for n in range(10, 22):
         define(cluster, f"web{n}", "--no-start")
+
+
+@pytest.fixture(scope="module")
+def lost_host(cluster, domains):
+    """hostB loses its power while it runs web1."""
+    if cluster.domain("web1")["host"] != "hostB":
+        cluster.ctl("migrate", "web1", "hostB")
+    cluster.lab.kill("hostB")
 
 
 def look(page):
@@ -89,10 +101,11 @@ def test_checklist_leads_from_empty_cluster_to_passed_selftest(cluster, page, ha
     submit_dialog(hand, "[data-setup=selftest] button", "Run the self-test")
     wait_until("the checklist has gone", lambda: not page.find_visible(".checklist"), 180)
     cluster.ctl("backup-plan", "delete", "nightly")  # else it could run during another test
+    cluster.ctl("undefine", "first")
 
 
 def test_stopped_domains_do_not_crowd_first_page(page, hand, domains):
-    page.find(".stopped a", "and 5 more")
+    page.find(".stopped a", "and 4 more")
     page.find("h1", "All is well")
     assert len(page.driver.find_elements(By.CSS_SELECTOR, ".chip")) == 1
     look(page)
@@ -148,11 +161,13 @@ def test_search_runs_actions_with_their_confirmations(cluster, page, hand, way, 
     choose(hand, way, "drain hostC", "hostC")
     confirm(hand, "dialog button:enabled", "Drain hostC")
     wait_until("it is drained", lambda: "maintenance" in cluster.ctl("host", "list").stdout, 60)
+    cluster.ctl("host", "return", "hostC")
 
 
 def test_problem_is_fixed_by_its_button_in_header(cluster, page, hand):
-    hand.click("[data-problems]")
-    confirm(hand, "[data-finding=maintenance] button", "End maintenance")
+    cluster.ctl("host", "cordon", "hostA")
+    hand.click("[data-problems]", "1 problem")
+    confirm(hand, "dialog [data-finding=cordoned] button", "Uncordon")
     page.find("dialog", "All is well")
     hand.click("dialog [aria-label=Close]")
     assert {host["mode"] for host in cluster.json("host", "list")} == {"active"}
@@ -180,8 +195,8 @@ def test_page_whose_code_cannot_be_loaded_offers_reload(page, hand):
     page.find("h1", "Firewall")
 
 
-def test_first_page_tells_finished_failover_from_next_failure(cluster, page, hand, domains):
-    cluster.lab.kill("hostB")
+def test_first_page_tells_finished_failover_from_next_failure(cluster, page, hand, lost_host):
+    open_page(hand, "Tasks")
     page.find("[data-problems].error, [data-problems].warning", timeout=90)
     open_page(hand, "Overview")
     incident = page.find("[data-incident]", "running again", timeout=120).text
@@ -190,11 +205,12 @@ def test_first_page_tells_finished_failover_from_next_failure(cluster, page, han
     assert page.find("[data-health]", "hostB").text in " ".join(cluster.ctl("status", check=False).stdout.split())
     hand.click(".next-failure button", "Show")
     page.find(".next-failure [data-finding=quorum-margin] button", "Add a host")
-    assert not page.find_visible(".summary .bad, .next-failure .bad, [aria-label=Problems] [data-finding=quorum-margin]")
+    assert not page.find_visible(".summary .bad, .next-failure .bad")
+    assert not page.find_visible("[aria-label=Problems] [data-finding=quorum-margin]")
     look(page)
 
 
-def test_viewer_and_tenant_are_offered_only_what_their_roles_allow(cluster, page, hand, domains):
+def test_viewer_and_tenant_are_offered_only_what_their_roles_allow(cluster, page, hand, lost_host):
     page.log_in("anna")
     for text, best in (("start web10", "Start: web10"), ("drain hostA", "hostA")):
         assert search(hand, text, best).get_attribute("aria-disabled") == "true"
@@ -215,7 +231,7 @@ def test_viewer_and_tenant_are_offered_only_what_their_roles_allow(cluster, page
     assert "host" not in menu.lower() and "web10" not in menu
 
 
-def test_dead_host_is_removed_on_its_page(cluster, page, hand):
+def test_dead_host_is_removed_on_its_page(cluster, page, hand, lost_host):
     page.log_in("boss")
     hand.click("[data-finding=host-not-online] button", "Open hostB")
     submit_dialog(hand, "main button", "Remove from the cluster")

@@ -13,7 +13,7 @@ export function FindingList({ list, button }: { list: Finding[]; button?: (findi
     <ul class="findings">
       {list.map((finding) => (
         <li data-finding={finding.kind}>
-          <State state={finding.severity} quiet />
+          <State state={finding.risk ? "risk" : finding.severity} quiet />
           <span>
             <b>{finding.subject}</b>: {finding.text}
             {finding.remedy && <span class="muted remedy">Remedy: {finding.remedy}</span>}

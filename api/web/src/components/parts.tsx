@@ -262,7 +262,7 @@ export function Dialog({ title, wide, onClose, children }: DialogProps) {
   }, []);
   return (
     <dialog ref={self} class={wide ? "wide" : ""} aria-label={title} onClose={onClose}>
-      <header>
+      <header role="none">
         <h2>{title}</h2>
         <button class="plain" aria-label="Close" onClick={() => self.current?.close()}>
           ×

@@ -48,11 +48,10 @@ export function PresentProblems() {
   return <Findings list={findings.filter((finding) => !finding.risk)} total={problem_count} />;
 }
 
-/** What would make the next failure worse. Nothing is broken, so no mark is red. */
+/** What would make the next failure worse. */
 export function Risks() {
   const { findings = [], risk_count } = overview.value ?? {};
-  const list = findings.filter((finding) => finding.risk);
-  return <Findings list={list.map((finding) => ({ ...finding, severity: "info" }))} total={risk_count} />;
+  return <Findings list={findings.filter((finding) => finding.risk)} total={risk_count} />;
 }
 
 export function doneShare({ progress }: Task): number {

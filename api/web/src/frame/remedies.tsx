@@ -26,8 +26,6 @@ const onDomain =
     return domain && domainActions(domain)[action];
   };
 
-const backupsOf: Remedy = (name) => linkOffer("Open its backups", pageOf(name, "backups"));
-
 const armHa: Remedy = () =>
   formOffer({
     offered: may("cluster"),
@@ -59,9 +57,9 @@ const BY_KIND: Record<string, Remedy> = {
   crashed: onDomain("start"),
   "waits-for-host": onDomain("start"),
   "qemu-outdated": onDomain("live-update"),
-  "backup-old": backupsOf,
-  "backup-in-future": backupsOf,
-  "objective-rpo-exceeded": backupsOf,
+  "backup-old": onDomain("backup"),
+  "backup-in-future": onDomain("backup"),
+  "objective-rpo-exceeded": onDomain("backup"),
   "objective-no-plan": () => clusterActions().backup,
   "not-backed-up": () => clusterActions().backup,
   "quorum-margin": () => clusterActions().hosts,
