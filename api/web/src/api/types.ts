@@ -5,6 +5,8 @@ import type {
   DomainInFull,
   DomainView,
   Finding,
+  Overview as AnyOverview,
+  OverviewSentence,
   UsageHistory,
   UserInfo,
 } from "../../build/openapi";
@@ -45,5 +47,6 @@ export type {
 export type Domain = DomainView & Partial<DomainInFull>;
 export type Figures = Exclude<keyof UsageHistory, "note" | "step_s" | "time_ms">;
 export type Severity = Finding["severity"];
+export type Overview = AnyOverview & { health: OverviewSentence };
 export type Me = CtlMe & { user: UserInfo };
 export type Status = Pick<ClusterStatus, "cluster_name" | "host" | "quorate">;

@@ -8,7 +8,13 @@ import type { Finding } from "../api/types";
 import { Loading } from "./loading";
 import { Button, Command, Dialog, State } from "./parts";
 
-export function FindingList({ list, button }: { list: Finding[]; button?: (finding: Finding) => ComponentChildren }) {
+export function FindingList({
+  list,
+  button,
+}: {
+  list: (Finding & { risk?: boolean })[];
+  button?: (finding: Finding) => ComponentChildren;
+}) {
   return (
     <ul class="findings">
       {list.map((finding) => (
