@@ -150,13 +150,13 @@ int cluster_diff_check_applicable(const struct cluster_diff *diff, const Gantry_
 	/* A client that has lost the answer repeats its request. */
 	if (diff->plan.n_lines == 0)
 		return 0;
-	if (*diff->plan.late.text)
-		return err_set_status(err, EINVAL, STATUS(CONSTRAINT), "%s", diff->plan.late.text);
 	if (*request->digest && strcmp(request->digest, diff->shown->digest) != 0)
 		return err_set_status(
 			err, EINVAL, STATUS(CONSTRAINT),
 			"nothing was changed: the cluster or the file has changed since they were compared; "
 			"look at what is different now, and try again");
+	if (*diff->plan.late.text)
+		return err_set_status(err, EINVAL, STATUS(CONSTRAINT), "%s", diff->plan.late.text);
 	if (removals > 0 && !request->allow_removal)
 		return err_set_status(
 			err, EPERM, STATUS(NEEDS_FORCE),

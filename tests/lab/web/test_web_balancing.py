@@ -167,7 +167,7 @@ def test_cluster_file_does_not_silently_overwrite_a_concurrent_change(cluster, p
     page.find("dialog ins", "8")
     cluster.ctl("cluster", "set", "balance-at-once=5")
     confirm(hand)
-    page.find("dialog .refused", "changed")
+    page.find("dialog .refused", "since they were compared")
     assert (settings()["backup-per-host"], settings()["balance-at-once"]) == ("2", "5")
     hand.click("dialog button", "Back")
     hand.click("button", "Review changes")
@@ -177,3 +177,15 @@ def test_cluster_file_does_not_silently_overwrite_a_concurrent_change(cluster, p
     set_in_file(hand, "balance-at-once", 5)
     submit(hand)
     assert (settings()["backup-per-host"], settings()["balance-at-once"]) == ("8", "5")
+
+
+def test_cluster_file_asks_for_passwords(cluster, page, hand):
+    cluster.ctl("fence", "delete", "hostB")
+    open_file(hand)
+    hand.fill(file="hosts: {hostB: {fence: [{agent: fence_lab, parameters: {plug: hostB, password: ask}}]}}")
+    hand.click("button", "Review changes")
+    hand.type("dialog [type=password]", "hush")
+    confirm(hand)
+    assert "hush" not in page.find("dialog tbody", "fence_lab").text
+    submit(hand)
+    assert "password: kept" in cluster.ctl("cluster", "export").stdout

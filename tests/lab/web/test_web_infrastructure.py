@@ -12,12 +12,16 @@ from labkit.cluster import wait_until
 from labkit.layout import host_address, link_address
 
 NUMBERS = itertools.count(1)  # all ways share the lab
+QEMU = "/run/lab/bin/qemu-system-x86_64"
+INSTALL_QEMU = f"cp /usr/bin/qemu-system-x86_64 {QEMU}.new && mv {QEMU}.new {QEMU}"
 
 
 @pytest.fixture(scope="module")
 def sites():
     with make_lab("web-infrastructure", hosts=2) as lab:
         both = Site(lab, "north", "hostA"), Site(lab, "south", "hostB")
+        # QEMU looks for its modules and firmware beside its own directory.
+        lab.exec("hostA", ["sh", "-c", f"ln -s /usr/lib /usr/share /run/lab && {INSTALL_QEMU}"])
         for site in both:
             site.init()
             lab.exec(site.only, ["mkdir", DIRECTORY])
@@ -57,20 +61,23 @@ def test_device_is_named_attached_and_detached(cluster, page, hand):
     assert not cluster.json("usb-list", name) and not cluster.json("device", "list")
 
 
-def test_live_update_replaces_qemu(cluster, page, hand):
+def test_live_update_replaces_outdated_qemu(cluster, page, hand):
     def qemu():
         return cluster.lab.exec("hostA", ["pgrep", "-f", f"^[^ ]*qemu-system.*{name}"]).stdout.split()
 
     name = start(cluster, f"db{next(NUMBERS)}", "gantry_live_update = 1")
     (old,) = qemu()
     open_page(hand, "Live update")
+    page.find("[data-qemu=hostA]", "up to date")
+    cluster.lab.exec("hostA", ["sh", "-c", INSTALL_QEMU])
+    assert name in page.find("[data-qemu=hostA]", "outdated", timeout=60).text
+    inspect(page)
     hand.click("[data-qemu=hostA] button", "Update")
-    page.find("dialog td", "not needed")
-    hand.click("[name=all]")
     page.find("dialog td", "in place")
     submit(hand)
     page.find(f"[data-updated={name}]", "done", timeout=90)
     wait_until("the old QEMU has ended", lambda: old not in qemu(), 30)
+    page.find("[data-qemu=hostA]", "up to date")
     inspect(page)
     cluster.ctl("destroy", name)
 

@@ -30,11 +30,12 @@ const apply = ({ text, secrets, diff }: Review, query = "") =>
 async function prepare(base: ClusterFileText, text: string, secrets: ClusterFileSecret[]): Promise<Review> {
   const review: Review = { text, secrets, diff: await compare(text, secrets) };
   if (review.diff.changes.length === 0) return review;
-  if (review.diff.revision !== base.revision) {
+  // Not each change of a domain raises the revision. The loaded file is invalid if one has been deleted since.
+  const theirs = (await compare(base.text).catch(() => undefined))?.changes.map(({ what }) => what) ?? [];
+  if (theirs.length > 0 || review.diff.revision !== base.revision) {
     review.text = withRevision(text, review.diff.revision_line, review.diff.revision);
     review.diff = await compare(review.text, secrets);
-    // The loaded file is invalid if it names a domain that has been deleted since.
-    review.theirs = (await compare(base.text).catch(() => undefined))?.changes.map(({ what }) => what) ?? [];
+    review.theirs = theirs;
   }
   await apply(review, "?dry_run=true");
   return review;

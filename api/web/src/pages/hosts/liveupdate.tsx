@@ -21,14 +21,18 @@ const METHODS: Record<PlanUpdate["method"], string> = {
   impossible: "impossible",
 };
 
-function UpdateDialog({ host, onClose }: { host: string; onClose: () => void }) {
+function UpdateDialog({ host: { name: host, probing }, onClose }: { host: Host; onClose: () => void }) {
   const [values, inputs] = useFields([
     { name: "in_place", type: "checkbox", label: "Only in place: migrate no domain" },
     { name: "all", type: "checkbox", label: "Also domains that have the installed QEMU already" },
   ]);
   const body = { in_place: !!values.in_place, force: !!values.all };
   const path = pathOf("hosts", host, "live-update");
-  const plan = useResponse(() => post<CtlPlanned>(`${path}?dry_run=true`, body), Object.values(body));
+  // After an installation the host first has to probe its new QEMU.
+  const plan = useResponse(
+    () => (probing ? undefined : post<CtlPlanned>(`${path}?dry_run=true`, body)),
+    [probing, ...Object.values(body)],
+  );
   const possible = loaded(plan) && plan.updates.some(({ method }) => method === "in_place" || method === "migration");
   const title = `Update the domains of ${host}`;
   const line = command(
@@ -106,7 +110,7 @@ function HostRow({ host }: { host: Host }) {
         <Button offered={may("migrate") && online && running.length > 0} onClick={() => setOpen(true)}>
           Update…
         </Button>
-        {open && <UpdateDialog host={host.name} onClose={() => setOpen(false)} />}
+        {open && <UpdateDialog host={host} onClose={() => setOpen(false)} />}
       </td>
     </tr>
   );
