@@ -157,6 +157,16 @@ int cmd_balance_set(struct invocation *inv)
 
 /* ---- balance apply */
 
+static int add_started_move(struct task_batch *batch, const Gantry__PlanStep *s)
+{
+	_cleanup_free_ char *text = str_printf("%s moves to %s: %s", s->domain, s->to, s->reason);
+	Gantry__CommandResult result = *s->result;
+
+	if (result.status == STATUS(OK))
+		result.text = text;
+	return task_batch_add_result(batch, &result);
+}
+
 static int wait_for_moves(struct invocation *inv, const Gantry__CtlPlanned *plan)
 {
 	struct task_batch batch = {.inv = inv, .participle = "migrated"};
@@ -166,7 +176,7 @@ static int wait_for_moves(struct invocation *inv, const Gantry__CtlPlanned *plan
 		puts(plan->balance->summary);
 	for (size_t i = 0; rc == 0 && i < plan->n_steps; i++)
 		if (plan->steps[i]->result)
-			rc = task_batch_add_result(&batch, plan->steps[i]->result);
+			rc = add_started_move(&batch, plan->steps[i]);
 		else
 			fprintf(stderr,
 				"clusterctl: %s can only move after the others: apply again when they have ended\n",

@@ -19,7 +19,7 @@ static const struct {
 	 "a CPU model with known features"},
 	{"cpu-baseline", "Nehalem,phys-bits=40", "Nehalem,phys-bits=40", "host", "a CPU model with known features"},
 	{"infrastructure", "10.0.9.0/24,fd00::9", "10.0.9.0/24,fd00::9", "nas", "addresses or subnets"},
-	{"evacuate-after", "never", "never", "4s", "from 5.0 s to 1 d 0 h, or never"},
+	{"evacuate-after", "never", "never", "4s", "from 5s to 24h, or never"},
 	{"live-update", "on", "on", "yes", "one of off|on"},
 	{"require-mfa", "local", "local", "on", "local"},
 	{"cpu-baseline", "tcg:Nehalem Penryn", "tcg:Nehalem Penryn", "tcg:Nehalem tcg:Penryn",
