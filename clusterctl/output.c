@@ -63,6 +63,11 @@ void output_table_add_row(struct output_table *t, char *const *cells, json_t *it
 	json_array_append_new(t->json, item ?: json_null());
 }
 
+const char *output_table_row_name(const struct output_table *t, size_t row)
+{
+	return row < t->n_rows ? t->cells[row * t->n_columns] : NULL;
+}
+
 json_t *output_table_find_items(const struct output_table *t, const char *name)
 {
 	json_t *items = json_array();

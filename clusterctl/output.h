@@ -25,6 +25,8 @@ struct output_table *output_table_new(enum output_format format, const struct ou
 /* Adds a row, and takes its strings and item over. cells: one heap string per column (OUTPUT_NAME prints the first);
  * item: the object for JSON and YAML */
 void output_table_add_row(struct output_table *t, char *const *cells, json_t *item);
+/* Returns the first cell of a row, or NULL after the last row. Borrowed. */
+const char *output_table_row_name(const struct output_table *t, size_t row);
 /* Returns an array with the items of the rows whose first cell is `name`. New reference. */
 json_t *output_table_find_items(const struct output_table *t, const char *name);
 /* Returns the table as shown on a terminal of this width (0: unlimited). Columns that do not fit follow below each row.

@@ -145,11 +145,8 @@ static const struct command *find_list_command(const struct invocation *inv)
 {
 	int noun = takes(inv, NAMES_DOMAINS) ? 0 : (int)strcspn(inv->command->name, " ") + 1;
 	_cleanup_free_ char *name = str_printf("%.*slist", noun, inv->command->name);
-	size_t i = 0;
 
-	while (strcmp(command_table_get_nth(i)->name, name) != 0)
-		i++;
-	return command_table_get_nth(i);
+	return command_table_find(name);
 }
 
 /* Reads them as the list command does, so that --project and the user's rights limit both in the same way. */

@@ -57,11 +57,11 @@ static const struct source {
 	[ARG_YES_NO] = {.fixed = "yes no"},
 };
 
-static void append_split(struct buf *out, const char *text, const char *separators, const char *suffix)
+static void append_split(struct buf *out, const char *text, const char *separators)
 {
 	while (*(text += strspn(text, separators))) {
 		size_t len = strcspn(text, separators);
-		buf_printf(out, "%.*s%s\n", (int)len, text, suffix);
+		buf_printf(out, "%.*s\n", (int)len, text);
 		text += len;
 	}
 }
@@ -81,18 +81,18 @@ static void append_listed(struct invocation *inv, const char *command, const cha
 				  .remote = inv->remote,
 				  .timeout_s = inv->timeout_s,
 				  .client = inv->client};
-	_cleanup_free_ char *names = NULL;
-	size_t len;
-	FILE *original = stdout, *memory = open_memstream(&names, &len);
+	json_t *objects;
 
-	if (!memory)
-		return;
-	stdout = memory; /* glibc allows this */
+	output_collect_begin();
 	list.command->run(&list);
-	stdout = original;
+	struct output_table *t = output_collect_end(&objects);
+	json_decref(objects);
 	inv->client = list.client;
-	if (fclose(memory) == 0)
-		append_split(out, names, "\n", suffix);
+	if (!t)
+		return;
+	for (size_t row = 0; output_table_row_name(t, row); row++)
+		buf_printf(out, "%s%s\n", output_table_row_name(t, row), suffix);
+	output_table_free(t);
 }
 
 static void append_labels_of(char *const *labels, size_t n, const char *prefix, bool keys_only, struct buf *out)
@@ -154,7 +154,7 @@ static void append_computed(struct invocation *inv, enum arg_kind kind, const ch
 		append_backups(inv, typed, out);
 		break;
 	case ARG_CHOICE:
-		append_split(out, placeholder, "[|]", "");
+		append_split(out, placeholder, "[|]");
 		break;
 	case ARG_LABEL:
 	case ARG_HOST_LABEL:
@@ -169,7 +169,7 @@ static void append_computed(struct invocation *inv, enum arg_kind kind, const ch
 		break;
 	case ARG_TOPIC:
 		help_list_topics(&topics);
-		append_split(out, buf_str(&topics), " ", "");
+		append_split(out, buf_str(&topics), " ");
 		buf_free(&topics);
 		break;
 	default:
@@ -187,7 +187,7 @@ void candidates_append(struct invocation *inv, enum arg_kind kind, const char *p
 		return;
 	}
 	if (s->fixed)
-		append_split(out, s->fixed, " ", "");
+		append_split(out, s->fixed, " ");
 	if (s->list && (!s->of_first || inv->n_args > 0))
 		append_listed(inv, s->list, s->of_first ? inv->args[0] : NULL,
 			      kind == ARG_POOL && strstr(placeholder, "POOL/") ? "/" : "", out);
