@@ -1175,8 +1175,9 @@ The hosts renew their own certificates.
 	not answer within two seconds, or twice the *--timeout* on the line, none are offered.
 
 *help* [_SUBJECT_|_NOUN_|_COMMAND_|_TOOL_] [*-a*|*--all*|*--long*]
-	Without an argument: the first steps and the subjects. *--all* lists all commands. _TOOL_ is *xl*, *virsh*, *qm*,
-	*kubectl*, *pvecm*, *pvesm*, *ha-manager* or *vzdump*. See also *help options* and *help synonyms*.
+	Without an argument: the first steps and the subjects. *--all* lists all commands.
+	_TOOL_ is *xl*, *virsh*, *qm*, *kubectl*, *pvecm*, *pvesm*, *ha-manager* or *vzdump*.
+	See also *help options* and *help synonyms*.
 
 *version*
 

@@ -39,9 +39,9 @@ static void test_clusterctl_subcommands_use_consistent_verbs(void **state)
 		const struct command *c = command_table_get_nth(i);
 		_cleanup_free_ char *noun = str_printf("%.*s", (int)strcspn(c->name, " "), c->name);
 		const char *verb = strchr(c->name, ' ') ? strchr(c->name, ' ') + 1 : "";
-		/* The cluster and a domain's HA policy always exist. */
-		bool creates = !strcmp(verb, "create") ||
-			       (!strcmp(verb, "set") && strcmp(noun, "cluster") && strcmp(noun, "ha"));
+		/* The cluster, its balancing policy and a domain's HA policy always exist. */
+		bool creates = !strcmp(verb, "create") || (!strcmp(verb, "set") && strcmp(noun, "cluster") &&
+							   strcmp(noun, "ha") && strcmp(noun, "balance"));
 		bool edits_rules = !strcmp(c->name, "fw add") || !strcmp(c->name, "fw remove");
 
 		for (size_t k = 0; k < ARRAY_SIZE(synonyms); k++)
@@ -58,8 +58,9 @@ static void test_clusterctl_subcommands_use_consistent_verbs(void **state)
 static void test_each_noun_with_named_objects_has_create_list_show_and_delete(void **state)
 {
 	static const char *const verbs[] = {"create", "list", "show", "delete"};
-	/* There is at most one cluster, HA policy of a domain, and OpenID provider; the others are queries. */
-	static const char unnamed[] = " cluster ha oidc plan whatif ";
+	/* There is at most one cluster, balancing policy, HA policy of a domain, and OpenID provider; the others are
+	 * queries. */
+	static const char unnamed[] = " cluster balance ha oidc plan whatif ";
 	/* A host joins, the first rule creates a rule set, and commands start tasks, which expire. Groups are those of
 	 * PAM or the OpenID provider. A login creates a context. */
 	static const char implicit[] =
