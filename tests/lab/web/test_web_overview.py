@@ -205,7 +205,7 @@ def test_first_page_tells_finished_failover_from_next_failure(cluster, page, han
     assert page.find("[data-health]", "hostB").text in " ".join(cluster.ctl("status", check=False).stdout.split())
     hand.click(".next-failure button", "Show")
     page.find(".next-failure [data-finding=quorum-margin] button", "Add a host")
-    assert not page.find_visible(".summary .bad, .next-failure .bad")
+    assert not page.find_visible(".summary .bad, .next-failure .bad, .checklist")
     assert not page.find_visible("[aria-label=Problems] [data-finding=quorum-margin]")
     look(page)
 

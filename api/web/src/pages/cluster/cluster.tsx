@@ -240,6 +240,7 @@ function Held() {
 
 export function ClusterPage() {
   const now = overview.value;
+  const outage = !now?.quorate || hosts.value.some(({ state }) => ["lost", "fencing", "dead"].includes(state));
   return (
     <>
       {now ? <Summary {...now} /> : <h1 class="summary">Overview</h1>}
@@ -249,7 +250,7 @@ export function ClusterPage() {
         </section>
       )}
       {now && <NextFailure {...now} />}
-      {now && may("cluster") && <Checklist steps={now.checklist} empty={domains.value.length === 0} />}
+      {now && !outage && may("cluster") && <Checklist steps={now.checklist} empty={domains.value.length === 0} />}
       <Columns />
       <Stopped />
       {running.value.length > 0 && (

@@ -49,7 +49,10 @@ function HostRow({ host, alone }: { host: Host; alone: boolean }) {
   return (
     <tr data-host={host.name}>
       <th scope="row">
-        <a href={`#/${pathOf("hosts", host.name)}`}>{host.name}</a> <span class="muted">{host.address}</span>
+        <div>
+          <a href={`#/${pathOf("hosts", host.name)}`}>{host.name}</a>
+        </div>
+        <span class="muted">{host.address}</span>
       </th>
       <td>
         <State state={host.state} />{" "}
