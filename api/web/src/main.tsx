@@ -105,7 +105,7 @@ function Frame() {
       <OpenedDialog />
       <MoveDialog />
       <DomainContextMenu />
-<Confirmation />
+      <Confirmation />
       <Notes />
       <CommandLine />
     </>

@@ -128,8 +128,7 @@ def test_ui_shows_cluster_health(cluster, page, job, picture):
         page.find("h1", "All is well")
         picture("phone", 390)
         cluster.ctl("fence", "delete", "hostC")
-        page.click(".next-failure button", "Show")
-        page.find(".next-failure [data-finding=no-fence-device]", "hostC")
+        page.find(".next-failure", "If hostC fails, it cannot be fenced")
     cluster.ctl("fence", "set", "hostC", "fence_lab", f"ip={STORE}", "ipport=6230", "plug=hostC")
 
 

@@ -68,7 +68,7 @@ export function SearchResults({
         ))}
       </ul>
       <p class="muted" role="status">
-        {line && list.length === 0 && (pools && networks ? (searchFault(line) ?? "Nothing was found.") : "Searching…")}{" "}
+        {line && !list.length && (pools && networks ? (searchFault(line) ?? "Nothing was found.") : "Searching…")}{" "}
         {HINT}
       </p>
     </>
