@@ -10,6 +10,7 @@
 #include "clusterd/daemon/api/spec_secrets.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/hash_table.h"
+#include "lib/base/ip_prefix.h"
 #include "lib/base/limits.h"
 #include "lib/base/uuid.h"
 #include "lib/cluster/next_spec.h"
@@ -92,12 +93,30 @@ static void set_default_nic_model(Gantry__Nic *nic, const Gantry__Nic *replaced)
 		pb_set_string(&nic->model, replaced ? replaced->model : "virtio");
 }
 
+/* In a subnet of the cluster, a guest has to use the address of its NIC. So the first NIC gets the fixed address of
+ * cloud-init, unless the request chooses one. was: before an edit; NULL: the domain is new. */
+static void reserve_cloud_init_address(const struct model *m, Gantry__DomainSpec *spec, const Gantry__DomainSpec *was)
+{
+	const char *wanted = spec->cloud_init ? spec->cloud_init->address : "";
+	const Gantry__Network *n = *wanted && spec->n_nics ? model_network(m, spec->nics[0]->bridge) : NULL;
+
+	if (!n || !*n->subnet || (was && was->cloud_init && strcmp(was->cloud_init->address, wanted) == 0))
+		return;
+	char **ip = &spec->nics[0]->ip;
+	_cleanup_free_ char *address = str_printf("%.*s", (int)strcspn(wanted, "/"), wanted);
+	bool unchanged = was && was->n_nics && strcmp(was->nics[0]->ip, *ip) == 0 && !strchr(*ip, ' ');
+
+	if ((!**ip || unchanged) && ip_prefix_contains(n->subnet, address))
+		pb_set_string(ip, address);
+}
+
 /* spec may be NULL. */
 static void complete_new_domain(struct completion *x, Gantry__DomainSpec *spec)
 {
 	if (!spec)
 		return;
 	domain_fill_defaults(spec, NULL);
+	reserve_cloud_init_address(x->m, spec, NULL);
 	generate_missing_identifiers(x, spec);
 }
 
@@ -172,6 +191,7 @@ static void complete_clone(struct completion *x, const Gantry__DomainSpec *sourc
 	if (spec->cloud_init && base->cloud_init)
 		inherit_empty_fields(&spec->cloud_init->base, &base->cloud_init->base);
 	inherit_empty_fields(&spec->base, &base->base);
+	reserve_cloud_init_address(x->m, spec, NULL);
 	generate_missing_identifiers(x, spec);
 	gantry__domain_spec__free_unpacked(base, NULL);
 }
@@ -248,6 +268,7 @@ static void complete_edit(struct completion *x, Gantry__CmdDomainEdit *c)
 	keep_unseen_secrets(current, c);
 	gantry__domain_spec__free_unpacked(current, NULL);
 	complete_edited_nics(x, c->seen, c->spec);
+	reserve_cloud_init_address(x->m, c->spec, c->seen);
 	cloud_init_fill_defaults(c->spec);
 	cloud_init_renew_instance_id(c->spec, c->seen);
 	/* Last, so that the guest does not run cloud-init again only because its data were forgotten. */

@@ -95,7 +95,11 @@ class Mouse(Hand):
         ActionChains(self.page.driver).move_to_element(element).perform()
 
     def activate(self, element):
-        element.click()
+        try:
+            element.click()
+        except ElementClickInterceptedException:  # WebDriver does not scroll to what is below the page's header
+            ActionChains(self.page.driver).scroll_by_amount(0, -100).perform()
+            raise
 
     enter = activate
 

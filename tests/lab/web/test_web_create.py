@@ -75,23 +75,26 @@ def test_ui_creates_stopped_domain_from_upload_and_edits_its_cloud_init(cluster,
     assert (spec["firmware"], int(spec["max_memory_bytes"]), spec["max_vcpus"]) == ("uefi", 128 << 20, 4)
     assert (cluster.domain("up")["state"], cluster.domain("up")["labels"]) == ("stopped", ["tier=web"])
     assert volumes(cluster).items() >= {"plain": 1, "up": 1024}.items()
+    assert spec["nics"][0]["ip"] == "10.77.0.9"
 
-    hand.click("main button", "Edit")
+    hand.click("main button", "Actions")
+    hand.click("[role=menuitem]", "Edit")
     hand.fill(maxvcpus="3")
     hand.click("dialog summary", "cloud-init")
-    hand.fill(login="eva")
+    hand.fill(login="eva", address="10.77.0.8/24")
     submit(hand)
     spec = spec_of(cluster, "up")
     wanted = {"user": "eva", "ssh_keys": [KEY], "gateway": "10.77.0.1", "user_data": "#cloud-config\na: b"}
     assert {key: spec["cloud_init"][key] for key in wanted} == wanted and spec["max_vcpus"] == 3
+    assert spec["nics"][0]["ip"] == "10.77.0.8"
 
 
 def test_ui_keeps_entries_and_downloaded_image_after_failures(cluster, page, hand, files):
     before = volumes(cluster)
     open_form(hand, "image", "url")
-    hand.fill(url=f"{image_server.HTTP}/stalls/cloud.qcow2", name="got", memory="99999999", size="1")
+    hand.fill(url=f"{image_server.HTTP}/stalls/cloud.qcow2", name="got", memory="8", size="1")
     hand.click(CREATE)
-    page.find("main .refused", "no host has that")  # before the download, which would not end
+    page.find("main .refused", "too little")  # before the download, which would not end
     hand.fill(memory="64")
     hand.click(CREATE)
     page.find(".create-progress", "You can leave")

@@ -91,12 +91,13 @@ export function cloudInitSettings(values: Values): string[] {
 export const shownCloudInitSettings = (values: Values) =>
   cloudInitSettings({ ...values, hash: values.hash ? "HASH" : "", userdata: values.userdata ? "#cloud-config…" : "" });
 
-/** The options of `create`, `clone` and `cloud-init`. The user and the password have none. */
+/** The options of `create`, `clone` and `cloud-init`. The password has none. */
 export function cloudInitOptions(values: Values): string[] {
-  const { ssh_keys, address, gateway, dns, user_data } = cloudInitOf(values);
+  const { ssh_keys, user, address, gateway, dns, user_data } = cloudInitOf(values);
   const ip = [address, gateway && `gateway=${gateway}`, ...dns.map((server) => `dns=${server}`)];
   return [
     ...option("ssh-key", ssh_keys[0] && "KEYS.pub"),
+    ...option("user", user),
     ...option("user-data", user_data && "USER-DATA.yaml"),
     ...option("ip", ip.filter(Boolean).join()),
   ];

@@ -81,6 +81,12 @@ function useCreation(values: Values, installs: boolean, file?: File) {
     location.hash = another ? "#/domains" : pageOf(name!, installs && values.start ? "display" : "");
   });
 
+  // Enter submits the form from its top, far from the progress and the error.
+  const end = useRef<HTMLElement>(null);
+  useEffect(() => {
+    if (busy || refusal) end.current?.scrollIntoView({ block: "center" });
+  }, [busy, refusal, task, !upload]);
+
   async function sendFile() {
     await post("domains?dry_run=true", domainOf({ ...values, size: values.size || "1" }));
     abort.current = new AbortController();
@@ -116,7 +122,7 @@ function useCreation(values: Values, installs: boolean, file?: File) {
         </div>
       )}
       <Refusal text={refusal} />
-      <footer>
+      <footer ref={end}>
         <Button type="submit" kind="primary" disabled={busy}>
           {values.start ? "Create and start" : "Create"}
         </Button>

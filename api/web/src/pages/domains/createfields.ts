@@ -19,6 +19,8 @@ export interface Inventory {
 }
 
 const IMAGE_DISK_GIB = 20;
+const WINDOWS_DISK_GIB = 64;
+const EXAMPLE_URL = "https://cloud.debian.org/images/cloud/trixie/latest/debian-13-genericcloud-amd64.qcow2";
 
 const imagesOf = ({ volumes }: Inventory) =>
   volumes.filter((one) => !isIso(one) && one.used_by.length === 0 && may("storage", { pool: one.pool }));
@@ -44,6 +46,7 @@ function sourceFields({ source, from, url = "" }: Values, inventory: Inventory, 
     return [{ name: "image", label: "Image", hint: "The domain gets a copy; the image does not change.", options }];
   }
   const name = from === "url" ? volumeOfUrl(url) : volumeOfFile(file);
+  const hint = source === "image" ? `Such as ${EXAMPLE_URL}` : undefined;
   const kept: Field = {
     name: "volume",
     label: "Keep the image as",
@@ -52,11 +55,11 @@ function sourceFields({ source, from, url = "" }: Values, inventory: Inventory, 
   };
   if (source === "iso")
     Object.assign(kept, { pattern: ".+\\.iso", initial: name && name.replace(/(\.iso)?$/, ".iso") });
-  return from === "url" ? [{ ...urlField, wide: true }, kept, checksumField] : from ? [kept] : [];
+  return from === "url" ? [{ ...urlField, wide: true, hint }, kept, checksumField] : from ? [kept] : [];
 }
 
 function diskFields(typed: Values, inventory: Inventory): Field[] {
-  const size = { ...sizeField, label: "Disk (GiB)" };
+  const size = { ...sizeField, label: "Disk (GiB)", ...(typed.os && { initial: String(WINDOWS_DISK_GIB) }) };
   if (typed.source === "template") return [{ ...size, initial: "", example: "As the template", optional: true }];
   const images = typed.source === "image" && typed.from === "pool" ? imagesOf(inventory) : [];
   const image = images.find((one) => volumeName(one) === typed.image) ?? images[0];
@@ -86,6 +89,7 @@ function machineFields(typed: Values, inventory: Inventory): Field[] {
   return [
     { name: "name", label: "Name", hint: template && "web[1-20] creates twenty domains." },
     { ...network, options },
+    { name: "labels", label: "Labels", example: "tier=web", optional: true, when: () => may("cluster") },
     ...sizes,
     ...diskFields(typed, inventory),
     {
@@ -95,7 +99,7 @@ function machineFields(typed: Values, inventory: Inventory): Field[] {
       when: () => !template,
       options: [
         ["", "Linux or other"],
-        ["windows", "Windows (UEFI, Secure Boot, TPM 2.0)"],
+        ["windows", "Windows (UEFI, TPM 2.0)"],
       ],
     },
     {
@@ -114,7 +118,6 @@ function machineFields(typed: Values, inventory: Inventory): Field[] {
       ],
     },
     { name: "secure", label: "Secure Boot", type: "checkbox", when: ({ firmware }) => firmware === "uefi" },
-    { name: "labels", label: "Labels", example: "tier=web", optional: true, when: () => may("cluster") },
   ];
 }
 

@@ -62,7 +62,7 @@ export const settingsOf = (values: Values) => [
   ...(values.secure ? ["secure_boot=1"] : []),
 ];
 
-export function commandOf({ memory, vcpus, login = "", hash = "", network, ...values }: Values, file = "FILE"): string {
+export function commandOf({ memory, vcpus, hash = "", network, ...values }: Values, file = "FILE"): string {
   const source = values.source!;
   const [origin, ...checksum] =
     values.from === "url" ? urlArguments(values) : [values.from === "upload" ? file : values[source]];
@@ -80,6 +80,6 @@ export function commandOf({ memory, vcpus, login = "", hash = "", network, ...va
     ...option("label", splitList(values.labels ?? "").join()),
     ...(values.start ? [] : ["--no-start"]),
     ...settingsOf(values),
-    ...shownCloudInitSettings({ login, hash }),
+    ...shownCloudInitSettings({ hash }),
   );
 }
