@@ -314,6 +314,20 @@ static int check_created_spec(struct model_apply *a, const Gantry__CmdDomainCrea
 	return 0;
 }
 
+/* Returns more, the closer the host is to running the domain. */
+static int host_suitability(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec)
+{
+	char why[256];
+
+	if (!model_is_host_ready(h) || placement_unreachable_pool(m, h, spec))
+		return 0;
+	if (placement_incompatibility(m, h, spec, why, sizeof(why)))
+		return 1;
+	if (placement_cordon_reason(h, why, sizeof(why)) || placement_domain_blocker(m, h, spec, why, sizeof(why)))
+		return 2;
+	return 3;
+}
+
 /* A domain stays with its volumes in a local pool. So the best host can run it now, and has the most free memory. */
 static const char *choose_new_volume_host(const struct model *m, const Gantry__DomainSpec *spec)
 {
@@ -323,16 +337,9 @@ static const char *choose_new_volume_host(const struct model *m, const Gantry__D
 
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
-		char why[256];
 		uint64_t memory;
 		uint32_t vcpus;
-		int rank = !model_is_host_ready(h)				     ? 0
-			   : placement_unreachable_pool(m, h, spec)		     ? 1
-			   : placement_incompatibility(m, h, spec, why, sizeof(why)) ? 2
-			   : placement_cordon_reason(h, why, sizeof(why)) ||
-					   placement_domain_blocker(m, h, spec, why, sizeof(why))
-				   ? 3
-				   : 4;
+		int rank = host_suitability(m, h, spec);
 
 		placement_remaining_capacity(m, h, spec->huge_pages, &memory, &vcpus);
 		if (rank < best_rank || (rank == best_rank && memory <= most))

@@ -172,7 +172,7 @@ export function MachineForm({ settings, shownSettings, start, children }: Machin
     ...option("name", name),
     ...option("network", networks),
     ...(start ? ["--start"] : []),
-    ...shownSettings,
+    ...(shownSettings.length ? ["--set", ...shownSettings] : []),
   );
   const plan_only = checked !== line;
 
