@@ -295,7 +295,7 @@ static void verify_domain_disk_replicas(const struct verify_input *in, const Gan
 
 	if (v)
 		add(f, WARNING, "one-replica", str_printf("domain %s", d->spec->name),
-		    v->replica ? str_printf("see that %s is online and its disk works; the replica is then updated "
+		    v->replica ? str_printf("ensure that %s is online and its disk works; the replica is then updated "
 					    "while the domain runs",
 					    v->replica->host)
 			       : str_printf("provide pool '%s' on another host", v->pool),
@@ -409,7 +409,7 @@ static void verify_host_versions_and_config(const struct verify_input *in, struc
 		{"versions of gantry-agent", "finish the upgrade", host_agent_version},
 		{"versions of QEMU", "finish the upgrade: domains may be unable to migrate to an older version",
 		 host_qemu_version},
-		{"accelerations", "check why KVM does not work on some hosts (/dev/kvm); guests are slow there",
+		{"accelerators", "check why KVM does not work on some hosts (/dev/kvm); guests are slow there",
 		 host_qemu_accelerator},
 		{"migration networks", "set migration_address in host.yaml on all hosts, or on none",
 		 describe_host_migration_network},
@@ -576,9 +576,10 @@ static void verify_async_replica_use(const Gantry__Domain *d, uint64_t now, stru
 	if (!c->time_ms)
 		findings_add_health_issue(
 			out, WARNING, "one-replica", str_printf("domain %s", d->spec->name),
-			*d->host ? str_printf("see that %s is online and has free space; the replica is then updated",
-					      c->host)
-				 : str_printf("start %s: only running domains are replicated", d->spec->name),
+			*d->host
+				? str_printf("ensure that %s is online and has free space; the replica is then updated",
+					     c->host)
+				: str_printf("start %s: only running domains are replicated", d->spec->name),
 			"%s", text);
 	else if (d->ha && !c->rpo_s)
 		findings_add_health_issue(

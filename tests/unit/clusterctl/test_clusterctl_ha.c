@@ -605,7 +605,7 @@ static void test_verify_reports_quorum_loss_and_inconsistent_state(void **state)
 	       "disarmed cluster demo: HA is disarmed: by root on hostA\nwarning differ cluster demo: different "
 	       "versions of clusterd: hostA 1.0, hostB 1.1, hostC 1.0\nwarning differ cluster demo: different "
 	       "versions of QEMU: hostA 7.2.0, hostB 7.2.0, hostC 10.0.2\nwarning differ cluster demo: different "
-	       "accelerations: hostA tcg, hostB kvm, hostC kvm\nwarning differ cluster demo: different migration "
+	       "accelerators: hostA tcg, hostB kvm, hostC kvm\nwarning differ cluster demo: different migration "
 	       "networks: hostA the cluster's, hostB a separate one, hostC the cluster's\n");
 }
 
