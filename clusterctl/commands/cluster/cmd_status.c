@@ -122,6 +122,11 @@ int cmd_status(struct invocation *inv)
 	int rc = invocation_call(inv, &request, GANTRY__CTL_MESSAGE__BODY_OVERVIEW, &reply);
 	if (rc < 0)
 		return rc;
+	if (inv->committed && !reply->overview->quorate) {
+		rc = err_set_status(&inv->err, EREMOTEIO, STATUS(NO_QUORUM), "%s", reply->overview->health->text);
+		gantry__ctl_message__free_unpacked(reply, NULL);
+		return rc;
+	}
 	json_t *page = inv->format == OUTPUT_TABLE ? json_object() : pbjson_from_message(&reply->overview->base, true);
 	if (inv->format == OUTPUT_TABLE)
 		add_overview(page, reply->overview);

@@ -216,7 +216,12 @@ static int import_and_create(struct invocation *inv, const char *source, bool is
 	request.pool = body->storage->pool;
 	request.name = name;
 	request.domain = body;
-	return import_run_image(inv, source, &request);
+	int rc = import_run_image(inv, source, &request);
+	_cleanup_free_ char *quoted = str_printf("/%s'", name), *refusal = str_dup(inv->err.text);
+	if (rc < 0 && inv->err.status == STATUS(EXISTS) && strstr(refusal, quoted))
+		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS), "%s; to use that image, give its name to --%s",
+				      refusal, iso ? "iso" : "image");
+	return rc;
 }
 
 static int send_request(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way)
@@ -265,15 +270,20 @@ static int create_with_new_disk(struct invocation *inv, const Gantry__CtlModel *
 
 /* ---- what to do next */
 
-static void add_ssh_hint(json_t *page, const Gantry__Domain *d)
+static void add_ssh_hint(json_t *page, const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
 	/* Only configured addresses: a guest must not choose a part of a command that the user will paste. */
 	json_t *addresses = domain_summary_addresses(d, NULL);
 	const Gantry__CloudInit *c = d->spec->cloud_init;
 	const char *address = *c->address ? c->address : json_string_value(json_array_get(addresses, 0));
+	const Gantry__Network *n = view_find_network(m, d->spec->nics[0]->bridge);
+	bool behind_nat = n && n->type == GANTRY__NETWORK_TYPE__NETWORK_TYPE_NAT && *n->gateway;
 
-	describe_add_line(page, "Log in", "ssh %s@%.*s", *c->user ? c->user : "USER",
+	describe_add_line(page, "Log in", "ssh%s%s %s@%.*s", behind_nat ? " -J root@" : "",
+			  behind_nat ? n->gateway : "", *c->user ? c->user : "USER",
 			  (int)strcspn(address ?: "ADDRESS", "/"), address ?: "ADDRESS");
+	if (n && n->type == GANTRY__NETWORK_TYPE__NETWORK_TYPE_ISOLATED)
+		describe_add_line(page, "Log in", "Only other domains in the isolated network %s reach it.", n->name);
 	if (!*c->user)
 		describe_add_line(page, "Log in", "USER is that of the image, such as debian or ubuntu.");
 	if (!address)
@@ -295,7 +305,7 @@ static void print_how_to_log_in(struct invocation *inv, const struct domain_file
 	if (!way->start)
 		describe_add_line(page, "Start", "clusterctl start %s", name);
 	if (d && d->spec->n_nics && d->spec->cloud_init && d->spec->cloud_init->n_ssh_keys)
-		add_ssh_hint(page, d);
+		add_ssh_hint(page, m, d);
 	if (d && invocation_option(inv, "iso"))
 		describe_add_line(page, "Install",
 				  "on its display: in the web console, or with 'clusterctl vnc %s --listen 5900'",

@@ -24,7 +24,7 @@ def ctl(cluster):
     cluster.put_file("hostA", "/run/key.pub", KEY)
     cluster.put_file("hostA", "/run/setup.iso", ("\0" * 32769 + "CD001").ljust(65536, "\0"))
     cluster.lab.exec("hostA", ["qemu-img", "create", "-f", "qcow2", "/run/cloud.qcow2", "4M"])
-    run("net create lan isolated:10.5.0.0/24")
+    run("net create lan nat:10.5.0.0/24")
     run(f"vol create {POOL}/base 4M")
     run(f"template create tiny --from /run/cloud.qcow2 --pool {POOL} memory=64")
     return run
@@ -35,16 +35,18 @@ def assert_fields(text, **fields):
         assert re.search(rf"^{label.replace('_', ' ')}: +{pattern}", text, re.MULTILINE), (label, text)
 
 
-def test_create_from_image_file_says_how_to_log_in_and_keeps_the_image(ctl):
+def test_create_from_image_file_says_how_to_log_in_and_keeps_the_image(cluster, ctl):
     said = ctl(
         "create web1 --image /run/cloud.qcow2 --memory 64M --max-memory 1G --vcpus 1 --max-vcpus 4 --disk 16M "
         "--ssh-key /run/key.pub --user anna --label tier=web --no-start"
     )
-    address = re.search(r"ssh anna@(10\.5\.0\.\d+)$", said, re.MULTILINE)[1]
+    address = re.search(r"ssh -J root@host\w anna@(10\.5\.0\.\d+)$", said, re.MULTILINE)[1]
     assert_fields(
         ctl("show web1"), Addresses=address, Memory="64 MiB, can grow to 1 GiB", vCPUs="1, can grow to 4",
         Disks="xvda: .*, 16 MiB", Networks="lan, ", Labels="tier=web", Last_backup="never", Rule_sets="none",
     )  # fmt: skip
+    again = cluster.ctl("create", "web2", "--image", "/run/cloud.qcow2", "--no-start", host="hostA", check=False)
+    assert_refused(again, Status.EXISTS, f"{POOL}/cloud", "give its name to --image")
     ctl(f"create web2 --image {POOL}/cloud --network none --no-ha --no-start")
     shown = ctl("show web2")
     assert_fields(shown, Memory="2 GiB$", Disks="xvda: .*, 4 MiB", HA="off")
@@ -127,4 +129,5 @@ def test_status_tells_of_a_failover_and_of_a_lost_quorum(cluster, ctl):
     cluster.lab.kill("hostB")
     wait_until("hostA has no quorum", lambda: not cluster.is_quorate("hostA"), 60, 1)
     assert_fields(ctl("status"), Now="hostA has no quorum")
+    assert_refused(cluster.ctl("status", "--committed", host="hostA", check=False), Status.NO_QUORUM, "no quorum")
     cluster.switch_on()
