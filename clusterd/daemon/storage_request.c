@@ -8,6 +8,7 @@
 #include "lib/cluster/image_location.h"
 #include "lib/cluster/volume_name.h"
 #include "lib/pb/pb.h"
+#include "lib/spec/guest_os.h"
 #include "lib/view/image_url.h"
 
 #define FORMAT(x) GANTRY__DISK_FORMAT__DISK_FORMAT_##x
@@ -144,6 +145,7 @@ static int complete_domain_storage(const struct model *m, const Gantry__User *us
 	if (s->disk_bytes || *s->image)
 		add_new_disk(m, c);
 	add_cdrom_drive(c->spec, s->iso);
+	guest_os_add_virtio_win_cdrom(c->spec);
 	gantry__new_domain_storage__free_unpacked(TAKE_PTR(c->storage), NULL);
 	return 0;
 }

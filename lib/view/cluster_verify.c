@@ -443,7 +443,8 @@ static void verify_cluster_quorum(const struct verify_input *in, struct findings
 
 	if (!s->quorate)
 		add(f, ERROR, "no-quorum", health_issue_cluster_label(in),
-		    str_dup("bring hosts back online; see 'clusterctl cluster status'"), "no quorum: %s", s->log_state);
+		    str_dup("bring hosts back online; see 'clusterctl cluster status'"), "%s%s",
+		    strstr(s->log_state, "no quorum") ? "" : "no quorum: ", s->log_state);
 	if (s->guests_end && s->guests_end_ms)
 		add(f, ERROR, "guests-end", str_printf("host %s", s->host),
 		    str_dup("bring hosts back online before that"),

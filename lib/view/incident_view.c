@@ -94,7 +94,7 @@ static void append_restarts(struct buf *text, const struct outcome *o, size_t lo
 	else if (!lost && !more_to_come)
 		buf_printf(text, "no domain had to fail over");
 	if (n)
-		buf_printf(text, " running again after %s", time);
+		buf_printf(text, " running again after %s (since the failure was detected)", time);
 }
 
 Gantry__OverviewIncident *incident_view_build(const Gantry__CtlModel *m)

@@ -212,8 +212,12 @@ static Gantry__EventSeverity describe_health(const struct survey *s, struct buf 
 	uint32_t problems = s->out->problem_count;
 
 	if (!s->out->quorate) {
-		buf_printf(text, "%s has no quorum: it accepts no changes, and what it shows may be out of date",
-			   s->sees_cluster ? s->in->status->host : "This host");
+		/* That lasts a few seconds after each change of the membership. */
+		bool syncing = strncmp(s->in->status->log_state, "syncing", strlen("syncing")) == 0;
+
+		buf_printf(text, "%s %s: it accepts no changes, and what it shows may be out of date",
+			   s->sees_cluster ? s->in->status->host : "This host",
+			   syncing ? "is synchronizing with the other hosts" : "has no quorum");
 		return SEVERITY(ERROR);
 	}
 	name_sample_append_clause(text, &s->hosts_down, "is down", "are down");

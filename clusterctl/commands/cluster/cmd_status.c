@@ -1,4 +1,5 @@
 /* status: prints the overview that clusterd has made (lib/view/overview.h), on one screen for a cluster of any size. */
+#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 
@@ -74,7 +75,7 @@ static void add_findings(json_t *page, const Gantry__Overview *o)
 		describe_add_line(page, "Problems", "and %u more; see 'clusterctl %s'", o->problem_count - n, all);
 	if (o->next_failure)
 		describe_add_line(page, "Next failure", "%s", o->next_failure->text);
-	if (o->risk_count)
+	if (o->next_failure && o->risk_count)
 		describe_add_line(page, "Next failure", "'clusterctl %s' explains %u risk%s.", all, o->risk_count,
 				  o->risk_count == 1 ? "" : "s");
 }

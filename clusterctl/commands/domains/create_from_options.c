@@ -261,6 +261,9 @@ static int create_with_new_disk(struct invocation *inv, const Gantry__CtlModel *
 
 	if (rc == 0) {
 		pb_set_string(&spec->name, inv->args[0]);
+		/* The drive for the drivers of Windows: clusterd adds it after the disk. */
+		if (spec->n_disks == 1 && spec->disks[0]->empty)
+			PB_REMOVE(spec, disks, 0);
 		cmd_warn_if_bridge_lacks_uplink(inv, m, spec);
 		rc = cloud_init_options_apply(inv, spec) ?: send_request(inv, spec, way);
 	}

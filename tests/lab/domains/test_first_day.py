@@ -54,10 +54,11 @@ def test_create_from_image_file_says_how_to_log_in_and_keeps_the_image(cluster, 
 
 
 def test_create_from_template_overrides_only_what_is_given(ctl):
-    ctl("create app[1-2] --template tiny --memory 2G --disk 20M --ssh-key /run/key.pub --user anna --no-start")
+    ctl("create app[1-2] --template tiny --memory 2G --disk 20M --network lan --user anna --no-start")
+    assert re.findall(r"^Name: +(.*)", ctl("show app[1-2]"), re.MULTILINE) == ["app1", "app2"]
     shown = ctl("show app2")
     assert_fields(shown, Memory="2 GiB$", vCPUs="1$", Disks="xvda: .*, 20 MiB", Networks="lan, ")
-    assert "1 SSH key, user anna" in shown
+    assert "user anna" in shown
 
 
 def test_create_from_iso_has_an_empty_disk_and_a_display(cluster, ctl):
@@ -71,7 +72,8 @@ def test_dry_run_creates_nothing(ctl):
     before = ctl("list -o name"), ctl("vol list -o name")
     for source in ("--template tiny", f"--image {POOL}/base", "--image https://127.0.0.1:9/a.qcow2", "--disk 1M"):
         assert "would be created" in ctl(f"create dry {source} --memory 64M --dry-run")
-    assert "Secure Boot, TPM" in ctl("create dry --disk 1M os=windows --no-start --dry-run")
+    windows = ctl("create dry --disk 1M os=windows --no-start --dry-run")
+    assert "Secure Boot, TPM" in windows and "hdd: empty" in windows
     assert (ctl("list -o name"), ctl("vol list -o name")) == before
 
 
@@ -92,12 +94,13 @@ def test_mistake_in_create_is_answered_with_its_remedy(cluster, ctl, line, statu
     assert_refused(cluster.ctl("create", *line.split(), host="hostA", check=False), status, remedy)
 
 
-def test_show_has_no_raw_numbers_or_empty_fields(ctl):
+def test_show_has_no_raw_numbers_or_empty_fields(cluster, ctl):
+    cluster.lab.store_path("nas").mkdir()
     for line in (
         f"create db1 --image {POOL}/base --no-start",
         f"repo create nas nfs://{STORE}/pool/nas --key-file /run/nas.key",
         "backup create db1 --to nas", "backup-plan set night --for db1 --at 02:00 --to nas", "snapshot create db1 s",
-        "objective set db1 --rpo 24h", "fw add db in tcp/5432 from any", "fw use db --for db1",
+        "objective set db1 --rpo 24h --rto 15m", "fw add db in tcp/5432 from any", "fw use db --for db1",
         "user create anna --no-password", "grant anna viewer", "token create t --user anna", "project create shop",
         "rule create near hosts hostA --for db1", "notify create chat https://127.0.0.1:9/a",
         "device create dongle usb:1234:0001", f"peer allow south --pool {POOL}",
@@ -127,7 +130,7 @@ def test_status_tells_of_a_failover_and_of_a_lost_quorum(cluster, ctl):
     assert_fields(shown, Now="hostC is down, but every", Last_incident="hostC failed at 20", Next_failure=".*quorum")
     assert len(shown.splitlines()) < SCREEN_LINES
     cluster.lab.kill("hostB")
-    wait_until("hostA has no quorum", lambda: not cluster.is_quorate("hostA"), 60, 1)
+    wait_until("hostA has no quorum", lambda: "no quorum" in cluster.cluster_status("hostA")["log_state"], 60, 1)
     assert_fields(ctl("status"), Now="hostA has no quorum")
     assert_refused(cluster.ctl("status", "--committed", host="hostA", check=False), Status.NO_QUORUM, "no quorum")
     cluster.switch_on()

@@ -86,7 +86,7 @@ static void test_failover_is_told_at_each_stage_and_apart_from_next_failure(void
 	assert_true(o->incident->ongoing);
 	boot_guests(14000);
 	expect("host1 is down, but every domain that should run is running.",
-	       "host1 failed: all 3 of its domains were running again after 14.0 s");
+	       "host1 failed: all 3 of its domains were running again after 14.0 s (since the failure was detected)");
 	assert_false(o->incident->ongoing);
 	assert_int_equal(o->health->severity, SEVERITY(WARNING));
 	expect_next(SEVERITY(WARNING),
@@ -100,8 +100,9 @@ static void test_domain_that_stays_down_is_named(void **state)
 	boot_guests(0);
 	large_fail(&l, 1);
 	boot_guests(9000);
-	expect("host1 is down; vm00002 is not running.", "host1 failed: 2 of its 3 domains were running again after "
-							 "9.0 s; vm00002 stayed down because it has no HA");
+	expect("host1 is down; vm00002 is not running.",
+	       "host1 failed: 2 of its 3 domains were running again after "
+	       "9.0 s (since the failure was detected); vm00002 stayed down because it has no HA");
 }
 
 static void test_second_failure_joins_only_an_incident_that_goes_on(void **state)

@@ -343,6 +343,7 @@ static const char *const replies[] = {
 	"migrate_checked",
 	"image_is",
 	"cpu_baseline_is",
+	"overview",
 	"domain_acted",
 	"findings",
 	"cluster_file_text",
