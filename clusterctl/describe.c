@@ -138,16 +138,15 @@ static bool is_shown(const char *key, json_t *value)
 	json_t *inner;
 
 	/* Other fields have the same as words or names. */
-	if (IS_AMONG(key, "reason_codes", "why", "node_id", "project_id", "domain_uuid", "cluster_uuid",
-		     "sha256_bytes"))
+	if (IS_AMONG(key, "reason_codes", "why", "node_id", "project_id", "domain_uuid", "cluster_uuid", "sha256_bytes",
+		     "pem", "sequence", "tag"))
 		return false;
 	json_object_foreach (value, inner_key, inner)
 		if (is_shown(inner_key, inner))
 			return true;
 	/* Here "no" and 0 are news. */
 	if (json_is_false(value) || (json_is_number(value) && json_number_value(value) == 0))
-		return IS_AMONG(key, "ok", "shared", "agent_connected", "link", "domains", "free", "free_bytes",
-				"memory_free_bytes");
+		return IS_AMONG(key, "ok", "shared", "agent_connected", "link", "domains", "free", "memory_free_bytes");
 	return json_is_true(value) || json_is_number(value) || json_string_length(value) || json_array_size(value);
 }
 
@@ -180,7 +179,8 @@ static json_t *measure_columns(struct layout l, json_t *rows)
 
 	json_array_foreach (rows, i, row)
 		json_object_foreach (row, key, value)
-			if (is_shown(key, value)) {
+			/* A pool may be full on all hosts. */
+			if (is_shown(key, value) || strcmp(key, "free_bytes") == 0) {
 				flat &= !has_objects(value);
 				json_object_set_new(columns, key, json_integer(0));
 			}

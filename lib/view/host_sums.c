@@ -48,14 +48,19 @@ struct host_sum *host_sums_of_domain_resources(const Gantry__CtlModel *m)
 	return sums;
 }
 
-/* Picks the fullest hosts as far as the budget of domains goes, and `members` members beyond it. */
-static bool *pick_fullest_hosts(const Gantry__CtlModel *m, size_t budget, size_t members)
+static size_t cost_of_prediction(const Gantry__CtlModel *m)
+{
+	return m->model->n_domains + HOST_COST_IN_DOMAINS * m->model->n_hosts ?: 1;
+}
+
+/* Picks the `left` fullest hosts, and with all_members the members in addition. */
+static bool *pick_fullest_hosts(const Gantry__CtlModel *m, size_t left, bool all_members)
 {
 	const Gantry__ClusterModel *s = m->model;
 	_cleanup_free_ struct host_sort_key *online = mem_alloc((s->n_hosts + 1) * sizeof(*online));
 	_cleanup_free_ struct host_sum *sums = host_sums_of_domain_resources(m);
 	bool *predicted = mem_alloc((s->n_hosts + 1) * sizeof(*predicted));
-	size_t n = 0, spent = 0;
+	size_t n = 0;
 
 	for (size_t i = 0; i < s->n_hosts; i++)
 		if (s->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE)
@@ -63,23 +68,20 @@ static bool *pick_fullest_hosts(const Gantry__CtlModel *m, size_t budget, size_t
 				.name = s->hosts[i]->name, .at = i, .bytes = sums[i].ha_memory_bytes};
 	qsort(online, n, sizeof(*online), compare_hosts_fullest_first);
 	for (size_t i = 0; i < n; i++) {
-		if (members && !s->hosts[online[i].at]->worker)
-			members--;
-		else if (spent < budget)
-			spent += s->n_domains + HOST_COST_IN_DOMAINS * s->n_hosts;
-		else
-			continue;
-		predicted[online[i].at] = true;
+		bool in_addition = all_members && !s->hosts[online[i].at]->worker;
+
+		predicted[online[i].at] = in_addition || left > 0;
+		left -= !in_addition && left > 0;
 	}
 	return predicted;
 }
 
 bool *host_sums_pick_failures_to_simulate(const Gantry__CtlModel *m)
 {
-	return pick_fullest_hosts(m, HOST_SUMS_PREDICTED_DOMAINS, SIZE_MAX);
+	return pick_fullest_hosts(m, (HOST_SUMS_PREDICTED_DOMAINS - 1) / cost_of_prediction(m) + 1, true);
 }
 
 bool *host_sums_pick_worst_failures(const Gantry__CtlModel *m)
 {
-	return pick_fullest_hosts(m, HOST_SUMS_OVERVIEW_DOMAINS, 1);
+	return pick_fullest_hosts(m, HOST_SUMS_OVERVIEW_DOMAINS / cost_of_prediction(m), false);
 }

@@ -22,6 +22,6 @@ struct host_sum *host_sums_of_domain_resources(const Gantry__CtlModel *m);
  * hosts that are online; but in a large cluster only for the members and for the workers whose HA domains have the most
  * memory. Owner: caller. */
 bool *host_sums_pick_failures_to_simulate(const Gantry__CtlModel *m);
-/* The same for the overview: in a large cluster only the fullest hosts, and one member for the sake of the quorum.
+/* The same for the overview: in a large cluster only the fullest hosts, and in a very large one none.
  * Owner: caller. */
 bool *host_sums_pick_worst_failures(const Gantry__CtlModel *m);

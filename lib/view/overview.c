@@ -257,13 +257,21 @@ struct forecast {
 	size_t worst_count, predicted;
 };
 
+static bool is_online_voter(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	return h->state == HOST(ONLINE) && host_view_is_voter(m, h);
+}
+
 static struct forecast forecast_failures(const struct survey *s)
 {
 	const Gantry__CtlModel *m = s->in->m;
 	_cleanup_free_ struct host_sum *sums = host_sums_of_domain_resources(m);
 	bool never_fenced = has_finding(s, "fence-share");
 	struct forecast f = {0};
+	size_t voters = 0;
 
+	for (size_t i = 0; i < m->model->n_hosts; i++)
+		voters += is_online_voter(m, m->model->hosts[i]);
 	for (size_t i = 0; i < m->model->n_hosts; i++) {
 		const Gantry__Host *h = m->model->hosts[i];
 		const Gantry__CtlPlan *plan = s->in->plans[i];
@@ -272,12 +280,13 @@ static struct forecast forecast_failures(const struct survey *s)
 
 		if (h->state == HOST(ONLINE) && !fenceable && sums[i].ha_memory_bytes)
 			name_sample_add(&f.unfenceable, name);
+		/* Half of the voters are enough once the others are confirmed off. */
+		if (is_online_voter(m, h) && (voters - 1) * 2 + fenceable <= m->model->n_voters)
+			name_sample_add(&f.break_quorum, name);
 		if (!plan)
 			continue;
 		struct plan_sum sum = plan_count_failover_outcomes(m, plan);
 		f.predicted++;
-		if (!plan->quorate && !(fenceable && plan_survivors_can_start_domains(m, plan, &name, 1)))
-			name_sample_add(&f.break_quorum, name);
 		if (sum.no_capacity + sum.bound > f.worst_count) {
 			f.worst_count = sum.no_capacity + sum.bound;
 			f.worst_host = name;
@@ -316,8 +325,12 @@ static Gantry__EventSeverity describe_next_failure(const struct survey *s, struc
 			   plural(f.worst_count));
 	if (text->len)
 		return SEVERITY(WARNING);
-	buf_printf(text, "If %s host fails, its HA domains restart on the others",
-		   f.predicted < s->hosts_online ? "the fullest" : "any one");
+	if (!f.predicted)
+		buf_printf(text, "If a host fails, its HA domains restart where there is capacity; 'clusterctl cluster "
+				 "verify' checks that");
+	else
+		buf_printf(text, "If %s host fails, its HA domains restart on the others",
+			   f.predicted < s->hosts_online ? "the fullest" : "any one");
 	if (s->placed_without_ha)
 		buf_printf(text, "; %zu %s no HA", s->placed_without_ha,
 			   s->placed_without_ha == 1 ? "domain has" : "domains have");

@@ -77,7 +77,12 @@ int cmd_backup_plan_list(struct invocation *inv)
 				       backup_schedule_to_string(p), str_dup(p->repository),
 				       backup_retention_to_string(p->keep)};
 
-		output_table_add_row(t, cells, pbjson_from_message(&p->base, true));
+		output_table_add_row(t, cells,
+				     inv->format == OUTPUT_TABLE
+					     ? json_pack("{s:s, s:s, s:s, s:s, s:s}", "name", cells[0], "domains",
+							 cells[1], "at", cells[2], "repository", cells[3], "keeps",
+							 cells[4])
+					     : pbjson_from_message(&p->base, true));
 	}
 	rc = cmd_list_or_show(inv, t, NULL);
 	gantry__ctl_model__free_unpacked(m, NULL);

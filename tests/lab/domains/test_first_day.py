@@ -117,6 +117,7 @@ def test_show_has_no_raw_numbers_or_empty_fields(cluster, ctl):
     }.items():  # fmt: skip
         shown = ctl(f"{noun} show {name}")
         assert shown and not re.search(r"_bytes|_ms|\s\d{7,}\s|null|\[\]|''|false", shown), shown
+    assert_fields(ctl("backup-plan show night"), At=".*02:00")
     assert "memory_bytes: 2147483648" in ctl("show db1 -o yaml")
     ctl("notify delete chat")
 

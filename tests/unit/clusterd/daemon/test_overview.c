@@ -157,8 +157,12 @@ static void test_host_without_quorum_claims_nothing(void **state)
 
 static void test_overview_of_large_cluster_is_small(void **state)
 {
-	start(300, 10000);
+	start(100, 1000);
 	expect_next(SEVERITY(INFO), "If the fullest host fails, its HA domains restart on the others.");
+	end(state);
+	start(300, 10000);
+	expect_next(SEVERITY(INFO), "If a host fails, its HA domains restart where there is capacity; 'clusterctl "
+				    "cluster verify' checks that.");
 	assert_in_range(gantry__overview__get_packed_size(o), 1, 4096);
 	for (size_t i = 0; i < l.f.m.state->n_domains; i++)
 		l.f.m.state->domains[i]->still = true;
