@@ -34,31 +34,31 @@ static enum unit unit_of_key(const char *key)
 	return u;
 }
 
-static void append_label_word(struct buf *label, const char *word)
+static void append_label_token(struct buf *label, const char *token)
 {
 	static const char *const spellings[] = {"CA",  "CPU", "CPUs", "DNS",  "GC",   "HA",    "ID",   "IP",  "MAC",
 						"MFA", "MTU", "OIDC", "OK",   "PAM",  "QEMU",  "RPO",  "RTO", "SHA256",
 						"SSH", "TLS", "URL",  "URLs", "UUID", "vCPUs", "VLAN", "VNC"};
-	int initial = label->len ? word[0] : toupper((unsigned char)word[0]);
+	int initial = label->len ? token[0] : toupper((unsigned char)token[0]);
 
 	buf_printf(label, "%s", label->len ? " " : "");
 	for (size_t i = 0; i < ARRAY_SIZE(spellings); i++)
-		if (strcasecmp(word, spellings[i]) == 0) {
+		if (strcasecmp(token, spellings[i]) == 0) {
 			buf_printf(label, "%s", spellings[i]);
 			return;
 		}
-	buf_printf(label, "%c%s", initial, word + 1);
+	buf_printf(label, "%c%s", initial, token + 1);
 }
 
 /* Owner: caller. */
 static char *label_of_key(const char *key)
 {
-	_cleanup_free_ char *words = str_printf("%.*s", (int)(strlen(key) - strlen(suffixes[unit_of_key(key)])), key);
+	_cleanup_free_ char *tokens = str_printf("%.*s", (int)(strlen(key) - strlen(suffixes[unit_of_key(key)])), key);
 	struct buf label = {0};
 	char *rest = NULL;
 
-	for (char *word = strtok_r(words, "_", &rest); word; word = strtok_r(NULL, "_", &rest))
-		append_label_word(&label, word);
+	for (char *token = strtok_r(tokens, "_", &rest); token; token = strtok_r(NULL, "_", &rest))
+		append_label_token(&label, token);
 	char *printable = text_escape_controls(buf_str(&label), false);
 	buf_free(&label);
 	return printable;

@@ -67,7 +67,7 @@ clusterd_daemon_sources = [
   'api/checks/storage_probe.c',
   'api/metrics_only.c',
   'api/model_page.c',
-  'api/overview_reply.c',
+  'overview_reply.c',
   'api/spool.c',
   'api/upload_check.c',
   'audit/audit_db.c',

@@ -4,7 +4,7 @@
 #include "clusterd/core/model/access/access_view.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/api/model_page.h"
-#include "clusterd/daemon/api/overview_reply.h"
+#include "clusterd/daemon/overview_reply.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "clusterd/daemon/api/overview_reply.h"
+#include "clusterd/daemon/overview_reply.h"
 #include "lib/base/limits.h"
 #include "lib/view/overview.h"
 #include "tests/unit/large_cluster.h"

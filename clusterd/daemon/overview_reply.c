@@ -1,4 +1,4 @@
-#include "clusterd/daemon/api/overview_reply.h"
+#include "clusterd/daemon/overview_reply.h"
 
 #include "clusterd/core/manager/explain.h"
 #include "clusterd/core/manager/whatif.h"
