@@ -49,14 +49,18 @@ static int leave_optional_argument(struct invocation *inv, struct selection *s)
 
 	if (!is_plain_name(inv, last) || (file && (s->end > 2 || !is_plain_name(inv, inv->args[0]))))
 		return 0;
-	if (file ? strchr(last, '/') || access(last, F_OK) == 0 || strcmp(last, inv->args[0]) == 0
-		 : invocation_has_option(inv, "to-cluster")) {
+	if (file ? strchr(last, '/') || strcmp(last, inv->args[0]) == 0 : invocation_has_option(inv, "to-cluster")) {
 		s->end--;
 		return 0;
 	}
 	int rc = cmd_fetch_cluster_state_subset(inv, &needs, &m);
 	if (rc == 0 && (!view_find_domain(m, last) || (!file && view_find_host(m, last))))
 		s->end--;
+	else if (rc == 0 && file && access(last, F_OK) == 0)
+		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				    "'%.60s' is a domain and a file: write %.60s,%.60s for both domains, or ./%.60s "
+				    "for the file",
+				    last, inv->args[0], last, last);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -73,6 +77,28 @@ static int find_name_arguments(struct invocation *inv, struct selection *s)
 		if (inv->args[i][0] != '@' && strchr(inv->args[i], '='))
 			s->end = i;
 	return s->end > 1 && takes(inv, NAMES_THEN_HOST | NAMES_THEN_FILE) ? leave_optional_argument(inv, s) : 0;
+}
+
+static bool is_domain_id(const char *text)
+{
+	return *text && !text[strspn(text, "0123456789")];
+}
+
+/* In "destroy web 1" or "shutdown web1 60", the number is hardly meant as the ID of another domain. */
+static int check_no_stray_number(struct invocation *inv, const struct selection *s)
+{
+	if (!takes(inv, NAMES_DOMAINS) || takes(inv, NAMES_QUERY | NAMES_TOGETHER))
+		return 0;
+	for (size_t i = s->begin + 1; i < s->end; i++) {
+		const char *before = inv->args[i - 1], *next = inv->args[i];
+
+		if (is_domain_id(before) != is_domain_id(next))
+			return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+					      "%s: '%.20s' would be the ID of a further domain, so nothing was done; "
+					      "if you mean that, write %.60s,%.60s",
+					      inv->command->name, is_domain_id(next) ? next : before, before, next);
+	}
+	return 0;
 }
 
 /* An editor or a pipe can serve only one object. */
@@ -250,7 +276,7 @@ int selection_resolve(struct invocation *inv, struct selection *ret)
 		return rc;
 
 	struct resolver r = {.inv = inv, .s = ret, .list = find_list_command(inv), .selected = json_object()};
-	rc = check_arguments_suit_several(inv, ret);
+	rc = check_arguments_suit_several(inv, ret) ?: check_no_stray_number(inv, ret);
 	for (size_t i = ret->begin; rc == 0 && i < ret->end; i++)
 		rc = expand_name_argument(&r, inv->args[i]);
 	rc = rc ?: fetch_selectable_objects(&r);

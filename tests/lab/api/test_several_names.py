@@ -88,6 +88,15 @@ def test_unknown_name_or_label_changes_nothing(ctl, apps):
     assert objects(ctl, "list", "state") == [("stopped",)] * 3
 
 
+def test_ambiguous_argument_changes_nothing(cluster, ctl, apps):
+    number = ctl("domid app2").stdout.strip()
+    assert_refused(ctl(f"delete app1 {number}", check=False), Status.USAGE, f"app1,{number}")
+    assert objects(ctl, f"protect app1,{number} off", "name") == [("app1",), ("app2",)]
+    for verb in ("save", "dump-core"):
+        line = f"cd /run && touch app2 && clusterctl {verb} app1 app2"
+        assert_refused(cluster.lab.exec("hostB", ["sh", "-c", line], check=False), Status.USAGE, "./app2")
+
+
 def test_one_failure_does_not_stop_the_others(ctl, apps):
     ctl("edit app1 app2 memory=48")
     ctl("start app1 --host hostA")
