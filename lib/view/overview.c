@@ -16,6 +16,7 @@
 #include "lib/view/task_view.h"
 
 #define SEVERITY(x) GANTRY__EVENT_SEVERITY__EVENT_##x
+#define CODE(x) GANTRY__REASON_CODE__REASON_##x
 #define HOST(x) GANTRY__HOST_STATE__HOST_STATE_##x
 #define DOM(x) GANTRY__DOMAIN_STATE__DOMAIN_STATE_##x
 
@@ -26,7 +27,7 @@ struct survey {
 	char **down_hosts; /* borrowed names, also of hosts that the user does not see */
 	size_t n_down_hosts;
 	struct name_sample hosts_down, domains_down, domains_unknown, domains_stalled;
-	size_t hosts_online, domains, running, starting, placed, placed_without_ha;
+	size_t hosts_online, domains, running, starting, evicted, placed, placed_without_ha;
 	Gantry__Overview *out;
 };
 
@@ -81,6 +82,35 @@ static void survey_hosts(struct survey *s, const Gantry__CtlModel *cluster)
 	}
 }
 
+/* Returns whether a failure has ended a domain without HA, and nobody has started or stopped it since. */
+static bool is_left_down(const Gantry__Domain *d)
+{
+	bool drained = d->why && d->why->n_codes &&
+		       (d->why->codes[0] == CODE(HOST_DRAINED) || d->why->codes[0] == CODE(HOST_DRAINED_WAITS));
+
+	return d->state == DOM(STOPPED) && d->ended_by_host && !d->ha && !drained;
+}
+
+/* With on_crash=preserve its state is "paused". */
+static bool is_kept_after_crash(const Gantry__Domain *d)
+{
+	return strcmp(d->kept, "crash") == 0 || strcmp(d->kept, "watchdog") == 0;
+}
+
+/* `cluster verify` has no finding for these, because they are down as configured. */
+static void add_domain_not_restarted(struct survey *s, const Gantry__Domain *d)
+{
+	const char *name = d->spec->name;
+	char *remedy = *d->kept ? str_printf("inspect it; then 'clusterctl destroy %s', and start it", name)
+				: str_printf("run 'clusterctl start %s', or 'clusterctl shutdown %s' to leave it off",
+					     name, name);
+
+	name_sample_add(&s->domains_down, name);
+	findings_add_health_issue(&s->found, SEVERITY(WARNING), "not-restarted", str_printf("domain %s", name), remedy,
+				  "%s%s%s", *d->kept ? "crashed, and kept for inspection" : "stopped",
+				  *d->reason ? ": " : "", d->reason);
+}
+
 static bool is_domain_down(const struct survey *s, const Gantry__Domain *d)
 {
 	if (d->state == DOM(STOPPED) && d->ended_by_host)
@@ -103,8 +133,11 @@ static void survey_domain(struct survey *s, const Gantry__Domain *d)
 	s->out->memory_used_bytes += placed && !unknown ? d->spec->memory_bytes : 0;
 	s->running += d->state == DOM(RUNNING);
 	s->starting += placed && d->state == DOM(STARTING);
+	s->evicted += placed && *d->evicted;
 	if (unknown)
 		name_sample_add(&s->domains_unknown, name);
+	else if (is_left_down(d) || is_kept_after_crash(d))
+		add_domain_not_restarted(s, d);
 	else if (is_domain_down(s, d))
 		name_sample_add(&s->domains_down, name);
 	else if (derived_is_guest_stalled(d))
@@ -231,7 +264,7 @@ static Gantry__EventSeverity describe_health(const struct survey *s, struct buf 
 		if (s->starting)
 			buf_printf(text, "; %zu %s starting", s->starting,
 				   s->starting == 1 ? "domain is" : "domains are");
-		else if (s->running)
+		else if (s->running && !s->evicted)
 			buf_printf(text, ", but every domain that should run is running");
 		return of_problems;
 	}

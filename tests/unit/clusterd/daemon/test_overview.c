@@ -105,6 +105,47 @@ static void test_domain_that_stays_down_is_named(void **state)
 	       "9.0 s (since the failure was detected); vm00002 stayed down because it has no HA");
 }
 
+static void test_lost_domain_is_a_problem_until_it_is_stopped_even_if_its_host_is_back(void **state)
+{
+	start(3, 5);
+	l.f.m.state->domains[2]->ha = false;
+	boot_guests(0);
+	large_fail(&l, 1);
+	boot_guests(0);
+	l.f.m.state->hosts[1]->state = HOST(ONLINE);
+	l.f.m.state->hosts[1]->agent_connected = true;
+	look_as(&l.f, "root", true);
+	assert_string_equal(o->health->text, "vm00002 is not running.");
+	assert_non_null(strstr(o->findings[0]->remedy, "clusterctl shutdown vm00002"));
+	fixture_ok(&l.f, "{'domain_goal': {'domain': 'vm00002', 'goal': 'stopped', 'how': 'shutdown'}}");
+	look_as(&l.f, "root", true);
+	assert_int_equal(o->health->severity, SEVERITY(INFO));
+}
+
+static void test_crashed_guest_that_is_kept_is_a_problem_but_a_paused_one_is_not(void **state)
+{
+	start(3, 5);
+	boot_guests(0);
+	Gantry__Domain *d = l.f.m.state->domains[2];
+
+	d->state = DOM(PAUSED);
+	d->goal = GOAL(PAUSED);
+	expect("All is well: 3 hosts are online, and 4 domains are running.", "");
+	pb_set_string(&d->kept, "crash");
+	expect("vm00002 is not running.", "");
+}
+
+static void test_evicted_domain_does_not_count_as_running(void **state)
+{
+	start(3, 5);
+	large_fail(&l, 1);
+	boot_guests(0);
+	l.f.m.state->domains[0]->state = DOM(STOPPING);
+	pb_set_string(&l.f.m.state->domains[0]->evicted, "its pool is lost");
+	look_as(&l.f, "root", true);
+	assert_string_equal(o->health->text, "host1 is down.");
+}
+
 static void test_second_failure_joins_only_an_incident_that_goes_on(void **state)
 {
 	for (int over = 0; over < 2; over++) {
@@ -200,6 +241,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(test_failover_is_told_at_each_stage_and_apart_from_next_failure, end),
 		cmocka_unit_test_teardown(test_domain_that_stays_down_is_named, end),
+		cmocka_unit_test_teardown(test_lost_domain_is_a_problem_until_it_is_stopped_even_if_its_host_is_back,
+					  end),
+		cmocka_unit_test_teardown(test_crashed_guest_that_is_kept_is_a_problem_but_a_paused_one_is_not, end),
+		cmocka_unit_test_teardown(test_evicted_domain_does_not_count_as_running, end),
 		cmocka_unit_test(test_second_failure_joins_only_an_incident_that_goes_on),
 		cmocka_unit_test_teardown(test_missing_fence_device_is_a_risk_and_a_step_but_no_problem, end),
 		cmocka_unit_test_teardown(test_lack_of_capacity_is_predicted, end),
