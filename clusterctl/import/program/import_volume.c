@@ -71,6 +71,12 @@ int import_volume_check(struct import_job *job, uint64_t size_bytes)
 	volume.size_bytes = size_bytes;
 	body.volume = &volume;
 	int rc = ctl_dry_run_command(job->session.client, &body.base, NULL, job->err);
+	if (rc < 0 && job->request->domain && job->err->status == STATUS(EXISTS))
+		return err_set_status(job->err, -rc, STATUS(EXISTS),
+				      "volume '%s/%s' exists already: if it is this image, use it (--%s %s/%s); "
+				      "otherwise import the new one under another name first",
+				      volume.pool, volume.name, image_is_iso_name(volume.name) ? "iso" : "image",
+				      volume.pool, volume.name);
 	/* Once: if the domain is refused after a long download, at least the image stays. */
 	if (rc == 0 && job->request->domain && !job->domain_checked)
 		rc = check_domain_of_image(job);

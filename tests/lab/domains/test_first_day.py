@@ -53,6 +53,12 @@ def test_create_from_image_file_says_how_to_log_in_and_keeps_the_image(cluster, 
     assert "Networks" not in shown
 
 
+def test_second_import_of_an_image_leads_to_the_kept_one(cluster, ctl):
+    cluster.lab.exec("hostA", ["cp", "/run/cloud.qcow2", "/run/base.qcow2"])
+    refused = cluster.ctl("create", "web3", "--image", "/run/base.qcow2", host="hostA", check=False)
+    assert refused.returncode and f"--image {POOL}/base" in refused.stderr
+
+
 def test_create_from_template_overrides_only_what_is_given(ctl):
     ctl("create app[1-2] --template tiny --memory 2G --disk 20M --network lan --user anna --no-start")
     assert re.findall(r"^Name: +(.*)", ctl("show app[1-2]"), re.MULTILINE) == ["app1", "app2"]

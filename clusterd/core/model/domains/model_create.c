@@ -24,7 +24,7 @@ static int check_domain_identity(struct model_apply *a, const Gantry__DomainSpec
 
 	if (!spec || !model__name_ok(spec->name))
 		return model__refuse(a, STATUS(BAD_DATA),
-				     "a domain needs a name of letters, digits and . _ - + : @, at most %d characters",
+				     "a domain needs a name of letters, digits and . _ - +, at most %d characters",
 				     LIMIT_NAME_CHARS);
 	rc = self && model_str_equal(self->spec->name, spec->name) ? 0
 								   : model__refuse_id_like_domain_name(a, spec->name);
@@ -375,8 +375,8 @@ static int plan_new_volume(struct model_apply *a, struct creation *x, Gantry__Vo
 		return 0;
 	if (*x->host && !model_str_equal(x->host, v->host))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s' cannot be on %s, because only %s has the image %s/%s: keep the image "
-				     "in a shared pool ('clusterctl vol move')",
+				     "domain '%s' cannot be on %s, because only %s can copy the image %s/%s: keep the "
+				     "image in a shared pool ('clusterctl vol move')",
 				     x->spec.name, x->host, v->host, v->copy_from, v->copy_of);
 	x->host = v->host;
 	return 0;
