@@ -130,7 +130,8 @@ void describe_domain_hardware(json_t *page, const Gantry__CtlModel *m, const Gan
 static void add_state(json_t *page, const Gantry__CtlModel *m, const Gantry__Domain *d, uint64_t now_ms)
 {
 	bool runs = d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_RUNNING;
-	_cleanup_free_ char *since = describe_time((runs ? d->up_since_ms : 0) ?: d->state_since_ms ?: d->created_ms, now_ms);
+	uint64_t since_ms = runs && d->up_since_ms ? d->up_since_ms : d->state_since_ms;
+	_cleanup_free_ char *since = describe_time(since_ms ?: d->created_ms, now_ms);
 	const Gantry__Host *h = view_find_host(m, d->host);
 
 	describe_add_line(page, "State", "%s%s%s, since %s", d->is_template ? "template" : view_domain_state_name(m, d),

@@ -35,12 +35,12 @@ def assert_fields(text, **fields):
         assert re.search(rf"^{label.replace('_', ' ')}: +{pattern}", text, re.MULTILINE), (label, text)
 
 
-def test_create_from_image_file_says_how_to_log_in_and_keeps_the_image(cluster, ctl):
-    said = ctl(
+def test_create_from_image_file_prints_how_to_log_in_and_keeps_the_image(cluster, ctl):
+    printed = ctl(
         "create web1 --image /run/cloud.qcow2 --memory 64M --max-memory 1G --vcpus 1 --max-vcpus 4 --disk 16M "
         "--ssh-key /run/key.pub --user anna --label tier=web --no-start"
     )
-    address = re.search(r"ssh -J root@host\w anna@(10\.5\.0\.\d+)$", said, re.MULTILINE)[1]
+    address = re.search(r"ssh -J root@host\w anna@(10\.5\.0\.\d+)$", printed, re.MULTILINE)[1]
     assert_fields(
         ctl("show web1"), Addresses=address, Memory="64 MiB, can grow to 1 GiB", vCPUs="1, can grow to 4",
         Disks="xvda: .*, 16 MiB", Networks="lan, ", Labels="tier=web", Last_backup="never", Rule_sets="none",
@@ -96,7 +96,7 @@ def test_dry_run_creates_nothing(ctl):
         ("x --disk 1G --network wan", Status.NO_SUCH, "net list"),
     ],
 )
-def test_mistake_in_create_is_answered_with_its_remedy(cluster, ctl, line, status, remedy):
+def test_mistake_in_create_is_refused_with_its_remedy(cluster, ctl, line, status, remedy):
     assert_refused(cluster.ctl("create", *line.split(), host="hostA", check=False), status, remedy)
 
 
@@ -128,7 +128,7 @@ def test_show_has_no_raw_numbers_or_empty_fields(cluster, ctl):
     ctl("notify delete chat")
 
 
-def test_status_tells_of_a_failover_and_of_a_lost_quorum(cluster, ctl):
+def test_status_reports_a_failover_and_a_lost_quorum(cluster, ctl):
     ctl(f"create ha1 --image {POOL}/base --memory 64M --vcpus 1 --host hostC")
     assert_fields(ctl("status"), Hosts="3 online", Next_failure="If any one host fails", To_do="Add a second link")
     cluster.lab.kill("hostC")

@@ -17,7 +17,7 @@
 static struct large l;
 static Gantry__Overview *o;
 
-static void look_as(const struct fixture *f, const char *name, bool quorate)
+static void fetch_as(const struct fixture *f, const char *name, bool quorate)
 {
 	Gantry__CtlStatus status = GANTRY__CTL_STATUS__INIT;
 
@@ -29,17 +29,17 @@ static void look_as(const struct fixture *f, const char *name, bool quorate)
 
 static void expect(const char *health, const char *incident)
 {
-	look_as(&l.f, "root", true);
-	_cleanup_free_ char *told =
+	fetch_as(&l.f, "root", true);
+	_cleanup_free_ char *reported =
 		o->incident ? str_printf("%s: %s", o->incident->title, o->incident->text) : str_dup("");
 
 	assert_string_equal(o->health->text, health);
-	assert_string_equal(told, incident);
+	assert_string_equal(reported, incident);
 }
 
 static void expect_next(Gantry__EventSeverity severity, const char *text)
 {
-	look_as(&l.f, "root", true);
+	fetch_as(&l.f, "root", true);
 	assert_string_equal(o->next_failure->text, text);
 	assert_int_equal(o->next_failure->severity, severity);
 }
@@ -70,7 +70,7 @@ static void boot_guests(uint64_t after_ms)
 			large_report(&l, l.f.m.state->domains[i], DOM(RUNNING));
 }
 
-static void test_failover_is_told_at_each_stage_and_apart_from_next_failure(void **state)
+static void test_failover_is_reported_at_each_stage_and_apart_from_next_failure(void **state)
 {
 	start(3, 5);
 	boot_guests(0);
@@ -155,7 +155,7 @@ static void test_second_failure_joins_only_an_incident_that_goes_on(void **state
 		if (over)
 			boot_guests(5000);
 		large_fail(&l, 2);
-		look_as(&l.f, "root", true);
+		fetch_as(&l.f, "root", true);
 		assert_string_equal(o->incident->title, over ? "host2 failed" : "host1 and host2 failed");
 		end(state);
 	}
@@ -190,7 +190,7 @@ static void test_lack_of_capacity_is_predicted(void **state)
 static void test_host_without_quorum_claims_nothing(void **state)
 {
 	start(3, 5);
-	look_as(&l.f, "root", false);
+	fetch_as(&l.f, "root", false);
 	assert_non_null(strstr(o->health->text, "host0 has no quorum"));
 	assert_string_equal(o->domains[0]->state, "unknown");
 	assert_null(o->next_failure);
@@ -220,12 +220,12 @@ static void test_tenant_learns_only_of_own_domains(void **state)
 
 	world_start(&f);
 	world_expect(&f, "bert", NULL, "{'domain_goal': {'domain': 'victim', 'goal': 'stopped', 'how': 'shutdown'}}");
-	look_as(&f, "anna", true);
+	fetch_as(&f, "anna", true);
 	assert_string_equal(o->health->text, "All is well: 1 domain is running.");
 	fixture_ok(&f, "{'host_state': {'name': 'hostA', 'state': 'lost', 'incarnation': 1}}");
-	look_as(&f, "bert", true);
+	fetch_as(&f, "bert", true);
 	assert_string_equal(o->tasks[0]->text, "stop victim");
-	look_as(&f, "anna", true);
+	fetch_as(&f, "anna", true);
 	assert_string_equal(o->health->text, "mine may be down with its host.");
 	assert_int_equal(o->memory_bytes + o->task_count + o->risk_count + o->problem_count, 0);
 	pb_pack(o, &packed);
@@ -239,7 +239,7 @@ static void test_tenant_learns_only_of_own_domains(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(test_failover_is_told_at_each_stage_and_apart_from_next_failure, end),
+		cmocka_unit_test_teardown(test_failover_is_reported_at_each_stage_and_apart_from_next_failure, end),
 		cmocka_unit_test_teardown(test_domain_that_stays_down_is_named, end),
 		cmocka_unit_test_teardown(test_lost_domain_is_a_problem_until_it_is_stopped_even_if_its_host_is_back,
 					  end),
