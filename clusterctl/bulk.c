@@ -1,7 +1,9 @@
 #include "clusterctl/bulk.h"
 
 #include <errno.h>
+#include <semaphore.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
@@ -11,6 +13,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/limits.h"
+#include "lib/base/spawn.h"
 
 /* Each has a connection, and some must be left for the user's other clients. */
 #define JOBS_MAX (LIMIT_API_USER * 2 / 3)
@@ -29,7 +32,7 @@ struct bulk {
 	const struct selection *s;
 	struct job *jobs;
 	bool *yes;
-	sigset_t former_mask;
+	size_t next; /* the job to start */
 	size_t running, failed;
 	int status;
 	bool interrupted;
@@ -91,11 +94,34 @@ static int run_bulk_query(struct bulk *b)
 
 /* ---- actions */
 
-static int run_job_in_child(struct bulk *b, size_t i)
-{
-	struct invocation *inv = b->inv;
+/* Any thread may get a signal, such as those in which libuv has resolved the name of a remote host. So sigwait() would
+ * miss some. */
+static sem_t signalled;
+static atomic_int interruption; /* the signal, until it is passed on */
 
-	sigprocmask(SIG_SETMASK, &b->former_mask, NULL);
+static void on_bulk_signal(int signum)
+{
+	if (signum != SIGCHLD)
+		interruption = signum;
+	sem_post(&signalled);
+}
+
+static void set_bulk_signal_handler(void (*handler)(int))
+{
+	signal(SIGCHLD, handler);
+	signal(SIGINT, handler);
+	signal(SIGTERM, handler);
+}
+
+static int run_job_in_child(void *data)
+{
+	struct bulk *b = data;
+	struct invocation *inv = b->inv;
+	size_t i = b->next;
+
+	set_bulk_signal_handler(SIG_DFL);
+	if (interruption)
+		return EXIT_INTERRUPTED;
 	if (inv->progress != PROGRESS_JSON)
 		dup2(b->jobs[i].output, STDOUT_FILENO);
 	/* Several jobs cannot share the line that is updated. */
@@ -132,17 +158,15 @@ static void finish_job(struct bulk *b, size_t i, int status)
 	record_object_status(b, b->s->names[i], status, job->err.text);
 }
 
-static void start_job(struct bulk *b, size_t i)
+static void start_next_job(struct bulk *b)
 {
-	struct job *job = &b->jobs[i];
+	struct job *job = &b->jobs[b->next];
 
 	job->output = memfd_create("stdout", MFD_CLOEXEC);
-	pid_t pid = job->output < 0 ? -1 : fork();
-	if (pid == 0)
-		_exit(run_job_in_child(b, i));
+	pid_t pid = job->output < 0 ? -1 : spawn_function_in_child(run_job_in_child, b);
 	if (pid < 0) {
 		err_set(&job->err, errno, "cannot start a process: %s", strerror(errno));
-		finish_job(b, i, STATUS(FAILED));
+		finish_job(b, b->next, STATUS(FAILED));
 		return;
 	}
 	job->pid = pid;
@@ -150,16 +174,16 @@ static void start_job(struct bulk *b, size_t i)
 }
 
 /* Waits until a job ends, or passes an interruption on to the jobs. */
-static void wait_for_jobs(struct bulk *b, const sigset_t *signals)
+static void wait_for_jobs(struct bulk *b)
 {
-	int signum = sigwaitinfo(signals, NULL), status;
-	bool interrupts = signum == SIGINT || signum == SIGTERM;
+	sem_wait(&signalled);
+	int signum = atomic_exchange(&interruption, 0), status;
 
-	b->interrupted |= interrupts;
+	b->interrupted |= signum != 0;
 	for (size_t i = 0; i < b->s->n_names; i++) {
 		struct job *job = &b->jobs[i];
 
-		if (job->pid && interrupts)
+		if (job->pid && signum)
 			kill(job->pid, signum);
 		if (!job->pid || waitpid(job->pid, &status, WNOHANG) <= 0)
 			continue;
@@ -172,27 +196,24 @@ static void wait_for_jobs(struct bulk *b, const sigset_t *signals)
 
 static void run_jobs(struct bulk *b)
 {
-	size_t at_once = b->inv->command->names & NAMES_IN_TURN ? 1 : JOBS_MAX, next = 0;
-	sigset_t signals;
+	size_t at_once = b->inv->command->names & NAMES_IN_TURN ? 1 : JOBS_MAX;
+	sigset_t none;
 
-	sigemptyset(&signals);
-	sigaddset(&signals, SIGCHLD);
-	sigaddset(&signals, SIGINT);
-	sigaddset(&signals, SIGTERM);
-	signal(SIGCHLD, SIG_DFL); /* it may be inherited as ignored */
-	sigprocmask(SIG_BLOCK, &signals, &b->former_mask);
+	sem_init(&signalled, 0, 0);
+	set_bulk_signal_handler(on_bulk_signal);
+	sigemptyset(&none);
+	sigprocmask(SIG_SETMASK, &none, NULL); /* SIGCHLD may be inherited as blocked */
 	for (;;) {
-		while (next < b->s->n_names && b->running < at_once && !b->interrupted)
-			start_job(b, next++);
+		for (; b->next < b->s->n_names && b->running < at_once && !b->interrupted; b->next++)
+			start_next_job(b);
 		if (b->running == 0)
 			break;
-		wait_for_jobs(b, &signals);
+		wait_for_jobs(b);
 	}
-	sigprocmask(SIG_SETMASK, &b->former_mask, NULL);
-	for (; next < b->s->n_names; next++) {
-		b->jobs[next] =
-			(struct job){.output = -1, .err.text = "not begun, because the command was interrupted"};
-		finish_job(b, next, EXIT_INTERRUPTED);
+	set_bulk_signal_handler(SIG_DFL);
+	for (size_t i = b->next; i < b->s->n_names; i++) {
+		b->jobs[i] = (struct job){.output = -1, .err.text = "not begun, because the command was interrupted"};
+		finish_job(b, i, EXIT_INTERRUPTED);
 	}
 }
 

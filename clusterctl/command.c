@@ -256,7 +256,7 @@ int command_parse_argv(int argc, char *const *argv, struct invocation *inv, stru
 	if (rc < 0 || inv->help || inv->version)
 		return rc;
 	if (inv->n_args < inv->command->min_args ||
-	    (inv->n_args > inv->command->max_args && (!inv->command->names || inv->command->names & NAMES_ONE_WORD)))
+	    (inv->n_args > inv->command->max_args && (!inv->command->names || inv->command->names & NAMES_BY_COMMA)))
 		return refuse_argument_count(inv, err);
 	return inv->implied ? apply_implied_option(inv, err) : 0;
 }

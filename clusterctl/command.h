@@ -40,7 +40,7 @@ enum names_flags {
 	NAMES_THEN_SETTINGS = 1 << 6, /* they end before a KEY=VALUE */
 	NAMES_THEN_FILE = 1 << 7,     /* a file may follow a single name */
 	NAMES_THEN_HOST = 1 << 8,     /* a host may follow */
-	NAMES_ONE_WORD = 1 << 9,      /* anything may follow, so only commas separate them */
+	NAMES_BY_COMMA = 1 << 9,      /* anything may follow, so only commas separate them */
 	NAMES_AFTER_FIRST = 1 << 10,  /* they are all arguments but the first */
 };
 

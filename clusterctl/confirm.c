@@ -20,7 +20,7 @@ static bool is_refused_without_yes(const struct invocation *inv, int rc)
 	return rc < 0 && inv->err.status == STATUS(NEEDS_FORCE) && strstr(inv->err.text, "--yes");
 }
 
-static bool can_ask_user(void)
+static bool can_prompt_user(void)
 {
 	return isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
 }
@@ -33,12 +33,12 @@ static void print_refused_loss(const char *refusal)
 	fprintf(stderr, "%.*s\n", (int)(advice ? (size_t)(advice - refusal) : strlen(refusal)), refusal);
 }
 
-static int ask_to_continue(struct invocation *inv)
+static int prompt_to_continue(struct invocation *inv)
 {
 	_cleanup_free_ char *line = NULL;
 	size_t size = 0;
 
-	if (!can_ask_user())
+	if (!can_prompt_user())
 		return err_set_status(&inv->err, EPERM, STATUS(NEEDS_FORCE),
 				      "nothing was changed: there is no terminal to ask on, so confirm with --yes");
 	invocation_close_ctl_client(inv); /* it would catch Ctrl-C */
@@ -63,7 +63,7 @@ static int confirm_declared_loss(struct invocation *inv, const char *const *name
 		fputs(names[i], stderr);
 	}
 	fputc('\n', stderr);
-	return ask_to_continue(inv);
+	return prompt_to_continue(inv);
 }
 
 int confirm_and_run(struct invocation *inv)
@@ -81,11 +81,11 @@ int confirm_and_run(struct invocation *inv)
 			rc = confirm_declared_loss(inv, inv->args, 1, 1);
 	} else {
 		rc = inv->command->run(inv);
-		if (!is_refused_without_yes(inv, rc) || !can_ask_user())
+		if (!is_refused_without_yes(inv, rc) || !can_prompt_user())
 			return rc;
 		fflush(stdout);
 		print_refused_loss(inv->err.text);
-		rc = ask_to_continue(inv);
+		rc = prompt_to_continue(inv);
 	}
 	inv->yes = rc == 0;
 	return rc ?: inv->command->run(inv);
@@ -109,16 +109,16 @@ static int confirm_losses_of_trial(struct invocation *inv, const struct selectio
 			rc = 0;
 	}
 	inv->trial = inv->quiet = false;
-	return rc == 0 && loses ? ask_to_continue(inv) : rc;
+	return rc == 0 && loses ? prompt_to_continue(inv) : rc;
 }
 
 int confirm_selection(struct invocation *inv, const struct selection *s, bool *ret_yes)
 {
-	bool asks = may_need_confirmation(inv);
+	bool prompts = may_need_confirmation(inv);
 
-	if (asks && !inv->command->confirm.always)
+	if (prompts && !inv->command->confirm.always)
 		return confirm_losses_of_trial(inv, s, ret_yes);
 	for (size_t i = 0; i < s->n_names; i++)
-		ret_yes[i] = asks || inv->yes;
-	return asks ? confirm_declared_loss(inv, (const char *const *)s->names, s->n_names, s->end) : 0;
+		ret_yes[i] = prompts || inv->yes;
+	return prompts ? confirm_declared_loss(inv, (const char *const *)s->names, s->n_names, s->end) : 0;
 }

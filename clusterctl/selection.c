@@ -18,27 +18,27 @@ static bool takes(const struct invocation *inv, unsigned flags)
 }
 
 /* Names of users and of recovery objectives may begin with '@'. */
-static bool is_label_selector(const struct invocation *inv, const char *word)
+static bool is_label_selector(const struct invocation *inv, const char *token)
 {
-	return word[0] == '@' && (takes(inv, NAMES_DOMAINS) || inv->command->kinds[0] == ARG_HOST);
+	return token[0] == '@' && (takes(inv, NAMES_DOMAINS) || inv->command->kinds[0] == ARG_HOST);
 }
 
-static bool is_name_range(const char *word)
+static bool is_name_range(const char *token)
 {
-	return strchr(word, '[') && isdigit((unsigned char)strchr(word, '[')[1]);
+	return strchr(token, '[') && isdigit((unsigned char)strchr(token, '[')[1]);
 }
 
-static bool is_plain_name(const struct invocation *inv, const char *word)
+static bool is_plain_name(const struct invocation *inv, const char *token)
 {
-	bool is_path = word[0] == '/' || word[0] == '.' || strstr(word, ":/");
+	bool is_path = token[0] == '/' || token[0] == '.' || strstr(token, ":/");
 
-	return is_path || !(is_label_selector(inv, word) || is_name_range(word) ||
-			    (takes(inv, NAMES_DOMAINS) && strchr(word, ',')));
+	return is_path || !(is_label_selector(inv, token) || is_name_range(token) ||
+			    (takes(inv, NAMES_DOMAINS) && strchr(token, ',')));
 }
 
 /* ---- where the names end */
 
-/* Decides whether the last of the words is the command's optional host or file. */
+/* Decides whether the last of the tokens is the command's optional host or file. */
 static int leave_optional_argument(struct invocation *inv, struct selection *s)
 {
 	const char *last = inv->args[s->end - 1];
@@ -69,7 +69,7 @@ static int find_name_arguments(struct invocation *inv, struct selection *s)
 {
 	s->begin = takes(inv, NAMES_AFTER_FIRST);
 	s->end = inv->n_args;
-	if (takes(inv, NAMES_ONE_WORD))
+	if (takes(inv, NAMES_BY_COMMA))
 		s->end = 1;
 	else if (s->begin == 0 && inv->command->min_args > 1)
 		s->end -= inv->command->min_args - 1;
@@ -129,8 +129,8 @@ struct resolver {
 	struct invocation *inv;
 	struct selection *s;
 	const struct command *list; /* `list` or `NOUN list` */
-	char **words;		    /* names and labels, without commas and ranges */
-	size_t n_words;
+	char **tokens;		    /* names and labels, without commas and ranges */
+	size_t n_tokens;
 	bool has_label;
 	Gantry__CtlModel *m;	     /* domains or hosts, if needed */
 	struct output_table *listed; /* for NAMES_LISTED */
@@ -151,17 +151,17 @@ static int expand_name_argument(struct resolver *r, const char *argument)
 	int rc = 0;
 
 	while (rc == 0 && rest) {
-		const char *word = strsep(&rest, takes(r->inv, NAMES_DOMAINS) ? "," : "");
+		const char *token = strsep(&rest, takes(r->inv, NAMES_DOMAINS) ? "," : "");
 		char **names = NULL;
 		size_t n = 0;
 
-		r->has_label |= is_label_selector(r->inv, word);
-		if (is_name_range(word))
-			rc = name_range_expand(word, &names, &n, &r->inv->err);
+		r->has_label |= is_label_selector(r->inv, token);
+		if (is_name_range(token))
+			rc = name_range_expand(token, &names, &n, &r->inv->err);
 		else
-			pb_string_append(&names, &n, word);
+			pb_string_append(&names, &n, token);
 		for (size_t i = 0; i < n; i++)
-			pb_string_append(&r->words, &r->n_words, names[i]);
+			pb_string_append(&r->tokens, &r->n_tokens, names[i]);
 		free_name_array(names, n);
 	}
 	return rc;
@@ -179,8 +179,8 @@ static const struct command *find_list_command(const struct invocation *inv)
 static int fetch_selectable_objects(struct resolver *r)
 {
 	const struct model_needs needs = {.kinds = takes(r->inv, NAMES_DOMAINS) ? NEEDS(DOMAIN) : NEEDS(HOST),
-					  .domains = (const char *const *)r->words,
-					  .n_domains = r->has_label ? 0 : r->n_words,
+					  .domains = (const char *const *)r->tokens,
+					  .n_domains = r->has_label ? 0 : r->n_tokens,
 					  .brief = true};
 	struct invocation list = *r->inv;
 	json_t *objects;
@@ -249,18 +249,18 @@ static bool select_by_name(struct resolver *r, const char *name)
 	return found;
 }
 
-static int select_word(struct resolver *r, const char *word)
+static int select_token(struct resolver *r, const char *token)
 {
 	const char *noun = takes(r->inv, NAMES_DOMAINS)		     ? "domain"
 			   : r->inv->command->kinds[0] == ARG_VOLUME ? "volume"
 								     : r->list->name;
-	bool label = is_label_selector(r->inv, word);
+	bool label = is_label_selector(r->inv, token);
 
-	if (label ? select_by_label(r, word + 1) : select_by_name(r, word))
+	if (label ? select_by_label(r, token + 1) : select_by_name(r, token))
 		return 0;
-	r->s->unknown = str_dup(word);
+	r->s->unknown = str_dup(token);
 	return err_set_status(&r->inv->err, ENOENT, STATUS(NO_SUCH), "no %.*s %s'%.100s'%s; see 'clusterctl %s'",
-			      (int)strcspn(noun, " "), noun, label ? "has the label " : "", word + label,
+			      (int)strcspn(noun, " "), noun, label ? "has the label " : "", token + label,
 			      takes(r->inv, NAMES_QUERY | NAMES_TOGETHER) ? "" : ", so nothing was done",
 			      r->list->name);
 }
@@ -280,9 +280,9 @@ int selection_resolve(struct invocation *inv, struct selection *ret)
 	for (size_t i = ret->begin; rc == 0 && i < ret->end; i++)
 		rc = expand_name_argument(&r, inv->args[i]);
 	rc = rc ?: fetch_selectable_objects(&r);
-	for (size_t i = 0; rc == 0 && i < r.n_words; i++)
-		rc = select_word(&r, r.words[i]);
-	free_name_array(r.words, r.n_words);
+	for (size_t i = 0; rc == 0 && i < r.n_tokens; i++)
+		rc = select_token(&r, r.tokens[i]);
+	free_name_array(r.tokens, r.n_tokens);
 	gantry__ctl_model__free_unpacked(r.m, NULL);
 	if (r.listed)
 		output_table_free(r.listed);

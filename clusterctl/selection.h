@@ -18,7 +18,7 @@ struct selection {
  * for one object only. Also fails like ctl_call(). Free *ret with selection_free(), also after an error. */
 int selection_resolve(struct invocation *inv, struct selection *ret);
 void selection_free(struct selection *s);
-/* Runs the command for the i-th name. Returns and fails like its function. */
+/* Runs the command for the i-th name. Returns what it does, such as -EREMOTEIO for a refusal. */
 int selection_run_nth(struct invocation *inv, const struct selection *s, size_t i);
-/* Runs it once, for all names. Returns and fails like its function. */
+/* Runs it once, for all names. Returns what it does, such as -EREMOTEIO for a refusal. */
 int selection_run_together(struct invocation *inv, const struct selection *s);

@@ -93,7 +93,7 @@ static void offer_arguments(struct completion *c)
 {
 	enum arg_kind kind = invocation_arg_kind(&c->inv, c->inv.n_args);
 	const struct command *command = c->inv.command;
-	bool several = command->names && !(command->names & (NAMES_ONE_WORD | NAMES_AFTER_FIRST));
+	bool several = command->names && !(command->names & (NAMES_BY_COMMA | NAMES_AFTER_FIRST));
 	const char *usage = command->arguments;
 	struct token placeholder = {""};
 	struct invocation about = {0};

@@ -138,7 +138,7 @@ static void append_names_and_confirmation(struct buf *out, const struct command 
 {
 	if (command->names)
 		buf_printf(out, "\nIt takes several names%s.\n",
-			   command->names & NAMES_ONE_WORD  ? ", joined by commas: a,b,app[01-20],@tier=web"
+			   command->names & NAMES_BY_COMMA  ? ", joined by commas: a,b,app[01-20],@tier=web"
 			   : command->names & NAMES_DOMAINS ? ", ranges and labels: a b app[01-20] @tier=web"
 							    : " and ranges: a b app[01-20]");
 	if (command->confirm.loss)

@@ -97,8 +97,9 @@ def missing_rights(arguments, rights, optional):
         signal.signal(signum, lambda signum, _: os.kill(child, signum))
     with open(read, "rb") as errors:
         for line in errors:
-            missing = {right for right in optional if f"right '{right}'".encode() in line}
-            if not missing:
+            named = {right for right in optional if f"right '{right}'".encode() in line}
+            missing |= named
+            if not named:
                 os.write(2, line)
     status = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
     if not (status and missing):

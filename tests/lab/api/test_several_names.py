@@ -1,4 +1,4 @@
-"""Tests several names, ranges and labels, the question before data are lost, and `delete --volumes`."""
+"""Tests several names, ranges and labels, the prompt before data are lost, and `delete --volumes`."""
 
 import json
 import os
@@ -56,8 +56,8 @@ def objects(ctl, line, *keys):
     return [tuple(item[key] for key in keys) for item in json.loads(ctl(f"{line} -o json", check=False).stdout)]
 
 
-def on_terminal(cluster, line, answer):
-    """Returns the exit status, and what the terminal has shown up to the question."""
+def on_terminal(cluster, line, reply):
+    """Returns the exit status, and what the terminal has shown up to the prompt."""
     keyboard, terminal = pty.openpty()
     argv = ["timeout", "--foreground", str(patience(60)), "clusterctl", *line.split()]
     with open(keyboard, "r+b", 0) as keys:
@@ -66,7 +66,7 @@ def on_terminal(cluster, line, answer):
             shown = b""
             while b"[y/N]" not in shown and select.select([keys], [], [], patience(60))[0]:
                 shown += keys.read(4096)
-            keys.write(answer.encode() + b"\n")
+            keys.write(reply.encode() + b"\n")
             return process.wait(), shown.decode()
 
 
@@ -81,9 +81,9 @@ def test_queries_print_one_array_and_leave_templates_out(ctl, apps):
 
 
 def test_unknown_name_or_label_changes_nothing(ctl, apps):
-    for line, word in (("start app[1-4]", "app4"), ("start app1 @tier=mail", "tier=mail"),
+    for line, text in (("start app[1-4]", "app4"), ("start app1 @tier=mail", "tier=mail"),
                        ("delete app1 apq2", "did you mean 'app2'"), ("vol delete vms/cd.iso vms/no -y", "vms/no")):
-        assert_refused(ctl(line, check=False), Status.NO_SUCH, word)
+        assert_refused(ctl(line, check=False), Status.NO_SUCH, text)
     assert_refused(ctl("edit app1 app2", check=False), Status.USAGE, "KEY=VALUE")
     assert objects(ctl, "list", "state") == [("stopped",)] * 3
 
@@ -108,7 +108,7 @@ def test_one_failure_does_not_stop_the_others(ctl, apps):
     assert names(ctl, "list") == ["app1", "app2"]
 
 
-def test_loss_needs_yes_or_an_answer_on_the_terminal(cluster, ctl, apps):
+def test_loss_needs_yes_or_a_reply_on_the_terminal(cluster, ctl, apps):
     ctl("vol create vms/spare.iso 1M --format raw")
     ctl("snapshot create @tier=web one")
     for line in ("delete app3 app1", "delete app3 --volumes", "snapshot revert @tier=web one", "start app1 --discard",
@@ -116,9 +116,9 @@ def test_loss_needs_yes_or_an_answer_on_the_terminal(cluster, ctl, apps):
         assert_refused(ctl(line, check=False), Status.NEEDS_FORCE, "--yes")
     ctl("image delete vms/spare.iso -y")
     assert_refused(ctl("vol delete vms/app3", check=False), Status.CONSTRAINT, "app3")  # it does not ask in vain
-    status, question = on_terminal(cluster, "delete app[1-3] --volumes", "")
+    status, prompt = on_terminal(cluster, "delete app[1-3] --volumes", "")
     assert status == Status.NEEDS_FORCE and names(ctl, "list") == APPS
-    assert all(f"vms/{name}" in question for name in APPS) and "snapshots" in question and "iso" not in question
+    assert all(f"vms/{name}" in prompt for name in APPS) and "snapshots" in prompt and "iso" not in prompt
     assert on_terminal(cluster, "delete app[1-2] --volumes", "y")[0] == 0
     assert not list(cluster.lab.store_path("").glob("app[12]*.qcow2"))
     kept = json.loads(ctl("delete app3 -o json").stdout)["kept_volumes"]

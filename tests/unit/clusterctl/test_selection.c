@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 #include <errno.h>
+#include <pthread.h>
 #include <pty.h>
 #include <signal.h>
 #include <string.h>
@@ -63,7 +64,7 @@ static void test_each_deletion_takes_several_names(void **state)
 	}
 }
 
-static void test_each_command_that_may_destroy_data_asks(void **state)
+static void test_each_command_that_may_destroy_data_needs_confirmation(void **state)
 {
 	static const char verbs[] = ",delete,forget,revert,promote,restore,recover,reset-nvram,apply,";
 	/* These change only the configuration, or add to what exists. */
@@ -130,6 +131,26 @@ static void test_exit_status_is_that_of_the_failures_unless_they_differ(void **s
 	assert_int_equal(run_for((struct command){.run = fail_above_98}, "[98-100]"), 1);
 }
 
+static void *idle(void *data)
+{
+	for (;;)
+		pause();
+	return NULL;
+}
+
+/* Resolving the name of a remote host leaves such threads behind. */
+static void test_end_of_an_action_is_noticed_beside_another_thread(void **state)
+{
+	pthread_t thread;
+
+	assert_int_equal(pthread_create(&thread, NULL, idle, NULL), 0);
+	pthread_detach(thread);
+	alarm(120);
+	for (int i = 0; i < 100; i++)
+		assert_int_equal(run_for((struct command){.run = fail_above_98}, "[1-4]"), 0);
+	alarm(0);
+}
+
 static int interrupt_parent(struct invocation *inv)
 {
 	++*runs;
@@ -186,7 +207,7 @@ static void test_only_yes_on_the_terminal_confirms(void **state)
 		}
 }
 
-static void test_answer_covers_only_what_the_question_has_named(void **state)
+static void test_confirmation_covers_only_what_the_prompt_has_named(void **state)
 {
 	assert_int_equal(run_on_terminal(false, "v[1-3]", "y\n"), STATUS(NEEDS_FORCE));
 	assert_int_equal(*runs, 2);
@@ -197,12 +218,13 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_each_verb_on_domains_takes_names_ranges_and_labels),
 		cmocka_unit_test(test_each_deletion_takes_several_names),
-		cmocka_unit_test(test_each_command_that_may_destroy_data_asks),
+		cmocka_unit_test(test_each_command_that_may_destroy_data_needs_confirmation),
 		cmocka_unit_test(test_actions_run_concurrently),
 		cmocka_unit_test(test_exit_status_is_that_of_the_failures_unless_they_differ),
+		cmocka_unit_test(test_end_of_an_action_is_noticed_beside_another_thread),
 		cmocka_unit_test(test_no_action_begins_after_an_interruption),
 		cmocka_unit_test(test_only_yes_on_the_terminal_confirms),
-		cmocka_unit_test(test_answer_covers_only_what_the_question_has_named),
+		cmocka_unit_test(test_confirmation_covers_only_what_the_prompt_has_named),
 	};
 
 	runs = mmap(NULL, sizeof(*runs), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
