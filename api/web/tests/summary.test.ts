@@ -11,7 +11,7 @@ test("a failed backup counts only until the next good one", () => {
 
 test("the summary of replicas tells hidden and unreplicated disks from replicated ones", () => {
   const domain = { spec: { disks: ["a", "b"].map((volume) => ({ pool: "p", volume })) } } as Domain;
-  const [a, b] = ["a", "b"].map((name) => ({ pool: "p", name, host: "hostA" }) as Volume);
+  const [a, b] = ["a", "b"].map((name) => ({ pool: "p", name, host: "hostA", conditions: [] }) as Volume);
   const replicated = { ...a, replica_host: "hostB", replica_state: "current" } as Volume;
   assert.match(replicaSummary(domain, [a]), /^unknown/);
   assert.equal(replicaSummary(domain, [a, b]), "none");

@@ -224,6 +224,7 @@ function Plans({ plans, repositories }: { plans: BackupPlan[]; repositories: Rep
           onClose={() => setEdited(undefined)}
         />
       )}
+      <Loading reply={settings} />
     </section>
   );
 }

@@ -6,7 +6,7 @@ import { DialogButton, type Field, type Values } from "../../components/form";
 import { Command, DomainLinks, State, Table } from "../../components/parts";
 import { may } from "../../api/rights";
 import { domains, hosts, useList } from "../../api/store";
-import { Loaded } from "../../components/loading";
+import { loaded, Loaded, Loading, type Reply } from "../../components/loading";
 import type { PlanBreach, Rule } from "../../api/types";
 
 const KINDS: Record<string, string> = {
@@ -48,14 +48,14 @@ function commandOf({ name, kind, soft, who, hosts, across }: Rule): string {
   return command("rule", "create", name || "NAME", kind, ...args, ...options);
 }
 
-/** Returns the rules that are broken now; undefined while that is not known. */
-function useBreaches(rules: Rule[]): PlanBreach[] | undefined {
-  const [known, setKnown] = useState<{ rules: Rule[]; breaches: PlanBreach[] }>();
+/** Returns the rules that are broken now. */
+function useBreaches(rules: Rule[]): Reply<PlanBreach[]> {
+  const [known, setKnown] = useState<{ rules: Rule[]; breaches: Reply<PlanBreach[]> }>();
   useEffect(() => {
     let stale = false;
     post<{ breaches: PlanBreach[] }>("cluster/plan", { query: "rules" }).then(
       ({ breaches }) => stale || setKnown({ rules, breaches }),
-      () => stale || setKnown(undefined),
+      (problem) => stale || setKnown({ rules, breaches: problem }),
     );
     return () => void (stale = true);
   }, [rules, domains.value, hosts.value.map((host) => host.labels).join()]);
@@ -99,7 +99,7 @@ function RuleRow({ rule, breaches }: { rule: Rule; breaches?: PlanBreach[] }) {
 
 export function RulesPage() {
   return (
-    <Loaded reply={useList<Rule>("rules")} title="Rules">
+    <Loaded reply={useList<Rule>("rules")} title="Placement rules">
       {(rules) => <Rules rules={rules} />}
     </Loaded>
   );
@@ -127,9 +127,10 @@ function Rules({ rules }: { rules: Rule[] }) {
       <section class="panel" aria-label="Rules">
         <Table columns={["Rule", "Domains", "Where they run", "State", ""]}>
           {rules.map((rule) => (
-            <RuleRow key={rule.name} rule={rule} breaches={breaches} />
+            <RuleRow key={rule.name} rule={rule} breaches={loaded(breaches) ? breaches : undefined} />
           ))}
         </Table>
+        <Loading reply={breaches} text="Checking the rules…" />
         {rules.length === 0 && <p class="muted">None. Each domain can run on any host that has what it needs.</p>}
         <Command text={command("rule", "check")} />
       </section>
