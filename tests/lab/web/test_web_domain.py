@@ -55,9 +55,9 @@ def fact(page, name, text):
     return page.find(f"[data-fact='{name}'] dd", text, timeout=60)
 
 
-def find_domains(hand, words):
+def find_domains(hand, text):
     open_page(hand, "Domains")
-    hand.type("main [type=search]", words)
+    hand.type("main [type=search]", text)
 
 
 def choose_action(hand, label):
@@ -204,7 +204,7 @@ def test_clusterctl_list_has_cpu_address_and_backup(cluster):
     assert re.fullmatch(rf"\d+\.\d {ADDRESS} \d+-\d+-\d+", "{CPU%} {Address} {Backup}".format(**row))
 
 
-def test_no_page_looks_empty_while_a_reply_is_late_or_fails(page):
+def test_no_page_appears_empty_while_a_reply_is_late_or_fails(page):
     run = page.driver.execute_script
 
     def visit(place, fault=None):
