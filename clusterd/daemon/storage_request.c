@@ -163,8 +163,12 @@ int storage_request_complete(const struct model *m, const Gantry__User *user, Ga
 {
 	Gantry__Command *command =
 		request->body_case == GANTRY__CTL_MESSAGE__BODY_PROPOSE ? request->propose->command : NULL;
-	const Gantry__Project *project = command ? project_by_name(m->state, request->project) : NULL;
+	Gantry__CtlUploadBegin *upload =
+		request->body_case == GANTRY__CTL_MESSAGE__BODY_UPLOAD_BEGIN ? request->upload_begin : NULL;
+	const Gantry__Project *project = command || upload ? project_by_name(m->state, request->project) : NULL;
 
+	if (upload && upload->for_import && !*upload->pool)
+		return choose_only_pool(m, user, project, &upload->pool, err);
 	if (command && command->body_case == GANTRY__COMMAND__BODY_DOMAIN_CREATE)
 		return complete_domain_storage(m, user, project, command->domain_create, err);
 	if (command && command->body_case == GANTRY__COMMAND__BODY_IMPORT_START)
