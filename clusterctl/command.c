@@ -108,7 +108,7 @@ static int parse_cli_single_option(struct parse *p, const char *arg)
 	const struct command_option *own = match_own_option(command, arg), *option = command_match_option(command, arg);
 	const char *hint = command ? other_tools_option_hint(command->name, arg) : NULL;
 	if (!option && hint)
-		return err_set_status(p->err, EINVAL, STATUS(USAGE), "%s has no option '%s': %s", command->name, arg,
+		return err_set_status(p->err, EINVAL, STATUS(USAGE), "%s has no option '%.40s': %s", command->name, arg,
 				      hint);
 	if (!option)
 		return err_set_status(p->err, EINVAL, STATUS(USAGE),

@@ -118,6 +118,8 @@ static char *hint_for_unknown_name(const struct invocation *inv, const Gantry__C
 
 	if (cluster_object_exists(m, kind, of, name))
 		return NULL;
+	if (inv->command->names && strchr(name, '*'))
+		return str_dup("'*' is no wildcard here: give several names, or a range such as web[1-10]");
 	collect_object_names(m, kind, of, &names);
 	hint = hint_name_is_other_object_type(inv, m, kind, name);
 	/* Similar numbers do not indicate an error in typing. */

@@ -99,7 +99,7 @@ static bool show_save_progress(struct progress_line *p, const Gantry__CtlTask *n
 /* Shows why a domain waits: for a host, or for something on its host, such as capacity in a pool. */
 static void show_domain_wait_reason(struct progress_line *p, const Gantry__CtlTask *now)
 {
-	_cleanup_free_ char *line = task_domain_start_wait_reason(now);
+	_cleanup_free_ char *line = task_domain_wait_reason(now);
 
 	if (remember_progress_text(&p->reason, line) && line[0] != '\0')
 		fprintf(stderr, "%s\n", line);

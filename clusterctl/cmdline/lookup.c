@@ -63,6 +63,32 @@ static const struct phrase {
 	{NULL},
 };
 
+/* Commands that people try, and that have no equivalent with the same arguments. */
+static const struct guess {
+	const char *nouns, *verbs, *advice;
+} guesses[] = {
+	{"host", "create add join", "a host adds itself: 'clusterctl cluster token' prints the command to run on it"},
+	{"host", "set edit config", "the settings of a host are in its /etc/gantry/host.yaml"},
+	{"host fence", "on start power-on poweron wake",
+	 "switch a host on at its BMC or power button, and it rejoins by itself; 'clusterctl host return HOST' wakes "
+	 "one that balancing has put to sleep"},
+	{"balance", "on enable start", "switch balancing on with 'clusterctl balance set even'"},
+	{"balance", "off disable stop", "switch balancing off with 'clusterctl balance set off'"},
+	{NOUN_DOMAIN, "ssh", "use ssh itself: 'clusterctl list' shows the addresses of the domains"},
+	{NOUN_DOMAIN, "incident incidents",
+	 "'clusterctl status' shows the last incident, and 'clusterctl events' each step"},
+	{NULL},
+};
+
+static const char *find_advice(const char *noun, const char *verb)
+{
+	const struct guess *g = guesses;
+
+	while (g->nouns && !(token_list_matches(g->nouns, noun) && token_list_matches(g->verbs, verb)))
+		g++;
+	return g->advice;
+}
+
 /* Returns whether the command can lose data, end guests without a shutdown, or lock somebody out. */
 static bool is_destructive(const struct command *c)
 {
@@ -167,9 +193,8 @@ static int refuse_verb(const char *noun, const char *verb, struct err *err)
 
 	if (!verb)
 		return USAGE_ERROR(err, "'%s' needs one of: %s", noun, all);
-	if (token_list_matches("create add join", verb) && strcmp(noun, "host") == 0)
-		return USAGE_ERROR(err,
-				   "a host adds itself: 'clusterctl cluster token' prints the command to run on it");
+	if (find_advice(noun, verb))
+		return USAGE_ERROR(err, "%s", find_advice(noun, verb));
 	return USAGE_ERROR(err, "unknown command '%s %.40s'; use one of: %s", noun, verb, all);
 }
 
@@ -282,6 +307,8 @@ static int find_abbreviation(const char *const *tokens, size_t n, struct invocat
 	buf_free(&advice);
 	if (rc < 0)
 		return rc;
+	if (find_advice(NOUN_DOMAIN, tokens[0]))
+		return refuse_verb(NOUN_DOMAIN, tokens[0], err);
 	if (!*full || !*tokens[0])
 		return refuse_unknown(tokens[0], err);
 	if (strchr(full, ','))

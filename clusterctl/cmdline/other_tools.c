@@ -229,8 +229,21 @@ const struct other_tool other_tools[] = {
 };
 
 static const struct {
-	const char *command, *option, *hint;
+	const char *command, *options, *hint; /* options: a token list */
 } options[] = {
+	{"create", "--cores --cpus --cpu --vcpu --sockets", "use --vcpus N"},
+	{"create", "--ram --mem", "use --memory SIZE"},
+	{"create", "--storage", "use --pool POOL"},
+	{"create", "--cdrom", "use --iso SOURCE"},
+	{"create", "--net --net[0-9] --bridge", "use --network NETWORK"},
+	{"create", "--sshkey --sshkeys", "use --ssh-key FILE"},
+	{"create", "--format",
+	 "run 'clusterctl vol import POOL/NAME FILE --format FORMAT', then use --image POOL/NAME"},
+	{"clone", "--count", "give a range of names, such as web[1-10]"},
+	{"delete", "--purge --disks --remove-all-storage", "--volumes deletes its disks, too"},
+	{"delete", "--force -f", "'clusterctl destroy' stops running domains at once, and --yes skips the question"},
+	{"shutdown", "--force -f", "'clusterctl destroy' stops a domain at once, and deletes nothing"},
+	{"console", "--log", "it begins with the earlier output; see --history and --read-only"},
 	{"create", "-d", "use -N, which prints the resulting configuration"},
 	{"create", "-F", "omit it: the command ends when the domain is running"},
 	{"create", "-A", "see 'clusterctl vnc'"},
@@ -295,8 +308,10 @@ void other_tools_explain_verb(struct buf *out, const char *verb, const char *bef
 
 const char *other_tools_option_hint(const char *command, const char *option)
 {
+	_cleanup_free_ char *name = str_printf("%.*s", (int)strcspn(option, "="), option);
+
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++)
-		if (strcmp(options[i].command, command) == 0 && strcmp(options[i].option, option) == 0)
+		if (strcmp(options[i].command, command) == 0 && token_list_matches(options[i].options, name))
 			return options[i].hint;
 	return NULL;
 }

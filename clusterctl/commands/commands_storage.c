@@ -115,8 +115,8 @@ const struct command commands_storage[] = {
 	 .summary = "Export a volume to a file, or to stdout",
 	 .details = "Domains that write to the volume must be stopped. The file appears under its name when it is "
 		    "complete.",
-	 .options = {{"format", 0, "FORMAT", "format of the file: " IMAGE_FILE_FORMATS "; default qcow2",
-		      ARG_IMAGE_FORMAT},
+	 .options = {{"format", 0, "FORMAT",
+		      "format of the file: " IMAGE_FILE_FORMATS "; default: by its suffix, or qcow2", ARG_IMAGE_FORMAT},
 		     {"compress", 0, NULL, "compress qcow2 or vmdk: smaller, but slower", ARG_NONE},
 		     {"force", 0, NULL, "overwrite an existing file", ARG_NONE}}},
 	{.name = "vol attach",

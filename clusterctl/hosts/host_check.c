@@ -66,7 +66,7 @@ static void check_host_bridge(const struct host_facts *f, struct findings *out)
 		remedy = str_printf("use --uplink %s, a NIC that the host does not use", f->free_nic);
 	else
 		remedy = str_dup("'clusterctl cluster make-bridge br0 NIC' moves the host's NIC to a bridge; "
-				 "then use --bridge br0");
+				 "then use --bridge br0. With a spare NIC, use --uplink NIC");
 	findings_add_health_issue(out, WARNING, "bridge-alone", host_finding_subject(f), remedy,
 				  "the bridge %s has no uplink, so domains can only reach each other",
 				  f->setup->bridge);

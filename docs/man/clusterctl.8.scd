@@ -642,6 +642,7 @@ the last hour that would get another verdict.
 *vol export* _POOL/NAME_ _FILE_|- [*--format* _FORMAT_] [*--compress*] [*--force*]
 	Export a volume to a file on this host, or to stdout (through _$TMPDIR_). Domains that write to it must be
 	stopped. The file appears under its name when it is complete; only *--force* replaces an existing file.
+	The default format is the one that the file's suffix names, or else qcow2.
 	For root on a host the task writes the file by itself, also with *--no-wait*. *task cancel* ends it.
 
 *vol clone* _POOL/NAME_ _POOL/NEW_

@@ -71,7 +71,8 @@ enum repository_kind repository_kind_from_url(const char *url)
 
 void repository_normalize_url(Gantry__Repository *r)
 {
-	_cleanup_free_ char *url = pool_kind_nfs_source_to_url("nfs://", r->url);
+	_cleanup_free_ char *url =
+		*r->url == '/' ? str_printf("dir:%s", r->url) : pool_kind_nfs_source_to_url("nfs://", r->url);
 
 	/* s3:/BUCKET lacks a slash, and names no NFS server. */
 	if (url && strncmp(r->url, "s3:", strlen("s3:")) != 0)

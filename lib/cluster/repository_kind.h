@@ -16,7 +16,7 @@ enum repository_kind { REPOSITORY_NONE, REPOSITORY_DIR, REPOSITORY_NFS, REPOSITO
 
 /* Returns REPOSITORY_NONE if the address has none of the forms, or characters that do not belong there. */
 enum repository_kind repository_kind_from_url(const char *url);
-/* Rewrites an address SERVER:/EXPORT as the model stores it. Leaves other addresses alone. */
+/* Rewrites an address SERVER:/EXPORT or /PATH as the model stores it. Leaves other addresses alone. */
 void repository_normalize_url(Gantry__Repository *r);
 /* Checks everything but the name. -EINVAL: the text says what is invalid. */
 int repository_check_config(const Gantry__Repository *r, struct err *err);

@@ -119,12 +119,13 @@ static void verify_host_state(const struct verify_input *in, const Gantry__Host 
 		    "it was added but has never been online");
 	else if (h->state != HOST(ONLINE))
 		add(f, ERROR, "host-not-online", health_issue_host_label(h),
-		    h->state == HOST(DEAD) ? str_printf("bring it back online, or if it is lost for good, run "
-							"'clusterctl host delete %s'",
-							h->name)
-					   : str_printf("bring it back online, or if it is off for good, run "
-							"'clusterctl fence confirm %s --yes'",
-							h->name),
+		    h->state == HOST(DEAD)
+			    ? str_printf("switch it on, and it rejoins by itself; if it is lost for good, run "
+					 "'clusterctl host delete %s'",
+					 h->name)
+			    : str_printf("bring it back online, or if it is off for good, run "
+					 "'clusterctl fence confirm %s --yes'",
+					 h->name),
 		    "%s%s%s", name, h->state_reason[0] ? ": " : "", h->state_reason);
 	else if (host_view_is_missing_from_corosync(in->m, h))
 		add(f, ERROR, "host-awaited", health_issue_host_label(h),

@@ -62,7 +62,7 @@ bool task_message_has_name_prefix(const char *name, const char *text)
 	return strncmp(text, name, len) == 0 && text[len] == ' ';
 }
 
-char *task_domain_start_wait_reason(const Gantry__CtlTask *now)
+char *task_domain_wait_reason(const Gantry__CtlTask *now)
 {
 	const Gantry__Domain *d = now->domain;
 	bool waits = d && d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING;
@@ -70,6 +70,9 @@ char *task_domain_start_wait_reason(const Gantry__CtlTask *now)
 			     : d && d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_STARTING ? now->task->reason
 											    : "";
 
+	if (d && strcmp(d->stop_how, "shutdown") == 0 && now->task->kind == GANTRY__TASK_KIND__TASK_KIND_STOP)
+		return str_printf("waiting for the guest to shut down; 'clusterctl destroy %s' stops it at once",
+				  d->spec->name);
 	if (reason[0] == '\0')
 		return str_dup("");
 	bool named = task_message_has_name_prefix(d->spec->name, reason);
@@ -207,7 +210,7 @@ static char *format_clone_task_summary(const Gantry__Task *task)
 
 	for (size_t i = 0; i < task->n_clones; i++) {
 		const Gantry__Clone *clone = task->clones[i];
-		buf_printf(&text, "%s%s is %s%s", i ? "\n" : "", clone->name, clone->host[0] ? "on " : "created",
+		buf_printf(&text, "%s%s %s%s", i ? "\n" : "", clone->name, clone->host[0] ? "runs on " : "is created",
 			   clone->host);
 	}
 	return buffer_to_owned_string(&text);

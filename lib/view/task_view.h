@@ -20,8 +20,8 @@ char *task_migration_progress_text(const Gantry__CtlTask *now);
  */
 char *task_failed_clones_text(const Gantry__Task *task);
 char *task_clone_progress_text(const Gantry__Task *task);
-/* Returns why a domain that is being started does not run yet, or "". Owner: caller. */
-char *task_domain_start_wait_reason(const Gantry__CtlTask *now);
+/* Returns what the start or the shutdown of a domain waits for, or "". Owner: caller. */
+char *task_domain_wait_reason(const Gantry__CtlTask *now);
 /* Returns whether the text begins with this name, so that it needs no prefix. */
 bool task_message_has_name_prefix(const char *name, const char *text);
 /* Returns "web1 migrated from hostA to hostB in 3.2 s, ..." for a migration, with lines for the parts of its downtime

@@ -103,8 +103,10 @@ static int connect_nfs_server(struct nfs_server *n, struct err *err)
 				      err);
 	if (rc < 0 && rc != -EAGAIN) {
 		nfs_server_close(n);
-		return err_set(err, -rc, "NFS server %s refuses export '%s': %s; see its list of exports", n->address,
-			       n->export, strerror(-rc));
+		return err_set(err, -rc,
+			       "NFS server %s refuses export '%s': %s; check that it exports the directory to this "
+			       "host, and that the directory exists",
+			       n->address, n->export, strerror(-rc));
 	}
 	return rc;
 }

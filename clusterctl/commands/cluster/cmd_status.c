@@ -57,7 +57,7 @@ static void add_capacity(json_t *page, const Gantry__Overview *o)
 /* Shows one problem of each kind, so that a fault of all hosts does not hide the others. */
 static void add_findings(json_t *page, const Gantry__Overview *o)
 {
-	const char *all = o->n_hosts ? "cluster verify" : "status -o yaml";
+	const char *all = o->n_hosts ? "cluster verify" : "status -o yaml", *remedy = "";
 	char *kinds[ITEMS_SHOWN] = {0};
 	uint32_t n = 0;
 
@@ -68,7 +68,9 @@ static void add_findings(json_t *page, const Gantry__Overview *o)
 			continue;
 		describe_add_line(page, "Problems", "%s: %s", f->subject, f->text);
 		if (*f->remedy)
-			describe_add_line(page, "Problems", "  Remedy: %s", f->remedy);
+			describe_add_line(page, "Problems", "  Remedy: %s",
+					  strcmp(f->remedy, remedy) ? f->remedy : "the same");
+		remedy = f->remedy;
 		kinds[n++] = f->kind;
 	}
 	if (o->problem_count > n)

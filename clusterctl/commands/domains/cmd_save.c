@@ -234,7 +234,13 @@ int cmd_restore(struct invocation *inv)
 	body.force = invocation_option(inv, "force") != NULL;
 	body.any_vendor = invocation_option(inv, "any-vendor") != NULL;
 	body.break_reserve = invocation_option(inv, "break-reserve") != NULL;
-	return restore_saved_image(inv, &body, known);
+	rc = restore_saved_image(inv, &body, known);
+	if (rc >= 0 || inv->err.status != STATUS(NO_SUCH) || strchr(place, '/'))
+		return rc;
+	_cleanup_free_ char *refusal = str_dup(inv->err.text);
+	return err_set_status(&inv->err, -rc, STATUS(NO_SUCH),
+			      "%s; for a backup use 'clusterctl restore --backup %s%s'", refusal, place,
+			      strchr(place, '@') ? "" : "@last");
 }
 
 /* ---- migrate --cold ---- */

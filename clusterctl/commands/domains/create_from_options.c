@@ -74,6 +74,9 @@ static int check_options(struct invocation *inv)
 	other = FIRST_GIVEN(inv, "sha256", "sha512", "ca-file");
 	if (other && !image_url_has_scheme(invocation_option(inv, source)))
 		return USAGE(inv, "--%s is only for an image from a URL", other);
+	if (strchr(inv->args[0], '[') && strcmp(source, "template") != 0)
+		return USAGE(inv, "a range of names needs --template: make one with 'clusterctl template create', or "
+				  "create one domain with --no-start and copy it with 'clusterctl clone'");
 	for (size_t i = 1; i < inv->n_args; i++)
 		if (!strchr(inv->args[i], '=') || strncmp(inv->args[i], "name=", strlen("name=")) == 0)
 			return USAGE(inv,

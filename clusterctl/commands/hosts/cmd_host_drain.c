@@ -399,10 +399,12 @@ int cmd_host_return(struct invocation *inv)
 		return rc;
 	const Gantry__Host *h = view_find_host(m, inv->args[0]);
 	asleep = h && h->mode == MODE(ASLEEP);
+	bool down = h && h->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE;
 	gantry__ctl_model__free_unpacked(m, NULL);
 	_cleanup_free_ char *done =
 		str_printf("%s %s", inv->args[0],
 			   asleep ? "is powered on and accepts domains when it is up"
+			   : down ? "is not online: switch it on, and it accepts domains when it has rejoined"
 			   : stay ? "accepts domains again"
 				  : "accepts domains again; those that left for its maintenance migrate back");
 

@@ -13,8 +13,9 @@
 int cmd_net_create(struct invocation *inv)
 {
 	Gantry__CmdNetworkCreate body = GANTRY__CMD_NETWORK_CREATE__INIT;
-	_cleanup_free_ char *done = str_printf("network %s is created; domains use it with 'bridge=%s' in a vif",
-					       inv->args[0], inv->args[0]);
+	_cleanup_free_ char *done =
+		str_printf("network %s is created; domains use it with 'create --network %s', or 'bridge=%s' in a vif",
+			   inv->args[0], inv->args[0], inv->args[0]);
 	Gantry__Network *network = PB_NEW(Gantry__Network, gantry__network__init);
 	int rc = network_kind_parse(inv->args[1], network, &inv->err);
 

@@ -113,13 +113,22 @@ static int export_to_path(struct invocation *inv, Gantry__CtlExportBegin *what, 
 	return to_stdout || needs_download(inv, rc) ? export_through_client(inv, what, path, force) : rc;
 }
 
+static const char *format_by_suffix(const char *path)
+{
+	const char *dot = strrchr(path, '.'), *suffix = dot ? dot + 1 : "";
+
+	if (image_is_iso_name(path))
+		return "raw";
+	return strcmp(suffix, "vhd") == 0 ? "vpc" : image_file_format_is_valid(suffix) ? suffix : "qcow2";
+}
+
 int cmd_vol_export(struct invocation *inv)
 {
 	Gantry__CtlExportBegin what = GANTRY__CTL_EXPORT_BEGIN__INIT;
 	_cleanup_free_ char *pool = NULL, *name = NULL;
 	int rc;
 
-	what.format = (char *)(invocation_option(inv, "format") ?: "qcow2");
+	what.format = (char *)(invocation_option(inv, "format") ?: format_by_suffix(inv->args[1]));
 	what.compress = invocation_option(inv, "compress") != NULL;
 	if (!image_file_format_is_valid(what.format))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),

@@ -230,7 +230,8 @@ static void add_summary(const struct explanation *e, const struct planner_loads 
 	else if (n)
 		buf_printf(&out, " The cluster begins within seconds.");
 	else if (r->planned_policy == POLICY(EVEN) && !planner_has_load_data(e->m, loads))
-		buf_printf(&out, " The hosts are still measuring their load (balance-warmup).");
+		buf_printf(&out, " The hosts are still measuring their load, which takes %u s (balance-warmup).",
+			   (unsigned)SETTING(e->m->state, BALANCE_WARMUP));
 	pb_set_string(&e->report->summary, buf_str(&out));
 	buf_free(&out);
 }

@@ -49,7 +49,7 @@ def test_one_command_creates_six_linked_clones(cluster, template):
     names = [f"web{i}" for i in range(1, 7)]
     output = cluster.ctl("clone", template, "web[1-6]", "--set", "memory=48").stdout
     domains = [cluster.domain(name) for name in names]
-    assert [f"{d['name']} is on {d['host']}" for d in domains] == output.split("\n")[:-1]
+    assert [f"{d['name']} runs on {d['host']}" for d in domains] == output.split("\n")[:-1]
     assert all(d["state"] == "running" and int(d["spec"]["memory_bytes"]) == 48 << 20 for d in domains)
     assert {d["host"] for d in domains} == set(cluster.lab.hosts)
     assert len({d["spec"]["nics"][0]["mac"] for d in domains}) == 6

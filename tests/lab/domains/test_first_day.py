@@ -59,6 +59,36 @@ def test_second_import_of_an_image_leads_to_the_kept_one(cluster, ctl):
     assert refused.returncode and f"--image {POOL}/base" in refused.stderr
 
 
+def test_uploaded_image_goes_to_the_only_pool(cluster, ctl):
+    """clusterd does not see the /tmp of its clients, so they upload the file."""
+    script = (
+        "d=$(mktemp -dp /tmp); trap 'rm -r $d' EXIT; cp /run/cloud.qcow2 $d/sent.qcow2; "
+        "clusterctl create sent1 --image $d/sent.qcow2 --no-start"
+    )
+    cluster.lab.exec("hostA", ["sh", "-ec", script])
+    assert_fields(ctl("show sent1"), Disks=f"xvda: {POOL}/sent1")
+
+
+def test_export_has_the_format_of_its_suffix(cluster, ctl):
+    for suffix, kind in {"raw": "raw", "vhd": "vpc", "out": "qcow2"}.items():
+        ctl(f"vol export {POOL}/base /run/base.{suffix}")
+        assert f"file format: {kind}" in cluster.lab.exec("hostA", ["qemu-img", "info", f"/run/base.{suffix}"]).stdout
+
+
+def test_shutdown_of_a_guest_without_a_system_names_destroy(cluster, ctl):
+    ctl("create deaf --disk 1M --memory 64M --vcpus 1")
+    assert "clusterctl destroy deaf" in cluster.ctl("shutdown", "deaf", "--timeout", "3", check=False).stderr
+    ctl("destroy deaf")
+
+
+def test_wildcard_leads_to_ranges(cluster):
+    assert "web[1-10]" in cluster.ctl("start", "c*", check=False).stderr
+
+
+def test_restore_without_a_saved_image_leads_to_backups(cluster):
+    assert_refused(cluster.ctl("restore", "x@last", check=False), Status.NO_SUCH, "--backup x@last")
+
+
 def test_create_from_template_overrides_only_what_is_given(ctl):
     ctl("create app[1-2] --template tiny --memory 2G --disk 20M --network lan --user anna --no-start")
     assert re.findall(r"^Name: +(.*)", ctl("show app[1-2]"), re.MULTILINE) == ["app1", "app2"]
@@ -89,6 +119,7 @@ def test_dry_run_creates_nothing(ctl):
         ("x", Status.USAGE, "add --image"),
         ("x --memory 1G", Status.USAGE, "add --image"),
         ("x --disk 1G --memory 2", Status.USAGE, "512M or 2G"),
+        ("x[1-2] --disk 1G", Status.USAGE, "needs --template"),
         ("x y --disk 1G", Status.USAGE, "web[1-20]"),
         ("/run/key.pub --memory 1G", Status.USAGE, "memory=2048"),
         ("x --template tiny --iso a", Status.USAGE, "exclude each other"),
@@ -136,6 +167,7 @@ def test_status_reports_a_failover_and_a_lost_quorum(cluster, ctl):
     shown = ctl("status")
     assert_fields(shown, Now="hostC is down, but every", Last_incident="hostC failed at 20", Next_failure=".*quorum")
     assert len(shown.splitlines()) < SCREEN_LINES
+    assert "not online" in ctl("host return hostC")
     cluster.lab.kill("hostB")
     wait_until("hostA has no quorum", lambda: "no quorum" in cluster.cluster_status("hostA")["log_state"], 60, 1)
     assert_fields(ctl("status"), Now="hostA has no quorum")

@@ -268,10 +268,20 @@ static void test_each_argument_that_names_an_object_has_its_kind(void **state)
 	}
 }
 
+static void test_wrong_guess_gets_advice(void **state)
+{
+	expect_beginning("balancing on", "error: switch balancing on with");
+	expect_beginning("node start a", "error: switch a host on");
+	expect_beginning("ssh a", "error: use ssh itself");
+	expect_beginning("create a --cores=2", "error: create has no option '--cores=2': use --vcpus");
+	expect_beginning("rm a --purge", "error: delete has no option '--purge': --volumes");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_synonyms_lead_to_their_command),
+		cmocka_unit_test(test_wrong_guess_gets_advice),
 		cmocka_unit_test(test_verb_may_precede_noun),
 		cmocka_unit_test(test_domain_named_like_noun_is_not_mistaken),
 		cmocka_unit_test(test_abbreviation_resolves_or_reports_ambiguity),

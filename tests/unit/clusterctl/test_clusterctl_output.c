@@ -251,15 +251,21 @@ static void test_failed_start_reports_retry_on_another_host(void **state)
 	d.state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING;
 	d.reason = (char *)"web1 could not be started on hostA: no such file";
 	d.start_failures = 1;
-	_cleanup_free_ char *failed = task_domain_start_wait_reason(&now);
+	_cleanup_free_ char *failed = task_domain_wait_reason(&now);
 	assert_string_equal(failed, "web1 could not be started on hostA: no such file; trying another host");
 	d.start_failures = 0;
 	d.reason = (char *)"no host has CPUs";
-	_cleanup_free_ char *waits = task_domain_start_wait_reason(&now);
+	_cleanup_free_ char *waits = task_domain_wait_reason(&now);
 	assert_string_equal(waits, "web1: no host has CPUs");
 	d.state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_RUNNING;
-	_cleanup_free_ char *runs = task_domain_start_wait_reason(&now);
+	_cleanup_free_ char *runs = task_domain_wait_reason(&now);
 	assert_string_equal(runs, "");
+	Gantry__Task stop = GANTRY__TASK__INIT;
+	stop.kind = GANTRY__TASK_KIND__TASK_KIND_STOP;
+	now.task = &stop;
+	d.stop_how = (char *)"shutdown";
+	_cleanup_free_ char *stops = task_domain_wait_reason(&now);
+	assert_non_null(strstr(stops, "'clusterctl destroy web1'"));
 }
 
 static void test_next_free_disk_name_is_chosen(void **state)

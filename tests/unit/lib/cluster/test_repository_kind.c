@@ -103,6 +103,7 @@ static void test_repository_accepts_nfs_source_as_mount_writes_it(void **state)
 		{"[2001:db8::9]:/backup", "nfs://[2001:db8::9]/backup"},
 		{"nfs://nas/backup", "nfs://nas/backup"},
 		{"dir:/srv/backup", "dir:/srv/backup"},
+		{"/srv/backup", "dir:/srv/backup"},
 		{"s3:/bucket", "s3:/bucket"},
 	};
 
