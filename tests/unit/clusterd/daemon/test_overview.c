@@ -114,11 +114,11 @@ static void test_lost_domain_is_a_problem_until_it_is_stopped_even_if_its_host_i
 	boot_guests(0);
 	l.f.m.state->hosts[1]->state = HOST(ONLINE);
 	l.f.m.state->hosts[1]->agent_connected = true;
-	look_as(&l.f, "root", true);
+	fetch_as(&l.f, "root", true);
 	assert_string_equal(o->health->text, "vm00002 is not running.");
 	assert_non_null(strstr(o->findings[0]->remedy, "clusterctl shutdown vm00002"));
 	fixture_ok(&l.f, "{'domain_goal': {'domain': 'vm00002', 'goal': 'stopped', 'how': 'shutdown'}}");
-	look_as(&l.f, "root", true);
+	fetch_as(&l.f, "root", true);
 	assert_int_equal(o->health->severity, SEVERITY(INFO));
 }
 
@@ -142,7 +142,7 @@ static void test_evicted_domain_does_not_count_as_running(void **state)
 	boot_guests(0);
 	l.f.m.state->domains[0]->state = DOM(STOPPING);
 	pb_set_string(&l.f.m.state->domains[0]->evicted, "its pool is lost");
-	look_as(&l.f, "root", true);
+	fetch_as(&l.f, "root", true);
 	assert_string_equal(o->health->text, "host1 is down.");
 }
 
