@@ -35,7 +35,8 @@
 	    .placed = model__on_restore_host_chosen) \
 	ROW(SNAPSHOT_CREATE, (.doing = "being snapshotted", .disk_work = WORK(CREATE)), \
 	    .ended = model__snapshot_ended, .cancel = model__snapshot_cancel) \
-	ROW(SNAPSHOT_REVERT, (.doing = "being reverted to a snapshot", .disk_work = WORK(REVERT), .reads_image = true), \
+	ROW(SNAPSHOT_REVERT, (.doing = "being reverted to a snapshot", .disk_work = WORK(REVERT), \
+			      .reads_image = true), \
 	    .ended = model__snapshot_ended, .placed = model__on_snapshot_revert_host_chosen, \
 	    .stopped = model__on_domain_stopped_for_revert) \
 	ROW(SNAPSHOT_DELETE, (.doing = "having a snapshot deleted", .disk_work = WORK(DELETE)), \

@@ -9,7 +9,7 @@ from labkit.cluster import POOL, STORE, wait_until
 from labkit.codes import Status, assert_refused
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA anna\n"
-SCREEN_LINES = 24
+TERMINAL_ROWS = 24
 
 
 @pytest.fixture(scope="module")
@@ -145,7 +145,7 @@ def test_show_has_no_raw_numbers_or_empty_fields(cluster, ctl):
         ctl(line)
     shown = ctl("show db1")
     assert_fields(shown, Last_backup=r"20\d\d-.*, in nas", Backup_plans="night", Rule_sets="db$", Snapshots="s$")
-    assert len(shown.splitlines()) < SCREEN_LINES
+    assert len(shown.splitlines()) < TERMINAL_ROWS
     for noun, name in {
         "": "db1", "host": "hostA", "pool": POOL, "vol": f"{POOL}/base", "net": "lan", "template": "tiny", "task": "1",
         "repo": "nas", "backup": "db1@last", "backup-plan": "night", "snapshot": "db1 s", "objective": "db1",
@@ -166,7 +166,7 @@ def test_status_reports_a_failover_and_a_lost_quorum(cluster, ctl):
     wait_until("ha1 is back", lambda: "ha1 was running again" in cluster.ctl("status", host="hostA").stdout, 90, 1)
     shown = ctl("status")
     assert_fields(shown, Now="hostC is down, but every", Last_incident="hostC failed at 20", Next_failure=".*quorum")
-    assert len(shown.splitlines()) < SCREEN_LINES
+    assert len(shown.splitlines()) < TERMINAL_ROWS
     assert "not online" in ctl("host return hostC")
     cluster.lab.kill("hostB")
     wait_until("hostA has no quorum", lambda: "no quorum" in cluster.cluster_status("hostA")["log_state"], 60, 1)

@@ -241,7 +241,8 @@ def test_one_of_two_hosts_booting_alone_needs_manual_fence_confirmation(cluster)
         60,
     )
     assert (
-        "1 of 2 voters is online (hostB); hostA is missing" in output and "clusterctl fence confirm hostA --yes" in output
+        "1 of 2 voters is online (hostB); hostA is missing" in output
+        and "clusterctl fence confirm hostA --yes" in output
     )
     refused = cluster.ctl("pool", "create", "dark", "dir:/srv", host="hostB", check=False)
     assert_refused(refused, Status.NO_QUORUM, "fence confirm hostA")

@@ -11,7 +11,7 @@ from labkit.laptop import commands_in, documented_rights
 ROOT = Path(__file__).resolve().parents[3]
 SOURCE = "\n".join(path.read_text() for path in (ROOT / "api/web/src").rglob("*.ts*"))
 # An argument of command(), which names the equivalent of a button: "word", or a choice of two.
-WORD = r'\s*(?:[\w.]+\s+\? )?"([a-z-]+)"(?:\s+: "([a-z-]+)")?'
+TOKEN = r'\s*(?:[\w.]+\s+\? )?"([a-z-]+)"(?:\s+: "([a-z-]+)")?'
 # The commands whose names the console computes, or does not show, by the code that does their work.
 UNNAMED = {
     'post("logout")': "`login`, `logout`",
@@ -47,7 +47,7 @@ UNNAMED = {
 
 def commands_of_console():
     found = {name for code, names in UNNAMED.items() if code in SOURCE for name in commands_in(names)}
-    for first, other_first, second, other_second in re.findall(rf"\bcommand\({WORD}(?:,{WORD})?", SOURCE):
+    for first, other_first, second, other_second in re.findall(rf"\bcommand\({TOKEN}(?:,{TOKEN})?", SOURCE):
         found |= {first, other_first, f"{first} {second}", f"{first} {other_second}"}
     return found
 

@@ -362,30 +362,6 @@ def test_console_checks_pool_and_network(cluster, page):
 def test_read_only_user_sees_no_modifying_buttons(page, one_of_each):
     """A button that changes something needs `offered` (rights.ts); add one that does not to `harmless`."""
     harmless = {"Copy", "Actions"}
-    pages = {
-        "hosts": "[data-fence=hostA]",
-        "storage": "main:has([data-template]) [data-volume]",
-        "networks": "[data-network]",
-        "firewall": "[data-set]",
-        "rules": "[data-rule]",
-        "backups": "[data-backup=db1]",
-        "maintenance": ".hosts th",
-        "settings": "[data-setting]",
-        "settings/file": "[name=file]",
-        "balancing": "[data-setting]",
-        "devices": "[name=host]",
-        "links": "[data-links]",
-        "live-update": "[data-qemu]",
-        "peers": "[aria-label=Peers] p",
-        "tasks": "[data-task]",
-        "domain/db1/console": "[aria-label=Snapshots] th",
-        "domain/idle": "[aria-label=Notes]",
-        "notifications": "[data-target]",
-        "certificates": "[data-certificate]",
-        "audit": ".empty",
-        "users": ".empty",
-        "create": ".empty",
-    }
     page.log_in("anna")
     page.find(".user", "anna")
     for place, shown in pages.items():
@@ -476,6 +452,34 @@ def test_ui_labels_host_adds_fence_device_and_fences_host(cluster, page):
     # It stays off: the next test sees the pages with problems and an incident.
 
 
+# Each page, and what it shows once it has loaded.
+PAGES = {
+    "hosts": "[data-fence=hostA]",
+    "storage": "main:has([data-template]) [data-volume]",
+    "networks": "[data-network]",
+    "firewall": "[data-set]",
+    "rules": "[data-rule]",
+    "backups": "[data-backup=db1]",
+    "maintenance": ".hosts th",
+    "settings": "[data-setting]",
+    "settings/file": "[name=file]",
+    "balancing": "[data-setting]",
+    "devices": "[name=host]",
+    "links": "[data-links]",
+    "live-update": "[data-qemu]",
+    "peers": "[aria-label=Peers] p",
+    "tasks": "[data-task]",
+    "domain/db1/console": "[aria-label=Snapshots] th",
+    "domain/idle": "[aria-label=Notes]",
+    "notifications": "[data-target]",
+    "certificates": "[data-certificate]",
+    "audit": ".empty",
+    "users": ".empty",
+    "create": ".empty",
+}
+PAGES_IN_MENU = "return [...document.querySelectorAll('[data-page]')].map((li) => li.dataset.page)"
+
+
 @pytest.mark.parametrize("phone, desktop", [("light", "dark"), ("dark", "light")])
 def test_pages_pass_axe_accessibility_check(page, one_of_each, phone, desktop):
     found = {}
@@ -538,9 +542,8 @@ def test_pages_pass_axe_accessibility_check(page, one_of_each, phone, desktop):
         "rules": "[data-rule]",
     }
     page.find(".top")
-    menu = page.driver.execute_script("return [...document.querySelectorAll('[data-page]')].map((li) => li.dataset.page)")
-    assert set(menu) <= set(pages)
-    for place, shown in pages.items():
+    assert set(page.driver.execute_script(PAGES_IN_MENU)) <= set(PAGES)
+    for place, shown in PAGES.items():
         page.go(f"#/{place}")
         page.find(shown)
         check(f"#/{place}")

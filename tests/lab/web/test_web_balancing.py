@@ -179,7 +179,7 @@ def test_cluster_file_does_not_silently_overwrite_a_concurrent_change(cluster, p
     assert (settings()["backup-per-host"], settings()["balance-at-once"]) == ("8", "5")
 
 
-def test_cluster_file_asks_for_passwords(cluster, page, hand):
+def test_cluster_file_prompts_for_passwords(cluster, page, hand):
     cluster.ctl("fence", "delete", "hostB")
     open_file(hand)
     hand.fill(file="hosts: {hostB: {fence: [{agent: fence_lab, parameters: {plug: hostB, password: ask}}]}}")

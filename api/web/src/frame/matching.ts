@@ -1,23 +1,23 @@
 // How the search in the header reads what the user has typed.
 
-const wordsOf = (text: string) => text.split(/[\s…]+/).filter(Boolean);
+const tokenize = (text: string) => text.split(/[\s…]+/).filter(Boolean);
 
 /** Whether each typed word begins a word of the text. */
 export function mentions(text: string, typed: string): boolean {
-  const words = wordsOf(text.toLowerCase());
-  return wordsOf(typed.toLowerCase()).every((part) => words.some((word) => word.startsWith(part)));
+  const tokens = tokenize(text.toLowerCase());
+  return tokenize(typed.toLowerCase()).every((part) => tokens.some((word) => word.startsWith(part)));
 }
 
 /** Returns the rest of the line if it begins or ends with one of the verbs, which may be cut short. */
 export function objectOf(line: string, verbs: string[]): string | undefined {
-  const words = wordsOf(line);
+  const tokens = tokenize(line);
   const isVerb = (part: string[]) => {
     const typed = part.join(" ").toLowerCase();
     return typed.length >= 3 && verbs.some((verb) => verb.toLowerCase().startsWith(typed));
   };
-  for (let n = words.length; n > 0; n--) {
-    if (isVerb(words.slice(0, n))) return words.slice(n).join(" ");
-    if (isVerb(words.slice(-n))) return words.slice(0, -n).join(" ");
+  for (let n = tokens.length; n > 0; n--) {
+    if (isVerb(tokens.slice(0, n))) return tokens.slice(n).join(" ");
+    if (isVerb(tokens.slice(-n))) return tokens.slice(0, -n).join(" ");
   }
   return undefined;
 }

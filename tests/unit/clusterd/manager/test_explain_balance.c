@@ -63,7 +63,7 @@ static Gantry__HostSoft *measure(const struct world *w, const Gantry__Host *h)
 	return soft;
 }
 
-static int ask(struct world *w, Gantry__BalancePolicy policy)
+static int query(struct world *w, Gantry__BalancePolicy policy)
 {
 	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
 	Gantry__HostSoft *hosts[HOSTS];
@@ -84,7 +84,7 @@ static int ask(struct world *w, Gantry__BalancePolicy policy)
 
 static void expect(struct world *w, Gantry__BalancePolicy policy, size_t steps, const char *text)
 {
-	assert_int_equal(ask(w, policy), 0);
+	assert_int_equal(query(w, policy), 0);
 	if (w->plan->n_steps != steps || !strstr(w->plan->balance->summary, text))
 		fail_msg("expected %zu moves and '%s': %s", steps, text, w->plan->balance->summary);
 }
@@ -108,7 +108,7 @@ static void test_disabled_balancing_previews_moves_with_their_effect(void **stat
 	}
 }
 
-static void test_summary_says_when_moves_start(void **state)
+static void test_summary_reports_when_moves_start(void **state)
 {
 	struct world *w = *state;
 
@@ -125,7 +125,7 @@ static void test_summary_says_when_moves_start(void **state)
 	assert_string_not_equal(w->plan->balance->hosts[2]->note, "");
 }
 
-static void test_summary_says_why_there_is_no_move(void **state)
+static void test_summary_reports_why_there_is_no_move(void **state)
 {
 	struct world *w = *state;
 
@@ -177,8 +177,8 @@ static void test_history_has_only_moves_of_balancing(void **state)
 
 static void test_unknown_policy_is_rejected(void **state)
 {
-	assert_int_equal(ask(*state, POLICY(OFF) + 1), -EINVAL);
-	assert_int_equal(ask(*state, (Gantry__BalancePolicy)-1), -EINVAL);
+	assert_int_equal(query(*state, POLICY(OFF) + 1), -EINVAL);
+	assert_int_equal(query(*state, (Gantry__BalancePolicy)-1), -EINVAL);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -187,8 +187,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(test_disabled_balancing_previews_moves_with_their_effect),
-		TEST(test_summary_says_when_moves_start),
-		TEST(test_summary_says_why_there_is_no_move),
+		TEST(test_summary_reports_when_moves_start),
+		TEST(test_summary_reports_why_there_is_no_move),
 		TEST(test_independent_moves_do_not_wait_for_each_other),
 		TEST(test_affinity_group_moves_at_once),
 		TEST(test_history_has_only_moves_of_balancing),

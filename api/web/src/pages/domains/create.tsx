@@ -174,7 +174,10 @@ function Settings(props: SectionProps) {
           </details>
           {!hasLogin(values) && !values.os && values.source !== "import" && (
             <Notice
-              text={`Cloud images have no password. Without a key nobody can log in, unless this ${values.source} has a login of its own.`}
+              text={
+                "Cloud images have no password. " +
+                `Without a key nobody can log in, unless this ${values.source} has a login of its own.`
+              }
             />
           )}
         </>
@@ -258,14 +261,22 @@ function NewDomain({ find = "", inventory }: { find?: string; inventory: Invento
         </Notice>
       ) : source !== "template" && pools.length === 0 ? (
         <Notice
-          text={`A domain keeps its disks in a pool, and there is none yet. ${may("cluster") ? "Add one, and continue here." : "Ask an administrator for one."}`}
+          text={
+            "A domain keeps its disks in a pool, and there is none yet. " +
+            (may("cluster") ? "Add one, and continue here." : "Ask an administrator for one.")
+          }
         >
           {may("cluster") && <AddPool />}
         </Notice>
       ) : (
         <>
           {networks.length === 0 && source !== "template" && may("cluster") && (
-            <Notice text="The cluster has no network yet, so the domain would use the hosts' default bridge. A private network with NAT needs no setup on the hosts.">
+            <Notice
+              text={
+                "The cluster has no network yet, so the domain would use the hosts' default bridge. " +
+                "A private network with NAT needs no setup on the hosts."
+              }
+            >
               <AddNetwork kind="nat" />
             </Notice>
           )}
