@@ -17,6 +17,7 @@
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/clock.h"
 #include "lib/base/limits.h"
+#include "lib/cluster/image_location.h"
 #include "lib/formats/vsphere.h"
 #include "lib/pb/pb.h"
 #include "lib/view/image_url.h"
@@ -63,6 +64,35 @@ int import_run_task(struct invocation *inv, Gantry__CmdImportStart *request, con
 		transfer_delete(inv, request->uploads[i]);
 	rc = rc ?: task_finish(inv, result, done);
 	gantry__command_result__free_unpacked(result, NULL);
+	return rc;
+}
+
+Gantry__Volume import_requested_volume(const Gantry__CmdImportStart *c)
+{
+	Gantry__Volume volume = GANTRY__VOLUME__INIT;
+
+	volume.pool = c->pool;
+	volume.name = c->name;
+	volume.format = c->to_raw || image_is_iso_name(c->name) ? GANTRY__DISK_FORMAT__DISK_FORMAT_RAW
+								: GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
+	return volume;
+}
+
+int import_dry_run_volume(struct ctl_client *client, const Gantry__CmdImportStart *request, uint64_t size_bytes,
+			  struct err *err)
+{
+	Gantry__CmdVolumeCreate body = GANTRY__CMD_VOLUME_CREATE__INIT;
+	Gantry__Volume volume = import_requested_volume(request);
+
+	volume.size_bytes = size_bytes;
+	body.volume = &volume;
+	int rc = ctl_dry_run_command(client, &body.base, NULL, err);
+	if (rc < 0 && request->domain && err->status == STATUS(EXISTS))
+		return err_set_status(err, -rc, STATUS(EXISTS),
+				      "volume '%s/%s' exists already: if it is this image, use it (--%s %s/%s); "
+				      "otherwise import the new one under another name first ('clusterctl vol import')",
+				      volume.pool, volume.name, image_is_iso_name(volume.name) ? "iso" : "image",
+				      volume.pool, volume.name);
 	return rc;
 }
 
@@ -155,13 +185,15 @@ static int print_url_import_plan(struct invocation *inv, const Gantry__CmdImport
 	return rc;
 }
 
-int import_run_url(struct invocation *inv, const char *source, const Gantry__CmdImportStart *request)
+static int send_url_import(struct invocation *inv, const char *source, const Gantry__CmdImportStart *request,
+			   bool dry_run)
 {
 	const char *sha256 = invocation_option(inv, "sha256"), *sha512 = invocation_option(inv, "sha512");
 	const char *ca_file = invocation_option(inv, "ca-file");
 	Gantry__ImportUrl url = GANTRY__IMPORT_URL__INIT;
 	Gantry__CmdImportStart body = *request;
 	struct buf ca = {0};
+	struct ctl_client *c;
 
 	if (!image_url_has_scheme(source))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
@@ -175,10 +207,22 @@ int import_run_url(struct invocation *inv, const char *source, const Gantry__Cmd
 	url.sha512 = (char *)(sha512 ?: "");
 	url.ca = (ProtobufCBinaryData){.data = ca.data, .len = ca.len};
 	body.url = &url;
-	if (rc == 0)
+	if (rc == 0 && dry_run)
+		rc = invocation_get_ctl_client(inv, &c) ?: ctl_dry_run_command(c, &body.base, NULL, &inv->err);
+	else if (rc == 0)
 		rc = body.plan_only ? print_url_import_plan(inv, &body) : import_run_task(inv, &body, NULL);
 	buf_free(&ca);
 	return rc;
+}
+
+int import_run_url(struct invocation *inv, const char *source, const Gantry__CmdImportStart *request)
+{
+	return send_url_import(inv, source, request, false);
+}
+
+int import_dry_run_url(struct invocation *inv, const char *source, const Gantry__CmdImportStart *request)
+{
+	return send_url_import(inv, source, request, true);
 }
 
 int import_run_image(struct invocation *inv, const char *source, const Gantry__CmdImportStart *request)

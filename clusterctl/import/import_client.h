@@ -5,6 +5,11 @@
 
 /* Begins the import, and waits for it unless --no-wait is given. Fails like task_run(). */
 int import_run_task(struct invocation *inv, Gantry__CmdImportStart *request, const char *done);
+/* Returns the volume that the import of one image creates. It borrows from c. */
+Gantry__Volume import_requested_volume(const Gantry__CmdImportStart *c);
+/* Checks that the cluster would create that volume with this size. Fails like ctl_dry_run_command(). */
+int import_dry_run_volume(struct ctl_client *client, const Gantry__CmdImportStart *request, uint64_t size_bytes,
+			  struct err *err);
 /* Makes this file, which may be a pipe or "-", the first and only one of import_files.h. Fails with the errno of
  * open(2), or like file_target_copy(). */
 int import_begin_files(struct invocation *inv, const char *path);
@@ -24,6 +29,8 @@ int import_run_files(struct invocation *inv, const Gantry__CmdImportStart *reque
 bool import_is_from_url(const struct invocation *inv, const char *source);
 /* Runs the import from this URL. -EINVAL: it is none. Also fails like cmd_read_file() or task_run(). */
 int import_run_url(struct invocation *inv, const char *source, const Gantry__CmdImportStart *request);
+/* Checks that the cluster would begin that import, and downloads nothing. Fails like import_run_url(). */
+int import_dry_run_url(struct invocation *inv, const char *source, const Gantry__CmdImportStart *request);
 /* Runs the import of one image, from a URL or a file. Fails like import_run_url(), import_begin_files() or
  * import_run_files(). */
 int import_run_image(struct invocation *inv, const char *source, const Gantry__CmdImportStart *request);

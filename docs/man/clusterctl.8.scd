@@ -102,7 +102,7 @@ change, the domain stays as it was.
 	with *--full* and a range of names. Otherwise the defaults are 2G of memory, 2 vCPUs, a disk of the image's
 	size (32G with *--iso*, for Windows 64G), a NIC in the only network or else in the host's bridge, *--firmware*
 	bios, and *--ha*. *--max-memory* and *--max-vcpus* leave room to grow. The options of *cloud-init* and of the
-	next form apply, too.
+	next form apply, too. *--format* names the format of an image that cannot be detected.
 
 *create* _FILE_ [_KEY=VALUE_...] [*--host* _HOST_] [*--no-start*] [*--no-ha*] [*-c*|*--console*] [*-p*|*--paused*] [*-q*|*--quiet*] [*--python*] [*--label* _KEY=VALUE_,...] [*-N*|*--dry-run*]
 	Create a domain from an xl.cfg file (*gantry-xl.cfg*(5); _-_ is stdin) and start it, on a host that the

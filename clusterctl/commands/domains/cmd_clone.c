@@ -11,6 +11,7 @@
 #include "clusterctl/task_wait.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/derived.h"
 #include "lib/pb/pb.h"
 #include "lib/spec/cloud_init.h"
 #include "lib/spec/spec.h"
@@ -138,13 +139,27 @@ static int parse_clone_changes(struct invocation *inv, const struct clone_order 
 	return rc == 0 && size ? cmd_parse_volume_size(inv, size, &options->disk_bytes) : rc;
 }
 
+static int check_clone_pool(struct invocation *inv, const char *pool, const Gantry__DomainSpec *source)
+{
+	for (size_t i = 0; pool && i < source->n_disks; i++) {
+		const Gantry__Disk *disk = source->disks[i];
+
+		if (derived_is_disk_writable(disk) && *disk->pool && strcmp(disk->pool, pool) != 0)
+			return err_set_status(&inv->err, EINVAL, STATUS(CONSTRAINT),
+					      "clones of '%s' are created in its pool %s: omit --pool, then move each "
+					      "volume with 'clusterctl vol move %s/VOLUME %.60s'",
+					      source->name, disk->pool, disk->pool, pool);
+	}
+	return 0;
+}
+
 static int clone_domain(struct invocation *inv, const struct clone_order *order, const Gantry__Domain *d)
 {
 	Gantry__CmdDomainClone *body = PB_NEW(Gantry__CmdDomainClone, gantry__cmd_domain_clone__init);
 	Gantry__CloneOptions *options = PB_NEW(Gantry__CloneOptions, gantry__clone_options__init);
 	Gantry__DomainSpec *like = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
 	struct per_clone_values own = {0};
-	int rc = parse_clone_changes(inv, order, d, like, options);
+	int rc = check_clone_pool(inv, order->pool, d->spec) ?: parse_clone_changes(inv, order, d, like, options);
 
 	if (rc == 0)
 		rc = name_range_expand(order->names, &own.names, &own.n_names, &inv->err);

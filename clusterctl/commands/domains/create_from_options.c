@@ -21,7 +21,8 @@
 
 #define INSTALLATION_DISK_BYTES (32ull << 30)
 #define WINDOWS_DISK_BYTES (64ull << 30)
-#define PLAUSIBLE_MEMORY_MIB 64 /* a smaller number without a unit was meant as GiB */
+#define UNREAD_IMAGE_BYTES (1u << 20) /* of the empty volume that stands in for it in a dry run */
+#define PLAUSIBLE_MEMORY_MIB 64	      /* a smaller number without a unit was meant as GiB */
 #define USAGE(inv, ...) err_set_status(&(inv)->err, EINVAL, STATUS(USAGE), __VA_ARGS__)
 #define FIRST_GIVEN(inv, ...) first_given_option(inv, (const char *const[]){__VA_ARGS__, NULL})
 
@@ -41,10 +42,26 @@ static const char *first_given_option(const struct invocation *inv, const char *
 const char *create_find_machine_option(const struct invocation *inv)
 {
 	return FIRST_GIVEN(inv, "template", "image", "iso", "disk", "memory", "max-memory", "vcpus", "max-vcpus",
-			   "network", "pool", "firmware", "full", "sha256", "sha512", "ca-file");
+			   "network", "pool", "firmware", "full", "format", "sha256", "sha512", "ca-file");
 }
 
 /* ---- options */
+
+static bool needs_import(const char *source)
+{
+	return source && (image_url_has_scheme(source) || cmd_argument_is_file(source));
+}
+
+static int check_format_option(struct invocation *inv)
+{
+	const char *format = invocation_option(inv, "format");
+
+	if (format && !needs_import(invocation_option(inv, "image")))
+		return USAGE(inv, "--format is only for --image with a URL or an existing file");
+	if (format && !image_file_format_is_valid(format))
+		return USAGE(inv, "invalid format '%.40s': use " IMAGE_FILE_FORMATS, format);
+	return 0;
+}
 
 static int check_options(struct invocation *inv)
 {
@@ -64,11 +81,17 @@ static int check_options(struct invocation *inv)
 			     "empty disk",
 			     inv->args[0]);
 	if (strcmp(source, "template") == 0)
-		other = FIRST_GIVEN(inv, "image", "iso", "pool", "host", "force", "break-reserve", "paused");
+		other = FIRST_GIVEN(inv, "image", "iso");
 	else
 		other = strcmp(source, "image") == 0 ? FIRST_GIVEN(inv, "iso", "full") : FIRST_GIVEN(inv, "full");
 	if (other)
 		return USAGE(inv, "--%s and --%s exclude each other", source, other);
+	other = FIRST_GIVEN(inv, "host", "force", "break-reserve", "paused");
+	if (other && strcmp(source, "template") == 0)
+		return USAGE(
+			inv,
+			"a clone takes no --%s: create it with --no-start, then give --%s to 'clusterctl start %.60s'",
+			other, other, inv->args[0]);
 	if (!*invocation_option(inv, source))
 		return USAGE(inv, "the value of --%s is empty", source);
 	other = FIRST_GIVEN(inv, "sha256", "sha512", "ca-file");
@@ -83,7 +106,7 @@ static int check_options(struct invocation *inv)
 				     "'%.60s' is a second name: for several domains use a range, such as web[1-20], "
 				     "with --template",
 				     inv->args[i]);
-	return 0;
+	return check_format_option(inv);
 }
 
 /* option: with its dashes. A number without a unit is MiB, as in xl.cfg. */
@@ -187,51 +210,63 @@ static char *volume_name_of_image(const char *source, bool iso)
 	return str_printf("%s%s", name, iso && !image_is_iso_name(name) ? IMAGE_ISO_SUFFIX : "");
 }
 
-/* unread: the image has yet to be imported, so an empty disk stands in for it. */
-static int dry_run(struct invocation *inv, Gantry__CmdDomainCreate *body, bool unread)
+/* Returns the domain as the cluster would create it, with its new disk first. Owner of *ret: caller. */
+static int try_request(struct invocation *inv, Gantry__CmdDomainCreate body, Gantry__DomainSpec **ret)
 {
+	Gantry__NewDomainStorage storage = *body.storage;
 	Gantry__CommandResult *result = NULL;
 	struct ctl_client *c;
 
-	if (unread && !body->storage->disk_bytes)
-		body->storage->disk_bytes = 1 << 20;
-	int rc = invocation_get_ctl_client(inv, &c) ?: ctl_dry_run_command(c, &body->base, &result, &inv->err);
-	if (rc == 0 && inv->format != OUTPUT_TABLE) {
-		rc = domain_file_print(inv, result->spec ?: body->spec);
-	} else if (rc == 0) {
-		json_t *page = json_object();
-
-		printf("%s would be created; nothing was changed%s\n", body->spec->name,
-		       unread ? ", and the image was not read" : "");
-		describe_domain_hardware(page, NULL, result->spec ?: body->spec);
-		rc = output_print_object(OUTPUT_TABLE, page, &inv->err);
-	}
+	if (!storage.disk_bytes && !*storage.image)
+		storage.disk_bytes = UNREAD_IMAGE_BYTES;
+	body.storage = &storage;
+	int rc = invocation_get_ctl_client(inv, &c) ?: ctl_dry_run_command(c, &body.base, &result, &inv->err);
+	if (rc == 0 && result->spec && result->spec->n_disks)
+		*ret = TAKE_PTR(result->spec);
+	else if (rc == 0)
+		rc = err_set_status(&inv->err, EPROTO, STATUS(FAILED), "the cluster's reply lacks the domain's disk");
 	gantry__command_result__free_unpacked(result, NULL);
 	return rc;
 }
 
-static int import_and_create(struct invocation *inv, const char *source, bool iso, Gantry__CmdDomainCreate *body)
+static int print_dry_run(struct invocation *inv, Gantry__DomainSpec *spec, bool image_unread)
+{
+	if (inv->format != OUTPUT_TABLE)
+		return domain_file_print(inv, spec);
+	json_t *page = json_object();
+	printf("%s would be created; nothing was changed%s\n", spec->name,
+	       image_unread ? ", and the image was not read" : "");
+	describe_domain_hardware(page, NULL, spec);
+	return output_print_object(OUTPUT_TABLE, page, &inv->err);
+}
+
+static int import_and_create(struct invocation *inv, const char *source, char *pool, Gantry__CmdDomainCreate *body,
+			     bool dry_run)
 {
 	Gantry__CmdImportStart request = GANTRY__CMD_IMPORT_START__INIT;
-	_cleanup_free_ char *name = volume_name_of_image(source, iso);
+	_cleanup_free_ char *name = volume_name_of_image(source, invocation_option(inv, "iso"));
+	struct ctl_client *c;
 
+	if (invocation_option(inv, "image") && image_is_iso_name(name))
+		return USAGE(inv, "%.100s is an ISO image, and no disk: install from it with --iso", name);
 	request.target = GANTRY__IMPORT_TARGET__IMPORT_TARGET_VOLUME;
-	request.pool = body->storage->pool;
+	request.pool = pool;
 	request.name = name;
+	request.format = (char *)(invocation_option(inv, "format") ?: "");
 	request.domain = body;
-	int rc = import_run_image(inv, source, &request);
-	_cleanup_free_ char *quoted = str_printf("/%s'", name), *refusal = str_dup(inv->err.text);
-	if (rc < 0 && inv->err.status == STATUS(EXISTS) && strstr(refusal, quoted))
-		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS), "%s; to use that image, give its name to --%s",
-				      refusal, iso ? "iso" : "image");
-	return rc;
+	/* The task checks this too, but only after the upload. */
+	int rc =
+		invocation_get_ctl_client(inv, &c) ?: import_dry_run_volume(c, &request, UNREAD_IMAGE_BYTES, &inv->err);
+	if (rc == 0 && dry_run && image_url_has_scheme(source))
+		rc = import_dry_run_url(inv, source, &request);
+	return rc < 0 || dry_run ? rc : import_run_image(inv, source, &request);
 }
 
 static int send_request(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way)
 {
 	const char *iso = invocation_option(inv, "iso"), *source = iso ?: invocation_option(inv, "image");
 	const char *size = invocation_option(inv, "disk");
-	bool imports = source && (image_url_has_scheme(source) || cmd_argument_is_file(source));
+	bool imports = needs_import(source);
 	Gantry__CmdDomainCreate body = domain_file_create_request(spec, way);
 	Gantry__NewDomainStorage storage = GANTRY__NEW_DOMAIN_STORAGE__INIT;
 	int rc = size ? cmd_parse_volume_size(inv, size, &storage.disk_bytes) : 0;
@@ -250,9 +285,17 @@ static int send_request(struct invocation *inv, Gantry__DomainSpec *spec, const 
 		*(iso ? &storage.iso : &storage.image) = (char *)source;
 	storage.pool = (char *)(invocation_option(inv, "pool") ?: "");
 	body.storage = &storage;
-	if (way->dry_run)
-		return dry_run(inv, &body, imports);
-	return imports ? import_and_create(inv, source, iso, &body) : task_run(inv, &body.base, NULL);
+	if (!imports && !way->dry_run)
+		return task_run(inv, &body.base, NULL);
+	Gantry__DomainSpec *planned = NULL;
+	rc = try_request(inv, body, &planned);
+	/* An upload needs the pool that the cluster has chosen. */
+	if (planned && imports)
+		rc = import_and_create(inv, source, planned->disks[0]->pool, &body, way->dry_run);
+	if (planned && rc == 0 && way->dry_run)
+		rc = print_dry_run(inv, planned, imports);
+	gantry__domain_spec__free_unpacked(planned, NULL);
+	return rc;
 }
 
 static int create_with_new_disk(struct invocation *inv, const Gantry__CtlModel *m, const struct settings *s,
@@ -327,6 +370,7 @@ int create_from_options(struct invocation *inv, const struct domain_file_way *wa
 {
 	struct clone_order order = {.source = invocation_option(inv, "template"),
 				    .disk_size = invocation_option(inv, "disk"),
+				    .pool = invocation_option(inv, "pool"),
 				    .ha = invocation_option(inv, "ha"),
 				    .dry_run = way->dry_run};
 	struct settings s = {0};

@@ -10,6 +10,7 @@
 /* What `clone` and `create --template` spell differently. */
 struct clone_order {
 	const char *source, *names, *disk_size;
+	const char *pool;	     /* where the user expects the volumes, or NULL */
 	const char *const *settings; /* KEY=VALUE */
 	size_t n_settings;
 	bool ha; /* also if the source has no HA */

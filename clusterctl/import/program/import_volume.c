@@ -5,23 +5,13 @@
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/import/file_target.h"
+#include "clusterctl/import/import_client.h"
 #include "clusterctl/import/import_files.h"
 #include "clusterctl/import/url/unpack.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/cluster/image_location.h"
 #include "lib/pb/pb.h"
-
-static Gantry__Volume requested_volume(const Gantry__CmdImportStart *c)
-{
-	Gantry__Volume volume = GANTRY__VOLUME__INIT;
-
-	volume.pool = c->pool;
-	volume.name = c->name;
-	volume.format = c->to_raw || image_is_iso_name(c->name) ? GANTRY__DISK_FORMAT__DISK_FORMAT_RAW
-								: GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
-	return volume;
-}
 
 /* Returns the request's domain, still without the image. Owner: caller. */
 static Gantry__CmdDomainCreate *requested_domain(const Gantry__CmdImportStart *c)
@@ -65,18 +55,8 @@ static int create_domain_of_image(struct import_job *job)
 
 int import_volume_check(struct import_job *job, uint64_t size_bytes)
 {
-	Gantry__CmdVolumeCreate body = GANTRY__CMD_VOLUME_CREATE__INIT;
-	Gantry__Volume volume = requested_volume(job->request);
+	int rc = import_dry_run_volume(job->session.client, job->request, size_bytes, job->err);
 
-	volume.size_bytes = size_bytes;
-	body.volume = &volume;
-	int rc = ctl_dry_run_command(job->session.client, &body.base, NULL, job->err);
-	if (rc < 0 && job->request->domain && job->err->status == STATUS(EXISTS))
-		return err_set_status(job->err, -rc, STATUS(EXISTS),
-				      "volume '%s/%s' exists already: if it is this image, use it (--%s %s/%s); "
-				      "otherwise import the new one under another name first",
-				      volume.pool, volume.name, image_is_iso_name(volume.name) ? "iso" : "image",
-				      volume.pool, volume.name);
 	/* Once: if the domain is refused after a long download, at least the image stays. */
 	if (rc == 0 && job->request->domain && !job->domain_checked)
 		rc = check_domain_of_image(job);
@@ -86,7 +66,7 @@ int import_volume_check(struct import_job *job, uint64_t size_bytes)
 
 int import_volume(struct import_job *job, const char *path)
 {
-	Gantry__Volume volume = requested_volume(job->request);
+	Gantry__Volume volume = import_requested_volume(job->request);
 	_cleanup_close_ int fd = import_file_open(path, O_RDONLY | O_CLOEXEC);
 	const bool is_iso = image_is_iso_name(volume.name);
 	char sum[OVA_DIGEST_CHARS] = "";

@@ -45,8 +45,6 @@ def test_create_from_image_file_prints_how_to_log_in_and_keeps_the_image(cluster
         ctl("show web1"), Addresses=address, Memory="64 MiB, can grow to 1 GiB", vCPUs="1, can grow to 4",
         Disks="xvda: .*, 16 MiB", Networks="lan, ", Labels="tier=web", Last_backup="never", Rule_sets="none",
     )  # fmt: skip
-    again = cluster.ctl("create", "web2", "--image", "/run/cloud.qcow2", "--no-start", host="hostA", check=False)
-    assert_refused(again, Status.EXISTS, f"{POOL}/cloud", "give its name to --image")
     ctl(f"create web2 --image {POOL}/cloud --network none --no-ha --no-start")
     shown = ctl("show web2")
     assert_fields(shown, Memory="2 GiB$", Disks="xvda: .*, 4 MiB", HA="off")
@@ -55,8 +53,29 @@ def test_create_from_image_file_prints_how_to_log_in_and_keeps_the_image(cluster
 
 def test_second_import_of_an_image_leads_to_the_kept_one(cluster, ctl):
     cluster.lab.exec("hostA", ["cp", "/run/cloud.qcow2", "/run/base.qcow2"])
-    refused = cluster.ctl("create", "web3", "--image", "/run/base.qcow2", host="hostA", check=False)
-    assert refused.returncode and f"--image {POOL}/base" in refused.stderr
+    # With --no-wait only a refusal before the upload and the task is seen.
+    for option in ("--dry-run", "--no-wait"):
+        line = f"create web3 --image /run/base.qcow2 --no-start {option}"
+        assert_refused(cluster.ctl(*line.split(), host="hostA", check=False), Status.EXISTS, f"--image {POOL}/base")
+
+
+def test_tenant_uploads_to_the_only_pool_but_may_not_download(cluster, ctl):
+    ctl(f"project create web --pools {POOL} --networks lan")
+    ctl("user create tom --no-password")
+    ctl("grant tom admin --project web")
+    token = ctl("token create tom --user tom").strip()
+    create = ["env", f"GANTRY_TOKEN={token}", "clusterctl", "create", "own1", "--no-start", "--image"]
+    refused = cluster.lab.exec("hostA", [*create, "https://127.0.0.1:9/a.qcow2", "--dry-run"], check=False)
+    assert_refused(refused, Status.PERMISSION, "'download'")
+    cluster.lab.exec("hostA", ["cp", "/run/cloud.qcow2", "/run/own.qcow2"])
+    cluster.lab.exec("hostA", [*create, "/run/own.qcow2"])
+    assert_fields(ctl("show own1"), Disks=f"xvda: {POOL}/own1", Networks="lan, ")
+
+
+def test_create_takes_the_format_of_an_undetectable_image(cluster, ctl):
+    cluster.lab.exec("hostA", ["truncate", "-s", "2M", "/run/plain.img"])
+    ctl("create raw1 --image /run/plain.img --format raw --no-start")
+    assert_fields(ctl("show raw1"), Disks="xvda: .*, 2 MiB")
 
 
 def test_uploaded_image_goes_to_the_only_pool(cluster, ctl):
@@ -90,7 +109,7 @@ def test_restore_without_a_saved_image_leads_to_backups(cluster):
 
 
 def test_create_from_template_overrides_only_what_is_given(ctl):
-    ctl("create app[1-2] --template tiny --memory 2G --disk 20M --network lan --user anna --no-start")
+    ctl(f"create app[1-2] --template tiny --pool {POOL} --memory 2G --disk 20M --network lan --user anna --no-start")
     assert re.findall(r"^Name: +(.*)", ctl("show app[1-2]"), re.MULTILINE) == ["app1", "app2"]
     shown = ctl("show app2")
     assert_fields(shown, Memory="2 GiB$", vCPUs="1$", Disks="xvda: .*, 20 MiB", Networks="lan, ")
@@ -123,6 +142,10 @@ def test_dry_run_creates_nothing(ctl):
         ("x y --disk 1G", Status.USAGE, "web[1-20]"),
         ("/run/key.pub --memory 1G", Status.USAGE, "memory=2048"),
         ("x --template tiny --iso a", Status.USAGE, "exclude each other"),
+        ("x --template tiny --pool other", Status.CONSTRAINT, "vol move"),
+        ("x --template tiny --host hostB", Status.USAGE, "--host to 'clusterctl start x'"),
+        ("x --image /run/setup.iso", Status.USAGE, "with --iso"),
+        ("x --disk 1G --format raw", Status.USAGE, "only for --image"),
         ("x --image gone.qcow2", Status.NO_SUCH, "POOL/NAME"),
         ("x --disk 1G --network wan", Status.NO_SUCH, "net list"),
     ],

@@ -803,6 +803,18 @@ static int check_network_access(const struct spec_access_check *p, const char *n
 		     : check_host_resource_access(p, "the bridge", name);
 }
 
+/* A NIC without a network is in the default bridge, which the hosts' administrators have configured. */
+static int check_default_bridge_access(const struct spec_access_check *p)
+{
+	if (access_is_allowed(p->m, p->user, RIGHT_NETWORK, &(struct access_part){0}))
+		return 0;
+	return err_set_status(p->err, EACCES, STATUS(PERMISSION),
+			      "user '%s' lacks the right 'network' for the hosts' default bridge: name a network of "
+			      "'clusterctl net list', or omit the NIC (create: --network NAME or none). An "
+			      "administrator adds networks with 'clusterctl project set PROJECT --networks'",
+			      p->user->name);
+}
+
 /* Returns what of a NIC lets its owner get around the firewall, or NULL. The addresses of a NIC count as its
  * domain's in all rules that name domains, so he must not choose those of a router or of another guest. In its own
  * subnets the cluster sees to that; other devices do not have MAC addresses of the kind that it generates. */
@@ -890,9 +902,7 @@ static int check_nic_access(const struct spec_access_check *p, const Gantry__Nic
 	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
 		if (*own[i].name)
 			return check_host_resource_access(p, own[i].what, own[i].name);
-	/* Without a name it is the default bridge, which the hosts' administrators have configured. */
-	rc = *nic->bridge ? check_network_access(p, nic->bridge)
-			  : check_cluster_access(p->m, p->user, RIGHT_NETWORK, p->err);
+	rc = *nic->bridge ? check_network_access(p, nic->bridge) : check_default_bridge_access(p);
 	return rc ?: check_shared_address_access(p, nic) ?: check_firewall_bypass_right(p, nic);
 }
 

@@ -319,7 +319,8 @@ static int host_suitability(const struct model *m, const Gantry__Host *h, const 
 {
 	char why[256];
 
-	if (!model_is_host_ready(h) || placement_unreachable_pool(m, h, spec))
+	if (model__find_volume_missing_on_host(m, spec, h->name) || !model_is_host_ready(h) ||
+	    placement_unreachable_pool(m, h, spec))
 		return 0;
 	if (placement_incompatibility(m, h, spec, why, sizeof(why)))
 		return 1;
@@ -380,6 +381,20 @@ static int plan_new_volume(struct model_apply *a, struct creation *x, Gantry__Vo
 				     x->spec.name, x->host, v->host, v->copy_from, v->copy_of);
 	x->host = v->host;
 	return 0;
+}
+
+/* With its new disk on one host and its ISO image on another, the domain could start nowhere. */
+static int check_host_has_other_volumes(struct model_apply *a, const struct creation *x)
+{
+	const Gantry__Volume *v =
+		x->n_volumes && *x->host ? model__find_volume_missing_on_host(a->m, &x->spec, x->host) : NULL;
+
+	if (!v)
+		return 0;
+	return model__refuse(a, STATUS(CONSTRAINT),
+			     "domain '%s' cannot be on %s, because %s/%s is on %s: create it there, or keep the image "
+			     "in a shared pool",
+			     x->spec.name, x->host, v->pool, v->name, v->host);
 }
 
 static bool may_lack_login(const Gantry__DomainSpec *spec)
@@ -457,6 +472,7 @@ int model__domain_create(struct model_apply *a, const Gantry__CmdDomainCreate *c
 	x.spec.device_host = (char *)model__passthrough_host(a, c->spec, NULL, c->host);
 	for (size_t i = 0; !rc && i < c->n_new_volumes; i++)
 		rc = plan_new_volume(a, &x, *c->new_volumes[i]);
+	rc = rc ?: check_host_has_other_volumes(a, &x);
 	if (!rc && c->start)
 		rc = model__check_domain_start(a, &x.spec, x.host, c->to_cordoned);
 	if (!rc)

@@ -420,12 +420,35 @@ static void test_local_disk_of_new_domain_avoids_cordoned_host(void **state)
 	fixture_end(&f);
 }
 
+#define INSTALL_ON(host)                                                                                               \
+	"{'domain_create': {'host': '" host "', 'new_volumes': [{'pool': 'vms', 'name': 'new', 'size_bytes': 512}], "  \
+	"'spec': {'name': 'new', 'uuid': '00000000-0000-4000-8000-000000000021', 'memory_bytes': " GIB ", "            \
+	"'vcpus': 1, 'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'new', 'format': 'qcow2'}, "                  \
+	"{'vdev': 'hdc', 'pool': 'vms', 'volume': 'cd', 'format': 'raw', 'cdrom': true, 'readonly': true}]}}}"
+
+static void test_local_disk_of_new_domain_is_on_host_of_its_iso(void **state)
+{
+	struct fixture f;
+
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'dir', 'target': '/srv/vm'}}}");
+	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'cd', 'format': 'raw', 'size_bytes': "
+		       "1048576, 'host': 'hostB'}}}");
+	report_result(&f, "cd", true);
+	fixture_refused(&f, STATUS(CONSTRAINT), "vms/cd is on hostB", INSTALL_ON("hostC"));
+	fixture_ok(&f, INSTALL_ON(""));
+	assert_string_equal(model_volume(&f.m, "vms", "new")->host, "hostB");
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_domain_starts_on_wanted_host_with_grown_copy_of_image),
 		cmocka_unit_test(test_failed_or_refused_creation_leaves_only_image),
 		cmocka_unit_test(test_local_disk_of_new_domain_avoids_cordoned_host),
+		cmocka_unit_test(test_local_disk_of_new_domain_is_on_host_of_its_iso),
 		cmocka_unit_test(test_clone_task_creates_and_starts_linked_clones),
 		cmocka_unit_test(test_clone_starts_after_its_resize_and_is_removed_if_that_fails),
 		cmocka_unit_test(test_removed_clone_does_not_block_clone_task),

@@ -417,6 +417,7 @@ static void test_user_of_two_projects_has_to_choose_and_cannot_mix_them(void **s
 	world_run(f, "bert", CREATE_VOLUME("data", MIB_64));
 	world_expect(f, "anna", "not in the domain's project", ADD_DISK_LATER);
 	world_expect(f, "anna", "no network", MINE("domain_change", ", 'attach_nic': " NIC(5, "victim")));
+	world_expect(f, "anna", "PROJECT --networks", MINE("domain_change", ", 'attach_nic': " NIC(5, "")));
 	assert_int_equal(query_status("bert", "{'project': 'shop', 'upload_begin': {'pool': 'vms'}}"), STATUS(NO_SUCH));
 }
 
