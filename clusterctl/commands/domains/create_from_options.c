@@ -289,7 +289,7 @@ static int send_request(struct invocation *inv, Gantry__DomainSpec *spec, const 
 		return task_run(inv, &body.base, NULL);
 	Gantry__DomainSpec *planned = NULL;
 	rc = try_request(inv, body, &planned);
-	/* An upload needs the pool that the cluster has chosen. */
+	/* The image goes to the pool that the cluster has chosen for the disk. */
 	if (planned && imports)
 		rc = import_and_create(inv, source, planned->disks[0]->pool, &body, way->dry_run);
 	if (planned && rc == 0 && way->dry_run)
