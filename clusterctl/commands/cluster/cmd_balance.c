@@ -119,8 +119,9 @@ int cmd_plan_balance(struct invocation *inv)
 {
 	Gantry__CtlPlanned *plan = NULL;
 	Gantry__BalancePolicy policy;
-	int rc = parse_policy_option(inv, &policy) ?: fetch_balance_plan(inv, policy, &plan) ?: print_balance_plan(inv, plan);
+	int rc = parse_policy_option(inv, &policy) ?: fetch_balance_plan(inv, policy, &plan);
 
+	rc = rc ?: print_balance_plan(inv, plan);
 	gantry__ctl_planned__free_unpacked(plan, NULL);
 	return rc;
 }

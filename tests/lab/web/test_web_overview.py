@@ -51,7 +51,7 @@ def lost_host(cluster, domains):
     cluster.lab.kill("hostB")
 
 
-def poll(page):
+def inspect_again(page):
     """Like inspect(), for a page that has changed since axe-core has seen it."""
     inspect(page)
     assert not faults(page)
@@ -108,13 +108,13 @@ def test_stopped_domains_do_not_crowd_first_page(page, hand, domains):
     page.find(".stopped a", "and 4 more")
     page.find("h1", "All is well")
     assert len(page.driver.find_elements(By.CSS_SELECTOR, ".chip")) == 1
-    poll(page)
+    inspect_again(page)
 
 
 def test_side_bar_leads_to_host_and_its_domains(page, hand, domains):
     open_menu(hand)
     hand.click("[data-branch=hostC] button")
-    poll(page)
+    inspect_again(page)
     hand.click("[data-branch=hostC] a", "web1")
     page.find("h1", "web1")
     open_menu(hand)
@@ -128,7 +128,7 @@ def test_side_bar_leads_to_host_and_its_domains(page, hand, domains):
 def test_search_finds_domain_by_name_label_address_and_mac(page, hand, way, domains):
     hand.keys("/", "web")
     page.find("[role=option]", "List all 13 domains")
-    poll(page)
+    inspect_again(page)
     hand.keys(Keys.DOWN, Keys.ENTER)
     page.find("h1", "web10")
     for text in ("web1", "tier=front", "10.80.0.77", MAC.upper()):
@@ -207,7 +207,7 @@ def test_first_page_separates_finished_failover_from_next_failure(cluster, page,
     page.find(".next-failure [data-finding=quorum-margin] button", "Add a host")
     assert not page.find_visible(".summary .bad, .next-failure .bad, .checklist")
     assert not page.find_visible("[aria-label=Problems] [data-finding=quorum-margin]")
-    poll(page)
+    inspect_again(page)
 
 
 def test_viewer_and_tenant_are_offered_only_what_their_roles_allow(cluster, page, hand, lost_host):

@@ -5,7 +5,7 @@ const tokenize = (text: string) => text.split(/[\s…]+/).filter(Boolean);
 /** Whether each typed word begins a word of the text. */
 export function mentions(text: string, typed: string): boolean {
   const tokens = tokenize(text.toLowerCase());
-  return tokenize(typed.toLowerCase()).every((part) => tokens.some((word) => word.startsWith(part)));
+  return tokenize(typed.toLowerCase()).every((part) => tokens.some((token) => token.startsWith(part)));
 }
 
 /** Returns the rest of the line if it begins or ends with one of the verbs, which may be cut short. */

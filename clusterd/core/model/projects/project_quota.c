@@ -212,8 +212,10 @@ static void demand_volume(struct demand *x, const Gantry__Volume *v, uint64_t gr
 
 	if (source)
 		demand_source(x, source->project_id);
-	if (v)
-		add_volume_usage(&x->more, source ? larger(source->size_bytes, grows_to) : declared_volume_bytes(v) ?: 1);
+	if (v && source)
+		add_volume_usage(&x->more, larger(source->size_bytes, grows_to));
+	else if (v)
+		add_volume_usage(&x->more, declared_volume_bytes(v) ?: 1);
 }
 
 static void demand_domain(struct demand *x, const Gantry__CmdDomainCreate *c)
