@@ -691,6 +691,7 @@ const struct command commands_domain[] = {
 	 .options = {{"pool", 0, "POOL", "pool for the disks; default: they stay files of this host", ARG_POOL},
 		     {"name", 0, "NAME", "name of the new domain", ARG_NAME},
 		     {"network", 0, "THEIRS=OURS,...", "map their networks to the cluster's", ARG_TEXT},
+		     {"label", 0, "KEY=VALUE,...", "labels, which apply from the first start", ARG_LABEL},
 		     {"disk", 0, "DISK=FILE,...", "path of a Proxmox disk image: scsi0=/mnt/web.qcow2", ARG_TEXT},
 		     {"set", 0, "KEY=VALUE", "override a setting of the domain's file; more KEY=VALUE may follow",
 		      ARG_TEXT},

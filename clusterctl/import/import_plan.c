@@ -34,24 +34,29 @@ Gantry__Volume import_disk_volume(const struct import_disk *disk, const char *po
 	return volume;
 }
 
-Gantry__CmdDomainCreate import_machine_command(const struct import_machine *m, bool start)
+Gantry__CmdDomainCreate import_machine_command(const struct import_options *options, const struct import_machine *m,
+					       bool start)
 {
 	Gantry__CmdDomainCreate body = GANTRY__CMD_DOMAIN_CREATE__INIT;
 
 	body.spec = m->spec;
 	body.start = start;
 	body.policy = m->policy;
+	if (options->request && options->request->domain) {
+		body.labels = options->request->domain->labels;
+		body.n_labels = options->request->domain->n_labels;
+	}
 	return body;
 }
 
-static int try_imported_domain(struct ctl_client *c, const char *pool, const struct import_machine *m, bool start,
-			       struct err *err)
+static int try_imported_domain(struct ctl_client *c, const struct import_options *w, const struct import_machine *m,
+			       bool start, struct err *err)
 {
 	_cleanup_free_ Gantry__Volume *volumes = mem_alloc((m->n_disks + 1) * sizeof(*volumes));
-	Gantry__CmdDomainCreate body = import_machine_command(m, start);
+	Gantry__CmdDomainCreate body = import_machine_command(w, m, start);
 
 	for (size_t i = 0; i < m->n_disks; i++) {
-		volumes[i] = import_disk_volume(&m->disks[i], pool);
+		volumes[i] = import_disk_volume(&m->disks[i], w->pool);
 		PB_APPEND(&body, planned_volumes, &volumes[i]);
 	}
 	int rc = ctl_dry_run_command(c, &body.base, NULL, err);
@@ -78,13 +83,12 @@ int import_machine_check(struct invocation *inv, const struct import_options *w,
 
 	if (rc < 0 || !w->model)
 		return rc;
-	rc = try_imported_domain(inv->client, w->pool, m, w->start && !w->template, &inv->err);
+	rc = try_imported_domain(inv->client, w, m, w->start && !w->template, &inv->err);
 	if (rc < 0 && inv->err.status == STATUS(PERMISSION) && drop_precedence(m, inv->err.text)) {
 		inv->err = (struct err){0};
-		rc = try_imported_domain(inv->client, w->pool, m, w->start && !w->template, &inv->err);
+		rc = try_imported_domain(inv->client, w, m, w->start && !w->template, &inv->err);
 	}
-	if (rc == 0 && !w->start && !w->template &&
-	    try_imported_domain(inv->client, w->pool, m, true, &why) == -EREMOTEIO)
+	if (rc == 0 && !w->start && !w->template && try_imported_domain(inv->client, w, m, true, &why) == -EREMOTEIO)
 		xlcfg_warnings_add(&m->notes, str_printf("%s: it cannot start now: %s", m->file, why.text));
 	return rc;
 }

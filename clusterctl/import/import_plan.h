@@ -6,7 +6,8 @@
 /* The results of these three borrow from their arguments. */
 struct import_options import_options_of_request(const Gantry__CmdImportStart *c);
 Gantry__Volume import_disk_volume(const struct import_disk *disk, const char *pool);
-Gantry__CmdDomainCreate import_machine_command(const struct import_machine *m, bool start);
+Gantry__CmdDomainCreate import_machine_command(const struct import_options *options, const struct import_machine *m,
+					       bool start);
 
 /* Checks with a dry run that the cluster would create the domain and the volumes of m->disks, and start it. What only
  * prevents a start that was not asked for becomes a note. Fails like import_machine_check_conflicts() or

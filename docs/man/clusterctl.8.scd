@@ -460,7 +460,7 @@ change, the domain stays as it was.
 	the volumes that stay. *--volumes* deletes them, too, except ISO images, read-only disks, volumes that another
 	domain uses, and backing volumes of clones. It asks first if data are lost.
 
-*import* _FILE_|_DIRECTORY_ [*--pool* _POOL_] [*--name* _NAME_] [*--network* _THEIRS=OURS_,...] [*--disk* _DISK=FILE_,...] [*--set* _KEY=VALUE_...] [*--start*] [*-N*|*--dry-run*]
+*import* _FILE_|_DIRECTORY_ [*--pool* _POOL_] [*--name* _NAME_] [*--network* _THEIRS=OURS_,...] [*--label* _KEY=VALUE_,...] [*--disk* _DISK=FILE_,...] [*--set* _KEY=VALUE_...] [*--start*] [*-N*|*--dry-run*]
 	Import a virtual machine of another platform: a _.vmx_ file,
 	an OVA or OVF of VirtualBox or VMware, an XVA of XenServer or
 	XCP-ng, a _.conf_ file of Proxmox, libvirt's XML as printed by *virsh dumpxml*, or an xl.cfg file. A directory

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "clusterctl/cmd.h"
+#include "clusterctl/commands/domains/new_domain.h"
 #include "clusterctl/import/domain_file.h"
 #include "clusterctl/import/import_client.h"
 #include "clusterctl/import/import_files.h"
@@ -69,7 +70,7 @@ static int create_imported_domain(struct invocation *inv, const struct import_op
 				  const Gantry__ImportPlan *plan)
 {
 	_cleanup_free_ char *done = w->start ? NULL : str_printf("%s is defined", m->spec->name);
-	Gantry__CmdDomainCreate body = import_machine_command(m, w->start);
+	Gantry__CmdDomainCreate body = import_machine_command(w, m, w->start);
 
 	if (m->n_disks == 0 || inv->no_wait)
 		progress_print_import_warnings(plan);
@@ -229,12 +230,16 @@ int cmd_import(struct invocation *inv)
 {
 	const char *settings[SETTINGS_MAX];
 	Gantry__CmdImportStart request = GANTRY__CMD_IMPORT_START__INIT;
+	Gantry__CmdDomainCreate domain = GANTRY__CMD_DOMAIN_CREATE__INIT;
 	int rc = parse_import_options(inv, settings, &request);
 	struct import_options options = import_options_of_request(&request);
 
+	new_domain_add_labels(inv, &domain.labels, &domain.n_labels);
+	request.domain = domain.n_labels ? &domain : NULL;
 	if (rc == 0)
 		rc = import_is_esxi_url(inv->args[0]) ? import_run_esxi(inv, &request)
 						      : import_vms_from_path_or_url(inv, &options);
+	pb_set_string_array(&domain.labels, &domain.n_labels, NULL, 0);
 	pb_set_string_array(&options.networks, &options.n_networks, NULL, 0);
 	pb_set_string_array(&options.taken, &options.n_taken, NULL, 0);
 	pb_set_string_array(&options.disks, &options.n_disks, NULL, 0);

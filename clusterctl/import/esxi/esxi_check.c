@@ -255,8 +255,10 @@ static const Gantry__Volume *find_volume_of_disk(const struct esxi_job *job, siz
 static void check_import_name_conflicts(struct esxi_job *job)
 {
 	_cleanup_free_ struct import_disk *disks = mem_alloc((job->plan.n_disks + 1) * sizeof(*disks));
-	struct import_options options = {
-		.pool = job->options.pool, .model = job->model, .start = job->options.start || job->trial};
+	struct import_options options = {.request = job->options.request,
+					 .pool = job->options.pool,
+					 .model = job->model,
+					 .start = job->options.start || job->trial};
 	struct import_machine others = job->plan;
 
 	others.disks = disks;

@@ -242,7 +242,8 @@ static int make_esxi_import_volumes(struct esxi_job *job)
 
 static int create_esxi_domain(struct esxi_job *job)
 {
-	Gantry__CmdDomainCreate body = import_machine_command(&job->plan, job->trial || job->options.start);
+	Gantry__CmdDomainCreate body =
+		import_machine_command(&job->options, &job->plan, job->trial || job->options.start);
 
 	body.no_ha |= job->trial;
 	return import_job_run(job->task, &body.base);

@@ -25,7 +25,7 @@ static int create_volume_of_disk(struct import_job *job, struct import_machine *
 
 static int create_imported_machine(struct import_job *job, struct import_machine *m)
 {
-	Gantry__CmdDomainCreate domain = import_machine_command(m, job->request->start);
+	Gantry__CmdDomainCreate domain = import_machine_command(&job->options, m, job->request->start);
 	Gantry__CmdTemplateCreate template = GANTRY__CMD_TEMPLATE_CREATE__INIT;
 	int rc = 0;
 

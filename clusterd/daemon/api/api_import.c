@@ -233,6 +233,18 @@ void api_import_progress(const struct api *api, Gantry__HostSoft *soft)
 
 /* ---- the user's request */
 
+/* An imported machine brings its own specification, so it only takes labels. */
+static bool domain_fits_import_target(const Gantry__CmdImportStart *c)
+{
+	Gantry__CmdDomainCreate rest = *c->domain;
+
+	if (c->target == GANTRY__IMPORT_TARGET__IMPORT_TARGET_VOLUME)
+		return !c->esxi;
+	rest.n_labels = 0;
+	return c->target == GANTRY__IMPORT_TARGET__IMPORT_TARGET_DOMAIN &&
+	       protobuf_c_message_get_packed_size(&rest.base) == 0;
+}
+
 static int check_import_request(const struct api_client *client, const Gantry__CmdImportStart *c, struct err *err)
 {
 	const char *worker = api__forwarding_worker(client, client->message);
@@ -241,9 +253,10 @@ static int check_import_request(const struct api_client *client, const Gantry__C
 	if ((*c->path || c->n_uploads) + !!c->url + !!c->esxi != 1)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "an import needs one source: path or uploads, url, or esxi");
-	if (c->domain && (c->target != GANTRY__IMPORT_TARGET__IMPORT_TARGET_VOLUME || c->esxi))
+	if (c->domain && !domain_fits_import_target(c))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
-				      "'domain' is made of an imported image: set 'target' to \"volume\"");
+				      "'domain' is made of an imported image: set 'target' to \"volume\"; a machine "
+				      "takes only its 'labels'");
 	if (c->esxi && strncmp(c->esxi->url, "esxi://", strlen("esxi://")) != 0)
 		return err_set_status(err, EINVAL, STATUS(USAGE),
 				      "invalid address: use esxi://[USER@]HOST[:PORT]/MACHINE");

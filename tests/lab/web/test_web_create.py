@@ -147,9 +147,10 @@ def test_ui_clones_template_and_imports_ova_with_cloud_init(cluster, page, hand,
     cluster.ctl("export", "twin", "--format", "ova", "--to", files / "twin.ova")
     open_form(hand, "import")
     hand.choose_file(files / "twin.ova")
-    hand.fill(name="back", memory="80", keys=KEY)
+    hand.fill(name="back", memory="80", labels="tier=old", keys=KEY)
     hand.click(CREATE, "Check")
     page.find(".outcome", "back: 80 MiB", timeout=90)
     confirm(hand, CREATE, "Import")
     hand.click("main a", "Open back")
     assert spec_of(cluster, "back")["cloud_init"]["ssh_keys"] == [KEY]
+    page.find("[data-fact=Labels]", "tier=old")

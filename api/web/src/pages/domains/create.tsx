@@ -20,6 +20,7 @@ import { uploadForImport, waitFor } from "../../api/transfer";
 import { Progress } from "../storage/transfers";
 import type { Network, Pool, Template, Transfer, Volume } from "../../api/types";
 import { XlFileForm } from "./xlfile";
+import { splitList } from "./actions";
 import "./create.css";
 
 /** Value, title and description of the sources that the user may use. */
@@ -206,6 +207,7 @@ function DomainForm({ typed, set, inventory }: { typed: Values; set: SectionProp
         <MachineForm
           settings={[...settingsOf(values), ...cloudInitSettings(values)]}
           shownSettings={[...settingsOf(values), ...shownCloudInitSettings(values)]}
+          labels={splitList(values.labels ?? "")}
           start={!!values.start}
         >
           <Settings {...props} />

@@ -71,6 +71,23 @@ function diskFields(typed: Values, inventory: Inventory): Field[] {
   ];
 }
 
+const labels: Field = {
+  name: "labels",
+  label: "Labels",
+  example: "tier=web",
+  optional: true,
+  when: () => may("cluster"),
+};
+
+/** inherited: the text of the default, if the source has a firmware. */
+function firmwareFields(inherited?: string): Field[] {
+  const options = [["", inherited ?? "BIOS"], ...(inherited ? [["bios", "BIOS"]] : []), ["uefi", "UEFI"]];
+  return [
+    { name: "firmware", label: "Firmware", optional: true, when: ({ os }) => !os, options },
+    { name: "secure", label: "Secure Boot", type: "checkbox", when: ({ firmware }) => firmware === "uefi" },
+  ];
+}
+
 function machineFields(typed: Values, inventory: Inventory): Field[] {
   const { source } = typed;
   const templates = source === "template" ? inventory.templates : [];
@@ -83,13 +100,13 @@ function machineFields(typed: Values, inventory: Inventory): Field[] {
     number("memory", "Memory (MiB)", source === "iso" ? "4096" : "2048", template && template.memory_bytes / MIB),
     number("vcpus", "vCPUs", "2", template?.vcpus),
   ];
-  if (source === "import") return sizes;
+  if (source === "import") return [...sizes, labels, ...firmwareFields("As the original")];
   const network = networkField(inventory.networks);
   const options = [...(template ? [[SAME_NETWORK, "As the template"]] : []), ...network.options!, [NO_NETWORK, "None"]];
   return [
     { name: "name", label: "Name", hint: template && "web[1-20] creates twenty domains." },
     { ...network, options },
-    { name: "labels", label: "Labels", example: "tier=web", optional: true, when: () => may("cluster") },
+    labels,
     ...sizes,
     ...diskFields(typed, inventory),
     {
@@ -102,22 +119,7 @@ function machineFields(typed: Values, inventory: Inventory): Field[] {
         ["windows", "Windows (UEFI, TPM 2.0)"],
       ],
     },
-    {
-      name: "firmware",
-      label: "Firmware",
-      optional: true,
-      when: ({ os }) => !os,
-      options: [
-        ...(template
-          ? [
-              ["", "As the template"],
-              ["bios", "BIOS"],
-            ]
-          : [["", "BIOS"]]),
-        ["uefi", "UEFI"],
-      ],
-    },
-    { name: "secure", label: "Secure Boot", type: "checkbox", when: ({ firmware }) => firmware === "uefi" },
+    ...firmwareFields(template && "As the template"),
   ];
 }
 

@@ -142,13 +142,14 @@ interface MachineProps {
   /** KEY=VALUE, as in an xl.cfg; the same without secrets. */
   settings: string[];
   shownSettings: string[];
+  labels: string[];
   start: boolean;
   /** The fields for these. */
   children: ComponentChildren;
 }
 
 /** Its button first checks the machine, and shows what the import would change. */
-export function MachineForm({ settings, shownSettings, start, children }: MachineProps) {
+export function MachineForm({ settings, shownSettings, labels, start, children }: MachineProps) {
   const state = useImport();
   const [files, setFiles] = useState<File[]>([]);
   const [uploading, setUploading] = useState("");
@@ -171,6 +172,7 @@ export function MachineForm({ settings, shownSettings, start, children }: Machin
     pool,
     ...option("name", name),
     ...option("network", networks),
+    ...option("label", labels.join()),
     ...(start ? ["--start"] : []),
     ...(shownSettings.length ? ["--set", ...shownSettings] : []),
   );
@@ -200,6 +202,7 @@ export function MachineForm({ settings, shownSettings, start, children }: Machin
         name,
         networks: networks.split(/\s*,\s*/).filter(Boolean),
         settings,
+        domain: labels.length ? { labels } : undefined,
         start,
         plan_only,
       });
