@@ -357,7 +357,7 @@ static void verify_domain_health(const struct verify_input *in, const Gantry__Do
 		    reason);
 	else if (derived_is_guest_stalled(d))
 		add(f, ERROR, "stands-still", TAKE_PTR(subject), stalled_guest_remedy(d), "%s: %s",
-		    d->state == DOM(PAUSED) ? "paused" : "stands still", reason);
+		    d->state == DOM(PAUSED) ? "paused" : "stalled", reason);
 	else if (d->state == DOM(STOPPED) && d->ended_by_host && d->ha && d->task_id == 0)
 		add(f, WARNING, "waits-for-host", TAKE_PTR(subject),
 		    str_printf("bring %s back online and uncordon it; or run '%s' to start it on any host",

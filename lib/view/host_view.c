@@ -82,7 +82,9 @@ const char *host_view_state_reason(const Gantry__CtlModel *m, const Gantry__Host
 {
 	if (host_view_is_missing_from_corosync(m, h))
 		return "it is not reachable: it is off, disconnected, still booting, or its clusterd does not work";
-	return show_host_mode_instead_of_state(m, h) ? h->mode_reason : h->state_reason;
+	if (show_host_mode_instead_of_state(m, h))
+		return h->mode_reason;
+	return h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE ? "" : h->state_reason;
 }
 
 char *host_view_state_with_drain_count(const Gantry__CtlModel *m, const Gantry__Host *h)

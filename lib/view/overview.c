@@ -257,7 +257,7 @@ static Gantry__EventSeverity describe_health(const struct survey *s, struct buf 
 	name_sample_append_clause(text, &s->domains_unknown, "may be down with its host",
 				  "may be down with their host");
 	name_sample_append_clause(text, &s->domains_down, "is not running", "are not running");
-	name_sample_append_clause(text, &s->domains_stalled, "stands still", "stand still");
+	name_sample_append_clause(text, &s->domains_stalled, "is stalled", "are stalled");
 	if (s->domains_unknown.count || s->domains_down.count || s->domains_stalled.count)
 		return SEVERITY(ERROR);
 	if (s->hosts_down.count) {

@@ -4,11 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "clusterctl/commands/cluster/cmd_ha.h"
-#include "clusterctl/ctl_client.h"
-#include "clusterctl/remote/remote.h"
 #include "lib/cluster/domain_etag.h"
 #include "lib/cluster/ha_defaults.h"
 #include "lib/cluster/units.h"
@@ -118,19 +115,14 @@ char *cmd_format_ha_disarmed_notice(const Gantry__ClusterModel *m)
 			  m->ha->reason[0] ? ": " : "", m->ha->reason);
 }
 
-/* Says who disarmed the cluster, so that others know whom to ask. */
-static char *format_ha_disarm_reason(struct invocation *inv, const char *reason)
+/* The cluster adds the user, but does not know who is behind root. */
+static char *format_ha_disarm_reason(const struct invocation *inv, const char *reason)
 {
-	struct ctl_client *c;
 	const char *user = getenv("SUDO_USER");
-	char host[65] = "";
 
-	user = user && user[0] ? user : getenv("USER");
-	if (inv->remote && invocation_get_ctl_client(inv, &c) == 0 && ctl_connect(c, NULL) == 0)
-		user = inv->remote->context->cluster->user;
-	gethostname(host, sizeof(host) - 1);
-	return str_printf("%s%sby %s on %s", reason ? reason : "", reason ? ", " : "", user && user[0] ? user : "root",
-			  host);
+	if (inv->remote || !user || !*user)
+		return str_dup(reason ?: "");
+	return str_printf("%s%s%s used sudo", reason ?: "", reason ? ", " : "", user);
 }
 
 static int propose_ha_armed_state(struct invocation *inv, Gantry__CmdHaArm *body, const char *done)

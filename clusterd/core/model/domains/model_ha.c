@@ -158,9 +158,18 @@ bool model_stops_on_quorum_loss(const struct model *m, const Gantry__Domain *d)
 	       (d->policy->isolation != GANTRY__ISOLATION__ISOLATION_LEAVE || !model_str_empty(h->watchdog));
 }
 
+/* Says who disarmed HA, so that others know whom to contact. Owner: caller. */
+static char *disarm_reason_with_user(const char *reason, const Gantry__Actor *by)
+{
+	if (!by || !*by->user)
+		return str_dup(reason);
+	return str_printf("%s%sby %s on %s", reason, *reason ? ", " : "", by->user, by->host);
+}
+
 int model__ha_arm(struct model_apply *a, const Gantry__CmdHaArm *c)
 {
 	_cleanup_free_ char *duration = units_format_seconds(c->for_ms / 1000);
+	_cleanup_free_ char *reason = disarm_reason_with_user(c->reason, a->cmd->by);
 	const char *name = a->s->cluster_name;
 	Gantry__HaState *ha;
 
@@ -179,7 +188,7 @@ int model__ha_arm(struct model_apply *a, const Gantry__CmdHaArm *c)
 		a->s->hosts[i]->unguarded = true;
 	ha->until_ms = c->armed ? 0 : a->cmd->time_ms + c->for_ms;
 	ha->for_ms = c->armed ? 0 : c->for_ms;
-	pb_set_string(&ha->reason, c->armed ? "" : c->reason);
+	pb_set_string(&ha->reason, c->armed ? "" : reason);
 	if (c->armed)
 		model__log_event(a, INFO, "cluster", name, "ha-armed", "HA is armed again%s%s", *c->reason ? ": " : "",
 				 c->reason);

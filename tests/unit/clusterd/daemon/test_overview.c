@@ -207,7 +207,7 @@ static void test_overview_of_large_cluster_is_small(void **state)
 	assert_in_range(gantry__overview__get_packed_size(o), 1, 4096);
 	for (size_t i = 0; i < l.f.m.state->n_domains; i++)
 		l.f.m.state->domains[i]->still = true;
-	expect("vm00000, vm00001, vm00002 and 9997 more stand still.", "");
+	expect("vm00000, vm00001, vm00002 and 9997 more are stalled.", "");
 	assert_int_equal(o->problem_count, 10000);
 	assert_int_equal(o->n_findings, OVERVIEW_FINDINGS_MAX);
 }

@@ -124,6 +124,17 @@ static void test_disarming_ha_requires_time_limit(void **state)
 	fixture_end(&f);
 }
 
+static void test_ha_state_names_user_who_disarmed_it(void **state)
+{
+	struct fixture f;
+
+	three(&f);
+	fixture_ok(&f, "{'by': {'user': 'anna', 'host': 'hostB'}, 'ha_arm': {'for_ms': 60000, 'reason': 'cables'}}");
+	assert_string_equal(f.m.state->ha->reason, "cables, by anna on hostB");
+	assert_null(strstr(f.m.state->events[f.m.state->n_events - 1]->text, "anna"));
+	fixture_end(&f);
+}
+
 static const Gantry__DomainGoal *goal_of(const Gantry__AgentGoals *goals, const char *uuid)
 {
 	for (size_t i = 0; i < goals->n_domains; i++)
@@ -355,6 +366,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_invalid_ha_policy_is_rejected_with_reason),
 		cmocka_unit_test(test_disarming_ha_requires_time_limit),
+		cmocka_unit_test(test_ha_state_names_user_who_disarmed_it),
 		cmocka_unit_test(test_agents_receive_evictions_and_ha_disarm_state),
 		cmocka_unit_test(test_what_if_places_crashed_domain_in_restart_backoff),
 		cmocka_unit_test(test_what_if_skips_destroyed_domain_on_lost_host),
