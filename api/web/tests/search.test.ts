@@ -75,3 +75,10 @@ test("a whole address finds only its domain, and a prefix finds all", () => {
   assert.equal(found("10.0.0."), "web1 db1");
   assert.equal(searchFault("fd00::2"), undefined);
 });
+
+test("a host, a label or an IPv6 address does not match a longer one without a wildcard", () => {
+  const other = domain("x", { host: "node10", labels: ["tier=db-test"], addresses: ["fd00::17"] });
+  for (const line of ["host:node1", "@tier=db", "@tie", "label:db", "fd00::1"]) assert.ok(!search(line)(other), line);
+  for (const line of ["host:node1*", "host:NODE10", "@tier=db*", "@tier", "fd00::"])
+    assert.ok(search(line)(other), line);
+});

@@ -31,11 +31,15 @@ function textTest(value: string): (text: string) => boolean {
   return (text) => pattern.test(text.toLowerCase());
 }
 
+/** Only a * makes it match a part: an action on all domains of node1 must not reach those of node10. */
+const wholeTest = (value: string) =>
+  value.includes("*") ? textTest(value) : (text: string) => text.toLowerCase() === value.toLowerCase();
+
 const ADDRESS = /^(\d+\.[\d.*]*|[\da-f]{0,4}:[\da-f:.*]*)$/i;
 
 /** A whole IPv4 address finds only itself: an action on what 10.0.0.1 finds must not reach 10.0.0.17. */
 function addressTest(term: string): (address: string) => boolean {
-  return /^(\d+\.){3}\d+$/.test(term) ? (address) => address === term : textTest(`${term}*`);
+  return wholeTest(/^(\d+\.){3}\d+$|::.*\w$/.test(term) ? term : `${term}*`);
 }
 
 function termTest(term: string): Test {
@@ -53,9 +57,10 @@ function termTest(term: string): Test {
   const colon = term.indexOf(":");
   const value = term.slice(colon + 1);
   const text = textTest(value);
+  const whole = wholeTest(value);
   switch (colon > 0 ? term.slice(0, colon).toLowerCase() : "") {
     case "host":
-      return (d) => text(d.host);
+      return (d) => whole(d.host);
     case "state":
       return (d) => text(d.state);
     case "label":
@@ -76,8 +81,8 @@ function termTest(term: string): Test {
 }
 
 function labelTest(label: string): Test {
-  const text = textTest(label);
-  return (d) => (d.labels ?? []).some(text);
+  const text = wholeTest(/[=*]/.test(label) ? label : `${label}=*`);
+  return (d) => (d.labels ?? []).some((one) => one === label || text(one));
 }
 
 /** Returns why a search text cannot find anything. */
