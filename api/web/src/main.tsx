@@ -21,6 +21,7 @@ import { pageAt } from "./frame/pages";
 import { route, segments } from "./frame/route";
 import { DomainContextMenu } from "./frame/contextmenu";
 import { Sidebar } from "./frame/sidebar";
+import { ErrorBoundary } from "./components/boundary";
 
 function closeDialogs() {
   opened.value = undefined;
@@ -99,7 +100,9 @@ function Frame() {
         {!connected.value && <Outage />}
         <main id="main" tabIndex={-1} class={connected.value ? "" : "old"}>
           {["create", "storage"].includes(path!) && <TargetProject projects={projects} />}
-          <Page />
+          <ErrorBoundary>
+            <Page />
+          </ErrorBoundary>
         </main>
       </div>
       <OpenedDialog />
@@ -127,4 +130,9 @@ function App() {
 
 setTheme();
 begin();
-render(<App />, document.body);
+render(
+  <ErrorBoundary>
+    <App />
+  </ErrorBoundary>,
+  document.body,
+);

@@ -30,7 +30,12 @@ test("creating a domain needs all its permissions on one pool", () => {
 });
 
 test("saving a domain needs another right than stopping it", async () => {
-  Object.assign(globalThis, { document: new EventTarget(), matchMedia: () => new EventTarget() });
+  Object.assign(globalThis, {
+    location: {},
+    addEventListener() {},
+    document: new EventTarget(),
+    matchMedia: () => new EventTarget(),
+  });
   const { actions, possible } = await import("../src/pages/domains/domainactions");
   const web1 = { name: "web1", state: "paused" } as Domain;
   const offered = () => actions.filter((action) => possible(action, web1)).map((action) => action.name);

@@ -212,7 +212,7 @@ def test_another_member_replies_when_the_host_fails(cluster, anna):
         read_until(watch.stdout.fileno(), "hostA")
         cluster.lab.kill("hostB")
         anna("ha disarm --reason after-the-failure")
-        assert "after-the-failure" in read_until(watch.stdout.fileno(), "after-the-failure [anna")
+        read_until(watch.stdout.fileno(), "after-the-failure [anna")
     assert anna.stored()["fallback"] == host_address(anna.answering_host())
     anna("login --password-file password")
     for line in ("--host hostB list", "cert delete"):

@@ -33,6 +33,8 @@ export const places = computed(() => byPlace(domains.value, hostNames.value.spli
 export const running = computed(() => tasks.value.filter((task) => task.state === "running"));
 
 const QUIET_MS = 250;
+/** A large cluster always has events, and would send its long lists without a pause. */
+const QUIET_MS_PER_DOMAIN = 0.25;
 const LOADS_MS = 3000;
 const FINDINGS_MS = 15_000;
 /** An overview that takes longer is only read again for events that tell of trouble or of hosts. */
@@ -70,6 +72,18 @@ async function ifAllowed<T>(path: string, otherwise: T, abort?: AbortSignal): Pr
   }
 }
 
+/**
+ * A page serves one user. If another one logs in, here or in another tab, it is loaded anew: that ends the lists,
+ * notifications, drafts and queued requests of the first.
+ */
+async function readMe(abort?: AbortSignal): Promise<Me> {
+  const who = await get<Me>("me", abort);
+  if (!me.value || me.value.user.name === who.user.name) return who;
+  session.value = undefined;
+  location.reload();
+  return new Promise(() => {});
+}
+
 /** afterChange: there were events, or the user has done something. */
 async function readOverview(afterChange: boolean, fresh: ClusterEvent[], abort: AbortSignal) {
   const began = Date.now();
@@ -96,7 +110,7 @@ async function read() {
   const silence = setTimeout(() => (connected.value = false), SILENT_MS);
   changed = false;
   const [who, h, t, d, o] = await Promise.all([
-    get<Me>("me", abort),
+    readMe(abort),
     get<Host[]>("hosts", abort).finally(() => clearTimeout(silence)),
     get<Task[]>("tasks", abort),
     withDomains ? get<Domain[]>("domains", abort) : domains.value,
@@ -212,10 +226,13 @@ function hear(message: MessageEvent) {
   news.push(JSON.parse(message.data));
   if (waiting) return;
   waiting = true;
-  setTimeout(() => {
-    waiting = false;
-    refresh();
-  }, QUIET_MS);
+  setTimeout(
+    () => {
+      waiting = false;
+      refresh();
+    },
+    Math.max(QUIET_MS, domains.value.length * QUIET_MS_PER_DOMAIN),
+  );
 }
 
 /**
@@ -264,7 +281,7 @@ function leave() {
 /** Continues an existing session, if there is one. */
 export async function begin() {
   try {
-    if ((await get<Me>("me")).must_enroll) {
+    if ((await readMe()).must_enroll) {
       enrolling.value = true;
       return;
     }

@@ -6,7 +6,7 @@ import { connected } from "../api/store";
 import { Button } from "./parts";
 
 /** Browsers do not request a module again after a failure, and an upgrade renames the files: only a reload helps. */
-function NotLoaded() {
+export function NotLoaded() {
   return (
     <p class="empty" role="alert">
       This part of the console could not be loaded.{" "}

@@ -32,6 +32,10 @@ export function dropFailures() {
   notes.value = notes.value.filter((note) => note.state !== "failed");
 }
 
+export function showFailure(text: string) {
+  notes.value = [...notes.value, { id: ++lastNote, text, command: "", state: "failed" }];
+}
+
 /** Carries out an action and shows the result. Returns whether it succeeded. */
 export async function act(text: string, command: string, request: () => Promise<unknown>): Promise<boolean> {
   const id = ++lastNote;

@@ -15,10 +15,10 @@ interface Result {
   text?: string;
 }
 
-const results = signal<{ label: string; list: Result[] } | null>(null);
+const results = signal<{ label: string; thing: string; list: Result[] } | null>(null);
 
-/** Sends the requests, a few at a time. <Results> shows how each has ended. */
-export async function runAll(label: string, requests: Pick<Result, "name" | "run">[]) {
+/** Sends the requests, a few at a time. The <Results> of that `thing` shows how each has ended. */
+export async function runAll(label: string, thing: string, requests: Pick<Result, "name" | "run">[]) {
   const list = requests.map((request): Result => ({ ...request, state: "waiting" }));
   let next = 0;
   async function work() {
@@ -32,10 +32,10 @@ export async function runAll(label: string, requests: Pick<Result, "name" | "run
         Object.assign(item, { state: "failed", text: (error as Error).message });
       }
       // A dialog that was closed opens again only for a failure.
-      if (results.value?.list === list || item.state === "failed") results.value = { label, list };
+      if (results.value?.list === list || item.state === "failed") results.value = { label, thing, list };
     }
   }
-  results.value = { label, list };
+  results.value = { label, thing, list };
   await Promise.all(Array.from({ length: AT_ONCE }, work));
   refresh();
 }
@@ -43,7 +43,7 @@ export async function runAll(label: string, requests: Pick<Result, "name" | "run
 /** The dialog with the results of the last action, failures first. */
 export function Results({ thing }: { thing: string }) {
   const now = results.value;
-  if (!now) return null;
+  if (now?.thing !== thing) return null;
   const done = now.list.filter((item) => item.state === "done").length;
   const failed = now.list.filter((item) => item.state === "failed");
   return (

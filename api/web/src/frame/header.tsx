@@ -6,11 +6,12 @@ import { hasRole, me } from "../api/rights";
 import { connected, logout, overview, running, session } from "../api/store";
 import { count } from "../components/format";
 import { linkOffer, OfferButton, opened } from "../components/offer";
-import { Command, Dialog } from "../components/parts";
+import { Command, Dialog, showFailure } from "../components/parts";
 import { flipTheme } from "../components/theme";
 import { command } from "../pages/domains/actions";
 import { PresentProblems, Risks, RunningTasks } from "./problems";
 import { SearchBox } from "./searchbox";
+import type { Problem } from "../api/api";
 import "./frame.css";
 
 const NARROW = matchMedia("(max-width: 900px)"); // as in frame.css
@@ -20,7 +21,7 @@ NARROW.addEventListener("change", () => (narrow.value = NARROW.matches));
 function ProblemsDialog({ onClose }: { onClose: () => void }) {
   return (
     <Dialog wide title="Problems" onClose={onClose}>
-      <p>{overview.value?.health.text}</p>
+      <p>{connected.value ? overview.value?.health.text : "State unknown: the host of this page does not answer."}</p>
       <PresentProblems />
       {!!overview.value?.risk_count && <h3>Before the next failure</h3>}
       <Risks />
@@ -66,13 +67,16 @@ function Indicators() {
   );
 }
 
+const tellUnlessEnded = ({ status, message }: Problem) =>
+  status === 401 || showFailure(`You are still logged in. ${message}`);
+
 function SessionButtons() {
   return (
     <div class="session">
       <button class="plain" onClick={flipTheme} aria-label="Switch between light and dark">
         ◐
       </button>
-      <button class="plain" onClick={logout}>
+      <button class="plain" onClick={() => logout().catch(tellUnlessEnded)}>
         Log out
       </button>
     </div>

@@ -249,7 +249,7 @@ export function ClusterPage() {
           <PresentProblems />
         </section>
       )}
-      {now && <NextFailure {...now} />}
+      {now && connected.value && <NextFailure {...now} />}
       {now && !outage && may("cluster") && <Checklist steps={now.checklist} empty={domains.value.length === 0} />}
       <Columns />
       <Stopped />

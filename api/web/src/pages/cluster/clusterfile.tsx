@@ -1,8 +1,9 @@
 // An editor for the cluster's file. Nothing is applied but the diff that the user has seen.
+import { signal } from "@preact/signals";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { get, post } from "../../api/api";
 import { may } from "../../api/rights";
-import { useResponse } from "../../api/store";
+import { session, useResponse } from "../../api/store";
 import type { ClusterFileDiff, ClusterFileSecret, ClusterFileText } from "../../api/types";
 import { useAction, useFields } from "../../components/form";
 import { count } from "../../components/format";
@@ -19,6 +20,10 @@ interface Review {
   /** What others have changed since the file was loaded, as far as the file has it; undefined: nobody has. */
   theirs?: string[];
 }
+
+/** An edited text outlives the editor, with the file that it is based on. It may have passwords, so it is not stored. */
+const draft = signal<{ base: ClusterFileText; text: string } | undefined>(undefined);
+addEventListener("beforeunload", (event) => void (draft.value && session.value && event.preventDefault()));
 
 const compare = (text: string, secrets: ClusterFileSecret[] = []) =>
   post<ClusterFileDiff>("cluster/file/diff", { file: FILE_NAME, text, secrets });
@@ -154,7 +159,8 @@ function TextEditor({ text, set, error }: { text: string; set: (text: string) =>
 }
 
 function Editor({ base, reload }: { base: ClusterFileText; reload: () => void }) {
-  const [text, setText] = useState(base.text);
+  const { text } = draft.value ?? base;
+  const setText = (to: string) => (draft.value = to === base.text ? undefined : { base, text: to });
   const [state, setState] = useState<{ busy?: boolean; review?: Review; error?: ReturnType<typeof locate> }>({});
   const { busy, review, error } = state;
   const close = () => setState({});
@@ -198,14 +204,15 @@ function Editor({ base, reload }: { base: ClusterFileText; reload: () => void })
 
 export function ClusterFile() {
   const [loads, setLoads] = useState(0);
-  const file = useResponse(() => get<ClusterFileText>("cluster/file"), [loads]);
+  const file = useResponse(async () => draft.value?.base ?? get<ClusterFileText>("cluster/file"), [loads]);
+  const reload = () => ((draft.value = undefined), setLoads(loads + 1));
   return (
     <section class="panel" aria-label="Cluster file">
       <p class="muted">
         Settings, pools, networks, rules, labels, fence devices and HA policies, as YAML. You see all changes first;
         then all of them are applied, or none. For a new password write <code>ask</code>.
       </p>
-      <Loaded reply={file}>{(base) => <Editor base={base} reload={() => setLoads(loads + 1)} />}</Loaded>
+      <Loaded reply={file}>{(base) => <Editor base={base} reload={reload} />}</Loaded>
     </section>
   );
 }

@@ -16,13 +16,18 @@ const FREQUENT = ["start", "shutdown", "destroy", "migrate"];
 
 function JobDialog({ job, chosen, onClose }: { job: Job; chosen: Domain[]; onClose: () => void }) {
   const [values, inputs] = useFields(job.fields?.() ?? []);
-  const targets = chosen.filter((domain) => possible(job, domain) && !job.skips?.(domain, values));
+  // The list may shrink while the user reads it, but never grows: a domain that stops now must not be deleted, too.
+  const [named] = useState(() => new Set(chosen.filter((domain) => possible(job, domain)).map(({ uuid }) => uuid)));
+  const targets = chosen.filter(
+    (domain) => named.has(domain.uuid) && possible(job, domain) && !job.skips?.(domain, values),
+  );
   const names = targets.map((domain) => domain.name);
 
   function submit(event: Event) {
     event.preventDefault();
     runAll(
       job.label,
+      "domain",
       targets.map((domain) => ({ name: domain.name, run: () => job.run(domain, values) })),
     );
     onClose();

@@ -6,6 +6,7 @@ import { Button, OwnWindow, State } from "../../components/parts";
 import { Remote } from "./remote";
 import { SendText } from "./sendtext";
 import { keepStyles, withoutStyles } from "../../components/styles";
+import { NotLoaded } from "../../components/lazy";
 
 const AGAIN_MS = 2000;
 const TAKEN = 4409; // the server's code for a console that another user has
@@ -80,15 +81,17 @@ export function Console({ domain }: { domain: string }) {
   const terminal = useRef<Terminal>();
   const [connection, setConnection] = useState<Connection>("waiting");
   const [attempt, setAttempt] = useState(0);
+  const [missing, setMissing] = useState(false);
   useEffect(() => {
     let gone = false;
-    const opened = openTerminal(place.current!, domain, setConnection);
-    opened.then((it) => (gone ? undefined : (terminal.current = it.terminal)));
+    const opened = openTerminal(place.current!, domain, setConnection).catch(() => void setMissing(true));
+    opened.then((it) => (gone ? undefined : (terminal.current = it?.terminal)));
     return () => {
       gone = true;
-      opened.then((it) => it.end());
+      opened.then((it) => it?.end());
     };
   }, [domain, attempt]);
+  if (missing) return <NotLoaded />;
   return (
     <Remote label={`Serial console of ${domain}`}>
       <div class="actions">

@@ -5,6 +5,7 @@ import { socketUrl } from "../../api/api";
 import { Button, OwnWindow, State } from "../../components/parts";
 import { Remote } from "./remote";
 import { SendText } from "./sendtext";
+import { NotLoaded } from "../../components/lazy";
 
 const AGAIN_MS = 2000;
 const RETURN = 0xff0d;
@@ -36,8 +37,8 @@ function connect(place: HTMLElement, domain: string, notify: (open: boolean) => 
       else rfb?.sendCredentials({ password });
     });
   }
-  open();
   return {
+    started: open(),
     current: () => rfb,
     end() {
       gone = true;
@@ -51,12 +52,15 @@ export function Display({ domain }: { domain: string }) {
   const place = useRef<HTMLDivElement>(null);
   const viewer = useRef<ReturnType<typeof connect>>();
   const [open, setOpen] = useState(false);
+  const [missing, setMissing] = useState(false);
   useEffect(() => {
     viewer.current = connect(place.current!, domain, setOpen);
+    viewer.current.started.catch(() => setMissing(true));
     return () => viewer.current?.end();
   }, [domain]);
   const type = (text: string) =>
     [...text].forEach((character) => viewer.current?.current()?.sendKey(keysym(character), null));
+  if (missing) return <NotLoaded />;
   return (
     <Remote label={`Display of ${domain}`}>
       <div class="actions">

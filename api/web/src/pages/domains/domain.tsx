@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { pageOf, pathOf } from "../../api/api";
 import { may, type Right } from "../../api/rights";
-import { domainByName, useResource } from "../../api/store";
+import { domainByName, refresh, useResource, useResponse } from "../../api/store";
 import type { Domain, DomainInFull } from "../../api/types";
 import { Conditions } from "../../components/conditions";
 import { loaded, Loaded, type Reply } from "../../components/loading";
@@ -81,7 +81,9 @@ function Tab({ tab, domain, details }: { tab: string; domain: Domain; details: R
 export function DomainPage({ name, tab: wanted = "" }: { name: string; tab?: string }) {
   const domain = domainByName.value.get(name);
   const details = useResource<DomainInFull>(pathOf("domains", name), REFRESH_MS);
-  if (!domain) return <p class="empty">Domain {name} does not exist.</p>;
+  // The list may not have a new domain yet.
+  const listed = useResponse(() => (domain ? undefined : refresh().then(() => true)), [!domain]);
+  if (!domain) return <Loaded reply={listed}>{() => <p class="empty">Domain {name} does not exist.</p>}</Loaded>;
   const offered = tabs.filter(({ right }) => !right || may(right, { domain: name }));
   const tab = offered.some(({ path }) => path === wanted) ? wanted : "";
   return (

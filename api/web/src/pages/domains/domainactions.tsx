@@ -15,6 +15,7 @@ import { namesOf } from "./clone";
 import { EditDialog } from "./edit";
 import { change } from "./hardware";
 import { moving } from "./move";
+import { openAfter } from "../../frame/route";
 
 interface Target {
   domain: Domain;
@@ -172,7 +173,7 @@ const configuration: Row[] = [
     when: isOnNoHost,
     fields: (domain) => nameField("New name", domain!.name),
     command: (domain, { name }) => command("rename", domain.name, name!),
-    run: (domain, { name }) => send(domain, "rename", { name }).then(() => (location.hash = pageOf(name!))),
+    run: (domain, { name }) => openAfter(send(domain, "rename", { name }), pageOf(name!)),
   },
   {
     name: "label",
@@ -248,8 +249,8 @@ const copies: Row[] = [
     command: (domain, { name }) => command("clone", domain.name, name!, "--full", "--no-start"),
     async run(domain, { name }) {
       const clones = namesOf(name!).map((one) => ({ name: one }));
-      await send(domain, "clone", { clones, full: true });
-      if (clones.length === 1) location.hash = pageOf(name!);
+      const request = send(domain, "clone", { clones, full: true });
+      await (clones.length === 1 ? openAfter(request, pageOf(clones[0]!.name)) : request);
     },
   },
   {
@@ -261,7 +262,7 @@ const copies: Row[] = [
     text: () => "A template cannot be started or changed. New domains begin with its disks.",
     fields: (domain) => nameField("Name of the template", domain!.name),
     command: (domain, { name }) => command("template", "create", name!, "--from", domain.name),
-    run: (domain, { name }) => send(domain, "template", { name }).then(() => (location.hash = "#/create")),
+    run: (domain, { name }) => openAfter(send(domain, "template", { name }), "#/create"),
   },
   {
     name: "export",

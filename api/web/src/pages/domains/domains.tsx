@@ -114,7 +114,7 @@ export function DomainsPage({ find = "" }: { find?: string }) {
     [domains.value, searchText, order],
   );
   // No action concerns a domain that the list does not have.
-  const selected = list.filter((domain) => chosen.has(domain.name));
+  const selected = list.filter((domain) => chosen.has(domain.uuid));
   const rows = Math.ceil(innerHeight / ROW_PX) + 2 * SPARE_ROWS;
   const first = Math.max(0, Math.min(scrolledTo, list.length - rows));
   const shown = list.slice(first, first + rows);
@@ -126,10 +126,10 @@ export function DomainsPage({ find = "" }: { find?: string }) {
     setScrolledTo(Math.max(0, Math.floor(row / half) * half - half));
   }
 
-  function choose(name: string, on: boolean) {
+  function choose(uuid: string, on: boolean) {
     const next = new Set(chosen);
-    if (on) next.add(name);
-    else next.delete(name);
+    if (on) next.add(uuid);
+    else next.delete(uuid);
     setChosen(next);
   }
 
@@ -161,7 +161,7 @@ export function DomainsPage({ find = "" }: { find?: string }) {
         onInput={(event) => {
           const matches = search(event.currentTarget.value);
           setSearchText(event.currentTarget.value);
-          setChosen(new Set(selected.filter(matches).map((domain) => domain.name)));
+          setChosen(new Set(selected.filter(matches).map((domain) => domain.uuid)));
         }}
       />
       {selected.length > 0 ? (
@@ -179,7 +179,7 @@ export function DomainsPage({ find = "" }: { find?: string }) {
                   aria-label="Select all"
                   checked={selected.length > 0 && selected.length === list.length}
                   onChange={(event) =>
-                    setChosen(new Set(event.currentTarget.checked ? list.map((domain) => domain.name) : []))
+                    setChosen(new Set(event.currentTarget.checked ? list.map((domain) => domain.uuid) : []))
                   }
                 />
               </th>
@@ -211,8 +211,8 @@ export function DomainsPage({ find = "" }: { find?: string }) {
                 key={domain.uuid}
                 domain={domain}
                 index={first + i}
-                chosen={chosen.has(domain.name)}
-                choose={(on) => choose(domain.name, on)}
+                chosen={chosen.has(domain.uuid)}
+                choose={(on) => choose(domain.uuid, on)}
               />
             ))}
             <tr

@@ -5,6 +5,7 @@ import { awaited, pageOf, post } from "../../api/api";
 import { bytes, diskName } from "../../components/format";
 import { act, Button, Command } from "../../components/parts";
 import type { Spec } from "../../api/types";
+import { openAfter } from "../../frame/route";
 
 interface Checked {
   spec?: Spec;
@@ -53,12 +54,10 @@ export function XlFileForm() {
 
   async function submit(event: Event) {
     event.preventDefault();
-    let name = "";
-    const done = await act(`Create a domain from ${file}`, command("create", ...args), async () => {
-      name = (await post<Checked>("domains?dry_run=true", { config })).spec!.name;
-      await post(awaited("domains"), { config, start: true });
+    await act(`Create a domain from ${file}`, command("create", ...args), async () => {
+      const name = (await post<Checked>("domains?dry_run=true", { config })).spec!.name;
+      await openAfter(post(awaited("domains"), { config, start: true }), pageOf(name));
     });
-    if (done) location.hash = pageOf(name);
   }
 
   return (

@@ -87,6 +87,7 @@ function Selection({ unused, selected, choose }: Selects & { unused: Volume[] })
   async function deleteAll() {
     runAll(
       "Delete",
+      "volume",
       selected.map((volume) => ({ name: volumeName(volume), run: () => deleteVolume(volume) })),
     );
     choose([]);
