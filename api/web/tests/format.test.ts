@@ -12,6 +12,7 @@ test("sizes are formatted with a unit and at most three digits", () => {
 test("durations are rounded for display", () => {
   assert.equal(duration(43.7), "44 ms");
   assert.equal(duration(4449), "4.4 s");
+  assert.equal(duration(1760), "1.7 s");
   assert.equal(duration(59_499), "59 s");
   assert.equal(duration(2 * 3_600_000 + 120_000), "2 h 2 min");
   assert.equal(duration(49 * 3_600_000), "2 d 1 h");

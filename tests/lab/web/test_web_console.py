@@ -140,7 +140,7 @@ def test_ui_hides_domain_actions_without_permission(page):
     page.log_in("anna")
     page.go("#/domain/web1")
     page.find(page.menu(), "Export")
-    assert not page.find_visible(page.menu(), "Pause") and not page.find_visible(".tabs a", "Console")
+    assert not page.find_visible(page.menu(), "Pause") and not page.find_visible(".tabs a", "Serial console")
 
 
 def test_ui_shows_domain_scoped_user_the_domain_but_no_hosts(cluster, page):

@@ -87,9 +87,11 @@ def test_restore_in_place_returns_data_and_keeps_rule_sets(cluster, page, hand, 
     submit(hand)
     wait_until("the backup is shown", lambda: not page.find_visible("[data-fact='Last backup']", "never"), 90)
     disk().write_bytes(bytes(MIB))
+    cluster.ctl("start", name)
 
     hand.click("[data-fact='Last backup'] a")
     hand.click(".backups button", "Restore")
+    hand.click("dialog [name=power_off]")
     confirm(hand)
     page.find("dialog .task-progress[data-state=done]", timeout=120)
     hand.click("dialog a", "Show domain")

@@ -149,7 +149,7 @@ def test_ui_serial_console_accepts_input(page, hand, job):
 
     with job("open the serial console"):
         open_domain(hand, "web1")
-        hand.click(".tabs a", "Console")
+        hand.click(".tabs a", "Serial console")
         page.find(".remote .state", "connected")
         wait_until("the guest answers", has_replied, 60, 2)
 

@@ -97,7 +97,7 @@ def test_checklist_leads_from_empty_cluster_to_passed_selftest(cluster, page, ha
     page.find("dialog h2", "plan")
     hand.fill(name="nightly")
     submit(hand)
-    page.find(".checklist summary", "6 of 7 steps are done")
+    page.find(".checklist summary", "6 of 7 steps done")
     submit_dialog(hand, "[data-setup=selftest] button", "Run the self-test")
     wait_until("the checklist has gone", lambda: not page.find_visible(".checklist"), 180)
     cluster.ctl("backup-plan", "delete", "nightly")  # else it could run during another test

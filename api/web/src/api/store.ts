@@ -39,6 +39,8 @@ const LOADS_MS = 3000;
 const FINDINGS_MS = 15_000;
 /** An overview that takes longer is only read again for events that tell of trouble or of hosts. */
 const CHEAP_MS = 300;
+/** While there are problems, it is also read after this multiple of the time that it took. */
+const RECOVERY_PAUSE = 5;
 /** A dead host does not refuse requests: it does not answer. */
 const SILENT_MS = 8000;
 const GIVE_UP_MS = 30_000;
@@ -89,7 +91,9 @@ async function readOverview(afterChange: boolean, fresh: ClusterEvent[], abort: 
   const began = Date.now();
   const matters = (event: ClusterEvent) => event.severity !== "info" || event.kind.startsWith("host-");
   // The end of a problem need not have an event.
-  const wanted = verified.took_ms < CHEAP_MS ? afterChange || overview.value?.problem_count : fresh.some(matters);
+  const troubled = overview.value?.problem_count;
+  const recovering = troubled && began - verified.at > RECOVERY_PAUSE * verified.took_ms;
+  const wanted = verified.took_ms < CHEAP_MS ? afterChange || troubled : recovering || fresh.some(matters);
   if (began - verified.at < FINDINGS_MS && !wanted) return overview.value;
   const reply = await ifAllowed<Overview | undefined>("cluster/overview", undefined, abort);
   verified = { at: began, took_ms: Date.now() - began };

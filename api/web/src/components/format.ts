@@ -19,7 +19,8 @@ export function bytes(n: number): string {
 /** Of milliseconds: "83 ms", "4.4 s", "12 min", "3 h 20 min", "5 d 2 h". */
 export function duration(ms: number): string {
   if (ms < 1000) return `${Math.round(ms)} ms`;
-  if (ms < 60_000) return `${+(ms / 1000).toFixed(ms < 10_000 ? 1 : 0)} s`;
+  if (ms < 10_000) return `${Math.floor(ms / 100) / 10} s`; // rounded down, as in the sentences of the server
+  if (ms < 60_000) return `${Math.floor(ms / 1000)} s`;
   const minutes = Math.floor(ms / 60_000);
   if (minutes < 60) return `${minutes} min`;
   const hours = Math.floor(minutes / 60);

@@ -55,13 +55,20 @@ export async function act(text: string, command: string, request: () => Promise<
   }
 }
 
+/** Browsers would wrap a command at the hyphens of its options. */
+const unbroken = (line: string) =>
+  line.split(/( )/).map((arg) => (/^--[a-z-]{1,24}$/.test(arg) ? <span class="unbroken">{arg}</span> : arg));
+
 export function Notes() {
   return (
     <div class="notes" role="status" aria-live="polite">
       {notes.value.map((note) => (
         <div key={note.id} class={`note ${note.state}`}>
-          <p>{note.text}</p>
-          <code>{note.command}</code>
+          <p>
+            {note.state !== "failed" && <b>{note.state === "done" ? "Done" : "In progress"} · </b>}
+            {note.text}
+          </p>
+          <code>{unbroken(note.command)}</code>
           <button class="plain" aria-label="Close this notification" onClick={() => dropNote(note.id)}>
             ×
           </button>
@@ -142,7 +149,7 @@ export function OwnWindow({ domain, what }: { domain: string; what: string }) {
 export function Command({ text }: { text: string }) {
   return (
     <span class="command">
-      <code tabIndex={0}>{text}</code>
+      <code tabIndex={0}>{unbroken(text)}</code>
       <button
         type="button"
         class="plain"

@@ -76,7 +76,8 @@ export function TaskNotes({ task }: { task: Task }) {
   );
 }
 
-export function TaskProgress({ id, done }: { id: number; done?: string }) {
+/** meanwhile: shown only while the task runs. */
+export function TaskProgress({ id, done, meanwhile }: { id: number; done?: string; meanwhile?: string }) {
   const [task] = useTask(id);
   if (!task) return <p class="muted">Starting…</p>;
   const progress = task.progress;
@@ -91,6 +92,7 @@ export function TaskProgress({ id, done }: { id: number; done?: string }) {
           : task.reason || done || "Done"}
       </p>
       <TaskNotes task={task} />
+      {task.state === "running" && meanwhile && <p class="muted">{meanwhile}</p>}
       {task.state === "running" && (
         <div class="inline">
           <Bar share={total ? copied / total : 0} label={`Progress of task ${id}`} />

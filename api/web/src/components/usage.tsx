@@ -96,7 +96,7 @@ export function Usage({ path, name, command }: { path: string; name: string; com
             {title}
           </button>
         ))}
-        {usage && <span class="muted">Averages of {duration(usage.step_s * 1000)}. A gap was not measured.</span>}
+        {usage && <span class="muted">Averages of {duration(usage.step_s * 1000)}. Gaps are times without data.</span>}
       </div>
       <Loading reply={reply} />
       {usage?.note && <p class="state busy">{usage.note}</p>}

@@ -7,7 +7,7 @@ import { DialogButton } from "../../components/form";
 import { clock, count, duration } from "../../components/format";
 import { act, Button, Command, Dialog, State } from "../../components/parts";
 import { Objectives } from "./objectives";
-import { Repositories } from "./repositories";
+import { NoRepository, Repositories } from "./repositories";
 import { may, mayInAProject } from "../../api/rights";
 import { useSettings } from "../cluster/settingsform";
 import { domains, seesCluster, useList } from "../../api/store";
@@ -28,7 +28,7 @@ function DomainRows({ plans }: { plans: BackupPlan[] }) {
   return (
     <section class="panel" aria-label="Domains">
       <h2>
-        Last backups <small>{`${good} of ${count(list.length, "domain")} without problems`}</small>
+        Last backups <small>{`up to date for ${good} of ${count(list.length, "domain")}`}</small>
       </h2>
       <table>
         <tbody>
@@ -41,6 +41,11 @@ function DomainRows({ plans }: { plans: BackupPlan[] }) {
                 {good_ms ? `${duration(Math.max(0, Date.now() - good_ms))} ago` : "never"}
               </td>
               <td class="muted">{text}</td>
+              <td class="actions">
+                {may("snapshot", { domain: domain.name }) && (
+                  <a href={pageOf(domain.name, "backups")}>{good_ms ? "Back up or restore" : "Back up"}</a>
+                )}
+              </td>
             </tr>
           ))}
         </tbody>
@@ -242,6 +247,11 @@ export function BackupsPage() {
       <header class="title">
         <h1>Backups</h1>
       </header>
+      {seesCluster.value && repositories.length === 0 && (
+        <div class="panel">
+          <NoRepository />
+        </div>
+      )}
       {seesCluster.value && <Plans plans={plans} repositories={repositories} />}
       <DomainRows plans={plans} />
       {seesCluster.value && <Objectives list={objectives} />}

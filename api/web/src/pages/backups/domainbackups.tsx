@@ -7,6 +7,7 @@ import { BackupCells, States } from "../../components/calendar";
 import { DialogButton } from "../../components/form";
 import { bytes } from "../../components/format";
 import { act, Button } from "../../components/parts";
+import { NoRepository } from "./repositories";
 import { RestoreDialog } from "./restore";
 import { may, mayInAPool } from "../../api/rights";
 import { running } from "../../api/store";
@@ -80,6 +81,12 @@ export function DomainBackups({ domain }: { domain: Domain }) {
   useEffect(read, [domain.name, busy?.id, domain.last_backup_ms]);
 
   if (!loaded(there)) return <Loading reply={there} text="Reading the repositories…" />;
+  if (there.length === 0)
+    return (
+      <section class="panel backups" aria-label="Backups">
+        <NoRepository onAdded={read} />
+      </section>
+    );
   const list = there.flatMap((one) => one.backups);
   const repository = to || (there.length > 1 ? there[0]!.repository : "");
   const create = command("backup", "create", domain.name, ...(repository ? ["--to", repository] : []));
@@ -96,14 +103,13 @@ export function DomainBackups({ domain }: { domain: Domain }) {
         <Button
           kind="primary"
           command={create}
-          disabled={!!busy || there.length === 0}
+          disabled={!!busy}
           onClick={() => act(`Back up ${domain.name}`, create, () => post(path, { repository }))}
         >
           Back up now
         </Button>
       </div>
       {busy && <TaskProgress key={busy.id} id={busy.id} />}
-      {there.length === 0 && <p class="muted">There is no repository yet: add one on the page Backups.</p>}
       {there
         .filter((one) => one.error)
         .map((one) => (

@@ -58,6 +58,7 @@ export function AddDialog({ onClose, onAdded = onClose }: { onClose: () => void;
         <label class="whole">
           Address, such as {PLACES[draft.kind].example}
           {text("place", { required: true })}
+          <span class="hint">Choose other storage than that of your pools, or one failure takes both.</span>
         </label>
         {draft.kind === "s3" && (
           <>
@@ -117,6 +118,20 @@ export function AddDialog({ onClose, onAdded = onClose }: { onClose: () => void;
         </footer>
       </form>
     </Dialog>
+  );
+}
+
+/** Stands in for what needs a repository, and offers to add the first. */
+export function NoRepository({ onAdded }: { onAdded?: () => void }) {
+  const [open, setOpen] = useState(false);
+  return (
+    <div class="inline">
+      <p>Backups need a repository, and there is none yet.{!may("cluster") && " An administrator can add one."}</p>
+      <Button offered={may("cluster")} kind="primary" onClick={() => setOpen(true)}>
+        Add a repository…
+      </Button>
+      {open && <AddDialog onClose={() => setOpen(false)} onAdded={() => (setOpen(false), onAdded?.())} />}
+    </div>
   );
 }
 

@@ -1,7 +1,8 @@
 // Restores a backup, in place or as a new domain: the form, then the progress.
 import { useState } from "preact/hooks";
 import { command } from "../domains/actions";
-import { get, pageOf, pathOf, post, Problem } from "../../api/api";
+import { may } from "../../api/rights";
+import { awaited, get, pageOf, pathOf, post, Problem } from "../../api/api";
 import { backupName, newestFirst, originText, restoreCommand, restoreOf, type RestoreDraft } from "./backups";
 import { BackupCells, States } from "../../components/calendar";
 import { bytes, clock } from "../../components/format";
@@ -46,6 +47,7 @@ function Check(props: { name: string; checked: boolean; set: (checked: boolean) 
 export function RestoreDialog({ path, domain, backup, deleted, onClose }: RestoreProps) {
   const pools = useList<Pool>("pools");
   const [beside, setBeside] = useState(false);
+  const [powerOff, setPowerOff] = useState(false);
   const [typed, setTyped] = useState<RestoreDraft>({
     ...{ as: `${domain}-restored`, pool: "", omitted: [] },
     ...{ start: false, live: false, skip_damaged: false },
@@ -55,7 +57,7 @@ export function RestoreDialog({ path, domain, backup, deleted, onClose }: Restor
   const draft = { ...typed, as: beside ? typed.as : "" };
   const request = restoreOf(backup, draft);
   const set = (change: Partial<RestoreDraft>) => setTyped({ ...typed, ...change });
-  const runs = !deleted && !!domainByName.value.get(domain)?.host;
+  const mustStop = !deleted && !beside && !!domainByName.value.get(domain)?.host;
   const check = (name: "start" | "live" | "skip_damaged", label: string) => (
     <Check name={name} checked={draft[name]} set={(checked) => set({ [name]: checked })}>
       {label}
@@ -66,6 +68,7 @@ export function RestoreDialog({ path, domain, backup, deleted, onClose }: Restor
     event.preventDefault();
     setState({ busy: true, refused: "" });
     try {
+      if (mustStop && powerOff) await post(awaited("domains", domain, "destroy"));
       setBegun(await post<typeof begun>(`${path}/restore`, request));
     } catch (problem) {
       setState({ busy: false, refused: (problem as Problem).message });
@@ -76,13 +79,16 @@ export function RestoreDialog({ path, domain, backup, deleted, onClose }: Restor
   if (begun)
     return (
       <Dialog title={title} onClose={onClose}>
-        <TaskProgress id={begun.task} done="The domain is restored." />
+        <TaskProgress
+          id={begun.task}
+          done="The domain is restored."
+          meanwhile="You can close this window; the restore continues. The page Tasks keeps its notes."
+        />
         {begun.warnings?.map((text) => (
           <p key={text} data-warning>
             <State state="warning" quiet /> {text}
           </p>
         ))}
-        <p class="muted">You can close this window; the restore continues. The page Tasks keeps its notes.</p>
         <footer>
           <a class="button" href={pageOf(draft.as || domain)}>
             Show domain
@@ -109,10 +115,15 @@ export function RestoreDialog({ path, domain, backup, deleted, onClose }: Restor
           ))}
         </fieldset>
         <p class="muted">{EFFECTS[beside ? "beside" : deleted ? "deleted" : "inPlace"]}</p>
-        {runs && !beside && (
+        {mustStop && (
           <p data-warning>
-            <State state="warning" quiet /> {domain} is not stopped: shut it down first, or restore it as a new domain.
+            <State state="warning" quiet /> {domain} is not stopped: stop it first, or restore it as a new domain.
           </p>
+        )}
+        {mustStop && may("operate", { domain }) && (
+          <Check name="power_off" checked={powerOff} set={setPowerOff}>
+            Power it off for the restore; unwritten data in the guest are lost
+          </Check>
         )}
         {beside && (
           <label>
@@ -142,11 +153,15 @@ export function RestoreDialog({ path, domain, backup, deleted, onClose }: Restor
             </Check>
           ))}
         {backup.damage && <p class="refused">{backup.damage}</p>}
-        {check("skip_damaged", "Write zeros where it is damaged, and list these ranges")}
+        {check("skip_damaged", "If parts of the backup are damaged, write zeros there and list them")}
         {check("start", "Start the domain when its disks are complete")}
         {check("live", "Start it at once, and restore its disks while it runs")}
         <Refusal text={request ? state.refused : "Select at least one disk."} />
-        <Command text={restoreCommand(domain, backup, draft)} />
+        <Command
+          text={
+            (mustStop && powerOff ? `${command("destroy", domain)} && ` : "") + restoreCommand(domain, backup, draft)
+          }
+        />
         <footer>
           <Button onClick={onClose}>Cancel</Button>
           <Button type="submit" kind="primary" disabled={state.busy || !request}>

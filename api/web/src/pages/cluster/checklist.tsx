@@ -11,6 +11,8 @@ const KEY = "checklist";
 export function Checklist({ steps, empty }: { steps: OverviewStep[]; empty: boolean }) {
   const [open, setOpen] = useState(() => empty || localStorage.getItem(KEY) === "true");
   const left = steps.filter((step) => !step.done);
+  // A site with one network cannot add a link.
+  const next = left.find((step) => step.id !== "link");
   const remember = (now: boolean) => (setOpen(now), localStorage.setItem(KEY, String(now)));
   if (left.length === 0) return null;
   return (
@@ -18,7 +20,7 @@ export function Checklist({ steps, empty }: { steps: OverviewStep[]; empty: bool
       <summary>
         <h2>Set up the cluster</h2>{" "}
         <span class="muted">
-          {steps.length - left.length} of {steps.length} steps are done
+          {steps.length - left.length} of {steps.length} steps done
         </span>
       </summary>
       <ol>
@@ -30,7 +32,7 @@ export function Checklist({ steps, empty }: { steps: OverviewStep[]; empty: bool
             <p>
               <b>{step.title}</b> {!step.done && <span class="muted">{step.text}</span>}
             </p>
-            {open && !step.done && <StepButton id={step.id} kind={step === left[0] ? "primary" : undefined} />}
+            {open && !step.done && <StepButton id={step.id} kind={step === next ? "primary" : undefined} />}
           </li>
         ))}
       </ol>

@@ -29,7 +29,7 @@ const sourcesOffered = () => [
   ...(mayInAPool("create", "storage")
     ? [
         ["image", "Cloud image", "Or any disk image"],
-        ["iso", "ISO image", "Install a system"],
+        ["iso", "ISO image", "Or an empty disk"],
         ["import", "Import", "OVA, XVA, ESXi"],
       ]
     : []),

@@ -29,7 +29,7 @@ const imagesOf = ({ volumes }: Inventory) =>
 export function originsOf(source: string, inventory: Inventory): string[][] {
   const stored = [["pool", "In the cluster"]];
   const fresh = [...(may("download") ? [["url", "From a URL"]] : []), ["upload", "Upload a file"]];
-  if (source === "iso") return inventory.volumes.some(isIso) ? [...stored, ...fresh] : [...fresh, ["pool", "None yet"]];
+  if (source === "iso") return inventory.volumes.some(isIso) ? [...stored, ...fresh] : [...fresh, ["pool", "No image"]];
   if (source === "image") return imagesOf(inventory).length ? [...stored, ...fresh] : fresh;
   return [];
 }

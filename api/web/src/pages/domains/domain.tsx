@@ -64,7 +64,7 @@ export function DomainMenu({ domain, at, onClose }: { domain: Domain; at: Point;
 const tabs: { path: string; title: string; right?: Right }[] = [
   { path: "", title: "Overview" },
   { path: "usage", title: "Usage" },
-  { path: "console", title: "Console", right: "console" },
+  { path: "console", title: "Serial console", right: "console" },
   { path: "display", title: "Display", right: "console" },
   { path: "backups", title: "Backups", right: "snapshot" },
 ];

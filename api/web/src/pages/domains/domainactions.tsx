@@ -9,6 +9,7 @@ import { ActionDialog, labelsField, type Field, type Values } from "../../compon
 import { bytes, diskName, MIB } from "../../components/format";
 import { loaded, Loading } from "../../components/loading";
 import { act, Dialog } from "../../components/parts";
+import { NoRepository } from "../backups/repositories";
 import { downloadForm, mayDownload } from "../storage/transfers";
 import { command, quote, splitList } from "./actions";
 import { namesOf } from "./clone";
@@ -129,7 +130,7 @@ const placement: Row[] = [
 ];
 
 const protection = (label: string, on: boolean, text: string): Row => ({
-  name: label.toLowerCase(),
+  name: on ? "protect" : "unprotect",
   label,
   right: "change",
   when: (domain) => domain.protected !== on,
@@ -200,7 +201,7 @@ const configuration: Row[] = [
     run: (domain, { notes }) => post(pathOf("domains", domain.name), { spec: { notes } }, "PATCH"),
   },
   protection(
-    "Protect",
+    "Protect from deletion",
     true,
     "Nobody can delete the domain or its volumes, or detach its disks, until it is unprotected.",
   ),
@@ -210,6 +211,13 @@ const configuration: Row[] = [
 function BackupDialog({ domain: { name }, onClose }: Target) {
   const source = useList<Repository>("repositories");
   const options = loaded(source) ? source.map((repository) => [repository.name]) : [];
+  // Other users may not see the repositories that there are.
+  if (loaded(source) && options.length === 0 && may("cluster"))
+    return (
+      <Dialog title={`Back up: ${name}`} onClose={onClose}>
+        <NoRepository />
+      </Dialog>
+    );
   return (
     <ActionDialog
       label="Back up"
@@ -225,8 +233,23 @@ function BackupDialog({ domain: { name }, onClose }: Target) {
   );
 }
 
+function OpenBackups({ domain, onClose }: Target) {
+  useEffect(() => {
+    onClose();
+    location.hash = pageOf(domain.name, "backups");
+  }, []);
+  return null;
+}
+
 const copies: Row[] = [
   { name: "backup", label: "Back up", right: "snapshot", Dialog: BackupDialog },
+  {
+    name: "restore",
+    label: "Restore",
+    right: "snapshot",
+    when: (domain) => domain.last_backup_ms > 0,
+    Dialog: OpenBackups,
+  },
   {
     name: "snapshot",
     label: "Snapshot",

@@ -2,19 +2,19 @@
 import type { ComponentChildren } from "preact";
 import { pageOf, pathOf } from "../../api/api";
 import { may } from "../../api/rights";
-import { events, eventsRead, seesCluster, useList } from "../../api/store";
-import type { DomainInFull, Spec, Volume } from "../../api/types";
+import { seesCluster, useList } from "../../api/store";
+import type { DomainInFull, Network, Spec, Volume } from "../../api/types";
 import { bytes, clock, count, duration } from "../../components/format";
 import { Loaded } from "../../components/loading";
+import { Command } from "../../components/parts";
 import { Graphs, useUsage } from "../../components/usage";
-import { EventLines } from "../cluster/cluster";
+import { History } from "../cluster/history";
 import { Hardware } from "./hardware";
 import { Preview } from "./preview";
 import { Replication } from "./replication";
 import { Snapshots } from "./snapshots";
+import { sshLogin } from "./sshlogin";
 import { backupFailure, cpuUsage, lastBackup, replicaSummary } from "./summary";
-
-const HISTORY_EVENTS = 12;
 
 type Props = { domain: DomainInFull };
 
@@ -83,6 +83,25 @@ function Protection({ domain }: Props) {
   return <Facts title="Protection" facts={facts} />;
 }
 
+function Login({ domain }: Props) {
+  const networks = useList<Network>("networks");
+  const show = (list: Network[]) => {
+    const { line, hints } = sshLogin(domain.spec, list);
+    return (
+      <>
+        <Command text={line} />
+        <p class="muted">{hints.join(" ")}</p>
+      </>
+    );
+  };
+  return (
+    <section class="panel" aria-label="Log in">
+      <h2>Log in</h2>
+      <Loaded reply={networks}>{show}</Loaded>
+    </section>
+  );
+}
+
 /** What was changed for the next start. */
 function Pending({ domain }: Props) {
   const text = ([key, value]: [string, unknown]) => {
@@ -96,7 +115,6 @@ function Pending({ domain }: Props) {
 
 export function Overview({ domain }: Props) {
   const { name, spec } = domain;
-  const history = events.value.filter((event) => event.subject === `domain ${name}`);
   const usage = useUsage(pathOf("domains", name), "1h");
   return (
     <>
@@ -106,6 +124,9 @@ export function Overview({ domain }: Props) {
         <Details domain={domain} />
         <Protection domain={domain} />
       </div>
+      {domain.state === "running" && !!spec.cloud_init?.ssh_keys.length && spec.nics.length > 0 && (
+        <Login domain={domain} />
+      )}
       {spec.notes && (
         <section class="panel" aria-label="Notes">
           <h2>Notes</h2>
@@ -120,11 +141,7 @@ export function Overview({ domain }: Props) {
       <Loaded reply={usage}>
         {(hour) => hour.measured_s.some(Boolean) && <Graphs usage={hour} name={name} first={3} />}
       </Loaded>
-      <section class="panel" aria-label="History">
-        <h2>History</h2>
-        <EventLines list={history.slice(-HISTORY_EVENTS).reverse()} />
-        <Loaded reply={eventsRead.value}>{() => history.length === 0 && <p class="muted">No recent events</p>}</Loaded>
-      </section>
+      <History subject={`domain ${name}`} />
     </>
   );
 }

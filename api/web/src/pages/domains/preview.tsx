@@ -51,11 +51,11 @@ function Screenshot({ name }: { name: string }) {
       picture.close();
       setDrawn(true);
     }
-    async function repeat() {
-      if (!document.hidden) await draw().catch(setDrawn);
+    async function repeat(first = false) {
+      if (first || !document.hidden) await draw().catch(setDrawn);
       if (canvas.current) timer = window.setTimeout(repeat, REFRESH_MS);
     }
-    repeat();
+    repeat(true);
     return () => clearTimeout(timer);
   }, []);
   return (

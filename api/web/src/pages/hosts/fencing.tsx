@@ -7,6 +7,9 @@ import { may } from "../../api/rights";
 import { domains } from "../../api/store";
 import type { Host } from "../../api/types";
 
+/** Hosts are set up one after the other, and mostly have the same kind of device. */
+let lastAgent = "fence_ipmilan";
+
 export function setFenceDevice({ name: host }: Host): DialogButtonProps {
   return {
     offered: may("cluster"),
@@ -18,13 +21,22 @@ export function setFenceDevice({ name: host }: Host): DialogButtonProps {
       `The cluster uses it to switch ${host} off, before it restarts its domains elsewhere. ` +
       "It replaces all earlier devices of this host. Test it on the page Hosts.",
     fields: [
-      { name: "agent", label: "Agent", initial: "fence_ipmilan" },
+      {
+        name: "agent",
+        label: "Agent",
+        get initial() {
+          return lastAgent;
+        },
+      },
       { name: "params", label: "Parameters", example: "ip=192.0.2.102 username=admin lanplus=1", optional: true },
       { name: "password", label: "Password", type: "password", optional: true },
       { name: "watchdog", label: "If it fails, rely on the host's watchdog", type: "checkbox" },
     ],
     command: (draft) => fenceCommand(host, draft),
-    run: async (draft) => post(pathOf("hosts", host, "fence", "devices"), { devices: devicesOf(draft) }, "PUT"),
+    run: async (draft) => {
+      await post(pathOf("hosts", host, "fence", "devices"), { devices: devicesOf(draft) }, "PUT");
+      lastAgent = draft.agent!;
+    },
   };
 }
 

@@ -17,6 +17,7 @@ import { OfferButton } from "../../components/offer";
 import { listOf } from "../../frame/inventory";
 import { Findings } from "../../frame/problems";
 import { Chips } from "../cluster/cluster";
+import { History } from "../cluster/history";
 import { hostActions, ModeButtons } from "./hostactions";
 import { Usage } from "../../components/usage";
 
@@ -74,7 +75,8 @@ function HostRow({ host, alone }: { host: Host; alone: boolean }) {
         <a href={listOf(`host:${host.name}`)}>{count(host.domains, "domain")}</a>
       </td>
       <td>
-        Gantry {host.version}, QEMU {host.qemu_version} <span class="muted">{host.accel}</span>
+        Gantry {host.version}, QEMU {host.qemu_version}{" "}
+        <span class="muted">{host.accel === "tcg" ? "emulated" : host.accel}</span>
         {host.missing_components.length > 0 && <p class="muted">without {host.missing_components.join(", ")}</p>}
       </td>
       <td>{(host.labels ?? []).join(" ")}</td>
@@ -133,6 +135,7 @@ function HostPage({ name }: { name: string }) {
         <h2>Domains</h2>
         <Chips list={places.value.onHost.get(name) ?? []} more={`host:${name}`} flowing />
       </section>
+      <History subject={`host ${name}`} />
       <Usage path={pathOf("hosts", name)} name={name} command={command("top", "--of-host", name)} />
       <Links shown={[host]} />
     </>

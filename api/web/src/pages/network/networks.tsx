@@ -11,6 +11,14 @@ import type { Network } from "../../api/types";
 
 const onBridge = ({ type }: Values) => type === "bridge" || type === "vlan";
 
+const KINDS: Values = {
+  bridge: "Domains are in the network of that bridge. Their addresses come from your DHCP server, or are fixed.",
+  vlan: "Domains are in that VLAN. Their addresses come from your DHCP server, or are fixed.",
+  nat: "The cluster assigns the addresses. Domains reach the outside; you reach them through the gateway host.",
+  routed: "The cluster assigns the addresses. Your router needs a route to the subnet.",
+  isolated: "Domains reach only each other.",
+};
+
 const fields: Field[] = [
   { name: "name", label: "Name" },
   {
@@ -37,6 +45,7 @@ export function AddNetwork({ kind }: { kind?: string }) {
       label="Add"
       opener="New network"
       title="Add a network"
+      text={({ type }) => KINDS[type!]!}
       fields={fields.map((field) => (field.name === "type" ? { ...field, initial: kind } : field))}
       command={(draft) => {
         const place = onBridge(draft) ? draft.bridge + (draft.type === "vlan" ? `.${draft.vlan}` : "") : draft.subnet;

@@ -41,7 +41,7 @@ export const poolField = (pools: Pool[], label = "Pool"): Field => ({
   label,
   options: pools.map((pool) => [
     pool.name,
-    `${pool.name} (${isFinite(freeIn(pool)) ? `${bytes(freeIn(pool))} free` : "unreachable"})`,
+    `${pool.name} (${isFinite(freeIn(pool)) ? `${bytes(freeIn(pool))} free` : "no host reports it ready"})`,
   ]),
 });
 
