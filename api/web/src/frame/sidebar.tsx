@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import { pageOf, pathOf } from "../api/api";
 import { domainByName, domains, hosts, places, seesCluster } from "../api/store";
 import type { Domain } from "../api/types";
+import { count } from "../components/format";
 import { State } from "../components/parts";
 import { foremost, isNotUp, listOf } from "./inventory";
 import { groups, mayOpen } from "./pages";
@@ -76,6 +77,7 @@ function Branch({ name, state, visited }: { name: string; state: string; visited
 }
 
 function Hosts() {
+  const stopped = places.value.stopped.filter(({ state }) => state === "stopped").length;
   const visited = nameAt("hosts") || domainByName.value.get(nameAt("domain"))?.host;
   return (
     <ul class="tree">
@@ -83,6 +85,11 @@ function Hosts() {
         <Branch key={name} name={name} state={state} visited={name === visited} />
       ))}
       <More n={hosts.value.length - HOSTS} href="#/hosts" />
+      {stopped > 0 && (
+        <li class="more">
+          <a href={listOf("state:stopped")}>{count(stopped, "stopped domain")}</a>
+        </li>
+      )}
     </ul>
   );
 }

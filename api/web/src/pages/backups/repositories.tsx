@@ -125,7 +125,7 @@ export function AddDialog({ onClose, onAdded = onClose }: { onClose: () => void;
 export function NoRepository({ onAdded }: { onAdded?: () => void }) {
   const [open, setOpen] = useState(false);
   return (
-    <div class="inline">
+    <div class="title">
       <p>Backups need a repository, and there is none yet.{!may("cluster") && " An administrator can add one."}</p>
       <Button offered={may("cluster")} kind="primary" onClick={() => setOpen(true)}>
         Add a repository…
