@@ -253,12 +253,11 @@ void disk_reader_close_backup(struct disk_reader *r)
 	r->closing = true;
 	pthread_cond_broadcast(&r->wanted);
 	pthread_mutex_unlock(&r->lock);
-	for (unsigned i = 0; i < FETCHERS; i++) {
-		if (r->fetchers[i])
-			pthread_join(r->fetchers[i], NULL);
-		if (r->repos[i])
-			repo_close(r->repos[i]);
-	}
+	/* A fetcher has any of the handles, so all must have ended before one is closed. */
+	for (unsigned i = 0; i < FETCHERS && r->fetchers[i]; i++)
+		pthread_join(r->fetchers[i], NULL);
+	for (unsigned i = 0; i < FETCHERS; i++)
+		repo_close(r->repos[i]);
 	for (unsigned i = 0; i < r->n_slots; i++)
 		free(r->slots[i].data);
 	disk_index_free(r->index);

@@ -165,6 +165,20 @@ static void test_failed_chunk_read_can_be_retried(void **state)
 	free(gone);
 }
 
+/* The sanitizers see a fetcher that uses a closed handle. */
+static void test_reader_closes_while_chunks_are_prefetched(void **state)
+{
+	for (int round = 0; round < 40; round++) {
+		struct disk_reader *fresh;
+		uint64_t got;
+
+		assert_int_equal(disk_reader_open_backup(repo, &disk, &fresh, &err), 0);
+		assert_int_equal(disk_reader_read_backup(fresh, &got, 8, chunk_bytes, &err), 0);
+		disk_reader_close_backup(fresh);
+		assert_int_equal(got, pattern_at(chunk_bytes));
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -172,6 +186,7 @@ int main(void)
 		cmocka_unit_test(test_backup_disk_reads_sequentially_to_last_byte),
 		cmocka_unit_test(test_backup_holes_are_detected_without_reading),
 		cmocka_unit_test(test_failed_chunk_read_can_be_retried),
+		cmocka_unit_test(test_reader_closes_while_chunks_are_prefetched),
 	};
 
 	return cmocka_run_group_tests(tests, store_disk, remove_disk);
