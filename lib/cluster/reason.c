@@ -52,7 +52,7 @@ static const struct reason_template {
 	[CODE(NOT_HA)] = {0, "it is not HA: start it manually"},
 
 	/* A domain is on its way. */
-	[CODE(BEING_DESTROYED)] = {0, "is being destroyed"},
+	[CODE(BEING_DESTROYED)] = {0, "is being powered off"},
 	[CODE(BEING_SHUT_DOWN)] = {0, "is being shut down"},
 	[CODE(BEING_SAVED)] = {0, "is being saved"},
 	[CODE(BEING_REVERTED)] = {0, "is being reverted to a snapshot"},

@@ -24,7 +24,7 @@ SCRIPTS = {
         reboot d --force; pause d; unpause d; migrate d hostB; live-update d --dry-run; save d; restore d --verify
         restore d; shutdown d --no-wait; destroy d; snapshot create d s; snapshot list; snapshot show d s
         snapshot revert d s --yes; snapshot delete d s --yes; rename d e; export e --format ova --to e.ova
-        template create t --from e; template list; template show t; clone t c --no-start; undefine c --yes
+        template create t --from e; template list; template show t; clone t c --no-start; delete c --yes
         vol delete vms/c --yes; template delete t --yes; import e.ova --pool vms --name imported
         create u.cfg --no-start; enroll-keys u --yes; device create g pci:1234:0001; pci-attach u g; pci-list u
         pci-detach u g; device create s usb:1234:0009; usbdev-attach u s; usb-list u; usbdev-detach u s

@@ -357,7 +357,7 @@ def test_ui_clones_converts_to_template_and_deletes_domain(cluster, page, hand, 
     with job("convert a domain to a template"):
         open_actions(hand, "twin")
         submit_dialog(hand, "[role=menuitem]", "Convert to template", name="model")
-        page.find(".choice label", "model")
+        page.find("[name=template]", "model")
     assert "model" in cluster.ctl("template", "list").stdout
     with job("delete a domain with its volumes"):
         open_actions(hand, "old")

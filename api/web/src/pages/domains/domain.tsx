@@ -5,7 +5,7 @@ import { may, type Right } from "../../api/rights";
 import { domainByName, refresh, useResource, useResponse } from "../../api/store";
 import type { Domain, DomainInFull } from "../../api/types";
 import { Conditions } from "../../components/conditions";
-import { loaded, Loaded, type Reply } from "../../components/loading";
+import { loaded, Loaded } from "../../components/loading";
 import { Menu, Popup, type Point } from "../../components/menu";
 import { Button, State } from "../../components/parts";
 import { Usage } from "../../components/usage";
@@ -69,13 +69,13 @@ const tabs: { path: string; title: string; right?: Right }[] = [
   { path: "backups", title: "Backups", right: "snapshot" },
 ];
 
-function Tab({ tab, domain, details }: { tab: string; domain: Domain; details: Reply<DomainInFull> }) {
+function Tab({ tab, domain }: { tab: string; domain: DomainInFull }) {
   const { name } = domain;
   if (tab === "console") return <Console domain={name} />;
   if (tab === "usage") return <Usage path={pathOf("domains", name)} name={name} command={command("top", name)} />;
   if (tab === "backups") return <DomainBackups domain={domain} />;
-  const display = (full: DomainInFull) => (hasDisplay(full) ? <Display domain={name} /> : <NoDisplay domain={full} />);
-  return <Loaded reply={details}>{(full) => (tab === "display" ? display(full) : <Overview domain={full} />)}</Loaded>;
+  if (tab === "display") return hasDisplay(domain) ? <Display domain={name} /> : <NoDisplay domain={domain} />;
+  return <Overview domain={domain} />;
 }
 
 export function DomainPage({ name, tab: wanted = "" }: { name: string; tab?: string }) {
@@ -103,7 +103,7 @@ export function DomainPage({ name, tab: wanted = "" }: { name: string; tab?: str
           </a>
         ))}
       </nav>
-      <Tab tab={tab} domain={domain} details={details} />
+      <Loaded reply={details}>{(full) => <Tab tab={tab} domain={full} />}</Loaded>
     </>
   );
 }
