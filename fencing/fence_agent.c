@@ -156,7 +156,7 @@ static void on_fence_device_confirmed(struct fence_run *r)
 	else if (r->goal == GOAL_VERIFY_OFF)
 		buf_printf(&r->agreed, " found it already off");
 	else
-		buf_printf(&r->agreed, " switched it %s in %.1f s", fence_power_action_name(r), seconds);
+		buf_printf(&r->agreed, " %s in %.1f s", r->goal == GOAL_ON ? "switched it on" : "fenced it", seconds);
 	if (r->at + 1 < r->n && r->devices[r->at + 1]->level == d->level) {
 		r->at++;
 		try_next_fence_device(r);

@@ -28,7 +28,7 @@ struct fence_target {
 };
 
 struct fence_run;
-/* rc 0: the host is confirmed off, `confirmation` says how ("fence_ipmilan switched it off in 1.9 s");
+/* rc 0: the host is confirmed off, `confirmation` says how ("fence_ipmilan fenced it in 1.9 s");
  * confirmed_by: FENCE_METHOD_TIME if one of the devices that had to agree was a watchdog, so the confirmation holds
  * only for a host whose self-fence was on. Otherwise err says what failed. */
 typedef void (*fence_cb)(void *data, int rc, Gantry__FenceMethod confirmed_by, const char *confirmation,

@@ -12,7 +12,7 @@ static void test_fencing_is_confirmed_by_off_then_status(void **state)
 	device(b, "fence_good", 1, 5, NULL);
 	assert_int_equal(fence(b), 0);
 	assert_file(b, "calls", "fence_good off\nfence_good status\n");
-	assert_has(b->confirmation, "fence_good switched it off in ");
+	assert_has(b->confirmation, "fence_good fenced it in ");
 	assert_int_equal(b->confirmed_by, BY(DEVICE));
 }
 
@@ -150,8 +150,8 @@ static void test_all_devices_of_fence_level_must_succeed(void **state)
 	device(b, "fence_psu2", 1, 5, NULL);
 	assert_int_equal(fence(b), 0);
 	assert_file(b, "calls", "fence_psu1 off\nfence_psu1 status\nfence_psu2 off\nfence_psu2 status\n");
-	assert_has(b->confirmation, "fence_psu1 switched it off");
-	assert_has(b->confirmation, "; fence_psu2 switched it off");
+	assert_has(b->confirmation, "fence_psu1 fenced it");
+	assert_has(b->confirmation, "; fence_psu2 fenced it");
 }
 
 static void test_one_failing_device_fails_its_fence_level(void **state)
@@ -184,7 +184,7 @@ static void test_next_fence_level_is_tried_after_failure(void **state)
 	assert_file(b, "calls",
 		    "fence_good off\nfence_good status\nfence_bad off\nfence_last off\nfence_last status\n");
 	/* What the failed level said is no part of the confirmation. */
-	assert_int_equal(strncmp(b->confirmation, "fence_last (level 2) switched it off", 36), 0);
+	assert_int_equal(strncmp(b->confirmation, "fence_last (level 2) fenced it", 30), 0);
 	assert_has_not(b->confirmation, "fence_good");
 }
 
@@ -561,7 +561,7 @@ static void test_fence_level_with_watchdog_counts_as_time_based(void **state)
 	assert_int_equal(b->rc, 0);
 	assert_int_equal(b->confirmed_by, BY(TIME));
 	assert_has(b->confirmation, "watchdog reset it");
-	assert_has(b->confirmation, "fence_good switched it off");
+	assert_has(b->confirmation, "fence_good fenced it");
 	bench_forget_devices(b);
 	/* One that agreed by time in a level that then failed does not make a later one rest on it. */
 	agent(b, "fence_bad", "exit 1\n");

@@ -151,7 +151,7 @@ static void test_real_fence_test_power_cycles_host(void **state)
 	open_unix(&c);
 	request_fence_test(&c, "hostB", true);
 	expect_step(&c, "fence_test/1 status ok: on");
-	expect_step(&c, "fence_test/1 off ok: fence_test switched it off in ");
+	expect_step(&c, "fence_test/1 off ok: fence_test fenced it in ");
 	/* It is switched on when the cluster has dealt with its death, not before. */
 	note(&c, 10, "still there");
 	assert_int_equal(next_reply(&c)->id, 10);

@@ -6,7 +6,7 @@ import { domainByName, refresh, useResource, useResponse } from "../../api/store
 import type { Domain, DomainInFull } from "../../api/types";
 import { Conditions } from "../../components/conditions";
 import { loaded, Loaded } from "../../components/loading";
-import { Menu, Popup, type Point } from "../../components/menu";
+import { Menu, Popup, type MenuItem, type Point } from "../../components/menu";
 import { Button, State } from "../../components/parts";
 import { Usage } from "../../components/usage";
 import { DomainBackups } from "../backups/domainbackups";
@@ -28,6 +28,9 @@ function Actions({ domain }: { domain: Domain }) {
   const offered = actions.filter((action) => possible(action, domain));
   const main = offered.find((action) => MAIN_ACTIONS.includes(action.name));
   const others = offered.filter((action) => action !== main);
+  const items: MenuItem[] = others.map((action) => ({ ...entryOf(action, domain), onSelect: () => setChosen(action) }));
+  if (main?.name === "shutdown" && may("create", { domain: domain.name }))
+    items.push({ label: "To delete it, shut it down first…", group: "hint", onSelect: () => setChosen(main) });
   return (
     <div class="actions" role="toolbar" aria-label={`Actions for ${domain.name}`}>
       {main && (
@@ -35,10 +38,7 @@ function Actions({ domain }: { domain: Domain }) {
           {entryOf(main, domain).label}
         </Button>
       )}
-      <Menu
-        label="Actions"
-        items={others.map((action) => ({ ...entryOf(action, domain), onSelect: () => setChosen(action) }))}
-      />
+      <Menu label="Actions" items={items} />
       {chosen && <RunAction action={chosen} domain={domain} onClose={() => setChosen(undefined)} />}
     </div>
   );

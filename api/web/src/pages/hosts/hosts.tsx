@@ -77,7 +77,9 @@ function HostRow({ host, alone }: { host: Host; alone: boolean }) {
       <td>
         Gantry {host.version}, QEMU {host.qemu_version}{" "}
         <span class="muted">{host.accel === "tcg" ? "emulated" : host.accel}</span>
-        {host.missing_components.length > 0 && <p class="muted">without {host.missing_components.join(", ")}</p>}
+        {host.missing_components.length > 0 && (
+          <p class="muted">Optional, and missing: {host.missing_components.join(", ")}</p>
+        )}
       </td>
       <td>{(host.labels ?? []).join(" ")}</td>
       <td class="actions">
