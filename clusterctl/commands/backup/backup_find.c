@@ -256,8 +256,9 @@ int backups_find_by_name_and_time(struct invocation *inv, const char *what, stru
 	bool by_time = *s.time && strcmp(s.time, LAST) != 0;
 	if (rc == 0 && !ret->n)
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
-				    "no backup '%.100s'; see 'clusterctl backup list%s%.60s'", what, by_time ? " " : "",
-				    by_time ? name : "");
+				    by_time ? "no backup '%.100s'; see 'clusterctl backup list %.60s'"
+					    : "no backup '%.100s'; see 'clusterctl backup list'",
+				    what, name);
 	if (rc < 0)
 		return rc;
 	qsort(ret->list, ret->n, sizeof(*ret->list), compare_backups_newest_first);

@@ -364,6 +364,30 @@ def test_read_only_user_sees_no_modifying_buttons(page, one_of_each):
     harmless = {"Copy", "Actions"}
     page.log_in("anna")
     page.find(".user", "anna")
+    pages = {
+        "hosts": "[data-fence=hostA]",
+        "storage": "main:has([data-template]) [data-volume]",
+        "networks": "[data-network]",
+        "firewall": "[data-set]",
+        "rules": "[data-rule]",
+        "backups": "[data-backup=db1]",
+        "maintenance": ".hosts th",
+        "settings": "[data-setting]",
+        "settings/file": "[name=file]",
+        "balancing": "[data-setting]",
+        "devices": "[name=host]",
+        "links": "[data-links]",
+        "live-update": "[data-qemu]",
+        "peers": "[aria-label=Peers] p",
+        "tasks": "[data-task]",
+        "domain/db1/console": "[aria-label=Snapshots] th",
+        "domain/idle": "[aria-label=Notes]",
+        "notifications": "[data-target]",
+        "certificates": "[data-certificate]",
+        "audit": ".empty",
+        "users": ".empty",
+        "create": ".empty",
+    }
     for place, shown in pages.items():
         page.go(f"#/{place}")
         page.find(shown)
@@ -454,12 +478,18 @@ def test_ui_labels_host_adds_fence_device_and_fences_host(cluster, page):
 
 # Each page, and what it shows once it has loaded.
 PAGES = {
+    "": "[data-domain=db1]",
+    "domains": "[aria-label='Select db1']",
     "hosts": "[data-fence=hostA]",
-    "storage": "main:has([data-template]) [data-volume]",
+    "users": "[data-token]",
+    "account": "[data-token]",
+    "hosts/hostA": ".graphs canvas",
+    "storage": "[data-volume]",
     "networks": "[data-network]",
     "firewall": "[data-set]",
-    "rules": "[data-rule]",
     "backups": "[data-backup=db1]",
+    "notifications": "[data-target]",
+    "certificates": "[data-certificate]",
     "maintenance": ".hosts th",
     "settings": "[data-setting]",
     "settings/file": "[name=file]",
@@ -468,14 +498,24 @@ PAGES = {
     "links": "[data-links]",
     "live-update": "[data-qemu]",
     "peers": "[aria-label=Peers] p",
+    "whatif": "[aria-pressed]",
     "tasks": "[data-task]",
-    "domain/db1/console": "[aria-label=Snapshots] th",
-    "domain/idle": "[aria-label=Notes]",
-    "notifications": "[data-target]",
-    "certificates": "[data-certificate]",
-    "audit": ".empty",
-    "users": ".empty",
-    "create": ".empty",
+    "timeline": ".events li",
+    "audit": "[data-action]",
+    "projects": ".empty",
+    "create": "[name=template]",
+    "create/iso": "[value=iso]:checked",
+    "create/image": "[value=image]:checked",
+    "create/import": "[name=files]",
+    "create/file": "[name=config]",
+    "domain/db1": "[data-disk]",
+    "domain/idle": "[aria-label=Notes] .lines",
+    "domain/db1/usage": ".graphs canvas",
+    "domain/db1/console": ".xterm-rows",
+    "domain/db1/display": ".display canvas",
+    "domain/db1/backups": ".tabs [aria-current][href$=backups]",
+    "security": "[aria-label='Second factors']",
+    "rules": "[data-rule]",
 }
 PAGES_IN_MENU = "return [...document.querySelectorAll('[data-page]')].map((li) => li.dataset.page)"
 
@@ -501,46 +541,6 @@ def test_pages_pass_axe_accessibility_check(page, one_of_each, phone, desktop):
     page.find("[name=user]")
     check("login")
     page.log_in("boss")
-    pages = {
-        "": "[data-domain=db1]",
-        "domains": "[aria-label='Select db1']",
-        "hosts": "[data-fence=hostA]",
-        "users": "[data-token]",
-        "account": "[data-token]",
-        "hosts/hostA": ".graphs canvas",
-        "storage": "[data-volume]",
-        "networks": "[data-network]",
-        "firewall": "[data-set]",
-        "backups": "[data-backup=db1]",
-        "notifications": "[data-target]",
-        "certificates": "[data-certificate]",
-        "maintenance": ".hosts th",
-        "settings": "[data-setting]",
-        "settings/file": "[name=file]",
-        "balancing": "[data-setting]",
-        "devices": "[name=host]",
-        "links": "[data-links]",
-        "live-update": "[data-qemu]",
-        "peers": "[aria-label=Peers] p",
-        "whatif": "[aria-pressed]",
-        "tasks": "[data-task]",
-        "timeline": ".events li",
-        "audit": "[data-action]",
-        "projects": ".empty",
-        "create": "[name=template]",
-        "create/iso": "[value=iso]:checked",
-        "create/image": "[value=image]:checked",
-        "create/import": "[name=files]",
-        "create/file": "[name=config]",
-        "domain/db1": "[data-disk]",
-        "domain/idle": "[aria-label=Notes] .lines",
-        "domain/db1/usage": ".graphs canvas",
-        "domain/db1/console": ".xterm-rows",
-        "domain/db1/display": ".display canvas",
-        "domain/db1/backups": ".tabs [aria-current][href$=backups]",
-        "security": "[aria-label='Second factors']",
-        "rules": "[data-rule]",
-    }
     page.find(".top")
     assert set(page.driver.execute_script(PAGES_IN_MENU)) <= set(PAGES)
     for place, shown in PAGES.items():

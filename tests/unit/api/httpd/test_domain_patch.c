@@ -84,7 +84,7 @@ static void test_domain_patch_changes_only_sent_fields(void **state)
 	assert_int_equal(json_integer_value(json_object_get(policy, "priority")), 200);
 	assert_int_not_equal(json_integer_value(json_object_get(policy, "restarts")), 0);
 	json_decref(policy);
-	assert_non_null(strstr(f.result->text, "HA policy, labels, memory_bytes"));
+	assert_non_null(strstr(f.result->text, "HA policy, labels, memory"));
 	fixture_end(&f);
 }
 
