@@ -85,15 +85,13 @@ def test_edit_dialog_shows_concurrent_change(cluster, page):
     page.log_in("boss")
     page.go("#/domain/web1")
     page.click(page.menu(), "Edit")
-    page.find("[name=priority]").clear()
-    page.type("[name=priority]", "150")
+    page.fill(priority="150")
     cluster.ctl("ha", "set", "web1", "--priority", "42")
     page.click("dialog button.primary", "Save")
     assert "Somebody else" in page.find("dialog [role=alert]").text
     assert page.find("[name=priority]").get_attribute("value") == "42"
     assert "150" in page.find("dialog .lost").text
-    page.find("[name=labels]").clear()
-    page.type("[name=labels]", "tier=web")
+    page.fill(labels="tier=web")
     page.click("dialog button.primary", "Save")
     wait_until("it is changed", lambda: cluster.domain("web1")["labels"] == ["tier=web"], 20)
     wait_until("the dialog is closed", lambda: not page.find_visible("dialog"), 20)

@@ -67,7 +67,7 @@ function Indicators() {
   );
 }
 
-const tellUnlessEnded = ({ status, message }: Problem) =>
+const notifyUnlessEnded = ({ status, message }: Problem) =>
   status === 401 || showFailure(`You are still logged in. ${message}`);
 
 function SessionButtons() {
@@ -76,7 +76,7 @@ function SessionButtons() {
       <button class="plain" onClick={flipTheme} aria-label="Switch between light and dark">
         ◐
       </button>
-      <button class="plain" onClick={() => logout().catch(tellUnlessEnded)}>
+      <button class="plain" onClick={() => logout().catch(notifyUnlessEnded)}>
         Log out
       </button>
     </div>

@@ -21,7 +21,7 @@ interface Review {
   theirs?: string[];
 }
 
-/** An edited text outlives the editor, with the file that it is based on. It may have passwords, so it is not stored. */
+/** An edited text outlives the editor, and so does its original. It may have passwords, so it is not stored. */
 const draft = signal<{ base: ClusterFileText; text: string } | undefined>(undefined);
 addEventListener("beforeunload", (event) => void (draft.value && session.value && event.preventDefault()));
 

@@ -90,8 +90,8 @@ export function EditDialog({ name, runs, onClose }: { name: string; runs: boolea
       (error) => error instanceof Problem && error.status === 412,
     );
     if (overtaken) {
-      setLost(draft);
       await load();
+      setLost(draft);
     } else if (await act(`Edit ${name}`, line, () => sent)) {
       onClose();
     }
