@@ -96,7 +96,7 @@ def test_ui_lets_administrator_manage_users_roles_and_tokens(cluster, page):
 
     page.submit_dialog(f"{row} button", "Password", password="another password")
     page.log_in("otto", "another password")
-    page.find(".empty", "Your roles do not show you any domain")
+    page.find(".summary", "Your roles do not show you any domain")
     page.log_in("boss")
     page.click(".pages a", "Users")
     page.submit_dialog(f"{row} button", "Delete")

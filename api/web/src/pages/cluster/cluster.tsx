@@ -32,6 +32,9 @@ function Summary({ health, incident, memory_bytes, memory_used_bytes }: Overview
           <State state={state} quiet />
           <span data-health>{connected.value ? health.text : "State unknown"}</span>
         </h1>
+        {!seesCluster.value && domains.value.length === 0 && (
+          <p class="muted">Your roles do not show you any domain.</p>
+        )}
         {incident && (
           <p data-incident>
             {incident.title} at {clock(incident.time_ms)}: {incident.text}. <a href="#/timeline">Step by step</a>
