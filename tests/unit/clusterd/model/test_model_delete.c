@@ -101,6 +101,7 @@ static void test_backing_volume_stays(void **state)
 {
 	struct model indexed;
 
+	model_volume(&f.m, "vms", "other")->format = GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
 	pb_set_string(&model_volume(&f.m, "vms", "other")->stands_on, "b");
 	model_copy(&f.m, &indexed);
 	model_free(&f.m);

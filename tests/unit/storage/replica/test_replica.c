@@ -472,7 +472,8 @@ static void test_rolled_back_or_replaced_image_is_refused(void **state)
 	uint64_t generation;
 
 	copy_file(b.image, copy);
-	write_new_generation(&b, 'x');
+	write_new_generation(&b, 'x'); /* the copy may have this generation, which was not reported yet */
+	write_new_generation(&b, 'y');
 	generation = b.report->generation;
 	side_end(&b, 0);
 	copy_file(copy, b.image);
