@@ -12,6 +12,10 @@ function add(name, body) {
   if (schema) bodies[name] = schema;
 }
 
+// quicktype begins a new word after a digit, as in "s3_resume".
+for (const operation of Object.values(paths).flatMap(Object.values))
+  operation.operationId = operation.operationId.replaceAll(/(\d)([a-z])/g, "$1_$2");
+
 for (const { operationId, requestBody, responses } of Object.values(paths).flatMap(Object.values)) {
   add(`${operationId}_request`, requestBody);
   add(`${operationId}_answer`, responses["200"] ?? responses["2XX"]);

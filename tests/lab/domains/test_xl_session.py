@@ -40,7 +40,7 @@ def test_create_starts_existing_stopped_domain_with_updated_config(cluster, conf
     cluster.ctl("unpause", "own")
     cluster.ctl("destroy", "own", host=HERE)
     refused(cluster, Status.EXISTS, "with other disks", "create", config, "disk=['/run/other.img,,xvda']")
-    assert "memory_bytes" in cluster.ctl("create", config, "memory=144", host=HERE).stderr
+    assert "changed: memory" in cluster.ctl("create", config, "memory=144", host=HERE).stderr
     again = cluster.domain("own", HERE)
     assert again["state"] == "running" and again["host"] == HERE and again["spec"]["memory_bytes"] == 144 << 20
     assert (
