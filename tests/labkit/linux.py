@@ -3,6 +3,7 @@
 Every function raises OSError that names what was tried. Nothing here keeps state.
 """
 
+import contextlib
 import ctypes
 import mmap
 import os
@@ -105,3 +106,14 @@ def warm_memory(mib):
     memory.madvise(mmap.MADV_HUGEPAGE)
     memory.madvise(MADV_POPULATE_WRITE)
     memory.close()
+
+
+@contextlib.contextmanager
+def network_of(pid):
+    """Moves this thread, and what it starts meanwhile, to the network namespace of a process. Open sockets stay."""
+    with open("/proc/thread-self/ns/net") as own, open(f"/proc/{pid}/ns/net") as other:
+        _check(_libc.setns(other.fileno(), CLONE_NEWNET), "setns")
+        try:
+            yield
+        finally:
+            _check(_libc.setns(own.fileno(), CLONE_NEWNET), "setns")

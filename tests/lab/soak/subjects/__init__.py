@@ -1,0 +1,25 @@
+"""The subjects of the soak test. Each may use the objects of those before it."""
+
+from lab.soak.subjects.access import Access
+from lab.soak.subjects.backups import Backups
+from lab.soak.subjects.disks import Disks
+from lab.soak.subjects.domains import Domains
+from lab.soak.subjects.hosts import Hosts
+from lab.soak.subjects.leaks import Leaks
+from lab.soak.subjects.networks import Networks
+from lab.soak.subjects.outages import Outages
+from lab.soak.subjects.policies import Policies
+from lab.soak.subjects.storage import Storage
+
+SUBJECTS = (
+    Outages,
+    Hosts,
+    Storage,
+    Networks,
+    Domains,
+    Disks,
+    Backups,
+    Policies,
+    Access,
+    Leaks,
+)

@@ -1,0 +1,7 @@
+"""Pools and volumes, and faults of disks."""
+
+from lab.soak.subject import Subject
+
+
+class Storage(Subject):
+    pass

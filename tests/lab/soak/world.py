@@ -1,0 +1,123 @@
+"""The lab of a soak test, and the last view of its cluster."""
+
+import contextlib
+import json
+import sys
+import tempfile
+from pathlib import Path
+
+from lab.soak.subject import ADMINS, Violation
+from lab.support.labs import make_lab
+from labkit import linux
+from labkit.cluster import Cluster, wait_until
+from labkit.layout import TREE, LabError, host_address
+
+sys.path.insert(0, str(TREE / "api/python"))
+import gantry  # noqa: E402
+
+MIB = 1 << 20
+WORKER = "hostD"
+RETRY_S = 10  # of an operation, if no host takes it
+CHECKER = "checker"
+CHECKER_RETRY_S = 90
+
+
+def eventually(check, complaint, timeout_s=60):
+    """Polls until complaint() returns nothing. After the timeout its last value is the message of a Violation."""
+    last = None
+
+    def is_gone():
+        nonlocal last
+        last = None
+        last = complaint()
+        return not last
+
+    try:
+        wait_until(check, is_gone, timeout_s, interval=0.3)
+    except LabError:
+        if not last:
+            raise
+        raise Violation(check, last) from None
+
+
+class View:
+    """The lists of the API at one moment. Objects are dicts as in docs/admin/json.md."""
+
+    def __init__(self, api):
+        self.hosts, self.domains, self.templates, self.pools = (
+            {item["name"]: item for item in api.list(kind)} for kind in ("hosts", "domains", "templates", "pools")
+        )
+        self.volumes = {f"{item['pool']}/{item['name']}": item for item in api.list("volumes")}
+
+    def domains_in(self, *states):
+        return [name for name, domain in self.domains.items() if domain["state"] in states]
+
+
+class World(contextlib.ExitStack):
+    """Three members and a worker, with fence devices and the NFS pool "vms". This process is in the hub's network.
+
+    Each subject is an attribute with the name of its module: world.backups.
+    admin: the API for checks and hooks. view: as of the end of the last round, or the last refresh().
+    faults: the steps of the lasting faults. directory: for temporary files; the hosts see it, too.
+    """
+
+    def __init__(self, subject_classes):
+        super().__init__()
+        self.faults, self.tokens, self._clients = [], {}, {}
+        self.subjects = [subject_class(self) for subject_class in subject_classes]
+        for subject in self.subjects:
+            setattr(self, type(subject).__module__.rpartition(".")[2], subject)
+
+    def start(self):
+        self.directory = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="soak-")))
+        self.directory.chmod(0o1777)
+        self.lab = self.enter_context(make_lab("soak", hosts=4))
+        self.hub_pid = json.loads((self.lab.state / "supervisor.json").read_text())["pid"]
+        self.enter_context(linux.network_of(self.hub_pid))
+        self.cluster = Cluster(self.lab, workers=[WORKER], links=2)
+        for subject in self.subjects:
+            subject.prepare_hosts()
+        self.lab.kill(*self.lab.hosts)
+        for host in self.lab.hosts:
+            self.lab.on(host)
+        self.cluster.create_all()
+        for user in (CHECKER, *ADMINS):
+            self.cluster.ctl("user", "create", user, "--no-password")
+            self.cluster.ctl("grant", user, "admin")
+            self.tokens[user] = self.cluster.ctl("token", "create", user, "--user", user, "--days", 365).stdout.strip()
+        self.call("set_up")
+
+    def api(self, user):
+        """Returns the client of a user in `tokens`. Users begin at different hosts."""
+        token = self.tokens[user]
+        if token not in self._clients:
+            first = list(self.tokens).index(user) % len(self.lab.hosts)
+            hosts = [host_address(host) for host in self.lab.hosts[first:] + self.lab.hosts[:first]]
+            ca = str(self.lab.host_path("hostA", "/etc/gantry/pki/ca.crt"))
+            self._clients[token] = gantry.Cluster(hosts, token, ca, CHECKER_RETRY_S if user == CHECKER else RETRY_S)
+            self._clients[token].user = user
+        return self._clients[token]
+
+    @property
+    def admin(self):
+        return self.api(CHECKER)
+
+    def reconnect(self):
+        """Closes all connections. The next ones read the CA again."""
+        self._clients = {}
+
+    def refresh(self):
+        self.view = View(self.admin)
+        return self.view
+
+    def findings(self):
+        """Returns those of `cluster verify`."""
+        return self.admin.get("cluster/verify")["findings"]
+
+    def call(self, hook, reverse=False):
+        """Calls a hook of each subject, with a new view."""
+        for subject in self.subjects[:: -1 if reverse else 1]:
+            if hook in vars(type(subject)):
+                self.refresh()
+                getattr(subject, hook)()
+        self.refresh()
