@@ -1,9 +1,9 @@
 protoc_c = find_program('protoc-c')
 proto_generated = []
 proto_schemas = []
-foreach name : ['access', 'agent', 'audit', 'backup', 'clog', 'command', 'common', 'ctl', 'domain', 'domain_state',
-    'host', 'image', 'import', 'migration', 'model', 'network', 'new_domain', 'notify', 'pki', 'policy', 'replica',
-    'repository', 'storage', 'task', 'usage', 'worker']
+foreach name : ['access', 'agent', 'audit', 'backup', 'bug_report', 'clog', 'command', 'common', 'ctl', 'domain',
+    'domain_state', 'host', 'image', 'import', 'migration', 'model', 'network', 'new_domain', 'notify', 'pki', 'policy',
+    'replica', 'repository', 'storage', 'task', 'usage', 'worker']
   proto_schemas += files(name + '.proto')
   # Generated names keep the directory: #include "proto/model.pb-c.h".
   proto_generated += custom_target(name + '-pb',

@@ -372,3 +372,12 @@
 #define LIMIT_HTTPD_UNAUTHENTICATED 256 /* connections; a new one replaces the oldest of the address with the most */
 #define LIMIT_HTTPD_SITE_UNAUTHENTICATED 128	     /* connections per address or /64 */
 #define LIMIT_HTTPD_UNAUTHENTICATED_BYTES (4u << 20) /* their request bodies */
+
+/* Bug reports (docs/admin/bug-report.md). What exceeds a limit is left out, and the report names it. */
+#define LIMIT_BUG_REPORT_BYTES (64u << 20)	 /* the compressed archive */
+#define LIMIT_BUG_REPORT_TEXT_BYTES (256u << 20) /* the files of all hosts, which get equal shares */
+#define LIMIT_BUG_REPORT_HOST_BYTES (16u << 20)	 /* the files of one host */
+#define LIMIT_BUG_REPORT_HOST_FILES 256
+#define LIMIT_BUG_REPORT_MS 300000
+#define LIMIT_BUG_REPORT_SOURCE_MS 20000 /* for a host's files and commands, which are read concurrently */
+#define LIMIT_BUG_REPORT_JOBS 4		 /* gantry-report processes of one daemon */

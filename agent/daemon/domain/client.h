@@ -10,6 +10,7 @@
 
 struct guest_command;
 struct image_query;
+struct report_program;
 struct vnc_relay;
 
 /* A check that a client has requested, and whose result comes later; one of each kind at a time. */
@@ -34,6 +35,7 @@ struct client {
 	struct image_query *query;	     /* image_task.h */
 	struct guest_command *guest_command; /* guest_command.h */
 	struct vnc_relay *vnc;		     /* vnc_relay.h */
+	struct report_program *bug_report;   /* agent_clients.h */
 };
 
 void client_send(struct client *c, const Gantry__AgentMessage *message);
