@@ -85,6 +85,8 @@ class Host:
                 "environment": service_environment(),
                 "clock_library": str(self.build / "tests" / "lab" / "libshift-clock.so"),
             }
+            if (self.state / "clock-file").exists():
+                config["clock_file"] = (self.state / "clock-file").read_text()
             write_json(self.state / "boot.json", config)
             self.process = await asyncio.create_subprocess_exec(
                 PYTHON,

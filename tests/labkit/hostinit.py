@@ -133,6 +133,7 @@ class Init:
         self.poll_s = poll_s
         self.environment = config["environment"]
         self.clock_library = config["clock_library"]
+        self.clock_file = config.get("clock_file")
         self.listener = listener
         self.notices = notify_socket()
         log = "/var/log/gantry"
@@ -222,6 +223,7 @@ class Init:
             if now >= service.silent_at:
                 service.silent_at = None
                 service.hangs += 1
+                print(f"lab: {service.name} hangs", flush=True)
                 service.kill_at = now + STOP_TIMEOUT_S
                 os.kill(service.pid, signal.SIGABRT)
                 os.kill(service.pid, signal.SIGCONT)
@@ -240,6 +242,8 @@ class Init:
                     self.ended(service, os.waitstatus_to_exitcode(status))
 
     def ended(self, service, code):
+        if code < 0 and -code not in (signal.SIGKILL, signal.SIGTERM):
+            print(f"lab: {service.name} has crashed with signal {-code}", flush=True)
         service.pid = 0
         service.last_exit = code
         service.kill_at = service.silent_at = None
@@ -268,7 +272,10 @@ class Init:
         try:
             if service.name == "gantry-agent":
                 accept_weak_confinement(service.condition)
-            service.start(self.environment)
+            # Like QEMU, corosync's knet has the kernel wait until times of day.
+            is_shifted = self.clock_file and service.name != "corosync"
+            clock = {"LD_PRELOAD": self.clock_library, "LAB_CLOCK": self.clock_file} if is_shifted else {}
+            service.start(self.environment | clock)
         except OSError as error:
             service.last_exit = str(error)
             service.not_before = time.monotonic() + RESTART_DELAY_S

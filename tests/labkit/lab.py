@@ -107,6 +107,7 @@ class Lab:
         self.token = token or min(TOKEN_MS * self.deadline_scale, TOKEN_MAX_MS)
         self.with_parent = with_parent
         self.progress = lambda text: None
+        self._mounted_disks = {}
         if self.is_up():
             known = json.loads((self.state / "lab.json").read_text())
             self.hosts, self.build, self.token = known["hosts"], Path(known["build"]), known["token"]
@@ -318,8 +319,9 @@ class Lab:
         lines = [f"addr del {old}/{64 if ':' in old else 24} dev eth0" for old in former if old not in addresses]
         self.exec(host, ["ip", "-batch", "-"], input="\n".join([*lines, *map(add_address_command, addresses), ""]))
 
-    def heal(self, host=None):
-        self.command("heal", host=host)
+    def heal(self, host=None, cut=None):
+        """cut: only this one of the host: both, in, out, guest, or linkN."""
+        self.command("heal", host=host, cut=cut)
 
     def freeze(self, host):
         """SIGSTOP to every process of the host; its kernel still answers pings."""
@@ -360,6 +362,10 @@ class Lab:
         first call do not see it: call it with 0 and restart them, then it can be moved while they run."""
         self._require_host(host)
         self._request(self.host_state(host) / "init.sock", {"action": "clock", "seconds": seconds}, host)
+
+    def choose_clock_file(self, host, path):
+        """From its next boot on, the clock of the host's Gantry daemons is off by what this file says (shift_clock.c)."""
+        (self.host_state(host) / "clock-file").write_text(str(path))
 
     def setenv(self, host, **variables):
         """Add to the environment of the daemons that the host starts from now on, until it boots again."""
@@ -405,8 +411,17 @@ class Lab:
         """Where a durable file of a host (below /etc/gantry, /var/lib/gantry, ...) really is, host on or off."""
         for prefix, directory in DURABLE.items():
             if path == prefix or path.startswith(prefix + "/"):
-                return self.host_state(host) / directory / path[len(prefix) + 1 :]
+                disk = self.host_state(host) / directory
+                return self._mounted_disks.get(disk, disk) / path[len(prefix) + 1 :]
         raise LabError(f"{path} is not on a durable disk of the host; those are: {', '.join(DURABLE)}")
+
+    def mount_disk(self, host, path, source):
+        """From its next boot on, the host has this directory of the hub as one of its durable disks."""
+        disk = self.host_path(host, path)
+        if self.spawn_in_hub(["mount", "--bind", str(source), str(disk)]).wait():
+            raise LabError(f"cannot mount {source} as {path} of {host}")
+        supervisor = json.loads((self.state / "supervisor.json").read_text())["pid"]
+        self._mounted_disks[disk] = Path(f"/proc/{supervisor}/root{disk}")
 
     def wipe(self, host):
         """Takes what a cluster has left there from the system disk of a host that is off."""

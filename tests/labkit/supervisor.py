@@ -133,14 +133,14 @@ class Supervisor:
             host.cuts.update(request["directions"])
             return await self.network.apply_cuts(self.powered_hosts)
         if verb == "heal":
-            return await self.command_heal([host])
+            return await self.command_heal([host], request.get("cut"))
         if verb in ("freeze", "thaw"):
             return await self.command_freeze(host, verb)
         raise LabError(f"no command {verb!r}")
 
-    async def command_heal(self, hosts):
+    async def command_heal(self, hosts, cut=None):
         for host in hosts:
-            host.cuts.clear()
+            host.cuts = host.cuts - {cut} if cut else set()
         await self.network.apply_cuts(self.powered_hosts)
 
     async def command_freeze(self, host, verb):

@@ -1,5 +1,7 @@
 """Candidates for the arguments of operations and faults, and conditions for them."""
 
+from lab.soak.witness import init_pid
+
 BOOLEANS = (False, True)
 DOMAIN_NAMES = ("d1", "d2", "d3", "d4", "d5", "d6")  # few, so that features meet and names are reused
 
@@ -26,6 +28,19 @@ def hosts(world):
 
 def online_hosts(world):
     return [name for name, host in world.view.hosts.items() if host["state"] == "online"]
+
+
+def intact_hosts(world):
+    """Those that are online with their agent, and have no outage."""
+    connected = (name for name in online_hosts(world) if world.view.hosts[name]["agent_connected"])
+    return [name for name in connected if not world.outages.has_outage(name) and init_pid(world.lab, name)]
+
+
+def dispensable_hosts(world):
+    """The intact ones without which the cluster keeps its quorum."""
+    roles, intact = {name: host["role"] for name, host in world.view.hosts.items()}, intact_hosts(world)
+    voters = {name for name in intact if roles[name] == "member"}
+    return [name for name in intact if 2 * len(voters - {name}) > sum(role != "worker" for role in roles.values())]
 
 
 def other_hosts(world, domain):

@@ -116,7 +116,7 @@ class Runner:
         with contextlib.ExitStack() as repair:
             repair.callback(self.world.faults.remove, step)
             if symptom := repair.enter_context(action.function(subject, **step.arguments)):
-                self._symptoms.append((step, symptom))
+                self._symptoms.append((step, symptom, time.monotonic()))
                 self._repairs.push(repair.pop_all())
         return "injected"
 
@@ -138,7 +138,9 @@ class Runner:
         self.outcomes[step.name][step.outcome.partition(":")[0]] += 1
 
     def _repair(self):
-        for step, symptom in self._symptoms:
+        for step, symptom, injected_at in self._symptoms:
+            if self.world.outages.began_since(injected_at, step.arguments.get("host")):
+                continue  # that may hide or end it
             complaint = f"'cluster verify' does not show {step}"
             eventually(
                 "fault-not-shown",

@@ -88,6 +88,10 @@ class Subject:
     def check_settled(self):
         """After recover(), when all hosts are online and the tasks have ended."""
 
+    def deserves(self, finding):
+        """Whether what the users have done explains this finding of `cluster verify` although no fault is left."""
+        return False
+
     def clean_up(self):
         """At the end of an episode: deletes its objects and resets its settings, through the API."""
 

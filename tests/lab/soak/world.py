@@ -102,6 +102,11 @@ class World(contextlib.ExitStack):
     def admin(self):
         return self.api(CHECKER)
 
+    def api_at(self, host, user):
+        """Returns a new client that uses only this host."""
+        ca = str(self.lab.host_path(host, "/etc/gantry/pki/ca.crt"))
+        return gantry.Cluster([host_address(host)], self.tokens[user], ca, CHECKER_RETRY_S)
+
     def reconnect(self):
         """Closes all connections. The next ones read the CA again."""
         self._clients = {}

@@ -4,6 +4,7 @@ from lab.soak.subjects.access import Access
 from lab.soak.subjects.backups import Backups
 from lab.soak.subjects.disks import Disks
 from lab.soak.subjects.domains import Domains
+from lab.soak.subjects.health import Health
 from lab.soak.subjects.hosts import Hosts
 from lab.soak.subjects.leaks import Leaks
 from lab.soak.subjects.networks import Networks
@@ -21,5 +22,6 @@ SUBJECTS = (
     Backups,
     Policies,
     Access,
+    Health,
     Leaks,
 )
