@@ -132,7 +132,7 @@ def test_guest_resumes_when_full_file_pool_has_space_again(cluster):
 )
 def test_shared_volume_group_without_lock_manager_is_rejected(cluster, group, manager, reason, remedy):
     (group / "shared").write_text(manager)
-    refusal = cluster.ctl("pool", "create", "other", f"lvm-shared:lab{os.getpid()}", check=False).stderr
+    refusal = cluster.ctl("pool", "create", "other", f"lvm-shared:other{os.getpid()}", check=False).stderr
     (group / "shared").write_text("")
     wait_until("every host has the group again", lambda: cluster.ctl("pool", "list").stdout.count("ok on 3") == 2, 30)
     assert reason in refusal and remedy in refusal, refusal
