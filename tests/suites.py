@@ -38,6 +38,7 @@ class Stage:
     argv: list
     report: Path | None = None  # the JUnit XML that it writes; without one it counts as a single test
     prerequisite: bool = False  # it is no test, and the later stages need it
+    has_timeout: bool = True
 
 
 @dataclass
@@ -50,12 +51,14 @@ class Suite:
     prepare: list = field(default_factory=list)
     meson: dict = field(default_factory=dict)
     commands: dict = field(default_factory=dict)
+    module: str = ""
     lab: list = field(default_factory=list)
     remote: list = field(default_factory=list)
     realtime: bool = False
     ci: list = field(default_factory=list)
     ci_setup: list | None = None
     qemu: str | None = None  # from --qemu, not from the table
+    options: list = field(default_factory=list)  # for `module`, from the command line
 
 
 def load():
@@ -105,7 +108,7 @@ def lab_stage(suite, arguments):
 def stages_of(suite, pytest_arguments):
     groups = ["test", *suite.setup, *(["qemu"] if suite.qemu else [])]
     yield Stage("setup", ["tools/setup", *groups], prerequisite=True)
-    builds = ["tools/build programs lab-tools"] if suite.lab else []
+    builds = ["tools/build programs lab-tools"] if suite.lab or suite.module else []
     yield Stage("build", shell("\n".join(builds + suite.prepare)), prerequisite=True)
     for name, (build, *subjects) in suite.meson.items():
         # Unit tests spend half of their time waiting.
@@ -114,19 +117,22 @@ def stages_of(suite, pytest_arguments):
         yield Stage(name, argv, Path(build, "meson-logs/testlog.junit.xml"))
     for name, command in suite.commands.items():
         yield Stage(name, shell(f"set -x; {command}"))
+    if suite.module:
+        argv = ["env", "PYTHONPATH=tests", sys.executable, "-B", "-m", suite.module, *suite.options]
+        yield Stage(suite.module, argv, has_timeout=not suite.options)
     if suite.lab:
         yield lab_stage(suite, pytest_arguments)
     if suite.remote:
         yield replace(lab_stage(replace(suite, lab=suite.remote), ["--remote"]), name="remote")
 
 
-def execute(argv):
+def execute(argv, timeout_s):
     """Runs a command in a process group of its own, of which nothing is left. Returns why it failed, or None."""
     process = subprocess.Popen(["setpriv", "--pdeathsig", "TERM", *argv], stdin=subprocess.DEVNULL, process_group=0)
     try:
-        return f"exit status {process.returncode}" if process.wait(STAGE_TIMEOUT_S) else None
+        return f"exit status {process.returncode}" if process.wait(timeout_s) else None
     except subprocess.TimeoutExpired:
-        return f"timeout after {STAGE_TIMEOUT_S} s"
+        return f"timeout after {timeout_s} s"
     except KeyboardInterrupt:
         return INTERRUPTED
     finally:
@@ -164,7 +170,7 @@ def run_stage(stage):
     began, result = time.monotonic(), ElementTree.Element("testsuite", name=stage.name)
     if stage.report:
         stage.report.unlink(missing_ok=True)
-    error = execute(stage.argv)
+    error = execute(stage.argv, STAGE_TIMEOUT_S if stage.has_timeout else None)
     seconds = f"{time.monotonic() - began:.1f}"
     if stage.report:
         with contextlib.suppress(OSError, ElementTree.ParseError):
@@ -243,6 +249,8 @@ def choose(suites, args, pytest_arguments):
         return list(suites.values())
     if args == ["ci"] and not pytest_arguments:
         return [suites["base"], suites["sanitizers"], *ci_selection(suites)]
+    if len(args) > 1 and args[1].startswith("-") and args[0] in suites and suites[args[0]].module:
+        return [replace(suites[args[0]], options=args[1:] + pytest_arguments)]
     known = suites | {suite.name: suite for suite in ci_selection(suites)}
     for arg in args:
         if arg in ("full", "ci") or arg.startswith("-"):

@@ -18,7 +18,7 @@ pytest.register_assert_rewrite("lab.support.kvm_guest")
 
 import suites  # noqa: E402
 from lab.support.agentbox import Box, Pair, poke_of  # noqa: E402
-from lab.support.labs import make_lab  # noqa: E402
+from lab.support.labs import DEADLINE_SCALE, make_lab  # noqa: E402
 from labkit import Lab, linux  # noqa: E402
 from labkit.cluster import Cluster  # noqa: E402
 from labkit.layout import LabError  # noqa: E402
@@ -26,8 +26,6 @@ from labkit.vm_lab import VmLab  # noqa: E402
 
 # Tests do not measure pauses, and an emulated guest costs CPU time whenever it wakes up.
 Cluster.tick_ms = 40
-# Only tests of failure detection need the product's own deadlines. Others must not lose a host to a busy machine.
-DEADLINE_SCALE = 3
 REALTIME = {TREE / suites.node_id(file) for suite in suites.load().values() if suite.realtime for file in suite.lab}
 
 

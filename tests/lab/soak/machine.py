@@ -23,14 +23,15 @@ class Stop(BaseException):
     """Passes through Hypothesis, which would run an example again after an Exception."""
 
 
-def run_machine(runner, seed, minutes, is_wanted):
-    """Runs episodes until the time is over, or raises the first error. Draws an action only if is_wanted(name)."""
+def run_machine(runner, seed, minutes, only):
+    """Runs episodes until the time is over, or raises the first error. only: a pattern of SUBJECT.ACTION."""
     deadline, emphasis, errors = time.monotonic() + minutes * 60, {}, []
 
     def begin_episode():
         runner.begin_episode()
         source = random.Random(f"{seed} {runner.episodes}")
-        emphasis.update({name: source.choice(EMPHASES) * is_wanted(name) for name in runner.actions})
+        for name, (subject, _) in runner.actions.items():
+            emphasis[name] = source.choice(EMPHASES) * bool(only.search(f"{subject.module_name}.{name}"))
 
     def run_round(number, operations, with_fault):
         source = random.Random(f"{seed} {runner.episodes} {len(runner.rounds)} {number}")

@@ -209,7 +209,8 @@ class Runner:
         self.world.call("check_empty")
 
     def replay(self, rounds):
-        """Runs an episode with these rounds, without the steps that could not be drawn at their time."""
+        """Runs an episode with these rounds. Omits and returns the steps that could not be drawn at their time."""
+        omitted = []
         self.begin_episode()
         for steps in rounds:
             if steps[0].name == REPAIR:
@@ -221,8 +222,10 @@ class Runner:
                     possible.append(Step(bound.name, bound.arguments, step.delay_s))
                 else:
                     self.log(f"# not possible now: {step}")
+                    omitted.append(step)
             self.run_round(possible)
         self.end_episode()
+        return omitted
 
     def summary(self):
         """Returns the outcomes of each action, and their totals."""

@@ -70,6 +70,10 @@ class Subject:
     def __init__(self, world):
         self.world = world
 
+    @property
+    def module_name(self):
+        return type(self).__module__.rpartition(".")[2]
+
     def prepare_hosts(self):
         """Once, before the hosts form a cluster. They boot again afterwards, and then see the hub's mounts."""
 

@@ -66,7 +66,7 @@ class World(contextlib.ExitStack):
         self.faults, self.tokens, self._clients = [], {}, {}
         self.subjects = [subject_class(self) for subject_class in subject_classes]
         for subject in self.subjects:
-            setattr(self, type(subject).__module__.rpartition(".")[2], subject)
+            setattr(self, subject.module_name, subject)
 
     def start(self):
         self.directory = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="soak-")))

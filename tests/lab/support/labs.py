@@ -6,6 +6,9 @@ from pathlib import Path
 
 from labkit import Lab
 
+# Only tests of failure detection need the product's own deadlines. Others must not lose a host to a busy machine.
+DEADLINE_SCALE = 3
+
 
 def make_lab(name, hosts=3, **options):
     return Lab(f"test-{name[-19:]}-{os.getpid()}", hosts=hosts, with_parent=os.getpid(), **options)

@@ -2,10 +2,8 @@
 
 import base64
 import contextlib
-import ctypes
 import itertools
 import json
-import os
 import re
 from pathlib import Path
 
@@ -19,6 +17,7 @@ from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.support.select import Select
 
+from labkit import linux
 from labkit.cluster import wait_until
 from labkit.layout import host_address
 
@@ -28,7 +27,6 @@ PASSWORD = "not-a-secret"
 HANDS = {"mouse": Mouse, "keyboard": Keyboard}
 HEIGHTS = {1440: 900, 390: 844}
 WAYS = [("mouse", 1440, "light"), ("keyboard", 390, "dark")]
-CLONE_NEWNET = 0x40000000
 VIEW = 'return [location.hash.slice(2), document.querySelector("dialog[open]")?.ariaLabel ?? "", innerWidth]'
 # Leaves out what cannot have the text: WebDriver takes long to tell what an element shows.
 CANDIDATES = """
@@ -53,23 +51,8 @@ def address_of(host):
     return f"https://{host_address(host)}:8443/"
 
 
-def enter_network(namespace):
-    """This process, and what it starts from now on. Sockets that are open stay where they are."""
-    if ctypes.CDLL(None, use_errno=True).setns(namespace, CLONE_NEWNET):
-        raise OSError(ctypes.get_errno(), "setns")
-
-
-@contextlib.contextmanager
 def network_of(lab, host):
-    pid = json.loads((lab.host_state(host) / "pid").read_text())["pid"]
-    own, other = (os.open(f"/proc/{whose}/ns/net", os.O_RDONLY) for whose in ("self", pid))
-    enter_network(other)
-    try:
-        yield
-    finally:
-        enter_network(own)
-        os.close(own)
-        os.close(other)
+    return linux.network_of(json.loads((lab.host_state(host) / "pid").read_text())["pid"])
 
 
 class Page:
