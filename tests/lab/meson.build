@@ -21,7 +21,7 @@ programs += custom_target('lab-guest', output : ['guest.vmlinuz', 'guest.initrd'
   depend_files : 'support/guest/xenstore-start')
 
 # A guest without an operating system: a flat image that QEMU's -kernel takes (bareguest/README.md).
-programs += executable('bareguest', bare_sources,
+programs += executable('bareguest', bare_sources, 'support/bareguest/bare_board.c',
   'support/bareguest/bare_main.c', 'support/bareguest/bare_nic.c', 'support/bareguest/bare_net.c',
   'support/bareguest/bare_console.c', 'support/bareguest/bare_disk.c', kwargs : bare_settings)
 

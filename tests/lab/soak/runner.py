@@ -115,6 +115,7 @@ class Runner:
         self.world.faults.append(step)
         with contextlib.ExitStack() as repair:
             repair.callback(self.world.faults.remove, step)
+            repair.callback(lambda: setattr(self.world, "repaired", time.monotonic()))
             if symptom := repair.enter_context(action.function(subject, **step.arguments)):
                 self._symptoms.append((step, symptom, time.monotonic()))
                 self._repairs.push(repair.pop_all())
@@ -155,6 +156,7 @@ class Runner:
             return
         self.rounds.append(steps)
         self.is_settled = False
+        self.world.is_sequential = len(steps) == 1 and not self.action(steps[0]).is_fault and not self.world.faults
         futures = [in_thread(self._execute, step) for step in steps]
         try:
             injections = [future for future, step in zip(futures, steps) if self.action(step).is_fault]
@@ -164,6 +166,7 @@ class Runner:
                 self._repair()
             wait(futures, patience(STEP_TIMEOUT_S))
         finally:
+            self.world.is_sequential = False
             self.log(format_rounds([steps]))
         for future in (future for future in futures if future.done()):
             future.result()

@@ -2,18 +2,16 @@
 
 import contextlib
 import json
-import sys
 import tempfile
 from pathlib import Path
 
+from lab.soak.api import gantry  # noqa: F401
+from lab.soak.journal import RecordingClient
 from lab.soak.subject import ADMINS, Violation
 from lab.support.labs import make_lab
 from labkit import linux
 from labkit.cluster import Cluster, wait_until
-from labkit.layout import TREE, LabError, host_address
-
-sys.path.insert(0, str(TREE / "api/python"))
-import gantry  # noqa: E402
+from labkit.layout import LabError, host_address
 
 MIB = 1 << 20
 WORKER = "hostD"
@@ -59,11 +57,14 @@ class World(contextlib.ExitStack):
     Each subject is an attribute with the name of its module: world.backups.
     admin: the API for checks and hooks. view: as of the end of the last round, or the last refresh().
     faults: the steps of the lasting faults. directory: for temporary files; the hosts see it, too.
+    journal: the Requests of all clients. is_sequential: one operation runs, without a fault.
+    repaired: the time.monotonic() of the last repair of a fault.
     """
 
     def __init__(self, subject_classes):
         super().__init__()
         self.faults, self.tokens, self._clients = [], {}, {}
+        self.journal, self.is_sequential, self.repaired = [], False, 0
         self.subjects = [subject_class(self) for subject_class in subject_classes]
         for subject in self.subjects:
             setattr(self, subject.module_name, subject)
@@ -94,7 +95,8 @@ class World(contextlib.ExitStack):
             first = list(self.tokens).index(user) % len(self.lab.hosts)
             hosts = [host_address(host) for host in self.lab.hosts[first:] + self.lab.hosts[:first]]
             ca = str(self.lab.host_path("hostA", "/etc/gantry/pki/ca.crt"))
-            self._clients[token] = gantry.Cluster(hosts, token, ca, CHECKER_RETRY_S if user == CHECKER else RETRY_S)
+            retry_s = CHECKER_RETRY_S if user == CHECKER else RETRY_S
+            self._clients[token] = RecordingClient(self, hosts, token, ca, retry_s)
             self._clients[token].user = user
         return self._clients[token]
 
@@ -114,6 +116,10 @@ class World(contextlib.ExitStack):
     def refresh(self):
         self.view = View(self.admin)
         return self.view
+
+    def had_fault_since(self, moment):
+        """moment: of time.monotonic()."""
+        return bool(self.faults) or self.repaired >= moment or self.outages.disturbed_since(moment)
 
     def findings(self):
         """Returns those of `cluster verify`."""

@@ -2,8 +2,11 @@
 
 from lab.soak.subjects.access import Access
 from lab.soak.subjects.backups import Backups
+from lab.soak.subjects.configurations import Configurations
 from lab.soak.subjects.disks import Disks
 from lab.soak.subjects.domains import Domains
+from lab.soak.subjects.dry_runs import DryRuns
+from lab.soak.subjects.guests import Guests
 from lab.soak.subjects.health import Health
 from lab.soak.subjects.hosts import Hosts
 from lab.soak.subjects.leaks import Leaks
@@ -18,6 +21,9 @@ SUBJECTS = (
     Storage,
     Networks,
     Domains,
+    Guests,
+    Configurations,
+    DryRuns,
     Disks,
     Backups,
     Policies,

@@ -39,6 +39,9 @@ static void options_read(const char *line)
 		.touch_mb = option_number(line, "gw.touch=", 0, 0),
 		.tick_ms = option_number(line, "gw.tick_ms=", 1, 10),
 		.disk_rate_mb = option_number(line, "gw.disk_rate=", 1, 4),
+		.uuid = option_number(line, "gw.uuid=", 0, 0),
+		.unplug = option_number(line, "gw.unplug=", 0, 0),
+		.nmi = option_number(line, "gw.nmi=", 0, 1),
 	};
 }
 
@@ -53,6 +56,10 @@ void bare_main(const struct multiboot_info *info)
 	console_start();
 	machine_start();
 	guest.boot_id = machine_noise();
+	if (guest.options.uuid)
+		guest.boot_id = (uint64_t)board_uuid_prefix() << 32 | (uint32_t)guest.boot_id;
+	if (!guest.options.nmi)
+		board_mask_nmi();
 	if (!memory_fill(info,
 			 (struct memory_load){guest.options.memory_mb, guest.options.rate_mb, guest.options.touch_mb}))
 		print_line("MEMORY BAD cannot have %llu MiB", (unsigned long long)guest.options.memory_mb);
@@ -60,6 +67,8 @@ void bare_main(const struct multiboot_info *info)
 	print_line("READY boot=%llx", (unsigned long long)guest.boot_id);
 	for (;;) {
 		machine_wait();
+		if (guest.options.unplug)
+			board_eject_requested_devices();
 		memory_work();
 		console_work();
 		disk_work();

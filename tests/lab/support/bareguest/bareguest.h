@@ -23,6 +23,9 @@ struct bare_options {
 	unsigned touch_mb; /* dirtied per second by one word a page */
 	unsigned tick_ms;
 	unsigned disk_rate_mb; /* written, or read, per second */
+	bool uuid;	       /* the boot ID begins like the domain's UUID */
+	bool unplug;	       /* it releases the devices that are detached */
+	bool nmi;	       /* an NMI crashes it */
 };
 
 struct bare_guest {
@@ -30,6 +33,11 @@ struct bare_guest {
 	uint64_t boot_id;
 	volatile uint64_t ticks; /* by the interrupt */
 };
+
+/* bare_board.c */
+uint32_t board_uuid_prefix(void);
+void board_mask_nmi(void);
+void board_eject_requested_devices(void);
 
 /* bare_nic.c: a NIC. Frames without their checksum; full queues drop them. */
 #define FRAME_BYTES_MAX 1536u

@@ -1,0 +1,274 @@
+"""Starts, stops, saves and migrates guests. Each is in the state that was requested, and keeps its memory."""
+
+import re
+import time
+
+from lab.soak import candidates
+from lab.soak.candidates import BOOLEANS, domains_in
+from lab.soak.journal import possible_values
+from lab.soak.subject import Subject, operation, require
+from lab.soak.subjects.domains import error_of
+from lab.soak.world import MIB, eventually, gantry
+
+RUNNING_MIN = 2
+SELDOM = (False, False, False, True)
+STEADY = ("running", "paused", "stopped", "saved")
+BROKEN = ("failed", "crashed")
+REACTION_S = 10  # of a guest to a request that does not wait for it
+TASK_SEARCH_S = 1.5
+MIGRATIONS = {
+    "plain": {},
+    "slow": {"bandwidth_bytes_per_s": MIB, "post_copy": "never", "compression": "off"},
+    "post-copy": {"bandwidth_bytes_per_s": MIB, "max_downtime_ms": 1, "post_copy": "allow", "channels": 1},
+    "offline": {"offline": True},
+    "paused": {"arrive_paused": True},
+    "parallel": {"channels": 2, "compression": "zstd"},
+}
+SIGNALS = {  # which the bare guest ignores
+    "keys": {"keys": ["a"]},
+    "sysrq": {"keys": ["s"]},
+    "trigger/nmi": None,
+    "trigger/sleep": None,
+}
+# Requests after which a domain may be in any state, and its guest may have booted. Some name no domain.
+OVERRIDING = re.compile(r"POST (.*/(revert|replication/promote|power)|.*/backups/.*/restore|images/remove)$")
+ENDING = re.compile(r"POST domains/{}/(shutdown|destroy|reboot|reset)$")
+DISTURBING = re.compile(r"POST (hosts/\w+/(mode|fence.*)|cluster/roll.*|volumes/.*/promote)$")
+
+active = domains_in("running", "paused")
+
+
+def many_run(world):
+    return len(candidates.running(world)) > RUNNING_MIN
+
+
+def destinations(world, domain):
+    """The other hosts that have all its volumes."""
+    hosts = set(candidates.other_hosts(world, domain))
+    for volume in world.view.volumes.values():
+        if domain in volume["used_by"] and not world.view.pools[volume["pool"]]["shared"]:
+            hosts &= {volume["host"], volume["replica_host"]}
+    return hosts
+
+
+def states_after(request):
+    """Returns the states in which a request leaves its domain, or None if it does not concern the state."""
+    verb, body = request.route.removeprefix("POST domains/{}/"), request.body
+    if OVERRIDING.match(request.route):
+        return STEADY
+    if verb in ("start", "restore"):
+        return ["paused" if body.get("paused") else "running"] if request.outcome == "done" else STEADY
+    if verb == "migrate" and body.get("options", {}).get("arrive_paused"):
+        return ["paused"]
+    stopped = ["stopped", "saved"]  # a saved domain keeps its image
+    return {"pause": ["paused"], "unpause": ["running"], "save": ["saved"], "shutdown": stopped, "destroy": stopped}.get(verb)
+
+
+def prefix_of(uuid):
+    """The upper half of its guest's boot ID."""
+    return int(uuid[:8], 16)
+
+
+class Guests(Subject):
+    """states: by UUID, as of the time `compared`. ticks: the last one of each guest, by prefix_of() its UUID."""
+
+    excused = {
+        "POST domains/{}/screenshot": "changes nothing",
+        "POST domains/{}/dump-core": "changes nothing",
+        "POST domains/{}/migrate/check": "changes nothing",
+        "POST domains/{}/migrate/resolve": "needs a second cluster",
+    }
+
+    def begin_episode(self):
+        self.ticks, self.heard = {}, time.monotonic()
+        self._remember_states()
+
+    # ---- starting and stopping
+
+    @operation("POST domains/{}/start", weight=8, domain=domains_in("stopped", "saved", *BROKEN), paused=SELDOM)
+    def start(self, api, domain, paused):
+        api.post(f"domains/{domain}/start", {"paused": paused})
+
+    @operation("POST domains/{}/shutdown", weight=2, when=many_run, domain=candidates.running)
+    def shutdown(self, api, domain):
+        """A guest that is booting misses the power button, so its user loses patience."""
+        task = api.post(f"domains/{domain}/shutdown", wait=False).get("task")
+        try:
+            if task:
+                self.world.admin.wait(task, 3)
+        except gantry.TaskTimeout:
+            eventually("cannot-stop", lambda: error_of(self.world.domains.stop, self.world.admin, domain))
+
+    @operation("POST domains/{}/destroy", weight=2, when=many_run, domain=domains_in("running", "paused", "waiting"))
+    def destroy(self, api, domain):
+        api.post(f"domains/{domain}/destroy")
+
+    @operation("POST domains/{}/pause", when=many_run, domain=candidates.running)
+    def pause(self, api, domain):
+        api.post(f"domains/{domain}/pause")
+
+    @operation("POST domains/{}/unpause", weight=6, domain=domains_in("paused"))
+    def unpause(self, api, domain):
+        api.post(f"domains/{domain}/unpause")
+
+    @operation("POST domains/{}/reboot", "POST domains/{}/reset", domain=candidates.running, how=("reboot", "reset"))
+    def reboot(self, api, domain, how):
+        api.post(f"domains/{domain}/{how}", {"no_wait": True})
+
+    @operation("POST domains/{}/trigger/power", weight=0.5, when=many_run, domain=candidates.running)
+    def press_power_button(self, api, domain):
+        api.post(f"domains/{domain}/trigger/power")
+
+    @operation(*(f"POST domains/{{}}/{name}" for name in SIGNALS), weight=0.5, domain=candidates.running, signal=SIGNALS)
+    def signal_guest(self, api, domain, signal):
+        api.post(f"domains/{domain}/{signal}", SIGNALS[signal])
+
+    # ---- saving
+
+    @operation("POST domains/{}/save", weight=2, when=many_run, domain=active, pool=("", "vms", "local"))
+    def save(self, api, domain, pool):
+        api.post(f"domains/{domain}/save", {"pool": pool, "name": domain} if pool else {})
+
+    @operation("POST domains/{}/restore", weight=4, domain=domains_in("saved"), keep=SELDOM, paused=SELDOM)
+    def restore_saved(self, api, domain, keep, paused):
+        api.post(f"domains/{domain}/restore", {"keep": keep, "paused": paused})
+
+    @operation("POST domains/{}/start", domain=domains_in("saved"))
+    def discard_saved(self, api, domain):
+        api.post(f"domains/{domain}/start", {"discard": True})
+
+    @operation("POST images/remove", domain=domains_in("saved"))
+    def delete_images(self, api, domain):
+        for image in self.world.admin.list("images"):
+            if image["domain_name"] == domain and not image["snapshot"]:
+                api.post("images/remove", {"place": image["place"]})
+
+    # ---- migrating
+
+    @operation("POST domains/{}/migrate", weight=6, domain=active, host=destinations, how=MIGRATIONS)
+    def migrate(self, api, domain, host, how):
+        api.post(f"domains/{domain}/migrate", {"destination": host, "options": MIGRATIONS[how]})
+
+    @operation("POST domains/{}/migrate", weight=2, domain=active, host=candidates.other_hosts, pool=candidates.pools)
+    def migrate_with_storage(self, api, domain, host, pool):
+        api.post(f"domains/{domain}/migrate", {"destination": host, "options": {"storage": pool}})
+
+    @operation("POST domains/{}/live-update", weight=3, domain=active)
+    def live_update(self, api, domain):
+        api.post(f"domains/{domain}/live-update")
+
+    @operation("POST domains/{}/next-host", domain=domains_in("stopped", "saved"), host=destinations)
+    def set_next_host(self, api, domain, host):
+        api.post(f"domains/{domain}/next-host", {"host": host})
+
+    @operation("POST tasks/{}/cancel", weight=4)
+    def cancel_task(self, api):
+        """Cancels the newest task, if one runs soon."""
+        deadline = time.monotonic() + TASK_SEARCH_S * (not self.world.is_sequential)
+        while True:
+            newest = next(self.world.admin.list("tasks", ["state"], reverse=True, page_size=1))
+            if newest["state"] == "running" or time.monotonic() > deadline:
+                break
+            time.sleep(0.1)
+        api.post(f"tasks/{newest['id']}/cancel", wait=False)
+
+    # ---- checks
+
+    def _requests(self, uuid, since):
+        """Those that may have concerned the domain since then."""
+        return [
+            request
+            for request in self.world.journal
+            if request.uuid in (uuid, None) and request.ended >= since and request.outcome != "refused"
+        ]
+
+    def _is_disturbed(self, since):
+        return self.world.had_fault_since(since) or any(DISTURBING.match(r.route) for r in self._requests(None, since))
+
+    def _check_boot(self, domain, last_heard):
+        since = last_heard - REACTION_S
+        is_requested = any(
+            OVERRIDING.match(request.route) or ENDING.match(request.route) or request.body.get("discard")
+            for request in self._requests(domain["uuid"], since)
+        )
+        message = f"{domain['name']} has booted again; its last guest ran {time.monotonic() - last_heard:.0f} s ago"
+        # A drain, or the recovery from a fault, goes on until the cluster has settled.
+        require(is_requested or self._is_disturbed(min(since, self.compared)), "reboot-without-cause", message)
+
+    def check_always(self):
+        domains = {prefix_of(domain["uuid"]): domain for domain in self.world.view.domains.values()}
+        for tick in self.world.lab.observer.ticks(since=self.heard):
+            prefix, self.heard = tick.boot >> 32, tick.time
+            require(not tick.verify_errors, "memory-damaged", f"{domains.get(prefix, {}).get('name')}: {tick}")
+            last, self.ticks[prefix] = self.ticks.get(prefix, tick), tick
+            if last.boot != tick.boot and prefix in domains:
+                self._check_boot(domains[prefix], last.time)
+
+    def _unsteady(self, states):
+        """A placement rule may keep a domain waiting."""
+        return [
+            f"{name} is {domain['state']}: {domain['reason']}"
+            for name, domain in self.world.refresh().domains.items()
+            if domain["state"] not in states and not (domain["state"] == "waiting" and "rule" in domain["reason"])
+        ]
+
+    def recover(self):
+        eventually("domain-stuck", lambda: self._unsteady(STEADY + BROKEN))
+        for name in self.world.view.domains_in(*BROKEN):
+            require(self._is_disturbed(self.compared), "fails-without-fault", self._unsteady(STEADY))
+            self.world.domains.stop(self.world.admin, name)
+
+    def _remember_states(self):
+        self.states = {domain["uuid"]: domain["state"] for domain in self.world.refresh().domains.values()}
+        self.compared = time.monotonic()
+
+    def _unrequested_states(self):
+        yield from self._unsteady(STEADY)
+        for name, domain in self.world.view.domains.items():
+            requests, initial = self._requests(domain["uuid"], self.compared), self.states.get(domain["uuid"])
+            writes = [(request, states) for request in requests if (states := states_after(request))]
+            possible = set(possible_values([initial] if initial in STEADY else STEADY, writes))
+            if possible & {"running", "paused"} and self._is_disturbed(self.compared):
+                possible |= {"running"} if domain["ha"] else {"running", "stopped"}
+            if domain["state"] in set(STEADY) - possible:
+                yield f"{name} is {domain['state']} ({domain['reason']}), and not one of {sorted(possible)}"
+
+    def _misplaced_qemus(self):
+        view = self.world.refresh()
+        names = {domain["uuid"]: name for name, domain in view.domains.items()}
+        expected = sorted((name, view.domains[name]["host"]) for name in active(self.world))
+        found = sorted((names.get(uuid, uuid), host) for uuid, host, _ in self.world.outages.qemus())
+        return found != expected and f"the QEMUs are {found}, and the domains {expected}"
+
+    def _silent_guests(self, since):
+        heard = {tick.boot >> 32 for tick in self.world.lab.observer.ticks(since=since)}
+        return [
+            f"{name} runs on {domain['host']}, but sends nothing"
+            for name, domain in self.world.refresh().domains.items()
+            if domain["state"] == "running" and prefix_of(domain["uuid"]) not in heard and self._is_audible(name)
+        ]
+
+    def _is_audible(self, name):
+        return self.world.domains.is_bare(name) and not self.world.admin.get(f"domains/{name}")["spec"]["isolated"]
+
+    def _start_error(self, name):
+        """Starts it, unless the administrators have forbidden that."""
+        verb = "unpause" if self.world.view.domains[name]["state"] == "paused" else "start"
+        try:
+            self.world.admin.post(f"domains/{name}/{verb}")
+        except gantry.Error as error:
+            require(not isinstance(error, gantry.TaskFailed), "cannot-start", error)
+            return not re.search(r"\b(rule|quota|reserve)\b", str(error)) and str(error)
+        return None
+
+    def check_settled(self):
+        eventually("state-not-as-requested", lambda: list(self._unrequested_states()), 20)
+        for name in filter(self.world.domains.is_bare, self.world.view.domains_in("stopped", "saved", "paused")):
+            eventually("cannot-start", lambda: self._start_error(name), 10)
+        began = time.monotonic()
+        if hasattr(self.world.outages, "qemus"):
+            eventually("qemu-misplaced", self._misplaced_qemus, 20)
+        if any(prefix_of(domain["uuid"]) in self.ticks for domain in self.world.view.domains.values()):  # TEMPORARY
+            eventually("guest-silent", lambda: self._silent_guests(began), 10)
+        self.check_always()
+        self._remember_states()
