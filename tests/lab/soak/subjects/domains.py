@@ -59,8 +59,7 @@ class Domains(Subject):
         self.names, self.compared = {}, len(self.world.journal)
         self.world.admin.post("volumes", {"volume": BASE})
         for name, (pool, format) in FIRST_DOMAINS.items():
-            if pool in self.world.view.pools:
-                self.define(self.world.admin, name, pool, format, ["vms/base,raw,xvdb,ro"] * (name == "d1"))
+            self.define(self.world.admin, name, pool, format, ["vms/base,raw,xvdb,ro"] * (name == "d1"))
         self._compare_names()
 
     # ---- creating
@@ -132,11 +131,11 @@ class Domains(Subject):
     @operation("POST domains/{}/reset-nvram", weight=2, exclusive=True, name=candidates.unused_names)
     def lose_nvram(self, api, name):
         """The file with a domain's TPM disappears from the pool."""
-        uuid = self._define_with_tpm(api, name, "vms")
-        api.post(f"domains/{uuid}/unpause")
+        uuid = self._define_with_tpm(api, name, "local")  # the NFS server would still have it in its cache
         api.post(f"domains/{uuid}/destroy")
+        disk = self.world.storage.disks[self.world.admin.get(f"domains/{uuid}")["last_host"]]
         with contextlib.suppress(OSError):  # the pool is read-only
-            self.world.lab.store_path(f"{uuid}.uefi").unlink()
+            (disk.local / f"local/{uuid}.uefi").unlink()
             if not error_of(api.post, f"domains/{uuid}/start", {"paused": True}):
                 raise Violation("tpm-replaced", f"{name} has started without its TPM and UEFI variables")
         self.stop(api, uuid)

@@ -266,8 +266,7 @@ class Guests(Subject):
         for name in filter(self.world.domains.is_bare, self.world.view.domains_in("stopped", "saved", "paused")):
             eventually("cannot-start", lambda: self._start_error(name), 10)
         began = time.monotonic()
-        if hasattr(self.world.outages, "qemus"):
-            eventually("qemu-misplaced", self._misplaced_qemus, 20)
+        eventually("qemu-misplaced", self._misplaced_qemus, 20)
         if any(prefix_of(domain["uuid"]) in self.ticks for domain in self.world.view.domains.values()):  # TEMPORARY
             eventually("guest-silent", lambda: self._silent_guests(began), 10)
         self.check_always()
