@@ -196,7 +196,7 @@ class Domains(Subject):
 
     def is_bare(self, name, kind="domains"):
         """Whether it runs the bare guest, which sends ticks and obeys the power button."""
-        return GUEST_OPTIONS in self.world.admin.get(f"{kind}/{name}")["spec"]["cmdline"]
+        return GUEST_OPTIONS in self.world.admin.get(f"{kind}/{name}")["spec"].get("cmdline", "")
 
     def stop(self, api, name):
         if self.world.admin.get(f"domains/{name}")["state"] not in ("stopped", "saved"):
@@ -206,7 +206,7 @@ class Domains(Subject):
         """Deletes it with its volumes, in any state."""
         if not (domain := self.world.admin.find(f"{kind}/{name}")):
             return
-        if domain["spec"]["protected"]:
+        if domain["spec"].get("protected"):
             api.patch(f"domains/{domain['uuid']}", {"spec": {"protected": False}})
         if kind == "domains":
             self.stop(api, domain["uuid"])
