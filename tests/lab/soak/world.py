@@ -3,6 +3,7 @@
 import contextlib
 import json
 import tempfile
+import time
 from pathlib import Path
 
 from lab.soak.api import gantry  # noqa: F401
@@ -18,16 +19,20 @@ WORKER = "hostD"
 RETRY_S = 10  # of an operation, if no host takes it
 CHECKER = "checker"
 CHECKER_RETRY_S = 90
+LOG_WAIT_S = 30
 
 
 def eventually(check, complaint, timeout_s=60):
     """Polls until complaint() returns nothing. After the timeout its last value is the message of a Violation."""
-    last = None
+    last, logged = None, time.monotonic()
 
     def is_gone():
-        nonlocal last
+        nonlocal last, logged
         last = None
         last = complaint()
+        if last and time.monotonic() - logged > LOG_WAIT_S:
+            logged = time.monotonic()
+            print(f"{time.strftime('%T')} # waiting, against {check}: {last}", flush=True)
         return not last
 
     try:

@@ -120,7 +120,7 @@ class Hosts(Subject):
 
     @operation("POST cluster/ha", weight=0.5, armed=BOOLEANS)
     def arm_ha(self, api, armed):
-        api.post("cluster/ha", {"armed": armed})
+        api.post("cluster/ha", {"armed": True} if armed else {"for_ms": 3600_000})
 
     @operation("POST cluster/balance/apply", weight=0.5, policy=("rules", "even", "pack"))
     def balance(self, api, policy):
@@ -265,9 +265,11 @@ class Hosts(Subject):
 
     def _unfinished_maintenance(self):
         roll = self.world.admin.get("cluster/roll")["roll"]
-        if roll and roll["paused"]:
-            self.world.admin.post("cluster/roll/control", {"verb": "abort"})
-        return roll or [host for host in self.world.refresh().hosts.values() if host["mode"] == "draining"]
+        if roll and roll["step"] not in ("none", "done", "aborted"):
+            if roll["paused"]:
+                self.world.admin.post("cluster/roll/control", {"verb": "abort"})
+            return roll
+        return [host for host in self.world.refresh().hosts.values() if host["mode"] == "draining"]
 
     def recover(self):
         admin = self.world.admin
