@@ -129,6 +129,8 @@ class Host:
         self.pidfd = os.pidfd_open(self.pid)
         await network.unplug(self.name)  # the last boot's cables, if the kernel still has them
         await network.plug(self.name, self.pid)
+        if (script := self.state / "network.sh").exists():
+            await run(["sh", str(script), str(self.pid)])
         os.write(go_write, b"g")
         if await reader.readline() != b"up\n":
             raise LabError("its init ended while it set the host up")

@@ -312,6 +312,11 @@ class Lab:
         """The host has exactly these addresses on its cluster cable from its next boot on."""
         (self.host_state(host) / "addresses").write_text(" ".join(addresses))
 
+    def choose_network_script(self, host, text):
+        """From the next boot of this namespace host on, the hub runs this shell script before the host's services
+        start. Its argument is the process ID of the host's init."""
+        (self.host_state(host) / "network.sh").write_text(text)
+
     def set_addresses(self, host, *addresses):
         """The same for a host that is on, at once."""
         former = chosen_addresses(self.host_state(host), host_address(host))

@@ -19,6 +19,8 @@ class Request:
     began: float
     ended: float = math.inf
     outcome: str = "unknown"
+    user: str = ""
+    status: int | None = None  # of a refusal
 
     @contextlib.contextmanager
     def running(self):
@@ -29,7 +31,7 @@ class Request:
             raise
         except gantry.Error as error:
             self.outcome = "failed" if isinstance(error, gantry.TaskFailed) else "refused"
-            self.ended = time.monotonic()
+            self.ended, self.status = time.monotonic(), error.status
             raise
         self.outcome, self.ended = "done", time.monotonic()
 
@@ -53,7 +55,7 @@ class RecordingClient(gantry.Cluster):
         if parts[0] in ("domains", "templates") and len(parts) > 1:
             known = self.world.view.domains | self.world.view.templates
             uuid, parts[1] = known[parts[1]]["uuid"] if parts[1] in known else parts[1], "{}"
-        request = Request(f"{method} {'/'.join(parts)}", dict(body or {}), uuid, time.monotonic())
+        request = Request(f"{method} {'/'.join(parts)}", dict(body or {}), uuid, time.monotonic(), user=self.user)
         self.world.journal.append(request)
         return request.running()
 

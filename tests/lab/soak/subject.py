@@ -47,9 +47,12 @@ def operation(*routes, weight=1, when=None, exclusive=False, alone=False, **argu
     arguments: the candidates for each, in the order in which they are drawn: a sequence, or a function that returns
         one. That gets the world and the earlier arguments that it names: `lambda world, domain: [...]`. It sends no
         request. Values are strings, numbers or booleans that mean the same in a replay: names, never UUIDs or times.
-        `domain` and `volume` (POOL/NAME) say what it concerns. `user` selects `api`, and is one of ADMINS by default.
+        `domain` and `volume` (POOL/NAME) say what it concerns. `user` selects `api`, and is by default one of ADMINS,
+        or for an operation on a domain perhaps a user with fewer rights.
     """
-    return lambda function: Action(function, routes, weight, when, exclusive, alone, {"user": ADMINS} | arguments, False)
+    users = (lambda world, domain: world.access.users_for(routes, domain)) if "domain" in arguments else ADMINS
+    arguments.setdefault("user", users)
+    return lambda function: Action(function, routes, weight, when, exclusive, alone, arguments, False)
 
 
 def fault(weight=1, when=None, alone=False, **arguments):
