@@ -47,7 +47,7 @@ bool queue_take(struct queue *queue, uint16_t *ret_descriptor, uint32_t *ret_len
 /* ---- bare_virtio_disk.c. Requests have numbers; each is free again when it was answered. */
 #define DISK_REQUESTS 16u
 #define DISK_SERIAL_BYTES 20u
-enum disk_request { DISK_READ = 0, DISK_WRITE = 1, DISK_FLUSH = 4, DISK_GET_SERIAL = 8 };
+enum disk_request { DISK_READ = 0, DISK_WRITE = 1, DISK_FLUSH = 4, DISK_GET_SERIAL = 8, DISK_WRITE_ZEROES = 13 };
 
 struct virtio_disk {
 	struct queue queue;

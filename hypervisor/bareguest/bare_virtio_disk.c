@@ -3,7 +3,9 @@
 
 #define DISK 0x10421af4u
 #define DISK_TRANSITIONAL 0x10011af4u
-#define FEATURES_DISK (1u << 9) /* it can be told to flush; one that cannot does so after each write */
+#define FEATURE_FLUSH (1u << 9) /* without it, the disk flushes after each write */
+#define FEATURE_WRITE_ZEROES (1u << 14)
+#define SENDS_DATA 1 /* a bit of enum disk_request */
 #define SECTOR_BYTES 512u
 #define PARTS_OF_REQUEST 3
 
@@ -11,7 +13,7 @@ uint64_t virtio_disk_start(struct virtio_disk *disk, unsigned nth)
 {
 	struct device device;
 
-	if (!device_begin(&device, DISK, DISK_TRANSITIONAL, nth, FEATURES_DISK))
+	if (!device_begin(&device, DISK, DISK_TRANSITIONAL, nth, FEATURE_FLUSH | FEATURE_WRITE_ZEROES))
 		return 0;
 	queue_start(&device, 0, &disk->queue);
 	device_go(&device);
@@ -29,7 +31,7 @@ void virtio_disk_submit(struct virtio_disk *disk, unsigned number, enum disk_req
 	parts[0] = (struct descriptor){(uint64_t)&disk->heads[number], sizeof(disk->heads[number]), BUFFER_CONTINUES,
 				       first + (length ? 1 : 2)};
 	parts[1] = (struct descriptor){(uint64_t)data, length,
-				       BUFFER_CONTINUES | (kind == DISK_WRITE ? 0 : BUFFER_WRITABLE), first + 2};
+				       BUFFER_CONTINUES | (kind & SENDS_DATA ? 0 : BUFFER_WRITABLE), first + 2};
 	parts[2] = (struct descriptor){(uint64_t)&disk->results[number], 1, BUFFER_WRITABLE, 0};
 	queue_give(&disk->queue, first);
 }

@@ -23,7 +23,8 @@ programs += custom_target('lab-guest', output : ['guest.vmlinuz', 'guest.initrd'
 # A guest without an operating system: a flat image that QEMU's -kernel takes (bareguest/README.md).
 programs += executable('bareguest', bare_sources, 'support/bareguest/bare_board.c',
   'support/bareguest/bare_main.c', 'support/bareguest/bare_nic.c', 'support/bareguest/bare_net.c',
-  'support/bareguest/bare_console.c', 'support/bareguest/bare_disk.c', kwargs : bare_settings)
+  'support/bareguest/bare_console.c', 'support/bareguest/bare_disk.c', 'support/bareguest/bare_stamps.c',
+  kwargs : bare_settings)
 
 # Plays clusterd towards one agent: tests/lab/domains/test_agent_standalone.py.
 lab_tools += executable('agent_poke', 'support/agent_poke.c', include_directories : root_inc,

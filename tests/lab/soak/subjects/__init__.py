@@ -18,18 +18,24 @@ from lab.soak.subjects.notifications import Notifications
 from lab.soak.subjects.outages import Outages
 from lab.soak.subjects.policies import Policies
 from lab.soak.subjects.projects import Projects
+from lab.soak.subjects.replicas import Replicas
+from lab.soak.subjects.snapshots import Snapshots
 from lab.soak.subjects.storage import Storage
+from lab.soak.subjects.volumes import Volumes
 
 SUBJECTS = (
     Outages,
     Hosts,
     Storage,
+    Volumes,
     Networks,
     Domains,
     Guests,
     Configurations,
     DryRuns,
     Disks,
+    Snapshots,
+    Replicas,
     Backups,
     Labels,
     Policies,

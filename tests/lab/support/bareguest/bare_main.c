@@ -63,6 +63,7 @@ void bare_main(const struct multiboot_info *info)
 	if (!memory_fill(info,
 			 (struct memory_load){guest.options.memory_mb, guest.options.rate_mb, guest.options.touch_mb}))
 		print_line("MEMORY BAD cannot have %llu MiB", (unsigned long long)guest.options.memory_mb);
+	stamps_start();
 	machine_timer_start(guest.options.tick_ms, net_start() ? net_tick : nothing);
 	print_line("READY boot=%llx", (unsigned long long)guest.boot_id);
 	for (;;) {
@@ -72,6 +73,7 @@ void bare_main(const struct multiboot_info *info)
 		memory_work();
 		console_work();
 		disk_work();
+		stamps_work();
 		if (machine_button_pressed()) {
 			print_line("POWER button");
 			machine_power_off();

@@ -52,6 +52,10 @@ void disk_measure(void);
 void disk_work(void);
 uint64_t disk_done_mb(void);
 
+/* bare_stamps.c */
+void stamps_start(void);
+void stamps_work(void);
+
 /* bare_net.c: the ticks. */
 bool net_start(void);
 void net_tick(void);
