@@ -198,6 +198,8 @@ static void verify_pool_on_host(const struct verify_input *in, const Gantry__Poo
 		    "it cannot use pool '%s'%s%s", pool->name, reported ? ": " : "", reported ? report->reason : "");
 }
 
+#define POOL_FULL_REMEDY "delete volumes, or enlarge the pool; guests are paused when it is full"
+
 /* Warns before a guest has to wait for space. */
 static void verify_pool_free_space(const struct verify_input *in, const Gantry__Pool *pool,
 				   const Gantry__PoolReport *report, struct findings *f)
@@ -210,9 +212,25 @@ static void verify_pool_free_space(const struct verify_input *in, const Gantry__
 
 	if (pool_is_nearly_full(report, false))
 		add(f, WARNING, "pool-full", str_printf("pool %s", pool->name),
-		    str_dup("delete volumes, or enlarge the pool; guests are paused when it is full"),
+		    str_dup(POOL_FULL_REMEDY),
 		    "%s%sonly %s of its %s are free, but its volumes can grow to %s", why, *why ? ": " : "", free_text,
 		    size, all);
+}
+
+/* Each host has a disk of its own for a pool that is not shared. */
+static void verify_local_pool(const Gantry__Pool *pool, const Gantry__Host *h, const Gantry__PoolReport *report,
+			      struct findings *f)
+{
+	_cleanup_free_ char *free_text = units_format_bytes(report->free_bytes);
+	_cleanup_free_ char *size = units_format_bytes(report->capacity_bytes);
+
+	if (pool_is_nearly_full(report, false))
+		add(f, WARNING, "pool-full", health_issue_host_label(h), str_dup(POOL_FULL_REMEDY),
+		    "only %s of the %s of its pool '%s' are free", free_text, size, pool->name);
+	if (*report->reason)
+		add(f, WARNING, "pool-warns", health_issue_host_label(h),
+		    str_printf("check the disk of %s there, and the kernel's log", pool->target), "pool '%s': %s",
+		    pool->name, report->reason);
 }
 
 static void verify_pool_health(const struct verify_input *in, const Gantry__Pool *pool, struct findings *f)
@@ -226,8 +244,12 @@ static void verify_pool_health(const struct verify_input *in, const Gantry__Pool
 		if (h->state != HOST(ONLINE))
 			continue;
 		verify_pool_on_host(in, pool, h, f);
-		if (!pool->shared || !report || !report->ok || report->capacity_bytes == 0)
+		if (!report || !report->ok || report->capacity_bytes == 0)
 			continue;
+		if (!pool->shared) {
+			verify_local_pool(pool, h, report, f);
+			continue;
+		}
 		if (first && report->capacity_bytes != capacity && !pool_kind_capacity_is_estimate(pool))
 			add(f, WARNING, "pool-differs", str_printf("pool %s", pool->name),
 			    str_printf("compare what is mounted at %s on both hosts", pool->target),

@@ -225,6 +225,12 @@ static int dir_pool_fsync_file(struct pool_fs *fs, const char *name, struct err 
 	return fsync(fd) < 0 || fsync(parent) < 0 ? dir__error_from_errno(err, "fsync") : 0;
 }
 
+/* The kernel makes a file system read-only after errors. A shared one may be so on purpose, for ISO images. */
+static bool is_local_pool_read_only(struct pool_fs *fs)
+{
+	return !((struct dir_fs *)fs)->shared && faccessat(dir_pool_root_fd(fs), ".", W_OK, 0) < 0;
+}
+
 static int dir_pool_get_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
 {
 	const char *path = ((struct dir_fs *)fs)->path;
@@ -243,6 +249,7 @@ static int dir_pool_get_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t 
 		return dir__error_from_errno(err, "look at its space");
 	*ret_total = (uint64_t)vfs.f_blocks * vfs.f_frsize;
 	*ret_free = (uint64_t)vfs.f_bavail * vfs.f_frsize;
+	fs->warning = is_local_pool_read_only(fs) ? "its directory is read-only" : NULL;
 	return 0;
 }
 

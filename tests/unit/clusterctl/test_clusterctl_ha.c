@@ -487,6 +487,19 @@ static void test_verify_warns_of_nearly_full_pool(void **state)
 	expect(w, "warning pool-full pool vms: only 100 MiB of its 1 GiB are free, but its volumes can grow to 0 B\n");
 }
 
+static void test_verify_names_hosts_with_full_or_read_only_local_pool(void **state)
+{
+	struct world *w = *state;
+
+	w->m->model->pools[0]->shared = false;
+	while (w->m->model->n_domains)
+		PB_REMOVE(w->m->model, domains, 0);
+	w->m->soft[1]->pools[0]->free_bytes = 100 << 20;
+	pb_set_string(&w->m->soft[2]->pools[0]->reason, "its directory is read-only");
+	expect(w, "warning pool-full host hostB: only 100 MiB of the 1 GiB of its pool 'vms' are free\n"
+		  "warning pool-warns host hostC: pool 'vms': its directory is read-only\n");
+}
+
 static void test_verify_warns_of_nearfull_ceph_but_not_of_size_mismatch(void **state)
 {
 	struct world *w = *state;
@@ -742,6 +755,7 @@ int main(void)
 		T(test_verify_reports_hosts_that_cannot_be_fenced),
 		T(test_verify_reports_unusable_and_mismatched_pools),
 		T(test_verify_warns_of_nearly_full_pool),
+		T(test_verify_names_hosts_with_full_or_read_only_local_pool),
 		T(test_verify_warns_of_nearfull_ceph_but_not_of_size_mismatch),
 		T(test_offline_host_does_not_hide_missing_uplink_warning),
 		T(test_verify_reports_failed_waiting_and_paused_domains),

@@ -250,7 +250,7 @@ class Replicas(Subject):
     def deserves(self, finding):
         if finding["kind"] in ("async-replica-old", "async-replica-missing"):
             return not self._can_replicate(finding["subject"].partition(" ")[2])
-        return finding["kind"] == "replica-not-used"
+        return False
 
     def _lossless_replica_mismatch(self):
         self.world.refresh()

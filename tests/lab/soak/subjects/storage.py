@@ -99,13 +99,13 @@ class Storage(Subject):
     def full_data_disk(self, host):
         """What guests discard is free again, so it is filled after each round."""
         with self.disks[host].full():
-            yield shows("pool-full", "local")
+            yield shows("pool-full", host)
 
     @fault(weight=2, when=is_healthy, host=hosts_with_volumes)
     def read_only_data_disk(self, host):
         with self.disks[host].read_only():
             self.world.replicas.require_mirrored_guests_write(host)
-            yield shows("pool-read-only", host)
+            yield shows("pool-warns", host)
 
     @fault(weight=0.5, when=is_healthy, lasts=candidates.BOOLEANS)
     def nfs_server_down(self, lasts):
