@@ -1,5 +1,5 @@
 project('gantry', 'c',
-  version : '0.2.0',
+  version : '1.0.0',
   license : 'Apache-2.0',
   meson_version : '>=1.0.0',
   default_options : ['c_std=gnu17', 'warning_level=2', 'buildtype=debugoptimized', 'b_ndebug=false'])

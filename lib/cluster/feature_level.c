@@ -8,8 +8,8 @@ uint32_t feature_level_newest_supported(void)
 const char *feature_level_first_release(uint32_t level)
 {
 	switch (level) {
-	case LEVEL_0_2:
-		return "0.2.0";
+	case LEVEL_1_0:
+		return "1.0.0";
 	default:
 		return level < LEVEL_OLDEST ? "an older release" : "a newer release";
 	}

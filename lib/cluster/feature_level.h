@@ -6,12 +6,12 @@
 
 /* Named after the release that introduces it. Logs and backups contain the number. */
 enum level {
-	LEVEL_0_2 = 7,
+	LEVEL_1_0 = 7,
 };
-#define LEVEL_OLDEST LEVEL_0_2
-#define LEVEL_NEWEST LEVEL_0_2
+#define LEVEL_OLDEST LEVEL_1_0
+#define LEVEL_NEWEST LEVEL_1_0
 
 /* Returns LEVEL_NEWEST. Programs call this instead, so that tests can link them as the next release. */
 uint32_t feature_level_newest_supported(void);
-/* Returns the first release that supports the level, such as "0.2.0". The string is static. */
+/* Returns the first release that supports the level, such as "1.0.0". The string is static. */
 const char *feature_level_first_release(uint32_t level);

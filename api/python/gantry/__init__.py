@@ -23,6 +23,7 @@ from gantry.errors import (
     Unavailable,
 )
 
+__version__ = "1.0.0"
 __all__ = [
     "BadRequest",
     "Changed",

@@ -341,5 +341,5 @@ const Gantry__AgentReport *node_last_agent_report(const struct node *n); /* NULL
 bool node_agent_will_self_fence(const struct node *n, uint64_t *ret_ms);
 /* Returns the state for users: "normal", "no quorum: 1 of 3 voters is here (hostA); hostB, hostC are missing", ... */
 const char *node_state_text(const struct node *n, struct buf *out);
-/* Returns which hosts keep the cluster below a feature level: "hostB runs 0.2.0, hostC was never seen"; "": none. */
+/* Returns which hosts keep the cluster below a feature level: "hostB runs 1.0.0, hostC was never seen"; "": none. */
 const char *node_list_hosts_below_level(const struct node *n, uint32_t level, struct buf *out);

@@ -8,7 +8,7 @@ from lab.support.labs import make_lab
 from labkit.cluster import wait_until
 from labkit.layout import PROGRAMS
 
-OLD, NEW = "0.2.0", "a newer release"
+OLD, NEW = "1.0.0", "a newer release"
 NEW_FEATURE = ("host", "label", "hostA", "feature=next")
 
 

@@ -29,7 +29,7 @@ static void make_file(struct buf *ret)
 	Gantry__ClusterBackup backup = GANTRY__CLUSTER_BACKUP__INIT;
 	struct buf packed = {0};
 
-	backup.release = (char *)"0.2.0";
+	backup.release = (char *)"1.0.0";
 	backup.host = (char *)"hostA";
 	pb_pack(&backup, &packed);
 	assert_int_equal(cluster_backup_file_encrypt(&packed, PASSPHRASE, 4, ret, NULL), 0);

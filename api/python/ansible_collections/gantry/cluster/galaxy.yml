@@ -1,6 +1,6 @@
 namespace: gantry
 name: cluster
-version: 0.2.0
+version: 1.0.0
 description: Domains, volumes, networks, pools and placement rules of a Gantry cluster
 authors: [Gantry maintainers]
 license: [Apache-2.0]
