@@ -37,17 +37,15 @@ static bool is_valid_volume_group_name(const char *rest)
 }
 
 static const struct pool_kind kinds[] = {
-	{TYPE(DIR), "dir:/", "/", "dir:/PATH", accept_any_pool_target, POOL_MAY_BE_SHARED, POOL_OF_FILES, LEVEL_1_0},
+	{TYPE(DIR), "dir:/", "/", "dir:/PATH", accept_any_pool_target, POOL_MAY_BE_SHARED, POOL_OF_FILES},
 	{TYPE(NFS), "nfs://", "nfs://", "nfs://ADDRESS/EXPORT[/PATH]", is_valid_nfs_export, POOL_IS_SHARED,
-	 POOL_OF_FILES, LEVEL_1_0},
-	{TYPE(NFS4), "nfs4://", "nfs4://", "nfs4://ADDRESS/PATH", is_valid_nfs_export, POOL_IS_SHARED, POOL_OF_FILES,
-	 LEVEL_1_0},
-	{TYPE(LVM), "lvm:", "/dev/", "lvm:VG", is_valid_volume_group_name, POOL_OF_ONE_HOST, POOL_OF_DEVICES,
-	 LEVEL_1_0},
+	 POOL_OF_FILES},
+	{TYPE(NFS4), "nfs4://", "nfs4://", "nfs4://ADDRESS/PATH", is_valid_nfs_export, POOL_IS_SHARED, POOL_OF_FILES},
+	{TYPE(LVM), "lvm:", "/dev/", "lvm:VG", is_valid_volume_group_name, POOL_OF_ONE_HOST, POOL_OF_DEVICES},
 	{TYPE(LVM_SHARED), "lvm-shared:", "/dev/", "lvm-shared:VG", is_valid_volume_group_name, POOL_IS_SHARED,
-	 POOL_OF_DEVICES_OR_SAN, LEVEL_1_0},
+	 POOL_OF_DEVICES_OR_SAN},
 	{TYPE(CEPH), CEPH_SCHEME, CEPH_SCHEME, CEPH_SCHEME "POOL@MONITOR[,MONITOR]", ceph_location_is_valid,
-	 POOL_IS_SHARED, POOL_OF_FILES, LEVEL_1_0, true},
+	 POOL_IS_SHARED, POOL_OF_FILES, true},
 };
 
 const char pool_kind_help[] =

@@ -5,7 +5,6 @@
 
 #include <stdbool.h>
 
-#include "lib/cluster/feature_level.h"
 #include "lib/base/err.h"
 #include "proto/model.pb-c.h"
 
@@ -21,7 +20,6 @@ struct pool_kind {
 	/* What a volume is. A device gets its space when it is created, and is activated on each host that uses it.
 	 * OR_SAN: such a pool may be on a disk of a SAN that hosts log in to (Gantry__Pool.lun). */
 	enum { POOL_OF_FILES, POOL_OF_DEVICES, POOL_OF_DEVICES_OR_SAN } volumes;
-	enum level level; /* the first feature level with this kind */
 	/* All volumes are raw, and have snapshots and linked clones nevertheless: the storage itself makes them. */
 	bool has_native_clones;
 };

@@ -24,115 +24,114 @@ static const struct setting_definition {
 	enum kind kind;
 	uint64_t min, max; /* of the number, or of a list's length */
 	uint64_t unset;	   /* the default */
-	enum level since;  /* clusters with an older host refuse the setting */
 	const char *names; /* CHOICE: all of them, numbered from min on. Others: what 0 is called, if it is below min */
 	const char *help;
 	const char *group, *title; /* in the console */
 } rows[] = {
-	[KEY(FENCE_SHARE)] = {"fence-share", NUMBER, 1, 100, 50, LEVEL_1_0, NULL,
+	[KEY(FENCE_SHARE)] = {"fence-share", NUMBER, 1, 100, 50, NULL,
 			      "percentage of the other hosts; if more of them are lost at once, no host is fenced",
 			      "High availability", "Most hosts fenced at once, in percent"},
-	[KEY(ON_HOST_STOP)] = {"on-host-stop", CHOICE, 1, 3, 1, LEVEL_1_0, "migrate|save|shutdown",
+	[KEY(ON_HOST_STOP)] = {"on-host-stop", CHOICE, 1, 3, 1, "migrate|save|shutdown",
 			       "what 'host drain' does with domains that do not set it themselves", "High availability",
 			       "Domains of a drained host"},
-	[KEY(MIGRATION_PLANE)] = {"migration-plane", CHOICE, 1, 2, 1, LEVEL_1_0, "secure|direct",
+	[KEY(MIGRATION_PLANE)] = {"migration-plane", CHOICE, 1, 2, 1, "secure|direct",
 				  "how migrations send the memory of guests: encrypted, or faster and unencrypted",
 				  "Migration", "Transport"},
-	[KEY(MIGRATION_COMPRESSION)] = {"migration-compression", CHOICE, 1, 3, 1, LEVEL_1_0, "off|zstd|auto",
+	[KEY(MIGRATION_COMPRESSION)] = {"migration-compression", CHOICE, 1, 3, 1, "off|zstd|auto",
 					"compression of migrations that do not choose one", "Migration", "Compression"},
 	[KEY(MIGRATION_TRUSTED)] =
-		{"migration-trusted", CHOICE, 0, 1, 0, LEVEL_1_0, "no|yes",
+		{"migration-trusted", CHOICE, 0, 1, 0, "no|yes",
 		 "whether only hosts have access to the migration network: migration-plane=direct needs it",
 		 "Migration", "Trusted migration network"},
-	[KEY(MIGRATION_CONCURRENT)] = {"migration-concurrent", NUMBER, 1, 32, 0, LEVEL_1_0, "auto",
+	[KEY(MIGRATION_CONCURRENT)] = {"migration-concurrent", NUMBER, 1, 32, 0, "auto",
 				       "maximum of concurrent migrations per host; auto: 2, and more while a host is "
 				       "drained",
 				       "Migration", "Migrations per host"},
-	[KEY(MIGRATION_BANDWIDTH)] = {"migration-bandwidth", RATE, MIGRATION_BANDWIDTH_MIN, UINT64_MAX, 0, LEVEL_1_0,
-				      "0", "limit for all migrations from one host together; 0: no limit", "Migration",
+	[KEY(MIGRATION_BANDWIDTH)] = {"migration-bandwidth", RATE, MIGRATION_BANDWIDTH_MIN, UINT64_MAX, 0, "0",
+				      "limit for all migrations from one host together; 0: no limit", "Migration",
 				      "Migration bandwidth"},
-	[KEY(HOST_RETURN)] = {"host-return", SECONDS, HA_HOST_BOOT_S, 604800, 600, LEVEL_1_0, NULL,
+	[KEY(HOST_RETURN)] = {"host-return", SECONDS, HA_HOST_BOOT_S, 604800, 600, NULL,
 			      "how long HA domains that were stopped with their host wait for it, before they start "
 			      "on another one",
 			      "High availability", "Wait for a stopped host"},
 	[KEY(RESERVE_HOSTS)] =
-		{"reserve-hosts", NUMBER, 0, HA_RESERVE_HOSTS_MAX, 1, LEVEL_1_0, NULL,
+		{"reserve-hosts", NUMBER, 0, HA_RESERVE_HOSTS_MAX, 1, NULL,
 		 "number of hosts that can fail while there is capacity for all HA domains on the others; "
 		 "with fewer than three hosts the default is 0",
 		 "High availability", "Host failures to reserve for"},
-	[KEY(BALANCE)] = {"balance", CHOICE, 1, 4, 1, LEVEL_1_0, "rules|even|pack|off",
+	[KEY(BALANCE)] = {"balance", CHOICE, 1, 4, 1, "rules|even|pack|off",
 			  "why the cluster migrates domains by itself: to repair broken rules (rules); also to balance "
 			  "the load (even); also to use as few hosts as possible (pack)",
 			  "Balancing", "Policy"},
 	[KEY(BALANCE_MODE)] =
-		{"balance-mode", CHOICE, 0, 1, 0, LEVEL_1_0, "auto|advise",
+		{"balance-mode", CHOICE, 0, 1, 0, "auto|advise",
 		 "whether the cluster starts the moves of balancing (auto), or only proposes them (advise)",
 		 "Balancing", "Mode"},
-	[KEY(BALANCE_POWER)] = {"balance-power", CHOICE, 0, 1, 0, LEVEL_1_0, "off|on",
+	[KEY(BALANCE_POWER)] = {"balance-power", CHOICE, 0, 1, 0, "off|on",
 				"whether the policy pack (fewest hosts) switches off hosts that are not needed",
 				"Balancing", "Switch off unused hosts"},
-	[KEY(BALANCE_AT_ONCE)] = {"balance-at-once", NUMBER, 1, 16, 2, LEVEL_1_0, NULL,
+	[KEY(BALANCE_AT_ONCE)] = {"balance-at-once", NUMBER, 1, 16, 2, NULL,
 				  "maximum of concurrent migrations for balancing", "Balancing", "Moves at once"},
-	[KEY(BALANCE_REST)] = {"balance-rest", SECONDS, 60, 604800, 1800, LEVEL_1_0, NULL,
+	[KEY(BALANCE_REST)] = {"balance-rest", SECONDS, 60, 604800, 1800, NULL,
 			       "how long balancing leaves a domain alone after a migration", "Balancing",
 			       "Rest after a move"},
-	[KEY(BALANCE_WARMUP)] = {"balance-warmup", SECONDS, 5, 600, 600, LEVEL_1_0, NULL,
+	[KEY(BALANCE_WARMUP)] = {"balance-warmup", SECONDS, 5, 600, 600, NULL,
 				 "how long every host must have measured its load before even and pack begin",
 				 "Balancing", "Warm-up"},
-	[KEY(BALANCE_NEVER)] = {"balance-never", NAMES, 0, LIMIT_BALANCE_NEVER, 0, LEVEL_1_0, NULL,
+	[KEY(BALANCE_NEVER)] = {"balance-never", NAMES, 0, LIMIT_BALANCE_NEVER, 0, NULL,
 				"domains that balancing never migrates", "Balancing", "Never move"},
-	[KEY(BALANCE_HOURS)] = {"balance-hours", HOURS, 0, LIMIT_BALANCE_NEVER, 0, LEVEL_1_0, NULL,
+	[KEY(BALANCE_HOURS)] = {"balance-hours", HOURS, 0, LIMIT_BALANCE_NEVER, 0, NULL,
 				"domains that balancing migrates only at these hours (UTC)", "Balancing",
 				"Move only at certain hours"},
-	[KEY(BACKUP_PER_HOST)] = {"backup-per-host", NUMBER, 1, 32, 2, LEVEL_1_0, NULL,
+	[KEY(BACKUP_PER_HOST)] = {"backup-per-host", NUMBER, 1, 32, 2, NULL,
 				  "maximum of concurrent backups from one host that plans begin", "Backups",
 				  "Backups per host"},
-	[KEY(BACKUP_PER_REPOSITORY)] = {"backup-per-repository", NUMBER, 1, 256, 2, LEVEL_1_0, NULL,
+	[KEY(BACKUP_PER_REPOSITORY)] = {"backup-per-repository", NUMBER, 1, 256, 2, NULL,
 					"maximum of concurrent backups to one repository that plans begin", "Backups",
 					"Backups per repository"},
-	[KEY(BACKUP_START_WITHIN)] = {"backup-start-within", SECONDS, 60, 604800, 28800, LEVEL_1_0, NULL,
+	[KEY(BACKUP_START_WITHIN)] = {"backup-start-within", SECONDS, 60, 604800, 28800, NULL,
 				      "how long after the time of its plan a backup may begin; later it is left out",
 				      "Backups", "Backup window"},
-	[KEY(BACKUP_BANDWIDTH)] = {"backup-bandwidth", RATE, 1 << 20, UINT64_MAX, 0, LEVEL_1_0, "0",
+	[KEY(BACKUP_BANDWIDTH)] = {"backup-bandwidth", RATE, 1 << 20, UINT64_MAX, 0, "0",
 				   "limit for the backups from one host; each gets the same share of it, one of "
 				   "backup-per-host; 0: no limit",
 				   "Backups", "Backup bandwidth"},
-	[KEY(BACKUP_VERIFY_EVERY)] = {"backup-verify-every", SECONDS, 3600, 366 * 86400, 30 * 86400, LEVEL_1_0, "never",
+	[KEY(BACKUP_VERIFY_EVERY)] = {"backup-verify-every", SECONDS, 3600, 366 * 86400, 30 * 86400, "never",
 				      "how often the cluster reads and verifies all backups of each repository",
 				      "Backups", "Verify backups every"},
-	[KEY(REPLICA_TIMEOUT)] = {"replica-timeout", SECONDS, 30, 604800, 3600, LEVEL_1_0, NULL,
+	[KEY(REPLICA_TIMEOUT)] = {"replica-timeout", SECONDS, 30, 604800, 3600, NULL,
 				  "how long the secondary replica of a volume may be on a host that is off, before "
 				  "another host gets one instead",
 				  "Replicas", "Replace a missing replica after"},
-	[KEY(REPLICA_VERIFY_EVERY)] = {"replica-verify-every", SECONDS, 10, 366 * 86400, 30 * 86400, LEVEL_1_0, "never",
+	[KEY(REPLICA_VERIFY_EVERY)] = {"replica-verify-every", SECONDS, 10, 366 * 86400, 30 * 86400, "never",
 				       "how often the cluster compares the two replicas of each volume", "Replicas",
 				       "Verify replicas every"},
-	[KEY(REPLICA_AUTO_REPAIR)] = {"replica-auto-repair", CHOICE, 0, 1, 0, LEVEL_1_0, "off|on",
+	[KEY(REPLICA_AUTO_REPAIR)] = {"replica-auto-repair", CHOICE, 0, 1, 0, "off|on",
 				      "whether these comparisons overwrite the secondary replica where it differs, "
 				      "although it may be the correct one",
 				      "Replicas", "Repair differences"},
-	[KEY(REQUIRE_MFA)] = {"require-mfa", CHOICE, 0, 2, 0, LEVEL_1_0, "off|local|all",
+	[KEY(REQUIRE_MFA)] = {"require-mfa", CHOICE, 0, 2, 0, "off|local|all",
 			      "who needs a second factor to log in: users with a password here or in PAM (local), or "
 			      "those of the OpenID provider as well (all)",
 			      "Security", "Require a second factor"},
-	[KEY(NOTIFY_AFTER)] = {"notify-after", SECONDS, 1, 86400, 60, LEVEL_1_0, NULL,
+	[KEY(NOTIFY_AFTER)] = {"notify-after", SECONDS, 1, 86400, 60, NULL,
 			       "how long a finding of 'cluster verify' has to last before a notification is sent",
 			       "General", "Notify after"},
-	[KEY(INFRASTRUCTURE)] = {"infrastructure", SUBNETS, 0, LIMIT_INFRA_SUBNETS, 0, LEVEL_1_0, NULL,
+	[KEY(INFRASTRUCTURE)] = {"infrastructure", SUBNETS, 0, LIMIT_INFRA_SUBNETS, 0, NULL,
 				 "addresses and subnets that guests must not reach, besides the hosts and the servers "
 				 "that the cluster uses",
 				 "Security", "Addresses closed to guests"},
-	[KEY(TIME_ZONE)] = {"time-zone", ZONE, 0, 0, 0, LEVEL_1_0, NULL,
+	[KEY(TIME_ZONE)] = {"time-zone", ZONE, 0, 0, 0, NULL,
 			    "the time zone of backup plans and restore tests, such as Europe/Berlin; empty: that of "
 			    "the leader's host",
 			    "General", "Time zone"},
-	[KEY(CPU_BASELINE)] = {"cpu-baseline", CPUS, 0, 0, 0, LEVEL_1_0, NULL,
+	[KEY(CPU_BASELINE)] = {"cpu-baseline", CPUS, 0, 0, 0, NULL,
 			       "the CPU of domains without gantry_cpu; empty: what the hosts have in common", "General",
 			       "CPU baseline"},
-	[KEY(EVACUATE_AFTER)] = {"evacuate-after", SECONDS, 5, 86400, 60, LEVEL_1_0, "never",
+	[KEY(EVACUATE_AFTER)] = {"evacuate-after", SECONDS, 5, 86400, 60, "never",
 				 "how long a host has to be degraded before its domains migrate to healthy hosts",
 				 "High availability", "Evacuate a degraded host after"},
-	[KEY(LIVE_UPDATE)] = {"live-update", CHOICE, 0, 1, 0, LEVEL_1_0, "off|on",
+	[KEY(LIVE_UPDATE)] = {"live-update", CHOICE, 0, 1, 0, "off|on",
 			      "whether domains without gantry_live_update get shared memory, which live updates need "
 			      "and KSM does not merge",
 			      "General", "Prepare domains for live updates"},
@@ -373,11 +372,11 @@ static int fail_invalid_setting_value(const struct setting_definition *row, cons
 	return err_set_status(err, EINVAL, STATUS(USAGE), "%s '%.60s' must be %s", row->name, text, limits);
 }
 
-int settings_validate_value(const Gantry__Setting *s, uint32_t level, struct err *err)
+int settings_validate_value(const Gantry__Setting *s, struct err *err)
 {
 	const struct setting_definition *row = find_setting_definition(s->key);
 
-	if (!row || row->since > level)
+	if (!row)
 		return err_set_status(err, EINVAL, STATUS(USAGE), "the cluster has no setting with the number %d",
 				      s->key);
 	_cleanup_free_ char *text = row->kind == CHOICE ? str_printf("%" PRIu64, s->number) : settings_format_value(s);

@@ -6,7 +6,6 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "lib/cluster/feature_level.h"
 #include "lib/base/err.h"
 #include "proto/command.pb-c.h"
 #include "proto/model.pb-c.h"
@@ -31,8 +30,8 @@ char *settings_current_value_string(const Gantry__ClusterModel *m, Gantry__Setti
 Gantry__SettingDescription *settings_describe(const Gantry__ClusterModel *m, Gantry__SettingKey key);
 /* Reads a value. -EINVAL, status 64: no such setting, or an invalid value. Owner of *ret: caller. */
 int settings_parse_key_value(const char *name, const char *text, Gantry__Setting **ret, struct err *err);
-/* Checks a setting that came as a message. -EINVAL: no such setting at this feature level, or an invalid value. */
-int settings_validate_value(const Gantry__Setting *s, uint32_t level, struct err *err);
+/* Checks a setting that came as a message. -EINVAL: no such setting, or an invalid value. */
+int settings_validate_value(const Gantry__Setting *s, struct err *err);
 /* Returns what a setting does, its words and its default. Owner: caller. */
 char *settings_help_for_key(Gantry__SettingKey key);
 /* Returns the same for all settings, one per line, for `clusterctl help cluster set`. Owner: caller. */

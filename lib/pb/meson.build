@@ -1,11 +1,11 @@
-secret_fields = custom_target('secret_fields', output : 'secret_fields.c',
+field_marks = custom_target('field_marks', output : 'field_marks.c',
   input : proto_schemas,
-  command : [find_program('secret_fields.py'), '@OUTPUT@', '@INPUT@'])
+  command : [find_program('field_marks.py'), '@OUTPUT@', '@INPUT@'])
 
 # Messages and their frames: pure. pbjson needs jansson, so it is a library of its own.
 lib_messages = static_library('messages',
-  ['pb.c', '../rpc/frame.c', 'secrets.c', 'goals_parts.c'],
-  secret_fields, proto_sources, proto_headers,
+  ['pb.c', '../rpc/frame.c', 'secrets.c', 'level_marks.c', 'goals_parts.c'],
+  field_marks, proto_sources, proto_headers,
   include_directories : root_inc, dependencies : [dep_base, dep_pbc])
 dep_messages = declare_dependency(link_with : lib_messages, sources : proto_headers,
   include_directories : root_inc, dependencies : [dep_base, dep_pbc])

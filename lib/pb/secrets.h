@@ -5,7 +5,7 @@
 #include <protobuf-c/protobuf-c.h>
 #include <stdbool.h>
 
-/* Generated from the marks by secret_fields.py; ends with an entry without a message. FenceParam.value is secret only
+/* Generated from the marks by field_marks.py; ends with an entry without a message. FenceParam.value is secret only
  * if its `secret` is set, User.password_hash unless it is CREDENTIAL_BY_PAM. */
 struct secret_field {
 	const ProtobufCMessageDescriptor *of;

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <string.h>
 
-#include "lib/cluster/feature_level.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
@@ -230,17 +229,6 @@ void spec_field_set_number(Gantry__DomainSpec *spec, const struct spec_field *f,
 		*(uint64_t *)at = (uint64_t)value * MIB;
 	else
 		*(int32_t *)at = (int32_t)(f->flags & FIELD_ON ? !value : value);
-}
-
-uint32_t spec_required_feature_level(const Gantry__DomainSpec *spec)
-{
-	static const Gantry__DomainSpec nothing = GANTRY__DOMAIN_SPEC__INIT;
-	uint32_t level = LEVEL_OLDEST;
-
-	for (const struct spec_field *f = spec_fields; spec && f->key; f++)
-		if (f->level > level && !pb_field_equal(spec, &nothing, spec_field_descriptor(f)))
-			level = f->level;
-	return level;
 }
 
 /* ---- the check ----------------------------------------------------------------------- */

@@ -1,6 +1,5 @@
-/* The fields of a DomainSpec, one row for each: its key in xl.cfg, its limits, and since when clusters know it. By this
- * table a domain's file is read and written (xlcfg_domain.c, xlcfg_write.c), specifications are checked (spec.c), and
- * refused while a host of an older release could not apply them. Pure.
+/* The fields of a DomainSpec, one row for each: its key in xl.cfg and its limits. By this table a domain's file is
+ * read and written (xlcfg_domain.c, xlcfg_write.c), and specifications are checked (spec.c). Pure.
  * How to add a field: docs/internals/new-domain-field.md. */
 #pragma once
 
@@ -26,7 +25,6 @@ struct spec_field {
 	int64_t min, max;	      /* of a number, as the key has it: memory in MiB; of a text: its characters */
 	const struct text_form *form; /* of a text */
 	const char *const *choices; /* the only values of a text, or those of an enumeration in its order; "" is none */
-	uint32_t level;		    /* the feature level that brought it; 0: LEVEL_OLDEST */
 };
 
 /* In the order in which xlcfg_write() writes them. The last one has no key. */
@@ -42,9 +40,6 @@ bool spec_field_get_number(const Gantry__DomainSpec *spec, const struct spec_fie
 void spec_field_set_number(Gantry__DomainSpec *spec, const struct spec_field *f, int64_t value);
 /* "a, b or c". Owner: caller. */
 char *spec_format_allowed_values(const char *const *choices);
-
-/* The feature level that a cluster needs for this specification. */
-uint32_t spec_required_feature_level(const Gantry__DomainSpec *spec);
 
 /* Checks the form and length of every text in the message (DomainSpec, Disk, Nic or Display), that its enumerations
  * have known values, and that it has no fields that this release does not know. -EINVAL: the text begins with the key

@@ -79,7 +79,7 @@ static void swap_out_unhashed_state_strings(const Gantry__ClusterModel *s, char 
 /* Returns FNV-1a over eight bytes at a time: it detects accidents, not attacks. Of long parts that do not change any
  * more (history, ended tasks, clients' requests) it covers only what identifies each item. *len: size of the packed
  * state, from the last call. The secrets, which workers lack, have a hash of their own. */
-static uint64_t hash_cluster_state(const struct model *m, bool whole, size_t *len, uint64_t *ret_secrets)
+uint64_t node__hash_state(const struct model *m, bool whole, size_t *len, uint64_t *ret_secrets)
 {
 	Gantry__ClusterModel view = *m->state;
 	Gantry__Task **running = mem_alloc((view.n_tasks + 1) * sizeof(*running));
@@ -238,7 +238,7 @@ void node__checksum_state_after_apply(struct node *n, bool epoch_start)
 	if (!(n->worker ? node_is_caught_up(n) : n->connected) || (!epoch_start && index % n->checksum_every))
 		return;
 	a->own[a->next_own].index = index;
-	hash = hash_cluster_state(&n->model, whole, &a->packed_len, &secrets);
+	hash = node__hash_state(&n->model, whole, &a->packed_len, &secrets);
 	a->own[a->next_own].public_hash = hash;
 	a->own[a->next_own].hash = n->worker ? hash : state_hash_add(hash, secrets);
 	put_le64(message, index);

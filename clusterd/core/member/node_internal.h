@@ -433,6 +433,8 @@ void node__agent_free(struct node *n);
 /* ---- node_checksum.c */
 /* Called after each applied command. */
 void node__checksum_state_after_apply(struct node *n, bool epoch_start);
+/* Returns the hash that hosts compare. Every release has to calculate the same one (tests/compat). */
+uint64_t node__hash_state(const struct model *m, bool whole, size_t *len, uint64_t *ret_secrets);
 /* Reports faults of the state and keeps them for node_invariant_violations(). */
 void node__check_state_invariants(struct node *n);
 /* Returns this node's newest hash without the secrets, and its index in ret_index; 0: none. */

@@ -114,10 +114,10 @@
 	ROW(REPLICATION_PROMOTE, replication_promote, BY_USER, LEVEL_1_0, ANY, "promoting a replica") \
 	ROW(REPLICATION_REPORT, replication_report, BY_HOST, LEVEL_1_0, ANY, "reporting on a domain's replica") \
 	/* domains */ \
-	ROW(DOMAIN_CREATE, domain_create, BY_USER, specs_level(LEVEL_1_0, &c->spec, 1), NONE, "creating a domain") \
-	ROW(DOMAIN_CLONE, domain_clone, BY_USER, specs_level(LEVEL_1_0, c->clones, c->n_clones), ANY, \
+	ROW(DOMAIN_CREATE, domain_create, BY_USER, LEVEL_1_0, NONE, "creating a domain") \
+	ROW(DOMAIN_CLONE, domain_clone, BY_USER, LEVEL_1_0, ANY, \
 	    "cloning a domain") \
-	ROW(TEMPLATE_CREATE, template_create, BY_USER, specs_level(LEVEL_1_0, &c->spec, 1), ANY, "making a template") \
+	ROW(TEMPLATE_CREATE, template_create, BY_USER, LEVEL_1_0, ANY, "making a template") \
 	ROW(DOMAIN_RESET_NVRAM, domain_reset_nvram, BY_USER, LEVEL_1_0, NONE, "resetting UEFI variables") \
 	ROW(DOMAIN_UNDEFINE, domain_undefine, BY_USER, LEVEL_1_0, ANY, "undefining a domain") \
 	ROW(DOMAIN_START, domain_start, BY_USER | BY_LEADER, LEVEL_1_0, NAMED(c->domain), "starting a domain") \
@@ -125,7 +125,7 @@
 	    "stopping, pausing or resuming a domain") \
 	ROW(DOMAIN_NEXT_HOST, domain_next_host, BY_USER, LEVEL_1_0, ANY, "choosing a domain's next host") \
 	ROW(DOMAIN_RENAME, domain_rename, BY_USER, LEVEL_1_0, ANY, "renaming a domain") \
-	ROW(DOMAIN_EDIT, domain_edit, BY_USER, specs_level(LEVEL_1_0, &c->spec, 1), ANY, "editing a domain") \
+	ROW(DOMAIN_EDIT, domain_edit, BY_USER, LEVEL_1_0, ANY, "editing a domain") \
 	ROW(DOMAIN_CHANGE, domain_change, BY_USER, LEVEL_1_0, ANY, "changing a domain") \
 	ROW(DOMAIN_CHANGED, domain_changed, BY_HOST, LEVEL_1_0, ANY, "reporting a domain's change") \
 	ROW(DOMAIN_PIN, domain_pin, BY_USER, LEVEL_1_0, ANY, "pinning a domain's vCPUs") \
@@ -163,7 +163,7 @@
 	ROW(PEER_MIGRATION_RESOLVE, peer_migration_resolve, BY_USER, LEVEL_1_0, ANY, "resolving a domain in doubt") \
 	/* saved images, snapshots */ \
 	ROW(DOMAIN_SAVE, domain_save, BY_USER | BY_LEADER, LEVEL_1_0, ANY, "saving a domain") \
-	ROW(DOMAIN_RESTORE, domain_restore, BY_USER, specs_level(LEVEL_1_0, &c->spec, 1), ANY, "restoring a domain") \
+	ROW(DOMAIN_RESTORE, domain_restore, BY_USER, LEVEL_1_0, ANY, "restoring a domain") \
 	ROW(IMAGE_REPORT, image_report, BY_HOST, LEVEL_1_0, ANY, "reporting on a saved image") \
 	ROW(SAVED_IMAGE_CONSUME, saved_image_consume, BY_HOST, LEVEL_1_0, ANY, "using up a saved image") \
 	ROW(SAVED_IMAGE_DELETE, saved_image_delete, BY_USER, LEVEL_1_0, ANY, "removing a saved image") \
@@ -177,7 +177,7 @@
 	ROW(REPOSITORY_KEY_SET, repository_key_set, BY_HOST, LEVEL_1_0, ANY, "changing a repository's key") \
 	ROW(REPOSITORY_DELETE, repository_delete, BY_USER, LEVEL_1_0, ANY, "removing a repository") \
 	ROW(BACKUP_CREATE, backup_create, BY_USER | BY_LEADER, LEVEL_1_0, ANY, "backing up a domain") \
-	ROW(BACKUP_RESTORE, backup_restore, BY_USER | BY_LEADER, specs_level(LEVEL_1_0, &c->spec, 1), ANY, \
+	ROW(BACKUP_RESTORE, backup_restore, BY_USER | BY_LEADER, LEVEL_1_0, ANY, \
 	    "restoring a backup") \
 	ROW(BACKUP_REPORT, backup_report, BY_HOST, LEVEL_1_0, ANY, "reporting on a backup") \
 	ROW(IDEMPOTENCY_KEY_CLAIM, idempotency_key_claim, BY_HOST, LEVEL_1_0, NONE, "using an idempotency key") \

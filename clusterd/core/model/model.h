@@ -98,7 +98,7 @@ bool model_stops_on_quorum_loss(const struct model *m, const Gantry__Domain *d);
 /* Returns the pool of this name, or NULL. */
 Gantry__Pool *model_pool(const struct model *m, const char *name);
 /* Checks the fields of a pool that a user wants to add, before the log or an agent gets it. p may be NULL. -EINVAL. */
-int model_check_new_pool(const struct model *m, const Gantry__Pool *p, struct err *err);
+int model_check_new_pool(const Gantry__Pool *p, struct err *err);
 Gantry__Network *model_network(const struct model *m, const char *name);
 /* Returns whether a NIC of the domain has the IPv4 address in this network, now or after a pending change. */
 bool model_domain_has_ip_address(const Gantry__Domain *d, const char *network, uint32_t address);

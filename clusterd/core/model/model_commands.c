@@ -3,7 +3,7 @@
 #include "clusterd/core/model/command_table.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "lib/base/cleanup.h"
-#include "lib/spec/fields.h"
+#include "lib/pb/level_marks.h"
 
 /* ---- which hosts a command concerns ------------------------------------------ */
 
@@ -30,25 +30,11 @@ static bool domain_affects_own_host(const struct model_apply *a, const Gantry__D
 #define UUID(uuid) (domain_affects_own_host(a, model_domain_by_uuid(m, uuid)) ? CONCERNS_HOST : NONE)
 #define TASK_ID(id) (task_affects_own_host(a, model_task(m, id)) ? ANY : NONE)
 
-/* Returns the level of a command that contains specifications of domains. */
-static uint32_t specs_level(uint32_t level, Gantry__DomainSpec *const *specs, size_t n)
-{
-	for (size_t i = 0; i < n; i++)
-		if (spec_required_feature_level(specs[i]) > level)
-			level = spec_required_feature_level(specs[i]);
-	return level;
-}
-
 /* Turns the columns that depend on the command into functions. */
 #define FUNCTIONS(BODY, field, by_, level_, concerns_, description_)                                                   \
 	static int field##_handle(struct model_apply *a)                                                               \
 	{                                                                                                              \
 		return model__##field(a, a->cmd->field);                                                               \
-	}                                                                                                              \
-	static uint32_t field##_level(const Gantry__Command *command)                                                  \
-	{                                                                                                              \
-		__attribute__((unused)) const __typeof__(*command->field) *c = command->field;                         \
-		return level_;                                                                                         \
 	}                                                                                                              \
 	static unsigned field##_concerns(const struct model_apply *a)                                                  \
 	{                                                                                                              \
@@ -63,7 +49,7 @@ COMMANDS(FUNCTIONS)
 	[GANTRY__COMMAND__BODY_##BODY] = {.description = (description_),                                               \
 					  .by = (by_),                                                                 \
 					  .handle = field##_handle,                                                    \
-					  .level = field##_level,                                                      \
+					  .level = (level_),                                                           \
 					  .concerns = field##_concerns},
 static const struct command_row rows[] = {COMMANDS(ENTRY)};
 
@@ -76,7 +62,7 @@ uint32_t command_feature_level(const Gantry__Command *command)
 {
 	const struct command_row *row = command_lookup(command->body_case);
 
-	return row ? row->level(command) : LEVEL_OLDEST;
+	return level_marks_highest(level_marks, command, row ? row->level : LEVEL_OLDEST);
 }
 
 /* Only the frequent ones are listed: a missing one costs time, and nothing else. */

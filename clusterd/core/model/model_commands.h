@@ -28,8 +28,7 @@ struct command_row {
 	unsigned by;		 /* command_proposer */
 	/* Checks the command and carries it out. Returns 0 or the refusal's errno. */
 	int (*handle)(struct model_apply *a);
-	/* Returns the lowest level at which all members apply it alike. Some fields need a newer one than the rest. */
-	uint32_t (*level)(const Gantry__Command *c);
+	uint32_t level; /* that introduced it; its fields may need a newer one (lib/pb/level_marks.h) */
 	/* Returns which goals of this clusterd's host it may change; flags of command_concern. */
 	unsigned (*concerns)(const struct model_apply *a);
 };

@@ -39,7 +39,7 @@ static int check_cluster_setting(struct model_apply *a, const Gantry__Setting *s
 {
 	struct err err = {0};
 
-	if (settings_validate_value(s, model_feature_level(a->m), &err) < 0)
+	if (settings_validate_value(s, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "%s", err.text);
 	for (size_t i = 0; s->key != KEY(INFRASTRUCTURE) && i < s->n_names; i++)
 		if (s->names[i][0] != '@' && !model__is_domain_reference(a->m, s->names[i]))

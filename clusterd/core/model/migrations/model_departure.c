@@ -17,7 +17,7 @@
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/key_value.h"
-#include "lib/spec/fields.h"
+#include "lib/pb/level_marks.h"
 
 #define ANY_HOST "*" /* in Task.destination, until the peer has chosen one */
 
@@ -236,7 +236,7 @@ static Gantry__PeerOffer *build_migration_offer(const struct model *m, const Gan
 	Gantry__PeerOffer *o = PB_NEW(Gantry__PeerOffer, gantry__peer_offer__init);
 
 	o->spec = pb_clone(task->arrives_as);
-	o->level = spec_required_feature_level(o->spec);
+	o->level = level_marks_highest(level_marks, o->spec, LEVEL_OLDEST);
 	o->n_disk_bytes = o->spec->n_disks;
 	o->disk_bytes = mem_alloc((o->n_disk_bytes + 1) * sizeof(*o->disk_bytes));
 	for (size_t i = 0; i < o->n_disk_bytes && i < d->spec->n_disks; i++) {

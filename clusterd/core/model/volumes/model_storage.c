@@ -1046,7 +1046,7 @@ static int pool_check_conflicts(struct model_apply *a, const Gantry__Pool *p)
 	return 0;
 }
 
-int model_check_new_pool(const struct model *m, const Gantry__Pool *p, struct err *err)
+int model_check_new_pool(const Gantry__Pool *p, struct err *err)
 {
 	const struct pool_kind *kind = p ? pool_kind(p->type) : NULL;
 
@@ -1054,7 +1054,7 @@ int model_check_new_pool(const struct model *m, const Gantry__Pool *p, struct er
 		return err_set(err, EINVAL,
 			       "a pool needs a name of letters, digits and . _ - + : @, at most %d characters",
 			       LIMIT_NAME_CHARS);
-	if (!kind || model_feature_level(m) < kind->level)
+	if (!kind)
 		return err_set(err, EINVAL, "pool '%s': an unknown type (%d)", p->name, p->type);
 	if (!pool_kind_target_is_valid(kind, p->target))
 		return err_set(err, EINVAL, "pool '%s': '%s' is not a valid target: use %s", p->name, p->target,
@@ -1085,7 +1085,7 @@ int model__pool_create(struct model_apply *a, const Gantry__CmdPoolCreate *c)
 	size_t at = 0;
 	int rc;
 
-	if (model_check_new_pool(a->m, c->pool, &err) < 0)
+	if (model_check_new_pool(c->pool, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "%s", err.text);
 	kind = pool_kind(c->pool->type);
 	if (model_pool(a->m, c->pool->name))

@@ -86,7 +86,7 @@ static bool extends_existing_pool(const struct model *m, const Gantry__Command *
 	const Gantry__Pool *p = wanted && c->pool_create->create ? model_pool(m, wanted->name) : NULL;
 
 	return p && p->type == wanted->type && pool_kind(p->type)->sharing == POOL_OF_ONE_HOST &&
-	       strcmp(p->target, wanted->target) == 0 && model_check_new_pool(m, wanted, NULL) == 0;
+	       strcmp(p->target, wanted->target) == 0 && model_check_new_pool(wanted, NULL) == 0;
 }
 
 /* ---- the end */

@@ -66,7 +66,7 @@ static void test_every_setting_round_trips(void **state)
 
 	for (size_t i = 0; i < ARRAY_SIZE(samples); i++) {
 		if (settings_parse_key_value(samples[i].name, samples[i].text, &s, &err) < 0 ||
-		    settings_validate_value(s, LEVEL_NEWEST, &err) < 0)
+		    settings_validate_value(s, &err) < 0)
 			fail_msg("%s", err.text);
 		settings_store_in_model(m, s);
 		_cleanup_free_ char *shown = settings_current_value_string(m, s->key);
