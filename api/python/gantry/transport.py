@@ -66,12 +66,25 @@ def address_of(host: str) -> tuple[str, int]:
     raise Error(f"'{host}' is not a host: use a name or an address, such as hostA or 192.0.2.1:{PORT}")
 
 
+def _result_of_stream(body: bytes) -> Any:
+    """A verification of backups sends events with its progress, and then one with its result or its error."""
+    _, end, data = body.rpartition(b"event: end\ndata: ")
+    if not end:
+        raise http.client.IncompleteRead(body)
+    result = json.loads(data)
+    if "exit_status" in result:
+        raise error_of(result)
+    return result
+
+
 def read_json(reply: http.client.HTTPResponse) -> Any:
     """Returns the body. Raises the error that the answer reports."""
     body = reply.read()
     kind = reply.headers.get_content_type()
     if kind == "application/problem+json":
         raise error_of(json.loads(body))
+    if kind == "text/event-stream":
+        return _result_of_stream(body)
     if kind != "application/json":
         raise Error(f"the answer is {kind}, not JSON: {reply.status} {reply.reason}", reply.status)
     return json.loads(body)
