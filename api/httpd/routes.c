@@ -378,6 +378,8 @@ const struct route routes[] = {
 	 "backup list", .query = true, .reply = "[BackupView]"},
 	{"POST",   "repositories/{}/backups/{}/{}/files", "repository_request", {"repository", "uuid", "time_ms"},
 	 "{'verb': 'files'}", "backup files", .query = true, .sends_file = true, .reply = "BackupFiles"},
+	{"DELETE", "repositories/{}/backups/{}/{}", "repository_request", {"repository", "uuid", "time_ms"},
+	 "{'verb': 'delete'}", "backup delete", .query = true, .reply = "Result"},
 	{"POST",   "repositories/{}/verify",    "repository_request", {"repository"}, "{'verb': 'verify'}",
 	 "backup verify", .query = true},
 	{"POST",   "repositories/{}/gc",        "repository_request", {"repository"}, "{'verb': 'gc'}",

@@ -244,6 +244,18 @@ static void test_api_deletes_backup(void **state)
 	expect(bad, "time_ms");
 }
 
+static void test_api_deletes_backup_of_deleted_domain(void **state)
+{
+	static const struct turn turns[] = {
+		{"{'verb':'delete','repository':'nas','uuid':'00000000-0000-4000-8000-000000000001','time_ms':5000}",
+		 {"{'backup_step': {'ended': true}}"}},
+		{0}};
+	_cleanup_free_ char *got =
+		request("DELETE", "repositories/nas/backups/00000000-0000-4000-8000-000000000001/5000", "", turns, 200);
+
+	expect(got, "the backup is deleted");
+}
+
 /* The user may not restore labels, or a display's TCP port. */
 static void test_api_restores_backup_within_user_permissions(void **state)
 {
@@ -283,6 +295,7 @@ int main(void)
 		cmocka_unit_test(test_api_leaves_probe_of_new_repository_to_clusterd),
 		cmocka_unit_test(test_backup_verify_streams_progress_events),
 		cmocka_unit_test(test_api_deletes_backup),
+		cmocka_unit_test(test_api_deletes_backup_of_deleted_domain),
 		cmocka_unit_test(test_api_restores_backup_within_user_permissions),
 	};
 
