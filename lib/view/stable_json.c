@@ -162,6 +162,7 @@ const struct stable_object stable_objects[STABLE_KINDS] = {
 			    {"host"},
 			    {"sha256"},
 			    {"sha256_bytes"},
+			    {"restoring_from", "backup.repository"},
 			    {"replica_host", "replica.host"},
 			    {"replica_state", "replica.state"},
 			    {"replica_since_ms", "replica.since_ms"},
