@@ -3,6 +3,8 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "lib/cluster/objective.h"
+
 #define SEPARATORS " ,"
 
 static void append_if_new(json_t *list, json_t *address)
@@ -43,10 +45,7 @@ json_t *domain_summary_addresses(const Gantry__Domain *d, const Gantry__DomainRe
 
 uint64_t domain_summary_last_backup_ms(const Gantry__Domain *d)
 {
-	uint64_t last_ms = 0;
+	const Gantry__BackupRecord *last = objective_newest_backup(d);
 
-	for (size_t i = 0; i < d->n_backups; i++)
-		if (d->backups[i]->good_ms > last_ms)
-			last_ms = d->backups[i]->good_ms;
-	return last_ms;
+	return last ? last->good_ms : 0;
 }

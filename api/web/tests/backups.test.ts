@@ -76,7 +76,8 @@ test("backup status reflects the last attempt, not the last success", () => {
     tried_ms,
     reason,
   });
-  const of = (...backups: Domain["backups"]) => health({ ...domain, backups }, [plan]).state;
+  const of = (...backups: Domain["backups"]) =>
+    health({ ...domain, backups, last_backup_ms: backups.at(-1)?.good_ms ?? 0 }, [plan]).state;
   assert.equal(of(), "none");
   assert.equal(of(record(9, "full"), record(8, "")), "failed");
   assert.equal(of(record(7, "full"), record(8, "")), "ok");

@@ -320,7 +320,8 @@ static void test_domain_json_has_each_address_once_and_newest_backup(void **stat
 	pb_set_string(&d->spec->nics[0]->ip, "fd00::5 10.0.0.6 10.0.0.5");
 	for (size_t i = 0; i < 3; i++) {
 		PB_APPEND(d, backups, PB_NEW(Gantry__BackupRecord, gantry__backup_record__init));
-		d->backups[i]->good_ms = i == 1 ? 9000 : 1000;
+		d->backups[i]->good_ms = 8000 + i * 1000; /* the clock of the third one was ahead */
+		d->backups[i]->sequence = i == 1 ? 7 : i;
 	}
 	json = view_domain_json(NULL, d, false);
 	assert_true(json_equal(json_object_get(json, "addresses"), expected));

@@ -284,7 +284,7 @@ export interface Health {
 /** The last result of a domain's backups, in all repositories and by all plans. */
 export function health(domain: Domain, plans: BackupPlan[]): Health {
   const records = domain.backups ?? [];
-  const good_ms = Math.max(0, ...records.map((record) => record.good_ms));
+  const good_ms = domain.last_backup_ms;
   const last = records.reduce<(typeof records)[number] | undefined>(
     (a, b) => (a && a.tried_ms >= b.tried_ms ? a : b),
     undefined,
