@@ -98,6 +98,23 @@ static struct slot *find_chunk_cache_slot(struct disk_reader *r, uint64_t chunk)
 	return NULL;
 }
 
+static void request_chunk_fetch(struct disk_reader *r, struct slot *s)
+{
+	s->state = SLOT_WANTED;
+	s->begun = ++r->begun;
+	pthread_cond_signal(&r->wanted);
+}
+
+/* begun: r->begun when the reader came. An earlier fetch that has failed is repeated, as its cause may be gone. */
+static void wait_for_chunk_slot(struct disk_reader *r, struct slot *s, uint64_t begun)
+{
+	while (s->state != SLOT_READY && (s->state != SLOT_FAILED || s->begun <= begun)) {
+		if (s->state == SLOT_FAILED)
+			request_chunk_fetch(r, s);
+		pthread_cond_wait(&r->changed, &r->lock);
+	}
+}
+
 /* Gives the chunk a slot: that of the chunk that was read first, as a sequential reader no longer needs it. Returns
  * NULL if all are in use. */
 static struct slot *assign_chunk_cache_slot(struct disk_reader *r, uint64_t chunk, const struct chunk_name *name)
@@ -115,11 +132,9 @@ static struct slot *assign_chunk_cache_slot(struct disk_reader *r, uint64_t chun
 		return NULL;
 	if (!oldest->data)
 		oldest->data = mem_alloc(r->chunk_bytes);
-	oldest->state = SLOT_WANTED;
 	oldest->chunk = chunk;
 	oldest->name = *name;
-	oldest->begun = ++r->begun;
-	pthread_cond_signal(&r->wanted);
+	request_chunk_fetch(r, oldest);
 	return oldest;
 }
 
@@ -146,6 +161,7 @@ static int read_from_backup_chunk(struct disk_reader *r, uint8_t *into, size_t l
 {
 	struct chunk_name name;
 	struct slot *s;
+	uint64_t begun = r->begun;
 	int rc = disk_index_get_chunk_name(r->index, r->repo, chunk, &name, err);
 
 	if (rc)
@@ -160,8 +176,7 @@ static int read_from_backup_chunk(struct disk_reader *r, uint8_t *into, size_t l
 	if (chunk - r->last < NEAR)
 		prefetch_backup_chunks(r, chunk);
 	r->last = chunk;
-	while (s->state == SLOT_WANTED || s->state == SLOT_LOADING)
-		pthread_cond_wait(&r->changed, &r->lock);
+	wait_for_chunk_slot(r, s, begun);
 	if (s->state == SLOT_READY) {
 		pthread_mutex_unlock(&r->lock);
 		memcpy(into, s->data + from, len);
@@ -171,11 +186,8 @@ static int read_from_backup_chunk(struct disk_reader *r, uint8_t *into, size_t l
 		if (err)
 			*err = s->why;
 	}
-	if (--s->readers == 0) {
-		if (s->state == SLOT_FAILED)
-			s->state = SLOT_FREE; /* the next reader tries again */
+	if (--s->readers == 0)
 		pthread_cond_broadcast(&r->changed);
-	}
 	return rc;
 }
 

@@ -146,7 +146,7 @@ static void test_backup_holes_are_detected_without_reading(void **state)
 }
 
 /* The chunk is found again when its file is back: nobody has to start anew after an NFS server has. */
-static void test_failed_chunk_read_can_be_retried(void **state)
+static void test_failed_reads_and_prefetches_are_retried(void **state)
 {
 	char *chunks = str_printf("%s/chunks", directory), *gone = str_printf("%s/gone", directory);
 	struct disk_reader *fresh;
@@ -157,9 +157,13 @@ static void test_failed_chunk_read_can_be_retried(void **state)
 	assert_true(disk_reader_query_zero_extent(fresh, 0, &zeros, &err) > 0); /* the list of chunks is read */
 	assert_int_equal(rename(chunks, gone), 0);
 	assert_true(disk_reader_read_backup(fresh, &got, 8, chunk_bytes, &err) < 0);
+	/* When this one has failed, so have most prefetches of those between. */
+	assert_true(disk_reader_read_backup(fresh, &got, 8, (CHUNKS - 1) * chunk_bytes, &err) < 0);
 	assert_int_equal(rename(gone, chunks), 0);
-	assert_int_equal(disk_reader_read_backup(fresh, &got, 8, chunk_bytes, &err), 0);
-	assert_int_equal(got, pattern_at(chunk_bytes));
+	for (uint64_t offset = 0; offset < SIZE; offset += chunk_bytes) {
+		assert_int_equal(disk_reader_read_backup(fresh, &got, 8, offset, &err), 0);
+		assert_int_equal(got, pattern_at(offset));
+	}
 	disk_reader_close_backup(fresh);
 	free(chunks);
 	free(gone);
@@ -185,7 +189,7 @@ int main(void)
 		cmocka_unit_test(test_backup_disk_serves_concurrent_random_reads),
 		cmocka_unit_test(test_backup_disk_reads_sequentially_to_last_byte),
 		cmocka_unit_test(test_backup_holes_are_detected_without_reading),
-		cmocka_unit_test(test_failed_chunk_read_can_be_retried),
+		cmocka_unit_test(test_failed_reads_and_prefetches_are_retried),
 		cmocka_unit_test(test_reader_closes_while_chunks_are_prefetched),
 	};
 
