@@ -17,6 +17,7 @@
 #include "lib/cluster/image_location.h"
 #include "lib/cluster/pool_kind.h"
 #include "lib/cluster/sync_replica.h"
+#include "lib/cluster/volume_name.h"
 #include "lib/pb/pb.h"
 #include "lib/sandbox/sandbox.h"
 #include "storage/driver.h"
@@ -123,8 +124,8 @@ static void finish_volume_task(struct volume_task *t)
 static int set_volume_name_taken_error(struct volume_task *t, const char *file)
 {
 	return err_set(&t->err, EEXIST,
-		       "volume '%s/%s': the file %s is in the pool already: 'clusterctl vol adopt %s/%s' takes it over "
-		       "as it is; or choose another name",
+		       "volume '%s/%s': the file %s " VOLUME_NAME_TAKEN
+		       ": 'clusterctl vol adopt %s/%s' takes it over as it is; or choose another name",
 		       t->pool->name, t->volume->name, file, t->pool->name, t->volume->name);
 }
 

@@ -9,6 +9,8 @@
 
 /* For messages: "invalid volume name %s: use " VOLUME_NAME_RULE. */
 #define VOLUME_NAME_RULE "letters, digits, '.', '_' and '-', not starting with '.' or '-'"
+/* In an agent's report: a file that the cluster does not know has the name of a new volume. */
+#define VOLUME_NAME_TAKEN "is in the pool already"
 
 /* The name becomes part of a file name, which QEMU and qemu-img read as an address: a colon would end the name of a
  * protocol. */

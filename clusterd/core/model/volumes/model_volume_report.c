@@ -1,12 +1,15 @@
 /* The end of the work on a volume: its agent reports it, or its host has died. */
 #include <errno.h>
 
+#include "clusterd/core/model/projects/projects.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/derived.h"
 #include "lib/cluster/pool_kind.h"
 #include "lib/cluster/sync_replica.h"
 #include "lib/cluster/units.h"
+#include "lib/cluster/volume_name.h"
 
 static void volume_clear_source(Gantry__Volume *v)
 {
@@ -73,6 +76,39 @@ static const struct why *volume_report_reason(struct model_apply *a, const Gantr
 					    (const char *const[]){c->host, c->reason, NULL});
 }
 
+/* Nobody can choose the names of restored volumes, and after a disaster pools have files that the cluster does not
+ * know. So a volume whose name is taken gets the ID of its task as a suffix, once. Returns true if so; v is freed then.
+ */
+static bool rename_restored_volume(struct model_apply *a, const Gantry__Volume *v, Gantry__Task *task)
+{
+	_cleanup_free_ char *suffix = str_printf("-task%llu", (unsigned long long)task->id);
+	_cleanup_free_ char *name = str_printf("%.*s%s", LIMIT_NAME_CHARS - (int)strlen(suffix), v->name, suffix);
+	Gantry__Task *restore = v->backup && !v->give_up ? model_task(a->m, task->part_of) : NULL;
+	const Gantry__Domain *d = restore ? model_domain_by_uuid(a->m, restore->clones[0]->uuid) : NULL;
+	const Gantry__DomainSpec *spec = d ? restore->restores ?: d->spec : NULL;
+	const Gantry__Disk *disk = spec ? derived_disk_of_volume(spec, v) : NULL;
+	const Gantry__Volume other = {.pool = v->pool, .name = name};
+	Gantry__Volume *renamed;
+
+	if (!disk || strstr(v->name, suffix) || model_volume(a->m, v->pool, name) ||
+	    model__find_foreign_volume_user(a->m, &other, v->project_id, ""))
+		return false;
+	model__task_add_note(a, restore, INFO, "disk %s gets the volume %s/%s, because an unknown file has the name %s",
+			     disk->vdev, v->pool, name, v->name);
+	pb_set_string(&derived_disk_by_vdev(spec, disk->vdev)->volume, name);
+	_cleanup_free_ char *path = str_printf("%s/%s", v->pool, name);
+	if (model_str_equal(restore->volume, task->volume))
+		pb_set_string(&restore->volume, path);
+	pb_set_string(&task->volume, path);
+	renamed = pb_clone(v);
+	pb_set_string(&renamed->name, name);
+	model__volume_unregister(a, v);
+	model__volume_insert(a, renamed);
+	model__index_invalidate(a->m);
+	model__mark_host_dirty(a);
+	return true;
+}
+
 int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c)
 {
 	Gantry__Volume *v = model_volume(a->m, c->pool, c->name);
@@ -99,6 +135,8 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 	creating = v->state == VOL(CREATING);
 	if (creating && v->move_task)
 		return model__on_volume_move_target_created(a, v, task, c, why);
+	if (creating && !c->ok && strstr(c->reason, VOLUME_NAME_TAKEN) && rename_restored_volume(a, v, task))
+		return 0;
 	did = v->adopt ? "adopted" : creating ? "created" : "deleted";
 	if (c->ok)
 		model__log_event(a, INFO, "volume", task->volume,

@@ -10,6 +10,7 @@
 #include "lib/cluster/reason.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/volume_name.h"
 #include "lib/spec/backup_restore.h"
 #include "tests/unit/model_fixture.h"
 
@@ -77,16 +78,20 @@ static int restore(struct world *w, const char *as, bool start)
 }
 
 /* The answer of the host that restores the volume. */
-static void report_result(struct fixture *f, const char *name, bool ok)
+static void report_reason(struct fixture *f, const char *name, const char *reason)
 {
 	const Gantry__Volume *v = model_volume(&f->m, "vms", name);
 	_cleanup_free_ char *text = str_printf(
 		"{'volume_report': {'pool': 'vms', 'name': '%s', 'host': '%s', 'task_id': %llu, 'ok': %s, 'reason': "
 		"'%s'}}",
-		name, v->host, (unsigned long long)v->task_id, ok ? "true" : "false",
-		ok ? "" : "the backup is damaged");
+		name, v->host, (unsigned long long)v->task_id, *reason ? "false" : "true", reason);
 
 	fixture_ok(f, text);
+}
+
+static void report_result(struct fixture *f, const char *name, bool ok)
+{
+	report_reason(f, name, ok ? "" : "the backup is damaged");
 }
 
 static void test_restore_recreates_deleted_domain_with_its_identity(void **state)
@@ -534,6 +539,33 @@ static void test_failed_restore_in_place_deletes_only_new_volumes(void **state)
 }
 
 /* Nothing uses the first new volume yet, so it can be deleted, and its name taken. */
+static void test_restore_renames_volume_once_if_unknown_file_has_its_name(void **state)
+{
+	struct world w;
+	const Gantry__Domain *d = start_with_domain(&w, "");
+	Gantry__Task *task;
+
+	assert_int_equal(restore_as(&w, IN_PLACE()), 0);
+	task = model_task(&w.f.m, w.f.result->task_id);
+	report_reason(&w.f, "web-xvda", VOLUME_NAME_TAKEN);
+	assert_null(model_volume(&w.f.m, "vms", "web-xvda"));
+	_cleanup_free_ char *name = str_printf("web-xvda-task%llu", (unsigned long long)task->id + 1);
+	assert_non_null(model_volume(&w.f.m, "vms", name));
+	report_result(&w.f, name, true);
+	report_result(&w.f, "web-xvdb-2", true);
+	assert_int_equal(task->state, TASK(DONE));
+	assert_volumes(d, name, "web-xvdb-2");
+
+	assert_int_equal(restore(&w, "new", false), 0);
+	task = model_task(&w.f.m, w.f.result->task_id);
+	report_result(&w.f, "new-xvdb", true);
+	report_reason(&w.f, "new-xvda", VOLUME_NAME_TAKEN);
+	assert_int_equal(task->state, TASK(RUNNING));
+	report_reason(&w.f, model_domain(&w.f.m, "new")->spec->disks[0]->volume, VOLUME_NAME_TAKEN);
+	assert_int_equal(task->state, TASK(FAILED));
+	end(&w);
+}
+
 static void test_restore_in_place_fails_if_new_volume_is_deleted_meanwhile(void **state)
 {
 	struct world w;
@@ -643,6 +675,7 @@ int main(void)
 		cmocka_unit_test(test_failed_restore_deletes_its_read_only_volume),
 		cmocka_unit_test(test_restore_in_place_switches_all_disks_at_once),
 		cmocka_unit_test(test_failed_restore_in_place_deletes_only_new_volumes),
+		cmocka_unit_test(test_restore_renames_volume_once_if_unknown_file_has_its_name),
 		cmocka_unit_test(test_restore_in_place_fails_if_new_volume_is_deleted_meanwhile),
 		cmocka_unit_test(test_restore_in_place_overwrites_firmware_store_last_and_with_force),
 		cmocka_unit_test(test_restore_of_second_disk_leaves_firmware_store),
