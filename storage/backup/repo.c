@@ -199,6 +199,23 @@ int repo_record_damaged_chunks(struct repo *repo, const struct chunk_name *names
 	return repo__put_encrypted_protobuf(repo, path, &list, err);
 }
 
+struct period {
+	uint64_t after_ms, until_ms;
+};
+
+static int is_damage_of_period(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err)
+{
+	const struct period *p = data;
+
+	return list->damaged && list->time_ms > p->after_ms && list->time_ms <= p->until_ms;
+}
+
+bool repo_has_recorded_damage(struct repo *repo, uint64_t after_ms, uint64_t until_ms)
+{
+	return repo__foreach_unusable_chunk_list(repo, is_damage_of_period, &(struct period){after_ms, until_ms},
+						 NULL) == 1;
+}
+
 /* ---- Runs. runs/ID exists as long as the run does: it is written once, and whoever removes it ends the run. seen/ID
  * is what the run says about itself. It has an object of its own because it is written again and again: that must not
  * bring a run back that others have ended. */

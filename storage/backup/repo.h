@@ -76,6 +76,8 @@ bool repo_confirm_damage(const Gantry__Repository *r, int rc);
 /* The next backups that have the content of these damaged or missing chunks store them again.
  * -EBADMSG: a list of chunks to avoid is damaged; -EFBIG: there are too many names. */
 int repo_record_damaged_chunks(struct repo *repo, const struct chunk_name *names, size_t n, struct err *err);
+/* Returns whether a run has recorded damaged chunks in this period; false if the lists cannot be read. */
+bool repo_has_recorded_damage(struct repo *repo, uint64_t after_ms, uint64_t until_ms);
 /* Whether a chunk of an earlier backup may be used again without reading the disk. Ask for each chunk: it may be about
  * to be deleted, or damaged. */
 bool repo_can_reuse_chunk(const struct repo *repo, const struct chunk_name *name);

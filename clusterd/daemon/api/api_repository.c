@@ -91,14 +91,20 @@ static void on_repository_reported(void *data, const Gantry__CommandResult *resu
 	(void)result;
 }
 
-/* A job that fails is not reported: its user sees the error, and may have caused it. */
-static void propose_repository_report(const struct api_repository *q, const Gantry__BackupStep *last)
+/* A job that fails is reported only if it is a GC that has found damage: its user may have caused the error. */
+static void propose_repository_report(const struct api_repository *q, int rc, const Gantry__BackupStep *last,
+				      const struct err *err)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 
 	if (q->report->verb != VERB(DELETE) && q->report->verb != VERB(VERIFY) && q->report->verb != VERB(GC))
 		return;
-	model_repository_report_add_step(q->report, last);
+	if (rc == 0)
+		model_repository_report_add_step(q->report, last);
+	else if (q->report->verb == VERB(GC) && q->report->more_damaged)
+		pb_set_string(&q->report->error, err->text);
+	else
+		return;
 	command.body_case = GANTRY__COMMAND__BODY_REPOSITORY_REPORT;
 	command.repository_report = q->report;
 	q->api->ops.propose(q->api->data, &command, on_repository_reported, NULL);
@@ -120,8 +126,8 @@ static void on_repo_query_exit(void *data, int rc, const Gantry__BackupStep *las
 	struct api_repository *q = data;
 	struct api *api = q->api;
 
-	if (rc == 0 && !api->closing)
-		propose_repository_report(q, last);
+	if (!api->closing)
+		propose_repository_report(q, rc, last, err);
 	if (q->client && rc < 0)
 		api__send_error(q->client, q->id, q->needs_force ? STATUS(NEEDS_FORCE) : STATUS(FAILED), "%s",
 				err->text);

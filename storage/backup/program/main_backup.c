@@ -7,6 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "lib/base/clock.h"
+#include "lib/cluster/wall_time.h"
 #include "storage/backup/program/job.h"
 #include "storage/backup/program/replication.h"
 #include "storage/backup/program/verbs.h"
@@ -20,6 +22,10 @@ static int report_repository_header(const Gantry__BackupJob *job, struct repo *r
 				    struct err *err)
 {
 	last->mark = pb_clone(repo_get_header(repo));
+	if (repo_has_recorded_damage(repo, repository_get_status(job->repository)->last_verify_ms,
+				     clock_wall_ms() + WALL_TIME_SKEW_MS))
+		pb_string_append(&last->damage, &last->n_damage,
+				 "damaged chunks were found after its last verification");
 	/* A repository that is being added has no ID yet, and may be read-only. */
 	return *job->repository->id ? repo_retire_previous_key(repo, err) : 0;
 }

@@ -181,6 +181,26 @@ def test_damage_found_by_scheduled_job_is_condition_until_repaired(site, nas, da
     wait_until("the condition ends", lambda: "repository-damaged" not in site.findings(), 30)
 
 
+@pytest.mark.parametrize("command", ["restore --backup {}@last", "repo gc nas"])
+def test_damage_met_by_a_users_command_becomes_a_condition(site, nas, command):
+    db = site.add_domain()
+    site.ctl("backup", "create", db)
+    site.sh(f"rm {data_chunks(site, nas)[0]}")
+    assert site.ctl(*command.format(db).split(), check=False).returncode
+    wait_until("it is reported", lambda: "repository-damaged" in site.findings(), 40)
+
+
+def test_restore_leaves_unknown_file_with_the_name_of_its_volume_alone(site, nas):
+    db = site.add_domain()
+    site.ctl("backup", "create", db)
+    leftover = site.image(db).with_stem(f"{db}-xvda")
+    leftover.write_text("of a lost cluster")
+    site.ctl("restore", "--backup", f"{db}@last")
+    assert leftover.read_text() == "of a lost cluster"
+    (restored,) = leftover.parent.glob(f"{db}-xvda-task*{leftover.suffix}")
+    assert restored.read_bytes() == site.image(db).read_bytes()
+
+
 def test_stopped_domain_is_backed_up_again_after_its_backup_is_deleted(site, nas):
     db = site.add_domain()
     site.add_plan(db, "daily=14")

@@ -10,6 +10,8 @@ Gantry__Repository *model_backup_repository(const struct model *m, const char *n
 /* Finds the repository; name "": the only one. STATUS_NO_SUCH: there is none; STATUS_BAD_DATA: name is "", and there
  * are several. */
 int model__repository_find(struct model_apply *a, const char *name, const Gantry__Repository **ret);
+/* Lets the leader probe the repository after work on it has failed: it may be full, down or damaged. */
+void model__request_repository_probe(struct model_apply *a, const char *name);
 /* Adds the repositories that a host needs for its other goals. */
 void model__build_backup_repo_goals(const struct model *m, Gantry__AgentGoals *goals);
 /* Returns the running task that syncs one repository to the other, or NULL. */

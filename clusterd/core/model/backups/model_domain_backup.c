@@ -126,10 +126,7 @@ int model__backup_report(struct model_apply *a, const Gantry__CmdBackupReport *c
 		return model__refuse(a, STATUS(RETRY), "task %llu: %s makes no backup by it (any more)",
 				     (unsigned long long)c->task_id, c->host);
 	if (!c->ok) {
-		Gantry__RepositoryStatus *status = model_backup_repository(a->m, task->repository)->status;
-
-		if (status)
-			status->last_probe_ms = 0; /* it may be full or down */
+		model__request_repository_probe(a, task->repository);
 		model__disk_task_abort(a, task, TASK(FAILED), WHY_TEXT(a, c->reason));
 		return 0;
 	}

@@ -14,6 +14,14 @@ Gantry__Repository *model_backup_repository(const struct model *m, const char *n
 	return NULL;
 }
 
+void model__request_repository_probe(struct model_apply *a, const char *name)
+{
+	const Gantry__Repository *r = model_backup_repository(a->m, name);
+
+	if (r && r->status)
+		r->status->last_probe_ms = 0;
+}
+
 int model__repository_find(struct model_apply *a, const char *name, const Gantry__Repository **ret)
 {
 	if (!*name && a->s->n_repositories > 1)
@@ -323,6 +331,10 @@ int model__repository_synced(struct model_apply *a, const Gantry__CmdRepositoryS
 	Gantry__Repository *r = model_backup_repository(a->m, c->name);
 	Gantry__Task *task = model_repository_sync_task(a->m, c->name, c->into);
 
+	if (*c->reason) {
+		model__request_repository_probe(a, c->name);
+		model__request_repository_probe(a, c->into);
+	}
 	if (task && task->id == c->task_id)
 		model__task_end(a, task, *c->reason ? TASK(FAILED) : TASK(DONE),
 				WHY_TEXT(a, *c->reason ? c->reason : c->result));

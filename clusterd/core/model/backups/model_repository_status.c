@@ -154,7 +154,8 @@ int model__repository_report(struct model_apply *a, const Gantry__CmdRepositoryR
 	r->status = r->status ?: PB_NEW(Gantry__RepositoryStatus, gantry__repository_status__init);
 	if (!*c->error || c->verb == VERB(PROBE) || c->verb == VERB(LIST))
 		set_condition(a, r, CONDITION(REPOSITORY_UNREACHABLE), c->error);
-	r->status->last_probe_ms = *c->error ? 0 : a->cmd->time_ms;
+	if (r->status->last_probe_ms || c->verb == VERB(PROBE))
+		r->status->last_probe_ms = *c->error ? 0 : a->cmd->time_ms;
 	if (!*c->error)
 		update_free_space(a, r, c);
 	if (c->verb == VERB(DELETE) && *c->error)
@@ -165,6 +166,8 @@ int model__repository_report(struct model_apply *a, const Gantry__CmdRepositoryR
 		update_damaged_backups(a, r, c);
 	if (c->verb == VERB(VERIFY) && !*c->domain_uuid)
 		set_condition(a, r, CONDITION(REPOSITORY_VERIFY_FAILING), c->error);
+	if (c->verb == VERB(PROBE) && c->more_damaged)
+		r->status->last_verify_ms = 0; /* a restore or a sync has met damage */
 	if (c->verb == VERB(GC))
 		update_after_gc(a, r, c);
 	return 0;

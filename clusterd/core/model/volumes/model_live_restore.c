@@ -51,9 +51,12 @@ bool model__is_live_restore_report_due(const struct model *m, const Gantry__Volu
 	return ok || (task && task->state == TASK(RUNNING));
 }
 
-void model__note_skipped_damage(struct model_apply *a, Gantry__Task *restore, const Gantry__CmdVolumeReport *c)
+void model__note_restore_damage(struct model_apply *a, Gantry__Task *restore, const Gantry__CmdVolumeReport *c)
 {
-	if (restore && c->ok && *c->reason)
+	if (!restore || !*c->reason)
+		return;
+	model__request_repository_probe(a, restore->repository);
+	if (c->ok)
 		model__task_add_note(a, restore, WARNING, "volume %s/%s: %s", c->pool, c->name, c->reason);
 }
 
@@ -68,6 +71,7 @@ int model__live_restore_report(struct model_apply *a, Gantry__Volume *v, const G
 	if (!d || !model_str_equal(d->host, c->host) || !model__is_live_restore_report_due(a->m, v, c->ok))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': %s does not fill it (any more)", c->pool,
 				     c->name, c->host);
+	model__note_restore_damage(a, task, c);
 	/* The guest continues with what can be read. */
 	if (!c->ok) {
 		model__log_event(a, ERROR, "domain", d->spec->name, "backup-restore-failed", "restore of %s failed: %s",
@@ -75,7 +79,6 @@ int model__live_restore_report(struct model_apply *a, Gantry__Volume *v, const G
 		model__task_end(a, task, TASK(FAILED), WHY_TEXT(a, c->reason));
 		return 0;
 	}
-	model__note_skipped_damage(a, task, c);
 	LOG_VOLUME_EVENT(a, INFO, v, "volume-filled", "%s/%s is completely restored from %s", v->pool, v->name,
 			 v->backup->repository);
 	/* Plans may delete the backup now. */

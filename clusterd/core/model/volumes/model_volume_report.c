@@ -151,7 +151,7 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 		model__log_event(a, ERROR, "volume", task->volume, "volume-failed", "%s could not be %s on %s: %s",
 				 task->volume, did, c->host, c->reason);
 	if (creating && v->backup)
-		model__note_skipped_damage(a, model_task(a->m, task->part_of), c);
+		model__note_restore_damage(a, model_task(a->m, task->part_of), c);
 	model__task_end(a, task, c->ok ? TASK(DONE) : v->give_up ? TASK(CANCELLED) : TASK(FAILED), why);
 	if (creating != c->ok || v->half) {
 		/* It was deleted or never created. */

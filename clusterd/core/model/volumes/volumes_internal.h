@@ -209,7 +209,8 @@ int model__volume_check_restored(struct model_apply *a, const Gantry__Volume *v)
 int model__live_restore_report(struct model_apply *a, Gantry__Volume *v, const Gantry__CmdVolumeReport *c);
 /* Returns whether such a report is news. A failure only ends the task. */
 bool model__is_live_restore_report_due(const struct model *m, const Gantry__Volume *v, bool ok);
-/* Records what a successful report lists as skipped. restore: the BACKUP_RESTORE task, or NULL. */
-void model__note_skipped_damage(struct model_apply *a, Gantry__Task *restore, const Gantry__CmdVolumeReport *c);
+/* Records what a successful report lists as skipped, and has the repository probed after that or a failure.
+ * restore: the BACKUP_RESTORE task, or NULL. */
+void model__note_restore_damage(struct model_apply *a, Gantry__Task *restore, const Gantry__CmdVolumeReport *c);
 /* Adds the volumes that are filled from a backup to the goals, which have their domains already. */
 void model__add_live_restore_goals(const struct model *m, Gantry__AgentGoals *goals);
