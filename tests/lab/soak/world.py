@@ -17,6 +17,7 @@ from labkit.layout import LabError, host_address
 MIB = 1 << 20
 WORKER = "hostD"
 RETRY_S = 10  # of an operation, if no host takes it
+RESTORE_TEST = "restore-test-"  # such domains come and go by themselves, so views omit them
 CHECKER = "checker"
 CHECKER_RETRY_S = 90
 LOG_WAIT_S = 30
@@ -51,6 +52,8 @@ class View:
             {item["name"]: item for item in api.list(kind)} for kind in ("hosts", "domains", "templates", "pools")
         )
         self.volumes = {f"{item['pool']}/{item['name']}": item for item in api.list("volumes")}
+        self.domains = {name: item for name, item in self.domains.items() if not name.startswith(RESTORE_TEST)}
+        self.volumes = {name: item for name, item in self.volumes.items() if RESTORE_TEST not in str(item["used_by"])}
 
     def domains_in(self, *states):
         return [name for name, domain in self.domains.items() if domain["state"] in states]

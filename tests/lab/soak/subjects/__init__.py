@@ -2,6 +2,7 @@
 
 from lab.soak.subjects.access import Access
 from lab.soak.subjects.accounts import Accounts
+from lab.soak.subjects.backup_plans import BackupPlans
 from lab.soak.subjects.backups import Backups
 from lab.soak.subjects.configurations import Configurations
 from lab.soak.subjects.disks import Disks
@@ -20,6 +21,7 @@ from lab.soak.subjects.policies import Policies
 from lab.soak.subjects.projects import Projects
 from lab.soak.subjects.replicas import Replicas
 from lab.soak.subjects.snapshots import Snapshots
+from lab.soak.subjects.repositories import Repositories
 from lab.soak.subjects.storage import Storage
 from lab.soak.subjects.volumes import Volumes
 
@@ -36,8 +38,10 @@ SUBJECTS = (
     Disks,
     Snapshots,
     Replicas,
+    Repositories,
     Backups,
     Labels,
+    BackupPlans,
     Policies,
     Firewall,
     Projects,
