@@ -106,9 +106,12 @@ class BackupPlans(Subject):
 
     # ---- hooks
 
+    def note_wrong_clock(self):
+        self._wrong_clock_ms = float("inf")  # until the repair
+
     def check_always(self):
         if any(self.world.outages.clock_shift_s(host) for host in self.world.lab.hosts):
-            self._wrong_clock_ms = float("inf")
+            self.note_wrong_clock()
 
     def recover(self):
         self._wrong_clock_ms = min(self._wrong_clock_ms, time.time() * 1000)

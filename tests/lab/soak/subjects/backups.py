@@ -9,13 +9,14 @@ from lab.soak import candidates
 from lab.soak.subject import Subject, Violation, operation, require
 from lab.soak.subjects import repositories
 from lab.soak.subjects.backup_plans import KEEP_LAST, SKEW_MS
+from lab.soak.subjects.outages import has_right_clocks
 from lab.soak.subjects.repositories import NAS, storage_errors
 from lab.soak.world import eventually, gantry
 
 PROBE = "probe"  # the domain into which the check restores
 STALE_S = 20  # a host that is cut off may reply with an old state for so long
 LIVE_RESTORE_S = 30
-MODES = {"start": {"start": True}, "live": {"live": True, "pool": "vms"}, "stopped": {}}
+MODES = {"start": {"start": True}, "live": {"live": True, "pool": "vms"}, "stopped": {}, "skip": {"skip_damaged": True}}
 
 
 @dataclass
@@ -34,6 +35,10 @@ class Backup:
 
     def __str__(self):
         return f"backup {self.sequence} of {self.domain_name} ({self.path()})"
+
+    def result(self, mode):
+        """Returns the content that a restore gives, or None if that is unknown."""
+        return None if mode == "skip" else self.content
 
     def path(self, domain=None):
         if domain:
@@ -61,6 +66,10 @@ def on_faulty_hosts(world):
     hosts = {step.arguments.get("host") for step in world.faults} | set(filter(world.outages.clock_shift_s, world.lab.hosts))
     hosts &= set(candidates.intact_hosts(world))
     return [name for name, domain in world.view.domains.items() if domain["host"] in hosts]
+
+
+def modes(world):
+    return [mode for mode in MODES if mode != "skip" or world.repositories.damaged]
 
 
 def disks_of(world, domain, backup):
@@ -133,6 +142,12 @@ class Backups(Subject):
     def back_up_on_faulty_host(self, api, domain, repository):
         self._back_up(api, domain, repository)
 
+    @operation("POST domains/{}/backups", weight=2, when=has_right_clocks, alone=True, domain=defined, seconds=(3600, 86400, -3600))
+    def back_up_with_wrong_clocks(self, api, domain, seconds):
+        with self.world.outages.shifted_clocks(seconds):
+            self.world.backup_plans.note_wrong_clock()
+            self._back_up(api, domain, NAS)
+
     @operation("DELETE domains/{}/backups/{}/{}", domain=backed_up, backup=backups_of, force=(True, False))
     @storage_errors()
     def delete_backup(self, api, domain, backup, force):
@@ -154,12 +169,6 @@ class Backups(Subject):
 
     # ---- restores
 
-    def _request(self, backup, mode):
-        """Returns the body of a restore, and the content that it gives."""
-        if mode == "skip_damaged":
-            return {"skip_damaged": True}, None if backup.repository in self.world.repositories.damaged else backup.content
-        return MODES[mode], backup.content
-
     def _restore(self, api, path, body):
         """The task of a live restore lasts for as long as a fault has left its domain stopped."""
         reply = api.post(f"{path}/restore", body, wait=not body.get("live"))
@@ -175,17 +184,16 @@ class Backups(Subject):
         domain=backed_up,
         backup=backups_of,
         disks=disks_of,
-        mode=[*MODES, "skip_damaged"],
+        mode=modes,
     )
     @storage_errors()
     def restore_in_place(self, api, domain, backup, disks, mode):
         """Stops the domain first, and deletes its former volumes afterwards."""
         backup, view = self.of(domain)[backup], self.world.view
-        body, content = self._request(backup, mode)
         if domain in view.domains:
             self.world.domains.stop(api, domain)
-        with self.world.disks.replacing(backup.domain_uuid, content) if disks in ("", "xvda") else contextlib.nullcontext():
-            self._restore(api, backup.path(domain), body | {"disks": disks, "force": True})
+        with self.world.disks.replacing(backup.domain_uuid, backup.result(mode)) if disks in ("", "xvda") else contextlib.nullcontext():
+            self._restore(api, backup.path(domain), MODES[mode] | {"disks": disks, "force": True})
         for name in (name for name, volume in view.volumes.items() if volume["used_by"] == [domain]):
             with contextlib.suppress(gantry.Conflict, gantry.NotFound):
                 api.delete(f"volumes/{name}")
@@ -198,15 +206,14 @@ class Backups(Subject):
         backup=lambda world, source: world.backups.of(source),
         pool=lambda world: ["", *world.view.pools],
         disks=("", "xvda"),
-        mode=[*MODES, "skip_damaged"],
+        mode=modes,
     )
     @storage_errors()
     def restore_as(self, api, name, source, backup, pool, disks, mode):
         backup = self.of(source)[backup]
-        body, content = self._request(backup, mode)
-        body = body | {"as": name, "disks": disks} | ({"pool": pool} if pool else {})
+        body = MODES[mode] | {"as": name, "disks": disks} | ({"pool": pool} if pool else {})
         task = self._restore(api, backup.path(source), body)
-        if content:
+        if content := backup.result(mode):
             self.world.disks.assign(task["clones"][0]["uuid"], content)
 
     @operation(
@@ -215,12 +222,12 @@ class Backups(Subject):
         exclusive=True,
         name=lambda world: deleted(world) & set(candidates.DOMAIN_NAMES),
         backup=lambda world, name: world.backups.of(name),
-        mode=list(MODES),
+        mode=modes,
     )
     @storage_errors()
     def restore_deleted(self, api, name, backup, mode):
         backup = self.of(name)[backup]
-        with self.world.disks.replacing(backup.domain_uuid, backup.content):
+        with self.world.disks.replacing(backup.domain_uuid, backup.result(mode)):
             self._restore(api, backup.path(), MODES[mode])
 
     # ---- what the repositories have

@@ -138,7 +138,7 @@ class Repositories(Subject):
         with self.disks[repository].read_only():
             yield lambda findings: True  # to the cluster it is no fault: it may be a snapshot to restore from
 
-    @fault(weight=1.5, alone=True, repository=writable, how=list(DAMAGES), chunks=list(CHUNKS))
+    @fault(weight=2.5, repository=writable, how=list(DAMAGES), chunks=list(CHUNKS))
     def damaged_chunks(self, repository, how, chunks):
         """Nothing shows if no backup has these chunks, or if a new backup stores them again."""
         self.damaged.add(repository)
