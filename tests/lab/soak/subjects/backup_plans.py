@@ -4,6 +4,7 @@ import contextlib
 import time
 
 from lab.soak import candidates
+from lab.soak.expected import Expected
 from lab.soak.subject import Subject, operation, require
 from lab.soak.subjects import repositories
 from lab.soak.world import RESTORE_TEST, eventually, gantry
@@ -22,6 +23,10 @@ SETTINGS = {  # the default comes first
 }
 
 
+def is_future(time_ms):
+    return time_ms > time.time() * 1000 + SKEW_MS
+
+
 def minute_of_day(seconds):
     local = time.localtime(seconds)
     return local.tm_hour * 60 + local.tm_min
@@ -36,29 +41,18 @@ def last_due_ms(plan):
 
 
 def plans(world):
-    return [name for name, values in world.backup_plans.plans.items() if any(values)]
+    return world.backup_plans.plans.existing()
 
 
 def with_objective(world):
-    return [name for name, d in world.view.domains.items() if any(world.backup_plans.objectives.get(d["uuid"], ()))]
-
-
-@contextlib.contextmanager
-def changing(model, key, value):
-    """model: key -> the set of its possible values, in which None means that it does not exist."""
-    try:
-        yield
-    except gantry.OutcomeUnknown:
-        model.setdefault(key, {None}).add(value)
-        raise
-    model[key] = {value}
+    return [name for name, d in world.view.domains.items() if d["uuid"] in world.backup_plans.objectives.existing()]
 
 
 class BackupPlans(Subject):
-    """plans: name -> possible (repository, UUIDs and selectors). objectives: UUID -> possible RPOs."""
+    """plans: name -> (repository, UUIDs and selectors). objectives: UUID -> RPO."""
 
     def begin_episode(self):
-        self.plans, self.objectives, self._wrong_clock_ms = {}, {}, 0
+        self.plans, self.objectives, self._wrong_clock_ms = Expected(), Expected(), 0
         self._set_plan(self.world.admin, "frequent", repositories.NAS, list(self.world.view.domains)[:2])
 
     def _resolve(self, who):
@@ -68,7 +62,7 @@ class BackupPlans(Subject):
     def _set_plan(self, api, name, repository, who):
         times = sorted(minutes_from_now(RUN_MINUTES).union(FIXED_MINUTES))
         plan = {"name": name, "who": who, "at_minutes": times, "repository": repository}
-        with changing(self.plans, name, (repository, frozenset(map(self._resolve, who)))):
+        with self.plans.setting(name, (repository, frozenset(map(self._resolve, who)))):
             api.post("backup-plans", {"plan": plan | {"keep": {"last": KEEP_LAST[name]}}})
 
     @operation(
@@ -85,19 +79,19 @@ class BackupPlans(Subject):
 
     @operation("DELETE backup-plans/{}", weight=0.2, exclusive=True, name=plans)
     def delete_backup_plan(self, api, name):
-        with changing(self.plans, name, None):
+        with self.plans.setting(name, None):
             api.delete(f"backup-plans/{name}")
 
     @operation("POST objectives", weight=0.4, exclusive=True, domain=candidates.domains, rpo_s=(86400, 60))
     def set_objective(self, api, domain, rpo_s):
         """Its restore test begins within a minute."""
         objective = {"who": domain, "rpo_s": rpo_s, "rto_s": 900, "at_minutes": list(minutes_from_now([1]))}
-        with changing(self.objectives, self._resolve(domain), rpo_s):
+        with self.objectives.setting(self._resolve(domain), rpo_s):
             api.post("objectives", {"objective": objective})
 
     @operation("DELETE objectives/{}", weight=0.3, exclusive=True, domain=with_objective)
     def delete_objective(self, api, domain):
-        with changing(self.objectives, self._resolve(domain), None):
+        with self.objectives.setting(self._resolve(domain), None):
             api.delete(f"objectives/{domain}")
 
     @operation("PATCH cluster", weight=0.4, key=list(SETTINGS), value=lambda world, key: SETTINGS[key])
@@ -119,13 +113,12 @@ class BackupPlans(Subject):
     def deserves(self, finding):
         if finding["kind"] == "backup-old":  # until the plan's next run
             return self._wrong_clock_ms and "future" in finding["text"]
-        return finding["kind"].startswith("objective-") and self.objectives
+        return finding["kind"].startswith("objective-") and self.objectives.existing()
 
     def _compare(self, kind, model, found):
-        for key in {*model, *found}:
-            expected = model.get(key, {None})
-            require(found.get(key) in expected, "plan-coverage", f"{kind} {key} has {found.get(key)}, not {expected}")
-            model[key] = {found.get(key)}
+        differences = model.differences(found)
+        require(not differences, "plan-coverage", f"{kind} {differences}")
+        model.settle(found)
 
     def _missed_runs(self, plan, due_ms):
         """Returns a complaint if the plan has not tried to back up one of its running domains since then."""
@@ -135,7 +128,7 @@ class BackupPlans(Subject):
             if not is_covered or domain["state"] != "running" or domain["created_ms"] >= due_ms:
                 continue
             tried = [record["tried_ms"] for record in domain["backups"] if record["plan"] == plan["name"]]
-            if not any(due_ms <= tried_ms <= time.time() * 1000 + SKEW_MS for tried_ms in tried):
+            if not any(due_ms <= tried_ms and not is_future(tried_ms) for tried_ms in tried):
                 return f"plan {plan['name']} was due at {due_ms}, but {name} has {domain['backups']}"
 
     def check_settled(self):

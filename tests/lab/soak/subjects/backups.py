@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from lab.soak import candidates
 from lab.soak.subject import Subject, Violation, operation, require
 from lab.soak.subjects import repositories
-from lab.soak.subjects.backup_plans import KEEP_LAST, SKEW_MS
+from lab.soak.subjects.backup_plans import KEEP_LAST, is_future
 from lab.soak.subjects.outages import has_right_clocks
 from lab.soak.subjects.repositories import NAS, storage_errors
 from lab.soak.world import eventually, gantry
@@ -63,7 +63,8 @@ def deleted(world):
 
 
 def on_faulty_hosts(world):
-    hosts = {step.arguments.get("host") for step in world.faults} | set(filter(world.outages.clock_shift_s, world.lab.hosts))
+    hosts = {step.arguments.get("host") for step in world.faults}
+    hosts.update(filter(world.outages.clock_shift_s, world.lab.hosts))
     hosts &= set(candidates.intact_hosts(world))
     return [name for name, domain in world.view.domains.items() if domain["host"] in hosts]
 
@@ -192,7 +193,8 @@ class Backups(Subject):
         backup, view = self.of(domain)[backup], self.world.view
         if domain in view.domains:
             self.world.domains.stop(api, domain)
-        with self.world.disks.replacing(backup.domain_uuid, backup.result(mode)) if disks in ("", "xvda") else contextlib.nullcontext():
+        replacing = self.world.disks.replacing(backup.domain_uuid, backup.result(mode))
+        with replacing if disks in ("", "xvda") else contextlib.nullcontext():
             self._restore(api, backup.path(domain), MODES[mode] | {"disks": disks, "force": True})
         for name in (name for name, volume in view.volumes.items() if volume["used_by"] == [domain]):
             with contextlib.suppress(gantry.Conflict, gantry.NotFound):
@@ -213,8 +215,7 @@ class Backups(Subject):
         backup = self.of(source)[backup]
         body = MODES[mode] | {"as": name, "disks": disks} | ({"pool": pool} if pool else {})
         task = self._restore(api, backup.path(source), body)
-        if content := backup.result(mode):
-            self.world.disks.assign(task["clones"][0]["uuid"], content)
+        self.world.disks.assign(task["clones"][0]["uuid"], backup.result(mode))
 
     @operation(
         "POST repositories/{}/backups/{}/{}/restore",
@@ -244,8 +245,8 @@ class Backups(Subject):
 
     def _is_expired(self, backup):
         series = backup.repository, backup.domain_uuid, backup.plan
-        newer = [b for b in self._known.values() if (b.repository, b.domain_uuid, b.plan) == series and b.sequence > backup.sequence]
-        return backup.plan and len(newer) >= KEEP_LAST[backup.plan]
+        same = [b for b in self._known.values() if (b.repository, b.domain_uuid, b.plan) == series]
+        return backup.plan and sum(b.sequence > backup.sequence for b in same) >= KEEP_LAST[backup.plan]
 
     def _list(self, repository):
         items = self.world.admin.list(f"repositories/{repository}/backups")
@@ -255,8 +256,10 @@ class Backups(Subject):
         own = {key: backup for key, backup in self._known.items() if backup.repository == repository}
         for key, backup in own.items():
             backup.is_listed = key in items
-            require(backup.is_listed or backup.may_be_deleted or self._is_expired(backup), "backup-lost", f"{backup} is gone")
-        missing = {sequence for name, sequence in self._promised if name == repository} - {b.sequence for b in own.values()}
+            if not backup.is_listed:
+                require(backup.may_be_deleted or self._is_expired(backup), "backup-lost", f"{backup} is gone")
+        promised = {sequence for name, sequence in self._promised if name == repository}
+        missing = promised - {b.sequence for b in own.values()}
         require(not missing, "backup-lost", f"{repository} lacks the backups of the tasks {missing}")
         self.listed = sorted((b for b in self._known.values() if b.is_listed), key=lambda b: -b.sequence)
 
@@ -266,7 +269,8 @@ class Backups(Subject):
         self._counted = {key for key in self._counted if key[0] in repositories.added(self.world)}
         for name in repositories.added(self.world):
             with contextlib.suppress(gantry.Error, FileNotFoundError):
-                if (files := set(self.world.repositories.disks[name].local.glob("backups/*/*"))) != self._files.get(name):
+                files = set(self.world.repositories.disks[name].local.glob("backups/*/*"))
+                if files != self._files.get(name):
                     self._list(name)
                     self._files[name] = files
 
@@ -277,10 +281,11 @@ class Backups(Subject):
         admin, view = self.world.admin, self.world.refresh()
         incomplete = {name: v for name, v in view.volumes.items() if v["restoring_from"] and v["state"] == "ready"}
         for name, volume in incomplete.items():
+            is_damaged = volume["restoring_from"] in self.world.repositories.damaged
             with contextlib.suppress(gantry.Error):
                 if not volume["used_by"]:
                     admin.delete(f"volumes/{name}")
-                elif volume["restoring_from"] in self.world.repositories.damaged or not self._start(volume["used_by"][0]):
+                elif is_damaged or not self._start(volume["used_by"][0]):
                     self.world.domains.delete_domain(admin, volume["used_by"][0])
         return incomplete
 
@@ -302,8 +307,8 @@ class Backups(Subject):
         damage = self.world.repositories.verify(admin, repository)
         self._list(repository)
         for backup in (b for b in self.listed if b.repository == repository and b.item.get("damage")):
-            is_new = backup.sequence > self._detectable_after[repository] and (repository, backup.sequence) in self._counted
-            require(backup.base_ms or not is_new, "backup-damaged", f"{backup} has read all, but has inherited {damage}")
+            if backup.sequence > self._detectable_after[repository] and (repository, backup.sequence) in self._counted:
+                require(backup.base_ms, "backup-damaged", f"{backup} has read all, but has inherited {damage}")
             backup.may_be_deleted = True
             with contextlib.suppress(gantry.Error):  # its plan was faster
                 admin.delete(backup.path(), force=True)
@@ -326,9 +331,9 @@ class Backups(Subject):
     # ---- checks
 
     def _check_restore(self, backup):
-        admin, state = self.world.admin, next(self._states)
+        admin, disk, state = self.world.admin, self.world.repositories.disks[backup.repository], next(self._states)
         try:
-            with getattr(self.world.repositories.disks[backup.repository], state)() if state else contextlib.nullcontext():
+            with getattr(disk, state)() if state else contextlib.nullcontext():
                 admin.post(f"{backup.path()}/restore", {"as": PROBE, "pool": "vms"})
         except gantry.Error as error:
             self._list(backup.repository)
@@ -352,11 +357,11 @@ class Backups(Subject):
 
     def _supersede_future_backups(self):
         for name, domain in defined(self.world).items():
-            if domain["last_backup_ms"] > time.time() * 1000 + SKEW_MS:
+            if is_future(domain["last_backup_ms"]):
                 with contextlib.suppress(gantry.Error):
                     self._back_up(self.world.admin, name, NAS)
                     last_ms = self.world.admin.get(f"domains/{name}")["last_backup_ms"]
-                    require(last_ms <= time.time() * 1000 + SKEW_MS, "last-backup", f"that of {name} is still in the future")
+                    require(not is_future(last_ms), "last-backup", f"that of {name} is still in the future")
 
     def check_settled(self):
         self._supersede_future_backups()
