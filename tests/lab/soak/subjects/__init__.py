@@ -20,8 +20,8 @@ from lab.soak.subjects.outages import Outages
 from lab.soak.subjects.policies import Policies
 from lab.soak.subjects.projects import Projects
 from lab.soak.subjects.replicas import Replicas
-from lab.soak.subjects.snapshots import Snapshots
 from lab.soak.subjects.repositories import Repositories
+from lab.soak.subjects.snapshots import Snapshots
 from lab.soak.subjects.storage import Storage
 from lab.soak.subjects.volumes import Volumes
 

@@ -15,6 +15,7 @@ from lab.soak.world import eventually, gantry
 
 PROBE = "probe"  # the domain into which the check restores
 STALE_S = 20  # a host that is cut off may reply with an old state for so long
+JUMPS_S = (3600, 86400, -3600)
 LIVE_RESTORE_S = 30
 MODES = {"start": {"start": True}, "live": {"live": True, "pool": "vms"}, "stopped": {}, "skip": {"skip_damaged": True}}
 
@@ -60,6 +61,10 @@ def backups_of(world, domain):
 
 def deleted(world):
     return {b.domain_name for b in world.backups.listed if world.backups.of(b.domain_name)} - set(defined(world))
+
+
+def backups_of_deleted(world, name):
+    return world.backups.of(name)
 
 
 def on_faulty_hosts(world):
@@ -143,7 +148,7 @@ class Backups(Subject):
     def back_up_on_faulty_host(self, api, domain, repository):
         self._back_up(api, domain, repository)
 
-    @operation("POST domains/{}/backups", weight=2, when=has_right_clocks, alone=True, domain=defined, seconds=(3600, 86400, -3600))
+    @operation("POST domains/{}/backups", weight=2, when=has_right_clocks, alone=True, domain=defined, seconds=JUMPS_S)
     def back_up_with_wrong_clocks(self, api, domain, seconds):
         with self.world.outages.shifted_clocks(seconds):
             self.world.backup_plans.note_wrong_clock()
@@ -156,7 +161,7 @@ class Backups(Subject):
         backup.may_be_deleted = True
         api.delete(backup.path(domain), force=force)
 
-    @operation("DELETE repositories/{}/backups/{}/{}", weight=0.3, name=deleted, backup=lambda world, name: world.backups.of(name))
+    @operation("DELETE repositories/{}/backups/{}/{}", weight=0.3, name=deleted, backup=backups_of_deleted)
     @storage_errors()
     def delete_backup_of_deleted(self, api, name, backup):
         backup = self.of(name)[backup]
@@ -222,7 +227,7 @@ class Backups(Subject):
         weight=3,
         exclusive=True,
         name=lambda world: deleted(world) & set(candidates.DOMAIN_NAMES),
-        backup=lambda world, name: world.backups.of(name),
+        backup=backups_of_deleted,
         mode=modes,
     )
     @storage_errors()

@@ -41,7 +41,7 @@ def storage_errors():
 
 
 class Repositories(Subject):
-    """disks: a SmallDisk for each. removed: those that the cluster may lack. damaged: those that may have bad chunks."""
+    """disks: a SmallDisk for each. removed: those that the cluster may lack. damaged: those with bad chunks."""
 
     excused = {"POST repositories/{}/recover": "it needs an S3 server with object locks, which Debian lacks"}
 
