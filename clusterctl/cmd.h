@@ -186,6 +186,7 @@ int cmd_cluster_set(struct invocation *inv);
 int cmd_cluster_export(struct invocation *inv);
 int cmd_cluster_apply(struct invocation *inv);
 int cmd_status(struct invocation *inv);
+int cmd_report(struct invocation *inv);
 int cmd_cluster_verify(struct invocation *inv);
 int cmd_cluster_selftest(struct invocation *inv);
 int cmd_ha_set(struct invocation *inv);

@@ -20,7 +20,7 @@ endforeach
 clusterctl_deps = [dep_cluster_view, dep_finish, dep_password, dep_openssl, dep_rfb, dep_spec, dep_xxhash, dep_archive,
   dep_libvirt_xml, dep_qemu_args, dep_rpc, dep_pbjson, dep_daemon, dep_smartcols, dep_yaml, dep_jansson, dep_store_db,
   dep_firmware, dep_curl.partial_dependency(compile_args : true)]
-clusterctl_deps += dep_boot
+clusterctl_deps += [dep_boot, dep_report_program]
 lib_clusterctl = static_library('clusterctl', [xm_program, completion_scripts,
   'cmd_common.c',
   'bulk.c',
@@ -75,6 +75,7 @@ lib_clusterctl = static_library('clusterctl', [xm_program, completion_scripts,
   'commands/cluster/cmd_notify.c',
   'commands/cluster/cmd_plan.c',
   'commands/cluster/cmd_recover.c',
+  'commands/cluster/cmd_report.c',
   'commands/cluster/cmd_rule.c',
   'commands/cluster/cmd_settings.c',
   'commands/cluster/cmd_task.c',
@@ -140,6 +141,9 @@ lib_clusterctl = static_library('clusterctl', [xm_program, completion_scripts,
   'remote/context_store.c',
   'remote/remote.c',
   'remote/transfer.c',
+  'report/collector.c',
+  'report/redact.c',
+  'report/report_archive.c',
   'hosts/host_address.c',
   'hosts/host_check.c',
   'hosts/host_facts.c',
@@ -208,3 +212,7 @@ lib_importer = static_library('importer', [
 dep_importer = declare_dependency(link_with : lib_importer, dependencies : importer_deps)
 programs += executable('gantry-import', 'import/program/main_import.c', include_directories : root_inc,
   dependencies : dep_importer, install : true, install_dir : get_option('sbindir'))
+
+programs += executable('gantry-report', ['report/cluster_sources.c', 'report/host_fetch.c', 'report/host_sources.c',
+  'report/main_report.c'], include_directories : root_inc, dependencies : dep_clusterctl, install : true,
+  install_dir : get_option('sbindir'))

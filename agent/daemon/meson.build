@@ -29,7 +29,7 @@ agent_sources = [
   'host/volume_replicas.c', 'host/volume_task.c', 'host/volume_export.c',
 ]
 agent_deps = [dep_agent_core, dep_migrate, dep_hypervisor, dep_storage, dep_network, dep_rpc, dep_backup_program,
-  dep_apparmor, dep_boot,
+  dep_apparmor, dep_boot, dep_report_program,
   dep_devices, dep_firewall, dep_replica_control, dep_xenstore_client, dep_daemon, dep_systemd, dep_uv, dep_jansson]
 gantry_agent = executable('gantry-agent', ['host/main_agent.c'] + agent_sources, include_directories : root_inc,
   dependencies : agent_deps, install : true, install_dir : get_option('sbindir'))

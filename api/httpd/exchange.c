@@ -655,6 +655,13 @@ static void on_cluster_backup_part(struct exchange *x, const Gantry__CtlBackupPa
 		schedule_api_response(x, 200, "application/octet-stream");
 }
 
+static void on_bug_report_part(struct exchange *x, const Gantry__BugReportPart *part)
+{
+	buf_append(&x->reply.body, part->data.data, part->data.len);
+	if (part->last)
+		schedule_api_response(x, 200, "application/octet-stream");
+}
+
 /* A screenshot, a core or a file of a backup is not stored anywhere: it comes as fast as the client reads it. */
 void exchange_request_file_part(struct exchange *x)
 {
@@ -1178,6 +1185,9 @@ static void on_api_clusterd_message(struct rpc_conn *conn, const struct frame *f
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_BACKUP_STEP:
 		on_backup_repository_reply(x, m->backup_step);
+		break;
+	case GANTRY__CTL_MESSAGE__BODY_BUG_REPORT_PART:
+		on_bug_report_part(x, m->bug_report_part);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_BACKUP_PART:
 		on_cluster_backup_part(x, m->backup_part);

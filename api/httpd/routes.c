@@ -421,6 +421,8 @@ const struct route routes[] = {
 	 "cluster apply", .query = true, .reply_ms = PROBE_MS},
 	{"POST",   "cluster/backup",            "backup",           {0},                "{'offset': 0}",
 	 "cluster backup", .query = true, .sends_file = true},
+	{"POST",   "cluster/report",            "bug_report",       {0},                NULL,
+	 "report", .query = true, .sends_file = true, .reply_ms = 2 * LIMIT_BUG_REPORT_MS},
 	{"POST",   "cluster/rotate-key",        "corosync_key_rotate", {0},             NULL, "cluster rotate-key"},
 	{"POST",   "cluster/join-token",        "token",            {0},                NULL, "cluster token",
 	 .query = true},

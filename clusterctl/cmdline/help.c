@@ -69,7 +69,7 @@ static const struct subject {
 	 "  clusterctl user create anna\n"
 	 "  clusterctl grant anna admin\n"
 	 "  clusterctl login https://hostA.example.com --user anna\n"},
-	{"monitoring", "Monitoring", "status events top task notify audit metrics uptime",
+	{"monitoring", "Monitoring", "status events top task notify audit metrics uptime report",
 	 "Whether all is well, and what has happened:\n"
 	 "  clusterctl status\n"
 	 "  clusterctl events --since 2h\n"},

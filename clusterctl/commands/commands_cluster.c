@@ -601,6 +601,18 @@ const struct command commands_cluster[] = {
 	 .details = "The cluster on one screen: its hosts and domains, the last failure of a host, problems, running "
 		    "tasks, what the next failure would do, and what is left to set up. For monitoring use 'cluster "
 		    "verify', whose exit status tells of problems.\n\n  clusterctl status"},
+	{.name = "report",
+	 .arguments = "[FILE|-]",
+	 .max_args = 1,
+	 .kinds = {ARG_FILE},
+	 .run = cmd_report,
+	 .summary = "Collect the logs and the state of all hosts for a bug report",
+	 .details = "It writes a tar.gz file without passwords, keys and the guests' consoles. It needs no quorum, and "
+		    "root of a host needs no clusterd either. Warnings name what is missing.\n\n  clusterctl report "
+		    "--since 2h",
+	 .options = {{"since", 's', "DURATION", "how far back the journal is read (default: 1d)", ARG_TEXT},
+		     {"only", 0, "HOST,...", "only the files of these hosts", ARG_HOST},
+		     {"force", 0, NULL, "overwrite an existing file", ARG_NONE}}},
 	{.name = "cluster verify",
 	 .arguments = "",
 	 .run = cmd_cluster_verify,

@@ -62,6 +62,7 @@ clusterd_daemon_sources = [
   'api/api_watch.c',
   'api/api_whatif.c',
   'api/api_workers.c',
+  'api/checks/bug_report.c',
   'api/checks/host_comparison.c',
   'api/checks/slow_request.c',
   'api/checks/storage_probe.c',
@@ -112,7 +113,7 @@ clusterd_daemon_sources = [
 ]
 clusterd_daemon_deps = [dep_store_db, dep_backup_program, dep_fencing, dep_daemon, dep_rpc, dep_sqlite,
   dep_corosync, dep_notify_program, dep_usage_db, dep_cluster_file,
-  dep_password, dep_pam, dep_finish,
+  dep_password, dep_pam, dep_finish, dep_report_program,
   dep_curl, dependency('cjose'), dependency('liboath'), dependency('libqrencode'),
   dependency('libcorosync_common')]
 

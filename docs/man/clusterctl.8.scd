@@ -873,6 +873,12 @@ the last hour that would get another verdict.
 	Show the cluster on one screen: whether all is well, the last failure of a host and what became of its
 	domains, problems, running tasks, what the next failure would do, and what is left to set up.
 
+*report* [_FILE_|-] [*-s*|*--since* _DURATION_] [*--only* _HOST_,...] [*--force*]
+	Collect the logs and the state of all hosts for a bug report, as a tar.gz file without passwords, keys and the
+	guests' consoles. It needs no quorum, and root of a host needs no clusterd either. *--since* sets how far back
+	the journal is read (default: _1d_). *--force* replaces an existing file. Warnings name what is missing; the
+	status is 0 all the same. JSON: the file's _name_, and these lines in _missing_.
+
 *cluster verify*
 	Check the cluster for problems, and for those that a host failure would cause, and show a remedy for each:
 	hosts that are down, cannot be fenced or lack their agent; lost or differing pools; domains that do not run;

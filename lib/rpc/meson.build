@@ -16,3 +16,6 @@ dep_backup_program = declare_dependency(link_with : lib_backup_program, dependen
 lib_notify_program = static_library('notify_program', ['notify_program.c'],
   include_directories : root_inc, dependencies : [dep_messages, dep_daemon])
 dep_notify_program = declare_dependency(link_with : lib_notify_program, dependencies : [dep_messages, dep_daemon])
+lib_report_program = static_library('report_program', ['report_program.c'],
+  include_directories : root_inc, dependencies : [dep_rpc, dep_daemon])
+dep_report_program = declare_dependency(link_with : lib_report_program, dependencies : [dep_rpc, dep_daemon])

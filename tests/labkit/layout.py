@@ -54,6 +54,7 @@ PROGRAMS = {
     "gantry-log": "lib/sandbox",
     "gantry-sandbox": "lib/sandbox",
     "gantry-import": "clusterctl",
+    "gantry-report": "clusterctl",
     "gantry-notify": "clusterd/notify",
     "gantry-pool": "storage",
     "gantry-export": "storage/export",

@@ -26,6 +26,7 @@
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
+#include "lib/rpc/report_program.h"
 #include "migrate/bandwidth_probe.h"
 #include "lib/pb/pb.h"
 #include "lib/rpc/address_list.h"
@@ -51,6 +52,8 @@ static void free_agent_client(struct client *c)
 		if (c->checks[i])
 			c->checks[i]->client = NULL;
 	vnc_relay_detach_client(c);
+	if (c->bug_report)
+		report_program_cancel(c->bug_report, NULL);
 	if (c->hello)
 		gantry__migration_hello__free_unpacked(c->hello, NULL);
 	if (agent_containing_host(c->host)->stopping && agent_containing_host(c->host)->n_clients == 0)
@@ -209,6 +212,45 @@ static int open_console_or_display(struct client *c, const Gantry__ConsoleOpen *
 		       ?: (open->vnc ? vnc_relay_open : console_open_for_client)(c, open, err);
 }
 
+static void send_host_files_part(void *data, Gantry__BugReportPart *part)
+{
+	Gantry__AgentMessage message = GANTRY__AGENT_MESSAGE__INIT;
+
+	message.body_case = BODY(BUG_REPORT_PART);
+	message.bug_report_part = part;
+	client_send(data, &message);
+}
+
+static void on_host_files_end(void *data, const struct err *err)
+{
+	struct client *c = data;
+
+	if (!c)
+		return;
+	c->bug_report = NULL;
+	if (err)
+		client_send_error(c, STATUS(FAILED), err->text);
+}
+
+/* For a bug report while this host's clusterd is down. */
+static int send_host_files(struct client *c, Gantry__HostFilesRequest *request, struct err *err)
+{
+	const struct report_program_options options = {.host = request,
+						       .secrets_of = c->host->goals,
+						       .conn = c->conn,
+						       .on_part = send_host_files_part,
+						       .on_end = on_host_files_end,
+						       .data = c};
+	unsigned running = 0;
+
+	for (const struct client *other = c->host->clients; other; other = other->next)
+		running += other->bug_report != NULL;
+	if (c->bug_report || running >= LIMIT_BUG_REPORT_JOBS)
+		return err_set_status(err, EBUSY, STATUS(RETRY), "host %s is collecting other reports: try again",
+				      c->host->conf.name);
+	return report_program_start(c->host->loop, &options, &c->bug_report, err);
+}
+
 static void on_agent_message(struct client *c, Gantry__AgentMessage *message)
 {
 	struct err err;
@@ -257,6 +299,9 @@ static void on_agent_message(struct client *c, Gantry__AgentMessage *message)
 		break;
 	case BODY(FIREWALL_REQUEST):
 		domain_firewall_query_flows(c, message->firewall_request);
+		break;
+	case BODY(HOST_FILES):
+		rc = send_host_files(c, message->host_files, &err);
 		break;
 	default:
 		on_clusterd_message(c, message);
@@ -406,7 +451,11 @@ static void agent_clients_on_close(struct rpc_conn *conn, int rc, const struct e
 
 static void agent_clients_on_drain(struct rpc_conn *conn, void *data)
 {
-	vnc_relay_client_drained(data);
+	struct client *c = data;
+
+	vnc_relay_client_drained(c);
+	if (c->bug_report)
+		report_program_resume(c->bug_report);
 }
 
 static void agent_clients_on_open(struct rpc_conn *conn, void *data)

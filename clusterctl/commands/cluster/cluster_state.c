@@ -6,6 +6,7 @@
 #include "clusterd/core/manager/explain.h"
 #include "clusterd/core/model/model.h"
 #include "lib/base/buf.h"
+#include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
@@ -76,5 +77,17 @@ int cluster_state_simulate_placement(const char *path, const Gantry__CtlPlanRequ
 	model_free(&m);
 	buf_free(&packed);
 	gantry__ctl_model__free_unpacked(saved, NULL);
+	return rc;
+}
+
+int cluster_state_fetch(struct invocation *inv, Gantry__CtlModel **ret)
+{
+	const struct model_needs needs = {.kinds = NEEDS(HOST) | NEEDS(POOL) | NEEDS(TASK) | NEEDS(DOMAIN) |
+						   NEEDS(IMAGE) | NEEDS(SNAPSHOT) | NEEDS(VOLUME),
+					  .host_facts = true};
+	int rc = cmd_fetch_cluster_state_subset(inv, &needs, ret);
+
+	if (rc == 0)
+		(*ret)->saved_ms = clock_wall_ms();
 	return rc;
 }

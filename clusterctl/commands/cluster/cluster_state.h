@@ -1,6 +1,7 @@
 /* Plans with a cluster state from a file, without a cluster: the code is that of clusterd. */
 #pragma once
 
+#include "clusterctl/command.h"
 #include "lib/base/err.h"
 #include "proto/ctl.pb-c.h"
 
@@ -9,3 +10,5 @@
  * explain_placement_query(). Owner of *ret: caller (gantry__ctl_planned__free_unpacked). */
 int cluster_state_simulate_placement(const char *path, const Gantry__CtlPlanRequest *request, Gantry__CtlPlanned **ret,
 				     struct err *err);
+/* Reads the state for such a file, without secrets. Fails like ctl_call(). Owner of *ret: caller. */
+int cluster_state_fetch(struct invocation *inv, Gantry__CtlModel **ret);

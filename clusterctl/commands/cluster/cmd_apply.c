@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "clusterctl/cmd.h"
+#include "clusterctl/commands/cluster/cluster_state.h"
 #include "clusterctl/ctl_client.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -19,15 +20,11 @@
 /* Prints everything that the planner needs. */
 static int export_cluster_state(struct invocation *inv)
 {
-	const struct model_needs needs = {.kinds = NEEDS(HOST) | NEEDS(POOL) | NEEDS(TASK) | NEEDS(DOMAIN) |
-						   NEEDS(IMAGE) | NEEDS(SNAPSHOT) | NEEDS(VOLUME),
-					  .host_facts = true};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_cluster_state_subset(inv, &needs, &m);
+	int rc = cluster_state_fetch(inv, &m);
 
 	if (rc < 0)
 		return rc;
-	m->saved_ms = (uint64_t)time(NULL) * 1000;
 	rc = output_print_object(OUTPUT_JSON, pbjson_from_message(&m->base, false), &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;

@@ -187,6 +187,9 @@ static void dispatch_other_api_request(struct api_client *client, Gantry__CtlMes
 		api__on_corosync_files_request(client, m->id);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_LINK_PROBE)
 		api__on_link_probe(client, m->id, m->link_probe);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_BUG_REPORT ||
+		 m->body_case == GANTRY__CTL_MESSAGE__BODY_HOST_FILES)
+		api__on_bug_report(client, m);
 	else if (!api__on_firewall(client, m) && !api__on_certificate_request(client, m))
 		api__send_error(client, m->id, STATUS(USAGE),
 				"clusterd %s does not support this request: clusterctl may be of a newer release",
@@ -406,6 +409,7 @@ static void on_api_client_writable(struct rpc_conn *conn, void *data)
 {
 	api__on_console_client_writable(data);
 	api__on_repo_client_writable(data);
+	api__on_bug_report_client_writable(data);
 	api__on_forwarded_client_writable(data);
 }
 

@@ -254,6 +254,8 @@ static char *audit_action_of_request(const Gantry__CtlMessage *m)
 		return str_dup("cluster_recover");
 	case GANTRY__CTL_MESSAGE__BODY_TOKEN:
 		return str_dup("cluster_token");
+	case GANTRY__CTL_MESSAGE__BODY_BUG_REPORT:
+		return str_dup("bug_report");
 	case GANTRY__CTL_MESSAGE__BODY_BACKUP:
 		return m->backup->offset ? NULL : str_dup("cluster_backup");
 	case GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST:

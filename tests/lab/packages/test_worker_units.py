@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from lab.support import bug_report
 from lab.support.certificates import curl, make_console_certificate
 from labkit.cluster import Cluster, wait_until
 from labkit.layout import host_address
@@ -41,6 +42,16 @@ def test_corosync_runs_on_members_only(cluster):
     wait_until("hostB has booted", lambda: boot_id(cluster, "hostB") not in ("", boot), 300, 1)
     cluster.wait_online("hostB", 180)
     assert corosync(cluster) == "inactive"
+
+
+def test_sandboxed_clusterd_collects_the_journal_without_the_audit_log(cluster):
+    cluster.ctl("user", "create", "audited", "--no-password", host="hostA")
+    report = bug_report.collect(cluster.lab, "hostA")
+    for host in cluster.hosts:
+        assert "has connected" in report[f"hosts/{host}/journal-gantry-agent.log"], report["missing.txt"]
+        assert "kernel: " in report[f"hosts/{host}/journal-kernel.log"]
+        journal = report[f"hosts/{host}/journal-clusterd.log"]
+        assert "systemd[1]: " in journal and "gantry-audit" not in journal
 
 
 def test_sandboxed_daemons_replace_certificates(cluster, tmp_path):

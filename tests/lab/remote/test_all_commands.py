@@ -60,7 +60,7 @@ SCRIPTS = {
     """,
     "cluster": """
         help; version; completion bash; cluster status; cluster verify => FAILED; cluster set time-zone=UTC; metrics
-        status
+        status; report --since 1h
         events; cpu-baseline; task list; task show 1; task watch 1; task cancel 1 => CONSTRAINT; ha disarm; ha status
         ha arm; whatif fail hostB; plan drain hostB; plan balance; net create n isolated; net list; net show n
         balance set rules; balance status; balance apply --dry-run; balance history

@@ -12,6 +12,7 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 from selenium.webdriver.common.virtual_authenticator import VirtualAuthenticatorOptions
 
+from lab.support import bug_report
 from labkit import Lab, openid
 from labkit.cluster import Cluster, wait_until
 from labkit.layout import host_address
@@ -150,6 +151,15 @@ def test_console_rotates_keys_and_downloads_cluster_backup(cluster, page, tmp_pa
     page.submit_dialog("button", "Back up the cluster", passphrase=PASSWORD, again=PASSWORD)
     file = tmp_path / "cluster.backup"
     wait_until("the download", lambda: file.exists() and file.read_bytes().startswith(b"gantry cluster backup"), 30)
+
+
+def test_console_downloads_bug_report(cluster, page, tmp_path):
+    type_password(page, "boss", CONSOLE + "#/settings")
+    page.driver.execute_cdp_cmd("Page.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
+    page.submit_dialog("button", "Bug report")
+    file = tmp_path / "gantry-report.tar.gz"
+    wait_until("the download", lambda: file.exists() and file.stat().st_size, 60)
+    assert bug_report.hosts_in(bug_report.unpack(file.read_bytes())) == cluster.hosts
 
 
 def test_user_enrolls_uses_and_deletes_totp_app(cluster, page):

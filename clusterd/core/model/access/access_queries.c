@@ -83,6 +83,8 @@
 	    .storage = c->pool, DOMAIN(c->domain), .with_volumes = true) \
 	/* of the user's own transfers, whose rights api_transfer.c checks again */ \
 	ROW(TRANSFER_REQUEST, transfer_request, RIGHT_NONE,          CLUSTER) \
+	/* it has files of the hosts */ \
+	ROW(BUG_REPORT,     bug_report,     RIGHT_CLUSTER,       CLUSTER) \
 	/* with it he has all that there is */ \
 	ROW(BACKUP,         backup,         RIGHT_ACCESS,        CLUSTER)
 /* clang-format on */

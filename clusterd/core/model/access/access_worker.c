@@ -199,6 +199,7 @@ bool access_worker_serves_root(const struct model *m, const char *name, const Ga
 	/* of other hosts */
 	case REQUEST(LINK_PROBE):
 	case REQUEST(AUDIT_FETCH):
+	case REQUEST(HOST_FILES):
 	case REQUEST(MEMBERSHIP_CHECK):
 	case REQUEST(JOIN):
 	case REQUEST(HOST_CHECK):

@@ -1,4 +1,4 @@
-/* Requests that wait for agents, for gantry-backup or for a thread. Each has an api_request, whose `cancel` ends the
+/* Requests that wait for agents, for a program or for a thread. Each has an api_request, whose `cancel` ends the
  * wait when the client is gone. */
 #pragma once
 
@@ -50,3 +50,8 @@ void api__probe_and_propose(struct api_request *r, Gantry__Command *command);
 /* ---- host_comparison.c */
 /* Handles check_pool and check_network. */
 void api__on_host_comparison(struct api_client *client, const Gantry__CtlMessage *m);
+
+/* ---- bug_report.c */
+/* Handles bug_report and host_files. */
+void api__on_bug_report(struct api_client *client, const Gantry__CtlMessage *m);
+void api__on_bug_report_client_writable(struct api_client *client);

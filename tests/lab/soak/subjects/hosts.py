@@ -78,6 +78,7 @@ class Hosts(Subject):
     excused = {
         "POST cluster/whatif": "it changes nothing",
         "POST cluster/plan": "it changes nothing",
+        "POST cluster/report": "it changes nothing",
     }
 
     def set_up(self):

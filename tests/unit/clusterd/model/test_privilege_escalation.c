@@ -298,6 +298,8 @@ static const struct row rows[] = {
 	{"export_begin",     "{'domain': '@'}",                          DOMAIN,  "snapshot storage", OWNER},
 	{"export_begin",     "{'pool': '@', 'name': 'disk'}",            POOL,    "snapshot storage", OWNER},
 	{"transfer_request", "{}",                                       NOTHING, "", OWNER}, /* of his own */
+	{"bug_report",       "{}",                                       NOTHING, "cluster", CLUSTERS},
+	{"host_files",       "{}",                                       NOTHING, "", ROOT},
 	{"backup",           "{}",                                       NOTHING, "access", CLUSTERS},
 	{"join",             "{}",                                       NOTHING, "", ROOT},
 	{"host_check",       "{}",                                       NOTHING, "", ROOT},
@@ -355,6 +357,7 @@ static const char *const replies[] = {
 	"planned",
 	"membership",
 	"backup_part",
+	"bug_report_part",
 	"host_checked",
 	"logged_in",
 	"backup_step",

@@ -29,6 +29,24 @@ function ClusterBackup() {
   );
 }
 
+function BugReport() {
+  return (
+    <DialogButton
+      offered={may("cluster")}
+      label="Download"
+      opener="Bug report"
+      title="Collect logs for a bug report"
+      text={() =>
+        "The file has the last day's logs and the state of all hosts, with names and addresses, but without " +
+        "passwords and keys. Its missing.txt names what could not be collected. This can take a few minutes."
+      }
+      fields={[]}
+      command={() => command("report")}
+      run={() => saveFile("cluster/report", {}, "gantry-report.tar.gz")}
+    />
+  );
+}
+
 function Groups() {
   const [search, setSearch] = useState("");
   const settings = useSettings();
@@ -61,6 +79,7 @@ export function SettingsPage({ find }: { find?: string }) {
       <header class="title">
         <h1>Settings</h1>
         <div class="actions">
+          <BugReport />
           <ClusterBackup />
         </div>
       </header>
