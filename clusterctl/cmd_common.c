@@ -214,8 +214,8 @@ static int prompt_password(const char *what, struct buf *text, struct err *err)
 				      "cannot ask for the password without a terminal: pass it in a file");
 	silent = before;
 	silent.c_lflag &= ~(tcflag_t)ECHO;
-	dprintf(tty, "Password (%s): ", what);
 	tcsetattr(tty, TCSAFLUSH, &silent);
+	dprintf(tty, "Password (%s): ", what);
 	n = read(tty, buf_reserve(text, PASSWORD_MAX), PASSWORD_MAX);
 	tcsetattr(tty, TCSAFLUSH, &before);
 	dprintf(tty, "\n");
