@@ -57,6 +57,7 @@ unit_tests = {
   'lib/rpc/test_backup_program': [dep_backup_program],
   'lib/rpc/test_frame': [dep_cluster],
   'lib/pb/test_goals_parts': [dep_cluster],
+  'lib/pb/test_level_marks': [dep_pbjson],
   'lib/pb/test_pb': [dep_cluster],
   'lib/pb/test_pbjson': [dep_pbjson],
   'lib/rpc/test_pki': [dep_rpc, dep_daemon],

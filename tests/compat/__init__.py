@@ -1,0 +1,1 @@
+"""Checks that this tree is compatible with the frozen releases (docs/internals/releasing.md)."""
