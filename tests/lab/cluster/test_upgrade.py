@@ -1,14 +1,21 @@
-"""Upgrades a cluster host by host, under running guests, to a release with the next feature level: the daemons of this
-tree, linked with tests/lab/support/next_release.c. The tests depend on each other, in order."""
+"""Upgrades a cluster host by host, under running guests, from the programs of the last release (`tools/release build`)
+to those of this tree. Its daemons are linked with tests/lab/support/next_release.c, so that the feature level always
+rises. The tests depend on each other, in order."""
+
+import time
 
 import pytest
 
+from compat.release import frozen
 from lab.support import failover
 from lab.support.labs import make_lab
-from labkit.cluster import wait_until
-from labkit.layout import PROGRAMS
+from labkit.cluster import STORE, wait_until
+from labkit.layout import PROGRAMS, TREE
 
-OLD, NEW = "1.0.0", "a newer release"
+RELEASED = TREE / "build-previous/build"
+OLD = frozen()[-1].name.rpartition(".")[0] + ".0"  # a level is named after its minor release
+NEW = "a newer release"
+KEPT = "10.80.0.53"
 NEW_FEATURE = ("host", "label", "hostA", "feature=next")
 
 
@@ -26,7 +33,10 @@ def next_release(lab):
 
 @pytest.fixture(scope="module")
 def cluster():
+    assert RELEASED.exists(), "run 'tools/release build'"
     with make_lab("upgrade") as lab:
+        for host in lab.hosts:
+            lab.install(host, RELEASED)
         yield failover.make_cluster(lab, {"vm1": "hostA", "vm2": "hostC"})
 
 
@@ -38,6 +48,25 @@ def upgrade(cluster, host):
 
 def level(cluster, host="hostA"):
     return cluster.cluster_status(host).get("release")
+
+
+def test_cluster_begins_with_the_released_programs(cluster):
+    script = "for pid in $(pidof clusterd gantry-agent); do readlink /proc/$pid/exe; done"
+    for host in cluster.lab.hosts:
+        running = cluster.lab.exec(host, ["sh", "-c", script]).stdout.splitlines()
+        assert set(running) == {str(RELEASED / PROGRAMS[name] / name) for name in ("clusterd", "gantry-agent")}
+
+
+def test_old_release_backs_up_and_saves_a_domain_with_a_replicated_disk(cluster):
+    cluster.lab.store_path("vault").mkdir()
+    cluster.ctl("repo", "create", "vault", f"nfs://{STORE}/pool/vault", "--key-file", "/run/vault.key")
+    for host in cluster.lab.hosts:
+        cluster.lab.exec(host, ["mkdir", "/var/lib/gantry/mirror"])
+    cluster.ctl("pool", "create", "mirror", "dir:/var/lib/gantry/mirror", "--replicas", "2")
+    cluster.add_guest_with_disks("kept", None, 1, pool="mirror", memory=32)
+    assert cluster.guests.pop("kept") == KEPT  # the other tests expect all of these to run
+    cluster.ctl("backup", "create", "kept")
+    cluster.ctl("save", "kept", "vms/kept")
 
 
 def test_domain_migrates_between_upgraded_and_old_release_hosts(cluster):
@@ -63,7 +92,7 @@ def test_upgraded_leader_manages_host_of_old_release(cluster):
     )
     assert level(cluster) == OLD
     assert f"hostC runs {OLD}" in cluster.ctl("cluster", "status").stdout
-    cluster.add_guest("vm3", host="hostC", memory=128, mb=8, rate=1, volume_mib=16)
+    cluster.add_guest("vm3", host="hostC", address="10.80.0.54", memory=128, mb=8, rate=1, volume_mib=16)
     cluster.ctl("migrate", "vm3", "hostA", host="hostC")
     cluster.ctl("migrate", "vm3", "hostC")
 
@@ -102,7 +131,7 @@ def test_downgraded_host_is_excluded_but_keeps_its_domains(cluster):
     failover.move(cluster, "vm1", "hostC")
     watch = failover.Watch(cluster)
     boots = failover.boots(cluster)
-    cluster.lab.install("hostC", cluster.lab.build)
+    cluster.lab.install("hostC", RELEASED)
     log = cluster.lab.host_path("hostC", "/var/log/gantry/clusterd.log")
     wait_until(
         "the old clusterd says that it is too old",
@@ -114,3 +143,11 @@ def test_downgraded_host_is_excluded_but_keeps_its_domains(cluster):
     upgrade(cluster, "hostC")
     assert failover.boots(cluster) == boots
     watch.check()
+
+
+def test_saved_image_and_backup_of_old_release_are_restored(cluster):
+    saved, began = cluster.lab.observer.wait_tick(KEPT, since=0), time.monotonic()
+    cluster.ctl("restore", "kept")
+    assert cluster.lab.observer.wait_tick(KEPT, since=began, timeout=60).boot == saved.boot
+    cluster.ctl("restore", "--backup", "kept", "--as", "copy", "--pool", "vms")
+    assert cluster.domain("copy")["state"] == "stopped"

@@ -70,17 +70,22 @@ def wait_for_scope(cluster, weight="100", quota="max"):
     return match()[1]
 
 
-@pytest.fixture(scope="module")
-def cluster():
+def cluster_from(files):
+    """Yields three hosts with these packages, and the guest web1."""
     with SystemdLab(f"test-packages-{os.getpid()}", with_parent=os.getpid()) as lab:
         with ThreadPoolExecutor(2) as pool:
-            list(pool.map(lambda host: lab.install_packages(host, packages()), lab.hosts))
+            list(pool.map(lambda host: lab.install_packages(host, files), lab.hosts))
         began = time.monotonic()
         cluster = Cluster(lab)
         cluster.create_all()
         cluster.add_guest("web1", host="hostB", memory=64, mb=4, rate=1, bare=True, disk=False)
         print(f"from the installed packages to a domain on three hosts: {time.monotonic() - began:.0f} s")
         yield cluster
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    yield from cluster_from(packages())
 
 
 def test_xenstored_starts_with_agent_and_restarts_after_kill(cluster):
