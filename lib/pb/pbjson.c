@@ -78,12 +78,20 @@ const char *pbjson_enum_to_string(const ProtobufCEnumDescriptor *descriptor, int
 	return "unknown"; /* a value of a newer release */
 }
 
+/* Users see some values with '-' in place of '_', and must be able to send them back. */
+static bool is_spelling_of(const char *text, const char *name)
+{
+	for (; *name && (*text == '-' ? '_' : *text) == *name; name++)
+		text++;
+	return !*text && !*name;
+}
+
 static int pbjson_parse_enum(const ProtobufCEnumDescriptor *d, const char *name, int *ret)
 {
 	const struct pbjson_enum_names *w = pbjson_enum_short_names(d);
 
 	for (unsigned i = 0; i < d->n_values; i++)
-		if (strcmp(w->names[i], name) == 0 || strcmp(d->values[i].name, name) == 0) {
+		if (is_spelling_of(name, w->names[i]) || strcmp(d->values[i].name, name) == 0) {
 			*ret = d->values[i].value;
 			return 0;
 		}

@@ -56,7 +56,7 @@ class PlacementRule(Setting):
     }
 
     def submit(self, plan, key):
-        rule = self.fields(plan) | {"name": plan["name"], "kind": plan["kind"].replace("-", "_")}
+        rule = self.fields(plan) | {"name": plan["name"]}
         return self.cluster.post("rules", {"rule": rule}, idempotency_key=key)
 
 

@@ -370,6 +370,17 @@ static void test_balancing_migrates_only_within_time_window(void **state)
 	fixture_end(&f);
 }
 
+static void test_rule_kind_is_accepted_as_it_is_shown(void **state)
+{
+	struct fixture f;
+
+	three_domains(&f);
+	fixture_ok(&f,
+		   "{'rule_create': {'rule': {'name': 'r', 'kind': 'not-hosts', 'who': ['web'], 'hosts': ['hostA']}}}");
+	assert_int_equal(f.m.state->rules[0]->kind, GANTRY__RULE_KIND__RULE_NOT_HOSTS);
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -382,6 +393,7 @@ int main(void)
 		cmocka_unit_test(test_violated_rule_is_reported_with_needed_migrations),
 		cmocka_unit_test(test_host_drain_and_return_dry_runs_list_planned_migrations),
 		cmocka_unit_test(test_balancing_migrates_only_within_time_window),
+		cmocka_unit_test(test_rule_kind_is_accepted_as_it_is_shown),
 	};
 
 	return cmocka_run_group_tests_name("rules", tests, NULL, NULL);

@@ -41,12 +41,8 @@ OPTIONS = {
 }
 
 
-def message_of(wanted):
-    return {**wanted, "kind": wanted["kind"].replace("-", "_")}
-
-
 def converge(module, cluster):
-    return converge_setting(module, cluster, "rule", named(module.params, OPTIONS), ["kind", "who"], message_of)
+    return converge_setting(module, cluster, "rule", named(module.params, OPTIONS), ["kind", "who"], dict)
 
 
 if __name__ == "__main__":
