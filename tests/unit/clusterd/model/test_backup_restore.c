@@ -656,6 +656,20 @@ static void test_domain_with_longest_name_is_restored(void **state)
 	end(&w);
 }
 
+static void test_rules_remember_restored_domain_that_is_deleted_again(void **state)
+{
+	struct world w;
+
+	start(&w);
+	assert_int_equal(restore(&w, NULL, false), 0);
+	report_result(&w.f, "web", true);
+	report_result(&w.f, "web-xvdb", true);
+	fixture_ok(&w.f, "{'firewall_set': {'set': 's', 'who': ['web']}}");
+	fixture_ok(&w.f, "{'domain_undefine': {'domain': 'web'}}");
+	assert_int_equal(w.f.m.state->firewall_sets[0]->n_who, 1);
+	end(&w);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -682,6 +696,7 @@ int main(void)
 		cmocka_unit_test(test_restore_in_place_outdates_backup_of_stopped_domain),
 		cmocka_unit_test(test_template_is_restored_in_place_but_not_started),
 		cmocka_unit_test(test_domain_with_longest_name_is_restored),
+		cmocka_unit_test(test_rules_remember_restored_domain_that_is_deleted_again),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -506,6 +506,22 @@ static void test_rules_forget_deleted_domain_without_backups(void **state)
 	fixture_end(&f);
 }
 
+static void test_rules_remember_deleted_domain_whose_repository_was_removed(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, CREATE);
+	fixture_okf(&f,
+		    "{'backup_report': {'task_id': %llu, 'host': 'hostA', 'generation': 1, 'ok': true, 'time_ms': 5}}",
+		    (unsigned long long)f.result->task_id);
+	fixture_ok(&f, "{'firewall_set': {'set': 's', 'who': ['web']}}");
+	fixture_ok(&f, "{'repository_delete': {'name': 'nas'}}");
+	stop_and_undefine_web(&f);
+	assert_int_equal(f.m.state->firewall_sets[0]->n_who, 1);
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
@@ -523,6 +539,7 @@ int main(void)
 		cmocka_unit_test(test_recovery_objectives_are_sorted_and_follow_rename),
 		cmocka_unit_test(test_references_to_deleted_domain_return_with_its_uuid_not_its_name),
 		cmocka_unit_test(test_rules_forget_deleted_domain_without_backups),
+		cmocka_unit_test(test_rules_remember_deleted_domain_whose_repository_was_removed),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
