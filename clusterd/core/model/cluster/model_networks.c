@@ -90,6 +90,42 @@ static int check_sriov_network(struct model_apply *a, const Gantry__Network *n)
 		 : 0;
 }
 
+static bool lacks_address_in_subnet(const Gantry__DomainSpec *spec, const char *network, const struct subnet *subnet)
+{
+	for (size_t i = 0; spec && i < spec->n_nics; i++) {
+		const char *list = spec->nics[i]->ip;
+		const uint32_t address = nic_next_ipv4(&list);
+
+		if (model_str_equal(spec->nics[i]->bridge, network) &&
+		    (address < subnet->first || address > subnet->last))
+			return true;
+	}
+	return false;
+}
+
+/* NICs that name a bridge of the hosts join the new network, where they can only send from an address of its subnet. */
+static int check_addresses_of_joining_nics(struct model_apply *a, const Gantry__Network *n)
+{
+	struct subnet subnet;
+
+	if (!subnet_parse(n->subnet, &subnet))
+		return 0;
+	for (size_t i = 0; i < a->s->n_domains; i++) {
+		const Gantry__Domain *d = a->s->domains[i];
+		const Gantry__DomainSpec *specs[] = {d->spec, d->change, d->next_spec};
+
+		for (size_t k = 0; k < ARRAY_SIZE(specs); k++)
+			if (lacks_address_in_subnet(specs[k], n->name, &subnet))
+				return model__refuse(
+					a, STATUS(CONSTRAINT),
+					"network '%s': domain '%s' uses a bridge of this name, and has no address in "
+					"%s: "
+					"choose another name, or detach its NIC first ('clusterctl network-detach')",
+					n->name, d->spec->name, n->subnet);
+	}
+	return 0;
+}
+
 /* Returns the lowest free number. Hosts remove the devices of a deleted network first. */
 static uint32_t lowest_unused_network_number(const struct model *m)
 {
@@ -123,6 +159,8 @@ int model__network_create(struct model_apply *a, const Gantry__CmdNetworkCreate 
 				     c->network->name, LIMIT_NETWORKS);
 	rc = network_is_sriov(c->network) ? check_sriov_network(a, c->network)
 					  : check_network_subnet_overlap(a, c->network);
+	if (!rc)
+		rc = check_addresses_of_joining_nics(a, c->network);
 	if (rc)
 		return rc;
 	n = pb_clone(c->network);

@@ -158,6 +158,16 @@ static void test_bridges_of_a_host_are_limited_and_in_the_goals_of_the_others(vo
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
+static void test_new_subnet_does_not_cut_off_nics_that_have_its_name(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_refused(f, STATUS(CONSTRAINT), "'lb2'",
+			"{'network_create': {'network': {'name': 'br0', 'type': 'nat', 'subnet': '10.6.0.0/24'}}}");
+	world_domain(f, 3, "restored", "dmz", "10.6.0.9");
+	fixture_ok(f, "{'network_create': {'network': {'name': 'dmz', 'type': 'nat', 'subnet': '10.6.0.0/24'}}}");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -167,6 +177,8 @@ int main(void)
 		TEST(test_sharing_an_address_needs_the_right_to_change_its_domains),
 		TEST(test_dead_uplinks_are_recorded_once_and_survive_agent_restart),
 		TEST(test_bridges_of_a_host_are_limited_and_in_the_goals_of_the_others),
+		cmocka_unit_test_setup_teardown(test_new_subnet_does_not_cut_off_nics_that_have_its_name, set_up,
+						tear_down),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
