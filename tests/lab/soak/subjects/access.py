@@ -22,7 +22,7 @@ ROUTES = {
     "cluster": r"POST domains/{}/labels",
 }
 SUFFICIENT = ("operate",)  # the requests of other rights may need further ones
-ENTITLED_ODDS = 8  # that a user with the right is drawn, against one without it
+ENTITLED_ODDS = 30  # that a user with the right is drawn, against one without it
 
 
 def right_of(route):
