@@ -346,7 +346,12 @@ class Backups(Subject):
                 return
             raise Violation("backup-not-restored", f"{backup}, in a {state or 'sound'} repository: {error}") from error
         self.world.disks.require_domain(PROBE, backup.content, "backup-content")
-        admin.delete(f"domains/{PROBE}", force=True, volumes=True)
+        disks = [disk for disk in admin.get(f"domains/{PROBE}")["spec"]["disks"] if not disk["cdrom"]]
+        restored, expected = ({disk["vdev"] for disk in each} for each in (disks, backup.disks))
+        require(restored == expected, "backup-content", f"{backup} has the disks {expected}, but restores {restored}")
+        admin.delete(f"domains/{PROBE}", force=True)
+        for disk in disks:
+            admin.delete(f"volumes/{disk['pool']}/{disk['volume']}")
         backup.is_restored = True
 
     def _wrong_last_backup(self):
