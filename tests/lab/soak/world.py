@@ -52,6 +52,7 @@ class View:
             {item["name"]: item for item in api.list(kind)} for kind in ("hosts", "domains", "templates", "pools")
         )
         self.volumes = {f"{item['pool']}/{item['name']}": item for item in api.list("volumes")}
+        self.restore_tests = {item["uuid"] for name, item in self.domains.items() if name.startswith(RESTORE_TEST)}
         self.domains = {name: item for name, item in self.domains.items() if not name.startswith(RESTORE_TEST)}
         self.volumes = {name: item for name, item in self.volumes.items() if RESTORE_TEST not in str(item["used_by"])}
 

@@ -7,7 +7,7 @@ from lab.soak import candidates
 from lab.soak.expected import Expected
 from lab.soak.subject import Subject, operation, require
 from lab.soak.subjects import repositories
-from lab.soak.world import RESTORE_TEST, eventually, gantry
+from lab.soak.world import eventually, gantry
 
 KEEP_LAST = {"frequent": 1, "longer": 2}  # by the names of the plans
 SELECTORS = ("", "@tier=web", "@all")
@@ -142,11 +142,10 @@ class BackupPlans(Subject):
                 eventually("plan-does-not-run", lambda: self._missed_runs(plan, due_ms), 90)
 
     def _end_restore_tests(self):
-        names = [d["name"] for d in self.world.admin.list("domains", ["name"]) if d["name"].startswith(RESTORE_TEST)]
-        for name in names:
+        for uuid in self.world.refresh().restore_tests:
             with contextlib.suppress(gantry.Error):
-                self.world.admin.post(f"domains/{name}/destroy")
-        return names
+                self.world.admin.post(f"domains/{uuid}/destroy")
+        return self.world.view.restore_tests
 
     def clean_up(self):
         admin = self.world.admin

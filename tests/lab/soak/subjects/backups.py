@@ -296,7 +296,7 @@ class Backups(Subject):
 
     def _start(self, domain):
         """Returns whether the domain has a host."""
-        if not defined(self.world)[domain]["host"]:
+        if not self.world.view.domains[domain]["host"]:
             try:
                 self.world.admin.post(f"domains/{domain}/start")
             except gantry.Error:
@@ -358,7 +358,7 @@ class Backups(Subject):
         for name in repositories.NAMES:
             self._list(name)
         self.world.refresh()
-        for name, domain in defined(self.world).items():
+        for name, domain in self.world.view.domains.items():
             own = self.of(name).values()
             least = max((b.sequence for b in own if (b.repository, b.sequence) in self._counted), default=0)
             times = [b.time_ms for b in own if b.sequence >= least] + [0] * (not least)
@@ -366,7 +366,7 @@ class Backups(Subject):
                 return f"the last backup of {name} is that of {domain['last_backup_ms']}, and none of {times}"
 
     def _supersede_future_backups(self):
-        for name, domain in defined(self.world).items():
+        for name, domain in self.world.view.domains.items():
             if is_future(domain["last_backup_ms"]):
                 with contextlib.suppress(gantry.Error):
                     self._back_up(self.world.admin, name, NAS)

@@ -237,7 +237,8 @@ class Guests(Subject):
         view = self.world.refresh()
         names = {domain["uuid"]: name for name, domain in view.domains.items()}
         expected = sorted((name, view.domains[name]["host"]) for name in active(self.world))
-        found = sorted((names.get(uuid, uuid), host) for uuid, host, _ in self.world.outages.qemus())
+        qemus = self.world.outages.qemus()
+        found = sorted((names.get(uuid, uuid), host) for uuid, host, _ in qemus if uuid not in view.restore_tests)
         return found != expected and f"the QEMUs are {found}, and the domains {expected}"
 
     def _silent_guests(self, since):
