@@ -94,6 +94,8 @@ class Disks(Subject):
 
     def begin_episode(self):
         self.check_always()
+        disks = self.writes.disks.values()
+        eventually("disk-stalled", lambda: not any(disk.flushed for disk in disks) and "no guest writes")
 
     def check_always(self):
         """A guest that has booted writes only when the model knows whether it has lost data."""

@@ -50,6 +50,10 @@ def with_complete_replica(world):
     ]
 
 
+def running_with_replica(world):
+    return set(with_complete_replica(world)) & set(candidates.running(world))
+
+
 def promotable_volumes(world):
     return [name for name in unwritten(world) if world.view.volumes[name]["replica_host"]]
 
@@ -94,7 +98,7 @@ class Replicas(Subject):
         now = self.world.admin.get(f"volumes/{volume}")
         api.post(f"volumes/{volume}/promote", {"host": now[side], "force": has_two_replicas(now)})
 
-    @fault(weight=2, alone=True, when=is_calm, host=hosts_of_replicas, by=("zeros", "nothing"))
+    @fault(weight=8, alone=True, when=is_calm, host=hosts_of_replicas, by=("zeros", "nothing"))
     def replaced_data_disk(self, host, by):
         """The host loses each image of which another host has a current replica."""
         view = self.world.refresh()
@@ -188,7 +192,7 @@ class Replicas(Subject):
         if then != "stay":
             api.post(f"domains/{domain}/start")
 
-    @operation("POST domains/{}/replication/promote", weight=4, alone=True, when=is_calm, domain=with_complete_replica)
+    @operation("POST domains/{}/replication/promote", weight=6, alone=True, when=is_calm, domain=with_complete_replica)
     def recover_from_lost_disk(self, api, domain):
         """Follows "Storage that is lost for good" in docs/admin/storage.md."""
         self._stop(api, domain, "destroy")
@@ -211,21 +215,20 @@ class Replicas(Subject):
         eventually("last-replica", refusal, REACTION_S)
         api.post(f"domains/{domain}/start")
 
-    @fault(alone=True, when=is_calm, domain=with_complete_replica, by=("zeros", "nothing"))
+    @fault(alone=True, when=is_calm, domain=running_with_replica, by=("zeros", "nothing"))
     def replaced_async_replica(self, domain, by):
-        """The next round rebuilds it. Before that, a stopped domain may have it promoted unnoticed."""
+        """The next rounds rebuild it."""
         (volume,), replica = volumes_of(self.world, domain), self.world.view.domains[domain]["replica"]
-        if domain in candidates.running(self.world):
-            since = time.monotonic()
-            image = self.world.storage.image(volume, replica["host"])
-            replace_image(image, by)
-            uuid = self.world.view.domains[domain]["uuid"]
+        since = time.monotonic()
+        image = self.world.storage.image(volume, replica["host"])
+        replace_image(image, by)
+        uuid = self.world.view.domains[domain]["uuid"]
 
-            def mismatch():
-                time.sleep(1)
-                return self.world.disks.content(uuid, since - EVERY_S).mismatch(image)
+        def mismatch():
+            time.sleep(1)
+            return self.world.disks.content(uuid, since - EVERY_S).mismatch(image)
 
-            eventually("replica-not-rebuilt", mismatch, 3 * REACTION_S)
+        eventually("replica-not-rebuilt", mismatch, 3 * REACTION_S)
         yield None
 
     # ---- checks

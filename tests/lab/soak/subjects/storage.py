@@ -21,8 +21,11 @@ def is_healthy(world):
 
 
 def hosts_with_volumes(world):
-    used = {volume[key] for volume in world.view.volumes.values() for key in ("host", "replica_host")}
-    return [host for host in candidates.intact_hosts(world) if host in used]
+    """Those of primaries several times, because most has to happen when their disk fails."""
+    volumes = [volume for volume in world.view.volumes.values() if volume["pool"] != POOL]
+    hosts = [*{volume[key] for volume in volumes for key in ("host", "replica_host")}]
+    hosts += [volume["host"] for volume in volumes if volume["replica_host"]] * 3
+    return [host for host in hosts if host in candidates.intact_hosts(world)]
 
 
 def shows(kind, text):
@@ -101,7 +104,7 @@ class Storage(Subject):
         with self.disks[host].full():
             yield shows("pool-full", host)
 
-    @fault(weight=2, when=is_healthy, host=hosts_with_volumes)
+    @fault(weight=4, when=is_healthy, host=hosts_with_volumes)
     def read_only_data_disk(self, host):
         with self.disks[host].read_only():
             self.world.replicas.require_mirrored_guests_write(host)

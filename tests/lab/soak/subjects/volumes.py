@@ -38,7 +38,10 @@ def free(*names):
 
 
 def other_pools(world, volume):
-    return [pool for pool in world.view.pools if pool != world.view.volumes[volume]["pool"]]
+    """The disk of a running domain neither enters nor leaves a replicated pool."""
+    source = world.view.volumes[volume]["pool"]
+    pools = {name for name, pool in world.view.pools.items() if not pool["replicas"] or volume in unwritten(world)}
+    return pools - {source} if source in pools else ()
 
 
 class Volumes(Subject):
