@@ -353,9 +353,7 @@ int model__volume_promote(struct model_apply *a, const Gantry__CmdVolumePromote 
 
 	if (rc)
 		return rc;
-	for (size_t i = 0; i < a->s->n_domains; i++)
-		if (derived_disk_of_volume(a->s->domains[i]->spec, v))
-			model__on_disks_rolled_back(a, a->s->domains[i]);
+	model__on_replica_promoted(a, v, c->host);
 	if (!model_str_equal(v->host, c->host))
 		model__swap_replica_roles(a, v);
 	model__replica_set(v)->diskless = false;

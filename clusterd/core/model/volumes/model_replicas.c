@@ -26,6 +26,7 @@
 #include "lib/cluster/condition.h"
 #include "lib/cluster/sync_replica.h"
 
+#define SNAP(x) GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_##x
 #define MAX_NAMES_SHOWN 5
 #define RACK "rack=" /* the label of hosts that fail together */
 
@@ -628,6 +629,33 @@ void model__replicas_on_quorum_recovery(struct model_apply *a)
 	}
 }
 
+static bool secondary_lacks_snapshot(const struct model *m, const Gantry__Volume *v, const Gantry__Snapshot *s)
+{
+	const Gantry__Task *task = model_task(m, s->task_id);
+	uint64_t complete_ms = task && task->kind == KIND(SNAPSHOT_CREATE) ? task->ended_ms : s->created_ms;
+
+	return v->replica->state == SECONDARY(OLD) && !v->replica->intact && complete_ms >= v->replica->since_ms;
+}
+
+void model__on_replica_promoted(struct model_apply *a, const Gantry__Volume *v, const char *host)
+{
+	for (size_t i = 0; i < a->s->n_domains; i++)
+		if (derived_disk_of_volume(a->s->domains[i]->spec, v))
+			model__on_disks_rolled_back(a, a->s->domains[i]);
+	for (size_t i = 0; i < a->s->n_snapshots && !model_str_equal(v->host, host); i++) {
+		Gantry__Snapshot *s = a->s->snapshots[i];
+		Gantry__Domain *d = model_domain_by_uuid(a->m, s->domain_uuid);
+		const Gantry__Disk *disk = derived_disk_of_volume(s->spec, v);
+
+		if (!disk || disk->readonly || s->state != SNAP(READY) || !secondary_lacks_snapshot(a->m, v, s))
+			continue;
+		s->state = SNAP(INCOMPLETE);
+		KEEP_WHY(s, WHY(a, DISK_OF_SNAPSHOT_LOST, disk->vdev, v->pool, v->name, v->host));
+		if (model_str_equal(d->half_reverted, s->name))
+			pb_set_string(&d->half_reverted, NULL);
+	}
+}
+
 void model__replicas_drop_host(struct model_apply *a, const char *host)
 {
 	for (size_t i = a->s->n_former_replicas; i-- > 0;)
@@ -641,6 +669,8 @@ void model__replicas_drop_host(struct model_apply *a, const char *host)
 		if (model_str_equal(v->host, host)) {
 			Gantry__ReplicaSet *set = model__replica_set(v);
 
+			if (v->replica->state == SECONDARY(OLD))
+				model__on_replica_promoted(a, v, v->replica->host);
 			gantry__replica_status__free_unpacked(set->primary, NULL);
 			set->primary = pb_clone(set->secondary);
 			set->diskless = false;

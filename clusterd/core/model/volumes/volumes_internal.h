@@ -66,6 +66,9 @@ void model__replica_status_reset(struct model_apply *a, Gantry__ReplicaStatus *s
 uint64_t model__new_replica_id(struct model_apply *a, const Gantry__Volume *v, const char *host);
 void model__set_secondary_state(struct model_apply *a, Gantry__Volume *v, Gantry__SecondaryState state,
 				const char *reason);
+/* Tells the volume's domains and snapshots that an administrator gives it the content of its replica on this host. Call
+ * it before the roles change. */
+void model__on_replica_promoted(struct model_apply *a, const Gantry__Volume *v, const char *host);
 /* The primary replica becomes the secondary. */
 void model__swap_replica_roles(struct model_apply *a, Gantry__Volume *v);
 /* The destination of a migration would continue the guest with a bad replica. One that has not begun waits. */

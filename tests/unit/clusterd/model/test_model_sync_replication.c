@@ -581,6 +581,43 @@ static void test_old_secondary_replaces_lost_primary_only_with_confirmation(void
 	fixture_end(&f);
 }
 
+static const Gantry__Snapshot *add_snapshot(struct fixture *f, const char *name)
+{
+	Gantry__Snapshot *s = PB_NEW(Gantry__Snapshot, gantry__snapshot__init);
+
+	pb_set_string(&s->domain_uuid, UUID);
+	pb_set_string(&s->name, name);
+	s->state = GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_READY;
+	s->spec = pb_clone(model_domain(&f->m, "db1")->spec);
+	s->created_ms = f->time_ms + 1000;
+	f->time_ms += 2000;
+	PB_APPEND(f->m.state, snapshots, s);
+	return s;
+}
+
+static void test_promoted_old_secondary_lacks_newer_snapshots(void **state)
+{
+	static const char *const promotions[] = {
+		"{'volume_promote': {'pool': 'ssd', 'name': 'db1', 'host': 'hostB', 'force': true}}",
+		"{'host_remove': {'name': 'hostA', 'node_id': 1, 'lost': true}}",
+	};
+
+	for (size_t i = 0; i < 2; i++) {
+		const Gantry__Snapshot *older, *newer;
+		struct fixture f;
+
+		start(&f);
+		older = add_snapshot(&f, "s1");
+		secondary_becomes(&f, SECONDARY(OLD));
+		newer = add_snapshot(&f, "s2");
+		dies(&f, "hostA");
+		fixture_ok(&f, promotions[i]);
+		assert_int_equal(older->state, GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_READY);
+		assert_int_equal(newer->state, GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_INCOMPLETE);
+		fixture_end(&f);
+	}
+}
+
 static uint64_t verify(struct fixture *f, bool repair)
 {
 	fixture_okf(f, "{'volume_verify': {'pool': 'ssd', 'name': 'db1', 'repair': %s}}", repair ? "true" : "false");
@@ -699,6 +736,7 @@ int main(void)
 		cmocka_unit_test(test_nothing_is_overwritten_while_both_images_are_lost),
 		cmocka_unit_test(test_diskless_domain_keeps_its_secondary_and_migrates_there),
 		cmocka_unit_test(test_old_secondary_replaces_lost_primary_only_with_confirmation),
+		cmocka_unit_test(test_promoted_old_secondary_lacks_newer_snapshots),
 		cmocka_unit_test(test_differing_replicas_are_damaged_until_repaired),
 		cmocka_unit_test(test_repair_does_not_change_direction_after_migration),
 		cmocka_unit_test(test_verification_ends_with_either_replica),
