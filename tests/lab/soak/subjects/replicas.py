@@ -84,6 +84,7 @@ class Replicas(Subject):
     def begin_episode(self):
         for domain in with_local_disks(self.world)[:1]:
             self._replicate(self.world.admin, domain, candidates.other_hosts(self.world, domain)[0], RPO_S)
+        eventually("replica-not-rebuilt", lambda: self.world.refresh() and not with_complete_replica(self.world))
 
     # ---- synchronous
 
