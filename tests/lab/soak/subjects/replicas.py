@@ -14,7 +14,7 @@ from lab.soak.world import eventually, gantry
 
 EVERY_S = 10
 RPO_S = 60
-REACTION_S = 30
+REACTION_S = 20
 
 
 def has_two_replicas(volume):

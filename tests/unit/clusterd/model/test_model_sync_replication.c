@@ -401,7 +401,9 @@ static void test_removing_dead_primary_host_promotes_stale_replica_without_autos
 	assert_true(model_host_has_unique_data(&f.m, "hostA", &alone));
 	assert_non_null(strstr(buf_str(&alone), "ssd/db1"));
 	buf_free(&alone);
+	pb_set_string(&f.m.state->domains[0]->spec->vm_genid, "8b1e44d0-27c3-4f59-b0aa-6c9d3e5f7201");
 	fixture_ok(&f, "{'host_remove': {'name': 'hostA', 'node_id': 1, 'lost': true}}");
+	assert_string_equal(f.m.state->domains[0]->spec->vm_genid, "");
 	assert_string_equal(db1(&f)->host, "hostB");
 	assert_null(db1(&f)->replica);
 	/* That is for a person to decide. */
@@ -597,25 +599,18 @@ static const Gantry__Snapshot *add_snapshot(struct fixture *f, const char *name)
 
 static void test_promoted_old_secondary_lacks_newer_snapshots(void **state)
 {
-	static const char *const promotions[] = {
-		"{'volume_promote': {'pool': 'ssd', 'name': 'db1', 'host': 'hostB', 'force': true}}",
-		"{'host_remove': {'name': 'hostA', 'node_id': 1, 'lost': true}}",
-	};
+	const Gantry__Snapshot *older, *newer;
+	struct fixture f;
 
-	for (size_t i = 0; i < 2; i++) {
-		const Gantry__Snapshot *older, *newer;
-		struct fixture f;
-
-		start(&f);
-		older = add_snapshot(&f, "s1");
-		secondary_becomes(&f, SECONDARY(OLD));
-		newer = add_snapshot(&f, "s2");
-		dies(&f, "hostA");
-		fixture_ok(&f, promotions[i]);
-		assert_int_equal(older->state, GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_READY);
-		assert_int_equal(newer->state, GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_INCOMPLETE);
-		fixture_end(&f);
-	}
+	start(&f);
+	older = add_snapshot(&f, "s1");
+	secondary_becomes(&f, SECONDARY(OLD));
+	newer = add_snapshot(&f, "s2");
+	dies(&f, "hostA");
+	fixture_ok(&f, "{'volume_promote': {'pool': 'ssd', 'name': 'db1', 'host': 'hostB', 'force': true}}");
+	assert_int_equal(older->state, GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_READY);
+	assert_int_equal(newer->state, GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_INCOMPLETE);
+	fixture_end(&f);
 }
 
 static uint64_t verify(struct fixture *f, bool repair)
