@@ -26,12 +26,22 @@ debian_release() {
 	(. /etc/os-release && echo "$VERSION_ID")
 }
 
+debian_suites=([12]=bookworm [13]=trixie)
 debian_keyring=/usr/share/keyrings/debian-archive-keyring.gpg
 
 # Prints the address of the Debian mirror that this machine uses. apt's lists must have been fetched.
 debian_mirror() {
 	apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' 'Component: main' | sed -n 1p | grep . ||
 		die "apt has no list of Debian's packages: add Debian to its sources, and run 'apt-get update'"
+}
+
+# bootstrap_debian RELEASE DIRECTORY [OPTION of mmdebstrap...]: makes a minimal system, from this machine's mirror.
+bootstrap_debian() {
+	local mirror
+	apt-get -q update && mirror=$(debian_mirror) || return
+	unshare --mount mmdebstrap --variant=minbase --keyring=$debian_keyring --include=ca-certificates \
+		--aptopt="$(apt-config dump | grep -iE '^Acquire::https?::Proxy' || echo '// no proxy')" \
+		--dpkgopt=force-unsafe-io "${@:3}" "${debian_suites[$1]}" "$2" "$mirror"
 }
 
 # require_lab [ARGUMENTS of the script]: ends the script unless a lab can run here.

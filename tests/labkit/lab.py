@@ -249,6 +249,11 @@ class Lab:
             **popen,
         )
 
+    def run_in_hub(self, argv):
+        """Runs a short command in the hub to its end."""
+        if status := self.spawn_in_hub(argv).wait(linux.patience(COMMAND_TIMEOUT_S)):
+            raise LabError(f"hub: {' '.join(map(str, argv))} ended with {status}")
+
     def enter_argv(self, host, argv):
         """The argv that runs `argv` in a host; raises LabError if the host is off."""
         try:

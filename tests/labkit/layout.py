@@ -30,6 +30,7 @@ WATCHDOG_FIFO = "/run/lab/watchdog"
 CLOCK_FILE = "/run/lab/clock"
 VM_STATE = "/run/lab/state"  # its state directory, as a host that is a virtual machine sees it
 VM_KVM = "kvm"  # a file in that directory: the host loads KVM at each boot
+VM_ROOT = "root"  # a link in that directory: the host has this system instead of the machine's
 VM_INIT_SOCKET = "/run/lab/init.sock"
 HOST_PATH = f"{HOST_BIN}:{SYSTEM_PATH}"
 

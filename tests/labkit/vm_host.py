@@ -24,6 +24,7 @@ from .layout import (
     SAN_PORTALS,
     SYSTEM_PATH,
     TESTS,
+    VM_ROOT,
     LabError,
     copy_programs,
     host_address,
@@ -165,7 +166,8 @@ class VmHost(Host):
         argv += ["-kernel", str(self.files / "vm.kernel"), "-initrd", str(self.files / "vm.initrd")]
         argv += ["-append", HOST_OPTIONS]
         argv += ["-drive", f"file={self.state / 'disk.img'},format=raw,if=virtio,cache=unsafe,discard=unmap"]
-        argv += ["-virtfs", "local,path=/,mount_tag=machine,security_model=none,readonly=on,multidevs=remap"]
+        root = (self.state / VM_ROOT).resolve() if (self.state / VM_ROOT).exists() else "/"
+        argv += ["-virtfs", f"local,path={root},mount_tag=machine,security_model=none,readonly=on,multidevs=remap"]
         argv += ["-virtfs", f"local,path={self.state},mount_tag=state,security_model=none,multidevs=remap"]
         for number, (link, bridge) in enumerate(zip(vm_links(self.name), BRIDGES)):
             address = hardware_address(bridge, host_number(self.name))

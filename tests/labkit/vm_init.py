@@ -24,6 +24,7 @@ from .layout import (
     TREE,
     VM_INIT_SOCKET,
     VM_KVM,
+    VM_ROOT,
     VM_STATE,
     WATCHDOG_FIFO,
     add_address_command,
@@ -78,12 +79,16 @@ def mount_state():
     linux.mount("state", VM_STATE, "9p", 0, "trans=virtio,version=9p2000.L,msize=262144")
 
 
+def has_own_root():
+    return os.path.islink(f"{VM_STATE}/{VM_ROOT}")
+
+
 def clean_disk(name):
     """A new host has none of what this machine's configuration says, as the other labs' hosts, and names of its
     own."""
     if os.path.exists(FIRST_BOOT):
         return
-    for directory in DURABLE:
+    for directory in ["/var/log/gantry"] if has_own_root() else DURABLE:
         shutil.rmtree(directory, ignore_errors=True)
         os.makedirs(directory)
     for directory in ("/etc/iscsi/nodes", "/etc/iscsi/send_targets"):
@@ -99,11 +104,12 @@ def become_systemd(config):
     first = not os.path.exists(FIRST_BOOT)
     clean_disk(config["name"])
     units = Path("/etc/systemd/system")
-    if first:  # not what this machine has enabled for itself
+    if first and not has_own_root():  # not what this machine has enabled for itself
         shutil.rmtree(units)
         (units / "multi-user.target.wants").mkdir(parents=True)
         (units / "default.target").symlink_to("/lib/systemd/system/multi-user.target")
         (units / "multi-user.target.wants/apparmor.service").symlink_to("/lib/systemd/system/apparmor.service")
+    if first:
         (units / "lab.service").write_text(LAB_SERVICE.format(python=sys.executable, tests=TESTS, path=SYSTEM_PATH))
         (units / "lab-journal.service").write_text(JOURNAL_SERVICE)
         for name in ("lab.service", "lab-journal.service"):

@@ -32,11 +32,8 @@ class OwnDisks:
         self.suffix = "raw"
         for host in lab.hosts:
             (directory / host).mkdir()
-            self.in_hub("mount", "-t", "tmpfs", "-o", f"size={DISK_MIB}m,mode=755", "own", directory / host)
+            lab.run_in_hub(["mount", "-t", "tmpfs", "-o", f"size={DISK_MIB}m,mode=755", "own", directory / host])
             lab.host_path(host, DIRECTORY).symlink_to(directory / host)
-
-    def in_hub(self, *argv):
-        assert self.lab.spawn_in_hub(list(map(str, argv))).wait() == 0, argv
 
     def path(self, host, name):
         return Path(f"{self.hub_root}{self.directory}/{host}/{name}")
@@ -57,7 +54,7 @@ class OwnDisks:
         self.suffix = "raw.volume"
         program.write_text(f'#!/bin/sh\nexec "{STAND_IN}" {DIRECTORY} "$@"\n')
         program.chmod(0o755)
-        self.in_hub("mount", "--bind", program, "/usr/sbin/lvm")
+        self.lab.run_in_hub(["mount", "--bind", program, "/usr/sbin/lvm"])
         for host in self.lab.hosts:
             self.path(host, "mib").write_text(str(DISK_MIB))
             self.path(host, "devices").mkdir()
