@@ -36,7 +36,9 @@ def test_dev_scripts_refuse_to_run_in_unprivileged_container(script):
     assert_refused(run("setpriv", "--bounding-set=-sys_admin", "--inh-caps=-sys_admin", script), "privileged container")
 
 
-@pytest.mark.parametrize("script", [*SCRIPTS, "tools/setup", "tools/build", "tools/release", "tools/in-debian"])
+@pytest.mark.parametrize(
+    "script", [*SCRIPTS, "tools/setup", "tools/build", "tools/release", "tools/in-debian", "tools/package"]
+)
 def test_dev_scripts_reject_unknown_option(script):
     assert_refused(run(script, "--wrong"), "--help")
 

@@ -21,7 +21,7 @@ print(door.getresponse().status)
 
 
 def packages(directory="build-packages"):
-    """What tools/package has made: gantry and gantry-client."""
+    """What tools/build-debs has made: gantry and gantry-client."""
     return [next(Path(directory).glob(f"{name}_*.deb")) for name in ("gantry-client", "gantry")]
 
 
