@@ -1,5 +1,6 @@
 #include "agent/daemon/host/host_info.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/statvfs.h>
@@ -30,7 +31,7 @@ static void check_system_disks(struct host *h)
 	for (size_t i = 0; i < ARRAY_SIZE(paths) && !*text; i++) {
 		if (statvfs(paths[i], &fs) < 0)
 			continue;
-		if (fs.f_flag & ST_RDONLY)
+		if (access(paths[i], W_OK) < 0 && (errno == EROFS || errno == EPERM)) /* EPERM: immutable */
 			snprintf(text, sizeof(text), "the file system of %s is read-only", paths[i]);
 		else if (host_pressure_lacks_space(fs.f_blocks * fs.f_frsize, fs.f_bavail * fs.f_frsize, was))
 			snprintf(text, sizeof(text), "the file system of %s is nearly full", paths[i]);

@@ -23,10 +23,12 @@ from lab.soak.subjects.replicas import Replicas
 from lab.soak.subjects.repositories import Repositories
 from lab.soak.subjects.snapshots import Snapshots
 from lab.soak.subjects.storage import Storage
+from lab.soak.subjects.system_disks import SystemDisks
 from lab.soak.subjects.volumes import Volumes
 
 SUBJECTS = (
     Outages,
+    SystemDisks,
     Hosts,
     Storage,
     Volumes,
