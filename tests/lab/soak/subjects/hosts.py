@@ -181,6 +181,7 @@ class Hosts(Subject):
             options = ["--token", invitation["token"], *["--worker"] * (former["role"] == "worker")]
             options += world.cluster.address_options(host)
             joined = world.cluster.ctl("cluster", "join", invitation["address"], "--replace", *options, host=host, check=False)
+            self.check_always()
             require(joined.returncode == 0, "host-does-not-return", joined.stderr)
             world.cluster.wait_online(host)
         world.admin.put(f"hosts/{host}/fence/devices", fence_devices(host, 1))
@@ -189,6 +190,7 @@ class Hosts(Subject):
 
     def _wait_for_roles(self):
         def changing():
+            self.check_always()
             hosts = self.world.refresh().hosts.values()
             return [(h["name"], h["role"], h["conditions"]) for h in hosts if h["role"] not in ("member", "worker")]
 
@@ -286,14 +288,26 @@ class Hosts(Subject):
             self.world.reconnect()
             self.ca_rotations = 0
 
+    def _configured_nodes(self, host):
+        """Returns the addresses of each node in its corosync.conf."""
+        try:
+            text = self.world.lab.host_path(host, "/etc/corosync/corosync.conf").read_text()
+        except FileNotFoundError:
+            return []
+        return sorted(re.findall(r"ring\d_addr: (\S+)", node) for node in re.findall(r"\bnode {[^}]*", text))
+
+    def check_always(self):
+        for host in self.world.lab.hosts:
+            nodes = self._configured_nodes(host)
+            require(len(set(map(len, nodes))) < 2, "corosync-conf-wrong", f"{host} would not start with {nodes}")
+
     def check_settled(self):
         def unbootable():
             """A member must find all others on all links after its next boot."""
             hosts = self.world.refresh().hosts
-            addresses = sorted(link["address"] for name in members(self.world) for link in hosts[name]["links"])
+            addresses = sorted([link["address"] for link in hosts[name]["links"]] for name in members(self.world))
             for name in members(self.world):
-                text = self.world.lab.host_path(name, "/etc/corosync/corosync.conf").read_text()
-                if (found := sorted(re.findall(r"^\s*ring\d_addr: (\S+)", text, re.MULTILINE))) != addresses:
+                if (found := self._configured_nodes(name)) != addresses:
                     return f"{name} has {found} instead of {addresses}"
             return None
 
