@@ -8,7 +8,7 @@ from lab.soak.subject import Subject, fault
 from lab.soak.subjects.outages import HOST_MISSING, shows
 from lab.soak.world import MIB
 
-DISK_MIB = 512
+DISK_MIB = 1536  # sparse; a backup needs 1 GiB of free space
 NEARLY_FULL_MIB = 40
 CONDITION = "system-disk-nearly-full"
 STEPPED_OUT = ("agent-not-connected", *HOST_MISSING)
