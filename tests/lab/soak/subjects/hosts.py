@@ -60,8 +60,9 @@ def unconfirmed_hosts(world):
     return off & set(hosts_with("state", "lost", "fencing")(world))
 
 
-def empty_hosts(world):
-    return [host for host in dispensable_hosts(world) if not world.view.hosts[host]["domains"]]
+def hosts_without_data(world):
+    local = (volume for volume in world.view.volumes.values() if not world.view.pools[volume["pool"]]["shared"])
+    return set(dispensable_hosts(world)) - {volume["host"] for volume in local}
 
 
 def fence_devices(host, levels):
@@ -171,9 +172,11 @@ class Hosts(Subject):
             if sum(other["role"] == "member" for other in self.world.admin.list("hosts")) > MEMBERS_MIN:
                 api.post(f"hosts/{host}/demote")
 
-    @operation("DELETE hosts/{}", "POST cluster/join-token", weight=2, when=has_links(2), alone=True, host=empty_hosts)
+    @operation("DELETE hosts/{}", "POST cluster/join-token", when=has_links(2), alone=True, host=hosts_without_data)
     def rejoin_host(self, api, host):
         world, former = self.world, self.world.view.hosts[host]
+        for name in [name for name, domain in world.view.domains.items() if domain["host"] == host]:
+            api.post(f"domains/{name}/migrate", {})
         api = world.api_at(min(set(members(world)) - {host}), api.user)
         with world.outages.outage(host):
             api.delete(f"hosts/{host}")
