@@ -152,15 +152,30 @@ static void guest_command_final_reset_done(void *data, int rc, json_t *ret, cons
 	guest_command_done(data, rc == -ECONNRESET ? 0 : rc, ret, err);
 }
 
+static void guest_command_wake_done(void *data, int rc, json_t *ret, const struct err *err)
+{
+	const struct guest_command *guest_command = data;
+	struct err awake = {0};
+
+	if (rc < 0 && strstr(err->text, "not in suspended state")) {
+		rc = err_set_status(&awake, EINVAL, GANTRY__STATUS__STATUS_CONSTRAINT,
+				    "domain '%s' cannot be woken: its guest is not suspended",
+				    guest_command->domain->name);
+		err = &awake;
+	}
+	guest_command_done(data, rc, ret, err);
+}
+
 static int guest_command_send_power_or_nmi(struct guest_command *guest_command, struct domain *d)
 {
 	static const char *const commands[] = {[GUEST_COMMAND(RESET)] = "system_reset",
 					       [GUEST_COMMAND(POWER)] = "system_powerdown",
-					       [GUEST_COMMAND(WAKE)] = "system_wakeup",
 					       [GUEST_COMMAND(NMI)] = "inject-nmi"};
 	const bool ends =
 		guest_command->request->guest_command == GUEST_COMMAND(RESET) && guest_end_reboot_stops_domain(d->spec);
 
+	if (guest_command->request->guest_command == GUEST_COMMAND(WAKE))
+		return guest_command_send_qmp(guest_command, d, "system_wakeup", NULL, guest_command_wake_done);
 	return guest_command_send_qmp(guest_command, d, commands[guest_command->request->guest_command], NULL,
 				      ends ? guest_command_final_reset_done : guest_command_done);
 }
