@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <unistd.h>
 
 #include "agent/core/replica_rule.h"
@@ -29,6 +30,7 @@
 
 #define AGAIN_MS 1000
 #define STARTS_MS 2000 /* until a gantry-replica that does not listen is started again */
+#define SWEEPS 10 /* after a replica was dropped: its gantry-replica may still be starting, and takes time to end */
 
 struct volume_replica {
 	struct volume_replica *next;
@@ -512,16 +514,8 @@ static void replicas_apply_goals(struct agent *a)
 		}
 		*p = c->next;
 		drop_local_volume_replica(c);
+		a->replica_sweeps = SWEEPS;
 	}
-}
-
-static size_t count_local_volume_replicas(const struct agent *a)
-{
-	size_t n = 0;
-
-	for (const struct volume_replica *c = a->replicas; c; c = c->next)
-		n++;
-	return n;
 }
 
 static void send_exit_to_orphaned_replica(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -568,18 +562,55 @@ static void stop_orphaned_replicas(struct agent *a)
 	globfree(&found);
 }
 
+/* Also removes the sockets of a gantry-replica that was killed. Returns false if that has to be tried again: one that
+ * runs has the map's lock, which keeps the process of a new volume with this name waiting. */
+static bool remove_map_if_orphaned(const struct agent *a, const char *map)
+{
+	static const char *const kinds[] = {"control", "disk", "nvram"};
+	_cleanup_free_ char *pool = str_dup(map + strlen(PATH_REPLICAS_STATE "/"));
+	char *volume = strchr(pool, '/');
+
+	*volume++ = '\0';
+	if (replica_find(a, pool, volume))
+		return true;
+	_cleanup_close_ int fd = open(map, O_RDONLY | O_CLOEXEC);
+	if (fd < 0 || flock(fd, LOCK_EX | LOCK_NB) < 0)
+		return false;
+	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++) {
+		_cleanup_free_ char *path = replica_volume_socket(pool, volume, kinds[i]);
+
+		unlink(path);
+	}
+	return unlink(map) == 0;
+}
+
+static void remove_orphaned_maps(struct agent *a)
+{
+	glob_t found;
+
+	if (glob(PATH_REPLICAS_STATE "/*/*", 0, NULL, &found) != 0)
+		return;
+	for (size_t i = 0; i < found.gl_pathc; i++)
+		if (!remove_map_if_orphaned(a, found.gl_pathv[i]))
+			a->replica_sweeps = SWEEPS;
+	globfree(&found);
+}
+
 void volume_replicas_update(struct agent *a)
 {
 	if (!a->host.goals)
 		return;
 	if (a->replicas_goals != a->host.goals_count) {
-		size_t before = count_local_volume_replicas(a);
-		bool first = !a->replicas_goals;
-
+		if (!a->replicas_goals)
+			a->replica_sweeps = SWEEPS;
 		a->replicas_goals = a->host.goals_count;
 		replicas_apply_goals(a);
-		if (first || count_local_volume_replicas(a) < before)
-			stop_orphaned_replicas(a);
+	}
+	if (a->replica_sweeps > 0 && host_now_ms(&a->host) >= a->replica_sweep_ms) {
+		a->replica_sweeps--;
+		a->replica_sweep_ms = host_now_ms(&a->host) + AGAIN_MS;
+		stop_orphaned_replicas(a);
+		remove_orphaned_maps(a);
 	}
 	for (struct volume_replica *c = a->replicas; c; c = c->next)
 		replica_reconcile(c);
