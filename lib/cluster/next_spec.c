@@ -115,57 +115,122 @@ size_t next_spec_find_nic(const Gantry__DomainSpec *spec, const char *name)
 	return i;
 }
 
-static bool same_disk_source(const Gantry__Disk *a, const Gantry__Disk *b)
+uint32_t next_spec_number_nics(Gantry__DomainSpec *spec)
 {
-	return !strcmp(a->pool, b->pool) && !strcmp(a->volume, b->volume) && !strcmp(a->path, b->path);
+	uint32_t free_number = 1;
+
+	for (size_t i = 0; i < spec->n_nics; i++)
+		if (!spec->nics[i]->number)
+			spec->nics[i]->number = (uint32_t)i + 1;
+	for (size_t i = 0; i < spec->n_nics; i++) {
+		if (spec->nics[i]->number != free_number)
+			continue;
+		free_number++;
+		i = (size_t)-1;
+	}
+	return free_number;
 }
 
-/* now: NULL if the disk was detached. */
-static void follow_disk_change(Gantry__DomainSpec *next, const Gantry__Disk *was, const Gantry__Disk *now)
-{
-	if (was->empty || (now && pb_equal(was, now)))
-		return;
-	for (size_t i = next->n_disks; i-- > 0;) {
-		Gantry__Disk *changed = NULL;
+/* ---- merging */
 
-		if (!same_disk_source(next->disks[i], was))
+/* Copies to `target` the fields that differ between two other messages of its kind. skipped: names, then NULL. */
+static void merge_fields(void *target, const void *was, const void *now, const char *const *skipped)
+{
+	ProtobufCMessage *copy = pb_clone(now);
+
+	for (unsigned i = 0; i < copy->descriptor->n_fields; i++) {
+		const ProtobufCFieldDescriptor *f = &copy->descriptor->fields[i];
+		const char *const *name = skipped;
+
+		while (*name && strcmp(*name, f->name) != 0)
+			name++;
+		if (!*name && !pb_field_equal(was, now, f))
+			pb_field_swap(target, copy, f);
+	}
+	protobuf_c_message_free_unpacked(copy, NULL);
+}
+
+/* An edit may have given the disk another vdev, or the drive another medium. */
+static bool is_same_disk(const Gantry__Disk *a, const Gantry__Disk *b)
+{
+	if (a->cdrom && b->cdrom && !strcmp(a->vdev, b->vdev))
+		return true;
+	return !a->empty && !strcmp(a->pool, b->pool) && !strcmp(a->volume, b->volume) && !strcmp(a->path, b->path);
+}
+
+/* was: NULL if the disk was attached. now: NULL if it was detached. */
+static void merge_disk(Gantry__DomainSpec *target, const Gantry__Disk *was, const Gantry__Disk *now)
+{
+	for (size_t i = target->n_disks; i-- > 0;) {
+		Gantry__Disk *disk = target->disks[i];
+
+		if (!is_same_disk(disk, was ?: now))
 			continue;
-		if (now) {
-			changed = pb_clone(now);
-			pb_set_string(&changed->vdev, next->disks[i]->vdev);
+		if (!was || !now)
+			PB_REMOVE(target, disks, i);
+		else if (!pb_equal(was, now)) /* a medium is replaced as a whole */
+			merge_fields(disk, now->cdrom ? disk : was, now, (const char *[]){"vdev", NULL});
+	}
+	if (!was)
+		PB_APPEND(target, disks, pb_clone(now));
+}
+
+static void merge_nics(Gantry__DomainSpec *target, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
+{
+	for (size_t i = target->n_nics; i-- > 0;) {
+		size_t before = next_spec_find_nic(was, target->nics[i]->mac);
+		size_t after = next_spec_find_nic(now, target->nics[i]->mac);
+
+		if (before < was->n_nics && after < now->n_nics) {
+			merge_fields(target->nics[i], was->nics[before], now->nics[after],
+				     (const char *[]){"number", NULL});
+		} else if (before < was->n_nics || after < now->n_nics) {
+			next_spec_number_nics(target);
+			PB_REMOVE(target, nics, i);
 		}
-		PB_REMOVE(next, disks, i);
-		if (changed)
-			PB_INSERT(next, disks, i, changed);
+	}
+	for (size_t i = 0; i < now->n_nics; i++) {
+		if (next_spec_find_nic(was, now->nics[i]->mac) < was->n_nics)
+			continue;
+		Gantry__Nic *attached = pb_clone(now->nics[i]);
+		attached->number = next_spec_number_nics(target);
+		PB_APPEND(target, nics, attached);
 	}
 }
 
-static void follow_device_detach(char ***next, size_t *n_next, char *const *was, size_t n_was, char *const *now,
-				 size_t n_now)
+/* A change appends or removes at most one device. */
+static void merge_devices(char ***target, size_t *n, char *const *was, size_t n_was, char *const *now, size_t n_now)
 {
 	size_t gone = 0;
 
+	/* A name that is listed twice stands for two devices, but an edit may have added this very one. */
+	if (n_now > n_was &&
+	    (pb_strings_contain(was, n_was, now[n_was]) || !pb_strings_contain(*target, *n, now[n_was])))
+		pb_string_append(target, n, now[n_was]);
 	while (gone < n_now && gone < n_was && !strcmp(was[gone], now[gone]))
 		gone++;
-	for (size_t i = *n_next; n_now < n_was && i-- > 0;) {
-		if (strcmp((*next)[i], was[gone]) != 0)
+	for (size_t i = *n; n_now < n_was && i-- > 0;) {
+		if (strcmp((*target)[i], was[gone]) != 0)
 			continue;
-		free((*next)[i]);
-		pb_array_remove(next, n_next, i);
+		free((*target)[i]);
+		pb_array_remove(target, n, i);
 		return;
 	}
 }
 
-void next_spec_follow_hotplug(Gantry__DomainSpec *next, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
+void next_spec_merge(Gantry__DomainSpec *target, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
 {
-	for (size_t i = next->n_nics; i-- > 0;)
-		if (next_spec_find_nic(was, next->nics[i]->mac) < was->n_nics &&
-		    next_spec_find_nic(now, next->nics[i]->mac) == now->n_nics)
-			PB_REMOVE(next, nics, i);
+	if (!target)
+		return;
+	merge_fields(target, was, now, (const char *[]){"disks", "nics", "pci", "usb", "held", NULL});
 	for (size_t i = 0; i < was->n_disks; i++)
-		follow_disk_change(next, was->disks[i], derived_disk_by_vdev(now, was->disks[i]->vdev));
-	follow_device_detach(&next->pci, &next->n_pci, was->pci, was->n_pci, now->pci, now->n_pci);
-	follow_device_detach(&next->usb, &next->n_usb, was->usb, was->n_usb, now->usb, now->n_usb);
+		merge_disk(target, was->disks[i], derived_disk_by_vdev(now, was->disks[i]->vdev));
+	for (size_t i = 0; i < now->n_disks; i++)
+		if (!derived_disk_by_vdev(was, now->disks[i]->vdev))
+			merge_disk(target, NULL, now->disks[i]);
+	merge_nics(target, was, now);
+	merge_devices(&target->pci, &target->n_pci, was->pci, was->n_pci, now->pci, now->n_pci);
+	merge_devices(&target->usb, &target->n_usb, was->usb, was->n_usb, now->usb, now->n_usb);
 }
 
 Gantry__DomainSpec *next_spec_after_revert(const Gantry__Domain *d, const Gantry__Snapshot *s)

@@ -23,9 +23,11 @@ void next_spec_clear_auto_values(Gantry__DomainSpec *spec);
 Gantry__DomainSpec *next_spec_of_domain(const Gantry__Domain *d);
 /* Returns the position of the NIC with this MAC address or number, which starts at 0; n_nics if there is none. */
 size_t next_spec_find_nic(const Gantry__DomainSpec *spec, const char *name);
-/* Takes from a pending specification what the change from `was` to `now` has taken from the domain: NICs, disks, media
- * and devices. It also gets new limits of disks. Otherwise the next start would undo that change. */
-void next_spec_follow_hotplug(Gantry__DomainSpec *next, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now);
+/* Numbers the NICs, which keep their numbers when others are added or removed. Returns the first free number. */
+uint32_t next_spec_number_nics(Gantry__DomainSpec *spec);
+/* Repeats the change from `was` to `now` in another specification of the domain, which would otherwise undo it when it
+ * takes effect. That keeps its own differences, also within a disk or NIC. target may be NULL. */
+void next_spec_merge(Gantry__DomainSpec *target, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now);
 /* Returns the specification after a revert. The present name and preferences are kept; the hardware must match the
  * memory. Owner: caller. */
 Gantry__DomainSpec *next_spec_after_revert(const Gantry__Domain *d, const Gantry__Snapshot *s);

@@ -34,9 +34,9 @@ void model__build_firewall_goals(const struct model *m, Gantry__AgentGoals *goal
 void model__free_firewall_goals(Gantry__FirewallGoals *view);
 
 /* ---- model_devices.c */
-/* Checks what does not depend on the devices that the hosts have now. self: the domain that gets it, or NULL. Refuses
+/* Checks what does not depend on the devices that the hosts have now. Refuses
  * with STATUS_CONSTRAINT. */
-int model__check_passthrough_devices(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);
+int model__check_passthrough_devices(struct model_apply *a, const Gantry__DomainSpec *spec);
 /* Returns the host that the addresses in the specification refer to: the one that it names, the one that `self` has or
  * runs on, `wanted`, or the one that was given the command. "": it has no addresses. */
 const char *model__passthrough_host(const struct model_apply *a, const Gantry__DomainSpec *spec,

@@ -90,14 +90,11 @@ int model__device_mapping_delete(struct model_apply *a, const Gantry__CmdDeviceM
 	return 0;
 }
 
-int model__check_passthrough_devices(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
+int model__check_passthrough_devices(struct model_apply *a, const Gantry__DomainSpec *spec)
 {
-	Gantry__DomainSpec next = *spec;
 	char text[WHY_MAX];
 
-	if (self && self->next_max_memory_bytes > next.max_memory_bytes)
-		next.max_memory_bytes = self->next_max_memory_bytes;
-	if (devices_spec_error(a->m, &next, text, sizeof(text)))
+	if (devices_spec_error(a->m, spec, text, sizeof(text)))
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s': %s", spec->name, text);
 	return 0;
 }

@@ -459,7 +459,6 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 	device_clear_domain_assignments(d->spec);
 	if (!disks_only) {
 		model__mark_backups_outdated(d);
-		model__apply_maxmem_at_boot(a, d);
 		model__run_begin(a, d, h);
 		/* The virtual hardware stays the same from a start on, also after a migration or a restore. */
 		if (!model_saved_image_to_restore(a->m, d)) {

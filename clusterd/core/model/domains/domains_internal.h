@@ -83,8 +83,6 @@ void model__eject_missing_cdrom(struct model_apply *a, Gantry__Domain *d, const 
 /* Sets which drives are empty until their pool is available again. */
 void model__set_unavailable_cdroms(struct model_apply *a, Gantry__Domain *d, char *const *vdevs, size_t n);
 void model__on_hotplug_task_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
-/* Applies changes that waited for the domain's next start. */
-void model__apply_maxmem_at_boot(struct model_apply *a, Gantry__Domain *d);
 
 /* ---- model_xenstore.c */
 /* Return whether what an agent has reported has to be proposed. */
@@ -95,6 +93,16 @@ bool model__xenstore_request_is_due(const struct model *m, const Gantry__CmdXens
 /* Applies edits that waited for the domain to end, unless it still runs or its memory is saved. d->spec and its name
  * keep their addresses. */
 void model__apply_pending_edits(struct model_apply *a, Gantry__Domain *d);
+/* Applies each difference now or defers it, and appends its key to that list. *next loses what was used. */
+void model__apply_or_defer_edits(struct model_apply *a, Gantry__Domain *d, Gantry__DomainSpec *next, struct buf *now,
+				 struct buf *later);
+/* Drops the pending edits that the domain has got in another way. */
+void model__prune_pending_edits(Gantry__Domain *d);
+/* Call it after setting this field of d->spec, so that neither a running change nor a pending edit undoes that. */
+void model__keep_spec_field(Gantry__Domain *d, const char *name);
+/* Refuses with STATUS_CONSTRAINT if `next` would be invalid after the change from d->spec to `changed`. */
+int model__check_edits_fit_change(struct model_apply *a, const Gantry__Domain *d, const Gantry__DomainSpec *next,
+				  const Gantry__DomainSpec *changed);
 /* Refuses, with STATUS_CONSTRAINT, to detach this disk if the domain is protected: its volume could be deleted next. */
 int model__refuse_protected_disk(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk);
 /* Records that the guest has ended in this way and is kept; "": it is not. */

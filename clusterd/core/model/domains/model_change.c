@@ -257,29 +257,12 @@ void model__set_unavailable_cdroms(struct model_apply *a, Gantry__Domain *d, cha
 
 /* ---- NICs ----------------------------------------------------------------------- */
 
-/* Numbers the NICs, which keep their numbers when others are added or removed. */
-static uint32_t assign_nic_numbers(Gantry__DomainSpec *spec)
-{
-	uint32_t free_number = 1;
-
-	for (size_t i = 0; i < spec->n_nics; i++)
-		if (!spec->nics[i]->number)
-			spec->nics[i]->number = (uint32_t)i + 1;
-	for (size_t i = 0; i < spec->n_nics; i++) {
-		if (spec->nics[i]->number != free_number)
-			continue;
-		free_number++;
-		i = (size_t)-1;
-	}
-	return free_number;
-}
-
 static int plan_nic_attach(struct model_apply *a, struct planned_change *w, const Gantry__Nic *nic)
 {
 	if (w->spec->n_nics >= LIMIT_DOMAIN_NICS)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' has %d NICs already, which is the limit",
 				     w->spec->name, LIMIT_DOMAIN_NICS);
-	uint32_t number = assign_nic_numbers(w->spec);
+	uint32_t number = next_spec_number_nics(w->spec);
 
 	PB_APPEND(w->spec, nics, pb_clone(nic));
 	w->spec->nics[w->spec->n_nics - 1]->number = number;
@@ -291,7 +274,7 @@ static int plan_nic_detach(struct model_apply *a, struct planned_change *w, cons
 {
 	size_t i = next_spec_find_nic(w->spec, name);
 
-	assign_nic_numbers(w->spec);
+	next_spec_number_nics(w->spec);
 	if (i == w->spec->n_nics)
 		return model__refuse(a, STATUS(NO_SUCH),
 				     "domain '%s' has no NIC '%s'; see 'clusterctl network-list %s'", w->spec->name,
@@ -367,10 +350,10 @@ static void apply_changed_spec(struct model_apply *a, Gantry__Domain *d, Gantry_
 	model__mark_backups_outdated(d);
 	if (*d->host)
 		model__outdate_replicas_of_other_domains(a, d);
-	if (d->next_spec)
-		next_spec_follow_hotplug(d->next_spec, d->spec, spec);
+	next_spec_merge(d->next_spec, d->spec, spec);
 	gantry__domain_spec__free_unpacked(d->spec, NULL);
 	d->spec = spec;
+	model__prune_pending_edits(d);
 	model__invalidate_host_allocs(a->m);
 }
 
@@ -394,32 +377,49 @@ static int check_host_memory_for_increase(struct model_apply *a, const struct pl
 	return 0;
 }
 
-static int set_max_memory(struct model_apply *a, Gantry__Domain *d, uint64_t bytes)
+static int check_max_memory(struct model_apply *a, const Gantry__DomainSpec *next)
 {
-	Gantry__DomainSpec next = *d->spec;
-
-	next.max_memory_bytes = bytes;
-	if (d->spec->huge_pages)
-		return refuse_huge_page_memory_change(a, d->spec);
-	if (model__check_passthrough_devices(a, &next, NULL))
-		return (int)a->result->status;
-	if (bytes < d->spec->memory_bytes || bytes > LIMIT_DOMAIN_MEMORY_BYTES)
+	if (next->huge_pages)
+		return refuse_huge_page_memory_change(a, next);
+	if (next->max_memory_bytes < next->memory_bytes || next->max_memory_bytes > LIMIT_DOMAIN_MEMORY_BYTES)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s' has %llu MiB: its maximum cannot be %llu MiB; reduce its memory "
 				     "first ('clusterctl mem-set')",
-				     d->spec->name, MIB(d->spec->memory_bytes), MIB(bytes));
-	if (*d->host) {
-		d->next_max_memory_bytes = bytes;
-		model__log_event(a, INFO, "domain", d->spec->name, "domain-changed",
-				 "%s can have up to %llu MiB from its next start on", d->spec->name, MIB(bytes));
-	} else {
-		d->spec->max_memory_bytes = bytes;
-		d->next_max_memory_bytes = 0;
-		model__log_event(a, INFO, "domain", d->spec->name, "domain-changed", "%s can have up to %llu MiB",
-				 d->spec->name, MIB(bytes));
+				     next->name, MIB(next->memory_bytes), MIB(next->max_memory_bytes));
+	return model__check_passthrough_devices(a, next);
+}
+
+/* An edit like any other. */
+static int set_max_memory(struct model_apply *a, Gantry__Domain *d, uint64_t bytes)
+{
+	Gantry__DomainSpec *next = next_spec_of_domain(d);
+	struct buf keys = {0};
+	int rc;
+
+	next->max_memory_bytes = bytes;
+	rc = check_max_memory(a, next);
+	if (!rc) {
+		model__apply_or_defer_edits(a, d, next, &keys, &keys);
+		model__log_event(a, INFO, "domain", d->spec->name, "domain-changed", "%s can have up to %llu MiB%s",
+				 d->spec->name, MIB(bytes), *d->host ? " from its next start on" : "");
+		pb_set_string(&a->result->text, a->s->events[a->s->n_events - 1]->text);
 	}
-	pb_set_string(&a->result->text, a->s->events[a->s->n_events - 1]->text);
-	return 0;
+	gantry__domain_spec__free_unpacked(next, NULL);
+	buf_free(&keys);
+	return rc;
+}
+
+/* A tenant's pending edit must not keep an administrator from taking something away. */
+static int check_pending_edits(struct model_apply *a, const struct planned_change *w, const Gantry__CmdDomainChange *c)
+{
+	if (!w->d->next_spec || c->what_case == WHAT(DETACH_DISK) || c->what_case == WHAT(DETACH_NIC) ||
+	    c->what_case == WHAT(DETACH_PCI) || c->what_case == WHAT(DETACH_USB) || c->what_case == WHAT(LIMIT_DISK))
+		return 0;
+	Gantry__DomainSpec *next = next_spec_of_domain(w->d);
+	int rc = model__check_edits_fit_change(a, w->d, next, w->spec);
+
+	gantry__domain_spec__free_unpacked(next, NULL);
+	return rc;
 }
 
 /* Changes a domain that is on no host: only its definition, so no task is needed. */
@@ -472,6 +472,8 @@ int model__domain_change(struct model_apply *a, const Gantry__CmdDomainChange *c
 	if (!rc)
 		rc = model__tpm_check(a, w.spec, d);
 	if (!rc)
+		rc = check_pending_edits(a, &w, c);
+	if (!rc)
 		rc = check_host_memory_for_increase(a, &w);
 	if (!rc)
 		rc = model__reassign_passthrough(a, d, w.spec);
@@ -516,28 +518,10 @@ int model__domain_changed(struct model_apply *a, const Gantry__CmdDomainChanged 
 		return model__refuse(a, STATUS(RETRY), "task %llu does not change a domain on %s (any more)",
 				     (unsigned long long)c->task_id, c->host);
 	why = c->ok ? WHY_OF(a, task) : WHY_TEXT(a, c->reason);
-	if (c->ok) {
-		Gantry__DomainSpec *spec = d->change;
-
-		/* These may have been edited while the host made the change. */
-		pb_set_string(&spec->notes, d->spec->notes);
-		spec->protected_ = d->spec->protected_;
-		pb_set_string(&spec->name, d->spec->name);
-		d->change = NULL;
-		apply_changed_spec(a, d, spec);
-	}
+	if (c->ok)
+		apply_changed_spec(a, d, TAKE_PTR(d->change));
 	model__log_event(a, c->ok ? INFO : WARNING, "domain", d->spec->name,
 			 c->ok ? "domain-changed" : "domain-change-failed", "%s", why->text);
 	model__task_end(a, task, c->ok ? TASK(DONE) : TASK(FAILED), why);
 	return 0;
-}
-
-void model__apply_maxmem_at_boot(struct model_apply *a, Gantry__Domain *d)
-{
-	if (!d->next_max_memory_bytes || model_saved_image_to_restore(a->m, d))
-		return;
-	/* A saved domain, or one whose memory was raised meanwhile, may have more. */
-	if (d->next_max_memory_bytes >= d->spec->memory_bytes)
-		d->spec->max_memory_bytes = d->next_max_memory_bytes;
-	d->next_max_memory_bytes = 0;
 }

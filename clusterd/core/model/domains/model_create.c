@@ -135,8 +135,8 @@ int model__validate_spec_fields(struct model_apply *a, const Gantry__DomainSpec 
 
 	if (spec_check(spec, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "%s", err.text);
-	return model__check_passthrough_devices(a, spec, self) ? (int)a->result->status
-							       : check_machine_and_cpu(a, spec, self);
+	return model__check_passthrough_devices(a, spec) ? (int)a->result->status
+							 : check_machine_and_cpu(a, spec, self);
 }
 
 int model__validate_domain_spec(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "lib/base/cleanup.h"
 #include "lib/cluster/domain_etag.h"
 #include "lib/cluster/next_spec.h"
 #include "clusterd/core/model/hosts/cpu_conditions.h"
@@ -44,6 +45,50 @@ void model__apply_pending_edits(struct model_apply *a, Gantry__Domain *d)
 	}
 	model__firewall_mark_dirty(a);
 	discard_pending_edits(d);
+}
+
+void model__prune_pending_edits(Gantry__Domain *d)
+{
+	for (size_t i = d->n_pending; i-- > 0;) {
+		const ProtobufCFieldDescriptor *f = next_spec_field_by_name(d->pending[i]);
+
+		if (f && !pb_field_equal(d->spec, d->next_spec, f))
+			continue;
+		free(d->pending[i]);
+		pb_array_remove(&d->pending, &d->n_pending, i);
+	}
+	if (!d->n_pending)
+		discard_pending_edits(d);
+}
+
+void model__keep_spec_field(Gantry__Domain *d, const char *name)
+{
+	Gantry__DomainSpec *later[] = {d->change, d->next_spec};
+
+	for (size_t i = 0; i < ARRAY_SIZE(later); i++) {
+		if (!later[i])
+			continue;
+		Gantry__DomainSpec *copy = pb_clone(d->spec);
+		pb_field_swap(later[i], copy, next_spec_field_by_name(name));
+		gantry__domain_spec__free_unpacked(copy, NULL);
+	}
+	model__prune_pending_edits(d);
+}
+
+int model__check_edits_fit_change(struct model_apply *a, const Gantry__Domain *d, const Gantry__DomainSpec *next,
+				  const Gantry__DomainSpec *changed)
+{
+	Gantry__DomainSpec *both = pb_clone(next);
+
+	next_spec_merge(both, d->spec, changed);
+	int rc = model__validate_spec_fields(a, both, d);
+	gantry__domain_spec__free_unpacked(both, NULL);
+	if (!rc)
+		return 0;
+	_cleanup_free_ char *reason = str_dup(a->result->text);
+	return model__refuse(a, STATUS(CONSTRAINT),
+			     "a change conflicts with the edits for the next start (see 'clusterctl show %s'): %s",
+			     d->spec->name, reason);
 }
 
 /* Merges the user's changes into the present specification, so that two users who change different fields do not undo
@@ -123,12 +168,12 @@ static void keep_nic_numbers(const Gantry__DomainSpec *was, Gantry__DomainSpec *
 		next->nics[i]->number = was->nics[i]->number;
 }
 
-/* Applies each change now or defers it. *next loses the contents that were used. */
-static void apply_or_defer_spec_changes(struct model_apply *a, Gantry__Domain *d, Gantry__DomainSpec *next,
-					struct buf *now, struct buf *later)
+void model__apply_or_defer_edits(struct model_apply *a, Gantry__Domain *d, Gantry__DomainSpec *next, struct buf *now,
+				 struct buf *later)
 {
 	const ProtobufCMessageDescriptor *kind = &gantry__domain_spec__descriptor;
 	bool waits = *d->host || model_saved_image_of_domain(a->m, d);
+	Gantry__DomainSpec *was = pb_clone(d->spec);
 
 	discard_pending_edits(d);
 	for (unsigned i = 0; i < kind->n_fields; i++) {
@@ -150,6 +195,8 @@ static void apply_or_defer_spec_changes(struct model_apply *a, Gantry__Domain *d
 	}
 	if (d->n_pending)
 		d->next_spec = pb_clone(next);
+	next_spec_merge(d->change, was, d->spec);
+	gantry__domain_spec__free_unpacked(was, NULL);
 	model__update_domain_cpu_condition(a, d);
 }
 
@@ -230,13 +277,15 @@ int model__domain_edit(struct model_apply *a, const Gantry__CmdDomainEdit *c)
 		rc = check_protected_disks(a, d->spec, next);
 	if (!rc)
 		rc = model__validate_domain_spec(a, next, d);
+	if (!rc && d->change)
+		rc = model__check_edits_fit_change(a, d, next, d->change);
 	if (!rc)
 		rc = edit_ha_policy_and_labels(a, c, &now);
 	if (!rc && changed) {
 		keep_nic_numbers(d->spec, next);
 		model__assign_nic_addresses(a, next, d->spec);
 		model__set_passthrough_host(a, next, d);
-		apply_or_defer_spec_changes(a, d, next, &now, &later);
+		model__apply_or_defer_edits(a, d, next, &now, &later);
 	}
 	if (!rc) {
 		pb_set_string(&a->result->uuid, d->spec->uuid);
@@ -274,6 +323,7 @@ int model__domain_rename(struct model_apply *a, const Gantry__CmdDomainRename *c
 		return 0;
 	snprintf(old, sizeof(old), "%s", d->spec->name);
 	pb_set_string(&d->spec->name, c->name);
+	model__keep_spec_field(d, "name");
 	model__index_invalidate(a->m);
 	model__rename_domain_references(a, old, c->name);
 	for (size_t i = 0; i < a->s->n_images; i++)

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/model_internal.h"
 #include "lib/base/cpu_mask.h"
 
@@ -95,10 +96,14 @@ int model__domain_pin(struct model_apply *a, const Gantry__CmdDomainPin *c)
 		rc = check_cpu_pinning(a, d, c->soft, false);
 	if (rc)
 		return rc;
-	if (!model_str_empty(c->hard))
+	if (!model_str_empty(c->hard)) {
 		store_cpu_pinning(d->spec, &d->spec->cpus, &d->spec->n_cpus, c, c->hard);
-	if (!model_str_empty(c->soft))
+		model__keep_spec_field(d, "cpus");
+	}
+	if (!model_str_empty(c->soft)) {
 		store_cpu_pinning(d->spec, &d->spec->cpus_soft, &d->spec->n_cpus_soft, c, c->soft);
+		model__keep_spec_field(d, "cpus_soft");
+	}
 	if (!c->all)
 		snprintf(vcpu, sizeof(vcpu), "vCPU %u", c->vcpu);
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-pinned",
@@ -121,10 +126,14 @@ int model__domain_sched(struct model_apply *a, const Gantry__CmdDomainSched *c)
 	if (c->set_cap && c->cap_percent > 100 * LIMIT_DOMAIN_VCPUS)
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': a cap is at most %d percent of one CPU",
 				     d->spec->name, 100 * LIMIT_DOMAIN_VCPUS);
-	if (c->weight)
+	if (c->weight) {
 		d->spec->cpu_weight = c->weight;
-	if (c->set_cap)
+		model__keep_spec_field(d, "cpu_weight");
+	}
+	if (c->set_cap) {
 		d->spec->cap_percent = c->cap_percent;
+		model__keep_spec_field(d, "cap_percent");
+	}
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-sched", "%s has CPU weight %u and cap %u",
 			 d->spec->name, d->spec->cpu_weight, d->spec->cap_percent);
 	return 0;

@@ -56,7 +56,7 @@ static const Gantry__DomainSpec *spec_of_revert(const struct model *m, const Gan
 
 static struct quota_amounts usage_of_domain(const struct model *m, const Gantry__Domain *d)
 {
-	struct quota_amounts most = {.of[QUOTA_MEMORY] = d->next_max_memory_bytes};
+	struct quota_amounts most = {0};
 	const Gantry__Task *task = model_domain_task(m, d);
 
 	raise_to_spec(&most, d->spec);

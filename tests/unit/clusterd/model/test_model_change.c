@@ -377,6 +377,97 @@ static void test_notes_and_protection_apply_at_once_and_survive_pending_change(v
 	fixture_end(&f);
 }
 
+#define DISKS(more) "'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'web'" more "}, " DRIVE "]"
+#define NICS(more) "'nics': [{'mac': '00:16:3e:00:00:01'" more "}]"
+
+static void hotplug(struct fixture *f, const char *command)
+{
+	fixture_ok(f, command);
+	report_result(f, f->result->task_id, true);
+}
+
+static const Gantry__DomainSpec *stop_web(struct fixture *f)
+{
+	fixture_ok(f, "{'domain_goal': {'domain': 'web', 'how': 'destroy'}}");
+	fixture_ok(f, "{'domain_report': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 1}}");
+	return model_domain(&f->m, "web")->spec;
+}
+
+static void test_edits_during_hotplug_survive_it(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	run_web(&f);
+	fixture_ok(&f, CHANGE("web", DATA));
+	uint64_t task = f.result->task_id;
+	fixture_ok(&f, EDIT("", "'autostart': true"));
+	fixture_ok(&f, EDIT(DISKS(""), DISKS(", 'limits': {'iops': 500}")));
+	fixture_ok(&f, "{'domain_sched': {'domain': 'web', 'weight': 400}}");
+	fixture_ok(&f, "{'domain_pin': {'domain': 'web', 'all': true, 'hard': '0'}}");
+	fixture_ok(&f, "{'domain_rename': {'domain': 'web', 'name': 'www'}}");
+	report_result(&f, task, true);
+	const Gantry__DomainSpec *spec = model_domain(&f.m, WEB)->spec;
+	assert_true(spec->autostart);
+	assert_non_null(spec->disks[0]->limits);
+	assert_int_equal(spec->n_disks, 3);
+	assert_int_equal(spec->cpu_weight, 400);
+	assert_int_equal(spec->n_cpus, 1);
+	assert_string_equal(spec->name, "www");
+	fixture_end(&f);
+}
+
+static void test_pending_edits_and_hotplugged_devices_both_survive_restart(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	run_web(&f);
+	fixture_ok(&f, EDIT(DISKS(""), DISKS(", 'discard': true")));
+	fixture_ok(&f, EDIT(NICS(""), NICS(", 'mtu': 1400")));
+	hotplug(&f, CHANGE("web", DATA));
+	hotplug(&f, CHANGE("web", "'limit_disk': {'vdev': 'xvda', 'limits': {'iops': 500}}"));
+	hotplug(&f, CHANGE("web", "'medium': {'vdev': 'hdc', 'path': '/iso/x.iso'}"));
+	hotplug(&f, CHANGE("web", "'attach_nic': {'mac': '00:16:3e:00:00:09'}"));
+	const Gantry__DomainSpec *spec = stop_web(&f);
+	assert_int_equal(spec->n_disks, 3);
+	assert_true(spec->disks[0]->discard && spec->disks[0]->limits);
+	assert_string_equal(spec->disks[1]->path, "/iso/x.iso");
+	assert_int_equal(spec->n_nics, 2);
+	assert_int_equal(spec->nics[0]->mtu, 1400);
+	fixture_end(&f);
+}
+
+static void test_later_command_replaces_pending_edit(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	run_web(&f);
+	fixture_ok(&f, EDIT("'memory_bytes': 1073741824", "'memory_bytes': 268435456, 'cap_percent': 50"));
+	hotplug(&f, CHANGE("web", "'memory_bytes': 536870912"));
+	fixture_ok(&f, "{'domain_sched': {'domain': 'web', 'set_cap': true}}");
+	assert_null(model_domain(&f.m, "web")->next_spec);
+	fixture_ok(&f, CHANGE("web", "'max_memory_bytes': 4294967296"));
+	fixture_ok(&f, EDIT("'max_memory_bytes': 4294967296", "'max_memory_bytes': 1073741824"));
+	assert_int_equal(stop_web(&f)->max_memory_bytes, 1024 * MIB);
+	fixture_end(&f);
+}
+
+static void test_hotplug_and_edit_that_conflict_are_refused(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	run_web(&f);
+	fixture_ok(&f, EDIT("'max_vcpus': 2", "'max_vcpus': 1"));
+	fixture_refused(&f, STATUS(CONSTRAINT), "edits for the next start", CHANGE("web", "'vcpus': 2"));
+	fixture_ok(&f, EDIT("'max_vcpus': 1", "'max_vcpus': 2"));
+	fixture_ok(&f, CHANGE("web", "'vcpus': 2"));
+	fixture_refused(&f, STATUS(CONSTRAINT), "edits for the next start", EDIT("'max_vcpus': 2", "'max_vcpus': 1"));
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -391,6 +482,10 @@ int main(void)
 		cmocka_unit_test(test_disk_takes_format_of_its_volume),
 		cmocka_unit_test(test_protection_blocks_undefine_and_disk_detach),
 		cmocka_unit_test(test_notes_and_protection_apply_at_once_and_survive_pending_change),
+		cmocka_unit_test(test_edits_during_hotplug_survive_it),
+		cmocka_unit_test(test_pending_edits_and_hotplugged_devices_both_survive_restart),
+		cmocka_unit_test(test_later_command_replaces_pending_edit),
+		cmocka_unit_test(test_hotplug_and_edit_that_conflict_are_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
