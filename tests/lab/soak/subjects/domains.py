@@ -83,7 +83,7 @@ class Domains(Subject):
             "maxvcpus": 2,
             "kernel": str(self.world.lab.guest_files(bare=True)[0]),
             "extra": command_line(name),
-            "vif": [self.world.networks.nic(name) if hasattr(self.world.networks, "nic") else ""],
+            "vif": [self.world.networks.nic(name)],
             "disk": [f"{pool}/{volume['name']},{format},xvda,rw", *more_disks],
             "gantry_live_update": int(name != "d4"),
         }

@@ -29,6 +29,7 @@ SIGNALS = {  # which the bare guest ignores
     "sysrq": {"keys": ["s"]},
     "trigger/nmi": None,
     "trigger/sleep": None,
+    "trigger/s3resume": None,
 }
 # Requests after which a domain may be in any state, and its guest may have booted. Some name no domain.
 OVERRIDING = re.compile(r"POST (.*/(revert|replication/promote|power)|.*/backups/.*/restore|images/remove)$")
@@ -49,6 +50,15 @@ def destinations(world, domain):
         if domain in volume["used_by"] and not world.view.pools[volume["pool"]]["shared"]:
             hosts &= {volume["host"], volume["replica_host"]}
     return hosts
+
+
+def local_pools(world):
+    return [name for name, pool in world.view.pools.items() if not pool["shared"] and not pool["replicas"]]
+
+
+def unreplicated(world):
+    replicated = (volume for volume in world.view.volumes.values() if volume["replica_host"])
+    return set(active(world)).difference(*(volume["used_by"] for volume in replicated))
 
 
 def states_after(request):
@@ -149,7 +159,7 @@ class Guests(Subject):
     def migrate(self, api, domain, host, how):
         api.post(f"domains/{domain}/migrate", {"destination": host, "options": MIGRATIONS[how]})
 
-    @operation("POST domains/{}/migrate", weight=2, domain=active, host=candidates.other_hosts, pool=candidates.pools)
+    @operation("POST domains/{}/migrate", weight=2, domain=unreplicated, host=candidates.other_hosts, pool=local_pools)
     def migrate_with_storage(self, api, domain, host, pool):
         api.post(f"domains/{domain}/migrate", {"destination": host, "options": {"storage": pool}})
 
@@ -268,7 +278,6 @@ class Guests(Subject):
             eventually("cannot-start", lambda: self._start_error(name), 10)
         began = time.monotonic()
         eventually("qemu-misplaced", self._misplaced_qemus, 20)
-        if any(prefix_of(domain["uuid"]) in self.ticks for domain in self.world.view.domains.values()):  # TEMPORARY
-            eventually("guest-silent", lambda: self._silent_guests(began), 10)
+        eventually("guest-silent", lambda: self._silent_guests(began), 10)
         self.check_always()
         self._remember_states()
