@@ -147,8 +147,7 @@ class Domains(Subject):
         began, uuid = time.monotonic(), getattr(self.world.view, kind)[source]["uuid"]
         clone = {"name": name} | ({"cmdline": command_line(name)} if self.is_bare(uuid, kind) else {})
         (created,) = api.post(f"{kind}/{source}/clone", {"clones": [clone], **request})["created"]
-        if hasattr(self.world.disks, "assign"):
-            self.world.disks.assign(created["uuid"], self.world.disks.content(uuid, began))
+        self.world.disks.assign(created["uuid"], self.world.disks.content(uuid, began))
 
     @operation("POST domains/{}/clone", exclusive=True, domain=candidates.stopped, name=names_for_clones, start=BOOLEANS)
     def clone_domain(self, api, domain, name, start):
