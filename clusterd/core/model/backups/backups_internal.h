@@ -72,6 +72,8 @@ Gantry__BackupRecord *model_domain_backup_status(const Gantry__Domain *d, const 
 /* Returns whether a plan's run for this moment has to begin: for the first time, or again after a failure and its
  * back-off. r: NULL if the plan has never run. */
 bool model_backup_run_is_due(const Gantry__BackupRecord *r, uint64_t moment_ms, uint64_t now_ms);
+/* Lets the leader search the repositories for the backups of a domain that was deleted, and has been restored. */
+void model__rediscover_backups(struct model_apply *a, Gantry__Domain *d);
 /* Lets the leader list and prune the domain's backups in this repository again. d may be NULL. */
 static inline void model__recount_backups(const Gantry__Domain *d, const char *repository)
 {

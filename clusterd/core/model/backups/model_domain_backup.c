@@ -3,6 +3,7 @@
  * disks. This may take hours, so a backup is preempted by everything that the cluster does with a domain: a
  * migration, a drain, a save or an eviction cancels it. Every other task waits for it, or is refused. */
 #include "clusterd/core/model/projects/projects.h"
+#include "lib/cluster/backup_plan.h"
 #include "lib/cluster/derived.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
@@ -24,18 +25,32 @@ Gantry__BackupRecord *model_domain_backup_status(const Gantry__Domain *d, const 
 	return NULL;
 }
 
-/* Returns the record of the task, which is new if it is the first one. */
-static Gantry__BackupRecord *ensure_domain_backup_status(Gantry__Domain *d, const Gantry__Task *task)
+static Gantry__BackupRecord *ensure_domain_backup_status(Gantry__Domain *d, const char *repository, const char *plan)
 {
-	Gantry__BackupRecord *r = model_domain_backup_status(d, task->repository, task->plan);
+	Gantry__BackupRecord *r = model_domain_backup_status(d, repository, plan);
 
 	if (r)
 		return r;
 	r = PB_NEW(Gantry__BackupRecord, gantry__backup_record__init);
-	pb_set_string(&r->repository, task->repository);
-	pb_set_string(&r->plan, task->plan);
+	pb_set_string(&r->repository, repository);
+	pb_set_string(&r->plan, plan);
 	PB_APPEND(d, backups, r);
 	return r;
+}
+
+/* Whether the record only exists so that the leader searches for backups. */
+static bool is_placeholder_record(const Gantry__BackupRecord *r)
+{
+	return !r->kept && !r->tried_ms && !r->planned_ms;
+}
+
+void model__rediscover_backups(struct model_apply *a, Gantry__Domain *d)
+{
+	for (size_t i = 0; i < a->s->n_repositories; i++)
+		ensure_domain_backup_status(d, a->s->repositories[i]->name, "");
+	for (size_t i = 0; i < a->s->n_plans; i++)
+		if (backup_plan_covers_domain(a->s->plans[i], d))
+			ensure_domain_backup_status(d, a->s->plans[i]->repository, a->s->plans[i]->name);
 }
 
 /* ---- start ------------------------------------------------------------------ */
@@ -95,7 +110,7 @@ int model__backup_create(struct model_apply *a, const Gantry__CmdBackupCreate *c
 	pb_set_string(&task->plan, c->plan);
 	task->bandwidth_bytes_per_s = SETTING(a->s, BACKUP_BANDWIDTH) / SETTING(a->s, BACKUP_PER_HOST);
 	if (*c->plan) {
-		Gantry__BackupRecord *record = ensure_domain_backup_status(d, task);
+		Gantry__BackupRecord *record = ensure_domain_backup_status(d, task->repository, task->plan);
 
 		if (record->planned_ms != c->planned_ms)
 			record->failures = 0;
@@ -130,7 +145,7 @@ int model__backup_report(struct model_apply *a, const Gantry__CmdBackupReport *c
 		model__disk_task_abort(a, task, TASK(FAILED), WHY_TEXT(a, c->reason));
 		return 0;
 	}
-	r = ensure_domain_backup_status(d, task);
+	r = ensure_domain_backup_status(d, task->repository, task->plan);
 	r->good_ms = c->time_ms;
 	r->sequence = c->sequence;
 	r->failures = 0;
@@ -177,7 +192,7 @@ void model__on_backup_task_ended(struct model_apply *a, Gantry__Task *task, Gant
 			 task->domain_name, task->repository, why->text);
 	if (!d)
 		return;
-	r = ensure_domain_backup_status(d, task);
+	r = ensure_domain_backup_status(d, task->repository, task->plan);
 	r->tried_ms = a->cmd->time_ms;
 	r->failures = task->state == TASK(FAILED) ? r->failures + 1 : 0;
 	KEEP_WHY(r, why);
@@ -199,7 +214,7 @@ const Gantry__BackupRecord *model_next_uncounted_backups(const struct model *m, 
 		*position = (*position + 1) % n;
 		d = model_domain_of_backups_at(m, *position);
 		for (size_t k = 0; k < d->n_backups; k++)
-			if (!d->backups[k]->counted && d->backups[k]->kept &&
+			if (!d->backups[k]->counted && (d->backups[k]->kept || is_placeholder_record(d->backups[k])) &&
 			    model_str_equal(d->backups[k]->repository, repository))
 				return d->backups[k];
 	}
@@ -208,7 +223,7 @@ const Gantry__BackupRecord *model_next_uncounted_backups(const struct model *m, 
 
 int model__backup_counted(struct model_apply *a, const Gantry__CmdBackupCounted *c)
 {
-	const Gantry__Domain *d = model_domain_of_backups(a->m, c->uuid);
+	Gantry__Domain *d = model_domain_of_backups(a->m, c->uuid);
 	Gantry__BackupRecord *r = d ? model_domain_backup_status(d, c->repository, c->plan) : NULL;
 
 	if (!r || r->good_ms != c->seen_ms ||
@@ -220,6 +235,9 @@ int model__backup_counted(struct model_apply *a, const Gantry__CmdBackupCounted 
 	r->sequence = c->sequence;
 	r->kept = c->kept;
 	r->counted = true;
+	for (size_t i = d->n_backups; i-- > 0;)
+		if (d->backups[i]->counted && is_placeholder_record(d->backups[i]))
+			PB_REMOVE(d, backups, i);
 	return 0;
 }
 

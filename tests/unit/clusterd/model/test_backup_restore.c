@@ -126,6 +126,22 @@ static void test_restore_recreates_deleted_domain_with_its_identity(void **state
 	end(&w);
 }
 
+static void test_restored_domain_knows_its_backups_again(void **state)
+{
+	struct world w;
+
+	start(&w);
+	fixture_ok(&w.f, "{'repository_create': {'repository': {'name': 'usb', 'url': 'dir:/srv/usb'}}}");
+	assert_int_equal(restore(&w, NULL, false), 0);
+	assert_non_null(model_next_uncounted_backups(&w.f.m, "nas", &(size_t){0}));
+	fixture_ok(&w.f, "{'epoch': 1, 'backup_counted': {'uuid': '" WEB "', 'repository': 'usb'}}");
+	fixture_ok(&w.f, "{'epoch': 1, 'backup_counted': {'uuid': '" WEB
+			 "', 'repository': 'nas', 'good_ms': 5000, 'kept': 1}}");
+	assert_int_equal(model_domain(&w.f.m, "web")->n_backups, 1);
+	assert_int_equal(model_domain(&w.f.m, "web")->backups[0]->good_ms, 5000);
+	end(&w);
+}
+
 static void test_restore_under_new_name_gets_new_identity(void **state)
 {
 	const Gantry__Domain *d;
@@ -674,6 +690,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_restore_recreates_deleted_domain_with_its_identity),
+		cmocka_unit_test(test_restored_domain_knows_its_backups_again),
 		cmocka_unit_test(test_restore_under_new_name_gets_new_identity),
 		cmocka_unit_test(test_failed_restore_cleans_up),
 		cmocka_unit_test(test_cancelled_restore_leaves_nothing),
