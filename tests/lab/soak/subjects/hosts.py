@@ -183,13 +183,24 @@ class Hosts(Subject):
             invitation = api.post("cluster/join-token")
             options = ["--token", invitation["token"], *["--worker"] * (former["role"] == "worker")]
             options += world.cluster.address_options(host)
-            joined = world.cluster.ctl("cluster", "join", invitation["address"], "--replace", *options, host=host, check=False)
-            self.check_always()
-            require(joined.returncode == 0, "host-does-not-return", joined.stderr)
-            world.cluster.wait_online(host)
+            self._join(host, invitation["address"], *options)
         world.admin.put(f"hosts/{host}/fence/devices", fence_devices(host, 1))
         if former["labels"]:
             world.cluster.ctl("host", "label", host, *former["labels"])
+
+    def _join(self, host, *arguments):
+        cluster, output = self.world.cluster, ""
+        with cluster.start_ctl("cluster", "join", *arguments, "--replace", host=host) as join:
+            for line in join.stderr:
+                output += line
+                if "systemd is not running" in line:
+                    for daemon in ("corosync", "gantry-agent", "clusterd", "gantry-httpd"):
+                        self.world.lab.service(host, "restart", daemon)
+        self.check_always()
+        require(join.returncode == 0, "host-does-not-return", output)
+        cluster.wait_online(host)
+        for path in re.findall(r"is kept as (\S+)", output):
+            self.world.lab.host_path(host, path).unlink(missing_ok=True)
 
     def _wait_for_roles(self):
         def changing():
