@@ -1,5 +1,6 @@
 """What a disk may contain. It has BLOCKS blocks, each filled with a stamp: the number of a write, or 0."""
 
+import json
 import os
 import subprocess
 import tempfile
@@ -22,11 +23,23 @@ def stamp_of(data):
     return stamp if data == block_bytes(stamp) else GARBAGE
 
 
+def block_node(image):
+    """Returns QEMU's options for an image. A linked clone names its backing file as its host sees that."""
+    node = {"driver": image.suffix[1:], "file": {"driver": "file", "filename": str(image)}}
+    if image.suffix == ".qcow2":
+        with image.open("rb") as file:
+            header = file.read(20)
+            if length := header.startswith(b"QFI") and int.from_bytes(header[16:], "big"):
+                file.seek(int.from_bytes(header[8:16], "big"))
+                node["backing"] = block_node(image.with_name(os.path.basename(file.read(length).decode())))
+    return node
+
+
 def read_stamps(image, *options):
     """image: a Path whose suffix is its format. options: of `qemu-img convert`. Raises OSError."""
     with tempfile.NamedTemporaryFile(dir="/dev/shm") as flat:
         if image.suffix != ".raw":
-            argv = ["qemu-img", "convert", "-U", "-f", image.suffix[1:], *options, image, flat.name]
+            argv = ["qemu-img", "convert", "-U", *options, f"json:{json.dumps(block_node(image))}", flat.name]
             if (result := subprocess.run(argv, capture_output=True, text=True, check=False, timeout=60)).returncode:
                 raise OSError(result.stderr.strip())
         with open(image if image.suffix == ".raw" else flat.name, "rb") as raw:
