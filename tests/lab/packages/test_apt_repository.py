@@ -152,3 +152,30 @@ def test_rebuilt_version_replaces_the_former_under_a_generated_key(maintainer):
     succeeds(maintainer.publish("1.0"))
     assert "apt reinstall" in succeeds(maintainer.publish("1.0", content="rebuilt"))
     assert succeeds(maintainer.on_host(13, INSTALL)) == "rebuilt 1.0 for 13\n"
+
+
+def test_packages_are_built_again_only_for_other_sources_or_options(maintainer):
+    """In a tree whose build only makes an empty package."""
+    tree, tools = maintainer.home / "tree", maintainer.home / "tree/tools"
+    for directory in (tools, tree / "debian/DEBIAN"):
+        directory.mkdir(parents=True)
+    for name in ("package", "build-debs", "steps.sh"):
+        shutil.copy(TREE / "tools" / name, tools)
+    for name in ("setup", "build", "lintian"):
+        (tools / name).symlink_to("/bin/true")
+    (tools / "dpkg-buildpackage").write_text("#!/bin/sh\ndpkg-deb --build debian ..\n")
+    (tools / "dpkg-buildpackage").chmod(0o755)
+    (tree / "debian/DEBIAN/control").write_text(CONTROL.format("1.0+deb12"))
+    (tree / "debian/changelog").touch()
+    succeeds(run("env", "-C", tree, "sh", "-c", "git init && git add ."))
+
+    def builds(**variables):
+        done = run(tools / "package", "--native", PATH=f"{tools}:{SYSTEM_PATH}", **maintainer.variables, **variables)
+        return "Building the packages" in succeeds(done)
+
+    assert builds() and (tree / "build-repository/pool/bookworm/gantry_1.0+deb12_amd64.deb").exists()
+    os.utime(tree / "debian/DEBIAN/control", (1, 1))
+    assert not builds()
+    (tree / "debian/changelog").write_text("changed")
+    assert builds()
+    assert builds(DEB_CFLAGS_APPEND="-O1")
