@@ -327,7 +327,6 @@ class Backups(Subject):
             admin.post(f"repositories/{name}/gc")
         damaged.clear()
         self._detectable_after.clear()
-        self.world.repositories.repeat_failed_work()
 
     def deserves(self, finding):
         """check_settled() makes the backup that this finding recommends."""
@@ -379,3 +378,4 @@ class Backups(Subject):
         for backup in self.listed:
             if not backup.is_restored:
                 self._check_restore(backup)
+        self.world.repositories.repeat_failed_work()
