@@ -203,7 +203,7 @@ static bool has_no_eligible_host(const struct simulation *f, const Gantry__Domai
 	return true;
 }
 
-/* Returns what has become of a domain. NULL: it was arriving from another cluster, and was removed when that failed. */
+/* Returns what has become of a domain. NULL: the cluster has removed it, as that of a failed test or arrival. */
 static Gantry__Domain *domain_after_simulated_failover(const struct simulation *f, const Gantry__Domain *was)
 {
 	size_t at = model_domain_array_index(&f->m, was->id);
@@ -219,7 +219,7 @@ static void add_predicted_failovers(const struct model *before, const struct sim
 		Gantry__PlanMove *move;
 
 		/* Domains that are being stopped end in any case, perhaps only when their host is confirmed dead. */
-		if (!*was->host || was->goal == GOAL(STOPPED) ||
+		if (!is || !*was->host || was->goal == GOAL(STOPPED) ||
 		    (is->generation == was->generation && model_str_equal(is->host, was->host)))
 			continue;
 		move = PB_NEW(Gantry__PlanMove, gantry__plan_move__init);
@@ -345,7 +345,7 @@ static void add_whatif_data_loss_warnings(const struct model *m, const struct si
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *was = m->state->domains[i], *is = domain_after_simulated_failover(f, was);
 
-		if (!was->replica || !is->replica || !model_str_equal(was->replica->host, is->replica->from))
+		if (!was->replica || !is || !is->replica || !model_str_equal(was->replica->host, is->replica->from))
 			continue;
 		_cleanup_free_ char *lost = units_format_ms(async_replica_lag_ms(was, wall_ms));
 		add_whatif_note(plan, "%s would start from its replica on %s and lose the last %s", was->spec->name,

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "clusterd/core/manager/whatif.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "tests/unit/manager_fixture.h"
 
@@ -309,6 +310,27 @@ static void report_restored(struct fixture *f, const Gantry__Domain *d, const ch
 		    d->host, state, ready ? "true" : "false");
 }
 
+static void test_what_if_omits_the_domain_of_a_restore_test(void **state)
+{
+	Gantry__CtlPlan *plan;
+	const Gantry__Domain *first, *second, *test_domain;
+	struct fixture f;
+
+	start_with_objective(&f);
+	f.time_ms -= 5000;
+	lead(&f, 2);
+	lead(&f, 5);
+	first = tried(&f);
+	test_domain = restore(&f, NULL);
+	lead(&f, 50);
+	report_restored(&f, test_domain, "running", false);
+	assert_int_equal(whatif_fail_hosts(&f.m, &test_domain->host, 1, &plan, NULL), 0);
+	for (size_t i = 0; i < plan->n_moves; i++)
+		assert_string_not_equal(plan->moves[i]->domain, test_domain->spec->name);
+	gantry__ctl_plan__free_unpacked(plan, NULL);
+	fixture_end(&f);
+}
+
 static void test_restore_tests_run_sequentially_and_clean_up(void **state)
 {
 	const Gantry__Domain *first, *second, *test_domain;
@@ -609,6 +631,7 @@ int main(void)
 		cmocka_unit_test(test_placement_rules_do_not_block_offline_backup),
 		cmocka_unit_test(test_offline_backup_is_ignored_by_anti_affinity_rules),
 		cmocka_unit_test(test_user_cannot_forge_scheduled_backup_run),
+		cmocka_unit_test(test_what_if_omits_the_domain_of_a_restore_test),
 		cmocka_unit_test(test_restore_tests_run_sequentially_and_clean_up),
 		cmocka_unit_test(test_restore_test_timeout_violates_recovery_objective),
 		cmocka_unit_test(test_unreadable_backup_violates_recovery_objective),
