@@ -313,16 +313,14 @@ static void report_restored(struct fixture *f, const Gantry__Domain *d, const ch
 static void test_what_if_omits_the_domain_of_a_restore_test(void **state)
 {
 	Gantry__CtlPlan *plan;
-	const Gantry__Domain *first, *second, *test_domain;
+	const Gantry__Domain *test_domain;
 	struct fixture f;
 
 	start_with_objective(&f);
 	f.time_ms -= 5000;
 	lead(&f, 2);
 	lead(&f, 5);
-	first = tried(&f);
 	test_domain = restore(&f, NULL);
-	lead(&f, 50);
 	report_restored(&f, test_domain, "running", false);
 	assert_int_equal(whatif_fail_hosts(&f.m, &test_domain->host, 1, &plan, NULL), 0);
 	for (size_t i = 0; i < plan->n_moves; i++)
