@@ -273,15 +273,19 @@ void engine__pass_fd_to_qemu(struct engine *en, const char *fdname, int fd, engi
 		fail_migration_on_unsent_qmp(en, call, "getfd", rc);
 }
 
-json_t *engine__migration_capabilities(enum engine_way way)
+json_t *engine__migration_capabilities(const struct engine *en)
 {
-	unsigned mask = QEMU_CAP_LATE_BLOCK_ACTIVATE | QEMU_CAP_RETURN_PATH | QEMU_CAP_PAUSE_BEFORE_SWITCHOVER |
-			QEMU_CAP_DIRTY_BITMAPS;
+	unsigned mask = QEMU_CAP_LATE_BLOCK_ACTIVATE | QEMU_CAP_RETURN_PATH | QEMU_CAP_PAUSE_BEFORE_SWITCHOVER;
 
-	mask |= way == MODE_POST_COPY ? QEMU_CAP_POSTCOPY_RAM : QEMU_CAP_AUTO_CONVERGE;
-	if (way == MODE_MULTIFD)
+	if (!en->leaves_bitmaps)
+		mask |= QEMU_CAP_DIRTY_BITMAPS;
+	if (engine__can_post_copy(en)) /* both sides have to agree on it */
+		mask |= QEMU_CAP_POSTCOPY_RAM;
+	if (engine__may_throttle(en))
+		mask |= QEMU_CAP_AUTO_CONVERGE;
+	if (en->way == MODE_MULTIFD)
 		mask |= QEMU_CAP_MULTIFD;
-	if (way == MODE_SHARED_MEMORY)
+	if (en->way == MODE_SHARED_MEMORY)
 		mask |= QEMU_CAP_IGNORE_SHARED;
 	return qemu_migration_capabilities(mask);
 }

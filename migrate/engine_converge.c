@@ -31,8 +31,8 @@ static void begin_convergence(struct engine *en)
 		.max_downtime_ms = o->max_downtime_ms,
 		.deadline_ms = o->deadline_ms > spent_ms ? o->deadline_ms - spent_ms : o->deadline_ms != 0,
 		.max_pause_ms = o->max_pause_ms,
-		.post_copy = engine__can_post_copy(en),
-		.auto_converge = !engine__can_post_copy(en),
+		.post_copy = !engine__may_throttle(en),
+		.auto_converge = engine__may_throttle(en),
 	};
 
 	convergence_init(&en->convergence, &limits);

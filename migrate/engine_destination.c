@@ -61,7 +61,7 @@ static void run_next_incoming_setup_step(struct engine *en)
 {
 	switch (en->step) {
 	case STEP_CAPABILITIES:
-		engine__send_qmp(en, "migrate-set-capabilities", engine__migration_capabilities(en->way),
+		engine__send_qmp(en, "migrate-set-capabilities", engine__migration_capabilities(en),
 				 on_incoming_setup_step_reply);
 		break;
 	case STEP_PARAMETERS:

@@ -57,6 +57,17 @@ enum { STEP_STATUS, STEP_PAUSE, STEP_BITMAPS, STEP_CAPABILITIES, STEP_PARAMETERS
 
 static void run_next_outgoing_setup_step(struct engine *en);
 
+/* During post-copy QEMU can receive the dirty bitmaps of only one disk; otherwise the guest is lost. So one of the two
+ * has to go. Without the bitmaps the next backup reads everything. */
+static void plan_bitmaps(struct engine *en, json_t *nodes)
+{
+	bool conflict = engine__can_post_copy(en) && qemu_backup_count_nodes_with_bitmaps(nodes) > 1;
+
+	en->leaves_bitmaps = conflict && en->goal->task->options->post_copy == GANTRY__POST_COPY__POST_COPY_ALLOW;
+	en->avoids_post_copy = conflict && !en->leaves_bitmaps;
+	en->bitmap_bits = en->leaves_bitmaps ? 0 : qemu_backup_total_bitmap_bits(nodes);
+}
+
 static void on_outgoing_setup_step_reply(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	if (en->state != ENGINE_PREPARING)
@@ -70,7 +81,7 @@ static void on_outgoing_setup_step_reply(struct engine *en, int rc, json_t *ret,
 		en->step += !en->goal->task->options->offline;
 	}
 	if (en->step == STEP_BITMAPS)
-		en->bitmap_bits = qemu_backup_total_bitmap_bits(ret);
+		plan_bitmaps(en, ret);
 	if (en->step++ == STEP_MIGRATE) {
 		engine__set_migration_state(en, ENGINE_COPYING);
 		en->copying_ms = uv_now(en->loop);
@@ -94,7 +105,7 @@ static void run_next_outgoing_setup_step(struct engine *en)
 				 on_outgoing_setup_step_reply);
 		break;
 	case STEP_CAPABILITIES:
-		engine__send_qmp(en, "migrate-set-capabilities", engine__migration_capabilities(en->way),
+		engine__send_qmp(en, "migrate-set-capabilities", engine__migration_capabilities(en),
 				 on_outgoing_setup_step_reply);
 		break;
 	case STEP_PARAMETERS:

@@ -101,21 +101,36 @@ uint64_t qemu_backup_disk_size(const Gantry__DomainSpec *spec, size_t i, json_t 
 	return (uint64_t)json_integer_value(json_object_get(image, "virtual-size"));
 }
 
-uint64_t qemu_backup_total_bitmap_bits(json_t *nodes)
+static uint64_t bitmap_bits_of_node(json_t *node)
 {
-	json_t *node, *one;
+	json_t *size = json_object_get(json_object_get(node, "image"), "virtual-size"), *one;
 	uint64_t bits = 0;
-	size_t i, k;
+	size_t i;
 
-	json_array_foreach (nodes, i, node) {
-		json_t *size = json_object_get(json_object_get(node, "image"), "virtual-size");
-		json_array_foreach (json_object_get(node, "dirty-bitmaps"), k, one) {
-			uint64_t each = (uint64_t)json_integer_value(json_object_get(one, "granularity"));
-			if (json_object_get(one, "name") && each > 0)
-				bits += (uint64_t)json_integer_value(size) / each + 1;
-		}
+	json_array_foreach (json_object_get(node, "dirty-bitmaps"), i, one) {
+		uint64_t each = (uint64_t)json_integer_value(json_object_get(one, "granularity"));
+		if (json_object_get(one, "name") && each > 0)
+			bits += (uint64_t)json_integer_value(size) / each + 1;
 	}
 	return bits;
+}
+
+uint64_t qemu_backup_total_bitmap_bits(json_t *nodes)
+{
+	uint64_t sum = 0;
+
+	for (size_t i = 0; i < json_array_size(nodes); i++)
+		sum += bitmap_bits_of_node(json_array_get(nodes, i));
+	return sum;
+}
+
+size_t qemu_backup_count_nodes_with_bitmaps(json_t *nodes)
+{
+	size_t sum = 0;
+
+	for (size_t i = 0; i < json_array_size(nodes); i++)
+		sum += bitmap_bits_of_node(json_array_get(nodes, i)) > 0;
+	return sum;
 }
 
 uint64_t qemu_backup_bitmap_start_time(const Gantry__DomainSpec *spec, const char *repository, json_t *nodes)

@@ -51,6 +51,8 @@ json_t *qemu_backup_remove_bitmaps_commands(const Gantry__DomainSpec *spec, json
 uint64_t qemu_backup_disk_size(const Gantry__DomainSpec *spec, size_t i, json_t *nodes);
 /* Returns how many bits all bitmaps have that a migration takes along. */
 uint64_t qemu_backup_total_bitmap_bits(json_t *nodes);
+/* Returns how many nodes have such bitmaps. */
+size_t qemu_backup_count_nodes_with_bitmaps(json_t *nodes);
 /* Returns the moment since which the bitmaps know all changes, or 0. */
 uint64_t qemu_backup_bitmap_start_time(const Gantry__DomainSpec *spec, const char *repository, json_t *nodes);
 /* Returns the name of the bitmap of disk i since base_ms, or NULL: everything has to be read. Owner: caller. */

@@ -167,6 +167,7 @@ static void test_total_dirty_bitmap_size_counts_only_named_bitmaps(void **state)
 				  "a", "granularity", 100, "name", "b", "granularity", 300, "node-name", "scratch");
 
 	assert_int_equal(qemu_backup_total_bitmap_bits(nodes), 11 + 4);
+	assert_int_equal(qemu_backup_count_nodes_with_bitmaps(nodes), 1);
 	json_decref(nodes);
 }
 
