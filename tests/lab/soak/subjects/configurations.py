@@ -37,6 +37,7 @@ def loose_volumes(world, domain):
         name
         for name, volume in world.view.volumes.items()
         if volume["state"] == "ready" and not volume["used_by"] and not name.endswith(".iso")
+        if volume["project"] == world.view.domains[domain]["project"]
         if world.view.pools[volume["pool"]]["shared"] or host in (volume["host"], volume["replica_host"])
     ]
 

@@ -18,7 +18,7 @@ POPULATION_MIN = 3
 TEMPLATE_NAMES = ("t1", "t2")
 FIRST_DOMAINS = {"d1": ("vms", "qcow2"), "d2": ("local", "qcow2"), "d3": ("mirror", "raw"), "d4": ("vms", "raw")}
 BASE = {"pool": "vms", "name": "base", "format": "raw", "size_bytes": DISK_MIB * MIB}  # the read-only disk of d1
-GUEST_OPTIONS = "gw.mb=1 gw.rate=0 gw.tick_ms=50 gw.uuid=1 gw.unplug=1 gw.nmi=0"
+GUEST_OPTIONS = "gw.mb=1 gw.rate=0 gw.touch=1 gw.tick_ms=50 gw.uuid=1 gw.unplug=1 gw.nmi=0"
 CREATING = re.compile(r"POST (domains|imports|.*/clone|.*/restore)$")
 
 

@@ -16,10 +16,12 @@ STEADY = ("running", "paused", "stopped", "saved")
 BROKEN = ("failed", "crashed")
 REACTION_S = 10  # of a guest to a request that does not wait for it
 TASK_SEARCH_S = 1.5
+HURRIED = {"bandwidth_bytes_per_s": MIB // 2, "deadline_ms": 6000}  # pre-copy cannot meet this
 MIGRATIONS = {
     "plain": {},
-    "slow": {"bandwidth_bytes_per_s": MIB, "post_copy": "never", "compression": "off"},
-    "post-copy": {"bandwidth_bytes_per_s": MIB, "max_downtime_ms": 1, "post_copy": "allow", "channels": 1},
+    "slow": {"bandwidth_bytes_per_s": MIB, "max_downtime_ms": 3000, "post_copy": "never", "compression": "off"},
+    "post-copy": HURRIED | {"post_copy": "allow"},
+    "hurried": HURRIED,
     "offline": {"offline": True},
     "paused": {"arrive_paused": True},
     "parallel": {"channels": 2, "compression": "zstd"},
