@@ -260,6 +260,8 @@ class Domains(Subject):
                 if image["state"] != "removing":
                     errors.append(error_of(admin.post, "images/remove", {"place": image["place"]}))
                 errors.append(f"image {image['place']} remains")
+            for name in self.world.refresh().volumes:  # read-only disks, and those that were detached or kept
+                errors.append(error_of(admin.delete, f"volumes/{name}", force=True))
             return list(filter(None, errors))
 
         eventually("cannot-delete", delete_all, 30)
