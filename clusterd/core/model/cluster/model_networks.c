@@ -37,6 +37,15 @@ static const Gantry__Domain *find_domain_in_network(const struct model *m, const
 	return NULL;
 }
 
+/* A revert to a snapshot with memory brings back its NICs, with their addresses. */
+static const Gantry__Snapshot *find_snapshot_in_network(const struct model *m, const char *network)
+{
+	for (size_t i = 0; i < m->state->n_snapshots; i++)
+		if (*m->state->snapshots[i]->image && spec_uses_network(m->state->snapshots[i]->spec, network))
+			return m->state->snapshots[i];
+	return NULL;
+}
+
 /* ---- networks ------------------------------------------------------------------ */
 
 static const char *find_host_address_in_subnet(const Gantry__Host *h, const char *subnet)
@@ -177,6 +186,7 @@ int model__network_delete(struct model_apply *a, const Gantry__CmdNetworkDelete 
 {
 	const Gantry__Network *n = model_network(a->m, c->name);
 	const Gantry__Domain *d = n ? find_domain_in_network(a->m, c->name) : NULL;
+	const Gantry__Snapshot *s = find_snapshot_in_network(a->m, c->name);
 
 	if (!n)
 		return model__refuse(a, STATUS(NO_SUCH), "no network '%s'; see 'clusterctl net list'", c->name);
@@ -185,6 +195,11 @@ int model__network_delete(struct model_apply *a, const Gantry__CmdNetworkDelete 
 				     "network '%s' is used by domain '%s': detach its NIC first ('clusterctl "
 				     "network-detach', 'clusterctl edit')",
 				     c->name, d->spec->name);
+	if (s && (d = model_domain_by_uuid(a->m, s->domain_uuid)))
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "network '%s' is used by snapshot '%s' of domain '%s': delete that first "
+				     "('clusterctl snapshot delete %s %s')",
+				     c->name, s->name, d->spec->name, d->spec->name, s->name);
 	model__log_event(a, INFO, "network", c->name, "network-removed", "network %s was removed", c->name);
 	for (size_t i = 0; i < a->s->n_networks; i++) {
 		if (a->s->networks[i] == n) {

@@ -407,6 +407,24 @@ static void test_tpm_stays_usable_across_disk_edit_snapshot_revert_and_redefine(
 	fixture_end(&f);
 }
 
+static void test_network_of_memory_snapshot_cannot_be_deleted(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'network_create': {'network': {'name': 'lan', 'type': 'nat', 'subnet': '10.5.0.0/24'}}}");
+	fixture_ok(&f,
+		   "{'domain_change': {'domain': 'web', 'attach_nic': {'mac': '00:16:3e:00:00:01', 'bridge': 'lan'}}}");
+	run(&f, "hostA");
+	fixture_ok(&f, CREATE_MEMORY);
+	saved(&f);
+	fixture_ok(&f, "{'domain_change': {'domain': 'web', 'detach_nic': '0'}}");
+	fixture_okf(&f, "{'domain_changed': {'task_id': %llu, 'host': 'hostA', 'ok': true}}",
+		    (unsigned long long)web(&f)->task_id);
+	fixture_refused(&f, STATUS(CONSTRAINT), "snapshot delete web before", "{'network_delete': {'name': 'lan'}}");
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -418,6 +436,7 @@ int main(void)
 		cmocka_unit_test(test_memory_snapshot_owns_its_image_and_restores_hardware),
 		cmocka_unit_test(test_snapshot_rejects_raw_disk_and_revert_rejects_changed_disk_set),
 		cmocka_unit_test(test_tpm_stays_usable_across_disk_edit_snapshot_revert_and_redefine),
+		cmocka_unit_test(test_network_of_memory_snapshot_cannot_be_deleted),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
