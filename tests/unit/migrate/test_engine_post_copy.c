@@ -142,6 +142,34 @@ static void test_post_copy_survives_agent_restarts(void **state)
 	post_copy_goes_on_after_a_restart(true);
 }
 
+/* The destination lacks these disks, and ignores their bitmaps. */
+static void assert_bitmap_plan(unsigned disks, Gantry__PostCopy option, bool takes_bitmaps, bool may_post_copy)
+{
+	fixture_options.post_copy = option;
+	struct pair *p = pair_open();
+	fixture_options.post_copy = GANTRY__POST_COPY__POST_COPY_AUTO;
+	for (unsigned i = 0; i < disks; i++) {
+		const char node[] = {(char)('a' + i), '\0'};
+
+		side_run_qmp(&p->source, "blockdev-add",
+			     json_pack("{s:s, s:s}", "driver", "null-co", "node-name", node));
+		side_run_qmp(&p->source, "block-dirty-bitmap-add",
+			     json_pack("{s:s, s:s}", "node", node, "name", "backup"));
+	}
+	pair_start(p);
+	RUN_UNTIL(p, p->destination.ready_reported);
+	assert_int_equal(p->source.engine->bitmap_bits > 0, takes_bitmaps);
+	assert_int_equal(p->source.engine->convergence.limits.post_copy, may_post_copy);
+	pair_close(p);
+}
+
+static void test_post_copy_takes_bitmaps_of_at_most_one_disk(void **state)
+{
+	assert_bitmap_plan(1, GANTRY__POST_COPY__POST_COPY_AUTO, true, true);
+	assert_bitmap_plan(2, GANTRY__POST_COPY__POST_COPY_AUTO, true, false);
+	assert_bitmap_plan(2, GANTRY__POST_COPY__POST_COPY_ALLOW, false, true);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -152,6 +180,7 @@ int main(void)
 		cmocka_unit_test(test_post_copy_aborts_when_destination_exits),
 		cmocka_unit_test(test_post_copy_reconnects_over_another_address),
 		cmocka_unit_test(test_post_copy_survives_agent_restarts),
+		cmocka_unit_test(test_post_copy_takes_bitmaps_of_at_most_one_disk),
 	};
 
 	return fixture_run(tests, sizeof(tests) / sizeof(tests[0]));
