@@ -173,6 +173,8 @@ class Runner:
         for future, step in zip(futures, steps):
             if not future.done():
                 raise Violation("task-never-ends", f"{step}; {self._running_tasks()}")
+        if injections:  # then the client tests its connection first, with a short timeout
+            time.sleep(gantry.transport.QUORUM_VALID_S)
         self.world.refresh()
         for subject in self.world.subjects:
             subject.check_always()

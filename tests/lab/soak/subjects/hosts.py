@@ -157,7 +157,7 @@ class Hosts(Subject):
 
     # ---- membership
 
-    @operation("POST hosts/{}/promote", when=is_healthy, host=hosts_with("role", "worker"))
+    @operation("POST hosts/{}/promote", weight=2, when=is_healthy, host=hosts_with("role", "worker"))
     def promote_host(self, api, host):
         api.post(f"hosts/{host}/promote")
 

@@ -324,7 +324,7 @@ class Outages(Subject):
             self.service(host, "cont", daemon)
         yield
 
-    @fault(weight=3, host=hosts_of_each_role, daemon=("clusterd", "clusterd", "gantry-agent"))
+    @fault(weight=5, host=hosts_of_each_role, daemon=("clusterd", "clusterd", "gantry-agent"))
     def stop_daemon(self, host, daemon):
         with self.outage(host, may_fence=False):
             self.service(host, "stop", daemon)

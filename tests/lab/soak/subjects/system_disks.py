@@ -1,6 +1,7 @@
 """Faults of the disk on which a host keeps the cluster's log and its records."""
 
 import os
+import shutil
 
 from lab.soak.candidates import dispensable_hosts
 from lab.soak.small_disk import SmallDisk
@@ -24,12 +25,13 @@ class SystemDisks(Subject):
         for host, disk in self._disks.items():
             self.world.lab.mount_disk(host, "/var/lib/gantry", disk.path)
 
-    @fault(weight=2, host=hosts_with_space)
+    @fault(weight=4, host=hosts_with_space)
     def nearly_full_system_disk(self, host):
-        disk = self._disks[host]
-        with disk.full():
-            os.truncate(disk.local / "filler", (disk.local / "filler").stat().st_size - NEARLY_FULL_MIB * MIB)
-            yield shows(host, CONDITION)
+        path = self._disks[host].local / "filler"
+        with path.open("wb") as filler:
+            os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(path).free - NEARLY_FULL_MIB * MIB)
+        yield shows(host, CONDITION)
+        path.unlink()
 
     @fault(host=hosts_with_space)
     def full_system_disk(self, host):
