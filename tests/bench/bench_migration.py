@@ -4,7 +4,7 @@ one run.
 Every source is a QEMU that has been migrated to before, for all alike: QEMU's first look at memory that was never
 migrated takes long under TCG. Each kind has a first run that is not counted.
 
-silence.py explains the downtime and the longest silence. A run ends with the table for the README.
+silence.py explains the downtime and the longest silence. A run ends with the table for docs/admin/migration.md.
 --qemu measures another QEMU, --capabilities what each of QEMU's capabilities adds to its own downtime.
 
 The guest is the one without an operating system (bareguest): without KVM a good part of a Linux guest's

@@ -9,9 +9,8 @@ A command is one of these:
 
 import re
 from dataclasses import dataclass
-from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+from .layout import TREE
 
 
 @dataclass(frozen=True)
@@ -61,6 +60,6 @@ def parse(markdown):
 
 def extract(page, section=None):
     """Returns the commands of a page, such as "README.md", or those below one of its headings."""
-    commands = [command for command in parse((ROOT / page).read_text()) if section in (None, command.section)]
+    commands = [command for command in parse((TREE / page).read_text()) if section in (None, command.section)]
     assert commands, f"{page} has no commands" + (f" below '{section}'" if section else "")
     return commands
