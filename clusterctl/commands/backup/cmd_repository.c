@@ -128,9 +128,9 @@ int cmd_repo_create(struct invocation *inv)
 	body.repository = r;
 	if (rc == 0) {
 		done = str_printf(
-			"repository %s is added\nKeep a copy of %s outside of the cluster%s: without this key "
+			"repository %s is added\nKeep a copy of %s%s outside of the cluster: without this key "
 			"the backups are worthless",
-			r->name, invocation_option(inv, "key-file"), is_new ? ", which was created" : "");
+			r->name, invocation_option(inv, "key-file"), is_new ? ", which was created," : "");
 		rc = task_run(inv, &body.base, done);
 	}
 	gantry__repository__free_unpacked(r, NULL);
