@@ -94,8 +94,8 @@ class Disks(Subject):
 
     def begin_episode(self):
         self.check_always()
-        disks = self.writes.disks.values()
-        eventually("disk-stalled", lambda: not any(disk.flushed for disk in disks) and "no guest writes")
+        disks = [self.writes.disks[domain["uuid"]] for domain in self.world.view.domains.values()]
+        eventually("disk-stalled", lambda: not all(disk.flushed for disk in disks) and "a guest does not write")
 
     def check_always(self):
         """A guest that has booted writes only when the model knows whether it has lost data."""

@@ -136,9 +136,10 @@ class Replicas(Subject):
         def stalled():
             if len(world.faults) > 1 or world.outages.disturbed_since(began):
                 return None
-            requested = {request.uuid for request in world.journal if request.ended > began - REACTION_S / 10}
+            requests = (request for request in world.journal if request.outcome != "refused")
+            requested = {request.uuid for request in requests if request.ended > world.disks.writes.admitted}
             disks = {uuid: world.disks.writes.disks[uuid] for uuid in watched if uuid not in requested}
-            uuids = [uuid for uuid, disk in disks.items() if disk.write and disk.flushed < began]
+            uuids = [uuid for uuid, disk in disks.items() if not disk.holds and 0 < disk.flushed < began]
             return uuids and f"{uuids} complete no write, although only the disk of {host} has failed"
 
         eventually("mirror-stalls", stalled, REACTION_S)
