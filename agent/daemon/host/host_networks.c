@@ -218,6 +218,19 @@ static void stop_dnsmasq(struct local_network *m)
 	m->serves = pid != 0;
 }
 
+/* The next network with its number must not inherit the leases. */
+static void delete_dnsmasq_files(const struct local_network *m)
+{
+	static const char *const ends[] = {".conf", ".hosts", ".names", ".leases", ".pid"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(ends); i++) {
+		_cleanup_free_ char *path = dnsmasq_file_path(m, ends[i]);
+
+		(void)unlink(path);
+	}
+	(void)rmdir(GATEWAY_DIRECTORY); /* after the last network */
+}
+
 /* ---- routes */
 
 static int enable_sysctl(const char *path, struct err *err)
@@ -373,6 +386,8 @@ static void tear_down_unwanted_networks(struct agent *a)
 		}
 		if (!network_is_sriov(m->network) && network_tear_down_on_host(m->network, &err) < 0)
 			log_warning("network %s: %s", m->network->name, err.text);
+		if (network_is_overlay(m->network))
+			delete_dnsmasq_files(m);
 		*at = m->next;
 		gantry__network__free_unpacked(m->network, NULL);
 		free(m->error);
@@ -395,7 +410,7 @@ static void mark_orphaned_networks_unwanted(struct agent *a)
 		bool known = false;
 
 		for (size_t k = 0; k < goals->n_networks; k++)
-			known |= goals->networks[k]->number == numbers[i];
+			known |= network_is_overlay(goals->networks[k]) && goals->networks[k]->number == numbers[i];
 		left.type = GANTRY__NETWORK_TYPE__NETWORK_TYPE_ISOLATED;
 		left.number = numbers[i];
 		if (!known)
