@@ -226,11 +226,10 @@ static void begin_backup_restore(struct model_apply *a, const Gantry__CmdBackupR
 		model__clone_add_volume(a, task, spec, v);
 	}
 	model__clone_add_domain(a, task, spec, c->policy && !*c->restore_test_of);
-	d = model_domain_by_uuid(a->m, spec->uuid);
-	d->returned |= model_str_equal(c->volumes[0]->backup->domain_uuid, spec->uuid);
 	if (model__restores_nvram(spec, c->spec))
 		schedule_uefi_vars_restore(a, c, spec);
 	if (!c->in_place) {
+		d = model_domain_by_uuid(a->m, spec->uuid);
 		pb_set_string(&d->restore_test_of, c->restore_test_of);
 		restore_ha_policy(a, c);
 		model__set_policy_and_labels(a, d, NULL, c->labels, c->n_labels);

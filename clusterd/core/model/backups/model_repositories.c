@@ -205,7 +205,7 @@ int model__repository_delete(struct model_apply *a, const Gantry__CmdRepositoryD
 	for (size_t i = 0; model_domain_of_backups_at(a->m, i); i++) {
 		Gantry__Domain *d = model_domain_of_backups_at(a->m, i);
 
-		d->returned |= d->n_backups > 0;
+		d->returned |= d->n_backups > 0; /* rules must still remember it for a restore */
 		for (size_t k = d->n_backups; k-- > 0;)
 			if (model_str_equal(d->backups[k]->repository, c->name))
 				PB_REMOVE(d, backups, k);
