@@ -12,7 +12,7 @@ from lab.soak.world import eventually
 FIRST_GRANTS = {"olga": ("operator", "@tier=web"), "dora": ("admin", "d1"), TENANT: ("admin", SHOP)}
 OPERATOR = {"view", "console", "operate", "migrate", "snapshot"}
 ROLES = {"viewer": {"view"}, "operator": OPERATOR, "admin": OPERATOR | {"change", "create"}}  # on a domain
-# The right on its domain without which a request must fail (docs/admin/command-rights.md). No grant here gives the last.
+# The right on its domain without which a request must fail (docs/admin/command-rights.md). Only ADMINS have the last.
 ROUTES = {
     "operate": r"POST domains/{}/(start|shutdown|destroy|pause|unpause|reboot|reset|trigger/power)",
     "migrate": r"POST domains/{}/(migrate|live-update)",
@@ -35,7 +35,8 @@ def scopes(world):
 
 def grants_of(world, grantee):
     """Returns (role, scope), without the grants on deleted domains."""
-    grants = {(role, world.labels.spell(scope)) for one in world.access.expected.possible(grantee) for role, scope in one}
+    possible = world.access.expected.possible(grantee)
+    grants = {(role, world.labels.spell(scope)) for one in possible for role, scope in one}
     return [grant for grant in grants if grant[1] in scopes(world)]
 
 
@@ -64,8 +65,8 @@ class Access(ComparedSubject):
 
     def _may(self, user, right, uuid):
         """Returns the set of the truth values that this has had recently."""
-        world = self.world
-        states = self.expected.recent(user), [uuid], world.labels.expected.recent(uuid), world.projects.expected.recent(uuid)
+        labels, projects = self.world.labels.expected.recent(uuid), self.world.projects.expected.recent(uuid)
+        states = self.expected.recent(user), [uuid], labels, projects
         return {right in rights_by(*state) for state in itertools.product(*states)}
 
     def users_for(self, routes, domain):
@@ -128,7 +129,7 @@ class Access(ComparedSubject):
             visible, more = {domain["name"] for domain in api.list("domains", ["name"])}, api.get("me")["more"]
             for name, domain in view.domains.items():
                 expected = rights_by(self.expected.certain(user), domain["uuid"], domain["labels"], domain["project"])
-                rights = {right for on in more if on["kind"] == "domain" and name in on["names"] for right in on["rights"]}
+                rights = {one for on in more if on["kind"] == "domain" and name in on["names"] for one in on["rights"]}
                 if (rights & ROLES["admin"], name in visible) != (expected, bool(expected)):
                     yield f"{user} sees {visible}, and has {rights} on {name} instead of {expected}"
 

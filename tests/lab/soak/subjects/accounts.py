@@ -41,7 +41,7 @@ def user_operation(*routes, **arguments):
 
 
 class Accounts(Subject):
-    """objects: whether each path of the API exists. tokens: whether each secret is valid. secrets: by the token's name."""
+    """objects: whether each path of the API exists. tokens: whether each secret is valid. secrets: by token name."""
 
     excused = {"POST oidc/test": "changes nothing"}
 

@@ -124,7 +124,8 @@ class Firewall(ComparedSubject):
     def _accepts(self, domain, sender, port):
         sets = map(self.expected.certain, self.expected.existing())
         used = [one for one in sets if any(names(who, domain) for who in one.who)]
-        return not used or any(rule[:2] == ("in", port) and names(rule[2], sender) for one in used for rule in one.rules)
+        allowed = [rule[2] for one in used for rule in one.rules if rule[:2] == ("in", port)]
+        return not used or any(names(peer, sender) for peer in allowed)
 
     def _wrong_filters(self):
         for domain, nic, tap_names in self.world.networks.running_nics():
@@ -144,7 +145,8 @@ class Firewall(ComparedSubject):
         self.compare(is_settled=True)
         for name, domain in self.world.view.domains.items():
             for port in PORTS if domain["macs"] else ():
-                test = self.world.admin.post("firewall/test", {"from": taps.SENDER, "to": name, "service": f"udp/{port}"})
+                flow = {"from": taps.SENDER, "to": name, "service": f"udp/{port}"}
+                test = self.world.admin.post("firewall/test", flow)
                 require(test["allowed"] == self._accepts(domain, STRANGER, port), "firewall-verdict-wrong", test)
         eventually("firewall-not-enforced", lambda: list(self._wrong_filters()), 10)
 

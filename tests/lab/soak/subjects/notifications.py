@@ -67,7 +67,8 @@ class Notifications(Subject):
         self.events.append(subject)
 
     def _undelivered(self):
-        return [target for target in self.world.admin.list("notifications") if (target["progress"] or {}).get("waiting")]
+        found = self.world.admin.list("notifications")
+        return [target for target in found if (target["progress"] or {}).get("waiting")]
 
     def check_settled(self):
         actual = {target["name"]: target["errors_only"] for target in self.world.admin.list("notifications")}

@@ -19,6 +19,15 @@ def projects(world):
     return world.projects.quotas.existing()
 
 
+def owners(world):
+    return ["", *projects(world)]
+
+
+def shared_templates(view):
+    owned = {name for name, volume in view.volumes.items() if volume["project"]}
+    return [name for name, template in view.templates.items() if owned.isdisjoint(template["volumes"])]
+
+
 def least_usage(view, project):
     """Work in progress and changes for the next start count, too."""
     domains = [domain for domain in view.domains.values() if domain["project"] == project]
@@ -54,7 +63,7 @@ class Projects(ComparedSubject):
             "pools": POOLS,
             "networks": [OFFICE],
             "repositories": [repository["name"] for repository in self.world.admin.list("repositories", ["name"])],
-            "templates": [name for name, template in self.world.view.templates.items() if not template.get("project")],
+            "templates": shared_templates(self.world.view),
             "quotas": [{"resource": resource, "limit": limit} for resource, limit in quotas],
         }
         with self.quotas.setting(name, quotas):
@@ -74,7 +83,7 @@ class Projects(ComparedSubject):
         limit = usage_of(api.get(f"projects/{name}"))[resource] + room * STEPS[resource]
         self._put(api, name, ((resource, max(limit, 0)),))
 
-    @operation("POST project-assignments", weight=1.5, domain=known_domains, project=lambda world: ["", *projects(world)])
+    @operation("POST project-assignments", weight=1.5, domain=known_domains, project=owners)
     def assign_domain(self, api, domain, project):
         with self.expected.setting(self.world.labels.uuids[domain], project):
             api.post("project-assignments", {"project": project, "domain": domain})
@@ -83,7 +92,7 @@ class Projects(ComparedSubject):
         "POST project-assignments",
         weight=0.3,
         volume=lambda world: [name for name, volume in world.view.volumes.items() if not volume["used_by"]],
-        project=lambda world: ["", *projects(world)],
+        project=owners,
     )
     def assign_volume(self, api, volume, project):
         api.post("project-assignments", {"project": project, "volume": volume})
