@@ -318,11 +318,29 @@ static void reconcile_gateway_routing(struct agent *a)
 
 /* ---- networks */
 
+/* One whose kind was changed is another network, although it has the same name and number. */
+static bool is_same_network(const Gantry__Network *a, const Gantry__Network *b)
+{
+	Gantry__Network one = *a;
+
+	one.gateway = b->gateway;
+	return pb_equal(&one, b);
+}
+
+/* A deleted overlay keeps the interfaces and files of its number until its dnsmasq has ended. */
+static bool waits_for_deleted_overlay(const struct agent *a, const Gantry__Network *n)
+{
+	for (const struct local_network *m = a->networks->made; m; m = m->next)
+		if (m->unwanted && m->network->number == n->number)
+			return network_is_overlay(n);
+	return false;
+}
+
 static struct local_network *find_or_add_host_network(struct agent *a, const Gantry__Network *n)
 {
 	struct local_network *m = a->networks->made;
 
-	while (m && (strcmp(m->network->name, n->name) != 0 || m->network->number != n->number))
+	while (m && !is_same_network(m->network, n))
 		m = m->next;
 	if (m)
 		return m;
@@ -479,7 +497,8 @@ void host_networks_update(struct agent *a, bool changed)
 		find_or_add_host_network(a, goals->networks[i])->unwanted = false;
 	tear_down_unwanted_networks(a);
 	for (size_t i = 0; i < goals->n_networks; i++)
-		reconcile_network(find_or_add_host_network(a, goals->networks[i]), goals->networks[i]);
+		if (!waits_for_deleted_overlay(a, goals->networks[i]))
+			reconcile_network(find_or_add_host_network(a, goals->networks[i]), goals->networks[i]);
 	reconcile_gateway_routing(a);
 }
 

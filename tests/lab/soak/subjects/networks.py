@@ -229,6 +229,15 @@ class Networks(Subject):
             elif address_in_bridge(host) not in (address["local"] for address in links[JUMBO]["addr_info"]):
                 yield f"{host} has lost its address in {JUMBO}"
 
+    def _wrong_gateways(self):
+        networks = [network for network in self.world.admin.list("networks") if "/" in network["kind"]]
+        for host in self.world.lab.hosts if networks else ():
+            kinds = [network["kind"] for network in networks if network["gateway"] == host]
+            servers = sum(argv[0] == "dnsmasq" for argv in self.world.outages.processes(host).values())
+            translated = self.world.lab.exec(host, ["nft", "list", "ruleset"]).stdout.count("goto translate")
+            if (servers, translated) != (len(kinds), sum(kind.startswith("nat:") for kind in kinds)):
+                yield f"{host} is the gateway of {kinds}, with {servers} DHCP servers and NAT for {translated}"
+
     def check_settled(self):
         networks = list(self.world.admin.list("networks"))
         kinds = {network["name"]: network["kind"] for network in networks}
@@ -237,6 +246,7 @@ class Networks(Subject):
         for network in (network for network in networks if "/" in network["kind"]):
             addresses = [member["ip"] for member in network["members"]]
             require(all(addresses) and len(set(addresses)) == len(addresses), "address-not-unique", network)
+        eventually("gateway-wrong", lambda: list(self._wrong_gateways()), 20)
         eventually("tap-detached", lambda: list(self._detached_taps()), 20)
         eventually("bridge-changed", lambda: list(self._changed_bridges()), 10)
 
