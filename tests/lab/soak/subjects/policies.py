@@ -140,6 +140,8 @@ class Policies(ComparedSubject):
         ]
 
     def deserves(self, finding):
+        if finding["kind"] in ("no-capacity", "no-other-host"):
+            return any(f"rule '{name}'" in finding["text"] for name in rules(self.world))
         return finding["kind"] == "rule-broken"  # see _wrong_findings()
 
     def _wrong_findings(self):
