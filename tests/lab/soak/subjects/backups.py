@@ -373,8 +373,9 @@ class Backups(Subject):
                     require(not is_future(last_ms), "last-backup", f"that of {name} is still in the future")
 
     def check_settled(self):
-        self._supersede_future_backups()
         eventually("last-backup", self._wrong_last_backup, 90)
+        self._supersede_future_backups()
+        self.check_always()
         for backup in self.listed:
             if not backup.is_restored:
                 self._check_restore(backup)
