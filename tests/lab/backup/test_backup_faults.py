@@ -193,11 +193,11 @@ def test_damage_met_by_a_users_command_becomes_a_condition(site, nas, command):
 def test_restore_leaves_unknown_file_with_the_name_of_its_volume_alone(site, nas):
     db = site.add_domain()
     site.ctl("backup", "create", db)
-    leftover = site.image(db).with_stem(f"{db}-xvda")
+    leftover = site.image(db, "xvda-2")
     leftover.write_text("of a lost cluster")
     site.ctl("restore", "--backup", f"{db}@last")
     assert leftover.read_text() == "of a lost cluster"
-    (restored,) = leftover.parent.glob(f"{db}-xvda-task*{leftover.suffix}")
+    (restored,) = leftover.parent.glob(f"{leftover.stem}-task*.raw")
     assert restored.read_bytes() == site.image(db).read_bytes()
 
 
