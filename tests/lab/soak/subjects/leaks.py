@@ -21,6 +21,7 @@ DAEMONS = ("clusterd", "gantry-agent", "gantry-httpd", "gantry-xenstored")
 PERMANENT = re.compile(
     r"""
     \ /run/lab/
+    | \ /var/lib/gantry/maintenance/(begun|lock|log|result)$
     | \ /dev/shm/qb-                     # corosync's connections
     | /\.gantry/\ in\ a\ pool             # for its leases
     | \ /(run|var/lib|var/log)/gantry/([\w-]+|replicas/\w+)/$
@@ -106,7 +107,11 @@ class Leaks(Subject):
         places = {host: self._objects_of(host) for host in self.world.lab.hosts}
         places["the NFS server"] = (f"file {path} in a pool" for path in entries(self.world.lab.store_path()))
         places["the API"] = (f"{kind} {item}" for kind in LISTS for item in self.world.admin.list(kind))
-        return {place: Counter(item for item in items if not PERMANENT.search(item)) for place, items in places.items()}
+        # The logs of a self-test's guest stay as long as its task is listed (selftest.md).
+        tests = [task["domain"] for task in self.world.admin.list("tasks", ["kind", "domain"]) if task["kind"] == "selftest"]
+        logs = [rf"\ /var/log/gantry/.*{name.removeprefix('selftest')}" for name in tests if name]
+        kept = re.compile("|".join([PERMANENT.pattern, *logs]), re.VERBOSE)
+        return {place: Counter(item for item in items if not kept.search(item)) for place, items in places.items()}
 
     def _leftovers(self):
         """Members and workers exchange their roles, so each host may have what any had."""
