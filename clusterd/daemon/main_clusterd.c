@@ -13,6 +13,7 @@
 #include "clusterd/daemon/daemon_subsystems.h"
 #include "clusterd/daemon/auth/oidc_client.h"
 #include "clusterd/daemon/auth/pam_check.h"
+#include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/fault.h"
 #include "lib/base/hostconf.h"
@@ -152,6 +153,7 @@ static int run_clusterd(struct program *p)
 	uv_timer_init(&p->loop, &p->watchdog);
 	p->term.data = p->interrupt.data = p->dump.data = p->watchdog.data = p;
 	if (start_clusterd(p) == 0) {
+		atomic_file_delete_leftovers("/etc/corosync," PATH_CONFIG "," PATH_CONFIG "/pki," PATH_STATE);
 		uv_signal_start(&p->term, stop_clusterd_on_signal, SIGTERM);
 		uv_signal_start(&p->interrupt, stop_clusterd_on_signal, SIGINT);
 		uv_signal_start(&p->dump, dump_blackbox_on_signal, SIGUSR1);

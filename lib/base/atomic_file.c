@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -41,7 +42,7 @@ int atomic_file_write(const char *path, const void *data, size_t len, mode_t mod
 	const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
 	/* The temporary name is hidden, so that programs that read all files of a directory ignore leftovers of a
 	 * crash. */
-	_cleanup_free_ char *temporary = str_printf("%s/.%s.XXXXXX", directory, name);
+	_cleanup_free_ char *temporary = str_printf("%s/.%s.%s-XXXXXX", directory, name, program_invocation_short_name);
 	_cleanup_close_ int directory_fd = -1;
 	_cleanup_close_ int fd = -1;
 	int rc;
@@ -63,6 +64,17 @@ int atomic_file_write(const char *path, const void *data, size_t len, mode_t mod
 	if (fsync(directory_fd) < 0)
 		return err_set(err, errno, "cannot write %s: %s", path, strerror(errno));
 	return 0;
+}
+
+void atomic_file_delete_leftovers(const char *directories)
+{
+	_cleanup_free_ char *pattern = str_printf("{%s}/.*.%s-??????", directories, program_invocation_short_name);
+	glob_t found = {0};
+
+	if (glob(pattern, GLOB_BRACE | GLOB_NOSORT, NULL, &found) == 0)
+		for (size_t i = 0; i < found.gl_pathc; i++)
+			unlink(found.gl_pathv[i]);
+	globfree(&found);
 }
 
 int atomic_file_delete(const char *path, struct err *err)

@@ -11,6 +11,9 @@
 /* Creates or replaces a file durably. Fails with the errno of open(2), write(2), fchmod(2), fsync(2) or rename(2);
  * -EIO: a write made no progress. */
 int atomic_file_write(const char *path, const void *data, size_t len, mode_t mode, struct err *err);
+/* Deletes the temporary files, perhaps with keys, that this program has left when it was killed or the power failed.
+ * directories: separated by commas. No other process or thread of the program may be writing there. */
+void atomic_file_delete_leftovers(const char *directories);
 /* Deletes a file, if it exists, and syncs its directory. Fails with the errno of unlink(2), open(2) or fsync(2). */
 int atomic_file_delete(const char *path, struct err *err);
 /* Reads a whole file of at most max bytes and appends it to ret (freed by the caller). -ENOENT: it does not exist;

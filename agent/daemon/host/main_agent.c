@@ -268,6 +268,7 @@ int main(int argc, char **argv)
 		fprintf(stderr, "gantry-agent: %s\n", err.text);
 		return err_exit_status(&err, rc);
 	}
+	atomic_file_delete_leftovers(PATH_STATE "," PATH_RUN);
 	log_notice("gantry-agent " GANTRY_VERSION " on host %s: %u domains found", a.host.conf.name,
 		   domain_adopt_all(&a));
 	uv_timer_start(&a.tick, reconcile_agent_on_tick, 0, AGENT_TICK_MS);

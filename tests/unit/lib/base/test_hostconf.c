@@ -2,11 +2,14 @@
 #include <dirent.h>
 #include <errno.h>
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 #include <cmocka.h>
 
@@ -250,6 +253,25 @@ static unsigned files_in_dir(void)
 	return n - 2;
 }
 
+static void test_leftover_of_killed_writer_is_deleted(void **state)
+{
+	_cleanup_free_ char *directories = str_printf("no-such-directory,%s", dir);
+	pid_t writer;
+
+	assert_int_equal(atomic_file_write(path, "old", 3, 0600, NULL), 0);
+	writer = fork();
+	if (writer == 0) {
+		signal(SIGXFSZ, _exit);
+		setrlimit(RLIMIT_FSIZE, &(struct rlimit){0});
+		_exit(atomic_file_write(path, "new", 3, 0600, NULL));
+	}
+	assert_int_equal(waitpid(writer, NULL, 0), writer);
+	assert_int_equal(files_in_dir(), 2);
+	atomic_file_delete_leftovers(directories);
+	assert_int_equal(files_in_dir(), 1);
+	assert_true(atomic_file_has_content(path, "old"));
+}
+
 static void test_failed_atomic_write_keeps_old_file(void **state)
 {
 	struct buf got = {0};
@@ -299,6 +321,7 @@ int main(void)
 		cmocka_unit_test(test_host_config_round_trips),
 		cmocka_unit_test(test_addresses_are_matched_against_cidr_prefixes),
 		cmocka_unit_test(test_atomic_file_write_round_trips),
+		cmocka_unit_test(test_leftover_of_killed_writer_is_deleted),
 		cmocka_unit_test(test_failed_atomic_write_keeps_old_file),
 		cmocka_unit_test(test_nested_directories_are_created),
 	};
