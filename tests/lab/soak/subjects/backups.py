@@ -198,6 +198,7 @@ class Backups(Subject):
         backup, view = self.of(domain)[backup], self.world.view
         if domain in view.domains:
             self.world.domains.stop(api, domain)
+        self.world.disks.replaced[backup.domain_uuid] = time.monotonic()  # its snapshots end with any of its disks
         replacing = self.world.disks.replacing(backup.domain_uuid, backup.result(mode))
         with replacing if disks in ("", "xvda") else contextlib.nullcontext():
             self._restore(api, backup.path(domain), MODES[mode] | {"disks": disks, "force": True})
