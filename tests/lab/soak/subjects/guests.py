@@ -7,7 +7,7 @@ from lab.soak import candidates
 from lab.soak.candidates import BOOLEANS, domains_in
 from lab.soak.journal import possible_values
 from lab.soak.subject import Subject, operation, require
-from lab.soak.subjects.domains import error_of
+from lab.soak.subjects.domains import BASE, error_of
 from lab.soak.world import MIB, eventually, gantry
 
 RUNNING_MIN = 2
@@ -58,9 +58,9 @@ def local_pools(world):
     return [name for name, pool in world.view.pools.items() if not pool["shared"] and not pool["replicas"]]
 
 
-def unreplicated(world):
-    replicated = (volume for volume in world.view.volumes.values() if volume["replica_host"])
-    return set(active(world)).difference(*(volume["used_by"] for volume in replicated))
+def with_movable_disks(world):
+    fixed = (v for v in world.view.volumes.values() if v["replica_host"] or v["name"] == BASE["name"])
+    return set(active(world)).difference(*(volume["used_by"] for volume in fixed))
 
 
 def states_after(request):
@@ -161,7 +161,7 @@ class Guests(Subject):
     def migrate(self, api, domain, host, how):
         api.post(f"domains/{domain}/migrate", {"destination": host, "options": MIGRATIONS[how]})
 
-    @operation("POST domains/{}/migrate", weight=2, domain=unreplicated, host=candidates.other_hosts, pool=local_pools)
+    @operation("POST domains/{}/migrate", weight=2, domain=with_movable_disks, host=candidates.other_hosts, pool=local_pools)
     def migrate_with_storage(self, api, domain, host, pool):
         api.post(f"domains/{domain}/migrate", {"destination": host, "options": {"storage": pool}})
 
