@@ -331,6 +331,13 @@ static void mirror_acquire_disk_lease(struct domain *d)
 	/* If the previous agent ended after the switch, the lease of the old volume is left, which this agent never
 	 * took. */
 	const Gantry__Disk *disk = mirror_has_pivoted(d) ? m->from : m->to;
+	const Gantry__Pool *pool = storage_find_pool(d->host->storage, disk->pool);
+	/* The domain's next host would not take the lease of a read-only disk over, and so never release it. A logical
+	 * volume needs its lock to be written. */
+	if (!m->firmware_turn && !storage_disk_needs_lease(disk) && pool && !pool_kind_is_block(pool)) {
+		mirror_on_lease_acquired(d, 0, NULL);
+		return;
+	}
 	call = domain_call_new_async(d, JOB_VOLUME_MOVE, mirror_on_lease_acquired);
 	rc = domain_call_end_if_start_failed(
 		call, m->firmware_turn

@@ -149,7 +149,9 @@ class Domains(Subject):
         (created,) = api.post(f"{kind}/{source}/clone", {"clones": [clone], **request})["created"]
         self.world.disks.assign(created["uuid"], self.world.disks.content(uuid, began))
 
-    @operation("POST domains/{}/clone", exclusive=True, domain=candidates.stopped, name=names_for_clones, start=BOOLEANS)
+    @operation(
+        "POST domains/{}/clone", exclusive=True, domain=candidates.stopped, name=names_for_clones, start=BOOLEANS
+    )
     def clone_domain(self, api, domain, name, start):
         self._clone(api, "domains", domain, name, start=start)
 
@@ -235,7 +237,9 @@ class Domains(Subject):
             return {item["uuid"]: name for name, item in (self.world.view.domains | self.world.view.templates).items()}
 
         requests = self.world.journal[self.compared :]
-        eventually("domain-appears-or-vanishes", lambda: self.world.refresh() and self._unexplained_name(names(), requests), 5)
+        eventually(
+            "domain-appears-or-vanishes", lambda: self.world.refresh() and self._unexplained_name(names(), requests), 5
+        )
         self.names, self.compared = names(), len(self.world.journal)
 
     def recover(self):

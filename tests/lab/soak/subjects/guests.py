@@ -73,7 +73,8 @@ def states_after(request):
     if verb == "migrate" and body.get("options", {}).get("arrive_paused"):
         return ["paused"]
     stopped = ["stopped", "saved"]  # a saved domain keeps its image
-    return {"pause": ["paused"], "unpause": ["running"], "save": ["saved"], "shutdown": stopped, "destroy": stopped}.get(verb)
+    states = {"pause": ["paused"], "unpause": ["running"], "save": ["saved"], "shutdown": stopped, "destroy": stopped}
+    return states.get(verb)
 
 
 def prefix_of(uuid):
@@ -131,7 +132,9 @@ class Guests(Subject):
     def press_power_button(self, api, domain):
         api.post(f"domains/{domain}/trigger/power")
 
-    @operation(*(f"POST domains/{{}}/{name}" for name in SIGNALS), weight=0.5, domain=candidates.running, signal=SIGNALS)
+    @operation(
+        *(f"POST domains/{{}}/{name}" for name in SIGNALS), weight=0.5, domain=candidates.running, signal=SIGNALS
+    )
     def signal_guest(self, api, domain, signal):
         api.post(f"domains/{domain}/{signal}", SIGNALS[signal])
 
@@ -161,7 +164,9 @@ class Guests(Subject):
     def migrate(self, api, domain, host, how):
         api.post(f"domains/{domain}/migrate", {"destination": host, "options": MIGRATIONS[how]})
 
-    @operation("POST domains/{}/migrate", weight=2, domain=with_movable_disks, host=candidates.other_hosts, pool=local_pools)
+    @operation(
+        "POST domains/{}/migrate", weight=2, domain=with_movable_disks, host=candidates.other_hosts, pool=local_pools
+    )
     def migrate_with_storage(self, api, domain, host, pool):
         api.post(f"domains/{domain}/migrate", {"destination": host, "options": {"storage": pool}})
 

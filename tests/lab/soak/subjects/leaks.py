@@ -108,7 +108,9 @@ class Leaks(Subject):
         places["the NFS server"] = (f"file {path} in a pool" for path in entries(self.world.lab.store_path()))
         places["the API"] = (f"{kind} {item}" for kind in LISTS for item in self.world.admin.list(kind))
         # The logs of a self-test's guest stay as long as its task is listed (selftest.md).
-        tests = [task["domain"] for task in self.world.admin.list("tasks", ["kind", "domain"]) if task["kind"] == "selftest"]
+        tests = [
+            task["domain"] for task in self.world.admin.list("tasks", ["kind", "domain"]) if task["kind"] == "selftest"
+        ]
         logs = [rf"\ /var/log/gantry/.*{name.removeprefix('selftest')}" for name in tests if name]
         kept = re.compile("|".join([PERMANENT.pattern, *logs]), re.VERBOSE)
         return {place: Counter(item for item in items if not kept.search(item)) for place, items in places.items()}
