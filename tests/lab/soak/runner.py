@@ -14,6 +14,7 @@ from labkit.linux import patience
 
 STEP_TIMEOUT_S = 120
 BLOCKED_S = 20  # an operation may wait for the repair of a fault
+WITHDRAW_S = 10  # a domain may have waited for a host that is back now
 FINDING_TIMEOUT_S = 90
 DRAW_ATTEMPTS = 200
 REUSE_PROBABILITY = 0.5  # of an object of the previous step, because faults are where operations meet
@@ -164,7 +165,9 @@ class Runner:
             if wait(futures, BLOCKED_S).not_done and self._symptoms:
                 self.log("# an operation waits, so the faults are repaired")
                 self._repair()
-            wait(futures, patience(STEP_TIMEOUT_S))
+            deadline = time.monotonic() + patience(STEP_TIMEOUT_S)
+            while wait(futures, WITHDRAW_S).not_done and time.monotonic() < deadline:
+                self.world.guests.withdraw_forbidden_starts()
         finally:
             self.world.is_sequential = False
             self.log(format_rounds([steps]))

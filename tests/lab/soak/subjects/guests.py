@@ -229,8 +229,15 @@ class Guests(Subject):
             if domain["state"] not in states and not (domain["state"] == "waiting" and "rule" in domain["reason"])
         ]
 
+    def withdraw_forbidden_starts(self):
+        """A domain, and its task, wait for as long as a placement rule or the mode of a host forbids the start."""
+        for domain in self.world.admin.list("domains", ("state", "reason")):
+            if domain["state"] == "waiting" and re.search("rule '|cordon|drain|maintenance", domain["reason"]):
+                error_of(self.world.domains.stop, self.world.admin, domain["name"])
+
     def recover(self):
         eventually("domain-stuck", lambda: self._unsteady(STEADY + BROKEN))
+        self.withdraw_forbidden_starts()
         for name in self.world.view.domains_in(*BROKEN):
             require(self._is_disturbed(self.compared), "fails-without-fault", self._unsteady(STEADY))
             self.world.domains.stop(self.world.admin, name)
