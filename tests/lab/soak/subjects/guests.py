@@ -2,13 +2,16 @@
 
 import re
 import time
+from concurrent.futures import wait
 
 from lab.soak import candidates
 from lab.soak.candidates import BOOLEANS, domains_in
 from lab.soak.journal import possible_values
+from lab.soak.runner import STEP_TIMEOUT_S, in_thread
 from lab.soak.subject import Subject, operation, require
 from lab.soak.subjects.domains import BASE, error_of
 from lab.soak.world import MIB, eventually, gantry
+from labkit.linux import patience
 
 RUNNING_MIN = 2
 SELDOM = (False, False, False, True)
@@ -230,10 +233,14 @@ class Guests(Subject):
         ]
 
     def withdraw_forbidden_starts(self):
-        """A domain, and its task, wait for as long as a placement rule or the mode of a host forbids the start."""
+        """A domain, and its task, wait for as long as a placement rule or the mode of a host forbids the start.
+        Stops such domains, and returns their names."""
+        names = []
         for domain in self.world.admin.list("domains", ("state", "reason")):
             if domain["state"] == "waiting" and re.search("rule '|cordon|drain|maintenance", domain["reason"]):
                 error_of(self.world.domains.stop, self.world.admin, domain["name"])
+                names.append(domain["name"])
+        return names
 
     def recover(self):
         eventually("domain-stuck", lambda: self._unsteady(STEADY + BROKEN))
@@ -279,8 +286,14 @@ class Guests(Subject):
     def _start_error(self, name):
         """Starts it, unless the administrators have forbidden that."""
         verb = "unpause" if self.world.view.domains[name]["state"] == "paused" else "start"
+        start = in_thread(self.world.admin.post, f"domains/{name}/{verb}")
+        deadline = time.monotonic() + patience(STEP_TIMEOUT_S)
+        while wait([start], 3).not_done:
+            require(time.monotonic() < deadline, "task-never-ends", f"{verb} {name}")
+            if name in self.withdraw_forbidden_starts():
+                return None
         try:
-            self.world.admin.post(f"domains/{name}/{verb}")
+            start.result()
         except gantry.Error as error:
             require(not isinstance(error, gantry.TaskFailed), "cannot-start", error)
             return not re.search(r"\b(rule|quota|reserve)\b", str(error)) and str(error)
