@@ -374,7 +374,7 @@ class Lab:
         self._request(self.host_state(host) / "init.sock", {"action": "clock", "seconds": seconds}, host)
 
     def choose_clock_file(self, host, path):
-        """From its next boot on, the clock of the host's Gantry daemons is off by what this file says (shift_clock.c)."""
+        """From its next boot on, this file has the offset of the clock of Gantry's daemons (shift_clock.c)."""
         (self.host_state(host) / "clock-file").write_text(str(path))
 
     def setenv(self, host, **variables):

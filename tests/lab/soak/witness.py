@@ -39,7 +39,8 @@ def sent_frames(lab):
     counts = {}
     for host in lab.hosts:
         with contextlib.suppress(OSError):
-            for name, *counters in map(str.split, Path(f"/proc/{init_pid(lab, host)}/net/dev").read_text().splitlines()):
+            lines = Path(f"/proc/{init_pid(lab, host)}/net/dev").read_text().splitlines()
+            for name, *counters in map(str.split, lines):
                 if name.startswith("vif"):
                     counts[name.rstrip(":"), host] = int(counters[1])
     return counts

@@ -114,7 +114,8 @@ class Hosts(Subject):
     def roll(self, api, host, option):
         """Of this host and the next one."""
         hosts, self.may_roll = self.world.lab.hosts, True
-        api.post("cluster/roll", {"hosts": hosts[hosts.index(host) :][:2]} | ({} if option == "none" else {option: True}))
+        options = {} if option == "none" else {option: True}
+        api.post("cluster/roll", {"hosts": hosts[hosts.index(host) :][:2], **options})
 
     @operation("POST cluster/roll/control", when=lambda world: world.hosts.may_roll, verb=("pause", "resume", "abort"))
     def control_roll(self, api, verb):
