@@ -211,8 +211,7 @@ static void verify_pool_free_space(const struct verify_input *in, const Gantry__
 	const char *why = pool_kind_capacity_is_estimate(pool) ? report->reason : "";
 
 	if (pool_is_nearly_full(report, false))
-		add(f, WARNING, "pool-full", str_printf("pool %s", pool->name),
-		    str_dup(POOL_FULL_REMEDY),
+		add(f, WARNING, "pool-full", str_printf("pool %s", pool->name), str_dup(POOL_FULL_REMEDY),
 		    "%s%sonly %s of its %s are free, but its volumes can grow to %s", why, *why ? ": " : "", free_text,
 		    size, all);
 }

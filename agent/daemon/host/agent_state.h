@@ -58,8 +58,8 @@ struct agent {
 	struct volume_task *volumes;
 	struct volume_replica *replicas;    /* volume_replicas.h */
 	uint64_t replicas_goals;	    /* host.goals_count when they were compared */
-	unsigned replica_sweeps;	    /* remaining searches for what lost replicas have left */
-	uint64_t replica_sweep_ms;	    /* when the next one is due */
+	unsigned replica_gc_runs;	    /* remaining searches for what lost replicas have left */
+	uint64_t replica_gc_ms;		    /* when the next one is due */
 	struct replica_receiver *receivers; /* replica_receivers.h */
 	bool receivers_pruned;
 	struct image_removal *removals;

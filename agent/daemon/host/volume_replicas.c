@@ -30,7 +30,7 @@
 
 #define AGAIN_MS 1000
 #define STARTS_MS 2000 /* until a gantry-replica that does not listen is started again */
-#define SWEEPS 10 /* after a replica was dropped: its gantry-replica may still be starting, and takes time to end */
+#define GC_RUNS 10 /* after a replica was dropped: its gantry-replica may still be starting, and takes time to end */
 
 struct volume_replica {
 	struct volume_replica *next;
@@ -514,7 +514,7 @@ static void replicas_apply_goals(struct agent *a)
 		}
 		*p = c->next;
 		drop_local_volume_replica(c);
-		a->replica_sweeps = SWEEPS;
+		a->replica_gc_runs = GC_RUNS;
 	}
 }
 
@@ -592,7 +592,7 @@ static void remove_orphaned_maps(struct agent *a)
 		return;
 	for (size_t i = 0; i < found.gl_pathc; i++)
 		if (!remove_map_if_orphaned(a, found.gl_pathv[i]))
-			a->replica_sweeps = SWEEPS;
+			a->replica_gc_runs = GC_RUNS;
 	globfree(&found);
 }
 
@@ -602,13 +602,13 @@ void volume_replicas_update(struct agent *a)
 		return;
 	if (a->replicas_goals != a->host.goals_count) {
 		if (!a->replicas_goals)
-			a->replica_sweeps = SWEEPS;
+			a->replica_gc_runs = GC_RUNS;
 		a->replicas_goals = a->host.goals_count;
 		replicas_apply_goals(a);
 	}
-	if (a->replica_sweeps > 0 && host_now_ms(&a->host) >= a->replica_sweep_ms) {
-		a->replica_sweeps--;
-		a->replica_sweep_ms = host_now_ms(&a->host) + AGAIN_MS;
+	if (a->replica_gc_runs > 0 && host_now_ms(&a->host) >= a->replica_gc_ms) {
+		a->replica_gc_runs--;
+		a->replica_gc_ms = host_now_ms(&a->host) + AGAIN_MS;
 		stop_orphaned_replicas(a);
 		remove_orphaned_maps(a);
 	}
