@@ -1,6 +1,6 @@
 """The state machine from which Hypothesis draws the rounds.
 
-Each of its examples ends with the repair of all faults and a comparison with the model. A real cluster is not
+An example, or a series of short ones, ends with a repair and a comparison with the model. A real cluster is not
 deterministic, and Hypothesis rejects a test whose draws depend on such a state. So a rule draws a number, and the
 runner derives from it one of the steps that are possible now. For the same reason Hypothesis does not shrink.
 """
@@ -11,6 +11,9 @@ import time
 import hypothesis
 from hypothesis import HealthCheck, Phase, stateful, strategies
 
+from lab.soak.script import REPAIR, Step
+
+ROUNDS_MIN = 12  # between two comparisons with the model, which take as long as many rounds
 ROUNDS_PER_EXAMPLE = 25
 ROUNDS_PER_EPISODE = 100
 # Each episode emphasizes other actions and omits some: Groce et al., "Swarm Testing", ISSTA 2012.
@@ -42,7 +45,8 @@ def run_machine(runner, seed, minutes, only):
         if len(runner.rounds) >= ROUNDS_PER_EPISODE:
             runner.end_episode()
             begin_episode()
-        runner.settle()
+        elif len(recent := runner.rounds[-ROUNDS_MIN:]) == ROUNDS_MIN and [Step(REPAIR)] not in recent:
+            runner.settle()
 
     def guarded(function, *arguments):
         if errors or time.monotonic() > deadline:

@@ -98,8 +98,8 @@ class Runner:
 
         steps = []
         for is_fault in [False] * operations + [True] * faults:
-            weights = {name: a.weight * emphasis[name] for name, (_, a) in self.actions.items() if a.is_fault == is_fault}
-            for name in random.choices(list(weights), weights.values(), k=DRAW_ATTEMPTS) if any(weights.values()) else ():
+            weights = [a.weight * emphasis[name] * (a.is_fault == is_fault) for name, (_, a) in self.actions.items()]
+            for name in random.choices(list(self.actions), weights, k=DRAW_ATTEMPTS) if any(weights) else ():
                 step = self._bind(name, choose)
                 if step and not any(self._conflict(step, other) for other in steps):
                     step.delay_s = random.choice(DELAYS_S) if steps else 0
@@ -245,7 +245,6 @@ class Runner:
         lines.append(f"not drawn: {', '.join(name for name in self.actions if not self.outcomes[name]) or 'none'}")
         total = sum(self.outcomes.values(), Counter())
         faults, minutes = total.pop("injected", 0), (time.monotonic() - self.began) / 60
-        lines.append(
-            f"{minutes:.1f} minutes, {self.episodes} episodes, {faults} faults, {total.total()} operations {dict(total)}"
-        )
+        operations = f"{total.total()} operations {dict(total)}"
+        lines.append(f"{minutes:.1f} minutes, {self.episodes} episodes, {faults} faults, {operations}")
         return "\n".join(lines)

@@ -97,7 +97,7 @@ class Backups(Subject):
     def begin_episode(self):
         self._known = {}  # (repository, UUID, time_ms) -> Backup, also of those that are gone
         self._files = {}  # repository -> its files of backups when it was listed last
-        self._promised = set()  # (repository, sequence)
+        self._acknowledged = set()  # (repository, sequence)
         self._contents = {}  # sequence -> what the disks had during an acknowledged backup
         self._counted = set()  # (repository, sequence) of those that the domains' records must know
         self._last_tasks = [(0, time.monotonic())]  # later tasks have begun after that time
@@ -123,7 +123,7 @@ class Backups(Subject):
     def expect_copies(self, source, target):
         """After a sync. It leaves out what plans would delete."""
         copied = (b for b in self.listed if b.repository == source and not b.plan and not b.may_be_deleted)
-        self._promised.update([(target, backup.sequence) for backup in copied])
+        self._acknowledged.update([(target, backup.sequence) for backup in copied])
 
     def note_damage(self, repository, changes_size):
         for backup in self.listed:
@@ -137,7 +137,7 @@ class Backups(Subject):
         since = time.monotonic()
         task = api.post(f"domains/{domain}/backups", {"repository": repository})
         self._contents[task["id"]] = self.world.disks.content(task["domain_uuid"], since, time.monotonic())
-        self._promised.add((repository, task["id"]))
+        self._acknowledged.add((repository, task["id"]))
         self._counted.add((repository, task["id"]))
 
     @operation("POST domains/{}/backups", weight=4, domain=defined, repository=repositories.added)
@@ -264,8 +264,8 @@ class Backups(Subject):
             backup.is_listed = key in items
             if not backup.is_listed:
                 require(backup.may_be_deleted or self._is_expired(backup), "backup-lost", f"{backup} is gone")
-        promised = {sequence for name, sequence in self._promised if name == repository}
-        missing = promised - {b.sequence for b in own.values()}
+        acknowledged = {sequence for name, sequence in self._acknowledged if name == repository}
+        missing = acknowledged - {b.sequence for b in own.values()}
         require(not missing, "backup-lost", f"{repository} lacks the backups of the tasks {missing}")
         self.listed = sorted((b for b in self._known.values() if b.is_listed), key=lambda b: -b.sequence)
 

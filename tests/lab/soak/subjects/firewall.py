@@ -11,7 +11,7 @@ from labkit.layout import TICK_PORT
 
 SET_NAMES = ("f1", "f2", "f3")
 PORTS = (53, 123, 514)  # of UDP
-STRANGER = {"name": taps.SENDER, "uuid": "", "labels": [], "macs": ["02:00:00:00:00:05"]}
+ATTACKER = {"name": taps.SENDER, "uuid": "", "labels": [], "macs": ["02:00:00:00:00:05"]}
 TICKS = ("out", TICK_PORT, "any")  # closes the direction for all else
 
 
@@ -47,7 +47,7 @@ def rule_body(direction, port, peer):
 
 
 def names(selector, domain):
-    return selector == "any" or (domain is not STRANGER and is_selected(selector, domain["uuid"], domain["labels"]))
+    return selector == "any" or (domain is not ATTACKER and is_selected(selector, domain["uuid"], domain["labels"]))
 
 
 class Firewall(ComparedSubject):
@@ -130,7 +130,7 @@ class Firewall(ComparedSubject):
     def _wrong_filters(self):
         for domain, nic, tap_names in self.world.networks.running_nics():
             others = [other for other in self.world.view.domains.values() if other["uuid"] != domain["uuid"]]
-            senders = {mac: sender for sender in (STRANGER, *others) for mac in sender["macs"]}
+            senders = {mac: sender for sender in (ATTACKER, *others) for mac in sender["macs"]}
             probes = [(mac, port) for mac in senders for port in PORTS]
             passed = taps.delivered(self.world.lab, domain["host"], tap_names, nic["mac"], probes) or ()
             for mac, port in probes:
@@ -147,7 +147,7 @@ class Firewall(ComparedSubject):
             for port in PORTS if domain["macs"] else ():
                 flow = {"from": taps.SENDER, "to": name, "service": f"udp/{port}"}
                 test = self.world.admin.post("firewall/test", flow)
-                require(test["allowed"] == self._accepts(domain, STRANGER, port), "firewall-verdict-wrong", test)
+                require(test["allowed"] == self._accepts(domain, ATTACKER, port), "firewall-verdict-wrong", test)
         eventually("firewall-not-enforced", lambda: list(self._wrong_filters()), 10)
 
     def clean_up(self):

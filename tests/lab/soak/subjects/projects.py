@@ -78,9 +78,9 @@ class Projects(ComparedSubject):
         with self.quotas.setting(name, None):
             api.delete(f"projects/{name}", force=True)
 
-    @operation("POST projects", weight=1.5, name=projects, resource=STEPS, room=(-1, 0, 1))
-    def set_quota(self, api, name, resource, room):
-        limit = usage_of(api.get(f"projects/{name}"))[resource] + room * STEPS[resource]
+    @operation("POST projects", weight=1.5, name=projects, resource=STEPS, margin=(-1, 0, 1))
+    def set_quota(self, api, name, resource, margin):
+        limit = usage_of(api.get(f"projects/{name}"))[resource] + margin * STEPS[resource]
         self._put(api, name, ((resource, max(limit, 0)),))
 
     @operation("POST project-assignments", weight=1.5, domain=known_domains, project=owners)

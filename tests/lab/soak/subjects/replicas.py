@@ -151,7 +151,9 @@ class Replicas(Subject):
         self._rpo_s[uuid] = max(self._rpo_s[uuid], rpo_s)
         api.put(f"domains/{uuid}/replication", {"host": host, "every_s": EVERY_S, "rpo_s": rpo_s, "force": True})
 
-    @operation("PUT domains/{}/replication", weight=2, domain=with_local_disks, host=candidates.other_hosts, rpo_s=(RPO_S, 0))
+    @operation(
+        "PUT domains/{}/replication", weight=2, domain=with_local_disks, host=candidates.other_hosts, rpo_s=(RPO_S, 0)
+    )
     def set_replication(self, api, domain, host, rpo_s):
         self._replicate(api, domain, host, rpo_s)
 
