@@ -66,6 +66,8 @@ static void clear_secret(const struct secret *s, void *data)
 {
 	if (s->field->type == PROTOBUF_C_TYPE_BYTES)
 		pb_set_bytes(s->slot, NULL, 0);
+	else if (s->field->label == PROTOBUF_C_LABEL_REPEATED) /* protobuf-c frees each element, even an empty one */
+		memset(s->value.data, 0, s->value.len);
 	else
 		pb_set_string(s->slot, NULL);
 }

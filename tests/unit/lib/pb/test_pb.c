@@ -471,6 +471,8 @@ static void test_every_field_marked_secret_is_redacted(void **state)
 		fill(m);
 		if (f->type == PROTOBUF_C_TYPE_BYTES)
 			pb_set_bytes((ProtobufCBinaryData *)(void *)at, "hunter2", 7);
+		else if (f->label == PROTOBUF_C_LABEL_REPEATED)
+			pb_string_append((void *)at, (void *)((uint8_t *)m + f->quantifier_offset), "hunter2");
 		else
 			pb_set_string((char **)(void *)at, "hunter2");
 		assert_true(secrets_present_in_message(m));
