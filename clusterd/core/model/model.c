@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/bitset.h"
 #include "clusterd/core/model/projects/projects.h"
@@ -910,4 +911,20 @@ bool model__domain_index_is_valid(const struct model *m, size_t at)
 struct model_use *model__resource_accounting_new(void)
 {
 	return mem_alloc(sizeof(struct model_use));
+}
+
+Gantry__Repository *model_backup_repository(const struct model *m, const char *name)
+{
+	for (size_t i = 0; i < m->state->n_repositories; i++)
+		if (model_str_equal(m->state->repositories[i]->name, name))
+			return m->state->repositories[i];
+	return NULL;
+}
+
+void model__request_repository_probe(struct model_apply *a, const char *name)
+{
+	const Gantry__Repository *r = model_backup_repository(a->m, name);
+
+	if (r && r->status)
+		r->status->last_probe_ms = 0;
 }

@@ -6,22 +6,6 @@
 #include "lib/base/cleanup.h"
 #include "lib/cluster/wall_time.h"
 
-Gantry__Repository *model_backup_repository(const struct model *m, const char *name)
-{
-	for (size_t i = 0; i < m->state->n_repositories; i++)
-		if (model_str_equal(m->state->repositories[i]->name, name))
-			return m->state->repositories[i];
-	return NULL;
-}
-
-void model__request_repository_probe(struct model_apply *a, const char *name)
-{
-	const Gantry__Repository *r = model_backup_repository(a->m, name);
-
-	if (r && r->status)
-		r->status->last_probe_ms = 0;
-}
-
 int model__repository_find(struct model_apply *a, const char *name, const Gantry__Repository **ret)
 {
 	if (!*name && a->s->n_repositories > 1)
