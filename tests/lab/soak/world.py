@@ -97,16 +97,19 @@ class World(contextlib.ExitStack):
             self.tokens[user] = self.cluster.ctl("token", "create", user, "--user", user, "--days", 365).stdout.strip()
         self.call("set_up")
 
+    def _new_client(self, hosts, user, retry_s):
+        ca = str(self.lab.host_path(min(hosts), "/etc/gantry/pki/ca.crt"))
+        client = RecordingClient(self, list(map(host_address, hosts)), self.tokens[user], ca, retry_s)
+        client.user = user
+        return client
+
     def api(self, user):
         """Returns the client of a user in `tokens`. Users begin at different hosts."""
         token = self.tokens[user]
         if token not in self._clients:
             first = list(self.tokens).index(user) % len(self.lab.hosts)
-            hosts = [host_address(host) for host in self.lab.hosts[first:] + self.lab.hosts[:first]]
-            ca = str(self.lab.host_path("hostA", "/etc/gantry/pki/ca.crt"))
             retry_s = CHECKER_RETRY_S if user == CHECKER else RETRY_S
-            self._clients[token] = RecordingClient(self, hosts, token, ca, retry_s)
-            self._clients[token].user = user
+            self._clients[token] = self._new_client(self.lab.hosts[first:] + self.lab.hosts[:first], user, retry_s)
         return self._clients[token]
 
     @property
@@ -115,8 +118,7 @@ class World(contextlib.ExitStack):
 
     def api_at(self, host, user):
         """Returns a new client that uses only this host."""
-        ca = str(self.lab.host_path(host, "/etc/gantry/pki/ca.crt"))
-        return gantry.Cluster([host_address(host)], self.tokens[user], ca, CHECKER_RETRY_S)
+        return self._new_client([host], user, CHECKER_RETRY_S)
 
     def reconnect(self):
         """Closes all connections. The next ones read the CA again."""

@@ -380,4 +380,4 @@ class Backups(Subject):
         for backup in self.listed:
             if not backup.is_restored:
                 self._check_restore(backup)
-        self.world.repositories.repeat_failed_work()
+        eventually("verify-not-clean", self.world.repositories.repeat_failed_work, 90)

@@ -255,7 +255,8 @@ class Replicas(Subject):
         return domain and domain["state"] == "running" and all(is_local(self.world, disk) for disk in disks)
 
     def deserves(self, finding):
-        if finding["kind"] in ("async-replica-old", "async-replica-missing"):
+        is_incomplete = finding["kind"] == "one-replica" and "not complete yet" in finding["text"]
+        if is_incomplete or finding["kind"] in ("async-replica-old", "async-replica-missing"):
             return not self._can_replicate(finding["subject"].partition(" ")[2])
         return False
 

@@ -159,7 +159,7 @@ class Repositories(Subject):
                 raise Violation("repository-lost", f"{name} cannot be added again: {error}") from error
 
     def repeat_failed_work(self):
-        """Does at once what the cluster would repeat within a day."""
+        """Does at once what the cluster would repeat within a day. Returns the conditions that are left."""
         for repository in self.world.admin.list("repositories"):
             name, conditions = repository["name"], {condition["type"] for condition in repository["conditions"]}
             if conditions:
@@ -167,6 +167,7 @@ class Repositories(Subject):
                 self.verify(self.world.admin, name)
             if "repository-sync-old" in conditions:
                 self.world.admin.post(f"repositories/{name}/sync/now", {"into": OFFSITE})
+        return [item for repository in self.world.admin.list("repositories") for item in repository["conditions"]]
 
     def _remove_all(self):
         try:
