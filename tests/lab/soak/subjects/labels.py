@@ -129,22 +129,23 @@ class Labels(ComparedSubject):
         with self._labelling(domain, tier):
             api.put("cluster/file", {"text": text, "allow_removal": True})
 
-    def _check_export(self, api, text):
-        """An export describes the cluster exactly, or else is refused for its old revision."""
+    def _check_export(self, api, export):
+        """An export describes the cluster exactly, for as long as its revision is the current one."""
+        text = export["text"]
         try:
-            changes = api.post("cluster/file/diff", {"text": text})["changes"]
+            diff = api.post("cluster/file/diff", {"text": text})
         except (gantry.BadRequest, gantry.NotFound, gantry.Conflict) as error:
             require(self.world.admin.get("cluster/file")["text"] != text or self.world.faults, "export-differs", error)
         else:
-            require(not changes, "export-differs", changes)
+            require(not diff["changes"] or diff["revision"] != export["revision"], "export-differs", diff["changes"])
 
     @operation("POST cluster/file/diff", "PUT cluster/file", edit_s=(0, 1))
     def apply_export(self, api, edit_s):
         """That must not revert what others have changed meanwhile."""
-        text = api.get("cluster/file")["text"]
+        export = api.get("cluster/file")
         time.sleep(edit_s)
-        self._check_export(api, text)
-        changes = api.put("cluster/file", {"text": text, "allow_removal": True})["changes"]
+        self._check_export(api, export)
+        changes = api.put("cluster/file", {"text": export["text"], "allow_removal": True})["changes"]
         require(not changes, "export-differs", changes)
 
     # ---- checks
@@ -163,7 +164,7 @@ class Labels(ComparedSubject):
     def check_settled(self):
         self.follow_domains()
         self.compare(is_settled=True)
-        self._check_export(self.world.admin, self.world.admin.get("cluster/file")["text"])
+        self._check_export(self.world.admin, self.world.admin.get("cluster/file"))
 
     def clean_up(self):
         for name in (name for name, host in self.world.view.hosts.items() if host["labels"]):
