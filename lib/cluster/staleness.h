@@ -1,5 +1,6 @@
 /* The conditions that arise because time passes. The leader proposes STALENESS_CHECK when the model has
- * others than these. The messages name moments and no ages, so that they stay true. Pure. */
+ * others than these, or to retry the creation of a replica. The messages name moments and no ages, so that they stay
+ * true. Pure. */
 #pragma once
 
 #include "lib/cluster/condition.h"

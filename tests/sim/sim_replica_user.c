@@ -99,9 +99,6 @@ static Gantry__Command *random_replication_command(struct sim *s, struct sim_rng
 	const char *any = s->host[1 + sim_random(rng, s->o.hosts)].name;
 	Gantry__Command *c;
 
-	/* As the event of a volume that could not be created advises. */
-	if (replica && replica->n_volumes && !replica->volumes[0]->made && !replica->volumes[0]->task_id)
-		return sim_replication_command(d, replica->host, new_command(GANTRY__COMMAND__BODY__NOT_SET));
 	if (s->quiet || !replica)
 		return NULL;
 	if (!*d->host && sim_chance(rng, 0.4)) {

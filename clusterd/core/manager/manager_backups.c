@@ -4,12 +4,14 @@
 #include "lib/cluster/derived.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/backups/backups_internal.h"
+#include "clusterd/core/model/volumes/async_replicas.h"
 #include "lib/base/cleanup.h"
 #include "lib/cluster/repository_kind.h"
 #include "lib/cluster/staleness.h"
 #include "lib/cluster/wall_time.h"
 
 #define STALENESS_EVERY_MS 5000
+#define REPLICA_RETRY_MS 30000
 #define RETRY_MS 60000 /* after a refusal */
 
 /* Counts the backups from this host, or to this repository; the other one is NULL. */
@@ -126,10 +128,20 @@ static const char *find_staleness_change(const Gantry__ClusterModel *s, uint64_t
 	return NULL;
 }
 
+/* Returns the name of a domain whose replica could not be created, if it is time for another try; or NULL. */
+static const char *find_replica_to_retry(struct manager *mgr, const struct model *m)
+{
+	MODEL_EACH (i, m, MODEL_SET_REPLICATED)
+		if (model_async_replica_find_failed_volume(m->state->domains[i]) &&
+		    manager__may_repeat_decision(mgr, "retry replicas", "", 0, REPLICA_RETRY_MS))
+			return m->state->domains[i]->spec->name;
+	return NULL;
+}
+
 static void check_staleness(struct manager *mgr, const struct model *m)
 {
 	const char *name = manager__may_repeat_decision(mgr, "retry staleness", "", 0, STALENESS_EVERY_MS)
-				   ? find_staleness_change(m->state, mgr->wall_ms)
+				   ? find_staleness_change(m->state, mgr->wall_ms) ?: find_replica_to_retry(mgr, m)
 				   : NULL;
 	Gantry__Command *c;
 

@@ -8,6 +8,7 @@
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
+#include "clusterd/core/model/volumes/async_replicas.h"
 #include "lib/cluster/repository_kind.h"
 #include "lib/cluster/units.h"
 #include "lib/cluster/wall_time.h"
@@ -253,6 +254,7 @@ int model__staleness_check(struct model_apply *a, const Gantry__CmdStalenessChec
 			model__condition_set(a, d->spec->name, &d->conditions, &d->n_conditions, types[k],
 					     message ?: "");
 		}
+		model__async_replica_retry_creation(a, a->s->domains[i]);
 	}
 	for (size_t i = 0; i < a->s->n_repositories; i++) {
 		Gantry__Repository *r = a->s->repositories[i];

@@ -14,6 +14,10 @@ void model__replica_on_domain_transition(struct model_apply *a, Gantry__Domain *
 					 const char *host);
 /* Ends the domain's replica, if it has one. Its host deletes the volumes. */
 void model__async_replica_delete(struct model_apply *a, Gantry__Domain *d);
+/* Returns a volume of the domain's replica that its host could not create, or NULL. Owner: the model. */
+Gantry__ReplicatedVolume *model_async_replica_find_failed_volume(const Gantry__Domain *d);
+/* Lets that host try each such volume again. */
+void model__async_replica_retry_creation(struct model_apply *a, Gantry__Domain *d);
 /* Refuses, with STATUS_NEEDS_FORCE, to end a replica that may be the last one of the domain's disks. remedy: how to do
  * it nevertheless. */
 int model__async_replica_check_delete(struct model_apply *a, const Gantry__Domain *d, const char *remedy);

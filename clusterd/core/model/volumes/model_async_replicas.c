@@ -614,12 +614,22 @@ static int check_replication_host(struct model_apply *a, const Gantry__Domain *d
 	return force ? 0 : model__async_replica_check_delete(a, d, "--yes deletes it");
 }
 
-/* A volume that could not be created gets another try. */
-static void retry_replica_volume_creation(struct model_apply *a, Gantry__AsyncReplica *replica)
+Gantry__ReplicatedVolume *model_async_replica_find_failed_volume(const Gantry__Domain *d)
 {
-	for (size_t i = 0; i < replica->n_volumes; i++)
-		if (!replica->volumes[i]->made && !replica->volumes[i]->task_id)
-			replica->volumes[i]->task_id = a->s->next_task_id++;
+	for (size_t i = 0; d->replica && i < d->replica->n_volumes; i++)
+		if (!d->replica->volumes[i]->made && !d->replica->volumes[i]->task_id)
+			return d->replica->volumes[i];
+	return NULL;
+}
+
+void model__async_replica_retry_creation(struct model_apply *a, Gantry__Domain *d)
+{
+	Gantry__ReplicatedVolume *failed;
+
+	while ((failed = model_async_replica_find_failed_volume(d))) {
+		failed->task_id = a->s->next_task_id++;
+		model__mark_host_dirty(a);
+	}
 }
 
 int model__replication_set(struct model_apply *a, const Gantry__CmdReplicationSet *c)
@@ -655,7 +665,7 @@ int model__replication_set(struct model_apply *a, const Gantry__CmdReplicationSe
 	}
 	d->replica->every_s = c->every_s;
 	d->replica->rpo_s = c->rpo_s;
-	retry_replica_volume_creation(a, d->replica);
+	model__async_replica_retry_creation(a, d);
 	model__log_event(a, INFO, "domain", d->spec->name, "replication-set",
 			 "%s is replicated to %s every %s; a failover may lose %s", d->spec->name, c->host, every,
 			 c->rpo_s ? rpo : "nothing, so it needs a manual promotion");
@@ -992,13 +1002,8 @@ int model__async_replica_volume_report(struct model_apply *a, Gantry__Domain *d,
 	v->task_id = 0;
 	v->made = c->ok;
 	d->replica->epoch = a->index;
-	if (c->ok)
-		return 0;
-	model__log_event(
-		a, ERROR, "domain", d->spec->name, "replica-failed",
-		"%s could not create its replica of %s/%s: %s; 'clusterctl replication set %s --to %s' tries again",
-		c->host, v->pool, v->name, c->reason, d->spec->name, c->host);
-	pb_set_string(&d->replica->reason, c->reason);
+	if (!c->ok)
+		on_replication_failed(a, d, c->reason);
 	return 0;
 }
 

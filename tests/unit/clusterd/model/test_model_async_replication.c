@@ -401,6 +401,19 @@ static void test_replication_never_deletes_preexisting_file(void **state)
 	assert_string_equal(work(f, "hostC", NULL), "");
 }
 
+static void test_failed_creation_of_replica_is_retried(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_ok(f, REPLICATION_SET("'host': 'hostC', 'every_s': 60"));
+	work(f, "hostC", "the disk is full");
+	assert_string_equal(work(f, "hostC", NULL), "");
+	fixture_ok(f, "{'staleness_check': {}}");
+	assert_string_equal(work(f, "hostC", NULL), "+db1");
+	next_round(f);
+	assert_string_equal(db1(f)->replica->reason, "");
+}
+
 static void test_replaced_replica_is_never_used_and_is_rebuilt(void **state)
 {
 	struct fixture *f = *state;
@@ -767,6 +780,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_last_replica_is_not_deleted_implicitly, start_replicated, end),
 		cmocka_unit_test_setup_teardown(test_target_change_deletes_former_replica, start_replicated, end),
 		cmocka_unit_test_setup_teardown(test_replication_never_deletes_preexisting_file, start, end),
+		cmocka_unit_test_setup_teardown(test_failed_creation_of_replica_is_retried, start, end),
 		cmocka_unit_test_setup_teardown(test_replaced_replica_is_never_used_and_is_rebuilt, start_replicated,
 						end),
 		cmocka_unit_test_setup_teardown(test_replica_that_is_put_back_is_used_again, start_replicated, end),
