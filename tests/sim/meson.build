@@ -34,7 +34,7 @@ lib_mutants = static_library('mutants', clusterd_core_sources, agent_core_source
   c_args : '-DGANTRY_MUTANTS', build_by_default : false)
 gantry_sim_mutant = executable('gantry-sim-mutant', sim_sources, include_directories : root_inc,
   link_args : sim_clock, c_args : '-DGANTRY_MUTANTS',
-  link_with : lib_mutants, dependencies : [dep_spec_rules, dep_isal, dep_pbjson, dep_m, dep_next_release],
+  link_with : lib_mutants, dependencies : [dep_spec_rules, dep_isal, dep_pbjson, dep_m, dep_next_release, dep_openssl],
   build_by_default : false)
 
 group_trace = executable('gantry-group-trace', 'group_trace.c', include_directories : root_inc,
