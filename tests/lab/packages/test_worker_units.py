@@ -47,6 +47,7 @@ def test_corosync_runs_on_members_only(cluster):
 def test_sandboxed_clusterd_collects_the_journal_without_the_audit_log(cluster):
     cluster.ctl("user", "create", "audited", "--no-password", host="hostA")
     report = bug_report.collect(cluster.lab, "hostA")
+    assert "[QUORUM]" in report["hosts/hostA/journal-corosync.log"]
     for host in cluster.hosts:
         assert "has connected" in report[f"hosts/{host}/journal-gantry-agent.log"], report["missing.txt"]
         assert "kernel: " in report[f"hosts/{host}/journal-kernel.log"]
