@@ -71,7 +71,8 @@ static void write_interfaces_auto_line(struct change *c, const struct line *l)
 		buf_printf(c->out, "\n");
 }
 
-/* Moves the NIC's addresses to the bridge. Without forward_delay 0 the kernel would block a new port for 15 s. */
+/* Moves the NIC's addresses to the bridge, also its MAC address: udev would invent another one. Without
+ * forward_delay 0 the kernel would block a new port for 15 s. */
 static void write_bridge_stanza(struct change *c, const struct line *l)
 {
 	const char *bridge = c->bridge, *nic = c->nic;
@@ -84,10 +85,11 @@ static void write_bridge_stanza(struct change *c, const struct line *l)
 	buf_printf(c->out, "\n");
 	if (!c->seen++)
 		buf_printf(c->out,
-			   "    pre-up ip link add %s type bridge forward_delay 0\n"
+			   "    pre-up ip link add %s address $(cat /sys/class/net/%s/address) "
+			   "type bridge forward_delay 0\n"
 			   "    pre-up ip address flush dev %s scope global\n"
 			   "    pre-up ip link set dev %s master %s up\n",
-			   bridge, nic, nic, bridge);
+			   bridge, nic, nic, nic, bridge);
 	if (c->seen == c->stanzas)
 		buf_printf(c->out, "    post-down ip link delete %s\n", bridge);
 }

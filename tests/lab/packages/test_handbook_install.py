@@ -119,3 +119,4 @@ def test_host_that_is_fenced_by_ipmi_boots_with_its_bridge_and_rejoins(cluster):
     assert [host["boots"] for host in cluster.status()] == [1, 1, 2]
     cluster.wait_online("hostC")
     cluster.lab.exec("hostC", ["test", "-e", "/sys/class/net/br0/brif/eth0"])
+    cluster.lab.exec("hostC", ["cmp", "/sys/class/net/br0/address", "/sys/class/net/eth0/address"])

@@ -12,7 +12,7 @@
 #include "clusterctl/hosts/interfaces_file.h"
 
 #define BRIDGE                                                                                                         \
-	"    pre-up ip link add br0 type bridge forward_delay 0\n"                                                     \
+	"    pre-up ip link add br0 address $(cat /sys/class/net/eno1/address) type bridge forward_delay 0\n"          \
 	"    pre-up ip address flush dev eno1 scope global\n"                                                          \
 	"    pre-up ip link set dev eno1 master br0 up\n"
 #define GONE "    post-down ip link delete br0\n"
