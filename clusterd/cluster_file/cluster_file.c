@@ -470,7 +470,7 @@ int cluster_file_plan_changes(const struct cluster_file *file, const Gantry__Clu
 	return rc;
 }
 
-const char *cluster_file_nth_schema_key(size_t i)
+const char *cluster_file_nth_schema_key(size_t i, const char **ret_section)
 {
 	static const struct file_section *const all[] = {
 		&file_whole,	   &file_pool, &file_rule,   &file_repository, &file_plan,   &file_objective,
@@ -478,7 +478,9 @@ const char *cluster_file_nth_schema_key(size_t i)
 
 	for (size_t s = 0; s < ARRAY_SIZE(all); s++)
 		for (const struct file_key *k = all[s]->keys; k->name; k++)
-			if (i-- == 0)
+			if (i-- == 0) {
+				*ret_section = all[s]->what;
 				return k->name;
+			}
 	return NULL;
 }

@@ -29,5 +29,5 @@ json_t *cluster_file_export_config(const Gantry__ClusterModel *m);
 /* The same as YAML or JSON. Returns NULL if libyaml cannot write it. Owner: caller. */
 char *cluster_file_export_text(const Gantry__ClusterModel *m, bool as_json);
 /* Returns the i-th key with a fixed name, or NULL after the last one. Settings and HA policies have the keys of
- * `cluster set` and `ha set`. */
-const char *cluster_file_nth_schema_key(size_t i);
+ * `cluster set` and `ha set`. *ret_section: what it belongs to, such as "a pool". */
+const char *cluster_file_nth_schema_key(size_t i, const char **ret_section);

@@ -78,9 +78,10 @@ static json_t *dump_settings(void)
 static json_t *dump_cluster_file_keys(void)
 {
 	json_t *all = json_array();
+	const char *key, *section;
 
-	for (size_t i = 0; cluster_file_nth_schema_key(i); i++)
-		json_array_append_new(all, json_string(cluster_file_nth_schema_key(i)));
+	for (size_t i = 0; (key = cluster_file_nth_schema_key(i, &section)); i++)
+		json_array_append_new(all, json_sprintf("%s of %s", key, section));
 	return all;
 }
 

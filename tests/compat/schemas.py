@@ -28,8 +28,8 @@ def read_sources():
 
 @functools.cache
 def protobuf(text):
-    """Returns {message or enumeration: {member: "NUMBER [repeated] [TYPE] [oneof:NAME] [LEVEL]"}}."""
-    text = re.sub(r";\s*//(?: \[secret\])? \[(LEVEL_\w+)\]", r" \1; //", text)
+    """Returns {message or enumeration: {member: "NUMBER [repeated] [TYPE] [oneof:NAME] [secret] [LEVEL]"}}."""
+    text = re.sub(r";[ ]*//(?: \[(secret)\])?(?: \[(LEVEL_\w+)\])?", r" \1 \2; //", text)
     types, scopes = {}, []
     for statement, end in re.findall(r"([^{};]*)([{};])", re.sub(r"//.*|/\*[\s\S]*?\*/", "", text)):
         match statement.replace("=", " = ").split(), end:
@@ -43,8 +43,8 @@ def protobuf(text):
             case ["syntax" | "package" | "import" | "reserved", *_], ";":
                 pass
             case tokens, ";" if "=" in tokens:
-                (*kind, name), (number, *level) = map(str.split, statement.split("=", 1))
-                types[scopes[0]][name] = " ".join([number, *kind, *scopes[1:], *level])
+                (*kind, name), (number, *marks) = map(str.split, statement.split("=", 1))
+                types[scopes[0]][name] = " ".join([number, *kind, *scopes[1:], *marks])
             case _:
                 raise ValueError(f"tests/compat/schemas.py cannot read '{statement.strip()} {end}' in proto/")
     return types

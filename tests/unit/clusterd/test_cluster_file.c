@@ -491,8 +491,9 @@ static void test_cluster_file_man_page_has_every_key_and_default(void **state)
 	nothing.n_hosts = 3;
 	page[fread(page, 1, sizeof(page) - 1, f)] = '\0';
 	fclose(f);
-	for (size_t i = 0; cluster_file_nth_schema_key(i); i++)
-		expect_in_page(page, cluster_file_nth_schema_key(i), NULL);
+	const char *name, *section;
+	for (size_t i = 0; (name = cluster_file_nth_schema_key(i, &section)); i++)
+		expect_in_page(page, name, NULL);
 	for (Gantry__SettingKey key = 1; settings_key_name(key); key++) {
 		_cleanup_free_ char *unset = settings_current_value_string(&nothing, key);
 		expect_in_page(page, settings_key_name(key), unset);
