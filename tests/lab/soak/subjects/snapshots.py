@@ -1,6 +1,5 @@
 """Snapshots: each one stays until it is deleted, and keeps what the disk had."""
 
-import contextlib
 import functools
 import json
 import math
@@ -13,6 +12,7 @@ from lab.soak.candidates import BOOLEANS
 from lab.soak.content import Content
 from lab.soak.subject import Subject, operation, require
 from lab.soak.subjects.disks import READ_TIMEOUT_S
+from lab.soak.subjects.domains import error_of
 from lab.soak.world import eventually, gantry
 
 NAMES = ("s1", "s2")
@@ -56,7 +56,7 @@ class Snapshots(Subject):
     """listed: UUID -> name -> state, after the last round."""
 
     def begin_episode(self):
-        self._snapshots, self.listed, self._failed_reverts = defaultdict(Snapshot), {}, {}
+        self._snapshots, self.listed = defaultdict(Snapshot), {}
 
     def _uuid(self, domain):
         return self.world.view.domains[domain]["uuid"]
@@ -91,12 +91,8 @@ class Snapshots(Subject):
         try:
             with disks.replacing(uuid, self._content(uuid, name)):
                 api.post(f"domains/{uuid}/snapshots/{name}/revert", {"force": True})
-        except (gantry.TaskFailed, gantry.OutcomeUnknown):
-            self._failed_reverts[uuid] = name
-            raise
         finally:
             disks.replaced[uuid] = restored  # unlike a restore, a revert keeps the snapshots
-        self._failed_reverts.pop(uuid, None)
 
     @operation(
         "POST domains/{}/snapshots/{}/revert", weight=3, exclusive=True, domain=with_snapshots, snapshot=snapshots_of
@@ -112,12 +108,10 @@ class Snapshots(Subject):
 
     def recover(self):
         """A domain whose revert was interrupted does not start before another one."""
-        self.check_always()
-        for domain in self.world.view.domains.values():
-            name = self._failed_reverts.pop(domain["uuid"], None)
-            if name and self.listed[domain["uuid"]].get(name) == "ready" and "revert" in domain["reason"]:
-                with contextlib.suppress(gantry.Error):  # it may have other disks by now
-                    self._revert(self.world.admin, domain["uuid"], name)
+        for finding in self.world.findings():
+            if finding["kind"] == "half-reverted":
+                domain, name = finding["remedy"].split()[-2:]
+                eventually("cannot-revert", lambda: error_of(self._revert, self.world.admin, self._uuid(domain), name))
 
     def _mismatch(self, uuid, name):
         volume = self.world.disks.first_volume(uuid)
