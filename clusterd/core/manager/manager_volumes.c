@@ -2,6 +2,7 @@
  * chooses the hosts for secondary replicas of volumes. */
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/bitset.h"
+#include "clusterd/core/model/domains/domains_internal.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -124,6 +125,10 @@ static void choose_volume_replica_hosts(struct manager *mgr, const struct model 
 			beside = beside || !v->replica ? beside : v->replica->host;
 		}
 	}
+	/* Those of no domain. */
+	MODEL_EACH (i, m, MODEL_SET_VOLUMES)
+		if (any && !m->state->volumes[i]->replica && model__is_volume_unused(m, m->state->volumes[i]))
+			choose_volume_replica_host(mgr, m, m->state->volumes[i], NULL, NULL);
 }
 
 /* The failed replica is rebuilt once the domain has left its host. */

@@ -29,7 +29,7 @@ PLANT = f"""
     clusterctl notify create mail mail:ops@example.org --server smtps://127.0.0.1:9 --user u --password-file mail.txt
     clusterctl notify create hook https://127.0.0.1:9/hush-hook --signing-key-file sign.txt --header-file header.txt
     clusterctl oidc set https://127.0.0.1:9 --client-id c --secret-file oidc.txt
-    clusterctl fence set hostC fence_lab ip=127.0.0.1 plug=hostC password=hush-fence
+    clusterctl fence set hostC fence_lab ip=127.0.0.1 plug=hostC password=hush-fence apikey=hush-api
     clusterctl repo create nas nfs://{STORE}/pool/nas --key-file repo.txt
     clusterctl backup create web1
     clusterctl cert set both.pem

@@ -1004,6 +1004,8 @@ int model__async_replica_volume_report(struct model_apply *a, Gantry__Domain *d,
 	d->replica->epoch = a->index;
 	if (!c->ok)
 		on_replication_failed(a, d, c->reason);
+	else if (!model_async_replica_find_failed_volume(d))
+		pb_set_string(&d->replica->reason, NULL);
 	return 0;
 }
 

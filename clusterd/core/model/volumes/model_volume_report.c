@@ -197,7 +197,7 @@ static void abandon_volume_of_dead_host(struct model_apply *a, Gantry__Volume *v
 	}
 	/* Deletes the parts that exist. */
 	v->state = VOL(DELETING);
-	v->half = true;
+	v->half = v->unwanted = true;
 	v->half_of = task->id;
 	volume_clear_source(v);
 	pb_set_string(&v->host, next->name);

@@ -410,8 +410,8 @@ static void test_failed_creation_of_replica_is_retried(void **state)
 	assert_string_equal(work(f, "hostC", NULL), "");
 	fixture_ok(f, "{'staleness_check': {}}");
 	assert_string_equal(work(f, "hostC", NULL), "+db1");
-	next_round(f);
 	assert_string_equal(db1(f)->replica->reason, "");
+	next_round(f);
 }
 
 static void test_replaced_replica_is_never_used_and_is_rebuilt(void **state)

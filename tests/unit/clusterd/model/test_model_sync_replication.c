@@ -413,7 +413,7 @@ static void test_removing_dead_primary_host_promotes_stale_replica_without_autos
 	fixture_end(&f);
 }
 
-static void test_volume_is_ready_without_replica_if_replica_creation_fails(void **state)
+static void test_volume_whose_replica_creation_fails_is_ready_and_gets_another(void **state)
 {
 	struct fixture f;
 
@@ -426,6 +426,8 @@ static void test_volume_is_ready_without_replica_if_replica_creation_fails(void 
 	work(&f, "hostC", false);
 	assert_null(model_volume(&f.m, "ssd", "db2")->replica);
 	assert_int_equal(model_volume(&f.m, "ssd", "db2")->state, VOL(READY));
+	lead(&f, 1);
+	assert_non_null(model_volume(&f.m, "ssd", "db2")->replica);
 	fixture_end(&f);
 }
 
@@ -723,7 +725,7 @@ int main(void)
 		cmocka_unit_test(test_never_synced_replica_is_not_promoted),
 		cmocka_unit_test(test_disk_replica_on_dead_host_is_discarded_only_after_new_one_is_synced),
 		cmocka_unit_test(test_removing_dead_primary_host_promotes_stale_replica_without_autostart),
-		cmocka_unit_test(test_volume_is_ready_without_replica_if_replica_creation_fails),
+		cmocka_unit_test(test_volume_whose_replica_creation_fails_is_ready_and_gets_another),
 		cmocka_unit_test(test_each_replica_on_host_has_its_own_port),
 		cmocka_unit_test(test_secondary_is_not_replaced_while_primary_is_away),
 		cmocka_unit_test(test_lost_secondary_is_rebuilt_only_after_primary_has_shown_that_it_works),
