@@ -17,6 +17,7 @@ BLOCKED_S = 20  # an operation may wait for the repair of a fault
 WITHDRAW_S = 10  # a domain may have waited for a host that is back now
 FINDING_TIMEOUT_S = 90
 DRAW_ATTEMPTS = 200
+UNTRIED_FACTOR = 3
 REUSE_PROBABILITY = 0.5  # of an object of the previous step, because faults are where operations meet
 DELAYS_S = (0, 0, 0.05, 0.2, 0.5, 1)
 
@@ -89,6 +90,10 @@ class Runner:
         is_shared = self._objects(first) & self._objects(second)
         return any(action.alone or (action.exclusive and is_shared) for action in actions)
 
+    def _weight(self, name):
+        """An action that is seldom possible would hardly occur otherwise."""
+        return self.actions[name][1].weight * (1 if self.outcomes[name] else UNTRIED_FACTOR)
+
     def draw(self, random, emphasis, operations, faults):
         """Returns a round with up to so many operations and faults. emphasis: a factor for each action's weight."""
 
@@ -98,9 +103,12 @@ class Runner:
 
         steps = []
         for is_fault in [False] * operations + [True] * faults:
-            weights = [a.weight * emphasis[name] * (a.is_fault == is_fault) for name, (_, a) in self.actions.items()]
-            for name in random.choices(list(self.actions), weights, k=DRAW_ATTEMPTS) if any(weights) else ():
+            names = [name for name, (_, action) in self.actions.items() if action.is_fault == is_fault]
+            weights = [self._weight(name) * emphasis[name] for name in names]
+            for name in random.choices(names, weights, k=DRAW_ATTEMPTS) if any(weights) else ():
                 step = self._bind(name, choose)
+                if step and is_fault and self.action(step).alone:
+                    steps = []
                 if step and not any(self._conflict(step, other) for other in steps):
                     step.delay_s = random.choice(DELAYS_S) if steps else 0
                     steps.append(step)
