@@ -168,7 +168,7 @@ struct sim_result {
 	uint64_t commands, acknowledged, retries, epochs, snapshots, fences, failovers, halves, starts, migrations,
 		migrations_done, migrations_aborted, post_copies, recoveries, balanced, evacuated, slept, rounds,
 		promotions;
-#define SIM_COUNTERS 18
+#define SIM_COUNTERS ((sizeof(struct sim_result) - offsetof(struct sim_result, commands)) / sizeof(uint64_t))
 };
 
 /* ---- sim_clock.c, sim_world.c ------------------------------------------------- */
