@@ -39,9 +39,8 @@ static void refuse_unauthenticated(struct api_client *client, const Gantry__CtlM
 					       "administrator for a new one ('clusterctl token create')"
 					     : "only root can send requests without a token; 'clusterctl token create' "
 					       "creates one");
-	/* The token may be newer than this host's state. clusterctl then tries the next host. */
-	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_ENDPOINTS_REQUEST &&
-	    !client->api->ops.is_current(client->api->data)) {
+	/* The token may be newer than this host's state. Clients then try the next host. */
+	if (*m->credential && !client->api->ops.is_current(client->api->data)) {
 		error.status = STATUS(UNAVAILABLE);
 		error.text = (char *)"the host has no quorum, and does not know this token: use another host";
 	}
