@@ -493,7 +493,9 @@ int ctl_call(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__CtlMessa
 
 	for (;;) {
 		struct err why = {0};
-		int rc = call_clusterd_once(c, request, want, deadline, ret, &why);
+		/* The last try has time for its reply, or a lasting refusal would end as a timeout. */
+		uint64_t reply_by = MAX(deadline, clock_monotonic_ms() + c->options.timeout_ms / 4);
+		int rc = call_clusterd_once(c, request, want, reply_by, ret, &why);
 
 		was_connected = was_connected || c->open || rc == -ENOTCONN;
 		if (rc == -ETIMEDOUT && was_connected)

@@ -104,6 +104,11 @@ static bool ops_is_model_current(void *data)
 	return node_is_caught_up(cluster_node_state_machine(((struct daemon_parts *)data)->node));
 }
 
+static size_t ops_corosync_ring(void *data, uint32_t *ret)
+{
+	return cluster_node_ring(((struct daemon_parts *)data)->node, ret);
+}
+
 static void ops_propose_command(void *data, Gantry__Command *command, proposal_cb cb, void *cb_data)
 {
 	cluster_node_propose(((struct daemon_parts *)data)->node, command, cb, cb_data);
@@ -377,6 +382,7 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 					   .want_soft = ops_subscribe_host_reports,
 					   .member = ops_upstream_host_of_worker,
 					   .is_current = ops_is_model_current,
+					   .ring = ops_corosync_ring,
 					   .status = ops_cluster_status,
 					   .propose = ops_propose_command,
 					   .place_of = ops_is_host_expelled,

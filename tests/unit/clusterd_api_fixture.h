@@ -42,6 +42,7 @@ static struct world {
 	struct soft_state soft;
 	struct api *api;
 	bool hold, api_closed, no_quorum, awaits_table;
+	bool runs_corosync;
 	struct held held[LIMIT_API_REQUESTS + 8];
 	size_t n_held;
 	int n_proposed;
@@ -63,6 +64,11 @@ static const struct soft_state *op_soft(void *data)
 static bool op_want_soft(void *data)
 {
 	return !w.awaits_table;
+}
+static size_t op_ring(void *data, uint32_t *ret)
+{
+	*ret = 1;
+	return w.runs_corosync;
 }
 static bool op_current(void *data)
 {
@@ -125,6 +131,7 @@ static const struct api_ops ops = {.model = op_model,
 				   .soft = op_soft,
 				   .want_soft = op_want_soft,
 				   .is_current = op_current,
+				   .ring = op_ring,
 				   .status = op_status,
 				   .propose = op_propose,
 				   .what_if = op_what_if};

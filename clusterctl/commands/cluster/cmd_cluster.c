@@ -24,7 +24,6 @@
 #include "lib/pb/pb.h"
 #include "lib/rpc/tls.h"
 
-#define JOIN_TRIES 100
 #define START_TIMEOUT_MS 60000
 #define QUERY_PAUSE_MS 200
 #define AGENT_WAIT_MS 15000
@@ -349,13 +348,7 @@ static int request_cluster_join(struct invocation *inv, const struct host_setup 
 		body.certificate_request.len = csr->len;
 		request.body_case = GANTRY__CTL_MESSAGE__BODY_JOIN;
 		request.join = &body;
-		/* A member admits one host at a time, and many may join at once. */
-		for (unsigned tries = 0;; tries++) {
-			rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_JOINED, ret, &inv->err);
-			if (rc != -EAGAIN || tries == JOIN_TRIES || ctl_sleep(c, CTL_RETRY_PAUSE_MS, &inv->err) < 0)
-				break;
-			inv->err = (struct err){0};
-		}
+		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_JOINED, ret, &inv->err);
 	}
 	ctl_client_free(c);
 	tls_context_free(tls);

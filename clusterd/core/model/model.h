@@ -69,6 +69,10 @@ int model_check_links_of_new_host(const struct model *m, const Gantry__Host *h, 
 int model_check_member_has_all_links(const struct model *m, const Gantry__Host *h, struct err *err);
 /* -EBUSY: a member's corosync does not follow the model, so it would not accept a new member. */
 int model_check_corosync_can_change(const struct model *m, struct err *err);
+/* Checks that a new member may start its corosync (docs/internals/links.md). ring: n node IDs. -EAGAIN: one of these
+ * members does not know it yet. */
+int model_check_ring_has_loaded_host(const struct model *m, const uint32_t *ring, size_t n, const Gantry__Host *added,
+				     struct err *err);
 /* A clog_voters_fn. CLUSTER_INIT, HOST_ADD, HOST_REMOVE and HOST_DEMOTE change the voters. */
 bool model_voters_after_command(const uint8_t *command, size_t len, const uint32_t *old, size_t n_old, uint32_t **ret,
 				size_t *ret_n);

@@ -29,6 +29,8 @@ struct api_ops {
 	/* Returns whether this host is a worker; *ret: see node_upstream_member(). Optional. */
 	bool (*member)(void *data, uint32_t *ret);
 	bool (*is_current)(void *data);
+	/* See cluster_node_ring(). */
+	size_t (*ring)(void *data, uint32_t *ret);
 	/* Owner: caller. */
 	Gantry__CtlStatus *(*status)(void *data);
 	/* See cluster_node_propose(). */

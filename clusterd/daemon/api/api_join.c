@@ -1,7 +1,7 @@
 /* Adds a host to the cluster. The order of the steps ensures that no quorum is required that cannot be reached:
  *   1. This host checks token, name and address, and signs the certificate request.
  *   2. HOST_ADMIT is committed: the host is in the model as JOINING, without a vote. Every member rewrites
- *      corosync.conf and reloads it.
+ *      corosync.conf and reloads it. The host repeats its request until those in the ring have reported that.
  *   3. The host receives certificate, CA, corosync.conf, authkey and node id, and starts corosync and clusterd.
  *   4. The leader sees that the host is a member with a complete log, and proposes HOST_ADD (node_leader.c). Now the
  *      host has a vote.
@@ -219,15 +219,18 @@ static int prepare_join_reply(struct api *api, const Gantry__CtlJoin *join, Gant
 	return rc;
 }
 
-/* Adds the file that tells a host of the model where the members are. */
+/* Adds the file that tells a host of the model where the members are. -EAGAIN: they are not ready for it. */
 static int add_member_config_to_join_reply(struct api *api, const Gantry__Host *host, Gantry__CtlJoined *joined,
 					   struct err *err)
 {
 	const struct model *model = api__model(api);
 	struct buf old = {0}, text = {0};
 	struct corosync_nodes nodes;
+	uint32_t ring[LIMIT_MEMBERS];
 	int rc = 0;
 
+	if (!host->worker && model_check_ring_has_loaded_host(model, ring, api->ops.ring(api->data, ring), host, err))
+		return -EAGAIN;
 	for (size_t i = 0; i < model->state->n_hosts; i++)
 		joined->members += derived_is_corosync_member(model->state->hosts[i]);
 	if (host->worker) {
@@ -265,7 +268,7 @@ void api__on_corosync_files_request(struct api_client *client, uint64_t id)
 	message.joined = PB_NEW(Gantry__CtlJoined, gantry__ctl_joined__init);
 	if (add_member_config_to_join_reply(api, host, message.joined, &err) < 0 ||
 	    read_file_for_join(api->config.corosync_authkey, AUTHKEY_MAX, &authkey, &err) < 0) {
-		api__send_error(client, id, STATUS(FAILED), "host %s: %s", api->config.host, err.text);
+		api__send_error(client, id, err.status ?: STATUS(FAILED), "host %s: %s", api->config.host, err.text);
 	} else {
 		log_notice("host %s is promoted, and has received corosync's key", host->name);
 		pb_set_bytes(&message.joined->authkey, authkey.data, authkey.len);
@@ -296,12 +299,13 @@ static void on_host_admitted(struct api_request *r, const Gantry__CommandResult 
 					r->name);
 		return;
 	}
-	rc = add_member_config_to_join_reply(api, host, r->joined, &err);
+	rc = join_tokens_bind_to_host(&api->tokens, r->secret, r->name, &err);
 	if (rc == 0)
-		rc = join_tokens_bind_to_host(&api->tokens, r->secret, r->name, &err);
+		rc = add_member_config_to_join_reply(api, host, r->joined, &err);
 	if (rc < 0) {
 		if (r->client)
-			api__send_error(r->client, r->id, STATUS(FAILED), "%s", err.text);
+			api__send_error(r->client, r->id, rc == -EAGAIN ? STATUS(RETRY) : STATUS(FAILED), "%s",
+					err.text);
 		return;
 	}
 	log_notice("host %s (%s) was let in as node %u", host->name, host->address, host->node_id);
@@ -324,6 +328,10 @@ static void admit_joining_host(struct api_request *r)
 	r->host->node_id = repeating ? repeating->node_id : model_next_node_id(api__model(api));
 	pb_set_string(&r->host->key_fingerprint, issued->key_fingerprint);
 	gantry__certificate__free_unpacked(issued, NULL);
+	if (repeating && !strcmp(repeating->key_fingerprint, r->host->key_fingerprint)) {
+		api__end_request_with_status(r, STATUS(OK), "");
+		return;
+	}
 	admit.host = r->host;
 	command.body_case = GANTRY__COMMAND__BODY_HOST_ADMIT;
 	command.host_admit = &admit;

@@ -297,6 +297,9 @@ static void sync_running_corosync(struct corosync_sync *s)
 	s->reload_pending = rc < 0;
 	s->reload_due_ms = clock_monotonic_ms() + (rc < 0 && rc != -EAGAIN ? RETRY_MS : 0);
 	s->query_due_ms = 0;
+	/* A new member waits for the result. */
+	if (rc == 0)
+		s->running = query_corosync_nodes(s);
 }
 
 void corosync_sync_run_round(struct corosync_sync *s)

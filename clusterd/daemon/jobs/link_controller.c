@@ -279,6 +279,22 @@ static void add_conditions_to_link_report(const struct link_controller *k, const
 	}
 }
 
+/* Returns whether the nodes differ from the model's. There are none while corosync has yet to load a change. */
+static bool add_nodes_to_link_report(const struct corosync_sync *c, const Gantry__Host *own,
+				     Gantry__CmdLinkReport *report)
+{
+	size_t n = c->running && !c->wanted_changed && !c->reload_pending ? c->status.nodes.n : 0;
+	bool changed = n != own->n_corosync_nodes;
+
+	report->corosync_nodes = mem_alloc(LIMIT_MEMBERS * sizeof(*report->corosync_nodes));
+	report->n_corosync_nodes = n;
+	for (size_t i = 0; i < n; i++) {
+		report->corosync_nodes[i] = c->status.nodes.node[i].node_id;
+		changed = changed || report->corosync_nodes[i] != own->corosync_nodes[i];
+	}
+	return changed;
+}
+
 static void on_link_report_result(void *data, const Gantry__CommandResult *result)
 {
 	((struct link_controller *)data)->reporting = false;
@@ -290,6 +306,7 @@ static void report_links(struct link_controller *k, const Gantry__Host *own)
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	bool changed = add_faults_to_link_report(k, own, report);
 
+	changed |= add_nodes_to_link_report(&k->round.corosync, own, report);
 	add_conditions_to_link_report(k, own, report);
 	if ((changed || report->n_conditions) && !k->reporting) {
 		pb_set_string(&report->host, own->name);

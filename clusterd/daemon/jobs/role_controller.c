@@ -21,6 +21,8 @@
 #define POLL_MS 100
 #define AGAIN_MS 2000 /* after a step that failed */
 #define RING_MS 15000 /* for corosync to find the members; then the promotion begins again */
+#define WAIT_MS 300	/* while the members add this host to their corosync */
+#define WAITS_MAX 50	/* then that is a failure */
 #define COMMAND_MS 60000
 
 enum step {
@@ -35,6 +37,7 @@ struct role_controller {
 	void (*on_changed)(void *data);
 	void *data;
 	enum step step;
+	unsigned waits;
 	uint64_t due_ms, ring_until_ms;
 	struct quorum_link *corosync; /* while step is not STEP_NONE */
 	struct subprocess *command;
@@ -212,6 +215,11 @@ static void on_corosync_files_reply(void *data, uint32_t node_id, int rc, const 
 	if (reply && reply->body_case == GANTRY__CTL_MESSAGE__BODY_JOINED) {
 		rc = configure_and_start_corosync(k, reply->joined, &err);
 		explicit_bzero(reply->joined->authkey.data, reply->joined->authkey.len);
+		k->waits = 0;
+	} else if (reply && reply->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR &&
+		   reply->error->status == STATUS(RETRY) && k->waits++ < WAITS_MAX) {
+		k->due_ms = now_ms(k) + WAIT_MS;
+		return;
 	} else {
 		rc = err_set(&err, EIO, "it does not get corosync's files: %s",
 			     reply && reply->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR ? reply->error->text : text);

@@ -213,6 +213,35 @@ class TestOneLinkWithFencing:
         assert_refused(done, Status.FAILED, "has lost host hostB")
 
 
+class TestMemberMissesJoin:
+    @pytest.fixture
+    def cluster(self):
+        """Three members; hostD can join."""
+        with make_lab("missed-join", hosts=4) as lab:
+            cluster = Cluster(lab, hosts=lab.hosts[:3])
+            cluster.create_all(pool=False)
+            yield cluster
+
+    def test_join_waits_for_member_whose_clusterd_is_stopped(self, cluster):
+        cluster.lab.service("hostB", "stop", "clusterd")
+        assert_refused(try_join(cluster, "hostD", "--timeout", 10), Status.RETRY, "hostB has not added hostD")
+        cluster.ctl("host", "label", "hostA", "rack=r1", host="hostA")
+        cluster.lab.service("hostB", "start", "clusterd")
+        cluster.join("hostD")
+        wait_knet_connected(cluster, cluster.lab.hosts, 1)
+
+    @pytest.mark.parametrize("absent", ["hostA", "hostC"])
+    def test_member_that_was_off_returns(self, cluster, absent):
+        cluster.lab.kill(absent)
+        wait_until("it is fenced", lambda: cluster.host(absent)["state"] == "dead", 60)
+        Cluster(cluster.lab, hosts=["hostB"]).join("hostD")
+        began = time.time() * 1000
+        cluster.lab.on(absent)
+        wait_knet_connected(cluster, cluster.lab.hosts, 1)
+        cluster.wait_online(absent)
+        assert not cluster.events("host-fencing", began)
+
+
 def test_guest_keeps_writing_to_nfs_after_the_former_address_is_removed():
     with make_lab("former-address", hosts=1) as lab:
         cluster = Cluster(lab)

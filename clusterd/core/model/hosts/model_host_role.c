@@ -70,6 +70,9 @@ static int promote_worker_to_member(struct model_apply *a, Gantry__Host *h)
 	if (h->worker &&
 	    (model_check_member_has_all_links(a->m, h, &err) < 0 || model_check_corosync_can_change(a->m, &err) < 0))
 		return model__refuse(a, err.status, "%s", err.text);
+	/* Their reports may be from before its demotion. */
+	for (size_t i = 0; h->worker && i < a->s->n_hosts; i++)
+		a->s->hosts[i]->n_corosync_nodes = 0;
 	h->worker = h->demoting = false;
 	model__log_event(a, INFO, "host", h->name, "host-promoted",
 			 "%s is being promoted to a member, and votes once it is synchronized", h->name);

@@ -61,6 +61,29 @@ int model_check_corosync_can_change(const struct model *m, struct err *err)
 	return 0;
 }
 
+static bool has_loaded_node(const Gantry__Host *h, uint32_t node_id)
+{
+	for (size_t i = 0; i < h->n_corosync_nodes; i++)
+		if (h->corosync_nodes[i] == node_id)
+			return true;
+	return false;
+}
+
+int model_check_ring_has_loaded_host(const struct model *m, const uint32_t *ring, size_t n, const Gantry__Host *added,
+				     struct err *err)
+{
+	for (size_t i = 0; i < n; i++) {
+		const Gantry__Host *h = model_host_by_node_id(m, ring[i]);
+
+		if (h && h != added && derived_is_corosync_member(h) && !has_loaded_node(h, added->node_id))
+			return err_set_status(err, EAGAIN, STATUS(RETRY),
+					      "host %s has not added %s to its corosync yet: ensure that its clusterd "
+					      "runs ('clusterctl cluster verify'), and try again",
+					      h->name, added->name);
+	}
+	return 0;
+}
+
 int model_check_member_has_all_links(const struct model *m, const Gantry__Host *h, struct err *err)
 {
 	const Gantry__Host *member = cluster_link_any_member(m->state, h->name);
@@ -190,7 +213,8 @@ static bool is_link_condition(const Gantry__Condition *c)
 int model__link_report(struct model_apply *a, const Gantry__CmdLinkReport *c)
 {
 	Gantry__Host *h = model_host(a->m, c->host);
-	bool valid = c->n_faults <= LIMIT_LINKS && c->n_conditions <= LIMIT_LINKS;
+	bool valid = c->n_faults <= LIMIT_LINKS && c->n_conditions <= LIMIT_LINKS &&
+		     c->n_corosync_nodes <= LIMIT_MEMBERS;
 
 	if (!h)
 		return model__refuse(a, STATUS(NO_SUCH), NO_SUCH_HOST, c->host);
@@ -200,6 +224,10 @@ int model__link_report(struct model_apply *a, const Gantry__CmdLinkReport *c)
 		valid = is_link_condition(c->conditions[i]);
 	if (!valid)
 		return model__refuse(a, STATUS(BAD_DATA), "host '%s': the report about its links is invalid", h->name);
+	free(h->corosync_nodes);
+	h->n_corosync_nodes = c->n_corosync_nodes;
+	h->corosync_nodes =
+		c->n_corosync_nodes ? mem_dup(c->corosync_nodes, c->n_corosync_nodes * sizeof(uint32_t)) : NULL;
 	while (h->n_link_faults)
 		PB_REMOVE(h, link_faults, h->n_link_faults - 1);
 	/* A link may have been removed meanwhile. */

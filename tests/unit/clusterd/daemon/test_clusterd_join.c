@@ -103,6 +103,25 @@ static void test_join_with_bad_token_name_address_or_release_is_rejected(void **
 	drop_client(&c);
 }
 
+static void test_join_waits_until_ring_has_loaded_the_host(void **state)
+{
+	Gantry__Host *member = model_host(&w.model, "hostA");
+	const uint32_t nodes[] = {1, 2};
+	struct client c;
+	char *token;
+
+	w.runs_corosync = true;
+	open_unix(&c);
+	token = new_token(&c);
+	request_join(&c, token, "hostB", "10.0.0.2");
+	EXPECT_ERROR(&c, RETRY, "hostA has not added hostB");
+	member->corosync_nodes = mem_dup(nodes, sizeof(nodes));
+	member->n_corosync_nodes = 2;
+	request_join(&c, token, "hostB", "10.0.0.2");
+	assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_JOINED);
+	drop_client(&c);
+}
+
 /* hostB is a member and lost, and alone has the volume local/data. */
 static void make_lost_host(void)
 {
@@ -327,6 +346,7 @@ int main(void)
 #define T(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 		T(test_join_with_valid_token_is_accepted),
 		T(test_join_with_bad_token_name_address_or_release_is_rejected),
+		T(test_join_waits_until_ring_has_loaded_the_host),
 		T(test_failed_host_is_replaced_only_after_fence_confirmation),
 		T(test_join_is_unavailable_without_ca_key),
 		T(test_join_tokens_are_stored_hashed),
