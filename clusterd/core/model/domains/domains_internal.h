@@ -43,6 +43,8 @@ void model__on_disks_rolled_back(struct model_apply *a, Gantry__Domain *d);
  * STATUS_NO_SUCH: the wanted host is unknown. */
 int model__check_domain_start(struct model_apply *a, const Gantry__DomainSpec *spec, const char *wanted,
 			      bool to_cordoned);
+/* Returns the end of a refusal to start on `wanted` if an earlier command has chosen that host; otherwise "". */
+const char *model__next_host_hint(const struct model *m, const Gantry__DomainSpec *spec, const char *wanted);
 /* Adds a stopped domain with this specification after all checks. */
 Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpec *spec, bool ha);
 /* Removes a stopped domain without snapshots. Its volumes stay. */

@@ -157,6 +157,15 @@ int model__validate_domain_spec(struct model_apply *a, const Gantry__DomainSpec 
 	return rc ? rc : check_any_host_has_enough_ram(a, spec);
 }
 
+const char *model__next_host_hint(const struct model *m, const Gantry__DomainSpec *spec, const char *wanted)
+{
+	const Gantry__Domain *d = *wanted ? model_domain_by_uuid(m, spec->uuid) : NULL;
+
+	return d && model_str_equal(d->next_host, wanted)
+		       ? "; 'clusterctl migrate --cold' has chosen that host: repeat it with another one, or none"
+		       : "";
+}
+
 /* Refuses a start that no host can carry out now, because it would wait unnoticed. */
 int model__check_domain_start(struct model_apply *a, const Gantry__DomainSpec *spec, const char *wanted,
 			      bool to_cordoned)
@@ -169,8 +178,8 @@ int model__check_domain_start(struct model_apply *a, const Gantry__DomainSpec *s
 				     spec->name, wanted);
 	if (!placement_any_host_fits(a->m, spec,
 				     &(struct placement_request){.host = wanted, .to_cordoned = to_cordoned}, &reason))
-		rc = model__refuse(a, STATUS(CONSTRAINT), "domain '%s' cannot start on any host now: %s", spec->name,
-				   buf_str(&reason));
+		rc = model__refuse(a, STATUS(CONSTRAINT), "domain '%s' cannot start on any host now: %s%s", spec->name,
+				   buf_str(&reason), model__next_host_hint(a->m, spec, wanted));
 	buf_free(&reason);
 	return rc;
 }

@@ -65,8 +65,8 @@ static int check_host_for_image_restore(struct model_apply *a, const Gantry__Sav
 				     &reason))
 		rc = model__refuse(a, STATUS(CONSTRAINT),
 				   "domain '%s' cannot be restored on any host now ('clusterctl start --discard %s' "
-				   "boots it instead): %s",
-				   spec->name, spec->name, buf_str(&reason));
+				   "boots it instead): %s%s",
+				   spec->name, spec->name, buf_str(&reason), model__next_host_hint(a->m, spec, host));
 	buf_free(&reason);
 	return rc;
 }

@@ -296,6 +296,8 @@ class Guests(Subject):
             start.result()
         except gantry.Error as error:
             require(not isinstance(error, gantry.TaskFailed), "cannot-start", error)
+            if "migrate --cold" in str(error):
+                self.world.admin.post(f"domains/{name}/next-host", {"host": ""})
             return not re.search(r"\b(rule|quota|reserve)\b", str(error)) and str(error)
         return None
 
