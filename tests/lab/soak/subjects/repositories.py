@@ -164,6 +164,7 @@ class Repositories(Subject):
             name, conditions = repository["name"], {condition["type"] for condition in repository["conditions"]}
             if conditions:
                 self.world.admin.post(f"repositories/{name}/gc")
+            if conditions - {"repository-prune-failing"}:  # a verification would make the pruning begin again
                 self.verify(self.world.admin, name)
             if "repository-sync-old" in conditions:
                 self.world.admin.post(f"repositories/{name}/sync/now", {"into": OFFSITE})
