@@ -181,6 +181,7 @@ class Hosts(Subject):
         api = world.api_at(min(set(members(world)) - {host}), api.user)
         with world.outages.outage(host):
             api.delete(f"hosts/{host}")
+            world.storage.wipe_pools(host)  # as docs/admin/storage.md advises
             invitation = api.post("cluster/join-token")
             options = ["--token", invitation["token"], *["--worker"] * (former["role"] == "worker")]
             options += world.cluster.address_options(host)

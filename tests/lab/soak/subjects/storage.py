@@ -9,6 +9,7 @@ from labkit.cluster import POOL
 MOUNT_POINT = "/var/lib/gantry/data"
 DISK_MIB = 1024
 SPARE = "spare"  # the pool that comes and goes
+LOCAL_POOLS = ("local", "mirror", SPARE)
 FAULTS = ("full_data_disk", "read_only_data_disk", "nfs_server_down")
 
 
@@ -39,12 +40,16 @@ class Storage(Subject):
         self.disks = {host: SmallDisk(self.world, f"data-{host}", DISK_MIB) for host in self.world.lab.hosts}
         for host, disk in self.disks.items():
             self.world.lab.host_path(host, MOUNT_POINT).symlink_to(disk.path)
-            for pool in ("local", "mirror", SPARE):
+            for pool in LOCAL_POOLS:
                 (disk.local / pool).mkdir()
 
     def set_up(self):
         self._create_pool(self.world.admin, "local", 0)
         self._create_pool(self.world.admin, "mirror", 2)
+
+    def wipe_pools(self, host):
+        for pool in LOCAL_POOLS:
+            self.disks[host].wipe(pool)
 
     def image(self, volume, host):
         """Returns the file of a volume of the API on a host."""
