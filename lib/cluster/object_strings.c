@@ -60,7 +60,7 @@ int compression_mode_parse(const char *what, const char *text, Gantry__Compressi
 
 bool fence_param_is_secret(const char *key)
 {
-	static const char *const marks[] = {"pass",  "secret", "token",   "community", "private",
+	static const char *const marks[] = {"pass",  "secret", "token",	  "community", "private",
 					    "priv_", "apikey", "api_key", "api-key"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(marks); i++)

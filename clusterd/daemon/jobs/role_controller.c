@@ -21,8 +21,8 @@
 #define POLL_MS 100
 #define AGAIN_MS 2000 /* after a step that failed */
 #define RING_MS 15000 /* for corosync to find the members; then the promotion begins again */
-#define WAIT_MS 300	/* while the members add this host to their corosync */
-#define WAITS_MAX 50	/* then that is a failure */
+#define WAIT_MS 300   /* while the members add this host to their corosync */
+#define WAITS_MAX 50  /* then that is a failure */
 #define COMMAND_MS 60000
 
 enum step {

@@ -213,8 +213,8 @@ static bool is_link_condition(const Gantry__Condition *c)
 int model__link_report(struct model_apply *a, const Gantry__CmdLinkReport *c)
 {
 	Gantry__Host *h = model_host(a->m, c->host);
-	bool valid = c->n_faults <= LIMIT_LINKS && c->n_conditions <= LIMIT_LINKS &&
-		     c->n_corosync_nodes <= LIMIT_MEMBERS;
+	bool valid =
+		c->n_faults <= LIMIT_LINKS && c->n_conditions <= LIMIT_LINKS && c->n_corosync_nodes <= LIMIT_MEMBERS;
 
 	if (!h)
 		return model__refuse(a, STATUS(NO_SUCH), NO_SUCH_HOST, c->host);
