@@ -289,6 +289,23 @@ static void test_save_image_writer_reports_full_disk_immediately(void **state)
 	image_writer_free(w);
 }
 
+static void test_image_fits_domain_with_other_weight_cap_and_pinning(void **state)
+{
+	Gantry__DomainSpec saved = GANTRY__DOMAIN_SPEC__INIT, spec = GANTRY__DOMAIN_SPEC__INIT;
+	Gantry__ImageHeader header = GANTRY__IMAGE_HEADER__INIT;
+	Gantry__RunRecord run = GANTRY__RUN_RECORD__INIT;
+
+	header.spec = &saved;
+	header.run = &run;
+	spec.cpu_weight = 200;
+	spec.cap_percent = 50;
+	spec.cpus = spec.cpus_soft = (char *[]){"0"};
+	spec.n_cpus = spec.n_cpus_soft = 1;
+	assert_int_equal(image_header_check_domain(&header, &spec, &run, false, NULL), 0);
+	spec.vcpus = 2;
+	assert_int_equal(image_header_check_domain(&header, &spec, &run, false, NULL), -EBADMSG);
+}
+
 static void test_image_without_run_record_fits_domain_whose_cpu_the_cluster_chose(void **state)
 {
 	Gantry__DomainSpec saved = GANTRY__DOMAIN_SPEC__INIT, spec = GANTRY__DOMAIN_SPEC__INIT;
@@ -319,6 +336,7 @@ int main(void)
 		cmocka_unit_test(test_save_image_error_names_corrupt_offset),
 		cmocka_unit_test(test_foreign_or_newer_save_image_is_rejected),
 		cmocka_unit_test(test_save_image_writer_reports_full_disk_immediately),
+		cmocka_unit_test(test_image_fits_domain_with_other_weight_cap_and_pinning),
 		cmocka_unit_test(test_image_without_run_record_fits_domain_whose_cpu_the_cluster_chose),
 	};
 
