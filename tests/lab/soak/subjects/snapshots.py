@@ -98,7 +98,13 @@ class Snapshots(Subject):
         "POST domains/{}/snapshots/{}/revert", weight=3, exclusive=True, domain=with_snapshots, snapshot=snapshots_of
     )
     def revert_snapshot(self, api, domain, snapshot):
-        self._revert(api, self._uuid(domain), snapshot)
+        began = time.monotonic()
+        try:
+            self._revert(api, self._uuid(domain), snapshot)
+        except gantry.TaskFailed as error:
+            is_explained = not self.world.is_sequential or self.world.had_fault_since(began)
+            require(is_explained or " failed to " not in str(error), "cannot-revert", error)
+            raise
 
     def check_always(self):
         uuids = {uuid for uuid, _ in self._snapshots} & {domain["uuid"] for domain in self.world.view.domains.values()}
