@@ -92,6 +92,10 @@ class Policies(ComparedSubject):
         with self.expected.setting(name, None):
             api.delete(f"rules/{name}")
 
+    def delete_mandatory_rules(self):
+        for name in (name for name, rule in self.read().items() if not rule.soft):
+            self.delete_rule.function(self, self.world.admin, name)
+
     # ---- checks
 
     def read(self):

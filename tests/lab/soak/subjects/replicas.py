@@ -117,6 +117,7 @@ class Replicas(Subject):
         def unnoticed():
             volumes = self.world.refresh().volumes
             names = [name for name in lost if volumes[name]["replica_since_ms"] == lost[name]["replica_since_ms"]]
+            names = [name for name in names if has_two_replicas(volumes[name])]
             return names and f"the replicas of {names} on {host} are gone, but count as current"
 
         eventually("lost-replica-is-current", unnoticed, REACTION_S)
@@ -248,6 +249,11 @@ class Replicas(Subject):
                 for uuid in {names.get(name), self._uuids.get(name)} & self.world.disks.writes.disks.keys():
                     self.world.disks.allow_loss(uuid, self._rpo_s[uuid])
         self._uuids = names
+
+    def recover(self):
+        """A failed primary is rebuilt only when its domain has left the host."""
+        if any(volume["fault"] for volume in self.world.view.volumes.values()):
+            self.world.policies.delete_mandatory_rules()
 
     def _can_replicate(self, name):
         domain = self.world.admin.find(f"domains/{name}")
