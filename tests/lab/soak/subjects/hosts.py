@@ -298,7 +298,7 @@ class Hosts(Subject):
         eventually("maintenance-never-ends", self._unfinished_maintenance, 120)
         self.may_roll = False
         for host in inactive_hosts(self.world):
-            self.return_host.function(self, admin, host, False)
+            admin.post(f"hosts/{host}/mode", {"mode": "active"}, wait=False)  # a rule may keep its domains waiting
         if self.ca_rotations:
             eventually("rotation-never-ends", lambda: admin.get("certificates")["waiting_for"])
             self.world.reconnect()
