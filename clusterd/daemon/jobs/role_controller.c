@@ -251,10 +251,13 @@ static int promote_worker_to_member(struct role_controller *k, struct err *err)
 	struct quorum_info ring;
 	int rc;
 
-	if (k->step != STEP_RING) {
+	if (k->step == STEP_NONE) {
 		request_corosync_files(k);
 		return 0;
 	}
+	/* The corosync of an earlier try may have a key that was rotated since. */
+	if (k->step != STEP_RING)
+		return stop_and_deconfigure_corosync(k, err);
 	ring = quorum_link_info(k->corosync);
 	if (ring.quorate && ring.total_votes > 1) {
 		rc = atomic_file_delete(PATH_WORKER, err);

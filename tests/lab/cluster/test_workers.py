@@ -222,6 +222,18 @@ def test_worker_promotion_reports_stopped_corosync_and_can_be_retried(cluster):
     assert run_of(cluster) == before and ticks(cluster)
 
 
+def test_promotion_outlasts_a_rotation_of_the_corosync_key(cluster):
+    cluster.lab.service("hostD", "stop", "corosync")
+    cluster.ctl("host", "promote", "hostD", "--no-wait")
+    wait_until("it has corosync's files", lambda: MEMBER_FILES[0] in files_of(cluster, "hostD"), 30)
+    cluster.ctl("cluster", "rotate-key")
+    cluster.lab.service("hostD", "start", "corosync")
+    cluster.ctl("host", "promote", "hostD")
+    wait_role(cluster, "hostD", "member")
+    cluster.ctl("host", "demote", "hostD")
+    wait_role(cluster, "hostD", "worker")
+
+
 def test_leader_and_offline_member_can_be_demoted_to_worker(cluster):
     cluster.wait_synced(3)
     leader = next(host["name"] for host in cluster.json("host", "list") if host["leader"])
