@@ -28,6 +28,7 @@
 #include "clusterd/daemon/usage/usage_sync.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
+#include "lib/base/node_ids.h"
 #include "lib/base/paths.h"
 #include "lib/rpc/address_list.h"
 #include "lib/rpc/ctl_send.h"
@@ -145,14 +146,6 @@ static char *ops_usage_history_gap_reason(void *data)
 	return usage_sync_missing_data_reason(((struct daemon_parts *)data)->usage);
 }
 
-static bool contains_node_id(const uint32_t *list, size_t n, uint32_t node_id)
-{
-	for (size_t i = 0; i < n; i++)
-		if (list[i] == node_id)
-			return true;
-	return false;
-}
-
 static Gantry__MemberInfo *build_cluster_member_status(const struct clog_status *st, const Gantry__Host *host)
 {
 	Gantry__MemberInfo *m = PB_NEW(Gantry__MemberInfo, gantry__member_info__init);
@@ -160,9 +153,9 @@ static Gantry__MemberInfo *build_cluster_member_status(const struct clog_status 
 	m->node_id = host->node_id;
 	pb_set_string(&m->name, host->name);
 	pb_set_string(&m->address, host->address);
-	m->member = contains_node_id(st->members, st->n_members, host->node_id);
-	m->synced = contains_node_id(st->synced, st->n_synced, host->node_id);
-	m->voter = contains_node_id(st->voters, st->n_voters, host->node_id);
+	m->member = node_ids_contain(st->members, st->n_members, host->node_id);
+	m->synced = node_ids_contain(st->synced, st->n_synced, host->node_id);
+	m->voter = node_ids_contain(st->voters, st->n_voters, host->node_id);
 	m->leader = st->leader == host->node_id;
 	return m;
 }

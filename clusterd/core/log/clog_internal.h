@@ -229,7 +229,6 @@ const struct clog_voters *clog__voters(const struct clog *c);
 const struct clog_voters *clog__voters_before_reconfig(const struct clog *c);
 const struct clog_voters *clog__voters_at_index(const struct clog *c, uint64_t index);
 void clog__add_voter_set(struct clog *c, uint64_t index, uint32_t *ids, size_t n);
-bool clog__contains_node(const uint32_t *voters, size_t n, uint32_t node);
 Gantry__LogEntry *clog__entry_new(uint64_t index, uint64_t epoch, const uint8_t *command, size_t len);
 void clog__entries_push(struct clog_entry **array, size_t *n, size_t *cap, struct clog_entry entry);
 /* Adds a disk batch; the caller fills in its changes. */

@@ -59,17 +59,6 @@ void clog__entries_push(struct clog_entry **array, size_t *n, size_t *cap, struc
 	(*array)[(*n)++] = entry;
 }
 
-bool clog__contains_node(const uint32_t *voters, size_t n, uint32_t node)
-{
-	/* Most clusters have the nodes 1 to n. */
-	if (node - 1 < n && voters[node - 1] == node)
-		return true;
-	for (size_t i = 0; i < n; i++)
-		if (voters[i] == node)
-			return true;
-	return false;
-}
-
 const struct clog_voters *clog__voters(const struct clog *c)
 {
 	return &c->voters[c->n_voters - 1];

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/node_ids.h"
 #include "proto/command.pb-c.h"
 
 /* Sends an ACK to one member over its connection; 0: to the group. */
@@ -113,7 +114,7 @@ static bool has_majority_adopted_log(const struct clog *c, const uint32_t *voter
 	size_t votes = 0;
 
 	for (size_t i = 0; i < c->n_synced; i++)
-		votes += clog__contains_node(voters, n, c->synced[i]);
+		votes += node_ids_contain(voters, n, c->synced[i]);
 	return votes >= n / 2 + !MUTANT(establish_one_vote_short);
 }
 
@@ -341,7 +342,7 @@ static uint64_t majority_durable_index(struct clog *c, const struct clog_voters 
 		uint64_t index = member_durable_index(c, &c->peers[i], common);
 		size_t at = n;
 
-		if (index <= least || !clog__contains_node(voters->ids, voters->n, c->peers[i].node))
+		if (index <= least || !node_ids_contain(voters->ids, voters->n, c->peers[i].node))
 			continue;
 		for (n++; at && c->acked[at - 1] < index; at--)
 			c->acked[at] = c->acked[at - 1];

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "clusterd/core/log/clog_internal.h"
+#include "lib/base/node_ids.h"
 #include "lib/base/sorted.h"
 #include "proto/command.pb-c.h"
 
@@ -168,7 +169,7 @@ void clog__drop_proposals(struct clog *c)
 
 bool clog__has_direct_link(const struct clog *c, uint32_t node)
 {
-	return clog__contains_node(c->links, c->n_links, node);
+	return node_ids_contain(c->links, c->n_links, node);
 }
 
 static void drop_out_of_order_appends(struct clog *c)

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "clusterd/core/log/clog_internal.h"
+#include "lib/base/node_ids.h"
 
 void clog_suspend_voting(struct clog *c, bool mute)
 {
@@ -65,7 +66,7 @@ static size_t count_election_votes(const struct clog *c, const uint32_t *voters,
 	size_t votes = 0;
 
 	for (size_t i = 0; i < c->n_statements; i++)
-		votes += clog__contains_node(voters, n, c->statements[i]);
+		votes += node_ids_contain(voters, n, c->statements[i]);
 	return votes;
 }
 
@@ -85,13 +86,13 @@ static bool has_half_of_voters(const struct clog *c, const uint32_t *voters, siz
 static bool are_other_voters_fenced(const struct clog *c, const uint32_t *voters, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
-		bool counts = clog__contains_node(c->statements, c->n_statements, voters[i]) ||
+		bool counts = node_ids_contain(c->statements, c->n_statements, voters[i]) ||
 			      MUTANT(alone_without_confirmation);
 
 		for (size_t k = 0; k < c->n_members && !counts; k++) {
 			const Gantry__ClogSync *s = c->peers[k].sync;
 
-			counts = s && clog__contains_node(s->fenced, s->n_fenced, voters[i]);
+			counts = s && node_ids_contain(s->fenced, s->n_fenced, voters[i]);
 		}
 		if (!counts)
 			return false;
@@ -153,7 +154,7 @@ static void set_election_voters(struct clog *c, const Gantry__ClogSync *best, bo
 	c->deciding_voters = mem_realloc(c->deciding_voters, (best->n_voters + c->n_statements) * sizeof(uint32_t));
 	c->deciding_old = mem_realloc(c->deciding_old, (best->n_old_voters + 1) * sizeof(uint32_t));
 	for (size_t i = 0; i < best->n_voters; i++)
-		if (!alone || clog__contains_node(c->statements, c->n_statements, best->voters[i]))
+		if (!alone || node_ids_contain(c->statements, c->n_statements, best->voters[i]))
 			c->deciding_voters[c->n_deciding_voters++] = best->voters[i];
 	/* No voter is left: every member with a log becomes one. */
 	for (size_t i = 0, none = !c->n_deciding_voters; none && i < c->n_statements; i++)
@@ -254,7 +255,7 @@ void clog__on_voters_fenced(struct clog *c, const uint32_t *nodes, size_t n, uin
 	c->n_fenced = 0;
 	c->recovery_ms = recovery_ms;
 	for (size_t i = 0; i < n; i++)
-		if (!clog__contains_node(c->members, c->n_members, nodes[i]))
+		if (!node_ids_contain(c->members, c->n_members, nodes[i]))
 			c->fenced[c->n_fenced++] = nodes[i];
 	clog__restart_election(c, "the other voters are confirmed dead");
 }
@@ -299,7 +300,7 @@ void clog_get_status(const struct clog *c, struct clog_status *ret)
 	known_voters(c, &ret->voters, &ret->n_voters);
 	ret->quorum = ret->n_voters / 2 + 1;
 	for (size_t i = 0; c->phase == CLOG_SYNC && i < c->n_members; i++)
-		here += clog__contains_node(ret->voters, ret->n_voters, c->members[i]);
+		here += node_ids_contain(ret->voters, ret->n_voters, c->members[i]);
 	if (c->phase == CLOG_SYNC && !c->decided && ret->n_voters && here < ret->quorum)
 		ret->phase = CLOG_IDLE;
 	switch (ret->phase) {

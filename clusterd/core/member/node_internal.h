@@ -486,7 +486,6 @@ void node__enqueue_clog_event(struct node *n, const struct clog_event *event);
 bool node__worker_has_lease(const struct node *n);
 struct node_member_link *node__find_upstream_conn(const struct node_worker *w, uint32_t node_id);
 bool node__is_upstream_responsive(const struct node *n, const struct node_member_link *m);
-bool node__id_in_list(const uint32_t *list, size_t n, uint32_t node_id);
 void node__on_proposal_committed(struct node *n, uint64_t cookie, const Gantry__CommandResult *result);
 void node__on_proposal_dropped(struct node *n, uint64_t cookie, int rc);
 

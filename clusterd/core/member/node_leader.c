@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/node_ids.h"
+
 /* The leader acts only while one of its own messages, sent at most this long ago, has returned through the group, and
  * with it everything ordered before. After a process was stopped, its timers may expire before it learns that it is no
  * longer the leader. */
@@ -177,7 +179,7 @@ static void record_corosync_ring_hosts(struct node *n)
 		return;
 	l->ring_seen = true;
 	for (size_t i = 0; i < n->n_ring; i++)
-		if (!node__id_in_list(l->seen, l->n_seen, n->ring[i]) && l->n_seen < LIMIT_MEMBERS)
+		if (!node_ids_contain(l->seen, l->n_seen, n->ring[i]) && l->n_seen < LIMIT_MEMBERS)
 			l->seen[l->n_seen++] = n->ring[i];
 }
 
@@ -187,7 +189,7 @@ static bool corosync_ring_has_majority(const struct node *n, const struct clog_s
 	size_t here = 0;
 
 	for (size_t i = 0; i < st->n_voters; i++)
-		here += node__id_in_list(n->ring, n->n_ring, st->voters[i]);
+		here += node_ids_contain(n->ring, n->n_ring, st->voters[i]);
 	return here * 2 > st->n_voters;
 }
 
@@ -279,7 +281,7 @@ static void propose_new_voter(struct node *n)
 		Gantry__CmdHostAdd add = GANTRY__CMD_HOST_ADD__INIT;
 		Gantry__Host *host = model_host_by_node_id(&n->model, st.synced[i]);
 
-		if (!host || host->worker || host->demoting || node__id_in_list(s->voters, s->n_voters, st.synced[i]))
+		if (!host || host->worker || host->demoting || node_ids_contain(s->voters, s->n_voters, st.synced[i]))
 			continue;
 		node__log_message(n, NODE_NOTICE, "host %s holds the log: it gets a vote", host->name);
 		add.host = host;
@@ -298,7 +300,7 @@ static bool has_quorum_without_host(const struct clog_status *st, uint32_t node_
 
 	for (size_t i = 0; i < st->n_voters; i++) {
 		others += st->voters[i] != node_id;
-		here += st->voters[i] != node_id && node__id_in_list(st->synced, st->n_synced, st->voters[i]);
+		here += st->voters[i] != node_id && node_ids_contain(st->synced, st->n_synced, st->voters[i]);
 	}
 	return 2 * here > others;
 }
@@ -307,12 +309,12 @@ static bool has_quorum_without_host(const struct clog_status *st, uint32_t node_
  * must have the log, or still be a worker and know that its promotion was taken back. */
 static bool may_demote_host_to_worker(const struct node *n, const struct clog_status *st, const Gantry__Host *h)
 {
-	if (node__id_in_list(st->voters, st->n_voters, h->node_id))
+	if (node_ids_contain(st->voters, st->n_voters, h->node_id))
 		return has_quorum_without_host(st, h->node_id);
 	if (h->runs_dlm)
 		return false;
 	/* Until its agent has reported, runs_dlm may be that of an earlier boot. */
-	return (node__id_in_list(st->synced, st->n_synced, h->node_id) &&
+	return (node_ids_contain(st->synced, st->n_synced, h->node_id) &&
 		h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE && h->agent_connected) ||
 	       node__has_worker_rejoined(n, h);
 }

@@ -8,6 +8,7 @@
 
 #include <stdio.h>
 
+#include "lib/base/node_ids.h"
 #include "lib/cluster/derived.h"
 
 #define QUERY_RETRY_MS 10000
@@ -53,8 +54,8 @@ static void query_own_membership_once(struct node *n, const Gantry__Host *h)
 	struct node_membership *p = &n->membership;
 
 	if (h->node_id == n->node_id || !derived_is_corosync_member(h) ||
-	    node__id_in_list(n->ring, n->n_ring, h->node_id) ||
-	    node__id_in_list(p->requested, p->n_requested, h->node_id) || p->n_requested == LIMIT_MEMBERS)
+	    node_ids_contain(n->ring, n->n_ring, h->node_id) ||
+	    node_ids_contain(p->requested, p->n_requested, h->node_id) || p->n_requested == LIMIT_MEMBERS)
 		return;
 	p->requested[p->n_requested++] = h->node_id;
 	node__query_own_membership(n, h);

@@ -9,6 +9,7 @@
 
 #include "lib/cluster/derived.h"
 #include "clusterd/core/member/node_internal.h"
+#include "lib/base/node_ids.h"
 
 #define RECOVER_TRY_MS 2000
 #define RECOVER_MAX_MS 30000
@@ -40,7 +41,7 @@ static void refuse_quorum_recovery(struct node *n, Gantry__Status status, const 
 
 static bool is_corosync_member_absent(const struct clog_status *st, const Gantry__Host *h)
 {
-	return derived_is_corosync_member(h) && !node__id_in_list(st->members, st->n_members, h->node_id);
+	return derived_is_corosync_member(h) && !node_ids_contain(st->members, st->n_members, h->node_id);
 }
 
 /* Refuses if this host cannot continue without the others; returns true if it has answered. */
@@ -92,17 +93,17 @@ static bool refuse_wrong_recovery_hosts(struct node *n, const struct clog_status
 		}
 		if (h->worker)
 			continue;
-		if (!is_corosync_member_absent(st, h) || node__id_in_list(n->ring, n->n_ring, h->node_id)) {
+		if (!is_corosync_member_absent(st, h) || node_ids_contain(n->ring, n->n_ring, h->node_id)) {
 			refuse_quorum_recovery(n, STATUS(CONSTRAINT), "host '%s' is not gone: its %s responds", h->name,
 					       is_corosync_member_absent(st, h) ? "corosync" : "clusterd");
 			return true;
 		}
-		if (!node__id_in_list(r->hosts, r->n_hosts, h->node_id) && r->n_hosts < LIMIT_MEMBERS)
+		if (!node_ids_contain(r->hosts, r->n_hosts, h->node_id) && r->n_hosts < LIMIT_MEMBERS)
 			r->hosts[r->n_hosts++] = h->node_id;
 	}
 	for (size_t i = 0; i < s->n_hosts; i++) {
 		if (!is_corosync_member_absent(st, s->hosts[i]) ||
-		    node__id_in_list(r->hosts, r->n_hosts, s->hosts[i]->node_id))
+		    node_ids_contain(r->hosts, r->n_hosts, s->hosts[i]->node_id))
 			continue;
 		refuse_quorum_recovery(
 			n, STATUS(CONSTRAINT),
@@ -197,7 +198,7 @@ void node__on_quorum_recovery_reply(struct node *n, uint32_t node_id, int rc)
 	const Gantry__Host *h = model_host_by_node_id(&n->model, node_id);
 	struct node_recover *r = &n->recover;
 
-	if (!r->cb || !h || !node__id_in_list(r->requested, r->n_requested, node_id))
+	if (!r->cb || !h || !node_ids_contain(r->requested, r->n_requested, node_id))
 		return;
 	if (rc == 0) {
 		refuse_quorum_recovery(n, STATUS(CONSTRAINT),

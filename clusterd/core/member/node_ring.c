@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/deadlines.h"
+#include "lib/base/node_ids.h"
 
 void node__on_peer_corosync_exit(struct node *n, uint32_t node_id)
 {
@@ -29,7 +30,7 @@ void node__on_ring_change(struct node *n, const struct node_event *e)
 	memcpy(n->ring, e->u.ring.nodes, n->n_ring * sizeof(*n->ring));
 	for (size_t i = 0; i < n->n_returning; i++)
 		if (n->now_ms < n->returning[i].until_ms &&
-		    !node__id_in_list(n->ring, n->n_ring, n->returning[i].node_id))
+		    !node_ids_contain(n->ring, n->n_ring, n->returning[i].node_id))
 			n->returning[kept++] = n->returning[i];
 	n->n_returning = kept;
 	for (size_t i = 0; i < e->u.ring.n_ended; i++)

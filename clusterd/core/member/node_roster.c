@@ -11,6 +11,7 @@
 
 #include "lib/base/cleanup.h"
 #include "lib/base/deadlines.h"
+#include "lib/base/node_ids.h"
 #include "lib/base/sorted.h"
 
 #define CONFIRMED_MS 3000 /* see node__is_worker_roster_acked() */
@@ -233,7 +234,7 @@ static uint64_t quorum_acked_worker_roster_seq(const struct node *n, const struc
 
 		for (size_t k = 0; k < r->n_members; k++)
 			votes += r->members[k].echoed >= r->members[i].echoed &&
-				 node__id_in_list(st->voters, st->n_voters, r->members[k].node_id);
+				 node_ids_contain(st->voters, st->n_voters, r->members[k].node_id);
 		if (votes >= st->quorum && r->members[i].echoed > best)
 			best = r->members[i].echoed;
 	}
@@ -369,7 +370,7 @@ void node__announce_worker_disconnect(struct node *n, uint32_t worker)
 {
 	Gantry__Roster *next = pending_worker_roster(n);
 
-	if (!node__id_in_list(next->closed, next->n_closed, worker))
+	if (!node_ids_contain(next->closed, next->n_closed, worker))
 		pb_u32_append(&next->closed, &next->n_closed, worker);
 }
 

@@ -218,14 +218,6 @@ const Gantry__AgentReport *node_last_agent_report(const struct node *n)
 	return n->agent.report;
 }
 
-bool node__id_in_list(const uint32_t *list, size_t n, uint32_t node_id)
-{
-	for (size_t i = 0; i < n; i++)
-		if (list[i] == node_id)
-			return true;
-	return false;
-}
-
 void node__on_proposal_committed(struct node *n, uint64_t cookie, const Gantry__CommandResult *result)
 {
 	struct proposal *p = proposals_find(&n->proposals, cookie);

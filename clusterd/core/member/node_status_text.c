@@ -2,12 +2,14 @@
 
 #include <inttypes.h>
 
+#include "lib/base/node_ids.h"
+
 static size_t count_present_voters(const struct clog_status *st)
 {
 	size_t here = 0;
 
 	for (size_t i = 0; i < st->n_voters; i++)
-		here += node__id_in_list(st->members, st->n_members, st->voters[i]);
+		here += node_ids_contain(st->members, st->n_members, st->voters[i]);
 	return here;
 }
 
@@ -24,7 +26,7 @@ static void format_voter_names(const struct node *n, const struct clog_status *s
 	for (size_t i = 0; i < st->n_voters; i++) {
 		const Gantry__Host *h = model_host_by_node_id(&n->model, st->voters[i]);
 
-		if (node__id_in_list(st->members, st->n_members, st->voters[i]) != here)
+		if (node_ids_contain(st->members, st->n_members, st->voters[i]) != here)
 			continue;
 		if (h)
 			buf_printf(out, "%s%s", comma, h->name);
@@ -40,8 +42,8 @@ static const char *find_unfenced_host(const struct node *n, const struct clog_st
 	for (size_t i = 0; i < st->n_voters; i++) {
 		const Gantry__Host *h = model_host_by_node_id(&n->model, st->voters[i]);
 
-		if (h && !node__id_in_list(st->members, st->n_members, h->node_id) &&
-		    !node__id_in_list(n->tie.fenced, n->tie.n_fenced, h->node_id))
+		if (h && !node_ids_contain(st->members, st->n_members, h->node_id) &&
+		    !node_ids_contain(n->tie.fenced, n->tie.n_fenced, h->node_id))
 			return h->name;
 	}
 	return "HOST";
@@ -54,9 +56,9 @@ static void describe_tiebreak_fencing(const struct node *n, const struct clog_st
 
 	for (size_t i = 0; i < st->n_voters; i++) {
 		const Gantry__Host *h = model_host_by_node_id(&n->model, st->voters[i]);
-		bool fenced = h && node__id_in_list(t->fenced, t->n_fenced, h->node_id);
+		bool fenced = h && node_ids_contain(t->fenced, t->n_fenced, h->node_id);
 
-		if (!h || (!fenced && !node__id_in_list(t->fencing, t->n_fencing, h->node_id)))
+		if (!h || (!fenced && !node_ids_contain(t->fencing, t->n_fencing, h->node_id)))
 			continue;
 		buf_printf(out, "%s%s is %s", comma, h->name, fenced ? "confirmed dead" : "being fenced");
 		comma = ", ";

@@ -22,6 +22,7 @@
 #include <string.h>
 
 #include "lib/base/deadlines.h"
+#include "lib/base/node_ids.h"
 
 #define TIE_DELAY_MS 6000
 #define TIE_POLL_MS 1000 /* some devices serve one client at a time: the other host's `off` goes first */
@@ -31,7 +32,7 @@
 
 static void add_node_id(uint32_t *list, size_t *count, uint32_t id)
 {
-	if (!node__id_in_list(list, *count, id) && *count < LIMIT_MEMBERS)
+	if (!node_ids_contain(list, *count, id) && *count < LIMIT_MEMBERS)
 		list[(*count)++] = id;
 }
 
@@ -56,7 +57,7 @@ static bool is_even_voter_split(const struct node *n, const struct clog_status *
 	if (st->phase != CLOG_IDLE)
 		return false;
 	for (size_t i = 0; i < st->n_voters; i++)
-		here += node__id_in_list(st->members, st->n_members, st->voters[i]);
+		here += node_ids_contain(st->members, st->n_members, st->voters[i]);
 	if (MUTANT(fence_storm))
 		return here;
 	return st->n_voters >= 2 && 2 * here == st->n_voters && clog_is_even_split(n->clog);
@@ -68,7 +69,7 @@ static uint32_t tiebreak_lowest_voter_in_partition(const struct clog_status *st)
 	uint32_t lowest = 0;
 
 	for (size_t i = 0; i < st->n_voters; i++)
-		if (node__id_in_list(st->members, st->n_members, st->voters[i]) && (!lowest || st->voters[i] < lowest))
+		if (node_ids_contain(st->members, st->n_members, st->voters[i]) && (!lowest || st->voters[i] < lowest))
 			lowest = st->voters[i];
 	return lowest;
 }
@@ -76,8 +77,8 @@ static uint32_t tiebreak_lowest_voter_in_partition(const struct clog_status *st)
 static bool list_contains_absent_voter(const struct clog_status *st, const uint32_t *list, size_t n)
 {
 	for (size_t i = 0; i < st->n_voters; i++)
-		if (!node__id_in_list(st->members, st->n_members, st->voters[i]) &&
-		    node__id_in_list(list, n, st->voters[i]))
+		if (!node_ids_contain(st->members, st->n_members, st->voters[i]) &&
+		    node_ids_contain(list, n, st->voters[i]))
 			return true;
 	return false;
 }
@@ -146,8 +147,8 @@ static void fence_other_partition(struct node *n, const struct clog_status *st, 
 		struct node_action a = {.type = NODE_ACTION_FENCE, .u.fence.check = check_only};
 		uint32_t id = st->voters[i];
 
-		if (node__id_in_list(st->members, st->n_members, id) || node__id_in_list(t->fenced, t->n_fenced, id) ||
-		    node__id_in_list(t->fencing, t->n_fencing, id))
+		if (node_ids_contain(st->members, st->n_members, id) || node_ids_contain(t->fenced, t->n_fenced, id) ||
+		    node_ids_contain(t->fencing, t->n_fencing, id))
 			continue;
 		a.u.fence.host = model_host_by_node_id(&n->model, id);
 		if (!a.u.fence.host || !a.u.fence.host->n_fence) {
@@ -178,8 +179,8 @@ static void report_fenced_voters_to_clog(struct node *n, const struct clog_statu
 	struct node_tie *t = &n->tie;
 
 	for (size_t i = 0; i < st->n_voters; i++)
-		if (!node__id_in_list(st->members, st->n_members, st->voters[i]) &&
-		    !node__id_in_list(t->fenced, t->n_fenced, st->voters[i]))
+		if (!node_ids_contain(st->members, st->n_members, st->voters[i]) &&
+		    !node_ids_contain(t->fenced, t->n_fenced, st->voters[i]))
 			return;
 	t->given = true;
 	node__log_message(n, NODE_WARNING, "all other voters are confirmed dead: this half continues alone");
@@ -240,7 +241,7 @@ bool node__tiebreak_on_fenced(struct node *n, const char *host, int rc, const ch
 	struct node_tie *t = &n->tie;
 	uint64_t wait;
 
-	if (!h || !node__id_in_list(t->fencing, t->n_fencing, h->node_id))
+	if (!h || !node_ids_contain(t->fencing, t->n_fencing, h->node_id))
 		return false;
 	for (size_t i = 0; i < t->n_fencing; i++)
 		if (t->fencing[i] == h->node_id)
@@ -277,9 +278,9 @@ void node__tiebreak_confirm_host_off(struct node *n, const char *host)
 	struct clog_status st;
 
 	node_clog_status(n, &st);
-	if (!h || n->stopped || !is_even_voter_split(n, &st) || node__id_in_list(st.members, st.n_members, h->node_id))
+	if (!h || n->stopped || !is_even_voter_split(n, &st) || node_ids_contain(st.members, st.n_members, h->node_id))
 		return;
-	if (node__id_in_list(n->ring, n->n_ring, h->node_id)) {
+	if (node_ids_contain(n->ring, n->n_ring, h->node_id)) {
 		node__log_message(n, NODE_WARNING, "%s is not off: its corosync responds", host);
 		return;
 	}

@@ -2,6 +2,8 @@
 
 #include <stdbool.h>
 
+#include "lib/base/node_ids.h"
+
 static void expire_clean_cpg_leaves(struct cpg_exits *e, uint64_t now_ms)
 {
 	size_t n = 0;
@@ -21,14 +23,6 @@ void cpg_exits_record_clean_leave(struct cpg_exits *e, uint32_t node, uint64_t n
 	e->list[e->n++].ms = now_ms;
 }
 
-static bool contains_node_id(const uint32_t *list, size_t n, uint32_t node)
-{
-	for (size_t i = 0; i < n; i++)
-		if (list[i] == node)
-			return true;
-	return false;
-}
-
 size_t cpg_exits_find_clean_ring_leaves(struct cpg_exits *e, const uint32_t *members, size_t n, uint64_t now_ms,
 					uint32_t *ret)
 {
@@ -36,9 +30,9 @@ size_t cpg_exits_find_clean_ring_leaves(struct cpg_exits *e, const uint32_t *mem
 
 	expire_clean_cpg_leaves(e, now_ms);
 	for (size_t i = 0; i < e->n; i++) {
-		if (contains_node_id(members, n, e->list[i].node))
+		if (node_ids_contain(members, n, e->list[i].node))
 			e->list[kept++] = e->list[i];
-		else if (!contains_node_id(ret, n_ret, e->list[i].node))
+		else if (!node_ids_contain(ret, n_ret, e->list[i].node))
 			ret[n_ret++] = e->list[i].node;
 	}
 	e->n = kept;

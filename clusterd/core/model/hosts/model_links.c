@@ -6,6 +6,7 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/ip_prefix.h"
+#include "lib/base/node_ids.h"
 #include "lib/cluster/cluster_link.h"
 #include "lib/cluster/condition.h"
 #include "lib/cluster/derived.h"
@@ -61,21 +62,14 @@ int model_check_corosync_can_change(const struct model *m, struct err *err)
 	return 0;
 }
 
-static bool has_loaded_node(const Gantry__Host *h, uint32_t node_id)
-{
-	for (size_t i = 0; i < h->n_corosync_nodes; i++)
-		if (h->corosync_nodes[i] == node_id)
-			return true;
-	return false;
-}
-
 int model_check_ring_has_loaded_host(const struct model *m, const uint32_t *ring, size_t n, const Gantry__Host *added,
 				     struct err *err)
 {
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__Host *h = model_host_by_node_id(m, ring[i]);
 
-		if (h && h != added && derived_is_corosync_member(h) && !has_loaded_node(h, added->node_id))
+		if (h && h != added && derived_is_corosync_member(h) &&
+		    !node_ids_contain(h->corosync_nodes, h->n_corosync_nodes, added->node_id))
 			return err_set_status(err, EAGAIN, STATUS(RETRY),
 					      "host %s has not added %s to its corosync yet: ensure that its clusterd "
 					      "runs ('clusterctl cluster verify'), and try again",
