@@ -18,12 +18,14 @@ static int print_wait_interrupted_message(const struct model_watch *w, int rc)
 }
 
 /* A host that changes its role knows no token until it has the cluster's state again. */
-static int fetch_watched_state(struct invocation *inv, const struct model_watch *w, Gantry__CtlModel **ret)
+static int fetch_watched_state(struct invocation *inv, const struct model_watch *w, uint64_t until_ms,
+			       Gantry__CtlModel **ret)
 {
 	for (unsigned polls = 0;; polls++) {
 		int rc = w->kinds ? cmd_fetch_objects(inv, w->kinds, ret) : cmd_fetch_cluster_state(inv, ret);
 
-		if (rc != -EREMOTEIO || inv->err.status != STATUS(UNAVAILABLE) || polls == UNAVAILABLE_POLLS_MAX)
+		if (rc != -EREMOTEIO || inv->err.status != STATUS(UNAVAILABLE) || polls == UNAVAILABLE_POLLS_MAX ||
+		    clock_monotonic_ms() >= until_ms)
 			return rc;
 		inv->err = (struct err){0};
 		rc = ctl_sleep(inv->client, POLL_MS, &inv->err);
@@ -39,7 +41,7 @@ int model_watch_poll_until_done(struct invocation *inv, const struct model_watch
 
 	for (;;) {
 		Gantry__CtlModel *m = NULL;
-		int rc = fetch_watched_state(inv, w, &m);
+		int rc = fetch_watched_state(inv, w, until_ms, &m);
 		if (rc < 0)
 			return rc == -EINTR ? print_wait_interrupted_message(w, 130) : rc;
 		char *now = w->progress(w->data, m);
