@@ -475,9 +475,7 @@ static bool spec_matches_saved_image(const Gantry__ImageHeader *h, const Gantry_
 	bool same;
 
 	next_spec_copy_metadata(like, spec);
-	/* How the host schedules the guest can be changed at any time. */
-	like->cpu_weight = spec->cpu_weight;
-	like->cap_percent = spec->cap_percent;
+	/* Pinning can be changed at any time. */
 	pb_set_string_array(&like->cpus, &like->n_cpus, spec->cpus, spec->n_cpus);
 	pb_set_string_array(&like->cpus_soft, &like->n_cpus_soft, spec->cpus_soft, spec->n_cpus_soft);
 	pb_set_string(&like->vm_genid, spec->vm_genid);

@@ -74,6 +74,8 @@ void next_spec_copy_metadata(Gantry__DomainSpec *spec, const Gantry__DomainSpec 
 	for (unsigned i = 0; i < kind->n_fields; i++)
 		if (next_spec_is_metadata_change(&kind->fields[i], spec, other))
 			pb_field_swap(spec, other, &kind->fields[i]);
+	spec->cpu_weight = of->cpu_weight;
+	spec->cap_percent = of->cap_percent;
 	gantry__domain_spec__free_unpacked(other, NULL);
 }
 
@@ -238,8 +240,6 @@ Gantry__DomainSpec *next_spec_after_revert(const Gantry__Domain *d, const Gantry
 	Gantry__DomainSpec *spec = pb_clone(*s->image ? s->spec : d->spec);
 
 	next_spec_copy_metadata(spec, d->spec);
-	spec->cpu_weight = d->spec->cpu_weight;
-	spec->cap_percent = d->spec->cap_percent;
 	/* What the TPM has sealed opens only with the keys of that time. */
 	if (firmware_has_nvram_store(spec)) {
 		spec->secure_boot = s->spec->secure_boot;

@@ -15,7 +15,7 @@ bool next_spec_same_disk_but_io_limits(const Gantry__Disk *a, const Gantry__Disk
  * also while the domain runs or is saved. */
 bool next_spec_is_metadata_change(const ProtobufCFieldDescriptor *f, const Gantry__DomainSpec *spec,
 				  const Gantry__DomainSpec *next);
-/* Copies these fields from `of` to spec. */
+/* Copies these fields from `of` to spec, and the CPU weight and cap, which only the host's scheduler sees. */
 void next_spec_copy_metadata(Gantry__DomainSpec *spec, const Gantry__DomainSpec *of);
 /* Removes from spec what the cluster has chosen for this run and no user has set. */
 void next_spec_clear_auto_values(Gantry__DomainSpec *spec);
