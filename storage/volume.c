@@ -123,6 +123,11 @@ static void finish_volume_task(struct volume_task *t)
 
 static int set_volume_name_taken_error(struct volume_task *t, const char *file)
 {
+	if (pool_is_replicated(t->pool))
+		return err_set(&t->err, EEXIST,
+			       "volume '%s/%s': the file %s " VOLUME_NAME_TAKEN
+			       ", perhaps from before this host was removed: move it away, or delete it",
+			       t->pool->name, t->volume->name, file);
 	return err_set(&t->err, EEXIST,
 		       "volume '%s/%s': the file %s " VOLUME_NAME_TAKEN
 		       ": 'clusterctl vol adopt %s/%s' takes it over as it is; or choose another name",

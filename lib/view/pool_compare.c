@@ -298,8 +298,10 @@ static void check_pool_orphan_files(const Gantry__ClusterModel *s, const Gantry_
 			    "%s is an incomplete volume that nobody uses", name);
 		else
 			add(f, WARNING, "stray-volume", str_printf("pool %s", p->name),
-			    str_printf("add it with 'clusterctl vol adopt %s/%s'; or, if nobody needs it, on %s: %s",
-				       p->name, name, replies->host, remove),
+			    pool_is_replicated(p) ? str_printf("if nobody needs it, on %s: %s", replies->host, remove)
+						  : str_printf("add it with 'clusterctl vol adopt %s/%s'; or, if "
+							       "nobody needs it, on %s: %s",
+							       p->name, name, replies->host, remove),
 			    "%s is not a volume of the cluster", name);
 	}
 }

@@ -4,8 +4,9 @@
 #include "clusterd/core/manager/manager.h"
 #include "tests/unit/model_fixture.h"
 
-/* Lets a new leader decide for so many seconds, and applies what it proposes. */
-static inline void lead(struct fixture *f, unsigned seconds)
+/* Lets a new leader decide for so many seconds, and applies what it proposes. `agents`, unless NULL, is called after
+ * each second. */
+static inline void lead_with_agents(struct fixture *f, unsigned seconds, void (*agents)(struct fixture *f))
 {
 	static const uint32_t members[] = {1, 2, 3};
 	struct manager *mgr = manager_new();
@@ -29,7 +30,14 @@ static inline void lead(struct fixture *f, unsigned seconds)
 			fixture_apply(f, commands[i]);
 			gantry__command__free_unpacked(commands[i], NULL);
 		}
+		if (agents)
+			agents(f);
 		e.type = MANAGER_EVENT_TICK;
 	}
 	manager_free(mgr);
+}
+
+static inline void lead(struct fixture *f, unsigned seconds)
+{
+	lead_with_agents(f, seconds, NULL);
 }

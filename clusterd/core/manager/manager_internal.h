@@ -28,7 +28,7 @@
 struct pending {
 	const char *kind; /* a literal */
 	char *name;
-	uint32_t host; /* for a start: the node id of the host */
+	uint32_t host; /* for a start or a replica: the node id of the host */
 	uint64_t state;
 	uint64_t again_ms;
 	uint64_t since_ms; /* manager__state_entered_at_ms() */

@@ -84,6 +84,7 @@ static void choose_volume_replica_host(struct manager *mgr, const struct model *
 				       const Gantry__Domain *d, const char *beside)
 {
 	char id[2 * LIMIT_NAME_CHARS + 2];
+	struct pending *last;
 	const char *host;
 	Gantry__Command *c;
 
@@ -91,10 +92,12 @@ static void choose_volume_replica_host(struct manager *mgr, const struct model *
 	    !needs_replica_host(mgr, m, v, beside))
 		return;
 	snprintf(id, sizeof(id), "%s/%s", v->pool, v->name);
-	host = model_choose_replica_host(m, v, d);
+	last = manager__get_pending_decision(mgr, "replica", id);
+	host = model_choose_replica_host(m, v, d, v->replica ? 0 : last->host);
 	if (!host || (v->replica && model_str_equal(host, v->replica->host)) ||
 	    !manager__may_repeat_decision(mgr, "replica", id, m->state->applied_epoch, REPLICA_AGAIN_MS))
 		return;
+	last->host = model_host(m, host)->node_id;
 	c = manager__propose(mgr, "%s gets a replica of %s%s%s", host, id, v->replica ? " instead of " : "",
 			     v->replica ? v->replica->host : "");
 	c->body_case = GANTRY__COMMAND__BODY_REPLICA_PLACE;

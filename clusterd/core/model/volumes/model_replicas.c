@@ -274,6 +274,7 @@ struct choice {
 	const Gantry__Host *host;
 	size_t beside;	 /* replicas of the domain's other volumes, without which it could not start there */
 	bool has_former; /* a kept replica, which only lacks what has changed */
+	uint32_t turn;	 /* after a failure: how far its node id is behind that of the host that has failed */
 	bool other_rack;
 	uint64_t used_bytes; /* by volumes of this pool */
 };
@@ -284,6 +285,8 @@ static bool is_better_replica_host(const struct choice *a, const struct choice *
 		return !b->host || a->beside > b->beside;
 	if (a->has_former != b->has_former)
 		return a->has_former;
+	if (a->turn != b->turn)
+		return a->turn < b->turn;
 	return a->other_rack != b->other_rack ? a->other_rack : a->used_bytes < b->used_bytes;
 }
 
@@ -296,7 +299,8 @@ static bool are_volumes_of_same_domain(const Gantry__Domain *d, const Gantry__Vo
 	return d ? derived_disk_of_volume(d->spec, other) != NULL : v->unwritten && other->unwritten;
 }
 
-const char *model_choose_replica_host(const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d)
+const char *model_choose_replica_host(const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d,
+				      uint32_t failed)
 {
 	const char *rack = rack_of_host(model_host(m, v->host));
 	struct choice best = {0};
@@ -307,6 +311,7 @@ const char *model_choose_replica_host(const struct model *m, const Gantry__Volum
 		if (!can_host_hold_replica(m, c.host, v))
 			continue;
 		c.has_former = find_leftover_replica(m, v->pool, v->name, c.host->name) != NULL;
+		c.turn = failed ? c.host->node_id - failed - 1 : 0; /* wraps around */
 		c.other_rack = !model_str_equal(rack_of_host(c.host), rack);
 		for (size_t k = 0; k < m->state->n_volumes; k++) {
 			const Gantry__Volume *other = m->state->volumes[k];
@@ -379,7 +384,7 @@ void model__replica_create(struct model_apply *a, Gantry__Volume *v)
 	v->replica_set->id = a->index;
 	v->replica_set->verified_ms = a->cmd->time_ms;
 	v->unwritten = !*v->copy_of && !v->file && !v->backup && !v->move_task;
-	host = model_choose_replica_host(a->m, v, NULL);
+	host = model_choose_replica_host(a->m, v, NULL, 0);
 	if (host)
 		begin_secondary_replica(a, v, host);
 }

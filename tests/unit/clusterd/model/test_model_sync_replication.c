@@ -431,6 +431,28 @@ static void test_volume_whose_replica_creation_fails_is_ready_and_gets_another(v
 	fixture_end(&f);
 }
 
+static void fail_on_host_c(struct fixture *f)
+{
+	work(f, "hostB", true);
+	work(f, "hostC", false);
+}
+
+static void test_best_host_that_cannot_create_replica_is_passed_over(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'domain_start': {'domain': 'db1'}}");
+	place(&f, "hostA", 1);
+	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'ssd', 'name': 'db2', 'size_bytes': 512, 'host': "
+		       "'hostA'}}}");
+	work(&f, "hostA", true);
+	assert_string_equal(model_volume(&f.m, "ssd", "db2")->replica->host, "hostC");
+	lead_with_agents(&f, 70, fail_on_host_c);
+	assert_true(model_volume_is_on_host(model_volume(&f.m, "ssd", "db2"), "hostB"));
+	fixture_end(&f);
+}
+
 static void test_each_replica_on_host_has_its_own_port(void **state)
 {
 	struct fixture f;
@@ -726,6 +748,7 @@ int main(void)
 		cmocka_unit_test(test_disk_replica_on_dead_host_is_discarded_only_after_new_one_is_synced),
 		cmocka_unit_test(test_removing_dead_primary_host_promotes_stale_replica_without_autostart),
 		cmocka_unit_test(test_volume_whose_replica_creation_fails_is_ready_and_gets_another),
+		cmocka_unit_test(test_best_host_that_cannot_create_replica_is_passed_over),
 		cmocka_unit_test(test_each_replica_on_host_has_its_own_port),
 		cmocka_unit_test(test_secondary_is_not_replaced_while_primary_is_away),
 		cmocka_unit_test(test_lost_secondary_is_rebuilt_only_after_primary_has_shown_that_it_works),
