@@ -39,6 +39,7 @@ struct volume_replica {
 	char *name;			  /* POOL/VOLUME */
 	char *error;			  /* why its gantry-replica got no image; NULL: it got one */
 	bool missing;			  /* that is the reason */
+	char *peer_error;		  /* why it last lost the other replica since they were equal, or NULL */
 	Gantry__CmdReplicaStatus *status; /* for the cluster; NULL: nothing is known yet */
 	uint64_t reserved_bytes, reserving_bytes, reserving_task; /* capacity for which the image has space */
 	uint64_t verify_began_ms;				  /* 0: no verification runs */
@@ -68,6 +69,7 @@ static void replica_free(struct volume_replica *c)
 	clear_replica_report_and_command(c);
 	gantry__cmd_replica_status__free_unpacked(c->status, NULL);
 	free(c->error);
+	free(c->peer_error);
 	free(c->name);
 	free(c);
 }
@@ -157,6 +159,10 @@ static void replica_on_control_frame(struct rpc_conn *conn, const struct frame *
 	else
 		gantry__replica_report__free_unpacked(c->report, NULL);
 	c->report = report;
+	if (*report->reason)
+		str_set(&c->peer_error, report->reason);
+	else if (report->state == GANTRY__REPLICA_STATE__REPLICA_STATE_EQUAL)
+		str_set(&c->peer_error, NULL);
 	host_schedule_reconcile(&c->agent->host);
 }
 
@@ -677,7 +683,8 @@ void volume_replicas_report(const struct agent *a, Gantry__AgentReport *report, 
 		r->state = c->step.state;
 		r->stuck = c->step.stuck;
 		r->index = c->step.requests ? c->volume->replica->index : 0;
-		pb_set_string(&r->reason, c->report->reason);
+		/* A secondary that fails again and again is connected for a part of the time. */
+		pb_set_string(&r->reason, r->stuck ? c->peer_error : c->report->reason);
 		r->remaining_bytes = c->report->remaining_bytes;
 		r->total_bytes = c->report->total_bytes;
 		PB_APPEND(report, replicas, r);
