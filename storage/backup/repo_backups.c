@@ -121,5 +121,7 @@ int repo_delete_backup(struct repo *repo, const char *domain_uuid, uint64_t time
 	rc = repo->store->ops->exists(repo->store, path, NULL, err);
 	if (rc == 0)
 		rc = repo->store->ops->remove(repo->store, path, err);
+	if (rc == -ENOENT)
+		err_set(err, ENOENT, "it does not have this backup (any more): see 'clusterctl backup list'");
 	return repo__prefix_error(repo, rc, err);
 }

@@ -319,6 +319,7 @@ static void test_backups_are_listed_and_deleted(void **state)
 	assert_int_equal(list(repo, NULL).damaged, 1);
 	assert_int_equal(repo_delete_backup(repo, DOMAIN, 1700000002000, &err), 0);
 	assert_int_equal(repo_delete_backup(repo, DOMAIN, 1700000002000, &err), -ENOENT);
+	assert_non_null(strstr(err.text, "does not have this backup"));
 	assert_int_equal(repo_read_manifest(repo, DOMAIN, 1700000002000, &b, &err), -ENOENT);
 	assert_int_equal(list(repo, NULL).n, 2);
 	free(file);
