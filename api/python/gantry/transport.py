@@ -122,10 +122,10 @@ class Transport:
     def change(self, method: str, target: str, body: Any, etag: str = "", key: str = "") -> tuple[Any, int]:
         """Sends a change until a host answers. Its idempotency key lets it happen once. Returns body and status."""
         headers = {"Idempotency-Key": key or str(uuid.uuid4()), **({"If-Match": etag} if etag else {})}
-        sent = False
+        sent, last_refusal = False, ""
 
         def send_request(link: Link) -> tuple[Any, int] | OutcomeUnknown:
-            nonlocal sent
+            nonlocal sent, last_refusal
             with self._reusing(link):
                 sent_before, sent = sent, True
                 reply = self._send(link, method, target, body, headers)
@@ -133,6 +133,7 @@ class Transport:
                     return read_json(reply), reply.status
                 except Unavailable as refusal:
                     sent = sent_before or refusal.exit_status != EXIT_RETRY
+                    last_refusal = str(refusal)
                     raise
                 except OutcomeUnknown as unknown:
                     if "Idempotent-Replayed" in reply.headers:
@@ -149,6 +150,8 @@ class Transport:
                 f"send it again with idempotency_key='{headers['Idempotency-Key']}'"
             ) from why
         if isinstance(outcome, OutcomeUnknown):
+            if last_refusal:
+                outcome.args = (f"{outcome}; an earlier try was refused: {last_refusal}",)
             raise outcome
         return outcome
 

@@ -239,6 +239,11 @@ def lost_reply():
     cluster.delete("networks/once")
 
 
+def guest_command_without_agent():
+    with raises(gantry.OutcomeUnknown, "does not answer"):
+        gantry.Cluster().post("domains/mute/reboot")
+
+
 def certificates():
     for host in ("hostB", "10.79.0.2:8443"):
         assert gantry.Cluster([host]).get("cluster")["host"] == "hostB"

@@ -116,6 +116,19 @@ def test_python_client_uploads_and_downloads_volumes(cluster, env, scene):
     wait_until("no file is left", lambda: not list(directory.iterdir()), 30)
 
 
+def test_retry_of_command_to_guest_does_not_hide_its_refusal(cluster, env):
+    cluster.put_file("hostA", "/run/mute.cfg", "name = 'mute'\ntype = 'hvm'\nmemory = 32\n")
+    cluster.ctl("create", "/run/mute.cfg", host="hostA")
+    host = cluster.domain("mute")["host"]
+    cluster.lab.service(host, "stop", "gantry-agent")
+    try:
+        play_scene(cluster, env, "guest_command_without_agent")
+    finally:
+        cluster.lab.service(host, "start", "gantry-agent")
+    cluster.ctl("destroy", "mute")
+    cluster.ctl("undefine", "mute")
+
+
 def test_protected_domain_is_not_deleted(cluster, env):
     cluster.ctl("vol", "create", "vms/db1", "1M")
     config = "name = 'db1'\ntype = 'hvm'\nmemory = 32\ndisk = ['vms/db1,qcow2,xvda,rw']\ngantry_notes = 'a\\nb'\n"
