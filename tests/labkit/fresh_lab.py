@@ -10,7 +10,7 @@ import shlex
 import shutil
 import subprocess
 
-from .kvm_lab import SystemdKvmLab
+from .kvm_lab import CPU, SystemdKvmLab
 from .layout import TESTS, TREE, VM_ROOT, host_address
 
 ROOT = TREE / "build-debian-host"
@@ -47,6 +47,8 @@ def make_root(wanted):
 
 class FreshLab(SystemdKvmLab):
     """Needs make_root(). ifupdown configures eth0."""
+
+    other_cpu = CPU  # apt does not work on every CPU that the emulator can make up
 
     def up(self):
         super().up()

@@ -19,10 +19,11 @@ class KvmLab(VmLab):
 
     accel = "kvm"
     vm_memory_mib = 2048
+    other_cpu = f"{CPU},avx2=off"
 
     def hardware(self, host):
         (self.host_state(host) / VM_KVM).touch()
-        return ["-cpu", CPU if host == self.hosts[0] else f"{CPU},avx2=off"]
+        return ["-cpu", CPU if host == self.hosts[0] else self.other_cpu]
 
 
 class SystemdKvmLab(KvmLab, SystemdLab):

@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from labkit.bmc import PASSWORD, bmc_address, start_bmc
-from labkit.cluster import STORE, Cluster
+from labkit.cluster import STORE, Cluster, wait_until
 from labkit.doc_commands import extract
 from labkit.fresh_lab import FreshLab, make_root, relations
 from labkit.lab import TOKEN_MAX_MS
@@ -25,6 +25,7 @@ from test_packages import packages
 
 REPOSITORY = TREE / "build-packages/repository"
 TIMEOUT_S = 600
+COMMAND_TIMEOUT_S = 1800  # each of the self-test's three migrations takes three to seven minutes on two cores
 SSH_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI" + "A" * 43
 IMAGE = b"\xfa\xf4".ljust(510, b"\0") + b"\x55\xaa"  # a boot sector that halts
 EMULATED = f"--accel kvm --timeout {TIMEOUT_S}"  # the hosts are too slow for the test of KVM and for the deadlines
@@ -53,7 +54,7 @@ def commands(section):
 
 def type_command(lab, host, text):
     began = time.monotonic()
-    output = lab.exec(host, ["bash", "-c", f"exec 2>&1; {text}"], timeout=TIMEOUT_S).stdout
+    output = lab.exec(host, ["bash", "-c", f"exec 2>&1; {text}"], timeout=COMMAND_TIMEOUT_S).stdout
     print(f"{host}# {text}  ({time.monotonic() - began:.0f} s)\n{output}", flush=True)
     return output
 
@@ -115,8 +116,8 @@ def test_console_is_served_with_the_certificate_that_the_handbook_names(cluster)
 
 def test_host_that_is_fenced_by_ipmi_boots_with_its_bridge_and_rejoins(cluster):
     cluster.ctl("destroy", "web1")
-    type_command(cluster.lab, "hostA", "clusterctl cluster selftest --fence hostC --yes")
+    type_command(cluster.lab, "hostA", "clusterctl fence test hostC --really --yes")
+    wait_until("hostC is online", lambda: cluster.host("hostC", seen_from="hostA")["state"] == "online", TIMEOUT_S)
     assert [host["boots"] for host in cluster.status()] == [1, 1, 2]
-    cluster.wait_online("hostC")
     cluster.lab.exec("hostC", ["test", "-e", "/sys/class/net/br0/brif/eth0"])
     cluster.lab.exec("hostC", ["cmp", "/sys/class/net/br0/address", "/sys/class/net/eth0/address"])
