@@ -196,7 +196,7 @@ def test_qemu_death_during_agent_downtime_is_reported_as_crash(box, poke):
     again = Poke(box)
     again.goals.update(index=50, domains=poke.goals["domains"])
     again.push()
-    assert "away" in again.wait_domain(DOM, "crashed", 1)["reason"]
+    assert "gantry-agent was not running" in again.wait_domain(DOM, "crashed", 1)["reason"]
     running(again, box, 2)
 
 

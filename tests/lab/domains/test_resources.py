@@ -199,7 +199,7 @@ def test_uefi_variables_persist_across_restart_and_migration(cluster):
 
 def test_clone_of_stopped_domain_copies_disk_gets_new_uuid_and_mac_and_boots(cluster, guest):
     refused = cluster.ctl("clone", guest, "twin", check=False)
-    assert_refused(refused, Status.CONSTRAINT, "stopped")
+    assert_refused(refused, Status.CONSTRAINT, "shut it down first")
     cluster.ctl("destroy", guest, host="hostB")
     cluster.ctl("clone", guest, "twin", "--no-start", host="hostB")
     assert cluster.lab.store_path("twin.raw").read_bytes() == cluster.lab.store_path(f"{guest}.raw").read_bytes()

@@ -8,6 +8,7 @@ import pytest
 
 from labkit.cluster import wait_until
 from labkit.codes import Status, assert_refused
+from labkit.layout import TREE
 
 FAULT = "/run/gantry/fault"
 
@@ -144,7 +145,7 @@ def test_host_failure_during_save_leaves_no_partial_image(cluster, guest):
     wait_until("no half file is left", lambda: not files(cluster), 60)
     cluster.ctl("shutdown", guest)
     checked = subprocess.run(
-        [cluster.lab.build.parent / "tests/lab/support/guest/disklog", cluster.lab.store_path(f"{guest}.raw")],
+        [TREE / "tests/lab/support/guest/disklog", cluster.lab.store_path(f"{guest}.raw")],
         capture_output=True,
         text=True,
     )

@@ -10,6 +10,7 @@ import pytest
 
 from labkit.cluster import wait_until
 from labkit.codes import Status, assert_refused
+from labkit.layout import TREE
 from labkit.linux import patience
 
 FAULT = "/run/gantry/fault"
@@ -333,7 +334,7 @@ def test_memory_and_disk_are_intact_after_migration_faults(cluster, guest):
     assert "VERIFY ok" in cluster.console(guest, "verify", "VERIFY", timeout=60)
     cluster.ctl("shutdown", guest, timeout=90)
     checked = subprocess.run(
-        [cluster.lab.build.parent / "tests/lab/support/guest/disklog", cluster.lab.store_path(f"{guest}.raw")],
+        [TREE / "tests/lab/support/guest/disklog", cluster.lab.store_path(f"{guest}.raw")],
         capture_output=True,
         text=True,
     )
