@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from labkit.bmc import PASSWORD, bmc_address, start_bmc
-from labkit.cluster import STORE, Cluster, wait_until
+from labkit.cluster import STORE, Cluster
 from labkit.doc_commands import extract
 from labkit.fresh_lab import FreshLab, make_root, relations
 from labkit.lab import TOKEN_MAX_MS
@@ -117,7 +117,7 @@ def test_console_is_served_with_the_certificate_that_the_handbook_names(cluster)
 def test_host_that_is_fenced_by_ipmi_boots_with_its_bridge_and_rejoins(cluster):
     cluster.ctl("destroy", "web1")
     type_command(cluster.lab, "hostA", "clusterctl fence test hostC --really --yes")
-    wait_until("hostC is online", lambda: cluster.host("hostC", seen_from="hostA")["state"] == "online", TIMEOUT_S)
+    cluster.wait_online("hostC", timeout=TIMEOUT_S)
     assert [host["boots"] for host in cluster.status()] == [1, 1, 2]
     cluster.lab.exec("hostC", ["test", "-e", "/sys/class/net/br0/brif/eth0"])
     cluster.lab.exec("hostC", ["cmp", "/sys/class/net/br0/address", "/sys/class/net/eth0/address"])
