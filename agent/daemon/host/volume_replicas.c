@@ -57,6 +57,7 @@ struct volume_replica {
 
 static void clear_replica_report_and_command(struct volume_replica *c)
 {
+	str_set(&c->peer_error, NULL);
 	if (c->report)
 		gantry__replica_report__free_unpacked(TAKE_PTR(c->report), NULL);
 	if (c->ordered)
@@ -69,7 +70,6 @@ static void replica_free(struct volume_replica *c)
 	clear_replica_report_and_command(c);
 	gantry__cmd_replica_status__free_unpacked(c->status, NULL);
 	free(c->error);
-	free(c->peer_error);
 	free(c->name);
 	free(c);
 }

@@ -12,7 +12,8 @@ void model__describe_volume_location(const Gantry__Volume *v, const char *host, 
  * volume would have to be copied. */
 const Gantry__Volume *model__find_volume_awaiting_replica(const struct model *m, const Gantry__DomainSpec *spec);
 /* Returns the best host for the volume's secondary replica, or NULL. d: the domain that has the volume, or NULL.
- * failed: the node id of the host that last failed to create it, or 0. After a failure the hosts take turns. */
+ * failed: the node id of the host that last failed to create it, or 0. After a failure the hosts take turns, but
+ * one with other replicas of the domain, or with a former one, still comes first. */
 const char *model_choose_replica_host(const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d,
 				      uint32_t failed);
 /* Refuses, with STATUS_CONSTRAINT, a new volume that cannot have replicas, if its pool keeps them. STATUS_RETRY: a
