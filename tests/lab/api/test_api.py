@@ -50,7 +50,7 @@ request = urllib.request.Request(url, body.encode() or None, json.loads(headers)
 if token:
     request.add_header("Authorization", "Bearer " + token)
 try:
-    answer = urllib.request.urlopen(request, context=tls, timeout=100)
+    answer = urllib.request.urlopen(request, context=tls)
 except urllib.error.HTTPError as error:
     answer = error
 print(answer.status, flush=True)
