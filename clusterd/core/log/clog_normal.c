@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/node_ids.h"
+#include "lib/cluster/host/node_ids.h"
 #include "proto/command.pb-c.h"
 
 /* Sends an ACK to one member over its connection; 0: to the group. */

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 
 #include "clusterd/core/log/clog_internal.h"
-#include "lib/base/node_ids.h"
 #include "lib/base/sorted.h"
+#include "lib/cluster/host/node_ids.h"
 #include "proto/command.pb-c.h"
 
 static uint64_t log_entry_epoch_at(const void *list, size_t at)

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "clusterd/core/log/clog_internal.h"
-#include "lib/base/node_ids.h"
+#include "lib/cluster/host/node_ids.h"
 
 void clog_suspend_voting(struct clog *c, bool mute)
 {

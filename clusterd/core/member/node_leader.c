@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/node_ids.h"
+#include "lib/cluster/host/node_ids.h"
 
 /* The leader acts only while one of its own messages, sent at most this long ago, has returned through the group, and
  * with it everything ordered before. After a process was stopped, its timers may expire before it learns that it is no

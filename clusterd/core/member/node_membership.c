@@ -8,8 +8,8 @@
 
 #include <stdio.h>
 
-#include "lib/base/node_ids.h"
 #include "lib/cluster/derived.h"
+#include "lib/cluster/host/node_ids.h"
 
 #define QUERY_RETRY_MS 10000
 #define QUERY_DEMOTED_MS 1000

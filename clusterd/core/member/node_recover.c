@@ -9,7 +9,7 @@
 
 #include "lib/cluster/derived.h"
 #include "clusterd/core/member/node_internal.h"
-#include "lib/base/node_ids.h"
+#include "lib/cluster/host/node_ids.h"
 
 #define RECOVER_TRY_MS 2000
 #define RECOVER_MAX_MS 30000

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "lib/base/deadlines.h"
-#include "lib/base/node_ids.h"
+#include "lib/cluster/host/node_ids.h"
 
 void node__on_peer_corosync_exit(struct node *n, uint32_t node_id)
 {

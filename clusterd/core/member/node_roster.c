@@ -11,8 +11,8 @@
 
 #include "lib/base/cleanup.h"
 #include "lib/base/deadlines.h"
-#include "lib/base/node_ids.h"
 #include "lib/base/sorted.h"
+#include "lib/cluster/host/node_ids.h"
 
 #define CONFIRMED_MS 3000 /* see node__is_worker_roster_acked() */
 #define SILENT_LISTED_MS                                                                                               \

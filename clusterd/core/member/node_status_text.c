@@ -2,7 +2,7 @@
 
 #include <inttypes.h>
 
-#include "lib/base/node_ids.h"
+#include "lib/cluster/host/node_ids.h"
 
 static size_t count_present_voters(const struct clog_status *st)
 {

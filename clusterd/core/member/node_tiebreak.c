@@ -22,7 +22,7 @@
 #include <string.h>
 
 #include "lib/base/deadlines.h"
-#include "lib/base/node_ids.h"
+#include "lib/cluster/host/node_ids.h"
 
 #define TIE_DELAY_MS 6000
 #define TIE_POLL_MS 1000 /* some devices serve one client at a time: the other host's `off` goes first */

@@ -2,7 +2,7 @@
 
 #include <stdbool.h>
 
-#include "lib/base/node_ids.h"
+#include "lib/cluster/host/node_ids.h"
 
 static void expire_clean_cpg_leaves(struct cpg_exits *e, uint64_t now_ms)
 {

@@ -6,10 +6,10 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/ip_prefix.h"
-#include "lib/base/node_ids.h"
 #include "lib/cluster/cluster_link.h"
 #include "lib/cluster/condition.h"
 #include "lib/cluster/derived.h"
+#include "lib/cluster/host/node_ids.h"
 
 #define NO_SUCH_HOST "no host '%.60s'; see 'clusterctl host list'"
 
