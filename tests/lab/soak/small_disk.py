@@ -24,13 +24,16 @@ class SmallDisk:
         options = ["-q", "-m0", f"-b{BLOCK_BYTES}", "-O", "^has_journal", "-E", "lazy_itable_init=0"]
         subprocess.run(["mkfs.ext4", *options, image, f"{mib}M"], check=True, stdout=subprocess.DEVNULL)
         self.path.mkdir()
-        assert self._mount("loop,nobarrier", image), "the machine has no loop devices"
+        assert self._run("mount", "-o", "loop,nobarrier", image), "the machine has no loop devices"
         os.unlink(image)
         self.wipe()
 
-    def _mount(self, options, *source):
-        argv = ["mount", "-o", options, *source, str(self.path)]
-        return self.lab.spawn_in_hub(argv, stderr=subprocess.DEVNULL).wait() == 0
+    def _run(self, *argv):
+        return self.lab.spawn_in_hub([*argv, str(self.path)], stderr=subprocess.DEVNULL).wait() == 0
+
+    def _remount(self, mode):
+        """Changes only the superblock. A host that boots meanwhile would keep a copy of the flag of the hub's mount."""
+        return self._run("unshare", "--mount", "mount", "-o", f"remount,{mode}")
 
     def _change_attributes(self, change):
         subprocess.run(["chattr", "-Rf", change, self.local], check=False)  # files come and go meanwhile
@@ -62,12 +65,12 @@ class SmallDisk:
     @contextlib.contextmanager
     def read_only(self):
         """Writes fail with EROFS; or with EPERM if a file is open for writing, which prevents a remount."""
-        if not (is_remounted := self._mount("remount,ro")):
+        if not (is_remounted := self._remount("ro")):
             self._change_attributes("+i")
         try:
             yield
         finally:
             if is_remounted:
-                assert self._mount("remount,rw")
+                assert self._remount("rw")
             else:
                 self._change_attributes("-i")
