@@ -82,11 +82,12 @@ static void extend_worker_grace_period(struct node *n, uint32_t node_id, uint64_
 		l->awaited_until_ms = n->now_ms + ms;
 }
 
-/* A worker that is LOST or FENCING may have returned, and only the previous leader has heard it. */
-static bool is_worker_expected(const Gantry__Host *h)
+/* A worker that is LOST or FENCING may have returned, and only the previous leader has heard it. A promoted host may
+ * run as a worker, without corosync, until it has its vote. */
+static bool is_worker_expected(const Gantry__ClusterModel *s, const Gantry__Host *h)
 {
-	return h->worker && h->state != GANTRY__HOST_STATE__HOST_STATE_DEAD &&
-	       h->state != GANTRY__HOST_STATE__HOST_STATE_JOINING;
+	return !node_ids_contain(s->voters, s->n_voters, h->node_id) &&
+	       h->state != GANTRY__HOST_STATE__HOST_STATE_DEAD && h->state != GANTRY__HOST_STATE__HOST_STATE_JOINING;
 }
 
 void node__start_worker_grace_periods(struct node *n)
@@ -94,7 +95,7 @@ void node__start_worker_grace_periods(struct node *n)
 	const Gantry__ClusterModel *s = n->model.state;
 
 	for (size_t i = 0; i < s->n_hosts && !MUTANT(workers_not_awaited); i++)
-		if (is_worker_expected(s->hosts[i]))
+		if (is_worker_expected(s, s->hosts[i]))
 			extend_worker_grace_period(n, s->hosts[i]->node_id, DEADLINE_WORKER_FINDS_MS);
 }
 
@@ -147,7 +148,7 @@ void node__probe_silent_workers(struct node *n)
 		const Gantry__Host *h = model_host_by_node_id(&n->model, l->node_id);
 		uint64_t pause_ms = l->presence == NODE_ABSENT ? PROBE_LOST_MS : DEADLINE_AGENT_PROBE_MS;
 
-		if (!h || !is_worker_expected(h) || n->now_ms - l->heard_ms < DEADLINE_AGENT_PROBE_MS ||
+		if (!h || !is_worker_expected(n->model.state, h) || n->now_ms - l->heard_ms < DEADLINE_AGENT_PROBE_MS ||
 		    n->now_ms - l->probed_ms < pause_ms)
 			continue;
 		l->probed_ms = n->now_ms;

@@ -234,6 +234,27 @@ def test_promotion_outlasts_a_rotation_of_the_corosync_key(cluster):
     wait_role(cluster, "hostD", "worker")
 
 
+def test_host_without_clusterd_is_not_fenced_during_its_promotion(cluster):
+    cluster.ctl("cluster", "rotate-key")  # completes the rotation that follows each demotion
+    before, began = run_of(cluster), now_ms()
+    cluster.lab.service("hostD", "stop", "corosync")
+    cluster.ctl("host", "promote", "hostD", "--no-wait")
+    wait_until("it has corosync's files", lambda: MEMBER_FILES[0] in files_of(cluster, "hostD"), 30)
+    cluster.lab.service("hostD", "stop", "clusterd")
+    time.sleep(RETURN_S + 3)
+    assert not cluster.events("host-lost", began)
+    cluster.lab.service("hostD", "start", "corosync")
+    nodes = ["corosync-quorumtool", "-l"]
+    wait_until("it is in the ring", lambda: "hostD" in cluster.lab.exec("hostA", nodes, check=False).stdout, 30)
+    cluster.lab.service("hostD", "start", "clusterd")  # it stops that corosync, and begins again
+    cluster.ctl("host", "promote", "hostD")
+    wait_role(cluster, "hostD", "member")
+    assert not cluster.events("host-lost", began)
+    cluster.ctl("host", "demote", "hostD")
+    wait_role(cluster, "hostD", "worker")
+    assert run_of(cluster) == before and ticks(cluster)
+
+
 def test_leader_and_offline_member_can_be_demoted_to_worker(cluster):
     cluster.wait_synced(3)
     leader = next(host["name"] for host in cluster.json("host", "list") if host["leader"])
