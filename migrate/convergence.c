@@ -175,7 +175,9 @@ static uint64_t qemu_downtime_limit(const struct convergence_sample *s, double c
 static uint64_t preferred_downtime_limit(const struct convergence *c, const struct convergence_sample *s,
 					 const struct assessment *o)
 {
-	if (!c->slow)
+	bool is_last_chance = o->late && !c->limits.post_copy;
+
+	if (!c->slow && !is_last_chance)
 		return qemu_downtime_limit(s, (double)c->limits.max_downtime_ms / CONVERGENCE_FIRST_PART);
 	return qemu_downtime_limit(s, o->stop_ms <= o->allowed_ms ? o->allowed_ms : o->allowed_ms / 2);
 }

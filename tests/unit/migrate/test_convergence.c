@@ -233,7 +233,6 @@ static void test_migration_of_nearly_empty_guest_needs_no_throttling_or_post_cop
 	}
 }
 
-/* Buffers took the first bytes at once, so that the way seemed to be a hundred times as fast as it is. */
 /* An idle guest has its busy moments: the next round is over before any remedy would be. */
 static void test_small_dirty_remainder_gets_another_pre_copy_round(void **state)
 {
@@ -264,6 +263,25 @@ static void test_small_dirty_remainder_gets_another_pre_copy_round(void **state)
 	assert_int_equal(a.action, CONVERGENCE_POST_COPY);
 }
 
+static void test_whole_downtime_is_used_before_the_deadline_is_missed(void **state)
+{
+	const struct convergence_limits limits = {.max_downtime_ms = 100, .deadline_ms = 6000};
+	struct convergence_sample s = {
+		.elapsed_ms = 500, .round = 1, .remaining_bytes = 500 << 20, .true_rate = 1000 << 20};
+	struct convergence_decision a;
+	struct convergence c;
+
+	convergence_init(&c, &limits);
+	convergence_decide_next_action(&c, &s, &a);
+	assert_in_range(a.limit_ms, 1, 49);
+	s.elapsed_ms = 5500;
+	s.remaining_bytes = 50 << 20; /* 50 ms */
+	convergence_decide_next_action(&c, &s, &a);
+	assert_int_equal(a.action, CONVERGENCE_CONTINUE);
+	assert_in_range(a.limit_ms, 50, 100);
+}
+
+/* Buffers took the first bytes at once, so that the way seemed to be a hundred times as fast as it is. */
 static void test_migration_without_deadline_never_times_out(void **state)
 {
 	const struct convergence_limits limits = {.post_copy = true};
@@ -316,6 +334,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_dirty_rate_curve_is_fitted_to_samples),
 		cmocka_unit_test(test_migration_converges_as_expected_for_dirty_rate_and_link),
+		cmocka_unit_test(test_whole_downtime_is_used_before_the_deadline_is_missed),
 		cmocka_unit_test(test_migration_without_deadline_never_times_out),
 		cmocka_unit_test(test_small_dirty_remainder_gets_another_pre_copy_round),
 		cmocka_unit_test(test_migration_of_nearly_empty_guest_needs_no_throttling_or_post_copy),

@@ -19,7 +19,7 @@ STEADY = ("running", "paused", "stopped", "saved")
 BROKEN = ("failed", "crashed")
 REACTION_S = 10  # of a guest to a request that does not wait for it
 TASK_SEARCH_S = 1.5
-HURRIED = {"bandwidth_bytes_per_s": MIB // 2, "deadline_ms": 6000}  # pre-copy cannot meet this
+HURRIED = {"bandwidth_bytes_per_s": MIB // 2, "deadline_ms": 6000}  # pre-copy can hardly meet this
 MIGRATIONS = {
     "plain": {},
     "slow": {"bandwidth_bytes_per_s": MIB, "max_downtime_ms": 3000, "post_copy": "never", "compression": "off"},
