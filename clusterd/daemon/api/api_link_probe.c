@@ -1,6 +1,6 @@
 /* Probes new addresses before LINK_SET is proposed. A host that has moved to an address which does not work loses the
  * cluster, and cannot be told to move back. So each host whose address changes first connects from the new one to the
- * members. A host that does not answer has moved already or is off, and has nothing to lose. */
+ * members. A silent host has moved already or is off, and has nothing to lose. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -104,6 +104,11 @@ static void on_link_probe_reply(void *data, int rc, Gantry__CtlMessage *reply, c
 		c->refusal = str_printf("%s. Nothing was changed: configure the network first, or use --force, which "
 					"may get the host fenced",
 					result->text);
+	if (rc == -ECONNREFUSED && !c->refusal)
+		c->refusal =
+			str_printf("a host cannot test its new address: %s. Nothing was changed: start its clusterd "
+				   "first, or use --force, which may get the host fenced",
+				   err->text);
 	if (--c->n_calls == 0)
 		finish_probed_change(c);
 }

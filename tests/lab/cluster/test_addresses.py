@@ -117,6 +117,13 @@ class TestRenumbering:
         cluster.lab.set_addresses(host, host_address(host))
         assert not cluster.events("address-changed")
 
+    def test_address_of_host_without_clusterd_is_not_changed_untested(self, cluster):
+        cluster.lab.service("hostD", "stop", "clusterd")
+        done = cluster.ctl("host", "link", "set", "hostD=10.83.0.9", host="hostA", check=False)
+        cluster.lab.service("hostD", "start", "clusterd")
+        assert_refused(done, Status.NEEDS_FORCE, "start its clusterd")
+        cluster.switch_on("hostD")
+
     def test_online_hosts_follow_their_new_addresses(self, cluster):
         lab, began, generation = cluster.lab, time.time() * 1000, cluster.domain("web1")["generation"]
         done = cluster.ctl("host", "link", "set", "hostB=10.83.0.2", "--force", host="hostA", check=False)
