@@ -49,8 +49,9 @@ static const struct condition_kind kinds[] = {
 		{"replica-old", "volume", WARNING,
 		 "make sure that both hosts are online and have free space; the replica then catches up by itself"},
 	[CONDITION(REPLICA_MISSING)] = {"replica-missing", "volume", ERROR,
-					"it is rebuilt as soon as the other replica is current and online; if that is "
-					"old, put the disk back or see 'clusterctl vol promote'"},
+					"it is rebuilt once its domain does not run on that host: if it does not leave "
+					"by itself, migrate or stop it. If the other replica is old, put the disk back "
+					"or see 'clusterctl vol promote'"},
 	[CONDITION(REPLICA_FAILING)] = {"replica-failing", "volume", ERROR,
 					"free space on the disk or replace it, and let the domain migrate to the other "
 					"host; the replica is then rebuilt"},

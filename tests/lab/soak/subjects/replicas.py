@@ -251,9 +251,13 @@ class Replicas(Subject):
         self._uuids = names
 
     def recover(self):
-        """A failed primary is rebuilt only when its domain has left the host."""
-        if any(volume["fault"] for volume in self.world.view.volumes.values()):
+        """A failed primary is rebuilt only when its domain has left the host or stopped (docs/admin/storage.md)."""
+        view = self.world.view
+        affected = {name for volume in view.volumes.values() if volume["fault"] for name in volume["used_by"]}
+        if affected:
             self.world.policies.delete_mandatory_rules()
+        for name in affected.intersection(with_local_disks(self.world), view.domains_in("running", "paused")):
+            self.world.domains.stop(self.world.admin, name)
 
     def _can_replicate(self, name):
         domain = self.world.admin.find(f"domains/{name}")
