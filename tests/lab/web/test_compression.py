@@ -33,7 +33,7 @@ def fetch():
 @pytest.mark.parametrize(
     "path, accepted, expected",
     [
-        ("console.js", "gzip, br", "br"),
+        ("console.css", "gzip, br", "br"),
         ("console.css", "gzip, br;q=0", "gzip"),
         ("api/v1/openapi.json", "gzip, br", "gzip"),
         ("metrics", "gzip", "gzip"),
