@@ -88,11 +88,11 @@ def test_unreachable_host_ends_all_is_well_and_fails_logout(page):
         page.find(".note", "still logged in")
 
 
-@pytest.mark.parametrize("tab", ["Console", "Display"])
-def test_viewer_whose_code_cannot_be_loaded_offers_reload(cluster, page, tab):
-    define(cluster, tab)
+@pytest.mark.parametrize("name, tab", [("serial", "Serial console"), ("display", "Display")])
+def test_viewer_whose_code_cannot_be_loaded_offers_reload(cluster, page, name, tab):
+    define(cluster, name)
     page.log_in("boss")
-    page.go(f"#/domain/{tab}")
+    page.go(f"#/domain/{name}")
     page.find("[data-fact]")
     with blocked(page, "*.js"):
         page.click(".tabs a", tab)
