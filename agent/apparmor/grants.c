@@ -100,8 +100,10 @@ static void add_device(json_t *grants, const json_t *device)
 
 	if (*string_member(device, "sysfsdev"))
 		grants_add(grants, GRANT_VFIO, string_member(device, "sysfsdev"));
-	if (json_object_get(device, "hostbus"))
+	if (json_object_get(device, "hostbus")) {
+		grants_add(grants, GRANT_LIBUSB, "");
 		grants_add(grants, GRANT_USB, bus);
+	}
 }
 
 void grants_add_command(json_t *grants, const char *command, const json_t *args, int fd)
@@ -133,7 +135,7 @@ json_t *grants_keep_needed(json_t *granted, json_t *needed)
 		if (json_object_set(kept, key, json_object_get(granted, key)) < 0)
 			return NULL;
 	json_object_foreach (granted, key, value)
-		if (grant_name(key, GRANT_PROGRAM))
+		if (grant_name(key, GRANT_PROGRAM) || grant_name(key, GRANT_LIBUSB))
 			json_object_set(kept, key, value);
 	return json_object_size(kept) < json_object_size(granted) ? TAKE_PTR(kept) : NULL;
 }

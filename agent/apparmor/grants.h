@@ -15,6 +15,7 @@
 #define GRANT_CEPH "ceph"	/* the configuration file of a pool */
 #define GRANT_VFIO "vfio"	/* a device in sysfs */
 #define GRANT_USB "usb"		/* the number of a bus */
+#define GRANT_LIBUSB "libusb"	/* has no name */
 
 #define GRANT_BACKING "backing" /* of a file: an array with the paths of its backing files */
 #define GRANT_PROBE "probe"	/* of a file: true if only its qcow2 header names them */
@@ -28,6 +29,7 @@ void grants_add_command(json_t *grants, const char *command, const json_t *args,
 void grants_annotate_file(json_t *grants, const char *path, const char *member, json_t *value);
 /* Returns the name in a key, borrowed; NULL: the key is of another kind. */
 const char *grant_name(const char *key, const char *kind);
-/* Returns those of `granted` that are needed, and the program. NULL: all are; or some that are needed were never
- * granted, so that QEMU must know a disk by another name than `needed` does. Owner: caller. */
+/* Returns those of `granted` that are needed, and those that last as long as QEMU: its program and libusb. NULL: all
+ * are kept; or some that are needed were never granted, so that QEMU must know a disk by another name than `needed`
+ * does. Owner: caller. */
 json_t *grants_keep_needed(json_t *granted, json_t *needed);

@@ -56,12 +56,12 @@ static const char custom_qemu_rules[] = "/usr/bin/{env,dash,bash} mrix,\n"
 					"/{usr,opt}/**/qemu-system-* mrix,\n"
 					"/{usr/local,opt/*}/{lib,share}/** mr,\n";
 
-/* libusb lists all devices. */
-static const char usb_rules[] = "network netlink raw,\n"
-				"/dev/{,bus/usb/} r,\n"
-				"/sys/{bus,class}/{,**} r,\n"
-				"/etc/udev/udev.conf r,\n"
-				"/run/udev/data/{+usb,c18[09]}:* r,\n";
+/* libusb lists all devices, and goes on after the last one is detached. */
+static const char libusb_rules[] = "network netlink raw,\n"
+				   "/dev/{,bus/usb/} r,\n"
+				   "/sys/{bus,class}/{,**} r,\n"
+				   "/etc/udev/udev.conf r,\n"
+				   "/run/udev/data/{+usb,c18[09]}:* r,\n";
 
 /* The only way for a name into a profile. Bytes that could mean something to the parser are written as \xHH. */
 static void write_path_rule(struct buf *out, const char *path, const char *glob, const char *access)
@@ -133,7 +133,6 @@ static void write_usb_rules(struct buf *out, const char *bus)
 {
 	_cleanup_free_ char *directory = str_printf("/dev/bus/usb/%s", bus);
 
-	buf_printf(out, "%s", usb_rules);
 	write_path_rule(out, directory, "/*", "rw");
 }
 
@@ -155,6 +154,8 @@ static void write_grant_rules(struct buf *out, const char *key, const json_t *gr
 		write_vfio_rules(out, name);
 	else if ((name = grant_name(key, GRANT_USB)))
 		write_usb_rules(out, name);
+	else if (grant_name(key, GRANT_LIBUSB))
+		buf_printf(out, "%s", libusb_rules);
 	else if (grant_name(key, GRANT_NFS))
 		buf_printf(out, "%scapability net_bind_service,\n", network_rules);
 	else if (grant_name(key, GRANT_NETWORK))

@@ -75,7 +75,19 @@ static void test_command_needs_what_it_hands_over(void **state)
 	assert_needs("blockdev-add", json_pack("{s:s, s:{s:s}}", "driver", "nbd", "server", "path", "/s"), -1,
 		     "write /s");
 	assert_needs("device_add", json_pack("{s:s}", "sysfsdev", "/sys/a"), -1, "vfio /sys/a");
-	assert_needs("device_add", json_pack("{s:i}", "hostbus", 2), -1, "usb 002");
+}
+
+static void test_usb_detach_revokes_the_bus_but_not_the_device_monitor(void **state)
+{
+	json_auto_t *granted = json_object(), *needed = json_object(), *device = json_pack("{s:i}", "hostbus", 2);
+
+	grants_add_command(granted, "device_add", device, -1);
+	_cleanup_free_ char *attached = compile(granted);
+	assert_non_null(strstr(attached, "/dev/bus/usb/002/*"));
+	json_auto_t *kept = grants_keep_needed(granted, needed);
+	_cleanup_free_ char *detached = compile(kept);
+	assert_null(strstr(detached, "/dev/bus/usb/002"));
+	assert_non_null(strstr(detached, "netlink"));
 }
 
 static void test_path_cannot_add_rules_or_globs(void **state)
@@ -139,6 +151,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_command_needs_what_it_hands_over),
+		cmocka_unit_test(test_usb_detach_revokes_the_bus_but_not_the_device_monitor),
 		cmocka_unit_test(test_path_cannot_add_rules_or_globs),
 		cmocka_unit_test(test_grant_keeps_its_file_when_a_link_changes),
 		cmocka_unit_test(test_image_header_grants_nothing_outside_its_directory),
