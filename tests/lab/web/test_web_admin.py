@@ -553,7 +553,7 @@ def test_pages_pass_axe_accessibility_check(page, one_of_each, phone, desktop):
     assert not found, "\n".join(f"{where}: {fault}" for fault, where in found.items())
 
 
-def test_long_word_in_an_event_does_not_widen_the_timeline(page):
+def test_unbroken_text_of_an_event_does_not_widen_the_timeline(page):
     page.go("#/timeline")
     text = page.find(".events li > span:last-child")
     assert not page.driver.execute_script("arguments[0].append('x'.repeat(500));" + TOO_WIDE, text)
