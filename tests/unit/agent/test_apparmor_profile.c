@@ -82,6 +82,8 @@ static void test_usb_detach_revokes_the_bus_but_not_the_device_monitor(void **st
 	json_auto_t *granted = json_object(), *needed = json_object(), *device = json_pack("{s:i}", "hostbus", 2);
 
 	grants_add_command(granted, "device_add", device, -1);
+	assert_int_equal(json_object_size(granted), 2);
+	assert_true(json_object_get(granted, "usb 002") && json_object_get(granted, "libusb "));
 	_cleanup_free_ char *attached = compile(granted);
 	assert_non_null(strstr(attached, "/dev/bus/usb/002/*"));
 	json_auto_t *kept = grants_keep_needed(granted, needed);
