@@ -281,7 +281,7 @@ static void propose_new_voter(struct node *n)
 		Gantry__CmdHostAdd add = GANTRY__CMD_HOST_ADD__INIT;
 		Gantry__Host *host = model_host_by_node_id(&n->model, st.synced[i]);
 
-		if (!host || host->worker || host->demoting || node_ids_contain(s->voters, s->n_voters, st.synced[i]))
+		if (!host || host->worker || host->demoting || model_is_voter(s, st.synced[i]))
 			continue;
 		node__log_message(n, NODE_NOTICE, "host %s holds the log: it gets a vote", host->name);
 		add.host = host;

@@ -86,8 +86,8 @@ static void extend_worker_grace_period(struct node *n, uint32_t node_id, uint64_
  * run as a worker, without corosync, until it has its vote. */
 static bool is_worker_expected(const Gantry__ClusterModel *s, const Gantry__Host *h)
 {
-	return !node_ids_contain(s->voters, s->n_voters, h->node_id) &&
-	       h->state != GANTRY__HOST_STATE__HOST_STATE_DEAD && h->state != GANTRY__HOST_STATE__HOST_STATE_JOINING;
+	return !model_is_voter(s, h->node_id) && h->state != GANTRY__HOST_STATE__HOST_STATE_DEAD &&
+	       h->state != GANTRY__HOST_STATE__HOST_STATE_JOINING;
 }
 
 void node__start_worker_grace_periods(struct node *n)

@@ -10,9 +10,9 @@
 #include "clusterd/core/model/bitset.h"
 #include "clusterd/core/model/projects/projects.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
-#include "lib/base/uuid.h"
 #include "lib/base/hash_table.h"
 #include "lib/base/uuid.h"
+#include "lib/cluster/host/node_ids.h"
 #include "lib/cluster/pool_kind.h"
 #include "lib/cluster/condition.h"
 
@@ -121,10 +121,7 @@ Gantry__Volume *model_volume(const struct model *m, const char *pool, const char
 
 bool model_is_voter(const Gantry__ClusterModel *s, uint32_t node_id)
 {
-	for (size_t i = 0; i < s->n_voters; i++)
-		if (s->voters[i] == node_id)
-			return true;
-	return false;
+	return node_ids_contain(s->voters, s->n_voters, node_id);
 }
 
 bool model__name_ok(const char *name)

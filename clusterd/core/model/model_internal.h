@@ -106,7 +106,6 @@ bool model__space_separated_list_has(const char *list, const char *token);
 int model__refuse_id_like_domain_name(struct model_apply *a, const char *name);
 const char *model_host_state_string(Gantry__HostState state);
 const char *model__domain_state_string(Gantry__DomainState state);
-bool model_is_voter(const Gantry__ClusterModel *s, uint32_t node_id);
 /* Returns the self-test that runs, or NULL. */
 Gantry__Task *model_selftest_task(const struct model *m);
 /* Returns the task that works on the domain, or NULL. */
