@@ -30,11 +30,12 @@ static void show_progress_on_task_update(void *data, size_t which, const Gantry_
 static int report_task_failure(struct invocation *inv, const Gantry__Task *task)
 {
 	bool cancelled = task->state == GANTRY__TASK_STATE__TASK_STATE_CANCELLED;
+	const char *reason = cancelled && strcmp(task->reason, "it was cancelled") == 0 ? "" : task->reason;
 
 	return err_set_status(&inv->err, EREMOTEIO, task->import ? task->import->status : STATUS(FAILED),
 			      "%s: task %" PRIu64 " (%s) %s%s%s", task_target_object_name(task), task->id,
 			      pbjson_enum_to_string(&gantry__task_kind__descriptor, task->kind),
-			      cancelled ? "was cancelled" : "failed", task->reason[0] ? ": " : "", task->reason);
+			      cancelled ? "was cancelled" : "failed", reason[0] ? ": " : "", reason);
 }
 
 int task_follow(struct invocation *inv, uint64_t task_id, Gantry__CtlTask **ret)

@@ -174,6 +174,7 @@ def test_interrupted_import_leaves_nothing(cluster, ova, fault, expected):
             cluster.lab.kill(HOST)
     watched = cluster.ctl("task", "watch", task, host="hostA", check=False, timeout=180)
     assert watched.returncode != 0 and expected in watched.stderr, watched
+    assert "was cancelled: it was cancelled" not in watched.stderr
     if fault == "host":
         cluster.switch_on(HOST)
     cluster.wait_online(HOST)
