@@ -66,7 +66,7 @@ static void on_backup_program_exit(void *data, const struct subprocess_result *r
 	if (rc == 0 && !p->last)
 		rc = err_set(&p->err, EPROTO, PROGRAM " ended without a result");
 	if (rc == 0 && p->last->error[0] != '\0')
-		rc = err_set(&p->err, EIO, "%s", p->last->error);
+		rc = err_set_status(&p->err, EIO, p->last->status, "%s", p->last->error);
 	p->callbacks->on_end(p->data, rc, rc == 0 ? p->last : NULL, &p->err);
 	if (p->last)
 		gantry__backup_step__free_unpacked(p->last, NULL);

@@ -61,13 +61,23 @@ int repo_publish_backup(struct repo *repo, const Gantry__Backup *b, struct err *
 	return rc;
 }
 
+static int no_such_backup(const struct repo *repo, struct err *err)
+{
+	int rc = err_set_status(err, ENOENT, GANTRY__STATUS__STATUS_NO_SUCH,
+				"it does not have this backup (any more): see 'clusterctl backup list'");
+
+	return repo__prefix_error(repo, rc, err);
+}
+
 int repo_read_manifest(struct repo *repo, const char *domain_uuid, uint64_t time_ms, Gantry__Backup **ret,
 		       struct err *err)
 {
 	char path[REPO_PATH_CHARS];
 	int rc = backup_manifest_path(repo, domain_uuid, time_ms, path, err);
 
-	return rc < 0 ? rc : repo__get_encrypted_protobuf(repo, path, &gantry__backup__descriptor, ret, err);
+	if (rc == 0)
+		rc = repo__get_encrypted_protobuf(repo, path, &gantry__backup__descriptor, ret, err);
+	return rc == -ENOENT ? no_such_backup(repo, err) : rc;
 }
 
 int repo_list_backups(struct repo *repo, const char *domain_uuid,
@@ -121,7 +131,5 @@ int repo_delete_backup(struct repo *repo, const char *domain_uuid, uint64_t time
 	rc = repo->store->ops->exists(repo->store, path, NULL, err);
 	if (rc == 0)
 		rc = repo->store->ops->remove(repo->store, path, err);
-	if (rc == -ENOENT)
-		err_set(err, ENOENT, "it does not have this backup (any more): see 'clusterctl backup list'");
-	return repo__prefix_error(repo, rc, err);
+	return rc == -ENOENT ? no_such_backup(repo, err) : repo__prefix_error(repo, rc, err);
 }

@@ -25,7 +25,6 @@ struct api_repository {
 	uint64_t id;
 	struct backup_program *program;
 	Gantry__CmdRepositoryReport *report;
-	bool needs_force;
 	bool whole; /* with the domain's passwords: root, who restores it */
 };
 
@@ -71,8 +70,7 @@ static void on_repo_query_output(void *data, const Gantry__BackupStep *step)
 	struct api_repository *q = data;
 
 	model_repository_report_add_step(q->report, step);
-	q->needs_force |= step->needs_force;
-	if (!q->client || step->needs_force || !may_see_step(q, step))
+	if (!q->client || !may_see_step(q, step))
 		return;
 	relay_repo_reply(q, step);
 	if (!q->client->closing && rpc_conn_queued_bytes(q->client->conn) > LIMIT_CONSOLE_QUEUE_BYTES)
@@ -129,8 +127,7 @@ static void on_repo_query_exit(void *data, int rc, const Gantry__BackupStep *las
 	if (!api->closing)
 		propose_repository_report(q, rc, last, err);
 	if (q->client && rc < 0)
-		api__send_error(q->client, q->id, q->needs_force ? STATUS(NEEDS_FORCE) : STATUS(FAILED), "%s",
-				err->text);
+		api__send_error(q->client, q->id, err->status ?: STATUS(FAILED), "%s", err->text);
 	else if (q->client)
 		relay_repo_reply(q, last);
 	repo_query_free(q);

@@ -156,7 +156,8 @@ static int verify_selected_backups(struct verify *v, const char *domain_uuid, st
 		return rc;
 	rc = repo_list_backups(list, domain_uuid, add_backup_to_verify_total, v, err);
 	if (!rc && domain_uuid && !v->found)
-		rc = err_set(err, ENOENT, "the repository has no such backup of domain %s", domain_uuid);
+		rc = err_set_status(err, ENOENT, GANTRY__STATUS__STATUS_NO_SUCH,
+				    "the repository has no such backup of domain %s", domain_uuid);
 	if (!rc)
 		rc = repo_list_backups(list, domain_uuid, verify_backup, v, err);
 	if (v->why.text[0] && err)

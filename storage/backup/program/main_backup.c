@@ -83,19 +83,15 @@ static int note_other_good_backup(void *data, const char *domain_uuid, uint64_t 
 static int check_not_last_backup(const Gantry__BackupJob *job, struct repo *repo, struct err *err)
 {
 	struct other_backup_search s = {.repository = job->repository};
-	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
 	int rc = repo_read_manifest(repo, job->backup->domain_uuid, job->backup->time_ms, &s.deleted, err);
 
 	if (rc)
 		return repo_error_is_damage(rc) ? 0 : rc;
 	rc = repo_list_backups(repo, job->backup->domain_uuid, note_other_good_backup, &s, err);
-	if (!rc && !s.found) {
-		step.needs_force = true;
-		job_report_backup_progress(&step);
-		rc = err_set(err, EBUSY,
-			     "repository '%s' has no other good backup of '%s': --force deletes the last one",
-			     job->repository->name, s.deleted->domain_name);
-	}
+	if (!rc && !s.found)
+		rc = err_set_status(err, EBUSY, GANTRY__STATUS__STATUS_NEEDS_FORCE,
+				    "repository '%s' has no other good backup of '%s': --force deletes the last one",
+				    job->repository->name, s.deleted->domain_name);
 	gantry__backup__free_unpacked(s.deleted, NULL);
 	return rc;
 }
@@ -199,8 +195,10 @@ int main(int argc, char **argv)
 		rc = job->round ? run_replication_job(job, last, &err) : run_repository_job(job, last, &err);
 	}
 	last->ended = true;
-	if (rc)
+	if (rc) {
 		pb_set_string(&last->error, err.text[0] ? err.text : strerror(-rc));
+		last->status = err.status;
+	}
 	job_report_backup_progress(last);
 	gantry__backup_step__free_unpacked(last, NULL);
 	gantry__backup_job__free_unpacked(job, NULL);

@@ -337,6 +337,9 @@ def test_api_lets_only_admin_manage_repositories_backups_and_restores(cluster, u
     assert boss.request("DELETE", "domains/web1/backups/nas/x")[0] == 400
     assert boss.request("DELETE", path, {"force": True})[0] == 200
     assert boss.get("domains/web1/backups")[0]["backups"] == []
+    for method, what, body in (("DELETE", path, {}), ("POST", path + "/restore", {"as": "gone"})):
+        status, problem = boss.request(method, what, body)
+        assert status == 404 and "does not have this backup" in problem["detail"], problem
     assert anna.request("DELETE", "repositories/nas")[0] == 403
     assert boss.request("DELETE", "repositories/nas")[0] == 200 and boss.get("repositories") == []
 

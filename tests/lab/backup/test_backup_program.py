@@ -552,7 +552,7 @@ BACKUP = {"domain_uuid": DOMAIN, "time_ms": FIRST}
         ("CREATE", {"backup": BACKUP, "sources": [{"socket": "/s"}]}, "0 disks and 1 exports"),
         ("CREATE", {"backup": {**BACKUP, "disks": [{}]}, "sources": [{"socket": "/" * 200}]}, "path of its socket"),
         ("SERVE", {"backup": BACKUP, "socket": ""}, "path of the socket"),
-        ("SERVE", {"backup": BACKUP, "socket": "/s"}, "No such file|no such backup"),
+        ("SERVE", {"backup": BACKUP, "socket": "/s"}, "does not have this backup"),
         ("SYNC", {}, "names no repository to sync to"),
         ("PROBE", {"run": "x" * 300}, "name of the run"),
     ],
