@@ -60,8 +60,8 @@ int compression_mode_parse(const char *what, const char *text, Gantry__Compressi
 
 bool fence_param_is_secret(const char *key)
 {
-	static const char *const marks[] = {"pass",  "secret", "token",	  "community", "private",
-					    "priv_", "apikey", "api_key", "api-key"};
+	static const char *const marks[] = {"pass",   "secret",	 "token",   "community", "private", "priv_",
+					    "apikey", "api_key", "api-key", "_kg",	 "-kg"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(marks); i++)
 		if (strcasestr(key, marks[i]) && !strstr(key, "script"))

@@ -188,7 +188,8 @@ static void test_server_marks_fence_passwords_as_secret(void **state)
 {
 #define FENCE_SET                                                                                                      \
 	"'fence_set': {'host': 'hostA', 'devices': [{'agent': 'fence_x', 'level': 1, 'params': [{'key': 'ip', "        \
-	"'value': 'a'}, {'key': 'Community', 'value': 'b'}, {'key': 'mine', 'value': 'c', 'secret': true}]}]}"
+	"'value': 'a'}, {'key': 'Community', 'value': 'b'}, {'key': 'mine', 'value': 'c', 'secret': true}, "           \
+	"{'key': 'hexadecimal_kg', 'value': 'd'}]}]}"
 	static const char *const ways[] = {"{'propose': {'command': {" FENCE_SET "}}}",
 					   "{'propose': {'command': {'cluster_apply': {'changes': [{" FENCE_SET
 					   "}]}}}}"};
@@ -202,7 +203,7 @@ static void test_server_marks_fence_passwords_as_secret(void **state)
 		send_as(&c, "", ways[i]);
 		assert_int_equal(result_of(&c)->status, STATUS(OK));
 		params = model_host(&w.model, "hostA")->fence[0]->params;
-		assert_true(!params[0]->secret && params[1]->secret && params[2]->secret);
+		assert_true(!params[0]->secret && params[1]->secret && params[2]->secret && params[3]->secret);
 	}
 	drop_client(&c);
 }
