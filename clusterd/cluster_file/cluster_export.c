@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "lib/cluster/backup_plan.h"
+#include "lib/cluster/derived.h"
 #include "lib/cluster/firewall.h"
 #include "lib/cluster/network_kind.h"
 #include "lib/cluster/object_strings.h"
@@ -318,6 +319,9 @@ static json_t *export_domains_to_json(const Gantry__ClusterModel *m)
 
 	for (size_t i = 0; i < m->n_domains; i++) {
 		const Gantry__Domain *d = m->domains[i];
+
+		if (derived_is_test_domain(d))
+			continue;
 		json_t *domain = json_object();
 		json_object_set_new(domain, "labels", labels_to_json(d->labels, d->n_labels));
 		/* Domains that were created with --no-ha do not use their policy. */

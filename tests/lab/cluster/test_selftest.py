@@ -142,6 +142,13 @@ def test_ctrl_c_cancels_and_second_test_is_refused(cluster):
     assert task["state"] == "cancelled" and steps(task, "failover") == [("hostC", "skipped")]
 
 
+def test_export_leaves_out_the_guest(cluster):
+    with held_on(cluster, "hostB") as (process, _):
+        exported = cluster.ctl("cluster", "export").stdout
+    process.communicate(timeout=120)
+    assert "selftest-" not in exported
+
+
 def test_next_leader_continues_without_client(cluster):
     first = leader(cluster)
     with held_on(cluster, "hostB"):
