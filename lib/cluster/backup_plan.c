@@ -28,9 +28,6 @@ bool backup_plan_covers_domain(const Gantry__BackupPlan *plan, const Gantry__Dom
 {
 	if (derived_is_test_domain(d))
 		return false;
-	for (size_t i = 0; i < plan->n_who; i++)
-		if (strcmp(plan->who[i], "@all") == 0)
-			return true;
 	return derived_selectors_match_domain((const char *const *)plan->who, plan->n_who, d->spec->name,
 					      (const char *const *)d->labels, d->n_labels);
 }

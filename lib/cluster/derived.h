@@ -56,12 +56,13 @@ static inline bool derived_has_label(const char *const *labels, size_t n, const 
 	return false;
 }
 
-/* Whether a list of names and "@LABEL" has a domain. */
+/* Whether a list of names, "@LABEL" and "@all" has a domain. */
 static inline bool derived_selectors_match_domain(const char *const *who, size_t n_who, const char *name,
 						  const char *const *labels, size_t n_labels)
 {
 	for (size_t i = 0; i < n_who; i++)
-		if (who[i][0] == '@' ? derived_has_label(labels, n_labels, who[i] + 1) : !strcmp(name, who[i]))
+		if (who[i][0] == '@' ? !strcmp(who[i], "@all") || derived_has_label(labels, n_labels, who[i] + 1)
+				     : !strcmp(name, who[i]))
 			return true;
 	return false;
 }

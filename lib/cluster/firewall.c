@@ -238,8 +238,7 @@ bool firewall_is_domain_name(const char *token)
 
 bool firewall_selector_matches_domain(const char *token, const Gantry__Domain *d)
 {
-	return strcmp(token, "@all") == 0 ||
-	       derived_selectors_match_domain(&token, 1, d->spec->name, (const char *const *)d->labels, d->n_labels);
+	return derived_selectors_match_domain(&token, 1, d->spec->name, (const char *const *)d->labels, d->n_labels);
 }
 
 bool firewall_ruleset_covers_domain(const Gantry__FirewallSet *set, const Gantry__Domain *d)

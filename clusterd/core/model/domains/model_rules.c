@@ -35,6 +35,12 @@ static int check_placement_rule_selectors(struct model_apply *a, const Gantry__P
 	if (placement_rule_lacks_domains(r))
 		return model__refuse(a, STATUS(BAD_DATA), "rule '%s' needs %s, or a label (@tier=db)", r->name,
 				     is_vm_to_vm_affinity_rule(r) ? "two domains or more" : "a domain");
+	/* It would also bind the guests of self-tests and restore tests. */
+	if (pb_strings_contain(r->who, r->n_who, "@all"))
+		return model__refuse(a, STATUS(BAD_DATA),
+				     "rule '%s' cannot be for @all: name domains or a label, or keep a host empty with "
+				     "'clusterctl host cordon'",
+				     r->name);
 	for (size_t i = 0; i < r->n_who; i++)
 		if (r->who[i][0] != '@' && !model__is_domain_reference(a->m, r->who[i]))
 			return model__refuse(a, STATUS(NO_SUCH), "rule '%s': no domain '%s'; see 'clusterctl list'",

@@ -137,6 +137,8 @@ static void test_summary_reports_why_there_is_no_move(void **state)
 	w->load_permille = 1000;
 	assert_int_equal(fixture_set(&w->f, "balance-never", "vm1,vm2"), 0);
 	expect(w, POLICY(EVEN), 0, "(balance-never, balance-hours): vm1 and 1 more");
+	assert_int_equal(fixture_set(&w->f, "balance-never", "@all"), 0);
+	expect(w, POLICY(EVEN), 0, "(balance-never, balance-hours): vm1 and 1 more");
 	fixture_ok(&w->f, "{'rule_create': {'rule': {'name': 'r', 'kind': 'apart', 'who': ['vm1', 'vm2']}}}");
 	expect(w, POLICY(DEFAULT), 0, "no migration can repair it");
 }

@@ -117,6 +117,7 @@ static void test_invalid_placement_rule_is_rejected(void **state)
 		{"'name': 'a', 'kind': 'apart', 'who': ['db1']", "needs two domains or more", STATUS(BAD_DATA)},
 		{"'name': 'a', 'kind': 'apart', 'who': ['db1', 'db9']", "no domain 'db9'", STATUS(NO_SUCH)},
 		{"'name': 'a', 'kind': 'hosts', 'who': ['db1']", "needs hosts", STATUS(BAD_DATA)},
+		{"'name': 'a', 'kind': 'apart', 'who': ['@all']", "cannot be for @all", STATUS(BAD_DATA)},
 		{"'name': 'a', 'kind': 'hosts', 'who': ['db1'], 'hosts': ['hostX']", "no host 'hostX'",
 		 STATUS(NO_SUCH)},
 		{"'name': 'a', 'kind': 'together', 'who': ['@x'], 'across': 'rack'", "only an 'apart' rule",
