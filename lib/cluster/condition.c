@@ -114,6 +114,9 @@ static const struct condition_kind kinds[] = {
 	[CONDITION(HOST_FENCE_KEY_MISSING)] =
 		{"fence-key-missing", "host", WARNING,
 		 "wait: the host registers its key again once it runs no domain that belongs to another host"},
+	[CONDITION(HOST_FENCE_INEFFECTIVE)] = {"fence-ineffective", "host", ERROR,
+					       "correct the device's address or plug with 'clusterctl fence set', and "
+					       "repeat 'clusterctl cluster selftest --fence'"},
 	[CONDITION(HOST_DOMAIN_UNMANAGED)] = {"domain-unmanaged", "host", ERROR,
 					      "install the release that has started it; or shut its guest down and end "
 					      "that process, and the domain starts again"},

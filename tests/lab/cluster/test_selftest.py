@@ -11,6 +11,7 @@ import pytest
 from lab.support.failover import leader
 from lab.support.labs import make_lab
 from labkit.cluster import POOL, STORE, Cluster, wait_until
+from labkit.codes import finding_kinds
 from labkit.layout import HOST_BIN
 
 GUEST = f"{HOST_BIN}/gantry-selftest-guest"
@@ -235,6 +236,18 @@ def test_fence_device_that_cannot_switch_off_is_found(cluster):
     finally:
         cluster.lab.power("fail off")
     assert steps(last_test(cluster), "power_on") == [("hostC", "skipped")]
+
+
+def test_fence_device_without_effect_is_reported_until_it_passes(cluster):
+    arguments = ("cluster", "selftest", "--fence", "hostC", "--yes")
+    cluster.lab.power("lie on")
+    try:
+        assert cluster.ctl(*arguments, host="hostA", check=False, timeout=300).returncode
+    finally:
+        cluster.lab.power("lie off")
+    assert "fence-ineffective" in finding_kinds(cluster.ctl("cluster", "verify", "-o", "json", check=False))
+    cluster.ctl(*arguments, host="hostA", timeout=300)
+    assert "fence-ineffective" not in finding_kinds(cluster.ctl("cluster", "verify", "-o", "json", check=False))
 
 
 def test_one_host_is_tested_alone_and_one_of_two_can_be_fenced():

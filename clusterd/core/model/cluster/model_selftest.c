@@ -8,6 +8,7 @@
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/uuid.h"
+#include "lib/cluster/condition.h"
 #include "lib/rpc/selftest_guest.h"
 #include "lib/spec/spec.h"
 
@@ -431,6 +432,20 @@ static void end_selftest(struct model_apply *a, Gantry__Task *task)
 	model__task_end(a, task, task->cancel_requested ? TASK(CANCELLED) : TASK(DONE), NULL);
 }
 
+/* A fence device that confirms without effect stays a danger after the test. */
+static void end_power_on(struct model_apply *a, Gantry__Selftest *t, const Gantry__SelftestStep *s)
+{
+	Gantry__Host *h = model_host(a->m, t->fenced_host);
+
+	if (model_is_host_ready(h) && s->state != SELFTEST(SKIPPED))
+		model__condition_set(a, h->name, &h->conditions, &h->n_conditions, CONDITION(HOST_FENCE_INEFFECTIVE),
+				     model_str_equal(h->boot, t->fenced_boot)
+					     ? "it kept running after its fence device had confirmed that it is off: a "
+					       "failover could damage disks"
+					     : "");
+	pb_set_string(&t->fenced_host, NULL);
+}
+
 /* The test goes on after a failure as long as its guest is intact, to find all faults in one run. */
 static void end_step(struct model_apply *a, Gantry__Task *task, Gantry__SelftestStep *s,
 		     const Gantry__CmdSelftestAdvance *c)
@@ -452,7 +467,7 @@ static void end_step(struct model_apply *a, Gantry__Task *task, Gantry__Selftest
 	if (s->action == ACTION(FAILOVER) && d && d->selftest && *d->host)
 		d->ha = false;
 	if (s->action == ACTION(POWER_ON))
-		pb_set_string(&t->fenced_host, NULL);
+		end_power_on(a, t, s);
 	if (s->state != SELFTEST(PASSED) &&
 	    (s->action == ACTION(START) || s->action == ACTION(VERIFY) || s->action == ACTION(FAILOVER)))
 		skip_to_clean_up(t);

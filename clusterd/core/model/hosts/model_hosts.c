@@ -613,6 +613,7 @@ int model__fence_set(struct model_apply *a, const Gantry__CmdFenceSet *c)
 			at--;
 		PB_INSERT(h, fence, at, (Gantry__FenceDevice *)pb_clone(c->devices[i]));
 	}
+	model__condition_set(a, h->name, &h->conditions, &h->n_conditions, CONDITION(HOST_FENCE_INEFFECTIVE), "");
 	/* Parameters may be secret, so events contain only the agents. */
 	model__log_event(a, INFO, "host", h->name, "fence-set", "%s has %zu fence device%s%s%s", h->name, h->n_fence,
 			 h->n_fence == 1 ? "" : "s", h->n_fence ? ", first " : "",

@@ -7,6 +7,7 @@
 
 #include "clusterd/core/manager/selftest.h"
 #include "lib/cluster/backup_plan.h"
+#include "lib/cluster/condition.h"
 #include "tests/unit/model_fixture.h"
 
 #define GUEST_UUID "12345678-0000-4000-8000-000000000001"
@@ -218,6 +219,10 @@ static void test_host_that_has_not_booted_after_its_fencing_fails(void **state)
 	assert_step(step_of(&f, ACTION(FAILOVER), "hostB"), SELFTEST(PASSED), "hostA");
 	bring_back(&f, "first");
 	assert_step(step_of(&f, ACTION(POWER_ON), "hostB"), SELFTEST(FAILED), "kept running");
+	const Gantry__Host *h = model_host(&f.m, "hostB");
+	assert_non_null(condition_find(h->conditions, h->n_conditions, CONDITION(HOST_FENCE_INEFFECTIVE)));
+	fixture_ok(&f, "{'fence_set': {'host': 'hostB', 'devices': [{'agent': 'fence_other'}]}}");
+	assert_null(condition_find(h->conditions, h->n_conditions, CONDITION(HOST_FENCE_INEFFECTIVE)));
 	fixture_end(&f);
 }
 
