@@ -49,3 +49,14 @@ bool sync_replica_secondary_is_usable(const Gantry__Volume *v)
 	return v->replica && v->replica->state == GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT &&
 	       !*sync_replica_set(v)->secondary->fault;
 }
+
+const Gantry__Volume *sync_replica_find_served_volume(const Gantry__ClusterModel *s, const char *host)
+{
+	for (size_t i = 0; i < s->n_volumes; i++) {
+		const Gantry__Volume *v = s->volumes[i];
+
+		if (v->replica && sync_replica_set(v)->diskless && strcmp(v->replica->host, host) == 0)
+			return v;
+	}
+	return NULL;
+}

@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "proto/storage.pb-c.h"
+#include "proto/model.pb-c.h"
 
 #define REPLICA_SLOT_BYTES (1u << 20)
 #define REPLICA_SLOTS 31u
@@ -41,3 +41,6 @@ const Gantry__ReplicaSet *sync_replica_set(const Gantry__Volume *v);
 const Gantry__ReplicaStatus *sync_replica_status(const Gantry__Volume *v, const char *host);
 /* Returns whether a domain could continue on the secondary replica without any loss. */
 bool sync_replica_secondary_is_usable(const Gantry__Volume *v);
+/* Returns a volume whose primary replica has failed under a running domain, which now depends on the secondary on this
+ * host; or NULL. Borrowed. */
+const Gantry__Volume *sync_replica_find_served_volume(const Gantry__ClusterModel *s, const char *host);

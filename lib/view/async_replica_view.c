@@ -4,6 +4,7 @@
 
 #include "lib/cluster/derived.h"
 #include "lib/cluster/async_replica.h"
+#include "lib/cluster/sync_replica.h"
 #include "lib/cluster/units.h"
 #include "lib/base/cleanup.h"
 
@@ -70,13 +71,14 @@ static void append_last_replica_warning(const Gantry__Domain *d, const Gantry__V
 					struct buf *out)
 {
 	bool first = strcmp(v->host, host) == 0;
+	const char *other = first ? v->replica->host : v->host;
+	bool failed = *sync_replica_status(v, other)->fault;
 
-	if (first && v->replica->state != GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT)
-		buf_printf(out, "%s has no current replica of '%s/%s' while %s is away: the one on %s is old\n",
-			   d->spec->name, v->pool, v->name, host, v->replica->host);
+	if (failed || (first && v->replica->state != GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT))
+		buf_printf(out, "%s has no current replica of '%s/%s' while %s is away: the one on %s %s\n",
+			   d->spec->name, v->pool, v->name, host, other, failed ? "has failed" : "is old");
 	else
-		buf_printf(out, "%s has one replica left while %s is away, on %s\n", d->spec->name, host,
-			   first ? v->replica->host : v->host);
+		buf_printf(out, "%s has one replica left while %s is away, on %s\n", d->spec->name, host, other);
 }
 
 void async_replica_view_warn_host_loss(const Gantry__CtlModel *m, const char *host, uint64_t now_ms,

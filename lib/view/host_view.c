@@ -6,6 +6,7 @@
 #include "lib/cluster/derived.h"
 #include "lib/base/buf.h"
 #include "lib/pb/pbjson.h"
+#include "lib/cluster/sync_replica.h"
 
 bool host_view_is_corosync_member(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
@@ -141,6 +142,8 @@ char *host_view_long_state_reason(const Gantry__CtlModel *m, const Gantry__Host 
 	return str_printf("%s%s%s",
 			  host_view_is_down_for_maintenance(m, h) ? "off or booting, without domains"
 			  : count_domains_on_host(m, h)		  ? "a domain was started there with --force"
+			  : sync_replica_find_served_volume(m->model, h->name)
+				  ? "drained, but it has the only replica of a running domain's disk"
 			  : is_host_needed_for_quorum(m, h)
 				  ? "drained, but the cluster would lose its quorum without it"
 				  : "safe to switch off",

@@ -13,11 +13,11 @@
 #include "lib/base/cleanup.h"
 #include "lib/pb/pbjson.h"
 
-/* Counts the domains. */
+/* Domains are counted; volumes tell whether a drained host is still needed. */
 static int fetch_hosts_and_domains(struct invocation *inv, Gantry__CtlModel **ret)
 {
 	return cmd_fetch_cluster_state_subset(
-		inv, &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN), .brief = true}, ret);
+		inv, &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN) | NEEDS(VOLUME), .brief = true}, ret);
 }
 
 int cmd_host_list(struct invocation *inv)

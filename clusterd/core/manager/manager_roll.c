@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "clusterd/core/manager/manager_live_update.h"
+#include "lib/base/cleanup.h"
 #include "lib/cluster/derived.h"
 #include "clusterd/core/model/hosts/host_health.h"
 #include "lib/cluster/settings.h"
@@ -133,6 +134,16 @@ static bool is_live_update_blocked(struct manager *mgr, const struct model *m, c
 	return why->len || (m->state->roll->step == STEP(UPDATE) && manager__has_roll_update_failed(m, h, why));
 }
 
+/* Appends the reason to why, as a line. */
+static bool has_diskless_user(const struct model *m, const Gantry__Host *h, struct buf *why)
+{
+	_cleanup_free_ char *needed = model_describe_diskless_user(m, h->name);
+
+	if (needed)
+		buf_printf(why, "%s%s", why->len ? "\n" : "", needed);
+	return needed != NULL;
+}
+
 static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, const Gantry__Host *h, struct buf *why)
 {
 	Gantry__RollStep step = m->state->roll->step;
@@ -147,6 +158,8 @@ static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, c
 	}
 	if (m->state->roll->live_update)
 		return is_live_update_blocked(mgr, m, h, why);
+	if (step <= STEP(REBOOT) && has_diskless_user(m, h, why))
+		return true;
 	if ((step == STEP(DRAIN) && h->mode != MODE(DRAINING) && h->mode != MODE(MAINTENANCE)) ||
 	    (step > STEP(DRAIN) && step < STEP(RETURN) && h->mode != MODE(MAINTENANCE))) {
 		buf_printf(why, "the maintenance of %s was ended manually", h->name);
@@ -456,6 +469,7 @@ static void check_host_can_be_drained(const struct model *m, struct check *check
 		buf_free(&why);
 	}
 	planner_forget_allocations(check->planner);
+	check->stays += has_diskless_user(m, h, ret_stays);
 }
 
 /* Finds the first hosts to maintain. Returns false if the requested number is never possible. */

@@ -389,6 +389,12 @@ static void add_whatif_redundancy_warnings(const struct model *m, char *const *f
 	if (count)
 		add_whatif_note(plan, "one replica of the disks would be left of %s", buf_str(&names));
 	buf_free(&names);
+	for (size_t i = 0; i < n; i++) {
+		_cleanup_free_ char *needed = model_describe_diskless_user(m, failed[i]);
+
+		if (needed)
+			add_whatif_note(plan, "%s", needed);
+	}
 }
 
 /* The answer has to fit into a frame. */

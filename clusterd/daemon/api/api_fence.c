@@ -4,10 +4,12 @@
 #include <string.h>
 
 #include "lib/cluster/object_strings.h"
+#include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "fencing/fence_agent.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
+#include "lib/base/cleanup.h"
 
 #define LOSS_POLL_MS 500
 #define STILL_ONLINE_MS 10000 /* a host that is still online this long after it was switched off has another supply */
@@ -369,6 +371,7 @@ static bool fence_test_may_power_off(struct api_client *client, uint64_t id, con
 {
 	struct api *api = client->api;
 	struct buf names = {0};
+	_cleanup_free_ char *needed = model_describe_diskless_user(api->ops.model(api->data), h->name);
 	bool may = false;
 
 	list_domains_lost_by_power_off(api, h->name, &names);
@@ -390,6 +393,8 @@ static bool fence_test_may_power_off(struct api_client *client, uint64_t id, con
 			"host '%s' is not switched off while it runs domains: %.300s; move them away ('clusterctl "
 			"migrate') or shut them down first",
 			h->name, buf_str(&names));
+	else if (needed)
+		api__send_error(client, id, STATUS(CONSTRAINT), "host '%s' is not switched off: %s", h->name, needed);
 	else if (h->leftovers)
 		api__send_error(
 			client, id, STATUS(CONSTRAINT),

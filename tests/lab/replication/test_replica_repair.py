@@ -158,6 +158,11 @@ def test_guest_continues_on_secondary_when_its_disk_fails(cluster):
         message = wait_reported(cluster, "replica-failing")
         assert f"on {home}: cannot write" in message and "uses the other replica" in message
         assert f"{second} ({home}: failed)" in cluster.ctl("vol", "list").stdout
+        needed = f"{GUEST} would lose its disk without {second}"
+        assert needed in cluster.ctl("whatif", "fail", second, check=False).stdout
+        for command in (("host", "drain", second), ("cluster", "selftest", "--fence", second, "--yes"),
+                        ("fence", "test", second, "--really", "--yes")):
+            assert_refused(cluster.ctl(*command, host=home, check=False), Status.CONSTRAINT, needed)
         # Neither the agent nor gantry-replica has to remember anything.
         cluster.lab.service(home, "restart", "gantry-agent")
         cluster.lab.exec(home, ["pkill", "-KILL", "-x", "gantry-replica"])
@@ -178,6 +183,18 @@ def test_guest_continues_when_its_image_is_deleted_while_it_runs(cluster):
     cluster.disks.replace(home)
     watch.wait_elsewhere(GUEST)
     watch.check(on={GUEST: second})
+
+
+def test_drained_host_is_not_safe_to_switch_off_once_the_other_replica_fails(cluster):
+    home, second, _ = roles(cluster)
+    cluster.ctl("host", "drain", second)
+    try:
+        assert "safe to switch off" in cluster.ctl("host", "list").stdout
+        cluster.disks.replace(home)
+        wait_until("it is needed", lambda: "has the only replica" in cluster.ctl("host", "list").stdout, 60)
+    finally:
+        cluster.ctl("host", "return", second)
+    cluster.wait_state(GUEST, "running", 90, second)
 
 
 def test_old_secondary_is_kept_until_promoted_when_primary_is_lost(cluster):

@@ -74,6 +74,7 @@ bool model_selftest_has_fenced(const struct model *m, const Gantry__Host *h)
 
 static int check_fence_host_is_empty(struct model_apply *a, const Gantry__Host *h)
 {
+	_cleanup_free_ char *needed = model_describe_diskless_user(a->m, h->name);
 	struct buf names = {0};
 	size_t n = 0;
 	int rc = 0;
@@ -95,6 +96,8 @@ static int check_fence_host_is_empty(struct model_apply *a, const Gantry__Host *
 				   "host '%s' is not switched off while it runs domains: %s; move them away with "
 				   "'clusterctl host drain %s', then run 'clusterctl host return %s --stay'",
 				   h->name, buf_str(&names), h->name, h->name);
+	else if (needed)
+		rc = model__refuse(a, STATUS(CONSTRAINT), "host '%s' is not switched off: %s", h->name, needed);
 	else if (h->leftovers)
 		rc = model__refuse(a, STATUS(CONSTRAINT),
 				   "host '%s' is not switched off while it runs %u QEMUs that the cluster does not "

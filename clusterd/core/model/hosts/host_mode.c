@@ -12,6 +12,7 @@
 #include <stdio.h>
 
 #include "clusterd/core/model/volumes/model_import.h"
+#include "lib/base/cleanup.h"
 #include "lib/cluster/ha_defaults.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
@@ -190,12 +191,17 @@ static void cancel_queued_migrations_to_host(struct model_apply *a, const Gantry
 
 static int begin_host_drain(struct model_apply *a, Gantry__Host *h, const Gantry__CmdHostMode *c)
 {
+	/* A host that is shutting down cannot be stopped, and a roll is paused by the leader. */
+	bool refusable = !c->until_boot && a->cmd->body_case == GANTRY__COMMAND__BODY_HOST_MODE;
+	_cleanup_free_ char *needed = refusable ? model_describe_diskless_user(a->m, h->name) : NULL;
 	int rc = check_host_drain(a, h, c->drain);
 	uint32_t vcpus;
 	uint64_t memory;
 
 	if (rc)
 		return rc;
+	if (needed)
+		return model__refuse(a, STATUS(CONSTRAINT), "host '%s' cannot be drained: %s", h->name, needed);
 	/* An administrator's maintenance continues after reboots. */
 	if (h->mode != MODE(ACTIVE))
 		h->mode_until_boot = h->mode_until_boot && c->until_boot;
@@ -237,6 +243,7 @@ bool model_is_host_drained(const struct model *m, const Gantry__Host *h)
 
 static int enter_host_maintenance(struct model_apply *a, Gantry__Host *h)
 {
+	_cleanup_free_ char *needed = model_describe_diskless_user(a->m, h->name);
 	struct buf halved = {0};
 
 	if (h->mode == MODE(MAINTENANCE))
@@ -245,6 +252,11 @@ static int enter_host_maintenance(struct model_apply *a, Gantry__Host *h)
 		return model__refuse(a, STATUS(RETRY), "host '%s' is not empty: 'clusterctl host drain %s' empties it",
 				     h->name, h->name);
 	h->mode = MODE(MAINTENANCE);
+	if (needed) {
+		model__log_event(a, WARNING, "host", h->name, "host-drained",
+				 "%s is drained and in maintenance, but %s", h->name, needed);
+		return 0;
+	}
 	(void)model_count_host_replicas(a->m, h->name, &halved);
 	model__log_event(a, INFO, "host", h->name, "host-drained",
 			 "%s is drained and in maintenance: it may be switched off%s%s", h->name,

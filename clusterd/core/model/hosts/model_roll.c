@@ -17,6 +17,7 @@
 #include "clusterd/core/model/migrations/live_update.h"
 #include "lib/cluster/derived.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
+#include "lib/cluster/sync_replica.h"
 
 #define STEP(x) GANTRY__ROLL_STEP__ROLL_STEP_##x
 #define VERB(x) GANTRY__ROLL_VERB__ROLL_VERB_##x
@@ -438,6 +439,9 @@ Gantry__MaintenanceGoal *model__build_host_maintenance_goal(const struct model *
 	if (i == LIMIT_HOSTS || pb_strings_contain(roll->failed, roll->n_failed, host) ||
 	    (roll->step == STEP(WORK) ? is_host_maintenance_work_done(roll, host)
 				      : !model_rolling_maint_is_rebooting(m, model_host(m, host))))
+		return NULL;
+	/* The leader's pause would come too late. */
+	if (roll->step == STEP(REBOOT) && sync_replica_find_served_volume(m->state, host))
 		return NULL;
 	goal = PB_NEW(Gantry__MaintenanceGoal, gantry__maintenance_goal__init);
 	goal->id = roll->step_index;

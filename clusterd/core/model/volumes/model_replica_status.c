@@ -30,6 +30,18 @@ const Gantry__Domain *model_replicated_volume_user(const struct model *m, const 
 	return NULL;
 }
 
+char *model_describe_diskless_user(const struct model *m, const char *host)
+{
+	const Gantry__Volume *v = sync_replica_find_served_volume(m->state, host);
+	const Gantry__Domain *d = v ? model_replicated_volume_user(m, v) : NULL;
+
+	if (!d)
+		return NULL;
+	return str_printf("%s would lose its disk without %s, as the replica of '%s/%s' on %s has failed: let the "
+			  "domain migrate to %s, or stop it",
+			  d->spec->name, host, v->pool, v->name, v->host, host);
+}
+
 static bool is_secondary_ready(const struct model *m, const Gantry__Volume *v)
 {
 	return v->replica && model_is_host_ready(model_host(m, v->replica->host)) &&

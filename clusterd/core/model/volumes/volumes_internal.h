@@ -101,6 +101,9 @@ const Gantry__Volume *model_find_growing_volume(const struct model *m, const Gan
 bool model__replica_status_is_due(const struct model *m, const char *host, const Gantry__CmdReplicaStatus *reported);
 /* Returns the domain that has a host and this replicated volume, or NULL. */
 const Gantry__Domain *model_replicated_volume_user(const struct model *m, const Gantry__Volume *v);
+/* Returns why the host must stay on for a domain of another host, whose own replica has failed, and the remedy; or
+ * NULL. Owner: caller. */
+char *model_describe_diskless_user(const struct model *m, const char *host);
 void model__volume_verify_host_died(struct model_apply *a, Gantry__Task *task, const char *host);
 void model__volume_verify_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 /* Cannot fail. */

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/paths.h"
@@ -588,6 +589,54 @@ static void test_diskless_domain_keeps_its_secondary_and_migrates_there(void **s
 	fixture_end(&f);
 }
 
+static void test_host_that_serves_a_diskless_domain_is_not_maintained(void **state)
+{
+	struct fixture f;
+
+	runs_on_a(&f);
+	reports(&f, "hostA", FAILS);
+	fixture_ok(&f, "{'roll_start': {'hosts': ['hostB'], 'reboot': true}}");
+	lead(&f, 2);
+	assert_non_null(strstr(f.m.state->roll->why_paused, "db1 would lose its disk without hostB"));
+	assert_int_equal(model_host(&f.m, "hostB")->mode, MODE(ACTIVE));
+	fixture_refused(&f, STATUS(CONSTRAINT), "db1 would lose its disk",
+			"{'host_mode': {'host': 'hostB', 'mode': 'draining'}}");
+	fixture_ok(&f, "{'host_mode': {'host': 'hostB', 'mode': 'draining', 'until_boot': true}}");
+	fixture_end(&f);
+}
+
+static void test_roll_of_host_that_serves_a_diskless_domain_is_refused(void **state)
+{
+	Gantry__CmdRollStart roll = GANTRY__CMD_ROLL_START__INIT;
+	struct buf why = {0};
+	struct fixture f;
+
+	runs_on_a(&f);
+	reports(&f, "hostA", FAILS);
+	assert_false(manager_precheck_rolling_maint(&f.m, &roll, &why));
+	assert_non_null(strstr(buf_str(&why), "db1 would lose its disk without hostB"));
+	buf_free(&why);
+	fixture_end(&f);
+}
+
+static void test_roll_does_not_reboot_host_that_has_begun_to_serve_a_diskless_domain(void **state)
+{
+	struct fixture f;
+
+	runs_on_a(&f);
+	fixture_ok(&f, "{'roll_start': {'hosts': ['hostB'], 'reboot': true}}");
+	lead(&f, 2);
+	lead(&f, 2);
+	reports(&f, "hostA", FAILS);
+	fixture_okf(&f, "{'roll_report': {'host': 'hostB', 'step_index': %llu, 'ok': true}}",
+		    (unsigned long long)f.m.state->roll->step_index);
+	assert_int_equal(f.m.state->roll->step, GANTRY__ROLL_STEP__ROLL_STEP_REBOOT);
+	assert_null(model__build_host_maintenance_goal(&f.m, "hostB"));
+	lead(&f, 2);
+	assert_true(f.m.state->roll->paused);
+	fixture_end(&f);
+}
+
 static void test_old_secondary_replaces_lost_primary_only_with_confirmation(void **state)
 {
 	struct fixture f;
@@ -755,6 +804,9 @@ int main(void)
 		cmocka_unit_test(test_failed_primary_of_stopped_domain_leaves_volume_to_secondary),
 		cmocka_unit_test(test_nothing_is_overwritten_while_both_images_are_lost),
 		cmocka_unit_test(test_diskless_domain_keeps_its_secondary_and_migrates_there),
+		cmocka_unit_test(test_host_that_serves_a_diskless_domain_is_not_maintained),
+		cmocka_unit_test(test_roll_of_host_that_serves_a_diskless_domain_is_refused),
+		cmocka_unit_test(test_roll_does_not_reboot_host_that_has_begun_to_serve_a_diskless_domain),
 		cmocka_unit_test(test_old_secondary_replaces_lost_primary_only_with_confirmation),
 		cmocka_unit_test(test_promoted_old_secondary_lacks_newer_snapshots),
 		cmocka_unit_test(test_differing_replicas_are_damaged_until_repaired),
