@@ -88,7 +88,8 @@ static void check_state_allows_migration(const struct model *m, const Gantry__Do
 			"confirmed dead",
 			d->host, source ? model_host_state_string(source->state) : "unknown", d->host);
 	else if (!source->agent_connected)
-		not_now(f, "source", "the agent of %s is not connected: check the service gantry-agent there", d->host);
+		not_now(f, "source", "the agent of %s is not connected: check clusterd and gantry-agent there",
+			d->host);
 	else
 		ok(f, "source", "%s is online, and its agent is connected", d->host);
 }
@@ -181,7 +182,7 @@ static bool check_migration_dest_host(const Gantry__Domain *d, const Gantry__Hos
 		fail(f, "destination", "%s is %s: choose another host ('clusterctl host list')", name,
 		     model_host_state_string(h->state));
 	else if (!h->agent_connected)
-		not_now(f, "destination", "the agent of %s is not connected: check the service gantry-agent there",
+		not_now(f, "destination", "the agent of %s is not connected: check clusterd and gantry-agent there",
 			name);
 	else if (host_qemu_is_being_probed(h))
 		not_now(f, "destination", "%s: %s; try again in a moment", name,

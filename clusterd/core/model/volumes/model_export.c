@@ -15,7 +15,7 @@ static int check_export_host(struct model_apply *a, const Gantry__Volume *v, con
 	if (!h || h->state != HOST(ONLINE) || !h->agent_connected)
 		return model__refuse(
 			a, STATUS(RETRY),
-			"volume '%s/%s': the agent of %s is not connected: check the service gantry-agent there",
+			"volume '%s/%s': the agent of %s is not connected: check clusterd and gantry-agent there",
 			v->pool, v->name, host);
 	if (!(p && p->shared) && !model_str_equal(v->host, host))
 		return model__refuse(a, STATUS(CONSTRAINT),

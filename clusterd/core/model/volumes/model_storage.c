@@ -526,7 +526,7 @@ int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v)
 		return model__refuse(
 			a, STATUS(RETRY), "volume '%s/%s': %s cannot create it: %s", v->pool, v->name, h->name,
 			h->state != HOST(ONLINE) ? model_host_state_string(h->state)
-						 : "its agent is not connected; check the service gantry-agent there");
+						 : "its agent is not connected; check clusterd and gantry-agent there");
 	return model__replica_check_new(a, v);
 }
 
