@@ -32,14 +32,17 @@ const Gantry__Domain *model_replicated_volume_user(const struct model *m, const 
 
 char *model_describe_diskless_user(const struct model *m, const char *host)
 {
-	const Gantry__Volume *v = sync_replica_find_served_volume(m->state, host);
-	const Gantry__Domain *d = v ? model_replicated_volume_user(m, v) : NULL;
+	MODEL_EACH (i, m, MODEL_SET_VOLUMES) {
+		const Gantry__Volume *v = m->state->volumes[i];
+		bool served = v->replica && sync_replica_set(v)->diskless && model_str_equal(v->replica->host, host);
+		const Gantry__Domain *d = served ? model_replicated_volume_user(m, v) : NULL;
 
-	if (!d)
-		return NULL;
-	return str_printf("%s would lose its disk without %s, as the replica of '%s/%s' on %s has failed: let the "
-			  "domain migrate to %s, or stop it",
-			  d->spec->name, host, v->pool, v->name, v->host, host);
+		if (d)
+			return str_printf("%s would lose its disk without %s, as the replica of '%s/%s' on %s has "
+					  "failed: let the domain migrate to %s, or stop it",
+					  d->spec->name, host, v->pool, v->name, v->host, host);
+	}
+	return NULL;
 }
 
 static bool is_secondary_ready(const struct model *m, const Gantry__Volume *v)

@@ -605,6 +605,24 @@ static void test_host_that_serves_a_diskless_domain_is_not_maintained(void **sta
 	fixture_end(&f);
 }
 
+static void test_unused_diskless_volume_does_not_hide_a_used_one(void **state)
+{
+	struct fixture f;
+	Gantry__Volume *unused;
+
+	runs_on_a(&f);
+	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'ssd', 'name': 'archive', 'size_bytes': 1048576, "
+		       "'host': 'hostA'}}}");
+	reports(&f, "hostA", FAILS);
+	unused = f.m.state->volumes[0];
+	assert_string_equal(unused->name, "archive");
+	pb_set_string(&unused->replica->host, "hostB");
+	model__replica_set(unused)->diskless = true;
+	fixture_refused(&f, STATUS(CONSTRAINT), "db1 would lose its disk",
+			"{'host_mode': {'host': 'hostB', 'mode': 'draining'}}");
+	fixture_end(&f);
+}
+
 static void test_roll_of_host_that_serves_a_diskless_domain_is_refused(void **state)
 {
 	Gantry__CmdRollStart roll = GANTRY__CMD_ROLL_START__INIT;
@@ -805,6 +823,7 @@ int main(void)
 		cmocka_unit_test(test_nothing_is_overwritten_while_both_images_are_lost),
 		cmocka_unit_test(test_diskless_domain_keeps_its_secondary_and_migrates_there),
 		cmocka_unit_test(test_host_that_serves_a_diskless_domain_is_not_maintained),
+		cmocka_unit_test(test_unused_diskless_volume_does_not_hide_a_used_one),
 		cmocka_unit_test(test_roll_of_host_that_serves_a_diskless_domain_is_refused),
 		cmocka_unit_test(test_roll_does_not_reboot_host_that_has_begun_to_serve_a_diskless_domain),
 		cmocka_unit_test(test_old_secondary_replaces_lost_primary_only_with_confirmation),
