@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "lib/cluster/object_strings.h"
-#include "clusterd/core/model/volumes/volumes_internal.h"
+#include "clusterd/core/model/cluster/model_selftest.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "fencing/fence_agent.h"
 #include "lib/base/log.h"
@@ -210,21 +210,6 @@ static void on_fence_test_action_done(void *data, int rc, Gantry__FenceMethod co
 		after_fence_test_power_on(t, rc, text);
 }
 
-/* Lists the domains that would be lost if the host were switched off now. */
-static void list_domains_lost_by_power_off(struct api *api, const char *host, struct buf *out)
-{
-	const Gantry__ClusterModel *s = api->ops.model(api->data)->state;
-
-	for (size_t i = 0; i < s->n_domains; i++)
-		if (!strcmp(s->domains[i]->host, host))
-			buf_printf(out, "%s%s", out->len ? ", " : "", s->domains[i]->spec->name);
-	for (size_t i = 0; i < s->n_tasks; i++)
-		if (s->tasks[i]->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE &&
-		    s->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING &&
-		    !strcmp(s->tasks[i]->destination, host))
-			buf_printf(out, "%s%s (on its way there)", out->len ? ", " : "", s->tasks[i]->domain_name);
-}
-
 static const char *fence_test_step_to_string(enum step step)
 {
 	static const char *const names[] = {
@@ -233,24 +218,19 @@ static const char *fence_test_step_to_string(enum step step)
 	return names[step];
 }
 
-/* Checks again before switching off. Returns true if the host runs domains now, or the quorum was lost. */
+/* Checks again before switching off. Returns true if a domain needs the host now, or the quorum was lost. */
 static bool is_fence_test_power_off_unsafe(struct api_fence_test *t)
 {
-	struct buf names = {0};
-	char text[256] = "";
+	const struct model *m = t->api->ops.model(t->api->data);
+	_cleanup_free_ char *obstacle =
+		t->api->ops.is_current(t->api->data)
+			? model_describe_power_off_obstacle(m, model_host(m, t->host->name) ?: t->host, false)
+			: str_printf("not done: host %s has lost the quorum, and does not know which domains run there",
+				     t->api->config.host);
 
-	list_domains_lost_by_power_off(t->api, t->host->name, &names);
-	if (!t->api->ops.is_current(t->api->data))
-		snprintf(text, sizeof(text),
-			 "not done: host %s has lost the quorum, and does not know which domains run there",
-			 t->api->config.host);
-	else if (names.len)
-		snprintf(text, sizeof(text), "not done: it runs domains by now: %.160s", buf_str(&names));
-	buf_free(&names);
-	if (!text[0])
-		return false;
-	send_fence_test_result(t, "off", false, text);
-	return true;
+	if (obstacle)
+		send_fence_test_result(t, "off", false, obstacle);
+	return obstacle != NULL;
 }
 
 static void run_fence_test_step(struct api_fence_test *t)
@@ -370,11 +350,8 @@ static bool is_fence_test_running(const struct api *api, const char *host)
 static bool fence_test_may_power_off(struct api_client *client, uint64_t id, const Gantry__Host *h)
 {
 	struct api *api = client->api;
-	struct buf names = {0};
-	_cleanup_free_ char *needed = model_describe_diskless_user(api->ops.model(api->data), h->name);
-	bool may = false;
+	_cleanup_free_ char *obstacle = model_describe_power_off_obstacle(api->ops.model(api->data), h, false);
 
-	list_domains_lost_by_power_off(api, h->name, &names);
 	if (!strcmp(h->name, api->config.host))
 		api__send_error(
 			client, id, STATUS(CONSTRAINT),
@@ -387,24 +364,11 @@ static bool fence_test_may_power_off(struct api_client *client, uint64_t id, con
 			"host %s has no quorum, and does not know which domains run on host '%s': use a host that "
 			"has one (clusterctl --host)",
 			api->config.host, h->name);
-	else if (names.len)
-		api__send_error(
-			client, id, STATUS(CONSTRAINT),
-			"host '%s' is not switched off while it runs domains: %.300s; move them away ('clusterctl "
-			"migrate') or shut them down first",
-			h->name, buf_str(&names));
-	else if (needed)
-		api__send_error(client, id, STATUS(CONSTRAINT), "host '%s' is not switched off: %s", h->name, needed);
-	else if (h->leftovers)
-		api__send_error(
-			client, id, STATUS(CONSTRAINT),
-			"host '%s' is not switched off while it runs %u QEMUs that the cluster does not know; see "
-			"'clusterctl cluster verify'",
-			h->name, h->leftovers);
+	else if (obstacle)
+		api__send_error(client, id, STATUS(CONSTRAINT), "%s", obstacle);
 	else
-		may = true;
-	buf_free(&names);
-	return may;
+		return true;
+	return false;
 }
 
 void api__on_fence_test(struct api_client *client, uint64_t id, const Gantry__CtlFenceTest *request)

@@ -72,39 +72,42 @@ bool model_selftest_has_fenced(const struct model *m, const Gantry__Host *h)
 
 /* ---- may a host be switched off? ------------------------------------------------------- */
 
-static int check_fence_host_is_empty(struct model_apply *a, const Gantry__Host *h)
+/* A guest in post-copy needs its source too. */
+static bool does_domain_need_host(const struct model *m, const Gantry__Domain *d, const char *host)
 {
-	_cleanup_free_ char *needed = model_describe_diskless_user(a->m, h->name);
+	const Gantry__Task *move = model_domain_migration(m, d);
+
+	return model_str_equal(d->host, host) || (move && model_str_equal(model_migration_reserved_host(move), host));
+}
+
+char *model_describe_power_off_obstacle(const struct model *m, const Gantry__Host *h, bool for_selftest)
+{
+	_cleanup_free_ char *needed = model_describe_diskless_user(m, h->name);
 	struct buf names = {0};
+	char *obstacle = NULL;
 	size_t n = 0;
-	int rc = 0;
 
-	for (size_t i = 0; i < a->s->n_domains; i++) {
-		const Gantry__Domain *d = a->s->domains[i];
-		const Gantry__Task *move = model_domain_migration(a->m, d);
+	for (size_t i = 0; i < m->state->n_domains; i++) {
+		const Gantry__Domain *d = m->state->domains[i];
 
-		if (d->selftest || !(model_str_equal(d->host, h->name) ||
-				     (move && model_str_equal(model_migration_reserved_host(move), h->name))))
-			continue;
-		if (n++ < DOMAINS_NAMED)
-			buf_printf(&names, "%s%s", names.len ? ", " : "", d->spec->name);
+		if (!(for_selftest && d->selftest) && does_domain_need_host(m, d, h->name) && n++ < DOMAINS_NAMED)
+			buf_printf(&names, "%s%s%s", names.len ? ", " : "", d->spec->name,
+				   model_str_equal(d->host, h->name) ? "" : " (migrating)");
 	}
 	if (n > DOMAINS_NAMED)
 		buf_printf(&names, " and %zu more", n - DOMAINS_NAMED);
 	if (n)
-		rc = model__refuse(a, STATUS(CONSTRAINT),
-				   "host '%s' is not switched off while it runs domains: %s; move them away with "
-				   "'clusterctl host drain %s', then run 'clusterctl host return %s --stay'",
-				   h->name, buf_str(&names), h->name, h->name);
+		obstacle = str_printf("host '%s' is not switched off while it runs domains: %s; move them away with "
+				      "'clusterctl host drain %s', then run 'clusterctl host return %s --stay'",
+				      h->name, buf_str(&names), h->name, h->name);
 	else if (needed)
-		rc = model__refuse(a, STATUS(CONSTRAINT), "host '%s' is not switched off: %s", h->name, needed);
+		obstacle = str_printf("host '%s' is not switched off: %s", h->name, needed);
 	else if (h->leftovers)
-		rc = model__refuse(a, STATUS(CONSTRAINT),
-				   "host '%s' is not switched off while it runs %u QEMUs that the cluster does not "
-				   "know; see 'clusterctl cluster verify'",
-				   h->name, h->leftovers);
+		obstacle = str_printf("host '%s' is not switched off while it runs %u QEMUs that the cluster does not "
+				      "know; see 'clusterctl cluster verify'",
+				      h->name, h->leftovers);
 	buf_free(&names);
-	return rc;
+	return obstacle;
 }
 
 /* One of two members continues when the other one is confirmed off. */
@@ -125,6 +128,7 @@ static bool does_quorum_survive_without(const struct model *m, const Gantry__Hos
 static int check_fence_host(struct model_apply *a, const char *name)
 {
 	const Gantry__Host *h = model_host(a->m, name);
+	_cleanup_free_ char *obstacle = NULL;
 
 	if (!h)
 		return model__refuse(a, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'", name);
@@ -149,7 +153,8 @@ static int check_fence_host(struct model_apply *a, const char *name)
 				     "host '%s' is not switched off, because the cluster would lose its quorum: the "
 				     "other members have to be online ('clusterctl cluster status')",
 				     name);
-	return check_fence_host_is_empty(a, h);
+	obstacle = model_describe_power_off_obstacle(a->m, h, true);
+	return obstacle ? model__refuse(a, STATUS(CONSTRAINT), "%s", obstacle) : 0;
 }
 
 /* ---- the start ------------------------------------------------------------------------- */

@@ -21,5 +21,8 @@ const char *model_selftest_disk_pool(const Gantry__Selftest *t, size_t n);
 const Gantry__Volume *model_selftest_leftover_volume(const struct model *m, const Gantry__Selftest *t);
 /* Returns whether a self-test has fenced the host, which the leader then switches on again. */
 bool model_selftest_has_fenced(const struct model *m, const Gantry__Host *h);
+/* Returns why a test must not switch the host off, and the remedy; or NULL. for_selftest: the self-test's own guest is
+ * no obstacle. Owner: caller. */
+char *model_describe_power_off_obstacle(const struct model *m, const Gantry__Host *h, bool for_selftest);
 /* Skips all steps but those that restore the cluster. STATUS_CONSTRAINT: only these are left. */
 int model__selftest_cancel(struct model_apply *a, Gantry__Task *task);

@@ -232,7 +232,8 @@ static void test_unsafe_or_invalid_fence_test_is_rejected(void **state)
 	add_domain("web2", "hostB");
 	task->kind = GANTRY__TASK_KIND__TASK_KIND_MIGRATE;
 	pb_set_string(&task->destination, "hostD");
-	pb_set_string(&task->domain_name, "db1");
+	add_domain("db1", "hostC");
+	w.model.state->domains[2]->task_id = task->id = 1;
 	PB_APPEND(w.model.state, tasks, task);
 	e->leftovers = 2;
 	open_unix(&c);
@@ -245,7 +246,13 @@ static void test_unsafe_or_invalid_fence_test_is_rejected(void **state)
 	request_fence_test(&c, "hostB", true);
 	EXPECT_ERROR(&c, CONSTRAINT, "while it runs domains: web1, web2; move them away");
 	request_fence_test(&c, "hostD", true);
-	EXPECT_ERROR(&c, CONSTRAINT, "db1 (on its way there)");
+	EXPECT_ERROR(&c, CONSTRAINT, "db1 (migrating)");
+	/* In post-copy, the source still has a part of the memory. */
+	task->committed = task->post_copy = true;
+	pb_set_string(&task->source, "hostD");
+	pb_set_string(&task->destination, "hostC");
+	request_fence_test(&c, "hostD", true);
+	EXPECT_ERROR(&c, CONSTRAINT, "db1 (migrating)");
 	request_fence_test(&c, "hostE", true);
 	EXPECT_ERROR(&c, CONSTRAINT, "2 QEMUs that the cluster does not know");
 	w.no_quorum = true;
@@ -291,7 +298,9 @@ static void test_fence_test_aborts_if_domain_arrives_on_host(void **state)
 	add_domain("late", "hostB");
 	let_go_on();
 	expect_step(&c, "fence_test/1 status ok: on");
-	expect_step(&c, "fence_test/1 off failed: not done: it runs domains by now: late");
+	expect_step(&c, "fence_test/1 off failed: host 'hostB' is not switched off while it runs domains: late; "
+			"move them away with 'clusterctl host drain hostB', then run 'clusterctl host return "
+			"hostB --stay'");
 	expect_step(&c, "end failed");
 	assert_calls("status\n");
 	drop_client(&c);
