@@ -173,6 +173,56 @@ bool pool_kind_target_is_valid(const struct pool_kind *kind, const char *target)
 	return strncmp(target, kind->stored, len) == 0 && kind->rest_ok(target + len);
 }
 
+/* Returns the absolute path without ".", ".." and empty components. Owner: caller. */
+static char *normalize_path(const char *path)
+{
+	char *normal = str_dup(path), *end = normal;
+
+	for (size_t len; *path; path += 1 + len) {
+		len = strcspn(path + 1, "/");
+		if (len > 2 || strspn(path + 1, ".") != len)
+			end = mempcpy(end, path, 1 + len);
+		else if (len == 2)
+			end = memrchr(normal, '/', (size_t)(end - normal)) ?: normal;
+	}
+	*end = '\0';
+	return normal;
+}
+
+int pool_kind_check_directory(const char *path, struct err *err)
+{
+	/* As in debian/gantry.postrm. */
+	static const char *const reserved[] = {
+		PATH_CONFIG,
+		PATH_CACHE,
+		PATH_LOG,
+		PATH_AGENT_STATE,
+		PATH_ASYNC_REPLICA,
+		PATH_BOOT,
+		PATH_STATE "/esxi-imports",
+		PATH_STATE "/imports",
+		PATH_MAINTENANCE_STATE,
+		PATH_POOLS,
+		PATH_REPLICAS_STATE,
+		PATH_SCRATCH,
+		PATH_TRANSFERS,
+		PATH_UEFI,
+	};
+	_cleanup_free_ char *normal = normalize_path(path);
+
+	for (size_t i = 0; i < ARRAY_SIZE(reserved); i++) {
+		size_t len = strlen(reserved[i]);
+
+		if (strncmp(normal, reserved[i], len) == 0 && (normal[len] == '/' || normal[len] == '\0'))
+			return err_set_status(
+				err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
+				"'%.100s' cannot hold data: Gantry keeps its own files in %s, and deletes "
+				"them; use another directory, such as one in /srv",
+				path, reserved[i]);
+	}
+	return 0;
+}
+
 static int fail_unknown_pool_type(const char *text, struct err *err)
 {
 	struct buf forms = {0};

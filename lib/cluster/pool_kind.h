@@ -83,3 +83,6 @@ int pool_kind_parse_replica_count(const char *text, Gantry__Pool *pool, struct e
 int pool_kind_check_replica_count(const Gantry__Pool *pool, struct err *err);
 /* Whether the target is valid for this kind. */
 bool pool_kind_target_is_valid(const struct pool_kind *kind, const char *target);
+/* Checks that the absolute path of a pool or repository is outside the directories whose contents the daemons or a
+ * purge of the package delete. Symbolic links are not resolved. Returns 0, or -EINVAL with STATUS_BAD_DATA. */
+int pool_kind_check_directory(const char *path, struct err *err);

@@ -129,6 +129,8 @@ int repository_check_config(const Gantry__Repository *r, struct err *err)
 			"invalid repository '%.100s': the service clusterd has no access to %s; use another "
 			"directory, such as dir:/srv/backup",
 			r->url, hidden);
+	if (kind == REPOSITORY_DIR && pool_kind_check_directory(r->url + strlen("dir:"), err) < 0)
+		return -EINVAL;
 	if (r->key.len != REPOSITORY_KEY_BYTES)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "the key has %zu bytes instead of %d", r->key.len,
 				      REPOSITORY_KEY_BYTES);

@@ -289,8 +289,8 @@ class TestIpv6Only:
     def test_domains_migrate_and_replicate_without_ipv4(self, cluster):
         wait_knet_connected(cluster, ("hostA", "hostB"), 2)
         for host in cluster.hosts:
-            cluster.lab.host_path(host, "/var/lib/gantry/replicas").mkdir()
-        cluster.ctl("pool", "create", "vms", "dir:/var/lib/gantry/replicas", "--replicas", "2")
+            cluster.lab.host_path(host, "/var/lib/gantry/mirror").mkdir()
+        cluster.ctl("pool", "create", "vms", "dir:/var/lib/gantry/mirror", "--replicas", "2")
         cluster.add_guest("web1", host="hostA", **{**BARE, "disk": True})
         volume = wait_until(
             "the replica is current",

@@ -192,6 +192,7 @@ def test_package_removal_is_refused_while_domains_run_and_keeps_volumes(cluster)
     cluster.lab.exec(host, ["sh", "-c", "mkdir -p /var/lib/gantry/images && echo disk > /var/lib/gantry/images/a.raw"])
     cluster.lab.exec(host, remove, timeout=300)
     assert cluster.lab.exec(host, ["cat", "/var/lib/gantry/images/a.raw"]).stdout == "disk\n"
+    assert cluster.lab.exec(host, ["ls", "/var/lib/gantry"]).stdout == "images\n"
     left = ["sh", "-c", "ls /etc/gantry /usr/sbin/clusterd; pgrep clusterd; grep /run/gantry/nfs /proc/mounts"]
     assert cluster.lab.exec(host, left, check=False).stdout == ""
     assert is_alive(cluster)

@@ -1059,6 +1059,8 @@ int model_check_new_pool(const Gantry__Pool *p, struct err *err)
 	if (!pool_kind_target_is_valid(kind, p->target))
 		return err_set(err, EINVAL, "pool '%s': '%s' is not a valid target: use %s", p->name, p->target,
 			       kind->form);
+	if (p->type == GANTRY__POOL_TYPE__POOL_TYPE_DIR && pool_kind_check_directory(p->target, err) < 0)
+		return -EINVAL;
 	if (p->lun[0] != '\0' &&
 	    (kind->volumes != POOL_OF_DEVICES_OR_SAN || iscsi_lun_parse(p->lun, &(struct iscsi_lun){0}, NULL) < 0))
 		return err_set(err, EINVAL, "pool '%s': '%.200s' is not a SAN disk", p->name, p->lun);

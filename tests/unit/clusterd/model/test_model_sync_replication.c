@@ -160,6 +160,9 @@ static void test_only_new_local_volumes_can_be_replicated(void **state)
 	fixture_refused(&f, STATUS(BAD_DATA), "all hosts share it",
 			"{'pool_create': {'pool': {'name': 'nas', 'type': 'dir', 'target': '/nas', 'shared': true, "
 			"'replicas': 2}}}");
+	fixture_refused(
+		&f, STATUS(BAD_DATA), "cannot hold data",
+		"{'pool_create': {'pool': {'name': 'x', 'type': 'dir', 'target': '/var/lib/gantry/replicas'}}}");
 	fixture_refused(&f, STATUS(BAD_DATA), "too many",
 			"{'pool_create': {'pool': {'name': 'x', 'type': 'dir', 'target': '/x', 'replicas': 3}}}");
 	fixture_refused(&f, STATUS(CONSTRAINT), "vol import",

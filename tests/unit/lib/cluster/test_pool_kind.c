@@ -406,6 +406,38 @@ static void test_documented_pool_features_match_code(void **state)
 	buf_free(&table);
 }
 
+static void test_directories_that_a_purge_empties_are_reserved(void **state)
+{
+	char script[4096], *list;
+	FILE *file = fopen(DOCS "/../debian/gantry.postrm", "re");
+	size_t n = 0;
+
+	assert_non_null(file);
+	script[fread(script, 1, sizeof(script) - 1, file)] = '\0';
+	fclose(file);
+	list = strstr(script, "for directory in ");
+	assert_non_null(list);
+	list[strcspn(list, ";")] = '\0';
+	for (char *entry = strtok(strchr(list, '/'), " \t\n\\"); entry; entry = strtok(NULL, " \t\n\\"), n++) {
+		_cleanup_free_ char *path =
+			str_printf("%s%s", *entry == '$' ? "/var/lib/gantry" : "", strchr(entry, '/'));
+
+		if (pool_kind_check_directory(path, NULL) != -EINVAL)
+			fail_msg("a purge would delete a pool in %s", path);
+	}
+	assert_true(n > 10);
+}
+
+static void test_reserved_directory_is_recognized_in_each_spelling(void **state)
+{
+	assert_int_equal(pool_kind_check_directory("/var/lib/gantry/pools/ssd", NULL), -EINVAL);
+	assert_int_equal(pool_kind_check_directory("//var/./lib/gantry/pools/", NULL), -EINVAL);
+	assert_int_equal(pool_kind_check_directory("/../srv/../var/log/gantry", NULL), -EINVAL);
+	assert_int_equal(pool_kind_check_directory("/var/lib/gantry/pools2", NULL), 0);
+	assert_int_equal(pool_kind_check_directory("/var/lib/gantry/images", NULL), 0);
+	assert_int_equal(pool_kind_check_directory("/", NULL), 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -423,6 +455,8 @@ int main(void)
 		cmocka_unit_test(test_secrets_of_a_pool_are_hidden),
 		cmocka_unit_test(test_iscsi_pool_maps_to_shared_volume_group),
 		cmocka_unit_test(test_invalid_iscsi_target_is_rejected),
+		cmocka_unit_test(test_directories_that_a_purge_empties_are_reserved),
+		cmocka_unit_test(test_reserved_directory_is_recognized_in_each_spelling),
 		cmocka_unit_test(test_documented_pool_features_match_code),
 	};
 

@@ -84,6 +84,7 @@ static void test_repository_keys_and_credentials_are_validated(void **state)
 	check(dir, &r.region, "eu-central-1", &r, "only a repository in S3");
 	check("dir:/homes", &r.region, "", &r, NULL);
 	check("dir:/root", &r.region, "", &r, "no access to /root; use another directory");
+	check("dir:/var/cache/gantry/a", &r.region, "", &r, "cannot hold data");
 	check("dir:/home/a", &r.region, "", &r, "no access to /home");
 	check(dir, &r.access_key, "a", &r, "only a repository in S3");
 	check(dir, &r.id, "1", &r, "no id of a repository");
