@@ -7,6 +7,7 @@ from labkit.cluster import wait_until
 from labkit.codes import Status, assert_refused
 
 DISK_MIB = 256
+FREE_MIB = 176  # too little for the whole disk, however far the guest gets during its migration
 
 
 def digest_of(cluster, volume, host):
@@ -59,8 +60,10 @@ def device_mib(cluster, host):
 
 @pytest.fixture
 def writer(cluster, san):
-    """A guest on hostB that fills its disk."""
+    """A guest on hostB that fills its disk, in a group that the logical volume `other` has nearly filled."""
     cluster.ctl("vol", "create", f"{san}/thin", f"{DISK_MIB}M", "--format", "qcow2", host="hostB", timeout=120)
+    free_mib = float(run_lvm(cluster, "vgs", "--noheadings", "--nosuffix", "--units", "m", "-o", "vg_free", san))
+    run_lvm(cluster, "lvcreate", "-y", "-an", "-Zn", "-Wn", "-L", f"{free_mib - FREE_MIB}m", "-n", "other", san)
     options = {"memory": 64, "mb": 4, "rate": 1, "disk": False, "bare": True}
     options["extra"] = "gw.disk_rate=2 gw.tick_ms=10"  # it makes one request in two ticks
     config = cluster.guest_config("thin", "10.80.0.52", more=[f"disk = ['{san}/thin,qcow2,xvda,rw']"], **options)
@@ -78,7 +81,6 @@ def test_thin_san_volume_is_extended_before_it_fills(cluster, writer, san):
     wait_until("it has grown", lambda: device_mib(cluster, "hostB") > 80, 180, 1)
     assert f"volume '{san}/thin' (xvda) has to grow" not in log(cluster, "hostB")
     cluster.ctl("migrate", writer, "hostA", timeout=180)
-    run_lvm(cluster, "lvcreate", "-y", "-an", "-Zn", "-Wn", "-l", "100%FREE", "-n", "other", san)
     wait_until("it waits for space", lambda: "is full" in cluster.domain(writer)["report"]["reason"], 240, 1)
     wait_until("it is a condition", lambda: cluster.events("disk-growth-failing"), 120, 1)
     run_lvm(cluster, "lvremove", "-y", f"{san}/other")
