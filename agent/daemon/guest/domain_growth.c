@@ -73,9 +73,7 @@ void domain_growth_recheck_thin_disks(struct domain *d)
 
 static void wait_for_disk_space(struct domain *d, const Gantry__Disk *disk, bool full)
 {
-	_cleanup_free_ char *text =
-		full ? domain_io_disk_full_message(disk)
-		     : str_printf("volume '%s/%s' (%s) has to grow", disk->pool, disk->volume, disk->vdev);
+	_cleanup_free_ char *text = domain_io_disk_full_message(disk, !full);
 
 	domain_io_wait_for_space(d, text);
 }

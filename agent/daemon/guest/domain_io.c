@@ -56,8 +56,10 @@ int domain_io_find_disk_by_block_node(const struct domain *d, const char *node)
 	return -1;
 }
 
-char *domain_io_disk_full_message(const Gantry__Disk *disk)
+char *domain_io_disk_full_message(const Gantry__Disk *disk, bool can_grow)
 {
+	if (can_grow)
+		return str_printf("volume '%s/%s' (%s) has to grow", disk->pool, disk->volume, disk->vdev);
 	return disk->pool[0] != '\0'
 		       ? str_printf("pool '%s' is full, and volume '%s/%s' (%s) needs space: delete volumes there or "
 				    "enlarge the pool; the guest then continues by itself",
@@ -83,7 +85,7 @@ static void on_block_io_error(struct domain *d, json_t *event_data)
 	}
 	const Gantry__Disk *on = d->spec->disks[disk];
 	if (json_is_true(json_object_get(event_data, "nospace"))) {
-		text = domain_io_disk_full_message(on);
+		text = domain_io_disk_full_message(on, storage_disk_device_bytes(d->host->storage, on) != 0);
 		record_disk_io_error(d, disk, STALL(NO_SPACE), text);
 		io_of(d)->again_ms = host_now_ms(d->host) + IO_NO_SPACE_RETRY_MS;
 		return;

@@ -10,7 +10,7 @@ const char *domain_io_error_message(const struct domain *d);
 /* Finds the disk in d->spec for a block node of QEMU (hypervisor/qemu/qemu_args.c); -1: none. */
 int domain_io_find_disk_by_block_node(const struct domain *d, const char *node);
 /* Describes why a guest waits for capacity on this disk, and what to do. Owner: caller. */
-char *domain_io_disk_full_message(const Gantry__Disk *disk);
+char *domain_io_disk_full_message(const Gantry__Disk *disk, bool can_grow);
 /* QEMU's status shows an error without an event. */
 void domain_io_record_missed_error(struct domain *d);
 /* Whether a paused guest may be resumed now: without an error always; after one only while the pool works, at once when

@@ -100,6 +100,15 @@ def test_thin_volume_is_extended_before_it_fills(cluster, group, writer):
     wait_until("all is as it was written", lambda: checked in log(cluster, "hostA", "console-thin"), 180)
 
 
+def test_slow_extension_is_not_reported_as_a_full_pool(cluster, group, writer):
+    before = len(log(cluster, "hostB"))
+    with (group / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        wait_until("the guest waits for LVM", lambda: "has to grow" in log(cluster, "hostB")[before:], 120)
+    wait_until("it continues", lambda: "the guest continues" in log(cluster, "hostB")[before:], 120)
+    assert "is full" not in log(cluster, "hostB")[before:]
+
+
 def test_guest_resumes_when_full_file_pool_has_space_again(cluster):
     for host in cluster.lab.hosts:
         cluster.lab.exec(host, ["mkdir", "/run/small"])
