@@ -17,7 +17,7 @@
 #define STUCK_PART 10000	 /* less than this share of the memory is negligible */
 #define END_GRACE_MS 2000	 /* after the deadline, for a migration that is nearly complete */
 #define STEP_MS 500		 /* between two samples */
-#define RATE_KNOWN_MS 2000	 /* a deadline that ends earlier than this is no sign of a dead network */
+#define RATE_KNOWN_MS 2000	 /* a shorter time of copying without progress is no sign of a dead network */
 #define SETTLE_MS 300 /* downtime without any copying: the change of hosts, until both know that nothing is missing */
 
 /* What would happen if the rounds continued as they are. */
@@ -122,7 +122,7 @@ static void check_migration_deadline(const struct convergence *c, const struct c
 
 	if (!end_ms)
 		return;
-	o->over = s->elapsed_ms >= end_ms && (o->rate > 0 || s->elapsed_ms >= RATE_KNOWN_MS);
+	o->over = s->elapsed_ms >= end_ms && (o->rate > 0 || s->elapsed_ms - c->moved_ms >= RATE_KNOWN_MS);
 	if (o->rate <= 0)
 		return;
 	o->late = (double)s->elapsed_ms + o->stop_ms * 1.1 + STEP_MS + SETTLE_MS >= (double)end_ms;

@@ -329,6 +329,26 @@ static void test_dirty_rate_curve_is_fitted_to_samples(void **state)
 	}
 }
 
+static void test_late_first_sample_is_not_taken_for_a_dead_network(void **state)
+{
+	struct convergence_sample s = {.elapsed_ms = 45000, .round = 1, .remaining_bytes = 64 << 20};
+	struct convergence_decision decision;
+	struct convergence working, dead;
+
+	convergence_init(&working, &(struct convergence_limits){.deadline_ms = 5000, .post_copy = true});
+	convergence_decide_next_action(&working, &s, &decision);
+	assert_int_equal(decision.action, CONVERGENCE_CONTINUE);
+	dead = working;
+	s.elapsed_ms += 2000;
+	convergence_decide_next_action(&dead, &s, &decision);
+	assert_int_equal(decision.action, CONVERGENCE_GIVE_UP);
+	assert_non_null(strstr(decision.text, "for 2 s nothing"));
+	s.true_rate = 1 << 20;
+	s.remaining_bytes -= 2 << 20;
+	convergence_decide_next_action(&working, &s, &decision);
+	assert_int_equal(decision.action, CONVERGENCE_POST_COPY);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -336,6 +356,7 @@ int main(void)
 		cmocka_unit_test(test_migration_converges_as_expected_for_dirty_rate_and_link),
 		cmocka_unit_test(test_whole_downtime_is_used_before_the_deadline_is_missed),
 		cmocka_unit_test(test_migration_without_deadline_never_times_out),
+		cmocka_unit_test(test_late_first_sample_is_not_taken_for_a_dead_network),
 		cmocka_unit_test(test_small_dirty_remainder_gets_another_pre_copy_round),
 		cmocka_unit_test(test_migration_of_nearly_empty_guest_needs_no_throttling_or_post_copy),
 	};
