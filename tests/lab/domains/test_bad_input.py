@@ -193,7 +193,7 @@ def test_fence_commands_guard_against_accidental_power_off(cluster, guest):
     refused(cluster, Status.NEEDS_FORCE, ["hostB", "--yes"], "fence", "test", "hostB", "--really")
     refused(cluster, Status.NEEDS_FORCE, ["hostB", "--yes"], "fence", "confirm", "hostB")
     really = ["--really", "--yes"]
-    refused(cluster, Status.CONSTRAINT, ["hostA", guest, "migrate"], "fence", "test", "hostA", *really, host="hostB")
+    refused(cluster, Status.CONSTRAINT, ["hostA", guest, "drain"], "fence", "test", "hostA", *really, host="hostB")
     refused(cluster, Status.CONSTRAINT, ["hostB", "another host"], "fence", "test", "hostB", *really, host="hostB")
     refused(cluster, Status.CONSTRAINT, ["hostB", "another host"], "fence", "run", "hostB", "--yes", host="hostB")
     refused(cluster, Status.CONSTRAINT, ["hostB", "watchdog", "host.yaml"], "fence", "set", "hostB", "watchdog")
