@@ -620,6 +620,7 @@ static void test_unused_diskless_volume_does_not_hide_a_used_one(void **state)
 	unused = f.m.state->volumes[0];
 	assert_string_equal(unused->name, "archive");
 	pb_set_string(&unused->replica->host, "hostB");
+	unused->replica->state = SECONDARY(CURRENT);
 	model__replica_set(unused)->diskless = true;
 	fixture_refused(&f, STATUS(CONSTRAINT), "db1 would lose its disk",
 			"{'host_mode': {'host': 'hostB', 'mode': 'draining'}}");
