@@ -510,25 +510,21 @@ static bool is_address_among(char *const *addresses, size_t n, const char *ip)
 	return false;
 }
 
-/* Without a configured list the hosts of the cluster are allowed. As long as the goals name none, or if other
+/* Without a configured list the hosts of the cluster are allowed, with all their addresses: the kernel chooses the
+ * source of a connection, which need not be the address of a link. As long as the goals name no other host, or if other
  * clusters may send domains, the certificates and tokens alone decide. */
 static bool agent_clients_is_ip_allowed(const struct agent *a, const char *ip)
 {
 	const struct hostconf *conf = &a->host.conf;
+	const Gantry__AgentGoals *goals = a->host.goals;
 
 	if (ip_prefix_contains(conf->address, ip) || ip_prefix_contains(conf->migration_address, ip))
 		return true;
-	for (unsigned i = 0; i < conf->migration_hosts_allow_count; i++)
-		if (ip_prefix_contains(conf->migration_hosts_allow[i], ip))
-			return true;
-	if (conf->migration_hosts_allow_count != 0)
-		return false;
-	for (size_t i = 0; a->host.goals && i < a->host.goals->n_peers; i++)
-		if (ip_prefix_contains(a->host.goals->peers[i]->address, ip) ||
-		    ip_prefix_contains(a->host.goals->peers[i]->migration_address, ip) ||
-		    is_address_among(a->host.goals->peers[i]->links, a->host.goals->peers[i]->n_links, ip))
-			return true;
-	return !a->host.goals || a->host.goals->n_peers == 0 || accepts_cross_cluster_migration(&a->host);
+	if (conf->migration_hosts_allow_count)
+		return is_address_among(conf->migration_hosts_allow, conf->migration_hosts_allow_count, ip);
+	if (!goals || !goals->n_peers || !goals->infrastructure || accepts_cross_cluster_migration(&a->host))
+		return true;
+	return is_address_among(goals->infrastructure->hosts, goals->infrastructure->n_hosts, ip);
 }
 
 static bool agent_clients_admit_ip(void *data, const char *ip)

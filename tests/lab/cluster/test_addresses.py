@@ -268,6 +268,26 @@ def test_guest_keeps_writing_to_nfs_after_the_former_address_is_removed():
         assert cluster.domain("web1")["generation"] == generation
 
 
+def test_host_may_connect_from_an_address_of_no_link():
+    """The kernel keeps the former address as the source. The same happens with SLAAC, or a service address."""
+    with make_lab("source-address", hosts=2) as lab:
+        cluster = Cluster(lab, workers=["hostB"])
+        cluster.create_all(pool=False, fence=False)
+        cluster.ctl("net", "create", "lan", "isolated")
+        cluster.add_guest("web1", host="hostA", **BARE)
+        lab.set_addresses("hostA", host_address("hostA"), "10.79.0.61")
+        cluster.ctl("host", "link", "set", "hostA=10.79.0.61")
+        route = lab.exec("hostA", ["ip", "route", "get", host_address("hostB")]).stdout
+        assert f"src {host_address('hostA')} " in route
+        cluster.wait_online("hostB")
+        assert_overlay_works(cluster)
+        cluster.ctl("migrate", "web1", "hostB")
+        began = time.time() * 1000
+        lab.service("hostB", "stop", "clusterd")
+        wait_until("the worker's agent answers the leader", lambda: cluster.events("clusterd-gone", began), 30)
+        assert not cluster.events("host-lost", began)
+
+
 class Ipv6Cluster(Cluster):
     def address(self, host):
         return f"fd00:79::{host_number(host)}"

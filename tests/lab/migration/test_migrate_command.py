@@ -3,12 +3,14 @@ network."""
 
 import json
 import re
+import subprocess
 import time
 
 import pytest
 
 from labkit.cluster import wait_until
 from labkit.codes import Reason, reason_codes
+from labkit.layout import HUB_ADDRESS, PYTHON, host_address
 from labkit.linux import patience
 
 GUESTS = ["vm1", "vm2", "vm3"]
@@ -115,26 +117,28 @@ def test_migration_uses_dedicated_network(cluster, guests):
             lambda: "10.82.0.2:8002" in cluster.lab.exec("hostA", ["ss", "-tn"]).stdout,
             60,
         )
-        # Nobody else is even listened to: 10.82.0.9 is no host of the cluster.
-        cluster.lab.exec("hostB", ["ip", "address", "add", "10.82.0.9/24", "dev", "eth0"])
-        probe = (
-            "import socket, sys; "
-            "s = socket.create_connection(('10.82.0.1', 8002), 30, (sys.argv[1], 0))\n"
-            "s.settimeout(float(sys.argv[2]))\n"
-            "try: print('dropped' if s.recv(1) == b'' else 'spoke')\n"
-            "except ConnectionError: print('dropped')\n"
-            "except TimeoutError: print('heard')"
-        )
-        output = {
-            source: cluster.lab.exec("hostB", ["python3", "-c", probe, source, patience]).stdout.strip()
-            for source, patience in (("10.82.0.2", "2"), ("10.82.0.9", "30"))
-        }
-        assert output == {"10.82.0.2": "heard", "10.82.0.9": "dropped"}
     finally:
         for host in hosts:
             confs[host].write_text(texts[host])
             cluster.lab.service(host, "restart", "gantry-agent")
             wait_until("its address is forgotten", lambda: not cluster.host(host).get("migration_address"), 60)
+
+
+def test_agent_drops_connections_from_outside_the_cluster(cluster):
+    probe = (
+        "import socket, sys\n"
+        f"s = socket.create_connection(('{host_address('hostA')}', 8002), 30)\n"
+        "s.settimeout(float(sys.argv[1]))\n"
+        "try: print('dropped' if s.recv(1) == b'' else 'spoke')\n"
+        "except ConnectionError: print('dropped')\n"
+        "except TimeoutError: print('heard')"
+    )
+    assert cluster.lab.exec("hostB", [PYTHON, "-c", probe, "2"]).stdout == "heard\n"
+    stranger = cluster.lab.spawn_in_hub([PYTHON, "-c", probe, "30"], stdout=subprocess.PIPE, text=True)
+    assert stranger.communicate()[0] == "dropped\n"
+    # The deadline of the handshake would have closed it, too.
+    log = cluster.lab.host_path("hostA", "/var/log/gantry/gantry-agent.log")
+    wait_until("the refusal is logged", lambda: f"{HUB_ADDRESS} tried to connect" in log.read_text(), 10)
 
 
 def predicted_and_done(cluster, name, target):
