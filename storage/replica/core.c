@@ -245,10 +245,11 @@ static void dispatch_replica_io(struct core *c, struct request *r)
 		c->io->local(c->data, r);
 }
 
-/* A flush guarantees that its data survive the loss of either host. */
+/* A flush guarantees that its data survive the loss of either host. One that has failed here guarantees nothing, and
+ * must not wait: a resync may undo it on the other side, and after a detach it would count as done there. */
 static bool is_replica_io_complete(const struct core *c, const struct request *r)
 {
-	bool flushes = r->kind == REQUEST_FLUSH || r->durable;
+	bool flushes = (r->kind == REQUEST_FLUSH || r->durable) && r->rc == 0;
 
 	if (c->disk != DISK_ATTACHED && r->client && r->kind != REQUEST_READ)
 		return is_replica_io_applied(c, r) && c->disk == DISK_DETACHED &&

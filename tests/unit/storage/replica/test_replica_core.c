@@ -25,7 +25,7 @@ enum mutant mutant_chosen = MUTANT_COUNT;
 #define QUEUE 64
 #define MAX_DEPTH 400
 #define ORDERS_MAX 400000
-#define SEEDS 80000
+#define SEEDS 120000
 
 static int client; /* an address */
 
@@ -430,6 +430,24 @@ static void hand_over(void)
 	link_hosts();
 }
 
+static void restart_primary(void)
+{
+	cut();
+	end_process(&hosts[primary], false);
+	guest_starts();
+}
+
+/* The agent reports neither a short absence nor a short comparison, so the other replica stays current. */
+static void restart_primary_unreported(void)
+{
+	unsigned proposed = n_commands;
+
+	restart_primary();
+	link_hosts();
+	deliver();
+	n_commands = proposed;
+}
+
 static void grow(void)
 {
 	n_blocks = BLOCKS;
@@ -497,9 +515,10 @@ static void event(char letter)
 		}
 		break;
 	case 'k': /* the primary's process is killed */
-		cut();
-		end_process(&hosts[primary], false);
-		guest_starts();
+		restart_primary();
+		break;
+	case 'K':
+		restart_primary_unreported();
 		break;
 	case 'p': /* the secondary's host loses its power */
 		cut();
@@ -769,10 +788,23 @@ static void test_guest_continues_on_the_secondary_when_its_disk_fails(void **sta
 	replica_core_free(hosts[1].core);
 }
 
+/* The resync puts the old content back on the other side, so the write cannot count as done there any more. */
+static void test_write_that_fails_during_resync_is_not_acknowledged_later(void **state)
+{
+	for (uint64_t seed = 1; seed <= 2000; seed++) {
+		choices.seed = seed * 0x9e3779b97f4a7c15ull + 1;
+		run_history("KeA", false);
+		choices.seed = 0;
+		if (violation[0])
+			fail_msg("seed %llu: %s: %s", (unsigned long long)seed, violation, trace);
+	}
+}
+
 /* A history and an order of its steps, both from the seed. */
 static void run_seed(uint64_t seed, char history[16])
 {
-	const char *letters = seed % 2 ? "aabbAffxxllidkpFm" : "aabAffxlllidkpFmeEsrvVg";
+	static const char *const alphabets[] = {"aabAffxlllidkpFmeEsrvVg", "aabbAffxxllidkpFm", "abAAAffKKKeeeEsrixld"};
+	const char *letters = alphabets[seed % ARRAY_SIZE(alphabets)];
 	unsigned len;
 
 	choices.seed = seed * 0x9e3779b97f4a7c15ull + 1;
@@ -826,6 +858,7 @@ int main(void)
 		cmocka_unit_test(test_repeated_write_and_flush_costs_one_disk_request_per_replica),
 		cmocka_unit_test(test_verification_finds_and_repairs_a_changed_block),
 		cmocka_unit_test(test_guest_continues_on_the_secondary_when_its_disk_fails),
+		cmocka_unit_test(test_write_that_fails_during_resync_is_not_acknowledged_later),
 		cmocka_unit_test(test_replication_is_consistent_under_random_faults),
 		cmocka_unit_test(test_disk_replication_simulation_detects_each_injected_bug),
 	};
