@@ -399,7 +399,7 @@ static void on_replica_region_resynced(struct core *c, const struct request *r)
 		return;
 	if (!r->verifies) {
 		mark_replica_region_sent(c, part);
-	} else if (r->id >= c->verify_first_id) {
+	} else if (r->id >= c->verify_first_id && c->equal) { /* after a reconnect the part may await its resync */
 		c->parts[part] &= ~REGION_UNVERIFIED;
 		c->unverified--;
 		c->differing += r->differing;

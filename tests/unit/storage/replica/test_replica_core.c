@@ -25,6 +25,7 @@ enum mutant mutant_chosen = MUTANT_COUNT;
 #define QUEUE 64
 #define MAX_DEPTH 400
 #define ORDERS_MAX 400000
+#define DRAWN_ORDERS 5000
 #define SEEDS 120000
 
 static int client; /* an address */
@@ -78,6 +79,11 @@ static struct {
 	uint64_t seed; /* 0: all */
 	bool first_only;
 } choices;
+
+static void seed_choices(uint64_t seed)
+{
+	choices.seed = seed * 0x9e3779b97f4a7c15ull + 1;
+}
 
 static unsigned choose(unsigned n)
 {
@@ -788,16 +794,27 @@ static void test_guest_continues_on_the_secondary_when_its_disk_fails(void **sta
 	replica_core_free(hosts[1].core);
 }
 
-/* The resync puts the old content back on the other side, so the write cannot count as done there any more. */
-static void test_write_that_fails_during_resync_is_not_acknowledged_later(void **state)
+/* For a history with too many orders to try them all. */
+static void assert_drawn_orders_consistent(const char *history)
 {
-	for (uint64_t seed = 1; seed <= 2000; seed++) {
-		choices.seed = seed * 0x9e3779b97f4a7c15ull + 1;
-		run_history("KeA", false);
+	for (uint64_t seed = 1; seed <= DRAWN_ORDERS; seed++) {
+		seed_choices(seed);
+		run_history(history, false);
 		choices.seed = 0;
 		if (violation[0])
 			fail_msg("seed %llu: %s: %s", (unsigned long long)seed, violation, trace);
 	}
+}
+
+/* The resync puts the old content back on the other side, so the write cannot count as done there any more. */
+static void test_write_that_fails_during_resync_is_not_acknowledged_later(void **state)
+{
+	assert_drawn_orders_consistent("KeA");
+}
+
+static void test_verification_ignores_a_part_that_awaits_its_resync(void **state)
+{
+	assert_drawn_orders_consistent("avpl");
 }
 
 /* A history and an order of its steps, both from the seed. */
@@ -807,7 +824,7 @@ static void run_seed(uint64_t seed, char history[16])
 	const char *letters = alphabets[seed % ARRAY_SIZE(alphabets)];
 	unsigned len;
 
-	choices.seed = seed * 0x9e3779b97f4a7c15ull + 1;
+	seed_choices(seed);
 	len = 3 + choose(12);
 	for (unsigned i = 0; i < len; i++)
 		history[i] = letters[choose((unsigned)strlen(letters))];
@@ -859,6 +876,7 @@ int main(void)
 		cmocka_unit_test(test_verification_finds_and_repairs_a_changed_block),
 		cmocka_unit_test(test_guest_continues_on_the_secondary_when_its_disk_fails),
 		cmocka_unit_test(test_write_that_fails_during_resync_is_not_acknowledged_later),
+		cmocka_unit_test(test_verification_ignores_a_part_that_awaits_its_resync),
 		cmocka_unit_test(test_replication_is_consistent_under_random_faults),
 		cmocka_unit_test(test_disk_replication_simulation_detects_each_injected_bug),
 	};
