@@ -221,8 +221,9 @@ static bool can_run_replica_io_on_peer(const struct core *c, const struct reques
 {
 	if (r->peer || !c->link)
 		return false;
+	/* Until the disk is detached, a resync may still change what the other side has. */
 	if (r->kind == REQUEST_READ)
-		return r->local == SIDE_DONE && !is_blocked_by_earlier_io(c, r);
+		return r->local == SIDE_DONE && c->disk != DISK_DETACHING && !is_blocked_by_earlier_io(c, r);
 	if (r->kind == REQUEST_TRIM || r->kind == REQUEST_RESYNC)
 		return r->local == SIDE_DONE;
 	return r->local != SIDE_TO_DO;

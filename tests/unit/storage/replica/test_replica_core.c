@@ -25,7 +25,7 @@ enum mutant mutant_chosen = MUTANT_COUNT;
 #define QUEUE 64
 #define MAX_DEPTH 400
 #define ORDERS_MAX 400000
-#define DRAWN_ORDERS 5000
+#define DRAWN_ORDERS 40000
 #define SEEDS 120000
 
 static int client; /* an address */
@@ -817,6 +817,11 @@ static void test_verification_ignores_a_part_that_awaits_its_resync(void **state
 	assert_drawn_orders_consistent("avpl");
 }
 
+static void test_read_does_not_overtake_a_resync_on_the_other_side(void **state)
+{
+	assert_drawn_orders_consistent("aKed");
+}
+
 /* A history and an order of its steps, both from the seed. */
 static void run_seed(uint64_t seed, char history[16])
 {
@@ -877,6 +882,7 @@ int main(void)
 		cmocka_unit_test(test_guest_continues_on_the_secondary_when_its_disk_fails),
 		cmocka_unit_test(test_write_that_fails_during_resync_is_not_acknowledged_later),
 		cmocka_unit_test(test_verification_ignores_a_part_that_awaits_its_resync),
+		cmocka_unit_test(test_read_does_not_overtake_a_resync_on_the_other_side),
 		cmocka_unit_test(test_replication_is_consistent_under_random_faults),
 		cmocka_unit_test(test_disk_replication_simulation_detects_each_injected_bug),
 	};
