@@ -356,6 +356,8 @@ void qemu_stop_random_guest(struct sim *s, struct sim_rng *rng, const Gantry__Cl
 /* ---- sim_store.c ---------------------------------------------------------------------- */
 void log_store_new(struct sim *s);
 void store_free(struct sim *s);
+/* Returns whether a volume of the domain was deleted before a recovery, which may have lost that command. */
+bool store_has_forgotten_deletion(struct sim *s, const Gantry__DomainSpec *spec);
 
 /* ---- sim_replicas.c, sim_async_replicas.c ------------------------------------------------ */
 #define SIM_REPLICAS_POOL "vms2" /* after the shared pool by name */

@@ -439,7 +439,8 @@ static void check_domain_converged(struct sim *s, const Gantry__ClusterModel *mo
 	if (!should_run(d) && !owner)
 		return;
 	if (!owner) {
-		if (sim_has_capacity(model, d, NULL) && !rule_blocks_start(model, d))
+		if (sim_has_capacity(model, d, NULL) && !rule_blocks_start(model, d) &&
+		    !store_has_forgotten_deletion(s, d->spec))
 			sim_violation(s, "liveness", "%s shall run and there is capacity, but nobody has it: %s",
 				      d->spec->name, d->reason);
 		return;

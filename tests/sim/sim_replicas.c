@@ -81,6 +81,7 @@ struct place {
 	bool damaged;	       /* it was replaced or rolled back, and no process has accepted it since */
 	struct image original; /* what it was before that */
 	bool witnessed;	       /* the log has a generation of it */
+	uint64_t promoted_id;  /* of a failed image that was promoted, until a process has accepted it */
 	struct process process;
 	uint64_t vm; /* the QEMU that ran with it last */
 	/* in the agent */
@@ -216,11 +217,11 @@ static void check_replicas(struct sim *s, const struct sim_replicated *v, bool s
 }
 
 /* An administrator has given up what the replica lacks. */
-static void accept_loss(struct sim_replicated *v)
+static void accept_loss(const struct place *p)
 {
 	for (unsigned b = 0; b < BLOCKS; b++)
-		if (v->acknowledged[b] > v->at[v->primary].image.block[b])
-			v->acknowledged[b] = v->at[v->primary].image.block[b];
+		if (p->volume->acknowledged[b] > p->image.block[b])
+			p->volume->acknowledged[b] = p->image.block[b];
 }
 
 static void read_volume_from_log(struct sim *s, struct sim_replicated *v, const Gantry__Volume *in_log)
@@ -242,6 +243,7 @@ static void read_volume_from_log(struct sim *s, struct sim_replicated *v, const 
 void replicas_check_committed(struct sim *s, const Gantry__ClusterModel *m, const Gantry__Command *done)
 {
 	for (size_t i = 0; s->replicas && i < m->n_volumes; i++) {
+		uint64_t id = sync_replica_set(m->volumes[i])->primary->id;
 		struct sim_replicated *v;
 
 		if (strcmp(m->volumes[i]->pool, SIM_REPLICAS_POOL) != 0)
@@ -249,8 +251,11 @@ void replicas_check_committed(struct sim *s, const Gantry__ClusterModel *m, cons
 		v = get_replicated_volume(s, m->volumes[i]->name);
 		read_volume_from_log(s, v, m->volumes[i]);
 		if (done && done->body_case == GANTRY__COMMAND__BODY_VOLUME_PROMOTE &&
-		    !strcmp(done->volume_promote->name, v->name))
-			accept_loss(v);
+		    !strcmp(done->volume_promote->name, v->name)) {
+			accept_loss(&v->at[v->primary]);
+			if (id == m->applied_index)
+				v->at[v->primary].promoted_id = id;
+		}
 		check_replicas(s, v, false);
 	}
 }
@@ -474,6 +479,10 @@ static bool attach_image(struct place *p, struct generation_witness log)
 		p->map.bits = UINT8_MAX;
 	p->map = (struct map){true, r->pair, {r->replica, r->generation}, p->map.bits};
 	p->damaged = false;
+	if (p->promoted_id && p->promoted_id == log.replica) {
+		accept_loss(p);
+		p->promoted_id = 0;
+	}
 	return true;
 }
 

@@ -20,6 +20,7 @@ struct sim_volume {
 	struct mem_pool mem;
 	char pool[64], name[64];
 	bool exists;
+	bool deleted_before_recovery;
 };
 
 struct sim_store {
@@ -132,9 +133,22 @@ int store_delete(struct sim *s, struct sim_host *h, const char *pool, const char
 	struct sim_volume *v = store_volume(s, pool, name);
 	int rc = can_reach_storage(s, h) ? lease_remove_all_of_volume(&v->mem.fs, name, NULL, NULL) : -ETIMEDOUT;
 
-	if (rc == 0)
+	if (rc == 0) {
 		v->exists = false;
+		v->deleted_before_recovery = !s->recovered_at;
+	}
 	return rc;
+}
+
+bool store_has_forgotten_deletion(struct sim *s, const Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; s->recovered_at && i < spec->n_disks; i++) {
+		const struct sim_volume *v = store_volume(s, spec->disks[i]->pool, spec->disks[i]->volume);
+
+		if (!v->exists && v->deleted_before_recovery)
+			return true;
+	}
+	return false;
 }
 
 bool store_is_held_by(struct sim_volume *v, const char *host, uint64_t generation)
