@@ -4,6 +4,7 @@ import json
 import os
 import subprocess
 import tempfile
+import urllib.parse
 
 BLOCKS = 32
 BLOCK_BYTES = 4096
@@ -24,14 +25,15 @@ def stamp_of(data):
 
 
 def block_node(image):
-    """Returns QEMU's options for an image. A linked clone names its backing file as its host sees that."""
+    """Returns QEMU's options for an image. A linked clone names its backing file by a host's path, or by a URL."""
     node = {"driver": image.suffix[1:], "file": {"driver": "file", "filename": str(image)}}
     if image.suffix == ".qcow2":
         with image.open("rb") as file:
             header = file.read(20)
             if length := header.startswith(b"QFI") and int.from_bytes(header[16:], "big"):
                 file.seek(int.from_bytes(header[8:16], "big"))
-                node["backing"] = block_node(image.with_name(os.path.basename(file.read(length).decode())))
+                path = urllib.parse.urlsplit(file.read(length).decode()).path
+                node["backing"] = block_node(image.with_name(os.path.basename(path)))
     return node
 
 
