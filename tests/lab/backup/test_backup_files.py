@@ -58,8 +58,9 @@ def cluster(tmp_path_factory):
         cluster = Cluster(lab)
         cluster.create_all()
         cluster.ctl("repo", "create", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/run/nas.key")
-        cluster.ctl("vol", "import", f"{POOL}/web1", disk, "--format", "raw", "--to", "raw", timeout=300)
-        disk.unlink()
+        lab.exec("hostA", ["mv", str(disk), "/run/disk"])  # with --remote, clusterctl cannot enter pytest's directory
+        cluster.ctl("vol", "import", f"{POOL}/web1", "/run/disk", "--format", "raw", "--to", "raw", timeout=300)
+        lab.exec("hostA", ["rm", "/run/disk"])
         cluster.put_file("hostA", "/run/web1.cfg", cluster.guest_config("web1", "10.80.0.51", bare=True))
         cluster.ctl("create", "/run/web1.cfg")
         cluster.ctl("backup", "create", "web1", timeout=300)
