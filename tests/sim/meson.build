@@ -69,6 +69,7 @@ foreach name : [
   'migration-abort-after-commit-is-rejected',
   'migration-ends-after-destination-reboot',
   'migration-ends-despite-agent-restart-after-commit',
+  'migration-ends-if-log-has-missed-its-stages',
   'migration-to-degraded-host-is-aborted',
   'migration-is-retried-over-the-next-link',
   'migration-waits-for-preempted-backup',

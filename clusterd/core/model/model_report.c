@@ -254,17 +254,19 @@ static void add_migrate_abort_command(struct report_commands *f, const Gantry__T
 static void add_task_stage_command(struct report_commands *f, const Gantry__Task *task,
 				   const Gantry__MigrationReport *reported)
 {
+	Gantry__MigrationStage stage = reported->stage < STAGE(PRE_COPY) ? reported->stage : STAGE(PRE_COPY);
 	Gantry__Command *c;
 
 	/* Each stage is reported once and stages only advance; otherwise the log would fill with figures. The stages in
-	 * which the guest is paused are too short to report. */
-	if (reported->stage <= task->stage || reported->stage > STAGE(PRE_COPY))
+	 * which the guest is paused are too short to report. They count as pre-copy, which the log may have missed, and
+	 * which tells a restarted destination that it has lost the guest. */
+	if (stage <= task->stage)
 		return;
 	c = add_command_from_agent_report(f, GANTRY__COMMAND__BODY_TASK_STAGE);
 	c->task_stage = PB_NEW(Gantry__CmdTaskStage, gantry__cmd_task_stage__init);
 	c->task_stage->task_id = task->id;
 	c->task_stage->retry_id = task->retry_id;
-	c->task_stage->stage = reported->stage;
+	c->task_stage->stage = stage;
 	pb_set_string(&c->task_stage->host, f->host);
 	if (reported->figures)
 		c->task_stage->figures = pb_clone(reported->figures);
