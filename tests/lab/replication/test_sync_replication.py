@@ -88,7 +88,8 @@ def test_guest_survives_secondary_failure_and_never_starts_on_stale_replica(clus
     wait_until("the domain waits", lambda: (query_domain(cluster, "shop", third) or {}).get("state") == "waiting", 60)
     assert "old" in query_domain(cluster, "shop", third)["reason"]
     cluster.lab.on(home)
-    cluster.wait_state("shop", "running", 90, home)
+    # On either host: the other replica may be current again before this host has probed its QEMU.
+    cluster.wait_state("shop", "running", 90)
     both_have_all(cluster, began)
 
 
