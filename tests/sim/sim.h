@@ -628,6 +628,7 @@ void checks_recovering(struct sim *s);
 uint64_t check_roll_progress(const struct sim *s);
 /* Returns the number of hosts that are being drained, plus that of their domains. */
 size_t count_drain_work_left(const struct sim *s);
+bool is_balancing_under_way(const struct sim *s);
 void check_converged(struct sim *s);
 
 /* ---- sim_check_domains.c ------------------------------------------------------------------------------ */

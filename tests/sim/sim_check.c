@@ -613,6 +613,17 @@ size_t count_drain_work_left(const struct sim *s)
 	return left;
 }
 
+bool is_balancing_under_way(const struct sim *s)
+{
+	const struct model *m = current_model(s);
+
+	for (size_t i = 0; m && i < m->state->n_tasks; i++)
+		if (m->state->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING &&
+		    *m->state->tasks[i]->balance_reason)
+			return true;
+	return false;
+}
+
 /* Nobody begins one, or lets one go on, after the last fault. */
 static void check_roll(struct sim *s, const Gantry__ClusterModel *m)
 {

@@ -76,6 +76,13 @@ static void finish_drains(struct sim *s)
 		sim_run_until(s, s->now_us + SETTLE_US / 2);
 }
 
+/* The leader may have begun a migration just now. It gets this time only once, so one that hangs is still reported. */
+static void finish_balancing(struct sim *s)
+{
+	if (!s->r->violation[0] && is_balancing_under_way(s))
+		sim_run_until(s, s->now_us + SETTLE_US / 2);
+}
+
 /* Runs until then. The log may still turn to a damaged image after the last fault. */
 static void restore_last_images(struct sim *s, uint64_t until_us)
 {
@@ -146,6 +153,7 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 		sim_run_until(s, end + SETTLE_US);
 		finish_roll(s);
 		finish_drains(s);
+		finish_balancing(s);
 		if (!r->violation[0])
 			check_converged(s);
 		if (!r->violation[0])
