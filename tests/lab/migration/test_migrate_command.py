@@ -134,8 +134,8 @@ def test_agent_drops_connections_from_outside_the_cluster(cluster):
         "except TimeoutError: print('heard')"
     )
     assert cluster.lab.exec("hostB", [PYTHON, "-c", probe, "2"]).stdout == "heard\n"
-    stranger = cluster.lab.spawn_in_hub([PYTHON, "-c", probe, "30"], stdout=subprocess.PIPE, text=True)
-    assert stranger.communicate()[0] == "dropped\n"
+    external = cluster.lab.spawn_in_hub([PYTHON, "-c", probe, "30"], stdout=subprocess.PIPE, text=True)
+    assert external.communicate()[0] == "dropped\n"
     # The deadline of the handshake would have closed it, too.
     log = cluster.lab.host_path("hostA", "/var/log/gantry/gantry-agent.log")
     wait_until("the refusal is logged", lambda: f"{HUB_ADDRESS} tried to connect" in log.read_text(), 10)
