@@ -1,6 +1,7 @@
 /* clusterd: options, signals, the service manager. The rest is in daemon_subsystems.c. */
 #include <errno.h>
 #include <getopt.h>
+#include <malloc.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -227,6 +228,8 @@ int main(int argc, char **argv)
 	 * each other. They take up to 4 threads, even if the audit log, the usage history, the transfers, a new
 	 * password and LIMIT_API_LOGINS logins have one each. */
 	setenv("UV_THREADPOOL_SIZE", "16", 0);
+	/* With an arena for each thread, glibc would keep the largest buffer that each of them has ever freed. */
+	mallopt(M_ARENA_MAX, 1);
 	time_zone_select("");
 	p = mem_alloc(sizeof(*p));
 	if (hostconf_read(config, &p->conf, &err) < 0) {

@@ -1,6 +1,7 @@
 /* gantry-agent: makes this host match its goals. */
 #include <errno.h>
 #include <getopt.h>
+#include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -256,6 +257,8 @@ int main(int argc, char **argv)
 		return test_kvm(options.config);
 	/* libuv reads this once, at its first use. Pools have threads of their own (storage/pool_work.h). */
 	setenv("UV_THREADPOOL_SIZE", "16", 0);
+	/* With an arena for each thread, glibc would keep the largest buffer that each of them has ever freed. */
+	mallopt(M_ARENA_MAX, 1);
 	log_open("gantry-agent", options.debug, BLACKBOX);
 	if (fault_injection_init())
 		log_notice("fault injection is enabled by the environment");
