@@ -132,6 +132,8 @@ static int check_and_apply_command(struct model_apply *a)
 		model__advance_clones(a);
 		model__advance_imports(a);
 	}
+	if (!rc && a->autostarts_due)
+		model__begin_deferred_autostarts(a);
 	if (!rc)
 		model__set_project_of_events(a, first_event);
 	return rc;

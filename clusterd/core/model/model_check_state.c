@@ -271,6 +271,8 @@ static void check_home_host_invariants(struct checker *l)
 		if (*d->home && (!*d->host || !model_host(l->m, d->home) ||
 				 (model_str_equal(d->home, d->host) && !d->ended_by_host)))
 			report_invariant_violation(l, "%s on %s has left %s", d->spec->name, d->host, d->home);
+		if (d->before_disk_task && !d->disks_only && !(d->state == DOM(WAITING) && d->task_id))
+			report_invariant_violation(l, "%s has not returned to its state before a task", d->spec->name);
 	}
 }
 

@@ -67,6 +67,7 @@ struct model_apply {
 	bool migrations_changed; /* a migration or a limit has changed: others may begin */
 	bool arrivals_ended;	 /* a migration from another cluster has ended */
 	bool clones_changed;	 /* something that a clone or an import waits for has ended */
+	bool autostarts_due;	 /* a domain with a deferred autostart may be free */
 	uint32_t project_id;	 /* owns what the command creates; 0: no project */
 	uint64_t done_task;	 /* the first task that this command has completed */
 	struct why **whys;	 /* all reasons created for this command */

@@ -76,6 +76,7 @@ void model__task_end(struct model_apply *a, Gantry__Task *task, Gantry__TaskStat
 	/* A new task may remove this one from the model. */
 	if (kind->ended)
 		kind->ended(a, task, d);
+	a->autostarts_due |= !d || d->autostart_deferred;
 	if (d && d->task_id == id)
 		d->task_id = 0;
 	if (d && d->memory_task_id == id)

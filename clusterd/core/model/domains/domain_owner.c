@@ -8,6 +8,7 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/base/cleanup.h"
 #include "lib/cluster/condition.h"
 #include "lib/cluster/firmware_store.h"
 
@@ -38,6 +39,26 @@ static void resolve_qemu_conditions(struct model_apply *a, Gantry__Domain *d)
 		if (condition_kind_of(type)->of_qemu)
 			model__condition_set(a, d->spec->name, &d->conditions, &d->n_conditions, type, "");
 	}
+}
+
+void model__forget_down_state(Gantry__Domain *d)
+{
+	gantry__down_state__free_unpacked(TAKE_PTR(d->before_disk_task), NULL);
+	d->ended_by_host = d->autostart_deferred = false;
+}
+
+static void restore_down_state(struct model_apply *a, Gantry__Domain *d)
+{
+	Gantry__DownState *before = TAKE_PTR(d->before_disk_task);
+
+	d->state = before->state;
+	KEEP_WHY(d, WHY_OF(a, before));
+	d->state_since_ms = before->state_since_ms;
+	pb_set_string(&d->last_host, before->last_host);
+	d->ended_by_host = before->ended_by_host;
+	d->quarantined = before->quarantined;
+	a->autostarts_due |= d->autostart_deferred;
+	gantry__down_state__free_unpacked(before, NULL);
 }
 
 void model__set_domain_state(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host,
@@ -76,6 +97,8 @@ void model__set_domain_state(struct model_apply *a, Gantry__Domain *d, Gantry__D
 	KEEP_WHY(d, why);
 	if (owned)
 		pb_set_string(&d->last_host, host);
+	else if (d->before_disk_task && to != DOM(WAITING))
+		restore_down_state(a, d);
 	/* Last, because `host` may point to this text. */
 	pb_set_string(&d->host, host);
 	model__index_domain_changed(a->m, d);
@@ -90,12 +113,30 @@ void model__domain_request_placement(struct model_apply *a, Gantry__Domain *d)
 	d->goal = GOAL(RUNNING);
 	d->restart_failures = 0;
 	d->start_failures = 0;
-	d->quarantined = d->ended_by_host = false;
+	d->quarantined = false;
+	model__forget_down_state(d);
 	model__reset_vm_host_crash_count(d);
 	pb_set_string(&d->failed_on, NULL);
 	pb_set_string(&d->crashed_on, NULL);
 	pb_set_string(&d->stop_how, NULL);
 	model__set_domain_state(a, d, DOM(WAITING), "", d->generation, NULL);
+}
+
+void model__domain_request_disk_placement(struct model_apply *a, Gantry__Domain *d)
+{
+	Gantry__DownState *before = NULL;
+
+	if (d->state != DOM(STOPPED) || d->ended_by_host || d->quarantined) {
+		before = PB_NEW(Gantry__DownState, gantry__down_state__init);
+		before->state = d->state;
+		KEEP_WHY(before, WHY_OF(a, d));
+		before->state_since_ms = d->state_since_ms;
+		pb_set_string(&before->last_host, d->last_host);
+		before->ended_by_host = d->ended_by_host;
+		before->quarantined = d->quarantined;
+	}
+	model__domain_request_placement(a, d);
+	d->before_disk_task = before;
 }
 
 Gantry__Task *model__domain_begin_start(struct model_apply *a, Gantry__Domain *d, Gantry__TaskKind kind,

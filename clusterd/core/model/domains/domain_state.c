@@ -240,6 +240,7 @@ static void on_domain_stopped_by_host(struct model_apply *a, Gantry__Domain *d, 
 {
 	const struct why *why = *reported ? WHY(a, ENDED, d->spec->name, d->host, reported)
 					  : WHY(a, ENDED_BY_HOST, d->spec->name, d->host);
+	bool had_guest = !d->disks_only;
 	const Gantry__Host *h;
 
 	if (d->ha) {
@@ -247,6 +248,8 @@ static void on_domain_stopped_by_host(struct model_apply *a, Gantry__Domain *d, 
 		return;
 	}
 	stop_domain_without_restart(a, d, DOM(STOPPED), why, confirmation);
+	if (!had_guest)
+		return;
 	d->ended_by_host = true;
 	model__log_event(a, WARNING, "domain", d->spec->name, "domain-stopped",
 			 "%s; it is not HA, so it is not restarted", why->text);
@@ -354,7 +357,7 @@ void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const str
 	/* The guest had ended and only its memory was kept. */
 	if (!model_str_empty(d->kept))
 		d->goal = GOAL(STOPPED);
-	if (d->goal != GOAL(STOPPED))
+	if (d->goal != GOAL(STOPPED) && !d->disks_only)
 		model__incident_domain_lost(a, d);
 	if (d->goal == GOAL(STOPPED)) {
 		on_requested_domain_stop(a, d, why, confirmation);

@@ -9,6 +9,11 @@ Gantry__Task *model__domain_begin_start(struct model_apply *a, Gantry__Domain *d
 					const char *wanted);
 /* The same for an existing task: the leader will choose a host. */
 void model__domain_request_placement(struct model_apply *a, Gantry__Domain *d);
+/* The same for a task that only works on the disks, such as a backup. Afterwards a domain that had crashed, or that
+ * waited for its host, is as it was before, however the task ends. */
+void model__domain_request_disk_placement(struct model_apply *a, Gantry__Domain *d);
+/* The domain no longer waits for its host, and is simply stopped after a task on its disks. */
+void model__forget_down_state(Gantry__Domain *d);
 /* Refuses, with STATUS_CONSTRAINT, a template: it never runs, and its disks must not change. */
 int model__refuse_if_template(struct model_apply *a, const Gantry__Domain *d);
 /* The only function that changes a domain's state, owner and generation. Asserts that the table has the transition,

@@ -225,6 +225,7 @@ int model__domain_goal(struct model_apply *a, const Gantry__CmdDomainGoal *c)
 		rc = request_domain_stop(a, d, c->how);
 		if (rc)
 			return rc;
+		model__forget_down_state(d);
 		d->ended_by_host = c->host_stops;
 		/* The domain would have started again with its host, but a user has stopped it. */
 		if (!c->host_stops && *d->host && model_str_equal(d->home, d->host))

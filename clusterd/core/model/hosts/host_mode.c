@@ -26,6 +26,29 @@ void model__autostart_host_domains(struct model_apply *a, const Gantry__Host *h)
 		model__autostart_domain(a, a->s->domains[i], h);
 }
 
+static bool must_defer_autostart(const struct model *m, const Gantry__Domain *d)
+{
+	return d->task_id || d->before_disk_task || model__is_disk_being_copied(m, d->spec);
+}
+
+void model__begin_deferred_autostarts(struct model_apply *a)
+{
+	uint64_t own_task = a->result->task_id;
+
+	for (size_t i = 0; i < a->s->n_domains; i++) {
+		Gantry__Domain *d = a->s->domains[i];
+		const Gantry__Host *h;
+
+		if (!d->autostart_deferred || must_defer_autostart(a->m, d))
+			continue;
+		d->autostart_deferred = false;
+		h = model_host(a->m, d->last_host);
+		if (h && h->state == HOST(ONLINE))
+			model__autostart_domain(a, d, h);
+	}
+	a->result->task_id = own_task;
+}
+
 void model__cancel_host_autostarts(struct model_apply *a, const Gantry__Host *h)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
@@ -366,12 +389,23 @@ void model__on_host_booted(struct model_apply *a, Gantry__Host *h, const char *b
 		set_host_mode_active(a, h, "it has rebooted", false);
 }
 
+static bool is_down_with_host(const Gantry__Domain *d, const Gantry__Host *h)
+{
+	const Gantry__DownState *before = d->before_disk_task;
+
+	return before ? before->ended_by_host && model_str_equal(before->last_host, h->name)
+		      : d->ended_by_host && d->state == DOM(STOPPED) && model_str_equal(d->last_host, h->name);
+}
+
 void model__autostart_domain(struct model_apply *a, Gantry__Domain *d, const Gantry__Host *h)
 {
 	Gantry__SavedImage *image = model_saved_image_of_domain(a->m, d);
 
-	if (!d->ended_by_host || (!d->spec->autostart && !d->ha && !image) || d->state != DOM(STOPPED) || d->task_id ||
-	    !model_str_empty(d->half_reverted) || !model_str_equal(d->last_host, h->name) || model_is_host_cordoned(h))
+	if (!is_down_with_host(d, h) || (!d->spec->autostart && !d->ha && !image) ||
+	    !model_str_empty(d->half_reverted) || model_is_host_cordoned(h))
+		return;
+	d->autostart_deferred = must_defer_autostart(a->m, d);
+	if (d->autostart_deferred)
 		return;
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-autostart", "%s %s %s %s", d->spec->name,
 			 image ? "resumes" : "starts",

@@ -12,6 +12,8 @@ void model__cordon_until_reboot(struct model_apply *a, Gantry__Host *h, char *re
 void model__on_host_booted(struct model_apply *a, Gantry__Host *h, const char *boot);
 /* Starts the domains that wait for this host. */
 void model__autostart_host_domains(struct model_apply *a, const Gantry__Host *h);
+/* Starts the domains whose host returned during a task on them or their volumes, if that has ended. */
+void model__begin_deferred_autostarts(struct model_apply *a);
 /* The host has left again: starts that had not begun are cancelled and the domains wait for it as before. */
 void model__cancel_host_autostarts(struct model_apply *a, const Gantry__Host *h);
 /* Returns whether no guest, nor the memory of one, is on the host or on its way there. */

@@ -164,7 +164,7 @@ static void on_domain_disk_lost(struct model_apply *a, Gantry__Domain *d, const 
 	if (task)
 		model__task_end(a, task, TASK(FAILED), why);
 	d->goal = GOAL(STOPPED);
-	d->ended_by_host = false;
+	model__forget_down_state(d);
 	/* The snapshot for finishing the revert lacks this disk. */
 	pb_set_string(&d->half_reverted, NULL);
 	if (d->state == DOM(WAITING))

@@ -228,7 +228,7 @@ Gantry__Task *model__disk_task_begin(struct model_apply *a, Gantry__Domain *d, G
 		pb_set_string(&task->source, d->host);
 	} else {
 		task->on_disks = task->stays_stopped = true;
-		model__domain_request_placement(a, d);
+		model__domain_request_disk_placement(a, d);
 	}
 	return task;
 }

@@ -195,6 +195,18 @@ static const Gantry__Volume *find_running_volume_copy(const struct model *m, con
 	return NULL;
 }
 
+bool model__is_disk_being_copied(const struct model *m, const Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		const Gantry__Disk *disk = spec->disks[i];
+		const Gantry__Volume *v = is_disk_writable(disk) ? model_volume(m, disk->pool, disk->volume) : NULL;
+
+		if (v && (v->state == VOL(EXPORTING) || find_running_volume_copy(m, v->pool, v->name)))
+			return true;
+	}
+	return false;
+}
+
 static int volume_check_no_overlays(struct model_apply *a, const Gantry__Volume *v);
 
 int model__volume_check_no_copy_or_overlay(struct model_apply *a, const Gantry__Volume *v)

@@ -156,6 +156,8 @@ int model__volume_refuse_no_host(struct model_apply *a, const Gantry__Volume *v)
 Gantry__Task *model__volume_task_new(struct model_apply *a, Gantry__Volume *v, Gantry__TaskKind kind);
 /* Returns what is being done to the volume: "made". */
 const char *model_volume_activity_string(const Gantry__Volume *v);
+/* Returns whether an export or a copy reads a volume that the guest would write to. */
+bool model__is_disk_being_copied(const struct model *m, const Gantry__DomainSpec *spec);
 /* Returns a disk that is being resized, or NULL. Its domain can neither move nor change meanwhile. */
 const Gantry__Volume *model__find_resizing_disk(const struct model *m, const Gantry__DomainSpec *spec);
 /* Refuses with STATUS_RETRY while a disk of the domain is being resized. */

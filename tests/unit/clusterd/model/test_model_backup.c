@@ -263,6 +263,125 @@ static void test_cancelling_unplaced_offline_backup_does_not_start_domain(void *
 	fixture_end(&f);
 }
 
+#define HOST_A(mode) "{'host_mode': {'host': 'hostA', 'mode': '" mode "'}}"
+#define PLACE_ON_B "{'domain_place': {'uuid': '" WEB "', 'host': 'hostB', 'generation': 2}}"
+#define ENDED_ON_B "{'domain_report': {'uuid': '" WEB "', 'host': 'hostB', 'generation': 2, 'state': 'stopped'}}"
+#define BACKED_UP "{'backup_report': {'task_id': %llu, 'host': 'hostB', 'generation': 2, 'ok': true, 'time_ms': 5000}}"
+#define CANCEL "{'task_cancel': {'task_id': %llu}}"
+#define STOP "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}"
+
+/* Applies commands up to a NULL. A %llu in them is the task of `web`. */
+static void apply_all(struct fixture *f, const char *const *commands)
+{
+	for (; *commands; commands++)
+		fixture_okf(f, *commands, (unsigned long long)web(f)->task_id);
+}
+
+/* `web` has autostart but no HA, and is shut down for a drain of hostA. */
+static void start_drained(struct fixture *f)
+{
+	start(f);
+	model_domain(&f->m, "web")->ha = false;
+	web(f)->spec->autostart = true;
+	fixture_ok(f, HOST_A("draining"));
+	fixture_ok(f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'shutdown', 'host_stops': true}}");
+	fixture_ok(f, "{'domain_report': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 1, 'state': 'stopped'}}");
+}
+
+static void test_domain_starts_with_its_host_despite_task_on_its_disks(void **state)
+{
+	static const char *const rows[][6] = {
+		{CREATE, PLACE_ON_B, BACKED_UP, ENDED_ON_B, HOST_A("active")},
+		{CREATE, PLACE_ON_B, HOST_A("active"), BACKED_UP, ENDED_ON_B},
+		{CREATE, PLACE_ON_B, CANCEL, HOST_A("active"), ENDED_ON_B},
+		{CREATE, PLACE_ON_B, ENDED_ON_B, HOST_A("active")},
+		{CREATE, HOST_A("active"), CANCEL},
+		{"{'snapshot_create': {'domain': 'web', 'name': 's'}}", PLACE_ON_B, ENDED_ON_B, HOST_A("active")},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		const Gantry__Task *task;
+		struct fixture f;
+
+		start_drained(&f);
+		apply_all(&f, rows[i]);
+		task = model_task(&f.m, web(&f)->task_id);
+		if (!task || !task->with_host)
+			fail_msg("row %zu: it does not start", i);
+		assert_string_equal(task->destination, "hostA");
+		fixture_end(&f);
+	}
+}
+
+static void test_autostart_waits_for_export_or_copy(void **state)
+{
+	static const struct {
+		const char *command, *volume;
+	} rows[] = {
+		{"{'volume_export': {'domain': 'web', 'host': 'hostB', 'file': {'path': '/a', 'format': 'ova'}}}",
+		 "web"},
+		{"{'volume_export': {'pool': 'vms', 'name': 'web', 'host': 'hostB', "
+		 "'file': {'path': '/a', 'format': 'raw'}}}",
+		 "web"},
+		{"{'volume_create': {'volume': {'pool': 'vms', 'name': 'copy', 'copy_of': 'web', "
+		 "'format': 'qcow2', 'host': 'hostB'}}}",
+		 "copy"},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		const Gantry__Volume *v;
+		struct fixture f;
+
+		start_drained(&f);
+		fixture_ok(&f, rows[i].command);
+		fixture_ok(&f, HOST_A("active"));
+		assert_int_equal(web(&f)->state, GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED);
+		v = model_volume(&f.m, "vms", rows[i].volume);
+		fixture_okf(
+			&f,
+			"{'volume_report': {'pool': 'vms', 'name': '%s', 'host': '%s', 'task_id': %llu, 'ok': true}}",
+			v->name, v->host, (unsigned long long)v->task_id);
+		assert_int_equal(web(&f)->state, GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING);
+		fixture_end(&f);
+	}
+}
+
+static void test_offline_backup_starts_no_domain_that_must_stay_down(void **state)
+{
+	static const char *const rows[][6] = {
+		{CREATE, PLACE_ON_B, BACKED_UP, ENDED_ON_B},
+		{CREATE, HOST_A("active"), HOST_A("cordoned"), CANCEL},
+		{CREATE, HOST_A("active"), STOP},
+		{CREATE, PLACE_ON_B, STOP, ENDED_ON_B, HOST_A("active")},
+		{STOP, CREATE, PLACE_ON_B, ENDED_ON_B}, /* hostB has ended the work, as for a self-fence */
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		struct fixture f;
+
+		start_drained(&f);
+		apply_all(&f, rows[i]);
+		if (web(&f)->state != GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED)
+			fail_msg("row %zu: it is in state %d", i, web(&f)->state);
+		fixture_end(&f);
+	}
+}
+
+static void test_offline_backup_does_not_hide_crash(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	model_domain(&f.m, "web")->ha = false;
+	fixture_ok(&f, "{'domain_report': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 1, 'state': 'crashed'}}");
+	f.time_ms = 9000;
+	apply_all(&f, (const char *[]){CREATE, PLACE_ON_B, BACKED_UP, ENDED_ON_B, NULL});
+	assert_int_equal(web(&f)->state, GANTRY__DOMAIN_STATE__DOMAIN_STATE_CRASHED);
+	assert_int_equal(web(&f)->why->codes[0], GANTRY__REASON_CODE__REASON_CRASHED);
+	assert_int_equal(web(&f)->state_since_ms, 1000);
+	fixture_end(&f);
+}
+
 static void test_balancing_does_not_interrupt_backup(void **state)
 {
 	struct fixture f;
@@ -530,6 +649,10 @@ int main(void)
 		cmocka_unit_test(test_backup_is_cancelled_by_migration_save_or_eviction),
 		cmocka_unit_test(test_backup_fails_when_its_host_dies),
 		cmocka_unit_test(test_offline_backup_leaves_domain_stopped),
+		cmocka_unit_test(test_domain_starts_with_its_host_despite_task_on_its_disks),
+		cmocka_unit_test(test_autostart_waits_for_export_or_copy),
+		cmocka_unit_test(test_offline_backup_starts_no_domain_that_must_stay_down),
+		cmocka_unit_test(test_offline_backup_does_not_hide_crash),
 		cmocka_unit_test(test_cancelling_unplaced_offline_backup_does_not_start_domain),
 		cmocka_unit_test(test_balancing_does_not_interrupt_backup),
 		cmocka_unit_test(test_backup_repository_url_can_change_but_encryption_key_cannot),
