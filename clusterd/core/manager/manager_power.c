@@ -331,6 +331,7 @@ static bool do_domains_depend_on_host(const struct model *m, const Gantry__Host 
 
 		ties = (d->replica && model_str_equal(d->replica->host, h->name)) ||
 		       (!model_str_empty(d->home) && model_str_equal(d->home, h->name)) ||
+		       (d->before_disk_task && model_str_equal(d->before_disk_task->last_host, h->name)) ||
 		       (!*d->host && model_str_equal(d->last_host, h->name) &&
 			(d->ended_by_host || manager__domain_uses_local_files(d->spec)));
 	}

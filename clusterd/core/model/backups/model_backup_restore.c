@@ -216,6 +216,11 @@ static void begin_backup_restore(struct model_apply *a, const Gantry__CmdBackupR
 	Gantry__Task *task = new_restore_task(a, d, spec, c->volumes[0]);
 
 	supersede_live_restore(a, d);
+	/* From now on the user decides when it starts, also if the restore fails. */
+	if (d) {
+		model__forget_down_state(d);
+		model__index_domain_changed(a->m, d);
+	}
 	task->starts = c->start || c->live;
 	task->restores = c->in_place ? pb_clone(c->spec) : NULL;
 	for (size_t i = 0; i < c->n_volumes; i++) {

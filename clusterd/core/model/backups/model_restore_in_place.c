@@ -145,7 +145,6 @@ void model__commit_restore_in_place(struct model_apply *a, Gantry__Task *task, G
 	gantry__domain_spec__free_unpacked(TAKE_PTR(task->restores), NULL);
 	pb_set_string(&task->domain_uuid, NULL);
 	d->task_id = 0;
-	a->autostarts_due |= d->autostart_deferred;
 	model__index_invalidate(a->m);
 	model__mark_host_dirty(a);
 }

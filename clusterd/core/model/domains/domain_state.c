@@ -361,7 +361,7 @@ void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const str
 		model__incident_domain_lost(a, d);
 	if (d->goal == GOAL(STOPPED)) {
 		on_requested_domain_stop(a, d, why, confirmation);
-	} else if (d->ha && model__count_vm_host_crash(a, d)) {
+	} else if (d->ha && !d->disks_only && model__count_vm_host_crash(a, d)) {
 		quarantine_domain(a, d, confirmation);
 	} else if (d->ha || model_task_starts_domain(task)) {
 		/* The image with its memory, or its disks, can be used by any other host. */
@@ -493,11 +493,13 @@ int model__domain_wait(struct model_apply *a, const Gantry__CmdDomainWait *c)
 	if (d->state != DOM(WAITING))
 		return model__refuse(a, STATUS(RETRY), "domain '%s' is %s, not waiting", d->spec->name,
 				     model__domain_state_string(d->state));
+	task = model_domain_task(a->m, d);
 	if (!c->held && (d->start_failures || !model_str_empty(d->crashed_on))) {
 		why = WHY_AND(a, WHY_OF(a, d), NO_OTHER_HOST, c->reason);
 		if (!d->start_failures)
 			d->goal = GOAL(STOPPED);
-		model__set_domain_state(a, d, DOM(FAILED), "", d->generation, why);
+		model__set_domain_state(a, d, task && task->stays_stopped ? DOM(STOPPED) : DOM(FAILED), "",
+					d->generation, why);
 		give_up_domain_start(a, d, why);
 		return 0;
 	}
@@ -505,7 +507,6 @@ int model__domain_wait(struct model_apply *a, const Gantry__CmdDomainWait *c)
 		return 0;
 	model__set_domain_state(a, d, DOM(WAITING), "", d->generation, WHY_TEXT(a, c->reason));
 	/* Users who watch the task see what it waits for. */
-	task = model_domain_task(a->m, d);
 	if (task)
 		KEEP_WHY(task, WHY_TEXT(a, c->reason));
 	model__log_event(a, WARNING, "domain", d->spec->name, "domain-waiting", "%s is waiting to start: %s",

@@ -104,6 +104,7 @@ static int stop_unplaced_domain(struct model_apply *a, Gantry__Domain *d, Gantry
 		model__task_end(a, task, TASK(CANCELLED), WHY(a, DOMAIN_STOPPED));
 	d->goal = GOAL(STOPPED);
 	pb_set_string(&d->stop_how, how);
+	model__forget_down_state(d);
 	if (d->state == DOM(WAITING) || d->state == DOM(FAILED)) {
 		model__set_domain_state(a, d, DOM(STOPPED), "", d->generation, NULL);
 		model__log_event(a, INFO, "domain", d->spec->name, "domain-stopped",

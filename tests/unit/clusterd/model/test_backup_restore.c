@@ -535,6 +535,18 @@ static void test_restore_in_place_switches_all_disks_at_once(void **state)
 	end(&w);
 }
 
+static void test_restore_in_place_ends_wait_for_host(void **state)
+{
+	struct world w;
+	const Gantry__Domain *d = start_with_domain(&w, "");
+
+	fixture_ok(&w.f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy', 'host_stops': true}}");
+	assert_true(d->ended_by_host);
+	assert_int_equal(restore_as(&w, IN_PLACE()), 0);
+	assert_false(d->ended_by_host);
+	end(&w);
+}
+
 static void test_failed_restore_in_place_deletes_only_new_volumes(void **state)
 {
 	struct world w;
@@ -705,6 +717,7 @@ int main(void)
 		cmocka_unit_test(test_live_restore_completes_read_only_disk_before_start),
 		cmocka_unit_test(test_failed_restore_deletes_its_read_only_volume),
 		cmocka_unit_test(test_restore_in_place_switches_all_disks_at_once),
+		cmocka_unit_test(test_restore_in_place_ends_wait_for_host),
 		cmocka_unit_test(test_failed_restore_in_place_deletes_only_new_volumes),
 		cmocka_unit_test(test_restore_renames_volume_once_if_unknown_file_has_its_name),
 		cmocka_unit_test(test_restore_in_place_fails_if_new_volume_is_deleted_meanwhile),

@@ -354,6 +354,9 @@ static void test_offline_backup_starts_no_domain_that_must_stay_down(void **stat
 		{CREATE, HOST_A("active"), STOP},
 		{CREATE, PLACE_ON_B, STOP, ENDED_ON_B, HOST_A("active")},
 		{STOP, CREATE, PLACE_ON_B, ENDED_ON_B}, /* hostB has ended the work, as for a self-fence */
+		{STOP, CREATE, PLACE_ON_B,
+		 "{'domain_report': {'uuid': '" WEB "', 'host': 'hostB', 'generation': 2, 'state': 'failed'}}",
+		 "{'domain_wait': {'uuid': '" WEB "', 'generation': 2, 'reason': 'no other host has its pool'}}"},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
