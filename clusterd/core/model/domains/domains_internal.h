@@ -50,6 +50,10 @@ int model__check_domain_start(struct model_apply *a, const Gantry__DomainSpec *s
 			      bool to_cordoned);
 /* Returns the end of a refusal to start on `wanted` if an earlier command has chosen that host; otherwise "". */
 const char *model__next_host_hint(const struct model *m, const Gantry__DomainSpec *spec, const char *wanted);
+/* Returns the name of the host for a new volume of a stopped domain, which stays with its local volumes. Of the hosts
+ * that are closest to running it, that is the preferred one (may be NULL), or the one with the most free memory. */
+const char *model__choose_new_volume_host(const struct model *m, const Gantry__DomainSpec *spec,
+					  const Gantry__Host *preferred);
 /* Adds a stopped domain with this specification after all checks. */
 Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpec *spec, bool ha);
 /* Removes a stopped domain without snapshots. Its volumes stay. */

@@ -338,8 +338,8 @@ static int host_suitability(const struct model *m, const Gantry__Host *h, const 
 	return 3;
 }
 
-/* A domain stays with its volumes in a local pool. So the best host can run it now, and has the most free memory. */
-static const char *choose_new_volume_host(const struct model *m, const Gantry__DomainSpec *spec)
+const char *model__choose_new_volume_host(const struct model *m, const Gantry__DomainSpec *spec,
+					  const Gantry__Host *preferred)
 {
 	const char *best = "";
 	uint64_t most = 0;
@@ -358,7 +358,7 @@ static const char *choose_new_volume_host(const struct model *m, const Gantry__D
 		best_rank = rank;
 		most = memory;
 	}
-	return best;
+	return preferred && host_suitability(m, preferred, spec) == best_rank ? preferred->name : best;
 }
 
 static int plan_new_volume(struct model_apply *a, struct creation *x, Gantry__Volume request)
@@ -369,7 +369,7 @@ static int plan_new_volume(struct model_apply *a, struct creation *x, Gantry__Vo
 	if (request.file || request.backup || *request.firmware_of)
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "domain '%s': a new volume is empty, or a copy of another one", x->spec.name);
-	request.host = (char *)(*x->host ? x->host : choose_new_volume_host(a->m, &x->spec));
+	request.host = (char *)(*x->host ? x->host : model__choose_new_volume_host(a->m, &x->spec, NULL));
 	v = model__volume_from_request(a, &request);
 	if (!v)
 		return (int)a->result->status;

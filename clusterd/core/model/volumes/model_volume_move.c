@@ -181,7 +181,12 @@ static int choose_volume_move_host(struct model_apply *a, const Gantry__CmdVolum
 				   const Gantry__Volume *v, const Gantry__Host **ret)
 {
 	const Gantry__Host *h = d && *d->host ? model_host(a->m, d->host) : model__volume_choose_host(a->m, v);
+	const Gantry__Pool *to = model_pool(a->m, c->to);
+	bool binds_domain = d && !*d->host && to && !to->shared;
+	const Gantry__Volume *other;
 
+	if (binds_domain && model_pool(a->m, v->pool)->shared)
+		h = model_host(a->m, model__choose_new_volume_host(a->m, d->spec, h));
 	if (!h || h->state != HOST(ONLINE) || !h->agent_connected)
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': its host %s cannot work on it now", v->pool,
 				     v->name, h ? h->name : v->host);
@@ -190,6 +195,13 @@ static int choose_volume_move_host(struct model_apply *a, const Gantry__CmdVolum
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "volume '%s/%s': %s cannot reach pool '%s'; see 'clusterctl pool list'",
 					     v->pool, v->name, h->name, h->lost_pools[i]);
+	other = binds_domain ? model__find_volume_missing_on_host(a->m, d->spec, h->name) : NULL;
+	if (other && other != v)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "volume '%s/%s' would be on %s, but '%s/%s' is on %s, so domain '%s' could not "
+				     "start: move it from a shared pool, while %s is online",
+				     v->pool, v->name, h->name, other->pool, other->name, other->host, d->spec->name,
+				     other->host);
 	*ret = h;
 	return 0;
 }
