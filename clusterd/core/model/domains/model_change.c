@@ -97,6 +97,24 @@ static int check_hotplug_backing_volumes(struct model_apply *a, const struct pla
 		w->spec->name, v->pool, v->name, v->stands_on);
 }
 
+static bool any_host_has_all_volumes(const struct model *m, const Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; i < m->state->n_hosts; i++)
+		if (!model__find_volume_missing_on_host(m, spec, m->state->hosts[i]->name))
+			return true;
+	return false;
+}
+
+static int check_volumes_keep_common_host(struct model_apply *a, const struct planned_change *w)
+{
+	if (any_host_has_all_volumes(a->m, w->spec) || !any_host_has_all_volumes(a->m, w->d->spec))
+		return 0;
+	return model__refuse(a, STATUS(CONSTRAINT),
+			     "domain '%s' could not start, because no host would have all its volumes: move the "
+			     "additional one to a shared pool first ('clusterctl vol move')",
+			     w->spec->name);
+}
+
 /* The host of a running domain may have an old replica of the volume. */
 static int check_replicated_volume_on_host(struct model_apply *a, const struct planned_change *w,
 					   const Gantry__Disk *disk)
@@ -475,6 +493,8 @@ int model__domain_change(struct model_apply *a, const Gantry__CmdDomainChange *c
 		rc = check_pending_edits(a, &w, c);
 	if (!rc)
 		rc = check_host_memory_for_increase(a, &w);
+	if (!rc && !*d->host)
+		rc = check_volumes_keep_common_host(a, &w);
 	if (!rc)
 		rc = model__reassign_passthrough(a, d, w.spec);
 	if (!rc)

@@ -367,9 +367,9 @@ static void test_resize_and_move_of_two_disks_of_a_domain_exclude_each_other(voi
 	}
 }
 
-static void test_volume_of_stopped_domain_moves_to_host_of_its_other_volumes(void **state)
+static void test_volumes_of_stopped_domain_keep_a_common_host(void **state)
 {
-	static const char *const pools[] = {"vms", "local"}, *const hosts[] = {"hostA", "hostB"};
+	static const char *const pools[] = {"vms", "local", "local"}, *const hosts[] = {"hostA", "hostB", "hostC"};
 	const char *move = "{'volume_move': {'pool': 'vms', 'name': 'd0', 'to': 'local'}}";
 	struct fixture f;
 
@@ -377,7 +377,7 @@ static void test_volume_of_stopped_domain_moves_to_host_of_its_other_volumes(voi
 	fixture_three_hosts(&f);
 	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
 	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'local', 'type': 'dir', 'target': '/srv/local'}}}");
-	for (int i = 0; i < 2; i++) {
+	for (int i = 0; i < 3; i++) {
 		fixture_okf(&f,
 			    "{'volume_create': {'volume': {'pool': '%s', 'name': 'd%d', 'format': 'raw', "
 			    "'size_bytes': 1048576, 'host': '%s'}}}",
@@ -391,6 +391,9 @@ static void test_volume_of_stopped_domain_moves_to_host_of_its_other_volumes(voi
 		       "'memory_bytes': 1073741824, 'vcpus': 1, 'disks': ["
 		       "{'vdev': 'xvda', 'pool': 'vms', 'volume': 'd0', 'format': 'raw'}, "
 		       "{'vdev': 'xvdb', 'pool': 'local', 'volume': 'd1', 'format': 'raw'}]}}}");
+	fixture_refused(&f, STATUS(CONSTRAINT), "no host would have all its volumes",
+			"{'domain_change': {'domain': 'web', 'attach_disk': "
+			"{'vdev': 'xvdc', 'pool': 'local', 'volume': 'd2', 'format': 'raw'}}}");
 	model_host(&f.m, "hostB")->agent_connected = false;
 	fixture_refused(&f, STATUS(CONSTRAINT), "while hostB is online", move);
 	model_host(&f.m, "hostB")->agent_connected = true;
@@ -402,7 +405,7 @@ static void test_volume_of_stopped_domain_moves_to_host_of_its_other_volumes(voi
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_volume_of_stopped_domain_moves_to_host_of_its_other_volumes),
+		cmocka_unit_test(test_volumes_of_stopped_domain_keep_a_common_host),
 		cmocka_unit_test(test_resize_and_move_of_two_disks_of_a_domain_exclude_each_other),
 		cmocka_unit_test(test_disk_leases_of_undefined_domain_are_invalidated),
 		cmocka_unit_test(test_pool_ownership_marker_is_set_once_by_this_cluster),
