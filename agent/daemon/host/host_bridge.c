@@ -9,8 +9,10 @@
 #include "agent/daemon/host/host_networks.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/log.h"
 #include "hypervisor/network/bridge.h"
 #include "hypervisor/network/net_text.h"
+#include "hypervisor/network/overlay.h"
 #include "hypervisor/network/ovs.h"
 #include "lib/pb/pb.h"
 
@@ -131,6 +133,49 @@ static void list_bridges(struct agent *a, const struct link_table *links)
 	}
 }
 
+/* ---- bridges that were created because a NIC named them */
+
+/* The tap of a hotplug script joins its bridge some time after that was created. */
+static bool is_bridge_wanted(const struct host *h, const char *name)
+{
+	char bridge[NETWORK_IFNAME_BYTES];
+
+	for (size_t i = 0; i < h->goals->n_networks; i++) {
+		network_bridge_name(h->goals->networks[i], bridge);
+		if (strcmp(bridge, name) == 0)
+			return true;
+	}
+	for (const struct domain *d = h->domains; d; d = d->next) {
+		if (d->change)
+			return true;
+		for (size_t i = 0; d->spec && i < d->spec->n_nics; i++)
+			if (strcmp(d->spec->nics[i]->bridge, name) == 0)
+				return true;
+	}
+	return false;
+}
+
+static bool has_ports_or_upper_links(const struct link_table *links, const struct link *bridge)
+{
+	for (const struct link *l = links->links; l < links->links + links->n; l++)
+		if (l->master == bridge->index || l->parent == bridge->index)
+			return true;
+	return false;
+}
+
+/* One to which the administrator has given an uplink or an address stays. */
+static void delete_bridge_if_unused(const struct host *h, const struct bridge *b, const struct link_table *links)
+{
+	const struct link *link = link_table_find(links, b->name);
+	struct err err;
+
+	if (!h->goals || !link || link->kind != LINK_BRIDGE || !link->managed || b->needed || b->had_uplink ||
+	    has_ports_or_upper_links(links, link) || is_bridge_wanted(h, b->name) || bridge_has_outside_access(b->name))
+		return;
+	if (link_delete_managed_netdev(b->name, &err) < 0)
+		log_warning("%s", err.text);
+}
+
 /* ---- what is wrong with them */
 
 static enum uplink_state observe_ovs_uplinks(struct bridge *b, const struct link_table *links,
@@ -200,8 +245,10 @@ void host_bridge_observe(struct agent *a, const struct link_table *links)
 	ensure_default_bridge(a);
 	list_bridges(a, links);
 	pb_set_string_array(&a->host.absent_bridges, &a->host.n_absent_bridges, NULL, 0);
-	for (struct bridge *b = a->bridges->list; b; b = b->next)
+	for (struct bridge *b = a->bridges->list; b; b = b->next) {
 		judge_bridge(a, b, links);
+		delete_bridge_if_unused(&a->host, b, links);
+	}
 	a->bridges->judged = a->host.goals != NULL;
 }
 

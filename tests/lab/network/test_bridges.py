@@ -158,3 +158,16 @@ def test_deleted_tap_is_a_condition_until_the_domain_migrates(cluster):
     cluster.ctl("migrate", "web", "hostB")
     assert_reachable(cluster, "web")
     wait_healthy(cluster, "hostA")
+
+
+def test_bridge_created_for_a_nic_is_deleted_after_its_last_domain(cluster):
+    def bridges():
+        return {name for name in sh(cluster, "hostC", "ip -br link").split() if name.startswith("own")}
+
+    sh(cluster, "hostC", "ip link add own0 up type bridge")
+    cluster.add_guest("brief", host="hostC", more=[f"vif = {['', *(f'bridge=own{i}' for i in range(4))]}"], **BARE)
+    assert bridges() == {"own0", "own1", "own2", "own3"}
+    sh(cluster, "hostC", "ip addr add 10.9.1.1/24 dev own1; ip link add veth7 master own2 type veth peer name veth8")
+    cluster.ctl("destroy", "brief")
+    wait_until("own3 is deleted", lambda: "own3" not in bridges(), 20)
+    assert bridges() == {"own0", "own1", "own2"}
