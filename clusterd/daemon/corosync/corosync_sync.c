@@ -98,8 +98,8 @@ static void sync_corosync_file(struct corosync_sync *s)
 {
 	int rc = read_corosync_file(s);
 
-	if ((rc == 0 || rc == -ENOENT) && s->current && (s->wanted_changed || (rc == 0 && s->edit_pending)) &&
-	    clock_monotonic_ms() >= s->write_due_ms) {
+	if ((rc == 0 || rc == -ENOENT) && s->current && !s->write_forbidden &&
+	    (s->wanted_changed || (rc == 0 && s->edit_pending)) && clock_monotonic_ms() >= s->write_due_ms) {
 		s->write_fault = (struct err){0};
 		if (update_corosync_file(s, rc == 0, &s->write_fault) == 0)
 			s->wanted_changed = s->edit_pending = false;

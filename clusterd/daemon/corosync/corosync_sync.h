@@ -25,6 +25,7 @@ struct corosync_sync {
 	bool worker_in_ring, runs_dlm;
 	bool reload_pending;   /* a round also sets it, and resets it after a reload */
 	bool reload_forbidden; /* the nodes of the ring may have different keys in their files */
+	bool write_forbidden;  /* the next reload changes the key, so a new address must not make it fail */
 	/* The results of a round. */
 	struct corosync_nodes file;
 	bool running; /* `status` is valid */

@@ -274,6 +274,7 @@ static int take_key_rotation_step(struct key_rotation *k, struct corosync_sync *
 	corosync_key_read(PATH_NEXT_KEY, &k->next, NULL);
 	rc = install_committed_key(k, state, err);
 	sync->reload_forbidden = rc < 0;
+	sync->write_forbidden = state && state->activating;
 	if (rc == 0 && corosync_key_is(&k->next, k->installed.fingerprint))
 		rc = load_installed_key(k, state, sync, err);
 	/* A host without the cluster's state may be cut off because it has missed a rotation. */

@@ -132,6 +132,19 @@ def test_address_changes_while_the_other_link_carries_the_ring(cluster):
     assert cluster.lab.services("hostB")["corosync"]["starts"] == starts
 
 
+def test_address_change_waits_until_corosync_has_loaded_its_new_key(cluster):
+    """Otherwise the reload fails on some members, which keep the old key and are cut off."""
+    new, key = "10.82.0.72", cluster.lab.host_path("hostA", "/etc/corosync/authkey")
+    cluster.lab.set_addresses("hostB", host_address("hostB"), link_address("hostB", 1), new)
+    old_key = key.read_bytes()
+    cluster.ctl("cluster", "rotate-key", "--no-wait")
+    wait_until("the key is installed", lambda: key.read_bytes() != old_key, 60, 0.01)
+    for address in (new, link_address("hostB", 1)):
+        cluster.ctl("host", "link", "set", "--link", 1, f"hostB={address}", "--force", host="hostA")
+        wait_until("hostA uses it", lambda: knet_links(cluster, "hostA").get((2, 1)) == (address, True), 40)
+    assert cluster.events("corosync-key-rotated")
+
+
 def test_correction_of_a_wrong_address_succeeds(cluster):
     cluster.ctl("host", "link", "set", "--link", 1, "hostB=10.82.0.99", "--force", "--no-wait")
     wait_condition(cluster, "hostB", "link-down")

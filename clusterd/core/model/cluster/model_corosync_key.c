@@ -66,7 +66,8 @@ int model__corosync_key_step(struct model_apply *a, const Gantry__CmdCorosyncKey
 
 	if (!h || !derived_is_corosync_member(h))
 		return model__refuse(a, STATUS(PERMISSION), "only a member can change corosync's key");
-	if (!key || !is_corosync_key_step_due(key, c))
+	if (!key || !is_corosync_key_step_due(key, c) ||
+	    (c->step == STEP(COMMIT) && !pb_strings_contain(key->ready, key->n_ready, h->name)))
 		return model__refuse(a, STATUS(RETRY), "the rotation of corosync's key is at another step");
 	if (c->step == STEP(OFFER)) {
 		set_offered_corosync_key(key, c->fingerprint);

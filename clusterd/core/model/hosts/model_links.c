@@ -331,6 +331,9 @@ static void apply_link_change(struct model_apply *a, const struct link_change *c
 					 was, address);
 		set_link_address(h, change->link, address);
 		mark_link_connecting(h, change->link);
+		/* A reload fails on the members that have not taken their step yet, so none is ready for a new key. */
+		if (a->s->corosync_key)
+			pb_set_string_array(&a->s->corosync_key->ready, &a->s->corosync_key->n_ready, NULL, 0);
 		/* These were about the former addresses. The host reports them again if they still apply. */
 		model__condition_set(a, h->name, &h->conditions, &h->n_conditions, CONDITION(HOST_ADDRESS_MISSING), "");
 		model__condition_set(a, h->name, &h->conditions, &h->n_conditions,

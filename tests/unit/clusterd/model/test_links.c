@@ -128,11 +128,32 @@ static void test_removing_a_dead_link_resolves_its_condition(void **state)
 	fixture_end(&f);
 }
 
+#define HEX16 "0123456789abcdef"
+#define KEY_STEP(step)                                                                                                 \
+	"{'proposer': 1, 'corosync_key_step': {'step': '" step                                                         \
+	"', 'generation': 1, 'fingerprint': '" HEX16 HEX16 HEX16 HEX16 "'}}"
+
+static void test_new_address_withdraws_readiness_for_new_corosync_key(void **state)
+{
+	struct fixture f;
+
+	start_with_two_links(&f);
+	fixture_ok(&f, "{'corosync_key_rotate': {}}");
+	fixture_ok(&f, KEY_STEP("offer"));
+	fixture_ok(&f, KEY_STEP("ready"));
+	fixture_ok(&f, SET(1, AT("hostC", "10.82.0.13")));
+	fixture_refused(&f, STATUS(RETRY), "another step", KEY_STEP("commit"));
+	fixture_ok(&f, KEY_STEP("ready"));
+	fixture_ok(&f, KEY_STEP("commit"));
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_addresses_that_corosync_cannot_use_are_refused),
 		cmocka_unit_test(test_joining_host_skips_the_number_of_a_removed_link),
+		cmocka_unit_test(test_new_address_withdraws_readiness_for_new_corosync_key),
 		cmocka_unit_test(test_only_the_host_that_is_cut_off_is_blamed),
 		cmocka_unit_test(test_removing_a_dead_link_resolves_its_condition),
 	};
