@@ -24,12 +24,12 @@ enum { READ = 256, WRITE, INPUT, OUTPUT, OUTPUT_NAME, DESCRIPTORS, MEMORY, DIE_W
 static const struct option options[] = {
 	{"read", required_argument, NULL, READ},
 	{"write", required_argument, NULL, WRITE},
-	{"input", required_argument, NULL, INPUT},	       /* this file becomes descriptor 0 */
-	{"output", required_argument, NULL, OUTPUT},	       /* the same, writable */
-	{"output-name", required_argument, NULL, OUTPUT_NAME}, /* before --output */
-	{"descriptors", required_argument, NULL, DESCRIPTORS}, /* how many it keeps; default 3 */
-	{"memory", required_argument, NULL, MEMORY},	       /* bytes */
-	{"die-with-parent", no_argument, NULL, DIE_WITH_PARENT},
+	{"input", required_argument, NULL, INPUT},		       /* this file becomes descriptor 0 */
+	{"output", required_argument, NULL, OUTPUT},		       /* the same, writable */
+	{"output-name", required_argument, NULL, OUTPUT_NAME},	       /* before --output */
+	{"descriptors", required_argument, NULL, DESCRIPTORS},	       /* how many it keeps; default 3 */
+	{"memory", required_argument, NULL, MEMORY},		       /* bytes */
+	{"die-with-parent", optional_argument, NULL, DIE_WITH_PARENT}, /* its PID */
 	{"network", no_argument, NULL, SANDBOX_NETWORK},
 	{"nfs-client", no_argument, NULL, SANDBOX_NETWORK | SANDBOX_NFS_CLIENT},
 	{"unix-sockets", no_argument, NULL, SANDBOX_UNIX_SOCKETS},
@@ -49,6 +49,13 @@ static int limit_memory(rlim_t bytes, struct err *err)
 	return setrlimit(RLIMIT_DATA, &(struct rlimit){bytes, bytes}) < 0
 		       ? err_set(err, errno, "cannot limit the memory: %s", strerror(errno))
 		       : 0;
+}
+
+/* Only with its PID is a parent noticed that has ended already. */
+static int die_with_parent(const char *pid, struct err *err)
+{
+	prctl(PR_SET_PDEATHSIG, SIGKILL);
+	return pid && atoi(pid) != getppid() ? err_set(err, ESRCH, "the parent of the sandbox has ended") : 0;
 }
 
 static int enter_sandbox_of_options(int argc, char **argv, struct err *err)
@@ -74,7 +81,7 @@ static int enter_sandbox_of_options(int argc, char **argv, struct err *err)
 		else if (option == MEMORY)
 			memory = strtoull(optarg, NULL, 10);
 		else if (option == DIE_WITH_PARENT)
-			prctl(PR_SET_PDEATHSIG, SIGKILL);
+			rc = die_with_parent(optarg, err);
 		else
 			s.flags |= (unsigned)option;
 	}

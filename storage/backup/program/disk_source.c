@@ -4,6 +4,7 @@
 #include <libnbd.h>
 #include <stdbool.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -27,6 +28,7 @@ static void close_source_disk_nbd(struct nbd_handle **nbd)
 /* Without locks: a domain that starts must not have to wait for the end of this qemu-nbd. */
 static int serve_volume(struct nbd_handle *nbd, const Gantry__RoundVolume *v)
 {
+	_cleanup_free_ char *parent = str_printf("--die-with-parent=%d", (int)getpid());
 	struct buf options = {0};
 	int rc;
 
@@ -34,8 +36,8 @@ static int serve_volume(struct nbd_handle *nbd, const Gantry__RoundVolume *v)
 		   v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2 ? "qcow2" : "raw");
 	for (const char *c = v->path; *c; c++)
 		buf_printf(&options, "%c%s", *c, *c == ',' ? "," : "");
-	const char *argv[] = {sandbox_program(), "--descriptors=4", "--read",	       v->path, "qemu-nbd",
-			      "--read-only",	 "--image-opts",    buf_str(&options), NULL};
+	const char *argv[] = {sandbox_program(), parent,	"--descriptors=4", "--read",	      v->path,
+			      "qemu-nbd",	 "--read-only", "--image-opts",	   buf_str(&options), NULL};
 	rc = nbd_connect_systemd_socket_activation(nbd, (char **)argv);
 	buf_free(&options);
 	return rc;

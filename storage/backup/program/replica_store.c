@@ -65,18 +65,10 @@ static int serve_replica_volume(struct replica_store *s, size_t i, struct err *e
 {
 	const Gantry__RoundVolume *v = s->job->volumes[i];
 	const char *format = volume_format_to_string(v->format);
-	/* It ends with its only client. */
-	const char *argv[] = {sandbox_program(),
-			      "--descriptors=4",
-			      "--write",
-			      v->path,
-			      "qemu-nbd",
-			      "--format",
-			      format,
-			      "--discard=unmap",
-			      "--",
-			      v->path,
-			      NULL};
+	/* By itself it ends only after a client has completed the handshake, and keeps the image locked until then. */
+	_cleanup_free_ char *parent = str_printf("--die-with-parent=%d", (int)getpid());
+	const char *argv[] = {sandbox_program(), parent, "--descriptors=4", "--write", v->path, "qemu-nbd",
+			      "--format",	 format, "--discard=unmap", "--",      v->path, NULL};
 
 	s->disks[i] = nbd_create();
 	if (!s->disks[i] || nbd_add_meta_context(s->disks[i], LIBNBD_CONTEXT_BASE_ALLOCATION) < 0)

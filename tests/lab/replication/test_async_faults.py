@@ -320,3 +320,21 @@ def test_old_backup_is_reported_until_plan_is_deleted(site, wait_mail):
     wait_mail(f"domain {db}", "plan nightly")
     site.ctl("backup-plan", "delete", "nightly")
     site.wait_resolved(db, "backup-old")
+
+
+def test_qemu_nbd_ends_with_a_receiver_that_is_killed_before_the_handshake(site):
+    """It would wait for a client for ever, and keep the replica locked."""
+    name, stand_in = site.add_domain(), "/var/lib/gantry/silent-server"
+    site.put_file(THERE, stand_in, "#!/bin/sh\nexec sleep 987\n")
+    site.lab.exec(THERE, ["sh", "-c", f"chmod 755 {stand_in} && mount --bind {stand_in} /usr/bin/qemu-nbd"])
+
+    def servers():
+        return site.lab.exec(THERE, ["pgrep", "-xf", "sleep 987"], check=False).stdout.split()
+
+    try:
+        (server,) = wait_until("the receiver waits for the handshake", servers, 30)
+    finally:
+        site.lab.exec(THERE, ["umount", "--lazy", "/usr/bin/qemu-nbd"])
+    site.lab.service(THERE, "restart", "gantry-agent")
+    wait_until("the server has ended", lambda: server not in servers(), 20)
+    site.next_round(name)
