@@ -239,8 +239,10 @@ static void begin_backup_restore(struct model_apply *a, const Gantry__CmdBackupR
 		restore_ha_policy(a, c);
 		model__set_policy_and_labels(a, d, NULL, c->labels, c->n_labels);
 		warn_of_missing_firewall(a, task, d);
-		if (!d->n_backups && model_str_equal(spec->uuid, c->volumes[0]->backup->domain_uuid))
+		if (!d->n_backups && model_str_equal(spec->uuid, c->volumes[0]->backup->domain_uuid)) {
+			d->returned = true;
 			model__rediscover_backups(a, d);
+		}
 	}
 	a->result->task_id = task->id;
 }

@@ -693,6 +693,9 @@ static void test_rules_remember_restored_domain_that_is_deleted_again(void **sta
 	report_result(&w.f, "web", true);
 	report_result(&w.f, "web-xvdb", true);
 	fixture_ok(&w.f, "{'firewall_set': {'set': 's', 'who': ['web']}}");
+	/* As with any domain that was backed up once, it does not matter that the repository has none now. */
+	fixture_ok(&w.f, "{'backup_counted': {'uuid': '" WEB "', 'repository': 'nas'}}");
+	assert_int_equal(model_domain(&w.f.m, "web")->n_backups, 0);
 	fixture_ok(&w.f, "{'domain_undefine': {'domain': 'web'}}");
 	assert_int_equal(w.f.m.state->firewall_sets[0]->n_who, 1);
 	end(&w);
