@@ -18,7 +18,7 @@ void model__forget_down_state(Gantry__Domain *d);
 int model__refuse_if_template(struct model_apply *a, const Gantry__Domain *d);
 /* The only function that changes a domain's state, owner and generation. Asserts that the table has the transition,
  * that the generation never falls, that a new owner has a new generation (+1), and that a domain has an owner exactly
- * in the states that need one. host "": no owner. */
+ * in the states that need one. host "": no owner. After a task on its disks the former state replaces `to`. */
 void model__set_domain_state(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host,
 			     uint64_t generation, const struct why *why);
 void model__reset_vm_host_crash_count(Gantry__Domain *d);

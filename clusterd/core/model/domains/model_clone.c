@@ -86,7 +86,7 @@ int model__template_create(struct model_apply *a, const Gantry__CmdTemplateCreat
 		return rc;
 	d = d ? d : model_domain_by_uuid(a->m, c->spec->uuid);
 	d->is_template = true;
-	d->ended_by_host = false;
+	model__forget_down_state(d);
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	model__log_event(a, INFO, "domain", d->spec->name, "template-created", "%s was converted to a template",
 			 d->spec->name);

@@ -45,12 +45,8 @@ static int find_volume_to_move(struct model_apply *a, const Gantry__CmdVolumeMov
 				     c->name);
 	if (model_str_equal(c->pool, c->to))
 		return model__refuse(a, STATUS(BAD_DATA), "volume '%s/%s' is in that pool already", c->pool, c->name);
-	if (v->state != VOL(READY))
-		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' is being created or deleted by task %llu",
-				     c->pool, c->name, (unsigned long long)v->task_id);
 	*ret = v;
-	return model__volume_check_restored(a, v) ? (int)a->result->status
-						  : model__volume_check_no_copy_or_overlay(a, v);
+	return check_volume_state_for_move(a, v);
 }
 
 /* Finds the only domain that uses the volume; NULL: none does. */
