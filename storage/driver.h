@@ -108,9 +108,8 @@ struct volume_lock {
 	const struct lease_break *brk; /* the last holder, which is confirmed dead; NULL: it is not */
 	bool moved;		       /* the domain was migrated here, or stays after a migration that failed: the
 					  other host may still have the volume open */
-	const char *void_uuid;	       /* the leases of this deleted domain no longer count; NULL: none */
-	uint64_t void_generation;
-	const char *next_host; /* for hand_over() */
+	const Gantry__Volume *known;   /* for its void_leases; NULL: it has none */
+	const char *next_host;	       /* for hand_over() */
 	uint64_t next_generation;
 	bool new_clients; /* for renew(): a QEMU has opened the volume since the last one */
 };

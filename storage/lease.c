@@ -606,24 +606,25 @@ int lease_describe_for_volume(struct pool_fs *fs, const char *volume, struct buf
 	return 0;
 }
 
-static int read_leases_and_check_free(struct pool_fs *fs, const char *volume, const char *dead,
-				      struct lease_records *ret, struct err *err)
+static bool is_lease_void(const struct lease_record *r, const char *uuid, uint64_t generation)
 {
-	int rc = check_volume_name(volume, err);
-
-	if (rc == 0)
-		rc = read_volume_lease_records(fs, volume, NULL, ret, err);
-	for (size_t i = 0; rc == 0 && i < ret->n; i++)
-		if (is_volume_lease_live(ret, i) && (!dead || strcmp(ret->r[i].owner.host, dead) != 0))
-			rc = set_volume_lease_busy_error(volume, &ret->r[i], err);
-	return rc;
+	return is_lease_of_same_domain(r, uuid) && r->owner.generation <= generation;
 }
 
-int lease_check_volume_free(struct pool_fs *fs, const char *volume, struct err *err)
+int lease_check_volume_free(struct pool_fs *fs, const Gantry__Volume *volume, struct err *err)
 {
 	struct lease_records all = {0};
-	int rc = read_leases_and_check_free(fs, volume, NULL, &all, err);
+	int rc = check_volume_name(volume->name, err) ?: read_volume_lease_records(fs, volume->name, NULL, &all, err);
 
+	for (size_t i = 0; rc == 0 && i < all.n; i++) {
+		bool live = is_volume_lease_live(&all, i);
+
+		for (size_t k = 0; live && k < volume->n_void_leases; k++)
+			live = !is_lease_void(&all.r[i], volume->void_leases[k]->domain_uuid,
+					      volume->void_leases[k]->generation);
+		if (live)
+			rc = set_volume_lease_busy_error(volume->name, &all.r[i], err);
+	}
 	free(all.r);
 	return rc;
 }
@@ -632,8 +633,11 @@ int lease_remove_all_of_volume(struct pool_fs *fs, const char *volume, const cha
 {
 	struct lease_records all = {0};
 	char path[PATH_CHARS];
-	int rc = read_leases_and_check_free(fs, volume, dead, &all, err);
+	int rc = check_volume_name(volume, err) ?: read_volume_lease_records(fs, volume, NULL, &all, err);
 
+	for (size_t i = 0; rc == 0 && i < all.n; i++)
+		if (is_volume_lease_live(&all, i) && (!dead || strcmp(all.r[i].owner.host, dead) != 0))
+			rc = set_volume_lease_busy_error(volume, &all.r[i], err);
 	/* The oldest first: what supersedes goes after what it supersedes. */
 	for (size_t i = all.n; rc == 0 && i-- > 0;)
 		rc = remove_volume_lease_record(fs, volume, &all.r[i], err);
@@ -647,8 +651,7 @@ int lease_remove_all_of_volume(struct pool_fs *fs, const char *volume, const cha
 	return rc == -ENOENT ? 0 : rc;
 }
 
-int lease_purge_of_deleted_domain(struct pool_fs *fs, const char *volume, const char *uuid, uint64_t generation,
-				  struct err *err)
+int lease_purge_void(struct pool_fs *fs, const char *volume, const char *uuid, uint64_t generation, struct err *err)
 {
 	struct lease_records all = {0};
 	int rc = check_volume_name(volume, err);
@@ -656,7 +659,7 @@ int lease_purge_of_deleted_domain(struct pool_fs *fs, const char *volume, const 
 	if (rc == 0)
 		rc = read_volume_lease_records(fs, volume, NULL, &all, err);
 	for (size_t i = all.n; rc == 0 && i-- > 0;)
-		if (is_lease_of_same_domain(&all.r[i], uuid) && all.r[i].owner.generation <= generation)
+		if (is_lease_void(&all.r[i], uuid, generation))
 			rc = remove_volume_lease_record(fs, volume, &all.r[i], err);
 	free(all.r);
 	return rc;

@@ -52,12 +52,10 @@ int lease_hand_over_volume(struct pool_fs *fs, const struct lease_id *id, const 
 			   uint64_t next_generation, struct err *err);
 /* Appends a text for people: "held by hostB for domain web1 (generation 3), written 2 s ago" or "free". */
 int lease_describe_for_volume(struct pool_fs *fs, const char *volume, struct buf *ret, struct err *err);
-/* -EBUSY if the volume has a live lease; the text names its holder. */
-int lease_check_volume_free(struct pool_fs *fs, const char *volume, struct err *err);
-/* Removes all records of a deleted domain up to this generation. The cluster has made sure that none of its hosts
- * writes. */
-int lease_purge_of_deleted_domain(struct pool_fs *fs, const char *volume, const char *uuid, uint64_t generation,
-				  struct err *err);
+/* -EBUSY if the volume has a live lease that is not among its void_leases; the text names its holder. Only reads. */
+int lease_check_volume_free(struct pool_fs *fs, const Gantry__Volume *volume, struct err *err);
+/* Removes all records of a domain up to this generation. The cluster has made sure that none of them writes. */
+int lease_purge_void(struct pool_fs *fs, const char *volume, const char *uuid, uint64_t generation, struct err *err);
 /* Removes all records of a volume that is to be deleted. -EBUSY if one is live, unless its holder is the host `dead`
  * (NULL: none). */
 int lease_remove_all_of_volume(struct pool_fs *fs, const char *volume, const char *dead, struct err *err);

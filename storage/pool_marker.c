@@ -135,7 +135,7 @@ const Gantry__Volume *pool_find_volume_with_stale_lease(const struct pool_known 
 {
 	for (size_t i = 0; i < known->n_volumes; i++)
 		if (strcmp(known->volumes[i]->pool, pool) == 0 && strcmp(known->volumes[i]->name, name) == 0 &&
-		    known->volumes[i]->void_uuid[0])
+		    known->volumes[i]->n_void_leases)
 			return known->volumes[i];
 	return NULL;
 }

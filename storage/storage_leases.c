@@ -10,6 +10,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/cluster/pool_kind.h"
+#include "lib/pb/pb.h"
 #include "storage/driver.h"
 #include "storage/lease.h"
 #include "storage/pool_marker.h"
@@ -23,10 +24,9 @@ struct lease_item {
 	struct pool_handle *pool;
 	char *pool_name, *volume; /* NULL: the disk was removed */
 	char *file;
-	char *void_uuid; /* the leases of this deleted domain no longer count; NULL: none */
-	uint64_t void_generation;
-	bool beside;	  /* it is a small file beside the volumes, which QEMU writes as well */
-	bool new_clients; /* volume_lock.new_clients, until a renewal takes it along */
+	Gantry__Volume *known; /* as in struct volume_lock */
+	bool beside;	       /* it is a small file beside the volumes, which QEMU writes as well */
+	bool new_clients;      /* volume_lock.new_clients, until a renewal takes it along */
 };
 
 struct batch {
@@ -84,7 +84,7 @@ static void free_volume_lease_fields(struct lease_item *item)
 	free(item->pool_name);
 	free(item->volume);
 	free(item->file);
-	free(item->void_uuid);
+	gantry__volume__free_unpacked(item->known, NULL);
 	*item = (struct lease_item){0};
 }
 
@@ -141,8 +141,7 @@ static int call_volume_lock_op(struct pool_fs *fs,
 					  .beside = item->beside,
 					  .brk = ls->break_host ? &brk : NULL,
 					  .moved = ls->moved,
-					  .void_uuid = item->void_uuid,
-					  .void_generation = item->void_generation,
+					  .known = item->known,
 					  .next_host = s->next_host,
 					  .next_generation = s->next_generation,
 					  .new_clients = one->new_clients},
@@ -438,12 +437,7 @@ static int init_volume_lease(struct storage_lease_set *ls, size_t i, const Gantr
 	volume.format = disk->format;
 	ls->items[i] = (struct lease_item){pool, str_dup(disk->pool), str_dup(disk->volume), volume_file_name(&volume)};
 	known = pool_find_volume_with_stale_lease(storage__cluster_info(ls->storage), disk->pool, disk->volume);
-	/* A domain that was created again with the old uuid, and got the volume later, may have the same generations.
-	 */
-	if (known && (strcmp(known->void_uuid, ls->uuid) != 0 || ls->generation > known->void_generation)) {
-		ls->items[i].void_uuid = str_dup(known->void_uuid);
-		ls->items[i].void_generation = known->void_generation;
-	}
+	ls->items[i].known = known ? pb_clone(known) : NULL;
 	if (i == ls->n)
 		ls->n++;
 	return 0;

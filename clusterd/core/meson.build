@@ -57,6 +57,7 @@ clusterd_core_sources = files(
   'model/volumes/model_replicas.c',
   'model/volumes/model_replica_status.c',
   'model/volumes/model_storage.c',
+  'model/volumes/void_leases.c',
   'model/volumes/model_volume_report.c', 'model/volumes/model_export.c',
   'model/volumes/model_live_restore.c', 'model/volumes/model_volume_move.c',
   # sched

@@ -590,16 +590,31 @@ static int ceph_lock_abandon(struct pool_fs *fs, const struct volume_lock *l, st
 	return lease_locks.drop(fs, l, err);
 }
 
+/* No domain has the lease, so all recorded clients are those of runs that have ended. */
+static int fence_holders_of_void_leases(struct ceph *c, const Gantry__Volume *volume, struct err *err)
+{
+	_cleanup_free_ char *file = volume_file_name(volume);
+	const struct volume_lock nobody = {.id = &(const struct lease_id){.domain_uuid = ""}, .file = file};
+	rbd_image_t image;
+	int rc = volume->n_void_leases ? ceph__open_image(c, file, false, &image, err) : -ENOENT;
+
+	if (rc < 0)
+		return rc == -ENOENT ? 0 : rc;
+	rc = fence_previous_rbd_clients(c, &nobody, image, err);
+	c->lib->rbd_close(image);
+	return rc;
+}
+
 static int ceph_lock_check_free(struct pool_fs *fs, const Gantry__Volume *volume, struct err *err)
 {
-	return lease_locks.check_free(fs, volume, err);
+	return lease_locks.check_free(fs, volume, err) ?: fence_holders_of_void_leases(as_ceph_pool(fs), volume, err);
 }
 
 static int ceph_lock_remove_all(struct pool_fs *fs, const Gantry__Volume *volume, struct err *err)
 {
 	_cleanup_free_ char *file = volume_file_name(volume);
 	struct client *all = NULL;
-	int rc = lease_locks.remove(fs, volume, err);
+	int rc = lease_locks.remove(fs, volume, err) ?: fence_holders_of_void_leases(as_ceph_pool(fs), volume, err);
 
 	if (rc == 0 && volume->dead_holder[0])
 		rc = ceph__fence_image_clients(as_ceph_pool(fs), file, true, err);

@@ -594,6 +594,16 @@ static void resolve_backing_uris(const struct agent *a, Gantry__VolumeGoal *goal
 	}
 }
 
+/* The lease that was in its way may be void by now. */
+static void retry_volume_task(struct volume_task *t, const Gantry__Volume *current)
+{
+	while (t->volume->n_void_leases)
+		PB_REMOVE(t->volume, void_leases, 0);
+	for (size_t i = 0; i < current->n_void_leases; i++)
+		PB_APPEND(t->volume, void_leases, pb_clone(current->void_leases[i]));
+	volume_task_begin(t);
+}
+
 void volume_task_reconcile_all(struct agent *a)
 {
 	if (!a->host.goals)
@@ -607,7 +617,7 @@ void volume_task_reconcile_all(struct agent *a)
 				break;
 		if (t) {
 			if (!t->busy && !t->done && host_now_ms(&a->host) >= t->again_ms)
-				volume_task_begin(t);
+				retry_volume_task(t, v);
 			if (t->busy && v->give_up)
 				volume_task_cancel(t);
 			continue;

@@ -639,8 +639,7 @@ static inline bool item_belongs_in_model_subset(const struct model *m, enum mode
 	v = s->volumes[at];
 	if (set == MODEL_SET_LINKED)
 		return !model_str_empty(v->stands_on);
-	return model_volume_is_busy(v) || v->fill_task || v->replica || !model_str_empty(v->void_uuid) ||
-	       pool_is_replicated(model_pool(m, v->pool));
+	return model_volume_is_busy(v) || v->fill_task || v->replica || pool_is_replicated(model_pool(m, v->pool));
 }
 
 void model__index_domain_changed(const struct model *m, const Gantry__Domain *d)

@@ -150,7 +150,7 @@ enum model_set {
 	MODEL_SET_NEW_TO_PLANNER,
 	MODEL_SET_NEW_TO_CHECK,
 	MODEL_SET_NEW_TO_DISKS, /* read by model__next_possible_volume_user() */
-	MODEL_SET_VOLUMES,	/* volumes that are in work, being filled, in a replicated pool, or have a void lease */
+	MODEL_SET_VOLUMES,	/* volumes that are in work, being filled, or replicated */
 	MODEL_SET_LINKED,	/* volumes that have a backing volume */
 	MODEL_SET_RUNNING,	/* tasks that have not ended */
 	MODEL_SET_MIGRATIONS,	/* the migrations among them */

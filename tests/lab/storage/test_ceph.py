@@ -191,6 +191,27 @@ def test_failover_blocklists_the_client_of_each_disk(cluster, ceph):
         cluster.ctl("vol", "delete", f"{POOL}/wide{number}", "--yes")
 
 
+def test_failed_host_is_blocklisted_before_its_volume_is_resized(cluster, ceph):
+    home = next(host for host in cluster.lab.hosts if host != cluster.domain("shop")["host"])
+    cluster.ctl("vol", "create", f"{POOL}/plain", "64M", "--format", "raw")
+    cluster.put_file(home, "/run/plain.cfg", cluster.guest_config("plain", "10.80.0.99"))
+    cluster.ctl("create", "/run/plain.cfg", "--host", home, "--no-ha", host=home)
+
+    def clients():
+        records = ceph.run("rados", "-p", labs_ceph.POOL, "listomapkeys", ".gantry-clients").splitlines()
+        return {record.split()[1] for record in records if record.startswith("plain")}
+
+    former = wait_until("its client is recorded", clients, 30)
+    cluster.lab.kill(home)
+    cluster.was_fenced(home)
+    wait_until("it has no host", lambda: (query_domain(cluster, "plain") or {}).get("host") == "", 90)
+    cluster.ctl("vol", "resize", f"{POOL}/plain", "+16M")
+    assert former <= set(ceph.refused()) and not clients()
+    cluster.ctl("undefine", "plain")
+    cluster.ctl("vol", "delete", f"{POOL}/plain", "--yes")
+    cluster.switch_on(home)
+
+
 def test_rbd_driver_unit_tests_pass_against_real_ceph(cluster, ceph):
     """tests/unit/storage/test_ceph.c, which needs an empty pool."""
     ceph.add_pool("empty")

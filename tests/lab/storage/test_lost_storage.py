@@ -28,7 +28,7 @@ def test_unmounted_pool_directory_is_detected(cluster, tmp_path):
     cluster.ctl("pool", "delete", "mounted")
 
 
-def test_volume_leased_by_fenced_host_can_be_deleted(cluster):
+def test_volume_leased_by_fenced_host_can_be_resized_and_deleted(cluster):
     cluster.ctl("vol", "create", f"{POOL}/gone", "64M", "--format", "raw")
     cluster.put_file("hostC", "/run/gone.cfg", cluster.guest_config("gone", "10.80.0.99"))
     cluster.ctl("create", "/run/gone.cfg", "--host", "hostC", "--no-ha", host="hostC")
@@ -37,6 +37,7 @@ def test_volume_leased_by_fenced_host_can_be_deleted(cluster):
     cluster.was_fenced("hostC")
     wait_until("it is known to be dead", lambda: cluster.host("hostC")["state"] == "dead", 60)
     cluster.ctl("destroy", "gone")
+    cluster.ctl("vol", "resize", f"{POOL}/gone", "80M")
     cluster.ctl("undefine", "gone")
     cluster.ctl("vol", "delete", f"{POOL}/gone", "--yes")
     cluster.switch_on("hostC")

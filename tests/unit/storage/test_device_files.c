@@ -412,8 +412,11 @@ static void test_local_lvm_volume_can_be_deleted_after_its_domain_is_undefined(v
 	assert_int_equal(lease_acquire_on_volume(fs->leases, &id, NULL, &err), 0);
 	pool_fs_close(fs);
 	assert_int_equal(run_in(pool.type, volume_delete, &volume), -EBUSY);
-	volume.void_uuid = (char *)"d-1";
-	volume.void_generation = 3;
+	Gantry__VoidLease lease = GANTRY__VOID_LEASE__INIT, *leases = &lease;
+	lease.domain_uuid = (char *)"d-1";
+	lease.generation = 3;
+	volume.void_leases = &leases;
+	volume.n_void_leases = 1;
 	assert_int_equal(run_in(pool.type, volume_delete, &volume), 0);
 }
 

@@ -165,10 +165,23 @@ static void test_reacquiring_own_lease_is_idempotent(void **state)
 	assert_int_equal(take("hostB", 2), 0);
 }
 
+static void test_volume_with_void_lease_is_free_without_a_write(void **state)
+{
+	Gantry__VoidLease other = {.domain_uuid = (char *)"d-2", .generation = 2};
+	Gantry__VoidLease own = {.domain_uuid = (char *)"d-1", .generation = 1}, *leases[] = {&other, &own};
+	const Gantry__Volume volume = {.name = (char *)"disk", .void_leases = leases, .n_void_leases = 2};
+
+	assert_int_equal(take("hostA", 2), 0);
+	assert_int_equal(lease_check_volume_free(fs, &volume, &err), -EBUSY);
+	own.generation = 2;
+	assert_int_equal(lease_check_volume_free(fs, &volume, &err), 0);
+	assert_int_equal(count_records(), 1);
+}
+
 static void test_lease_of_deleted_domain_is_void(void **state)
 {
 	assert_int_equal(take("hostA", 1), 0);
-	assert_int_equal(lease_purge_of_deleted_domain(fs, "disk", "d-1", 1, &err), 0);
+	assert_int_equal(lease_purge_void(fs, "disk", "d-1", 1, &err), 0);
 	assert_int_equal(renew("hostA", 1), -ESTALE);
 }
 
@@ -393,6 +406,7 @@ int main(void)
 		WITH_POOL(test_released_lease_is_free_for_the_next_generation),
 		WITH_POOL(test_reacquiring_own_lease_is_idempotent),
 		WITH_POOL(test_lease_of_deleted_domain_is_void),
+		WITH_POOL(test_volume_with_void_lease_is_free_without_a_write),
 		WITH_POOL(test_lease_handover_is_for_one_host_and_generation),
 		WITH_POOL(test_lease_handover_can_be_reverted),
 		WITH_POOL(test_only_lease_of_fenced_host_is_broken),

@@ -104,12 +104,13 @@ static void test_undefined_domain_holds_no_leases(void **state)
 	a = take(host_a, gone, 3);
 	assert_int_equal(try_take(host_b, next, 1), -EBUSY);
 	assert_int_equal(delete_volume("one", "web1", v->format), -EBUSY);
-	pb_set_string(&v->void_uuid, gone->uuid);
-	v->void_generation = 2;
+	PB_APPEND(v, void_leases, PB_NEW(Gantry__VoidLease, gantry__void_lease__init));
+	pb_set_string(&v->void_leases[0]->domain_uuid, gone->uuid);
+	v->void_leases[0]->generation = 2;
 	PB_APPEND(goals, known_volumes, pb_clone(v));
 	storage_set_cluster_info(host_b, goals);
 	assert_int_equal(try_take(host_b, next, 1), -EBUSY);
-	goals->known_volumes[0]->void_generation = v->void_generation = 3;
+	goals->known_volumes[0]->void_leases[0]->generation = v->void_leases[0]->generation = 3;
 	storage_set_cluster_info(host_b, goals);
 	b = take(host_b, next, 1);
 	assert_lease("one", "web1", "held by hostB");

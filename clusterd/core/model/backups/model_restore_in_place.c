@@ -134,7 +134,6 @@ void model__commit_restore_in_place(struct model_apply *a, Gantry__Task *task, G
 	pb_set_string(&d->half_reverted, NULL);
 	model__mark_backups_outdated(d);
 	model__on_disks_rolled_back(a, d);
-	model__invalidate_disk_leases(a, d);
 	model__set_disk_formats(a->m, task->restores);
 	model__merge_restored_disks(d->spec, task->restores);
 	if (d->next_spec)

@@ -145,7 +145,6 @@ int model__restore_test_drop(struct model_apply *a, const Gantry__CmdRestoreTest
 		return model__clone_cancel(a, find_restore_task(a->m, d));
 	model__unregister_domain_snapshots(a, d);
 	model__discard_domain_saved_state(a, d);
-	model__invalidate_disk_leases(a, d);
 	model__delete_domain_and_volumes(a, d);
 	return 0;
 }

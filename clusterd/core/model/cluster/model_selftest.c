@@ -332,7 +332,6 @@ static int clean_up(struct model_apply *a, const Gantry__Selftest *t, const Gant
 	if (d) {
 		model__unregister_domain_snapshots(a, d);
 		model__discard_domain_saved_state(a, d);
-		model__invalidate_disk_leases(a, d);
 		model__domain_unregister(a, d);
 		return 0;
 	}

@@ -76,6 +76,8 @@ void model__set_domain_state(struct model_apply *a, Gantry__Domain *d, Gantry__D
 		model__remove_host_allocation(a->m, d->host, d->spec, true);
 		model__add_host_allocation(a->m, host, d->spec, true);
 	}
+	if (d->state == DOM(STARTING) && (to == DOM(RUNNING) || to == DOM(PAUSED)))
+		model__forget_void_leases(a, d);
 	if (to != d->state)
 		d->state_since_ms = a->cmd->time_ms;
 	d->state = to;
@@ -195,6 +197,7 @@ void model__raise_generation_to_floor(struct model_apply *a, Gantry__Domain *d)
 	if (*d->host || d->arriving || d->generation >= a->s->generation_floor)
 		return;
 	d->generation = a->s->generation_floor;
+	model__invalidate_disk_leases(a, d, d->spec);
 	/* Every host with a lease of a lower generation is dead, so the new owner may break the lease. */
 	if (model_str_empty(d->previous_host) || model_str_empty(d->previous_confirmation)) {
 		for (size_t i = 0; i < a->s->n_hosts; i++)

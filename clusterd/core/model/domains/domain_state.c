@@ -23,6 +23,7 @@ void model__domain_clear_owner(struct model_apply *a, Gantry__Domain *d, Gantry_
 
 	assert(*d->host);
 	model__mark_replicas_if_unclean_stop(a, d->spec, to == DOM(STOPPED) && h && h->state != HOST(DEAD));
+	model__invalidate_disk_leases(a, d, d->spec);
 	model__run_end(a, d);
 	device_clear_domain_assignments(d->spec);
 	if (memory)

@@ -518,9 +518,12 @@ int model__domain_change(struct model_apply *a, const Gantry__CmdDomainChange *c
 
 void model__on_hotplug_task_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
-	(void)task;
+	const Gantry__Host *h = d ? model_host(a->m, d->host) : NULL;
+
 	if (!d || !d->change)
 		return;
+	if (h && h->state == HOST(DEAD))
+		model__invalidate_disk_leases(a, d, d->change);
 	gantry__domain_spec__free_unpacked(d->change, NULL);
 	d->change = NULL;
 	model__invalidate_host_allocs(a->m);

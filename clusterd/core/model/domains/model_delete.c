@@ -247,7 +247,6 @@ static void delete_domain_and_volumes(struct model_apply *a, const struct deleti
 	if (x->deleted.n > 0)
 		model__discard_domain_saved_state(a, x->d);
 	report_deletion(a, x, model__unregister_domain_snapshots(a, x->d));
-	model__invalidate_disk_leases(a, x->d);
 	model__domain_unregister(a, x->d);
 	for (size_t i = 0; i < x->deleted.n; i++) {
 		const Gantry__Volume *v = x->deleted.items[i].v;

@@ -321,8 +321,6 @@ static void hand_domain_to_peer_cluster(struct model_apply *a, Gantry__Task *tas
 	model__task_end(a, task, why ? TASK(FAILED) : TASK(DONE), why);
 	if (*d->host)
 		model__domain_clear_owner(a, d, DOM(STOPPED), NULL, "migrated to another cluster");
-	if (why)
-		model__invalidate_disk_leases(a, d);
 	model__domain_unregister(a, d);
 }
 

@@ -777,8 +777,7 @@ bool model_volume_waits_for_host(const struct model *m, const Gantry__Volume *v)
 				     (v->state == VOL(DELETING) && !model_str_empty(v->dead_holder)));
 }
 
-/* ---- Marks of directories (storage/pool_marker.h), void leases, and storage
- * that is permanently lost. */
+/* ---- Marks of directories (storage/pool_marker.h), and storage that is permanently lost. */
 
 #define MAX_USERS_SHOWN 5
 
@@ -824,59 +823,6 @@ Gantry__CmdPoolMarkReport *model__build_pool_owner_marker_cmd(const struct model
 	pb_set_string(&c->target, p->target);
 	pb_set_string(&c->mark, reported->mark);
 	return c;
-}
-
-static Gantry__Volume *first_ready_volume(const struct model *m, const char *pool)
-{
-	Gantry__Volume **all = m->state->volumes;
-
-	for (size_t i = model__volume_lower_bound(m, pool, "");
-	     i < m->state->n_volumes && model_str_equal(all[i]->pool, pool); i++)
-		if (all[i]->state == VOL(READY))
-			return all[i];
-	return NULL;
-}
-
-void model__add_known_volumes_to_goals(const struct model *m, Gantry__AgentGoals *goals)
-{
-	MODEL_EACH (i, m, MODEL_SET_VOLUMES)
-		if (m->state->volumes[i]->state == VOL(READY) && !model_str_empty(m->state->volumes[i]->void_uuid))
-			PB_APPEND(goals, known_volumes, m->state->volumes[i]);
-	for (size_t i = 0; i < m->state->n_pools; i++) {
-		const Gantry__Pool *p = m->state->pools[i];
-		Gantry__Volume *v = p->shared && model_str_empty(p->mark) ? first_ready_volume(m, p->name) : NULL;
-
-		if (v && model_str_empty(v->void_uuid))
-			PB_APPEND(goals, known_volumes, v);
-	}
-}
-
-/* ---- void leases */
-
-void model__invalidate_disk_leases(struct model_apply *a, const Gantry__Domain *d)
-{
-	for (size_t i = 0; d->generation && i < d->spec->n_disks; i++) {
-		const Gantry__Disk *disk = d->spec->disks[i];
-		Gantry__Volume *v = disk->readonly || disk->cdrom ? NULL : model_volume(a->m, disk->pool, disk->volume);
-
-		if (!v)
-			continue;
-		pb_set_string(&v->void_uuid, d->spec->uuid);
-		v->void_generation = d->generation;
-	}
-}
-
-uint64_t model__revoked_disk_lease_generation(const struct model *m, const Gantry__DomainSpec *spec)
-{
-	uint64_t last = 0;
-
-	for (size_t i = 0; i < spec->n_disks; i++) {
-		const Gantry__Volume *v = model_volume(m, spec->disks[i]->pool, spec->disks[i]->volume);
-
-		if (v && model_str_equal(v->void_uuid, spec->uuid) && v->void_generation > last)
-			last = v->void_generation;
-	}
-	return last;
 }
 
 /* ---- permanently lost storage */

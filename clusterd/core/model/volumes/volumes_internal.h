@@ -173,8 +173,11 @@ void model__add_sanlock_goals(const struct model *m, Gantry__AgentGoals *goals);
 Gantry__CmdPoolMarkReport *model__build_pool_owner_marker_cmd(const struct model *m,
 							      const Gantry__PoolReport *reported);
 void model__add_known_volumes_to_goals(const struct model *m, Gantry__AgentGoals *goals);
-/* Marks the leases of a domain that is being undefined as void, because its host will not release them. */
-void model__invalidate_disk_leases(struct model_apply *a, const Gantry__Domain *d);
+/* Declares d's leases on the disks of `spec` void, up to its generation, of which no host may be able to write any
+ * more. Leases remain if the host has died, or if their pool was read-only or unreachable when the run ended. */
+void model__invalidate_disk_leases(struct model_apply *a, const Gantry__Domain *d, const Gantry__DomainSpec *spec);
+/* The domain has begun to run, so its host has removed or superseded all earlier leases of its disks. */
+void model__forget_void_leases(struct model_apply *a, const Gantry__Domain *d);
 /* Returns the last generation of an undefined domain with this uuid that had these disks, or 0. */
 uint64_t model__revoked_disk_lease_generation(const struct model *m, const Gantry__DomainSpec *spec);
 

@@ -14,6 +14,7 @@
 #define TASK(x) GANTRY__TASK_STATE__TASK_STATE_##x
 #define FIXTURE_CLUSTER "11111111-2222-4333-8444-555555555555"
 #define UUID "00000000-0000-4000-8000-000000000001"
+#define NEXT_UUID "00000000-0000-4000-8000-000000000002"
 #define WEB1                                                                                                           \
 	"{'domain_create': {'spec': {'name': 'web1', 'uuid': '" UUID                                                   \
 	"', 'memory_bytes': 1073741824, 'vcpus': 1, 'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'web1', "      \
@@ -52,33 +53,111 @@ static void stop(struct fixture *f)
 	fixture_ok(f, "{'domain_report': {'uuid': '" UUID "', 'host': 'hostB', 'generation': 1, 'state': 'stopped'}}");
 }
 
+static const char *first_void_uuid(const Gantry__Volume *v)
+{
+	return v->n_void_leases ? v->void_leases[0]->domain_uuid : "";
+}
+
 static size_t known_to(struct fixture *f, const char *host, const char *void_uuid)
 {
 	Gantry__AgentGoals *goals = model_build_agent_goals(&f->m, host, 1, 1);
 	size_t n = goals->n_known_volumes;
 
 	if (n > 0)
-		assert_string_equal(goals->known_volumes[0]->void_uuid, void_uuid);
+		assert_string_equal(first_void_uuid(goals->known_volumes[0]), void_uuid);
 	gantry__agent_goals__free_unpacked(goals, NULL);
 	return n;
+}
+
+static void start_in_marked_pool(struct fixture *f)
+{
+	start(f);
+	fixture_ok(f,
+		   "{'pool_mark_report': {'pool': 'vms', 'target': 'nfs://10.79.0.254/pool', 'mark': '" FIXTURE_CLUSTER
+		   "/vms'}}");
+}
+
+static void start_again_on_host_c(struct fixture *f)
+{
+	fixture_ok(f, "{'domain_start': {'domain': 'web1'}}");
+	fixture_ok(f, "{'domain_place': {'uuid': '" UUID "', 'host': 'hostC', 'generation': 2}}");
+}
+
+static void assert_first_run_is_void(struct fixture *f, const char *pool, const char *name)
+{
+	assert_string_equal(first_void_uuid(model_volume(&f->m, pool, name)), UUID);
+	assert_int_equal(model_volume(&f->m, pool, name)->void_leases[0]->generation, 1);
+}
+
+static void test_disk_leases_are_void_once_their_run_has_ended(void **state)
+{
+	struct fixture f;
+
+	start_in_marked_pool(&f);
+	fixture_ok(&f, "{'volume_move': {'pool': 'vms', 'name': 'web1', 'to': 'new'}}");
+	report_result(&f, "new", "web1", true);
+	assert_int_equal(model_volume(&f.m, "vms", "web1")->n_void_leases, 0);
+	stop(&f);
+	assert_first_run_is_void(&f, "vms", "web1");
+	assert_first_run_is_void(&f, "new", "web1");
+	start_again_on_host_c(&f);
+	assert_first_run_is_void(&f, "vms", "web1");
+	fixture_ok(&f, "{'domain_report': {'uuid': '" UUID "', 'host': 'hostC', 'generation': 2, 'state': 'running'}}");
+	assert_int_equal(model_volume(&f.m, "vms", "web1")->n_void_leases, 0);
+	fixture_end(&f);
+}
+
+static void test_lease_is_void_if_host_dies_during_hotplug(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'a', 'size_bytes': 9, 'host': 'hostB'}}}");
+	report_result(&f, "vms", "a", true);
+	fixture_ok(
+		&f,
+		"{'domain_change': {'domain': 'web1', 'attach_disk': {'vdev': 'xvdb', 'pool': 'vms', 'volume': 'a'}}}");
+	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'lost', 'incarnation': 1}}");
+	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'fencing', 'incarnation': 1}}");
+	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'confirmation': 'off'}}");
+	assert_first_run_is_void(&f, "vms", "a");
+	fixture_end(&f);
+}
+
+static void test_next_domain_learns_of_void_leases_even_after_failed_start(void **state)
+{
+	struct fixture f;
+
+	start_in_marked_pool(&f);
+	stop(&f);
+	fixture_ok(&f, "{'domain_change': {'domain': 'web1', 'detach_disk': 'xvda'}}");
+	fixture_ok(&f,
+		   "{'domain_create': {'start': true, 'spec': {'name': 'next', 'uuid': '" NEXT_UUID "', 'vcpus': 1, "
+		   "'memory_bytes': 1073741824, 'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'web1'}]}}}");
+	fixture_ok(&f, "{'domain_place': {'uuid': '" NEXT_UUID "', 'host': 'hostC', 'generation': 1}}");
+	assert_int_equal(known_to(&f, "hostC", UUID), 1);
+	assert_int_equal(known_to(&f, "hostA", ""), 0);
+	fixture_ok(&f,
+		   "{'domain_report': {'uuid': '" NEXT_UUID "', 'host': 'hostC', 'generation': 1, 'state': 'failed'}}");
+	assert_first_run_is_void(&f, "vms", "web1");
+	assert_int_equal(model_volume(&f.m, "vms", "web1")->n_void_leases, 2);
+	fixture_end(&f);
 }
 
 static void test_disk_leases_of_undefined_domain_are_invalidated(void **state)
 {
 	struct fixture f;
 
-	start(&f);
-	fixture_ok(&f,
-		   "{'pool_mark_report': {'pool': 'vms', 'target': 'nfs://10.79.0.254/pool', 'mark': '" FIXTURE_CLUSTER
-		   "/vms'}}");
+	start_in_marked_pool(&f);
 	assert_int_equal(known_to(&f, "hostC", ""), 0);
 	stop(&f);
 	fixture_ok(&f, "{'domain_undefine': {'domain': 'web1'}}");
-	assert_int_equal(known_to(&f, "hostC", UUID), 1);
-	assert_int_equal(model_volume(&f.m, "vms", "web1")->void_generation, 1);
+	assert_first_run_is_void(&f, "vms", "web1");
 	/* One that is made anew by the same uuid goes on behind them. */
 	fixture_ok(&f, WEB1);
 	assert_int_equal(model_domain(&f.m, "web1")->generation, 1);
+	start_again_on_host_c(&f);
+	assert_int_equal(known_to(&f, "hostC", UUID), 1);
 	fixture_end(&f);
 }
 
@@ -407,6 +486,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_volumes_of_stopped_domain_keep_a_common_host),
 		cmocka_unit_test(test_resize_and_move_of_two_disks_of_a_domain_exclude_each_other),
+		cmocka_unit_test(test_disk_leases_are_void_once_their_run_has_ended),
+		cmocka_unit_test(test_lease_is_void_if_host_dies_during_hotplug),
+		cmocka_unit_test(test_next_domain_learns_of_void_leases_even_after_failed_start),
 		cmocka_unit_test(test_disk_leases_of_undefined_domain_are_invalidated),
 		cmocka_unit_test(test_pool_ownership_marker_is_set_once_by_this_cluster),
 		cmocka_unit_test(test_pool_forget_removes_permanently_lost_pool),
