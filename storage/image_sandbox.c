@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -76,7 +77,8 @@ int image_sandbox_run(struct image_sandbox *s, uv_loop_t *loop, const struct sub
 		      subprocess_cb cb, void *data, struct subprocess **ret, struct err *err)
 {
 	/* It must not go on writing when the agent is gone: the next one, or another host, starts again. */
-	const char *const first[] = {sandbox_program(), "--die-with-parent"};
+	_cleanup_free_ char *parent = str_printf("--die-with-parent=%d", (int)getpid());
+	const char *const first[] = {sandbox_program(), parent};
 	struct subprocess_options confined = *options;
 	struct buf argv = {0};
 	int rc;
