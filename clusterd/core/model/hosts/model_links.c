@@ -383,6 +383,13 @@ int model__link_set(struct model_apply *a, const Gantry__CmdLinkSet *c)
 
 	if (rc == 0)
 		rc = check_link_change(a, &change);
+	/* The members would not write it to their files yet, and might lose their only link before they have. */
+	if (rc == 0 && a->s->corosync_key && a->s->corosync_key->activating &&
+	    cluster_link_count(cluster_link_any_member(a->s, NULL)) == 1)
+		rc = model__refuse(
+			a, STATUS(RETRY),
+			"addresses cannot change while corosync loads a new key: try again in a few seconds, "
+			"or see 'clusterctl cluster verify'");
 	if (rc == 0)
 		apply_link_change(a, &change);
 	return rc;
