@@ -554,7 +554,9 @@ bool qemu_fault_hang(struct sim *s, const struct sim_host *from, uint64_t which,
 	if (!vm)
 		return false;
 	vm->q.hung = true;
-	vm->replies_from_us = s->now_us + for_us;
+	/* A second hang must not shorten the first: later commands would overtake those that wait for its end. */
+	if (vm->replies_from_us < s->now_us + for_us)
+		vm->replies_from_us = s->now_us + for_us;
 	sim_trace(s, "%s: QEMU of %s hangs", vm->q.host->name, vm->q.name);
 	sim_schedule(s, vm->replies_from_us - s->now_us, vm->q.host, LIFE_POWER, on_hang_ended, vm->q.serial, NULL,
 		     NULL);
