@@ -160,7 +160,7 @@ change, the domain stays as it was.
 
 *shutdown* _DOMAIN_... [*-w*|*--wait*] [*-F*|*--acpi*], *destroy* _DOMAIN_... [*-f*|*--force*]
 	Shut domains down through their guests, or stop them immediately. The options exist for scripts that were
-	written for *xl* and have no effect.
+	written for *xl* and have no effect. A domain that is crashed, failed or waiting becomes stopped.
 
 *shutdown* *-a*|*--all* [_HOST_]
 	Shut down all domains of a host (default: the one that answers the command). They stay off, even if they are

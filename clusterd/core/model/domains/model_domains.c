@@ -95,7 +95,7 @@ static int add_completed_task(struct model_apply *a, Gantry__Domain *d, Gantry__
 	return 0;
 }
 
-/* Stops a domain that runs nowhere by cancelling its start. */
+/* Stops a domain that runs nowhere: cancels its start, or acknowledges its crash, failure or quarantine. */
 static int stop_unplaced_domain(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const char *how)
 {
 	if (task && (task->restores || task->kind == KIND(EXPORT)))
@@ -105,7 +105,8 @@ static int stop_unplaced_domain(struct model_apply *a, Gantry__Domain *d, Gantry
 	d->goal = GOAL(STOPPED);
 	pb_set_string(&d->stop_how, how);
 	model__forget_down_state(d);
-	if (d->state == DOM(WAITING) || d->state == DOM(FAILED)) {
+	d->quarantined = false;
+	if (d->state != DOM(STOPPED)) {
 		model__set_domain_state(a, d, DOM(STOPPED), "", d->generation, NULL);
 		model__log_event(a, INFO, "domain", d->spec->name, "domain-stopped",
 				 "%s is stopped; it was not running", d->spec->name);

@@ -302,6 +302,25 @@ static void test_what_if_places_crashed_domain_in_restart_backoff(void **state)
 	fixture_end(&f);
 }
 
+static void test_stop_acknowledges_crash_and_quarantine(void **state)
+{
+	struct fixture f;
+	Gantry__Domain *d;
+
+	three(&f);
+	add_domain(&f, 1, "web", 1, "hostA", false);
+	d = model_domain(&f.m, "web");
+	d->ha = false;
+	fixture_ok(&f,
+		   "{'domain_report': {'uuid': '" UUID(1) "', 'host': 'hostA', 'generation': 1, 'state': 'crashed'}}");
+	assert_int_equal(d->state, GANTRY__DOMAIN_STATE__DOMAIN_STATE_CRASHED);
+	d->quarantined = true;
+	fixture_ok(&f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
+	assert_int_equal(d->state, GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED);
+	assert_false(d->quarantined);
+	fixture_end(&f);
+}
+
 /* That waits for the confirmation that its host is off, and is nothing that another host's failure does. */
 static void test_what_if_skips_destroyed_domain_on_lost_host(void **state)
 {
@@ -369,6 +388,7 @@ int main(void)
 		cmocka_unit_test(test_ha_state_names_user_who_disarmed_it),
 		cmocka_unit_test(test_agents_receive_evictions_and_ha_disarm_state),
 		cmocka_unit_test(test_what_if_places_crashed_domain_in_restart_backoff),
+		cmocka_unit_test(test_stop_acknowledges_crash_and_quarantine),
 		cmocka_unit_test(test_what_if_skips_destroyed_domain_on_lost_host),
 		cmocka_unit_test(test_what_if_predicts_domain_restart_if_post_copy_source_fails),
 		cmocka_unit_test(test_guest_with_1g_pages_gets_post_copy_only_on_request),

@@ -326,8 +326,11 @@ function volumesField(domain?: Domain): Field[] {
 
 const destructive: Row[] = [
   {
-    ...verb("destroy", "Power off", [...UP, "stopping", "starting"]),
-    text: () => "The domain stops immediately, like pulling the plug. Unwritten data in the guest are lost.",
+    ...verb("destroy", "Power off", [...UP, "stopping", "starting", "crashed", "failed", "waiting"]),
+    text: (domain) =>
+      domain?.host === ""
+        ? "The domain stays stopped, and is no longer reported as a problem."
+        : "The domain stops immediately, like pulling the plug. Unwritten data in the guest are lost.",
   },
   {
     // The cluster asks before it does this.
