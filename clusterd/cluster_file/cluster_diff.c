@@ -83,7 +83,7 @@ static int plan_changes(const Gantry__CtlClusterFile *request, const Gantry__Clu
 	return 0;
 }
 
-/* The revision alone is not enough for the digest: it stays when a domain is created or renamed. */
+/* The revision alone is not enough for the digest: it stays when a domain is created. */
 static void describe_plan(const struct cluster_plan *plan, const char *text, Gantry__ClusterFileDiff *shown)
 {
 	char digest[CREDENTIAL_HEX + 1];

@@ -63,7 +63,8 @@ The file has at most 1 MiB, or 2 MiB with its aliases expanded, 256 anchors, and
 *revision*
 	The cluster's revision at the time of the export. If somebody has changed the cluster since, the file is
 	refused, so that no changes are reverted accidentally. Each *apply* that changes something prints the new
-	revision. Without this key nothing is checked.
+	revision. Deleting or renaming a domain is a change, too, because its name may then stand for another one.
+	Without this key nothing is checked.
 
 *settings*
 	The settings of the cluster, as in *clusterctl cluster set*.

@@ -308,6 +308,41 @@ static void test_applying_cluster_export_changes_nothing(void **state)
 	fixture_end(&f);
 }
 
+#define CREATE_DB(name, digit)                                                                                         \
+	"{'domain_create': {'spec': {'name': '" name "', 'uuid': '00000000-0000-4000-8000-00000000000" digit "', "     \
+	"'memory_bytes': 1073741824, 'vcpus': 1}}}"
+#define DELETE_DB1 "{'domain_undefine': {'domain': 'db1'}}"
+
+static void test_export_is_outdated_once_a_name_stands_for_another_domain(void **state)
+{
+	static const struct {
+		const char *before, *after[2];
+	} rows[] = {
+		{NULL, {DELETE_DB1, CREATE_DB("db1", "3")}},
+		{NULL, {"{'domain_rename': {'domain': 'db1', 'name': 'old'}}", CREATE_DB("db1", "3")}},
+		{DELETE_DB1, {CREATE_DB("db1", "1")}},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		struct cluster_plan plan;
+		struct err err = {0};
+		struct fixture f;
+
+		two_domains(&f);
+		apply(&f, "settings: {balance-never: [db1]}", "changed setting balance-never:  -> db1\n");
+		if (rows[i].before)
+			fixture_ok(&f, rows[i].before);
+		_cleanup_free_ char *text = cluster_file_export_text(f.m.state, false);
+		for (size_t k = 0; k < ARRAY_SIZE(rows[i].after) && rows[i].after[k]; k++)
+			fixture_ok(&f, rows[i].after[k]);
+		assert_int_equal(read_text(&f, text, &plan, &err), 0);
+		if (!strstr(plan.late.text, "was changed since this was exported"))
+			fail_msg("row %zu: the export is accepted", i);
+		cluster_plan_free_changeset(&plan);
+		fixture_end(&f);
+	}
+}
+
 static void test_cluster_apply_does_not_revert_concurrent_change(void **state)
 {
 	static const char *const changes[] = {
@@ -647,6 +682,7 @@ int main(void)
 		cmocka_unit_test(test_cluster_apply_manages_repositories_and_backup_plans),
 		cmocka_unit_test(test_cluster_apply_manages_recovery_objectives_and_repo_sync),
 		cmocka_unit_test(test_applying_cluster_export_changes_nothing),
+		cmocka_unit_test(test_export_is_outdated_once_a_name_stands_for_another_domain),
 		cmocka_unit_test(test_cluster_apply_does_not_revert_concurrent_change),
 		cmocka_unit_test(test_cluster_config_file_errors_name_line_and_column),
 		cmocka_unit_test(test_placement_is_planned_offline_from_cluster_state_file),

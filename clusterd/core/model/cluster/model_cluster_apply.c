@@ -114,6 +114,11 @@ int model__cluster_apply(struct model_apply *a, const Gantry__CmdClusterApply *c
 	return 0;
 }
 
+void model__advance_config_revision(struct model_apply *a)
+{
+	a->s->revision = a->index;
+}
+
 void model__update_config_revision(struct model_apply *a)
 {
 	switch (a->cmd->body_case) {
@@ -125,6 +130,8 @@ void model__update_config_revision(struct model_apply *a)
 		if (!a->cmd->domain_edit->policy && !a->cmd->domain_edit->n_labels)
 			return;
 		break;
+	case GANTRY__COMMAND__BODY_DOMAIN_RENAME:
+	case GANTRY__COMMAND__BODY_HOST_REMOVE:
 	case GANTRY__COMMAND__BODY_CLUSTER_SET:
 	case GANTRY__COMMAND__BODY_POOL_CREATE:
 	case GANTRY__COMMAND__BODY_POOL_DELETE:
@@ -141,6 +148,7 @@ void model__update_config_revision(struct model_apply *a)
 	case GANTRY__COMMAND__BODY_NOTIFY_TARGET_DELETE:
 	case GANTRY__COMMAND__BODY_PROJECT_CREATE:
 	case GANTRY__COMMAND__BODY_PROJECT_DELETE:
+	case GANTRY__COMMAND__BODY_PROJECT_ASSIGN:
 	case GANTRY__COMMAND__BODY_LABEL_SET:
 	case GANTRY__COMMAND__BODY_FENCE_SET:
 	case GANTRY__COMMAND__BODY_HA_SET:
@@ -160,5 +168,5 @@ void model__update_config_revision(struct model_apply *a)
 	default:
 		return;
 	}
-	a->s->revision = a->index;
+	model__advance_config_revision(a);
 }

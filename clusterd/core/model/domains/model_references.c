@@ -6,6 +6,7 @@
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
+#include "lib/cluster/derived.h"
 
 static void rename_in_selector_list(char **names, size_t n, const char *old, const char *name)
 {
@@ -50,6 +51,14 @@ static void list_plans_with_reference(const Gantry__ClusterModel *s, const char 
 			buf_printf(ret, ", a recovery objective");
 }
 
+static bool has_setting_with_reference(const Gantry__ClusterModel *s, const char *reference)
+{
+	for (size_t i = 0; i < s->n_settings; i++)
+		if (pb_strings_contain(s->settings[i]->names, s->settings[i]->n_names, reference))
+			return true;
+	return false;
+}
+
 static bool may_be_restored(const Gantry__Domain *d)
 {
 	return d->n_backups || d->returned;
@@ -57,11 +66,14 @@ static bool may_be_restored(const Gantry__Domain *d)
 
 void model__attach_domain_references(struct model_apply *a, Gantry__Domain *d)
 {
-	struct buf rules = {0};
+	struct buf found = {0};
 
-	list_rules_with_reference(a->s, d->spec->uuid, &rules);
-	d->returned = rules.len;
-	buf_free(&rules);
+	list_rules_with_reference(a->s, d->spec->uuid, &found);
+	d->returned = found.len;
+	list_plans_with_reference(a->s, d->spec->uuid, &found);
+	if (found.len || has_setting_with_reference(a->s, d->spec->uuid))
+		model__advance_config_revision(a);
+	buf_free(&found);
 	model__rename_domain_references(a, d->spec->uuid, d->spec->name);
 }
 
@@ -73,6 +85,8 @@ void model__detach_domain_references(struct model_apply *a, const Gantry__Domain
 	}
 	model__rename_domain_references(a, d->spec->name, d->spec->uuid);
 	model__firewall_mark_dirty(a);
+	if (!derived_is_test_domain(d))
+		model__advance_config_revision(a);
 }
 
 void model__describe_detached_references(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct buf *ret)

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
@@ -227,6 +228,7 @@ static void update_replica_volume_list(struct model_apply *a, Gantry__Domain *d,
 	if (model_str_equal(home, replica->host)) {
 		drop_replica_volumes(a, replica, false);
 		pb_set_string(&replica->host, replica->from);
+		model__advance_config_revision(a);
 	}
 	pb_set_string(&replica->from, home);
 	for (size_t i = 0; i < d->spec->n_disks; i++)
