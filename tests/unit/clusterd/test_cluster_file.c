@@ -320,6 +320,7 @@ static void test_export_is_outdated_once_a_name_stands_for_another_domain(void *
 	} rows[] = {
 		{NULL, {DELETE_DB1, CREATE_DB("db1", "3")}},
 		{NULL, {"{'domain_rename': {'domain': 'db1', 'name': 'old'}}", CREATE_DB("db1", "3")}},
+		{NULL, {"{'template_create': {'domain': 'db1', 'name': 'old'}}", CREATE_DB("db1", "3")}},
 		{DELETE_DB1, {CREATE_DB("db1", "1")}},
 	};
 

@@ -130,7 +130,6 @@ void model__update_config_revision(struct model_apply *a)
 		if (!a->cmd->domain_edit->policy && !a->cmd->domain_edit->n_labels)
 			return;
 		break;
-	case GANTRY__COMMAND__BODY_DOMAIN_RENAME:
 	case GANTRY__COMMAND__BODY_HOST_REMOVE:
 	case GANTRY__COMMAND__BODY_CLUSTER_SET:
 	case GANTRY__COMMAND__BODY_POOL_CREATE:

@@ -326,6 +326,7 @@ int model__domain_rename(struct model_apply *a, const Gantry__CmdDomainRename *c
 	model__keep_spec_field(d, "name");
 	model__index_invalidate(a->m);
 	model__rename_domain_references(a, old, c->name);
+	model__advance_config_revision(a);
 	for (size_t i = 0; i < a->s->n_images; i++)
 		if (model_str_equal(a->s->images[i]->domain_uuid, d->spec->uuid))
 			pb_set_string(&a->s->images[i]->domain_name, c->name);

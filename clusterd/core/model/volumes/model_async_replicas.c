@@ -251,6 +251,7 @@ void model__async_replica_delete(struct model_apply *a, Gantry__Domain *d)
 	set_replica_missing(a, d, "");
 	model__condition_set(a, d->spec->name, &d->conditions, &d->n_conditions, CONDITION(ASYNC_REPLICA_STALE), "");
 	gantry__async_replica__free_unpacked(TAKE_PTR(d->replica), NULL);
+	model__advance_config_revision(a);
 	model__mark_host_dirty(a);
 }
 
