@@ -53,7 +53,10 @@ int model__refuse_passthrough_save(struct model_apply *a, const Gantry__Domain *
  * command. */
 void model__update_config_revision(struct model_apply *a);
 /* For other commands that change what an earlier export says, or which domain a name in it stands for. */
-void model__advance_config_revision(struct model_apply *a);
+static inline void model__advance_config_revision(struct model_apply *a)
+{
+	a->s->revision = a->index;
+}
 
 /* ---- model_recovery.c */
 /* Applies an epoch that an administrator started without most of the hosts. */

@@ -114,11 +114,6 @@ int model__cluster_apply(struct model_apply *a, const Gantry__CmdClusterApply *c
 	return 0;
 }
 
-void model__advance_config_revision(struct model_apply *a)
-{
-	a->s->revision = a->index;
-}
-
 void model__update_config_revision(struct model_apply *a)
 {
 	switch (a->cmd->body_case) {
