@@ -474,7 +474,6 @@ static bool spec_matches_saved_image(const Gantry__ImageHeader *h, const Gantry_
 	Gantry__DomainSpec *like = pb_clone(h->spec);
 	bool same;
 
-	next_spec_copy_metadata(like, spec);
 	/* Pinning can be changed at any time. */
 	pb_set_string_array(&like->cpus, &like->n_cpus, spec->cpus, spec->n_cpus);
 	pb_set_string_array(&like->cpus_soft, &like->n_cpus_soft, spec->cpus_soft, spec->n_cpus_soft);
@@ -493,6 +492,8 @@ static bool spec_matches_saved_image(const Gantry__ImageHeader *h, const Gantry_
 		gantry__disk__free_unpacked(like->disks[i], NULL);
 		like->disks[i] = pb_clone(spec->disks[i]);
 	}
+	/* Last, because it takes the limits only of disks that are otherwise equal. */
+	next_spec_copy_metadata(like, spec);
 	same = pb_equal(like, spec);
 	gantry__domain_spec__free_unpacked(like, NULL);
 	return same;
