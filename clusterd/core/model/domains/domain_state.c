@@ -139,7 +139,8 @@ static const struct why *restart_limit_reached_reason(struct model_apply *a, con
 static void restart_domain_by_policy(struct model_apply *a, Gantry__Domain *d, const struct why *why,
 				     const char *confirmation)
 {
-	if (d->state != DOM(STARTING) && a->cmd->time_ms >= d->state_since_ms + LIMIT_RESTART_STEADY_MS) {
+	if (d->state != DOM(STARTING) &&
+	    a->cmd->time_ms >= (d->up_since_ms ?: d->state_since_ms) + LIMIT_RESTART_STEADY_MS) {
 		d->restart_failures = 0;
 		pb_set_string(&d->crashed_on, NULL);
 	}
@@ -564,6 +565,8 @@ static void on_domain_reported_alive(struct model_apply *a, Gantry__Domain *d, c
 		d->start_failures = 0;
 		d->up_since_ms = a->cmd->time_ms;
 		pb_set_string(&d->failed_on, NULL);
+		pb_set_string(&d->crashed_on, NULL);
+		pb_set_string(&d->stop_how, NULL);
 		model__log_event(a, INFO, "domain", name, "domain-started", "%s runs on %s", name, d->host);
 		model__incident_domain_recovered(a, d);
 		model__consume_saved_image_on_start(a, d);

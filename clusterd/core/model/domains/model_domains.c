@@ -217,6 +217,7 @@ static int request_pause_or_unpause(struct model_apply *a, Gantry__Domain *d, bo
 int model__domain_goal(struct model_apply *a, const Gantry__CmdDomainGoal *c)
 {
 	Gantry__Domain *d = model_domain(a->m, c->domain);
+	bool by_host;
 	int rc;
 
 	if (!d)
@@ -224,11 +225,13 @@ int model__domain_goal(struct model_apply *a, const Gantry__CmdDomainGoal *c)
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	switch (c->goal) {
 	case GOAL(STOPPED):
+		/* A drain may hasten the stop that a user has asked for, but must not undo it later. */
+		by_host = c->host_stops && (d->goal != GOAL(STOPPED) || d->ended_by_host);
 		rc = request_domain_stop(a, d, c->how);
 		if (rc)
 			return rc;
 		model__forget_down_state(d);
-		d->ended_by_host = c->host_stops;
+		d->ended_by_host = by_host;
 		/* The domain would have started again with its host, but a user has stopped it. */
 		if (!c->host_stops && *d->host && model_str_equal(d->home, d->host))
 			pb_set_string(&d->home, NULL);

@@ -273,7 +273,8 @@ int model__fence_run(struct model_apply *a, const Gantry__CmdFenceRun *c)
 /* Returns true if too many hosts in a row have died while running the domain. */
 bool model__count_vm_host_crash(struct model_apply *a, Gantry__Domain *d)
 {
-	bool new_to_it = d->state == DOM(STARTING) || a->cmd->time_ms < d->state_since_ms + LIMIT_KILLER_RUN_MS;
+	bool new_to_it = d->state == DOM(STARTING) ||
+			 a->cmd->time_ms < (d->up_since_ms ?: d->state_since_ms) + LIMIT_KILLER_RUN_MS;
 
 	if (!new_to_it)
 		model__reset_vm_host_crash_count(d);

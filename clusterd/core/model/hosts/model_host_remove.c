@@ -288,6 +288,7 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 	model__async_replica_drop_host(a, h->name);
 	model__revert_incomplete_replicas(a, h->name);
 	on_host_storage_lost(a, h->name);
+	h->mode = GANTRY__HOST_MODE__HOST_MODE_ACTIVE; /* a cordon would keep its domains waiting */
 	unbind_domains_from_removed_host(a, h);
 	model__remove_from_placement_rules(a, NULL, h->name);
 	certificates_revoke_host_key(a->s, h);

@@ -540,6 +540,7 @@ static void test_restore_in_place_ends_wait_for_host(void **state)
 	struct world w;
 	const Gantry__Domain *d = start_with_domain(&w, "");
 
+	model_domain(&w.f.m, "web")->goal = GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_RUNNING;
 	fixture_ok(&w.f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy', 'host_stops': true}}");
 	assert_true(d->ended_by_host);
 	assert_int_equal(restore_as(&w, IN_PLACE()), 0);

@@ -370,6 +370,32 @@ static void test_offline_backup_starts_no_domain_that_must_stay_down(void **stat
 	}
 }
 
+static void test_late_stop_of_drain_does_not_restart_destroyed_domain(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	web(&f)->spec->autostart = true;
+	fixture_ok(&f, HOST_A("draining"));
+	fixture_ok(&f, STOP);
+	fixture_ok(&f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'shutdown', 'host_stops': true}}");
+	fixture_ok(&f, "{'domain_report': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 1, 'state': 'stopped'}}");
+	fixture_ok(&f, HOST_A("active"));
+	assert_int_equal(web(&f)->state, GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED);
+	fixture_end(&f);
+}
+
+static void test_ha_domain_does_not_wait_for_deleted_host(void **state)
+{
+	struct fixture f;
+
+	start_drained(&f);
+	model_domain(&f.m, "web")->ha = true;
+	fixture_ok(&f, "{'host_remove': {'name': 'hostA', 'node_id': 1}}");
+	assert_int_equal(web(&f)->state, GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING);
+	fixture_end(&f);
+}
+
 static void test_offline_backup_does_not_hide_crash(void **state)
 {
 	struct fixture f;
@@ -655,6 +681,8 @@ int main(void)
 		cmocka_unit_test(test_domain_starts_with_its_host_despite_task_on_its_disks),
 		cmocka_unit_test(test_autostart_waits_for_export_or_copy),
 		cmocka_unit_test(test_offline_backup_starts_no_domain_that_must_stay_down),
+		cmocka_unit_test(test_late_stop_of_drain_does_not_restart_destroyed_domain),
+		cmocka_unit_test(test_ha_domain_does_not_wait_for_deleted_host),
 		cmocka_unit_test(test_offline_backup_does_not_hide_crash),
 		cmocka_unit_test(test_cancelling_unplaced_offline_backup_does_not_start_domain),
 		cmocka_unit_test(test_balancing_does_not_interrupt_backup),
