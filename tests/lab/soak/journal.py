@@ -11,7 +11,7 @@ from lab.soak.api import gantry
 @dataclass
 class Request:
     """route: its method and path, with {} for the name of a domain or template. uuid: of that one, if it is known.
-    outcome: "done", "refused", "failed" (its task) or "unknown". Only the last has no end."""
+    outcome: "done", "refused", "failed" (its task) or "unknown". The last ends when the cluster has settled."""
 
     route: str
     body: dict

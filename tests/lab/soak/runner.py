@@ -209,6 +209,8 @@ class Runner:
         self.world.cluster.switch_on()
         self.world.call("recover")
         self._wait_for_tasks()
+        for request in self.world.journal:  # one without an end would excuse later changes for ever
+            request.ended = min(request.ended, time.monotonic())
         self.world.call("check_settled")
         self.is_settled = True
 

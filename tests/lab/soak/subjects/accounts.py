@@ -175,6 +175,7 @@ class Accounts(Subject):
         eventually("token-wrong", lambda: self.tokens.differences({one: self._is_valid(one) for one in secrets}), 5)
 
     def clean_up(self):
+        self.world.admin.patch("cluster", {"require-mfa": "off"})
         for path in self.objects.existing():
             if path.startswith("group-grants/"):
                 self.grant_to_group.function(self, self.world.admin, take=True)

@@ -75,7 +75,9 @@ def on_faulty_hosts(world):
 
 
 def modes(world):
-    return [mode for mode in MODES if mode != "skip" or world.repositories.damaged]
+    """The content of a further disk follows from its name (volumes.py), so the model cannot zero parts of it."""
+    has_further_disks = any(disk["vdev"] == "xvdc" for backup in world.backups.listed for disk in backup.disks)
+    return [mode for mode in MODES if mode != "skip" or (world.repositories.damaged and not has_further_disks)]
 
 
 def disks_of(world, domain, backup):

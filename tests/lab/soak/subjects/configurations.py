@@ -144,11 +144,17 @@ class Configurations(Subject):
         uuids = (domain["uuid"] for domain in self.world.view.domains.values())
         return {uuid: settings_of(self.world.admin.get(f"domains/{uuid}")) for uuid in uuids}
 
+    def remove_further_disk(self, name):
+        """As an administrator does if it keeps the domain from starting."""
+        self.edit.function(self, self.world.admin, name, "protected", False)
+        self.detach_disk.function(self, self.world.admin, name)
+
     def _differences(self):
         replaced = {
             request.uuid
             for request in self.world.journal
             if REPLACING.match(request.route) and request.ended >= self.compared and request.outcome != "refused"
+            if "as" not in request.body
         }
         names = {domain["uuid"]: name for name, domain in self.world.view.domains.items()}
         return [

@@ -131,8 +131,9 @@ class Guests(Subject):
     def reboot(self, api, domain, how):
         api.post(f"domains/{domain}/{how}", {"no_wait": True})
 
-    @operation("POST domains/{}/trigger/power", weight=0.5, when=many_run, domain=candidates.running)
+    @operation("POST domains/{}/trigger/power", weight=0.5, when=many_run, exclusive=True, domain=candidates.running)
     def press_power_button(self, api, domain):
+        """A guest that was paused meanwhile would react whenever it continues."""
         api.post(f"domains/{domain}/trigger/power")
 
     @operation(
@@ -200,6 +201,7 @@ class Guests(Subject):
             request
             for request in self.world.journal
             if request.uuid in (uuid, None) and request.ended >= since and request.outcome != "refused"
+            if "as" not in request.body or uuid not in self.states
         ]
 
     def _is_disturbed(self, since):

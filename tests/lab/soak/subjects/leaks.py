@@ -134,7 +134,7 @@ class Leaks(Subject):
     def _delete_announced_files(self):
         """If a host fails while it creates or deletes a local volume, that is up to the administrator (storage.md)."""
         for task in self.world.admin.list("tasks", ["volume", "reason_codes"]):
-            if task["volume"] and {"maker_died", "deleter_died"} & set(task["reason_codes"] or ()):
+            if task["volume"] and {"maker_died", "importer_died", "deleter_died"} & set(task["reason_codes"] or ()):
                 pool, _, name = task["volume"].partition("/")
                 for directory in (disk.local / pool for disk in self.world.storage.disks.values()):
                     shutil.rmtree(directory / ".gantry" / name, ignore_errors=True)

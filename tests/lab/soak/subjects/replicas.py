@@ -173,6 +173,15 @@ class Replicas(Subject):
         with disks.replacing(now["uuid"], content):
             api.post(f"domains/{domain}/replication/promote", {"force": True})
 
+    def _detach_stranded_disks(self):
+        """After a promotion, a further disk that the replica lacked is on the former host (async-replication.md)."""
+        view = self.world.view
+        promoted = {request.uuid for request in self.world.journal if request.route.endswith("replication/promote")}
+        for name in (name for name in view.domains_in("stopped") if view.domains[name]["uuid"] in promoted):
+            volumes = [volume for volume in volumes_of(self.world, name) if not view.pools[volume["pool"]]["shared"]]
+            if not set(view.hosts).intersection(*({volume["host"], volume["replica_host"]} for volume in volumes)):
+                self.world.configurations.remove_further_disk(name)
+
     def _stop(self, api, domain, how):
         """Gives the replica's host a moment to measure the loss."""
         if self.world.view.domains[domain]["state"] != "stopped":
@@ -258,6 +267,7 @@ class Replicas(Subject):
             self.world.policies.delete_mandatory_rules()
         for name in affected.intersection(with_local_disks(self.world), view.domains_in("running", "paused")):
             self.world.domains.stop(self.world.admin, name)
+        self._detach_stranded_disks()
 
     def _can_replicate(self, name):
         domain = self.world.admin.find(f"domains/{name}")

@@ -117,7 +117,13 @@ class Snapshots(Subject):
         for finding in self.world.findings():
             if finding["kind"] == "half-reverted":
                 domain, name = finding["remedy"].split()[-2:]
-                eventually("cannot-revert", lambda: error_of(self._revert, self.world.admin, self._uuid(domain), name))
+                eventually("cannot-revert", lambda: self._complete_revert(domain, name))
+
+    def _complete_revert(self, domain, name):
+        error = error_of(self._revert, self.world.admin, self._uuid(domain), name)
+        if error and "detach it first" in error:
+            self.world.configurations.remove_further_disk(domain)
+        return error
 
     def _mismatch(self, uuid, name):
         volume = self.world.disks.first_volume(uuid)

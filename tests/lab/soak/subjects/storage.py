@@ -3,6 +3,7 @@
 from lab.soak import candidates
 from lab.soak.small_disk import SmallDisk
 from lab.soak.subject import Subject, fault, operation, require
+from lab.soak.subjects.domains import error_of
 from lab.soak.world import eventually
 from labkit.cluster import POOL
 
@@ -139,4 +140,4 @@ class Storage(Subject):
 
     def clean_up(self):
         if has_spare(self.world):
-            self.world.admin.delete(f"pools/{SPARE}")
+            eventually("cannot-delete", lambda: error_of(self.world.admin.delete, f"pools/{SPARE}"))

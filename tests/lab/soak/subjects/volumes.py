@@ -87,6 +87,10 @@ class Volumes(Subject):
         known = self.world.view.volumes[volume]
         self._forgotten.append(known)
         api.post(f"volumes/{volume}/forget")
+        if not self.world.view.pools[known["pool"]]["shared"]:
+            for host in set(self.world.lab.hosts) - {known["host"]}:
+                with contextlib.suppress(OSError):  # the event replica-left leaves this to the administrator
+                    self.world.storage.image(known, host).unlink()
         api.post(f"volumes/{volume}/adopt", {"host": known["host"]})
 
     @operation("POST volumes/{}/{}/move", weight=4, volume=candidates.volumes, pool=other_pools, mib_per_s=(0, 2))
