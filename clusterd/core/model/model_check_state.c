@@ -203,8 +203,9 @@ static void check_snapshot_revert_invariants(struct checker *l)
 		const Gantry__Task *j = d->task_id ? model_task(l->m, d->task_id) : NULL;
 		bool runs = d->state == DOM(RUNNING) || d->state == DOM(PAUSED);
 
-		if (*d->half_reverted && (runs || ((d->state == DOM(STARTING) || d->state == DOM(WAITING)) &&
-						   !(j && j->kind == KIND(SNAPSHOT_REVERT)))))
+		if (*d->half_reverted &&
+		    (runs || ((d->state == DOM(STARTING) || d->state == DOM(WAITING)) &&
+			      !(j && (j->kind == KIND(SNAPSHOT_REVERT) || j->kind == KIND(SNAPSHOT_DELETE))))))
 			report_invariant_violation(l, "%s is %s", d->spec->name, model__domain_state_string(d->state));
 		if (d->disks_only && (runs || !*d->host))
 			report_invariant_violation(l, "%s is %s, for its disks only", d->spec->name,

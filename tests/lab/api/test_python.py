@@ -181,7 +181,7 @@ def test_clients_give_up_last_good_data_only_with_force(cluster, env):
     assert outcomes == ["changed"] and not cluster.domain("kept"), output
     assert not cluster.json("vol", "list", "own")
     cluster.ctl("repo", "delete", "nas")
-    cluster.ctl("pool", "delete", "own")
+    wait_until("the replica is gone", lambda: cluster.ctl("pool", "delete", "own", check=False).returncode == 0, 30)
 
 
 def test_ansible_playbook_creates_changes_and_removes_domain(cluster, env):

@@ -135,11 +135,13 @@ void model__commit_restore_in_place(struct model_apply *a, Gantry__Task *task, G
 	model__mark_backups_outdated(d);
 	model__on_disks_rolled_back(a, d);
 	model__set_disk_formats(a->m, task->restores);
+	model__remember_nvram_location(a, d);
 	model__merge_restored_disks(d->spec, task->restores);
 	if (d->next_spec)
 		model__merge_restored_disks(d->next_spec, task->restores);
 	if (model__restores_nvram(d->spec, task->restores))
 		d->nvram = NVRAM(UNUSED);
+	model__async_replica_disks_replaced(a, d);
 	/* The rest is as for a new domain. */
 	gantry__domain_spec__free_unpacked(TAKE_PTR(task->restores), NULL);
 	pb_set_string(&task->domain_uuid, NULL);

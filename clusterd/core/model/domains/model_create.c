@@ -206,8 +206,8 @@ Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpe
 {
 	Gantry__Domain *d = PB_NEW(Gantry__Domain, gantry__domain__init);
 
-	model__cancel_nvram_deletion(a, spec->uuid);
 	d->spec = pb_clone(spec);
+	model__cancel_nvram_deletion(a, d);
 	if (!d->spec->max_memory_bytes)
 		d->spec->max_memory_bytes = d->spec->memory_bytes;
 	if (!d->spec->max_vcpus)
@@ -494,6 +494,8 @@ int model__domain_create(struct model_apply *a, const Gantry__CmdDomainCreate *c
 void model__domain_unregister(struct model_apply *a, const Gantry__Domain *d)
 {
 	model__delete_domain_nvram(a, d);
+	/* A domain that is restored from a backup has the same UUID, and other disks. */
+	model__mark_saved_images_used(a, d);
 	model__async_replica_delete(a, model_domain_by_uuid(a->m, d->spec->uuid));
 	model__detach_domain_references(a, d);
 	model__keep_deleted_domain(a, d);

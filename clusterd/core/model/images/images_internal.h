@@ -51,6 +51,8 @@ void model__set_restore_image(struct model_apply *a, Gantry__Domain *d, Gantry__
 int model__start_from_saved_image(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image,
 				  const char *host);
 void model__discard_domain_saved_state(struct model_apply *a, const Gantry__Domain *d);
+/* The domain's disks may change from now on. Images of domains without writable disks stay ready. */
+void model__mark_saved_images_used(struct model_apply *a, const Gantry__Domain *d);
 /* Continues a saved domain after its host has returned. */
 void model__resume_saved_domain(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image,
 				const Gantry__Host *h);
@@ -62,10 +64,16 @@ void model__consume_saved_image_on_start(struct model_apply *a, Gantry__Domain *
 /* Deletes the UEFI variable store of a domain that is being undefined. A new domain with the same uuid could find it
  * otherwise. */
 void model__delete_domain_nvram(struct model_apply *a, const Gantry__Domain *d);
+/* Returns whether that deletion waits, because `restore --force` can still bring the domain back from an image. */
+bool model__is_nvram_kept_for_saved_image(const struct model *m, const Gantry__SavedImage *store);
 /* Deletes only the store in this pool, on this host, when the domain has another one elsewhere. */
 void model__delete_nvram_in_pool(struct model_apply *a, const Gantry__Domain *d, const char *pool, const char *host);
 bool model__is_nvram_being_deleted(const struct model_apply *a, const Gantry__Domain *d, const char *pool);
-void model__cancel_nvram_deletion(struct model_apply *a, const char *uuid);
+/* A new domain takes over the stores of an earlier one with its uuid. */
+void model__cancel_nvram_deletion(struct model_apply *a, Gantry__Domain *d);
+/* Call it before the first volume gets another pool or host while the store stays. An undo may need that store, and a
+ * late deletion could hit one that has come back, so it goes only with the domain. */
+void model__remember_nvram_location(struct model_apply *a, Gantry__Domain *d);
 /* Deletes the copy of the store that belongs to the snapshot. */
 void model__delete_snapshot_nvram(struct model_apply *a, const Gantry__Snapshot *s, const char *pool);
 /* Gives a new domain the TPM key of an earlier one with its uuid, if the store or a saved image of that still exists.
@@ -93,6 +101,8 @@ void model__stop_domain_after_disk_task(struct model_apply *a, Gantry__Domain *d
 Gantry__SnapshotWork model__pending_snapshot_op(const struct model *m, const Gantry__Domain *d, char **ret_tag);
 /* Removes the snapshots of a domain that is being undefined; returns their number. */
 size_t model__unregister_domain_snapshots(struct model_apply *a, const Gantry__Domain *d);
+/* The volume was deleted. A later one with its name must not pass for the disk of a snapshot. */
+void model__snapshots_lose_volume(struct model_apply *a, const Gantry__Volume *v);
 void model__on_snapshot_revert_host_chosen(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 void model__on_domain_stopped_for_revert(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 void model__snapshot_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);

@@ -9,28 +9,22 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/paths.h"
 
-/* Returns whether a saved image needs these variables. */
-static bool saved_image_needs_nvram(const struct model_apply *a, const char *uuid)
-{
-	for (size_t i = 0; i < a->s->n_images; i++)
-		if (model_str_equal(a->s->images[i]->domain_uuid, uuid) &&
-		    a->s->images[i]->state != GANTRY__IMAGE_STATE__IMAGE_STATE_REMOVING)
-			return true;
-	return false;
-}
-
 static void queue_nvram_file_deletion(struct model_apply *a, const Gantry__Domain *d, const char *pool,
 				      const char *name, const char *host)
 {
+	const Gantry__Pool *p = model_pool(a->m, pool);
+	bool shared = p && p->shared;
+	_cleanup_free_ char *path = *pool ? str_printf("%s/%s", pool, name) : str_printf(PATH_UEFI "/%s", name);
+	_cleanup_free_ char *place = shared ? str_dup(path) : str_printf("%s:%s", host, path);
 	Gantry__SavedImage *store;
-	char *place, *path;
 
 	/* A domain that never ran has none. */
-	if (model_str_empty(d->last_host) || !model_host(a->m, host) || a->s->n_images >= LIMIT_IMAGES)
+	if ((model_str_empty(d->last_host) && !d->n_former_nvram) || (*pool && !p) ||
+	    (!shared && !model_host(a->m, host)))
+		return;
+	if (model_saved_image_by_name(a->m, place) || a->s->n_images >= LIMIT_IMAGES)
 		return;
 	store = PB_NEW(Gantry__SavedImage, gantry__saved_image__init);
-	path = str_printf(PATH_UEFI "/%s", name);
-	place = *pool ? str_printf("%s/%s", pool, name) : str_printf("%s:%s", host, path);
 	pb_set_string(&store->place, place);
 	pb_set_string(&store->pool, pool);
 	pb_set_string(&store->name, *pool ? name : "");
@@ -39,8 +33,6 @@ static void queue_nvram_file_deletion(struct model_apply *a, const Gantry__Domai
 	pb_set_string(&store->domain_uuid, d->spec->uuid);
 	pb_set_string(&store->domain_name, d->spec->name);
 	pb_set_bytes(&store->tpm_key, d->spec->tpm_key.data, d->spec->tpm_key.len);
-	free(path);
-	free(place);
 	store->firmware = true;
 	/* Distinguishes it from that of a later domain with the same uuid. */
 	store->task_id = a->index;
@@ -57,13 +49,48 @@ void model__delete_nvram_in_pool(struct model_apply *a, const Gantry__Domain *d,
 		queue_nvram_file_deletion(a, d, pool, name, host);
 }
 
+/* Returns a host that reaches the files beside the first volume of `spec`, when that is in `pool`. */
+static const char *nvram_host(const struct model *m, const Gantry__Domain *d, const Gantry__DomainSpec *spec,
+			      const char *pool)
+{
+	const Gantry__Disk *disk = firmware_find_disk_in_nvram_pool(spec);
+	const Gantry__Volume *v = disk ? model_volume(m, pool, disk->volume) : NULL;
+
+	return v && !model_pool(m, pool)->shared ? v->host : d->last_host;
+}
+
+static void add_former_nvram(Gantry__Domain *d, const char *pool, const char *host)
+{
+	Gantry__NvramLocation *location;
+
+	for (size_t i = 0; i < d->n_former_nvram; i++)
+		if (model_str_equal(d->former_nvram[i]->pool, pool) && model_str_equal(d->former_nvram[i]->host, host))
+			return;
+	location = PB_NEW(Gantry__NvramLocation, gantry__nvram_location__init);
+	pb_set_string(&location->pool, pool);
+	pb_set_string(&location->host, host);
+	PB_APPEND(d, former_nvram, location);
+}
+
+void model__remember_nvram_location(struct model_apply *a, Gantry__Domain *d)
+{
+	const char *pool = firmware_nvram_pool_name(d->spec);
+
+	if (*pool)
+		add_former_nvram(d, pool, nvram_host(a->m, d, d->spec, pool));
+}
+
 void model__delete_snapshot_nvram(struct model_apply *a, const Gantry__Snapshot *s, const char *pool)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, s->domain_uuid);
 	_cleanup_free_ char *name = firmware_nvram_snapshot_name(s->domain_uuid, s->tag);
 
-	if (d && *pool)
-		queue_nvram_file_deletion(a, d, pool, name, *d->host ? d->host : d->last_host);
+	if (!d || !*pool)
+		return;
+	queue_nvram_file_deletion(a, d, pool, name, nvram_host(a->m, d, s->spec, pool));
+	for (size_t i = 0; i < d->n_former_nvram; i++)
+		if (model_str_equal(d->former_nvram[i]->pool, pool))
+			queue_nvram_file_deletion(a, d, pool, name, d->former_nvram[i]->host);
 }
 
 /* Returns whether it is the store itself that is being deleted, and not the copy of a snapshot. */
@@ -77,8 +104,22 @@ static bool is_domain_nvram_file(const Gantry__SavedImage *image, const char *uu
 
 void model__delete_domain_nvram(struct model_apply *a, const Gantry__Domain *d)
 {
-	if (!saved_image_needs_nvram(a, d->spec->uuid))
-		model__delete_nvram_in_pool(a, d, firmware_nvram_pool_name(d->spec), d->last_host);
+	const char *pool = firmware_nvram_pool_name(d->spec);
+
+	model__delete_nvram_in_pool(a, d, pool, nvram_host(a->m, d, d->spec, pool));
+	for (size_t i = 0; i < d->n_former_nvram; i++)
+		model__delete_nvram_in_pool(a, d, d->former_nvram[i]->pool, d->former_nvram[i]->host);
+}
+
+bool model__is_nvram_kept_for_saved_image(const struct model *m, const Gantry__SavedImage *store)
+{
+	if (!is_domain_nvram_file(store, store->domain_uuid) || model_domain_by_uuid(m, store->domain_uuid))
+		return false;
+	for (size_t i = 0; i < m->state->n_images; i++)
+		if (model_str_equal(m->state->images[i]->domain_uuid, store->domain_uuid) &&
+		    m->state->images[i]->state != GANTRY__IMAGE_STATE__IMAGE_STATE_REMOVING)
+			return true;
+	return false;
 }
 
 bool model__is_nvram_being_deleted(const struct model_apply *a, const Gantry__Domain *d, const char *pool)
@@ -90,11 +131,14 @@ bool model__is_nvram_being_deleted(const struct model_apply *a, const Gantry__Do
 	return false;
 }
 
-void model__cancel_nvram_deletion(struct model_apply *a, const char *uuid)
+void model__cancel_nvram_deletion(struct model_apply *a, Gantry__Domain *d)
 {
-	for (size_t i = a->s->n_images; i-- > 0;)
-		if (is_domain_nvram_file(a->s->images[i], uuid))
-			PB_REMOVE(a->s, images, i);
+	for (size_t i = a->s->n_images; i-- > 0;) {
+		if (!is_domain_nvram_file(a->s->images[i], d->spec->uuid))
+			continue;
+		add_former_nvram(d, a->s->images[i]->pool, a->s->images[i]->host);
+		PB_REMOVE(a->s, images, i);
+	}
 }
 
 void model__tpm_key_reuse(const struct model *m, Gantry__DomainSpec *spec)

@@ -27,9 +27,9 @@ static int check_saved_image_restorable(struct model_apply *a, const Gantry__Sav
 				     image->place, image->domain_name);
 	if (image->state == IMAGE(USED))
 		return model__refuse(a, STATUS(NEEDS_FORCE),
-				     "image '%s': domain '%s' has run since it was saved: its disks have changed, and "
-				     "resuming from this image would corrupt them; 'clusterctl start %s' boots it. If "
-				     "the disks were put back too: --force",
+				     "image '%s': domain '%s' has run since it was saved, or was deleted: its disks "
+				     "have changed, and resuming from this image would corrupt them; 'clusterctl start "
+				     "%s' boots it. If the disks were put back too: --force",
 				     image->place, d->spec->name, d->spec->name);
 	return 0;
 }
@@ -216,8 +216,7 @@ int model__domain_restore(struct model_apply *a, const Gantry__CmdDomainRestore 
 	return 0;
 }
 
-/* Marks images as used, because the domain now writes to its disks. Domains without writable disks keep them. */
-static void mark_saved_images_used(struct model_apply *a, const Gantry__Domain *d)
+void model__mark_saved_images_used(struct model_apply *a, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < a->s->n_images; i++) {
 		Gantry__SavedImage *image = a->s->images[i];
@@ -237,7 +236,7 @@ void model__discard_domain_saved_state(struct model_apply *a, const Gantry__Doma
 		model__log_event(a, WARNING, "domain", d->spec->name, "image-discarded",
 				 "the memory of %s that was saved in %s was discarded", d->spec->name, image->place);
 	}
-	mark_saved_images_used(a, d);
+	model__mark_saved_images_used(a, d);
 }
 
 int model__saved_image_consume(struct model_apply *a, const Gantry__CmdSavedImageConsume *c)
@@ -250,7 +249,7 @@ int model__saved_image_consume(struct model_apply *a, const Gantry__CmdSavedImag
 		return model__refuse(a, STATUS(RETRY), "task %llu does not restore a domain on %s (any more)",
 				     (unsigned long long)c->task_id, c->host);
 	image->used_generation = d->generation;
-	mark_saved_images_used(a, d);
+	model__mark_saved_images_used(a, d);
 	return 0;
 }
 
@@ -272,7 +271,7 @@ void model__consume_saved_image_on_start(struct model_apply *a, Gantry__Domain *
 
 	pb_set_string(&d->next_host, NULL);
 	/* Also if the domain did not start from an image. */
-	mark_saved_images_used(a, d);
+	model__mark_saved_images_used(a, d);
 	if (!image)
 		return;
 	if (image->used_generation == d->generation)

@@ -249,7 +249,7 @@ int model__save_cancel(struct model_apply *a, Gantry__Task *task)
 int model__saved_image_delete(struct model_apply *a, const Gantry__CmdSavedImageDelete *c)
 {
 	Gantry__SavedImage *image = model_saved_image_by_name(a->m, c->place);
-	const Gantry__Domain *d = image ? model_domain_by_uuid(a->m, image->domain_uuid) : NULL;
+	Gantry__Domain *d = image ? model_domain_by_uuid(a->m, image->domain_uuid) : NULL;
 	const Gantry__Task *task = d ? model_domain_task(a->m, d) : NULL;
 
 	if (!image)
@@ -261,6 +261,8 @@ int model__saved_image_delete(struct model_apply *a, const Gantry__CmdSavedImage
 	model__log_event(a, INFO, "image", image->place, "image-removed", "the saved image %s of %s was deleted",
 			 image->place, image->domain_name);
 	model__delete_saved_image_by_name(a, image->place);
+	if (d && !task)
+		model__apply_pending_edits(a, d);
 	return 0;
 }
 

@@ -20,7 +20,6 @@
 #include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
-#include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
@@ -53,6 +52,19 @@ size_t model__unregister_domain_snapshots(struct model_apply *a, const Gantry__D
 		n++;
 	}
 	return n;
+}
+
+void model__snapshots_lose_volume(struct model_apply *a, const Gantry__Volume *v)
+{
+	for (size_t i = 0; i < a->s->n_snapshots; i++) {
+		Gantry__Snapshot *s = a->s->snapshots[i];
+		const Gantry__Disk *disk = derived_disk_of_volume(s->spec, v);
+
+		if (!disk || !derived_is_disk_writable(disk) || s->state != SNAP(READY))
+			continue;
+		s->state = SNAP(INCOMPLETE);
+		KEEP_WHY(s, WHY_TEXT(a, "one of its volumes was deleted"));
+	}
 }
 
 /* ---- work of the domain's host --------------------------------------------------- */
@@ -488,7 +500,7 @@ void model__on_domain_stopped_for_revert(struct model_apply *a, Gantry__Task *ta
 
 void model__on_snapshot_revert_host_chosen(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
-	if (!task->disks_done)
+	if (!task->disks_done && model_str_empty(d->half_reverted))
 		pb_set_string(&d->half_reverted, task->snapshot);
 	model__on_restore_host_chosen(a, task, d);
 }
@@ -505,6 +517,7 @@ static void update_volumes_of_snapshot(struct model_apply *a, const Gantry__Doma
 			continue;
 		if (task->kind == KIND(SNAPSHOT_REVERT) && i < s->n_size_bytes && s->size_bytes[i]) {
 			/* A later snapshot can bring the present size back. */
+			model__record_sizes_in_snapshots(a, v);
 			if (v->size_bytes > v->max_size_bytes)
 				v->max_size_bytes = v->size_bytes;
 			v->size_bytes = s->size_bytes[i];
@@ -551,11 +564,12 @@ static void on_snapshot_disks_failed(struct model_apply *a, Gantry__Domain *d, G
 {
 	bool on_disks = task->on_disks;
 
+	/* The disks stay as an interrupted revert to another snapshot has left them. */
+	if (model_str_equal(d->half_reverted, task->snapshot))
+		pb_set_string(&d->half_reverted, NULL);
 	model__task_end(a, task, TASK(FAILED), why);
-	if (!on_disks)
-		return;
-	pb_set_string(&d->half_reverted, NULL);
-	model__stop_domain_after_disk_task(a, d);
+	if (on_disks)
+		model__stop_domain_after_disk_task(a, d);
 }
 
 int model__snapshot_report(struct model_apply *a, const Gantry__CmdSnapshotReport *c)

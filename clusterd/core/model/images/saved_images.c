@@ -68,7 +68,8 @@ void model__queue_saved_image_deletion(struct model_apply *a, Gantry__SavedImage
 
 bool model__host_must_delete_saved_image(const struct model *m, const Gantry__SavedImage *image, const char *host)
 {
-	return image->state == IMAGE(REMOVING) && model_str_equal(choose_host_to_delete_image(m, image), host);
+	return image->state == IMAGE(REMOVING) && model_str_equal(choose_host_to_delete_image(m, image), host) &&
+	       !model__is_nvram_kept_for_saved_image(m, image);
 }
 
 int model__refuse_if_image_of_snapshot(struct model_apply *a, const Gantry__SavedImage *image, const char *verb)

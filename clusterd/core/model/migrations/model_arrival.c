@@ -296,7 +296,8 @@ static int check_no_nvram_deletion_pending(struct model_apply *a, const Gantry__
 		return 0;
 	return model__refuse(
 		a, STATUS(RETRY),
-		"the UEFI variables from its previous time in this cluster are still being deleted: try again");
+		"the UEFI variables from its previous time in this cluster are still being deleted: try again, "
+		"after deleting its saved images here, if any");
 }
 
 /* Removes the labels that the peer may not bring from the offer. A domain has one value for each key. */

@@ -321,6 +321,13 @@ static void hand_domain_to_peer_cluster(struct model_apply *a, Gantry__Task *tas
 	model__task_end(a, task, why ? TASK(FAILED) : TASK(DONE), why);
 	if (*d->host)
 		model__domain_clear_owner(a, d, DOM(STOPPED), NULL, "migrated to another cluster");
+	/* The peer may share such a pool, and use the store there now. */
+	for (size_t i = d->n_former_nvram; i-- > 0;) {
+		const Gantry__Pool *p = model_pool(a->m, d->former_nvram[i]->pool);
+
+		if (p && p->shared)
+			PB_REMOVE(d, former_nvram, i);
+	}
 	model__domain_unregister(a, d);
 }
 

@@ -14,6 +14,8 @@ void model__replica_on_domain_transition(struct model_apply *a, Gantry__Domain *
 					 const char *host);
 /* Ends the domain's replica, if it has one. Its host deletes the volumes. */
 void model__async_replica_delete(struct model_apply *a, Gantry__Domain *d);
+/* A restore has given the stopped domain new volumes. Replicas of the former ones stay until those are deleted. */
+void model__async_replica_disks_replaced(struct model_apply *a, Gantry__Domain *d);
 /* Returns a volume of the domain's replica that its host could not create, or NULL. Owner: the model. */
 Gantry__ReplicatedVolume *model_async_replica_find_failed_volume(const Gantry__Domain *d);
 /* Lets that host try each such volume again. */

@@ -263,6 +263,18 @@ static void clear_promoted_replica(struct model_apply *a, Gantry__Domain *d)
 	model__mark_host_dirty(a);
 }
 
+void model__async_replica_disks_replaced(struct model_apply *a, Gantry__Domain *d)
+{
+	const char *home = d->replica ? find_host_of_domain_disks(a->m, d->spec, NULL) : NULL;
+
+	/* A promotion keeps its journal and the former disks until the domain runs. */
+	if (!home || d->promoted_replica)
+		return;
+	if (model_str_equal(home, d->replica->host))
+		drop_replica_volumes(a, d->replica, true);
+	update_replica_volume_list(a, d, home);
+}
+
 /* Returns the position of the volume in the replica, or -1. replica may be NULL. */
 static int replica_volume_index(const Gantry__AsyncReplica *replica, const Gantry__Volume *v)
 {
@@ -439,6 +451,7 @@ static void exchange_replica_hosts(struct model_apply *a, Gantry__Domain *d, boo
 	Gantry__AsyncReplica *replica = d->replica;
 	char *former = replica->from;
 
+	model__remember_nvram_location(a, d);
 	for (size_t i = replica->n_volumes; i-- > 0;) {
 		Gantry__Volume *v = promotable_volume(a->m, d, replica->volumes[i]);
 

@@ -76,6 +76,11 @@ static int refuse_pool_with_saved_images(struct model_apply *a, const Gantry__Sa
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "pool '%s' has the saved image '%s': restore or delete it first", image->pool,
 				     image->place);
+	if (model__is_nvram_kept_for_saved_image(a->m, image))
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "pool '%s' has the UEFI variables for a saved image of the deleted domain '%s': "
+				     "delete that first ('clusterctl image list')",
+				     image->pool, image->domain_name);
 	if (model__saved_image_in_shared_pool(a->m, image) || !h || h->state == HOST(ONLINE))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "pool '%s': the saved image '%s' is being deleted: wait for it", image->pool,
@@ -118,12 +123,22 @@ int model__pool_delete(struct model_apply *a, const Gantry__CmdPoolDelete *c)
 	for (size_t i = 0; i < a->s->n_images; i++)
 		if (model_str_equal(a->s->images[i]->pool, c->name))
 			return refuse_pool_with_saved_images(a, a->s->images[i]);
+	for (size_t i = 0; !c->forget && i < a->s->n_former_replicas; i++)
+		if (model_str_equal(a->s->former_replicas[i]->pool, c->name))
+			return model__refuse(a, STATUS(RETRY),
+					     "pool '%s': %s still has to delete its replica of '%s': wait for it; if "
+					     "the storage is gone for good, 'clusterctl pool forget %s'",
+					     c->name, a->s->former_replicas[i]->host, a->s->former_replicas[i]->volume,
+					     c->name);
 	if (model__find_host_using_fence_pool(a->m, c->name))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "pool '%s' fences host %s: remove that fence device first, with 'clusterctl fence "
 				     "set' or 'fence delete'",
 				     c->name, model__find_host_using_fence_pool(a->m, c->name)->name);
 	/* A later pool of this name is a different one. */
+	for (size_t i = a->s->n_former_replicas; i-- > 0;)
+		if (model_str_equal(a->s->former_replicas[i]->pool, c->name))
+			PB_REMOVE(a->s, former_replicas, i);
 	for (size_t i = 0; i < a->s->n_hosts; i++) {
 		remove_name_from_list(a->s->hosts[i]->lost_pools, &a->s->hosts[i]->n_lost_pools, c->name);
 		model__update_lost_pools_condition(a, a->s->hosts[i]);
@@ -368,8 +383,7 @@ int model__volume_check_ready(struct model_apply *a, const Gantry__Volume *v, co
 
 /* ---- resize --------------------------------------------------------------------------- */
 
-/* A revert gives a disk the size that it had in the snapshot. */
-static void record_sizes_in_snapshots(struct model_apply *a, const Gantry__Volume *v)
+void model__record_sizes_in_snapshots(struct model_apply *a, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < a->s->n_snapshots; i++) {
 		Gantry__Snapshot *s = a->s->snapshots[i];
@@ -483,7 +497,7 @@ int model__volume_resize(struct model_apply *a, const Gantry__CmdVolumeResize *c
 	pb_set_string(&v->host, h->name);
 	model__volume_task_new(a, v, KIND(VOLUME_RESIZE));
 	model__replica_begin_growth(a, v, size, 0, v->task_id);
-	record_sizes_in_snapshots(a, v);
+	model__record_sizes_in_snapshots(a, v);
 	return 0;
 }
 

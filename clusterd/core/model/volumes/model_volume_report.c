@@ -3,6 +3,7 @@
 
 #include "clusterd/core/model/projects/projects.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
+#include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/cluster/derived.h"
@@ -155,6 +156,8 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 	model__task_end(a, task, c->ok ? TASK(DONE) : v->give_up ? TASK(CANCELLED) : TASK(FAILED), why);
 	if (creating != c->ok || v->half) {
 		/* It was deleted or never created. */
+		if (!creating && !v->half)
+			model__snapshots_lose_volume(a, v);
 		model__volume_unregister(a, v);
 		return 0;
 	}

@@ -162,6 +162,8 @@ bool model__is_disk_being_copied(const struct model *m, const Gantry__DomainSpec
 const Gantry__Volume *model__find_resizing_disk(const struct model *m, const Gantry__DomainSpec *spec);
 /* Refuses with STATUS_RETRY while a disk of the domain is being resized. */
 int model__check_no_disk_resizing(struct model_apply *a, const Gantry__DomainSpec *spec);
+/* Call it before the volume's size changes: a revert gives a disk the size that it had in the snapshot. */
+void model__record_sizes_in_snapshots(struct model_apply *a, const Gantry__Volume *v);
 /* Refuses with STATUS_CONSTRAINT if the template has volumes that are backing volumes of others. */
 int model__template_check_no_linked_clones(struct model_apply *a, const Gantry__Domain *d);
 /* Returns whether the pool (or NULL) is the shared group `target`, and not yet known to use sanlock. */

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "lib/base/limits.h"
 #include "proto/agent.pb-c.h"
 #include "tests/unit/model_fixture.h"
 
@@ -425,9 +426,109 @@ static void test_network_of_memory_snapshot_cannot_be_deleted(void **state)
 	fixture_end(&f);
 }
 
+/* Runs a command on the disks of the stopped domain. */
+static void run_disk_task(struct fixture *f, const char *command, bool succeeds)
+{
+	fixture_ok(f, command);
+	place(f, "hostA");
+	disks(f, succeeds);
+	report_from_host(f, "stopped");
+}
+
+static void test_tasks_on_other_snapshots_leave_domain_half_reverted(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	run_disk_task(&f, CREATE, true);
+	run_disk_task(&f, "{'snapshot_create': {'domain': 'web', 'name': 'other'}}", true);
+	fixture_ok(&f, REVERT);
+	place(&f, "hostA");
+	fixture_ok(&f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
+	report_from_host(&f, "stopped");
+	run_disk_task(&f, "{'snapshot_revert': {'domain': 'web', 'name': 'other'}}", false);
+	assert_string_equal(web(&f)->half_reverted, "before");
+	run_disk_task(&f, "{'snapshot_delete': {'domain': 'web', 'name': 'other'}}", false);
+	assert_string_equal(web(&f)->half_reverted, "before");
+	fixture_end(&f);
+}
+
+static void test_new_volume_does_not_pass_for_deleted_disk_of_snapshot(void **state)
+{
+	const char *attach = "{'domain_change': {'domain': 'web', 'attach_disk': {'vdev': 'xvdb', 'pool': 'vms', "
+			     "'volume': 'data'}}}";
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, attach);
+	run_disk_task(&f, CREATE, true);
+	fixture_ok(&f, "{'domain_change': {'domain': 'web', 'detach_disk': 'xvdb'}}");
+	fixture_ok(&f, "{'volume_delete': {'pool': 'vms', 'name': 'data', 'force': true}}");
+	fixture_okf(&f,
+		    "{'volume_report': {'pool': 'vms', 'name': 'data', 'host': 'hostA', 'task_id': %llu, 'ok': true}}",
+		    (unsigned long long)f.result->task_id);
+	volume(&f, "data", "raw");
+	fixture_ok(&f, attach);
+	fixture_refused(&f, STATUS(CONSTRAINT), "one of its volumes was deleted", REVERT);
+	fixture_end(&f);
+}
+
+static void test_pause_does_not_hide_steady_run(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	run(&f, "hostA");
+	report_from_host(&f, "crashed");
+	place(&f, "hostA");
+	report_from_host(&f, "running");
+	f.time_ms += LIMIT_RESTART_STEADY_MS;
+	report_from_host(&f, "paused");
+	report_from_host(&f, "running");
+	report_from_host(&f, "crashed");
+	assert_int_equal(web(&f)->restart_failures, 1);
+	fixture_end(&f);
+}
+
+static void test_pending_edits_apply_when_saved_memory_is_deleted(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	run(&f, "hostA");
+	fixture_ok(&f, "{'domain_change': {'domain': 'web', 'max_memory_bytes': 4294967296}}");
+	fixture_ok(&f, "{'domain_save': {'domain': 'web'}}");
+	fixture_okf(&f, "{'image_report': {'task_id': %llu, 'host': 'hostA', 'ok': true}}",
+		    (unsigned long long)web(&f)->task_id);
+	report_from_host(&f, "stopped");
+	assert_non_null(web(&f)->next_spec);
+	fixture_ok(&f, "{'saved_image_delete': {'place': 'vms/web'}}");
+	assert_int_equal(web(&f)->spec->max_memory_bytes, 4294967296);
+	fixture_end(&f);
+}
+
+static void test_uefi_domain_cannot_arrive_paused_with_its_disks(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'local', 'type': 'dir', 'target': '/srv/local'}}}");
+	run(&f, "hostA");
+	pb_set_string(&web(&f)->spec->firmware, "uefi");
+	fixture_refused(&f, STATUS(CONSTRAINT), "cannot arrive paused",
+			"{'migrate_start': {'domain': 'web', 'destination': 'hostB', 'options': {'storage': 'local', "
+			"'arrive_paused': true}}}");
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_tasks_on_other_snapshots_leave_domain_half_reverted),
+		cmocka_unit_test(test_new_volume_does_not_pass_for_deleted_disk_of_snapshot),
+		cmocka_unit_test(test_pause_does_not_hide_steady_run),
+		cmocka_unit_test(test_pending_edits_apply_when_saved_memory_is_deleted),
+		cmocka_unit_test(test_uefi_domain_cannot_arrive_paused_with_its_disks),
 		cmocka_unit_test(test_snapshot_of_running_domain_is_created_and_deleted),
 		cmocka_unit_test(test_host_failure_marks_snapshot_incomplete),
 		cmocka_unit_test(test_offline_snapshot_uses_no_capacity_and_leaves_domain_stopped),

@@ -802,9 +802,31 @@ static void test_verification_is_scheduled_even_after_clock_was_ahead(void **sta
 	fixture_end(&f);
 }
 
+static void test_pool_is_deleted_only_after_its_last_replica(void **state)
+{
+	for (int forget = 0; forget <= 1; forget++) {
+		struct fixture f;
+
+		runs_on_a(&f);
+		fixture_ok(&f, "{'domain_report': {'uuid': '" UUID
+			       "', 'host': 'hostA', 'generation': 1, 'state': 'stopped'}}");
+		fixture_ok(&f, "{'domain_goal': {'domain': 'db1', 'goal': 'stopped', 'how': 'destroy'}}");
+		fixture_ok(&f, "{'domain_undefine': {'domain': 'db1'}}");
+		fixture_ok(&f, "{'volume_delete': {'pool': 'ssd', 'name': 'db1'}}");
+		work(&f, "hostA", true);
+		fixture_refused(&f, STATUS(RETRY), "hostB still has to delete", "{'pool_delete': {'name': 'ssd'}}");
+		if (!forget)
+			work(&f, "hostB", true);
+		fixture_okf(&f, "{'pool_delete': {'name': 'ssd', 'forget': %s}}", forget ? "true" : "false");
+		assert_int_equal(f.m.state->n_former_replicas, 0);
+		fixture_end(&f);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_pool_is_deleted_only_after_its_last_replica),
 		cmocka_unit_test(test_replicated_volume_is_created_and_deleted_on_both_hosts),
 		cmocka_unit_test(test_only_new_local_volumes_can_be_replicated),
 		cmocka_unit_test(test_domain_never_starts_from_stale_replica),
