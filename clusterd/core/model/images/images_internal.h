@@ -13,6 +13,12 @@ Gantry__SavedImage *model__saved_image_being_written(const struct model *m, cons
 bool model__saved_image_in_shared_pool(const struct model *m, const Gantry__SavedImage *image);
 /* Deletes the image's file, on any host that has it, not necessarily the domain's. */
 void model__queue_saved_image_deletion(struct model_apply *a, Gantry__SavedImage *image);
+/* Returns whether it is the firmware store itself that is being deleted, and not the copy of a snapshot. */
+bool model__is_domain_nvram_file(const Gantry__SavedImage *image, const char *uuid);
+/* Returns whether that deletion waits, because `restore --force` can still bring the domain back from an image. */
+bool model__is_nvram_kept_for_saved_image(const struct model *m, const Gantry__SavedImage *store);
+/* The domain's disks may change from now on. Images of domains without writable disks stay ready. */
+void model__mark_saved_images_used(struct model_apply *a, const Gantry__Domain *d);
 /* Refuses with STATUS_CONSTRAINT if the image belongs to a snapshot, whose memory is useless without its disks, and
  * names the alternative (`verb`). */
 int model__refuse_if_image_of_snapshot(struct model_apply *a, const Gantry__SavedImage *image, const char *verb);
@@ -51,8 +57,6 @@ void model__set_restore_image(struct model_apply *a, Gantry__Domain *d, Gantry__
 int model__start_from_saved_image(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image,
 				  const char *host);
 void model__discard_domain_saved_state(struct model_apply *a, const Gantry__Domain *d);
-/* The domain's disks may change from now on. Images of domains without writable disks stay ready. */
-void model__mark_saved_images_used(struct model_apply *a, const Gantry__Domain *d);
 /* Continues a saved domain after its host has returned. */
 void model__resume_saved_domain(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image,
 				const Gantry__Host *h);
@@ -64,8 +68,6 @@ void model__consume_saved_image_on_start(struct model_apply *a, Gantry__Domain *
 /* Deletes the UEFI variable store of a domain that is being undefined. A new domain with the same uuid could find it
  * otherwise. */
 void model__delete_domain_nvram(struct model_apply *a, const Gantry__Domain *d);
-/* Returns whether that deletion waits, because `restore --force` can still bring the domain back from an image. */
-bool model__is_nvram_kept_for_saved_image(const struct model *m, const Gantry__SavedImage *store);
 /* Deletes only the store in this pool, on this host, when the domain has another one elsewhere. */
 void model__delete_nvram_in_pool(struct model_apply *a, const Gantry__Domain *d, const char *pool, const char *host);
 bool model__is_nvram_being_deleted(const struct model_apply *a, const Gantry__Domain *d, const char *pool);

@@ -93,15 +93,6 @@ void model__delete_snapshot_nvram(struct model_apply *a, const Gantry__Snapshot 
 			queue_nvram_file_deletion(a, d, pool, name, d->former_nvram[i]->host);
 }
 
-/* Returns whether it is the store itself that is being deleted, and not the copy of a snapshot. */
-static bool is_domain_nvram_file(const Gantry__SavedImage *image, const char *uuid)
-{
-	_cleanup_free_ char *name = str_printf("%s" FIRMWARE_STORE_END, uuid);
-
-	return image->firmware && model_str_equal(image->domain_uuid, uuid) &&
-	       (!*image->pool || model_str_equal(image->name, name));
-}
-
 void model__delete_domain_nvram(struct model_apply *a, const Gantry__Domain *d)
 {
 	const char *pool = firmware_nvram_pool_name(d->spec);
@@ -111,21 +102,10 @@ void model__delete_domain_nvram(struct model_apply *a, const Gantry__Domain *d)
 		model__delete_nvram_in_pool(a, d, d->former_nvram[i]->pool, d->former_nvram[i]->host);
 }
 
-bool model__is_nvram_kept_for_saved_image(const struct model *m, const Gantry__SavedImage *store)
-{
-	if (!is_domain_nvram_file(store, store->domain_uuid) || model_domain_by_uuid(m, store->domain_uuid))
-		return false;
-	for (size_t i = 0; i < m->state->n_images; i++)
-		if (model_str_equal(m->state->images[i]->domain_uuid, store->domain_uuid) &&
-		    m->state->images[i]->state != GANTRY__IMAGE_STATE__IMAGE_STATE_REMOVING)
-			return true;
-	return false;
-}
-
 bool model__is_nvram_being_deleted(const struct model_apply *a, const Gantry__Domain *d, const char *pool)
 {
 	for (size_t i = 0; i < a->s->n_images; i++)
-		if (is_domain_nvram_file(a->s->images[i], d->spec->uuid) &&
+		if (model__is_domain_nvram_file(a->s->images[i], d->spec->uuid) &&
 		    model_str_equal(a->s->images[i]->pool, pool))
 			return true;
 	return false;
@@ -134,7 +114,7 @@ bool model__is_nvram_being_deleted(const struct model_apply *a, const Gantry__Do
 void model__cancel_nvram_deletion(struct model_apply *a, Gantry__Domain *d)
 {
 	for (size_t i = a->s->n_images; i-- > 0;) {
-		if (!is_domain_nvram_file(a->s->images[i], d->spec->uuid))
+		if (!model__is_domain_nvram_file(a->s->images[i], d->spec->uuid))
 			continue;
 		add_former_nvram(d, a->s->images[i]->pool, a->s->images[i]->host);
 		PB_REMOVE(a->s, images, i);

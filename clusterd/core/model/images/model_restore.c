@@ -216,17 +216,6 @@ int model__domain_restore(struct model_apply *a, const Gantry__CmdDomainRestore 
 	return 0;
 }
 
-void model__mark_saved_images_used(struct model_apply *a, const Gantry__Domain *d)
-{
-	for (size_t i = 0; i < a->s->n_images; i++) {
-		Gantry__SavedImage *image = a->s->images[i];
-
-		if (model_str_equal(image->domain_uuid, d->spec->uuid) && image->state == IMAGE(READY) &&
-		    !image->disks_safe)
-			image->state = IMAGE(USED);
-	}
-}
-
 void model__discard_domain_saved_state(struct model_apply *a, const Gantry__Domain *d)
 {
 	Gantry__SavedImage *image = model_saved_image_of_domain(a->m, d);

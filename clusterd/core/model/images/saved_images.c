@@ -1,5 +1,7 @@
 /* The saved images of the cluster: look-up, owners, deletion. */
 #include "clusterd/core/model/images/images_internal.h"
+#include "lib/base/cleanup.h"
+#include "lib/cluster/firmware_store.h"
 
 Gantry__SavedImage *model_saved_image_by_name(const struct model *m, const char *place)
 {
@@ -64,6 +66,36 @@ void model__queue_saved_image_deletion(struct model_apply *a, Gantry__SavedImage
 {
 	image->state = IMAGE(REMOVING);
 	model__mark_host_dirty(a);
+}
+
+void model__mark_saved_images_used(struct model_apply *a, const Gantry__Domain *d)
+{
+	for (size_t i = 0; i < a->s->n_images; i++) {
+		Gantry__SavedImage *image = a->s->images[i];
+
+		if (model_str_equal(image->domain_uuid, d->spec->uuid) && image->state == IMAGE(READY) &&
+		    !image->disks_safe)
+			image->state = IMAGE(USED);
+	}
+}
+
+bool model__is_domain_nvram_file(const Gantry__SavedImage *image, const char *uuid)
+{
+	_cleanup_free_ char *name = str_printf("%s" FIRMWARE_STORE_END, uuid);
+
+	return image->firmware && model_str_equal(image->domain_uuid, uuid) &&
+	       (!*image->pool || model_str_equal(image->name, name));
+}
+
+bool model__is_nvram_kept_for_saved_image(const struct model *m, const Gantry__SavedImage *store)
+{
+	if (!model__is_domain_nvram_file(store, store->domain_uuid) || model_domain_by_uuid(m, store->domain_uuid))
+		return false;
+	for (size_t i = 0; i < m->state->n_images; i++)
+		if (model_str_equal(m->state->images[i]->domain_uuid, store->domain_uuid) &&
+		    m->state->images[i]->state != GANTRY__IMAGE_STATE__IMAGE_STATE_REMOVING)
+			return true;
+	return false;
 }
 
 bool model__host_must_delete_saved_image(const struct model *m, const Gantry__SavedImage *image, const char *host)
