@@ -268,14 +268,15 @@ void qemu_plug_plan_io_limits(const Gantry__DomainSpec *spec, size_t i, struct q
 			       qemu_io_throttle_args(spec, spec->disks[i]));
 }
 
+/* QEMU may release the nodes a moment after the device. If they stayed, the next disk with this vdev would get them. */
 static void add_blockdev_del_steps(const Gantry__Disk *disk, struct qemu_steps *ret)
 {
 	char name[40];
 
 	snprintf(name, sizeof(name), "disk-%s", disk->vdev);
-	qemu_steps_add_command(ret, QEMU_STEP_OPTIONAL, "blockdev-del", json_pack("{s:s}", "node-name", name));
+	qemu_steps_add_command(ret, QEMU_STEP_CLOSE_NODE, "blockdev-del", json_pack("{s:s}", "node-name", name));
 	snprintf(name, sizeof(name), "disk-%s-file", disk->vdev);
-	qemu_steps_add_command(ret, QEMU_STEP_OPTIONAL, "blockdev-del", json_pack("{s:s}", "node-name", name));
+	qemu_steps_add_command(ret, QEMU_STEP_CLOSE_NODE, "blockdev-del", json_pack("{s:s}", "node-name", name));
 }
 
 int qemu_plug_plan_detach_disk(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err)

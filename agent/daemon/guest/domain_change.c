@@ -461,6 +461,9 @@ static void on_hotplug_qmp_step_reply(void *data, int rc, json_t *ret, const str
 		/* If the guest has unlocked the tray in the meantime, the tray has to be opened too, which is the step
 		 * before. */
 		c->step -= step->kind == QEMU_STEP_TRAY ? 1 : 0;
+	} else if (step->kind == QEMU_STEP_CLOSE_NODE) {
+		log_warning("domain %s: QEMU keeps the image of a removed disk open: %s", d->name, err->text);
+		c->step++;
 	} else if (c->failed) {
 		log_warning("domain %s: %s could not be undone: %s", d->name, step->command,
 			    rc < 0 ? err->text : "the guest does not agree");
@@ -618,12 +621,19 @@ static int prepare_nic_attach(struct domain *d, struct domain_change *c, struct 
 	qemu_plug_plan_close_nic_fds(c->want, c->diff.at, &c->undo);
 	if (rc == 0)
 		rc = domain_tap_create(d, c->want, c->diff.at, &c->tap, err);
-	if (rc == 0 && d->uid != 0)
-		rc = tap_set_owner(c->tap, qemu_args_nic_queues(c->want, c->diff.at), d->uid, err);
-	if (rc < 0)
-		return rc;
 	while (d->taps && d->taps[n] && strcmp(d->taps[n], name) != 0)
 		n++;
+	if (rc == -EBUSY && d->taps && d->taps[n]) {
+		/* The previous agent has given the tap to QEMU. */
+		rc = 0;
+		str_set(&c->tap, name);
+		while (strcmp(c->steps.v[c->step].command, "device_add") != 0)
+			c->step++;
+	} else if (rc == 0 && d->uid != 0) {
+		rc = tap_set_owner(c->tap, qemu_args_nic_queues(c->want, c->diff.at), d->uid, err);
+	}
+	if (rc < 0)
+		return rc;
 	if (!d->taps || !d->taps[n]) {
 		d->taps = mem_realloc(d->taps, (n + 2) * sizeof(*d->taps));
 		d->taps[n] = str_dup(name);

@@ -66,6 +66,14 @@ def test_hotplugged_devices_persist_across_hosts(cluster, guest):
     has(cluster, guest, "ls /sys/block | grep -c vd", " 1")
 
 
+def test_next_agent_completes_attachment_of_nic_that_qemu_has(cluster, guest):
+    cluster.put_file(cluster.domain(guest)["host"], "/run/gantry/fault", "change.applied=exit")
+    cluster.ctl("network-attach", guest, "mac=00:16:3e:77:00:03")
+    cluster.ctl("migrate", guest, "hostA" if cluster.domain(guest)["host"] != "hostA" else "hostB")
+    has(cluster, guest, "cat /sys/class/net/*/address", "00:16:3e:77:00:03")
+    cluster.ctl("network-detach", guest, "00:16:3e:77:00:03")
+
+
 def test_cdrom_insert_and_eject(cluster, guest):
     cluster.ctl("cd-insert", guest, "xvdd", "vms/disc")
     assert "vms/disc" in cluster.ctl("block-list", guest).stdout
