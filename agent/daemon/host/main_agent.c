@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <getopt.h>
 #include <malloc.h>
+#include <glob.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -236,6 +237,17 @@ static int init_agent(struct agent *a, const char *config, struct err *err)
 	return rc;
 }
 
+/* Of backups of stopped domains, which have ended with the previous agent. */
+static void remove_scratch_directories(void)
+{
+	glob_t found = {0};
+
+	if (glob(PATH_SCRATCH "/*-*{/sock,/pid,}", GLOB_BRACE | GLOB_NOSORT, NULL, &found) == 0)
+		for (size_t i = 0; i < found.gl_pathc; i++)
+			(void)remove(found.gl_pathv[i]);
+	globfree(&found);
+}
+
 int main(int argc, char **argv)
 {
 	struct main_options options = {.config = PATH_HOST_CONFIG};
@@ -272,6 +284,7 @@ int main(int argc, char **argv)
 		return err_exit_status(&err, rc);
 	}
 	atomic_file_delete_leftovers(PATH_STATE "," PATH_RUN);
+	remove_scratch_directories();
 	log_notice("gantry-agent " GANTRY_VERSION " on host %s: %u domains found", a.host.conf.name,
 		   domain_adopt_all(&a));
 	uv_timer_start(&a.tick, reconcile_agent_on_tick, 0, AGENT_TICK_MS);
