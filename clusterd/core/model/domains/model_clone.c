@@ -52,7 +52,7 @@ static int check_new_template(struct model_apply *a, const Gantry__Domain *d)
 	int rc = model__refuse_if_template(a, d);
 
 	if (!rc)
-		rc = check_domain_stopped_and_idle(a, d);
+		rc = check_domain_stopped_and_idle(a, d) ?: model__check_domain_volumes_usable(a, d->spec);
 	if (!rc && model_saved_image_of_domain(a->m, d))
 		rc = model__refuse(a, STATUS(CONSTRAINT),
 				   "domain '%s' is saved, and its memory would be lost: 'clusterctl restore %s' and "

@@ -535,6 +535,16 @@ static void test_restore_in_place_switches_all_disks_at_once(void **state)
 	end(&w);
 }
 
+static void test_domain_that_is_still_being_created_cannot_become_template(void **state)
+{
+	struct world w;
+
+	start(&w);
+	assert_int_equal(restore(&w, NULL, true), 0);
+	fixture_refused(&w.f, STATUS(RETRY), "vms/web", "{'template_create': {'domain': 'web', 'name': 'web'}}");
+	end(&w);
+}
+
 static void test_restore_in_place_ends_wait_for_host(void **state)
 {
 	struct world w;
@@ -721,6 +731,7 @@ int main(void)
 		cmocka_unit_test(test_live_restore_completes_read_only_disk_before_start),
 		cmocka_unit_test(test_failed_restore_deletes_its_read_only_volume),
 		cmocka_unit_test(test_restore_in_place_switches_all_disks_at_once),
+		cmocka_unit_test(test_domain_that_is_still_being_created_cannot_become_template),
 		cmocka_unit_test(test_restore_in_place_ends_wait_for_host),
 		cmocka_unit_test(test_failed_restore_in_place_deletes_only_new_volumes),
 		cmocka_unit_test(test_restore_renames_volume_once_if_unknown_file_has_its_name),
