@@ -132,7 +132,6 @@ void model__commit_restore_in_place(struct model_apply *a, Gantry__Task *task, G
 	}
 	model__unregister_domain_snapshots(a, d);
 	pb_set_string(&d->half_reverted, NULL);
-	model__mark_backups_outdated(d);
 	model__on_disks_rolled_back(a, d);
 	model__set_disk_formats(a->m, task->restores);
 	model__remember_nvram_location(a, d);

@@ -42,6 +42,8 @@ void model__vm_genid_discard(Gantry__Domain *d);
 void model__vm_genid_discard_if_taken(const struct model *m, Gantry__Domain *d);
 /* Disks of a domain without a guest get the content of an earlier time. */
 void model__on_disks_rolled_back(struct model_apply *a, Gantry__Domain *d);
+/* The domain starts, or its disks change: the last backups no longer have all of it. */
+void model__mark_backups_outdated(const Gantry__Domain *d);
 
 /* ---- model_create.c */
 /* Refuses, with STATUS_CONSTRAINT, a start that no host can carry out now, rather than let it wait unnoticed.

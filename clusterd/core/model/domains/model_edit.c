@@ -43,6 +43,8 @@ void model__apply_pending_edits(struct model_apply *a, Gantry__Domain *d)
 		if (f)
 			pb_field_swap(d->spec, d->next_spec, f);
 	}
+	if (pb_strings_contain(d->pending, d->n_pending, "disks"))
+		model__mark_backups_outdated(d);
 	model__firewall_mark_dirty(a);
 	discard_pending_edits(d);
 }
@@ -187,6 +189,8 @@ void model__apply_or_defer_edits(struct model_apply *a, Gantry__Domain *d, Gantr
 			continue;
 		if (!waits || next_spec_is_metadata_change(f, d->spec, next)) {
 			pb_field_swap(d->spec, next, f);
+			if (model_str_equal(f->name, "disks"))
+				model__mark_backups_outdated(d);
 			buf_printf(now, "%s%s", now->len ? ", " : "", setting_name(f));
 		} else {
 			pb_string_append(&d->pending, &d->n_pending, f->name);

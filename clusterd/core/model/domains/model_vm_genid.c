@@ -63,8 +63,15 @@ void model__vm_genid_discard_if_taken(const struct model *m, Gantry__Domain *d)
 			model__vm_genid_discard(d);
 }
 
+void model__mark_backups_outdated(const Gantry__Domain *d)
+{
+	for (size_t i = 0; i < d->n_backups; i++)
+		d->backups[i]->at_rest = false;
+}
+
 void model__on_disks_rolled_back(struct model_apply *a, Gantry__Domain *d)
 {
+	model__mark_backups_outdated(d);
 	model__vm_genid_discard(d);
 	/* A failover promotes the replica while the domain gets its host, and its run. */
 	if (d->run)

@@ -110,5 +110,3 @@ void model__on_domain_stopped_for_revert(struct model_apply *a, Gantry__Task *ta
 void model__snapshot_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 /* Cancels the task of a snapshot. STATUS_CONSTRAINT: it cannot be cancelled, or not any more. */
 int model__snapshot_cancel(struct model_apply *a, Gantry__Task *task);
-/* The domain starts, or its disks change: the last backups no longer have all of it. */
-void model__mark_backups_outdated(const Gantry__Domain *d);

@@ -423,7 +423,6 @@ static void begin_snapshot_revert(struct model_apply *a, Gantry__Domain *d, Gant
 	Gantry__DomainSpec *spec = next_spec_after_revert(d, s);
 
 	model__discard_domain_saved_state(a, d);
-	model__mark_backups_outdated(d);
 	gantry__domain_spec__free_unpacked(d->spec, NULL);
 	d->spec = spec;
 	model__on_disks_rolled_back(a, d);
@@ -622,10 +621,4 @@ void model__snapshot_ended(struct model_apply *a, Gantry__Task *task, Gantry__Do
 		pb_set_string(&s->image, NULL);
 	s->state = SNAP(INCOMPLETE);
 	KEEP_WHY(s, WHY_OF(a, task));
-}
-
-void model__mark_backups_outdated(const Gantry__Domain *d)
-{
-	for (size_t i = 0; i < d->n_backups; i++)
-		d->backups[i]->at_rest = false;
 }

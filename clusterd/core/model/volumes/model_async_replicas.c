@@ -195,6 +195,30 @@ static void on_replica_volumes_changed(struct model_apply *a, Gantry__AsyncRepli
 		begin_replica_epoch(a, replica);
 }
 
+/* Returns the position of the volume in the replica, or -1. replica may be NULL. */
+static int replica_volume_index(const Gantry__AsyncReplica *replica, const Gantry__Volume *v)
+{
+	for (size_t i = 0; replica && i < replica->n_volumes; i++)
+		if (model_str_equal(replica->volumes[i]->pool, v->pool) &&
+		    model_str_equal(replica->volumes[i]->name, v->name))
+			return (int)i;
+	return -1;
+}
+
+/* A stopped domain keeps a detached volume in its replica, where the file would be in the way of a new one. */
+static void drop_volume_from_former_users(struct model_apply *a, const Gantry__Volume *v)
+{
+	for (size_t i = 0; i < a->s->n_domains; i++) {
+		Gantry__Domain *d = a->s->domains[i];
+		int k = replica_volume_index(d->replica, v);
+
+		if (k < 0 || derived_disk_of_volume(d->spec, v))
+			continue;
+		drop_replica_volume(a, d->replica, (size_t)k, false);
+		on_replica_volumes_changed(a, d->replica);
+	}
+}
+
 /* Takes the entry of the volume out of the list, or makes a new one. */
 static Gantry__ReplicatedVolume *take_or_create_replica_volume(struct model_apply *a, Gantry__AsyncReplica *replica,
 							       const Gantry__Volume *v)
@@ -208,6 +232,7 @@ static Gantry__ReplicatedVolume *take_or_create_replica_volume(struct model_appl
 		pb_array_remove(&replica->volumes, &replica->n_volumes, i);
 		return c;
 	}
+	drop_volume_from_former_users(a, v);
 	release_detached_replicas(a, v, true);
 	c = PB_NEW(Gantry__ReplicatedVolume, gantry__replicated_volume__init);
 	pb_set_string(&c->pool, v->pool);
@@ -273,16 +298,6 @@ void model__async_replica_disks_replaced(struct model_apply *a, Gantry__Domain *
 	if (model_str_equal(home, d->replica->host))
 		drop_replica_volumes(a, d->replica, true);
 	update_replica_volume_list(a, d, home);
-}
-
-/* Returns the position of the volume in the replica, or -1. replica may be NULL. */
-static int replica_volume_index(const Gantry__AsyncReplica *replica, const Gantry__Volume *v)
-{
-	for (size_t i = 0; replica && i < replica->n_volumes; i++)
-		if (model_str_equal(replica->volumes[i]->pool, v->pool) &&
-		    model_str_equal(replica->volumes[i]->name, v->name))
-			return (int)i;
-	return -1;
 }
 
 void model__async_replica_volume_gone(struct model_apply *a, const Gantry__Volume *v)
@@ -451,6 +466,8 @@ static void exchange_replica_hosts(struct model_apply *a, Gantry__Domain *d, boo
 	Gantry__AsyncReplica *replica = d->replica;
 	char *former = replica->from;
 
+	mark_snapshots_lost(a, d);
+	model__mark_backups_outdated(d);
 	model__remember_nvram_location(a, d);
 	for (size_t i = replica->n_volumes; i-- > 0;) {
 		Gantry__Volume *v = promotable_volume(a->m, d, replica->volumes[i]);
@@ -480,7 +497,6 @@ static void promote_replica(struct model_apply *a, Gantry__Domain *d, const char
 			 "%s continues from its replica on %s, of %02u:%02u:%02u UTC, and loses %s on %s, as %s",
 			 d->spec->name, replica->host, second / 3600, second / 60 % 60, second % 60, lost,
 			 replica->from, allowed);
-	mark_snapshots_lost(a, d);
 	model__on_disks_rolled_back(a, d);
 	pb_set_string(&d->half_reverted, NULL);
 	exchange_replica_hosts(a, d, true);

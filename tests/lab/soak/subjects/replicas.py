@@ -185,7 +185,7 @@ class Replicas(Subject):
     def _stop(self, api, domain, how):
         """Gives the replica's host a moment to measure the loss."""
         if self.world.view.domains[domain]["state"] != "stopped":
-            api.post(f"domains/{domain}/{how}")
+            api.post(f"domains/{domain}/{how if self.world.domains.is_bare(domain) else 'destroy'}")
             time.sleep(1)
 
     @operation(

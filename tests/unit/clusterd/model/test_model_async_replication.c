@@ -721,6 +721,31 @@ static void test_volume_that_is_attached_again_gets_new_replica(void **state)
 	assert_string_equal(work(f, "hostC", NULL), "+log");
 }
 
+static void test_detached_volume_is_replicated_for_its_next_domain(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_ok(f, "{'domain_create': {'spec': {'name': 'db2', 'uuid': '00000000-0000-4000-8000-000000000002', "
+		      "'memory_bytes': 1073741824, 'vcpus': 1, 'disks': [{'vdev': 'xvda', 'pool': 'ssd', 'volume': "
+		      "'log'}]}}}");
+	fixture_ok(f, "{'replication_set': {'domain': 'db2', 'host': 'hostC', 'every_s': 300}}");
+	assert_string_equal(work(f, "hostC", NULL), "-log");
+	assert_string_equal(work(f, "hostC", NULL), "+log");
+}
+
+static void test_undone_promotion_outdates_backup_of_stopped_domain(void **state)
+{
+	struct fixture *f = *state;
+	Gantry__BackupRecord *backups = PB_NEW(Gantry__BackupRecord, gantry__backup_record__init);
+
+	stops(f, "destroy");
+	fixture_ok(f, REPLICATION_PROMOTE);
+	backups->at_rest = true;
+	PB_APPEND(db1(f), backups, backups);
+	fixture_ok(f, PROMOTE(", 'undo': true, 'force': true"));
+	assert_false(backups->at_rest);
+}
+
 static void test_forgetting_volume_leaves_its_replica(void **state)
 {
 	struct fixture *f = *state;
@@ -810,6 +835,10 @@ int main(void)
 						start_detached, end),
 		cmocka_unit_test_setup_teardown(test_volume_that_is_attached_again_gets_new_replica, start_detached,
 						end),
+		cmocka_unit_test_setup_teardown(test_detached_volume_is_replicated_for_its_next_domain, start_detached,
+						end),
+		cmocka_unit_test_setup_teardown(test_undone_promotion_outdates_backup_of_stopped_domain,
+						start_replicated, end),
 		cmocka_unit_test_setup_teardown(test_forgetting_volume_leaves_its_replica, start_detached, end),
 		cmocka_unit_test_setup_teardown(test_promotion_and_host_removal_leave_replica_of_detached_volume,
 						start_detached, end),
