@@ -21,8 +21,9 @@
 #define PATH_NEXT_KEY PATH_COROSYNC_AUTHKEY COROSYNC_KEY_NEXT_SUFFIX
 #define CONNECT_MS 2000
 #define REPLY_MS 5000
-#define QUIET_MS 3000 /* without a change of corosync.conf or of the ring, before a key is committed */
-#define DEFER_MS 3000 /* one reload serves the whole ring, so the others give its first node this long */
+#define QUIET_MS 3000	    /* without a change of corosync.conf or of the ring, before a key is committed */
+#define NEW_MEMBER_MS 15000 /* the same, while a new member is expected in the ring */
+#define DEFER_MS 3000	    /* one reload serves the whole ring, so the others give its first node this long */
 
 struct key_peer {
 	struct key_rotation *rotation;
@@ -164,10 +165,29 @@ static int offer_new_key(struct key_rotation *k, const Gantry__CorosyncKey *stat
 	return rc;
 }
 
+/* Returns a host that joins or is promoted, and is not ready for the key; or NULL. It is about to enter the ring with
+ * the former key, and would split the ring if it did so just before the reload. */
+static const char *expected_member(const struct key_rotation *k, const Gantry__CorosyncKey *state,
+				   const struct corosync_sync *sync)
+{
+	for (size_t i = 0; i < sync->wanted.n; i++) {
+		const struct corosync_node *node = &sync->wanted.node[i];
+
+		if (!model_is_voter(cluster_node_model(k->controller->node)->state, node->node_id) &&
+		    !pb_strings_contain(state->ready, state->n_ready, node->name))
+			return node->name;
+	}
+	return NULL;
+}
+
 /* Members outside of the ring fetch the key when they return. */
 static int commit_key_if_ring_is_ready(struct key_rotation *k, const Gantry__CorosyncKey *state,
 				       const struct corosync_sync *sync, struct err *err)
 {
+	const char *expected = expected_member(k, state, sync);
+
+	if (expected && key_rotation_now_ms(k) - k->unquiet_ms < NEW_MEMBER_MS)
+		return err_set(err, EAGAIN, "%s is about to become a member", expected);
 	for (size_t i = 0; i < sync->n_ring; i++) {
 		const struct corosync_node *node = corosync_nodes_find(&sync->wanted, sync->ring[i]);
 

@@ -2,6 +2,8 @@
 
 import json
 import re
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -107,14 +109,22 @@ def test_demoted_member_gets_the_next_key_only_by_promotion(cluster):
     wait_for_new_key(cluster, old)
 
 
-def test_replacing_a_member_rotates_the_key(cluster):
+def test_replacing_a_member_rotates_the_key_once_the_new_one_is_in_the_ring(cluster):
     old = key_of(cluster, "hostC")
     cluster.lab.kill("hostC")
     wait_until("hostC is missed", lambda: cluster.host("hostC", "hostA")["state"] != "online", 60)
     cluster.ctl("fence", "confirm", "hostC", "--yes", host="hostA")
     cluster.lab.wipe("hostC")
     cluster.lab.on("hostC")
-    cluster.join("hostC", "--replace")
+    cluster.lab.service("hostC", "stop", "corosync")
+    with ThreadPoolExecutor(1) as pool:
+        joined = pool.submit(cluster.join, "hostC", "--replace")
+        wait_until("hostC has a key", cluster.lab.host_path("hostC", KEY).exists, 60)
+        time.sleep(8)
+        key = key_of(cluster, "hostA")
+        cluster.lab.service("hostC", "start", "corosync")
+        joined.result()
+    assert key == old
     wait_for_new_key(cluster, old)
 
 
