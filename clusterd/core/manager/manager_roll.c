@@ -16,6 +16,7 @@
 #define BLOCKED_MS 10000       /* moves of other domains may free capacity meanwhile */
 #define BOOT_MS 1200000	       /* servers with much memory test it for minutes */
 #define MAX_UNMOVABLE_SHOWN 32 /* domains that cannot leave their host, in a huge cluster */
+#define SHUTDOWN_MS 300000     /* for a guest that no drain will destroy */
 #define HEALTHY_MS 300000      /* from joining until it can run domains */
 
 /* ---- what blocks the roll --------------------------------------------------------------------- */
@@ -144,12 +145,30 @@ static bool has_diskless_user(const struct model *m, const Gantry__Host *h, stru
 	return needed != NULL;
 }
 
+/* Only the shutdowns of a drain that still goes on have a timeout. */
+static bool has_stuck_shutdown(struct manager *mgr, const struct model *m, const Gantry__Host *h, struct buf *why)
+{
+	MODEL_EACH_ON (i, m, h->name) {
+		const Gantry__Domain *d = m->state->domains[i];
+
+		if (d->state != DOM(STOPPING) || !model_str_equal(d->stop_how, "shutdown") ||
+		    !model_str_empty(d->evicted) || (h->mode == MODE(DRAINING) && d->ended_by_host))
+			continue;
+		if (rolling_maint_step_elapsed_ms(mgr, m, h, "roll-shutdown") < SHUTDOWN_MS)
+			return false;
+		buf_printf(why, "%s on %s does not shut down: 'clusterctl destroy %s' stops it", d->spec->name, h->name,
+			   d->spec->name);
+		return true;
+	}
+	return false;
+}
+
 static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, const Gantry__Host *h, struct buf *why)
 {
 	Gantry__RollStep step = m->state->roll->step;
 	const char *ill;
 
-	if (is_other_host_lost(mgr, h, why))
+	if (is_other_host_lost(mgr, h, why) || (step != STEP(WORK) && has_stuck_shutdown(mgr, m, h, why)))
 		return true;
 	if (m->state->roll->reboot && step <= STEP(WORK) && model_is_voter(m->state, h->node_id) &&
 	    are_hosts_needed_for_quorum(mgr, m)) {

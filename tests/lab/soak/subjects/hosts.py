@@ -282,7 +282,17 @@ class Hosts(Subject):
 
     # ---- hooks
 
+    def _destroy_guests_without_os(self):
+        """They ignore the shutdown of a drain, which has no timeout once the host has returned (ha.md)."""
+        view = self.world.refresh()
+        for name in view.domains_in("stopping"):
+            with contextlib.suppress(gantry.Error):
+                if view.hosts[view.domains[name]["host"]]["mode"] != "draining":
+                    if not self.world.domains.is_bare(name):
+                        self.world.domains.stop(self.world.admin, name)
+
     def _unfinished_maintenance(self):
+        self._destroy_guests_without_os()
         roll = self.world.admin.get("cluster/roll")["roll"]
         if roll and roll["step"] not in ("none", "done", "aborted"):
             if roll["paused"]:

@@ -331,6 +331,23 @@ static void test_roll_updates_in_place_after_probe_without_drain(void **state)
 	assert_int_equal(roll->not_updated, 0);
 }
 
+static void test_guest_that_ignores_shutdown_of_ended_drain_pauses_roll(void **state)
+{
+	struct cluster *c = *state;
+	const Gantry__Roll *roll;
+
+	fixture_running_domain(&c->f, 1, 1, "hostA", SHARED);
+	fixture_ok(&c->f, "{'host_mode': {'host': 'hostA', 'mode': 'draining'}}");
+	fixture_ok(&c->f,
+		   "{'domain_goal': {'domain': 'vm1', 'goal': 'stopped', 'how': 'shutdown', 'host_stops': true}}");
+	fixture_ok(&c->f, "{'host_mode': {'host': 'hostA', 'mode': 'active'}}");
+	roll = roll_host_a(c);
+	pass_seconds(c, 280);
+	assert_false(roll->paused);
+	pass_seconds(c, 30);
+	assert_non_null(strstr(roll->why_paused, "'clusterctl destroy vm1'"));
+}
+
 static void test_failed_update_pauses_roll_and_resume_repeats_it(void **state)
 {
 	struct cluster *c = *state;
@@ -409,6 +426,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_plan_of_host_skips_current_domains, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_fallback_needs_host_with_new_qemu_and_capacity, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_roll_updates_in_place_after_probe_without_drain, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_guest_that_ignores_shutdown_of_ended_drain_pauses_roll, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(test_failed_update_pauses_roll_and_resume_repeats_it, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_roll_migrates_other_domains_away_and_back, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_roll_counts_domains_that_keep_their_qemu, setup, teardown),
