@@ -90,6 +90,12 @@ static void update_damage_condition(struct model_apply *a, Gantry__Repository *r
 	buf_free(&text);
 }
 
+static void recount_all_backups(struct model_apply *a, const Gantry__Repository *r)
+{
+	for (size_t i = 0; model_domain_of_backups_at(a->m, i); i++)
+		model__recount_backups(model_domain_of_backups_at(a->m, i), r->name);
+}
+
 /* A job that has verified or deleted backups replaces what was known about them. One that has failed only adds to it.
  */
 static void update_damaged_backups(struct model_apply *a, Gantry__Repository *r, const Gantry__CmdRepositoryReport *c)
@@ -118,8 +124,8 @@ static void update_damaged_backups(struct model_apply *a, Gantry__Repository *r,
 	}
 	update_damage_condition(a, r);
 	/* Their domains may have another last good backup now. */
-	for (size_t i = 0; all && model_domain_of_backups_at(a->m, i); i++)
-		model__recount_backups(model_domain_of_backups_at(a->m, i), r->name);
+	if (all)
+		recount_all_backups(a, r);
 	model__recount_backups(model_domain_of_backups(a->m, c->domain_uuid), r->name);
 }
 
@@ -133,6 +139,9 @@ static void update_after_gc(struct model_apply *a, Gantry__Repository *r, const 
 		r->status->last_verify_ms = 0; /* a verification finds out which backups are affected */
 	r->status->last_gc_ms = a->cmd->time_ms;
 	set_condition(a, r, CONDITION(REPOSITORY_GC_FAILING), c->error);
+	/* A host may have failed between the deletion of a backup and its report. */
+	if (!*c->error)
+		recount_all_backups(a, r);
 }
 
 static bool is_valid_report(const Gantry__CmdRepositoryReport *c)

@@ -101,6 +101,7 @@ class Backups(Subject):
         self._files = {}  # repository -> its files of backups when it was listed last
         self._acknowledged = set()  # (repository, sequence)
         self._contents = {}  # sequence -> what the disks had during an acknowledged backup
+        self._deletions = {}  # repository -> when the first one since the last repair began
         self._counted = set()  # (repository, sequence) of those that the domains' records must know
         self._last_tasks = [(0, time.monotonic())]  # later tasks have begun after that time
         self._detectable_after = {}  # repository -> the last task before its damage, if the sizes of chunks show it
@@ -161,6 +162,7 @@ class Backups(Subject):
     def delete_backup(self, api, domain, backup, force):
         backup = self.of(domain)[backup]
         backup.may_be_deleted = True
+        self._deletions.setdefault(backup.repository, time.monotonic())
         api.delete(backup.path(domain), force=force)
 
     @operation("DELETE repositories/{}/backups/{}/{}", weight=0.3, name=deleted, backup=backups_of_deleted)
@@ -328,6 +330,11 @@ class Backups(Subject):
         for name in sorted(damaged):
             eventually("backup-damaged", lambda: self._remove_damage(name))
             admin.post(f"repositories/{name}/gc")
+        for name, since in self._deletions.items():  # a host that fails may not report one (backups.md)
+            if name in repositories.added(self.world) and self.world.outages.disturbed_since(since):
+                with contextlib.suppress(gantry.Error):
+                    admin.post(f"repositories/{name}/gc")
+        self._deletions.clear()
         damaged.clear()
         self._detectable_after.clear()
 

@@ -396,6 +396,18 @@ static void test_ha_domain_does_not_wait_for_deleted_host(void **state)
 	fixture_end(&f);
 }
 
+static void test_gc_lets_backups_be_counted_again(void **state)
+{
+	struct fixture f;
+
+	start_drained(&f);
+	apply_all(&f, (const char *[]){CREATE, PLACE_ON_B, BACKED_UP, ENDED_ON_B, NULL});
+	web(&f)->backups[0]->counted = true;
+	fixture_ok(&f, "{'repository_report': {'name': 'nas', 'verb': 'gc'}}");
+	assert_false(web(&f)->backups[0]->counted);
+	fixture_end(&f);
+}
+
 static void test_offline_backup_does_not_hide_crash(void **state)
 {
 	struct fixture f;
@@ -683,6 +695,7 @@ int main(void)
 		cmocka_unit_test(test_offline_backup_starts_no_domain_that_must_stay_down),
 		cmocka_unit_test(test_late_stop_of_drain_does_not_restart_destroyed_domain),
 		cmocka_unit_test(test_ha_domain_does_not_wait_for_deleted_host),
+		cmocka_unit_test(test_gc_lets_backups_be_counted_again),
 		cmocka_unit_test(test_offline_backup_does_not_hide_crash),
 		cmocka_unit_test(test_cancelling_unplaced_offline_backup_does_not_start_domain),
 		cmocka_unit_test(test_balancing_does_not_interrupt_backup),
