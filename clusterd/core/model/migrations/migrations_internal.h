@@ -42,10 +42,10 @@ void model__start_queued_migrations(struct model_apply *a);
 uint64_t model__migration_bandwidth_share(const struct model *m, const Gantry__Task *task);
 
 /* ---- model_migrate_disks.c */
-/* Returns the domain's specification with its volumes in this pool of the destination. STATUS_NO_SUCH: the pool or a
- * volume is unknown; STATUS_CONSTRAINT: the disks cannot migrate to it. Also fails like model__volume_check_movable().
- * The caller owns *ret. */
-int model__disk_migration_plan(struct model_apply *a, const Gantry__Domain *d, const char *pool,
+/* Returns the domain's specification with its volumes in options->storage on the destination. STATUS_NO_SUCH: the pool
+ * or a volume is unknown; STATUS_CONSTRAINT: the disks cannot migrate to it. Also fails like
+ * model__volume_check_movable(). The caller owns *ret. */
+int model__disk_migration_plan(struct model_apply *a, const Gantry__Domain *d, const Gantry__MigrationOptions *options,
 			       Gantry__DomainSpec **ret);
 /* Checks whether this host can create the new volumes. Fails like model__volume_check_new(). */
 int model__disk_migration_check(struct model_apply *a, const Gantry__Domain *d, const Gantry__DomainSpec *arrives,

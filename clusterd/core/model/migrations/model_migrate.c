@@ -7,7 +7,6 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
-#include "lib/cluster/firmware_store.h"
 
 static void count_migration_outcome(Gantry__ClusterModel *s, const Gantry__Task *task)
 {
@@ -77,14 +76,7 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 		return model__refuse_domain_busy(a, d, model_domain_task(a->m, d));
 	rc = model__require_migration_dest(a, d, c, &destination);
 	if (!rc && c->options && *c->options->storage)
-		rc = model__disk_migration_plan(a, d, c->options->storage, &arrives);
-	/* QEMU writes the variables that it has received only when the guest continues. */
-	if (!rc && arrives && c->options->arrive_paused && *firmware_nvram_pool_name(d->spec))
-		rc = model__refuse(
-			a, STATUS(CONSTRAINT),
-			"domain '%s' cannot arrive paused, because its UEFI variables migrate with its disks: "
-			"pause it afterwards",
-			d->spec->name);
+		rc = model__disk_migration_plan(a, d, c->options, &arrives);
 	if (!rc)
 		rc = check_migration_blockers(a, d, destination, c->options, arrives);
 	if (!rc && c->token.len < MIGRATION_TOKEN_BYTES_MIN)

@@ -34,10 +34,11 @@ static bool is_volume_among_disks(const Gantry__DomainSpec *spec, const char *po
 
 /* ---- begin ----------------------------------------------------------------------------- */
 
-static int check_migration_target_pool(struct model_apply *a, const Gantry__Domain *d, const char *pool)
+static int check_migration_target_pool(struct model_apply *a, const Gantry__Domain *d,
+				       const Gantry__MigrationOptions *options)
 {
+	const char *name = d->spec->name, *pool = options->storage;
 	const Gantry__Pool *p = model_pool(a->m, pool);
-	const char *name = d->spec->name;
 
 	if (!p)
 		return model__refuse(a, STATUS(NO_SUCH), "no pool '%s'; see 'clusterctl pool list'", pool);
@@ -57,6 +58,11 @@ static int check_migration_target_pool(struct model_apply *a, const Gantry__Doma
 				     "domain '%s' is paused, and its UEFI variables can migrate to another host only "
 				     "while it runs: 'clusterctl unpause %s' first",
 				     name, name);
+	if (*firmware_nvram_pool_name(d->spec) && options->arrive_paused)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "domain '%s' cannot arrive paused, because its UEFI variables migrate with its "
+				     "disks: pause it afterwards",
+				     name);
 	return 0;
 }
 
@@ -127,16 +133,16 @@ static int plan_disk_migration(struct model_apply *a, Gantry__DomainSpec *spec, 
 	return 0;
 }
 
-int model__disk_migration_plan(struct model_apply *a, const Gantry__Domain *d, const char *pool,
+int model__disk_migration_plan(struct model_apply *a, const Gantry__Domain *d, const Gantry__MigrationOptions *options,
 			       Gantry__DomainSpec **ret)
 {
 	Gantry__DomainSpec *spec = pb_clone(d->spec);
-	int rc = check_migration_target_pool(a, d, pool) ?: model__refuse_blockcopy_if_iothreads(a, d), n = 0;
+	int rc = check_migration_target_pool(a, d, options) ?: model__refuse_blockcopy_if_iothreads(a, d), n = 0;
 
 	for (size_t i = 0; !rc && i < spec->n_disks; i++) {
 		if (!*spec->disks[i]->volume || is_shared_cdrom(a->m, spec->disks[i]))
 			continue;
-		rc = plan_disk_migration(a, spec, i, pool);
+		rc = plan_disk_migration(a, spec, i, options->storage);
 		if (!rc && ++n > LIMIT_MIGRATION_DISKS)
 			rc = model__refuse(
 				a, STATUS(CONSTRAINT),
