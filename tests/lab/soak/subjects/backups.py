@@ -9,6 +9,7 @@ from lab.soak import candidates
 from lab.soak.subject import Subject, Violation, operation, require
 from lab.soak.subjects import repositories
 from lab.soak.subjects.backup_plans import KEEP_LAST, is_future
+from lab.soak.subjects.configurations import VDEV
 from lab.soak.subjects.outages import has_right_clocks
 from lab.soak.subjects.repositories import NAS, storage_errors
 from lab.soak.world import eventually, gantry
@@ -76,7 +77,7 @@ def on_faulty_hosts(world):
 
 def modes(world):
     """The content of a further disk follows from its name (volumes.py), so the model cannot zero parts of it."""
-    has_further_disks = any(disk["vdev"] == "xvdc" for backup in world.backups.listed for disk in backup.disks)
+    has_further_disks = any(disk["vdev"] == VDEV for backup in world.backups.listed for disk in backup.disks)
     return [mode for mode in MODES if mode != "skip" or (world.repositories.damaged and not has_further_disks)]
 
 
