@@ -256,20 +256,16 @@ void manager__on_fence_result(struct manager *mgr, const struct model *m, const 
 {
 	const Gantry__Host *h = model_host(m, event->u.fenced.host);
 	const char *text = event->u.fenced.text, *void_because = NULL;
-	struct fence_state *f = h ? manager__get_fence_state(mgr, h) : NULL;
+	struct fence_state *f = manager__end_fence_run(mgr, m, event->u.fenced.host);
 	char note[ERR_TEXT_MAX];
 	uint64_t wait;
 
 	if (!f)
 		return;
-	f->running = false;
 	if (f->wakes) {
 		manager__on_power_on_result(mgr, m, h, f, event->u.fenced.rc, text);
 		return;
 	}
-	/* The host has joined again since, so a confirmation about its previous incarnation does not count. */
-	if (f->incarnation != h->incarnation)
-		return;
 	if (event->u.fenced.rc == 0 && event->u.fenced.confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_TIME)
 		void_because = watchdog_fence_invalid_reason(f, h);
 	snprintf(f->text, sizeof(f->text), "%s", void_because ? void_because : text ? text : "");

@@ -36,6 +36,7 @@ struct pending {
 
 struct fence_state {
 	char host[LIMIT_NAME_CHARS + 1];
+	uint32_t node_id; /* a replacement has the same name, and counts its incarnations anew */
 	uint64_t incarnation;
 	bool running, confirmed;
 	bool came_back; /* the host was seen alive during the run, so a watchdog's time confirms nothing */
@@ -210,6 +211,9 @@ bool manager__is_host_ready(const struct manager *mgr, const Gantry__Host *h);
 int manager__compare_node_ids(const void *a, const void *b);
 void manager__propose_host_state(struct manager *mgr, const Gantry__Host *h, Gantry__HostState to, const char *reason,
 				 const char *confirmation);
+/* Notes that the fence agent of the host with this name has ended. Returns the state to which its result applies, or
+ * NULL if the host has been deleted, replaced or has joined again meanwhile. */
+struct fence_state *manager__end_fence_run(struct manager *mgr, const struct model *m, const char *host);
 /* Returns what is known about fencing the host since it last joined. */
 struct fence_state *manager__get_fence_state(struct manager *mgr, const Gantry__Host *h);
 /* Returns whether the host's clusterd is in the group, or its corosync in the ring or about to return. If only clusterd

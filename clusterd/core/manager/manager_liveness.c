@@ -60,26 +60,49 @@ static struct fence_state *add_fence_state(struct manager *mgr, const Gantry__Ho
 	mgr->fences = mem_realloc(mgr->fences, mem_round_up_array_capacity(mgr->n_fences + 1) * sizeof(*mgr->fences));
 	for (f = &mgr->fences[mgr->n_fences++]; f > mgr->fences && compare_fence_states(h->name, f - 1) < 0; f--)
 		f[0] = f[-1];
-	*f = (struct fence_state){.incarnation = h->incarnation};
+	*f = (struct fence_state){.node_id = h->node_id, .incarnation = h->incarnation};
 	snprintf(f->host, sizeof(f->host), "%s", h->name);
 	return f;
 }
 
+static struct fence_state *find_fence_state(const struct manager *mgr, const char *host)
+{
+	if (!mgr->n_fences)
+		return NULL;
+	return bsearch(host, mgr->fences, mgr->n_fences, sizeof(*mgr->fences), compare_fence_states);
+}
+
+static bool is_current_fence_state(const struct fence_state *f, const Gantry__Host *h)
+{
+	return f->node_id == h->node_id && f->incarnation == h->incarnation;
+}
+
 struct fence_state *manager__get_fence_state(struct manager *mgr, const Gantry__Host *h)
 {
-	struct fence_state *f =
-		mgr->n_fences ? bsearch(h->name, mgr->fences, mgr->n_fences, sizeof(*f), compare_fence_states) : NULL;
+	struct fence_state *f = find_fence_state(mgr, h->name) ?: add_fence_state(mgr, h);
 
-	if (!f)
-		f = add_fence_state(mgr, h);
+	if (is_current_fence_state(f, h))
+		return f;
 	/* Discards what was known of an earlier incarnation, but waits for a run in progress. */
-	if (f->incarnation != h->incarnation && !f->running) {
+	f->confirmed = false;
+	if (!f->running) {
+		f->node_id = h->node_id;
 		f->incarnation = h->incarnation;
-		f->confirmed = false;
 		f->failures = f->wakes = 0;
 		f->again_ms = 0;
 	}
 	return f;
+}
+
+struct fence_state *manager__end_fence_run(struct manager *mgr, const struct model *m, const char *host)
+{
+	struct fence_state *f = find_fence_state(mgr, host);
+	const Gantry__Host *h = model_host(m, host);
+
+	if (!f)
+		return NULL;
+	f->running = false;
+	return h && is_current_fence_state(f, h) ? f : NULL;
 }
 
 bool manager__may_host_rejoin(const struct manager *mgr, const Gantry__Host *h)

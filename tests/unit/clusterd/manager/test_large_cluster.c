@@ -320,6 +320,50 @@ static void test_mass_host_failure_is_fenced_in_batches(void **state)
 	large_end(&l);
 }
 
+static void join_worker(struct large *l, unsigned node_id)
+{
+	fixture_okf(&l->f,
+		    "{'host_admit': {'host': {'node_id': %u, 'name': 'w', 'address': '10.80.0.2', 'worker': true}}}",
+		    node_id);
+	fixture_ok(&l->f, "{'fence_set': {'host': 'w', 'devices': [{'agent': 'fence_ipmilan'}]}}");
+	large_members(l, SIZE_MAX);
+	large_settle(l);
+}
+
+static void test_replaced_host_needs_its_own_fence_confirmation(void **state)
+{
+	struct large l;
+
+	large_start(&l, 3, 1);
+	join_worker(&l, 100);
+	large_fail(&l, 3);
+	fixture_ok(&l.f, "{'host_remove': {'name': 'w', 'node_id': 100}}");
+	join_worker(&l, 101);
+	large_members(&l, 3);
+	large_settle(&l);
+	assert_int_equal(model_host(&l.f.m, "w")->state, GANTRY__HOST_STATE__HOST_STATE_FENCING);
+	assert_int_equal(l.n_fenced, 2);
+	large_end(&l);
+}
+
+static void test_host_deleted_during_fencing_does_not_block_that_of_its_replacement(void **state)
+{
+	struct large l;
+
+	large_start(&l, 3, 1);
+	join_worker(&l, 100);
+	large_members(&l, 3);
+	large_settle(&l);
+	fixture_ok(&l.f, "{'host_state': {'name': 'w', 'state': 'dead', 'incarnation': 1, 'confirmation': 'by hand'}}");
+	fixture_ok(&l.f, "{'host_remove': {'name': 'w', 'node_id': 100}}");
+	large_step(&l, (struct manager_event){.type = MANAGER_EVENT_FENCED, .u.fenced = {.host = "w", .text = "off"}});
+	join_worker(&l, 101);
+	large_members(&l, 3);
+	large_settle(&l);
+	assert_int_equal(l.n_fenced, 2);
+	large_end(&l);
+}
+
 static void test_member_holding_san_locks_cannot_be_demoted(void **state)
 {
 	struct large l;
@@ -369,6 +413,8 @@ int main(void)
 		cmocka_unit_test(test_what_if_keeps_quorum_when_only_workers_fail),
 		cmocka_unit_test(test_oversized_what_if_reply_counts_omitted_domains),
 		cmocka_unit_test(test_mass_host_failure_is_fenced_in_batches),
+		cmocka_unit_test(test_replaced_host_needs_its_own_fence_confirmation),
+		cmocka_unit_test(test_host_deleted_during_fencing_does_not_block_that_of_its_replacement),
 		cmocka_unit_test(test_member_holding_san_locks_cannot_be_demoted),
 		cmocka_unit_test(test_join_as_member_is_rejected_at_member_limit),
 	};
