@@ -25,6 +25,8 @@ void model__clear_home_host(struct model_apply *a, const char *host);
 
 /* ---- model_host_role.c */
 bool model__is_at_corosync_host_limit(const struct model_apply *a);
+/* For a member that is about to leave. STATUS_RETRY: no other member has fetched the key of a new CA yet. */
+int model__check_ca_key_is_shared(struct model_apply *a, const Gantry__Host *h);
 
 /* ---- model_links.c */
 /* Forgets what a host that is dead has reported about its links. */

@@ -1,6 +1,7 @@
 /* Makes members workers and workers members. A user only states the wish. The leader changes the voters, one at a time
  * (node_leader.c), and the host changes its mode when it sees its new role (docs/internals/workers.md). */
 #include "lib/cluster/pool_kind.h"
+#include "clusterd/core/model/cluster/certificates.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 
 bool model__is_at_corosync_host_limit(const struct model_apply *a)
@@ -10,6 +11,19 @@ bool model__is_at_corosync_host_limit(const struct model_apply *a)
 	for (size_t i = 0; i < a->s->n_hosts; i++)
 		members += !a->s->hosts[i]->worker && !a->s->hosts[i]->given_up;
 	return members >= LIMIT_MEMBERS;
+}
+
+int model__check_ca_key_is_shared(struct model_apply *a, const Gantry__Host *h)
+{
+	if (!certificates_is_rotating(a->s) || h->worker || h->state != HOST(ONLINE))
+		return 0;
+	for (size_t i = 0; i < a->s->n_hosts; i++)
+		if (a->s->hosts[i] != h && !a->s->hosts[i]->worker && certificates_host_can_sign(a->s, a->s->hosts[i]))
+			return 0;
+	return model__refuse(a, STATUS(RETRY),
+			     "host '%s' may be the only one with the key of the new CA: wait for the rotation "
+			     "('clusterctl cert list')",
+			     h->name);
 }
 
 static bool has_other_online_voter(const struct model_apply *a, const Gantry__Host *h)
@@ -94,6 +108,7 @@ int model__host_role(struct model_apply *a, const Gantry__CmdHostRole *c)
 int model__host_demote(struct model_apply *a, const Gantry__CmdHostDemote *c)
 {
 	Gantry__Host *h = model_host_by_node_id(a->m, c->node_id);
+	int rc;
 
 	if (!h || !h->demoting)
 		return model__refuse(a, STATUS(RETRY), "node %u is not being demoted", c->node_id);
@@ -104,6 +119,9 @@ int model__host_demote(struct model_apply *a, const Gantry__CmdHostDemote *c)
 	/* It was off when the demotion was accepted, or has started dlm since. */
 	if (h->runs_dlm)
 		return model__refuse(a, STATUS(RETRY), "host '%s' runs dlm_controld, and stays in corosync", h->name);
+	rc = model__check_ca_key_is_shared(a, h);
+	if (rc)
+		return rc;
 	h->demoting = false;
 	h->worker = true;
 	a->clones_changed = true; /* its imports end */

@@ -239,6 +239,27 @@ static void test_ca_is_retired_only_when_no_host_is_locked_out(void **state)
 	assert_null(renewed(stolen, ""));
 }
 
+static void test_member_stays_until_another_one_has_the_new_ca_key(void **state)
+{
+	_cleanup_free_ char *own = signed_by(&w.ca, &w.ca_key, "hostA"), *fresh = NULL;
+	Gantry__CmdHostDemote demote = GANTRY__CMD_HOST_DEMOTE__INIT;
+	Gantry__CmdHostRemove remove = GANTRY__CMD_HOST_REMOVE__INIT;
+	Gantry__Host *leaving = model_host(&w.model, "hostW");
+
+	leaving->worker = false;
+	leaving->demoting = true;
+	leaving->state = model_host(&w.model, "hostA")->state = ONLINE;
+	remove.name = "hostW";
+	remove.node_id = demote.node_id = leaving->node_id;
+	report("hostA", own, true);
+	assert_int_equal(rotate("hostW"), STATUS(OK));
+	assert_int_equal(PROPOSE("hostA", HOST_DEMOTE, host_demote, &demote), STATUS(RETRY));
+	assert_int_equal(PROPOSE("hostA", HOST_REMOVE, host_remove, &remove), STATUS(RETRY));
+	fresh = renewed(own, "");
+	report("hostA", fresh, true);
+	assert_int_equal(PROPOSE("hostA", HOST_DEMOTE, host_demote, &demote), STATUS(OK));
+}
+
 static void test_rotations_never_drop_a_trusted_ca(void **state)
 {
 	for (int i = 1; i < LIMIT_CA_GENERATIONS; i++)
@@ -291,6 +312,7 @@ int main(void)
 		T(test_only_present_key_of_present_host_is_certified),
 		T(test_worker_can_neither_add_a_ca_nor_get_a_join_token),
 		T(test_ca_is_retired_only_when_no_host_is_locked_out),
+		T(test_member_stays_until_another_one_has_the_new_ca_key),
 		T(test_rotations_never_drop_a_trusted_ca),
 		T(test_ca_whose_key_was_lost_can_be_replaced),
 		T(test_retirement_deletes_older_keys_but_not_that_of_a_proposed_ca),
