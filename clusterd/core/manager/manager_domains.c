@@ -458,16 +458,33 @@ static bool is_host_boot_wait_over(struct manager *mgr, const struct model *m, c
 	return seen >= wait || (seen >= HA_HOST_BOOT_S * 1000ull && mgr->wall_ms >= d->state_since_ms + wait);
 }
 
+static void propose_clearing_next_host(struct manager *mgr, const Gantry__Domain *d)
+{
+	Gantry__Command *c;
+
+	if (!manager__may_propose(mgr, "next-host", d->spec->uuid, d->generation))
+		return;
+	c = manager__propose(mgr, "%s cannot start on %s, its next host", d->spec->name, d->next_host);
+	c->body_case = GANTRY__COMMAND__BODY_DOMAIN_NEXT_HOST;
+	c->domain_next_host = PB_NEW(Gantry__CmdDomainNextHost, gantry__cmd_domain_next_host__init);
+	pb_set_string(&c->domain_next_host->domain, d->spec->uuid);
+}
+
 /* Starts a domain on any host after it was saved or shut down with its own host, which has not returned. */
 static void start_domain_elsewhere(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
-	const struct planner_request request = {.image = model_saved_image_of_domain(m, d)};
+	struct planner_request request = {.image = model_saved_image_of_domain(m, d)};
 	struct buf why = {0};
 	const Gantry__Host *h = planner_choose_host(manager__get_planner(mgr, m), d, &request, &why);
 	char text[LIMIT_NAME_CHARS + 80];
 	Gantry__Command *c;
 
 	buf_free(&why);
+	request.host = d->next_host;
+	if (h && *d->next_host && !planner_choose_host(manager__get_planner(mgr, m), d, &request, NULL)) {
+		propose_clearing_next_host(mgr, d);
+		return;
+	}
 	if (!h || !manager__may_propose(mgr, "elsewhere", d->spec->uuid, d->generation))
 		return;
 	snprintf(text, sizeof(text), "%s is not back in time, or is cordoned: the domain starts on another host",

@@ -123,7 +123,7 @@
 	ROW(DOMAIN_START, domain_start, BY_USER | BY_LEADER, LEVEL_1_0, NAMED(c->domain), "starting a domain") \
 	ROW(DOMAIN_GOAL, domain_goal, BY_USER | BY_LEADER, LEVEL_1_0, NAMED(c->domain), \
 	    "stopping, pausing or resuming a domain") \
-	ROW(DOMAIN_NEXT_HOST, domain_next_host, BY_USER, LEVEL_1_0, ANY, "choosing a domain's next host") \
+	ROW(DOMAIN_NEXT_HOST, domain_next_host, BY_USER | BY_LEADER, LEVEL_1_0, ANY, "choosing a domain's next host") \
 	ROW(DOMAIN_RENAME, domain_rename, BY_USER, LEVEL_1_0, ANY, "renaming a domain") \
 	ROW(DOMAIN_EDIT, domain_edit, BY_USER, LEVEL_1_0, ANY, "editing a domain") \
 	ROW(DOMAIN_CHANGE, domain_change, BY_USER, LEVEL_1_0, ANY, "changing a domain") \

@@ -305,6 +305,24 @@ static void test_pressure_limits_have_hysteresis(void **state)
 	assert_true(host_pressure_is_thrashing(0.07, true) && !host_pressure_is_thrashing(0.07, false));
 }
 
+static void test_unavailable_next_host_does_not_block_ha_start(void **state)
+{
+	struct cluster *c = *state;
+	const Gantry__Domain *d;
+
+	fixture_running_domain(&c->f, 1, 1, "hostB", "");
+	d = model_domain(&c->f.m, "vm1");
+	fixture_ok(&c->f, "{'host_mode': {'host': 'hostB', 'mode': 'cordoned'}}");
+	fixture_ok(&c->f, "{'domain_goal': {'domain': 'vm1', 'how': 'shutdown', 'host_stops': true}}");
+	fixture_okf(&c->f, "{'domain_report': {'uuid': '%s', 'host': 'hostB', 'generation': 1}}", d->spec->uuid);
+	fixture_ok(&c->f, "{'domain_next_host': {'domain': 'vm1', 'host': 'hostC'}}");
+	fixture_ok(&c->f, "{'host_info': {'host': {'name': 'hostC', 'agent_connected': false}}}");
+	pass_seconds(c, 590);
+	assert_string_equal(d->next_host, "hostC");
+	pass_seconds(c, 20);
+	assert_string_equal(d->host, "hostA");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -324,6 +342,7 @@ int main(void)
 		TEST(test_majority_decides_which_clock_is_wrong),
 		TEST(test_condition_of_another_kind_of_object_is_refused),
 		cmocka_unit_test(test_pressure_limits_have_hysteresis),
+		TEST(test_unavailable_next_host_does_not_block_ha_start),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
