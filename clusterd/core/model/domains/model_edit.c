@@ -159,6 +159,25 @@ static int check_protected_disks(struct model_apply *a, const Gantry__DomainSpec
 	return rc;
 }
 
+/* Protection, autostart and notes depend on nothing else, so they can change while a volume or a network is missing. */
+static int validate_edited_spec(struct model_apply *a, const Gantry__Domain *d, const Gantry__DomainSpec *next)
+{
+	const ProtobufCMessageDescriptor *kind = &gantry__domain_spec__descriptor;
+	Gantry__DomainSpec *was = next_spec_of_domain(d);
+	struct err err = {0};
+	bool same = true;
+
+	was->protected_ = next->protected_;
+	was->autostart = next->autostart;
+	pb_set_string(&was->notes, next->notes);
+	for (unsigned i = 0; same && i < kind->n_fields; i++)
+		same = pb_field_equal(was, next, &kind->fields[i]);
+	gantry__domain_spec__free_unpacked(was, NULL);
+	if (!same)
+		return model__validate_domain_spec(a, next, d);
+	return spec_check(next, &err) < 0 ? model__refuse(a, STATUS(BAD_DATA), "%s", err.text) : 0;
+}
+
 /* Domain files do not contain the numbers of NICs: keeps those of existing ones. */
 static void keep_nic_numbers(const Gantry__DomainSpec *was, Gantry__DomainSpec *next)
 {
@@ -280,7 +299,7 @@ int model__domain_edit(struct model_apply *a, const Gantry__CmdDomainEdit *c)
 	if (!rc)
 		rc = check_protected_disks(a, d->spec, next);
 	if (!rc)
-		rc = model__validate_domain_spec(a, next, d);
+		rc = validate_edited_spec(a, d, next);
 	if (!rc && d->change)
 		rc = model__check_edits_fit_change(a, d, next, d->change);
 	if (!rc)

@@ -5,6 +5,7 @@
 
 #include <cmocka.h>
 
+#include "clusterd/core/model/model_internal.h"
 #include "tests/unit/model_fixture.h"
 
 #define MIB (1ull << 20)
@@ -468,6 +469,20 @@ static void test_hotplug_and_edit_that_conflict_are_refused(void **state)
 	fixture_end(&f);
 }
 
+static void test_protection_can_be_removed_while_volume_is_missing(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, EDIT("", "'protected': true"));
+	pb_set_string(&model_domain(&f.m, "web")->spec->disks[0]->volume, "lost");
+	model__index_invalidate(&f.m);
+	fixture_refused(&f, STATUS(NO_SUCH), "no volume 'lost'", EDIT("'vcpus': 1", "'vcpus': 2"));
+	fixture_ok(&f, EDIT("'protected': true", ""));
+	fixture_ok(&f, "{'domain_undefine': {'domain': 'web'}}");
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -486,6 +501,7 @@ int main(void)
 		cmocka_unit_test(test_pending_edits_and_hotplugged_devices_both_survive_restart),
 		cmocka_unit_test(test_later_command_replaces_pending_edit),
 		cmocka_unit_test(test_hotplug_and_edit_that_conflict_are_refused),
+		cmocka_unit_test(test_protection_can_be_removed_while_volume_is_missing),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
