@@ -47,6 +47,7 @@ enum fact {
 	QEMU_ALIVE = 1 << 17, /* the process is alive */
 	QUIT_DUE = 1 << 18,   /* it was asked to quit, and the time for that is over */
 	DISKS_INACTIVE = 1 << 19,
+	MEMORY_SENT = 1 << 20,
 };
 
 #define IS(state) (1u << ACTUAL_##state)
@@ -652,6 +653,7 @@ static const struct transition table[] = {
 
 	/* a save: the memory is written into an image */
 	{LIFE_SAVES, IS(RUNNING) | IS(PAUSED), 0, 0, ACTUAL_SAVING},
+	{LIFE_SAVE_MISSED, IS(SAVING), MEMORY_SENT, 0, ACTUAL_PAUSED},
 	{LIFE_SAVE_MISSED, IS(SAVING), 0, 0, ACTUAL_RUNNING},
 	{LIFE_SAVE_OVER, IS(SAVING), 0, 0, ACTUAL_PAUSED, .also = on_domain_save_finished},
 
@@ -684,7 +686,7 @@ static unsigned evaluate_lifecycle_guards(const struct domain_life *l, const str
 	       (l->pending == 0 ? IDLE : 0) | (e->disowned ? DISOWNED : 0) |
 	       (run->lives && !MUTANT(end_not_awaited) ? QEMU_ALIVE : 0) |
 	       (run->quit_at_ms != 0 && e->now_ms >= run->quit_at_ms ? QUIT_DUE : 0) |
-	       (run->disks_away ? DISKS_INACTIVE : 0);
+	       (run->disks_away ? DISKS_INACTIVE : 0) | (run->memory_sent ? MEMORY_SENT : 0);
 }
 
 static const struct transition *find_lifecycle_transition(const struct domain_life *l, const struct life_event *e)

@@ -309,6 +309,20 @@ static void test_stopping_domain_ignores_late_lifecycle_events(void **state)
 		}
 }
 
+static void test_refused_save_remembers_that_memory_was_sent(void **state)
+{
+	goal.goal = GOAL(PAUSED);
+	life.generation = 3;
+	life.actual = ACTUAL_PAUSED;
+	DOES(on(LIFE_SAVES, 0));
+	DOES(on(LIFE_SAVE_OVER, 0));
+	DOES(on(LIFE_SAVES, 0));
+	DOES(on(LIFE_SAVE_MISSED, 0));
+	pass();
+	assert_true(life.run.memory_sent);
+	assert_int_equal(life.actual, ACTUAL_PAUSED);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -323,6 +337,7 @@ int main(void)
 		cmocka_unit_test_setup(test_paused_guest_activates_disks_on_destination, setup),
 		cmocka_unit_test_setup(test_adopted_domain_state_follows_qemu_run_state, setup),
 		cmocka_unit_test_setup(test_stopping_domain_ignores_late_lifecycle_events, setup),
+		cmocka_unit_test_setup(test_refused_save_remembers_that_memory_was_sent, setup),
 	};
 	int rc = cmocka_run_group_tests(tests, NULL, NULL);
 
