@@ -205,17 +205,26 @@ static int replica_volume_index(const Gantry__AsyncReplica *replica, const Gantr
 	return -1;
 }
 
+/* replica may be NULL, or lack the volume. */
+static void drop_volume_from_replica(struct model_apply *a, Gantry__AsyncReplica *replica, const Gantry__Volume *v,
+				     bool detached)
+{
+	int k = replica_volume_index(replica, v);
+
+	if (k < 0)
+		return;
+	drop_replica_volume(a, replica, (size_t)k, detached);
+	on_replica_volumes_changed(a, replica);
+}
+
 /* A stopped domain keeps a detached volume in its replica, where the file would be in the way of a new one. */
 static void drop_volume_from_former_users(struct model_apply *a, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Domain *d = a->s->domains[i];
-		int k = replica_volume_index(d->replica, v);
 
-		if (k < 0 || derived_disk_of_volume(d->spec, v))
-			continue;
-		drop_replica_volume(a, d->replica, (size_t)k, false);
-		on_replica_volumes_changed(a, d->replica);
+		if (!derived_disk_of_volume(d->spec, v))
+			drop_volume_from_replica(a, d->replica, v, false);
 	}
 }
 
@@ -304,14 +313,10 @@ void model__async_replica_volume_gone(struct model_apply *a, const Gantry__Volum
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Domain *d = a->s->domains[i];
-		int k = replica_volume_index(d->replica, v);
 
 		if (replica_volume_index(d->promoted_replica, v) >= 0)
 			clear_promoted_replica(a, d);
-		if (k < 0)
-			continue;
-		drop_replica_volume(a, d->replica, (size_t)k, true);
-		on_replica_volumes_changed(a, d->replica);
+		drop_volume_from_replica(a, d->replica, v, true);
 	}
 	release_detached_replicas(a, v, v->state == VOL(DELETING));
 }
@@ -467,7 +472,6 @@ static void exchange_replica_hosts(struct model_apply *a, Gantry__Domain *d, boo
 	char *former = replica->from;
 
 	mark_snapshots_lost(a, d);
-	model__mark_backups_outdated(d);
 	model__remember_nvram_location(a, d);
 	for (size_t i = replica->n_volumes; i-- > 0;) {
 		Gantry__Volume *v = promotable_volume(a->m, d, replica->volumes[i]);
@@ -733,6 +737,7 @@ static int undo_promotion(struct model_apply *a, Gantry__Domain *d, bool force)
 				     d->spec->name, d->replica->from, d->replica->host);
 	model__log_event(a, WARNING, "domain", d->spec->name, "replica-promoted", "%s has its former disks on %s again",
 			 d->spec->name, d->replica->host);
+	model__mark_backups_outdated(d);
 	exchange_replica_hosts(a, d, false);
 	return 0;
 }
