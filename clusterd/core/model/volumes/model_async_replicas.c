@@ -294,6 +294,16 @@ static void clear_promoted_replica(struct model_apply *a, Gantry__Domain *d)
 	if (!d->promoted_replica)
 		return;
 	gantry__async_replica__free_unpacked(TAKE_PTR(d->promoted_replica), NULL);
+	/* The former disks have kept their sizes for an undo. */
+	for (size_t i = 0; d->replica && i < d->replica->n_volumes; i++) {
+		Gantry__ReplicatedVolume *c = d->replica->volumes[i];
+		const Gantry__Volume *v = model_volume(a->m, c->pool, c->name);
+
+		if (!v || c->size_bytes >= v->size_bytes)
+			continue;
+		c->size_bytes = v->size_bytes;
+		d->replica->epoch = a->index;
+	}
 	model__mark_host_dirty(a);
 }
 
@@ -329,7 +339,7 @@ void model__async_replica_volume_changed(struct model_apply *a, const Gantry__Vo
 
 		if (k < 0)
 			continue;
-		if (replica->volumes[k]->size_bytes < v->size_bytes)
+		if (!a->s->domains[i]->promoted_replica && replica->volumes[k]->size_bytes < v->size_bytes)
 			replica->volumes[k]->size_bytes = v->size_bytes;
 		replica->epoch = a->index;
 		model__mark_host_dirty(a);
@@ -473,18 +483,20 @@ static void exchange_replica_hosts(struct model_apply *a, Gantry__Domain *d, boo
 
 	mark_snapshots_lost(a, d);
 	model__remember_nvram_location(a, d);
-	for (size_t i = replica->n_volumes; i-- > 0;) {
-		Gantry__Volume *v = promotable_volume(a->m, d, replica->volumes[i]);
-
-		if (!v) {
+	for (size_t i = replica->n_volumes; i-- > 0;)
+		if (!promotable_volume(a->m, d, replica->volumes[i]))
 			drop_replica_volume(a, replica, i, true);
-			continue;
-		}
-		pb_set_string(&v->host, replica->host);
-		v->size_bytes = replica->volumes[i]->size_bytes;
-	}
-	clear_promoted_replica(a, d);
+	gantry__async_replica__free_unpacked(d->promoted_replica, NULL);
 	d->promoted_replica = finishes ? pb_clone(replica) : NULL;
+	for (size_t i = 0; i < replica->n_volumes; i++) {
+		Gantry__ReplicatedVolume *c = replica->volumes[i];
+		Gantry__Volume *v = model_volume(a->m, c->pool, c->name);
+		uint64_t former_bytes = v->size_bytes;
+
+		pb_set_string(&v->host, replica->host);
+		v->size_bytes = c->size_bytes;
+		c->size_bytes = former_bytes;
+	}
 	replica->from = replica->host;
 	replica->host = former;
 	set_replica_missing(a, d, "");

@@ -733,6 +733,37 @@ static void test_detached_volume_is_replicated_for_its_next_domain(void **state)
 	assert_string_equal(work(f, "hostC", NULL), "+log");
 }
 
+/* As after a resize to 2 MiB and a revert. The promoted volume then grows to 4 MiB. */
+static void promote_larger_replica(struct fixture *f)
+{
+	stops(f, "destroy");
+	db1(f)->replica->volumes[0]->size_bytes = 2097152;
+	fixture_ok(f, REPLICATION_PROMOTE);
+	assert_int_equal(model_volume(&f->m, "ssd", "db1")->size_bytes, 2097152);
+	fixture_ok(f, "{'volume_resize': {'pool': 'ssd', 'name': 'db1', 'size_bytes': 4194304}}");
+	work(f, "hostC", NULL);
+}
+
+static void test_undone_promotion_restores_volume_size(void **state)
+{
+	struct fixture *f = *state;
+
+	promote_larger_replica(f);
+	fixture_ok(f, PROMOTE(", 'undo': true, 'force': true"));
+	assert_int_equal(model_volume(&f->m, "ssd", "db1")->size_bytes, 1048576);
+}
+
+static void test_former_disks_grow_once_promoted_replica_runs(void **state)
+{
+	struct fixture *f = *state;
+
+	promote_larger_replica(f);
+	fixture_ok(f, "{'domain_start': {'domain': 'db1'}}");
+	fixture_ok(f, PLACE("hostC", 2));
+	runs(f);
+	assert_int_equal(db1(f)->replica->volumes[0]->size_bytes, 4194304);
+}
+
 static void test_undone_promotion_outdates_backup_of_stopped_domain(void **state)
 {
 	struct fixture *f = *state;
@@ -836,6 +867,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_volume_that_is_attached_again_gets_new_replica, start_detached,
 						end),
 		cmocka_unit_test_setup_teardown(test_detached_volume_is_replicated_for_its_next_domain, start_detached,
+						end),
+		cmocka_unit_test_setup_teardown(test_undone_promotion_restores_volume_size, start_replicated, end),
+		cmocka_unit_test_setup_teardown(test_former_disks_grow_once_promoted_replica_runs, start_replicated,
 						end),
 		cmocka_unit_test_setup_teardown(test_undone_promotion_outdates_backup_of_stopped_domain,
 						start_replicated, end),
