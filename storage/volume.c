@@ -317,13 +317,16 @@ static int delete_partial_volume(struct volume_task *t, struct pool_fs *fs, cons
 	return rc == -ENOENT ? 0 : prefix_volume_error(t, rc);
 }
 
-static int delete_volume_and_locks(struct volume_task *t, struct pool_fs *fs, const char *file)
+static int delete_volume_and_locks(struct volume_task *t, struct pool_fs *fs, const char *file, const char *half)
 {
 	const struct volume_ops *volumes = fs->driver->volumes;
 	int rc = pool_is_replicated(t->pool) ? 0 : fs->driver->locks->remove(fs, t->volume, &t->err);
 
 	if (rc == 0)
 		rc = volumes->remove(fs, file, &t->err);
+	/* A secondary replica can be dropped before its creation is complete. */
+	if (rc == -ENOENT)
+		rc = volumes->remove(fs, half, &t->err);
 	return rc == -ENOENT ? 0 : prefix_volume_error(t, rc);
 }
 
@@ -354,7 +357,7 @@ static int run_volume_task_stage(struct volume_task *t, struct pool_fs *fs, cons
 		return prefix_volume_error(t, volumes->forget_maker(fs, file, t->volume->task_id, &t->err));
 	case STAGE_DELETE:
 		return t->volume->half ? delete_partial_volume(t, fs, file, half)
-				       : delete_volume_and_locks(t, fs, file);
+				       : delete_volume_and_locks(t, fs, file, half);
 	case STAGE_EXPORT_BEGIN:
 		if (pool_is_replicated(t->pool))
 			return 0;

@@ -42,6 +42,13 @@ static void test_volumes_are_made_and_deleted(void **state)
 	assert_int_equal(delete_volume("two", "raw1", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW), 0);
 }
 
+static void test_deleting_unfinished_volume_removes_partial_file(void **state)
+{
+	put_file("one/dropped.raw.copy", "half", 0644);
+	assert_int_equal(delete_volume("one", "dropped", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW), 0);
+	assert_int_equal(file_size("one/dropped.raw.copy"), -1);
+}
+
 static void test_volume_create_does_not_overwrite_existing_file(void **state)
 {
 	put_file("one/web1.qcow2", "precious", 0644);
@@ -674,6 +681,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		ON_LOOP(test_volumes_are_made_and_deleted),
+		ON_LOOP(test_deleting_unfinished_volume_removes_partial_file),
 		ON_LOOP(test_volume_create_does_not_overwrite_existing_file),
 		ON_LOOP(test_interrupted_volume_create_starts_over),
 		ON_LOOP(test_volume_create_is_idempotent_only_for_same_task),
