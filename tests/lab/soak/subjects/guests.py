@@ -86,7 +86,8 @@ def prefix_of(uuid):
 
 
 class Guests(Subject):
-    """states: by UUID, as of the time `compared`. ticks: the last one of each guest, by prefix_of() its UUID."""
+    """states: by UUID, as of the time `compared`. ticks: the last one of each guest, by prefix_of() its UUID.
+    booted: by UUID, the time of the last tick before the current boot."""
 
     excused = {
         "POST domains/{}/screenshot": "changes nothing",
@@ -96,7 +97,7 @@ class Guests(Subject):
     }
 
     def begin_episode(self):
-        self.ticks, self.heard = {}, time.monotonic()
+        self.ticks, self.booted, self.heard = {}, {}, time.monotonic()
         self._remember_states()
 
     # ---- starting and stopping
@@ -213,6 +214,10 @@ class Guests(Subject):
             OVERRIDING.match(request.route) or ENDING.match(request.route) or request.body.get("discard")
             for request in self._requests(domain["uuid"], since)
         )
+        # A reboot stays pending until the guest reacts, for example after a pause.
+        pending = self._requests(domain["uuid"], self.booted.get(domain["uuid"], 0))
+        is_requested |= any(request.route == "POST domains/{}/reboot" for request in pending)
+        self.booted[domain["uuid"]] = last_heard
         message = f"{domain['name']} has booted again; its last guest ran {time.monotonic() - last_heard:.0f} s ago"
         # A drain, or the recovery from a fault, goes on until the cluster has settled.
         require(is_requested or self._is_disturbed(min(since, self.compared)), "reboot-without-cause", message)
