@@ -63,7 +63,7 @@ bool storage_disk_needs_lease(const Gantry__Disk *disk);
 int storage_leases_add_disk(struct storage_lease_set *ls, const Gantry__Disk *disk, storage_cb cb, void *data,
 			    struct err *err);
 /* Releases the lease of one disk. -ENOENT: the set does not have it. cb gets the errors of lease_release_on_volume().
- */
+ * After an error the lease is no longer renewed, and the set retries the release, except on LVM. */
 int storage_leases_remove_disk(struct storage_lease_set *ls, const Gantry__Disk *disk, storage_cb cb, void *data);
 /* Adds the UEFI variables in this pool, while they move from one pool to another. Fails like storage_leases_add_disk().
  */

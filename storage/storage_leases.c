@@ -27,6 +27,7 @@ struct lease_item {
 	Gantry__Volume *known; /* as in struct volume_lock */
 	bool beside;	       /* it is a small file beside the volumes, which QEMU writes as well */
 	bool new_clients;      /* volume_lock.new_clients, until a renewal takes it along */
+	bool releasing;	       /* its disk was removed, and the release has not succeeded yet */
 };
 
 struct batch {
@@ -179,6 +180,7 @@ static struct batch *volume_lease_batch_new(struct storage_lease_set *ls, storag
 static bool lease_batch_covers_volume(const struct batch *s, const struct lease_item *item)
 {
 	return item->volume && !pool_is_replicated(storage__pool_spec(item->pool)) &&
+	       (!item->releasing || s->work == release_work || s->work == drop_work) &&
 	       (s->work != hand_over_work || storage__pool_driver(item->pool)->locks->hand_over) &&
 	       (s->work != pass_to_successor_work || storage__pool_driver(item->pool)->locks->pass_to_successor);
 }
@@ -323,6 +325,44 @@ static void invoke_lease_batch_callback(struct batch *s)
 		s->cb(s->data, s->rc, s->rc < 0 ? &s->err : NULL);
 }
 
+static struct batch *lease_batch_for_one_volume(struct storage_lease_set *ls, size_t i, storage_work work,
+						void (*done)(struct batch *), storage_cb cb, void *data)
+{
+	struct batch *s = volume_lease_batch_new(ls, work, done, cb, data);
+
+	s->at = i;
+	s->end = i + 1;
+	return s;
+}
+
+/* ---- the release of one lease ---- */
+
+static void on_disk_lease_released(struct batch *s)
+{
+	struct lease_item *item = &s->set->items[s->end - 1];
+
+	if (s->rc == 0 && item->releasing)
+		free_volume_lease_fields(item);
+	invoke_lease_batch_callback(s);
+}
+
+static int release_removed_disk_lease(struct storage_lease_set *ls, size_t i, storage_cb cb, void *data)
+{
+	if (i == ls->n)
+		return -ENOENT;
+	ls->items[i].releasing = true;
+	submit_volume_lease_batch(lease_batch_for_one_volume(ls, i, release_work, on_disk_lease_released, cb, data));
+	return 0;
+}
+
+/* A lock without hand_over() belongs to the host, where another domain may be using it by now. */
+static void retry_failed_lease_releases(struct storage_lease_set *ls)
+{
+	for (size_t i = 0; i < ls->n; i++)
+		if (ls->items[i].releasing && storage__pool_driver(ls->items[i].pool)->locks->hand_over)
+			release_removed_disk_lease(ls, i, NULL, NULL);
+}
+
 /* ---- renewal ---- */
 
 static void on_volume_leases_renewed(struct batch *s)
@@ -332,6 +372,7 @@ static void on_volume_leases_renewed(struct batch *s)
 
 	if (!ls->held || ls->given_up)
 		return;
+	retry_failed_lease_releases(ls);
 	if (s->rc == 0) {
 		ls->renewed_ms = now;
 		ls->loss_reported = false;
@@ -512,16 +553,6 @@ int storage_leases_acquire(struct storage *st, const struct storage_lease_reques
 
 /* ---- single disks ---- */
 
-static struct batch *lease_batch_for_one_volume(struct storage_lease_set *ls, size_t i, storage_work work,
-						void (*done)(struct batch *), storage_cb cb, void *data)
-{
-	struct batch *s = volume_lease_batch_new(ls, work, done, cb, data);
-
-	s->at = i;
-	s->end = i + 1;
-	return s;
-}
-
 static void on_disk_lease_rolled_back(struct batch *s)
 {
 	free_volume_lease_fields(&s->set->items[s->end - 1]);
@@ -542,13 +573,6 @@ static void on_disk_lease_acquired(struct batch *s)
 	submit_volume_lease_batch(undo);
 }
 
-static void on_disk_lease_released(struct batch *s)
-{
-	if (s->rc == 0)
-		free_volume_lease_fields(&s->set->items[s->end - 1]);
-	invoke_lease_batch_callback(s);
-}
-
 /* disk: NULL for the UEFI variables. Returns ls->n if the set does not have it. */
 static size_t find_disk_lease_index(const struct storage_lease_set *ls, const Gantry__Disk *disk, const char *pool)
 {
@@ -567,6 +591,12 @@ static int acquire_added_disk_lease(struct storage_lease_set *ls, const Gantry__
 	size_t i = find_disk_lease_index(ls, disk, pool);
 	int rc;
 
+	if (i < ls->n && ls->items[i].releasing) {
+		ls->items[i].releasing = false;
+		submit_volume_lease_batch(
+			lease_batch_for_one_volume(ls, i, take_work, on_disk_lease_acquired, cb, data));
+		return 0;
+	}
 	/* The guest had ejected the disk without being asked, and the disk comes back. */
 	if (i < ls->n) {
 		submit_volume_lease_batch(
@@ -584,14 +614,6 @@ static int acquire_added_disk_lease(struct storage_lease_set *ls, const Gantry__
 		submit_volume_lease_batch(
 			lease_batch_for_one_volume(ls, i, take_work, on_disk_lease_acquired, cb, data));
 	return rc;
-}
-
-static int release_removed_disk_lease(struct storage_lease_set *ls, size_t i, storage_cb cb, void *data)
-{
-	if (i == ls->n)
-		return -ENOENT;
-	submit_volume_lease_batch(lease_batch_for_one_volume(ls, i, release_work, on_disk_lease_released, cb, data));
-	return 0;
 }
 
 int storage_leases_add_disk(struct storage_lease_set *ls, const Gantry__Disk *disk, storage_cb cb, void *data,

@@ -384,16 +384,16 @@ static void on_disk_lease_removed(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 	struct domain_change *c = d->change;
+	uint64_t now = host_now_ms(d->host);
 
-	if (rc == 0) {
-		c->leased = false;
+	if (rc < 0 && now < c->until_ms) {
+		c->again_ms = now + CHANGE_QUERY_MS;
 		return;
 	}
-	c->again_ms = host_now_ms(d->host) + CHANGE_QUERY_MS;
-	if (host_now_ms(d->host) < c->until_ms)
-		return;
-	log_warning("domain %s: the lease of a detached disk could not be released: %s", d->name, err->text);
+	if (rc < 0)
+		log_warning("domain %s: the lease of a detached disk could not be released: %s", d->name, err->text);
 	c->leased = false;
+	c->until_ms = now; /* a slow pool must not count as a silent QEMU */
 }
 
 static const Gantry__Disk *disk_being_hotplugged(const struct domain *d)

@@ -1,4 +1,5 @@
 /* Taking several leases on the loop, with real directories: owners, and the order of takeovers. */
+#include "lib/base/cleanup.h"
 #include "tests/unit/storage_async_fixture.h"
 
 static Gantry__DomainSpec *two_disks(void)
@@ -206,6 +207,27 @@ static void test_disk_hotplug_keeps_leases_of_other_disks(void **state)
 	gantry__domain_spec__free_unpacked(other, NULL);
 }
 
+static void test_failed_release_of_detached_disk_is_retried(void **state)
+{
+	Gantry__DomainSpec *s = two_disks();
+	struct storage_lease_set *a = take(host_a, s, 1);
+	_cleanup_free_ char *records = str_printf("%s/two/.gantry/data", directory);
+	_cleanup_free_ char *aside = str_printf("%s.aside", records);
+
+	assert_int_equal(rename(records, aside), 0);
+	assert_int_equal(symlink("data", records), 0); /* a loop */
+	assert_int_equal(storage_leases_remove_disk(a, s->disks[1], on_reply, &replies[0]), 0);
+	assert_true(wait_reply(&replies[0], 5) < 0);
+	assert_int_equal(unlink(records), 0);
+	assert_int_equal(rename(aside, records), 0);
+	for (unsigned ms = 0; ms < 2 * LEASE_RENEW_MS; ms++, usleep(1000))
+		uv_run(&loop, UV_RUN_NOWAIT);
+	assert_lease("two", "data", "free");
+	assert_lease("one", "web1", "held by hostA");
+	release(a);
+	gantry__domain_spec__free_unpacked(s, NULL);
+}
+
 static void test_domain_without_volumes_needs_no_lease(void **state)
 {
 	Gantry__DomainSpec *s = spec_new();
@@ -339,6 +361,7 @@ int main(void)
 		ON_LOOP(test_volume_leases_are_handed_over_for_migration_and_can_be_reclaimed),
 		ON_LOOP(test_fenced_host_loses_its_leases_and_notices),
 		ON_LOOP(test_disk_hotplug_keeps_leases_of_other_disks),
+		ON_LOOP(test_failed_release_of_detached_disk_is_retried),
 		ON_LOOP(test_domain_without_volumes_needs_no_lease),
 		ON_LOOP(test_cancelled_acquire_leaves_no_lease_held),
 		ON_LOOP(test_lease_operations_run_in_request_order),
