@@ -38,6 +38,7 @@
 
 #define CHANGE_GUEST_MS 20000
 #define CHANGE_TRAY_MS 5000 /* for the guest to unlock a drive */
+#define CHANGE_NODE_MS 3000 /* after either, for QEMU to release a block node */
 
 /* One difference that is being resolved. */
 struct domain_change {
@@ -445,6 +446,45 @@ static const char *unplug_refusal_reason(enum qemu_step_kind kind)
 				      : "the guest does not release it: has it booted, and does it support hot-plug?";
 }
 
+static int plan_disk_hotplug_qmp_steps(struct domain *d, const Gantry__DomainSpec *spec, size_t at,
+				       struct qemu_steps *ret, struct err *err)
+{
+	struct qemu_args_disk *disks = mem_alloc((spec->n_disks + 1) * sizeof(*disks));
+	const struct qemu_args_host host = {.disks = disks, .uid = d->uid};
+	const Gantry__Disk *disk = spec->disks[at];
+	_cleanup_free_ char *uri = NULL;
+	int rc = 0;
+
+	if (*disk->script)
+		uri = hotplug_devs_block_dev_path(d, disk->vdev);
+	else if (disk->pool[0] != '\0' && !disk->empty)
+		rc = domain_disk_uri(d, disk, &uri, err);
+	else
+		uri = str_dup(disk->path);
+	disks[at].uri = uri;
+	domain_tuning_for_disk(d, disk, &disks[at]);
+	if (rc == 0)
+		rc = domain_nfs_prepare_hotplug(d, disk, err);
+	if (rc == 0)
+		rc = disk->cdrom ? qemu_plug_plan_change_medium(spec, at, &host, ret, err)
+				 : qemu_plug_plan_attach_disk(spec, at, &host, ret, err);
+	free(disks);
+	return rc;
+}
+
+/* The next disk with this vdev would get a node that stays, so the domain keeps the disk and its lease. */
+static void fail_on_busy_block_node(struct domain *d, const char *reason)
+{
+	struct domain_change *c = d->change;
+	struct err err;
+
+	if (c->diff.op == DIFF_DISK_DETACH && plan_disk_hotplug_qmp_steps(d, d->spec, c->diff.at, &c->undo, &err) < 0) {
+		log_warning("domain %s: the disk cannot be attached again: %s", d->name, err.text);
+		qemu_steps_clear(&c->undo);
+	}
+	fail_live_reconfig(d, reason);
+}
+
 static void on_hotplug_qmp_step_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
@@ -452,18 +492,18 @@ static void on_hotplug_qmp_step_reply(void *data, int rc, json_t *ret, const str
 	struct qemu_steps *steps = c->failed ? &c->undo : &c->steps;
 	const struct qemu_step *step = &steps->v[c->step];
 	uint64_t now = host_now_ms(d->host);
+	uint64_t until_ms = c->until_ms + (step->kind == QEMU_STEP_CLOSE_NODE ? CHANGE_NODE_MS : 0);
 	enum qemu_step_result result = qemu_plug_classify_qmp_reply(step->kind, rc);
 
 	if (result == QEMU_STEP_DONE) {
 		c->step++;
-	} else if (result == QEMU_STEP_AGAIN && now < c->until_ms) {
+	} else if (result == QEMU_STEP_AGAIN && now < until_ms) {
 		c->again_ms = now + CHANGE_QUERY_MS;
 		/* If the guest has unlocked the tray in the meantime, the tray has to be opened too, which is the step
 		 * before. */
 		c->step -= step->kind == QEMU_STEP_TRAY ? 1 : 0;
-	} else if (step->kind == QEMU_STEP_CLOSE_NODE) {
-		log_warning("domain %s: QEMU keeps the image of a removed disk open: %s", d->name, err->text);
-		c->step++;
+	} else if (step->kind == QEMU_STEP_CLOSE_NODE && !c->failed) {
+		fail_on_busy_block_node(d, err->text);
 	} else if (c->failed) {
 		log_warning("domain %s: %s could not be undone: %s", d->name, step->command,
 			    rc < 0 ? err->text : "the guest does not agree");
@@ -537,32 +577,6 @@ static void advance_live_reconfig(struct domain *d)
 }
 
 /* ---- the start of one difference ---- */
-
-static int plan_disk_hotplug_qmp_steps(struct domain *d, const Gantry__DomainSpec *spec, size_t at,
-				       struct qemu_steps *ret, struct err *err)
-{
-	struct qemu_args_disk *disks = mem_alloc((spec->n_disks + 1) * sizeof(*disks));
-	const struct qemu_args_host host = {.disks = disks, .uid = d->uid};
-	const Gantry__Disk *disk = spec->disks[at];
-	_cleanup_free_ char *uri = NULL;
-	int rc = 0;
-
-	if (*disk->script)
-		uri = hotplug_devs_block_dev_path(d, disk->vdev);
-	else if (disk->pool[0] != '\0' && !disk->empty)
-		rc = domain_disk_uri(d, disk, &uri, err);
-	else
-		uri = str_dup(disk->path);
-	disks[at].uri = uri;
-	domain_tuning_for_disk(d, disk, &disks[at]);
-	if (rc == 0)
-		rc = domain_nfs_prepare_hotplug(d, disk, err);
-	if (rc == 0)
-		rc = disk->cdrom ? qemu_plug_plan_change_medium(spec, at, &host, ret, err)
-				 : qemu_plug_plan_attach_disk(spec, at, &host, ret, err);
-	free(disks);
-	return rc;
-}
 
 static size_t disk_index_in_spec(const Gantry__DomainSpec *spec, const char *vdev)
 {

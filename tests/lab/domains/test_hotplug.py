@@ -2,10 +2,12 @@
 on every host."""
 
 import itertools
+import json
 import os
 import time
 
 import pytest
+from lab.support.agent_qmp import with_agent_qmp
 
 from labkit.cluster import wait_until
 from labkit.codes import Status, assert_refused
@@ -72,6 +74,20 @@ def test_next_agent_completes_attachment_of_nic_that_qemu_has(cluster, guest):
     cluster.ctl("migrate", guest, "hostA" if cluster.domain(guest)["host"] != "hostA" else "hostB")
     has(cluster, guest, "cat /sys/class/net/*/address", "00:16:3e:77:00:03")
     cluster.ctl("network-detach", guest, "00:16:3e:77:00:03")
+
+
+def test_disk_stays_attached_while_its_block_node_is_in_use(cluster, guest):
+    def on_holder(command, **arguments):
+        line = json.dumps({"execute": command, "arguments": {"node-name": "holder", **arguments}, "id": 0}) + "\n"
+        with_agent_qmp(cluster, cluster.domain(guest)["host"], "qmp.sock", f"qmp.send({line.encode()})")
+
+    cluster.ctl("block-attach", guest, "vms/data,raw,xvdb,rw")
+    has(cluster, guest, "ls /sys/block", "vdb")
+    on_holder("blockdev-add", driver="raw", file="disk-xvdb")
+    assert "in use" in refused(cluster, "block-detach", guest, "xvdb")
+    has(cluster, guest, "dd if=/dev/vdb of=/dev/null bs=1M count=8", "8+0 records in")
+    on_holder("blockdev-del")
+    cluster.ctl("block-detach", guest, "xvdb")
 
 
 def test_cdrom_insert_and_eject(cluster, guest):

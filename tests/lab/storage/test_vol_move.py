@@ -6,22 +6,13 @@ import time
 
 import pytest
 from lab.support import uefi_guest
+from lab.support.agent_qmp import with_agent_qmp
 
 from labkit.cluster import POOL, STORE, wait_until
 from labkit.codes import Status, assert_refused
 
 FAULT = "/run/gantry/fault"
 SECOND = "second"
-# QEMU serves one client on each monitor, so this borrows the agent's socket as `qmp`, with pidfd_getfd(2).
-BORROW_QMP = """
-import contextlib, ctypes, os, socket, sys
-agent = os.pidfd_open(int(sys.argv[1]))
-for fd in os.listdir(f"/proc/{sys.argv[1]}/fd"):
-    with contextlib.suppress(OSError, ValueError):
-        borrowed = socket.socket(fileno=ctypes.CDLL(None).syscall(438, agent, int(fd), 0))
-        if str(borrowed.getpeername()).endswith(sys.argv[2]):
-            qmp = borrowed
-"""
 
 
 @pytest.fixture(scope="module")
@@ -127,11 +118,6 @@ def outcome(cluster, task):
 
     wait_until(f"task {task} has ended", lambda: state() != "running", 60)
     return state()
-
-
-def with_agent_qmp(cluster, host, monitor, statement):
-    pid = cluster.lab.services(host)["gantry-agent"]["pid"]
-    cluster.lab.exec(host, ["/usr/bin/python3", "-c", BORROW_QMP + statement, str(pid), monitor])
 
 
 def test_volume_move_rejects_mirror_that_ended_before_the_pause(cluster, guest, guest_stays_intact):
