@@ -371,6 +371,7 @@ static void apply_changed_spec(struct model_apply *a, Gantry__Domain *d, Gantry_
 	next_spec_merge(d->next_spec, d->spec, spec);
 	gantry__domain_spec__free_unpacked(d->spec, NULL);
 	d->spec = spec;
+	a->clones_changed = true; /* a live restore may have lost its disk */
 	model__prune_pending_edits(d);
 	model__invalidate_host_allocs(a->m);
 }

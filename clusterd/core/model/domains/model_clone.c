@@ -634,6 +634,19 @@ static void update_clone_state(struct model_apply *a, Gantry__Task *task, Gantry
 		finish_clone_after_start(a, task, clone, d);
 }
 
+/* Fails a live restore that has nothing left to fill, but is not complete. */
+static void fail_abandoned_live_restore(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone)
+{
+	if (!model_domain_by_uuid(a->m, clone->uuid))
+		fail_clone(a, task, clone, WHY(a, UNDEFINED_MEANWHILE));
+	if (is_live_restoring(a->m, clone))
+		return;
+	for (size_t i = 0; i < a->s->n_volumes && clone->state == CLONE(DONE); i++)
+		if (a->s->volumes[i]->fill_task == task->id)
+			fail_clone(a, task, clone,
+				   WHY_TEXT(a, "a disk was detached before it was completely restored"));
+}
+
 static void advance_clone_task(struct model_apply *a, Gantry__Task *task)
 {
 	size_t failed = 0, left = 0, first = 0;
@@ -644,9 +657,8 @@ static void advance_clone_task(struct model_apply *a, Gantry__Task *task)
 
 		if (clone->state == CLONE(MAKING) || clone->state == CLONE(STARTING))
 			update_clone_state(a, task, clone);
-		else if (clone->state == CLONE(DONE) && task->kind == KIND(BACKUP_RESTORE) &&
-			 !model_domain_by_uuid(a->m, clone->uuid))
-			fail_clone(a, task, clone, WHY(a, UNDEFINED_MEANWHILE));
+		else if (clone->state == CLONE(DONE) && task->kind == KIND(BACKUP_RESTORE))
+			fail_abandoned_live_restore(a, task, clone);
 		left += clone->state == CLONE(MAKING) || clone->state == CLONE(STARTING) ||
 			is_live_restoring(a->m, clone);
 		if (clone->state == CLONE(FAILED) && failed++ == 0)

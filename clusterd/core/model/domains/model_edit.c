@@ -33,6 +33,12 @@ static void discard_pending_edits(Gantry__Domain *d)
 	d->next_spec = NULL;
 }
 
+static void on_disks_edited(struct model_apply *a, Gantry__Domain *d)
+{
+	model__mark_backups_outdated(d);
+	a->clones_changed = true; /* a live restore may have lost its disk */
+}
+
 void model__apply_pending_edits(struct model_apply *a, Gantry__Domain *d)
 {
 	if (!d->next_spec || *d->host || model_saved_image_of_domain(a->m, d))
@@ -44,7 +50,7 @@ void model__apply_pending_edits(struct model_apply *a, Gantry__Domain *d)
 			pb_field_swap(d->spec, d->next_spec, f);
 	}
 	if (pb_strings_contain(d->pending, d->n_pending, "disks"))
-		model__mark_backups_outdated(d);
+		on_disks_edited(a, d);
 	model__firewall_mark_dirty(a);
 	discard_pending_edits(d);
 }
@@ -209,7 +215,7 @@ void model__apply_or_defer_edits(struct model_apply *a, Gantry__Domain *d, Gantr
 		if (!waits || next_spec_is_metadata_change(f, d->spec, next)) {
 			pb_field_swap(d->spec, next, f);
 			if (model_str_equal(f->name, "disks"))
-				model__mark_backups_outdated(d);
+				on_disks_edited(a, d);
 			buf_printf(now, "%s%s", now->len ? ", " : "", setting_name(f));
 		} else {
 			pb_string_append(&d->pending, &d->n_pending, f->name);

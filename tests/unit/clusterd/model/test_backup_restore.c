@@ -396,6 +396,21 @@ static void test_undefining_domain_aborts_live_restore(void **state)
 	end(&w);
 }
 
+static void test_detaching_its_disks_aborts_live_restore(void **state)
+{
+	struct world w;
+	uint64_t task = start_live(&w);
+	_cleanup_free_ char *first = filled(&w.f, "web", "hostA");
+
+	fixture_ok(&w.f, first);
+	fixture_ok(&w.f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
+	fixture_ok(&w.f,
+		   "{'domain_report': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 1, 'state': 'stopped'}}");
+	fixture_ok(&w.f, "{'domain_change': {'domain': 'web', 'detach_disk': 'xvdb'}}");
+	assert_int_equal(model_task(&w.f.m, task)->state, TASK(FAILED));
+	end(&w);
+}
+
 /* Nobody else may say that a volume is to be filled: it would never be complete. */
 static void test_live_restore_into_lvm_pool_is_rejected(void **state)
 {
@@ -727,6 +742,7 @@ int main(void)
 		cmocka_unit_test(test_live_restore_ends_when_all_volumes_are_complete),
 		cmocka_unit_test(test_live_restore_blocks_migration_and_snapshots),
 		cmocka_unit_test(test_undefining_domain_aborts_live_restore),
+		cmocka_unit_test(test_detaching_its_disks_aborts_live_restore),
 		cmocka_unit_test(test_live_restore_into_lvm_pool_is_rejected),
 		cmocka_unit_test(test_live_restore_completes_read_only_disk_before_start),
 		cmocka_unit_test(test_failed_restore_deletes_its_read_only_volume),
