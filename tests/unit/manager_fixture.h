@@ -1,4 +1,4 @@
-/* The leader's manager on the three hosts of model_fixture.h. */
+/* The leader's manager on the three hosts of model_fixture.h, and on node 4 if a test adds it. */
 #pragma once
 
 #include "clusterd/core/manager/manager.h"
@@ -8,12 +8,13 @@
  * each second. */
 static inline void lead_with_agents(struct fixture *f, unsigned seconds, void (*agents)(struct fixture *f))
 {
-	static const uint32_t members[] = {1, 2, 3};
+	static const uint32_t members[] = {1, 2, 3, 4};
 	struct manager *mgr = manager_new();
 	struct manager_event e = {.type = MANAGER_EVENT_MEMBERS, .epoch = f->epoch};
 
 	e.u.members.members = e.u.members.synced = e.u.members.nodes = e.u.members.seen = members;
-	e.u.members.n_members = e.u.members.n_synced = e.u.members.n_nodes = e.u.members.n_seen = 3;
+	e.u.members.n_members = e.u.members.n_synced = e.u.members.n_nodes = e.u.members.n_seen =
+		model_host_by_node_id(&f->m, 4) ? 4 : 3;
 	for (unsigned s = 0; s <= seconds; s++) {
 		const struct manager_action *actions;
 		Gantry__Command *commands[64];

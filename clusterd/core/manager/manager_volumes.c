@@ -80,6 +80,20 @@ static bool needs_replica_host(struct manager *mgr, const struct model *m, const
 	       SETTING(m->state, REPLICA_TIMEOUT) * 1000;
 }
 
+/* Returns whether the domain is down and can only start on the host of the secondary replica, because of its other
+ * disks or its saved memory. */
+static bool is_bound_to_secondary(const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d)
+{
+	const Gantry__SavedImage *image;
+
+	if (!d || *d->host || !v->replica || model__find_volume_missing_on_host(m, d->spec, v->replica->host))
+		return false;
+	image = model_saved_image_of_domain(m, d);
+	return model__find_volume_missing_on_host(m, d->spec, v->host) ||
+	       (image && !model__saved_image_in_shared_pool(m, image) &&
+		model_str_equal(image->host, v->replica->host));
+}
+
 static void choose_volume_replica_host(struct manager *mgr, const struct model *m, const Gantry__Volume *v,
 				       const Gantry__Domain *d, const char *beside)
 {
@@ -89,11 +103,14 @@ static void choose_volume_replica_host(struct manager *mgr, const struct model *
 	Gantry__Command *c;
 
 	if (v->state != VOL(READY) || v->move_task || !pool_is_replicated(model_pool(m, v->pool)) ||
-	    !needs_replica_host(mgr, m, v, beside))
+	    !needs_replica_host(mgr, m, v, beside) || is_bound_to_secondary(m, v, d))
 		return;
 	snprintf(id, sizeof(id), "%s/%s", v->pool, v->name);
 	last = manager__get_pending_decision(mgr, "replica", id);
-	host = model_choose_replica_host(m, v, d, v->replica ? 0 : last->host);
+	if (needs_replica_host(mgr, m, v, NULL))
+		host = model_choose_replica_host(m, v, d, v->replica ? 0 : last->host);
+	else /* it works, and any other host would be no better */
+		host = model_can_host_hold_replica(m, model_host(m, beside), v) ? beside : NULL;
 	if (!host || (v->replica && model_str_equal(host, v->replica->host)) ||
 	    !manager__may_repeat_decision(mgr, "replica", id, m->state->applied_epoch, REPLICA_AGAIN_MS))
 		return;

@@ -264,7 +264,7 @@ static const char *rack_of_host(const Gantry__Host *h)
 
 static const char *replica_no_space_reason(const struct model *m, const Gantry__Volume *v, const Gantry__Host *h);
 
-static bool can_host_hold_replica(const struct model *m, const Gantry__Host *h, const Gantry__Volume *v)
+bool model_can_host_hold_replica(const struct model *m, const Gantry__Host *h, const Gantry__Volume *v)
 {
 	return model_is_host_ready(h) && !model_is_host_cordoned(h) && !model_str_equal(h->name, v->host) &&
 	       !pb_strings_contain(h->lost_pools, h->n_lost_pools, v->pool) && !replica_no_space_reason(m, v, h);
@@ -308,7 +308,7 @@ const char *model_choose_replica_host(const struct model *m, const Gantry__Volum
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		struct choice c = {.host = m->state->hosts[i]};
 
-		if (!can_host_hold_replica(m, c.host, v))
+		if (!model_can_host_hold_replica(m, c.host, v))
 			continue;
 		c.has_former = find_leftover_replica(m, v->pool, v->name, c.host->name) != NULL;
 		c.turn = failed ? c.host->node_id - failed - 1 : 0; /* wraps around */
@@ -451,7 +451,7 @@ int model__replica_place(struct model_apply *a, const Gantry__CmdReplicaPlace *c
 	    !model_str_equal(v->replica ? v->replica->host : "", c->instead_of))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' needs no other host for its replica (any more)",
 				     c->pool, c->volume);
-	if (!h || !can_host_hold_replica(a->m, h, v) || model_str_equal(h->name, c->instead_of))
+	if (!h || !model_can_host_hold_replica(a->m, h, v) || model_str_equal(h->name, c->instead_of))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': %s cannot have a replica of it now", c->pool,
 				     c->volume, c->host);
 	/* Nobody could fill the new replica, and the present one may be all that is left. */

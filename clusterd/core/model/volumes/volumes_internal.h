@@ -11,6 +11,8 @@ void model__describe_volume_location(const Gantry__Volume *v, const char *host, 
 /* Returns a new volume whose secondary replica is being created, or NULL. If its domain started before that, all of the
  * volume would have to be copied. */
 const Gantry__Volume *model__find_volume_awaiting_replica(const struct model *m, const Gantry__DomainSpec *spec);
+/* Returns whether the host is ready for a new secondary replica of the volume, and has the capacity. */
+bool model_can_host_hold_replica(const struct model *m, const Gantry__Host *h, const Gantry__Volume *v);
 /* Returns the best host for the volume's secondary replica, or NULL. d: the domain that has the volume, or NULL.
  * failed: the node id of the host that last failed to create it, or 0. After a failure the hosts take turns, but
  * one with other replicas of the domain, or with a former one, still comes first. */

@@ -457,6 +457,52 @@ static void test_best_host_that_cannot_create_replica_is_passed_over(void **stat
 	fixture_end(&f);
 }
 
+/* Cordons hostB, which has the secondary replica of the first disk. */
+static const Gantry__Volume *attach_second_disk(struct fixture *f, const char *primary, const char *secondary)
+{
+	fixture_ok(f, "{'host_mode': {'host': 'hostB', 'mode': 'cordoned'}}");
+	fixture_okf(f, "{'volume_create': {'volume': {'pool': 'ssd', 'name': 'db2', 'size_bytes': 512, 'host': '%s'}}}",
+		    primary);
+	work(f, primary, true);
+	work(f, secondary, true);
+	fixture_ok(f, "{'domain_change': {'domain': 'db1', 'attach_disk': {'vdev': 'xvdb', 'pool': 'ssd', 'volume': "
+		      "'db2'}}}");
+	assert_true(model_volume_is_on_host(model_volume(&f->m, "ssd", "db2"), secondary));
+	return model_volume(&f->m, "ssd", "db2");
+}
+
+static void test_replica_stays_on_the_only_host_with_all_disks_of_a_stopped_domain(void **state)
+{
+	const Gantry__Volume *v;
+	struct fixture f;
+
+	start(&f);
+	v = attach_second_disk(&f, "hostC", "hostA");
+	fixture_ok(&f, "{'host_mode': {'host': 'hostB', 'mode': 'active'}}");
+	lead(&f, 5);
+	assert_true(model_volume_is_on_host(v, "hostA"));
+	fixture_end(&f);
+}
+
+static void test_current_replica_moves_only_to_the_other_replicas_of_its_domain(void **state)
+{
+	const Gantry__Volume *v;
+	struct fixture f;
+
+	start(&f);
+	v = attach_second_disk(&f, "hostA", "hostC");
+	fixture_ok(&f, "{'host_add': {'host': {'node_id': 4, 'name': 'hostD', 'address': '10.79.0.4'}}}");
+	lead(&f, 1);
+	fixture_ok(&f,
+		   "{'host_info': {'host': {'name': 'hostD', 'memory_bytes': 8589934592, 'agent_connected': true}}}");
+	lead(&f, 5);
+	assert_string_equal(v->replica->host, "hostC");
+	fixture_ok(&f, "{'host_mode': {'host': 'hostB', 'mode': 'active'}}");
+	lead(&f, 5);
+	assert_string_equal(v->replica->host, "hostB");
+	fixture_end(&f);
+}
+
 static void test_each_replica_on_host_has_its_own_port(void **state)
 {
 	struct fixture f;
@@ -842,6 +888,8 @@ int main(void)
 		cmocka_unit_test(test_removing_dead_primary_host_promotes_stale_replica_without_autostart),
 		cmocka_unit_test(test_volume_whose_replica_creation_fails_is_ready_and_gets_another),
 		cmocka_unit_test(test_best_host_that_cannot_create_replica_is_passed_over),
+		cmocka_unit_test(test_replica_stays_on_the_only_host_with_all_disks_of_a_stopped_domain),
+		cmocka_unit_test(test_current_replica_moves_only_to_the_other_replicas_of_its_domain),
 		cmocka_unit_test(test_each_replica_on_host_has_its_own_port),
 		cmocka_unit_test(test_secondary_is_not_replaced_while_primary_is_away),
 		cmocka_unit_test(test_lost_secondary_is_rebuilt_only_after_primary_has_shown_that_it_works),
