@@ -21,10 +21,15 @@ void model__firewall_rename_domain(struct model_apply *a, const char *old, const
 /* Removes a deleted domain from the rule sets, so that the next one with its name inherits nothing. */
 void model__firewall_remove_domain(struct model_apply *a, const char *name);
 bool model__rule_set_names_domain(const Gantry__FirewallSet *set, const char *name);
-/* A domain's labels or NICs have changed, or it is new or gone: all hosts may get other groups. */
-static inline void model__firewall_mark_dirty(struct model_apply *a)
+/* A domain's labels or NICs have changed, or it is new or gone: all hosts may get other groups, and gateways other DHCP
+ * leases. */
+static inline void model__mark_nics_dirty(struct model_apply *a)
 {
-	if (a->s->n_firewall_sets)
+	bool is_gateway = false;
+
+	for (size_t i = 0; a->m->own_host && i < a->s->n_networks; i++)
+		is_gateway |= model_str_equal(a->s->networks[i]->gateway, a->m->own_host);
+	if (a->s->n_firewall_sets || is_gateway)
 		model__mark_host_dirty(a);
 }
 

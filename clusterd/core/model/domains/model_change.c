@@ -528,7 +528,7 @@ void model__on_hotplug_task_ended(struct model_apply *a, Gantry__Task *task, Gan
 	gantry__domain_spec__free_unpacked(d->change, NULL);
 	d->change = NULL;
 	model__invalidate_host_allocs(a->m);
-	model__firewall_mark_dirty(a);
+	model__mark_nics_dirty(a);
 }
 
 int model__domain_changed(struct model_apply *a, const Gantry__CmdDomainChanged *c)

@@ -226,7 +226,7 @@ Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpe
 	PB_APPEND(a->s, domains, d);
 	model__index_domain_added(a->m);
 	model__attach_domain_references(a, d);
-	model__firewall_mark_dirty(a);
+	model__mark_nics_dirty(a);
 	add_created_domain_to_result(a->result, d->spec);
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-created", "%s was created (%llu MiB, %u vCPU%s)",
 			 d->spec->name, MIB(d->spec->memory_bytes), d->spec->vcpus, d->ha ? ", HA" : "");

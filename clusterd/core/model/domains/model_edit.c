@@ -51,7 +51,7 @@ void model__apply_pending_edits(struct model_apply *a, Gantry__Domain *d)
 	}
 	if (pb_strings_contain(d->pending, d->n_pending, "disks"))
 		on_disks_edited(a, d);
-	model__firewall_mark_dirty(a);
+	model__mark_nics_dirty(a);
 	discard_pending_edits(d);
 }
 

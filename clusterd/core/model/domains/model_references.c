@@ -84,7 +84,7 @@ void model__detach_domain_references(struct model_apply *a, const Gantry__Domain
 		model__firewall_remove_domain(a, d->spec->name);
 	}
 	model__rename_domain_references(a, d->spec->name, d->spec->uuid);
-	model__firewall_mark_dirty(a);
+	model__mark_nics_dirty(a);
 	if (!derived_is_test_domain(d))
 		model__advance_config_revision(a);
 }

@@ -201,6 +201,6 @@ int model__label_set(struct model_apply *a, const Gantry__CmdLabelSet *c)
 		set_domain_labels(a, d, c);
 	for (size_t i = 0; h && i < c->n_labels; i++)
 		set_label(&h->labels, &h->n_labels, c->labels[i]);
-	model__firewall_mark_dirty(a);
+	model__mark_nics_dirty(a);
 	return 0;
 }

@@ -427,7 +427,7 @@ static void begin_snapshot_revert(struct model_apply *a, Gantry__Domain *d, Gant
 	d->spec = spec;
 	model__on_disks_rolled_back(a, d);
 	model__invalidate_host_allocs(a->m);
-	model__firewall_mark_dirty(a);
+	model__mark_nics_dirty(a);
 	task->on_disks = true;
 	if (!model_str_empty(s->image))
 		model__set_restore_image(a, d, task, s->image);

@@ -168,6 +168,17 @@ static void test_new_subnet_does_not_cut_off_nics_that_have_its_name(void **stat
 	fixture_ok(f, "{'network_create': {'network': {'name': 'dmz', 'type': 'nat', 'subnet': '10.6.0.0/24'}}}");
 }
 
+static void test_gateway_learns_the_dhcp_lease_of_a_new_domain(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_ok(f, "{'network_gateway': {'name': 'lan', 'host': 'hostC'}}");
+	f->m.own_host = "hostC";
+	f->m.touched = false;
+	world_domain(f, 3, "web", "lan", "");
+	assert_true(f->m.touched);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -175,6 +186,7 @@ int main(void)
 		TEST(test_cluster_does_not_assign_a_secondary_address),
 		TEST(test_clone_does_not_inherit_the_right_to_a_shared_address),
 		TEST(test_sharing_an_address_needs_the_right_to_change_its_domains),
+		TEST(test_gateway_learns_the_dhcp_lease_of_a_new_domain),
 		TEST(test_dead_uplinks_are_recorded_once_and_survive_agent_restart),
 		TEST(test_bridges_of_a_host_are_limited_and_in_the_goals_of_the_others),
 		cmocka_unit_test_setup_teardown(test_new_subnet_does_not_cut_off_nics_that_have_its_name, set_up,
