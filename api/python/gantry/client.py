@@ -182,7 +182,7 @@ class Cluster:
         pool, _, name = volume.partition("/")
         host, upload = self._send(self._transport, file, {"pool": pool, "name": name}, sha256, progress)
         path = f"transfers/{upload['id']}"
-        self.wait(upload["task"] or host.change("POST", f"{path}/finish", {"format": format})[0]["task"])
+        self._wait_for_own(upload["task"] or host.change("POST", f"{path}/finish", {"format": format})[0]["task"])
         return self.get(f"volumes/{volume}")
 
     def import_machine(
@@ -209,7 +209,7 @@ class Cluster:
             uploads.append(upload["id"])
         target = _target("imports", project=self._project)
         begun, _ = host.change("POST", target, {"uploads": uploads, **request}, key=idempotency_key)
-        return self.wait(begun["task"]) if wait else begun
+        return self._wait_for_own(begun["task"]) if wait else begun
 
     def _send(
         self,
@@ -302,6 +302,13 @@ class Cluster:
                     pass
             time.sleep(ROUND_PAUSE_S)
 
+    def _wait_for_own(self, task: int) -> dict[str, Any]:
+        """Waits for the task of a request. Unavailable would tell the caller that nothing has changed."""
+        try:
+            return self.wait(task)
+        except Unavailable as why:
+            raise OutcomeUnknown(f"task {task} has begun, but {why}") from why
+
     def _change(
         self, method: str, path: str, body: Any, wait: bool, dry_run: bool, key: str, etag: str = ""
     ) -> dict[str, Any]:
@@ -311,12 +318,9 @@ class Cluster:
         reply, status = self._transport.change(method, target, body, etag, key)
         if status != 202 or not wait:
             return reply
-        try:
-            for volume in reply.get("deleted_volumes", [])[:-1]:  # the last one has the reply's task
-                self.wait(volume["task"])
-            task = self.wait(reply["task"])
-        except Unavailable as why:
-            raise OutcomeUnknown(f"task {reply['task']} has begun, but {why}") from why
+        for volume in reply.get("deleted_volumes", [])[:-1]:  # the last one has the reply's task
+            self._wait_for_own(volume["task"])
+        task = self._wait_for_own(reply["task"])
         lists = ("created", "deleted_volumes", "kept_volumes", "warnings")
         task.update({name: reply[name] for name in lists if name in reply})
         return task

@@ -14,6 +14,7 @@ import threading
 import time
 from contextlib import chdir, closing, contextmanager
 from pathlib import Path
+from unittest import mock
 
 import gantry
 from gantry import messages
@@ -237,6 +238,14 @@ def lost_reply():
     cluster.post("networks", {"network": {"name": "once", "type": "isolated"}})  # without its key: a Conflict
     assert cluster.host == "hostB"
     cluster.delete("networks/once")
+
+
+def outage_during_import():
+    cluster = gantry.Cluster()
+    cluster._transport.change = mock.Mock(return_value=({"task": 7}, 202))
+    cluster.wait = mock.Mock(side_effect=gantry.Unavailable("no host answers"))
+    with raises(gantry.OutcomeUnknown, "task 7 has begun"):
+        cluster.import_machine(path="/srv/web.ova", pool="vms")
 
 
 def guest_command_without_agent():
