@@ -118,6 +118,9 @@ def test_host_is_fenced_by_scsi_reservation(cluster, san, guest):
     client_host = next(host for host in cluster.lab.hosts if host != home)
     has_key = lambda: cluster.ctl("fence", "test", home, host=client_host, check=False).returncode == 0  # noqa: E731
     wait_until(f"{home} has its key on the disk", has_key, 120, 1)
+    forget_key = ["rm", "/run/gantry/disk-key"]
+    for host in cluster.lab.hosts:  # as after a reboot that the registration has outlasted
+        wait_until("it has a key", lambda: not cluster.lab.exec(host, forget_key, check=False).returncode, 60, 1)
     fill(cluster, guest)
     wait_written(cluster, guest)
     cut_off(cluster, home)
