@@ -573,6 +573,13 @@ static void on_disk_lease_acquired(struct batch *s)
 	submit_volume_lease_batch(undo);
 }
 
+/* The disk has come back before its lease could be released. */
+static void on_disk_lease_reacquired(struct batch *s)
+{
+	s->set->items[s->end - 1].releasing = s->rc < 0;
+	invoke_lease_batch_callback(s);
+}
+
 /* disk: NULL for the UEFI variables. Returns ls->n if the set does not have it. */
 static size_t find_disk_lease_index(const struct storage_lease_set *ls, const Gantry__Disk *disk, const char *pool)
 {
@@ -594,7 +601,7 @@ static int acquire_added_disk_lease(struct storage_lease_set *ls, const Gantry__
 	if (i < ls->n && ls->items[i].releasing) {
 		ls->items[i].releasing = false;
 		submit_volume_lease_batch(
-			lease_batch_for_one_volume(ls, i, take_work, on_disk_lease_acquired, cb, data));
+			lease_batch_for_one_volume(ls, i, take_work, on_disk_lease_reacquired, cb, data));
 		return 0;
 	}
 	/* The guest had ejected the disk without being asked, and the disk comes back. */

@@ -218,6 +218,8 @@ static void test_failed_release_of_detached_disk_is_retried(void **state)
 	assert_int_equal(symlink("data", records), 0); /* a loop */
 	assert_int_equal(storage_leases_remove_disk(a, s->disks[1], on_reply, &replies[0]), 0);
 	assert_true(wait_reply(&replies[0], 5) < 0);
+	assert_int_equal(storage_leases_add_disk(a, s->disks[1], on_reply, &replies[1], NULL), 0);
+	assert_true(wait_reply(&replies[1], 5) < 0);
 	assert_int_equal(unlink(records), 0);
 	assert_int_equal(rename(aside, records), 0);
 	for (unsigned ms = 0; ms < 2 * LEASE_RENEW_MS; ms++, usleep(1000))
