@@ -81,17 +81,18 @@ static bool needs_replica_host(struct manager *mgr, const struct model *m, const
 }
 
 /* Returns whether the domain is down and can only start on the host of the secondary replica, because of its other
- * disks or its saved memory. */
-static bool is_bound_to_secondary(const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d)
+ * disks or its saved memory. Unless that replica works, replicated disks do not count: they can move as well. */
+static bool is_bound_to_secondary(const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d, bool works)
 {
 	const Gantry__SavedImage *image;
+	const Gantry__Volume *missing;
 
 	if (!d || *d->host || !v->replica || model__find_volume_missing_on_host(m, d->spec, v->replica->host))
 		return false;
 	image = model_saved_image_of_domain(m, d);
-	return model__find_volume_missing_on_host(m, d->spec, v->host) ||
-	       (image && !model__saved_image_in_shared_pool(m, image) &&
-		model_str_equal(image->host, v->replica->host));
+	missing = model__find_volume_missing_on_host(m, d->spec, v->host);
+	return (missing && (works || !missing->replica)) || (image && !model__saved_image_in_shared_pool(m, image) &&
+							     model_str_equal(image->host, v->replica->host));
 }
 
 static void choose_volume_replica_host(struct manager *mgr, const struct model *m, const Gantry__Volume *v,
@@ -101,15 +102,19 @@ static void choose_volume_replica_host(struct manager *mgr, const struct model *
 	struct pending *last;
 	const char *host;
 	Gantry__Command *c;
+	bool works;
 
 	if (v->state != VOL(READY) || v->move_task || !pool_is_replicated(model_pool(m, v->pool)) ||
-	    !needs_replica_host(mgr, m, v, beside) || is_bound_to_secondary(m, v, d))
+	    !needs_replica_host(mgr, m, v, beside))
+		return;
+	works = !needs_replica_host(mgr, m, v, NULL);
+	if (is_bound_to_secondary(m, v, d, works))
 		return;
 	snprintf(id, sizeof(id), "%s/%s", v->pool, v->name);
 	last = manager__get_pending_decision(mgr, "replica", id);
-	if (needs_replica_host(mgr, m, v, NULL))
+	if (!works)
 		host = model_choose_replica_host(m, v, d, v->replica ? 0 : last->host);
-	else /* it works, and any other host would be no better */
+	else /* any other host would be no better */
 		host = model_can_host_hold_replica(m, model_host(m, beside), v) ? beside : NULL;
 	if (!host || (v->replica && model_str_equal(host, v->replica->host)) ||
 	    !manager__may_repeat_decision(mgr, "replica", id, m->state->applied_epoch, REPLICA_AGAIN_MS))
