@@ -98,6 +98,7 @@ class Guests(Subject):
 
     def begin_episode(self):
         self.ticks, self.booted, self.heard = {}, {}, time.monotonic()
+        self._served_reboots = []
         self._remember_states()
 
     # ---- starting and stopping
@@ -215,8 +216,13 @@ class Guests(Subject):
             for request in self._requests(domain["uuid"], since)
         )
         # A reboot stays pending until the guest reacts, for example after a pause.
-        pending = self._requests(domain["uuid"], self.booted.get(domain["uuid"], 0))
-        is_requested |= any(request.route == "POST domains/{}/reboot" for request in pending)
+        pending = [
+            request
+            for request in self._requests(domain["uuid"], self.booted.get(domain["uuid"], 0))
+            if request.route == "POST domains/{}/reboot" and request not in self._served_reboots
+        ]
+        is_requested |= bool(pending)
+        self._served_reboots += pending[:1]
         self.booted[domain["uuid"]] = last_heard
         message = f"{domain['name']} has booted again; its last guest ran {time.monotonic() - last_heard:.0f} s ago"
         # A drain, or the recovery from a fault, goes on until the cluster has settled.
