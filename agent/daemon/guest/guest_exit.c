@@ -146,6 +146,8 @@ static bool reboot_guest_if_requested(struct domain *d)
 	if (domain_qmp_execute(d, "system_reset", NULL, domain_log_qmp_failure) == 0)
 		last_of(d)->reboot = REBOOT_RESETS;
 	last_of(d)->restarting = true;
+	/* An agent that did not know of the request has taken the shutdown for the guest's end. */
+	d->life.run.guest_shutdown = false;
 	return true;
 }
 

@@ -10,6 +10,7 @@ import zlib
 from pathlib import Path
 
 import pytest
+from lab.support.agent_qmp import with_agent_qmp
 
 from labkit.cluster import console_talk, wait_until
 from labkit.codes import Status, assert_refused
@@ -57,6 +58,15 @@ def test_reboot_keeps_qemu_process_and_host(cluster, guest):
     domain = cluster.domain(guest)
     assert (pid_of(cluster, guest), domain["host"], domain["generation"]) == (pid, HOME, 1)
     assert not cluster.events("domain-guest-restarted"), "it did not restart itself: it was restarted"
+
+
+def test_agent_completes_reboot_that_its_predecessor_began(cluster, guest):
+    left_by_predecessor = b'{"execute": "set-action", "arguments": {"shutdown": "pause"}, "id": 0}\n'
+    old, since = boots(cluster, guest, 0)[-1], time.monotonic()
+    with_agent_qmp(cluster, HOME, "qmp.sock", f"qmp.send({left_by_predecessor})")
+    wait_until("it is pressed", lambda: not cluster.ctl("trigger", guest, "power", check=False).returncode, 30)
+    wait_boot(cluster, guest, old, since)
+    assert cluster.domain(guest)["generation"] == 1
 
 
 def test_sysrq_nmi_keys_and_dumps_work_on_running_domain(cluster, guest):
