@@ -532,6 +532,9 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 					 ? "the agent of %s is connected"
 					 : "%s accepts no new domains: its clusterd or gantry-agent is not connected",
 				 h->name);
+	/* Another host may have to delete saved images now. */
+	if (h->agent_connected != c->host->agent_connected && a->s->n_images)
+		model__mark_host_dirty(a);
 	h->agent_connected = c->host->agent_connected;
 	/* Without its agent, clusterd does not know the host's figures: keeps the previous ones. */
 	if (!c->host->memory_bytes)
@@ -545,6 +548,8 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 	pb_set_string(&h->agent_version, c->host->agent_version);
 	pb_set_string(&h->default_bridge, c->host->default_bridge);
 	pb_set_string(&h->watchdog, c->host->watchdog);
+	if (!model_str_equal(h->migration_address, c->host->migration_address))
+		model__mark_host_dirty(a);
 	pb_set_string(&h->migration_address, c->host->migration_address);
 	if (c->host->facts) {
 		gantry__host_facts__free_unpacked(h->facts, NULL);

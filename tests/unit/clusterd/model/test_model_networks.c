@@ -179,6 +179,17 @@ static void test_gateway_learns_the_dhcp_lease_of_a_new_domain(void **state)
 	assert_true(f->m.touched);
 }
 
+static void test_other_hosts_learn_a_new_migration_address(void **state)
+{
+	struct fixture *f = *state;
+
+	report(f, 99, "");
+	f->m.own_host = "hostC";
+	f->m.touched = false;
+	assert_int_equal(report(f, 99, ", 'migration_address': '10.2.0.2'"), 1);
+	assert_true(f->m.touched);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -187,6 +198,7 @@ int main(void)
 		TEST(test_clone_does_not_inherit_the_right_to_a_shared_address),
 		TEST(test_sharing_an_address_needs_the_right_to_change_its_domains),
 		TEST(test_gateway_learns_the_dhcp_lease_of_a_new_domain),
+		TEST(test_other_hosts_learn_a_new_migration_address),
 		TEST(test_dead_uplinks_are_recorded_once_and_survive_agent_restart),
 		TEST(test_bridges_of_a_host_are_limited_and_in_the_goals_of_the_others),
 		cmocka_unit_test_setup_teardown(test_new_subnet_does_not_cut_off_nics_that_have_its_name, set_up,
