@@ -96,8 +96,8 @@ struct fence_state *manager__get_fence_state(struct manager *mgr, const Gantry__
 
 struct fence_state *manager__end_fence_run(struct manager *mgr, const struct model *m, const char *host)
 {
-	struct fence_state *f = find_fence_state(mgr, host);
 	const Gantry__Host *h = model_host(m, host);
+	struct fence_state *f = h ? manager__get_fence_state(mgr, h) : find_fence_state(mgr, host);
 
 	if (!f)
 		return NULL;
