@@ -11,6 +11,7 @@
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/guest/core_dump.h"
 #include "agent/daemon/guest/domain_live_restore.h"
+#include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
@@ -136,17 +137,32 @@ void guest_exit_run_lifecycle_action(struct domain *d, enum guest_end end, const
 	}
 }
 
+/* The file exists from a reboot request until the reset, for the next agent. Owner: caller. */
+static char *reboot_marker_path(const struct domain *d)
+{
+	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid);
+
+	return str_printf("%s/reboot", run_dir);
+}
+
+static bool is_reboot_requested(const struct domain *d)
+{
+	_cleanup_free_ char *marker = reboot_marker_path(d);
+
+	return last_of(d)->reboot == REBOOT_NONE ? access(marker, F_OK) == 0 : last_of(d)->reboot == REBOOT_REQUESTED;
+}
+
 /* The guest has shut down. Returns true if it was asked to restart, and does. */
 static bool reboot_guest_if_requested(struct domain *d)
 {
-	if (last_of(d)->reboot != REBOOT_REQUESTED || d->life.run.stop_requested)
+	if (!is_reboot_requested(d) || d->life.run.stop_requested)
 		return false;
 	log_notice("domain %s: its guest has shut down and restarts", d->name);
 	/* If QEMU cannot be reached now, its status will show this state again. */
 	if (domain_qmp_execute(d, "system_reset", NULL, domain_log_qmp_failure) == 0)
 		last_of(d)->reboot = REBOOT_RESETS;
 	last_of(d)->restarting = true;
-	/* An agent that did not know of the request has taken the shutdown for the guest's end. */
+	/* Without the file, the next agent has taken the shutdown for the guest's end. */
 	d->life.run.guest_shutdown = false;
 	return true;
 }
@@ -202,6 +218,8 @@ static int set_qemu_shutdown_action(struct domain *d, const char *action)
 
 int guest_request_reboot(struct domain *d, struct err *err)
 {
+	_cleanup_free_ char *marker = reboot_marker_path(d);
+
 	if (d->life.actual != ACTUAL_RUNNING)
 		return err_set(err, EAGAIN,
 			       "domain '%s' is %s on host '%s': only a running guest can be asked to restart", d->name,
@@ -210,6 +228,7 @@ int guest_request_reboot(struct domain *d, struct err *err)
 	if (set_qemu_shutdown_action(d, "pause") < 0 ||
 	    domain_qmp_execute(d, "system_powerdown", NULL, domain_log_qmp_failure) < 0)
 		return err_set(err, ENOTCONN, "domain '%s': its QEMU does not answer", d->name);
+	(void)atomic_file_write(marker, "", 0, 0600, NULL);
 	last_of(d)->reboot = REBOOT_REQUESTED;
 	d->life.run.powerdown_at_ms = host_now_ms(d->host);
 	return 0;
@@ -217,7 +236,7 @@ int guest_request_reboot(struct domain *d, struct err *err)
 
 static void keep_reboot_request(struct domain *d)
 {
-	if (last_of(d)->reboot == REBOOT_REQUESTED)
+	if (is_reboot_requested(d))
 		set_qemu_shutdown_action(d, "pause");
 }
 
@@ -242,10 +261,12 @@ static void reconcile_guest_reboot(struct domain *d)
 static void on_guest_reset_event(struct domain *d, json_t *event)
 {
 	bool by_guest = json_is_true(json_object_get(event, "guest"));
+	_cleanup_free_ char *marker = reboot_marker_path(d);
+	bool was_requested = unlink(marker) == 0 || last_of(d)->reboot != REBOOT_NONE;
 
 	last_of(d)->resets++;
 	guest_restarts_count_reset(&last_of(d)->restarts, by_guest, host_now_ms(d->host), clock_wall_ms());
-	if (last_of(d)->reboot != REBOOT_NONE && !guest_end_pauses_qemu(d->spec))
+	if (was_requested && !guest_end_pauses_qemu(d->spec))
 		set_qemu_shutdown_action(d, "poweroff");
 	last_of(d)->reboot = REBOOT_NONE;
 	d->life.run.cont_at_ms = d->life.run.powerdown_at_ms = 0;

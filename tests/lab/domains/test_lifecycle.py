@@ -10,7 +10,6 @@ import zlib
 from pathlib import Path
 
 import pytest
-from lab.support.agent_qmp import with_agent_qmp
 
 from labkit.cluster import console_talk, wait_until
 from labkit.codes import Status, assert_refused
@@ -61,9 +60,13 @@ def test_reboot_keeps_qemu_process_and_host(cluster, guest):
 
 
 def test_agent_completes_reboot_that_its_predecessor_began(cluster, guest):
-    left_by_predecessor = b'{"execute": "set-action", "arguments": {"shutdown": "pause"}, "id": 0}\n'
-    old, since = boots(cluster, guest, 0)[-1], time.monotonic()
-    with_agent_qmp(cluster, HOME, "qmp.sock", f"qmp.send({left_by_predecessor})")
+    old = boots(cluster, guest, 0)[-1]
+    cluster.ctl("reboot", "-F", guest, host=AWAY)
+    cluster.ctl("reboot", "--no-wait", guest, host=AWAY)  # the firmware ignores the button
+    since = time.monotonic()
+    for action in ("kill", "start"):
+        cluster.lab.service(HOME, action, "gantry-agent")
+    old, since = wait_boot(cluster, guest, old, since), time.monotonic()
     wait_until("it is pressed", lambda: not cluster.ctl("trigger", guest, "power", check=False).returncode, 30)
     wait_boot(cluster, guest, old, since)
     assert cluster.domain(guest)["generation"] == 1
