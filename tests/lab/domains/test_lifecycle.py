@@ -61,15 +61,26 @@ def test_reboot_keeps_qemu_process_and_host(cluster, guest):
 
 def test_agent_completes_reboot_that_its_predecessor_began(cluster, guest):
     old = boots(cluster, guest, 0)[-1]
-    cluster.ctl("reboot", "-F", guest, host=AWAY)
+    cluster.ctl("destroy", guest)  # after a reset, SeaBIOS's second one would count as the reboot
+    cluster.ctl("start", guest, "--host", HOME)
+    generation = cluster.domain(guest)["generation"]
     cluster.ctl("reboot", "--no-wait", guest, host=AWAY)  # the firmware ignores the button
     since = time.monotonic()
     for action in ("kill", "start"):
         cluster.lab.service(HOME, action, "gantry-agent")
     old, since = wait_boot(cluster, guest, old, since), time.monotonic()
-    wait_until("it is pressed", lambda: not cluster.ctl("trigger", guest, "power", check=False).returncode, 30)
+    log = cluster.lab.host_path(HOME, "/var/log/gantry/gantry-agent.log")
+    seen = len(log.read_text())
+
+    def has_reacted():  # its first tick comes before it listens
+        if "shut down" in log.read_text()[seen:]:
+            return True
+        cluster.ctl("trigger", guest, "power", check=False)
+
+    wait_until("the guest shuts down", has_reacted, 30, 1)
+    assert cluster.domain(guest)["state"] != "stopped"
     wait_boot(cluster, guest, old, since)
-    assert cluster.domain(guest)["generation"] == 1
+    assert cluster.domain(guest)["generation"] == generation
 
 
 def test_sysrq_nmi_keys_and_dumps_work_on_running_domain(cluster, guest):
