@@ -783,9 +783,9 @@ static bool backup_fits_host_bandwidth(const struct domain *d, uint64_t wanted)
 /* A backup of a domain that runs nowhere: OPEN -> READ -> CLEANUP -> ENDED. This host has its leases and volumes, as
  * for a start, but another program than QEMU has the disks open, and only reads. */
 
-static char *backup_scratch_file_path(const struct domain *d, const char *end)
+static char *offline_server_path(const struct domain *d, const char *end)
 {
-	return str_printf(PATH_SCRATCH "/%s%s", d->uuid, end);
+	return str_printf(OFFLINE_BACKUP_DIR_PREFIX "%s%s", d->uuid, end);
 }
 
 static void on_offline_nbd_server_exit(void *data, const struct subprocess_result *result)
@@ -802,8 +802,8 @@ static void on_offline_nbd_server_exit(void *data, const struct subprocess_resul
 
 static void start_offline_backup_nbd_server(struct domain *d)
 {
-	_cleanup_free_ char *directory = backup_scratch_file_path(d, "");
-	_cleanup_free_ char *socket = backup_scratch_file_path(d, "/sock"), *pid = backup_scratch_file_path(d, "/pid");
+	_cleanup_free_ char *directory = offline_server_path(d, "");
+	_cleanup_free_ char *socket = offline_server_path(d, "/sock"), *pid = offline_server_path(d, "/pid");
 	struct domain_call *call = domain_call_new_async(d, JOB_NONE, NULL); /* the leases stay until it has ended */
 	_cleanup_free_ char *address = str_printf("addr.type=unix,addr.path=%s", socket);
 	struct disk_server w = disk_server_new(address);
@@ -843,7 +843,7 @@ bool domain_backup_begin_if_offline(struct domain *d)
 
 static void back_up_offline_disks(struct domain *d)
 {
-	_cleanup_free_ char *socket = backup_scratch_file_path(d, "/sock"), *pid = backup_scratch_file_path(d, "/pid");
+	_cleanup_free_ char *socket = offline_server_path(d, "/sock"), *pid = offline_server_path(d, "/pid");
 
 	if (access(pid, F_OK) < 0)
 		return;
@@ -856,10 +856,10 @@ static void back_up_offline_disks(struct domain *d)
 
 static void close_offline_backup_disks(struct domain *d)
 {
-	_cleanup_free_ char *socket = backup_scratch_file_path(d, "/sock"), *pid = backup_scratch_file_path(d, "/pid");
+	_cleanup_free_ char *socket = offline_server_path(d, "/sock"), *pid = offline_server_path(d, "/pid");
 
 	if (!d->backup->server) {
-		_cleanup_free_ char *directory = backup_scratch_file_path(d, "");
+		_cleanup_free_ char *directory = offline_server_path(d, "");
 
 		unlink(socket);
 		unlink(pid);

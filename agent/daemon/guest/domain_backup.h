@@ -4,6 +4,10 @@
 #pragma once
 
 #include "agent/daemon/domain/domain.h"
+#include "lib/base/paths.h"
+
+/* With a UUID: the socket and pid file of a stopped domain's NBD server. The system disk may become read-only. */
+#define OFFLINE_BACKUP_DIR_PREFIX PATH_RUN "/offline-backup-"
 
 /* At a start that has its leases. Returns true if the domain runs nowhere and this host has to back it up: the start
  * continues (domain_launch) when that is done and recorded, unless the domain is to stay stopped. */

@@ -12,6 +12,7 @@
 
 #include "agent/daemon/domain/domain_resources.h"
 #include "agent/daemon/domain/domain_xenstore.h"
+#include "agent/daemon/guest/domain_backup.h"
 #include "agent/daemon/guest/guest_thaw.h"
 #include "agent/daemon/host/agent_clients.h"
 #include "agent/daemon/host/agent_reconcile.h"
@@ -238,11 +239,11 @@ static int init_agent(struct agent *a, const char *config, struct err *err)
 }
 
 /* Of backups of stopped domains, which have ended with the previous agent. */
-static void remove_scratch_directories(void)
+static void remove_backup_directories(void)
 {
 	glob_t found = {0};
 
-	if (glob(PATH_SCRATCH "/*-*{/sock,/pid,}", GLOB_BRACE | GLOB_NOSORT, NULL, &found) == 0)
+	if (glob(OFFLINE_BACKUP_DIR_PREFIX "*{/sock,/pid,}", GLOB_BRACE | GLOB_NOSORT, NULL, &found) == 0)
 		for (size_t i = 0; i < found.gl_pathc; i++)
 			(void)remove(found.gl_pathv[i]);
 	globfree(&found);
@@ -284,7 +285,7 @@ int main(int argc, char **argv)
 		return err_exit_status(&err, rc);
 	}
 	atomic_file_delete_leftovers(PATH_STATE "," PATH_RUN);
-	remove_scratch_directories();
+	remove_backup_directories();
 	log_notice("gantry-agent " GANTRY_VERSION " on host %s: %u domains found", a.host.conf.name,
 		   domain_adopt_all(&a));
 	uv_timer_start(&a.tick, reconcile_agent_on_tick, 0, AGENT_TICK_MS);

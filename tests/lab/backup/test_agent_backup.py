@@ -336,10 +336,11 @@ def test_stopped_domain_is_backed_up_without_a_start(guest):
     wait_until("its progress", lambda: guest.poke.domain(DOM).get("backup_progress"))
     assert guest.poke.domain(DOM)["reason"] == "its disks are being backed up"
     assert "qemu-storage-daemon" in guest.box.run("ps", "ax")
+    assert glob.glob(guest.box.path("/var/lib/gantry/scratch/*")) == [], "it would stay if that disk became read-only"
     guest.poke.push(domains=[goal(guest.spec, 4, state="stopped", stop_how="destroy")])
     guest.poke.wait_domain(DOM, "stopped", 4)
     assert "qemu-storage-daemon" not in guest.box.run("ps", "ax")
-    assert glob.glob(guest.box.path("/var/lib/gantry/scratch/*")) == []
+    assert glob.glob(guest.box.path("/run/gantry/offline-backup-*")) == []
 
 
 class Moving:

@@ -395,8 +395,8 @@ def test_tenant_cannot_reach_backups_of_deleted_domain_by_its_uuid(site, nas):
     assert len(site.json("backup", "list", victim)) == 1
 
 
-def test_new_agent_removes_scratch_directory_of_interrupted_backup(site):
-    directory = "/var/lib/gantry/scratch/00000000-0000-4000-8000-000000000001"
+def test_new_agent_removes_directory_of_interrupted_backup(site):
+    directory = "/run/gantry/offline-backup-00000000-0000-4000-8000-000000000001"
     site.lab.exec("hostA", ["sh", "-ec", f"mkdir -p {directory}; touch {directory}/sock {directory}/pid"])
     site.lab.service("hostA", "restart", "gantry-agent")
     wait_until("it is gone", lambda: site.lab.exec("hostA", ["test", "-e", directory], check=False).returncode, 30)
