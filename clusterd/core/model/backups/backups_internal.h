@@ -85,6 +85,8 @@ static inline void model__recount_backups(const Gantry__Domain *d, const char *r
  * sets *position to the record's domain. */
 const Gantry__BackupRecord *model_next_uncounted_backups(const struct model *m, const char *repository,
 							 size_t *position);
+/* Resolves that condition if no record of the repository waits any longer. r may be NULL. */
+void model__clear_prune_failure(struct model_apply *a, Gantry__Repository *r);
 /* Returns the backup that the domain's host should make now, or NULL. */
 Gantry__Task *model__pending_backup_task(const struct model *m, const Gantry__Domain *d);
 /* Returns whether a volume is being restored from this backup, which must not be deleted until then. uuid NULL: from

@@ -222,6 +222,13 @@ const Gantry__BackupRecord *model_next_uncounted_backups(const struct model *m, 
 	return NULL;
 }
 
+void model__clear_prune_failure(struct model_apply *a, Gantry__Repository *r)
+{
+	if (r && r->status && r->status->n_conditions && !model_next_uncounted_backups(a->m, r->name, &(size_t){0}))
+		model__condition_set(a, r->name, &r->status->conditions, &r->status->n_conditions,
+				     CONDITION(REPOSITORY_PRUNE_FAILING), "");
+}
+
 int model__backup_counted(struct model_apply *a, const Gantry__CmdBackupCounted *c)
 {
 	Gantry__Domain *d = model_domain_of_backups(a->m, c->uuid);
@@ -239,6 +246,7 @@ int model__backup_counted(struct model_apply *a, const Gantry__CmdBackupCounted 
 	for (size_t i = d->n_backups; i-- > 0;)
 		if (d->backups[i]->counted && is_placeholder_record(d->backups[i]))
 			PB_REMOVE(d, backups, i);
+	model__clear_prune_failure(a, model_backup_repository(a->m, c->repository));
 	return 0;
 }
 

@@ -169,8 +169,8 @@ int model__repository_report(struct model_apply *a, const Gantry__CmdRepositoryR
 		update_free_space(a, r, c);
 	if (c->verb == VERB(DELETE) && *c->error)
 		set_condition(a, r, CONDITION(REPOSITORY_PRUNE_FAILING), c->error);
-	else if (r->status->n_conditions && !model_next_uncounted_backups(a->m, r->name, &(size_t){0}))
-		set_condition(a, r, CONDITION(REPOSITORY_PRUNE_FAILING), "");
+	else
+		model__clear_prune_failure(a, r);
 	if (c->verb == VERB(VERIFY) || c->verb == VERB(DELETE))
 		update_damaged_backups(a, r, c);
 	if (c->verb == VERB(VERIFY) && !*c->domain_uuid)

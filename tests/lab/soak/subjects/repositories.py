@@ -162,9 +162,8 @@ class Repositories(Subject):
         """Does at once what the cluster would repeat within a day. Returns the conditions that are left."""
         for repository in self.world.admin.list("repositories"):
             name, conditions = repository["name"], {condition["type"] for condition in repository["conditions"]}
-            if conditions:
+            if conditions - {"repository-prune-failing"}:  # both would make the pruning begin again
                 self.world.admin.post(f"repositories/{name}/gc")
-            if conditions - {"repository-prune-failing"}:  # a verification would make the pruning begin again
                 self.verify(self.world.admin, name)
             if "repository-sync-old" in conditions:
                 self.world.admin.post(f"repositories/{name}/sync/now", {"into": OFFSITE})

@@ -408,6 +408,20 @@ static void test_gc_lets_backups_be_counted_again(void **state)
 	fixture_end(&f);
 }
 
+static void test_prune_failure_is_resolved_with_the_last_count(void **state)
+{
+	struct fixture f;
+
+	start_drained(&f);
+	apply_all(&f, (const char *[]){CREATE, PLACE_ON_B, BACKED_UP, ENDED_ON_B, NULL});
+	fixture_ok(&f, "{'repository_report': {'name': 'nas', 'verb': 'delete', 'error': 'read-only'}}");
+	assert_int_equal(f.m.state->repositories[0]->status->n_conditions, 1);
+	fixture_okf(&f, "{'backup_counted': {'uuid': '%s', 'repository': 'nas', 'seen_ms': %llu}}", web(&f)->spec->uuid,
+		    (unsigned long long)web(&f)->backups[0]->good_ms);
+	assert_int_equal(f.m.state->repositories[0]->status->n_conditions, 0);
+	fixture_end(&f);
+}
+
 static void test_offline_backup_does_not_hide_crash(void **state)
 {
 	struct fixture f;
@@ -696,6 +710,7 @@ int main(void)
 		cmocka_unit_test(test_late_stop_of_drain_does_not_restart_destroyed_domain),
 		cmocka_unit_test(test_ha_domain_does_not_wait_for_deleted_host),
 		cmocka_unit_test(test_gc_lets_backups_be_counted_again),
+		cmocka_unit_test(test_prune_failure_is_resolved_with_the_last_count),
 		cmocka_unit_test(test_offline_backup_does_not_hide_crash),
 		cmocka_unit_test(test_cancelling_unplaced_offline_backup_does_not_start_domain),
 		cmocka_unit_test(test_balancing_does_not_interrupt_backup),
