@@ -61,7 +61,7 @@ struct agent {
 	unsigned replica_gc_runs;	    /* remaining searches for what lost replicas have left */
 	uint64_t replica_gc_ms;		    /* when the next one is due */
 	struct replica_receiver *receivers; /* replica_receivers.h */
-	bool receivers_pruned;
+	uint64_t receivers_prune_ms;	    /* monotonic: when their unneeded directories are deleted next */
 	struct image_removal *removals;
 	unsigned n_queries; /* image_task.h */
 	struct reporter *reporter;

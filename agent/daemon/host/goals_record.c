@@ -79,6 +79,7 @@ static void write_goals_version_file(uv_work_t *work)
 {
 	struct goals_writer *w = work->data;
 
+	atomic_file_delete_leftovers(PATH_AGENT_STATE);
 	w->rc = atomic_file_write(GOALS_VERSION_FILE, w->text, strlen(w->text), 0600, &w->err);
 }
 

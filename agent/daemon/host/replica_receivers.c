@@ -241,7 +241,7 @@ static bool is_replica_directory_needed(const struct agent *a, const char *name)
 	return false;
 }
 
-static void remove_replica_directory(int above, const char *name)
+static bool remove_replica_directory(int above, const char *name)
 {
 	DIR *directory = fdopendir(openat(above, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
 
@@ -249,17 +249,21 @@ static void remove_replica_directory(int above, const char *name)
 		unlinkat(dirfd(directory), e->d_name, 0);
 	if (directory)
 		closedir(directory);
-	if (unlinkat(above, name, AT_REMOVEDIR) < 0)
-		log_warning(PATH_ASYNC_REPLICA "/%s: %s", name, strerror(errno));
+	if (unlinkat(above, name, AT_REMOVEDIR) == 0 || errno == ENOTDIR)
+		return true;
+	log_warning(PATH_ASYNC_REPLICA "/%s: %s", name, strerror(errno));
+	return false;
 }
 
-static void prune_replica_directories(const struct agent *a)
+static void prune_replica_directories(struct agent *a)
 {
 	DIR *all = opendir(PATH_ASYNC_REPLICA);
 
+	a->receivers_prune_ms = UINT64_MAX;
 	for (const struct dirent *e; all && (e = readdir(all));)
-		if (e->d_name[0] != '.' && !is_replica_directory_needed(a, e->d_name))
-			remove_replica_directory(dirfd(all), e->d_name);
+		if (e->d_name[0] != '.' && !is_replica_directory_needed(a, e->d_name) &&
+		    !remove_replica_directory(dirfd(all), e->d_name))
+			a->receivers_prune_ms = host_now_ms(&a->host) + LOST_AGAIN_MS;
 	if (all)
 		closedir(all);
 }
@@ -339,9 +343,8 @@ void replica_receivers_update(struct agent *a)
 		return;
 	gone = stop_unwanted_replica_receivers(a);
 	add_missing_replica_receivers(a);
-	if (gone || !a->receivers_pruned)
+	if (gone || host_now_ms(&a->host) >= a->receivers_prune_ms)
 		prune_replica_directories(a);
-	a->receivers_pruned = true;
 	for (struct replica_receiver *r = a->receivers; r; r = r->next) {
 		const struct domain *d = host_find_domain(&a->host, r->goal->uuid);
 
