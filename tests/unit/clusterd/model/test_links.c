@@ -148,16 +148,35 @@ static void test_new_address_withdraws_readiness_for_new_corosync_key(void **sta
 	fixture_end(&f);
 }
 
+static void start_with_committed_key(struct fixture *f)
+{
+	fixture_start(f);
+	fixture_three_hosts(f);
+	fixture_ok(f, "{'corosync_key_rotate': {}}");
+	fixture_ok(f, KEY_STEP("offer"));
+	fixture_ok(f, KEY_STEP("ready"));
+	fixture_ok(f, KEY_STEP("commit"));
+}
+
+static void test_demotion_waits_while_corosync_loads_a_key(void **state)
+{
+	struct fixture f;
+
+	start_with_committed_key(&f);
+	fixture_ok(&f, "{'host_role': {'name': 'hostC', 'worker': true}}");
+	fixture_ok(&f, "{'host_demote': {'node_id': 3}}");
+	fixture_refused(&f, STATUS(RETRY), "new key", "{'host_demote': {'node_id': 3}}");
+	fixture_ok(&f, KEY_STEP("activated"));
+	fixture_ok(&f, "{'host_demote': {'node_id': 3}}");
+	assert_true(model_host(&f.m, "hostC")->worker);
+	fixture_end(&f);
+}
+
 static void test_only_link_keeps_its_addresses_while_corosync_loads_a_key(void **state)
 {
 	struct fixture f;
 
-	fixture_start(&f);
-	fixture_three_hosts(&f);
-	fixture_ok(&f, "{'corosync_key_rotate': {}}");
-	fixture_ok(&f, KEY_STEP("offer"));
-	fixture_ok(&f, KEY_STEP("ready"));
-	fixture_ok(&f, KEY_STEP("commit"));
+	start_with_committed_key(&f);
 	fixture_refused(&f, STATUS(RETRY), "new key", SET(0, AT("hostC", "10.79.0.13")));
 	fixture_ok(&f, KEY_STEP("activated"));
 	fixture_ok(&f, SET(0, AT("hostC", "10.79.0.13")));
@@ -170,6 +189,7 @@ int main(void)
 		cmocka_unit_test(test_addresses_that_corosync_cannot_use_are_refused),
 		cmocka_unit_test(test_joining_host_skips_the_number_of_a_removed_link),
 		cmocka_unit_test(test_new_address_withdraws_readiness_for_new_corosync_key),
+		cmocka_unit_test(test_demotion_waits_while_corosync_loads_a_key),
 		cmocka_unit_test(test_only_link_keeps_its_addresses_while_corosync_loads_a_key),
 		cmocka_unit_test(test_only_the_host_that_is_cut_off_is_blamed),
 		cmocka_unit_test(test_removing_a_dead_link_resolves_its_condition),
