@@ -509,7 +509,7 @@ change, the domain stays as it was.
 
 *showcmd* _DOMAIN_|_FILE_
 	Print the QEMU command line of a domain, quoted for a shell. Values that the host chooses at the start, such
-	as tap names, are examples.
+	as tap names, are examples. Such a QEMU waits for a client on each of its two QMP sockets.
 
 If both a _DOMAIN_ and a _FILE_ are possible, an argument with _/_ or _._ is a file if that file exists.
 

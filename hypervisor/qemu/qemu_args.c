@@ -1122,9 +1122,9 @@ static void add_qmp_and_console_args(struct qemu_args *a)
 	_cleanup_free_ char *run = qemu_args_escape(a->host->run_dir), *sockets = socket_path_prefix(a);
 
 	/* Two monitors: the second one, out of band, still answers when the first is frozen by a stalled migration. */
-	add(a, "-chardev", "socket,id=qmp,path=%sqmp.sock,server=on,wait=off", sockets);
+	add(a, "-chardev", "socket,id=qmp,path=%sqmp.sock," QEMU_MONITOR_SOCKET_OPTIONS, sockets);
 	add(a, "-mon", "chardev=qmp,mode=control");
-	add(a, "-chardev", "socket,id=oob,path=%soob.sock,server=on,wait=off", sockets);
+	add(a, "-chardev", "socket,id=oob,path=%soob.sock," QEMU_MONITOR_SOCKET_OPTIONS, sockets);
 	add(a, "-mon", "chardev=oob,mode=control");
 	add(a, "-chardev",
 	    "socket,id=console,path=%sconsole.sock,server=on,wait=off,logfile=%s/" QEMU_CONSOLE_FIFO ",logappend=on",

@@ -17,6 +17,9 @@
 #define QEMU_GUEST_AGENT_ID "agent"
 /* Begins the ID of a device of the host; HeldDevice.slot, "-" and its function follow. */
 #define QEMU_DEVICE_ID "hostdev"
+/* The options of a monitor's socket. QEMU waits for the first client before it goes on, because it later hands the
+ * socket to another thread, and cannot safely accept a client meanwhile (docs/internals/agent.md, "QMP sessions"). */
+#define QEMU_MONITOR_SOCKET_OPTIONS "server=on,wait=on"
 /* In RUN_DIR: the host's end of the guest's port to XenStore. */
 #define QEMU_XENSTORE_SOCKET "xenstore.sock"
 /* In RUN_DIR: the display, unless it has an address for TCP. */

@@ -22,6 +22,12 @@ static bool has_prefix(const char *text, const char *prefix)
 	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
+/* Each start writes these lines. */
+static bool is_routine(const char *text)
+{
+	return has_prefix(text, QEMU_LOG_STARTING) || strstr(text, "QEMU waiting for connection on");
+}
+
 /* "RAX=...", "ES =...", "Code=...", "extra data[0]: ..." */
 static bool is_register_dump(const char *text)
 {
@@ -44,7 +50,7 @@ static size_t split_qemu_log(char *log, struct buf *lines)
 			n = lines->len = 0;
 			most = has_prefix(text, "KVM internal error") ? KVM_LINES : 1;
 		}
-		if (line.len == 0 || n == most || has_prefix(text, QEMU_LOG_STARTING) || is_register_dump(text))
+		if (line.len == 0 || n == most || is_routine(text) || is_register_dump(text))
 			continue;
 		for (char *c = text; *c; c++)
 			if (iscntrl((unsigned char)*c))

@@ -26,7 +26,7 @@
 #include "lib/sandbox/log_writer.h"
 
 #define QMP_READY_TIMEOUT_MS 30000 /* preallocation of much memory comes before the first QMP greeting */
-#define QMP_AGAIN_TIMEOUT_MS 5000  /* after the first connection QEMU answers at once, or is frozen */
+#define QMP_TIMEOUT_MS 5000	   /* once it has started, QEMU answers at once, or is frozen */
 #define QMP_RETRY_MS 1000
 #define QMP_LOST_GRACE_MS 500	   /* a dying QEMU closes its sockets before its pidfd says so */
 #define LOG_TAIL_BYTES (256 << 10) /* more than the longest command line */
@@ -61,8 +61,7 @@ struct qemu_process {
 	struct block_jobs block_jobs;
 	uv_poll_t poll;
 	uv_timer_t retry;
-	int open_handles; /* poll, retry and living sessions: the last one frees */
-	uint32_t qmp_timeout_ms;
+	int open_handles;	   /* poll, retry and living sessions: the last one frees */
 	uint64_t patient_until_ms; /* a silent QEMU is not reported before; 0 once it has answered */
 	struct err error;
 };
@@ -130,7 +129,6 @@ static void on_qmp_ready(void *data, struct qmp *qmp)
 	store_oob_qmp_fd_in_qemu(qp);
 	qp->error_reported = false;
 	qp->patient_until_ms = 0;
-	qp->qmp_timeout_ms = QMP_AGAIN_TIMEOUT_MS;
 	if (qp->cb.on_ready)
 		qp->cb.on_ready(qp->data, qp);
 }
@@ -168,9 +166,6 @@ static void on_qmp_closed(void *data, int rc, const struct err *err)
 	if (!qp->released && !qp->exited) {
 		if (rc < 0)
 			qp->error = *err;
-		/* A QEMU that has closed the socket is about to exit, and one attempt must not use up all patience. */
-		if (rc != -ETIMEDOUT)
-			qp->qmp_timeout_ms = QMP_AGAIN_TIMEOUT_MS;
 		uv_timer_start(&qp->retry, on_qmp_reconnect_timer,
 			       qp->error_reported ? QMP_RETRY_MS : QMP_LOST_GRACE_MS, 0);
 	}
@@ -193,36 +188,12 @@ static void qmp_socket_path(const struct session_slot *slot, char ret[PATH_MAX])
 		 session_file[slot - slot->owner->sessions]);
 }
 
-static bool is_socket_listening_at_path(int fd, void *data)
-{
-	struct sockaddr_un own = {0};
-	socklen_t len = sizeof(own), size = sizeof(int);
-	int listens = 0;
-
-	return getsockname(fd, (struct sockaddr *)&own, &len) == 0 && own.sun_family == AF_UNIX &&
-	       strncmp(own.sun_path, data, sizeof(own.sun_path)) == 0 &&
-	       getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listens, &size) == 0 && listens;
-}
-
-/* Makes QEMU's listening sockets non-blocking before the first connection. While it starts, QEMU moves its monitors
- * from the main thread to another one. If a connection arrives at this moment, both threads see it, and the slower one
- * blocks forever in accept(): QEMU hangs (seen once in some hundred starts on a busy machine). The flag applies to all
- * copies of a socket. Without the right to copy QEMU's sockets we take the risk. */
-static bool set_qmp_listeners_nonblocking(void *data)
+/* A starting QEMU keeps its first connections, however long it preallocates: see QEMU_MONITOR_SOCKET_OPTIONS. */
+static bool is_qemu_starting(void *data)
 {
 	const struct session_slot *slot = data;
-	char path[PATH_MAX];
-	int fd;
 
-	if (!slot->owner->is_child || slot->had_session)
-		return true;
-	qmp_socket_path(slot, path);
-	fd = qemu_process_dup_matching_socket(slot->owner, is_socket_listening_at_path, path);
-	if (fd < 0)
-		return fd != -ENOENT;
-	fcntl(fd, F_SETFL, fcntl(fd, F_GETFL) | O_NONBLOCK);
-	close(fd);
-	return true;
+	return uv_now(slot->owner->loop) < slot->owner->patient_until_ms;
 }
 
 static int open_qmp_session(struct qemu_process *qp, enum session i, const struct qmp_callbacks *callbacks)
@@ -236,13 +207,12 @@ static int open_qmp_session(struct qemu_process *qp, enum session i, const struc
 		fd = qemu_process_dup_matching_socket(qp, is_oob_qmp_client_socket, qp->run_dir);
 	if (fd >= 0)
 		return qmp_adopt_session_fd(qp->loop, fd, path, callbacks, slot, &slot->qmp, &qp->error);
-	return qmp_connect(qp->loop, path, qp->qmp_timeout_ms, i == SESSION_OOB, callbacks, slot, &slot->qmp,
-			   &qp->error);
+	return qmp_connect(qp->loop, path, QMP_TIMEOUT_MS, i == SESSION_OOB, callbacks, slot, &slot->qmp, &qp->error);
 }
 
 static void open_qmp_sessions(struct qemu_process *qp)
 {
-	static const struct qmp_callbacks callbacks = {.may_connect = set_qmp_listeners_nonblocking,
+	static const struct qmp_callbacks callbacks = {.keep_waiting = is_qemu_starting,
 						       .must_hold = must_hold_qmp_command,
 						       .on_ready = on_qmp_ready,
 						       .on_event = on_qmp_event,
@@ -355,7 +325,6 @@ static struct qemu_process *qemu_process_new(uv_loop_t *loop, const char *run_di
 	qp->cb = *cb;
 	qp->data = data;
 	qp->pidfd = qp->gate = -1;
-	qp->qmp_timeout_ms = QMP_READY_TIMEOUT_MS;
 	for (int i = 0; i < SESSION_COUNT; i++)
 		qp->sessions[i].owner = qp;
 	return qp;
@@ -520,7 +489,6 @@ int qemu_process_adopt(uv_loop_t *loop, const char *run_dir, const char *log_pat
 	qp = qemu_process_new(loop, run_dir, log_path, cb, data);
 	qp->pid = pid;
 	qp->pidfd = pidfd;
-	qp->qmp_timeout_ms = QMP_AGAIN_TIMEOUT_MS;
 	supervise_qemu_process(qp);
 	*ret = qp;
 	return 0;

@@ -14,6 +14,7 @@
 #include "hypervisor/qemu/qmp_parser.h"
 
 #define QMP_CONNECT_RETRY_MS 5
+#define QMP_KEEP_WAITING_MS 100
 #define QMP_READ_BYTES 65536
 
 /* A command that waits to be written, and then for its reply. */
@@ -405,8 +406,6 @@ static int try_connect_qmp_socket(struct qmp *qmp)
 {
 	int rc;
 
-	if (qmp->cb.may_connect && !qmp->cb.may_connect(qmp->data))
-		return 0;
 	if (qmp->fd < 0) {
 		qmp->fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 		if (qmp->fd < 0)
@@ -424,19 +423,18 @@ static void on_qmp_connect_timer(uv_timer_t *timer)
 	uint64_t now = uv_now(qmp->loop);
 	int rc;
 
+	if (now >= qmp->deadline_ms && qmp->cb.keep_waiting && qmp->cb.keep_waiting(qmp->data))
+		qmp->deadline_ms = now + QMP_KEEP_WAITING_MS;
 	if (now >= qmp->deadline_ms) {
 		fail_qmp_session(qmp, ETIMEDOUT,
 				 qmp->polling ? "QEMU does not negotiate (it is frozen)" : "QEMU does not listen");
 		return;
 	}
-	if (!qmp->polling) {
-		rc = try_connect_qmp_socket(qmp);
-		if (rc < 0) {
-			fail_qmp_session(qmp, -rc, strerror(-rc));
-			return;
-		}
+	rc = qmp->polling ? 1 : try_connect_qmp_socket(qmp);
+	if (rc < 0)
+		fail_qmp_session(qmp, -rc, strerror(-rc));
+	else
 		uv_timer_start(timer, on_qmp_connect_timer, rc ? qmp->deadline_ms - now : QMP_CONNECT_RETRY_MS, 0);
-	}
 }
 
 static int qmp_session_new(uv_loop_t *loop, const char *path, const struct qmp_callbacks *cb, void *data,

@@ -21,7 +21,8 @@ struct qmp_callbacks {
 	void (*on_event)(void *data, struct qmp *qmp, const char *event,
 			 json_t *event_data);			     /* event_data borrowed, may be NULL */
 	void (*on_close)(void *data, int rc, const struct err *err); /* exactly once; qmp is freed after it */
-	bool (*may_connect)(void *data); /* asked before each try to connect; NULL: always */
+	/* Asked when the timeout of qmp_connect() has passed, and then repeatedly. False or NULL: the session fails. */
+	bool (*keep_waiting)(void *data);
 	/* Asked for each command; args and fd (-1: none) are borrowed. True: it and all later ones are only sent after
 	 * qmp_release_held(). NULL: never. */
 	bool (*must_hold)(void *data, const char *command, const json_t *args, int fd);

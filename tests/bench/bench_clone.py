@@ -13,7 +13,7 @@ from labkit.cluster import POOL, STORE, Cluster, wait_until
 from labkit.layout import LabError
 
 from .bench_domains import FIRMWARE, FIRMWARE_BYTES, MEMORY_MIB, RAW_DIR, RESET_VECTOR, STAND_STILL, Stopwatch
-from .bench_domains import raise_cpu_count, reported_domains
+from .bench_domains import raise_cpu_count, relocate_command, reported_domains
 from .bench_log import BUSY_WARN, busy_elsewhere, middle
 
 CLONES = 20
@@ -47,7 +47,7 @@ def commands_by_hand(cluster, run):
         line = cluster.lab.exec(host, ["cat", f"/proc/{domain['report']['pid']}/cmdline"]).stdout.split("\0")[:-1]
         own = f"/run/gantry/domains/{domain['spec']['uuid']}"
         image = f"/pool/by-hand-{run}-{domain['name']}.qcow2"
-        line = [arg.replace(own, directory).replace("/var/log/gantry", directory) for arg in line]
+        line = relocate_command(line, own, directory)
         line = [arg.replace(f"/pool/{domain['name']}.qcow2", image) for arg in line]
         commands[host].append((f"nfs://{STORE}{image}", line, f"{directory}/qmp.sock"))
     return commands

@@ -78,13 +78,19 @@ def make_guest(lab):
     lab.exec(HOST, ["mkdir", RAW_DIR])
 
 
+def relocate_command(argv, run_directory, directory):
+    """QEMU's command line with sockets and logs in `directory`. It does not wait for an agent's QMP sessions."""
+    argv = [arg.replace(run_directory, directory).replace("/var/log/gantry", directory) for arg in argv]
+    return [arg.replace(",wait=on", ",wait=off") for arg in argv]
+
+
 def command_by_hand(cluster, name):
     """The command line of a domain's QEMU as it runs, with sockets and logs in a place of its own."""
     wait_until("the host has told of its QEMU", lambda: reported_domains(cluster), 10)
     domain = cluster.domain(name)
     argv = cluster.lab.exec(HOST, ["cat", f"/proc/{domain['report']['pid']}/cmdline"]).stdout.split("\0")[:-1]
     directory = f"/run/gantry/domains/{domain['spec']['uuid']}"
-    return [arg.replace(directory, RAW_DIR).replace("/var/log/gantry", RAW_DIR) for arg in argv]
+    return relocate_command(argv, directory, RAW_DIR)
 
 
 def create_all(cluster, watch, count):

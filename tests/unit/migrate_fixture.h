@@ -18,6 +18,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "hypervisor/qemu/qemu_args.h"
 #include "lib/base/buf.h"
 #include "lib/base/paths.h"
 #include "migrate/engine_internal.h"
@@ -372,8 +373,10 @@ static void side_open(struct pair *p, struct side *s, const char *name, bool inc
 	snprintf(s->dir, sizeof(s->dir), "%s/%s", p->dir, name);
 	assert_int_equal(mkdir(s->dir, 0700), 0);
 	snprintf(s->log, sizeof(s->log), "%s/qemu.log", s->dir);
-	snprintf(s->sockets[0], sizeof(s->sockets[0]), "socket,id=qmp,path=%s/qmp.sock,server=on,wait=off", s->dir);
-	snprintf(s->sockets[1], sizeof(s->sockets[1]), "socket,id=oob,path=%s/oob.sock,server=on,wait=off", s->dir);
+	snprintf(s->sockets[0], sizeof(s->sockets[0]), "socket,id=qmp,path=%s/qmp.sock," QEMU_MONITOR_SOCKET_OPTIONS,
+		 s->dir);
+	snprintf(s->sockets[1], sizeof(s->sockets[1]), "socket,id=oob,path=%s/oob.sock," QEMU_MONITOR_SOCKET_OPTIONS,
+		 s->dir);
 	s->tls = fixture_tls(p->dir, name);
 	s->goal = goal_new(p, incoming);
 }

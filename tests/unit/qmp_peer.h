@@ -14,6 +14,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "hypervisor/qemu/qemu_args.h"
+
 enum fake_fault {
 	FAKE_NONE,
 	FAKE_DRIP,	 /* each byte on its own */
@@ -149,7 +151,7 @@ static inline pid_t real_start(const char *path)
 	if (pid)
 		return pid;
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
-	snprintf(chardev, sizeof(chardev), "socket,id=q,path=%s,server=on,wait=off", path);
+	snprintf(chardev, sizeof(chardev), "socket,id=q,path=%s," QEMU_MONITOR_SOCKET_OPTIONS, path);
 	execlp("qemu-system-x86_64", "qemu-system-x86_64", "-machine", "pc", "-accel", "tcg", "-nodefaults",
 	       "-no-user-config", "-device", "ide-cd,id=cd", "-display", "none", "-S", "-chardev", chardev, "-mon",
 	       "chardev=q,mode=control", NULL);

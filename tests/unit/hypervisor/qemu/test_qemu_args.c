@@ -182,8 +182,8 @@ static void test_qemu_args_include_common_defaults(void **state)
 	HAS(text, "-no-user-config -nodefaults -sandbox on,obsolete=deny,elevateprivileges=deny,");
 	HAS_NOT(text, "-runas");
 	HAS(text, "-machine pc-q35-7.2,");
-	HAS(text, "path=/run/g/u/qmp.sock,server=on,wait=off -mon chardev=qmp,mode=control");
-	HAS(text, "path=/run/g/u/oob.sock,server=on,wait=off -mon chardev=oob,mode=control");
+	HAS(text, "path=/run/g/u/qmp.sock,server=on,wait=on -mon chardev=qmp,mode=control");
+	HAS(text, "path=/run/g/u/oob.sock,server=on,wait=on -mon chardev=oob,mode=control");
 	HAS(text, "path=/run/g/u/console.sock,server=on,wait=off,logfile=/run/g/u/console.fifo,logappend=on "
 		  "-serial chardev:console");
 	HAS(text, "-display none");
@@ -711,8 +711,14 @@ static void test_installed_qemu_accepts_generated_args(void **state)
 		host.run_dir = dir;
 		if (qemu_args_build(s, &host, &v, &err) < 0)
 			fail_msg("%s", err.text);
-		while (v[n])
-			n++;
+		for (; v[n]; n++) {
+			char *waits = strstr(v[n], ",wait=on"), *old = v[n];
+
+			if (!waits)
+				continue;
+			v[n] = str_printf("%.*s,wait=off", (int)(waits - old), old); /* no agent connects */
+			free(old);
+		}
 		v = mem_realloc(v, (n + 3) * sizeof(*v));
 		v[n] = str_dup("-qmp");
 		v[n + 1] = str_dup("stdio");

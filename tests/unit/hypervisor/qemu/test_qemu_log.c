@@ -22,7 +22,9 @@ static void test_helper_error_is_quoted_without_the_command_line(void **state)
 {
 	struct buf log = {0};
 
-	buf_printf(&log, "virtiofsd: no luck\nstarting qemu -S\n\nqemu: the\tsocket is closed\n");
+	buf_printf(&log, "virtiofsd: no luck\nstarting qemu -S\n\n");
+	buf_printf(&log, "qemu: -chardev socket: info: QEMU waiting for connection on: disconnected:unix:/run/q\n");
+	buf_printf(&log, "qemu: the\tsocket is closed\n");
 	assert_string_equal(quote(&log, true), "virtiofsd: no luck; qemu: the socket is closed");
 }
 

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "lib/base/buf.h"
+#include "hypervisor/qemu/qemu_args.h"
 #include "hypervisor/qemu/accel.h"
 #include "hypervisor/qemu/pidfile.h"
 #include "hypervisor/qemu/qemu_process.h"
@@ -25,6 +26,7 @@
 #define DEADLINE_MS 20000
 
 struct host {
+	const char *awaited; /* by RUN_UNTIL() */
 	uv_loop_t loop;
 	uv_timer_t guard;
 	char dir[64], log[96];
@@ -65,13 +67,16 @@ static void on_error(void *data, struct qemu_process *qp, const struct err *err)
 
 static void on_guard(uv_timer_t *timer)
 {
-	fail_msg("the loop did not get there in %d ms", DEADLINE_MS);
+	const struct host *h = timer->data;
+
+	fail_msg("after %d ms still not: %s; last error: %s", DEADLINE_MS, h->awaited, h->error.text);
 }
 
 static const struct qemu_process_callbacks callbacks = {on_ready, on_event, on_exit_, on_error};
 
 #define RUN_UNTIL(h, condition)                                                                                        \
 	do {                                                                                                           \
+		(h)->awaited = #condition;                                                                             \
 		while (!(condition))                                                                                   \
 			uv_run(&(h)->loop, UV_RUN_ONCE);                                                               \
 	} while (0)
@@ -81,10 +86,11 @@ static void host_open(struct host *h)
 	*h = (struct host){0};
 	temp_dir_make(h->dir, sizeof(h->dir));
 	snprintf(h->log, sizeof(h->log), "%s/qemu.log", h->dir);
-	snprintf(h->qmp, sizeof(h->qmp), "socket,id=qmp,path=%s/qmp.sock,server=on,wait=off", h->dir);
-	snprintf(h->oob, sizeof(h->oob), "socket,id=oob,path=%s/oob.sock,server=on,wait=off", h->dir);
+	snprintf(h->qmp, sizeof(h->qmp), "socket,id=qmp,path=%s/qmp.sock," QEMU_MONITOR_SOCKET_OPTIONS, h->dir);
+	snprintf(h->oob, sizeof(h->oob), "socket,id=oob,path=%s/oob.sock," QEMU_MONITOR_SOCKET_OPTIONS, h->dir);
 	uv_loop_init(&h->loop);
 	uv_timer_init(&h->loop, &h->guard);
+	h->guard.data = h;
 	uv_timer_start(&h->guard, on_guard, DEADLINE_MS, 0);
 }
 

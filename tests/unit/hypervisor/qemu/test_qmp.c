@@ -18,6 +18,7 @@
 #define DEADLINE_MS 10000
 
 struct session {
+	int timeouts;
 	uv_loop_t loop;
 	uv_timer_t guard;
 	struct qmp *qmp;
@@ -338,6 +339,35 @@ static void test_qmp_connect_fails_without_listener(void **state)
 	uv_loop_close(&s.loop);
 }
 
+static bool keep_waiting_three_times(void *data)
+{
+	return ++((struct session *)data)->timeouts <= 3;
+}
+
+static void test_qmp_keeps_its_connection_while_the_owner_waits_for_the_greeting(void **state)
+{
+	struct qmp_callbacks patient = callbacks;
+	struct session s = {0};
+	int first, listener = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0);
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+
+	snprintf(address.sun_path, sizeof(address.sun_path), "/tmp/test_qmp.%d.silent", (int)getpid());
+	assert_int_equal(bind(listener, (struct sockaddr *)&address, sizeof(address)), 0);
+	assert_int_equal(listen(listener, 8), 0);
+	patient.keep_waiting = keep_waiting_three_times;
+	uv_loop_init(&s.loop);
+	assert_int_equal(qmp_connect(&s.loop, address.sun_path, 10, 0, &patient, &s, &s.qmp, NULL), 0);
+	uv_run(&s.loop, UV_RUN_DEFAULT);
+	assert_int_equal(s.close_rc, -ETIMEDOUT);
+	assert_int_equal(s.timeouts, 4);
+	assert_true((first = accept(listener, NULL, NULL)) >= 0);
+	assert_int_equal(accept(listener, NULL, NULL), -1);
+	close(first);
+	close(listener);
+	unlink(address.sun_path);
+	uv_loop_close(&s.loop);
+}
+
 static void test_qmp_handles_late_socket_and_fragmented_input(void **state)
 {
 	static const int faults[] = {FAKE_LATE_SOCKET, FAKE_DRIP};
@@ -435,6 +465,7 @@ int main(void)
 		cmocka_unit_test(test_qemu_error_messages_are_classified),
 		cmocka_unit_test(test_qmp_protocol_violations_close_connection),
 		cmocka_unit_test(test_qmp_connect_fails_without_listener),
+		cmocka_unit_test(test_qmp_keeps_its_connection_while_the_owner_waits_for_the_greeting),
 		cmocka_unit_test(test_qmp_handles_late_socket_and_fragmented_input),
 		cmocka_unit_test(test_pending_qmp_commands_are_limited),
 		cmocka_unit_test(test_qmp_parser_limits_line_length),
