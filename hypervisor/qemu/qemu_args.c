@@ -403,11 +403,15 @@ static json_t *build_file_blockdev(const char *path)
 	return node;
 }
 
-/* A server on this host. Requests wait for as long as it is away. */
-static json_t *build_nbd_socket_blockdev(const char *path)
+#define NBD_OPEN_TIMEOUT_S 10 /* QEMU tries at once, and after 1, 3 and 7 s */
+
+/* A server on this host. Requests wait for as long as it is away, and a starting QEMU waits for its restart. A running
+ * one does not wait when it adds the node, because its guest would stand still meanwhile. */
+static json_t *build_nbd_socket_blockdev(const char *path, bool is_starting)
 {
-	return json_pack("{s:s, s:{s:s, s:s}, s:I}", "driver", "nbd", "server", "type", "unix", "path", path,
-			 "reconnect-delay", (json_int_t)UINT32_MAX);
+	return json_pack("{s:s, s:{s:s, s:s}, s:I, s:o*}", "driver", "nbd", "server", "type", "unix", "path", path,
+			 "reconnect-delay", (json_int_t)UINT32_MAX, "open-timeout",
+			 is_starting ? json_integer(NBD_OPEN_TIMEOUT_S) : NULL);
 }
 
 /* Returns the block node for a path, device or nfs://..., or NULL if it is something else. Owner: caller. */
@@ -418,7 +422,7 @@ static json_t *build_protocol_blockdev(const struct qemu_args *a, const char *ur
 				       : build_rbd_blockdev(uri);
 
 	if (!strncmp(uri, NBD_SOCKET_URI, strlen(NBD_SOCKET_URI)))
-		node = build_nbd_socket_blockdev(uri + strlen(NBD_SOCKET_URI));
+		node = build_nbd_socket_blockdev(uri + strlen(NBD_SOCKET_URI), a->run);
 
 	/* QEMU accesses the server as the user that it had at its start. */
 	if (node && a->plugged && a->host->uid != 0 && is_nfs_uri(uri)) {

@@ -440,20 +440,6 @@ static bool is_replica_being_created(const struct volume_replica *c)
 	       strcmp(replica->host, c->agent->host.conf.name) == 0;
 }
 
-/* QEMU reconnects to a restarted gantry-replica, but ends if its first connection fails. In any other state of the
- * replica, QEMU may itself be waiting for the restart. */
-static bool must_defer_replica_restart(const struct volume_replica *c)
-{
-	if (c->report->state != GANTRY__REPLICA_STATE__REPLICA_STATE_ALONE &&
-	    c->report->state != GANTRY__REPLICA_STATE__REPLICA_STATE_EQUAL)
-		return false;
-	for (const struct domain *d = c->agent->host.domains; d; d = d->next)
-		if (d->life.actual == ACTUAL_STARTING && domain_has_qemu(d) && !d->qmp_ready &&
-		    derived_disk_of_volume(d->spec, c->volume))
-			return true;
-	return false;
-}
-
 static void replica_reconcile(struct volume_replica *c)
 {
 	c->step = (struct replica_step){0};
@@ -468,8 +454,7 @@ static void replica_reconcile(struct volume_replica *c)
 					     host_now_ms(&c->agent->host), &c->memory);
 	if (c->step.order == REPLICA_RESTART || !c->report->capacity_bytes) {
 		c->step = (struct replica_step){0};
-		if (!must_defer_replica_restart(c))
-			request_replica_daemon_exit(c);
+		request_replica_daemon_exit(c);
 		return;
 	}
 	update_replica_status(c);

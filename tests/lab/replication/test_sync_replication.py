@@ -67,6 +67,24 @@ def test_guest_survives_killed_replication_daemon(cluster):
     watch.check(on={"shop": home})
 
 
+def test_starting_domain_waits_for_the_socket_of_a_restarting_replication_daemon(cluster):
+    home, _, _ = roles(cluster)
+    wrapper = "/run/lab/bin/qemu-system-x86_64"
+    socket = f"/run/gantry/replicas/{POOL}/shop.disk"
+    away = f"mv {socket} {socket}.away; (sleep 2; mv {socket}.away {socket}) &"
+    script = f'case "$*" in *guest=shop*) {away} ;; esac; exec /usr/bin/qemu-system-x86_64 "$@"'
+    cluster.ctl("destroy", "shop")
+    cluster.put_file(home, f"{wrapper}.new", f"#!/bin/sh\n{script}\n")
+    cluster.lab.exec(home, ["install", f"{wrapper}.new", wrapper])
+    generation = cluster.domain("shop")["generation"]
+    try:
+        cluster.ctl("start", "shop", "--host", home)
+    finally:
+        cluster.lab.exec(home, ["rm", wrapper, f"{wrapper}.new"])
+    assert cluster.domain("shop")["generation"] == generation + 1
+    wait_writes(cluster)
+
+
 def test_primary_host_failure_loses_no_writes(cluster):
     home, second, _ = roles(cluster)
     watch = ReplicasWatch(cluster)
