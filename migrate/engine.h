@@ -41,8 +41,8 @@ struct engine_callbacks {
 	/* Destination: start QEMU (incoming) with its taps and volumes checked, then call
 	 * engine_on_destination_reserved(). */
 	void (*on_reserve)(void *data, struct engine *en);
-	/* Destination: what the source has passed to engine_send_conntrack(); borrowed. May be NULL. */
-	void (*on_connections)(void *data, struct engine *en, const Gantry__MigrationConnections *list);
+	/* Destination: what the source has passed to engine_send_guest_state(); borrowed. May be NULL. */
+	void (*on_guest_state)(void *data, struct engine *en, const Gantry__MigrationGuestState *state);
 	/* After engine_commit_or_abort_migration(): the engine has released everything (sockets closed, QEMU's
 	 * migration state is as decided). rc 0: as decided. Otherwise err says what failed (the agent then kills QEMU
 	 * and restarts the domain by its policy). */
@@ -87,9 +87,9 @@ int engine_destination_accept_connection(struct engine *en, struct rpc_conn *con
 					 struct err *err);
 /* rc 0 and the started QEMU, or a failure with err. */
 void engine_on_destination_reserved(struct engine *en, int rc, struct qemu_process *qemu, const struct err *err);
-/* Source, between on_hand_over and engine_on_disk_leases_handed_over(): the connections that the firewall tracks for
- * the guest. */
-void engine_send_conntrack(struct engine *en, const Gantry__MigrationConnections *list);
+/* Source, between on_hand_over and engine_on_disk_leases_handed_over(): sends the state of the guest that this host
+ * keeps outside QEMU. state is borrowed. */
+void engine_send_guest_state(struct engine *en, const Gantry__MigrationGuestState *state);
 void engine_on_disk_leases_handed_over(struct engine *en, int rc, const struct err *err);
 void engine_commit_or_abort_migration(struct engine *en, bool commit);
 /* Source, after a COMMIT in post-copy: its guest never runs again, and its memory is sent until the destination has all

@@ -263,9 +263,9 @@ static void handle_migration_source_message(struct engine *en, const Gantry__Mig
 		   (en->state == ENGINE_COPYING || en->post_copy)) {
 		en->progress.round = en->figures.rounds = m->round->round;
 		en->progress.remaining_bytes = m->round->remaining_bytes;
-	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_CONNECTIONS && en->state == ENGINE_COPYING) {
-		if (en->cb.on_connections)
-			en->cb.on_connections(en->data, en, m->connections);
+	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_GUEST_STATE && en->state == ENGINE_COPYING) {
+		if (en->cb.on_guest_state)
+			en->cb.on_guest_state(en->data, en, m->guest_state);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_STOPPED && en->state == ENGINE_COPYING) {
 		engine_flow_control__on_guest_paused(en);
 		en->figures.rounds = m->stopped->rounds;

@@ -260,10 +260,10 @@ static void on_post_copy_started(struct engine *en)
 	engine__report_migration(en);
 }
 
-void engine_send_conntrack(struct engine *en, const Gantry__MigrationConnections *list)
+void engine_send_guest_state(struct engine *en, const Gantry__MigrationGuestState *state)
 {
 	if (en->state == ENGINE_HANDING_OVER)
-		engine__send_to_peer_host(en, GANTRY__MIGRATION_MESSAGE__BODY_CONNECTIONS, (void *)list);
+		engine__send_to_peer_host(en, GANTRY__MIGRATION_MESSAGE__BODY_GUEST_STATE, (void *)state);
 }
 
 void engine_on_disk_leases_handed_over(struct engine *en, int rc, const struct err *err)

@@ -168,7 +168,7 @@ change, the domain stays as it was.
 
 *reboot* _DOMAIN_ [*-F*|*--force*]
 	Restart the guest through ACPI, in the same QEMU on the same host. *--force* resets it immediately.
-	If the domain migrates or is saved before the guest has shut down, *on_poweroff* applies instead.
+	If the domain migrates or is saved before the guest has shut down, the restart follows where it continues.
 
 *pause* _DOMAIN_, *unpause* _DOMAIN_
 	Pause and resume a domain.

@@ -140,10 +140,11 @@ struct domain {
 	uint64_t nodes; /* domain_resources.h: bit i: memory and vCPUs are on NUMA node i; 0: on any node */
 	char **taps;	/* NULL-terminated */
 	struct storage_lease_set *leases, *leases_new; /* leases_new: being acquired */
-	uint64_t leases_requested_ms;		       /* monotonic */
-	uint64_t running_since_ms;		       /* wall clock */
-	uint64_t status_at_ms;			       /* monotonic: the last request for its status */
-	uint64_t run_at_ms;			       /* monotonic: when a pass first saw it running; 0: not yet */
+	bool reboot_requested;	      /* guest_exit.h; on record, and it follows a migration or a save */
+	uint64_t leases_requested_ms; /* monotonic */
+	uint64_t running_since_ms;    /* wall clock */
+	uint64_t status_at_ms;	      /* monotonic: the last request for its status */
+	uint64_t run_at_ms;	      /* monotonic: when a pass first saw it running; 0: not yet */
 
 	Gantry__Condition **conditions; /* conditions.h */
 	size_t n_conditions;

@@ -115,6 +115,8 @@ int domain_record_write_state_file(const struct domain *d, struct err *err)
 				d->run->cpu->features);
 	if (note && d->mirrored_task != 0)
 		json_object_set_new(note, "mirrored_task", json_integer((json_int_t)d->mirrored_task));
+	if (note && d->reboot_requested)
+		json_object_set_new(note, "reboot_requested", json_true());
 	if (note && d->run->shared_memory)
 		json_object_update_new(note, json_pack("{s:I, s:I, s:b, s:I}", "memory_device",
 						       (json_int_t)d->memory_id.device, "memory_inode",
@@ -163,6 +165,7 @@ static int parse_domain_state_file(json_t *json, const char *path, struct domain
 	note->mirrored_task = (uint64_t)mirrored;
 	note->memory_id.device = (uint64_t)json_integer_value(json_object_get(json, "memory_device"));
 	note->memory_id.inode = (uint64_t)json_integer_value(json_object_get(json, "memory_inode"));
+	note->reboot_requested = json_is_true(json_object_get(json, "reboot_requested"));
 	note->instance = json_is_true(json_object_get(json, "instance"));
 	note->updated_task = (uint64_t)json_integer_value(json_object_get(json, "updated_task"));
 	for (i = 0; i < ARRAY_SIZE(stage_names); i++)

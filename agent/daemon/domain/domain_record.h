@@ -11,7 +11,7 @@ struct domain_record {
 	uint64_t generation;
 	enum record_stage stage;
 	uint64_t task_id;
-	bool ha, left, post_copy;
+	bool ha, left, post_copy, reboot_requested;
 	uint32_t uid;
 	uint64_t nodes;
 	uint64_t running_since_ms;

@@ -109,6 +109,7 @@ static int domain_restore_stream_image(struct domain *d, struct err *err)
 		return err_set(err, -rc, "QEMU accepts no stream: %s", strerror(-rc));
 	}
 	d->restore->phase = RESTORE_FEEDING;
+	d->reboot_requested = image_io_save_file_header(d->restore->io)->reboot_requested;
 	image_io_stream_save_file_to_fd(d->restore->io, fd);
 	return 0;
 }

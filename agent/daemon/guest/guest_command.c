@@ -385,8 +385,11 @@ static void guest_command_poll_reboot(struct guest_command *guest_command)
 		guest_command_await_new_qemu(guest_command, d);
 	else if (ended || d->life.generation != guest_command->generation)
 		guest_command_fail(
-			guest_command, -ECANCELED,
-			(err_set(&err, ECANCELED, "the domain has ended instead; see 'clusterctl events'"), &err));
+			guest_command,
+			err_set(&err, ECANCELED,
+				"the domain has left this host before its guest restarted; see 'clusterctl "
+				"events'. If it was migrated or saved, the restart follows when it runs again"),
+			&err);
 	else if (guest_reset_count(d) != guest_command->resets && d->life.actual == ACTUAL_RUNNING)
 		guest_command_send_reply(guest_command, NULL, 0, true, "");
 	else if (host_now_ms(guest_command->host) >= guest_command->until_ms)

@@ -9,9 +9,9 @@
 #include "agent/core/migration_rule.h"
 #include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_record.h"
 #include "agent/daemon/guest/core_dump.h"
 #include "agent/daemon/guest/domain_live_restore.h"
-#include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
@@ -31,10 +31,10 @@ static const char *const reasons[] = {
 };
 
 struct guest_exit_state {
-	bool held;    /* the guest has ended, and QEMU is paused */
-	char *reason; /* why QEMU is held, while that lasts */
-	char *kept;   /* Domain.kept; NULL: it is not kept */
-	enum { REBOOT_NONE, REBOOT_REQUESTED, REBOOT_RESETS } reboot;
+	bool held;	/* the guest has ended, and QEMU is paused */
+	char *reason;	/* why QEMU is held, while that lasts */
+	char *kept;	/* Domain.kept; NULL: it is not kept */
+	bool resetting; /* for a requested reboot: from "system_reset" until its event */
 	unsigned resets;
 	bool watchdog_ignored;		/* until the guest is resumed */
 	struct guest_restarts restarts; /* by the guest itself */
@@ -137,39 +137,21 @@ void guest_exit_run_lifecycle_action(struct domain *d, enum guest_end end, const
 	}
 }
 
-/* The file exists from a reboot request until the reset, for the next agent. Owner: caller. */
-static char *reboot_marker_path(const struct domain *d)
-{
-	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid);
-
-	return str_printf("%s/reboot", run_dir);
-}
-
-static bool is_reboot_requested(const struct domain *d)
-{
-	_cleanup_free_ char *marker = reboot_marker_path(d);
-
-	return last_of(d)->reboot == REBOOT_NONE ? access(marker, F_OK) == 0 : last_of(d)->reboot == REBOOT_REQUESTED;
-}
-
 /* The guest has shut down. Returns true if it was asked to restart, and does. */
 static bool reboot_guest_if_requested(struct domain *d)
 {
-	if (!is_reboot_requested(d) || d->life.run.stop_requested)
+	if (!d->reboot_requested || last_of(d)->resetting || d->life.run.stop_requested)
 		return false;
 	log_notice("domain %s: its guest has shut down and restarts", d->name);
 	/* If QEMU cannot be reached now, its status will show this state again. */
-	if (domain_qmp_execute(d, "system_reset", NULL, domain_log_qmp_failure) == 0)
-		last_of(d)->reboot = REBOOT_RESETS;
+	last_of(d)->resetting = domain_qmp_execute(d, "system_reset", NULL, domain_log_qmp_failure) == 0;
 	last_of(d)->restarting = true;
-	/* Without the file, the next agent has taken the shutdown for the guest's end. */
-	d->life.run.guest_shutdown = false;
 	return true;
 }
 
 void guest_exit_detect_from_run_state(struct domain *d, enum run_rule rule)
 {
-	if (last_of(d)->held || last_of(d)->reboot == REBOOT_RESETS)
+	if (last_of(d)->held || last_of(d)->resetting)
 		return;
 	if (rule == RUN_RULE_WATCHDOG) {
 		guest_exit_run_lifecycle_action(d, GUEST_END_WATCHDOG, NULL);
@@ -177,10 +159,6 @@ void guest_exit_detect_from_run_state(struct domain *d, enum run_rule rule)
 		d->life.run.guest_panicked = true;
 		guest_exit_run_lifecycle_action(d, GUEST_END_CRASH, NULL);
 	} else if (rule == RUN_RULE_SHUTDOWN) {
-		/* Unless the specification holds an ended guest, only a restart leaves QEMU in this state: the previous
-		 * agent had requested it. */
-		if (!guest_end_pauses_qemu(d->spec))
-			last_of(d)->reboot = REBOOT_REQUESTED;
 		if (reboot_guest_if_requested(d))
 			return;
 		d->life.run.guest_shutdown = true;
@@ -190,8 +168,8 @@ void guest_exit_detect_from_run_state(struct domain *d, enum run_rule rule)
 
 bool guest_exit_blocks_resume(const struct domain *d)
 {
-	return last_of(d)->held || core_dump_is_in_progress(d) || last_of(d)->reboot == REBOOT_RESETS ||
-	       d->life.run.guest_shutdown || d->life.run.guest_reboot || d->life.run.guest_panicked;
+	return last_of(d)->held || core_dump_is_in_progress(d) || last_of(d)->resetting || d->life.run.guest_shutdown ||
+	       d->life.run.guest_reboot || d->life.run.guest_panicked;
 }
 
 bool guest_exit_is_preserved(const struct domain *d)
@@ -216,27 +194,35 @@ static int set_qemu_shutdown_action(struct domain *d, const char *action)
 	return domain_qmp_execute(d, "set-action", json_pack("{s:s}", "shutdown", action), domain_log_qmp_failure);
 }
 
+static void press_power_button(struct domain *d)
+{
+	d->life.run.powerdown_at_ms = host_now_ms(d->host);
+	domain_qmp_execute(d, "system_powerdown", NULL, domain_log_qmp_failure);
+}
+
+static void record_reboot_request(struct domain *d, bool requested)
+{
+	d->reboot_requested = requested;
+	domain_record_try_write_state_file(d);
+}
+
 int guest_request_reboot(struct domain *d, struct err *err)
 {
-	_cleanup_free_ char *marker = reboot_marker_path(d);
-
 	if (d->life.actual != ACTUAL_RUNNING)
 		return err_set(err, EAGAIN,
 			       "domain '%s' is %s on host '%s': only a running guest can be asked to restart", d->name,
 			       reconcile_state_to_string(d->life.actual), d->host->conf.name);
-	/* In this order: QEMU must not exit when the guest has shut down. */
-	if (set_qemu_shutdown_action(d, "pause") < 0 ||
-	    domain_qmp_execute(d, "system_powerdown", NULL, domain_log_qmp_failure) < 0)
+	if (set_qemu_shutdown_action(d, "pause") < 0)
 		return err_set(err, ENOTCONN, "domain '%s': its QEMU does not answer", d->name);
-	(void)atomic_file_write(marker, "", 0, 0600, NULL);
-	last_of(d)->reboot = REBOOT_REQUESTED;
-	d->life.run.powerdown_at_ms = host_now_ms(d->host);
+	/* In this order: when the guest has shut down, QEMU must not exit, and any agent must know why. */
+	record_reboot_request(d, true);
+	press_power_button(d);
 	return 0;
 }
 
-static void keep_reboot_request(struct domain *d)
+void guest_exit_prepare_resume(struct domain *d)
 {
-	if (is_reboot_requested(d))
+	if (d->reboot_requested)
 		set_qemu_shutdown_action(d, "pause");
 }
 
@@ -248,27 +234,28 @@ static void reconcile_guest_reboot(struct domain *d)
 	if (d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED)
 		return;
 	guest_restarts_publish_count(&last_of(d)->restarts, now, clock_wall_ms());
-	if (last_of(d)->reboot == REBOOT_NONE && d->life.actual == ACTUAL_RUNNING)
-		last_of(d)->restarting = false;
-	if (last_of(d)->reboot != REBOOT_REQUESTED || d->life.actual != ACTUAL_RUNNING || d->life.run.stop_requested ||
-	    now - d->life.run.powerdown_at_ms < QUERY_EVERY_MS)
+	if (d->life.actual != ACTUAL_RUNNING)
 		return;
-	d->life.run.powerdown_at_ms = now;
-	domain_qmp_execute(d, "system_powerdown", NULL, domain_log_qmp_failure);
+	if (!d->reboot_requested)
+		last_of(d)->restarting = false;
+	else if (!last_of(d)->resetting && !d->life.run.stop_requested &&
+		 now - d->life.run.powerdown_at_ms >= QUERY_EVERY_MS)
+		press_power_button(d);
 }
 
 /* The guest restarts, whoever caused it. */
 static void on_guest_reset_event(struct domain *d, json_t *event)
 {
 	bool by_guest = json_is_true(json_object_get(event, "guest"));
-	_cleanup_free_ char *marker = reboot_marker_path(d);
-	bool was_requested = unlink(marker) == 0 || last_of(d)->reboot != REBOOT_NONE;
 
 	last_of(d)->resets++;
 	guest_restarts_count_reset(&last_of(d)->restarts, by_guest, host_now_ms(d->host), clock_wall_ms());
-	if (was_requested && !guest_end_pauses_qemu(d->spec))
-		set_qemu_shutdown_action(d, "poweroff");
-	last_of(d)->reboot = REBOOT_NONE;
+	if (d->reboot_requested) {
+		record_reboot_request(d, false);
+		if (!guest_end_pauses_qemu(d->spec))
+			set_qemu_shutdown_action(d, "poweroff");
+	}
+	last_of(d)->resetting = false;
 	d->life.run.cont_at_ms = d->life.run.powerdown_at_ms = 0;
 }
 
@@ -279,7 +266,7 @@ static void on_guest_shutdown_event(struct domain *d, json_t *event)
 	const char *reason = json_string_value(json_object_get(event, "reason"));
 	bool reboot = reason && (strcmp(reason, "guest-reset") == 0 || strcmp(reason, "host-qmp-system-reset") == 0);
 	bool panic = reason && strcmp(reason, "guest-panic") == 0;
-	bool held = guest_end_pauses_qemu(d->spec) || last_of(d)->reboot != REBOOT_NONE;
+	bool held = guest_end_pauses_qemu(d->spec) || d->reboot_requested;
 
 	if (!reason || (!reboot && !json_is_true(json_object_get(event, "guest"))))
 		return;
@@ -356,6 +343,7 @@ static void clear_guest_exit_state(struct domain *d)
 {
 	free(last_of(d)->kept);
 	free(last_of(d)->reason);
+	d->reboot_requested = false;
 }
 
 static const struct qemu_event events[] = {{"SHUTDOWN", on_guest_shutdown_event}, {"GUEST_PANICKED", on_guest_panic},
@@ -369,6 +357,5 @@ const struct domain_part domain_last_part = {
 	.reason = guest_exit_status_reason,
 	.stall_cause = guest_exit_stall_cause,
 	.report = report_guest_exit_status,
-	.on_qemu_replaced = keep_reboot_request,
 	.forget = clear_guest_exit_state,
 };

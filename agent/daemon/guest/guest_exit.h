@@ -1,6 +1,6 @@
 /* What follows the end of a guest: its QEMU stays paused (hypervisor/qemu/guest_end.h) until its memory is written to a
  * core, or for as long as somebody wants to examine it. Also the guest's restart by `reboot`, which is a shutdown after
- * which the same QEMU boots again. */
+ * which its QEMU boots again. The request is in the domain's record, and follows the guest into another QEMU. */
 #pragma once
 
 #include "agent/daemon/domain/domain.h"
@@ -19,6 +19,8 @@ bool guest_exit_ignores_watchdog(const struct domain *d);
 /* Asks the guest to shut down, and restarts it then. -EAGAIN: the guest is not running; -ENOTCONN: QEMU has no QMP
  * session. */
 int guest_request_reboot(struct domain *d, struct err *err);
+/* Called before each "cont": a QEMU that has received the guest must not exit at the shutdown of a requested reboot. */
+void guest_exit_prepare_resume(struct domain *d);
 /* Whether the guest must not be resumed now. */
 bool guest_exit_blocks_resume(const struct domain *d);
 /* Whether the guest has ended while QEMU stays paused; and whether it is kept so for somebody to examine. */

@@ -17,6 +17,7 @@
 #include "agent/daemon/guest/domain_io.h"
 #include "agent/daemon/guest/domain_restore.h"
 #include "agent/daemon/guest/domain_snapshot.h"
+#include "agent/daemon/guest/guest_exit.h"
 #include "agent/daemon/guest/guest_start.h"
 #include "agent/daemon/guest/guest_disks.h"
 #include "agent/daemon/guest/vnc_relay.h"
@@ -69,6 +70,7 @@ static void on_qmp_cont_reply(void *data, int rc, json_t *ret, const struct err 
 
 static void do_resume_guest(struct domain *d)
 {
+	guest_exit_prepare_resume(d);
 	send_lifecycle_qmp_command(d, "cont", LIFE_RUNS, on_qmp_cont_reply);
 	domain_io_on_guest_resumed(d);
 }

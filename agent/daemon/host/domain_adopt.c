@@ -150,6 +150,7 @@ static void adopt_running_domain(struct agent *a, const char *uuid, unsigned *fo
 	d->uid = note.uid;
 	d->nodes = note.nodes;
 	d->mirrored_task = note.mirrored_task;
+	d->reboot_requested = note.reboot_requested;
 	d->memory_id = note.memory_id;
 	d->instance = note.instance;
 	d->updated_task = note.updated_task;

@@ -146,16 +146,19 @@ static void on_migration_engine_finished(void *data, struct engine *en, int rc, 
 	host_schedule_reconcile(m->host);
 }
 
-/* Acts at once, so that the connections are known before the guest continues. */
-static void on_conntrack_received(void *data, struct engine *en, const Gantry__MigrationConnections *list)
+/* Acts at once, so that the state is known before the guest is recorded as complete, and continues. */
+static void on_guest_state_received(void *data, struct engine *en, const Gantry__MigrationGuestState *state)
 {
-	const struct domain *d = domain_of_migration(data);
+	struct domain *d = domain_of_migration(data);
 	char **taps;
 
 	if (!d || !d->spec)
 		return;
+	d->reboot_requested = state->reboot_requested;
+	if (!state->connections)
+		return;
 	taps = domain_tap_names(d);
-	domain_firewall_import_conntrack(d, taps, list);
+	domain_firewall_import_conntrack(d, taps, state->connections);
 	strv_free(taps);
 }
 
@@ -163,7 +166,7 @@ static const struct engine_callbacks engine_callbacks = {
 	.on_report = on_migration_engine_report,
 	.on_hand_over = on_disk_lease_handover_due,
 	.on_reserve = on_migration_reserve_request,
-	.on_connections = on_conntrack_received,
+	.on_guest_state = on_guest_state_received,
 	.on_settled = on_migration_engine_finished,
 };
 
@@ -348,16 +351,16 @@ static void on_disk_leases_handed_over(void *data, int rc, const struct err *err
 		engine_on_disk_leases_handed_over(m->engine, rc, err);
 }
 
-static void send_migration_conntrack(struct migration *m, const struct domain *d)
+static void send_guest_state(struct migration *m, const struct domain *d)
 {
+	Gantry__MigrationGuestState state = GANTRY__MIGRATION_GUEST_STATE__INIT;
 	char **taps = domain_tap_names(d);
-	Gantry__MigrationConnections *list = domain_firewall_export_conntrack(d, taps);
 
+	state.connections = domain_firewall_export_conntrack(d, taps);
+	state.reboot_requested = d->reboot_requested;
+	engine_send_guest_state(m->engine, &state);
+	gantry__migration_connections__free_unpacked(state.connections, NULL);
 	strv_free(taps);
-	if (!list)
-		return;
-	engine_send_conntrack(m->engine, list);
-	gantry__migration_connections__free_unpacked(list, NULL);
 }
 
 static void on_shares_flushed(void *data, int rc, const struct err *err)
@@ -396,7 +399,7 @@ static void hand_over_disk_leases(struct migration *m)
 										    m->goal->task->generation,
 										    domain_call_run_callback, call));
 		if (rc == 0) {
-			send_migration_conntrack(m, d); /* while the storage works */
+			send_guest_state(m, d); /* while the storage works */
 			return;
 		}
 		err_set(&err, -rc, "domain '%s': its leases cannot be handed over: %s", d->name, strerror(-rc));

@@ -59,27 +59,33 @@ def test_reboot_keeps_qemu_process_and_host(cluster, guest):
     assert not cluster.events("domain-guest-restarted"), "it did not restart itself: it was restarted"
 
 
-def test_agent_completes_reboot_that_its_predecessor_began(cluster, guest):
+def restart_agent(cluster, guest):
+    for action in ("kill", "start"):
+        cluster.lab.service(HOME, action, "gantry-agent")
+
+
+def migrate_away_and_back(cluster, guest):
+    for host in (AWAY, HOME):
+        cluster.ctl("migrate", guest, host)
+
+
+def save_and_restore(cluster, guest):
+    cluster.ctl("save", guest)
+    cluster.ctl("start", guest, "--host", HOME)
+
+
+@pytest.mark.parametrize("interruption", [restart_agent, migrate_away_and_back, save_and_restore])
+def test_pending_reboot_survives(cluster, guest, interruption):
     old = boots(cluster, guest, 0)[-1]
     cluster.ctl("destroy", guest)  # after a reset, SeaBIOS's second one would count as the reboot
     cluster.ctl("start", guest, "--host", HOME)
-    generation = cluster.domain(guest)["generation"]
     cluster.ctl("reboot", "--no-wait", guest, host=AWAY)  # the firmware ignores the button
+    cluster.ctl("pause", guest)
     since = time.monotonic()
-    for action in ("kill", "start"):
-        cluster.lab.service(HOME, action, "gantry-agent")
-    old, since = wait_boot(cluster, guest, old, since), time.monotonic()
-    log = cluster.lab.host_path(HOME, "/var/log/gantry/gantry-agent.log")
-    seen = len(log.read_text())
-
-    def has_reacted():  # its first tick comes before it listens
-        if "shut down" in log.read_text()[seen:]:
-            return True
-        cluster.ctl("trigger", guest, "power", check=False)
-
-    wait_until("the guest shuts down", has_reacted, 30, 1)
-    assert cluster.domain(guest)["state"] != "stopped"
-    wait_boot(cluster, guest, old, since)
+    interruption(cluster, guest)
+    cluster.ctl("unpause", guest, check=False)  # a restored guest runs
+    generation = cluster.domain(guest)["generation"]
+    wait_until("the guest has booted twice", lambda: len(set(boots(cluster, guest, since)) - {old}) == 2, 60)
     assert cluster.domain(guest)["generation"] == generation
 
 
