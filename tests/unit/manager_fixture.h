@@ -5,16 +5,21 @@
 #include "tests/unit/model_fixture.h"
 
 /* Lets a new leader decide for so many seconds, and applies what it proposes. `agents`, unless NULL, is called after
- * each second. */
-static inline void lead_with_agents(struct fixture *f, unsigned seconds, void (*agents)(struct fixture *f))
+ * each second. absent: the node that is no member; 0: none. */
+static inline void run_manager(struct fixture *f, unsigned seconds, void (*agents)(struct fixture *f), uint32_t absent)
 {
-	static const uint32_t members[] = {1, 2, 3, 4};
+	static const uint32_t nodes[] = {1, 2, 3, 4};
+	uint32_t members[4];
 	struct manager *mgr = manager_new();
 	struct manager_event e = {.type = MANAGER_EVENT_MEMBERS, .epoch = f->epoch};
 
-	e.u.members.members = e.u.members.synced = e.u.members.nodes = e.u.members.seen = members;
-	e.u.members.n_members = e.u.members.n_synced = e.u.members.n_nodes = e.u.members.n_seen =
-		model_host_by_node_id(&f->m, 4) ? 4 : 3;
+	e.u.members.nodes = e.u.members.seen = nodes;
+	e.u.members.n_nodes = e.u.members.n_seen = model_host_by_node_id(&f->m, 4) ? 4 : 3;
+	for (size_t i = 0; i < e.u.members.n_nodes; i++)
+		if (nodes[i] != absent)
+			members[e.u.members.n_members++] = nodes[i];
+	e.u.members.members = e.u.members.synced = members;
+	e.u.members.n_synced = e.u.members.n_members;
 	for (unsigned s = 0; s <= seconds; s++) {
 		const struct manager_action *actions;
 		Gantry__Command *commands[64];
@@ -38,7 +43,17 @@ static inline void lead_with_agents(struct fixture *f, unsigned seconds, void (*
 	manager_free(mgr);
 }
 
+static inline void lead_with_agents(struct fixture *f, unsigned seconds, void (*agents)(struct fixture *f))
+{
+	run_manager(f, seconds, agents, 0);
+}
+
+static inline void lead_without(struct fixture *f, unsigned seconds, uint32_t absent)
+{
+	run_manager(f, seconds, NULL, absent);
+}
+
 static inline void lead(struct fixture *f, unsigned seconds)
 {
-	lead_with_agents(f, seconds, NULL);
+	run_manager(f, seconds, NULL, 0);
 }

@@ -80,19 +80,31 @@ static bool needs_replica_host(struct manager *mgr, const struct model *m, const
 	       SETTING(m->state, REPLICA_TIMEOUT) * 1000;
 }
 
+/* Returns whether one of the domain's volumes is only on this host. */
+static bool has_local_disk_on(const struct model *m, const Gantry__DomainSpec *spec, const char *host)
+{
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		const Gantry__Volume *v = model_volume(m, spec->disks[i]->pool, spec->disks[i]->volume);
+
+		if (v && !v->replica && !model_pool(m, v->pool)->shared && model_str_equal(v->host, host))
+			return true;
+	}
+	return false;
+}
+
 /* Returns whether the domain is down and can only start on the host of the secondary replica, because of its other
  * disks or its saved memory. Unless that replica works, replicated disks do not count: they can move as well. */
 static bool is_bound_to_secondary(const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d, bool works)
 {
 	const Gantry__SavedImage *image;
-	const Gantry__Volume *missing;
 
 	if (!d || *d->host || !v->replica || model__find_volume_missing_on_host(m, d->spec, v->replica->host))
 		return false;
 	image = model_saved_image_of_domain(m, d);
-	missing = model__find_volume_missing_on_host(m, d->spec, v->host);
-	return (missing && (works || !missing->replica)) || (image && !model__saved_image_in_shared_pool(m, image) &&
-							     model_str_equal(image->host, v->replica->host));
+	if (image && !model__saved_image_in_shared_pool(m, image) && model_str_equal(image->host, v->replica->host))
+		return true;
+	return model__find_volume_missing_on_host(m, d->spec, v->host) &&
+	       (works || has_local_disk_on(m, d->spec, v->replica->host));
 }
 
 static void choose_volume_replica_host(struct manager *mgr, const struct model *m, const Gantry__Volume *v,

@@ -484,6 +484,34 @@ static void test_replica_stays_on_the_only_host_with_all_disks_of_a_stopped_doma
 	fixture_end(&f);
 }
 
+/* The first disk that hostA lacks is replicated; the one after it is not. */
+static void test_dead_secondary_stays_on_the_host_with_a_local_disk_of_a_stopped_domain(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'cluster_set': {'settings': [{'key': 'replica_timeout', 'number': 60}]}}");
+	fixture_ok(&f, "{'host_mode': {'host': 'hostA', 'mode': 'cordoned'}}");
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'local', 'type': 'dir', 'target': '/srv/local'}}}");
+	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'ssd', 'name': 'db2', 'size_bytes': 512, 'host': "
+		       "'hostC'}}}");
+	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'local', 'name': 'db3', 'size_bytes': 512, 'host': "
+		       "'hostB'}}}");
+	work(&f, "hostC", true);
+	work(&f, "hostB", true);
+	fixture_ok(&f, "{'domain_change': {'domain': 'db1', 'attach_disk': {'vdev': 'xvdb', 'pool': 'ssd', 'volume': "
+		       "'db2'}}}");
+	fixture_ok(&f, "{'domain_change': {'domain': 'db1', 'attach_disk': {'vdev': 'xvdc', 'pool': 'local', "
+		       "'volume': 'db3'}}}");
+	dies(&f, "hostB");
+	lead_without(&f, 70, 2);
+	replica_is(&f, "hostA", "hostB", SECONDARY(CURRENT));
+	fixture_ok(&f, "{'domain_change': {'domain': 'db1', 'detach_disk': 'xvdc'}}");
+	lead_without(&f, 70, 2);
+	assert_string_equal(db1(&f)->replica->host, "hostC");
+	fixture_end(&f);
+}
+
 static void test_current_replica_moves_only_to_the_other_replicas_of_its_domain(void **state)
 {
 	const Gantry__Volume *v;
@@ -889,6 +917,7 @@ int main(void)
 		cmocka_unit_test(test_volume_whose_replica_creation_fails_is_ready_and_gets_another),
 		cmocka_unit_test(test_best_host_that_cannot_create_replica_is_passed_over),
 		cmocka_unit_test(test_replica_stays_on_the_only_host_with_all_disks_of_a_stopped_domain),
+		cmocka_unit_test(test_dead_secondary_stays_on_the_host_with_a_local_disk_of_a_stopped_domain),
 		cmocka_unit_test(test_current_replica_moves_only_to_the_other_replicas_of_its_domain),
 		cmocka_unit_test(test_each_replica_on_host_has_its_own_port),
 		cmocka_unit_test(test_secondary_is_not_replaced_while_primary_is_away),
