@@ -298,11 +298,17 @@ static inline void on_reply(void *data, const Gantry__CommandResult *result)
 	snprintf(w.text, sizeof(w.text), "%s", result->text);
 }
 
-static inline void propose(struct member *m, Gantry__Command *c)
+/* Takes the command. No message is delivered yet. */
+static inline void begin_proposal(struct member *m, Gantry__Command *c)
 {
 	give(m, (struct node_event){.type = NODE_EVENT_PROPOSE,
 				    .u.propose = {.command = c, .patient = true, .cb = on_reply}});
 	gantry__command__free_unpacked(c, NULL);
+}
+
+static inline void propose(struct member *m, Gantry__Command *c)
+{
+	begin_proposal(m, c);
 	settle();
 }
 

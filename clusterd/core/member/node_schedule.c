@@ -172,8 +172,8 @@ static bool is_unforced_user_move_to_host(const Gantry__Command *c, unsigned by)
 	       !(start->options && start->options->to_cordoned);
 }
 
-static bool satisfies_placement_rules(const struct node *n, const Gantry__Domain *d, const char *destination,
-				      struct buf *ret_refusal)
+static bool satisfies_placement_rules(const struct node *n, struct proposal *p, const Gantry__Domain *d,
+				      const char *destination, struct buf *ret_refusal)
 {
 	const Gantry__Host *to = model_host(&n->model, destination);
 	struct planner *planner;
@@ -187,6 +187,8 @@ static bool satisfies_placement_rules(const struct node *n, const Gantry__Domain
 	if (breaks)
 		buf_printf(ret_refusal, "domain '%s' cannot migrate to %s: %s: choose another host, or --force",
 			   d->spec->name, to->name, buf_str(&why));
+	else if (!p->dry_run && *d->host && !model_str_equal(d->host, to->name))
+		record_pending_move(p, d, to->name);
 	planner_free(planner);
 	buf_free(&why);
 	return !breaks;
@@ -248,7 +250,7 @@ static bool consult_planner_on_command(const struct node *n, struct proposal *p,
 	/* The model refuses unknown domains. */
 	d = model_domain(&n->model, c->migrate_start->domain);
 	if (d && *c->migrate_start->destination)
-		return satisfies_placement_rules(n, d, c->migrate_start->destination, ret_refusal);
+		return satisfies_placement_rules(n, p, d, c->migrate_start->destination, ret_refusal);
 	return !d || fill_migration_destination(n, p, c, d, ret_refusal);
 }
 

@@ -9,18 +9,26 @@
 #include "tests/unit/model_fixture.h"
 #include "tests/unit/node_world.h"
 
-static void submit_command(const char *text)
+/* Owner: caller. */
+static Gantry__Command *parse_command(const char *text)
 {
 	char *copy = str_dup(text);
+	Gantry__Command *c;
 	json_t *json;
 
 	for (char *p = copy; *p; p++)
 		if (*p == '\'')
 			*p = '"';
 	json = fixture_json(copy);
-	propose(&w.m[1], fixture_message(json, &gantry__command__descriptor));
+	c = fixture_message(json, &gantry__command__descriptor);
 	json_decref(json);
 	free(copy);
+	return c;
+}
+
+static void submit_command(const char *text)
+{
+	propose(&w.m[1], parse_command(text));
 }
 
 static void assert_admitted(const char *text)
@@ -121,6 +129,20 @@ static void test_migration_to_explicit_host_obeys_placement_rules(void **state)
 	end();
 }
 
+static void test_migration_that_is_not_committed_yet_counts_for_placement_rules(void **state)
+{
+	three_hosts();
+	done(create(1, ", 'host': 'host1'"));
+	done(create(2, ", 'host': 'host2'"));
+	assert_admitted("{'rule_create': {'rule': {'name': 'db', 'kind': 'apart', 'who': ['d1', 'd2']}}}");
+	begin_proposal(&w.m[1], parse_command("{'migrate_start': {'domain': 'd1', 'destination': 'host3'}}"));
+	begin_proposal(&w.m[1], parse_command("{'migrate_start': {'domain': 'd2', 'destination': 'host3'}}"));
+	assert_int_equal(w.status, GANTRY__STATUS__STATUS_CONSTRAINT);
+	assert_non_null(strstr(w.text, "domain 'd2' cannot migrate to host3: rule 'db'"));
+	settle();
+	end();
+}
+
 /* For the cluster as it is now. Owner: caller. */
 static char *all_at_once(const char *first, const char *second)
 {
@@ -178,6 +200,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_start_that_uses_ha_reserve_is_rejected_by_default),
 		cmocka_unit_test(test_migration_to_explicit_host_obeys_placement_rules),
+		cmocka_unit_test(test_migration_that_is_not_committed_yet_counts_for_placement_rules),
 		cmocka_unit_test(test_contradictory_affinity_rules_in_one_batch_are_rejected),
 		cmocka_unit_test(test_host_whose_qemu_is_being_probed_counts_for_ha_reserve),
 		cmocka_unit_test(test_every_start_is_admitted_without_ha_reserve),
