@@ -311,5 +311,7 @@ const Gantry__Task *model__find_backup_restore_task(const struct model *m, const
 /* Borrowed from the model, but the caller frees the array ret->overlays. */
 void model__build_domain_goal(const struct model *m, const Gantry__Domain *d, Gantry__DomainGoal *ret);
 
+/* STATUS_RETRY: corosync is loading a new key. That would fail on a host that leaves, and split the ring. */
+int model__check_may_leave_corosync(struct model_apply *a, const Gantry__Host *h);
 /* Call it when a host ceases to be a member: the machine still has the cluster's keys. */
 void model__member_left(struct model_apply *a, const Gantry__Host *h);

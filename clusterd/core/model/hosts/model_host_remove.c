@@ -278,7 +278,7 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 		rc = model__replicas_check_host_removal(a, h->name, c->lost)
 			     ?: model__check_host_has_no_last_replica(a, h->name, c->lost);
 	if (!rc)
-		rc = check_host_has_no_unique_data(a, h, c->lost);
+		rc = check_host_has_no_unique_data(a, h, c->lost) ?: model__check_may_leave_corosync(a, h);
 	if (rc)
 		return rc;
 	if (derived_is_corosync_member(h))

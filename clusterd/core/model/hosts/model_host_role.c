@@ -1,6 +1,7 @@
 /* Makes members workers and workers members. A user only states the wish. The leader changes the voters, one at a time
  * (node_leader.c), and the host changes its mode when it sees its new role (docs/internals/workers.md). */
 #include "lib/cluster/condition.h"
+#include "lib/cluster/derived.h"
 #include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/cluster/certificates.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
@@ -106,6 +107,17 @@ int model__host_role(struct model_apply *a, const Gantry__CmdHostRole *c)
 	return c->worker ? request_host_demotion(a, h) : promote_worker_to_member(a, h);
 }
 
+int model__check_may_leave_corosync(struct model_apply *a, const Gantry__Host *h)
+{
+	if (!a->s->corosync_key || !a->s->corosync_key->activating || !derived_is_corosync_member(h) ||
+	    h->state != HOST(ONLINE) ||
+	    condition_find(h->conditions, h->n_conditions, CONDITION(HOST_KEY_ROTATION_STALLED)))
+		return 0;
+	return model__refuse(
+		a, STATUS(RETRY),
+		"host '%s' stays a member until corosync has loaded its new key: try again in a few seconds", h->name);
+}
+
 int model__host_demote(struct model_apply *a, const Gantry__CmdHostDemote *c)
 {
 	Gantry__Host *h = model_host_by_node_id(a->m, c->node_id);
@@ -120,12 +132,7 @@ int model__host_demote(struct model_apply *a, const Gantry__CmdHostDemote *c)
 	/* It was off when the demotion was accepted, or has started dlm since. */
 	if (h->runs_dlm)
 		return model__refuse(a, STATUS(RETRY), "host '%s' runs dlm_controld, and stays in corosync", h->name);
-	/* A worker deletes its corosync.conf, so the reload would fail there and split the ring. */
-	if (a->s->corosync_key && a->s->corosync_key->activating && h->state == HOST(ONLINE) &&
-	    !condition_find(h->conditions, h->n_conditions, CONDITION(HOST_KEY_ROTATION_STALLED)))
-		return model__refuse(a, STATUS(RETRY), "host '%s' stays a member until corosync has loaded its new key",
-				     h->name);
-	rc = model__check_ca_key_is_shared(a, h);
+	rc = model__check_may_leave_corosync(a, h) ?: model__check_ca_key_is_shared(a, h);
 	if (rc)
 		return rc;
 	h->demoting = false;

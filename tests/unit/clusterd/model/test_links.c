@@ -8,6 +8,8 @@
 #include "lib/base/cleanup.h"
 #include "lib/cluster/cluster_link.h"
 #include "lib/cluster/condition.h"
+#include "clusterd/core/model/model_commands.h"
+#include "clusterd/core/model/model_trial.h"
 #include "tests/unit/model_fixture.h"
 
 #define AT(host, address) "{'host': '" host "', 'address': '" address "'}"
@@ -172,6 +174,26 @@ static void test_demotion_waits_while_corosync_loads_a_key(void **state)
 	fixture_end(&f);
 }
 
+static void test_online_member_is_not_deleted_while_corosync_loads_a_key(void **state)
+{
+	json_t *json = fixture_json("{\"host_remove\": {\"name\": \"hostC\", \"node_id\": 3}}");
+	Gantry__Command *remove = fixture_message(json, &gantry__command__descriptor);
+	Gantry__CommandResult *result;
+	struct fixture f;
+
+	start_with_committed_key(&f);
+	remove->version = command_feature_level(remove);
+	result = model_try_command(&f.m, remove); /* as clusterd does before it proposes a change of the voters */
+	assert_int_equal(result->status, STATUS(RETRY));
+	assert_non_null(strstr(result->text, "new key"));
+	gantry__command_result__free_unpacked(result, NULL);
+	gantry__command__free_unpacked(remove, NULL);
+	json_decref(json);
+	fixture_ok(&f, KEY_STEP("activated"));
+	fixture_ok(&f, "{'host_remove': {'name': 'hostC', 'node_id': 3}}");
+	fixture_end(&f);
+}
+
 static void test_only_link_keeps_its_addresses_while_corosync_loads_a_key(void **state)
 {
 	struct fixture f;
@@ -190,6 +212,7 @@ int main(void)
 		cmocka_unit_test(test_joining_host_skips_the_number_of_a_removed_link),
 		cmocka_unit_test(test_new_address_withdraws_readiness_for_new_corosync_key),
 		cmocka_unit_test(test_demotion_waits_while_corosync_loads_a_key),
+		cmocka_unit_test(test_online_member_is_not_deleted_while_corosync_loads_a_key),
 		cmocka_unit_test(test_only_link_keeps_its_addresses_while_corosync_loads_a_key),
 		cmocka_unit_test(test_only_the_host_that_is_cut_off_is_blamed),
 		cmocka_unit_test(test_removing_a_dead_link_resolves_its_condition),
