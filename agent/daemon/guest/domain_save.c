@@ -425,7 +425,8 @@ static void domain_save_create_image(struct domain *d, const Gantry__Pool *pool)
 	header.task_id = s->image->task_id;
 	header.host = d->host->conf.name;
 	header.run = d->run;
-	header.reboot_requested = d->reboot_requested && !*s->image->tag; /* a snapshot's guest does it now */
+	/* A guest that stays, as after a snapshot, restarts here. */
+	header.reboot_requested = d->reboot_requested && !s->image->domain_stays;
 	header.created_ms = clock_wall_ms();
 	s->io = image_io_new_for_save_file(d->host->loop, s->image, pool, domain_save_on_image_io, d);
 	image_io_create_save_file(s->io, &header);
