@@ -403,7 +403,7 @@ static json_t *build_file_blockdev(const char *path)
 	return node;
 }
 
-#define NBD_OPEN_TIMEOUT_S 10 /* QEMU tries at once, and after 1, 3 and 7 s */
+#define NBD_OPEN_TIMEOUT_S 25 /* also ends a slow handshake; less than the agent waits for a new QEMU */
 
 /* A server on this host. Requests wait for as long as it is away, and a starting QEMU waits for its restart. A running
  * one does not wait when it adds the node, because its guest would stand still meanwhile. */
