@@ -63,6 +63,7 @@ foreach name : [
   'hung-election-winner-is-replaced',
   'hung-source-does-not-resume-stale-qemu',
   'last-async-replica-is-kept-and-promoted',
+  'last-voter-does-not-fence-itself',
   'late-fence-confirmation-is-rejected',
   'live-restore-survives-guest-crash',
   'member-catches-up-while-leader-hangs',
