@@ -17,9 +17,10 @@
 #define CHAIN_ID_BYTES 6 /* JavaScript's numbers have 53 bits */
 
 /* All columns beside `entry` and `head` repeat fields of these messages. Other hosts only get entries that are on the
- * disk, so that a power failure never takes one back. Entries have no secrets, so free pages need not be erased. */
+ * disk, so that a power failure never takes one back. Entries have no secrets, so free pages need not be erased.
+ * With an exclusive lock SQLite maps no file, for which a failed or read-only disk would be a signal. */
 static const char schema[] =
-	"PRAGMA page_size=4096; PRAGMA journal_mode=WAL; PRAGMA synchronous=FULL; PRAGMA busy_timeout=2000;"
+	"PRAGMA page_size=4096; PRAGMA locking_mode=EXCLUSIVE; PRAGMA journal_mode=WAL; PRAGMA synchronous=FULL;"
 	"PRAGMA secure_delete=FAST;"
 	"CREATE TABLE IF NOT EXISTS entries(chain INTEGER NOT NULL, number INTEGER NOT NULL, time_ms INTEGER NOT NULL, "
 	"log_index INTEGER NOT NULL, entry BLOB NOT NULL, UNIQUE(chain, number));"

@@ -27,9 +27,14 @@ def deeds(cluster, *options, host="hostA"):
     return [(one["action"], one["object"], one["outcome"]) for one in entries(cluster, *options, host=host)]
 
 
-def sql(cluster, host, statement):
-    with contextlib.closing(sqlite3.connect(cluster.lab.host_path(host, FILE), timeout=30)) as db, db:
-        return db.execute(statement).fetchall()
+def stored(cluster, host):
+    """Returns the bytes of the database and its WAL. SQLite cannot open them while clusterd runs."""
+    return b"".join(path.read_bytes() for path in cluster.lab.host_path(host, FILE).parent.glob("audit.db*"))
+
+
+def connect(cluster, host):
+    """Needs a host whose clusterd is stopped."""
+    return contextlib.closing(sqlite3.connect(cluster.lab.host_path(host, FILE), isolation_level=None))
 
 
 @pytest.fixture(scope="module")
@@ -74,9 +79,10 @@ def test_logins_and_bad_tokens_are_recorded_without_secrets(cluster, anna):
     assert [(one["by"]["user"], one["by"]["via"], one["action"], one["outcome"]) for one in entries(cluster)[-3:]] == [
         ("anna", "console", "login", "refused"), ("anna", "console", "login", "ok"),
         ("", "api", "model_request", "refused")]
-    stored = b"".join(row[0] for row in sql(cluster, "hostA", "SELECT entry FROM entries"))
+    content = stored(cluster, "hostA")
+    assert b"model_request" in content
     for secret in (PASSWORD, "a-wrong-one", anna.token, "$y$", "a" * 64):
-        assert secret.encode() not in stored
+        assert secret.encode() not in content
 
 
 def test_audit_api_requires_permission_and_paginates(cluster, anna):
@@ -97,7 +103,11 @@ def test_audit_api_requires_permission_and_paginates(cluster, anna):
 def test_audit_log_tampering_is_detected_and_repairable(cluster, anna):
     before = entries(cluster, host="hostC")
     assert cluster.json("audit", "verify", host="hostA")["faults"] == []
-    sql(cluster, "hostC", "DELETE FROM entries WHERE instr(entry, CAST('domain_destroy' AS BLOB))")
+    cluster.lab.service("hostC", "stop", "clusterd")
+    with connect(cluster, "hostC") as db:
+        db.execute("DELETE FROM entries WHERE instr(entry, CAST('domain_destroy' AS BLOB))")
+    cluster.lab.service("hostC", "start", "clusterd")
+    cluster.wait_synced()
     output = cluster.ctl("audit", "verify", host="hostA", check=False)
     assert output.returncode == 1 and "FAULT: on hostC: entry" in output.stdout and "was removed" in output.stdout
 
@@ -111,14 +121,14 @@ def test_audit_log_tampering_is_detected_and_repairable(cluster, anna):
 
 
 def test_audit_entries_survive_host_loss(cluster, anna):
-    def reached_others():
-        return sql(cluster, "hostA", "SELECT 1 FROM entries WHERE instr(entry, CAST('pool_delete' AS BLOB))")
-
     assert anna.request("DELETE", "pools/vms")[0] == 403
-    wait_until("hostB has passed the refusal on by itself", reached_others, 60)
+    wait_until("hostB has passed the refusal on by itself", lambda: b"pool_delete" in stored(cluster, "hostA"), 60)
     # hostB cannot write the next command, as if it had died first.
-    with contextlib.closing(sqlite3.connect(cluster.lab.host_path("hostB", FILE), timeout=30)) as db:
+    cluster.lab.service("hostB", "stop", "clusterd")
+    with connect(cluster, "hostB") as db:
         db.execute("BEGIN IMMEDIATE")
+        cluster.lab.service("hostB", "start", "clusterd")
+        cluster.wait_synced()
         cluster.ctl("role", "create", "last-words", "view", host="hostB")
         cluster.lab.kill("hostB")
 

@@ -4,6 +4,8 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <cmocka.h>
 
@@ -355,12 +357,27 @@ static void test_audit_query_filters_and_paginates(void **state)
 	}
 }
 
+/* If the disk fails or becomes read-only, a write to a mapped file is no error, but SIGBUS. */
+static void test_audit_log_maps_no_file(void **state)
+{
+	FILE *maps = fopen("/proc/self/maps", "re");
+	char line[512];
+
+	assert_non_null(maps);
+	add(A, "a", NOW);
+	while (fgets(line, sizeof(line), maps))
+		if (strstr(line, directory))
+			fail_msg("mapped: %s", line);
+	fclose(maps);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(test_audit_log_is_readable_only_by_root),
+		TEST(test_audit_log_maps_no_file),
 		TEST(test_audit_entries_of_lost_host_are_fetched_from_peer),
 		TEST(test_long_audit_log_is_replicated_in_pages),
 		TEST(test_any_audit_log_tampering_is_detected),
