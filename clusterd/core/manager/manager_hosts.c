@@ -128,7 +128,7 @@ static void decide_fencing(struct manager *mgr, const struct model *m, const Gan
 	/* An administrator's request is carried out once; if it fails, the host keeps its state. */
 	requested = h->fence_requested && !(f->failures && manager__is_host_alive(mgr, h));
 	/* If it has become the only voter since, it would miss the result, and fence itself after each boot. */
-	if (m->state->n_voters == 1 && model_is_voter(m->state, h->node_id))
+	if (model_is_only_voter(m->state, h->node_id))
 		requested = false;
 	if (back && !requested && !MUTANT(fence_without_checking)) {
 		manager__propose_host_state(mgr, h, HOST(ONLINE), "it came back before it was fenced", "");

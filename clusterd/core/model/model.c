@@ -124,6 +124,11 @@ bool model_is_voter(const Gantry__ClusterModel *s, uint32_t node_id)
 	return node_ids_contain(s->voters, s->n_voters, node_id);
 }
 
+bool model_is_only_voter(const Gantry__ClusterModel *s, uint32_t node_id)
+{
+	return s->n_voters == 1 && model_is_voter(s, node_id);
+}
+
 bool model__name_ok(const char *name)
 {
 	size_t len = strlen(name);

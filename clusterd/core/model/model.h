@@ -75,6 +75,8 @@ int model_check_ring_has_loaded_host(const struct model *m, const uint32_t *ring
 				     struct err *err);
 /* Returns whether the host has a vote in the log. One that joins or is being promoted has none yet. */
 bool model_is_voter(const Gantry__ClusterModel *s, uint32_t node_id);
+/* Returns whether the host alone has a vote in the log, so that nothing is committed without it. */
+bool model_is_only_voter(const Gantry__ClusterModel *s, uint32_t node_id);
 /* A clog_voters_fn. CLUSTER_INIT, HOST_ADD, HOST_REMOVE and HOST_DEMOTE change the voters. */
 bool model_voters_after_command(const uint8_t *command, size_t len, const uint32_t *old, size_t n_old, uint32_t **ret,
 				size_t *ret_n);

@@ -250,7 +250,7 @@ int model__fence_run(struct model_apply *a, const Gantry__CmdFenceRun *c)
 			"host '%s' has no fence device: give it one with 'clusterctl fence set %s AGENT key=value...'",
 			h->name, h->name);
 	/* The host would fence itself, miss the result, and repeat it after each start. */
-	if (a->s->n_voters == 1 && model_is_voter(a->s, h->node_id))
+	if (model_is_only_voter(a->s, h->node_id))
 		return model__refuse(
 			a, STATUS(CONSTRAINT),
 			"host '%s' is the only one that is left: no other host could confirm that it is off; "

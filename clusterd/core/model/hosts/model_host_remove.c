@@ -271,7 +271,7 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 	if (h->node_id != c->node_id)
 		return model__refuse(a, STATUS(BAD_DATA), "host '%s' has node id %u, not %u", c->name, h->node_id,
 				     c->node_id);
-	if (a->s->n_hosts == 1 || (a->s->n_voters == 1 && model_is_voter(a->s, h->node_id)))
+	if (a->s->n_hosts == 1 || model_is_only_voter(a->s, h->node_id))
 		return model__refuse(a, STATUS(CONSTRAINT), "host '%s' is the last one of the cluster", c->name);
 	rc = check_host_has_no_domain_or_task(a, h) ?: model__check_ca_key_is_shared(a, h);
 	if (!rc)
