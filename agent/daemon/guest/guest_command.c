@@ -387,7 +387,7 @@ static void guest_command_poll_reboot(struct guest_command *guest_command)
 		guest_command_fail(
 			guest_command,
 			err_set(&err, ECANCELED,
-				"the domain has left this host before its guest restarted; see 'clusterctl "
+				"the domain has stopped or moved before its guest restarted; see 'clusterctl "
 				"events'. If it was migrated or saved, the restart follows when it runs again"),
 			&err);
 	else if (guest_reset_count(d) != guest_command->resets && d->life.actual == ACTUAL_RUNNING)
