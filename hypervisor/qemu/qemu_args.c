@@ -403,15 +403,13 @@ static json_t *build_file_blockdev(const char *path)
 	return node;
 }
 
-#define NBD_OPEN_TIMEOUT_S 25 /* also ends a slow handshake; less than the agent waits for a new QEMU */
-
 /* A server on this host. Requests wait for as long as it is away, and a starting QEMU waits for its restart. A running
  * one does not wait when it adds the node, because its guest would stand still meanwhile. */
 static json_t *build_nbd_socket_blockdev(const char *path, bool is_starting)
 {
 	return json_pack("{s:s, s:{s:s, s:s}, s:I, s:o*}", "driver", "nbd", "server", "type", "unix", "path", path,
 			 "reconnect-delay", (json_int_t)UINT32_MAX, "open-timeout",
-			 is_starting ? json_integer(NBD_OPEN_TIMEOUT_S) : NULL);
+			 is_starting ? json_integer(QEMU_NBD_OPEN_TIMEOUT_S) : NULL);
 }
 
 /* Returns the block node for a path, device or nfs://..., or NULL if it is something else. Owner: caller. */

@@ -20,6 +20,8 @@
 /* The options of a monitor's socket. QEMU waits for the first client before it goes on, because it later hands the
  * socket to another thread, and cannot safely accept a client meanwhile (docs/internals/agent.md, "QMP sessions"). */
 #define QEMU_MONITOR_SOCKET_OPTIONS "server=on,wait=on"
+/* How long a starting QEMU waits for an NBD server, including its handshake. */
+#define QEMU_NBD_OPEN_TIMEOUT_S 25
 /* In RUN_DIR: the host's end of the guest's port to XenStore. */
 #define QEMU_XENSTORE_SOCKET "xenstore.sock"
 /* In RUN_DIR: the display, unless it has an address for TCP. */
