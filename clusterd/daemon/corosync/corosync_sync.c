@@ -19,11 +19,32 @@
  * reads an outdated file stays in a ring with a host that the others do not know, and cannot join theirs. */
 #define RELOAD_AFTER_MS 1000
 #define RETRY_MS 3000
-/* A reload cuts off a demoted host that is still in the ring, and the ring then stalls for 2.2 token timeouts. So the
+/* A reload cuts off a former member that is still in the ring, and the ring then stalls for 2.2 token timeouts. So the
  * host has this long to stop its corosync. */
 #define LEAVE_WITHIN_MS 10000
+/* For this part of that time it also stays in the file. A member may still be reloading for an earlier change, and if
+ * only some have dropped the node by then, the ring excludes one of those instead. */
+#define KEEP_IN_FILE_MS 5000
 #define RESTART_AGAIN_MS 60000
 #define QUERY_NODES_MS 30000 /* while they are the wanted ones */
+
+/* ---- former members in the ring */
+
+static void track_leaving_nodes(struct corosync_sync *s)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; s->wanted.n && i < s->n_ring; i++)
+		n += !corosync_nodes_find(&s->wanted, s->ring[i]);
+	if (n > s->n_leaving)
+		s->leaving_since_ms = clock_monotonic_ms();
+	s->n_leaving = n;
+}
+
+static bool waits_for_leaving_node(const struct corosync_sync *s, uint64_t limit_ms)
+{
+	return s->n_leaving && clock_monotonic_ms() < s->leaving_since_ms + limit_ms;
+}
 
 /* ---- the file */
 
@@ -99,7 +120,8 @@ static void sync_corosync_file(struct corosync_sync *s)
 	int rc = read_corosync_file(s);
 
 	if ((rc == 0 || rc == -ENOENT) && s->current && !s->write_forbidden &&
-	    (s->wanted_changed || (rc == 0 && s->edit_pending)) && clock_monotonic_ms() >= s->write_due_ms) {
+	    !waits_for_leaving_node(s, KEEP_IN_FILE_MS) && (s->wanted_changed || (rc == 0 && s->edit_pending)) &&
+	    clock_monotonic_ms() >= s->write_due_ms) {
 		s->write_fault = (struct err){0};
 		if (update_corosync_file(s, rc == 0, &s->write_fault) == 0)
 			s->wanted_changed = s->edit_pending = false;
@@ -290,7 +312,7 @@ static void sync_running_corosync(struct corosync_sync *s)
 		return;
 	}
 	if (*s->check_fault.text || s->reload_forbidden || now < s->reload_due_ms ||
-	    (s->worker_in_ring && now < s->written_ms + LEAVE_WITHIN_MS))
+	    waits_for_leaving_node(s, LEAVE_WITHIN_MS))
 		return;
 	rc = take_corosync_step(s, file_is_wanted, &err);
 	s->reload_fault = rc < 0 ? err : (struct err){0};
@@ -305,6 +327,7 @@ static void sync_running_corosync(struct corosync_sync *s)
 void corosync_sync_run_round(struct corosync_sync *s)
 {
 	s->corrected = false;
+	track_leaving_nodes(s);
 	sync_corosync_file(s);
 	s->running = query_corosync_status(s);
 	if (s->running)

@@ -22,7 +22,7 @@ struct corosync_sync {
 	bool wanted_changed;	      /* the round that has written the file resets it */
 	uint32_t ring[LIMIT_MEMBERS];
 	size_t n_ring;
-	bool worker_in_ring, runs_dlm;
+	bool runs_dlm;
 	bool reload_pending;   /* a round also sets it, and resets it after a reload */
 	bool reload_forbidden; /* the nodes of the ring may have different keys in their files */
 	bool write_forbidden;  /* the next reload changes the key, so a new address must not make it fail */
@@ -39,6 +39,8 @@ struct corosync_sync {
 	struct err check_fault, write_fault;
 	bool edit_pending, connected;
 	uint64_t write_due_ms, reload_due_ms, restart_due_ms, query_due_ms;
+	size_t n_leaving; /* nodes of the ring that are not wanted */
+	uint64_t leaving_since_ms;
 	cmap_handle_t cmap;
 	corosync_cfg_handle_t cfg;
 };

@@ -449,12 +449,6 @@ static void prepare_round_of_member(struct link_controller *k, const Gantry__Hos
 	c->current = pass_reported_members_to_round(k, own) || own;
 	c->runs_dlm = own ? own->runs_dlm : c->runs_dlm;
 	c->n_ring = cluster_node_ring(k->controller.node, c->ring);
-	c->worker_in_ring = false;
-	for (size_t i = 0; i < c->n_ring; i++) {
-		const Gantry__Host *h = model_host_by_node_id(m, c->ring[i]);
-
-		c->worker_in_ring |= h && h->worker;
-	}
 	key_rotation_step(k->rotation, c, &k->round.key_fault);
 }
 

@@ -189,10 +189,16 @@ def test_demoted_host_that_is_slow_to_stop_corosync_does_not_break_the_ring(clus
     tool, log = f"{HOST_BIN}/corosync-cfgtool", cluster.lab.host_path("hostA", "/var/log/gantry/corosync.log")
     cluster.ctl("host", "promote", "hostE")
     wait_role(cluster, "hostE", "member")
-    cluster.put_file("hostE", tool, '#!/bin/sh\n[ "$1" != -H ] || sleep 3\nexec /usr/sbin/corosync-cfgtool "$@"\n')
+    delay = '[ "$1" != -H ] || { touch /run/stopping; sleep 3; }'
+    cluster.put_file("hostE", tool, f'#!/bin/sh\n{delay}\nexec /usr/sbin/corosync-cfgtool "$@"\n')
     cluster.lab.exec("hostE", ["chmod", "755", tool])
     before = len(log.read_text())
-    cluster.ctl("host", "demote", "hostE")
+    cluster.ctl("host", "demote", "hostE", "--no-wait")
+    wait_until("it begins to stop", lambda: "stopping" in cluster.lab.exec("hostE", ["ls", "/run"]).stdout, 30, 0.05)
+    # A member that is still busy with an earlier change makes all of them read their files.
+    for _ in range(3):
+        time.sleep(0.4)
+        cluster.lab.exec("hostB", ["corosync-cfgtool", "-R"], check=False)
     wait_role(cluster, "hostE", "worker")
     cluster.lab.exec("hostE", ["rm", tool])
     wait_until("it has left the ring", lambda: "Members left: 5" in log.read_text()[before:], 30)
