@@ -83,10 +83,12 @@ struct volume_task {
 	uv_loop_t *loop;
 	Gantry__Pool *pool;
 	Gantry__Pool *from;		/* pool of the volume that is copied */
-	Gantry__Volume *volume, *given; /* given: the caller's, gets size and progress; NULL: not needed */
+	Gantry__Volume *volume, *given; /* given: the caller's */
 	char *file_format;		/* format of volume->file */
 	enum stage stage;
-	bool was_made; /* by an agent that died before it could report that */
+	bool measures;	 /* `given` gets size and progress */
+	bool was_made;	 /* by an agent that died before it could report that */
+	bool is_partial; /* the pool may have a part of the volume */
 	int rc;
 	struct err err;
 	volume_cb cb;
@@ -113,8 +115,10 @@ static void volume_task_free(struct volume_task *t)
 
 static void finish_volume_task(struct volume_task *t)
 {
-	if (t->given && t->rc == 0)
+	if (t->measures && t->rc == 0)
 		t->given->size_bytes = t->volume->size_bytes;
+	if (t->is_partial && t->rc != VOLUME_WAITS)
+		t->given->half = true;
 	t->cb(t->data, t->rc, t->rc < 0 ? &t->err : NULL);
 	volume_task_free(t);
 }
@@ -295,26 +299,35 @@ static int clone_backing_volume_natively(struct volume_task *t, struct pool_fs *
 	return prefix_volume_error(t, fs->driver->volumes->clone(fs, file, half, &t->err));
 }
 
+static void remove_temporary_image(struct volume_task *t, struct pool_fs *fs, const char *half)
+{
+	int rc = fs->driver->volumes->remove(fs, half, NULL);
+
+	t->is_partial = rc < 0 && rc != -ENOENT;
+}
+
+/* Removes what the task has left of the volume, which may have its final name. */
+static int delete_partial_volume(struct pool_fs *fs, const char *file, const char *half, uint64_t task, struct err *err)
+{
+	const struct volume_ops *volumes = fs->driver->volumes;
+	uint64_t maker = 0;
+	int rc = volumes->maker(fs, file, &maker, err);
+
+	if (rc == 0 || rc == -ENOENT)
+		rc = volumes->remove(fs, maker != 0 && maker == task ? file : half, err);
+	return rc == -ENOENT ? 0 : rc;
+}
+
 static int rename_volume_to_final(struct volume_task *t, struct pool_fs *fs, const char *file, const char *half)
 {
 	int rc = fs->driver->volumes->publish(fs, half, file, t->volume->task_id, &t->err);
 
-	if (rc != -EEXIST)
-		return prefix_volume_error(t, rc);
-	fs->driver->volumes->remove(fs, half, NULL);
-	return set_volume_name_taken_error(t, file);
-}
-
-/* Removes what an agent that died has left, which may have its final name. */
-static int delete_partial_volume(struct volume_task *t, struct pool_fs *fs, const char *file, const char *half)
-{
-	const struct volume_ops *volumes = fs->driver->volumes;
-	uint64_t maker = 0;
-	int rc = volumes->maker(fs, file, &maker, &t->err);
-
-	if (rc == 0 || rc == -ENOENT)
-		rc = volumes->remove(fs, maker != 0 && maker == t->volume->half_of ? file : half, &t->err);
-	return rc == -ENOENT ? 0 : prefix_volume_error(t, rc);
+	if (rc == -EEXIST) {
+		remove_temporary_image(t, fs, half);
+		return set_volume_name_taken_error(t, file);
+	}
+	t->is_partial = rc < 0 && delete_partial_volume(fs, file, half, t->volume->task_id, NULL) < 0;
+	return prefix_volume_error(t, rc);
 }
 
 static int delete_volume_and_locks(struct volume_task *t, struct pool_fs *fs, const char *file, const char *half)
@@ -341,23 +354,27 @@ static int run_volume_task_stage(struct volume_task *t, struct pool_fs *fs, cons
 		return check_volume_name_free_or_ours(t, fs, file);
 	case STAGE_RESERVE:
 		rc = reserve_volume_space(t, fs, half);
+		t->is_partial = rc == 0;
 		if (rc < 0 || !is_storage_native_clone(t))
 			return rc;
 		t->stage = STAGE_FINALIZE;
 		rc = clone_backing_volume_natively(t, fs, half);
+		if (rc < 0)
+			remove_temporary_image(t, fs, half);
 		return rc < 0 ? rc : rename_volume_to_final(t, fs, file, half);
 	case STAGE_FINALIZE:
 		rc = pool_is_replicated(t->pool)
 			     ? replica_volume_import_store(fs, t->pool, t->from, t->volume, half, &t->err)
 			     : 0;
 		if (rc < 0)
-			volumes->remove(fs, half, NULL);
+			remove_temporary_image(t, fs, half);
 		return prefix_volume_error(t, rc) ?: rename_volume_to_final(t, fs, file, half);
 	case STAGE_CLEAR_CREATOR:
 		return prefix_volume_error(t, volumes->forget_maker(fs, file, t->volume->task_id, &t->err));
 	case STAGE_DELETE:
-		return t->volume->half ? delete_partial_volume(t, fs, file, half)
-				       : delete_volume_and_locks(t, fs, file, half);
+		if (!t->volume->half)
+			return delete_volume_and_locks(t, fs, file, half);
+		return prefix_volume_error(t, delete_partial_volume(fs, file, half, t->volume->half_of, &t->err));
 	case STAGE_EXPORT_BEGIN:
 		if (pool_is_replicated(t->pool))
 			return 0;
@@ -372,7 +389,7 @@ static int run_volume_task_stage(struct volume_task *t, struct pool_fs *fs, cons
 		return t->rc;
 	default:
 		/* The error stays that of qemu-img. */
-		volumes->remove(fs, half, NULL);
+		remove_temporary_image(t, fs, half);
 		return t->rc;
 	}
 }
@@ -466,7 +483,7 @@ static void on_qemu_img_progress(void *data, const char *text, size_t len)
 	struct volume_task *t = data;
 	const char *last = strrchr(text, '(');
 
-	if (t->given && last)
+	if (t->measures && last)
 		t->given->done_bytes = (uint64_t)((double)t->volume->size_bytes * strtod(last + 1, NULL) / 100);
 }
 
@@ -697,8 +714,8 @@ static void on_volume_task_stage_done(uv_work_t *w, int status)
 }
 
 static int start_volume_task(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from,
-			     const Gantry__Volume *volume, enum stage stage, Gantry__Volume *given, volume_cb cb,
-			     void *data, struct err *err)
+			     Gantry__Volume *volume, enum stage stage, bool measures, volume_cb cb, void *data,
+			     struct err *err)
 {
 	struct volume_task *t;
 	bool removing = stage == STAGE_DELETE || stage == STAGE_CLEAR_CREATOR;
@@ -721,8 +738,10 @@ static int start_volume_task(uv_loop_t *loop, const Gantry__Pool *pool, const Ga
 	t->pool = pb_clone(pool);
 	t->from = pb_clone(from);
 	t->volume = pb_clone(volume);
-	t->given = given;
+	t->given = volume;
+	t->measures = measures;
 	t->stage = stage;
+	t->is_partial = stage == STAGE_FINALIZE || stage == STAGE_CLEAN;
 	t->cb = cb;
 	t->data = data;
 	t->work.data = t;
@@ -752,32 +771,32 @@ int volume_create(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool 
 		return err_set(err, ENOENT,
 			       "volume '%s/%s': pool '%s' is not known on this host; see 'clusterctl pool list'",
 			       pool->name, volume->name, volume->copy_from);
-	return start_volume_task(loop, pool, copy ? from : pool, volume, STAGE_FIND,
-				 copy || volume->backup ? volume : NULL, cb, data, err);
+	return start_volume_task(loop, pool, copy ? from : pool, volume, STAGE_FIND, copy || volume->backup, cb, data,
+				 err);
 }
 
 int volume_finalize_creation(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from,
 			     Gantry__Volume *volume, volume_cb cb, void *data, struct err *err)
 {
-	return start_volume_task(loop, pool, pool, volume, STAGE_FINALIZE, NULL, cb, data, err);
+	return start_volume_task(loop, pool, pool, volume, STAGE_FINALIZE, false, cb, data, err);
 }
 
 int volume_discard_partial(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from, Gantry__Volume *volume,
 			   volume_cb cb, void *data, struct err *err)
 {
-	return start_volume_task(loop, pool, pool, volume, STAGE_CLEAN, NULL, cb, data, err);
+	return start_volume_task(loop, pool, pool, volume, STAGE_CLEAN, false, cb, data, err);
 }
 
 int volume_delete(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from, Gantry__Volume *volume,
 		  volume_cb cb, void *data, struct err *err)
 {
-	return start_volume_task(loop, pool, pool, volume, STAGE_DELETE, NULL, cb, data, err);
+	return start_volume_task(loop, pool, pool, volume, STAGE_DELETE, false, cb, data, err);
 }
 
 int volume_clear_creator_task(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from,
 			      Gantry__Volume *volume, volume_cb cb, void *data, struct err *err)
 {
-	return start_volume_task(loop, pool, pool, volume, STAGE_CLEAR_CREATOR, NULL, cb, data, err);
+	return start_volume_task(loop, pool, pool, volume, STAGE_CLEAR_CREATOR, false, cb, data, err);
 }
 
 int volume_import_or_export_file(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from,
@@ -788,8 +807,7 @@ int volume_import_or_export_file(uv_loop_t *loop, const Gantry__Pool *pool, cons
 	if (!volume->file || !image_is_proc_fd_path(volume->file->path) ||
 	    (out && !image_file_format_is_valid(volume->file->format)))
 		return err_set(err, EINVAL, "volume '%s/%s': no file to copy", pool->name, volume->name);
-	return start_volume_task(loop, pool, pool, volume, out ? STAGE_EXPORT_BEGIN : STAGE_FIND, volume, cb, data,
-				 err);
+	return start_volume_task(loop, pool, pool, volume, out ? STAGE_EXPORT_BEGIN : STAGE_FIND, true, cb, data, err);
 }
 
 /* ---- Makes a volume of an image that is in the pool already: finds the file, and checks whether it can be a volume.

@@ -63,7 +63,8 @@ typedef int volume_verb(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry_
  * stands_on, a qcow2 overlay of that volume, which nobody may write as long as the overlay exists. -EEXIST if the pool
  * has a file of that name, unless this very task has created it before, on whichever host. -EINVAL: the name is
  * invalid, or the size is missing; -ENOTSUP: the format is neither raw nor qcow2; -ENOENT: the pool to copy from is
- * unknown; -ENOSPC: the pool is full. Also fails like volume_check_qemu_img_result(). */
+ * unknown; -ENOSPC: the pool is full. Also fails like volume_check_qemu_img_result(). Sets
+ * volume->half if it fails and cannot remove what it has written. */
 volume_verb volume_create;
 #define VOLUME_WAITS 1
 /* What follows VOLUME_WAITS: gives the complete volume its name, or removes it. Fails like volume_create(). */

@@ -665,6 +665,7 @@ void volume_task_report(const struct agent *a, Gantry__AgentReport *report)
 		r->ok = t->rc == 0;
 		r->size_bytes = t->volume->new_size_bytes ? t->volume->new_size_bytes : t->volume->size_bytes;
 		r->format = t->volume->format;
+		r->partial = t->rc < 0 && t->volume->half;
 		if (copies)
 			volume_task_progress(t, r);
 		if (t->rc < 0)

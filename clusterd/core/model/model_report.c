@@ -660,6 +660,7 @@ static void report_volume_result(struct report_commands *f, const Gantry__Volume
 	r->ok = reported->ok;
 	pb_set_string(&r->reason, reported->ok ? reported->reason : reason_or_default(reported->reason));
 	r->size_bytes = reported->size_bytes;
+	r->partial = reported->partial;
 	if (v && v->adopt)
 		r->format = reported->format;
 }

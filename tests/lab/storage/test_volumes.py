@@ -99,6 +99,26 @@ def test_host_failure_during_import_leaves_no_volume(cluster, guest):
     cluster.wait_online("hostC")
 
 
+def test_remains_of_failed_creation_are_deleted_when_the_storage_recovers(cluster, guest):
+    directory = "/var/lib/gantry/failing"
+    cluster.lab.exec("hostA", ["mkdir", directory])
+    cluster.ctl("pool", "create", "failing", f"dir:{directory}", host="hostA")
+    cluster.ctl("vol", "create", "failing/whole", "8M", "--format", "raw", host="hostA")
+
+    def remains():
+        return list(cluster.lab.host_path("hostA", directory).glob("cut.*"))
+
+    cluster.lab.exec("hostA", ["chattr", "+a", directory])  # files can be created, but neither renamed nor removed
+    try:
+        done = cluster.ctl("vol", "create", "failing/cut", "8M", "--format", "raw", host="hostA", check=False)
+        assert done.returncode and "cannot rename" in done.stderr and remains()
+    finally:
+        cluster.lab.exec("hostA", ["chattr", "-a", directory])
+    wait_until("the files are gone", lambda: not remains(), 60)
+    wait_until("the name is free", lambda: cluster.ctl("vol", "show", "failing/cut", check=False).returncode, 30)
+    cluster.ctl("vol", "create", "failing/cut", "8M", "--format", "raw", host="hostA")
+
+
 def test_disk_images_are_imported_and_exported(cluster, guest):
     content = os.urandom(8 * MIB)
     digest = hashlib.sha256(content).hexdigest()

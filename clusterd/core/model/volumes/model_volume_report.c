@@ -110,13 +110,43 @@ static bool rename_restored_volume(struct model_apply *a, const Gantry__Volume *
 	return true;
 }
 
+static void log_volume_result(struct model_apply *a, const Gantry__Volume *v, const Gantry__Task *task,
+			      const Gantry__CmdVolumeReport *c)
+{
+	const bool creating = v->state == VOL(CREATING);
+	const char *did = v->adopt ? "adopted" : creating ? "created" : "deleted";
+
+	if (c->ok)
+		model__log_event(a, INFO, "volume", task->volume,
+				 v->adopt   ? "volume-adopted"
+				 : creating ? "volume-created"
+					    : "volume-deleted",
+				 "%s was %s on %s", task->volume, did, c->host);
+	else if (v->give_up)
+		model__log_event(a, INFO, "volume", task->volume, "volume-cancelled",
+				 "the creation of %s was cancelled", task->volume);
+	else
+		model__log_event(a, ERROR, "volume", task->volume, "volume-failed", "%s could not be %s on %s: %s",
+				 task->volume, did, c->host, c->reason);
+}
+
+/* Has v->host delete what the ended task v->task_id has created of the volume. The host tries until the storage allows
+ * it. */
+static void start_partial_volume_deletion(struct model_apply *a, Gantry__Volume *v)
+{
+	v->state = VOL(DELETING);
+	v->half = v->unwanted = true;
+	v->half_of = v->task_id;
+	volume_clear_source(v);
+	model__volume_task_new(a, v, KIND(VOLUME_DELETE));
+}
+
 int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c)
 {
 	Gantry__Volume *v = model_volume(a->m, c->pool, c->name);
 	Gantry__Task *task = v ? model_task(a->m, v->task_id) : NULL;
 	Gantry__Domain *replicated = model__find_domain_by_replica_task(a->m, c->host, c->task_id);
 	const struct why *why;
-	const char *did;
 	bool creating;
 
 	if (replicated)
@@ -138,22 +168,15 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 		return model__on_volume_move_target_created(a, v, task, c, why);
 	if (creating && !c->ok && strstr(c->reason, VOLUME_NAME_TAKEN) && rename_restored_volume(a, v, task))
 		return 0;
-	did = v->adopt ? "adopted" : creating ? "created" : "deleted";
-	if (c->ok)
-		model__log_event(a, INFO, "volume", task->volume,
-				 v->adopt   ? "volume-adopted"
-				 : creating ? "volume-created"
-					    : "volume-deleted",
-				 "%s was %s on %s", task->volume, did, c->host);
-	else if (v->give_up)
-		model__log_event(a, INFO, "volume", task->volume, "volume-cancelled",
-				 "the creation of %s was cancelled", task->volume);
-	else
-		model__log_event(a, ERROR, "volume", task->volume, "volume-failed", "%s could not be %s on %s: %s",
-				 task->volume, did, c->host, c->reason);
+	log_volume_result(a, v, task, c);
 	if (creating && v->backup)
 		model__note_restore_damage(a, model_task(a->m, task->part_of), c);
 	model__task_end(a, task, c->ok ? TASK(DONE) : v->give_up ? TASK(CANCELLED) : TASK(FAILED), why);
+	if (creating && !c->ok && c->partial && !v->adopt) {
+		start_partial_volume_deletion(a, v);
+		model__mark_host_dirty(a);
+		return 0;
+	}
 	if (creating != c->ok || v->half) {
 		/* It was deleted or never created. */
 		if (!creating && !v->half)
@@ -198,13 +221,8 @@ static void abandon_volume_of_dead_host(struct model_apply *a, Gantry__Volume *v
 		model__volume_unregister(a, v);
 		return;
 	}
-	/* Deletes the parts that exist. */
-	v->state = VOL(DELETING);
-	v->half = v->unwanted = true;
-	v->half_of = task->id;
-	volume_clear_source(v);
 	pb_set_string(&v->host, next->name);
-	model__volume_task_new(a, v, KIND(VOLUME_DELETE));
+	start_partial_volume_deletion(a, v);
 }
 
 /* Returns whether only its host has the source of the volume. */

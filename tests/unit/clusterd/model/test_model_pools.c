@@ -255,6 +255,31 @@ static void test_interrupted_volume_move_leaves_no_partial_volume(void **state)
 	fixture_end(&f);
 }
 
+static void test_failed_creation_that_has_left_a_part_is_followed_by_its_deletion(void **state)
+{
+	const Gantry__Volume *v;
+	struct fixture f;
+	uint64_t task;
+
+	start(&f);
+	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'a', 'size_bytes': 9, 'host': 'hostB'}}}");
+	task = f.result->task_id;
+	_cleanup_free_ char *report = str_printf("{'volume_report': {'pool': 'vms', 'name': 'a', 'host': '%s', "
+						 "'task_id': %llu, 'reason': 'read-only', 'partial': true}}",
+						 model_volume(&f.m, "vms", "a")->host, (unsigned long long)task);
+
+	fixture_ok(&f, report);
+	assert_int_equal(model_task(&f.m, task)->state, TASK(FAILED));
+	v = model_volume(&f.m, "vms", "a");
+	assert_non_null(v);
+	assert_int_equal(v->state, VOL(DELETING));
+	assert_true(v->half && v->unwanted);
+	assert_int_equal(v->half_of, task);
+	report_result(&f, "vms", "a", true);
+	assert_null(model_volume(&f.m, "vms", "a"));
+	fixture_end(&f);
+}
+
 static void expect_reason(const struct fixture *f, const char *text, const char *expected)
 {
 	Gantry__Volume *shown = pb_clone(model_volume(&f->m, "vms", "a"));
@@ -499,6 +524,7 @@ int main(void)
 		cmocka_unit_test(test_volumes_in_ceph_are_raw),
 		cmocka_unit_test(test_disk_that_moves_to_ceph_becomes_raw),
 		cmocka_unit_test(test_interrupted_volume_move_leaves_no_partial_volume),
+		cmocka_unit_test(test_failed_creation_that_has_left_a_part_is_followed_by_its_deletion),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -351,6 +351,7 @@ static void random_storage(const struct model *m, struct rng *r, Gantry__Command
 		pb_set_string(&c->volume_report->host, v ? v->host : host_name(r));
 		c->volume_report->task_id = v ? v->task_id : 1;
 		c->volume_report->ok = rnd(r, 4) != 0;
+		c->volume_report->partial = !c->volume_report->ok && c->volume_report->task_id % 2;
 	}
 }
 
