@@ -17,7 +17,7 @@
 #define SEND_EVERY_MS 100
 #define IP_HEAD_MAX 60
 #define PACKETS_AT_ONCE 1000
-#define AT_LEAST_MS 350 /* some of our packets may be lost, and the peer may start later */
+#define LINGER_MS 350 /* after the peer was first heard: it listens only since then, and packets may be lost */
 
 union address {
 	struct sockaddr any;
@@ -38,7 +38,7 @@ struct path_probe {
 	union address peer;
 	int raw, udp;
 	uint32_t full_bytes; /* 0: not known */
-	uint64_t began_ms;
+	uint64_t began_ms, first_heard_ms;
 	uv_timer_t timer;
 	uv_tcp_t tcp[PATH_PROBE_TCP];
 	uv_connect_t connects[PATH_PROBE_TCP];
@@ -114,6 +114,8 @@ static void handle_network_probe_datagram(struct path_probe *p, const uint8_t *p
 	memcpy(&received, packet + head + sizeof(udp), sizeof(received));
 	if (ntohs(udp.uh_dport) != p->options.udp_port || received.secret != p->options.secret)
 		return;
+	if (!p->result.heard)
+		p->first_heard_ms = uv_now(p->timer.loop);
 	p->result.heard = true;
 	p->result.heard_full |= received.full;
 }
@@ -148,14 +150,14 @@ static void on_network_probe_timer(uv_timer_t *timer)
 {
 	struct path_probe *p = timer->data;
 	const struct path_probe_result *r = &p->result;
-	uint64_t passed = uv_now(timer->loop) - p->began_ms;
+	uint64_t now = uv_now(timer->loop);
 	bool all;
 
 	receive_network_probe_datagrams(p);
 	all = r->heard && r->heard_full;
 	for (size_t i = 0; i < PATH_PROBE_TCP; i++)
 		all &= r->tcp_open[i];
-	if (passed >= p->options.timeout_ms || (all && passed >= AT_LEAST_MS)) {
+	if (now - p->began_ms >= p->options.timeout_ms || (all && now - p->first_heard_ms >= LINGER_MS)) {
 		finish_network_probe(p);
 		return;
 	}

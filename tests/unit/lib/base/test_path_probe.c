@@ -81,6 +81,63 @@ static void test_path_probe_works_over_ipv6(void **state)
 	run(AF_INET6, "::1");
 }
 
+/* Returns each datagram that the socket has to the same port of its sender, and how many there were. */
+static int echo_datagrams(int fd, uint16_t port)
+{
+	static uint8_t datagram[UINT16_MAX];
+	struct sockaddr_in from;
+	socklen_t len = sizeof(from);
+	int count = 0;
+
+	for (ssize_t n; (n = recvfrom(fd, datagram, sizeof(datagram), 0, (struct sockaddr *)&from, &len)) > 0;
+	     count++) {
+		from.sin_port = htons(port);
+		assert_int_equal(sendto(fd, datagram, (size_t)n, 0, (struct sockaddr *)&from, len), n);
+	}
+	return count;
+}
+
+static void stop_loop(uv_timer_t *timer)
+{
+	uv_stop(timer->loop);
+}
+
+/* The peer has an address of its own, so that the probe does not hear itself. */
+static void test_path_probe_still_sends_after_it_has_heard_a_late_peer(void **state)
+{
+	struct path_probe_options options = {.peer = "127.0.0.2", .secret = 7, .timeout_ms = 60000};
+	_cleanup_close_ int tcp = bind_anywhere(AF_INET, &options.tcp_ports[0]);
+	_cleanup_close_ int peer = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	struct sockaddr_in at;
+	socklen_t len = sizeof(at);
+	struct side side = {0};
+	uv_timer_t late;
+	uv_loop_t loop;
+	int rc;
+
+	assert_int_equal(listen(tcp, 4), 0);
+	options.tcp_ports[1] = options.tcp_ports[0];
+	uv_ip4_addr(options.peer, 0, &at);
+	assert_int_equal(bind(peer, (struct sockaddr *)&at, len), 0);
+	assert_int_equal(getsockname(peer, (struct sockaddr *)&at, &len), 0);
+	options.udp_port = ntohs(at.sin_port);
+	uv_loop_init(&loop);
+	rc = path_probe_start_network_test(&loop, &options, on_end, &side, NULL);
+	if (rc == -EPERM)
+		skip();
+	assert_int_equal(rc, 0);
+	uv_timer_init(&loop, &late);
+	uv_timer_start(&late, stop_loop, 600, 0);
+	uv_run(&loop, UV_RUN_DEFAULT);
+	uv_close((uv_handle_t *)&late, NULL);
+
+	assert_true(echo_datagrams(peer, ntohs(at.sin_port)) > 0);
+	uv_run(&loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&loop), 0);
+	assert_true(side.result.heard && side.result.heard_full);
+	assert_true(echo_datagrams(peer, ntohs(at.sin_port)) > 0);
+}
+
 static void test_path_probe_rejects_invalid_peer_address(void **state)
 {
 	struct path_probe_options options = {.peer = "hostB"};
@@ -95,6 +152,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_path_probe_finds_open_and_blocked_ports),
 		cmocka_unit_test(test_path_probe_works_over_ipv6),
+		cmocka_unit_test(test_path_probe_still_sends_after_it_has_heard_a_late_peer),
 		cmocka_unit_test(test_path_probe_rejects_invalid_peer_address),
 	};
 
