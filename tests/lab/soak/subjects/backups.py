@@ -302,12 +302,10 @@ class Backups(Subject):
 
     def _start(self, domain):
         """Returns whether the domain has a host."""
-        if not self.world.view.domains[domain]["host"]:
-            try:
-                self.world.admin.post(f"domains/{domain}/start")
-            except gantry.Error:
-                return False
-        return True
+        try:
+            return self.world.view.domains[domain]["host"] or self.world.guests.start_unless_forbidden(domain)
+        except gantry.Error:
+            return False
 
     def _remove_damage(self, repository):
         """Returns what is left to do. A backup that is being made may still inherit damage."""

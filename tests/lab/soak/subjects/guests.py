@@ -296,17 +296,21 @@ class Guests(Subject):
     def _is_audible(self, name):
         return self.world.domains.is_bare(name) and not self.world.admin.get(f"domains/{name}")["spec"]["isolated"]
 
-    def _start_error(self, name):
-        """Starts it, unless the administrators have forbidden that."""
+    def start_unless_forbidden(self, name):
+        """Starts or unpauses it. Returns False if the administrators have forbidden that. Raises gantry.Error."""
         verb = "unpause" if self.world.view.domains[name]["state"] == "paused" else "start"
         start = in_thread(self.world.admin.post, f"domains/{name}/{verb}")
         deadline = time.monotonic() + patience(STEP_TIMEOUT_S)
         while wait([start], 3).not_done:
             require(time.monotonic() < deadline, "task-never-ends", f"{verb} {name}")
             if name in self.withdraw_forbidden_starts():
-                return None
+                return False
+        start.result()
+        return True
+
+    def _start_error(self, name):
         try:
-            start.result()
+            self.start_unless_forbidden(name)
         except gantry.Error as error:
             require(not isinstance(error, gantry.TaskFailed), "cannot-start", error)
             if "migrate --cold" in str(error):
