@@ -79,7 +79,7 @@ static bool is_membership_query_due(const struct node *n)
 
 	if (n->worker)
 		return !node_upstream_member(n) && passed >= QUERY_WORKER_MS;
-	/* The others drop a demoted host from corosync.conf at once, and await it only for some seconds. */
+	/* The others await a demoted host only for some seconds, and then drop it from corosync. */
 	if (own && (own->demoting || own->worker))
 		return passed >= QUERY_DEMOTED_MS;
 	return n->n_ring && (!n->membership.requested_ms || passed >= QUERY_RETRY_MS);

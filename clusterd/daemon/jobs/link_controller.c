@@ -465,12 +465,21 @@ static void prepare_round_of_worker(struct link_controller *k, const Gantry__Hos
 	k->probe_due_ms = link_controller_now_ms(k) + PROBE_MS;
 }
 
+/* The members then rewrite their files, which they should do at the same time. */
+static bool has_ring_shrunk(const struct link_controller *k)
+{
+	uint32_t ring[LIMIT_MEMBERS];
+
+	return !k->round.worker && cluster_node_ring(k->controller.node, ring) < k->round.corosync.n_ring;
+}
+
 static void start_link_round_if_due(uv_timer_t *timer)
 {
 	struct link_controller *k = timer->data;
 	const Gantry__Host *own = k->busy ? NULL : current_own_host(k);
 
-	if (k->busy || (!(own && pass_addresses_to_round(k, own)) && link_controller_now_ms(k) < k->due_ms))
+	if (k->busy ||
+	    (!(own && pass_addresses_to_round(k, own)) && !has_ring_shrunk(k) && link_controller_now_ms(k) < k->due_ms))
 		return;
 	k->due_ms = link_controller_now_ms(k) + ROUND_MS;
 	k->round.current = own != NULL;
