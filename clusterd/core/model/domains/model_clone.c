@@ -525,7 +525,7 @@ static void advance_clone_if_volumes_ready(struct model_apply *a, Gantry__Task *
 
 		if (!*disk->volume || disk->cdrom)
 			continue;
-		/* A partial volume is being deleted after its host died. */
+		/* A partial volume is being deleted after its host or its storage has failed. */
 		if ((v && v->state == VOL(CREATING)) ||
 		    grow_clone_volume(a, task, clone, volume_created_for(a->m, disk, d->id)))
 			return;

@@ -4,6 +4,7 @@
 #include "clusterd/core/model/projects/projects.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/images/images_internal.h"
+#include "clusterd/core/model/volumes/volume_event.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/cluster/derived.h"
@@ -138,7 +139,20 @@ static void start_partial_volume_deletion(struct model_apply *a, Gantry__Volume 
 	v->half = v->unwanted = true;
 	v->half_of = v->task_id;
 	volume_clear_source(v);
+	pb_set_string(&v->copy_of, NULL);
+	pb_set_string(&v->copy_from, NULL);
 	model__volume_task_new(a, v, KIND(VOLUME_DELETE));
+}
+
+static void delete_remains_of_failed_creation(struct model_apply *a, Gantry__Volume *v)
+{
+	LOG_VOLUME_EVENT(a, INFO, v, "volume-remains",
+			 "%s deletes what was written of %s/%s when its storage works again; 'clusterctl vol forget "
+			 "%s/%s' gives that up",
+			 v->host, v->pool, v->name, v->pool, v->name);
+	v->import_task = 0; /* that may take long, and an import would wait for it */
+	start_partial_volume_deletion(a, v);
+	model__mark_host_dirty(a);
 }
 
 int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c)
@@ -173,8 +187,7 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 		model__note_restore_damage(a, model_task(a->m, task->part_of), c);
 	model__task_end(a, task, c->ok ? TASK(DONE) : v->give_up ? TASK(CANCELLED) : TASK(FAILED), why);
 	if (creating && !c->ok && c->partial && !v->adopt) {
-		start_partial_volume_deletion(a, v);
-		model__mark_host_dirty(a);
+		delete_remains_of_failed_creation(a, v);
 		return 0;
 	}
 	if (creating != c->ok || v->half) {

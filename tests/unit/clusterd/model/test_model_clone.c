@@ -160,6 +160,35 @@ static void test_partially_created_clone_is_removed(void **state)
 	fixture_end(&f);
 }
 
+static void test_clone_fails_without_waiting_for_the_remains_of_its_volume(void **state)
+{
+	struct buf faults = {0};
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'data', 'format': 'qcow2', 'size_bytes': "
+		       "1048576, 'host': 'hostB'}}}");
+	report_result(&f, "data", true);
+	fixture_ok(&f, "{'domain_change': {'domain': 'debian', 'attach_disk': {'vdev': 'xvdb', 'pool': 'vms', "
+		       "'volume': 'data', 'format': 'qcow2'}}}");
+	fixture_ok(&f, "{'domain_clone': {'source': 'debian', 'clones': [" SPEC("web1", "11", GIB) "]}}");
+	const Gantry__Task *task = model_task(&f.m, f.result->task_id);
+	const Gantry__Volume *v = model_volume(&f.m, "vms", "web1");
+
+	fixture_okf(&f,
+		    "{'volume_report': {'pool': 'vms', 'name': 'web1', 'host': '%s', 'task_id': %u, 'partial': true}}",
+		    v->host, (unsigned)v->task_id);
+	if (model_check_invariants(&f.m, &faults))
+		fail_msg("%s", buf_str(&faults));
+	report_result(&f, "web1-xvdb", false);
+	assert_null(model_domain(&f.m, "web1"));
+	assert_int_equal(task->state, TASK(FAILED));
+	assert_int_equal(model_volume(&f.m, "vms", "web1")->state, VOL(DELETING));
+	report_result(&f, "web1", true);
+	assert_null(model_volume(&f.m, "vms", "web1"));
+	fixture_end(&f);
+}
+
 static size_t count_events(const struct fixture *f, const char *kind, Gantry__EventSeverity severity)
 {
 	size_t n = 0;
@@ -453,6 +482,7 @@ int main(void)
 		cmocka_unit_test(test_clone_starts_after_its_resize_and_is_removed_if_that_fails),
 		cmocka_unit_test(test_removed_clone_does_not_block_clone_task),
 		cmocka_unit_test(test_partially_created_clone_is_removed),
+		cmocka_unit_test(test_clone_fails_without_waiting_for_the_remains_of_its_volume),
 		cmocka_unit_test(test_cancelled_clone_task_removes_unfinished_clones),
 		cmocka_unit_test(test_cloning_continues_on_another_host_after_failure),
 		cmocka_unit_test(test_template_with_linked_clones_is_immutable),

@@ -103,6 +103,20 @@ static void test_other_host_deletes_volumes_of_dead_importer(void **state)
 	end(&f, TASK(FAILED), 0);
 }
 
+static void test_import_fails_without_waiting_for_the_remains_of_its_volume(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f,
+		   "{'volume_report': {'pool': 'vms', 'name': 'b', 'host': 'hostB', 'task_id': 3, 'partial': true}}");
+	fixture_ok(&f, EXIT("failed"));
+	finish_work(&f, "a", VOL(DELETING));
+	assert_int_equal(model_task(&f.m, 1)->state, TASK(FAILED));
+	finish_work(&f, "b", VOL(DELETING));
+	end(&f, TASK(FAILED), 0);
+}
+
 static void test_failed_import_spares_volume_that_a_user_has_attached(void **state)
 {
 	struct fixture f;
@@ -211,6 +225,7 @@ int main(void)
 		cmocka_unit_test(test_cancelled_domain_of_import_is_removed_and_its_image_stays),
 		cmocka_unit_test(test_cancelled_import_deletes_volume_that_completes_late),
 		cmocka_unit_test(test_other_host_deletes_volumes_of_dead_importer),
+		cmocka_unit_test(test_import_fails_without_waiting_for_the_remains_of_its_volume),
 		cmocka_unit_test(test_failed_import_spares_volume_that_a_user_has_attached),
 		cmocka_unit_test(test_import_whose_domain_exists_survives_cancel_and_death),
 		cmocka_unit_test(test_imports_and_their_steps_are_bounded),
