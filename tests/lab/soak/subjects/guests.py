@@ -266,6 +266,12 @@ class Guests(Subject):
         self.states = {domain["uuid"]: domain["state"] for domain in self.world.refresh().domains.values()}
         self.compared = time.monotonic()
 
+    def _has_restore_failed(self, name):
+        """Returns whether the domain has failed to start since it was last saved."""
+        events = self.world.admin.list("events", ("kind", "subject"), reverse=True, page_size=50)
+        kinds = (event["kind"] for event in events if event["subject"] == f"domain {name}")
+        return next((kind for kind in kinds if kind in ("domain-saved", "domain-failed")), None) == "domain-failed"
+
     def _unrequested_states(self):
         yield from self._unsteady(STEADY)
         for name, domain in self.world.view.domains.items():
@@ -274,6 +280,8 @@ class Guests(Subject):
             possible = set(possible_values([initial] if initial in STEADY else STEADY, writes))
             if possible & {"running", "paused"} and self._is_disturbed(self.compared):
                 possible |= {"running"} if domain["ha"] else {"running", "stopped"}
+                if domain["state"] == "saved" and self._has_restore_failed(name):
+                    possible.add("saved")  # by a drain; the cluster tries only once to restore it (ha.md)
             if domain["state"] in set(STEADY) - possible:
                 yield f"{name} is {domain['state']} ({domain['reason']}), and not one of {sorted(possible)}"
 
