@@ -240,16 +240,20 @@ class Cluster:
         """Switches hosts on (default: all) and waits until they are online.
 
         One that lost its power a moment ago may only now be fenced, which switches it off again: every look switches
-        on what is off.
+        on what is off, after a pause that doubles. A host that boots before the ring has noticed its absence keeps the
+        cluster from recording the confirmation, and is fenced again.
         """
-        hosts = hosts or self.hosts
+        hosts, pauses, due = hosts or self.hosts, {}, {}
 
         def all_online():
             off = [
                 host["name"] for host in self.lab.status()["hosts"] if host["name"] in hosts and host["power"] != "on"
             ]
             for host in off:
-                self.lab.on(host)
+                if due.setdefault(host, time.monotonic() + pauses.get(host, 0)) <= time.monotonic():
+                    self.lab.on(host)
+                    pauses[host] = 2 * pauses.get(host, 1)
+                    del due[host]
             return not off and all(self.is_online(host) for host in hosts)
 
         wait_until(f"{', '.join(hosts)} on and online", all_online, timeout)
