@@ -2,6 +2,8 @@
 
 import contextlib
 import json
+import os
+import re
 import sqlite3
 
 import pytest
@@ -98,6 +100,22 @@ def test_audit_api_requires_permission_and_paginates(cluster, anna):
     for query in ("usr=anna", "limit=5000", "after=x", "user"):
         assert anna.request("GET", f"audit?{query}")[0] == 400, query
     assert anna.get("audit/verify")["faults"] == []
+
+
+def test_audit_verify_reads_the_file_of_a_running_clusterd(cluster, anna):
+    def overwrite(old, new):
+        for path in cluster.lab.host_path("hostC", FILE).parent.glob("audit.db*"):
+            with path.open("r+b") as file:
+                for match in re.finditer(old, file.read()):
+                    os.pwrite(file.fileno(), new, match.start())
+
+    assert cluster.json("audit", "verify", host="hostA")["faults"] == []
+    assert b"domain_destroy" in stored(cluster, "hostC")
+    overwrite(b"domain_destroy", b"domain_unpause")
+    output = cluster.ctl("audit", "verify", host="hostA", check=False)
+    overwrite(b"domain_unpause", b"domain_destroy")
+    assert output.returncode == 1 and "FAULT: on hostC: entry" in output.stdout and "was changed" in output.stdout
+    assert cluster.json("audit", "verify", host="hostA")["faults"] == []  # also drops the forged page from the cache
 
 
 def test_audit_log_tampering_is_detected_and_repairable(cluster, anna):
