@@ -10,6 +10,7 @@ from lab.soak.runner import actions_of
 from lab.soak.script import REPAIR, Step, format_rounds, parse_rounds
 from lab.soak.shrink import shrink, steps_of
 from lab.soak.subjects import SUBJECTS
+from lab.soak.subjects.guests import has_restore_after_drain_failed
 from lab.support.labs import make_lab
 from labkit.cluster import Cluster, wait_until
 from labkit.layout import TREE
@@ -68,3 +69,11 @@ def test_shrinking_keeps_only_the_steps_that_cause_the_failure():
     causes = [rounds[3][0], rounds[30][0]]
     short = shrink(rounds, "d3 is lost", lambda rest: all(step in steps_of(rest) for step in causes), lambda: True)
     assert short == [[step] for step in causes]
+
+
+def test_domain_may_stay_saved_only_after_a_drain_and_a_failed_restore():
+    failed, by_drain = {"kind": "domain-failed", "by": None}, {"kind": "save-started", "by": None}
+    assert has_restore_after_drain_failed([failed, by_drain])
+    assert not has_restore_after_drain_failed([by_drain, failed, by_drain])
+    assert not has_restore_after_drain_failed([failed, by_drain | {"by": {"user": "anna"}}, by_drain])
+    assert not has_restore_after_drain_failed([failed])

@@ -80,6 +80,17 @@ def states_after(request):
     return states.get(verb)
 
 
+def has_restore_after_drain_failed(events):
+    """Returns whether no user requested the last save of a domain, and a start has failed since. events: the domain's,
+    the newest first."""
+    has_failed = False
+    for event in events:
+        if event["kind"] == "save-started":
+            return has_failed and not event["by"]
+        has_failed |= event["kind"] == "domain-failed"
+    return False
+
+
 def prefix_of(uuid):
     """The upper half of its guest's boot ID."""
     return int(uuid[:8], 16)
@@ -266,11 +277,10 @@ class Guests(Subject):
         self.states = {domain["uuid"]: domain["state"] for domain in self.world.refresh().domains.values()}
         self.compared = time.monotonic()
 
-    def _has_restore_failed(self, name):
-        """Returns whether the domain has failed to start since it was last saved."""
-        events = self.world.admin.list("events", ("kind", "subject"), reverse=True, page_size=50)
-        kinds = (event["kind"] for event in events if event["subject"] == f"domain {name}")
-        return next((kind for kind in kinds if kind in ("domain-saved", "domain-failed")), None) == "domain-failed"
+    def _events(self, name):
+        """The domain's, the newest first."""
+        events = self.world.admin.list("events", ("kind", "subject", "by"), reverse=True, page_size=50)
+        return (event for event in events if event["subject"] == f"domain {name}")
 
     def _unrequested_states(self):
         yield from self._unsteady(STEADY)
@@ -280,8 +290,8 @@ class Guests(Subject):
             possible = set(possible_values([initial] if initial in STEADY else STEADY, writes))
             if possible & {"running", "paused"} and self._is_disturbed(self.compared):
                 possible |= {"running"} if domain["ha"] else {"running", "stopped"}
-                if domain["state"] == "saved" and self._has_restore_failed(name):
-                    possible.add("saved")  # by a drain; the cluster tries only once to restore it (ha.md)
+                if domain["state"] == "saved" and has_restore_after_drain_failed(self._events(name)):
+                    possible.add("saved")  # the cluster tries only once (ha.md)
             if domain["state"] in set(STEADY) - possible:
                 yield f"{name} is {domain['state']} ({domain['reason']}), and not one of {sorted(possible)}"
 
