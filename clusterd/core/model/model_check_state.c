@@ -318,7 +318,8 @@ static void check_volume_invariants(struct checker *l)
 			report_invariant_violation(l, "%s/%s is being moved without a task", v->pool, v->name);
 		if (v->fill_task && !v->backup)
 			report_invariant_violation(l, "%s/%s lacks something that is nowhere", v->pool, v->name);
-		/* An unfinished clone names the remains of a failed volume until its other volumes have ended, too. */
+		/* A clone names the remains of a failed volume until its other volumes have ended, too. Whether it has
+		 * ended is not checked here. */
 		if (v->state == VOL(DELETING) && !(v->half && v->created_for) && is_volume_used_as_disk(l, v))
 			report_invariant_violation(l, "%s/%s is being deleted, and a disk", v->pool, v->name);
 	}
