@@ -320,7 +320,7 @@ void manager_step(struct manager *mgr, const struct model *m, const struct manag
 		HASH_TABLE_EACH (entry, &mgr->pending) {
 			struct pending *p = entry->item;
 
-			if (strncmp(p->kind, "retry", 5) != 0 && !model_str_equal(p->kind, "note") &&
+			if (strncmp(p->kind, "retry", 5) != 0 && strncmp(p->kind, "note", 4) != 0 &&
 			    p->again_ms > mgr->now_ms + REFUSED_PAUSE_MS)
 				p->again_ms = mgr->now_ms + REFUSED_PAUSE_MS;
 		}

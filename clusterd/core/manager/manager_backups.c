@@ -69,7 +69,7 @@ static const Gantry__Domain *next_domain_to_back_up(struct manager *mgr, const s
 		    (next && last_backup_attempt_ms(plan, d) >= last_backup_attempt_ms(plan, next)) ||
 		    count_running_backups(m, d->host, NULL) >= SETTING(m->state, BACKUP_PER_HOST))
 			continue;
-		refused = manager__get_pending_decision(mgr, "retry backup", d->spec->uuid);
+		refused = manager__get_scheduled_decision(mgr, "retry backup", plan->name, d);
 		if (refused->state != moment || mgr->now_ms >= refused->again_ms)
 			next = d;
 	}
@@ -79,6 +79,7 @@ static const Gantry__Domain *next_domain_to_back_up(struct manager *mgr, const s
 static void start_next_due_backup_of_plan(struct manager *mgr, const struct model *m, const Gantry__BackupPlan *plan)
 {
 	uint64_t moment = backup_plan_last_due_ms(plan, mgr->wall_ms, mgr->zone);
+	const struct pending *tried;
 	const Gantry__Domain *d;
 	Gantry__Command *c;
 
@@ -87,7 +88,10 @@ static void start_next_due_backup_of_plan(struct manager *mgr, const struct mode
 	    count_running_backups(m, NULL, plan->repository) >= SETTING(m->state, BACKUP_PER_REPOSITORY))
 		return;
 	d = next_domain_to_back_up(mgr, m, plan, moment);
-	if (!d || !manager__may_repeat_decision(mgr, "retry backup", d->spec->uuid, moment, RETRY_MS))
+	if (!d)
+		return;
+	tried = manager__get_scheduled_decision(mgr, "retry backup", plan->name, d);
+	if (!manager__may_repeat_decision(mgr, tried->kind, tried->name, moment, RETRY_MS))
 		return;
 	c = manager__propose(mgr, "%s is backed up, as plan %s says", d->spec->name, plan->name);
 	c->body_case = GANTRY__COMMAND__BODY_BACKUP_CREATE;

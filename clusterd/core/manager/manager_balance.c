@@ -145,7 +145,7 @@ static void recommend_migrations(struct manager *mgr, const struct model *m, con
 			      m->state->hosts[s->from]->name, m->state->hosts[s->to]->name, s->reason);
 	}
 	if (!is_repeated_balance_advice(mgr, m, text) &&
-	    manager__may_propose(mgr, "note", "balance", m->state->applied_index))
+	    manager__may_propose(mgr, "note balance", "", m->state->applied_index))
 		manager__log_event(mgr, INFO, "cluster", m->state->cluster_name, "balance-advice", text);
 }
 

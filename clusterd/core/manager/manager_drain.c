@@ -193,7 +193,7 @@ static void report_unmovable_domain(struct manager *mgr, const struct model *m, 
 {
 	char text[ERR_TEXT_MAX];
 
-	if (!manager__may_repeat_decision(mgr, "note", d->spec->uuid, h->drain->first_task_id, NOTE_AGAIN_MS))
+	if (!manager__may_repeat_decision(mgr, "note stays", d->spec->uuid, h->drain->first_task_id, NOTE_AGAIN_MS))
 		return;
 	snprintf(text, sizeof(text), "%s cannot migrate away from %s, which is being drained: %s", d->spec->name,
 		 h->name, why);
@@ -425,8 +425,8 @@ static void report_drain_waiting(struct manager *mgr, const Gantry__Host *h, con
 {
 	char text[ERR_TEXT_MAX];
 
-	if (!manager__may_repeat_decision(mgr, "note", h->name, h->drain->first_task_id ^ for_whom->incarnation << 32,
-					  NOTE_AGAIN_MS))
+	if (!manager__may_repeat_decision(mgr, "note drain", h->name,
+					  h->drain->first_task_id ^ for_whom->incarnation << 32, NOTE_AGAIN_MS))
 		return;
 	snprintf(text, sizeof(text),
 		 "the drain of %s stops no domain until %s is back or fenced; if that host is off, run 'clusterctl "

@@ -146,7 +146,7 @@ static void report_domain_stays(struct manager *mgr, const struct evacuation *e,
 	const Gantry__Domain *d = e->domain;
 	char text[ERR_TEXT_MAX];
 
-	if (!manager__may_repeat_decision(mgr, "note", d->spec->uuid, ~d->generation, NOTE_AGAIN_MS))
+	if (!manager__may_repeat_decision(mgr, "note evacuation", d->spec->uuid, ~d->generation, NOTE_AGAIN_MS))
 		return;
 	snprintf(text, sizeof(text), "%s cannot leave %s, which is degraded (%s): %s", d->spec->name, d->host, fault,
 		 why);

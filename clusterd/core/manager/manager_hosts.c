@@ -14,7 +14,7 @@
 /* Reports once per incarnation of the host. */
 static bool should_log_host_event(struct manager *mgr, const Gantry__Host *h, uint64_t state)
 {
-	return manager__may_repeat_decision(mgr, "note", h->name, state ^ (uint64_t)h->node_id << 32, UINT64_MAX);
+	return manager__may_repeat_decision(mgr, "note host", h->name, state ^ (uint64_t)h->node_id << 32, UINT64_MAX);
 }
 
 /* ---- information about hosts ---------------------------------------------- */

@@ -24,7 +24,9 @@
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/hash_table.h"
 
-/* A decision in progress, and the state for which it was made. */
+/* A decision in progress, and the state for which it was made. Each decider needs its own kind and name: two that share
+ * them with different states end each other's pause. A refusal shortens all pauses, except those of the kinds
+ * "retry..." and "note...". */
 struct pending {
 	const char *kind; /* a literal */
 	char *name;
@@ -183,6 +185,9 @@ void manager__advance_rolling_maint(struct manager *mgr, const struct model *m);
  * otherwise the time starts again. */
 uint64_t manager__state_entered_at_ms(struct manager *mgr, const char *kind, const char *name, uint64_t state);
 struct pending *manager__get_pending_decision(struct manager *mgr, const char *kind, const char *name);
+/* Returns the entry of one backup plan or recovery objective for a domain. schedule: what identifies that. */
+struct pending *manager__get_scheduled_decision(struct manager *mgr, const char *kind, const char *schedule,
+						const Gantry__Domain *d);
 /* Returns true if this has not been proposed for this state of the object, or only long ago. */
 bool manager__may_propose(struct manager *mgr, const char *kind, const char *name, uint64_t state);
 /* The same with a different time until it may be proposed again; UINT64_MAX: never. */

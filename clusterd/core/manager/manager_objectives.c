@@ -196,7 +196,7 @@ static bool is_restore_test_due(struct manager *mgr, const Gantry__Objective *p,
 	    (d->restore_test && wall_time_or_never(d->restore_test->planned_ms, mgr->wall_ms) >= moment) ||
 	    !objective_newest_backup(d))
 		return false;
-	tried = manager__get_pending_decision(mgr, "retry test", d->spec->uuid);
+	tried = manager__get_scheduled_decision(mgr, "retry test", p->who, d);
 	return tried->state != moment || mgr->now_ms >= tried->again_ms;
 }
 
@@ -206,6 +206,7 @@ static bool begin_restore_test(struct manager *mgr, const struct model *m, const
 {
 	uint64_t moment = objective_restore_test_last_due_ms(p, mgr->wall_ms, mgr->zone);
 	const Gantry__Domain *next = NULL;
+	const struct pending *tried;
 	Gantry__Command *c;
 
 	if (moment <= wall_time_or_never(p->created_ms, mgr->wall_ms) || mgr->wall_ms - moment > RESTORE_TEST_WINDOW_MS)
@@ -217,7 +218,10 @@ static bool begin_restore_test(struct manager *mgr, const struct model *m, const
 		    is_restore_test_due(mgr, p, d, moment))
 			next = d;
 	}
-	if (!next || !manager__may_repeat_decision(mgr, "retry test", next->spec->uuid, moment, RETRY_MS))
+	if (!next)
+		return false;
+	tried = manager__get_scheduled_decision(mgr, "retry test", p->who, next);
+	if (!manager__may_repeat_decision(mgr, tried->kind, tried->name, moment, RETRY_MS))
 		return false;
 	if (!has_restore_test_capacity(m, next) || is_pool_short_of_space(mgr, next->spec))
 		return true;

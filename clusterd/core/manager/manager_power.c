@@ -374,7 +374,7 @@ static void report_spare_hosts(struct manager *mgr, const struct model *m)
 		sched_hosts_add_or_remove(&off, (int)i, true);
 		voters |= !m->state->hosts[i]->worker;
 	}
-	if (!manager__may_repeat_decision(mgr, "note", "spare", n ? str_hash(names) : 0, UINT64_MAX) || !n)
+	if (!manager__may_repeat_decision(mgr, "note spare", "", n ? str_hash(names) : 0, UINT64_MAX) || !n)
 		return;
 	snprintf(text, sizeof(text),
 		 "hosts without domains that are not needed: %s; after 'clusterctl host drain' they may be switched "

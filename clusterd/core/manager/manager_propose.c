@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "clusterd/core/manager/manager_internal.h"
+#include "lib/base/cleanup.h"
 
 #define PROPOSAL_TIMEOUT_MS 10000 /* after which an unanswered proposal is repeated */
 #define SINCE_GAP_MS 4000	  /* if the state was not seen for this long, it has changed meanwhile */
@@ -43,6 +44,14 @@ struct pending *manager__get_pending_decision(struct manager *mgr, const char *k
 	*p = (struct pending){.kind = kind, .name = str_dup(name), .state = PENDING_NONE};
 	hash_table_add(&mgr->pending, hash)->item = p;
 	return p;
+}
+
+struct pending *manager__get_scheduled_decision(struct manager *mgr, const char *kind, const char *schedule,
+						const Gantry__Domain *d)
+{
+	_cleanup_free_ char *name = str_printf("%s %s", d->spec->uuid, schedule);
+
+	return manager__get_pending_decision(mgr, kind, name);
 }
 
 bool manager__may_repeat_decision(struct manager *mgr, const char *kind, const char *name, uint64_t state,

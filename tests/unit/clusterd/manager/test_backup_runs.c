@@ -17,30 +17,34 @@
 #define RUNNING GANTRY__TASK_STATE__TASK_STATE_RUNNING
 
 /* vmN with a disk, which is running (on the host) or stopped (host is NULL). */
-static void add_domain(struct fixture *f, unsigned n, const char *host)
+static void add_domain_in_pool(struct fixture *f, unsigned n, const char *host, const char *pool)
 {
 	char uuid[40];
 
 	snprintf(uuid, sizeof(uuid), "00000000-0000-4000-8000-0000000000%02u", n);
 	fixture_okf(f,
-		    "{'volume_create': {'volume': {'pool': 'vms', 'name': 'vm%u', 'format': 'qcow2', 'size_bytes': "
-		    "1048576, "
-		    "'host': 'hostA'}}}",
-		    n);
+		    "{'volume_create': {'volume': {'pool': '%s', 'name': 'vm%u', 'format': 'qcow2', "
+		    "'size_bytes': 1048576, 'host': 'hostA'}}}",
+		    pool, n);
 	fixture_okf(f,
-		    "{'volume_report': {'pool': 'vms', 'name': 'vm%u', 'host': 'hostA', 'task_id': %llu, 'ok': true}}",
-		    n, (unsigned long long)f->result->task_id);
+		    "{'volume_report': {'pool': '%s', 'name': 'vm%u', 'host': 'hostA', 'task_id': %llu, 'ok': true}}",
+		    pool, n, (unsigned long long)f->result->task_id);
 	fixture_okf(
 		f,
 		"{'domain_create': {'spec': {'name': 'vm%u', 'uuid': '%s', 'memory_bytes': 134217728, 'vcpus': 1, "
 		"'disks': "
-		"[{'vdev': 'xvda', 'pool': 'vms', 'volume': 'vm%u', 'format': 'qcow2'}]}, 'start': %s, 'host': '%s'}}",
-		n, uuid, n, host ? "true" : "false", host ? host : "");
+		"[{'vdev': 'xvda', 'pool': '%s', 'volume': 'vm%u', 'format': 'qcow2'}]}, 'start': %s, 'host': '%s'}}",
+		n, uuid, pool, n, host ? "true" : "false", host ? host : "");
 	if (!host)
 		return;
 	fixture_okf(f, "{'domain_place': {'uuid': '%s', 'host': '%s', 'generation': 1}}", uuid, host);
 	fixture_okf(f, "{'domain_report': {'uuid': '%s', 'host': '%s', 'generation': 1, 'state': 'running'}}", uuid,
 		    host);
+}
+
+static void add_domain(struct fixture *f, unsigned n, const char *host)
+{
+	add_domain_in_pool(f, n, host, "vms");
 }
 
 static void start(struct fixture *f)
@@ -192,6 +196,23 @@ static void test_stopped_domain_gets_only_one_scheduled_backup(void **state)
 	fixture_ok(&f, "{'domain_start': {'domain': 'vm1'}}");
 	lead(&f, 3);
 	assert_false(d->backups[0]->at_rest);
+	fixture_end(&f);
+}
+
+static void test_refused_backup_under_two_plans_does_not_starve_other_domains(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'backup_plan_set': {'plan': {'name': 'earlier', 'who': ['@all'], 'at_minutes': [110]}}}");
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'local', 'type': 'dir', 'target': '/srv/vm'}}}");
+	add_domain_in_pool(&f, 1, NULL, "local");
+	add_domain(&f, 2, "hostB");
+	fixture_ok(&f, "{'host_mode': {'host': 'hostA', 'mode': 'draining'}}");
+	f.time_ms = MIDNIGHT + 2 * HOUR;
+	lead(&f, 20);
+	assert_int_equal(count(&f, NULL, false), 1);
+	assert_int_equal(count(&f, "hostB", true), 1);
 	fixture_end(&f);
 }
 
@@ -523,6 +544,24 @@ static void test_restore_test_does_not_use_ha_reserve(void **state)
 	}
 }
 
+static void test_postponed_restore_test_under_two_objectives_does_not_starve_other_domains(void **state)
+{
+	struct fixture f;
+
+	start_with_objective(&f);
+	f.time_ms = MIDNIGHT;
+	fixture_ok(&f, "{'label_set': {'domain': 'vm1', 'labels': ['a=b']}}");
+	fixture_ok(
+		&f,
+		"{'objective_set': {'objective': {'who': '@a=b', 'rpo_s': 86400, 'rto_s': 900, 'at_minutes': [170]}}}");
+	assert_string_equal(f.m.state->objectives[0]->who, "@a=b");
+	f.m.state->domains[0]->spec->memory_bytes = f.m.state->hosts[0]->memory_bytes * 2;
+	f.time_ms = MIDNIGHT + 3 * HOUR;
+	lead(&f, 10);
+	assert_ptr_equal(tried(&f), f.m.state->domains[1]);
+	fixture_end(&f);
+}
+
 static void test_domain_cannot_be_renamed_to_selector(void **state)
 {
 	struct fixture f;
@@ -626,6 +665,7 @@ int main(void)
 		cmocka_unit_test(test_long_overdue_scheduled_backup_is_skipped),
 		cmocka_unit_test(test_backup_cancelled_by_drain_restarts_on_new_host),
 		cmocka_unit_test(test_stopped_domain_gets_only_one_scheduled_backup),
+		cmocka_unit_test(test_refused_backup_under_two_plans_does_not_starve_other_domains),
 		cmocka_unit_test(test_placement_rules_do_not_block_offline_backup),
 		cmocka_unit_test(test_offline_backup_is_ignored_by_anti_affinity_rules),
 		cmocka_unit_test(test_user_cannot_forge_scheduled_backup_run),
@@ -638,6 +678,7 @@ int main(void)
 		cmocka_unit_test(test_restore_test_needs_no_default_bridge),
 		cmocka_unit_test(test_only_leader_may_start_restore_test_and_only_without_network),
 		cmocka_unit_test(test_restore_test_does_not_use_ha_reserve),
+		cmocka_unit_test(test_postponed_restore_test_under_two_objectives_does_not_starve_other_domains),
 		cmocka_unit_test(test_domain_cannot_be_renamed_to_selector),
 		cmocka_unit_test(test_failed_scheduled_backup_is_retried_with_back_off),
 		cmocka_unit_test(test_plan_continues_after_clock_was_ahead),
