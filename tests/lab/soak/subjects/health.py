@@ -1,6 +1,7 @@
 """No daemon crashes or hangs, the members agree, and `cluster verify` is clean after all repairs."""
 
 import re
+from collections import Counter
 
 from lab.soak import witness
 from lab.soak.subject import Subject, require
@@ -17,6 +18,8 @@ LOGGED_VIOLATIONS = {
     "daemon-crashed": re.compile(r"^lab: .* (has crashed|hangs)|by signal (4|6|7|8|11|31)\b|Assertion .* failed"),
     "members-diverge": re.compile(r"differs from (ours|that of .*) as of command"),
 }
+REFUSED_DECISION = re.compile(r"^(.*:\d)\d\.\d+ .*(a decision of this leader was refused .*)")  # 1: the period of 10 s
+REFUSALS_MAX = 50  # of one decision in such a period; the manager pauses for at least 0.5 s after each
 REPLICATED_FIELDS = {
     "domains": ("uuid", "state", "host", "starts", "labels", "state_since_ms"),
     "volumes": ("state", "size_bytes", "used_by"),
@@ -27,6 +30,7 @@ REPLICATED_FIELDS = {
 class Health(Subject):
     def set_up(self):
         self._logs = witness.LogReader()
+        self._refusals = Counter()
 
     def check_always(self):
         for host in self.world.lab.hosts:
@@ -34,6 +38,9 @@ class Health(Subject):
                 for line in self._logs.new_lines(self.world.lab.host_state(host) / log):
                     for check, pattern in LOGGED_VIOLATIONS.items():
                         require(not pattern.search(line), check, f"{host}: {line}")
+                    if refused := REFUSED_DECISION.search(line):
+                        self._refusals[key := refused.groups()] += 1
+                        require(self._refusals[key] <= REFUSALS_MAX, "decision-repeated", f"{host}: {line}")
 
     def _differences(self):
         clients = {host: self.world.api_at(host, CHECKER) for host in self.world.lab.hosts}

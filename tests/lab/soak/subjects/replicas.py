@@ -51,7 +51,10 @@ def with_complete_replica(world):
 
 
 def running_with_replica(world):
-    return set(with_complete_replica(world)) & set(candidates.running(world))
+    """Without those that a drain is about to stop: only a running domain has rounds."""
+    domains, hosts = world.view.domains, world.view.hosts
+    running = set(with_complete_replica(world)) & set(candidates.running(world))
+    return {name for name in running if hosts[domains[name]["host"]]["mode"] != "draining"}
 
 
 def promotable_volumes(world):
