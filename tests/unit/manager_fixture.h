@@ -31,14 +31,15 @@ static inline void run_manager(struct fixture *f, unsigned seconds, void (*agent
 		assert_in_range(n, 0, 64);
 		for (size_t i = 0; i < n; i++)
 			commands[i] = pb_clone(actions[i].command);
+		e.type = MANAGER_EVENT_TICK;
 		for (size_t i = 0; i < n; i++) {
 			commands[i]->time_ms = f->time_ms;
-			fixture_apply(f, commands[i]);
+			if (fixture_apply(f, commands[i]))
+				e.type = MANAGER_EVENT_REFUSED;
 			gantry__command__free_unpacked(commands[i], NULL);
 		}
 		if (agents)
 			agents(f);
-		e.type = MANAGER_EVENT_TICK;
 	}
 	manager_free(mgr);
 }

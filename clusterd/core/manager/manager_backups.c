@@ -55,31 +55,28 @@ static uint64_t last_backup_attempt_ms(const Gantry__BackupPlan *plan, const Gan
 	return r ? r->tried_ms : 0;
 }
 
-/* Returns the domain whose last run is the oldest, so that none is always left out when the time is short. */
-static const Gantry__Domain *next_domain_to_back_up(struct manager *mgr, const struct model *m,
-						    const Gantry__BackupPlan *plan, uint64_t moment)
+static const Gantry__Domain *take_next_domain_to_back_up(struct manager *mgr, const struct model *m,
+							 const Gantry__BackupPlan *plan, uint64_t moment)
 {
-	const Gantry__Domain *next = NULL;
+	struct turn turn = {.kind = "retry backup", .schedule = plan->name, .moment = moment};
 
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
-		const struct pending *refused;
+		uint64_t last_run_ms;
 
-		if (!is_backup_due(mgr, m, plan, d, moment) ||
-		    (next && last_backup_attempt_ms(plan, d) >= last_backup_attempt_ms(plan, next)) ||
-		    count_running_backups(m, d->host, NULL) >= SETTING(m->state, BACKUP_PER_HOST))
+		if (!is_backup_due(mgr, m, plan, d, moment))
 			continue;
-		refused = manager__get_scheduled_decision(mgr, "retry backup", plan->name, d);
-		if (refused->state != moment || mgr->now_ms >= refused->again_ms)
-			next = d;
+		last_run_ms = last_backup_attempt_ms(plan, d);
+		if (manager__may_win_turn(&turn, last_run_ms) &&
+		    count_running_backups(m, d->host, NULL) < SETTING(m->state, BACKUP_PER_HOST))
+			manager__offer_turn(mgr, &turn, d, last_run_ms);
 	}
-	return next;
+	return manager__take_turn(mgr, &turn, RETRY_MS);
 }
 
 static void start_next_due_backup_of_plan(struct manager *mgr, const struct model *m, const Gantry__BackupPlan *plan)
 {
 	uint64_t moment = backup_plan_last_due_ms(plan, mgr->wall_ms, mgr->zone);
-	const struct pending *tried;
 	const Gantry__Domain *d;
 	Gantry__Command *c;
 
@@ -87,11 +84,8 @@ static void start_next_due_backup_of_plan(struct manager *mgr, const struct mode
 	    mgr->wall_ms - moment > SETTING(m->state, BACKUP_START_WITHIN) * 1000 ||
 	    count_running_backups(m, NULL, plan->repository) >= SETTING(m->state, BACKUP_PER_REPOSITORY))
 		return;
-	d = next_domain_to_back_up(mgr, m, plan, moment);
+	d = take_next_domain_to_back_up(mgr, m, plan, moment);
 	if (!d)
-		return;
-	tried = manager__get_scheduled_decision(mgr, "retry backup", plan->name, d);
-	if (!manager__may_repeat_decision(mgr, tried->kind, tried->name, moment, RETRY_MS))
 		return;
 	c = manager__propose(mgr, "%s is backed up, as plan %s says", d->spec->name, plan->name);
 	c->body_case = GANTRY__COMMAND__BODY_BACKUP_CREATE;

@@ -485,11 +485,12 @@ static void start_domain_elsewhere(struct manager *mgr, const struct model *m, c
 		propose_clearing_next_host(mgr, d);
 		return;
 	}
-	if (!h || !manager__may_propose(mgr, "elsewhere", d->spec->uuid, d->generation))
+	if (!h || !manager__may_propose(mgr, "retry elsewhere", d->spec->uuid, d->generation))
 		return;
 	snprintf(text, sizeof(text), "%s is not back in time, or is cordoned: the domain starts on another host",
 		 d->last_host);
-	manager__log_event(mgr, WARNING, "domain", d->spec->name, "domain-waits-no-longer", text);
+	if (manager__may_repeat_decision(mgr, "note elsewhere", d->spec->uuid, d->generation, NOTE_AGAIN_MS))
+		manager__log_event(mgr, WARNING, "domain", d->spec->name, "domain-waits-no-longer", text);
 	c = manager__propose(mgr, "%s has waited for %s long enough", d->spec->name, d->last_host);
 	c->body_case = GANTRY__COMMAND__BODY_DOMAIN_START;
 	c->domain_start = PB_NEW(Gantry__CmdDomainStart, gantry__cmd_domain_start__init);

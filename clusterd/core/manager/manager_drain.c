@@ -22,7 +22,6 @@
 #define SAVES_AT_ONCE 4		/* they share a disk */
 #define DESTROY_MS 30000	/* for a QEMU that was destroyed */
 #define DEGRADED_HOME_MS 300000 /* how long domains wait for a host that is degraded at its return */
-#define NOTE_AGAIN_MS 3600000
 #define STOP(x) GANTRY__HOST_STOP__HOST_STOP_##x
 
 /* ---- destinations ------------------------------------------------------------------ */

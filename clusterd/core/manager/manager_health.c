@@ -21,7 +21,6 @@
 #define CLOCK_HOLD_MS (DEADLINE_LOADS_MS + 2000) /* two successive reports */
 #define RETURN_HOLDS 10				 /* hold times before a domain may go back to the host that it fled */
 #define AGAIN_MS 10000				 /* after no destination was found */
-#define NOTE_AGAIN_MS 3600000
 
 /* ---- clocks ------------------------------------------------------------------------ */
 

@@ -36,6 +36,21 @@ struct pending {
 	uint64_t since_ms; /* manager__state_entered_at_ms() */
 };
 
+/* Chooses whose turn it is among the domains of a backup plan or a recovery objective. First come those that were not
+ * tried for this moment, so that domains which are refused keep none waiting. Then the one whose last run is the
+ * oldest, so that none is always left out when the time is short. */
+struct turn {
+	const char *kind;     /* as in struct pending */
+	const char *schedule; /* identifies the plan or objective */
+	uint64_t moment;      /* for which the runs are due (wall clock, ms) */
+	/* The best so far: */
+	const Gantry__Domain *domain;
+	const struct pending *pending;
+	uint64_t again_ms, last_run_ms;
+};
+
+#define NOTE_AGAIN_MS 3600000 /* after which an event about a lasting obstacle is repeated */
+
 struct fence_state {
 	char host[LIMIT_NAME_CHARS + 1];
 	uint32_t node_id; /* a replacement has the same name, and counts its incarnations anew */
@@ -185,9 +200,12 @@ void manager__advance_rolling_maint(struct manager *mgr, const struct model *m);
  * otherwise the time starts again. */
 uint64_t manager__state_entered_at_ms(struct manager *mgr, const char *kind, const char *name, uint64_t state);
 struct pending *manager__get_pending_decision(struct manager *mgr, const char *kind, const char *name);
-/* Returns the entry of one backup plan or recovery objective for a domain. schedule: what identifies that. */
-struct pending *manager__get_scheduled_decision(struct manager *mgr, const char *kind, const char *schedule,
-						const Gantry__Domain *d);
+/* Returns false if an offer would change nothing, so that the caller can save expensive checks. */
+bool manager__may_win_turn(const struct turn *turn, uint64_t last_run_ms);
+/* Adds a domain that is due to the candidates. last_run_ms: of its last attempt (wall clock); 0: never. */
+void manager__offer_turn(struct manager *mgr, struct turn *turn, const Gantry__Domain *d, uint64_t last_run_ms);
+/* Returns the chosen domain, which is then no candidate for pause_ms; or NULL. */
+const Gantry__Domain *manager__take_turn(struct manager *mgr, const struct turn *turn, uint64_t pause_ms);
 /* Returns true if this has not been proposed for this state of the object, or only long ago. */
 bool manager__may_propose(struct manager *mgr, const char *kind, const char *name, uint64_t state);
 /* The same with a different time until it may be proposed again; UINT64_MAX: never. */

@@ -187,26 +187,20 @@ static uint64_t last_restore_test_ms(const Gantry__Domain *d)
 	return d->restore_test ? d->restore_test->tried_ms : 0;
 }
 
-static bool is_restore_test_due(struct manager *mgr, const Gantry__Objective *p, const Gantry__Domain *d,
+static bool is_restore_test_due(const struct manager *mgr, const Gantry__Objective *p, const Gantry__Domain *d,
 				uint64_t moment)
 {
-	const struct pending *tried;
-
-	if (!objective_rpo_rto_covers_domain(p, d) || d->is_template ||
-	    (d->restore_test && wall_time_or_never(d->restore_test->planned_ms, mgr->wall_ms) >= moment) ||
-	    !objective_newest_backup(d))
-		return false;
-	tried = manager__get_scheduled_decision(mgr, "retry test", p->who, d);
-	return tried->state != moment || mgr->now_ms >= tried->again_ms;
+	return objective_rpo_rto_covers_domain(p, d) && !d->is_template &&
+	       (!d->restore_test || wall_time_or_never(d->restore_test->planned_ms, mgr->wall_ms) < moment) &&
+	       objective_newest_backup(d);
 }
 
-/* Begins with the domain whose last restore test is the oldest, so that none is always left out when the night is
- * short. Returns false if there was nothing to do. */
+/* Returns whether it has proposed one. */
 static bool begin_restore_test(struct manager *mgr, const struct model *m, const Gantry__Objective *p)
 {
 	uint64_t moment = objective_restore_test_last_due_ms(p, mgr->wall_ms, mgr->zone);
-	const Gantry__Domain *next = NULL;
-	const struct pending *tried;
+	struct turn turn = {.kind = "retry test", .schedule = p->who, .moment = moment};
+	const Gantry__Domain *next;
 	Gantry__Command *c;
 
 	if (moment <= wall_time_or_never(p->created_ms, mgr->wall_ms) || mgr->wall_ms - moment > RESTORE_TEST_WINDOW_MS)
@@ -214,17 +208,12 @@ static bool begin_restore_test(struct manager *mgr, const struct model *m, const
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if ((!next || last_restore_test_ms(d) < last_restore_test_ms(next)) &&
-		    is_restore_test_due(mgr, p, d, moment))
-			next = d;
+		if (manager__may_win_turn(&turn, last_restore_test_ms(d)) && is_restore_test_due(mgr, p, d, moment))
+			manager__offer_turn(mgr, &turn, d, last_restore_test_ms(d));
 	}
-	if (!next)
+	next = manager__take_turn(mgr, &turn, RETRY_MS);
+	if (!next || is_pool_short_of_space(mgr, next->spec) || !has_restore_test_capacity(m, next))
 		return false;
-	tried = manager__get_scheduled_decision(mgr, "retry test", p->who, next);
-	if (!manager__may_repeat_decision(mgr, tried->kind, tried->name, moment, RETRY_MS))
-		return false;
-	if (!has_restore_test_capacity(m, next) || is_pool_short_of_space(mgr, next->spec))
-		return true;
 	c = manager__propose(mgr, "the last backup of %s is tested, for the recovery objective of %s", next->spec->name,
 			     p->who);
 	c->body_case = GANTRY__COMMAND__BODY_RESTORE_TEST_BEGIN;

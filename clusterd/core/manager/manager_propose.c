@@ -46,14 +46,6 @@ struct pending *manager__get_pending_decision(struct manager *mgr, const char *k
 	return p;
 }
 
-struct pending *manager__get_scheduled_decision(struct manager *mgr, const char *kind, const char *schedule,
-						const Gantry__Domain *d)
-{
-	_cleanup_free_ char *name = str_printf("%s %s", d->spec->uuid, schedule);
-
-	return manager__get_pending_decision(mgr, kind, name);
-}
-
 bool manager__may_repeat_decision(struct manager *mgr, const char *kind, const char *name, uint64_t state,
 				  uint64_t pause_ms)
 {
@@ -70,6 +62,38 @@ bool manager__may_repeat_decision(struct manager *mgr, const char *kind, const c
 bool manager__may_propose(struct manager *mgr, const char *kind, const char *name, uint64_t state)
 {
 	return manager__may_repeat_decision(mgr, kind, name, state, PROPOSAL_TIMEOUT_MS);
+}
+
+bool manager__may_win_turn(const struct turn *turn, uint64_t last_run_ms)
+{
+	return !turn->domain || turn->again_ms || last_run_ms < turn->last_run_ms;
+}
+
+void manager__offer_turn(struct manager *mgr, struct turn *turn, const Gantry__Domain *d, uint64_t last_run_ms)
+{
+	_cleanup_free_ char *name = NULL;
+	const struct pending *p;
+	uint64_t again_ms;
+
+	if (!manager__may_win_turn(turn, last_run_ms))
+		return;
+	name = str_printf("%s %s", d->spec->uuid, turn->schedule);
+	p = manager__get_pending_decision(mgr, turn->kind, name);
+	again_ms = p->state == turn->moment ? p->again_ms : 0;
+	if (mgr->now_ms < again_ms || (turn->domain && again_ms > turn->again_ms))
+		return;
+	turn->domain = d;
+	turn->pending = p;
+	turn->again_ms = again_ms;
+	turn->last_run_ms = last_run_ms;
+}
+
+const Gantry__Domain *manager__take_turn(struct manager *mgr, const struct turn *turn, uint64_t pause_ms)
+{
+	if (!turn->domain ||
+	    !manager__may_repeat_decision(mgr, turn->kind, turn->pending->name, turn->moment, pause_ms))
+		return NULL;
+	return turn->domain;
 }
 
 Gantry__Command *manager__propose(struct manager *mgr, const char *fmt, ...)

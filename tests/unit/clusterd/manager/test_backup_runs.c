@@ -216,6 +216,44 @@ static void test_refused_backup_under_two_plans_does_not_starve_other_domains(vo
 	fixture_end(&f);
 }
 
+/* Trying each of them takes longer than the pause after a refusal. */
+static void test_many_refused_backups_do_not_starve_other_domains(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'local', 'type': 'dir', 'target': '/srv/vm'}}}");
+	for (unsigned i = 10; i < 80; i++)
+		add_domain_in_pool(&f, i, NULL, "local");
+	add_domain(&f, 99, "hostB");
+	fixture_ok(&f, "{'host_mode': {'host': 'hostA', 'mode': 'draining'}}");
+	f.time_ms = MIDNIGHT + 2 * HOUR;
+	lead(&f, 150);
+	assert_int_equal(count(&f, "hostB", true), 1);
+	fixture_end(&f);
+}
+
+static void test_refused_start_on_another_host_is_announced_once(void **state)
+{
+	struct fixture f;
+	unsigned n = 0;
+
+	start(&f);
+	add_domain(&f, 1, NULL);
+	f.m.state->domains[0]->ha = f.m.state->domains[0]->ended_by_host = true;
+	pb_set_string(&f.m.state->domains[0]->last_host, "hostC");
+	fixture_ok(&f, "{'host_mode': {'host': 'hostC', 'mode': 'cordoned'}}");
+	fixture_ok(&f, "{'volume_export': {'pool': 'vms', 'name': 'vm1', 'host': 'hostB', 'file': {'path': '/a', "
+		       "'format': 'raw'}}}");
+	lead(&f, 700);
+	for (size_t i = 0; i < f.m.state->n_events; i++)
+		if (strcmp(f.m.state->events[i]->kind, "domain-waits-no-longer") == 0)
+			n += f.m.state->events[i]->count ?: 1;
+	assert_int_equal(n, 1);
+	assert_int_equal(f.m.state->domains[0]->state, GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED);
+	fixture_end(&f);
+}
+
 /* No QEMU starts for it, so it does not matter where the domain may run. */
 static void test_placement_rules_do_not_block_offline_backup(void **state)
 {
@@ -666,6 +704,8 @@ int main(void)
 		cmocka_unit_test(test_backup_cancelled_by_drain_restarts_on_new_host),
 		cmocka_unit_test(test_stopped_domain_gets_only_one_scheduled_backup),
 		cmocka_unit_test(test_refused_backup_under_two_plans_does_not_starve_other_domains),
+		cmocka_unit_test(test_many_refused_backups_do_not_starve_other_domains),
+		cmocka_unit_test(test_refused_start_on_another_host_is_announced_once),
 		cmocka_unit_test(test_placement_rules_do_not_block_offline_backup),
 		cmocka_unit_test(test_offline_backup_is_ignored_by_anti_affinity_rules),
 		cmocka_unit_test(test_user_cannot_forge_scheduled_backup_run),
