@@ -144,10 +144,11 @@ class Configurations(Subject):
         uuids = (domain["uuid"] for domain in self.world.view.domains.values())
         return {uuid: settings_of(self.world.admin.get(f"domains/{uuid}")) for uuid in uuids}
 
-    def remove_further_disk(self, name):
+    def remove_further_disk(self, name, vdev=VDEV):
         """As an administrator does if it keeps the domain from starting."""
         self.edit.function(self, self.world.admin, name, "protected", False)
-        self.detach_disk.function(self, self.world.admin, name)
+        with self._writing(name, vdev, False):
+            self.world.admin.post(f"domains/{name}/change", {"detach_disk": vdev})
 
     def _differences(self):
         replaced = {

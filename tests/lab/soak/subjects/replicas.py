@@ -177,13 +177,16 @@ class Replicas(Subject):
             api.post(f"domains/{domain}/replication/promote", {"force": True})
 
     def _detach_stranded_disks(self):
-        """After a promotion, a further disk that the replica lacked is on the former host (async-replication.md)."""
+        """After a promotion, a disk that is read-only or that the replica lacked is on the former host
+        (async-replication.md)."""
         view = self.world.view
         promoted = {request.uuid for request in self.world.journal if request.route.endswith("replication/promote")}
         for name in (name for name in view.domains_in("stopped") if view.domains[name]["uuid"] in promoted):
             volumes = [volume for volume in volumes_of(self.world, name) if not view.pools[volume["pool"]]["shared"]]
             if not set(view.hosts).intersection(*({volume["host"], volume["replica_host"]} for volume in volumes)):
-                self.world.configurations.remove_further_disk(name)
+                for disk in self.world.admin.get(f"domains/{name}")["spec"]["disks"][1:]:
+                    if disk["pool"] in {volume["pool"] for volume in volumes}:
+                        self.world.configurations.remove_further_disk(name, disk["vdev"])
 
     def _stop(self, api, domain, how):
         """Gives the replica's host a moment to measure the loss."""
