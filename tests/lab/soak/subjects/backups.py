@@ -89,7 +89,8 @@ def disks_of(world, domain, backup):
 class Backups(Subject):
     """listed: the backups at the end of the last round, the newest first.
 
-    The sequence number of a backup is the ID of its task. Its copies in other repositories keep it.
+    The sequence number of a backup is the ID of its task, or the next number if the task has written one before; that
+    may be the ID of another domain's task. Its copies in other repositories keep it.
     """
 
     excused = {
@@ -101,7 +102,7 @@ class Backups(Subject):
         self._known = {}  # (repository, UUID, time_ms) -> Backup, also of those that are gone
         self._files = {}  # repository -> its files of backups when it was listed last
         self._acknowledged = set()  # (repository, sequence)
-        self._contents = {}  # sequence -> what the disks had during an acknowledged backup
+        self._contents = {}  # (UUID, sequence) -> what the disks had during an acknowledged backup
         self._deletions = {}  # repository -> when the first one since the last repair began
         self._counted = set()  # (repository, sequence) of those that the domains' records must know
         self._last_tasks = [(0, time.monotonic())]  # later tasks have begun after that time
@@ -140,7 +141,8 @@ class Backups(Subject):
     def _back_up(self, api, domain, repository):
         since = time.monotonic()
         task = api.post(f"domains/{domain}/backups", {"repository": repository})
-        self._contents[task["id"]] = self.world.disks.content(task["domain_uuid"], since, time.monotonic())
+        uuid = task["domain_uuid"]
+        self._contents[uuid, task["id"]] = self.world.disks.content(uuid, since, time.monotonic())
         self._acknowledged.add((repository, task["id"]))
         self._counted.add((repository, task["id"]))
 
@@ -248,11 +250,11 @@ class Backups(Subject):
         return next(self.world.admin.list("tasks", ["id"], reverse=True, page_size=1))["id"]
 
     def _content_of(self, item):
-        sequence = item["sequence"]
-        if sequence not in self._contents:
+        uuid, sequence = key = item["domain_uuid"], item["sequence"]
+        if key not in self._contents:
             since = max(at for last, at in self._last_tasks if last < sequence)
-            self._contents[sequence] = self.world.disks.content(item["domain_uuid"], since, time.monotonic())
-        return self._contents[sequence]
+            self._contents[key] = self.world.disks.content(uuid, since, time.monotonic())
+        return self._contents[key]
 
     def _is_expired(self, backup):
         series = backup.repository, backup.domain_uuid, backup.plan
