@@ -116,6 +116,15 @@ int accel_parse_qemu_version(const char *line, uint32_t *ret, char *ret_text, si
 	return 0;
 }
 
+bool accel_qemu_has_reliable_io_uring(const char *version)
+{
+	unsigned int major, minor, micro;
+
+	if (sscanf(version, "%u.%u.%u", &major, &minor, &micro) != 3 || major < 10)
+		return false;
+	return major > 10 || minor > 1 || micro >= (minor == 0 ? 7 : 3);
+}
+
 static void finish_accelerator_probe(struct probe *p, int rc, const struct err *err)
 {
 	p->cb(p->data, rc, rc < 0 ? NULL : &p->info, err);

@@ -25,3 +25,8 @@ int accel_probe(uv_loop_t *loop, const char *binary, const char *wanted, bool pr
 		struct err *err);
 /* Reads the version from the first line of `QEMU --version`. -EINVAL: there is none. text: at least 32 bytes. */
 int accel_parse_qemu_version(const char *line, uint32_t *ret, char *ret_text, size_t size);
+
+/* Returns whether a QEMU of this version ("7.2.22") may use io_uring for disks; false if it is no version.
+ * Before 10.0.7 and 10.1.3, QEMU can wait for ever for a request that it has to submit again
+ * (docs/admin/performance.md). */
+bool accel_qemu_has_reliable_io_uring(const char *version);

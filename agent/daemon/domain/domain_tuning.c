@@ -27,6 +27,13 @@ static bool io_uring_works(void)
 	return ring >= 0 && disabled == '0';
 }
 
+/* A QEMU that runs already may be older than the installed one. */
+static bool can_qemu_use_io_uring(const struct domain *d)
+{
+	return accel_qemu_has_reliable_io_uring(d->host->accel.qemu_version_text) &&
+	       (!d->qemu || accel_qemu_has_reliable_io_uring(d->run->qemu_version));
+}
+
 /* The kernel may complete the requests of a ring after its process has ended. So no file that another host could open
  * next gets one. */
 static bool is_disk_local_file(const struct domain *d, const Gantry__Disk *disk, const char *uri)
@@ -54,7 +61,7 @@ void domain_tuning_for_disk(const struct domain *d, const Gantry__Disk *disk, st
 	/* The job that fills a disk changes its nodes while the guest runs, which QEMU 7.2 does not survive in a
 	 * thread. */
 	choice->thread = d->spec->io_threads && strcmp(conf->io_threads, "off") != 0 && !choice->filled;
-	choice->io_uring = strcmp(conf->io_uring, "off") != 0 && !disk->cdrom &&
+	choice->io_uring = strcmp(conf->io_uring, "off") != 0 && !disk->cdrom && can_qemu_use_io_uring(d) &&
 			   is_disk_local_file(d, disk, choice->uri) && io_uring_works();
 }
 

@@ -134,7 +134,7 @@ def test_iops_burst_expires_and_edited_limit_applies_live(cluster):
     remove(cluster, "bursts")
 
 
-def test_local_raw_files_use_io_uring(cluster, tmp_path):
+def test_local_files_use_io_uring_only_if_qemu_is_reliable_with_it(cluster, tmp_path):
     tmp_path.chmod(0o755)
     cluster.ctl("pool", "create", "aio", f"dir:{tmp_path}", host="hostA")
     for name in ("thick", "thin"):
@@ -145,9 +145,9 @@ def test_local_raw_files_use_io_uring(cluster, tmp_path):
     engines = dict(re.findall(r'"disk-(\w+)-file","aio":"(\w+)"', " ".join(qemu_arguments(cluster, "aio"))))
     assert load(cluster, "aio", "write 4096 4 200 /dev/vda /dev/vdb")[0] > 0
     remove(cluster, "aio")
-    if not engines:
-        pytest.fail("this machine has no io_uring for its temporary directory, so QEMU uses threads for all files")
-    assert engines == {"xvda": "io_uring", "xvdb": "io_uring"}
+    version = tuple(map(int, cluster.host("hostA")["qemu_version"].split(".")))
+    is_reliable = (10, 0, 7) <= version < (10, 1) or version >= (10, 1, 3)
+    assert engines == ({"xvda": "io_uring", "xvdb": "io_uring"} if is_reliable else {})
 
 
 @pytest.mark.parametrize("volume_format", ["raw", "qcow2"])

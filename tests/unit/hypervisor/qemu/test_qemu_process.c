@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 #include "hypervisor/qemu/qemu_args.h"
 #include "hypervisor/qemu/accel.h"
 #include "hypervisor/qemu/pidfile.h"
@@ -466,6 +467,17 @@ static void on_accel(void *data, int rc, const struct accel_info *info, const st
 		v->err = *err;
 }
 
+static void test_io_uring_needs_a_qemu_that_does_not_hang_with_it(void **state)
+{
+	static const char *const unreliable[] = {"", "7.2.22", "9.2.9", "10.0.6", "10.1.2"};
+	static const char *const reliable[] = {"10.0.7", "10.1.3", "10.2.0", "11.0.0"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(unreliable); i++)
+		assert_false(accel_qemu_has_reliable_io_uring(unreliable[i]));
+	for (size_t i = 0; i < ARRAY_SIZE(reliable); i++)
+		assert_true(accel_qemu_has_reliable_io_uring(reliable[i]));
+}
+
 static void test_qemu_version_and_accelerator_are_probed(void **state)
 {
 	struct verdict v = {0};
@@ -699,6 +711,7 @@ int main(void)
 		cmocka_unit_test(test_a_cancelled_mirror_does_not_count_as_complete),
 		cmocka_unit_test(test_a_mirror_with_a_full_target_stays_failed_when_the_guest_resumes),
 		cmocka_unit_test(test_a_refused_finish_fails_the_mirror),
+		cmocka_unit_test(test_io_uring_needs_a_qemu_that_does_not_hang_with_it),
 		cmocka_unit_test(test_a_refused_cancel_can_be_repeated),
 		cmocka_unit_test(test_a_refused_resume_keeps_the_error_of_the_job),
 		cmocka_unit_test(test_a_refused_dismiss_keeps_the_job),
