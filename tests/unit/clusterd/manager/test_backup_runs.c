@@ -593,6 +593,9 @@ static void test_postponed_restore_test_under_two_objectives_does_not_starve_oth
 		&f,
 		"{'objective_set': {'objective': {'who': '@a=b', 'rpo_s': 86400, 'rto_s': 900, 'at_minutes': [170]}}}");
 	assert_string_equal(f.m.state->objectives[0]->who, "@a=b");
+	fixture_ok(&f, "{'domain_goal': {'domain': 'vm1', 'how': 'destroy'}}");
+	fixture_ok(&f, "{'domain_report': {'uuid': '" SUBJECT
+		       "01', 'host': 'hostA', 'generation': 1, 'state': 'stopped'}}");
 	f.m.state->domains[0]->spec->memory_bytes = f.m.state->hosts[0]->memory_bytes * 2;
 	f.time_ms = MIDNIGHT + 3 * HOUR;
 	lead(&f, 10);
