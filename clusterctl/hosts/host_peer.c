@@ -52,7 +52,9 @@ int host_peer_new_join_client(struct invocation *inv, const char *token, struct 
 
 /* ---- opening ports for the peer's test */
 
-/* Listens on the ports of clusterd and the agent. -1: the port is already in use, which the peer notices as well. */
+/* Listens on the ports of clusterd and the agent. -1: the port is already in use, which the peer notices as well.
+ * Nothing is accepted, so the backlog has to hold the peer's connection and those of all other hosts: they keep trying
+ * to reconnect to the address of a host that is being replaced. */
 static int listen_on_port(const char *address, int port)
 {
 	struct sockaddr_storage at = {0};
@@ -63,7 +65,7 @@ static int listen_on_port(const char *address, int port)
 	_cleanup_close_ int fd = socket(at.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	socklen_t len = at.ss_family == AF_INET ? sizeof(struct sockaddr_in) : sizeof(struct sockaddr_in6);
 	if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one)) < 0 ||
-	    bind(fd, (struct sockaddr *)&at, len) < 0 || listen(fd, 1) < 0)
+	    bind(fd, (struct sockaddr *)&at, len) < 0 || listen(fd, SOMAXCONN) < 0)
 		return -1;
 	return TAKE_FD(fd);
 }

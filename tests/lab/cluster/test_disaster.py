@@ -1,5 +1,6 @@
 """Loses all hosts with their disks, and restores the cluster from its backup (docs/admin/disaster.md)."""
 
+import subprocess
 import time
 
 import pytest
@@ -51,12 +52,31 @@ def test_cluster_backup_is_complete_private_and_overwrites_nothing(cluster):
     assert_refused(member, Status.EXISTS, "'hostB'", "'demo'")
 
 
+# Connects to clusterd's port of a host as soon as something listens there, as ten members do that miss the host.
+MEMBERS_RECONNECT = """
+import socket, sys, time
+connections = []
+print("dialing", flush=True)
+for _ in range(20000):
+    try:
+        connections.append(socket.create_connection((sys.argv[1], 8001), timeout=1))
+    except OSError:
+        time.sleep(0.003)
+    if len(connections) == 10:
+        break
+"""
+
+
 def test_founding_host_can_be_replaced_after_loss(cluster):
-    """Another member has the CA's key, too, and lets it in again."""
+    """Another member has the CA's key, too, and lets it in again. The members that try to reconnect to the lost host
+    do not make its ports seem closed."""
     cluster.lab.kill("hostA")
     wait_until("hostA is confirmed dead", lambda: cluster.host("hostA", "hostB")["state"] == "dead", 90)
     burn(cluster, "hostA")
-    join(cluster, "hostA", by="hostB")
+    argv = ["python3", "-c", MEMBERS_RECONNECT, host_address("hostA")]
+    with cluster.lab.spawn("hostC", argv, stdout=subprocess.PIPE) as members:
+        assert members.stdout.readline()
+        join(cluster, "hostA", by="hostB")
     cluster.wait_synced(host="hostB")
 
 
