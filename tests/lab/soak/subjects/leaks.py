@@ -32,6 +32,8 @@ PERMANENT = re.compile(
 SPARE = {"descriptors": 24, "KiB": 48 << 10}
 STEP = {"descriptors": 2, "KiB": 2 << 10}  # a leak, if a process grows by this much in each of GROWING_EPISODES
 GROWING_EPISODES = 3
+# LIMIT_TASKS_KEPT. Until the model keeps as many, and its events, clusterd grows by about a STEP in each episode.
+TASKS_KEPT = 500
 TIMEOUT_S = 8
 SYS_BPF, BPF_MAP_GET_NEXT_KEY, BPF_MAP_GET_FD_BY_ID, BPF_MAP_TYPE_HASH_OF_MAPS = 321, 4, 14, 13
 
@@ -72,7 +74,8 @@ def usage_of(pid):
 
 
 class Leaks(Subject):
-    """inventory: of the new cluster. usage: by daemon, the highest there. history: by process, after each episode."""
+    """inventory: of the new cluster. usage: by daemon, the highest there.
+    history: by process and unit, after each episode; clusterd's memory only once TASKS_KEPT is reached."""
 
     def set_up(self):
         self.inventory, self.usage, self.history = self._inventory(), defaultdict(Counter), defaultdict(list)
@@ -125,7 +128,7 @@ class Leaks(Subject):
     def _growth(self):
         for host, daemon, pid in self._daemons():
             for unit, value in usage_of(pid).items():
-                values = [usage[unit] for usage in self.history[pid][-GROWING_EPISODES:]] + [value]
+                values = self.history[pid, unit][-GROWING_EPISODES:] + [value]
                 steps = sum(after - before >= STEP[unit] for before, after in itertools.pairwise(values))
                 if steps == GROWING_EPISODES or value > self.usage[daemon][unit] + SPARE[unit]:
                     files = descriptors(pid).most_common(5)
@@ -146,5 +149,8 @@ class Leaks(Subject):
         self.world.reconnect()
         eventually("leftovers", self._leftovers, TIMEOUT_S)
         eventually("daemon-grows", lambda: list(self._growth()), TIMEOUT_S)
-        for _, _, pid in self._daemons():
-            self.history[pid].append(usage_of(pid))
+        is_warm = len(list(self.world.admin.list("tasks", ["kind"]))) >= TASKS_KEPT
+        for _, daemon, pid in self._daemons():
+            for unit, value in usage_of(pid).items():
+                if is_warm or (daemon, unit) != ("clusterd", "KiB"):
+                    self.history[pid, unit].append(value)
