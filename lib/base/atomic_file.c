@@ -77,11 +77,21 @@ void atomic_file_delete_leftovers(const char *directories)
 	globfree(&found);
 }
 
+bool path_is_missing(const char *path)
+{
+	struct stat st;
+
+	return lstat(path, &st) < 0 && errno == ENOENT;
+}
+
 int atomic_file_delete(const char *path, struct err *err)
 {
 	_cleanup_free_ char *directory = parent_directory(path);
 	_cleanup_close_ int directory_fd = -1;
 
+	/* On a read-only file system unlink(2) fails with EROFS even for a missing file. */
+	if (path_is_missing(path))
+		return 0;
 	if (unlink(path) < 0)
 		return errno == ENOENT ? 0 : err_set(err, errno, "cannot delete %s: %s", path, strerror(errno));
 	directory_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

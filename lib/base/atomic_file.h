@@ -21,6 +21,8 @@ int atomic_file_delete(const char *path, struct err *err);
 int atomic_file_read(const char *path, size_t max, struct buf *ret, struct err *err);
 /* Returns whether the file has exactly this text. */
 bool atomic_file_has_content(const char *path, const char *text);
+/* Returns whether the file is known not to exist; false also if it cannot be looked up. */
+bool path_is_missing(const char *path);
 /* Creates a directory like mkdir -p, parents with mode 0755 and the last one with `mode`. -ENOTDIR: a file has that
  * name; otherwise the errno of mkdir(2) or stat(2). */
 int path_make_dirs(const char *path, mode_t mode, struct err *err);
