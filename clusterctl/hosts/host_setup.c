@@ -279,6 +279,8 @@ int host_setup_write_config_files(const struct host_setup *s, const struct host_
 	if (rc == 0)
 		rc = atomic_file_delete(PATH_PKI_HOST_KEYS, err);
 	if (rc == 0)
+		rc = atomic_file_delete(PATH_WORKER_PROVISIONAL, err);
+	if (rc == 0)
 		rc = write_dlm_conf(err);
 	if (rc == 0)
 		rc = s->worker ? move_file_aside(PATH_COROSYNC_AUTHKEY, err) : atomic_file_delete(PATH_WORKER, err);

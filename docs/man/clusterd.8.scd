@@ -49,7 +49,8 @@ _/var/lib/gantry/clusterd.db_
 
 _/var/lib/gantry/worker_
 	Makes this host a worker, and lists the members. If it exists, clusterd deletes the log, the CA's key and
-	corosync's files. Never create or delete it by hand.
+	corosync's files. Never create or delete it by hand. While a demoted host cannot write it,
+	_/run/gantry/worker_ stands in for it, and nothing is deleted.
 
 _/var/lib/gantry/transfers/_
 	Images that are uploaded or downloaded over HTTPS. clusterd deletes them when it starts and ends.

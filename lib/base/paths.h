@@ -32,6 +32,7 @@
 	"/var/lib/gantry/boot" /* UUID.kernel, UUID.initrd: from a guest's disk, until QEMU has loaded them            \
 				*/
 #define PATH_RUN "/run/gantry"
+#define PATH_WORKER_PROVISIONAL "/run/gantry/worker" /* stands in for PATH_WORKER while that cannot be written */
 #define PATH_CTL_SOCKET "/run/gantry/ctl.sock"
 #define PATH_AGENT_SOCKET "/run/gantry/agent.sock"
 #define PATH_DOMAINS "/run/gantry/domains"    /* UUID/: pid, qmp.sock, oob.sock, console.sock, state.json */

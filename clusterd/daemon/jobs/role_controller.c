@@ -17,6 +17,7 @@
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
 #include "lib/base/subprocess.h"
+#include "lib/base/worker_path.h"
 
 #define POLL_MS 100
 #define AGAIN_MS 2000 /* after a step that failed */
@@ -43,6 +44,7 @@ struct role_controller {
 	struct subprocess *command;
 	struct membership_client *client;
 	bool querying, changed;
+	bool is_provisional;	/* a worker only by PATH_WORKER_PROVISIONAL */
 	uint64_t written_index; /* of the model that the worker's file is from */
 	struct buf written;
 	char why[ERR_TEXT_MAX]; /* "": no trouble */
@@ -114,22 +116,35 @@ static int write_worker_host_config(struct role_controller *k, struct err *err)
 	return 0;
 }
 
+static bool write_provisional_worker_config(const struct role_controller *k)
+{
+	const struct node *core = role_controller_cluster_core(k);
+	struct buf text = {0};
+	struct err err = {0};
+	bool is_written = worker_config_render(node_model(core)->state, node_id(core), &text) &&
+			  atomic_file_write(PATH_WORKER_PROVISIONAL, text.data, text.len, 0644, &err) == 0;
+
+	buf_free(&text);
+	return is_written;
+}
+
 int role_load_worker_and_purge_member_files(struct worker_file *ret, struct err *err)
 {
-	static const char *const of_members[] = {PATH_CLUSTER_DB "-wal", PATH_CLUSTER_DB "-shm", PATH_CLUSTER_DB,
-						 PATH_PKI_CA_KEY};
+	static const char *const obsolete[] = {PATH_WORKER_PROVISIONAL, PATH_CLUSTER_DB "-wal", PATH_CLUSTER_DB "-shm",
+					       PATH_CLUSTER_DB, PATH_PKI_CA_KEY};
+	const char *path = worker_path_find();
 	struct buf text = {0};
 	int rc;
 
 	*ret = (struct worker_file){0};
-	if (access(PATH_WORKER, F_OK) < 0 && errno == ENOENT)
+	if (!path)
 		return 0;
-	rc = atomic_file_read(PATH_WORKER, WORKER_FILE_MAX, &text, err);
+	rc = atomic_file_read(path, WORKER_FILE_MAX, &text, err);
 	if (rc == 0 && worker_config_parse(buf_str(&text), ret, err) < 0)
-		rc = err_prefix(err, -EINVAL, PATH_WORKER " is damaged (see 'clusterctl host list' on a member)");
+		rc = err_prefix(err, -EINVAL, "%s is damaged (see 'clusterctl host list' on a member)", path);
 	buf_free(&text);
-	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(of_members); i++)
-		rc = atomic_file_delete(of_members[i], err);
+	for (size_t i = 0; rc == 0 && strcmp(path, PATH_WORKER) == 0 && i < ARRAY_SIZE(obsolete); i++)
+		rc = atomic_file_delete(obsolete[i], err);
 	return rc;
 }
 
@@ -315,6 +330,18 @@ static int check_demotion_blocked_by_dlm(struct role_controller *k, struct err *
 	return 0;
 }
 
+/* The members have dropped this host from corosync, and fence it unless it follows them soon. So it does not wait for
+ * a system disk that has just become full or read-only. */
+static int demote_member_to_worker(struct role_controller *k, struct err *err)
+{
+	int rc = write_worker_host_config(k, err);
+
+	if (rc < 0 && (!write_provisional_worker_config(k) || k->is_provisional))
+		return err_prefix(err, rc, "it cannot complete its demotion");
+	finish_host_role_change(k, rc < 0 ? "provisional worker" : "worker");
+	return 0;
+}
+
 static void reconcile_host_role(uv_timer_t *timer)
 {
 	struct role_controller *k = timer->data;
@@ -323,17 +350,14 @@ static void reconcile_host_role(uv_timer_t *timer)
 
 	if (k->changed || k->command || k->querying || now_ms(k) < k->due_ms)
 		return;
-	if (node_is_worker(role_controller_cluster_core(k))) {
+	if (k->is_provisional)
+		rc = node_is_caught_up(role_controller_cluster_core(k)) ? demote_member_to_worker(k, &err) : 0;
+	else if (node_is_worker(role_controller_cluster_core(k)))
 		rc = reconcile_worker_role(k, &err);
-	} else if (cluster_node_has_role_changed(k->controller.node)) {
-		rc = write_worker_host_config(k, &err);
-		if (rc == 0)
-			finish_host_role_change(k, "worker");
-		else
-			err_prefix(&err, rc, "it cannot become a worker");
-	} else {
+	else if (cluster_node_has_role_changed(k->controller.node))
+		rc = demote_member_to_worker(k, &err);
+	else
 		rc = check_demotion_blocked_by_dlm(k, &err);
-	}
 	if (rc < 0)
 		retry_host_role_change_later(k, err.text);
 }
@@ -351,6 +375,7 @@ struct role_controller *role_controller_new(uv_loop_t *loop, struct cluster_node
 	controller_start_poll_timer(&k->controller, loop, node, POLL_MS, reconcile_host_role);
 	k->on_changed = on_changed;
 	k->data = data;
+	k->is_provisional = node_is_worker(role_controller_cluster_core(k)) && path_is_missing(PATH_WORKER);
 	k->client = membership_client_new(loop, on_corosync_files_reply, k);
 	k->controller.jobs++; /* until the questions are closed */
 	if (node_is_worker(role_controller_cluster_core(k)) && access(PATH_COROSYNC_AUTHKEY, F_OK) == 0)

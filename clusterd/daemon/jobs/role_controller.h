@@ -5,7 +5,9 @@
  *   demotion    write the file | start anew | delete the log and the keys, stop corosync
  *   promotion   fetch corosync's files, start corosync, wait for its ring | delete the file | start anew
  *
- * A promoted host goes on as a worker until its corosync has found the others. */
+ * A promoted host goes on as a worker until its corosync has found the others. A demoted host that cannot write
+ * the file writes it below /run instead, and is a provisional worker: it follows the members and keeps trying. Until it
+ * succeeds it keeps all that a member has, with which it learns of its demotion again after a reboot. */
 #pragma once
 
 #include <uv.h>
@@ -15,9 +17,9 @@
 
 struct role_controller;
 
-/* Reads this host's role before the node starts: ret->node_id is 0 on a member. On a worker it deletes the log and the
- * CA's key. Call worker_config_free() in any case. -EINVAL: the worker's file is damaged. Also fails like
- * atomic_file_read() or atomic_file_delete(). */
+/* Reads this host's role before the node starts: ret->node_id is 0 on a member. On a worker that is not provisional
+ * it deletes the log and the CA's key. Call worker_config_free() in any case. -EINVAL: the worker's file is damaged.
+ * Also fails like atomic_file_read() or atomic_file_delete(). */
 int role_load_worker_and_purge_member_files(struct worker_file *ret, struct err *err);
 /* Creates the controller of this host's role. on_changed: called once, when the role has changed. The caller then ends
  * all parts, and starts them anew. */

@@ -1,5 +1,6 @@
 """Workers: hosts without corosync and log, beside three members. The guests have no operating system."""
 
+import subprocess
 import time
 
 import pytest
@@ -205,6 +206,47 @@ def test_demoted_host_that_is_slow_to_stop_corosync_does_not_break_the_ring(clus
     nodes = ["corosync-cmapctl", "nodelist"]
     wait_until("corosync forgets it", lambda: "hostE" not in cluster.lab.exec("hostA", nodes).stdout, 30)
     assert "failed: 5" not in log.read_text()[before:]
+    cluster.wait_online("hostE")
+
+
+def test_demoted_host_that_cannot_write_its_system_disk_is_not_fenced(cluster):
+    before, began = run_of(cluster), now_ms()
+    cluster.ctl("host", "promote", "hostD")
+    wait_role(cluster, "hostD", "member")
+    cluster.wait_synced(4)
+
+    def reports_failure():
+        issues = cluster.ctl("cluster", "verify", check=False).stdout
+        return f"cannot complete its demotion: cannot write {WORKER_FILE}" in issues
+
+    directory = cluster.lab.host_path("hostD", WORKER_FILE).parent
+    subprocess.run(["chattr", "+i", directory], check=True)  # as on a full disk: no new file, but the log goes on
+    try:
+        cluster.ctl("host", "demote", "hostD", "--no-wait")
+        wait_until("it follows a member", lambda: cluster.cluster_status("hostD").get("follows"), 30)
+        wait_until("cluster verify reports it", reports_failure, 30)
+        cluster.lab.service("hostD", "restart", "clusterd")
+        wait_until("it follows a member again", lambda: cluster.cluster_status("hostD").get("follows"), 30)
+        assert files_of(cluster, "hostD") == set(MEMBER_FILES), "after a reboot it would need them"
+    finally:
+        subprocess.run(["chattr", "-i", directory], check=True)
+    wait_role(cluster, "hostD", "worker")
+    cluster.wait_online("hostD")
+    wait_until("cluster verify forgets it", lambda: not reports_failure(), 30)
+    assert run_of(cluster) == before and ticks(cluster)
+    assert not cluster.events("host-dead", began)
+
+
+def test_clusterd_of_worker_starts_on_a_read_only_system_disk(cluster):
+    directory = "/var/lib/gantry"
+    cluster.lab.service("hostE", "stop", "clusterd")
+    cluster.lab.exec("hostE", ["mount", "--bind", "-o", "ro", directory, directory])
+    try:
+        cluster.lab.service("hostE", "start", "clusterd")
+        wait_until("it follows a member", lambda: cluster.cluster_status("hostE").get("follows"), 30)
+    finally:
+        cluster.lab.exec("hostE", ["umount", "--lazy", directory])
+        cluster.lab.service("hostE", "restart", "clusterd")
     cluster.wait_online("hostE")
 
 
