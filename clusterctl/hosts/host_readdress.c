@@ -12,7 +12,6 @@
 #include "lib/base/ip_prefix.h"
 #include "lib/base/local_address.h"
 #include "lib/base/paths.h"
-#include "lib/base/worker_path.h"
 #include "lib/cluster/cluster_link.h"
 
 static int check_new_addresses(const Gantry__CmdLinkSet *change, const char *own, struct err *err)
@@ -72,7 +71,7 @@ static int check_members_have_distinct_addresses(const char *text, unsigned link
 /* The same list serves all hosts, so it may name workers, which neither file has. */
 static int edit_addresses_of_members(const Gantry__CmdLinkSet *change, const char *own, struct err *err)
 {
-	const char *worker = worker_path_find(), *path = worker ?: PATH_COROSYNC_CONF;
+	const char *worker = hostconf_find_worker_file(), *path = worker ?: PATH_COROSYNC_CONF;
 	struct buf text = {0};
 	size_t changed = 0;
 	int rc = atomic_file_read(path, COROSYNC_CONF_MAX, &text, err);

@@ -13,7 +13,6 @@
 #include "lib/base/corosync_conf.h"
 #include "lib/base/hostconf.h"
 #include "lib/base/paths.h"
-#include "lib/base/worker_path.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
 #include "lib/rpc/address_list.h"
@@ -156,7 +155,7 @@ static Gantry__CtlModel *add_cluster_state(struct report_archive *archive, const
 void report_collect_cluster(const Gantry__BugReportRequest *request, struct report_archive *archive)
 {
 	uint64_t deadline_ms = clock_monotonic_ms() + LIMIT_BUG_REPORT_MS;
-	bool is_worker = worker_path_find() != NULL;
+	bool is_worker = hostconf_find_worker_file() != NULL;
 	struct host_list all = {0}, chosen = {0};
 	Gantry__CtlModel *state;
 

@@ -466,3 +466,10 @@ void hostconf_free(struct hostconf *conf)
 	free(conf->migration_hosts_allow);
 	*conf = (struct hostconf){0};
 }
+
+const char *hostconf_find_worker_file(void)
+{
+	if (!path_is_missing(PATH_WORKER))
+		return PATH_WORKER;
+	return path_is_missing(PATH_WORKER_PROVISIONAL) ? NULL : PATH_WORKER_PROVISIONAL;
+}

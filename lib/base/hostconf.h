@@ -49,3 +49,7 @@ int hostconf_write(const char *path, const struct hostconf *conf, struct err *er
  * atomic_file_read() or atomic_file_write(). */
 int hostconf_set_address(const char *path, const char *address, struct err *err);
 void hostconf_free(struct hostconf *conf);
+
+/* Returns the path of the file that makes this host a worker: PATH_WORKER, or PATH_WORKER_PROVISIONAL if only that
+ * exists. NULL on a member. The string is static. */
+const char *hostconf_find_worker_file(void);

@@ -14,10 +14,10 @@
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/corosync_file.h"
+#include "lib/base/hostconf.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
 #include "lib/base/subprocess.h"
-#include "lib/base/worker_path.h"
 
 #define POLL_MS 100
 #define AGAIN_MS 2000 /* after a step that failed */
@@ -132,7 +132,7 @@ int role_load_worker_and_purge_member_files(struct worker_file *ret, struct err 
 {
 	static const char *const obsolete[] = {PATH_WORKER_PROVISIONAL, PATH_CLUSTER_DB "-wal", PATH_CLUSTER_DB "-shm",
 					       PATH_CLUSTER_DB, PATH_PKI_CA_KEY};
-	const char *path = worker_path_find();
+	const char *path = hostconf_find_worker_file();
 	struct buf text = {0};
 	int rc;
 
