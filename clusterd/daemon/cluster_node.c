@@ -40,8 +40,7 @@ struct cluster_node {
 	uint64_t layout; /* model_layout_version() when the connections were given the hosts' links */
 	struct fence_runner *fences;
 	struct membership_client *membership_client;
-	Gantry__CtlMembership *membership; /* see cluster_node_take_membership() */
-	int write_rc;			   /* of the first write of the log that has failed */
+	int write_rc; /* of the first write of the log that has failed */
 	struct audit_log *audit;
 	struct soft_state soft;
 	uint64_t loads_ms; /* when the core gets the hosts' loads next */
@@ -334,6 +333,16 @@ uint32_t cluster_node_id(const struct cluster_node *node)
 	return node_id(node->core);
 }
 
+bool cluster_node_is_former_member(const struct cluster_node *node, uint32_t node_id)
+{
+	const struct model *m = cluster_node_model(node);
+	const Gantry__Host *h = model_host_by_node_id(m, node_id);
+
+	if (!h)
+		return node_id <= m->state->removed_node_id;
+	return h->given_up || (h->worker && node_is_caught_up(cluster_node_state_machine(node)));
+}
+
 size_t cluster_node_ring(const struct cluster_node *node, uint32_t *ret)
 {
 	memcpy(ret, node->ring, node->n_ring * sizeof(*ret));
@@ -521,17 +530,8 @@ static void on_membership_reply(void *data, uint32_t node_id, int rc, const Gant
 		event.u.reply.members = reply->membership->members;
 		event.u.reply.n_members = reply->membership->n_members;
 		event.u.reply.text = reply->membership->text;
-		if (reply->membership->n_current_members) {
-			gantry__ctl_membership__free_unpacked(node->membership, NULL);
-			node->membership = pb_clone(reply->membership);
-		}
 	}
 	dispatch_event_to_cluster_core(node, &event);
-}
-
-Gantry__CtlMembership *cluster_node_take_membership(struct cluster_node *node)
-{
-	return TAKE_PTR(node->membership);
 }
 
 /* ---- start */
@@ -612,7 +612,6 @@ void cluster_node_free(struct cluster_node *node)
 	node_free(node->core);
 	replicated_log_file_free(&node->file);
 	soft_state_free(&node->soft);
-	gantry__ctl_membership__free_unpacked(node->membership, NULL);
 	free(node);
 }
 

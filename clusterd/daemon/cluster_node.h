@@ -65,8 +65,9 @@ bool cluster_node_is_leader(const struct cluster_node *node);	     /* and has ap
 bool cluster_node_has_role_changed(const struct cluster_node *node); /* since NODE_ACTION_ROLE */
 /* Returns whether the log is no longer written because its disk was full. Only a new node continues. */
 bool cluster_node_stopped_for_full_disk(const struct cluster_node *node);
-/* Returns the newest answer with `current_members` since the last call, or NULL. Owner: caller. */
-Gantry__CtlMembership *cluster_node_take_membership(struct cluster_node *node);
+/* Returns whether this host knows that a node is no member any more. An outdated model does not know the newest
+ * members, nor whether a worker has been promoted. */
+bool cluster_node_is_former_member(const struct cluster_node *node, uint32_t node_id);
 /* Returns the number of nodes in corosync's last ring, at most LIMIT_MEMBERS, and their IDs. */
 size_t cluster_node_ring(const struct cluster_node *node, uint32_t *ret);
 

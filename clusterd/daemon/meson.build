@@ -105,6 +105,7 @@ clusterd_daemon_sources = [
   'jobs/key_rotation.c',
   'jobs/link_controller.c',
   'jobs/link_health.c',
+  'jobs/nodelist_fetcher.c',
   'jobs/log_cleaner.c',
   'jobs/role_controller.c',
   'jobs/selftest_runner.c',

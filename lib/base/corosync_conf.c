@@ -1,6 +1,7 @@
 #include "lib/base/corosync_conf.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,6 +23,7 @@
 #define COROSYNC_TOKEN_MS 3000 /* corosync's own default */
 
 #define CHECKSUM_COMMENT "# gantry's checksum of the addresses: "
+#define REVISION_COMMENT "# gantry's revision and checksum of the nodelist: "
 #define FORMER_TIMERS_COMMENT "\t# For one link: remove this section when you add ring1_addr.\n"
 
 /* A new membership takes the token timeout, the consensus timeout (1.2 times that), and the quorum device's. */
@@ -69,6 +71,16 @@ static uint32_t checksum_of_addresses(const struct corosync_node *node)
 	for (unsigned link = 0; link < LIMIT_LINKS; link++)
 		hash = fnv_add_string(hash, node->addresses[link]);
 	return (uint32_t)(hash ^ hash >> 32) ?: 1;
+}
+
+/* The order of the nodes differs between hosts. */
+static uint32_t checksum_of_nodes(const struct corosync_nodes *nodes)
+{
+	uint32_t sum = 0;
+
+	for (size_t i = 0; i < nodes->n; i++)
+		sum += (uint32_t)fnv_add(checksum_of_addresses(&nodes->node[i]), nodes->node[i].node_id);
+	return sum;
 }
 
 static void append_node_addresses(const struct corosync_node *node, struct buf *out)
@@ -298,6 +310,20 @@ static struct corosync_node read_corosync_node(struct corosync_conf_reader r)
 	return node;
 }
 
+static void parse_nodelist_revision(const char *text, struct corosync_nodes *nodes)
+{
+	const char *comment = strstr(text, REVISION_COMMENT);
+	char *end;
+
+	nodes->revision = (struct corosync_revision){0};
+	nodes->edited = false;
+	if (!comment)
+		return;
+	nodes->revision.recovery_ms = strtoull(comment + strlen(REVISION_COMMENT), &end, 10);
+	nodes->revision.index = strtoull(end, &end, 10);
+	nodes->edited = strtoull(end, NULL, 16) != checksum_of_nodes(nodes);
+}
+
 void corosync_conf_parse_nodes(const char *text, struct corosync_nodes *ret)
 {
 	struct corosync_conf_reader r = {.at = text};
@@ -306,6 +332,7 @@ void corosync_conf_parse_nodes(const char *text, struct corosync_nodes *ret)
 	while (ret->n < LIMIT_MEMBERS && corosync_conf_next_line(&r))
 		if (opens_corosync_node(&r))
 			ret->node[ret->n++] = read_corosync_node(r);
+	parse_nodelist_revision(text, ret);
 }
 
 /* ---- comparing */
@@ -336,15 +363,27 @@ const struct corosync_node *corosync_nodes_find(const struct corosync_nodes *nod
 	return find_corosync_node(nodes->node, nodes->n, node_id);
 }
 
-bool corosync_nodes_equal(const struct corosync_nodes *a, const struct corosync_nodes *b)
+bool corosync_nodes_include(const struct corosync_nodes *all, const struct corosync_nodes *part)
 {
-	for (size_t i = 0; i < a->n; i++) {
-		const struct corosync_node *other = corosync_nodes_find(b, a->node[i].node_id);
+	for (size_t i = 0; i < part->n; i++) {
+		const struct corosync_node *other = corosync_nodes_find(all, part->node[i].node_id);
 
-		if (!other || corosync_node_differing_link(&a->node[i], other) >= 0)
+		if (!other || corosync_node_differing_link(&part->node[i], other) >= 0)
 			return false;
 	}
-	return a->n == b->n;
+	return true;
+}
+
+bool corosync_nodes_equal(const struct corosync_nodes *a, const struct corosync_nodes *b)
+{
+	return a->n == b->n && corosync_nodes_include(b, a);
+}
+
+bool corosync_nodes_are_newer(const struct corosync_nodes *a, const struct corosync_nodes *b)
+{
+	if (a->revision.recovery_ms != b->revision.recovery_ms)
+		return a->revision.recovery_ms > b->revision.recovery_ms;
+	return a->revision.index > b->revision.index;
 }
 
 bool corosync_node_is_edited(const struct corosync_nodes *file, const struct corosync_node *node,
@@ -549,6 +588,20 @@ int corosync_conf_update(const struct corosync_conf *c, const char *old, struct 
 	if (!u.has_quorum)
 		buf_printf(out, "}\n");
 	return 0;
+}
+
+void corosync_conf_set_revision(struct buf *text, const struct corosync_nodes *nodes)
+{
+	struct corosync_conf_reader r = {.at = buf_str(text)};
+	struct buf out = {0};
+
+	while (corosync_conf_next_line(&r))
+		if (!memmem(r.line, r.len, REVISION_COMMENT, strlen(REVISION_COMMENT)) || r.type != COROSYNC_CONF_OTHER)
+			copy_corosync_conf_line(&r, &out);
+	buf_printf(&out, REVISION_COMMENT "%" PRIu64 " %" PRIu64 " %08x\n", nodes->revision.recovery_ms,
+		   nodes->revision.index, checksum_of_nodes(nodes));
+	buf_free(text);
+	*text = out;
 }
 
 int corosync_conf_edit_address(const char *old, const char *name, unsigned link, const char *address, struct buf *out)

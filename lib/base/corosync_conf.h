@@ -36,9 +36,17 @@ struct corosync_node {
 	uint32_t checksum;
 };
 
+/* A point in the cluster's history. All zeros: unknown, which is older than any other. */
+struct corosync_revision {
+	uint64_t recovery_ms; /* of the last recovery of the quorum, after which the log may be shorter than before */
+	uint64_t index;	      /* in the replicated log */
+};
+
 struct corosync_nodes {
 	struct corosync_node node[LIMIT_MEMBERS];
 	size_t n;
+	struct corosync_revision revision; /* at which these were the members */
+	bool edited;			   /* parsed nodes are no longer those of that revision */
 };
 
 /* address: NULL for none. */
@@ -51,13 +59,17 @@ bool corosync_addresses_equal(const char *a, const char *b);
 int corosync_node_differing_link(const struct corosync_node *a, const struct corosync_node *b);
 /* Returns the node with this ID, or NULL. */
 const struct corosync_node *corosync_nodes_find(const struct corosync_nodes *nodes, uint32_t node_id);
+/* Returns whether `all` has each node of `part`, with the same addresses. */
+bool corosync_nodes_include(const struct corosync_nodes *all, const struct corosync_nodes *part);
 /* Returns whether both have the same node IDs with the same addresses. */
 bool corosync_nodes_equal(const struct corosync_nodes *a, const struct corosync_nodes *b);
 /* Returns whether an administrator has added a node of `file`, or has given it other addresses than both Gantry's
  * former ones and those of `want` (NULL: the cluster has no such member). */
 bool corosync_node_is_edited(const struct corosync_nodes *file, const struct corosync_node *node,
 			     const struct corosync_node *want);
-/* Reads the first LIMIT_MEMBERS nodes of a file's text. */
+/* Returns whether `a` has a later revision than `b`. */
+bool corosync_nodes_are_newer(const struct corosync_nodes *a, const struct corosync_nodes *b);
+/* Reads the first LIMIT_MEMBERS nodes of a file's text, and their revision. */
 void corosync_conf_parse_nodes(const char *text, struct corosync_nodes *ret);
 
 struct corosync_conf {
@@ -77,6 +89,8 @@ int corosync_conf_render(const struct corosync_conf *c, struct buf *out);
  * quorum {} for exactly two nodes without a device. Applied to its own output it changes nothing. Ignores
  * c->cluster_name and token_ms. -EINVAL, without appending anything: nodes as above, or braces that do not match. */
 int corosync_conf_update(const struct corosync_conf *c, const char *old, struct buf *out);
+/* Records the revision of `nodes` in a comment at the end of the file's `text`, in place of any former one. */
+void corosync_conf_set_revision(struct buf *text, const struct corosync_nodes *nodes);
 /* Appends `old` with another address of one node, as an administrator would edit it. -ENOENT, without appending
  * anything: the file has no such node or link. */
 int corosync_conf_edit_address(const char *old, const char *name, unsigned link, const char *address, struct buf *out);

@@ -51,6 +51,7 @@
 #define PATH_COROSYNC_CONF "/etc/corosync/corosync.conf"
 #define PATH_DLM_CONF "/etc/dlm/dlm.conf"
 #define PATH_DLM_PID "/run/dlm_controld/dlm_controld.pid"
+#define PATH_COROSYNC_PID "/run/corosync.pid"
 #define PATH_COROSYNC_AUTHKEY "/etc/corosync/authkey"
 #define PORT_COROSYNC 5405  /* UDP; corosync's own default */
 #define PORT_CTL 8001	    /* clusterd: API and join over TLS */

@@ -1,33 +1,32 @@
 /* Requests that do not use the log: whether a host still belongs to the cluster, and its recovery by an
  * administrator. */
+#include <string.h>
+
 #include "clusterd/daemon/api/api_internal.h"
-#include "lib/cluster/derived.h"
+#include "clusterd/daemon/corosync/corosync_config.h"
+#include "lib/base/corosync_file.h"
 #include "lib/pb/pb.h"
 
-/* A member that was off while the members or their addresses changed cannot join the ring with its corosync.conf. */
-static void add_current_members(const struct api *api, const Gantry__CtlMembershipCheck *request,
-				Gantry__CtlMembership *body)
+/* For clusterd/daemon/jobs/nodelist_fetcher.h. It is from the file, because the model of a host that has had no quorum
+ * since it started may be older. */
+static void add_corosync_nodelist(const struct api_client *client, const Gantry__CtlMembershipCheck *request,
+				  Gantry__CtlMembership *body)
 {
-	const struct model *m = api__model(api);
-	const Gantry__Host *requester = model_host_by_node_id(m, request->node_id);
+	const struct corosync_node *requester;
+	struct corosync_nodes file;
 
-	if (api->config.worker || !api->ops.is_current(api->data) || !requester ||
-	    !derived_is_corosync_member(requester) || request->recovery_ms != model_last_quorum_recovery(m) ||
-	    request->commit_index > m->state->applied_index)
+	if (client->api->config.worker || body->out || body->worker ||
+	    corosync_file_read_nodes(client->api->config.corosync_conf, &file, NULL) < 0 || file.edited)
 		return;
-	for (size_t i = 0; i < m->state->n_hosts; i++) {
-		const Gantry__Host *h = m->state->hosts[i];
-		Gantry__Host *copy;
-
-		if (!derived_is_corosync_member(h))
-			continue;
-		copy = PB_NEW(Gantry__Host, gantry__host__init);
-		copy->node_id = h->node_id;
-		pb_set_string(&copy->name, h->name);
-		pb_set_string(&copy->address, h->address);
-		pb_set_string_array(&copy->links, &copy->n_links, h->links, h->n_links);
-		PB_APPEND(body, current_members, copy);
-	}
+	/* After a recovery, another host may have the ID of a lost one. */
+	requester = corosync_nodes_find(&file, request->node_id);
+	if (!requester || strcmp(requester->name, request->name) != 0)
+		return;
+	body->nodelist = PB_NEW(Gantry__CorosyncNodelist, gantry__corosync_nodelist__init);
+	body->nodelist->recovery_ms = file.revision.recovery_ms;
+	body->nodelist->log_index = file.revision.index;
+	for (size_t i = 0; i < file.n; i++)
+		PB_APPEND(body->nodelist, nodes, corosync_config_host_of_node(&file.node[i]));
 }
 
 void api__on_membership_check(struct api_client *client, uint64_t id, const Gantry__CtlMembershipCheck *request)
@@ -40,7 +39,7 @@ void api__on_membership_check(struct api_client *client, uint64_t id, const Gant
 	body->worker = client->api->ops.demoted(client->api->data, request);
 	for (const Gantry__Host *h; (h = client->api->ops.known_member(client->api->data, body->n_members));)
 		PB_APPEND(body, members, pb_clone(h));
-	add_current_members(client->api, request, body);
+	add_corosync_nodelist(client, request, body);
 	pb_set_string(&body->text, buf_str(&why));
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP;
 	message.membership = body;

@@ -2,13 +2,15 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "lib/cluster/cluster_link.h"
 #include "lib/cluster/derived.h"
+#include "lib/pb/pb.h"
 
 void corosync_config_nodes_of_hosts(Gantry__Host *const *hosts, size_t n, struct corosync_nodes *ret)
 {
-	ret->n = 0;
+	*ret = (struct corosync_nodes){0};
 	for (size_t i = 0; i < n && ret->n < LIMIT_MEMBERS; i++) {
 		const Gantry__Host *h = hosts[i];
 		struct corosync_node *node = &ret->node[ret->n];
@@ -27,6 +29,21 @@ void corosync_config_nodes_of_hosts(Gantry__Host *const *hosts, size_t n, struct
 void corosync_config_nodes_of_model(const struct model *m, struct corosync_nodes *ret)
 {
 	corosync_config_nodes_of_hosts(m->state->hosts, m->state->n_hosts, ret);
+	ret->revision = (struct corosync_revision){model_last_quorum_recovery(m), m->state->applied_index};
+}
+
+Gantry__Host *corosync_config_host_of_node(const struct corosync_node *node)
+{
+	Gantry__Host *h = PB_NEW(Gantry__Host, gantry__host__init);
+	char *links[LIMIT_LINKS];
+
+	for (unsigned link = 0; link < LIMIT_LINKS; link++)
+		links[link] = (char *)node->addresses[link];
+	h->node_id = node->node_id;
+	pb_set_string(&h->name, node->name);
+	pb_set_string(&h->address, links[0]);
+	pb_set_string_array(&h->links, &h->n_links, links, LIMIT_LINKS);
+	return h;
 }
 
 int corosync_config_render(const char *cluster, const struct corosync_nodes *nodes, const char *old, struct buf *out,
@@ -38,6 +55,8 @@ int corosync_config_render(const char *cluster, const struct corosync_nodes *nod
 	if (rc < 0)
 		return err_set(err, -rc, "corosync.conf cannot be made from the hosts of the cluster%s",
 			       old ? ": the braces of the present one do not match; repair it" : "");
+	if (!old || strcmp(buf_str(out), old) != 0)
+		corosync_conf_set_revision(out, nodes);
 	return 0;
 }
 
@@ -132,6 +151,7 @@ enum corosync_step corosync_config_next_step(const struct corosync_status *runni
 	if (!changed)
 		return COROSYNC_STEP_RELOAD;
 	*ret_interim = *wanted;
+	ret_interim->revision = (struct corosync_revision){0};
 	spare = links_of_node(own) & links_of_node(corosync_nodes_find(&running->nodes, own_id)) & ~changed;
 	if (spare)
 		return plan_dropping_links(running, changed, spare, ret_interim, why);

@@ -9,12 +9,14 @@
 #include "lib/base/corosync_conf.h"
 #include "lib/base/err.h"
 
-/* Returns the members of the model with their addresses. */
+/* Returns the members of the model with their addresses, and its revision. */
 void corosync_config_nodes_of_model(const struct model *m, struct corosync_nodes *ret);
-/* The same for a list of hosts. */
+/* The same for a list of hosts, without a revision. */
 void corosync_config_nodes_of_hosts(Gantry__Host *const *hosts, size_t n, struct corosync_nodes *ret);
-/* Creates the file for these nodes. old: its current text, or NULL if there is none. -EINVAL: as in
- * corosync_conf_render() and corosync_conf_update(). */
+/* Returns a host with the node's ID, name and addresses. Owner: caller. */
+Gantry__Host *corosync_config_host_of_node(const struct corosync_node *node);
+/* Creates the file for these nodes in the empty `out`. old: its current text, or NULL if there is none. A text that
+ * needs no other change keeps its revision. -EINVAL: as in corosync_conf_render() and corosync_conf_update(). */
 int corosync_config_render(const char *cluster, const struct corosync_nodes *nodes, const char *old, struct buf *out,
 			   struct err *err);
 /* Returns whether an administrator has changed nodes of the file, and then appends the first difference to `what`. */

@@ -1,6 +1,8 @@
 #include "clusterd/daemon/corosync/corosync_sync.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,6 +12,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/clock.h"
 #include "lib/base/corosync_file.h"
+#include "lib/base/cleanup_fd.h"
 #include "lib/base/local_address.h"
 #include "lib/base/paths.h"
 #include "lib/base/run_command.h"
@@ -26,7 +29,10 @@
  * only some have dropped the node by then, the ring excludes one of those instead. */
 #define KEEP_IN_FILE_MS 5000
 #define RESTART_AGAIN_MS 60000
-#define QUERY_NODES_MS 30000 /* while they are the wanted ones */
+/* A corosync that has missed a change breaks the ring for all, so it gets little time to reload or to answer. */
+#define CATCH_UP_MS 2000
+#define CATCH_UP_PERIOD_MS 60000 /* a ring that has worked for this long is not broken by it */
+#define QUERY_NODES_MS 30000	 /* while they are the wanted ones */
 
 /* ---- former members in the ring */
 
@@ -104,6 +110,7 @@ static int update_corosync_file(struct corosync_sync *s, bool exists, struct err
 	if (rc == 0)
 		rc = corosync_file_install(s->path, text.data, text.len, err);
 	if (rc == 0) {
+		s->missed_change |= s->returning && !corosync_nodes_include(&s->file, &nodes);
 		remember_corosync_file(s, &text);
 		s->check_fault = (struct err){0};
 		s->corrected = !s->wanted_changed;
@@ -226,25 +233,35 @@ static bool query_corosync_status(struct corosync_sync *s)
 
 /* ---- making it use the file */
 
-static int reload_corosync(struct err *err)
+static int reload_corosync(const struct corosync_sync *s, struct err *err)
 {
 	static const char *const argv[] = {"corosync-cfgtool", "-R", NULL};
-	int rc = command_run_get_first_line(argv, COMMAND_TIMEOUT_MS, NULL, NULL, err);
+	int rc = command_run_get_first_line(argv, s->missed_change ? CATCH_UP_MS : COMMAND_TIMEOUT_MS, NULL, NULL, err);
 
 	return rc < 0 ? err_prefix(err, rc, "corosync does not load its new configuration") : 0;
 }
 
-/* Without systemd, the host's service manager has to start it again. */
-static int restart_corosync(struct corosync_sync *s, struct err *err)
+static int check_own_addresses_are_assigned(const struct corosync_sync *s, struct err *err)
 {
-	static const char *const by_systemd[] = {"systemctl", "restart", "--no-block", "corosync", NULL};
-	static const char *const by_itself[] = {"corosync-cfgtool", "-H", "--force", NULL};
 	const struct corosync_node *own = corosync_nodes_find(&s->wanted, s->own_id);
 
-	for (unsigned link = 0; link < LIMIT_LINKS; link++)
+	for (unsigned link = 0; own && link < LIMIT_LINKS; link++)
 		if (*own->addresses[link] && !local_address_is_assigned(own->addresses[link]))
 			return err_set(err, EADDRNOTAVAIL, "corosync keeps the former address until the host has %s",
 				       own->addresses[link]);
+	return 0;
+}
+
+/* Without systemd, the host's service manager has to start it again. */
+static const char *const restart_by_systemd[] = {"systemctl", "restart", "--no-block", "corosync", NULL};
+
+static int restart_corosync(struct corosync_sync *s, struct err *err)
+{
+	static const char *const by_itself[] = {"corosync-cfgtool", "-H", "--force", NULL};
+	int rc = check_own_addresses_are_assigned(s, err);
+
+	if (rc < 0)
+		return rc;
 	/* dlm has a host fenced whose dlm_controld loses corosync. */
 	if (s->runs_dlm)
 		return err_set(
@@ -254,8 +271,8 @@ static int restart_corosync(struct corosync_sync *s, struct err *err)
 	if (clock_monotonic_ms() < s->restart_due_ms)
 		return err_set(err, EAGAIN, "corosync has not restarted with the new address: restart it");
 	s->restart_due_ms = clock_monotonic_ms() + RESTART_AGAIN_MS;
-	return command_run_get_first_line(access(PATH_SYSTEMD, F_OK) == 0 ? by_systemd : by_itself, COMMAND_TIMEOUT_MS,
-					  NULL, NULL, err);
+	return command_run_get_first_line(access(PATH_SYSTEMD, F_OK) == 0 ? restart_by_systemd : by_itself,
+					  COMMAND_TIMEOUT_MS, NULL, NULL, err);
 }
 
 /* Corosync reloads only the file that it was started with, so the interim nodes are there for a moment. */
@@ -272,9 +289,9 @@ static int reload_through_interim_nodes(struct corosync_sync *s, const struct co
 		return restart_corosync(s, err);
 	if (rc < 0)
 		return rc;
-	rc = reload_corosync(err);
+	rc = reload_corosync(s, err);
 	restored = atomic_file_write(s->path, s->text.data, s->text.len, 0644, rc < 0 ? NULL : err);
-	return rc < 0 ? rc : restored < 0 ? restored : reload_corosync(err);
+	return rc < 0 ? rc : restored < 0 ? restored : reload_corosync(s, err);
 }
 
 static int take_corosync_step(struct corosync_sync *s, bool file_is_wanted, struct err *err)
@@ -291,13 +308,14 @@ static int take_corosync_step(struct corosync_sync *s, bool file_is_wanted, stru
 	else if (step == COROSYNC_STEP_RESTART)
 		rc = restart_corosync(s, err);
 	else
-		rc = step == COROSYNC_STEP_RELOAD ? reload_corosync(err)
+		rc = step == COROSYNC_STEP_RELOAD ? reload_corosync(s, err)
 						  : reload_through_interim_nodes(s, &interim, err);
 	buf_free(&why);
 	return rc;
 }
 
-static void sync_running_corosync(struct corosync_sync *s)
+/* Returns whether a reload has timed out. */
+static bool sync_running_corosync(struct corosync_sync *s)
 {
 	bool file_is_wanted = corosync_nodes_find(&s->wanted, s->own_id) && corosync_nodes_equal(&s->file, &s->wanted);
 	uint64_t now = clock_monotonic_ms();
@@ -309,11 +327,11 @@ static void sync_running_corosync(struct corosync_sync *s)
 		s->restart_due_ms = 0;
 	if (!s->reload_pending && (!file_is_wanted || corosync_nodes_equal(&s->status.nodes, &s->wanted))) {
 		s->reload_fault = err;
-		return;
+		return false;
 	}
 	if (*s->check_fault.text || s->reload_forbidden || now < s->reload_due_ms ||
 	    waits_for_leaving_node(s, LEAVE_WITHIN_MS))
-		return;
+		return false;
 	rc = take_corosync_step(s, file_is_wanted, &err);
 	s->reload_fault = rc < 0 ? err : (struct err){0};
 	s->reload_pending = rc < 0;
@@ -322,16 +340,41 @@ static void sync_running_corosync(struct corosync_sync *s)
 	/* A new member waits for the result. */
 	if (rc == 0)
 		s->running = query_corosync_nodes(s);
+	return rc == -ETIMEDOUT;
+}
+
+/* In a broken ring corosync answers no request, not even one to stop, which its systemd unit would send. It holds a
+ * lock on its PID file. */
+static void kill_and_restart_corosync(struct corosync_sync *s)
+{
+	_cleanup_close_ int fd = open(PATH_COROSYNC_PID, O_RDONLY | O_CLOEXEC);
+	struct flock lock = {.l_type = F_WRLCK};
+
+	s->missed_change = false;
+	if (fd < 0 || fcntl(fd, F_GETLK, &lock) < 0 || lock.l_type == F_UNLCK || lock.l_pid <= 0)
+		return;
+	s->killed = kill(lock.l_pid, SIGKILL) == 0;
+	disconnect_from_corosync(s);
+	s->running = false;
+	if (access(PATH_SYSTEMD, F_OK) == 0)
+		command_run_get_first_line(restart_by_systemd, COMMAND_TIMEOUT_MS, NULL, NULL, &s->reload_fault);
 }
 
 void corosync_sync_run_round(struct corosync_sync *s)
 {
-	s->corrected = false;
+	bool stuck;
+
+	s->corrected = s->killed = false;
 	track_leaving_nodes(s);
 	sync_corosync_file(s);
 	s->running = query_corosync_status(s);
-	if (s->running)
-		sync_running_corosync(s);
+	s->silent_since_ms = s->running ? 0 : s->silent_since_ms ?: clock_monotonic_ms();
+	stuck = s->running ? sync_running_corosync(s) : clock_monotonic_ms() >= s->silent_since_ms + CATCH_UP_MS;
+	if (corosync_nodes_equal(&s->status.nodes, &s->file) ||
+	    clock_monotonic_ms() >= s->written_ms + CATCH_UP_PERIOD_MS)
+		s->missed_change = false;
+	if (s->missed_change && stuck && !*s->check_fault.text && check_own_addresses_are_assigned(s, NULL) == 0)
+		kill_and_restart_corosync(s);
 }
 
 int corosync_sync_check_key_reload(const struct corosync_sync *s, struct err *err)

@@ -23,6 +23,7 @@ struct corosync_sync {
 	uint32_t ring[LIMIT_MEMBERS];
 	size_t n_ring;
 	bool runs_dlm;
+	bool returning;	       /* it has not been current until now, and did not run dlm when it last was */
 	bool reload_pending;   /* a round also sets it, and resets it after a reload */
 	bool reload_forbidden; /* the nodes of the ring may have different keys in their files */
 	bool write_forbidden;  /* the next reload changes the key, so a new address must not make it fail */
@@ -31,6 +32,7 @@ struct corosync_sync {
 	bool running; /* `status` is valid */
 	struct corosync_status status;
 	bool corrected;		 /* a change by hand was replaced, and is kept with COROSYNC_FORMER_SUFFIX */
+	bool killed;		 /* corosync was restarted, because it had missed a change and could not reload */
 	struct err file_fault;	 /* the file is invalid, or cannot be updated */
 	struct err reload_fault; /* corosync does not use it */
 	uint64_t written_ms;	 /* when the file was last written, on the monotonic clock */
@@ -38,9 +40,11 @@ struct corosync_sync {
 	struct buf text;
 	struct err check_fault, write_fault;
 	bool edit_pending, connected;
+	bool missed_change; /* corosync lacks nodes or addresses that the others may be using already */
 	uint64_t write_due_ms, reload_due_ms, restart_due_ms, query_due_ms;
 	size_t n_leaving; /* nodes of the ring that are not wanted */
 	uint64_t leaving_since_ms;
+	uint64_t silent_since_ms; /* of corosync; 0: it answers */
 	cmap_handle_t cmap;
 	corosync_cfg_handle_t cfg;
 };

@@ -58,15 +58,6 @@ static const Gantry__CorosyncKey *current_key_state(const struct key_rotation *k
 	return cluster_node_model(k->controller->node)->state->corosync_key ?: &never_rotated;
 }
 
-/* An outdated model does not know the newest members. */
-static bool is_former_member(const struct key_rotation *k, uint32_t node_id)
-{
-	const struct model *m = cluster_node_model(k->controller->node);
-	const Gantry__Host *h = model_host_by_node_id(m, node_id);
-
-	return h ? h->given_up || (h->worker && current_key_state(k)) : node_id <= m->state->removed_node_id;
-}
-
 /* ---- asking the other members */
 
 static void on_key_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct err *err)
@@ -77,7 +68,7 @@ static void on_key_reply(void *data, int rc, Gantry__CtlMessage *reply, const st
 
 	peer->call = NULL;
 	if (reply && reply->body_case == GANTRY__CTL_MESSAGE__BODY_COROSYNC_KEY && !k->controller->on_closed &&
-	    !is_former_member(k, peer->node_id)) {
+	    !cluster_node_is_former_member(k->controller->node, peer->node_id)) {
 		const Gantry__CtlCorosyncKey *has = reply->corosync_key;
 
 		peer->generation = has->generation;
@@ -119,7 +110,7 @@ static void request_keys_of_peers(struct key_rotation *k, const struct corosync_
 {
 	for (size_t i = 0; i < sync->file.n; i++)
 		if (!k->peers[i].call && sync->file.node[i].node_id != sync->own_id &&
-		    !is_former_member(k, sync->file.node[i].node_id))
+		    !cluster_node_is_former_member(k->controller->node, sync->file.node[i].node_id))
 			request_key_of_peer(k, &k->peers[i], &sync->file.node[i]);
 }
 
@@ -259,7 +250,8 @@ static int check_ring_has_installed_key(const struct key_rotation *k, const stru
 		const struct corosync_node *node = corosync_nodes_find(&sync->file, sync->ring[i]);
 		const struct key_peer *peer = node ? &k->peers[node - sync->file.node] : NULL;
 
-		if (node && node->node_id != sync->own_id && !is_former_member(k, node->node_id) &&
+		if (node && node->node_id != sync->own_id &&
+		    !cluster_node_is_former_member(k->controller->node, node->node_id) &&
 		    (peer->node_id != node->node_id || peer->generation != k->installed.generation))
 			return err_set(err, EAGAIN, "%s has not installed it", node->name);
 	}

@@ -10,6 +10,7 @@
 #include "clusterd/daemon/jobs/controller.h"
 #include "clusterd/daemon/jobs/key_rotation.h"
 #include "clusterd/daemon/jobs/link_health.h"
+#include "clusterd/daemon/jobs/nodelist_fetcher.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/local_address.h"
 #include "lib/base/log.h"
@@ -59,6 +60,7 @@ struct link_controller {
 	bool busy, reporting;
 	struct link_round round;
 	struct key_rotation *rotation;
+	struct nodelist_fetcher *fetcher;
 	char cluster[COROSYNC_VALUE_BYTES + 1];
 	uint64_t layout, due_ms, probe_due_ms, logged_write_ms;
 	struct link_health health[LIMIT_LINKS];
@@ -409,6 +411,8 @@ static void on_link_round_done(uv_work_t *work, int status)
 		k->logged_write_ms = k->round.corosync.written_ms;
 		k->due_ms = link_controller_now_ms(k) + ROUND_MS;
 	}
+	if (k->round.corosync.killed)
+		log_warning("corosync was restarted: it had missed a change of the members, and did not reload");
 	if (*k->round.reset_fault.text)
 		log_warning("%s", k->round.reset_fault.text);
 	k->round.reset_fault = (struct err){0};
@@ -420,23 +424,25 @@ static void on_link_round_done(uv_work_t *work, int status)
 		k->due_ms = 0;
 	else if (own && k->round.current)
 		report_links(k, own);
+	else if (!own && !k->round.worker && !k->controller.on_closed)
+		nodelist_fetcher_request(k->fetcher, &k->round.corosync.file);
 	controller_job_ended(&k->controller);
 }
 
-/* Without a quorum, takes the members from a host that has one. Returns whether one has answered. */
-static bool pass_reported_members_to_round(struct link_controller *k, const Gantry__Host *own)
+/* Without a quorum, takes the members from the newest file of another member. Returns whether this host's is outdated.
+ */
+static bool pass_fetched_members_to_round(struct link_controller *k)
 {
-	Gantry__CtlMembership *reply = cluster_node_take_membership(k->controller.node);
 	struct corosync_sync *c = &k->round.corosync;
-	bool applies = reply && !own;
+	const struct corosync_nodes *newer = nodelist_fetcher_update_for(k->fetcher, &c->file);
 
-	if (applies) {
-		corosync_config_nodes_of_hosts(reply->current_members, reply->n_current_members, &c->wanted);
-		c->wanted_changed = true;
-		k->layout = 0;
-	}
-	gantry__ctl_membership__free_unpacked(reply, NULL);
-	return applies;
+	if (!newer)
+		return false;
+	if (corosync_nodes_are_newer(newer, &c->wanted))
+		c->wanted = *newer;
+	c->wanted_changed = true;
+	k->layout = 0;
+	return true;
 }
 
 static void prepare_round_of_member(struct link_controller *k, const Gantry__Host *own)
@@ -446,7 +452,9 @@ static void prepare_round_of_member(struct link_controller *k, const Gantry__Hos
 
 	snprintf(k->cluster, sizeof(k->cluster), "%s", m->state->cluster_name);
 	c->own_id = cluster_node_id(k->controller.node);
-	c->current = pass_reported_members_to_round(k, own) || own;
+	if (own)
+		nodelist_fetcher_reset(k->fetcher);
+	c->current = own || pass_fetched_members_to_round(k);
 	c->runs_dlm = own ? own->runs_dlm : c->runs_dlm;
 	c->n_ring = cluster_node_ring(k->controller.node, c->ring);
 	key_rotation_step(k->rotation, c, &k->round.key_fault);
@@ -482,6 +490,7 @@ static void start_link_round_if_due(uv_timer_t *timer)
 	    (!(own && pass_addresses_to_round(k, own)) && !has_ring_shrunk(k) && link_controller_now_ms(k) < k->due_ms))
 		return;
 	k->due_ms = link_controller_now_ms(k) + ROUND_MS;
+	k->round.corosync.returning = !k->round.current && !k->round.corosync.runs_dlm;
 	k->round.current = own != NULL;
 	if (k->round.worker)
 		prepare_round_of_worker(k, own);
@@ -498,6 +507,7 @@ struct link_controller *link_controller_new(uv_loop_t *loop, struct cluster_node
 	controller_start_poll_timer(&k->controller, loop, node, POLL_MS, start_link_round_if_due);
 	k->conf = conf;
 	k->rotation = key_rotation_new(&k->controller);
+	k->fetcher = nodelist_fetcher_new(&k->controller);
 	k->work.data = k;
 	k->round.worker = node_is_worker(cluster_node_state_machine(node));
 	k->round.corosync.path = PATH_COROSYNC_CONF;
@@ -515,11 +525,13 @@ void link_controller_close(struct link_controller *k, void (*on_closed)(void *da
 {
 	controller_close(&k->controller, on_closed, data);
 	key_rotation_cancel_requests(k->rotation);
+	nodelist_fetcher_close(k->fetcher);
 }
 
 void link_controller_free(struct link_controller *k)
 {
 	corosync_sync_clear(&k->round.corosync);
 	key_rotation_free(k->rotation);
+	free(k->fetcher);
 	free(k);
 }

@@ -12,6 +12,7 @@ from labkit.layout import host_address, host_number, link_address
 from labkit.links import conditions_of, knet_links, wait_condition, wait_knet_connected, wait_no_conditions
 
 COROSYNC_CONF = "/etc/corosync/corosync.conf"
+NEW_MEMBERSHIP = "A new membership"
 HOST_YAML = "/etc/gantry/host.yaml"
 MEMBERS = ("hostA", "hostB", "hostC")
 BARE = {"bare": True, "memory": 64, "mb": 4, "rate": 0, "disk": False}
@@ -67,7 +68,9 @@ class TestEditedFile:
     def test_deleted_node_is_put_back_with_an_event(self, cluster):
         former = edit(cluster, "hostB", COROSYNC_CONF, r"\tnode {[^}]*hostA[^}]*}\n|\t(two_node|wait_for_all).*\n", "")
         wait_until("it is reported", lambda: cluster.events("corosync-conf-corrected"), 30, 0.5)
-        assert sorted(cluster.lab.host_path("hostB", COROSYNC_CONF).read_text().split()) == sorted(former.split())
+        texts = former, cluster.lab.host_path("hostB", COROSYNC_CONF).read_text()
+        before, after = (sorted(re.sub(r"(revision.*: )\d+ \d+", r"\1", text).split()) for text in texts)
+        assert after == before
         assert "hostA" not in cluster.lab.host_path("hostB", f"{COROSYNC_CONF}.former").read_text()
 
     def test_link_added_by_hand_does_not_break_corosync_conf_at_the_next_join(self, cluster):
@@ -237,16 +240,48 @@ class TestMemberMissesJoin:
         cluster.join("hostD")
         wait_knet_connected(cluster, cluster.lab.hosts, 1)
 
-    @pytest.mark.parametrize("absent", ["hostA", "hostC"])
-    def test_member_that_was_off_returns(self, cluster, absent):
+    def join_without(self, cluster, absent):
         cluster.lab.kill(absent)
         wait_until("it is fenced", lambda: cluster.host(absent)["state"] == "dead", 60)
         Cluster(cluster.lab, hosts=["hostB"]).join("hostD")
+
+    @pytest.mark.parametrize("absent", ["hostA", "hostC"])
+    def test_member_that_was_off_returns(self, cluster, absent):
+        self.join_without(cluster, absent)
         began = time.time() * 1000
         cluster.lab.on(absent)
         wait_knet_connected(cluster, cluster.lab.hosts, 1)
         cluster.wait_online(absent)
         assert not cluster.events("host-fencing", began)
+
+    def wait_ring_is_whole(self, cluster):
+        """Corosync's tools hang while the ring is broken."""
+        wait_until("all have a quorum", lambda: all(map(cluster.is_quorate, cluster.lab.hosts)), 30, 0.5)
+        wait_knet_connected(cluster, cluster.lab.hosts, 1)
+
+    @pytest.mark.parametrize("absent", ["hostA", "hostC"])
+    def test_member_that_was_off_returns_while_no_host_has_a_quorum(self, cluster, absent):
+        self.join_without(cluster, absent)
+        others = [host for host in cluster.lab.hosts if host != absent]
+        for host in others:
+            cluster.lab.kill(host)
+        for host in (absent, *others):
+            cluster.lab.on(host)
+        self.wait_ring_is_whole(cluster)
+
+    @pytest.mark.parametrize("absent", ["hostA", "hostC"])
+    def test_member_whose_corosync_has_broken_the_ring_returns(self, cluster, absent):
+        self.join_without(cluster, absent)
+        cluster.lab.cut(absent)
+        cluster.lab.on(absent)
+        wait_until("it has booted", lambda: cluster.cluster_status(absent), 30)
+        cluster.lab.service(absent, "stop", "clusterd")
+        log = cluster.lab.host_path("hostB", "/var/log/gantry/corosync.log")
+        before = log.read_text().count(NEW_MEMBERSHIP)
+        cluster.lab.heal(absent)
+        wait_until("the ring keeps forming", lambda: log.read_text().count(NEW_MEMBERSHIP) > before + 2, 30)
+        cluster.lab.service(absent, "start", "clusterd")
+        self.wait_ring_is_whole(cluster)
 
 
 def test_guest_keeps_writing_to_nfs_after_the_former_address_is_removed():

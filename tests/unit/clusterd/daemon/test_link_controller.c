@@ -133,6 +133,62 @@ static void test_dlm_is_compared_with_the_links_of_its_host(void **state)
 	temp_dir_remove(directory);
 }
 
+/* Returns the revision of the file that these nodes make of `file`, which it replaces; 0 if it is edited. */
+static uint64_t render_and_get_revision(const struct corosync_nodes *nodes, struct buf *file)
+{
+	struct corosync_nodes parsed;
+	struct buf text = {0};
+
+	assert_int_equal(corosync_config_render("demo", nodes, file->len ? buf_str(file) : NULL, &text, NULL), 0);
+	buf_free(file);
+	*file = text;
+	corosync_conf_parse_nodes(buf_str(file), &parsed);
+	assert_int_equal(parsed.revision.recovery_ms, nodes->revision.recovery_ms);
+	return parsed.edited ? 0 : parsed.revision.index;
+}
+
+static void test_revision_of_corosync_conf_changes_only_with_its_nodes(void **state)
+{
+	struct corosync_nodes nodes;
+	struct buf file = {0};
+
+	set_three_nodes(&nodes, false);
+	nodes.revision = (struct corosync_revision){1798984933000, 10};
+	assert_int_equal(render_and_get_revision(&nodes, &file), 10);
+	nodes.revision.index = 20;
+	assert_int_equal(render_and_get_revision(&nodes, &file), 10);
+	nodes.n = 2;
+	assert_int_equal(render_and_get_revision(&nodes, &file), 20);
+	buf_free(&file);
+}
+
+/* Other members would take the edit for the cluster's decision. */
+static void test_edit_of_corosync_conf_is_detected_until_the_cluster_has_it(void **state)
+{
+	struct buf file = {0}, edited = {0};
+	struct corosync_nodes nodes;
+
+	set_three_nodes(&nodes, false);
+	nodes.revision.index = 10;
+	render_and_get_revision(&nodes, &file);
+	assert_int_equal(corosync_conf_edit_address(buf_str(&file), "hostB", 0, "10.0.0.9", &edited), 0);
+	assert_int_equal(render_and_get_revision(&nodes, &edited), 0);
+	corosync_node_set_address(&nodes.node[1], 0, "10.0.0.9");
+	nodes.revision.index = 20;
+	assert_int_equal(render_and_get_revision(&nodes, &edited), 20);
+	buf_free(&file);
+	buf_free(&edited);
+}
+
+static void test_nodes_after_a_quorum_recovery_are_newer_despite_a_shorter_log(void **state)
+{
+	const struct corosync_nodes before = {.revision = {0, 90}}, after = {.revision = {5000, 70}};
+
+	assert_true(corosync_nodes_are_newer(&after, &before));
+	assert_false(corosync_nodes_are_newer(&before, &after));
+	assert_false(corosync_nodes_are_newer(&after, &after));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -140,6 +196,9 @@ int main(void)
 		cmocka_unit_test(test_isolated_host_reports_first_and_recovers_last),
 		cmocka_unit_test(test_flapping_link_goes_down_once),
 		cmocka_unit_test(test_dlm_is_compared_with_the_links_of_its_host),
+		cmocka_unit_test(test_revision_of_corosync_conf_changes_only_with_its_nodes),
+		cmocka_unit_test(test_edit_of_corosync_conf_is_detected_until_the_cluster_has_it),
+		cmocka_unit_test(test_nodes_after_a_quorum_recovery_are_newer_despite_a_shorter_log),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
