@@ -84,6 +84,7 @@ clusterd_daemon_sources = [
   'auth/pam_check.c',
   'auth/totp.c',
   'auth/webauthn.c',
+  'corosync/cmap_string.c',
   'corosync/corosync_config.c',
   'corosync/corosync_key.c',
   'corosync/corosync_sync.c',

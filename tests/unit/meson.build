@@ -184,6 +184,7 @@ unit_tests = {
   'clusterd/daemon/test_clusterd_unauthenticated': [dep_clusterd_daemon],
   'clusterd/daemon/test_clusterd_users': [dep_clusterd_daemon],
   'clusterd/daemon/test_clusterd_transfer': [dep_clusterd_daemon],
+  'clusterd/daemon/test_cmap_string': [dep_clusterd_daemon],
   'clusterd/daemon/test_cpg_bundle': [dep_clusterd_daemon],
   'clusterd/daemon/test_cpg_view': [dep_clusterd_daemon],
   'clusterd/daemon/test_link_controller': [dep_clusterd_daemon],

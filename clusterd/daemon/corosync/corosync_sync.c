@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "clusterd/daemon/corosync/cmap_string.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/clock.h"
@@ -165,9 +166,8 @@ static bool connect_to_corosync(struct corosync_sync *s)
 static bool query_node_key(struct corosync_sync *s, const char *path, cmap_value_types_t type)
 {
 	struct corosync_nodes *nodes = &s->status.nodes;
-	_cleanup_free_ char *value = NULL;
+	char key[32], value[COROSYNC_VALUE_BYTES + 1];
 	unsigned at;
-	char key[32];
 
 	if (sscanf(path, "nodelist.node.%2u.%31s", &at, key) != 2 || at >= LIMIT_MEMBERS)
 		return true;
@@ -177,7 +177,7 @@ static bool query_node_key(struct corosync_sync *s, const char *path, cmap_value
 		return cmap_get_uint32(s->cmap, path, &nodes->node[at].node_id) == CS_OK;
 	if (type != CMAP_VALUETYPE_STRING)
 		return true;
-	if (cmap_get_string(s->cmap, path, &value) != CS_OK)
+	if (cmap_string_read(s->cmap, path, value, sizeof(value)) != CS_OK)
 		return false;
 	corosync_node_set_key(&nodes->node[at], key, value);
 	return true;

@@ -3,9 +3,9 @@
 #include <corosync/cmap.h>
 #include <corosync/quorum.h>
 #include <corosync/votequorum.h>
-#include <stdio.h>
 #include <stdlib.h>
 
+#include "clusterd/daemon/corosync/cmap_string.h"
 #include "lib/base/buf.h"
 
 #define DEVICE_MODEL_KEY "quorum.device.model"
@@ -72,14 +72,13 @@ static bool connect_quorum_services(struct quorum_link *ql)
 
 static bool query_quorum_device(struct quorum_link *ql)
 {
-	char *model = NULL, *server = NULL;
-	cs_error_t rc = cmap_get_string(ql->config, DEVICE_MODEL_KEY, &model);
+	char model[16];
+	cs_error_t rc = cmap_string_read(ql->config, DEVICE_MODEL_KEY, model, sizeof(model));
 
 	ql->reply.device_configured = rc == CS_OK;
-	free(model);
-	if (rc == CS_OK && cmap_get_string(ql->config, DEVICE_SERVER_KEY, &server) == CS_OK)
-		snprintf(ql->reply.device_server, sizeof(ql->reply.device_server), "%s", server);
-	free(server);
+	if (rc == CS_OK)
+		cmap_string_read(ql->config, DEVICE_SERVER_KEY, ql->reply.device_server,
+				 sizeof(ql->reply.device_server));
 	return rc == CS_OK || rc == CS_ERR_NOT_EXIST;
 }
 
