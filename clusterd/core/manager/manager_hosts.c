@@ -106,6 +106,22 @@ static bool must_wait_for_fencing_slot(const struct manager *mgr, const Gantry__
 	       !(h->n_fence == 1 && model_str_equal(h->fence[0]->agent, MODEL_WATCHDOG_DEVICE));
 }
 
+/* Returns whether the result of fencing this host could not be committed. Its request would then be carried out again
+ * after each of its boots. */
+static bool is_needed_to_commit_its_fencing(const struct manager *mgr, const struct model *m, const Gantry__Host *h)
+{
+	size_t remaining = 0;
+
+	if (!model_is_voter(m->state, h->node_id) || !manager__is_host_alive(mgr, h))
+		return false;
+	for (size_t i = 0; i < m->state->n_voters; i++) {
+		const Gantry__Host *voter = model_host_by_node_id(m, m->state->voters[i]);
+
+		remaining += voter && !voter->fence_requested && manager__is_host_in_membership(mgr, voter);
+	}
+	return !model_can_commit_fence_result(m->state, remaining);
+}
+
 static void decide_fencing(struct manager *mgr, const struct model *m, const Gantry__Host *h, bool back)
 {
 	struct fence_state *f = manager__get_fence_state(mgr, h);
@@ -127,8 +143,8 @@ static void decide_fencing(struct manager *mgr, const struct model *m, const Gan
 	}
 	/* An administrator's request is carried out once; if it fails, the host keeps its state. */
 	requested = h->fence_requested && !(f->failures && manager__is_host_alive(mgr, h));
-	/* If it has become the only voter since, it would miss the result, and fence itself after each boot. */
-	if (model_is_only_voter(m->state, h->node_id))
+	/* Other voters may have been lost since the request. */
+	if (requested && is_needed_to_commit_its_fencing(mgr, m, h))
 		requested = false;
 	if (back && !requested && !MUTANT(fence_without_checking)) {
 		manager__propose_host_state(mgr, h, HOST(ONLINE), "it came back before it was fenced", "");

@@ -129,6 +129,11 @@ bool model_is_only_voter(const Gantry__ClusterModel *s, uint32_t node_id)
 	return s->n_voters == 1 && model_is_voter(s, node_id);
 }
 
+bool model_can_commit_fence_result(const Gantry__ClusterModel *s, size_t remaining_voters)
+{
+	return s->n_voters == 2 ? remaining_voters > 0 : 2 * remaining_voters > s->n_voters;
+}
+
 bool model__name_ok(const char *name)
 {
 	size_t len = strlen(name);

@@ -77,6 +77,9 @@ int model_check_ring_has_loaded_host(const struct model *m, const uint32_t *ring
 bool model_is_voter(const Gantry__ClusterModel *s, uint32_t node_id);
 /* Returns whether the host alone has a vote in the log, so that nothing is committed without it. */
 bool model_is_only_voter(const Gantry__ClusterModel *s, uint32_t node_id);
+/* Returns whether so many voters can record that others were fenced: a majority can, and one of two (node_tiebreak.c).
+ */
+bool model_can_commit_fence_result(const Gantry__ClusterModel *s, size_t remaining_voters);
 /* A clog_voters_fn. CLUSTER_INIT, HOST_ADD, HOST_REMOVE and HOST_DEMOTE change the voters. */
 bool model_voters_after_command(const uint8_t *command, size_t len, const uint32_t *old, size_t n_old, uint32_t **ret,
 				size_t *ret_n);

@@ -235,6 +235,15 @@ int model__domain_evict(struct model_apply *a, const Gantry__CmdDomainEvict *c)
 
 /* ---- fencing on request ----------------------------------------------------------- */
 
+static size_t count_other_online_voters(const Gantry__ClusterModel *s, const Gantry__Host *h)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < s->n_hosts; i++)
+		n += s->hosts[i] != h && s->hosts[i]->state == HOST(ONLINE) && model_is_voter(s, s->hosts[i]->node_id);
+	return n;
+}
+
 int model__fence_run(struct model_apply *a, const Gantry__CmdFenceRun *c)
 {
 	Gantry__Host *h = model_host(a->m, c->host);
@@ -255,6 +264,13 @@ int model__fence_run(struct model_apply *a, const Gantry__CmdFenceRun *c)
 			a, STATUS(CONSTRAINT),
 			"host '%s' is the only one that is left: no other host could confirm that it is off; "
 			"shut it down there",
+			h->name);
+	if (h->state == HOST(ONLINE) && model_is_voter(a->s, h->node_id) &&
+	    !model_can_commit_fence_result(a->s, count_other_online_voters(a->s, h)))
+		return model__refuse(
+			a, STATUS(CONSTRAINT),
+			"host '%s' cannot be fenced now: without it there is no quorum, and no domain could "
+			"restart; bring the other members online first ('clusterctl cluster status')",
 			h->name);
 	const struct why *why = *c->reason ? WHY_TEXT(a, c->reason) : WHY(a, FENCE_REQUESTED);
 
