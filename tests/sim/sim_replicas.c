@@ -479,6 +479,8 @@ static bool attach_image(struct place *p, struct generation_witness log)
 		p->map.bits = UINT8_MAX;
 	p->map = (struct map){true, r->pair, {r->replica, r->generation}, p->map.bits};
 	p->damaged = false;
+	/* If the image was accepted after its rollback, the superblock has noted no write since the snapshot. */
+	p->snapshot.exists &= p->snapshot.generation < p->image.generation;
 	if (p->promoted_id && p->promoted_id == log.replica) {
 		accept_loss(p);
 		p->promoted_id = 0;
