@@ -87,6 +87,14 @@ void membership_client_send_query(struct membership_client *client, const Gantry
 	a->call = rpc_call(client->loop, &options, query, on_membership_query_reply, a);
 }
 
+bool membership_client_is_pending(const struct membership_client *client, uint32_t node_id)
+{
+	for (const struct request *a = client->list; a; a = a->next)
+		if (a->node_id == node_id)
+			return true;
+	return false;
+}
+
 void membership_client_close(struct membership_client *client, void (*on_closed)(void *data), void *data)
 {
 	client->closing = true;

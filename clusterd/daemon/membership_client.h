@@ -21,5 +21,7 @@ typedef void (*membership_client_cb)(void *data, uint32_t node_id, int rc, const
 struct membership_client *membership_client_new(uv_loop_t *loop, membership_client_cb cb, void *data);
 void membership_client_send_query(struct membership_client *client, const Gantry__Host *host,
 				  const Gantry__CtlMessage *query);
-/* Closes all connections, frees asks, and then calls on_closed once. */
+/* Returns whether a query to this node has no result yet. */
+bool membership_client_is_pending(const struct membership_client *client, uint32_t node_id);
+/* Closes all connections, frees the client, and then calls on_closed once. */
 void membership_client_close(struct membership_client *client, void (*on_closed)(void *data), void *data);

@@ -319,7 +319,7 @@ static void parse_nodelist_revision(const char *text, struct corosync_nodes *nod
 	nodes->edited = false;
 	if (!comment)
 		return;
-	nodes->revision.recovery_ms = strtoull(comment + strlen(REVISION_COMMENT), &end, 10);
+	nodes->revision.generation_floor = strtoull(comment + strlen(REVISION_COMMENT), &end, 10);
 	nodes->revision.index = strtoull(end, &end, 10);
 	nodes->edited = strtoull(end, NULL, 16) != checksum_of_nodes(nodes);
 }
@@ -381,8 +381,8 @@ bool corosync_nodes_equal(const struct corosync_nodes *a, const struct corosync_
 
 bool corosync_nodes_are_newer(const struct corosync_nodes *a, const struct corosync_nodes *b)
 {
-	if (a->revision.recovery_ms != b->revision.recovery_ms)
-		return a->revision.recovery_ms > b->revision.recovery_ms;
+	if (a->revision.generation_floor != b->revision.generation_floor)
+		return a->revision.generation_floor > b->revision.generation_floor;
 	return a->revision.index > b->revision.index;
 }
 
@@ -598,7 +598,7 @@ void corosync_conf_set_revision(struct buf *text, const struct corosync_nodes *n
 	while (corosync_conf_next_line(&r))
 		if (!memmem(r.line, r.len, REVISION_COMMENT, strlen(REVISION_COMMENT)) || r.type != COROSYNC_CONF_OTHER)
 			copy_corosync_conf_line(&r, &out);
-	buf_printf(&out, REVISION_COMMENT "%" PRIu64 " %" PRIu64 " %08x\n", nodes->revision.recovery_ms,
+	buf_printf(&out, REVISION_COMMENT "%" PRIu64 " %" PRIu64 " %08x\n", nodes->revision.generation_floor,
 		   nodes->revision.index, checksum_of_nodes(nodes));
 	buf_free(text);
 	*text = out;

@@ -38,8 +38,9 @@ struct corosync_node {
 
 /* A point in the cluster's history. All zeros: unknown, which is older than any other. */
 struct corosync_revision {
-	uint64_t recovery_ms; /* of the last recovery of the quorum, after which the log may be shorter than before */
-	uint64_t index;	      /* in the replicated log */
+	/* Of the model. It rises with each recovery of the quorum, after which the log may be shorter than before. */
+	uint64_t generation_floor;
+	uint64_t index; /* in the replicated log */
 };
 
 struct corosync_nodes {

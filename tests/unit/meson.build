@@ -258,7 +258,7 @@ unit_tests = {
   'clusterd/sched/test_sched_balance': [dep_clusterd_core],
   'clusterd/sched/test_sched_random': [dep_clusterd_core],
   'clusterctl/test_bug_report': [dep_clusterctl],
-  'clusterctl/test_cluster_backup': [dep_clusterctl, dep_clusterd_core, dep_old_state],
+  'clusterctl/test_cluster_backup': [dep_clusterctl, dep_clusterd_daemon, dep_old_state],
   'clusterd/test_cluster_file': [dep_cluster_file, dep_clusterctl, dep_clusterd_core, dep_man],
   'clusterctl/test_clusterctl_files': [dep_clusterctl, dep_xlcfg_corpus],
   'clusterctl/test_clusterctl_ha': [dep_clusterctl],

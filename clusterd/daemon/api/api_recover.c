@@ -23,7 +23,7 @@ static void add_corosync_nodelist(const struct api_client *client, const Gantry_
 	if (!requester || strcmp(requester->name, request->name) != 0)
 		return;
 	body->nodelist = PB_NEW(Gantry__CorosyncNodelist, gantry__corosync_nodelist__init);
-	body->nodelist->recovery_ms = file.revision.recovery_ms;
+	body->nodelist->generation_floor = file.revision.generation_floor;
 	body->nodelist->log_index = file.revision.index;
 	for (size_t i = 0; i < file.n; i++)
 		PB_APPEND(body->nodelist, nodes, corosync_config_host_of_node(&file.node[i]));

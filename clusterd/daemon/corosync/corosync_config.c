@@ -29,7 +29,7 @@ void corosync_config_nodes_of_hosts(Gantry__Host *const *hosts, size_t n, struct
 void corosync_config_nodes_of_model(const struct model *m, struct corosync_nodes *ret)
 {
 	corosync_config_nodes_of_hosts(m->state->hosts, m->state->n_hosts, ret);
-	ret->revision = (struct corosync_revision){model_last_quorum_recovery(m), m->state->applied_index};
+	ret->revision = (struct corosync_revision){m->state->generation_floor, m->state->applied_index};
 }
 
 Gantry__Host *corosync_config_host_of_node(const struct corosync_node *node)

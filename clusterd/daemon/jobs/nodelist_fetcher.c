@@ -3,13 +3,10 @@
 #include "clusterd/daemon/corosync/corosync_config.h"
 #include "clusterd/daemon/membership_client.h"
 #include "lib/base/cleanup.h"
-#include "lib/cluster/host/node_ids.h"
 
 struct nodelist_fetcher {
 	struct controller *controller;
 	struct membership_client *client;
-	uint32_t requested[LIMIT_MEMBERS];
-	size_t n_requested;
 	struct corosync_nodes newest;
 };
 
@@ -20,13 +17,10 @@ static void on_nodelist_reply(void *data, uint32_t node_id, int rc, const Gantry
 		reply && reply->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP ? reply->membership->nodelist : NULL;
 	struct corosync_nodes nodes;
 
-	for (size_t i = 0; i < f->n_requested; i++)
-		if (f->requested[i] == node_id)
-			f->requested[i--] = f->requested[--f->n_requested];
 	if (!list || cluster_node_is_former_member(f->controller->node, node_id))
 		return;
 	corosync_config_nodes_of_hosts(list->nodes, list->n_nodes, &nodes);
-	nodes.revision = (struct corosync_revision){list->recovery_ms, list->log_index};
+	nodes.revision = (struct corosync_revision){list->generation_floor, list->log_index};
 	if (corosync_nodes_find(&nodes, cluster_node_id(f->controller->node)) &&
 	    corosync_nodes_are_newer(&nodes, &f->newest))
 		f->newest = nodes;
@@ -51,14 +45,13 @@ void nodelist_fetcher_request(struct nodelist_fetcher *f, const struct corosync_
 	request.name = (char *)cluster_node_local_host_name(f->controller->node);
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP_CHECK;
 	message.membership_check = &request;
-	for (size_t i = 0; i < file->n && f->n_requested < LIMIT_MEMBERS; i++) {
+	for (size_t i = 0; i < file->n; i++) {
 		uint32_t node_id = file->node[i].node_id;
 		Gantry__Host *host;
 
-		if (node_id == request.node_id || node_ids_contain(f->requested, f->n_requested, node_id))
+		if (node_id == request.node_id || membership_client_is_pending(f->client, node_id))
 			continue;
 		host = corosync_config_host_of_node(&file->node[i]);
-		f->requested[f->n_requested++] = node_id;
 		membership_client_send_query(f->client, host, &message);
 		gantry__host__free_unpacked(host, NULL);
 	}

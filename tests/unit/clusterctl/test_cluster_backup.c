@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "clusterctl/cmd.h"
+#include "clusterd/daemon/corosync/corosync_config.h"
 #include "lib/base/limits.h"
 #include "lib/cluster/settings.h"
 #include "lib/rpc/cluster_backup_file.h"
@@ -182,6 +183,21 @@ static void test_cluster_is_restored_on_one_of_its_hosts(void **state)
 	fixture_end(&f);
 }
 
+static void test_members_after_a_second_restore_are_newer_despite_an_earlier_clock(void **state)
+{
+	struct corosync_nodes first, second;
+	struct fixture f;
+	uint32_t id;
+
+	make_cluster(&f);
+	assert_int_equal(model_restore_cluster(&f.m, "hostA", (char *[]){"10.79.0.9"}, 1, NOW_MS, &id, NULL), 0);
+	corosync_config_nodes_of_model(&f.m, &first);
+	assert_int_equal(model_restore_cluster(&f.m, "hostB", (char *[]){"10.79.0.8"}, 1, NOW_MS - 1, &id, NULL), 0);
+	corosync_config_nodes_of_model(&f.m, &second);
+	assert_true(corosync_nodes_are_newer(&second, &first));
+	fixture_end(&f);
+}
+
 static void test_cluster_restore_on_new_host_requires_unused_address(void **state)
 {
 	struct err err = {0};
@@ -263,6 +279,7 @@ int main(void)
 		cmocka_unit_test(test_forged_cluster_backup_with_right_checksum_is_rejected),
 		cmocka_unit_test(test_unencrypted_cluster_backup_is_refused_with_a_remedy),
 		cmocka_unit_test(test_cluster_is_restored_on_one_of_its_hosts),
+		cmocka_unit_test(test_members_after_a_second_restore_are_newer_despite_an_earlier_clock),
 		cmocka_unit_test(test_cluster_restore_on_new_host_requires_unused_address),
 		cmocka_unit_test(test_only_host_is_restored_under_its_own_name),
 		cmocka_unit_test(test_state_below_oldest_feature_level_is_rejected),

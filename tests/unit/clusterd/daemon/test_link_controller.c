@@ -143,7 +143,7 @@ static uint64_t render_and_get_revision(const struct corosync_nodes *nodes, stru
 	buf_free(file);
 	*file = text;
 	corosync_conf_parse_nodes(buf_str(file), &parsed);
-	assert_int_equal(parsed.revision.recovery_ms, nodes->revision.recovery_ms);
+	assert_int_equal(parsed.revision.generation_floor, nodes->revision.generation_floor);
 	return parsed.edited ? 0 : parsed.revision.index;
 }
 
