@@ -338,9 +338,8 @@ bool cluster_node_is_former_member(const struct cluster_node *node, uint32_t nod
 	const struct model *m = cluster_node_model(node);
 	const Gantry__Host *h = model_host_by_node_id(m, node_id);
 
-	if (!h)
-		return node_id <= m->state->removed_node_id;
-	return h->given_up || (h->worker && node_is_caught_up(cluster_node_state_machine(node)));
+	return model_has_host_left(m, node_id) ||
+	       (h && h->worker && node_is_caught_up(cluster_node_state_machine(node)));
 }
 
 size_t cluster_node_ring(const struct cluster_node *node, uint32_t *ret)

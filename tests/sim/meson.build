@@ -53,6 +53,7 @@ foreach name : [
   'degraded-host-is-evacuated-after-hold-time',
   'domain-does-not-wait-for-forbidden-host',
   'evacuated-domain-does-not-return-at-once',
+  'dropped-hosts-ask-survivor-without-quorum',
   'dropped-hosts-without-snapshot-stay-out',
   'epoch-needs-quorum-before-first-write',
   'failed-migration-reacquires-leases',

@@ -152,9 +152,21 @@ void node__on_membership_reply(struct node *n, const struct node_event *e)
 	maybe_enable_election_voting(n);
 }
 
+/* The hosts that a recovery gave up may be a majority of the voters that they remember, so a survivor tells them
+ * even while it has no quorum. Any other answer needs one: a recovery may have undone a deletion that it knows. */
+static bool is_lost_in_known_recovery(const struct node *n, const Gantry__CtlMembershipCheck *request)
+{
+	/* A worker that has just started has no model, and cannot say which recoveries it has seen. */
+	if (!request->commit_index || node_is_expelled(n))
+		return false;
+	return request->recovery_ms != model_last_quorum_recovery(&n->model) &&
+	       model_has_host_left(&n->model, request->node_id);
+}
+
 bool node_is_host_expelled(const struct node *n, const Gantry__CtlMembershipCheck *request, struct buf *why)
 {
-	return node_is_quorate(n) && model_is_host_expelled(&n->model, request, why);
+	return (node_is_quorate(n) || is_lost_in_known_recovery(n, request)) &&
+	       model_is_host_expelled(&n->model, request, why);
 }
 
 bool node_is_host_demoted(const struct node *n, const Gantry__CtlMembershipCheck *request)

@@ -89,6 +89,9 @@ bool model_voters_after_command(const uint8_t *command, size_t len, const uint32
 uint64_t model_last_quorum_recovery(const struct model *m);
 /* Returns whether the asking host, which takes itself for a member, is a worker. */
 bool model_is_host_demoted(const struct model *m, const Gantry__CtlMembershipCheck *request);
+/* Returns whether the host with this node ID was deleted or given up. A host that is too new for the model was not.
+ */
+bool model_has_host_left(const struct model *m, uint32_t node_id);
 /* Returns whether the asking host is no longer in the cluster, and appends the reason to why. */
 bool model_is_host_expelled(const struct model *m, const Gantry__CtlMembershipCheck *request, struct buf *why);
 

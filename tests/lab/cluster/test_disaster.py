@@ -128,3 +128,16 @@ def test_old_host_is_excluded_from_restored_cluster(cluster):
 
     wait_until("hostC learns it", knows, 60)
     assert cluster.is_quorate("hostA")
+
+
+def test_old_host_is_excluded_by_a_member_without_a_quorum(cluster):
+    """hostB has been off since the restore of the test before."""
+    cluster.lab.service("hostA", "stop", "corosync")
+    wait_until("hostA has no quorum", lambda: not cluster.is_quorate("hostA"), 60)
+    cluster.lab.on("hostB")
+
+    def knows():
+        return "recovered without host hostB" in cluster.cluster_status("hostB").get("log_state", "")
+
+    wait_until("hostB learns it", knows, 60)
+    assert not cluster.is_quorate("hostA")

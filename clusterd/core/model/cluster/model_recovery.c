@@ -102,6 +102,13 @@ bool model_is_host_demoted(const struct model *m, const Gantry__CtlMembershipChe
 	       m->state->applied_index >= request->commit_index;
 }
 
+bool model_has_host_left(const struct model *m, uint32_t node_id)
+{
+	const Gantry__Host *h = model_host_by_node_id(m, node_id);
+
+	return h ? h->given_up : node_id <= m->state->removed_node_id;
+}
+
 bool model_is_host_expelled(const struct model *m, const Gantry__CtlMembershipCheck *request, struct buf *why)
 {
 	const Gantry__Host *h = model_host_by_node_id(m, request->node_id);
