@@ -332,9 +332,11 @@ void manager_step(struct manager *mgr, const struct model *m, const struct manag
 		manager__decide_host_states(mgr, m);
 		MODEL_EACH (i, m, MODEL_SET_MIGRATIONS)
 			decide_migration_abort(mgr, m, m->state->tasks[i]);
-		manager__assign_volume_hosts(mgr, m);
-		manager__assign_gateways(mgr, m);
-		decide_capacity_dependent_work(mgr, m, event->type);
+		if (!event->awaits_rosters) {
+			manager__assign_volume_hosts(mgr, m);
+			manager__assign_gateways(mgr, m);
+			decide_capacity_dependent_work(mgr, m, event->type);
+		}
 	}
 	*ret = mgr->actions;
 	*ret_n = mgr->n_actions;

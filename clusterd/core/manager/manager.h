@@ -32,6 +32,8 @@ struct manager_event {
 	uint64_t wall_ms;   /* as in this host's commands */
 	utc_offset_fn zone; /* the cluster's time zone */
 	uint64_t epoch;	    /* in which this node is the leader */
+	/* Which workers are present is not known yet, so no host is chosen for anything in this step. */
+	bool awaits_rosters;
 	union {
 		/* nodes: whose corosync is in the ring, even if clusterd does not run there (none: the members), and
 		 * the workers that are heard or awaited. */

@@ -61,8 +61,10 @@ struct node_lead {
 	struct manager *manager; /* NULL: this node is not the leader */
 	uint64_t epoch;
 	bool refused;
-	bool cold;	    /* there was no quorum before, or this process has just started */
-	bool members_known; /* the manager knows the current members */
+	bool cold;		   /* there was no quorum before, or this process has just started */
+	uint64_t led_ms;	   /* when it last found that it leads */
+	uint64_t listens_until_ms; /* see manager_event.awaits_rosters */
+	bool members_known;	   /* the manager knows the current members */
 	uint64_t patience_until_ms;
 	uint32_t seen[LIMIT_MEMBERS]; /* in the ring since the quorum formed */
 	size_t n_seen;
@@ -216,7 +218,7 @@ struct node_listed {
 #define NODE_ROSTERS_KEPT 32
 
 struct node_roster {
-	uint64_t epoch; /* of `members` */
+	uint64_t epoch, epoch_began_ms; /* of `members` */
 	struct node_roster_member {
 		uint32_t node_id;
 		uint64_t serial, last_index; /* of its newest roster */

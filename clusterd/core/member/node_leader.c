@@ -16,6 +16,8 @@
 #define LEAD_CONFIRMED_MS 3000
 #define LEAD_CONFIRM_AGAIN_MS 20
 #define LEAD_TICK_MS 500
+#define LEAD_GAP_MS 2000    /* after so long without leading, what the node knows of the workers may be outdated */
+#define LEAD_LISTEN_MS 1500 /* then it takes at most this long to hear the workers that are connected */
 #define LEAD_REFUSED_MS 50
 #define LEAD_ADD_AGAIN_MS 2000
 #define LEAD_LEAVING_MS 10000 /* a demoted host that is still in the view has left it by then, and deleted its log */
@@ -94,6 +96,7 @@ static void step_cluster_manager(struct node *n, struct manager_event *event)
 	event->wall_ms = n->wall_ms;
 	event->zone = n->zone;
 	event->epoch = n->lead.epoch;
+	event->awaits_rosters = n->roster.n_listed && n->now_ms < n->lead.listens_until_ms;
 	manager_step(n->lead.manager, &n->model, event, &actions, &count);
 	if (!count)
 		return;
@@ -234,6 +237,14 @@ static bool is_leadership_confirmed(struct node *n, const struct clog_status *st
 	return false;
 }
 
+/* The node may be a new leader, or its process may have been stopped. */
+static void await_rosters_after_gap(struct node *n)
+{
+	if (n->now_ms - n->lead.led_ms >= LEAD_GAP_MS)
+		n->lead.listens_until_ms = n->now_ms + LEAD_LISTEN_MS;
+	n->lead.led_ms = n->now_ms;
+}
+
 /* Returns whether this node leads, has a manager of this epoch, and is current. */
 static bool update_leadership(struct node *n)
 {
@@ -253,6 +264,7 @@ static bool update_leadership(struct node *n)
 		return false;
 	if (!is_leadership_confirmed(n, &st))
 		return false;
+	await_rosters_after_gap(n);
 	if (!l->manager) {
 		node__log_message(n, NODE_NOTICE, "this host leads epoch %" PRIu64, st.epoch);
 		l->manager = manager_new();

@@ -18,6 +18,7 @@
 #define SILENT_LISTED_MS                                                                                               \
 	2000		   /* a worker that has fallen silent is listed this long, if its last ping waits for echoes */
 #define PRESENT_MS 3500	   /* after which a worker counts among those that seem lost at once (manager_hosts.c) */
+#define ECHO_DELAY_MS 2000 /* see worker_roster_time_ms() */
 #define PROBE_LOST_MS 5000 /* between two probes of a lost worker, of which there may be hundreds */
 #define NEEDED_MS 30000	   /* after the last roster that listed a worker */
 #define GOSSIP_BYTES (128u << 10) /* in one roster */
@@ -217,6 +218,7 @@ static bool update_worker_roster_epoch(struct node *n)
 		return false;
 	if (r->epoch != n->model.state->applied_epoch) {
 		r->epoch = n->model.state->applied_epoch;
+		r->epoch_began_ms = n->now_ms;
 		r->n_members = 0;
 		r->due_ms = 0;
 	}
@@ -274,8 +276,24 @@ bool node__is_worker_roster_acked(const struct node *n)
 
 /* ---- receiving ---------------------------------------------------------------------------------------- */
 
-static void merge_received_worker_roster(struct node *n, const Gantry__Roster *roster)
+/* Returns the time on our clock at which the sender's newest roster counts as heard; 0 if it is too old to tell. That
+ * is now, unless it echoes an old roster of ours: rosters queue up while this process is stopped. */
+static uint64_t worker_roster_time_ms(const struct node *n, uint32_t sender)
 {
+	const struct node_roster *r = &n->roster;
+	const struct node_roster_member *m = node__array_find_by_node_id(r->members, r->n_members, sizeof(*m), sender);
+	uint64_t echoed = m ? m->echoed : 0, latest_ms;
+
+	if (echoed && r->serial - echoed >= NODE_ROSTERS_KEPT)
+		return 0;
+	latest_ms = (echoed ? r->sent_ms[echoed % NODE_ROSTERS_KEPT] : r->epoch_began_ms) + ECHO_DELAY_MS;
+	return latest_ms < n->now_ms ? latest_ms : n->now_ms;
+}
+
+static void merge_received_worker_roster(struct node *n, uint32_t sender, const Gantry__Roster *roster)
+{
+	uint64_t heard_ms = worker_roster_time_ms(n, sender);
+
 	for (size_t i = 0; i < roster->n_closed && !MUTANT(worker_restart_fenced); i++)
 		extend_worker_grace_period(n, roster->closed[i], DEADLINE_RETURN_MS);
 	for (size_t i = 0; i < roster->n_workers && i < roster->n_indices; i++) {
@@ -283,7 +301,9 @@ static void merge_received_worker_roster(struct node *n, const Gantry__Roster *r
 
 		if (!l)
 			continue;
-		l->heard_ms = n->now_ms;
+		if (l->heard_ms < heard_ms)
+			l->heard_ms = heard_ms;
+		/* Even an old roster may earn a lease, so the worker is not lost before that would end. */
 		l->awaited_until_ms = n->now_ms + DEADLINE_WORKER_LOST_MS;
 		l->applied = roster->indices[i];
 		l->seen = true;
@@ -315,8 +335,8 @@ void node__on_worker_roster(struct node *n, uint32_t sender, const uint8_t *data
 	if (roster->serial && update_worker_roster_epoch(n) && roster->epoch == n->roster.epoch) {
 		if (roster->connections)
 			n->roster.needed_until_ms = n->now_ms + NEEDED_MS;
-		merge_received_worker_roster(n, roster);
 		record_worker_roster_acks(n, sender, roster);
+		merge_received_worker_roster(n, sender, roster);
 		grant_worker_leases(n);
 	}
 	for (size_t i = 0; i < roster->n_gossip; i++)
