@@ -180,4 +180,5 @@ def test_promoted_worker_gets_both_links(cluster):
     wait_knet_connected(cluster, cluster.hosts, 2)
     cluster.ctl("host", "demote", WORKER)
     wait_knet_connected(cluster, MEMBERS, 2)
-    assert WORKER not in cluster.lab.host_path("hostA", COROSYNC_CONF).read_text()
+    conf = cluster.lab.host_path("hostA", COROSYNC_CONF)
+    wait_until("the demoted host is out of corosync.conf", lambda: WORKER not in conf.read_text(), 10)
