@@ -88,6 +88,7 @@ foreach name : [
   'recovery-includes-powered-off-worker',
   'recovery-survives-power-loss-before-reply',
   'recovery-waits-for-restarted-worker-agent',
+  'recovery-waits-for-worker-that-is-ahead',
   'replaced-async-replica-is-rebuilt',
   'replaced-secondary-disk-is-rebuilt',
   'replica-is-lost-as-it-becomes-current',
