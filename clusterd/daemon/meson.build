@@ -51,6 +51,7 @@ clusterd_daemon_sources = [
   'api/api_propose.c',
   'api/api_query.c',
   'api/api_read.c',
+  'api/api_read_barrier.c',
   'api/api_recover.c',
   'api/api_repository.c',
   'api/api_repository_key.c',

@@ -40,8 +40,6 @@ static bool defer_until_host_reports_arrive(struct api_client *client, Gantry__C
 	return true;
 }
 
-static void handle_api_request(struct api_client *client, Gantry__CtlMessage *m);
-
 /* Handles the client's held requests if the reports have arrived. */
 static void resume_deferred_requests(struct api_client *client)
 {
@@ -51,7 +49,7 @@ static void resume_deferred_requests(struct api_client *client)
 		Gantry__CtlMessage *m = client->held[0];
 
 		pb_array_remove(&client->held, &client->n_held, 0);
-		handle_api_request(client, m);
+		api__handle_request(client, m);
 	}
 }
 
@@ -60,6 +58,7 @@ static void free_deferred_requests(struct api_client *client)
 	while (client->n_held)
 		PB_REMOVE(client, held, client->n_held - 1);
 	free(client->held);
+	gantry__ctl_message__free_unpacked(client->read_wait.request, NULL);
 }
 
 /* ---- clients */
@@ -337,8 +336,9 @@ static void on_request_scheduled(void *data, Gantry__CtlMessage *m, bool has_wai
 		rpc_conn_pause_reading(client->conn, false);
 	if (client->closing)
 		gantry__ctl_message__free_unpacked(m, NULL);
-	else if (remote_request_denial_reason(client, m) || !defer_until_host_reports_arrive(client, m))
-		handle_api_request(client, m);
+	else if (remote_request_denial_reason(client, m) ||
+		 (!api__defer_until_caught_up(client, m) && !defer_until_host_reports_arrive(client, m)))
+		api__handle_request(client, m);
 }
 
 static void on_api_client_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -374,8 +374,7 @@ static void authorize_and_dispatch_request(struct api_client *client, Gantry__Ct
 		dispatch_api_request(client, m);
 }
 
-/* Checks and handles a request, and frees it. */
-static void handle_api_request(struct api_client *client, Gantry__CtlMessage *m)
+void api__handle_request(struct api_client *client, Gantry__CtlMessage *m)
 {
 	const char *why = remote_request_denial_reason(client, m);
 

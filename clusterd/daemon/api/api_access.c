@@ -28,6 +28,19 @@ static bool request_needs_no_token(const Gantry__CtlMessage *m)
 	       m->body_case == GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT_MORE;
 }
 
+bool api__authentication_needs_newest_state(struct api_client *client, const Gantry__CtlMessage *m)
+{
+	char hash[CREDENTIAL_HEX + 1];
+
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_LOGIN)
+		return true;
+	if (!*m->credential || request_needs_no_token(m) || (client->remote && access_worker_may_request(m)) ||
+	    api__identify_importer(client, m))
+		return false;
+	credential_hash(m->credential, hash);
+	return !access_find_token(api__model(client->api), hash);
+}
+
 static void refuse_unauthenticated(struct api_client *client, const Gantry__CtlMessage *m)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
@@ -43,6 +56,10 @@ static void refuse_unauthenticated(struct api_client *client, const Gantry__CtlM
 	if (*m->credential && !client->api->ops.is_current(client->api->data)) {
 		error.status = STATUS(UNAVAILABLE);
 		error.text = (char *)"the host has no quorum, and does not know this token: use another host";
+	} else if (client->state_may_lag) {
+		error.status = STATUS(UNAVAILABLE);
+		error.text = (char *)"the host cannot catch up with the leader, and does not know this token: try "
+				     "again, or use another host";
 	}
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_ERROR;
 	message.error = &error;

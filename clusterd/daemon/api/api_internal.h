@@ -1,6 +1,7 @@
 /* The internal interface of the API, for the api*.c files only:
  *   api.c           listeners, clients, which requests a peer may send
  *   api_access.c    which requests users other than root may send
+ *   api_read_barrier.c  catches up with the leader before a token is refused or a password is checked
  *   api_client_limits.c limits for such users; ends what they have open when their token or right ends
  *   api_login.c     exchanges a password for a token
  *   api_factors.c   second factors: one-time codes and security keys
@@ -99,9 +100,18 @@ struct api_check;
 struct api_host_check;
 struct api_notify_test;
 struct api_query;
+struct api_read_barrier;
 struct api_repository;
 struct api_transfers;
 struct api_usage;
+
+/* A request that waits until this host has caught up with the leader. */
+struct api_read_wait {
+	Gantry__CtlMessage *request; /* NULL: none */
+	enum { READ_INDEX_UNUSED, READ_INDEX_NEEDED, READ_INDEX_REQUESTED, READ_INDEX_KNOWN } state;
+	uint64_t index; /* the leader's commit index */
+	uint64_t deadline_ms;
+};
 
 struct api_client {
 	struct api_client *next;
@@ -127,6 +137,8 @@ struct api_client {
 	size_t n_watches;
 	Gantry__CtlMessage **held; /* requests that wait for the reports of all hosts */
 	size_t n_held;
+	struct api_read_wait read_wait;
+	bool state_may_lag;   /* this host could not catch up for the current request */
 	uint64_t import_task; /* the client is gantry-import, for this task; 0: it is not */
 	struct api_forward *forward;
 	struct api_console *console;
@@ -166,6 +178,7 @@ struct api {
 	struct api_check *checks; /* running checks of migrations */
 	unsigned n_peer_checks;	  /* the same, to other clusters */
 	unsigned n_forwards;
+	struct api_read_barrier *read_barrier;
 	LIST_HEAD(, api_repository) repository_queries; /* until their processes have ended */
 	struct api_usage *usage;			/* questions that wait for the usage history's file */
 	bool closing;
@@ -208,6 +221,15 @@ struct api_factor_user {
 	char challenge[CREDENTIAL_HEX + 1]; /* the newest one; "": none */
 	uint64_t challenge_ms;
 };
+
+/* ---- api.c */
+/* Checks and handles a request, and frees it. */
+void api__handle_request(struct api_client *client, Gantry__CtlMessage *m);
+
+/* ---- api_read_barrier.c */
+/* Returns true, and takes ownership of the request, if it has to wait until this host has caught up with the leader.
+ * The client is not read until api__handle_request() gets the request, which takes 4 s at most. */
+bool api__defer_until_caught_up(struct api_client *client, Gantry__CtlMessage *m);
 
 /* ---- api_forward.c */
 /* Returns whether this host is a worker, and the request is a user's. */
@@ -313,6 +335,8 @@ void api__audit_refused_login(struct api *api, const Gantry__Actor *from, const 
 /* Returns whether the client may send this request; if not, sends it the reason. Sets client->user, and replaces
  * names of domains by uuids. */
 bool api__authorize(struct api_client *client, Gantry__CtlMessage *m);
+/* Returns whether the request is a login, or has a token that is not in this host's model. */
+bool api__authentication_needs_newest_state(struct api_client *client, const Gantry__CtlMessage *m);
 /* Sets the limits of a new client, or client->refusal. */
 void api__limit_unprivileged_client(struct api_client *client);
 /* The same for a client with a certificate, after its handshake. */
