@@ -16,9 +16,8 @@
 
 #define WAIT_MS 4000 /* longer than the log's fallback to corosync, shorter than clusterctl waits for an endpoint */
 #define POLL_MS 25   /* also the least time between two calls */
-#define WAITING_MAX                                                                                                    \
-	128 /* their connections are not read, so they count against the limits even if they were closed               \
-	     */
+/* Their connections are not read, so they count against the limits even if they were closed. */
+#define WAITING_MAX 128
 
 /* Exists while requests wait. */
 struct api_read_barrier {

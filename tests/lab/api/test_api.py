@@ -183,14 +183,15 @@ def test_patch_updates_pools_networks_and_rules_partially(cluster, users):
     cluster.ctl("net", "create", "quiet", "isolated")
     cluster.ctl("rule", "create", "near", "hosts", "hostA", "hostB", "hostC", "--for", "web1")
     for path, first, second in (
-        ("pools/spare", {"target": "/var/log/gantry"}, {"shared": True}),
+        ("pools/spare", {"target": "/srv"}, {"shared": True}),
         ("networks/quiet", {"kind": "isolated:10.77.0.0/24"}, {"kind": "nat:10.77.0.0/24"}),
         ("rules/near", {"soft": True}, {"hosts": ["hostC"]}),
     ):
         if_match = [("If-Match", boss.send("GET", f"/api/v1/{path}", more=["ETag"]).stdout.split()[1])]
         was = boss.get(path)
         cluster.ctl("host", "label", "hostA", f"seen={path.replace('/', '-')}")  # another setting is no conflict
-        assert boss.request("PATCH", path, first, if_match)[0] == 200
+        status, reply = boss.request("PATCH", path, first, if_match)
+        assert status == 200, (path, reply)
         now, last = boss.get(path), cluster.events()[-1]["id"]
         assert {key: now[key] for key in first} == first and now["name"] == was["name"]
         assert boss.request("PATCH", path, first) == (200, {"text": f"{was['name']} is unchanged"})
