@@ -127,9 +127,10 @@ def test_replaced_secondary_is_rebuilt(cluster, fault, text):
             blank(image)
         else:
             image.write_bytes(old)
+    # After a short outage the replica has missed no write, and is current until its agent has examined it.
+    assert text in wait_event(cluster, "replica-missing", since)["text"]
     wait_replica(cluster, "current")
     assert has_cold_data(cluster, second), "a replica without the data is called current"
-    assert text in wait_event(cluster, "replica-missing", since)["text"]
     cluster.ctl("migrate", GUEST, second)
     watch.check(on={GUEST: second})
 
