@@ -179,11 +179,13 @@ def test_concurrent_domain_patch_reports_conflict(users):
 def test_patch_updates_pools_networks_and_rules_partially(cluster, users):
     """What is sent comes back, twice is as once, and who has read an older one is told."""
     boss, anna = users
+    for host in cluster.hosts:
+        cluster.lab.exec(host, ["mkdir", "/var/lib/gantry/spare"])
     cluster.ctl("pool", "create", "spare", "dir:/var/lib/gantry")
     cluster.ctl("net", "create", "quiet", "isolated")
     cluster.ctl("rule", "create", "near", "hosts", "hostA", "hostB", "hostC", "--for", "web1")
     for path, first, second in (
-        ("pools/spare", {"target": "/srv"}, {"shared": True}),
+        ("pools/spare", {"target": "/var/lib/gantry/spare"}, {"shared": True}),
         ("networks/quiet", {"kind": "isolated:10.77.0.0/24"}, {"kind": "nat:10.77.0.0/24"}),
         ("rules/near", {"soft": True}, {"hosts": ["hostC"]}),
     ):
@@ -199,7 +201,8 @@ def test_patch_updates_pools_networks_and_rules_partially(cluster, users):
         status, problem = boss.request("PATCH", path, second, if_match)
         assert status == 412, problem
         assert anna.request("PATCH", path, second)[0] == 404, "she does not see it"
-        assert boss.request("PATCH", path, second)[0] == 200
+        status, reply = boss.request("PATCH", path, second)
+        assert status == 200, (path, reply)
         now = boss.get(path)
         assert {key: now[key] for key in second} == second
     assert boss.request("PATCH", "pools/none", {"shared": True})[0] == 404
