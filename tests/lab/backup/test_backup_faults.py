@@ -334,7 +334,13 @@ def test_undefined_domain_gets_rules_back_by_restore_and_namesake_does_not(site,
     site.ctl("fw", "use", "db", "--for", db)
     site.ctl("rule", "create", "pair", "together", db, web)
     site.ctl("backup", "create", db)
-    before = site.ctl("cluster", "export").stdout
+
+    def configuration():
+        """Each change raises the revision, even one that undoes another."""
+        lines = site.ctl("cluster", "export").stdout.splitlines()
+        return sorted(line for line in lines if not line.startswith("revision: "))
+
+    before = configuration()
 
     def is_open():
         return site.ctl("fw", "test", "192.0.2.5", f"{db}:22", check=False).returncode == 0
@@ -348,7 +354,7 @@ def test_undefined_domain_gets_rules_back_by_restore_and_namesake_does_not(site,
     site.ctl("undefine", db)
     site.ctl("restore", "--backup", f"{db}@last")
     assert not is_open() and site.json("rule", "list")[0]["who"] == [db, web]
-    assert sorted(site.ctl("cluster", "export").stdout.splitlines()[1:]) == sorted(before.splitlines()[1:])
+    assert configuration() == before
     site.ctl("fw", "delete", "db", "--force")
     site.ctl("rule", "delete", "pair")
 
