@@ -11,7 +11,8 @@
 struct queued_request {
 	struct queued_request *next;
 	void *client;
-	Gantry__CtlMessage *message;
+	char *token;
+	struct buf packed;
 	uint64_t round;
 };
 
@@ -23,11 +24,20 @@ struct request_queue {
 	uint64_t used_us;	      /* of the time slice */
 };
 
-static void handle_in_time_slice(struct request_queue *q, void *client, Gantry__CtlMessage *m, bool has_waited)
+static void free_queued_request(struct queued_request *r)
+{
+	free(r->token);
+	buf_free(&r->packed);
+	free(r);
+}
+
+/* m: NULL if the request has waited, and has to be unpacked again. */
+static void handle_in_time_slice(struct request_queue *q, void *client, Gantry__CtlMessage *m,
+				 const struct frame *frame)
 {
 	uint64_t began_us = clock_monotonic_us();
 
-	q->handle(client, m, has_waited);
+	q->handle(client, m ?: gantry__ctl_message__unpack(NULL, frame->len, frame->payload), frame, !m);
 	q->used_us += clock_monotonic_us() - began_us;
 }
 
@@ -40,8 +50,8 @@ static void begin_time_slice(uv_idle_t *idle)
 
 		q->first = r->next;
 		q->round = r->round;
-		handle_in_time_slice(q, r->client, r->message, true);
-		free(r);
+		handle_in_time_slice(q, r->client, NULL, &(struct frame){FRAME_CTL, r->packed.data, r->packed.len});
+		free_queued_request(r);
 	}
 	if (!q->first)
 		uv_idle_stop(idle);
@@ -64,25 +74,28 @@ static const struct queued_request *find_preceding_request(const struct request_
 	const struct queued_request *found = NULL;
 
 	for (const struct queued_request *r = q->first; r; r = r->next)
-		if (r->client == client || (*token && strcmp(r->message->credential, token) == 0))
+		if (r->client == client || (*token && strcmp(r->token, token) == 0))
 			found = r;
 	return found;
 }
 
-bool request_queue_submit(struct request_queue *q, void *client, Gantry__CtlMessage *request)
+bool request_queue_submit(struct request_queue *q, void *client, Gantry__CtlMessage *request, const struct frame *frame)
 {
 	const struct queued_request *preceding = find_preceding_request(q, client, request->credential);
 	const uint64_t round = (preceding ? preceding->round : q->round) + 1;
 	struct queued_request **at = &q->first, *r;
 
 	if (*request->credential ? !q->first && q->used_us < SLICE_US : !preceding) {
-		handle_in_time_slice(q, client, request, false);
+		handle_in_time_slice(q, client, request, frame);
 		return false;
 	}
 	while (*at && (*at)->round <= round)
 		at = &(*at)->next;
 	r = mem_alloc(sizeof(*r));
-	*r = (struct queued_request){*at, client, request, round};
+	*r = (struct queued_request){
+		.next = *at, .client = client, .token = str_dup(request->credential), .round = round};
+	buf_append(&r->packed, frame->payload, frame->len);
+	gantry__ctl_message__free_unpacked(request, NULL);
 	*at = r;
 	uv_idle_start(&q->idle, begin_time_slice);
 	return true;
@@ -96,8 +109,7 @@ void request_queue_drop_client(struct request_queue *q, const void *client)
 			continue;
 		}
 		*at = r->next;
-		gantry__ctl_message__free_unpacked(r->message, NULL);
-		free(r);
+		free_queued_request(r);
 	}
 }
 

@@ -58,7 +58,7 @@ static void free_deferred_requests(struct api_client *client)
 	while (client->n_held)
 		PB_REMOVE(client, held, client->n_held - 1);
 	free(client->held);
-	gantry__ctl_message__free_unpacked(client->read_wait.request, NULL);
+	buf_free(&client->read_wait.packed);
 }
 
 /* ---- clients */
@@ -328,7 +328,7 @@ static void on_member_link_request(struct api_client *client, uint64_t id, const
 	api->ops.take_link(api->data, host->node_id, link->worker != 0, conn);
 }
 
-static void on_request_scheduled(void *data, Gantry__CtlMessage *m, bool has_waited)
+static void on_request_scheduled(void *data, Gantry__CtlMessage *m, const struct frame *frame, bool has_waited)
 {
 	struct api_client *client = data;
 
@@ -337,7 +337,7 @@ static void on_request_scheduled(void *data, Gantry__CtlMessage *m, bool has_wai
 	if (client->closing)
 		gantry__ctl_message__free_unpacked(m, NULL);
 	else if (remote_request_denial_reason(client, m) ||
-		 (!api__defer_until_caught_up(client, m) && !defer_until_host_reports_arrive(client, m)))
+		 (!api__defer_until_caught_up(client, m, frame) && !defer_until_host_reports_arrive(client, m)))
 		api__handle_request(client, m);
 }
 
@@ -358,7 +358,7 @@ static void on_api_client_frame(struct rpc_conn *conn, const struct frame *frame
 		rpc_conn_close(conn, "clusterd cannot read this request, or a text in it is not UTF-8");
 		return;
 	}
-	if (request_queue_submit(client->api->queue, client, m))
+	if (request_queue_submit(client->api->queue, client, m, frame))
 		rpc_conn_pause_reading(conn, true);
 }
 

@@ -31,7 +31,7 @@ static const char *token_invalid_reason(const struct model *m, const struct api_
 }
 
 /* Ends what the client has open, and sends it the reason. Proposals are still answered, so that users who delete
- * their own token get the result. */
+ * their own token get the result. So is a request that waits for the leader. */
 static void end_client_session(struct api_client *client, const char *why)
 {
 	api__console_end(client, why);
@@ -43,7 +43,7 @@ static void end_client_session(struct api_client *client, const char *why)
 	api__firewall_cancel_query(client->firewall);
 	*client->token = '\0';
 	set_api_client_limits(client);
-	if (client->n_requests)
+	if (client->n_requests || client->read_wait.packed.len)
 		return;
 	client->closing = true;
 	rpc_conn_close(client->conn, why);

@@ -29,7 +29,7 @@ static void on_forward_open(struct rpc_conn *conn, void *data)
 {
 	struct api_forward *f = data;
 
-	/* From now on the member has the limits for clients without a valid token. */
+	/* Only the member knows whether the client's token is valid; it ends the connection if none is in time. */
 	rpc_conn_set_size_limits(f->client->conn, LIMIT_FRAME_BYTES, LIMIT_RPC_QUEUE_BYTES);
 	send_request_to_member(f, f->first);
 	gantry__ctl_message__free_unpacked(TAKE_PTR(f->first), NULL);

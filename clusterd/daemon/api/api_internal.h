@@ -107,7 +107,7 @@ struct api_usage;
 
 /* A request that waits until this host has caught up with the leader. */
 struct api_read_wait {
-	Gantry__CtlMessage *request; /* NULL: none */
+	struct buf packed; /* the request as it was received (request_queue.h says why); empty: none */
 	enum { READ_INDEX_UNUSED, READ_INDEX_NEEDED, READ_INDEX_REQUESTED, READ_INDEX_KNOWN } state;
 	uint64_t index; /* the leader's commit index */
 	uint64_t deadline_ms;
@@ -228,8 +228,9 @@ void api__handle_request(struct api_client *client, Gantry__CtlMessage *m);
 
 /* ---- api_read_barrier.c */
 /* Returns true, and takes ownership of the request, if it has to wait until this host has caught up with the leader.
- * The client is not read until api__handle_request() gets the request, which takes 4 s at most. */
-bool api__defer_until_caught_up(struct api_client *client, Gantry__CtlMessage *m);
+ * The client is not read until api__handle_request() gets the request, which takes 4 s at most.
+ * frame: what the request was unpacked from; borrowed. */
+bool api__defer_until_caught_up(struct api_client *client, Gantry__CtlMessage *m, const struct frame *frame);
 
 /* ---- api_forward.c */
 /* Returns whether this host is a worker, and the request is a user's. */

@@ -103,3 +103,21 @@ def test_unknown_token_is_invalid_only_if_the_leader_is_reachable(cluster):
         assert_refused(list_domains(cluster, follower, UNKNOWN_TOKEN), Status.UNAVAILABLE, "cannot catch up")
         assert list_domains(cluster, follower, known).returncode == 0
     assert_refused(list_domains(cluster, follower, UNKNOWN_TOKEN), Status.PERMISSION, "invalid")
+
+
+def test_waiting_requests_take_no_more_memory_than_their_frames(cluster):
+    """Each request is 20 KB long and takes megabytes once it is unpacked."""
+    leader, follower = leader_and_follower(cluster)
+    status = f"/proc/{cluster.lab.services(follower)['clusterd']['pid']}/status"
+    request = {"id": 1, "propose": {"command": {"domain_clone": {"clones": [{}] * 10000}}}}
+    cluster.put_file(follower, "/run/request", json.dumps(request) + "\n")
+
+    def peak_mib_after(clients):
+        send = f"{cluster.lab.build}/tests/lab/ctl_poke {UNKNOWN_TOKEN} </run/request"
+        replies = cluster.lab.exec(follower, ["sh", "-c", f"{send} & " * clients + "wait"]).stdout
+        assert replies.count("cannot catch up") == clients, replies
+        return int(cluster.lab.exec(follower, ["grep", "VmHWM", status]).stdout.split()[1]) / 1024
+
+    with dropped(cluster, follower, [f"ip saddr {host_address(leader)} tcp sport {CLUSTERD_PORT}"]):
+        with_one = peak_mib_after(1)
+        assert peak_mib_after(30) - with_one < 32
