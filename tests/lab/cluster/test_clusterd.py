@@ -52,18 +52,18 @@ def spoil(cluster, host):
 
 
 def test_minority_reports_no_quorum_and_keeps_last_state(cluster):
-    cluster.ctl("pool", "create", "before", "dir:/srv")
+    cluster.ctl("pool", "create", "before", "dir:/var/lib/gantry")
     wait_pools(cluster, "hostC", "before")
     cluster.lab.cut("hostC")
     wait_until("hostC is alone", lambda: not status(cluster, "hostC").get("quorate"), 30)
     began = time.monotonic()
-    refused = cluster.ctl("pool", "create", "lost", "dir:/srv", host="hostC", check=False)
+    refused = cluster.ctl("pool", "create", "lost", "dir:/var/lib/gantry", host="hostC", check=False)
     assert refused.returncode == Status.NO_QUORUM and time.monotonic() - began < patience(
         10
     ), "it is said at once, not when the patience of clusterctl is at its end"
     assert "no quorum: 1 of 3 voters is online (hostC); hostA, hostB are missing" in refused.stderr
     assert "before" in pool_names(cluster, "hostC")
-    cluster.ctl("pool", "create", "meanwhile", "dir:/srv", host="hostA")
+    cluster.ctl("pool", "create", "meanwhile", "dir:/var/lib/gantry", host="hostA")
     cluster.lab.heal()
     cluster.wait_synced()
     wait_pools(cluster, "hostC", "before", "meanwhile")
@@ -71,7 +71,7 @@ def test_minority_reports_no_quorum_and_keeps_last_state(cluster):
 
 
 def test_corrupt_log_is_recovered_from_other_members(cluster):
-    cluster.ctl("pool", "create", "kept", "dir:/srv")
+    cluster.ctl("pool", "create", "kept", "dir:/var/lib/gantry")
     cluster.lab.service("hostC", "stop", "clusterd")
     spoil(cluster, "hostC")
     cluster.lab.service("hostC", "start", "clusterd")
@@ -87,7 +87,7 @@ def test_member_with_lost_log_does_not_count_for_quorum(cluster):
     cluster.lab.cut("hostA")
     wait_until("hostA is alone", lambda: not status(cluster, "hostA").get("quorate"), 30)
     cluster.wait_synced(2, "hostB")
-    cluster.ctl("pool", "create", "precious", "dir:/srv", host="hostB")
+    cluster.ctl("pool", "create", "precious", "dir:/var/lib/gantry", host="hostB")
     cluster.lab.service("hostC", "stop", "clusterd")
     spoil(cluster, "hostC")
     cluster.lab.kill("hostB")
@@ -105,7 +105,7 @@ def test_member_with_lost_log_does_not_count_for_quorum(cluster):
 def test_hung_corosync_is_detected_and_does_not_block_cluster(cluster):
     cluster.lab.service("hostC", "pause", "corosync")
     try:
-        cluster.ctl("pool", "create", "others", "dir:/srv", host="hostA")
+        cluster.ctl("pool", "create", "others", "dir:/var/lib/gantry", host="hostA")
         wait_until("hostC notices", lambda: "hangs" in status(cluster, "hostC").get("log_state", ""), 60)
         assert (
             cluster.lab.service("hostC", "stop", "clusterd")["last_exit"] >= 0
@@ -169,7 +169,7 @@ def test_bridge_without_uplink_is_reported_and_fixed_at_agent_restart(cluster):
 def test_removed_host_leaves_cluster_and_can_rejoin(cluster):
     """With another address, which is how a host gets one."""
     address = "10.79.0.203"
-    cluster.ctl("pool", "create", "stays", "dir:/srv", host="hostA")
+    cluster.ctl("pool", "create", "stays", "dir:/var/lib/gantry", host="hostA")
     cluster.ctl("host", "delete", "hostC", host="hostA")
     wait_until("hostC knows", lambda: "not in cluster" in status(cluster, "hostC").get("log_state", ""), 60)
     cluster.wait_synced(2)

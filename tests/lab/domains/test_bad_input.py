@@ -134,7 +134,7 @@ def test_pool_add_rejects_unusable_target(cluster):
 
     wait_until("its hosts are named", lambda: "hostB: " in condition(), 30)
     cluster.ctl("pool", "delete", "wrong")
-    cluster.ctl("pool", "create", "wrong", "dir:/srv")
+    cluster.ctl("pool", "create", "wrong", "dir:/var/lib/gantry")
     assert "nosuch" not in condition()
     cluster.ctl("pool", "delete", "wrong")
 

@@ -103,7 +103,7 @@ def test_two_node_cluster_survives_power_loss_of_either_host(cluster, which):
     running, ticks = runs_alone(cluster, left, began)
     print(f"{which} {lost} lost: running after {running:.1f} s, first tick of its guest after {ticks:.1f} s")
     assert voters(cluster, left) == [left]
-    cluster.ctl("pool", "create", f"alone-{which}", "dir:/srv", host=left)
+    cluster.ctl("pool", "create", f"alone-{which}", "dir:/var/lib/gantry", host=left)
     assert cluster.host(lost, left)["state"] == "dead"
     # One confirmation is enough: the leader does not ask for another one.
     offs = [
@@ -155,7 +155,7 @@ class Writer(threading.Thread):
         for number in range(20):
             name = f"{self.host}-{number}".lower()
             try:
-                if self.cluster.ctl("pool", "create", name, "dir:/srv", host=self.host, check=False).returncode == 0:
+                if self.cluster.ctl("pool", "create", name, "dir:/var/lib/gantry", host=self.host, check=False).returncode == 0:
                     self.acknowledged.append(name)
             except LabError:
                 return  # the host is off
@@ -218,7 +218,7 @@ def test_two_node_split_leaves_exactly_one_survivor(cluster, cut):
     for writer in writers:
         writer.stop.set()
         writer.join(100)
-    cluster.ctl("pool", "create", f"after-{cut}".lower(), "dir:/srv", host=left)
+    cluster.ctl("pool", "create", f"after-{cut}".lower(), "dir:/var/lib/gantry", host=left)
     unite(cluster, left)
     cluster.switch_on(lost)
     wait_both_vote(cluster)
@@ -232,7 +232,7 @@ def test_two_node_split_leaves_exactly_one_survivor(cluster, cut):
 
 def test_one_of_two_hosts_booting_alone_needs_manual_fence_confirmation(cluster):
     """All power is lost, one host comes back: it may have slept through what the other did, and says so."""
-    cluster.ctl("pool", "create", "before-dark", "dir:/srv")
+    cluster.ctl("pool", "create", "before-dark", "dir:/var/lib/gantry")
     cluster.lab.kill(*cluster.lab.hosts)
     cluster.lab.on("hostB")
     output = wait_until(
@@ -244,7 +244,7 @@ def test_one_of_two_hosts_booting_alone_needs_manual_fence_confirmation(cluster)
         "1 of 2 voters is online (hostB); hostA is missing" in output
         and "clusterctl fence confirm hostA --yes" in output
     )
-    refused = cluster.ctl("pool", "create", "dark", "dir:/srv", host="hostB", check=False)
+    refused = cluster.ctl("pool", "create", "dark", "dir:/var/lib/gantry", host="hostB", check=False)
     assert_refused(refused, Status.NO_QUORUM, "fence confirm hostA")
     time.sleep(15)
     assert not voters(cluster, "hostB"), "it must not go on by itself"
@@ -255,7 +255,7 @@ def test_one_of_two_hosts_booting_alone_needs_manual_fence_confirmation(cluster)
     running, ticks = runs_alone(cluster, "hostB", began)
     print(f"confirmed: running after {running:.1f} s, tick after {ticks:.1f} s")
     assert "before-dark" in pools(cluster, "hostB")
-    cluster.ctl("pool", "create", "light", "dir:/srv", host="hostB")
+    cluster.ctl("pool", "create", "light", "dir:/var/lib/gantry", host="hostB")
     cluster.lab.on("hostA")
     wait_both_vote(cluster)
     wait_pools(cluster, "hostA", {"before-dark", "light"})
@@ -272,7 +272,7 @@ def test_two_node_cluster_blocks_without_fence_confirmation(cluster):
         60,
     )
     assert "hostB" in output and "clusterctl fence confirm hostB --yes" in output
-    refused = cluster.ctl("pool", "create", "unproven", "dir:/srv", host="hostA", check=False)
+    refused = cluster.ctl("pool", "create", "unproven", "dir:/var/lib/gantry", host="hostA", check=False)
     assert_refused(refused, Status.NO_QUORUM, "could not be confirmed dead")
     time.sleep(12)
     assert not voters(cluster, "hostA") and cluster.domain(GUEST, "hostA")["host"] == "hostB"
