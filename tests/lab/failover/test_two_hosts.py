@@ -155,7 +155,8 @@ class Writer(threading.Thread):
         for number in range(20):
             name = f"{self.host}-{number}".lower()
             try:
-                if self.cluster.ctl("pool", "create", name, "dir:/var/lib/gantry", host=self.host, check=False).returncode == 0:
+                create = ("pool", "create", name, "dir:/var/lib/gantry")
+                if self.cluster.ctl(*create, host=self.host, check=False).returncode == 0:
                     self.acknowledged.append(name)
             except LabError:
                 return  # the host is off
