@@ -261,9 +261,9 @@ def test_log_stays_writable_when_one_host_has_full_disk(cluster, small_disk, tmp
     wait_until("hostC says so", lambda: "disk" in status(cluster, "hostC").get("log_state", ""), 30)
     text = cluster.ctl("cluster", "status", host="hostC", check=False).stdout
     assert "full" in text, text
-    refused = cluster.ctl("pool", "create", "full", "dir:/var/lib/gantry", host="hostC", check=False)
+    refused = cluster.ctl("pool", "create", "full", "dir:/nosuch", "--force", host="hostC", check=False)
     assert_refused(refused, Status.UNAVAILABLE, "another host")
-    cluster.ctl("pool", "create", "others", "dir:/var/lib/gantry", host="hostA")
+    cluster.ctl("pool", "create", "others", "dir:/nosuch", "--force", host="hostA")
     assert int(status(cluster, "hostC")["commit_index"]) < int(
         status(cluster, "hostA")["commit_index"]
     ), "it takes no part any more"
