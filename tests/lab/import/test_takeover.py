@@ -629,7 +629,8 @@ def test_takeover_adopts_xen_logical_volumes(source, tmp_path):
         pytest.fail("this machine has no loop devices")
     group, cluster = f"takeover{os.getpid()}", source.cluster
     (tmp_path / "mib").write_text("64")
-    lvm = source.write(f"{HOME}/bin/lvm", f'#!/bin/sh\nexec "{LVM_STAND_IN}" {tmp_path} "$@"\n')
+    stand_in = shutil.copy(LVM_STAND_IN, tmp_path)  # the source has its own /var, which may hide this tree
+    lvm = source.write(f"{HOME}/bin/lvm", f'#!/bin/sh\nexec "{stand_in}" {tmp_path} "$@"\n')
     lvm.chmod(0o755)
     shutil.copy(lvm, tmp_path / "lvm")
     for host in cluster.hosts:
