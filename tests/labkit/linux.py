@@ -35,6 +35,13 @@ def patience(seconds):
     return seconds * (1 + min(os.getloadavg()[0] / os.cpu_count(), 4))
 
 
+def tsc_khz():
+    """The frequency of this machine's TSC in kHz. On x86, Linux reports twice the value in MHz as "bogomips"."""
+    with open("/proc/cpuinfo", encoding="ascii", errors="replace") as cpuinfo:
+        line = next(line for line in cpuinfo if line.startswith("bogomips"))
+    return round(float(line.partition(":")[2]) * 1000 / 2)
+
+
 def _check(result, what):
     if result != 0:
         code = ctypes.get_errno()

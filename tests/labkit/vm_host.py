@@ -164,7 +164,9 @@ class VmHost(Host):
         argv += ["-serial", "chardev:console"]
         argv += ["-qmp", f"unix:{self.state / 'qmp.sock'},server,wait=off"]
         argv += ["-kernel", str(self.files / "vm.kernel"), "-initrd", str(self.files / "vm.initrd")]
-        argv += ["-append", HOST_OPTIONS]
+        # The host has this machine's TSC. Linux would calibrate it against the emulated PIT; if QEMU is descheduled
+        # meanwhile, the host's clock can run several times too fast.
+        argv += ["-append", f"{HOST_OPTIONS} tsc_early_khz={linux.tsc_khz()}"]
         argv += ["-drive", f"file={self.state / 'disk.img'},format=raw,if=virtio,cache=unsafe,discard=unmap"]
         root = (self.state / VM_ROOT).resolve() if (self.state / VM_ROOT).exists() else "/"
         argv += ["-virtfs", f"local,path={root},mount_tag=machine,security_model=none,readonly=on,multidevs=remap"]

@@ -11,6 +11,20 @@ from labkit.layout import SAN_PORTALS, SAN_TARGET
 GUEST = "10.80.0.50"
 
 
+def test_clocks_of_hosts_run_at_the_rate_of_the_machine(cluster):
+    def sample(host):
+        """The host's uptime, between two readings of this machine's clock; in seconds."""
+        before = time.monotonic()
+        uptime = float(cluster.lab.exec(host, ["cat", "/proc/uptime"]).stdout.split()[0])
+        return before, uptime, time.monotonic()
+
+    first = {host: sample(host) for host in cluster.lab.hosts}
+    time.sleep(10)
+    for host, (first_before, first_uptime, first_after) in first.items():
+        before, uptime, after = sample(host)
+        assert 0.99 * (before - first_after) <= uptime - first_uptime <= 1.01 * (after - first_before), host
+
+
 def test_multipath_survives_path_loss(cluster, disk):
     lab = cluster.lab
     lab.san("portal", number=2, up=False)
