@@ -17,6 +17,8 @@
 #include "lib/pb/pb.h"
 #include "lib/rpc/rpc_call.h"
 
+static void handle_api_request(struct api_client *client, Gantry__CtlMessage *m);
+
 /* ---- A worker follows the reports of the other hosts only while its clients need them (soft_state.h). So the first
  * such request waits a moment, until the member has sent them. */
 
@@ -49,7 +51,7 @@ static void resume_deferred_requests(struct api_client *client)
 		Gantry__CtlMessage *m = client->held[0];
 
 		pb_array_remove(&client->held, &client->n_held, 0);
-		api__handle_request(client, m);
+		handle_api_request(client, m);
 	}
 }
 
@@ -337,8 +339,9 @@ static void on_request_scheduled(void *data, Gantry__CtlMessage *m, const struct
 	if (client->closing)
 		gantry__ctl_message__free_unpacked(m, NULL);
 	else if (remote_request_denial_reason(client, m) ||
-		 (!api__defer_until_caught_up(client, m, frame) && !defer_until_host_reports_arrive(client, m)))
-		api__handle_request(client, m);
+		 (!api__defer_until_caught_up(client, m, frame, handle_api_request) &&
+		  !defer_until_host_reports_arrive(client, m)))
+		handle_api_request(client, m);
 }
 
 static void on_api_client_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -374,7 +377,7 @@ static void authorize_and_dispatch_request(struct api_client *client, Gantry__Ct
 		dispatch_api_request(client, m);
 }
 
-void api__handle_request(struct api_client *client, Gantry__CtlMessage *m)
+static void handle_api_request(struct api_client *client, Gantry__CtlMessage *m)
 {
 	const char *why = remote_request_denial_reason(client, m);
 

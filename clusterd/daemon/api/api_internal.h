@@ -105,12 +105,18 @@ struct api_repository;
 struct api_transfers;
 struct api_usage;
 
+struct api_client;
+
+/* Takes ownership of the request. */
+typedef void api_request_handler(struct api_client *client, Gantry__CtlMessage *m);
+
 /* A request that waits until this host has caught up with the leader. */
 struct api_read_wait {
 	struct buf packed; /* the request as it was received (request_queue.h says why); empty: none */
 	enum { READ_INDEX_UNUSED, READ_INDEX_NEEDED, READ_INDEX_REQUESTED, READ_INDEX_KNOWN } state;
 	uint64_t index; /* the leader's commit index */
 	uint64_t deadline_ms;
+	api_request_handler *resume;
 };
 
 struct api_client {
@@ -222,15 +228,12 @@ struct api_factor_user {
 	uint64_t challenge_ms;
 };
 
-/* ---- api.c */
-/* Checks and handles a request, and frees it. */
-void api__handle_request(struct api_client *client, Gantry__CtlMessage *m);
-
 /* ---- api_read_barrier.c */
 /* Returns true, and takes ownership of the request, if it has to wait until this host has caught up with the leader.
- * The client is not read until api__handle_request() gets the request, which takes 4 s at most.
+ * The client is not read until `resume` gets the request, which takes 4 s at most.
  * frame: what the request was unpacked from; borrowed. */
-bool api__defer_until_caught_up(struct api_client *client, Gantry__CtlMessage *m, const struct frame *frame);
+bool api__defer_until_caught_up(struct api_client *client, Gantry__CtlMessage *m, const struct frame *frame,
+				api_request_handler *resume);
 
 /* ---- api_forward.c */
 /* Returns whether this host is a worker, and the request is a user's. */

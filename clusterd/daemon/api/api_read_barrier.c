@@ -60,7 +60,7 @@ static void resume_waiting_requests(struct api *api)
 		c->read_wait = (struct api_read_wait){0};
 		c->state_may_lag = !has_caught_up(api, &wait);
 		rpc_conn_pause_reading(c->conn, false);
-		api__handle_request(c, gantry__ctl_message__unpack(NULL, wait.packed.len, wait.packed.data));
+		wait.resume(c, gantry__ctl_message__unpack(NULL, wait.packed.len, wait.packed.data));
 		buf_free(&wait.packed);
 	}
 }
@@ -144,7 +144,8 @@ static void on_read_barrier_timer(uv_timer_t *timer)
 	}
 }
 
-bool api__defer_until_caught_up(struct api_client *client, Gantry__CtlMessage *m, const struct frame *frame)
+bool api__defer_until_caught_up(struct api_client *client, Gantry__CtlMessage *m, const struct frame *frame,
+				api_request_handler *resume)
 {
 	struct api *api = client->api;
 
@@ -164,8 +165,8 @@ bool api__defer_until_caught_up(struct api_client *client, Gantry__CtlMessage *m
 		uv_timer_start(&api->read_barrier->timer, on_read_barrier_timer, 0, POLL_MS);
 		api->pending++;
 	}
-	client->read_wait =
-		(struct api_read_wait){.state = READ_INDEX_NEEDED, .deadline_ms = uv_now(api->loop) + WAIT_MS};
+	client->read_wait = (struct api_read_wait){
+		.state = READ_INDEX_NEEDED, .deadline_ms = uv_now(api->loop) + WAIT_MS, .resume = resume};
 	buf_append(&client->read_wait.packed, frame->payload, frame->len);
 	gantry__ctl_message__free_unpacked(m, NULL);
 	rpc_conn_pause_reading(client->conn, true);
