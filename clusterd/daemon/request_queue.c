@@ -12,7 +12,7 @@ struct queued_request {
 	struct queued_request *next;
 	void *client;
 	char *token;
-	struct buf packed;
+	struct parked_request parked;
 	uint64_t round;
 };
 
@@ -24,21 +24,25 @@ struct request_queue {
 	uint64_t used_us;	      /* of the time slice */
 };
 
+struct parked_request request_park(Gantry__CtlMessage *request, const struct frame *frame)
+{
+	struct parked_request parked = {0};
+
+	buf_append(&parked.packed, frame->payload, frame->len);
+	gantry__ctl_message__free_unpacked(request, NULL);
+	return parked;
+}
+
+Gantry__CtlMessage *request_unpack_parked(const struct parked_request *parked)
+{
+	return gantry__ctl_message__unpack(NULL, parked->packed.len, parked->packed.data);
+}
+
 static void free_queued_request(struct queued_request *r)
 {
 	free(r->token);
-	buf_free(&r->packed);
+	buf_free(&r->parked.packed);
 	free(r);
-}
-
-/* m: NULL if the request has waited, and has to be unpacked again. */
-static void handle_in_time_slice(struct request_queue *q, void *client, Gantry__CtlMessage *m,
-				 const struct frame *frame)
-{
-	uint64_t began_us = clock_monotonic_us();
-
-	q->handle(client, m ?: gantry__ctl_message__unpack(NULL, frame->len, frame->payload), frame, !m);
-	q->used_us += clock_monotonic_us() - began_us;
 }
 
 static void begin_time_slice(uv_idle_t *idle)
@@ -47,10 +51,13 @@ static void begin_time_slice(uv_idle_t *idle)
 
 	for (q->used_us = 0; q->first && q->used_us < SLICE_US;) {
 		struct queued_request *r = q->first;
+		const struct frame frame = {FRAME_CTL, r->parked.packed.data, r->parked.packed.len};
+		const uint64_t began_us = clock_monotonic_us();
 
 		q->first = r->next;
 		q->round = r->round;
-		handle_in_time_slice(q, r->client, NULL, &(struct frame){FRAME_CTL, r->packed.data, r->packed.len});
+		q->handle(r->client, request_unpack_parked(&r->parked), &frame, true);
+		q->used_us += clock_monotonic_us() - began_us;
 		free_queued_request(r);
 	}
 	if (!q->first)
@@ -86,7 +93,10 @@ bool request_queue_submit(struct request_queue *q, void *client, Gantry__CtlMess
 	struct queued_request **at = &q->first, *r;
 
 	if (*request->credential ? !q->first && q->used_us < SLICE_US : !preceding) {
-		handle_in_time_slice(q, client, request, frame);
+		const uint64_t began_us = clock_monotonic_us();
+
+		q->handle(client, request, frame, false);
+		q->used_us += clock_monotonic_us() - began_us;
 		return false;
 	}
 	while (*at && (*at)->round <= round)
@@ -94,8 +104,7 @@ bool request_queue_submit(struct request_queue *q, void *client, Gantry__CtlMess
 	r = mem_alloc(sizeof(*r));
 	*r = (struct queued_request){
 		.next = *at, .client = client, .token = str_dup(request->credential), .round = round};
-	buf_append(&r->packed, frame->payload, frame->len);
-	gantry__ctl_message__free_unpacked(request, NULL);
+	r->parked = request_park(request, frame);
 	*at = r;
 	uv_idle_start(&q->idle, begin_time_slice);
 	return true;

@@ -33,12 +33,14 @@ static bool request_needs_host_reports(const struct api_client *client, const Ga
 }
 
 /* Returns true, and takes ownership of the request, if it has to wait for them. */
-static bool defer_until_host_reports_arrive(struct api_client *client, Gantry__CtlMessage *m)
+static bool defer_until_host_reports_arrive(struct api_client *client, Gantry__CtlMessage *m, const struct frame *frame)
 {
 	if (!request_needs_host_reports(client, m) || api__subscribe_host_reports(client->api) ||
 	    client->n_held == LIMIT_API_REQUESTS)
 		return false;
-	PB_APPEND(client, held, m);
+	if (!client->held)
+		client->held = mem_alloc(LIMIT_API_REQUESTS * sizeof(*client->held));
+	client->held[client->n_held++] = request_park(m, frame);
 	return true;
 }
 
@@ -48,9 +50,10 @@ static void resume_deferred_requests(struct api_client *client)
 	if (!client->n_held || !api__subscribe_host_reports(client->api))
 		return;
 	while (client->n_held && !client->closing) {
-		Gantry__CtlMessage *m = client->held[0];
+		Gantry__CtlMessage *m = request_unpack_parked(&client->held[0]);
 
-		pb_array_remove(&client->held, &client->n_held, 0);
+		buf_free(&client->held[0].packed);
+		memmove(client->held, client->held + 1, --client->n_held * sizeof(*client->held));
 		handle_api_request(client, m);
 	}
 }
@@ -58,9 +61,9 @@ static void resume_deferred_requests(struct api_client *client)
 static void free_deferred_requests(struct api_client *client)
 {
 	while (client->n_held)
-		PB_REMOVE(client, held, client->n_held - 1);
+		buf_free(&client->held[--client->n_held].packed);
 	free(client->held);
-	buf_free(&client->read_wait.packed);
+	buf_free(&client->read_wait.parked.packed);
 }
 
 /* ---- clients */
@@ -340,7 +343,7 @@ static void on_request_scheduled(void *data, Gantry__CtlMessage *m, const struct
 		gantry__ctl_message__free_unpacked(m, NULL);
 	else if (remote_request_denial_reason(client, m) ||
 		 (!api__defer_until_caught_up(client, m, frame, handle_api_request) &&
-		  !defer_until_host_reports_arrive(client, m)))
+		  !defer_until_host_reports_arrive(client, m, frame)))
 		handle_api_request(client, m);
 }
 

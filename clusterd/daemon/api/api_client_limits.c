@@ -43,7 +43,7 @@ static void end_client_session(struct api_client *client, const char *why)
 	api__firewall_cancel_query(client->firewall);
 	*client->token = '\0';
 	set_api_client_limits(client);
-	if (client->n_requests || client->read_wait.packed.len)
+	if (client->n_requests || client->read_wait.parked.packed.len)
 		return;
 	client->closing = true;
 	rpc_conn_close(client->conn, why);

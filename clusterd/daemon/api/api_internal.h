@@ -47,6 +47,7 @@
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/daemon/api/api.h"
 #include "clusterd/daemon/auth/join_tokens.h"
+#include "clusterd/daemon/request_queue.h"
 #include "lib/base/limits.h"
 #include "lib/base/uuid.h"
 #include "lib/base/credential.h"
@@ -112,7 +113,7 @@ typedef void api_request_handler(struct api_client *client, Gantry__CtlMessage *
 
 /* A request that waits until this host has caught up with the leader. */
 struct api_read_wait {
-	struct buf packed; /* the request as it was received (request_queue.h says why); empty: none */
+	struct parked_request parked;
 	enum { READ_INDEX_UNUSED, READ_INDEX_NEEDED, READ_INDEX_REQUESTED, READ_INDEX_KNOWN } state;
 	uint64_t index; /* the leader's commit index */
 	uint64_t deadline_ms;
@@ -141,7 +142,7 @@ struct api_client {
 	size_t n_requests;
 	struct api_watch *watches;
 	size_t n_watches;
-	Gantry__CtlMessage **held; /* requests that wait for the reports of all hosts */
+	struct parked_request *held; /* requests that wait for the reports of all hosts */
 	size_t n_held;
 	struct api_read_wait read_wait;
 	bool state_may_lag;   /* this host could not catch up for the current request */

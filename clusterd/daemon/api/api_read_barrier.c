@@ -54,14 +54,14 @@ static void resume_waiting_requests(struct api *api)
 		struct api_read_wait wait = c->read_wait;
 
 		next = c->next;
-		if (c->closing || !wait.packed.len ||
+		if (c->closing || !wait.parked.packed.len ||
 		    (!has_caught_up(api, &wait) && uv_now(api->loop) < wait.deadline_ms))
 			continue;
 		c->read_wait = (struct api_read_wait){0};
 		c->state_may_lag = !has_caught_up(api, &wait);
 		rpc_conn_pause_reading(c->conn, false);
-		wait.resume(c, gantry__ctl_message__unpack(NULL, wait.packed.len, wait.packed.data));
-		buf_free(&wait.packed);
+		wait.resume(c, request_unpack_parked(&wait.parked));
+		buf_free(&wait.parked.packed);
 	}
 }
 
@@ -111,7 +111,7 @@ static size_t count_waiting_requests(const struct api *api, bool only_unasked)
 
 	for (const struct api_client *c = api->clients; c; c = c->next)
 		n += !c->closing &&
-		     (only_unasked ? c->read_wait.state == READ_INDEX_NEEDED : c->read_wait.packed.len > 0);
+		     (only_unasked ? c->read_wait.state == READ_INDEX_NEEDED : c->read_wait.parked.packed.len > 0);
 	return n;
 }
 
@@ -153,7 +153,7 @@ bool api__defer_until_caught_up(struct api_client *client, Gantry__CtlMessage *m
 	if (api->config.worker || !api->tls || !api__authentication_needs_newest_state(client, m) ||
 	    !known_leader(api) || is_own_host(api, known_leader(api)) || !api->ops.is_current(api->data))
 		return false;
-	if (client->read_wait.packed.len || count_waiting_requests(api, false) >= WAITING_MAX) {
+	if (client->read_wait.parked.packed.len || count_waiting_requests(api, false) >= WAITING_MAX) {
 		client->state_may_lag = true;
 		return false;
 	}
@@ -167,8 +167,7 @@ bool api__defer_until_caught_up(struct api_client *client, Gantry__CtlMessage *m
 	}
 	client->read_wait = (struct api_read_wait){
 		.state = READ_INDEX_NEEDED, .deadline_ms = uv_now(api->loop) + WAIT_MS, .resume = resume};
-	buf_append(&client->read_wait.packed, frame->payload, frame->len);
-	gantry__ctl_message__free_unpacked(m, NULL);
+	client->read_wait.parked = request_park(m, frame);
 	rpc_conn_pause_reading(client->conn, true);
 	return true;
 }

@@ -1,4 +1,6 @@
 /* clusterd's API: rights, completed requests, hidden secrets, answers. */
+#include <malloc.h>
+
 #include "clusterd/core/model/model_internal.h"
 #include "lib/rpc/cluster_backup_file.h"
 #include "tests/unit/clusterd_api_fixture.h"
@@ -276,6 +278,29 @@ static void test_worker_delays_cluster_state_query_until_it_has_host_status(void
 	api_host_reports_changed(w.api);
 	assert_int_equal(next_reply(&c[0])->model->n_soft, 1);
 	drop_client(&c[0]);
+}
+
+/* Each request is 20 KB long and takes megabytes once it is unpacked. (ASan's allocator reports no usage.) */
+static void test_requests_that_wait_for_host_reports_stay_packed(void **state)
+{
+	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
+	Gantry__CtlStatusRequest status = GANTRY__CTL_STATUS_REQUEST__INIT;
+	size_t used_before;
+	struct client c;
+
+	request.spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
+	for (size_t i = 0; i < 10000; i++)
+		PB_APPEND(request.spec, disks, PB_NEW(Gantry__Disk, gantry__disk__init));
+	w.awaits_table = true;
+	open_unix(&c);
+	used_before = mallinfo2().uordblks;
+	for (uint64_t id = 1; id <= 30; id++)
+		REQUEST(&c, id, PLAN_REQUEST, plan_request, &request);
+	REQUEST(&c, 31, STATUS_REQUEST, status_request, &status);
+	assert_int_equal(next_reply(&c)->id, 31);
+	assert_in_range(mallinfo2().uordblks, 0, used_before + (4 << 20));
+	drop_client(&c);
+	gantry__domain_spec__free_unpacked(request.spec, NULL);
 }
 
 static void test_cluster_state_reply_omits_secrets(void **state)
@@ -695,6 +720,7 @@ int main(int argc, char **argv)
 		T(test_client_disconnect_before_reply_is_harmless),
 		T(test_concurrent_requests_per_client_are_limited),
 		T(test_worker_delays_cluster_state_query_until_it_has_host_status),
+		T(test_requests_that_wait_for_host_reports_stay_packed),
 		T(test_cluster_state_reply_omits_secrets),
 		T(test_passwords_are_returned_only_for_requested_domain),
 		T(test_client_without_paging_gets_cluster_too_large_error),
