@@ -32,6 +32,9 @@ agents it reads options from standard input, one a line. It needs *sg_persist*(8
 *reserve=1*
 	With *keep*: create the reservation if it is missing.
 
+*defer=1*
+	With *clear*: examine the disk, but fail instead of removing anything.
+
 *elsewhere=*_REASON_
 	Set by the cluster if the host can also write to other storage. The agent then fails with this reason,
 	because it could not confirm anything.
@@ -45,7 +48,10 @@ agents it reads options from standard input, one a line. It needs *sg_persist*(8
 	Failure; stderr has the reason.
 
 *2*
-	For *status*: all disks refuse the host. For *keep*: no path of this host has its key.
+	For *status*: all disks refuse the host. For *keep* and *clear*: no path of this host has its key.
+
+*3*
+	For *keep* and *clear*: as 2, and the disk is reserved, so it refuses this host's writes.
 
 # EXAMPLE
 

@@ -10,6 +10,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/base/subprocess.h"
+#include "lib/pb/pb.h"
 
 #define POLL_MS 10000
 #define RETRY_MS 1000	 /* while there is an error */
@@ -18,6 +19,7 @@
 /* fence_pool waits longer than this (COMES_S) for a key that may be on its way. */
 #define MISSED_FOR_MS (DEADLINE_HEARD_MS + 2 * FRESH_MS)
 #define EXIT_GONE 2
+#define EXIT_GONE_AND_RESERVED 3
 
 enum disk_keys__action { KEEP, REGISTER, CLEAR };
 
@@ -25,18 +27,27 @@ struct disk_key {
 	struct disk_key *next;
 	struct agent *agent;
 	char *pool;
-	bool unwanted, running, missing;
+	bool in_goals, wanted; /* the pool exists; a fence device uses it */
+	bool running, cleared, missing, writes_refused;
 	enum disk_keys__action action; /* the last action */
+	uint64_t accepted_ms;	       /* since when the cluster has kept this host as a member; 0: it does not */
 	uint64_t check_ms,
 		missed_ms; /* missed_ms: since when the key is missing; 0: it is there, or that is not known */
 };
 
-static struct disk_key *find_or_add_scsi_fence_key(struct agent *a, const char *pool)
+static struct disk_key *find_scsi_fence_key(const struct agent *a, const char *pool)
 {
 	struct disk_key *k = a->disk_keys;
 
 	while (k && strcmp(k->pool, pool) != 0)
 		k = k->next;
+	return k;
+}
+
+static struct disk_key *find_or_add_scsi_fence_key(struct agent *a, const char *pool)
+{
+	struct disk_key *k = find_scsi_fence_key(a, pool);
+
 	if (k)
 		return k;
 	k = mem_alloc(sizeof(*k));
@@ -58,13 +69,6 @@ static void free_scsi_fence_key(struct disk_key *k)
 	free(k);
 }
 
-static void mark_scsi_fence_key_missing(struct disk_key *k, uint64_t now)
-{
-	if (k->missed_ms == 0)
-		k->missed_ms = now;
-	k->missing = true;
-}
-
 static void on_scsi_fence_key_helper_exit(void *data, const struct subprocess_result *result)
 {
 	struct disk_key *k = data;
@@ -73,28 +77,31 @@ static void on_scsi_fence_key_helper_exit(void *data, const struct subprocess_re
 
 	k->running = false;
 	k->check_ms = now + RETRY_MS;
-	if (k->action == CLEAR) {
-		free_scsi_fence_key(k);
-	} else if (result->rc == 0 && result->exit_status == EXIT_GONE) {
-		mark_scsi_fence_key_missing(k, now);
+	if (result->rc == 0 && (result->exit_status == EXIT_GONE || result->exit_status == EXIT_GONE_AND_RESERVED)) {
+		k->missed_ms = k->missed_ms ?: now;
+		k->missing = true;
+		k->writes_refused = result->exit_status == EXIT_GONE_AND_RESERVED;
 	} else if (subprocess_check_exit(result, "fence_pool", &err) < 0) {
 		log_debug("the key on the disk of pool %s: %s", k->pool, err.text);
 	} else if (k->action == REGISTER) {
 		log_notice("pool %s: this host's key is registered on the disk", k->pool);
 	} else {
-		k->missing = false;
+		k->cleared = k->action == CLEAR;
+		k->missing = k->writes_refused = false;
 		k->missed_ms = 0;
 		k->check_ms = now + POLL_MS;
 	}
 }
 
-static void run_scsi_fence_key_helper(struct disk_key *k)
+static void run_scsi_fence_key_helper(struct disk_key *k, uint64_t now)
 {
 	static const char *const verbs[] = {[KEEP] = "keep", [REGISTER] = "register", [CLEAR] = "clear"};
 	static const char *const argv[] = {"fence_pool", NULL};
 	const struct agent *a = k->agent;
-	_cleanup_free_ char *text = str_printf("action=%s\npool=%s\nplug=%s\nreserve=%s\n", verbs[k->action], k->pool,
-					       a->host.conf.name, a->host.goals->disk_reserved ? "1" : "");
+	const bool goals_may_be_stale = now < k->accepted_ms + MISSED_FOR_MS;
+	_cleanup_free_ char *text =
+		str_printf("action=%s\npool=%s\nplug=%s\nreserve=%s\ndefer=%s\n", verbs[k->action], k->pool,
+			   a->host.conf.name, a->host.goals->disk_reserved ? "1" : "", goals_may_be_stale ? "1" : "");
 	const struct subprocess_options options = {.argv = argv, .stdin_text = text, .timeout_ms = PROGRAM_MS};
 	struct err err;
 
@@ -119,17 +126,21 @@ static void reconcile_scsi_fence_key(struct disk_key *k, uint64_t now)
 {
 	bool accepted = k->agent->selffence.ever_quorate && now < k->agent->selffence.last_quorate_ms + FRESH_MS;
 
+	k->accepted_ms = accepted ? k->accepted_ms ?: now : 0;
 	if (!accepted)
 		k->missed_ms = 0;
-	if (!accepted || k->running || now < k->check_ms)
+	if (k->wanted)
+		k->cleared = false;
+	if (k->action == (k->wanted ? CLEAR : KEEP)) /* the goal has changed */
+		k->check_ms = now;
+	if (!accepted || k->running || k->cleared || now < k->check_ms)
 		return;
-	k->action = k->unwanted ? CLEAR : KEEP;
-	if (k->action == KEEP && k->missed_ms != 0 && now >= k->missed_ms + MISSED_FOR_MS &&
-	    !has_stale_qemu(k->agent)) {
+	k->action = k->wanted ? KEEP : CLEAR;
+	if (k->missed_ms != 0 && now >= k->missed_ms + MISSED_FOR_MS && !has_stale_qemu(k->agent)) {
 		k->action = REGISTER;
 		k->missed_ms = 0;
 	}
-	run_scsi_fence_key_helper(k);
+	run_scsi_fence_key_helper(k, now);
 }
 
 void fence_keys_update_scsi_reservations(struct agent *a)
@@ -141,15 +152,35 @@ void fence_keys_update_scsi_reservations(struct agent *a)
 	if (!goals)
 		return;
 	for (struct disk_key *k = a->disk_keys; k; k = k->next)
-		k->unwanted = true;
+		k->in_goals = k->wanted = false;
+	for (size_t i = 0; i < goals->n_pools; i++)
+		if (goals->pools[i]->lun[0] != '\0')
+			find_or_add_scsi_fence_key(a, goals->pools[i]->name)->in_goals = true;
 	for (size_t i = 0; i < goals->n_disk_fences; i++)
-		find_or_add_scsi_fence_key(a, goals->disk_fences[i])->unwanted = false;
-	for (struct disk_key *k = a->disk_keys; k; k = k->next) {
+		find_or_add_scsi_fence_key(a, goals->disk_fences[i])->wanted = true;
+	for (struct disk_key *k = a->disk_keys, *next; k; k = next) {
+		next = k->next;
+		if (!k->in_goals && !k->wanted) {
+			if (!k->running)
+				free_scsi_fence_key(k);
+			continue;
+		}
 		reconcile_scsi_fence_key(k, now);
-		if (k->missing && !k->unwanted && !missing)
+		if (((k->missing && k->wanted) || k->writes_refused) && !missing)
 			missing = str_printf(
 				"the disk of pool %s does not have this host's key, and may refuse its writes",
 				k->pool);
 	}
 	host_condition_set(&a->host, CONDITION(HOST_FENCE_KEY_MISSING), missing);
+}
+
+void fence_keys_amend_pool_report(const struct agent *a, Gantry__PoolReport *report)
+{
+	const struct disk_key *k = find_scsi_fence_key(a, report->name);
+
+	if (!k || !k->writes_refused || !report->ok)
+		return;
+	report->ok = false;
+	pb_set_string(&report->reason, "its disk has a SCSI reservation, and refuses this host's writes until the host "
+				       "has registered its key again; see 'clusterctl cluster verify'");
 }

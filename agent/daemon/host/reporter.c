@@ -19,6 +19,7 @@
 #include "agent/daemon/guest/domain_live_restore.h"
 #include "agent/daemon/guest/domain_mirror.h"
 #include "agent/daemon/guest/domain_save.h"
+#include "agent/daemon/host/fence_keys.h"
 #include "agent/daemon/host/host_bridge.h"
 #include "agent/daemon/host/host_info.h"
 #include "agent/daemon/host/host_isolation.h"
@@ -238,6 +239,7 @@ static void report_storage_pools(const struct agent *a, Gantry__AgentReport *rep
 		if (!changing)
 			pool->capacity_bytes = pool->free_bytes = 0;
 		pb_set_string_array(&pool->servers, &pool->n_servers, NULL, 0); /* each host finds them itself */
+		fence_keys_amend_pool_report(a, pool);
 		PB_APPEND(report, pools, pool);
 	}
 }

@@ -9,6 +9,9 @@ from labkit.cluster import STORE, wait_until
 from labkit.layout import SAN_PORTALS, SAN_TARGET, host_address
 from labkit.vm_lab import wait_pool
 
+PATH = f"/dev/disk/by-path/ip-{SAN_PORTALS[0]}:3260-iscsi-{SAN_TARGET}-lun-{LUN}"
+LAST_BLOCK = (512 << 20) // 4096 - 1  # behind the last extent of the volume group
+
 
 def send_to_console(cluster, guest, command):
     cluster.lab.exec(cluster.any_host(), ["clusterctl", "console", guest], input=f"{command}\n", timeout=120)
@@ -101,6 +104,37 @@ def test_pool_activates_when_iscsi_target_appears_after_boot(cluster, san):
     wait_pool(cluster, san)
 
 
+def persist(cluster, host, *args):
+    for _ in range(3):  # a unit attention fails one command
+        done = cluster.lab.exec(host, ["sg_persist", "--no-inquiry", *args, PATH], check=False)
+        if done.returncode == 0:
+            return done.stdout
+    raise AssertionError(done.stderr)
+
+
+def can_write(cluster, host):
+    write = ["dd", "if=/dev/zero", f"of={PATH}", "bs=4096", f"seek={LAST_BLOCK}", "count=1", "oflag=direct"]
+    return cluster.lab.exec(host, write, check=False).returncode == 0
+
+
+def wait_unreserved(cluster, host):
+    has_no_keys = lambda: "NO registered" in persist(cluster, host, "--in", "--read-keys")  # noqa: E731
+    wait_until("the disk has no keys, and so no reservation", has_no_keys, 60, 1)
+
+
+def test_reservation_that_no_fence_device_uses_is_removed(cluster, san):
+    """As if all hosts that had a key were switched off before they could remove it."""
+    key = "0x47" + "a" * 14
+    persist(cluster, "hostA", "--out", "--register-ignore", f"--param-sark={key}")
+    persist(cluster, "hostA", "--out", "--reserve", "--prout-type=7", f"--param-rk={key}")
+    assert not can_write(cluster, "hostC")
+    cluster.lab.service("hostC", "restart", "agent")
+    wait_until("the pool is unusable there", lambda: "SCSI reservation" in condition(cluster), 60, 0.5)
+    wait_pool(cluster, san)
+    assert can_write(cluster, "hostC")
+    wait_unreserved(cluster, "hostB")
+
+
 def cut_off(cluster, host):
     """From the other hosts, and not from the SAN."""
     others = ", ".join(host_address(other) for other in cluster.lab.hosts if other != host)
@@ -139,3 +173,5 @@ def test_host_is_fenced_by_scsi_reservation(cluster, san, guest):
     device = ["fence", "set", home, "fence_lab", f"ip={STORE}", "ipport=6230", f"plug={home}"]
     wait_until("it has its switch back", lambda: cluster.ctl(*device, check=False).returncode == 0, 180, 2)
     wait_pool(cluster, san)
+    assert can_write(cluster, home)
+    wait_unreserved(cluster, client_host)
