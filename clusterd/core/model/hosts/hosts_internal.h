@@ -42,6 +42,9 @@ const Gantry__Host *model__find_host_using_fence_pool(const struct model *m, con
 /* Returns whether the disks of its pools keep the host out. They would accept its writes again without the fence
  * device. */
 bool model__is_host_disk_fenced(const Gantry__Host *h);
+/* STATUS_CONSTRAINT: the host is being fenced, and the command drops a pool of its devices. The agents would clear that
+ * disk while the running attempt confirms the fencing. */
+int model__check_disk_fence_kept(struct model_apply *a, const Gantry__Host *h, const Gantry__CmdFenceSet *c);
 /* Checks the pools of a fence device that fences by disk. STATUS_BAD_DATA: it names none; STATUS_NO_SUCH: one is
  * unknown; STATUS_CONSTRAINT: one is not on iSCSI. */
 int model__check_disk_fence(struct model_apply *a, const Gantry__Host *h, const Gantry__FenceDevice *d);

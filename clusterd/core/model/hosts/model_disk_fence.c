@@ -27,13 +27,35 @@ static bool comma_list_has_name(const char *names, const char *name)
 	return false;
 }
 
+static bool any_device_uses_pool(Gantry__FenceDevice *const *devices, size_t n, const char *pool)
+{
+	for (size_t i = 0; i < n; i++)
+		if (comma_list_has_name(pools_of_fence_device(devices[i]), pool))
+			return true;
+	return false;
+}
+
 const Gantry__Host *model__find_host_using_fence_pool(const struct model *m, const char *pool)
 {
 	for (size_t i = 0; i < m->state->n_hosts; i++)
-		for (size_t j = 0; j < m->state->hosts[i]->n_fence; j++)
-			if (comma_list_has_name(pools_of_fence_device(m->state->hosts[i]->fence[j]), pool))
-				return m->state->hosts[i];
+		if (any_device_uses_pool(m->state->hosts[i]->fence, m->state->hosts[i]->n_fence, pool))
+			return m->state->hosts[i];
 	return NULL;
+}
+
+int model__check_disk_fence_kept(struct model_apply *a, const Gantry__Host *h, const Gantry__CmdFenceSet *c)
+{
+	for (size_t i = 0; h->state == HOST(FENCING) && i < a->m->state->n_pools; i++) {
+		const char *pool = a->m->state->pools[i]->name;
+
+		if (any_device_uses_pool(h->fence, h->n_fence, pool) &&
+		    !any_device_uses_pool(c->devices, c->n_devices, pool))
+			return model__refuse(a, STATUS(CONSTRAINT),
+					     "host '%s' is being fenced, perhaps by storage:%s: keep that device until "
+					     "the fencing has ended; you can add others",
+					     h->name, pool);
+	}
+	return 0;
 }
 
 bool model__is_host_disk_fenced(const Gantry__Host *h)

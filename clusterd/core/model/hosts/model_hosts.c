@@ -608,6 +608,9 @@ int model__fence_set(struct model_apply *a, const Gantry__CmdFenceSet *c)
 		if (rc != 0)
 			return rc;
 	}
+	int rc = model__check_disk_fence_kept(a, h, c);
+	if (rc != 0)
+		return rc;
 	while (h->n_fence)
 		PB_REMOVE(h, fence, h->n_fence - 1);
 	/* Sorted by level; devices of one level keep their order (all of them must succeed). */

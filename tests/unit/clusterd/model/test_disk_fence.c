@@ -114,6 +114,9 @@ static void test_storage_fence_device_cannot_be_removed_while_host_is_fenced(voi
 	fence(&f, "san");
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'lost', 'incarnation': 1}}");
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'fencing', 'incarnation': 1}}");
+	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "is being fenced", "{'fence_set': {'host': 'hostB'}}");
+	fixture_ok(&f, SAN("san2", "2"));
+	fence(&f, "san2,san");
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'confirmation': 'off', "
 		       "'confirmed_by': 'disks'}}");
 	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "may still run", "{'fence_set': {'host': 'hostB'}}");
