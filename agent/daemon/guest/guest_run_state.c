@@ -189,8 +189,10 @@ enum actual_state guest_run_state_to_report(struct domain *d, enum actual_state 
 {
 	struct guest_run_state *s = run_state_of(d);
 	bool querying = s->queries > 0 && host_now_ms(d->host) - d->status_at_ms < REPLY_MS;
+	/* Such a guest may never have run here. */
+	bool is_to_pause = d->life.goal && d->life.goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_PAUSED;
 
-	if ((actual == ACTUAL_PAUSED && querying && !domain_io_error_message(d)) ||
+	if ((actual == ACTUAL_PAUSED && querying && !is_to_pause && !domain_io_error_message(d)) ||
 	    (actual == ACTUAL_STARTING && d->life.run.resuming))
 		return s->reported_paused ? ACTUAL_PAUSED : ACTUAL_RUNNING;
 	s->reported_paused = actual == ACTUAL_PAUSED;

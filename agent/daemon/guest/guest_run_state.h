@@ -12,5 +12,5 @@ void guest_run_state_apply(struct domain *d, const struct run_state *state);
 /* Whether the guest must not be resumed now: its state forbids that, or is not known yet. */
 bool guest_run_state_blocks_resume(const struct domain *d);
 /* Returns what the cluster is told of a domain in this state. While QEMU has not said why the guest has stopped, or
- * whether it resumes it, that is the same as in the last call. */
+ * whether it resumes it, that is the same as in the last call, unless the goal is a pause. */
 enum actual_state guest_run_state_to_report(struct domain *d, enum actual_state actual);

@@ -90,6 +90,17 @@ def test_internal_error_is_a_crash_with_the_output_of_qemu(cluster, guest):
         wait_restarted_after_one_crash(cluster, name)
 
 
+def test_guest_that_starts_or_arrives_paused_is_never_reported_as_running(cluster, guest):
+    """The agent asks a new QEMU for its state, and sends its first report before the reply."""
+    name = guest()
+    for _ in range(5):
+        cluster.ctl("destroy", name)
+        cluster.ctl("start", name, "--paused")
+        assert cluster.domain(name)["state"] == "paused"
+        cluster.ctl("migrate", name, next(host for host in HOSTS if host != cluster.domain(name)["host"]))
+    assert events_of(cluster, name, "domain-paused", "domain-unpaused") == []
+
+
 def test_internal_error_during_a_migration_is_a_crash(cluster, guest):
     name = guest("on_crash = 'restart'", mb=64, rate=8)
     file = state_file(cluster, name)
