@@ -785,15 +785,26 @@ static void apply_lifecycle_event(struct domain_life *l, const struct life_host 
 		todo->list[todo->n++] = more.list[i];
 }
 
+bool domain_life_is_self_fenced(const struct domain_life *l, const struct life_host *host)
+{
+	const struct reconcile_input in = {
+		.goal = l->goal, .actual = l->actual, .fenced = host->fenced, .guarded = host->guarded};
+
+	if ((1u << l->actual) & (IS(ABSENT) | IS(STOPPING) | IS(ENDED)))
+		return false;
+	if (host->knows_goals)
+		return reconcile_is_domain_fenced(&in);
+	return host->fenced && !MUTANT(new_agent_lets_run) && l->ha && (!l->left || host->guarded) &&
+	       l->actual != ACTUAL_SERVING;
+}
+
 /* Until the agent has received goals it knows only which domains run: they continue, unless the self-fence ends them. A
  * guest that belongs to another host does not run here, but its memory may still be needed there. */
 static struct life_event reconcile_domain_without_goals(const struct domain_life *l, const struct life_host *host)
 {
-	bool process = !((1u << l->actual) & (IS(ABSENT) | IS(STOPPING) | IS(ENDED) | IS(SERVING)));
-
 	if (l->actual == ACTUAL_ENDED)
 		return (struct life_event){.kind = LIFE_CLEAN};
-	if (host->fenced && !MUTANT(new_agent_lets_run) && l->ha && (!l->left || host->guarded) && process)
+	if (domain_life_is_self_fenced(l, host))
 		return (struct life_event){.kind = LIFE_END,
 					   .end = END_CRASHED,
 					   .text = "self-fence: no quorum since before the agent's restart"};

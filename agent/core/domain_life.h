@@ -188,6 +188,9 @@ struct life_host {
 };
 /* After LIFE_REAP: compares goal and state (reconcile.h), and takes one step. */
 struct life_todo domain_life_reconcile(struct domain_life *l, const struct life_host *host);
+/* Whether the self-fence ends this domain: by its goal, or by its record while the agent has received no goals. Reads
+ * only `knows_goals`, `fenced` and `guarded` of the host. */
+bool domain_life_is_self_fenced(const struct domain_life *l, const struct life_host *host);
 /* When a pass may have something to do even if nothing has happened; UINT64_MAX: never. */
 uint64_t domain_life_next_deadline_ms(const struct domain_life *l, uint64_t now_ms);
 

@@ -110,13 +110,12 @@ static void remove_orphaned_taps(struct agent *a)
 /* No domain is ended where HA is disarmed, or if all are left running. */
 static unsigned count_domains_to_fence(const struct agent *a)
 {
+	const struct life_host host = {
+		.knows_goals = a->host.goals != NULL, .fenced = true, .guarded = a->selffence.strict};
 	unsigned n = 0;
 
-	for (const struct domain *d = a->host.domains; d; d = d->next) {
-		const struct reconcile_input in = {
-			.goal = d->life.goal, .actual = d->life.actual, .fenced = true, .guarded = a->selffence.strict};
-		n += d->qemu && reconcile_is_domain_fenced(&in);
-	}
+	for (const struct domain *d = a->host.domains; d; d = d->next)
+		n += d->qemu && domain_life_is_self_fenced(&d->life, &host);
 	return n;
 }
 

@@ -217,6 +217,7 @@ def test_self_fence_kills_only_ha_domains(box, poke):
     assert (
         time.monotonic() - since > 18 and time.monotonic() - restarted < 20
     ), "20 s after the last word of a quorum, and not after the restart"
+    assert "are ended now (1)" in box.log() and "has to be ended" not in box.log(), "counted without goals, too"
     again.goals.update(index=50, domains=poke.goals["domains"])
     again.push()
     assert "self-fence" in again.wait_domain(DOM, "crashed", 1)["reason"]
