@@ -123,7 +123,8 @@ def become_systemd(config):
         Path("/etc/tmpfiles.d/tmp.conf").write_text("")  # this machine's /tmp is not the host's to clean
         Path("/.dockerenv").unlink(missing_ok=True)  # in a container systemd leaves AppArmor out
         Path("/usr/sbin/policy-rc.d").unlink(missing_ok=True)  # services start here when their package is installed
-        Path("/usr/local/sbin/fence_lab").symlink_to(f"{TESTS}/labkit/fence_lab")
+        # Not a link: clusterd's PrivateTmp hides a tree that is in /tmp or /var/tmp.
+        shutil.copy(f"{TESTS}/labkit/fence_lab", "/usr/local/sbin")
         Path("/var/lib/man-db/auto-update").unlink(missing_ok=True)  # takes longer than to install the package
     shutil.copy(f"{VM_STATE}/hosts", "/etc/hosts")
     linux.mount(f"{VM_STATE}/var-log-gantry", "/var/log/gantry", None, linux.MS_BIND)
