@@ -81,6 +81,15 @@ static void task_note_made(struct sim_agent *a, uint64_t task_id)
 	a->made[a->n_made++] = task_id;
 }
 
+/* As in agent/daemon/host/volume_task.c: a deletion waits for earlier work on its volume. */
+static bool task_is_blocked(const struct sim_task *t)
+{
+	for (const struct sim_task *older = t->next; t->deleting && older; older = older->next)
+		if (!older->done && !strcmp(older->pool, t->pool) && !strcmp(older->name, t->name))
+			return true;
+	return false;
+}
+
 static void task_done(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	struct sim_agent *a = h->agent;
@@ -91,6 +100,10 @@ static void task_done(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 		;
 	if (!t)
 		return;
+	if (task_is_blocked(t)) {
+		agent_schedule(s, a, 50 * MS, task_done, t->no, NULL);
+		return;
+	}
 	if (!strcmp(t->pool, SIM_REPLICAS_POOL) && !task_was_made(a, t->task_id))
 		t->rc = replicas_make(s, h, t->name, t->deleting);
 	else if (!strcmp(t->pool, SIM_LOCAL_POOL) && !task_was_made(a, t->task_id))
