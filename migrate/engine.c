@@ -194,8 +194,10 @@ void engine__fail_migration(struct engine *en, const char *fmt, ...)
 	/* Before the leases were offered the guest runs here and can run nowhere else: the useless copying stops at
 	 * once. Later QEMU is left as it is, paused, with its stream open and idle, until the log has decided. */
 	if (!engine__is_incoming_migration(en) && (was == ENGINE_PREPARING || was == ENGINE_COPYING) && en->qemu &&
-	    qemu_process_qmp(en->qemu))
+	    qemu_process_qmp(en->qemu)) {
 		engine__send_qmp(en, "migrate_cancel", NULL, NULL);
+		engine__send_qmp(en, "migrate-continue", qemu_migration_continue_args("cancelling"), NULL);
+	}
 	engine__report_migration(en);
 }
 

@@ -12,6 +12,7 @@
 #include "migrate/pci_bars.h"
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qemu_backup.h"
+#include "hypervisor/qemu/qemu_migration.h"
 #include "hypervisor/qemu/run_state.h"
 
 /* ---- QEMU's stream ---- */
@@ -232,7 +233,7 @@ static void begin_migration_switchover(struct engine *en)
 		en->stopped_ns = uv_hrtime();
 	en->leases_gone = true;
 	engine__set_migration_state(en, ENGINE_HANDING_OVER);
-	engine__send_qmp(en, "migrate-continue", json_pack("{s:s}", "state", "pre-switchover"),
+	engine__send_qmp(en, "migrate-continue", qemu_migration_continue_args("pre-switchover"),
 			 on_migrate_continue_reply);
 	en->cb.on_hand_over(en->data, en);
 	engine__report_migration(en);
@@ -361,8 +362,11 @@ static void commit_or_abort_outgoing_migration(struct engine *en, bool commit)
 	/* COMMIT: QEMU has a copy of our end, so that closing ours changes nothing for it until the agent kills it. */
 	engine__record_commit_or_abort(en, commit);
 	if (!en->committed && engine_source_needs_rollback(en)) {
-		en->rescue = source_recovery_roll_back_migration(en->loop, en->qemu, en->was_paused, en->post_copy,
-								 on_source_rollback_done, en);
+		struct rollback_facts facts = {
+			.keep_paused = en->was_paused, .continued = en->leases_gone, .post_copy = en->post_copy};
+
+		en->rescue =
+			source_recovery_roll_back_migration(en->loop, en->qemu, facts, on_source_rollback_done, en);
 		return;
 	}
 	if (!en->committed && !en->qemu)
@@ -376,7 +380,7 @@ int engine_roll_back_migration_source(uv_loop_t *loop, struct qemu_process *qemu
 {
 	if (!qemu_process_alive(qemu))
 		return err_set(err, ESRCH, "QEMU of the source has ended");
-	source_recovery_roll_back_migration(loop, qemu, keep_paused, false, cb, data);
+	source_recovery_roll_back_migration(loop, qemu, (struct rollback_facts){.keep_paused = keep_paused}, cb, data);
 	return 0;
 }
 

@@ -14,6 +14,7 @@
 #include "lib/base/limits.h"
 #include "migrate/fake_destination.h"
 #include "migrate/qemu_channel.h"
+#include "hypervisor/qemu/qemu_migration.h"
 #include "hypervisor/qemu/thread_suspend.h"
 #include "lib/base/cleanup.h"
 #include "hypervisor/qemu/run_state.h"
@@ -34,6 +35,7 @@ enum rescue_query {
 	QUERY_NOTHING,
 	QUERY_MIGRATION,
 	QUERY_CANCEL,
+	QUERY_CONTINUE,
 	QUERY_STATUS,
 	QUERY_CONT,
 	QUERY_CLOSEFD,
@@ -47,7 +49,7 @@ struct rescue {
 	uv_loop_t *loop;
 	uv_timer_t tick;
 	struct qemu_process *qemu; /* NULL: cancelled */
-	bool keep_paused, closing;
+	bool keep_paused, continued, closing;
 	bool post_copy; /* its stream must not be cut: QEMU would wait for another one for ever */
 	bool no_cancel; /* QEMU refuses to cancel in post-copy, as it does since 10.0 */
 	pid_t held;	/* QEMU's migration thread, while its migration is cancelled */
@@ -133,6 +135,15 @@ static bool is_migration_channel_address(const struct sockaddr_storage *address,
 	return strstr(text + !text[0], QEMU_CHANNEL_NAME) != NULL; /* a name in the abstract namespace begins with 0 */
 }
 
+/* Whether this is the end of a migration stream that the source QEMU writes to. */
+static bool is_sending_socket(int fd)
+{
+	struct sockaddr_storage address = {0};
+	socklen_t len = sizeof(address);
+
+	return getpeername(fd, (struct sockaddr *)&address, &len) == 0 && is_migration_channel_address(&address, len);
+}
+
 /* Whether this is one end of a migration stream: between QEMU and its agent, or (mode `direct`) between two QEMUs. */
 static bool is_migration_socket(int fd)
 {
@@ -141,8 +152,7 @@ static bool is_migration_socket(int fd)
 
 	if (getsockname(fd, (struct sockaddr *)&address, &len) == 0 && is_migration_channel_address(&address, len))
 		return true;
-	len = sizeof(address);
-	return getpeername(fd, (struct sockaddr *)&address, &len) == 0 && is_migration_channel_address(&address, len);
+	return is_sending_socket(fd);
 }
 
 /* ---- reading the stream ---- */
@@ -193,6 +203,22 @@ static int shut_down_qemu_migration_sockets(struct qemu_process *qemu)
 	int rc = qemu_process_dup_matching_socket(qemu, shut_down_migration_socket, &cut);
 
 	return cut ? 0 : rc;
+}
+
+static bool shut_down_return_path(int fd, void *data)
+{
+	if (is_sending_socket(fd) && shutdown(fd, SHUT_RD) == 0)
+		*(bool *)data = true;
+	return false;
+}
+
+/* QEMU still sends everything, and then fails for lack of the destination's reply. Returns false without a socket. */
+static bool cut_return_path(struct qemu_process *qemu)
+{
+	bool cut = false;
+
+	(void)qemu_process_dup_matching_socket(qemu, shut_down_return_path, &cut);
+	return cut;
 }
 
 static void yank_migration_stream(struct rescue *r)
@@ -256,11 +282,17 @@ static void attach_fake_post_copy_dest(struct rescue *r, json_t *blocks)
 static void recovery_handle_migration_status(struct rescue *r, json_t *ret)
 {
 	const char *status = json_string_value(json_object_get(ret, "status"));
+	enum qemu_abort_step step = qemu_migration_abort_step(status, r->continued);
 
-	r->migration_over = !status || !strcmp(status, "none") || !strcmp(status, "completed") ||
-			    !strcmp(status, "cancelled") || !strcmp(status, "failed");
-	if (r->migration_over || !strcmp(status, "cancelling") ||
-	    !strncmp(status, "postcopy-recover", strlen("postcopy-recover")))
+	r->migration_over = step == QEMU_ABORT_DONE;
+	if (r->migration_over || !strncmp(status, "postcopy-recover", strlen("postcopy-recover")))
+		return;
+	if (step == QEMU_ABORT_CONTINUE) {
+		send_migration_recovery_qmp(r, QUERY_CONTINUE, "migrate-continue",
+					    qemu_migration_continue_args(status));
+		return;
+	}
+	if (step == QEMU_ABORT_CUT && !r->post_copy && cut_return_path(r->qemu))
 		return;
 	if (!strcmp(status, "postcopy-paused")) {
 		r->post_copy = true;
@@ -394,15 +426,16 @@ static void on_migration_recovery_tick(uv_timer_t *tick)
 	}
 }
 
-struct rescue *source_recovery_roll_back_migration(uv_loop_t *loop, struct qemu_process *qemu, bool keep_paused,
-						   bool post_copy, rescue_cb cb, void *data)
+struct rescue *source_recovery_roll_back_migration(uv_loop_t *loop, struct qemu_process *qemu,
+						   struct rollback_facts facts, rescue_cb cb, void *data)
 {
 	struct rescue *r = mem_alloc(sizeof(*r));
 
 	r->loop = loop;
 	r->qemu = qemu;
-	r->keep_paused = keep_paused;
-	r->post_copy = post_copy;
+	r->keep_paused = facts.keep_paused;
+	r->continued = facts.continued;
+	r->post_copy = facts.post_copy;
 	r->cb = cb;
 	r->data = data;
 	uv_update_time(loop);

@@ -1,5 +1,7 @@
 #include "hypervisor/qemu/qemu_migration.h"
 
+#include <string.h>
+
 #include "lib/base/cleanup.h"
 
 json_t *qemu_migration_capabilities(unsigned mask)
@@ -23,4 +25,22 @@ json_t *qemu_migration_capabilities(unsigned mask)
 		json_array_append_new(
 			list, json_pack("{s:s, s:b}", "capability", all[i].name, "state", (mask & all[i].bit) != 0));
 	return json_pack("{s:o}", "capabilities", list);
+}
+
+json_t *qemu_migration_continue_args(const char *status)
+{
+	return json_pack("{s:s}", "state", status);
+}
+
+enum qemu_abort_step qemu_migration_abort_step(const char *status, bool continued)
+{
+	if (!status || !strcmp(status, "none") || !strcmp(status, "completed") || !strcmp(status, "failed") ||
+	    !strcmp(status, "cancelled"))
+		return QEMU_ABORT_DONE;
+	if (!strcmp(status, "device"))
+		return QEMU_ABORT_CUT;
+	/* The status changes only when the thread wakes up, which is later than the reply to migrate-continue. */
+	if (!strcmp(status, "cancelling") || (continued && !strcmp(status, "pre-switchover")))
+		return QEMU_ABORT_CONTINUE;
+	return QEMU_ABORT_CANCEL;
 }

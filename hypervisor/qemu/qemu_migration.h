@@ -1,7 +1,9 @@
-/* The settings of QEMU's migration stream, which migrations, saves, snapshots and restores share. Pure. */
+/* The settings of QEMU's migration stream and the rule for aborting it, which migrations, saves, snapshots and restores
+ * share. Pure. */
 #pragma once
 
 #include <jansson.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 #define QEMU_MIGRATION_UNLIMITED_BYTES_PER_S (UINT64_C(1) << 40) /* QEMU's own default is 128 MiB/s */
@@ -21,3 +23,18 @@ enum qemu_capability {
 /* Returns the arguments of migrate-set-capabilities that switch on the capabilities in the mask, and all others off.
  * QEMU keeps them from one stream to the next, so send this before every stream. Owner: caller. */
 json_t *qemu_migration_capabilities(unsigned mask);
+
+/* Returns the arguments of migrate-continue, which QEMU refuses unless its migration has this status. Owner: caller. */
+json_t *qemu_migration_continue_args(const char *status);
+
+/* See docs/internals/decisions/migration-abort.md. */
+enum qemu_abort_step {
+	QEMU_ABORT_DONE,     /* the migration has ended */
+	QEMU_ABORT_CANCEL,   /* migrate_cancel */
+	QEMU_ABORT_CONTINUE, /* migrate-continue: QEMU's migration thread may be waiting for it */
+	QEMU_ABORT_CUT,	     /* make the stream fail: QEMU is releasing its disks, and then reactivates them */
+};
+
+/* Returns the next step in aborting an outgoing stream. status: from query-migrate; NULL if the reply has none.
+ * continued: migrate-continue was sent for this stream. The states of post-copy are the caller's concern. */
+enum qemu_abort_step qemu_migration_abort_step(const char *status, bool continued);

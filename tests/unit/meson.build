@@ -94,6 +94,7 @@ unit_tests = {
   'hypervisor/qemu/test_qemu_backup': [dep_qemu_args],
   'hypervisor/qemu/test_qemu_facts': [dep_hypervisor],
   'hypervisor/qemu/test_qemu_log': [dep_hypervisor],
+  'hypervisor/qemu/test_qemu_migration': [dep_hypervisor],
   'hypervisor/qemu/test_qemu_plug': [dep_hypervisor],
   'hypervisor/qemu/test_qemu_process': [dep_hypervisor],
   'agent/test_apparmor_profile': [dep_apparmor],

@@ -69,8 +69,9 @@ static const enum save_step switchover_steps[] = {STEP_DISKS, STEP_CONTINUE, STE
 struct save {
 	enum save_phase phase;
 	bool live;
-	bool drained;  /* the thread has read the stream to its end */
-	bool querying; /* query-migrate, or the query-status after it, has no answer yet */
+	bool continued; /* migrate-continue was sent */
+	bool drained;	/* the thread has read the stream to its end */
+	bool querying;	/* query-migrate, or the query-status after it, has no answer yet */
 	Gantry__SavedImage *image;
 	struct image_io *io;
 	const enum save_step *step;
@@ -170,7 +171,8 @@ static void domain_save_run_steps(struct domain *d, const enum save_step *steps)
 		break;
 	case STEP_CONTINUE:
 		fault_point("save.switchover");
-		rc = domain_save_send_step(d, "migrate-continue", json_pack("{s:s}", "state", "pre-switchover"));
+		s->continued = true;
+		rc = domain_save_send_step(d, "migrate-continue", qemu_migration_continue_args("pre-switchover"));
 		break;
 	case STEP_END:
 		s->phase = s->live && s->phase == SAVE_PREPARING ? SAVE_PRE_COPY : SAVE_COPYING;
@@ -322,16 +324,6 @@ static void domain_save_on_final_run_state(void *data, int rc, json_t *ret, cons
 	domain_save_finish_if_drained(s);
 }
 
-static bool is_final_migration_status(const char *status)
-{
-	static const char *const ended[] = {"none", "completed", "failed", "cancelled"};
-
-	for (size_t i = 0; i < ARRAY_SIZE(ended); i++)
-		if (strcmp(status, ended[i]) == 0)
-			return true;
-	return false;
-}
-
 static void domain_save_on_stream_end(struct domain *d, const char *status, const char *why)
 {
 	struct save *s = d->save;
@@ -354,15 +346,19 @@ static void domain_save_on_migrate_status(void *data, int rc, json_t *ret, const
 	const char *status = json_string_value(json_object_get(ret, "status")) ?: "none";
 	struct domain *d = data;
 	struct save *s = d->save;
+	enum qemu_abort_step abort_step = qemu_migration_abort_step(status, s->continued);
 
 	s->querying = false;
 	if (rc < 0)
 		return;
-	if (is_final_migration_status(status)) {
+	if (abort_step == QEMU_ABORT_DONE) {
 		domain_save_on_stream_end(d, status, json_string_value(json_object_get(ret, "error-desc")));
-	} else if (s->phase == SAVE_UNDOING) {
-		if (strcmp(status, "cancelling") != 0)
+	} else if (s->phase == SAVE_UNDOING) { /* the stream is closed already */
+		if (abort_step == QEMU_ABORT_CANCEL)
 			domain_job_send_qmp(d, JOB_SAVE, "migrate_cancel", NULL, NULL);
+		else if (abort_step == QEMU_ABORT_CONTINUE)
+			domain_job_send_qmp(d, JOB_SAVE, "migrate-continue", qemu_migration_continue_args(status),
+					    NULL);
 	} else if (strcmp(status, "pre-switchover") == 0) {
 		if (s->phase == SAVE_PAUSING || (s->phase == SAVE_PRE_COPY && domain_save_begin_pause(d))) {
 			s->phase = SAVE_SWITCHOVER;

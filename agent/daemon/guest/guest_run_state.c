@@ -9,6 +9,7 @@
 #include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "agent/daemon/guest/guest_exit.h"
+#include "hypervisor/qemu/qemu_migration.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 
@@ -59,8 +60,10 @@ static void crash_on_accelerator_error(struct domain *d)
 static void cancel_orphaned_switchover(struct domain *d, const struct run_state *state)
 {
 	if (d->life.actual == ACTUAL_PAUSED && strcmp(state->name, "finish-migrate") == 0 &&
-	    !domain_job_is_active(d, JOB_SAVE) && !domain_job_is_active(d, JOB_MIGRATION))
+	    !domain_job_is_active(d, JOB_SAVE) && !domain_job_is_active(d, JOB_MIGRATION)) {
 		domain_qmp_execute(d, "migrate_cancel", NULL, domain_log_qmp_failure);
+		domain_qmp_execute(d, "migrate-continue", qemu_migration_continue_args("cancelling"), NULL);
+	}
 }
 
 void guest_run_state_apply(struct domain *d, const struct run_state *state)

@@ -98,6 +98,28 @@ static void test_disconnect_before_final_ack_aborts_migration(void **state)
 	both_fail_then_abort(p, false);
 }
 
+static void assert_migration_status(struct side *s, const char *expected)
+{
+	json_t *reply = side_value(s, "query-migrate", NULL);
+
+	assert_string_equal(json_string_value(json_object_get(reply, "status")), expected);
+	json_decref(reply);
+}
+
+/* docs/internals/decisions/migration-abort.md */
+static void test_abort_after_switchover_cuts_return_path_instead_of_cancelling(void **state)
+{
+	struct pair *p = pair_open();
+
+	p->at_hand_over = withhold_reply;
+	pair_start(p);
+	RUN_UNTIL(p, p->destination.engine->destination_waits);
+	assert_migration_status(&p->source, "device");
+	pair_abort(p);
+	assert_migration_status(&p->source, "failed");
+	pair_close(p);
+}
+
 static void test_disconnect_after_memory_transfer_pauses_guest_until_commit_or_abort(void **state)
 {
 	for (int commit = 0; commit < 2; commit++) {
@@ -216,6 +238,7 @@ int main(void)
 		cmocka_unit_test(test_disconnect_during_pre_copy_aborts_migration),
 		cmocka_unit_test(test_disconnect_at_handover_aborts_migration),
 		cmocka_unit_test(test_disconnect_before_final_ack_aborts_migration),
+		cmocka_unit_test(test_abort_after_switchover_cuts_return_path_instead_of_cancelling),
 		cmocka_unit_test(test_disconnect_after_memory_transfer_pauses_guest_until_commit_or_abort),
 		cmocka_unit_test(test_migration_abort_unblocks_source_qemu_stuck_in_final_copy),
 		cmocka_unit_test(test_migration_source_stuck_in_final_copy_resumes_after_agent_restart),
