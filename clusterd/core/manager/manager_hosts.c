@@ -9,7 +9,9 @@
 #define ABSENT_MS 2000
 #define FENCE_RETRY_MS 5000 /* doubled after each failure */
 #define FENCE_RETRY_MAX_MS 60000
-#define FENCES_AT_ONCE 64 /* each is a process on the leader */
+#define KEY_SPLIT_MS 30000  /* after a rotation of corosync's key, until any split that it has caused is noticed */
+#define KEY_REJOIN_MS 15000 /* for the ring to merge again: 5 s with the default token timeout */
+#define FENCES_AT_ONCE 64   /* each is a process on the leader */
 
 /* Reports once per incarnation of the host. */
 static bool should_log_host_event(struct manager *mgr, const Gantry__Host *h, uint64_t state)
@@ -70,6 +72,19 @@ static bool defer_fencing_in_storm(struct manager *mgr, const struct model *m, c
 	return true;
 }
 
+/* A change of corosync's key can split the ring, which then merges by itself (docs/internals/corosync-key.md). */
+static bool defer_fencing_after_key_rotation(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+{
+	const Gantry__CorosyncKey *key = m->state->corosync_key;
+	uint64_t lost_for_ms;
+
+	if (h->worker || !key)
+		return false;
+	lost_for_ms = mgr->now_ms - manager__state_entered_at_ms(mgr, "lost", h->name, h->incarnation);
+	return lost_for_ms < KEY_REJOIN_MS &&
+	       (key->activating || mgr->wall_ms < key->rotated_ms + KEY_SPLIT_MS + lost_for_ms);
+}
+
 static const char *host_loss_reason(const Gantry__Host *h)
 {
 	return h->worker ? "no member has contact with it" : "it left the corosync membership";
@@ -90,7 +105,8 @@ static void handle_lost_host(struct manager *mgr, const struct model *m, const G
 					   "that it is off with 'clusterctl fence confirm'");
 		return;
 	}
-	if (manager__is_ha_disarmed(m) || defer_fencing_in_storm(mgr, m, h))
+	if (manager__is_ha_disarmed(m) || defer_fencing_in_storm(mgr, m, h) ||
+	    defer_fencing_after_key_rotation(mgr, m, h))
 		return;
 	manager__propose_host_state(mgr, h, HOST(FENCING), host_loss_reason(h), "");
 }

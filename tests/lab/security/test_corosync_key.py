@@ -1,17 +1,23 @@
 """Corosync's key is replaced while it runs, on three members and a worker."""
 
+import contextlib
+import ctypes
 import json
+import os
 import re
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from lab.soak.witness import processes
 from lab.support.labs import make_lab
 from labkit.cluster import Cluster, wait_until
 
 MEMBERS, WORKER = ("hostA", "hostB", "hostC"), "hostD"
 KEY = "/etc/corosync/authkey"
+PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT = 17, 0x4206, 0x4207
 
 
 @pytest.fixture(scope="module")
@@ -44,6 +50,28 @@ def files_with(cluster, host, key):
     files = (p for top in ("/etc/corosync", "/etc/gantry", "/var/lib/gantry")
              for p in cluster.lab.host_path(host, top).rglob("*"))
     return [p.name for p in files if p.is_file() and key[:32] in p.read_bytes()]
+
+
+@contextlib.contextmanager
+def busy_corosync(cluster, host):
+    """Its main thread gets the CPU only now and then, as on an overloaded host. The threads of knet are not delayed."""
+    (pid,) = (pid for pid, argv in processes(cluster.lab, host).items() if argv[0].endswith("corosync"))
+    ptrace, done = ctypes.CDLL(None).ptrace, threading.Event()
+
+    def delay():
+        while not done.wait(0.002) and ptrace(PTRACE_SEIZE, pid, None, None) == 0:
+            ptrace(PTRACE_INTERRUPT, pid, None, None)
+            os.waitpid(pid, 0)
+            time.sleep(0.1)
+            ptrace(PTRACE_DETACH, pid, None, None)
+
+    with ThreadPoolExecutor() as pool:
+        delayed = pool.submit(delay)
+        try:
+            yield
+        finally:
+            done.set()
+        delayed.result()
 
 
 def test_rotation_keeps_membership_and_key_stays_out_of_log_and_workers(cluster):
@@ -133,3 +161,23 @@ def test_deleted_member_does_not_get_the_next_key(cluster):
     assert "cert rotate-ca" in cluster.ctl("host", "delete", "hostC", host="hostA").stderr
     wait_for_new_key(cluster, old, ("hostA", "hostB"))
     assert files_with(cluster, "hostC", key_of(cluster, "hostA")) == []
+
+
+def test_busy_member_that_rotation_cuts_off_returns_and_is_not_fenced():
+    with make_lab("corosync-key-busy", hosts=3) as lab:
+        cluster = Cluster(lab)
+        cluster.create_all(pool=False)
+        for _ in range(40):
+            old, before = key_of(cluster, "hostA"), ring(cluster)
+            with busy_corosync(cluster, "hostC"):
+                cluster.ctl("cluster", "rotate-key", "--no-wait")
+                wait_for_new_key(cluster, old)
+            lab.exec("hostA", ["corosync-cfgtool", "-R"])  # returns when the ring works again
+            if ring(cluster) != before:
+                break
+        else:
+            pytest.fail("no rotation has split the ring")
+        wait_until("a member has left", lambda: cluster.events("host-lost"), 30)
+        cluster.wait_synced(timeout=30)
+        cluster.wait_online("hostC")
+        assert not cluster.events("host-fencing")
