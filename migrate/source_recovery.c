@@ -26,6 +26,7 @@
 #define RESCUE_READ_BYTES 65536
 #define RESCUE_READS_MAX 256 /* a tick */
 #define RESCUE_HOLD_MS 5000
+#define RESCUE_SWITCHOVER_MS 10000 /* then a stream that has not failed is cancelled, as a last resort */
 #define RESCUE_DEADLINE_MS 30000
 #define RESCUE_CUTS_MAX 2
 #define RESCUE_FD "gantry-migration-again"
@@ -54,7 +55,7 @@ struct rescue {
 	bool no_cancel; /* QEMU refuses to cancel in post-copy, as it does since 10.0 */
 	pid_t held;	/* QEMU's migration thread, while its migration is cancelled */
 	enum rescue_query pending_query;
-	uint64_t requested_ms, deadline_ms;
+	uint64_t requested_ms, cancel_at_ms, deadline_ms;
 	bool migration_over;
 	unsigned copies; /* number of our ends that were closed in QEMU */
 	int cuts;	 /* attempts to cut the stream: by yank, then by its socket */
@@ -205,20 +206,13 @@ static int shut_down_qemu_migration_sockets(struct qemu_process *qemu)
 	return cut ? 0 : rc;
 }
 
-static bool shut_down_return_path(int fd, void *data)
+/* QEMU still sends everything, and then fails for lack of the destination's reply. A connection that was reset has no
+ * peer's address, and fails by itself. */
+static bool cut_return_path(int fd, void *data)
 {
-	if (is_sending_socket(fd) && shutdown(fd, SHUT_RD) == 0)
-		*(bool *)data = true;
+	if (is_sending_socket(fd))
+		(void)shutdown(fd, SHUT_RD);
 	return false;
-}
-
-/* QEMU still sends everything, and then fails for lack of the destination's reply. Returns false without a socket. */
-static bool cut_return_path(struct qemu_process *qemu)
-{
-	bool cut = false;
-
-	(void)qemu_process_dup_matching_socket(qemu, shut_down_return_path, &cut);
-	return cut;
 }
 
 static void yank_migration_stream(struct rescue *r)
@@ -292,8 +286,10 @@ static void recovery_handle_migration_status(struct rescue *r, json_t *ret)
 					    qemu_migration_continue_args(status));
 		return;
 	}
-	if (step == QEMU_ABORT_CUT && !r->post_copy && cut_return_path(r->qemu))
+	if (step == QEMU_ABORT_CUT && !r->post_copy && uv_now(r->loop) < r->cancel_at_ms) {
+		(void)qemu_process_dup_matching_socket(r->qemu, cut_return_path, NULL);
 		return;
+	}
 	if (!strcmp(status, "postcopy-paused")) {
 		r->post_copy = true;
 		r->fake_destination = fake_destination_free(r->fake_destination); /* an attempt that did not help */
@@ -440,6 +436,7 @@ struct rescue *source_recovery_roll_back_migration(uv_loop_t *loop, struct qemu_
 	r->data = data;
 	uv_update_time(loop);
 	r->requested_ms = uv_now(loop);
+	r->cancel_at_ms = r->requested_ms + RESCUE_SWITCHOVER_MS;
 	r->deadline_ms = r->requested_ms + RESCUE_DEADLINE_MS;
 	uv_timer_init(loop, &r->tick);
 	r->tick.data = r;
