@@ -78,8 +78,8 @@ def run_story(cluster, story, seed):
     for cure in draw.sample(cures, len(cures)):
         cure()
         time.sleep(draw.choice(PAUSES_S[:3]))
-    # A cut in one direction can cost any host its membership, seconds after the cure. It is then fenced, and stays off.
-    if any(fault == "cut" for fault, _ in story):
+    # A freeze, or a cut in one direction, can cost a host its membership after the cure: it is fenced, and stays off.
+    if any(fault in ("cut", "freeze") for fault, _ in story):
         time.sleep(PAUSES_S[-1])
     whole_again(cluster, end_quarantine=True)
     wait_until("no task works on the domain", lambda: not int(cluster.domain(GUEST).get("task_id", 0)), 90)

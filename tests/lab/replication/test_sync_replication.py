@@ -104,7 +104,7 @@ def test_guest_survives_secondary_failure_and_never_starts_on_stale_replica(clus
     cluster.lab.kill(home)
     cluster.lab.on(second)
     wait_until("the domain waits", lambda: (query_domain(cluster, "shop", third) or {}).get("state") == "waiting", 60)
-    assert "old" in query_domain(cluster, "shop", third)["reason"]
+    wait_until("the old replica is the reason", lambda: "old" in query_domain(cluster, "shop", third)["reason"], 30)
     cluster.lab.on(home)
     # On either host: the other replica may be current again before this host has probed its QEMU.
     cluster.wait_state("shop", "running", 90)
