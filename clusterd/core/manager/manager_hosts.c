@@ -4,13 +4,13 @@
 
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/cluster/model_selftest.h"
+#include "lib/base/deadlines.h"
 #include "lib/cluster/settings.h"
 
 #define ABSENT_MS 2000
 #define FENCE_RETRY_MS 5000 /* doubled after each failure */
 #define FENCE_RETRY_MAX_MS 60000
-#define KEY_SPLIT_MS 30000  /* after a rotation of corosync's key, until any split that it has caused is noticed */
-#define KEY_REJOIN_MS 15000 /* for the ring to merge again: 5 s with the default token timeout */
+#define KEY_REJOIN_MS 15000 /* for the ring to merge again after a rotation of its key */
 #define FENCES_AT_ONCE 64   /* each is a process on the leader */
 
 /* Reports once per incarnation of the host. */
@@ -72,17 +72,12 @@ static bool defer_fencing_in_storm(struct manager *mgr, const struct model *m, c
 	return true;
 }
 
-/* A change of corosync's key can split the ring, which then merges by itself (docs/internals/corosync-key.md). */
 static bool defer_fencing_after_key_rotation(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
-	const Gantry__CorosyncKey *key = m->state->corosync_key;
-	uint64_t lost_for_ms;
+	uint64_t lost_for_ms = mgr->now_ms - manager__state_entered_at_ms(mgr, "lost", h->name, h->incarnation);
 
-	if (h->worker || !key)
-		return false;
-	lost_for_ms = mgr->now_ms - manager__state_entered_at_ms(mgr, "lost", h->name, h->incarnation);
-	return lost_for_ms < KEY_REJOIN_MS &&
-	       (key->activating || mgr->wall_ms < key->rotated_ms + KEY_SPLIT_MS + lost_for_ms);
+	return !h->worker && lost_for_ms < KEY_REJOIN_MS &&
+	       model_corosync_key_age_ms(m->state, mgr->wall_ms - lost_for_ms) < DEADLINE_KEY_SPLIT_MS;
 }
 
 static const char *host_loss_reason(const Gantry__Host *h)

@@ -112,6 +112,7 @@ enum node_tie_wait {
 	NODE_TIE_DECISION,     /* they are confirmed dead, and the log decides */
 	NODE_TIE_CLUSTERD,     /* the other host's corosync is in the ring; only its clusterd is missing */
 	NODE_TIE_RETURN,       /* only the other host's corosync has ended, usually to restart */
+	NODE_TIE_KEY,	       /* a rotation of corosync's key may have split the ring */
 	NODE_TIE_OTHERS,       /* another node speaks for this half */
 	NODE_TIE_CONFIRMATION, /* this process has just started: an administrator has to confirm */
 	NODE_TIE_COROSYNC,     /* corosync has not reported yet whether there is a quorum device */

@@ -14,7 +14,8 @@
  * answer. With four voters and no device, nobody.
  *   - on each side only the lowest node id.
  * A host whose corosync is in the ring is alive and is not fenced, whatever its clusterd does. A host of which only
- * corosync has ended has DEADLINE_RETURN_HALF_MS to return. */
+ * corosync has ended has DEADLINE_RETURN_HALF_MS to return. After a rotation of corosync's key everything begins
+ * TIE_KEY_MS later. */
 #include "clusterd/core/member/node_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 
@@ -25,6 +26,7 @@
 #include "lib/cluster/host/node_ids.h"
 
 #define TIE_DELAY_MS 6000
+#define TIE_KEY_MS 6000	 /* short, because the countdown of self-fencing runs meanwhile */
 #define TIE_POLL_MS 1000 /* some devices serve one client at a time: the other host's `off` goes first */
 #define TIE_REPLIES 2	 /* an agent's `off` logs in, reads the status, and switches */
 #define TIE_RETRY_MS 5000
@@ -83,12 +85,22 @@ static bool list_contains_absent_voter(const struct clog_status *st, const uint3
 	return false;
 }
 
+/* Returns when this side begins to break the tie. Each side judges by its own clock whether the key is new, so the one
+ * that yields allows twice the age: it must never begin earlier than the other. */
+static uint64_t tiebreak_begin_ms(const struct node *n, const struct clog_status *st)
+{
+	uint64_t age_ms = model_corosync_key_age_ms(n->model.state, n->wall_ms - (n->now_ms - n->tie.since_ms));
+	bool yields = st->voters[0] < n->node_id || st->voters[1] < n->node_id;
+
+	return n->tie.since_ms + (age_ms < (yields ? 2 : 1) * DEADLINE_KEY_SPLIT_MS ? TIE_KEY_MS : 0);
+}
+
 /* With two voters and no device: returns whether this side still lets the other one fence first. A newly started
  * corosync sees itself alone before it finds the others, so it waits longer. */
 static bool is_fence_delay_active(const struct node *n, const struct clog_status *st)
 {
 	const struct node_tie *t = &n->tie;
-	uint64_t waited_ms = n->now_ms - t->since_ms;
+	uint64_t waited_ms = n->now_ms - tiebreak_begin_ms(n, st);
 	bool was_seen = list_contains_absent_voter(st, t->seen, t->n_seen);
 
 	if (was_seen && st->voters[0] >= n->node_id && st->voters[1] >= n->node_id)
@@ -125,6 +137,8 @@ enum node_tie_wait node__tiebreak_wait_reason(const struct node *n, const struct
 		return NODE_TIE_CLUSTERD;
 	if (may_absent_voter_rejoin_soon(n, st))
 		return NODE_TIE_RETURN;
+	if (n->now_ms < tiebreak_begin_ms(n, st))
+		return NODE_TIE_KEY;
 	if (tiebreak_lowest_voter_in_partition(st) != n->node_id)
 		return NODE_TIE_OTHERS;
 	if (!t->was_normal && !MUTANT(alone_after_restart))
@@ -227,7 +241,7 @@ void node__tiebreak_tick(struct node *n)
 		return;
 	if (wait == NODE_TIE_FENCING) {
 		fence_other_partition(n, &st, false);
-	} else if (!t->checked && n->now_ms - t->since_ms >= TIE_POLL_MS) {
+	} else if (!t->checked && n->now_ms - tiebreak_begin_ms(n, &st) >= TIE_POLL_MS) {
 		t->checked = true;
 		fence_other_partition(n, &st, true);
 	}

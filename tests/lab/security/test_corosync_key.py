@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from lab.soak.witness import processes
+from lab.soak.witness import init_pid, processes
 from lab.support.labs import make_lab
 from labkit.cluster import Cluster, wait_until
 
@@ -163,21 +163,38 @@ def test_deleted_member_does_not_get_the_next_key(cluster):
     assert files_with(cluster, "hostC", key_of(cluster, "hostA")) == []
 
 
-def test_busy_member_that_rotation_cuts_off_returns_and_is_not_fenced():
-    with make_lab("corosync-key-busy", hosts=3) as lab:
+@contextlib.contextmanager
+def unfenced_cluster(hosts):
+    """A cluster with fence devices that has all its hosts in the end, none of which has rebooted."""
+    with make_lab("corosync-key-split", hosts=hosts) as lab:
         cluster = Cluster(lab)
         cluster.create_all(pool=False)
+        boots = [init_pid(lab, host) for host in cluster.hosts]
+        yield cluster
+        cluster.wait_synced(hosts, timeout=30)
+        for host in cluster.hosts:
+            cluster.wait_online(host)
+        assert [init_pid(lab, host) for host in cluster.hosts] == boots
+
+
+def test_busy_member_that_rotation_cuts_off_returns_and_is_not_fenced():
+    with unfenced_cluster(3) as cluster:
+        before = ring(cluster)
         for _ in range(40):
-            old, before = key_of(cluster, "hostA"), ring(cluster)
+            old = key_of(cluster, "hostA")
             with busy_corosync(cluster, "hostC"):
                 cluster.ctl("cluster", "rotate-key", "--no-wait")
                 wait_for_new_key(cluster, old)
-            lab.exec("hostA", ["corosync-cfgtool", "-R"])  # returns when the ring works again
+            cluster.lab.exec("hostA", ["corosync-cfgtool", "-R"])  # returns when the ring works again
             if ring(cluster) != before:
                 break
         else:
             pytest.fail("no rotation has split the ring")
-        wait_until("a member has left", lambda: cluster.events("host-lost"), 30)
-        cluster.wait_synced(timeout=30)
-        cluster.wait_online("hostC")
-        assert not cluster.events("host-fencing")
+
+
+def test_brief_split_of_two_members_after_rotation_fences_neither():
+    with unfenced_cluster(2) as cluster:
+        cluster.ctl("cluster", "rotate-key")
+        cluster.lab.cut("hostB")
+        wait_until("hostA waits", lambda: "just been rotated" in json.dumps(cluster.cluster_status("hostA")), 30)
+        cluster.lab.heal()
