@@ -54,7 +54,8 @@ def files_with(cluster, host, key):
 
 @contextlib.contextmanager
 def busy_corosync(cluster, host):
-    """Its main thread gets the CPU only now and then, as on an overloaded host. The threads of knet are not delayed."""
+    """Its main thread gets the CPU only now and then, as on an overloaded host. The threads of knet are not delayed.
+    Its timers may not fire meanwhile, because each interruption restarts its poll."""
     (pid,) = (pid for pid, argv in processes(cluster.lab, host).items() if argv[0].endswith("corosync"))
     ptrace, done = ctypes.CDLL(None).ptrace, threading.Event()
 
@@ -180,11 +181,13 @@ def unfenced_cluster(hosts):
 def test_busy_member_that_rotation_cuts_off_returns_and_is_not_fenced():
     with unfenced_cluster(3) as cluster:
         before = ring(cluster)
-        for _ in range(40):
+        log = cluster.lab.host_path("hostC", "/var/log/gantry/corosync.log")
+        for rotations in range(40):
             old = key_of(cluster, "hostA")
             with busy_corosync(cluster, "hostC"):
                 cluster.ctl("cluster", "rotate-key", "--no-wait")
-                wait_for_new_key(cluster, old)
+                wait_until("hostC loads the key", lambda: log.read_text().count("crypto reconfigured") > rotations, 60)
+            wait_for_new_key(cluster, old)
             cluster.lab.exec("hostA", ["corosync-cfgtool", "-R"])  # returns when the ring works again
             if ring(cluster) != before:
                 break
