@@ -42,6 +42,11 @@ static int build_cluster_backup(struct api *api, struct buf *out, struct err *er
 
 	if (rc == 0)
 		rc = atomic_file_read(api->config.ca_key, LIMIT_PEM_BYTES, &ca_key, err);
+	/* A restore issues the host's certificate with it. */
+	if (rc == 0 && !pki_find_key(&ca, &ca_key, NULL))
+		rc = err_set(
+			err, ENOKEY,
+			"it is still fetching that of the newest CA: try again in a few seconds, or on another member");
 	if (rc == 0) {
 		model_serialize(api->ops.model(api->data), &state);
 		backup.release = (char *)GANTRY_VERSION;

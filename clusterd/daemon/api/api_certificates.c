@@ -58,8 +58,10 @@ static void on_ca_rotate(struct api_client *client, uint64_t id)
 	if (!r)
 		return;
 	if (cert_issuer_create_next_ca(api__model(api)->state, api->config.ca_key, &command.ca_add, &err) < 0) {
-		err_prefix(&err, -EIO, "host %s cannot rotate the CA (try another member)", api->config.host);
-		api__end_request_with_status(r, STATUS(FAILED), err.text);
+		err_prefix(&err, -EIO,
+			   "host %s cannot rotate the CA now (try again in a few seconds, or on another member)",
+			   api->config.host);
+		api__end_request_with_status(r, STATUS(UNAVAILABLE), err.text);
 		return;
 	}
 	command.body_case = GANTRY__COMMAND__BODY_CA_ADD;

@@ -10,7 +10,7 @@ from lab.support import replicated_disks
 from lab.support.certificates import PKI, curl, make_console_certificate, openssl
 from lab.support.labs import make_lab
 from labkit.cluster import POOL, Cluster, wait_until
-from labkit.codes import Status
+from labkit.codes import Status, assert_refused
 from labkit.layout import TREE, host_address
 
 MEMBERS, WORKER = ("hostA", "hostB", "hostC"), "hostD"
@@ -354,3 +354,16 @@ def test_cluster_is_restored_from_backup_after_ca_rotation(cluster, tmp_path):
     wait_until("it has the chain", lambda: old_ca in pki_file(cluster, "hostA", "host.crt"), 30)
     assert pki_file(cluster, "hostA", "ca.crt") == new_ca
     cluster.ctl("cluster", "token", host="hostA")
+
+
+def test_member_without_the_key_of_the_ca_refuses_rotation_and_cluster_backup(tmp_path):
+    with make_lab("no-ca-key", hosts=1) as lab:
+        cluster = Cluster(lab)
+        cluster.init()
+        wait_until("the CA is recorded", lambda: "ca" in certificates(cluster), 30)
+        key = lab.host_path("hostA", f"{PKI}/ca.key")
+        key.unlink()
+        assert_refused(cluster.ctl("cert", "rotate-ca", check=False), Status.UNAVAILABLE, "try again")
+        key.write_text(pki_file(cluster, "hostA", "host.key"))  # as useless as that of an earlier CA
+        backup = cluster.ctl("cluster", "backup", tmp_path / "backup", cluster.passphrase("hostA"), check=False)
+        assert_refused(backup, Status.UNAVAILABLE, "newest CA")
