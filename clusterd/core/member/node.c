@@ -90,6 +90,8 @@ static void handle_clog_action(struct node *n, const struct clog_action *a)
 	case CLOG_ACTION_DISK: {
 		struct node_action disk = {.type = NODE_ACTION_DISK, .u.disk = a->u.disk};
 
+		if (a->u.disk->adopted)
+			n->adoption_serial = a->u.disk->serial;
 		node__emit_action(n, &disk);
 		break;
 	}
@@ -147,6 +149,14 @@ static void report_clog_phase_change(struct node *n)
 	buf_free(&text);
 }
 
+static void end_log_recovery(struct node *n)
+{
+	if (!n->forgetful)
+		return;
+	node__mark_log_complete(n);
+	node__log_message(n, NODE_NOTICE, "the log was taken over from the other hosts");
+}
+
 /* Acts on a model that is current. */
 static void check_own_role_and_membership(struct node *n)
 {
@@ -157,10 +167,7 @@ static void check_own_role_and_membership(struct node *n)
 		return;
 	if (own && (n->worker ? !own->worker && !own->demoting : own->worker))
 		node__switch_member_worker_role(n);
-	if (n->forgetful) {
-		node__mark_log_complete(n);
-		node__log_message(n, NODE_NOTICE, "the log was taken over from the other hosts");
-	}
+	end_log_recovery(n); /* a worker gets the state without adopting a log */
 	if (s->n_hosts && !own) {
 		const Gantry__Host *known = model_host_by_node_id(&n->model, n->node_id);
 		char why[600];
@@ -287,6 +294,8 @@ static void on_log_write_done(struct node *n, const struct node_event *e)
 	event.u.disk_done.serial = e->u.disk_done.serial;
 	event.u.disk_done.rc = e->u.disk_done.rc;
 	deliver_clog_event(n, &event);
+	if (e->u.disk_done.rc == 0 && e->u.disk_done.serial == n->adoption_serial)
+		end_log_recovery(n);
 }
 
 static void send_worker_roster(struct node *n)

@@ -288,6 +288,7 @@ struct node {
 	bool out;      /* it stepped out because the cluster continues without this host */
 	char *faults;  /* of the state, from the last check; NULL: none */
 	bool forgetful;
+	uint64_t adoption_serial; /* of the last batch that removes the mark of a lost log from the disk */
 	uint32_t ring[LIMIT_MEMBERS];
 	size_t n_ring;
 	struct manager_returning returning[LIMIT_MEMBERS]; /* hosts whose corosync has ended */

@@ -31,8 +31,8 @@ static void maybe_enable_election_voting(struct node *n)
 /* The log was copied from the others, or created. */
 void node__mark_log_complete(struct node *n)
 {
-	n->forgetful = n->membership.silent = false;
-	clog_suspend_voting(n->clog, false);
+	n->forgetful = false;
+	clog_suspend_voting(n->clog, n->membership.silent);
 }
 
 void node__query_own_membership(struct node *n, const Gantry__Host *host)
