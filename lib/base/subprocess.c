@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -28,6 +29,7 @@ struct subprocess_pipe {
 	uv_pipe_t pipe;
 	struct buf text;
 	bool open;
+	size_t unread; /* bytes that the program wrote before it ended, and that are still in the socket */
 };
 
 /* Freed when the result is reported and all handles are closed. The process handle stays until the process has ended,
@@ -83,6 +85,7 @@ static void subprocess_close_handle(uv_handle_t *handle)
 static void subprocess_close_pipe(struct subprocess_pipe *p)
 {
 	p->open = false;
+	p->unread = 0;
 	subprocess_close_handle((uv_handle_t *)&p->pipe);
 }
 
@@ -125,6 +128,14 @@ static void subprocess_report_if_done(struct subprocess *sp)
 		subprocess_report_result(sp);
 }
 
+static void subprocess_count_unread(struct subprocess_pipe *p)
+{
+	int fd, bytes;
+
+	if (p->open && uv_fileno((uv_handle_t *)&p->pipe, &fd) == 0 && ioctl(fd, FIONREAD, &bytes) == 0)
+		p->unread = (size_t)bytes;
+}
+
 static void subprocess_on_exit(uv_poll_t *process, int error, int events)
 {
 	struct subprocess *sp = process->data;
@@ -141,6 +152,8 @@ static void subprocess_on_exit(uv_poll_t *process, int error, int events)
 	else
 		sp->exit_status = WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
 	sp->stage = SP_EXITED;
+	subprocess_count_unread(&sp->out);
+	subprocess_count_unread(&sp->err_out);
 	uv_timer_start(&sp->timer, subprocess_on_timer, SUBPROCESS_PIPE_MS, 0);
 	subprocess_report_if_done(sp);
 }
@@ -162,8 +175,8 @@ static void subprocess_on_timer(uv_timer_t *timer)
 		uv_timer_start(timer, subprocess_on_timer, SUBPROCESS_STUCK_MS, 0);
 		break;
 	case SP_EXITED:
-		/* The rest of its output is still wanted. */
-		if (sp->paused && sp->rc == 0) {
+		/* The rest of its output is still wanted, however late the reader or the loop is. */
+		if ((sp->paused || sp->out.unread || sp->err_out.unread) && sp->rc == 0) {
 			uv_timer_start(timer, subprocess_on_timer, SUBPROCESS_PIPE_MS, 0);
 			break;
 		}
@@ -203,6 +216,7 @@ static void subprocess_on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_
 		subprocess_close_pipe(p);
 		subprocess_report_if_done(sp);
 	} else {
+		p->unread -= (size_t)nread < p->unread ? (size_t)nread : p->unread;
 		buf_append(&p->text, buf->base, (size_t)nread < available ? (size_t)nread : available);
 		buf->base[nread] = '\0';
 		if (sp->on_output && p == &sp->out)

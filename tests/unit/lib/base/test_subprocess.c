@@ -321,8 +321,15 @@ static void go_on(uv_timer_t *timer)
 	uv_close((uv_handle_t *)timer, NULL);
 }
 
-/* Also if the program has ended long before that. */
-static void test_subprocess_output_waits_for_slow_reader(void **state)
+/* The subprocess's own timer is then due before the loop can read. */
+static void go_on_and_stall(uv_timer_t *timer)
+{
+	go_on(timer);
+	usleep(600000);
+	uv_update_time(timer->loop);
+}
+
+static void assert_paused_output_is_complete(uv_timer_cb resume)
 {
 	static const char *const argv[] = {"sh", "-c", "head -c 50000 /dev/zero", NULL};
 	struct slow s = {0};
@@ -331,7 +338,7 @@ static void test_subprocess_output_waits_for_slow_reader(void **state)
 	run_begin(&s.run);
 	uv_timer_init(&s.run.loop, &s.timer);
 	s.timer.data = &s;
-	uv_timer_start(&s.timer, go_on, 1500, 0);
+	uv_timer_start(&s.timer, resume, 1500, 0);
 	assert_int_equal(subprocess_run(&s.run.loop, &(struct subprocess_options){.argv = argv, .on_output = on_output},
 					on_done, &s, &s.sp, &err),
 			 0);
@@ -339,6 +346,17 @@ static void test_subprocess_output_waits_for_slow_reader(void **state)
 	assert_int_equal(s.run.rc, 0);
 	assert_int_equal(s.heard, 50000);
 	run_free(&s.run);
+}
+
+/* Also if the program has ended long before that. */
+static void test_subprocess_output_waits_for_slow_reader(void **state)
+{
+	assert_paused_output_is_complete(go_on);
+}
+
+static void test_subprocess_output_is_not_truncated_by_stalled_loop(void **state)
+{
+	assert_paused_output_is_complete(go_on_and_stall);
 }
 
 int main(void)
@@ -359,6 +377,7 @@ int main(void)
 		cmocka_unit_test(test_subprocess_can_be_cancelled),
 		cmocka_unit_test(test_subprocess_failure_message_is_never_empty),
 		cmocka_unit_test(test_subprocess_output_waits_for_slow_reader),
+		cmocka_unit_test(test_subprocess_output_is_not_truncated_by_stalled_loop),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
