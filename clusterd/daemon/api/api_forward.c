@@ -91,7 +91,8 @@ static void on_forward_close(struct rpc_conn *conn, int rc, const struct err *er
 	struct api *api = f->api;
 
 	if (f->client) {
-		if (f->first)
+		/* After a dead link the next one is known to work. */
+		if (f->first && rc != -ENOLINK)
 			refuse_for_lack_of_member(f->client, f->first->id, err->text);
 		f->client->forward = NULL;
 		f->client->closing = true;

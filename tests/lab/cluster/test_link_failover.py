@@ -12,6 +12,7 @@ import pytest
 from lab.support.disk_monitor import MIB, add_bare_guest, monitors_of
 from lab.support.labs import make_lab
 from labkit.cluster import Cluster, wait_until
+from labkit.layout import host_address
 from labkit.links import wait_knet_connected
 
 MEMBERS, WORKER = ("hostA", "hostB", "hostC"), "hostD"
@@ -134,6 +135,24 @@ def test_dead_link_loses_no_command_write_or_guest(cluster, disk, where, link):
     assert set(users) <= set(cluster.ctl("user", "list", "-o", "name").stdout.split())
     for guest, address in cluster.guests.items():
         assert cluster.lab.observer.wait_tick(address, timeout=30).boot == boots[guest]
+
+
+def test_worker_forwards_request_although_link_dies_during_tls_handshake(cluster):
+    network = host_address(WORKER) + "/24"
+    rules = f"""table ip handshake {{
+        set dead {{ type ipv4_addr; flags dynamic; }}
+        chain output {{
+            type filter hook output priority 0;
+            ip daddr {network} tcp dport 8001 @ih,0,16 0x1603 add @dead {{ ip daddr }}
+            ip daddr @dead drop
+        }}
+    }}"""
+    cluster.lab.exec(WORKER, ["nft", "-f", "-"], input=rules)
+    try:
+        cluster.ctl("user", "create", "forwarded", "--no-password", host=WORKER)
+        assert "elements" in cluster.lab.exec(WORKER, ["nft", "list", "set", "ip", "handshake", "dead"]).stdout
+    finally:
+        cluster.lab.exec(WORKER, ["nft", "delete", "table", "ip", "handshake"])
 
 
 def test_migration_with_replicated_volume_survives_dead_link(cluster, disk):
