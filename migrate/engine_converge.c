@@ -159,13 +159,12 @@ static void run_convergence_step(struct engine *en, json_t *ram)
 	apply_convergence_action(en, &reply, sample.qemu_rate);
 }
 
-static void on_migration_progress(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void record_migration_progress(struct engine *en, int rc, json_t *ret)
 {
 	json_t *ram = json_object_get(ret, "ram");
 	const char *status = json_string_value(json_object_get(ret, "status"));
 	Gantry__MigrationRound round = GANTRY__MIGRATION_ROUND__INIT;
 
-	en->querying_progress = false;
 	if (rc == 0 && en->post_copy && status && !strcmp(status, "completed"))
 		engine_converge__on_qemu_completed(en);
 	if (rc < 0 || !ram || en->state > ENGINE_POST_COPY)
@@ -184,6 +183,13 @@ static void on_migration_progress(struct engine *en, int rc, json_t *ret, const 
 	round.round = en->progress.round;
 	round.remaining_bytes = en->progress.remaining_bytes;
 	engine__send_to_peer_host(en, GANTRY__MIGRATION_MESSAGE__BODY_ROUND, &round);
+}
+
+static void on_migration_progress(struct engine *en, int rc, json_t *ret, const struct err *err)
+{
+	en->querying_progress = false;
+	record_migration_progress(en, rc, ret);
+	en->side->on_ended(en); /* it may have waited for these figures */
 }
 
 void engine_converge__poll_progress(struct engine *en)

@@ -46,6 +46,9 @@ static void on_outgoing_stream_ended(struct engine *en)
 		en->sent_ns = uv_hrtime();
 	if (en->state != ENGINE_SWITCHING)
 		return;
+	/* Only QEMU has counted the bytes, and a short migration can complete before its first reply. */
+	if (en->direct && !en->qemu_bytes && en->querying_progress)
+		return;
 	send_end_of_migration_stream(en);
 	engine__set_migration_state(en, ENGINE_VERIFYING);
 	engine__report_migration(en);
