@@ -50,8 +50,9 @@ struct rescue {
 	uv_loop_t *loop;
 	uv_timer_t tick;
 	struct qemu_process *qemu; /* NULL: cancelled */
-	bool keep_paused, continued, closing;
-	bool post_copy; /* its stream must not be cut: QEMU would wait for another one for ever */
+	struct rollback_facts
+		facts; /* a stream in post-copy must not be cut: QEMU would wait for another one for ever */
+	bool closing;
 	bool no_cancel; /* QEMU refuses to cancel in post-copy, as it does since 10.0 */
 	pid_t held;	/* QEMU's migration thread, while its migration is cancelled */
 	enum rescue_query pending_query;
@@ -276,7 +277,7 @@ static void attach_fake_post_copy_dest(struct rescue *r, json_t *blocks)
 static void recovery_handle_migration_status(struct rescue *r, json_t *ret)
 {
 	const char *status = json_string_value(json_object_get(ret, "status"));
-	enum qemu_abort_step step = qemu_migration_abort_step(status, r->continued);
+	enum qemu_abort_step step = qemu_migration_abort_step(status, r->facts.continued);
 
 	r->migration_over = step == QEMU_ABORT_DONE;
 	if (r->migration_over || !strncmp(status, "postcopy-recover", strlen("postcopy-recover")))
@@ -286,12 +287,12 @@ static void recovery_handle_migration_status(struct rescue *r, json_t *ret)
 					    qemu_migration_continue_args(status));
 		return;
 	}
-	if (step == QEMU_ABORT_CUT && !r->post_copy && uv_now(r->loop) < r->cancel_at_ms) {
+	if (step == QEMU_ABORT_CUT && !r->facts.post_copy && uv_now(r->loop) < r->cancel_at_ms) {
 		(void)qemu_process_dup_matching_socket(r->qemu, cut_return_path, NULL);
 		return;
 	}
 	if (!strcmp(status, "postcopy-paused")) {
-		r->post_copy = true;
+		r->facts.post_copy = true;
 		r->fake_destination = fake_destination_free(r->fake_destination); /* an attempt that did not help */
 		send_migration_recovery_qmp(r, QUERY_BLOCKS, "human-monitor-command",
 					    json_pack("{s:s}", "command-line", "info ramblock"));
@@ -308,7 +309,7 @@ static void recovery_handle_migration_status(struct rescue *r, json_t *ret)
 	 * between waits for a new stream, for ever: on a busy host this happens in every third case. So the thread is
 	 * stopped until QEMU has answered. */
 	if (!strcmp(status, "postcopy-active")) {
-		r->post_copy = true;
+		r->facts.post_copy = true;
 		r->held = suspend_qemu_migration_thread(qemu_process_pid(r->qemu));
 	}
 	if (!send_migration_recovery_qmp(r, QUERY_CANCEL, "migrate_cancel", NULL))
@@ -357,7 +358,7 @@ static void recovery_handle_qemu_run_status(struct rescue *r, json_t *ret)
 	if (state.rule == RUN_RULE_BUSY)
 		return; /* in progress: asks again */
 	/* A paused guest that was running was paused by the agent or by the migration. */
-	if (!r->keep_paused && state.rule == RUN_RULE_PAUSED) {
+	if (!r->facts.keep_paused && state.rule == RUN_RULE_PAUSED) {
 		send_migration_recovery_qmp(r, QUERY_CONT, "cont", NULL);
 		return;
 	}
@@ -377,7 +378,7 @@ static void on_migration_recovery_qmp_reply(void *data, int rc, json_t *ret, con
 	}
 	if (rc < 0)
 		r->error = *err;
-	r->no_cancel |= rc < 0 && query == QUERY_CANCEL && r->post_copy;
+	r->no_cancel |= rc < 0 && query == QUERY_CANCEL && r->facts.post_copy;
 	if (query == QUERY_CLOSEFD)
 		close_qemu_stored_fds(r);
 	else if (rc == 0 && query == QUERY_MIGRATION)
@@ -410,10 +411,10 @@ static void on_migration_recovery_tick(uv_timer_t *tick)
 			     r->error.text);
 		finish_migration_recovery(r, rc, &err);
 	} else if (r->pending_query != QUERY_NOTHING || !qemu_process_qmp(r->qemu)) {
-		if (now - r->requested_ms < (r->post_copy ? RESCUE_HOLD_MS : patience_ms))
+		if (now - r->requested_ms < (r->facts.post_copy ? RESCUE_HOLD_MS : patience_ms))
 			return;
 		resume_qemu_migration_thread(r); /* in case QEMU waits for it */
-		if (!r->post_copy && r->cuts < RESCUE_CUTS_MAX)
+		if (!r->facts.post_copy && r->cuts < RESCUE_CUTS_MAX)
 			yank_migration_stream(r);
 	} else if (!r->migration_over) {
 		send_migration_recovery_qmp(r, QUERY_MIGRATION, "query-migrate", NULL);
@@ -429,9 +430,7 @@ struct rescue *source_recovery_roll_back_migration(uv_loop_t *loop, struct qemu_
 
 	r->loop = loop;
 	r->qemu = qemu;
-	r->keep_paused = facts.keep_paused;
-	r->continued = facts.continued;
-	r->post_copy = facts.post_copy;
+	r->facts = facts;
 	r->cb = cb;
 	r->data = data;
 	uv_update_time(loop);
