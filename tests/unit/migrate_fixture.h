@@ -80,6 +80,8 @@ static void guard_fired(uv_timer_t *timer)
 
 	if (uv_now(&p->loop) < p->deadline_ms)
 		return;
+	print_error("source QEMU: %d exits, %d times ready, %d rollbacks; its last output: %s\n", p->source.exits,
+		    p->source.readies, p->source.settled, p->source.log_tail);
 	fail_msg("not there in %d ms; source: stage %d %s (%s); destination: stage %d %s (%s)", FIXTURE_DEADLINE_MS,
 		 p->source.stage, p->source.reason, p->source.engine ? p->source.engine->note : "",
 		 p->destination.stage, p->destination.reason, p->destination.engine ? p->destination.engine->note : "");
