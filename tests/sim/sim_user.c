@@ -608,9 +608,17 @@ static void make_domain(struct sim *s, struct user *u, unsigned i, bool start)
 	if (sim_domain_has_local_disk(s, i))
 		add_disk(spec, "xvda", SIM_LOCAL_POOL, "local", i);
 	submit_setup_command(s, c);
-	snprintf(text, sizeof(text), "web%u", i);
-	if (!sim_is_scripted(s))
-		submit_setup_command(s, make_policy_command(u, text, has_volume(s, i)));
+}
+
+static bool set_policies(struct sim *s, struct user *u)
+{
+	for (unsigned i = 1; i <= s->o.domains; i++) {
+		char name[16];
+
+		snprintf(name, sizeof(name), "web%u", i);
+		submit_setup_command(s, make_policy_command(u, name, has_volume(s, i)));
+	}
+	return await_setup_commands(s, "policies");
 }
 
 static void make_pool(struct sim *s, struct user *u)
@@ -650,7 +658,7 @@ static bool make_domains(struct sim *s, struct user *u, unsigned hosts, bool sta
 		return false;
 	for (unsigned i = 1; i <= s->o.domains; i++)
 		make_domain(s, u, i, start);
-	return await_setup_commands(s, "domains");
+	return await_setup_commands(s, "domains") && (sim_is_scripted(s) || set_policies(s, u));
 }
 
 static bool start_domains(struct sim *s, struct user *u)
