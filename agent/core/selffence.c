@@ -21,6 +21,9 @@
  *   L  22500     and can no longer write
  *   O  23000     the others fence the host (DEADLINE_RETURN_MS)
  *
+ * If corosync loses a host whose clusterd is still heard, the others begin to wait up to DEADLINE_KILL_MS later
+ * (clusterd/core/member/node_ring.c). That only makes a confirmation by timeout later.
+ *
  * The daemon keeps the countdown over a restart of the agent, so that a crash does not start it again. It pauses while
  * no clusterd is connected or no agent runs, except on a host with a watchdog (selffence_set_clusterd_present). */
 #include "agent/core/selffence.h"

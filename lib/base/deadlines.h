@@ -22,9 +22,6 @@
 /* If half of the voters remain, they have no quorum either, and their own countdown runs: they have to fence the other
  * half before it ends. */
 #define DEADLINE_RETURN_HALF_MS 10000
-/* A rotation of corosync's key can split the ring, which then merges by itself. A split within this time of a rotation
- * delays fencing (docs/internals/corosync-key.md). */
-#define DEADLINE_KEY_SPLIT_MS 30000
 /* A host with a watchdog counts as dead this long after it left the membership: by then it has killed its HA domains,
  * and its watchdog has reset it. agent/core/selffence.[ch] has a diagram and assertions. */
 #define DEADLINE_WATCHDOG_FENCE_MS 45000

@@ -244,7 +244,6 @@ unit_tests = {
   'clusterd/manager/test_notices': [dep_scenarios],
   'clusterd/manager/test_backup_runs': [dep_scenarios],
   'clusterd/manager/test_degraded_hosts': [dep_scenarios],
-  'clusterd/manager/test_key_rotation_fencing': [dep_scenarios],
   'clusterd/manager/test_explain_balance': [dep_scenarios],
   'clusterd/manager/test_live_update_control': [dep_scenarios],
   'clusterd/manager/test_roll': [dep_scenarios],

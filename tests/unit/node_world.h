@@ -51,6 +51,7 @@ static struct {
 	uint32_t n;
 	struct message *head, **tail;
 	uint64_t now_ms, view;
+	bool is_group_split;	    /* it delivers a message only to its sender */
 	unsigned replies, to_group; /* messages */
 	unsigned direct, may_wait;  /* messages over the connections that must leave at once; the others */
 	size_t queued, most_queued; /* bytes of the messages that are not delivered yet */
@@ -197,6 +198,8 @@ static inline void hand_to(struct member *m, const struct message *msg)
 	else if (msg->of_worker == NODE_EVENT_WORKER_LINK && msg->to == m->id && node_is_worker(m->node))
 		give(m, (struct node_event){.type = msg->of_worker, .u.link = {.node_id = msg->sender}});
 	if (msg->of_worker || !m->in_group || (msg->to && (msg->to != m->id || m->way_is_shut)))
+		return;
+	if (w.is_group_split && !msg->to && msg->sender != m->id)
 		return;
 	if (m->hung || (m->group_is_late && !msg->to))
 		keep_for_later(m, msg);

@@ -209,21 +209,23 @@ static void on_clog_message(struct clog *c, const struct clog_event *event)
 		gantry__clog_message__free_unpacked(own, &c->arena.allocator);
 }
 
-static void send_clog_gossip(struct clog *c, uint32_t kind, const uint8_t *data, size_t len, bool direct)
+static void send_clog_gossip(struct clog *c, const struct clog_event *event)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
 	Gantry__ClogSoft soft = GANTRY__CLOG_SOFT__INIT;
 
-	if (!c->n_members || len > CLOG_CHUNK_BYTES)
+	if (!c->n_members || event->u.soft.len > CLOG_CHUNK_BYTES)
 		return;
-	soft.kind = kind;
-	soft.data = (ProtobufCBinaryData){.data = (uint8_t *)data, .len = len};
+	soft.kind = event->u.soft.kind;
+	soft.data = (ProtobufCBinaryData){.data = (uint8_t *)event->u.soft.data, .len = event->u.soft.len};
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_SOFT;
 	m.soft = &soft;
-	if (direct)
-		clog__unicast(c, 0, &m, "gossip");
-	else
+	if (!event->u.soft.direct)
 		clog__multicast(c, &m, "gossip");
+	else if (!event->u.soft.to)
+		clog__unicast(c, 0, &m, "gossip");
+	else if (clog__has_direct_link(c, event->u.soft.to))
+		clog__send_to_any_node(c, event->u.soft.to, &m, "gossip");
 }
 
 static void begin_clog_step(struct clog *c, uint64_t now_ms)
@@ -280,7 +282,7 @@ void clog_step(struct clog *c, const struct clog_event *event, const struct clog
 		clog__log_compact(c, event->u.compact.index);
 		break;
 	case CLOG_EVENT_GOSSIP:
-		send_clog_gossip(c, event->u.soft.kind, event->u.soft.data, event->u.soft.len, event->u.soft.direct);
+		send_clog_gossip(c, event);
 		break;
 	case CLOG_EVENT_FENCED:
 		clog__on_voters_fenced(c, event->u.fenced.nodes, event->u.fenced.n, event->u.fenced.recovery_ms);

@@ -107,7 +107,8 @@ struct clog_event {
 			uint32_t kind;
 			const uint8_t *data;
 			size_t len;
-			bool direct; /* over the direct connections, because the group is gone */
+			bool direct; /* over the direct connections, because the group does not work */
+			uint32_t to; /* if direct: only to this node, even outside of the view; 0: to all members */
 		} soft;
 		/* recovery_ms: an administrator confirmed it and wants the present hosts to continue, however few they
 		 * are; 0: it is confirmed. */

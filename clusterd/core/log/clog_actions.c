@@ -69,6 +69,13 @@ void clog__unicast(struct clog *c, uint32_t to, Gantry__ClogMessage *message, co
 			queue_clog_send(c, c->members[i], &packed, reason);
 }
 
+void clog__send_to_any_node(struct clog *c, uint32_t to, Gantry__ClogMessage *message, const char *reason)
+{
+	struct buf packed = pack_clog_message(c, message);
+
+	queue_clog_send(c, to, &packed, reason);
+}
+
 void clog__set_phase(struct clog *c, enum clog_phase phase, const char *reason)
 {
 	c->phase = phase;

@@ -274,6 +274,8 @@ void *clog__free_at_next_step(struct clog *c, void *p); /* frees p at the next s
 void clog__multicast(struct clog *c, Gantry__ClogMessage *message, const char *reason);
 /* Sends over the direct connection to one member; 0: to each. */
 void clog__unicast(struct clog *c, uint32_t to, Gantry__ClogMessage *message, const char *reason);
+/* Sends over the direct connection, also to a node that is not in the view. */
+void clog__send_to_any_node(struct clog *c, uint32_t to, Gantry__ClogMessage *message, const char *reason);
 void clog__set_phase(struct clog *c, enum clog_phase phase, const char *reason);
 void clog__report_dropped_proposal(struct clog *c, uint64_t cookie, int rc, const char *reason);
 /* Returns the member with this node id, or NULL. */

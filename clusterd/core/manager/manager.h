@@ -21,10 +21,12 @@ enum manager_event_type {
 	MANAGER_EVENT_REFUSED, /* a proposed command was refused or dropped: decide again */
 	MANAGER_EVENT_LOADS,   /* the hosts' loads. Without them nothing is balanced */
 };
-/* A host of which only corosync has ended. Nothing is decided about it until then (monotonic; lib/base/deadlines.h). */
+/* A host that is alive outside of the ring. Nothing is decided about it until then (monotonic; lib/base/deadlines.h).
+ */
 struct manager_returning {
 	uint32_t node_id;
 	uint64_t until_ms;
+	bool split; /* its corosync is cut off or hangs; otherwise it has ended */
 };
 struct manager_event {
 	enum manager_event_type type;

@@ -4,14 +4,12 @@
 
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/cluster/model_selftest.h"
-#include "lib/base/deadlines.h"
 #include "lib/cluster/settings.h"
 
 #define ABSENT_MS 2000
 #define FENCE_RETRY_MS 5000 /* doubled after each failure */
 #define FENCE_RETRY_MAX_MS 60000
-#define KEY_REJOIN_MS 15000 /* for the ring to merge again after a rotation of its key */
-#define FENCES_AT_ONCE 64   /* each is a process on the leader */
+#define FENCES_AT_ONCE 64 /* each is a process on the leader */
 
 /* Reports once per incarnation of the host. */
 static bool should_log_host_event(struct manager *mgr, const Gantry__Host *h, uint64_t state)
@@ -72,14 +70,6 @@ static bool defer_fencing_in_storm(struct manager *mgr, const struct model *m, c
 	return true;
 }
 
-static bool defer_fencing_after_key_rotation(struct manager *mgr, const struct model *m, const Gantry__Host *h)
-{
-	uint64_t lost_for_ms = mgr->now_ms - manager__state_entered_at_ms(mgr, "lost", h->name, h->incarnation);
-
-	return !h->worker && lost_for_ms < KEY_REJOIN_MS &&
-	       model_corosync_key_age_ms(m->state, mgr->wall_ms - lost_for_ms) < DEADLINE_KEY_SPLIT_MS;
-}
-
 static const char *host_loss_reason(const Gantry__Host *h)
 {
 	return h->worker ? "no member has contact with it" : "it left the corosync membership";
@@ -100,8 +90,7 @@ static void handle_lost_host(struct manager *mgr, const struct model *m, const G
 					   "that it is off with 'clusterctl fence confirm'");
 		return;
 	}
-	if (manager__is_ha_disarmed(m) || defer_fencing_in_storm(mgr, m, h) ||
-	    defer_fencing_after_key_rotation(mgr, m, h))
+	if (manager__is_ha_disarmed(m) || defer_fencing_in_storm(mgr, m, h))
 		return;
 	manager__propose_host_state(mgr, h, HOST(FENCING), host_loss_reason(h), "");
 }
@@ -184,6 +173,7 @@ static void decide_fencing(struct manager *mgr, const struct model *m, const Gan
  * manager__is_member.) */
 static void handle_absent_host(struct manager *mgr, const Gantry__Host *h)
 {
+	const struct manager_returning *returning = manager__find_returning_host(mgr, h);
 	bool headless = manager__is_host_alive(mgr, h);
 	Gantry__Command *c;
 
@@ -194,7 +184,12 @@ static void handle_absent_host(struct manager *mgr, const Gantry__Host *h)
 		return;
 	if (!h->agent_connected || !manager__may_propose(mgr, "info", h->name, h->incarnation))
 		return;
-	if (manager__may_host_rejoin(mgr, h))
+	if (returning && returning->split)
+		manager__log_event(mgr, WARNING, "host", h->name, "corosync-split",
+				   "it has left the corosync membership, but its clusterd still responds: its domains "
+				   "keep running. Unless it rejoins soon, it is fenced. Check its corosync and its "
+				   "cluster links");
+	else if (returning)
 		manager__log_event(mgr, WARNING, "host", h->name, "corosync-stopped",
 				   "its corosync has stopped: its domains keep running. Unless corosync is back within "
 				   "20 seconds, the host stops its HA domains and is fenced");

@@ -245,8 +245,8 @@ bool manager__is_host_alive(const struct manager *mgr, const Gantry__Host *h);
 /* Returns whether the host left the membership in maintenance and no domain runs there or waits for it. It may boot or
  * stay off for any time. */
 bool manager__is_down_for_maintenance(const struct model *m, const Gantry__Host *h);
-/* Returns whether only the host's corosync has ended, usually to restart. */
-bool manager__may_host_rejoin(const struct manager *mgr, const Gantry__Host *h);
+/* Returns NULL unless the host is awaited outside of the ring. */
+const struct manager_returning *manager__find_returning_host(const struct manager *mgr, const Gantry__Host *h);
 bool manager__is_idle_in_maintenance(const struct model *m, const Gantry__Host *h);
 
 /* ---- manager_planner.c */

@@ -105,17 +105,17 @@ struct fence_state *manager__end_fence_run(struct manager *mgr, const struct mod
 	return h && is_current_fence_state(f, h) ? f : NULL;
 }
 
-bool manager__may_host_rejoin(const struct manager *mgr, const Gantry__Host *h)
+const struct manager_returning *manager__find_returning_host(const struct manager *mgr, const Gantry__Host *h)
 {
 	for (size_t i = 0; i < mgr->n_returning; i++)
 		if (mgr->returning[i].node_id == h->node_id)
-			return mgr->now_ms < mgr->returning[i].until_ms;
-	return false;
+			return mgr->now_ms < mgr->returning[i].until_ms ? &mgr->returning[i] : NULL;
+	return NULL;
 }
 
 bool manager__is_host_alive(const struct manager *mgr, const Gantry__Host *h)
 {
-	return manager__may_host_rejoin(mgr, h) ||
+	return manager__find_returning_host(mgr, h) ||
 	       manager__contains_node_id(mgr->members, mgr->n_members, h->node_id) ||
 	       manager__contains_node_id(mgr->nodes, mgr->n_nodes, h->node_id);
 }

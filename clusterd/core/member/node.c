@@ -63,6 +63,8 @@ static void handle_clog_gossip(struct node *n, const struct clog_action *a)
 		node__on_peer_checksum(n, a->u.soft.sender, a->u.soft.data, a->u.soft.len);
 	else if (a->u.soft.kind == NODE_GOSSIP_KIND_COROSYNC_ENDED)
 		node__on_peer_corosync_exit(n, a->u.soft.sender);
+	else if (a->u.soft.kind == NODE_GOSSIP_KIND_SPLIT_HEARTBEAT)
+		node__on_split_heartbeat(n, a->u.soft.sender, a->u.soft.len && a->u.soft.data[0]);
 	else if (a->u.soft.kind == NODE_GOSSIP_KIND_ROSTER)
 		node__on_worker_roster(n, a->u.soft.sender, a->u.soft.data, a->u.soft.len);
 	else
@@ -149,14 +151,6 @@ static void report_clog_phase_change(struct node *n)
 	buf_free(&text);
 }
 
-static void end_log_recovery(struct node *n)
-{
-	if (!n->forgetful)
-		return;
-	node__mark_log_complete(n);
-	node__log_message(n, NODE_NOTICE, "the log was taken over from the other hosts");
-}
-
 /* Acts on a model that is current. */
 static void check_own_role_and_membership(struct node *n)
 {
@@ -167,7 +161,6 @@ static void check_own_role_and_membership(struct node *n)
 		return;
 	if (own && (n->worker ? !own->worker && !own->demoting : own->worker))
 		node__switch_member_worker_role(n);
-	end_log_recovery(n); /* a worker gets the state without adopting a log */
 	if (s->n_hosts && !own) {
 		const Gantry__Host *known = model_host_by_node_id(&n->model, n->node_id);
 		char why[600];
@@ -294,8 +287,10 @@ static void on_log_write_done(struct node *n, const struct node_event *e)
 	event.u.disk_done.serial = e->u.disk_done.serial;
 	event.u.disk_done.rc = e->u.disk_done.rc;
 	deliver_clog_event(n, &event);
-	if (e->u.disk_done.rc == 0 && e->u.disk_done.serial == n->adoption_serial)
-		end_log_recovery(n);
+	if (n->forgetful && e->u.disk_done.rc == 0 && e->u.disk_done.serial == n->adoption_serial) {
+		node__mark_log_complete(n);
+		node__log_message(n, NODE_NOTICE, "the log was taken over from the other hosts");
+	}
 }
 
 static void send_worker_roster(struct node *n)
@@ -322,6 +317,7 @@ static void handle_node_tick(struct node *n)
 	if (n->worker) {
 		node__worker_tick(n);
 	} else {
+		node__send_split_heartbeats(n);
 		node__quorum_recovery_tick(n);
 		node__tiebreak_tick(n);
 		process_queued_clog_events(n);

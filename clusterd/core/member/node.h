@@ -33,6 +33,8 @@
 /* Kinds of ClogSoft that the node handles itself; all others are NODE_ACTION_GOSSIP. */
 #define NODE_GOSSIP_KIND_CHECKSUM 2
 #define NODE_GOSSIP_KIND_COROSYNC_ENDED 3 /* about the sender; only over direct connections */
+/* Only over direct connections (node_ring.c). One byte: node__tiebreak_may_peer_defer(). */
+#define NODE_GOSSIP_KIND_SPLIT_HEARTBEAT 4
 #define NODE_GOSSIP_KIND_ROSTER 16
 /* A NODE_ACTION_GOSSIP without data, on a member: this worker has begun to listen, and needs the gossip that it missed.
  */

@@ -112,7 +112,7 @@ enum node_tie_wait {
 	NODE_TIE_DECISION,     /* they are confirmed dead, and the log decides */
 	NODE_TIE_CLUSTERD,     /* the other host's corosync is in the ring; only its clusterd is missing */
 	NODE_TIE_RETURN,       /* only the other host's corosync has ended, usually to restart */
-	NODE_TIE_KEY,	       /* a rotation of corosync's key may have split the ring */
+	NODE_TIE_SPLIT,	       /* the other host's clusterd still responds, so the rings may merge */
 	NODE_TIE_OTHERS,       /* another node speaks for this half */
 	NODE_TIE_CONFIRMATION, /* this process has just started: an administrator has to confirm */
 	NODE_TIE_COROSYNC,     /* corosync has not reported yet whether there is a quorum device */
@@ -126,6 +126,8 @@ struct node_tie {
 	bool was_normal; /* this process has seen the log of the others */
 	bool running;	 /* fence devices are running or due */
 	uint64_t view, since_ms, again_ms;
+	uint64_t heartbeat_ms;	 /* when the last split heartbeat of a voter arrived */
+	uint64_t merge_until_ms; /* the rings may merge until then */
 	unsigned failures;
 	uint32_t fenced[LIMIT_MEMBERS], fencing[LIMIT_MEMBERS];
 	size_t n_fenced, n_fencing;
@@ -134,6 +136,7 @@ struct node_tie {
 	char failure[ERR_TEXT_MAX]; /* of the last fence run */
 	bool noted, given;
 	bool checked, checking; /* the fence device was asked whether the others are off */
+	uint64_t check_from_ms; /* the beginning of the tiebreak, when it was asked */
 	uint64_t check_took_ms; /* time until it answered that they are on */
 	struct {
 		bool known, quorate, device_configured, device_votes;
@@ -291,8 +294,9 @@ struct node {
 	uint64_t adoption_serial; /* of the last batch that removes the mark of a lost log from the disk */
 	uint32_t ring[LIMIT_MEMBERS];
 	size_t n_ring;
-	struct manager_returning returning[LIMIT_MEMBERS]; /* hosts whose corosync has ended */
+	struct manager_returning returning[LIMIT_MEMBERS]; /* hosts that are alive outside of the ring */
 	size_t n_returning;
+	uint64_t split_heartbeat_ms; /* when the last ones were due */
 	struct node_heard heard[LIMIT_MEMBERS];
 	size_t n_heard;
 	uint64_t snapshot_index; /* of the newest snapshot, stored or in progress */
@@ -400,6 +404,8 @@ void node__free_worker_roster(struct node *n);
 void node__on_ring_change(struct node *n, const struct node_event *e);
 /* The corosync of this node has ended; its host still runs. */
 void node__on_peer_corosync_exit(struct node *n, uint32_t node_id);
+void node__send_split_heartbeats(struct node *n);
+void node__on_split_heartbeat(struct node *n, uint32_t node_id, bool may_defer);
 
 /* ---- node_schedule.c */
 bool node__command_needs_planner(const Gantry__Command *c, unsigned by);
@@ -455,6 +461,9 @@ uint32_t node__next_feature_level(const struct node *n);
 /* ---- node_tiebreak.c */
 void node__tiebreak_on_membership(struct node *n);
 void node__tiebreak_on_ring_change(struct node *n);
+/* Returns what a split heartbeat tells this peer: whether it may defer its tiebreak. */
+bool node__tiebreak_may_peer_defer(const struct node *n, uint32_t node_id);
+void node__tiebreak_on_split_heartbeat(struct node *n, uint32_t node_id, bool may_defer);
 void node__tiebreak_tick(struct node *n);
 enum node_tie_wait node__tiebreak_wait_reason(const struct node *n, const struct clog_status *st);
 /* Returns true if node_tiebreak.c requested this run. */

@@ -90,9 +90,8 @@ static void describe_quorum_tie(const struct node *n, const struct clog_status *
 	case NODE_TIE_RETURN:
 		buf_printf(out, "its corosync has stopped: it has a few seconds to return before it is fenced");
 		break;
-	case NODE_TIE_KEY:
-		buf_printf(out,
-			   "corosync's key has just been rotated: fencing waits a few seconds for the ring to merge");
+	case NODE_TIE_SPLIT:
+		buf_printf(out, "its clusterd still responds: it has a few seconds to rejoin before it is fenced");
 		break;
 	case NODE_TIE_OTHERS:
 		buf_printf(out, "the online host with the lowest node ID fences them");

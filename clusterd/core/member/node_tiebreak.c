@@ -14,8 +14,8 @@
  * answer. With four voters and no device, nobody.
  *   - on each side only the lowest node id.
  * A host whose corosync is in the ring is alive and is not fenced, whatever its clusterd does. A host of which only
- * corosync has ended has DEADLINE_RETURN_HALF_MS to return. After a rotation of corosync's key everything begins
- * TIE_KEY_MS later. */
+ * corosync has ended has DEADLINE_RETURN_HALF_MS to return. While the halves exchange heartbeats (node_ring.c),
+ * everything begins later, by at most TIE_MERGE_MS. */
 #include "clusterd/core/member/node_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 
@@ -26,9 +26,10 @@
 #include "lib/cluster/host/node_ids.h"
 
 #define TIE_DELAY_MS 6000
-#define TIE_KEY_MS 6000	 /* short, because the countdown of self-fencing runs meanwhile */
-#define TIE_POLL_MS 1000 /* some devices serve one client at a time: the other host's `off` goes first */
-#define TIE_REPLIES 2	 /* an agent's `off` logs in, reads the status, and switches */
+#define TIE_MERGE_MS 6000     /* short, because the countdown of self-fencing runs meanwhile */
+#define TIE_HEARTBEAT_MS 1500 /* a split heartbeat counts for so long; twice that may be taken off TIE_DELAY_MS */
+#define TIE_POLL_MS 1000      /* some devices serve one client at a time: the other host's `off` goes first */
+#define TIE_REPLIES 2	      /* an agent's `off` logs in, reads the status, and switches */
 #define TIE_RETRY_MS 5000
 #define TIE_RETRY_MAX_MS 60000
 
@@ -85,14 +86,33 @@ static bool list_contains_absent_voter(const struct clog_status *st, const uint3
 	return false;
 }
 
-/* Returns when this side begins to break the tie. Each side judges by its own clock whether the key is new, so the one
- * that yields allows twice the age: it must never begin earlier than the other. */
-static uint64_t tiebreak_begin_ms(const struct node *n, const struct clog_status *st)
+/* The lower node id must keep its lead, so it defers only while the higher one hears it. The higher one has less time
+ * until its self-fence, so it defers only while the lower one does, which a host with a hanging corosync never does. */
+bool node__tiebreak_may_peer_defer(const struct node *n, uint32_t node_id)
 {
-	uint64_t age_ms = model_corosync_key_age_ms(n->model.state, n->wall_ms - (n->now_ms - n->tie.since_ms));
-	bool yields = st->voters[0] < n->node_id || st->voters[1] < n->node_id;
+	struct clog_status st;
 
-	return n->tie.since_ms + (age_ms < (yields ? 2 : 1) * DEADLINE_KEY_SPLIT_MS ? TIE_KEY_MS : 0);
+	if (node_id < n->node_id)
+		return n->tie.heartbeat_ms && n->now_ms - n->tie.heartbeat_ms < TIE_HEARTBEAT_MS;
+	node_clog_status(n, &st);
+	return node__tiebreak_wait_reason(n, &st) == NODE_TIE_SPLIT;
+}
+
+void node__tiebreak_on_split_heartbeat(struct node *n, uint32_t node_id, bool may_defer)
+{
+	if (!model_is_voter(n->model.state, node_id))
+		return;
+	n->tie.heartbeat_ms = n->now_ms;
+	if (may_defer)
+		n->tie.merge_until_ms = n->now_ms + TIE_HEARTBEAT_MS;
+}
+
+/* Returns when this side begins to break the tie. */
+static uint64_t tiebreak_begin_ms(const struct node_tie *t)
+{
+	if (t->merge_until_ms < t->since_ms)
+		return t->since_ms;
+	return t->merge_until_ms < t->since_ms + TIE_MERGE_MS ? t->merge_until_ms : t->since_ms + TIE_MERGE_MS;
 }
 
 /* With two voters and no device: returns whether this side still lets the other one fence first. A newly started
@@ -100,7 +120,7 @@ static uint64_t tiebreak_begin_ms(const struct node *n, const struct clog_status
 static bool is_fence_delay_active(const struct node *n, const struct clog_status *st)
 {
 	const struct node_tie *t = &n->tie;
-	uint64_t waited_ms = n->now_ms - tiebreak_begin_ms(n, st);
+	uint64_t waited_ms = n->now_ms - tiebreak_begin_ms(t);
 	bool was_seen = list_contains_absent_voter(st, t->seen, t->n_seen);
 
 	if (was_seen && st->voters[0] >= n->node_id && st->voters[1] >= n->node_id)
@@ -137,8 +157,8 @@ enum node_tie_wait node__tiebreak_wait_reason(const struct node *n, const struct
 		return NODE_TIE_CLUSTERD;
 	if (may_absent_voter_rejoin_soon(n, st))
 		return NODE_TIE_RETURN;
-	if (n->now_ms < tiebreak_begin_ms(n, st))
-		return NODE_TIE_KEY;
+	if (n->now_ms < tiebreak_begin_ms(t))
+		return NODE_TIE_SPLIT;
 	if (tiebreak_lowest_voter_in_partition(st) != n->node_id)
 		return NODE_TIE_OTHERS;
 	if (!t->was_normal && !MUTANT(alone_after_restart))
@@ -241,8 +261,9 @@ void node__tiebreak_tick(struct node *n)
 		return;
 	if (wait == NODE_TIE_FENCING) {
 		fence_other_partition(n, &st, false);
-	} else if (!t->checked && n->now_ms - tiebreak_begin_ms(n, &st) >= TIE_POLL_MS) {
+	} else if (!t->checked && n->now_ms - tiebreak_begin_ms(t) >= TIE_POLL_MS) {
 		t->checked = true;
+		t->check_from_ms = tiebreak_begin_ms(t);
 		fence_other_partition(n, &st, true);
 	}
 	report_fenced_voters_to_clog(n, &st);
@@ -274,7 +295,7 @@ bool node__tiebreak_on_fenced(struct node *n, const char *host, int rc, const ch
 	}
 	if (t->checking) {
 		t->checking = false;
-		t->check_took_ms = n->now_ms - t->since_ms;
+		t->check_took_ms = n->now_ms - t->check_from_ms;
 		node__log_message(n, NODE_INFO, "%s", text);
 		return true;
 	}

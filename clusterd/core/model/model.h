@@ -80,8 +80,6 @@ bool model_is_only_voter(const Gantry__ClusterModel *s, uint32_t node_id);
 /* Returns whether so many voters can record that others were fenced: a majority can, and one of two (node_tiebreak.c).
  */
 bool model_can_commit_fence_result(const Gantry__ClusterModel *s, size_t remaining_voters);
-/* Returns how many ms before wall_ms corosync's key was last rotated: 0 while it is activated, UINT64_MAX if never. */
-uint64_t model_corosync_key_age_ms(const Gantry__ClusterModel *s, uint64_t wall_ms);
 /* A clog_voters_fn. CLUSTER_INIT, HOST_ADD, HOST_REMOVE and HOST_DEMOTE change the voters. */
 bool model_voters_after_command(const uint8_t *command, size_t len, const uint32_t *old, size_t n_old, uint32_t **ret,
 				size_t *ret_n);

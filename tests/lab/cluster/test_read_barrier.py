@@ -1,12 +1,12 @@
 """A member that lags behind the leader does not call new credentials invalid (docs/internals/log.md, "Reads")."""
 
-import contextlib
 import json
 import subprocess
 
 import pytest
 
 from lab.support.labs import make_lab
+from lab.support.packet_filter import dropped
 from labkit.cluster import Cluster, wait_until
 from labkit.codes import Status, assert_refused
 from labkit.layout import host_address
@@ -30,17 +30,6 @@ def cluster():
 def leader_and_follower(cluster):
     hosts = cluster.json("host", "list")
     return [next(host["name"] for host in hosts if host["leader"] == leads) for leads in (True, False)]
-
-
-@contextlib.contextmanager
-def dropped(cluster, host, matches):
-    rules = "".join(f"{match} drop; " for match in matches)
-    table = f"table inet lag {{ chain input {{ type filter hook input priority 0; {rules} }}; }}"
-    cluster.lab.exec(host, ["nft", "-f", "-"], input=table)
-    try:
-        yield
-    finally:
-        cluster.lab.exec(host, ["nft", "delete", "table", "inet", "lag"])
 
 
 def stalled_log(cluster, leader, follower):

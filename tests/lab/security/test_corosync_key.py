@@ -164,22 +164,11 @@ def test_deleted_member_does_not_get_the_next_key(cluster):
     assert files_with(cluster, "hostC", key_of(cluster, "hostA")) == []
 
 
-@contextlib.contextmanager
-def unfenced_cluster(hosts):
-    """A cluster with fence devices that has all its hosts in the end, none of which has rebooted."""
-    with make_lab("corosync-key-split", hosts=hosts) as lab:
+def test_busy_member_that_rotation_cuts_off_returns_and_is_not_fenced():
+    with make_lab("corosync-key-split", hosts=3) as lab:
         cluster = Cluster(lab)
         cluster.create_all(pool=False)
-        boots = [init_pid(lab, host) for host in cluster.hosts]
-        yield cluster
-        cluster.wait_synced(hosts, timeout=30)
-        for host in cluster.hosts:
-            cluster.wait_online(host)
-        assert [init_pid(lab, host) for host in cluster.hosts] == boots
-
-
-def test_busy_member_that_rotation_cuts_off_returns_and_is_not_fenced():
-    with unfenced_cluster(3) as cluster:
+        boots = [init_pid(lab, host) for host in MEMBERS]
         before = ring(cluster)
         log = cluster.lab.host_path("hostC", "/var/log/gantry/corosync.log")
         for rotations in range(40):
@@ -193,11 +182,7 @@ def test_busy_member_that_rotation_cuts_off_returns_and_is_not_fenced():
                 break
         else:
             pytest.fail("no rotation has split the ring")
-
-
-def test_brief_split_of_two_members_after_rotation_fences_neither():
-    with unfenced_cluster(2) as cluster:
-        cluster.ctl("cluster", "rotate-key")
-        cluster.lab.cut("hostB")
-        wait_until("hostA waits", lambda: "just been rotated" in json.dumps(cluster.cluster_status("hostA")), 30)
-        cluster.lab.heal()
+        cluster.wait_synced(timeout=30)
+        for host in MEMBERS:
+            cluster.wait_online(host)
+        assert [init_pid(lab, host) for host in MEMBERS] == boots

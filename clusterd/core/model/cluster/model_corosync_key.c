@@ -8,15 +8,6 @@
 #define STEP(x) GANTRY__COROSYNC_KEY_STEP__COROSYNC_KEY_STEP_##x
 #define FINGERPRINT_CHARS 64
 
-uint64_t model_corosync_key_age_ms(const Gantry__ClusterModel *s, uint64_t wall_ms)
-{
-	const Gantry__CorosyncKey *key = s->corosync_key;
-
-	if (!key || !key->generation)
-		return UINT64_MAX;
-	return key->activating || wall_ms < key->rotated_ms ? 0 : wall_ms - key->rotated_ms;
-}
-
 static void set_offered_corosync_key(Gantry__CorosyncKey *key, const char *fingerprint)
 {
 	pb_set_string(&key->offered, fingerprint);

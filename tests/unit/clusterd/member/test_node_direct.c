@@ -281,6 +281,131 @@ static void test_host_leaving_unannounced_is_fenced_immediately(void **state)
 	end();
 }
 
+/* The gossip of each second, which is how the members hear each other through corosync. */
+static void pass_time_with_gossip(uint64_t ms)
+{
+	for (; ms; ms -= DEADLINE_GOSSIP_MS) {
+		for (uint32_t i = 1; i <= w.n; i++)
+			if (w.m[i].in_group)
+				give(&w.m[i], (struct node_event){.type = NODE_EVENT_GOSSIP, .u.soft.kind = 1});
+		settle();
+		pass_time(DEADLINE_GOSSIP_MS);
+	}
+}
+
+/* corosync notices it after its token and consensus timeouts. */
+static void split_ring_without(uint32_t id)
+{
+	pass_time_with_gossip(3000);
+	w.is_group_split = true;
+	pass_time(2200);
+	w.is_group_split = w.m[id].in_group = false;
+	regroup();
+}
+
+static void test_member_that_responds_outside_of_ring_is_not_fenced(void **state)
+{
+	make_connected_cluster();
+	split_ring_without(3);
+	pass_time_with_gossip(15000);
+	assert_int_equal(model_host(node_model(w.m[1].node), "host3")->state, GANTRY__HOST_STATE__HOST_STATE_ONLINE);
+	w.m[3].in_group = true;
+	regroup();
+	pass_time_with_gossip(30000);
+	assert_int_equal(w.m[1].fences, 0);
+	end();
+}
+
+static void test_member_that_stays_outside_of_ring_is_fenced(void **state)
+{
+	make_connected_cluster();
+	split_ring_without(3);
+	pass_time_with_gossip(DEADLINE_KILL_MS);
+	assert_int_equal(w.m[1].fences, 1);
+	end();
+}
+
+static void test_member_that_fails_outside_of_ring_is_fenced_soon(void **state)
+{
+	make_connected_cluster();
+	split_ring_without(3);
+	pass_time_with_gossip(2000);
+	assert_int_equal(w.m[1].fences, 0);
+	w.m[3].hung = true;
+	pass_time_with_gossip(DEADLINE_HEARD_MS + 1000);
+	assert_int_equal(w.m[1].fences, 1);
+	end();
+}
+
+static void test_dead_member_is_fenced_without_waiting_for_heartbeats(void **state)
+{
+	make_connected_cluster();
+	pass_time_with_gossip(3000);
+	w.m[3].hung = true;
+	lose(3);
+	pass_time(2 * NODE_TICK_MS);
+	assert_int_equal(w.m[1].fences, 1);
+	end();
+}
+
+/* Two members, each alone in its ring. The corosync of `hung` notices nothing; 0: neither hangs. */
+static void split_ring_of_two(uint32_t hung)
+{
+	pass_time_with_gossip(3000);
+	w.is_group_split = true;
+	pass_time(2200);
+	for (uint32_t id = 1; id <= 2; id++) {
+		if (id == hung)
+			continue;
+		give(&w.m[id], (struct node_event){.type = NODE_EVENT_RING, .u.ring = {.nodes = &id, .n = 1}});
+		give(&w.m[id], (struct node_event){.type = NODE_EVENT_VIEW,
+						   .u.view = {.id = ++w.view, .members = &id, .n_members = 1}});
+	}
+}
+
+/* Returns the ms until the member asks its fence device for the nth time. The higher node ID first queries it. */
+static uint64_t time_until_fence_run(uint32_t id, unsigned nth)
+{
+	uint64_t began_ms = w.now_ms;
+
+	while (w.m[id].fences < nth && w.now_ms - began_ms < DEADLINE_KILL_MS) {
+		unsigned before = w.m[2].fences;
+
+		pass_time(NODE_TICK_MS);
+		if (!before && w.m[2].fences)
+			give(&w.m[2], (struct node_event){.type = NODE_EVENT_FENCED,
+							  .u.fenced = {.host = "host1", .rc = -1, .text = "it is on"}});
+	}
+	return w.now_ms - began_ms;
+}
+
+static void test_two_members_wait_for_rings_to_merge_and_keep_their_order(void **state)
+{
+	make_connected_cluster_of(2);
+	split_ring_of_two(0);
+	assert_in_range(time_until_fence_run(1, 1), 5900, 6100);
+	assert_in_range(time_until_fence_run(2, 2), 5900, 6100);
+	end();
+}
+
+static void test_lower_node_id_does_not_wait_if_its_heartbeats_are_lost(void **state)
+{
+	make_connected_cluster_of(2);
+	w.m[2].way_is_shut = true;
+	split_ring_of_two(0);
+	assert_in_range(time_until_fence_run(1, 1), 0, 100);
+	assert_in_range(time_until_fence_run(2, 2), 5900, 6100);
+	end();
+}
+
+static void test_higher_node_id_does_not_wait_longer_for_hung_corosync(void **state)
+{
+	make_connected_cluster_of(2);
+	split_ring_of_two(1);
+	assert_in_range(time_until_fence_run(2, 2), 5900, 6100);
+	end();
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -295,6 +420,13 @@ int main(void)
 		cmocka_unit_test(test_command_lost_with_connection_is_applied_exactly_once),
 		cmocka_unit_test(test_host_announcing_corosync_shutdown_gets_grace_period),
 		cmocka_unit_test(test_host_leaving_unannounced_is_fenced_immediately),
+		cmocka_unit_test(test_member_that_responds_outside_of_ring_is_not_fenced),
+		cmocka_unit_test(test_member_that_stays_outside_of_ring_is_fenced),
+		cmocka_unit_test(test_member_that_fails_outside_of_ring_is_fenced_soon),
+		cmocka_unit_test(test_dead_member_is_fenced_without_waiting_for_heartbeats),
+		cmocka_unit_test(test_two_members_wait_for_rings_to_merge_and_keep_their_order),
+		cmocka_unit_test(test_lower_node_id_does_not_wait_if_its_heartbeats_are_lost),
+		cmocka_unit_test(test_higher_node_id_does_not_wait_longer_for_hung_corosync),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

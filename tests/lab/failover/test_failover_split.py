@@ -1,0 +1,43 @@
+"""corosync loses a host whose clusterd still reaches the others (docs/internals/decisions/lost-host.md)."""
+
+import json
+import os
+import signal
+
+import pytest
+
+from lab.soak.witness import processes
+from lab.support.failover import Watch, boots, make_cluster, power
+from lab.support.labs import make_lab
+from lab.support.packet_filter import dropped
+from labkit.cluster import wait_until
+
+
+@pytest.mark.parametrize("hosts", [2, 3])
+def test_brief_split_of_the_ring_fences_nobody(hosts):
+    def is_awaited():
+        if hosts == 2:
+            return "its clusterd still responds" in json.dumps(cluster.cluster_status("hostA"))
+        return cluster.events("corosync-split")
+
+    with make_lab("split-brief", hosts=hosts) as lab:
+        cluster = make_cluster(lab, {"web": "hostB"})
+        watch, before = Watch(cluster), boots(cluster)
+        with dropped(cluster, "hostB", ["udp dport 5405"]):
+            wait_until("hostB is awaited", is_awaited, 30)
+        cluster.wait_synced(hosts, timeout=30)
+        cluster.wait_online("hostB")
+        watch.check(started={})
+        assert boots(cluster) == before and not cluster.events("host-lost")
+
+
+@pytest.mark.parametrize("hosts", [2, 3])
+def test_host_with_hung_corosync_is_fenced_and_survivors_keep_their_domains(hosts):
+    """Of two, the higher node ID waits longest, while the countdown of its own self-fence runs."""
+    with make_lab("split-hung", hosts=hosts) as lab:
+        cluster = make_cluster(lab, {"failed": "hostA", "survivor": "hostB"})
+        watch = Watch(cluster)
+        (pid,) = (pid for pid, argv in processes(lab, "hostA").items() if argv[0].endswith("corosync"))
+        os.kill(pid, signal.SIGSTOP)
+        watch.check(started={"failed": 1}, not_on=["hostA"])
+        assert power(cluster, "hostA") == "off"
