@@ -186,6 +186,18 @@ class Cluster:
         )
         self.wait_online(host)
 
+    def finish_rejoin(self, join, host):
+        """Waits for the process of `cluster join` on a removed host, restarts the daemons in place of systemd, and
+        returns its stderr."""
+        output = ""
+        with join:
+            for line in join.stderr:
+                output += line
+                if "systemd is not running" in line:
+                    for daemon in ("corosync", "gantry-agent", "clusterd", "gantry-httpd"):
+                        self.lab.service(host, "restart", daemon)
+        return output
+
     def overstate_cpus(self):
         """Each host measures the load of the whole machine as its own, and balancing avoids busy hosts. With more
         CPUs than the machine has, none looks busy."""

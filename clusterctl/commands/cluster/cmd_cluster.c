@@ -27,6 +27,7 @@
 #define START_TIMEOUT_MS 60000
 #define QUERY_PAUSE_MS 200
 #define AGENT_WAIT_MS 15000
+#define REMOVAL_WAIT_MS 15000 /* a host that has missed its removal asks the others at least every 10 s */
 
 static uint64_t service_start_deadline(const struct invocation *inv)
 {
@@ -413,15 +414,27 @@ int cluster_bring_host_online(struct invocation *inv, struct ctl_client *c, cons
 	return rc;
 }
 
-/* Returns whether the cluster has removed this host, and its clusterd knows. */
-static bool was_host_removed_from_cluster(struct ctl_client *c)
+/* Returns whether the cluster has removed this host, and its clusterd knows within wait_ms. */
+static bool was_host_removed_from_cluster(struct ctl_client *c, uint64_t wait_ms)
 {
-	Gantry__CtlStatus *status = NULL;
-	bool out = cmd_query_cluster_status(c, &status, NULL) == 0 && status->out;
+	uint64_t deadline = clock_monotonic_ms() + wait_ms;
 
-	if (status)
+	for (bool first = true;; first = false) {
+		Gantry__CtlStatus *status = NULL;
+		bool out, joined;
+
+		if (cmd_query_cluster_status(c, &status, NULL) < 0)
+			return false;
+		out = status->out;
+		joined = status->cluster_name[0];
 		gantry__ctl_status__free_unpacked(status, NULL);
-	return out;
+		if (out || !joined || clock_monotonic_ms() >= deadline)
+			return out;
+		if (first)
+			fprintf(stderr, "clusterctl: waiting for this host to learn that it was removed\n");
+		if (ctl_sleep(c, QUERY_PAUSE_MS, NULL) < 0)
+			return false;
+	}
 }
 
 int cmd_cluster_join(struct invocation *inv)
@@ -442,8 +455,9 @@ int cmd_cluster_join(struct invocation *inv)
 		return rc;
 	s.replace = invocation_option(inv, "replace") != NULL;
 	s.worker = invocation_option(inv, "worker") != NULL;
-	rc = was_host_removed_from_cluster(c) ? host_rejoin_prepare(inv, &s)
-					      : cluster_check_host_not_joined(inv, c, s.force);
+	rc = was_host_removed_from_cluster(c, s.replace ? REMOVAL_WAIT_MS : 0)
+		     ? host_rejoin_prepare(inv, &s)
+		     : cluster_check_host_not_joined(inv, c, s.force);
 	if (rc == 0)
 		rc = cmd_check_host_setup(inv, &s, invocation_option(inv, "token"));
 	if (rc == 0)

@@ -6,6 +6,7 @@ import time
 import pytest
 
 from lab.support.labs import make_lab
+from lab.support.packet_filter import dropped
 from labkit.cluster import Cluster, wait_until
 from labkit.codes import Status, assert_refused
 from labkit.layout import HOST_BIN, host_address
@@ -382,6 +383,18 @@ def test_worker_is_removed_and_replaced(cluster):
     cluster.lab.wipe("hostE")
     cluster.lab.on("hostE")
     cluster.join("hostE", "--replace")
+    wait_role(cluster, "hostE", "worker")
+
+
+def test_worker_rejoins_although_it_has_not_heard_of_its_removal_yet(cluster):
+    token = cluster.ctl("cluster", "token").stdout.split()[-1]
+    options = [host_address("hostA"), "--token", token, "--worker", "--replace"]
+    with dropped(cluster, "hostE", ["tcp sport 8001"]):
+        cluster.ctl("host", "delete", "hostE")
+        join = cluster.start_ctl("cluster", "join", *options, host="hostE")
+        assert "waiting for this host to learn" in join.stderr.readline()
+    cluster.finish_rejoin(join, "hostE")
+    assert join.returncode == 0
     wait_role(cluster, "hostE", "worker")
 
 

@@ -191,13 +191,9 @@ class Hosts(Subject):
             world.cluster.ctl("host", "label", host, *former["labels"])
 
     def _join(self, host, *arguments):
-        cluster, output = self.world.cluster, ""
-        with cluster.start_ctl("cluster", "join", *arguments, "--replace", host=host) as join:
-            for line in join.stderr:
-                output += line
-                if "systemd is not running" in line:
-                    for daemon in ("corosync", "gantry-agent", "clusterd", "gantry-httpd"):
-                        self.world.lab.service(host, "restart", daemon)
+        cluster = self.world.cluster
+        join = cluster.start_ctl("cluster", "join", *arguments, "--replace", host=host)
+        output = cluster.finish_rejoin(join, host)
         self.check_always()
         require(join.returncode == 0, "host-does-not-return", output)
         cluster.wait_online(host)
