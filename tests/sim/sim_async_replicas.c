@@ -51,6 +51,7 @@ struct round {
 	struct sim_host *peer;
 	uint64_t receiver; /* 0: it has not begun there */
 	unsigned steps;	   /* until the receiver has all blocks */
+	bool opened;	   /* the sender's image existed when it began */
 	bool committed;
 	struct moment moment;
 };
@@ -466,7 +467,8 @@ static const char *advance_round(struct sim *s, struct place *p, struct place *t
 		return "the connection is closed";
 	if (!r->receiver)
 		return begin_receiving(s, r, there);
-	if (!p->image.exists || data_disk_fails(p->host) || !there->image.exists || data_disk_fails(there->host))
+	if (!r->opened || !p->image.exists || data_disk_fails(p->host) || !there->image.exists ||
+	    data_disk_fails(there->host))
 		return "a disk fails";
 	r->moment.age_ms = r->moment.age_ms ?: sim_clock_ms(s, p->host) - r->moment_ms + 1;
 	there->image.torn |= first;
@@ -516,6 +518,7 @@ static void begin_round(struct sim *s, struct place *p, const Gantry__Replicatio
 				  .id = goal->id,
 				  .epoch = goal->epoch,
 				  .vm = vm,
+				  .opened = p->image.exists,
 				  .time_ms = sim_wall_ms(s, p->host),
 				  .moment_ms = sim_clock_ms(s, p->host),
 				  .heard_us = s->now_us,
