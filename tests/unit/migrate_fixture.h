@@ -14,7 +14,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -22,6 +24,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/paths.h"
 #include "migrate/engine_internal.h"
+#include "migrate/qemu_channel.h"
 #include "lib/pb/pb.h"
 #include "lib/rpc/tls.h"
 #include "tests/unit/temp_dir.h"
@@ -64,6 +67,7 @@ struct pair {
 	int lease_rc, reserve_rc;
 	bool hold_hand_over; /* the leases' answer is given by the test */
 	void (*at_hand_over)(struct pair *p);
+	bool drains_stream; /* see abandoned_source_runs() */
 };
 
 #define RUN_UNTIL(p, condition)                                                                                        \
@@ -72,12 +76,27 @@ struct pair {
 			uv_run(&(p)->loop, UV_RUN_ONCE);                                                               \
 	} while (0)
 
+static bool drain_stream_socket(int fd, void *data)
+{
+	struct sockaddr_un address = {0};
+	socklen_t len = sizeof(address);
+	char waste[65536];
+
+	if (getsockname(fd, (struct sockaddr *)&address, &len) == 0 &&
+	    memmem(address.sun_path, sizeof(address.sun_path), QEMU_CHANNEL_NAME, strlen(QEMU_CHANNEL_NAME)))
+		while (recv(fd, waste, sizeof(waste), MSG_DONTWAIT) > 0)
+			continue;
+	return false;
+}
+
 /* Ticks all the time: UV_RUN_ONCE runs due timers first and then sleeps, so that the loop must never be without a next
  * one. */
 static void guard_fired(uv_timer_t *timer)
 {
 	struct pair *p = timer->data;
 
+	if (p->drains_stream)
+		(void)qemu_process_dup_matching_socket(p->source.qemu, drain_stream_socket, NULL);
 	if (uv_now(&p->loop) < p->deadline_ms)
 		return;
 	print_error("source QEMU: %d exits, %d times ready, %d rollbacks; its last output: %s\n", p->source.exits,
@@ -537,6 +556,20 @@ static void run_for(struct pair *p, uint64_t ms)
 	uv_timer_start(alarm, on_alarm, ms, 0);
 	RUN_UNTIL(p, rung);
 	uv_close((uv_handle_t *)alarm, (uv_close_cb)free);
+}
+
+/* Returns whether the guest runs a moment after its engine has failed or is gone. Nobody reads the stream then, and
+ * QEMU does not answer while its final copy waits for space in the socket. So the stream is discarded meanwhile. */
+static bool abandoned_source_runs(struct pair *p)
+{
+	bool runs;
+
+	p->drains_stream = true;
+	RUN_UNTIL(p, p->source.readies);
+	run_for(p, 300);
+	runs = side_runs(&p->source);
+	p->drains_stream = false;
+	return runs;
 }
 
 static void save_memory(struct side *s, const char *path)

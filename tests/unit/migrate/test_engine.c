@@ -334,7 +334,7 @@ static void test_failed_lease_handover_aborts_migration(void **state)
 	pair_start(p);
 	RUN_UNTIL(p, p->source.failed_reported && p->destination.failed_reported);
 	assert_non_null(strstr(p->source.reason, "leases could not be handed over: the pool is away"));
-	assert_false(side_runs(&p->source));
+	assert_false(abandoned_source_runs(p));
 	pair_abort(p);
 	pair_close(p);
 }

@@ -8,8 +8,7 @@
 static void both_fail_then_abort(struct pair *p, bool runs_meanwhile)
 {
 	RUN_UNTIL(p, p->source.failed_reported && p->destination.failed_reported);
-	run_for(p, 300);
-	assert_int_equal(side_runs(&p->source), runs_meanwhile);
+	assert_int_equal(abandoned_source_runs(p), runs_meanwhile);
 	assert_false(p->destination.ready_reported);
 	pair_abort(p);
 	pair_close(p);
@@ -208,9 +207,7 @@ static void test_source_guest_survives_agent_restart_at_handover(void **state)
 	pair_start(p);
 	RUN_UNTIL(p, p->source.hand_overs);
 	agent_restarts(&p->source);
-	RUN_UNTIL(p, p->source.readies);
-	run_for(p, 300);
-	assert_false(side_runs(&p->source)); /* nobody has decided */
+	assert_false(abandoned_source_runs(p)); /* nobody has decided */
 	rescue(&p->source);
 	pair_close(p);
 }
