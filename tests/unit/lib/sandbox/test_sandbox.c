@@ -149,15 +149,16 @@ static void test_sandbox_opens_file_on_fuse_mount_of_root(void **state)
 	const char *argv[] = {"qemu-storage-daemon", "--blockdev", "null-co,node-name=n", "--export", export, NULL};
 	pid_t pid;
 
-	assert_int_equal(spawn_start(&(struct spawn_options){.argv = argv, .parent_death_signal = SIGTERM}, &pid, NULL),
+	assert_int_equal(spawn_start(&(struct spawn_options){.argv = argv, .parent_death_signal = SIGKILL}, &pid, NULL),
 			 0);
 	for (int i = 0; i < 3000 && size_of(writable) <= 0; i++)
 		usleep(10000);
 	assert_true(size_of(writable) > 0);
 	expect(0, check_writable_file_opens);
 	expect(SANDBOX_LANDLOCK, check_writable_file_opens);
-	kill(pid, SIGTERM);
+	kill(pid, SIGKILL); /* qemu-storage-daemon does not always end after SIGTERM */
 	spawn_wait(pid);
+	assert_int_equal(umount(writable), 0);
 }
 
 static void test_log_keeps_only_its_end(void **state)
