@@ -35,15 +35,28 @@ static const char *host_of_local_disks(const struct model *m, const Gantry__CmdB
 	return former;
 }
 
+/* Returns the host that creates the volume. A local volume ties the domain to that host, so the one that has received
+ * the command is only preferred. The choice is the same for all local volumes. */
+static const char *choose_restored_volume_host(const struct model *m, const Gantry__CmdBackupRestore *c,
+					       const Gantry__DomainSpec *spec, const Gantry__Volume *like)
+{
+	const Gantry__Pool *p = model_pool(m, like->pool);
+
+	if (!p || p->shared)
+		return like->host;
+	return host_of_local_disks(m, c, like->pool)
+		       ?: model__choose_new_volume_host(m, spec, model_host(m, c->volumes[0]->host));
+}
+
 /* Returns a new volume with what a restore may decide of it. */
 static Gantry__Volume *new_restored_volume(const struct model *m, const Gantry__CmdBackupRestore *c,
-					   const Gantry__Volume *like)
+					   const Gantry__DomainSpec *spec, const Gantry__Volume *like)
 {
 	Gantry__Volume *v = PB_NEW(Gantry__Volume, gantry__volume__init);
 
 	pb_set_string(&v->pool, like->pool);
 	pb_set_string(&v->name, like->name);
-	pb_set_string(&v->host, host_of_local_disks(m, c, like->pool) ?: like->host);
+	pb_set_string(&v->host, choose_restored_volume_host(m, c, spec, like));
 	v->format = like->format;
 	v->size_bytes = like->size_bytes;
 	v->backup = like->backup ? pb_clone(like->backup) : NULL;
@@ -66,7 +79,8 @@ static bool spec_restores_volume(const Gantry__DomainSpec *spec, const Gantry__V
 }
 
 /* Each disk that backups include has to be one of the volumes, and each volume one of its disks. */
-static int check_restored_volumes(struct model_apply *a, const Gantry__CmdBackupRestore *c)
+static int check_restored_volumes(struct model_apply *a, const Gantry__CmdBackupRestore *c,
+				  const Gantry__DomainSpec *spec)
 {
 	size_t n_disks = 0;
 	int rc = 0;
@@ -83,7 +97,7 @@ static int check_restored_volumes(struct model_apply *a, const Gantry__CmdBackup
 	for (size_t i = 0; !rc && i < c->n_volumes; i++) {
 		const Gantry__Volume *v = c->volumes[i];
 		const Gantry__Host *home = model_host(a->m, host_of_local_disks(a->m, c, v->pool) ?: "");
-		Gantry__Volume *new = new_restored_volume(a->m, c, v);
+		Gantry__Volume *new = new_restored_volume(a->m, c, spec, v);
 		bool twice = false;
 
 		for (size_t k = 0; k < i; k++)
@@ -163,6 +177,21 @@ static void warn_of_missing_firewall(struct model_apply *a, Gantry__Task *task, 
 				     d->spec->name);
 }
 
+/* The check of a start knows only the volumes that exist. */
+static int check_start_after_restore(struct model_apply *a, const Gantry__CmdBackupRestore *c,
+				     const Gantry__DomainSpec *spec)
+{
+	const char *only_host = "";
+
+	for (size_t i = 0; i < c->n_volumes; i++) {
+		const Gantry__Pool *p = model_pool(a->m, c->volumes[i]->pool);
+
+		if (!p->shared && !pool_is_replicated(p))
+			only_host = choose_restored_volume_host(a->m, c, spec, c->volumes[i]);
+	}
+	return model__check_domain_start(a, spec, only_host, false);
+}
+
 /* spec: what the domain will have. */
 static int check_backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore *c,
 				const Gantry__DomainSpec *spec)
@@ -173,13 +202,13 @@ static int check_backup_restore(struct model_apply *a, const Gantry__CmdBackupRe
 		rc = c->in_place ? model__check_restore_in_place(a, c, spec)
 				 : model__clone_check_spec(a, spec, derived_is_disk_backed_up);
 	if (!rc)
-		rc = check_restored_volumes(a, c);
+		rc = check_restored_volumes(a, c, spec);
 	if (!rc)
 		rc = model__labels_check(a, c->labels, c->n_labels);
 	if (!rc)
 		rc = check_live_restore(a, c);
 	if (!rc && (c->start || c->live))
-		rc = model__check_domain_start(a, spec, "", false);
+		rc = check_start_after_restore(a, c, spec);
 	return rc || !c->in_place ? rc : model__confirm_restore_in_place(a, c, spec);
 }
 
@@ -214,6 +243,7 @@ static void begin_backup_restore(struct model_apply *a, const Gantry__CmdBackupR
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, spec->uuid);
 	Gantry__Task *task = new_restore_task(a, d, spec, c->volumes[0]);
+	Gantry__Volume *volumes[LIMIT_DOMAIN_DISKS];
 
 	supersede_live_restore(a, d);
 	/* From now on the user decides when it starts, also if the restore fails. */
@@ -223,8 +253,11 @@ static void begin_backup_restore(struct model_apply *a, const Gantry__CmdBackupR
 	}
 	task->starts = c->start || c->live;
 	task->restores = c->in_place ? pb_clone(c->spec) : NULL;
+	/* Before any is added, which could change the choice of the host. */
+	for (size_t i = 0; i < c->n_volumes; i++)
+		volumes[i] = new_restored_volume(a->m, c, spec, c->volumes[i]);
 	for (size_t i = 0; i < c->n_volumes; i++) {
-		Gantry__Volume *v = new_restored_volume(a->m, c, c->volumes[i]);
+		Gantry__Volume *v = volumes[i];
 
 		/* QEMU cannot fill a read-only disk: that is complete before the start. */
 		v->fill_task = c->live && derived_is_disk_writable(derived_disk_of_volume(spec, v)) ? task->id : 0;

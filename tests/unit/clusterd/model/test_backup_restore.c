@@ -573,6 +573,52 @@ static void test_restore_in_place_ends_wait_for_host(void **state)
 	end(&w);
 }
 
+#define LOCAL_POOL "{'pool_create': {'pool': {'name': 'local', 'type': 'dir', 'target': '/srv/local'}}}"
+#define CORDON_HOST_A "{'host_mode': {'host': 'hostA', 'mode': 'cordoned'}}"
+
+/* hostA receives the command. */
+static void test_restore_puts_local_volumes_on_host_that_can_run_domain(void **state)
+{
+	for (int cordoned = 0; cordoned < 2; cordoned++) {
+		const struct restore_options options = {.repository = "nas", .pool = "local", .live = true};
+		const char *host;
+		struct world w;
+
+		start(&w);
+		fixture_ok(&w.f, LOCAL_POOL);
+		if (cordoned)
+			fixture_ok(&w.f, CORDON_HOST_A);
+		assert_int_equal(restore_as(&w, &options), 0);
+		host = model_volume(&w.f.m, "local", "web")->host;
+		assert_int_equal(strcmp(host, "hostA") != 0, cordoned);
+		assert_string_equal(model_volume(&w.f.m, "local", "web-xvdb")->host, host);
+		end(&w);
+	}
+}
+
+static void test_restore_in_place_refuses_start_on_cordoned_host_of_local_disks(void **state)
+{
+	struct world w;
+
+	start(&w);
+	fixture_ok(&w.f, LOCAL_POOL);
+	assert_int_equal(restore_as(&w, &(const struct restore_options){.repository = "nas", .pool = "local"}), 0);
+	for (size_t i = 0; i < w.f.m.state->n_volumes; i++) {
+		const Gantry__Volume *v = w.f.m.state->volumes[i];
+
+		fixture_okf(&w.f,
+			    "{'volume_report': {'pool': 'local', 'name': '%s', 'host': 'hostA', 'task_id': %u, 'ok': "
+			    "true}}",
+			    v->name, (unsigned)v->task_id);
+	}
+	fixture_ok(&w.f, CORDON_HOST_A);
+	assert_int_equal(restore_as(&w, IN_PLACE(.start = true)), STATUS(CONSTRAINT));
+	assert_non_null(strstr(w.f.result->text, "hostA: it is cordoned"));
+	assert_int_equal(restore_as(&w, IN_PLACE()), 0);
+	assert_string_equal(model_volume(&w.f.m, "local", "web-xvda")->host, "hostA");
+	end(&w);
+}
+
 static void test_failed_restore_in_place_deletes_only_new_volumes(void **state)
 {
 	struct world w;
@@ -749,6 +795,8 @@ int main(void)
 		cmocka_unit_test(test_restore_in_place_switches_all_disks_at_once),
 		cmocka_unit_test(test_domain_that_is_still_being_created_cannot_become_template),
 		cmocka_unit_test(test_restore_in_place_ends_wait_for_host),
+		cmocka_unit_test(test_restore_puts_local_volumes_on_host_that_can_run_domain),
+		cmocka_unit_test(test_restore_in_place_refuses_start_on_cordoned_host_of_local_disks),
 		cmocka_unit_test(test_failed_restore_in_place_deletes_only_new_volumes),
 		cmocka_unit_test(test_restore_renames_volume_once_if_unknown_file_has_its_name),
 		cmocka_unit_test(test_restore_in_place_fails_if_new_volume_is_deleted_meanwhile),
