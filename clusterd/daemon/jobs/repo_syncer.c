@@ -23,6 +23,7 @@ struct sync_job {
 	char *name, *into;
 	uint64_t begun_ms, started_ms;	    /* of the host's clock, and of the loop's */
 	bool unwanted;			    /* it has been told to end */
+	bool prunes;			    /* it deletes what no plan keeps, which a restore might need */
 	Gantry__MigrationProgress progress; /* task_id 0: no user has asked for it, it was due */
 };
 
@@ -113,7 +114,7 @@ static bool fill_repo_sync_job(const struct model *m, const struct sync_job *c, 
 	job->cluster_uuid = m->state->cluster_uuid;
 	job->cluster_restore_ms = backup_owner_restore_ms(m->state);
 	job->plans = m->state->plans;
-	job->n_plans = m->state->n_plans;
+	job->n_plans = c->prunes ? m->state->n_plans : 0; /* a backup without a plan is kept */
 	return job->repository && job->into;
 }
 
@@ -132,6 +133,7 @@ static void start_repo_sync(struct repo_syncer *k, const char *name, const char 
 			       .next = k->syncs,
 			       .name = str_dup(name),
 			       .into = str_dup(into),
+			       .prunes = !model_backup_is_in_use(m, into, NULL, 0),
 			       .begun_ms = clock_wall_ms(),
 			       .started_ms = uv_now(k->syncer.loop),
 			       .progress = GANTRY__MIGRATION_PROGRESS__INIT};
@@ -168,6 +170,8 @@ static bool is_repo_sync_wanted(const struct model *m, const struct sync_job *c)
 	const Gantry__Task *task = model_repository_sync_task(m, c->name, c->into);
 	const Gantry__Repository *r = model_backup_repository(m, c->name);
 
+	if (c->prunes && model_backup_is_in_use(m, c->into, NULL, 0))
+		return false; /* it begins again, without pruning */
 	if (task || c->progress.task_id)
 		return task && task->id == c->progress.task_id;
 	return r && r->sync && strcmp(r->sync->into, c->into) == 0;
@@ -187,8 +191,7 @@ static void start_repo_sync_if_idle(struct repo_syncer *k, const char *name, con
 
 	while (c && (strcmp(c->name, name) != 0 || strcmp(c->into, into) != 0))
 		c = c->next;
-	/* A sync deletes what no plan keeps. */
-	if (!c && !model_backup_is_in_use(cluster_node_model(k->syncer.node), into, NULL, 0))
+	if (!c)
 		start_repo_sync(k, name, into, task_id);
 }
 

@@ -229,6 +229,35 @@ def test_live_restore_reads_corrupt_chunks_from_synced_repository(cluster, far):
     cluster.ctl("repo", "sync", "nas", "far", "--stop")  # or later restores fall back on it, too
 
 
+def test_repo_sync_goes_on_without_pruning_during_restore_from_its_target(cluster, far):
+    def planned(repository):
+        backups = cluster.json("backup", "list", "shop", "--repo", repository)
+        return {b["time_ms"] for b in backups if b["plan"] == "short"}
+
+    def run_plan():
+        before = planned("nas")
+        cluster.ctl("start", "shop")  # a plan leaves out a domain that has not run since its last backup
+        cluster.ctl("destroy", "shop")
+        soon = cluster.lab.exec("hostA", ["date", "-d", "+65 sec", "+%H:%M"]).stdout.strip()
+        cluster.ctl("backup-plan", "set", "short", "--for", "shop", "--to", "nas", "--at", soon, "--keep", "last=1")
+        return wait_until("the plan has run", lambda: planned("nas") - before, 180)
+
+    def sync():
+        cluster.ctl("repo", "sync", "nas", "far", timeout=300)
+        return planned("far")
+
+    needed = run_plan()
+    assert sync() == needed
+    restore = Restore(cluster, "halted", repository="far")
+    cluster.ctl("destroy", "halted")
+    newer = run_plan()
+    assert sync() == needed | newer
+    cluster.ctl("start", "halted")
+    restore.check()
+    assert sync() == newer
+    cluster.ctl("backup-plan", "delete", "short")
+
+
 def test_live_restore_resumes_at_next_domain_start(cluster):
     restore = Restore(cluster, "later")
     cluster.ctl("destroy", "later")

@@ -276,12 +276,6 @@ int model__repository_sync(struct model_apply *a, const Gantry__CmdRepositorySyn
 				     "repository '%s' is being synced to '%s' already: wait for task %llu ('clusterctl "
 				     "task watch %llu')",
 				     c->name, c->into, (unsigned long long)same->id, (unsigned long long)same->id);
-	/* A sync deletes what no plan keeps. */
-	if (model_backup_is_in_use(a->m, c->into, NULL, 0))
-		return model__refuse(a, STATUS(RETRY),
-				     "a domain is still being restored from repository '%s', to which '%s' would be "
-				     "synced: wait for that ('clusterctl task list')",
-				     c->into, c->name);
 	task = model__task_new(a, KIND(REPOSITORY_SYNC), NULL);
 	pb_set_string(&task->repository, c->name);
 	pb_set_string(&task->into, c->into);
