@@ -287,7 +287,7 @@ static bool tap_is_open(const char *ifname)
 }
 
 /* Creates (or finds) the persistent tap. -EBUSY: a process has it open. */
-static int create_persistent_tap(const char *ifname, unsigned queues, uint32_t owner, struct err *err)
+static int create_persistent_tap(const char *ifname, unsigned queues, struct err *err)
 {
 	_cleanup_close_ int fd = tap_is_open(ifname) ? -EBUSY : tap_open(ifname, queues, err);
 
@@ -298,9 +298,9 @@ static int create_persistent_tap(const char *ifname, unsigned queues, uint32_t o
 		return err_set(err, EBUSY, "tap '%s' is in use by another process", ifname);
 	if (fd < 0)
 		return fd;
-	/* Without an owner, any user of the host could open one more queue, and read the guest's frames. */
-	if ((owner || queues > 1) && ioctl(fd, TUNSETOWNER, (unsigned long)owner) < 0)
-		return err_set(err, errno, "tap '%s' cannot be given to user %u: %s", ifname, owner, strerror(errno));
+	/* Without an owner, any user of the host could open it or one more queue, and read the guest's frames. */
+	if (ioctl(fd, TUNSETOWNER, 0UL) < 0)
+		return err_set(err, errno, "tap '%s' cannot be given to root: %s", ifname, strerror(errno));
 	if (ioctl(fd, TUNSETPERSIST, 1) < 0)
 		return err_set(err, errno, "tap '%s' cannot be made persistent: %s", ifname, strerror(errno));
 	return 0;
@@ -408,18 +408,13 @@ int tap_create(const char *ifname, const char *bridge, uint32_t mtu, unsigned qu
 	int rc = link_check_ifname(ifname, err);
 
 	if (!rc)
-		rc = create_persistent_tap(ifname, queues, 0, err);
+		rc = create_persistent_tap(ifname, queues, err);
 	if (rc)
 		return rc;
 	rc = tap_attach(ifname, bridge, mtu, err);
 	if (rc)
 		tap_delete(ifname, NULL);
 	return rc;
-}
-
-int tap_set_owner(const char *ifname, unsigned queues, uint32_t uid, struct err *err)
-{
-	return create_persistent_tap(ifname, queues, uid, err);
 }
 
 /* Returns an error of libnl. A bridge falls back to the default MTU when it loses its last port. */

@@ -35,9 +35,6 @@ int tap_create(const char *ifname, const char *bridge, uint32_t mtu, unsigned qu
 /* Opens one queue of a tap that has so many. Returns the descriptor, which the caller owns. Fails with the errno of
  * open(2) or ioctl(2) on /dev/net/tun. */
 int tap_open(const char *ifname, unsigned queues, struct err *err);
-/* Lets this user open a tap that nobody has open. Some kernels let only root open a tap without an owner. -EBUSY: it is
- * open. Also fails like tap_open(). */
-int tap_set_owner(const char *ifname, unsigned queues, uint32_t uid, struct err *err);
 /* Deletes a tap. A missing tap is success; an interface that is no tap is -EINVAL and stays. Also fails with the
  * netlink errors of link_set_netlink_error(). */
 int tap_delete(const char *ifname, struct err *err);

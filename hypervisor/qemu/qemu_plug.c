@@ -112,14 +112,15 @@ static json_t *tap_queue_fdname_args(const char *netdev, size_t kind, unsigned q
 	return json_pack("{s:o}", "fdname", json_sprintf("%s-%s%u", netdev, queue_keys[kind], queue));
 }
 
-/* Only root can open vhost-net. QEMU takes its descriptors only together with those of the tap's queues. */
+/* Only root can open vhost-net, and on some hosts /dev/net/tun. */
 static void add_tap_by_fd(json_t *tap, const char *ifname, struct qemu_steps *ret)
 {
 	const char *id = json_string_value(json_object_get(tap, "id"));
 	json_int_t queues = json_integer_value(json_object_get(tap, "queues"));
-	json_t *handed = json_pack("{s:s, s:s, s:b}", "type", "tap", "id", id, "vhost", 1);
+	bool vhost = json_is_true(json_object_get(tap, "vhost"));
+	json_t *handed = json_pack("{s:s, s:s, s:b}", "type", "tap", "id", id, "vhost", vhost);
 
-	for (size_t kind = 0; kind < ARRAY_SIZE(queue_keys); kind++) {
+	for (size_t kind = 0; kind < (vhost ? ARRAY_SIZE(queue_keys) : 1); kind++) {
 		struct buf names = {0};
 
 		for (unsigned q = 0; q == 0 || q < queues; q++) {
@@ -185,7 +186,7 @@ static int qemu_argv_to_qmp_steps(struct qemu_args *a, const char *ifname, struc
 				add_blockdev_by_fd(json, ret);
 			else if (a->host->uid != 0 && json_object_get(json, "conf"))
 				add_rbd_with_secret(json, ret);
-			else if (a->host->uid != 0 && json_object_get(json, "vhost"))
+			else if (a->host->uid != 0 && json_object_get(json, "ifname"))
 				add_tap_by_fd(json, ifname, ret);
 			else if (json_object_get(json, "qom-type")) /* an I/O thread stays when its disk goes */
 				qemu_steps_add_command(ret, QEMU_STEP_OPTIONAL, commands[k].command, json);

@@ -643,8 +643,6 @@ static int prepare_nic_attach(struct domain *d, struct domain_change *c, struct 
 		str_set(&c->tap, name);
 		while (strcmp(c->steps.v[c->step].command, "device_add") != 0)
 			c->step++;
-	} else if (rc == 0 && d->uid != 0) {
-		rc = tap_set_owner(c->tap, qemu_args_nic_queues(c->want, c->diff.at), d->uid, err);
 	}
 	if (rc < 0)
 		return rc;

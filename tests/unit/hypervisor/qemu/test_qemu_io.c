@@ -164,6 +164,19 @@ static void test_hotplugged_devices_get_queues_and_io_limits(void **state)
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
+static void test_hotplugged_nic_without_vhost_gets_its_tap_from_the_agent(void **state)
+{
+	Gantry__DomainSpec *spec = domain("vif = ['']", NULL);
+	struct qemu_args_host host = fast_host;
+	struct qemu_steps steps = {0};
+
+	host.nics = &(struct qemu_args_nic){.ifname = "vif0"};
+	assert_int_equal(qemu_plug_plan_attach_nic(spec, 0, &host, &steps, NULL), 0);
+	expect_steps(&steps, (const char *[]){"tap vif0 getfd {'fdname':'net0-fds0'}",
+					      "'vhost':false,'fds':'net0-fds0'}", "!ifname", "!vhostfds", NULL});
+	gantry__domain_spec__free_unpacked(spec, NULL);
+}
+
 static void test_io_tuning_options_round_trip_through_xl_config(void **state)
 {
 	static const char *const lines[] = {DISK("write-bps=1500,write-bps-burst=2G,read-iops=7"),
@@ -216,6 +229,7 @@ int main(void)
 		cmocka_unit_test(test_io_tuning_options_map_to_qemu_args),
 		cmocka_unit_test(test_tcg_uses_the_same_virtio_notifications_as_kvm),
 		cmocka_unit_test(test_hotplugged_devices_get_queues_and_io_limits),
+		cmocka_unit_test(test_hotplugged_nic_without_vhost_gets_its_tap_from_the_agent),
 		cmocka_unit_test(test_io_tuning_options_round_trip_through_xl_config),
 		cmocka_unit_test(test_invalid_io_tuning_options_are_rejected),
 	};
