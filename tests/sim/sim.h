@@ -471,6 +471,9 @@ void worker_change_role(struct sim *s, struct sim_host *h, bool worker);
 /* What the checkers have to know: a member has got a message of the worker, or has seen its connection closed. */
 void worker_record_contact(struct sim *s, const struct sim_host *worker);
 void worker_record_disconnect(struct sim *s, const struct sim_host *member, const struct sim_host *worker);
+/* Returns false if the member was promoted after the worker's last contact, and the network separates the worker from
+ * all hosts that it could ask. */
+bool worker_can_know_member(const struct sim *s, const struct sim_host *worker, const struct sim_host *member);
 /* The worker tells its agent that it has a quorum; gives it goals. */
 void check_lease(struct sim *s, const struct sim_host *h);
 void check_worker_goals(struct sim *s, const struct sim_host *h);

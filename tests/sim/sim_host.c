@@ -670,12 +670,12 @@ static bool reaches_majority(const struct sim *s, const struct sim_host *h)
 	return 2 * reached > members;
 }
 
-/* One member that is well is enough, whichever it is. */
+/* One member that is well is enough, if the worker can know of it. */
 static bool is_worker_healthy(const struct sim *s, const struct sim_host *h)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		if (!s->host[i].worker && s->host[i].healthy_us && are_hosts_linked(s, h, &s->host[i]) &&
-		    node_is_caught_up(host_node(&s->host[i])))
+		    node_is_caught_up(host_node(&s->host[i])) && worker_can_know_member(s, h, &s->host[i]))
 			return host_clusterd_is_responsive(h) && !h->member->stopped;
 	return false;
 }

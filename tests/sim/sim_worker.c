@@ -21,6 +21,7 @@ struct sim_workers {
 	struct {
 		uint64_t members;   /* on its disk, a bit a host */
 		uint64_t heard_us;  /* by any member */
+		uint64_t role_us;   /* when it took its present role */
 		uint64_t closed_us; /* a member saw its connection closed */
 		const struct sim_host *closed_at;
 		uint64_t replied_us; /* when its clusterd last ran */
@@ -109,6 +110,7 @@ static void on_role_change(struct sim *s, struct sim_host *h, uint64_t worker, v
 	worker_save_members(s, h);
 	host_clusterd_stop(s, h);
 	h->worker = worker;
+	s->workers->of[h->id].role_us = s->now_us;
 	disk_lose_log(host_disk(h));
 	if (worker) {
 		group_stop_corosync(s, h);
@@ -201,6 +203,17 @@ void workers_begin(struct sim *s)
 void worker_record_contact(struct sim *s, const struct sim_host *worker)
 {
 	s->workers->of[worker->id].heard_us = s->now_us;
+}
+
+bool worker_can_know_member(const struct sim *s, const struct sim_host *worker, const struct sim_host *member)
+{
+	const struct sim_workers *w = s->workers;
+
+	for (unsigned i = 1; i <= s->o.hosts; i++)
+		if (i != worker->id && w->of[worker->id].members >> i & 1 && net_reaches(s, worker, &s->host[i]) &&
+		    net_reaches(s, &s->host[i], worker))
+			return true;
+	return w->of[member->id].role_us <= w->of[worker->id].heard_us;
 }
 
 void worker_record_disconnect(struct sim *s, const struct sim_host *member, const struct sim_host *worker)
