@@ -92,10 +92,13 @@ class Disks(Subject):
         view = self.world.view
         return {domain["uuid"]: name for name, domain in (view.domains | view.templates).items()}
 
+    def _guests_without_write(self):
+        self.check_always()  # admits a guest whose port was accepted since the last call
+        idle = [name for name, d in self.world.view.domains.items() if not self.writes.disks[d["uuid"]].flushed]
+        return idle and f"{idle} have not written yet"
+
     def begin_episode(self):
-        self.check_always()
-        disks = [self.writes.disks[domain["uuid"]] for domain in self.world.view.domains.values()]
-        eventually("disk-stalled", lambda: not all(disk.flushed for disk in disks) and "a guest does not write")
+        eventually("disk-stalled", self._guests_without_write)
 
     def check_always(self):
         """A guest that has booted writes only when the model knows whether it has lost data."""
