@@ -94,8 +94,9 @@ class Disks(Subject):
 
     def _guests_without_write(self):
         self.check_always()  # admits a guest whose port was accepted since the last call
-        idle = [name for name, d in self.world.view.domains.items() if not self.writes.disks[d["uuid"]].flushed]
-        return idle and f"{idle} have not written yet"
+        disks = {name: self.writes.disks[domain["uuid"]] for name, domain in self.world.view.domains.items()}
+        idle = {name: "requested" if d.write else "not requested" for name, d in disks.items() if not d.flushed}
+        return idle and f"the first write is not complete: {idle}"
 
     def begin_episode(self):
         eventually("disk-stalled", self._guests_without_write)
