@@ -41,6 +41,7 @@ def cluster(tmp_path_factory):
         lab.store("stop")  # it would not see that the file has grown
         subprocess.run(["qemu-io", "-f", "qcow2", "-c", write, lab.store_path("shop.qcow2")], check=True)
         lab.store("start")
+        wait_until("every host has the pool again", lambda: "ok on 3" in cluster.ctl("pool", "list").stdout, 60)
         cluster.ctl("start", "shop")
         cluster.wait_state("shop", "running")
         cluster.ctl("backup", "create", "shop", timeout=300)
