@@ -268,8 +268,14 @@ static int reserve_volume_space(struct volume_task *t, struct pool_fs *fs, const
 	need = volume_bytes_to_reserve(t, fs, source);
 	rc = volumes->create(fs, half, need, t->volume->task_id, &t->err);
 	/* An agent that died has left an unfinished image. */
-	if ((rc == -EEXIST || rc == -ENOSPC) && volumes->remove(fs, half, NULL) == 0)
+	if (rc == -EEXIST) {
+		rc = volumes->remove(fs, half, &t->err);
+		t->is_partial = rc < 0 && rc != -ENOENT;
+		if (!t->is_partial)
+			rc = volumes->create(fs, half, need, t->volume->task_id, &t->err);
+	} else if (rc == -ENOSPC && volumes->remove(fs, half, NULL) == 0) {
 		rc = volumes->create(fs, half, need, t->volume->task_id, &t->err);
+	}
 	if (rc == -ENOSPC && pool_fs_get_space(fs, &total, &available, NULL) == 0 && need > available)
 		return err_set(&t->err, ENOSPC,
 			       "volume '%s/%s' needs %" PRIu64 " MiB, pool '%s' has %" PRIu64 " MiB free",
@@ -354,7 +360,7 @@ static int run_volume_task_stage(struct volume_task *t, struct pool_fs *fs, cons
 		return check_volume_name_free_or_ours(t, fs, file);
 	case STAGE_RESERVE:
 		rc = reserve_volume_space(t, fs, half);
-		t->is_partial = rc == 0;
+		t->is_partial |= rc == 0;
 		if (rc < 0 || !is_storage_native_clone(t))
 			return rc;
 		t->stage = STAGE_FINALIZE;

@@ -200,6 +200,21 @@ class Store:
             return file.read(STORE_BYTES)
 
 
+def test_unfinished_replica_is_deleted_when_its_disk_is_writable_again(cluster, monitors):
+    """As if the agents had died in the middle of its creation, and their disks had become read-only."""
+    unfinished = [cluster.lab.host_path(host, f"{DIRECTORY}/stuck.raw.copy") for host in ("hostB", "hostC")]
+    for file in unfinished:
+        file.write_bytes(bytes(MIB))
+    subprocess.run(["chattr", "+i", *unfinished], check=True)
+    try:
+        cluster.ctl("vol", "create", f"{SAFE}/stuck", "8M", "--format", "raw", host="hostA")
+        wait_until("a replica has failed", lambda: "could not create its replica" in cluster.ctl("events").stdout, 60)
+        cluster.ctl("vol", "delete", f"{SAFE}/stuck", "--yes")
+    finally:
+        subprocess.run(["chattr", "-i", *unfinished], check=True)
+    wait_until("its host has deleted it", lambda: not all(file.exists() for file in unfinished), 60)
+
+
 def stores(cluster, name):
     return [Store(image) for image in images(cluster, name)]
 

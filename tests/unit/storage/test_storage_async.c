@@ -31,6 +31,14 @@ static void put_file(const char *name, const char *content, mode_t mode)
 	chmod(path, mode);
 }
 
+static void run_in_directory(const char *script)
+{
+	char *command = str_printf("cd %s/one && %s", directory, script);
+
+	assert_int_equal(system(command), 0);
+	free(command);
+}
+
 static void test_volumes_are_made_and_deleted(void **state)
 {
 	assert_int_equal(create_volume("one", "web1", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 8 << 20), 0);
@@ -70,6 +78,17 @@ static void test_interrupted_volume_create_starts_over(void **state)
 	assert_true(file_size("one/early.qcow2") > 1000 && file_size("one/late.qcow2") > 1000);
 	assert_int_equal(file_size("one/early.qcow2.copy"), -1);
 	assert_int_equal(file_size("one/late.qcow2.copy"), -1);
+}
+
+static void test_unfinished_image_that_cannot_be_removed_is_reported_as_partial(void **state)
+{
+	Gantry__Volume *v = volume_new("one", "stuck", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW, 4096);
+
+	run_in_directory("mkdir stuck.raw.copy");
+	assert_int_equal(storage_volume_run_op(host_a, volume_create, v, on_reply, &replies[0], &err), 0);
+	assert_int_equal(wait_reply(&replies[0], 20), -EISDIR);
+	assert_true(v->half);
+	gantry__volume__free_unpacked(v, NULL);
 }
 
 static int of_task(volume_verb verb, uint64_t task_id)
@@ -134,14 +153,6 @@ static int adopt(const char *name, Gantry__Volume **ret)
 	else
 		gantry__volume__free_unpacked(v, NULL);
 	return rc;
-}
-
-static void run_in_directory(const char *script)
-{
-	char *command = str_printf("cd %s/one && %s", directory, script);
-
-	assert_int_equal(system(command), 0);
-	free(command);
 }
 
 static void test_existing_image_is_adopted_as_volume(void **state)
@@ -684,6 +695,7 @@ int main(void)
 		ON_LOOP(test_deleting_unfinished_volume_removes_partial_file),
 		ON_LOOP(test_volume_create_does_not_overwrite_existing_file),
 		ON_LOOP(test_interrupted_volume_create_starts_over),
+		ON_LOOP(test_unfinished_image_that_cannot_be_removed_is_reported_as_partial),
 		ON_LOOP(test_volume_create_is_idempotent_only_for_same_task),
 		ON_LOOP(test_volume_left_by_interrupted_create_is_deleted),
 		ON_LOOP(test_existing_image_is_adopted_as_volume),

@@ -16,6 +16,7 @@
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volume_event.h"
+#include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/paths.h"
 #include "lib/cluster/derived.h"
@@ -109,16 +110,10 @@ static void drop_replica_volume(struct model_apply *a, Gantry__AsyncReplica *rep
 
 	/* If its creation has failed, a file of that name is somebody else's. */
 	if (c->made || c->task_id) {
-		Gantry__FormerReplica *left = PB_NEW(Gantry__FormerReplica, gantry__former_replica__init);
+		Gantry__FormerReplica *left = model__add_former_replica(a, c->pool, c->name, c->format, replica->host);
 
-		pb_set_string(&left->pool, c->pool);
-		pb_set_string(&left->volume, c->name);
-		pb_set_string(&left->host, replica->host);
-		left->qcow2 = c->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
 		left->half_of = c->task_id;
 		left->detached = detached && replica->time_ms && !c->empty;
-		left->id = a->s->next_task_id++;
-		PB_APPEND(a->s, former_replicas, left);
 	}
 	PB_REMOVE(replica, volumes, i);
 }
@@ -1048,6 +1043,8 @@ int model__async_replica_volume_report(struct model_apply *a, Gantry__Domain *d,
 {
 	Gantry__ReplicatedVolume *v = replica_volume_of_task(d->replica, c->task_id);
 
+	if (!c->ok && c->partial)
+		model__add_former_replica(a, v->pool, v->name, v->format, c->host)->half_of = c->task_id;
 	v->task_id = 0;
 	v->made = c->ok;
 	d->replica->epoch = a->index;

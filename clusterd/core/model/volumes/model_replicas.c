@@ -389,23 +389,28 @@ void model__replica_create(struct model_apply *a, Gantry__Volume *v)
 		begin_secondary_replica(a, v, host);
 }
 
+Gantry__FormerReplica *model__add_former_replica(struct model_apply *a, const char *pool, const char *name,
+						 Gantry__DiskFormat format, const char *host)
+{
+	Gantry__FormerReplica *left = PB_NEW(Gantry__FormerReplica, gantry__former_replica__init);
+
+	pb_set_string(&left->pool, pool);
+	pb_set_string(&left->volume, name);
+	pb_set_string(&left->host, host);
+	left->id = a->s->next_task_id++;
+	left->qcow2 = format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
+	PB_APPEND(a->s, former_replicas, left);
+	model__mark_host_dirty(a);
+	return left;
+}
+
 static void queue_replica_deletion(struct model_apply *a, Gantry__Volume *v, bool kept)
 {
-	Gantry__FormerReplica *left;
-
 	if (!v->replica)
 		return;
-	left = PB_NEW(Gantry__FormerReplica, gantry__former_replica__init);
-	pb_set_string(&left->pool, v->pool);
-	pb_set_string(&left->volume, v->name);
-	pb_set_string(&left->host, v->replica->host);
-	left->id = a->s->next_task_id++;
-	left->kept = kept;
-	left->qcow2 = v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
-	PB_APPEND(a->s, former_replicas, left);
+	model__add_former_replica(a, v->pool, v->name, v->format, v->replica->host)->kept = kept;
 	gantry__volume_replica__free_unpacked(v->replica, NULL);
 	v->replica = NULL;
-	model__mark_host_dirty(a);
 }
 
 static void drop_former_replica(struct model_apply *a, const Gantry__Volume *v);
@@ -827,6 +832,8 @@ static void on_replica_created(struct model_apply *a, Gantry__Volume *v, const G
 	}
 	LOG_VOLUME_EVENT(a, ERROR, v, "replica-failed", "%s could not create its replica of %s/%s: %s", c->host,
 			 v->pool, v->name, c->reason);
+	if (c->partial)
+		model__add_former_replica(a, v->pool, v->name, v->format, c->host)->half_of = c->task_id;
 	gantry__volume_replica__free_unpacked(v->replica, NULL);
 	v->replica = NULL;
 	model__mark_host_dirty(a);

@@ -339,8 +339,9 @@ int model__on_volume_move_target_created(struct model_apply *a, Gantry__Volume *
 			model__log_event(a, ERROR, "domain", task->domain_name, "migration-failed",
 					 "task %llu, migration from %s to %s aborted: %s", (unsigned long long)task->id,
 					 task->source, task->destination, c->reason);
-		/* Nothing of it exists. */
-		model__volume_unregister(a, new);
+		/* If a part of it exists, the end of the task has it deleted. */
+		if (!c->partial)
+			model__volume_unregister(a, new);
 		model__task_end(a, task, TASK(FAILED), why);
 		return 0;
 	}

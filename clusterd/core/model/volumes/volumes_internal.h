@@ -26,6 +26,10 @@ int model__replica_check_new(struct model_apply *a, const Gantry__Volume *v);
 int model__refuse_replicated_move(struct model_apply *a, const Gantry__Volume *v, const char *to);
 /* Lets another host create the secondary replica of a new volume. */
 void model__replica_create(struct model_apply *a, Gantry__Volume *v);
+/* Lets the host delete its replica of volume pool/name, synchronous or asynchronous; it tries until it succeeds.
+ * Returns the entry, which the state owns: the caller may postpone or restrict the deletion in it. */
+Gantry__FormerReplica *model__add_former_replica(struct model_apply *a, const char *pool, const char *name,
+						 Gantry__DiskFormat format, const char *host);
 /* Lets the host of the secondary replica delete it. */
 void model__drop_secondary_replica(struct model_apply *a, Gantry__Volume *v);
 /* A domain with these disks starts on the host, is migrated there, or gets one of them there. */

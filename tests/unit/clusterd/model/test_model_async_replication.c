@@ -414,6 +414,21 @@ static void test_failed_creation_of_replica_is_retried(void **state)
 	next_round(f);
 }
 
+static void test_partial_replica_is_deleted_before_its_creation_is_retried(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_ok(f, REPLICATION_SET("'host': 'hostC', 'every_s': 60"));
+	fixture_okf(f,
+		    "{'volume_report': {'pool': 'ssd', 'name': 'db1', 'host': 'hostC', 'task_id': %u, 'reason': "
+		    "'read-only', 'partial': true}}",
+		    (unsigned)db1(f)->replica->volumes[0]->task_id);
+	fixture_ok(f, "{'staleness_check': {}}");
+	assert_string_equal(work(f, "hostC", NULL), "-db1(half)");
+	assert_string_equal(work(f, "hostC", NULL), "+db1");
+	next_round(f);
+}
+
 static void test_replaced_replica_is_never_used_and_is_rebuilt(void **state)
 {
 	struct fixture *f = *state;
@@ -837,6 +852,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_target_change_deletes_former_replica, start_replicated, end),
 		cmocka_unit_test_setup_teardown(test_replication_never_deletes_preexisting_file, start, end),
 		cmocka_unit_test_setup_teardown(test_failed_creation_of_replica_is_retried, start, end),
+		cmocka_unit_test_setup_teardown(test_partial_replica_is_deleted_before_its_creation_is_retried, start,
+						end),
 		cmocka_unit_test_setup_teardown(test_replaced_replica_is_never_used_and_is_rebuilt, start_replicated,
 						end),
 		cmocka_unit_test_setup_teardown(test_replica_that_is_put_back_is_used_again, start_replicated, end),

@@ -255,6 +255,29 @@ static void test_interrupted_volume_move_leaves_no_partial_volume(void **state)
 	fixture_end(&f);
 }
 
+static void test_partial_target_of_failed_volume_move_is_deleted(void **state)
+{
+	const Gantry__Volume *copy;
+	struct fixture f;
+	uint64_t task;
+
+	start(&f);
+	fixture_ok(&f, "{'volume_move': {'pool': 'vms', 'name': 'web1', 'to': 'new'}}");
+	task = f.result->task_id;
+	fixture_okf(
+		&f,
+		"{'volume_report': {'pool': 'new', 'name': 'web1', 'host': 'hostB', 'task_id': %u, 'partial': true}}",
+		(unsigned)task);
+	assert_int_equal(model_task(&f.m, task)->state, TASK(FAILED));
+	copy = model_volume(&f.m, "new", "web1");
+	assert_non_null(copy);
+	assert_true(copy->state == VOL(DELETING) && copy->half);
+	assert_int_equal(copy->half_of, task);
+	report_result(&f, "new", "web1", true);
+	assert_null(model_volume(&f.m, "new", "web1"));
+	fixture_end(&f);
+}
+
 static void test_failed_creation_that_has_left_a_part_is_followed_by_its_deletion(void **state)
 {
 	const Gantry__Volume *v;
@@ -524,6 +547,7 @@ int main(void)
 		cmocka_unit_test(test_volumes_in_ceph_are_raw),
 		cmocka_unit_test(test_disk_that_moves_to_ceph_becomes_raw),
 		cmocka_unit_test(test_interrupted_volume_move_leaves_no_partial_volume),
+		cmocka_unit_test(test_partial_target_of_failed_volume_move_is_deleted),
 		cmocka_unit_test(test_failed_creation_that_has_left_a_part_is_followed_by_its_deletion),
 	};
 

@@ -435,6 +435,35 @@ static void test_volume_whose_replica_creation_fails_is_ready_and_gets_another(v
 	fixture_end(&f);
 }
 
+static void test_partial_replica_is_deleted_before_its_host_gets_another(void **state)
+{
+	const Gantry__Volume *v, *deleted;
+	Gantry__AgentGoals *goals;
+	struct fixture f;
+	uint64_t id;
+
+	start(&f);
+	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'ssd', 'name': 'db2', 'size_bytes': 512, 'host': "
+		       "'hostA'}}}");
+	work(&f, "hostA", true);
+	v = model_volume(&f.m, "ssd", "db2");
+	id = v->replica->id;
+	fixture_okf(
+		&f,
+		"{'volume_report': {'pool': 'ssd', 'name': 'db2', 'host': 'hostB', 'task_id': %u, 'partial': true}}",
+		(unsigned)id);
+	goals = model_build_agent_goals(&f.m, "hostB", 1, f.index);
+	assert_int_equal(goals->n_volumes, 1);
+	deleted = goals->volumes[0]->volume;
+	assert_true(deleted->state == VOL(DELETING) && deleted->half);
+	assert_int_equal(deleted->half_of, id);
+	gantry__agent_goals__free_unpacked(goals, NULL);
+	assert_false(model_can_host_hold_replica(&f.m, model_host(&f.m, "hostB"), v));
+	work(&f, "hostB", true);
+	assert_true(model_can_host_hold_replica(&f.m, model_host(&f.m, "hostB"), v));
+	fixture_end(&f);
+}
+
 static void fail_on_host_c(struct fixture *f)
 {
 	work(f, "hostB", true);
@@ -915,6 +944,7 @@ int main(void)
 		cmocka_unit_test(test_disk_replica_on_dead_host_is_discarded_only_after_new_one_is_synced),
 		cmocka_unit_test(test_removing_dead_primary_host_promotes_stale_replica_without_autostart),
 		cmocka_unit_test(test_volume_whose_replica_creation_fails_is_ready_and_gets_another),
+		cmocka_unit_test(test_partial_replica_is_deleted_before_its_host_gets_another),
 		cmocka_unit_test(test_best_host_that_cannot_create_replica_is_passed_over),
 		cmocka_unit_test(test_replica_stays_on_the_only_host_with_all_disks_of_a_stopped_domain),
 		cmocka_unit_test(test_dead_secondary_stays_on_the_host_with_a_local_disk_of_a_stopped_domain),
