@@ -416,6 +416,7 @@ void model__start_volume_deletion(struct model_apply *a, Gantry__Volume *v, cons
 	v->half = v->state == VOL(CREATING);
 	v->half_of = v->half ? v->task_id : 0;
 	v->unwanted = true;
+	model__drop_secondary_replica(a, v);
 	v->state = VOL(DELETING);
 	task = model__task_new(a, KIND(VOLUME_DELETE), NULL);
 	task->project_id = v->project_id;

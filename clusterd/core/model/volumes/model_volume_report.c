@@ -135,6 +135,7 @@ static void log_volume_result(struct model_apply *a, const Gantry__Volume *v, co
  * it. */
 static void start_partial_volume_deletion(struct model_apply *a, Gantry__Volume *v)
 {
+	model__drop_secondary_replica(a, v);
 	v->state = VOL(DELETING);
 	v->half = v->unwanted = true;
 	v->half_of = v->task_id;

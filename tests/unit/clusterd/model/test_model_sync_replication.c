@@ -464,6 +464,45 @@ static void test_partial_replica_is_deleted_before_its_host_gets_another(void **
 	fixture_end(&f);
 }
 
+/* The primary of ssd/db2 on hostA fails with a partial image after another host has created the secondary replica. */
+static void check_secondary_of_partial_primary_is_deleted(struct fixture *f)
+{
+	const Gantry__Volume *v = model_volume(&f->m, "ssd", "db2");
+	const char *secondary = model_host(&f->m, v->replica->host)->name;
+
+	work(f, secondary, true);
+	fixture_okf(
+		f, "{'volume_report': {'pool': 'ssd', 'name': 'db2', 'host': 'hostA', 'task_id': %u, 'partial': true}}",
+		(unsigned)v->task_id);
+	assert_int_equal(v->state, VOL(DELETING));
+	assert_int_equal(work_of(f, secondary), 1);
+}
+
+static void test_secondary_replica_of_failed_creation_is_deleted_at_once(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'ssd', 'name': 'db2', 'size_bytes': 512, 'host': "
+		       "'hostA'}}}");
+	check_secondary_of_partial_primary_is_deleted(&f);
+	fixture_end(&f);
+}
+
+static void test_secondary_replica_of_failed_move_is_deleted_at_once(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'hdd', 'type': 'dir', 'target': '/hdd'}}}");
+	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'hdd', 'name': 'db2', 'size_bytes': 512, 'host': "
+		       "'hostA'}}}");
+	work(&f, "hostA", true);
+	fixture_ok(&f, "{'volume_move': {'pool': 'hdd', 'name': 'db2', 'to': 'ssd'}}");
+	check_secondary_of_partial_primary_is_deleted(&f);
+	fixture_end(&f);
+}
+
 static void fail_on_host_c(struct fixture *f)
 {
 	work(f, "hostB", true);
@@ -945,6 +984,8 @@ int main(void)
 		cmocka_unit_test(test_removing_dead_primary_host_promotes_stale_replica_without_autostart),
 		cmocka_unit_test(test_volume_whose_replica_creation_fails_is_ready_and_gets_another),
 		cmocka_unit_test(test_partial_replica_is_deleted_before_its_host_gets_another),
+		cmocka_unit_test(test_secondary_replica_of_failed_creation_is_deleted_at_once),
+		cmocka_unit_test(test_secondary_replica_of_failed_move_is_deleted_at_once),
 		cmocka_unit_test(test_best_host_that_cannot_create_replica_is_passed_over),
 		cmocka_unit_test(test_replica_stays_on_the_only_host_with_all_disks_of_a_stopped_domain),
 		cmocka_unit_test(test_dead_secondary_stays_on_the_host_with_a_local_disk_of_a_stopped_domain),
