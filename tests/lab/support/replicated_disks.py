@@ -124,7 +124,15 @@ def replica(cluster):
 
 
 def wait_replica(cluster, state, timeout=90):
-    wait_until(f"the other replica of {POOL}/{GUEST} is {state}", lambda: replica(cluster)["state"] == state, timeout)
+    """A replica that has missed no write keeps the state "current" when its image fails. That does not count."""
+
+    def reached():
+        now = volume(cluster)
+        if state == "current" and now["replica_set"]["secondary"].get("fault"):
+            return False
+        return (now.get("replica") or {}).get("state") == state
+
+    wait_until(f"the other replica of {POOL}/{GUEST} is {state}", reached, timeout)
 
 
 def roles(cluster):
