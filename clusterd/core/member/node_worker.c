@@ -157,6 +157,8 @@ static void connect_next_upstream_host(struct node *n)
 
 	if (w->connected_ms && n->now_ms - w->connected_ms < pause)
 		return;
+	/* Its member may have sent a promotion, and failed before the next lease. */
+	node__add_upstream_candidates(n, n->model.state->hosts, n->model.state->n_hosts);
 	for (size_t i = 0; i < w->n_members; i++) {
 		struct node_member_link *m = &w->members[i];
 

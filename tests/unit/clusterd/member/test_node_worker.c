@@ -59,6 +59,26 @@ static void test_worker_switches_from_unreachable_member_to_another_within_a_sec
 	end();
 }
 
+/* Its file has only host1, which fails after it has sent the state and before the worker's first lease. */
+static void test_worker_without_lease_finds_members_in_its_state(void **state)
+{
+	struct member *worker;
+
+	make_cluster(3);
+	worker = add_worker();
+	node_free(worker->node);
+	worker->node = node_new(&(struct node_options){.host = worker->host, .act = act, .data = worker});
+	node_start_as_worker(worker->node, worker->id, state_of(&w.m[1])->hosts, 1, w.now_ms);
+	pass_time(NODE_TICK_MS);
+	assert_int_equal(state_of(worker)->n_hosts, 4);
+	assert_false(node_is_caught_up(worker->node));
+	w.m[1].is_cut = true;
+	pass_time(2000);
+	assert_in_range(node_upstream_member(worker->node), 2, 3);
+	assert_true(node_is_caught_up(worker->node));
+	end();
+}
+
 static void on_connect(void *data, const struct node_action *a)
 {
 	if (a->type == NODE_ACTION_WORKER_CONNECT)
@@ -433,6 +453,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_worker_is_online_and_submits_commands_without_vote),
 		cmocka_unit_test(test_worker_switches_from_unreachable_member_to_another_within_a_second),
+		cmocka_unit_test(test_worker_without_lease_finds_members_in_its_state),
 		cmocka_unit_test(test_workers_of_failed_member_spread_over_other_members),
 		cmocka_unit_test(test_worker_lease_expires_before_worker_is_declared_lost),
 		cmocka_unit_test(test_worker_lease_is_not_renewed_while_leader_is_unresponsive),
