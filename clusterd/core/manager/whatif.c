@@ -433,8 +433,10 @@ int whatif_fail_hosts_at_time(const struct model *m, uint64_t wall_ms, char *con
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		if (f.now_ms < m->state->domains[i]->state_since_ms)
 			f.now_ms = m->state->domains[i]->state_since_ms;
-		/* The pause after crashes would start again with each step. */
+		/* The pause after crashes and the start order only delay a restart. The manager forgets its timers
+		 * between two steps, so here they would prevent it. */
 		f.m.state->domains[i]->restart_failures = 0;
+		f.m.state->domains[i]->policy->order = 0;
 	}
 	f.now_ms += STEP_MS;
 	/* Simulates with automatic action on; the answer mentions that it is off. */

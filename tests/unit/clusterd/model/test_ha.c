@@ -302,6 +302,41 @@ static void test_what_if_places_crashed_domain_in_restart_backoff(void **state)
 	fixture_end(&f);
 }
 
+/* `db` comes before `web` in the start order, and after it by priority. Both run on hostA, which fails. */
+static void check_start_order_does_not_prevent_restart(unsigned db_gib, unsigned delay_s, bool db_restarts)
+{
+	char *one[] = {(char *)"hostA"};
+	struct err err = {0};
+	Gantry__CtlPlan *plan;
+	struct fixture f;
+
+	three(&f);
+	add_domain(&f, 1, "db", db_gib, "hostA", false);
+	add_domain(&f, 2, "web", 1, "hostA", false);
+	add_domain(&f, 3, "b", 4, "hostB", false);
+	add_domain(&f, 4, "c", 4, "hostC", false);
+	fixture_okf(
+		&f,
+		"{'ha_set': {'domain': 'db', 'policy': {'order': 1, 'delay_s': %u, 'priority': 1, 'ready_s': 120}}}",
+		delay_s);
+	fixture_ok(&f, "{'ha_set': {'domain': 'web', 'policy': {'order': 2, 'priority': 200, 'ready_s': 120}}}");
+	assert_int_equal(whatif_fail_hosts(&f.m, one, 1, &plan, &err), 0);
+	assert_int_equal(*move_of(plan, "db")->to != '\0', db_restarts);
+	assert_string_not_equal(move_of(plan, "web")->to, "");
+	gantry__ctl_plan__free_unpacked(plan, NULL);
+	fixture_end(&f);
+}
+
+static void test_what_if_restarts_domain_whose_predecessor_finds_no_host(void **state)
+{
+	check_start_order_does_not_prevent_restart(5, 0, false);
+}
+
+static void test_what_if_restarts_domain_whose_predecessor_has_a_long_delay(void **state)
+{
+	check_start_order_does_not_prevent_restart(1, 3600, true);
+}
+
 static void test_stop_acknowledges_crash_and_quarantine(void **state)
 {
 	struct fixture f;
@@ -388,6 +423,8 @@ int main(void)
 		cmocka_unit_test(test_ha_state_names_user_who_disarmed_it),
 		cmocka_unit_test(test_agents_receive_evictions_and_ha_disarm_state),
 		cmocka_unit_test(test_what_if_places_crashed_domain_in_restart_backoff),
+		cmocka_unit_test(test_what_if_restarts_domain_whose_predecessor_finds_no_host),
+		cmocka_unit_test(test_what_if_restarts_domain_whose_predecessor_has_a_long_delay),
 		cmocka_unit_test(test_stop_acknowledges_crash_and_quarantine),
 		cmocka_unit_test(test_what_if_skips_destroyed_domain_on_lost_host),
 		cmocka_unit_test(test_what_if_predicts_domain_restart_if_post_copy_source_fails),
