@@ -12,6 +12,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/firmware_store.h"
+#include "lib/spec/vdev.h"
 
 bool model__restores_nvram(const Gantry__DomainSpec *merged, const Gantry__DomainSpec *backup)
 {
@@ -19,6 +20,20 @@ bool model__restores_nvram(const Gantry__DomainSpec *merged, const Gantry__Domai
 	const Gantry__Disk *restored = first ? derived_disk_by_vdev(backup, first->vdev) : NULL;
 
 	return firmware_has_nvram_store(merged) && restored && derived_is_disk_backed_up(restored);
+}
+
+/* Behind the disks whose names come earlier: the request has only those that are restored, so its position there says
+ * nothing. Last, if the firmware store could otherwise get another disk. */
+static size_t position_of_reattached_disk(const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
+{
+	struct vdev own, other;
+
+	if (*firmware_nvram_pool_name(spec) || vdev_parse(disk->vdev, &own) < 0)
+		return spec->n_disks;
+	for (size_t i = spec->n_disks; i-- > 0;)
+		if (vdev_parse(spec->disks[i]->vdev, &other) == 0 && vdev_compare_disk_order(&other, &own) < 0)
+			return i + 1;
+	return 0;
 }
 
 void model__merge_restored_disks(Gantry__DomainSpec *spec, const Gantry__DomainSpec *backup)
@@ -30,10 +45,9 @@ void model__merge_restored_disks(Gantry__DomainSpec *spec, const Gantry__DomainS
 		if (!derived_is_disk_backed_up(restored))
 			continue;
 		if (!disk) {
-			disk = pb_clone(restored);
-			size_t at = i < spec->n_disks && !*firmware_nvram_pool_name(spec) ? i : spec->n_disks;
+			size_t at = position_of_reattached_disk(spec, restored);
 
-			/* Where it was, unless the firmware store would get another disk. */
+			disk = pb_clone(restored);
 			PB_INSERT(spec, disks, at, disk);
 		}
 		pb_set_string(&disk->pool, restored->pool);

@@ -714,6 +714,23 @@ static void test_restore_of_second_disk_leaves_firmware_store(void **state)
 	end(&w);
 }
 
+/* A bootloader reads the first disk. */
+static void test_detached_disk_that_is_restored_alone_returns_to_its_position(void **state)
+{
+	struct world w;
+	const Gantry__Domain *d = start_with_domain(&w, NULL);
+
+	fixture_ok(&w.f, "{'domain_change': {'domain': 'web', 'detach_disk': 'xvdb'}}");
+	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvdb", .pool = "vms")), 0);
+	report_result(&w.f, "web-xvdb-2", true);
+	assert_volumes(d, "web", "web-xvdb-2");
+	fixture_ok(&w.f, "{'domain_change': {'domain': 'web', 'detach_disk': 'xvda'}}");
+	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvda")), 0);
+	report_result(&w.f, "web-xvda", true);
+	assert_volumes(d, "web-xvda", "web-xvdb-2");
+	end(&w);
+}
+
 /* Or its plan would never back up what it has now. */
 static void test_restore_in_place_outdates_backup_of_stopped_domain(void **state)
 {
@@ -802,6 +819,7 @@ int main(void)
 		cmocka_unit_test(test_restore_in_place_fails_if_new_volume_is_deleted_meanwhile),
 		cmocka_unit_test(test_restore_in_place_overwrites_firmware_store_last_and_with_force),
 		cmocka_unit_test(test_restore_of_second_disk_leaves_firmware_store),
+		cmocka_unit_test(test_detached_disk_that_is_restored_alone_returns_to_its_position),
 		cmocka_unit_test(test_restore_in_place_outdates_backup_of_stopped_domain),
 		cmocka_unit_test(test_template_is_restored_in_place_but_not_started),
 		cmocka_unit_test(test_domain_with_longest_name_is_restored),
