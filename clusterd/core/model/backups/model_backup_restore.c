@@ -231,11 +231,13 @@ static Gantry__Task *new_restore_task(struct model_apply *a, Gantry__Domain *own
 /* A live restore of the domain has no future once its volumes are replaced, or another task takes them. */
 static void supersede_live_restore(struct model_apply *a, const Gantry__Domain *d)
 {
-	const Gantry__Volume *v = d ? model__find_restoring_disk(a->m, d->spec) : NULL;
-	Gantry__Task *task = v ? model_task(a->m, v->fill_task) : NULL;
+	for (size_t i = 0; d && i < d->spec->n_disks; i++) {
+		const Gantry__Volume *v = model_volume(a->m, d->spec->disks[i]->pool, d->spec->disks[i]->volume);
+		Gantry__Task *task = v && model__volume_is_restoring(v) ? model_task(a->m, v->fill_task) : NULL;
 
-	if (task && task->state == TASK(RUNNING))
-		model__task_end(a, task, TASK(CANCELLED), WHY(a, CANCELLED));
+		if (task && task->state == TASK(RUNNING))
+			model__task_end(a, task, TASK(CANCELLED), WHY(a, CANCELLED));
+	}
 }
 
 static void begin_backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore *c,

@@ -574,17 +574,18 @@ static void cancel_clone_volumes(struct model_apply *a, const Gantry__Task *task
 	model__mark_host_dirty(a);
 }
 
-/* Returns whether the domain of a live restore runs, or has run, and its volumes lack something. */
-static bool is_live_restoring(const struct model *m, const Gantry__Clone *clone)
+/* Returns whether the domain of a live restore runs, or has run, and a volume of this task lacks something. Its other
+ * disks may be incomplete since an earlier restore. */
+static bool is_live_restoring(const struct model *m, const Gantry__Task *task, const Gantry__Clone *clone)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(m, clone->uuid);
 
-	return clone->state == CLONE(DONE) && d && model__find_restoring_disk(m, d->spec);
+	return clone->state == CLONE(DONE) && d && model__find_disk_restored_by(m, d->spec, task->id);
 }
 
 int model__clone_cancel(struct model_apply *a, Gantry__Task *task)
 {
-	if (task->kind == KIND(BACKUP_RESTORE) && is_live_restoring(a->m, task->clones[0]))
+	if (task->kind == KIND(BACKUP_RESTORE) && is_live_restoring(a->m, task, task->clones[0]))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "task %llu: domain '%s' runs already; to abandon the restore, stop it, and delete "
 				     "it and its volumes",
@@ -639,7 +640,7 @@ static void fail_abandoned_live_restore(struct model_apply *a, const Gantry__Tas
 {
 	if (!model_domain_by_uuid(a->m, clone->uuid))
 		fail_clone(a, task, clone, WHY(a, UNDEFINED_MEANWHILE));
-	if (is_live_restoring(a->m, clone))
+	if (is_live_restoring(a->m, task, clone))
 		return;
 	for (size_t i = 0; i < a->s->n_volumes && clone->state == CLONE(DONE); i++)
 		if (a->s->volumes[i]->fill_task == task->id)
@@ -660,7 +661,7 @@ static void advance_clone_task(struct model_apply *a, Gantry__Task *task)
 		else if (clone->state == CLONE(DONE) && task->kind == KIND(BACKUP_RESTORE))
 			fail_abandoned_live_restore(a, task, clone);
 		left += clone->state == CLONE(MAKING) || clone->state == CLONE(STARTING) ||
-			is_live_restoring(a->m, clone);
+			is_live_restoring(a->m, task, clone);
 		if (clone->state == CLONE(FAILED) && failed++ == 0)
 			first = i;
 	}

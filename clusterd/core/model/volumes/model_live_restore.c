@@ -12,7 +12,8 @@ bool model__volume_is_restoring(const Gantry__Volume *v)
 	return v->fill_task && v->state == VOL(READY);
 }
 
-const Gantry__Volume *model__find_restoring_disk(const struct model *m, const Gantry__DomainSpec *spec)
+const Gantry__Volume *model__find_disk_restored_by(const struct model *m, const Gantry__DomainSpec *spec,
+						   uint64_t task_id)
 {
 	for (size_t i = 0; i < spec->n_disks && !model__no_volume_busy_or_replicated(m); i++) {
 		const Gantry__Disk *disk = spec->disks[i];
@@ -20,10 +21,15 @@ const Gantry__Volume *model__find_restoring_disk(const struct model *m, const Ga
 						  ? model_volume(m, disk->pool, disk->volume)
 						  : NULL;
 
-		if (v && model__volume_is_restoring(v))
+		if (v && model__volume_is_restoring(v) && (!task_id || v->fill_task == task_id))
 			return v;
 	}
 	return NULL;
+}
+
+const Gantry__Volume *model__find_restoring_disk(const struct model *m, const Gantry__DomainSpec *spec)
+{
+	return model__find_disk_restored_by(m, spec, 0);
 }
 
 int model__volume_check_restored(struct model_apply *a, const Gantry__Volume *v)

@@ -224,6 +224,9 @@ bool model__volume_is_restoring(const Gantry__Volume *v);
 /* Returns a disk that is still being filled, or NULL. Its domain can be started and stopped, but not moved or copied.
  */
 const Gantry__Volume *model__find_restoring_disk(const struct model *m, const Gantry__DomainSpec *spec);
+/* The same among the volumes that this task fills; 0: any task. */
+const Gantry__Volume *model__find_disk_restored_by(const struct model *m, const Gantry__DomainSpec *spec,
+						   uint64_t task_id);
 /* Refuses with STATUS_RETRY if the volume still lacks something; v: may be NULL. */
 int model__volume_check_restored(struct model_apply *a, const Gantry__Volume *v);
 /* Handles VOLUME_REPORT for a volume that has everything now. STATUS_RETRY: the report is a failure, or not from the

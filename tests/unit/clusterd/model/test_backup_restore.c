@@ -300,6 +300,14 @@ static uint64_t start_live(struct world *w)
 	return task;
 }
 
+static void destroy_web(struct world *w)
+{
+	fixture_ok(&w->f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
+	fixture_okf(&w->f,
+		    "{'domain_report': {'uuid': '" WEB "', 'host': 'hostA', 'generation': %u, 'state': 'stopped'}}",
+		    (unsigned)model_domain(&w->f.m, "web")->generation);
+}
+
 static size_t n_fills(const struct fixture *f, const char *host)
 {
 	Gantry__AgentGoals *goals = model_build_agent_goals(&f->m, host, 1, 1);
@@ -371,9 +379,7 @@ static void test_live_restore_blocks_migration_and_snapshots(void **state)
 	fixture_refused(&w.f, STATUS(CONSTRAINT), "runs already", cancel);
 	fixture_refused(&w.f, STATUS(CONSTRAINT), "in use by task", "{'repository_delete': {'name': 'nas'}}");
 
-	fixture_ok(&w.f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
-	fixture_ok(&w.f,
-		   "{'domain_report': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 1, 'state': 'stopped'}}");
+	destroy_web(&w);
 	for (size_t i = 0; i < ARRAY_SIZE(stopped); i++)
 		fixture_refused(&w.f, STATUS(RETRY), "still being restored", stopped[i]);
 	assert_int_equal(model_task(&w.f.m, task)->state, TASK(RUNNING));
@@ -386,9 +392,7 @@ static void test_undefining_domain_aborts_live_restore(void **state)
 	struct world w;
 	uint64_t task = start_live(&w);
 
-	fixture_ok(&w.f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
-	fixture_ok(&w.f,
-		   "{'domain_report': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 1, 'state': 'stopped'}}");
+	destroy_web(&w);
 	fixture_ok(&w.f, "{'domain_undefine': {'domain': 'web'}}");
 	assert_int_equal(model_task(&w.f.m, task)->state, TASK(FAILED));
 	fixture_refused(&w.f, STATUS(RETRY), "only partly restored", "{'repository_delete': {'name': 'nas'}}");
@@ -403,9 +407,7 @@ static void test_detaching_its_disks_aborts_live_restore(void **state)
 	_cleanup_free_ char *first = filled(&w.f, "web", "hostA");
 
 	fixture_ok(&w.f, first);
-	fixture_ok(&w.f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
-	fixture_ok(&w.f,
-		   "{'domain_report': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 1, 'state': 'stopped'}}");
+	destroy_web(&w);
 	fixture_ok(&w.f, "{'domain_change': {'domain': 'web', 'detach_disk': 'xvdb'}}");
 	assert_int_equal(model_task(&w.f.m, task)->state, TASK(FAILED));
 	end(&w);
@@ -714,6 +716,41 @@ static void test_restore_of_second_disk_leaves_firmware_store(void **state)
 	end(&w);
 }
 
+static void test_restore_of_one_disk_ends_while_another_is_incomplete(void **state)
+{
+	struct world w;
+	uint64_t task;
+
+	start_live(&w);
+	destroy_web(&w);
+	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvdb")), 0);
+	task = w.f.result->task_id;
+	report_result(&w.f, "web-xvdb-2", true);
+	assert_true(model_volume(&w.f.m, "vms", "web")->fill_task);
+	assert_int_equal(model_task(&w.f.m, task)->state, TASK(DONE));
+	end(&w);
+}
+
+static void test_restore_supersedes_live_restore_of_any_disk(void **state)
+{
+	struct world w;
+	uint64_t task;
+
+	start_live(&w);
+	destroy_web(&w);
+	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvdb", .live = true)), 0);
+	task = w.f.result->task_id;
+	report_result(&w.f, "web-xvdb-2", true);
+	fixture_ok(&w.f, "{'domain_place': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 2}}");
+	fixture_ok(&w.f,
+		   "{'domain_report': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 2, 'state': 'running'}}");
+	destroy_web(&w);
+	assert_int_equal(model_task(&w.f.m, task)->state, TASK(RUNNING));
+	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvda")), 0);
+	assert_int_equal(model_task(&w.f.m, task)->state, TASK(CANCELLED));
+	end(&w);
+}
+
 /* A bootloader reads the first disk. */
 static void test_detached_disk_that_is_restored_alone_returns_to_its_position(void **state)
 {
@@ -819,6 +856,8 @@ int main(void)
 		cmocka_unit_test(test_restore_in_place_fails_if_new_volume_is_deleted_meanwhile),
 		cmocka_unit_test(test_restore_in_place_overwrites_firmware_store_last_and_with_force),
 		cmocka_unit_test(test_restore_of_second_disk_leaves_firmware_store),
+		cmocka_unit_test(test_restore_of_one_disk_ends_while_another_is_incomplete),
+		cmocka_unit_test(test_restore_supersedes_live_restore_of_any_disk),
 		cmocka_unit_test(test_detached_disk_that_is_restored_alone_returns_to_its_position),
 		cmocka_unit_test(test_restore_in_place_outdates_backup_of_stopped_domain),
 		cmocka_unit_test(test_template_is_restored_in_place_but_not_started),
