@@ -236,16 +236,14 @@ static void write_restored_firmware(struct volume_task *t, const void *content, 
 		done(t, rc, &err);
 }
 
-/* The cluster forgets a volume whose creation fails. */
+/* After a failure the cluster has the complete volume deleted, as soon as the storage allows it. */
 static void on_firmware_store_overwritten(void *data, int rc, const struct err *err)
 {
 	struct volume_task *t = data;
 
 	buf_free(&t->last_firmware);
-	volume_task_record_error(t, rc, err);
-	if (rc == 0 || storage_volume_run_op(t->agent->host.storage, volume_delete, t->volume,
-					     on_restored_volume_finalized, t, NULL) < 0)
-		volume_task_done(t, rc, err);
+	t->volume->half = rc < 0;
+	volume_task_done(t, rc, err);
 }
 
 static void overwrite_firmware_store(struct volume_task *t)

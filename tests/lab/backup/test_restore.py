@@ -3,6 +3,7 @@ of pool."""
 
 import hashlib
 import os
+import shutil
 import subprocess
 import time
 
@@ -173,6 +174,27 @@ def test_failed_restore_in_place_changes_nothing(cluster):
     restore(cluster, db, "--yes")
     assert store.read_bytes() == old
     assert_disks(cluster, db, volumes)
+
+
+def test_cluster_deletes_new_volume_if_firmware_store_cannot_be_restored(cluster):
+    """The storage that has refused the store may refuse the deletion too, so the cluster has to remember it."""
+    db, _ = add_domain(cluster, "vms", "raw,rw", uefi=True)
+    store = round_trip.firmware_store(cluster, db)
+    store.write_bytes(os.urandom(round_trip.FIRMWARE_STORE_BYTES))
+    back_up(cluster, db)
+
+    def state():
+        return cluster.domain(db)["spec"], volume_names(cluster), set(store.parent.glob(f"{db}*"))
+
+    before = state()
+    store.unlink()
+    (store / "obstacle").mkdir(parents=True)
+    try:
+        assert_refused(restore(cluster, db, "--yes", check=False), Status.FAILED, store.name)
+        wait_until("the new volume is deleted", lambda: state() == before, 30)
+    finally:
+        shutil.rmtree(store)
+    assert any(t["kind"] == "volume_delete" and db in t["volume"] for t in cluster.json("task", "list"))
 
 
 def test_cancelled_restore_in_place_changes_nothing(cluster):
