@@ -210,6 +210,8 @@ int backup_restore_build_command(const Gantry__ClusterModel *m, const Gantry__Ba
 	if (existing) {
 		pb_set_string(&c->spec->name, existing->spec->name);
 		pb_set_string(&c->spec->uuid, existing->spec->uuid);
+		for (size_t i = 0; i < b->spec->n_disks; i++)
+			pb_string_append(&c->disk_order, &c->n_disk_order, b->spec->disks[i]->vdev);
 	} else {
 		restore_ha_policy_and_labels(b, options->as != NULL, c);
 	}

@@ -33,8 +33,10 @@ Gantry__BackupPlan *model_backup_plan(const struct model *m, const char *name);
 void model__rename_backup_objective(struct model_apply *a, const char *old, const char *name);
 
 /* ---- model_restore_in_place.c. backup: CmdBackupRestore.spec */
-/* Gives `spec` the restored volumes, by the names of the disks in the guest. */
-void model__merge_restored_disks(Gantry__DomainSpec *spec, const Gantry__DomainSpec *backup);
+/* Gives `spec` the restored volumes, by the names of the disks in the guest. order: CmdBackupRestore.disk_order, with n
+ * elements. */
+void model__merge_restored_disks(Gantry__DomainSpec *spec, const Gantry__DomainSpec *backup, char *const *order,
+				 size_t n);
 /* Returns whether the firmware store of the resulting specification is that of the backup. */
 bool model__restores_nvram(const Gantry__DomainSpec *merged, const Gantry__DomainSpec *backup);
 /* Checks the domain, which exists. STATUS_CONSTRAINT: it is not stopped; STATUS_RETRY: it is busy. */

@@ -254,7 +254,10 @@ static void begin_backup_restore(struct model_apply *a, const Gantry__CmdBackupR
 		model__index_domain_changed(a->m, d);
 	}
 	task->starts = c->start || c->live;
-	task->restores = c->in_place ? pb_clone(c->spec) : NULL;
+	if (c->in_place) {
+		task->restores = pb_clone(c->spec);
+		pb_set_string_array(&task->disk_order, &task->n_disk_order, c->disk_order, c->n_disk_order);
+	}
 	/* Before any is added, which could change the choice of the host. */
 	for (size_t i = 0; i < c->n_volumes; i++)
 		volumes[i] = new_restored_volume(a->m, c, spec, c->volumes[i]);
@@ -328,7 +331,7 @@ int model__backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore 
 		return 0;
 	spec = pb_clone(d ? d->spec : c->spec);
 	if (d)
-		model__merge_restored_disks(spec, c->spec);
+		model__merge_restored_disks(spec, c->spec, c->disk_order, c->n_disk_order);
 	rc = check_backup_restore(a, c, spec);
 	if (!rc)
 		begin_backup_restore(a, c, spec);

@@ -22,21 +22,23 @@ bool model__restores_nvram(const Gantry__DomainSpec *merged, const Gantry__Domai
 	return firmware_has_nvram_store(merged) && restored && derived_is_disk_backed_up(restored);
 }
 
-/* Behind the disks whose names come earlier: the request has only those that are restored, so its position there says
- * nothing. Last, if the firmware store could otherwise get another disk. */
-static size_t position_of_reattached_disk(const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
+/* Behind the disks that preceded it in the backup. Last, if the firmware store could otherwise get another disk. */
+static size_t position_of_reattached_disk(const Gantry__DomainSpec *spec, const char *vdev, char *const *order,
+					  size_t n)
 {
-	struct vdev own, other;
+	size_t n_earlier = 0, at = spec->n_disks;
 
-	if (*firmware_nvram_pool_name(spec) || vdev_parse(disk->vdev, &own) < 0)
-		return spec->n_disks;
-	for (size_t i = spec->n_disks; i-- > 0;)
-		if (vdev_parse(spec->disks[i]->vdev, &other) == 0 && vdev_compare_disk_order(&other, &own) < 0)
-			return i + 1;
-	return 0;
+	if (*firmware_nvram_pool_name(spec))
+		return at;
+	while (n_earlier < n && !model_str_equal(order[n_earlier], vdev))
+		n_earlier++;
+	while (at > 0 && !pb_strings_contain(order, n_earlier, spec->disks[at - 1]->vdev))
+		at--;
+	return at;
 }
 
-void model__merge_restored_disks(Gantry__DomainSpec *spec, const Gantry__DomainSpec *backup)
+void model__merge_restored_disks(Gantry__DomainSpec *spec, const Gantry__DomainSpec *backup, char *const *order,
+				 size_t n)
 {
 	for (size_t i = 0; i < backup->n_disks; i++) {
 		const Gantry__Disk *restored = backup->disks[i];
@@ -45,7 +47,7 @@ void model__merge_restored_disks(Gantry__DomainSpec *spec, const Gantry__DomainS
 		if (!derived_is_disk_backed_up(restored))
 			continue;
 		if (!disk) {
-			size_t at = position_of_reattached_disk(spec, restored);
+			size_t at = position_of_reattached_disk(spec, restored->vdev, order, n);
 
 			disk = pb_clone(restored);
 			PB_INSERT(spec, disks, at, disk);
@@ -93,6 +95,10 @@ int model__check_restore_in_place(struct model_apply *a, const Gantry__CmdBackup
 	const char *name = merged->name;
 	int rc;
 
+	for (size_t i = 0; i < c->n_disk_order; i++)
+		if (i == LIMIT_DOMAIN_DISKS || vdev_parse(c->disk_order[i], &(struct vdev){0}) < 0)
+			return model__refuse(a, STATUS(BAD_DATA),
+					     "domain '%s': the order of the backup's disks is invalid", name);
 	if (*d->host || model_domain_needs_placement(d))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s' is %s: stop it first ('clusterctl shutdown %s'), or restore the "
@@ -149,9 +155,9 @@ void model__commit_restore_in_place(struct model_apply *a, Gantry__Task *task, G
 	model__on_disks_rolled_back(a, d);
 	model__set_disk_formats(a->m, task->restores);
 	model__remember_nvram_location(a, d);
-	model__merge_restored_disks(d->spec, task->restores);
+	model__merge_restored_disks(d->spec, task->restores, task->disk_order, task->n_disk_order);
 	if (d->next_spec)
-		model__merge_restored_disks(d->next_spec, task->restores);
+		model__merge_restored_disks(d->next_spec, task->restores, task->disk_order, task->n_disk_order);
 	if (model__restores_nvram(d->spec, task->restores))
 		d->nvram = NVRAM(UNUSED);
 	model__async_replica_disks_replaced(a, d);

@@ -768,6 +768,29 @@ static void test_detached_disk_that_is_restored_alone_returns_to_its_position(vo
 	end(&w);
 }
 
+static void test_reattached_disk_keeps_order_that_differs_from_names(void **state)
+{
+	struct world w;
+	const Gantry__Domain *d = start_with_domain(&w, NULL);
+	Gantry__DomainSpec *specs[] = {d->spec, w.backup->spec};
+
+	for (size_t i = 0; i < 2; i++) {
+		Gantry__Disk *first = specs[i]->disks[0];
+
+		specs[i]->disks[0] = specs[i]->disks[1];
+		specs[i]->disks[1] = first;
+	}
+	fixture_ok(&w.f, "{'domain_change': {'domain': 'web', 'detach_disk': 'xvda'}}");
+	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvda")), 0);
+	report_result(&w.f, "web-xvda", true);
+	assert_volumes(d, "web-xvdb", "web-xvda");
+	fixture_ok(&w.f, "{'domain_change': {'domain': 'web', 'detach_disk': 'xvdb'}}");
+	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvdb", .pool = "vms")), 0);
+	report_result(&w.f, "web-xvdb-2", true);
+	assert_volumes(d, "web-xvdb-2", "web-xvda");
+	end(&w);
+}
+
 /* Or its plan would never back up what it has now. */
 static void test_restore_in_place_outdates_backup_of_stopped_domain(void **state)
 {
@@ -859,6 +882,7 @@ int main(void)
 		cmocka_unit_test(test_restore_of_one_disk_ends_while_another_is_incomplete),
 		cmocka_unit_test(test_restore_supersedes_live_restore_of_any_disk),
 		cmocka_unit_test(test_detached_disk_that_is_restored_alone_returns_to_its_position),
+		cmocka_unit_test(test_reattached_disk_keeps_order_that_differs_from_names),
 		cmocka_unit_test(test_restore_in_place_outdates_backup_of_stopped_domain),
 		cmocka_unit_test(test_template_is_restored_in_place_but_not_started),
 		cmocka_unit_test(test_domain_with_longest_name_is_restored),
