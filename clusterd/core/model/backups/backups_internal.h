@@ -37,6 +37,8 @@ void model__rename_backup_objective(struct model_apply *a, const char *old, cons
  * elements. */
 void model__merge_restored_disks(Gantry__DomainSpec *spec, const Gantry__DomainSpec *backup, char *const *order,
 				 size_t n);
+/* Returns whether the restore leaves this disk of the domain as it is. */
+bool model__keeps_disk(const Gantry__DomainSpec *backup, const Gantry__Disk *disk);
 /* Returns whether the firmware store of the resulting specification is that of the backup. */
 bool model__restores_nvram(const Gantry__DomainSpec *merged, const Gantry__DomainSpec *backup);
 /* Checks the domain, which exists. STATUS_CONSTRAINT: it is not stopped; STATUS_RETRY: it is busy. */

@@ -177,12 +177,28 @@ static void warn_of_missing_firewall(struct model_apply *a, Gantry__Task *task, 
 				     d->spec->name);
 }
 
+static int check_kept_volumes_usable(struct model_apply *a, const Gantry__CmdBackupRestore *c,
+				     const Gantry__DomainSpec *spec)
+{
+	Gantry__DomainSpec *kept = pb_clone(spec);
+	int rc;
+
+	for (size_t i = kept->n_disks; i-- > 0;)
+		if (!model__keeps_disk(c->spec, kept->disks[i]))
+			PB_REMOVE(kept, disks, i);
+	rc = model__check_domain_volumes_usable(a, kept);
+	gantry__domain_spec__free_unpacked(kept, NULL);
+	return rc;
+}
+
 /* The check of a start knows only the volumes that exist. */
 static int check_start_after_restore(struct model_apply *a, const Gantry__CmdBackupRestore *c,
 				     const Gantry__DomainSpec *spec)
 {
 	const char *only_host = "";
 
+	if (c->in_place && check_kept_volumes_usable(a, c, spec))
+		return (int)a->result->status;
 	for (size_t i = 0; i < c->n_volumes; i++) {
 		const Gantry__Pool *p = model_pool(a->m, c->volumes[i]->pool);
 
@@ -228,18 +244,6 @@ static Gantry__Task *new_restore_task(struct model_apply *a, Gantry__Domain *own
 	return task;
 }
 
-/* A live restore of the domain has no future once its volumes are replaced, or another task takes them. */
-static void supersede_live_restore(struct model_apply *a, const Gantry__Domain *d)
-{
-	for (size_t i = 0; d && i < d->spec->n_disks; i++) {
-		const Gantry__Volume *v = model_volume(a->m, d->spec->disks[i]->pool, d->spec->disks[i]->volume);
-		Gantry__Task *task = v && model__volume_is_restoring(v) ? model_task(a->m, v->fill_task) : NULL;
-
-		if (task && task->state == TASK(RUNNING))
-			model__task_end(a, task, TASK(CANCELLED), WHY(a, CANCELLED));
-	}
-}
-
 static void begin_backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore *c,
 				 const Gantry__DomainSpec *spec)
 {
@@ -247,7 +251,6 @@ static void begin_backup_restore(struct model_apply *a, const Gantry__CmdBackupR
 	Gantry__Task *task = new_restore_task(a, d, spec, c->volumes[0]);
 	Gantry__Volume *volumes[LIMIT_DOMAIN_DISKS];
 
-	supersede_live_restore(a, d);
 	/* From now on the user decides when it starts, also if the restore fails. */
 	if (d) {
 		model__forget_down_state(d);
@@ -285,31 +288,46 @@ static void begin_backup_restore(struct model_apply *a, const Gantry__CmdBackupR
 	a->result->task_id = task->id;
 }
 
+/* Returns the volume of the disk if the request is about it, and it is being filled from the same backup; or NULL. */
+static Gantry__Volume *find_requested_restoring_volume(const struct model *m, const Gantry__CmdBackupRestore *c,
+						       const Gantry__Disk *disk)
+{
+	Gantry__Volume *v = model_volume(m, disk->pool, disk->volume);
+
+	return v && model__volume_is_restoring(v) && derived_disk_by_vdev(c->spec, disk->vdev) &&
+			       same_backup(v->backup, c->volumes[0]->backup)
+		       ? v
+		       : NULL;
+}
+
 /* Lets the live restore of a running domain continue past damage. Returns false if the command is not about that. */
 static bool skip_damage_of_live_restore(struct model_apply *a, const Gantry__CmdBackupRestore *c,
 					const Gantry__Domain *d)
 {
-	const Gantry__Volume *first = *d->host && c->n_volumes ? model__find_restoring_disk(a->m, d->spec) : NULL;
-	Gantry__Task *task;
+	Gantry__Task *task = NULL;
 
-	if (!first || !same_backup(first->backup, c->volumes[0]->backup) || !c->volumes[0]->backup->skip_damaged)
+	if (!*d->host || !c->n_volumes || !c->volumes[0]->backup || !c->volumes[0]->backup->skip_damaged)
 		return false;
-	supersede_live_restore(a, d);
-	task = new_restore_task(a, NULL, d->spec, first);
-	task->starts = true;
-	model__clone_add_domain(a, task, d->spec, d->ha);
-	task->clones[0]->state = GANTRY__CLONE_STATE__CLONE_STATE_STARTING;
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
-		Gantry__Volume *v = model_volume(a->m, d->spec->disks[i]->pool, d->spec->disks[i]->volume);
+		Gantry__Volume *v = find_requested_restoring_volume(a->m, c, d->spec->disks[i]);
+		uint64_t former;
 
-		if (!v || !model__volume_is_restoring(v))
+		if (!v)
 			continue;
+		if (!task) {
+			task = new_restore_task(a, NULL, d->spec, v);
+			task->starts = true;
+			model__clone_add_domain(a, task, d->spec, d->ha);
+			task->clones[0]->state = GANTRY__CLONE_STATE__CLONE_STATE_STARTING;
+			a->result->task_id = task->id;
+			model__mark_host_dirty(a);
+		}
+		former = v->fill_task;
 		v->fill_task = task->id;
 		v->backup->skip_damaged = true;
+		model__cancel_superseded_live_restore(a, d, former);
 	}
-	model__mark_host_dirty(a);
-	a->result->task_id = task->id;
-	return true;
+	return task != NULL;
 }
 
 int model__backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore *c)

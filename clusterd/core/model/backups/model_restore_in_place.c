@@ -14,12 +14,18 @@
 #include "lib/cluster/firmware_store.h"
 #include "lib/spec/vdev.h"
 
+bool model__keeps_disk(const Gantry__DomainSpec *backup, const Gantry__Disk *disk)
+{
+	const Gantry__Disk *restored = derived_disk_by_vdev(backup, disk->vdev);
+
+	return !restored || !derived_is_disk_backed_up(restored);
+}
+
 bool model__restores_nvram(const Gantry__DomainSpec *merged, const Gantry__DomainSpec *backup)
 {
 	const Gantry__Disk *first = firmware_find_disk_in_nvram_pool(merged);
-	const Gantry__Disk *restored = first ? derived_disk_by_vdev(backup, first->vdev) : NULL;
 
-	return firmware_has_nvram_store(merged) && restored && derived_is_disk_backed_up(restored);
+	return firmware_has_nvram_store(merged) && first && !model__keeps_disk(backup, first);
 }
 
 /* Behind the disks that preceded it in the backup. Last, if the firmware store could otherwise get another disk. */
@@ -118,6 +124,11 @@ int model__check_restore_in_place(struct model_apply *a, const Gantry__CmdBackup
 				a, STATUS(CONSTRAINT),
 				"domain '%s': %s is a disk in the backup, but a drive now: remove the drive first",
 				name, c->spec->disks[i]->vdev);
+	/* Without its snapshot, a disk that is kept could never be reverted completely. */
+	for (size_t i = 0; i < d->spec->n_disks; i++)
+		if (derived_is_disk_writable(d->spec->disks[i]) && model__keeps_disk(c->spec, d->spec->disks[i]) &&
+		    model__refuse_if_half_reverted(a, d))
+			return (int)a->result->status;
 	rc = model__lookup_domain_unless_busy(a, merged->uuid, &d) ?: model__tpm_check(a, merged, NULL);
 	return !rc && (c->start || c->live) ? model__refuse_if_template(a, d) : rc;
 }
@@ -137,12 +148,19 @@ bool model__volume_awaits_other_disks(const struct model *m, const Gantry__Volum
 
 void model__commit_restore_in_place(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
+	const bool had_tpm_state = d->has_tpm_state;
+	uint64_t fill_tasks[LIMIT_DOMAIN_DISKS];
+	size_t n_fill_tasks = 0;
+
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		const Gantry__Disk *old = d->spec->disks[i], *new = derived_disk_by_vdev(task->restores, old->vdev);
+		const Gantry__Volume *v = model_volume(a->m, old->pool, old->volume);
 
 		if (!derived_is_disk_backed_up(old))
 			continue;
-		if (!new || !derived_is_disk_backed_up(new))
+		if (v && model__volume_is_restoring(v))
+			fill_tasks[n_fill_tasks++] = v->fill_task;
+		if (model__keeps_disk(task->restores, old))
 			model__task_add_note(a, task, INFO, "disk %s was not restored, and is unchanged", old->vdev);
 		else if (*old->volume)
 			model__task_add_note(
@@ -158,8 +176,15 @@ void model__commit_restore_in_place(struct model_apply *a, Gantry__Task *task, G
 	model__merge_restored_disks(d->spec, task->restores, task->disk_order, task->n_disk_order);
 	if (d->next_spec)
 		model__merge_restored_disks(d->next_spec, task->restores, task->disk_order, task->n_disk_order);
-	if (model__restores_nvram(d->spec, task->restores))
+	if (model__restores_nvram(d->spec, task->restores)) {
 		d->nvram = NVRAM(UNUSED);
+	} else if (firmware_has_nvram_store(d->spec)) {
+		d->has_tpm_state = had_tpm_state;
+		model__task_add_note(a, task, INFO, "the UEFI variables%s were not restored, and are unchanged",
+				     d->spec->tpm ? " and the TPM" : "");
+	}
+	for (size_t i = 0; i < n_fill_tasks; i++)
+		model__cancel_superseded_live_restore(a, d, fill_tasks[i]);
 	model__async_replica_disks_replaced(a, d);
 	/* The rest is as for a new domain. */
 	gantry__domain_spec__free_unpacked(TAKE_PTR(task->restores), NULL);

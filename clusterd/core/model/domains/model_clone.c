@@ -513,12 +513,54 @@ static void start_new_domain(struct model_apply *a, const Gantry__Task *task, Ga
 		d->goal = GOAL(PAUSED);
 }
 
+/* Others may have begun to copy, move or delete a volume while the rest were made. Fails the clone then, whose domain
+ * stays. Nobody else uses the volumes of a restore test. */
+static bool fail_clone_if_volumes_unusable(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone,
+					   const Gantry__Domain *d)
+{
+	Gantry__CommandResult *outer = a->result;
+	_cleanup_free_ char *text = NULL;
+
+	a->result = PB_NEW(Gantry__CommandResult, gantry__command_result__init);
+	if (!*d->restore_test_of && model__check_domain_volumes_usable(a, d->spec))
+		text = str_printf("its disks are ready, but it was not started: %s", a->result->text);
+	gantry__command_result__free_unpacked(a->result, NULL);
+	a->result = outer;
+	if (text)
+		fail_clone(a, task, clone, WHY_TEXT(a, text));
+	return text != NULL;
+}
+
+/* Tells the hosts that the volumes of this clone are no longer needed. ended: the task of one that has failed; 0:
+ * none. */
+static void cancel_clone_volumes(struct model_apply *a, const Gantry__Task *task, const Gantry__Clone *clone,
+				 uint64_t ended)
+{
+	const Gantry__Domain *d = model_domain_by_uuid(a->m, clone->uuid);
+	const Gantry__DomainSpec *spec = d ? task->restores ?: d->spec : NULL;
+
+	for (size_t i = 0; spec && i < spec->n_disks; i++) {
+		Gantry__Volume *v = volume_created_for(a->m, spec->disks[i], d->id);
+
+		if (v && v->state == VOL(CREATING) && v->task_id != ended)
+			v->give_up = true;
+	}
+	model__mark_host_dirty(a);
+}
+
 static void advance_clone_if_volumes_ready(struct model_apply *a, Gantry__Task *task, Gantry__Clone *clone,
 					   Gantry__Domain *d)
 {
 	const Gantry__DomainSpec *spec = task->restores ?: d->spec;
 	bool missing = false;
 
+	/* A volume was lost with its host. The firmware store, which comes last, has to stay as it is then. */
+	for (size_t i = 0; task->restores && i < spec->n_disks; i++)
+		if (derived_is_disk_backed_up(spec->disks[i]) && !volume_created_for(a->m, spec->disks[i], d->id)) {
+			if (!has_clone_failed(clone))
+				KEEP_WHY(clone, WHY(a, VOLUME_NOT_MADE));
+			cancel_clone_volumes(a, task, clone, 0);
+		}
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Disk *disk = spec->disks[i];
 		const Gantry__Volume *v = model_volume(a->m, disk->pool, disk->volume);
@@ -549,29 +591,12 @@ static void advance_clone_if_volumes_ready(struct model_apply *a, Gantry__Task *
 	} else if (missing || task->cancel_requested || has_clone_failed(clone)) {
 		fail_clone(a, task, clone, WHY(a, VOLUME_NOT_MADE));
 		model__delete_domain_and_volumes(a, d);
-	} else if (task->starts) {
+	} else if (!task->starts) {
+		clone->state = CLONE(DONE);
+	} else if (!fail_clone_if_volumes_unusable(a, task, clone, d)) {
 		clone->state = CLONE(STARTING);
 		start_new_domain(a, task, d);
-	} else {
-		clone->state = CLONE(DONE);
 	}
-}
-
-/* Tells the hosts that the volumes of this clone are no longer needed. ended: the task of one that has failed; 0:
- * none. */
-static void cancel_clone_volumes(struct model_apply *a, const Gantry__Task *task, const Gantry__Clone *clone,
-				 uint64_t ended)
-{
-	const Gantry__Domain *d = model_domain_by_uuid(a->m, clone->uuid);
-	const Gantry__DomainSpec *spec = d ? task->restores ?: d->spec : NULL;
-
-	for (size_t i = 0; spec && i < spec->n_disks; i++) {
-		Gantry__Volume *v = volume_created_for(a->m, spec->disks[i], d->id);
-
-		if (v && v->state == VOL(CREATING) && v->task_id != ended)
-			v->give_up = true;
-	}
-	model__mark_host_dirty(a);
 }
 
 /* Returns whether the domain of a live restore runs, or has run, and a volume of this task lacks something. Its other
@@ -585,11 +610,12 @@ static bool is_live_restoring(const struct model *m, const Gantry__Task *task, c
 
 int model__clone_cancel(struct model_apply *a, Gantry__Task *task)
 {
-	if (task->kind == KIND(BACKUP_RESTORE) && is_live_restoring(a->m, task, task->clones[0]))
-		return model__refuse(a, STATUS(CONSTRAINT),
-				     "task %llu: domain '%s' runs already; to abandon the restore, stop it, and delete "
-				     "it and its volumes",
-				     (unsigned long long)task->id, task->domain_name);
+	if (task->kind == KIND(BACKUP_RESTORE) && task->clones[0]->state != CLONE(MAKING))
+		return model__refuse(
+			a, STATUS(CONSTRAINT),
+			"task %llu: domain '%s' has the restored disks already; to abandon the restore, stop "
+			"it ('clusterctl destroy %s'), and restore another backup or detach these disks",
+			(unsigned long long)task->id, task->domain_name, task->domain_name);
 	if (!task->cancel_requested)
 		model__log_event(a, INFO, "domain", task->domain_name,
 				 task->kind != KIND(BACKUP_RESTORE) ? "clone-cancel-requested"

@@ -135,6 +135,13 @@ int model__validate_spec_fields(struct model_apply *a, const Gantry__DomainSpec 
 
 	if (spec_check(spec, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "%s", err.text);
+	/* The task that creates a domain finds its volumes by the disks, so none of these may be removed meanwhile. */
+	for (size_t i = 0; self && i < self->spec->n_disks; i++) {
+		const Gantry__Volume *v = model_volume(a->m, self->spec->disks[i]->pool, self->spec->disks[i]->volume);
+
+		if (v && v->state == VOL(CREATING) && !derived_disk_of_volume(spec, v))
+			return model__volume_check_ready(a, v, v->pool, v->name);
+	}
 	return model__check_passthrough_devices(a, spec) ? (int)a->result->status
 							 : check_machine_and_cpu(a, spec, self);
 }

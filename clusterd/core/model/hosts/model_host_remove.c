@@ -161,7 +161,8 @@ static void on_domain_disk_lost(struct model_apply *a, Gantry__Domain *d, const 
 			? WHY(a, OLD_REPLICA_LEFT, disk->vdev, host, disk->pool, disk->volume, d->spec->name)
 			: WHY(a, DISK_LOST, disk->vdev, host, disk->pool, disk->volume, d->spec->name);
 
-	if (task)
+	/* A restore in place does not need the former disk, and may be about to replace it. */
+	if (task && !task->restores)
 		model__task_end(a, task, TASK(FAILED), why);
 	d->goal = GOAL(STOPPED);
 	model__forget_down_state(d);

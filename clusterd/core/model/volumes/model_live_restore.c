@@ -32,10 +32,36 @@ const Gantry__Volume *model__find_restoring_disk(const struct model *m, const Ga
 	return model__find_disk_restored_by(m, spec, 0);
 }
 
+void model__cancel_superseded_live_restore(struct model_apply *a, const Gantry__Domain *d, uint64_t task_id)
+{
+	Gantry__Task *task = model_task(a->m, task_id);
+
+	if (task && task->state == TASK(RUNNING) && !model__find_disk_restored_by(a->m, d->spec, task_id))
+		model__task_end(a, task, TASK(CANCELLED), WHY(a, CANCELLED));
+}
+
+int model__volume_check_unreserved(struct model_apply *a, const Gantry__Volume *v)
+{
+	size_t at = v->created_for ? model_domain_array_index(a->m, v->created_for) : SIZE_MAX;
+	const Gantry__Task *task = at < a->s->n_domains ? model_domain_task(a->m, a->s->domains[at]) : NULL;
+	const Gantry__Disk *disk = task && task->restores ? derived_disk_of_volume(task->restores, v) : NULL;
+
+	if (!disk || disk->cdrom)
+		return 0;
+	return model__refuse(
+		a, STATUS(RETRY),
+		"volume '%s/%s' becomes disk %s of domain '%s' when task %llu has restored the other disks: "
+		"wait for it, or cancel it ('clusterctl task cancel %llu')",
+		v->pool, v->name, disk->vdev, task->domain_name, (unsigned long long)task->id,
+		(unsigned long long)task->id);
+}
+
 int model__volume_check_restored(struct model_apply *a, const Gantry__Volume *v)
 {
 	const Gantry__Task *task = v ? model_task(a->m, v->fill_task) : NULL;
 
+	if (v && model__volume_check_unreserved(a, v))
+		return (int)a->result->status;
 	if (!v || !model__volume_is_restoring(v))
 		return 0;
 	if (task && task->state == TASK(RUNNING))

@@ -229,7 +229,7 @@ int model__volume_check_no_copy_or_overlay(struct model_apply *a, const Gantry__
 	const Gantry__Volume *copy = find_running_volume_copy(a->m, v->pool, v->name);
 
 	if (!copy && !v->move_task)
-		return volume_check_no_overlays(a, v);
+		return model__volume_check_unreserved(a, v) ?: volume_check_no_overlays(a, v);
 	return model__refuse(a, STATUS(RETRY),
 			     "volume '%s/%s' is being %s by task %llu: wait for it ('clusterctl task watch %llu')",
 			     v->pool, v->name, v->move_task ? "moved" : "copied",
@@ -276,6 +276,8 @@ static int check_disk_volume_usable(struct model_apply *a, const Gantry__DomainS
 				     v->state == VOL(DELETING) ? "" : ": wait for it");
 	if (v->move_task)
 		return model__volume_check_no_copy_or_overlay(a, v);
+	if (model__volume_check_unreserved(a, v))
+		return (int)a->result->status;
 	if (is_disk_writable(disk) && find_running_volume_copy(a->m, v->pool, v->name))
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s', disk %s: volume '%s/%s' is being copied by task %llu: wait for it",
@@ -777,6 +779,7 @@ void model__volume_unregister(struct model_apply *a, const Gantry__Volume *v)
 
 	model__drop_secondary_replica(a, a->s->volumes[at]);
 	model__async_replica_volume_gone(a, v);
+	a->clones_changed |= v->created_for != 0;
 	PB_REMOVE(a->s, volumes, at);
 	model__index_volumes_shifted(a->m, at, false);
 }

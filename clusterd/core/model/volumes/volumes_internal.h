@@ -227,7 +227,11 @@ const Gantry__Volume *model__find_restoring_disk(const struct model *m, const Ga
 /* The same among the volumes that this task fills; 0: any task. */
 const Gantry__Volume *model__find_disk_restored_by(const struct model *m, const Gantry__DomainSpec *spec,
 						   uint64_t task_id);
-/* Refuses with STATUS_RETRY if the volume still lacks something; v: may be NULL. */
+/* Cancels that live restore if it runs, and none of the domain's disks is left for it to fill. */
+void model__cancel_superseded_live_restore(struct model_apply *a, const Gantry__Domain *d, uint64_t task_id);
+/* Refuses with STATUS_RETRY if a restore in place has created the volume, and waits for its other volumes. */
+int model__volume_check_unreserved(struct model_apply *a, const Gantry__Volume *v);
+/* The same, and also if the volume still lacks something; v: may be NULL. */
 int model__volume_check_restored(struct model_apply *a, const Gantry__Volume *v);
 /* Handles VOLUME_REPORT for a volume that has everything now. STATUS_RETRY: the report is a failure, or not from the
  * domain's host. */

@@ -376,7 +376,7 @@ static void test_live_restore_blocks_migration_and_snapshots(void **state)
 	for (size_t i = 0; i < ARRAY_SIZE(commands); i++)
 		fixture_refused(&w.f, STATUS(RETRY), "still being restored", commands[i]);
 	cancel = str_printf("{'task_cancel': {'task_id': %llu}}", (unsigned long long)task);
-	fixture_refused(&w.f, STATUS(CONSTRAINT), "runs already", cancel);
+	fixture_refused(&w.f, STATUS(CONSTRAINT), "has the restored disks already", cancel);
 	fixture_refused(&w.f, STATUS(CONSTRAINT), "in use by task", "{'repository_delete': {'name': 'nas'}}");
 
 	destroy_web(&w);
@@ -576,7 +576,18 @@ static void test_restore_in_place_ends_wait_for_host(void **state)
 }
 
 #define LOCAL_POOL "{'pool_create': {'pool': {'name': 'local', 'type': 'dir', 'target': '/srv/local'}}}"
+#define EXPORT(name)                                                                                                   \
+	"{'volume_export': {'pool': 'vms', 'name': '" name                                                             \
+	"', 'host': 'hostA', 'file': {'path': '/srv/a', 'format': 'raw'}}}"
 #define CORDON_HOST_A "{'host_mode': {'host': 'hostA', 'mode': 'cordoned'}}"
+
+static void report_done_in_pool(struct fixture *f, const char *pool, const char *name)
+{
+	const Gantry__Volume *v = model_volume(&f->m, pool, name);
+
+	fixture_okf(f, "{'volume_report': {'pool': '%s', 'name': '%s', 'host': '%s', 'task_id': %u, 'ok': true}}", pool,
+		    name, v->host, (unsigned)v->task_id);
+}
 
 /* hostA receives the command. */
 static void test_restore_puts_local_volumes_on_host_that_can_run_domain(void **state)
@@ -605,14 +616,8 @@ static void test_restore_in_place_refuses_start_on_cordoned_host_of_local_disks(
 	start(&w);
 	fixture_ok(&w.f, LOCAL_POOL);
 	assert_int_equal(restore_as(&w, &(const struct restore_options){.repository = "nas", .pool = "local"}), 0);
-	for (size_t i = 0; i < w.f.m.state->n_volumes; i++) {
-		const Gantry__Volume *v = w.f.m.state->volumes[i];
-
-		fixture_okf(&w.f,
-			    "{'volume_report': {'pool': 'local', 'name': '%s', 'host': 'hostA', 'task_id': %u, 'ok': "
-			    "true}}",
-			    v->name, (unsigned)v->task_id);
-	}
+	report_done_in_pool(&w.f, "local", "web");
+	report_done_in_pool(&w.f, "local", "web-xvdb");
 	fixture_ok(&w.f, CORDON_HOST_A);
 	assert_int_equal(restore_as(&w, IN_PLACE(.start = true)), STATUS(CONSTRAINT));
 	assert_non_null(strstr(w.f.result->text, "hostA: it is cordoned"));
@@ -668,24 +673,192 @@ static void test_restore_renames_volume_once_if_unknown_file_has_its_name(void *
 	end(&w);
 }
 
-static void test_restore_in_place_fails_if_new_volume_is_deleted_meanwhile(void **state)
+/* The restore would fail, after it has overwritten the firmware store. */
+static void test_restore_in_place_reserves_its_complete_volumes(void **state)
+{
+	static const char *const commands[] = {
+		"{'volume_delete': {'pool': 'vms', 'name': 'web-xvdb-2'}}",
+		"{'volume_delete': {'pool': 'vms', 'name': 'web-xvdb-2', 'forget': true}}",
+		"{'volume_resize': {'pool': 'vms', 'name': 'web-xvdb-2', 'more_bytes': 1048576}}",
+		"{'volume_move': {'pool': 'vms', 'name': 'web-xvdb-2', 'to': 'local'}}",
+		EXPORT("web-xvdb-2"),
+		"{'volume_create': {'volume': {'pool': 'vms', 'name': 'b', 'host': 'hostA', 'copy_of': 'web-xvdb-2'}}}",
+		"{'domain_change': {'domain': 'new', 'attach_disk': " DISK("xvdc", "web-xvdb-2") "}}",
+	};
+	struct world w;
+	const Gantry__Domain *d = start_with_domain(&w, "uefi");
+
+	fixture_ok(&w.f, LOCAL_POOL);
+	assert_int_equal(restore(&w, "new", false), 0);
+	report_result(&w.f, "new-xvda", true);
+	report_result(&w.f, "new-xvdb", true);
+	assert_int_equal(restore_as(&w, IN_PLACE(.force = true)), 0);
+	report_result(&w.f, "web-xvdb-2", true);
+	for (size_t i = 0; i < ARRAY_SIZE(commands); i++)
+		fixture_refused(&w.f, STATUS(RETRY), "becomes disk xvdb of domain 'web'", commands[i]);
+	report_result(&w.f, "web-xvda", true);
+	assert_volumes(d, "web-xvda", "web-xvdb-2");
+	fixture_ok(&w.f, commands[2]);
+	end(&w);
+}
+
+/* As start_with_domain(), with UEFI; xvdb is local/web-xvdb on hostB. */
+static const Gantry__Domain *start_with_local_second_disk(struct world *w)
+{
+	const Gantry__Domain *d = start_with_domain(w, "uefi");
+
+	fixture_ok(&w->f, LOCAL_POOL);
+	fixture_ok(&w->f, "{'volume_create': {'volume': {'pool': 'local', 'name': 'web-xvdb', 'size_bytes': 1048576, "
+			  "'host': 'hostB'}}}");
+	report_done_in_pool(&w->f, "local", "web-xvdb");
+	pb_set_string(&d->spec->disks[1]->pool, "local");
+	return d;
+}
+
+static void fence_host_b(struct fixture *f)
+{
+	fixture_ok(f, "{'host_state': {'name': 'hostB', 'state': 'lost', 'incarnation': 1}}");
+	fixture_ok(f, "{'host_state': {'name': 'hostB', 'state': 'fencing', 'incarnation': 1}}");
+	fixture_ok(f, "{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'confirmation': 'off'}}");
+}
+
+#define REMOVE_HOST_B "{'host_remove': {'name': 'hostB', 'node_id': 2, 'lost': true}}"
+
+static void test_restore_in_place_continues_when_host_of_former_disk_is_removed(void **state)
+{
+	struct world w;
+	const Gantry__Domain *d = start_with_local_second_disk(&w);
+	const Gantry__Task *task;
+
+	fence_host_b(&w.f);
+	assert_int_equal(restore_as(&w, IN_PLACE(.force = true)), 0);
+	task = model_task(&w.f.m, w.f.result->task_id);
+	fixture_ok(&w.f, REMOVE_HOST_B);
+	report_done_in_pool(&w.f, "local", "web-xvdb-2");
+	report_result(&w.f, "web-xvda", true);
+	assert_int_equal(task->state, TASK(DONE));
+	assert_volumes(d, "web-xvda", "web-xvdb-2");
+	fixture_ok(&w.f, "{'domain_start': {'domain': 'web'}}");
+	end(&w);
+}
+
+static void test_restore_in_place_spares_firmware_store_if_new_volume_is_lost(void **state)
+{
+	struct world w;
+	const Gantry__Domain *d = start_with_local_second_disk(&w);
+	const Gantry__Task *task;
+
+	assert_int_equal(restore_as(&w, IN_PLACE(.force = true)), 0);
+	task = model_task(&w.f.m, w.f.result->task_id);
+	report_done_in_pool(&w.f, "local", "web-xvdb-2");
+	fence_host_b(&w.f);
+	fixture_ok(&w.f, REMOVE_HOST_B);
+	assert_true(model_volume(&w.f.m, "vms", "web-xvda")->give_up);
+	report_result(&w.f, "web-xvda", false);
+	assert_int_equal(task->state, TASK(FAILED));
+	assert_volumes(d, "web", "web-xvdb");
+	end(&w);
+}
+
+static void test_restore_of_one_disk_does_not_start_domain_whose_other_disk_is_exported(void **state)
 {
 	struct world w;
 	const Gantry__Domain *d = start_with_domain(&w, "");
-	Gantry__Task *task;
+	const Gantry__Task *task;
 
-	assert_int_equal(restore_as(&w, IN_PLACE()), 0);
+	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvdb", .start = true)), 0);
 	task = model_task(&w.f.m, w.f.result->task_id);
-	report_result(&w.f, "web-xvda", true);
-	fixture_ok(&w.f, "{'volume_delete': {'pool': 'vms', 'name': 'web-xvda'}}");
-	report_result(&w.f, "web-xvda", true);
-	fixture_ok(&w.f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'web-xvda', 'size_bytes': 1048576, "
-			 "'host': 'hostA'}}}");
-	report_result(&w.f, "web-xvda", true);
+	fixture_ok(&w.f, EXPORT("web"));
 	report_result(&w.f, "web-xvdb-2", true);
 	assert_int_equal(task->state, TASK(FAILED));
-	assert_volumes(d, "web", "web-xvdb");
-	assert_int_equal(model_volume(&w.f.m, "vms", "web-xvda")->state, VOL(READY));
+	assert_non_null(strstr(task->reason, "it was not started"));
+	assert_int_equal(d->state, DOM(STOPPED));
+	assert_volumes(d, "web", "web-xvdb-2");
+	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvdb", .start = true)), STATUS(RETRY));
+	assert_non_null(strstr(w.f.result->text, "'vms/web' is being exported"));
+	end(&w);
+}
+
+static void test_only_restore_of_all_disks_ends_interrupted_revert(void **state)
+{
+	struct world w;
+	Gantry__Domain *d;
+
+	start(&w);
+	w.backup->disks[0]->format = w.backup->disks[1]->format = GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
+	assert_int_equal(restore(&w, NULL, false), 0);
+	report_result(&w.f, "web", true);
+	report_result(&w.f, "web-xvdb", true);
+	d = model_domain(&w.f.m, "web");
+	fixture_ok(&w.f, "{'snapshot_create': {'domain': 'web', 'name': 'a'}}");
+	fixture_ok(&w.f, "{'domain_place': {'host': 'hostA', 'uuid': '" WEB "', 'generation': 1}}");
+	fixture_okf(&w.f, "{'snapshot_report': {'host': 'hostA', 'generation': 1, 'task_id': %u, 'ok': true}}",
+		    (unsigned)d->task_id);
+	fixture_ok(&w.f,
+		   "{'domain_report': {'state': 'stopped', 'uuid': '" WEB "', 'host': 'hostA', 'generation': 1}}");
+	fixture_ok(&w.f, "{'snapshot_revert': {'domain': 'web', 'name': 'a'}}");
+	fixture_ok(&w.f, "{'domain_place': {'host': 'hostA', 'uuid': '" WEB "', 'generation': 2}}");
+	destroy_web(&w);
+	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvdb", .force = true)), STATUS(CONSTRAINT));
+	assert_non_null(strstr(w.f.result->text, "only partly reverted"));
+	assert_int_equal(restore_as(&w, IN_PLACE(.force = true)), 0);
+	report_result(&w.f, "web-xvda", true);
+	report_result(&w.f, "web-xvdb-2", true);
+	fixture_ok(&w.f, "{'domain_start': {'domain': 'web'}}");
+	end(&w);
+}
+
+static void test_live_restore_skips_damage_only_of_selected_disks(void **state)
+{
+	struct world w;
+	uint64_t first = start_live(&w);
+	_cleanup_free_ char *complete = NULL;
+
+	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvdb", .skip_damaged = true)), 0);
+	assert_true(model_volume(&w.f.m, "vms", "web-xvdb")->backup->skip_damaged);
+	assert_false(model_volume(&w.f.m, "vms", "web")->backup->skip_damaged);
+	assert_int_equal(model_task(&w.f.m, first)->state, TASK(RUNNING));
+	complete = filled(&w.f, "web-xvdb", "hostA");
+	fixture_ok(&w.f, complete);
+	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvdb", .skip_damaged = true)), STATUS(CONSTRAINT));
+	assert_int_equal(restore_as(&w, IN_PLACE(.skip_damaged = true)), 0);
+	assert_int_equal(model_task(&w.f.m, first)->state, TASK(CANCELLED));
+	end(&w);
+}
+
+static void test_failed_restore_in_place_leaves_live_restore_running(void **state)
+{
+	struct world w;
+	uint64_t live = start_live(&w);
+
+	destroy_web(&w);
+	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvdb")), 0);
+	report_result(&w.f, "web-xvdb-2", false);
+	assert_int_equal(model_task(&w.f.m, live)->state, TASK(RUNNING));
+	end(&w);
+}
+
+static void test_disk_cannot_be_detached_while_its_volume_is_created(void **state)
+{
+	struct world w;
+
+	start(&w);
+	assert_int_equal(restore(&w, NULL, true), 0);
+	fixture_refused(&w.f, STATUS(RETRY), "is being created",
+			"{'domain_change': {'domain': 'web', 'detach_disk': 'xvdb'}}");
+	end(&w);
+}
+
+static void test_restore_cannot_be_cancelled_after_exchange_of_disks(void **state)
+{
+	struct world w;
+	_cleanup_free_ char *cancel = NULL;
+
+	start_with_domain(&w, "");
+	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvdb", .start = true)), 0);
+	cancel = str_printf("{'task_cancel': {'task_id': %llu}}", (unsigned long long)w.f.result->task_id);
+	report_result(&w.f, "web-xvdb-2", true);
+	fixture_refused(&w.f, STATUS(CONSTRAINT), "has the restored disks already", cancel);
 	end(&w);
 }
 
@@ -711,7 +884,9 @@ static void test_restore_of_second_disk_leaves_firmware_store(void **state)
 
 	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvdb")), 0);
 	assert_string_equal(model_volume(&w.f.m, "vms", "web-xvdb-2")->firmware_of, "");
+	model_domain(&w.f.m, "web")->has_tpm_state = true;
 	report_result(&w.f, "web-xvdb-2", true);
+	assert_true(d->has_tpm_state);
 	assert_volumes(d, "web", "web-xvdb-2");
 	end(&w);
 }
@@ -734,9 +909,9 @@ static void test_restore_of_one_disk_ends_while_another_is_incomplete(void **sta
 static void test_restore_supersedes_live_restore_of_any_disk(void **state)
 {
 	struct world w;
-	uint64_t task;
+	uint64_t first = start_live(&w), task;
+	_cleanup_free_ char *complete = NULL;
 
-	start_live(&w);
 	destroy_web(&w);
 	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvdb", .live = true)), 0);
 	task = w.f.result->task_id;
@@ -746,8 +921,16 @@ static void test_restore_supersedes_live_restore_of_any_disk(void **state)
 		   "{'domain_report': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 2, 'state': 'running'}}");
 	destroy_web(&w);
 	assert_int_equal(model_task(&w.f.m, task)->state, TASK(RUNNING));
+	complete = filled(&w.f, "web-xvdb-2", "hostA");
+	fixture_ok(&w.f, "{'domain_start': {'domain': 'web'}}");
+	fixture_ok(&w.f, "{'domain_place': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 3}}");
+	fixture_ok(&w.f, complete);
+	assert_int_equal(model_task(&w.f.m, task)->state, TASK(DONE));
+	assert_int_equal(model_task(&w.f.m, first)->state, TASK(RUNNING));
+	destroy_web(&w);
 	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvda")), 0);
-	assert_int_equal(model_task(&w.f.m, task)->state, TASK(CANCELLED));
+	report_result(&w.f, "web-xvda", true);
+	assert_int_equal(model_task(&w.f.m, first)->state, TASK(CANCELLED));
 	end(&w);
 }
 
@@ -876,7 +1059,15 @@ int main(void)
 		cmocka_unit_test(test_restore_in_place_refuses_start_on_cordoned_host_of_local_disks),
 		cmocka_unit_test(test_failed_restore_in_place_deletes_only_new_volumes),
 		cmocka_unit_test(test_restore_renames_volume_once_if_unknown_file_has_its_name),
-		cmocka_unit_test(test_restore_in_place_fails_if_new_volume_is_deleted_meanwhile),
+		cmocka_unit_test(test_restore_in_place_reserves_its_complete_volumes),
+		cmocka_unit_test(test_restore_in_place_continues_when_host_of_former_disk_is_removed),
+		cmocka_unit_test(test_restore_in_place_spares_firmware_store_if_new_volume_is_lost),
+		cmocka_unit_test(test_restore_of_one_disk_does_not_start_domain_whose_other_disk_is_exported),
+		cmocka_unit_test(test_only_restore_of_all_disks_ends_interrupted_revert),
+		cmocka_unit_test(test_live_restore_skips_damage_only_of_selected_disks),
+		cmocka_unit_test(test_failed_restore_in_place_leaves_live_restore_running),
+		cmocka_unit_test(test_disk_cannot_be_detached_while_its_volume_is_created),
+		cmocka_unit_test(test_restore_cannot_be_cancelled_after_exchange_of_disks),
 		cmocka_unit_test(test_restore_in_place_overwrites_firmware_store_last_and_with_force),
 		cmocka_unit_test(test_restore_of_second_disk_leaves_firmware_store),
 		cmocka_unit_test(test_restore_of_one_disk_ends_while_another_is_incomplete),
