@@ -13,7 +13,7 @@
 #include "tests/fuzz/random_message.h"
 #include "tests/unit/project_world.h"
 
-#define SEEDS 30
+#define SEEDS 90
 #define STEPS 150
 #define AT_ONCE 3
 #define MIB (UINT64_C(1) << 20)
