@@ -366,6 +366,26 @@ const char *replica_receivers_not_ready_reason(const struct agent *a, const char
 	return r && r->error ? r->error : "the last round of its replica is being written to its disks";
 }
 
+int replica_receivers_check_volume(const struct agent *a, const char *pool, const char *name, struct err *err)
+{
+	for (size_t i = 0; i < a->host.goals->n_replications; i++) {
+		const Gantry__ReplicationGoal *goal = a->host.goals->replications[i];
+		const struct replica_receiver *r = find_replica_receiver(a, goal->uuid);
+
+		for (size_t k = 0; goal->role == ROLE(FINISH) && k < goal->n_volumes; k++) {
+			if (strcmp(goal->volumes[k]->pool, pool) != 0 || strcmp(goal->volumes[k]->name, name) != 0 ||
+			    !replica_receivers_not_ready_reason(a, goal->uuid))
+				continue;
+			return r && r->error && !r->unwanted && r->goal->role == ROLE(FINISH)
+				       ? err_set(err, EIO,
+						 "volume '%s/%s' is a promoted replica that is not complete: %s", pool,
+						 name, r->error)
+				       : -EAGAIN;
+		}
+	}
+	return 0;
+}
+
 void replica_receivers_report(const struct agent *a, Gantry__AgentReport *report)
 {
 	for (const struct replica_receiver *r = a->receivers; r; r = r->next)

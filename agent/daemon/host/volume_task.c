@@ -9,6 +9,7 @@
 #include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/domain/volume_backup.h"
 #include "agent/daemon/guest/domain_mirror.h"
+#include "agent/daemon/host/replica_receivers.h"
 #include "agent/daemon/host/volume_export.h"
 #include "agent/daemon/host/volume_replicas.h"
 #include "lib/base/limits.h"
@@ -425,23 +426,28 @@ static void on_volume_exported_to_file(void *data, int rc, const struct err *err
 	volume_task_done(t, rc, err);
 }
 
-/* Checks the volume that the task reads or resizes, as volume_replicas_check_primary() does. */
+static int check_volume_is_current(const struct agent *a, const char *pool, const char *name, struct err *err)
+{
+	return volume_replicas_check_primary(a, pool, name, err) ?: replica_receivers_check_volume(a, pool, name, err);
+}
+
+/* Checks the volumes that the task reads or resizes. -EAGAIN: it has to wait. */
 static int check_replica_of_volume_task(const struct volume_task *t, struct err *err)
 {
 	const Gantry__Volume *v = t->volume;
 
 	for (size_t i = 0; i < t->goal->n_other_disks; i++) {
 		const Gantry__Volume *other = t->goal->other_disks[i]->volume;
-		int rc = volume_replicas_check_primary(t->agent, other->pool, other->name, err);
+		int rc = check_volume_is_current(t->agent, other->pool, other->name, err);
 
 		if (rc < 0)
 			return rc;
 	}
 	if (v->state == GANTRY__VOLUME_STATE__VOLUME_STATE_CREATING)
-		return *v->copy_of ? volume_replicas_check_primary(t->agent, v->copy_from, v->copy_of, err) : 0;
+		return *v->copy_of ? check_volume_is_current(t->agent, v->copy_from, v->copy_of, err) : 0;
 	return v->state == GANTRY__VOLUME_STATE__VOLUME_STATE_DELETING
 		       ? 0
-		       : volume_replicas_check_primary(t->agent, v->pool, v->name, err);
+		       : check_volume_is_current(t->agent, v->pool, v->name, err);
 }
 
 static void volume_task_begin(struct volume_task *t)

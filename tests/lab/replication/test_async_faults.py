@@ -215,6 +215,22 @@ def test_promotion_is_undone_before_domain_has_run(site):
     assert site.domain(db)["host"] == HOME and site.image(HOME, db).read_bytes() == data
 
 
+def test_promoted_replica_is_cloned_only_when_it_is_complete(site):
+    db = site.add_domain()
+    site.ctl("destroy", db)
+    site.lab.service(THERE, "stop", "gantry-agent")  # or it would report the damage before the promotion
+    data = site.image(THERE, db).read_bytes()
+    site.image(THERE, db).write_bytes(os.urandom(len(data)))
+    site.ctl("replication", "promote", db, "--yes")
+    site.lab.service(THERE, "start", "gantry-agent")
+    wait_until("its agent is back", lambda: site.json("host", "show", THERE)["agent_connected"], 30)
+    failed = site.ctl("clone", db, f"{db}-copy", check=False)
+    assert failed.returncode == Status.FAILED and "is a promoted replica that is not complete" in failed.stderr
+    site.image(THERE, db).write_bytes(data)
+    wait_until("it is cloned", lambda: site.ctl("clone", db, f"{db}-copy", check=False).returncode == 0, 60)
+    assert site.image(THERE, f"{db}-copy").read_bytes() == data
+
+
 def test_replica_of_forgotten_volume_can_be_adopted(site):
     db = site.add_domain(disks=2)
     name, volume = f"{db}-data", f"{POOL}/{db}-data"
