@@ -233,3 +233,29 @@ static inline void fixture_running_domain(struct fixture *f, unsigned n, unsigne
 	fixture_okf(f, "{'domain_report': {'uuid': '%s', 'host': '%s', 'generation': 1, 'state': 'running'}}", uuid,
 		    host);
 }
+
+/* Edits a domain that has one disk, to add POOL/VOLUME as xvdb; or, with volume NULL, removes its second disk. Returns
+ * the status. */
+static inline int fixture_edit_second_disk(struct fixture *f, const char *domain, const char *pool, const char *volume)
+{
+	Gantry__CmdDomainEdit body = GANTRY__CMD_DOMAIN_EDIT__INIT;
+	Gantry__Command c = GANTRY__COMMAND__INIT;
+	int status;
+
+	body.domain = (char *)domain;
+	body.seen = model_domain(&f->m, domain)->spec;
+	body.spec = pb_clone(body.seen);
+	if (volume) {
+		PB_APPEND(body.spec, disks, pb_clone(body.seen->disks[0]));
+		pb_set_string(&body.spec->disks[1]->vdev, "xvdb");
+		pb_set_string(&body.spec->disks[1]->pool, pool);
+		pb_set_string(&body.spec->disks[1]->volume, volume);
+	} else {
+		PB_REMOVE(body.spec, disks, 1);
+	}
+	c.body_case = GANTRY__COMMAND__BODY_DOMAIN_EDIT;
+	c.domain_edit = &body;
+	status = fixture_apply(f, &c);
+	gantry__domain_spec__free_unpacked(body.spec, NULL);
+	return status;
+}

@@ -476,13 +476,15 @@ static void report_live_restore_stall(const struct domain *d, Gantry__DomainRepo
 				 (!f->loss || strcmp(f->reported_error, f->loss) != 0);
 }
 
-/* Of all disks of the domain, because one task waits for them. */
+/* Of all disks of the domain that the task waits for. */
 static Gantry__MigrationProgress *live_restore_progress(const struct domain *d, uint64_t task_id)
 {
 	Gantry__MigrationProgress *p = PB_NEW(Gantry__MigrationProgress, gantry__migration_progress__init);
 
 	p->task_id = task_id;
 	for (const struct live_restore *f = fills_of(d)->first; f; f = f->next) {
+		if (f->volume->fill_task != task_id)
+			continue;
 		p->total_bytes += f->total_bytes;
 		p->transferred_bytes += f->done_bytes;
 		p->elapsed_ms = host_now_ms(d->host) - f->begun_ms;

@@ -151,16 +151,23 @@ void model__commit_restore_in_place(struct model_apply *a, Gantry__Task *task, G
 	const bool had_tpm_state = d->has_tpm_state;
 	uint64_t fill_tasks[LIMIT_DOMAIN_DISKS];
 	size_t n_fill_tasks = 0;
+	bool keeps_lost_disk = false, replaces_lost_disk = false;
 
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		const Gantry__Disk *old = d->spec->disks[i], *new = derived_disk_by_vdev(task->restores, old->vdev);
-		const Gantry__Volume *v = model_volume(a->m, old->pool, old->volume);
+		Gantry__Volume *v = model_volume(a->m, old->pool, old->volume);
+		const bool kept = model__keeps_disk(task->restores, old);
 
 		if (!derived_is_disk_backed_up(old))
 			continue;
-		if (v && model__volume_is_restoring(v))
+		/* It stays incomplete, but its live restore no longer waits for it. */
+		if (v && model__volume_is_restoring(v) && !kept) {
 			fill_tasks[n_fill_tasks++] = v->fill_task;
-		if (model__keeps_disk(task->restores, old))
+			v->fill_task = FILL_TASK_NONE;
+		}
+		keeps_lost_disk |= !v && *old->volume && kept;
+		replaces_lost_disk |= !v && *old->volume && !kept;
+		if (kept)
 			model__task_add_note(a, task, INFO, "disk %s was not restored, and is unchanged", old->vdev);
 		else if (*old->volume)
 			model__task_add_note(
@@ -168,6 +175,8 @@ void model__commit_restore_in_place(struct model_apply *a, Gantry__Task *task, G
 				"disk %s is %s/%s now; 'clusterctl vol delete %s/%s' deletes its former volume",
 				old->vdev, new->pool, new->volume, old->pool, old->volume);
 	}
+	if (replaces_lost_disk && !keeps_lost_disk)
+		KEEP_WHY(d, NULL);
 	model__unregister_domain_snapshots(a, d);
 	pb_set_string(&d->half_reverted, NULL);
 	model__on_disks_rolled_back(a, d);

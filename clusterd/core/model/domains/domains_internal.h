@@ -86,8 +86,6 @@ int model__clone_cancel(struct model_apply *a, Gantry__Task *task);
 void model__clone_subtask_ended(struct model_apply *a, Gantry__Task *part, Gantry__Domain *d);
 /* Continues clones after a command that ended something they wait for. */
 void model__advance_clones(struct model_apply *a);
-/* Returns whether the volume is complete, and nothing else has begun to use it. v may be NULL. */
-bool model__is_volume_unused(const struct model *m, const Gantry__Volume *v);
 
 /* ---- model_change.c */
 /* Returns whether the drive has its ISO image; the host may have started the domain without it. */

@@ -436,18 +436,6 @@ static Gantry__Volume *volume_created_for(const struct model *m, const Gantry__D
 	return v && v->created_for == domain_id ? v : NULL;
 }
 
-bool model__is_volume_unused(const struct model *m, const Gantry__Volume *v)
-{
-	for (size_t i = 0; v && i < m->state->n_domains; i++) {
-		const Gantry__Domain *d = m->state->domains[i];
-
-		if (derived_disk_of_volume(d->spec, v) || (d->change && derived_disk_of_volume(d->change, v)) ||
-		    (d->next_spec && derived_disk_of_volume(d->next_spec, v)))
-			return false;
-	}
-	return v && v->state == VOL(READY) && !v->move_task;
-}
-
 /* Frees spec. */
 static void delete_created_volumes(struct model_apply *a, Gantry__DomainSpec *spec, uint32_t domain_id)
 {
@@ -585,9 +573,12 @@ static void advance_clone_if_volumes_ready(struct model_apply *a, Gantry__Task *
 		KEEP_WHY(clone, NULL);
 		model__commit_restore_in_place(a, task, d);
 	}
-	/* Another command uses the domain already, so it is complete. */
+	/* Another command uses the domain already, so it stays. */
 	if (*d->host || model_domain_task(a->m, d) || model_domain_needs_placement(d)) {
-		clone->state = CLONE(DONE);
+		if (missing)
+			fail_clone(a, task, clone, WHY(a, VOLUME_NOT_MADE));
+		else
+			clone->state = CLONE(DONE);
 	} else if (missing || task->cancel_requested || has_clone_failed(clone)) {
 		fail_clone(a, task, clone, WHY(a, VOLUME_NOT_MADE));
 		model__delete_domain_and_volumes(a, d);

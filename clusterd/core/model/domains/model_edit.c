@@ -165,6 +165,18 @@ static int check_protected_disks(struct model_apply *a, const Gantry__DomainSpec
 	return rc;
 }
 
+/* A task on the disks has checked them at its beginning. The disks of a domain that waits for a start may change, and
+ * those of one that has a host wait for its end anyway, unless a snapshot's task brings that about. */
+static int check_no_task_needs_disks(struct model_apply *a, const Gantry__Domain *d, const Gantry__DomainSpec *next)
+{
+	const Gantry__Task *task = model_domain_task(a->m, d);
+
+	if (!task || task->kind == KIND(START) || (*d->host && !task->on_disks && !*task->snapshot) ||
+	    pb_field_equal(d->next_spec ?: d->spec, next, next_spec_field_by_name("disks")))
+		return 0;
+	return model__refuse_domain_busy(a, d, task);
+}
+
 /* Protection, autostart and notes depend on nothing else, so they can change while a volume or a network is missing. */
 static int validate_edited_spec(struct model_apply *a, const Gantry__Domain *d, const Gantry__DomainSpec *next)
 {
@@ -303,7 +315,7 @@ int model__domain_edit(struct model_apply *a, const Gantry__CmdDomainEdit *c)
 				   "gantry_io_threads: delete the replica first ('clusterctl replication delete')",
 				   d->spec->name);
 	if (!rc)
-		rc = check_protected_disks(a, d->spec, next);
+		rc = check_protected_disks(a, d->spec, next) ?: check_no_task_needs_disks(a, d, next);
 	if (!rc)
 		rc = validate_edited_spec(a, d, next);
 	if (!rc && d->change)

@@ -8,6 +8,7 @@
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
+#include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/sync_replica.h"
@@ -173,6 +174,9 @@ static void on_domain_disk_lost(struct model_apply *a, Gantry__Domain *d, const 
 	else
 		KEEP_WHY(d, why);
 	model__log_event(a, ERROR, "domain", d->spec->name, "disk-lost", "%s stays down: %s", d->spec->name, why->text);
+	/* Whatever replaces the disk does not match the saved memory. */
+	model__mark_saved_images_used(a, d);
+	model__apply_pending_edits(a, d);
 }
 
 /* Empties drives, which the domain does not need to start. */

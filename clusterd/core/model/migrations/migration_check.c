@@ -212,9 +212,8 @@ static void check_migration_volumes(const struct model *m, const Gantry__Domain 
 		not_now(f, "volumes", "volume '%s/%s' is being resized by task %llu: wait for it", grows->pool,
 			grows->name, (unsigned long long)grows->task_id);
 	else if (fills && !f->once_idle)
-		not_now(f, "volumes",
-			"volume '%s/%s' is still being restored while the domain runs: wait for task %llu", fills->pool,
-			fills->name, (unsigned long long)fills->fill_task);
+		not_now(f, "volumes", "volume '%s/%s' is still being restored while the domain runs: wait for that",
+			fills->pool, fills->name);
 	else if (v && pool_is_replicated(model_pool(m, v->pool)))
 		fail(f, "volumes", "%s: %s", h->name, where);
 	else if (v)

@@ -23,6 +23,8 @@ void model__async_replica_retry_creation(struct model_apply *a, Gantry__Domain *
 /* Refuses, with STATUS_NEEDS_FORCE, to end a replica that may be the last one of the domain's disks. remedy: how to do
  * it nevertheless. */
 int model__async_replica_check_delete(struct model_apply *a, const Gantry__Domain *d, const char *remedy);
+/* Refuses with STATUS_CONSTRAINT if the volume is of a promotion that can still be undone. */
+int model__async_replica_check_move(struct model_apply *a, const Gantry__Domain *d, const Gantry__Volume *v);
 /* The volume leaves the model. If it was deleted, its replica is, too; if it is lost, the replica's file stays. */
 void model__async_replica_volume_gone(struct model_apply *a, const Gantry__Volume *v);
 /* Refuses to remove a host while a domain could still be saved by its replica. The status is STATUS_NEEDS_FORCE or

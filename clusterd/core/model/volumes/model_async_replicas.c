@@ -378,6 +378,17 @@ static bool replica_has_all_disks(const struct model *m, const Gantry__Domain *d
 	return async_replica_matches_disks(m, d) && !count_empty_volumes(d->replica);
 }
 
+static bool is_any_replicated_volume_busy(const struct model *m, const Gantry__Domain *d)
+{
+	for (size_t i = 0; i < d->replica->n_volumes; i++) {
+		const Gantry__Volume *v = promotable_volume(m, d, d->replica->volumes[i]);
+
+		if (v && (v->state != VOL(READY) || v->move_task))
+			return true;
+	}
+	return false;
+}
+
 /* Returns why not even an administrator can make the replica the domain's disks, or NULL. */
 static const char *replica_unusable_reason(const struct model *m, const Gantry__Domain *d)
 {
@@ -394,13 +405,10 @@ static const char *replica_unusable_reason(const struct model *m, const Gantry__
 		return "does not match the saved memory ('clusterctl image delete' discards that)";
 	if (task && (task->on_disks || task->kind == KIND(RESTORE) || task->restores))
 		return "is not used while a task waits for the disks ('clusterctl task cancel' ends it)";
-	for (size_t i = 0; i < d->replica->n_volumes; i++) {
-		const Gantry__Volume *v = promotable_volume(m, d, d->replica->volumes[i]);
-
-		if (v && (v->state != VOL(READY) || v->move_task))
-			return "is not used while a task waits for the disks ('clusterctl task list')";
-		any |= v != NULL;
-	}
+	if (is_any_replicated_volume_busy(m, d))
+		return "is not used while a task waits for the disks ('clusterctl task list')";
+	for (size_t i = 0; i < d->replica->n_volumes; i++)
+		any |= promotable_volume(m, d, d->replica->volumes[i]) != NULL;
 	return any ? NULL : "has other disks than the domain has now";
 }
 
@@ -585,6 +593,17 @@ static bool has_former_disks(const Gantry__Domain *d)
 	return d->replica && d->promoted_replica && model_str_equal(d->promoted_replica->from, d->replica->host);
 }
 
+int model__async_replica_check_move(struct model_apply *a, const Gantry__Domain *d, const Gantry__Volume *v)
+{
+	if (!has_former_disks(d) || replica_volume_index(d->promoted_replica, v) < 0)
+		return 0;
+	return model__refuse(
+		a, STATUS(CONSTRAINT),
+		"domain '%s' has not run from its promoted replica on %s yet, and a move would delete its "
+		"former disks on %s: start it first, or give these up ('clusterctl replication delete %s')",
+		d->spec->name, d->replica->from, d->replica->host, d->spec->name);
+}
+
 int model__async_replica_check_delete(struct model_apply *a, const Gantry__Domain *d, const char *remedy)
 {
 	if (has_former_disks(d))
@@ -736,6 +755,10 @@ static int undo_promotion(struct model_apply *a, Gantry__Domain *d, bool force)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s': a promotion can be undone only while the domain is stopped, and has "
 				     "not run or got other disks since",
+				     d->spec->name);
+	if (is_any_replicated_volume_busy(a->m, d) || model__is_disk_being_copied(a->m, d->spec))
+		return model__refuse(a, STATUS(RETRY),
+				     "domain '%s': a task works on its disks: wait for it ('clusterctl task list')",
 				     d->spec->name);
 	if (!force)
 		return model__refuse(a, STATUS(NEEDS_FORCE),

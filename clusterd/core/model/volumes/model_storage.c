@@ -166,6 +166,44 @@ static bool is_disk_writable(const Gantry__Disk *disk)
 	return !disk->readonly && !disk->cdrom;
 }
 
+const Gantry__Disk *model__find_claimed_disk(const Gantry__Domain *d, const char *pool, const char *name)
+{
+	const Gantry__DomainSpec *specs[] = {d->spec, d->change, d->next_spec};
+	const Gantry__Disk *found = NULL;
+
+	for (size_t i = 0; i < ARRAY_SIZE(specs); i++)
+		for (size_t k = 0; specs[i] && k < specs[i]->n_disks; k++)
+			if (disk_uses_volume(specs[i]->disks[k], pool, name) && (!found || !is_disk_writable(found)))
+				found = specs[i]->disks[k];
+	return found;
+}
+
+const Gantry__Domain *model__find_domain_claiming_volume(const struct model *m, const Gantry__Volume *v)
+{
+	for (size_t i = 0; i < m->state->n_domains; i++)
+		if (model__find_claimed_disk(m->state->domains[i], v->pool, v->name))
+			return m->state->domains[i];
+	return NULL;
+}
+
+/* Nothing checks a pending edit again when the domain is restarted, so its volumes have to stay as they are. */
+static int check_volume_not_in_pending_edit(struct model_apply *a, const Gantry__Volume *v)
+{
+	for (size_t i = model__next_possible_volume_user(a->m, v->name, 0); i != SIZE_MAX;
+	     i = model__next_possible_volume_user(a->m, v->name, i + 1)) {
+		const Gantry__Domain *d = a->s->domains[i];
+		const Gantry__Disk *disk = d->next_spec ? derived_disk_of_volume(d->next_spec, v) : NULL;
+
+		if (disk && !derived_disk_of_volume(d->spec, v))
+			return model__refuse(
+				a, STATUS(CONSTRAINT),
+				"volume '%s/%s' becomes disk %s of domain '%s' at its next start: stop that "
+				"domain first, or undo the edit ('clusterctl edit %s')",
+				v->pool, v->name, disk->vdev, d->spec->name, d->spec->name);
+	}
+	return 0;
+}
+
 static int check_volume_sharing_conflicts(struct model_apply *a, const Gantry__DomainSpec *spec,
 					  const Gantry__Disk *disk)
 {
@@ -175,24 +213,18 @@ static int check_volume_sharing_conflicts(struct model_apply *a, const Gantry__D
 
 	for (size_t i = model__next_possible_volume_user(a->m, disk->volume, 0); i != SIZE_MAX;
 	     i = model__next_possible_volume_user(a->m, disk->volume, i + 1)) {
-		/* Includes volumes that are being attached or detached. */
 		const Gantry__Domain *d = a->s->domains[i];
-		const Gantry__DomainSpec *other =
-			d->change && d->change->n_disks > d->spec->n_disks ? d->change : d->spec;
+		const Gantry__Disk *other = model__find_claimed_disk(d, disk->pool, disk->volume);
 
-		for (size_t k = 0; k < other->n_disks; k++) {
-			if (!disk_uses_volume(other->disks[k], disk->pool, disk->volume) ||
-			    (!is_disk_writable(other->disks[k]) && !is_disk_writable(disk) && !replicas) ||
-			    model_str_equal(other->uuid, spec->uuid))
-				continue;
-			return model__refuse(a, STATUS(CONSTRAINT),
-					     "domain '%s': volume '%s/%s' is used%s by domain '%s': %s%s", spec->name,
-					     disk->pool, disk->volume,
-					     is_disk_writable(other->disks[k]) ? " for writing" : "", other->name,
-					     replicas ? "a volume with two replicas belongs to one domain"
-						      : "a writable volume cannot be shared",
-					     model__lost_host_hint(a, d, way_on));
-		}
+		if (!other || (!is_disk_writable(other) && !is_disk_writable(disk) && !replicas) ||
+		    model_str_equal(d->spec->uuid, spec->uuid))
+			continue;
+		return model__refuse(
+			a, STATUS(CONSTRAINT), "domain '%s': volume '%s/%s' is used%s by domain '%s': %s%s", spec->name,
+			disk->pool, disk->volume, is_disk_writable(other) ? " for writing" : "", d->spec->name,
+			replicas ? "a volume with two replicas belongs to one domain"
+				 : "a writable volume cannot be shared",
+			model__lost_host_hint(a, d, way_on));
 	}
 	return 0;
 }
@@ -222,14 +254,25 @@ bool model__is_disk_being_copied(const struct model *m, const Gantry__DomainSpec
 	return false;
 }
 
+static size_t count_volume_overlays(const struct model *m, const Gantry__Volume *v, struct buf *names);
 static int volume_check_no_overlays(struct model_apply *a, const Gantry__Volume *v);
+
+bool model__is_volume_unused(const struct model *m, const Gantry__Volume *v)
+{
+	struct buf overlays = {0};
+	bool unused = v && v->state == VOL(READY) && !v->move_task && !model__find_domain_claiming_volume(m, v) &&
+		      !find_running_volume_copy(m, v->pool, v->name) && !count_volume_overlays(m, v, &overlays);
+
+	buf_free(&overlays);
+	return unused;
+}
 
 int model__volume_check_no_copy_or_overlay(struct model_apply *a, const Gantry__Volume *v)
 {
 	const Gantry__Volume *copy = find_running_volume_copy(a->m, v->pool, v->name);
 
 	if (!copy && !v->move_task)
-		return model__volume_check_unreserved(a, v) ?: volume_check_no_overlays(a, v);
+		return model__volume_check_unreserved(a, v) ?: check_volume_not_in_pending_edit(a, v) ?: volume_check_no_overlays(a, v);
 	return model__refuse(a, STATUS(RETRY),
 			     "volume '%s/%s' is being %s by task %llu: wait for it ('clusterctl task watch %llu')",
 			     v->pool, v->name, v->move_task ? "moved" : "copied",
@@ -577,17 +620,15 @@ int model__volume_check_no_writer(struct model_apply *a, const Gantry__Volume *v
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		const Gantry__Domain *d = a->s->domains[i];
+		const Gantry__Disk *disk = model__find_claimed_disk(d, v->pool, v->name);
 
-		for (size_t k = 0; k < d->spec->n_disks; k++)
-			if (disk_uses_volume(d->spec->disks[k], v->pool, v->name) &&
-			    is_disk_writable(d->spec->disks[k]) && (*d->host || model_domain_needs_placement(d)))
-				return model__refuse(
-					a, STATUS(CONSTRAINT),
-					"volume '%s/%s' cannot be %s while domain '%s' is %s: stop it first", v->pool,
-					v->name, done, d->spec->name, model__domain_state_string(d->state));
-			else if (disk_uses_volume(d->spec->disks[k], v->pool, v->name) &&
-				 model__refuse_if_half_reverted(a, d))
-				return (int)a->result->status;
+		if (disk && is_disk_writable(disk) && (*d->host || model_domain_needs_placement(d)))
+			return model__refuse(a, STATUS(CONSTRAINT),
+					     "volume '%s/%s' cannot be %s while domain '%s' is %s: stop it first",
+					     v->pool, v->name, done, d->spec->name,
+					     model__domain_state_string(d->state));
+		if (disk && model__refuse_if_half_reverted(a, d))
+			return (int)a->result->status;
 	}
 	return 0;
 }
@@ -738,6 +779,7 @@ int model__volume_delete(struct model_apply *a, const Gantry__CmdVolumeDelete *c
 {
 	char way_on[MODEL_HINT_MAX];
 	Gantry__Volume *v = model_volume(a->m, c->pool, c->name);
+	const Gantry__Domain *d;
 	const Gantry__Host *h;
 
 	if (c->forget)
@@ -748,18 +790,14 @@ int model__volume_delete(struct model_apply *a, const Gantry__CmdVolumeDelete *c
 	if (v->state != VOL(READY))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' is being %s by task %llu", c->pool, c->name,
 				     model_volume_activity_string(v), (unsigned long long)v->task_id);
-	for (size_t i = 0; i < a->s->n_domains; i++) {
-		const Gantry__Domain *d = a->s->domains[i];
-		const Gantry__DomainSpec *spec =
-			d->change && d->change->n_disks > d->spec->n_disks ? d->change : d->spec;
-
-		for (size_t k = 0; k < spec->n_disks; k++)
-			if (disk_uses_volume(spec->disks[k], c->pool, c->name))
-				return model__refuse(
-					a, STATUS(CONSTRAINT),
-					"volume '%s/%s' is disk %s of domain '%s': delete the domain first%s", c->pool,
-					c->name, spec->disks[k]->vdev, spec->name, model__lost_host_hint(a, d, way_on));
-	}
+	if (check_volume_not_in_pending_edit(a, v))
+		return (int)a->result->status;
+	d = model__find_domain_claiming_volume(a->m, v);
+	if (d)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "volume '%s/%s' is disk %s of domain '%s': delete the domain first%s", c->pool,
+				     c->name, model__find_claimed_disk(d, v->pool, v->name)->vdev, d->spec->name,
+				     model__lost_host_hint(a, d, way_on));
 	if (model__volume_check_no_copy_or_overlay(a, v) ||
 	    (!c->force && model__check_volume_has_no_async_replica(a, v)))
 		return (int)a->result->status;
@@ -844,23 +882,9 @@ Gantry__CmdPoolMarkReport *model__build_pool_owner_marker_cmd(const struct model
 
 /* ---- permanently lost storage */
 
-static const Gantry__Domain *find_domain_using_volume(const struct model *m, const Gantry__Volume *v)
-{
-	for (size_t i = 0; i < m->state->n_domains; i++) {
-		const Gantry__Domain *d = m->state->domains[i];
-
-		for (const Gantry__DomainSpec *s = d->spec; s; s = s == d->spec ? d->change : NULL)
-			for (size_t k = 0; k < s->n_disks; k++)
-				if (model_str_equal(s->disks[k]->volume, v->name) &&
-				    model_str_equal(s->disks[k]->pool, v->pool))
-					return d;
-	}
-	return NULL;
-}
-
 static int check_volume_forget(struct model_apply *a, const Gantry__Volume *v)
 {
-	const Gantry__Domain *d = find_domain_using_volume(a->m, v);
+	const Gantry__Domain *d = model__find_domain_claiming_volume(a->m, v);
 
 	if (d)
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -868,7 +892,9 @@ static int check_volume_forget(struct model_apply *a, const Gantry__Volume *v)
 				     "disk ('clusterctl vol detach %s/%s')",
 				     v->pool, v->name, d->spec->name, v->pool, v->name);
 	/* Creating or deleting it may never end. */
-	return v->state == VOL(READY) || v->move_task ? model__volume_check_no_copy_or_overlay(a, v) : 0;
+	if ((v->state == VOL(CREATING) || v->state == VOL(DELETING)) && !v->move_task)
+		return 0;
+	return model__volume_check_no_copy_or_overlay(a, v);
 }
 
 /* Returns whether a copy of it is being made in another pool. */
@@ -892,6 +918,7 @@ static void forget_lost_volume(struct model_apply *a, Gantry__Volume *v)
 		model__task_end(a, task, TASK(FAILED), WHY(a, VOLUME_FORGOTTEN));
 	LOG_VOLUME_EVENT(a, WARNING, v, "volume-forgotten",
 			 "volume %s/%s is forgotten; what may be left of it was not touched", v->pool, v->name);
+	model__snapshots_lose_volume(a, v);
 	if (v->replica)
 		gantry__volume_replica__free_unpacked(v->replica, NULL);
 	v->replica = NULL;
@@ -927,8 +954,8 @@ static int pool_forget_all_volumes(struct model_apply *a, const Gantry__Pool *p)
 	for (size_t i = 0; i < s->n_volumes; i++) {
 		const Gantry__Volume *v = s->volumes[i];
 
-		if (model_str_equal(v->pool, p->name) &&
-		    (find_domain_using_volume(a->m, v) || v->move_task || is_volume_copying_to_other_pool(a->m, v)))
+		if (model_str_equal(v->pool, p->name) && (model__find_domain_claiming_volume(a->m, v) || v->move_task ||
+							  is_volume_copying_to_other_pool(a->m, v)))
 			return check_volume_forget(a, v);
 	}
 	for (size_t i = s->n_volumes; i-- > 0;)
@@ -954,7 +981,7 @@ static size_t count_volume_overlays(const struct model *m, const Gantry__Volume 
 			continue;
 		if (n++ >= MAX_USERS_SHOWN)
 			continue;
-		user = find_domain_using_volume(m, above);
+		user = model__find_domain_claiming_volume(m, above);
 		buf_printf(names, "%s%s%s%s", n > 1 ? ", " : "", user ? "" : above->pool, user ? "" : "/",
 			   user ? user->spec->name : above->name);
 	}

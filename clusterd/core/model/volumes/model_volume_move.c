@@ -18,6 +18,7 @@
 #include "lib/cluster/next_spec.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
+#include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
 static bool disk_matches_volume(const Gantry__Disk *disk, const char *pool, const char *name)
@@ -159,7 +160,7 @@ static int check_domain_for_volume_move(struct model_apply *a, const Gantry__Dom
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s' is %s: its disks can move while it runs, or is stopped", name,
 				     model__domain_state_string(d->state));
-	return check_snapshots_and_nvram_allow_move(a, d, v, to);
+	return model__async_replica_check_move(a, d, v) ?: check_snapshots_and_nvram_allow_move(a, d, v, to);
 }
 
 int model__volume_check_movable(struct model_apply *a, const Gantry__Volume *v, const char *to)

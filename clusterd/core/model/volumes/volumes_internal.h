@@ -131,6 +131,13 @@ int model__volume_check_no_writer(struct model_apply *a, const Gantry__Volume *v
  * unknown; STATUS_RETRY: it is busy; STATUS_BAD_DATA: two disks have it; STATUS_CONSTRAINT: another domain uses it, or
  * it is a backing volume. */
 int model__check_domain_volumes_usable(struct model_apply *a, const Gantry__DomainSpec *spec);
+/* Returns the domain's disk with this volume, also one that is being attached or waits for the next start; or NULL. A
+ * writable one is preferred. */
+const Gantry__Disk *model__find_claimed_disk(const Gantry__Domain *d, const char *pool, const char *name);
+/* Returns the first domain that has such a disk, or NULL. */
+const Gantry__Domain *model__find_domain_claiming_volume(const struct model *m, const Gantry__Volume *v);
+/* Returns whether the volume is ready, and no domain, move, copy or linked clone needs it. v may be NULL. */
+bool model__is_volume_unused(const struct model *m, const Gantry__Volume *v);
 /* Sets the formats of disks from their volumes, because xl treats disks without a format as raw. */
 void model__set_disk_formats(const struct model *m, Gantry__DomainSpec *spec);
 /* Returns a volume that only one host can reach, or NULL. host: ignore volumes on this host; may be NULL. */
@@ -219,6 +226,7 @@ static inline bool model__no_volume_busy_or_replicated(const struct model *m)
 }
 
 /* ---- model_live_restore.c */
+#define FILL_TASK_NONE UINT64_MAX /* Volume.fill_task of an incomplete volume that no task waits for */
 /* Returns whether the volume is filled from a backup while its domain runs. */
 bool model__volume_is_restoring(const Gantry__Volume *v);
 /* Returns a disk that is still being filled, or NULL. Its domain can be started and stopped, but not moved or copied.
@@ -231,7 +239,7 @@ const Gantry__Volume *model__find_disk_restored_by(const struct model *m, const 
 void model__cancel_superseded_live_restore(struct model_apply *a, const Gantry__Domain *d, uint64_t task_id);
 /* Refuses with STATUS_RETRY if a restore in place has created the volume, and waits for its other volumes. */
 int model__volume_check_unreserved(struct model_apply *a, const Gantry__Volume *v);
-/* The same, and also if the volume still lacks something; v: may be NULL. */
+/* Refuses with STATUS_RETRY if the volume is reserved like that, or still lacks something; v: may be NULL. */
 int model__volume_check_restored(struct model_apply *a, const Gantry__Volume *v);
 /* Handles VOLUME_REPORT for a volume that has everything now. STATUS_RETRY: the report is a failure, or not from the
  * domain's host. */

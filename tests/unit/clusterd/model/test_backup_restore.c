@@ -738,7 +738,7 @@ static void test_restore_in_place_continues_when_host_of_former_disk_is_removed(
 	report_result(&w.f, "web-xvda", true);
 	assert_int_equal(task->state, TASK(DONE));
 	assert_volumes(d, "web-xvda", "web-xvdb-2");
-	fixture_ok(&w.f, "{'domain_start': {'domain': 'web'}}");
+	assert_null(d->why);
 	end(&w);
 }
 
@@ -1033,6 +1033,22 @@ static void test_rules_remember_restored_domain_that_is_deleted_again(void **sta
 	end(&w);
 }
 
+static void test_live_restore_succeeds_after_one_of_its_disks_was_replaced(void **state)
+{
+	struct world w;
+	uint64_t live = start_live(&w);
+	_cleanup_free_ char *complete = filled(&w.f, "web", "hostA");
+
+	destroy_web(&w);
+	assert_int_equal(restore_as(&w, IN_PLACE(.disks = "xvdb", .start = true)), 0);
+	report_result(&w.f, "web-xvdb-2", true);
+	fixture_ok(&w.f, "{'domain_place': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 2}}");
+	fixture_ok(&w.f, complete);
+	assert_int_equal(model_task(&w.f.m, live)->state, TASK(DONE));
+	fixture_refused(&w.f, STATUS(RETRY), "only partly restored", EXPORT("web-xvdb"));
+	end(&w);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -1078,6 +1094,7 @@ int main(void)
 		cmocka_unit_test(test_template_is_restored_in_place_but_not_started),
 		cmocka_unit_test(test_domain_with_longest_name_is_restored),
 		cmocka_unit_test(test_rules_remember_restored_domain_that_is_deleted_again),
+		cmocka_unit_test(test_live_restore_succeeds_after_one_of_its_disks_was_replaced),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

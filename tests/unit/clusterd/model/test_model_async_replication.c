@@ -615,24 +615,7 @@ static void test_resize_keeps_complete_replica(void **state)
 /* Gives the stopped db1 the disk POOL/log, or takes it away. */
 static void set_second_disk(struct fixture *f, const char *pool)
 {
-	Gantry__CmdDomainEdit body = GANTRY__CMD_DOMAIN_EDIT__INIT;
-	Gantry__Command c = GANTRY__COMMAND__INIT;
-
-	body.domain = (char *)"db1";
-	body.seen = db1(f)->spec;
-	body.spec = pb_clone(body.seen);
-	if (pool) {
-		PB_APPEND(body.spec, disks, pb_clone(body.seen->disks[0]));
-		pb_set_string(&body.spec->disks[1]->vdev, "xvdb");
-		pb_set_string(&body.spec->disks[1]->pool, pool);
-		pb_set_string(&body.spec->disks[1]->volume, "log");
-	} else {
-		PB_REMOVE(body.spec, disks, 1);
-	}
-	c.body_case = GANTRY__COMMAND__BODY_DOMAIN_EDIT;
-	c.domain_edit = &body;
-	assert_int_equal(fixture_apply(f, &c), 0);
-	gantry__domain_spec__free_unpacked(body.spec, NULL);
+	assert_int_equal(fixture_edit_second_disk(f, "db1", pool, pool ? "log" : NULL), 0);
 }
 
 static void stop_and_attach(struct fixture *f, const char *pool)
@@ -838,6 +821,46 @@ static void test_what_if_reports_replica_age(void **state)
 	assert_false(predicts(*state, "hostB", 0, "db1"));
 }
 
+#define SHARED_POOL "{'pool_create': {'pool': {'name': 'nfs', 'type': 'dir', 'target': '/nas', 'shared': true}}}"
+
+static void test_move_does_not_delete_former_disks_of_promotion(void **state)
+{
+	static const char move[] = "{'volume_move': {'pool': 'ssd', 'name': 'db1', 'to': 'nfs'}}";
+	struct fixture *f = *state;
+
+	fixture_ok(f, SHARED_POOL);
+	stops(f, "destroy");
+	fixture_ok(f, REPLICATION_PROMOTE);
+	fixture_refused(f, STATUS(CONSTRAINT), "would delete its former disks on hostA", move);
+	fixture_ok(f, "{'replication_delete': {'domain': 'db1', 'force': true}}");
+	fixture_ok(f, move);
+}
+
+static void test_promotion_is_not_undone_while_disk_is_exported(void **state)
+{
+	struct fixture *f = *state;
+
+	stops(f, "destroy");
+	fixture_ok(f, REPLICATION_PROMOTE);
+	fixture_ok(f, "{'volume_export': {'pool': 'ssd', 'name': 'db1', 'host': 'hostC', 'file': {'path': '/srv/a', "
+		      "'format': 'raw'}}}");
+	fixture_refused(f, STATUS(RETRY), "a task works on its disks", PROMOTE(", 'undo': true, 'force': true"));
+}
+
+static void test_saved_memory_is_not_resumed_after_loss_of_disk(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_ok(f, SHARED_POOL);
+	fixture_ok(f, "{'domain_save': {'domain': 'db1', 'pool': 'nfs'}}");
+	fixture_okf(f, "{'image_report': {'task_id': %u, 'host': 'hostA', 'ok': true}}", (unsigned)db1(f)->task_id);
+	fixture_ok(f, "{'domain_report': {'uuid': '" UUID "', 'host': 'hostA', 'generation': 1, 'state': 'stopped'}}");
+	assert_int_equal(f->m.state->images[0]->state, GANTRY__IMAGE_STATE__IMAGE_STATE_READY);
+	dies(f, "hostA");
+	fixture_ok(f, HOST_REMOVE("'name': 'hostA', 'node_id': 1, 'lost': true"));
+	assert_int_equal(f->m.state->images[0]->state, GANTRY__IMAGE_STATE__IMAGE_STATE_USED);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -894,6 +917,11 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_promotion_and_host_removal_leave_replica_of_detached_volume,
 						start_detached, end),
 		cmocka_unit_test_setup_teardown(test_what_if_reports_replica_age, start_replicated, end),
+		cmocka_unit_test_setup_teardown(test_move_does_not_delete_former_disks_of_promotion, start_replicated,
+						end),
+		cmocka_unit_test_setup_teardown(test_promotion_is_not_undone_while_disk_is_exported, start_replicated,
+						end),
+		cmocka_unit_test_setup_teardown(test_saved_memory_is_not_resumed_after_loss_of_disk, start, end),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -471,6 +471,66 @@ static void test_local_disk_of_new_domain_is_on_host_of_its_iso(void **state)
 	fixture_end(&f);
 }
 
+/* Begins a full clone `c` of a domain with two disks. Its first volume is complete. */
+static const Gantry__Task *start_clone_of_two_disks(struct fixture *f)
+{
+	const Gantry__Task *task;
+
+	start(f);
+	fixture_ok(f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'data', 'size_bytes': 1048576, 'host': "
+		      "'hostB'}}}");
+	report_result(f, "data", true);
+	assert_int_equal(fixture_edit_second_disk(f, "debian", "vms", "data"), 0);
+	fixture_ok(f, "{'domain_clone': {'source': 'debian', 'full': true, 'clones': [" SPEC("c", "02", GIB) "]}}");
+	task = model_task(&f->m, f->result->task_id);
+	report_result(f, "c", true);
+	return task;
+}
+
+static void test_clone_that_lacks_a_volume_fails_while_its_other_one_is_moved(void **state)
+{
+	struct fixture f;
+	const Gantry__Task *task = start_clone_of_two_disks(&f);
+
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'other', 'type': 'nfs', 'target': 'nfs://10.0.0.9/b'}}}");
+	fixture_ok(&f, "{'volume_move': {'pool': 'vms', 'name': 'c', 'to': 'other'}}");
+	report_result(&f, "c-xvdb", false);
+	assert_int_equal(task->state, GANTRY__TASK_STATE__TASK_STATE_FAILED);
+	fixture_end(&f);
+}
+
+static void test_failed_clone_keeps_volume_that_is_being_copied(void **state)
+{
+	struct fixture f;
+
+	start_clone_of_two_disks(&f);
+	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'k', 'host': 'hostB', 'copy_of': 'c'}}}");
+	report_result(&f, "c-xvdb", false);
+	assert_null(model_domain(&f.m, "c"));
+	assert_int_equal(model_volume(&f.m, "vms", "c")->state, GANTRY__VOLUME_STATE__VOLUME_STATE_READY);
+	fixture_end(&f);
+}
+
+static void test_backing_volume_cannot_be_forgotten_during_its_export(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'data', 'size_bytes': 1048576, 'host': "
+		       "'hostB'}}}");
+	report_result(&f, "data", true);
+	assert_int_equal(fixture_edit_second_disk(&f, "debian", "vms", "data"), 0);
+	fixture_ok(&f, "{'domain_clone': {'source': 'debian', 'clones': [" SPEC("c", "02", GIB) "]}}");
+	report_result(&f, "c", true);
+	report_result(&f, "c-xvdb", true);
+	assert_int_equal(fixture_edit_second_disk(&f, "debian", NULL, NULL), 0);
+	fixture_ok(&f, "{'volume_export': {'pool': 'vms', 'name': 'data', 'host': 'hostB', 'file': {'path': '/srv/a', "
+		       "'format': 'raw'}}}");
+	fixture_refused(&f, STATUS(CONSTRAINT), "is a backing volume",
+			"{'volume_delete': {'pool': 'vms', 'name': 'data', 'forget': true}}");
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -490,6 +550,9 @@ int main(void)
 		cmocka_unit_test(test_invalid_clone_request_creates_nothing),
 		cmocka_unit_test(test_full_clones_do_not_depend_on_template),
 		cmocka_unit_test(test_numeric_ranges_in_clone_names_are_expanded),
+		cmocka_unit_test(test_clone_that_lacks_a_volume_fails_while_its_other_one_is_moved),
+		cmocka_unit_test(test_failed_clone_keeps_volume_that_is_being_copied),
+		cmocka_unit_test(test_backing_volume_cannot_be_forgotten_during_its_export),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

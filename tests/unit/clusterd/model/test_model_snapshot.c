@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "proto/agent.pb-c.h"
 #include "tests/unit/model_fixture.h"
@@ -521,6 +522,69 @@ static void test_uefi_domain_cannot_arrive_paused_with_its_disks(void **state)
 	fixture_end(&f);
 }
 
+/* A restart after a failure applies the edit without a check. */
+static void test_volume_of_pending_edit_is_reserved(void **state)
+{
+	static const char *const commands[] = {
+		"{'volume_delete': {'pool': 'vms', 'name': 'data'}}",
+		"{'volume_delete': {'pool': 'vms', 'name': 'data', 'forget': true}}",
+		"{'volume_resize': {'pool': 'vms', 'name': 'data', 'more_bytes': 1048576}}",
+		"{'volume_move': {'pool': 'vms', 'name': 'data', 'to': 'other'}}",
+		"{'volume_export': {'pool': 'vms', 'name': 'data', 'host': 'hostA', 'file': {'path': '/srv/a', "
+		"'format': 'raw'}}}",
+		"{'volume_create': {'volume': {'pool': 'vms', 'name': 'b', 'host': 'hostA', 'copy_of': 'data'}}}",
+		"{'domain_create': {'spec': {'name': 'db', 'uuid': '00000000-0000-4000-8000-000000000002', "
+		"'memory_bytes': 1073741824, 'vcpus': 1, 'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': "
+		"'data'}]}}}",
+	};
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'other', 'type': 'nfs', 'target': 'nfs://10.0.0.9/b'}}}");
+	run(&f, "hostA");
+	assert_int_equal(fixture_edit_second_disk(&f, "web", "vms", "data"), 0);
+	assert_int_equal(web(&f)->spec->n_disks, 1);
+	for (size_t i = 0; i < ARRAY_SIZE(commands); i++)
+		fixture_refused(&f, STATUS(CONSTRAINT), "domain 'web'", commands[i]);
+	fixture_end(&f);
+}
+
+static void start_with_snapshot_of_two_disks(struct fixture *f)
+{
+	start(f);
+	assert_int_equal(fixture_edit_second_disk(f, "web", "vms", "data"), 0);
+	run_disk_task(f, CREATE, true);
+}
+
+static void test_disks_cannot_be_edited_during_revert(void **state)
+{
+	struct fixture f;
+
+	start_with_snapshot_of_two_disks(&f);
+	fixture_ok(&f, REVERT);
+	assert_int_equal(fixture_edit_second_disk(&f, "web", NULL, NULL), STATUS(RETRY));
+	place(&f, "hostA");
+	assert_int_equal(fixture_edit_second_disk(&f, "web", NULL, NULL), STATUS(RETRY));
+	fixture_end(&f);
+}
+
+static void test_interrupted_revert_is_given_up_with_one_of_its_volumes(void **state)
+{
+	struct fixture f;
+
+	start_with_snapshot_of_two_disks(&f);
+	fixture_ok(&f, REVERT);
+	place(&f, "hostA");
+	fixture_ok(&f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
+	report_from_host(&f, "stopped");
+	assert_int_equal(fixture_edit_second_disk(&f, "web", NULL, NULL), 0);
+	fixture_refused(&f, STATUS(CONSTRAINT), "partly reverted", "{'domain_start': {'domain': 'web'}}");
+	fixture_ok(&f, "{'volume_delete': {'pool': 'vms', 'name': 'data', 'forget': true}}");
+	assert_int_equal(f.m.state->snapshots[0]->state, SNAP(INCOMPLETE));
+	run(&f, "hostA");
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -538,6 +602,9 @@ int main(void)
 		cmocka_unit_test(test_snapshot_rejects_raw_disk_and_revert_rejects_changed_disk_set),
 		cmocka_unit_test(test_tpm_stays_usable_across_disk_edit_snapshot_revert_and_redefine),
 		cmocka_unit_test(test_network_of_memory_snapshot_cannot_be_deleted),
+		cmocka_unit_test(test_volume_of_pending_edit_is_reserved),
+		cmocka_unit_test(test_disks_cannot_be_edited_during_revert),
+		cmocka_unit_test(test_interrupted_revert_is_given_up_with_one_of_its_volumes),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
