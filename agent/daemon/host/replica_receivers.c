@@ -376,7 +376,7 @@ int replica_receivers_check_volume(const struct agent *a, const char *pool, cons
 			if (strcmp(goal->volumes[k]->pool, pool) != 0 || strcmp(goal->volumes[k]->name, name) != 0 ||
 			    !replica_receivers_not_ready_reason(a, goal->uuid))
 				continue;
-			return r && r->error && !r->unwanted && r->goal->role == ROLE(FINISH)
+			return r && r->error && !r->busy && !r->unwanted && r->goal->role == ROLE(FINISH)
 				       ? err_set(err, EIO,
 						 "volume '%s/%s' is a promoted replica that is not complete: %s", pool,
 						 name, r->error)

@@ -601,6 +601,12 @@ static void resolve_backing_uris(const struct agent *a, Gantry__VolumeGoal *goal
 /* The lease that was in its way may be void by now. */
 static void retry_volume_task(struct volume_task *t, const Gantry__Volume *current)
 {
+	struct err err;
+
+	if (current->give_up && check_replica_of_volume_task(t, &err) == -EAGAIN) {
+		volume_task_done(t, err_set(&err, ECANCELED, "it was cancelled"), &err);
+		return;
+	}
 	while (t->volume->n_void_leases)
 		PB_REMOVE(t->volume, void_leases, 0);
 	for (size_t i = 0; i < current->n_void_leases; i++)
