@@ -97,17 +97,9 @@ static int check_hotplug_backing_volumes(struct model_apply *a, const struct pla
 		w->spec->name, v->pool, v->name, v->stands_on);
 }
 
-static bool any_host_has_all_volumes(const struct model *m, const Gantry__DomainSpec *spec)
-{
-	for (size_t i = 0; i < m->state->n_hosts; i++)
-		if (!model__find_volume_missing_on_host(m, spec, m->state->hosts[i]->name))
-			return true;
-	return false;
-}
-
 static int check_volumes_keep_common_host(struct model_apply *a, const struct planned_change *w)
 {
-	if (any_host_has_all_volumes(a->m, w->spec) || !any_host_has_all_volumes(a->m, w->d->spec))
+	if (model__any_host_has_all_volumes(a->m, w->spec) || !model__any_host_has_all_volumes(a->m, w->d->spec))
 		return 0;
 	return model__refuse(a, STATUS(CONSTRAINT),
 			     "domain '%s' could not start, because no host would have all its volumes: move the "
@@ -115,15 +107,13 @@ static int check_volumes_keep_common_host(struct model_apply *a, const struct pl
 			     w->spec->name);
 }
 
-/* The host of a running domain may have an old replica of the volume. */
-static int check_replicated_volume_on_host(struct model_apply *a, const struct planned_change *w,
-					   const Gantry__Disk *disk)
+/* The host of a running domain may have an old replica of the volume, or another file of its name. */
+static int check_local_volume_on_host(struct model_apply *a, const struct planned_change *w, const Gantry__Disk *disk)
 {
 	const Gantry__Volume *v = *disk->volume ? model_volume(a->m, disk->pool, disk->volume) : NULL;
 	char where[256];
 
-	if (!v || !*w->d->host || !pool_is_replicated(model_pool(a->m, v->pool)) ||
-	    model_volume_is_on_host(v, w->d->host))
+	if (!v || !*w->d->host || model_pool(a->m, v->pool)->shared || model_volume_is_on_host(v, w->d->host))
 		return 0;
 	model__describe_volume_location(v, w->d->host, where, sizeof(where));
 	return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' runs on %s: %s", w->spec->name, w->d->host, where);
@@ -154,7 +144,7 @@ static int plan_disk_attach(struct model_apply *a, struct planned_change *w, con
 	model__set_disk_formats(a->m, w->spec);
 	w->what = *disk->pool ? WHY(a, DISK_ATTACHED, w->spec->name, disk->vdev, disk->pool, disk->volume)
 			      : WHY(a, FILE_ATTACHED, w->spec->name, disk->vdev, disk->path);
-	if (check_replicated_volume_on_host(a, w, disk))
+	if (check_local_volume_on_host(a, w, disk))
 		return (int)a->result->status;
 	/* A running QEMU cannot fill it. */
 	if (check_hotplug_backing_volumes(a, w, disk) ||
@@ -222,7 +212,7 @@ static int plan_media_change(struct model_apply *a, struct planned_change *w, co
 	PB_REMOVE(w->spec, disks, i);
 	PB_INSERT(w->spec, disks, i, disk);
 	model__set_disk_formats(a->m, w->spec);
-	if (check_replicated_volume_on_host(a, w, medium))
+	if (check_local_volume_on_host(a, w, medium))
 		return (int)a->result->status;
 	w->what = medium->empty ? WHY(a, CDROM_EJECTED, w->spec->name, medium->vdev)
 				: WHY(a, CDROM_INSERTED, w->spec->name, medium->vdev);

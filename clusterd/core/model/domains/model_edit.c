@@ -39,10 +39,55 @@ static void on_disks_edited(struct model_apply *a, Gantry__Domain *d)
 	a->clones_changed = true; /* a live restore may have lost its disk */
 }
 
+static bool spec_has_disk(const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
+{
+	for (size_t i = 0; i < spec->n_disks; i++)
+		if (!spec->disks[i]->cdrom && model_str_equal(spec->disks[i]->pool, disk->pool) &&
+		    model_str_equal(spec->disks[i]->volume, disk->volume) &&
+		    model_str_equal(spec->disks[i]->path, disk->path))
+			return true;
+	return false;
+}
+
+/* Since the edit, a volume may have been lost with its host, and others moved or detached. */
+static int check_pending_disks(struct model_apply *a, const Gantry__Domain *d)
+{
+	for (size_t i = 0; i < d->next_spec->n_disks; i++) {
+		const Gantry__Disk *disk = d->next_spec->disks[i];
+
+		if (*disk->volume && !model_volume(a->m, disk->pool, disk->volume) && !spec_has_disk(d->spec, disk))
+			return model__refuse(a, STATUS(NO_SUCH), "volume '%s/%s' no longer exists", disk->pool,
+					     disk->volume);
+	}
+	if (!model__any_host_has_all_volumes(a->m, d->next_spec) && model__any_host_has_all_volumes(a->m, d->spec))
+		return model__refuse(a, STATUS(CONSTRAINT), "no host would have all its volumes");
+	return model__tpm_check(a, d->next_spec, d);
+}
+
+/* A restart with the present disks is better than none. The command that is being applied is not refused. */
+static void discard_invalid_pending_disks(struct model_apply *a, Gantry__Domain *d)
+{
+	Gantry__CommandResult *outer = a->result, *result = PB_NEW(Gantry__CommandResult, gantry__command_result__init);
+	int rc;
+
+	a->result = result;
+	rc = check_pending_disks(a, d);
+	a->result = outer;
+	if (rc) {
+		model__log_event(a, ERROR, "domain", d->spec->name, "domain-edited",
+				 "%s keeps its disks, and their pending edit is discarded: %s", d->spec->name,
+				 result->text);
+		model__keep_spec_field(d, "disks");
+	}
+	gantry__command_result__free_unpacked(result, NULL);
+}
+
 void model__apply_pending_edits(struct model_apply *a, Gantry__Domain *d)
 {
 	if (!d->next_spec || *d->host || model_saved_image_of_domain(a->m, d))
 		return;
+	if (pb_strings_contain(d->pending, d->n_pending, "disks"))
+		discard_invalid_pending_disks(a, d);
 	for (size_t i = 0; i < d->n_pending; i++) {
 		const ProtobufCFieldDescriptor *f = next_spec_field_by_name(d->pending[i]);
 
@@ -145,16 +190,6 @@ int model__refuse_protected_disk(struct model_apply *a, const Gantry__DomainSpec
 			     spec->name, disk->vdev, spec->name);
 }
 
-static bool spec_has_disk(const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
-{
-	for (size_t i = 0; i < spec->n_disks; i++)
-		if (!spec->disks[i]->cdrom && model_str_equal(spec->disks[i]->pool, disk->pool) &&
-		    model_str_equal(spec->disks[i]->volume, disk->volume) &&
-		    model_str_equal(spec->disks[i]->path, disk->path))
-			return true;
-	return false;
-}
-
 static int check_protected_disks(struct model_apply *a, const Gantry__DomainSpec *was, const Gantry__DomainSpec *next)
 {
 	int rc = 0;
@@ -171,8 +206,9 @@ static int check_no_task_needs_disks(struct model_apply *a, const Gantry__Domain
 {
 	const Gantry__Task *task = model_domain_task(a->m, d);
 
-	if (!task || task->kind == KIND(START) || (*d->host && !task->on_disks && !*task->snapshot) ||
-	    pb_field_equal(d->next_spec ?: d->spec, next, next_spec_field_by_name("disks")))
+	if (!task || task->kind == KIND(START) || task->kind == KIND(FAILOVER) ||
+	    (*d->host && !task->on_disks && !*task->snapshot) ||
+	    next_spec_is_metadata_change(next_spec_field_by_name("disks"), d->next_spec ?: d->spec, next))
 		return 0;
 	return model__refuse_domain_busy(a, d, task);
 }

@@ -217,6 +217,10 @@ static void on_host_storage_lost(struct model_apply *a, const char *host)
 		const Gantry__Disk *disk = find_disk_only_on_host(a->m, d->spec, host, false);
 
 		eject_lost_cdroms(a->m, d->spec, host);
+		if (d->next_spec) {
+			eject_lost_cdroms(a->m, d->next_spec, host);
+			model__prune_pending_edits(d);
+		}
 		if (disk)
 			on_domain_disk_lost(a, d, disk, host);
 	}

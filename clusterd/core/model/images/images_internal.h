@@ -103,8 +103,6 @@ void model__stop_domain_after_disk_task(struct model_apply *a, Gantry__Domain *d
 Gantry__SnapshotWork model__pending_snapshot_op(const struct model *m, const Gantry__Domain *d, char **ret_tag);
 /* Removes the snapshots of a domain that is being undefined; returns their number. */
 size_t model__unregister_domain_snapshots(struct model_apply *a, const Gantry__Domain *d);
-/* The volume was deleted. A later one with its name must not pass for the disk of a snapshot. */
-void model__snapshots_lose_volume(struct model_apply *a, const Gantry__Volume *v);
 void model__on_snapshot_revert_host_chosen(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 void model__on_domain_stopped_for_revert(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 void model__snapshot_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);

@@ -163,5 +163,13 @@ int model__tpm_check(struct model_apply *a, const Gantry__DomainSpec *spec, cons
 			"domain '%s' would lose its TPM, whose state is in pool '%s': keep a volume of that "
 			"pool as its first disk; 'clusterctl vol move' moves both",
 			spec->name, was);
+	const Gantry__Volume *now = model_volume(a->m, was, firmware_find_disk_in_nvram_pool(self->spec)->volume),
+			     *next = model_volume(a->m, pool, firmware_find_disk_in_nvram_pool(spec)->volume);
+	if (now && next && !model_pool(a->m, was)->shared && !model_str_equal(now->host, next->host))
+		return model__refuse(
+			a, STATUS(CONSTRAINT),
+			"domain '%s' would lose its TPM, whose state is in pool '%s' of %s: keep a volume of "
+			"that host as its first disk",
+			spec->name, was, now->host);
 	return 0;
 }

@@ -54,34 +54,6 @@ size_t model__unregister_domain_snapshots(struct model_apply *a, const Gantry__D
 	return n;
 }
 
-/* The domain would otherwise wait for ever for a revert that has become impossible. */
-static void give_up_interrupted_revert(struct model_apply *a, const Gantry__Snapshot *s)
-{
-	Gantry__Domain *d = model_domain_by_uuid(a->m, s->domain_uuid);
-
-	if (!d || !model_str_equal(d->half_reverted, s->name))
-		return;
-	pb_set_string(&d->half_reverted, NULL);
-	model__log_event(a, WARNING, "domain", d->spec->name, "snapshot-failed",
-			 "the revert of %s to snapshot %s cannot be finished, because one of its volumes was deleted: "
-			 "the other disks may be of different times",
-			 d->spec->name, s->name);
-}
-
-void model__snapshots_lose_volume(struct model_apply *a, const Gantry__Volume *v)
-{
-	for (size_t i = 0; i < a->s->n_snapshots; i++) {
-		Gantry__Snapshot *s = a->s->snapshots[i];
-		const Gantry__Disk *disk = derived_disk_of_volume(s->spec, v);
-
-		if (!disk || !derived_is_disk_writable(disk) || s->state != SNAP(READY))
-			continue;
-		s->state = SNAP(INCOMPLETE);
-		KEEP_WHY(s, WHY_TEXT(a, "one of its volumes was deleted"));
-		give_up_interrupted_revert(a, s);
-	}
-}
-
 /* ---- work of the domain's host --------------------------------------------------- */
 
 Gantry__SnapshotWork model__pending_snapshot_op(const struct model *m, const Gantry__Domain *d, char **ret_tag)

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "clusterd/core/model/images/images_internal.h"
+#include "lib/base/cleanup.h"
 #include "lib/cluster/firmware_store.h"
 #include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
@@ -112,6 +113,13 @@ static int check_disk_migratable(struct model_apply *a, const Gantry__DomainSpec
 	return model__check_disk_format_for_pool(a, v, pool);
 }
 
+static bool is_volume_ready(const struct model *m, const char *pool, const char *name)
+{
+	const Gantry__Volume *v = model_volume(m, pool, name);
+
+	return v && v->state == VOL(READY);
+}
+
 static int plan_disk_migration(struct model_apply *a, Gantry__DomainSpec *spec, size_t i, const char *pool)
 {
 	Gantry__Disk *disk = spec->disks[i];
@@ -127,6 +135,11 @@ static int plan_disk_migration(struct model_apply *a, Gantry__DomainSpec *spec, 
 		name = str_printf("%.*s", (int)(len - end), disk->volume);
 	else
 		name = str_printf("%s" COPY_SUFFIX, disk->volume);
+	while (is_volume_among_disks(spec, pool, name, i) || is_volume_ready(a->m, pool, name)) {
+		_cleanup_free_ char *taken = name;
+
+		name = str_printf("%s" COPY_SUFFIX, taken);
+	}
 	pb_set_string(&disk->pool, pool);
 	pb_set_string(&disk->volume, name);
 	free(name);
@@ -250,15 +263,28 @@ static bool remote_migration_keeps_volumes(const Gantry__Task *task)
 	return task->remote->incoming ? task->committed : task->state != TASK(DONE);
 }
 
+/* Returns whether the guest was switched to local volumes of a host that has failed before the end. */
+static bool are_new_volumes_unreachable(const struct model *m, const Gantry__Task *task)
+{
+	const Gantry__Host *destination = model_host(m, task->destination);
+
+	if (task->remote || !task->committed || task->state == TASK(DONE) ||
+	    (destination && destination->state == HOST(ONLINE)))
+		return false;
+	return model__find_volume_missing_on_host(m, task->arrives_as, task->source) != NULL;
+}
+
 void model__disk_migration_ended(struct model_apply *a, Gantry__Task *task)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 	const Gantry__Host *last = model_host(a->m, task->committed ? task->source : task->destination);
 	uint64_t id = task->id;
 	bool remote = task->remote, kept = remote && remote_migration_keeps_volumes(task);
+	bool spared;
 
 	if (!task->arrives_as)
 		return;
+	spared = are_new_volumes_unreachable(a->m, task);
 	/* The source's firmware store stays if the guest has not continued, and so may not have written the new one. */
 	if (d && last && *task->nvram_pool && (!task->committed || task->state == TASK(DONE)))
 		model__delete_nvram_in_pool(
@@ -278,7 +304,14 @@ void model__disk_migration_ended(struct model_apply *a, Gantry__Task *task)
 		 * any. */
 		if (last)
 			pb_set_string(&v->dead_holder, last->name);
-		model__start_volume_deletion(a, v, last);
+		if (spared)
+			model__log_event(a, WARNING, "domain", d->spec->name, "volume-remains",
+					 "%s/%s is kept, because the host with the new disks of %s has failed. It "
+					 "lacks what the "
+					 "guest has written there; 'clusterctl vol delete %s/%s' deletes it",
+					 v->pool, v->name, d->spec->name, v->pool, v->name);
+		else
+			model__start_volume_deletion(a, v, last);
 	}
 	model__mark_host_dirty(a);
 }

@@ -756,7 +756,7 @@ static int undo_promotion(struct model_apply *a, Gantry__Domain *d, bool force)
 				     "domain '%s': a promotion can be undone only while the domain is stopped, and has "
 				     "not run or got other disks since",
 				     d->spec->name);
-	if (is_any_replicated_volume_busy(a->m, d) || model__is_disk_being_copied(a->m, d->spec))
+	if (is_any_replicated_volume_busy(a->m, d))
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s': a task works on its disks: wait for it ('clusterctl task list')",
 				     d->spec->name);

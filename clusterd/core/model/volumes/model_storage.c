@@ -186,7 +186,7 @@ const Gantry__Domain *model__find_domain_claiming_volume(const struct model *m, 
 	return NULL;
 }
 
-/* Nothing checks a pending edit again when the domain is restarted, so its volumes have to stay as they are. */
+/* The domain can be restarted at any time, so the volumes of a pending edit have to stay as they are. */
 static int check_volume_not_in_pending_edit(struct model_apply *a, const Gantry__Volume *v)
 {
 	for (size_t i = model__next_possible_volume_user(a->m, v->name, 0); i != SIZE_MAX;
@@ -195,11 +195,10 @@ static int check_volume_not_in_pending_edit(struct model_apply *a, const Gantry_
 		const Gantry__Disk *disk = d->next_spec ? derived_disk_of_volume(d->next_spec, v) : NULL;
 
 		if (disk && !derived_disk_of_volume(d->spec, v))
-			return model__refuse(
-				a, STATUS(CONSTRAINT),
-				"volume '%s/%s' becomes disk %s of domain '%s' at its next start: stop that "
-				"domain first, or undo the edit ('clusterctl edit %s')",
-				v->pool, v->name, disk->vdev, d->spec->name, d->spec->name);
+			return model__refuse(a, STATUS(CONSTRAINT),
+					     "volume '%s/%s' becomes disk %s of domain '%s' at its next start: wait "
+					     "until that has booted, or undo the edit ('clusterctl edit %s')",
+					     v->pool, v->name, disk->vdev, d->spec->name, d->spec->name);
 	}
 	return 0;
 }
@@ -271,8 +270,10 @@ int model__volume_check_no_copy_or_overlay(struct model_apply *a, const Gantry__
 {
 	const Gantry__Volume *copy = find_running_volume_copy(a->m, v->pool, v->name);
 
+	if (!copy && !v->move_task && (model__volume_check_unreserved(a, v) || check_volume_not_in_pending_edit(a, v)))
+		return (int)a->result->status;
 	if (!copy && !v->move_task)
-		return model__volume_check_unreserved(a, v) ?: check_volume_not_in_pending_edit(a, v) ?: volume_check_no_overlays(a, v);
+		return volume_check_no_overlays(a, v);
 	return model__refuse(a, STATUS(RETRY),
 			     "volume '%s/%s' is being %s by task %llu: wait for it ('clusterctl task watch %llu')",
 			     v->pool, v->name, v->move_task ? "moved" : "copied",
@@ -414,6 +415,14 @@ int model__check_no_disk_resizing(struct model_apply *a, const Gantry__DomainSpe
 				 "%llu')",
 				 spec->name, v->pool, v->name, (unsigned long long)v->task_id)
 		 : 0;
+}
+
+bool model__any_host_has_all_volumes(const struct model *m, const Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; i < m->state->n_hosts; i++)
+		if (!model__find_volume_missing_on_host(m, spec, m->state->hosts[i]->name))
+			return true;
+	return false;
 }
 
 int model__volume_check_ready(struct model_apply *a, const Gantry__Volume *v, const char *pool, const char *name)
@@ -811,6 +820,35 @@ int model__volume_delete(struct model_apply *a, const Gantry__CmdVolumeDelete *c
 	return 0;
 }
 
+/* The domain would otherwise wait for ever for a revert that has become impossible. */
+static void give_up_interrupted_revert(struct model_apply *a, const Gantry__Snapshot *s)
+{
+	Gantry__Domain *d = model_domain_by_uuid(a->m, s->domain_uuid);
+
+	if (!d || !model_str_equal(d->half_reverted, s->name))
+		return;
+	pb_set_string(&d->half_reverted, NULL);
+	model__log_event(a, WARNING, "domain", d->spec->name, "snapshot-failed",
+			 "the revert of %s to snapshot %s cannot be finished, because one of its volumes was deleted: "
+			 "the other disks may be of different times",
+			 d->spec->name, s->name);
+}
+
+void model__snapshots_lose_volume(struct model_apply *a, const Gantry__Volume *v)
+{
+	for (size_t i = 0; i < a->s->n_snapshots; i++) {
+		Gantry__Snapshot *s = a->s->snapshots[i];
+		const Gantry__Disk *disk = derived_disk_of_volume(s->spec, v);
+
+		if (!disk || !derived_is_disk_writable(disk) ||
+		    s->state != GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_READY)
+			continue;
+		s->state = GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_INCOMPLETE;
+		KEEP_WHY(s, WHY_TEXT(a, "one of its volumes was deleted"));
+		give_up_interrupted_revert(a, s);
+	}
+}
+
 void model__volume_unregister(struct model_apply *a, const Gantry__Volume *v)
 {
 	size_t at = model__volume_lower_bound(a->m, v->pool, v->name);
@@ -886,6 +924,8 @@ static int check_volume_forget(struct model_apply *a, const Gantry__Volume *v)
 {
 	const Gantry__Domain *d = model__find_domain_claiming_volume(a->m, v);
 
+	if (check_volume_not_in_pending_edit(a, v))
+		return (int)a->result->status;
 	if (d)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "volume '%s/%s' is a disk of domain '%s': delete the domain first, or detach the "

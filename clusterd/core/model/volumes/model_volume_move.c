@@ -128,7 +128,19 @@ static int check_snapshots_and_nvram_allow_move(struct model_apply *a, const Gan
 					     "or delete it first ('clusterctl snapshot delete %s %s')",
 					     v->pool, v->name, a->s->snapshots[i]->name, name, blocker, name,
 					     a->s->snapshots[i]->name);
-	/* The UEFI variables move, too. */
+	/* The UEFI variables move, too, and those of the snapshots that have the volume. */
+	for (size_t i = 0; volume_holds_nvram(d, v) && i < a->s->n_snapshots; i++) {
+		const Gantry__Snapshot *s = a->s->snapshots[i];
+
+		if (model_str_equal(s->domain_uuid, d->spec->uuid) &&
+		    s->state == GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_READY && !snapshot_includes_volume(s, v))
+			return model__refuse(
+				a, STATUS(CONSTRAINT),
+				"volume '%s/%s' would take the UEFI variables of domain '%s' along, but not those "
+				"of its snapshot '%s', which lacks the volume: delete that first ('clusterctl "
+				"snapshot delete %s %s')",
+				v->pool, v->name, name, s->name, name, s->name);
+	}
 	if (volume_holds_nvram(d, v) && model__is_nvram_being_deleted(a, d, to))
 		return model__refuse(a, STATUS(RETRY),
 				     "volume '%s/%s': earlier UEFI variables of domain '%s' are being deleted from "

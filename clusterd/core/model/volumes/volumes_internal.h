@@ -143,6 +143,10 @@ void model__set_disk_formats(const struct model *m, Gantry__DomainSpec *spec);
 /* Returns a volume that only one host can reach, or NULL. host: ignore volumes on this host; may be NULL. */
 const Gantry__Volume *model__find_volume_missing_on_host(const struct model *m, const Gantry__DomainSpec *spec,
 							 const char *host);
+/* The volume was deleted. A later one with its name must not pass for the disk of a snapshot. */
+void model__snapshots_lose_volume(struct model_apply *a, const Gantry__Volume *v);
+/* Returns whether any host, whatever its state, has all local volumes of the specification. */
+bool model__any_host_has_all_volumes(const struct model *m, const Gantry__DomainSpec *spec);
 /* Returns the host that works on the volume: the one that created it or, in a shared pool, any other that can. NULL:
  * none. */
 const Gantry__Host *model__volume_choose_host(const struct model *m, const Gantry__Volume *v);

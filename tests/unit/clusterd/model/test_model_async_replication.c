@@ -861,6 +861,103 @@ static void test_saved_memory_is_not_resumed_after_loss_of_disk(void **state)
 	assert_int_equal(f->m.state->images[0]->state, GANTRY__IMAGE_STATE__IMAGE_STATE_USED);
 }
 
+static void add_volume(struct fixture *f, const char *pool, const char *name, const char *host)
+{
+	fixture_okf(f,
+		    "{'volume_create': {'volume': {'pool': '%s', 'name': '%s', 'format': 'qcow2', 'size_bytes': "
+		    "1048576, 'host': '%s'}}}",
+		    pool, name, host);
+	work(f, host, NULL);
+}
+
+/* Migrates db1 to hostB with its disks, up to the switch. Returns the task. */
+static unsigned switch_to_disks_on_host_b(struct fixture *f)
+{
+	unsigned task;
+
+	fixture_ok(f, "{'migrate_start': {'domain': 'db1', 'destination': 'hostB', 'options': {'storage': 'ssd'}}}");
+	task = (unsigned)f->result->task_id;
+	work(f, "hostB", NULL);
+	fixture_okf(f, "{'migrate_commit': {'task_id': %u, 'generation': %u}}", task, (unsigned)db1(f)->generation + 1);
+	return task;
+}
+
+static void test_storage_migration_gives_namesakes_different_volumes(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_ok(f, SHARED_POOL);
+	add_volume(f, "nfs", "db1", "hostA");
+	fixture_ok(f, "{'domain_change': {'domain': 'db1', 'attach_disk': {'vdev': 'xvdb', 'pool': 'nfs', 'volume': "
+		      "'db1'}}}");
+	fixture_okf(f, "{'domain_changed': {'task_id': %u, 'host': 'hostA', 'ok': true}}", (unsigned)db1(f)->task_id);
+	switch_to_disks_on_host_b(f);
+	assert_string_equal(db1(f)->spec->disks[0]->volume, "db1.1");
+	assert_string_equal(db1(f)->spec->disks[1]->volume, "db1.1.1");
+}
+
+static void test_storage_migration_keeps_source_if_destination_dies_after_switch(void **state)
+{
+	struct fixture *f = *state;
+
+	switch_to_disks_on_host_b(f);
+	dies(f, "hostB");
+	assert_string_equal(work(f, "hostA", NULL), "");
+	assert_true(has_event(f, "volume-remains", "ssd/db1 is kept"));
+	fixture_ok(f, "{'volume_delete': {'pool': 'ssd', 'name': 'db1'}}");
+}
+
+static void test_local_volume_of_other_host_is_not_hot_plugged(void **state)
+{
+	struct fixture *f = *state;
+
+	add_volume(f, "ssd", "data", "hostB");
+	fixture_refused(f, STATUS(CONSTRAINT), "only on hostB",
+			"{'domain_change': {'domain': 'db1', 'attach_disk': {'vdev': 'xvdb', 'pool': 'ssd', 'volume': "
+			"'data'}}}");
+}
+
+static void check_pending_disk_is_discarded(struct fixture *f, bool lost, const char *expected)
+{
+	add_volume(f, "ssd", "data", "hostA");
+	assert_int_equal(fixture_edit_second_disk(f, "db1", "ssd", "data"), 0);
+	fixture_okf(f, "{'task_done': {'task_id': %u}}", switch_to_disks_on_host_b(f));
+	work(f, "hostA", NULL);
+	if (lost) {
+		dies(f, "hostA");
+		fixture_ok(f, HOST_REMOVE("'name': 'hostA', 'node_id': 1, 'lost': true"));
+	}
+	stops(f, "shutdown");
+	assert_true(has_event(f, "domain-edited", expected));
+	assert_int_equal(db1(f)->spec->n_disks, 1);
+	fixture_ok(f, "{'domain_start': {'domain': 'db1'}}");
+}
+
+static void test_pending_disk_is_discarded_if_domain_has_left_its_host(void **state)
+{
+	check_pending_disk_is_discarded(*state, false, "no host would have all its volumes");
+}
+
+static void test_pending_disk_is_discarded_if_it_was_lost(void **state)
+{
+	check_pending_disk_is_discarded(*state, true, "'ssd/data' no longer exists");
+}
+
+static void test_disk_can_be_edited_away_while_failover_waits_for_it(void **state)
+{
+	struct fixture *f = *state;
+
+	stops(f, "shutdown");
+	add_volume(f, "ssd", "log", "hostA");
+	set_second_disk(f, "ssd");
+	fixture_ok(f, "{'domain_start': {'domain': 'db1'}}");
+	fixture_ok(f, PLACE("hostA", 2));
+	runs(f);
+	dies(f, "hostA");
+	assert_int_not_equal(db1(f)->task_id, 0);
+	set_second_disk(f, NULL);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -922,6 +1019,13 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_promotion_is_not_undone_while_disk_is_exported, start_replicated,
 						end),
 		cmocka_unit_test_setup_teardown(test_saved_memory_is_not_resumed_after_loss_of_disk, start, end),
+		cmocka_unit_test_setup_teardown(test_storage_migration_gives_namesakes_different_volumes, start, end),
+		cmocka_unit_test_setup_teardown(test_storage_migration_keeps_source_if_destination_dies_after_switch,
+						start, end),
+		cmocka_unit_test_setup_teardown(test_local_volume_of_other_host_is_not_hot_plugged, start, end),
+		cmocka_unit_test_setup_teardown(test_pending_disk_is_discarded_if_domain_has_left_its_host, start, end),
+		cmocka_unit_test_setup_teardown(test_pending_disk_is_discarded_if_it_was_lost, start, end),
+		cmocka_unit_test_setup_teardown(test_disk_can_be_edited_away_while_failover_waits_for_it, start, end),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -585,6 +585,77 @@ static void test_interrupted_revert_is_given_up_with_one_of_its_volumes(void **s
 	fixture_end(&f);
 }
 
+/* web has a TPM that has run, and the first disk vms/web. */
+static void start_with_tpm(struct fixture *f)
+{
+	start(f);
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'other', 'type': 'nfs', 'target': 'nfs://10.0.0.9/b'}}}");
+	fixture_ok(f, "{'domain_undefine': {'domain': 'web'}}");
+	fixture_ok(f, WITH_TPM(KEY ", " FIRST_DISK));
+	run(f, "hostA");
+}
+
+static void stop(struct fixture *f)
+{
+	fixture_ok(f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
+	report_from_host(f, "stopped");
+}
+
+static void swap_disks(Gantry__DomainSpec *spec)
+{
+	Gantry__Disk *first = spec->disks[0];
+
+	spec->disks[0] = spec->disks[1];
+	spec->disks[1] = first;
+}
+
+static void test_pending_edit_does_not_strand_tpm_after_move(void **state)
+{
+	struct fixture f;
+	unsigned task;
+
+	start_with_tpm(&f);
+	assert_int_equal(fixture_edit_second_disk(&f, "web", "vms", "data"), 0);
+	swap_disks(web(&f)->next_spec);
+	fixture_ok(&f, "{'volume_move': {'pool': 'vms', 'name': 'web', 'to': 'other'}}");
+	task = (unsigned)f.result->task_id;
+	fixture_okf(&f,
+		    "{'volume_report': {'pool': 'other', 'name': 'web', 'host': 'hostA', 'task_id': %u, 'ok': true}}",
+		    task);
+	fixture_okf(&f, "{'volume_moved': {'task_id': %u, 'host': 'hostA', 'generation': 1, 'ok': true}}", task);
+	stop(&f);
+	assert_string_equal(web(&f)->spec->disks[0]->pool, "other");
+	fixture_end(&f);
+}
+
+static void test_move_does_not_leave_firmware_store_of_snapshot_behind(void **state)
+{
+	struct fixture f;
+
+	start_with_tpm(&f);
+	stop(&f);
+	run_disk_task(&f, CREATE, true);
+	assert_int_equal(fixture_edit_second_disk(&f, "web", "vms", "data"), 0);
+	swap_disks(web(&f)->spec);
+	fixture_refused(&f, STATUS(CONSTRAINT), "which lacks the volume",
+			"{'volume_move': {'pool': 'vms', 'name': 'data', 'to': 'other'}}");
+	fixture_end(&f);
+}
+
+static void test_first_disk_of_tpm_cannot_change_to_other_host_of_local_pool(void **state)
+{
+	struct fixture f;
+
+	start_with_tpm(&f);
+	stop(&f);
+	assert_int_equal(fixture_edit_second_disk(&f, "web", "vms", "data"), 0);
+	model_pool(&f.m, "vms")->shared = false;
+	pb_set_string(&model_volume(&f.m, "vms", "data")->host, "hostB");
+	fixture_refused(&f, STATUS(CONSTRAINT), "in pool 'vms' of hostA",
+			"{'domain_change': {'domain': 'web', 'detach_disk': 'xvda'}}");
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -605,6 +676,9 @@ int main(void)
 		cmocka_unit_test(test_volume_of_pending_edit_is_reserved),
 		cmocka_unit_test(test_disks_cannot_be_edited_during_revert),
 		cmocka_unit_test(test_interrupted_revert_is_given_up_with_one_of_its_volumes),
+		cmocka_unit_test(test_pending_edit_does_not_strand_tpm_after_move),
+		cmocka_unit_test(test_move_does_not_leave_firmware_store_of_snapshot_behind),
+		cmocka_unit_test(test_first_disk_of_tpm_cannot_change_to_other_host_of_local_pool),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -299,7 +299,9 @@ static void test_pending_edit_does_not_capture_later_volume_of_another_project(v
 {
 	world_run(f, "anna", CREATE_VOLUME("data", MIB_64));
 	world_run(f, "anna", ADD_DISK_LATER);
-	world_run(f, "anna", "{'volume_delete': {'pool': 'vms', 'name': 'data'}}");
+	world_expect(f, "anna", "at its next start", "{'volume_delete': {'pool': 'vms', 'name': 'data'}}");
+	/* As if it had been lost with a host. */
+	pb_set_string(&model_volume(&f->m, "vms", "data")->name, "data0");
 	world_expect(f, "bert", "still in use", CREATE_VOLUME("data", MIB_64));
 }
 
