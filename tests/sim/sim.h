@@ -468,7 +468,9 @@ void worker_save_members(struct sim *s, struct sim_host *h);
 /* Returns the host that proposes a user's command that was sent to h: a worker forwards it. NULL: there is none. */
 struct sim_host *worker_forward_request(struct sim *s, struct sim_host *h);
 void worker_change_role(struct sim *s, struct sim_host *h, bool worker);
-/* What the checkers have to know: a member has got a message of the worker, or has seen its connection closed. */
+/* What the checkers have to know: a clusterd handles an event; a member has got a message of the worker, or has seen
+ * its connection closed. */
+void worker_record_step(struct sim *s, const struct sim_host *h);
 void worker_record_contact(struct sim *s, const struct sim_host *worker);
 void worker_record_disconnect(struct sim *s, const struct sim_host *member, const struct sim_host *worker);
 /* Returns false if the member was promoted after the worker's last contact, and the network separates the worker from

@@ -40,6 +40,7 @@ static void step_node(struct sim *s, struct sim_host *h, struct node_event *e)
 		return;
 	e->now_ms = sim_clock_ms(s, h);
 	e->wall_ms = sim_wall_ms(s, h);
+	worker_record_step(s, h);
 	node_step(h->member->node, e);
 }
 

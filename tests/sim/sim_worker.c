@@ -24,7 +24,7 @@ struct sim_workers {
 		uint64_t role_us;   /* when it took its present role */
 		uint64_t closed_us; /* a member saw its connection closed */
 		const struct sim_host *closed_at;
-		uint64_t replied_us; /* when its clusterd last ran */
+		uint64_t stepped_us; /* when its clusterd last ran */
 		uint64_t dead_us, online_us;
 		uint64_t unproven_us; /* when a leader might last have had no answer from its agent */
 	} of[SIM_HOSTS_MAX + 1];
@@ -181,12 +181,9 @@ static bool is_agent_heard(const struct sim *s, const struct sim_host *worker)
 
 static void poll_hosts(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
-	for (unsigned i = 1; i <= s->o.hosts; i++) {
-		if (host_clusterd_is_responsive(&s->host[i]))
-			s->workers->of[i].replied_us = s->now_us + POLL_US;
+	for (unsigned i = 1; i <= s->o.hosts; i++)
 		if (!s->host[i].worker || !is_agent_heard(s, &s->host[i]))
 			s->workers->of[i].unproven_us = s->now_us;
-	}
 	sim_schedule(s, POLL_US, NULL, LIFE_POWER, poll_hosts, 0, NULL, NULL);
 }
 
@@ -199,6 +196,12 @@ void workers_begin(struct sim *s)
 }
 
 /* ---- checkers ------------------------------------------------------------------------------------ */
+
+void worker_record_step(struct sim *s, const struct sim_host *h)
+{
+	if (host_clusterd_is_responsive(h))
+		s->workers->of[h->id].stepped_us = s->now_us;
+}
 
 void worker_record_contact(struct sim *s, const struct sim_host *worker)
 {
@@ -239,10 +242,10 @@ void check_lease(struct sim *s, const struct sim_host *h)
 	if (host_apply_lag_us(s, h) > LEASE_US)
 		sim_violation(s, "worker-lease", "%s has a lease, and lacks a command of %lu ms ago", h->name,
 			      host_apply_lag_us(s, h) / 1000);
-	if (st.leader && s->workers->of[st.leader].replied_us &&
-	    s->now_us > s->workers->of[st.leader].replied_us + LEASE_US)
-		sim_violation(s, "worker-lease", "%s has a lease that its leader %s cannot know of", h->name,
-			      s->host[st.leader].name);
+	if (st.leader && s->workers->of[st.leader].stepped_us &&
+	    s->now_us > s->workers->of[st.leader].stepped_us + LEASE_US)
+		sim_violation(s, "worker-lease", "%s has a lease, and its leader %s has not run for %lu ms", h->name,
+			      s->host[st.leader].name, (s->now_us - s->workers->of[st.leader].stepped_us) / 1000);
 }
 
 void check_worker_goals(struct sim *s, const struct sim_host *h)
