@@ -250,6 +250,23 @@ int model__refuse(struct model_apply *a, Gantry__Status status, const char *fmt,
 	return (int)status;
 }
 
+Gantry__CommandResult *model__begin_nested_result(struct model_apply *a)
+{
+	Gantry__CommandResult *outer = a->result;
+
+	a->result = PB_NEW(Gantry__CommandResult, gantry__command_result__init);
+	return outer;
+}
+
+char *model__end_nested_result(struct model_apply *a, Gantry__CommandResult *outer, int status)
+{
+	char *refusal = status ? str_dup(a->result->text) : NULL;
+
+	gantry__command_result__free_unpacked(a->result, NULL);
+	a->result = outer;
+	return refusal;
+}
+
 /* ---- applying ------------------------------------------------------------- */
 
 int model__event_record(struct model_apply *a, const Gantry__CmdEventRecord *c)

@@ -91,6 +91,10 @@ int model__apply_unlogged_command(struct model *m, const Gantry__Command *comman
 /* Sets the result and returns its status. Cannot fail itself. */
 int model__refuse(struct model_apply *a, Gantry__Status status, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
+/* Between these two, a refusal is not that of the command which is being applied. The first returns what the second
+ * needs as `outer`. The second returns the text of the refusal, or NULL if status is 0. Owner: caller. */
+Gantry__CommandResult *model__begin_nested_result(struct model_apply *a);
+char *model__end_nested_result(struct model_apply *a, Gantry__CommandResult *outer, int status);
 void model__log_event(struct model_apply *a, Gantry__EventSeverity severity, const char *subject_kind,
 		      const char *subject_name, const char *kind, const char *fmt, ...)
 	__attribute__((format(printf, 6, 7)));

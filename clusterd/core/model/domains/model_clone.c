@@ -462,11 +462,11 @@ void model__delete_domain_and_volumes(struct model_apply *a, const Gantry__Domai
 static void begin_clone_resize(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone, Gantry__Volume *v)
 {
 	const Gantry__CmdVolumeResize resize = {.pool = v->pool, .name = v->name, .size_bytes = v->grow_to_bytes};
-	Gantry__CommandResult *outer = a->result;
+	Gantry__CommandResult *outer = model__begin_nested_result(a);
+	_cleanup_free_ char *refusal = model__end_nested_result(a, outer, model__volume_resize(a, &resize));
 
-	a->result = PB_NEW(Gantry__CommandResult, gantry__command_result__init);
-	if (model__volume_resize(a, &resize)) {
-		KEEP_WHY(clone, WHY_TEXT(a, a->result->text));
+	if (refusal) {
+		KEEP_WHY(clone, WHY_TEXT(a, refusal));
 	} else {
 		Gantry__Task *part = model_task(a->m, v->task_id);
 
@@ -474,8 +474,6 @@ static void begin_clone_resize(struct model_apply *a, const Gantry__Task *task, 
 		pb_set_string(&part->domain_name, clone->name);
 		model__mark_host_dirty(a);
 	}
-	gantry__command_result__free_unpacked(a->result, NULL);
-	a->result = outer;
 }
 
 /* Returns whether the clone has to wait for the resize. v may be NULL. */
@@ -506,17 +504,15 @@ static void start_new_domain(struct model_apply *a, const Gantry__Task *task, Ga
 static bool fail_clone_if_volumes_unusable(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone,
 					   const Gantry__Domain *d)
 {
-	Gantry__CommandResult *outer = a->result;
-	_cleanup_free_ char *text = NULL;
+	Gantry__CommandResult *outer = model__begin_nested_result(a);
+	int rc = *d->restore_test_of ? 0 : model__check_domain_volumes_usable(a, d->spec);
+	_cleanup_free_ char *refusal = model__end_nested_result(a, outer, rc);
 
-	a->result = PB_NEW(Gantry__CommandResult, gantry__command_result__init);
-	if (!*d->restore_test_of && model__check_domain_volumes_usable(a, d->spec))
-		text = str_printf("its disks are ready, but it was not started: %s", a->result->text);
-	gantry__command_result__free_unpacked(a->result, NULL);
-	a->result = outer;
-	if (text)
-		fail_clone(a, task, clone, WHY_TEXT(a, text));
-	return text != NULL;
+	if (!refusal)
+		return false;
+	_cleanup_free_ char *text = str_printf("its disks are ready, but it was not started: %s", refusal);
+	fail_clone(a, task, clone, WHY_TEXT(a, text));
+	return true;
 }
 
 /* Tells the hosts that the volumes of this clone are no longer needed. ended: the task of one that has failed; 0:

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "lib/base/cleanup.h"
+#include "lib/cluster/derived.h"
 #include "lib/cluster/domain_etag.h"
 #include "lib/cluster/next_spec.h"
 #include "clusterd/core/model/hosts/cpu_conditions.h"
@@ -49,45 +50,50 @@ static bool spec_has_disk(const Gantry__DomainSpec *spec, const Gantry__Disk *di
 	return false;
 }
 
+static int check_pending_tpm(struct model_apply *a, const Gantry__Domain *d)
+{
+	return model__tpm_check(a, d->next_spec, d);
+}
+
 /* Since the edit, a volume may have been lost with its host, and others moved or detached. */
 static int check_pending_disks(struct model_apply *a, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < d->next_spec->n_disks; i++) {
 		const Gantry__Disk *disk = d->next_spec->disks[i];
+		const Gantry__Volume named = {.pool = disk->pool, .name = disk->volume};
 
-		if (*disk->volume && !model_volume(a->m, disk->pool, disk->volume) && !spec_has_disk(d->spec, disk))
+		if (*disk->volume && !model_volume(a->m, disk->pool, disk->volume) &&
+		    !derived_disk_of_volume(d->spec, &named))
 			return model__refuse(a, STATUS(NO_SUCH), "volume '%s/%s' no longer exists", disk->pool,
 					     disk->volume);
 	}
 	if (!model__any_host_has_all_volumes(a->m, d->next_spec) && model__any_host_has_all_volumes(a->m, d->spec))
 		return model__refuse(a, STATUS(CONSTRAINT), "no host would have all its volumes");
-	return model__tpm_check(a, d->next_spec, d);
+	return check_pending_tpm(a, d);
 }
 
-/* A restart with the present disks is better than none. The command that is being applied is not refused. */
-static void discard_invalid_pending_disks(struct model_apply *a, Gantry__Domain *d)
+/* A restart with the present value of the field is better than none. */
+static void discard_pending_edit_if_invalid(struct model_apply *a, Gantry__Domain *d, const char *field,
+					    int (*check)(struct model_apply *a, const Gantry__Domain *d))
 {
-	Gantry__CommandResult *outer = a->result, *result = PB_NEW(Gantry__CommandResult, gantry__command_result__init);
-	int rc;
+	if (!pb_strings_contain(d->pending, d->n_pending, field))
+		return;
+	Gantry__CommandResult *outer = model__begin_nested_result(a);
+	_cleanup_free_ char *refusal = model__end_nested_result(a, outer, check(a, d));
 
-	a->result = result;
-	rc = check_pending_disks(a, d);
-	a->result = outer;
-	if (rc) {
-		model__log_event(a, ERROR, "domain", d->spec->name, "domain-edited",
-				 "%s keeps its disks, and their pending edit is discarded: %s", d->spec->name,
-				 result->text);
-		model__keep_spec_field(d, "disks");
-	}
-	gantry__command_result__free_unpacked(result, NULL);
+	if (!refusal)
+		return;
+	model__log_event(a, ERROR, "domain", d->spec->name, "domain-edited",
+			 "the pending edit of the %s of %s is discarded: %s", field, d->spec->name, refusal);
+	model__keep_spec_field(d, field);
 }
 
 void model__apply_pending_edits(struct model_apply *a, Gantry__Domain *d)
 {
 	if (!d->next_spec || *d->host || model_saved_image_of_domain(a->m, d))
 		return;
-	if (pb_strings_contain(d->pending, d->n_pending, "disks"))
-		discard_invalid_pending_disks(a, d);
+	discard_pending_edit_if_invalid(a, d, "disks", check_pending_disks);
+	discard_pending_edit_if_invalid(a, d, "tpm", check_pending_tpm);
 	for (size_t i = 0; i < d->n_pending; i++) {
 		const ProtobufCFieldDescriptor *f = next_spec_field_by_name(d->pending[i]);
 

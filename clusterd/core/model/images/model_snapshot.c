@@ -486,7 +486,8 @@ void model__on_domain_stopped_for_revert(struct model_apply *a, Gantry__Task *ta
 
 void model__on_snapshot_revert_host_chosen(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
-	if (!task->disks_done && model_str_empty(d->half_reverted))
+	task->disks_were_intact = !task->disks_done && model_str_empty(d->half_reverted);
+	if (task->disks_were_intact)
 		pb_set_string(&d->half_reverted, task->snapshot);
 	model__on_restore_host_chosen(a, task, d);
 }
@@ -550,8 +551,8 @@ static void on_snapshot_disks_failed(struct model_apply *a, Gantry__Domain *d, G
 {
 	bool on_disks = task->on_disks;
 
-	/* The disks stay as an interrupted revert to another snapshot has left them. */
-	if (model_str_equal(d->half_reverted, task->snapshot))
+	/* Otherwise they stay as an interrupted attempt has left them. */
+	if (task->disks_were_intact)
 		pb_set_string(&d->half_reverted, NULL);
 	model__task_end(a, task, TASK(FAILED), why);
 	if (on_disks)

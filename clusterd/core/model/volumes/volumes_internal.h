@@ -159,7 +159,8 @@ int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v);
 /* Returns the checked volume that a user asks for, not yet in the model. NULL: the command is refused. Owner: caller.
  */
 Gantry__Volume *model__volume_from_request(struct model_apply *a, const Gantry__Volume *request);
-/* Refuses if the volume is being copied or moved (STATUS_RETRY), or is a backing volume (STATUS_CONSTRAINT). */
+/* Refuses if the volume is being copied or moved, or is reserved by a restore (STATUS_RETRY); or if it is a backing
+ * volume, or is reserved by a pending edit (STATUS_CONSTRAINT). */
 int model__volume_check_no_copy_or_overlay(struct model_apply *a, const Gantry__Volume *v);
 /* Adds a volume that is being created. Takes ownership. */
 void model__volume_insert(struct model_apply *a, Gantry__Volume *v);

@@ -359,9 +359,8 @@ static void test_snapshot_rejects_raw_disk_and_revert_rejects_changed_disk_set(v
 }
 
 #define KEY "'tpm_key': '3031323334353637383961626364656630313233343536373839616263646566'"
-#define WITH_TPM(rest)                                                                                                 \
-	"{'domain_create': {'spec': {'name': 'web', 'uuid': '" WEB "', 'memory_bytes': 1073741824, 'vcpus': 1, "       \
-	"'firmware': 'uefi', 'tpm': true, " rest "}}}"
+#define UEFI_WEB "'name': 'web', 'uuid': '" WEB "', 'memory_bytes': 1073741824, 'vcpus': 1, 'firmware': 'uefi'"
+#define WITH_TPM(rest) "{'domain_create': {'spec': {" UEFI_WEB ", 'tpm': true, " rest "}}}"
 #define FIRST_DISK "'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'web', 'format': 'qcow2'}]"
 
 static void test_tpm_stays_usable_across_disk_edit_snapshot_revert_and_redefine(void **state)
@@ -454,6 +453,41 @@ static void test_tasks_on_other_snapshots_leave_domain_half_reverted(void **stat
 	fixture_end(&f);
 }
 
+static void test_failed_second_revert_leaves_domain_half_reverted(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	run_disk_task(&f, CREATE, true);
+	fixture_ok(&f, REVERT);
+	place(&f, "hostA");
+	fixture_ok(&f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
+	report_from_host(&f, "stopped");
+	run_disk_task(&f, REVERT, false);
+	fixture_refused(&f, STATUS(CONSTRAINT), "partly reverted", "{'domain_start': {'domain': 'web'}}");
+	fixture_end(&f);
+}
+
+static void test_revert_that_fails_on_its_second_host_leaves_domain_half_reverted(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	run_disk_task(&f, CREATE, true);
+	fixture_ok(&f, REVERT);
+	place(&f, "hostB");
+	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'lost', 'incarnation': 1}}");
+	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'fencing', 'incarnation': 1}}");
+	fixture_ok(
+		&f,
+		"{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'confirmation': 'fence: off'}}");
+	place(&f, "hostC");
+	disks(&f, false);
+	report_from_host(&f, "stopped");
+	fixture_refused(&f, STATUS(CONSTRAINT), "partly reverted", "{'domain_start': {'domain': 'web'}}");
+	fixture_end(&f);
+}
+
 static void test_new_volume_does_not_pass_for_deleted_disk_of_snapshot(void **state)
 {
 	const char *attach = "{'domain_change': {'domain': 'web', 'attach_disk': {'vdev': 'xvdb', 'pool': 'vms', "
@@ -522,7 +556,6 @@ static void test_uefi_domain_cannot_arrive_paused_with_its_disks(void **state)
 	fixture_end(&f);
 }
 
-/* A restart after a failure applies the edit without a check. */
 static void test_volume_of_pending_edit_is_reserved(void **state)
 {
 	static const char *const commands[] = {
@@ -628,6 +661,44 @@ static void test_pending_edit_does_not_strand_tpm_after_move(void **state)
 	fixture_end(&f);
 }
 
+static void test_pending_edit_of_disks_applies_although_iso_is_missing(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	run(&f, "hostA");
+	assert_int_equal(fixture_edit_second_disk(&f, "web", "vms", "data"), 0);
+	Gantry__DomainSpec *specs[] = {web(&f)->spec, web(&f)->next_spec};
+	for (size_t i = 0; i < ARRAY_SIZE(specs); i++) {
+		Gantry__Disk *drive = pb_clone(specs[i]->disks[0]);
+
+		pb_set_string(&drive->vdev, "hdc");
+		pb_set_string(&drive->volume, "lost.iso");
+		drive->cdrom = drive->readonly = true;
+		PB_APPEND(specs[i], disks, drive);
+	}
+	stop(&f);
+	assert_string_equal(web(&f)->spec->disks[1]->volume, "data");
+	fixture_end(&f);
+}
+
+static void test_pending_tpm_is_discarded_with_the_disk_for_its_state(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'domain_undefine': {'domain': 'web'}}");
+	fixture_ok(&f, "{'domain_create': {'spec': {" UEFI_WEB "}}}");
+	run(&f, "hostA");
+	fixture_ok(&f, "{'domain_edit': {'domain': 'web', 'seen': {" UEFI_WEB "}, 'spec': {" UEFI_WEB
+		       ", 'tpm': true, " KEY ", " FIRST_DISK "}}}");
+	pb_set_string(&web(&f)->next_spec->disks[0]->volume, "lost");
+	stop(&f);
+	assert_int_equal(web(&f)->spec->n_disks, 0);
+	assert_false(web(&f)->spec->tpm);
+	fixture_end(&f);
+}
+
 static void test_move_does_not_leave_firmware_store_of_snapshot_behind(void **state)
 {
 	struct fixture f;
@@ -677,6 +748,10 @@ int main(void)
 		cmocka_unit_test(test_disks_cannot_be_edited_during_revert),
 		cmocka_unit_test(test_interrupted_revert_is_given_up_with_one_of_its_volumes),
 		cmocka_unit_test(test_pending_edit_does_not_strand_tpm_after_move),
+		cmocka_unit_test(test_pending_edit_of_disks_applies_although_iso_is_missing),
+		cmocka_unit_test(test_pending_tpm_is_discarded_with_the_disk_for_its_state),
+		cmocka_unit_test(test_failed_second_revert_leaves_domain_half_reverted),
+		cmocka_unit_test(test_revert_that_fails_on_its_second_host_leaves_domain_half_reverted),
 		cmocka_unit_test(test_move_does_not_leave_firmware_store_of_snapshot_behind),
 		cmocka_unit_test(test_first_disk_of_tpm_cannot_change_to_other_host_of_local_pool),
 	};
