@@ -10,7 +10,7 @@ struct cluster {
 	uint64_t now_ms;
 };
 
-/* Applies what the leader proposes. */
+/* Applies what the leader proposes. A host that it switches on does not boot. */
 static inline void step(struct cluster *c, struct manager_event event)
 {
 	const struct manager_action *actions;
@@ -21,7 +21,8 @@ static inline void step(struct cluster *c, struct manager_event event)
 	event.epoch = 1;
 	manager_step(c->leader, &c->f.m, &event, &actions, &n);
 	for (size_t i = 0; i < n; i++)
-		assert_int_equal(fixture_apply(&c->f, (Gantry__Command *)actions[i].command), 0);
+		if (actions[i].type != MANAGER_ACTION_SWITCH_ON)
+			assert_int_equal(fixture_apply(&c->f, (Gantry__Command *)actions[i].command), 0);
 }
 
 static inline void pass_seconds(struct cluster *c, unsigned seconds)

@@ -246,6 +246,7 @@ unit_tests = {
   'clusterd/manager/test_degraded_hosts': [dep_scenarios],
   'clusterd/manager/test_explain_balance': [dep_scenarios],
   'clusterd/manager/test_live_update_control': [dep_scenarios],
+  'clusterd/manager/test_maintenance': [dep_scenarios],
   'clusterd/manager/test_roll': [dep_scenarios],
   'clusterd/manager/test_selftest': [dep_scenarios],
   'clusterd/member/test_node': [dep_clusterd_core],

@@ -485,6 +485,8 @@ static void start_domain_elsewhere(struct manager *mgr, const struct model *m, c
 		propose_clearing_next_host(mgr, d);
 		return;
 	}
+	if (!h)
+		manager__wake_any_host_for_domain(mgr, m, d);
 	if (!h || !manager__may_propose(mgr, "retry elsewhere", d->spec->uuid, d->generation))
 		return;
 	snprintf(text, sizeof(text), "%s is not back in time, or is cordoned: the domain starts on another host",

@@ -22,6 +22,7 @@
 #define SAVES_AT_ONCE 4		/* they share a disk */
 #define DESTROY_MS 30000	/* for a QEMU that was destroyed */
 #define DEGRADED_HOME_MS 300000 /* how long domains wait for a host that is degraded at its return */
+#define STARTING_HOST_MS 120000 /* how long domains wait for the agent of their only destination */
 #define STOP(x) GANTRY__HOST_STOP__HOST_STOP_##x
 
 /* ---- destinations ------------------------------------------------------------------ */
@@ -153,7 +154,7 @@ static bool is_group_busy(struct manager *mgr, const struct model *m, const Gant
 {
 	_cleanup_free_ const Gantry__Domain **group = planner_affinity_group(manager__get_planner(mgr, m), d);
 
-	for (size_t i = 1; group[i] && !model_host(m, d->host)->mode_until_boot; i++)
+	for (size_t i = 1; group[i] && !model_is_host_going_down(model_host(m, d->host)); i++)
 		if (is_domain_busy(m, group[i]))
 			return true;
 	return false;
@@ -357,7 +358,8 @@ static void escalate_overdue_save_or_stop(struct manager *mgr, const struct mode
 	if (manager__is_drain_evicting(m, d) && model_str_equal(d->stop_how, "shutdown") &&
 	    drain_waited_ms(mgr, d, "drain-stop") >= shutdown_ms)
 		manager__evict_domain(mgr, d, d->evicted, NULL, false);
-	if (d->state != DOM(STOPPING) || !d->ended_by_host)
+	/* A user's shutdown may take its time, unless the host cannot wait. */
+	if (d->state != DOM(STOPPING) || !(d->ended_by_host || (h->drain->going_down && model_str_empty(d->evicted))))
 		return;
 	if (model_str_equal(d->stop_how, "shutdown") && drain_waited_ms(mgr, d, "drain-stop") >= shutdown_ms)
 		propose_domain_stop(mgr, d, "destroy", "it does not shut down in time");
@@ -404,11 +406,51 @@ static void stop_domains_left_after_drain(struct manager *mgr, const struct mode
 
 /* ---- one host ------------------------------------------------------------------------- */
 
+static bool may_drain_wait_for_hosts(const Gantry__Host *h)
+{
+	return !model_is_host_going_down(h) && !h->drain->no_move;
+}
+
+/* Returns whether the agent of a host that could take the domain is starting, and has not taken too long. */
+static bool is_destination_starting(struct manager *mgr, const struct model *m, const Gantry__HostDrain *drain,
+				    const Gantry__Domain *d)
+{
+	for (size_t i = 0; i < m->state->n_hosts; i++) {
+		const Gantry__Host *to = m->state->hosts[i];
+
+		if (to->state == HOST(ONLINE) && !model_is_host_cordoned(to) &&
+		    (!to->agent_connected || host_qemu_is_being_probed(to)) &&
+		    (!*drain->destination || model_str_equal(drain->destination, to->name)) &&
+		    manager__would_fit_once_ready(mgr, m, d, to))
+			return drain_waited_ms(mgr, d, "drain-destination") < STARTING_HOST_MS;
+	}
+	return false;
+}
+
+/* Returns whether a domain that has no destination will have one soon. Wakes a host for it if necessary. */
+static bool await_destination(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+{
+	bool waits = false, waking = false;
+
+	MODEL_EACH_ON (i, m, h->name) {
+		const Gantry__Domain *d = m->state->domains[i];
+
+		if (!manager__can_request_migration(m, d) || !should_migrate_on_drain(m, h->drain, d) ||
+		    d->spec->nomigrate || d->spec->n_held)
+			continue;
+		if (is_destination_starting(mgr, m, h->drain, d))
+			waits = true;
+		else if (!waking && !*h->drain->destination)
+			waking = manager__wake_any_host_for_domain(mgr, m, d);
+	}
+	return waits || waking;
+}
+
 /* Returns a missing host. Its domains may need the capacity, or it may return and take domains, so no guest is ended
  * before that is known, unless the drained host must go down in any case. */
 static const Gantry__Host *find_offline_host(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
-	for (size_t i = 0; i < m->state->n_hosts && !h->mode_until_boot && !h->drain->no_move; i++) {
+	for (size_t i = 0; i < m->state->n_hosts && may_drain_wait_for_hosts(h); i++) {
 		const Gantry__Host *other = m->state->hosts[i];
 
 		if (manager__is_down_for_maintenance(m, other))
@@ -461,7 +503,7 @@ static void drain_host(struct manager *mgr, const struct model *m, const Gantry_
 	other = find_offline_host(mgr, m, h);
 	if (other)
 		report_drain_waiting(mgr, h, other);
-	else
+	else if (!may_drain_wait_for_hosts(h) || !await_destination(mgr, m, h))
 		stop_domains_left_after_drain(mgr, m, h);
 }
 

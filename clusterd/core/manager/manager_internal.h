@@ -138,6 +138,11 @@ void manager__on_fence_result(struct manager *mgr, const struct model *m, const 
 /* ---- manager_power.c */
 /* Decides which hosts to switch on or off. loads: new loads have arrived. Hosts are switched off only then. */
 void manager__decide_host_power(struct manager *mgr, const struct model *m, bool loads);
+/* Returns whether the host could take the domain if it were on, its agent connected and its QEMU probed. */
+bool manager__would_fit_once_ready(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+				   const Gantry__Host *h);
+/* Wakes a host on which the domain would fit, unless one is waking already. Returns false if there is none. */
+bool manager__wake_any_host_for_domain(struct manager *mgr, const struct model *m, const Gantry__Domain *d);
 /* Handles a host that is asleep but still online. */
 void manager__put_host_in_standby(struct manager *mgr, const struct model *m, const Gantry__Host *h);
 /* Switches a sleeping host on if it is needed, and handles the result. */

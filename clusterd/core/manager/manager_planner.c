@@ -72,7 +72,7 @@ static bool waits_for_disk_restore(const struct model *m, const Gantry__Domain *
 	const Gantry__Host *h = model_host(m, d->host);
 
 	return model__find_restoring_disk(m, d->spec) &&
-	       !(h && (h->mode_until_boot || (h->drain && h->drain->no_move)));
+	       !(h && (model_is_host_going_down(h) || (h->drain && h->drain->no_move)));
 }
 
 bool manager__can_request_migration(const struct model *m, const Gantry__Domain *d)

@@ -212,28 +212,35 @@ static bool are_all_hosts_cpu_busy(const struct manager *mgr, const struct model
 	return true;
 }
 
+bool manager__would_fit_once_ready(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+				   const Gantry__Host *h)
+{
+	const Gantry__SavedImage *image = *d->host ? NULL : model_saved_image_of_domain(m, d);
+	Gantry__Host scratch, ready = *placement_host_as_powered_on(h, &scratch);
+	struct buf why = {0};
+	char text[256];
+
+	ready.agent_connected = true;
+	const bool fits = !placement_domain_blocker(m, &ready, d->spec, text, sizeof(text)) &&
+			  !(image && placement_saved_image_blocker(m, image, &ready, text, sizeof(text))) &&
+			  !planner_rule_forbids_host(manager__get_planner(mgr, m), d, h, &why);
+	buf_free(&why);
+	return fits;
+}
+
 /* Returns a domain that finds no capacity and would fit on this host. */
 static const Gantry__Domain *find_domain_needing_host(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
-	Gantry__Host scratch;
-	const Gantry__Host *awake = placement_host_as_powered_on(h, &scratch);
-
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
 		const Gantry__Task *task = model_domain_task(m, d);
-		struct buf why = {0};
-		char text[256];
-		bool fits;
 
 		if (d->state != DOM(WAITING) || !model_domain_needs_placement(d) ||
 		    manager__get_pending_decision(mgr, "no-capacity", d->spec->uuid)->state != d->generation ||
 		    (model_task_starts_domain(task) && *task->destination &&
 		     !model_str_equal(task->destination, h->name)))
 			continue;
-		fits = !placement_domain_blocker(m, awake, d->spec, text, sizeof(text)) &&
-		       !planner_rule_forbids_host(manager__get_planner(mgr, m), d, h, &why);
-		buf_free(&why);
-		if (fits)
+		if (manager__would_fit_once_ready(mgr, m, d, h))
 			return d;
 	}
 	return NULL;
@@ -244,18 +251,29 @@ static void propose_wake_host(struct manager *mgr, const Gantry__Host *h, const 
 	propose_host_standby_change(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ACTIVE, false, why);
 }
 
-/* Wakes the host if a domain needs it. Returns whether one does. */
-static bool wake_host_for_domain(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+static void wake_host_for_domain(struct manager *mgr, const Gantry__Host *h, const Gantry__Domain *d)
 {
-	const Gantry__Domain *d = find_domain_needing_host(mgr, m, h);
 	char why[LIMIT_NAME_CHARS + 32];
 
-	if (!d)
-		return false;
 	snprintf(why, sizeof(why), "no host has capacity for %s", d->spec->name);
 	if (!h->waking)
 		propose_wake_host(mgr, h, why);
-	return true;
+}
+
+bool manager__wake_any_host_for_domain(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+{
+	const Gantry__Host *chosen = NULL;
+
+	for (size_t i = 0; i < mgr->n_watched && !manager__is_ha_disarmed(m); i++) {
+		const Gantry__Host *h = mgr->watched[i];
+
+		if (model_is_host_in_standby(h) && (!chosen || h->waking) &&
+		    manager__would_fit_once_ready(mgr, m, d, h))
+			chosen = h;
+	}
+	if (chosen)
+		wake_host_for_domain(mgr, chosen, d);
+	return chosen != NULL;
 }
 
 /* Wakes one host if the others do not suffice. The next step checks again. */
@@ -309,10 +327,15 @@ static void decide_host_power_on(struct manager *mgr, const struct model *m, boo
 		return;
 	/* Hosts that are already starting come first, because they may suffice. */
 	for (int on = 1; on >= 0; on--)
-		for (size_t i = 0; i < mgr->n_watched; i++)
-			if (model_is_host_in_standby(hosts[i]) && hosts[i]->waking == on &&
-			    wake_host_for_domain(mgr, m, hosts[i]))
+		for (size_t i = 0; i < mgr->n_watched; i++) {
+			const bool candidate = model_is_host_in_standby(hosts[i]) && hosts[i]->waking == on;
+			const Gantry__Domain *d = candidate ? find_domain_needing_host(mgr, m, hosts[i]) : NULL;
+
+			if (d) {
+				wake_host_for_domain(mgr, hosts[i], d);
 				return;
+			}
+		}
 	if (!waking)
 		wake_one_host_if_needed(mgr, m, loads);
 }

@@ -10,6 +10,7 @@
 #include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/hosts/host_qemu.h"
+#include "clusterd/core/model/volumes/model_import.h"
 #include "clusterd/core/sched/sched.h"
 
 #define STEP(x) GANTRY__ROLL_STEP__ROLL_STEP_##x
@@ -111,9 +112,14 @@ static bool are_hosts_needed_for_quorum(const struct manager *mgr, const struct 
 
 static bool have_domains_migrated_back(const struct model *m, const Gantry__Host *h)
 {
-	MODEL_EACH (i, m, MODEL_SET_LEADER)
-		if (model_str_equal(m->state->domains[i]->home, h->name))
+	MODEL_EACH (i, m, MODEL_SET_LEADER) {
+		const Gantry__Domain *d = m->state->domains[i];
+
+		/* A guest on another host may ignore its shutdown for ever, and would not migrate anyway. */
+		if (model_str_equal(d->home, h->name) &&
+		    (d->goal != GOAL(STOPPED) || model_str_equal(d->host, h->name)))
 			return false;
+	}
 	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS)
 		if (m->state->tasks[i]->state == TASK(RUNNING) && m->state->tasks[i]->kind == KIND(MIGRATE) &&
 		    model_str_equal(m->state->tasks[i]->destination, h->name))
@@ -163,6 +169,31 @@ static bool has_stuck_shutdown(struct manager *mgr, const struct model *m, const
 	return false;
 }
 
+static bool have_scripts_succeeded(const Gantry__Roll *roll, const Gantry__Host *h)
+{
+	return pb_strings_contain(roll->worked, roll->n_worked, h->name);
+}
+
+/* Returns whether somebody else has changed the host's mode, or has sent a domain to it. */
+static bool is_host_in_other_use(const struct model *m, const Gantry__Host *h, struct buf *why)
+{
+	const Gantry__Roll *roll = m->state->roll;
+	const bool reboot_is_next = roll->reboot && ((roll->step == STEP(WORK) && have_scripts_succeeded(roll, h)) ||
+						     model_rolling_maint_is_rebooting(m, h));
+
+	if (h->mode == MODE(ACTIVE))
+		buf_printf(why, "the maintenance of %s was ended manually", h->name);
+	else if (model_is_host_in_standby(h))
+		buf_printf(why, "%s is %s: wake it first ('clusterctl host return %s')", h->name,
+			   model_host_mode_string(h), h->name);
+	else if (!model_is_host_held_by_roll(h))
+		buf_printf(why, "%s is %s for another reason, and would accept domains again after its turn", h->name,
+			   model_host_mode_string(h));
+	else if (reboot_is_next && !model_is_host_drained(m, h))
+		buf_printf(why, "%s is not empty any more, and has to be drained again before its reboot", h->name);
+	return why->len;
+}
+
 static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, const Gantry__Host *h, struct buf *why)
 {
 	Gantry__RollStep step = m->state->roll->step;
@@ -179,11 +210,8 @@ static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, c
 		return is_live_update_blocked(mgr, m, h, why);
 	if (step <= STEP(REBOOT) && has_diskless_user(m, h, why))
 		return true;
-	if ((step == STEP(DRAIN) && h->mode != MODE(DRAINING) && h->mode != MODE(MAINTENANCE)) ||
-	    (step > STEP(DRAIN) && step < STEP(RETURN) && h->mode != MODE(MAINTENANCE))) {
-		buf_printf(why, "the maintenance of %s was ended manually", h->name);
+	if (step < STEP(RETURN) && is_host_in_other_use(m, h, why))
 		return true;
-	}
 	if ((step == STEP(DRAIN) || step == STEP(WORK) || step == STEP(RETURN)) && is_host_lost(h)) {
 		buf_printf(why, "%s is %s", h->name, model_host_state_string(h->state));
 		return true;
@@ -318,8 +346,7 @@ static size_t next_maintenance_batch_size(const struct model *m, struct buf *ret
 
 /* ---- the steps -------------------------------------------------------------------------------- */
 
-/* Returns the next step of the i-th host in hand; NONE: the present one is not complete. The administrator's steps end
- * when their host reports it. */
+/* Returns the next step of the i-th host in hand; NONE: the present one is not complete. */
 static Gantry__RollStep next_host_maintenance_step(const struct manager *mgr, const struct model *m, size_t i)
 {
 	const Gantry__Host *h = model_rolling_maint_host(m, i);
@@ -327,6 +354,12 @@ static Gantry__RollStep next_host_maintenance_step(const struct manager *mgr, co
 	switch (m->state->roll->step) {
 	case STEP(DRAIN):
 		return h->mode == MODE(MAINTENANCE) ? STEP(WORK) : STEP(NONE);
+	case STEP(WORK):
+		if (!have_scripts_succeeded(m->state->roll, h))
+			return STEP(NONE);
+		if (!m->state->roll->reboot)
+			return STEP(HEALTH);
+		return model_is_host_copying_images(m, h->name) ? STEP(NONE) : STEP(REBOOT);
 	case STEP(REBOOT):
 		return h->state == HOST(ONLINE) && model_rolling_maint_host_rebooted(m, i) ? STEP(HEALTH) : STEP(NONE);
 	case STEP(HEALTH):
@@ -376,8 +409,10 @@ static const char *rolling_maint_transition_text(Gantry__RollStep step)
 		return "its domains have migrated back";
 	case STEP(WORK):
 		return "the administrator's steps run";
+	case STEP(REBOOT):
+		return "it reboots";
 	case STEP(HEALTH):
-		return "it has booted";
+		return "its health is checked";
 	case STEP(UPDATE):
 		return "its domains get the installed QEMU";
 	default:

@@ -83,8 +83,7 @@ static void cancel_host_drain_tasks(struct model_apply *a, const Gantry__Host *h
 		Gantry__Task *task = a->s->tasks[i];
 		const Gantry__SavedImage *image;
 
-		if (task->state != TASK(RUNNING) || !model_str_equal(task->source, h->name) ||
-		    task->id < h->drain->first_task_id)
+		if (task->state != TASK(RUNNING) || !model_str_equal(task->source, h->name))
 			continue;
 		image = task->kind == KIND(SAVE) ? model_saved_image_by_name(a->m, task->volume) : NULL;
 		if (task->kind == KIND(MIGRATE) && task->drain && !task->committed)
@@ -109,6 +108,8 @@ static void cordon_host(struct model_apply *a, Gantry__Host *h, const Gantry__Cm
 {
 	bool was = h->mode != MODE(ACTIVE);
 
+	if (h->mode == MODE(MAINTENANCE) && model_is_host_held_by_roll(h) && !c->until_boot)
+		h->drain->by_roll = false;
 	/* A permanent cordon is not replaced by one that ends with the next boot; and a host in maintenance is cordoned
 	 * already. */
 	if (h->mode == MODE(MAINTENANCE) || (was && (c->until_boot || (!h->mode_until_boot && !h->drain))))
@@ -214,9 +215,10 @@ static void cancel_queued_migrations_to_host(struct model_apply *a, const Gantry
 
 static int begin_host_drain(struct model_apply *a, Gantry__Host *h, const Gantry__CmdHostMode *c)
 {
+	const bool by_roll = a->cmd->body_case != GANTRY__COMMAND__BODY_HOST_MODE, held = model_is_host_held_by_roll(h);
+	const bool empty = h->mode == MODE(MAINTENANCE) && model_is_host_drained(a->m, h);
 	/* A host that is shutting down cannot be stopped, and a roll is paused by the leader. */
-	bool refusable = !c->until_boot && a->cmd->body_case == GANTRY__COMMAND__BODY_HOST_MODE;
-	_cleanup_free_ char *needed = refusable ? model_describe_diskless_user(a->m, h->name) : NULL;
+	_cleanup_free_ char *needed = c->until_boot || by_roll ? NULL : model_describe_diskless_user(a->m, h->name);
 	int rc = check_host_drain(a, h, c->drain);
 	uint32_t vcpus;
 	uint64_t memory;
@@ -225,18 +227,23 @@ static int begin_host_drain(struct model_apply *a, Gantry__Host *h, const Gantry
 		return rc;
 	if (needed)
 		return model__refuse(a, STATUS(CONSTRAINT), "host '%s' cannot be drained: %s", h->name, needed);
+	/* The reboot that the roll or its scripts have asked for. */
+	if (empty && held && c->until_boot)
+		return 0;
 	/* An administrator's maintenance continues after reboots. */
-	if (h->mode != MODE(ACTIVE))
-		h->mode_until_boot = h->mode_until_boot && c->until_boot;
-	else
-		h->mode_until_boot = c->until_boot;
+	h->mode_until_boot =
+		c->until_boot && (h->mode == MODE(ACTIVE) || h->mode_until_boot || (held && h->mode == MODE(DRAINING)));
 	if (*c->reason || h->mode == MODE(ACTIVE))
 		pb_set_string(&h->mode_reason, c->reason);
-	if (h->mode == MODE(MAINTENANCE))
+	if (empty && h->drain)
+		h->drain->by_roll = by_roll;
+	if (empty)
 		return 0;
 	if (h->drain)
 		gantry__host_drain__free_unpacked(h->drain, NULL);
 	h->drain = c->drain ? pb_clone(c->drain) : PB_NEW(Gantry__HostDrain, gantry__host_drain__init);
+	h->drain->by_roll = by_roll;
+	h->drain->going_down = c->until_boot;
 	model__host_allocation(a->m, h->name, GANTRY__HUGE_PAGES__HUGE_PAGES_NONE, &memory, &vcpus, &h->drain->domains);
 	h->drain->first_task_id = a->s->next_task_id;
 	model__cancel_host_autostarts(a, h);
@@ -385,6 +392,8 @@ void model__on_host_booted(struct model_apply *a, Gantry__Host *h, const char *b
 	if (model_str_empty(boot))
 		return;
 	pb_set_string(&h->boot, boot);
+	if (again && h->drain)
+		h->drain->going_down = false;
 	if (again && (h->mode_until_boot || model_is_host_in_standby(h)))
 		set_host_mode_active(a, h, "it has rebooted", false);
 }

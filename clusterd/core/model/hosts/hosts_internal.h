@@ -55,6 +55,16 @@ static inline bool model_is_host_cordoned(const Gantry__Host *h)
 {
 	return h->mode != GANTRY__HOST_MODE__HOST_MODE_ACTIVE && !MUTANT(cordon_forgotten);
 }
+/* Returns whether a rolling maintenance has set the host's mode, and nobody else since. */
+static inline bool model_is_host_held_by_roll(const Gantry__Host *h)
+{
+	return h->drain && h->drain->by_roll;
+}
+/* Returns whether the host is about to boot, so that its domains cannot wait for anything. */
+static inline bool model_is_host_going_down(const Gantry__Host *h)
+{
+	return h->mode_until_boot || (h->drain && h->drain->going_down);
+}
 /* Returns whether the host is off to save power, or on its way there or back. */
 static inline bool model_is_host_in_standby(const Gantry__Host *h)
 {

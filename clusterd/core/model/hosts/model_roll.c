@@ -10,7 +10,10 @@
  *   WORK --> HEALTH --> UPDATE --> WORK of the next hosts ... DONE
  *
  * Hosts in hand take each step together. If the roll is paused while they are being drained, they become active again,
- * so that guests have all of the capacity. Later they are empty and remain in maintenance. */
+ * so that guests have all of the capacity. Later they are empty and remain in maintenance.
+ *
+ * Only the leader begins REBOOT, after its checks; that also holds after a pause. The roll only ends modes that it has
+ * set (HostDrain.by_roll). It pauses at a host that has another one, and `resume` takes that host over. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -104,13 +107,18 @@ static void clear_host_name_list(char ***names, size_t *n)
 		free((*names)[--*n]);
 }
 
-static void begin_host_maintenance_step(struct model_apply *a, Gantry__RollStep step, const Gantry__Host *h)
+static void drain_host_for_roll(struct model_apply *a, const Gantry__Host *h)
 {
 	const Gantry__Roll *roll = a->s->roll;
 
-	if (step == STEP(DRAIN))
-		set_rolling_maint_host_mode(a, h, MODE(DRAINING), *roll->reason ? roll->reason : "rolling maintenance");
-	if (step == STEP(RETURN))
+	set_rolling_maint_host_mode(a, h, MODE(DRAINING), *roll->reason ? roll->reason : "rolling maintenance");
+}
+
+static void begin_host_maintenance_step(struct model_apply *a, Gantry__RollStep step, const Gantry__Host *h)
+{
+	if (step == STEP(DRAIN) && h->mode == MODE(ACTIVE))
+		drain_host_for_roll(a, h);
+	if (step == STEP(RETURN) && model_is_host_held_by_roll(h))
 		set_rolling_maint_host_mode(a, h, MODE(ACTIVE), "it is maintained");
 }
 
@@ -191,16 +199,6 @@ int model__roll_step(struct model_apply *a, const Gantry__CmdRollStep *c)
 	return 0;
 }
 
-static bool is_maintenance_batch_work_done(const struct model *m)
-{
-	for (size_t i = 0; i < derived_maintenance_batch_size(m->state->roll); i++)
-		if (model_rolling_maint_host(m, i) &&
-		    !pb_strings_contain(m->state->roll->worked, m->state->roll->n_worked,
-					model_rolling_maint_host(m, i)->name))
-			return false;
-	return true;
-}
-
 int model__roll_report(struct model_apply *a, const Gantry__CmdRollReport *c)
 {
 	Gantry__Roll *roll = a->s->roll;
@@ -222,8 +220,6 @@ int model__roll_report(struct model_apply *a, const Gantry__CmdRollReport *c)
 	}
 	model__log_event(a, INFO, "host", c->host, "host-maintained", "%s", c->text);
 	pb_string_append(&roll->worked, &roll->n_worked, c->host);
-	if (is_maintenance_batch_work_done(a->m))
-		enter_rolling_maintenance_step(a, roll->reboot ? STEP(REBOOT) : STEP(HEALTH));
 	return 0;
 }
 
@@ -325,7 +321,7 @@ static void cancel_maintenance_batch_drain(struct model_apply *a, const char *re
 	for (size_t i = 0; a->s->roll->step == STEP(DRAIN) && i < derived_maintenance_batch_size(a->s->roll); i++) {
 		const Gantry__Host *h = model_rolling_maint_host(a->m, i);
 
-		if (h && h->mode != MODE(ACTIVE))
+		if (h && model_is_host_held_by_roll(h))
 			set_rolling_maint_host_mode(a, h, MODE(ACTIVE), reason);
 	}
 }
@@ -345,26 +341,36 @@ static void pause_rolling_maintenance(struct model_apply *a, const char *reason)
 			 model_rolling_maint_host_names(roll, names, sizeof(names)), roll->why_paused);
 }
 
-/* Returns whether any host in hand is in maintenance; ret_all: whether all are. */
-static bool is_any_batch_host_in_maintenance(const struct model *m, bool *ret_all)
+static bool is_any_batch_host_in_maintenance(const struct model *m)
 {
-	bool any = false;
+	for (size_t i = 0; i < derived_maintenance_batch_size(m->state->roll); i++)
+		if (model_rolling_maint_host(m, i) && model_rolling_maint_host(m, i)->mode == MODE(MAINTENANCE))
+			return true;
+	return false;
+}
 
-	*ret_all = true;
-	for (size_t i = 0; i < derived_maintenance_batch_size(m->state->roll); i++) {
-		const Gantry__Host *h = model_rolling_maint_host(m, i);
+/* Takes the hosts in hand over, whatever has happened to them during the pause. Returns the step to continue with. */
+static Gantry__RollStep take_over_maintenance_batch(struct model_apply *a)
+{
+	Gantry__RollStep step = a->s->roll->step;
 
-		any = any || (h && h->mode == MODE(MAINTENANCE));
-		*ret_all = *ret_all && h && h->mode == MODE(MAINTENANCE);
+	for (size_t i = 0; i < derived_maintenance_batch_size(a->s->roll); i++) {
+		const Gantry__Host *h = model_rolling_maint_host(a->m, i);
+
+		if (h && !model_is_host_in_standby(h) && !(h->mode == MODE(DRAINING) && h->drain->going_down))
+			drain_host_for_roll(a, h);
+		if (!h || h->mode != MODE(MAINTENANCE))
+			step = STEP(DRAIN);
+		else if (step == STEP(REBOOT) && !model_rolling_maint_host_rebooted(a->m, i))
+			step = STEP(WORK);
 	}
-	return any;
+	return step;
 }
 
 static void resume_rolling_maintenance(struct model_apply *a)
 {
 	Gantry__Roll *roll = a->s->roll;
 	char names[ROLL_NAMES_MAX];
-	bool all;
 
 	if (!roll->paused)
 		return;
@@ -375,22 +381,22 @@ static void resume_rolling_maintenance(struct model_apply *a)
 			 model_rolling_maint_host_names(roll, names, sizeof(names)));
 	if (roll->step == STEP(RETURN))
 		return;
-	/* The hosts may have been used meanwhile. Steps that are still running continue. */
-	is_any_batch_host_in_maintenance(a->m, &all);
-	if (!all && !roll->live_update)
-		enter_rolling_maintenance_step(a, STEP(DRAIN));
-	else if (roll->step != STEP(WORK) || roll->n_failed)
-		enter_rolling_maintenance_step(a, roll->step);
+	const Gantry__RollStep step = roll->live_update ? roll->step : take_over_maintenance_batch(a);
+
+	/* Scripts that are still running continue. */
+	if (step != roll->step || step != STEP(WORK) || roll->n_failed ||
+	    roll->n_worked >= derived_maintenance_batch_size(roll))
+		enter_rolling_maintenance_step(a, step);
 }
 
 static void abort_rolling_maintenance(struct model_apply *a, const char *reason)
 {
 	Gantry__Roll *roll = a->s->roll;
 	char names[ROLL_NAMES_MAX];
-	bool all, left;
+	bool left;
 
 	cancel_maintenance_batch_drain(a, "rolling maintenance was aborted");
-	left = is_any_batch_host_in_maintenance(a->m, &all);
+	left = is_any_batch_host_in_maintenance(a->m);
 	model_rolling_maint_host_names(roll, names, sizeof(names));
 	roll->step = STEP(ABORTED);
 	roll->paused = false;
@@ -441,7 +447,8 @@ Gantry__MaintenanceGoal *model__build_host_maintenance_goal(const struct model *
 				      : !model_rolling_maint_is_rebooting(m, model_host(m, host))))
 		return NULL;
 	/* The leader's pause would come too late. */
-	if (roll->step == STEP(REBOOT) && sync_replica_find_served_volume(m->state, host))
+	if (roll->step == STEP(REBOOT) &&
+	    (sync_replica_find_served_volume(m->state, host) || !model_is_host_drained(m, model_host(m, host))))
 		return NULL;
 	goal = PB_NEW(Gantry__MaintenanceGoal, gantry__maintenance_goal__init);
 	goal->id = roll->step_index;

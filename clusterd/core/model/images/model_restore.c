@@ -124,6 +124,8 @@ void model__resume_saved_domain(struct model_apply *a, Gantry__Domain *d, Gantry
 	/* The previous host; another one only if that cannot read the image any more. */
 	begin_saved_image_restore(a, d, image,
 				  placement_saved_image_blocker(a->m, image, h, text, sizeof(text)) ? "" : h->name);
+	if (image->host_stops && image->stays_paused)
+		d->goal = GOAL(PAUSED);
 }
 
 /* Finds the image's domain, or creates it from the specification in the image's header. */

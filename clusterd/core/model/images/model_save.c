@@ -165,7 +165,7 @@ int model__domain_save(struct model_apply *a, const Gantry__CmdDomainSave *c)
 	}
 	image->domain_stays = c->stays;
 	image->host_stops = c->host_stops && !c->stays;
-	image->stays_paused = c->stays && c->stays_paused;
+	image->stays_paused = c->stays ? c->stays_paused : c->host_stops && d->goal == GOAL(PAUSED);
 	image->disks_safe = !derived_first_writable_disk(d->spec);
 	model__task_preempt(a, d);
 	task = model__task_new(a, KIND(SAVE), d);

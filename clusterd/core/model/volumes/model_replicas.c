@@ -963,7 +963,7 @@ static const char *replica_move_blocker(const struct model *m, const Gantry__Vol
 		return "the replica on the domain's host has failed";
 	if (volume_has_replica_on_host(v, h->name) && *sync_replica_set(v)->secondary->fault)
 		return "its replica there has failed";
-	if (from && from->mode_until_boot)
+	if (from && model_is_host_going_down(from))
 		return "the domain's host is going down and cannot wait for it";
 	return volume_has_replica_on_host(v, h->name) ? NULL : replica_no_space_reason(m, v, h);
 }

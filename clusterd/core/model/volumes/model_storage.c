@@ -270,8 +270,11 @@ int model__volume_check_no_copy_or_overlay(struct model_apply *a, const Gantry__
 {
 	const Gantry__Volume *copy = find_running_volume_copy(a->m, v->pool, v->name);
 
-	if (!copy && !v->move_task)
-		return model__volume_check_unreserved(a, v) ?: check_volume_not_in_pending_edit(a, v) ?: volume_check_no_overlays(a, v);
+	if (!copy && !v->move_task) {
+		int rc = model__volume_check_unreserved(a, v) ?: check_volume_not_in_pending_edit(a, v);
+
+		return rc ?: volume_check_no_overlays(a, v);
+	}
 	return model__refuse(a, STATUS(RETRY),
 			     "volume '%s/%s' is being %s by task %llu: wait for it ('clusterctl task watch %llu')",
 			     v->pool, v->name, v->move_task ? "moved" : "copied",

@@ -791,9 +791,10 @@ static void test_roll_does_not_reboot_host_that_has_begun_to_serve_a_diskless_do
 	fixture_ok(&f, "{'roll_start': {'hosts': ['hostB'], 'reboot': true}}");
 	lead(&f, 2);
 	lead(&f, 2);
-	reports(&f, "hostA", FAILS);
 	fixture_okf(&f, "{'roll_report': {'host': 'hostB', 'step_index': %llu, 'ok': true}}",
 		    (unsigned long long)f.m.state->roll->step_index);
+	lead(&f, 2);
+	reports(&f, "hostA", FAILS);
 	assert_int_equal(f.m.state->roll->step, GANTRY__ROLL_STEP__ROLL_STEP_REBOOT);
 	assert_null(model__build_host_maintenance_goal(&f.m, "hostB"));
 	lead(&f, 2);

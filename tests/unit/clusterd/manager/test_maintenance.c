@@ -1,0 +1,461 @@
+/* Drains and rolling maintenance, while administrators, guests and other hosts do something else. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "clusterd/core/model/hosts/hosts_internal.h"
+#include "tests/unit/leader_fixture.h"
+
+#define STEP(x) GANTRY__ROLL_STEP__ROLL_STEP_##x
+#define SET_MODE(host, mode, more) "{'host_mode': {'host': '" host "', 'mode': '" mode "'" more "}}"
+#define UNTIL_BOOT ", 'until_boot': true"
+#define NOMIGRATE ", 'nomigrate': true"
+#define REBOOT_B "{'roll_start': {'hosts': ['hostB'], 'reboot': true}}"
+#define RESUME "{'roll_control': {'verb': 'resume'}}"
+#define SHUT_DOWN_VM1 "{'domain_goal': {'domain': 'vm1', 'goal': 'stopped', 'how': 'shutdown'}}"
+#define FORCE_VM1_TO_B "{'migrate_start': {'domain': 'vm1', 'destination': 'hostB', 'options': {'to_cordoned': true}}}"
+
+static int setup_voters(void **state)
+{
+	setup(state);
+	Gantry__ClusterModel *s = ((struct cluster *)*state)->f.m.state;
+
+	free(s->voters);
+	s->voters = mem_dup((uint32_t[]){1, 2, 3}, 3 * sizeof(uint32_t));
+	s->n_voters = 3;
+	for (size_t i = 0; i < s->n_hosts; i++)
+		pb_set_string(&s->hosts[i]->boot, "first");
+	return 0;
+}
+
+static Gantry__Host *host(struct cluster *c, const char *name)
+{
+	return model_host(&c->f.m, name);
+}
+
+static Gantry__Domain *domain(struct cluster *c, const char *name)
+{
+	return model_domain(&c->f.m, name);
+}
+
+static const Gantry__Roll *roll(struct cluster *c)
+{
+	return c->f.m.state->roll;
+}
+
+static Gantry__TaskKind task_kind(struct cluster *c, const char *name)
+{
+	const Gantry__Task *task = model_domain_task(&c->f.m, domain(c, name));
+
+	return task ? task->kind : 0;
+}
+
+static void lose_host_c(struct cluster *c)
+{
+	static const uint32_t rest[] = {1, 2};
+
+	step(c, (struct manager_event){.type = MANAGER_EVENT_MEMBERS,
+				       .u.members = {.members = rest, .n_members = 2, .synced = rest, .n_synced = 2}});
+	pass_seconds(c, 2);
+}
+
+static void report_domain(struct cluster *c, const char *name, const char *state)
+{
+	const Gantry__Domain *d = domain(c, name);
+
+	fixture_okf(&c->f, "{'domain_report': {'uuid': '%s', 'host': '%s', 'generation': %llu, 'state': '%s'}}",
+		    d->spec->uuid, d->host, (unsigned long long)d->generation, state);
+}
+
+static void finish_migration(struct cluster *c, const char *name)
+{
+	const Gantry__Task *task = model_domain_migration(&c->f.m, domain(c, name));
+	unsigned long long id = task->id;
+
+	fixture_okf(&c->f, "{'migrate_commit': {'task_id': %llu, 'generation': %llu}}", id,
+		    (unsigned long long)task->generation);
+	fixture_okf(&c->f, "{'task_done': {'task_id': %llu}}", id);
+}
+
+static void finish_save(struct cluster *c, const char *name)
+{
+	fixture_okf(&c->f, "{'image_report': {'task_id': %llu, 'host': '%s', 'ok': true, 'size_bytes': 1}}",
+		    (unsigned long long)domain(c, name)->task_id, domain(c, name)->host);
+	report_domain(c, name, "stopped");
+}
+
+static void finish_scripts(struct cluster *c, const char *name)
+{
+	fixture_okf(&c->f, "{'roll_report': {'host': '%s', 'step_index': %llu, 'ok': true}}", name,
+		    (unsigned long long)roll(c)->step_index);
+}
+
+static bool has_reboot_goal(struct cluster *c, const char *name)
+{
+	Gantry__MaintenanceGoal *goal = model__build_host_maintenance_goal(&c->f.m, name);
+	bool reboots = goal && *goal->reboot;
+
+	free(goal);
+	return reboots;
+}
+
+static void assert_no_reboot_and_pause(struct cluster *c, const char *reason)
+{
+	for (unsigned i = 0; i < 5; i++) {
+		assert_false(has_reboot_goal(c, "hostB"));
+		pass_seconds(c, 1);
+	}
+	assert_true(roll(c)->paused);
+	assert_non_null(strstr(roll(c)->why_paused, reason));
+}
+
+static void test_resume_does_not_reboot_host_that_quorum_needs(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_ok(&c->f, REBOOT_B);
+	pass_seconds(c, 3);
+	fixture_ok(&c->f, SET_MODE("hostC", "draining", ""));
+	lose_host_c(c);
+	finish_scripts(c, "hostB");
+	fixture_ok(&c->f, RESUME);
+	assert_no_reboot_and_pause(c, "no quorum");
+}
+
+static void test_resume_does_not_repeat_reboot_of_host_that_quorum_needs(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_ok(&c->f, REBOOT_B);
+	pass_seconds(c, 3);
+	finish_scripts(c, "hostB");
+	pass_seconds(c, 1);
+	assert_true(has_reboot_goal(c, "hostB"));
+	fixture_ok(&c->f, "{'roll_control': {'verb': 'pause'}}");
+	fixture_ok(&c->f, SET_MODE("hostC", "draining", ""));
+	lose_host_c(c);
+	fixture_ok(&c->f, RESUME);
+	assert_no_reboot_and_pause(c, "no quorum");
+}
+
+static void test_roll_does_not_reboot_host_under_forced_domain(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostA", "");
+	fixture_ok(&c->f, REBOOT_B);
+	pass_seconds(c, 3);
+	fixture_ok(&c->f, FORCE_VM1_TO_B);
+	finish_migration(c, "vm1");
+	finish_scripts(c, "hostB");
+	assert_no_reboot_and_pause(c, "not empty");
+	fixture_ok(&c->f, RESUME);
+	pass_seconds(c, 1);
+	finish_migration(c, "vm1");
+	pass_seconds(c, 3);
+	finish_scripts(c, "hostB");
+	pass_seconds(c, 1);
+	assert_true(has_reboot_goal(c, "hostB"));
+	fixture_ok(&c->f, FORCE_VM1_TO_B);
+	assert_no_reboot_and_pause(c, "not empty");
+}
+
+static void test_roll_reboots_host_only_after_it_has_created_a_volume(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_ok(&c->f, "{'pool_create': {'pool': {'name': 'local', 'type': 'dir', 'target': '/srv'}}}");
+	fixture_ok(&c->f, "{'volume_create': {'volume': {'pool': 'local', 'name': 'a', 'host': 'hostB', 'size_bytes': "
+			  "1048576}}}");
+	const unsigned long long task = c->f.result->task_id;
+	fixture_ok(&c->f, REBOOT_B);
+	pass_seconds(c, 3);
+	finish_scripts(c, "hostB");
+	pass_seconds(c, 3);
+	assert_false(has_reboot_goal(c, "hostB"));
+	fixture_okf(&c->f,
+		    "{'volume_report': {'pool': 'local', 'name': 'a', 'host': 'hostB', 'task_id': %llu, 'ok': true}}",
+		    task);
+	pass_seconds(c, 1);
+	assert_true(has_reboot_goal(c, "hostB"));
+}
+
+static void test_drain_empties_host_in_maintenance_again(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostA", "");
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", ""));
+	pass_seconds(c, 1);
+	fixture_ok(&c->f, FORCE_VM1_TO_B);
+	finish_migration(c, "vm1");
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", ""));
+	pass_seconds(c, 1);
+	assert_int_equal(task_kind(c, "vm1"), KIND(MIGRATE));
+}
+
+/* The roll arrives at hostC, whose mode was set while it worked on hostA. */
+static void roll_up_to_host_c(struct cluster *c, const char *mode_command)
+{
+	fixture_ok(&c->f, "{'roll_start': {'hosts': ['hostA', 'hostC']}}");
+	pass_seconds(c, 3);
+	fixture_ok(&c->f, mode_command);
+	finish_scripts(c, "hostA");
+	pass_seconds(c, 10);
+	assert_true(roll(c)->paused);
+	assert_int_equal(roll(c)->at, 1);
+}
+
+static void test_roll_leaves_maintenance_of_administrator_alone(void **state)
+{
+	struct cluster *c = *state;
+
+	roll_up_to_host_c(c, SET_MODE("hostC", "draining", ", 'reason': 'firmware'"));
+	fixture_ok(&c->f, "{'roll_control': {'verb': 'abort'}}");
+	assert_int_equal(host(c, "hostC")->mode, MODE(MAINTENANCE));
+	assert_string_equal(host(c, "hostC")->mode_reason, "firmware");
+}
+
+static void test_roll_takes_cordoned_host_over_only_with_resume(void **state)
+{
+	struct cluster *c = *state;
+
+	roll_up_to_host_c(c, SET_MODE("hostC", "cordoned", ""));
+	assert_int_equal(host(c, "hostC")->mode, MODE(CORDONED));
+	fixture_ok(&c->f, RESUME);
+	pass_seconds(c, 3);
+	finish_scripts(c, "hostC");
+	pass_seconds(c, 5);
+	assert_int_equal(roll(c)->step, STEP(DONE));
+	assert_int_equal(host(c, "hostC")->mode, MODE(ACTIVE));
+}
+
+static void test_roll_keeps_cordon_of_host_that_it_drains(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostB", "");
+	fixture_ok(&c->f, REBOOT_B);
+	fixture_ok(&c->f, SET_MODE("hostB", "cordoned", ""));
+	pass_seconds(c, 2);
+	assert_true(roll(c)->paused);
+	assert_int_equal(host(c, "hostB")->mode, MODE(CORDONED));
+}
+
+static void test_roll_does_not_return_host_that_was_cordoned_during_its_scripts(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_ok(&c->f, "{'roll_start': {'hosts': ['hostB']}}");
+	pass_seconds(c, 3);
+	fixture_ok(&c->f, SET_MODE("hostB", "cordoned", ""));
+	finish_scripts(c, "hostB");
+	pass_seconds(c, 5);
+	assert_true(roll(c)->paused);
+	assert_int_equal(host(c, "hostB")->mode, MODE(MAINTENANCE));
+}
+
+static void test_pause_of_roll_does_not_end_drain_of_host_that_shuts_down(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostB", "");
+	fixture_ok(&c->f, REBOOT_B);
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", UNTIL_BOOT));
+	fixture_ok(&c->f, "{'roll_control': {'verb': 'pause'}}");
+	assert_int_equal(host(c, "hostB")->mode, MODE(DRAINING));
+	assert_true(host(c, "hostB")->mode_until_boot);
+}
+
+/* hostA is the only destination of vm1. */
+static void drain_host_b(struct cluster *c)
+{
+	fixture_ok(&c->f, SET_MODE("hostC", "cordoned", ""));
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", ""));
+	pass_seconds(c, 20);
+}
+
+static void set_probing(struct cluster *c, const char *name, bool probing)
+{
+	host(c, name)->probing = probing;
+	model__index_layout_changed(&c->f.m);
+}
+
+static void test_drain_waits_for_destination_that_probes_qemu(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostB", "");
+	set_probing(c, "hostA", true);
+	drain_host_b(c);
+	assert_int_equal(task_kind(c, "vm1"), 0);
+	set_probing(c, "hostA", false);
+	pass_seconds(c, 1);
+	assert_int_equal(task_kind(c, "vm1"), KIND(MIGRATE));
+}
+
+static void test_drain_waits_two_minutes_for_agent_of_destination(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostB", "");
+	host(c, "hostA")->agent_connected = false;
+	model__index_layout_changed(&c->f.m);
+	drain_host_b(c);
+	assert_int_equal(task_kind(c, "vm1"), 0);
+	pass_seconds(c, 105);
+	assert_int_equal(task_kind(c, "vm1"), KIND(SAVE));
+}
+
+static void test_drain_does_not_wait_for_domain_that_never_migrates(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostB", NOMIGRATE);
+	set_probing(c, "hostA", true);
+	drain_host_b(c);
+	assert_int_equal(task_kind(c, "vm1"), KIND(SAVE));
+}
+
+/* vm1 runs on hostB, and only the sleeping hostD has capacity for it. */
+static void fill_hosts_beside_sleeping_worker(struct cluster *c)
+{
+	fixture_running_domain(&c->f, 1, 6, "hostB", "");
+	fixture_running_domain(&c->f, 2, 6, "hostA", "");
+	fixture_running_domain(&c->f, 3, 6, "hostC", "");
+	fixture_ok(&c->f,
+		   "{'host_add': {'host': {'node_id': 4, 'name': 'hostD', 'address': '10.79.0.4', 'worker': true}}}");
+	fixture_ok(&c->f, "{'host_state': {'name': 'hostD', 'state': 'online', 'incarnation': 1}}");
+	fixture_ok(&c->f, "{'host_info': {'host': {'name': 'hostD', 'memory_bytes': 8589934592, 'cpus': 4, 'accel': "
+			  "'tcg', 'qemu_version': '7.2', 'agent_connected': true}}}");
+	assert_int_equal(fixture_set(&c->f, "balance", "pack"), 0);
+	assert_int_equal(fixture_set(&c->f, "balance-power", "on"), 0);
+	fixture_ok(&c->f, SET_MODE("hostD", "asleep", ""));
+	fixture_ok(&c->f,
+		   "{'host_state': {'name': 'hostD', 'state': 'dead', 'incarnation': 1, 'confirmation': 'off'}}");
+	pass_seconds(c, 3);
+	assert_false(host(c, "hostD")->waking);
+}
+
+static void test_drain_wakes_host_instead_of_saving_domain(void **state)
+{
+	struct cluster *c = *state;
+
+	fill_hosts_beside_sleeping_worker(c);
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", ""));
+	pass_seconds(c, 200);
+	assert_true(host(c, "hostD")->waking);
+	assert_int_equal(task_kind(c, "vm1"), 0);
+}
+
+static void test_host_is_woken_for_ha_domain_whose_host_does_not_return(void **state)
+{
+	struct cluster *c = *state;
+
+	fill_hosts_beside_sleeping_worker(c);
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", UNTIL_BOOT ", 'drain': {'no_save': true}"));
+	pass_seconds(c, 1);
+	report_domain(c, "vm1", "stopped");
+	pass_seconds(c, 500);
+	assert_false(host(c, "hostD")->waking);
+	pass_seconds(c, 110);
+	assert_true(host(c, "hostD")->waking);
+}
+
+static void test_guest_that_ignores_shutdown_does_not_block_shutdown_of_host(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostB", "");
+	fixture_ok(&c->f, SHUT_DOWN_VM1);
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", ""));
+	pass_seconds(c, 100);
+	assert_string_equal(domain(c, "vm1")->stop_how, "shutdown");
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", UNTIL_BOOT));
+	pass_seconds(c, 65);
+	assert_string_equal(domain(c, "vm1")->stop_how, "destroy");
+	assert_false(domain(c, "vm1")->ended_by_host);
+}
+
+static void test_roll_does_not_wait_for_return_of_domain_that_is_stopping(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostB", "");
+	fixture_ok(&c->f, "{'roll_start': {'hosts': ['hostB']}}");
+	pass_seconds(c, 1);
+	finish_migration(c, "vm1");
+	pass_seconds(c, 3);
+	fixture_ok(&c->f, SHUT_DOWN_VM1);
+	finish_scripts(c, "hostB");
+	pass_seconds(c, 5);
+	assert_int_equal(roll(c)->step, STEP(DONE));
+}
+
+static void test_cordoned_host_that_shuts_down_does_not_wait_for_lost_host(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostB", NOMIGRATE);
+	lose_host_c(c);
+	fixture_ok(&c->f, SET_MODE("hostB", "cordoned", ""));
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", UNTIL_BOOT));
+	pass_seconds(c, 2);
+	assert_int_equal(task_kind(c, "vm1"), KIND(SAVE));
+}
+
+static void test_return_cancels_save_of_repeated_drain(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostB", NOMIGRATE);
+	drain_host_b(c);
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", ""));
+	fixture_ok(&c->f, SET_MODE("hostB", "active", ""));
+	assert_int_equal(task_kind(c, "vm1"), 0);
+}
+
+static void test_paused_domain_is_paused_again_after_drain_has_saved_it(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostB", NOMIGRATE);
+	fixture_ok(&c->f, "{'domain_goal': {'domain': 'vm1', 'goal': 'paused'}}");
+	report_domain(c, "vm1", "paused");
+	drain_host_b(c);
+	finish_save(c, "vm1");
+	fixture_ok(&c->f, SET_MODE("hostB", "active", ""));
+	assert_int_equal(domain(c, "vm1")->goal, GOAL(PAUSED));
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup_voters, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(test_resume_does_not_reboot_host_that_quorum_needs),
+		TEST(test_resume_does_not_repeat_reboot_of_host_that_quorum_needs),
+		TEST(test_roll_does_not_reboot_host_under_forced_domain),
+		TEST(test_roll_reboots_host_only_after_it_has_created_a_volume),
+		TEST(test_drain_empties_host_in_maintenance_again),
+		TEST(test_roll_leaves_maintenance_of_administrator_alone),
+		TEST(test_roll_takes_cordoned_host_over_only_with_resume),
+		TEST(test_roll_keeps_cordon_of_host_that_it_drains),
+		TEST(test_roll_does_not_return_host_that_was_cordoned_during_its_scripts),
+		TEST(test_pause_of_roll_does_not_end_drain_of_host_that_shuts_down),
+		TEST(test_drain_waits_for_destination_that_probes_qemu),
+		TEST(test_drain_waits_two_minutes_for_agent_of_destination),
+		TEST(test_drain_does_not_wait_for_domain_that_never_migrates),
+		TEST(test_drain_wakes_host_instead_of_saving_domain),
+		TEST(test_host_is_woken_for_ha_domain_whose_host_does_not_return),
+		TEST(test_guest_that_ignores_shutdown_does_not_block_shutdown_of_host),
+		TEST(test_roll_does_not_wait_for_return_of_domain_that_is_stopping),
+		TEST(test_cordoned_host_that_shuts_down_does_not_wait_for_lost_host),
+		TEST(test_return_cancels_save_of_repeated_drain),
+		TEST(test_paused_domain_is_paused_again_after_drain_has_saved_it),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
