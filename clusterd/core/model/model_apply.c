@@ -5,6 +5,7 @@
 
 #include "clusterd/core/model/idempotency.h"
 #include "clusterd/core/model/model_commands.h"
+#include "clusterd/core/model/access/access_internal.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
@@ -123,6 +124,8 @@ static int check_and_apply_command(struct model_apply *a)
 		model__count_repeated_events(a->s, first_event);
 		model__update_config_revision(a);
 		model__prune_projects(a);
+		model__prune_grants(a);
+		model__prune_peer_allowlists(a);
 	}
 	if (!rc && a->arrivals_ended)
 		model__prune_failed_incoming_domains(a);
@@ -135,7 +138,7 @@ static int check_and_apply_command(struct model_apply *a)
 	if (!rc && a->autostarts_due)
 		model__begin_deferred_autostarts(a);
 	if (!rc)
-		model__set_project_of_events(a, first_event);
+		model__set_owner_of_events(a, first_event);
 	return rc;
 }
 

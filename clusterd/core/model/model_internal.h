@@ -95,6 +95,12 @@ int model__refuse(struct model_apply *a, Gantry__Status status, const char *fmt,
  * needs as `outer`. The second returns the text of the refusal, or NULL if status is 0. Owner: caller. */
 Gantry__CommandResult *model__begin_nested_result(struct model_apply *a);
 char *model__end_nested_result(struct model_apply *a, Gantry__CommandResult *outer, int status);
+/* Returns whether the finished command may have deleted a pool, network, device or repository. What refers to one by
+ * its name is pruned only then, and not by the handlers: `cluster apply` changes one by deleting and creating it. */
+static inline bool model__may_have_deleted_config(const struct model_apply *a)
+{
+	return a->s->revision == a->index && a->cmd->body_case != GANTRY__COMMAND__BODY_HA_SET;
+}
 void model__log_event(struct model_apply *a, Gantry__EventSeverity severity, const char *subject_kind,
 		      const char *subject_name, const char *kind, const char *fmt, ...)
 	__attribute__((format(printf, 6, 7)));

@@ -109,12 +109,17 @@ static bool is_disk_in_pool(const Gantry__Disk *d, const char *pool)
 	return (*d->volume ? model_str_equal(d->pool, pool) : !*d->path) && !*d->script;
 }
 
+/* Empty drives alone put a domain in no pool. */
 static bool are_disks_in_pool(const Gantry__DomainSpec *spec, const char *pool)
 {
-	for (size_t i = 0; i < spec->n_disks; i++)
+	bool any = false;
+
+	for (size_t i = 0; i < spec->n_disks; i++) {
 		if (!is_disk_in_pool(spec->disks[i], pool))
 			return false;
-	return spec->n_disks > 0;
+		any |= *spec->disks[i]->volume != '\0';
+	}
+	return any;
 }
 
 static bool grant_covers_domain(const Gantry__Grant *g, const Gantry__Domain *d)
@@ -568,7 +573,7 @@ static bool user_sees_volume(const struct model *m, const Gantry__User *user, co
 	return user_sees_pool(m, user, pool);
 }
 
-/* The subject of an event is a text such as "domain web1". Another project may have that name by now. */
+/* The subject of an event is a text such as "domain web1". Another domain may have that name by now. */
 static bool user_sees_event(const struct model *m, const Gantry__User *user, const Gantry__Event *e)
 {
 	if (user_sees_part(m, user, (struct access_part){.project_id = e->project_id}))
@@ -576,7 +581,7 @@ static bool user_sees_event(const struct model *m, const Gantry__User *user, con
 	if (strncmp(e->subject, "domain ", 7) == 0) {
 		const Gantry__Domain *d = model__domain_by_name(m, e->subject + 7);
 
-		return user_sees_domain(m, user, d) && d->project_id == e->project_id;
+		return user_sees_domain(m, user, d) && d->id == e->domain_id && d->project_id == e->project_id;
 	}
 	if (strncmp(e->subject, "pool ", 5) == 0)
 		return user_sees_pool(m, user, e->subject + 5);
@@ -1015,7 +1020,8 @@ int access__check_new_devices(const struct model *m, const Gantry__User *user, e
 {
 	const Gantry__Domain *like = model_str_empty(on->like) ? NULL : model_domain(m, on->like);
 	static const Gantry__DomainSpec nothing = GANTRY__DOMAIN_SPEC__INIT;
-	Gantry__DomainSpec *had = like ? next_spec_of_domain(like) : NULL;
+	/* A clone copies the present specification, and an edit changes the next one. */
+	Gantry__DomainSpec *had = !like ? NULL : on->source ? pb_clone(like->spec) : next_spec_of_domain(like);
 	const struct spec_access_check p = {m, user, right, had ?: &nothing, err, on, model_project_of_request(m, on)};
 	int rc = on->disk ? check_disk_access(&p, on->disk) : 0;
 

@@ -33,5 +33,9 @@ const char *access__changed_limit(const Gantry__DomainSpec *was, const Gantry__D
 /* Replaces what would need the right 'limits' in a restore by what the backup's domain has now, or had last. */
 void access__keep_limits_in_restore(const Gantry__Domain *original, Gantry__CmdBackupRestore *c);
 
+/* Runs after each command: revokes the roles on pools, networks and devices that it has deleted, so that they do not
+ * cover a successor of the same name. */
+void model__prune_grants(struct model_apply *a);
+
 /* Ends the sessions that the setting require-mfa does not allow, and so all that they have open. */
 void model__end_sessions_without_factor(struct model_apply *a);

@@ -172,6 +172,10 @@ const char *access__limit_in_command(const struct model *m, const Gantry__Comman
 	case GANTRY__COMMAND__BODY_DOMAIN_EDIT:
 		if (policy_affects_others(d->policy, edit->policy))
 			return POLICY;
+		/* A pending edit may lack a disk that has got limits since. */
+		if (edit->seen && edit->spec && !same_spec_field(edit->seen, edit->spec, "disks") &&
+		    !keeps_disk_limits(d->spec, edit->spec))
+			return DISK_LIMITS;
 		/* The model only changes a field that still is as it was seen. */
 		return edit->seen && edit->spec ? access__changed_limit(edit->seen, edit->spec) : NULL;
 	case GANTRY__COMMAND__BODY_DOMAIN_CHANGE:

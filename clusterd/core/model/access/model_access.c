@@ -302,6 +302,40 @@ int model__grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c)
 	return 0;
 }
 
+static bool is_grant_scope_deleted(const struct model *m, const Gantry__Grant *g)
+{
+	return (*g->pool && !model_pool(m, g->pool)) || (*g->network && !model_network(m, g->network)) ||
+	       (*g->device && !device_find_mapping_by_name(m->state, g->device));
+}
+
+static void prune_grant_list(struct model_apply *a, const char *user, Gantry__Grant ***grants, size_t *n)
+{
+	for (size_t i = *n; i-- > 0;) {
+		Gantry__Grant *g = (*grants)[i];
+
+		if (!is_grant_scope_deleted(a->m, g))
+			continue;
+		/* Users have copies of the roles of their groups. */
+		if (!user || !*g->group)
+			model__log_event(a, INFO, user ? "user" : "group", user ?: g->group, "role-revoked",
+					 "%s no longer has the role %s on %s%s%s, which was deleted", user ?: g->group,
+					 g->role, g->pool, g->network, g->device);
+		gantry__grant__free_unpacked(g, NULL);
+		pb_array_remove(grants, n, i);
+	}
+}
+
+void model__prune_grants(struct model_apply *a)
+{
+	Gantry__Access *access = a->s->access;
+
+	if (!access || !model__may_have_deleted_config(a))
+		return;
+	for (size_t i = 0; i < access->n_users; i++)
+		prune_grant_list(a, access->users[i]->name, &access->users[i]->grants, &access->users[i]->n_grants);
+	prune_grant_list(a, NULL, &access->group_grants, &access->n_group_grants);
+}
+
 /* ---- tokens ------------------------------------------------------------------ */
 
 /* Removes expired tokens, and the oldest sessions of a user who has too many. */

@@ -5,6 +5,7 @@
 #include "lib/cluster/derived.h"
 #include "lib/cluster/firmware_store.h"
 #include "lib/cluster/pool_kind.h"
+#include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
@@ -177,6 +178,18 @@ static void warn_of_missing_firewall(struct model_apply *a, Gantry__Task *task, 
 				     d->spec->name);
 }
 
+static void warn_of_changed_addresses(struct model_apply *a, Gantry__Task *task, const Gantry__DomainSpec *backup,
+				      const Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; i < backup->n_nics; i++)
+		if (*backup->nics[i]->ip && !model_str_equal(backup->nics[i]->ip, spec->nics[i]->ip))
+			model__task_add_note(
+				a, task, WARNING,
+				"NIC %s has ip=%s now, because ip=%s is no longer available in network %s: "
+				"change it in the guest, unless that uses DHCP",
+				spec->nics[i]->mac, spec->nics[i]->ip, backup->nics[i]->ip, spec->nics[i]->bridge);
+}
+
 static int check_kept_volumes_usable(struct model_apply *a, const Gantry__CmdBackupRestore *c,
 				     const Gantry__DomainSpec *spec)
 {
@@ -280,6 +293,7 @@ static void begin_backup_restore(struct model_apply *a, const Gantry__CmdBackupR
 		restore_ha_policy(a, c);
 		model__set_policy_and_labels(a, d, NULL, c->labels, c->n_labels);
 		warn_of_missing_firewall(a, task, d);
+		warn_of_changed_addresses(a, task, c->spec, d->spec);
 		if (!d->n_backups && model_str_equal(spec->uuid, c->volumes[0]->backup->domain_uuid)) {
 			d->returned = true;
 			model__rediscover_backups(a, d);
@@ -350,6 +364,8 @@ int model__backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore 
 	spec = pb_clone(d ? d->spec : c->spec);
 	if (d)
 		model__merge_restored_disks(spec, c->spec, c->disk_order, c->n_disk_order);
+	else
+		model__drop_unavailable_addresses(a, spec);
 	rc = check_backup_restore(a, c, spec);
 	if (!rc)
 		begin_backup_restore(a, c, spec);

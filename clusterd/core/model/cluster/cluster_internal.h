@@ -8,6 +8,10 @@
  * used twice; STATUS_EXISTS: another domain has one of the addresses; STATUS_CONSTRAINT: the network does not allow the
  * address or the VLAN. */
 int model__nic_check(struct model_apply *a, const Gantry__DomainSpec *spec, size_t nic);
+/* Returns whether two domains that are not in the model yet ask for the same address in a network with a subnet. */
+bool model__specs_share_ip_address(const struct model *m, const Gantry__DomainSpec *x, const Gantry__DomainSpec *y);
+/* Removes ip= from each NIC that cannot have it in its subnet, so that it is assigned another address. */
+void model__drop_unavailable_addresses(struct model_apply *a, Gantry__DomainSpec *spec);
 /* Gives addresses to all NICs without one in networks with a subnet, and sets the MTU of the network. Call it when the
  * domain gets the specification. was: the previous one, whose addresses are kept, or NULL. */
 void model__assign_nic_addresses(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__DomainSpec *was);

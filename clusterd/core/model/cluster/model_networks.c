@@ -99,40 +99,44 @@ static int check_sriov_network(struct model_apply *a, const Gantry__Network *n)
 		 : 0;
 }
 
-static bool lacks_address_in_subnet(const Gantry__DomainSpec *spec, const char *network, const struct subnet *subnet)
+static int check_nic_in_network(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Nic *nic,
+				const Gantry__Network *n);
+
+static int check_joining_nics_of_spec(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Network *n)
 {
 	for (size_t i = 0; spec && i < spec->n_nics; i++) {
-		const char *list = spec->nics[i]->ip;
+		const Gantry__Nic *nic = spec->nics[i];
+		const char *list = nic->ip;
+		struct subnet subnet;
 		const uint32_t address = nic_next_ipv4(&list);
 
-		if (model_str_equal(spec->nics[i]->bridge, network) &&
-		    (address < subnet->first || address > subnet->last))
-			return true;
+		if (!model_str_equal(nic->bridge, n->name))
+			continue;
+		if (subnet_parse(n->subnet, &subnet) && (address < subnet.first || address > subnet.last))
+			return model__refuse(
+				a, STATUS(CONSTRAINT),
+				"network '%s': domain '%s' uses a bridge of this name, and has no address in "
+				"%s: choose another name, or detach its NIC first ('clusterctl network-detach')",
+				n->name, spec->name, n->subnet);
+		if (check_nic_in_network(a, spec, nic, n))
+			return (int)a->result->status;
 	}
-	return false;
+	return 0;
 }
 
-/* NICs that name a bridge of the hosts join the new network, where they can only send from an address of its subnet. */
-static int check_addresses_of_joining_nics(struct model_apply *a, const Gantry__Network *n)
+/* NICs that name a bridge of the hosts join the new network, so they have to pass its checks. */
+static int check_joining_nics(struct model_apply *a, const Gantry__Network *n)
 {
-	struct subnet subnet;
+	int rc = 0;
 
-	if (!subnet_parse(n->subnet, &subnet))
-		return 0;
-	for (size_t i = 0; i < a->s->n_domains; i++) {
+	for (size_t i = 0; !rc && i < a->s->n_domains; i++) {
 		const Gantry__Domain *d = a->s->domains[i];
 		const Gantry__DomainSpec *specs[] = {d->spec, d->change, d->next_spec};
 
-		for (size_t k = 0; k < ARRAY_SIZE(specs); k++)
-			if (lacks_address_in_subnet(specs[k], n->name, &subnet))
-				return model__refuse(
-					a, STATUS(CONSTRAINT),
-					"network '%s': domain '%s' uses a bridge of this name, and has no address in "
-					"%s: "
-					"choose another name, or detach its NIC first ('clusterctl network-detach')",
-					n->name, d->spec->name, n->subnet);
+		for (size_t k = 0; !rc && k < ARRAY_SIZE(specs); k++)
+			rc = check_joining_nics_of_spec(a, specs[k], n);
 	}
-	return 0;
+	return rc;
 }
 
 /* Returns the lowest free number. Hosts remove the devices of a deleted network first. */
@@ -169,7 +173,7 @@ int model__network_create(struct model_apply *a, const Gantry__CmdNetworkCreate 
 	rc = network_is_sriov(c->network) ? check_sriov_network(a, c->network)
 					  : check_network_subnet_overlap(a, c->network);
 	if (!rc)
-		rc = check_addresses_of_joining_nics(a, c->network);
+		rc = check_joining_nics(a, c->network);
 	if (rc)
 		return rc;
 	n = pb_clone(c->network);
@@ -237,6 +241,16 @@ static bool spec_reserves_ip_address(const Gantry__DomainSpec *spec, const Gantr
 		if (other == NIC_ADDRESS_PRIMARY || (other == NIC_ADDRESS_SECONDARY && role == NIC_ADDRESS_PRIMARY))
 			return true;
 	}
+	return false;
+}
+
+static bool spec_reserves_address_of_nic(const Gantry__DomainSpec *spec, const Gantry__Nic *nic)
+{
+	const char *list = nic->ip;
+
+	for (uint32_t address; (address = nic_next_ipv4(&list));)
+		if (spec_reserves_ip_address(spec, nic, address, nic_address_role(nic, address)))
+			return true;
 	return false;
 }
 
@@ -313,6 +327,14 @@ static int check_ovs_nic(struct model_apply *a, const Gantry__DomainSpec *spec, 
 	return 0;
 }
 
+static bool spec_has_mac(const Gantry__DomainSpec *spec, const char *mac)
+{
+	for (size_t i = 0; spec && i < spec->n_nics; i++)
+		if (strcasecmp(spec->nics[i]->mac, mac) == 0)
+			return true;
+	return false;
+}
+
 static int check_nic_mac(struct model_apply *a, const Gantry__DomainSpec *spec, size_t nic)
 {
 	const char *mac = spec->nics[nic]->mac;
@@ -325,32 +347,61 @@ static int check_nic_mac(struct model_apply *a, const Gantry__DomainSpec *spec, 
 			return model__refuse(a, STATUS(BAD_DATA), "domain '%s': two interfaces with the MAC address %s",
 					     spec->name, mac);
 	for (size_t i = 0; i < a->s->n_domains; i++) {
-		const Gantry__DomainSpec *other =
-			a->s->domains[i]->change ? a->s->domains[i]->change : a->s->domains[i]->spec;
+		const Gantry__Domain *d = a->s->domains[i];
 
-		if (model_str_equal(other->uuid, spec->uuid))
-			continue;
-		for (size_t k = 0; k < other->n_nics; k++)
-			if (strcasecmp(other->nics[k]->mac, mac) == 0)
-				return model__refuse(a, STATUS(EXISTS),
-						     "domain '%s': MAC address %s is already used by domain '%s'",
-						     spec->name, mac, other->name);
+		if (!model_str_equal(d->spec->uuid, spec->uuid) &&
+		    (spec_has_mac(d->spec, mac) || spec_has_mac(d->change, mac) || spec_has_mac(d->next_spec, mac)))
+			return model__refuse(a, STATUS(EXISTS),
+					     "domain '%s': MAC address %s is already used by domain '%s'", spec->name,
+					     mac, d->spec->name);
 	}
 	return 0;
+}
+
+static int check_nic_in_network(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Nic *nic,
+				const Gantry__Network *n)
+{
+	struct subnet subnet;
+
+	if (network_is_ovs(n))
+		return check_ovs_nic(a, spec, nic, n);
+	return subnet_parse(n->subnet, &subnet) ? check_nic_addresses_in_subnet(a, spec, nic, n, &subnet) : 0;
 }
 
 int model__nic_check(struct model_apply *a, const Gantry__DomainSpec *spec, size_t nic)
 {
 	const Gantry__Nic *interface = spec->nics[nic];
 	const Gantry__Network *n = model_network(a->m, interface->bridge);
-	int rc = check_nic_mac(a, spec, nic);
-	struct subnet subnet;
 
-	if (!rc && n && network_is_ovs(n))
-		return check_ovs_nic(a, spec, interface, n);
-	if (rc || !n || !*interface->ip || !subnet_parse(n->subnet, &subnet))
-		return rc;
-	return check_nic_addresses_in_subnet(a, spec, interface, n, &subnet);
+	return check_nic_mac(a, spec, nic) ?: n ? check_nic_in_network(a, spec, interface, n) : 0;
+}
+
+bool model__specs_share_ip_address(const struct model *m, const Gantry__DomainSpec *x, const Gantry__DomainSpec *y)
+{
+	for (size_t i = 0; i < x->n_nics; i++) {
+		const Gantry__Nic *nic = x->nics[i];
+		const Gantry__Network *n = model_network(m, nic->bridge);
+
+		if (n && *n->subnet && spec_reserves_address_of_nic(y, nic))
+			return true;
+	}
+	return false;
+}
+
+void model__drop_unavailable_addresses(struct model_apply *a, Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; i < spec->n_nics; i++) {
+		const Gantry__Network *n = model_network(a->m, spec->nics[i]->bridge);
+
+		if (!n || !*n->subnet)
+			continue;
+		Gantry__CommandResult *outer = model__begin_nested_result(a);
+		_cleanup_free_ char *refusal =
+			model__end_nested_result(a, outer, check_nic_in_network(a, spec, spec->nics[i], n));
+
+		if (refusal)
+			pb_set_string(&spec->nics[i]->ip, NULL);
+	}
 }
 
 /* Returns the NIC's previous address in this network, or "". */
@@ -377,8 +428,12 @@ void model__assign_nic_addresses(struct model_apply *a, Gantry__DomainSpec *spec
 			continue;
 		/* The gateway's DHCP leases may have changed. */
 		a->m->touched_more = true;
-		if (!*nic->ip)
+		if (!*nic->ip) {
 			pb_set_string(&nic->ip, previous_nic_address(was, nic));
+			/* The same edit may give it to another NIC. */
+			if (spec_reserves_address_of_nic(spec, nic))
+				pb_set_string(&nic->ip, NULL);
+		}
 		places = subnet.last - subnet.first + 1;
 		at = str_hash(nic->mac) % places;
 		for (uint32_t tries = 0; !*nic->ip && tries < places; tries++, at = (at + 1) % places) {

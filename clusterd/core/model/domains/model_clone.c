@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/clone_options.h"
 #include "lib/base/cleanup.h"
@@ -234,10 +235,11 @@ static int check_clone_conflicts(struct model_apply *a, const struct plan *p, si
 		const Gantry__DomainSpec *other = p->specs[i];
 
 		if (model_str_equal(spec->name, other->name) || model_str_equal(spec->uuid, other->uuid) ||
-		    specs_share_writable_volume(spec, other) || specs_share_mac_address(spec, other))
+		    specs_share_writable_volume(spec, other) || specs_share_mac_address(spec, other) ||
+		    model__specs_share_ip_address(a->m, spec, other))
 			return model__refuse(a, STATUS(BAD_DATA),
 					     "clones '%s' and '%s' would have the same name, uuid, volume or MAC "
-					     "address",
+					     "address, or the same IP address",
 					     other->name, spec->name);
 	}
 	return 0;

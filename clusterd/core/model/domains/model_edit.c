@@ -141,6 +141,8 @@ int model__check_edits_fit_change(struct model_apply *a, const Gantry__Domain *d
 
 	next_spec_merge(both, d->spec, changed);
 	int rc = model__validate_spec_fields(a, both, d);
+	for (size_t i = 0; !rc && i < both->n_nics; i++)
+		rc = model__nic_check(a, both, i);
 	gantry__domain_spec__free_unpacked(both, NULL);
 	if (!rc)
 		return 0;

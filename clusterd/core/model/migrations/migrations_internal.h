@@ -62,6 +62,8 @@ void model__disk_migration_ended(struct model_apply *a, Gantry__Task *task);
 int model__check_disk_format_for_pool(struct model_apply *a, const Gantry__Volume *v, const char *pool);
 
 /* ---- peers.c */
+/* Runs after each command: peers lose the pools and networks that it has deleted. */
+void model__prune_peer_allowlists(struct model_apply *a);
 /* Refuses, with STATUS_CONSTRAINT, to abort a migration that is in doubt. */
 int model__refuse_if_migration_in_doubt(struct model_apply *a, const Gantry__Task *task);
 /* Refuses a user's command about a domain that is arriving from a peer (STATUS_RETRY), or in doubt

@@ -167,6 +167,26 @@ static bool is_valid_peer_allowlist_label(const char *label)
 	return *label != '@' && !model_str_equal(label, "all") && firewall_is_domain_selector(name);
 }
 
+void model__prune_peer_allowlists(struct model_apply *a)
+{
+	for (size_t i = 0; model__may_have_deleted_config(a) && i < a->s->n_peers; i++) {
+		Gantry__Peer *peer = a->s->peers[i];
+
+		for (size_t k = peer->n_pools; k-- > 0;) {
+			if (model_pool(a->m, peer->pools[k]))
+				continue;
+			free(peer->pools[k]);
+			pb_array_remove(&peer->pools, &peer->n_pools, k);
+		}
+		for (size_t k = peer->n_networks; k-- > 0;) {
+			if (model_network(a->m, peer->networks[k]))
+				continue;
+			free(peer->networks[k]);
+			pb_array_remove(&peer->networks, &peer->n_networks, k);
+		}
+	}
+}
+
 static int check_peer_cluster_allowlists(struct model_apply *a, const Gantry__CmdPeerClusterAllow *c)
 {
 	if (c->n_pools > LIMIT_PEER_NAMES || c->n_networks > LIMIT_PEER_NAMES || c->n_labels > LIMIT_PEER_NAMES)

@@ -281,9 +281,8 @@ static void prune_project_list(const struct model *m, Gantry__Project *p, enum p
 void model__prune_projects(struct model_apply *a)
 {
 	Gantry__Command__BodyCase body = a->cmd->body_case;
-	/* `cluster apply` changes a pool by deleting and creating it, so the handlers cannot do this. */
 	bool deletes = body == GANTRY__COMMAND__BODY_DOMAIN_UNDEFINE || body == GANTRY__COMMAND__BODY_PROJECT_ASSIGN ||
-		       (a->s->revision == a->index && body != GANTRY__COMMAND__BODY_HA_SET);
+		       model__may_have_deleted_config(a);
 
 	for (size_t i = 0; deletes && i < a->s->n_projects; i++)
 		for (enum project_list list = 0; list < PROJECT_LISTS; list++)

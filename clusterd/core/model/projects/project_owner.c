@@ -86,10 +86,17 @@ static uint32_t project_of_subject(const struct model_apply *a, const char *subj
 	return strncmp(subject, "project ", 8) == 0 && (p = project_by_name(a->s, subject + 8)) ? p->id : 0;
 }
 
-void model__set_project_of_events(const struct model_apply *a, uint64_t first_id)
+void model__set_owner_of_events(const struct model_apply *a, uint64_t first_id)
 {
-	for (size_t i = a->s->n_events; a->s->n_projects && i-- > 0 && a->s->events[i]->id >= first_id;)
-		a->s->events[i]->project_id = project_of_subject(a, a->s->events[i]->subject);
+	for (size_t i = a->s->n_events; i-- > 0 && a->s->events[i]->id >= first_id;) {
+		Gantry__Event *e = a->s->events[i];
+		const Gantry__Domain *d =
+			strncmp(e->subject, "domain ", 7) == 0 ? model__domain_by_name(a->m, e->subject + 7) : NULL;
+
+		e->domain_id = d ? d->id : 0;
+		if (a->s->n_projects)
+			e->project_id = project_of_subject(a, e->subject);
+	}
 }
 
 bool model_is_template_shared_with(const Gantry__Domain *d, const Gantry__Project *p)

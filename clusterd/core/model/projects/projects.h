@@ -34,8 +34,9 @@ Gantry__Volume *model_volume_by_path(const struct model *m, const char *path);
 Gantry__Snapshot *model_snapshot(const struct model *m, const Gantry__Domain *d, const char *name);
 /* Returns the project of a request's object, or that of the objects which it creates; 0: none. */
 uint32_t model_project_of_request(const struct model *m, const struct access_object *on);
-/* Gives the events from this ID on the project of their subject, or that of the command if the subject is gone. */
-void model__set_project_of_events(const struct model_apply *a, uint64_t first_id);
+/* Gives the events from this ID on the domain and the project of their subject, or the project of the command if the
+ * subject is gone. */
+void model__set_owner_of_events(const struct model_apply *a, uint64_t first_id);
 /* Returns whether the domain is a template that the project may clone without owning it. p may be NULL. */
 bool model_is_template_shared_with(const Gantry__Domain *d, const Gantry__Project *p);
 /* Returns the specification of a domain or snapshot outside the project that names the volume, or NULL. The volume need

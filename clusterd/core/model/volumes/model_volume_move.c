@@ -280,6 +280,7 @@ int model__volume_move(struct model_apply *a, const Gantry__CmdVolumeMove *c)
 	task->bandwidth_bytes_per_s = c->bandwidth_bytes_per_s;
 	old->move_task = new->move_task = new->task_id = a->result->task_id = task->id;
 	model__volume_insert(a, new);
+	new->max_size_bytes = old->max_size_bytes; /* a snapshot can bring that size back */
 	if (d)
 		pb_set_string(&a->result->uuid, d->spec->uuid);
 	return 0;

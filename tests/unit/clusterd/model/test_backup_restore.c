@@ -1049,6 +1049,31 @@ static void test_live_restore_succeeds_after_one_of_its_disks_was_replaced(void 
 	end(&w);
 }
 
+static void test_restored_domain_gets_another_address_if_its_own_is_unavailable(void **state)
+{
+	/* The first is taken, and the second is outside of the subnet. */
+	static const char *const addresses[] = {"10.5.0.9", "10.6.0.9", "10.5.0.10"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(addresses); i++) {
+		struct world w;
+
+		start(&w);
+		fixture_ok(&w.f,
+			   "{'network_create': {'network': {'name': 'lan', 'type': 'nat', 'subnet': '10.5.0.0/24'}}}");
+		fixture_running_domain(&w.f, 7, 1, "hostA",
+				       ", 'nics': [{'mac': '00:16:3e:00:00:07', 'bridge': 'lan', 'ip': '10.5.0.9'}]");
+		pb_set_string(&w.backup->spec->nics[0]->bridge, "lan");
+		pb_set_string(&w.backup->spec->nics[0]->ip, addresses[i]);
+		assert_int_equal(restore(&w, NULL, false), 0);
+		const char *ip = model_domain(&w.f.m, "web")->spec->nics[0]->ip;
+
+		assert_non_null(strstr(ip, "10.5.0."));
+		assert_int_equal(model_str_equal(ip, addresses[i]), i == 2);
+		assert_int_equal(model_task(&w.f.m, w.f.result->task_id)->n_notes, i < 2);
+		end(&w);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -1095,6 +1120,7 @@ int main(void)
 		cmocka_unit_test(test_domain_with_longest_name_is_restored),
 		cmocka_unit_test(test_rules_remember_restored_domain_that_is_deleted_again),
 		cmocka_unit_test(test_live_restore_succeeds_after_one_of_its_disks_was_replaced),
+		cmocka_unit_test(test_restored_domain_gets_another_address_if_its_own_is_unavailable),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

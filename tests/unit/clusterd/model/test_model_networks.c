@@ -190,6 +190,70 @@ static void test_other_hosts_learn_a_new_migration_address(void **state)
 	assert_true(f->m.touched);
 }
 
+#define NIC(n, bridge, ip) "{'mac': '00:16:3e:02:00:0" #n "', 'bridge': '" bridge "', 'ip': '" ip "'}"
+#define SPEC(n, nics)                                                                                                  \
+	"{'name': 'vm" #n "', 'uuid': '00000000-0000-4000-8000-00000000001" #n                                         \
+	"', 'memory_bytes': 67108864, 'vcpus': 1, 'nics': [" nics "]}"
+#define CREATE(n, nics) "{'domain_create': {'spec': " SPEC(n, nics) "}}"
+#define EDIT(domain, seen, nics)                                                                                       \
+	"{'domain_edit': {'domain': '" domain "', 'seen': {'nics': [" seen "]}, 'spec': {'nics': [" nics "]}}}"
+
+static void test_pending_edit_and_running_detach_reserve_mac_address(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_running_domain(f, 7, 1, "hostA", "");
+	fixture_ok(f, EDIT("vm7", "", NIC(1, "br0", "")));
+	fixture_refused(f, STATUS(EXISTS), "used by domain 'vm7'", CREATE(1, NIC(1, "br0", "")));
+	fixture_running_domain(f, 8, 1, "hostA", ", 'type': 'hvm', 'nics': [" NIC(2, "br0", "") "]");
+	fixture_ok(f, "{'domain_change': {'domain': 'vm8', 'detach_nic': '0'}}");
+	fixture_refused(f, STATUS(EXISTS), "used by domain 'vm8'", CREATE(1, NIC(2, "br0", "")));
+}
+
+static void test_attached_nic_does_not_get_address_of_pending_one(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_running_domain(f, 7, 1, "hostA", ", 'type': 'hvm'");
+	fixture_ok(f, EDIT("vm7", "", NIC(1, "lan", "10.5.0.3")));
+	fixture_refused(f, STATUS(CONSTRAINT), "10.5.0.3 is already used",
+			"{'domain_change': {'domain': 'vm7', 'attach_nic': " NIC(2, "lan", "10.5.0.3") "}}");
+}
+
+static void test_nic_does_not_keep_address_that_edit_gives_to_another(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_ok(f, CREATE(1, NIC(1, "lan", "10.5.0.3")));
+	Gantry__Command *c = world_message(EDIT("vm1", "", NIC(1, "lan", "") ", " NIC(2, "lan", "10.5.0.3")),
+					   &gantry__command__descriptor);
+	PB_APPEND(c->domain_edit->seen, nics, pb_clone(model_domain(&f->m, "vm1")->spec->nics[0]));
+	assert_int_equal(fixture_apply(f, c), 0);
+	assert_string_not_equal(model_domain(&f->m, "vm1")->spec->nics[0]->ip, "10.5.0.3");
+	assert_string_not_equal(model_domain(&f->m, "vm1")->spec->nics[0]->ip, "");
+	gantry__command__free_unpacked(c, NULL);
+}
+
+static void test_clones_of_one_request_do_not_share_primary_address(void **state)
+{
+	fixture_refused(*state, STATUS(BAD_DATA), "same IP address",
+			"{'domain_clone': {'source': 'lb2', 'clones': [" SPEC(1, NIC(1, "lan", "10.5.0.3")) ", " SPEC(
+				2, NIC(2, "lan", "10.5.0.3")) "]}}");
+}
+
+static void test_new_network_checks_all_addresses_of_joining_nics(void **state)
+{
+	const char *create = "{'network_create': {'network': {'name': 'new', 'type': 'nat', 'subnet': '10.6.0.0/24'}}}";
+	struct fixture *f = *state;
+
+	fixture_ok(f, CREATE(1, NIC(1, "new", "10.6.0.9 10.6.0.1")));
+	fixture_refused(f, STATUS(CONSTRAINT), "ip=10.6.0.1 is not an address for guests", create);
+	fixture_ok(f, "{'domain_undefine': {'domain': 'vm1'}}");
+	fixture_ok(f, CREATE(2, NIC(2, "new", "10.6.0.9")));
+	fixture_ok(f, CREATE(3, NIC(3, "new", "10.6.0.9")));
+	fixture_refused(f, STATUS(EXISTS), "10.6.0.9 is already used", create);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -202,6 +266,16 @@ int main(void)
 		TEST(test_dead_uplinks_are_recorded_once_and_survive_agent_restart),
 		TEST(test_bridges_of_a_host_are_limited_and_in_the_goals_of_the_others),
 		cmocka_unit_test_setup_teardown(test_new_subnet_does_not_cut_off_nics_that_have_its_name, set_up,
+						tear_down),
+		cmocka_unit_test_setup_teardown(test_pending_edit_and_running_detach_reserve_mac_address, set_up,
+						tear_down),
+		cmocka_unit_test_setup_teardown(test_attached_nic_does_not_get_address_of_pending_one, set_up,
+						tear_down),
+		cmocka_unit_test_setup_teardown(test_nic_does_not_keep_address_that_edit_gives_to_another, set_up,
+						tear_down),
+		cmocka_unit_test_setup_teardown(test_clones_of_one_request_do_not_share_primary_address, set_up,
+						tear_down),
+		cmocka_unit_test_setup_teardown(test_new_network_checks_all_addresses_of_joining_nics, set_up,
 						tear_down),
 	};
 

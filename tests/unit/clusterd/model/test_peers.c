@@ -417,6 +417,20 @@ static void test_cluster_restore_keeps_unresolved_cross_cluster_migration(void *
 			 PEER_VERB(RELEASE));
 }
 
+static void test_peer_cluster_loses_deleted_pool_and_network(void **state)
+{
+	struct pair *p = *state;
+
+	fixture_ok(&p->south, ALLOW(""));
+	const Gantry__Peer *peer = model_peer_cluster(&p->south.m, "other");
+
+	fixture_ok(&p->south, "{'pool_delete': {'name': 'vms'}}");
+	assert_false(pb_strings_contain(peer->pools, peer->n_pools, "vms"));
+	assert_int_equal(peer->n_networks, 1);
+	fixture_ok(&p->south, "{'network_delete': {'name': 'lan'}}");
+	assert_int_equal(peer->n_networks, 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -434,6 +448,7 @@ int main(void)
 		TEST(test_peer_cluster_cannot_claim_unreleased_domain),
 		TEST(test_cross_cluster_migration_unknown_to_peer_needs_manual_resolution),
 		TEST(test_cluster_restore_keeps_unresolved_cross_cluster_migration),
+		TEST(test_peer_cluster_loses_deleted_pool_and_network),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -444,6 +444,78 @@ static void test_groups_get_project_roles_only_from_their_own_kind_of_login(void
 	}
 }
 
+static void add_carl(const char *scope)
+{
+	_cleanup_free_ char *grant = str_printf("{'grant_set': {'user': 'carl', %s}}", scope);
+
+	world_run(f, "root", "{'user_set': {'name': 'carl', 'is_new': true}}");
+	world_run(f, "root", grant);
+}
+
+static void test_role_on_pool_does_not_cover_domain_with_only_an_empty_drive(void **state)
+{
+	add_carl("'grant': {'role': 'admin', 'pool': 'local'}");
+	world_run(f, "bert",
+		  CREATE("live", UUID(5),
+			 ", 'disks': [{'vdev': 'hdc', 'cdrom': true, 'readonly': true, 'empty': true}]"));
+	world_expect(f, "carl", "no domain", "{'domain_undefine': {'domain': 'live'}}");
+}
+
+static void test_roles_end_with_their_pool_or_network(void **state)
+{
+	world_run(f, "root", "{'pool_create': {'pool': {'name': 'tmp', 'target': '/tmp', 'shared': true}}}");
+	world_run(f, "root", "{'network_create': {'network': {'name': 'tmp', 'type': 'bridge', 'bridge': 'br5'}}}");
+	add_carl("'grant': {'role': 'admin', 'pool': 'tmp'}");
+	world_run(f, "root", "{'grant_set': {'user': 'carl', 'grant': {'role': 'admin', 'network': 'tmp'}}}");
+	world_run(f, "root", "{'grant_set': {'group': 'ops', 'grant': {'role': 'admin', 'network': 'tmp'}}}");
+	world_run(f, "root", "{'pool_delete': {'name': 'tmp'}}");
+	assert_int_equal(access_find_user(&f->m, "carl")->n_grants, 1);
+	assert_int_equal(f->m.state->access->n_group_grants, 1);
+	world_run(f, "root", "{'network_delete': {'name': 'tmp'}}");
+	assert_int_equal(access_find_user(&f->m, "carl")->n_grants, 0);
+	assert_int_equal(f->m.state->access->n_group_grants, 0);
+}
+
+static void test_rename_does_not_reveal_events_of_former_namesake(void **state)
+{
+	world_run(f, "root", CREATE("payroll", UUID(5), ""));
+	world_run(f, "root", CREATE("toy", UUID(6), ""));
+	world_run(f, "root", "{'domain_rename': {'domain': 'payroll', 'name': 'hr'}}");
+	add_carl("'domain': 'toy', 'grant': {'role': 'admin'}");
+	world_run(f, "carl", "{'domain_rename': {'domain': 'toy', 'name': 'payroll'}}");
+	assert_true(world_shows(f, "carl", "toy was renamed"));
+	assert_false(world_shows(f, "carl", "payroll was created"));
+}
+
+static void test_moved_volume_keeps_counting_with_its_largest_size(void **state)
+{
+	world_run(f, "root", "{'pool_create': {'pool': {'name': 'two', 'target': '/two', 'shared': true}}}");
+	world_run(f, "anna", DESTROY);
+	world_run(f, "anna", MINE("snapshot_create", ", 'name': 'small'"));
+	world_run(f, "anna", "{'volume_resize': {'pool': 'vms', 'name': 'mine', 'size_bytes': " MIB_256 "}}");
+	world_run(f, "anna", MINE("snapshot_create", ", 'name': 'big'"));
+	world_run(f, "anna", REVERT("small"));
+	world_run(f, "root", "{'volume_move': {'pool': 'vms', 'name': 'mine', 'to': 'two'}}");
+	assert_null(model_volume(&f->m, "vms", "mine"));
+	assert_int_equal(used(QUOTA_STORAGE), 256 << 20);
+}
+
+static void test_pending_removal_of_disk_does_not_help_to_remove_its_limit(void **state)
+{
+	world_run(f, "anna", EDIT("'disks': [" DISK("mine") "]", ""));
+	world_run(f, "root", LIMIT_DISK);
+	world_expect(f, "anna", "limits", EDIT("", "'disks': [" DISK("mine") "]"));
+}
+
+static void test_clone_needs_right_to_network_of_pending_edit(void **state)
+{
+	world_run(f, "root", EDIT("'nics': [" NIC(1, "lan") "]", "'nics': [" NIC(8, "victim") "]"));
+	world_run(f, "anna", MINE("domain_save", ""));
+	world_expect(f, "anna", "no network",
+		     "{'domain_clone': {'source': 'mine', 'clones': [" SPEC("copy", UUID(8),
+									    ", 'nics': [" NIC(8, "victim") "]") "]}}");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -476,6 +548,12 @@ int main(void)
 		TEST(test_project_survives_renames_and_inherits_no_namesakes),
 		TEST(test_user_of_two_projects_has_to_choose_and_cannot_mix_them),
 		TEST(test_groups_get_project_roles_only_from_their_own_kind_of_login),
+		TEST(test_role_on_pool_does_not_cover_domain_with_only_an_empty_drive),
+		TEST(test_roles_end_with_their_pool_or_network),
+		TEST(test_rename_does_not_reveal_events_of_former_namesake),
+		TEST(test_moved_volume_keeps_counting_with_its_largest_size),
+		TEST(test_pending_removal_of_disk_does_not_help_to_remove_its_limit),
+		TEST(test_clone_needs_right_to_network_of_pending_edit),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
