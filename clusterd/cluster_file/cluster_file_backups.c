@@ -357,6 +357,7 @@ static int read_yaml_backup_plan(struct file_reader *r, const yaml_node_t *key, 
 		if (strcmp(r->now->plans[i]->name, plan->name) == 0)
 			was = r->now->plans[i];
 	plan->created_ms = was ? was->created_ms : 0;
+	plan->prunes_since_ms = was ? was->prunes_since_ms : 0;
 	if (was && pb_equal(was, plan))
 		return 0;
 	cluster_plan_add_diff_line(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("backup plan %s", plan->name),

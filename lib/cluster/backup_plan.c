@@ -7,6 +7,7 @@
 
 #include "lib/cluster/derived.h"
 #include "lib/cluster/units.h"
+#include "lib/cluster/wall_time.h"
 #include "lib/base/buf.h"
 #include "lib/base/utc.h"
 #include "lib/base/cleanup.h"
@@ -208,6 +209,14 @@ void backup_plan_mark_retained(const Gantry__BackupKeep *keep, struct backup_ent
 			oldest = period < oldest ? period : oldest;
 		}
 	}
+}
+
+void backup_plan_apply_retention(const Gantry__BackupPlan *plan, struct backup_entry *list, size_t n, uint64_t now_ms,
+				 utc_offset_fn zone)
+{
+	backup_plan_mark_retained(plan ? plan->keep : NULL, list, n, zone);
+	for (size_t i = 0; plan && i < n; i++)
+		list[i].retained |= list[i].time_ms < wall_time_or_never(plan->prunes_since_ms, now_ms);
 }
 
 bool backup_plan_prunes_younger_than(const Gantry__BackupPlan *plan, uint32_t days)

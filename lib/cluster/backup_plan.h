@@ -30,6 +30,10 @@ int backup_entry_compare(const void *a, const void *b);
  * each of the last N hours, days (and so on) that have one; a backup stays as long as any rule keeps it. Damaged
  * backups count for no rule, and stay as long as an older good one would. The newest one always stays. */
 void backup_plan_mark_retained(const Gantry__BackupKeep *keep, struct backup_entry *list, size_t n, utc_offset_fn zone);
+/* The same with the rules of a plan (NULL: there is none), for the backups that carry its name. Those of an earlier
+ * plan of that name, and those from before it got its repository, all stay. */
+void backup_plan_apply_retention(const Gantry__BackupPlan *plan, struct backup_entry *list, size_t n, uint64_t now_ms,
+				 utc_offset_fn zone);
 
 /* Returns whether the plan would delete a backup of its own that is younger than so many days. */
 bool backup_plan_prunes_younger_than(const Gantry__BackupPlan *plan, uint32_t days);

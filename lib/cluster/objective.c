@@ -120,7 +120,9 @@ static void check_backup_age_against_rpo(struct breaches *b, const Gantry__Domai
 	const Gantry__BackupRecord *r = objective_newest_backup(d);
 	uint64_t until = *d->host ? now_ms : min_u64(now_ms, d->state_since_ms), from = r ? r->good_ms : d->created_ms;
 
-	if (!(r && r->at_rest) && wall_time_is_future(from, now_ms))
+	if (r && r->at_rest)
+		return;
+	if (wall_time_is_future(from, now_ms))
 		add_rpo_rto_breach(
 			b, ERROR, "objective-rpo-unknown",
 			str_dup(r ? "the age of its last backup is unknown, because that is dated in the future"

@@ -14,8 +14,17 @@
 #define REPLICA_RETRY_MS 30000
 #define RETRY_MS 60000 /* after a refusal */
 
-/* Counts the backups from this host, or to this repository; the other one is NULL. */
-static unsigned count_running_backups(const struct model *m, const char *host, const char *repository)
+/* Returns whether the backup waits for a host that is away or cannot take its domain, which may last for days. */
+static bool is_backup_stalled(const struct manager *mgr, const struct model *m, const Gantry__Task *task)
+{
+	const Gantry__Domain *d = model_domain_by_uuid(m, task->domain_uuid);
+
+	return *d->host ? !manager__is_host_ready(mgr, model_host(m, d->host)) : d->why || *d->reason;
+}
+
+/* Counts the backups from this host, or to this repository; the other one is NULL. Stalled ones cause no load. */
+static unsigned count_running_backups(const struct manager *mgr, const struct model *m, const char *host,
+				      const char *repository)
 {
 	unsigned n = 0;
 
@@ -23,15 +32,16 @@ static unsigned count_running_backups(const struct model *m, const char *host, c
 		const Gantry__Task *task = m->state->tasks[i];
 
 		n += task->state == TASK(RUNNING) && task->kind == KIND(BACKUP) &&
-		     (host ? model_str_equal(task->source, host) : model_str_equal(task->repository, repository));
+		     (host ? model_str_equal(task->source, host) : model_str_equal(task->repository, repository)) &&
+		     !is_backup_stalled(mgr, m, task);
 	}
 	return n;
 }
 
-/* Returns whether the domain is stopped, and no backup has what its guest wrote last. */
+/* Returns whether the domain is stopped, crashed or failed for good, and no backup has what its guest wrote last. */
 static bool is_stopped_with_stale_backup(const Gantry__Domain *d, const Gantry__BackupRecord *r)
 {
-	return d->state == DOM(STOPPED) && !*d->host && !(r && r->at_rest);
+	return !*d->host && !model_domain_needs_placement(d) && !(r && r->at_rest);
 }
 
 static bool is_backup_due(const struct manager *mgr, const struct model *m, const Gantry__BackupPlan *plan,
@@ -68,7 +78,7 @@ static const Gantry__Domain *take_next_domain_to_back_up(struct manager *mgr, co
 			continue;
 		last_run_ms = last_backup_attempt_ms(plan, d);
 		if (manager__may_win_turn(&turn, last_run_ms) &&
-		    count_running_backups(m, d->host, NULL) < SETTING(m->state, BACKUP_PER_HOST))
+		    count_running_backups(mgr, m, d->host, NULL) < SETTING(m->state, BACKUP_PER_HOST))
 			manager__offer_turn(mgr, &turn, d, last_run_ms);
 	}
 	return manager__take_turn(mgr, &turn, RETRY_MS);
@@ -82,7 +92,7 @@ static void start_next_due_backup_of_plan(struct manager *mgr, const struct mode
 
 	if (moment <= wall_time_or_never(plan->created_ms, mgr->wall_ms) ||
 	    mgr->wall_ms - moment > SETTING(m->state, BACKUP_START_WITHIN) * 1000 ||
-	    count_running_backups(m, NULL, plan->repository) >= SETTING(m->state, BACKUP_PER_REPOSITORY))
+	    count_running_backups(mgr, m, NULL, plan->repository) >= SETTING(m->state, BACKUP_PER_REPOSITORY))
 		return;
 	d = take_next_domain_to_back_up(mgr, m, plan, moment);
 	if (!d)

@@ -141,6 +141,8 @@ static void monitor_restore_test(struct manager *mgr, const struct model *m, con
 		end_restore_test(mgr, d, "", false);
 	} else if (urgent) {
 		end_restore_test(mgr, d, urgent, true);
+	} else if (wall_time_is_future(d->restore_test->begun_ms, mgr->wall_ms)) {
+		end_restore_test(mgr, d, "the clock was set back", true);
 	} else {
 		why = restore_test_failure_reason(mgr, m, d, restored);
 		if (why)

@@ -147,8 +147,8 @@ static void select_backups_to_prune(struct repository_job *u, const Gantry__Repo
 	for (size_t i = 0; i < u->n; i++)
 		u->backups[i].damaged = repository_backup_may_be_damaged(r, uuid, u->backups[i].time_ms);
 	/* A plan that has got another repository leaves its backups in this one alone. */
-	backup_plan_mark_retained(plan && strcmp(plan->repository, r->name) == 0 ? plan->keep : NULL, u->backups, u->n,
-				  time_zone_utc_offset_s);
+	backup_plan_apply_retention(plan && strcmp(plan->repository, r->name) == 0 ? plan : NULL, u->backups, u->n,
+				    clock_wall_ms(), time_zone_utc_offset_s);
 	for (size_t i = 0; i < u->n; i++) {
 		const struct backup_entry *b = &u->backups[i];
 		bool locked = r->lock_days && b->time_ms + r->lock_days * UINT64_C(86400000) > clock_wall_ms();

@@ -17,6 +17,7 @@
 #include "lib/cluster/backup_owner.h"
 #include "lib/cluster/backup_plan.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/uuid.h"
 #include "lib/pb/pb.h"
 #include "lib/cluster/repository_kind.h"
@@ -118,11 +119,11 @@ static void dedupe_repo_sync_backup_list(struct sync_run *c)
 	c->n = n;
 }
 
-static const Gantry__BackupKeep *find_backup_plan_retention(const Gantry__BackupJob *job, const char *plan)
+static const Gantry__BackupPlan *find_backup_plan(const Gantry__BackupJob *job, const char *plan)
 {
 	for (size_t i = 0; i < job->n_plans; i++)
 		if (strcmp(job->plans[i]->name, plan) == 0)
-			return job->plans[i]->keep;
+			return job->plans[i];
 	return NULL;
 }
 
@@ -159,8 +160,8 @@ static void apply_backup_plan_retention(struct sync_run *c, size_t first, bool t
 		list[n].damaged = repository_backup_may_be_damaged(r, it->domain_uuid, it->time_ms);
 		which[n++] = i;
 	}
-	backup_plan_mark_retained(*one->plan ? find_backup_plan_retention(c->job, one->plan) : NULL, list, n,
-				  time_zone_utc_offset_s);
+	backup_plan_apply_retention(*one->plan ? find_backup_plan(c->job, one->plan) : NULL, list, n, clock_wall_ms(),
+				    time_zone_utc_offset_s);
 	for (size_t i = 0; i < n; i++) {
 		c->items[which[i]].decided = true;
 		c->items[which[i]].kept = list[i].retained;

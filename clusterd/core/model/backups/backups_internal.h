@@ -28,6 +28,8 @@ void model_repository_report_add_step(Gantry__CmdRepositoryReport *report, const
 /* ---- model_backup_plans.c */
 /* Returns the backup plan of this name, or NULL. */
 Gantry__BackupPlan *model_backup_plan(const struct model *m, const char *name);
+/* The plan owes the domain no backups of the past. An alarm that is raised stays. */
+void model__on_backup_plan_joined(struct model_apply *a, Gantry__Domain *d);
 
 /* ---- model_objectives.c */
 void model__rename_backup_objective(struct model_apply *a, const char *old, const char *name);

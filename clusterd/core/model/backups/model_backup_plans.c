@@ -1,5 +1,6 @@
 /* Plans of backups. The leader starts their runs (manager_backups.c) and deletes what they do not keep. */
 #include "lib/cluster/backup_plan.h"
+#include "lib/cluster/condition.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 
 Gantry__BackupPlan *model_backup_plan(const struct model *m, const char *name)
@@ -8,6 +9,35 @@ Gantry__BackupPlan *model_backup_plan(const struct model *m, const char *name)
 		if (model_str_equal(m->state->plans[i]->name, name))
 			return m->state->plans[i];
 	return NULL;
+}
+
+static bool has_same_runs(const Gantry__BackupPlan *old, const Gantry__BackupPlan *plan)
+{
+	Gantry__BackupPlan other = *plan;
+
+	other.who = old->who;
+	other.n_who = old->n_who;
+	other.keep = old->keep;
+	other.created_ms = old->created_ms;
+	return pb_equal(old, &other);
+}
+
+/* The runs that are due and the alarms that are raised stay. Domains that join are owed no backups of the past. */
+static void continue_backup_plan(struct model_apply *a, const Gantry__BackupPlan *old, Gantry__BackupPlan *plan)
+{
+	plan->created_ms = old->created_ms;
+	for (size_t i = 0; i < a->s->n_domains; i++) {
+		Gantry__Domain *d = a->s->domains[i];
+
+		if (!backup_plan_covers_domain(old, d) && backup_plan_covers_domain(plan, d))
+			model__on_backup_plan_joined(a, d);
+	}
+}
+
+void model__on_backup_plan_joined(struct model_apply *a, Gantry__Domain *d)
+{
+	if (!condition_find(d->conditions, d->n_conditions, CONDITION(BACKUP_STALE)))
+		d->plan_joined_ms = a->cmd->time_ms;
 }
 
 int model__backup_plan_set(struct model_apply *a, const Gantry__CmdBackupPlanSet *c)
@@ -40,6 +70,10 @@ int model__backup_plan_set(struct model_apply *a, const Gantry__CmdBackupPlanSet
 	plan = pb_clone(c->plan);
 	plan->created_ms = a->cmd->time_ms;
 	pb_set_string(&plan->repository, r->name);
+	plan->prunes_since_ms =
+		old && model_str_equal(old->repository, r->name) ? old->prunes_since_ms : a->cmd->time_ms;
+	if (old && has_same_runs(old, plan))
+		continue_backup_plan(a, old, plan);
 	if (old)
 		PB_REMOVE(a->s, plans, at);
 	PB_INSERT(a->s, plans, at, plan);

@@ -6,6 +6,7 @@
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "lib/cluster/backup_plan.h"
+#include "clusterd/core/model/backups/backups_internal.h"
 #include "lib/cluster/condition.h"
 
 #define RULE(x) GANTRY__RULE_KIND__RULE_##x
@@ -171,7 +172,6 @@ static void set_label(char ***labels, size_t *n, const char *label)
 		pb_string_append(labels, n, label);
 }
 
-/* A plan that the domain joins owes it no backups of the past. An alarm that is raised stays. */
 static void set_domain_labels(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdLabelSet *c)
 {
 	bool covered[LIMIT_BACKUP_PLANS];
@@ -181,9 +181,8 @@ static void set_domain_labels(struct model_apply *a, Gantry__Domain *d, const Ga
 	for (size_t i = 0; i < c->n_labels; i++)
 		set_label(&d->labels, &d->n_labels, c->labels[i]);
 	for (size_t i = 0; i < a->s->n_plans; i++)
-		if (!covered[i] && backup_plan_covers_domain(a->s->plans[i], d) &&
-		    !condition_find(d->conditions, d->n_conditions, CONDITION(BACKUP_STALE)))
-			d->plan_joined_ms = a->cmd->time_ms;
+		if (!covered[i] && backup_plan_covers_domain(a->s->plans[i], d))
+			model__on_backup_plan_joined(a, d);
 }
 
 int model__label_set(struct model_apply *a, const Gantry__CmdLabelSet *c)

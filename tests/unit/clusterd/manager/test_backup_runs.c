@@ -8,6 +8,7 @@
 
 #include "clusterd/core/manager/whatif.h"
 #include "clusterd/core/model/backups/backups_internal.h"
+#include "lib/cluster/backup_plan.h"
 #include "tests/unit/manager_fixture.h"
 
 #define HOUR UINT64_C(3600000)
@@ -698,6 +699,161 @@ static void test_verifying_one_backup_keeps_damage_of_others(void **state)
 	fixture_end(&f);
 }
 
+static void report_first_domain_stopped(struct fixture *f)
+{
+	const Gantry__Domain *d = f->m.state->domains[0];
+
+	fixture_okf(f, "{'domain_report': {'uuid': '%s', 'host': '%s', 'generation': %llu, 'state': 'stopped'}}",
+		    d->spec->uuid, d->host, (unsigned long long)d->generation);
+}
+
+static void test_backups_that_wait_for_a_lost_host_do_not_block_others(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'local', 'type': 'dir', 'target': '/srv/vm'}}}");
+	add_domain_in_pool(&f, 1, NULL, "local");
+	add_domain_in_pool(&f, 2, NULL, "local");
+	add_domain(&f, 3, "hostB");
+	f.time_ms = MIDNIGHT + 2 * HOUR;
+	lead(&f, 10);
+	assert_int_equal(count(&f, "hostA", true), 2);
+	assert_int_equal(count(&f, "hostB", true), 0);
+	fixture_ok(&f, "{'host_state': {'name': 'hostA', 'state': 'lost', 'incarnation': 1}}");
+	fixture_ok(&f, "{'host_state': {'name': 'hostA', 'state': 'fencing', 'incarnation': 1}}");
+	fixture_ok(&f, "{'host_state': {'name': 'hostA', 'state': 'dead', 'incarnation': 1, 'confirmation': 'off'}}");
+	f.time_ms += 24 * HOUR;
+	lead_without(&f, 10, 1);
+	assert_int_equal(f.m.state->domains[0]->state, DOM(WAITING));
+	assert_int_equal(count(&f, "hostB", true), 1);
+	fixture_end(&f);
+}
+
+static void test_backups_on_an_unfenced_host_do_not_block_others(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	add_domain(&f, 1, "hostA");
+	add_domain(&f, 2, "hostA");
+	add_domain(&f, 3, "hostB");
+	f.time_ms = MIDNIGHT + 2 * HOUR;
+	lead(&f, 10);
+	assert_int_equal(count(&f, "hostB", true), 0);
+	lead_without(&f, 10, 1);
+	assert_int_equal(count(&f, "hostA", true), 2);
+	assert_int_equal(count(&f, "hostB", true), 1);
+	fixture_end(&f);
+}
+
+static void test_run_continues_after_plan_gets_other_retention(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	for (unsigned i = 1; i <= 4; i++)
+		add_domain(&f, i, "hostA");
+	f.time_ms = MIDNIGHT + 2 * HOUR;
+	lead(&f, 10);
+	fixture_ok(&f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['@all'], 'at_minutes': [120], "
+		       "'keep': {'daily': 30}}}}");
+	end_all(&f, true);
+	lead(&f, 10);
+	assert_int_equal(count(&f, NULL, false), 4);
+	fixture_end(&f);
+}
+
+static void test_crashed_domain_gets_scheduled_backup(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	add_domain(&f, 1, "hostA");
+	f.m.state->domains[0]->ha = false;
+	fixture_ok(&f, "{'domain_report': {'uuid': '" SUBJECT
+		       "01', 'host': 'hostA', 'generation': 1, 'state': 'crashed'}}");
+	f.time_ms = MIDNIGHT + 2 * HOUR;
+	lead(&f, 10);
+	assert_int_equal(count(&f, NULL, true), 1);
+	fixture_okf(&f, "{'backup_report': {'task_id': %llu, 'host': '%s', 'generation': 2, 'ok': true, 'time_ms': 1}}",
+		    (unsigned long long)f.m.state->domains[0]->task_id, f.m.state->domains[0]->host);
+	report_first_domain_stopped(&f);
+	f.time_ms += 24 * HOUR;
+	lead(&f, 10);
+	assert_int_equal(f.m.state->domains[0]->state, DOM(CRASHED));
+	assert_int_equal(count(&f, NULL, false), 1);
+	fixture_end(&f);
+}
+
+static void test_work_on_disks_of_stopped_domain_does_not_violate_rpo(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	add_domain(&f, 1, NULL);
+	f.time_ms = MIDNIGHT + 2 * HOUR;
+	lead(&f, 5);
+	end_all(&f, true);
+	report_first_domain_stopped(&f);
+	f.time_ms += 36 * HOUR;
+	fixture_ok(&f, "{'objective_set': {'objective': {'who': '@all', 'rpo_s': 86400, 'rto_s': 900}}}");
+	fixture_ok(&f, "{'backup_create': {'domain': 'vm1', 'repository': 'nas'}}");
+	fixture_okf(&f, "{'task_cancel': {'task_id': %llu}}", (unsigned long long)f.result->task_id);
+	lead(&f, 5);
+	assert_int_equal(f.m.state->domains[0]->objective, GANTRY__OBJECTIVE_STATE__OBJECTIVE_STATE_MET);
+	fixture_end(&f);
+}
+
+static void test_restore_test_ends_when_clock_is_set_back(void **state)
+{
+	struct fixture f;
+	const Gantry__Domain *test_domain;
+
+	start_with_objective(&f);
+	f.time_ms += 30 * 24 * HOUR;
+	lead(&f, 3);
+	test_domain = restore(&f, NULL);
+	f.time_ms -= 29 * 24 * HOUR;
+	lead(&f, 3);
+	assert_int_equal(test_domain->goal, GOAL(STOPPED));
+	fixture_end(&f);
+}
+
+/* Returns whether the plan would keep a backup of that time beside a newer one. */
+static bool keeps_older_backup(const struct fixture *f, uint64_t time_ms)
+{
+	struct backup_entry list[] = {{.time_ms = f->time_ms + HOUR}, {.time_ms = time_ms}};
+
+	backup_plan_apply_retention(f->m.state->plans[0], list, ARRAY_SIZE(list), f->time_ms + HOUR, NULL);
+	return list[1].retained;
+}
+
+static void test_plan_prunes_no_backups_of_its_namesake_or_its_former_repository(void **state)
+{
+	const char *set = "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['@all'], 'at_minutes': [180], "
+			  "'repository': 'nas', 'keep': {'last': 1}}}}";
+	struct fixture f;
+
+	start(&f);
+	uint64_t backup_ms = f.time_ms + HOUR;
+	f.time_ms += 24 * HOUR;
+	fixture_ok(&f, set);
+	assert_false(keeps_older_backup(&f, backup_ms));
+	fixture_ok(&f, "{'backup_plan_delete': {'name': 'nightly'}}");
+	fixture_ok(&f, set);
+	assert_true(keeps_older_backup(&f, backup_ms));
+
+	backup_ms = f.time_ms + HOUR;
+	f.time_ms += 24 * HOUR;
+	assert_false(keeps_older_backup(&f, backup_ms));
+	fixture_ok(&f, "{'repository_create': {'repository': {'name': 'new', 'url': 'dir:/new'}}}");
+	fixture_ok(&f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['@all'], 'at_minutes': [180], "
+		       "'repository': 'new', 'keep': {'last': 1}}}}");
+	assert_true(keeps_older_backup(&f, backup_ms));
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
@@ -727,6 +883,13 @@ int main(void)
 		cmocka_unit_test(test_plan_continues_after_clock_was_ahead),
 		cmocka_unit_test(test_repository_condition_lasts_until_its_own_job_succeeds),
 		cmocka_unit_test(test_verifying_one_backup_keeps_damage_of_others),
+		cmocka_unit_test(test_backups_that_wait_for_a_lost_host_do_not_block_others),
+		cmocka_unit_test(test_backups_on_an_unfenced_host_do_not_block_others),
+		cmocka_unit_test(test_run_continues_after_plan_gets_other_retention),
+		cmocka_unit_test(test_crashed_domain_gets_scheduled_backup),
+		cmocka_unit_test(test_work_on_disks_of_stopped_domain_does_not_violate_rpo),
+		cmocka_unit_test(test_restore_test_ends_when_clock_is_set_back),
+		cmocka_unit_test(test_plan_prunes_no_backups_of_its_namesake_or_its_former_repository),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -76,7 +76,7 @@ function minutesOf(at: string): number[] {
   return [...new Set(minutes)].sort((a, b) => a - b);
 }
 
-type PlanRequest = Omit<BackupPlan, "created_ms" | "keep"> & { keep?: Partial<BackupPlan["keep"]> };
+type PlanRequest = Omit<BackupPlan, "created_ms" | "prunes_since_ms" | "keep"> & { keep?: Partial<BackupPlan["keep"]> };
 
 export function planOf(draft: PlanDraft): PlanRequest {
   const rules = KEEPS.filter((rule) => Number(draft.keep[rule]) > 0);
