@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "clusterctl/cmd.h"
+#include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/daemon/corosync/corosync_config.h"
 #include "lib/base/limits.h"
 #include "lib/cluster/settings.h"
@@ -270,6 +271,207 @@ static void test_cluster_backup_of_earlier_build_is_restored(void **state)
 	buf_free(&packed);
 }
 
+/* ---- unfinished work */
+
+#define SPEC(name, number)                                                                                             \
+	"{'name': '" name "', 'uuid': '" UUID number                                                                   \
+	"', 'memory_bytes': 1073741824, 'vcpus': 1, 'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'db'}]}"
+#define MOVE "{'volume_move': {'pool': 'vms', 'name': 'db', 'to': 'new'}}"
+#define REPORT(state) "{'domain_report': {'uuid': '" UUID "1', 'host': 'hostB', 'generation': 1, 'state': '" state "'}}"
+
+static void finish_volume(struct fixture *f, const char *pool, const char *name)
+{
+	const Gantry__Volume *v = model_volume(&f->m, pool, name);
+
+	fixture_okf(f, "{'volume_report': {'pool': '%s', 'name': '%s', 'host': '%s', 'task_id': %u, 'ok': true}}", pool,
+		    name, v->host, (unsigned)v->task_id);
+}
+
+static void add_volume(struct fixture *f, const char *name, const char *more)
+{
+	fixture_okf(f,
+		    "{%s'volume_create': {'volume': {'pool': 'vms', 'name': '%s', 'host': 'hostB', 'format': 'qcow2', "
+		    "'size_bytes': 1048576}}}",
+		    more, name);
+	finish_volume(f, "vms", name);
+}
+
+static void make_cluster_with_disk(struct fixture *f)
+{
+	fixture_start(f);
+	fixture_three_hosts(f);
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'new', 'type': 'nfs', 'target': 'nfs://10.0.0.9/new'}}}");
+	add_volume(f, "db", "");
+	fixture_ok(f, "{'domain_create': {'spec': " SPEC("db", "1") "}}");
+}
+
+static void start_db(struct fixture *f)
+{
+	fixture_ok(f, "{'domain_start': {'domain': 'db'}}");
+	fixture_ok(f, PLACE("1", "hostB"));
+	fixture_ok(f, REPORT("running"));
+}
+
+static void assert_no_storage_work(const struct model *m)
+{
+	assert_sound(m);
+	for (size_t i = 0; i < m->state->n_volumes; i++)
+		if (model_volume_is_busy(m->state->volumes[i]))
+			fail_msg("%s/%s is to be %s", m->state->volumes[i]->pool, m->state->volumes[i]->name,
+				 model_volume_activity_string(m->state->volumes[i]));
+}
+
+static void restore_and_expect_no_storage_work(struct fixture *f)
+{
+	struct err err = {0};
+	uint32_t id;
+
+	if (model_restore_cluster(&f->m, "hostA", (char *[]){"10.79.0.1"}, 1, NOW_MS, &id, &err) < 0)
+		fail_msg("%s", err.text);
+	f->index = f->m.state->applied_index;
+	f->epoch = f->m.state->applied_epoch;
+	fixture_ok(f, "{'host_state': {'name': 'hostA', 'state': 'online', 'incarnation': 1, 'reason': 'here'}}");
+	fixture_ok(f, "{'host_info': {'host': {'name': 'hostA', 'memory_bytes': 8589934592, 'cpus': 4, 'accel': 'tcg', "
+		      "'qemu_version': '7.2', 'agent_connected': true}}}");
+	assert_no_storage_work(&f->m);
+	for (size_t i = 0; i < f->m.state->n_tasks; i++)
+		assert_int_not_equal(f->m.state->tasks[i]->state, TASK(RUNNING));
+}
+
+static void test_cluster_restore_keeps_the_target_of_a_live_move(void **state)
+{
+	struct fixture f;
+
+	make_cluster_with_disk(&f);
+	start_db(&f);
+	fixture_ok(&f, MOVE);
+	finish_volume(&f, "new", "db");
+	restore_and_expect_no_storage_work(&f);
+	assert_non_null(model_volume(&f.m, "vms", "db"));
+	fixture_end(&f);
+}
+
+static void test_cluster_restore_keeps_the_target_of_an_offline_move(void **state)
+{
+	struct fixture f;
+
+	make_cluster_with_disk(&f);
+	fixture_ok(&f, MOVE);
+	restore_and_expect_no_storage_work(&f);
+	fixture_end(&f);
+}
+
+static void test_cluster_recover_keeps_the_target_of_a_live_move(void **state)
+{
+	struct fixture f;
+
+	make_cluster_with_disk(&f);
+	start_db(&f);
+	fixture_ok(&f, MOVE);
+	finish_volume(&f, "new", "db");
+	fixture_ok(&f, "{'epoch_start': {'epoch': 1, 'leader': 1, 'voters': [1], 'synced': [1], 'recovery_ms': 5}}");
+	assert_no_storage_work(&f.m);
+	fixture_end(&f);
+}
+
+static void test_cluster_restore_does_not_repeat_a_deletion(void **state)
+{
+	struct fixture f;
+
+	make_cluster_with_disk(&f);
+	add_volume(&f, "data", "");
+	fixture_ok(&f, "{'volume_delete': {'pool': 'vms', 'name': 'data'}}");
+	restore_and_expect_no_storage_work(&f);
+	fixture_end(&f);
+}
+
+static void test_cluster_restore_keeps_the_volumes_of_an_import(void **state)
+{
+	struct fixture f;
+	char more[40];
+
+	make_cluster_with_disk(&f);
+	fixture_ok(&f, "{'proposer': 2, 'import_start': {'pool': 'vms', 'name': 'mail'}}");
+	snprintf(more, sizeof(more), "'import_task': %u, ", (unsigned)f.result->task_id);
+	add_volume(&f, "mail", more);
+	restore_and_expect_no_storage_work(&f);
+	assert_non_null(model_volume(&f.m, "vms", "mail"));
+	fixture_end(&f);
+}
+
+static void test_cluster_restore_neither_starts_nor_deletes_a_clone(void **state)
+{
+	struct fixture f;
+
+	make_cluster_with_disk(&f);
+	fixture_ok(&f, "{'domain_clone': {'source': 'db', 'start': true, 'clones': [" SPEC("copy", "2") "]}}");
+	restore_and_expect_no_storage_work(&f);
+	assert_non_null(model_domain(&f.m, "copy"));
+	fixture_end(&f);
+}
+
+static void test_cluster_backup_made_during_an_export_is_restored(void **state)
+{
+	struct fixture f;
+
+	make_cluster_with_disk(&f);
+	fixture_ok(&f, "{'volume_export': {'domain': 'db', 'host': 'hostB', 'file': {'path': '/a', 'format': 'ova'}}}");
+	restore_and_expect_no_storage_work(&f);
+	assert_non_null(model_volume(&f.m, "vms", "db"));
+	fixture_end(&f);
+}
+
+static void test_cluster_backup_made_during_a_restore_in_place_is_restored(void **state)
+{
+	struct fixture f;
+
+	make_cluster_with_disk(&f);
+	fixture_ok(&f, "{'repository_create': {'repository': {'name': 'nas', 'url': 'nfs://10.0.0.8/b'}}}");
+	fixture_ok(&f, "{'backup_restore': {'in_place': true, 'volumes': [{'pool': 'new', 'name': 'db', 'host': "
+		       "'hostB', 'size_bytes': 1048576, 'backup': {'repository': 'nas', 'domain_uuid': '" UUID
+		       "1', 'time_ms': 5}}], 'spec': {'name': 'db', 'uuid': '" UUID
+		       "1', 'memory_bytes': 1073741824, 'vcpus': 1, 'disks': [{'vdev': 'xvda', 'pool': 'new', "
+		       "'volume': 'db'}]}}}");
+	restore_and_expect_no_storage_work(&f);
+	fixture_end(&f);
+}
+
+static void test_image_saved_before_a_cluster_restore_needs_force(void **state)
+{
+	struct fixture f;
+
+	make_cluster_with_disk(&f);
+	start_db(&f);
+	fixture_ok(&f, "{'domain_save': {'domain': 'db'}}");
+	fixture_okf(&f, "{'image_report': {'task_id': %u, 'host': 'hostB', 'ok': true}}", (unsigned)f.result->task_id);
+	fixture_ok(&f, REPORT("stopped"));
+	restore_and_expect_no_storage_work(&f);
+	fixture_refused(&f, STATUS(NEEDS_FORCE), "--discard", "{'domain_start': {'domain': 'db'}}");
+	fixture_ok(&f, "{'domain_restore': {'image': 'db', 'force': true}}");
+	fixture_end(&f);
+}
+
+static void test_cluster_recover_does_not_repeat_a_revert(void **state)
+{
+	struct fixture f;
+
+	make_cluster_with_disk(&f);
+	start_db(&f);
+	fixture_ok(&f, "{'snapshot_create': {'domain': 'db', 'name': 's'}}");
+	fixture_okf(&f, "{'snapshot_report': {'task_id': %u, 'host': 'hostB', 'generation': 1, 'ok': true}}",
+		    (unsigned)f.result->task_id);
+	fixture_ok(&f, "{'snapshot_revert': {'domain': 'db', 'name': 's', 'force': true}}");
+	fixture_ok(&f, REPORT("stopped"));
+	fixture_okf(&f, "{'domain_place': {'uuid': '" UUID "1', 'host': 'hostB', 'generation': %u}}",
+		    (unsigned)model_domain(&f.m, "db")->generation + 1);
+	fixture_ok(&f, "{'epoch_start': {'epoch': 1, 'leader': 1, 'voters': [1], 'synced': [1], 'recovery_ms': 5}}");
+	assert_null(model_domain_task(&f.m, model_domain(&f.m, "db")));
+	assert_false(model_domain_needs_placement(model_domain(&f.m, "db")));
+	assert_sound(&f.m);
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -284,6 +486,16 @@ int main(void)
 		cmocka_unit_test(test_only_host_is_restored_under_its_own_name),
 		cmocka_unit_test(test_state_below_oldest_feature_level_is_rejected),
 		cmocka_unit_test(test_cluster_backup_of_earlier_build_is_restored),
+		cmocka_unit_test(test_cluster_restore_keeps_the_target_of_a_live_move),
+		cmocka_unit_test(test_cluster_restore_keeps_the_target_of_an_offline_move),
+		cmocka_unit_test(test_cluster_recover_keeps_the_target_of_a_live_move),
+		cmocka_unit_test(test_cluster_restore_does_not_repeat_a_deletion),
+		cmocka_unit_test(test_cluster_restore_keeps_the_volumes_of_an_import),
+		cmocka_unit_test(test_cluster_restore_neither_starts_nor_deletes_a_clone),
+		cmocka_unit_test(test_cluster_backup_made_during_an_export_is_restored),
+		cmocka_unit_test(test_cluster_backup_made_during_a_restore_in_place_is_restored),
+		cmocka_unit_test(test_image_saved_before_a_cluster_restore_needs_force),
+		cmocka_unit_test(test_cluster_recover_does_not_repeat_a_revert),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -7,7 +7,10 @@
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
+#include "clusterd/core/model/images/images_internal.h"
+#include "clusterd/core/model/volumes/volume_event.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/base/cleanup.h"
 
 #define RECOVERIES_KEPT 32
 /* More than the lost hosts can have assigned. Leases refuse lower generations, so this also keeps those hosts from the
@@ -36,6 +39,89 @@ static void raise_min_domain_generation(Gantry__ClusterModel *s)
 		if (s->images[i]->generation > highest)
 			highest = s->images[i]->generation;
 	s->generation_floor = highest + GENERATIONS_SKIPPED;
+}
+
+/* ---- unfinished work. The lost hosts may have finished it, and guests may have used the result. So it is neither
+ * repeated nor rolled back, and its files stay. */
+
+static bool is_host_lost(const struct model *m, const char *name)
+{
+	const Gantry__Host *h = model_host(m, name);
+
+	return !h || h->given_up;
+}
+
+static void abandon_task(struct model_apply *a, Gantry__Task *task)
+{
+	if (!task || task->state != TASK(RUNNING))
+		return;
+	for (size_t i = 0; i < task->n_clones; i++)
+		if (task->clones[i]->state != GANTRY__CLONE_STATE__CLONE_STATE_DONE)
+			task->clones[i]->state = GANTRY__CLONE_STATE__CLONE_STATE_FAILED;
+	gantry__domain_spec__free_unpacked(TAKE_PTR(task->restores), NULL);
+	model__task_end(a, task, TASK(FAILED), WHY(a, HOST_DIED));
+}
+
+/* Returns the task that creates, clones or restores the domain for which the volume is being made, or NULL. */
+static Gantry__Task *clone_task_of_volume(const struct model *m, const Gantry__Volume *v)
+{
+	const Gantry__Task *part = model_task(m, v->task_id);
+	Gantry__Task *task = part ? model_task(m, part->part_of) : NULL;
+
+	return task && task->n_clones ? task : NULL;
+}
+
+static void abandon_volume_work(struct model_apply *a, Gantry__Volume *v)
+{
+	if (v->state == VOL(RESIZING) || v->state == VOL(EXPORTING)) {
+		model__fail_resize_or_export(a, v, WHY(a, HOST_DIED));
+		return;
+	}
+	/* The end of a move begins a deletion. */
+	if (v->state == VOL(CREATING))
+		abandon_task(a, model_task(a->m, v->task_id));
+	abandon_task(a, model_task(a->m, v->task_id));
+	LOG_VOLUME_EVENT(
+		a, WARNING, v, "volume-forgotten",
+		"%s/%s was being created, moved or deleted: if it exists, 'clusterctl vol adopt' adds it, but it "
+		"may be incomplete",
+		v->pool, v->name);
+	model__volume_unregister(a, v);
+}
+
+static void abandon_unfinished_work(struct model_apply *a)
+{
+	Gantry__ClusterModel *s = a->s;
+
+	for (size_t i = 0; i < s->n_volumes; i++) {
+		Gantry__Volume *v = s->volumes[i];
+		const Gantry__Task *import = model_task(a->m, v->import_task);
+
+		if (!import || is_host_lost(a->m, import->destination))
+			v->import_task = 0;
+		if (model_volume_is_busy(v) && is_host_lost(a->m, v->host))
+			abandon_task(a, clone_task_of_volume(a->m, v));
+	}
+	for (size_t i = s->n_volumes; i-- > 0;) {
+		Gantry__Volume *v = s->volumes[i];
+		const Gantry__Task *clone = clone_task_of_volume(a->m, v);
+
+		if (model_volume_is_busy(v) && (v->state == VOL(DELETING) || is_host_lost(a->m, v->host) ||
+						(clone && clone->state != TASK(RUNNING))))
+			abandon_volume_work(a, v);
+	}
+	for (size_t i = 0; i < s->n_domains; i++) {
+		Gantry__Task *task = model_domain_task(a->m, s->domains[i]);
+
+		if (task && task->kind == KIND(SNAPSHOT_REVERT) && !task->disks_done && !*s->domains[i]->host)
+			model__disk_task_abort(a, task, TASK(FAILED), WHY(a, HOST_DIED));
+	}
+	for (size_t i = s->n_images; i-- > 0;)
+		if (s->images[i]->state == IMAGE(REMOVING) && !model__is_nvram_kept_for_saved_image(a->m, s->images[i]))
+			model__saved_image_unregister(a, s->images[i]);
+	while (s->n_former_replicas)
+		PB_REMOVE(s, former_replicas, s->n_former_replicas - 1);
+	model__index_invalidate(a->m);
 }
 
 /* Needs no feature level: only the survivors apply it, and a host that does not know recoveries never agrees to one
@@ -78,6 +164,7 @@ void model__apply_quorum_recovery(struct model_apply *a, const Gantry__CmdEpochS
 	}
 	for (size_t i = 0; i < s->n_domains; i++)
 		model__raise_generation_to_floor(a, s->domains[i]);
+	abandon_unfinished_work(a);
 	model__replicas_on_quorum_recovery(a);
 }
 

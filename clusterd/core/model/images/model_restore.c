@@ -31,6 +31,12 @@ static int check_saved_image_restorable(struct model_apply *a, const Gantry__Sav
 				     "have changed, and resuming from this image would corrupt them; 'clusterctl start "
 				     "%s' boots it. If the disks were put back too: --force",
 				     image->place, d->spec->name, d->spec->name);
+	if (a->s->n_restores_ms && image->generation < a->s->generation_floor && !image->disks_safe)
+		return model__refuse(a, STATUS(NEEDS_FORCE),
+				     "domain '%s' was saved before the cluster was restored from a backup. If it has "
+				     "not run since: 'clusterctl restore --force %s'. Otherwise that would corrupt its "
+				     "disks: 'clusterctl start --discard %s'",
+				     d->spec->name, d->spec->name, d->spec->name);
 	return 0;
 }
 
@@ -102,7 +108,8 @@ static void begin_saved_image_restore(struct model_apply *a, Gantry__Domain *d, 
 
 int model__start_from_saved_image(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image, const char *host)
 {
-	int rc = check_host_for_image_restore(a, image, d->spec, host, false);
+	int rc = check_saved_image_restorable(a, image, d, false)
+			 ?: check_host_for_image_restore(a, image, d->spec, host, false);
 	Gantry__Task *task = model_domain_task(a->m, d);
 
 	if (rc == 0) {
