@@ -5,6 +5,7 @@
 #include "clusterd/core/model/bitset.h"
 #include "clusterd/core/model/hosts/host_health.h"
 #include "clusterd/core/model/hosts/host_qemu.h"
+#include "clusterd/core/sched/sched.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -111,6 +112,26 @@ static bool is_started_by_user(const struct model *m, const Gantry__Domain *d)
 	return model_task_starts_domain(task);
 }
 
+static bool follows_start_order(const struct model *m, const Gantry__Domain *d)
+{
+	return !is_started_by_user(m, d) || model_domain_task(m, d)->with_host;
+}
+
+static bool domain_waits_for_its_host(const struct model *m, const Gantry__Domain *d)
+{
+	return d->ended_by_host && d->ha && d->state == DOM(STOPPED) && !model_domain_task(m, d) &&
+	       model_str_empty(d->half_reverted);
+}
+
+/* After a cold start the hosts return one by one. Until then the model has their domains as running, or as stopped. */
+static bool awaits_host_after_cold_start(const struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+{
+	if (mgr->now_ms - mgr->began_ms >= d->policy->ready_s * 1000ull)
+		return false;
+	return domain_waits_for_its_host(m, d) ||
+	       (d->ha && d->state == DOM(RUNNING) && !manager__is_host_ready(mgr, model_host(m, d->host)));
+}
+
 /* Returns whether a running domain still delays those after it: until it is ready, plus its delay. */
 static bool is_in_startup_delay(struct manager *mgr, const Gantry__Domain *d)
 {
@@ -127,6 +148,8 @@ static bool is_in_startup_delay(struct manager *mgr, const Gantry__Domain *d)
  * count. */
 static bool domain_blocks_start_order(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
+	if (awaits_host_after_cold_start(mgr, m, d))
+		return true;
 	if (d->goal == GOAL(STOPPED) || !d->ha)
 		return false;
 	switch (d->state) {
@@ -137,7 +160,7 @@ static bool domain_blocks_start_order(struct manager *mgr, const struct model *m
 	case DOM(RUNNING):
 		return is_in_startup_delay(mgr, d);
 	case DOM(WAITING):
-		return !is_started_by_user(m, d) &&
+		return follows_start_order(m, d) &&
 		       manager__get_pending_decision(mgr, "no-capacity", d->spec->uuid)->state != d->generation;
 	default:
 		return false;
@@ -178,7 +201,7 @@ static const Gantry__Domain *cached_start_order_blocker(struct manager *mgr, con
 {
 	const Gantry__Domain *first;
 
-	if (!d->policy->order || is_started_by_user(m, d))
+	if (!d->policy->order || !follows_start_order(m, d))
 		return NULL;
 	for (size_t i = 0; i < mgr->n_awaited; i++)
 		if (mgr->awaited[i].order == d->policy->order)
@@ -360,16 +383,39 @@ static void force_overdue_evictions(struct manager *mgr, const struct model *m)
 
 /* ---- pools that a host has lost -------------------------------------------------- */
 
-static bool reserve_other_host_for_domain(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+/* Returns the lost pool because of which the domain may be evicted now, or NULL. */
+static const char *pool_to_evict_for(const struct model *m, const Gantry__Domain *d)
 {
-	struct buf why = {0};
-	const Gantry__Host *h =
-		planner_choose_host(manager__get_planner(mgr, m), d, &(struct planner_request){0}, &why);
+	const Gantry__Task *task = model_domain_blocking_task(m, d);
 
-	buf_free(&why);
-	if (h)
-		planner_allocate_domain(manager__get_planner(mgr, m), d, h);
-	return h;
+	if (!d->ha || d->goal == GOAL(STOPPED) || d->state == DOM(STOPPING) || (task && task->kind != KIND(FAILOVER)))
+		return NULL;
+	return placement_unreachable_pool(m, model_host(m, d->host), d->spec);
+}
+
+static const char *pool_eviction_obstacle(const void *data, const struct model *m, const Gantry__Domain *d,
+					  const Gantry__Host *h, char *buf, size_t size)
+{
+	return pool_to_evict_for(m, d) ? NULL : "it stays on its host";
+}
+
+/* The domains of a 'together' rule can only leave all at once. */
+static void evict_group_on_pool_loss(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+{
+	const struct planner_request request = {.with_group = true, .constraint = pool_eviction_obstacle};
+	struct planner *planner = manager__get_planner(mgr, m);
+	const Gantry__Host *h =
+		planner_is_domain_moving(planner, d) ? NULL : planner_choose_host(planner, d, &request, NULL);
+	_cleanup_free_ const Gantry__Domain **group = h ? planner_affinity_group(planner, d) : NULL;
+	char reason[2 * LIMIT_NAME_CHARS + 32];
+
+	for (size_t i = 0; group && group[i]; i++) {
+		const char *lost = pool_to_evict_for(m, group[i]);
+
+		planner_allocate_domain(planner, group[i], h);
+		snprintf(reason, sizeof(reason), "%s cannot reach pool %s, and other hosts can", d->host, lost);
+		manager__evict_domain(mgr, group[i], reason, lost, false);
+	}
 }
 
 /* Returns whether other hosts reach the pools that the domain needs. */
@@ -399,25 +445,17 @@ static bool is_pool_reachable(const struct manager *mgr, const struct model *m, 
 static void evict_domain_on_pool_loss(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
 				      const char **unreached)
 {
-	const char *lost = d->ha ? placement_unreachable_pool(m, model_host(m, d->host), d->spec) : NULL;
-	const Gantry__Task *task;
-	char reason[2 * LIMIT_NAME_CHARS + 32];
+	const char *lost = pool_to_evict_for(m, d);
 
-	if (!lost || model_str_equal(lost, *unreached) || d->goal == GOAL(STOPPED) || d->state == DOM(STOPPING))
-		return;
-	task = model_domain_blocking_task(m, d);
-	if (task && task->kind != KIND(FAILOVER))
+	if (!lost || model_str_equal(lost, *unreached))
 		return;
 	if (!other_hosts_reach_pools(mgr, m, d)) {
 		/* Otherwise each domain of the cluster would ask each host. */
 		*unreached = is_pool_reachable(mgr, m, lost) ? *unreached : lost;
 		return;
 	}
-	if (mgr->now_ms - manager__state_entered_at_ms(mgr, "pool", d->spec->uuid, d->generation) < POOL_LOST_MS ||
-	    !reserve_other_host_for_domain(mgr, m, d))
-		return;
-	snprintf(reason, sizeof(reason), "%s cannot reach pool %s, and other hosts can", d->host, lost);
-	manager__evict_domain(mgr, d, reason, lost, false);
+	if (mgr->now_ms - manager__state_entered_at_ms(mgr, "pool", d->spec->uuid, d->generation) >= POOL_LOST_MS)
+		evict_group_on_pool_loss(mgr, m, d);
 }
 
 /* If a pool is lost on all hosts, its domains stay paused and continue when it returns; otherwise they move to hosts
@@ -441,12 +479,6 @@ static void evict_domains_on_pool_loss(struct manager *mgr, const struct model *
 }
 
 /* ---- domains that were stopped with their host ----------------------------------------- */
-
-static bool domain_waits_for_its_host(const struct model *m, const Gantry__Domain *d)
-{
-	return d->ended_by_host && d->ha && d->state == DOM(STOPPED) && !model_domain_task(m, d) &&
-	       model_str_empty(d->half_reverted);
-}
 
 /* Returns whether the host had enough time to boot: by the clock and since this leader has seen it; or, if the clock is
  * wrong, only the latter. */
@@ -497,6 +529,7 @@ static void start_domain_elsewhere(struct manager *mgr, const struct model *m, c
 	c->body_case = GANTRY__COMMAND__BODY_DOMAIN_START;
 	c->domain_start = PB_NEW(Gantry__CmdDomainStart, gantry__cmd_domain_start__init);
 	pb_set_string(&c->domain_start->domain, d->spec->uuid);
+	c->domain_start->paused = request.image && request.image->host_stops && request.image->stays_paused;
 }
 
 static void expire_domain_waits_for_host(struct manager *mgr, const struct model *m)
@@ -528,14 +561,6 @@ static void place_domain_in_start_order(struct manager *mgr, const struct model 
 		snprintf(text, sizeof(text), "start order %u: '%s' (order %u) comes first and is not ready",
 			 d->policy->order, first->spec->name, first->policy->order);
 	propose_domain_wait_reason(mgr, d, text, true);
-}
-
-bool manager__domain_uses_local_files(const Gantry__DomainSpec *spec)
-{
-	for (size_t i = 0; i < spec->n_disks; i++)
-		if (model_str_empty(spec->disks[i]->pool) && *spec->disks[i]->path == '/')
-			return true;
-	return false;
 }
 
 /* No host could start the domain, so the score does not matter: tries one host after the other, including one that was
@@ -650,7 +675,9 @@ static bool start_waits_for_kvm(struct manager *mgr, const struct model *m, cons
 	return true;
 }
 
-static void decide_domain_placement(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+/* packed: its host by pack_restarting_domains(), or NULL. */
+static void decide_domain_placement(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+				    const Gantry__Host *packed)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
 	struct planner_request request = {
@@ -677,6 +704,10 @@ static void decide_domain_placement(struct manager *mgr, const struct model *m, 
 	if ((d->restart_failures || manager__domain_uses_local_files(d->spec)) &&
 	    !should_leave_host(m, d, d->last_host))
 		request.prefer = d->last_host;
+	if (packed) {
+		request.prefer = packed->name;
+		request.prefer_why = "this leaves capacity for the other waiting domains";
+	}
 	if (d->state == DOM(FAILED) && model_str_empty(request.host))
 		h = next_start_host_to_try(mgr, m, d, request, &reason);
 	else if (domain_still_awaits_placement(mgr, m, d, &request))
@@ -709,10 +740,41 @@ static int compare_domains_by_priority(const void *x, const void *y)
 	return strcmp(a->spec->name, b->spec->name);
 }
 
+/* Those that have found no capacity do not count, and one with local files returns to its host if that is alive. */
+static bool restarts_on_any_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+{
+	return d->ha && d->state == DOM(WAITING) && !is_started_by_user(m, d) &&
+	       (d->task_id || !manager__domain_uses_local_files(d->spec)) &&
+	       manager__get_pending_decision(mgr, "no-capacity", d->spec->uuid)->state != d->generation;
+}
+
+/* The reserve only guarantees that the domains fit if they are packed. ret gets their hosts if they have to be. */
+static void pack_restarting_domains(struct manager *mgr, const struct model *m, const Gantry__Domain **wanting,
+				    size_t n, const Gantry__Host **ret)
+{
+	_cleanup_free_ uint32_t *domains = mem_alloc(n * sizeof(*domains));
+	_cleanup_free_ size_t *positions = mem_alloc(n * sizeof(*positions));
+	_cleanup_free_ int *hosts = mem_alloc(n * sizeof(*hosts));
+	size_t count = 0;
+
+	for (size_t i = 0; i < n; i++) {
+		if (!restarts_on_any_host(mgr, m, wanting[i]))
+			continue;
+		positions[count] = i;
+		domains[count++] = (uint32_t)model_domain_array_index(m, wanting[i]->id);
+	}
+	if (count < 2 || manager__is_ha_disarmed(m) ||
+	    !sched_pack_waiting_domains(planner_get_scheduler(manager__get_planner(mgr, m)), domains, count, hosts))
+		return;
+	for (size_t i = 0; i < count; i++)
+		ret[positions[i]] = hosts[i] < 0 ? NULL : m->state->hosts[hosts[i]];
+}
+
 /* If there is not enough capacity, domains with higher priority come first, then those that are first by name. */
 void manager__place_waiting_domains(struct manager *mgr, const struct model *m)
 {
 	const Gantry__Domain **wanting = NULL;
+	const Gantry__Host **packed = NULL;
 	size_t n = 0, left = 0;
 
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
@@ -723,13 +785,17 @@ void manager__place_waiting_domains(struct manager *mgr, const struct model *m)
 		wanting = mem_realloc(wanting, mem_round_up_array_capacity(n + 1) * sizeof(*wanting));
 		wanting[n++] = d;
 	}
-	if (n)
+	if (n) {
 		qsort(wanting, n, sizeof(*wanting), compare_domains_by_priority);
+		packed = mem_alloc(n * sizeof(*packed));
+		pack_restarting_domains(mgr, m, wanting, n, packed);
+	}
 	for (size_t i = 0; i < n; i++) {
-		decide_domain_placement(mgr, m, wanting[i]);
+		decide_domain_placement(mgr, m, wanting[i], packed[i]);
 		left += !manager__proposed_start_host(mgr, m, wanting[i]);
 	}
 	free(wanting);
+	free(packed);
 	mgr->rest_until_ms = left < REST_FROM_DOMAINS ? 0 : mgr->now_ms + (left < REST_MAX_MS ? left : REST_MAX_MS);
 	if (manager__is_ha_disarmed(m))
 		return;

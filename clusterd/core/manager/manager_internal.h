@@ -169,8 +169,6 @@ void manager__assign_gateways(struct manager *mgr, const struct model *m);
 
 /* ---- manager_domains.c */
 void manager__place_waiting_domains(struct manager *mgr, const struct model *m);
-/* Returns whether the domain uses a file or device outside of all pools. Only its last host may have it. */
-bool manager__domain_uses_local_files(const Gantry__DomainSpec *spec);
 
 /* ---- manager_balance.c */
 void manager__decide_balance(struct manager *mgr, const struct model *m);
@@ -264,6 +262,8 @@ void manager__propose_migration(struct manager *mgr, const struct model *m, cons
 unsigned manager__propose_group_migration(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
 					  const Gantry__Host *to, const Gantry__CmdMigrateStart *how, uint8_t attempt,
 					  const char *why);
+/* Returns whether the domain uses a file or device outside of all pools. Only its last host may have it. */
+bool manager__domain_uses_local_files(const Gantry__DomainSpec *spec);
 /* Returns whether the domain runs and no other work keeps it from migrating now. */
 bool manager__can_request_migration(const struct model *m, const Gantry__Domain *d);
 enum obstacle_flags {

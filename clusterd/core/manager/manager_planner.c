@@ -75,6 +75,14 @@ static bool waits_for_disk_restore(const struct model *m, const Gantry__Domain *
 	       !(h && (model_is_host_going_down(h) || (h->drain && h->drain->no_move)));
 }
 
+bool manager__domain_uses_local_files(const Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; i < spec->n_disks; i++)
+		if (model_str_empty(spec->disks[i]->pool) && *spec->disks[i]->path == '/')
+			return true;
+	return false;
+}
+
 bool manager__can_request_migration(const struct model *m, const Gantry__Domain *d)
 {
 	return (d->state == DOM(RUNNING) || d->state == DOM(PAUSED)) && !model_domain_blocking_task(m, d) &&

@@ -18,6 +18,7 @@
 #define BOOT_MS 1200000	       /* servers with much memory test it for minutes */
 #define MAX_UNMOVABLE_SHOWN 32 /* domains that cannot leave their host, in a huge cluster */
 #define SHUTDOWN_MS 300000     /* for a guest that no drain will destroy */
+#define COPY_MS 1200000	       /* for the tasks that a reboot would break */
 #define HEALTHY_MS 300000      /* from joining until it can run domains */
 
 /* ---- what blocks the roll --------------------------------------------------------------------- */
@@ -189,7 +190,7 @@ static bool is_host_in_other_use(const struct model *m, const Gantry__Host *h, s
 	else if (!model_is_host_held_by_roll(h))
 		buf_printf(why, "%s is %s for another reason, and would accept domains again after its turn", h->name,
 			   model_host_mode_string(h));
-	else if (reboot_is_next && !model_is_host_drained(m, h))
+	else if (reboot_is_next && model_host_has_domains(m, h))
 		buf_printf(why, "%s is not empty any more, and has to be drained again before its reboot", h->name);
 	return why->len;
 }
@@ -212,7 +213,9 @@ static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, c
 		return true;
 	if (step < STEP(RETURN) && is_host_in_other_use(m, h, why))
 		return true;
-	if ((step == STEP(DRAIN) || step == STEP(WORK) || step == STEP(RETURN)) && is_host_lost(h)) {
+	/* `resume` goes back from REBOOT to WORK, although the host may be booting already. */
+	const bool before_reboot = step <= STEP(WORK) && !m->state->roll->n_boots;
+	if ((before_reboot || step == STEP(RETURN)) && is_host_lost(h)) {
 		buf_printf(why, "%s is %s", h->name, model_host_state_string(h->state));
 		return true;
 	}
@@ -226,6 +229,13 @@ static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, c
 	ill = step == STEP(HEALTH) ? host_unhealthy_reason(mgr, m, h) : NULL;
 	if (ill && rolling_maint_step_elapsed_ms(mgr, m, h, "roll-health") >= HEALTHY_MS)
 		buf_printf(why, "%s stays in maintenance: %s", h->name, ill);
+	if (step == STEP(WORK) && m->state->roll->reboot && have_scripts_succeeded(m->state->roll, h) &&
+	    model_is_host_copying_images(m, h->name) &&
+	    rolling_maint_step_elapsed_ms(mgr, m, h, "roll-copy") >= COPY_MS)
+		buf_printf(why,
+			   "%s is importing, exporting or creating a volume: wait for that task, or cancel it "
+			   "('clusterctl task list')",
+			   h->name);
 	if (step == STEP(REBOOT) && rolling_maint_step_elapsed_ms(mgr, m, h, "roll-boot") >= BOOT_MS)
 		buf_printf(why, "%s has not rebooted", h->name);
 	return why->len;

@@ -2,9 +2,10 @@
 #include "clusterd/core/sched/sched_internal.h"
 
 #include <stdio.h>
-
-#include <stdio.h>
 #include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 
 /* Returns 0 to 1 (a penalty: -1 to 0), higher is better, for the host with the domain on it. */
 typedef double scorer_fn(const struct sched *s, uint32_t d, int h);
@@ -245,4 +246,36 @@ int sched_admit_domain(struct sched *s, size_t domain, bool *ret_reserve)
 		sched_hosts_add_or_remove(&among, h, false);
 	}
 	return SCHED_NOWHERE;
+}
+
+/* Returns how many domains find a host if each one takes the best in turn. */
+static size_t try_best_hosts(struct sched *s, const uint32_t *domains, size_t n, int *ret_hosts)
+{
+	size_t placed = 0;
+
+	for (size_t i = 0; i < n; i++) {
+		ret_hosts[i] = sched_place_domain(s, domains[i], NULL);
+		sched__move_domain(s, domains[i], ret_hosts[i]);
+		placed += ret_hosts[i] >= 0;
+	}
+	for (size_t i = 0; i < n; i++)
+		sched__move_domain(s, domains[i], SCHED_NOWHERE);
+	return placed;
+}
+
+bool sched_pack_waiting_domains(struct sched *s, const uint32_t *domains, size_t n, int *ret_hosts)
+{
+	_cleanup_free_ int *best = mem_alloc(n * sizeof(*best));
+	const size_t placed = try_best_hosts(s, domains, n, best);
+	size_t packed = 0;
+
+	if (placed == n)
+		return false;
+	sched__pack_domains(s, domains, n, ret_hosts);
+	for (size_t i = 0; i < n; i++) {
+		if (best[i] >= 0 && ret_hosts[i] < 0)
+			return false;
+		packed += ret_hosts[i] >= 0;
+	}
+	return packed > placed;
 }

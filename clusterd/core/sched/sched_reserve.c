@@ -145,6 +145,40 @@ static void undo_failover_placements(struct sched *s, const uint32_t *list, size
 	}
 }
 
+/* Returns how many domains could not be placed. The others have their hosts in s->trial. */
+static size_t pack_failover_domains(struct sched *s, uint32_t *list, size_t n)
+{
+	size_t first = 0, without = try_failover_placement_order(s, list, n, &first);
+
+	for (int i = 0; i < REPACKS && without && first; i++) {
+		uint32_t d = list[first];
+
+		undo_failover_placements(s, list, n);
+		memmove(list + 1, list, first * sizeof(*list));
+		list[0] = d;
+		without = try_failover_placement_order(s, list, n, &first);
+	}
+	return without;
+}
+
+void sched__pack_domains(struct sched *s, const uint32_t *domains, size_t n, int *ret_hosts)
+{
+	const uint32_t *by_size = sched__domains_by_size(s);
+	uint32_t *list = s->scratch;
+
+	for (size_t i = 0; i < n; i++)
+		s->due[domains[i]] = true;
+	for (size_t i = 0, k = 0; k < n; i++)
+		if (s->due[by_size[i]])
+			list[k++] = by_size[i];
+	pack_failover_domains(s, list, n);
+	for (size_t i = 0; i < n; i++)
+		ret_hosts[i] = s->trial[domains[i]];
+	undo_failover_placements(s, list, n);
+	for (size_t i = 0; i < n; i++)
+		s->due[list[i]] = false;
+}
+
 struct gaps {
 	struct sched_gap *ret; /* or NULL */
 	size_t max, n;	       /* n: distinct domains */
@@ -169,22 +203,14 @@ static void check_host_loss_capacity(struct sched *s, const struct sched_loss *l
 {
 	const struct sched_hosts open = s->open, gone = s->lost;
 	uint32_t *list = s->scratch;
-	size_t n = list_failover_domains(s, lost, list), without, first = 0;
+	size_t n = list_failover_domains(s, lost, list), without;
 
 	for (uint32_t i = 0; i < lost->n; i++) {
 		sched_hosts_add_or_remove(&s->open, lost->hosts[i], false);
 		sched_hosts_add_or_remove(&s->lost, lost->hosts[i], true);
 	}
 	s->assumed = *lost;
-	without = try_failover_placement_order(s, list, n, &first);
-	for (int i = 0; i < REPACKS && without && first; i++) {
-		uint32_t d = list[first];
-
-		undo_failover_placements(s, list, n);
-		memmove(list + 1, list, first * sizeof(*list));
-		list[0] = d;
-		without = try_failover_placement_order(s, list, n, &first);
-	}
+	without = pack_failover_domains(s, list, n);
 	gaps->places += without;
 	if (without && gaps->named)
 		record_unplaceable_ha_domains(s, list, n, gaps);

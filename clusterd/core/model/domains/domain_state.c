@@ -260,13 +260,19 @@ static void on_domain_stopped_by_host(struct model_apply *a, Gantry__Domain *d, 
 		model__autostart_domain(a, d, h);
 }
 
+/* Returns whether HA boots the domain because its host has returned. That is retried like a failover. */
+static bool is_ha_autostart(const Gantry__Domain *d, const Gantry__Task *task)
+{
+	return d->ha && task && task->kind == KIND(START) && task->with_host;
+}
+
 /* No host could start the domain. A start that a user has just requested fails; HA domains that ran before are tried
  * again from time to time by the manager. */
 static void give_up_domain_start(struct model_apply *a, Gantry__Domain *d, const struct why *why)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
 
-	if (model_task_starts_domain(task))
+	if (model_task_starts_domain(task) && !is_ha_autostart(d, task))
 		d->goal = GOAL(STOPPED);
 	if (task)
 		model__task_end(a, task, TASK(FAILED), why);
@@ -277,7 +283,10 @@ static void give_up_domain_start(struct model_apply *a, Gantry__Domain *d, const
 static void on_domain_start_failed(struct model_apply *a, Gantry__Domain *d, const char *reported,
 				   const char *confirmation)
 {
-	const Gantry__Task *task = model_domain_task(a->m, d);
+	Gantry__Task *task = model_domain_task(a->m, d);
+
+	if (is_ha_autostart(d, task))
+		pb_set_string(&task->destination, NULL);
 	/* A damaged image is damaged on every host; the domain remains saved. */
 	bool restoring = model_saved_image_to_restore(a->m, d), on_disks = task && task->on_disks && !task->disks_done;
 	bool bound = (restoring && !on_disks) || (model_task_starts_domain(task) && *task->destination);

@@ -156,5 +156,7 @@ void model__describe_detached_references(const Gantry__ClusterModel *s, const Ga
 /* ---- model_rules.c */
 /* Removes a deleted domain or host (the other one is NULL) from all rules. */
 void model__remove_from_placement_rules(struct model_apply *a, const char *domain, const char *host);
+/* STATUS_CONSTRAINT: the host is the last one of a mandatory rule, whose domains would then start on any other. */
+int model__check_rules_allow_host_removal(struct model_apply *a, const char *host);
 /* Checks the labels of a domain or host. STATUS_BAD_DATA: they are invalid. */
 int model__labels_check(struct model_apply *a, char *const *labels, size_t n);

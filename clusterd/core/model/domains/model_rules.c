@@ -120,6 +120,20 @@ static bool placement_rule_has_no_effect(const Gantry__PlacementRule *r)
 	return placement_rule_lacks_domains(r) || (!is_vm_to_vm_affinity_rule(r) && !r->n_hosts);
 }
 
+int model__check_rules_allow_host_removal(struct model_apply *a, const char *host)
+{
+	for (size_t i = 0; i < a->s->n_rules; i++) {
+		const Gantry__PlacementRule *r = a->s->rules[i];
+
+		if (r->kind == RULE(HOSTS) && !r->soft && r->n_hosts == 1 && model_str_equal(r->hosts[0], host))
+			return model__refuse(a, STATUS(CONSTRAINT),
+					     "host '%s' is the only one that placement rule '%s' allows: replace the "
+					     "rule, or let its domains run anywhere with 'clusterctl rule delete %s'",
+					     host, r->name, r->name);
+	}
+	return 0;
+}
+
 void model__remove_from_placement_rules(struct model_apply *a, const char *domain, const char *host)
 {
 	for (size_t i = a->s->n_rules; i-- > 0;) {

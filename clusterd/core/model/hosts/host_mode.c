@@ -216,7 +216,7 @@ static void cancel_queued_migrations_to_host(struct model_apply *a, const Gantry
 static int begin_host_drain(struct model_apply *a, Gantry__Host *h, const Gantry__CmdHostMode *c)
 {
 	const bool by_roll = a->cmd->body_case != GANTRY__COMMAND__BODY_HOST_MODE, held = model_is_host_held_by_roll(h);
-	const bool empty = h->mode == MODE(MAINTENANCE) && model_is_host_drained(a->m, h);
+	const bool empty = h->mode == MODE(MAINTENANCE) && !model_host_has_domains(a->m, h);
 	/* A host that is shutting down cannot be stopped, and a roll is paused by the leader. */
 	_cleanup_free_ char *needed = c->until_boot || by_roll ? NULL : model_describe_diskless_user(a->m, h->name);
 	int rc = check_host_drain(a, h, c->drain);
@@ -256,19 +256,24 @@ static int begin_host_drain(struct model_apply *a, Gantry__Host *h, const Gantry
 	return 0;
 }
 
-bool model_is_host_drained(const struct model *m, const Gantry__Host *h)
+bool model_host_has_domains(const struct model *m, const Gantry__Host *h)
 {
 	if (model_next_domain_on_host(m, h->name, 0) != SIZE_MAX)
-		return false;
+		return true;
 	/* Memory of a guest may still be there or arriving. */
 	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS) {
 		const Gantry__Task *task = m->state->tasks[i];
 
 		if (task->state == TASK(RUNNING) && task->kind == KIND(MIGRATE) &&
 		    (model_str_equal(task->source, h->name) || model_str_equal(task->destination, h->name)))
-			return false;
+			return true;
 	}
-	return !h->leftovers;
+	return false;
+}
+
+bool model_is_host_drained(const struct model *m, const Gantry__Host *h)
+{
+	return !model_host_has_domains(m, h) && !h->leftovers;
 }
 
 static int enter_host_maintenance(struct model_apply *a, Gantry__Host *h)

@@ -16,7 +16,9 @@ void model__autostart_host_domains(struct model_apply *a, const Gantry__Host *h)
 void model__begin_deferred_autostarts(struct model_apply *a);
 /* The host has left again: starts that had not begun are cancelled and the domains wait for it as before. */
 void model__cancel_host_autostarts(struct model_apply *a, const Gantry__Host *h);
-/* Returns whether no guest, nor the memory of one, is on the host or on its way there. */
+/* Returns whether a domain, or the memory of one, is on the host or on its way there. */
+bool model_host_has_domains(const struct model *m, const Gantry__Host *h);
+/* Returns whether the host has neither domains nor QEMU processes that the cluster does not know. */
 bool model_is_host_drained(const struct model *m, const Gantry__Host *h);
 /* Ends the mode ASLEEP after the host has joined again, or was never off. */
 void model__on_host_woken(struct model_apply *a, Gantry__Host *h);

@@ -288,6 +288,8 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 			     ?: model__check_host_has_no_last_replica(a, h->name, c->lost);
 	if (!rc)
 		rc = check_host_has_no_unique_data(a, h, c->lost) ?: model__check_may_leave_corosync(a, h);
+	if (!rc)
+		rc = model__check_rules_allow_host_removal(a, h->name);
 	if (rc)
 		return rc;
 	if (derived_is_corosync_member(h))

@@ -448,7 +448,7 @@ Gantry__MaintenanceGoal *model__build_host_maintenance_goal(const struct model *
 		return NULL;
 	/* The leader's pause would come too late. */
 	if (roll->step == STEP(REBOOT) &&
-	    (sync_replica_find_served_volume(m->state, host) || !model_is_host_drained(m, model_host(m, host))))
+	    (sync_replica_find_served_volume(m->state, host) || model_host_has_domains(m, model_host(m, host))))
 		return NULL;
 	goal = PB_NEW(Gantry__MaintenanceGoal, gantry__maintenance_goal__init);
 	goal->id = roll->step_index;

@@ -8,6 +8,7 @@
 
 #include "clusterd/core/manager/whatif.h"
 #include "clusterd/core/model/backups/backups_internal.h"
+#include "lib/base/cleanup.h"
 #include "lib/cluster/backup_plan.h"
 #include "tests/unit/manager_fixture.h"
 

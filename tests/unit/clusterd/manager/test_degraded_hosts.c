@@ -323,6 +323,41 @@ static void test_unavailable_next_host_does_not_block_ha_start(void **state)
 	assert_string_equal(d->host, "hostA");
 }
 
+static void test_group_restarts_elsewhere_when_its_host_loses_the_pool(void **state)
+{
+	struct cluster *c = *state;
+	Gantry__Host *h = model_host(&c->f.m, "hostA");
+
+	fixture_ok(&c->f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
+	for (int i = 1; i <= 2; i++) {
+		fixture_okf(&c->f,
+			    "{'volume_create': {'volume': {'pool': 'vms', 'name': 'v%d', 'size_bytes': 1048576, "
+			    "'host': 'hostA'}}}",
+			    i);
+		fixture_okf(
+			&c->f,
+			"{'volume_report': {'pool': 'vms', 'name': 'v%d', 'host': 'hostA', 'task_id': %d, 'ok': true}}",
+			i, i);
+	}
+	fixture_running_domain(&c->f, 1, 1, "hostA", ", 'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'v1'}]");
+	fixture_running_domain(&c->f, 2, 1, "hostA", ", 'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'v2'}]");
+	fixture_ok(&c->f, "{'rule_create': {'rule': {'name': 'pair', 'kind': 'together', 'who': ['vm1', 'vm2']}}}");
+	pb_string_append(&h->lost_pools, &h->n_lost_pools, "vms");
+	model__index_layout_changed(&c->f.m);
+	pass_seconds(c, 35);
+	for (size_t i = 0; i < 2; i++) {
+		const Gantry__Domain *d = c->f.m.state->domains[i];
+
+		assert_int_equal(d->state, DOM(STOPPING));
+		fixture_okf(&c->f,
+			    "{'domain_report': {'uuid': '%s', 'host': 'hostA', 'generation': 1, 'state': 'stopped'}}",
+			    d->spec->uuid);
+		pass_seconds(c, 2);
+	}
+	assert_string_equal(model_domain(&c->f.m, "vm1")->host, "hostB");
+	assert_string_equal(model_domain(&c->f.m, "vm2")->host, "hostB");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -343,6 +378,7 @@ int main(void)
 		TEST(test_condition_of_another_kind_of_object_is_refused),
 		cmocka_unit_test(test_pressure_limits_have_hysteresis),
 		TEST(test_unavailable_next_host_does_not_block_ha_start),
+		TEST(test_group_restarts_elsewhere_when_its_host_loses_the_pool),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Drains and rolling maintenance, while administrators, guests and other hosts do something else. */
+/* Drains, rolling maintenance and restarts, while administrators, guests and other hosts do something else. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,6 +6,8 @@
 #include <cmocka.h>
 
 #include "clusterd/core/model/hosts/hosts_internal.h"
+#include "clusterd/core/sched/sched.h"
+#include "lib/cluster/settings.h"
 #include "tests/unit/leader_fixture.h"
 
 #define STEP(x) GANTRY__ROLL_STEP__ROLL_STEP_##x
@@ -162,13 +164,18 @@ static void test_roll_does_not_reboot_host_under_forced_domain(void **state)
 	assert_no_reboot_and_pause(c, "not empty");
 }
 
+static void create_volume_on_host_b(struct cluster *c)
+{
+	fixture_ok(&c->f, "{'pool_create': {'pool': {'name': 'local', 'type': 'dir', 'target': '/srv'}}}");
+	fixture_ok(&c->f, "{'volume_create': {'volume': {'pool': 'local', 'name': 'a', 'host': 'hostB', 'size_bytes': "
+			  "1048576}}}");
+}
+
 static void test_roll_reboots_host_only_after_it_has_created_a_volume(void **state)
 {
 	struct cluster *c = *state;
 
-	fixture_ok(&c->f, "{'pool_create': {'pool': {'name': 'local', 'type': 'dir', 'target': '/srv'}}}");
-	fixture_ok(&c->f, "{'volume_create': {'volume': {'pool': 'local', 'name': 'a', 'host': 'hostB', 'size_bytes': "
-			  "1048576}}}");
+	create_volume_on_host_b(c);
 	const unsigned long long task = c->f.result->task_id;
 	fixture_ok(&c->f, REBOOT_B);
 	pass_seconds(c, 3);
@@ -430,6 +437,226 @@ static void test_paused_domain_is_paused_again_after_drain_has_saved_it(void **s
 	assert_int_equal(domain(c, "vm1")->goal, GOAL(PAUSED));
 }
 
+static void test_resume_waits_for_host_that_is_rebooting(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_ok(&c->f, "{'roll_start': {'hosts': ['hostC'], 'reboot': true}}");
+	pass_seconds(c, 3);
+	finish_scripts(c, "hostC");
+	pass_seconds(c, 1);
+	lose_host_c(c);
+	pass_seconds(c, 1210);
+	assert_non_null(strstr(roll(c)->why_paused, "has not rebooted"));
+	fixture_ok(&c->f, RESUME);
+	pass_seconds(c, 60);
+	assert_false(roll(c)->paused);
+	assert_int_equal(roll(c)->step, STEP(REBOOT));
+}
+
+static void test_resume_pauses_again_at_host_with_unknown_qemu(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_ok(&c->f, "{'roll_start': {'hosts': ['hostB']}}");
+	pass_seconds(c, 3);
+	host(c, "hostB")->leftovers = 1;
+	finish_scripts(c, "hostB");
+	pass_seconds(c, 310);
+	assert_true(roll(c)->paused);
+	fixture_ok(&c->f, RESUME);
+	pass_seconds(c, 3600);
+	assert_true(roll(c)->paused);
+	assert_int_equal(roll(c)->step, STEP(HEALTH));
+}
+
+static void test_unknown_qemu_does_not_block_shutdown_of_host_in_maintenance(void **state)
+{
+	struct cluster *c = *state;
+
+	drain_host_b(c);
+	host(c, "hostB")->leftovers = 1;
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", UNTIL_BOOT));
+	pass_seconds(c, 900);
+	assert_int_equal(host(c, "hostB")->mode, MODE(MAINTENANCE));
+}
+
+static void test_paused_domain_stays_paused_if_its_host_does_not_return(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_ok(&c->f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
+	fixture_ok(&c->f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'a', 'host': 'hostA', 'size_bytes': "
+			  "1048576}}}");
+	fixture_ok(&c->f, "{'volume_report': {'pool': 'vms', 'name': 'a', 'host': 'hostA', 'task_id': 1, 'ok': true}}");
+	fixture_running_domain(&c->f, 1, 1, "hostB",
+			       NOMIGRATE ", 'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'a'}]");
+	fixture_ok(&c->f, "{'domain_goal': {'domain': 'vm1', 'goal': 'paused'}}");
+	report_domain(c, "vm1", "paused");
+	drain_host_b(c);
+	finish_save(c, "vm1");
+	pass_seconds(c, 610);
+	assert_int_equal(task_kind(c, "vm1"), KIND(RESTORE));
+	assert_int_equal(domain(c, "vm1")->goal, GOAL(PAUSED));
+}
+
+static void fail_host_c(struct cluster *c)
+{
+	lose_host_c(c);
+	fixture_ok(&c->f, "{'host_state': {'name': 'hostC', 'state': 'fencing', 'incarnation': 1}}");
+	fixture_ok(&c->f,
+		   "{'host_state': {'name': 'hostC', 'state': 'dead', 'incarnation': 1, 'confirmation': 'off'}}");
+	pass_seconds(c, 3);
+}
+
+/* Leaves so many GiB free on hostA and hostB. */
+static void fill_other_hosts(struct cluster *c, unsigned free_a, unsigned free_b)
+{
+	fixture_running_domain(&c->f, 8, 8 - free_a, "hostA", "");
+	fixture_running_domain(&c->f, 9, 8 - free_b, "hostB", "");
+	domain(c, "vm8")->ha = domain(c, "vm9")->ha = false;
+}
+
+static void assert_reserve_intact(struct cluster *c)
+{
+	struct planner *p = planner_new(&c->f.m);
+
+	assert_int_equal(SETTING(c->f.m.state, RESERVE_HOSTS), 1);
+	assert_int_equal(sched_check_failover_reserve(planner_get_scheduler(p), NULL, 0), 0);
+	planner_free(p);
+}
+
+static void test_failover_restarts_all_domains_that_the_reserve_covers(void **state)
+{
+	struct cluster *c = *state;
+
+	fill_other_hosts(c, 5, 3);
+	fixture_running_domain(&c->f, 1, 2, "hostC", "");
+	fixture_running_domain(&c->f, 2, 4, "hostC", "");
+	assert_reserve_intact(c);
+	fail_host_c(c);
+	assert_string_equal(domain(c, "vm2")->host, "hostA");
+	assert_string_equal(domain(c, "vm1")->host, "hostB");
+}
+
+static void test_failover_takes_group_to_host_with_capacity_for_all(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_ok(&c->f, "{'host_info': {'host': {'name': 'hostB', 'memory_bytes': 4294967296, 'cpus': 4, "
+			  "'agent_connected': true}}}");
+	fixture_running_domain(&c->f, 9, 2, "hostA", "");
+	fixture_running_domain(&c->f, 1, 1, "hostC", "");
+	fixture_running_domain(&c->f, 2, 4, "hostC", "");
+	fixture_ok(&c->f, "{'rule_create': {'rule': {'name': 'pair', 'kind': 'together', 'who': ['vm1', 'vm2']}}}");
+	assert_reserve_intact(c);
+	fail_host_c(c);
+	assert_string_equal(domain(c, "vm2")->host, "hostA");
+	assert_string_equal(domain(c, "vm1")->host, "hostA");
+}
+
+static void test_packing_of_failover_does_not_override_priority(void **state)
+{
+	struct cluster *c = *state;
+
+	fill_other_hosts(c, 4, 1);
+	fixture_running_domain(&c->f, 1, 2, "hostC", "");
+	fixture_running_domain(&c->f, 2, 2, "hostC", "");
+	fixture_running_domain(&c->f, 3, 3, "hostC", "");
+	fixture_ok(&c->f, "{'ha_set': {'domain': 'vm3', 'policy': {'priority': 200}}}");
+	fail_host_c(c);
+	assert_string_equal(domain(c, "vm3")->host, "hostA");
+}
+
+static void start_ordered_domains(struct cluster *c)
+{
+	fixture_running_domain(&c->f, 1, 1, "hostC", "");
+	fixture_running_domain(&c->f, 2, 1, "hostB", "");
+	fixture_ok(&c->f, "{'ha_set': {'domain': 'vm1', 'policy': {'order': 1, 'ready_s': 120}}}");
+	fixture_ok(&c->f, "{'ha_set': {'domain': 'vm2', 'policy': {'order': 2, 'ready_s': 120}}}");
+}
+
+static void shut_down_with_host(struct cluster *c, const char *name)
+{
+	fixture_okf(&c->f, SET_MODE("%s", "draining", UNTIL_BOOT ", 'drain': {'no_move': true, 'no_save': true}"),
+		    domain(c, name)->host);
+	pass_seconds(c, 2);
+	report_domain(c, name, "stopped");
+	pass_seconds(c, 2);
+}
+
+static void boot_host(struct cluster *c, const char *name)
+{
+	fixture_okf(&c->f,
+		    "{'host_info': {'host': {'name': '%s', 'memory_bytes': 8589934592, 'cpus': 4, 'agent_connected': "
+		    "true, 'boot': 'second'}}}",
+		    name);
+	pass_seconds(c, 3);
+}
+
+static void test_start_order_holds_when_hosts_return(void **state)
+{
+	struct cluster *c = *state;
+
+	start_ordered_domains(c);
+	shut_down_with_host(c, "vm2");
+	shut_down_with_host(c, "vm1");
+	boot_host(c, "hostB");
+	assert_int_equal(domain(c, "vm2")->state, DOM(WAITING));
+	boot_host(c, "hostC");
+	report_domain(c, "vm1", "running");
+	pass_seconds(c, 10);
+	assert_int_equal(domain(c, "vm2")->state, DOM(WAITING));
+	fixture_okf(&c->f,
+		    "{'domain_report': {'uuid': '%s', 'host': 'hostC', 'generation': 2, 'state': 'running', 'ready': "
+		    "true}}",
+		    domain(c, "vm1")->spec->uuid);
+	pass_seconds(c, 2);
+	assert_string_equal(domain(c, "vm2")->host, "hostB");
+}
+
+static void test_start_order_waits_for_host_after_power_failure(void **state)
+{
+	struct cluster *c = *state;
+
+	start_ordered_domains(c);
+	domain(c, "vm1")->ready = true;
+	lose_host_c(c);
+	report_domain(c, "vm2", "stopped");
+	pass_seconds(c, 60);
+	assert_int_equal(domain(c, "vm2")->state, DOM(WAITING));
+	pass_seconds(c, 60);
+	assert_int_equal(domain(c, "vm2")->state, DOM(STARTING));
+}
+
+static void test_ha_domain_that_fails_to_boot_with_its_host_starts_elsewhere(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostB", "");
+	shut_down_with_host(c, "vm1");
+	boot_host(c, "hostB");
+	assert_string_equal(domain(c, "vm1")->host, "hostB");
+	report_domain(c, "vm1", "failed");
+	pass_seconds(c, 3);
+	assert_string_equal(domain(c, "vm1")->host, "hostA");
+	report_domain(c, "vm1", "failed");
+	pass_seconds(c, 70);
+	assert_int_equal(domain(c, "vm1")->state, DOM(STARTING));
+}
+
+static void test_roll_pauses_if_a_volume_task_delays_the_reboot_too_long(void **state)
+{
+	struct cluster *c = *state;
+
+	create_volume_on_host_b(c);
+	fixture_ok(&c->f, REBOOT_B);
+	pass_seconds(c, 3);
+	finish_scripts(c, "hostB");
+	pass_seconds(c, 1200);
+	assert_no_reboot_and_pause(c, "creating a volume");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup_voters, teardown)
 
 int main(void)
@@ -455,6 +682,17 @@ int main(void)
 		TEST(test_cordoned_host_that_shuts_down_does_not_wait_for_lost_host),
 		TEST(test_return_cancels_save_of_repeated_drain),
 		TEST(test_paused_domain_is_paused_again_after_drain_has_saved_it),
+		TEST(test_resume_waits_for_host_that_is_rebooting),
+		TEST(test_resume_pauses_again_at_host_with_unknown_qemu),
+		TEST(test_unknown_qemu_does_not_block_shutdown_of_host_in_maintenance),
+		TEST(test_paused_domain_stays_paused_if_its_host_does_not_return),
+		TEST(test_failover_restarts_all_domains_that_the_reserve_covers),
+		TEST(test_failover_takes_group_to_host_with_capacity_for_all),
+		TEST(test_packing_of_failover_does_not_override_priority),
+		TEST(test_start_order_holds_when_hosts_return),
+		TEST(test_start_order_waits_for_host_after_power_failure),
+		TEST(test_ha_domain_that_fails_to_boot_with_its_host_starts_elsewhere),
+		TEST(test_roll_pauses_if_a_volume_task_delays_the_reboot_too_long),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

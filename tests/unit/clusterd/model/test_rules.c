@@ -382,6 +382,28 @@ static void test_rule_kind_is_accepted_as_it_is_shown(void **state)
 	fixture_end(&f);
 }
 
+static void test_last_host_of_mandatory_rule_cannot_be_removed(void **state)
+{
+	Gantry__CmdHostRemove body = GANTRY__CMD_HOST_REMOVE__INIT;
+	Gantry__Command remove = GANTRY__COMMAND__INIT;
+	struct err err = {0};
+	struct fixture f;
+
+	body.name = (char *)"hostC";
+	body.node_id = 3;
+	remove.body_case = GANTRY__COMMAND__BODY_HOST_REMOVE;
+	remove.host_remove = &body;
+	three_domains(&f);
+	fixture_ok(
+		&f,
+		"{'rule_create': {'rule': {'name': 'licence', 'kind': 'hosts', 'who': ['db1'], 'hosts': ['hostC']}}}");
+	assert_true(model_dry_run(&f.m, &remove, &err) < 0);
+	assert_non_null(strstr(err.text, "rule 'licence'"));
+	fixture_ok(&f, "{'rule_delete': {'name': 'licence'}}");
+	assert_int_equal(fixture_apply(&f, &remove), 0);
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -395,6 +417,7 @@ int main(void)
 		cmocka_unit_test(test_host_drain_and_return_dry_runs_list_planned_migrations),
 		cmocka_unit_test(test_balancing_migrates_only_within_time_window),
 		cmocka_unit_test(test_rule_kind_is_accepted_as_it_is_shown),
+		cmocka_unit_test(test_last_host_of_mandatory_rule_cannot_be_removed),
 	};
 
 	return cmocka_run_group_tests_name("rules", tests, NULL, NULL);
