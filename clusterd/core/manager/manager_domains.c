@@ -532,12 +532,40 @@ static void start_domain_elsewhere(struct manager *mgr, const struct model *m, c
 	c->domain_start->paused = request.image && request.image->host_stops && request.image->stays_paused;
 }
 
+static int compare_domains_by_last_host_and_order(const void *x, const void *y)
+{
+	const Gantry__Domain *a = *(const Gantry__Domain *const *)x, *b = *(const Gantry__Domain *const *)y;
+
+	return strcmp(a->last_host, b->last_host)
+		       ?: (a->policy->order > b->policy->order) - (a->policy->order < b->policy->order)
+		       ?: strcmp(a->spec->name, b->spec->name);
+}
+
+/* A drain stops the highest order first, so its wait would end first. */
 static void expire_domain_waits_for_host(struct manager *mgr, const struct model *m)
 {
-	MODEL_EACH (i, m, MODEL_SET_LEADER)
-		if (domain_waits_for_its_host(m, m->state->domains[i]) &&
-		    is_host_boot_wait_over(mgr, m, m->state->domains[i]))
-			start_domain_elsewhere(mgr, m, m->state->domains[i]);
+	_cleanup_free_ const Gantry__Domain **waiting = NULL;
+	const Gantry__Domain *first = NULL;
+	size_t n = 0;
+
+	MODEL_EACH (i, m, MODEL_SET_LEADER) {
+		if (!domain_waits_for_its_host(m, m->state->domains[i]))
+			continue;
+		waiting = mem_realloc(waiting, mem_round_up_array_capacity(n + 1) * sizeof(*waiting));
+		waiting[n++] = m->state->domains[i];
+	}
+	if (n)
+		qsort(waiting, n, sizeof(*waiting), compare_domains_by_last_host_and_order);
+	for (size_t i = 0; i < n; i++) {
+		const Gantry__Domain *d = waiting[i];
+
+		if (first && !model_str_equal(first->last_host, d->last_host))
+			first = NULL;
+		if (!is_host_boot_wait_over(mgr, m, d))
+			first = first ?: d->policy->order ? d : NULL;
+		else if (!first || first->policy->order == d->policy->order)
+			start_domain_elsewhere(mgr, m, d);
+	}
 }
 
 /* ---- domains that want a host ------------------------------------------------------- */
@@ -701,7 +729,9 @@ static void decide_domain_placement(struct manager *mgr, const struct model *m, 
 	if (d->state != DOM(FAILED) && d->start_failures)
 		request.exclude[0] = d->failed_on;
 	request.exclude[1] = d->crashed_on;
-	if ((d->restart_failures || manager__domain_uses_local_files(d->spec)) &&
+	/* The start order may delay an autostart until it is no longer bound to its host. */
+	if ((d->restart_failures || manager__domain_uses_local_files(d->spec) ||
+	     (task && task->with_host && model_str_equal(task->destination, d->last_host))) &&
 	    !should_leave_host(m, d, d->last_host))
 		request.prefer = d->last_host;
 	if (packed) {

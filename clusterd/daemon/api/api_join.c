@@ -370,6 +370,7 @@ static void replace_dead_host(struct api_request *r, const Gantry__Host *dead)
 
 	remove.name = dead->name;
 	remove.node_id = dead->node_id;
+	remove.replaced = true;
 	remove.lost = model_host_has_unique_data(model, dead->name, &lost);
 	buf_free(&lost);
 	command.body_case = GANTRY__COMMAND__BODY_HOST_REMOVE;

@@ -472,6 +472,22 @@ static void test_cluster_recover_does_not_repeat_a_revert(void **state)
 	fixture_end(&f);
 }
 
+static void test_image_saved_after_a_cluster_restore_survives_a_recovery(void **state)
+{
+	struct fixture f;
+
+	make_cluster_with_disk(&f);
+	f.m.state->restores_ms = mem_dup(&(uint64_t){1}, sizeof(uint64_t));
+	f.m.state->n_restores_ms = 1;
+	start_db(&f);
+	fixture_ok(&f, "{'epoch_start': {'epoch': 1, 'leader': 2, 'voters': [2], 'synced': [2], 'recovery_ms': 5}}");
+	fixture_ok(&f, "{'domain_save': {'domain': 'db'}}");
+	fixture_okf(&f, "{'image_report': {'task_id': %u, 'host': 'hostB', 'ok': true}}", (unsigned)f.result->task_id);
+	fixture_ok(&f, REPORT("stopped"));
+	fixture_ok(&f, "{'domain_start': {'domain': 'db'}}");
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -496,6 +512,7 @@ int main(void)
 		cmocka_unit_test(test_cluster_backup_made_during_a_restore_in_place_is_restored),
 		cmocka_unit_test(test_image_saved_before_a_cluster_restore_needs_force),
 		cmocka_unit_test(test_cluster_recover_does_not_repeat_a_revert),
+		cmocka_unit_test(test_image_saved_after_a_cluster_restore_survives_a_recovery),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

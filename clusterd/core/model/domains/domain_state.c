@@ -260,7 +260,8 @@ static void on_domain_stopped_by_host(struct model_apply *a, Gantry__Domain *d, 
 		model__autostart_domain(a, d, h);
 }
 
-/* Returns whether HA boots the domain because its host has returned. That is retried like a failover. */
+/* Returns whether HA boots the domain because its host has returned, or has not in time. That is retried like a
+ * failover. */
 static bool is_ha_autostart(const Gantry__Domain *d, const Gantry__Task *task)
 {
 	return d->ha && task && task->kind == KIND(START) && task->with_host;

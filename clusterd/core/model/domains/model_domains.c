@@ -36,12 +36,15 @@ int model__domain_reset_nvram(struct model_apply *a, const Gantry__CmdDomainRese
 
 /* ---- start, stop, pause ---------------------------------------------------------- */
 
-/* Starts QEMU; its guest waits for 'unpause'. */
-static int set_paused_goal_if_requested(Gantry__Domain *d, int rc, bool paused)
+/* paused: the guest waits for 'unpause'. A start by the leader replaces the autostart with the domain's host. */
+static int apply_start_options(struct model_apply *a, Gantry__Domain *d, int rc, bool paused)
 {
-	if (!rc && paused)
+	if (rc)
+		return rc;
+	if (paused)
 		d->goal = GOAL(PAUSED);
-	return rc;
+	model_domain_task(a->m, d)->with_host = a->cmd->epoch != 0;
+	return 0;
 }
 
 int model__domain_start(struct model_apply *a, const Gantry__CmdDomainStart *c)
@@ -55,6 +58,8 @@ int model__domain_start(struct model_apply *a, const Gantry__CmdDomainStart *c)
 	if (!d)
 		return refuse_unknown_domain(a, c->domain);
 	pb_set_string(&a->result->uuid, d->spec->uuid);
+	if (a->cmd->epoch && !d->ended_by_host)
+		return model__refuse(a, STATUS(RETRY), "domain '%s' no longer waits for its host", d->spec->name);
 	wanted = *c->host ? c->host : d->next_host;
 	task = model_domain_task(a->m, d);
 	if (task && !model__is_unplaced_autostart(d, task))
@@ -72,7 +77,7 @@ int model__domain_start(struct model_apply *a, const Gantry__CmdDomainStart *c)
 		rc = model__check_domain_volumes_usable(a, d->spec);
 	saved = c->discard ? NULL : model_saved_image_of_domain(a->m, d);
 	if (!rc && saved)
-		return set_paused_goal_if_requested(d, model__start_from_saved_image(a, d, saved, wanted), c->paused);
+		return apply_start_options(a, d, model__start_from_saved_image(a, d, saved, wanted), c->paused);
 	if (!rc)
 		rc = model__check_domain_start(a, d->spec, wanted, c->to_cordoned);
 	if (rc)
@@ -82,7 +87,7 @@ int model__domain_start(struct model_apply *a, const Gantry__CmdDomainStart *c)
 	model__discard_domain_saved_state(a, d);
 	model__apply_pending_edits(a, d);
 	model__domain_begin_start(a, d, KIND(START), wanted)->to_cordoned = c->to_cordoned;
-	return set_paused_goal_if_requested(d, 0, c->paused);
+	return apply_start_options(a, d, 0, c->paused);
 }
 
 /* Creates a task that is already complete. */

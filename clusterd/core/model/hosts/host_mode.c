@@ -55,7 +55,9 @@ void model__cancel_host_autostarts(struct model_apply *a, const Gantry__Host *h)
 		Gantry__Domain *d = a->s->domains[i];
 		Gantry__Task *task = model_domain_task(a->m, d);
 
-		if (model__is_unplaced_autostart(d, task) && model_str_equal(d->last_host, h->name))
+		/* An HA domain that is on its way to another host does not wait again. */
+		if (model__is_unplaced_autostart(d, task) && model_str_equal(d->last_host, h->name) &&
+		    (!d->ha || model_str_equal(task->destination, h->name)))
 			model__cancel_domain_autostart(a, d, task, WHY(a, HOST_AWAY_AGAIN, h->name));
 	}
 }

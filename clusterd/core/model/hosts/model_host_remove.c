@@ -288,7 +288,7 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 			     ?: model__check_host_has_no_last_replica(a, h->name, c->lost);
 	if (!rc)
 		rc = check_host_has_no_unique_data(a, h, c->lost) ?: model__check_may_leave_corosync(a, h);
-	if (!rc)
+	if (!rc && !c->replaced)
 		rc = model__check_rules_allow_host_removal(a, h->name);
 	if (rc)
 		return rc;
@@ -301,7 +301,8 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 	on_host_storage_lost(a, h->name);
 	h->mode = GANTRY__HOST_MODE__HOST_MODE_ACTIVE; /* a cordon would keep its domains waiting */
 	unbind_domains_from_removed_host(a, h);
-	model__remove_from_placement_rules(a, NULL, h->name);
+	if (!c->replaced)
+		model__remove_from_placement_rules(a, NULL, h->name);
 	certificates_revoke_host_key(a->s, h);
 	if (a->s->removed_node_id < h->node_id)
 		a->s->removed_node_id = h->node_id;

@@ -645,6 +645,54 @@ static void test_ha_domain_that_fails_to_boot_with_its_host_starts_elsewhere(voi
 	assert_int_equal(domain(c, "vm1")->state, DOM(STARTING));
 }
 
+static void test_start_order_holds_if_the_host_does_not_return(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostB", "");
+	fixture_running_domain(&c->f, 2, 1, "hostB", "");
+	fixture_ok(&c->f, "{'ha_set': {'domain': 'vm1', 'policy': {'order': 1, 'ready_s': 120}}}");
+	fixture_ok(&c->f, "{'ha_set': {'domain': 'vm2', 'policy': {'order': 2, 'ready_s': 120}}}");
+	shut_down_with_host(c, "vm2");
+	pass_seconds(c, 20);
+	report_domain(c, "vm1", "stopped");
+	pass_seconds(c, 610);
+	assert_int_equal(domain(c, "vm1")->state, DOM(STARTING));
+	assert_int_equal(domain(c, "vm2")->state, DOM(WAITING));
+	fixture_ok(&c->f, "{'host_state': {'name': 'hostB', 'state': 'lost', 'incarnation': 1}}");
+	assert_int_equal(domain(c, "vm2")->state, DOM(WAITING));
+	pass_seconds(c, 120);
+	assert_int_equal(domain(c, "vm2")->state, DOM(STARTING));
+}
+
+static void test_start_is_retried_if_the_host_does_not_return(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostB", "");
+	shut_down_with_host(c, "vm1");
+	pass_seconds(c, 610);
+	for (int i = 0; i < 3; i++) {
+		report_domain(c, "vm1", "failed");
+		pass_seconds(c, 70);
+		assert_int_equal(domain(c, "vm1")->state, DOM(STARTING));
+	}
+}
+
+static void test_autostart_that_waits_for_its_order_stays_with_its_host(void **state)
+{
+	struct cluster *c = *state;
+
+	start_ordered_domains(c);
+	shut_down_with_host(c, "vm2");
+	shut_down_with_host(c, "vm1");
+	boot_host(c, "hostC");
+	boot_host(c, "hostB");
+	fixture_running_domain(&c->f, 3, 2, "hostB", "");
+	pass_seconds(c, 130);
+	assert_string_equal(domain(c, "vm2")->host, "hostB");
+}
+
 static void test_roll_pauses_if_a_volume_task_delays_the_reboot_too_long(void **state)
 {
 	struct cluster *c = *state;
@@ -692,6 +740,9 @@ int main(void)
 		TEST(test_start_order_holds_when_hosts_return),
 		TEST(test_start_order_waits_for_host_after_power_failure),
 		TEST(test_ha_domain_that_fails_to_boot_with_its_host_starts_elsewhere),
+		TEST(test_start_order_holds_if_the_host_does_not_return),
+		TEST(test_start_is_retried_if_the_host_does_not_return),
+		TEST(test_autostart_that_waits_for_its_order_stays_with_its_host),
 		TEST(test_roll_pauses_if_a_volume_task_delays_the_reboot_too_long),
 	};
 

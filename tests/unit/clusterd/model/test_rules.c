@@ -404,6 +404,30 @@ static void test_last_host_of_mandatory_rule_cannot_be_removed(void **state)
 	fixture_end(&f);
 }
 
+static void test_replaced_host_stays_in_its_rules(void **state)
+{
+	Gantry__CmdHostRemove body = GANTRY__CMD_HOST_REMOVE__INIT;
+	Gantry__Command remove = GANTRY__COMMAND__INIT;
+	struct planner *planner;
+	struct fixture f;
+
+	body.name = (char *)"hostC";
+	body.node_id = 3;
+	body.replaced = true;
+	remove.body_case = GANTRY__COMMAND__BODY_HOST_REMOVE;
+	remove.host_remove = &body;
+	three_domains(&f);
+	fixture_ok(
+		&f,
+		"{'rule_create': {'rule': {'name': 'licence', 'kind': 'hosts', 'who': ['db1'], 'hosts': ['hostC']}}}");
+	assert_int_equal(fixture_apply(&f, &remove), 0);
+	assert_string_equal(f.m.state->rules[0]->hosts[0], "hostC");
+	planner = planner_new(&f.m);
+	assert_null(planner_choose_host(planner, model_domain(&f.m, "db1"), &(struct planner_request){0}, NULL));
+	planner_free(planner);
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -418,6 +442,7 @@ int main(void)
 		cmocka_unit_test(test_balancing_migrates_only_within_time_window),
 		cmocka_unit_test(test_rule_kind_is_accepted_as_it_is_shown),
 		cmocka_unit_test(test_last_host_of_mandatory_rule_cannot_be_removed),
+		cmocka_unit_test(test_replaced_host_stays_in_its_rules),
 	};
 
 	return cmocka_run_group_tests_name("rules", tests, NULL, NULL);
