@@ -189,6 +189,24 @@ static char *normalize_path(const char *path)
 	return normal;
 }
 
+/* Returns "SERVER/PATH" or "/PATH". Owner: caller. */
+static char *normalize_target(const char *target)
+{
+	const char *scheme_end = *target == '/' ? NULL : strstr(target, "://");
+	const char *server = scheme_end ? scheme_end + strlen("://") : target;
+	size_t len = strcspn(server, "/");
+	_cleanup_free_ char *path = normalize_path(server + len);
+
+	return str_printf("%.*s%s", (int)len, server, path);
+}
+
+bool pool_kind_is_same_location(const Gantry__Pool *a, const Gantry__Pool *b)
+{
+	_cleanup_free_ char *x = normalize_target(a->target), *y = normalize_target(b->target);
+
+	return strcmp(x, y) == 0;
+}
+
 int pool_kind_check_directory(const char *path, struct err *err)
 {
 	/* As in debian/gantry.postrm. */

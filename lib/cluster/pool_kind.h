@@ -86,3 +86,5 @@ bool pool_kind_target_is_valid(const struct pool_kind *kind, const char *target)
 /* Checks that the absolute path of a pool or repository is outside the directories whose contents the daemons or a
  * purge of the package delete. Symbolic links are not resolved. Returns 0, or -EINVAL with STATUS_BAD_DATA. */
 int pool_kind_check_directory(const char *path, struct err *err);
+/* Returns whether both targets name the same directory. Host names and symbolic links are not resolved. */
+bool pool_kind_is_same_location(const Gantry__Pool *a, const Gantry__Pool *b);

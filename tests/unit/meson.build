@@ -161,6 +161,8 @@ unit_tests = {
   'agent/test_domain_diff': [dep_agent_core],
   'agent/test_domain_image': [dep_agent_core, dep_rpc, dep_daemon, dep_uv, dep_jansson,
     declare_dependency(compile_args : '-ffunction-sections', link_args : '-Wl,--gc-sections')],
+  'agent/test_image_io': [dep_storage, dep_migrate, dep_daemon, dep_uv,
+    declare_dependency(sources : files('../../agent/daemon/guest/image_io.c'))],
   'agent/test_domain_job': [dep_agent_core, declare_dependency(compile_args : '-DDOCS="' + root / 'docs' + '"')],
   'agent/test_domain_life': [dep_agent_core],
   'agent/test_guest_clock': [dep_agent_core],

@@ -28,8 +28,9 @@ struct image_io {
 	image_io_cb cb;
 	void *data;
 	Gantry__Pool *pool;
-	char *file, *part;
+	char *file, *part, *domain_uuid;
 	Gantry__ImageHeader *header; /* to be written */
+	uint64_t unfinished_task;    /* the save, unless the cluster has seen it complete the file */
 	image_step step;
 	bool running, dropped;
 	int fd;
@@ -299,6 +300,23 @@ static int save_file_worker_read(struct image_io *io, struct err *err)
 	return rc;
 }
 
+/* A save may have failed just because its name was taken. -ENOENT: it has not written a file of this name. */
+static int check_save_file_is_ours(struct image_io *io, struct err *err)
+{
+	int rc = pool_fs_file_exists(io->fs, io->file, NULL, err);
+
+	if (rc == 0)
+		rc = pool_stream_open_file(io->fs, io->file, &io->stream, err);
+	if (rc == 0)
+		rc = image_reader_open_save_file(read_save_file_bytes, io, &io->reader, err);
+	pool_stream_close(io->stream);
+	io->stream = NULL;
+	if (rc < 0)
+		return rc == -EINVAL || rc == -EBADMSG || rc == -ENOTSUP || rc == -EISDIR ? -ENOENT : rc;
+	const Gantry__ImageHeader *header = image_reader_save_file_header(io->reader);
+	return header->task_id == io->unfinished_task && strcmp(header->spec->uuid, io->domain_uuid) == 0 ? 0 : -ENOENT;
+}
+
 static int save_file_worker_delete(struct image_io *io, struct err *err)
 {
 	int rc = pool_fs_open(io->pool, &io->fs, err);
@@ -309,6 +327,8 @@ static int save_file_worker_delete(struct image_io *io, struct err *err)
 		return rc == -ENOENT && is_save_file_outside_pools(io) ? 0 : rc;
 	rc = pool_fs_remove_file(io->fs, io->part, err);
 	if (rc == 0 || rc == -ENOENT)
+		rc = io->unfinished_task ? check_save_file_is_ours(io, err) : 0;
+	if (rc == 0)
 		rc = pool_fs_remove_file(io->fs, io->file, err);
 	close_save_file(io);
 	return rc == -ENOENT ? 0 : rc;
@@ -347,6 +367,7 @@ static void on_save_file_handle_closed(uv_handle_t *handle)
 	gantry__pool__free_unpacked(io->pool, NULL);
 	free(io->file);
 	free(io->part);
+	free(io->domain_uuid);
 	free(io);
 }
 
@@ -403,6 +424,8 @@ struct image_io *image_io_new_for_save_file(uv_loop_t *loop, const Gantry__Saved
 	io->data = data;
 	io->fd = -1;
 	io->done.data = io;
+	io->domain_uuid = str_dup(image->domain_uuid);
+	io->unfinished_task = image->firmware || image->size_bytes ? 0 : image->task_id;
 	resolve_save_file_location(io, image, pool);
 	uv_async_init(loop, &io->done, on_save_file_worker_done);
 	return io;

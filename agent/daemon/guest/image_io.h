@@ -32,7 +32,7 @@ const Gantry__ImageHeader *image_io_save_file_header(const struct image_io *io);
 /* Checks each chunk, then writes it to fd (taken over; -1: nowhere). 0 only if the whole file is valid. -EPIPE: QEMU
  * read no more. */
 void image_io_stream_save_file_to_fd(struct image_io *io, int fd);
-/* A missing file is success. */
+/* A missing file is success. After a failed save, a file that it has not written stays. */
 void image_io_remove_save_file(struct image_io *io);
 /* Makes the current step fail soon, with -ECANCELED. */
 void image_io_cancel(struct image_io *io);

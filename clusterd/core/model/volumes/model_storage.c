@@ -558,6 +558,18 @@ int model__volume_resize(struct model_apply *a, const Gantry__CmdVolumeResize *c
 
 /* ---- volumes ---------------------------------------------------------------------- */
 
+/* Returns a volume of another pool that would have the same file and lease, or NULL. */
+static const Gantry__Volume *find_volume_alias(const struct model *m, const Gantry__Volume *v)
+{
+	for (size_t i = 0; i < m->state->n_pools; i++) {
+		const Gantry__Volume *other = model_volume(m, m->state->pools[i]->name, v->name);
+
+		if (other && pool_kind_is_same_location(m->state->pools[i], model_pool(m, v->pool)))
+			return other;
+	}
+	return NULL;
+}
+
 int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v)
 {
 	const Gantry__Volume *same;
@@ -580,6 +592,11 @@ int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v)
 				     (unsigned long long)same->task_id);
 	if (same)
 		return model__refuse(a, STATUS(EXISTS), "volume '%s/%s' exists already", v->pool, v->name);
+	same = find_volume_alias(a->m, v);
+	if (same)
+		return model__refuse(a, STATUS(EXISTS),
+				     "volume '%s/%s' exists already in pool '%s', which is the same directory", v->pool,
+				     v->name, same->pool);
 	/* That domain would get the new volume at its next start. */
 	if (model__find_foreign_volume_user(a->m, v, v->project_id ?: a->project_id, ""))
 		return model__refuse(a, STATUS(EXISTS),

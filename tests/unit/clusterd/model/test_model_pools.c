@@ -529,6 +529,27 @@ static void test_volumes_of_stopped_domain_keep_a_common_host(void **state)
 	fixture_end(&f);
 }
 
+static void test_pools_in_one_directory_cannot_have_the_same_volume(void **state)
+{
+	static const char *const pools[] = {"'type': 'nfs', 'target': 'nfs://10.79.0.254/pool'",
+					    "'type': 'nfs4', 'target': 'nfs4://10.79.0.254//pool/'"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(pools); i++) {
+		struct fixture f;
+
+		start(&f);
+		stop(&f);
+		fixture_okf(&f, "{'pool_create': {'pool': {'name': 'alias', %s}}}", pools[i]);
+		fixture_refused(&f, STATUS(EXISTS), "same directory",
+				"{'volume_adopt': {'pool': 'alias', 'name': 'web1', 'host': 'hostA'}}");
+		fixture_refused(&f, STATUS(EXISTS), "same directory",
+				"{'volume_move': {'pool': 'vms', 'name': 'web1', 'to': 'alias'}}");
+		fixture_ok(&f, "{'volume_adopt': {'pool': 'alias', 'name': 'web2', 'host': 'hostA'}}");
+		fixture_ok(&f, "{'volume_adopt': {'pool': 'new', 'name': 'web1', 'host': 'hostA'}}");
+		fixture_end(&f);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -544,6 +565,7 @@ int main(void)
 		cmocka_unit_test(test_domain_export_holds_all_disks_until_its_host_has_stopped),
 		cmocka_unit_test(test_failed_volume_operation_has_reason_code),
 		cmocka_unit_test(test_ceph_pool_needs_its_key),
+		cmocka_unit_test(test_pools_in_one_directory_cannot_have_the_same_volume),
 		cmocka_unit_test(test_volumes_in_ceph_are_raw),
 		cmocka_unit_test(test_disk_that_moves_to_ceph_becomes_raw),
 		cmocka_unit_test(test_interrupted_volume_move_leaves_no_partial_volume),
