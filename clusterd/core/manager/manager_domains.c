@@ -284,9 +284,15 @@ static bool plan_preemption_on_host(struct manager *mgr, const struct model *m, 
 		return leaving;
 	}
 	qsort(ret->victims, ret->n, sizeof(*ret->victims), compare_preemption_order);
-	while (n < ret->n && (d->spec->memory_bytes > memory || d->spec->vcpus > vcpus)) {
-		memory += memory_freed_by_preemption(d, ret->victims[n]);
-		vcpus += ret->victims[n++]->spec->vcpus;
+	for (size_t i = 0; i < ret->n; i++) {
+		const Gantry__Domain *e = ret->victims[i];
+		bool frees_lacking_memory = d->spec->memory_bytes > memory && memory_freed_by_preemption(d, e);
+
+		if (!frees_lacking_memory && d->spec->vcpus <= vcpus)
+			continue;
+		memory += memory_freed_by_preemption(d, e);
+		vcpus += e->spec->vcpus;
+		ret->victims[n++] = e;
 	}
 	ret->n = n;
 	return d->spec->memory_bytes <= memory && d->spec->vcpus <= vcpus;

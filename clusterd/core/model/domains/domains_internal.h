@@ -101,8 +101,8 @@ bool model__xenstore_report_is_due(const struct model *m, const Gantry__CmdXenst
 bool model__xenstore_request_is_due(const struct model *m, const Gantry__CmdXenstoreDomainRequest *c);
 
 /* ---- model_edit.c */
-/* Applies edits that waited for the domain to end, unless it still runs or its memory is saved. d->spec and its name
- * keep their addresses. */
+/* Applies edits that waited for the domain to end, unless it still runs or continues from an image. d->spec and its
+ * name keep their addresses. */
 void model__apply_pending_edits(struct model_apply *a, Gantry__Domain *d);
 /* Applies each difference now or defers it, and appends its key to that list. *next loses what was used. */
 void model__apply_or_defer_edits(struct model_apply *a, Gantry__Domain *d, Gantry__DomainSpec *next, struct buf *now,
@@ -111,6 +111,8 @@ void model__apply_or_defer_edits(struct model_apply *a, Gantry__Domain *d, Gantr
 void model__prune_pending_edits(Gantry__Domain *d);
 /* Call it after setting this field of d->spec, so that neither a running change nor a pending edit undoes that. */
 void model__keep_spec_field(Gantry__Domain *d, const char *name);
+/* Call it before `changed` replaces d->spec, and model__prune_pending_edits() afterwards. */
+void model__merge_change_into_edits(Gantry__Domain *d, const Gantry__DomainSpec *changed);
 /* Refuses with STATUS_CONSTRAINT if `next` would be invalid after the change from d->spec to `changed`. */
 int model__check_edits_fit_change(struct model_apply *a, const Gantry__Domain *d, const Gantry__DomainSpec *next,
 				  const Gantry__DomainSpec *changed);

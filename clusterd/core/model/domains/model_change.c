@@ -358,7 +358,7 @@ static void apply_changed_spec(struct model_apply *a, Gantry__Domain *d, Gantry_
 	model__mark_backups_outdated(d);
 	if (*d->host)
 		model__outdate_replicas_of_other_domains(a, d);
-	next_spec_merge(d->next_spec, d->spec, spec);
+	model__merge_change_into_edits(d, spec);
 	gantry__domain_spec__free_unpacked(d->spec, NULL);
 	d->spec = spec;
 	a->clones_changed = true; /* a live restore may have lost its disk */

@@ -5,6 +5,7 @@
 
 #include "lib/base/cleanup.h"
 #include "lib/cluster/derived.h"
+#include "lib/cluster/device_kind.h"
 #include "lib/cluster/domain_etag.h"
 #include "lib/cluster/next_spec.h"
 #include "clusterd/core/model/hosts/cpu_conditions.h"
@@ -88,9 +89,15 @@ static void discard_pending_edit_if_invalid(struct model_apply *a, Gantry__Domai
 	model__keep_spec_field(d, field);
 }
 
+/* The memory of a guest, in QEMU or in an image, fits only its present hardware. */
+static bool must_defer_edits(const struct model *m, const Gantry__Domain *d)
+{
+	return *d->host || model_saved_image_of_domain(m, d) || model_saved_image_to_restore(m, d);
+}
+
 void model__apply_pending_edits(struct model_apply *a, Gantry__Domain *d)
 {
-	if (!d->next_spec || *d->host || model_saved_image_of_domain(a->m, d))
+	if (!d->next_spec || must_defer_edits(a->m, d))
 		return;
 	discard_pending_edit_if_invalid(a, d, "disks", check_pending_disks);
 	discard_pending_edit_if_invalid(a, d, "tpm", check_pending_tpm);
@@ -134,6 +141,28 @@ void model__keep_spec_field(Gantry__Domain *d, const char *name)
 	model__prune_pending_edits(d);
 }
 
+void model__merge_change_into_edits(Gantry__Domain *d, const Gantry__DomainSpec *changed)
+{
+	if (!d->next_spec)
+		return;
+	Gantry__DomainSpec *next = next_spec_of_domain(d);
+	_cleanup_free_ char *host = str_dup(*next->device_host ? next->device_host : changed->device_host);
+
+	next_spec_merge(d->next_spec, d->spec, changed);
+	next_spec_merge(next, d->spec, changed);
+	/* The host belongs to the addresses that remain, whichever side they come from. */
+	pb_set_string(&d->next_spec->device_host, device_spec_has_pci_usb_address(next) ? host : "");
+	if (!pb_strings_contain(d->pending, d->n_pending, "device_host"))
+		pb_string_append(&d->pending, &d->n_pending, "device_host");
+	gantry__domain_spec__free_unpacked(next, NULL);
+}
+
+static bool attaches_device_by_address(const Gantry__DomainSpec *was, const Gantry__DomainSpec *changed)
+{
+	return (changed->n_pci > was->n_pci && !device_name_is_valid(changed->pci[was->n_pci])) ||
+	       (changed->n_usb > was->n_usb && !device_name_is_valid(changed->usb[was->n_usb]));
+}
+
 int model__check_edits_fit_change(struct model_apply *a, const Gantry__Domain *d, const Gantry__DomainSpec *next,
 				  const Gantry__DomainSpec *changed)
 {
@@ -144,6 +173,10 @@ int model__check_edits_fit_change(struct model_apply *a, const Gantry__Domain *d
 	for (size_t i = 0; !rc && i < both->n_nics; i++)
 		rc = model__nic_check(a, both, i);
 	gantry__domain_spec__free_unpacked(both, NULL);
+	if (!rc && *next->device_host && !model_str_equal(next->device_host, d->host) &&
+	    attaches_device_by_address(d->spec, changed))
+		rc = model__refuse(a, STATUS(CONSTRAINT), "the address would be a device of %s (gantry_device_host)",
+				   next->device_host);
 	if (!rc)
 		return 0;
 	_cleanup_free_ char *reason = str_dup(a->result->text);
@@ -255,7 +288,7 @@ void model__apply_or_defer_edits(struct model_apply *a, Gantry__Domain *d, Gantr
 				 struct buf *later)
 {
 	const ProtobufCMessageDescriptor *kind = &gantry__domain_spec__descriptor;
-	bool waits = *d->host || model_saved_image_of_domain(a->m, d);
+	bool waits = must_defer_edits(a->m, d);
 	Gantry__DomainSpec *was = pb_clone(d->spec);
 
 	discard_pending_edits(d);

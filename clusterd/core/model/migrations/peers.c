@@ -72,6 +72,13 @@ int model__refuse_if_migration_in_doubt(struct model_apply *a, const Gantry__Tas
 			     task->domain_name, task->remote->peer, (unsigned long long)task->id);
 }
 
+static bool edits_spec(const Gantry__Command *c)
+{
+	return c->body_case == GANTRY__COMMAND__BODY_DOMAIN_EDIT ||
+	       c->body_case == GANTRY__COMMAND__BODY_DOMAIN_RENAME ||
+	       c->body_case == GANTRY__COMMAND__BODY_DOMAIN_PIN || c->body_case == GANTRY__COMMAND__BODY_DOMAIN_SCHED;
+}
+
 int model__refuse_in_remote_migration(struct model_apply *a)
 {
 	struct access_object on = {0};
@@ -88,6 +95,9 @@ int model__refuse_in_remote_migration(struct model_apply *a)
 				     "domain '%s' is still arriving from %s: wait for it, or cancel that ('clusterctl "
 				     "task cancel %llu')",
 				     d->spec->name, task->source, (unsigned long long)task->id);
+	/* The peer gets the specification as it was when the task began. */
+	if (task && task->remote && !task->remote->incoming && !peer_migration_in_doubt(task) && edits_spec(a->cmd))
+		return model__refuse_domain_busy(a, d, task);
 	return MUTANT(doubt_not_held) ? 0 : model__refuse_if_migration_in_doubt(a, task);
 }
 

@@ -358,6 +358,29 @@ static void test_group_restarts_elsewhere_when_its_host_loses_the_pool(void **st
 	assert_string_equal(model_domain(&c->f.m, "vm2")->host, "hostB");
 }
 
+static void test_preemption_spares_domain_with_other_page_size(void **state)
+{
+	struct cluster *c = *state;
+	struct fixture *f = &c->f;
+
+	fixture_ok(f, "{'host_info': {'host': {'name': 'hostA', 'memory_bytes': 8589934592, 'huge_2m_bytes': "
+		      "4294967296, 'cpus': 4, 'accel': 'tcg', 'qemu_version': '10.0', 'agent_connected': true}}}");
+	fixture_running_domain(f, 1, 4, "hostA", ", 'huge_pages': '2m'");
+	fixture_running_domain(f, 2, 6, "hostA", "");
+	fixture_running_domain(f, 3, 6, "hostB", "");
+	fixture_running_domain(f, 4, 6, "hostC", "");
+	fixture_ok(f, "{'ha_set': {'domain': 'vm1', 'policy': {'priority': 5, 'preemptible': true}}}");
+	fixture_ok(f, "{'ha_set': {'domain': 'vm2', 'policy': {'priority': 10, 'preemptible': true}}}");
+	fixture_ok(f, "{'host_mode': {'host': 'hostC', 'mode': 'cordoned'}}");
+	fixture_okf(f,
+		    "{'domain_report': {'uuid': '%s', 'host': 'hostC', 'generation': 1, 'state': 'stopped', "
+		    "'host_fault': true}}",
+		    model_domain(&f->m, "vm4")->spec->uuid);
+	pass_seconds(c, 2);
+	assert_int_equal(model_domain(&f->m, "vm2")->state, DOM(STOPPING));
+	assert_int_equal(model_domain(&f->m, "vm1")->state, DOM(RUNNING));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -379,6 +402,7 @@ int main(void)
 		cmocka_unit_test(test_pressure_limits_have_hysteresis),
 		TEST(test_unavailable_next_host_does_not_block_ha_start),
 		TEST(test_group_restarts_elsewhere_when_its_host_loses_the_pool),
+		TEST(test_preemption_spares_domain_with_other_page_size),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

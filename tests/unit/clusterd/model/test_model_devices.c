@@ -313,6 +313,45 @@ static void test_unauthorized_user_cannot_claim_host_device(void **state)
 	assert_int_equal(model_domain(&f->m, "d2")->spec->device_ports, 0);
 }
 
+static void change_d1(struct fixture *f, const char *what)
+{
+	fixture_okf(f, "{'domain_change': {'domain': 'd1', %s}}", what);
+	fixture_okf(f, "{'domain_changed': {'task_id': %d, 'host': 'hostA', 'ok': true}}", (int)f->result->task_id);
+}
+
+static void expect_restart_refused_on_host_b(struct fixture *f)
+{
+	fixture_ok(f, "{'domain_report': {'uuid': '" UUID "1', 'host': 'hostA', 'generation': 1, 'state': 'crashed'}}");
+	refused(f, "belongs to hostA", "{'domain_place': {'uuid': '" UUID "1', 'host': 'hostB', 'generation': 2}}");
+}
+
+static void test_pending_address_keeps_its_host_when_last_one_is_detached(void **state)
+{
+	run(*state, 1, "hostA", "'pci': ['0000:04:00.0']");
+	fixture_ok(*state, "{'domain_edit': {'domain': 'd1', 'seen': {'pci': ['0000:04:00.0']}, 'spec': {'pci': "
+			   "['0000:03:00.0']}}}");
+	change_d1(*state, "'detach_pci': '0000:04:00.0'");
+	expect_restart_refused_on_host_b(*state);
+}
+
+static void test_attached_address_keeps_its_host_when_edit_removes_the_others(void **state)
+{
+	run(*state, 1, "hostA", "'pci': ['0000:04:00.0']");
+	fixture_ok(*state, "{'domain_edit': {'domain': 'd1', 'seen': {'pci': ['0000:04:00.0']}, 'spec': {}}}");
+	change_d1(*state, "'attach_pci': '0000:03:00.0'");
+	expect_restart_refused_on_host_b(*state);
+}
+
+static void test_address_is_not_attached_while_edit_names_another_host(void **state)
+{
+	run(*state, 1, "hostA", "'pci': ['0000:04:00.0']");
+	fixture_ok(*state, "{'domain_edit': {'domain': 'd1', 'seen': {'device_host': 'hostA'}, 'spec': {'device_host': "
+			   "'hostB'}}}");
+	refused(*state, "a device of hostB", "{'domain_change': {'domain': 'd1', 'attach_pci': '0000:03:00.0'}}");
+	change_d1(*state, "'attach_pci': 'gpu'");
+	assert_string_equal(model_domain(&((struct fixture *)*state)->m, "d1")->next_spec->device_host, "hostB");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -330,6 +369,9 @@ int main(void)
 		TEST(test_failover_and_drain_plans_account_for_free_passthrough_devices),
 		TEST(test_rules_and_ha_reserve_account_for_passthrough_devices),
 		TEST(test_unauthorized_user_cannot_claim_host_device),
+		TEST(test_pending_address_keeps_its_host_when_last_one_is_detached),
+		TEST(test_attached_address_keeps_its_host_when_edit_removes_the_others),
+		TEST(test_address_is_not_attached_while_edit_names_another_host),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -727,6 +727,27 @@ static void test_first_disk_of_tpm_cannot_change_to_other_host_of_local_pool(voi
 	fixture_end(&f);
 }
 
+static void test_edit_during_revert_with_memory_waits_for_next_start(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	run(&f, "hostA");
+	fixture_ok(&f, CREATE_MEMORY);
+	fixture_okf(&f, "{'image_report': {'task_id': %d, 'host': 'hostA', 'ok': true}}", (int)web(&f)->task_id);
+	fixture_ok(&f, "{'snapshot_revert': {'domain': 'web', 'name': 'before', 'force': true}}");
+	report_from_host(&f, "stopped");
+	fixture_ok(&f, "{'domain_edit': {'domain': 'web', 'seen': {'max_vcpus': 2}, 'spec': {'max_vcpus': 4}}}");
+	place(&f, "hostA");
+	assert_int_equal(web(&f)->spec->max_vcpus, 2);
+	/* The next host restores the same memory. */
+	report_from_host(&f, "failed");
+	place(&f, "hostB");
+	assert_int_equal(web(&f)->spec->max_vcpus, 2);
+	assert_int_equal(web(&f)->next_spec->max_vcpus, 4);
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -754,6 +775,7 @@ int main(void)
 		cmocka_unit_test(test_revert_that_fails_on_its_second_host_leaves_domain_half_reverted),
 		cmocka_unit_test(test_move_does_not_leave_firmware_store_of_snapshot_behind),
 		cmocka_unit_test(test_first_disk_of_tpm_cannot_change_to_other_host_of_local_pool),
+		cmocka_unit_test(test_edit_during_revert_with_memory_waits_for_next_start),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -431,6 +431,17 @@ static void test_peer_cluster_loses_deleted_pool_and_network(void **state)
 	assert_int_equal(peer->n_networks, 0);
 }
 
+static void test_domain_cannot_be_edited_while_it_leaves(void **state)
+{
+	struct pair *p = *state;
+
+	fixture_ok(&p->north, MIGRATE(""));
+	fixture_refused(&p->north, STATUS(RETRY), "being migrated",
+			"{'domain_edit': {'domain': 'web1', 'seen': {}, 'spec': {'protected': true}}}");
+	fixture_refused(&p->north, STATUS(RETRY), "being migrated",
+			"{'domain_rename': {'domain': 'web1', 'name': 'web2'}}");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -449,6 +460,7 @@ int main(void)
 		TEST(test_cross_cluster_migration_unknown_to_peer_needs_manual_resolution),
 		TEST(test_cluster_restore_keeps_unresolved_cross_cluster_migration),
 		TEST(test_peer_cluster_loses_deleted_pool_and_network),
+		TEST(test_domain_cannot_be_edited_while_it_leaves),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
