@@ -115,7 +115,7 @@ static int check_and_apply_command(struct model_apply *a)
 	if (!row)
 		return model__refuse(a, STATUS(BAD_DATA), "a command without a body");
 	rc = model__refuse_in_remote_migration(a) ?: model__admit_import_command(a) ?: model__admit_to_project(a);
-	rc = rc ?: row->handle(a);
+	rc = rc ?: model__refuse_revoked_actor(a) ?: row->handle(a);
 	if (!rc && c->import_task)
 		model__import_command_applied(a);
 	if (!rc) {

@@ -500,9 +500,10 @@ void api__second_factors_free(struct api *api);
 struct api_factor_user *api__second_factor_state(struct api *api, const char *name);
 
 /* ---- api_session.c */
-/* Proposes a session for an authenticated user, and sends its token. factor: the second factor that was used, or NULL.
- */
-void api__begin_login_session(struct api_request *r, const char *user, Gantry__FactorUse *factor);
+/* Proposes a session for an authenticated user, and sends its token. password_hash: the one that was checked, or "".
+ * factor: the second factor that was used, or NULL. */
+void api__begin_login_session(struct api_request *r, const char *user, const char *password_hash,
+			      Gantry__FactorUse *factor);
 void api__send_login_session(struct api_request *r, const Gantry__CommandResult *result);
 
 /* ---- api_propose.c */

@@ -163,7 +163,8 @@ static int check_join_request(struct api *api, const Gantry__CtlJoin *join, stru
 		return err_set_status(err, EAGAIN, STATUS(UNAVAILABLE),
 				      "host %s is in no cluster yet: run 'clusterctl cluster init' there first",
 				      api->config.host);
-	if (join_tokens_check(&api->tokens, join_token_secret(join), join->name, time(NULL), err) < 0) {
+	if (join_tokens_check(&api->tokens, join_token_secret(join), join->name, find_joining_host(model, join) != NULL,
+			      time(NULL), err) < 0) {
 		err->status = STATUS(PERMISSION);
 		return -EACCES;
 	}

@@ -60,7 +60,7 @@ static void check_2fa_and_begin_session(struct api_login *l)
 			l->request->origin = str_dup(l->origin);
 		else
 			login_limit_clear_failures(l->api->login_limit, l->origin, l->user);
-		api__begin_login_session(l->request, l->user, *use.name ? &use : NULL);
+		api__begin_login_session(l->request, l->user, l->hash, *use.name ? &use : NULL);
 		return;
 	}
 	if (rc == -ENOKEY) {

@@ -93,7 +93,7 @@ static void on_oidc_user_committed(struct api_request *r, const Gantry__CommandR
 			api__send_error(r->client, r->id, STATUS(PERMISSION), "%s: ask an administrator", why);
 	} else if (r->client && (session = api__request_new_as_actor(r->client, r->id, r->by))) {
 		session->oidc_mfa = r->oidc_mfa;
-		api__begin_login_session(session, user->name, NULL);
+		api__begin_login_session(session, user->name, "", NULL);
 	}
 }
 

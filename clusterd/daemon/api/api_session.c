@@ -30,7 +30,8 @@ void api__send_login_session(struct api_request *r, const Gantry__CommandResult 
 	api__send_with_secrets(r->client, r->id, &message);
 }
 
-void api__begin_login_session(struct api_request *r, const char *user, Gantry__FactorUse *factor)
+void api__begin_login_session(struct api_request *r, const char *user, const char *password_hash,
+			      Gantry__FactorUse *factor)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdTokenCreate add = GANTRY__CMD_TOKEN_CREATE__INIT;
@@ -58,6 +59,7 @@ void api__begin_login_session(struct api_request *r, const char *user, Gantry__F
 	add.token = &token;
 	add.valid_ms = SESSION_MS;
 	add.factor = factor;
+	add.password_hash = (char *)password_hash;
 	command.body_case = GANTRY__COMMAND__BODY_TOKEN_CREATE;
 	command.token_create = &add;
 	r->secret = str_dup(secret);

@@ -119,7 +119,8 @@ static struct join_token *find_join_token(struct join_tokens *t, const char *hex
 	return found;
 }
 
-int join_tokens_check(struct join_tokens *t, const char *hex, const char *name, int64_t now, struct err *err)
+int join_tokens_check(struct join_tokens *t, const char *hex, const char *name, bool is_joining, int64_t now,
+		      struct err *err)
 {
 	const struct join_token *token = find_join_token(t, hex);
 
@@ -131,7 +132,7 @@ int join_tokens_check(struct join_tokens *t, const char *hex, const char *name, 
 		return err_set(err, EACCES,
 			       "the join token is older than %d hours: make a new one with 'clusterctl cluster token'",
 			       JOIN_TOKEN_HOURS);
-	if (token->name && strcmp(token->name, name) != 0)
+	if (token->name && (!is_joining || strcmp(token->name, name) != 0))
 		return err_set(
 			err, EACCES,
 			"the join token was used by host %s: make one for each host with 'clusterctl cluster token'",

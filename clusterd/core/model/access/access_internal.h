@@ -39,3 +39,5 @@ void model__prune_grants(struct model_apply *a);
 
 /* Ends the sessions that the setting require-mfa does not allow, and so all that they have open. */
 void model__end_sessions_without_factor(struct model_apply *a);
+/* STATUS_PERMISSION: the command changes credentials, and the token of its user was revoked earlier in the log. */
+int model__refuse_revoked_actor(struct model_apply *a);

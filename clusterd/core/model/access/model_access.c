@@ -338,20 +338,52 @@ void model__prune_grants(struct model_apply *a)
 
 /* ---- tokens ------------------------------------------------------------------ */
 
-/* Removes expired tokens, and the oldest sessions of a user who has too many. */
-static void prune_auth_tokens(struct model_apply *a, const char *user)
+/* Removes expired sessions, and the oldest ones of a user who has too many. Expired API tokens stay until their name or
+ * place is needed, because the proposer's clock may be ahead. */
+static void prune_auth_tokens(struct model_apply *a, const Gantry__Token *added)
 {
 	Gantry__Access *access = ensure_access_control_state(a);
+	bool is_full = access->n_tokens >= LIMIT_TOKENS;
+	const char *user = added->user;
 	size_t sessions = 1;
 
 	for (size_t i = access->n_tokens; i-- > 0;) {
 		const Gantry__Token *t = access->tokens[i];
+		bool may_go = t->session || is_full || model_str_equal(t->name, added->name);
 
 		sessions += t->session && model_str_equal(t->user, user);
-		if (t->expires_ms <= a->cmd->time_ms ||
+		if ((may_go && t->expires_ms <= a->cmd->time_ms) ||
 		    (t->session && model_str_equal(t->user, user) && sessions > LIMIT_SESSIONS))
 			PB_REMOVE(access, tokens, i);
 	}
+}
+
+static bool changes_credentials(const Gantry__Command *c)
+{
+	switch (c->body_case) {
+	case GANTRY__COMMAND__BODY_TOKEN_CREATE:
+		return c->token_create->token && !c->token_create->token->session;
+	case GANTRY__COMMAND__BODY_USER_SET:
+	case GANTRY__COMMAND__BODY_SECOND_FACTOR_CREATE:
+	case GANTRY__COMMAND__BODY_SECOND_FACTOR_DELETE:
+		return true;
+	default:
+		return false;
+	}
+}
+
+int model__refuse_revoked_actor(struct model_apply *a)
+{
+	const Gantry__Access *access = get_access_control_state(a);
+	const Gantry__Actor *by = a->cmd->by;
+
+	if (!by || !*by->token || !changes_credentials(a->cmd))
+		return 0;
+	for (size_t i = 0; i < access->n_tokens; i++)
+		if (model_str_equal(access->tokens[i]->name, by->token) &&
+		    model_str_equal(access->tokens[i]->user, by->user))
+			return 0;
+	return model__refuse(a, STATUS(PERMISSION), "your login or token has ended meanwhile");
 }
 
 static int check_login_second_factor_fresh(struct model_apply *a, const Gantry__CmdTokenCreate *c);
@@ -366,6 +398,9 @@ static int check_new_auth_token(struct model_apply *a, const Gantry__CmdTokenCre
 		return model__refuse(a, STATUS(BAD_DATA), "a token needs a name, a hash and a time");
 	if (!find_user_by_name(a, t->user))
 		return refuse_unknown_user(a, t->user);
+	if (*c->password_hash && !model_str_equal(c->password_hash, find_user_by_name(a, t->user)->password_hash))
+		return model__refuse(a, STATUS(PERMISSION), "the password of user '%s' has changed: log in again",
+				     t->user);
 	if (t->session ? check_login_second_factor_fresh(a, c)
 		       : refuse_if_oidc_user(a, find_user_by_name(a, t->user), "API tokens"))
 		return a->result->status;
@@ -393,7 +428,7 @@ int model__token_create(struct model_apply *a, const Gantry__CmdTokenCreate *c)
 	if (rc)
 		return rc;
 	record_second_factor_use(a, c);
-	prune_auth_tokens(a, c->token->user);
+	prune_auth_tokens(a, c->token);
 	if (c->token->session &&
 	    model_str_equal(find_user_by_name(a, c->token->user)->password_hash, CREDENTIAL_BY_PAM))
 		copy_group_grants(a->s->access, find_user_by_name(a, c->token->user), c->pam_groups, c->n_pam_groups);

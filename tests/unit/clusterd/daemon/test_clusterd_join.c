@@ -171,6 +171,44 @@ static void test_failed_host_is_replaced_only_after_fence_confirmation(void **st
 	drop_client(&c);
 }
 
+static void test_used_join_token_does_not_readmit_a_former_host(void **state)
+{
+	Gantry__CmdHostRemove remove = GANTRY__CMD_HOST_REMOVE__INIT;
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	struct client c;
+	char *token;
+
+	open_unix(&c);
+	token = new_token(&c);
+	request_join(&c, token, "hostB", "10.0.0.2");
+	remove.node_id = next_reply(&c)->joined->node_id;
+	model_host(&w.model, "hostB")->worker = true;
+	model_host(&w.model, "hostB")->state = GANTRY__HOST_STATE__HOST_STATE_DEAD;
+	remove.name = (char *)"hostB";
+	command.body_case = GANTRY__COMMAND__BODY_HOST_REMOVE;
+	command.host_remove = &remove;
+	command_now(&command);
+	request_join(&c, token, "hostB", "10.0.0.2");
+	EXPECT_ERROR(&c, PERMISSION, "used by host hostB");
+	drop_client(&c);
+}
+
+static void test_used_join_token_does_not_make_a_dead_worker_a_member(void **state)
+{
+	struct client c;
+	char *token;
+
+	open_unix(&c);
+	token = new_token(&c);
+	request_join(&c, token, "hostB", "10.0.0.2");
+	next_reply(&c);
+	model_host(&w.model, "hostB")->worker = true;
+	model_host(&w.model, "hostB")->state = GANTRY__HOST_STATE__HOST_STATE_DEAD;
+	request_join_as(&c, LEVEL_NEWEST, token, "hostB", "10.0.0.2", true);
+	EXPECT_ERROR(&c, PERMISSION, "used by host hostB");
+	drop_client(&c);
+}
+
 static void test_join_is_unavailable_without_ca_key(void **state)
 {
 	Gantry__CtlToken request = GANTRY__CTL_TOKEN__INIT;
@@ -348,6 +386,8 @@ int main(void)
 		T(test_join_with_bad_token_name_address_or_release_is_rejected),
 		T(test_join_waits_until_ring_has_loaded_the_host),
 		T(test_failed_host_is_replaced_only_after_fence_confirmation),
+		T(test_used_join_token_does_not_readmit_a_former_host),
+		T(test_used_join_token_does_not_make_a_dead_worker_a_member),
 		T(test_join_is_unavailable_without_ca_key),
 		T(test_join_tokens_are_stored_hashed),
 		T(test_console_is_relayed_to_agent),

@@ -203,6 +203,54 @@ static void test_changing_second_factors_requires_recent_login(void **state)
 	drop_client(&c);
 }
 
+/* Root's new password for anna gets into the log before the command that is being held. */
+static void reset_password_first(void)
+{
+	Gantry__CmdUserSet set = GANTRY__CMD_USER_SET__INIT;
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+
+	UNTIL(w.n_held == 1);
+	set.name = (char *)"anna";
+	set.password_hash = crypt("other horse", "$y$j9T$F5Jx5fExrKuPp53xLKQ..1$");
+	command.body_case = GANTRY__COMMAND__BODY_USER_SET;
+	command.user_set = &set;
+	command_now(&command);
+	apply(&w.held[0].packed, w.held[0].cb, w.held[0].data);
+}
+
+static void test_password_change_ends_login_in_progress(void **state)
+{
+	struct client c;
+
+	add_anna("viewer");
+	open_unix(&c);
+	w.hold = true;
+	log_in(&c, NULL, "", NULL);
+	reset_password_first();
+	EXPECT_ERROR(&c, PERMISSION, "has changed");
+	drop_client(&c);
+}
+
+static void test_ended_session_cannot_undo_password_change(void **state)
+{
+	Gantry__CtlOwnPassword own = GANTRY__CTL_OWN_PASSWORD__INIT;
+	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
+	struct client c;
+
+	add_anna("viewer");
+	w.model.state->access->tokens[0]->session = true;
+	open_unix(&c);
+	w.hold = true;
+	own.password = (char *)"right horse";
+	own.new_password = (char *)"a third horse";
+	m.body_case = GANTRY__CTL_MESSAGE__BODY_OWN_PASSWORD;
+	m.own_password = &own;
+	request_as(&c, SECRET, &m);
+	reset_password_first();
+	assert_int_equal(result_of(&c)->status, STATUS(PERMISSION));
+	drop_client(&c);
+}
+
 /* ---- security keys */
 
 static void test_webauthn_relying_party_id_follows_origin(void **state)
@@ -395,6 +443,8 @@ int main(int argc, char **argv)
 		T(test_session_without_required_factor_can_only_enroll),
 		T(test_password_without_second_factor_does_not_reset_rate_limit),
 		T(test_changing_second_factors_requires_recent_login),
+		T(test_password_change_ends_login_in_progress),
+		T(test_ended_session_cannot_undo_password_change),
 		T(test_webauthn_relying_party_id_follows_origin),
 		T(test_webauthn_assertion_is_single_use_and_origin_bound),
 		T(test_webauthn_accepts_eddsa_and_rsa_but_no_weak_keys),

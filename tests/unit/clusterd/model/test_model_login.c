@@ -106,6 +106,22 @@ static void test_requiring_mfa_ends_only_sessions_without_second_factor(void **s
 	fixture_end(&f);
 }
 
+static void test_login_on_host_with_clock_ahead_keeps_api_tokens(void **state)
+{
+	static const char script[] =
+		"{'token_create': {'token': {'name': 'script', 'user': 'anna', " HASH "}, 'valid_ms': 86400000}}";
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, script);
+	f.time_ms += 2 * 86400000;
+	fixture_ok(&f, SESSION("own", "anna", ""));
+	assert_string_equal(f.m.state->access->tokens[0]->name, "script");
+	fixture_ok(&f, script);
+	assert_int_equal(f.m.state->access->n_tokens, 2);
+	fixture_end(&f);
+}
+
 static void test_webauthn_counter_is_optional_but_must_not_decrease(void **state)
 {
 	struct fixture f;
@@ -221,6 +237,7 @@ int main(void)
 		cmocka_unit_test(test_totp_code_creates_only_one_session),
 		cmocka_unit_test(test_wrong_codes_are_counted_cluster_wide),
 		cmocka_unit_test(test_requiring_mfa_ends_only_sessions_without_second_factor),
+		cmocka_unit_test(test_login_on_host_with_clock_ahead_keeps_api_tokens),
 		cmocka_unit_test(test_webauthn_counter_is_optional_but_must_not_decrease),
 		cmocka_unit_test(test_new_second_factor_is_validated_and_ends_other_sessions),
 		cmocka_unit_test(test_oidc_login_refreshes_group_roles),
