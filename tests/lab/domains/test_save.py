@@ -103,6 +103,19 @@ def test_save_to_full_disk_leaves_domain_running(cluster, guest):
     goes_on(cluster, guest, began)
 
 
+def test_save_to_name_of_existing_file_leaves_that_file(cluster, guest):
+    existing = cluster.lab.store_path("taken.image")
+    existing.write_bytes(b"of another cluster")
+    try:
+        done = cluster.ctl("save", guest, "vms/taken", check=False)
+        assert done.returncode != 0 and "already exists" in done.stderr, done.stderr
+        wait_until("the failed save is cleaned up", lambda: not cluster.json("image", "list"), 30)
+        assert files(cluster) == ["taken.image"] and existing.read_bytes() == b"of another cluster"
+        cluster.wait_state(guest, "running")
+    finally:
+        existing.unlink(missing_ok=True)
+
+
 @pytest.mark.parametrize("point", ["copy", "finish"])
 def test_guest_survives_agent_crash_during_save(cluster, guest, point):
     home, began = cluster.domain(guest)["host"], time.monotonic()
