@@ -685,7 +685,11 @@ void migration_host_report(const struct host *h, Gantry__AgentReport *report, bo
 {
 	for (struct migration *m = h->migrations; m; m = m->next) {
 		Gantry__MigrationReport shown = *m->report;
+		const struct domain *d = domain_of_migration(m);
 
+		/* `running` ends the task. The domain accepts the next request only after QEMU's reply to `cont`. */
+		if (d && d->life.actual == ACTUAL_STARTING && d->life.run.activating)
+			shown.running = false;
 		/* Progress can wait for the next regular report: each one is work for all hosts, and some would come
 		 * while the guest is paused. */
 		if (!changing && shown.stage >= GANTRY__MIGRATION_STAGE__STAGE_PRE_COPY && !shown.running) {

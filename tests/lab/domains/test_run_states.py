@@ -173,6 +173,15 @@ def failure(cluster, *arguments, host=None):
     return " ".join(done.stderr.split())
 
 
+def test_guest_accepts_commands_as_soon_as_a_command_that_resumes_it_has_returned(cluster, guest):
+    name = guest(disk=True, volume_mib=8)
+    with control(cluster, "slow-cont"):
+        for commands in (["migrate", "hostB"],), (["pause"], ["unpause"]), (["save"], ["start"]):
+            for command, *arguments in commands:
+                cluster.ctl(command, name, *arguments)
+            cluster.ctl("sysrq", name, "h")
+
+
 def test_failed_boot_quotes_a_qemu_that_exits_slowly(cluster, guest):
     name = guest()
     cluster.ctl("destroy", name)

@@ -5,6 +5,7 @@ Files in /run/qemu-double control it:
 
     state-PID       the guest is stopped, and query-status names the run state in the file; without the file it resumes
     refuse-cont     `cont` fails, as it always does in the state internal-error
+    slow-cont       the reply to `cont` follows its RESUME event after 2 s
     slow-balloon    query-balloon shows a guest that gives up 1 MiB a second
     arguments       more arguments for a new QEMU
     slow-exit       a new QEMU, which has to fail at once, exits 3 s after it has closed its sockets
@@ -73,6 +74,8 @@ class Proxy:
         command = self.commands.pop(message.get("id"), None)
         if command == "query-status" and self.state and not message["return"]["running"]:
             message["return"]["status"] = self.state
+        if command == "cont" and (CONTROL / "slow-cont").exists():
+            time.sleep(2)
         if command == "query-balloon" and (CONTROL / "slow-balloon").exists():
             self.balloon = self.balloon or (time.monotonic(), message["return"]["actual"])
             message["return"]["actual"] = self.balloon[1] - (int(time.monotonic() - self.balloon[0]) << 20)
