@@ -21,8 +21,8 @@ If the host loses the quorum, the agent stops the domains that the other hosts w
 
 With *watchdog: /dev/watchdog* in _host.yaml_ the agent feeds that watchdog while the host has the quorum. When it
 stops doing so, for whatever reason, the watchdog resets the host after *watchdog_timeout_s* seconds (5 to 10,
-default 10). On hosts without a hardware watchdog load the module *softdog*. If the host has HA domains when the
-agent is stopped, the watchdog stays armed, and the agent has to be back within that time.
+default 10). On hosts without a hardware watchdog load the module *softdog*. If the host runs domains when the
+agent is stopped, the watchdog stays armed unless HA is disarmed, and the agent has to be back within that time.
 
 The agent probes QEMU after each boot, and whenever QEMU, its modules or _/dev/kvm_ change. With *accel: auto* in
 _host.yaml_, the default, it uses KVM if a test guest finishes within 8 seconds. Otherwise it emulates, reports the

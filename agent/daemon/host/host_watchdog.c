@@ -83,10 +83,15 @@ static void close_failed_watchdog_device(struct agent *a)
 	a->watchdog.fd = -1;
 }
 
+static bool is_ha_disarmed(const struct agent *a)
+{
+	return a->host.goals && a->host.goals->disarmed;
+}
+
 void host_watchdog_arm_and_feed(struct agent *a)
 {
 	struct host_watchdog *w = &a->watchdog;
-	bool starve = a->fenced && !(a->host.goals && a->host.goals->disarmed);
+	bool starve = a->fenced && !is_ha_disarmed(a);
 	uint64_t now = host_now_ms(&a->host);
 	struct err err;
 
@@ -115,10 +120,13 @@ const char *host_watchdog_device_if_armed(const struct agent *a)
 	return a->watchdog.fd >= 0 ? a->host.conf.watchdog : "";
 }
 
-static bool may_run_ha_domains(const struct agent *a)
+/* A confirmation by timeout releases all domains of the host, not only the HA domains. */
+static bool is_watchdog_needed_without_agent(const struct agent *a)
 {
+	if (is_ha_disarmed(a))
+		return false;
 	for (const struct domain *d = a->host.domains; d; d = d->next)
-		if (d->life.ha && d->life.actual != ACTUAL_ABSENT)
+		if (d->life.actual != ACTUAL_ABSENT)
 			return true;
 	return a->unmanaged;
 }
@@ -127,8 +135,8 @@ void host_watchdog_shutdown(struct agent *a)
 {
 	if (a->watchdog.fd < 0)
 		return;
-	if (may_run_ha_domains(a)) {
-		log_notice("watchdog %s stays armed: HA domains are running, and the next agent must continue "
+	if (is_watchdog_needed_without_agent(a)) {
+		log_notice("watchdog %s stays armed: domains are running, and the next agent must continue "
 			   "the keepalives",
 			   a->host.conf.watchdog);
 		close(a->watchdog.fd);

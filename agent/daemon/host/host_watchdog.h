@@ -16,6 +16,6 @@ void host_watchdog_init(struct agent *a);
 void host_watchdog_arm_and_feed(struct agent *a);
 /* The device's path while it guards this host, otherwise "". */
 const char *host_watchdog_device_if_armed(const struct agent *a);
-/* The agent ends in an orderly way: disarms the watchdog if no HA domain is left here; otherwise it stays armed for the
- * next agent. */
+/* The agent ends in an orderly way: disarms the watchdog if no domain is left here or HA is disarmed; otherwise it
+ * stays armed for the next agent. */
 void host_watchdog_shutdown(struct agent *a);

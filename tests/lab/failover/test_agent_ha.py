@@ -257,6 +257,21 @@ def test_host_watchdog_is_fed_only_while_quorate(box):
         wait_until("the magic close", lambda: fed.last == b"V")
 
 
+@pytest.mark.parametrize("disarmed", [False, True])
+def test_watchdog_outlasts_agent_for_non_ha_domain_unless_ha_is_disarmed(box, disarmed):
+    box.kill_agent()
+    box.configure(watchdog="/run/wd")
+    fed = Fed(box)
+    box.start_agent()
+    poke = poke_of(box)
+    poke.push(domains=[goal(bios(box), ha=False)], disarmed=disarmed)
+    poke.wait_domain(uuid_of(1), "running")
+    wait_until("a keepalive", lambda: fed.times)
+    assert box.kill_agent(signal.SIGTERM) == 0
+    assert os.path.exists(box.path("/run/gantry/agent-watchdog")) != disarmed
+    wait_until("the last byte", lambda: fed.last == (b"V" if disarmed else b"f"))
+
+
 def test_unusable_watchdog_device_is_reported(box):
     box.kill_agent()
     box.configure(watchdog="/run/plain-file")
