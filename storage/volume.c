@@ -493,7 +493,8 @@ static void on_qemu_img_progress(void *data, const char *text, size_t len)
 		t->given->done_bytes = (uint64_t)((double)t->volume->size_bytes * strtod(last + 1, NULL) / 100);
 }
 
-/* ret: has space for all arguments. */
+/* ret: has space for all arguments. An import bypasses the page cache, as a copy does: qemu-img would not notice a
+ * failed writeback, and nothing else flushes a logical volume. */
 static void build_image_import_export_args(const struct volume_task *t, const char *volume, const char *output,
 					   const char **ret)
 {
@@ -504,13 +505,15 @@ static void build_image_import_export_args(const struct volume_task *t, const ch
 	const char *args[] = {"qemu-img",
 			      "convert",
 			      "-p",
+			      "-t",
+			      reads ? "unsafe" : "none",
 			      "-f",
 			      reads ? format : t->file_format,
 			      "-O",
 			      reads ? file->format : format,
 			      reads ? volume : SANDBOX_IMAGE,
 			      reads ? output : volume,
-			      compress,
+			      reads ? compress : "-W",
 			      compress && is_vmdk ? "subformat=streamOptimized" : NULL,
 			      NULL};
 
@@ -638,7 +641,7 @@ static void run_qemu_img_for_volume(struct volume_task *t)
 		t->volume->fill_task ? str_dup(LIVE_RESTORE_BACKING_URI) : backing_name_for_header(t->pool, &below);
 	_cleanup_free_ char *output =
 		t->volume->file ? sandbox_output_path(t->volume->file->path, t->volume->file->name) : NULL;
-	const char *args[13];
+	const char *args[15];
 	struct subprocess_options options = {.argv = t->volume->file || lacks			  ? args
 						     : is_full_clone_task(t) || t->volume->backup ? copy
 												  : create,

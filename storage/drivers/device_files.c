@@ -165,6 +165,17 @@ static int blockdev_file_read(struct pool_fs *fs, const char *name, size_t max, 
 	return rc;
 }
 
+/* A firmware store is read beyond its length, where a new device still has old data, such as another domain's TPM. */
+static int zero_rest_of_firmware_store(struct device_files *f, struct err *err)
+{
+	uint64_t end = f->capacity < FIRMWARE_STORE_BYTES ? f->capacity : FIRMWARE_STORE_BYTES;
+
+	if (f->length >= end)
+		return 0;
+	_cleanup_free_ void *zeros = mem_alloc(end - f->length);
+	return dir__write_at(f->fd, f->length, zeros, end - f->length, err);
+}
+
 static int blockdev_file_create(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
 {
 	int rc = fs->driver->volumes->create(fs, name, len + TRAILER_BYTES, 0, err);
@@ -174,6 +185,8 @@ static int blockdev_file_create(struct pool_fs *fs, const char *name, const void
 	if (rc < 0)
 		return rc;
 	rc = blockdev_stream_write(fs, 0, data, len, err);
+	if (rc == 0)
+		rc = zero_rest_of_firmware_store(as_blockdev_pool(fs), err);
 	if (rc == 0)
 		rc = blockdev_stream_fsync(fs, err);
 	blockdev_file_close(fs);

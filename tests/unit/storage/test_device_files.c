@@ -14,6 +14,7 @@
 
 #include <cmocka.h>
 
+#include "lib/base/cleanup.h"
 #include "lib/cluster/firmware_store.h"
 #include "lib/pb/pb.h"
 #include "storage/drivers/drivers_internal.h"
@@ -32,6 +33,7 @@ static char directory[64];
 static struct err err;
 static unsigned grown, released;
 static uint64_t least_bytes; /* of a new device */
+static char *old_extents;    /* the file whose data the next new device has */
 static bool active_elsewhere;
 static struct {
 	char name[32];
@@ -61,6 +63,14 @@ static int fake_make(struct pool_fs *fs, const char *name, uint64_t bytes, uint6
 	snprintf(made.name, sizeof(made.name), "%s", name);
 	made.task = task;
 	made.bytes = bytes;
+	if (old_extents) {
+		char *old = path_of(TAKE_PTR(old_extents)), *path = path_of(name);
+		int rc = rename(old, path);
+
+		free(old);
+		free(path);
+		return rc;
+	}
 	bytes = bytes < least_bytes ? least_bytes : bytes;
 	return set_size(name, bytes < FIRST_BYTES ? bytes : FIRST_BYTES, O_CREAT | O_EXCL);
 }
@@ -238,6 +248,24 @@ static void test_reading_uefi_store_from_block_device_includes_tpm_state(void **
 	buf_free(&b);
 	free(vars);
 	free(path);
+	pool_fs_close(fs);
+}
+
+static void test_new_uefi_store_on_block_device_has_no_tpm_state_of_a_deleted_one(void **state)
+{
+	struct pool_fs *fs = open_pool();
+	char *store = memset(mem_alloc(FIRMWARE_STORE_BYTES), 'x', FIRMWARE_STORE_BYTES);
+	struct buf b = {0};
+
+	assert_int_equal(pool_fs_create_file(fs, "deleted.uefi", store, FIRMWARE_STORE_BYTES, &err), 0);
+	old_extents = (char *)"deleted.uefi";
+	assert_int_equal(pool_fs_create_file(fs, "vm.uefi", store, FIRMWARE_VARS_BYTES, &err), 0);
+	assert_int_equal(pool_fs_read(fs, "vm.uefi", FIRMWARE_STORE_BYTES, &b, &err), 0);
+	assert_int_equal(b.len, FIRMWARE_STORE_BYTES);
+	assert_memory_equal(b.data, store, FIRMWARE_VARS_BYTES);
+	assert_true(mem_is_zero(b.data + FIRMWARE_VARS_BYTES, b.len - FIRMWARE_VARS_BYTES));
+	buf_free(&b);
+	free(store);
 	pool_fs_close(fs);
 }
 
@@ -452,6 +480,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		WITH_DIRECTORY(test_small_file_on_block_device_keeps_its_length),
 		WITH_DIRECTORY(test_reading_uefi_store_from_block_device_includes_tpm_state),
+		WITH_DIRECTORY(test_new_uefi_store_on_block_device_has_no_tpm_state_of_a_deleted_one),
 		WITH_DIRECTORY(test_streamed_write_extends_block_device),
 		WITH_DIRECTORY(test_unsynced_file_on_block_device_is_not_readable),
 		WITH_DIRECTORY(test_block_volume_create_is_idempotent_only_for_same_task),
