@@ -452,6 +452,22 @@ static void test_image_saved_before_a_cluster_restore_needs_force(void **state)
 	fixture_end(&f);
 }
 
+static void test_image_saved_before_a_recovery_needs_force(void **state)
+{
+	struct fixture f;
+
+	make_cluster_with_disk(&f);
+	start_db(&f);
+	fixture_ok(&f, "{'domain_save': {'domain': 'db'}}");
+	fixture_okf(&f, "{'image_report': {'task_id': %u, 'host': 'hostB', 'ok': true}}", (unsigned)f.result->task_id);
+	fixture_ok(&f, REPORT("stopped"));
+	fixture_okf(&f, "{'epoch_start': {'epoch': 1, 'leader': 2, 'voters': [2], 'synced': [2], 'recovery_ms': %llu}}",
+		    (unsigned long long)f.m.state->images[0]->created_ms + 1);
+	fixture_refused(&f, STATUS(NEEDS_FORCE), "--discard", "{'domain_start': {'domain': 'db'}}");
+	fixture_ok(&f, "{'domain_restore': {'image': 'db', 'force': true}}");
+	fixture_end(&f);
+}
+
 static void test_cluster_recover_does_not_repeat_a_revert(void **state)
 {
 	struct fixture f;
@@ -511,6 +527,7 @@ int main(void)
 		cmocka_unit_test(test_cluster_backup_made_during_an_export_is_restored),
 		cmocka_unit_test(test_cluster_backup_made_during_a_restore_in_place_is_restored),
 		cmocka_unit_test(test_image_saved_before_a_cluster_restore_needs_force),
+		cmocka_unit_test(test_image_saved_before_a_recovery_needs_force),
 		cmocka_unit_test(test_cluster_recover_does_not_repeat_a_revert),
 		cmocka_unit_test(test_image_saved_after_a_cluster_restore_survives_a_recovery),
 	};

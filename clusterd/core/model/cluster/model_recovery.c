@@ -119,8 +119,10 @@ static void abandon_unfinished_work(struct model_apply *a)
 	for (size_t i = s->n_images; i-- > 0;)
 		if (s->images[i]->state == IMAGE(REMOVING) && !model__is_nvram_kept_for_saved_image(a->m, s->images[i]))
 			model__saved_image_unregister(a, s->images[i]);
-	while (s->n_former_replicas)
-		PB_REMOVE(s, former_replicas, s->n_former_replicas - 1);
+	/* One that is kept awaits no deletion, and may be the only complete replica that remains. */
+	for (size_t i = s->n_former_replicas; i-- > 0;)
+		if (!s->former_replicas[i]->kept || is_host_lost(a->m, s->former_replicas[i]->host))
+			PB_REMOVE(s, former_replicas, i);
 	model__index_invalidate(a->m);
 }
 

@@ -10,14 +10,16 @@
 
 /* ---- restore ------------------------------------------------------------------------- */
 
-/* A later `cluster recover` raises the floor, too; then only the clock can tell. */
-static bool was_saved_before_cluster_restore(const struct model *m, const Gantry__SavedImage *image)
+/* Lost hosts may have run the domain since. A domain that survives a `cluster recover` stays below the floor, so then
+ * only the clock can tell. One that was saved with its host must still resume by itself after that. */
+static bool was_saved_before_hosts_were_lost(const struct model *m, const Gantry__SavedImage *image)
 {
 	const Gantry__ClusterModel *s = m->state;
 	const uint64_t restored_ms = s->n_restores_ms ? s->restores_ms[s->n_restores_ms - 1] : 0;
+	const uint64_t recovered_ms = s->n_recoveries_ms ? s->recoveries_ms[s->n_recoveries_ms - 1] : 0;
 
-	return restored_ms && image->generation < s->generation_floor &&
-	       (restored_ms == s->recoveries_ms[s->n_recoveries_ms - 1] || image->created_ms < restored_ms);
+	return image->generation < s->generation_floor &&
+	       (restored_ms == recovered_ms || image->created_ms < (image->host_stops ? restored_ms : recovered_ms));
 }
 
 static int check_saved_image_restorable(struct model_apply *a, const Gantry__SavedImage *image, const Gantry__Domain *d,
@@ -41,9 +43,9 @@ static int check_saved_image_restorable(struct model_apply *a, const Gantry__Sav
 				     "have changed, and resuming from this image would corrupt them; 'clusterctl start "
 				     "%s' boots it. If the disks were put back too: --force",
 				     image->place, d->spec->name, d->spec->name);
-	if (was_saved_before_cluster_restore(a->m, image) && !image->disks_safe)
+	if (was_saved_before_hosts_were_lost(a->m, image) && !image->disks_safe)
 		return model__refuse(a, STATUS(NEEDS_FORCE),
-				     "domain '%s' was saved before the cluster was restored from a backup. If it has "
+				     "domain '%s' was saved before the cluster was recovered or restored. If it has "
 				     "not run since: 'clusterctl restore --force %s'. Otherwise that would corrupt its "
 				     "disks: 'clusterctl start --discard %s'",
 				     d->spec->name, d->spec->name, d->spec->name);

@@ -299,6 +299,21 @@ static void test_migration_to_third_host_waits_for_replica_there(void **state)
 	fixture_end(&f);
 }
 
+static void test_kept_replica_survives_a_cluster_recovery(void **state)
+{
+	struct fixture f;
+
+	runs_on_a(&f);
+	migrate(&f, "hostC");
+	work(&f, "hostC", true);
+	fixture_ok(&f, "{'epoch_start': {'epoch': 1, 'leader': 2, 'voters': [2], 'synced': [2], 'recovery_ms': 5}}");
+	fixture_ok(&f, "{'host_remove': {'name': 'hostA', 'node_id': 1, 'lost': true}}");
+	assert_non_null(db1(&f));
+	assert_string_equal(db1(&f)->host, "hostB");
+	assert_int_equal(work_of(&f, "hostB"), 0);
+	fixture_end(&f);
+}
+
 static void test_migration_waits_for_replica_resync(void **state)
 {
 	struct fixture f;
@@ -977,6 +992,7 @@ int main(void)
 		cmocka_unit_test(test_replicas_swap_roles_when_domain_starts_on_secondary),
 		cmocka_unit_test(test_migration_to_secondary_swaps_replica_roles_and_fails_if_replica_is_stale),
 		cmocka_unit_test(test_migration_to_third_host_waits_for_replica_there),
+		cmocka_unit_test(test_kept_replica_survives_a_cluster_recovery),
 		cmocka_unit_test(test_migration_waits_for_replica_resync),
 		cmocka_unit_test(test_migration_is_retried_when_replica_has_caught_up_over_the_next_link),
 		cmocka_unit_test(test_replica_moves_back_if_migration_does_not_start),
