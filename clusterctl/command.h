@@ -138,6 +138,8 @@ bool invocation_has_verb(const struct invocation *inv, const char *verb);
 int invocation_get_ctl_client(struct invocation *inv, struct ctl_client **ret);
 /* Ends it; the next call of invocation_get_ctl_client() creates a new one. */
 void invocation_close_ctl_client(struct invocation *inv);
+/* For a command that changes the host that answers: no other one may stand in. Call it before connecting. */
+void invocation_disable_fallback(struct invocation *inv);
 /* Creates a further connection. Fails like ctl_client_new(). Owner of *ret: caller. */
 int invocation_new_ctl_client(const struct invocation *inv, struct ctl_client **ret, struct err *err);
 /* Sends a request on the invocation's connection. Fails like ctl_call(). Owner of *ret: caller. */

@@ -111,6 +111,12 @@ int invocation_call(struct invocation *inv, Gantry__CtlMessage *request, Gantry_
 	return rc < 0 ? rc : ctl_call(c, request, want, ret, &inv->err);
 }
 
+void invocation_disable_fallback(struct invocation *inv)
+{
+	if (inv->remote)
+		inv->remote->no_fallback = true;
+}
+
 bool invocation_is_on_host(const struct invocation *inv)
 {
 	return !inv->remote && !inv->host && !inv->socket;

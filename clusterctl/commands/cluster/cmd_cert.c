@@ -6,7 +6,6 @@
 
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
-#include "clusterctl/remote/remote.h"
 #include "clusterctl/task_wait.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/clock.h"
@@ -111,8 +110,7 @@ static int change_console_certificate(struct invocation *inv, Gantry__CtlMessage
 	Gantry__CommandResult *result = NULL;
 	int rc;
 
-	if (inv->remote) /* it is that of the host that answers */
-		inv->remote->no_fallback = true;
+	invocation_disable_fallback(inv);
 	rc = cmd_call_for_result(inv, request, &result);
 	if (rc == 0)
 		rc = task_print_command_result(inv, result, result->text);

@@ -29,12 +29,15 @@ static int shut_down_domains_of_host(struct invocation *inv)
 {
 	struct task_batch batch = {.inv = inv, .participle = "stopped"};
 	Gantry__CtlModel *m = NULL;
+	bool own_host = inv->n_args == 0 || strcmp(inv->args[0], ".") == 0;
+
+	if (own_host)
+		invocation_disable_fallback(inv);
 	int rc = cmd_fetch_cluster_state_subset(
 		inv, &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN), .brief = true}, &m);
-
 	if (rc < 0)
 		return rc;
-	const char *host = inv->n_args == 0 || strcmp(inv->args[0], ".") == 0 ? m->host : inv->args[0];
+	const char *host = own_host ? m->host : inv->args[0];
 	if (!view_find_host(m, host))
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'",
 				    host);

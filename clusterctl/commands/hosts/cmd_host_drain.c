@@ -372,6 +372,8 @@ int cmd_host_drain(struct invocation *inv)
 	int rc;
 
 	how.migration = &migration;
+	if (strcmp(inv->args[0], ".") == 0)
+		invocation_disable_fallback(inv);
 	rc = read_drain_options(inv, &how) ?: cmd_fetch_cluster_state(inv, &m);
 	if (rc < 0)
 		return rc;

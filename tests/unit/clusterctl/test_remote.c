@@ -8,6 +8,8 @@
 #include <string.h>
 #include <cmocka.h>
 
+#include "clusterctl/command.h"
+#include "clusterctl/ctl_client.h"
 #include "clusterctl/remote/remote.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
@@ -85,6 +87,38 @@ static void test_chosen_host_is_reached_outside_the_cluster_network(void **state
 	free(r.endpoints);
 }
 
+static size_t count_endpoints_tried(const char *command, const char *option, const char *host)
+{
+	struct invocation inv = {.command = command_table_find(command), .args = mem_alloc(2 * sizeof(*inv.args))};
+	size_t n;
+
+	inv.args[0] = host;
+	inv.n_args = host != NULL;
+	if (option)
+		inv.values[command_find_option(inv.command, option) - inv.command->options] = "";
+	inv.remote = remote_select("x", NULL);
+	free(TAKE_PTR(inv.remote->name));
+	inv.remote->unverified = true;
+	inv.remote->context = remote_new_context();
+	pb_string_append(&inv.remote->context->urls, &inv.remote->context->n_urls, "127.0.0.1:1");
+	pb_string_append(&inv.remote->context->urls, &inv.remote->context->n_urls, "127.0.0.2:1");
+	assert_int_equal(invocation_get_ctl_client(&inv, &inv.client), 0);
+	ctl_client_interrupt(inv.client); /* or it would wait for a host */
+	assert_true(inv.command->run(&inv) < 0);
+	n = inv.remote->n_endpoints;
+	invocation_clear(&inv);
+	return n;
+}
+
+static void test_no_other_host_is_emptied_in_place_of_the_one_that_is_down(void **state)
+{
+	assert_int_equal(count_endpoints_tried("shutdown", "all", "a"), 2);
+	assert_int_equal(count_endpoints_tried("shutdown", "all", NULL), 1);
+	assert_int_equal(count_endpoints_tried("shutdown", "all", "."), 1);
+	assert_int_equal(count_endpoints_tried("host drain", NULL, "a"), 2);
+	assert_int_equal(count_endpoints_tried("host drain", NULL, "."), 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -92,6 +126,7 @@ int main(void)
 		cmocka_unit_test(test_fallback_comes_first_and_stale_host_replaces_no_ca),
 		cmocka_unit_test(test_token_for_gantry_hosts_goes_to_no_context),
 		cmocka_unit_test(test_chosen_host_is_reached_outside_the_cluster_network),
+		cmocka_unit_test(test_no_other_host_is_emptied_in_place_of_the_one_that_is_down),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
