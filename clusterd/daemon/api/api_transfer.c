@@ -41,7 +41,7 @@ struct transfer {
 	char sha256[SPOOL_SHA256_CHARS + 1]; /* of a complete upload */
 	bool is_iso, was_read;
 	struct api_request *proposed; /* its command, until that has a result */
-	bool deleted;		      /* an export that nobody wants, but whose task still writes the file */
+	bool deleted;		      /* nobody wants it, but a task still uses the file */
 	uint64_t used_ms;
 	uint64_t import_task; /* that reads the upload, and deletes it */
 };
@@ -220,7 +220,7 @@ static void on_volume_download_size_known(const struct transfer_io *s, struct tr
 /* An upload keeps its data, so that its user can try again, perhaps with another format. */
 static void fail_volume_upload_or_download(struct api *api, struct transfer *t, const char *reason)
 {
-	if (!t->upload) {
+	if (!t->upload || t->deleted) {
 		free_volume_transfer(api, t);
 		return;
 	}
@@ -255,8 +255,12 @@ void api__volume_transfers_poll(struct api *api)
 {
 	for (struct transfer *t = api->transfers->all, *next; t; t = next) {
 		next = t->next;
+		/* Another person may get the user's name. */
+		t->deleted |= *t->shown->user && !access_find_user(api__model(api), t->shown->user);
 		if (t->shown->task)
 			poll_volume_transfer_task(api, t);
+		else if (t->deleted && !is_volume_transfer_busy(t))
+			free_volume_transfer(api, t);
 	}
 }
 
@@ -470,8 +474,8 @@ static void on_volume_upload_request(struct api_client *client, uint64_t id, con
 	struct transfer *t = client->api->transfers->all;
 	struct err err = {0};
 
-	while (t && !(t->upload && client_owns_volume_transfer(client, t) && strcmp(t->shown->pool, c->pool) == 0 &&
-		      strcmp(t->shown->name, c->name) == 0))
+	while (t && !(t->upload && !t->deleted && client_owns_volume_transfer(client, t) &&
+		      strcmp(t->shown->pool, c->pool) == 0 && strcmp(t->shown->name, c->name) == 0))
 		t = t->next;
 	/* The user has repaired a file that could not be imported. */
 	if (t && *t->sha256 && *t->shown->reason && t->shown->state == STATE(UPLOADING) &&

@@ -337,6 +337,27 @@ static void test_deleted_volume_export_keeps_its_file_until_task_ends(void **sta
 	UNTIL(!has_file(id));
 }
 
+static void test_new_user_of_same_name_gets_no_transfers_of_deleted_one(void **state)
+{
+	const char *idle = upload(SECRET, "idle", ""), *busy = upload(SECRET, "busy", ""),
+		   *roots = upload(ROOT, "a", "");
+
+	write_at(SECRET, busy, 0, "616263");
+	transfer();
+	act(SECRET, "finish", busy);
+	assert_int_equal(result_of(&c)->status, STATUS(OK));
+	happen("{'user_delete': {'name': 'anna'}}");
+	add_anna("keeper");
+	act(SECRET, "list", "");
+	assert_int_equal(next_reply(&c)->transfers->n_transfers, 0);
+	assert_string_not_equal(upload(SECRET, "idle", ""), idle);
+	UNTIL(!has_file(idle));
+	assert_true(has_file(busy));
+	end_task("busy", false);
+	UNTIL(!has_file(busy));
+	assert_true(has_file(roots));
+}
+
 /* clusterd ends its API before it gives up the commands that wait. */
 static void test_upload_finishing_after_api_shutdown_does_not_crash_clusterd(void **state)
 {
@@ -367,6 +388,8 @@ int main(void)
 						begin, end),
 		cmocka_unit_test_setup_teardown(test_idle_image_upload_is_deleted_after_timeout, begin, end),
 		cmocka_unit_test_setup_teardown(test_deleted_volume_export_keeps_its_file_until_task_ends, begin, end),
+		cmocka_unit_test_setup_teardown(test_new_user_of_same_name_gets_no_transfers_of_deleted_one, begin,
+						end),
 		cmocka_unit_test(test_upload_finishing_after_api_shutdown_does_not_crash_clusterd),
 	};
 
