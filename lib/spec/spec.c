@@ -45,10 +45,10 @@ static void generate_missing_domain_uuid(Gantry__DomainSpec *spec, const uint8_t
 	pb_set_string(&spec->uuid, text);
 }
 
-static bool spec_has_mac(const Gantry__DomainSpec *spec, const char *mac)
+bool spec_has_mac(const Gantry__DomainSpec *spec, const char *mac)
 {
-	for (size_t i = 0; i < spec->n_nics; i++)
-		if (strcmp(spec->nics[i]->mac, mac) == 0)
+	for (size_t i = 0; spec && i < spec->n_nics; i++)
+		if (strcasecmp(spec->nics[i]->mac, mac) == 0)
 			return true;
 	return false;
 }

@@ -33,6 +33,8 @@ struct spec_error_location {
 };
 /* As spec_check(), with the place of the fault. -EINVAL: the text begins with the key, and does not name the domain. */
 int spec_check_with_error_location(const Gantry__DomainSpec *spec, struct spec_error_location *ret, struct err *err);
+/* Returns whether one of its NICs has this MAC address, in either case. spec may be NULL. */
+bool spec_has_mac(const Gantry__DomainSpec *spec, const char *mac);
 /* Returns whether it is a pv or pvh domain whose kernel is read from its disk (pygrub, pv-grub; see lib/boot). */
 bool spec_has_bootloader(const Gantry__DomainSpec *spec);
 /* Returns whether QEMU loads the specification's kernel, a file of the host. */

@@ -8,6 +8,7 @@
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/ip_prefix.h"
+#include "lib/spec/spec.h"
 
 Gantry__Network *model_network(const struct model *m, const char *name)
 {
@@ -325,14 +326,6 @@ static int check_ovs_nic(struct model_apply *a, const Gantry__DomainSpec *spec, 
 				     "domain '%s': network '%s' sets the VLANs of its domains: leave out vlan=%s",
 				     spec->name, n->name, nic->vlan);
 	return 0;
-}
-
-static bool spec_has_mac(const Gantry__DomainSpec *spec, const char *mac)
-{
-	for (size_t i = 0; spec && i < spec->n_nics; i++)
-		if (strcasecmp(spec->nics[i]->mac, mac) == 0)
-			return true;
-	return false;
 }
 
 static int check_nic_mac(struct model_apply *a, const Gantry__DomainSpec *spec, size_t nic)

@@ -25,6 +25,7 @@
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/domains/placement.h"
 #include "lib/cluster/pool_kind.h"
+#include "lib/spec/spec.h"
 
 #define CLONE(x) GANTRY__CLONE_STATE__CLONE_STATE_##x
 #define QCOW2 GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2
@@ -220,9 +221,8 @@ static bool specs_share_writable_volume(const Gantry__DomainSpec *x, const Gantr
 static bool specs_share_mac_address(const Gantry__DomainSpec *x, const Gantry__DomainSpec *y)
 {
 	for (size_t i = 0; i < x->n_nics; i++)
-		for (size_t k = 0; k < y->n_nics; k++)
-			if (model_str_equal(x->nics[i]->mac, y->nics[k]->mac))
-				return true;
+		if (spec_has_mac(y, x->nics[i]->mac))
+			return true;
 	return false;
 }
 
