@@ -172,8 +172,9 @@ static int ensure_domain_of_saved_image(struct model_apply *a, const Gantry__Cmd
 	if (rc)
 		return rc;
 	*d = model_domain_by_uuid(a->m, spec->uuid);
-	/* The leases of its volumes have its previous generation. */
-	(*d)->generation = image->generation;
+	/* The leases of its volumes have the image's generation, or a later one if it has run since. */
+	if ((*d)->generation < image->generation)
+		(*d)->generation = image->generation;
 	model__raise_generation_to_floor(a, *d);
 	return 0;
 }

@@ -629,13 +629,16 @@ void model__replicas_on_quorum_recovery(struct model_apply *a)
 		Gantry__Volume *v = a->s->volumes[i];
 		const Gantry__Host *first = v->replica ? model_host(a->m, v->host) : NULL,
 				   *second = v->replica ? model_host(a->m, v->replica->host) : NULL;
+		bool given_up = (first && first->given_up) || (second && second->given_up);
 
-		if (!v->replica || sync_replica_set(v)->diskless ||
-		    ((!first || !first->given_up) && (!second || !second->given_up)))
+		/* A worker has no log: it may have gone on alone by a command that only the lost hosts had. */
+		if (!v->replica || sync_replica_set(v)->diskless || !(given_up || (first && first->worker)))
 			continue;
-		v->replica->id = model__new_replica_id(a, v, v->replica->host);
+		if (given_up)
+			v->replica->id = model__new_replica_id(a, v, v->replica->host);
 		model__set_secondary_state(a, v, v->replica->state == SECONDARY(NEW) ? SECONDARY(NEW) : SECONDARY(OLD),
 					   "the cluster was recovered without one of its hosts");
+		model__abort_migrations_to_secondary(a, v);
 	}
 }
 

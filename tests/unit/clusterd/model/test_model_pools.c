@@ -89,6 +89,25 @@ static void assert_first_run_is_void(struct fixture *f, const char *pool, const 
 	assert_int_equal(model_volume(&f->m, pool, name)->void_leases[0]->generation, 1);
 }
 
+static void test_restore_of_deleted_domain_continues_after_its_last_lease(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	stop(&f);
+	fixture_ok(&f, "{'domain_start': {'domain': 'web1'}}");
+	fixture_ok(&f, "{'domain_place': {'uuid': '" UUID "', 'host': 'hostB', 'generation': 2}}");
+	fixture_ok(&f, "{'domain_goal': {'domain': 'web1', 'goal': 'stopped', 'how': 'destroy'}}");
+	fixture_ok(&f, "{'domain_report': {'uuid': '" UUID "', 'host': 'hostB', 'generation': 2, 'state': 'stopped'}}");
+	fixture_ok(&f, "{'domain_undefine': {'domain': 'web1'}}");
+	fixture_ok(&f, "{'domain_restore': {'image': 'vms/copy', 'force': true, 'found': {'place': 'vms/copy', 'pool': "
+		       "'vms', 'name': 'copy', 'domain_uuid': '" UUID "', 'generation': 1}, 'spec': {'name': 'web1', "
+		       "'memory_bytes': 1073741824, 'vcpus': 1, "
+		       "'uuid': '" UUID "', 'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'web1'}]}}}");
+	assert_int_equal(model_domain(&f.m, "web1")->generation, 2);
+	fixture_end(&f);
+}
+
 static void test_disk_leases_are_void_once_their_run_has_ended(void **state)
 {
 	struct fixture f;
@@ -555,6 +574,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_volumes_of_stopped_domain_keep_a_common_host),
 		cmocka_unit_test(test_resize_and_move_of_two_disks_of_a_domain_exclude_each_other),
+		cmocka_unit_test(test_restore_of_deleted_domain_continues_after_its_last_lease),
 		cmocka_unit_test(test_disk_leases_are_void_once_their_run_has_ended),
 		cmocka_unit_test(test_lease_is_void_if_host_dies_during_hotplug),
 		cmocka_unit_test(test_next_domain_learns_of_void_leases_even_after_failed_start),

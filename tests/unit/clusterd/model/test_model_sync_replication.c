@@ -314,6 +314,48 @@ static void test_kept_replica_survives_a_cluster_recovery(void **state)
 	fixture_end(&f);
 }
 
+static void runs_on_worker_a(struct fixture *f)
+{
+	start(f);
+	fixture_ok(f, "{'host_role': {'name': 'hostA', 'worker': true}}");
+	fixture_ok(f, "{'host_demote': {'node_id': 1}}");
+	fixture_ok(f, "{'host_demote': {'node_id': 1}}");
+	assert_true(model_host(&f->m, "hostA")->worker);
+	fixture_ok(f, "{'domain_start': {'domain': 'db1'}}");
+	place(f, "hostA", 1);
+}
+
+#define RECOVER_ON_B "{'epoch_start': {'epoch': 1, 'leader': 2, 'voters': [2], 'synced': [2], 'recovery_ms': 5}}"
+
+/* Only the lost members may have known that hostA went on alone. */
+static void test_secondary_of_worker_is_old_after_a_cluster_recovery(void **state)
+{
+	struct fixture f;
+
+	runs_on_worker_a(&f);
+	fixture_ok(&f, RECOVER_ON_B);
+	dies(&f, "hostA");
+	lead(&f, 5);
+	assert_string_equal(model_domain(&f.m, "db1")->host, "");
+	replica_is(&f, "hostA", "hostB", SECONDARY(OLD));
+	fixture_end(&f);
+}
+
+static void test_cluster_recovery_ends_migration_to_secondary_of_worker(void **state)
+{
+	struct fixture f;
+	uint64_t id, pair;
+
+	runs_on_worker_a(&f);
+	pair = db1(&f)->replica->id;
+	id = migrate(&f, "hostB")->id;
+	fixture_ok(&f, RECOVER_ON_B);
+	assert_int_equal(model_task(&f.m, id)->state, TASK(FAILED));
+	assert_true(request_replica_state(&f, "hostA", SECONDARY(CURRENT), db1(&f)->replica->index, 0));
+	assert_int_equal(db1(&f)->replica->id, pair);
+	fixture_end(&f);
+}
+
 static void test_migration_waits_for_replica_resync(void **state)
 {
 	struct fixture f;
@@ -993,6 +1035,8 @@ int main(void)
 		cmocka_unit_test(test_migration_to_secondary_swaps_replica_roles_and_fails_if_replica_is_stale),
 		cmocka_unit_test(test_migration_to_third_host_waits_for_replica_there),
 		cmocka_unit_test(test_kept_replica_survives_a_cluster_recovery),
+		cmocka_unit_test(test_secondary_of_worker_is_old_after_a_cluster_recovery),
+		cmocka_unit_test(test_cluster_recovery_ends_migration_to_secondary_of_worker),
 		cmocka_unit_test(test_migration_waits_for_replica_resync),
 		cmocka_unit_test(test_migration_is_retried_when_replica_has_caught_up_over_the_next_link),
 		cmocka_unit_test(test_replica_moves_back_if_migration_does_not_start),
