@@ -124,8 +124,8 @@ static int add_uefi_vars_pivot_steps(const Gantry__DomainSpec *spec, const struc
 	return 0;
 }
 
-int qemu_mirror_plan_pivot(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, bool detached,
-			   struct qemu_steps *ret, struct err *err)
+int qemu_mirror_plan_pivot(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host,
+			   enum qemu_drive_state drive, struct qemu_steps *ret, struct err *err)
 {
 	const Gantry__Disk *disk = spec->disks[i];
 	json_t *nothing = qmp_arg_with_disk_name("node-name", NULL_NODE, disk, "");
@@ -137,7 +137,7 @@ int qemu_mirror_plan_pivot(const Gantry__DomainSpec *spec, size_t i, const struc
 	}
 	/* The names are free only when the old nodes are unused, so the device gets an empty node in between. */
 	json_object_set_new(nothing, "driver", json_string("null-co"));
-	if (detached) {
+	if (drive != QEMU_DRIVE_ATTACHED) {
 		json_decref(nothing);
 	} else {
 		qemu_steps_add_command(ret, QEMU_STEP_REQUIRED, "blockdev-add", nothing);
@@ -147,7 +147,8 @@ int qemu_mirror_plan_pivot(const Gantry__DomainSpec *spec, size_t i, const struc
 	rc = qemu_plug_plan_add_blockdevs(spec, i, host, ret, err);
 	if (rc < 0)
 		return rc;
-	qemu_steps_add_command(ret, QEMU_STEP_REQUIRED, "qom-set", qom_set_drive_args(disk, DISK));
+	if (drive != QEMU_DRIVE_UNPLUGGED)
+		qemu_steps_add_command(ret, QEMU_STEP_REQUIRED, "qom-set", qom_set_drive_args(disk, DISK));
 	qemu_steps_add_command(ret, QEMU_STEP_OPTIONAL, "blockdev-del",
 			       qmp_arg_with_disk_name("node-name", NULL_NODE, disk, ""));
 	return 0;

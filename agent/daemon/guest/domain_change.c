@@ -78,6 +78,8 @@ struct last_reconfig {
 	uint64_t again_ms;
 	uint64_t alike_goals; /* the goals (goals_count) with which the domain was found to match; 0: compare again */
 	uint64_t cdroms_seen; /* domain_cdrom_pool_health_hash() */
+	char **released;      /* vdevs of the disks that the guest has released unasked, and that the spec still has */
+	size_t n_released;
 };
 
 DOMAIN_PART_DATA(struct last_reconfig, past_of, domain_change)
@@ -332,8 +334,14 @@ static void live_reconfig_free(struct domain_change *c)
 	free(c);
 }
 
+static void clear_released_disks(struct domain *d)
+{
+	pb_set_string_array(&past_of(d)->released, &past_of(d)->n_released, NULL, 0);
+}
+
 static void clear_live_reconfig_state(struct domain *d)
 {
+	clear_released_disks(d);
 	if (d->change)
 		live_reconfig_free(d->change);
 	d->change = NULL;
@@ -781,6 +789,18 @@ static Gantry__DomainSpec *next_desired_domain_spec(struct domain *d, const Gant
 	return domain_cdrom_effective_spec(d, goal);
 }
 
+/* Not during a volume move or a backup, which find their block nodes by the spec. */
+static void remove_released_disks_from_spec(struct domain *d)
+{
+	for (size_t i = d->spec->n_disks; i-- > 0;) {
+		if (!pb_strings_contain(past_of(d)->released, past_of(d)->n_released, d->spec->disks[i]->vdev))
+			continue;
+		PB_REMOVE(d->spec, disks, i);
+		request_domain_spec_recheck(d);
+	}
+	clear_released_disks(d);
+}
+
 static void reconcile_live_reconfig(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
@@ -792,6 +812,8 @@ static void reconcile_live_reconfig(struct domain *d)
 			advance_live_reconfig(d);
 		return;
 	}
+	if (past_of(d)->n_released > 0 && !d->mirror && !d->backup)
+		remove_released_disks_from_spec(d);
 	if (goal && goal->change_task != past_of(d)->task)
 		past_of(d)->task = 0;
 	/* A finished task stays until the cluster knows its result. */
@@ -856,12 +878,10 @@ static void on_qemu_device_deleted(struct domain *d, json_t *event_data)
 		remove_hostdev_from_spec(d, device);
 	if (!device || d->change || !d->spec || strncmp(device, "vdev-", 5) != 0)
 		return;
-	size_t i = disk_index_in_spec(d->spec, device + 5);
-	if (i == d->spec->n_disks)
+	if (disk_index_in_spec(d->spec, device + 5) == d->spec->n_disks)
 		return;
 	log_warning("domain %s: the guest released disk %s too late: it is attached again", d->name, device + 5);
-	PB_REMOVE(d->spec, disks, i);
-	request_domain_spec_recheck(d);
+	pb_string_append(&past_of(d)->released, &past_of(d)->n_released, device + 5);
 }
 
 const struct domain_part domain_change_part = {

@@ -388,7 +388,7 @@ static void mirror_release_disk_lease(struct domain *d, const Gantry__Disk *disk
 
 /* ---- the copy -------------------------------------------------------------------------------- */
 
-static int mirror_plan_qmp_steps(struct domain *d, bool copy, bool detached, struct err *err)
+static int mirror_plan_qmp_steps(struct domain *d, bool copy, enum qemu_drive_state drive, struct err *err)
 {
 	struct domain_mirror *m = d->mirror;
 	size_t at = mirror_disk_index(d->spec, m->to->vdev);
@@ -408,7 +408,7 @@ static int mirror_plan_qmp_steps(struct domain *d, bool copy, bool detached, str
 		spec->disks[at]->format = m->to->format;
 		domain_tuning_for_disk(d, spec->disks[at], &disks[at]);
 		rc = copy ? qemu_mirror_plan_start(spec, at, &host, m->speed, &m->steps, err)
-			  : qemu_mirror_plan_pivot(spec, at, &host, detached, &m->steps, err);
+			  : qemu_mirror_plan_pivot(spec, at, &host, drive, &m->steps, err);
 	}
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	free(disks);
@@ -425,7 +425,8 @@ static void mirror_start_or_adopt_block_job(struct domain *d, struct block_jobs 
 		mirror_fail(d, SPEC_IOTHREADS_BLOCKER);
 	} else if (!job) {
 		mirror_set_phase(d, PHASE_OPEN_TARGET);
-		if (mirror_write_state_file(d, &why) < 0 || mirror_plan_qmp_steps(d, true, false, &why) < 0)
+		if (mirror_write_state_file(d, &why) < 0 ||
+		    mirror_plan_qmp_steps(d, true, QEMU_DRIVE_ATTACHED, &why) < 0)
 			mirror_fail(d, why.text);
 	} else if (job->state < BLOCK_JOB_ENDING) {
 		mirror_set_phase(d, PHASE_COPY);
@@ -590,17 +591,21 @@ static void mirror_plan_pivot_on_reply(void *data, int rc, json_t *ret, const st
 {
 	struct domain *d = data;
 	const char *node = rc == 0 ? json_string_value(ret) : NULL;
+	bool known = node || rc == -ENOENT;
+	enum qemu_drive_state drive = QEMU_DRIVE_UNPLUGGED;
 	struct err why;
 
 	if (node)
+		drive = qemu_mirror_is_disk_block_node(d->mirror->to, node) ? QEMU_DRIVE_ATTACHED : QEMU_DRIVE_DETACHED;
+	if (known)
 		mirror_set_phase(d, PHASE_PIVOT);
 	/* A previous agent may have resumed the guest after a switch that it could not record. */
-	if (node && d->mirror->stopped_ms == 0)
+	if (known && d->mirror->stopped_ms == 0)
 		qemu_steps_add_command(&d->mirror->steps, QEMU_STEP_REQUIRED, "stop", NULL);
-	if (node && mirror_plan_qmp_steps(d, false, !qemu_mirror_is_disk_block_node(d->mirror->to, node), &why) == 0)
+	if (known && mirror_plan_qmp_steps(d, false, drive, &why) == 0)
 		return;
 	log_warning("domain %s: disk %s waits for its new volume: %s", d->name, d->mirror->to->vdev,
-		    node  ? why.text
+		    known ? why.text
 		    : err ? err->text
 			  : "QEMU does not list its block nodes");
 	mirror_set_phase(d, PHASE_QUERY_DRIVE);

@@ -311,7 +311,7 @@ static void test_disk_mirror_keeps_qemu_block_node_names(void **state)
 	       "blockdev-mirror {\"job-id\":\"move\",\"sync\":\"full\",\"copy-mode\":\"write-blocking\","
 	       "\"on-source-error\":\"stop\",\"on-target-error\":\"stop\",\"auto-dismiss\":false,\"speed\":5,"
 	       "\"device\":\"disk-xvdb\",\"target\":\"copy-xvdb\",\"filter-node-name\":\"disk-xvdb-copied\"}\n");
-	assert_int_equal(qemu_mirror_plan_pivot(s, 1, &host, false, &steps, &err), 0);
+	assert_int_equal(qemu_mirror_plan_pivot(s, 1, &host, QEMU_DRIVE_ATTACHED, &steps, &err), 0);
 	expect(&steps,
 	       "blockdev-add {\"node-name\":\"none-xvdb\",\"driver\":\"null-co\"}\n"
 	       "qom-set {\"path\":\"/machine/peripheral/vdev-xvdb\",\"property\":\"drive\",\"value\":\"none-xvdb\"}\n"
@@ -323,7 +323,7 @@ static void test_disk_mirror_keeps_qemu_block_node_names(void **state)
 	       "\"read-only\":false,\"discard\":\"ignore\",\"cache\":{\"direct\":true,\"no-flush\":false}}\n"
 	       "qom-set {\"path\":\"/machine/peripheral/vdev-xvdb\",\"property\":\"drive\",\"value\":\"disk-xvdb\"}\n"
 	       "blockdev-del {\"node-name\":\"none-xvdb\"}\n");
-	assert_int_equal(qemu_mirror_plan_pivot(s, 1, &host, true, &steps, &err), 0);
+	assert_int_equal(qemu_mirror_plan_pivot(s, 1, &host, QEMU_DRIVE_DETACHED, &steps, &err), 0);
 	assert_string_equal(steps.v[0].command, "blockdev-del");
 	qemu_steps_clear(&steps);
 	assert_true(qemu_mirror_is_disk_block_node(s->disks[1], "disk-xvdb"));
