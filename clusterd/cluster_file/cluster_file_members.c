@@ -93,7 +93,8 @@ static int read_yaml_labels(struct file_reader *r, void *into, const yaml_node_t
 struct device_in_file {
 	const struct host_or_domain *member;
 	Gantry__FenceDevice *device;
-	const yaml_node_t *params; /* read last, as they need the agent */
+	const yaml_node_t *params;	/* read last, as they need the agent */
+	const Gantry__FenceDevice *was; /* NULL: it is new */
 };
 
 static int read_yaml_fence_agent(struct file_reader *r, void *into, const yaml_node_t *value)
@@ -129,26 +130,43 @@ const struct file_section file_device = {
 	"a fence device",
 	{{"agent", read_yaml_fence_agent}, {"level", read_yaml_fence_level}, {"parameters", defer_yaml_fence_params}}};
 
-/* Returns the host's current device with this level, or else the first one with this agent. */
-static const Gantry__FenceDevice *find_existing_fence_device(const Gantry__Host *h, const Gantry__FenceDevice *like)
+static const char *find_fence_param(const Gantry__FenceDevice *device, const char *key)
 {
-	const Gantry__FenceDevice *found = NULL;
-
-	for (size_t i = h->n_fence; i-- > 0;)
-		if (strcmp(h->fence[i]->agent, like->agent) == 0 && (!found || found->level != like->level))
-			found = h->fence[i];
-	return found;
+	for (size_t i = 0; device && i < device->n_params; i++)
+		if (strcmp(device->params[i]->key, key) == 0)
+			return device->params[i]->value;
+	return NULL;
 }
 
-/* Returns the current value of a parameter, or NULL. */
-static const char *find_existing_fence_param(const struct device_in_file *f, const char *key)
+/* Ranks a current device: all parameters as in the file, then the same level, then the most equal parameters. */
+static size_t rank_fence_device(struct file_reader *r, const struct device_in_file *f, const Gantry__FenceDevice *was)
 {
-	const Gantry__FenceDevice *was = find_existing_fence_device(f->member->host, f->device);
+	const yaml_node_t *key, *value;
+	size_t n = 0, equal = 0;
 
-	for (size_t i = 0; was && i < was->n_params; i++)
-		if (strcmp(was->params[i]->key, key) == 0)
-			return was->params[i]->value;
-	return NULL;
+	for (size_t i = 0; f->params && yaml_tree_mapping_pair(&r->tree, f->params, i, &key, &value); i++) {
+		const char *name = yaml_tree_scalar(key), *text = yaml_tree_scalar(value);
+
+		if (!name || !text || fence_param_is_secret(name))
+			continue;
+		const char *current = find_fence_param(was, name);
+		n++;
+		equal += current && strcmp(current, text) == 0;
+	}
+	return (2 * (equal == n) + (was->level == f->device->level)) * (n + 1) + equal;
+}
+
+/* Returns the host's current device that the file means, or NULL. Several may have the same agent and level. */
+static const Gantry__FenceDevice *find_existing_fence_device(struct file_reader *r, const struct device_in_file *f)
+{
+	const Gantry__Host *h = f->member->host;
+	const Gantry__FenceDevice *found = NULL;
+
+	for (size_t i = 0; i < h->n_fence; i++)
+		if (strcmp(h->fence[i]->agent, f->device->agent) == 0 &&
+		    (!found || rank_fence_device(r, f, h->fence[i]) > rank_fence_device(r, f, found)))
+			found = h->fence[i];
+	return found;
 }
 
 static int read_yaml_fence_param(struct file_reader *r, const struct device_in_file *f, const char *key,
@@ -160,7 +178,7 @@ static int read_yaml_fence_param(struct file_reader *r, const struct device_in_f
 	int rc = file_read_yaml_string(r, value, &text);
 
 	if (rc == 0 && fence_param_is_secret(key))
-		rc = file_read_yaml_secret(r, value, of, key, find_existing_fence_param(f, key), &secret);
+		rc = file_read_yaml_secret(r, value, of, key, find_fence_param(f->was, key), &secret);
 	if (rc < 0)
 		return rc;
 	Gantry__FenceParam *param = PB_NEW(Gantry__FenceParam, gantry__fence_param__init);
@@ -181,14 +199,15 @@ static int read_yaml_fence_device(struct file_reader *r, const struct host_or_do
 
 	if (rc == 0 && device->agent[0] == '\0')
 		rc = yaml_tree_fail_at(&r->tree, node, r->err, "a fence device needs an agent, such as fence_ipmilan");
+	f.was = find_existing_fence_device(r, &f);
 	for (size_t i = 0; rc == 0 && f.params; i++) {
 		rc = file_next_yaml_key(r, f.params, i, &name, &key, &value);
 		if (rc <= 0)
 			break;
 		rc = read_yaml_fence_param(r, &f, name, value);
 	}
-	if (rc == 0 && find_existing_fence_device(m->host, device))
-		device->timeout_s = find_existing_fence_device(m->host, device)->timeout_s;
+	if (rc == 0 && f.was)
+		device->timeout_s = f.was->timeout_s;
 	return rc;
 }
 

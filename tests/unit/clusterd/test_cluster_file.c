@@ -207,6 +207,31 @@ static char *exported(const struct fixture *f)
 	return text;
 }
 
+#define PDU(ip, timeout)                                                                                               \
+	"{'agent': 'fence_apc', 'level': 1, 'timeout_s': " timeout ", 'params': [{'key': 'ip', 'value': '" ip          \
+	"'}, {'key': 'password', 'value': 'of " ip "', 'secret': true}]}"
+
+static void test_fence_devices_with_the_same_agent_keep_their_own_passwords(void **state)
+{
+	struct fixture f;
+
+	two_domains(&f);
+	fixture_ok(&f, "{'fence_set': {'host': 'hostA', 'devices': [" PDU("a", "30") ", " PDU("b", "90") "]}}");
+	_cleanup_free_ char *text = exported(&f);
+	apply(&f, text, "");
+	apply(&f,
+	      "hosts: {hostA: {fence: [{agent: fence_apc, parameters: {ip: b, password: kept}}, "
+	      "{agent: fence_apc, parameters: {ip: a, password: kept}}]}}",
+	      "changed host hostA: fence devices: fence_apc ip=a password=*** + fence_apc ip=b password=*** -> "
+	      "fence_apc ip=b password=*** + fence_apc ip=a password=***\n");
+	apply(&f, "hosts: {hostA: {fence: [{agent: fence_apc, parameters: {ip: a, password: kept}}]}}",
+	      "removed host hostA: fence devices: fence_apc ip=b password=*** + fence_apc ip=a password=*** -> "
+	      "fence_apc ip=a password=***\n");
+	assert_string_equal(model_host(&f.m, "hostA")->fence[0]->params[1]->value, "of a");
+	assert_int_equal(model_host(&f.m, "hostA")->fence[0]->timeout_s, 30);
+	fixture_end(&f);
+}
+
 static void test_cluster_apply_manages_repositories_and_backup_plans(void **state)
 {
 	const Gantry__Repository *s3;
@@ -680,6 +705,7 @@ int main(void)
 		cmocka_unit_test(test_cluster_apply_diffs_firewall_rules_individually),
 		cmocka_unit_test(test_cluster_apply_adds_pool_before_fence_device_that_uses_it),
 		cmocka_unit_test(test_cluster_apply_keeps_passwords_or_reads_them_externally),
+		cmocka_unit_test(test_fence_devices_with_the_same_agent_keep_their_own_passwords),
 		cmocka_unit_test(test_cluster_apply_manages_repositories_and_backup_plans),
 		cmocka_unit_test(test_cluster_apply_manages_recovery_objectives_and_repo_sync),
 		cmocka_unit_test(test_applying_cluster_export_changes_nothing),
