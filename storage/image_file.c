@@ -1,5 +1,6 @@
 #include "storage/image_file.h"
 
+#include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -20,6 +21,12 @@
 #define QCOW2_FEATURES_AT 72 /* since version 3 */
 #define QCOW2_DATA_FILE 4
 #define VMDK_CAPACITY_AT 12 /* 0: the disk consists of the files in its list */
+#define VHD_TYPE_AT 60
+#define VHD_DIFFERENCING "\0\0\0\4"
+#define VDI_SIGNATURE 0xbeda107fu
+
+/* Places of the 32-bit fields in the header of a vdi. */
+enum { VDI_AT_SIGNATURE = 16, VDI_AT_DATA_OFFSET = 86, VDI_AT_BLOCK_BYTES = 94, VDI_AT_BLOCKS_ALLOCATED = 97 };
 
 struct image_probe {
 	uv_loop_t *loop;
@@ -67,6 +74,12 @@ int image_file_check_header(const void *head, size_t len, const char *format, st
 	if ((any || strcmp(format, "qcow2") == 0) && memcmp(bytes, "QFI\xfb\0\0\0", 7) == 0 && bytes[7] >= 3 &&
 	    bytes[QCOW2_FEATURES_AT + 7] & QCOW2_DATA_FILE)
 		return reject_image_external_data(err);
+	/* qemu-img would read the parent's data as zeros. */
+	if ((any || strcmp(format, "vpc") == 0) && memcmp(bytes, "conectix", 8) == 0 &&
+	    memcmp(bytes + VHD_TYPE_AT, VHD_DIFFERENCING, 4) == 0)
+		return err_set(err, ENOTSUP,
+			       "it is a differencing VHD, which lacks the data of its parent: export the whole disk, "
+			       "or merge copies of the files");
 	if (!any && !vmdk)
 		return 0;
 	if (memcmp(bytes, "KDMV", 4) == 0)
@@ -75,13 +88,25 @@ int image_file_check_header(const void *head, size_t len, const char *format, st
 	return is_vmdk_descriptor(bytes) || (vmdk && memcmp(bytes, "COWD", 4) != 0) ? reject_multi_file_image(err) : 0;
 }
 
+/* `qemu-img check` does not compare a vdi with the size of its file, and the missing blocks would read as zeros. */
+static int check_vdi_size(int fd, const uint32_t *head, struct err *err)
+{
+	uint64_t bytes = le32toh(head[VDI_AT_DATA_OFFSET]) +
+			 (uint64_t)le32toh(head[VDI_AT_BLOCKS_ALLOCATED]) * le32toh(head[VDI_AT_BLOCK_BYTES]);
+
+	if (le32toh(head[VDI_AT_SIGNATURE]) == VDI_SIGNATURE && (uint64_t)lseek(fd, 0, SEEK_END) < bytes)
+		return err_set(err, EBADMSG, "it is damaged or incomplete: the file ends before its last block");
+	return 0;
+}
+
 int image_file_check_header_at_path(const char *path, const char *format, struct err *err)
 {
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-	char head[IMAGE_HEAD_BYTES];
+	uint32_t head[IMAGE_HEAD_BYTES / sizeof(uint32_t)] = {0};
 	ssize_t n = fd < 0 ? -1 : pread(fd, head, sizeof(head), 0);
+	int rc = n < 0 ? 0 : image_file_check_header(head, (size_t)n, format, err);
 
-	return n < 0 ? 0 : image_file_check_header(head, (size_t)n, format, err);
+	return rc == 0 && (*format == '\0' || strcmp(format, "vdi") == 0) ? check_vdi_size(fd, head, err) : rc;
 }
 
 int image_file_check_standalone(json_t *info, struct err *err)

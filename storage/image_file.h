@@ -18,7 +18,7 @@ int image_file_check_standalone(json_t *info, struct err *err);
  * image names other files. */
 int image_file_check_header(const void *head, size_t len, const char *format, struct err *err);
 /* The same for the file at this path. Accepts a file that cannot be read: qemu-img will say why. Blocks. Fails like
- * image_file_check_header(). */
+ * image_file_check_header(), or with -EBADMSG for a truncated vdi. */
 int image_file_check_header_at_path(const char *path, const char *format, struct err *err);
 
 /* format: as qemu-img calls it; borrowed, like err. */

@@ -421,10 +421,16 @@ static void test_images_that_are_not_self_contained_are_not_imported(void **stat
 		 "it has a backing file"},
 		{"qemu-img create -q -f qcow2 -o data_file=base in 1M", "its data is in another file"},
 		{"qemu-img create -q -f vmdk -o subformat=monolithicFlat in 1M", "a vmdk of several files"},
+		/* Type 4; a byte of the creator's name makes up for it in the checksum. */
+		{"qemu-img create -q -f vpc in 1M && printf '\\4' | dd of=in bs=1 seek=63 conv=notrunc status=none && "
+		 "printf p | dd of=in bs=1 seek=28 conv=notrunc status=none",
+		 "a differencing VHD"},
 		/* Those files are not even opened. */
 		{"qemu-img create -q -f qcow2 -o data_file=base in 1M && rm base", "its data is in another file"},
 		{"printf '# a\\nversion=1\\nRW 2048 FLAT \"/nowhere\" 0\\n' > in", "a vmdk of several files"},
 		{"seq 999999 | head -c 4M > base && qemu-img convert -f raw -O qcow2 base in && truncate -s 2M in",
+		 "damaged or incomplete"},
+		{"seq 999999 | head -c 4M > base && qemu-img convert -f raw -O vdi base in && truncate -s 2M in",
 		 "damaged or incomplete"},
 	};
 	Gantry__Volume *v = volume_new("one", "web1", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 0);
