@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "hypervisor/qemu/qemu_migration.h"
+#include "hypervisor/qemu/run_state.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/fault.h"
@@ -199,6 +200,22 @@ void engine__fail_migration(struct engine *en, const char *fmt, ...)
 		engine__send_qmp(en, "migrate-continue", qemu_migration_continue_args("cancelling"), NULL);
 	}
 	engine__report_migration(en);
+}
+
+void engine__fail_for_storage_error(struct engine *en)
+{
+	engine__fail_migration(
+		en, "the guest is paused by a storage error, such as a full pool: migrate it when it runs again");
+}
+
+bool engine__record_run_state(struct engine *en, const json_t *status)
+{
+	const enum run_rule rule = run_state_from_status(status).rule;
+
+	en->was_paused = rule != RUN_RULE_RUNS;
+	if (rule == RUN_RULE_IO_ERROR)
+		engine__fail_for_storage_error(en);
+	return rule != RUN_RULE_IO_ERROR;
 }
 
 /* ---- QMP ---- */

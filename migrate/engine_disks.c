@@ -25,7 +25,6 @@
 #include "hypervisor/qemu/qemu_args.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/buf.h"
-#include "hypervisor/qemu/run_state.h"
 
 #define SOCKET_NAME "gantry-disks-"
 #define DISK "disk-" /* hypervisor/qemu/qemu_args.c */
@@ -205,9 +204,8 @@ static void start_disk_mirrors(struct engine *en, int rc, json_t *status, const 
 	const char *vdev;
 
 	on_disk_migration_qmp_reply(en, rc, status, status_err);
-	if (en->state != ENGINE_MIRRORING)
+	if (en->state != ENGINE_MIRRORING || !engine__record_run_state(en, status))
 		return;
-	en->was_paused = run_state_from_status(status).rule != RUN_RULE_RUNS;
 	en->qemu_touched = true;
 	if (engine_stream__listen_for_qemu(en, SOCKET_NAME, on_disk_mirror_connected, &err) < 0) {
 		engine__fail_migration(en, "%s", err.text);

@@ -154,6 +154,11 @@ void engine__set_migration_state(struct engine *en, enum engine_state state);
 /* Reports the migration as failed with this reason, and tells the peer; has no effect in states in which nothing can
  * fail any more. */
 void engine__fail_migration(struct engine *en, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* Source: fails the migration because a storage error has paused the guest. The destination would refuse it in that
+ * state, and the agent resumes it only after the decision, which must not wait for the whole copy. */
+void engine__fail_for_storage_error(struct engine *en);
+/* Source: sets was_paused from a reply to query-status. Returns false if that has failed the migration. */
+bool engine__record_run_state(struct engine *en, const json_t *status);
 /* The same with the reason "WHAT host 'PEER': WHY". The cluster may retry such a migration over another link. */
 void engine__fail_connection(struct engine *en, const char *what, const char *why);
 /* Sets what is done about slow progress, for people. */

@@ -13,7 +13,6 @@
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qemu_backup.h"
 #include "hypervisor/qemu/qemu_migration.h"
-#include "hypervisor/qemu/run_state.h"
 
 /* ---- QEMU's stream ---- */
 
@@ -81,7 +80,8 @@ static void on_outgoing_setup_step_reply(struct engine *en, int rc, json_t *ret,
 		return;
 	}
 	if (en->step == STEP_STATUS) {
-		en->was_paused = run_state_from_status(ret).rule != RUN_RULE_RUNS;
+		if (!engine__record_run_state(en, ret))
+			return;
 		en->step += !en->goal->task->options->offline;
 	}
 	if (en->step == STEP_BITMAPS)
@@ -305,9 +305,12 @@ static void on_migration_failure_details(struct engine *en, int rc, json_t *ret,
 static void on_outgoing_qemu_event(struct engine *en, const char *event, json_t *event_data)
 {
 	const char *status = json_string_value(json_object_get(event_data, "status")) ?: "";
+	const char *action = json_string_value(json_object_get(event_data, "action")) ?: "";
 	bool alive = en->state >= ENGINE_COPYING && en->state < ENGINE_COMPLETE;
 
 	continue_after_disk_mirrors(en);
+	if (!strcmp(event, "BLOCK_IO_ERROR") && !strcmp(action, "stop") && en->state <= ENGINE_COPYING)
+		engine__fail_for_storage_error(en);
 	if (!strcmp(event, "STOP") && en->state <= ENGINE_HANDING_OVER) {
 		en->stopped_ns = uv_hrtime();
 		engine_converge__on_guest_paused(en);

@@ -173,3 +173,30 @@ def test_storage_migration_works_with_post_copy(cluster, guest):
     assert task["post_copy"] and place(cluster, guest)[0] == there, task
     is_sound(cluster, guest, began)
     only_its_own_is_left(cluster, guest)
+
+
+def test_guest_that_a_full_pool_pauses_does_not_wait_for_the_copy_of_its_disk(cluster):
+    small, fill = "/var/lib/gantry/small", "/var/lib/gantry/small/fill"
+    for host in cluster.lab.hosts:
+        cluster.lab.exec(host, ["sh", "-c", f"mkdir {small} && mount -t tmpfs -o size=200M small {small}"])
+    cluster.ctl("pool", "create", "small", f"dir:{small}")
+    cluster.add_guest("db", host="hostA", memory=160, mb=4, rate=0, volume_format="qcow2", volume_mib=128)
+    write = "dd if=/dev/urandom of=/dev/vda bs=1M seek={} count={} oflag=direct 2>/dev/null"
+    cluster.console("db", write.format(16, 96) + "; echo WRIT''TEN", "WRITTEN", timeout=90, again=90)
+    cluster.ctl("vol", "move", f"{POOL}/db", "small")
+    migrate = ("migrate", "db", "hostB", "--storage", "small", "--bandwidth", "1M")  # 96 s
+    moving = cluster.start_ctl(*migrate)
+    wait_until("it copies", lambda: cluster.json("task", "list")[-1]["stage"] == "pre_copy", 60)
+    cluster.lab.exec("hostA", ["sh", "-c", f"cat /dev/zero > {fill}"], check=False)
+    cluster.console("db", f"(sleep 1; {write.format(120, 4)}) & echo GO''ES", "GOES", timeout=30, again=30)
+    assert moving.wait(45) != 0
+    wait_until("it is shown as paused", lambda: cluster.domain("db")["state"] == "paused", 60)
+    assert cluster.ctl(*migrate, check=False, timeout=60).returncode != 0
+    reasons = [task["reason"] for task in cluster.json("task", "list") if task["kind"] == "migrate"][-2:]
+    assert all("paused by a storage error" in reason for reason in reasons), reasons
+    cluster.lab.exec("hostA", ["rm", fill])
+    wait_until("it continues", lambda: cluster.domain("db")["state"] == "running", 60)
+    tick(cluster, "db")
+    assert cluster.domain("db")["starts"] == 1
+    cluster.ctl("destroy", "db")
+    cluster.ctl("delete", "db", "--volumes", "--yes")
