@@ -789,7 +789,14 @@ static Gantry__DomainSpec *next_desired_domain_spec(struct domain *d, const Gant
 	return domain_cdrom_effective_spec(d, goal);
 }
 
-/* Not during a volume move or a backup, which find their block nodes by the spec. */
+/* These jobs find their block nodes by the spec. A requested snapshot or save goes before the next attach. */
+static bool is_disk_list_in_use(const struct domain *d)
+{
+	const Gantry__DomainGoal *goal = d->life.goal;
+
+	return d->mirror || d->backup || (goal && (goal->snapshot_work || goal->save));
+}
+
 static void remove_released_disks_from_spec(struct domain *d)
 {
 	for (size_t i = d->spec->n_disks; i-- > 0;) {
@@ -812,7 +819,7 @@ static void reconcile_live_reconfig(struct domain *d)
 			advance_live_reconfig(d);
 		return;
 	}
-	if (past_of(d)->n_released > 0 && !d->mirror && !d->backup)
+	if (past_of(d)->n_released > 0 && !is_disk_list_in_use(d))
 		remove_released_disks_from_spec(d);
 	if (goal && goal->change_task != past_of(d)->task)
 		past_of(d)->task = 0;

@@ -7,7 +7,7 @@ import pytest
 from lab.support.labs import make_lab
 from labkit.cluster import POOL, STORE, Cluster, wait_until
 
-FAULT, GUEST = "/run/gantry/fault", "shop"
+FAULT, GUEST, OWN = "/run/gantry/fault", "shop", "/var/lib/gantry/own"
 EJECT = (
     "for s in /sys/bus/pci/slots/*; do "
     "[ -e /sys/bus/pci/devices/`cat $s/address`.0/v*/block/vdb ] && echo 0 > $s/power; done"
@@ -53,3 +53,26 @@ def test_disk_released_during_job_is_attached_again(cluster, point):
     assert "released disk xvdb" in log()
     cluster.ctl("backup", "create", GUEST)
     assert log().count("16 MiB read") == 1  # both disks
+
+
+def test_snapshot_that_interrupts_replication_has_released_disk():
+    with make_lab("late-unplug", hosts=2) as lab:
+        cluster = Cluster(lab)
+        cluster.create_all(fence=False, pool=False)
+        for host in lab.hosts:
+            lab.exec(host, ["mkdir", "-p", OWN])
+        cluster.ctl("pool", "create", POOL, f"dir:{OWN}")
+        cluster.ctl("vol", "create", f"{POOL}/data", "8M", host="hostA")
+        disks = f"disk = ['{POOL}/{GUEST},qcow2,xvda,rw', '{POOL}/data,qcow2,xvdb,rw']"
+        cluster.add_guest(GUEST, host="hostA", memory=160, mb=4, volume_mib=8, volume_format="qcow2", more=[disks])
+        cluster.put_file("hostA", FAULT, "backup.switched=pause\n")
+        cluster.console(GUEST, f"(sleep 4; {EJECT}) & echo wr''itten", "written")
+        cluster.ctl("replication", "set", GUEST, "--to", "hostB", "--every", "5s", "--no-wait")
+        wait_until("it is held", lambda: lab.exec("hostA", ["test", "-e", FAULT], check=False).returncode, 60)
+        time.sleep(5)
+        cluster.ctl("snapshot", "create", GUEST, "one", "--no-wait")
+        cluster.put_file("hostA", f"{FAULT}-continue", "")
+        wait_until("the task has ended", lambda: not cluster.json("task", "list", "--running"), 30)
+        assert "released disk xvdb" in lab.exec("hostA", ["cat", "/var/log/gantry/gantry-agent.log"]).stdout
+        cluster.ctl("destroy", GUEST)
+        cluster.ctl("snapshot", "revert", GUEST, "one", "--yes")
