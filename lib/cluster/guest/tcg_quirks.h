@@ -12,8 +12,8 @@
 
 /* QEMU before 9.0 loses writes of a migrating guest whose RAM size is a multiple of TCG_UNSAFE_RAM_ALIGN (fixed by
  * "physmem: Fix migration dirty bitmap coherency with TCG memory access"). Such a guest gets slightly less RAM, so
- * that QEMU scans page by page. This is correct, but takes a quarter of a second per GiB, and rules out huge pages and
- * migrations to a QEMU with the fix. */
+ * that QEMU scans page by page. That takes a quarter of a second per GiB, and rules out huge pages and migrations to a
+ * QEMU with the fix. A rare loss remains (docs/internals/run-record.md). */
 static inline bool tcg_needs_unaligned_ram(const char *accel, unsigned qemu_major)
 {
 	return strcmp(accel, "tcg") == 0 && qemu_major < TCG_DIRTY_BITMAP_FIXED;
