@@ -566,6 +566,8 @@ extern const Gantry__ConditionType sim_degrading_conditions[2];
 Gantry__Command *sim_evacuation_setting_command(Gantry__Command *c);
 /* Checks a migration that has just been created. */
 void check_migration_health(struct sim *s, const Gantry__ClusterModel *m, const Gantry__Task *task, uint64_t time_ms);
+/* How long ago the command was decided: h may apply it much later. */
+uint64_t sim_command_age_us(const struct sim *s, const struct sim_host *h, const Gantry__Command *cmd);
 void check_rules(struct sim *s, const struct sim_host *h, const Gantry__ClusterModel *m, const Gantry__Command *cmd);
 /* Whether this host could take it now; NULL: any. */
 bool sim_has_capacity(const Gantry__ClusterModel *model, const Gantry__Domain *d, const char *host);
@@ -648,7 +650,7 @@ void check_started(struct sim *s, const struct sim_qemu *q);
  * host, a destroy). Called before any goals follow from it. */
 void check_declared_dead(struct sim *s, const struct sim_host *h, const char *confirmation);
 /* Some member is the first to apply a placement. */
-void check_placed(struct sim *s, const struct sim_host *h, const Gantry__CmdDomainPlace *place);
+void check_placed(struct sim *s, const struct sim_host *h, const Gantry__CmdDomainPlace *place, uint64_t age_us);
 void check_committed(struct sim *s, uint64_t task_id, const char *uuid, uint64_t generation);
 void check_aborted(struct sim *s, uint64_t task_id, const char *uuid, uint64_t generation);
 /* A task whose COMMIT came in post-copy has ended. done: as it should. */

@@ -315,7 +315,7 @@ static void check_balance(struct sim *s, const Gantry__ClusterModel *m, const Ga
 
 /* What the state itself must never say. */
 static void check_model(struct sim *s, const Gantry__ClusterModel *m, const Gantry__Command *cmd,
-			const Gantry__CommandResult *result, bool of_now)
+			const Gantry__CommandResult *result, bool of_now, uint64_t age_us)
 {
 	const struct model model = {.state = (Gantry__ClusterModel *)m};
 	const Gantry__Task *task;
@@ -336,7 +336,7 @@ static void check_model(struct sim *s, const Gantry__ClusterModel *m, const Gant
 		break;
 	case GANTRY__COMMAND__BODY_DOMAIN_PLACE:
 		if (of_now)
-			check_placed(s, sim_host_by_name(s, cmd->domain_place->host), cmd->domain_place);
+			check_placed(s, sim_host_by_name(s, cmd->domain_place->host), cmd->domain_place, age_us);
 		check_cordon(s, &model, cmd->domain_place->uuid, cmd->domain_place->host);
 		break;
 	case GANTRY__COMMAND__BODY_HOST_MODE:
@@ -400,7 +400,8 @@ static uint64_t check_new_command(struct sim *s, struct sim_host *h, const struc
 		check_migration_outcomes(s, node_model(host_node(h))->state, cmd, result);
 	/* What was on its way when a quorum was lost is committed with the next epoch, however much later. */
 	node_clog_status(host_node(h), &st);
-	check_model(s, node_model(host_node(h))->state, cmd, result, a->u.applied.epoch == st.epoch);
+	check_model(s, node_model(host_node(h))->state, cmd, result, a->u.applied.epoch == st.epoch,
+		    sim_command_age_us(s, h, cmd));
 	if (!result->status)
 		check_workers(s, node_model(host_node(h))->state, cmd, a->u.applied.epoch == st.epoch);
 	check_rules(s, h, node_model(host_node(h))->state, result->status ? NULL : cmd);

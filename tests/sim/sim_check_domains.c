@@ -347,10 +347,10 @@ void check_aborted(struct sim *s, uint64_t task_id, const char *uuid, uint64_t g
 
 /* ---- placements ---- */
 
-/* What was decided while the host was there may come a little later. */
-void check_placed(struct sim *s, const struct sim_host *h, const Gantry__CmdDomainPlace *place)
+/* The time of the decision counts: a leader that hangs applies it later. */
+void check_placed(struct sim *s, const struct sim_host *h, const Gantry__CmdDomainPlace *place, uint64_t age_us)
 {
-	if (!h->powered && s->now_us - h->off_us > ABSENT_US)
+	if (!h->powered && s->now_us - h->off_us > ABSENT_US + age_us)
 		sim_violation(s, "placement", "domain %s is placed on %s, which has had no power for %llu s: %s",
 			      place->uuid, h->name, (unsigned long long)((s->now_us - h->off_us) / SECOND),
 			      place->reason);

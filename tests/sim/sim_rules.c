@@ -160,8 +160,7 @@ void check_host_standby(struct sim *s, const Gantry__ClusterModel *m, const char
 			      m->n_voters);
 }
 
-/* How long ago the command was decided: it may be applied much later. */
-static uint64_t age_us(const struct sim *s, const struct sim_host *h, const Gantry__Command *cmd)
+uint64_t sim_command_age_us(const struct sim *s, const struct sim_host *h, const Gantry__Command *cmd)
 {
 	int64_t ms = (int64_t)(sim_wall_ms(s, h) - cmd->time_ms) % CLOCK_STEP_MS;
 
@@ -186,7 +185,7 @@ void check_rules(struct sim *s, const struct sim_host *h, const Gantry__ClusterM
 		const char *to = placed_by_leader(d[i], cmd);
 
 		if (to && *to && strcmp(to, s->pair[!i].host) == 0 &&
-		    s->now_us - s->pair[!i].since_us >= KNOWN_US + age_us(s, h, cmd))
+		    s->now_us - s->pair[!i].since_us >= KNOWN_US + sim_command_age_us(s, h, cmd))
 			sim_violation(s, "rules", "the leader puts %s on %s, where %s is: rule '%s' keeps them apart",
 				      rule->who[i], to, rule->who[!i], rule->name);
 	}
