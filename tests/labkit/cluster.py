@@ -253,7 +253,8 @@ class Cluster:
 
         One that lost its power a moment ago may only now be fenced, which switches it off again: every look switches
         on what is off, after a pause that doubles. A host that boots before the ring has noticed its absence keeps the
-        cluster from recording the confirmation, and is fenced again.
+        cluster from recording the confirmation, and is fenced again. A command that the power controller has accepted
+        can take effect after the host is online, so it is awaited, too.
         """
         hosts, pauses, due = hosts or self.hosts, {}, {}
 
@@ -266,7 +267,11 @@ class Cluster:
                     self.lab.on(host)
                     pauses[host] = 2 * pauses.get(host, 1)
                     del due[host]
-            return not off and all(self.is_online(host) for host in hosts)
+            if off or not all(self.is_online(host) for host in hosts):
+                return False
+            now = self.lab.status()
+            unsettled = {host["name"] for host in now["hosts"] if host["power"] != "on"} | set(now["power"]["pending"])
+            return unsettled.isdisjoint(hosts)
 
         wait_until(f"{', '.join(hosts)} on and online", all_online, timeout)
 

@@ -26,6 +26,7 @@ class PowerController:
         self.failing = False
         self.lying = False
         self.lies = {}
+        self.pending = []  # the host of each act that has begun and has no answer yet
 
     async def start(self):
         self.server = await asyncio.start_server(self.serve, HUB_ADDRESS, POWER_PORT, limit=LINE_MAX)
@@ -89,6 +90,13 @@ class PowerController:
 
     async def act(self, verb, host):
         self.log("power-begin", command=f"{verb} {host.name}")
+        self.pending.append(host.name)
+        try:
+            return await self.carry_out(verb, host)
+        finally:
+            self.pending.remove(host.name)
+
+    async def carry_out(self, verb, host):
         if self.delay_s:
             await asyncio.sleep(self.delay_s)
         if self.failing:

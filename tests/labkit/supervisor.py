@@ -166,7 +166,8 @@ class Supervisor:
         observer = "absent" if self.observer is None else "on" if self.observer.returncode is None else "dead"
         return {"hosts": [host.describe() for host in self.hosts.values()],
                 "store": "on" if self.store.running() else "off", "observer": observer,
-                "power": {"delay": self.power.delay_s, "fail": self.power.failing, "lie": self.power.lying}}
+                "power": {"delay": self.power.delay_s, "fail": self.power.failing, "lie": self.power.lying,
+                          "pending": self.power.pending}}
 
 
 def enter_namespaces(config):

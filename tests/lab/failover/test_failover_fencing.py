@@ -2,6 +2,7 @@
 was restarted elsewhere."""
 
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -53,6 +54,23 @@ def test_fencing_falls_back_to_slow_second_level(cluster):
         assert "level 2" in confirmation, confirmation
     finally:
         cluster.ctl("fence", "set", LOST, *GOOD, host="hostA")
+
+
+def test_switch_on_outlasts_pending_power_command(cluster):
+    """A device carries out what it has accepted, also if the host is online again by then."""
+
+    def boots():
+        return next(host["boots"] for host in cluster.status() if host["name"] == LOST)
+
+    before = boots()
+    cluster.lab.power("delay 4")
+    with ThreadPoolExecutor() as pool:
+        reply = pool.submit(cluster.lab.power, f"off {LOST}")
+        wait_until("the command is accepted", lambda: cluster.lab.status()["power"]["pending"], 3)
+        cluster.lab.power("delay 0")
+        cluster.switch_on()
+        assert boots() > before
+    assert reply.result() == "ok off"
 
 
 @pytest.fixture
