@@ -38,6 +38,12 @@ static int write_and_fsync_temp_file(int fd, const void *data, size_t len, mode_
 
 int atomic_file_write(const char *path, const void *data, size_t len, mode_t mode, struct err *err)
 {
+	return atomic_file_write_checked(path, data, len, mode, NULL, err);
+}
+
+int atomic_file_write_checked(const char *path, const void *data, size_t len, mode_t mode,
+			      int (*check)(const char *temporary, struct err *err), struct err *err)
+{
 	_cleanup_free_ char *directory = parent_directory(path);
 	const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
 	/* The temporary name is hidden, so that programs that read all files of a directory ignore leftovers of a
@@ -54,6 +60,10 @@ int atomic_file_write(const char *path, const void *data, size_t len, mode_t mod
 	if (fd < 0)
 		return err_set(err, errno, "cannot write %s: %s", path, strerror(errno));
 	rc = write_and_fsync_temp_file(fd, data, len, mode);
+	if (rc == 0 && check && (rc = check(temporary, err)) < 0) {
+		unlink(temporary);
+		return rc;
+	}
 	if (rc == 0 && rename(temporary, path) < 0)
 		rc = -errno;
 	if (rc < 0) {

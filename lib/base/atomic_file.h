@@ -11,6 +11,10 @@
 /* Creates or replaces a file durably. Fails with the errno of open(2), write(2), fchmod(2), fsync(2) or rename(2);
  * -EIO: a write made no progress. */
 int atomic_file_write(const char *path, const void *data, size_t len, mode_t mode, struct err *err);
+/* The same, if check (may be NULL) accepts the complete temporary file; otherwise the old file stays. Fails like
+ * atomic_file_write(), or with the negative errno of check. */
+int atomic_file_write_checked(const char *path, const void *data, size_t len, mode_t mode,
+			      int (*check)(const char *temporary, struct err *err), struct err *err);
 /* Deletes the temporary files, perhaps with keys, that this program has left when it was killed or the power failed.
  * directories: separated by commas. No other process or thread of the program may be writing there. */
 void atomic_file_delete_leftovers(const char *directories);

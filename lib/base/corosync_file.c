@@ -2,10 +2,8 @@
 
 #include <errno.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "lib/base/atomic_file.h"
-#include "lib/base/cleanup.h"
 #include "lib/base/run_command.h"
 
 #define CHECK_TIMEOUT_MS 30000
@@ -58,13 +56,7 @@ int corosync_file_check(const char *path, struct err *err)
 
 int corosync_file_install(const char *path, const void *text, size_t len, struct err *err)
 {
-	_cleanup_free_ char *candidate = str_printf("%s.new", path);
-	int rc = atomic_file_write(candidate, text, len, 0644, err);
+	int rc = atomic_file_write_checked(path, text, len, 0644, corosync_file_check, err);
 
-	if (rc == 0)
-		rc = corosync_file_check(candidate, err);
-	unlink(candidate);
-	if (rc == 0)
-		rc = atomic_file_write(path, text, len, 0644, err);
 	return rc < 0 ? err_prefix(err, rc, "the new %s is not installed", path) : 0;
 }

@@ -1,12 +1,14 @@
 /* host.yaml, and files that are either complete or absent. */
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/inotify.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -15,6 +17,7 @@
 
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/corosync_file.h"
 #include "lib/base/hostconf.h"
 #include "lib/base/ip_prefix.h"
 #include "lib/base/limits.h"
@@ -272,6 +275,51 @@ static void test_leftover_of_killed_writer_is_deleted(void **state)
 	assert_true(atomic_file_has_content(path, "old"));
 }
 
+/* SIGIO ends this process as soon as anybody reads a file in the directory. */
+static void die_on_read(void)
+{
+	int fd = inotify_init1(IN_CLOEXEC);
+
+	inotify_add_watch(fd, dir, IN_ACCESS);
+	fcntl(fd, F_SETOWN, getpid());
+	fcntl(fd, F_SETFL, O_ASYNC);
+}
+
+static void test_leftover_of_interrupted_corosync_check_is_deleted(void **state)
+{
+	pid_t writer;
+	int status;
+
+	assert_int_equal(atomic_file_write(path, "old", 3, 0600, NULL), 0);
+	writer = fork();
+	if (writer == 0) {
+		die_on_read();
+		_exit(corosync_file_install(path, "# new\n", 6, NULL));
+	}
+	assert_int_equal(waitpid(writer, &status, 0), writer);
+	assert_int_equal(WTERMSIG(status), SIGIO);
+	assert_int_equal(files_in_dir(), 2);
+	atomic_file_delete_leftovers(dir);
+	assert_int_equal(files_in_dir(), 1);
+	assert_true(atomic_file_has_content(path, "old"));
+}
+
+static int reject_new_text(const char *temporary, struct err *err)
+{
+	return atomic_file_has_content(temporary, "new") ? err_set(err, EINVAL, "rejected") : 0;
+}
+
+static void test_rejected_atomic_write_keeps_old_file(void **state)
+{
+	struct err err = {0};
+
+	assert_int_equal(atomic_file_write_checked(path, "old", 3, 0600, reject_new_text, NULL), 0);
+	assert_int_equal(atomic_file_write_checked(path, "new", 3, 0600, reject_new_text, &err), -EINVAL);
+	assert_string_equal(err.text, "rejected");
+	assert_int_equal(files_in_dir(), 1);
+	assert_true(atomic_file_has_content(path, "old"));
+}
+
 static void test_failed_atomic_write_keeps_old_file(void **state)
 {
 	struct buf got = {0};
@@ -322,6 +370,8 @@ int main(void)
 		cmocka_unit_test(test_addresses_are_matched_against_cidr_prefixes),
 		cmocka_unit_test(test_atomic_file_write_round_trips),
 		cmocka_unit_test(test_leftover_of_killed_writer_is_deleted),
+		cmocka_unit_test(test_leftover_of_interrupted_corosync_check_is_deleted),
+		cmocka_unit_test(test_rejected_atomic_write_keeps_old_file),
 		cmocka_unit_test(test_failed_atomic_write_keeps_old_file),
 		cmocka_unit_test(test_nested_directories_are_created),
 	};
