@@ -12,6 +12,9 @@
 #include "lib/base/err.h"
 #include "proto/model.pb-c.h"
 
+/* Of a saved image or a UEFI store while it is written. Their deletion also removes the file with this suffix. */
+#define POOL_FS_PARTIAL_SUFFIX ".part"
+
 /* Names are relative to the pool: "web1.qcow2", ".gantry/web1/...". Errors name pool and file, and are never -ESTALE,
  * which means a lost lease. */
 struct pool_fs;

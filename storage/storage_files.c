@@ -65,7 +65,7 @@ static int read_file(struct pool_fs *fs, const struct file_request *r, const cha
 static int write_file(struct pool_fs *fs, const struct file_request *r, const void *content, size_t len,
 		      struct err *err)
 {
-	_cleanup_free_ char *half = str_printf("%s.new", r->name);
+	_cleanup_free_ char *half = str_printf("%s" POOL_FS_PARTIAL_SUFFIX, r->name);
 	const struct volume_lock lock = {.id = &(struct lease_id){.volume = r->name}, .file = r->name, .beside = true};
 	int rc;
 

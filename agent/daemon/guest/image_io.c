@@ -17,7 +17,6 @@
 	(1u << 20) /* size of one request to the pool; offsets are multiples of it, so that a server need not read in  \
 		      order to write */
 #define FILE_SUFFIX ".image"
-#define PARTIAL_SUFFIX ".part"
 
 typedef int (*image_step)(struct image_io *io, struct err *err);
 
@@ -411,7 +410,7 @@ static void resolve_save_file_location(struct image_io *io, const Gantry__SavedI
 		io->file = str_dup(slash + 1);
 		free(directory);
 	}
-	io->part = str_printf("%s" PARTIAL_SUFFIX, io->file);
+	io->part = str_printf("%s" POOL_FS_PARTIAL_SUFFIX, io->file);
 }
 
 struct image_io *image_io_new_for_save_file(uv_loop_t *loop, const Gantry__SavedImage *image, const Gantry__Pool *pool,
