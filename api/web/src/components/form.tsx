@@ -1,6 +1,6 @@
 // A button that opens a dialog with a few fields, and carries out one action with their values.
 import type { ComponentChildren } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Loading, type Reply } from "./loading";
 import { act, Button, Command, Dialog, Refusal } from "./parts";
 import "./form.css";
@@ -59,8 +59,7 @@ export function Input({ field, value, set }: { field: Field; value: string; set:
       ) : (
         <input
           name={name}
-          type={type}
-          min={type === "number" ? 1 : undefined}
+          {...(type === "number" ? { type, min: 1 } : type === "password" ? { type } : {})}
           autocomplete={type === "password" ? "new-password" : "off"}
           placeholder={field.example}
           pattern={field.pattern}
@@ -105,7 +104,7 @@ export function useFields(fields: Field[]): [Values, ComponentChildren] {
 export function useAction(onDone: () => void) {
   const [state, setState] = useState({ busy: false, refusal: "" });
   const open = useRef(true);
-  useEffect(() => () => void (open.current = false), []);
+  useLayoutEffect(() => () => void (open.current = false), []); // useEffect cleans up only after the next paint
 
   async function perform(title: string, command: string, run: () => Promise<unknown>) {
     let refusal = "";

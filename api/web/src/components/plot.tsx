@@ -117,7 +117,7 @@ function options({ lines, dates = false, decimal }: Props, place: HTMLElement): 
 export function Plot(props: Props) {
   const { label, x, lines } = props;
   const place = useRef<HTMLDivElement>(null);
-  const plot = useRef<uPlot>();
+  const plot = useRef<uPlot | undefined>(undefined);
   const data = [x, ...lines.map((line) => line.values)] as uPlot.AlignedData;
   const newest = useRef(data);
   newest.current = data;

@@ -78,7 +78,7 @@ async function openTerminal(place: HTMLElement, domain: string, notify: (connect
 
 export function Console({ domain }: { domain: string }) {
   const place = useRef<HTMLDivElement>(null);
-  const terminal = useRef<Terminal>();
+  const terminal = useRef<Terminal | undefined>(undefined);
   const [connection, setConnection] = useState<Connection>("waiting");
   const [attempt, setAttempt] = useState(0);
   const [missing, setMissing] = useState(false);

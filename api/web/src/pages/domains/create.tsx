@@ -75,7 +75,7 @@ function Notice({ text, children }: { text: string; children?: ComponentChildren
 function useCreation(values: Values, installs: boolean, file?: File) {
   const [upload, setUpload] = useState<Transfer>();
   const [task, setTask] = useState(0);
-  const abort = useRef<AbortController>();
+  const abort = useRef<AbortController | undefined>(undefined);
   const line = commandOf(values, file?.name);
   const { busy, refusal, perform } = useAction(() => {
     const [name, another] = namesOf(values.name!);

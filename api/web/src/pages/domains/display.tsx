@@ -50,7 +50,7 @@ function connect(place: HTMLElement, domain: string, notify: (open: boolean) => 
 
 export function Display({ domain }: { domain: string }) {
   const place = useRef<HTMLDivElement>(null);
-  const viewer = useRef<ReturnType<typeof connect>>();
+  const viewer = useRef<ReturnType<typeof connect> | undefined>(undefined);
   const [open, setOpen] = useState(false);
   const [missing, setMissing] = useState(false);
   useEffect(() => {

@@ -31,7 +31,7 @@ function UploadDialog({ onClose }: { onClose: () => void }) {
   const [file, setFile] = useState<File>();
   const [now, setNow] = useState<Transfer>();
   const { busy, refusal, perform } = useAction(onClose);
-  const abort = useRef<AbortController>();
+  const abort = useRef<AbortController | undefined>(undefined);
   const [values, inputs] = useFields([
     usePoolField(),
     { name: "volume", label: "Name; that of an ISO image ends in .iso", initial: volumeOfFile(file?.name ?? "") },
