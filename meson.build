@@ -2,9 +2,18 @@ project('gantry', 'c',
   version : '1.0.0',
   license : 'Apache-2.0',
   meson_version : '>=1.0.0',
-  default_options : ['c_std=gnu17', 'warning_level=2', 'buildtype=debugoptimized', 'b_ndebug=false'])
+  # gnu2x is C23. Meson knows the name gnu23 only from version 1.4.
+  default_options : ['c_std=gnu2x', 'warning_level=2', 'buildtype=debugoptimized', 'b_ndebug=false'])
 
 cc = meson.get_compiler('c')
+# Clang is for libFuzzer (tests/fuzz/meson.build).
+if not cc.version().version_compare(cc.get_id() == 'gcc' ? '>=16' : '>=22')
+  error('Gantry needs GCC 16, and this is @0@ @1@: see CONTRIBUTING.md'.format(cc.get_id(), cc.version()))
+endif
+add_project_arguments('--embed-dir=' + meson.project_source_root(), '--embed-dir=' + meson.project_build_root(),
+  language : 'c')
+# Without this, {0} clears only the first member of a union, and no padding, which sockets, keys and hashes can include.
+add_project_arguments(cc.get_supported_arguments('-fzero-init-padding-bits=all'), language : 'c')
 add_project_arguments('-D_GNU_SOURCE', '-DGANTRY_VERSION="' + meson.project_version() + '"',
   '-Wno-unused-parameter', '-Wno-missing-field-initializers', '-Wstrict-prototypes',
   '-Wvla', '-fno-common', '-Werror=implicit-function-declaration', language : 'c')

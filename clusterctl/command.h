@@ -2,7 +2,6 @@
  * parser, the help and the completion use it. Everything here is static or belongs to the invocation. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

@@ -5,7 +5,6 @@
  * same in every attempt, so that the cluster applies each command only once. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -5,23 +5,16 @@ lib_rfb_messages = static_library('rfb_messages', 'vnc/rfb_message.c', include_d
 lib_rfb = static_library('rfb', ['vnc/rfb_password.c', 'vnc/rfb_relay.c'], include_directories : root_inc,
   dependencies : [dep_base, dep_openssl])
 dep_rfb = declare_dependency(link_with : [lib_rfb, lib_rfb_messages], dependencies : [dep_base, dep_openssl])
-disk_users_script = custom_target('disk_users_script', input : 'import/takeover/disk_users_script.sh',
-  output : 'disk_users_script.c', command : [find_program('../tools/embed-text'), '@INPUT@', '@OUTPUT@'])
-xm_program = custom_target('xm_program', input : 'import/xm_program.py', output : 'xm_program.c',
-  command : [find_program('../tools/embed-text'), '@INPUT@', '@OUTPUT@'])
-completion_scripts = []
 foreach shell, place : {'bash': 'bash-completion/completions/clusterctl', 'zsh': 'zsh/vendor-completions/_clusterctl',
   'fish': 'fish/vendor_completions.d/clusterctl.fish'}
   script = 'cmdline/completion_@0@.@0@'.format(shell)
-  completion_scripts += custom_target('completion_' + shell, input : script, output : '@BASENAME@.c',
-    command : [find_program('../tools/embed-text'), '@INPUT@', '@OUTPUT@'])
   install_data(script, rename : place, install_dir : get_option('datadir'), install_tag : 'runtime')
 endforeach
 clusterctl_deps = [dep_cluster_view, dep_finish, dep_password, dep_openssl, dep_rfb, dep_spec, dep_xxhash, dep_archive,
   dep_libvirt_xml, dep_qemu_args, dep_rpc, dep_pbjson, dep_daemon, dep_smartcols, dep_yaml, dep_jansson, dep_store_db,
   dep_firmware, dep_curl.partial_dependency(compile_args : true)]
 clusterctl_deps += [dep_boot, dep_report_program]
-lib_clusterctl = static_library('clusterctl', [xm_program, completion_scripts,
+lib_clusterctl = static_library('clusterctl', [
   'cmd_common.c',
   'bulk.c',
   'command.c',
@@ -170,7 +163,7 @@ lib_clusterctl = static_library('clusterctl', [xm_program, completion_scripts,
   'import/xva_disks.c',
   'import/takeover/boot_check.c',
   'import/takeover/cmd_takeover.c',
-  'import/takeover/disk_users.c', disk_users_script,
+  'import/takeover/disk_users.c',
   'import/takeover/disk_location.c',
   'import/takeover/firmware_import.c',
   'import/takeover/source.c',

@@ -1,7 +1,6 @@
 /* Wraps text for a terminal. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/buf.h"

@@ -4,7 +4,6 @@
  * runs no program). There is exactly one callback. */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 #include "lib/base/err.h"

@@ -5,7 +5,6 @@
  * docs/internals/decisions/migration-channels.md describes the threats. Not for two threads at once. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

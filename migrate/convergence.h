@@ -14,7 +14,6 @@
  * ever either: it is given up if rounds bring no progress, and if no memory arrives for a minute. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "migrate/dirty_curve.h"

@@ -22,7 +22,7 @@
 #define DATA_AT 128 /* offset in a pump's buffer: space for the prefix and the head before the bytes */
 #define BUFFER_BYTES (DATA_AT + LIMIT_MIGRATION_CHUNK_BYTES + CIPHER_TAG_BYTES)
 
-_Static_assert(DATA_AT >= PREFIX_BYTES + STREAM_HEAD_MAX, "the head stands before the bytes");
+static_assert(DATA_AT >= PREFIX_BYTES + STREAM_HEAD_MAX, "the head stands before the bytes");
 
 enum pump_state { PUMP_RUNS, PUMP_ENDED, PUMP_FAILED, PUMP_STOPPED };
 

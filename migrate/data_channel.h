@@ -9,7 +9,6 @@
  * LIMIT_MIGRATION_CHUNK_BYTES. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

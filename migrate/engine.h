@@ -19,7 +19,6 @@
  * agent reports `failed`, and waits for the decision with the guest as it is (engine_abandon_source). */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 #include "lib/base/err.h"

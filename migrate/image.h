@@ -14,7 +14,6 @@
  * version, -EINVAL for a file that is no image. docs/admin/saved-images.md is for users. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

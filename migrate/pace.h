@@ -5,7 +5,6 @@
  * are no speed, and data that queue behind many pages of zeros are no slow network. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Totals since the start of the migration. */

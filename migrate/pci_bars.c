@@ -1,6 +1,5 @@
 #include "migrate/pci_bars.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "lib/base/limits.h"
@@ -18,7 +17,7 @@
 #define COMMAND_MEMORY 0x2u
 #define COMMAND_MASTER 0x4u
 
-_Static_assert(PCI_BARS_MAX * 8 < LIMIT_QMP_PENDING, "a BAR needs at most four registers, of two commands each");
+static_assert(PCI_BARS_MAX * 8 < LIMIT_QMP_PENDING, "a BAR needs at most four registers, of two commands each");
 
 static json_int_t get_json_integer(json_t *object, const char *key)
 {

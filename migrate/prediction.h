@@ -2,7 +2,6 @@
  * convergence.h decides as in the real migration. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "migrate/convergence.h"

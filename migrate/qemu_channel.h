@@ -2,7 +2,6 @@
  * downtime, so their buffers are only as large as needed to keep both sides busy. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/err.h"

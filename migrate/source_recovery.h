@@ -6,7 +6,6 @@
  * end. */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 #include "lib/base/err.h"

@@ -4,7 +4,6 @@
  * docs/internals/decisions/migration-digest.md explains why it does not cover the bytes themselves. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -4,7 +4,6 @@
  * caller adds the name of the pool or volume. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -11,7 +11,6 @@
  * created or read, and those of the pool (pool_fs.h). */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/err.h"

@@ -5,7 +5,6 @@
  * counts as a claim. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -4,7 +4,6 @@
  * -ETIMEDOUT. */
 #pragma once
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "storage/pool_fs.h"

@@ -1,7 +1,6 @@
 /* Reads the header and counters of a qcow2 image (QEMU's docs/interop/qcow2.txt). */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

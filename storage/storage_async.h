@@ -4,7 +4,6 @@
  * -ETIMEDOUT. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -2,7 +2,6 @@
  * lib/cluster/volume_name.h. Everything here runs on the loop; driver.h has the blocking parts. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>

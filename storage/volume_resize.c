@@ -2,7 +2,6 @@
  * interruption, on any host. */
 #include <errno.h>
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdlib.h>
 
 #include "lib/base/buf.h"

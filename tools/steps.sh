@@ -2,6 +2,10 @@
 
 umask 022 # guests and gantry-httpd do not run as root, and read what is built
 
+# Where tools/setup puts GCC and Node.js if those of the machine are too old.
+toolchain=$PWD/build/sysroot/toolchain
+PATH=$toolchain:$PATH
+
 die() {
 	printf 'tools/%s: %s\n' "${0##*/}" "$*" >&2
 	exit 1

@@ -4,7 +4,6 @@
 #pragma once
 
 #include <jansson.h>
-#include <stdbool.h>
 
 #define GRANT_READ "read"	/* a file or block device */
 #define GRANT_WRITE "write"	/* the same, or a Unix socket */

@@ -3,7 +3,6 @@
  * requests are counted in both. The rests are as long as the guest needs to keep BACKUP_PACE_SHARE of its rate. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define BACKUP_PACE_SHARE 0.92

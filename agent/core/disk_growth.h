@@ -2,7 +2,6 @@
  * filled it: by what the guest writes during one extension, plus one step. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* One disk of a running QEMU. All zero: nothing is known about it yet. */

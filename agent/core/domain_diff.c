@@ -1,6 +1,5 @@
 #include "agent/core/domain_diff.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -3,8 +3,6 @@
  * jobs exclude each other (docs/internals/agent.md, "Jobs"). Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "proto/agent.pb-c.h"
 
 /* In the order of priority. */

@@ -23,7 +23,7 @@
 #define SETTLE_AGAIN_MS 500
 #define KILL_TIMEOUT_MS 5000 /* a killed process that lives longer than this is held up by the kernel */
 #define DESTROY_QUIT_MS 1500 /* below SELFFENCE_KILL_TAKES_MS: a fence never waits longer for a QEMU that hangs */
-_Static_assert(DESTROY_QUIT_MS < SELFFENCE_KILL_TAKES_MS, "a destroy under way must not outlast the self-fence");
+static_assert(DESTROY_QUIT_MS < SELFFENCE_KILL_TAKES_MS, "a destroy under way must not outlast the self-fence");
 
 /* Conditions that a row of the table may require. */
 enum fact {

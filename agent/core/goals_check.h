@@ -2,8 +2,6 @@
  * applied. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "proto/agent.pb-c.h"
 
 /* Checks a uuid: directories are named by it. */

@@ -2,7 +2,6 @@
  * log. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/agent.pb-c.h"

@@ -3,7 +3,6 @@
  * the agent may have got the new time late. A clock that is ahead has not stood still, and is never set back. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define GUEST_CLOCK_TOLERANCE_MS 1000 /* smaller errors are left to the guest's NTP */

@@ -2,7 +2,6 @@
  * combined at growing intervals, because each report becomes an entry of the cluster's log. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* SeaBIOS answers each reset with another one, to restore its code (its src/resume.c): resets this close together are

@@ -3,7 +3,6 @@
  * itself did not run does not count. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define GUEST_WATCH_QUERY_MS 5000	/* between two questions */

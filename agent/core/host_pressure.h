@@ -2,7 +2,6 @@
  * that a value near it does not make the condition flap. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PRESSURE_DISK_BYTES (UINT64_C(4) << 30)

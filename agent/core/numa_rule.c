@@ -1,7 +1,5 @@
 #include "agent/core/numa_rule.h"
 
-#include <stdbool.h>
-
 static unsigned count_usable_numa_cpus(const struct numa_node *node, const struct cpu_mask *allowed)
 {
 	unsigned count = 0;

@@ -1,7 +1,5 @@
 #include "agent/core/pre_copy_rule.h"
 
-#include <stdbool.h>
-
 #define STALLED_MAX 2
 
 enum pre_copy_action pre_copy_decide(struct pre_copy *p, const struct pre_copy_sample *s)

@@ -2,7 +2,6 @@
  * a lost message or a restart changes nothing. The whole policy is the table in reconcile.c. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/agent.pb-c.h"

@@ -6,7 +6,6 @@
  * replica's index, and with it the log refuses everything that was requested before. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/agent.pb-c.h"

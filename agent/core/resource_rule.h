@@ -1,7 +1,6 @@
 /* A domain's specification in terms of Linux's control groups (cgroup v2): pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/cpu_mask.h"

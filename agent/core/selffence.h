@@ -2,7 +2,6 @@
  * asserts keep the self-fence ahead of the moment at which the others act (timeline in selffence.c). */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/deadlines.h"
@@ -14,19 +13,19 @@
 #define SELFFENCE_WATCHDOG_MS DEADLINE_WATCHDOG_MS /* from the last keepalive to the reset, as set in the device */
 #define SELFFENCE_WATCHDOG_LATE_MS 2000 /* the largest measured delay of i6300esb and softdog (LAB: 0.9 and 1.5 s) */
 #define SELFFENCE_OTHERS_WAIT_MS DEADLINE_WATCHDOG_FENCE_MS
-_Static_assert(DEADLINE_HEARD_MS + SELFFENCE_HEARTBEAT_MS + SELFFENCE_KILL_MS + SELFFENCE_KILL_TAKES_MS <
-		       SELFFENCE_OTHERS_WAIT_MS,
-	       "the self-fence must end before the others act");
-_Static_assert(DEADLINE_HEARD_MS + SELFFENCE_HEARTBEAT_MS + SELFFENCE_KILL_MS + SELFFENCE_WATCHDOG_MS +
-			       SELFFENCE_WATCHDOG_LATE_MS <
-		       SELFFENCE_OTHERS_WAIT_MS,
-	       "the watchdog must have reset the host before the others act");
-_Static_assert(
+static_assert(DEADLINE_HEARD_MS + SELFFENCE_HEARTBEAT_MS + SELFFENCE_KILL_MS + SELFFENCE_KILL_TAKES_MS <
+		      SELFFENCE_OTHERS_WAIT_MS,
+	      "the self-fence must end before the others act");
+static_assert(DEADLINE_HEARD_MS + SELFFENCE_HEARTBEAT_MS + SELFFENCE_KILL_MS + SELFFENCE_WATCHDOG_MS +
+			      SELFFENCE_WATCHDOG_LATE_MS <
+		      SELFFENCE_OTHERS_WAIT_MS,
+	      "the watchdog must have reset the host before the others act");
+static_assert(
 	SELFFENCE_HEARTBEAT_MS + SELFFENCE_KILL_MS + SELFFENCE_KILL_TAKES_MS < DEADLINE_RETURN_MS,
 	"a host that left in an orderly way must have ended its HA domains before the others stop waiting for it");
-_Static_assert(2 * DEADLINE_RETURN_HALF_MS <= SELFFENCE_KILL_MS,
-	       "the waiting half must have time left to fence the other one");
-_Static_assert(3 * SELFFENCE_FEED_MS < SELFFENCE_WATCHDOG_MS, "one late keepalive must not reset a healthy host");
+static_assert(2 * DEADLINE_RETURN_HALF_MS <= SELFFENCE_KILL_MS,
+	      "the waiting half must have time left to fence the other one");
+static_assert(3 * SELFFENCE_FEED_MS < SELFFENCE_WATCHDOG_MS, "one late keepalive must not reset a healthy host");
 
 struct selffence {
 	uint64_t last_quorate_ms; /* plus the pauses since then */

@@ -1,7 +1,6 @@
 /* The headers Range and Content-Range (RFC 9110, section 14), as far as resuming a transfer needs them. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Reads "bytes=FIRST-" or "bytes=FIRST-LAST". *ret_end: the offset behind the last byte; UINT64_MAX: the end of the

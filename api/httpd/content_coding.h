@@ -1,8 +1,6 @@
 /* Compression of responses (RFC 9110, sections 8.4 and 12.5.3). Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 
 /* Returns whether the value of an Accept-Encoding header names a coding, such as "gzip", with a weight above 0. */

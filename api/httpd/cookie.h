@@ -1,7 +1,6 @@
 /* One cookie out of the many of a host: other servers on it have theirs, too. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Reads one cookie of a header such as "a=1; b=2". False, with "": it is missing or too long. */

@@ -2,7 +2,6 @@
  * Each request gets the token and the address of its websocket, whatever the client has put there. */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 struct ctl_relay;

@@ -1,7 +1,6 @@
 /* A domain's serial console or VNC display, between a websocket and clusterd. */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 struct display_relay;

@@ -3,7 +3,6 @@
  * the HTTP library. */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 #include "api/httpd/idle_conns.h"

@@ -3,7 +3,6 @@
  * Limits: LIMIT_HTTPD_*. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

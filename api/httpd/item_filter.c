@@ -1,7 +1,6 @@
 #include "api/httpd/item_filter.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,7 +1,6 @@
 /* gantry-httpd: options, the service manager. The rest is in server.c. */
 #include <getopt.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <systemd/sd-daemon.h>

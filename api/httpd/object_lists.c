@@ -22,7 +22,7 @@
 		json_t *list = json_array();                                                                           \
                                                                                                                        \
 		for (size_t i = 0; i < m->model->n_##field; i++) {                                                     \
-			const __typeof__(**m->model->field) *x = m->model->field[i];                                   \
+			const typeof(**m->model->field) *x = m->model->field[i];                                       \
                                                                                                                        \
 			if (filter)                                                                                    \
 				json_array_append_new(list, json);                                                     \

@@ -1,8 +1,6 @@
 /* Errors over HTTP in the format of RFC 9457, with the same text and remedy as on the command line. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "proto/model.pb-c.h"
 

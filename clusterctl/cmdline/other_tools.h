@@ -1,8 +1,6 @@
 /* What the commands of xl, virsh, Proxmox VE and kubectl are in clusterctl. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 
 struct tool_verb {

@@ -1,8 +1,6 @@
 /* Lists of short tokens that are separated by blanks, such as "vol create" or "on off". Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 struct token {
 	char text[64];
 };

@@ -6,7 +6,15 @@
 #include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
 
-extern const char completion_bash[], completion_zsh[], completion_fish[]; /* the scripts in clusterctl/cmdline */
+static const char completion_bash[] = {
+#embed "clusterctl/cmdline/completion_bash.bash" suffix(, 0)
+};
+static const char completion_zsh[] = {
+#embed "clusterctl/cmdline/completion_zsh.zsh" suffix(, 0)
+};
+static const char completion_fish[] = {
+#embed "clusterctl/cmdline/completion_fish.fish" suffix(, 0)
+};
 
 static int cmd_completion(struct invocation *inv)
 {

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <net/if.h>
-#include <stdbool.h>
 
 #include "lib/view/cluster_verify.h"
 #include "clusterctl/hosts/host_peer.h"

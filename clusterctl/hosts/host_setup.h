@@ -2,7 +2,6 @@
  * written last, because its presence starts the daemons. Files are durable when a call returns. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "clusterctl/command.h"

@@ -1,7 +1,6 @@
 #include "clusterctl/hosts/interfaces_file.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

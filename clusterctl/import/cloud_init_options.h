@@ -1,8 +1,6 @@
 /* The cloud-init options of all commands that create or change domains. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "clusterctl/command.h"
 #include "proto/domain.pb-c.h"
 

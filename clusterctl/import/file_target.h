@@ -1,8 +1,6 @@
 /* Writes large files, which appear under their name only when they are complete. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "clusterctl/command.h"
 
 /* A temporary directory beside the target. The file already has its final name there, because some image formats store

@@ -1,8 +1,6 @@
 /* Imports a machine of another platform: reads its file and converts its disks to volumes. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "clusterctl/command.h"
 #include "clusterctl/import/ova_package.h"
 #include "lib/formats/foreign_extras.h"

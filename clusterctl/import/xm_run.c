@@ -1,7 +1,6 @@
 #include "clusterctl/import/xm_run.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,7 +14,9 @@
 #define XM_TIMEOUT_MS 20000
 #define FIXED_ARGS 6 /* comes before the variables */
 
-extern const char xm_program[]; /* xm_program.py */
+static const char xm_program[] = {
+#embed "clusterctl/import/xm_program.py" suffix(, 0)
+};
 
 struct run {
 	const char *path;

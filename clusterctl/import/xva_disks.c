@@ -1,6 +1,7 @@
 #include "clusterctl/import/xva_disks.h"
 
 #include <errno.h>
+#include <stdckdint.h>
 #include <string.h>
 #include <strings.h>
 #include <unistd.h>
@@ -52,7 +53,7 @@ static int next_xva_chunk(struct walk *w, const struct ova_part **ret, uint64_t 
 	const struct ova_part *part = &w->p->parts[w->i++];
 	if (w->piece == 0)
 		w->piece = part->size;
-	if (no < w->no || __builtin_mul_overflow(no - w->no, w->piece, &skipped) || skipped > INT64_MAX - w->end ||
+	if (no < w->no || ckd_mul(&skipped, no - w->no, w->piece) || skipped > INT64_MAX - w->end ||
 	    part->size > w->piece || part->size > CHUNK_MAX_BYTES)
 		return BAD("%s is damaged at %s: copy it again", w->p->path, part->name);
 	*ret = part;

@@ -3,8 +3,6 @@
  * data, so after a slow export the numbers run ahead of the places. Source: xapi's stream_vdi.ml. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "clusterctl/import/ova_package.h"
 
 bool xva_is_archive(const struct ova_package *p);

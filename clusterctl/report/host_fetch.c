@@ -160,7 +160,7 @@ static int connect_to_host(struct fetch *f)
 		 FRAME_AGENT,
 		 {.on_open = on_host_open, .on_frame = on_agent_frame, .on_close = on_host_close}},
 	};
-	const __typeof__(*daemons) *to = &daemons[f->from_agent];
+	const typeof(*daemons) *to = &daemons[f->from_agent];
 
 	if (!f->fetcher->tls)
 		return err_set(&f->err, EACCES, "%s", f->fetcher->tls_err.text);

@@ -19,7 +19,7 @@ static uint32_t hash_secret_prefix(const char *text)
 {
 	uint64_t prefix;
 
-	_Static_assert(sizeof(prefix) == REDACT_SECRET_CHARS_MIN, "each secret has a whole prefix");
+	static_assert(sizeof(prefix) == REDACT_SECRET_CHARS_MIN, "each secret has a whole prefix");
 	memcpy(&prefix, text, sizeof(prefix));
 	return (uint32_t)(prefix >> 32) * 31 + (uint32_t)prefix;
 }

@@ -4,7 +4,6 @@
  * LIMIT_RFB_TEXT_BYTES. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,7 +3,6 @@
  * so that the viewer only sees a short pause. The caller owns the sockets and passes the data. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -4,7 +4,6 @@
 #pragma once
 
 #include <jansson.h>
-#include <stdbool.h>
 
 #include "clusterd/cluster_file/cluster_plan.h"
 #include "lib/base/err.h"

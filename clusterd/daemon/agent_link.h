@@ -3,7 +3,6 @@
  * about the host to the other members. */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 #include "clusterd/daemon/cluster_node.h"

@@ -2,7 +2,6 @@
  * stays open while the probes go on, because a thousand workers may be without clusterd during an upgrade. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -7,7 +7,6 @@
  * The caller closes it with cluster_node_close(), and then frees it. Everything runs on the loop. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

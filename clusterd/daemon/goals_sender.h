@@ -3,7 +3,6 @@
  * of the host. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"

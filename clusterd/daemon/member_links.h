@@ -5,7 +5,6 @@
  *   - Between workers and members. The worker connects when the core says so (docs/internals/workers.md). */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>

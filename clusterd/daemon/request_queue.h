@@ -3,7 +3,6 @@
  * Waiting requests are handled round robin by token, and those of one client in their order. */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 #include "lib/base/buf.h"

@@ -6,7 +6,6 @@
  * member's table, and then gets each new report. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

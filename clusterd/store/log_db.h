@@ -14,7 +14,6 @@
  * I/O, -EBUSY another process uses it, -ENOTSUP a newer format. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "clusterd/core/log/clog.h"

@@ -3,7 +3,6 @@
  * It uses one vCPU, and polls its devices. Only the timer interrupts. Nothing is ever freed. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -67,10 +66,10 @@ void machine_wait(void);					 /* until the next interrupt */
 uint64_t machine_clock_ns(void); /* since the timer's start; stands still while the domain does */
 uint64_t machine_noise(void);	 /* another number at each boot */
 bool machine_button_pressed(void);
-void machine_power_off(void) __attribute__((noreturn));
-void machine_reboot(void) __attribute__((noreturn));
+[[noreturn]] void machine_power_off(void);
+[[noreturn]] void machine_reboot(void);
 /* No interrupt reaches it any more. */
-void machine_freeze(void) __attribute__((noreturn));
+[[noreturn]] void machine_freeze(void);
 
 /* bare_paging.c: 2 MiB of physical memory at a virtual address; false when there is no capacity for tables. */
 #define MAP_BYTES (UINT64_C(2) << 20)

@@ -18,8 +18,8 @@ struct memory_range {
 
 extern char image_end[];
 
-uint64_t paging_top[ENTRIES] __attribute__((aligned(4096)));
-static uint64_t tables[TABLES_MAX][ENTRIES] __attribute__((aligned(4096)));
+alignas(4096) uint64_t paging_top[ENTRIES];
+alignas(4096) static uint64_t tables[TABLES_MAX][ENTRIES];
 static unsigned tables_used;
 
 static uint64_t *table_below(uint64_t *entry)

@@ -22,7 +22,7 @@ struct disk {
 
 static struct disk disks[SELFTEST_DISKS_MAX];
 static unsigned n_disks;
-static uint64_t block[BLOCK_BYTES / sizeof(uint64_t)] __attribute__((aligned(PAGE_BYTES)));
+alignas(PAGE_BYTES) static uint64_t block[BLOCK_BYTES / sizeof(uint64_t)];
 static char fault[64]; /* the first one, as the answer names it */
 
 static void record_disk_fault(const char *kind, const struct disk *disk, uint64_t offset)

@@ -2,7 +2,6 @@
  * does. The calls block. Also the job that the agent leaves in the domain's run directory. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/cluster/firmware_store.h"

@@ -2,7 +2,6 @@
  * it uses an address (RFC 5227, "ARP Probe"): they leave no false entries in other hosts. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/err.h"

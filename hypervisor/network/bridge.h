@@ -1,7 +1,6 @@
 /* Bridges and taps by rtnetlink (libnl-3). Synchronous: each call is a few netlink messages in the kernel. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,7 +1,6 @@
 /* The configuration of dnsmasq and nftables on the gateway of networks. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/buf.h"

@@ -1,7 +1,6 @@
 /* What a host can observe of the infrastructure (docs/internals/isolation.md). Asks only the kernel and local files. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/err.h"

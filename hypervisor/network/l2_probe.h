@@ -3,7 +3,6 @@
  * type is one that IEEE 802 reserves for local experiments, so that no other program reacts to them. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/err.h"

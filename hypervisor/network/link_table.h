@@ -2,7 +2,6 @@
  * uplink, and the MTU of its taps. Only link_table_read() asks the kernel. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

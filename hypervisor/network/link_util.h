@@ -1,7 +1,6 @@
 /* Changes of network interfaces by rtnetlink, shared by the files of this directory. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <netlink/netlink.h>

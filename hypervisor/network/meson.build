@@ -10,13 +10,11 @@ dep_network = declare_dependency(link_with : lib_network, dependencies : [dep_ba
 multiarch = run_command(cc.cmd_array(), '-print-multiarch', check : true).stdout().strip()
 filter_program = custom_target('filter_program', input : 'firewall/filter.bpf.c', output : 'filter_program.bpf',
   depfile : 'filter_program.d',
-  command : [find_program('clang'), '-target', 'bpf', '-O2', '-g', '-Wall', '-Werror', '-ffreestanding',
-    '-I' + meson.project_source_root(), '-idirafter', '/usr/include' / multiarch,
+  command : [find_program('clang-19'), '-target', 'bpf', '-std=gnu23', '-O2', '-g', '-Wall', '-Werror',
+    '-ffreestanding', '-I' + meson.project_source_root(), '-idirafter', '/usr/include' / multiarch,
     '-fdebug-prefix-map=' + meson.project_source_root() + '=.', '-fdebug-compilation-dir=.',
     '-MD', '-MF', '@DEPFILE@', '-c', '@INPUT@', '-o', '@OUTPUT@'])
-filter_program_c = custom_target('filter_program_c', input : filter_program, output : 'filter_program.c',
-  command : [find_program('../../tools/embed-bytes'), '@INPUT@', '@OUTPUT@'])
 lib_firewall = static_library('firewall', ['firewall/filter_read.c', 'firewall/filter_write.c', 'firewall/flow_log.c',
-  'firewall/port_filter.c', filter_program_c],
+  'firewall/port_filter.c', filter_program],
   include_directories : root_inc, dependencies : [dep_cluster, dep_bpf])
 dep_firewall = declare_dependency(link_with : lib_firewall, dependencies : [dep_cluster, dep_bpf])

@@ -2,7 +2,6 @@
  * is a bridge with the taps of the domains (lib/cluster/network_kind.h has its name). Synchronous: netlink only. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/err.h"

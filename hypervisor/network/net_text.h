@@ -3,7 +3,6 @@
 #pragma once
 
 #include <arpa/inet.h>
-#include <stdbool.h>
 
 #define NET_TEXT_MAC_BYTES 18
 

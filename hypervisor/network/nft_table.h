@@ -2,7 +2,6 @@
  * It uses libnftables, because the kernel's own messages have no stable form that could be compared. Synchronous. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/err.h"

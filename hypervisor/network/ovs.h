@@ -3,7 +3,6 @@
  * expected ones, and not only added and removed. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>

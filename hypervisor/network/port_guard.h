@@ -3,7 +3,6 @@
  * where a frame is seen before Open vSwitch takes it, for those of its bridges. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

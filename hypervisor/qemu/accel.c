@@ -1,6 +1,5 @@
 #include <errno.h>
 #include <fcntl.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -89,8 +88,8 @@ static const unsigned char guest_code[] = {
 	0x00, 0x00, /* 0x7c70: their table          */
 };
 #define GUEST_DESCRIPTORS_AT 0x58
-_Static_assert(sizeof(guest_code) == GUEST_DESCRIPTORS_AT + 3 * 8 + 6,
-	       "the addresses in the code are those of its tables");
+static_assert(sizeof(guest_code) == GUEST_DESCRIPTORS_AT + 3 * 8 + 6,
+	      "the addresses in the code are those of its tables");
 
 struct probe {
 	uv_loop_t *loop;

@@ -3,7 +3,6 @@
  * touches /dev/kvm. Nothing is cached here. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <uv.h>
 

@@ -3,7 +3,6 @@
  * docs/internals/decisions/systemd-scopes.md. */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 #include "hypervisor/qemu/domain_cgroup.h"

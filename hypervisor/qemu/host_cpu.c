@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <linux/kvm.h>
-#include <stdbool.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <unistd.h>

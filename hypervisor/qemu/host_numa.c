@@ -99,7 +99,7 @@ static int set_numa_memory_policy(int mode, uint64_t nodes)
 {
 	unsigned long mask = nodes;
 
-	_Static_assert(sizeof(mask) * 8 >= NODE_BITS, "a node for each bit");
+	static_assert(sizeof(mask) * 8 >= NODE_BITS, "a node for each bit");
 	/* The kernel uses one bit less than the given number. */
 	return syscall(SYS_set_mempolicy, mode, nodes ? &mask : NULL, nodes ? NODE_BITS + 1 : 0) == 0 ? 0 : -errno;
 }

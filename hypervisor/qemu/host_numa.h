@@ -1,7 +1,6 @@
 /* NUMA nodes and huge pages of this host; preferred nodes for memory, and merging of equal pages (KSM). */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

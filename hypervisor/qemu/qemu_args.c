@@ -896,8 +896,8 @@ static int add_qemu_display_args(struct qemu_args *a)
 
 #define PORTS_PER_SLOT (QEMU_SLOT_FUNCTIONS - 1)
 
-_Static_assert(DEVICE_PORTS <= 2 * PORTS_PER_SLOT, "the ports are functions of two slots");
-_Static_assert(QEMU_SLOT_DEVICES + DEVICE_SLOTS - DEVICE_PORTS <= QEMU_SLOT_NICS, "the other slots are free");
+static_assert(DEVICE_PORTS <= 2 * PORTS_PER_SLOT, "the ports are functions of two slots");
+static_assert(QEMU_SLOT_DEVICES + DEVICE_SLOTS - DEVICE_PORTS <= QEMU_SLOT_NICS, "the other slots are free");
 
 static bool slot_has_pcie_root_ports(const struct qemu_args *a, int slot)
 {

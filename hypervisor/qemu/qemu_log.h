@@ -1,8 +1,6 @@
 /* Quotes the log of a QEMU and its helpers for a message. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 /* In the run directory: where QEMU writes its messages, and the output of the serial console. */
 #define QEMU_LOG_FIFO "qemu.fifo"
 #define QEMU_CONSOLE_FIFO "console.fifo"

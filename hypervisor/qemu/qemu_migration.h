@@ -3,7 +3,6 @@
 #pragma once
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define QEMU_MIGRATION_UNLIMITED_BYTES_PER_S (UINT64_C(1) << 40) /* QEMU's own default is 128 MiB/s */

@@ -33,7 +33,7 @@
 #define OOB_FD "gantry-oob"
 #define FDS_MAX 4096
 
-_Static_assert(QEMU_NBD_OPEN_TIMEOUT_S * 1000 < QMP_READY_TIMEOUT_MS, "QEMU must have time to name the absent server");
+static_assert(QEMU_NBD_OPEN_TIMEOUT_S * 1000 < QMP_READY_TIMEOUT_MS, "QEMU must have time to name the absent server");
 
 enum session { SESSION_MAIN, SESSION_OOB, SESSION_COUNT };
 static const char *const session_file[] = {"qmp.sock", "oob.sock"};

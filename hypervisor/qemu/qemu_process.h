@@ -3,7 +3,6 @@
  * called from the loop only, never from within a call, and not after qemu_process_free(). */
 #pragma once
 
-#include <stdbool.h>
 #include <sys/types.h>
 #include <uv.h>
 

@@ -1,6 +1,5 @@
 #include "hypervisor/qemu/qga_disks.h"
 
-#include <stdbool.h>
 #include <string.h>
 #include <jansson.h>
 

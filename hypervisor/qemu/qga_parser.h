@@ -4,7 +4,6 @@
  * contain. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,6 +1,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <string.h>
 
 #include "hypervisor/qemu/qmp_parser.h"
@@ -81,8 +82,7 @@ static json_t *parse_json_with_uint64(const char *line, size_t len, json_error_t
 		bool fits = !quoted && (i == 0 || !strchr("-.0123456789", line[i - 1]));
 
 		for (n = 0; fits && i + n < len && isdigit((unsigned char)line[i + n]); n++)
-			fits = !__builtin_mul_overflow(value, 10, &value) &&
-			       !__builtin_add_overflow(value, line[i + n] - '0', &value);
+			fits = !ckd_mul(&value, value, 10) && !ckd_add(&value, value, line[i + n] - '0');
 		if (fits && value > INT64_MAX) {
 			buf_printf(&text, "%" PRId64, (int64_t)value);
 			continue;

@@ -6,7 +6,6 @@
  * is no connection or it was lost. `tx` is the id of a transaction, or 0. A client lasts as long as its process. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>

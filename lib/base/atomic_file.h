@@ -1,7 +1,6 @@
 /* Writes files that are either complete or absent: write to a temporary name, fsync, rename, fsync of the directory. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

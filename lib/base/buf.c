@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <stdarg.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -97,8 +98,7 @@ bool str_parse_number(const char **p, uint64_t *ret)
 	if (**p < '0' || **p > '9')
 		return false;
 	for (; **p >= '0' && **p <= '9'; (*p)++)
-		if (__builtin_mul_overflow(value, 10, &value) ||
-		    __builtin_add_overflow(value, (uint64_t)(**p - '0'), &value))
+		if (ckd_mul(&value, value, 10) || ckd_add(&value, value, (uint64_t)(**p - '0')))
 			return false;
 	*ret = value;
 	return true;

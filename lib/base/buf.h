@@ -2,7 +2,6 @@
  * use a small, bounded heap). */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

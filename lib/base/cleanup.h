@@ -11,7 +11,7 @@ static inline void cleanup_free_ptr(void *p)
 /* Transfers ownership: returns the pointer and sets the variable to NULL. */
 #define TAKE_PTR(p)                                                                                                    \
 	({                                                                                                             \
-		__typeof__(p) take_ptr_ = (p);                                                                         \
+		typeof(p) take_ptr_ = (p);                                                                             \
 		(p) = NULL;                                                                                            \
 		take_ptr_;                                                                                             \
 	})

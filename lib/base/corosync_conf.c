@@ -29,8 +29,8 @@
 /* A new membership takes the token timeout, the consensus timeout (1.2 times that), and the quorum device's. */
 #define MEMBERSHIP_MAX_MS (COROSYNC_CONF_TOKEN_MAX_MS * 22 / 10 + COROSYNC_CONF_DEVICE_SYNC_TIMEOUT_MS)
 #define LOG_SYNC_RESERVE_MS 5000
-_Static_assert(MEMBERSHIP_MAX_MS + LOG_SYNC_RESERVE_MS < DEADLINE_KILL_MS,
-	       "the survivors of a host failure must have a quorum again before they fence themselves");
+static_assert(MEMBERSHIP_MAX_MS + LOG_SYNC_RESERVE_MS < DEADLINE_KILL_MS,
+	      "the survivors of a host failure must have a quorum again before they fence themselves");
 
 static bool is_valid_corosync_conf_value(const char *text)
 {

@@ -6,7 +6,6 @@
  * corosync be quorate with one of them; a quorum device replaces it, and the two exclude each other (votequorum(5)). */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

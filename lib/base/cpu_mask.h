@@ -2,7 +2,6 @@
  * items are separated by commas and applied from left to right: [^][node:|nodes:](all|N[-M]). */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
  * fast hash is enough. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

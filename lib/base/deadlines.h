@@ -40,6 +40,6 @@
 /* A new leader gives workers this long to find a member of its quorum. */
 #define DEADLINE_WORKER_FINDS_MS 15000
 
-_Static_assert(DEADLINE_LEASE_MS <= DEADLINE_WORKER_LOST_MS, "a worker's lease must have ended when it is lost");
-_Static_assert(3 * DEADLINE_AGENT_PROBE_MS < DEADLINE_WORKER_LOST_MS, "one failed probe must not lose a worker");
-_Static_assert(3 * DEADLINE_GOSSIP_MS < DEADLINE_HEARD_MS, "one lost gossip message must not look like a lost member");
+static_assert(DEADLINE_LEASE_MS <= DEADLINE_WORKER_LOST_MS, "a worker's lease must have ended when it is lost");
+static_assert(3 * DEADLINE_AGENT_PROBE_MS < DEADLINE_WORKER_LOST_MS, "one failed probe must not lose a worker");
+static_assert(3 * DEADLINE_GOSSIP_MS < DEADLINE_HEARD_MS, "one lost gossip message must not look like a lost member");

@@ -7,8 +7,6 @@
  * A build with -Dtests=false, such as that of the packages, contains none of this. */
 #pragma once
 
-#include <stdbool.h>
-
 #ifdef GANTRY_NO_FAULT_POINTS
 static inline bool fault_injection_init(void)
 {

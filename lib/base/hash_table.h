@@ -9,7 +9,6 @@
  * It has no secret seed, so chosen keys can make it as slow as a list. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

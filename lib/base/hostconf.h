@@ -2,7 +2,6 @@
  * with the file's line. Owner: caller; hostconf_free(). */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/err.h"

@@ -1,8 +1,6 @@
 /* IP addresses and networks: "10.1.0.0/16", "10.1.2.3", "fd00::/8". */
 #pragma once
 
-#include <stdbool.h>
-
 #define IP_SITE_CHARS 64
 
 /* Parses an IP address with or without a prefix length. */

@@ -1,7 +1,6 @@
 #include "lib/base/log.h"
 
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -2,8 +2,6 @@
  * selected bug. In shipped programs it is the constant false, so nothing of it is compiled (see check_sim.py). */
 #pragma once
 
-#include <stdbool.h>
-
 /* name, description of the bug */
 #define MUTANT_LIST(X)                                                                                                 \
 	X(ack_before_fsync, "an entry is acknowledged before it is durable")                                           \

@@ -5,7 +5,6 @@
  * program that uses the port. Needs CAP_NET_RAW. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

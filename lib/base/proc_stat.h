@@ -1,7 +1,6 @@
 /* Reads the state of a process or thread from its stat file, proc(5). Called often, so it does not use stdio. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

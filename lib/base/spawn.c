@@ -26,7 +26,7 @@ struct report {
 
 /* ---- the child: only system calls, because another thread may have held a lock during the fork ---- */
 
-static void __attribute__((noreturn)) child_fail(int report_fd, const char *step)
+[[noreturn]] static void child_fail(int report_fd, const char *step)
 {
 	const struct report report = {.error = errno ?: EIO, .step = step};
 
@@ -91,7 +91,7 @@ static void child_wait_at_gate(int report_fd)
 }
 
 /* Behind the gate the parent reads no reports. */
-static void __attribute__((noreturn)) child_print_exec_error(const char *program)
+[[noreturn]] static void child_print_exec_error(const char *program)
 {
 	const char *texts[] = {"cannot run ", program, ": ", strerrordesc_np(errno) ?: "unknown error",
 			       errno == ENOENT ? ": is its package installed?\n" : "\n"};
@@ -103,7 +103,7 @@ static void __attribute__((noreturn)) child_print_exec_error(const char *program
 	_exit(EXIT_NOT_EXECUTED);
 }
 
-static void __attribute__((noreturn)) child_run(const struct spawn_options *o, int report_fd)
+[[noreturn]] static void child_run(const struct spawn_options *o, int report_fd)
 {
 	const pid_t grandchild = o->daemon ? _Fork() : 0;
 	const struct report ready = {.pid = getpid()};

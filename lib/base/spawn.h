@@ -2,7 +2,6 @@
  * library. lib/base/subprocess.h adds a deadline and captured output on a libuv loop. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

@@ -3,7 +3,6 @@
  * (hypervisor/qemu/qemu_process.h). */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>

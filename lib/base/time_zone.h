@@ -1,7 +1,6 @@
 /* The time zone of this process, from the host's copy of the IANA database. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A time zone for pure code: returns the seconds by which local time is ahead of UTC at a time (seconds since 1970).

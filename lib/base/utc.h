@@ -1,7 +1,6 @@
 /* Points in time as users read them. Pure: the model puts them into the messages of conditions. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"

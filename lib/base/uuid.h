@@ -1,7 +1,6 @@
 /* The UUID format that the cluster uses: 36 characters, lower case. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>

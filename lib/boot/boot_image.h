@@ -1,7 +1,6 @@
 /* The binary formats between a disk and a running kernel. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

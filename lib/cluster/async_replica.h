@@ -1,7 +1,6 @@
 /* What is true of the asynchronous replica of a domain, whichever program asks. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

@@ -2,7 +2,6 @@
  * still exist, as in a drill. So it inherits the original's backups for reading, and owns only its own. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "proto/backup.pb-c.h"

@@ -1,7 +1,6 @@
 /* Plans of backups: which domains, when, and what is kept. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
  * Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define CEPH_SCHEME "rbd:"

@@ -2,8 +2,6 @@
  * always exists, and is the host's `address`. All members have the same links; a worker may lack some. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/err.h"
 #include "lib/base/limits.h"

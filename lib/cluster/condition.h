@@ -2,8 +2,6 @@
  * (model__condition_set()); findings, notifications and metrics are derived from them. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "proto/model.pb-c.h"
 
 #define CONDITION(x) GANTRY__CONDITION_TYPE__CONDITION_TYPE_##x

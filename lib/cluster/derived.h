@@ -1,7 +1,6 @@
 /* Values that are derived from the cluster's state, in the same way by clusterd and clusterctl. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <string.h>
 

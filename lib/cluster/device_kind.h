@@ -6,7 +6,6 @@
  * "0000:03:00.*"; "hostbus=1,hostaddr=4", "046d:c52b". */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/err.h"

@@ -6,7 +6,6 @@
  * it. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "proto/model.pb-c.h"

@@ -2,7 +2,6 @@
  * hosts enforce the same with network/firewall/. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
  * pool of the domain's first volume, else on its host. One rule for the cluster's model and the agents. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "lib/base/buf.h"

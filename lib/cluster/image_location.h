@@ -3,7 +3,6 @@
 #pragma once
 
 #include <ctype.h>
-#include <stdbool.h>
 #include <string.h>
 
 /* The names that qemu-img uses. */

@@ -1,7 +1,6 @@
 /* The address of a disk of a SAN, as users write it and the model stores it: iscsi://PORTAL[,PORTAL]/IQN/LUN. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/err.h"

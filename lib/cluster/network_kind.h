@@ -2,7 +2,6 @@
  * hosts. The directory network/ sets them up. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/err.h"

@@ -1,8 +1,6 @@
 /* The specification for a domain's next start: the current one with the pending changes. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "proto/model.pb-c.h"
 
 /* Returns a field of DomainSpec by its name, or NULL. */

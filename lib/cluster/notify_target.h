@@ -1,8 +1,6 @@
 /* Targets of notifications (NotifyTarget in proto/notify.proto): mailboxes and webhooks. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/err.h"
 #include "proto/model.pb-c.h"
 

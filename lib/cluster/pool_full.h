@@ -1,8 +1,6 @@
 /* When a pool counts as nearly full. The cluster warns then, before guests are paused for lack of space. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "proto/agent.pb-c.h"
 
 /* was: it counted as nearly full so far. It then needs a little more free space to be normal again, so that the

@@ -3,8 +3,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/err.h"
 #include "proto/model.pb-c.h"
 

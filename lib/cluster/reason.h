@@ -3,8 +3,6 @@
  * docs/internals/reasons.md */
 #pragma once
 
-#include <stdbool.h>
-
 #include "proto/model.pb-c.h"
 
 /* Appends a code and copies of its arguments, which end with NULL. */

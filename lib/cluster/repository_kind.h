@@ -1,8 +1,6 @@
 /* The kinds of backup repositories, and the rules for all that users write about one. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/err.h"
 #include "proto/model.pb-c.h"
 

@@ -3,7 +3,6 @@
  * how to add a setting. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/err.h"

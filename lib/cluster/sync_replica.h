@@ -7,7 +7,6 @@
  * first volume this is, the others have those of its snapshots. The superblock identifies the image. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/model.pb-c.h"

@@ -2,7 +2,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdbool.h>
+#include <stdckdint.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
@@ -68,8 +68,7 @@ int units_parse_seconds(const char *what, const char *text, uint64_t min, uint64
 
 	while (ok && i < ARRAY_SIZE(units) && units[i].letter != *p)
 		i++;
-	ok = ok && i < ARRAY_SIZE(units) && (*p == '\0' || p[1] == '\0') &&
-	     !__builtin_mul_overflow(value, units[i].seconds, &value);
+	ok = ok && i < ARRAY_SIZE(units) && (*p == '\0' || p[1] == '\0') && !ckd_mul(&value, value, units[i].seconds);
 	if (!ok || value < min || value > max) {
 		_cleanup_free_ char *least = units_format_ms(min * 1000), *most = units_format_ms(max * 1000);
 		_cleanup_free_ char *want = str_printf("a time such as 90s, 30m or 2h, from %s to %s", least, most);

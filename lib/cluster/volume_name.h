@@ -2,7 +2,6 @@
 #pragma once
 
 #include <ctype.h>
-#include <stdbool.h>
 #include <string.h>
 
 #include "lib/base/limits.h"

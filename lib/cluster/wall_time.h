@@ -1,7 +1,6 @@
 /* Times that were read from a wall clock, which may have been wrong. All are milliseconds since 1970. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define WALL_TIME_SKEW_MS 600000 /* up to this, a time in the future is taken for the difference between two hosts */

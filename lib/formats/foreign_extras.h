@@ -1,7 +1,6 @@
 /* What the description of another platform's machine says beyond a DomainSpec. It owns no memory. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/limits.h"

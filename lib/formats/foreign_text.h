@@ -1,7 +1,6 @@
 /* Converts texts in the files of other platforms. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdarg.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -88,7 +89,7 @@ static int parse_libvirt_memory(struct foreign_reader *r, const xmlNode *node, u
 	for (size_t i = 0; i < ARRAY_SIZE(units); i++) {
 		if (strcmp(units[i].unit, unit) != 0)
 			continue;
-		if (!xmlfile__parse_number(text, &value) || __builtin_mul_overflow(value, units[i].bytes, &bytes) ||
+		if (!xmlfile__parse_number(text, &value) || ckd_mul(&bytes, value, units[i].bytes) ||
 		    bytes > LIMIT_DOMAIN_MEMORY_BYTES)
 			return xmlfile__fail(r, node, "<%s>: '%.40s' is not a memory size", node->name, text);
 		*ret = (bytes + MIB - 1) / MIB * MIB;

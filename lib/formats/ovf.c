@@ -2,6 +2,7 @@
 #include "lib/formats/ovf.h"
 
 #include <errno.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -114,8 +115,7 @@ static int parse_ovf_memory(struct ovf *o, const xmlNode *item)
 	uint64_t value, bytes;
 
 	if (!ovf_child_as_number(item, "VirtualQuantity", &value) ||
-	    __builtin_mul_overflow(value, parse_ovf_allocation_unit(unit), &bytes) || bytes == 0 ||
-	    bytes > LIMIT_DOMAIN_MEMORY_BYTES)
+	    ckd_mul(&bytes, value, parse_ovf_allocation_unit(unit)) || bytes == 0 || bytes > LIMIT_DOMAIN_MEMORY_BYTES)
 		return xmlfile__fail(&o->r, item, "<Item>: invalid memory size (unit '%.40s')", unit);
 	o->r.spec->memory_bytes = (bytes + MIB - 1) / MIB * MIB;
 	return 0;
@@ -150,8 +150,7 @@ static uint64_t parse_ovf_capacity(const struct ovf *o, const xmlNode *disk)
 		}
 	}
 	if (!xmlfile__parse_number(text, &value) ||
-	    __builtin_mul_overflow(value, *unit ? parse_ovf_allocation_unit(unit) : 1, &bytes) ||
-	    bytes > LIMIT_ESXI_DISK_BYTES)
+	    ckd_mul(&bytes, value, *unit ? parse_ovf_allocation_unit(unit) : 1) || bytes > LIMIT_ESXI_DISK_BYTES)
 		return 0;
 	return (bytes + SECTOR_BYTES - 1) / SECTOR_BYTES * SECTOR_BYTES;
 }

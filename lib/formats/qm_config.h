@@ -1,7 +1,6 @@
 /* The configuration of a machine of Proxmox VE (/etc/pve/qemu-server/100.conf; qm.conf(5)) -> DomainSpec. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/err.h"

@@ -1,7 +1,6 @@
 /* The .vmx file of a machine of ESXi, VMware Workstation or Fusion -> DomainSpec. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/err.h"

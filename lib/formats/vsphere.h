@@ -2,7 +2,6 @@
  * such an answer. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

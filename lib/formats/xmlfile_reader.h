@@ -2,7 +2,6 @@
  * do so only if the test succeeds. Nodes that are passed in may be NULL, except to xmlfile__is_element(). */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <libxml/tree.h>
 

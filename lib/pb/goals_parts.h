@@ -1,8 +1,6 @@
 /* Splits an agent's goals, which may be larger than a frame. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/err.h"
 #include "proto/agent.pb-c.h"

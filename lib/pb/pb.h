@@ -2,7 +2,6 @@
  * __free_unpacked(msg, NULL). */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <protobuf-c/protobuf-c.h>
 

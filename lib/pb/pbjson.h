@@ -3,7 +3,6 @@
  * secret=true are never printed. Pure except for jansson. */
 #pragma once
 
-#include <stdbool.h>
 #include <jansson.h>
 #include <protobuf-c/protobuf-c.h>
 

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <protobuf-c/protobuf-c.h>
-#include <stdbool.h>
 
 /* Generated from the marks by field_marks.py; ends with an entry without a message. FenceParam.value is secret only
  * if its `secret` is set, User.password_hash unless it is CREDENTIAL_BY_PAM. */

@@ -2,7 +2,6 @@
  * functions that connect to a host or listen for it take such a list (docs/internals/connections.md). Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Returns `first` and then `more`, without empty addresses and repetitions. Owner: caller. */

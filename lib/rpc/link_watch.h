@@ -4,7 +4,6 @@
  * twice while the connection is still stalled. That takes about 0.7 s, and up to 1.3 s if nothing is being sent. */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 struct link_watch;

@@ -2,8 +2,6 @@
  * thread. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/err.h"
 
 /* Returns -EINVAL with a status if the password is too short or too long to become a user's. */

@@ -5,7 +5,6 @@
  * first, and ca.key their keys. The signer is the first of these CAs whose key is there. */
 #pragma once
 
-#include <stdbool.h>
 #include <openssl/x509.h>
 
 #include "lib/base/buf.h"

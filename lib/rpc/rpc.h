@@ -10,7 +10,6 @@
  * before it returns. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <uv.h>
 #include <protobuf-c/protobuf-c.h>

@@ -3,7 +3,6 @@
  * start, which the owner empties. Errors name the peer by `label`. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/buf.h"

@@ -1,7 +1,6 @@
 /* Socket addresses of either IP family. */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 /* Returns false unless the text is an IPv4 or IPv6 address. The latter may have a zone: "fe80::1%eth0". */

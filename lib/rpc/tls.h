@@ -2,7 +2,6 @@
  * other's certificate. */
 #pragma once
 
-#include <stdbool.h>
 #include <openssl/ssl.h>
 
 #include "lib/base/buf.h"

@@ -2,8 +2,6 @@
  * and there are no extensions. It works between buffers, without I/O. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/rpc/frame.h"
 
 struct websocket {

@@ -15,7 +15,7 @@
 
 #define FLUSH_MS 200
 
-_Static_assert(LOG_FD_FIRST + LOG_WRITER_STREAMS * LOG_FDS <= SPAWN_FDS_MAX, "too many descriptors");
+static_assert(LOG_FD_FIRST + LOG_WRITER_STREAMS * LOG_FDS <= SPAWN_FDS_MAX, "too many descriptors");
 
 static int pass_log_file(struct spawn_options *options, const char *path, const char *ending, struct err *err)
 {

@@ -1,7 +1,6 @@
 /* Confines a process that reads what a guest or a tenant has written. See docs/internals/sandbox.md. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/err.h"

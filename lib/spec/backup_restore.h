@@ -1,7 +1,6 @@
 /* What a restore creates from a backup: the same for clusterctl, gantry-httpd and clusterd. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/err.h"

@@ -1,7 +1,6 @@
 /* The boot disk of an imported machine. Domains boot from the first disk by name, whatever bus it is on. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "proto/domain.pb-c.h"

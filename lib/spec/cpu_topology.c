@@ -1,7 +1,6 @@
 #include "lib/spec/cpu_topology.h"
 
 #include <errno.h>
-#include <stdbool.h>
 
 #include "lib/base/limits.h"
 #include "proto/model.pb-c.h"

@@ -1,8 +1,6 @@
 /* A disk as its guest sees it: its bus and controller, its serial number and its block sizes. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/err.h"
 #include "lib/spec/spec_text.h"
 #include "proto/domain.pb-c.h"

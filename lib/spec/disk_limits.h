@@ -2,8 +2,6 @@
  * the fields, with '-' for '_'. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/err.h"
 #include "proto/domain.pb-c.h"
 

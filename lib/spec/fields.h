@@ -3,7 +3,6 @@
  * How to add a field: docs/internals/new-domain-field.md. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

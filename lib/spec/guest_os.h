@@ -3,8 +3,6 @@
  * field itself (cpu_topology.h). Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/spec/fields.h"
 
 /* The CD-ROM drive for the ISO image with the virtio drivers. Windows can read it without them. */

@@ -2,8 +2,6 @@
  * that use their input unquoted. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #define HOTPLUG_SCRIPTS "/etc/xen/scripts"
 
 /* Returns whether the text names a file directly in HOTPLUG_SCRIPTS, with or without that directory, or is empty. */

@@ -4,8 +4,6 @@
  * migration between any two hosts that have them. Other words in a set are ignored, so a set needs no check. */
 #pragma once
 
-#include <stdbool.h>
-
 /* Returns the enlightenments for which has(data, name) is true, as far as it is also true for those that they depend
  * on. Owner: caller. */
 char *hyperv_select(bool (*has)(const void *data, const char *name), const void *data);

@@ -1,7 +1,6 @@
 #include "lib/spec/shares.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <string.h>
 
 #include "lib/base/limits.h"

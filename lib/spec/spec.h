@@ -1,7 +1,6 @@
 /* Completes and checks a DomainSpec. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/err.h"

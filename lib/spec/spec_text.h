@@ -1,8 +1,6 @@
 /* The forms that texts in a domain's specification may have, for the rows of fields.c. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 struct text_form {
 	bool (*is)(const char *text); /* "" is valid in each form: the field is not set */
 	const char *description;      /* continues "'x' is not ..." */

@@ -2,7 +2,6 @@
  * Pure. The domain's own part is not among them (lib/cluster/domain_data.h), only its empty directories. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
  * reader. Pure. Limits: LIMIT_XLCFG_BYTES, LIMIT_XLCFG_SETTINGS, LIMIT_XLCFG_ITEMS, LIMIT_XLCFG_DEPTH. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/spec/xlcfg_lex.h"

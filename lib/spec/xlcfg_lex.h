@@ -2,7 +2,6 @@
  * reader. Pure. The caller owns a lexeme's text; a position borrows the source's name. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

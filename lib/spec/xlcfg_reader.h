@@ -3,7 +3,6 @@
  * missing, with the text in r->err. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/domain.pb-c.h"

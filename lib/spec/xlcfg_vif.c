@@ -2,7 +2,7 @@
 
 #include <errno.h>
 #include <stdarg.h>
-#include <stdbool.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -58,7 +58,7 @@ static bool parse_vif_rate_interval_us(const char *p, uint64_t *ret)
 	if (*p == 'm' || *p == 'u')
 		factor = *p++ == 'm' ? 1000 : 1;
 	p += *p == 's';
-	return *p == '\0' && !__builtin_mul_overflow(value, factor, ret) && *ret > 0 && *ret <= UINT32_MAX;
+	return *p == '\0' && !ckd_mul(ret, value, factor) && *ret > 0 && *ret <= UINT32_MAX;
 }
 
 int xlcfg_parse_nic_rate_limit(const char *text, uint64_t *ret_bytes_per_interval, uint32_t *ret_interval_us,
@@ -73,7 +73,7 @@ int xlcfg_parse_nic_rate_limit(const char *text, uint64_t *ret_bytes_per_interva
 		factor = *p == 'G' ? 1000000000 : *p == 'M' ? 1000000 : 1000, p++;
 	if ((*p != 'b' && *p != 'B') || strncmp(p + 1, "/s", 2) != 0 || (p[3] != '\0' && p[3] != '@'))
 		return fail_vif_parse(err, "rate '%.60s' must have the form 10Mb/s or 250KB/s@20ms", text);
-	if (__builtin_mul_overflow(rate, factor, &rate))
+	if (ckd_mul(&rate, rate, factor))
 		return fail_vif_parse(err, "rate '%.60s' is too large", text);
 	if (*p == 'b')
 		rate /= 8;

@@ -1,6 +1,5 @@
 /* DomainSpec -> xl.cfg, in the order of the table of fields. */
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

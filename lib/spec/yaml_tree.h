@@ -1,7 +1,6 @@
 /* A YAML file as a tree of nodes with their lines and columns, for good error messages. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <yaml.h>
 

@@ -1,6 +1,5 @@
 #include "lib/view/domain_summary.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "lib/cluster/objective.h"

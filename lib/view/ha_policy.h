@@ -1,8 +1,6 @@
 /* Reads and prints the HA policies of domains. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/err.h"
 #include "proto/model.pb-c.h"
 

@@ -1,7 +1,6 @@
 /* Sums over the domains of each host, in one pass over the domains. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

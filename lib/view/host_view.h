@@ -1,8 +1,6 @@
 /* The state of hosts as shown to users: the model's state, and what is known beyond it. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "proto/ctl.pb-c.h"
 
 /* Returns whether the host is in the group of the host that answers. Workers never are. */

@@ -1,8 +1,6 @@
 /* URLs of images. Their user and their query may be credentials. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/err.h"
 #include "proto/import.pb-c.h"
 

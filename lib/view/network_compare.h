@@ -1,8 +1,6 @@
 /* Finds problems of a network by comparing the hosts' reports about it (`net check`). Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/view/cluster_verify.h"
 #include "proto/agent.pb-c.h"
 

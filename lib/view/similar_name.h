@@ -1,8 +1,6 @@
 /* Suggests what the user may have meant by an unknown name. `names` has one name a line. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 
 bool similar_name_is_listed(const char *name, struct buf *names);

@@ -1,7 +1,6 @@
 #include "lib/view/yaml_emit.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <string.h>
 #include <yaml.h>
 

@@ -1,7 +1,6 @@
 /* Names of chunks, and sets of them. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
  * store's errors (repo_store.h). */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -75,7 +75,7 @@
 	USE(rbd_watchers_list)                                                                                         \
 	USE(rbd_watchers_list_cleanup)
 
-#define CEPH_MEMBER(name) __typeof__(name) *name;
+#define CEPH_MEMBER(name) typeof(name) *name;
 struct ceph_lib {
 	CEPH_FUNCTIONS(CEPH_MEMBER)
 };

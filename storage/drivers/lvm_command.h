@@ -1,7 +1,6 @@
 /* Runs the commands of LVM2. All functions block: call them in the thread pool. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

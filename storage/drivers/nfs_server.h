@@ -5,7 +5,6 @@
 #pragma once
 
 #include <nfsc/libnfs.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/err.h"

@@ -2,8 +2,6 @@
  * the target are left alone. All functions block: call them in the thread pool. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/cluster/iscsi_lun.h"
 #include "lib/base/err.h"
 #include "proto/agent.pb-c.h"

@@ -4,8 +4,6 @@
  * Errors of all functions: -EEXIST, or the errno of open(2), write(2), fsync(2), link(2) or rename(2). */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/err.h"
 #include "proto/storage.pb-c.h"
 

@@ -17,7 +17,6 @@
  * write is durable then, as nobody could repeat it after a loss of power there. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -30,7 +30,7 @@
 #define STREAM_BYTES (ROUNDS * (MEMORY_BYTES / PAGE) * (PAGE + HEAD))
 #define PER_GIB(x) ((x) / ((double)STREAM_BYTES / (1 << 30)))
 
-static const uint8_t secret[CIPHER_SECRET_BYTES] = "thirty-two bytes of the exporter";
+[[gnu::nonstring]] static const uint8_t secret[CIPHER_SECRET_BYTES] = "thirty-two bytes of the exporter";
 
 static void die(const char *what)
 {

@@ -3,7 +3,6 @@
  * line of figures. It bears no faults: whatever goes wrong ends it. */
 #include <arpa/inet.h>
 #include <getopt.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -5,7 +5,6 @@
  * The domains never stop, are spread over HOSTS, and have all devices busy: from a tenth to ten times an ordinary
  * server's load. Each step is written host by host. The last minutes are added as new measurements. */
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>

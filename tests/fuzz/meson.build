@@ -1,6 +1,6 @@
 # One line a target: fuzz_NAME.c has LLVMFuzzerTestOneInput(), corpus/NAME/ has at least one sample.
 # gcc builds it against fuzz_driver.c, which changes the samples for a bounded time: tools/test fuzz.
-# libFuzzer, with coverage: CC=clang meson setup build-fuzz -Db_sanitize=address,undefined -Db_lundef=false
+# libFuzzer, with coverage: CC=clang-22 meson setup build-fuzz -Db_sanitize=address,undefined -Db_lundef=false
 #   -Dc_args=-fsanitize=fuzzer-no-link; ninja -C build-fuzz tests/fuzz/libfuzzer_NAME; run it with a directory of
 # samples.
 fuzz_targets = {

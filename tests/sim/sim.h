@@ -27,7 +27,6 @@
  *   sim_check.c    the checkers: docs/internals/simulation.md says what each one proves */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,7 +1,7 @@
 /* Memory for the simulator, which is one thread that takes and gives back hundreds of millions of small blocks: a list
  * of free ones for each size, no headers, nothing ever joined. Large blocks are the C library's, which finds its
  * malloc() and free() replaced by these. With a sanitizer its own are used: it wants to see each block. */
-#include <stdbool.h>
+#include <stdckdint.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -106,7 +106,7 @@ void *calloc(size_t n, size_t size)
 	size_t bytes;
 	void *p;
 
-	if (__builtin_mul_overflow(n, size, &bytes) || bytes > SMALL_MAX)
+	if (ckd_mul(&bytes, n, size) || bytes > SMALL_MAX)
 		return __libc_calloc(n, size);
 	p = alloc_block(bytes);
 	return p ? memset(p, 0, bytes) : NULL;

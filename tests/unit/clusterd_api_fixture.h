@@ -189,7 +189,7 @@ static void on_guard(uv_timer_t *timer)
 		uv_run(&w.loop, UV_RUN_NOWAIT);                                                                        \
 	} while (0)
 
-__attribute__((unused)) static void open_unix(struct client *c)
+[[maybe_unused]] static void open_unix(struct client *c)
 {
 	struct err err = {0};
 
@@ -200,7 +200,7 @@ __attribute__((unused)) static void open_unix(struct client *c)
 	assert_true(c->open);
 }
 
-__attribute__((unused)) static void open_tls(struct client *c, struct tls_context *tls)
+[[maybe_unused]] static void open_tls(struct client *c, struct tls_context *tls)
 {
 	struct err err = {0};
 
@@ -251,7 +251,7 @@ static Gantry__CtlMessage *next_reply(struct client *c)
 			fail_msg("%d: %s", a_->error->status, a_->error->text);                                        \
 	} while (0)
 
-__attribute__((unused)) static void propose(struct client *c, uint64_t id, Gantry__Command *command)
+[[maybe_unused]] static void propose(struct client *c, uint64_t id, Gantry__Command *command)
 {
 	Gantry__CtlPropose p = GANTRY__CTL_PROPOSE__INIT;
 
@@ -259,7 +259,7 @@ __attribute__((unused)) static void propose(struct client *c, uint64_t id, Gantr
 	REQUEST(c, id, PROPOSE, propose, &p);
 }
 
-__attribute__((unused)) static Gantry__CommandResult *result_of(struct client *c)
+[[maybe_unused]] static Gantry__CommandResult *result_of(struct client *c)
 {
 	Gantry__CtlMessage *a = next_reply(c);
 
@@ -269,7 +269,7 @@ __attribute__((unused)) static Gantry__CommandResult *result_of(struct client *c
 	return a->result->result;
 }
 
-__attribute__((unused)) static void note(struct client *c, uint64_t id, const char *text)
+[[maybe_unused]] static void note(struct client *c, uint64_t id, const char *text)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdEventRecord n = GANTRY__CMD_EVENT_RECORD__INIT;
@@ -341,7 +341,7 @@ static void make_cluster(void)
 
 #define SECRET "anna's secret"
 
-__attribute__((unused)) static void add_user(const char *name, const char *hash)
+[[maybe_unused]] static void add_user(const char *name, const char *hash)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdUserSet user = GANTRY__CMD_USER_SET__INIT;
@@ -355,7 +355,7 @@ __attribute__((unused)) static void add_user(const char *name, const char *hash)
 }
 
 /* anna, with a password, a token and this role. */
-__attribute__((unused)) static void add_anna(const char *role)
+[[maybe_unused]] static void add_anna(const char *role)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdGrantSet grant_set = GANTRY__CMD_GRANT_SET__INIT;
@@ -381,7 +381,7 @@ __attribute__((unused)) static void add_anna(const char *role)
 	command_now(&command);
 }
 
-__attribute__((unused)) static void request_as(struct client *c, const char *credential, Gantry__CtlMessage *m)
+[[maybe_unused]] static void request_as(struct client *c, const char *credential, Gantry__CtlMessage *m)
 {
 	m->credential = (char *)credential;
 	send_to_api(c, 1, m);

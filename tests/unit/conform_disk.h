@@ -3,7 +3,6 @@
  * conform_disk_sim.c). */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "clusterd/core/log/clog.h"

@@ -4,8 +4,6 @@
  * device in some mood. */
 #pragma once
 
-#include <stdbool.h>
-
 #define CONFORM_TARGET "host2"
 #define CONFORM_NOBODY "host9" /* has no device */
 

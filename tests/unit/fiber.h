@@ -1,7 +1,6 @@
 /* Fibers: blocking code whose steps a test interleaves. One file: included by the test only. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <ucontext.h>

@@ -40,8 +40,7 @@ static char *absolute_xenstore_path(const struct scan *s, const char *key)
 	return str_printf("/local/domain/%u%s%s", s->domid, *key ? "/" : "", key);
 }
 
-static void send_xenstore_scan_request(struct scan *s, __typeof__(xs_client_read) *request, const char *key,
-				       xs_reply_cb cb)
+static void send_xenstore_scan_request(struct scan *s, typeof(xs_client_read) *request, const char *key, xs_reply_cb cb)
 {
 	_cleanup_free_ char *path = absolute_xenstore_path(s, key);
 

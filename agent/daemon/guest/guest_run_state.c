@@ -86,7 +86,7 @@ void guest_run_state_apply(struct domain *d, const struct run_state *state)
 		break;
 	case RUN_RULE_BUSY:
 		cancel_orphaned_switchover(d, state);
-		/* fall through */
+		[[fallthrough]];
 	case RUN_RULE_FOREIGN:
 		s->reason = str_printf("QEMU is in the run state '%s', from which the agent does not resume it",
 				       state->name);
@@ -98,7 +98,7 @@ void guest_run_state_apply(struct domain *d, const struct run_state *state)
 	case RUN_RULE_WATCHDOG:
 		if (guest_exit_ignores_watchdog(d))
 			s->last.rule = RUN_RULE_PAUSED;
-		/* fall through */
+		[[fallthrough]];
 	case RUN_RULE_SHUTDOWN:
 	case RUN_RULE_PANICKED:
 		if (d->life.actual == ACTUAL_PAUSED)

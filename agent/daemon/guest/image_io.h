@@ -8,7 +8,6 @@
  * image_io_stream_out_save_file. deleting: image_io_remove_save_file. */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 #include "lib/base/err.h"

@@ -38,7 +38,7 @@ struct probe_token {
 	uint8_t run[RUN_BYTES];
 	uint32_t node_id, is_long;
 };
-_Static_assert(sizeof(struct probe_token) == L2_PROBE_TOKEN_BYTES, "a mark has its place in a frame");
+static_assert(sizeof(struct probe_token) == L2_PROBE_TOKEN_BYTES, "a mark has its place in a frame");
 
 static void on_network_check_closed(uv_handle_t *handle)
 {

@@ -1,7 +1,6 @@
 /* Selects events. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,8 +1,6 @@
 /* Describes saved images. Owner of the results: caller. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "proto/ctl.pb-c.h"
 
 /* Returns the progress of a save or restore: "saving, 96.0 MiB at 310 MiB/s, 0.3 s"; NULL if it is not known yet, or

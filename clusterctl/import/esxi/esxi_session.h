@@ -5,7 +5,6 @@
  * pause() does. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"

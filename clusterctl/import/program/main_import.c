@@ -30,7 +30,7 @@
 #define TIDY_UP_S 10
 
 /* Not exit(): two threads get here, and a sandbox lacks what the handlers of libraries look for. */
-static _Noreturn void end_importer(int rc, const struct err *err)
+[[noreturn]] static void end_importer(int rc, const struct err *err)
 {
 	if (rc < 0)
 		write_all(STDOUT_FILENO, err->text, strlen(err->text));

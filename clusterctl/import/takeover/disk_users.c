@@ -8,7 +8,9 @@
 
 #define ATTEMPTS 3 /* a second apart: udev opens a device for a moment, and a domain's backends end after it */
 
-extern const char disk_users_script[];
+static const char disk_users_script[] = {
+#embed "clusterctl/import/takeover/disk_users_script.sh" suffix(, 0)
+};
 
 static void note_configured_path(struct source *s, const struct machine *m, const char *path)
 {

@@ -3,7 +3,6 @@
  * contains everything it needs. Every command has the epoch and a reason. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "clusterd/core/manager/planner.h"

@@ -1,8 +1,6 @@
 /* The words of notifications. Pure. Owner of each notice: caller. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "clusterd/core/model/model.h"
 
 /* Returns whether the event is worth a notification. States are not: `cluster verify` finds those. */

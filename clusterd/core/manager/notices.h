@@ -4,7 +4,6 @@
  * the same things, at worst later. Times are of a monotonic clock, in ms, and not 0. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "clusterd/core/model/model.h"

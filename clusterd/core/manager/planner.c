@@ -391,11 +391,11 @@ bool planner_breaks_failover_reserve(struct planner *p, const Gantry__Domain *d,
 
 /* ---- The snapshot for the planner: hosts with their modes, and the resources allocated to each domain. */
 
-_Static_assert(LIMIT_HOSTS <= SCHED_HOSTS_MAX, "the planner can have all hosts");
-_Static_assert(HA_RESERVE_HOSTS_MAX <= SCHED_RESERVE_MAX, "and every reserve");
-_Static_assert((int)GANTRY__HUGE_PAGES__HUGE_PAGES_2M == SCHED_PAGES_2M &&
-		       (int)GANTRY__HUGE_PAGES__HUGE_PAGES_1G == SCHED_PAGES_1G,
-	       "kinds of pages have the same numbers");
+static_assert(LIMIT_HOSTS <= SCHED_HOSTS_MAX, "the planner can have all hosts");
+static_assert(HA_RESERVE_HOSTS_MAX <= SCHED_RESERVE_MAX, "and every reserve");
+static_assert((int)GANTRY__HUGE_PAGES__HUGE_PAGES_2M == SCHED_PAGES_2M &&
+		      (int)GANTRY__HUGE_PAGES__HUGE_PAGES_1G == SCHED_PAGES_1G,
+	      "kinds of pages have the same numbers");
 
 /* Returns the hosts from which a drain is moving domains. */
 static struct sched_hosts drain_migration_source_hosts(const struct model *m)

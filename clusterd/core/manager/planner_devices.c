@@ -3,7 +3,7 @@
 #include "clusterd/core/model/domains/device_choice.h"
 #include "lib/base/buf.h"
 
-_Static_assert(DEVICES_KINDS <= SCHED_DEVICE_KINDS, "the planner can count all kinds");
+static_assert(DEVICES_KINDS <= SCHED_DEVICE_KINDS, "the planner can count all kinds");
 
 /* A host has its free devices, and those of its domains. So a device with two names, or one that a domain has by its
  * address, is not counted as free. */

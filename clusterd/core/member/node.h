@@ -15,7 +15,6 @@
  * still answers queries. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "clusterd/core/log/clog.h"

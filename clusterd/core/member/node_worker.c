@@ -21,8 +21,8 @@
 /* To connect, with handshake and greeting. Starting anew sooner would only add to the load of a slow member. The
  * transport reports much earlier if the member's host is unreachable. */
 #define CONNECT_TIMEOUT_MS LIMIT_RPC_HANDSHAKE_MS
-_Static_assert(CONNECTION_USELESS_MS + CONNECT_TIMEOUT_MS < DEADLINE_WORKER_FINDS_MS,
-	       "a worker needs time for a second attempt");
+static_assert(CONNECTION_USELESS_MS + CONNECT_TIMEOUT_MS < DEADLINE_WORKER_FINDS_MS,
+	      "a worker needs time for a second attempt");
 
 /* ---- the lease -------------------------------------------------------------------------- */
 

@@ -3,7 +3,6 @@
  * for clients and LIMIT_CLOG_PENDING in all. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"

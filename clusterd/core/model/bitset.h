@@ -1,7 +1,6 @@
 /* A set of positions in a list, one bit each. It grows as needed. {0} is the empty set. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,7 +3,6 @@
  * (command->time_ms). The state is the message ClusterModel; its packed form is the snapshot. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/cluster/feature_level.h"

@@ -38,8 +38,8 @@ static bool domain_affects_own_host(const struct model_apply *a, const Gantry__D
 	}                                                                                                              \
 	static unsigned field##_concerns(const struct model_apply *a)                                                  \
 	{                                                                                                              \
-		__attribute__((unused)) const __typeof__(*a->cmd->field) *c = a->cmd->field;                           \
-		__attribute__((unused)) const struct model *m = a->m;                                                  \
+		[[maybe_unused]] const typeof(*a->cmd->field) *c = a->cmd->field;                                      \
+		[[maybe_unused]] const struct model *m = a->m;                                                         \
 		return concerns_;                                                                                      \
 	}
 COMMANDS(FUNCTIONS)

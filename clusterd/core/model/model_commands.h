@@ -2,7 +2,6 @@
  * handler. A new command needs a body of Command in proto/command.proto, a row, a handler and a test. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/command.pb-c.h"

@@ -78,7 +78,7 @@ struct model_apply {
  * STATUS_EXISTS for a name in use, STATUS_CONSTRAINT if the state does not allow it, STATUS_RETRY if not yet,
  * STATUS_NEEDS_FORCE if only with --force, and STATUS_PERMISSION if the proposer may not. */
 #define HANDLER(BODY, field, ...)                                                                                      \
-	int model__##field(struct model_apply *a, const __typeof__(*((Gantry__Command *)0)->field) *c);
+	int model__##field(struct model_apply *a, const typeof(*((Gantry__Command *)0)->field) *c);
 COMMANDS(HANDLER)
 #undef HANDLER
 

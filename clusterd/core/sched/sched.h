@@ -16,7 +16,6 @@
  * plan, but no step makes them worse. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,7 +1,6 @@
 /* A set of hosts, by their positions in the planner's snapshot. {0} is the empty set. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

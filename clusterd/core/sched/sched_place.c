@@ -74,7 +74,7 @@ static const struct {
 };
 
 #define N_SCORERS (sizeof(scorers) / sizeof(scorers[0]))
-_Static_assert(N_SCORERS <= SCHED_PARTS_MAX, "a result has space for all parts");
+static_assert(N_SCORERS <= SCHED_PARTS_MAX, "a result has space for all parts");
 
 const char *sched_score_component_name(size_t part)
 {

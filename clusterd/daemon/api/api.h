@@ -4,7 +4,6 @@
  * LIMIT_RPC_CLIENTS; for each client, LIMIT_API_REQUESTS without an answer and LIMIT_API_WATCHES. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -1,8 +1,6 @@
 /* Reduces an answer to what /metrics shows, for users who may only read metrics. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "proto/ctl.pb-c.h"
 
 /* Removes everything that metrics_render_prometheus() does not show (lib/view/metrics_text.h). */

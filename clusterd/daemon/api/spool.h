@@ -5,7 +5,6 @@
  * LIMIT_SCRATCH_FREE_BYTES stay free. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -4,7 +4,6 @@
  * wall clock. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/err.h"

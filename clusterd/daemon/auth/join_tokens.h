@@ -4,7 +4,6 @@
  * LIMIT_JOIN_TOKENS, the oldest is deleted. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <string.h>
 
 /* Returns the member, or "" if it is not a text. Borrowed. object may be NULL. */

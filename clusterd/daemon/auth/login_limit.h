@@ -2,7 +2,6 @@
  * Limits: LIMIT_LOGIN_*. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -14,4 +14,4 @@
  *   for a login without a code  {"url", "state"}
  *   for a login with a code     {"subject", "name", "groups"}
  *   after an error              {"error", "status"} */
-void oidc_client_main(void) __attribute__((noreturn));
+[[noreturn]] void oidc_client_main(void);

@@ -2,7 +2,6 @@
  * directory server, or crash. So they run in a separate process, a clusterd that does nothing else, with a timeout. */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 #include "lib/base/err.h"

@@ -1,7 +1,6 @@
 /* Time-based one-time codes (RFC 6238) as all authenticator apps make them: SHA-1, 6 digits, steps of 30 s. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/err.h"

@@ -1,7 +1,6 @@
 /* The corosync.conf that the model calls for, and how a running corosync gets there (docs/internals/links.md). Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "clusterd/core/model/model.h"

@@ -23,7 +23,7 @@ struct rotated_key {
 	char holders[LIMIT_MEMBERS][CREDENTIAL_HEX];
 };
 #define HOLDERS_AT offsetof(struct rotated_key, holders)
-_Static_assert(sizeof(struct rotated_key) <= COROSYNC_KEY_MAX, "corosync reads the whole file");
+static_assert(sizeof(struct rotated_key) <= COROSYNC_KEY_MAX, "corosync reads the whole file");
 
 int corosync_key_generate(const Gantry__ClusterModel *s, uint64_t generation, struct corosync_key *ret, struct err *err)
 {

@@ -2,7 +2,6 @@
  * and for whom it was made, so that members can agree on it without a quorum (docs/internals/corosync-key.md). */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"

@@ -4,7 +4,6 @@
 
 #include <corosync/cfg.h>
 #include <corosync/cmap.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "clusterd/daemon/corosync/corosync_config.h"

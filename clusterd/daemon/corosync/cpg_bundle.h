@@ -3,7 +3,6 @@
  * for each message, its length (4 bytes, big endian) and its bytes. Pure: no I/O. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,7 +1,5 @@
 #include "clusterd/daemon/corosync/cpg_exits.h"
 
-#include <stdbool.h>
-
 #include "lib/cluster/host/node_ids.h"
 
 static void expire_clean_cpg_leaves(struct cpg_exits *e, uint64_t now_ms)

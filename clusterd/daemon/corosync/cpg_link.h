@@ -7,7 +7,6 @@
  * the log then synchronizes: a message must not get lost unnoticed. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

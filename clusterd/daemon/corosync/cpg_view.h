@@ -10,7 +10,6 @@
  * than LIMIT_CPG_HELD_BYTES wait, the view is delivered without the new ring. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

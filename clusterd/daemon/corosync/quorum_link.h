@@ -5,7 +5,6 @@
  * long. The connections stay open. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

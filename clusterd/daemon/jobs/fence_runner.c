@@ -89,9 +89,9 @@ static void on_deferred_fence_result(uv_timer_t *timer)
 
 void fence_runner_start(struct fence_runner *fr, const Gantry__Host *host, enum fence_run_kind kind)
 {
-	static const __typeof__(&fence_power_off_host) runs[] = {[FENCE_RUN_OFF] = fence_power_off_host,
-								 [FENCE_RUN_CHECK] = fence_verify_host_is_off,
-								 [FENCE_RUN_ON] = fence_power_on_host};
+	static const typeof(&fence_power_off_host) runs[] = {[FENCE_RUN_OFF] = fence_power_off_host,
+							     [FENCE_RUN_CHECK] = fence_verify_host_is_off,
+							     [FENCE_RUN_ON] = fence_power_on_host};
 	struct fence_target target;
 	struct run *run;
 

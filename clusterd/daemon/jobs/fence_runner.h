@@ -2,7 +2,6 @@
  * copied, because the model may change meanwhile. */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 #include "lib/base/err.h"

@@ -2,8 +2,6 @@
  * returning is. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 enum link_observation {
 	LINK_REACHES_ALL,
 	LINK_REACHES_SOME,

@@ -4,7 +4,6 @@
  * again. Nothing is added while the disk has less than LIMIT_USAGE_FREE_BYTES. */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 #include "clusterd/store/usage_db.h"

@@ -11,11 +11,11 @@
 
 #define PROTOCOL(x) GANTRY__FIREWALL_PROTOCOL__FIREWALL_PROTOCOL_##x
 
-_Static_assert((int)FILTER_OUT == (int)FIREWALL_DIRECTION(OUT) && (int)FILTER_INFRA == (int)FIREWALL_DIRECTION(INFRA) &&
-		       (int)FILTER_SPOOF == (int)FIREWALL_DIRECTION(SPOOF),
-	       "directions are the same");
-_Static_assert(FILTER_VXLAN_PORT == FIREWALL_VXLAN_PORT, "ports are the same");
-_Static_assert(LIMIT_FIREWALL_SETS <= 256, "filter_nic.sets has a byte for each");
+static_assert((int)FILTER_OUT == (int)FIREWALL_DIRECTION(OUT) && (int)FILTER_INFRA == (int)FIREWALL_DIRECTION(INFRA) &&
+		      (int)FILTER_SPOOF == (int)FIREWALL_DIRECTION(SPOOF),
+	      "directions are the same");
+static_assert(FILTER_VXLAN_PORT == FIREWALL_VXLAN_PORT, "ports are the same");
+static_assert(LIMIT_FIREWALL_SETS <= 256, "filter_nic.sets has a byte for each");
 
 static const __u8 present = 1;
 

@@ -12,8 +12,9 @@
 #include "hypervisor/network/firewall/filter_internal.h"
 
 /* filter.bpf.c, compiled. */
-extern const unsigned char filter_program[];
-extern const size_t filter_program_bytes;
+alignas(8) static const unsigned char filter_program[] = {
+#embed "hypervisor/network/filter_program.bpf"
+};
 
 #define TEXT_OF_(name) #name
 #define TEXT_OF(name) TEXT_OF_(name)
@@ -166,7 +167,7 @@ int port_filter_load_bpf(const struct filter_port *ports, size_t n, struct port_
 	int rc;
 
 	libbpf_set_print(NULL);
-	f->object = bpf_object__open_mem(filter_program, filter_program_bytes, NULL);
+	f->object = bpf_object__open_mem(filter_program, sizeof(filter_program), NULL);
 	rc = f->object ? reuse_conntrack_map(f, ports, n) : -errno;
 	if (rc == 0)
 		rc = bpf_object__load(f->object);

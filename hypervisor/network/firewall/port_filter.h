@@ -2,7 +2,6 @@
  * its tables. Synchronous: system calls only. Needs root and Linux 5.17. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,8 +10,6 @@
 
 #include "hypervisor/xenstore/core/cells.h"
 
-#include <stdbool.h>
-
 /* An entry of a list of permissions is a domain's id, shifted, and these bits. */
 enum { PERM_READ = 1, PERM_WRITE = 2, PERM_BITS = 2 };
 

@@ -124,7 +124,7 @@ static const struct cpu_feature {
 	{"vnmi", NESTED}, {"wrmsrns", 0}, {"zero-fcs-fds", 0},
 };
 /* clang-format on */
-_Static_assert(ARRAY_SIZE(table) <= 8 * sizeof(struct cpu_features), "a set has a bit for each row");
+static_assert(ARRAY_SIZE(table) <= 8 * sizeof(struct cpu_features), "a set has a bit for each row");
 
 /* Other spellings that QEMU accepts, after underscores have become hyphens. */
 static const char *const aliases[][2] = {

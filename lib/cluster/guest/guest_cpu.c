@@ -1,6 +1,7 @@
 #include "lib/cluster/guest/guest_cpu.h"
 
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -34,7 +35,7 @@ static uint32_t parse_frequency(const char *text)
 			number = number * 10 + (uint64_t)(*text - '0');
 	if (*text == 'M' || *text == 'G')
 		unit = *text++ == 'M' ? 1000000 : 1000000000;
-	if (*text || __builtin_mul_overflow(number, unit, &number) || number / divisor / 1000 > UINT32_MAX)
+	if (*text || ckd_mul(&number, number, unit) || number / divisor / 1000 > UINT32_MAX)
 		return 0;
 	return (uint32_t)(number / divisor / 1000);
 }

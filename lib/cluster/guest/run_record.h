@@ -2,8 +2,6 @@
  * meanwhile (docs/internals/run-record.md). Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/err.h"
 #include "proto/domain.pb-c.h"
 

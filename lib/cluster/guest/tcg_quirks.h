@@ -2,7 +2,6 @@
  * that tests without KVM exercise the I/O paths of hosts with KVM. accel is "kvm" or "tcg". */
 #pragma once
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "proto/domain.pb-c.h"

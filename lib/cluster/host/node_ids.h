@@ -1,7 +1,6 @@
 /* Lists of corosync's node ids, in any order. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

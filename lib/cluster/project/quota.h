@@ -1,7 +1,6 @@
 /* The resources that a project's quotas limit, and the settings of a project as users write them. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/err.h"

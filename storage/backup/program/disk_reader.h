@@ -2,7 +2,6 @@
  * its own, which also read ahead. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

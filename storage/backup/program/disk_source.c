@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <libnbd.h>
-#include <stdbool.h>
 #include <string.h>
 #include <unistd.h>
 

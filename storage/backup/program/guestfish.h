@@ -3,7 +3,6 @@
  * been silent for too long. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/buf.h"

@@ -2,8 +2,6 @@
  * stays open for as long as the job is wanted, and BackupSteps on standard output. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/err.h"
 #include "proto/backup.pb-c.h"
 

@@ -6,7 +6,6 @@
 
 #include <poll.h>
 #include <openssl/ssl.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/err.h"

@@ -33,7 +33,7 @@ struct observer_record {
 	uint64_t guest_monotonic_ns;
 	uint64_t disk_records;
 };
-_Static_assert(sizeof(struct observer_record) == 64, "labkit/observer.py reads this layout");
+static_assert(sizeof(struct observer_record) == 64, "labkit/observer.py reads this layout");
 
 static uint64_t clock_ns(int clock)
 {

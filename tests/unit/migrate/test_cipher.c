@@ -13,7 +13,7 @@
 #include "lib/base/buf.h"
 #include "migrate/cipher.h"
 
-static const uint8_t secret[CIPHER_SECRET_BYTES] = "thirty-two bytes of the exporter";
+[[gnu::nonstring]] static const uint8_t secret[CIPHER_SECRET_BYTES] = "thirty-two bytes of the exporter";
 
 struct record {
 	uint8_t bytes[64], tag[CIPHER_TAG_BYTES];

@@ -19,7 +19,7 @@
 #define MIB ((size_t)1 << 20)
 #define DEADLINE_MS 20000
 
-static const uint8_t secret[CIPHER_SECRET_BYTES] = "thirty-two bytes of the exporter";
+[[gnu::nonstring]] static const uint8_t secret[CIPHER_SECRET_BYTES] = "thirty-two bytes of the exporter";
 
 struct end {
 	struct data_channel *data_channel;

@@ -17,9 +17,9 @@ static atomic_int results[DISKS]; /* of the next write to each lease */
 static atomic_uint skipped_s;
 static Gantry__DomainSpec *spec;
 
-__typeof__(pool_fs_overwrite) __real_pool_fs_overwrite, __wrap_pool_fs_overwrite;
-__typeof__(dir__open_pool) __real_dir__open_pool, __wrap_dir__open_pool;
-__typeof__(clock_gettime) __real_clock_gettime, __wrap_clock_gettime;
+typeof(pool_fs_overwrite) __real_pool_fs_overwrite, __wrap_pool_fs_overwrite;
+typeof(dir__open_pool) __real_dir__open_pool, __wrap_dir__open_pool;
+typeof(clock_gettime) __real_clock_gettime, __wrap_clock_gettime;
 
 int __wrap_clock_gettime(clockid_t clock, struct timespec *ret)
 {

@@ -4,7 +4,6 @@
  * Users who may not see an object get the same answers as if it did not exist. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "clusterd/core/model/model.h"

@@ -170,7 +170,7 @@ static bool do_clones_get_labels(const Gantry__CmdDomainClone *c)
 
 #define CASE(BODY, field, right_, ...)                                                                                 \
 	case GANTRY__COMMAND__BODY_##BODY: {                                                                           \
-		__attribute__((unused)) __typeof__(command->field) c = command->field;                                 \
+		[[maybe_unused]] typeof(command->field) c = command->field;                                            \
 		*ret = (struct access_object){__VA_ARGS__};                                                            \
 		return RIGHT_##right_;                                                                                 \
 	}

@@ -135,7 +135,7 @@ enum right access_right_for_guest_action(const Gantry__DomainAct *act)
 
 #define CASE(BODY, field, right_, ...)                                                                                 \
 	case GANTRY__CTL_MESSAGE__BODY_##BODY: {                                                                       \
-		__attribute__((unused)) __typeof__(query->field) c = query->field;                                     \
+		[[maybe_unused]] typeof(query->field) c = query->field;                                                \
 		*ret = (struct access_object){__VA_ARGS__};                                                            \
 		return right_;                                                                                         \
 	}

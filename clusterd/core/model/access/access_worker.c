@@ -120,7 +120,7 @@ static bool has_valid_migration_address(const Gantry__Host *reported)
 
 #define CASE(BODY, field, rule)                                                                                        \
 	case GANTRY__COMMAND__BODY_##BODY: {                                                                           \
-		__attribute__((unused)) const __typeof__(*command->field) *c = command->field;                         \
+		[[maybe_unused]] const typeof(*command->field) *c = command->field;                                    \
 		return rule;                                                                                           \
 	}
 

@@ -2,8 +2,6 @@
  * The bound follows from the right that the command needs, so a new command or field is covered. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/err.h"
 #include "proto/command.pb-c.h"
 

@@ -2,8 +2,6 @@
  * Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "proto/model.pb-c.h"
 

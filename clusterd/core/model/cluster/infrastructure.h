@@ -1,8 +1,6 @@
 /* What the model knows of the infrastructure that guests must not reach (docs/internals/isolation.md). Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "proto/agent.pb-c.h"
 #include "proto/model.pb-c.h"
 

@@ -1,6 +1,7 @@
 /* Admission control. Usage is never stored: it is summed from the project's objects, each with the most that it can
  * come to have without another command of a user. So starts, failovers and hosts' reports need no check. */
 #include <errno.h>
+#include <stdckdint.h>
 
 #include "clusterd/core/model/domains/clone_options.h"
 #include "clusterd/core/model/model_internal.h"
@@ -17,7 +18,7 @@ static uint64_t larger(uint64_t x, uint64_t y)
 
 static void add_amount(struct quota_amounts *sum, enum quota_resource r, uint64_t amount)
 {
-	if (__builtin_add_overflow(sum->of[r], amount, &sum->of[r]))
+	if (ckd_add(&sum->of[r], sum->of[r], amount))
 		sum->of[r] = UINT64_MAX;
 }
 
@@ -328,7 +329,7 @@ static void demand_restore(struct demand *x, const Gantry__CmdBackupRestore *c)
 #define LABEL(BODY, ...) case GANTRY__COMMAND__BODY_##BODY:
 #define CASE(BODY, field, adds)                                                                                        \
 	case GANTRY__COMMAND__BODY_##BODY: {                                                                           \
-		__attribute__((unused)) __typeof__(command->field) c = command->field;                                 \
+		[[maybe_unused]] typeof(command->field) c = command->field;                                            \
 		adds;                                                                                                  \
 		break;                                                                                                 \
 	}

@@ -10,7 +10,7 @@
 
 static enum { IDLE, FILLS, CHECKS, MEASURES } does;
 static struct virtio_disk disk;
-static uint8_t block[BLOCK_BYTES] __attribute__((aligned(4096)));
+alignas(4096) static uint8_t block[BLOCK_BYTES];
 static uint64_t size, at, bad, begun_ns;
 static bool requested;
 

@@ -18,7 +18,7 @@
 
 static enum { OFF, IDLE, READING, WRITING, FLUSHING } state;
 static struct virtio_disk disk;
-static uint32_t block[COPIES] __attribute__((aligned(4096)));
+alignas(4096) static uint32_t block[COPIES];
 static uint32_t completed, found;
 static uint16_t prompt;
 static uint64_t prompted_ns;

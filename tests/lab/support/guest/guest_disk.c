@@ -33,7 +33,7 @@ struct disk_record {
 	uint8_t unused[RECORD_BYTES - 52];
 	uint32_t crc; /* of all before it */
 };
-_Static_assert(sizeof(struct disk_record) == RECORD_BYTES, "a record is one sector");
+static_assert(sizeof(struct disk_record) == RECORD_BYTES, "a record is one sector");
 
 struct disk_log {
 	int fd;

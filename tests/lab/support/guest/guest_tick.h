@@ -17,6 +17,6 @@ struct guest_tick {
 	uint64_t disk_records; /* records the disk has acknowledged: none of them may ever be missing */
 	uint64_t monotonic_ns;
 };
-_Static_assert(sizeof(struct guest_tick) == 56, "the observer reads this layout");
+static_assert(sizeof(struct guest_tick) == 56, "the observer reads this layout");
 
 #endif

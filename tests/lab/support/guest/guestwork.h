@@ -12,7 +12,6 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -52,8 +51,8 @@ void guest_boot_modules(void);
 void guest_options_read(struct guest_options *ret_options);
 int guest_net_raise(const char *address);
 extern atomic_bool guest_ends; /* since it switches off, or boots anew */
-void guest_power_off(void) __attribute__((noreturn));
-void guest_power_reboot(void) __attribute__((noreturn));
+[[noreturn]] void guest_power_off(void);
+[[noreturn]] void guest_power_reboot(void);
 
 /* guest_memory.c: the pattern. `verify_all` returns the number of bad pages. */
 int guest_memory_fill(struct guest *guest);

@@ -9,7 +9,6 @@
 #include <linux/aio_abi.h>
 #include <linux/fs.h>
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,7 +1,6 @@
 /* What a host keeps of the firewall's flows. */
 #include <setjmp.h>
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

@@ -21,7 +21,7 @@
 #define READERS 4
 #define READS 25
 
-static uint8_t key[32] = "a key of thirty-two bytes, or so";
+[[gnu::nonstring]] static uint8_t key[32] = "a key of thirty-two bytes, or so";
 static char directory[64], url[80];
 static struct repo *repo;
 static Gantry__BackupDisk disk = GANTRY__BACKUP_DISK__INIT;

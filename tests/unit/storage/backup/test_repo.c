@@ -23,7 +23,7 @@
 #define CHUNK (1u << 20)
 
 static char directory[64], url[80];
-static uint8_t key[REPO_KEY_BYTES] = "a key of thirty-two bytes, or so";
+[[gnu::nonstring]] static uint8_t key[REPO_KEY_BYTES] = "a key of thirty-two bytes, or so";
 static struct err err;
 
 static int make_directory(void **state)

@@ -24,7 +24,8 @@ enum mutant mutant_chosen = MUTANT_COUNT;
 #define BACKUPS (3 * ROUNDS + 2)
 #define START_MS 1700000000000ull
 
-static uint8_t keys[2][REPO_KEY_BYTES] = {"a key of thirty-two bytes, or so", "and another one, for the copies"};
+[[gnu::nonstring]] static uint8_t keys[2][REPO_KEY_BYTES] = {"a key of thirty-two bytes, or so",
+							     "and another one, for the copies"};
 
 /* What the hosts know about the backups. */
 static struct backup {

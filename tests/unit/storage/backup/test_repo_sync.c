@@ -16,7 +16,7 @@
 
 #define DOMAIN "11111111-2222-4333-8444-555555555555"
 
-static uint8_t key[REPO_KEY_BYTES] = "a key of thirty-two bytes, or so";
+[[gnu::nonstring]] static uint8_t key[REPO_KEY_BYTES] = "a key of thirty-two bytes, or so";
 static struct err err;
 
 /* Nobody watches this job. */

@@ -185,7 +185,7 @@ static int count(void *data, const char *domain_uuid, uint64_t time_ms, const Ga
 
 static void test_backup_repository_works_on_s3(void **state)
 {
-	static uint8_t key[32] = "a key of thirty-two bytes, or so", chunk[4096] = "data";
+	[[gnu::nonstring]] static uint8_t key[32] = "a key of thirty-two bytes, or so", chunk[4096] = "data";
 	Gantry__Repository r = repository("backups/cluster-1");
 	Gantry__Backup b = GANTRY__BACKUP__INIT;
 	uint64_t stored = 0, freed, waiting;
