@@ -43,6 +43,7 @@ unit_tests = {
   'lib/base/test_run_command': [dep_daemon],
   'lib/base/test_cpu_load': [dep_daemon],
   'lib/base/test_clock': [dep_base, declare_dependency(link_args : '-Wl,--wrap=clock_gettime')],
+  'lib/base/test_initializers': [dep_base],
   'lib/base/test_cpu_mask': [dep_base],
   'lib/base/test_hash_table': [dep_base],
   'lib/base/test_hostconf': [dep_daemon],
