@@ -10,7 +10,7 @@ from lab.soak.runner import actions_of
 from lab.soak.script import REPAIR, Step, format_rounds, parse_rounds
 from lab.soak.shrink import shrink, steps_of
 from lab.soak.subjects import SUBJECTS
-from lab.soak.subjects.guests import has_restore_after_drain_failed
+from lab.soak.subjects.guests import events_of_domain, has_restore_after_drain_failed
 from lab.support.labs import make_lab
 from labkit.cluster import Cluster, wait_until
 from labkit.layout import TREE
@@ -77,3 +77,9 @@ def test_domain_may_stay_saved_only_after_a_drain_and_a_failed_restore():
     assert not has_restore_after_drain_failed([by_drain, failed, by_drain])
     assert not has_restore_after_drain_failed([failed, by_drain | {"by": {"user": "anna"}}, by_drain])
     assert not has_restore_after_drain_failed([failed])
+
+
+def test_events_of_a_domain_follow_its_renaming():
+    renamed = {"subject": "domain d3", "kind": "domain-renamed", "text": "d2 was renamed to d3"}
+    of_d2, of_d3 = ({"subject": f"domain {name}", "kind": "domain-failed"} for name in ("d2", "d3"))
+    assert list(events_of_domain("d3", [of_d2, of_d3, renamed, of_d3, of_d2])) == [of_d3, renamed, of_d2]

@@ -80,6 +80,15 @@ def states_after(request):
     return states.get(verb)
 
 
+def events_of_domain(name, events):
+    """Yields those of the domain that has this name now, also under its former names. events: the newest first."""
+    for event in events:
+        if event["subject"] == f"domain {name}":
+            yield event
+            if event["kind"] == "domain-renamed":
+                name = event["text"].split()[0]
+
+
 def has_restore_after_drain_failed(events):
     """Returns whether no user requested the last save of a domain, and a start has failed since. events: the domain's,
     the newest first."""
@@ -279,8 +288,8 @@ class Guests(Subject):
 
     def _events(self, name):
         """The domain's, the newest first."""
-        events = self.world.admin.list("events", ("kind", "subject", "by"), reverse=True, page_size=50)
-        return (event for event in events if event["subject"] == f"domain {name}")
+        fields = ("kind", "subject", "by", "text")
+        return events_of_domain(name, self.world.admin.list("events", fields, reverse=True, page_size=50))
 
     def _unrequested_states(self):
         yield from self._unsteady(STEADY)
