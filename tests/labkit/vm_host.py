@@ -139,6 +139,8 @@ class VmHost(Host):
             "clock_library": str(self.build / "tests" / "lab" / "libshift-clock.so"),
         }
         write_json(self.state / "boot.json", config)
+        # Of Debian's library directories alone, for clean_disk(). The emulated host would take long to make it.
+        subprocess.run(["/sbin/ldconfig", "-X", "-i", "-f", os.devnull, "-C", self.state / "ld.so.cache"], check=True)
         await network.plug_taps(self.name)
         with open(self.state / "init.log", "ab") as log:
             self.process = await asyncio.create_subprocess_exec(

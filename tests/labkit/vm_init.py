@@ -93,6 +93,9 @@ def clean_disk(name):
         os.makedirs(directory)
     for directory in ("/etc/iscsi/nodes", "/etc/iscsi/send_targets"):
         shutil.rmtree(directory, ignore_errors=True)
+    if not has_own_root():  # the machine may prefer libraries that AppArmor denies to QEMU, as those of a GCC in /opt
+        Path("/etc/ld.so.conf").write_text("")
+        shutil.copy(f"{VM_STATE}/ld.so.cache", "/etc")
     Path("/etc/iscsi/initiatorname.iscsi").write_text(f"InitiatorName={SAN_TARGET.rpartition(':')[0]}:{name}\n")
     Path("/etc/machine-id").write_text(os.urandom(16).hex() + "\n")
     with open(FIRST_BOOT, "w"):
