@@ -8,14 +8,12 @@ import re
 from pathlib import Path
 
 import pytest
-from hands import Keyboard, Mouse
+from hands import Keyboard, Mouse, find_option
 from selenium import webdriver
 from selenium.common.exceptions import StaleElementReferenceException
 from selenium.webdriver import ActionChains
 from selenium.webdriver.chrome.service import Service
-from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
-from selenium.webdriver.support.select import Select
 
 from labkit import linux
 from labkit.cluster import wait_until
@@ -96,9 +94,7 @@ class Page:
         for name, value in values.items():
             field = self.find(f"[name={name}]")
             if field.tag_name == "select":
-                option = f"[value='{value}']"
-                wait_until(f"{value} is offered", lambda: field.find_elements(By.CSS_SELECTOR, option), 30)
-                Select(field).select_by_value(value)
+                wait_until(f"{value} is offered", lambda: find_option(field, str(value)), 30).click()
             else:
                 field.send_keys(Keys.CONTROL, "a", Keys.NULL, value)
 

@@ -4,6 +4,8 @@ Scripts only read the page. A key that activates something counts as a click. Ty
 a field or a button.
 """
 
+import contextlib
+
 from selenium.common.exceptions import ElementClickInterceptedException, StaleElementReferenceException
 from selenium.webdriver import ActionChains
 from selenium.webdriver.common.by import By
@@ -31,6 +33,12 @@ const between = all.slice(from + 1, to);
 if (from < 0 || between.some((one) => one.closest(".tty, .display"))) return 1;
 return 1 + between.filter((one) => one.tabIndex >= 0 && one.type !== "radio").length;
 """
+
+
+def find_option(field, value):
+    """Returns the option of a <select> with this value, or None. One whose text is its value has no such attribute."""
+    script = "return [...arguments[0].options].find((option) => option.value === arguments[1])"
+    return field.parent.execute_script(script, field, value)
 
 
 class Hand:
@@ -81,7 +89,14 @@ class Hand:
 
     def select(self, name, value):
         """One click opens the list, another one chooses."""
-        self.on(f"select[name={name}]:has([value='{value}'])", "", lambda field: self.choose(field, value))
+        css = f"select[name={name}]"
+
+        def is_offered():
+            with contextlib.suppress(StaleElementReferenceException):
+                return (field := self.page.find_visible(css, "")) and find_option(field, value)
+
+        wait_until(f"{css} offers {value}", is_offered, 60)
+        self.on(css, "", lambda field: self.choose(field, value))
         self.clicks += 2
 
     def choose_file(self, path):
@@ -107,7 +122,7 @@ class Mouse(Hand):
         ActionChains(self.page.driver).context_click(element).perform()
 
     def choose(self, field, value):
-        Select(field).select_by_value(value)
+        find_option(field, value).click()
 
 
 class Keyboard(Hand):
