@@ -75,6 +75,7 @@ foreach name : [
   'migration-ends-if-log-has-missed-its-stages',
   'migration-to-degraded-host-is-aborted',
   'migration-is-retried-over-the-next-link',
+  'migration-queue-drains-one-at-a-time',
   'migration-waits-for-preempted-backup',
   'new-leader-waits-before-fencing-worker',
   'new-voter-survives-power-loss',

@@ -634,6 +634,7 @@ void checks_recovering(struct sim *s);
 uint64_t check_roll_progress(const struct sim *s);
 /* Returns the number of hosts that are being drained, plus that of their domains. */
 size_t count_drain_work_left(const struct sim *s);
+size_t count_running_migrations(const struct sim *s); /* with the queued ones */
 bool is_balancing_under_way(const struct sim *s);
 void check_converged(struct sim *s);
 

@@ -614,6 +614,17 @@ size_t count_drain_work_left(const struct sim *s)
 	return left;
 }
 
+size_t count_running_migrations(const struct sim *s)
+{
+	const struct model *m = current_model(s);
+	size_t n = 0;
+
+	for (size_t i = 0; m && i < m->state->n_tasks; i++)
+		n += m->state->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING &&
+		     m->state->tasks[i]->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE;
+	return n;
+}
+
 bool is_balancing_under_way(const struct sim *s)
 {
 	const struct model *m = current_model(s);

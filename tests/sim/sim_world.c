@@ -58,6 +58,16 @@ static void world_free(struct sim *s)
 	free(s);
 }
 
+/* Runs until then, and longer while the queue of migrations shrinks: that takes up to a minute for each of them. */
+static void settle_until(struct sim *s, uint64_t until_us)
+{
+	size_t before = count_running_migrations(s);
+
+	sim_run_until(s, until_us);
+	for (size_t now; !s->r->violation[0] && (now = count_running_migrations(s)) && now < before; before = now)
+		sim_run_until(s, s->now_us + SETTLE_US / 2);
+}
+
 /* A roll over many full hosts takes longer than everything else. It only hangs if it makes no step. */
 static void finish_roll(struct sim *s)
 {
@@ -150,7 +160,7 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 		faults_heal_all(s);
 		restore_last_images(s, end + SETTLE_US / 2);
 		users_stop(s);
-		sim_run_until(s, end + SETTLE_US);
+		settle_until(s, end + SETTLE_US);
 		finish_roll(s);
 		finish_drains(s);
 		finish_balancing(s);
