@@ -11,6 +11,7 @@ from lab.soak.script import REPAIR, Step, format_rounds, parse_rounds
 from lab.soak.shrink import shrink, steps_of
 from lab.soak.subjects import SUBJECTS
 from lab.soak.subjects.guests import events_of_domain, has_restore_after_drain_failed
+from lab.soak.subjects.replicas import is_loss_unnoticed, replace_image
 from lab.support.labs import make_lab
 from labkit.cluster import Cluster, wait_until
 from labkit.layout import TREE
@@ -83,3 +84,15 @@ def test_events_of_a_domain_follow_its_renaming():
     renamed = {"subject": "domain d3", "kind": "domain-renamed", "text": "d2 was renamed to d3"}
     of_d2, of_d3 = ({"subject": f"domain {name}", "kind": "domain-failed"} for name in ("d2", "d3"))
     assert list(events_of_domain("d3", [of_d2, of_d3, renamed, of_d3, of_d2])) == [of_d3, renamed, of_d2]
+
+
+def test_resynchronization_of_the_other_replica_does_not_hide_a_replaced_image(tmp_path):
+    before = {"replica_state": "current", "fault": "", "replica_fault": "", "replica_since_ms": 1}
+    resynchronized, image = before | {"replica_since_ms": 2}, tmp_path / "d3.raw"
+    for by in ("zeros", "nothing"):
+        image.write_bytes(b"data" * 1024)
+        assert is_loss_unnoticed(before, before, image, [image])
+        assert not is_loss_unnoticed(before, resynchronized, image, [image])
+        replace_image(image, by)
+        assert is_loss_unnoticed(before, resynchronized, image, [image])
+        assert not is_loss_unnoticed(before, resynchronized | {"fault": "missing"}, image, [])

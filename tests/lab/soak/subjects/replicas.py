@@ -79,6 +79,17 @@ def replace_image(image, by):
         os.truncate(image, size)
 
 
+def is_loss_unnoticed(before, now, image, current_images):
+    """`before` and `now` are the volume around replace_image(). The state of the pair may have changed because of the
+    other host, so an image must also be rebuilt before it counts as current."""
+    if has_two_replicas(now) and now["replica_since_ms"] == before["replica_since_ms"]:
+        return True
+    try:
+        return image in current_images and not image.stat().st_blocks
+    except FileNotFoundError:
+        return True
+
+
 class Replicas(Subject):
     def set_up(self):
         self._last_event, self._uuids = 0, {}
@@ -114,13 +125,17 @@ class Replicas(Subject):
             and host in (volume["host"], volume["replica_host"])
             and busy.isdisjoint(volume["used_by"])
         }
+        storage = self.world.storage
         for volume in lost.values():
-            replace_image(self.world.storage.image(volume, host), by)
+            replace_image(storage.image(volume, host), by)
 
         def unnoticed():
             volumes = self.world.refresh().volumes
-            names = [name for name in lost if volumes[name]["replica_since_ms"] == lost[name]["replica_since_ms"]]
-            names = [name for name in names if has_two_replicas(volumes[name])]
+            names = [
+                name
+                for name, before in lost.items()
+                if is_loss_unnoticed(before, volumes[name], storage.image(before, host), storage.images(volumes[name]))
+            ]
             return names and f"the replicas of {names} on {host} are gone, but count as current"
 
         eventually("lost-replica-is-current", unnoticed, REACTION_S)
