@@ -124,6 +124,7 @@ def test_ui_logs_in(page, hand, job):
 
 
 def test_ui_shows_cluster_health(cluster, page, job, picture):
+    put_on(cluster, "hostC", "app3")  # placement follows the load, and an empty host is no risk
     with job("see whether all is well"):
         page.find("h1", "All is well")
         picture("phone", 390)
