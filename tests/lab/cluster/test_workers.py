@@ -189,6 +189,8 @@ def test_hosts_are_promoted_and_demoted_while_domains_run(cluster):
 
 def test_demoted_host_that_is_slow_to_stop_corosync_does_not_break_the_ring(cluster):
     tool, log = f"{HOST_BIN}/corosync-cfgtool", cluster.lab.host_path("hostA", "/var/log/gantry/corosync.log")
+    # Completes the rotation that follows an earlier demotion: a new key alone can split the ring (corosync-key.md).
+    cluster.ctl("cluster", "rotate-key")
     cluster.ctl("host", "promote", "hostE")
     wait_role(cluster, "hostE", "member")
     delay = '[ "$1" != -H ] || { touch /run/stopping; sleep 3; }'
