@@ -202,6 +202,16 @@ void engine__fail_migration(struct engine *en, const char *fmt, ...)
 	engine__report_migration(en);
 }
 
+void engine__fail_unless_peer_does(struct engine *en, const struct err *err)
+{
+	if (!en->conn_open) {
+		engine__fail_migration(en, "%s", err->text);
+	} else if (!en->error.text[0]) {
+		en->error = *err;
+		en->error_ms = uv_now(en->loop);
+	}
+}
+
 void engine__fail_for_storage_error(struct engine *en)
 {
 	engine__fail_migration(

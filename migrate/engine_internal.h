@@ -137,8 +137,7 @@ struct engine {
 	uint64_t complete_ns, activating_ns; /* destination */
 	uv_timer_t tick, later, poll_timer;
 	int open_handles;
-	struct err error; /* error of a data channel; reported unless the peer's own reason arrives within
-			       PEER_REASON_WAIT_MS */
+	struct err error; /* see engine__fail_unless_peer_does() */
 	uint64_t error_ms;
 	int settle_rc;
 	struct err settle_err;
@@ -154,6 +153,9 @@ void engine__set_migration_state(struct engine *en, enum engine_state state);
 /* Reports the migration as failed with this reason, and tells the peer; has no effect in states in which nothing can
  * fail any more. */
 void engine__fail_migration(struct engine *en, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* For an error that the peer has probably caused: its own reason says more, and may still be on its way. Fails the
+ * migration with err unless that arrives within PEER_REASON_WAIT_MS. */
+void engine__fail_unless_peer_does(struct engine *en, const struct err *err);
 /* Source: fails the migration because a storage error has paused the guest. The destination would refuse it in that
  * state, and the agent resumes it only after the decision, which must not wait for the whole copy. */
 void engine__fail_for_storage_error(struct engine *en);

@@ -294,12 +294,23 @@ void engine_on_disk_leases_handed_over(struct engine *en, int rc, const struct e
 
 /* ---- events and progress ---- */
 
+/* An error on the return path has no description in QEMU 7.2, and only a number in 10. */
+static bool is_destination_error(const char *desc)
+{
+	return !desc || strstr(desc, "Sibling indicated error") || strstr(desc, " socket: ");
+}
+
 static void on_migration_failure_details(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	const char *desc = rc < 0 ? err->text : json_string_value(json_object_get(ret, "error-desc"));
+	struct err why;
 
-	engine__fail_migration(en, "QEMU's migration failed on host '%s': %s", en->host,
-			       desc ? desc : "no reason given");
+	err_set(&why, EIO, "QEMU's migration failed on host '%s': %s", en->host, desc ?: "no reason given");
+	/* In post-copy the source could become complete while it waits. */
+	if (is_destination_error(desc) && !en->post_copy)
+		engine__fail_unless_peer_does(en, &why);
+	else
+		engine__fail_migration(en, "%s", why.text);
 }
 
 static void on_outgoing_qemu_event(struct engine *en, const char *event, json_t *event_data)

@@ -42,19 +42,14 @@ static void on_data_channel_end(void *data, struct data_channel *data_channel)
 	en->side->on_ended(en);
 }
 
-/* The other side may have closed it for a reason, which will arrive on the control channel. */
 static void on_data_channel_fail(void *data, struct data_channel *data_channel, const struct err *err)
 {
 	struct engine *en = data;
 
-	if (en->state == ENGINE_POST_COPY) {
+	if (en->state == ENGINE_POST_COPY)
 		engine__drop_post_copy_connections(en, err->text);
-	} else if (en->conn_open && !en->error.text[0]) {
-		en->error = *err;
-		en->error_ms = uv_now(en->loop);
-	} else if (!en->conn_open) {
-		engine__fail_migration(en, "%s", err->text);
-	}
+	else
+		engine__fail_unless_peer_does(en, err);
 }
 
 int engine_stream__open_data_channel(struct engine_channel *c, int qemu_fd, struct err *err)

@@ -356,6 +356,30 @@ static void test_destination_qemu_crash_aborts_migration(void **state)
 	pair_close(p);
 }
 
+/* The source's QEMU hears of the failure on the return path, which can be sooner than the destination's agent does. */
+static void test_source_reports_why_destination_cannot_load_guest(void **state)
+{
+	struct engine *destination;
+	struct pair *p;
+
+	fixture_device = "virtio-rng-pci";
+	fixture_options.plane = GANTRY__DATA_PLANE__DATA_PLANE_DIRECT;
+	p = pair_open();
+	fixture_device = NULL;
+	fixture_options = (Gantry__MigrationOptions)GANTRY__MIGRATION_OPTIONS__INIT;
+	pair_start(p);
+	RUN_UNTIL(p, p->source.hand_overs);
+	destination = p->destination.engine;
+	p->destination.engine = NULL; /* it gets no event of its QEMU */
+	RUN_UNTIL(p, p->source.engine->error.text[0] || p->source.failed_reported);
+	p->destination.engine = destination;
+	engine_qemu_died(destination, "it has no such device");
+	RUN_UNTIL(p, p->source.failed_reported);
+	assert_non_null(strstr(p->source.reason, "hostB: QEMU on host 'hostB' has ended"));
+	pair_abort(p);
+	pair_close(p);
+}
+
 static void test_destination_crash_after_transfer_is_reported(void **state)
 {
 	struct pair *p = pair_open();
@@ -429,6 +453,7 @@ int main(void)
 		cmocka_unit_test(test_migration_digest_mismatch_is_detected),
 		cmocka_unit_test(test_failed_lease_handover_aborts_migration),
 		cmocka_unit_test(test_destination_qemu_crash_aborts_migration),
+		cmocka_unit_test(test_source_reports_why_destination_cannot_load_guest),
 		cmocka_unit_test(test_destination_crash_after_transfer_is_reported),
 		cmocka_unit_test(test_source_qemu_crash_fails_migration),
 	};
