@@ -95,7 +95,7 @@ def test_second_pool_uses_manually_configured_lun(cluster):
         lab.exec(host, lvm("vgchange", "--lock-stop", "theirs"), timeout=120)
         assert "lvm_theirs" not in status(lab, host)
         lab.exec(host, ["multipath", "-w", wwid])
-        lab.exec(host, ["multipath", "-f", wwid])
+        lab.exec(host, ["multipath", "-R", "30", "-f", wwid])  # each scan of LVM opens it for a moment
         lab.exec(host, ["sh", "-c", f"echo 1 | tee /sys/class/scsi_device/*:{LUN + 1}/device/delete"])
 
     san_by_hand.on_all(lab, add_disk)
