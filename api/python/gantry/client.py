@@ -10,7 +10,7 @@ from typing import Any
 from urllib.parse import quote, urlencode
 
 from gantry import transfers
-from gantry.errors import Error, NotFound, OutcomeUnknown, TaskFailed, TaskTimeout, Unavailable, error_of
+from gantry.errors import Error, NotFound, OutcomeUnknown, TaskFailed, TaskTimeout, error_of
 from gantry.transport import BROKEN, ROUND_PAUSE_S, Transport
 
 HOSTS_CA = "/etc/gantry/pki/ca.crt"
@@ -303,11 +303,13 @@ class Cluster:
             time.sleep(ROUND_PAUSE_S)
 
     def _wait_for_own(self, task: int) -> dict[str, Any]:
-        """Waits for the task of a request. Unavailable would tell the caller that nothing has changed."""
+        """Waits for the task of a request. Any other error than its failure would suggest that nothing has changed."""
         try:
             return self.wait(task)
-        except Unavailable as why:
-            raise OutcomeUnknown(f"task {task} has begun, but {why}") from why
+        except TaskFailed:
+            raise
+        except Error as why:
+            raise OutcomeUnknown(f"task {task} has begun, but its end cannot be seen: {why}") from why
 
     def _change(
         self, method: str, path: str, body: Any, wait: bool, dry_run: bool, key: str, etag: str = ""

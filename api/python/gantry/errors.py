@@ -41,7 +41,7 @@ class Unavailable(Error):
 
 
 class OutcomeUnknown(Error):
-    """A change was sent and no answer came. The cluster may have made it."""
+    """A change was sent and no answer came, or its task cannot be followed. The cluster may have made it."""
 
 
 class TaskFailed(Error):

@@ -248,6 +248,28 @@ def outage_during_import():
         cluster.import_machine(path="/srv/web.ova", pool="vms")
 
 
+def right_revoked_during_task():
+    def ctl(*arguments):
+        return subprocess.run(["clusterctl", *arguments], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+
+    def revoke_and_wait(task):
+        ctl("revoke", "olga", "operator")
+        return gantry.Cluster.wait(operator, task)
+
+    admin = gantry.Cluster()
+    admin.post("domains", {"config": 'name = "busy"\nmemory = 64\ntype = "hvm"\n', "start": True})
+    ctl("user", "create", "olga", "--no-password")
+    ctl("grant", "olga", "operator")
+    operator = gantry.Cluster(token=ctl("token", "create", "olga", "--user", "olga"))
+    operator.wait = revoke_and_wait
+    with raises(gantry.OutcomeUnknown, "has begun"):
+        operator.post("domains/busy/shutdown")  # nothing in it reacts, so the task goes on
+    assert admin.get("domains/busy")["state"] == "stopping"
+    admin.post("domains/busy/destroy")
+    admin.delete("domains/busy")
+    ctl("user", "delete", "olga")
+
+
 def guest_command_without_agent():
     with raises(gantry.OutcomeUnknown, "does not answer"):
         gantry.Cluster().post("domains/mute/reboot")

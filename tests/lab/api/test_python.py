@@ -113,6 +113,10 @@ def test_python_client_does_not_report_a_begun_import_as_refused(cluster, env):
     play_scene(cluster, env, "outage_during_import")
 
 
+def test_python_client_does_not_report_a_task_as_refused_when_its_user_loses_the_right(cluster, env):
+    play_scene(cluster, env, "right_revoked_during_task")
+
+
 @pytest.mark.parametrize("scene", ["images_survive_a_restart", "iso_range_requests", "images_that_are_refused"])
 def test_python_client_uploads_and_downloads_volumes(cluster, env, scene):
     play_scene(cluster, env, scene)
