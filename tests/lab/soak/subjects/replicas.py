@@ -14,6 +14,7 @@ from lab.soak.world import eventually, gantry
 
 EVERY_S = 10
 RPO_S = 60
+DRAINED = {"host_drained", "host_drained_waits"}
 REACTION_S = 20
 
 
@@ -90,6 +91,12 @@ def is_loss_unnoticed(before, now, image, current_images):
         return True
 
 
+def stopped_by_drain(world):
+    """Returns the UUIDs of the domains that a drain has saved or shut down. Its request names only the host."""
+    domains = world.admin.list("domains", ("uuid", "reason_codes"))
+    return {domain["uuid"] for domain in domains if DRAINED.intersection(domain["reason_codes"] or ())}
+
+
 class Replicas(Subject):
     def set_up(self):
         self._last_event, self._uuids = 0, {}
@@ -159,6 +166,7 @@ class Replicas(Subject):
             requested = {request.uuid for request in requests if request.ended > world.disks.writes.admitted}
             disks = {uuid: world.disks.writes.disks[uuid] for uuid in watched if uuid not in requested}
             uuids = [uuid for uuid, disk in disks.items() if not disk.holds and 0 < disk.flushed < began]
+            uuids = uuids and sorted(set(uuids) - stopped_by_drain(world))
             return uuids and f"{uuids} complete no write, although only the disk of {host} has failed"
 
         eventually("mirror-stalls", stalled, REACTION_S)
