@@ -10,6 +10,8 @@ const char *feature_level_first_release(uint32_t level)
 	switch (level) {
 	case LEVEL_1_0:
 		return "1.0.0";
+	case LEVEL_1_1:
+		return "1.1.0";
 	default:
 		return level < LEVEL_OLDEST ? "an older release" : "a newer release";
 	}

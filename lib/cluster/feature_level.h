@@ -7,9 +7,10 @@
 /* Named after the release that introduces it. Logs and backups contain the number. */
 enum level {
 	LEVEL_1_0 = 7,
+	LEVEL_1_1 = 8,
 };
 #define LEVEL_OLDEST LEVEL_1_0
-#define LEVEL_NEWEST LEVEL_1_0
+#define LEVEL_NEWEST LEVEL_1_1
 
 /* Returns LEVEL_NEWEST. Programs call this instead, so that tests can link them as the next release. */
 uint32_t feature_level_newest_supported(void);
