@@ -40,6 +40,7 @@
 #define LIMIT_GRANTS 256		       /* per user */
 #define LIMIT_RULES 256			       /* rules for domains and hosts */
 #define LIMIT_BALANCE_HISTORY 50	       /* past moves in a report on balancing */
+#define LIMIT_LABELS 64			       /* of a domain or a host */
 #define LIMIT_BALANCE_NEVER 64		       /* domains and labels that balancing ignores */
 #define LIMIT_PROJECTS 1024
 #define LIMIT_PROJECT_ITEMS 64 /* pools that a project is given; also networks, repositories, templates */

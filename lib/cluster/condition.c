@@ -197,6 +197,10 @@ static const struct condition_kind kinds[] = {
 		DOMAIN_LIMITS_FAILING)] = {"limits-failing", "domain", WARNING,
 					   "check systemd and the control groups on its host; the agent keeps trying",
 					   .of_qemu = true},
+	[CONDITION(DOMAIN_BALLOON_IGNORED)] = {"balloon-ignored", "domain", WARNING,
+					       "install a balloon driver in its guest, give it more with 'clusterctl "
+					       "mem-set', or lower its maxmem with 'clusterctl mem-max'",
+					       .of_qemu = true},
 	[CONDITION(DOMAIN_PINNING_FAILING)] = {"pinning-failing", "domain", WARNING,
 					       "choose CPUs that its host has ('clusterctl vcpu-pin'), or migrate it",
 					       .of_qemu = true},

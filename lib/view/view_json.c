@@ -98,6 +98,7 @@ json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, boo
 
 	if (whole) {
 		json_object_del(json, "next_spec");
+		json_object_del(json, "former_size");
 		json_object_set_new(json, "pending", d->next_spec ? view_pending_domain_config_json(d) : json_object());
 	}
 	json_object_set_new(json, "name", json_string(d->spec->name));
