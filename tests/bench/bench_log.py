@@ -308,7 +308,7 @@ def measure_slow(build, rounds, seconds):
     """A lab whose disks need SLOW_MS longer for each sync."""
     with Lab(f"bench-slow-{os.getpid()}", hosts=3, build=build, with_parent=os.getpid()) as lab:
         for host in lab.hosts:
-            lab.setenv(host, LD_PRELOAD=str(lab.build / "tests/bench/slow_sync.so"), SLOW_SYNC_MS=str(SLOW_MS))
+            lab.slow_disk(host, SLOW_MS / 1000)
         ours = Ours(lab, lambda text: None)
         schedule(lab, realtime=False)
         runs = []

@@ -21,4 +21,3 @@ bench_tools += executable('fake_qemu', 'fake_qemu.c', include_directories : root
 bench_tools += executable('xenstore_load', 'xenstore_load.c', dependencies : dep_xenstore_wire)
 bench_tools += shared_module('no_hypervisor', 'no_hypervisor.c', name_prefix : '', c_args : '-U_FILE_OFFSET_BITS',
   override_options : ['b_sanitize=none'])
-bench_tools += shared_module('slow_sync', 'slow_sync.c', name_prefix : '', override_options : ['b_sanitize=none'])

@@ -47,3 +47,6 @@ lab_tools += executable('next-gantry-agent', objects : gantry_agent.extract_all_
 # A wall clock that can be set for one host of a lab: Lab.clock().
 programs += shared_library('shift-clock', 'support/shift_clock.c', override_options : ['b_sanitize=none',
   'b_lundef=false'])
+
+# A slow system disk for one host of a lab: Lab.slow_disk().
+programs += shared_library('slow-sync', 'support/slow_sync.c', override_options : ['b_sanitize=none'])

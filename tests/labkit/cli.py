@@ -41,6 +41,14 @@ def build_parser():
     cut_link = commands.add_parser("cut-link", help="cut one cluster link of some hosts, or of all")
     cut_link.add_argument("link", type=int)
     cut_link.add_argument("hosts", nargs="*")
+    commands.add_parser("cut-switch", help="the switch of the cluster's network reboots, until heal")
+    cut_pair = commands.add_parser("cut-pair", help="two hosts lose each other, and reach all others")
+    cut_pair.add_argument("host")
+    cut_pair.add_argument("peer")
+    cut_pair.add_argument("--one-way", action="store_true", help="only what the first sends is lost")
+    slow_disk = commands.add_parser("slow-disk", help="each sync of a host's clusterd takes longer; 0 ends that")
+    slow_disk.add_argument("host")
+    slow_disk.add_argument("seconds", type=float)
     heal = commands.add_parser("heal", help="mend a host's cables, or all")
     heal.add_argument("host", nargs="?")
     clock = commands.add_parser("clock", help="set the wall clock of a host's daemons off")
@@ -54,7 +62,7 @@ def build_parser():
     san.add_argument("arguments", nargs="*", help=usage)
     service = commands.add_parser("service", help="a host's services")
     service.add_argument("host")
-    service.add_argument("action", choices=("status", "start", "stop", "restart", "kill", "pause", "cont"))
+    service.add_argument("action", choices=("status", "start", "stop", "restart", "kill", "pause", "starve", "cont"))
     service.add_argument("service", nargs="?")
     commands.add_parser("power", help="a line to the power controller").add_argument("line", nargs="+")
     return parser
@@ -117,6 +125,12 @@ def run_command(lab, args):
         lab.cut(args.host, args.direction or "both")
     elif args.command == "cut-link":
         lab.cut_link(args.link, *args.hosts)
+    elif args.command == "cut-switch":
+        lab.cut_switch()
+    elif args.command == "cut-pair":
+        lab.cut_pair(args.host, args.peer, args.one_way)
+    elif args.command == "slow-disk":
+        lab.slow_disk(args.host, args.seconds)
     elif args.command == "clock":
         lab.clock(args.host, args.seconds)
     elif args.command == "store":

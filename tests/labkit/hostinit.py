@@ -30,6 +30,7 @@ from .layout import (
     HOST_BIN,
     HOST_PATH,
     NOTIFY_SOCKET,
+    SYNC_DELAY_FILE,
     SYSTEM_PATH,
     WATCHDOG_FIFO,
     add_address_command,
@@ -47,6 +48,8 @@ NOT_REALTIME = ["/usr/bin/setpriv", "--bounding-set", "-sys_nice", "--inh-caps",
 COROSYNC_NICE = -15
 CLUSTERD_WATCHDOG_S = 10.0  # as in the units
 AGENT_WATCHDOG_S = 7.0
+STARVED_PAUSE_S = 3.0  # a starved service waits so long for the CPU, less than the units' watchdogs allow
+STARVED_RUN_S = 0.1
 LATE_S = 1.0  # the init itself stood still (a frozen host): silence in that time proves nothing
 
 
@@ -79,6 +82,10 @@ class Service:
         self.kill_at = None
         self.start_after_stop = False
         self.waiting = []
+        self.starved = False
+        self.has_cpu = True
+        self.turn_at = 0.0  # when a starved one gets or loses the CPU
+        self.sync_library = None  # of a slow disk
 
     def missing(self):
         """What keeps the service from starting, or None."""
@@ -89,6 +96,9 @@ class Service:
 
     def start(self, environment):
         flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND
+        if self.sync_library:
+            preload = f"{environment.get('LD_PRELOAD', '')} {self.sync_library}".strip()
+            environment = {**environment, "LD_PRELOAD": preload, "LAB_SYNC_DELAY": SYNC_DELAY_FILE}
         if self.watchdog_s:
             environment = {
                 **environment,
@@ -112,6 +122,12 @@ class Service:
         if self.nice:
             set_nice(self.pid, self.nice)
         self.starts += 1
+
+    def starve(self, now):
+        if self.starved and self.pid and now >= self.turn_at:
+            self.has_cpu = not self.has_cpu
+            self.turn_at = now + (STARVED_RUN_S if self.has_cpu else STARVED_PAUSE_S)
+            os.kill(self.pid, signal.SIGCONT if self.has_cpu else signal.SIGSTOP)
 
     def describe(self):
         return {
@@ -265,6 +281,7 @@ class Init:
                 os.kill(service.pid, signal.SIGKILL)
             if service.wanted and not service.pid and now >= service.not_before:
                 self.start_if_possible(service)
+            service.starve(now)
 
     def start_if_possible(self, service):
         if service.missing():
@@ -301,10 +318,14 @@ class Init:
             return {"ok": True}
         if action == "clock":
             return self.set_clock(request["seconds"])
+        if action == "slow-disk":
+            return self.slow_disk(request["seconds"], request["library"], connection)
         name = {"agent": "gantry-agent"}.get(request["service"], request["service"])
         service = self.services.get(name)
         if service is None:
             return {"ok": False, "error": f"no service {name!r}; there are: {', '.join(self.services)}"}
+        if action in ("stop", "restart", "pause", "cont", "starve"):
+            service.starved = action == "starve"
         if action == "start":
             service.wanted = True
             service.not_before = 0.0
@@ -314,16 +335,22 @@ class Init:
             return self.stop(service, action == "restart", connection)
         elif action in ("kill", "pause", "cont"):
             return self.signal(service, action, connection)
-        else:
-            return {"ok": False, "error": f"no action {action!r}; use start, stop, restart, kill, pause or cont"}
+        elif action != "starve":
+            known = "start, stop, restart, kill, pause, starve or cont"
+            return {"ok": False, "error": f"no action {action!r}; use {known}"}
         return {"ok": True, **service.describe()}
 
     def set_clock(self, seconds):
         """Shift the wall clock of all that is started from the first call on, and of what was started so before."""
-        with open(CLOCK_FILE, "r+b" if os.path.exists(CLOCK_FILE) else "w+b") as clock:  # in place: it is mapped
-            clock.write(struct.pack("=q", seconds))
+        write_number(CLOCK_FILE, seconds)
         self.environment = {**self.environment, "LD_PRELOAD": self.clock_library, "LAB_CLOCK": CLOCK_FILE}
         return {"ok": True}
+
+    def slow_disk(self, seconds, library, connection):
+        write_number(SYNC_DELAY_FILE, round(seconds * 1000))
+        clusterd = self.services["clusterd"]
+        had_library, clusterd.sync_library = clusterd.sync_library, library
+        return self.stop(clusterd, True, connection) if clusterd.pid and not had_library else {"ok": True}
 
     def stop(self, service, restart, connection):
         if not service.pid:
@@ -348,6 +375,12 @@ class Init:
             service.waiting.append(connection)
             return None
         return {"ok": True, **service.describe()}
+
+
+def write_number(path, number):
+    """In place: a daemon may have mapped the file."""
+    with open(path, "r+b" if os.path.exists(path) else "w+b") as file:
+        file.write(struct.pack("=q", number))
 
 
 def set_nice(pid, nice):

@@ -153,7 +153,7 @@ class Network:
                 await run(["ip", "link", "del", link])
 
     async def apply_cuts(self, hosts):
-        """Make links and filters match the `cuts` (of both, guest, in, out, linkN) of every host of `hosts()`."""
+        """Make links and filters match the `cuts` (both, guest, in, out, linkN, to-HOST) of each of `hosts()`."""
         async with self.lock:  # the last to come sees, and sets, the latest
             lines, outgoing, incoming = cut_commands(hosts())
             try:
@@ -192,6 +192,9 @@ def cut_commands(hosts):
             outgoing.append(f'iifname "{lab}" drop')
         if "in" in host.cuts:
             incoming.append(f'oifname "{lab}" drop')
+        for peer in (cut.removeprefix("to-") for cut in host.cuts if cut.startswith("to-")):
+            address = hardware_address("br-lab", host_number(peer))
+            outgoing.append(f'iifname "{lab}" ether daddr {address} ether type != arp drop')
         for link, network in enumerate(LINK_NETWORKS):
             if f"link{link}" in host.cuts:
                 peers = f"{network}.1-{network}.{HOSTS_MAX}"  # not the hub, which has the storage and the power

@@ -35,6 +35,7 @@ from .layout import (
     PYTHON,
     SYSTEM_PATH,
     TESTS,
+    TREE,
     LabError,
     add_address_command,
     chosen_addresses,
@@ -53,6 +54,7 @@ DOWN_TIMEOUT_S = 60
 LOCK_TIMEOUT_S = 10
 COMMAND_TIMEOUT_S = 60
 REPLY_MAX = 1 << 20
+SYNC_DELAY_MAX_S = 600
 
 CUT_DIRECTIONS = {"both": ["both"], "in": ["in"], "out": ["out"], "guest": ["guest"], "all": ["both", "guest"]}
 
@@ -311,7 +313,21 @@ class Lab:
             raise LabError(f"no link {link}; the lab has links 0 to {len(LINK_NETWORKS) - 1}")
         for host in hosts:
             self._require_host(host)
-        self.command("cut-link", link=link, hosts=hosts or self.hosts)
+        self.command("cut-many", cuts=dict.fromkeys(hosts or self.hosts, f"link{link}"))
+
+    def cut_switch(self):
+        """The only switch of the cluster's network reboots, until heal(): all hosts lose their carrier at once, and
+        with it the storage and the power controller. The guests' network works."""
+        self.command("cut-many", cuts=dict.fromkeys(self.hosts, "both"))
+
+    def cut_pair(self, host, peer, one_way=False):
+        """A partial partition: the two lose each other on all links, and reach everything else.
+        one_way: only what `host` sends to `peer` is lost."""
+        self._require_host(host)
+        self._require_host(peer)
+        if host == peer:
+            raise LabError(f"{host} cannot be cut from itself; name two hosts")
+        self.command("cut-many", cuts={host: f"to-{peer}"} | ({} if one_way else {peer: f"to-{host}"}))
 
     def choose_addresses(self, host, *addresses):
         """The host has exactly these addresses on its cluster cable from its next boot on."""
@@ -330,7 +346,7 @@ class Lab:
         self.exec(host, ["ip", "-batch", "-"], input="\n".join([*lines, *map(add_address_command, addresses), ""]))
 
     def heal(self, host=None, cut=None):
-        """cut: only this one of the host: both, in, out, guest, or linkN."""
+        """cut: only this one of the host: both, in, out, guest, linkN, or to-HOST."""
         self.command("heal", host=host, cut=cut)
 
     def freeze(self, host):
@@ -343,7 +359,8 @@ class Lab:
         self._wake_entered(host)
 
     def service(self, host, action, name=None):
-        """start, stop, restart, kill, pause or cont a service, or status of all; the init's answer as a dict."""
+        """start, stop, restart, kill, pause, starve or cont a service, or status of all; the init's answer as a dict.
+        A starved service runs for a moment every 3 s, until cont, stop or restart."""
         self._require_host(host)
         return self._request(self.host_state(host) / "init.sock", {"action": action, "service": name}, host)
 
@@ -372,6 +389,18 @@ class Lab:
         first call do not see it: call it with 0 and restart them, then it can be moved while they run."""
         self._require_host(host)
         self._request(self.host_state(host) / "init.sock", {"action": "clock", "seconds": seconds}, host)
+
+    def slow_disk(self, host, seconds):
+        """Each sync of the host's clusterd takes so much longer, until it boots again; 0 ends that. The first call of a
+        boot restarts clusterd: call it with 0 and wait for the host, if the fault is to come without a restart."""
+        if not 0 <= seconds <= SYNC_DELAY_MAX_S:
+            raise LabError(f"a sync can take 0 to {SYNC_DELAY_MAX_S} s longer, not {seconds:g}")
+        paths = (build / "tests/lab/libslow-sync.so" for build in (self.build, TREE / "build"))  # a release may lack it
+        library = next((path for path in paths if path.exists()), None)
+        if not library:
+            raise LabError(f"no libslow-sync.so in {self.build}: run tools/build")
+        request = {"action": "slow-disk", "seconds": seconds, "library": str(library)}
+        self._request(self.host_state(host) / "init.sock", request, host)
 
     def choose_clock_file(self, host, path):
         """From its next boot on, this file has the offset of the clock of Gantry's daemons (shift_clock.c)."""

@@ -28,6 +28,7 @@ HOST_BIN = "/run/lab/bin"
 NOTIFY_SOCKET = "/run/lab/notify"
 WATCHDOG_FIFO = "/run/lab/watchdog"
 CLOCK_FILE = "/run/lab/clock"
+SYNC_DELAY_FILE = "/run/lab/sync-delay"
 VM_STATE = "/run/lab/state"  # its state directory, as a host that is a virtual machine sees it
 VM_KVM = "kvm"  # a file in that directory: the host loads KVM at each boot
 VM_ROOT = "root"  # a link in that directory: the host has this system instead of the machine's

@@ -118,9 +118,9 @@ class Supervisor:
             return await self.san.command(**request["request"])
         if verb == "heal" and request.get("host") is None:
             return await self.command_heal(self.hosts.values())
-        if verb == "cut-link":
-            for name in request["hosts"]:
-                self.hosts[name].cuts.add(f"link{request['link']}")
+        if verb == "cut-many":
+            for name, cut in request["cuts"].items():
+                self.hosts[name].cuts.add(cut)
             return await self.network.apply_cuts(self.powered_hosts)
         host = self.hosts.get(request["host"])
         if host is None:
@@ -141,6 +141,8 @@ class Supervisor:
     async def command_heal(self, hosts, cut=None):
         for host in hosts:
             host.cuts = host.cuts - {cut} if cut else set()
+            for peer in [] if cut else self.hosts.values():
+                peer.cuts.discard(f"to-{host.name}")
         await self.network.apply_cuts(self.powered_hosts)
 
     async def command_freeze(self, host, verb):

@@ -175,6 +175,32 @@ def test_lab_one_way_partition_drops_only_one_direction(lab, direction, sent_arr
         assert listening.communicate()[0] == ("datagram\n" if arrives else "")
 
 
+def test_lab_switch_failure_cuts_all_hosts_and_the_hub(lab):
+    tool("cut-switch")
+    assert not reachable(lab, "hostA", "hostB")
+    assert not reachable(lab, "hostC", "hub")
+    assert lab.exec("hostB", ["cat", "/sys/class/net/eth0/carrier", "/sys/class/net/eth1/carrier"]).stdout == "0\n1\n"
+
+
+def test_lab_partial_partition_separates_only_two_hosts(lab):
+    tool("cut-pair", "hostA", "hostC")
+    assert not reachable(lab, "hostA", "hostC")
+    assert all(reachable(lab, host, other) for host in ("hostA", "hostC") for other in ("hostB", "hub"))
+    lab.heal("hostC")
+    assert reachable(lab, "hostA", "hostC")
+    with pytest.raises(LabError, match="name two hosts"):
+        lab.cut_pair("hostA", "hostA")
+
+
+def test_lab_one_way_partial_partition_keeps_the_other_direction(lab):
+    send = "import socket,sys; socket.socket(type=socket.SOCK_DGRAM).sendto(sys.argv[1].encode(), (sys.argv[2], 7))"
+    tool("cut-pair", "hostA", "hostC", "--one-way")
+    with lab.capture("hostA") as at_a, lab.capture("hostC") as at_c:
+        lab.exec("hostA", ["/usr/bin/python3", "-ISEc", send, "said-by-A", "hostC"])
+        lab.exec("hostC", ["/usr/bin/python3", "-ISEc", send, "said-by-C", "hostA"])
+    assert at_a.holds(b"said-by-C") and not at_c.holds(b"said-by-A")
+
+
 def test_lab_packet_capture_records_host_traffic(lab):
     send = (
         "import socket,sys; word,there=sys.argv[1:]\n"
@@ -260,6 +286,38 @@ def test_lab_supervises_and_restarts_services(lab):
     assert "host.yaml" in lab.services("hostA")["clusterd"]["missing"]
     with pytest.raises(LabError, match="no service"):
         lab.service("hostA", "stop", "nonsense")
+
+
+def test_starved_lab_service_runs_only_now_and_then(lab):
+    def stands_still():
+        return lab.exec("hostA", ["ps", "-C", "corosync", "-o", "stat="]).stdout.startswith("T")
+
+    def switches():
+        return lab.exec("hostA", ["sh", "-c", "grep ctxt_switches /proc/$(pidof corosync)/status"]).stdout
+
+    tool("service", "hostA", "starve", "corosync")
+    wait_until("it stands still", stands_still)
+    before = switches()
+    wait_until("it has run, and stands still again", lambda: switches() != before and stands_still())
+    lab.service("hostA", "cont", "corosync")
+    assert not stands_still()
+
+
+def test_slow_lab_disk_delays_only_syncs_of_the_system_disk(lab):
+    def sync_seconds(path):
+        preload = [f"LD_PRELOAD={lab.build}/tests/lab/libslow-sync.so", "LAB_SYNC_DELAY=/run/lab/sync-delay"]
+        probe = (
+            "import os,sys,time; fd=os.open(sys.argv[1], os.O_RDONLY)\n"
+            "began=time.monotonic(); os.fdatasync(fd); os.fsync(fd); print(time.monotonic() - began)"
+        )
+        return float(lab.exec("hostB", ["env", *preload, "/usr/bin/python3", "-ISEc", probe, path]).stdout)
+
+    tool("slow-disk", "hostB", "1")
+    assert sync_seconds("/var/lib/gantry") >= 2 > sync_seconds("/run")
+    lab.slow_disk("hostB", 0)
+    assert sync_seconds("/var/lib/gantry") < 2
+    with pytest.raises(LabError, match="not -1"):
+        lab.slow_disk("hostB", -1)
 
 
 FEED = (
