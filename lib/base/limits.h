@@ -255,6 +255,7 @@
 
 /* Imports. */
 #define LIMIT_IMPORTS 16	   /* that run on one host; a project gets half of them */
+#define LIMIT_MAINTENANCE_STEPS 64 /* files in maintenance.d that a roll compares between the hosts */
 #define LIMIT_IMPORT_STEPS 24	   /* lines of progress that a task keeps */
 #define LIMIT_IMPORT_PLANS_KEPT 32 /* finished imports that keep their plans and steps */
 

@@ -175,6 +175,9 @@ static const struct condition_kind kinds[] = {
 						   "check that the host may delete the file; its agent keeps trying"},
 	[CONDITION(HOST_HEALTH_CHECK_FAILING)] = {"health-check-failing", "host", WARNING,
 						  "run 'clusterctl cluster verify' there, and remove the cause"},
+	[CONDITION(ROLL_PAUSED)] = {"roll-paused", "cluster", WARNING,
+				    "remove the cause, and run 'clusterctl cluster roll resume'; or end it with "
+				    "'clusterctl cluster roll abort'"},
 	[CONDITION(BACKUP_STALE)] = {"backup-old", "domain", WARNING,
 				     "see 'clusterctl backup list', and run 'clusterctl backup create'"},
 	[CONDITION(QEMU_OUTDATED)] = {"qemu-outdated", "domain", WARNING,

@@ -12,9 +12,5 @@
 #define HA_DISARM_MS_DEFAULT 1800000
 #define HA_DISARM_MS_MAX 86400000
 #define HA_HOST_BOOT_S 60 /* how long a host needs to boot */
-/* How long a drain waits for a domain that cannot migrate to shut down or to be saved (HostDrain). */
-#define DRAIN_SHUTDOWN_S_DEFAULT 60
-#define DRAIN_SAVE_S_DEFAULT 300
-#define DRAIN_TIME_S_MAX 3600
 /* Limited because every combination of so many lost hosts is tried. */
 #define HA_RESERVE_HOSTS_MAX 3

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "lib/cluster/ha_defaults.h"
+#include "lib/cluster/drain.h"
 #include "lib/cluster/units.h"
 #include "lib/view/host_view.h"
 #include "lib/view/async_replica_view.h"

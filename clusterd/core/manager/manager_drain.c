@@ -9,7 +9,7 @@
 #include <stdio.h>
 
 #include "lib/cluster/derived.h"
-#include "lib/cluster/ha_defaults.h"
+#include "lib/cluster/drain.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/hosts/host_qemu.h"
