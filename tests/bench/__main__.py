@@ -5,7 +5,9 @@
                           [--peers]              and beside libvirt: plain, tunnelled, TLS (bench_libvirt.py)
     tools/bench memory    [--json FILE] [--runs N] [--only PART]   live updates, freed memory, snapshots with memory
     and the pause with eight disks, each beside its limit (bench_memory.py)
-    tools/bench failover  [--json FILE] [--runs N]   host killed to domain running, by part, beside QEMU's own start
+    tools/bench failover  [--json FILE] [--runs N] [--only PART] [--before DIR]   power-loss: until the guest runs
+    again, beside the last release (bench_power_loss.py); harm: guests and hosts that are lost to faults that need no
+    failover (bench_harm.py) [--faults N] [--seconds S] [--fault KIND] [--cluster-size N]
     tools/bench log       [--json FILE] [--runs N]   commits of the replicated log, beside etcd and cibadmin
     (bench_log.py)
     tools/bench domains   [--json FILE] [--runs N]   N domains on one host: list, create, idle daemons
@@ -45,17 +47,11 @@
 
 import argparse
 import json
-import os
-import statistics
 import sys
-import tempfile
-import time
 from pathlib import Path
 
-from labkit import Lab, qemu_release
-from labkit.cluster import Cluster, wait_until
-from labkit.layout import GUEST_OPTIONS, TREE
-from labkit.qmp import Qmp
+from labkit import qemu_release
+from labkit.layout import TREE
 
 from .bench_api import PARTS as API_PARTS
 from .bench_api import bench_api
@@ -69,96 +65,31 @@ from .bench_replication import bench_replication
 from .bench_crowd import HOSTS, bench_crowd
 from .bench_drain import bench_drain
 from .bench_firewall import bench_firewall
+from .bench_harm import FAULTS, KINDS, SIZES, bench_harm
 from .bench_io import bench_io
 from .bench_links import CUTS, bench_links
 from .bench_log import bench_log
 from .bench_memory import LIMITS as MEMORY_PARTS, QEMU as MEMORY_QEMU, bench_memory
 from .bench_migration import bench_migration
 from .bench_network import bench_network
+from .bench_power_loss import bench_power_loss
 from .bench_rights import bench_rights
 from .bench_scale import OLD as SCALE_OLD, bench_scale
 from .bench_sim import OLD, bench_sim
 from .bench_storage import bench_storage
 from .bench_xenstore import bench_xenstore
 
-
-def median(values):
-    return round(statistics.median(values), 1) if values else None
-
-
-def bench_failover(cluster, runs, memory, mb):
-    parts = {"total_s": [], "detect_s": [], "fence_s": [], "own_s": [], "raw_start_s": []}
-    cluster.add_guest("bench", host="hostB", memory=memory, mb=mb)
-    for run in range(runs):
-        pair_start = raw_start(cluster.lab, memory, mb)
-        home = cluster.domain("bench")["host"]
-        killed_ms = time.time() * 1000
-        cluster.lab.kill(home)
-        wait_until(
-            "it runs elsewhere",
-            lambda: (lambda d: d["state"] == "running" and d["host"] != home)(cluster.domain("bench")),
-            120,
-        )
-        at = {
-            kind: min(int(e["time_ms"]) for e in cluster.events(kind, killed_ms))
-            for kind in ("host-lost", "host-dead", "domain-started")
-        }
-        figures = {
-            "total_s": at["domain-started"] - killed_ms,
-            "detect_s": at["host-lost"] - killed_ms,
-            "fence_s": at["host-dead"] - at["host-lost"],
-            "own_s": at["domain-started"] - at["host-dead"],
-        }
-        for name, ms in figures.items():
-            parts[name].append(round(ms / 1000, 3))
-        parts["raw_start_s"].append(round(pair_start, 3))
-        print(f"run {run + 1}: {home} killed: " + ", ".join(f"{n} {v[-1]:.2f}" for n, v in parts.items()), flush=True)
-        cluster.switch_on(home)
-    return {"token1000": {"gantry": {name: statistics.median(values) for name, values in parts.items()}, "runs": parts}}
-
-
-def raw_start(lab, memory, mb):
-    """Seconds from QEMU's exec to an answer on QMP, in a host of the lab."""
-    kernel, initrd = lab.guest_files()
-    with tempfile.TemporaryDirectory(prefix="gantry-bench-") as directory:
-        began = time.monotonic()
-        process = lab.spawn(
-            "hostA",
-            [
-                "qemu-system-x86_64",
-                "-accel",
-                lab.accel,
-                "-M",
-                "pc-q35-7.2",
-                "-display",
-                "none",
-                "-nodefaults",
-                "-no-user-config",
-                "-m",
-                f"{memory}",
-                "-kernel",
-                str(kernel),
-                "-initrd",
-                str(initrd),
-                "-append",
-                f"{GUEST_OPTIONS} gw.mb={mb}",
-                "-qmp",
-                f"unix:{directory}/qmp,server=on,wait=off",
-            ],
-        )
-        try:
-            Qmp(f"{directory}/qmp")
-            return time.monotonic() - began
-        finally:
-            process.kill()
-            process.wait()
+FAILOVER_PARTS = ("power-loss", "harm")
 
 
 def failovers(options):
-    with Lab(f"bench-{os.getpid()}", hosts=3, build=options.build, with_parent=os.getpid()) as lab:
-        cluster = Cluster(lab, print)
-        cluster.create_all()
-        return bench_failover(cluster, options.runs, options.memory or 512, (options.memory or 512) // 2)
+    result, parts = {"figures": {}}, options.only or FAILOVER_PARTS
+    if "power-loss" in parts:
+        result |= bench_power_loss(options.build, options.before, options.runs, options.memory or 512)
+    if "harm" in parts:
+        result["harm"] = bench_harm(options.build, options.faults, options.cluster_size, options.fault, options.seconds)
+        result["figures"] |= flat("harm", result["harm"])
+    return result
 
 
 def migrations(options):
@@ -246,7 +177,7 @@ def ios(options):
 BENCHES = {
     "migration": (migrations, 7),
     "memory": (bench_memory, 3),
-    "failover": (failovers, 5),
+    "failover": (failovers, 9),
     "log": (logs, 5),
     "domains": (domains, DOMAINS),
     "api": (apis, 15),
@@ -276,6 +207,14 @@ def flat(name, value):
     return {name: value} if isinstance(value, (int, float)) and not isinstance(value, bool) else {}
 
 
+def add_failover_options(parser):
+    add, before = parser.add_argument, TREE / "build-previous/build-release"
+    add("--before", metavar="DIR", default=str(before), help="failover: the build beside it; default: the last release")
+    add("--faults", type=int, metavar="N", default=FAULTS, help="failover: in all clusters; default: %(default)s")
+    add("--fault", action="append", choices=list(KINDS), help="failover: only faults of this kind")
+    add("--cluster-size", action="append", type=int, choices=SIZES, help="failover: only with so many hosts")
+
+
 def main():
     parser = argparse.ArgumentParser(
         prog="tools/bench", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
@@ -286,7 +225,7 @@ def main():
         "--runs",
         type=int,
         help="default: 7 migrations and channels, 100 domains, 3 seeds of sim, scale and balance, 3 backups, "
-        "50 cuts of links, 15 of api, 8 of io, 3 of memory, 5 others",
+        "50 cuts of links, 15 of api, 8 of io, 3 of memory, 9 power losses, 5 others",
     )
     parser.add_argument("--memory", type=int, help="MiB of the guest; default: 2048 migration, 512 failover")
     parser.add_argument("--rate", type=int, default=0, help="migration: MiB that the guest dirties in a second")
@@ -307,7 +246,9 @@ def main():
     )
     parser.add_argument("--capabilities", action="store_true", help="migration: raw QEMU's downtime with each")
     parser.add_argument("--qemu", choices=qemu_release.RELEASES, help=f"default: the system's; memory: {MEMORY_QEMU}")
-    parser.add_argument("--only", action="append", choices=[*MEMORY_PARTS, *API_PARTS], help="memory, api: this part")
+    parts = [*MEMORY_PARTS, *API_PARTS, *FAILOVER_PARTS]
+    parser.add_argument("--only", action="append", choices=parts, help="memory, api, failover: this part")
+    add_failover_options(parser)
     parser.add_argument("--build", default=str(TREE / "build-release"))
     parser.add_argument("--old", metavar="REV", help=f"sim, scale: the commit beside it; default: {OLD}, {SCALE_OLD}")
     parser.add_argument(
@@ -318,13 +259,20 @@ def main():
     )
     parser.add_argument("--hosts", type=int, default=HOSTS, help="scale: in the lab; default: %(default)s")
     parser.add_argument("--lab-only", action="store_true", help="scale: without the simulator's part")
-    parser.add_argument("--seconds", type=float, help="of each measurement; default: 5 for log, 1 for io")
+    parser.add_argument(
+        "--seconds", type=float, help="of each measurement; default: 5 for log, 1 for io; failover: of a fault at most"
+    )
     parser.add_argument(
         "--directory", metavar="DIR", default="/var/tmp", help="io: for the disks; default: %(default)s"
     )
     options = parser.parse_args()
     if options.peers and (options.what not in ("migration", "replication") or options.rate):
         parser.error("--peers goes with migration or replication, and without --rate: libvirt's pre-copy would not end")
+    if options.what == "failover":
+        if options.faults < 1 or (options.seconds is not None and options.seconds <= 0):
+            parser.error("--faults and --seconds must be greater than 0")
+        if not set(options.only or ()) <= set(FAILOVER_PARTS):
+            parser.error(f"failover has the parts {' and '.join(FAILOVER_PARTS)}")
     options.qemu = options.qemu or (MEMORY_QEMU if options.what == "memory" else None)
     if options.qemu and not qemu_release.is_current(options.qemu):
         qemu_release.main(options.qemu, *sys.orig_argv)

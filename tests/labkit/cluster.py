@@ -47,9 +47,13 @@ class Cluster:
     tick_ms = 10  # of Linux guests and all guests of virtual hosts, whose ticks are costly; their options prevail
     remote = False  # create_all() sets Lab.remote once the hosts have joined
 
-    def __init__(self, lab, progress=lambda text: None, name="demo", hosts=None, accel=None, workers=(), links=1):
+    def __init__(
+        self, lab, progress=lambda text: None, name="demo", hosts=None, accel=None, workers=(), links=1,
+        default_token=False,
+    ):
         """hosts: only these of the lab; others may form another cluster. workers: those of them that join as such.
-        accel: of host.yaml; by default the lab's. links: the number of cluster links."""
+        accel: of host.yaml; by default the lab's. links: the number of cluster links.
+        default_token: corosync's token timeout is the default of the programs, and not the lab's."""
         self.lab = lab
         self.name = name
         self.accel = accel or lab.accel
@@ -57,6 +61,7 @@ class Cluster:
         self.workers = workers
         self.token = None  # see admin_token()
         self.links = links
+        self.default_token = default_token
         self.progress = progress
         self.guests = {}  # name -> the guest's address
         self.in_step = {}  # host -> the number of its boot in which it was seen in the quorum
@@ -157,8 +162,7 @@ class Cluster:
             "eth1",
             "--accel",
             self.accel,
-            "--token",
-            self.lab.token,
+            *([] if self.default_token else ["--token", self.lab.token]),
             host=first,
         )
         self.wait_online(first)
