@@ -248,7 +248,7 @@ def choose(suites, args, pytest_arguments):
     if args in (["full"], ["full", "--resume"]) and not pytest_arguments:
         return list(suites.values())
     if args == ["ci"] and not pytest_arguments:
-        return [suites["base"], suites["sanitizers"], *ci_selection(suites)]
+        return [suites["base"], suites["lint"], suites["sanitizers"], *ci_selection(suites)]
     if len(args) > 1 and args[1].startswith("-") and args[0] in suites and suites[args[0]].module:
         return [replace(suites[args[0]], options=args[1:] + pytest_arguments)]
     known = suites | {suite.name: suite for suite in ci_selection(suites)}
