@@ -25,7 +25,7 @@
 static const char usage[] =
 	"Usage: gantry-sim [--seeds A-B | --seed N [--trace | --shrink FILE]] [--vary] [--hosts H] [--domains D] "
 	"[--minutes M]\n"
-	"                  [--faults calm|rough|hostile] [--until-violation] [--json FILE] [--mutant NAME]\n"
+	"                  [--faults PROFILE] [--until-violation] [--json FILE] [--mutant NAME]\n"
 	"       gantry-sim --scenario FILE [--seeds A-B | --seed N] [--trace] [--mutant NAME]\n"
 	"       gantry-sim --list-mutants\n"
 	"Runs the shipped cores of clusterd and of the agent in simulated clusters, with faults drawn from each seed, "
@@ -34,7 +34,10 @@ static const char usage[] =
 	"  --seeds A-B        these seeds (default 1-20); --seed N only this one\n"
 	"  --vary             each seed draws all of the settings below by itself, in any combination\n"
 	"  --hosts H          1 to 32 (default 5); --domains D (default 50); --minutes M of faults each (default 10)\n"
-	"  --faults PROFILE   calm, rough or hostile (default)\n"
+	"  --faults PROFILE   calm, rough, hostile (default), or harmless: only faults that must cost no guest\n"
+	"  --harm             checks that Gantry stops no guest without need, and adds faults that tempt it to\n"
+	"  --defaults         no watchdog, no post-copy, and nobody changes a setting or an HA policy\n"
+	"  --real-timings     boots of 1 to 10 minutes, guests of up to 1 TiB, and fewer but longer faults\n"
 	"  --post-copy N      one migration in N goes over to post-copy (default 3); 0: none\n"
 	"  --volumes          users make and delete volumes too: in those seeds another story\n"
 	"  --drains           an operator maintains one host after the other: in those seeds another story\n"
@@ -157,7 +160,7 @@ static void print_options(FILE *f, const struct sim_options *o)
 {
 	fprintf(f,
 		"--seed %lu --hosts %u --domains %u --minutes %u --faults %s --post-copy "
-		"%u --workers %u%s%s%s%s%s%s%s%s%s\n",
+		"%u --workers %u%s%s%s%s%s%s%s%s%s%s%s%s\n",
 		o->seed, o->hosts, o->domains, o->minutes, o->profile->name, o->post_copy, o->workers,
 		o->roles ? " --roles" : "", o->conditions ? " --conditions" : "", o->volumes ? " --volumes" : "",
 		o->drains ? " --drains" : "",
@@ -165,7 +168,8 @@ static void print_options(FILE *f, const struct sim_options *o)
 		: o->balance ? " --balance"
 			     : "",
 		o->backups ? " --backups" : "", o->replicas ? " --replicas" : "",
-		o->async_replicas ? " --async-replicas" : "", o->disaster ? " --disaster" : "");
+		o->async_replicas ? " --async-replicas" : "", o->disaster ? " --disaster" : "",
+		o->defaults ? " --defaults" : "", o->real_timings ? " --real-timings" : "", o->harm ? " --harm" : "");
 }
 
 static void print_repro_command(const struct sim_options *o)
@@ -415,6 +419,50 @@ struct arguments {
 	bool varies, until, list;
 };
 
+static bool parse_flag(struct arguments *a, int option)
+{
+	switch (option) {
+	case 't':
+		return a->o.trace = true;
+	case 'l':
+		return a->list = true;
+	case 'u':
+		return a->until = true;
+	case 'v':
+		return a->o.volumes = true;
+	case 'e':
+		return a->o.drains = true;
+	case 'G':
+		return a->o.conditions = true;
+	case 'b':
+		return a->o.balance = true;
+	case 'w':
+		return a->o.balance = a->o.power = true;
+	case 'B':
+		return a->o.backups = true;
+	case 'C':
+		return a->o.replicas = true;
+	case 'A':
+		return a->o.async_replicas = true;
+	case 'R':
+		return a->o.roles = true;
+	case 'D':
+		return a->o.disaster = true;
+	case 'F':
+		return a->o.defaults = true;
+	case 'T':
+		return a->o.real_timings = true;
+	case 'H':
+		return a->o.harm = true;
+	case 'X':
+		return a->o.extra_draw = true;
+	case 'a':
+		return a->varies = true;
+	default:
+		return false;
+	}
+}
+
 static bool parse_option(struct arguments *a, int option)
 {
 	switch (option) {
@@ -435,56 +483,26 @@ static bool parse_option(struct arguments *a, int option)
 	case 'f':
 		a->o.profile = faults_profile(optarg);
 		return a->o.profile != NULL;
-	case 't':
-		return a->o.trace = true;
 	case 'k':
 		a->shrink_to = optarg;
 		return true;
 	case 'S':
 		a->scenario = optarg;
 		return true;
-	case 'l':
-		return a->list = true;
 	case 'j':
 		a->json = optarg;
 		return true;
-	case 'u':
-		return a->until = true;
 	case 'x':
 		a->mutant = optarg;
 		return true;
 	case 'p':
 		a->o.post_copy = (unsigned)atoi(optarg);
 		return true;
-	case 'v':
-		return a->o.volumes = true;
-	case 'e':
-		return a->o.drains = true;
-	case 'G':
-		return a->o.conditions = true;
-	case 'b':
-		return a->o.balance = true;
-	case 'w':
-		return a->o.balance = a->o.power = true;
-	case 'B':
-		return a->o.backups = true;
-	case 'C':
-		return a->o.replicas = true;
-	case 'A':
-		return a->o.async_replicas = true;
 	case 'W':
 		a->o.workers = (unsigned)atoi(optarg);
 		return true;
-	case 'R':
-		return a->o.roles = true;
-	case 'D':
-		return a->o.disaster = true;
-	case 'X':
-		return a->o.extra_draw = true;
-	case 'a':
-		return a->varies = true;
 	default:
-		return false;
+		return parse_flag(a, option);
 	}
 }
 
@@ -517,6 +535,9 @@ static bool parse_options(struct arguments *a, int argc, char **argv)
 						{"vary", 0, 0, 'a'},
 						{"extra-draw", 0, 0, 'X'},
 						{"async-replicas", 0, 0, 'A'},
+						{"defaults", 0, 0, 'F'},
+						{"real-timings", 0, 0, 'T'},
+						{"harm", 0, 0, 'H'},
 						{"help", 0, 0, '?'},
 						{0}};
 	int c;

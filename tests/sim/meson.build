@@ -14,7 +14,8 @@ dep_sim_agent = declare_dependency(sources : sim_agent_sources, link_args : sim_
   dep_clusterd_core, dep_storage_lease, dep_cluster, sim_replica_core])
 sim_sources = [files('gantry_sim.c', 'sim_malloc.c', 'sim_world.c', 'sim_group.c', 'sim_link.c', 'sim_disk.c',
   'sim_host.c', 'sim_worker.c', 'sim_user.c', 'sim_burst.c', 'sim_maintenance.c', 'sim_replica_user.c',
-  'sim_faults.c', 'sim_upgrade.c', 'sim_disaster.c', 'sim_check.c', 'sim_scenario.c', 'sim_scenario_file.c'),
+  'sim_faults.c', 'sim_upgrade.c', 'sim_disaster.c', 'sim_check.c', 'sim_scenario.c', 'sim_scenario_file.c',
+  'sim_harm.c', 'sim_outage.c'),
   sim_agent_sources]
 # Fakes by themselves, over the simulated clock: linked by the tests that hold them to what the real thing does.
 dep_sim_disk = declare_dependency(sources : files('sim_clock.c', 'sim_disk.c'), dependencies : [dep_clusterd_core,

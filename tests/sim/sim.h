@@ -24,6 +24,7 @@
  *   sim_scenario.c faults and commands from a script
  *   sim_upgrade.c  a release for another, host by host
  *   sim_disaster.c most hosts are gone for good
+ *   sim_harm.c     whether the end of a guest was needed, by the outages that sim_outage.c has seen
  *   sim_check.c    the checkers: docs/internals/simulation.md says what each one proves */
 #pragma once
 
@@ -66,6 +67,8 @@ struct sim_host {
 	unsigned degraded[2]; /* faults under way, for each of sim_degrading_conditions */
 	uint64_t first_degraded_us;	   /* 0: never */
 	bool store_cut;			   /* cannot reach the shared pool */
+	unsigned nas_outages;		   /* the same, but it reaches the fence devices */
+	unsigned unplugged;		   /* faults that separate it from all other hosts */
 	unsigned link_failures[SIM_LINKS]; /* of its cable or the switch; 0: it works */
 	uint64_t knet_switches_until_us;   /* its corosync has not found the other link yet */
 	unsigned disk_failures;		   /* of the disk with its local pools; 0: that works */
@@ -108,8 +111,14 @@ enum sim_fault {
 	FAULT_QEMU_HANG,
 	FAULT_QEMU_START_FAILS,
 	FAULT_STORE_CUT,
-	FAULT_MIGRATION_DEATH, /* one of those who take part in a migration dies in the middle of it */
-	FAULT_DEAD_LINK,       /* one of the two cluster links, of a host or of all */
+	FAULT_MIGRATION_DEATH,	 /* one of those who take part in a migration dies in the middle of it */
+	FAULT_DEAD_LINK,	 /* one of the two cluster links, of a host or of all */
+	FAULT_NETWORK_GAP,	 /* of one host */
+	FAULT_SWITCH_REBOOT,	 /* of all; they still reach the pool and the fence devices */
+	FAULT_PARTIAL_PARTITION, /* hosts lose each other, and the others reach them */
+	FAULT_DIRECT_CUT,	 /* the same for the connections between clusterds alone */
+	FAULT_STALLED_DISK,	 /* each sync of the log takes seconds */
+	FAULT_NAS_OUTAGE,	 /* for all hosts, which do not notice its end at the same time */
 	/* Only with replicas. The first four hit the disk with the host's local pools. */
 	FAULT_REPLACED_DISK,
 	FAULT_BLANK_IMAGES, /* it is replaced, and somebody creates empty files with the names of the images */
@@ -152,6 +161,9 @@ struct sim_options {
 	bool async_replicas; /* every fourth domain has a local disk, and an asynchronous replica */
 	bool disaster;	     /* at the end of the faults most hosts are gone for good */
 	bool watchdogs;	     /* every second host has one */
+	bool defaults;	     /* no watchdog, no post-copy, and nobody changes a setting or an HA policy */
+	bool real_timings;   /* boots take minutes, faults are rarer and longer, and some guests are large */
+	bool harm;	     /* checks that invariant, and adds the faults that matter for it */
 	const struct sim_profile *profile;
 	bool extra_draw; /* each corosync draws one more number: tests that the streams are independent */
 	bool trace;
@@ -206,6 +218,8 @@ enum sim_component {
 	RNG_REPLICA_FAULTS,
 	RNG_CONDITION_FAULTS,
 	RNG_DEAD_LINKS,
+	RNG_GUEST_SIZE,
+	RNG_OUTAGES,
 	RNG_COMPONENTS
 };
 
@@ -226,6 +240,7 @@ struct sim {
 	uint64_t log_end;	       /* the newest command that anybody has applied */
 	uint64_t recovered_at;	       /* the first command that a recovery has lost; 0: there was no recovery */
 	bool quiet;		       /* the faults are over */
+	unsigned switch_reboots;       /* under way */
 	struct buf *unread;	       /* lines of the trace for a scenario's conditions, each with its NUL; or NULL */
 	/* each module's own */
 	struct sim_group *group;
@@ -237,6 +252,8 @@ struct sim {
 	struct sim_faults *faults;
 	struct sim_disaster *disaster;
 	struct sim_checks *checks;
+	struct sim_harm *harm;
+	struct sim_outages *outages;
 	struct sim_fences *fences;
 	struct sim_domain_checks *domain_checks;
 	/* sim_rules.c: the two that a hard rule keeps apart, and since when each has been where it is */
@@ -251,6 +268,15 @@ static inline bool sim_is_scripted(const struct sim *s)
 {
 	return s->o.scenario && !s->o.minutes;
 }
+
+/* How long the memory of a guest needs over the network. Without real timings its size does not matter. */
+static inline uint64_t sim_copy_us(const struct sim *s, uint64_t memory_bytes)
+{
+	return s->o.real_timings ? (memory_bytes >> 30) * 400000 : 0;
+}
+
+/* Returns the memory of the domain with this number. */
+uint64_t sim_domain_bytes(const struct sim *s, unsigned domain);
 
 /* instance: the host's id or the user's number; 0 if the world has only one. */
 struct sim_rng sim_rng_derive(uint64_t seed, enum sim_component component, unsigned instance);
@@ -301,6 +327,10 @@ static inline bool sim_link_works(const struct sim_host *a, const struct sim_hos
 }
 /* The host and the shared pool (and the fence devices) reach each other. */
 bool net_reaches_store(const struct sim *s, const struct sim_host *h);
+static inline bool host_reaches_pool(const struct sim *s, const struct sim_host *h)
+{
+	return !h->nas_outages && net_reaches_store(s, h);
+}
 
 /* ---- sim_host.c: what an agent and a power controller ask of a host ---------------- */
 /* The agent says what is, on its connection to clusterd. Taken over. */
@@ -436,6 +466,7 @@ void group_changed(struct sim *s, uint64_t detect_us); /* something of it change
 							  is noticed when the token is missed */
 void group_cut_link(struct sim *s, const struct sim_host *from, const struct sim_host *to, bool cut);
 void group_heal_links(struct sim *s);
+bool group_is_corosync_running(const struct sim_host *h);
 bool group_is_connected(const struct sim_host *h); /* its corosync runs and its clusterd is in the group */
 /* A quorum device's vote: for the ring of the lowest node id that it reaches, if the host was told of this ring. */
 bool group_has_qdevice_vote(const struct sim *s, const struct sim_host *h);
@@ -449,6 +480,8 @@ void links_poll(struct sim *s, struct sim_host *h); /* h connects to those that 
 /* kernel_runs: only the process has ended. */
 void links_process_ended(struct sim *s, struct sim_host *h, bool kernel_runs);
 void link_send(struct sim *s, struct sim_host *from, uint32_t to, const uint8_t *data, size_t len);
+/* A firewall stops the connection of two members. */
+void link_block(struct sim *s, const struct sim_host *a, const struct sim_host *b, uint64_t for_us);
 /* The same between a worker and a member. */
 void worker_link_connect(struct sim *s, struct sim_host *worker, const Gantry__Host *known);
 void worker_link_close(struct sim *s, struct sim_host *worker, struct sim_host *member);
@@ -483,7 +516,7 @@ void check_workers(struct sim *s, const Gantry__ClusterModel *m, const Gantry__C
 
 /* ---- sim_disk.c ------------------------------------------------------------------------------- */
 #define SIM_DISK_KEPT 400 /* entries behind a snapshot: few, so that snapshots are sent */
-enum disk_mood { DISK_WORKS, DISK_SLOW, DISK_FULL };
+enum disk_mood { DISK_WORKS, DISK_SLOW, DISK_FULL, DISK_STALLED };
 struct sim_disk;
 struct clog_disk_batch;
 struct clog_disk_state;
@@ -637,6 +670,16 @@ size_t count_drain_work_left(const struct sim *s);
 size_t count_running_migrations(const struct sim *s); /* with the queued ones */
 bool is_balancing_under_way(const struct sim *s);
 void check_converged(struct sim *s);
+
+/* ---- sim_harm.c ----------------------------------------------------------------------------------------- */
+struct model;
+void harm_new(struct sim *s);
+void harm_free(struct sim *s);
+/* A command has succeeded that nobody had applied before. */
+void harm_note_command(struct sim *s, const struct model *m, const Gantry__Command *cmd);
+enum power_off_cause { POWER_OFF_FENCE, POWER_OFF_REQUESTED_FENCE, POWER_OFF_WATCHDOG, POWER_OFF_REBOOT };
+/* Gantry is about to take the host's power. ordered_us: when it told the fence device to. */
+void check_power_off_harm(struct sim *s, const struct sim_host *h, enum power_off_cause cause, uint64_t ordered_us);
 
 /* ---- sim_check_domains.c ------------------------------------------------------------------------------ */
 /* A guest's vCPUs begin (or stop) to run; a QEMU opens its volume for writing. Called by sim_qemu.c. */

@@ -252,7 +252,7 @@ static void report_pools(struct sim *s, struct sim_agent *a, Gantry__AgentReport
 		return;
 	if (!a->pool_checked_us || s->now_us - a->pool_checked_us >= POOL_POLL_US) {
 		a->pool_checked_us = s->now_us;
-		a->pool_lost = !net_reaches_store(s, a->host);
+		a->pool_lost = !host_reaches_pool(s, a->host);
 	}
 	r = PB_NEW(Gantry__PoolReport, gantry__pool_report__init);
 	pb_set_string(&r->name, a->pool);
@@ -269,6 +269,12 @@ static void on_maintenance_done(struct sim *s, struct sim_host *h, uint64_t arg,
 	h->agent->report_now = true;
 }
 
+static void reboot_for_maintenance(struct sim *s, struct sim_host *h)
+{
+	check_power_off_harm(s, h, POWER_OFF_REBOOT, s->now_us);
+	host_reboot(s, h);
+}
+
 static void apply_maintenance_goal(struct sim *s, struct sim_agent *a, const Gantry__MaintenanceGoal *goal)
 {
 	if (!goal || a->maintaining == goal->id)
@@ -278,7 +284,7 @@ static void apply_maintenance_goal(struct sim *s, struct sim_agent *a, const Gan
 		agent_schedule(s, a, sim_random_between(sim_rng(s, RNG_AGENT, a->host->id), 100 * MS, 8000 * MS),
 			       on_maintenance_done, goal->id, NULL);
 	else if (strtoull(goal->reboot, NULL, 10) == a->host->powered_us)
-		host_reboot(s, a->host);
+		reboot_for_maintenance(s, a->host);
 }
 
 static void report_maintenance(struct sim_agent *a, Gantry__AgentReport *report)

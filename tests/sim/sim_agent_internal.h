@@ -77,6 +77,9 @@ struct sim_vm {
 	enum vm_stream stream;
 	uint64_t stream_no;	  /* which migration of this process */
 	uint64_t replies_from_us; /* hung until then */
+	uint64_t booted_us;	  /* when the first QEMU of its guest was started */
+	uint64_t copy_left_us;	  /* of the stream before the switchover */
+	bool has_run;
 };
 /* What an agent asks by QMP. The name says also what the agent wants to know it for: the answer comes to
  * domain_replied(). */
@@ -113,6 +116,8 @@ struct sim_vm *vm_find(const struct sim_host *h, uint64_t serial);
 uint64_t vm_start(struct sim *s, struct sim_host *h, const struct sim_shape *shape, uint64_t generation, bool incoming,
 		  uint64_t task_id);
 void vm_kill(struct sim *s, struct sim_vm *vm);
+/* The same by a fault. */
+void vm_crash(struct sim *s, struct sim_vm *vm);
 void vm_adopt(struct sim *s, struct sim_vm *vm);
 void vm_send_command(struct sim *s, struct sim_host *h, uint64_t serial, enum vm_command command);
 /* The destination QEMU is complete, verified and noted. / COMMIT was carried out, the guest is to stay paused. */
@@ -342,6 +347,9 @@ const struct sim_migration *channel_peer(const struct sim_migration *m); /* the 
 /* Do the bytes of this QEMU's stream reach the other QEMU? ret: the destination QEMU, NULL if there is none. */
 bool migration_stream_is_flowing(struct sim *s, const struct sim_vm *source, struct sim_vm **ret_destination);
 
+/* Some bytes of the stream have arrived, so the deadlines of both sides begin again. */
+void migration_note_progress(struct sim *s, const struct sim_vm *source);
+
 /* ---- memory after the guest has moved (sim_post_copy.c) */
 /* The destination QEMU that a page of this source would reach now; NULL: none. */
 struct sim_vm *post_copy_destination(struct sim *s, const struct sim_vm *source);
@@ -401,6 +409,10 @@ void check_selffence(struct sim *s, const struct sim_host *h);
 void check_quorum_heard(struct sim *s, const struct sim_host *h);
 /* A source QEMU is ended because "it is another host's". */
 void check_source_given_up(struct sim *s, const struct sim_vm *vm);
+/* Returns whether the guest would end with this QEMU: it has run there or was committed to it, and has not left. */
+bool vm_has_guest(struct sim *s, const struct sim_vm *vm);
+/* sim_harm.c: the agent ends the QEMU or its guest. how: "killed". */
+void check_guest_stop_harm(struct sim *s, const struct sim_vm *vm, const char *how);
 void check_destination_complete(struct sim *s, const struct sim_vm *vm);
 bool check_fence_requested(struct sim *s, const struct sim_host *target); /* true: it was healthy for long */
 void check_fenced(struct sim *s, const struct sim_host *by, const struct sim_host *target, bool was_healthy);

@@ -552,7 +552,7 @@ void async_replicas_damage(struct sim *s, struct sim_host *h, enum disk_damage d
 		p->image = what == DAMAGE_ROLLED_BACK ? p->snapshot : (struct image){.exists = what == DAMAGE_EMPTY};
 		p->job.listener = 0;
 		if (vm)
-			vm_kill(s, vm);
+			vm_crash(s, vm);
 	}
 }
 

@@ -402,6 +402,8 @@ static uint64_t check_new_command(struct sim *s, struct sim_host *h, const struc
 	node_clog_status(host_node(h), &st);
 	check_model(s, node_model(host_node(h))->state, cmd, result, a->u.applied.epoch == st.epoch,
 		    sim_command_age_us(s, h, cmd));
+	if (!result->status && result->log_index == a->u.applied.index)
+		harm_note_command(s, node_model(host_node(h)), cmd);
 	if (!result->status)
 		check_workers(s, node_model(host_node(h))->state, cmd, a->u.applied.epoch == st.epoch);
 	check_rules(s, h, node_model(host_node(h))->state, result->status ? NULL : cmd);

@@ -268,6 +268,12 @@ void check_selffence(struct sim *s, const struct sim_host *h)
 
 /* ---- migrations ---- */
 
+bool vm_has_guest(struct sim *s, const struct sim_vm *vm)
+{
+	return !vm->dying && vm->q.generation >= get_domain_record(s, vm->q.uuid)->committed &&
+	       (vm->has_run || (vm->q.task_id && get_task_record(s, vm->q.task_id)->committed));
+}
+
 void check_destination_complete(struct sim *s, const struct sim_vm *vm)
 {
 	get_task_record(s, vm->q.task_id)->complete = true;

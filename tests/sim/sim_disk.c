@@ -14,6 +14,7 @@
 #define DISK_US 40
 #define DISK_SPREAD_US 400
 #define DISK_SLOW_US 900000
+#define DISK_STALLED_US 10000000
 
 struct op {
 	struct op *next;
@@ -179,6 +180,8 @@ static void start_write(struct sim *s, struct sim_host *h, struct sim_disk *d)
 		return;
 	if (d->mood == DISK_SLOW)
 		takes = sim_random(sim_rng(s, RNG_DISK, h->id), DISK_SLOW_US);
+	if (d->mood == DISK_STALLED)
+		takes = sim_random_between(sim_rng(s, RNG_DISK, h->id), DISK_STALLED_US / 2, DISK_STALLED_US);
 	for (struct op *op = d->head; op && d->running < LIMIT_STORE_MERGE; op = op->next)
 		d->running++;
 	sim_schedule(s, takes, h, LIFE_CLUSTERD, on_write_done, 0, d, NULL);

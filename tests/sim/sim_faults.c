@@ -11,13 +11,14 @@
 #include "tests/sim/sim_scenario.h"
 
 const char *const sim_fault_names[FAULT_KINDS] = {
-	"power_loss",  "all_down",	 "frozen_host",	     "partition",	 "one_way",
-	"flap",	       "corosync_crash", "corosync_restart", "clusterd_crash",	 "clusterd_hung",
-	"agent_crash", "agent_hung",	 "rolling_restart",  "slow_disk",	 "full_disk",
-	"lost_disk",   "clock",		 "fence_slow",	     "fence_fails",	 "fence_lies",
-	"qemu_crash",  "qemu_hang",	 "qemu_start_fails", "store_cut",	 "migration_death",
-	"dead_link",   "replaced_disk",	 "blank_images",     "rolled_back_disk", "failing_disk",
-	"clock_jump",  "replica_crash",	 "degraded"};
+	"power_loss",	"all_down",	  "frozen_host",      "partition",	   "one_way",
+	"flap",		"corosync_crash", "corosync_restart", "clusterd_crash",	   "clusterd_hung",
+	"agent_crash",	"agent_hung",	  "rolling_restart",  "slow_disk",	   "full_disk",
+	"lost_disk",	"clock",	  "fence_slow",	      "fence_fails",	   "fence_lies",
+	"qemu_crash",	"qemu_hang",	  "qemu_start_fails", "store_cut",	   "migration_death",
+	"dead_link",	"network_gap",	  "switch_reboot",    "partial_partition", "direct_cut",
+	"stalled_disk", "nas_outage",	  "replaced_disk",    "blank_images",	   "rolled_back_disk",
+	"failing_disk", "clock_jump",	  "replica_crash",    "degraded"};
 
 static const struct sim_profile profiles[] = {
 	{"calm",
@@ -68,6 +69,22 @@ static const struct sim_profile profiles[] = {
 			  [FAULT_QEMU_START_FAILS] = 3,
 			  [FAULT_STORE_CUT] = 4,
 			  [FAULT_MIGRATION_DEATH] = 10}},
+	/* Each of these leaves all hosts healthy, so here the oracle of `harm` has the fewest excuses. */
+	{"harmless",
+	 0.05,
+	 {[FAULT_COROSYNC_CRASH] = 2,
+	  [FAULT_COROSYNC_RESTART] = 2,
+	  [FAULT_CLUSTERD_CRASH] = 4,
+	  [FAULT_CLUSTERD_HUNG] = 4,
+	  [FAULT_AGENT_CRASH] = 3,
+	  [FAULT_AGENT_HUNG] = 3,
+	  [FAULT_ROLLING_RESTART] = 1,
+	  [FAULT_SLOW_DISK] = 1,
+	  [FAULT_NETWORK_GAP] = 6,
+	  [FAULT_SWITCH_REBOOT] = 2,
+	  [FAULT_DIRECT_CUT] = 2,
+	  [FAULT_STALLED_DISK] = 3,
+	  [FAULT_NAS_OUTAGE] = 1}},
 };
 
 /* In addition, with replicas. per_s: as a share of the other faults. */
@@ -82,7 +99,18 @@ static const struct sim_profile replica_faults = {"replicas",
 
 static const struct sim_profile condition_faults = {"conditions", 0.1, {[FAULT_DEGRADED] = 1}};
 static const struct sim_profile link_faults = {"links", 0.2, {[FAULT_DEAD_LINK] = 1}};
+static const struct sim_profile outage_faults = {"outages",
+						 0.1,
+						 {[FAULT_NETWORK_GAP] = 5,
+						  [FAULT_SWITCH_REBOOT] = 1,
+						  [FAULT_PARTIAL_PARTITION] = 3,
+						  [FAULT_DIRECT_CUT] = 2,
+						  [FAULT_STALLED_DISK] = 2,
+						  [FAULT_NAS_OUTAGE] = 1}};
 
+#define REAL_RARER 5 /* with real timings there are so many times fewer faults, or most hosts would always boot */
+#define PORT_LATE_US 8000000  /* a port of a switch that has rebooted forwards so much later, at most */
+#define NFS_LATE_US 96000000  /* the longest pause of Linux's NFS client between its attempts in an outage of 180 s */
 #define KNET_SWITCH_US 600000 /* until corosync uses the other link, at most; less than its token timeout */
 #define RING_AGAIN_US 4000000 /* a corosync that has begun is in the ring again, and its clusterd synced */
 
@@ -101,7 +129,7 @@ const struct sim_profile *faults_profile(const char *name)
 
 const char *faults_profile_names(void)
 {
-	return "calm, rough, hostile";
+	return "calm, rough, hostile, harmless";
 }
 
 /* ---- the list ----------------------------------------------------------------------- */
@@ -121,12 +149,49 @@ static enum sim_fault random_fault_kind(const struct sim_profile *profile, struc
 	return FAULT_POWER_LOSS;
 }
 
+/* Returns how long such a fault lasts at most on real hardware; 0: the usual time is long enough. */
+static uint64_t real_duration_max_ms(enum sim_fault kind)
+{
+	switch (kind) {
+	case FAULT_COROSYNC_CRASH:
+	case FAULT_COROSYNC_RESTART:
+	case FAULT_CLUSTERD_CRASH:
+	case FAULT_CLUSTERD_HUNG:
+	case FAULT_AGENT_CRASH:
+	case FAULT_AGENT_HUNG:
+	case FAULT_STALLED_DISK:
+	case FAULT_DIRECT_CUT:
+		return 120000;
+	case FAULT_NAS_OUTAGE:
+		return 180000;
+	case FAULT_FROZEN_HOST:
+	case FAULT_PARTITION:
+	case FAULT_ONE_WAY:
+	case FAULT_PARTIAL_PARTITION:
+	case FAULT_SWITCH_REBOOT:
+		return 300000;
+	case FAULT_STORE_CUT:
+		return 900000;
+	default:
+		return 0;
+	}
+}
+
 /* Short ones are the rule; some last longer than any time-out of the cluster. */
-static uint64_t random_duration_ms(enum sim_fault kind, struct sim_rng *rng)
+static uint64_t random_duration_ms(const struct sim_options *o, enum sim_fault kind, struct sim_rng *rng)
 {
 	uint64_t ms = 10 + sim_random(rng, sim_chance(rng, 0.3) ? 50000 : 5000);
 
+	if (o->real_timings && real_duration_max_ms(kind) && sim_chance(rng, 0.4))
+		return sim_random_between(rng, 10000, real_duration_max_ms(kind));
 	switch (kind) {
+	case FAULT_NETWORK_GAP:
+		return sim_random_between(rng, 1000, 10000);
+	case FAULT_SWITCH_REBOOT:
+	case FAULT_PARTIAL_PARTITION:
+	case FAULT_STALLED_DISK:
+	case FAULT_NAS_OUTAGE:
+		return sim_random_between(rng, 5000, 60000);
 	case FAULT_POWER_LOSS:
 		return ms + 1000;
 	case FAULT_ALL_DOWN:
@@ -156,7 +221,8 @@ static uint64_t random_duration_ms(enum sim_fault kind, struct sim_rng *rng)
 static size_t draw_faults(const struct sim_options *o, const struct sim_profile *profile, double per_s,
 			  struct sim_rng rng, struct sim_planned_fault **ret, size_t n)
 {
-	uint64_t end = (uint64_t)o->minutes * 60000000, at = 0, gap_ms = (uint64_t)(2e3 / per_s);
+	uint64_t end = (uint64_t)o->minutes * 60000000, at = 0,
+		 gap_ms = (uint64_t)(2e3 / per_s) * (o->real_timings ? REAL_RARER : 1);
 
 	for (;;) {
 		/* Troubles come in rows: the next one may strike while the cluster still answers to the last. */
@@ -169,7 +235,7 @@ static size_t draw_faults(const struct sim_options *o, const struct sim_profile 
 			return n;
 		f = (struct sim_planned_fault){.at_us = at};
 		f.kind = random_fault_kind(profile, &rng);
-		f.for_us = 1000 * random_duration_ms(f.kind, &rng);
+		f.for_us = 1000 * random_duration_ms(o, f.kind, &rng);
 		f.host = (unsigned)sim_random_between(&rng, 1, o->hosts);
 		f.variant = (uint32_t)sim_random_between(&rng, 1, UINT32_MAX);
 		*ret = mem_realloc(*ret, mem_round_up_array_capacity(n + 1) * sizeof(**ret));
@@ -188,6 +254,9 @@ size_t faults_plan(const struct sim_options *o, struct sim_planned_fault **ret)
 				sim_rng_derive(o->seed, RNG_CONDITION_FAULTS, 0), ret, n);
 	n = draw_faults(o, &link_faults, o->profile->per_s * link_faults.per_s,
 			sim_rng_derive(o->seed, RNG_DEAD_LINKS, 0), ret, n);
+	if (o->harm && !o->profile->weight[FAULT_NETWORK_GAP])
+		n = draw_faults(o, &outage_faults, o->profile->per_s * outage_faults.per_s,
+				sim_rng_derive(o->seed, RNG_OUTAGES, 0), ret, n);
 	if (!o->replicas && !o->async_replicas)
 		return n;
 	return draw_faults(o, &replica_faults, o->profile->per_s * replica_faults.per_s,
@@ -251,6 +320,25 @@ static void heal_network(struct sim *s, struct sim_host *none, uint64_t arg, voi
 	sim_trace(s, "fault ends: all cables are whole");
 	group_heal_links(s);
 	group_changed(s, 100000 + sim_random(sim_rng(s, RNG_RING, 0), 1000000));
+}
+
+static void plug_in(struct sim *s, struct sim_host *none, uint64_t id, void *p)
+{
+	if (!s->host[id].unplugged || --s->host[id].unplugged)
+		return;
+	sim_trace(s, "fault ends: %s has its network again", s->host[id].name);
+	group_changed(s, 100000 + sim_random(sim_rng(s, RNG_RING, 0), 1000000));
+}
+
+static void end_switch_reboot(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+{
+	s->switch_reboots -= s->switch_reboots > 0;
+}
+
+static void reconnect_nas(struct sim *s, struct sim_host *none, uint64_t id, void *p)
+{
+	if (s->host[id].nas_outages && !--s->host[id].nas_outages)
+		sim_trace(s, "fault ends: %s reaches the NAS again", s->host[id].name);
 }
 
 static void repair_disk(struct sim *s, struct sim_host *none, uint64_t id, void *p)
@@ -373,6 +461,65 @@ static void partition_one_way(struct sim *s, struct sim_host *h, const struct si
 	s->faults->cuts++;
 	sim_schedule(s, f->for_us, NULL, LIFE_POWER, heal_network, 0, NULL, NULL);
 	group_changed(s, 0);
+}
+
+/* Returns the host that h loses. In the plain form it is the one before it: the last one for host1. */
+static struct sim_host *choose_peer(struct sim *s, const struct sim_planned_fault *f, struct sim_rng *rng)
+{
+	uint64_t back = f->variant && s->o.hosts > 1 ? sim_random_between(rng, 1, s->o.hosts - 1) : 1;
+
+	return &s->host[1 + (f->host - 1 + s->o.hosts - back) % s->o.hosts];
+}
+
+/* The variant 2 makes it two peers. */
+static void partition_partially(struct sim *s, struct sim_host *h, const struct sim_planned_fault *f,
+				struct sim_rng *rng)
+{
+	for (unsigned n = f->variant & 2 ? 2 : 1; n; n--) {
+		struct sim_host *peer = choose_peer(s, f, rng);
+
+		sim_trace(s, "%s and %s lose each other", h->name, peer->name);
+		group_cut_link(s, h, peer, peer != h);
+		group_cut_link(s, peer, h, peer != h);
+	}
+	s->faults->cuts++;
+	sim_schedule(s, f->for_us, NULL, LIFE_POWER, heal_network, 0, NULL, NULL);
+	group_changed(s, 0);
+}
+
+static void unplug(struct sim *s, struct sim_host *h, uint64_t for_us)
+{
+	h->unplugged++;
+	sim_schedule(s, for_us, NULL, LIFE_POWER, plug_in, h->id, NULL, NULL);
+	group_changed(s, 0);
+}
+
+/* Returns how much later than the fault's end the host notices it. In the plain form only the named host is late. */
+static uint64_t draw_lateness_us(const struct sim_planned_fault *f, unsigned host, uint64_t max_us, struct sim_rng *rng)
+{
+	if (!f->variant)
+		return host == f->host ? max_us : 0;
+	return sim_chance(rng, 0.5) ? sim_random(rng, max_us) : 0;
+}
+
+static void reboot_switch(struct sim *s, const struct sim_planned_fault *f, struct sim_rng *rng)
+{
+	s->switch_reboots++;
+	sim_schedule(s, f->for_us, NULL, LIFE_POWER, end_switch_reboot, 0, NULL, NULL);
+	for (unsigned i = 1; i <= s->o.hosts; i++)
+		unplug(s, &s->host[i], f->for_us + draw_lateness_us(f, i, PORT_LATE_US, rng));
+}
+
+/* A client doubles the pause between its attempts, so it can be late by as much as the outage has lasted. */
+static void stop_nas(struct sim *s, const struct sim_planned_fault *f, struct sim_rng *rng)
+{
+	uint64_t late_us = f->for_us < NFS_LATE_US ? f->for_us : NFS_LATE_US;
+
+	for (unsigned i = 1; i <= s->o.hosts; i++) {
+		s->host[i].nas_outages++;
+		sim_schedule(s, f->for_us + draw_lateness_us(f, i, late_us, rng), NULL, LIFE_POWER, reconnect_nas, i,
+			     NULL, NULL);
+	}
 }
 
 /* The variant chooses the link with 2, and with 4 all hosts. The plain form is link 0 of the host. */
@@ -529,8 +676,11 @@ static void inject_host_fault(struct sim *s, struct sim_host *h, const struct si
 		sim_schedule(s, f->for_us, h, LIFE_AGENT, resume_agent, 0, NULL, NULL);
 		break;
 	case FAULT_SLOW_DISK:
+	case FAULT_STALLED_DISK:
 	case FAULT_FULL_DISK:
-		disk_set_fault_mode(host_disk(h), f->kind == FAULT_SLOW_DISK ? DISK_SLOW : DISK_FULL);
+		disk_set_fault_mode(host_disk(h), f->kind == FAULT_SLOW_DISK   ? DISK_SLOW
+						  : f->kind == FAULT_FULL_DISK ? DISK_FULL
+									       : DISK_STALLED);
 		sim_schedule(s, f->for_us, NULL, LIFE_POWER, repair_disk, h->id, NULL, NULL);
 		break;
 	case FAULT_LOST_DISK:
@@ -636,6 +786,21 @@ static void execute_fault(struct sim *s, struct sim_host *none, uint64_t arg, vo
 	case FAULT_ONE_WAY:
 		partition_one_way(s, h, f, &rng);
 		break;
+	case FAULT_PARTIAL_PARTITION:
+		partition_partially(s, h, f, &rng);
+		break;
+	case FAULT_DIRECT_CUT:
+		link_block(s, h, choose_peer(s, f, &rng), f->for_us);
+		break;
+	case FAULT_NETWORK_GAP:
+		unplug(s, h, f->for_us);
+		break;
+	case FAULT_SWITCH_REBOOT:
+		reboot_switch(s, f, &rng);
+		break;
+	case FAULT_NAS_OUTAGE:
+		stop_nas(s, f, &rng);
+		break;
 	case FAULT_DEAD_LINK:
 		kill_link(s, f, &rng);
 		break;
@@ -697,6 +862,7 @@ void faults_free(struct sim *s)
 void faults_heal_all(struct sim *s)
 {
 	group_heal_links(s);
+	s->switch_reboots = 0;
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		struct sim_host *h = &s->host[i];
 
@@ -704,7 +870,7 @@ void faults_heal_all(struct sim *s)
 		fence_set_fault_mode(s, h, FENCE_WORKS);
 		qemu_fault_starts_fail(s, h, 0);
 		h->store_cut = false;
-		h->disk_failures = h->degraded[0] = h->degraded[1] = 0;
+		h->unplugged = h->nas_outages = h->disk_failures = h->degraded[0] = h->degraded[1] = 0;
 		memset(h->link_failures, 0, sizeof(h->link_failures));
 		host_thaw(s, h);
 		host_power_on(s, h);

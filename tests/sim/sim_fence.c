@@ -14,6 +14,7 @@ struct fence {
 	enum fence_mood mood; /* as it was when the run began */
 	bool will_reply;      /* nobody has cancelled it */
 	bool was_healthy, by_time, requested, check_only, on;
+	uint64_t ordered_us;
 	uint64_t life; /* of the clusterd that asked */
 	struct fence *next;
 };
@@ -124,6 +125,7 @@ static void power_off_target(struct sim *s, struct fence *f)
 	 */
 	if (f->will_reply && !f->requested)
 		check_fenced(s, f->by, t, f->was_healthy);
+	check_power_off_harm(s, t, f->requested ? POWER_OFF_REQUESTED_FENCE : POWER_OFF_FENCE, f->ordered_us);
 	s->r->fences++;
 	sim_hash(s, (uint64_t)7 << 56 ^ t->id);
 	host_power_off(s, t, "fenced");
@@ -226,6 +228,7 @@ static struct fence *fence_run_new(struct sim *s, struct sim_host *by, struct si
 	f = mem_alloc(sizeof(*f));
 	f->no = ++s->seq;
 	f->by = by;
+	f->ordered_us = s->now_us;
 	f->target = t;
 	f->mood = s->fences->mood[t->id];
 	f->will_reply = true;
@@ -307,6 +310,7 @@ static void poll_watchdogs(struct sim *s, struct sim_host *none, uint64_t arg, v
 		    s->now_us - fed < DEADLINE_WATCHDOG_MS * MS)
 			continue;
 		sim_trace(s, "%s: its watchdog fires", h->name);
+		check_power_off_harm(s, h, POWER_OFF_WATCHDOG, s->now_us);
 		host_power_off(s, h, "reset by its watchdog");
 		s->fences->off_by_us[i] = true;
 		sim_schedule(s, sim_random_between(fence_rng(s, h), 3 * SECOND, 20 * SECOND), NULL, LIFE_POWER,

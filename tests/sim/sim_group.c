@@ -134,9 +134,14 @@ static bool is_host_running(const struct sim_host *h)
 	return h->powered && !h->frozen;
 }
 
+static bool is_cut(const struct sim *s, const struct sim_host *from, const struct sim_host *to)
+{
+	return s->group->cut[from->id][to->id] || (from != to && (from->unplugged || to->unplugged));
+}
+
 bool net_reaches(const struct sim *s, const struct sim_host *from, const struct sim_host *to)
 {
-	return is_host_running(from) && is_host_running(to) && !s->group->cut[from->id][to->id];
+	return is_host_running(from) && is_host_running(to) && !is_cut(s, from, to);
 }
 
 bool net_reaches_store(const struct sim *s, const struct sim_host *h)
@@ -163,6 +168,11 @@ void group_cut_link(struct sim *s, const struct sim_host *from, const struct sim
 void group_heal_links(struct sim *s)
 {
 	memset(s->group->cut, 0, sizeof(s->group->cut));
+}
+
+bool group_is_corosync_running(const struct sim_host *h)
+{
+	return h->port->up;
 }
 
 bool group_is_connected(const struct sim_host *h)
@@ -236,7 +246,7 @@ static bool can_receive(const struct sim *s, const struct sim_host *h, const str
 {
 	if (to->port->config != h->port->config || to->port->story != h->port->story || !to->powered)
 		return false;
-	return !s->group->cut[h->id][to->id] && !s->group->cut[to->id][h->id];
+	return !is_cut(s, h, to) && !is_cut(s, to, h);
 }
 
 static bool can_all_receive(const struct sim *s, const struct sim_host *h)

@@ -16,6 +16,8 @@
 #define TICK_US 100000 /* of a clusterd */
 #define LOADS_US (DEADLINE_LOADS_MS * UINT64_C(1000))
 #define BOOT_US 3000000
+#define REAL_BOOT_MIN_US 60000000
+#define REAL_BOOT_MAX_US 600000000
 #define VOTEQUORUM_US 1000000
 #define AGENT_RETRY_US 500000 /* clusterd looks for its agent so often */
 #define OPERATOR_US 20000000  /* a clusterd that stepped out is started again by somebody, about so much later */
@@ -614,6 +616,17 @@ static void on_boot(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 	host_clusterd_start(s, h);
 }
 
+/* With real timings most boots are in the first quarter of the range. The set-up, and the end of a random run, would
+ * only cost time. */
+static uint64_t draw_boot_us(struct sim *s, const struct sim_host *h)
+{
+	struct sim_rng *rng = sim_rng(s, RNG_HOST, h->id);
+
+	if (!s->o.real_timings || !s->faults || (s->quiet && !sim_is_scripted(s)))
+		return s->now_us ? BOOT_US / 2 + sim_random(rng, BOOT_US) : 0;
+	return sim_random_between(rng, REAL_BOOT_MIN_US, REAL_BOOT_MAX_US / (sim_chance(rng, 0.7) ? 4 : 1));
+}
+
 void host_power_on(struct sim *s, struct sim_host *h)
 {
 	if (h->powered || h->gone)
@@ -623,8 +636,7 @@ void host_power_on(struct sim *s, struct sim_host *h)
 	h->powered_us = s->now_us;
 	h->store_cut = false;
 	h->lied_about = false;
-	sim_schedule(s, s->now_us ? BOOT_US / 2 + sim_random(sim_rng(s, RNG_HOST, h->id), BOOT_US) : 0, h, LIFE_POWER,
-		     on_boot, 0, NULL, NULL);
+	sim_schedule(s, draw_boot_us(s, h), h, LIFE_POWER, on_boot, 0, NULL, NULL);
 }
 
 static void on_reboot(struct sim *s, struct sim_host *h, uint64_t arg, void *p)

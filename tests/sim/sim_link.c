@@ -364,6 +364,12 @@ void links_poll(struct sim *s, struct sim_host *h)
 	}
 }
 
+void link_block(struct sim *s, const struct sim_host *a, const struct sim_host *b, uint64_t for_us)
+{
+	if (a != b && !a->worker && !b->worker)
+		get_host_pair(s, a, b)->stopped_until_us = s->now_us + for_us;
+}
+
 void links_new(struct sim *s)
 {
 	s->links = mem_alloc(sizeof(*s->links));

@@ -87,6 +87,13 @@ bool migration_stream_is_flowing(struct sim *s, const struct sim_vm *source, str
 	return true;
 }
 
+void migration_note_progress(struct sim *s, const struct sim_vm *source)
+{
+	struct sim_migration *m = find_domain_migration(domain_of_vm(source->q.host->agent, source->q.serial));
+
+	m->moved_us = migration_by_no(m->peer->agent, m->peer_no)->moved_us = s->now_us;
+}
+
 static void start_engine(struct sim *s, struct sim_migration *m)
 {
 	m->engine = true;

@@ -8,6 +8,7 @@
 #define START_FAILS 0.002
 #define GIVES_UP 0.01 /* a migration that QEMU declares failed by itself */
 #define STREAM_POLL_US (100 * MS)
+#define COPY_STEP_US SECOND
 #define RESCUE_TAKES_MAX_US (30 * SECOND)
 
 struct vm_call {
@@ -102,7 +103,7 @@ static void resume_vcpus(struct sim *s, struct sim_vm *vm)
 {
 	bool opens = !vm->open_rw;
 
-	vm->open_rw = true;
+	vm->open_rw = vm->has_run = true;
 	vm->q.phase = QEMU_RUNNING;
 	sim_hash(s, vm_event_hash(1, vm));
 	sim_trace(s, "%s: QEMU of %s (generation %llu) runs", vm->q.host->name, vm->q.name,
@@ -192,7 +193,7 @@ uint64_t vm_start(struct sim *s, struct sim_host *h, const struct sim_shape *sha
 	vm->q.generation = generation;
 	vm->q.task_id = incoming ? task_id : 0;
 	vm->q.phase = QEMU_STARTING;
-	vm->q.started_us = s->now_us;
+	vm->q.started_us = vm->booted_us = s->now_us;
 	vm->shape = *shape;
 	vm->incoming = incoming;
 	vm->rng = sim_rng_split(&rng);
@@ -222,6 +223,12 @@ void vm_adopt(struct sim *s, struct sim_vm *vm)
 }
 
 void vm_kill(struct sim *s, struct sim_vm *vm)
+{
+	check_guest_stop_harm(s, vm, "killed");
+	vm_crash(s, vm);
+}
+
+void vm_crash(struct sim *s, struct sim_vm *vm)
 {
 	/* Mostly at once; what is on its way to a slow disk holds it up. */
 	schedule_exit(s, vm,
@@ -296,7 +303,7 @@ static void stream_step(struct sim *s, struct sim_vm *vm)
 
 	if (!moves) {
 		/* Stalled, for ever unless somebody cancels. What little is left may fit into the buffers. */
-		if (vm->stream == STREAM_ACTIVE && sim_chance(&vm->rng, 0.002)) {
+		if (vm->stream == STREAM_ACTIVE && vm->copy_left_us <= COPY_STEP_US && sim_chance(&vm->rng, 0.002)) {
 			vm->stream = STREAM_PRESWITCH;
 			if (vm->q.phase == QEMU_RUNNING)
 				pause_vcpus(s, vm, "the stream of its migration is stalled");
@@ -305,7 +312,11 @@ static void stream_step(struct sim *s, struct sim_vm *vm)
 		schedule_stream_poll(s, vm, STREAM_POLL_US);
 		return;
 	}
-	if (!s->quiet && sim_chance(&vm->rng, GIVES_UP)) {
+	if (vm->stream == STREAM_ACTIVE && vm->copy_left_us > COPY_STEP_US && !vm->post_copy) {
+		vm->copy_left_us -= COPY_STEP_US;
+		migration_note_progress(s, vm);
+		schedule_stream_poll(s, vm, COPY_STEP_US);
+	} else if (!s->quiet && sim_chance(&vm->rng, GIVES_UP)) {
 		fail_migration(s, vm);
 	} else if (vm->stream == STREAM_ACTIVE) {
 		vm->stream = STREAM_PRESWITCH;
@@ -314,6 +325,7 @@ static void stream_step(struct sim *s, struct sim_vm *vm)
 		emit_vm_event(s, vm, EVENT_PRESWITCH);
 	} else if (vm->stream == STREAM_DEVICE && destination) {
 		destination->image_whole = true;
+		destination->booted_us = vm->booted_us;
 		destination->missing = vm->post_copy;
 		vm->stream = vm->post_copy ? STREAM_SERVING : STREAM_SENT;
 		emit_vm_event(s, vm, EVENT_SENT);
@@ -362,6 +374,7 @@ static int stream_begin(struct sim *s, struct sim_vm *vm)
 		return -1;
 	vm->paused_before = vm->q.phase == QEMU_PAUSED;
 	vm->post_copy = false;
+	vm->copy_left_us = sim_copy_us(s, vm->shape.memory_bytes);
 	vm->stream = STREAM_ACTIVE;
 	vm->stream_no++;
 	schedule_stream_poll(s, vm, total);
@@ -414,6 +427,7 @@ static void on_guest_powerdown(struct sim *s, struct sim_host *h, uint64_t arg, 
 	if (!vm || vm->q.phase != QEMU_RUNNING || vm->dying || (vm->missing && !post_copy_is_receiving(s, vm)))
 		return;
 	sim_trace(s, "%s: the guest %s shuts down", h->name, vm->q.name);
+	check_guest_stop_harm(s, vm, "shut down");
 	emit_vm_event(s, vm, EVENT_SHUTDOWN);
 	schedule_exit(s, vm, sim_random_between(&vm->rng, 5 * MS, 50 * MS), "its guest has shut down");
 }
@@ -431,10 +445,13 @@ static int execute_command(struct sim *s, struct sim_vm *vm, enum vm_command com
 	case VM_POWERDOWN:
 		/* A guest that is busy does not hear it the first time. */
 		if (vm->q.phase == QEMU_RUNNING && sim_chance(&vm->rng, 0.9))
-			sim_schedule(s, sim_random_between(&vm->rng, 500 * MS, 8 * SECOND), vm->q.host, LIFE_POWER,
-				     on_guest_powerdown, vm->q.serial, NULL, NULL);
+			sim_schedule(s,
+				     sim_random_between(&vm->rng, 500 * MS, 8 * SECOND) +
+					     sim_copy_us(s, vm->shape.memory_bytes) / 2,
+				     vm->q.host, LIFE_POWER, on_guest_powerdown, vm->q.serial, NULL, NULL);
 		return 0;
 	case VM_QUIT:
+		check_guest_stop_harm(s, vm, "told to quit");
 		schedule_exit(s, vm,
 			      sim_chance(&vm->rng, 0.9) ? sim_random_between(&vm->rng, 2 * MS, 200 * MS)
 							: sim_random_between(&vm->rng, 200 * MS, 5 * SECOND),
@@ -446,6 +463,7 @@ static int execute_command(struct sim *s, struct sim_vm *vm, enum vm_command com
 		vm->post_copy = vm->stream == STREAM_ACTIVE;
 		vm->left_us = sim_chance(&vm->rng, 0.7) ? sim_random_between(&vm->rng, 100 * MS, 5 * SECOND)
 							: sim_random_between(&vm->rng, 5 * SECOND, 40 * SECOND);
+		vm->left_us += vm->copy_left_us;
 		return 0;
 	case VM_CONTINUE:
 		return stream_continue(s, vm);

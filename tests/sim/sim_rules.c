@@ -64,7 +64,7 @@ Gantry__Command *sim_random_rule_command(struct sim *s, struct sim_rng *rng, con
 					 Gantry__Command *c)
 {
 	size_t first = sim_random(rng, m->n_domains), second = sim_random(rng, m->n_domains);
-	bool has_rest = settings_find_in_model(m, GANTRY__SETTING_KEY__SETTING_BALANCE_REST);
+	bool has_rest = s->o.defaults || settings_find_in_model(m, GANTRY__SETTING_KEY__SETTING_BALANCE_REST);
 
 	if (s->o.power && (!has_rest || SETTING(m, BALANCE_POWER) == s->quiet))
 		set_power_saving(!s->quiet, c);

@@ -108,7 +108,7 @@ const char *store_volume_name(const struct sim_volume *v)
 
 static bool can_reach_storage(const struct sim *s, const struct sim_host *h)
 {
-	return !h->store_cut && net_reaches_store(s, h);
+	return host_reaches_pool(s, h);
 }
 
 int store_create_volume(struct sim *s, struct sim_host *h, const char *pool, const char *name, const char *stands_on)

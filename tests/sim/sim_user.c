@@ -354,6 +354,8 @@ static Gantry__Command *random_ha_command(struct sim *s, struct user *u, const G
 	if (kind < 8)
 		return make_host_mode_command(u, s->host[1 + sim_random(&u->rng, s->o.hosts)].name,
 					      kind < 7 ? MODE(CORDONED) : MODE(ACTIVE));
+	if (s->o.defaults)
+		return NULL;
 	return make_policy_command(u, d->spec->name, d->spec->n_disks && !strcmp(d->spec->disks[0]->pool, POOL));
 }
 
@@ -394,7 +396,8 @@ static void choose_next_command(struct sim *s, struct sim_host *none, uint64_t w
 	next_turn(s, u);
 	kind = sim_random(&u->rng, 100);
 	sim_trace(s, "%s: turn %u, choice %lu", u->client, u->turn, kind);
-	if (s->o.conditions && m && !settings_find_in_model(m, GANTRY__SETTING_KEY__SETTING_EVACUATE_AFTER))
+	if (s->o.conditions && !s->o.defaults && m &&
+	    !settings_find_in_model(m, GANTRY__SETTING_KEY__SETTING_EVACUATE_AFTER))
 		u->command = sim_evacuation_setting_command(new_command(u, GANTRY__COMMAND__BODY__NOT_SET));
 	else if (which == USER_OF_REPLICAS)
 		u->command = m ? set_request_id(u, sim_random_replica_command(s, &u->rng, m)) : NULL;
@@ -598,7 +601,7 @@ static void make_domain(struct sim *s, struct user *u, unsigned i, bool start)
 	pb_set_string(&spec->name, text);
 	snprintf(text, sizeof(text), "%08x-0000-0000-0000-000000000000", i);
 	pb_set_string(&spec->uuid, text);
-	spec->memory_bytes = spec->max_memory_bytes = 1u << 30;
+	spec->memory_bytes = spec->max_memory_bytes = sim_domain_bytes(s, i);
 	spec->vcpus = spec->max_vcpus = 1;
 	pb_set_string(&spec->accel, "tcg");
 	if (has_volume(s, i))
@@ -634,7 +637,9 @@ static void make_pool(struct sim *s, struct user *u)
 	if (s->o.replicas) {
 		submit_setup_command(s, sim_local_pool_command(SIM_REPLICAS_POOL, 2,
 							       new_command(u, GANTRY__COMMAND__BODY__NOT_SET)));
-		submit_setup_command(s, sim_replica_timeout_command(new_command(u, GANTRY__COMMAND__BODY__NOT_SET)));
+		if (!s->o.defaults)
+			submit_setup_command(
+				s, sim_replica_timeout_command(new_command(u, GANTRY__COMMAND__BODY__NOT_SET)));
 	}
 	if (s->o.async_replicas)
 		submit_setup_command(
@@ -658,7 +663,7 @@ static bool make_domains(struct sim *s, struct user *u, unsigned hosts, bool sta
 		return false;
 	for (unsigned i = 1; i <= s->o.domains; i++)
 		make_domain(s, u, i, start);
-	return await_setup_commands(s, "domains") && (sim_is_scripted(s) || set_policies(s, u));
+	return await_setup_commands(s, "domains") && (sim_is_scripted(s) || s->o.defaults || set_policies(s, u));
 }
 
 static bool start_domains(struct sim *s, struct user *u)

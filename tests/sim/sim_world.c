@@ -13,6 +13,32 @@
  */
 #define SETTLE_US 240000000ull
 
+/* With real timings web1, web9 and so on have 8 GiB to 1 TiB; in a script the latter. */
+uint64_t sim_domain_bytes(const struct sim *s, unsigned domain)
+{
+	struct sim_rng rng = sim_rng_derive(s->o.seed, RNG_GUEST_SIZE, domain);
+
+	if (!s->o.real_timings || domain % 8 != 1)
+		return UINT64_C(1) << 30;
+	return UINT64_C(1) << (sim_is_scripted(s) ? 40 : sim_random_between(&rng, 33, 40));
+}
+
+/* Returns the memory of the large guests together. */
+static uint64_t large_guests_bytes(const struct sim *s)
+{
+	uint64_t sum = 0;
+
+	for (unsigned i = 1; i <= s->o.domains; i++)
+		sum += sim_domain_bytes(s, i) - (UINT64_C(1) << 30);
+	return sum;
+}
+
+/* Returns the time in which something that advances has made its next step. */
+static uint64_t step_us(const struct sim *s)
+{
+	return SETTLE_US / 2 + sim_copy_us(s, large_guests_bytes(s));
+}
+
 static void hosts_new(struct sim *s)
 {
 	uint64_t usable_hosts = s->o.hosts > 2 ? s->o.hosts - 2 : 1;
@@ -27,6 +53,7 @@ static void hosts_new(struct sim *s)
 		h->wall_skew_ms = (int64_t)sim_random(sim_rng(s, RNG_HOST, i), 2000) - 1000;
 		/* All domains have capacity on all hosts but two; a domain takes 1 GiB. */
 		h->memory_bytes = (s->o.domains / usable_hosts + 4) << 30;
+		h->memory_bytes += large_guests_bytes(s) / 4 * 5;
 		h->max_level = upgrade_is_enabled(s) ? LEVEL_NEWEST : feature_level_newest_supported();
 		h->worker = i + s->o.workers > s->o.hosts;
 		host_new(s, h);
@@ -55,6 +82,7 @@ static void world_free(struct sim *s)
 	links_free(s);
 	checks_free(s);
 	check_domains_free(s);
+	harm_free(s);
 	free(s);
 }
 
@@ -65,16 +93,16 @@ static void settle_until(struct sim *s, uint64_t until_us)
 
 	sim_run_until(s, until_us);
 	for (size_t now; !s->r->violation[0] && (now = count_running_migrations(s)) && now < before; before = now)
-		sim_run_until(s, s->now_us + SETTLE_US / 2);
+		sim_run_until(s, s->now_us + step_us(s));
 }
 
 /* A roll over many full hosts takes longer than everything else. It only hangs if it makes no step. */
 static void finish_roll(struct sim *s)
 {
 	for (uint64_t before = 0, now; !s->r->violation[0] && (now = check_roll_progress(s)) > before; before = now) {
-		sim_run_until(s, s->now_us + SETTLE_US / 2);
+		sim_run_until(s, s->now_us + step_us(s));
 		if (!check_roll_progress(s))
-			sim_run_until(s, s->now_us + SETTLE_US / 2);
+			sim_run_until(s, s->now_us + step_us(s));
 	}
 }
 
@@ -83,14 +111,21 @@ static void finish_drains(struct sim *s)
 {
 	for (size_t before = SIZE_MAX, now; !s->r->violation[0] && (now = count_drain_work_left(s)) && now < before;
 	     before = now)
-		sim_run_until(s, s->now_us + SETTLE_US / 2);
+		sim_run_until(s, s->now_us + step_us(s));
 }
 
 /* The leader may have begun a migration just now. It gets this time only once, so one that hangs is still reported. */
 static void finish_balancing(struct sim *s)
 {
 	if (!s->r->violation[0] && is_balancing_under_way(s))
-		sim_run_until(s, s->now_us + SETTLE_US / 2);
+		sim_run_until(s, s->now_us + step_us(s));
+}
+
+static void finish_boots(struct sim *s)
+{
+	for (unsigned i = 1; i <= s->o.hosts && s->o.real_timings; i++)
+		while (s->host[i].powered && s->host[i].boots && sim_run_event(s, UINT64_MAX))
+			;
 }
 
 /* Runs until then. The log may still turn to a damaged image after the last fault. */
@@ -138,7 +173,11 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 	s->o.async_replicas = o->async_replicas && o->hosts > 1 && !o->disaster && !upgrade_is_enabled(s);
 	s->o.workers = o->workers < o->hosts ? o->workers : o->hosts - 1;
 	s->o.roles = o->roles && !o->disaster;
+	s->o.watchdogs &= !o->defaults;
+	s->o.power &= !o->defaults;
+	s->o.post_copy = o->defaults ? 0 : o->post_copy;
 	checks_new(s);
+	harm_new(s);
 	group_new(s);
 	links_new(s);
 	log_store_new(s);
@@ -151,16 +190,17 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 			scenario_set_up(s);
 		sim_trace(s, "---- the cluster is made; faults begin");
 		run_faults(s);
-		end = s->now_us;
 		s->quiet = true;
 		if (o->disaster)
 			disaster_inject(s);
 		sim_trace(s, "---- all faults end");
 		upgrades_end(s);
 		faults_heal_all(s);
+		finish_boots(s);
+		end = s->now_us;
 		restore_last_images(s, end + SETTLE_US / 2);
 		users_stop(s);
-		settle_until(s, end + SETTLE_US);
+		settle_until(s, end + SETTLE_US / 2 + step_us(s));
 		finish_roll(s);
 		finish_drains(s);
 		finish_balancing(s);

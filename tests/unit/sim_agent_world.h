@@ -141,6 +141,14 @@ void host_reboot(struct sim *s, struct sim_host *h)
 {
 }
 
+void check_power_off_harm(struct sim *s, const struct sim_host *h, enum power_off_cause cause, uint64_t ordered_us)
+{
+}
+
+void check_guest_stop_harm(struct sim *s, const struct sim_vm *vm, const char *how)
+{
+}
+
 void host_agent_report(struct sim *s, struct sim_host *h, Gantry__AgentReport *report)
 {
 	Gantry__Command **commands = NULL;

@@ -40,6 +40,10 @@ void check_fenced(struct sim *s, const struct sim_host *by, const struct sim_hos
 {
 }
 
+void check_power_off_harm(struct sim *s, const struct sim_host *h, enum power_off_cause cause, uint64_t ordered_us)
+{
+}
+
 void host_fence_reply(struct sim *s, struct sim_host *by, const char *target, int rc, const char *text, bool by_time)
 {
 	struct simulated_fence *f = (struct simulated_fence *)s;

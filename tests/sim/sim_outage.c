@@ -1,0 +1,262 @@
+/* Which hosts have an outage that can justify the end of a guest. It follows from the injected faults and the list of
+ * voters alone, never from what a host believes or says. All other hosts are healthy (sim_harm.c). */
+#include "tests/sim/sim_outage.h"
+
+#include <stdlib.h>
+
+#include "clusterd/core/member/node.h"
+#include "tests/sim/sim_agent_internal.h"
+
+constexpr uint64_t SAMPLE_US = 250 * MS;
+
+static const struct {
+	uint64_t harmless_us; /* the longest one that must cost nothing */
+	uint64_t recovery_us; /* so long after its end nobody needs to know that; a shorter pause does not end it */
+} kinds[OUTAGE_KINDS] = {
+	[OUTAGE_SILENT] = {10 * SECOND, 5 * SECOND},
+	[OUTAGE_MINORITY] = {10 * SECOND, 5 * SECOND},
+	[OUTAGE_UNFED] = {DEADLINE_WATCHDOG_MS * MS - 2 * SECOND, 1 * SECOND},
+	[OUTAGE_POOL] = {180 * SECOND, 15 * SECOND},
+};
+
+typedef uint64_t host_set; /* a bit for each host ID */
+
+struct network {
+	host_set hosts; /* those that take part */
+	host_set links[SIM_HOSTS_MAX + 1];
+};
+
+struct outage {
+	uint64_t began_us, last_us, length_us;
+	uint64_t unnoticed_us; /* until then its end could not be seen */
+	uint64_t excuses_until_us;
+	bool serious;
+};
+
+struct sim_outages {
+	host_set voters;
+	struct {
+		struct outage outage[OUTAGE_KINDS];
+		struct network silent_in; /* when it was last silent */
+		uint64_t fenced_us;
+	} host[SIM_HOSTS_MAX + 1];
+};
+
+static host_set only(unsigned id)
+{
+	return (host_set)1 << id;
+}
+
+static unsigned count(host_set set)
+{
+	return (unsigned)__builtin_popcountll(set);
+}
+
+static unsigned lowest(host_set set)
+{
+	return (unsigned)__builtin_ctzll(set);
+}
+
+static host_set voters_of(const Gantry__ClusterModel *m)
+{
+	host_set set = 0;
+
+	for (size_t i = 0; i < m->n_voters; i++)
+		set |= only(m->voters[i]);
+	return set;
+}
+
+/* Half of the voters are enough: they may break the tie. */
+static bool can_be_quorum(unsigned n, host_set voters)
+{
+	return n && 2 * n >= count(voters);
+}
+
+/* ---- the network ---- */
+
+static bool is_up(const struct sim_host *h)
+{
+	return h->powered && !h->boots && !h->frozen;
+}
+
+/* Nothing tells a host on which no daemon answers from one that hangs. */
+static bool has_answering_daemon(const struct sim_host *h)
+{
+	if (!is_up(h))
+		return false;
+	return host_clusterd_is_responsive(h) ||
+	       (h->worker ? agent_is_running(h) && !h->agent->hung : group_is_corosync_running(h));
+}
+
+static struct network observe_network(const struct sim *s)
+{
+	struct network net = {};
+
+	for (unsigned i = 1; i <= s->o.hosts; i++) {
+		if (!has_answering_daemon(&s->host[i]))
+			continue;
+		for (unsigned k = 1; k < i; k++) {
+			if (!(net.hosts & only(k)) || !sim_hosts_can_talk(s, &s->host[i], &s->host[k]))
+				continue;
+			net.links[i] |= only(k);
+			net.links[k] |= only(i);
+		}
+		net.hosts |= only(i);
+	}
+	return net;
+}
+
+/* Returns how many of these hosts can all see each other (Bron and Kerbosch, 1973, with a pivot). */
+static unsigned largest_clique(const struct network *net, host_set among)
+{
+	unsigned best = 0;
+
+	among &= net->hosts;
+	for (host_set left = among ? among & ~net->links[lowest(among)] : 0; left; left &= left - 1) {
+		unsigned id = lowest(left), size = 1 + largest_clique(net, among & net->links[id]);
+
+		best = size > best ? size : best;
+		among &= ~only(id);
+	}
+	return best;
+}
+
+/* Returns the number of voters that can continue without the host, or 0 if more could with it. */
+static unsigned rivals_of(const struct network *net, const struct sim_host *h, host_set voters)
+{
+	unsigned without;
+
+	/* One member is enough for a worker. */
+	if (h->worker)
+		return largest_clique(net, voters & ~only(h->id) & ~net->links[h->id]);
+	without = largest_clique(net, voters & ~only(h->id));
+	return net->hosts & only(h->id) && largest_clique(net, voters & net->links[h->id]) >= without ? 0 : without;
+}
+
+/* ---- outages ---- */
+
+/* Returns whether the ring of the host's corosync leaves no majority of these voters to another one. */
+static bool is_ring_unrivalled(const struct sim *s, const struct network *net, const struct sim_host *h,
+			       host_set voters)
+{
+	host_set ring = 0;
+
+	for (unsigned i = 1; i <= s->o.hosts; i++)
+		if ((i == h->id || net->links[h->id] & only(i)) && group_same_ring(h, &s->host[i]))
+			ring |= only(i);
+	return is_up(h) && can_be_quorum(count(ring & voters), voters);
+}
+
+static bool can_rule_out_rival_quorum(const struct sim *s, const struct network *net, const struct sim_host *h)
+{
+	host_set voters = s->outages->voters, known = host_node(h) ? voters_of(node_model(host_node(h))->state) : 0;
+
+	if (!h->worker)
+		return is_ring_unrivalled(s, net, h, voters) && (!known || is_ring_unrivalled(s, net, h, known));
+	for (unsigned i = 1; i <= s->o.hosts && host_clusterd_is_responsive(h); i++)
+		if (net->links[h->id] & only(i) && host_clusterd_is_responsive(&s->host[i]) &&
+		    is_ring_unrivalled(s, net, &s->host[i], voters) && worker_can_know_member(s, h, &s->host[i]))
+			return true;
+	return false;
+}
+
+enum sample {
+	SAMPLE_OVER,
+	SAMPLE_UNNOTICED, /* it is over, but the others cannot see that yet */
+	SAMPLE_MINOR,	  /* it counts only together with a serious one */
+	SAMPLE_SERIOUS,
+};
+
+static void add_sample(struct sim *s, const struct sim_host *h, enum outage_kind kind, enum sample sample)
+{
+	struct outage *o = &s->outages->host[h->id].outage[kind];
+	uint64_t recovery_us = kinds[kind].recovery_us, pause_us = s->now_us - o->last_us;
+	bool lasts = o->began_us && s->now_us - o->unnoticed_us <= recovery_us;
+
+	if (sample == SAMPLE_OVER || (sample == SAMPLE_UNNOTICED && !lasts))
+		return;
+	if (!lasts)
+		*o = (struct outage){.began_us = s->now_us, .excuses_until_us = o->excuses_until_us};
+	else if (sample != SAMPLE_UNNOTICED)
+		o->length_us += pause_us < recovery_us ? pause_us : recovery_us;
+	if (sample != SAMPLE_UNNOTICED)
+		o->last_us = s->now_us;
+	o->unnoticed_us = s->now_us;
+	o->serious |= sample == SAMPLE_SERIOUS;
+	if (o->serious && (o->length_us > kinds[kind].harmless_us || (kind == OUTAGE_SILENT && !h->powered)))
+		o->excuses_until_us = s->now_us + recovery_us;
+}
+
+static enum sample sample_silence(const struct sim *s, const struct network *net, const struct sim_host *h)
+{
+	host_set voters = s->outages->voters;
+	bool spared = s->switch_reboots && net->hosts & only(h->id);
+
+	if (!h->powered || (!spared && can_be_quorum(rivals_of(net, h, voters), voters)))
+		return SAMPLE_SERIOUS;
+	if (!h->worker && !group_is_corosync_running(h))
+		return SAMPLE_MINOR;
+	return can_rule_out_rival_quorum(s, net, h) ? SAMPLE_OVER : SAMPLE_UNNOTICED;
+}
+
+static void on_sample_timer(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+{
+	struct network net = observe_network(s);
+	bool pool_works = false;
+
+	for (unsigned i = 1; i <= s->o.hosts; i++)
+		pool_works |= is_up(&s->host[i]) && host_reaches_pool(s, &s->host[i]);
+	for (unsigned i = 1; i <= s->o.hosts; i++) {
+		const struct sim_host *h = &s->host[i];
+		enum sample silence = sample_silence(s, &net, h);
+
+		add_sample(s, h, OUTAGE_SILENT, silence);
+		if (silence == SAMPLE_SERIOUS)
+			s->outages->host[i].silent_in = net;
+		if (!host_reaches_pool(s, h))
+			add_sample(s, h, OUTAGE_POOL, pool_works ? SAMPLE_SERIOUS : SAMPLE_UNNOTICED);
+		if (!host_has_watchdog(h))
+			continue;
+		if (!can_rule_out_rival_quorum(s, &net, h))
+			add_sample(s, h, OUTAGE_MINORITY, SAMPLE_SERIOUS);
+		if (h->frozen || !agent_is_running(h) || h->agent->hung)
+			add_sample(s, h, OUTAGE_UNFED, SAMPLE_SERIOUS);
+	}
+	sim_schedule(s, SAMPLE_US, NULL, LIFE_POWER, on_sample_timer, 0, NULL, NULL);
+}
+
+bool outage_since(const struct sim *s, const struct sim_host *h, enum outage_kind kind, uint64_t since_us)
+{
+	uint64_t until_us = s->outages->host[h->id].outage[kind].excuses_until_us;
+
+	return until_us && until_us >= since_us;
+}
+
+bool outage_add_fence(struct sim *s, const struct sim_host *h)
+{
+	struct sim_outages *all = s->outages;
+	struct network net = all->host[h->id].silent_in;
+	host_set before = net.hosts;
+
+	for (unsigned i = 1; i <= s->o.hosts; i++)
+		if (i != h->id && all->host[i].fenced_us > all->host[h->id].outage[OUTAGE_SILENT].began_us)
+			net.hosts &= ~only(i);
+	all->host[h->id].fenced_us = s->now_us;
+	return net.hosts == before || !(net.hosts & only(h->id)) || rivals_of(&net, h, all->voters);
+}
+
+void outages_set_voters(struct sim *s, const Gantry__ClusterModel *m)
+{
+	s->outages->voters = voters_of(m);
+}
+
+void outages_new(struct sim *s)
+{
+	s->outages = mem_alloc(sizeof(*s->outages));
+	sim_schedule(s, SAMPLE_US, NULL, LIFE_POWER, on_sample_timer, 0, NULL, NULL);
+}
+
+void outages_free(struct sim *s)
+{
+	free(s->outages);
+}
