@@ -13,7 +13,7 @@
 #define DEADLINE_LOADS_MS 10000
 /* The longest timeout of a host's watchdog (host.yaml): from the last feeding to the reset. */
 #define DEADLINE_WATCHDOG_MS 10000
-/* An agent without quorum for this long kills its HA domains (agent/core/selffence.h). */
+/* An agent without quorum for this long fences itself, if that is needed (agent/core/selffence.h). */
 #define DEADLINE_KILL_MS 20000
 /* A host on which only corosync has ended (a restart or an upgrade) has this long to return before it is fenced. By
  * then it has certainly killed its HA domains itself, so the wait loses nothing (see the diagram in
@@ -25,6 +25,8 @@
 /* A host with a watchdog counts as dead this long after it left the membership: by then it has killed its HA domains,
  * and its watchdog has reset it. agent/core/selffence.[ch] has a diagram and assertions. */
 #define DEADLINE_WATCHDOG_FENCE_MS 45000
+/* An agent without quorum sends heartbeats to the voters' agents this often, and clusterd asks these as often. */
+#define DEADLINE_PEER_HEARTBEAT_MS 1000
 
 /* A worker pings its member this often, and a member tells the others of its workers (docs/internals/workers.md). */
 #define DEADLINE_PING_MS 250

@@ -38,6 +38,8 @@
 	X(post_copy_done_early, "a post-copy migration is done when the guest runs, before all memory has arrived")    \
 	X(selffence_late, "the self-fence ends after the deadline of the watchdog or of the other hosts")              \
 	X(selffence_never, "a host without a quorum never ends its domains")                                           \
+	X(heartbeats_not_checked, "an expired watchdog confirms a host dead whose heartbeats the voters still accept") \
+	X(one_heartbeat_suffices, "a host feeds its watchdog while any voter accepts its heartbeats")                  \
 	X(timeout_always_confirms,                                                                                     \
 	  "an expired watchdog confirms a host dead even if it returned meanwhile, had its self-fence "                \
 	  "off, or was half of the voters")                                                                            \
