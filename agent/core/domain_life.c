@@ -19,7 +19,7 @@
 #define LEASE_AGAIN_MS 2000
 #define DISKS_AGAIN_MS 2000
 #define ACTIVATE_AGAIN_MS 200
-#define ACTIVATE_RETRY_MS 30000
+#define ACTIVATE_RETRY_MS 600000 /* the only copy of a guest must outlast the takeover of a NAS */
 #define SETTLE_AGAIN_MS 500
 #define KILL_TIMEOUT_MS 5000 /* a killed process that lives longer than this is held up by the kernel */
 #define DESTROY_QUIT_MS 1500 /* below SELFFENCE_KILL_TAKES_MS: a fence never waits longer for a QEMU that hangs */

@@ -70,6 +70,7 @@ foreach name : [
   'live-restore-survives-guest-crash',
   'member-catches-up-while-leader-hangs',
   'member-that-the-quorum-needs-is-not-fenced-on-request',
+  'migrated-guest-waits-for-nas',
   'migration-abort-after-commit-is-rejected',
   'migration-ends-after-destination-reboot',
   'migration-ends-despite-agent-restart-after-commit',

@@ -221,7 +221,10 @@ static void test_migration_destination_runs_only_after_commit(void **state)
 	DOES(pass(), DO_REPORT_ACTIVATING, DO_ACQUIRE_LEASES);
 	DOES(on(LIFE_LEASED, -ENOSPC)); /* a full pool is waited for */
 	assert_int_equal(life.actual, ACTUAL_COMPLETE);
-	host.now_ms += 100000;
+	host.now_ms += 300000;
+	DOES(pass(), DO_REPORT_ACTIVATING, DO_ACQUIRE_LEASES);
+	DOES(on(LIFE_LEASED, -ETIMEDOUT)); /* and so is a NAS that fails over */
+	host.now_ms += 1000;
 	DOES(pass(), DO_REPORT_ACTIVATING, DO_ACQUIRE_LEASES);
 	DOES(on(LIFE_LEASED, 0), DO_PREPARE, DO_CONT);
 	DOES(on(LIFE_RUNS, 0), DO_REPORT_ACTIVATED, DO_RECORD, DO_ARRIVED);
