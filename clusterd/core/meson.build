@@ -43,6 +43,7 @@ clusterd_core_sources = files(
   'model/hosts/host_health.c',
   'model/hosts/host_network_health.c',
   'model/hosts/host_qemu.c',
+  'model/hosts/model_fencing.c',
   'model/hosts/model_host_remove.c', 'model/hosts/model_host_role.c', 'model/hosts/model_hosts.c',
   'model/hosts/model_epoch.c',
   'model/hosts/model_links.c',

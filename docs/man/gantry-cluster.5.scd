@@ -170,6 +170,15 @@ The file has at most 1 MiB, or 2 MiB with its aliases expanded, 256 anchors, and
 	*replica-auto-repair*: off or on
 		Whether these comparisons overwrite the secondary replica where it differs, although it may be the
 		correct one. Default: off.
+	*fence-grace*: a time
+		How long a lost host has to return after its fence device has reported it as on. Then it is switched off.
+		Default: 15s.
+	*fence-power-on*: *off* or *on*
+		Whether a host that the cluster has switched off to fence it is switched on again, at most once a day.
+		Default: on.
+	*host-boot-wait*: a time
+		How long a host that is on has to boot after a power failure of the cluster, before it is fenced.
+		Default: 600s.
 	*evacuate-after*: a time, or *never*
 		How long a host has to be degraded, as by a dead uplink or a nearly full system disk, before its domains
 		migrate to healthy hosts. Default: 60s.

@@ -25,6 +25,7 @@
 	X(failed_fence_counts, "a failed fence run counts as a confirmation")                                          \
 	X(fence_storm, "a side without a quorum fences all other hosts")                                               \
 	X(fence_without_checking, "a host that has returned is fenced anyway")                                         \
+	X(fence_without_grace, "a lost host that is on is switched off at once")                                       \
 	X(failover_forgets_domain, "one of a dead host's domains keeps its dead owner")                                \
 	X(abort_after_commit, "ABORT is accepted after COMMIT")                                                        \
 	X(generation_not_checked, "the agent accepts a QEMU of any generation, and restarts one that has ended")       \

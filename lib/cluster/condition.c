@@ -12,6 +12,7 @@
 
 #define RENEWAL_REMEDY                                                                                                 \
 	"check its clock, and that it reaches a member with quorum; it then renews the certificate itself"
+#define FENCE_REMEDY "repair the device, or correct it with 'clusterctl fence set'; then run 'clusterctl fence test'"
 #define CONFINEMENT_REMEDY "see 'Confinement' in the manual; 'weak_confinement: accept' in host.yaml accepts the risk"
 #define CA_REMEDY "run 'clusterctl cert rotate-ca', and give the new /etc/gantry/pki/ca.crt to all clients"
 #define CONSOLE_REMEDY "run 'clusterctl cert set' there with a new one, or repair its ACME client"
@@ -114,6 +115,8 @@ static const struct condition_kind kinds[] = {
 	[CONDITION(HOST_FENCE_KEY_MISSING)] =
 		{"fence-key-missing", "host", WARNING,
 		 "wait: the host registers its key again once it runs no domain that belongs to another host"},
+	[CONDITION(HOST_FENCE_DEVICE_FAILING)] = {"fence-device-failing", "host", WARNING, FENCE_REMEDY},
+	[CONDITION(HOST_FENCE_UNAVAILABLE)] = {"fence-unavailable", "host", ERROR, FENCE_REMEDY},
 	[CONDITION(HOST_FENCE_INEFFECTIVE)] = {"fence-ineffective", "host", ERROR,
 					       "correct the device's address or plug with 'clusterctl fence set', and "
 					       "repeat 'clusterctl cluster selftest --fence'"},

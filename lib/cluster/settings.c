@@ -135,6 +135,15 @@ static const struct setting_definition {
 			      "whether domains without gantry_live_update get shared memory, which live updates need "
 			      "and KSM does not merge",
 			      "General", "Prepare domains for live updates"},
+	[KEY(FENCE_GRACE)] = {"fence-grace", SECONDS, 0, 3600, 15, NULL,
+			      "how long a lost host that is still on has to return, before it is switched off",
+			      "High availability", "Grace time before fencing"},
+	[KEY(FENCE_POWER_ON)] = {"fence-power-on", CHOICE, 0, 1, 1, "off|on",
+				 "whether a host that the cluster has fenced is switched on again, at most once a day",
+				 "High availability", "Switch a fenced host on again"},
+	[KEY(HOST_BOOT_WAIT)] = {"host-boot-wait", SECONDS, 0, 7200, 600, NULL,
+				 "how long a host that is on has to boot after a power failure, before it is fenced",
+				 "High availability", "Wait for a booting host"},
 };
 
 static const struct setting_definition *find_setting_definition(Gantry__SettingKey key)

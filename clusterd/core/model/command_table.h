@@ -71,6 +71,8 @@
 	ROW(FENCE_SET, fence_set, BY_USER, LEVEL_1_0, ANY, "setting a host's fence devices") \
 	ROW(FENCE_CONFIRM, fence_confirm, BY_USER, LEVEL_1_0, ANY, "confirming that a host is off") \
 	ROW(FENCE_RUN, fence_run, BY_USER, LEVEL_1_0, ANY, "fencing a host") \
+	ROW(FENCE_POWER_ON, fence_power_on, BY_LEADER, LEVEL_1_1, NONE, "switching a fenced host on again") \
+	ROW(FENCE_REPORT, fence_report, BY_HOST, LEVEL_1_1, NONE, "reporting on a host's fence devices") \
 	ROW(HA_SET, ha_set, BY_USER, LEVEL_1_0, NAMED(c->domain), "setting a domain's HA policy") \
 	ROW(HA_ARM, ha_arm, BY_USER | BY_LEADER, LEVEL_1_0, ANY, "turning automatic action on or off") \
 	ROW(DOMAIN_PLACE, domain_place, BY_LEADER, LEVEL_1_0, UUID(c->uuid), "placing a domain") \

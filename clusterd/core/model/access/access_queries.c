@@ -60,6 +60,7 @@
 	ROW(AUDIT_QUERY,    audit_query,    RIGHT_AUDIT,         CLUSTER) \
 	ROW(AUDIT_VERIFY,   audit_verify,   RIGHT_AUDIT,         CLUSTER) \
 	ROW(FENCE_TEST,     fence_test,     RIGHT_HOSTS,         CLUSTER) \
+	ROW(HOST_POWER_ON,  host_power_on,  RIGHT_HOSTS,         CLUSTER) \
 	ROW(NOTIFY_TEST,    notify_test,    RIGHT_CLUSTER,       CLUSTER) \
 	ROW(CERTIFICATES_REQUEST, certificates_request, RIGHT_VIEW, CLUSTER) \
 	/* whoever has the console's key can collect the passwords of its users */ \

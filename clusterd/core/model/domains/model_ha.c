@@ -6,6 +6,7 @@
 #include "lib/cluster/derived.h"
 #include "lib/cluster/ha_defaults.h"
 #include "clusterd/core/model/domains/domains_internal.h"
+#include "clusterd/core/model/hosts/hosts_internal.h"
 #include "lib/cluster/units.h"
 
 /* ---- policies -------------------------------------------------------------- */
@@ -275,6 +276,9 @@ int model__fence_run(struct model_apply *a, const Gantry__CmdFenceRun *c)
 	const struct why *why = *c->reason ? WHY_TEXT(a, c->reason) : WHY(a, FENCE_REQUESTED);
 
 	h->fence_requested = true;
+	h->power_on_due = false;
+	if (c->power_on)
+		model__schedule_power_on(a, h);
 	if (h->state != HOST(FENCING)) {
 		h->state = HOST(FENCING);
 		h->state_since_ms = a->cmd->time_ms;

@@ -88,6 +88,12 @@ static inline const char *model_host_mode_exit_cli_verb(const Gantry__Host *h)
 	return h->mode == GANTRY__HOST_MODE__HOST_MODE_CORDONED ? "uncordon" : "return";
 }
 
+/* ---- model_fencing.c */
+/* Lets the leader switch the host on once it is dead, unless it should stay off. */
+void model__schedule_power_on(struct model_apply *a, Gantry__Host *h);
+/* Records how the host's fence devices have failed. failure: empty if they have not. */
+void model__set_fence_conditions(struct model_apply *a, Gantry__Host *h, const char *failure, bool unavailable);
+
 /* ---- model_roll.c */
 /* Returns whether a roll is in progress or paused. */
 bool model_rolling_maint_is_active(const struct model *m);

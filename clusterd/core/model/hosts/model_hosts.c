@@ -369,7 +369,7 @@ static void set_host_online(struct model_apply *a, Gantry__Host *h, const char *
 	model__on_host_woken(a, h);
 	h->incarnation++;
 	h->online_index = a->index;
-	h->fence_requested = false;
+	h->fence_requested = h->power_on_due = false;
 	h->confirmed_by = 0;
 	h->leftovers = 0;
 	host_set_state(a, h, HOST(ONLINE), reason);
@@ -440,6 +440,7 @@ int model__fence_confirm(struct model_apply *a, const Gantry__CmdFenceConfirm *c
 				     "host '%s' is not off: it is a member of the cluster again; to fence it: "
 				     "'clusterctl fence run %s'",
 				     h->name, h->name);
+	h->power_on_due = false;
 	model__host_died(a, h, REASON(HOST_CONFIRMED_OFF), "an administrator has confirmed that it is off");
 	return 0;
 }
@@ -622,6 +623,7 @@ int model__fence_set(struct model_apply *a, const Gantry__CmdFenceSet *c)
 		PB_INSERT(h, fence, at, (Gantry__FenceDevice *)pb_clone(c->devices[i]));
 	}
 	model__condition_set(a, h->name, &h->conditions, &h->n_conditions, CONDITION(HOST_FENCE_INEFFECTIVE), "");
+	model__set_fence_conditions(a, h, "", false);
 	/* Parameters may be secret, so events contain only the agents. */
 	model__log_event(a, INFO, "host", h->name, "fence-set", "%s has %zu fence device%s%s%s", h->name, h->n_fence,
 			 h->n_fence == 1 ? "" : "s", h->n_fence ? ", first " : "",

@@ -278,6 +278,7 @@ static const struct row rows[] = {
 	{"audit_verify",     "{}",                                       NOTHING, "audit", CLUSTERS},
 	{"audit_fetch",      "{}",                                       NOTHING, "", ROOT},
 	{"fence_test",       "{'host': 'hostB'}",                        NOTHING, "hosts", CLUSTERS},
+	{"host_power_on",    "{'host': 'hostB'}",                        NOTHING, "hosts", CLUSTERS},
 	{"notify_test",      "{'name': 'ops'}",                          NOTHING, "cluster", CLUSTERS},
 	{"check_pool",       "{'name': '@'}",                            POOL,    "cluster", CLUSTERS},
 	{"check_network",    "{'name': '@'}",                            NETWORK, "cluster", CLUSTERS},
