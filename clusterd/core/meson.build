@@ -33,6 +33,7 @@ clusterd_core_sources = files(
   'model/domains/model_clone.c', 'model/domains/model_create.c', 'model/domains/model_domains.c',
   'model/domains/model_delete.c',
   'model/domains/model_xenstore.c',
+  'model/domains/model_start_hold.c',
   'model/domains/model_edit.c', 'model/domains/model_ha.c', 'model/domains/model_resources.c',
   'model/domains/model_rules.c',
   'model/domains/model_references.c', 'model/domains/placement.c',

@@ -125,6 +125,13 @@ The file has at most 1 MiB, or 2 MiB with its aliases expanded, 256 anchors, and
 	*host-return*: a time
 		How long an HA domain that was saved or shut down with its host waits for it. Then it starts on another
 		host. Default: 600s.
+	*pool-timeout*: a time, or never
+		How long a host may lack a pool that other hosts reach. Then its HA domains with a disk there are
+		stopped by force, and start on another host. It has to outlast a takeover of the storage by two
+		minutes. Default: 6m.
+	*host-probation*: a time, or off
+		How long a host that has failed is the last choice for domains, from its return on. Each further failure
+		doubles the time, up to 64 times as much. Default: 10m.
 	*reserve-hosts*: 0 to 3
 		Number of hosts that can fail at once while there is capacity for all HA domains on the others. Starts
 		(*create*, *start*, *restore*) that need this capacity are refused, unless *--break-reserve* is given;

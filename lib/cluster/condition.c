@@ -150,6 +150,11 @@ static const struct condition_kind kinds[] = {
 	[CONDITION(
 		HOST_FIREWALL_FAILING)] = {"firewall-failing", "host", ERROR,
 					   "remove the cause; until then migrate or shut down its protected domains"},
+	[CONDITION(HOST_NETWORK_CUT_OFF)] = {"network-cut-off", "host", ERROR,
+					     "check the VLANs of its switch port; see also 'clusterctl net check'"},
+	[CONDITION(HOST_PROBATION)] = {"probation", "host", WARNING,
+				       "look for the cause in its journal and its BMC's log; the probation ends by "
+				       "itself, or with 'clusterctl host uncordon'"},
 	[CONDITION(HOST_ISOLATION_INCOMPLETE)] =
 		{"isolation-incomplete", "host", WARNING,
 		 "remove the cause, or keep these guests from the hosts and their servers at your switches"},

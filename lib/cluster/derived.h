@@ -29,6 +29,13 @@ static inline const Gantry__Disk *derived_first_writable_disk(const Gantry__Doma
 	return NULL;
 }
 
+/* Returns whether exactly half of the voters can continue once the others are confirmed dead. Of six or more they
+ * cannot (docs/internals/log.md). */
+static inline bool derived_can_half_continue(size_t n_left, size_t n_voters)
+{
+	return 2 * n_left == n_voters && (n_voters == 2 || n_voters == 4);
+}
+
 /* Returns whether the cluster has created the domain for a test, and deletes it afterwards. */
 static inline bool derived_is_test_domain(const Gantry__Domain *d)
 {

@@ -16,6 +16,9 @@
 #include "lib/pb/pb.h"
 
 #define KEY(x) GANTRY__SETTING_KEY__SETTING_##x
+/* The takeover of a NAS lasts up to 180 s. Then Linux's NFS client may pause for 60 s before it connects again, and TCP
+ * for 64 s between two SYNs; no mount option shortens these. The rest is for the agent's next check of the pool. */
+#define POOL_TIMEOUT_S 360
 
 enum kind { NUMBER, SECONDS, RATE, CHOICE, ZONE, CPUS, NAMES, HOURS, SUBNETS }; /* the last three are lists */
 
@@ -54,6 +57,14 @@ static const struct setting_definition {
 			      "how long HA domains that were stopped with their host wait for it, before they start "
 			      "on another one",
 			      "High availability", "Wait for a stopped host"},
+	[KEY(POOL_TIMEOUT)] = {"pool-timeout", SECONDS, 10, 86400, POOL_TIMEOUT_S, "never",
+			       "how long a host may lack a pool that others reach, before its HA domains with a disk "
+			       "there are restarted elsewhere",
+			       "High availability", "Wait for a lost pool"},
+	[KEY(HOST_PROBATION)] = {"host-probation", SECONDS, 5, 86400, 600, "off",
+				 "how long a host that has failed is the last choice for domains; doubled with each "
+				 "further failure",
+				 "High availability", "Probation of a failed host"},
 	[KEY(RESERVE_HOSTS)] =
 		{"reserve-hosts", NUMBER, 0, HA_RESERVE_HOSTS_MAX, 1, NULL,
 		 "number of hosts that can fail while there is capacity for all HA domains on the others; "

@@ -191,6 +191,7 @@ struct host {
 	uint64_t links_check_ms; /* host/host_links.h: when the interfaces are observed next */
 	char **absent_bridges;	 /* host/host_bridge.h: those that are missing, and not the agent's to create */
 	size_t n_absent_bridges;
+	struct host_beacons *beacons; /* host_beacons.h; NULL: no goals yet */
 
 	struct hostconf conf;
 	struct host_size size;

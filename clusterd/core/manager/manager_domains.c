@@ -19,7 +19,6 @@
 #define START_RETRY_MS 60000 /* for a domain that no host could start */
 #define CRASH_PAUSE_MS 2000  /* before the second restart in a row; doubled with each restart */
 #define CRASH_PAUSE_MAX_MS 60000
-#define POOL_LOST_MS 30000     /* shorter interruptions of a pool only cause delays */
 #define EVICT_TIMEOUT_MS 60000 /* after which a guest that does not shut down is ended */
 #define EVICT_CHOICE_MAX 64    /* domains of a host that are considered for freeing capacity */
 #define HOST_BOOT_WAIT_MS                                                                                              \
@@ -460,7 +459,8 @@ static void evict_domain_on_pool_loss(struct manager *mgr, const struct model *m
 		*unreached = is_pool_reachable(mgr, m, lost) ? *unreached : lost;
 		return;
 	}
-	if (mgr->now_ms - manager__state_entered_at_ms(mgr, "pool", d->spec->uuid, d->generation) >= POOL_LOST_MS)
+	if (mgr->now_ms - manager__state_entered_at_ms(mgr, "pool", d->spec->uuid, d->generation) >=
+	    SETTING(m->state, POOL_TIMEOUT) * 1000)
 		evict_group_on_pool_loss(mgr, m, d);
 }
 
@@ -471,7 +471,7 @@ static void evict_domains_on_pool_loss(struct manager *mgr, const struct model *
 	struct marks domains = {0};
 	const char *unreached = "";
 
-	for (size_t k = 0; k < mgr->n_watched; k++) {
+	for (size_t k = 0; SETTING(m->state, POOL_TIMEOUT) && k < mgr->n_watched; k++) {
 		const Gantry__Host *h = mgr->watched[k];
 
 		if (!h->n_lost_pools || !model_is_host_ready(h))

@@ -50,7 +50,8 @@ struct sched_host {
 	uint16_t devices[SCHED_DEVICE_KINDS]; /* available to domains */
 	bool emulates;			      /* it has no KVM, and other hosts have: the last choice for a domain */
 	bool degraded;			      /* for some domains; `harms` of the cluster says for which */
-	double load_1m;			      /* processors in use, by any process; averages over 1 and 10 minutes */
+	bool probation; /* it has failed recently: a late choice for a domain, and none for balancing */
+	double load_1m; /* processors in use, by any process; averages over 1 and 10 minutes */
 	double load_10m;
 	double pressure; /* share of time in which a process waited for a processor (PSI), 0 to 1; 0: unknown */
 };

@@ -199,6 +199,7 @@ def test_host_is_fenced_manually(cluster):
 
 
 def test_domains_fail_over_from_host_that_lost_their_pool(cluster):
+    ctl(cluster, "cluster", "set", "pool-timeout=30s")
     watch = begin(cluster)
     for chain in ("input", "output"):
         side = "saddr" if chain == "input" else "daddr"

@@ -344,7 +344,7 @@ static void test_group_restarts_elsewhere_when_its_host_loses_the_pool(void **st
 	fixture_ok(&c->f, "{'rule_create': {'rule': {'name': 'pair', 'kind': 'together', 'who': ['vm1', 'vm2']}}}");
 	pb_string_append(&h->lost_pools, &h->n_lost_pools, "vms");
 	model__index_layout_changed(&c->f.m);
-	pass_seconds(c, 35);
+	pass_seconds(c, 365);
 	for (size_t i = 0; i < 2; i++) {
 		const Gantry__Domain *d = c->f.m.state->domains[i];
 
@@ -356,6 +356,30 @@ static void test_group_restarts_elsewhere_when_its_host_loses_the_pool(void **st
 	}
 	assert_string_equal(model_domain(&c->f.m, "vm1")->host, "hostB");
 	assert_string_equal(model_domain(&c->f.m, "vm2")->host, "hostB");
+}
+
+static void test_lost_pool_evicts_only_after_a_takeover_would_have_ended(void **state)
+{
+	struct cluster *c = *state;
+	Gantry__Host *h = model_host(&c->f.m, "hostA");
+
+	fixture_ok(&c->f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
+	fixture_ok(&c->f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'v1', 'size_bytes': 1048576, "
+			  "'host': 'hostA'}}}");
+	fixture_ok(&c->f,
+		   "{'volume_report': {'pool': 'vms', 'name': 'v1', 'host': 'hostA', 'task_id': 1, 'ok': true}}");
+	fixture_running_domain(&c->f, 1, 1, "hostA", ", 'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'v1'}]");
+	pb_string_append(&h->lost_pools, &h->n_lost_pools, "vms");
+	model__index_layout_changed(&c->f.m);
+	pass_seconds(c, 180 + 60 + 64 + 10);
+	assert_int_equal(model_domain(&c->f.m, "vm1")->state, DOM(RUNNING));
+	assert_int_equal(fixture_set(&c->f, "pool-timeout", "never"), 0);
+	pass_seconds(c, 1000);
+	assert_int_equal(fixture_set(&c->f, "pool-timeout", "20s"), 0);
+	pass_seconds(c, 19);
+	assert_int_equal(model_domain(&c->f.m, "vm1")->state, DOM(RUNNING));
+	pass_seconds(c, 3);
+	assert_int_equal(model_domain(&c->f.m, "vm1")->state, DOM(STOPPING));
 }
 
 static void test_preemption_spares_domain_with_other_page_size(void **state)
@@ -402,6 +426,7 @@ int main(void)
 		cmocka_unit_test(test_pressure_limits_have_hysteresis),
 		TEST(test_unavailable_next_host_does_not_block_ha_start),
 		TEST(test_group_restarts_elsewhere_when_its_host_loses_the_pool),
+		TEST(test_lost_pool_evicts_only_after_a_takeover_would_have_ended),
 		TEST(test_preemption_spares_domain_with_other_page_size),
 	};
 

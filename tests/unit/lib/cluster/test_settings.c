@@ -23,6 +23,8 @@ static const struct {
 	{"fence-power-on", "off", "off", "yes", "one of off|on"},
 	{"host-boot-wait", "20m", "1200s", "3h", "to 2h"},
 	{"evacuate-after", "never", "never", "4s", "from 5s to 24h, or never"},
+	{"pool-timeout", "never", "never", "9s", "from 10s to 24h, or never"},
+	{"host-probation", "off", "off", "2d", "from 5s to 24h, or off"},
 	{"live-update", "on", "on", "yes", "one of off|on"},
 	{"require-mfa", "local", "local", "on", "local"},
 	{"cpu-baseline", "tcg:Nehalem Penryn", "tcg:Nehalem Penryn", "tcg:Nehalem tcg:Penryn",
