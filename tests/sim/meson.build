@@ -6,7 +6,7 @@ dep_mem_pool = declare_dependency(sources : files('mem_pool.c'), dependencies : 
 sim_agent_sources = files('sim_clock.c', 'sim_agent.c', 'sim_domain.c', 'sim_qemu.c',
   'sim_migrate.c', 'sim_channel.c', 'sim_post_copy.c', 'sim_store.c', 'mem_pool.c',
   'sim_backup.c', 'sim_clone.c', 'sim_replicas.c', 'sim_async_replicas.c', 'sim_fence.c', 'sim_check_domains.c',
-  'sim_rules.c')
+  'sim_rules.c', 'sim_save.c')
 sim_replica_core = declare_dependency(link_with : lib_replica_core)
 # The lease's clock is the world's.
 sim_clock = '-Wl,--wrap=clock_gettime'

@@ -320,6 +320,7 @@ static void report_send(struct sim *s, struct sim_agent *a)
 		if (t->done)
 			report_task(t, report);
 	live_restore_report(s, a, report);
+	images_report(a, report);
 	replicas_report(s, a->host, report);
 	async_replicas_report(s, a->host, report);
 	report_maintenance(a, report);
@@ -495,6 +496,7 @@ static void apply_domain_goal(struct sim *s, struct sim_agent *a, const Gantry__
 	d->goal.lease_confirmation = d->lease_confirmation;
 	d->dirty |= changed;
 	backup_apply_goal(s, d, g->backup);
+	images_apply_goal(d, g);
 }
 
 static void goals_drop(void *p)
@@ -541,6 +543,7 @@ static void apply_goals(struct sim *s, struct sim_agent *a, const Gantry__AgentG
 		task = task_apply_goal(s, a, goals->volumes[i]->volume, task);
 	apply_maintenance_goal(s, a, goals->maintenance);
 	live_restore_apply_goal(a, goals);
+	images_take_goals(a, goals);
 	prune_tasks(a, false);
 	for (struct sim_domain *d = a->domains; d; d = d->next) {
 		if (d->has_goal && d->goal_seen != a->goals_no) {
@@ -675,6 +678,7 @@ static void free_process_state(struct sim_host *h)
 		domain_free(d);
 	}
 	migrations_free(a);
+	images_take_goals(a, NULL);
 	prune_tasks(a, true);
 	drop_deferred_events(a);
 	a->running = a->hung = a->connected = a->has_goals = a->fenced = a->pass_soon = a->report_now = false;

@@ -7,6 +7,7 @@
  *   sim_post_copy.c   memory that is fetched after the guest has moved (post-copy)
  *   sim_qemu.c     the processes and what they answer
  *   sim_backup.c   backups
+ *   sim_save.c     saves and restores
  *   sim_store.c    the pool; leases over the shipped storage/lease.c             (storage_leases)
  *   sim_check_domains.c  the checkers
  *
@@ -79,6 +80,7 @@ struct sim_vm {
 	uint64_t replies_from_us; /* hung until then */
 	uint64_t booted_us;	  /* when the first QEMU of its guest was started */
 	uint64_t copy_left_us;	  /* of the stream before the switchover */
+	uint64_t save_task;	  /* the last one that began */
 	bool has_run;
 };
 /* What an agent asks by QMP. The name says also what the agent wants to know it for: the answer comes to
@@ -179,6 +181,12 @@ struct sim_domain {
 	uint64_t backup_task;	     /* of the goal; 0 none */
 	uint64_t backup_job;	     /* the task whose backup QEMU still works on; 0 none */
 	bool backup_ended;
+	struct {
+		Gantry__SavedImage save, restore; /* of the goal */
+		uint64_t task, no;		  /* of the transfer; task 0: there is none */
+		uint64_t done_us, moved_us;
+		bool restores, done, failed;
+	} image;
 };
 struct sim_domain *domain_find(const struct sim_agent *a, const char *uuid, uint64_t key);
 struct sim_domain *domain_by_no(const struct sim_agent *a, uint64_t no);
@@ -194,6 +202,7 @@ void domain_clear_exit_record(struct sim_domain *d);
 void domain_adopt_all(struct sim *s, struct sim_agent *a);
 struct sim_vm *domain_vm(const struct sim_domain *d); /* NULL: none that lives */
 void domain_schedule_poll(struct sim *s, struct sim_domain *d, uint64_t us);
+void domain_send_vm_command(struct sim *s, struct sim_domain *d, enum vm_command command);
 /* From QEMU, on the agent. */
 void domain_vm_ready(struct sim *s, struct sim_domain *d);
 void domain_vm_exited(struct sim *s, struct sim_domain *d);
@@ -208,6 +217,14 @@ void backup_report(const struct sim *s, const struct sim_domain *d, Gantry__Doma
 /* Volumes that are filled from backups while their domains run. */
 void live_restore_apply_goal(struct sim_agent *a, const Gantry__AgentGoals *goals);
 void live_restore_report(struct sim *s, const struct sim_agent *a, Gantry__AgentReport *report);
+
+/* ---- saves and restores (sim_save.c) */
+void images_apply_goal(struct sim_domain *d, const Gantry__DomainGoal *g);
+/* goals NULL: the process ends. */
+void images_take_goals(struct sim_agent *a, const Gantry__AgentGoals *goals);
+void images_pass(struct sim *s, struct sim_domain *d);
+void images_report(const struct sim_agent *a, Gantry__AgentReport *report);
+void restore_begin(struct sim *s, struct sim_domain *d);
 
 /* ---- the agent (sim_agent.c) */
 struct sim_agent_event {
@@ -260,6 +277,7 @@ struct sim_agent {
 		uint64_t task;
 	} fills[8]; /* AgentGoals.fills */
 	size_t n_fills;
+	Gantry__SavedImage *removed_image; /* the first of AgentGoals.images_to_remove */
 };
 void agent_wake(struct sim *s, struct sim_agent *a);
 /* An event of the agent's process. Handlers begin with AGENT_EVENT: an agent that hangs does it later. */

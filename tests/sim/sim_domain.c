@@ -85,7 +85,7 @@ struct sim_vm *domain_vm(const struct sim_domain *d)
 	return d->vm_dead ? NULL : vm_find(d->agent->host, d->vm);
 }
 
-static void send_vm_command(struct sim *s, struct sim_domain *d, enum vm_command command)
+void domain_send_vm_command(struct sim *s, struct sim_domain *d, enum vm_command command)
 {
 	d->pending_qmp++;
 	d->life.pending++;
@@ -246,7 +246,7 @@ static void run_vm_action(struct sim *s, struct sim_domain *d, enum life_action 
 	else if (action == DO_QUIT)
 		vm_send_command(s, d->agent->host, d->vm, VM_QUIT);
 	else if (commands[action] && d->qmp_ready)
-		send_vm_command(s, d, commands[action]);
+		domain_send_vm_command(s, d, commands[action]);
 }
 
 static void run_action(struct sim *s, struct sim_domain *d, enum life_action action, const struct life_event *e)
@@ -267,6 +267,9 @@ static void run_action(struct sim *s, struct sim_domain *d, enum life_action act
 		return;
 	case DO_LAUNCH:
 		launch_vm(s, d);
+		return;
+	case DO_RESTORE:
+		restore_begin(s, d);
 		return;
 	case DO_ARRIVED:
 		on_guest_arrived(s, d);
@@ -448,6 +451,7 @@ void domain_reconcile(struct sim *s, struct sim_domain *d)
 
 	d->held_back = !host.may_start;
 	reap_domain(s, d);
+	images_pass(s, d);
 	was = d->life.actual;
 	host.qmp_connected = d->qmp_ready && domain_vm(d);
 	todo = domain_life_reconcile(&d->life, &host);

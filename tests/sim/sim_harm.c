@@ -80,6 +80,9 @@ static void note_user_command(struct sim *s, const Gantry__Command *cmd)
 	case GANTRY__COMMAND__BODY_DOMAIN_START:
 		set_in_force(s, stop_requested_until(s, cmd->domain_start->domain), false);
 		break;
+	case GANTRY__COMMAND__BODY_DOMAIN_SAVE:
+		set_in_force(s, stop_requested_until(s, cmd->domain_save->domain), true);
+		break;
 	case GANTRY__COMMAND__BODY_DOMAIN_UNDEFINE:
 		set_in_force(s, stop_requested_until(s, cmd->domain_undefine->domain), true);
 		break;
@@ -111,16 +114,6 @@ static void note_eviction(struct sim *s, const struct model *m, const Gantry__Do
 	}
 }
 
-/* No agent of the simulator can save a guest, so the decision is judged. */
-static void check_save(struct sim *s, const Gantry__Domain *d)
-{
-	const struct sim_host *h = sim_host_by_name(s, d->host);
-
-	for (struct sim_qemu *q = h ? qemu_first(h) : NULL; q; q = q->next)
-		if (!strcmp(q->uuid, d->spec->uuid))
-			check_guest_stop_harm(s, vm_from_qemu(q), "saved");
-}
-
 void harm_note_command(struct sim *s, const struct model *m, const Gantry__Command *cmd)
 {
 	outages_set_voters(s, m->state);
@@ -128,8 +121,6 @@ void harm_note_command(struct sim *s, const struct model *m, const Gantry__Comma
 		note_user_command(s, cmd);
 	else if (cmd->body_case == GANTRY__COMMAND__BODY_DOMAIN_EVICT)
 		note_eviction(s, m, model_domain(m, cmd->domain_evict->uuid));
-	else if (cmd->body_case == GANTRY__COMMAND__BODY_DOMAIN_SAVE)
-		check_save(s, model_domain(m, cmd->domain_save->domain));
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 

@@ -17,8 +17,7 @@ static Gantry__Command *set_mode(const char *host, Gantry__HostMode mode)
 	return c;
 }
 
-/* Now and then a second one at once, or one returns before it is empty. No domain is saved here: no agent of the
- * simulator can. */
+/* Now and then a second one at once, or one returns before it is empty. */
 static Gantry__Command *random_host_mode_command(struct sim_rng *rng, const Gantry__ClusterModel *m)
 {
 	const Gantry__Host *h = m->hosts[sim_random(rng, m->n_hosts)];
@@ -34,7 +33,7 @@ static Gantry__Command *random_host_mode_command(struct sim_rng *rng, const Gant
 	c = set_mode(h->name, MODE(DRAINING));
 	c->host_mode->drain = PB_NEW(Gantry__HostDrain, gantry__host_drain__init);
 	c->host_mode->drain->shutdown_s = 1 + (uint32_t)sim_random(rng, 30);
-	c->host_mode->drain->no_save = true;
+	c->host_mode->drain->no_save = c->host_mode->drain->shutdown_s & 2;
 	/* As for a reboot, which one of the faults may be. */
 	c->host_mode->until_boot = c->host_mode->drain->boots = c->host_mode->drain->shutdown_s & 1;
 	return c;

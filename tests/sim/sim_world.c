@@ -33,10 +33,11 @@ static uint64_t large_guests_bytes(const struct sim *s)
 	return sum;
 }
 
-/* Returns the time in which something that advances has made its next step. */
+/* Returns the time in which something that advances has made its next step. A save takes twice as long as a migration.
+ */
 static uint64_t step_us(const struct sim *s)
 {
-	return SETTLE_US / 2 + sim_copy_us(s, large_guests_bytes(s));
+	return SETTLE_US / 2 + (s->o.drains ? 2 : 1) * sim_copy_us(s, large_guests_bytes(s));
 }
 
 static void hosts_new(struct sim *s)
