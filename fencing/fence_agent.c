@@ -1,13 +1,11 @@
 #include "fencing/fence_agent.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/buf.h"
+#include "fencing/agent_text.h"
 #include "lib/base/deadlines.h"
-#include "lib/base/subprocess.h"
 #include "lib/pb/pb.h"
 
 /* Exit statuses of a fence agent's `status` (the ClusterLabs fence agent interface). */
@@ -15,49 +13,78 @@
 #define AGENT_STATUS_OFF 2
 
 #define STATUS_REPEAT_MS 500
-#define QUOTE_MAX 160 /* length of quoted agent output */
 
 #define DEVICE GANTRY__FENCE_METHOD__FENCE_METHOD_DEVICE
+#define DISKS GANTRY__FENCE_METHOD__FENCE_METHOD_DISKS
+#define TIME GANTRY__FENCE_METHOD__FENCE_METHOD_TIME
 
 enum goal { GOAL_OFF, GOAL_ON, GOAL_STATUS, GOAL_VERIFY_OFF };
 
+/* The devices of a level run one after the other. */
+struct fence_level {
+	struct fence_run *run;
+	size_t at, end; /* in run->devices */
+	enum { LEVEL_WAITING, LEVEL_RUNNING, LEVEL_FAILED, LEVEL_SUCCEEDED } state;
+	uv_timer_t timer; /* between two status requests, and for a watchdog */
+	struct subprocess *agent;
+	bool querying_status, reports_on;
+	Gantry__FenceMethod confirmed_by;
+	uint64_t device_started_ms;
+	struct buf text; /* what its devices have confirmed, or why it has failed */
+};
+
 struct fence_run {
 	uv_loop_t *loop;
-	uv_timer_t timer; /* between two status requests, and between two checks of a watchdog */
-	struct subprocess *running;
+	uv_timer_t next_level;
 	char *host, *watchdog;	       /* what the host last reported about its own watchdog; NULL: nothing */
 	Gantry__FenceDevice **devices; /* sorted by level */
-	size_t n, at;
+	struct fence_level *levels;
+	size_t n, n_levels;
+	size_t n_open; /* timers and agents that still refer to this */
 	enum goal goal;
-	bool querying_status, cancelled, done;
-	Gantry__FenceMethod confirmed_by; /* belongs to the confirmation in `agreed` */
-	uint64_t device_started_ms;
-	struct buf agreed, failed; /* the texts of the result */
+	uint32_t responsive_level;
+	bool prefers_devices, done;
 	fence_cb cb;
+	void (*on_reply)(void *data, uint32_t level);
 	void *data;
 };
 
-static void fence_operation_free(uv_handle_t *timer)
+static void release_fence_run(struct fence_run *r)
 {
-	struct fence_run *r = timer->data;
-
+	if (--r->n_open)
+		return;
 	for (size_t i = 0; i < r->n; i++)
 		gantry__fence_device__free_unpacked(r->devices[i], NULL);
+	for (size_t i = 0; i < r->n_levels; i++)
+		buf_free(&r->levels[i].text);
 	free(r->devices);
+	free(r->levels);
 	free(r->host);
 	free(r->watchdog);
-	buf_free(&r->agreed);
-	buf_free(&r->failed);
 	free(r);
 }
 
-static void finish_fence_operation(struct fence_run *r, int rc, const struct err *err)
+static void on_run_timer_closed(uv_handle_t *timer)
 {
-	if (r->done)
-		return;
+	release_fence_run(timer->data);
+}
+
+static void on_level_timer_closed(uv_handle_t *timer)
+{
+	release_fence_run(((struct fence_level *)timer->data)->run);
+}
+
+/* level: the one that has succeeded, or NULL. */
+static void finish_fence_run(struct fence_run *r, struct fence_level *level, int rc, const struct err *err)
+{
 	r->done = true;
-	r->cb(r->data, rc, rc ? DEVICE : r->confirmed_by, rc ? NULL : buf_str(&r->agreed), err);
-	uv_close((uv_handle_t *)&r->timer, fence_operation_free);
+	uv_close((uv_handle_t *)&r->next_level, on_run_timer_closed);
+	for (size_t i = 0; i < r->n_levels; i++) {
+		uv_close((uv_handle_t *)&r->levels[i].timer, on_level_timer_closed);
+		if (r->levels[i].agent)
+			subprocess_cancel(r->levels[i].agent);
+	}
+	r->cb(r->data, rc, level ? level->confirmed_by : DEVICE, level ? buf_str(&level->text) : NULL, err);
 }
 
 static bool is_watchdog_fence_device(const Gantry__FenceDevice *d)
@@ -65,14 +92,14 @@ static bool is_watchdog_fence_device(const Gantry__FenceDevice *d)
 	return !strcmp(d->agent, FENCE_WATCHDOG);
 }
 
-/* What this device confirms together with those of its level that have agreed before. */
-static Gantry__FenceMethod fence_level_confirmation_method(const struct fence_run *r, const Gantry__FenceDevice *d)
+static bool is_disk_fence_device(const Gantry__FenceDevice *d)
 {
-	bool by_disks = !r->agreed.len || r->confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_DISKS;
+	return !strcmp(d->agent, FENCE_DISKS);
+}
 
-	if (is_watchdog_fence_device(d) || r->confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_TIME)
-		return GANTRY__FENCE_METHOD__FENCE_METHOD_TIME;
-	return by_disks && !strcmp(d->agent, FENCE_DISKS) ? GANTRY__FENCE_METHOD__FENCE_METHOD_DISKS : DEVICE;
+static const Gantry__FenceDevice *current_fence_device(const struct fence_level *l)
+{
+	return l->run->devices[l->at];
 }
 
 static uint32_t fence_device_timeout_ms(const Gantry__FenceDevice *d)
@@ -82,279 +109,65 @@ static uint32_t fence_device_timeout_ms(const Gantry__FenceDevice *d)
 	return (s < FENCE_TIMEOUT_MAX_S ? s : FENCE_TIMEOUT_MAX_S) * 1000;
 }
 
-/* The agents strip blanks around a line and skip one that begins with '#': " action" would be another action. */
-static bool is_valid_fence_option_key(const char *key)
-{
-	return *key && !key[strspn(key, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.")];
-}
-
-/* Writes the agent's input: one key=value per line. A line break in a value would be another option. */
-static int format_fence_agent_input(const struct fence_run *r, const Gantry__FenceDevice *d, const char *action,
-				    struct buf *out, struct err *err)
-{
-	bool names_plug = false;
-
-	buf_printf(out, "action=%s\n", action);
-	for (size_t i = 0; i < d->n_params; i++) {
-		const Gantry__FenceParam *p = d->params[i];
-
-		/* An invalid key is not quoted: it may be half of a torn "password=...". */
-		if (!is_valid_fence_option_key(p->key))
-			return err_set(
-				err, EINVAL,
-				"%s: the name of parameter %zu is invalid: use letters, digits, '_', '-' and '.'",
-				d->agent, i + 1);
-		if (strpbrk(p->value, "\n\r"))
-			return err_set(err, EINVAL, "%s: the value of '%s' must not contain a line break", d->agent,
-				       p->key);
-		if (!strcmp(p->key, "action") || !strcmp(p->key, "option"))
-			continue;
-		names_plug = names_plug || !strcmp(p->key, "plug") || !strcmp(p->key, "port");
-		buf_printf(out, "%s=%s\n", p->key, p->value);
-	}
-	if (!names_plug)
-		buf_printf(out, "plug=%s\n", r->host);
-	return 0;
-}
-
-static void try_next_fence_device(struct fence_run *r);
-
 static const char *fence_power_action_name(const struct fence_run *r)
 {
 	return r->goal == GOAL_ON ? "on" : "off";
 }
 
+/* ---- one level. Its events end with advance_fence_run(). */
+
+static void advance_fence_run(struct fence_run *r);
+static void on_fence_agent_exit(void *data, const struct subprocess_result *result);
+static void on_fence_device_timer(uv_timer_t *timer);
+
 /* A device that fails makes its whole level fail. */
-static void on_fence_level_failed(struct fence_run *r, const char *why)
+static void fail_fence_level(struct fence_level *l, const char *why)
 {
-	uint32_t level = r->devices[r->at]->level;
+	const Gantry__FenceDevice *d = current_fence_device(l);
 
-	buf_printf(&r->failed, "%s%s (level %u): %s", r->failed.len ? "; " : "", r->devices[r->at]->agent, level, why);
-	while (r->at < r->n && r->devices[r->at]->level == level)
-		r->at++;
-	buf_consume(&r->agreed, r->agreed.len);
-	r->confirmed_by = DEVICE;
+	buf_consume(&l->text, l->text.len);
+	buf_printf(&l->text, "%s (level %u): %s", d->agent, d->level, why);
+	l->state = LEVEL_FAILED;
 }
 
-static void on_fence_device_failed(struct fence_run *r, const char *why)
+static int spawn_fence_agent(struct fence_level *l, const char *action, struct err *err)
 {
-	on_fence_level_failed(r, why);
-	try_next_fence_device(r);
-}
-
-static void on_fence_device_confirmed(struct fence_run *r)
-{
-	const Gantry__FenceDevice *d = r->devices[r->at];
-	double seconds = (uv_now(r->loop) - r->device_started_ms) / 1000.0;
-
-	r->confirmed_by = fence_level_confirmation_method(r, d);
-	buf_printf(&r->agreed, "%s%s", r->agreed.len ? "; " : "", d->agent);
-	if (d->level > 1)
-		buf_printf(&r->agreed, " (level %u)", d->level);
-	if (is_watchdog_fence_device(d))
-		buf_printf(&r->agreed, " reset it after %u s without a keepalive", DEADLINE_WATCHDOG_FENCE_MS / 1000);
-	else if (r->goal == GOAL_VERIFY_OFF)
-		buf_printf(&r->agreed, " found it already off");
-	else
-		buf_printf(&r->agreed, " %s in %.1f s", r->goal == GOAL_ON ? "switched it on" : "fenced it", seconds);
-	if (r->at + 1 < r->n && r->devices[r->at + 1]->level == d->level) {
-		r->at++;
-		try_next_fence_device(r);
-		return;
-	}
-	finish_fence_operation(r, 0, NULL);
-}
-
-static void query_fence_power_status(struct fence_run *r);
-
-static void on_fence_device_timer(uv_timer_t *timer)
-{
-	struct fence_run *r = timer->data;
-
-	if (is_watchdog_fence_device(r->devices[r->at]))
-		on_fence_device_confirmed(r);
-	else
-		query_fence_power_status(r);
-}
-
-static size_t match_fence_secret_length(const Gantry__FenceParam *p, const char *at, size_t longest)
-{
-	const char *value = p->value;
-	size_t len = strlen(value);
-
-	for (; len && isspace((unsigned char)*value); value++)
-		len--;
-	while (len && isspace((unsigned char)value[len - 1]))
-		len--;
-	if (len > 2 && value[0] == '"' && value[len - 1] == '"') {
-		value++;
-		len -= 2;
-	}
-	return len > longest && !strncmp(at, value, len) ? len : longest;
-}
-
-/* Returns how many bytes at `at` are a secret, in the form in which agents read it: without surrounding blanks and
- * quotes. Secrets of all devices count: two outlets of one rack often share theirs. */
-static size_t secret_length_to_redact(const struct fence_run *r, const char *at)
-{
-	size_t longest = 0;
-
-	for (size_t i = 0; i < r->n; i++)
-		for (size_t k = 0; k < r->devices[i]->n_params; k++)
-			if (r->devices[i]->params[k]->secret)
-				longest = match_fence_secret_length(r->devices[i]->params[k], at, longest);
-	return longest;
-}
-
-/* Quotes an agent's output without secrets, because agents repeat unknown options with their values. Only ASCII is
- * kept, so that the text can be cut anywhere and shown on any terminal. */
-static void redact_fence_secrets(const struct fence_run *r, const char *text, struct buf *out)
-{
-	while (*text) {
-		size_t len = secret_length_to_redact(r, text);
-
-		if (len)
-			buf_printf(out, "***");
-		else
-			buf_printf(out, "%c", *text == '\n' || isprint((unsigned char)*text) ? *text : '?');
-		text += len ? len : 1;
-	}
-}
-
-/* Finds the last line with information: Debian's agents end with a hint to the manual. */
-static const char *last_fence_output_line(char *text, size_t len)
-{
-	const char *hint = "";
-
-	while (len) {
-		char *start;
-
-		while (len && (text[len - 1] == '\n' || text[len - 1] == ' '))
-			len--;
-		text[len] = '\0';
-		start = strrchr(text, '\n');
-		start = start ? start + 1 : text;
-		if (*start && !strstr(start, "for usage"))
-			return start;
-		if (!*hint)
-			hint = start;
-		len = start - text;
-	}
-	return hint;
-}
-
-static void describe_fence_agent_exit(const struct fence_run *r, const struct subprocess_result *result,
-				      const char *action, char *out, size_t size)
-{
-	struct buf text = {0};
-	const char *line;
-	char end[128];
-
-	redact_fence_secrets(r, result->err_out ? result->err_out : "", &text);
-	buf_str(&text); /* ends the run */
-	line = text.len ? last_fence_output_line((char *)text.data, text.len) : "";
-	snprintf(out, size, "'%s' %s%s%.*s", action, subprocess_describe_exit(result, end, sizeof(end)),
-		 *line ? ": " : "", QUOTE_MAX, line);
-	buf_free(&text);
-}
-
-/* Whether the device reports the host in the requested state. */
-static void on_fence_power_state(struct fence_run *r, bool on)
-{
-	char why[80];
-
-	if (r->goal == GOAL_STATUS) {
-		buf_printf(&r->agreed, on ? "on" : "off");
-		finish_fence_operation(r, 0, NULL);
-	} else if (on == (r->goal == GOAL_ON)) {
-		on_fence_device_confirmed(r);
-	} else if (r->goal == GOAL_VERIFY_OFF) {
-		on_fence_device_failed(r, "it is on");
-	} else if (uv_now(r->loop) - r->device_started_ms >= fence_device_timeout_ms(r->devices[r->at])) {
-		snprintf(why, sizeof(why), "it was told to switch %s and still reports %s", fence_power_action_name(r),
-			 on ? "on" : "off");
-		on_fence_device_failed(r, why);
-	} else {
-		uv_timer_start(&r->timer, on_fence_device_timer, STATUS_REPEAT_MS, 0);
-	}
-}
-
-static void on_fence_status_exit(struct fence_run *r, const struct subprocess_result *result)
-{
-	char why[256];
-
-	if (result->rc == 0 && (result->exit_status == AGENT_OK || result->exit_status == AGENT_STATUS_OFF)) {
-		on_fence_power_state(r, result->exit_status == AGENT_OK);
-		return;
-	}
-	describe_fence_agent_exit(r, result, "status", why, sizeof(why));
-	on_fence_device_failed(r, why);
-}
-
-static void on_fence_power_switched(struct fence_run *r, const struct subprocess_result *result)
-{
-	char why[256];
-
-	if (result->rc == 0 && result->exit_status == AGENT_OK) {
-		query_fence_power_status(r);
-		return;
-	}
-	describe_fence_agent_exit(r, result, fence_power_action_name(r), why, sizeof(why));
-	on_fence_device_failed(r, why);
-}
-
-static void on_fence_agent_exit(void *data, const struct subprocess_result *result)
-{
-	struct fence_run *r = data;
-	struct err err = {0};
-
-	r->running = NULL;
-	if (r->cancelled) {
-		finish_fence_operation(r, err_set(&err, ECANCELED, "%s: fencing was cancelled", r->host), &err);
-		return;
-	}
-	uv_update_time(r->loop);
-	if (r->querying_status)
-		on_fence_status_exit(r, result);
-	else
-		on_fence_power_switched(r, result);
-}
-
-static int run_fence_agent(struct fence_run *r, const char *action, struct err *err)
-{
-	const Gantry__FenceDevice *d = r->devices[r->at];
+	const Gantry__FenceDevice *d = current_fence_device(l);
 	const char *argv[] = {d->agent, NULL};
 	struct buf text = {0};
 	struct subprocess_options options = {.argv = argv, .timeout_ms = fence_device_timeout_ms(d)};
 	int rc;
 
 	/* Only programs that are fence agents are run, whatever the model says. */
-	if (strncmp(d->agent, "fence_", 6) || strchr(d->agent, '/'))
+	if (strncmp(d->agent, "fence_", 6) != 0 || strchr(d->agent, '/'))
 		return err_set(err, EINVAL, "'%s' is not a fence agent (fence_...)", d->agent);
-	rc = format_fence_agent_input(r, d, action, &text, err);
+	rc = fence_format_agent_input(l->run->host, d, action, &text, err);
 	if (!rc) {
 		options.stdin_text = buf_str(&text);
-		rc = subprocess_run(r->loop, &options, on_fence_agent_exit, r, &r->running, err);
+		rc = subprocess_run(l->run->loop, &options, on_fence_agent_exit, l, &l->agent, err);
 	}
 	if (text.len)
 		explicit_bzero(text.data, text.len);
 	buf_free(&text);
+	l->run->n_open += rc == 0;
 	return rc;
 }
 
-static void query_fence_power_status(struct fence_run *r)
+static void run_fence_agent(struct fence_level *l, bool queries_status)
 {
 	struct err err = {0};
 
-	r->querying_status = true;
-	if (run_fence_agent(r, "status", &err) < 0)
-		on_fence_device_failed(r, err.text);
+	l->querying_status = queries_status;
+	if (spawn_fence_agent(l, queries_status ? "status" : fence_power_action_name(l->run), &err) < 0)
+		fail_fence_level(l, err.text);
 }
 
 /* The watchdog device runs no program: a host without keepalives has been reset when this time is over
  * (agent/core/selffence.h). If no watchdog was reported, nothing resets the host, and time confirms nothing. */
-static int wait_for_watchdog_reset(struct fence_run *r, struct err *err)
+static int wait_for_watchdog_reset(struct fence_level *l, struct err *err)
 {
+	const struct fence_run *r = l->run;
+
 	if (r->goal != GOAL_OFF)
 		return err_set(err, EINVAL, "a watchdog cannot report a status, nor switch a host on");
 	if (!r->watchdog || !*r->watchdog)
@@ -362,45 +175,240 @@ static int wait_for_watchdog_reset(struct fence_run *r, struct err *err)
 			       "%s has reported no watchdog, so time alone does not confirm that it is off", r->host);
 	/* The loop's time may be old, and a deadline based on it too early. */
 	uv_update_time(r->loop);
-	return uv_timer_start(&r->timer, on_fence_device_timer, DEADLINE_WATCHDOG_FENCE_MS, 0);
+	return uv_timer_start(&l->timer, on_fence_device_timer, DEADLINE_WATCHDOG_FENCE_MS, 0);
 }
 
-static int run_fence_device(struct fence_run *r, struct err *err)
+static void run_fence_device(struct fence_level *l)
 {
-	r->device_started_ms = uv_now(r->loop);
-	r->querying_status = r->goal == GOAL_STATUS || r->goal == GOAL_VERIFY_OFF;
-	if (is_watchdog_fence_device(r->devices[r->at]))
-		return wait_for_watchdog_reset(r, err);
-	return run_fence_agent(r, r->querying_status ? "status" : fence_power_action_name(r), err);
-}
-
-static void try_next_fence_device(struct fence_run *r)
-{
-	static const char *const texts[] = {[GOAL_OFF] = "%s is not confirmed off: %s",
-					    [GOAL_VERIFY_OFF] = "%s is not off yet: %s",
-					    [GOAL_ON] = "%s is not confirmed on: %s",
-					    [GOAL_STATUS] = "the status of %s cannot be determined: %s"};
+	const struct fence_run *r = l->run;
 	struct err err = {0};
 
-	while (r->at < r->n) {
-		if (run_fence_device(r, &err) == 0)
-			return;
-		/* Not recursive through on_fence_device_failed(): each device is visited once. */
-		on_fence_level_failed(r, err.text);
+	l->state = LEVEL_RUNNING;
+	l->device_started_ms = uv_now(r->loop);
+	if (r->goal == GOAL_ON && r->n_levels > 1 && is_disk_fence_device(current_fence_device(l)))
+		fail_fence_level(l, "disks cannot switch a host on");
+	else if (!is_watchdog_fence_device(current_fence_device(l)))
+		run_fence_agent(l, r->goal == GOAL_STATUS || r->goal == GOAL_VERIFY_OFF);
+	else if (wait_for_watchdog_reset(l, &err) < 0)
+		fail_fence_level(l, err.text);
+}
+
+/* What this device confirms together with those of its level that have agreed before. */
+static Gantry__FenceMethod fence_level_confirmation_method(const struct fence_level *l, const Gantry__FenceDevice *d)
+{
+	if (is_watchdog_fence_device(d) || l->confirmed_by == TIME)
+		return TIME;
+	return (!l->text.len || l->confirmed_by == DISKS) && is_disk_fence_device(d) ? DISKS : DEVICE;
+}
+
+static void on_fence_device_confirmed(struct fence_level *l)
+{
+	const Gantry__FenceDevice *d = current_fence_device(l);
+	const struct fence_run *r = l->run;
+	double seconds = (double)(uv_now(r->loop) - l->device_started_ms) / 1000;
+
+	l->confirmed_by = fence_level_confirmation_method(l, d);
+	buf_printf(&l->text, "%s%s", l->text.len ? "; " : "", d->agent);
+	if (d->level > 1)
+		buf_printf(&l->text, " (level %u)", d->level);
+	if (is_watchdog_fence_device(d))
+		buf_printf(&l->text, " reset it after %u s without a keepalive", DEADLINE_WATCHDOG_FENCE_MS / 1000);
+	else if (r->goal == GOAL_VERIFY_OFF)
+		buf_printf(&l->text, " found it already off");
+	else
+		buf_printf(&l->text, " %s in %.1f s", r->goal == GOAL_ON ? "switched it on" : "fenced it", seconds);
+	if (++l->at < l->end)
+		run_fence_device(l);
+	else
+		l->state = LEVEL_SUCCEEDED;
+}
+
+static void on_fence_device_timer(uv_timer_t *timer)
+{
+	struct fence_level *l = timer->data;
+
+	if (is_watchdog_fence_device(current_fence_device(l)))
+		on_fence_device_confirmed(l);
+	else
+		run_fence_agent(l, true);
+	advance_fence_run(l->run);
+}
+
+static void on_fence_power_state(struct fence_level *l, bool on)
+{
+	const struct fence_run *r = l->run;
+	char why[80];
+
+	if (r->goal == GOAL_STATUS) {
+		buf_printf(&l->text, on ? "on" : "off");
+		l->state = LEVEL_SUCCEEDED;
+	} else if (r->goal == GOAL_VERIFY_OFF && (on || is_disk_fence_device(current_fence_device(l)))) {
+		/* A key that is missing on a disk does not show that the host is off, or cannot register it again. */
+		fail_fence_level(l, on ? "it is on" : "disks cannot tell whether a host is off");
+		l->reports_on = true;
+	} else if (on == (r->goal == GOAL_ON)) {
+		on_fence_device_confirmed(l);
+	} else if (uv_now(r->loop) - l->device_started_ms >= fence_device_timeout_ms(current_fence_device(l))) {
+		snprintf(why, sizeof(why), "it was told to switch %s and still reports %s", fence_power_action_name(r),
+			 on ? "on" : "off");
+		fail_fence_level(l, why);
+	} else {
+		uv_timer_start(&l->timer, on_fence_device_timer, STATUS_REPEAT_MS, 0);
 	}
-	finish_fence_operation(r, err_set(&err, EHOSTUNREACH, texts[r->goal], r->host, buf_str(&r->failed)), &err);
 }
 
-static int compare_by_fence_level(const void *a, const void *b)
+static void on_fence_agent_result(struct fence_level *l, const struct subprocess_result *result)
 {
-	const Gantry__FenceDevice *x = *(Gantry__FenceDevice *const *)a, *y = *(Gantry__FenceDevice *const *)b;
+	const struct fence_run *r = l->run;
+	bool ok = result->rc == 0 && result->exit_status == AGENT_OK;
+	char why[256];
 
-	return x->level < y->level ? -1 : x->level > y->level;
+	if (l->querying_status && (ok || (result->rc == 0 && result->exit_status == AGENT_STATUS_OFF))) {
+		on_fence_power_state(l, ok);
+	} else if (ok) {
+		run_fence_agent(l, true);
+	} else {
+		fence_describe_agent_exit(r->devices, r->n, result,
+					  l->querying_status ? "status" : fence_power_action_name(r), why, sizeof(why));
+		fail_fence_level(l, why);
+	}
 }
 
-static void on_fence_operation_begin(uv_timer_t *timer)
+static void on_fence_agent_exit(void *data, const struct subprocess_result *result)
 {
-	try_next_fence_device(timer->data);
+	struct fence_level *l = data;
+	struct fence_run *r = l->run;
+
+	l->agent = NULL;
+	if (!r->done) {
+		uv_update_time(r->loop);
+		on_fence_agent_result(l, result);
+		if (l->reports_on && r->on_reply)
+			r->on_reply(r->data, (uint32_t)(l - r->levels) + 1);
+		advance_fence_run(r);
+	}
+	release_fence_run(r);
+}
+
+/* ---- all levels */
+
+static bool waits_for_watchdog(const struct fence_level *l)
+{
+	return l->at + 1 == l->end && is_watchdog_fence_device(current_fence_device(l));
+}
+
+static void on_next_level_timer(uv_timer_t *timer);
+
+/* Returns false if all have begun. */
+static bool begin_next_fence_level(struct fence_run *r)
+{
+	for (size_t i = 0; i < r->n_levels; i++) {
+		if (r->levels[i].state != LEVEL_WAITING)
+			continue;
+		uv_timer_start(&r->next_level, on_next_level_timer, FENCE_NEXT_LEVEL_MS, 0);
+		run_fence_device(&r->levels[i]);
+		return true;
+	}
+	return false;
+}
+
+static void on_next_level_timer(uv_timer_t *timer)
+{
+	begin_next_fence_level(timer->data);
+	advance_fence_run(timer->data);
+}
+
+/* Returns whether the level before the first waiting one is still at work. */
+static bool is_next_fence_level_held(const struct fence_run *r)
+{
+	bool held = false;
+
+	for (size_t i = 0; i < r->n_levels && r->levels[i].state != LEVEL_WAITING; i++)
+		if (!waits_for_watchdog(&r->levels[i]) && r->levels[i].confirmed_by != TIME)
+			held = r->levels[i].state != LEVEL_FAILED;
+	return held;
+}
+
+static void fail_fence_run(struct fence_run *r)
+{
+	static const char *const texts[] = {[GOAL_OFF] = "%s is not confirmed off: %s",
+					    [GOAL_VERIFY_OFF] = "%s is not confirmed off: %s",
+					    [GOAL_ON] = "%s is not confirmed on: %s",
+					    [GOAL_STATUS] = "the status of %s cannot be determined: %s"};
+	struct buf failures = {0};
+	struct err err = {0};
+	bool on = false;
+
+	for (size_t i = 0; i < r->n_levels; i++) {
+		buf_printf(&failures, "%s%s", i ? "; " : "", buf_str(&r->levels[i].text));
+		on |= r->levels[i].reports_on;
+	}
+	finish_fence_run(r, NULL, err_set(&err, on ? EBUSY : EHOSTUNREACH, texts[r->goal], r->host, buf_str(&failures)),
+			 &err);
+	buf_free(&failures);
+}
+
+static void advance_fence_run(struct fence_run *r)
+{
+	struct fence_level *best = NULL;
+	bool open = false;
+
+	if (r->done)
+		return;
+	while (!is_next_fence_level_held(r) && begin_next_fence_level(r))
+		continue;
+	for (struct fence_level *l = r->levels; l < r->levels + r->n_levels; l++) {
+		open |= l->state == LEVEL_WAITING || l->state == LEVEL_RUNNING;
+		if (l->state == LEVEL_SUCCEEDED && (!best || best->confirmed_by == TIME))
+			best = l;
+	}
+	/* Several levels may have switched the host off, so all of them have to switch it on. */
+	if (best && !(open && (r->goal == GOAL_ON || (best->confirmed_by == TIME && r->prefers_devices))))
+		finish_fence_run(r, best, 0, NULL);
+	else if (!open)
+		fail_fence_run(r);
+}
+
+/* Only `off` by an agent does harm, so all else begins at once. */
+static void on_fence_run_begin(uv_timer_t *timer)
+{
+	struct fence_run *r = timer->data;
+
+	for (size_t i = 0; i < r->n_levels; i++)
+		if (r->goal == GOAL_ON || r->goal == GOAL_VERIFY_OFF || i < r->responsive_level ||
+		    waits_for_watchdog(&r->levels[i]))
+			run_fence_device(&r->levels[i]);
+	if (r->responsive_level)
+		uv_timer_start(&r->next_level, on_next_level_timer, FENCE_RESPONSIVE_LEVEL_MS, 0);
+	advance_fence_run(r);
+}
+
+/* Devices of one level keep their order. */
+static void copy_fence_devices(struct fence_run *r, const struct fence_target *target)
+{
+	r->devices = mem_alloc(target->n_devices * sizeof(*r->devices));
+	for (r->n = 0; r->n < target->n_devices; r->n++) {
+		size_t at = r->n;
+
+		for (; at && r->devices[at - 1]->level > target->devices[r->n]->level; at--)
+			r->devices[at] = r->devices[at - 1];
+		r->devices[at] = pb_clone(target->devices[r->n]);
+	}
+}
+
+static void init_fence_levels(struct fence_run *r)
+{
+	r->levels = mem_alloc(r->n * sizeof(*r->levels));
+	for (size_t i = 0; i < r->n;) {
+		struct fence_level *l = &r->levels[r->n_levels++];
+
+		*l = (struct fence_level){.run = r, .at = i};
+		while (i < r->n && r->devices[i]->level == r->devices[l->at]->level)
+			i++;
+		l->end = i;
+		uv_timer_init(r->loop, &l->timer);
+		l->timer.data = l;
+	}
 }
 
 static int start_fence_operation(uv_loop_t *loop, const struct fence_target *target, enum goal goal, fence_cb cb,
@@ -413,20 +421,22 @@ static int start_fence_operation(uv_loop_t *loop, const struct fence_target *tar
 			       "%s has no fence device: give it one with 'clusterctl fence set %s AGENT key=value...'",
 			       target->host, target->host);
 	r = mem_alloc(sizeof(*r));
-	r->loop = loop;
-	r->host = str_dup(target->host);
-	r->watchdog = target->watchdog ? str_dup(target->watchdog) : NULL;
-	r->devices = mem_alloc(target->n_devices * sizeof(*r->devices));
-	for (r->n = 0; r->n < target->n_devices; r->n++)
-		r->devices[r->n] = pb_clone(target->devices[r->n]);
-	qsort(r->devices, r->n, sizeof(*r->devices), compare_by_fence_level);
-	r->goal = goal;
-	r->cb = cb;
-	r->data = data;
-	uv_timer_init(loop, &r->timer);
-	r->timer.data = r;
+	*r = (struct fence_run){.loop = loop,
+				.host = str_dup(target->host),
+				.watchdog = target->watchdog ? str_dup(target->watchdog) : NULL,
+				.goal = goal,
+				.responsive_level = target->responsive_level,
+				.prefers_devices = target->prefers_devices,
+				.cb = cb,
+				.on_reply = target->on_reply,
+				.data = data};
+	copy_fence_devices(r, target);
+	init_fence_levels(r);
+	r->n_open = r->n_levels + 1;
+	uv_timer_init(loop, &r->next_level);
+	r->next_level.data = r;
 	/* Called from the loop, so that there is no callback before this has returned. */
-	uv_timer_start(&r->timer, on_fence_operation_begin, 0, 0);
+	uv_timer_start(&r->next_level, on_fence_run_begin, 0, 0);
 	if (ret)
 		*ret = r;
 	return 0;
@@ -460,12 +470,6 @@ void fence_cancel(struct fence_run *r)
 {
 	struct err err = {0};
 
-	if (r->done || r->cancelled)
-		return;
-	r->cancelled = true;
-	uv_timer_stop(&r->timer);
-	if (r->running)
-		subprocess_cancel(r->running);
-	else
-		finish_fence_operation(r, err_set(&err, ECANCELED, "%s: fencing was cancelled", r->host), &err);
+	if (!r->done)
+		finish_fence_run(r, NULL, err_set(&err, ECANCELED, "%s: fencing was cancelled", r->host), &err);
 }

@@ -74,6 +74,7 @@ clusterd_core_sources = files(
   'manager/manager_domains.c',
   'manager/manager_live_update.c',
   'manager/manager_power.c', 'manager/manager_objectives.c',
+  'manager/fence_sequence.c', 'manager/manager_fencing.c',
   'manager/manager_drain.c', 'manager/manager_health.c', 'manager/manager_hosts.c', 'manager/manager_pace.c',
   'manager/manager_networks.c', 'manager/manager_roll.c', 'manager/manager_volumes.c',
   'manager/notice_text.c', 'manager/notices.c',

@@ -188,15 +188,14 @@ static void log_cluster_core_message(enum node_level level, const char *text)
 /* Tells a device that fences by means of disks why it could not confirm anything (fencing/fence_pool). */
 static void start_fence_device_action(struct cluster_node *node, const struct node_action *a)
 {
-	enum fence_run_kind kind = a->u.fence.on ? FENCE_RUN_ON : a->u.fence.check ? FENCE_RUN_CHECK : FENCE_RUN_OFF;
+	struct node_action action = *a;
 	Gantry__Host *h = (Gantry__Host *)pb_clone(a->u.fence.host);
 
 	for (size_t i = 0; i < h->n_fence; i++) {
 		if (strcmp(h->fence[i]->agent, MODEL_DISK_DEVICE) != 0)
 			continue;
-		char *why = kind == FENCE_RUN_CHECK
-				    ? str_dup("its disks cannot tell whether a host is off")
-				    : model_find_unfenced_storage(node_model(node->core), h->name, h->fence[i]);
+		char *why = model_find_unfenced_storage(node_model(node->core), h->name, h->fence[i]);
+
 		if (why) {
 			Gantry__FenceParam *p = PB_NEW(Gantry__FenceParam, gantry__fence_param__init);
 
@@ -206,7 +205,8 @@ static void start_fence_device_action(struct cluster_node *node, const struct no
 		}
 		free(why);
 	}
-	fence_runner_start(node->fences, h, kind);
+	action.u.fence.host = h;
+	fence_runner_start(node->fences, &action);
 	gantry__host__free_unpacked(h, NULL);
 }
 
@@ -263,7 +263,7 @@ static void execute_cluster_core_action(void *data, const struct node_action *a)
 		start_fence_device_action(node, a);
 		break;
 	case NODE_ACTION_FENCE_CANCEL:
-		fence_runner_cancel_all(node->fences);
+		fence_runner_cancel(node->fences, a->u.fence.host);
 		break;
 	case NODE_ACTION_REQUEST:
 		start_membership_query(node, a);
@@ -507,13 +507,11 @@ static void on_model_snapshot_written(void *data, uint64_t index, int rc, const 
 
 /* ---- fencing */
 
-static void on_host_fence_result(void *data, const char *host, int rc, Gantry__FenceMethod confirmed_by,
-				 const char *text)
+static void on_host_fence_result(void *data, const struct node_event *result)
 {
-	dispatch_event_to_cluster_core(
-		data,
-		&(struct node_event){.type = NODE_EVENT_FENCED,
-				     .u.fenced = {.host = host, .rc = rc, .text = text, .confirmed_by = confirmed_by}});
+	struct node_event event = *result;
+
+	dispatch_event_to_cluster_core(data, &event);
 }
 
 /* ---- questions to other hosts */

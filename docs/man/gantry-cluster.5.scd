@@ -178,8 +178,8 @@ The file has at most 1 MiB, or 2 MiB with its aliases expanded, 256 anchors, and
 		Whether these comparisons overwrite the secondary replica where it differs, although it may be the
 		correct one. Default: off.
 	*fence-grace*: a time
-		How long a lost host has to return after its fence device has reported it as on. Then it is switched off.
-		Default: 15s.
+		How long a lost host has to return after its fence device has reported it as on. Then it is switched
+		off. Default: 15s.
 	*fence-power-on*: *off* or *on*
 		Whether a host that the cluster has switched off to fence it is switched on again, at most once a day.
 		Default: on.

@@ -444,7 +444,7 @@ void fences_free(struct sim *s);
 /* The way back: its power controller switches it on. */
 void fence_switch_on(struct sim *s, struct sim_host *by, const char *target);
 void fence_run(struct sim *s, struct sim_host *by, const char *target, bool requested, bool check_only);
-void fence_cancel_all(struct sim *s, struct sim_host *by);
+void fence_cancel_runs(struct sim *s, struct sim_host *by, const char *target); /* NULL: all */
 enum fence_mood { FENCE_WORKS, FENCE_SLOW, FENCE_FAILS, FENCE_LIES };
 void fence_set_fault_mode(struct sim *s, struct sim_host *target, enum fence_mood mood);
 

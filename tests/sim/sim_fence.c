@@ -1,12 +1,15 @@
-/* Power controllers. What a controller has been told to do it does, whether or not anybody still waits for the answer.
- */
+/* Fence agents and power controllers. An agent reaches the controller, logs in, gives its command and reads the result.
+ * What a controller has been told to do it does, whether or not anybody still waits for the answer. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "tests/sim/sim_agent_internal.h"
 
 #define WATCHDOG_POLL_US (500 * MS)
+#define RETRANSMIT_US (1 * SECOND)
+#define REAL_GIVE_UP_US (22 * SECOND) /* fence_ipmilan with a silent controller */
 
 struct fence {
 	uint64_t no;
@@ -14,7 +17,10 @@ struct fence {
 	enum fence_mood mood; /* as it was when the run began */
 	bool will_reply;      /* nobody has cancelled it */
 	bool was_healthy, by_time, requested, check_only, on;
-	uint64_t ordered_us;
+	uint64_t ordered_us, give_up_us;
+	uint64_t talk_us; /* for the login, and again for reading the result */
+	int rc;
+	char text[96];
 	uint64_t life; /* of the clusterd that asked */
 	struct fence *next;
 };
@@ -58,44 +64,48 @@ static struct fence *fence_find(struct sim *s, uint64_t no)
 	return NULL;
 }
 
-struct reply {
-	int rc;
-	char target[16], text[96];
-	bool by_time;
-};
-
-static void on_reply(struct sim *s, struct sim_host *by, uint64_t arg, void *p)
+static bool is_agent_running(const struct fence *f)
 {
-	struct reply *a = p;
-
-	host_fence_reply(s, by, a->target, a->rc, a->text, a->by_time);
-	free(a);
+	return f->will_reply && f->by->powered && f->by->life[LIFE_CLUSTERD] == f->life;
 }
 
-static void schedule_reply(struct sim *s, struct sim_host *by, const char *target, int rc, const char *text,
-			   bool by_time)
-{
-	struct reply *a = mem_alloc(sizeof(*a));
-
-	a->rc = rc;
-	a->by_time = by_time;
-	snprintf(a->target, sizeof(a->target), "%s", target);
-	snprintf(a->text, sizeof(a->text), "%s", text);
-	sim_schedule(s, 1 * MS, by, LIFE_CLUSTERD, on_reply, 0, a, free);
-}
-
-static void fence_end(struct sim *s, struct fence *f, int rc, const char *text)
+static void fence_unlink(struct sim *s, const struct fence *f)
 {
 	struct fence **p = &s->fences->runs;
 
 	while (*p != f)
 		p = &(*p)->next;
 	*p = f->next;
+}
+
+static void on_reply(struct sim *s, struct sim_host *by, uint64_t arg, void *p)
+{
+	struct fence *f = fence_find(s, arg);
+
+	fence_unlink(s, f);
+	if (f->will_reply)
+		host_fence_reply(s, by, f->target->name, f->rc, f->text, f->by_time);
+	free(f);
+}
+
+static void fence_end(struct sim *s, struct fence *f, int rc, const char *text)
+{
 	sim_trace(s, "fence of %s by %s: %s%s", f->target->name, f->by->name, text,
 		  f->will_reply ? "" : " (nobody waits for it)");
-	if (f->will_reply && f->by->powered && f->by->life[LIFE_CLUSTERD] == f->life)
-		schedule_reply(s, f->by, f->target->name, rc, text, f->by_time);
-	free(f);
+	if (!is_agent_running(f)) {
+		fence_unlink(s, f);
+		free(f);
+		return;
+	}
+	f->rc = rc;
+	snprintf(f->text, sizeof(f->text), "%s", text);
+	sim_schedule(s, 1 * MS + (f->by_time ? 0 : f->talk_us), f->by, LIFE_CLUSTERD, on_reply, f->no, NULL, NULL);
+}
+
+static void on_unknown_target(struct sim *s, struct sim_host *by, uint64_t arg, void *name)
+{
+	host_fence_reply(s, by, name, -ENOENT, "no such host", false);
+	free(name);
 }
 
 /* A person, the controller's own policy, or the second half of a reboot. */
@@ -169,12 +179,14 @@ static void on_bmc_command(struct sim *s, struct sim_host *none, uint64_t arg, v
 		power_on_target(s, f);
 		return;
 	}
-	/* The second level: its own watchdog, and time. */
+	/* The second level: its own watchdog, whose time has begun with the run. */
 	if ((f->mood == FENCE_FAILS || !host_has_power_control(f->target)) && host_has_watchdog(f->target) &&
 	    !f->check_only) {
+		uint64_t end_us = f->ordered_us + DEADLINE_WATCHDOG_FENCE_MS * MS;
+
 		f->by_time = true;
-		sim_schedule(s, DEADLINE_WATCHDOG_FENCE_MS * MS, NULL, LIFE_POWER, on_watchdog_timeout, arg, NULL,
-			     NULL);
+		sim_schedule(s, end_us > s->now_us ? end_us - s->now_us : 0, NULL, LIFE_POWER, on_watchdog_timeout, arg,
+			     NULL, NULL);
 		return;
 	}
 	if (f->mood == FENCE_FAILS || !host_has_power_control(f->target)) {
@@ -185,7 +197,7 @@ static void on_bmc_command(struct sim *s, struct sim_host *none, uint64_t arg, v
 	if (!f->target->powered) {
 		snprintf(confirmation, sizeof(confirmation), "fence_sim: %s already off", f->target->name);
 	} else if (f->check_only) {
-		fence_end(s, f, -EHOSTUNREACH, "it is on");
+		fence_end(s, f, -EBUSY, "it is on");
 		return;
 	} else if (f->mood == FENCE_LIES) {
 		f->target->lied_about = true;
@@ -196,25 +208,53 @@ static void on_bmc_command(struct sim *s, struct sim_host *none, uint64_t arg, v
 	fence_end(s, f, 0, confirmation);
 }
 
-/* The command has to get there first. */
-static void on_sent(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+/* How long a run of an agent takes beyond the controller's own work. The hosts of a cluster are of one make. */
+static uint64_t draw_agent_us(struct sim *s, const struct sim_host *t)
+{
+	struct sim_rng make = sim_rng_derive(s->o.seed, RNG_FENCE, 0);
+	uint64_t usual_us = sim_random_between(&make, 1250 * MS, (sim_chance(&make, 0.6) ? 10 : 50) * SECOND);
+
+	if (!s->o.real_timings || (s->quiet && !sim_is_scripted(s)))
+		return 0;
+	return sim_random_between(fence_rng(s, t), usual_us * 4 / 5, usual_us * 6 / 5);
+}
+
+static void on_logged_in(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
 	struct fence *f = fence_find(s, arg);
 	uint64_t takes;
 
-	if (!f)
+	if (f->talk_us && !is_agent_running(f)) {
+		fence_end(s, f, -ECANCELED, "the agent has ended before its command");
 		return;
-	if (host_has_power_control(f->target) && !net_reaches_store(s, f->by)) {
-		f->mood = FENCE_FAILS;
-		takes = sim_random_between(fence_rng(s, f->target), 2 * SECOND, 10 * SECOND);
-	} else if (f->mood == FENCE_SLOW) {
-		takes = sim_random_between(fence_rng(s, f->target), 300 * MS, 40 * SECOND);
-	} else if (f->mood == FENCE_FAILS) {
-		takes = sim_random_between(fence_rng(s, f->target), 500 * MS, 10 * SECOND);
-	} else {
-		takes = sim_random_between(fence_rng(s, f->target), 50 * MS, 300 * MS);
 	}
+	if (f->talk_us && !net_reaches_store(s, f->by))
+		f->mood = FENCE_FAILS;
+	if (f->mood == FENCE_SLOW)
+		takes = sim_random_between(fence_rng(s, f->target), 300 * MS, 40 * SECOND);
+	else if (f->mood == FENCE_FAILS)
+		takes = sim_random_between(fence_rng(s, f->target), 500 * MS, 10 * SECOND);
+	else
+		takes = sim_random_between(fence_rng(s, f->target), 50 * MS, 300 * MS);
 	sim_schedule(s, takes, NULL, LIFE_POWER, on_bmc_command, arg, NULL, NULL);
+}
+
+/* An agent repeats its request, so it gets through if the network returns meanwhile. */
+static void on_sent(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+{
+	struct fence *f = fence_find(s, arg);
+
+	if (!is_agent_running(f)) {
+		fence_end(s, f, -ECANCELED, "the agent has ended before its command");
+	} else if (!host_has_power_control(f->target) || net_reaches_store(s, f->by)) {
+		f->talk_us = host_has_power_control(f->target) ? draw_agent_us(s, f->target) / 2 : 0;
+		sim_schedule(s, f->talk_us, NULL, LIFE_POWER, on_logged_in, arg, NULL, NULL);
+	} else if (s->now_us < f->give_up_us) {
+		sim_schedule(s, RETRANSMIT_US, NULL, LIFE_POWER, on_sent, arg, NULL, NULL);
+	} else {
+		f->mood = FENCE_FAILS;
+		on_bmc_command(s, NULL, arg, NULL);
+	}
 }
 
 static struct fence *fence_run_new(struct sim *s, struct sim_host *by, struct sim_host *t)
@@ -229,6 +269,8 @@ static struct fence *fence_run_new(struct sim *s, struct sim_host *by, struct si
 	f->no = ++s->seq;
 	f->by = by;
 	f->ordered_us = s->now_us;
+	f->give_up_us = s->now_us + (s->o.real_timings ? REAL_GIVE_UP_US
+						       : sim_random_between(fence_rng(s, t), 2 * SECOND, 10 * SECOND));
 	f->target = t;
 	f->mood = s->fences->mood[t->id];
 	f->will_reply = true;
@@ -255,7 +297,7 @@ void fence_run(struct sim *s, struct sim_host *by, const char *target, bool requ
 	struct fence *f;
 
 	if (!t) {
-		schedule_reply(s, by, target, -ENOENT, "no such host", false);
+		sim_schedule(s, 1 * MS, by, LIFE_CLUSTERD, on_unknown_target, 0, str_dup(target), free);
 		return;
 	}
 	f = fence_run_new(s, by, t);
@@ -269,10 +311,10 @@ void fence_run(struct sim *s, struct sim_host *by, const char *target, bool requ
 	sim_schedule(s, 1 * MS, NULL, LIFE_POWER, on_sent, f->no, NULL, NULL);
 }
 
-void fence_cancel_all(struct sim *s, struct sim_host *by)
+void fence_cancel_runs(struct sim *s, struct sim_host *by, const char *target)
 {
 	for (struct fence *f = s->fences->runs; f; f = f->next)
-		if (f->by == by)
+		if (f->by == by && (!target || !strcmp(f->target->name, target)))
 			f->will_reply = false;
 }
 

@@ -231,7 +231,7 @@ static void run_action(void *data, const struct node_action *a)
 		start_fencing(s, h, a);
 		break;
 	case NODE_ACTION_FENCE_CANCEL:
-		fence_cancel_all(s, h);
+		fence_cancel_runs(s, h, a->u.fence.host ? a->u.fence.host->name : NULL);
 		break;
 	case NODE_ACTION_REQUEST:
 		query_membership(s, h, a->u.request.host->node_id, a->u.request.query);
@@ -362,7 +362,7 @@ static void on_fence_reply(struct sim *s, struct sim_host *h, uint64_t arg, void
 	struct fence_reply *f = p;
 	struct node_event e = {
 		.type = NODE_EVENT_FENCED,
-		.u.fenced = {.host = f->target, .rc = f->rc, .text = f->text, .confirmed_by = f->by_time}};
+		.u.fenced = {.host = f->target, .rc = f->rc, .text = f->text, .confirmed_by = f->by_time, .level = 1}};
 
 	step_node(s, h, &e);
 	free(f);
@@ -528,7 +528,7 @@ static void terminate_clusterd(struct sim *s, struct sim_host *h, bool kernel_ru
 	group_leave(s, h);
 	links_process_ended(s, h, kernel_runs);
 	disk_interrupt_writes(s, h, m->disk);
-	fence_cancel_all(s, h);
+	fence_cancel_runs(s, h, NULL);
 	if (m->agent_linked) {
 		m->agent_linked = false;
 		agent_connected(s, h, false);

@@ -31,6 +31,8 @@ struct bench {
 	Gantry__FenceDevice *devices[DEVICES_MAX];
 	size_t n;
 	const char *watchdog;
+	uint32_t responsive_level;
+	bool prefers_devices;
 	int calls, rc;
 	Gantry__FenceMethod confirmed_by;
 	char confirmation[512], err[ERR_TEXT_MAX];
@@ -120,8 +122,12 @@ static void device(struct bench *b, const char *name, uint32_t level, uint32_t t
 
 static struct fence_target target_of(const struct bench *b)
 {
-	return (struct fence_target){
-		.host = "hostB", .watchdog = b->watchdog, .devices = b->devices, .n_devices = b->n};
+	return (struct fence_target){.host = "hostB",
+				     .watchdog = b->watchdog,
+				     .devices = b->devices,
+				     .n_devices = b->n,
+				     .responsive_level = b->responsive_level,
+				     .prefers_devices = b->prefers_devices};
 }
 
 static void on_end(void *data, int rc, Gantry__FenceMethod confirmed_by, const char *confirmation,

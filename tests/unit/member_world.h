@@ -4,6 +4,8 @@
 
 #include <errno.h>
 
+#include <errno.h>
+
 #include "clusterd/core/member/node.h"
 #include "tests/unit/model_fixture.h"
 
@@ -29,6 +31,10 @@ struct world {
 	bool out[MEMBERS_MAX + 1]; /* its disk says that it has no place in the cluster */
 	bool no_tls;		   /* nobody is reached beside the group */
 	struct buf fences;	   /* "A:hostB " for each that was asked for, "A?hostB " where only its state was */
+	/* By member, for worlds in which each fences one host: when its open query and its last `off` began; 0: none.
+	 */
+	uint64_t query_ms[MEMBERS_MAX + 1], off_ms[MEMBERS_MAX + 1];
+	unsigned cancels, power_ons;
 };
 
 struct member {
@@ -43,7 +49,15 @@ static inline void act(void *data, const struct node_action *a)
 	struct member *m = data;
 	struct queued *q;
 
-	if (a->type == NODE_ACTION_FENCE)
+	if (a->type == NODE_ACTION_FENCE_CANCEL) {
+		m->w->cancels++;
+		m->w->query_ms[m->id] = 0;
+	}
+	if (a->type == NODE_ACTION_FENCE && a->u.fence.on)
+		m->w->power_ons++;
+	else if (a->type == NODE_ACTION_FENCE)
+		(a->u.fence.check ? m->w->query_ms : m->w->off_ms)[m->id] = m->w->now_ms;
+	if (a->type == NODE_ACTION_FENCE && !a->u.fence.on)
 		buf_printf(&m->w->fences, "%c%c%s ", (int)('A' + m->id - 1), a->u.fence.check ? '?' : ':',
 			   a->u.fence.host->name);
 	if (a->type == NODE_ACTION_EXPELLED)
@@ -159,9 +173,26 @@ static inline void inject_quorum_event(struct world *w, size_t id, bool device, 
 
 static inline void fenced(struct world *w, size_t by, const char *host, int rc, const char *text)
 {
+	w->query_ms[by] = 0;
 	step(w, by,
 	     &(struct node_event){.type = NODE_EVENT_FENCED, .u.fenced = {.host = host, .rc = rc, .text = text}});
 	run(w);
+}
+
+/* For `ms`, or until the member begins to switch the host off, its queries end with rc after reply_ms. Returns the time
+ * until that `off`; 0: there was none. */
+static inline uint64_t reply_to_queries(struct world *w, size_t by, const char *host, int rc, uint64_t reply_ms,
+					uint64_t ms)
+{
+	uint64_t began_ms = w->now_ms;
+
+	w->off_ms[by] = 0;
+	while (!w->off_ms[by] && w->now_ms - began_ms < ms) {
+		if (w->query_ms[by] && w->now_ms - w->query_ms[by] >= reply_ms)
+			fenced(w, by, host, rc, rc == -EBUSY ? "it is on" : "no answer");
+		pass(w, NODE_TICK_MS);
+	}
+	return w->off_ms[by] ? w->off_ms[by] - began_ms : 0;
 }
 
 static inline void off(struct world *w, size_t id)

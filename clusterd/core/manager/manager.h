@@ -15,7 +15,7 @@ struct sched_plan;
 enum manager_event_type {
 	MANAGER_EVENT_MODEL,   /* a command changed the model */
 	MANAGER_EVENT_MEMBERS, /* the node ids in the quorate view, synced or not, and the workers that they hear */
-	MANAGER_EVENT_FENCED,  /* a fence run ended */
+	MANAGER_EVENT_FENCED,  /* a fence run has a result */
 	MANAGER_EVENT_TICK,    /* at least once a second */
 	MANAGER_EVENT_REFUSED, /* a proposed command was refused or dropped: decide again */
 	MANAGER_EVENT_LOADS,   /* the hosts' loads. Without them nothing is balanced */
@@ -47,32 +47,43 @@ struct manager_event {
 			size_t n_nodes;
 			const uint32_t *answering; /* the workers whose clusterd or agent answers */
 			size_t n_answering;
-			/* Until then hosts that have not been seen since the quorum formed may still be booting
-			 * (monotonic; 0: do not wait). */
-			uint64_t patience_until_ms;
+			/* Until then hosts that have not been seen since the quorum formed are not lost, and not
+			 * switched off because they may be booting (monotonic; 0: do not wait). */
+			uint64_t patience_until_ms, boot_until_ms;
 			const uint32_t *seen;
 			size_t n_seen;
 			const struct manager_returning *returning;
 			size_t n_returning;
 		} members;
-		/* rc 0: text is the confirmation; otherwise the error. confirmed_by: the kind of confirmation. */
+		/* rc 0: text is the confirmation, and confirmed_by its kind. Otherwise text is the error. A query has
+		 * -EBUSY if `level` (counted from 1) reports the host as on, or -EINPROGRESS if other levels have yet
+		 * to answer. */
 		struct {
 			const char *host;
 			int rc;
 			const char *text;
 			Gantry__FenceMethod confirmed_by;
+			uint32_t level;
 		} fenced;
 		struct planner_loads loads;
 	} u;
 };
 
-enum manager_action_type { MANAGER_ACTION_PROPOSE, MANAGER_ACTION_FENCE, MANAGER_ACTION_SWITCH_ON };
+/* A run of a host's fence devices ends with MANAGER_EVENT_FENCED, unless it is cancelled. */
+enum manager_action_type {
+	MANAGER_ACTION_PROPOSE,
+	MANAGER_ACTION_FENCE,
+	MANAGER_ACTION_FENCE_QUERY, /* only ask whether the host is off */
+	MANAGER_ACTION_FENCE_CANCEL,
+	MANAGER_ACTION_SWITCH_ON,
+};
 struct manager_action {
 	enum manager_action_type type;
 	const char *reason;		/* for users, in the event history */
 	const Gantry__Command *command; /* PROPOSE: complete except for proposer and time_ms */
-	const char *host; /* FENCE: run the fence devices of this host; SWITCH_ON: switch it on. Both end with
-			     MANAGER_EVENT_FENCED */
+	const char *host;		/* of the others */
+	uint32_t level;			/* FENCE: the first level that has answered, counted from 1; 0: none */
+	bool by_time;			/* FENCE: a confirmation by timeout would count */
 };
 
 struct manager *manager_new(void);

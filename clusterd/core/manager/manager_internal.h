@@ -1,7 +1,8 @@
 /* Shared by the manager*.c files:
  *   manager.c          the step, which calls the files that decide
  *   manager_propose.c, manager_liveness.c, manager_planner.c: what those have in common
- *   manager_hosts.c    lost and returning hosts, fencing
+ *   manager_hosts.c    lost and returning hosts
+ *   manager_fencing.c  fencing lost hosts
  *   manager_power.c    hosts that are switched off to save power, and on again
  *   manager_volumes.c  unfinished volume work of dead hosts
  *   planner.c          the best host for a domain, by the planner (sched)
@@ -15,6 +16,7 @@
  *   manager_roll.c     rolling maintenance */
 #pragma once
 
+#include "clusterd/core/manager/fence_sequence.h"
 #include "clusterd/core/manager/manager.h"
 #include "clusterd/core/manager/planner.h"
 #include "clusterd/core/model/domains/domains_internal.h"
@@ -51,16 +53,20 @@ struct turn {
 
 #define NOTE_AGAIN_MS 3600000 /* after which an event about a lasting obstacle is repeated */
 
+#define HOST_ABSENT_MS 2000 /* for a shorter time a host that is lost or about to join can look absent */
+
 struct fence_state {
 	char host[LIMIT_NAME_CHARS + 1];
 	uint32_t node_id; /* a replacement has the same name, and counts its incarnations anew */
 	uint64_t incarnation;
-	bool running, confirmed;
-	bool came_back; /* the host was seen alive during the run, so a watchdog's time confirms nothing */
-	unsigned failures;
-	unsigned wakes; /* how often it was switched on again since it went to sleep */
-	uint64_t again_ms;
-	char text[256]; /* the confirmation or the last error */
+	struct fence_sequence sequence;
+	uint64_t lost_ms; /* since when this leader seeks a confirmation; 0: it does not */
+	bool confirmed;
+	bool switched_off; /* with `confirmed`: it was on until this leader had it switched off */
+	bool came_back;	   /* the host was seen alive during the run, so a watchdog's time confirms nothing */
+	unsigned wakes;	   /* how often it was switched on again since it went to sleep or was fenced */
+	bool powered_on;   /* the last of these has succeeded */
+	char text[256];	   /* the confirmation or the last error */
 	Gantry__FenceMethod confirmed_by;
 };
 
@@ -70,7 +76,7 @@ struct manager {
 	uint32_t *members, *synced, *nodes, *answering, *seen; /* sorted */
 	size_t n_members, n_synced, n_nodes, n_answering, n_seen;
 	uint64_t began_ms; /* its first step */
-	uint64_t patience_until_ms;
+	uint64_t patience_until_ms, boot_until_ms;
 	uint64_t rest_until_ms; /* until then commands cause no decisions about domains */
 	bool postponed;		/* a command has arrived during that rest */
 	struct manager_returning *returning;
@@ -133,6 +139,14 @@ static inline bool manager__is_huge_cluster(const struct model *m)
 
 /* ---- manager_hosts.c */
 void manager__decide_host_states(struct manager *mgr, const struct model *m);
+
+/* ---- manager_fencing.c */
+void manager__cancel_fencing_of_returned_hosts(struct manager *mgr, const struct model *m);
+/* Asks the devices of an online host that is missing. Returns whether they have reported that it is off. */
+bool manager__is_awaited_host_off(struct manager *mgr, const struct model *m, const Gantry__Host *h);
+/* Handle a host in the states LOST and FENCING. back: it is a synced member. */
+void manager__fence_lost_host(struct manager *mgr, const struct model *m, const Gantry__Host *h);
+void manager__continue_fencing(struct manager *mgr, const struct model *m, const Gantry__Host *h, bool back);
 void manager__on_fence_result(struct manager *mgr, const struct model *m, const struct manager_event *event);
 
 /* ---- manager_power.c */
@@ -147,6 +161,8 @@ bool manager__wake_any_host_for_domain(struct manager *mgr, const struct model *
 void manager__put_host_in_standby(struct manager *mgr, const struct model *m, const Gantry__Host *h);
 /* Switches a sleeping host on if it is needed, and handles the result. */
 void manager__wake_host(struct manager *mgr, const Gantry__Host *h);
+/* Switches a dead host on for which that is due. */
+void manager__power_on_fenced_host(struct manager *mgr, const Gantry__Host *h);
 /* Returns whether the host was drained to reboot and had to be fenced meanwhile, because half of the voters cannot
  * continue without a fence confirmation. */
 bool manager__was_fenced_in_reboot(const Gantry__Host *h);
@@ -235,11 +251,20 @@ bool manager__is_host_in_membership(const struct manager *mgr, const Gantry__Hos
 bool manager__is_host_ready(const struct manager *mgr, const Gantry__Host *h);
 /* Compares two node ids for qsort(): -1, 0 or 1. */
 int manager__compare_node_ids(const void *a, const void *b);
-void manager__propose_host_state(struct manager *mgr, const Gantry__Host *h, Gantry__HostState to, const char *reason,
+/* Returns whether neither the clusterd nor the agent of a worker answers. */
+bool manager__is_worker_silent(const struct manager *mgr, const Gantry__Host *h);
+/* Returns whether the host has been present since the quorum formed. */
+bool manager__was_host_seen(const struct manager *mgr, const Gantry__Host *h);
+const char *manager__host_loss_reason(const Gantry__Host *h);
+/* Returns false if this has been proposed recently. */
+bool manager__propose_host_state(struct manager *mgr, const Gantry__Host *h, Gantry__HostState to, const char *reason,
 				 const char *confirmation);
-/* Notes that the fence agent of the host with this name has ended. Returns the state to which its result applies, or
- * NULL if the host has been deleted, replaced or has joined again meanwhile. */
-struct fence_state *manager__end_fence_run(struct manager *mgr, const struct model *m, const char *host);
+/* Proposes a CmdFencePowerOn. */
+void manager__propose_fence_power_on(struct manager *mgr, const Gantry__Host *h, bool done, const char *failure);
+/* Returns the state to which a result of the fence devices of the host with this name applies, or NULL if the host has
+ * been deleted, replaced or has joined again meanwhile. ended: it is the run's last result. */
+struct fence_state *manager__fence_state_of_result(struct manager *mgr, const struct model *m, const char *host,
+						   bool ended);
 /* Returns what is known about fencing the host since it last joined. */
 struct fence_state *manager__get_fence_state(struct manager *mgr, const Gantry__Host *h);
 /* Returns whether the host's clusterd is in the group, or its corosync in the ring or about to return. If only clusterd

@@ -26,13 +26,27 @@ bool manager__is_host_ready(const struct manager *mgr, const Gantry__Host *h)
 	return h->state == HOST(ONLINE) && h->agent_connected && manager__is_host_in_membership(mgr, h);
 }
 
-void manager__propose_host_state(struct manager *mgr, const Gantry__Host *h, Gantry__HostState to, const char *reason,
-				 const char *confirmation)
+bool manager__is_worker_silent(const struct manager *mgr, const Gantry__Host *h)
+{
+	return h->worker && !manager__is_host_in_membership(mgr, h) &&
+	       !manager__contains_node_id(mgr->answering, mgr->n_answering, h->node_id);
+}
+
+bool manager__was_host_seen(const struct manager *mgr, const Gantry__Host *h)
+{
+	return manager__contains_node_id(mgr->seen, mgr->n_seen, h->node_id);
+}
+
+const char *manager__host_loss_reason(const Gantry__Host *h)
+{
+	return h->worker ? "no member has contact with it" : "it left the corosync membership";
+}
+
+static void queue_host_state_command(struct manager *mgr, const Gantry__Host *h, Gantry__HostState to,
+				     const char *reason, const char *confirmation)
 {
 	Gantry__Command *c;
 
-	if (!manager__may_propose(mgr, "host", h->name, h->state << 8 | to | h->incarnation << 16))
-		return;
 	c = manager__propose(mgr, "%s %s: %s", h->name,
 			     to == HOST(DEAD) && !model_is_host_in_standby(h) ? "is confirmed dead"
 									      : model_host_state_string(to),
@@ -46,6 +60,36 @@ void manager__propose_host_state(struct manager *mgr, const Gantry__Host *h, Gan
 	pb_set_string(&c->host_state->confirmation, confirmation);
 	if (to == HOST(DEAD))
 		c->host_state->confirmed_by = manager__get_fence_state(mgr, h)->confirmed_by;
+}
+
+bool manager__propose_host_state(struct manager *mgr, const Gantry__Host *h, Gantry__HostState to, const char *reason,
+				 const char *confirmation)
+{
+	/* DEAD only follows FENCING, so a lost host that is off takes both steps at once. */
+	bool both = h->state == HOST(LOST) && to == HOST(DEAD);
+
+	if (!manager__may_propose(mgr, "host", h->name,
+				  (both ? HOST(FENCING) : h->state) << 8 | to | h->incarnation << 16))
+		return false;
+	if (both)
+		queue_host_state_command(mgr, h, HOST(FENCING), manager__host_loss_reason(h), "");
+	queue_host_state_command(mgr, h, to, reason, confirmation);
+	return true;
+}
+
+void manager__propose_fence_power_on(struct manager *mgr, const Gantry__Host *h, bool done, const char *failure)
+{
+	Gantry__Command *c = manager__propose(mgr, "%s %s", h->name,
+					      !done	 ? "was on until it was fenced"
+					      : *failure ? "could not be switched on"
+							 : "is on again");
+
+	c->body_case = GANTRY__COMMAND__BODY_FENCE_POWER_ON;
+	c->fence_power_on = PB_NEW(Gantry__CmdFencePowerOn, gantry__cmd_fence_power_on__init);
+	c->fence_power_on->incarnation = h->incarnation;
+	c->fence_power_on->done = done;
+	pb_set_string(&c->fence_power_on->host, h->name);
+	pb_set_string(&c->fence_power_on->failure, failure);
 }
 
 static int compare_fence_states(const void *name, const void *f)
@@ -85,24 +129,28 @@ struct fence_state *manager__get_fence_state(struct manager *mgr, const Gantry__
 		return f;
 	/* Discards what was known of an earlier incarnation, but waits for a run in progress. */
 	f->confirmed = false;
-	if (!f->running) {
+	if (!f->sequence.running) {
 		f->node_id = h->node_id;
 		f->incarnation = h->incarnation;
-		f->failures = f->wakes = 0;
-		f->again_ms = 0;
+		f->sequence = (struct fence_sequence){0};
+		f->wakes = 0;
+		f->lost_ms = 0;
+		f->powered_on = false;
 	}
 	return f;
 }
 
-struct fence_state *manager__end_fence_run(struct manager *mgr, const struct model *m, const char *host)
+struct fence_state *manager__fence_state_of_result(struct manager *mgr, const struct model *m, const char *host,
+						   bool ended)
 {
 	const Gantry__Host *h = model_host(m, host);
 	struct fence_state *f = h ? manager__get_fence_state(mgr, h) : find_fence_state(mgr, host);
 
-	if (!f)
-		return NULL;
-	f->running = false;
-	return h && is_current_fence_state(f, h) ? f : NULL;
+	if (!f || (h && is_current_fence_state(f, h)))
+		return f;
+	if (ended)
+		f->sequence.running = FENCE_STEP_NONE;
+	return NULL;
 }
 
 const struct manager_returning *manager__find_returning_host(const struct manager *mgr, const Gantry__Host *h)

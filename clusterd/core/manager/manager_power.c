@@ -21,6 +21,7 @@
 #define WAKE_TRIES 3
 #define BOOT_MS 600000	    /* a host that was switched on has joined by then */
 #define WAKE_AGAIN_MS 30000 /* between attempts to switch a host on */
+#define FENCED_OFF_MS 10000 /* how long a fenced host stays off, so that its power supplies discharge */
 #define SLEEP_AGAIN_MS 3600000
 #define CPU_LOAD_HIGH 0.8 /* of the processors: such hosts receive no more domains */
 #define CPU_LOAD_LOW 0.5  /* at least one remaining host must be below this */
@@ -83,7 +84,7 @@ static const char *host_power_off_blocker(const struct manager *mgr, const struc
 {
 	if (f->confirmed)
 		return "its fence device reports that it is off, but it is online";
-	if (f->failures)
+	if (f->sequence.failures)
 		return f->text;
 	if (h->waking)
 		return h->mode_reason;
@@ -98,9 +99,9 @@ static const char *host_power_off_blocker(const struct manager *mgr, const struc
 
 static void power_off_host(struct manager *mgr, const Gantry__Host *h, struct fence_state *f, bool here)
 {
-	if (mgr->now_ms < f->again_ms || mgr->n_actions >= LIMIT_MANAGER_ACTIONS)
+	if (mgr->now_ms < f->sequence.again_ms || mgr->n_actions >= LIMIT_MANAGER_ACTIONS)
 		return;
-	f->running = true;
+	fence_sequence_begin_step(&f->sequence, FENCE_STEP_OFF, mgr->now_ms);
 	f->came_back = here;
 	manager__queue_output_action(mgr, MANAGER_ACTION_FENCE, "it is empty, and switched off to save power")->host =
 		h->name;
@@ -110,11 +111,11 @@ void manager__put_host_in_standby(struct manager *mgr, const struct model *m, co
 {
 	struct fence_state *f = manager__get_fence_state(mgr, h);
 	bool here = manager__is_host_alive(mgr, h);
-	uint64_t since = manager__state_entered_at_ms(mgr, "sleep", h->name,
-						      h->incarnation << 3 | f->running << 2 | f->confirmed << 1 | here);
+	uint64_t since = manager__state_entered_at_ms(
+		mgr, "sleep", h->name, h->incarnation << 3 | !!f->sequence.running << 2 | f->confirmed << 1 | here);
 	const char *why;
 
-	if (f->running || (!here && manager__is_ha_disarmed(m)))
+	if (f->sequence.running || (!here && manager__is_ha_disarmed(m)))
 		return;
 	if (f->confirmed && !here) {
 		manager__propose_host_state(mgr, h, HOST(DEAD), f->text, f->text);
@@ -122,7 +123,7 @@ void manager__put_host_in_standby(struct manager *mgr, const struct model *m, co
 	}
 	why = host_power_off_blocker(mgr, m, h, f);
 	/* A host that has left must be confirmed off first, even if it is needed. */
-	if (!why || (!here && f->failures < OFF_TRIES))
+	if (!why || (!here && f->sequence.failures < OFF_TRIES))
 		power_off_host(mgr, h, f, here);
 	else if (!here || mgr->now_ms - since >= SETTLE_MS)
 		propose_host_standby_change(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ACTIVE, true, why);
@@ -140,7 +141,7 @@ void manager__wake_host(struct manager *mgr, const Gantry__Host *h)
 {
 	struct fence_state *f = manager__get_fence_state(mgr, h);
 
-	if (f->running || (f->wakes && mgr->now_ms < f->again_ms) || manager__is_host_alive(mgr, h) ||
+	if (f->sequence.running || (f->wakes && mgr->now_ms < f->sequence.again_ms) || manager__is_host_alive(mgr, h) ||
 	    mgr->n_actions >= LIMIT_MANAGER_ACTIONS)
 		return;
 	if (f->wakes == WAKE_TRIES) {
@@ -149,12 +150,26 @@ void manager__wake_host(struct manager *mgr, const Gantry__Host *h)
 		return;
 	}
 	f->wakes++;
-	f->running = true;
+	fence_sequence_begin_step(&f->sequence, FENCE_STEP_ON, mgr->now_ms);
 	manager__queue_output_action(mgr, MANAGER_ACTION_SWITCH_ON,
 				     model_is_host_in_standby(h)	? "it is needed again"
+				     : h->power_on_due			? "it was on until it was fenced"
 				     : manager__was_fenced_in_reboot(h) ? "it was rebooting when it had to be fenced"
 									: "the self-test has fenced it")
 		->host = h->name;
+}
+
+void manager__power_on_fenced_host(struct manager *mgr, const Gantry__Host *h)
+{
+	struct fence_state *f = manager__get_fence_state(mgr, h);
+
+	if (f->powered_on || (f->wakes == WAKE_TRIES && !f->sequence.running)) {
+		if (manager__may_propose(mgr, "powered on", h->name, h->incarnation))
+			manager__propose_fence_power_on(mgr, h, true, f->powered_on ? "" : f->text);
+	} else if (mgr->now_ms - manager__state_entered_at_ms(mgr, "fenced off", h->name, h->incarnation) >=
+		   FENCED_OFF_MS) {
+		manager__wake_host(mgr, h);
+	}
 }
 
 void manager__on_power_on_result(struct manager *mgr, const struct model *m, const Gantry__Host *h,
@@ -162,7 +177,9 @@ void manager__on_power_on_result(struct manager *mgr, const struct model *m, con
 {
 	char note[ERR_TEXT_MAX];
 
-	f->again_ms = mgr->now_ms + (rc == 0 ? BOOT_MS : WAKE_AGAIN_MS);
+	f->sequence.running = FENCE_STEP_NONE;
+	f->powered_on = rc == 0;
+	f->sequence.again_ms = mgr->now_ms + (rc == 0 ? BOOT_MS : WAKE_AGAIN_MS);
 	snprintf(f->text, sizeof(f->text), "%s",
 		 rc == 0 ? "it was switched on, but has not rejoined the cluster"
 		 : text	 ? text

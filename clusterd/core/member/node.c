@@ -460,10 +460,8 @@ void node_step(struct node *n, const struct node_event *e)
 		node__on_agent_report(n, e->u.report.report);
 		break;
 	case NODE_EVENT_FENCED:
-		if (!node__tiebreak_on_fenced(n, e->u.fenced.host, e->u.fenced.rc, e->u.fenced.text,
-					      e->u.fenced.confirmed_by))
-			node__leader_on_fence_result(n, e->u.fenced.host, e->u.fenced.rc, e->u.fenced.text,
-						     e->u.fenced.confirmed_by);
+		if (!node__tiebreak_on_fenced(n, e))
+			node__leader_on_fence_result(n, e);
 		break;
 	case NODE_EVENT_REPLY:
 		node__on_quorum_recovery_reply(n, e->u.reply.node_id, e->u.reply.rc);

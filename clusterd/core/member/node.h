@@ -58,7 +58,7 @@ enum node_event_type {
 	NODE_EVENT_GOSSIP,  /* gossip to send */
 	NODE_EVENT_AGENT,   /* this host's agent has connected or disconnected */
 	NODE_EVENT_REPORT,  /* from this host's agent */
-	NODE_EVENT_FENCED,  /* a fence run ended */
+	NODE_EVENT_FENCED,  /* a fence run has a result, as in MANAGER_EVENT_FENCED */
 	NODE_EVENT_LOADS,   /* the loads of all hosts, every DEADLINE_LOADS_MS */
 	NODE_EVENT_REPLY,   /* to NODE_ACTION_REQUEST, exactly one each, within 3 s */
 	NODE_EVENT_RECOVER, /* an administrator gives hosts up, so that the others continue without a quorum */
@@ -155,6 +155,7 @@ struct node_event {
 			int rc;
 			const char *text;
 			Gantry__FenceMethod confirmed_by;
+			uint32_t level;
 		} fenced;
 		struct planner_loads loads;
 		/* rc < 0: no answer. out: this host is no longer in the cluster; text: the reason, and how to
@@ -181,8 +182,8 @@ enum node_action_type {
 	NODE_ACTION_SEND,     /* to the group, or to one member over the direct connection */
 	NODE_ACTION_DISK,     /* one durable transaction; batches are done in order */
 	NODE_ACTION_SNAPSHOT, /* store the model's state beside the log; older entries may then be removed */
-	NODE_ACTION_FENCE,    /* run the host's fence devices, or only query them (look); at most one run per host */
-	NODE_ACTION_FENCE_CANCEL, /* cancel all runs: this node is no longer the leader */
+	NODE_ACTION_FENCE,    /* run the host's fence devices, or only query them (check); at most one run per host */
+	NODE_ACTION_FENCE_CANCEL, /* cancel the run for u.fence.host, or all if that is NULL */
 	NODE_ACTION_REQUEST,	  /* ask another host's clusterd over TLS whether this host is still in the cluster
 				     (node_is_host_expelled() there) */
 	NODE_ACTION_EXPELLED,	 /* this host is out: record it on the disk, so that the next start calls node_stop() */
@@ -227,7 +228,9 @@ struct node_action {
 		struct {
 			const Gantry__Host *host;
 			bool check;
-			bool on; /* switch the host on */
+			bool on;	/* switch the host on */
+			uint32_t level; /* this and by_time: as in struct manager_action */
+			bool by_time;
 		} fence;
 		struct {
 			const Gantry__Host *host;

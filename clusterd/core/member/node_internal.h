@@ -19,6 +19,7 @@
  *   node_status_text.c the state for users */
 #pragma once
 
+#include "clusterd/core/manager/fence_sequence.h"
 #include "clusterd/core/manager/manager.h"
 #include "clusterd/core/member/node.h"
 #include "clusterd/core/model/goals_sent.h"
@@ -55,17 +56,27 @@ struct node_fenced {
 	char host[LIMIT_NAME_CHARS + 1], text[256];
 	int rc;
 	Gantry__FenceMethod confirmed_by;
+	uint32_t level;
+};
+
+/* One boot of a host, in one of its incarnations. */
+struct node_host_boot {
+	uint32_t node_id;
+	uint64_t incarnation, boot_hash;
 };
 
 struct node_lead {
 	struct manager *manager; /* NULL: this node is not the leader */
 	uint64_t epoch;
 	bool refused;
-	bool cold;		   /* there was no quorum before, or this process has just started */
-	uint64_t led_ms;	   /* when it last found that it leads */
-	uint64_t listens_until_ms; /* see manager_event.awaits_rosters */
-	bool members_known;	   /* the manager knows the current members */
-	uint64_t patience_until_ms;
+	bool cold;				    /* there was no quorum before, or this process has just started */
+	uint64_t led_ms;			    /* when it last found that it leads */
+	uint64_t listens_until_ms;		    /* see manager_event.awaits_rosters */
+	bool members_known;			    /* the manager knows the current members */
+	uint64_t formed_ms;			    /* when the quorum last formed after a cold time */
+	struct node_host_boot boots[LIMIT_MEMBERS]; /* of its members that were online in the model then */
+	size_t n_boots;
+	bool rebooted;		      /* one of them had booted unnoticed, so the quorum was lost in a power failure */
 	uint32_t seen[LIMIT_MEMBERS]; /* in the ring since the quorum formed */
 	size_t n_seen;
 	bool ring_seen;	 /* all hosts of the present ring are in `seen` */
@@ -119,25 +130,29 @@ enum node_tie_wait {
 	NODE_TIE_DEVICE,       /* the quorum device does not vote for this side */
 	NODE_TIE_NO_DEVICE,    /* two of four voters and no quorum device */
 	NODE_TIE_DISARMED,     /* automatic action is off */
-	NODE_TIE_OTHER_FIRST,  /* the other half may fence first */
+};
+
+/* A voter of the other half. */
+struct node_tie_target {
+	uint32_t node_id;
+	struct fence_sequence sequence;
 };
 
 struct node_tie {
 	bool was_normal; /* this process has seen the log of the others */
-	bool running;	 /* fence devices are running or due */
-	uint64_t view, since_ms, again_ms;
+	uint64_t view, since_ms;
 	uint64_t heartbeat_ms;	 /* when the last split heartbeat of a voter arrived */
 	uint64_t merge_until_ms; /* the rings may merge until then */
-	unsigned failures;
-	uint32_t fenced[LIMIT_MEMBERS], fencing[LIMIT_MEMBERS];
-	size_t n_fenced, n_fencing;
+	struct node_tie_target targets[LIMIT_MEMBERS];
+	uint32_t fenced[LIMIT_MEMBERS];
+	size_t n_targets, n_fenced;
+	/* Those that were on until this node had them switched off. It proposes that when it leads. */
+	struct node_host_boot switched_off[LIMIT_MEMBERS];
+	size_t n_switched_off;
 	uint32_t seen[LIMIT_MEMBERS]; /* in the ring since corosync connected */
 	size_t n_seen;
 	char failure[ERR_TEXT_MAX]; /* of the last fence run */
 	bool noted, given;
-	bool checked, checking; /* the fence device was asked whether the others are off */
-	uint64_t check_from_ms; /* the beginning of the tiebreak, when it was asked */
-	uint64_t check_took_ms; /* time until it answered that they are on */
 	struct {
 		bool known, quorate, device_configured, device_votes;
 	} corosync;
@@ -424,8 +439,7 @@ bool node__has_unsent_proposals(const struct node *n);
 void node__leader_on_model_change(struct node *n);
 void node__leader_on_membership(struct node *n);
 void node__leader_tick(struct node *n);
-void node__leader_on_fence_result(struct node *n, const char *host, int rc, const char *text,
-				  Gantry__FenceMethod confirmed_by);
+void node__leader_on_fence_result(struct node *n, const struct node_event *e);
 void node__leader_on_host_loads(struct node *n, const struct planner_loads *loads);
 /* Tells the manager of the workers that have come or gone. Returns false if this node cannot act as the leader now. */
 bool node__leader_on_workers_change(struct node *n);
@@ -467,8 +481,7 @@ void node__tiebreak_on_split_heartbeat(struct node *n, uint32_t node_id, bool ma
 void node__tiebreak_tick(struct node *n);
 enum node_tie_wait node__tiebreak_wait_reason(const struct node *n, const struct clog_status *st);
 /* Returns true if node_tiebreak.c requested this run. */
-bool node__tiebreak_on_fenced(struct node *n, const char *host, int rc, const char *text,
-			      Gantry__FenceMethod confirmed_by);
+bool node__tiebreak_on_fenced(struct node *n, const struct node_event *e);
 /* An administrator confirms that a host is off, while no quorum can record it in the log. */
 void node__tiebreak_confirm_host_off(struct node *n, const char *host);
 

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "lib/cluster/host/node_ids.h"
+#include "lib/cluster/settings.h"
 
 /* The leader acts only while one of its own messages, sent at most this long ago, has returned through the group, and
  * with it everything ordered before. After a process was stopped, its timers may expire before it learns that it is no
@@ -22,8 +23,9 @@
 #define LEAD_ADD_AGAIN_MS 2000
 #define LEAD_LEAVING_MS 10000 /* a demoted host that is still in the view has left it by then, and deleted its log */
 #define LEAD_RAISE_AGAIN_MS 10000
-/* When a quorum has just formed, missing hosts may still be booting. The leader waits this long for them. */
-#define LEAD_COLD_START_GRACE_MS 30000
+/* When a quorum has just formed, the leader waits this long for missing hosts: the ports of a switch return one by one.
+ */
+#define LEAD_REJOIN_MS 30000
 #define TOKEN_BYTES 32
 
 /* The proposal that an answer belongs to. */
@@ -64,11 +66,20 @@ static void propose_leader_command(struct node *n, Gantry__Command *command, boo
 	node__propose(n, BY_LEADER, command, false, on_leader_proposal_result, r, true);
 }
 
-static void start_fencing_or_power_on(struct node *n, const char *name, bool on)
+static void emit_fence_action(struct node *n, const struct manager_action *wanted)
 {
-	struct node_action a = {.type = NODE_ACTION_FENCE, .u.fence.on = on};
+	struct node_action a = {.type = wanted->type == MANAGER_ACTION_FENCE_CANCEL ? NODE_ACTION_FENCE_CANCEL
+										    : NODE_ACTION_FENCE,
+				.u.fence = {.host = model_host(&n->model, wanted->host),
+					    .check = wanted->type == MANAGER_ACTION_FENCE_QUERY,
+					    .on = wanted->type == MANAGER_ACTION_SWITCH_ON,
+					    .level = wanted->level,
+					    .by_time = wanted->by_time}};
 
-	a.u.fence.host = model_host(&n->model, name);
+	/* A result that still waits must not pass for that of the next run. */
+	for (size_t i = 0; i < n->lead.n_fenced && a.type == NODE_ACTION_FENCE_CANCEL; i++)
+		if (strcmp(n->lead.fenced[i].host, wanted->host) == 0)
+			n->lead.fenced[i].host[0] = '\0';
 	if (a.u.fence.host)
 		node__emit_action(n, &a);
 }
@@ -103,7 +114,7 @@ static void step_cluster_manager(struct node *n, struct manager_event *event)
 	commands = mem_alloc(count * sizeof(*commands));
 	for (size_t i = 0; i < count; i++) {
 		if (actions[i].type != MANAGER_ACTION_PROPOSE) {
-			start_fencing_or_power_on(n, actions[i].host, actions[i].type == MANAGER_ACTION_SWITCH_ON);
+			emit_fence_action(n, &actions[i]);
 			continue;
 		}
 		node__log_message(n, NODE_INFO, "leader: %s", actions[i].reason);
@@ -135,7 +146,9 @@ static void report_membership_to_manager(struct node *n)
 	event.u.members.n_members = members.n;
 	event.u.members.synced = synced.ids;
 	event.u.members.n_synced = synced.n;
-	event.u.members.patience_until_ms = n->lead.patience_until_ms;
+	event.u.members.patience_until_ms = n->lead.formed_ms ? n->lead.formed_ms + LEAD_REJOIN_MS : 0;
+	if (n->lead.rebooted)
+		event.u.members.boot_until_ms = n->lead.formed_ms + SETTING(n->model.state, HOST_BOOT_WAIT) * 1000;
 	event.u.members.seen = seen.ids;
 	event.u.members.n_seen = seen.n;
 	event.u.members.nodes = nodes.ids;
@@ -196,23 +209,55 @@ static bool corosync_ring_has_majority(const struct node *n, const struct clog_s
 	return here * 2 > st->n_voters;
 }
 
+static void record_boots_of_online_members(struct node *n, const struct clog_status *st)
+{
+	struct node_lead *l = &n->lead;
+
+	l->n_boots = 0;
+	for (size_t i = 0; i < st->n_members && l->n_boots < LIMIT_MEMBERS; i++) {
+		const Gantry__Host *h = model_host_by_node_id(&n->model, st->members[i]);
+
+		if (h && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE && *h->boot)
+			l->boots[l->n_boots++] = (struct node_host_boot){h->node_id, h->incarnation, str_hash(h->boot)};
+	}
+}
+
+/* A missing host cannot tell whether it is booting. That is likely if a member reports a new boot although the cluster
+ * has never lost it: then both went down together with the quorum. */
+static void detect_power_failure(struct node *n)
+{
+	struct node_lead *l = &n->lead;
+
+	for (size_t i = 0; i < l->n_boots && !l->rebooted && n->now_ms < l->formed_ms + LEAD_REJOIN_MS; i++) {
+		const Gantry__Host *h = model_host_by_node_id(&n->model, l->boots[i].node_id);
+
+		l->rebooted =
+			h && h->incarnation == l->boots[i].incarnation && str_hash(h->boot) != l->boots[i].boot_hash;
+		l->members_known &= !l->rebooted;
+	}
+}
+
 /* Records on every node whether there was a quorum just before. A hanging clusterd interrupts the log's quorum, not
- * that of the hosts. */
+ * that of the hosts; and so does a clusterd that connects to its corosync anew. */
 static void track_cold_start_grace_period(struct node *n, const struct clog_status *st)
 {
 	struct node_lead *l = &n->lead;
 
-	if (st->phase == CLOG_IDLE && !corosync_ring_has_majority(n, st))
+	if (st->phase == CLOG_IDLE && n->n_ring && !corosync_ring_has_majority(n, st))
 		l->cold = true;
 	if (!node_is_caught_up(n))
 		return;
 	if (l->cold) {
+		/* A quorum that breaks while hosts boot does not end the wait for them. */
+		l->rebooted &= n->now_ms < l->formed_ms + SETTING(n->model.state, HOST_BOOT_WAIT) * 1000;
 		l->cold = false;
 		l->n_seen = 0;
 		l->ring_seen = false;
 		node__clear_worker_seen_flags(n);
-		l->patience_until_ms = n->now_ms + LEAD_COLD_START_GRACE_MS;
+		l->formed_ms = n->now_ms;
+		record_boots_of_online_members(n, st);
 	}
+	detect_power_failure(n);
 	record_corosync_ring_hosts(n);
 }
 
@@ -373,6 +418,25 @@ static void raise_feature_level(struct node *n)
 	propose_leader_command(n, &command, false);
 }
 
+static void propose_power_on_after_tiebreak(struct node *n)
+{
+	while (n->tie.n_switched_off) {
+		const struct node_host_boot *off = &n->tie.switched_off[--n->tie.n_switched_off];
+		const Gantry__Host *h = model_host_by_node_id(&n->model, off->node_id);
+		Gantry__Command command = GANTRY__COMMAND__INIT;
+		Gantry__CmdFencePowerOn body = GANTRY__CMD_FENCE_POWER_ON__INIT;
+
+		if (!h || h->state != GANTRY__HOST_STATE__HOST_STATE_DEAD || model_feature_level(&n->model) < LEVEL_1_1)
+			continue;
+		body.host = h->name;
+		body.incarnation = off->incarnation;
+		command.epoch = n->lead.epoch;
+		command.body_case = GANTRY__COMMAND__BODY_FENCE_POWER_ON;
+		command.fence_power_on = &body;
+		propose_leader_command(n, &command, false);
+	}
+}
+
 static void deliver_fence_results(struct node *n)
 {
 	struct node_lead *l = &n->lead;
@@ -380,13 +444,16 @@ static void deliver_fence_results(struct node *n)
 	/* A worker that has returned voids a confirmation by timeout. */
 	report_worker_hosts_to_manager(n);
 	for (size_t i = 0; i < l->n_fenced; i++) {
+		struct node_fenced result = l->fenced[i];
 		struct manager_event event = {.type = MANAGER_EVENT_FENCED};
 
-		event.u.fenced.host = l->fenced[i].host;
-		event.u.fenced.rc = l->fenced[i].rc;
-		event.u.fenced.text = l->fenced[i].text;
-		event.u.fenced.confirmed_by = l->fenced[i].confirmed_by;
-		step_cluster_manager(n, &event);
+		event.u.fenced.host = result.host;
+		event.u.fenced.rc = result.rc;
+		event.u.fenced.text = result.text;
+		event.u.fenced.confirmed_by = result.confirmed_by;
+		event.u.fenced.level = result.level;
+		if (*result.host)
+			step_cluster_manager(n, &event);
 	}
 	l->n_fenced = 0;
 }
@@ -448,22 +515,24 @@ void node__leader_tick(struct node *n)
 	step_cluster_manager(n, &tick);
 	propose_new_voter(n);
 	advance_host_demotion(n);
+	propose_power_on_after_tiebreak(n);
 	raise_feature_level(n);
 }
 
 /* Keeps the result until it is certain that this node still leads, because it must not be lost. */
-void node__leader_on_fence_result(struct node *n, const char *host, int rc, const char *text,
-				  Gantry__FenceMethod confirmed_by)
+void node__leader_on_fence_result(struct node *n, const struct node_event *e)
 {
 	struct node_lead *l = &n->lead;
+	struct node_fenced *result;
 
 	if (!l->manager)
 		return;
 	l->fenced = mem_realloc(l->fenced, (l->n_fenced + 1) * sizeof(*l->fenced));
-	l->fenced[l->n_fenced].rc = rc;
-	l->fenced[l->n_fenced].confirmed_by = confirmed_by;
-	snprintf(l->fenced[l->n_fenced].host, sizeof(l->fenced->host), "%s", host);
-	snprintf(l->fenced[l->n_fenced++].text, sizeof(l->fenced->text), "%s", text ? text : "");
+	result = &l->fenced[l->n_fenced++];
+	*result = (struct node_fenced){
+		.rc = e->u.fenced.rc, .confirmed_by = e->u.fenced.confirmed_by, .level = e->u.fenced.level};
+	snprintf(result->host, sizeof(result->host), "%s", e->u.fenced.host);
+	snprintf(result->text, sizeof(result->text), "%s", e->u.fenced.text ?: "");
 	if (update_leadership(n))
 		deliver_fence_results(n);
 }

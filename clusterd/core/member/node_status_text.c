@@ -54,19 +54,23 @@ static void describe_tiebreak_fencing(const struct node *n, const struct clog_st
 	const struct node_tie *t = &n->tie;
 	const char *comma = "";
 
-	for (size_t i = 0; i < st->n_voters; i++) {
-		const Gantry__Host *h = model_host_by_node_id(&n->model, st->voters[i]);
+	for (size_t i = 0; i < t->n_targets; i++) {
+		const struct fence_sequence *s = &t->targets[i].sequence;
+		const Gantry__Host *h = model_host_by_node_id(&n->model, t->targets[i].node_id);
 		bool fenced = h && node_ids_contain(t->fenced, t->n_fenced, h->node_id);
 
-		if (!h || (!fenced && !node_ids_contain(t->fencing, t->n_fencing, h->node_id)))
+		if (!h || (!fenced && t->failure[0] && !s->on_since_ms))
 			continue;
-		buf_printf(out, "%s%s is %s", comma, h->name, fenced ? "confirmed dead" : "being fenced");
+		buf_printf(out, "%s%s is %s", comma, h->name,
+			   fenced			  ? "confirmed dead"
+			   : s->running == FENCE_STEP_OFF ? "being fenced"
+							  : "fenced unless it returns soon");
 		comma = ", ";
 	}
 	if (!t->failure[0])
 		return;
 	buf_printf(out, "%s%s%s. Bring it back, or confirm that it is off with 'clusterctl fence confirm %s --yes'",
-		   comma, t->failure, t->again_ms > n->now_ms ? " (it is tried again)" : "", find_unfenced_host(n, st));
+		   comma, t->failure, t->n_targets ? " (it is tried again)" : "", find_unfenced_host(n, st));
 }
 
 /* Describes what happens while exactly half of the voters are present (node_tiebreak.c). */
@@ -123,9 +127,6 @@ static void describe_quorum_tie(const struct node *n, const struct clog_status *
 			   "HA is disarmed: no host is fenced until it is armed again; bring %s back, or confirm that "
 			   "it is off with 'clusterctl fence confirm %s --yes'",
 			   confirm, confirm);
-		break;
-	case NODE_TIE_OTHER_FIRST:
-		buf_printf(out, "fenced in a few seconds, if it does not fence this host first");
 		break;
 	}
 }

@@ -7,31 +7,28 @@
  * Who may seek the fence confirmation:
  *   - a process that has been NORMAL before. A newly started one may have missed commits of the other half: it waits
  * for all voters, like corosync's wait_for_all, or for an administrator who confirms that the others are off.
- *   - with a quorum device, the side that has its vote. With two voters and no device, both: the lower node id first,
- * the other one after TIE_DELAY_MS, so that they do not fence each other. Meanwhile it asks the fence device whether
- * the first one is already off, which is a confirmation. If that host is still on, the device may be switching off this
- * one, and a device that answers slowly switches slowly; so the wait is at least TIE_REPLIES times the time of the
- * answer. With four voters and no device, nobody.
+ *   - with a quorum device, the side that has its vote. With two voters and no device, both ask at once whether the
+ * other one is off, but the lower node id switches off first, so that they do not fence each other. With four voters
+ * and no device, nobody.
  *   - on each side only the lowest node id.
  * A host whose corosync is in the ring is alive and is not fenced, whatever its clusterd does. A host of which only
  * corosync has ended has DEADLINE_RETURN_HALF_MS to return. While the halves exchange heartbeats (node_ring.c),
- * everything begins later, by at most TIE_MERGE_MS. */
+ * everything begins later, by at most TIE_MERGE_MS. A host that is on gets the grace time of fence_sequence.h. */
 #include "clusterd/core/member/node_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "lib/base/deadlines.h"
 #include "lib/cluster/host/node_ids.h"
+#include "lib/cluster/settings.h"
 
 #define TIE_DELAY_MS 6000
 #define TIE_MERGE_MS 6000     /* short, because the countdown of self-fencing runs meanwhile */
 #define TIE_HEARTBEAT_MS 1500 /* a split heartbeat counts for so long; twice that may be taken off TIE_DELAY_MS */
-#define TIE_POLL_MS 1000      /* some devices serve one client at a time: the other host's `off` goes first */
 #define TIE_REPLIES 2	      /* an agent's `off` logs in, reads the status, and switches */
-#define TIE_RETRY_MS 5000
-#define TIE_RETRY_MAX_MS 60000
 
 static void add_node_id(uint32_t *list, size_t *count, uint32_t id)
 {
@@ -39,13 +36,22 @@ static void add_node_id(uint32_t *list, size_t *count, uint32_t id)
 		list[(*count)++] = id;
 }
 
+static void cancel_tiebreak_fencing(struct node *n)
+{
+	struct node_tie *t = &n->tie;
+	bool running = false;
+
+	for (size_t i = 0; i < t->n_targets; i++)
+		running |= t->targets[i].sequence.running != FENCE_STEP_NONE;
+	t->n_targets = 0;
+	if (running)
+		node__emit_action(n, &(struct node_action){.type = NODE_ACTION_FENCE_CANCEL});
+}
+
 static void reset_tiebreak_state(struct node_tie *t)
 {
-	t->running = t->noted = t->given = t->checked = t->checking = false;
-	t->check_took_ms = 0;
-	t->failures = 0;
-	t->again_ms = 0;
-	t->n_fenced = t->n_fencing = 0;
+	t->noted = t->given = false;
+	t->n_fenced = 0;
 	t->failure[0] = '\0';
 	/* The device's vote for the previous view may have been reported to both sides; the same is true of the ring
 	 * (node__tiebreak_on_ring). */
@@ -115,18 +121,18 @@ static uint64_t tiebreak_begin_ms(const struct node_tie *t)
 	return t->merge_until_ms < t->since_ms + TIE_MERGE_MS ? t->merge_until_ms : t->since_ms + TIE_MERGE_MS;
 }
 
-/* With two voters and no device: returns whether this side still lets the other one fence first. A newly started
- * corosync sees itself alone before it finds the others, so it waits longer. */
-static bool is_fence_delay_active(const struct node *n, const struct clog_status *st)
+/* With two voters and no device: returns for how long this side lets the other one fence first. The device of the other
+ * side may have been silent for as long as this one's, and a device that answers slowly switches slowly. A newly
+ * started corosync sees itself alone before it finds the others, so it waits longer. */
+static uint64_t fence_delay_ms(const struct node *n, const struct clog_status *st, const struct fence_sequence *s)
 {
 	const struct node_tie *t = &n->tie;
-	uint64_t waited_ms = n->now_ms - tiebreak_begin_ms(t);
 	bool was_seen = list_contains_absent_voter(st, t->seen, t->n_seen);
 
-	if (was_seen && st->voters[0] >= n->node_id && st->voters[1] >= n->node_id)
-		return false;
-	return t->checking || waited_ms < TIE_REPLIES * t->check_took_ms ||
-	       waited_ms < (was_seen ? TIE_DELAY_MS : 2 * TIE_DELAY_MS);
+	if (t->corosync.device_configured || st->n_voters != 2 ||
+	    (was_seen && st->voters[0] >= n->node_id && st->voters[1] >= n->node_id))
+		return 0;
+	return (was_seen ? TIE_DELAY_MS : 2 * TIE_DELAY_MS) + TIE_REPLIES * s->reply_ms + s->silence_ms;
 }
 
 static bool may_absent_voter_rejoin_soon(const struct node *n, const struct clog_status *st)
@@ -167,43 +173,71 @@ enum node_tie_wait node__tiebreak_wait_reason(const struct node *n, const struct
 		return NODE_TIE_COROSYNC;
 	if (t->corosync.device_configured)
 		return t->corosync.quorate && t->corosync.device_votes ? NODE_TIE_FENCING : NODE_TIE_DEVICE;
-	if (st->n_voters != 2)
-		return NODE_TIE_NO_DEVICE;
-	return is_fence_delay_active(n, st) ? NODE_TIE_OTHER_FIRST : NODE_TIE_FENCING;
+	return st->n_voters == 2 ? NODE_TIE_FENCING : NODE_TIE_NO_DEVICE;
 }
 
-/* look: only query whether the others are off. */
-static void fence_other_partition(struct node *n, const struct clog_status *st, bool check_only)
+static struct fence_sequence *find_fence_sequence(struct node_tie *t, uint32_t node_id)
+{
+	for (size_t i = 0; i < t->n_targets; i++)
+		if (t->targets[i].node_id == node_id)
+			return &t->targets[i].sequence;
+	return NULL;
+}
+
+static void report_missing_fence_device(struct node *n, const Gantry__Host *h)
 {
 	struct node_tie *t = &n->tie;
 
-	for (size_t i = 0; i < st->n_voters; i++) {
-		struct node_action a = {.type = NODE_ACTION_FENCE, .u.fence.check = check_only};
-		uint32_t id = st->voters[i];
+	snprintf(t->failure, sizeof(t->failure), "%s has no fence device", h ? h->name : "a host");
+	if (!t->noted)
+		node__log_message(n, NODE_ERROR,
+				  "%s: confirm that it is off with 'clusterctl fence confirm', or bring it back",
+				  t->failure);
+	t->noted = true;
+}
 
-		if (node_ids_contain(st->members, st->n_members, id) || node_ids_contain(t->fenced, t->n_fenced, id) ||
-		    node_ids_contain(t->fencing, t->n_fencing, id))
+static void advance_voter_fencing(struct node *n, const struct clog_status *st, const Gantry__Host *h)
+{
+	struct node_tie *t = &n->tie;
+	struct fence_sequence *s = find_fence_sequence(t, h->node_id);
+	enum fence_step step;
+	uint64_t off_ms;
+
+	if (!s) {
+		node__log_message(n, NODE_WARNING,
+				  "half of the voters are online: %s must be confirmed dead before they continue alone",
+				  h->name);
+		t->targets[t->n_targets] = (struct node_tie_target){.node_id = h->node_id};
+		s = &t->targets[t->n_targets++].sequence;
+	}
+	off_ms = fence_sequence_grace_end_ms(s, SETTING(n->model.state, FENCE_GRACE) * 1000, n->now_ms);
+	/* Some devices serve one client at a time, so no query gets in the way of the other side's `off`. */
+	if (n->now_ms >= off_ms && n->now_ms - off_ms < fence_delay_ms(n, st, s))
+		return;
+	step = fence_sequence_next_step(s, off_ms, n->now_ms);
+	if (!step)
+		return;
+	if (s->running)
+		node__emit_action(n, &(struct node_action){.type = NODE_ACTION_FENCE_CANCEL, .u.fence.host = h});
+	fence_sequence_begin_step(s, step, n->now_ms);
+	node__emit_action(
+		n, &(struct node_action){.type = NODE_ACTION_FENCE,
+					 .u.fence = {.host = h, .check = step == FENCE_STEP_QUERY, .level = s->level}});
+}
+
+static void fence_other_partition(struct node *n, const struct clog_status *st)
+{
+	for (size_t i = 0; i < st->n_voters; i++) {
+		uint32_t id = st->voters[i];
+		const Gantry__Host *h = model_host_by_node_id(&n->model, id);
+
+		if (node_ids_contain(st->members, st->n_members, id) ||
+		    node_ids_contain(n->tie.fenced, n->tie.n_fenced, id))
 			continue;
-		a.u.fence.host = model_host_by_node_id(&n->model, id);
-		if (!a.u.fence.host || !a.u.fence.host->n_fence) {
-			snprintf(t->failure, sizeof(t->failure), "%s has no fence device",
-				 a.u.fence.host ? a.u.fence.host->name : "a host");
-			if (!t->noted)
-				node__log_message(
-					n, NODE_ERROR,
-					"%s: confirm that it is off with 'clusterctl fence confirm', or bring it back",
-					t->failure);
-			t->noted = true;
-			continue;
-		}
-		node__log_message(
-			n, NODE_WARNING,
-			"half of the voters are online: %s must be confirmed dead before they continue alone%s",
-			a.u.fence.host->name, check_only ? "; is it off?" : "");
-		add_node_id(t->fencing, &t->n_fencing, id);
-		t->running = true;
-		t->checking = check_only;
-		node__emit_action(n, &a);
+		if (h && h->n_fence)
+			advance_voter_fencing(n, st, h);
+		else
+			report_missing_fence_device(n, h);
 	}
 }
 
@@ -233,8 +267,7 @@ void node__tiebreak_on_membership(struct node *n)
 		t->was_normal = true;
 	if (st.view == t->view && st.phase != CLOG_NORMAL)
 		return;
-	if (t->running)
-		node__emit_action(n, &(struct node_action){.type = NODE_ACTION_FENCE_CANCEL});
+	cancel_tiebreak_fencing(n);
 	reset_tiebreak_state(t);
 	t->view = st.view;
 	t->since_ms = n->now_ms;
@@ -251,59 +284,61 @@ void node__tiebreak_on_ring_change(struct node *n)
 
 void node__tiebreak_tick(struct node *n)
 {
-	struct node_tie *t = &n->tie;
-	enum node_tie_wait wait;
 	struct clog_status st;
 
 	node_clog_status(n, &st);
-	wait = node__tiebreak_wait_reason(n, &st);
-	if (n->stopped || n->now_ms < t->again_ms || (wait != NODE_TIE_FENCING && wait != NODE_TIE_OTHER_FIRST))
+	if (n->stopped || node__tiebreak_wait_reason(n, &st) != NODE_TIE_FENCING) {
+		cancel_tiebreak_fencing(n);
 		return;
-	if (wait == NODE_TIE_FENCING) {
-		fence_other_partition(n, &st, false);
-	} else if (!t->checked && n->now_ms - tiebreak_begin_ms(t) >= TIE_POLL_MS) {
-		t->checked = true;
-		t->check_from_ms = tiebreak_begin_ms(t);
-		fence_other_partition(n, &st, true);
 	}
+	fence_other_partition(n, &st);
 	report_fenced_voters_to_clog(n, &st);
 }
 
-bool node__tiebreak_on_fenced(struct node *n, const char *host, int rc, const char *text,
-			      Gantry__FenceMethod confirmed_by)
+static void on_voter_confirmed_dead(struct node *n, const Gantry__Host *h, const char *text, bool switched_off)
 {
-	const Gantry__Host *h = model_host(&n->model, host);
 	struct node_tie *t = &n->tie;
-	uint64_t wait;
 
-	if (!h || !node_ids_contain(t->fencing, t->n_fencing, h->node_id))
+	node__log_message(n, NODE_NOTICE, "%s is confirmed dead: %s", h->name, text);
+	add_node_id(t->fenced, &t->n_fenced, h->node_id);
+	if (switched_off && t->n_switched_off < LIMIT_MEMBERS)
+		t->switched_off[t->n_switched_off++] =
+			(struct node_host_boot){.node_id = h->node_id, .incarnation = h->incarnation};
+	t->failure[0] = '\0';
+}
+
+bool node__tiebreak_on_fenced(struct node *n, const struct node_event *e)
+{
+	const Gantry__Host *h = model_host(&n->model, e->u.fenced.host);
+	struct node_tie *t = &n->tie;
+	struct fence_sequence *s = h ? find_fence_sequence(t, h->node_id) : NULL;
+	const char *text = e->u.fenced.text;
+	int rc = e->u.fenced.rc;
+	bool off, known = t->failure[0];
+
+	if (!s || !s->running)
 		return false;
-	for (size_t i = 0; i < t->n_fencing; i++)
-		if (t->fencing[i] == h->node_id)
-			t->fencing[i--] = t->fencing[--t->n_fencing];
+	off = s->running == FENCE_STEP_OFF;
 	/* Both halves would wait for the other's watchdog, and both would continue. */
-	if (confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_TIME && !MUTANT(timeout_always_confirms)) {
-		rc = -1;
+	if (e->u.fenced.confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_TIME && !MUTANT(timeout_always_confirms)) {
+		rc = -ESTALE;
 		text = "a watchdog cannot break the tie, because the other half would draw the same conclusion";
 	}
-	if (rc == 0) {
-		node__log_message(n, NODE_NOTICE, "%s is confirmed dead: %s", host, text);
-		add_node_id(t->fenced, &t->n_fenced, h->node_id);
-		t->failure[0] = '\0';
-		t->checking = false;
+	if (!fence_sequence_on_result(s, rc, e->u.fenced.level, n->now_ms)) {
+		if (rc == 0)
+			on_voter_confirmed_dead(n, h, text,
+						off && e->u.fenced.confirmed_by ==
+								GANTRY__FENCE_METHOD__FENCE_METHOD_DEVICE);
+		else if (!s->failures)
+			t->failure[0] = '\0';
 		return true;
 	}
-	if (t->checking) {
-		t->checking = false;
-		t->check_took_ms = n->now_ms - t->check_from_ms;
-		node__log_message(n, NODE_INFO, "%s", text);
-		return true;
-	}
-	wait = (uint64_t)TIE_RETRY_MS << (t->failures < 4 ? t->failures : 4);
-	t->failures++;
-	t->again_ms = n->now_ms + (wait < TIE_RETRY_MAX_MS ? wait : TIE_RETRY_MAX_MS);
-	snprintf(t->failure, sizeof(t->failure), "%s could not be confirmed dead: %s", host, text);
-	node__log_message(n, NODE_ERROR, "%s", t->failure);
+	/* Queries keep their pace, so that both sides notice a device's return at about the same time. */
+	if (off)
+		fence_sequence_back_off(s, n->now_ms);
+	snprintf(t->failure, sizeof(t->failure), "%s could not be confirmed dead: %s", h->name, text);
+	if (off || !known)
+		node__log_message(n, NODE_ERROR, "%s", t->failure);
 	return true;
 }
 

@@ -14,8 +14,8 @@ struct run {
 	struct fence_runner *fr;
 	Gantry__Host *host;
 	struct fence_run *fence;
-	enum fence_run_kind kind;
-	bool cancelled;
+	bool check, on, cancelled;
+	uint32_t level; /* the first one that has reported the host as on */
 	/* Reports a failure to start from the loop, not from within fence_runner_start(). */
 	uv_timer_t later;
 	int rc;
@@ -52,6 +52,28 @@ static void on_fence_operation_timer_closed(uv_handle_t *handle)
 		free(fr);
 }
 
+static void report_fence_result(const struct run *run, int rc, Gantry__FenceMethod confirmed_by, const char *text)
+{
+	const struct node_event result = {.type = NODE_EVENT_FENCED,
+					  .u.fenced = {.host = run->host->name,
+						       .rc = rc,
+						       .text = text,
+						       .confirmed_by = confirmed_by,
+						       .level = run->level}};
+
+	if (!run->cancelled)
+		run->fr->cb(run->fr->data, &result);
+}
+
+static void on_fence_level_reply(void *data, uint32_t level)
+{
+	struct run *run = data;
+
+	if (!run->level || level < run->level)
+		run->level = level;
+	report_fence_result(run, -EINPROGRESS, GANTRY__FENCE_METHOD__FENCE_METHOD_DEVICE, "it is on");
+}
+
 static void finish_fence_operation(struct run *run, int rc, Gantry__FenceMethod confirmed_by, const char *text)
 {
 	struct fence_runner *fr = run->fr;
@@ -60,8 +82,7 @@ static void finish_fence_operation(struct run *run, int rc, Gantry__FenceMethod 
 	while (*at != run)
 		at = &(*at)->next;
 	*at = run->next;
-	if (!run->cancelled)
-		fr->cb(fr->data, run->host->name, rc, confirmed_by, text);
+	report_fence_result(run, rc, confirmed_by, text);
 	uv_close((uv_handle_t *)&run->later, on_fence_operation_timer_closed);
 }
 
@@ -72,11 +93,9 @@ static void on_fence_operation_result(void *data, int rc, Gantry__FenceMethod co
 	const char *text = rc == 0 ? confirmation : err && err->text[0] ? err->text : strerror(-rc);
 
 	if (!run->cancelled && rc == 0)
-		log_notice("host %s is %s: %s", run->host->name, run->kind == FENCE_RUN_ON ? "on" : "confirmed off",
-			   text);
-	else if (!run->cancelled && run->kind != FENCE_RUN_CHECK)
-		log_error("switching host %s %s failed: %s", run->host->name, run->kind == FENCE_RUN_ON ? "on" : "off",
-			  text);
+		log_notice("host %s is %s: %s", run->host->name, run->on ? "on" : "confirmed off", text);
+	else if (!run->cancelled && !run->check)
+		log_error("switching host %s %s failed: %s", run->host->name, run->on ? "on" : "off", text);
 	finish_fence_operation(run, rc, confirmed_by, text);
 }
 
@@ -87,11 +106,12 @@ static void on_deferred_fence_result(uv_timer_t *timer)
 	finish_fence_operation(run, run->rc, GANTRY__FENCE_METHOD__FENCE_METHOD_DEVICE, run->err.text);
 }
 
-void fence_runner_start(struct fence_runner *fr, const Gantry__Host *host, enum fence_run_kind kind)
+void fence_runner_start(struct fence_runner *fr, const struct node_action *action)
 {
-	static const typeof(&fence_power_off_host) runs[] = {[FENCE_RUN_OFF] = fence_power_off_host,
-							     [FENCE_RUN_CHECK] = fence_verify_host_is_off,
-							     [FENCE_RUN_ON] = fence_power_on_host};
+	const Gantry__Host *host = action->u.fence.host;
+	typeof(&fence_power_off_host) start = action->u.fence.on      ? fence_power_on_host
+					      : action->u.fence.check ? fence_verify_host_is_off
+								      : fence_power_off_host;
 	struct fence_target target;
 	struct run *run;
 
@@ -101,28 +121,32 @@ void fence_runner_start(struct fence_runner *fr, const Gantry__Host *host, enum 
 	run = mem_alloc(sizeof(*run));
 	run->fr = fr;
 	run->host = pb_clone(host);
-	run->kind = kind;
+	run->check = action->u.fence.check;
+	run->on = action->u.fence.on;
 	run->next = fr->runs;
 	fr->runs = run;
 	fr->n_open++;
 	uv_timer_init(fr->loop, &run->later);
 	run->later.data = run;
-	if (kind != FENCE_RUN_CHECK)
-		log_warning("switching host %s %s", host->name, kind == FENCE_RUN_ON ? "on" : "off");
+	if (!run->check)
+		log_warning("switching host %s %s", host->name, run->on ? "on" : "off");
 	target = (struct fence_target){.host = run->host->name,
 				       .watchdog = run->host->watchdog,
 				       .devices = run->host->fence,
-				       .n_devices = run->host->n_fence};
-	run->rc = runs[kind](fr->loop, &target, on_fence_operation_result, run, &run->fence, &run->err);
+				       .n_devices = run->host->n_fence,
+				       .responsive_level = action->u.fence.level,
+				       .prefers_devices = !action->u.fence.by_time,
+				       .on_reply = on_fence_level_reply};
+	run->rc = start(fr->loop, &target, on_fence_operation_result, run, &run->fence, &run->err);
 	if (run->rc < 0)
 		uv_timer_start(&run->later, on_deferred_fence_result, 0, 0);
 }
 
-void fence_runner_cancel_all(struct fence_runner *fr)
+void fence_runner_cancel(struct fence_runner *fr, const Gantry__Host *host)
 {
 	for (struct run *run = fr->runs, *next; run; run = next) {
 		next = run->next;
-		if (run->cancelled)
+		if (run->cancelled || (host && strcmp(run->host->name, host->name) != 0))
 			continue;
 		run->cancelled = true;
 		if (run->rc == 0)
@@ -137,5 +161,5 @@ void fence_runner_free(struct fence_runner *fr)
 		free(fr);
 		return;
 	}
-	fence_runner_cancel_all(fr);
+	fence_runner_cancel(fr, NULL);
 }

@@ -89,21 +89,14 @@ def test_cluster_recovers_from_total_power_loss_in_different_boot_order(cluster)
     watch.check(started=dict.fromkeys(HOMES, 1))
 
 
-def test_cold_start_fences_missing_host_after_grace_period(cluster):
-    """It may yet come, so it is given time to boot; then it is confirmed dead, and its domains run elsewhere."""
+def test_cold_start_does_not_wait_for_host_that_is_off(cluster):
     watch = Watch(cluster)
     cluster.lab.kill(*cluster.lab.hosts)
-    began = time.monotonic()
     for host in ("hostA", "hostC"):
         cluster.lab.on(host)
     cluster.wait_quorate()
     watch.check(started=dict.fromkeys(HOMES, 1), not_on=["hostB"])
-    offs = [
-        event["monotonic"] - began
-        for event in cluster.lab.events()
-        if event["event"] == "power" and event["command"] == "off hostB" and event["monotonic"] > began
-    ]
-    assert offs and offs[0] > 20, f"hostB was fenced after {offs} s: it had no time to boot"
+    assert "found it already off" in cluster.events("host-dead", host="hostA")[-1]["text"]
 
 
 def test_last_host_is_recovered_manually_after_permanent_quorum_loss(cluster):

@@ -20,6 +20,7 @@ def cluster():
     with make_lab("two-hosts", hosts=2) as lab:
         cluster = Cluster(lab)
         cluster.create_all()
+        cluster.ctl("cluster", "set", "fence-power-on=off")
         cluster.add_guest(GUEST, host="hostB")
         yield cluster
 

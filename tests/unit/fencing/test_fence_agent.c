@@ -433,8 +433,8 @@ static void test_power_status_confirms_fencing_only_if_all_devices_of_level_are_
 	agent(b, "fence_psu2", "[ -e $D/both ] && exit 2\nexit 0\n");
 	device(b, "fence_psu1", 1, 5, NULL);
 	device(b, "fence_psu2", 1, 5, NULL);
-	assert_int_equal(query_power_status(b), -EHOSTUNREACH);
-	assert_string_equal(b->err, "hostB is not off yet: fence_psu2 (level 1): it is on");
+	assert_int_equal(query_power_status(b), -EBUSY);
+	assert_string_equal(b->err, "hostB is not confirmed off: fence_psu2 (level 1): it is on");
 	agent(b, "both", "");
 	assert_int_equal(query_power_status(b), 0);
 	assert_has(b->confirmation, "fence_psu1 found it already off");
@@ -509,7 +509,7 @@ static void test_watchdog_confirms_fencing_after_its_timeout(void **state)
 	_cleanup_free_ char *confirmation = str_printf("watchdog (level 2) reset it after %d s without a keepalive",
 						       DEADLINE_WATCHDOG_FENCE_MS / 1000);
 
-	/* Behind a device that fails, its time begins with its own turn. */
+	/* Behind a device that fails, it has its full time. */
 	agent(b, "fence_bad", "exit 1\n");
 	b->watchdog = "/dev/watchdog";
 	device(b, "fence_bad", 1, 5, NULL);
@@ -600,6 +600,105 @@ static void test_storage_fencing_does_not_confirm_power_off(void **state)
 	}
 }
 
+/* A management controller without power, and an outlet. */
+static void add_silent_and_working_level(struct bench *b)
+{
+	agent(b, "fence_silent", "sleep 100\n");
+	agent(b, "fence_outlet", OFF);
+	device(b, "fence_silent", 1, 0, NULL);
+	device(b, "fence_outlet", 2, 0, NULL);
+}
+
+static void test_silent_level_does_not_delay_query_of_the_next(void **state)
+{
+	struct bench *b = *state;
+
+	add_silent_and_working_level(b);
+	b->begun = uv_hrtime();
+	assert_int_equal(query_power_status(b), 0);
+	assert_string_equal(b->confirmation, "fence_outlet (level 2) found it already off");
+	assert_true(b->took_ms < 5000);
+}
+
+static void test_level_that_has_replied_does_not_wait_for_silent_one(void **state)
+{
+	struct bench *b = *state;
+
+	add_silent_and_working_level(b);
+	b->responsive_level = 2;
+	assert_int_equal(fence(b), 0);
+	assert_has(b->confirmation, "fence_outlet (level 2) fenced it");
+	assert_true(b->took_ms < 5000);
+}
+
+static void test_next_level_begins_beside_one_that_takes_long(void **state)
+{
+	struct bench *b = *state;
+
+	add_silent_and_working_level(b);
+	assert_int_equal(fence(b), 0);
+	assert_in_range(b->took_ms, FENCE_NEXT_LEVEL_MS - 100, FENCE_NEXT_LEVEL_MS + 5000);
+}
+
+static void on_level_reply(void *data, uint32_t level)
+{
+	struct bench *b = data;
+
+	b->responsive_level = level;
+	fence_cancel(b->run);
+}
+
+static void test_reply_is_reported_while_another_level_is_silent(void **state)
+{
+	struct bench *b = *state;
+	struct fence_target target;
+
+	add_silent_and_working_level(b);
+	agent(b, "fence_outlet", "exit 0\n");
+	target = target_of(b);
+	target.on_reply = on_level_reply;
+	assert_int_equal(fence_verify_host_is_off(&b->loop, &target, on_end, b, &b->run, NULL), 0);
+	end(b);
+	assert_int_equal(b->responsive_level, 2);
+}
+
+static void test_missing_key_on_disks_does_not_confirm_that_host_is_off(void **state)
+{
+	struct bench *b = *state;
+
+	agent(b, "fence_pool", OFF);
+	device(b, "fence_pool", 1, 5, NULL);
+	assert_int_equal(query_power_status(b), -EBUSY);
+}
+
+static void test_power_on_uses_all_levels(void **state)
+{
+	struct bench *b = *state;
+
+	agent(b, "fence_bmc", "exit 0\n");
+	agent(b, "fence_outlet", "sleep 0.3\n");
+	device(b, "fence_bmc", 1, 5, NULL);
+	device(b, "fence_outlet", 2, 5, "plug=4", NULL);
+	assert_int_equal(switch_on(b), 0);
+	assert_file(b, "fence_outlet.stdin", "action=on\nplug=4\naction=status\nplug=4\n");
+}
+
+static void test_watchdog_whose_time_would_not_count_does_not_end_slow_device(void **state)
+{
+	struct bench *b = *state;
+
+	agent(b, "fence_slow", "sleep 0.5\n" OFF);
+	b->watchdog = "/dev/watchdog";
+	b->prefers_devices = true;
+	device(b, "fence_slow", 1, 5, NULL);
+	device(b, "watchdog", 2, 1, NULL);
+	begin(b);
+	pass_the_watchdogs_time(b);
+	end(b);
+	assert_int_equal(b->rc, 0);
+	assert_int_equal(b->confirmed_by, BY(DEVICE));
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, bench_new, bench_free)
 
 int main(void)
@@ -636,6 +735,13 @@ int main(void)
 		CASE(test_timeout_does_not_confirm_fencing_without_watchdog),
 		CASE(test_fence_level_with_watchdog_counts_as_time_based),
 		CASE(test_storage_fencing_does_not_confirm_power_off),
+		CASE(test_silent_level_does_not_delay_query_of_the_next),
+		CASE(test_level_that_has_replied_does_not_wait_for_silent_one),
+		CASE(test_next_level_begins_beside_one_that_takes_long),
+		CASE(test_reply_is_reported_while_another_level_is_silent),
+		CASE(test_missing_key_on_disks_does_not_confirm_that_host_is_off),
+		CASE(test_power_on_uses_all_levels),
+		CASE(test_watchdog_whose_time_would_not_count_does_not_end_slow_device),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

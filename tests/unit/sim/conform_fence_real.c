@@ -1,6 +1,7 @@
 /* The leader's fence runs as they are shipped, with an agent of the usual interface: a script whose power is a file. */
 #include "tests/unit/conform_fence.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -46,12 +47,14 @@ static void put_file(struct real_fence *f, const char *name, const char *text)
 		abort();
 }
 
-static void on_fenced(void *data, const char *host, int rc, Gantry__FenceMethod confirmed_by, const char *text)
+static void on_fenced(void *data, const struct node_event *result)
 {
 	struct real_fence *f = data;
 
+	if (result->u.fenced.rc == -EINPROGRESS)
+		return;
 	f->replied = true;
-	f->reply(f->data, host, rc, text);
+	f->reply(f->data, result->u.fenced.host, result->u.fenced.rc, result->u.fenced.text);
 }
 
 static void *real_make(fence_side_done_fn reply, void *data)
@@ -127,12 +130,12 @@ static void real_start(void *side, const char *target, bool check_only)
 	host.name = (char *)target;
 	host.fence = devices;
 	host.n_fence = strcmp(target, CONFORM_NOBODY) != 0;
-	fence_runner_start(f->runner, &host, check_only);
+	fence_runner_start(f->runner, &(struct node_action){.u.fence = {.host = &host, .check = check_only}});
 }
 
 static void real_cancel(void *side)
 {
-	fence_runner_cancel_all(((struct real_fence *)side)->runner);
+	fence_runner_cancel(((struct real_fence *)side)->runner, NULL);
 }
 
 static void on_late(uv_timer_t *timer)

@@ -114,7 +114,7 @@ static void sim_cancel(void *side)
 {
 	struct simulated_fence *f = side;
 
-	fence_cancel_all(&f->s, &f->s.host[1]);
+	fence_cancel_runs(&f->s, &f->s.host[1], NULL);
 }
 
 static void sim_pass(void *side, unsigned ms)

@@ -1,5 +1,6 @@
 /* One suite for a leader's fence runs, over the real ones and the simulator's (conform_fence.h): what is a confirmation
  * and what is not. */
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -135,7 +136,7 @@ static void test_fence_status_query_leaves_power_unchanged(void **state)
 		b.side->start(b.device, CONFORM_TARGET, true);
 		pass(&b, b.side->quick_ms);
 		assert_int_equal(b.replies, 1);
-		assert_int_equal(b.rc == 0, !on);
+		assert_int_equal(b.rc, on ? -EBUSY : 0);
 		assert_int_equal(b.side->has_power(b.device), on);
 	}
 	bench_end(&b);

@@ -341,7 +341,7 @@ static void test_replaced_host_needs_its_own_fence_confirmation(void **state)
 	join_worker(&l, 101);
 	large_members(&l, 3);
 	large_settle(&l);
-	assert_int_equal(model_host(&l.f.m, "w")->state, GANTRY__HOST_STATE__HOST_STATE_FENCING);
+	assert_int_equal(model_host(&l.f.m, "w")->state, GANTRY__HOST_STATE__HOST_STATE_LOST);
 	assert_int_equal(l.n_fenced, 2);
 	large_end(&l);
 }
@@ -354,6 +354,7 @@ static void test_host_deleted_during_fencing_does_not_block_that_of_its_replacem
 	join_worker(&l, 100);
 	large_members(&l, 3);
 	large_settle(&l);
+	fixture_ok(&l.f, "{'host_state': {'name': 'w', 'state': 'fencing', 'incarnation': 1}}");
 	fixture_ok(&l.f, "{'host_state': {'name': 'w', 'state': 'dead', 'incarnation': 1, 'confirmation': 'by hand'}}");
 	fixture_ok(&l.f, "{'host_remove': {'name': 'w', 'node_id': 100}}");
 	large_step(&l, (struct manager_event){.type = MANAGER_EVENT_FENCED, .u.fenced = {.host = "w", .text = "off"}});

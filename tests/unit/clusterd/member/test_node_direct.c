@@ -363,28 +363,22 @@ static void split_ring_of_two(uint32_t hung)
 	}
 }
 
-/* Returns the ms until the member asks its fence device for the nth time. The higher node ID first queries it. */
-static uint64_t time_until_fence_run(uint32_t id, unsigned nth)
+/* Returns the ms until the member asks its fence device whether the other one is off. */
+static uint64_t time_until_fence_run(uint32_t id)
 {
 	uint64_t began_ms = w.now_ms;
 
-	while (w.m[id].fences < nth && w.now_ms - began_ms < DEADLINE_KILL_MS) {
-		unsigned before = w.m[2].fences;
-
+	while (!w.m[id].fences && w.now_ms - began_ms < DEADLINE_KILL_MS)
 		pass_time(NODE_TICK_MS);
-		if (!before && w.m[2].fences)
-			give(&w.m[2], (struct node_event){.type = NODE_EVENT_FENCED,
-							  .u.fenced = {.host = "host1", .rc = -1, .text = "it is on"}});
-	}
 	return w.now_ms - began_ms;
 }
 
-static void test_two_members_wait_for_rings_to_merge_and_keep_their_order(void **state)
+static void test_two_members_wait_equally_long_for_rings_to_merge(void **state)
 {
 	make_connected_cluster_of(2);
 	split_ring_of_two(0);
-	assert_in_range(time_until_fence_run(1, 1), 5900, 6100);
-	assert_in_range(time_until_fence_run(2, 2), 5900, 6100);
+	assert_in_range(time_until_fence_run(1), 5900, 6100);
+	assert_in_range(time_until_fence_run(2), 0, 100);
 	end();
 }
 
@@ -393,8 +387,8 @@ static void test_lower_node_id_does_not_wait_if_its_heartbeats_are_lost(void **s
 	make_connected_cluster_of(2);
 	w.m[2].way_is_shut = true;
 	split_ring_of_two(0);
-	assert_in_range(time_until_fence_run(1, 1), 0, 100);
-	assert_in_range(time_until_fence_run(2, 2), 5900, 6100);
+	assert_in_range(time_until_fence_run(1), 0, 100);
+	assert_in_range(time_until_fence_run(2), 0, 100);
 	end();
 }
 
@@ -402,7 +396,7 @@ static void test_higher_node_id_does_not_wait_longer_for_hung_corosync(void **st
 {
 	make_connected_cluster_of(2);
 	split_ring_of_two(1);
-	assert_in_range(time_until_fence_run(2, 2), 5900, 6100);
+	assert_in_range(time_until_fence_run(2), 0, 100);
 	end();
 }
 
@@ -424,7 +418,7 @@ int main(void)
 		cmocka_unit_test(test_member_that_stays_outside_of_ring_is_fenced),
 		cmocka_unit_test(test_member_that_fails_outside_of_ring_is_fenced_soon),
 		cmocka_unit_test(test_dead_member_is_fenced_without_waiting_for_heartbeats),
-		cmocka_unit_test(test_two_members_wait_for_rings_to_merge_and_keep_their_order),
+		cmocka_unit_test(test_two_members_wait_equally_long_for_rings_to_merge),
 		cmocka_unit_test(test_lower_node_id_does_not_wait_if_its_heartbeats_are_lost),
 		cmocka_unit_test(test_higher_node_id_does_not_wait_longer_for_hung_corosync),
 	};

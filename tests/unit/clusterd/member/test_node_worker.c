@@ -268,7 +268,7 @@ static void test_new_leader_waits_before_fencing_unreachable_workers(void **stat
 			add_worker();
 		w.m[2].is_cut = w.m[3].is_cut = all;
 		w.m[4].is_cut = true;
-		pass_time(10000);
+		pass_time(25000);
 		assert_int_equal(host_of(&w.m[4])->state, all ? HOST(LOST) : HOST(FENCING));
 		assert_new_leader_waits_before_it_fences();
 		end();

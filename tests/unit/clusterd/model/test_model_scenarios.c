@@ -143,14 +143,17 @@ static void free_loads(Gantry__HostSoft **loads, size_t n)
 
 static json_t *action_json(const struct manager_action *a)
 {
+	static const char *const names[] = {[MANAGER_ACTION_FENCE] = "fence",
+					    [MANAGER_ACTION_FENCE_QUERY] = "query",
+					    [MANAGER_ACTION_FENCE_CANCEL] = "cancel",
+					    [MANAGER_ACTION_SWITCH_ON] = "switch_on"};
 	json_t *action = json_object();
 
 	if (a->type == MANAGER_ACTION_PROPOSE) {
 		json_object_set_new(action, "propose", command_json(a->command));
 		json_object_del(json_object_get(action, "propose"), "epoch");
 	} else {
-		json_object_set_new(action, a->type == MANAGER_ACTION_FENCE ? "fence" : "switch_on",
-				    json_string(a->host));
+		json_object_set_new(action, names[a->type], json_string(a->host));
 	}
 	json_object_set_new(action, "reason", json_string(a->reason));
 	return action;
@@ -198,6 +201,7 @@ static void step_leader(struct story *s, json_t *step)
 		event.u.fenced.rc = (int)json_integer_value(json_object_get(e, "rc"));
 		event.u.fenced.text = json_string_value(json_object_get(e, "text"));
 		event.u.fenced.confirmed_by = json_is_true(json_object_get(e, "by_time"));
+		event.u.fenced.level = 1;
 	} else if (strcmp(type, "loads") == 0) {
 		event.type = MANAGER_EVENT_LOADS;
 		loads = loads_of(json_object_get(e, "hosts"), &event.u.loads.n);
