@@ -35,6 +35,7 @@ struct ctl_client {
 	char id[CLIENT_ID_CHARS + 1];
 	bool interrupted;
 	bool overtaken; /* CommandResult.overtaken of it */
+	char *refusal;	/* and its text, if it was refused */
 };
 
 static void interrupt_cli_on_signal(uv_signal_t *handle, int signum)
@@ -136,6 +137,7 @@ void ctl_client_free(struct ctl_client *c)
 	uv_run(&c->loop, UV_RUN_DEFAULT);
 	uv_loop_close(&c->loop);
 	tls_context_free(c->own_tls);
+	free(c->refusal);
 	free(c);
 }
 
@@ -466,6 +468,7 @@ static int call_clusterd_once(struct ctl_client *c, Gantry__CtlMessage *request,
 			rc = error_from_clusterd_reply(result->status, result->text, err);
 			rc = rc == -EAGAIN && (result->log_index != 0 || result->dry_run) ? -EREMOTEIO : rc;
 			c->overtaken = result->overtaken;
+			str_set(&c->refusal, result->text);
 			gantry__ctl_message__free_unpacked(reply, NULL);
 			return rc;
 		}
@@ -545,6 +548,7 @@ static int send_cluster_command(struct ctl_client *c, ProtobufCMessage *body, bo
 	command.client = c->id;
 	command.seq = ++c->seq;
 	c->overtaken = false;
+	str_set(&c->refusal, NULL);
 	propose.command = &command;
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	request.propose = &propose;
@@ -569,6 +573,11 @@ int ctl_propose_command(struct ctl_client *c, ProtobufCMessage *body, Gantry__Co
 int ctl_dry_run_command(struct ctl_client *c, ProtobufCMessage *body, Gantry__CommandResult **ret, struct err *err)
 {
 	return send_cluster_command(c, body, true, ret, err);
+}
+
+const char *ctl_last_refusal(const struct ctl_client *c)
+{
+	return c->refusal;
 }
 
 bool ctl_had_edit_conflict(const struct ctl_client *c)

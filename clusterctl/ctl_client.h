@@ -69,6 +69,8 @@ int ctl_call(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__CtlMessa
 int ctl_propose_command(struct ctl_client *c, ProtobufCMessage *body, Gantry__CommandResult **ret, struct err *err);
 /* Returns what ctl_propose_command() would, and changes nothing. Fails like ctl_propose_command(). */
 int ctl_dry_run_command(struct ctl_client *c, ProtobufCMessage *body, Gantry__CommandResult **ret, struct err *err);
+/* Returns the whole text with which the cluster has refused the last command, or NULL. Borrowed until the next one. */
+const char *ctl_last_refusal(const struct ctl_client *c);
 /* Returns whether the last command was refused because its object has been changed in the meantime. */
 bool ctl_had_edit_conflict(const struct ctl_client *c);
 

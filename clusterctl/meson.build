@@ -110,6 +110,7 @@ lib_clusterctl = static_library('clusterctl', [
   'commands/hosts/cmd_fence_run.c',
   'commands/hosts/cmd_host.c',
   'commands/hosts/cmd_host_drain.c',
+  'commands/hosts/host_shutdown.c',
   'commands/hosts/cmd_host_mode.c',
   'commands/hosts/cmd_host_role.c',
   'commands/hosts/cmd_link.c',

@@ -209,8 +209,9 @@ static void record_final_domain_state(struct domain_life *l, uint64_t generation
 {
 	l->ended.generation = generation;
 	l->ended.state = state;
-	l->ended.guest_shutdown = l->run.guest_shutdown;
-	l->ended.guest_reboot = l->run.guest_reboot;
+	/* A guest that has obeyed its host starts again, unlike one that has ended by itself. */
+	l->ended.guest_shutdown = l->run.guest_shutdown && !l->run.host_stop_ms;
+	l->ended.guest_reboot = l->run.guest_reboot && !l->run.host_stop_ms;
 	l->ended.hung = l->run.hung;
 	str_set(&l->ended.reason, reason);
 	add_lifecycle_action(todo, DO_RECORD_END);
@@ -808,6 +809,8 @@ static struct life_event reconcile_domain_without_goals(const struct domain_life
 		return (struct life_event){.kind = LIFE_END,
 					   .end = END_CRASHED,
 					   .text = "self-fence: no quorum since before the agent's restart"};
+	if (host->stop == HOST_STOP_SHUTDOWN)
+		return (struct life_event){.kind = LIFE_SHUTDOWN};
 	return (struct life_event){0};
 }
 
@@ -826,6 +829,14 @@ static bool domain_waits_for_job_slot(const struct domain_life *l, const Gantry_
 {
 	return migration && !migration->incoming && !migration->task->committed && l->actual == ACTUAL_PAUSED &&
 	       !l->run.jobs.active[JOB_MIGRATION];
+}
+
+/* No decision will come. Before the leases are offered, the destination cannot be complete, so the source may go on. */
+static bool gives_migration_up(const struct domain_life *l, const struct life_host *host)
+{
+	return host->stop == HOST_STOP_SHUTDOWN && host->migration && !host->migration->incoming &&
+	       host->migration->task->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE &&
+	       !host->migration->task->committed && l->run.leases == LEASES_HELD;
 }
 
 static struct life_event make_domain_kill_event(const struct reconcile_input *in, const char *reason,
@@ -857,7 +868,14 @@ static struct life_event choose_next_lifecycle_event(struct domain_life *l, cons
 		.guarded = host->guarded,
 	};
 	struct reconcile_decision decision;
+	Gantry__DomainGoal stopped;
 
+	if (l->goal && host->stop == HOST_STOP_SHUTDOWN) {
+		stopped = *l->goal;
+		stopped.goal = GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED;
+		stopped.stop_how = l->goal->goal == stopped.goal ? stopped.stop_how : NULL;
+		in.goal = &stopped;
+	}
 	if (domain_outcome_is_incoming_lost(&in, ended)) {
 		apply_lifecycle_event(
 			l, host,
@@ -867,13 +885,14 @@ static struct life_event choose_next_lifecycle_event(struct domain_life *l, cons
 			todo);
 		ended = true;
 	}
-	if (is_domain_in_stale_migration(l, host->migration) || domain_waits_for_job_slot(l, host->migration))
+	if (is_domain_in_stale_migration(l, host->migration) || domain_waits_for_job_slot(l, host->migration) ||
+	    gives_migration_up(l, host))
 		in.migration = NULL;
 	in.failed_this_generation = ended;
 	decision = reconcile_choose_domain_op(&in);
 	if (decision.op == OP_KILL)
 		return make_domain_kill_event(&in, decision.reason, host, owned);
-	if (decision.op == OP_START && !host->may_start)
+	if (decision.op == OP_START && (!host->may_start || host->stop != HOST_STOP_NONE))
 		return (struct life_event){0};
 	return (struct life_event){.kind = kinds[decision.op]};
 }
@@ -884,6 +903,13 @@ struct life_todo domain_life_reconcile(struct domain_life *l, const struct life_
 	_cleanup_free_ char *owned = NULL;
 	struct life_todo todo = {0};
 
+	if (host->stop == HOST_STOP_SHUTDOWN && !l->run.host_stop_ms && !l->run.guest_shutdown)
+		l->run.host_stop_ms = host->now_ms;
+	if (host->stop == HOST_STOP_DESTROY && (1u << l->actual) & IS_HERE)
+		apply_lifecycle_event(
+			l, host,
+			(struct life_event){.kind = LIFE_QUIT, .end = END_STOPPED, .text = "its host is going down"},
+			&todo);
 	if (!host->knows_goals) {
 		apply_lifecycle_event(l, host, reconcile_domain_without_goals(l, host), &todo);
 		return todo;

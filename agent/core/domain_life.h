@@ -149,6 +149,7 @@ struct life_run {
 	bool hung; /* the QEMU is ended because of that */
 	char *end_reason;
 	uint64_t powerdown_at_ms, quit_at_ms, cont_at_ms, lease_retry_ms; /* monotonic; 0: none */
+	uint64_t host_stop_ms; /* when the host began to shut the guest down, to go down itself; 0: it has not */
 };
 
 /* How the newest generation that ended here did so. It is reported until a newer goal comes. */
@@ -176,6 +177,9 @@ struct domain_life {
 /* The only way to change the state. Returns the actions that are needed now, in order. */
 struct life_todo domain_life_handle_event(struct domain_life *l, const struct life_event *e);
 
+/* What a host that is going down without the cluster does with a domain, whatever its goal is (shutdown_rule.h). */
+enum host_stop { HOST_STOP_NONE, HOST_STOP_LATER, HOST_STOP_SHUTDOWN, HOST_STOP_DESTROY };
+
 /* What the host knows when a pass begins. */
 struct life_host {
 	uint64_t now_ms;
@@ -184,6 +188,7 @@ struct life_host {
 	bool may_start;	  /* the agent knows what works on this host */
 	bool fenced, guarded;
 	bool qmp_connected, held; /* as in struct life_event */
+	enum host_stop stop;
 	const Gantry__MigrationGoal *migration;
 };
 /* After LIFE_REAP: compares goal and state (reconcile.h), and takes one step. */

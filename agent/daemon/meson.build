@@ -17,6 +17,7 @@ agent_sources = [
   'guest/domain_backup.c', 'guest/domain_mirror.c',
   'guest/domain_growth.c', 'guest/domain_live_restore.c', 'guest/domain_replication.c',
   'guest/domain_restore.c', 'guest/domain_save.c', 'guest/domain_snapshot.c', 'guest/guest_agent.c',
+  'guest/host_shutdown.c',
   'guest/guest_start.c', 'guest/guest_disks.c', 'guest/guest_thaw.c', 'guest/guest_command.c', 'guest/image_io.c',
   'guest/xenstore_shutdown.c', 'guest/vnc_relay.c',
   'migration/dirty_rate.c', 'migration/migration_facts.c', 'migration/migration_host.c', 'migration/live_update.c',

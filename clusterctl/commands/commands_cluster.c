@@ -100,23 +100,26 @@ const struct command commands_cluster[] = {
 	 .kinds = {ARG_HOST},
 	 .run = cmd_host_drain,
 	 .summary = "Migrate all domains off a host, and keep it empty until 'host return'",
-	 .details = "HOST can be '.', the host that receives the command. Domains that cannot migrate are listed "
-		    "first, with the reason. They are saved, or shut down if that fails, in reverse start order ('ha "
-		    "set --order'). When the host returns, saved domains continue; of the others, HA domains and those "
-		    "with 'autostart on' start again. The cluster carries this out even if the leader changes; Ctrl-C "
-		    "only ends the progress display. 'host list' shows when the host can be switched off. To change "
-		    "what happens to all domains or to one:\n\n"
-		    "  clusterctl cluster set on-host-stop=save\n"
-		    "  clusterctl edit web1 gantry_on_host_stop=shutdown\n"
-		    "  clusterctl host drain hostA --reason 'new memory'",
+	 .details =
+		 "HOST can be '.', the host that receives the command. Domains that cannot migrate keep running; the "
+		 "command names them with the reason, and fails. With --may-stop they are saved, or shut down if that "
+		 "fails, in reverse start order ('ha set --order'). --no-migrate, --no-save, --time, --save-time and "
+		 "--until-boot imply it. When the host returns, saved domains continue; of the others, HA domains and "
+		 "those with 'autostart on' start again. The cluster carries this out even if the leader changes; "
+		 "Ctrl-C only ends the progress display. 'host list' shows when the host can be switched off. To "
+		 "change what a drain that may stop domains tries first, for all domains or for one:\n\n"
+		 "  clusterctl cluster set on-host-stop=save\n"
+		 "  clusterctl edit web1 gantry_on_host_stop=shutdown\n"
+		 "  clusterctl host drain hostA --reason 'new memory'",
 	 .options = {{"reason", 0, "TEXT", "reason, for 'host list' and the history", ARG_TEXT},
 		     {"dry-run", 'N', NULL, "only show what would happen to each domain", ARG_NONE},
-		     {"migrate-only", 0, NULL, "leave domains running that cannot migrate, and fail", ARG_NONE},
+		     {"may-stop", 0, NULL, "save or shut down domains that cannot migrate", ARG_NONE},
+		     {"migrate-only", 0, NULL, "stop no domain (the default), even with --until-boot", ARG_NONE},
 		     {"to", 0, "HOST", "migrate all domains to this host; implies --migrate-only", ARG_HOST},
 		     {"no-migrate", 0, NULL, "save or shut down all domains", ARG_NONE},
 		     {"no-save", 0, NULL, "shut domains down instead of saving them", ARG_NONE},
-		     {"time", 0, "TIME", "time for a guest to shut down, such as 90s; default 60s", ARG_TEXT},
-		     {"save-time", 0, "TIME", "time for a domain to be saved; default 5m", ARG_TEXT},
+		     {"time", 0, "TIME", "time for a guest to shut down; default 3m, plus 1s per GiB", ARG_TEXT},
+		     {"save-time", 0, "TIME", "time for a domain to be saved; default: no limit", ARG_TEXT},
 		     {"until-boot", 0, NULL, "end the maintenance when the host has booted again", ARG_NONE},
 		     {"switch-on", 0, NULL, "power the host on again if it has to be fenced in the meantime", ARG_NONE},
 		     MIGRATE_OPTIONS}},
@@ -646,8 +649,7 @@ const struct command commands_cluster[] = {
 		     {"live-update", 0, NULL, "drain no host: after its steps, give its domains the installed QEMU",
 		      ARG_NONE},
 		     {"reboot", 0, NULL, "reboot each host after its steps", ARG_NONE},
-		     {"may-stop", 0, NULL, "save or shut down domains that cannot migrate, like 'host drain'",
-		      ARG_NONE},
+		     {"may-stop", 0, NULL, "save or shut down domains that cannot migrate", ARG_NONE},
 		     {"reason", 0, "TEXT", "reason, for 'host list' and the history", ARG_TEXT},
 		     {"dry-run", 'N', NULL, "only list the obstacles", ARG_NONE}}},
 	{.name = "cluster set",

@@ -75,6 +75,7 @@ clusterd_core_sources = files(
   'manager/manager_live_update.c',
   'manager/manager_power.c', 'manager/manager_objectives.c',
   'manager/fence_sequence.c', 'manager/manager_fencing.c',
+  'manager/drain_plan.c', 'manager/manager_drain_stop.c',
   'manager/manager_drain.c', 'manager/manager_health.c', 'manager/manager_hosts.c', 'manager/manager_pace.c',
   'manager/manager_networks.c', 'manager/manager_roll.c', 'manager/manager_volumes.c',
   'manager/notice_text.c', 'manager/notices.c',

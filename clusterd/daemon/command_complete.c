@@ -13,6 +13,8 @@
 #include "lib/base/ip_prefix.h"
 #include "lib/base/limits.h"
 #include "lib/base/uuid.h"
+#include "lib/cluster/guest/drain.h"
+#include "lib/cluster/feature_level.h"
 #include "lib/cluster/next_spec.h"
 #include "lib/pb/secrets.h"
 #include "lib/spec/cloud_init.h"
@@ -276,6 +278,17 @@ static void complete_edit(struct completion *x, Gantry__CmdDomainEdit *c)
 		secrets_for_each(c->spec, remove_named_secret, c);
 }
 
+/* During an upgrade the leader may be of release 1.0, which stops domains unless it is told not to. */
+static void complete_drain(const struct model *m, Gantry__CmdHostMode *c)
+{
+	if (c->mode != GANTRY__HOST_MODE__HOST_MODE_DRAINING || c->until_boot || drain_may_stop(c->drain) ||
+	    model_feature_level(m) >= LEVEL_1_1)
+		return;
+	if (!c->drain)
+		c->drain = PB_NEW(Gantry__HostDrain, gantry__host_drain__init);
+	c->drain->move_only = true;
+}
+
 int command_complete(const struct model *m, Gantry__Command *command, struct err *err)
 {
 	struct completion x = {.m = m};
@@ -299,6 +312,9 @@ int command_complete(const struct model *m, Gantry__Command *command, struct err
 		break;
 	case GANTRY__COMMAND__BODY_DOMAIN_UNDEFINE:
 		model_list_volumes_to_delete(m, command->domain_undefine);
+		break;
+	case GANTRY__COMMAND__BODY_HOST_MODE:
+		complete_drain(m, command->host_mode);
 		break;
 	case GANTRY__COMMAND__BODY_DOMAIN_EDIT:
 		complete_edit(&x, command->domain_edit);

@@ -132,6 +132,10 @@ install_data('../../debian/systemd/clusterd.service', '../../debian/systemd/gant
   install_dir : get_option('prefix') / 'lib/systemd/system')
 install_data('../../debian/systemd/corosync-drop-in.conf', rename : 'gantry.conf',
   install_dir : get_option('prefix') / 'lib/systemd/system/corosync.service.d')
+foreach target : ['poweroff', 'reboot']
+  install_data('../../debian/systemd/shutdown-drop-in.conf', rename : 'gantry.conf',
+    install_dir : get_option('prefix') / 'lib/systemd/system' / target + '.target.d')
+endforeach
 install_data('../../debian/systemd/60-gantry.conf', install_dir : get_option('prefix') / 'lib/sysctl.d')
 foreach kind : ['sysusers', 'tmpfiles']
   install_data('../../debian/systemd' / kind + '.conf', rename : 'gantry.conf',

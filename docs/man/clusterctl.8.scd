@@ -578,7 +578,7 @@ the last hour that would get another verdict.
 	Give a name to devices that can replace each other. _MATCH_ is *pci:VENDOR:PRODUCT*,
 	*usb:VENDOR:PRODUCT*[*,serial=TEXT*] or *mdev:TYPE*; *,host=HOST* and *,address=ADDRESS* narrow it. A domain
 	with the name in *pci* or *usbdev* starts on a host that has a free one. It cannot migrate or be saved; a drain
-	shuts it down and starts it on another host. *set* replaces an existing name.
+	with *--may-stop* shuts it down and starts it on another host. *set* replaces an existing name.
 
 # STORAGE
 
@@ -761,8 +761,9 @@ the last hour that would get another verdict.
 	Maintain hosts one after another (default: all) while the domains keep running. Each host is drained, runs
 	the executables in _/etc/gantry/maintenance.d_, reboots with *--reboot*, and gets its domains back before
 	the next host follows. If a domain cannot migrate, the command lists it and does nothing (status 113);
-	*--may-stop* saves such domains or shuts them down instead. If a host fails or a step fails, the maintenance
-	pauses, and the command ends with status 1. Ctrl-C only ends the progress display.
+	*--may-stop* saves such domains or shuts them down instead. If a host, a step or a migration back fails, or a
+	host lacks a step of the others, the maintenance pauses, and the command ends with status 1. *--dry-run* names
+	such hosts. Ctrl-C only ends the progress display.
 
 	*--at-once* _N_ maintains up to _N_ hosts at the same time, or fewer if the others would lack capacity or the
 	reserve; an event then says so. With *--reboot*, _N_ must not be so large that the others would lose the
@@ -779,13 +780,16 @@ the last hour that would get another verdict.
 	again, and a drained one stays in maintenance. JSON: _host_ (or "hostA, hostB"), _step_ (_drain_, _work_,
 	_reboot_, _health_, _return_, _update_, _done_, _aborted_), _paused_, _why_paused_, _hosts_, _not_updated_.
 
-*host drain* _HOST_ [*--reason* _TEXT_] [*--migrate-only*] [*--to* _HOST_] [*--no-migrate*] [*--no-save*] [*--time* _TIME_] [*--save-time* _TIME_] [*--until-boot*] [*--switch-on*] [*-N*|*--dry-run*]
+*host drain* _HOST_ [*--reason* _TEXT_] [*--may-stop*] [*--migrate-only*] [*--to* _HOST_] [*--no-migrate*] [*--no-save*] [*--time* _TIME_] [*--save-time* _TIME_] [*--until-boot*] [*--switch-on*] [*-N*|*--dry-run*]
 	Migrate all domains off a host (_._: the one that receives the command), and keep it empty until *host
 	return*, or with *--until-boot* until it has rebooted. A failed migration is repeated with another host.
-	Domains that cannot migrate are listed first, with the reason. They are saved or shut down (*cluster set
-	on-host-stop=*, _gantry_on_host_stop_), and continue when the host returns. *--no-migrate* treats all domains
-	like that, and *--no-save* always shuts them down. With *--migrate-only* they keep running instead, and the
-	status is 1. *--to* names the only destination, and implies *--migrate-only*. *--force*, *--max-downtime*,
+	Domains that cannot migrate keep running; they are listed with the reason, and the status is 1.
+
+	With *--may-stop* they are saved or shut down instead (*cluster set on-host-stop=*, _gantry_on_host_stop_), and
+	continue when the host returns. *--no-migrate* treats all domains like that, and *--no-save* always shuts them
+	down. *--time* is the time for a shutdown (default: 3 minutes, plus 1 s for each GiB), *--save-time* that for a
+	save (default: no limit). These four options and *--until-boot* imply *--may-stop*, unless *--migrate-only* is
+	given. *--to* names the only destination, and implies *--migrate-only*. *--force*, *--max-downtime*,
 	*--deadline*, *--max-pause*, *--no-post-copy*, *--post-copy*, *--offline*, *-p*|*--paused*, *--bandwidth*,
 	*--plane*, *--compression* and *--channels* apply to each migration as in *migrate*.
 
@@ -795,7 +799,8 @@ the last hour that would get another verdict.
 	Ctrl-C only ends the progress display. *host list* shows the progress, and when the host can be switched
 	off. A drained host is not fenced, however long it is away. Only in a cluster of two hosts without a quorum
 	device the other host has to fence it; *--switch-on* powers it on again afterwards. The service
-	*gantry-domains* runs this command when the host shuts down or reboots.
+	*gantry-domains* runs this command with _._ and *--until-boot* when the host shuts down. If the cluster
+	then has no quorum for 20 s, or makes no progress for ten minutes, the host's agent shuts the guests down.
 
 *host return* _HOST_ [*--stay*]
 	End a host's maintenance and migrate its domains back, except those that somebody has migrated since or that
@@ -979,7 +984,7 @@ the last hour that would get another verdict.
 
 *plan drain* _HOST_, *plan balance*
 	Show what the leader would do now: the migrations of a drain with their order and reasons, and the domains
-	that it would save or shut down; or the same as *balance status*. Nothing changes.
+	that cannot migrate; or the same as *balance status*. Nothing changes.
 	The status is 113 if a domain cannot migrate. JSON: _steps_ (_action_, _domain_, _from_, _to_, _after_,
 	_reason_), _blocked_ (_domain_, _why_) and _waits_.
 
@@ -1254,7 +1259,7 @@ clusterctl pool create vms nfs://10.0.0.9/export/vms
 clusterctl vol create vms/web1 20G
 clusterctl create web1.cfg memory=2048
 clusterctl migrate web1 hostB
-clusterctl host drain hostA --migrate-only
+clusterctl host drain hostA
 clusterctl list -o json
 clusterctl fence set hostB fence_ipmilan ip=192.0.2.102 username=admin password=... + watchdog
 clusterctl fence test hostB

@@ -71,7 +71,7 @@ _/var/lib/gantry/agent/_
 _/etc/gantry/maintenance.d/_
 	Executables that *clusterctl cluster roll* runs on this host in the order of their names: while it is
 	drained, or with *--live-update* beside its guests. Their latest output is in
-	_/var/lib/gantry/maintenance/log_.
+	_/var/lib/gantry/maintenance/log_. All hosts of a roll need the same names.
 
 _/var/log/gantry/domains/ID-UUID/qemu.log_, _console.log_
 	The output of QEMU and its helpers, and of the guest's serial console. At 1 MiB the contents move to a file

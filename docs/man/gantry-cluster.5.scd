@@ -109,7 +109,7 @@ The file has at most 1 MiB, or 2 MiB with its aliases expanded, 256 anchors, and
 		If a host loses contact with more than this share of the other hosts at once, it fences none of them: it
 		is probably cut off itself. Default: 50.
 	*on-host-stop*: migrate, save or shutdown
-		What *host drain* does with domains whose file does not say it. Default: migrate.
+		What a host that shuts down does with domains whose file does not say it. Default: migrate.
 	*migration-plane*: secure or direct
 		How migrations send the memory of guests: encrypted, or faster and unencrypted. Default: secure.
 	*migration-compression*: off, zstd or auto

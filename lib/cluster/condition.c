@@ -258,9 +258,24 @@ bool condition_is_recorded(Gantry__Condition *const *list, size_t n, const Gantr
 	return strcmp(known ? known->message : "", observed->message) == 0;
 }
 
+/* The roll has all that this condition needs, so the model keeps no copy. */
+static void visit_paused_roll(const Gantry__ClusterModel *m,
+			      void (*visit)(void *data, const char *name, const Gantry__Condition *c), void *data)
+{
+	Gantry__Condition c = GANTRY__CONDITION__INIT;
+	_cleanup_free_ char *message =
+		str_printf("rolling maintenance is paused at %s: %s", m->roll->hosts[m->roll->at], m->roll->why_paused);
+
+	c.type = CONDITION(ROLL_PAUSED);
+	c.message = message;
+	visit(data, m->cluster_name, &c);
+}
+
 void condition_for_each(const Gantry__ClusterModel *m,
 			void (*visit)(void *data, const char *name, const Gantry__Condition *c), void *data)
 {
+	if (m->roll && m->roll->paused && m->roll->at < m->roll->n_hosts)
+		visit_paused_roll(m, visit, data);
 	for (size_t i = 0; i < m->n_hosts; i++)
 		for (size_t k = 0; k < m->hosts[i]->n_conditions; k++)
 			visit(data, m->hosts[i]->name, m->hosts[i]->conditions[k]);

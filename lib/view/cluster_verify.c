@@ -88,8 +88,14 @@ static char *health_issue_cluster_label(const struct verify_input *in)
 
 /* ---- hosts */
 
-static void verify_host_maintenance_mode(const Gantry__Host *h, struct findings *f)
+static void verify_host_maintenance_mode(const Gantry__Roll *roll, const Gantry__Host *h, struct findings *f)
 {
+	const bool by_roll = h->drain && h->drain->by_roll && roll && roll->step != GANTRY__ROLL_STEP__ROLL_STEP_DONE &&
+			     roll->step != GANTRY__ROLL_STEP__ROLL_STEP_ABORTED;
+
+	/* The condition of the roll names the host. 'host return' would open it to guests, half maintained. */
+	if (by_roll && roll->paused)
+		return;
 	if (h->mode == GANTRY__HOST_MODE__HOST_MODE_CORDONED)
 		add(f, WARNING, "cordoned", health_issue_host_label(h),
 		    str_printf("%sclusterctl host uncordon %s", h->mode_until_boot ? "reboot it, or " : "", h->name),
@@ -97,7 +103,8 @@ static void verify_host_maintenance_mode(const Gantry__Host *h, struct findings 
 		    h->mode_reason[0] ? ": " : "", h->mode_reason);
 	else if (h->mode != GANTRY__HOST_MODE__HOST_MODE_ACTIVE)
 		add(f, WARNING, "maintenance", health_issue_host_label(h),
-		    str_printf("clusterctl host return %s", h->name),
+		    by_roll ? str_dup("wait; see 'clusterctl cluster roll status'")
+			    : str_printf("clusterctl host return %s", h->name),
 		    "it is in maintenance and accepts no new domains%s%s", h->mode_reason[0] ? ": " : "",
 		    h->mode_reason);
 }
@@ -110,7 +117,7 @@ static void verify_host_state(const struct verify_input *in, const Gantry__Host 
 	if (h->mode == GANTRY__HOST_MODE__HOST_MODE_ASLEEP)
 		return;
 	if (host_view_is_down_for_maintenance(in->m, h)) {
-		verify_host_maintenance_mode(h, f);
+		verify_host_maintenance_mode(in->m->model->roll, h, f);
 		return;
 	}
 	if (h->state == HOST(JOINING))
@@ -144,7 +151,7 @@ static void verify_host_state(const struct verify_input *in, const Gantry__Host 
 		add(f, WARNING, "host-unguarded", health_issue_host_label(h),
 		    str_printf("once it is off, run 'clusterctl fence confirm %s --yes'", h->name),
 		    "it failed while HA was disarmed, so its watchdog cannot confirm that it is off");
-	verify_host_maintenance_mode(h, f);
+	verify_host_maintenance_mode(in->m->model->roll, h, f);
 	if (h->leftovers)
 		add(f, WARNING, "leftovers", health_issue_host_label(h),
 		    str_printf("its agent stops them; if they remain, check the journal of gantry-agent on %s",

@@ -9,6 +9,7 @@
 
 #include "lib/cluster/feature_level.h"
 #include "lib/cluster/settings.h"
+#include "clusterd/core/manager/explain.h"
 #include "clusterd/core/member/node.h"
 #include "lib/base/buf.h"
 #include "lib/pb/pb.h"
@@ -599,6 +600,22 @@ uint64_t check_roll_progress(const struct sim *s)
 	return 0;
 }
 
+/* A drain that may stop no guest stays with those that have nowhere to go. */
+static bool has_only_unmovable_domains(const struct sim *s, const Gantry__Host *h)
+{
+	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
+	Gantry__CtlPlanned *plan = NULL;
+
+	request.query = GANTRY__PLAN_QUERY__PLAN_QUERY_DRAIN;
+	request.name = h->name;
+	const bool stays =
+		explain_placement_query(current_model(s), &(struct explain_by){0}, &request, &plan, NULL) == 0 &&
+		plan->n_blocked && !plan->n_steps;
+
+	gantry__ctl_planned__free_unpacked(plan, NULL);
+	return stays;
+}
+
 size_t count_drain_work_left(const struct sim *s)
 {
 	const struct model *m = current_model(s);
@@ -662,7 +679,7 @@ static void check_hosts(struct sim *s, const Gantry__ClusterModel *m)
 		if (h->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE || !h->agent_connected)
 			sim_violation(s, "liveness", "%s is not back long after the last fault: %s", h->name,
 				      h->state_reason);
-		if (h->mode == GANTRY__HOST_MODE__HOST_MODE_DRAINING)
+		if (h->mode == GANTRY__HOST_MODE__HOST_MODE_DRAINING && !has_only_unmovable_domains(s, h))
 			sim_violation(s, "liveness", "%s is still being drained long after the last fault", h->name);
 	}
 	if (m->n_voters != voters)

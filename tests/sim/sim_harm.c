@@ -65,7 +65,7 @@ static void set_in_force(const struct sim *s, uint64_t *until_us, bool in_force)
 
 static bool drain_may_stop_guests(const Gantry__CmdHostMode *c)
 {
-	return c->until_boot || (c->drain && (c->drain->boots || c->drain->no_move));
+	return c->until_boot || (c->drain && (c->drain->may_stop || c->drain->no_move || c->drain->no_save));
 }
 
 static void note_user_command(struct sim *s, const Gantry__Command *cmd)

@@ -36,6 +36,9 @@ static Gantry__Command *random_host_mode_command(struct sim_rng *rng, const Gant
 	c->host_mode->drain->no_save = c->host_mode->drain->shutdown_s & 2;
 	/* As for a reboot, which one of the faults may be. */
 	c->host_mode->until_boot = c->host_mode->drain->boots = c->host_mode->drain->shutdown_s & 1;
+	/* A drain without options. */
+	if (c->host_mode->drain->shutdown_s % 4 == 2)
+		*c->host_mode->drain = (Gantry__HostDrain)GANTRY__HOST_DRAIN__INIT;
 	return c;
 }
 

@@ -211,6 +211,12 @@ struct host {
 
 	Gantry__AgentGoals *goals; /* the newest goals in force; NULL until the agent has received some */
 	uint64_t goals_count;	   /* how often the goals were replaced */
+	bool quorate;		   /* clusterd is connected, and its last heartbeat said so */
+	struct {
+		uint64_t until_ms;   /* 0: the host is not going down */
+		uint32_t order;	     /* of the guests whose turn it is */
+		uint32_t shutdown_s; /* as requested */
+	} shutdown;		     /* host_shutdown.c */
 	struct domain *domains;
 	struct client *clients;
 	struct migration *migrations;

@@ -71,6 +71,7 @@ struct save {
 	bool live;
 	bool continued; /* migrate-continue was sent */
 	bool drained;	/* the thread has read the stream to its end */
+	bool offered;	/* the cluster was told that the image is complete, and may count on it */
 	bool querying;	/* query-migrate, or the query-status after it, has no answer yet */
 	Gantry__SavedImage *image;
 	struct image_io *io;
@@ -537,6 +538,25 @@ static void reconcile_domain_save(struct domain *d)
 	domain_save_check_stall(d);
 	domain_save_check_guest(d);
 	domain_save_query_status(d);
+	/* Without a quorum no decision would come, and the guest could not even shut down any more. */
+	d->save->offered |= d->save->phase == SAVE_SAVED && (d->host->quorate || d->save->live);
+}
+
+bool domain_save_may_count(const struct domain *d)
+{
+	return d->save && !d->save->live && (d->save->offered || d->save->phase == SAVE_LOST);
+}
+
+void domain_save_give_up(struct domain *d, const char *why)
+{
+	struct err err;
+
+	if (!d->save || d->save->offered)
+		return;
+	if (d->save->phase == SAVE_SAVED)
+		d->save->phase = SAVE_FINISHING;
+	err_set(&err, ECANCELED, "%s", why);
+	domain_save_failed(d, &err);
 }
 
 void domain_save_qemu_died(struct domain *d)
@@ -559,7 +579,7 @@ static void report_domain_save_status(const struct domain *d, Gantry__AgentRepor
 	Gantry__ImageReport *r = PB_NEW(Gantry__ImageReport, gantry__image_report__init);
 
 	r->task_id = s->image->task_id;
-	r->saved = s->phase == SAVE_SAVED;
+	r->saved = s->offered;
 	r->failed = s->phase == SAVE_FAILED || s->phase == SAVE_LOST;
 	r->size_bytes = s->file_bytes;
 	if (r->failed)

@@ -11,6 +11,10 @@
 
 #include "agent/daemon/domain/domain.h"
 
+/* Returns whether the cluster may count on the domain's image, so that its guest must not continue. */
+bool domain_save_may_count(const struct domain *d);
+/* Otherwise this fails the save, if there is one, and the guest resumes. */
+void domain_save_give_up(struct domain *d, const char *why);
 /* QEMU has ended. A complete image stays valid. */
 void domain_save_qemu_died(struct domain *d);
 /* Adds the saves and restores of all domains to the report. changing: includes the figures that differ each time. */

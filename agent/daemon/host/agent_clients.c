@@ -12,6 +12,7 @@
 #include "agent/daemon/guest/vnc_relay.h"
 #include "agent/daemon/host/agent_goals.h"
 #include "agent/daemon/host/goals_record.h"
+#include "agent/daemon/guest/host_shutdown.h"
 #include "agent/daemon/host/image_task.h"
 #include "agent/daemon/host/network_task.h"
 #include "agent/daemon/host/pool_task.h"
@@ -176,6 +177,8 @@ static void on_clusterd_message(struct client *c, Gantry__AgentMessage *message)
 		agent_clients_on_goals(c, message);
 	else if (message->body_case == BODY(QUORUM))
 		agent_goals_on_quorum_heartbeat(agent_containing_host(c->host), message->quorum);
+	else if (message->body_case == BODY(HOST_SHUTDOWN))
+		host_shutdown_on_request(c, message->host_shutdown);
 	else
 		rpc_conn_close(c->conn, "this message is not for an agent");
 }
@@ -445,6 +448,7 @@ static void agent_clients_on_close(struct rpc_conn *conn, int rc, const struct e
 	if (c->wants_reports)
 		selffence_set_clusterd_present(&agent_containing_host(c->host)->selffence, has_other_clusterd_client(c),
 					       clock_boot_ms());
+	c->host->quorate &= !c->wants_reports;
 	c->conn = NULL;
 	free_agent_client(c);
 }

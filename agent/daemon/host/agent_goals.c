@@ -81,6 +81,7 @@ void agent_goals_on_quorum_heartbeat(struct agent *a, const Gantry__AgentQuorum 
 
 	if (!goals_order_is_heartbeat_fresh(&known, a->host.goals != NULL, quorum))
 		return;
+	a->host.quorate = quorum->quorate;
 	selffence_on_quorum_heartbeat(&a->selffence, quorum->quorate, now);
 	if (!quorum->quorate)
 		return;

@@ -23,6 +23,7 @@
 #include "agent/daemon/host/host_certificates.h"
 #include "agent/daemon/host/host_info.h"
 #include "agent/daemon/host/host_links.h"
+#include "agent/daemon/guest/host_shutdown.h"
 #include "agent/daemon/host/host_watchdog.h"
 #include "agent/daemon/host/image_task.h"
 #include "agent/daemon/host/maintenance.h"
@@ -44,6 +45,7 @@ static void reconcile_domain_lifecycle(struct domain *d)
 {
 	struct agent *a = agent_containing_host(d->host);
 	const Gantry__DomainGoal *goal = d->life.goal;
+	const enum host_stop stop = host_shutdown_step_domain(d);
 	const struct life_host host = {
 		.now_ms = host_now_ms(&a->host),
 		.name = a->host.conf.name,
@@ -53,6 +55,7 @@ static void reconcile_domain_lifecycle(struct domain *d)
 			     (d->qemu || !replica_receivers_not_ready_reason(a, d->uuid)),
 		.fenced = a->fenced,
 		.guarded = a->selffence.strict,
+		.stop = stop,
 		.qmp_connected = domain_qmp(d) != NULL,
 		.held = guest_exit_blocks_resume(d) || !domain_io_error_allows_resume(d) ||
 			guest_run_state_blocks_resume(d) || domain_mirror_pauses_guest(d) ||
@@ -151,6 +154,7 @@ void agent_reconcile(struct agent *a)
 	agent_clients_retry_migration_channels(a);
 	volume_replicas_update(a);
 	replica_receivers_update(a);
+	host_shutdown_update(&a->host);
 	for (struct domain *d = a->host.domains; d; d = d->next)
 		reconcile_one_domain(d);
 	domain_xenstore_update(&a->host);

@@ -10,6 +10,7 @@
 #include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/host_probe.h"
 #include "agent/daemon/host/host_watchdog.h"
+#include "agent/daemon/host/maintenance.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cpu_load.h"
 #include "lib/base/sys_usage.h"
@@ -105,5 +106,6 @@ Gantry__Host *host_info_to_message(const struct agent *a)
 	host->agent_connected = true;
 	host_probe_report(&a->host, host);
 	host_conditions_report(&a->host, host);
+	maintenance_list_steps(host);
 	return host;
 }

@@ -15,8 +15,12 @@
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/limits.h"
 #include "lib/base/paths.h"
 #include "lib/base/spawn.h"
+#include "lib/cluster/condition.h"
+#include "lib/pb/pb.h"
 
 #define LOG_TAIL_BYTES 300
 
@@ -28,6 +32,45 @@ static int is_maintenance_hook_file(const struct dirent *e)
 	return e->d_name[0] != '.' && e->d_name[len - 1] != '~' && !strstr(e->d_name, ".dpkg-");
 }
 
+static bool is_executable_file(const char *path)
+{
+	struct stat st;
+
+	return stat(path, &st) == 0 && S_ISREG(st.st_mode) && access(path, X_OK) == 0;
+}
+
+/* Other files, such as a README, are not meant to run. */
+static bool is_script(const char *path)
+{
+	_cleanup_close_ int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+	char start[2];
+
+	return fd >= 0 && pread(fd, start, sizeof(start), 0) == sizeof(start) &&
+	       memcmp(start, "#!", sizeof(start)) == 0;
+}
+
+void maintenance_list_steps(Gantry__Host *ret)
+{
+	struct dirent **files;
+	int n = scandir(PATH_MAINTENANCE, &files, is_maintenance_hook_file, alphasort);
+
+	for (int i = 0; i < n; i++) {
+		_cleanup_free_ char *path = str_printf(PATH_MAINTENANCE "/%s", files[i]->d_name);
+		char name[CONDITION_MESSAGE_CHARS + 1];
+
+		condition_clean_message(files[i]->d_name, name);
+		free(files[i]);
+		if (ret->n_maintenance_steps + ret->n_unexecutable_steps == LIMIT_MAINTENANCE_STEPS)
+			continue;
+		if (is_executable_file(path))
+			pb_string_append(&ret->maintenance_steps, &ret->n_maintenance_steps, name);
+		else if (is_script(path))
+			pb_string_append(&ret->unexecutable_steps, &ret->n_unexecutable_steps, name);
+	}
+	if (n >= 0)
+		free(files);
+}
+
 /* Lists the steps by name, without files that are not executable. A missing directory has none. */
 static int list_maintenance_hooks(struct dirent ***ret)
 {
@@ -35,9 +78,8 @@ static int list_maintenance_hooks(struct dirent ***ret)
 
 	for (int i = 0; i < n; i++) {
 		_cleanup_free_ char *path = str_printf(PATH_MAINTENANCE "/%s", (*ret)[i]->d_name);
-		struct stat st;
 
-		if (stat(path, &st) == 0 && S_ISREG(st.st_mode) && access(path, X_OK) == 0)
+		if (is_executable_file(path))
 			(*ret)[kept++] = (*ret)[i];
 		else
 			free((*ret)[i]);

@@ -4,13 +4,14 @@
 #include <string.h>
 #include <time.h>
 
-#include "lib/cluster/drain.h"
+#include "lib/cluster/guest/drain.h"
 #include "lib/cluster/units.h"
 #include "lib/view/host_view.h"
 #include "lib/view/async_replica_view.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/commands/migration/migrate_options.h"
 #include "clusterctl/commands/hosts/cmd_host_drain.h"
+#include "clusterctl/commands/hosts/host_shutdown.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/model_watch.h"
 #include "clusterctl/task_wait.h"
@@ -19,7 +20,18 @@
 #include "lib/pb/pbjson.h"
 
 #define MODE(x) GANTRY__HOST_MODE__HOST_MODE_##x
+#define STALLED_POLLS 2 /* the leader may be about to wake a host */
+#define RETRY_MS 1000
 #define PROGRESS_INTERVAL_MS 5000 /* between the lines of a migration that stays in one round */
+
+/* The model sets going_down. */
+static bool may_stop_domains(const Gantry__CmdHostMode *body)
+{
+	Gantry__HostDrain how = *body->drain;
+
+	how.going_down = body->until_boot;
+	return drain_may_stop(&how);
+}
 
 /* ---- prediction */
 
@@ -65,8 +77,11 @@ static size_t print_domains_drain_would_stop(const Gantry__CtlPlanned *plan, boo
 
 int host_drain_list_domains_to_stop(struct invocation *inv, const char *host, size_t *ret_n)
 {
+	Gantry__HostDrain how = GANTRY__HOST_DRAIN__INIT;
 	Gantry__CtlPlanned *plan = NULL;
-	int rc = plan_host_drain(inv, host, NULL, &plan);
+
+	how.may_stop = true;
+	int rc = plan_host_drain(inv, host, &how, &plan);
 
 	if (rc == 0)
 		*ret_n += print_domains_drain_would_stop(plan, true);
@@ -87,8 +102,10 @@ static int fail_host_drain_blocked(struct invocation *inv, const char *host, con
 {
 	for (size_t i = 0; i < plan->n_blocked; i++)
 		fprintf(stderr, "%s stays: %s\n", plan->blocked[i]->domain, plan->blocked[i]->why);
-	return err_set_status(&inv->err, EBUSY, STATUS(FAILED), "%zu domain%s cannot leave %s", plan->n_blocked,
-			      plan->n_blocked == 1 ? "" : "s", host);
+	return err_set_status(
+		&inv->err, EBUSY, STATUS(FAILED),
+		"%zu domain%s cannot leave %s; 'clusterctl host drain %s --may-stop' saves or shuts down such domains",
+		plan->n_blocked, plan->n_blocked == 1 ? "" : "s", host, host);
 }
 
 /* Measures the guest and the network, which takes a few seconds. The step is printed even if that fails. */
@@ -125,8 +142,8 @@ static int print_drain_dry_run(struct invocation *inv, const Gantry__CmdHostMode
 	for (size_t i = 0; rc == 0 && inv->format == OUTPUT_TABLE && i < plan->n_steps; i++)
 		if (strcmp(plan->steps[i]->action, "migrate") == 0)
 			rc = print_predicted_migration(inv, plan->steps[i], body->drain->migration);
-	return rc == 0 && body->drain->move_only && plan->n_blocked ? fail_host_drain_blocked(inv, body->host, plan)
-								    : rc;
+	return rc == 0 && !may_stop_domains(body) && plan->n_blocked ? fail_host_drain_blocked(inv, body->host, plan)
+								     : rc;
 }
 
 /* ---- watching */
@@ -150,6 +167,8 @@ struct drain {
 	const Gantry__CtlModel *before;
 	struct shown_migrations *shown;
 	Gantry__CtlPlanned **stalled; /* set when only domains are left that cannot migrate and must not stop */
+	unsigned *stalled_polls;
+	struct host_shutdown *shutdown; /* NULL unless this very host is going down */
 };
 
 /* Returns the record of a migration, or NULL if it had ended before this command. */
@@ -213,9 +232,11 @@ static void show_drain_migration(const struct drain *d, const Gantry__CtlModel *
 static bool is_host_drain_stalled(const struct drain *d, const Gantry__Host *h)
 {
 	Gantry__CtlPlanned *plan = NULL;
+	bool stalled = !drain_may_stop(h->drain) && plan_host_drain(d->inv, d->host, NULL, &plan) == 0 &&
+		       plan->n_blocked && !plan->n_steps && !*plan->waits;
 
-	if (h->drain && h->drain->move_only && plan_host_drain(d->inv, d->host, NULL, &plan) == 0 && plan->n_blocked &&
-	    !plan->n_steps && !*plan->waits)
+	*d->stalled_polls = stalled ? *d->stalled_polls + 1 : 0;
+	if (*d->stalled_polls >= STALLED_POLLS)
 		*d->stalled = TAKE_PTR(plan);
 	gantry__ctl_planned__free_unpacked(plan, NULL);
 	return *d->stalled;
@@ -229,6 +250,8 @@ static char *host_drain_progress(const void *data, const Gantry__CtlModel *m)
 					     ? host_view_state_with_drain_count(m, h)
 					     : NULL;
 
+	if (state && d->shutdown && !host_shutdown_waits_for_cluster(d->shutdown, d->inv, m))
+		return NULL;
 	for (size_t i = 0; d->inv->progress != PROGRESS_NONE && i < m->model->n_tasks; i++) {
 		Gantry__Task *task = m->model->tasks[i];
 
@@ -280,6 +303,8 @@ static int on_host_drain_done(const void *data, struct invocation *inv, const Ga
 	const Gantry__Host *h = view_find_host(m, d->host);
 	int rc = 0;
 
+	if (d->shutdown && d->shutdown->given_up)
+		return -ETIMEDOUT;
 	if (!*d->stalled && (!h || h->mode != MODE(MAINTENANCE)))
 		return err_set_status(&inv->err, ECANCELED, STATUS(FAILED),
 				      "another user has cancelled the drain of %s; see 'clusterctl events'", d->host);
@@ -292,14 +317,21 @@ static int on_host_drain_done(const void *data, struct invocation *inv, const Ga
 	return *d->stalled ? fail_host_drain_blocked(inv, d->host, *d->stalled) : rc;
 }
 
-static int watch_host_drain(struct invocation *inv, const char *host, const Gantry__CtlModel *before)
+static int watch_host_drain(struct invocation *inv, const char *host, const Gantry__CtlModel *before,
+			    struct host_shutdown *shutdown)
 {
 	_cleanup_free_ char *left = str_printf("the drain of %s continues in the background; 'clusterctl host list' "
 					       "shows the progress, 'clusterctl host return %s' cancels it",
 					       host, host);
 	Gantry__CtlPlanned *stalled = NULL;
 	struct shown_migrations shown = {0};
-	const struct drain d = {.inv = inv, .host = host, .before = before, .shown = &shown, .stalled = &stalled};
+	const struct drain d = {.inv = inv,
+				.host = host,
+				.before = before,
+				.shown = &shown,
+				.stalled = &stalled,
+				.stalled_polls = &(unsigned){0},
+				.shutdown = shutdown};
 	int rc = model_watch_poll_until_done(
 		inv, &(struct model_watch){
 			     .data = &d, .progress = host_drain_progress, .over = on_host_drain_done, .left = left});
@@ -326,12 +358,14 @@ static int read_drain_options(struct invocation *inv, Gantry__HostDrain *how)
 {
 	how->destination = (char *)(invocation_option(inv, "to") ?: "");
 	how->move_only = *how->destination || invocation_option(inv, "migrate-only");
+	how->may_stop = invocation_option(inv, "may-stop") != NULL;
 	how->no_move = invocation_option(inv, "no-migrate") != NULL;
 	how->no_save = invocation_option(inv, "no-save") != NULL;
 	how->boots = invocation_option(inv, "switch-on") != NULL;
-	if (how->move_only && (how->no_move || how->no_save))
-		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
-				      "--migrate-only and --to stop no domain: leave out --no-migrate and --no-save");
+	if (how->move_only && (how->may_stop || how->no_move || how->no_save))
+		return err_set_status(
+			&inv->err, EINVAL, STATUS(USAGE),
+			"--migrate-only and --to stop no domain: leave out --may-stop, --no-migrate and --no-save");
 	if (invocation_option(inv, "force") && !*how->destination)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--force needs a destination: add --to HOST");
 	int rc = read_duration_option(inv, "time", &how->shutdown_s)
@@ -339,7 +373,8 @@ static int read_drain_options(struct invocation *inv, Gantry__HostDrain *how)
 	return rc ?: migrate_options_read_common(inv, how->migration, &inv->err);
 }
 
-static int run_host_drain(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CmdHostMode *body)
+static int run_host_drain(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CmdHostMode *body,
+			  struct host_shutdown *shutdown)
 {
 	bool dry_run = invocation_option(inv, "dry-run");
 	Gantry__CtlPlanned *plan = NULL;
@@ -359,7 +394,51 @@ static int run_host_drain(struct invocation *inv, const Gantry__CtlModel *m, Gan
 		fprintf(stderr, "clusterctl: warning: the drain has begun, but its result cannot be predicted: %s\n",
 			plan_err.text);
 	gantry__ctl_planned__free_unpacked(plan, NULL);
-	return rc < 0 || dry_run || inv->no_wait ? rc : watch_host_drain(inv, body->host, m);
+	return rc < 0 || dry_run || inv->no_wait ? rc : watch_host_drain(inv, body->host, m, shutdown);
+}
+
+static int find_and_drain_host(struct invocation *inv, Gantry__CmdHostMode body, struct host_shutdown *shutdown)
+{
+	Gantry__CtlModel *m = NULL;
+	const Gantry__Host *h = NULL;
+	int rc = cmd_fetch_cluster_state(inv, &m);
+
+	if (rc < 0)
+		return rc;
+	if (strcmp(inv->args[0], ".") != 0)
+		rc = cmd_find_host(inv, m, &h);
+	body.host = h ? h->name : m->host;
+	if (shutdown && !m->quorate)
+		rc = err_set_status(&inv->err, ENOLCK, STATUS(NO_QUORUM), "this host has no quorum");
+	if (rc == 0)
+		rc = run_host_drain(inv, m, &body, shutdown);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}
+
+static bool has_cluster_failed(const struct invocation *inv, int rc)
+{
+	const int status = rc < 0 ? err_exit_status(&inv->err, rc) : STATUS(OK);
+
+	return status == STATUS(NO_QUORUM) || status == STATUS(UNAVAILABLE) || status == STATUS(RETRY) ||
+	       status == STATUS(TIMEOUT);
+}
+
+static int drain_host_that_goes_down(struct invocation *inv, const Gantry__CmdHostMode *body)
+{
+	struct host_shutdown shutdown = host_shutdown_begin();
+	struct ctl_client *c;
+	int rc = invocation_get_ctl_client(inv, &c);
+
+	while (rc == 0 && host_shutdown_waits_for_cluster(&shutdown, inv, NULL)) {
+		rc = find_and_drain_host(inv, *body, &shutdown);
+		if (!shutdown.given_up && !has_cluster_failed(inv, rc))
+			return rc;
+		rc = ctl_sleep(c, shutdown.given_up ? 0 : RETRY_MS, &inv->err);
+		if (rc == 0)
+			inv->err = (struct err){0};
+	}
+	return rc ?: host_shutdown_by_agent(inv, body->drain->shutdown_s);
 }
 
 int cmd_host_drain(struct invocation *inv)
@@ -367,27 +446,23 @@ int cmd_host_drain(struct invocation *inv)
 	Gantry__CmdHostMode body = GANTRY__CMD_HOST_MODE__INIT;
 	Gantry__HostDrain how = GANTRY__HOST_DRAIN__INIT;
 	Gantry__MigrationOptions migration;
-	Gantry__CtlModel *m = NULL;
-	const Gantry__Host *h = NULL;
-	int rc;
+	const bool own = strcmp(inv->args[0], ".") == 0;
 
 	how.migration = &migration;
-	if (strcmp(inv->args[0], ".") == 0)
+	if (own)
 		invocation_disable_fallback(inv);
-	rc = read_drain_options(inv, &how) ?: cmd_fetch_cluster_state(inv, &m);
+	int rc = read_drain_options(inv, &how);
+
 	if (rc < 0)
 		return rc;
-	if (strcmp(inv->args[0], ".") != 0)
-		rc = cmd_find_host(inv, m, &h);
-	body.host = h ? h->name : m->host;
 	body.mode = MODE(DRAINING);
 	body.drain = &how;
 	body.until_boot = invocation_option(inv, "until-boot") != NULL;
 	body.reason = (char *)(invocation_option(inv, "reason") ?: body.until_boot ? "it is shutting down" : "");
-	if (rc == 0)
-		rc = run_host_drain(inv, m, &body);
-	gantry__ctl_model__free_unpacked(m, NULL);
-	return rc;
+	if (own && body.until_boot && !how.move_only && invocation_is_on_host(inv) && !inv->no_wait &&
+	    !invocation_option(inv, "dry-run"))
+		return drain_host_that_goes_down(inv, &body);
+	return find_and_drain_host(inv, body, NULL);
 }
 
 int cmd_host_return(struct invocation *inv)

@@ -216,6 +216,22 @@ static int preview_live_updates(struct invocation *inv, Gantry__CmdRollStart *ro
 
 /* ---- the commands */
 
+/* A refusal has a line for each obstacle, which an error could not hold. */
+static int propose_rolling_maintenance(struct invocation *inv, Gantry__CmdRollStart *body)
+{
+	int rc = ctl_propose_command(inv->client, &body->base, NULL, &inv->err);
+	const char *obstacles = rc == -EREMOTEIO ? ctl_last_refusal(inv->client) : NULL;
+	size_t n = 1;
+
+	if (!obstacles || (!strchr(obstacles, '\n') && strlen(obstacles) < ERR_TEXT_MAX))
+		return rc;
+	for (const char *at = obstacles; (at = strchr(at, '\n')); at++)
+		n++;
+	fprintf(stderr, "%s\n", obstacles);
+	return err_set_status(&inv->err, EREMOTEIO, inv->err.status, "the maintenance has %zu obstacle%s", n,
+			      n == 1 ? "" : "s");
+}
+
 static int start_rolling_maintenance(struct invocation *inv)
 {
 	Gantry__CmdRollStart *body = PB_NEW(Gantry__CmdRollStart, gantry__cmd_roll_start__init);
@@ -235,16 +251,14 @@ static int start_rolling_maintenance(struct invocation *inv)
 	body->live_update = invocation_option(inv, "live-update") != NULL;
 	body->dry_run = dry_run;
 	pb_set_string(&body->reason, invocation_option(inv, "reason"));
+	if (rc == 0 && dry_run)
+		rc = propose_rolling_maintenance(inv, body);
 	/* Lists the domains that would be stopped before anything happens. */
-	body->dry_run = dry_run || body->may_stop;
-	if (rc == 0 && body->dry_run)
-		rc = ctl_propose_command(c, &body->base, NULL, &inv->err);
-	body->dry_run = dry_run;
 	if (rc == 0)
 		rc = dry_run && body->live_update ? preview_live_updates(inv, body)
 						  : preview_maintenance_domain_stops(inv, body);
 	if (rc == 0 && !dry_run)
-		rc = ctl_propose_command(c, &body->base, NULL, &inv->err);
+		rc = propose_rolling_maintenance(inv, body);
 	gantry__cmd_roll_start__free_unpacked(body, NULL);
 	return rc < 0 || dry_run || inv->no_wait ? rc : watch_rolling_maintenance(inv);
 }

@@ -86,9 +86,9 @@ static int explain_scheduler_query(const struct model *m, const struct explain_b
 	else if (d)
 		add_host_placement_scores(m, planner_get_scheduler(p), model_domain_array_index(m, d->id), planned);
 	else if (request->query == QUERY(DRAIN))
-		manager_drain_predict(m, p, model_host(m, request->name), planned);
+		manager_drain_predict(m, p, &by->loads, model_host(m, request->name), planned);
 	else if (request->query == QUERY(MODE))
-		manager_predict_host_mode_change(m, p, model_host(m, request->name), planned);
+		manager_predict_host_mode_change(m, p, &by->loads, model_host(m, request->name), planned);
 	else
 		rc = explain_balance(m, p, &by->loads, request->policy, planned);
 	planner_free(p);

@@ -98,11 +98,11 @@ uint64_t manager_next_deadline_ms(const struct manager *mgr);
 bool manager_cache_is_valid(struct manager *mgr, const struct model *m);
 /* Lists the steps with which a drain of the host would move or stop each of its domains now. blocked: the domains that
  * cannot move, and why. */
-void manager_drain_predict(const struct model *m, struct planner *planner, const Gantry__Host *h,
-			   Gantry__CtlPlanned *planned);
+void manager_drain_predict(const struct model *m, struct planner *planner, const struct planner_loads *loads,
+			   const Gantry__Host *h, Gantry__CtlPlanned *planned);
 /* Lists what the host's present mode means for its domains. */
-void manager_predict_host_mode_change(const struct model *m, struct planner *planner, const Gantry__Host *h,
-				      Gantry__CtlPlanned *planned);
+void manager_predict_host_mode_change(const struct model *m, struct planner *planner, const struct planner_loads *loads,
+				      const Gantry__Host *h, Gantry__CtlPlanned *planned);
 /* Plans the moves that the cluster's balancing policy requires now. plan: must be empty. Returns 0 or -ENOMEM. */
 int manager_balance_plan(const struct model *m, struct planner *planner, struct sched_plan *plan);
 /* Returns why nobody may start moves for balancing now, for users, or NULL. */
@@ -110,6 +110,6 @@ const char *manager_balance_blocker(const struct model *m);
 /* Returns why the leader does not balance now, for users, or NULL. */
 const char *manager_balance_wait_reason(const struct model *m, const struct planner_loads *loads);
 /* Returns whether all domains could move away from each host of a rolling maintenance in its turn. ret_stays: the
- * domains that cannot, and why; a roll that may stop domains continues anyway. First fills in how many hosts are
- * maintained at once. */
+ * domains that cannot, and why; a roll that may stop domains continues anyway. A dry run also lists the hosts that lack
+ * steps. First fills in how many hosts are maintained at once. */
 bool manager_precheck_rolling_maint(const struct model *m, Gantry__CmdRollStart *c, struct buf *ret_stays);

@@ -11,6 +11,7 @@
  *   manager_objectives.c recovery objectives and their restore tests
  *   manager_balance.c  moves by the cluster's policy
  *   manager_drain.c    draining hosts, and bringing their domains back
+ *   manager_drain_stop.c domains that a drain saves or shuts down
  *   manager_health.c   the hosts' clocks; evacuating degraded hosts
  *   manager_pace.c     how many concurrent migrations drain a host fastest
  *   manager_roll.c     rolling maintenance */
@@ -193,15 +194,25 @@ bool manager__is_cluster_idle(const struct manager *mgr, const struct model *m);
 
 /* ---- manager_drain.c */
 void manager__decide_drains(struct manager *mgr, const struct model *m);
-/* Returns whether a drain is shutting the domain down to start it elsewhere, and decides how long that may take. */
-bool manager__is_drain_evicting(const struct model *m, const Gantry__Domain *d);
 /* Returns whether the drain has moved all domains that can move. ret_who: the others, and why they stay. */
 bool manager__only_unmovable_vms_left(struct manager *mgr, const struct model *m, const Gantry__Host *h,
 				      struct buf *ret_who);
-/* Returns where the domain and its group could move if its host were drained now, or NULL and the reason. In a huge
- * cluster the answer need not be the best host: `hint` (or NULL) is tried first. */
-const Gantry__Host *manager__find_drain_target(struct planner *planner, const struct model *m, const Gantry__Domain *d,
-					       const Gantry__Host *hint, struct buf *ret_why);
+/* Returns why Domain.home cannot take the running domain any more, whatever its capacity is, in buf; or NULL. */
+const char *manager__return_incompatibility(const struct model *m, const Gantry__Domain *d, char *buf, size_t size);
+
+/* ---- manager_drain_stop.c */
+/* Saves or shuts down the next domains of a host from which none can migrate. */
+void manager__stop_drained_domains(struct manager *mgr, const struct model *m, const Gantry__Host *h);
+/* Adds these steps for the domains that have none yet. */
+void manager__predict_drain_stops(const struct model *m, struct planner *planner, const struct planner_loads *loads,
+				  const Gantry__Host *h, Gantry__CtlPlanned *planned);
+void manager__add_plan_step(Gantry__CtlPlanned *planned, const char *action, const Gantry__Domain *d, const char *to,
+			    size_t after, const char *why);
+bool manager__has_plan_step(const Gantry__CtlPlanned *planned, const Gantry__Domain *d);
+/* Returns whether the domain has to wait for work on another one of its group. A host that is going down cannot. */
+bool manager__is_group_busy(struct manager *mgr, const struct model *m, const Gantry__Domain *d);
+/* Returns whether a drain is shutting the domain down to start it elsewhere, and decides how long that may take. */
+bool manager__is_drain_evicting(const struct model *m, const Gantry__Domain *d);
 
 /* ---- manager_health.c. Both have to be called once a second. */
 void manager__compare_clocks(struct manager *mgr, const struct model *m);

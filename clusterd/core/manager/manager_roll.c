@@ -3,8 +3,10 @@
  * stays on. If a host is lost meanwhile, its domains need the capacity and the roll is paused. */
 #include <stdlib.h>
 
+#include "clusterd/core/manager/drain_plan.h"
 #include "clusterd/core/manager/manager_live_update.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/paths.h"
 #include "lib/cluster/derived.h"
 #include "clusterd/core/model/hosts/host_health.h"
 #include "lib/cluster/settings.h"
@@ -15,6 +17,7 @@
 
 #define STEP(x) GANTRY__ROLL_STEP__ROLL_STEP_##x
 #define BLOCKED_MS 10000       /* moves of other domains may free capacity meanwhile */
+#define STEPS_MS 3000	       /* until the hosts have reported steps that were just installed */
 #define BOOT_MS 1200000	       /* servers with much memory test it for minutes */
 #define MAX_UNMOVABLE_SHOWN 32 /* domains that cannot leave their host, in a huge cluster */
 #define SHUTDOWN_MS 300000     /* for a guest that no drain will destroy */
@@ -195,6 +198,67 @@ static bool is_host_in_other_use(const struct model *m, const Gantry__Host *h, s
 	return why->len;
 }
 
+/* Returns a step that the other host has and h lacks, or NULL. */
+static const char *find_missing_step(const Gantry__Host *h, const Gantry__Host *other)
+{
+	for (size_t i = 0; other && i < other->n_maintenance_steps; i++)
+		if (!pb_strings_contain(h->maintenance_steps, h->n_maintenance_steps, other->maintenance_steps[i]))
+			return other->maintenance_steps[i];
+	return NULL;
+}
+
+/* Returns whether the host would skip one of the administrator's steps. hosts: those of the roll; none: all. Appends
+ * the reason to why (or NULL), as a line. */
+static bool lacks_steps(const struct model *m, const Gantry__Host *h, char *const *hosts, size_t n, struct buf *why)
+{
+	if (h->n_unexecutable_steps && why)
+		buf_printf(why, "%s" PATH_MAINTENANCE "/%s on %s is not executable: run 'chmod +x' on it, or remove it",
+			   why->len ? "\n" : "", h->unexecutable_steps[0], h->name);
+	for (size_t i = 0; i < (n ?: m->state->n_hosts) && !h->n_unexecutable_steps; i++) {
+		const Gantry__Host *other = n ? model_host(m, hosts[i]) : m->state->hosts[i];
+		const char *step = find_missing_step(h, other);
+
+		if (step && why)
+			buf_printf(why,
+				   "%s%s lacks " PATH_MAINTENANCE
+				   "/%s, which %s has: copy it, or link that name to /bin/true",
+				   why->len ? "\n" : "", h->name, step, other->name);
+		if (step)
+			return true;
+	}
+	return h->n_unexecutable_steps;
+}
+
+static bool lacks_steps_of_roll(const struct model *m, const Gantry__Host *h, struct buf *why)
+{
+	return lacks_steps(m, h, m->state->roll->hosts, m->state->roll->n_hosts, why);
+}
+
+/* The maintenance may have broken the host, and would break the next ones, too. */
+static bool has_return_failed(const struct model *m, const Gantry__Host *h, struct buf *why)
+{
+	char text[ERR_TEXT_MAX];
+
+	for (size_t i = m->state->n_tasks; i-- > 0 && m->state->tasks[i]->id >= m->state->roll->first_task_id;) {
+		const Gantry__Task *task = m->state->tasks[i];
+
+		if (!model_str_equal(task->destination, h->name) || !model_rolling_maint_failed_return(m, task))
+			continue;
+		buf_printf(why, "the migration of %s back to %s has failed (task %llu): %s", task->domain_name, h->name,
+			   (unsigned long long)task->id, task->reason);
+		return true;
+	}
+	MODEL_EACH (i, m, MODEL_SET_LEADER) {
+		const Gantry__Domain *d = m->state->domains[i];
+
+		if (!model_str_equal(d->home, h->name) || !manager__return_incompatibility(m, d, text, sizeof(text)))
+			continue;
+		buf_printf(why, "%s cannot migrate back to %s: %s", d->spec->name, h->name, text);
+		return true;
+	}
+	return false;
+}
+
 static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, const Gantry__Host *h, struct buf *why)
 {
 	Gantry__RollStep step = m->state->roll->step;
@@ -219,8 +283,13 @@ static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, c
 		buf_printf(why, "%s is %s", h->name, model_host_state_string(h->state));
 		return true;
 	}
+	if (step == STEP(DRAIN) && lacks_steps_of_roll(m, h, NULL) &&
+	    rolling_maint_step_elapsed_ms(mgr, m, h, "roll-steps") >= STEPS_MS)
+		return lacks_steps_of_roll(m, h, why);
 	if (step == STEP(DRAIN))
 		return drain_is_blocked(mgr, m, h, why);
+	if (step == STEP(RETURN) && !model_is_host_cordoned(h) && has_return_failed(m, h, why))
+		return true;
 	if (step == STEP(RETURN) && model_is_host_cordoned(h) && !have_domains_migrated_back(m, h)) {
 		buf_printf(why, "%s is %s again, and not all of its domains are back: 'clusterctl host %s %s' first",
 			   h->name, model_host_mode_string(h), model_host_mode_exit_cli_verb(h), h->name);
@@ -249,37 +318,23 @@ static size_t count_domains_without_failover(const struct model *m, struct plann
 	return SETTING(m->state, RESERVE_HOSTS) ? sched_check_failover_reserve(planner_get_scheduler(p), NULL, 0) : 0;
 }
 
-/* Returns whether the planner has already given the domain a destination, together with another one. */
-static bool moves_with_group(const struct model *m, const struct planner *p, const Gantry__Domain *d)
-{
-	return planner_is_domain_moving(p, d) && !model_domain_migration(m, d);
-}
-
 /* Returns whether all domains of these hosts fit on the others and leave no more gaps than there were before. */
 static bool has_capacity_without_hosts(const struct model *m, char *const *hosts, size_t n, size_t before,
 				       struct buf *why)
 {
-	const Gantry__Host *to = NULL;
 	struct sched_hosts away = {0};
 	struct planner *p;
 
 	for (size_t i = 0; i < n; i++)
 		sched_hosts_add_or_remove(&away, (int)model_host_array_index(m, hosts[i]), true);
 	p = planner_new_without_hosts(m, &away);
-	for (size_t i = 0; i < m->state->n_domains && !why->len; i++) {
-		const Gantry__Domain *d = m->state->domains[i];
-		struct buf text = {0};
+	struct drain_plan plan = drain_plan_make(p, m, &away, DRAIN_PLAN_ANY_HOSTS);
 
-		if (model_str_empty(d->host) || !sched_hosts_contains(&away, (int)model_host_array_index(m, d->host)) ||
-		    moves_with_group(m, p, d))
-			continue;
-		to = manager__find_drain_target(p, m, d, to, &text);
-		if (to)
-			planner_allocate_group(p, d, to);
-		else
-			buf_printf(why, "no host could run %s: %s", d->spec->name, buf_str(&text));
-		buf_free(&text);
-	}
+	for (size_t i = 0; i < plan.n_moves && !why->len; i++)
+		if (!plan.moves[i].to)
+			buf_printf(why, "no host could run %s: %s", plan.moves[i].domain->spec->name,
+				   plan.moves[i].why);
+	drain_plan_clear(&plan);
 	if (!why->len && count_domains_without_failover(m, p) > before)
 		buf_printf(why, "the capacity reserved for HA domains would be gone");
 	planner_free(p);
@@ -363,7 +418,7 @@ static Gantry__RollStep next_host_maintenance_step(const struct manager *mgr, co
 
 	switch (m->state->roll->step) {
 	case STEP(DRAIN):
-		return h->mode == MODE(MAINTENANCE) ? STEP(WORK) : STEP(NONE);
+		return h->mode == MODE(MAINTENANCE) && !lacks_steps_of_roll(m, h, NULL) ? STEP(WORK) : STEP(NONE);
 	case STEP(WORK):
 		if (!have_scripts_succeeded(m->state->roll, h))
 			return STEP(NONE);
@@ -510,28 +565,20 @@ void manager__advance_rolling_maint(struct manager *mgr, const struct model *m)
 
 struct check {
 	struct planner *planner;
-	const Gantry__Host *to; /* of the previous domain */
 	size_t stays;
 };
 
 static void check_host_can_be_drained(const struct model *m, struct check *check, const Gantry__Host *h,
 				      struct buf *ret_stays)
 {
-	MODEL_EACH_ON (i, m, h->name) {
-		const Gantry__Domain *d = m->state->domains[i];
-		struct buf why = {0};
+	struct drain_plan plan = drain_plan_make_for_host(check->planner, m, h, DRAIN_PLAN_ANY_HOSTS);
 
-		if (moves_with_group(m, check->planner, d))
-			continue;
-		check->to = manager__find_drain_target(check->planner, m, d, check->to, &why);
-		if (check->to)
-			planner_allocate_group(check->planner, d, check->to);
-		else
-			buf_printf(ret_stays, "%s%s cannot leave %s: %s", ret_stays->len ? "\n" : "", d->spec->name,
-				   h->name, buf_str(&why));
-		check->stays += !check->to;
-		buf_free(&why);
-	}
+	for (size_t i = 0; i < plan.n_moves; i++)
+		if (!plan.moves[i].to)
+			buf_printf(ret_stays, "%s%s cannot leave %s: %s", ret_stays->len ? "\n" : "",
+				   plan.moves[i].domain->spec->name, h->name, plan.moves[i].why);
+	check->stays += plan.n_blocked;
+	drain_plan_clear(&plan);
 	planner_forget_allocations(check->planner);
 	check->stays += has_diskless_user(m, h, ret_stays);
 }
@@ -561,14 +608,24 @@ static bool set_first_maintenance_batch_size(const struct model *m, Gantry__CmdR
 	return !ret_refusal->len;
 }
 
+static bool does_any_host_lack_steps(const struct model *m, const Gantry__CmdRollStart *c, struct buf *ret_why)
+{
+	bool lacks = false;
+
+	for (size_t i = 0; i < m->state->n_hosts && !model_rolling_maint_is_active(m); i++)
+		if (!c->n_hosts || pb_strings_contain(c->hosts, c->n_hosts, m->state->hosts[i]->name))
+			lacks |= lacks_steps(m, m->state->hosts[i], c->hosts, c->n_hosts, ret_why);
+	return lacks;
+}
+
 bool manager_precheck_rolling_maint(const struct model *m, Gantry__CmdRollStart *c, struct buf *ret_stays)
 {
 	struct check check = {0};
 
-	/* It needs no capacity. */
+	/* It needs no capacity, and its steps begin at once. */
 	if (c->live_update) {
 		c->in_hand = c->at_once;
-		return true;
+		return !does_any_host_lack_steps(m, c, ret_stays);
 	}
 	if (c->at_once > 1 && !model_rolling_maint_is_active(m) && !set_first_maintenance_batch_size(m, c, ret_stays))
 		return false;
@@ -586,5 +643,8 @@ bool manager_precheck_rolling_maint(const struct model *m, Gantry__CmdRollStart 
 		check_host_can_be_drained(m, &check, h, ret_stays);
 	}
 	planner_free(check.planner);
-	return !ret_stays->len || c->may_stop;
+	if (c->may_stop)
+		buf_free(ret_stays);
+	/* The real roll pauses at such a host, so the step can still be installed. */
+	return !(c->dry_run && does_any_host_lack_steps(m, c, ret_stays)) && !ret_stays->len;
 }

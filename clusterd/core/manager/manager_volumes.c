@@ -1,5 +1,6 @@
 /* Reassigns volumes that a dead host was creating or deleting: any other host that reaches the pool can continue. And
  * chooses the hosts for secondary replicas of volumes. */
+#include "clusterd/core/manager/drain_plan.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/bitset.h"
 #include "clusterd/core/model/domains/domains_internal.h"
@@ -177,7 +178,7 @@ static void migrate_diskless_domain(struct manager *mgr, const struct model *m, 
 
 	if (d && (d->state == DOM(RUNNING) || d->state == DOM(PAUSED)) && !model_domain_blocking_task(m, d) &&
 	    !manager__is_ha_disarmed(m))
-		to = manager__find_drain_target(manager__get_planner(mgr, m), m, d, NULL, &why);
+		to = drain_plan_find_target(manager__get_planner(mgr, m), m, d, NULL, false, &why);
 	if (to && manager__may_repeat_decision(mgr, "retry diskless", d->spec->uuid, d->generation, REPLICA_AGAIN_MS))
 		manager__propose_group_migration(mgr, m, d, to,
 						 &(Gantry__CmdMigrateStart)GANTRY__CMD_MIGRATE_START__INIT, 254,

@@ -318,6 +318,27 @@ const Gantry__Host *planner_choose_migration_host(struct planner *p, const Gantr
 	return planner_choose_host(p, d, &request, ret_reason);
 }
 
+void planner_pack_migrations(struct planner *p, const Gantry__Domain *const *domains, size_t n,
+			     struct planner_request request, const Gantry__Host **ret_hosts)
+{
+	_cleanup_free_ uint32_t *positions = mem_alloc(n * sizeof(*positions));
+	_cleanup_free_ int *hosts = mem_alloc(n * sizeof(*hosts));
+	size_t count = 0;
+
+	for (size_t i = 0; i < n; i++)
+		if (domains[i])
+			positions[count++] = (uint32_t)model_domain_array_index(p->m, domains[i]->id);
+	request.replicas_follow = true;
+	p->request = &request;
+	sched_pack_domains(p->sched, positions, count, hosts);
+	p->request = NULL;
+	for (size_t i = 0, k = 0; i < n; i++) {
+		const int host = domains[i] ? hosts[k++] : SCHED_NOWHERE;
+
+		ret_hosts[i] = host < 0 ? NULL : p->m->state->hosts[host];
+	}
+}
+
 bool planner_host_lacks_only_capacity(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h,
 				      const struct planner_request *request)
 {
@@ -728,6 +749,32 @@ static void allow_cordoned_hosts(struct planner *p, bool open)
 		sched_update_hosts(p->sched);
 }
 
+struct sched_hosts planner_assume_drained(struct planner *p, const struct sched_hosts *hosts)
+{
+	struct sched_hosts changed = {0};
+
+	for (size_t i = 0; i < p->cluster.n_hosts; i++) {
+		if (!sched_hosts_contains(hosts, (int)i) || p->m->state->hosts[i]->drain ||
+		    p->hosts[i].mode == SCHED_MAINTENANCE || p->hosts[i].mode == SCHED_LOST)
+			continue;
+		p->hosts[i].mode = SCHED_MAINTENANCE;
+		snprintf(p->more[i].mode_why, PLANNER_WHY_MAX, "it would be in maintenance, too");
+		sched_hosts_add_or_remove(&changed, (int)i, true);
+	}
+	if (sched_hosts_count(&changed))
+		sched_update_hosts(p->sched);
+	return changed;
+}
+
+void planner_restore_host_modes(struct planner *p, const struct sched_hosts *hosts)
+{
+	for (size_t i = 0; i < p->cluster.n_hosts; i++)
+		if (sched_hosts_contains(hosts, (int)i))
+			p->hosts[i].mode = to_sched_host_mode(p, i);
+	if (sched_hosts_count(hosts))
+		sched_update_hosts(p->sched);
+}
+
 void planner_simulate_host_power(struct planner *p, const struct sched_hosts *hosts, bool on)
 {
 	for (size_t i = 0; i < p->cluster.n_hosts; i++)
@@ -743,10 +790,7 @@ size_t planner_count_no_failover_vms(struct planner *p, const struct sched_hosts
 
 	planner_simulate_host_power(p, hosts, on);
 	n = sched_check_failover_reserve(planner_get_scheduler(p), NULL, 0);
-	for (size_t i = 0; i < p->cluster.n_hosts; i++)
-		if (sched_hosts_contains(hosts, (int)i))
-			p->hosts[i].mode = to_sched_host_mode(p, i);
-	sched_update_hosts(p->sched);
+	planner_restore_host_modes(p, hosts);
 	return n;
 }
 
@@ -778,6 +822,22 @@ void planner_forget_allocations(struct planner *p)
 		p->more[last->host].vcpus = 0;
 		refresh_planner_domain(p, last->domain);
 	}
+}
+
+size_t planner_count_allocations(const struct planner *p)
+{
+	return p->n_allocations;
+}
+
+void planner_undo_allocations(struct planner *p, size_t keep)
+{
+	if (keep == p->n_allocations)
+		return;
+	_cleanup_free_ struct planner_allocation *kept = mem_dup(p->allocations, p->n_allocations * sizeof(*kept));
+
+	planner_forget_allocations(p);
+	for (size_t i = 0; i < keep; i++)
+		planner_allocate_domain(p, p->m->state->domains[kept[i].domain], p->m->state->hosts[kept[i].host]);
 }
 
 /* A host that is no longer emptied, or by another task, has another mode or another reason for it. */
@@ -926,14 +986,6 @@ const Gantry__Domain **planner_affinity_group(struct planner *p, const Gantry__D
 	for (size_t i = 0; i < n; i++)
 		group[i] = p->m->state->domains[positions[i]];
 	return group;
-}
-
-void planner_allocate_group(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h)
-{
-	_cleanup_free_ const Gantry__Domain **group = planner_affinity_group(p, d);
-
-	for (size_t i = 0; group[i]; i++)
-		planner_allocate_domain(p, group[i], h);
 }
 
 bool planner_is_domain_moving(const struct planner *p, const Gantry__Domain *d)

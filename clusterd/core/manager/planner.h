@@ -58,6 +58,9 @@ struct planner *planner_new_with_loads(const struct model *m, const struct sched
 void planner_set_policy(struct planner *p, Gantry__BalancePolicy policy);
 /* Returns what planner_get_scheduler() plans with. Borrowed. */
 const struct sched_cluster *planner_get_snapshot(struct planner *p);
+size_t planner_count_allocations(const struct planner *p);
+/* Takes the allocations back, except the first `keep`. */
+void planner_undo_allocations(struct planner *p, size_t keep);
 /* Takes all allocations back. */
 void planner_forget_allocations(struct planner *p);
 /* Takes all allocations back and applies the changes of the domains in MODEL_SET_NEW_TO_PLANNER, which costs far less
@@ -82,7 +85,11 @@ const Gantry__Host *planner_choose_host(struct planner *p, const Gantry__Domain 
 /* The same for a migration. The host of the domain's secondary replicas is preferred; to another one they go first. */
 const Gantry__Host *planner_choose_migration_host(struct planner *p, const Gantry__Domain *d,
 						  struct planner_request request, struct buf *ret_reason);
-/* The same for a migration without a named destination. */
+/* Chooses hosts for several running domains by the packing of a failover, and allocates nothing. Domains may be NULL.
+ * request: only its constraint. ret_hosts: a host or NULL for each. */
+void planner_pack_migrations(struct planner *p, const Gantry__Domain *const *domains, size_t n,
+			     struct planner_request request, const Gantry__Host **ret_hosts);
+/* Like planner_choose_migration_host(), without a named destination. */
 const Gantry__Host *planner_migration_destination(struct planner *p, const Gantry__Domain *d, struct buf *ret_reason);
 /* Fills in the destination that the command leaves open, and the reason. Returns false if there is none; ret_refusal:
  * why, for the user. */
@@ -100,6 +107,10 @@ bool planner_rule_forbids_host(struct planner *p, const Gantry__Domain *d, const
 /* Returns whether a rule, new or existing, can hold together with the others. ret_refusal: the conflicting rule and the
  * domain. */
 bool planner_is_rule_satisfiable(const struct model *m, const Gantry__PlacementRule *rule, struct buf *ret_refusal);
+/* Treats these hosts, by position, as being drained. Returns those that were not, for planner_restore_host_modes(). */
+struct sched_hosts planner_assume_drained(struct planner *p, const struct sched_hosts *hosts);
+/* Gives these hosts their modes in the model again. */
+void planner_restore_host_modes(struct planner *p, const struct sched_hosts *hosts);
 /* Treats these hosts, by position, as on and active (on), or as off. */
 void planner_simulate_host_power(struct planner *p, const struct sched_hosts *hosts, bool on);
 /* Counts the HA domains that could not restart after a loss if these hosts were switched like that. */
@@ -112,8 +123,6 @@ void planner_allocate_domain(struct planner *p, const Gantry__Domain *d, const G
 /* Returns the domain and the others on its host that a hard rule keeps with it, except those that are moving already.
  * The array ends with NULL. Owner: caller. */
 const Gantry__Domain **planner_affinity_group(struct planner *p, const Gantry__Domain *d);
-/* Reserves capacity on the host for each of them. */
-void planner_allocate_group(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h);
 /* Returns whether the domain is migrating, or has capacity reserved for that. */
 bool planner_is_domain_moving(const struct planner *p, const Gantry__Domain *d);
 /* Returns the memory of this page size and the vCPUs that are left on a host for a domain. */

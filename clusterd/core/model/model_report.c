@@ -129,6 +129,23 @@ static bool are_host_conditions_unchanged(const Gantry__Host *h, const Gantry__H
 	return true;
 }
 
+static bool are_names_equal(char *const *a, size_t n_a, char *const *b, size_t n_b)
+{
+	for (size_t i = 0; i < n_a && i < n_b; i++)
+		if (!model_str_equal(a[i], b[i]))
+			return false;
+	return n_a == n_b;
+}
+
+static bool are_maintenance_steps_unchanged(const struct model *m, const Gantry__Host *h, const Gantry__Host *reported)
+{
+	return model_feature_level(m) < LEVEL_1_1 ||
+	       (are_names_equal(h->maintenance_steps, h->n_maintenance_steps, reported->maintenance_steps,
+				reported->n_maintenance_steps) &&
+		are_names_equal(h->unexecutable_steps, h->n_unexecutable_steps, reported->unexecutable_steps,
+				reported->n_unexecutable_steps));
+}
+
 /* Returns the level that both of the host's daemons support. */
 static uint32_t local_feature_level(const struct report_commands *f)
 {
@@ -153,6 +170,7 @@ static void report_host_info(struct report_commands *f)
 	    h->memory_bytes == reported->memory_bytes && h->huge_2m_bytes == reported->huge_2m_bytes &&
 	    h->huge_1g_bytes == reported->huge_1g_bytes && h->cpus == reported->cpus &&
 	    is_host_qemu_unchanged(h, reported) && are_host_conditions_unchanged(h, reported) &&
+	    are_maintenance_steps_unchanged(f->m, h, reported) &&
 	    model_str_equal(h->agent_version, reported->agent_version) &&
 	    model_str_equal(h->default_bridge, reported->default_bridge) && h->level == local_feature_level(f) &&
 	    model_str_equal(h->boot, reported->boot) && h->runs_dlm == reported->runs_dlm)
@@ -169,6 +187,8 @@ static void report_host_info(struct report_commands *f)
 	}
 	if (ready)
 		c->host_info->host->leftovers = 0;
+	if (model_feature_level(f->m) < LEVEL_1_1)
+		model__set_maintenance_steps(c->host_info->host, &(Gantry__Host)GANTRY__HOST__INIT);
 	c->host_info->host->unguarded = !is_self_fence_rearmed(f, h) && h->unguarded;
 	list_unavailable_and_full_pools(f, h, c->host_info->host);
 	model__network_health_from_report(f->m, h, f->report, c->host_info->host);

@@ -160,6 +160,9 @@ int sched_admit_domain(struct sched *s, size_t domain, bool *ret_reserve);
 
 /* ---- the reserve */
 
+/* Packs n domains as the reserve does, but does not move them. They have no host, or one in maintenance. ret_hosts:
+ * their new hosts, or SCHED_NOWHERE. */
+void sched_pack_domains(struct sched *s, const uint32_t *domains, size_t n, int *ret_hosts);
 /* Packs domains without a host as the reserve does. Returns true, with their hosts in ret_hosts, if that starts all
  * that sched_place_domain() would start in this order, and more. Cannot fail. */
 bool sched_pack_waiting_domains(struct sched *s, const uint32_t *domains, size_t n, int *ret_hosts);

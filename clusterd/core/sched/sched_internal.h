@@ -147,9 +147,6 @@ struct sched_hosts sched__hosts_with_unsure_failover(const struct sched *s, uint
 /* ---- sched_reserve.c */
 /* Returns how many domains could not restart, over all losses that the reserve covers. */
 size_t sched__failover_shortage(struct sched *s);
-/* Packs n domains without a host as the reserve does, but does not move them. ret_hosts: their hosts, or
- * SCHED_NOWHERE. */
-void sched__pack_domains(struct sched *s, const uint32_t *domains, size_t n, int *ret_hosts);
 
 /* ---- sched_plan.c */
 /* A plan in preparation: its last steps may still be running when the next one starts. */

@@ -271,7 +271,7 @@ bool sched_pack_waiting_domains(struct sched *s, const uint32_t *domains, size_t
 
 	if (placed == n)
 		return false;
-	sched__pack_domains(s, domains, n, ret_hosts);
+	sched_pack_domains(s, domains, n, ret_hosts);
 	for (size_t i = 0; i < n; i++) {
 		if (best[i] >= 0 && ret_hosts[i] < 0)
 			return false;

@@ -161,7 +161,7 @@ static size_t pack_failover_domains(struct sched *s, uint32_t *list, size_t n)
 	return without;
 }
 
-void sched__pack_domains(struct sched *s, const uint32_t *domains, size_t n, int *ret_hosts)
+void sched_pack_domains(struct sched *s, const uint32_t *domains, size_t n, int *ret_hosts)
 {
 	const uint32_t *by_size = sched__domains_by_size(s);
 	uint32_t *list = s->scratch;

@@ -70,7 +70,7 @@ def test_domain_is_placed_on_host_with_free_passthrough_device(cluster):
     assert_refused(cluster.ctl("device", "delete", "dongle", check=False), Status.CONSTRAINT, "'one'", "usbdev-detach")
 
     assert cluster.lab.observer.wait_tick("10.80.0.60", since=0, timeout=60)  # it has a power button now
-    output = cluster.ctl("host", "drain", "hostB").stderr
+    output = cluster.ctl("host", "drain", "hostB", "--may-stop").stderr
     assert "one will be shut down on hostB and started on hostA" in output
     cluster.wait_state("one", "running", host="hostA")
     wait_given_back(cluster, "hostB")

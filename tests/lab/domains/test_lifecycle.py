@@ -358,7 +358,7 @@ def test_drain_saves_unmigratable_domain_and_resumes_it_after_reboot(cluster, gu
     cluster.ctl("edit", guest, "nomigrate=1", "memory=128")
     cluster.ctl("start", guest, "--host", HOME)
     assert cluster.lab.observer.wait_tick(cluster.guests[guest], since=time.monotonic(), timeout=30)
-    assert f"{guest} will be saved" in cluster.ctl("host", "drain", "--dry-run", HOME, host=AWAY).stderr
+    assert f"{guest} will be saved" in cluster.ctl("host", "drain", "--dry-run", "--may-stop", HOME, host=AWAY).stderr
     done = cluster.ctl("host", "drain", "--until-boot", HOME, host=AWAY)
     assert f"{HOME} is drained" in done.stdout, done
     assert f"{guest} will be saved, because it cannot migrate" in done.stderr, done

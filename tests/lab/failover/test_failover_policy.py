@@ -156,6 +156,7 @@ def test_host_failure_pauses_rolling_maintenance_and_fails_over(cluster):
     step = "#!/bin/sh\ni=0; while [ ! -e /run/go-on ] && [ $((i+=1)) -lt 600 ]; do sleep 0.1; done\n"
     path = "/etc/gantry/maintenance.d/10-wait"
     cluster.lab.exec("hostA", ["install", "-D", "-m", "755", "/dev/stdin", path], input=step)
+    cluster.lab.exec("hostB", ["install", "-D", "/bin/true", path])
     with ThreadPoolExecutor(1) as pool:
         roll = pool.submit(cluster.ctl, "cluster", "roll", "--hosts", "hostA,hostB", host="hostB", check=False)
         wait_until("hostA is empty", lambda: cluster.host("hostA", "hostB")["mode"] == "maintenance", 60)

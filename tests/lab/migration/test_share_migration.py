@@ -91,5 +91,5 @@ def test_domain_with_share_cannot_leave_qemu_7_2(cluster):
     cluster.lab.install_qemu(OLD, "10")
     wait_until("it has QEMU 10", lambda: cluster.host(OLD)["qemu_version"].startswith("10"), 90)
     assert "QEMU 7.2" in refusal(cluster, "migrate", "old", NEW)
-    assert "shares directories" in cluster.ctl("host", "drain", OLD, "--dry-run").stderr
+    assert "shares directories" in cluster.ctl("host", "drain", OLD, "--dry-run", check=False).stderr
     remove(cluster, "old")

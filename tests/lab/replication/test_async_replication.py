@@ -111,7 +111,7 @@ def test_async_replication_is_incremental_and_shown_by_commands(cluster):
     assert f"replica on {there}: " in ctl(cluster, "ha", "status").stdout
     assert f"db would start from its replica on {there} and lose" in ctl(cluster, "whatif", "fail", home).stdout
     assert f"left of db (on {home})" in ctl(cluster, "whatif", "fail", there).stdout
-    assert "db has one replica left" in ctl(cluster, "host", "drain", there, "--dry-run").stderr
+    assert "db has one replica left" in ctl(cluster, "host", "drain", there, "--dry-run", "--may-stop").stderr
     assert "domain db" not in ctl(cluster, "cluster", "verify", check=False).stdout
     cluster.put_file(home, "/run/cluster.yaml", ctl(cluster, "cluster", "export").stdout.replace("10m", "11m"))
     cluster.ctl("cluster", "apply", "/run/cluster.yaml", host=home)

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "agent/core/domain_life.h"
+#include "agent/core/shutdown_rule.h"
 
 #define STATE(x) GANTRY__DOMAIN_STATE__DOMAIN_STATE_##x
 #define GOAL(x) GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_##x
@@ -204,6 +205,56 @@ static void test_aborted_migration_reacquires_leases_before_resuming(void **stat
 	DOES(pass(), DO_CONT);
 }
 
+static struct life_todo pass_going_down(uint32_t order)
+{
+	host.stop = shutdown_rule_decide(
+		&life,
+		&(struct shutdown_input){.now_ms = host.now_ms, .order = order, .memory_bytes = UINT64_C(100) << 30});
+	return pass();
+}
+
+static void test_host_that_goes_down_alone_shuts_guest_down_in_its_turn_and_time(void **state)
+{
+	Gantry__HaPolicy policy = GANTRY__HA_POLICY__INIT;
+
+	policy.order = 1;
+	goal.policy = &policy;
+	start();
+	DOES(pass_going_down(2));
+	host.now_ms += 900000;
+	DOES(pass_going_down(1), DO_POWERDOWN);
+	host.now_ms += 279000;
+	DOES(pass_going_down(1), DO_POWERDOWN);
+	host.now_ms += 1000;
+	DOES(pass_going_down(1), DO_QUIT);
+}
+
+static void test_guest_that_shuts_down_with_its_host_has_not_ended_by_itself(void **state)
+{
+	start();
+	DOES(pass_going_down(0), DO_POWERDOWN);
+	life.run.guest_shutdown = true;
+	finish();
+	DOES(pass_going_down(0), DO_DETACH, DO_RELEASE_LEASES);
+	DOES(on(LIFE_RELEASED, 0), DO_REMOVE, DO_RECORD_END);
+	assert_int_equal(life.ended.state, STATE(STOPPED));
+	assert_false(life.ended.guest_shutdown);
+	goal.generation++;
+	DOES(pass_going_down(0));
+}
+
+static void test_host_that_goes_down_alone_gives_migration_up_only_before_the_handover(void **state)
+{
+	task.kind = GANTRY__TASK_KIND__TASK_KIND_MIGRATE;
+	leaves();
+	DOES(pass_going_down(0), DO_UNDO_MIGRATION);
+	setup(state);
+	task.kind = GANTRY__TASK_KIND__TASK_KIND_MIGRATE;
+	leaves();
+	DOES(on(LIFE_HANDS_OVER, 0));
+	DOES(pass_going_down(0));
+}
+
 static void test_migration_destination_runs_only_after_commit(void **state)
 {
 	life.goal = NULL;
@@ -336,6 +387,10 @@ int main(void)
 		cmocka_unit_test_setup(test_aborted_start_releases_leases, setup),
 		cmocka_unit_test_setup(test_migration_source_resumes_only_on_cluster_decision, setup),
 		cmocka_unit_test_setup(test_aborted_migration_reacquires_leases_before_resuming, setup),
+		cmocka_unit_test_setup(test_host_that_goes_down_alone_shuts_guest_down_in_its_turn_and_time, setup),
+		cmocka_unit_test_setup(test_guest_that_shuts_down_with_its_host_has_not_ended_by_itself, setup),
+		cmocka_unit_test_setup(test_host_that_goes_down_alone_gives_migration_up_only_before_the_handover,
+				       setup),
 		cmocka_unit_test_setup(test_migration_destination_runs_only_after_commit, setup),
 		cmocka_unit_test_setup(test_paused_guest_activates_disks_on_destination, setup),
 		cmocka_unit_test_setup(test_adopted_domain_state_follows_qemu_run_state, setup),

@@ -36,6 +36,16 @@ const armHa: Remedy = () =>
     run: () => post("cluster/ha", { armed: true }),
   });
 
+const resumeRoll: Remedy = () =>
+  formOffer({
+    offered: may("hosts"),
+    label: "Resume",
+    title: "Resume the rolling maintenance",
+    text: () => "The cluster tries the step again at which it has paused. Remove the cause first.",
+    command: () => command("cluster", "roll", "resume"),
+    run: () => post("cluster/roll/control", { verb: "resume" }),
+  });
+
 /** The kinds are those of lib/view/cluster_verify.c and lib/cluster/condition.c. */
 const BY_KIND: Record<string, Remedy> = {
   cordoned: onHost("uncordon"),
@@ -69,6 +79,7 @@ const BY_KIND: Record<string, Remedy> = {
   "many-members": () => pageOffer("hosts"),
   differ: () => pageOffer("hosts"),
   disarmed: armHa,
+  "roll-paused": resumeRoll,
 };
 
 /** Where no dialog helps, or the user may not use it, the button leads to the object. */

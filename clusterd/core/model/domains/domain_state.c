@@ -267,12 +267,22 @@ static bool is_ha_autostart(const Gantry__Domain *d, const Gantry__Task *task)
 	return d->ha && task && task->kind == KIND(START) && task->with_host;
 }
 
+/* The same for the restore of its saved memory. The task stays, because it names the image. */
+static bool is_ha_resume(const struct model *m, const Gantry__Domain *d, const Gantry__Task *task)
+{
+	return d->ha && task && task->kind == KIND(RESTORE) && task->with_host && model_feature_level(m) >= LEVEL_1_1;
+}
+
 /* No host could start the domain. A start that a user has just requested fails; HA domains that ran before are tried
  * again from time to time by the manager. */
 static void give_up_domain_start(struct model_apply *a, Gantry__Domain *d, const struct why *why)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
 
+	if (is_ha_resume(a->m, d, task) && d->goal != GOAL(STOPPED)) {
+		KEEP_WHY(task, why);
+		task = NULL;
+	}
 	if (model_task_starts_domain(task) && !is_ha_autostart(d, task))
 		d->goal = GOAL(STOPPED);
 	if (task)
@@ -285,12 +295,13 @@ static void on_domain_start_failed(struct model_apply *a, Gantry__Domain *d, con
 				   const char *confirmation)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
+	const bool resumes = is_ha_resume(a->m, d, task);
 
-	if (is_ha_autostart(d, task))
+	if (resumes || is_ha_autostart(d, task))
 		pb_set_string(&task->destination, NULL);
-	/* A damaged image is damaged on every host; the domain remains saved. */
+	/* A user who has asked for the restore learns of its failure at once; the domain remains saved. */
 	bool restoring = model_saved_image_to_restore(a->m, d), on_disks = task && task->on_disks && !task->disks_done;
-	bool bound = (restoring && !on_disks) || (model_task_starts_domain(task) && *task->destination);
+	bool bound = (restoring && !on_disks && !resumes) || (model_task_starts_domain(task) && *task->destination);
 	const struct why *why = on_disks ? WHY(a, DISKS_FAILED, d->spec->name, d->host, reported)
 					 : WHY(a, START_FAILED, d->spec->name, d->host, reported);
 
@@ -305,7 +316,8 @@ static void on_domain_start_failed(struct model_apply *a, Gantry__Domain *d, con
 				 "%s; another host is tried", why->text);
 		return;
 	}
-	model__domain_clear_owner(a, d, restoring || on_disks ? DOM(STOPPED) : DOM(FAILED), why, confirmation);
+	model__domain_clear_owner(a, d, (restoring && !resumes) || on_disks ? DOM(STOPPED) : DOM(FAILED), why,
+				  confirmation);
 	give_up_domain_start(a, d, why);
 }
 

@@ -13,7 +13,7 @@
 
 #include "clusterd/core/model/volumes/model_import.h"
 #include "lib/base/cleanup.h"
-#include "lib/cluster/drain.h"
+#include "lib/cluster/guest/drain.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"

@@ -106,6 +106,13 @@ const char *model_rolling_maint_host_names(const Gantry__Roll *roll, char *buf, 
 bool model_rolling_maint_host_rebooted(const struct model *m, size_t i);
 /* Returns whether the host is missing because a roll reboots it. */
 bool model_rolling_maint_is_rebooting(const struct model *m, const Gantry__Host *h);
+/* Returns whether a roll is bringing the host's domains back. */
+bool model_rolling_maint_is_returning(const struct model *m, const char *host);
+/* Returns the task's domain if the roll (which must exist) has failed to bring it back by this task, and it has not
+ * moved since; otherwise NULL. */
+Gantry__Domain *model_rolling_maint_failed_return(const struct model *m, const Gantry__Task *task);
+/* Copies the names of the administrator's steps. */
+void model__set_maintenance_steps(Gantry__Host *h, const Gantry__Host *reported);
 /* Returns the work of the roll on this host, or NULL. The caller owns the message, the model its contents. */
 Gantry__MaintenanceGoal *model__build_host_maintenance_goal(const struct model *m, const char *host);
 /* Returns the command that the agent's report requires, or NULL. reported: may be NULL. The caller owns it. */

@@ -562,6 +562,7 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 		model__update_cpu_conditions(a, h);
 	h->level = c->host->level;
 	h->runs_dlm = c->host->runs_dlm;
+	model__set_maintenance_steps(h, c->host);
 	update_host_full_pools(a, h, c->host);
 	model__on_host_booted(a, h, c->host->boot);
 	pb_set_string_array(&h->lost_pools, &h->n_lost_pools, c->host->lost_pools, c->host->n_lost_pools);

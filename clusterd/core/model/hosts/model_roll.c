@@ -67,6 +67,26 @@ bool model_rolling_maint_is_rebooting(const struct model *m, const Gantry__Host 
 	       !model_rolling_maint_host_rebooted(m, i);
 }
 
+bool model_rolling_maint_is_returning(const struct model *m, const char *host)
+{
+	return host_index_in_maintenance_batch(m, host) < LIMIT_HOSTS && m->state->roll->step == STEP(RETURN);
+}
+
+Gantry__Domain *model_rolling_maint_failed_return(const struct model *m, const Gantry__Task *task)
+{
+	const uint64_t first = m->state->roll->first_task_id;
+
+	if (!first || task->id < first || task->kind != KIND(MIGRATE) || task->state != TASK(FAILED) || task->by ||
+	    !model_rolling_maint_is_returning(m, task->destination))
+		return NULL;
+	Gantry__Domain *d = model_domain_by_uuid(m, task->domain_uuid);
+
+	return d && model_str_equal(d->host, task->source) && d->goal != GOAL(STOPPED) &&
+			       d->generation + 1 == task->generation
+		       ? d
+		       : NULL;
+}
+
 const char *model_rolling_maint_host_names(const Gantry__Roll *roll, char *buf, size_t size)
 {
 	size_t length = 0;
@@ -149,6 +169,8 @@ static void enter_rolling_maintenance_step(struct model_apply *a, Gantry__RollSt
 		roll->first_task_id = a->s->next_task_id;
 		return;
 	}
+	if (step == STEP(RETURN) && model_feature_level(a->m) >= LEVEL_1_1)
+		roll->first_task_id = a->s->next_task_id;
 	for (size_t i = 0; i < derived_maintenance_batch_size(roll); i++) {
 		const Gantry__Host *h = model_rolling_maint_host(a->m, i);
 
@@ -367,6 +389,20 @@ static Gantry__RollStep take_over_maintenance_batch(struct model_apply *a)
 	return step;
 }
 
+static void repeat_failed_returns(struct model_apply *a)
+{
+	for (size_t i = 0; i < a->s->n_tasks; i++) {
+		Gantry__Domain *d = model_rolling_maint_failed_return(a->m, a->s->tasks[i]);
+
+		if (!d || model_domain_migration(a->m, d))
+			continue;
+		pb_set_string(&d->home, a->s->tasks[i]->destination);
+		model__index_domain_changed(a->m, d);
+	}
+	if (model_feature_level(a->m) >= LEVEL_1_1)
+		a->s->roll->first_task_id = a->s->next_task_id;
+}
+
 static void resume_rolling_maintenance(struct model_apply *a)
 {
 	Gantry__Roll *roll = a->s->roll;
@@ -379,8 +415,10 @@ static void resume_rolling_maintenance(struct model_apply *a)
 	model__log_event(a, INFO, "cluster", a->s->cluster_name, "roll-resumed",
 			 "rolling maintenance continues with %s",
 			 model_rolling_maint_host_names(roll, names, sizeof(names)));
-	if (roll->step == STEP(RETURN))
+	if (roll->step == STEP(RETURN)) {
+		repeat_failed_returns(a);
 		return;
+	}
 	const Gantry__RollStep step = roll->live_update ? roll->step : take_over_maintenance_batch(a);
 
 	/* Scripts that are still running continue. */
@@ -435,6 +473,19 @@ int model__roll_control(struct model_apply *a, const Gantry__CmdRollControl *c)
 }
 
 /* ---- steps on the host --------------------------------------------------------------------------------- */
+
+static size_t limit_steps(size_t n)
+{
+	return n < LIMIT_MAINTENANCE_STEPS ? n : LIMIT_MAINTENANCE_STEPS;
+}
+
+void model__set_maintenance_steps(Gantry__Host *h, const Gantry__Host *reported)
+{
+	pb_set_string_array(&h->maintenance_steps, &h->n_maintenance_steps, reported->maintenance_steps,
+			    limit_steps(reported->n_maintenance_steps));
+	pb_set_string_array(&h->unexecutable_steps, &h->n_unexecutable_steps, reported->unexecutable_steps,
+			    limit_steps(reported->n_unexecutable_steps));
+}
 
 Gantry__MaintenanceGoal *model__build_host_maintenance_goal(const struct model *m, const char *host)
 {

@@ -299,8 +299,9 @@ class Guests(Subject):
             possible = set(possible_values([initial] if initial in STEADY else STEADY, writes))
             if possible & {"running", "paused"} and self._is_disturbed(self.compared):
                 possible |= {"running"} if domain["ha"] else {"running", "stopped"}
-                if domain["state"] == "saved" and has_restore_after_drain_failed(self._events(name)):
-                    possible.add("saved")  # the cluster tries only once (ha.md)
+                is_saved_without_ha = domain["state"] == "saved" and not domain["ha"]
+                if is_saved_without_ha and has_restore_after_drain_failed(self._events(name)):
+                    possible.add("saved")  # without HA the cluster tries only once (ha.md)
             if domain["state"] in set(STEADY) - possible:
                 yield f"{name} is {domain['state']} ({domain['reason']}), and not one of {sorted(possible)}"
 

@@ -5,14 +5,18 @@
 
 #include <cmocka.h>
 
+#include "clusterd/core/manager/explain.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
+#include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/sched/sched.h"
+#include "lib/cluster/condition.h"
 #include "lib/cluster/settings.h"
 #include "tests/unit/leader_fixture.h"
 
 #define STEP(x) GANTRY__ROLL_STEP__ROLL_STEP_##x
 #define SET_MODE(host, mode, more) "{'host_mode': {'host': '" host "', 'mode': '" mode "'" more "}}"
 #define UNTIL_BOOT ", 'until_boot': true"
+#define MAY_STOP ", 'drain': {'may_stop': true}"
 #define NOMIGRATE ", 'nomigrate': true"
 #define REBOOT_B "{'roll_start': {'hosts': ['hostB'], 'reboot': true}}"
 #define RESUME "{'roll_control': {'verb': 'resume'}}"
@@ -280,7 +284,7 @@ static void test_pause_of_roll_does_not_end_drain_of_host_that_shuts_down(void *
 static void drain_host_b(struct cluster *c)
 {
 	fixture_ok(&c->f, SET_MODE("hostC", "cordoned", ""));
-	fixture_ok(&c->f, SET_MODE("hostB", "draining", ""));
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", MAY_STOP));
 	pass_seconds(c, 20);
 }
 
@@ -381,7 +385,9 @@ static void test_guest_that_ignores_shutdown_does_not_block_shutdown_of_host(voi
 	pass_seconds(c, 100);
 	assert_string_equal(domain(c, "vm1")->stop_how, "shutdown");
 	fixture_ok(&c->f, SET_MODE("hostB", "draining", UNTIL_BOOT));
-	pass_seconds(c, 65);
+	pass_seconds(c, 175);
+	assert_string_equal(domain(c, "vm1")->stop_how, "shutdown");
+	pass_seconds(c, 10);
 	assert_string_equal(domain(c, "vm1")->stop_how, "destroy");
 	assert_false(domain(c, "vm1")->ended_by_host);
 }
@@ -419,7 +425,7 @@ static void test_return_cancels_save_of_repeated_drain(void **state)
 
 	fixture_running_domain(&c->f, 1, 1, "hostB", NOMIGRATE);
 	drain_host_b(c);
-	fixture_ok(&c->f, SET_MODE("hostB", "draining", ""));
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", MAY_STOP));
 	fixture_ok(&c->f, SET_MODE("hostB", "active", ""));
 	assert_int_equal(task_kind(c, "vm1"), 0);
 }
@@ -481,16 +487,21 @@ static void test_unknown_qemu_does_not_block_shutdown_of_host_in_maintenance(voi
 	assert_int_equal(host(c, "hostB")->mode, MODE(MAINTENANCE));
 }
 
-static void test_paused_domain_stays_paused_if_its_host_does_not_return(void **state)
+static void run_domain_with_volume_on_host_b(struct cluster *c)
 {
-	struct cluster *c = *state;
-
 	fixture_ok(&c->f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
 	fixture_ok(&c->f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'a', 'host': 'hostA', 'size_bytes': "
 			  "1048576}}}");
 	fixture_ok(&c->f, "{'volume_report': {'pool': 'vms', 'name': 'a', 'host': 'hostA', 'task_id': 1, 'ok': true}}");
 	fixture_running_domain(&c->f, 1, 1, "hostB",
 			       NOMIGRATE ", 'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'a'}]");
+}
+
+static void test_paused_domain_stays_paused_if_its_host_does_not_return(void **state)
+{
+	struct cluster *c = *state;
+
+	run_domain_with_volume_on_host_b(c);
 	fixture_ok(&c->f, "{'domain_goal': {'domain': 'vm1', 'goal': 'paused'}}");
 	report_domain(c, "vm1", "paused");
 	drain_host_b(c);
@@ -705,6 +716,329 @@ static void test_roll_pauses_if_a_volume_task_delays_the_reboot_too_long(void **
 	assert_no_reboot_and_pause(c, "creating a volume");
 }
 
+/* ---- drains that nobody has allowed to stop guests */
+
+static void test_plain_drain_leaves_unmovable_domain_running(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostB", NOMIGRATE);
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", ""));
+	pass_seconds(c, 600);
+	assert_int_equal(task_kind(c, "vm1"), 0);
+	assert_int_equal(domain(c, "vm1")->state, DOM(RUNNING));
+	assert_int_equal(host(c, "hostB")->mode, MODE(DRAINING));
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", MAY_STOP));
+	pass_seconds(c, 1);
+	assert_int_equal(task_kind(c, "vm1"), KIND(SAVE));
+}
+
+static void test_on_host_stop_does_not_apply_to_plain_drain(void **state)
+{
+	struct cluster *c = *state;
+
+	assert_int_equal(fixture_set(&c->f, "on-host-stop", "shutdown"), 0);
+	fixture_running_domain(&c->f, 1, 1, "hostB", "");
+	fixture_running_domain(&c->f, 2, 1, "hostC", "");
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", ""));
+	fixture_ok(&c->f, SET_MODE("hostC", "draining", UNTIL_BOOT));
+	pass_seconds(c, 1);
+	assert_int_equal(task_kind(c, "vm1"), KIND(MIGRATE));
+	assert_int_equal(domain(c, "vm2")->state, DOM(STOPPING));
+}
+
+static const char *destination(struct cluster *c, const char *name)
+{
+	const Gantry__Task *task = model_domain_migration(&c->f.m, domain(c, name));
+
+	return task ? task->destination : "";
+}
+
+static void assert_plan_of_host_c(struct cluster *c, Gantry__PlanQuery query, const char *expected)
+{
+	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
+	Gantry__CtlPlanned *plan = NULL;
+	struct buf text = {0};
+
+	request.query = query;
+	request.name = "hostC";
+	request.mode = MODE(DRAINING);
+	assert_int_equal(explain_placement_query(&c->f.m, &(struct explain_by){0}, &request, &plan, NULL), 0);
+	assert_int_equal(plan->n_blocked, 0);
+	for (size_t i = 0; i < plan->n_steps; i++)
+		buf_printf(&text, "%s>%s ", plan->steps[i]->domain, plan->steps[i]->to);
+	assert_string_equal(buf_str(&text), expected);
+	buf_free(&text);
+	gantry__ctl_planned__free_unpacked(plan, NULL);
+}
+
+static void test_drain_and_its_dry_runs_find_the_packing_of_a_failover(void **state)
+{
+	Gantry__CmdRollStart start = {.n_hosts = 1, .hosts = (char *[]){"hostC"}};
+	struct cluster *c = *state;
+
+	fill_other_hosts(c, 5, 3);
+	fixture_running_domain(&c->f, 1, 2, "hostC", "");
+	fixture_running_domain(&c->f, 2, 4, "hostC", "");
+	assert_plan_of_host_c(c, GANTRY__PLAN_QUERY__PLAN_QUERY_DRAIN, "vm1>hostB vm2>hostA ");
+	assert_plan_of_host_c(c, GANTRY__PLAN_QUERY__PLAN_QUERY_MODE, "vm1>hostB vm2>hostA ");
+	assert_true(manager_precheck_rolling_maint(&c->f.m, &start, &(struct buf){0}));
+	fixture_ok(&c->f, SET_MODE("hostC", "draining", MAY_STOP));
+	pass_seconds(c, 1);
+	assert_string_equal(destination(c, "vm1"), "hostB");
+	assert_string_equal(destination(c, "vm2"), "hostA");
+}
+
+static void test_drains_of_two_hosts_share_one_packing(void **state)
+{
+	static const uint32_t all[] = {1, 2, 3, 4};
+	struct cluster *c = *state;
+
+	fixture_ok(&c->f, "{'host_add': {'host': {'node_id': 4, 'name': 'hostD', 'address': '10.79.0.4'}}}");
+	fixture_ok(&c->f, "{'host_state': {'name': 'hostD', 'state': 'online', 'incarnation': 1}}");
+	fixture_ok(&c->f, "{'host_info': {'host': {'name': 'hostD', 'memory_bytes': 8589934592, 'cpus': 4, 'accel': "
+			  "'tcg', 'qemu_version': '7.2', 'agent_connected': true}}}");
+	step(c, (struct manager_event){.type = MANAGER_EVENT_MEMBERS,
+				       .u.members = {.members = all, .n_members = 4, .synced = all, .n_synced = 4}});
+	fixture_running_domain(&c->f, 4, 2, "hostA", "");
+	fixture_running_domain(&c->f, 5, 4, "hostB", "");
+	fixture_running_domain(&c->f, 6, 3, "hostC", "");
+	fixture_running_domain(&c->f, 7, 5, "hostD", "");
+	fixture_ok(&c->f, SET_MODE("hostA", "draining", ""));
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", ""));
+	pass_seconds(c, 1);
+	assert_string_equal(destination(c, "vm4"), "hostD");
+	assert_string_equal(destination(c, "vm5"), "hostC");
+}
+
+/* ---- hosts that go down */
+
+#define STAYS_AND_SAVES UNTIL_BOOT ", 'drain': {'no_move': true}"
+#define STAYS_AND_SHUTS_DOWN UNTIL_BOOT ", 'drain': {'no_move': true, 'no_save': true}"
+
+static void run_huge_domain_on_host_b(struct cluster *c)
+{
+	fixture_ok(&c->f, "{'host_info': {'host': {'name': 'hostB', 'memory_bytes': 2199023255552, 'cpus': 4, "
+			  "'agent_connected': true}}}");
+	fixture_running_domain(&c->f, 1, 1024, "hostB", "");
+}
+
+static void test_save_of_huge_guest_has_no_fixed_time(void **state)
+{
+	struct cluster *c = *state;
+
+	run_huge_domain_on_host_b(c);
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", UNTIL_BOOT));
+	pass_seconds(c, 7200);
+	assert_int_equal(task_kind(c, "vm1"), KIND(SAVE));
+}
+
+static void test_huge_guest_is_shut_down_in_its_own_time_if_its_save_cannot_finish(void **state)
+{
+	struct cluster *c = *state;
+
+	run_huge_domain_on_host_b(c);
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", UNTIL_BOOT ", 'drain': {'save_s': 300}"));
+	pass_seconds(c, 1);
+	assert_int_equal(domain(c, "vm1")->state, DOM(STOPPING));
+	pass_seconds(c, 1200);
+	assert_string_equal(domain(c, "vm1")->stop_how, "shutdown");
+	pass_seconds(c, 10);
+	assert_string_equal(domain(c, "vm1")->stop_how, "destroy");
+}
+
+static void test_save_is_not_begun_in_pool_without_space(void **state)
+{
+	Gantry__PoolReport pool = GANTRY__POOL_REPORT__INIT;
+	Gantry__DomainReport guest = GANTRY__DOMAIN_REPORT__INIT;
+	Gantry__HostSoft soft = GANTRY__HOST_SOFT__INIT;
+	struct cluster *c = *state;
+
+	run_domain_with_volume_on_host_b(c);
+	pool.name = "vms";
+	pool.capacity_bytes = UINT64_C(100) << 30;
+	pool.free_bytes = 1 << 29;
+	guest.uuid = domain(c, "vm1")->spec->uuid;
+	guest.resident_bytes = 1 << 30;
+	soft.node_id = host(c, "hostB")->node_id;
+	soft.n_pools = soft.n_domains = 1;
+	soft.pools = (Gantry__PoolReport *[]){&pool};
+	soft.domains = (Gantry__DomainReport *[]){&guest};
+	step(c, (struct manager_event){.type = MANAGER_EVENT_LOADS,
+				       .u.loads = {.hosts = (const Gantry__HostSoft *[]){&soft}, .n = 1}});
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", UNTIL_BOOT));
+	pass_seconds(c, 1);
+	assert_int_equal(domain(c, "vm1")->state, DOM(STOPPING));
+}
+
+static void test_hosts_that_go_down_keep_the_quorum_for_one_that_still_saves(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostC", "");
+	fixture_ok(&c->f, SET_MODE("hostC", "draining", STAYS_AND_SAVES));
+	fixture_ok(&c->f, SET_MODE("hostA", "draining", UNTIL_BOOT));
+	pass_seconds(c, 2);
+	assert_int_equal(host(c, "hostA")->mode, MODE(MAINTENANCE));
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", UNTIL_BOOT));
+	pass_seconds(c, 600);
+	assert_int_equal(host(c, "hostB")->mode, MODE(DRAINING));
+	finish_save(c, "vm1");
+	pass_seconds(c, 1);
+	assert_int_equal(host(c, "hostB")->mode, MODE(MAINTENANCE));
+	assert_int_equal(host(c, "hostC")->mode, MODE(MAINTENANCE));
+}
+
+static void test_parallel_drains_stop_domains_in_reverse_start_order(void **state)
+{
+	struct cluster *c = *state;
+
+	start_ordered_domains(c);
+	fixture_ok(&c->f, SET_MODE("hostC", "draining", STAYS_AND_SHUTS_DOWN));
+	pass_seconds(c, 2);
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", STAYS_AND_SAVES));
+	pass_seconds(c, 900);
+	assert_int_equal(domain(c, "vm1")->state, DOM(RUNNING));
+	finish_save(c, "vm2");
+	pass_seconds(c, 1);
+	assert_int_equal(domain(c, "vm1")->state, DOM(STOPPING));
+}
+
+static void test_stop_order_does_not_wait_for_a_drain_that_does_nothing(void **state)
+{
+	struct cluster *c = *state;
+
+	start_ordered_domains(c);
+	fixture_ok(&c->f, "{'domain_goal': {'domain': 'vm2', 'goal': 'stopped', 'how': 'shutdown'}}");
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", MAY_STOP));
+	fixture_ok(&c->f, SET_MODE("hostC", "draining", STAYS_AND_SHUTS_DOWN));
+	pass_seconds(c, 170);
+	assert_int_equal(domain(c, "vm1")->state, DOM(RUNNING));
+	pass_seconds(c, 20);
+	assert_int_equal(domain(c, "vm1")->state, DOM(STOPPING));
+}
+
+static void test_failed_restore_after_maintenance_is_retried(void **state)
+{
+	struct cluster *c = *state;
+
+	run_domain_with_volume_on_host_b(c);
+	fixture_ok(&c->f, SET_MODE("hostB", "draining", UNTIL_BOOT));
+	pass_seconds(c, 1);
+	finish_save(c, "vm1");
+	boot_host(c, "hostB");
+	assert_string_equal(domain(c, "vm1")->host, "hostB");
+	for (int i = 0; i < 4; i++) {
+		report_domain(c, "vm1", "failed");
+		pass_seconds(c, 70);
+		assert_int_equal(domain(c, "vm1")->state, DOM(STARTING));
+		assert_non_null(model_saved_image_to_restore(&c->f.m, domain(c, "vm1")));
+	}
+	report_domain(c, "vm1", "failed");
+	fixture_ok(&c->f, "{'domain_start': {'domain': 'vm1', 'discard': true}}");
+	assert_int_equal(task_kind(c, "vm1"), KIND(START));
+}
+
+/* ---- rolls that must not go on */
+
+/* vm1 has left hostB, whose steps have ended; hostC is next. */
+static void maintain_host_b(struct cluster *c)
+{
+	fixture_running_domain(&c->f, 1, 1, "hostB", "");
+	fixture_ok(&c->f, "{'roll_start': {'hosts': ['hostB', 'hostC']}}");
+	pass_seconds(c, 1);
+	finish_migration(c, "vm1");
+	pass_seconds(c, 3);
+	finish_scripts(c, "hostB");
+}
+
+static void test_roll_pauses_until_a_failed_return_has_succeeded(void **state)
+{
+	struct cluster *c = *state;
+
+	maintain_host_b(c);
+	for (int i = 0; i < 2; i++) {
+		pass_seconds(c, 30);
+		assert_string_equal(destination(c, "vm1"), "hostB");
+		fixture_okf(&c->f, "{'migrate_abort': {'task_id': %llu, 'reason': 'connection refused'}}",
+			    (unsigned long long)domain(c, "vm1")->task_id);
+		pass_seconds(c, 1);
+		assert_non_null(strstr(roll(c)->why_paused, "the migration of vm1 back to hostB has failed"));
+		assert_int_equal(host(c, "hostC")->mode, MODE(ACTIVE));
+		fixture_ok(&c->f, RESUME);
+	}
+	pass_seconds(c, 30);
+	finish_migration(c, "vm1");
+	pass_seconds(c, 1);
+	assert_int_equal(roll(c)->at, 1);
+	assert_false(roll(c)->paused);
+}
+
+static void test_roll_pauses_if_its_steps_have_made_the_host_unfit_for_its_domains(void **state)
+{
+	struct cluster *c = *state;
+
+	maintain_host_b(c);
+	pb_set_string(&domain(c, "vm1")->run->accel, "kvm");
+	pass_seconds(c, 5);
+	assert_non_null(strstr(roll(c)->why_paused, "vm1 cannot migrate back to hostB"));
+	pb_set_string(&domain(c, "vm1")->run->accel, "tcg");
+	fixture_ok(&c->f, RESUME);
+	pass_seconds(c, 1);
+	assert_string_equal(destination(c, "vm1"), "hostB");
+}
+
+static void report_steps(struct cluster *c, const char *name, const char *steps)
+{
+	fixture_okf(&c->f,
+		    "{'host_info': {'host': {'name': '%s', 'memory_bytes': 8589934592, 'cpus': 4, 'agent_connected': "
+		    "true, %s}}}",
+		    name, steps);
+}
+
+static void test_roll_pauses_at_host_that_lacks_a_step(void **state)
+{
+	struct cluster *c = *state;
+	struct buf why = {0};
+
+	report_steps(c, "hostA", "'maintenance_steps': ['10-update']");
+	report_steps(c, "hostC", "'unexecutable_steps': ['10-update']");
+	assert_false(manager_precheck_rolling_maint(&c->f.m, &(Gantry__CmdRollStart){.dry_run = true}, &why));
+	assert_non_null(strstr(buf_str(&why), "hostB lacks /etc/gantry/maintenance.d/10-update, which hostA has"));
+	assert_non_null(strstr(buf_str(&why), "\n/etc/gantry/maintenance.d/10-update on hostC is not executable"));
+	buf_free(&why);
+	fixture_ok(&c->f, "{'roll_start': {'hosts': ['hostB', 'hostA']}}");
+	pass_seconds(c, 10);
+	assert_non_null(strstr(roll(c)->why_paused, "hostB lacks"));
+	assert_int_equal(host(c, "hostB")->mode, MODE(ACTIVE));
+	report_steps(c, "hostB", "'maintenance_steps': ['10-update']");
+	fixture_ok(&c->f, RESUME);
+	pass_seconds(c, 3);
+	assert_int_equal(roll(c)->step, STEP(WORK));
+}
+
+static void note_condition(void *data, const char *name, const Gantry__Condition *c)
+{
+	buf_printf(data, "%s: %s", condition_kind_of(c->type)->name, c->message);
+}
+
+static void test_paused_roll_is_a_condition_whatever_its_host_does(void **state)
+{
+	struct cluster *c = *state;
+	struct buf seen = {0};
+
+	fixture_ok(&c->f, "{'roll_start': {'hosts': ['hostB']}}");
+	pass_seconds(c, 3);
+	fixture_okf(&c->f, "{'roll_report': {'host': 'hostB', 'step_index': %llu, 'text': 'no space'}}",
+		    (unsigned long long)roll(c)->step_index);
+	fixture_ok(&c->f, SET_MODE("hostB", "active", ""));
+	condition_for_each(c->f.m.state, note_condition, &seen);
+	fixture_ok(&c->f, "{'roll_control': {'verb': 'abort'}}");
+	condition_for_each(c->f.m.state, note_condition, &seen);
+	assert_string_equal(buf_str(&seen), "roll-paused: rolling maintenance is paused at hostB: no space");
+	buf_free(&seen);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup_voters, teardown)
 
 int main(void)
@@ -744,6 +1078,21 @@ int main(void)
 		TEST(test_start_is_retried_if_the_host_does_not_return),
 		TEST(test_autostart_that_waits_for_its_order_stays_with_its_host),
 		TEST(test_roll_pauses_if_a_volume_task_delays_the_reboot_too_long),
+		TEST(test_plain_drain_leaves_unmovable_domain_running),
+		TEST(test_on_host_stop_does_not_apply_to_plain_drain),
+		TEST(test_drain_and_its_dry_runs_find_the_packing_of_a_failover),
+		TEST(test_drains_of_two_hosts_share_one_packing),
+		TEST(test_save_of_huge_guest_has_no_fixed_time),
+		TEST(test_huge_guest_is_shut_down_in_its_own_time_if_its_save_cannot_finish),
+		TEST(test_save_is_not_begun_in_pool_without_space),
+		TEST(test_hosts_that_go_down_keep_the_quorum_for_one_that_still_saves),
+		TEST(test_parallel_drains_stop_domains_in_reverse_start_order),
+		TEST(test_stop_order_does_not_wait_for_a_drain_that_does_nothing),
+		TEST(test_failed_restore_after_maintenance_is_retried),
+		TEST(test_roll_pauses_until_a_failed_return_has_succeeded),
+		TEST(test_roll_pauses_if_its_steps_have_made_the_host_unfit_for_its_domains),
+		TEST(test_roll_pauses_at_host_that_lacks_a_step),
+		TEST(test_paused_roll_is_a_condition_whatever_its_host_does),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

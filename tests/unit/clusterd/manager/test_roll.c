@@ -62,7 +62,7 @@ static char *predict_drain(struct fixture *f, const char *options)
 
 	fixture_okf(f, "{'host_mode': {'host': 'hostA', 'mode': 'draining', 'drain': {%s}}}", options);
 	planner = planner_new(&f->m);
-	manager_drain_predict(&f->m, planner, model_host(&f->m, "hostA"), planned);
+	manager_drain_predict(&f->m, planner, &(struct planner_loads){0}, model_host(&f->m, "hostA"), planned);
 	for (size_t i = 0; i < planned->n_steps; i++)
 		buf_printf(&text, "%s %s; ", planned->steps[i]->domain,
 			   *planned->steps[i]->to ? planned->steps[i]->to : planned->steps[i]->action);
@@ -115,7 +115,8 @@ static void test_group_is_only_split_instead_of_stopping_all_of_it(void **state)
 	assert_false(manager_precheck_rolling_maint(&f.m, &roll, &why));
 	assert_non_null(strstr(buf_str(&why), "hostB: vm2 has to move with it: its configuration forbids it"));
 	assert_drain(&f, "'move_only': true", ".");
-	assert_drain(&f, "", "vm1 hostB; vm2 save; .");
+	assert_drain(&f, "", ".");
+	assert_drain(&f, "'may_stop': true", "vm1 hostB; vm2 save; .");
 	buf_free(&why);
 	fixture_end(&f);
 }
@@ -181,7 +182,7 @@ static void test_drain_predicts_what_happens_to_busy_domains_after_their_tasks(v
 		       "'000102030405060708090a0b0c0d0e0f'}}");
 	fixture_ok(&f, "{'live_update_start': {'domain': 'vm3'}}");
 	model_domain(&f.m, "vm3")->spec->nomigrate = true;
-	assert_drain(&f, "", "vm1 hostB; vm2 hostC; vm3 save; .");
+	assert_drain(&f, "'may_stop': true", "vm1 hostB; vm2 hostC; vm3 save; .");
 	fixture_end(&f);
 }
 

@@ -242,8 +242,9 @@ static void test_failover_and_drain_plans_account_for_free_passthrough_devices(v
 	assert_string_equal(plan->moves[1]->to, "");
 	gantry__ctl_plan__free_unpacked(plan, NULL);
 
+	fixture_ok(f, "{'host_mode': {'host': 'hostA', 'mode': 'draining', 'drain': {'may_stop': true}}}");
 	planner = planner_new(&f->m);
-	manager_drain_predict(&f->m, planner, model_host(&f->m, "hostA"), planned);
+	manager_drain_predict(&f->m, planner, &(struct planner_loads){0}, model_host(&f->m, "hostA"), planned);
 	assert_string_equal(planned->steps[0]->action, "restart");
 	assert_string_equal(planned->steps[0]->to, "hostB");
 	assert_string_equal(planned->steps[1]->action, "shutdown");
