@@ -13,7 +13,7 @@ lib_storage = static_library('storage',
   'lease_locks.c', 'sysfs.c', 'pool_stream.c', 'pool_marker.c', 'volume.c', 'volume_file_name.c',
   'volume_resize.c', 'image_file.c', 'image_sandbox.c', 'qcow2_header.c',
   'storage_async.c', 'storage_leases.c', 'storage_volumes.c', 'storage_files.c', 'storage_snapshots.c',
-  'storage_growth.c', 'replica_volume.c'],
+  'storage_growth.c', 'storage_heartbeats.c', 'replica_volume.c'],
   include_directories : root_inc, dependencies : [dep_storage_lease, dep_cluster, dep_daemon, dep_nfs, dep_uv,
     dep_jansson, dep_nbd, dep_sandbox])
 dep_storage = declare_dependency(link_with : lib_storage, dependencies : [dep_storage_lease, dep_cluster, dep_daemon,

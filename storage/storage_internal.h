@@ -1,5 +1,5 @@
 /* Shared by the files that implement storage_async.h: storage_async.c (the pools), storage_leases.c,
- * storage_volumes.c, storage_files.c, storage_growth.c and storage_snapshots.c. */
+ * storage_volumes.c, storage_files.c, storage_growth.c, storage_heartbeats.c and storage_snapshots.c. */
 #pragma once
 
 #include "lib/base/limits.h"

@@ -259,7 +259,7 @@ static void set_qemu_kill_deadline(struct domain_life *l, const struct life_even
 static void apply_domain_ha_policy(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	const Gantry__HaPolicy *policy = l->goal->policy;
-	bool left = policy && policy->isolation == GANTRY__ISOLATION__ISOLATION_LEAVE;
+	bool left = !policy || policy->isolation != GANTRY__ISOLATION__ISOLATION_STOP;
 
 	if (l->ha == l->goal->ha && l->left == left)
 		return;
@@ -789,14 +789,28 @@ static void apply_lifecycle_event(struct domain_life *l, const struct life_host 
 bool domain_life_is_self_fenced(const struct domain_life *l, const struct life_host *host)
 {
 	const struct reconcile_input in = {
-		.goal = l->goal, .actual = l->actual, .fenced = host->fenced, .guarded = host->guarded};
+		.goal = l->goal, .actual = l->actual, .fenced = host->fenced, .expelled = host->expelled};
 
 	if ((1u << l->actual) & (IS(ABSENT) | IS(STOPPING) | IS(ENDED)))
 		return false;
 	if (host->knows_goals)
 		return reconcile_is_domain_fenced(&in);
-	return host->fenced && !MUTANT(new_agent_lets_run) && l->ha && (!l->left || host->guarded) &&
+	return host->fenced && !MUTANT(new_agent_lets_run) && l->ha && (!l->left || host->expelled) &&
 	       l->actual != ACTUAL_SERVING;
+}
+
+void domain_life_count_guest(const struct domain_life *l, const struct life_host *host, struct selffence_guests *guests)
+{
+	bool down = (1u << l->actual) & (IS(ABSENT) | IS(STOPPING) | IS(ENDED));
+	bool wanted = host->knows_goals ? l->goal && l->goal->goal != GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED
+					: l->actual != ACTUAL_ABSENT || l->ended.generation;
+
+	if (host->fenced && wanted && l->ha && (!l->left || host->expelled))
+		guests->fenced++;
+	else if (!down)
+		guests->running++;
+	else if (host->fenced && wanted && l->ha)
+		guests->waiting++;
 }
 
 /* Until the agent has received goals it knows only which domains run: they continue, unless the self-fence ends them. A
@@ -865,7 +879,7 @@ static struct life_event choose_next_lifecycle_event(struct domain_life *l, cons
 		.actual = l->actual,
 		.actual_generation = l->generation,
 		.fenced = host->fenced,
-		.guarded = host->guarded,
+		.expelled = host->expelled,
 	};
 	struct reconcile_decision decision;
 	Gantry__DomainGoal stopped;

@@ -4,6 +4,7 @@
  * very file. */
 #pragma once
 
+#include "agent/core/selffence.h"
 #include "agent/core/domain_outcome.h"
 #include "agent/core/domain_job.h"
 
@@ -184,9 +185,9 @@ enum host_stop { HOST_STOP_NONE, HOST_STOP_LATER, HOST_STOP_SHUTDOWN, HOST_STOP_
 struct life_host {
 	uint64_t now_ms;
 	const char *name;
-	bool knows_goals; /* the agent has received goals since its start */
-	bool may_start;	  /* the agent knows what works on this host */
-	bool fenced, guarded;
+	bool knows_goals;	  /* the agent has received goals since its start */
+	bool may_start;		  /* the agent knows what works on this host */
+	bool fenced, expelled;	  /* as in struct reconcile_input */
 	bool qmp_connected, held; /* as in struct life_event */
 	enum host_stop stop;
 	const Gantry__MigrationGoal *migration;
@@ -194,8 +195,11 @@ struct life_host {
 /* After LIFE_REAP: compares goal and state (reconcile.h), and takes one step. */
 struct life_todo domain_life_reconcile(struct domain_life *l, const struct life_host *host);
 /* Whether the self-fence ends this domain: by its goal, or by its record while the agent has received no goals. Reads
- * only `knows_goals`, `fenced` and `guarded` of the host. */
+ * only `knows_goals`, `fenced` and `expelled` of the host. */
 bool domain_life_is_self_fenced(const struct domain_life *l, const struct life_host *host);
+/* Adds the domain to `guests`. Reads as little of the host. */
+void domain_life_count_guest(const struct domain_life *l, const struct life_host *host,
+			     struct selffence_guests *guests);
 /* When a pass may have something to do even if nothing has happened; UINT64_MAX: never. */
 uint64_t domain_life_next_deadline_ms(const struct domain_life *l, uint64_t now_ms);
 

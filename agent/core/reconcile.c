@@ -47,7 +47,6 @@ enum ban { BAN_NONE = 1 << 0, BAN_FENCED = 1 << 1, BAN_FAILED = 1 << 2 };
 #define IS_PROCESS                                                                                                     \
 	(IS(STARTING) | IS(RUNNING) | IS(PAUSED) | IS(INCOMING) | IS(COMPLETE) | IS(OUTGOING) | IS(OUTGOING_HELD) |    \
 	 IS(SAVING) | IS(SERVING))
-#define IS_LEFT (IS(SAVING) | IS(STARTING) | IS(RUNNING) | IS(PAUSED) | IS(OUTGOING) | IS(OUTGOING_HELD))
 #define IS_DESTINATION (IS(INCOMING) | IS(COMPLETE))
 #define IS_SOURCE (IS(OUTGOING) | IS(OUTGOING_HELD))
 
@@ -64,7 +63,7 @@ static const struct row table[] = {
 	{WANT_ANY, ROLE_ANY, IS(STOPPING), AGE_ANY, BAN_ANY, OP_NONE, "it is being stopped"},
 	{WANT_ANY, ROLE_ANY, IS(ENDED), AGE_ANY, BAN_ANY, OP_CLEAN, "its QEMU has ended"},
 
-	/* Other hosts may act soon: without quorum an HA domain is ended before anything else is considered. */
+	/* Other hosts may act soon: a fenced domain is ended before anything else is considered. */
 	{WANT_OWN, ROLE_ANY, IS_PROCESS, AGE_ANY, BAN_FENCED, OP_KILL, "this host has had no quorum for too long"},
 	{WANT_OWN, ROLE_ANY, IS(ABSENT), AGE_ANY, BAN_FENCED, OP_NONE, "this host has no quorum"},
 
@@ -168,10 +167,10 @@ bool reconcile_is_domain_fenced(const struct reconcile_input *in)
 
 	if (!in->fenced || !in->goal || !in->goal->ha)
 		return false;
-	/* Running domains keep running, by their leases. Nothing new starts: the leases may belong to another host by
-	 * now. */
-	return in->guarded || !policy || policy->isolation != GANTRY__ISOLATION__ISOLATION_LEAVE ||
-	       !((1u << in->actual) & IS_LEFT);
+	/* Guests run on: no other host starts them before this one is fenced. Nothing new starts, because that may have
+	 * happened by now. */
+	return in->expelled || (policy && policy->isolation == GANTRY__ISOLATION__ISOLATION_STOP) ||
+	       in->actual == ACTUAL_ABSENT;
 }
 
 static unsigned domain_start_blocked_reason(const struct reconcile_input *in)

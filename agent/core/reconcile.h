@@ -41,7 +41,7 @@ struct reconcile_input {
 	enum actual_state actual;
 	uint64_t actual_generation;  /* generation of the current QEMU */
 	bool fenced;		     /* self-fence: no quorum for too long */
-	bool guarded;		     /* a watchdog resets this host when it is fenced: no domain can be left running */
+	bool expelled;		     /* and others may start its domains: none can be left running */
 	bool failed_this_generation; /* the start of this very generation failed, or it has ended: wait for a new one */
 };
 /* The self-fence ends HA domains, except those whose policy leaves them running on an isolated host. */

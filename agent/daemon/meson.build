@@ -25,7 +25,8 @@ agent_sources = [
   'host/fence_keys.c', 'host/domain_actions.c', 'host/domain_adopt.c', 'host/domain_qemu.c', 'host/goals_record.c',
   'host/replica_receivers.c', 'host/host_bridge.c', 'host/host_certificates.c',
   'host/host_isolation.c', 'host/host_links.c', 'host/host_networks.c', 'host/private_files.c',
-  'host/host_info.c', 'host/host_watchdog.c', 'host/image_task.c', 'host/maintenance.c', 'host/maintenance_run.c',
+  'host/fence/host_heartbeats.c', 'host/fence/host_watchdog.c', 'host/fence/watchdog_device.c',
+  'host/host_info.c', 'host/image_task.c', 'host/maintenance.c', 'host/maintenance_run.c',
   'host/network_task.c', 'host/overlay_peers.c', 'host/pool_task.c', 'host/reporter.c', 'host/usage_meter.c',
   'host/volume_replicas.c', 'host/volume_task.c', 'host/volume_export.c',
 ]

@@ -18,8 +18,8 @@
 		{"host-name", 0, "NAME", "name of this host in the cluster; default: its hostname", ARG_NAME},         \
 		{"bridge", 0, "BRIDGE", "default bridge for domains; default gbr0", ARG_TEXT},                         \
 		{"uplink", 0, "INTERFACE", "NIC to add to that bridge; default: none", ARG_TEXT},                      \
-		{"watchdog", 0, "DEVICE",                                                                              \
-		 "watchdog that resets this host when it loses the quorum (/dev/watchdog); default: none", ARG_FILE},  \
+		{"watchdog", 0, "DEVICE", "watchdog by which this host can be fenced (/dev/watchdog); default: none",  \
+		 ARG_FILE},                                                                                            \
 		{"accel", 0, "MODE", "kvm, tcg or auto (test whether KVM works); default auto", ARG_ACCEL},            \
 		{"no-start", 0, NULL, "do not start the services; leave that to the host's service manager",           \
 		 ARG_NONE},                                                                                            \
@@ -260,7 +260,7 @@ const struct command commands_cluster[] = {
 	 .summary = "Configure the fence agents that switch a host off",
 	 .details = "AGENT is a program such as fence_ipmilan; its man page lists the keys. Level 1 is tried first, "
 		    "level 2 if that\nfails. Agents separated by '+' get the levels 1, 2, ... and replace all earlier "
-		    "ones. 'watchdog' is the host's own watchdog, which resets the host when it loses the quorum; the "
+		    "ones. 'watchdog' is the host's own watchdog, which resets the host when it is out of contact; the "
 		    "host then counts as off after a timeout. 'storage:POOL' makes the disk\nof an iSCSI pool refuse "
 		    "the host's writes.\n\n  clusterctl fence set hostB fence_ipmilan ip=192.0.2.102 username=admin "
 		    "password=... lanplus=1 + watchdog",
@@ -346,7 +346,7 @@ const struct command commands_cluster[] = {
 		   ARG_TEXT},
 		  {"restarts", 0, "N",
 		   "restarts after successive crashes, first on the same host, then on another; default 3", ARG_TEXT},
-		  {"isolation", 0, "MODE", "on a host without quorum: stop (default), or leave (it running)",
+		  {"isolation", 0, "MODE", "on a host without quorum: leave it running (default), or stop it",
 		   ARG_ISOLATION},
 		  {"preemptible", 0, "BOOL", "yes: stop it if a domain with a higher priority needs the capacity",
 		   ARG_YES_NO},

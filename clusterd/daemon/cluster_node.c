@@ -9,7 +9,6 @@
 #include <sys/random.h>
 #include <time.h>
 
-#include "clusterd/daemon/agent_probes.h"
 #include "clusterd/daemon/audit/audit_log.h"
 #include "clusterd/daemon/corosync/cpg_link.h"
 #include "clusterd/daemon/jobs/fence_runner.h"
@@ -27,6 +26,8 @@
 #include "lib/pb/pb.h"
 #include "lib/base/time_zone.h"
 #include "lib/cluster/settings.h"
+#include "lib/rpc/address_list.h"
+#include "lib/rpc/agent_probes.h"
 #include "lib/rpc/tick.h"
 
 struct cluster_node {
@@ -219,6 +220,17 @@ static void start_membership_query(struct cluster_node *node, const struct node_
 	membership_client_send_query(node->membership_client, a->u.request.host, &query);
 }
 
+static void probe_agent(struct cluster_node *node, const Gantry__Host *host, const Gantry__AgentHello *query)
+{
+	Gantry__AgentHello hello = query ? *query : (Gantry__AgentHello)GANTRY__AGENT_HELLO__INIT;
+	_cleanup_free_ char *addresses = HOST_ADDRESSES(host);
+
+	hello.program = "clusterd";
+	hello.version = GANTRY_VERSION;
+	hello.level = feature_level_newest_supported();
+	agent_probes_send(node->probes, host->node_id, host->name, addresses, &hello);
+}
+
 static void execute_worker_connection_action(struct cluster_node *node, const struct node_action *a)
 {
 	if (a->type == NODE_ACTION_WORKER_CONNECT)
@@ -228,7 +240,7 @@ static void execute_worker_connection_action(struct cluster_node *node, const st
 	else if (a->type == NODE_ACTION_WORKER_SEND)
 		member_links_send(node->workers, a->u.send.to, a->u.send.data, a->u.send.len, a->u.send.may_wait);
 	else if (a->type == NODE_ACTION_PROBE_AGENT)
-		agent_probes_send(node->probes, a->u.connect);
+		probe_agent(node, a->u.probe.host, a->u.probe.hello);
 	else
 		node->role_changed = true;
 }
@@ -453,11 +465,10 @@ static void on_worker_host_message(void *data, uint32_t sender, const uint8_t *m
 					   .u.message = {.sender = sender, .data = message, .len = len}});
 }
 
-static void on_agent_probe_result(void *data, uint32_t node_id, bool keeps_domains)
+static void on_agent_probe_result(void *data, uint32_t node_id, const Gantry__AgentHello *reply)
 {
-	dispatch_event_to_cluster_core(
-		data, &(struct node_event){.type = NODE_EVENT_AGENT_PROBED,
-					   .u.probed = {.node_id = node_id, .keeps_domains = keeps_domains}});
+	dispatch_event_to_cluster_core(data, &(struct node_event){.type = NODE_EVENT_AGENT_PROBED,
+								  .u.probed = {.node_id = node_id, .reply = reply}});
 }
 
 void cluster_node_adopt_connection(struct cluster_node *node, uint32_t node_id, bool worker, struct rpc_conn *conn)

@@ -1,7 +1,6 @@
 # Everything but main(): the unit tests link it too.
 clusterd_daemon_sources = [
   'agent_link.c',
-  'agent_probes.c',
   'cluster_node.c',
   'daemon_subsystems.c',
   'goals_sender.c',

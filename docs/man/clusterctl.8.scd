@@ -908,8 +908,8 @@ the last hour that would get another verdict.
 	Configure the fence agents (such as *fence_ipmilan*(8)) that switch a host off. Domains of a failed host
 	only restart elsewhere when the host is confirmed off. Agents separated by *+* get the levels 1, 2, ...; the
 	next level is tried when one fails. *--level* sets one level and keeps the others. The agent *watchdog*
-	stands for the host's own watchdog (_watchdog_ in its host.yaml), which resets the host when it loses the
-	quorum; the host then counts as off after a timeout. *storage:*_POOL_[,_POOL_...] makes the disks of iSCSI
+	stands for the host's own watchdog (_watchdog_ in its host.yaml), which resets the host when it is out of
+	contact; the host then counts as off after a timeout. *storage:*_POOL_[,_POOL_...] makes the disks of iSCSI
 	pools refuse the host's writes; it confirms nothing if the host can also write elsewhere.
 
 *fence test* _HOST_ [*--really* *--yes*]
@@ -954,8 +954,8 @@ the last hour that would get another verdict.
 		Restarts after successive crashes on one host (default 3), then as many on another one. After that
 		the domain has failed.
 	*--isolation*
-		What a host without quorum does: _stop_ it (default), or _leave_ it running, which requires that all
-		of its disks are volumes of pools.
+		What a host without quorum does: _leave_ it running (default), or _stop_ it after 20 s, so that it can
+		start elsewhere.
 	*--preemptible*
 		_yes_: stop it if a domain with a higher priority needs the capacity.
 	*--hung*

@@ -17,12 +17,13 @@ agent compares this with what runs, and removes the differences: it manages QEMU
 migrations.
 
 Domains keep running while the agent restarts, because each QEMU is a separate process that the agent finds again.
-If the host loses the quorum, the agent stops the domains that the other hosts would restart, before they do so.
+They also keep running if the host loses the quorum. The agent then sends heartbeats, so that the host is not fenced.
 
-With *watchdog: /dev/watchdog* in _host.yaml_ the agent feeds that watchdog while the host has the quorum. When it
-stops doing so, for whatever reason, the watchdog resets the host after *watchdog_timeout_s* seconds (5 to 10,
-default 10). On hosts without a hardware watchdog load the module *softdog*. If the host runs domains when the
-agent is stopped, the watchdog stays armed unless HA is disarmed, and the agent has to be back within that time.
+With *watchdog: /dev/watchdog* in _host.yaml_ the agent feeds that watchdog. When it stops doing so, the watchdog
+resets the host after *watchdog_timeout_s* seconds (5 to 10, default 10). On hosts without a hardware watchdog load
+the module *softdog*. If the watchdog is one of the host's fence levels, the agent ends the HA domains and the
+keepalives after 20 s in which it had no quorum, and fewer than half of the voters accepted its heartbeats. An agent
+that is stopped disarms the watchdog, unless it needs a quorum to withdraw it from the cluster and has none.
 
 The agent probes QEMU after each boot, and whenever QEMU, its modules or _/dev/kvm_ change. With *accel: auto* in
 _host.yaml_, the default, it uses KVM if a test guest finishes within 8 seconds. Otherwise it emulates, reports the

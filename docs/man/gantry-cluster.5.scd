@@ -329,7 +329,7 @@ The keys of a target, as in *clusterctl notify create*. Secrets are given as _ke
 	*ready*: running, agent, time or port:ADDRESS:PORT
 		When the domain counts as ready. Default: running.
 	*isolation*: stop or leave
-		What a host without quorum does with the domain. Default: stop.
+		What a host without quorum does with the domain. Default: leave.
 	*preemptible*: yes or no
 		Whether the domain is stopped if one with a higher priority needs the capacity. Default: no.
 

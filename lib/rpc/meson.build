@@ -1,5 +1,5 @@
 lib_rpc = static_library('rpc', ['rpc.c', 'rpc_call.c', 'rpc_connect.c', 'rpc_listen.c', 'rpc_tls.c', 'tls.c',
-  'cluster_backup_file.c', 'host_keys.c', 'websocket.c',
+  'cluster_backup_file.c', 'host_keys.c', 'websocket.c', 'agent_probes.c',
   'address_list.c', 'link_monitor.c', 'link_watch.c', 'tcp_connect.c', 'pki.c', '../base/credential.c', 'ctl_send.c'],
   include_directories : root_inc, dependencies : [dep_messages, dep_uv, dep_openssl])
 dep_rpc = declare_dependency(link_with : lib_rpc,

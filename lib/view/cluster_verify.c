@@ -150,7 +150,8 @@ static void verify_host_state(const struct verify_input *in, const Gantry__Host 
 	if (h->unguarded && h->state != HOST(ONLINE))
 		add(f, WARNING, "host-unguarded", health_issue_host_label(h),
 		    str_printf("once it is off, run 'clusterctl fence confirm %s --yes'", h->name),
-		    "it failed while HA was disarmed, so its watchdog cannot confirm that it is off");
+		    "it was lost while HA was disarmed, or before it knew of a change of its fence levels or of the "
+		    "voters, so its watchdog cannot confirm that it is off");
 	verify_host_maintenance_mode(in->m->model->roll, h, f);
 	if (h->leftovers)
 		add(f, WARNING, "leftovers", health_issue_host_label(h),
@@ -280,8 +281,6 @@ static const Gantry__Pool *find_pool(const Gantry__ClusterModel *s, const char *
 
 static void verify_disks_allow_failover(const struct verify_input *in, const Gantry__Domain *d, struct findings *f)
 {
-	bool leave = d->policy && d->policy->isolation == GANTRY__ISOLATION__ISOLATION_LEAVE;
-
 	if (firmware_nvram_is_on_host(d->spec))
 		add(f, WARNING, "one-host-only", str_printf("domain %s", d->spec->name),
 		    str_dup("give it a volume in a shared or replicated pool, and run 'clusterctl reset-nvram'"),
@@ -309,11 +308,6 @@ static void verify_disks_allow_failover(const struct verify_input *in, const Gan
 			    "the ISO image in its drive %s is a local file, %s: it cannot start on hosts without this "
 			    "file",
 			    disk->vdev, disk->path);
-		if (disk->pool[0] == '\0' && leave && derived_is_disk_writable(disk))
-			add(f, ERROR, "leave-without-lease", str_printf("domain %s", d->spec->name),
-			    str_printf("run 'clusterctl ha set %s --isolation stop', or move the disk to a pool",
-				       d->spec->name),
-			    "it keeps running on a host without quorum, but no lease protects its disk %s", disk->vdev);
 	}
 }
 

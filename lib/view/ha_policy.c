@@ -152,7 +152,7 @@ static char *get_ha_readiness_check(const Gantry__HaPolicy *p)
 
 static char *get_ha_isolation_response(const Gantry__HaPolicy *p)
 {
-	return str_dup(p->isolation == LEAVE ? "leave" : "stop");
+	return str_dup(p->isolation == STOP ? "stop" : "leave");
 }
 
 static char *get_ha_preemptible(const Gantry__HaPolicy *p)
@@ -222,7 +222,7 @@ char *ha_policy_to_string(const Gantry__HaPolicy *p)
 	if (p->delay_s)
 		buf_printf(&text, ", then %u s before the next order", p->delay_s);
 	buf_printf(&text, ", %u restart%s on one host, %s on a host without quorum", p->restarts,
-		   p->restarts == 1 ? "" : "s", p->isolation == LEAVE ? "left running" : "stopped");
+		   p->restarts == 1 ? "" : "s", p->isolation == STOP ? "stopped" : "left running");
 	if (p->preemptible)
 		buf_printf(&text, ", preemptible");
 	if (p->hung_s)

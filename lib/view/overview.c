@@ -349,7 +349,7 @@ static Gantry__EventSeverity describe_next_failure(const struct survey *s, struc
 	else if (s->placed_without_ha == s->placed)
 		buf_printf(text, "If a host fails, its domains stay down, because none has HA");
 	else if (f.break_quorum.count)
-		append_if_one_fails(text, &f.break_quorum, "the cluster loses its quorum, and its HA domains stop");
+		append_if_one_fails(text, &f.break_quorum, "the cluster loses its quorum, and no domain restarts");
 	else if (f.unfenceable.count)
 		append_if_one_fails(text, &f.unfenceable,
 				    "it cannot be fenced, so its domains wait for an administrator");

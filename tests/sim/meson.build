@@ -3,7 +3,7 @@
 dep_mem_pool = declare_dependency(sources : files('mem_pool.c'), dependencies : [dep_storage_lease, dep_cluster])
 # The clock, the agents, QEMUs, pool and fence devices of the simulated hosts, and the checkers of domains: also
 # linked by a test of their own.
-sim_agent_sources = files('sim_clock.c', 'sim_agent.c', 'sim_domain.c', 'sim_qemu.c',
+sim_agent_sources = files('sim_clock.c', 'sim_agent.c', 'sim_heartbeats.c', 'sim_domain.c', 'sim_qemu.c',
   'sim_migrate.c', 'sim_channel.c', 'sim_post_copy.c', 'sim_store.c', 'mem_pool.c',
   'sim_backup.c', 'sim_clone.c', 'sim_replicas.c', 'sim_async_replicas.c', 'sim_fence.c', 'sim_check_domains.c',
   'sim_rules.c', 'sim_save.c')
@@ -62,6 +62,7 @@ foreach name : [
   'guest-survives-disk-failing-during-comparison',
   'guest-survives-failing-primary-disk',
   'host-dropped-by-recovery-is-not-powered-on',
+  'host-without-corosync-keeps-its-guests',
   'hung-election-winner-is-replaced',
   'hung-source-does-not-resume-stale-qemu',
   'last-async-replica-is-kept-and-promoted',
@@ -114,7 +115,9 @@ foreach name : [
   'stopped-domain-starts-from-secondary-after-rollback',
   'undone-promotion-finds-former-disks-intact',
   'verification-is-not-repeated-for-wrong-clock',
+  'watchdog-hosts-keep-guests-without-clusterds',
   'watchdog-timeout-is-void-after-rejoin',
+  'watchdog-worker-keeps-guests-without-quorum',
   'worker-is-not-fenced-while-both-daemons-restart',
   'worker-is-not-fenced-while-one-of-two-members-hangs',
   'worker-is-not-fenced-while-quorum-hangs',

@@ -357,6 +357,8 @@ void agent_take_quorum(struct sim *s, struct sim_host *h, bool quorate, uint64_t
 bool agent_is_running(const struct sim_host *h);
 /* It would answer a probe now, and say so. */
 bool agent_keeps_domains(const struct sim *s, const struct sim_host *h);
+/* The reply of a running agent to NODE_ACTION_PROBE_AGENT; NULL: it hangs. Owner: caller. */
+Gantry__AgentHello *agent_reply_to_hello(struct sim *s, struct sim_host *h, const Gantry__AgentHello *hello);
 void agent_free(struct sim *s, struct sim_host *h);
 
 /* ---- sim_qemu.c: for faults, users and checkers ------------------------------------- */

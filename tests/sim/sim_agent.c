@@ -346,15 +346,24 @@ static void report_if_due(struct sim *s, struct sim_agent *a, bool tick)
 
 static void run_self_fence(struct sim *s, struct sim_agent *a)
 {
-	bool fenced = selffence_check_quorum_timeout(&a->selffence, sim_clock_ms(s, a->host));
+	uint64_t now = sim_clock_ms(s, a->host);
+	bool fenced, expelled;
 
-	selffence_update_record(&a->selffence, sim_clock_ms(s, a->host), &a->selffence_record);
-	if (fenced == a->fenced)
+	selffence_set_guarded(&a->selffence,
+			      host_has_watchdog(a->host) && selffence_is_watchdog_used(a->self_fence_goal, a->disarmed),
+			      now);
+	fenced = selffence_check_quorum_timeout(&a->selffence, now);
+	expelled = selffence_is_expelled(&a->selffence);
+	selffence_update_record(&a->selffence, now, &a->selffence_record);
+	if (fenced == a->fenced && expelled == a->expelled)
 		return;
 	a->fenced = fenced;
+	a->expelled = expelled;
 	a->report_now = true;
 	sim_trace(s, "%s: agent: %s", a->host->name,
-		  fenced ? "no quorum for too long: HA domains are ended" : "quorum is back");
+		  expelled ? "no quorum for too long: HA domains are ended"
+		  : fenced ? "no quorum for too long: it is isolated"
+			   : "quorum is back");
 	for (struct sim_domain *d = a->domains; d; d = d->next)
 		d->dirty = true;
 	agent_wake(s, a);
@@ -433,8 +442,9 @@ static void on_tick(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 	AGENT_EVENT(on_tick);
 	run_self_fence(s, a);
 	check_selffence(s, h);
-	if (!h->agent->fenced || h->agent->disarmed)
+	if (!a->expelled)
 		watchdog_feed(s, h, h->agent->selffence.ever_quorate);
+	heartbeats_update(s, a);
 	replay_stale_goals(s, a);
 	replicas_update(s, h);
 	async_replicas_update(s, h);
@@ -516,6 +526,10 @@ static void apply_goals(struct sim *s, struct sim_agent *a, const Gantry__AgentG
 	const struct sim_task *task = NULL;
 
 	a->disarmed = goals->disarmed;
+	if (!goals->self_fence || !a->self_fence_goal || !pb_equal(goals->self_fence, a->self_fence_goal)) {
+		gantry__self_fence_goal__free_unpacked(a->self_fence_goal, NULL);
+		a->self_fence_goal = goals->self_fence ? pb_clone(goals->self_fence) : NULL;
+	}
 	snprintf(a->pool, sizeof(a->pool), "%s", goals->n_pools ? goals->pools[0]->name : "");
 
 	check_goals_obeyed(s, a->host, goals);
@@ -633,12 +647,6 @@ bool agent_is_running(const struct sim_host *h)
 	return h->agent && h->agent->running;
 }
 
-bool agent_keeps_domains(const struct sim *s, const struct sim_host *h)
-{
-	return agent_is_running(h) && !h->agent->hung && !h->frozen &&
-	       selffence_keeps_domains(&h->agent->selffence, sim_clock_ms(s, h));
-}
-
 void agent_start(struct sim *s, struct sim_host *h)
 {
 	struct sim_agent *a = h->agent;
@@ -657,7 +665,9 @@ void agent_start(struct sim *s, struct sim_host *h)
 	a->index = a->disk_index;
 	if (!a->selffence_record.confirmed_ms)
 		check_quorum_heard(s, h); /* none since the power came: nothing is noted, the countdown begins here */
-	selffence_resume(&a->selffence, &a->selffence_record, host_has_watchdog(h), now);
+	selffence_resume(&a->selffence, &a->selffence_record, now);
+	heartbeat_log_init(&a->heard, a->heard_record_ms ?: now);
+	a->heard_record_ms = a->heard.accepted_ms;
 	sim_trace(s, "%s: agent begins", h->name);
 	domain_adopt_all(s, a);
 	agent_schedule(s, a, sim_random_between(sim_rng(s, RNG_AGENT, a->host->id), 1 * MS, 500 * MS), on_tick, 0,
@@ -683,7 +693,8 @@ static void free_process_state(struct sim_host *h)
 	drop_deferred_events(a);
 	a->running = a->hung = a->connected = a->has_goals = a->fenced = a->pass_soon = a->report_now = false;
 	a->goals_no = a->pool_checked_us = 0;
-	a->disarmed = false;
+	a->disarmed = a->expelled = false;
+	heartbeat_log_free(&a->heard);
 	a->maintaining = a->maintained = a->n_fills = 0;
 	a->pool[0] = '\0';
 }
@@ -721,6 +732,9 @@ void agent_power_lost(struct sim *s, struct sim_host *h)
 	vm_all_lost(s, h);
 	clear_domain_records(h->agent);
 	h->agent->selffence_record = (struct selffence_record){0};
+	gantry__self_fence_goal__free_unpacked(h->agent->self_fence_goal, NULL);
+	h->agent->self_fence_goal = NULL;
+	h->agent->heard_record_ms = 0;
 	h->lied_about = false; /* nothing is left of what was lied about */
 }
 
@@ -748,6 +762,7 @@ void agent_free(struct sim *s, struct sim_host *h)
 	vm_all_lost(s, h);
 	clear_domain_records(h->agent);
 	free_stale_goals(h->agent);
+	gantry__self_fence_goal__free_unpacked(h->agent->self_fence_goal, NULL);
 	free(h->agent);
 	h->agent = NULL;
 }

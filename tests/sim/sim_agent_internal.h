@@ -21,6 +21,7 @@
 #include "agent/core/domain_life.h"
 #include "agent/core/domain_reported_state.h"
 #include "agent/core/goals_order.h"
+#include "agent/core/heartbeat_log.h"
 #include "agent/core/migration_rule.h"
 #include "agent/core/reconcile.h"
 #include "agent/core/selffence.h"
@@ -246,6 +247,9 @@ struct sim_agent {
 	struct sim_note *notes;
 	struct sim_ended *ended;
 	struct selffence_record selffence_record; /* in /run */
+	Gantry__SelfFenceGoal *self_fence_goal;	  /* so is this */
+	uint64_t heard_record_ms;		  /* and this */
+	struct pool_heartbeat pool_heartbeat;	  /* its file in the shared pool */
 	char disk_cluster[64];			  /* on the disk: survives the power */
 	uint64_t disk_epoch, disk_index;
 	uint64_t made[16]; /* tasks whose volume this host made */
@@ -262,7 +266,9 @@ struct sim_agent {
 	char cluster[64];
 	uint64_t epoch, index, goals_no;
 	struct selffence selffence;
-	bool fenced;
+	bool fenced, expelled;
+	struct heartbeat_log heard;
+	uint64_t heartbeat_due_us, missing_until_us[SIM_HOSTS_MAX + 1];
 	struct sim_domain *domains, **domains_end;
 	struct sim_migration *migrations;
 	struct sim_task *tasks;
@@ -280,6 +286,7 @@ struct sim_agent {
 	Gantry__SavedImage *removed_image; /* the first of AgentGoals.images_to_remove */
 };
 void agent_wake(struct sim *s, struct sim_agent *a);
+void heartbeats_update(struct sim *s, struct sim_agent *a);
 /* An event of the agent's process. Handlers begin with AGENT_EVENT: an agent that hangs does it later. */
 void agent_schedule(struct sim *s, struct sim_agent *a, uint64_t us, sim_fn fn, uint64_t arg, void *p);
 bool agent_defer_if_hung(struct sim_agent *a, sim_fn fn, uint64_t arg, void *p, void (*drop)(void *));

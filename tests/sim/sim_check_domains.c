@@ -40,6 +40,7 @@ struct sim_domain_checks {
 	uint64_t fenced_us[SIM_HOSTS_MAX + 1];
 	uint32_t fenced_by[SIM_HOSTS_MAX + 1];
 	uint64_t quorum_us[SIM_HOSTS_MAX + 1], checked_us[SIM_HOSTS_MAX + 1];
+	uint64_t renewed_us[SIM_HOSTS_MAX + 1]; /* or that half of the voters accepted its heartbeats */
 };
 
 static struct sim_domain_checks *get_checker(struct sim *s)
@@ -243,7 +244,7 @@ void check_goals_obeyed(struct sim *s, const struct sim_host *h, const Gantry__A
 
 void check_quorum_heard(struct sim *s, const struct sim_host *h)
 {
-	get_checker(s)->quorum_us[h->id] = s->now_us;
+	get_checker(s)->quorum_us[h->id] = get_checker(s)->renewed_us[h->id] = s->now_us;
 }
 
 void check_selffence(struct sim *s, const struct sim_host *h)
@@ -254,16 +255,20 @@ void check_selffence(struct sim *s, const struct sim_host *h)
 	c->checked_us[h->id] = s->now_us;
 	/* A new agent, one that hung, a host that was frozen: the time before is not counted, nor that without a
 	 * clusterd if nobody relies on time. */
-	if (gap || (!h->agent->connected && !host_has_watchdog(h)))
+	if (gap || !h->agent->connected)
 		c->quorum_us[h->id] = s->now_us;
-	if (s->now_us - c->quorum_us[h->id] <= SELFFENCE_US)
-		return;
-	for (const struct sim_domain *d = h->agent->domains; d; d = d->next)
-		if (d->life.ha && domain_vm(d) && domain_vm(d)->q.phase == QEMU_RUNNING &&
-		    (!d->life.left || host_has_watchdog(h)))
+	if (gap || selffence_is_renewed(&h->agent->selffence, sim_clock_ms(s, h)))
+		c->renewed_us[h->id] = s->now_us;
+	for (const struct sim_domain *d = h->agent->domains; d; d = d->next) {
+		uint64_t since_us = c->renewed_us[h->id];
+
+		if (!d->life.left && c->quorum_us[h->id] < since_us)
+			since_us = c->quorum_us[h->id];
+		if (s->now_us - since_us > SELFFENCE_US && d->life.ha && domain_vm(d) &&
+		    domain_vm(d)->q.phase == QEMU_RUNNING)
 			sim_violation(s, "self-fence", "%s still runs on %s, which has had no quorum for %llu s",
-				      d->shape.name, h->name,
-				      (unsigned long long)((s->now_us - c->quorum_us[h->id]) / SECOND));
+				      d->shape.name, h->name, (unsigned long long)((s->now_us - since_us) / SECOND));
+	}
 }
 
 /* ---- migrations ---- */

@@ -444,7 +444,7 @@ void domain_reconcile(struct sim *s, struct sim_domain *d)
 		.knows_goals = a->has_goals,
 		.may_start = replicas_are_ready(d) && async_replicas_are_ready(d),
 		.fenced = a->fenced,
-		.guarded = host_has_watchdog(a->host),
+		.expelled = a->expelled,
 		.held = d->life.run.guest_shutdown || d->life.run.guest_panicked,
 		.migration = m ? &m->goal : NULL,
 	};

@@ -172,16 +172,31 @@ static void start_fencing(struct sim *s, struct sim_host *h, const struct node_a
 		fence_run(s, h, a->u.fence.host->name, check_fence_wanted(s, h, a->u.fence.host), a->u.fence.check);
 }
 
-/* agent_probes.c */
-static void on_agent_probed(struct sim *s, struct sim_host *h, uint64_t id, void *p)
+/* lib/rpc/agent_probes.c */
+static void hello_drop(void *p)
 {
-	const struct sim_host *worker = &s->host[id];
-	bool keeps = agent_keeps_domains(s, worker);
+	gantry__agent_hello__free_unpacked(p, NULL);
+}
 
-	if (host_clusterd_is_responsive(h) && sim_hosts_can_talk(s, h, worker) && (keeps || !agent_is_running(worker)))
+static void on_probe_replied(struct sim *s, struct sim_host *h, uint64_t id, void *p)
+{
+	if (host_clusterd_is_responsive(h))
 		step_node(s, h,
 			  &(struct node_event){.type = NODE_EVENT_AGENT_PROBED,
-					       .u.probed = {.node_id = worker->id, .keeps_domains = keeps}});
+					       .u.probed = {.node_id = (uint32_t)id, .reply = p}});
+	hello_drop(p);
+}
+
+static void on_agent_probed(struct sim *s, struct sim_host *h, uint64_t id, void *p)
+{
+	struct sim_host *other = &s->host[id];
+	bool reached = sim_hosts_can_talk(s, h, other);
+	Gantry__AgentHello *reply = reached && agent_is_running(other) ? agent_reply_to_hello(s, other, p) : NULL;
+
+	hello_drop(p);
+	if (reply || (reached && !agent_is_running(other)))
+		sim_schedule(s, 500 + sim_random(host_rng(s, h), 75000), h, LIFE_CLUSTERD, on_probe_replied, id, reply,
+			     hello_drop);
 }
 
 static void run_worker_action(struct sim *s, struct sim_host *h, const struct node_action *a)
@@ -197,8 +212,9 @@ static void run_worker_action(struct sim *s, struct sim_host *h, const struct no
 		worker_link_send(s, h, a->u.send.to, a->u.send.data, a->u.send.len);
 		break;
 	case NODE_ACTION_PROBE_AGENT:
-		sim_schedule(s, 1000 + sim_random(host_rng(s, h), 150000), h, LIFE_CLUSTERD, on_agent_probed,
-			     a->u.connect->node_id, NULL, NULL);
+		sim_schedule(s, 500 + sim_random(host_rng(s, h), 75000), h, LIFE_CLUSTERD, on_agent_probed,
+			     a->u.probe.host->node_id, a->u.probe.hello ? pb_clone(a->u.probe.hello) : NULL,
+			     hello_drop);
 		break;
 	case NODE_ACTION_ROLE:
 		worker_change_role(s, h, a->u.role.worker);

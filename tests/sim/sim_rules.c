@@ -247,6 +247,6 @@ Gantry__HaPolicy *sim_random_policy(struct sim_rng *rng, bool leased)
 	p->restarts = 1 + (uint32_t)sim_random(rng, 4);
 	p->preemptible = sim_chance(rng, 0.3);
 	if (leased && sim_chance(rng, 0.2))
-		p->isolation = GANTRY__ISOLATION__ISOLATION_LEAVE;
+		p->isolation = GANTRY__ISOLATION__ISOLATION_STOP;
 	return p;
 }

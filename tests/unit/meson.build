@@ -172,6 +172,10 @@ unit_tests = {
   'agent/test_reconcile': [dep_agent_core],
   'agent/test_resources': [dep_agent_core, dep_hypervisor, dep_scenarios],
   'agent/test_selffence': [dep_agent_core],
+  'agent/test_heartbeat_log': [dep_agent_core],
+  'agent/test_watchdog_device': [dep_agent_core, dep_daemon, dep_uv, declare_dependency(
+    sources : files('../../agent/daemon/host/fence/watchdog_device.c'),
+    link_args : ['-Wl,--wrap=ioctl', '-Wl,--wrap=write'])],
   'clusterd/daemon/test_audit_db': [dep_clusterd_daemon],
   'clusterd/daemon/test_audit_requests': [dep_clusterd_daemon],
   'clusterd/daemon/test_clusterd_api': [dep_clusterd_daemon],

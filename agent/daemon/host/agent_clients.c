@@ -13,6 +13,7 @@
 #include "agent/daemon/host/agent_goals.h"
 #include "agent/daemon/host/goals_record.h"
 #include "agent/daemon/guest/host_shutdown.h"
+#include "agent/daemon/host/fence/host_heartbeats.h"
 #include "agent/daemon/host/image_task.h"
 #include "agent/daemon/host/network_task.h"
 #include "agent/daemon/host/pool_task.h"
@@ -124,10 +125,12 @@ static void handle_agent_client_hello(struct client *c, const Gantry__AgentHello
 	mine.version = GANTRY_VERSION;
 	mine.host = c->host->conf.name;
 	mine.level = feature_level_newest_supported();
-	mine.keeps_domains = selffence_keeps_domains(&agent_containing_host(c->host)->selffence, clock_boot_ms());
+	host_heartbeats_on_hello(agent_containing_host(c->host),
+				 c->remote ? rpc_conn_remote_cert_hostname(c->conn) : NULL, hello, &mine);
 	message.body_case = BODY(HELLO);
 	message.hello = &mine;
 	client_send(c, &message);
+	gantry__heard_hosts__free_unpacked(mine.heard, NULL);
 	if (!c->remote && strcmp(hello->program, "clusterd") == 0) {
 		log_notice("clusterd %s has connected", hello->version);
 		c->wants_reports = true;

@@ -68,6 +68,7 @@ int agent_goals_apply(struct agent *a, Gantry__AgentGoals *goals, struct err *er
 	a->host.goals_count++;
 	agent_link_goals_to_domains(a);
 	goals_record_save_version(a, goals);
+	goals_record_save_self_fence_goal(a, goals->self_fence);
 	storage_set_cluster_info(a->host.storage, goals);
 	storage_set_pools(a->host.storage, goals->pools, goals->n_pools);
 	host_schedule_reconcile(&a->host);

@@ -21,10 +21,11 @@
 #include "agent/daemon/host/domain_qemu.h"
 #include "agent/daemon/host/goals_record.h"
 #include "agent/daemon/host/host_certificates.h"
+#include "agent/daemon/host/fence/host_heartbeats.h"
 #include "agent/daemon/host/host_info.h"
 #include "agent/daemon/host/host_links.h"
 #include "agent/daemon/guest/host_shutdown.h"
-#include "agent/daemon/host/host_watchdog.h"
+#include "agent/daemon/host/fence/host_watchdog.h"
 #include "agent/daemon/host/image_task.h"
 #include "agent/daemon/host/maintenance.h"
 #include "agent/daemon/host/reporter.h"
@@ -54,7 +55,7 @@ static void reconcile_domain_lifecycle(struct domain *d)
 			     (!goal || d->qemu || volume_replicas_are_ready(a, goal->spec)) &&
 			     (d->qemu || !replica_receivers_not_ready_reason(a, d->uuid)),
 		.fenced = a->fenced,
-		.guarded = a->selffence.strict,
+		.expelled = a->expelled,
 		.stop = stop,
 		.qmp_connected = domain_qmp(d) != NULL,
 		.held = guest_exit_blocks_resume(d) || !domain_io_error_allows_resume(d) ||
@@ -110,29 +111,34 @@ static void remove_orphaned_taps(struct agent *a)
 	free(names);
 }
 
-/* No domain is ended where HA is disarmed, or if all are left running. */
-static unsigned count_domains_to_fence(const struct agent *a)
+static void log_self_fence(const struct agent *a)
 {
-	const struct life_host host = {
-		.knows_goals = a->host.goals != NULL, .fenced = true, .guarded = a->selffence.strict};
+	const struct life_host host = {.knows_goals = a->host.goals != NULL, .fenced = true, .expelled = a->expelled};
 	unsigned n = 0;
 
 	for (const struct domain *d = a->host.domains; d; d = d->next)
 		n += d->qemu && domain_life_is_self_fenced(&d->life, &host);
-	return n;
+	if (n != 0)
+		log_error("no quorum for %d s: the HA domains of this host are ended now (%u)",
+			  SELFFENCE_KILL_MS / 1000, n);
+	else
+		log_notice("no quorum for %d s: no domain of this host has to be ended", SELFFENCE_KILL_MS / 1000);
 }
 
 static void update_self_fence(struct agent *a)
 {
-	bool fenced = selffence_check_quorum_timeout(&a->selffence, clock_boot_ms());
-	unsigned n = fenced && !a->fenced ? count_domains_to_fence(a) : 0;
+	bool disarmed = a->host.goals && a->host.goals->disarmed, was_fenced = a->fenced, was_expelled = a->expelled;
+	uint64_t now = clock_boot_ms();
 
-	if (n != 0)
-		log_error("no quorum for %d s: the HA domains of this host are ended now (%u)",
-			  SELFFENCE_KILL_MS / 1000, n);
-	else if (fenced && !a->fenced)
-		log_notice("no quorum for %d s: no domain of this host has to be ended", SELFFENCE_KILL_MS / 1000);
-	a->fenced = fenced;
+	if (!a->stopping)
+		selffence_set_guarded(
+			&a->selffence,
+			*a->host.conf.watchdog && selffence_is_watchdog_used(a->self_fence_goal, disarmed), now);
+	a->fenced = selffence_check_quorum_timeout(&a->selffence, now);
+	a->expelled = selffence_is_expelled(&a->selffence) || fence_keys_is_host_fenced(a);
+	a->fenced |= a->expelled;
+	if (a->fenced > was_fenced || a->expelled > was_expelled)
+		log_self_fence(a);
 	goals_record_save_self_fence(a);
 }
 
@@ -140,6 +146,7 @@ void agent_reconcile(struct agent *a)
 {
 	update_self_fence(a);
 	host_watchdog_arm_and_feed(a);
+	host_heartbeats_update(a);
 	host_info_read_capacity(a);
 	host_probe_update(&a->host);
 	host_links_reconcile(a);

@@ -4,6 +4,7 @@
 
 #include <stddef.h>
 
+#include "agent/core/heartbeat_log.h"
 #include "agent/core/selffence.h"
 #include "agent/daemon/domain/domain.h"
 #include "agent/daemon/host/boot_id.h"
@@ -13,6 +14,7 @@ struct replica_receiver;
 struct disk_key;
 struct goals_writer;
 struct host_bridges;
+struct host_heartbeats;
 struct host_isolation;
 struct host_networks;
 struct link_monitor;
@@ -21,11 +23,13 @@ struct reporter;
 struct usage_meter;
 struct volume_replica;
 struct volume_task;
+struct watchdog_device;
 
 struct host_watchdog {
-	int fd;		/* -1: not open */
-	bool wanted;	/* a quorum was seen, or a previous agent armed the watchdog */
-	uint64_t at_ms; /* time of the last keepalive, or attempt */
+	struct watchdog_device *device; /* NULL: the host has none */
+	bool wanted;			/* a quorum was seen, or a previous agent armed the watchdog */
+	bool armed;
+	bool withdrawing; /* host_watchdog_withdraw() */
 };
 
 struct agent {
@@ -51,7 +55,11 @@ struct agent {
 	uint64_t known_epoch, known_index;
 	struct selffence selffence;
 	struct selffence_record selffence_record; /* as it was written last */
-	bool fenced;
+	Gantry__SelfFenceGoal *self_fence_goal;	  /* the newest one of this boot; NULL: none */
+	bool fenced, expelled;			  /* as in struct reconcile_input */
+	struct heartbeat_log heard;
+	uint64_t heard_record_ms;	    /* heard.accepted_ms as it was written last */
+	struct host_heartbeats *heartbeats; /* host_heartbeats.h */
 	struct host_watchdog watchdog;
 	struct disk_key *disk_keys; /* fence_keys.h */
 
@@ -84,6 +92,7 @@ struct agent {
 	bool woken; /* something may have changed since the report was last compared */
 	uv_timer_t tick;
 	uint64_t started_ms;
+	uint64_t stop_by_ms; /* it was asked to end, and waits until then for host_watchdog_withdraw(); 0: no */
 	bool stopping;
 };
 

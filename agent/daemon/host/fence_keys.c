@@ -21,7 +21,7 @@
 #define EXIT_GONE 2
 #define EXIT_GONE_AND_RESERVED 3
 
-enum disk_keys__action { KEEP, REGISTER, CLEAR };
+enum disk_keys__action { KEEP, REGISTER, CLEAR, CHECK };
 
 struct disk_key {
 	struct disk_key *next;
@@ -29,6 +29,8 @@ struct disk_key {
 	char *pool;
 	bool in_goals, wanted; /* the pool exists; a fence device uses it */
 	bool running, cleared, missing, writes_refused;
+	bool held;		       /* the last check with a quorum has found the key */
+	bool fenced;		       /* another host has removed the key while this one had no quorum */
 	enum disk_keys__action action; /* the last action */
 	uint64_t accepted_ms;	       /* since when the cluster has kept this host as a member; 0: it does not */
 	uint64_t check_ms,
@@ -77,9 +79,15 @@ static void on_scsi_fence_key_helper_exit(void *data, const struct subprocess_re
 
 	k->running = false;
 	k->check_ms = now + RETRY_MS;
-	if (result->rc == 0 && (result->exit_status == EXIT_GONE || result->exit_status == EXIT_GONE_AND_RESERVED)) {
+	if (k->action == CHECK) {
+		k->fenced = result->rc == 0 && result->exit_status == EXIT_GONE;
+		if (k->fenced)
+			log_error("pool %s: another host has removed this host's key from the disk", k->pool);
+	} else if (result->rc == 0 &&
+		   (result->exit_status == EXIT_GONE || result->exit_status == EXIT_GONE_AND_RESERVED)) {
 		k->missed_ms = k->missed_ms ?: now;
 		k->missing = true;
+		k->held = false;
 		k->writes_refused = result->exit_status == EXIT_GONE_AND_RESERVED;
 	} else if (subprocess_check_exit(result, "fence_pool", &err) < 0) {
 		log_debug("the key on the disk of pool %s: %s", k->pool, err.text);
@@ -87,6 +95,7 @@ static void on_scsi_fence_key_helper_exit(void *data, const struct subprocess_re
 		log_notice("pool %s: this host's key is registered on the disk", k->pool);
 	} else {
 		k->cleared = k->action == CLEAR;
+		k->held = k->action == KEEP;
 		k->missing = k->writes_refused = false;
 		k->missed_ms = 0;
 		k->check_ms = now + POLL_MS;
@@ -95,7 +104,8 @@ static void on_scsi_fence_key_helper_exit(void *data, const struct subprocess_re
 
 static void run_scsi_fence_key_helper(struct disk_key *k, uint64_t now)
 {
-	static const char *const verbs[] = {[KEEP] = "keep", [REGISTER] = "register", [CLEAR] = "clear"};
+	static const char *const verbs[] = {
+		[KEEP] = "keep", [REGISTER] = "register", [CLEAR] = "clear", [CHECK] = "status"};
 	static const char *const argv[] = {"fence_pool", NULL};
 	const struct agent *a = k->agent;
 	const bool goals_may_be_stale = now < k->accepted_ms + MISSED_FOR_MS;
@@ -131,6 +141,14 @@ static void reconcile_scsi_fence_key(struct disk_key *k, uint64_t now)
 		k->missed_ms = 0;
 	if (k->wanted)
 		k->cleared = false;
+	/* The goals that follow the quorum say which domains are left to this host. */
+	k->fenced = k->fenced && !accepted;
+	/* Only a host that had its key can tell that it was fenced. */
+	if (!accepted && k->wanted && k->held && !k->fenced && !k->running &&
+	    (k->action != CHECK || now >= k->check_ms)) {
+		k->action = CHECK;
+		run_scsi_fence_key_helper(k, now);
+	}
 	if (k->action == (k->wanted ? CLEAR : KEEP)) /* the goal has changed */
 		k->check_ms = now;
 	if (!accepted || k->running || k->cleared || now < k->check_ms)
@@ -172,6 +190,14 @@ void fence_keys_update_scsi_reservations(struct agent *a)
 				k->pool);
 	}
 	host_condition_set(&a->host, CONDITION(HOST_FENCE_KEY_MISSING), missing);
+}
+
+bool fence_keys_is_host_fenced(const struct agent *a)
+{
+	for (const struct disk_key *k = a->disk_keys; k; k = k->next)
+		if (k->fenced)
+			return true;
+	return false;
 }
 
 void fence_keys_amend_pool_report(const struct agent *a, Gantry__PoolReport *report)

@@ -17,3 +17,5 @@
 void fence_keys_update_scsi_reservations(struct agent *a);
 /* Marks the pool as unusable while its disk refuses this host's writes. The pool's own probe only reads. */
 void fence_keys_amend_pool_report(const struct agent *a, Gantry__PoolReport *report);
+/* Returns whether a disk has shown that the others have fenced this host since it lost the quorum. */
+bool fence_keys_is_host_fenced(const struct agent *a);

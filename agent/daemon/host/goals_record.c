@@ -17,9 +17,11 @@
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
 #include "lib/base/clock.h"
+#include "lib/pb/pb.h"
 
 #define GOALS_VERSION_FILE PATH_AGENT_STATE "/goals"
 #define QUORUM_TIME_FILE PATH_RUN "/agent-quorum"
+#define SELF_FENCE_GOAL_FILE PATH_RUN "/agent-self-fence"
 
 #define FILE_BYTES 160
 #define WRITE_AFTER_MS 200 /* new goals often need this disk themselves, for leases or the log, and a guest waits */
@@ -141,28 +143,58 @@ void goals_record_save_version(struct agent *a, const Gantry__AgentGoals *goals)
 void goals_record_load_self_fence(struct agent *a)
 {
 	struct selffence_record *r = &a->selffence_record;
-	struct buf text = {0};
-	char *second;
+	uint64_t now = clock_boot_ms();
+	struct buf text = {0}, goal = {0};
+	char *next;
 
-	if (atomic_file_read(QUORUM_TIME_FILE, 64, &text, NULL) == 0 && text.len > 0) {
-		r->confirmed_ms = strtoull(buf_str(&text), &second, 10);
-		r->counted_ms = strtoull(second, NULL, 10);
+	if (atomic_file_read(QUORUM_TIME_FILE, FILE_BYTES, &text, NULL) == 0 && text.len > 0) {
+		r->confirmed_ms = strtoull(buf_str(&text), &next, 10);
+		r->counted_ms = strtoull(next, &next, 10);
+		r->renewed_ms = strtoull(next, &next, 10);
+		a->heard_record_ms = strtoull(next, NULL, 10);
 	}
+	if (atomic_file_read(SELF_FENCE_GOAL_FILE, LIMIT_FRAME_BYTES, &goal, NULL) == 0)
+		a->self_fence_goal = pb_unpack(&gantry__self_fence_goal__descriptor, goal.len, goal.data);
 	buf_free(&text);
-	selffence_resume(&a->selffence, r, a->host.conf.watchdog[0] != '\0', clock_boot_ms());
+	buf_free(&goal);
+	selffence_resume(&a->selffence, r, now);
+	/* Without a record it is unknown what this host has accepted before its boot. */
+	heartbeat_log_init(&a->heard, a->heard_record_ms && a->heard_record_ms < now ? a->heard_record_ms : now);
 }
 
 /* Written in place with a fixed length: a write within one page of a tmpfs is never torn. */
-void goals_record_save_self_fence(struct agent *a)
+bool goals_record_save_self_fence(struct agent *a)
 {
 	struct selffence_record *r = &a->selffence_record;
-	char text[64];
+	char text[FILE_BYTES];
 
-	if (!selffence_update_record(&a->selffence, clock_boot_ms(), r))
-		return;
+	if (!selffence_update_record(&a->selffence, clock_boot_ms(), r) && a->heard_record_ms == a->heard.accepted_ms)
+		return true;
 	_cleanup_close_ int fd = open(QUORUM_TIME_FILE, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-	int n = snprintf(text, sizeof(text), "%020" PRIu64 "\n%020" PRIu64 "\n", r->confirmed_ms, r->counted_ms);
-	if (fd < 0 || pwrite(fd, text, (size_t)n, 0) != n)
+	int n = snprintf(text, sizeof(text), "%020" PRIu64 "\n%020" PRIu64 "\n%020" PRIu64 "\n%020" PRIu64 "\n",
+			 r->confirmed_ms, r->counted_ms, r->renewed_ms, a->heard.accepted_ms);
+	if (fd < 0 || pwrite(fd, text, (size_t)n, 0) != n) {
 		log_warning("%s: the time of the last quorum could not be written: %s", QUORUM_TIME_FILE,
 			    strerror(errno));
+		return false;
+	}
+	a->heard_record_ms = a->heard.accepted_ms;
+	return true;
+}
+
+void goals_record_save_self_fence_goal(struct agent *a, const Gantry__SelfFenceGoal *goal)
+{
+	struct buf packed = {0};
+	struct err err;
+
+	if (goal && a->self_fence_goal ? pb_equal(goal, a->self_fence_goal) : !goal && !a->self_fence_goal)
+		return;
+	gantry__self_fence_goal__free_unpacked(a->self_fence_goal, NULL);
+	a->self_fence_goal = goal ? pb_clone(goal) : NULL;
+	if (goal)
+		pb_pack(goal, &packed);
+	/* The next agent must not act on an outdated one. */
+	if (!goal || atomic_file_write(SELF_FENCE_GOAL_FILE, packed.data, packed.len, 0600, &err) < 0)
+		unlink(SELF_FENCE_GOAL_FILE);
+	buf_free(&packed);
 }

@@ -9,7 +9,7 @@
 #include "agent/core/host_pressure.h"
 #include "agent/daemon/domain/conditions.h"
 #include "agent/daemon/domain/host_probe.h"
-#include "agent/daemon/host/host_watchdog.h"
+#include "agent/daemon/host/fence/host_watchdog.h"
 #include "agent/daemon/host/maintenance.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cpu_load.h"

@@ -354,7 +354,7 @@ static struct local_network *find_or_add_host_network(struct agent *a, const Gan
 
 static bool is_network_gateway_host(const struct agent *a, const Gantry__Network *n)
 {
-	return strcmp(n->gateway, a->host.conf.name) == 0 && !a->fenced;
+	return strcmp(n->gateway, a->host.conf.name) == 0 && !a->expelled;
 }
 
 static void reconcile_network(struct local_network *m, const Gantry__Network *n)

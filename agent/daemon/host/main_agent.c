@@ -23,7 +23,7 @@
 #include "agent/daemon/host/domain_qemu.h"
 #include "agent/daemon/host/goals_record.h"
 #include "agent/daemon/host/host_links.h"
-#include "agent/daemon/host/host_watchdog.h"
+#include "agent/daemon/host/fence/host_watchdog.h"
 #include "agent/daemon/host/maintenance.h"
 #include "agent/daemon/host/private_files.h"
 #include "agent/daemon/host/reporter.h"
@@ -39,6 +39,7 @@
 
 #define SIGNALS 3
 #define BLACKBOX PATH_LOG "/gantry-agent.blackbox"
+#define WITHDRAW_MS 20000  /* for a commit on slow disks; below TimeoutStopSec of the unit */
 #define STOP_TAKES_MS 1500 /* time for connections to flush; then the process ends anyway */
 
 #define PART(name) &name##_part,
@@ -132,12 +133,6 @@ static int test_kvm(const char *config)
 	return status;
 }
 
-static void reconcile_agent_on_tick(uv_timer_t *timer)
-{
-	agent_reconcile(timer->data);
-	tick_yield_if_overdue(timer);
-}
-
 static void on_systemd_watchdog(uv_timer_t *timer)
 {
 	sd_notify(0, "WATCHDOG=1");
@@ -159,18 +154,33 @@ static void on_agent_shutdown_deadline(uv_timer_t *timer)
 	uv_stop(timer->loop);
 }
 
-static void stop_agent_on_signal(uv_signal_t *signal, int number)
+static void stop_agent_if_due(struct agent *a)
 {
-	struct agent *a = signal->data;
-
-	if (a->stopping)
+	if (!a->stop_by_ms || (host_now_ms(&a->host) < a->stop_by_ms && host_watchdog_withdraw(a)))
 		return;
-	log_notice("signal %d: the agent ends, the domains continue", number);
-	sd_notify(0, "STOPPING=1");
 	a->stopping = true;
 	host_watchdog_shutdown(a);
 	agent_clients_close(a);
 	uv_timer_start(&a->tick, on_agent_shutdown_deadline, a->n_clients > 0 ? STOP_TAKES_MS : 0, 0);
+}
+
+static void reconcile_agent_on_tick(uv_timer_t *timer)
+{
+	agent_reconcile(timer->data);
+	tick_yield_if_overdue(timer);
+	stop_agent_if_due(timer->data);
+}
+
+static void stop_agent_on_signal(uv_signal_t *signal, int number)
+{
+	struct agent *a = signal->data;
+
+	if (a->stop_by_ms)
+		return;
+	log_notice("signal %d: the agent ends, the domains continue", number);
+	sd_notify(0, "STOPPING=1");
+	a->stop_by_ms = host_now_ms(&a->host) + WITHDRAW_MS;
+	stop_agent_if_due(a);
 }
 
 static void dump_log_blackbox_on_signal(uv_signal_t *signal, int number)

@@ -31,6 +31,7 @@
 #include "agent/daemon/host/volume_task.h"
 #include "agent/daemon/migration/dirty_rate.h"
 #include "agent/daemon/migration/migration_host.h"
+#include "lib/base/clock.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cpu_load.h"
@@ -251,6 +252,9 @@ static Gantry__AgentReport *build_agent_report(const struct agent *a, bool chang
 
 	report->host = host_info_to_message(a);
 	report->self_fenced = a->fenced;
+	report->heartbeats_accepted = a->selffence.guarded &&
+				      selffence_needs_heartbeats(&a->selffence, clock_boot_ms()) &&
+				      selffence_is_renewed(&a->selffence, clock_boot_ms());
 	report->has_qemus = a->unmanaged != NULL;
 	for (const struct domain *d = a->host.domains; d && !report->has_qemus; d = d->next)
 		report->has_qemus = d->life.actual != ACTUAL_ABSENT;

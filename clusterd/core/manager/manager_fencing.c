@@ -297,7 +297,8 @@ static const char *watchdog_fence_invalid_reason(const struct fence_state *f, co
 	if (f->came_back && !MUTANT(timeout_always_confirms))
 		return "it reappeared before its watchdog timeout had expired";
 	return h->unguarded && !MUTANT(timeout_always_confirms)
-		       ? "it failed while HA was disarmed, so its watchdog cannot confirm that it is off"
+		       ? "it was lost while HA was disarmed, or before it knew of a change of its fence levels or of "
+			 "the voters, so its watchdog cannot confirm that it is off"
 		       : NULL;
 }
 

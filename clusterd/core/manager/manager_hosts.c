@@ -25,14 +25,14 @@ static void handle_absent_host(struct manager *mgr, const Gantry__Host *h)
 	if (!h->agent_connected || !manager__may_propose(mgr, "info", h->name, h->incarnation))
 		return;
 	if (returning && returning->split)
-		manager__log_event(mgr, WARNING, "host", h->name, "corosync-split",
-				   "it has left the corosync membership, but its clusterd still responds: its domains "
-				   "keep running. Unless it rejoins soon, it is fenced. Check its corosync and its "
-				   "cluster links");
+		manager__log_event(
+			mgr, WARNING, "host", h->name, "corosync-split",
+			"it has left the corosync membership, but still sends heartbeats: its domains keep "
+			"running, and it is fenced only if these end. Check its corosync and its cluster links");
 	else if (returning)
 		manager__log_event(mgr, WARNING, "host", h->name, "corosync-stopped",
-				   "its corosync has stopped: its domains keep running. Unless corosync is back within "
-				   "20 seconds, the host stops its HA domains and is fenced");
+				   "its corosync has stopped: its domains keep running, and are not moved or restarted "
+				   "meanwhile. Start corosync there");
 	else if (manager__is_worker_silent(mgr, h))
 		manager__log_event(mgr, WARNING, "host", h->name, "worker-awaited",
 				   "no member has contact with it: its clusterd may be restarting, or looking for a "

@@ -235,7 +235,7 @@ static void add_predicted_failovers(const struct model *before, const struct sim
 	}
 }
 
-/* Without a quorum the remaining hosts start nothing and end their HA domains after a while. */
+/* Without a quorum the remaining hosts start nothing, and some end their HA domains after a while. */
 static void predict_self_fenced_domains(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
 {
 	for (size_t i = plan->n_moves; i-- > 0;) {
@@ -258,7 +258,7 @@ static void predict_self_fenced_domains(const struct model *m, char *const *fail
 		Gantry__PlanMove *move;
 		char reason[LIMIT_NAME_CHARS + 64];
 
-		if (!h || pb_strings_contain(failed, n, h->name) || !model_stops_on_quorum_loss(m, d))
+		if (!h || pb_strings_contain(failed, n, h->name) || !model_stops_on_quorum_loss(m, d, false))
 			continue;
 		snprintf(reason, sizeof(reason), "%s loses the quorum, and stops the domain after %d s", h->name,
 			 DEADLINE_KILL_MS / 1000);

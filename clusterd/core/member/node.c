@@ -318,6 +318,7 @@ static void handle_node_tick(struct node *n)
 		node__worker_tick(n);
 	} else {
 		node__send_split_heartbeats(n);
+		node__query_heartbeats(n);
 		node__quorum_recovery_tick(n);
 		node__tiebreak_tick(n);
 		process_queued_clog_events(n);
@@ -408,12 +409,22 @@ static void on_worker_message(struct node *n, const struct node_event *e)
 	gantry__worker_message__free_unpacked(m, NULL);
 }
 
+static void on_agent_probed(struct node *n, uint32_t node_id, const Gantry__AgentHello *reply)
+{
+	const Gantry__Host *h = model_host_by_node_id(&n->model, node_id);
+
+	if (reply && reply->heard)
+		node__on_heard_hosts(n, node_id, reply);
+	else if (h && h->worker && (!reply || reply->keeps_domains))
+		node__on_worker_agent_probed(n, node_id, reply);
+}
+
 static void handle_worker_event(struct node *n, const struct node_event *e)
 {
 	if (e->type == NODE_EVENT_WORKER_MESSAGE)
 		on_worker_message(n, e);
 	else if (e->type == NODE_EVENT_AGENT_PROBED)
-		node__on_worker_agent_probed(n, e->u.probed.node_id, e->u.probed.keeps_domains);
+		on_agent_probed(n, e->u.probed.node_id, e->u.probed.reply);
 	else if (e->type == NODE_EVENT_WORKER_LINK && n->worker)
 		node__on_upstream_conn_change(n, e->u.link.node_id, e->u.link.up);
 	else if (e->type == NODE_EVENT_WORKER_LINK)
@@ -540,6 +551,7 @@ void node_free(struct node *n)
 	node__worker_free(n);
 	node__serve_workers_free(n);
 	node__free_worker_roster(n);
+	node__free_heartbeats(n);
 	proposals_free(&n->proposals);
 	clog_free(n->clog);
 	model_free(&n->model);

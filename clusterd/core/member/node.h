@@ -141,7 +141,7 @@ struct node_event {
 		/* keeps_domains: the agent has said so; false: the host's kernel has said that no agent runs. */
 		struct {
 			uint32_t node_id;
-			bool keeps_domains;
+			const Gantry__AgentHello *reply; /* NULL: the host's kernel says that no agent runs */
 		} probed;
 		struct {
 			bool connected;
@@ -198,7 +198,7 @@ enum node_action_type {
 	NODE_ACTION_WORKER_CONNECT, /* a worker connects to the member u.connect. NODE_EVENT_WORKER_LINK follows */
 	NODE_ACTION_WORKER_CLOSE,   /* end or give up the connection to u.send.to. No event follows */
 	NODE_ACTION_WORKER_SEND,    /* u.send; nothing happens without a connection */
-	NODE_ACTION_PROBE_AGENT,    /* ask the agent of the worker u.connect whether it keeps its domains */
+	NODE_ACTION_PROBE_AGENT,    /* greet the agent of another host, or of this one */
 	/* This host has the other role now (once). Outside of this step: end the node, delete the log, and begin anew
 	 * with node_start_as_worker() or node_start_as_member(). The node continues until then. A worker must first
 	 * check that its promotion has not been taken back. */
@@ -242,6 +242,10 @@ struct node_action {
 			bool *done; /* set to true */
 		} random;
 		const Gantry__Host *connect;
+		struct {
+			const Gantry__Host *host;
+			const Gantry__AgentHello *hello; /* NULL: it only asks whether the agent keeps its domains */
+		} probe;
 		struct {
 			bool worker;
 		} role;

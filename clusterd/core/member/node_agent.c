@@ -223,7 +223,8 @@ bool node_agent_will_self_fence(const struct node *n, uint64_t *ret_ms)
 		return false;
 	for (size_t i = 0; i < n->model.state->n_domains && !any; i++)
 		any = strcmp(n->model.state->domains[i]->host, n->host) == 0 &&
-		      model_stops_on_quorum_loss(&n->model, n->model.state->domains[i]);
+		      model_stops_on_quorum_loss(&n->model, n->model.state->domains[i],
+						 n->agent.report && n->agent.report->heartbeats_accepted);
 	if (any)
 		*ret_ms = passed < DEADLINE_KILL_MS ? DEADLINE_KILL_MS - passed : 0;
 	return any;

@@ -9,6 +9,7 @@
  *   node_agent.c       goals and heartbeats for this host's agent, commands that its reports require
  *   node_checksum.c    compares the members' states
  *   node_tiebreak.c         exactly half of the voters are present
+ *   node_heartbeats.c  what the voters have heard of the hosts that corosync has lost
  *   node_level.c       the feature level that all hosts support
  *   node_membership.c  whether this host is still in the cluster
  *   node_recover.c     most hosts are permanently lost
@@ -57,6 +58,7 @@ struct node_fenced {
 	int rc;
 	Gantry__FenceMethod confirmed_by;
 	uint32_t level;
+	uint64_t ended_ms;
 };
 
 /* One boot of a host, in one of its incarnations. */
@@ -124,6 +126,7 @@ enum node_tie_wait {
 	NODE_TIE_CLUSTERD,     /* the other host's corosync is in the ring; only its clusterd is missing */
 	NODE_TIE_RETURN,       /* only the other host's corosync has ended, usually to restart */
 	NODE_TIE_SPLIT,	       /* the other host's clusterd still responds, so the rings may merge */
+	NODE_TIE_HEARD,	       /* the other hosts keep their domains */
 	NODE_TIE_OTHERS,       /* another node speaks for this half */
 	NODE_TIE_CONFIRMATION, /* this process has just started: an administrator has to confirm */
 	NODE_TIE_COROSYNC,     /* corosync has not reported yet whether there is a quorum device */
@@ -156,6 +159,16 @@ struct node_tie {
 	struct {
 		bool known, quorate, device_configured, device_votes;
 	} corosync;
+};
+
+struct node_heartbeats {
+	uint64_t due_ms;
+	bool missed; /* a host was missing at the last turn */
+	struct node_heard_hosts {
+		uint32_t node_id;
+		uint64_t sent_ms, received_ms;
+		Gantry__HeardHosts *heard; /* NULL: the slot is free */
+	} replies[LIMIT_MEMBERS];	   /* the newest one of each voter */
 };
 
 struct node_membership {
@@ -323,6 +336,7 @@ struct node {
 	struct node_agent agent;
 	struct node_checksum checksum;
 	struct node_tie tie;
+	struct node_heartbeats heartbeats;
 	struct node_membership membership;
 	struct node_recover recover;
 	struct node_worker *worker; /* NULL: this node is a member */
@@ -404,6 +418,10 @@ bool node__has_worker_rejoined(const struct node *n, const Gantry__Host *h);
 void node__start_worker_grace_periods(struct node *n);
 /* For the leader: asks the agents of the workers that no roster lists any more. */
 void node__probe_silent_workers(struct node *n);
+/* Returns whether no roster has listed the worker lately. */
+bool node__is_worker_silent(const struct node *n, uint32_t node_id);
+/* As node__on_member_heard(). */
+void node__on_worker_heard(struct node *n, uint32_t node_id, uint64_t until_ms);
 void node__on_worker_agent_probed(struct node *n, uint32_t node_id, bool keeps_domains);
 /* Updates the presence of each worker. Returns whether any has changed. */
 bool node__update_worker_liveness(struct node *n);
@@ -419,6 +437,8 @@ void node__free_worker_roster(struct node *n);
 void node__on_ring_change(struct node *n, const struct node_event *e);
 /* The corosync of this node has ended; its host still runs. */
 void node__on_peer_corosync_exit(struct node *n, uint32_t node_id);
+/* A heartbeat of its agent shows until then that a member outside of the ring keeps its domains. */
+void node__on_member_heard(struct node *n, uint32_t node_id, uint64_t until_ms);
 void node__send_split_heartbeats(struct node *n);
 void node__on_split_heartbeat(struct node *n, uint32_t node_id, bool may_defer);
 
@@ -466,6 +486,16 @@ uint64_t node__newest_state_checksum(const struct node *n, uint64_t *ret_index);
 /* Returns whether this node has another hash for that entry. */
 bool node__state_checksum_differs(const struct node *n, uint64_t index, uint64_t hash);
 void node__on_peer_checksum(struct node *n, uint32_t sender, const uint8_t *data, size_t len);
+
+/* ---- node_heartbeats.c */
+void node__query_heartbeats(struct node *n);
+void node__on_heard_hosts(struct node *n, uint32_t node_id, const Gantry__AgentHello *reply);
+/* Returns whether a missing host (or NULL) keeps its domains, and need not be fenced. */
+bool node__is_host_heard(const struct node *n, const Gantry__Host *h);
+enum node_timeout_verdict { NODE_TIMEOUT_UNDECIDED, NODE_TIMEOUT_CONFIRMS, NODE_TIMEOUT_VOID };
+/* Returns whether the host's watchdog has certainly reset it. expired_ms: when the wait for that ended. */
+enum node_timeout_verdict node__judge_watchdog_timeout(const struct node *n, const char *host, uint64_t expired_ms);
+void node__free_heartbeats(struct node *n);
 
 /* ---- node_level.c */
 /* Returns the level that every host of the cluster supports, including those that are off, if it is higher than the

@@ -3,6 +3,7 @@
  * begins with a new manager, because the model contains everything it needs. */
 #include "clusterd/core/member/node_internal.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -437,9 +438,27 @@ static void propose_power_on_after_tiebreak(struct node *n)
 	}
 }
 
+/* Returns false while the result of a watchdog's timeout waits for the voters. */
+static bool settle_fence_result(const struct node *n, struct node_fenced *result)
+{
+	enum node_timeout_verdict verdict;
+
+	if (result->rc != 0 || result->confirmed_by != GANTRY__FENCE_METHOD__FENCE_METHOD_TIME)
+		return true;
+	verdict = node__judge_watchdog_timeout(n, result->host, result->ended_ms);
+	if (verdict == NODE_TIMEOUT_VOID) {
+		result->rc = -EBUSY;
+		snprintf(result->text, sizeof(result->text),
+			 "its watchdog may still be fed: the agents of too few voters can tell that it sent no "
+			 "heartbeat");
+	}
+	return verdict != NODE_TIMEOUT_UNDECIDED;
+}
+
 static void deliver_fence_results(struct node *n)
 {
 	struct node_lead *l = &n->lead;
+	size_t kept = 0;
 
 	/* A worker that has returned voids a confirmation by timeout. */
 	report_worker_hosts_to_manager(n);
@@ -447,6 +466,10 @@ static void deliver_fence_results(struct node *n)
 		struct node_fenced result = l->fenced[i];
 		struct manager_event event = {.type = MANAGER_EVENT_FENCED};
 
+		if (*result.host && !settle_fence_result(n, &result)) {
+			l->fenced[kept++] = result;
+			continue;
+		}
 		event.u.fenced.host = result.host;
 		event.u.fenced.rc = result.rc;
 		event.u.fenced.text = result.text;
@@ -455,7 +478,7 @@ static void deliver_fence_results(struct node *n)
 		if (*result.host)
 			step_cluster_manager(n, &event);
 	}
-	l->n_fenced = 0;
+	l->n_fenced = kept;
 }
 
 void node__leader_on_model_change(struct node *n)
@@ -529,8 +552,10 @@ void node__leader_on_fence_result(struct node *n, const struct node_event *e)
 		return;
 	l->fenced = mem_realloc(l->fenced, (l->n_fenced + 1) * sizeof(*l->fenced));
 	result = &l->fenced[l->n_fenced++];
-	*result = (struct node_fenced){
-		.rc = e->u.fenced.rc, .confirmed_by = e->u.fenced.confirmed_by, .level = e->u.fenced.level};
+	*result = (struct node_fenced){.rc = e->u.fenced.rc,
+				       .confirmed_by = e->u.fenced.confirmed_by,
+				       .level = e->u.fenced.level,
+				       .ended_ms = n->now_ms};
 	snprintf(result->host, sizeof(result->host), "%s", e->u.fenced.host);
 	snprintf(result->text, sizeof(result->text), "%s", e->u.fenced.text ?: "");
 	if (update_leadership(n))

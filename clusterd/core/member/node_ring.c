@@ -5,7 +5,8 @@
  * The ring can also split although the hosts reach each other: when a third host's link returns during a change of the
  * membership, or when the key is rotated. The parts merge some seconds later. So a member sends heartbeats over the
  * direct connection to each one that it no longer hears through corosync, and is awaited while they arrive. They begin
- * before the ring changes, so a dead host is fenced without delay. They end when the sender's self-fence is near. */
+ * before the ring changes, so a dead host is fenced without delay. They end after 15 s, when those of its
+ * agent have taken over (node_heartbeats.c). */
 #include "clusterd/core/member/node_internal.h"
 
 #include <string.h>
@@ -35,6 +36,11 @@ void node__on_peer_corosync_exit(struct node *n, uint32_t node_id)
 {
 	await_host_return(n,
 			  (struct manager_returning){.node_id = node_id, .until_ms = n->now_ms + DEADLINE_RETURN_MS});
+}
+
+void node__on_member_heard(struct node *n, uint32_t node_id, uint64_t until_ms)
+{
+	await_host_return(n, (struct manager_returning){.node_id = node_id, .until_ms = until_ms, .split = true});
 }
 
 void node__send_split_heartbeats(struct node *n)

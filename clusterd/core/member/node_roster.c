@@ -153,8 +153,24 @@ void node__probe_silent_workers(struct node *n)
 		    n->now_ms - l->probed_ms < pause_ms)
 			continue;
 		l->probed_ms = n->now_ms;
-		node__emit_action(n, &(struct node_action){.type = NODE_ACTION_PROBE_AGENT, .u.connect = h});
+		node__emit_action(n, &(struct node_action){.type = NODE_ACTION_PROBE_AGENT, .u.probe = {.host = h}});
 	}
+}
+
+bool node__is_worker_silent(const struct node *n, uint32_t node_id)
+{
+	const struct node_listed *l =
+		node__array_find_by_node_id(n->roster.listed, n->roster.n_listed, sizeof(*l), node_id);
+
+	return !l || n->now_ms - l->heard_ms >= DEADLINE_AGENT_PROBE_MS;
+}
+
+void node__on_worker_heard(struct node *n, uint32_t node_id, uint64_t until_ms)
+{
+	struct node_listed *l = get_worker_roster_entry(n, node_id);
+
+	if (l && l->agent_until_ms < until_ms)
+		l->agent_until_ms = until_ms;
 }
 
 /* An answer only postpones a fence run. It earns no lease, so it may be late or repeated without harm. */

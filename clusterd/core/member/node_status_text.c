@@ -97,6 +97,11 @@ static void describe_quorum_tie(const struct node *n, const struct clog_status *
 	case NODE_TIE_SPLIT:
 		buf_printf(out, "its clusterd still responds: it has a few seconds to rejoin before it is fenced");
 		break;
+	case NODE_TIE_HEARD:
+		buf_printf(out,
+			   "the other side still sends heartbeats, so it keeps its domains and is not fenced: check "
+			   "corosync and the cluster links");
+		break;
 	case NODE_TIE_OTHERS:
 		buf_printf(out, "the online host with the lowest node ID fences them");
 		break;

@@ -144,6 +144,16 @@ static bool may_absent_voter_rejoin_soon(const struct node *n, const struct clog
 	return false;
 }
 
+/* Fencing them would only stop guests. If one of them has failed, it lets that one's domains run again. */
+static bool are_absent_voters_heard(const struct node *n, const struct clog_status *st)
+{
+	for (size_t i = 0; i < st->n_voters; i++)
+		if (!node_ids_contain(st->members, st->n_members, st->voters[i]) &&
+		    !node__is_host_heard(n, model_host_by_node_id(&n->model, st->voters[i])))
+			return false;
+	return true;
+}
+
 enum node_tie_wait node__tiebreak_wait_reason(const struct node *n, const struct clog_status *st)
 {
 	const struct node_tie *t = &n->tie;
@@ -165,6 +175,8 @@ enum node_tie_wait node__tiebreak_wait_reason(const struct node *n, const struct
 		return NODE_TIE_RETURN;
 	if (n->now_ms < tiebreak_begin_ms(t))
 		return NODE_TIE_SPLIT;
+	if (are_absent_voters_heard(n, st))
+		return NODE_TIE_HEARD;
 	if (tiebreak_lowest_voter_in_partition(st) != n->node_id)
 		return NODE_TIE_OTHERS;
 	if (!t->was_normal && !MUTANT(alone_after_restart))

@@ -106,8 +106,11 @@ int model_restore_cluster(struct model *m, const char *name, char *const *links,
 Gantry__Host *model_host(const struct model *m, const char *name);
 Gantry__Host *model_host_by_node_id(const struct model *m, uint32_t node_id);
 Gantry__Domain *model_domain(const struct model *m, const char *name_uuid_or_id);
-/* Returns whether the domain's host ends it after DEADLINE_KILL_MS without a quorum. */
-bool model_stops_on_quorum_loss(const struct model *m, const Gantry__Domain *d);
+/* Returns whether the domain's host ends it after DEADLINE_KILL_MS without a quorum. heartbeats_accepted: by half of
+ * the voters. */
+bool model_stops_on_quorum_loss(const struct model *m, const Gantry__Domain *d, bool heartbeats_accepted);
+/* Returns whether the cluster can work while the host runs outside of corosync's ring. */
+bool model_host_may_stay_away(const struct model *m, const Gantry__Host *h);
 /* Returns the pool of this name, or NULL. */
 Gantry__Pool *model_pool(const struct model *m, const char *name);
 /* Checks the fields of a pool that a user wants to add, before the log or an agent gets it. p may be NULL. -EINVAL. */

@@ -170,16 +170,23 @@ static void apply_command_tracking_changes(struct model_apply *a)
 
 /* The log applies a membership command as soon as it is in the log, even if the model refuses it. The model's voters
  * follow the same rule. */
-static void update_voting_hosts(Gantry__ClusterModel *s, const uint8_t *command, size_t len)
+static void update_voting_hosts(struct model_apply *a, const uint8_t *command, size_t len)
 {
+	Gantry__ClusterModel *s = a->s;
 	uint32_t *voters = NULL;
 	size_t n = 0;
+	bool changed;
 
 	if (!model_voters_after_command(command, len, s->voters, s->n_voters, &voters, &n))
 		return;
+	changed = n != s->n_voters || (n && memcmp(voters, s->voters, n * sizeof(*voters)) != 0);
 	free(s->voters);
 	s->voters = voters;
 	s->n_voters = n;
+	if (changed)
+		model__mark_host_dirty(a);
+	for (size_t i = 0; changed && i < s->n_hosts; i++)
+		model__await_self_fence_goal(a, s->hosts[i]);
 }
 
 static int check_command_supported(const struct model *m, const Gantry__Command *cmd, uint64_t index, struct err *err)
@@ -254,7 +261,7 @@ int model_apply_or_refuse(struct model *m, uint64_t index, uint64_t epoch, const
 		*ret = a.result;
 	}
 	if (cmd) {
-		update_voting_hosts(m->state, command, len);
+		update_voting_hosts(&a, command, len);
 		gantry__command__free_unpacked(cmd, NULL);
 	}
 	model__reasons_free(whys);

@@ -249,6 +249,7 @@ Gantry__AgentGoals *model_borrow_agent_goals(const struct model *m, const char *
 	goals->host = (char *)host;
 	goals->life = min_log_index_for_agent_report(m, host);
 	goals->disarmed = model_is_ha_disarmed(m);
+	goals->self_fence = model__borrow_self_fence_goal(m, host);
 	goals->backup_bandwidth_bytes_per_s = SETTING(m->state, BACKUP_BANDWIDTH);
 	goals->cluster_name = m->state->cluster_name;
 	goals->cluster_uuid = m->state->cluster_uuid;
@@ -325,6 +326,7 @@ void model_borrowed_goals_free(Gantry__AgentGoals *view)
 	free(view->images_to_remove);
 	free(view->disk_fences);
 	free(view->maintenance);
+	model__free_self_fence_goal(view->self_fence);
 	free(view);
 }
 

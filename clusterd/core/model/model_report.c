@@ -190,6 +190,8 @@ static void report_host_info(struct report_commands *f)
 	if (model_feature_level(f->m) < LEVEL_1_1)
 		model__set_maintenance_steps(c->host_info->host, &(Gantry__Host)GANTRY__HOST__INIT);
 	c->host_info->host->unguarded = !is_self_fence_rearmed(f, h) && h->unguarded;
+	if (is_self_fence_rearmed(f, h) && model_feature_level(f->m) >= LEVEL_1_1)
+		c->host_info->host->goals_index = f->report->goals_index;
 	list_unavailable_and_full_pools(f, h, c->host_info->host);
 	model__network_health_from_report(f->m, h, f->report, c->host_info->host);
 	pb_set_string(&c->host_info->host->name, f->host);
@@ -640,8 +642,8 @@ static void report_domain_state(struct report_commands *f, const Gantry__Domain 
 	case DOM(STOPPED):
 	case DOM(CRASHED):
 	case DOM(FAILED):
-		add_domain_report_command(f, d, reported->state, reported->reason, f->report->self_fenced && d->ha,
-					  reported);
+		add_domain_report_command(f, d, reported->state, reported->reason,
+					  f->report->self_fenced && d->ha && reported->state != DOM(STOPPED), reported);
 		break;
 	default:
 		break;

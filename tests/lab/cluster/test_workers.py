@@ -358,6 +358,7 @@ def test_rolling_maintenance_covers_members_and_workers(cluster):
 
 def test_isolated_worker_self_fences_its_ha_domain(cluster):
     """Nobody can fence it, so only the worker itself can."""
+    cluster.ctl("ha", "set", "web1", "--isolation", "stop")
     cluster.ctl("fence", "set", "hostD", "fence_lab", "ip=10.79.0.254", "ipport=1", "plug=hostD")
     cluster.lab.cut("hostD")
     qemu = ["pgrep", "-f", "guest=web1"]
@@ -368,6 +369,7 @@ def test_isolated_worker_self_fences_its_ha_domain(cluster):
     cluster.ctl("fence", "set", "hostD", "fence_lab", "ip=10.79.0.254", "ipport=6230", "plug=hostD")
     wait_until("web1 runs again", lambda: cluster.lab.observer.wait_tick(cluster.guests["web1"], timeout=1), 90)
     cluster.wait_state("web1", "running")
+    cluster.ctl("ha", "set", "web1", "--isolation", "leave")
     move_home(cluster)
 
 

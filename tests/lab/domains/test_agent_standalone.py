@@ -201,7 +201,8 @@ def test_qemu_death_during_agent_downtime_is_reported_as_crash(box, poke):
 
 
 def test_self_fence_kills_only_ha_domains(box, poke):
-    poke.push(domains=[goal(bios_spec(box)), {**goal(bios_spec(box, 2)), "ha": False}])
+    stop = {"policy": {"isolation": "stop"}}
+    poke.push(domains=[goal(bios_spec(box)) | stop, goal(bios_spec(box, 2)) | stop | {"ha": False}])
     poke.wait_domain(DOM, "running")
     poke.wait_domain(uuid_of(2), "running")
     since = time.monotonic()
@@ -233,7 +234,8 @@ def test_self_fence_kills_only_ha_domains(box, poke):
 
 
 def test_agent_does_not_self_fence_while_clusterd_is_down(box, poke):
-    running(poke, box)
+    poke.push(domains=[goal(bios_spec(box)) | {"policy": {"isolation": "stop"}}])
+    poke.wait_domain(DOM, "running")
     poke.close()
     time.sleep(23)
     assert len(box.qemus()) == 1, "a clusterd that is away must not cost a domain"

@@ -195,7 +195,7 @@ class Fed:
 
 
 def test_host_watchdog_is_fed_only_while_quorate(box):
-    """And beside it, for the same 20 s: a host without one leaves a domain whose policy says so."""
+    """And beside it, for the same 20 s: a host without one stops only a domain whose policy says so."""
     with Box("hostB") as guarded:
         guarded.configure(watchdog="/run/wd", watchdog_timeout_s=5)
         fed = Fed(guarded)
@@ -206,9 +206,9 @@ def test_host_watchdog_is_fed_only_while_quorate(box):
         wait_until("food", lambda: len(fed.times) >= 3)
         wait_until("it says what guards it", lambda: poke.report()["host"].get("watchdog") == "/run/wd")
         assert not plain.report()["host"].get("watchdog")
-        leave = {"policy": {"isolation": "leave"}}
+        stop = {"policy": {"isolation": "stop"}}
         for p, b in ((plain, box), (poke, guarded)):
-            p.push(domains=[goal(bios(b, 1), **leave), goal(bios(b, 2))])
+            p.push(domains=[goal(bios(b, 1)), goal(bios(b, 2), **stop)])
             p.wait_domain(uuid_of(1), "running")
             p.wait_domain(uuid_of(2), "running")
         # HA domains are here: the next agent must take the watchdog up again at once, with no quorum yet.
@@ -244,7 +244,6 @@ def test_host_watchdog_is_fed_only_while_quorate(box):
         off = Poke(guarded, quorum="off")
         off.push(disarmed=True)
         wait_until("food while disarmed", lambda: len(fed.times) > n)
-        wait_until("it says that it is fenced all the same", lambda: off.report().get("self_fenced"))
         off.push(disarmed=False)
         wait_until(
             "it is fed no more, once armed again", lambda: time.monotonic() - fed.times[-1] > 2.5

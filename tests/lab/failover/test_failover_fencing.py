@@ -6,7 +6,17 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from lab.support.failover import Watch, at_home, confirm_dead, query_domain, make_cluster, power, qemus, whole_again
+from lab.support.failover import (
+    Watch,
+    at_home,
+    confirm_dead,
+    query_domain,
+    make_cluster,
+    power,
+    qemus,
+    whole_again,
+    without_pool_heartbeats,
+)
 from lab.support.labs import make_lab
 from labkit.cluster import STORE, wait_until
 from labkit.layout import host_address
@@ -108,7 +118,13 @@ def test_frozen_host_is_reset_by_watchdog_before_failover(cluster, watched):
     watch.check(started={"web2": 1}, not_on=[LOST])
 
 
-def test_false_fence_success_causes_no_second_disk_writer(cluster):
+@pytest.fixture
+def unheard(cluster):
+    with without_pool_heartbeats(cluster):
+        yield
+
+
+def test_false_fence_success_causes_no_second_disk_writer(cluster, unheard):
     """'Off', it says of a host that only the others do not hear: it still reaches the store."""
     watch = Watch(cluster)
     cluster.lab.power("lie on")

@@ -4,7 +4,16 @@ import time
 
 import pytest
 
-from lab.support.failover import Watch, at_home, query_domain, make_cluster, power, qemus, whole_again
+from lab.support.failover import (
+    Watch,
+    at_home,
+    query_domain,
+    make_cluster,
+    power,
+    qemus,
+    whole_again,
+    without_pool_heartbeats,
+)
 from lab.support.labs import make_lab
 from labkit.cluster import wait_until
 from labkit.layout import host_address
@@ -51,12 +60,12 @@ def homes(cluster):
 
 
 def one_half_goes_on(cluster, watch):
-    part(cluster, "add")
-
     def halves_off():
         return [half for half in HALVES if all(power(cluster, host) == "off" for host in half)]
 
-    lost = wait_until("one half is powered off", halves_off, 60)[0]
+    with without_pool_heartbeats(cluster):
+        part(cluster, "add")
+        lost = wait_until("one half is powered off", halves_off, 60)[0]
     left = next(half for half in HALVES if half != lost)
     print(f"{lost} fenced after {time.monotonic() - watch.began:.1f} s")
     moved = {guest: 1 for guest, home in HOMES.items() if home in lost}
@@ -67,24 +76,19 @@ def one_half_goes_on(cluster, watch):
 
 
 def test_even_split_without_qdevice_starts_nothing(cluster):
-    """Neither half may go on: each ends its domains in time, as it cannot know of the other. United, they run once
-    more."""
+    """Neither half may go on, so each keeps its domains."""
     watch = Watch(cluster)
     part(cluster, "add")
-    wait_until(
-        "all have ended by themselves",
-        lambda: not any(qemus(cluster, guest) for guest in HOMES),
-        SELF_FENCE_S + 10,
-        interval=1,
-    )
-    print(f"all have ended after {time.monotonic() - watch.began:.1f} s")
+    time.sleep(SELF_FENCE_S + 10)
+    assert all(qemus(cluster, guest) for guest in HOMES)
     for guest in HOMES:
         for host in ("hostA", "hostC"):
             assert (
                 query_domain(cluster, guest, host)["starts"] == watch.before[guest]["starts"]
             ), f"{guest} was started without a quorum"
     part(cluster, "del")
-    watch.check(started=dict.fromkeys(HOMES, 1))
+    cluster.wait_quorate()
+    watch.check()
     assert {host: power(cluster, host) for host in cluster.lab.hosts} == dict.fromkeys(cluster.lab.hosts, "on")
 
 

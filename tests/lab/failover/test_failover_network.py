@@ -37,7 +37,14 @@ def test_isolated_host_is_fenced_and_its_domain_restarts_once(cluster, host, dir
     assert boots(cluster) == before, "of the rest nobody was fenced"
 
 
-def test_isolated_host_self_fences_when_fence_device_fails(cluster):
+@pytest.fixture
+def isolation_stop(cluster):
+    cluster.ctl("ha", "set", "web1", "--isolation", "stop")
+    yield
+    cluster.ctl("ha", "set", "web1", "--isolation", "leave")
+
+
+def test_isolated_host_stops_a_domain_with_isolation_stop(cluster, isolation_stop):
     """Nothing is started without a fence confirmation; the cable back, the domain runs again."""
     watch = Watch(cluster)
     cluster.lab.power("fail on")

@@ -7,7 +7,17 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from lab.support.failover import Watch, at_home, query_domain, make_cluster, move, power, quorate_host, whole_again
+from lab.support.failover import (
+    Watch,
+    at_home,
+    query_domain,
+    make_cluster,
+    move,
+    power,
+    quorate_host,
+    settings,
+    whole_again,
+)
 from lab.support.labs import make_lab
 from labkit.cluster import STORE, wait_until
 from labkit.codes import Reason, Status, assert_refused, reason_codes
@@ -63,16 +73,6 @@ def begin(cluster):
     watch = Watch(cluster)
     watch.event = max(int(event["id"]) for event in cluster.events(host=quorate_host(cluster)))
     return watch
-
-
-def settings(cluster, host, **values):
-    """host.yaml with these lines set; returns what it was."""
-    path = cluster.lab.host_path(host, "/etc/gantry/host.yaml")
-    before = path.read_text()
-    lines = [line for line in before.splitlines() if line.split(":")[0] not in values]
-    path.write_text("\n".join(lines + [f"{key}: {value}" for key, value in values.items()]) + "\n")
-    cluster.lab.service(host, "restart", "gantry-agent")
-    return before
 
 
 def test_whatif_predicts_failover_and_verify_reports_disarmed_ha(cluster):

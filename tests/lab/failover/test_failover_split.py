@@ -3,14 +3,17 @@
 import json
 import os
 import signal
+import time
 
 import pytest
 
 from lab.soak.witness import processes
-from lab.support.failover import Watch, boots, make_cluster, power
+from lab.support.failover import Watch, boots, make_cluster, power, qemus
 from lab.support.labs import make_lab
 from lab.support.packet_filter import dropped
 from labkit.cluster import wait_until
+
+FENCED_AFTER_S = 60  # longer than a silent host is awaited
 
 
 @pytest.mark.parametrize("hosts", [2, 3])
@@ -32,12 +35,15 @@ def test_brief_split_of_the_ring_fences_nobody(hosts):
 
 
 @pytest.mark.parametrize("hosts", [2, 3])
-def test_host_with_hung_corosync_is_fenced_and_survivors_keep_their_domains(hosts):
-    """Of two, the higher node ID waits longest, while the countdown of its own self-fence runs."""
+def test_host_with_hung_corosync_is_fenced_only_after_its_agent_hangs_too(hosts):
+    """Of two, the higher node ID waits longest."""
     with make_lab("split-hung", hosts=hosts) as lab:
         cluster = make_cluster(lab, {"failed": "hostA", "survivor": "hostB"})
-        watch = Watch(cluster)
+        watch, before = Watch(cluster), boots(cluster)
         (pid,) = (pid for pid, argv in processes(lab, "hostA").items() if argv[0].endswith("corosync"))
         os.kill(pid, signal.SIGSTOP)
+        time.sleep(FENCED_AFTER_S)
+        assert power(cluster, "hostA") == "on" and boots(cluster) == before and qemus(cluster, "failed")
+        lab.service("hostA", "stop", "gantry-agent")
         watch.check(started={"failed": 1}, not_on=["hostA"])
-        assert power(cluster, "hostA") == "off"
+        assert power(cluster, "hostA") == "off" or boots(cluster) != before

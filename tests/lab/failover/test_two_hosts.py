@@ -7,6 +7,7 @@ import time
 
 import pytest
 
+from lab.support.failover import without_pool_heartbeats
 from lab.support.labs import make_lab
 from labkit.cluster import STORE, Cluster, wait_until
 from labkit.codes import Status, assert_refused
@@ -185,12 +186,13 @@ def part_to_the_end(cluster, cut):
     id goes first, but
     on a busy machine it may come second."""
     began = time.monotonic()
-    part(cluster, cut)
-    lost = wait_until(
-        "one is powered off",
-        lambda: next((host for host in cluster.lab.hosts if power(cluster, host) == "off"), None),
-        60,
-    )
+    with without_pool_heartbeats(cluster):
+        part(cluster, cut)
+        lost = wait_until(
+            "one is powered off",
+            lambda: next((host for host in cluster.lab.hosts if power(cluster, host) == "off"), None),
+            60,
+        )
     fenced = time.monotonic() - began
     assert lost == cut or cut not in cluster.lab.hosts, f"{lost} was fenced by one that is cut off"
     running, ticks = runs_alone(cluster, other(lost), began)

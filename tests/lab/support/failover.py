@@ -10,7 +10,9 @@ the hosts, and
 the records that the guests' disks hold.
 """
 
+import contextlib
 import io
+import shutil
 import time
 from importlib.machinery import SourceFileLoader
 from importlib.util import module_from_spec, spec_from_loader
@@ -70,6 +72,28 @@ def whole_again(cluster, end_quarantine=False):
     for guest, address in cluster.guests.items():
         wait_until(f"{guest} runs", lambda: runs(guest), 90)
         assert lab.observer.wait_tick(address, timeout=60), f"{guest} is silent"
+
+
+@contextlib.contextmanager
+def without_pool_heartbeats(cluster):
+    """Hosts that lose each other cannot tell by the pool that they live, as if they shared none."""
+    path = cluster.lab.store_path(".gantry-heartbeats")
+    shutil.rmtree(path, ignore_errors=True)
+    path.touch()
+    try:
+        yield
+    finally:
+        path.unlink()
+
+
+def settings(cluster, host, **values):
+    """host.yaml with these lines set; returns what it was."""
+    path = cluster.lab.host_path(host, "/etc/gantry/host.yaml")
+    before = path.read_text()
+    lines = [line for line in before.splitlines() if line.split(":")[0] not in values]
+    path.write_text("\n".join(lines + [f"{key}: {value}" for key, value in values.items()]) + "\n")
+    cluster.lab.service(host, "restart", "gantry-agent")
+    return before
 
 
 def power(cluster, host):

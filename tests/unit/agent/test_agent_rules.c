@@ -160,6 +160,8 @@ static void test_killed_domain_reports_stop_reason(void **state)
 	in.fenced = true;
 	assert_false(domain_outcome_of_kill(&in).fenced); /* not HA */
 	goal.ha = true;
+	assert_false(domain_outcome_of_kill(&in).fenced); /* it is left running */
+	in.expelled = true;
 	kill = domain_outcome_of_kill(&in);
 	assert_true(kill.fenced && !kill.quit && kill.end == END_CRASHED);
 	in.fenced = false;

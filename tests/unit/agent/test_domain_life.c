@@ -344,6 +344,7 @@ static void test_adopted_domain_state_follows_qemu_run_state(void **state)
 	}
 	setup(state);
 	life.generation = 3;
+	life.left = true; /* as its record says */
 	domain_life_adopt_running_qemu(&life, RECORD_RUNNING, true);
 	domain_life_handle_event(&life, &(struct life_event){.kind = LIFE_ADOPTED_STATUS, .runs = true});
 	DOES(pass(), DO_ACQUIRE_LEASES);

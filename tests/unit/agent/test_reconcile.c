@@ -18,7 +18,7 @@ struct scene {
 	enum actual_state actual;
 	int age;
 	bool ha, fenced, failed;
-	bool leave, guarded; /* the policy says so; the host has a watchdog */
+	bool leave, expelled; /* the default policy; others may start its domains */
 };
 
 static struct reconcile_decision decide(const struct scene *s)
@@ -38,7 +38,7 @@ static struct reconcile_decision decide(const struct scene *s)
 	goal.goal = states[s->goal];
 	goal.stop_how = s->goal == G_DESTROY ? (char *)"destroy" : (char *)"shutdown";
 	goal.ha = s->ha;
-	policy.isolation = s->leave ? GANTRY__ISOLATION__ISOLATION_LEAVE : GANTRY__ISOLATION__ISOLATION_STOP;
+	policy.isolation = s->leave ? GANTRY__ISOLATION__ISOLATION_DEFAULT : GANTRY__ISOLATION__ISOLATION_STOP;
 	goal.policy = &policy;
 	task.state = s->migration == M_ENDED ? GANTRY__TASK_STATE__TASK_STATE_FAILED
 					     : GANTRY__TASK_STATE__TASK_STATE_RUNNING;
@@ -54,7 +54,7 @@ static struct reconcile_decision decide(const struct scene *s)
 		.actual = s->actual,
 		.actual_generation = (uint64_t)(7 + s->age),
 		.fenced = s->fenced,
-		.guarded = s->guarded,
+		.expelled = s->expelled,
 		.failed_this_generation = s->failed,
 	});
 }
@@ -164,11 +164,10 @@ static const struct expectation expectations[] = {
 	 OP_NONE},
 	{"fenced HA, left by its policy, committed to here",
 	 {G_RUN, M_DEST_COMMITTED, ACTUAL_COMPLETE, SAME, true, true, .leave = true},
-	 OP_KILL},
+	 OP_ACTIVATE},
 	{"fenced HA, to be left, but a watchdog resets the host",
-	 {G_RUN, M_NONE, ACTUAL_RUNNING, SAME, true, true, .leave = true, .guarded = true},
+	 {G_RUN, M_NONE, ACTUAL_RUNNING, SAME, true, true, .leave = true, .expelled = true},
 	 OP_KILL},
-	{"watchdog, but not fenced", {G_RUN, M_NONE, ACTUAL_RUNNING, SAME, true, false, .guarded = true}, OP_NONE},
 	{"fenced, undecided destination QEMU", {G_NONE, M_DEST, ACTUAL_COMPLETE, SAME, false, true}, OP_NONE},
 };
 

@@ -86,22 +86,72 @@ static void test_self_fence_timer_with_watchdog_runs_while_clusterd_is_down(void
 	struct selffence sf;
 
 	selffence_init(&sf, 0);
-	selffence_set_clusterd_present(&sf, false, 0);
-	selffence_set_has_watchdog(&sf);
-	assert_true(selffence_check_quorum_timeout(&sf, SELFFENCE_KILL_MS));
-	selffence_init(&sf, 0);
-	selffence_set_has_watchdog(&sf);
-	selffence_set_clusterd_present(&sf, false, 0);
-	selffence_set_clusterd_present(&sf, true, 500);
+	selffence_set_guarded(&sf, true, 0);
 	selffence_on_quorum_heartbeat(&sf, true, 1000);
 	selffence_set_clusterd_present(&sf, false, 2000);
+	assert_int_equal(selffence_feed_until_ms(&sf), 1000 + SELFFENCE_KILL_MS);
 	assert_false(selffence_check_quorum_timeout(&sf, 1000 + SELFFENCE_KILL_MS - 1));
 	assert_true(selffence_check_quorum_timeout(&sf, 1000 + SELFFENCE_KILL_MS));
+	assert_true(selffence_is_expelled(&sf));
 	/* a clusterd alone does not lift it, its quorum does */
 	selffence_set_clusterd_present(&sf, true, 2 * SELFFENCE_KILL_MS);
 	assert_true(selffence_check_quorum_timeout(&sf, 2 * SELFFENCE_KILL_MS));
 	selffence_on_quorum_heartbeat(&sf, true, 2 * SELFFENCE_KILL_MS);
 	assert_false(selffence_check_quorum_timeout(&sf, 2 * SELFFENCE_KILL_MS));
+}
+
+static void test_host_on_whose_watchdog_nobody_relies_is_never_expelled(void **state)
+{
+	Gantry__SelfFenceGoal goal = GANTRY__SELF_FENCE_GOAL__INIT;
+	struct selffence sf;
+
+	assert_true(selffence_is_watchdog_used(NULL, false));
+	assert_true(selffence_is_watchdog_used(&goal, false));
+	assert_false(selffence_is_watchdog_used(&goal, true));
+	goal.watchdog_unused = true;
+	assert_false(selffence_is_watchdog_used(&goal, false));
+	selffence_init(&sf, 0);
+	selffence_on_quorum_heartbeat(&sf, true, 1000);
+	assert_true(selffence_check_quorum_timeout(&sf, 100 * SELFFENCE_KILL_MS));
+	assert_false(selffence_is_expelled(&sf));
+	assert_int_equal(selffence_feed_until_ms(&sf), UINT64_MAX);
+}
+
+/* Returns whether host 1 of `voters`, which loses the quorum, is expelled while the hosts up to `reached` accept its
+ * heartbeats. */
+static bool is_expelled_with_heartbeats(uint32_t voters, uint32_t reached)
+{
+	Gantry__SelfFenceGoal goal = GANTRY__SELF_FENCE_GOAL__INIT;
+	Gantry__PeerHost hosts[LIMIT_MEMBERS], *list[LIMIT_MEMBERS];
+	struct selffence sf;
+
+	for (goal.voters = list; goal.n_voters < voters; goal.n_voters++) {
+		list[goal.n_voters] = &hosts[goal.n_voters];
+		hosts[goal.n_voters] = (Gantry__PeerHost){.node_id = (uint32_t)goal.n_voters + 1};
+	}
+	selffence_init(&sf, 0);
+	selffence_set_guarded(&sf, true, 0);
+	selffence_on_quorum_heartbeat(&sf, true, 1000);
+	for (uint64_t now = 2000; now < 10 * SELFFENCE_KILL_MS; now += DEADLINE_PEER_HEARTBEAT_MS) {
+		selffence_check_quorum_timeout(&sf, now);
+		/* A host that is no voter, and a repeated reply, do not count. */
+		selffence_on_heartbeat_accepted(&sf, &goal, 99, now);
+		for (uint32_t id = 1; id <= 2 * reached; id++)
+			selffence_on_heartbeat_accepted(&sf, &goal, (id + 1) / 2, now);
+	}
+	if (selffence_is_expelled(&sf)) {
+		for (uint32_t id = 1; id <= voters; id++)
+			selffence_on_heartbeat_accepted(&sf, &goal, id, 10 * SELFFENCE_KILL_MS);
+		assert_int_equal(selffence_feed_until_ms(&sf), 0);
+	}
+	return selffence_is_expelled(&sf);
+}
+
+static void test_heartbeats_that_half_of_the_voters_accept_keep_the_watchdog_fed(void **state)
+{
+	for (uint32_t voters = 1; voters <= 9; voters++)
+		for (uint32_t reached = 0; reached <= voters; reached++)
+			assert_int_equal(is_expelled_with_heartbeats(voters, reached), voters - reached > voters / 2);
 }
 
 /* Step by step as the drawing in selffence.c has it: the host is reset before the others may take time for a
@@ -112,7 +162,7 @@ static void test_worst_case_self_fence_finishes_before_failover(void **state)
 	uint64_t lost = 100000, heard = lost + DEADLINE_HEARD_MS + SELFFENCE_HEARTBEAT_MS, fed = 0, now;
 
 	selffence_init(&sf, 0);
-	selffence_set_has_watchdog(&sf);
+	selffence_set_guarded(&sf, true, 0);
 	for (now = 0; now <= heard; now += 100)
 		selffence_on_quorum_heartbeat(&sf, true, now);
 	selffence_set_clusterd_present(&sf, false, now);
@@ -129,38 +179,43 @@ static void test_agent_downtime_counts_only_with_watchdog(void **state)
 	struct selffence sf;
 
 	selffence_init(&sf, 0);
+	selffence_set_guarded(&sf, true, 0);
 	selffence_on_quorum_heartbeat(&sf, true, 1000);
 	assert_true(selffence_update_record(&sf, 6000, &record));
-	selffence_resume(&sf, &record, true, 60000);
+	selffence_resume(&sf, &record, 60000);
+	selffence_set_guarded(&sf, true, 60000);
 	assert_true(selffence_check_quorum_timeout(&sf, 60000));
-	selffence_resume(&sf, &record, false, 60000);
+	/* The agent before has withdrawn the watchdog. */
+	selffence_resume(&sf, &record, 6000);
+	selffence_set_guarded(&sf, false, 6000);
+	assert_true(selffence_update_record(&sf, 6000, &record));
+	selffence_resume(&sf, &record, 60000);
 	assert_false(selffence_update_record(&sf, 70000, &record));
+	selffence_set_guarded(&sf, true, 70000);
 	selffence_set_clusterd_present(&sf, true, 70000);
 	assert_false(selffence_check_quorum_timeout(&sf, 84999));
 	assert_true(selffence_check_quorum_timeout(&sf, 85000));
+	assert_false(selffence_is_expelled(&sf));
 }
 
-static void test_agent_keeps_domains_only_between_first_quorum_and_self_fence(void **state)
+static void test_agent_keeps_domains_while_a_fence_would_only_stop_guests(void **state)
 {
-	struct selffence_record record = {0};
+	const struct selffence_guests running = {.running = 1};
 	struct selffence sf;
 
-	selffence_resume(&sf, &record, false, 1000);
-	assert_false(selffence_keeps_domains(&sf, 1000));
+	selffence_resume(&sf, &(struct selffence_record){0}, 1000);
+	assert_false(selffence_keeps_domains(&sf, &running));
 	selffence_set_clusterd_present(&sf, true, 1000);
 	selffence_on_quorum_heartbeat(&sf, true, 1000);
-	assert_true(selffence_keeps_domains(&sf, SELFFENCE_KILL_MS));
-	assert_false(selffence_keeps_domains(&sf, 1000 + SELFFENCE_KILL_MS));
-	/* Without a clusterd the countdown pauses, also in the next agent, unless the host has a watchdog. */
-	selffence_update_record(&sf, 2000, &record);
-	selffence_resume(&sf, &record, false, 3000);
-	assert_true(selffence_keeps_domains(&sf, 10 * SELFFENCE_KILL_MS));
-	selffence_resume(&sf, &record, true, 3000);
-	assert_false(selffence_keeps_domains(&sf, 10 * SELFFENCE_KILL_MS));
-	/* The next agent knows that the countdown has ended. */
-	selffence_update_record(&sf, 2 * SELFFENCE_KILL_MS, &record);
-	selffence_resume(&sf, &record, false, 2 * SELFFENCE_KILL_MS);
-	assert_false(selffence_keeps_domains(&sf, 2 * SELFFENCE_KILL_MS));
+	assert_true(selffence_check_quorum_timeout(&sf, 10 * SELFFENCE_KILL_MS));
+	assert_true(selffence_keeps_domains(&sf, &running));
+	assert_true(selffence_keeps_domains(&sf, &(struct selffence_guests){0}));
+	assert_true(selffence_keeps_domains(&sf, &(struct selffence_guests){.running = 1, .waiting = 1}));
+	assert_false(selffence_keeps_domains(&sf, &(struct selffence_guests){.waiting = 1}));
+	assert_false(selffence_keeps_domains(&sf, &(struct selffence_guests){.running = 1, .fenced = 1}));
+	selffence_set_guarded(&sf, true, 10 * SELFFENCE_KILL_MS);
+	assert_true(selffence_check_quorum_timeout(&sf, 11 * SELFFENCE_KILL_MS));
+	assert_false(selffence_keeps_domains(&sf, &running));
 }
 
 int main(void)
@@ -174,7 +229,9 @@ int main(void)
 		cmocka_unit_test(test_self_fence_timer_with_watchdog_runs_while_clusterd_is_down),
 		cmocka_unit_test(test_worst_case_self_fence_finishes_before_failover),
 		cmocka_unit_test(test_agent_downtime_counts_only_with_watchdog),
-		cmocka_unit_test(test_agent_keeps_domains_only_between_first_quorum_and_self_fence),
+		cmocka_unit_test(test_agent_keeps_domains_while_a_fence_would_only_stop_guests),
+		cmocka_unit_test(test_host_on_whose_watchdog_nobody_relies_is_never_expelled),
+		cmocka_unit_test(test_heartbeats_that_half_of_the_voters_accept_keep_the_watchdog_fed),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

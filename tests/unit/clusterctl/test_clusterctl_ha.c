@@ -44,7 +44,8 @@ static char *change(Gantry__HaPolicy *p, bool *ret_changed, char *const *options
 	return rc < 0 ? str_printf("error: %s", err.text) : ha_policy_to_string(p);
 }
 
-#define DEFAULTS "priority 100, order 0, ready by running, 3 restarts on one host, stopped on a host without quorum"
+#define DEFAULTS                                                                                                       \
+	"priority 100, order 0, ready by running, 3 restarts on one host, left running on a host without quorum"
 
 static void test_ha_policy_options_are_parsed(void **state)
 {
@@ -52,15 +53,18 @@ static void test_ha_policy_options_are_parsed(void **state)
 		{NULL, NULL, NULL, NULL, NULL, NULL, NULL, DEFAULTS},
 		{"--priority", "255", "--order", "2", "--restarts=1", "--delay", "2m",
 		 "priority 255, order 2, ready by running, then 120 s before the next order, 1 restart on one host, "
-		 "stopped on a host without quorum"},
+		 "left running on a host without quorum"},
 		{"--ready", "agent", "--hung", "15", NULL, NULL, NULL,
-		 "priority 100, order 0, ready by agent (timeout 120 s), 3 restarts on one host, stopped on a host "
+		 "priority 100, order 0, ready by agent (timeout 120 s), 3 restarts on one host, left running on a "
+		 "host "
 		 "without quorum, restarted after 15 s without an answer"},
 		{"--ready", "port:10.0.0.5:80", "--ready-time", "1h", NULL, NULL, NULL,
-		 "priority 100, order 0, ready by port 10.0.0.5:80 (timeout 3600 s), 3 restarts on one host, stopped "
+		 "priority 100, order 0, ready by port 10.0.0.5:80 (timeout 3600 s), 3 restarts on one host, left "
+		 "running "
 		 "on a host without quorum"},
 		{"--ready", "port:[fd00::5]:80", NULL, NULL, NULL, NULL, NULL,
-		 "priority 100, order 0, ready by port [fd00::5]:80 (timeout 120 s), 3 restarts on one host, stopped "
+		 "priority 100, order 0, ready by port [fd00::5]:80 (timeout 120 s), 3 restarts on one host, left "
+		 "running "
 		 "on a host without quorum"},
 		{"--ready", "time", "--ready-time", "30", "--isolation", "leave", "--preemptible=yes",
 		 "priority 100, order 0, ready by time 30 s, 3 restarts on one host, left running on a host without "
@@ -365,7 +369,8 @@ static void test_verify_reports_unhealthy_hosts(void **state)
 	       "error agent-not-connected host hostA: its agent is not connected: its domains keep running, but it "
 	       "accepts no new ones\nwarning leftovers host hostA: 2 unknown QEMU processes run there, so it accepts "
 	       "no new domains\nerror host-not-online host hostB: lost: it left the corosync membership\nwarning "
-	       "host-unguarded host hostB: it failed while HA was disarmed, so its watchdog cannot confirm that it "
+	       "host-unguarded host hostB: it was lost while HA was disarmed, or before it knew of a change of its "
+	       "fence levels or of the voters, so its watchdog cannot confirm that it "
 	       "is off\nwarning host-not-seen host hostC: it was added but has never been online\n");
 	h[0]->agent_connected = true;
 	h[0]->leftovers = 0;
@@ -566,6 +571,7 @@ static void test_verify_reports_failed_waiting_and_paused_domains(void **state)
 	pb_set_string(&add_domain(w, "l", true)->spec->disks[0]->pool, "local");
 	/* Not HA: it need not be anywhere else. */
 	pb_set_string(&add_domain(w, "n", false)->spec->disks[0]->pool, "local");
+	/* It needs no lease to be left running: its host is fenced before it starts elsewhere. */
 	d = add_domain(w, "i", true);
 	d->policy = PB_NEW(Gantry__HaPolicy, gantry__ha_policy__init);
 	d->policy->isolation = GANTRY__ISOLATION__ISOLATION_LEAVE;
@@ -576,8 +582,7 @@ static void test_verify_reports_failed_waiting_and_paused_domains(void **state)
 		  "stopped: hostB was drained: the domain starts when it is back\nerror crashed domain c: crashed: the "
 		  "guest "
 		  "panicked\nwarning one-host-only domain l: its disk xvda is in pool 'local', which is local to each "
-		  "host, so it cannot restart on another host\nerror leave-without-lease domain i: it keeps running on "
-		  "a host without quorum, but no lease protects its disk xvda\n");
+		  "host, so it cannot restart on another host\n");
 	d->spec->disks[0]->readonly = true;
 	bad->quarantined = false;
 	while (w->m->model->n_domains > 9)

@@ -22,7 +22,7 @@ void model__set_default_ha_policy(Gantry__Domain *d)
 	d->policy = p;
 }
 
-/* If a domain continues on an unreachable host, the next owner must find locks on all disks that it writes. */
+/* Hosts of release 1.0 leave a domain running only if the next owner would find locks on all disks that it writes. */
 static bool are_writable_disks_leased(const Gantry__DomainSpec *spec)
 {
 	size_t written = 0;
@@ -77,7 +77,8 @@ static int check_ha_policy(struct model_apply *a, const Gantry__Domain *d, const
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "domain '%s': a guest counts as hung after %d s at the earliest, or never (0)",
 				     name, HA_HUNG_S_MIN);
-	if (p->isolation == GANTRY__ISOLATION__ISOLATION_LEAVE && !are_writable_disks_leased(d->spec))
+	if (model_feature_level(a->m) < LEVEL_1_1 && p->isolation == GANTRY__ISOLATION__ISOLATION_LEAVE &&
+	    !are_writable_disks_leased(d->spec))
 		return model__refuse(
 			a, STATUS(CONSTRAINT),
 			"domain '%s' cannot be left running on a host without quorum: only a lease keeps a second "
@@ -148,15 +149,6 @@ Gantry__HaState *model__ensure_ha_state(struct model_apply *a)
 bool model_is_ha_disarmed(const struct model *m)
 {
 	return m->state->ha && m->state->ha->disarmed;
-}
-
-bool model_stops_on_quorum_loss(const struct model *m, const Gantry__Domain *d)
-{
-	const Gantry__Host *h = *d->host ? model_host(m, d->host) : NULL;
-
-	/* A watchdog would reset the host with all of its domains. */
-	return h && d->ha && !model_is_ha_disarmed(m) &&
-	       (d->policy->isolation != GANTRY__ISOLATION__ISOLATION_LEAVE || !model_str_empty(h->watchdog));
 }
 
 /* Says who disarmed HA, so that others know whom to contact. Owner: caller. */

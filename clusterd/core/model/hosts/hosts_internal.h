@@ -140,3 +140,11 @@ void model__host_allocation(const struct model *m, const char *host, Gantry__Hug
 
 /* ---- model.c */
 struct model_use *model__resource_accounting_new(void);
+
+/* ---- model_self_fence.c */
+bool model__has_watchdog_level(const Gantry__Host *h);
+/* Is called after a change that its agent has to know before its watchdog's timeout counts again. */
+void model__await_self_fence_goal(struct model_apply *a, Gantry__Host *h);
+/* NULL below LEVEL_1_1. It refers to the model's strings. */
+Gantry__SelfFenceGoal *model__borrow_self_fence_goal(const struct model *m, const char *host);
+void model__free_self_fence_goal(Gantry__SelfFenceGoal *goal);

@@ -548,9 +548,10 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 	update_host_conditions(a, h, c->host);
 	pb_set_string(&h->agent_version, c->host->agent_version);
 	pb_set_string(&h->default_bridge, c->host->default_bridge);
-	pb_set_string(&h->watchdog, c->host->watchdog);
-	if (!model_str_equal(h->migration_address, c->host->migration_address))
+	if (!model_str_equal(h->migration_address, c->host->migration_address) ||
+	    !model_str_equal(h->watchdog, c->host->watchdog) || h->runs_dlm != c->host->runs_dlm)
 		model__mark_host_dirty(a);
+	pb_set_string(&h->watchdog, c->host->watchdog);
 	pb_set_string(&h->migration_address, c->host->migration_address);
 	if (c->host->facts) {
 		gantry__host_facts__free_unpacked(h->facts, NULL);
@@ -574,7 +575,8 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 				 "has stopped them",
 				 h->name, c->host->leftovers, c->host->leftovers == 1 ? "" : "s");
 	h->leftovers = c->host->leftovers;
-	if (!c->host->unguarded && !model_is_ha_disarmed(a->m))
+	if (!c->host->unguarded && !model_is_ha_disarmed(a->m) &&
+	    (model_feature_level(a->m) < LEVEL_1_1 || !a->s->ha || c->host->goals_index >= a->s->ha->armed_index))
 		h->unguarded = false;
 	return 0;
 }
@@ -613,6 +615,7 @@ int model__fence_set(struct model_apply *a, const Gantry__CmdFenceSet *c)
 	int rc = model__check_disk_fence_kept(a, h, c);
 	if (rc != 0)
 		return rc;
+	bool had_watchdog = model__has_watchdog_level(h);
 	while (h->n_fence)
 		PB_REMOVE(h, fence, h->n_fence - 1);
 	/* Sorted by level; devices of one level keep their order (all of them must succeed). */
@@ -623,6 +626,8 @@ int model__fence_set(struct model_apply *a, const Gantry__CmdFenceSet *c)
 			at--;
 		PB_INSERT(h, fence, at, (Gantry__FenceDevice *)pb_clone(c->devices[i]));
 	}
+	if (!had_watchdog)
+		model__await_self_fence_goal(a, h);
 	model__condition_set(a, h->name, &h->conditions, &h->n_conditions, CONDITION(HOST_FENCE_INEFFECTIVE), "");
 	model__set_fence_conditions(a, h, "", false);
 	/* Parameters may be secret, so events contain only the agents. */

@@ -90,7 +90,7 @@ static void test_failover_is_reported_at_each_stage_and_apart_from_next_failure(
 	assert_false(o->incident->ongoing);
 	assert_int_equal(o->health->severity, SEVERITY(WARNING));
 	expect_next(SEVERITY(WARNING),
-		    "If host0 or host2 fails, the cluster loses its quorum, and its HA domains stop.");
+		    "If host0 or host2 fails, the cluster loses its quorum, and no domain restarts.");
 }
 
 static void test_domain_that_stays_down_is_named(void **state)

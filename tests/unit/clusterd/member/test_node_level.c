@@ -59,7 +59,7 @@ static void test_feature_level_rises_once_all_hosts_support_it(void **state)
 	pass_time(2000);
 	assert_int_equal(level_on(1), LEVEL_NEWEST);
 	assert_string_equal(node_list_hosts_below_level(w.m[1].node, feature_level_newest_supported(), &who),
-			    "host3 runs " GANTRY_VERSION);
+			    "host3 runs 1.1.0");
 	buf_free(&who);
 	set_new_label();
 	assert_int_equal(w.status, GANTRY__STATUS__STATUS_CONSTRAINT);

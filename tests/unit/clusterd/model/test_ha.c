@@ -79,6 +79,82 @@ static void three(struct fixture *f)
 	add_host(f, 3, "hostC", "");
 }
 
+/* ---- the self-fence ------------------------------------------------------------- */
+
+/* hostC's agent has a watchdog, and has seen the goals of this index. */
+static void report_watchdog(struct fixture *f, uint64_t goals_index)
+{
+	char text[256];
+
+	snprintf(text, sizeof(text),
+		 "{\"host_info\":{\"host\":{\"name\":\"hostC\",\"memory_bytes\":8589934592,\"cpus\":4,"
+		 "\"agent_connected\":true,\"watchdog\":\"/dev/watchdog\",\"goals_index\":%llu}}}",
+		 (unsigned long long)goals_index);
+	assert_int_equal(apply(f, text), 0);
+}
+
+static bool goals_use_watchdog(struct fixture *f, const char *host)
+{
+	Gantry__AgentGoals *goals = model_build_agent_goals(&f->m, host, 1, 1);
+	bool used = !goals->self_fence || !goals->self_fence->watchdog_unused;
+
+	gantry__agent_goals__free_unpacked(goals, NULL);
+	return used;
+}
+
+#define WATCHDOG_LEVEL "{\"fence_set\":{\"host\":\"hostC\",\"devices\":[{\"agent\":\"watchdog\",\"level\":1}]}}"
+
+static void test_host_fences_itself_only_if_a_timeout_can_confirm_its_death(void **state)
+{
+	struct fixture f;
+
+	fixture_start(&f);
+	add_host(&f, 1, "hostA", "");
+	add_host(&f, 3, "hostC", "");
+	add_domain(&f, 1, "web1", 1, "hostC", false);
+	report_watchdog(&f, 0);
+	assert_int_equal(apply(&f, WATCHDOG_LEVEL), 0);
+	assert_false(goals_use_watchdog(&f, "hostC"));
+	assert_false(model_stops_on_quorum_loss(&f.m, model_domain(&f.m, "web1"), false));
+	add_host(&f, 2, "hostB", "");
+	assert_true(goals_use_watchdog(&f, "hostC"));
+	assert_true(model_stops_on_quorum_loss(&f.m, model_domain(&f.m, "web1"), false));
+	assert_false(model_stops_on_quorum_loss(&f.m, model_domain(&f.m, "web1"), true));
+	assert_int_equal(apply(&f, "{\"fence_set\":{\"host\":\"hostC\"}}"), 0);
+	assert_false(goals_use_watchdog(&f, "hostC"));
+	assert_false(model_stops_on_quorum_loss(&f.m, model_domain(&f.m, "web1"), false));
+	/* A leader of release 1.0 may count a timeout without a warning. */
+	f.m.state->format = LEVEL_1_0;
+	assert_true(goals_use_watchdog(&f, "hostC"));
+	f.m.state->format = LEVEL_1_1;
+	assert_int_equal(apply(&f, "{\"ha_set\":{\"domain\":\"web1\",\"policy\":{\"isolation\":\"stop\"}}}"), 0);
+	assert_true(model_stops_on_quorum_loss(&f.m, model_domain(&f.m, "web1"), true));
+	assert_int_equal(apply(&f, "{\"ha_set\":{\"domain\":\"web1\",\"policy\":{\"isolation\":\"leave\"}}}"), 0);
+	fixture_end(&f);
+}
+
+static void test_timeout_counts_only_after_agent_has_seen_its_level_and_the_voters(void **state)
+{
+	struct fixture f;
+	uint64_t seen;
+
+	three(&f);
+	report_watchdog(&f, 0);
+	assert_int_equal(apply(&f, WATCHDOG_LEVEL), 0);
+	assert_true(model_host(&f.m, "hostC")->unguarded);
+	seen = f.m.state->applied_index;
+	report_watchdog(&f, seen);
+	assert_false(model_host(&f.m, "hostC")->unguarded);
+	add_host(&f, 4, "hostD", "");
+	assert_true(model_host(&f.m, "hostC")->unguarded);
+	assert_false(model_host(&f.m, "hostB")->unguarded);
+	report_watchdog(&f, seen); /* it was on its way */
+	assert_true(model_host(&f.m, "hostC")->unguarded);
+	report_watchdog(&f, f.m.state->applied_index);
+	assert_false(model_host(&f.m, "hostC")->unguarded);
+	fixture_end(&f);
+}
+
 /* ---- policies ------------------------------------------------------------------ */
 
 static void test_invalid_ha_policy_is_rejected_with_reason(void **state)
@@ -104,7 +180,8 @@ static void test_invalid_ha_policy_is_rejected_with_reason(void **state)
 	refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "1 to 65535",
 		"{\"ha_set\":{\"domain\":\"web1\",\"policy\":{\"ready_by\":\"port\",\"ready_port\":65536,\"ready_"
 		"address\":\"10.80.0.1\"}}}");
-	/* It writes nothing that is leased. */
+	/* It writes nothing that is leased, which release 1.0 requires. */
+	f.m.state->format = LEVEL_1_0;
 	refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "lease",
 		"{\"ha_set\":{\"domain\":\"web1\",\"policy\":{\"isolation\":\"leave\"}}}");
 	assert_int_equal(model_domain(&f.m, "web1")->policy->priority, 100);
@@ -252,7 +329,12 @@ static void test_what_if_shows_moves_and_changes_nothing(void **state)
 	assert_non_null(strstr(plan->quorum_text, "1 of 3"));
 	assert_int_equal(plan->n_notes, 2); /* no fence device; too many at once */
 	assert_string_equal(move_of(plan, "big")->to, "");
-	/* Nothing happens to hostB, but it loses the quorum. */
+	/* hostB loses the quorum, and keeps its domain unless that is to be stopped then. */
+	assert_null(move_of(plan, "fill"));
+	gantry__ctl_plan__free_unpacked(plan, NULL);
+	model_domain(&f.m, "fill")->policy->isolation = GANTRY__ISOLATION__ISOLATION_STOP;
+	assert_int_equal(whatif_fail_hosts(&f.m, two, 2, &plan, &err), 0);
+	model_domain(&f.m, "fill")->policy->isolation = GANTRY__ISOLATION__ISOLATION_DEFAULT;
 	assert_string_equal(move_of(plan, "fill")->from, "hostB");
 	assert_string_equal(move_of(plan, "fill")->reason, "hostB loses the quorum, and stops the domain after 20 s");
 	assert_int_equal(move_of(plan, "fill")->outcome, GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_NO_QUORUM);
@@ -419,6 +501,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_invalid_ha_policy_is_rejected_with_reason),
+		cmocka_unit_test(test_host_fences_itself_only_if_a_timeout_can_confirm_its_death),
+		cmocka_unit_test(test_timeout_counts_only_after_agent_has_seen_its_level_and_the_voters),
 		cmocka_unit_test(test_disarming_ha_requires_time_limit),
 		cmocka_unit_test(test_ha_state_names_user_who_disarmed_it),
 		cmocka_unit_test(test_agents_receive_evictions_and_ha_disarm_state),

@@ -1,0 +1,100 @@
+/* Which hosts fence themselves, and what their agents need for it (docs/internals/self-fence.md). */
+#include <stdlib.h>
+
+#include "clusterd/core/model/domains/domains_internal.h"
+#include "clusterd/core/model/hosts/hosts_internal.h"
+#include "lib/cluster/pool_kind.h"
+
+bool model__has_watchdog_level(const Gantry__Host *h)
+{
+	for (size_t i = 0; i < h->n_fence; i++)
+		if (model_str_equal(h->fence[i]->agent, MODEL_WATCHDOG_DEVICE))
+			return true;
+	return false;
+}
+
+/* A confirmation by timeout needs a majority of the voters without the host. */
+static bool is_watchdog_used(const struct model *m, const Gantry__Host *h)
+{
+	if (model_is_ha_disarmed(m))
+		return false;
+	if (model_feature_level(m) < LEVEL_1_1)
+		return true;
+	return model__has_watchdog_level(h) && (m->state->n_voters > 2 || !model_is_voter(m->state, h->node_id));
+}
+
+bool model_stops_on_quorum_loss(const struct model *m, const Gantry__Domain *d, bool heartbeats_accepted)
+{
+	const Gantry__Host *h = *d->host ? model_host(m, d->host) : nullptr;
+
+	if (!h || !d->ha || model_is_ha_disarmed(m))
+		return false;
+	return d->policy->isolation == GANTRY__ISOLATION__ISOLATION_STOP ||
+	       (!heartbeats_accepted && !model_str_empty(h->watchdog) && is_watchdog_used(m, h));
+}
+
+/* The lock manager of a pool stands still until a host that has left corosync's ring is fenced. */
+bool model_host_may_stay_away(const struct model *m, const Gantry__Host *h)
+{
+	for (size_t i = 0; h->runs_dlm && i < m->state->n_pools; i++)
+		if (pool_kind_needs_corosync(m->state->pools[i]))
+			return false;
+	return true;
+}
+
+void model__await_self_fence_goal(struct model_apply *a, Gantry__Host *h)
+{
+	if (model_feature_level(a->m) < LEVEL_1_1 || !model__has_watchdog_level(h))
+		return;
+	h->unguarded = true;
+	model__ensure_ha_state(a)->armed_index = a->index;
+	model__mark_host_dirty(a);
+}
+
+static bool is_host_given_up(const struct model *m, const Gantry__Host *h)
+{
+	return h->state == HOST(DEAD) ||
+	       ((h->state == HOST(LOST) || h->state == HOST(FENCING)) && !model_host_may_stay_away(m, h));
+}
+
+Gantry__SelfFenceGoal *model__borrow_self_fence_goal(const struct model *m, const char *host)
+{
+	const Gantry__Host *own = model_host(m, host);
+	Gantry__SelfFenceGoal *goal;
+
+	/* An older leader would not ask the voters before it counts a timeout. */
+	if (!own || model_feature_level(m) < LEVEL_1_1)
+		return nullptr;
+	goal = PB_NEW(Gantry__SelfFenceGoal, gantry__self_fence_goal__init);
+	goal->watchdog_unused = !is_watchdog_used(m, own);
+	goal->watchdog_recorded = !model_str_empty(own->watchdog);
+	for (size_t i = 0; i < m->state->n_voters; i++) {
+		const Gantry__Host *h = model_host_by_node_id(m, m->state->voters[i]);
+		Gantry__PeerHost *voter = PB_NEW(Gantry__PeerHost, gantry__peer_host__init);
+
+		/* One that the model lacks still counts for the half. */
+		voter->node_id = m->state->voters[i];
+		PB_APPEND(goal, voters, voter);
+		if (!h)
+			continue;
+		voter->name = h->name;
+		voter->address = h->address;
+		voter->links = h->links;
+		voter->n_links = h->n_links;
+	}
+	for (size_t i = 0; i < m->state->n_hosts && model_is_voter(m->state, own->node_id); i++)
+		if (is_host_given_up(m, m->state->hosts[i]))
+			PB_APPEND(goal, given_up, m->state->hosts[i]->name);
+	return goal;
+}
+
+void model__free_self_fence_goal(Gantry__SelfFenceGoal *goal)
+{
+	if (!goal)
+		return;
+	for (size_t i = 0; i < goal->n_voters; i++)
+		free(goal->voters[i]);
+	free(goal->voters);
+	free(goal->given_up);
+	free(goal);
+}
