@@ -68,30 +68,23 @@ static uint64_t valid_until_ms(const Gantry__HeardHost *heard, uint64_t received
 	return received_ms + (valid_ms - heard->age_ms < REPLY_VALID_MS ? valid_ms - heard->age_ms : REPLY_VALID_MS);
 }
 
-bool node__is_host_heard(const struct node *n, const Gantry__Host *h)
+uint64_t node__host_heard_until_ms(const struct node *n, const Gantry__Host *h)
 {
-	for (size_t i = 0; h && i < LIMIT_MEMBERS; i++) {
+	uint64_t newest_ms = 0;
+
+	if (!h || !is_host_missing(n, h) || !model_host_may_stay_away(&n->model, h))
+		return 0;
+	for (size_t i = 0; i < LIMIT_MEMBERS; i++) {
 		const struct node_heard_hosts *reply = &n->heartbeats.replies[i];
 
-		for (size_t k = 0; reply->heard && k < reply->heard->n_hosts; k++)
-			if (n->now_ms < valid_until_ms(reply->heard->hosts[k], reply->received_ms) &&
-			    strcmp(reply->heard->hosts[k]->name, h->name) == 0)
-				return model_host_may_stay_away(&n->model, h);
+		for (size_t k = 0; reply->heard && k < reply->heard->n_hosts; k++) {
+			uint64_t until_ms = valid_until_ms(reply->heard->hosts[k], reply->received_ms);
+
+			if (until_ms > newest_ms && strcmp(reply->heard->hosts[k]->name, h->name) == 0)
+				newest_ms = until_ms;
+		}
 	}
-	return false;
-}
-
-static void await_heard_host(struct node *n, const Gantry__HeardHost *heard)
-{
-	const Gantry__Host *h = model_host(&n->model, heard->name);
-	uint64_t until_ms = valid_until_ms(heard, n->now_ms);
-
-	if (!h || !until_ms || !n->lead.manager || !is_host_missing(n, h) || !model_host_may_stay_away(&n->model, h))
-		return;
-	if (h->worker)
-		node__on_worker_heard(n, h->node_id, until_ms);
-	else
-		node__on_member_heard(n, h->node_id, until_ms);
+	return newest_ms > n->now_ms ? newest_ms : 0;
 }
 
 void node__on_heard_hosts(struct node *n, uint32_t node_id, const Gantry__AgentHello *reply)
@@ -107,8 +100,6 @@ void node__on_heard_hosts(struct node *n, uint32_t node_id, const Gantry__AgentH
 			slot = &b->replies[i];
 	gantry__heard_hosts__free_unpacked(slot->heard, nullptr);
 	*slot = (struct node_heard_hosts){node_id, reply->sent_ms, n->now_ms, pb_clone(reply->heard)};
-	for (size_t i = 0; i < reply->heard->n_hosts; i++)
-		await_heard_host(n, reply->heard->hosts[i]);
 }
 
 /* Returns whether the voter has accepted no heartbeat of the host during the timeout that has ended at end_ms. The

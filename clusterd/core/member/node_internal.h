@@ -490,8 +490,8 @@ void node__on_peer_checksum(struct node *n, uint32_t sender, const uint8_t *data
 /* ---- node_heartbeats.c */
 void node__query_heartbeats(struct node *n);
 void node__on_heard_hosts(struct node *n, uint32_t node_id, const Gantry__AgentHello *reply);
-/* Returns whether a missing host (or NULL) keeps its domains, and need not be fenced. */
-bool node__is_host_heard(const struct node *n, const Gantry__Host *h);
+/* Returns until when a missing host (or NULL) is known to keep its domains, and need not be fenced; 0: it is not. */
+uint64_t node__host_heard_until_ms(const struct node *n, const Gantry__Host *h);
 enum node_timeout_verdict { NODE_TIMEOUT_UNDECIDED, NODE_TIMEOUT_CONFIRMS, NODE_TIMEOUT_VOID };
 /* Returns whether the host's watchdog has certainly reset it. expired_ms: when the wait for that ended. */
 enum node_timeout_verdict node__judge_watchdog_timeout(const struct node *n, const char *host, uint64_t expired_ms);

@@ -149,7 +149,7 @@ static bool are_absent_voters_heard(const struct node *n, const struct clog_stat
 {
 	for (size_t i = 0; i < st->n_voters; i++)
 		if (!node_ids_contain(st->members, st->n_members, st->voters[i]) &&
-		    !node__is_host_heard(n, model_host_by_node_id(&n->model, st->voters[i])))
+		    !node__host_heard_until_ms(n, model_host_by_node_id(&n->model, st->voters[i])))
 			return false;
 	return true;
 }

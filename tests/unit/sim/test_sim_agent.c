@@ -187,11 +187,18 @@ static void test_stale_desired_state_is_rejected_after_restart(void **state)
 
 /* ---- quorum ---- */
 
+static void domain_with_isolation_stop(unsigned n, bool ha)
+{
+	world_domain_of(n, "host1", ha);
+	world_do("{'ha_set': {'domain': 'vm%u', 'policy': {'priority': 100, 'restarts': 3, 'isolation': 'stop'}}}", n);
+}
+
 static void test_quorum_loss_stops_only_ha_domains(void **state)
 {
 	world_new(2, 7);
-	world_domain(1, "host1");
-	world_domain_of(2, "host1", false);
+	domain_with_isolation_stop(1, true);
+	domain_with_isolation_stop(2, false);
+	world_domain(3, "host1");
 	world->out_of_quorum[1] = true;
 	world_ms(19000);
 	assert_non_null(vm_at(1, 1));
@@ -202,6 +209,7 @@ static void test_quorum_loss_stops_only_ha_domains(void **state)
 	world_ms(3500);
 	assert_null(vm_at(1, 1));
 	assert_non_null(vm_at(1, 2));
+	assert_non_null(vm_at(1, 3));
 	world->out_of_quorum[1] = false;
 	world_goals();
 	world_ms(6000);
@@ -213,7 +221,7 @@ static void test_quorum_loss_stops_only_ha_domains(void **state)
 static void test_sim_agent_self_fence_timer_pauses_without_clusterd(void **state)
 {
 	world_new(2, 8);
-	world_domain(1, "host1");
+	domain_with_isolation_stop(1, true);
 	world->out_of_quorum[1] = true;
 	world_ms(5000);
 	agent_connected(&world->s, &world->s.host[1], false);
@@ -479,7 +487,7 @@ static void test_simulator_detects_running_domain_without_qemu_process(void **st
 static void test_simulator_detects_missed_self_fence(void **state)
 {
 	world_new(2, 18);
-	world_domain(1, "host1");
+	domain_with_isolation_stop(1, true);
 	world->out_of_quorum[1] = true;
 	for (int i = 0; i < 60 && !world->r.violation[0]; i++) {
 		world->s.host[1].agent->selffence.last_quorate_ms = sim_clock_ms(&world->s, &world->s.host[1]);
