@@ -799,9 +799,10 @@ bool domain_life_is_self_fenced(const struct domain_life *l, const struct life_h
 	       l->actual != ACTUAL_SERVING;
 }
 
-void domain_life_count_guest(const struct domain_life *l, const struct life_host *host, struct selffence_guests *guests)
+void domain_life_count_guest(const struct domain_life *l, const struct life_host *host, bool blocked,
+			     struct selffence_guests *guests)
 {
-	bool down = (1u << l->actual) & (IS(ABSENT) | IS(STOPPING) | IS(ENDED));
+	bool down = blocked || (1u << l->actual) & (IS(ABSENT) | IS(STOPPING) | IS(ENDED));
 	bool wanted = host->knows_goals ? l->goal && l->goal->goal != GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED
 					: l->actual != ACTUAL_ABSENT || l->ended.generation;
 

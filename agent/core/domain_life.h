@@ -197,8 +197,8 @@ struct life_todo domain_life_reconcile(struct domain_life *l, const struct life_
 /* Whether the self-fence ends this domain: by its goal, or by its record while the agent has received no goals. Reads
  * only `knows_goals`, `fenced` and `expelled` of the host. */
 bool domain_life_is_self_fenced(const struct domain_life *l, const struct life_host *host);
-/* Adds the domain to `guests`. Reads as little of the host. */
-void domain_life_count_guest(const struct domain_life *l, const struct life_host *host,
+/* Adds the domain to `guests`. Reads as little of the host. blocked: its writes wait for the log. */
+void domain_life_count_guest(const struct domain_life *l, const struct life_host *host, bool blocked,
 			     struct selffence_guests *guests);
 /* When a pass may have something to do even if nothing has happened; UINT64_MAX: never. */
 uint64_t domain_life_next_deadline_ms(const struct domain_life *l, uint64_t now_ms);

@@ -37,6 +37,13 @@ struct replica_step {
 	bool stuck; /* SecondaryReport.stuck */
 };
 
+/* Returns whether the primary has lost the other replica, and holds back all writes until the log knows. */
+static inline bool replica_step_blocks_writes(const struct replica_step *step)
+{
+	return step->order == REPLICA_NOTHING && step->requests &&
+	       step->state == GANTRY__SECONDARY_STATE__SECONDARY_STATE_OLD;
+}
+
 /* Returns whether the process has no image. */
 bool replica_has_fault(const Gantry__ReplicaReport *report);
 /* Decides the next step for this host's replica of a volume. v: in a replicated pool; it may have only one for now.

@@ -75,7 +75,7 @@ bool selffence_is_renewed(const struct selffence *sf, uint64_t now_ms);
 struct selffence_guests {
 	unsigned running; /* and they continue */
 	unsigned fenced;  /* the self-fence has stopped them, or does so now */
-	unsigned waiting; /* HA domains that cannot start without a quorum */
+	unsigned waiting; /* HA domains that cannot start, or cannot write, without a quorum */
 };
 /* Returns whether fencing this host would do more harm than good. The others leave it alone while its agent says so. */
 bool selffence_keeps_domains(const struct selffence *sf, const struct selffence_guests *guests);

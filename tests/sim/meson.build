@@ -62,6 +62,7 @@ foreach name : [
   'guest-survives-disk-failing-during-comparison',
   'guest-survives-failing-primary-disk',
   'host-dropped-by-recovery-is-not-powered-on',
+  'host-whose-guests-cannot-write-is-fenced',
   'host-without-corosync-keeps-its-guests',
   'hung-election-winner-is-replaced',
   'hung-source-does-not-resume-stale-qemu',

@@ -411,6 +411,7 @@ void replicas_take_goals(struct sim *s, struct sim_host *h, const Gantry__AgentG
 void replicas_update(struct sim *s, struct sim_host *h);
 void replicas_report(struct sim *s, const struct sim_host *h, Gantry__AgentReport *report);
 /* Returns whether a QEMU of the domain may be started, and why that fails (or NULL). */
+bool replicas_block_writes(const struct sim_domain *d);
 bool replicas_are_ready(const struct sim_domain *d);
 const char *replicas_launch_error(const struct sim_domain *d);
 

@@ -32,7 +32,7 @@ bool agent_keeps_domains(const struct sim *s, const struct sim_host *h)
 	const struct life_host host = {
 		.knows_goals = a->has_goals, .fenced = a->fenced, .expelled = selffence_is_expelled(&a->selffence)};
 	for (const struct sim_domain *d = a->domains; d; d = d->next)
-		domain_life_count_guest(&d->life, &host, &guests);
+		domain_life_count_guest(&d->life, &host, replicas_block_writes(d), &guests);
 	return selffence_keeps_domains(&a->selffence, &guests);
 }
 

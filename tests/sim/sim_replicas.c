@@ -913,6 +913,13 @@ void replicas_update(struct sim *s, struct sim_host *h)
 			reconcile_replica(s, &s->replicas->list[i]->at[h->id]);
 }
 
+bool replicas_block_writes(const struct sim_domain *d)
+{
+	const struct place *p = find_wanted_replica(d->shape.replicated, d->agent->host);
+
+	return p && replica_step_blocks_writes(&p->step);
+}
+
 bool replicas_are_ready(const struct sim_domain *d)
 {
 	const struct place *p = find_wanted_replica(d->shape.replicated, d->agent->host);

@@ -640,6 +640,16 @@ int volume_replicas_check_primary(const struct agent *a, const char *pool, const
 	return is_replica_settled(c) ? host_check_replica_usable(&a->host, c->volume, err) : -EAGAIN;
 }
 
+bool volume_replicas_block_writes(const struct agent *a, const Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		const struct volume_replica *c = replica_find(a, spec->disks[i]->pool, spec->disks[i]->volume);
+		if (c && replica_step_blocks_writes(&c->step))
+			return true;
+	}
+	return false;
+}
+
 bool volume_replicas_are_ready(const struct agent *a, const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {

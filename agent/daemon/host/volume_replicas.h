@@ -8,6 +8,8 @@
 void volume_replicas_update(struct agent *a);
 /* Whether QEMU can open all disks of the specification: those of such volumes need a gantry-replica. */
 bool volume_replicas_are_ready(const struct agent *a, const Gantry__DomainSpec *spec);
+/* Whether writes to one of them wait until the log knows that the other replica is lost. */
+bool volume_replicas_block_writes(const struct agent *a, const Gantry__DomainSpec *spec);
 /* Checks that this host can read and write a volume, if its pool is replicated. -EAGAIN, without a text: not yet;
  * -ESTALE: it does not have the primary replica. Also fails like host_check_replica_usable(). */
 int volume_replicas_check_primary(const struct agent *a, const char *pool, const char *volume, struct err *err);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "agent/daemon/host/goals_record.h"
+#include "agent/daemon/host/volume_replicas.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/clock.h"
 #include "lib/cluster/feature_level.h"
@@ -35,7 +36,7 @@ static bool keeps_domains(const struct agent *a)
 	struct selffence_guests guests = {.running = a->unmanaged ? 1 : 0};
 
 	for (const struct domain *d = a->host.domains; d; d = d->next)
-		domain_life_count_guest(&d->life, &host, &guests);
+		domain_life_count_guest(&d->life, &host, d->spec && volume_replicas_block_writes(a, d->spec), &guests);
 	return !a->expelled && selffence_keeps_domains(&a->selffence, &guests);
 }
 
