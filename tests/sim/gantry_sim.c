@@ -35,7 +35,6 @@ static const char usage[] =
 	"  --vary             each seed draws all of the settings below by itself, in any combination\n"
 	"  --hosts H          1 to 32 (default 5); --domains D (default 50); --minutes M of faults each (default 10)\n"
 	"  --faults PROFILE   calm, rough, hostile (default), or harmless: only faults that must cost no guest\n"
-	"  --harm             checks that Gantry stops no guest without need, and adds faults that tempt it to\n"
 	"  --defaults         no watchdog, no post-copy, and nobody changes a setting or an HA policy\n"
 	"  --real-timings     boots of 1 to 10 minutes, guests of up to 1 TiB, and fewer but longer faults\n"
 	"  --post-copy N      one migration in N goes over to post-copy (default 3); 0: none\n"
@@ -123,7 +122,7 @@ static void vary_options(struct sim_options *o)
 {
 	static const unsigned hosts[] = {1, 2, 2, 2, 3, 3, 3, 3, 4, 4, 5, 5, 6, 7, 9};
 	static const unsigned minutes[] = {2, 2, 3, 3, 4, 4, 5, 9}; /* hosts sleep in long ones alone */
-	static const char *const faults[] = {"hostile", "hostile", "hostile", "rough", "calm"};
+	static const char *const faults[] = {"hostile", "hostile", "hostile", "rough", "calm", "harmless"};
 	struct sim_rng rng = {o->seed};
 
 	o->hosts = hosts[sim_random(&rng, sizeof(hosts) / sizeof(*hosts))];
@@ -143,6 +142,9 @@ static void vary_options(struct sim_options *o)
 	o->async_replicas = sim_random(&rng, 2);
 	o->conditions = sim_random(&rng, 3) == 0;
 	o->hosts += o->workers;
+	o->defaults = o->seed % 5 < 3;
+	o->real_timings = sim_random(&rng, 2);
+	o->minutes *= o->real_timings ? 2 : 1;
 }
 
 static struct sim_tail *tail_now;
@@ -160,7 +162,7 @@ static void print_options(FILE *f, const struct sim_options *o)
 {
 	fprintf(f,
 		"--seed %lu --hosts %u --domains %u --minutes %u --faults %s --post-copy "
-		"%u --workers %u%s%s%s%s%s%s%s%s%s%s%s%s\n",
+		"%u --workers %u%s%s%s%s%s%s%s%s%s%s%s\n",
 		o->seed, o->hosts, o->domains, o->minutes, o->profile->name, o->post_copy, o->workers,
 		o->roles ? " --roles" : "", o->conditions ? " --conditions" : "", o->volumes ? " --volumes" : "",
 		o->drains ? " --drains" : "",
@@ -169,7 +171,7 @@ static void print_options(FILE *f, const struct sim_options *o)
 			     : "",
 		o->backups ? " --backups" : "", o->replicas ? " --replicas" : "",
 		o->async_replicas ? " --async-replicas" : "", o->disaster ? " --disaster" : "",
-		o->defaults ? " --defaults" : "", o->real_timings ? " --real-timings" : "", o->harm ? " --harm" : "");
+		o->defaults ? " --defaults" : "", o->real_timings ? " --real-timings" : "");
 }
 
 static void print_repro_command(const struct sim_options *o)
@@ -452,8 +454,6 @@ static bool parse_flag(struct arguments *a, int option)
 		return a->o.defaults = true;
 	case 'T':
 		return a->o.real_timings = true;
-	case 'H':
-		return a->o.harm = true;
 	case 'X':
 		return a->o.extra_draw = true;
 	case 'a':
@@ -537,7 +537,6 @@ static bool parse_options(struct arguments *a, int argc, char **argv)
 						{"async-replicas", 0, 0, 'A'},
 						{"defaults", 0, 0, 'F'},
 						{"real-timings", 0, 0, 'T'},
-						{"harm", 0, 0, 'H'},
 						{"help", 0, 0, '?'},
 						{0}};
 	int c;

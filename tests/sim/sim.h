@@ -59,6 +59,7 @@ struct sim_host {
 	uint64_t powered_us,
 		healthy_us; /* since when it has power; since when nothing is wrong with it (0: something is) */
 	uint64_t restarting_until_us; /* its corosync is restarted in an orderly way: no reason to miss the host */
+	uint64_t quorum_heard_us;     /* when its agent was last told that there is one */
 	uint64_t off_us;	      /* since when it has none, if it has none */
 	bool gone;		      /* for good: nothing gives it power (sim_disaster.c) */
 	bool given_up;	      /* a person let the others go on without it: it has no place in the cluster any more */
@@ -114,7 +115,7 @@ enum sim_fault {
 	FAULT_MIGRATION_DEATH,	 /* one of those who take part in a migration dies in the middle of it */
 	FAULT_DEAD_LINK,	 /* one of the two cluster links, of a host or of all */
 	FAULT_NETWORK_GAP,	 /* of one host */
-	FAULT_SWITCH_REBOOT,	 /* of all; they still reach the pool and the fence devices */
+	FAULT_SWITCH_REBOOT,	 /* of all */
 	FAULT_PARTIAL_PARTITION, /* hosts lose each other, and the others reach them */
 	FAULT_DIRECT_CUT,	 /* the same for the connections between clusterds alone */
 	FAULT_STALLED_DISK,	 /* each sync of the log takes seconds */
@@ -163,7 +164,6 @@ struct sim_options {
 	bool watchdogs;	     /* every second host has one */
 	bool defaults;	     /* no watchdog, no post-copy, and nobody changes a setting or an HA policy */
 	bool real_timings;   /* boots take minutes, faults are rarer and longer, and some guests are large */
-	bool harm;	     /* checks that invariant, and adds the faults that matter for it */
 	const struct sim_profile *profile;
 	bool extra_draw; /* each corosync draws one more number: tests that the streams are independent */
 	bool trace;
@@ -598,6 +598,8 @@ void check_host_standby(struct sim *s, const Gantry__ClusterModel *m, const char
 extern const Gantry__ConditionType sim_degrading_conditions[2];
 /* Fills in a command that lets the leader evacuate hosts within the short faults. */
 Gantry__Command *sim_evacuation_setting_command(Gantry__Command *c);
+/* Fills in a command that lets most faults outlast the grace time of a fence. */
+Gantry__Command *sim_short_grace_command(Gantry__Command *c);
 /* Checks a migration that has just been created. */
 void check_migration_health(struct sim *s, const Gantry__ClusterModel *m, const Gantry__Task *task, uint64_t time_ms);
 /* How long ago the command was decided: h may apply it much later. */

@@ -615,6 +615,7 @@ void agent_take_quorum(struct sim *s, struct sim_host *h, bool quorate, uint64_t
 	if (quorate) {
 		selffence_update_record(&a->selffence, sim_clock_ms(s, h), &a->selffence_record);
 		check_quorum_heard(s, h);
+		h->quorum_heard_us = s->now_us;
 	}
 	if (quorate && a->fenced)
 		agent_wake(s, a);

@@ -254,7 +254,7 @@ size_t faults_plan(const struct sim_options *o, struct sim_planned_fault **ret)
 				sim_rng_derive(o->seed, RNG_CONDITION_FAULTS, 0), ret, n);
 	n = draw_faults(o, &link_faults, o->profile->per_s * link_faults.per_s,
 			sim_rng_derive(o->seed, RNG_DEAD_LINKS, 0), ret, n);
-	if (o->harm && !o->profile->weight[FAULT_NETWORK_GAP])
+	if (!o->profile->weight[FAULT_NETWORK_GAP])
 		n = draw_faults(o, &outage_faults, o->profile->per_s * outage_faults.per_s,
 				sim_rng_derive(o->seed, RNG_OUTAGES, 0), ret, n);
 	if (!o->replicas && !o->async_replicas)
@@ -433,7 +433,19 @@ static void end_corosync(struct sim *s, struct sim_host *h, uint64_t for_us, boo
 	sim_schedule(s, for_us, h, LIFE_POWER, restart_corosync, 0, NULL, NULL);
 }
 
-/* The plain form isolates the host. */
+static void cut_storage(struct sim *s, struct sim_host *h, uint64_t for_us)
+{
+	h->store_cut = true;
+	sim_schedule(s, for_us, NULL, LIFE_POWER, restore_storage, h->id, NULL, NULL);
+}
+
+static void lose_pool(struct sim *s, struct sim_host *h, uint64_t for_us)
+{
+	h->nas_outages++;
+	sim_schedule(s, for_us, NULL, LIFE_POWER, reconnect_nas, h->id, NULL, NULL);
+}
+
+/* The plain form isolates the host. With the variant 4 only one part reaches the pool. */
 static void partition_network(struct sim *s, const struct sim_planned_fault *f, struct sim_rng *rng)
 {
 	uint64_t parts = sim_random_between(rng, 2, 3), part[SIM_HOSTS_MAX + 1];
@@ -444,6 +456,9 @@ static void partition_network(struct sim *s, const struct sim_planned_fault *f, 
 		for (unsigned k = 1; k <= s->o.hosts; k++)
 			if (part[i] != part[k])
 				group_cut_link(s, &s->host[i], &s->host[k], true);
+	for (unsigned i = 1; i <= s->o.hosts && f->variant & 4; i++)
+		if (part[i] != part[f->host])
+			lose_pool(s, &s->host[i], f->for_us);
 	s->faults->cuts++;
 	sim_schedule(s, f->for_us, NULL, LIFE_POWER, heal_network, 0, NULL, NULL);
 	group_changed(s, 0);
@@ -487,8 +502,11 @@ static void partition_partially(struct sim *s, struct sim_host *h, const struct 
 	group_changed(s, 0);
 }
 
-static void unplug(struct sim *s, struct sim_host *h, uint64_t for_us)
+/* With the variant 4 the pool and the fence devices are behind the same cable. */
+static void unplug(struct sim *s, struct sim_host *h, const struct sim_planned_fault *f, uint64_t for_us)
 {
+	if (f->variant & 4)
+		cut_storage(s, h, for_us);
 	h->unplugged++;
 	sim_schedule(s, for_us, NULL, LIFE_POWER, plug_in, h->id, NULL, NULL);
 	group_changed(s, 0);
@@ -507,7 +525,7 @@ static void reboot_switch(struct sim *s, const struct sim_planned_fault *f, stru
 	s->switch_reboots++;
 	sim_schedule(s, f->for_us, NULL, LIFE_POWER, end_switch_reboot, 0, NULL, NULL);
 	for (unsigned i = 1; i <= s->o.hosts; i++)
-		unplug(s, &s->host[i], f->for_us + draw_lateness_us(f, i, PORT_LATE_US, rng));
+		unplug(s, &s->host[i], f, f->for_us + draw_lateness_us(f, i, PORT_LATE_US, rng));
 }
 
 /* A client doubles the pause between its attempts, so it can be late by as much as the outage has lasted. */
@@ -515,11 +533,8 @@ static void stop_nas(struct sim *s, const struct sim_planned_fault *f, struct si
 {
 	uint64_t late_us = f->for_us < NFS_LATE_US ? f->for_us : NFS_LATE_US;
 
-	for (unsigned i = 1; i <= s->o.hosts; i++) {
-		s->host[i].nas_outages++;
-		sim_schedule(s, f->for_us + draw_lateness_us(f, i, late_us, rng), NULL, LIFE_POWER, reconnect_nas, i,
-			     NULL, NULL);
-	}
+	for (unsigned i = 1; i <= s->o.hosts; i++)
+		lose_pool(s, &s->host[i], f->for_us + draw_lateness_us(f, i, late_us, rng));
 }
 
 /* The variant chooses the link with 2, and with 4 all hosts. The plain form is link 0 of the host. */
@@ -707,8 +722,7 @@ static void inject_host_fault(struct sim *s, struct sim_host *h, const struct si
 			     NULL);
 		break;
 	case FAULT_STORE_CUT:
-		h->store_cut = true;
-		sim_schedule(s, f->for_us, NULL, LIFE_POWER, restore_storage, h->id, NULL, NULL);
+		cut_storage(s, h, f->for_us);
 		break;
 	default:
 		break;
@@ -793,7 +807,7 @@ static void execute_fault(struct sim *s, struct sim_host *none, uint64_t arg, vo
 		link_block(s, h, choose_peer(s, f, &rng), f->for_us);
 		break;
 	case FAULT_NETWORK_GAP:
-		unplug(s, h, f->for_us);
+		unplug(s, h, f, f->for_us);
 		break;
 	case FAULT_SWITCH_REBOOT:
 		reboot_switch(s, f, &rng);

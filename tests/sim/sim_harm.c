@@ -8,11 +8,14 @@
 #include "tests/sim/sim_agent_internal.h"
 #include "tests/sim/sim_outage.h"
 
+constexpr uint64_t ISOLATED_US = 10 * SECOND;
+
 /* Each `until_us` says how long a request was in force: 0 never, NEVER still. It covers the guests of that time for the
  * rest of their lives, because an agent may carry it out much later. */
 struct stop_request {
 	char domain[32];
 	uint64_t until_us;
+	uint64_t isolation_until_us; /* of the policy that stops it without a quorum */
 };
 
 struct sim_harm {
@@ -20,6 +23,7 @@ struct sim_harm {
 	size_t n_stops;
 	struct {
 		uint64_t drain_until_us; /* of a drain that may stop guests */
+		uint64_t gave_up_us;	 /* when it last stopped a guest for its isolation policy */
 		bool fence_requested;
 	} host[SIM_HOSTS_MAX + 1];
 	bool roll_may_stop;
@@ -40,19 +44,24 @@ void harm_free(struct sim *s)
 
 /* ---- what users have asked for ---- */
 
-static uint64_t *stop_requested_until(struct sim *s, const char *domain)
+static struct stop_request *stop_request_of(struct sim *s, const char *domain)
 {
 	struct sim_harm *harm = s->harm;
 	struct stop_request *r;
 
 	for (size_t i = 0; i < harm->n_stops; i++)
 		if (!strcmp(harm->stops[i].domain, domain))
-			return &harm->stops[i].until_us;
+			return &harm->stops[i];
 	harm->stops = mem_realloc(harm->stops, (harm->n_stops + 1) * sizeof(*harm->stops));
 	r = &harm->stops[harm->n_stops++];
 	*r = (struct stop_request){};
 	snprintf(r->domain, sizeof(r->domain), "%s", domain);
-	return &r->until_us;
+	return r;
+}
+
+static uint64_t *stop_requested_until(struct sim *s, const char *domain)
+{
+	return &stop_request_of(s, domain)->until_us;
 }
 
 static void set_in_force(const struct sim *s, uint64_t *until_us, bool in_force)
@@ -65,7 +74,11 @@ static void set_in_force(const struct sim *s, uint64_t *until_us, bool in_force)
 
 static bool drain_may_stop_guests(const Gantry__CmdHostMode *c)
 {
-	return c->until_boot || (c->drain && (c->drain->may_stop || c->drain->no_move || c->drain->no_save));
+	const Gantry__HostDrain *d = c->drain;
+
+	if (d && d->move_only)
+		return false;
+	return c->until_boot || (d && (d->may_stop || d->no_move || d->no_save || d->shutdown_s || d->save_s));
 }
 
 static void note_user_command(struct sim *s, const Gantry__Command *cmd)
@@ -85,6 +98,11 @@ static void note_user_command(struct sim *s, const Gantry__Command *cmd)
 		break;
 	case GANTRY__COMMAND__BODY_DOMAIN_UNDEFINE:
 		set_in_force(s, stop_requested_until(s, cmd->domain_undefine->domain), true);
+		break;
+	case GANTRY__COMMAND__BODY_HA_SET:
+		if (cmd->ha_set->policy)
+			set_in_force(s, &stop_request_of(s, cmd->ha_set->domain)->isolation_until_us,
+				     cmd->ha_set->policy->isolation == GANTRY__ISOLATION__ISOLATION_STOP);
 		break;
 	case GANTRY__COMMAND__BODY_FENCE_RUN:
 		harm->host[sim_host_by_name(s, cmd->fence_run->host)->id].fence_requested = true;
@@ -116,7 +134,7 @@ static void note_eviction(struct sim *s, const struct model *m, const Gantry__Do
 
 void harm_note_command(struct sim *s, const struct model *m, const Gantry__Command *cmd)
 {
-	outages_set_voters(s, m->state);
+	outages_read_configuration(s, m->state);
 	if (*cmd->client)
 		note_user_command(s, cmd);
 	else if (cmd->body_case == GANTRY__COMMAND__BODY_DOMAIN_EVICT)
@@ -132,9 +150,23 @@ void harm_note_command(struct sim *s, const struct model *m, const Gantry__Comma
 
 /* ---- verdicts ---- */
 
+static bool does_isolation_stop(struct sim *s, const struct sim_vm *vm)
+{
+	return s->now_us - vm->q.host->quorum_heard_us > ISOLATED_US &&
+	       stop_request_of(s, vm->q.name)->isolation_until_us >= vm->booted_us;
+}
+
+/* Returns whether the others may act on the timeout of the host's watchdog, or have to for a guest that it gave up. */
+static bool must_fence_itself(const struct sim *s, const struct sim_host *h, uint64_t since_us)
+{
+	return outage_since(s, h, OUTAGE_MINORITY, since_us) ||
+	       (host_has_watchdog(h) && s->harm->host[h->id].gave_up_us > h->quorum_heard_us &&
+		outage_since(s, h, OUTAGE_SILENT, since_us));
+}
+
 static bool is_stop_requested(struct sim *s, const struct sim_vm *vm)
 {
-	return *stop_requested_until(s, vm->q.name) >= vm->booted_us ||
+	return *stop_requested_until(s, vm->q.name) >= vm->booted_us || does_isolation_stop(s, vm) ||
 	       s->harm->host[vm->q.host->id].drain_until_us >= vm->q.started_us;
 }
 
@@ -147,14 +179,16 @@ static bool is_guest_lost(const struct sim *s, const struct sim_vm *vm)
 
 static bool is_stop_harmful(struct sim *s, const struct sim_vm *vm)
 {
-	return s->o.harm && vm_has_guest(s, vm) && !is_stop_requested(s, vm) && !is_guest_lost(s, vm);
+	return vm_has_guest(s, vm) && !is_stop_requested(s, vm) && !is_guest_lost(s, vm);
 }
 
 void check_guest_stop_harm(struct sim *s, const struct sim_vm *vm, const char *how)
 {
 	const struct sim_host *h = vm->q.host;
 
-	if (is_stop_harmful(s, vm) && !outage_since(s, h, OUTAGE_MINORITY, s->now_us))
+	if (does_isolation_stop(s, vm))
+		s->harm->host[h->id].gave_up_us = s->now_us;
+	if (is_stop_harmful(s, vm) && !must_fence_itself(s, h, s->now_us))
 		sim_violation(
 			s, "harm", "%s is %s on %s, although nobody asked for that, and %s", vm->q.name, how, h->name,
 			outage_since(s, h, OUTAGE_SILENT, s->now_us) ? "no other host can start it because of that"
@@ -174,7 +208,7 @@ static const char *judge_power_off(struct sim *s, const struct sim_host *h, enum
 		return outage_add_fence(s, h) ? NULL : "is fenced, although the fence of another host was enough";
 	case POWER_OFF_WATCHDOG:
 		return outage_since(s, h, OUTAGE_UNFED, s->now_us) ||
-				       outage_since(s, h, OUTAGE_MINORITY, s->now_us - DEADLINE_WATCHDOG_MS * MS)
+				       must_fence_itself(s, h, s->now_us - DEADLINE_WATCHDOG_MS * MS)
 			       ? NULL
 			       : "is reset by its watchdog, although no rival quorum can exist";
 	case POWER_OFF_REBOOT:

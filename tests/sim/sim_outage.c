@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "clusterd/core/member/node.h"
+#include "lib/cluster/settings.h"
 #include "tests/sim/sim_agent_internal.h"
 
 constexpr uint64_t SAMPLE_US = 250 * MS;
@@ -35,6 +36,7 @@ struct outage {
 
 struct sim_outages {
 	host_set voters;
+	bool short_grace; /* a user prefers a quick fence: no silence is harmless */
 	struct {
 		struct outage outage[OUTAGE_KINDS];
 		struct network silent_in; /* when it was last silent */
@@ -79,13 +81,17 @@ static bool is_up(const struct sim_host *h)
 	return h->powered && !h->boots && !h->frozen;
 }
 
+static bool has_working_agent(const struct sim_host *h)
+{
+	return is_up(h) && agent_is_running(h) && !h->agent->hung;
+}
+
 /* Nothing tells a host on which no daemon answers from one that hangs. */
 static bool has_answering_daemon(const struct sim_host *h)
 {
 	if (!is_up(h))
 		return false;
-	return host_clusterd_is_responsive(h) ||
-	       (h->worker ? agent_is_running(h) && !h->agent->hung : group_is_corosync_running(h));
+	return host_clusterd_is_responsive(h) || has_working_agent(h) || group_is_corosync_running(h);
 }
 
 static struct network observe_network(const struct sim *s)
@@ -135,29 +141,54 @@ static unsigned rivals_of(const struct network *net, const struct sim_host *h, h
 
 /* ---- outages ---- */
 
-/* Returns whether the ring of the host's corosync leaves no majority of these voters to another one. */
-static bool is_ring_unrivalled(const struct sim *s, const struct network *net, const struct sim_host *h,
-			       host_set voters)
+/* Returns the hosts that h reaches in its corosync's ring, with itself. */
+static host_set ring_of(const struct sim *s, const struct network *net, const struct sim_host *h)
 {
 	host_set ring = 0;
 
-	for (unsigned i = 1; i <= s->o.hosts; i++)
+	for (unsigned i = 1; i <= s->o.hosts && is_up(h); i++)
 		if ((i == h->id || net->links[h->id] & only(i)) && group_same_ring(h, &s->host[i]))
 			ring |= only(i);
-	return is_up(h) && can_be_quorum(count(ring & voters), voters);
+	return ring;
 }
 
-static bool can_rule_out_rival_quorum(const struct sim *s, const struct network *net, const struct sim_host *h)
+/* Returns whether the host is in a ring that can have a quorum; a worker, whether it reaches a member of one. */
+static bool has_large_ring(const struct sim *s, const struct network *net, const struct sim_host *h)
 {
-	host_set voters = s->outages->voters, known = host_node(h) ? voters_of(node_model(host_node(h))->state) : 0;
+	host_set voters = s->outages->voters;
 
 	if (!h->worker)
-		return is_ring_unrivalled(s, net, h, voters) && (!known || is_ring_unrivalled(s, net, h, known));
-	for (unsigned i = 1; i <= s->o.hosts && host_clusterd_is_responsive(h); i++)
+		return can_be_quorum(count(ring_of(s, net, h) & voters), voters);
+	for (unsigned i = 1; i <= s->o.hosts; i++)
 		if (net->links[h->id] & only(i) && host_clusterd_is_responsive(&s->host[i]) &&
-		    is_ring_unrivalled(s, net, &s->host[i], voters) && worker_can_know_member(s, h, &s->host[i]))
+		    can_be_quorum(count(ring_of(s, net, &s->host[i]) & voters), voters) &&
+		    worker_can_know_member(s, h, &s->host[i]))
 			return true;
 	return false;
+}
+
+/* Half of the voters can promise that they take part in no rival quorum, or a majority can be its own quorum. */
+static bool is_backed_by(const struct sim *s, const struct network *net, const struct sim_host *h, host_set voters)
+{
+	host_set agents = 0, clusterds = 0;
+
+	for (unsigned i = 1; i <= s->o.hosts; i++) {
+		const struct sim_host *other = &s->host[i];
+		bool by_pool = host_reaches_pool(s, h) && host_reaches_pool(s, other);
+
+		agents |= has_working_agent(other) && (by_pool || sim_hosts_can_talk(s, h, other)) ? only(i) : 0;
+		clusterds |= host_clusterd_is_responsive(other) ? only(i) : 0;
+	}
+	return can_be_quorum(count(agents & voters), voters) ||
+	       (clusterds & only(h->id) && 2 * count(clusterds & ring_of(s, net, h) & voters) > count(voters));
+}
+
+/* The host may not know the newest voters. */
+static bool can_rule_out_rival_quorum(const struct sim *s, const struct network *net, const struct sim_host *h)
+{
+	host_set known = host_node(h) ? voters_of(node_model(host_node(h))->state) : 0;
+
+	return is_backed_by(s, net, h, s->outages->voters) && (!known || is_backed_by(s, net, h, known));
 }
 
 enum sample {
@@ -183,7 +214,8 @@ static void add_sample(struct sim *s, const struct sim_host *h, enum outage_kind
 		o->last_us = s->now_us;
 	o->unnoticed_us = s->now_us;
 	o->serious |= sample == SAMPLE_SERIOUS;
-	if (o->serious && (o->length_us > kinds[kind].harmless_us || (kind == OUTAGE_SILENT && !h->powered)))
+	if (o->serious && (o->length_us > kinds[kind].harmless_us ||
+			   (kind == OUTAGE_SILENT && (!h->powered || s->outages->short_grace))))
 		o->excuses_until_us = s->now_us + recovery_us;
 }
 
@@ -196,7 +228,7 @@ static enum sample sample_silence(const struct sim *s, const struct network *net
 		return SAMPLE_SERIOUS;
 	if (!h->worker && !group_is_corosync_running(h))
 		return SAMPLE_MINOR;
-	return can_rule_out_rival_quorum(s, net, h) ? SAMPLE_OVER : SAMPLE_UNNOTICED;
+	return has_large_ring(s, net, h) ? SAMPLE_OVER : SAMPLE_UNNOTICED;
 }
 
 static void on_sample_timer(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
@@ -219,7 +251,7 @@ static void on_sample_timer(struct sim *s, struct sim_host *none, uint64_t arg, 
 			continue;
 		if (!can_rule_out_rival_quorum(s, &net, h))
 			add_sample(s, h, OUTAGE_MINORITY, SAMPLE_SERIOUS);
-		if (h->frozen || !agent_is_running(h) || h->agent->hung)
+		if (!has_working_agent(h))
 			add_sample(s, h, OUTAGE_UNFED, SAMPLE_SERIOUS);
 	}
 	sim_schedule(s, SAMPLE_US, NULL, LIFE_POWER, on_sample_timer, 0, NULL, NULL);
@@ -245,9 +277,11 @@ bool outage_add_fence(struct sim *s, const struct sim_host *h)
 	return net.hosts == before || !(net.hosts & only(h->id)) || rivals_of(&net, h, all->voters);
 }
 
-void outages_set_voters(struct sim *s, const Gantry__ClusterModel *m)
+void outages_read_configuration(struct sim *s, const Gantry__ClusterModel *m)
 {
 	s->outages->voters = voters_of(m);
+	s->outages->short_grace = settings_find_in_model(m, GANTRY__SETTING_KEY__SETTING_FENCE_GRACE) &&
+				  SETTING(m, FENCE_GRACE) * SECOND <= kinds[OUTAGE_SILENT].harmless_us;
 }
 
 void outages_new(struct sim *s)

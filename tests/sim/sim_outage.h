@@ -13,7 +13,8 @@ enum outage_kind {
 
 void outages_new(struct sim *s);
 void outages_free(struct sim *s);
-void outages_set_voters(struct sim *s, const Gantry__ClusterModel *m);
+/* Takes the voters, and a grace time that a user has set. */
+void outages_read_configuration(struct sim *s, const Gantry__ClusterModel *m);
 /* Returns whether such an outage had lasted for more than a harmless time at some moment since then. */
 bool outage_since(const struct sim *s, const struct sim_host *h, enum outage_kind kind, uint64_t since_us);
 /* The silent host is fenced now. Returns false if the fences of other hosts had already removed the need for it. */

@@ -39,6 +39,12 @@ static void set_power_saving(bool on, Gantry__Command *c)
 	make_setting_command(c, "balance", "pack");
 }
 
+Gantry__Command *sim_short_grace_command(Gantry__Command *c)
+{
+	make_setting_command(c, "fence-grace", "3s");
+	return c;
+}
+
 static void delete_rule(const char *name, Gantry__Command *c)
 {
 	c->body_case = GANTRY__COMMAND__BODY_RULE_DELETE;

@@ -723,6 +723,8 @@ bool users_set_up(struct sim *s)
 		configure_fencing(s, u, s->host[i].name);
 	if (!first)
 		make_pool(s, u);
+	if (!s->o.defaults && !sim_is_scripted(s) && s->o.seed % 3)
+		submit_setup_command(s, sim_short_grace_command(new_command(u, GANTRY__COMMAND__BODY__NOT_SET)));
 	if (!await_setup_commands(s, "fences and pool"))
 		return false;
 	return (first || make_domains(s, u, s->o.hosts, !start_later)) && (!start_later || start_domains(s, u)) &&
