@@ -34,6 +34,22 @@ def processes(lab, host):
     return {pid: argv for pid, argv in found.items() if argv}
 
 
+def qemu_uuids(lab, host):
+    """Returns (the domain's UUID, the process ID within the host) of each QEMU. It is much cheaper than processes()."""
+    found, proc = [], Path(f"/proc/{init_pid(lab, host)}/root/proc")
+    with contextlib.suppress(OSError):
+        for pid in filter(str.isdigit, os.listdir(proc)):
+            with contextlib.suppress(OSError):
+                if uuid := uuid_of_qemu((proc / pid / "cmdline").read_text(errors="replace").split("\0")):
+                    found.append((uuid, int(pid)))
+    return found
+
+
+def uuid_of_qemu(argv):
+    """Returns None for another program."""
+    return argv[argv.index("-uuid") + 1] if "qemu-system" in argv[0] and "-uuid" in argv else None
+
+
 def sent_frames(lab):
     """Returns how many frames guests have sent, by (tap, host). A NIC's tap has the same name on each host."""
     counts = {}

@@ -10,6 +10,7 @@ from lab.soak.subjects.domains import Domains
 from lab.soak.subjects.dry_runs import DryRuns
 from lab.soak.subjects.firewall import Firewall
 from lab.soak.subjects.guests import Guests
+from lab.soak.subjects.harm import Harm
 from lab.soak.subjects.health import Health
 from lab.soak.subjects.hosts import Hosts
 from lab.soak.subjects.labels import Labels
@@ -34,6 +35,7 @@ SUBJECTS = (
     Volumes,
     Networks,
     Domains,
+    Harm,
     Guests,
     Configurations,
     DryRuns,

@@ -1,4 +1,4 @@
-"""Starts, stops, saves and migrates guests. Each is in the state that was requested, and keeps its memory."""
+"""Starts, stops, saves and migrates guests. Each is in the state that was requested."""
 
 import re
 import time
@@ -17,7 +17,6 @@ RUNNING_MIN = 2
 SELDOM = (False, False, False, True)
 STEADY = ("running", "paused", "stopped", "saved")
 BROKEN = ("failed", "crashed")
-REACTION_S = 10  # of a guest to a request that does not wait for it
 TASK_SEARCH_S = 1.5
 HURRIED = {"bandwidth_bytes_per_s": MIB // 2, "deadline_ms": 6000}  # pre-copy can hardly meet this
 MIGRATIONS = {
@@ -38,7 +37,6 @@ SIGNALS = {  # which the bare guest ignores
 }
 # Requests after which a domain may be in any state, and its guest may have booted. Some name no domain.
 OVERRIDING = re.compile(r"POST (.*/(revert|replication/promote|power)|.*/backups/.*/restore|images/remove)$")
-ENDING = re.compile(r"POST domains/{}/(shutdown|destroy|reboot|reset)$")
 DISTURBING = re.compile(r"POST (hosts/\w+/(mode|fence.*)|cluster/roll.*|volumes/.*/promote)$")
 
 active = domains_in("running", "paused")
@@ -106,8 +104,7 @@ def prefix_of(uuid):
 
 
 class Guests(Subject):
-    """states: by UUID, as of the time `compared`. ticks: the last one of each guest, by prefix_of() its UUID.
-    booted: by UUID, the time of the last tick before the current boot."""
+    """states: by UUID, as of the time `compared`."""
 
     excused = {
         "POST domains/{}/screenshot": "changes nothing",
@@ -117,8 +114,6 @@ class Guests(Subject):
     }
 
     def begin_episode(self):
-        self.ticks, self.booted, self.heard = {}, {}, time.monotonic()
-        self._served_reboots = []
         self._remember_states()
 
     # ---- starting and stopping
@@ -217,7 +212,7 @@ class Guests(Subject):
 
     # ---- checks
 
-    def _requests(self, uuid, since):
+    def requests(self, uuid, since):
         """Those that may have concerned the domain since then."""
         return [
             request
@@ -227,35 +222,7 @@ class Guests(Subject):
         ]
 
     def _is_disturbed(self, since):
-        return self.world.had_fault_since(since) or any(DISTURBING.match(r.route) for r in self._requests(None, since))
-
-    def _check_boot(self, domain, last_heard):
-        since = last_heard - REACTION_S
-        is_requested = any(
-            OVERRIDING.match(request.route) or ENDING.match(request.route) or request.body.get("discard")
-            for request in self._requests(domain["uuid"], since)
-        )
-        # A reboot stays pending until the guest reacts, for example after a pause.
-        pending = [
-            request
-            for request in self._requests(domain["uuid"], self.booted.get(domain["uuid"], 0))
-            if request.route == "POST domains/{}/reboot" and request not in self._served_reboots
-        ]
-        is_requested |= bool(pending)
-        self._served_reboots += pending[:1]
-        self.booted[domain["uuid"]] = last_heard
-        message = f"{domain['name']} has booted again; its last guest ran {time.monotonic() - last_heard:.0f} s ago"
-        # A drain, or the recovery from a fault, goes on until the cluster has settled.
-        require(is_requested or self._is_disturbed(min(since, self.compared)), "reboot-without-cause", message)
-
-    def check_always(self):
-        domains = {prefix_of(domain["uuid"]): domain for domain in self.world.view.domains.values()}
-        for tick in self.world.lab.observer.ticks(since=self.heard):
-            prefix, self.heard = tick.boot >> 32, tick.time
-            require(not tick.verify_errors, "memory-damaged", f"{domains.get(prefix, {}).get('name')}: {tick}")
-            last, self.ticks[prefix] = self.ticks.get(prefix, tick), tick
-            if last.boot != tick.boot and prefix in domains:
-                self._check_boot(domains[prefix], last.time)
+        return self.world.had_fault_since(since) or any(DISTURBING.match(r.route) for r in self.requests(None, since))
 
     def _unsteady(self, states):
         """A placement rule may keep a domain waiting."""
@@ -294,7 +261,7 @@ class Guests(Subject):
     def _unrequested_states(self):
         yield from self._unsteady(STEADY)
         for name, domain in self.world.view.domains.items():
-            requests, initial = self._requests(domain["uuid"], self.compared), self.states.get(domain["uuid"])
+            requests, initial = self.requests(domain["uuid"], self.compared), self.states.get(domain["uuid"])
             writes = [(request, states) for request in requests if (states := states_after(request))]
             possible = set(possible_values([initial] if initial in STEADY else STEADY, writes))
             if possible & {"running", "paused"} and self._is_disturbed(self.compared):
@@ -353,5 +320,5 @@ class Guests(Subject):
         began = time.monotonic()
         eventually("qemu-misplaced", self._misplaced_qemus, 20)
         eventually("guest-silent", lambda: self._silent_guests(began), 10)
-        self.check_always()
+        self.world.harm.check_always()
         self._remember_states()

@@ -6,6 +6,7 @@ import threading
 
 from lab.soak import candidates
 from lab.soak.candidates import BOOLEANS, dispensable_hosts, intact_hosts
+from lab.soak.oracle import DEAD
 from lab.soak.subject import Subject, operation, require
 from lab.soak.world import WORKER, eventually, gantry
 from lab.support.certificates import openssl
@@ -141,7 +142,7 @@ class Hosts(Subject):
 
     @operation("POST hosts/{}/fence", weight=0.3, when=is_healthy, host=dispensable_hosts)
     def fence(self, api, host):
-        with self.world.outages.outage(host):
+        with self.world.outages.outage(DEAD, host):
             api.post(f"hosts/{host}/fence", {}, wait=False)
 
     @operation("POST hosts/{}/fence/confirm", weight=10, alone=True, host=unconfirmed_hosts)
@@ -179,7 +180,7 @@ class Hosts(Subject):
         for name in [name for name, domain in world.view.domains.items() if domain["host"] == host]:
             api.post(f"domains/{name}/migrate", {})
         api = world.api_at(min(set(members(world)) - {host}), api.user)
-        with world.outages.outage(host):
+        with world.outages.outage(DEAD, host):
             api.delete(f"hosts/{host}")
             world.storage.wipe_pools(host)  # as docs/admin/storage.md advises
             invitation = api.post("cluster/join-token")

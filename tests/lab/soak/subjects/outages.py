@@ -8,10 +8,10 @@ import signal
 import struct
 import threading
 import time
-from dataclasses import dataclass
 
 from lab.soak import candidates, witness
 from lab.soak.candidates import BOOLEANS, dispensable_hosts, intact_hosts
+from lab.soak.oracle import ALIVE, DEAD, SILENT, Outage, cause_of_fence
 from lab.soak.subject import Subject, fault, require
 from lab.soak.world import eventually
 from labkit.cluster import POOL
@@ -23,6 +23,7 @@ POWER_ON_AFTER_S = 10  # the fence agent must have seen the host off
 REACTION_S = 10  # the cluster may act on an outage that has just ended
 LATE_FENCE_S = 20
 DAEMON_GRACE_S = 30  # longer than the cluster waits for a host whose daemons were stopped
+LONG_S = 35  # of a transient fault: longer than the cluster's own deadlines
 DAY_S = 86400
 CLOCK_JUMPS_S = (-10 * DAY_S, -3600, 60, 3600, 10 * DAY_S)  # a new certificate allows for 30 days
 CLOCK = struct.Struct("=q")
@@ -31,14 +32,6 @@ HELPERS = ("gantry-backup", "gantry-replica", "gantry-export", "gantry-import", 
 FENCING = ("works", "works", "slow", "fails")
 FENCING_FAULTS = {"slow": ("delay 3", "delay 0"), "fails": ("fail on", "fail off")}
 HOST_MISSING = ("host-not-online", "host-awaited", "maintenance")  # a host in maintenance may be off
-
-
-@dataclass
-class Outage:
-    host: str
-    may_fence: bool
-    began: float
-    ended: float = math.inf
 
 
 def shows(host, *kinds):
@@ -53,6 +46,14 @@ def is_absent(world, *faults):
 def has_spare_link(world):
     states = [[link["state"] for link in world.view.hosts[host]["links"]] for host in intact_hosts(world)]
     return is_absent(world, "cut_link", "switch_failure") and all(both == ["up", "up"] for both in states)
+
+
+def is_whole(world):
+    return not world.faults and len(intact_hosts(world)) == len(world.lab.hosts)
+
+
+def peers(world, host):
+    return set(intact_hosts(world)) - {host}
 
 
 def has_right_clocks(world):
@@ -105,19 +106,20 @@ class Outages(Subject):
     def qemus(self):
         """Returns (the domain's UUID, host, process ID) for each."""
         return [
-            (argv[argv.index("-uuid") + 1], host, pid)
+            (uuid, host, pid)
             for host in self.world.lab.hosts
             for pid, argv in self.processes(host).items()
-            if "qemu-system" in argv[0] and "-uuid" in argv
+            if (uuid := witness.uuid_of_qemu(argv))
         ]
 
     @contextlib.contextmanager
-    def outage(self, *hosts, may_fence=True):
-        """Declares that these hosts do not work properly meanwhile. One that is off afterwards is switched on."""
-        outages = [Outage(host, may_fence, time.monotonic()) for host in hosts]
+    def outage(self, kind, *hosts):
+        """Declares that these hosts do not work properly meanwhile. One that is off afterwards is switched on.
+        kind: DEAD, SILENT or ALIVE."""
+        outages = [Outage(host, kind, time.monotonic()) for host in hosts]
         self._outages += outages
         try:
-            yield
+            yield outages
         finally:
             for outage in outages:
                 outage.ended = time.monotonic()
@@ -179,7 +181,7 @@ class Outages(Subject):
             self._off_since.pop(host, None)
         elif host not in self._off_since:
             self._off_since[host] = now
-            self._outages.append(Outage(host, False, now, now + POWER_ON_AFTER_S))
+            self._outages.append(Outage(host, ALIVE, now, now + POWER_ON_AFTER_S))
         elif now - self._off_since[host] > POWER_ON_AFTER_S:
             self.world.lab.on(host)
 
@@ -188,13 +190,11 @@ class Outages(Subject):
         require(not self._activity.duplicates, "runs-twice", "; ".join(self._activity.duplicates))
         for event in map(json.loads, self._journal.new_lines(self.world.lab.state / "events.jsonl")):
             if event["event"] == "power-begin" and event["command"].startswith(("off ", "reboot ")):
-                host, late_s = event["command"].split()[1], patience(LATE_FENCE_S)
-                causes = (outage for outage in self._outages if outage.host == host and outage.may_fence)
-                require(
-                    any(cause.began < event["monotonic"] < cause.ended + late_s for cause in causes),
-                    "fenced-without-cause",
-                    f"{host} at {time.strftime('%T', time.localtime(event['time']))}",
-                )
+                host = event["command"].split()[1]
+                cause = cause_of_fence(self._outages, host, event["monotonic"], patience(LATE_FENCE_S))
+                when = time.strftime("%T", time.localtime(event["time"]))
+                require(cause, "fenced-without-cause", f"{host} at {when}")
+                cause.was_fenced = True
 
     def recover(self):
         def missing_hosts():
@@ -231,10 +231,10 @@ class Outages(Subject):
         return None
 
     @contextlib.contextmanager
-    def _host_failure(self, host, fencing, repair):
+    def _host_failure(self, kind, host, fencing, repair):
         """Surrounds a lasting fault for which the host has to be fenced."""
         lab = self.world.lab
-        with self.outage(host), contextlib.ExitStack() as stack:
+        with self.outage(kind, host), contextlib.ExitStack() as stack:
             if fencing in FENCING_FAULTS:
                 lab.power(FENCING_FAULTS[fencing][0])
                 stack.callback(lab.power, FENCING_FAULTS[fencing][1])
@@ -247,34 +247,58 @@ class Outages(Subject):
     @fault(weight=3, host=dispensable_hosts, silent=BOOLEANS, fencing=FENCING)
     def power_loss(self, host, silent, fencing):
         lab = self.world.lab
-        with self._host_failure(host, fencing, lambda: lab.heal(host, "both")):
+        with self._host_failure(DEAD, host, fencing, lambda: lab.heal(host, "both")):
             (lab.kill_silently if silent else lab.kill)(host)
             yield shows(host, *HOST_MISSING)
 
     @fault(weight=2, host=dispensable_hosts, direction=("both", "in", "out"), fencing=FENCING)
     def cut_cable(self, host, direction, fencing):
-        with self._host_failure(host, fencing, lambda: self.world.lab.heal(host, direction)):
+        with self._host_failure(SILENT, host, fencing, lambda: self.world.lab.heal(host, direction)):
             self.world.lab.cut(host, direction)
             yield shows(host, *HOST_MISSING)
 
-    @fault(host=dispensable_hosts, direction=("both", "in", "out"), seconds=(1, 3, 6))
+    @fault(host=dispensable_hosts, direction=("both", "in", "out"), seconds=(1, 3, 6, 10))
     def interrupt_cable(self, host, direction, seconds):
-        with self.outage(host):
+        with self.outage(SILENT, host):
             self.world.lab.cut(host, direction)
             time.sleep(seconds)
             self.world.lab.heal(host, direction)
         yield
 
+    @fault(weight=0.7, when=candidates.no_faults, seconds=(5, LONG_S), only_cluster=BOOLEANS)
+    def reboot_switch(self, seconds, only_cluster):
+        """only_cluster: the storage and the power controller are on another switch."""
+        lab = self.world.lab
+        with self.outage(ALIVE, *lab.hosts):
+            if only_cluster:
+                lab.cut_link(0)
+                lab.cut_link(1)
+            else:
+                lab.cut_switch()
+            time.sleep(seconds)
+            lab.heal()
+        yield
+
+    @fault(when=is_whole, host=intact_hosts, peer=peers, one_way=BOOLEANS, seconds=(5, LONG_S))
+    def partial_partition(self, host, peer, one_way, seconds):
+        lab = self.world.lab
+        with self.outage(ALIVE, *lab.hosts), self.outage(SILENT, host, peer) as (here, there):
+            here.rival, there.rival = there, here
+            lab.cut_pair(host, peer, one_way)
+            time.sleep(seconds)
+            lab.heal()
+        yield
+
     @fault(host=dispensable_hosts, seconds=(1, 4, 10))
     def freeze_host(self, host, seconds):
-        with self.outage(host), contextlib.suppress(LabError):  # it was fenced
+        with self.outage(SILENT, host), contextlib.suppress(LabError):  # it was fenced
             self.world.lab.freeze(host)
             time.sleep(seconds)
             self.world.lab.thaw(host)
         yield
 
     def _power_cycle(self, *hosts):
-        with self.outage(*hosts):
+        with self.outage(DEAD, *hosts):
             self.world.lab.kill(*hosts)
             self.world.cluster.switch_on(*hosts)
 
@@ -289,7 +313,7 @@ class Outages(Subject):
         yield
 
     def _cut_link(self, link, hosts):
-        with self.outage(*hosts, may_fence=False):  # connections break, but only now
+        with self.outage(ALIVE, *hosts):  # connections break, but only now
             self.world.lab.cut_link(link, *hosts)
         yield shows(None, "link-down")
         for host in hosts:
@@ -311,22 +335,30 @@ class Outages(Subject):
 
     @fault(weight=5, host=dispensable_hosts, daemon=daemons, action=("kill", "kill", "restart"))
     def restart_daemon(self, host, daemon, action):
-        with self.outage(host, may_fence=daemon == "corosync" and action == "kill"):
+        with self.outage(ALIVE, host):
             self.service(host, action, daemon)
             self.service(host, "start", daemon)
         yield
 
     @fault(weight=2, host=hosts_of_each_role, daemon=daemons, seconds=(2, 9))
     def freeze_daemon(self, host, daemon, seconds):
-        with self.outage(host, may_fence=daemon == "corosync"):
+        with self.outage(ALIVE, host):
             self.service(host, "pause", daemon)
             time.sleep(seconds)
             self.service(host, "cont", daemon)
         yield
 
+    @fault(host=hosts_of_each_role, daemon=("clusterd", "gantry-agent"))
+    def starve_daemon(self, host, daemon):
+        with self.outage(ALIVE, host):
+            self.service(host, "starve", daemon)
+            time.sleep(LONG_S)
+            self.service(host, "cont", daemon)
+        yield
+
     @fault(weight=5, host=hosts_of_each_role, daemon=("clusterd", "clusterd", "gantry-agent"))
     def stop_daemon(self, host, daemon):
-        with self.outage(host, may_fence=False):
+        with self.outage(ALIVE, host):
             self.service(host, "stop", daemon)
             deadline = time.monotonic() + DAEMON_GRACE_S
             yield shows(host, "agent-not-connected", *HOST_MISSING)
@@ -336,7 +368,7 @@ class Outages(Subject):
 
     def _disturb(self, victims, action):
         """victims: the host of each process ID."""
-        with self.outage(*set(victims.values()), may_fence=False):
+        with self.outage(ALIVE, *set(victims.values())):
             send_signal(victims, signal.SIGKILL if action == "kill" else signal.SIGSTOP)
             if action == "freeze":
                 time.sleep(6)
@@ -347,12 +379,15 @@ class Outages(Subject):
         """newest: a migration or a live update has two."""
         uuid = self.world.view.domains.get(domain, {}).get("uuid")
         qemus = sorted(((pid, host) for its, host, pid in self.qemus() if its == uuid), reverse=newest)
+        if action == "kill":
+            self.world.harm.note_kill(uuid)
         self._disturb(dict(qemus[:1]), action)
         yield
 
     @fault(weight=2, host=intact_hosts, action=("kill", "kill", "freeze"))
     def disturb_helpers(self, host, action):
         pids = [pid for pid, argv in self.processes(host).items() if os.path.basename(argv[0]) in HELPERS]
+        self.world.harm.note_damage(host)
         self._disturb(dict.fromkeys(pids, host), action)
         yield
 

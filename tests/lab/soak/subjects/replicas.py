@@ -133,6 +133,7 @@ class Replicas(Subject):
             and busy.isdisjoint(volume["used_by"])
         }
         storage = self.world.storage
+        self.world.harm.note_damage(host)
         for volume in lost.values():
             replace_image(storage.image(volume, host), by)
 

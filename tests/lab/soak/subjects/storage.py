@@ -107,11 +107,13 @@ class Storage(Subject):
     @fault(when=is_healthy, host=hosts_with_volumes)
     def full_data_disk(self, host):
         """What guests discard is free again, so it is filled after each round."""
+        self.world.harm.note_damage(host)
         with self.disks[host].full():
             yield shows("pool-full", host)
 
     @fault(weight=4, when=is_healthy, host=hosts_with_volumes)
     def read_only_data_disk(self, host):
+        self.world.harm.note_damage(host)
         with self.disks[host].read_only():
             self.world.replicas.require_mirrored_guests_write(host)
             yield shows("pool-warns", host)
