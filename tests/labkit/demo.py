@@ -1,4 +1,4 @@
-"""tools/demo: a cluster of three hosts, a live migration, a host failure, rolling maintenance, balancing."""
+"""tools/demo: a cluster of three hosts, a live migration, a host failure, a switch reboot, maintenance, balancing."""
 
 import argparse
 import json
@@ -17,7 +17,9 @@ from .layout import PYTHON, TREE, LabError, host_address
 GUEST = "web1"
 DEFAULT_NAME = "demo"
 WEB_PORT = 8443
-USES = ("migrate", "failover", "roll", "balance")
+USES = ("migrate", "failover", "switch", "roll", "balance")
+SWITCH_BOOT_S = 25
+SILENCE_MAX_S = 5
 
 
 class Show:
@@ -115,6 +117,27 @@ def check_disk(cluster, progress, result):
     result["disk_ok"] = check.returncode == 0 and report.get("boots", 0) >= 2
 
 
+def reboot_switch(cluster, progress, result):
+    lab, address = cluster.lab, cluster.guests[GUEST]
+    progress(f"the cluster's switch reboots     (for {SWITCH_BOOT_S} s no host reaches another one, or the storage)")
+    boot, boots = lab.observer.wait_tick(address).boot, [host["boots"] for host in cluster.status()]
+    began = time.monotonic()
+    lab.cut_switch()
+    time.sleep(SWITCH_BOOT_S)
+    lab.heal()
+    cluster.wait_synced()
+    tick = lab.observer.wait_tick(address)
+    gap = lab.observer.gaps(since=began, guest=address)[0]
+    is_fenced = [host["boots"] for host in cluster.status() if host["power"] == "on"] != boots
+    ran_on = bool(tick) and tick.boot == boot and gap.seconds < SILENCE_MAX_S
+    progress(
+        f"the quorum is back; {GUEST} {'has run on' if ran_on else 'was stopped'}, longest silence "
+        f"{gap.seconds * 1000:.0f} ms; {'a' if is_fenced else 'no'} host was fenced"
+    )
+    result["switch"] = {"ok": ran_on and not is_fenced, "longest_silence_ms": round(gap.seconds * 1000, 1)}
+    wait_until("the pool is back", lambda: all(host.get("ok") for host in cluster.json("pool", "list")[0]["hosts"]), 60)
+
+
 def maintain(cluster, progress, result):
     address, began = cluster.guests[GUEST], time.monotonic()
     progress("clusterctl cluster roll        (drains and maintains each host, then migrates its domains back)")
@@ -201,6 +224,7 @@ def run(name, json_path):
         check_disk(cluster, progress, result)
         progress("hostC is powered on again")
         cluster.switch_on("hostC")
+        reboot_switch(cluster, progress, result)
         maintain(cluster, progress, result)
         balance(cluster, progress, result)
         console = open_console(cluster, progress)
