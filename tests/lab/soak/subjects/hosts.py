@@ -29,6 +29,11 @@ SETTINGS = {
 }
 MEMBERS_MIN = 3  # one of them may fail
 SHUTDOWN_S = 5
+DRAINS = {
+    "migrate": {},
+    "may-stop": {"may_stop": True, "shutdown_s": SHUTDOWN_S},
+    "save": {"no_move": True, "shutdown_s": SHUTDOWN_S},
+}
 CONSOLE_NAME = "console.example.org"
 PEER_TOKEN = f"{'1' * 64}.{'2' * 64}"
 PASSPHRASE = "not-a-secret-at-all"
@@ -85,6 +90,7 @@ class Hosts(Subject):
 
     def set_up(self):
         self._demotion, self.may_roll, self.ca_rotations = threading.Lock(), False, 0
+        self._only_migrating = set()  # the hosts whose drain may wait for ever for a domain that cannot leave
         self._default_settings = self._settings()
         key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout console.key"
         names = f"-subj /CN=console -addext subjectAltName=DNS:{CONSOLE_NAME} -addext basicConstraints=CA:FALSE"
@@ -99,9 +105,11 @@ class Hosts(Subject):
     def cordon(self, api, host):
         api.post(f"hosts/{host}/mode", {"mode": "cordoned"})
 
-    @operation("POST hosts/{}/mode", weight=1.5, when=has_spare_host, host=candidates.hosts, move=(True, True, False))
-    def drain(self, api, host, move):
-        api.post(f"hosts/{host}/mode", {"mode": "draining", "drain": {"no_move": not move, "shutdown_s": SHUTDOWN_S}})
+    @operation("POST hosts/{}/mode", weight=2, when=has_spare_host, host=candidates.hosts, how=DRAINS)
+    def drain(self, api, host, how):
+        if not DRAINS[how]:
+            self._only_migrating.add(host)
+        api.post(f"hosts/{host}/mode", {"mode": "draining", "drain": DRAINS[how]})
 
     @operation("POST hosts/{}/mode", weight=6, host=inactive_hosts, stay=BOOLEANS)
     def return_host(self, api, host, stay):
@@ -295,7 +303,18 @@ class Hosts(Subject):
             if roll["paused"]:
                 self.world.admin.post("cluster/roll/control", {"verb": "abort"})
             return roll
-        return [host for host in self.world.refresh().hosts.values() if host["mode"] == "draining"]
+        hosts = self.world.refresh().hosts
+        return [host for name, host in hosts.items() if host["mode"] == "draining" and name not in self._only_migrating]
+
+    def _restore_trust(self):
+        """A probation outlasts the fault, and a fence device that has failed is asked again only after minutes."""
+        for finding in self.world.findings():
+            host = finding["subject"].removeprefix("host ")
+            if finding["kind"] == "probation":
+                require(self.world.outages.has_lost_power(host), "probation-without-cause", finding["text"])
+                self.world.admin.post(f"hosts/{host}/mode", {"mode": "active"}, wait=False)
+            elif finding["kind"] in ("fence-device-failing", "fence-unavailable"):
+                self.world.admin.post(f"hosts/{host}/fence/test", {})
 
     def recover(self):
         admin = self.world.admin
@@ -306,6 +325,8 @@ class Hosts(Subject):
         self.may_roll = False
         for host in inactive_hosts(self.world):
             admin.post(f"hosts/{host}/mode", {"mode": "active"}, wait=False)  # a rule may keep its domains waiting
+        self._only_migrating.clear()
+        self._restore_trust()
         if self.ca_rotations:
             eventually("rotation-never-ends", lambda: admin.get("certificates")["waiting_for"])
             self.world.reconnect()

@@ -132,6 +132,11 @@ class Outages(Subject):
         """The same for outages that have begun since then."""
         return any(host in (None, outage.host) and outage.began > since for outage in self._outages)
 
+    def has_lost_power(self, host):
+        """Whether it has, since the cluster was last compared with the model."""
+        events = (event for event in self.world.lab.events() if event["monotonic"] > self.world.guests.compared)
+        return any((event["event"], event.get("host")) == ("powered-off", host) for event in events)
+
     def clock_shift_s(self, host):
         return CLOCK.unpack(self._clock_file(host).read_bytes())[0]
 
