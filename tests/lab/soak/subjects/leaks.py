@@ -24,6 +24,7 @@ PERMANENT = re.compile(
     | \ /var/lib/gantry/maintenance/(begun|lock|log|result)$
     | \ /dev/shm/qb-                     # corosync's connections
     | /\.gantry/\ in\ a\ pool             # for its leases
+    | /\.gantry-heartbeats/([\w-]+\.host\w)?\ in\ a\ pool  # one file for each host
     | \ /(run|var/lib|var/log)/gantry/([\w-]+|replicas/\w+)/$
     """,
     re.VERBOSE,
