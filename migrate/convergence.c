@@ -52,6 +52,23 @@ static void begin_precopy_round(struct convergence *c, const struct convergence_
 	c->round = s->round;
 	c->round_since_ms = s->elapsed_ms;
 	c->round_bytes = s->remaining_bytes;
+	c->copied_bytes = s->copied_bytes;
+}
+
+/* Returns the number of the round. With auto-converge QEMU 9.2 and later also synchronize the dirty bitmap every 5 s
+ * within a round (migration/cpu-throttle.c), so a synchronization only ends one if the round's memory has been sent. */
+static uint32_t count_precopy_rounds(struct convergence *c, const struct convergence_sample *s)
+{
+	/* QEMU leaves to the next round what it could send in the pause. */
+	double spared_ms = fmax((double)c->limits.max_downtime_ms, (double)c->limits.max_pause_ms) + 2 * STEP_MS;
+	double unsent = (double)c->round_bytes - (double)(s->copied_bytes - c->copied_bytes);
+	uint32_t syncs = s->round - c->syncs;
+
+	c->syncs = s->round;
+	if (!syncs || !s->copied_bytes || unsent <= (double)s->true_rate / 1000 * spared_ms)
+		return c->round + syncs;
+	c->moved_bytes = s->remaining_bytes;
+	return c->round;
 }
 
 /* Evaluates the rounds that ended since the last sample: their progress, and the guest's dirty rate. */
@@ -212,7 +229,7 @@ static void decide_to_give_up_migration(const struct convergence *c, const struc
 	}
 	snprintf(then, sizeof(then),
 		 "after %.1f s it would have to be paused for %.0f ms, %" PRIu64
-		 " are allowed; allow post-copy or a longer pause%s",
+		 " are allowed; allow a longer pause (--max-pause) or --post-copy%s",
 		 (double)s->elapsed_ms / 1000, o->stop_ms + (double)c->limits.fixed_ms,
 		 c->limits.max_pause_ms > c->limits.max_downtime_ms ? c->limits.max_pause_ms
 								    : c->limits.max_downtime_ms,
@@ -269,6 +286,7 @@ void convergence_decide_next_action(struct convergence *c, const struct converge
 	memset(ret, 0, sizeof(*ret));
 	if (!s->true_rate) /* only pages of zeros so far */
 		s->true_rate = s->memory_rate;
+	s->round = count_precopy_rounds(c, s);
 	record_convergence_sample(c, s);
 	assess_convergence(c, s, &o);
 	ret->limit_ms = preferred_downtime_limit(c, s, &o);

@@ -9,7 +9,7 @@
  * guest that dirties little, another short round pays.
  *
  * If rounds do not get shorter, or the user's deadline leaves no more time than the rest takes, the remedies are, in
- * this order: post-copy; throttled vCPUs (only if post-copy is not possible); a longer pause, if it was allowed; and
+ * this order: post-copy if it was requested, otherwise throttled vCPUs; a longer pause, if it was allowed; and
  * finally the migration is given up, and the guest stays where it is. Without a deadline a migration does not last for
  * ever either: it is given up if rounds bring no progress, and if no memory arrives for a minute. */
 #pragma once
@@ -41,6 +41,7 @@ struct convergence_sample {
 	uint64_t elapsed_ms;	  /* since the start, on the clock of the deadline */
 	uint32_t round;		  /* ram.dirty-sync-count */
 	uint64_t remaining_bytes; /* ram.remaining */
+	uint64_t copied_bytes;	  /* of all pages that QEMU has sent, including zeros */
 	uint64_t dirty_rate;	  /* ram.dirty-pages-rate * ram.page-size */
 	uint64_t true_rate;	  /* rate at which data reach the other host */
 	uint64_t memory_rate; /* rate at which the first round processes memory, including zeros (pace.h); replaces an
@@ -72,6 +73,8 @@ struct convergence {
 	struct convergence_limits limits;
 	uint64_t whole_bytes; /* at the first sample */
 	uint32_t round, first_round;
+	uint32_t syncs;			/* convergence_sample.round of the last sample */
+	uint64_t copied_bytes;		/* when the round began */
 	uint64_t moved_ms, moved_bytes; /* when data last arrived, and what remained then */
 	uint64_t round_since_ms;
 	uint64_t round_bytes;	      /* what remained when the round began */

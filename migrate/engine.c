@@ -308,10 +308,7 @@ json_t *engine__migration_capabilities(const struct engine *en)
 
 	if (!en->leaves_bitmaps)
 		mask |= QEMU_CAP_DIRTY_BITMAPS;
-	if (engine__can_post_copy(en)) /* both sides have to agree on it */
-		mask |= QEMU_CAP_POSTCOPY_RAM;
-	if (engine__may_throttle(en))
-		mask |= QEMU_CAP_AUTO_CONVERGE;
+	mask |= engine__can_post_copy(en) ? QEMU_CAP_POSTCOPY_RAM : QEMU_CAP_AUTO_CONVERGE;
 	if (en->way == MODE_MULTIFD)
 		mask |= QEMU_CAP_MULTIFD;
 	if (en->way == MODE_SHARED_MEMORY)
@@ -740,9 +737,7 @@ enum engine_way engine_channels__migration_mode(const struct engine *en)
 
 	if (o->channels > 1 && !en->direct)
 		return MODE_MULTIFD;
-	if (o->post_copy == GANTRY__POST_COPY__POST_COPY_NEVER)
-		return MODE_PRE_COPY;
-	return MODE_POST_COPY;
+	return o->post_copy == GANTRY__POST_COPY__POST_COPY_ALLOW ? MODE_POST_COPY : MODE_PRE_COPY;
 }
 
 static unsigned migration_channel_count(const struct engine *en)

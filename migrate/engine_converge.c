@@ -31,8 +31,8 @@ static void begin_convergence(struct engine *en)
 		.max_downtime_ms = o->max_downtime_ms,
 		.deadline_ms = o->deadline_ms > spent_ms ? o->deadline_ms - spent_ms : o->deadline_ms != 0,
 		.max_pause_ms = o->max_pause_ms,
-		.post_copy = !engine__may_throttle(en),
-		.auto_converge = engine__may_throttle(en),
+		.post_copy = engine__can_post_copy(en),
+		.auto_converge = !engine__can_post_copy(en),
 	};
 
 	convergence_init(&en->convergence, &limits);
@@ -148,6 +148,8 @@ static void run_convergence_step(struct engine *en, json_t *ram)
 		.elapsed_ms = uv_now(en->loop) - en->copying_ms,
 		.round = en->progress.round,
 		.remaining_bytes = en->progress.remaining_bytes,
+		.copied_bytes = (get_json_number(ram, "normal") + get_json_number(ram, "duplicate")) *
+				get_json_number(ram, "page-size"),
 		.dirty_rate = en->progress.dirty_rate_bytes_per_s,
 		.true_rate = cap_rate_to_bandwidth(en, en->pace.data_rate),
 		.memory_rate = en->pace.memory_rate,

@@ -46,7 +46,13 @@ static void on_incoming_setup_step_reply(struct engine *en, int rc, json_t *ret,
 	if (en->state != ENGINE_PREPARING)
 		return;
 	if (rc < 0 && en->step == STEP_CAPABILITIES && engine__can_post_copy(en)) {
-		en->way = MODE_PRE_COPY;
+		engine__fail_migration(
+			en,
+			"post-copy is not possible, because QEMU may not use userfaultfd: migrate without "
+			"--post-copy, or give the host QEMU 8 and Linux 6.1 or later, or set its sysctl "
+			"vm.unprivileged_userfaultfd=1 (%s)",
+			err->text);
+		return;
 	} else if (rc < 0) {
 		engine__fail_migration(en, "%s", err->text);
 		return;

@@ -115,9 +115,9 @@ struct engine {
 	bool full, allocated, slow_start; /* see engine_options */
 	uint64_t started_ms, state_since_ms, moved_ms, moved_bytes, requested_ms, reported_ms;
 	struct convergence convergence;
-	uint64_t limit_ms;		       /* the current value of QEMU's downtime-limit */
-	uint64_t bitmap_bits;		       /* source: of the bitmaps that migrate too */
-	bool leaves_bitmaps, avoids_post_copy; /* source: see plan_bitmaps() */
+	uint64_t limit_ms;    /* the current value of QEMU's downtime-limit */
+	uint64_t bitmap_bits; /* source: of the bitmaps that migrate too */
+	bool leaves_bitmaps;  /* source: see plan_bitmaps() */
 	enum engine_way way;
 	bool post_copy_requested; /* source */
 	bool post_copy;		  /* the guest was paused before all memory was copied: QEMU reports it on both sides */
@@ -176,10 +176,6 @@ json_t *engine__migration_capabilities(const struct engine *en);
 static inline bool engine__can_post_copy(const struct engine *en)
 {
 	return en->way == MODE_POST_COPY;
-}
-static inline bool engine__may_throttle(const struct engine *en)
-{
-	return !engine__can_post_copy(en) || en->avoids_post_copy;
 }
 void engine__send_to_peer_host(struct engine *en, Gantry__MigrationMessage__BodyCase which, void *body);
 void engine__schedule_migration_end(struct engine *en, int rc, const struct err *err);

@@ -60,14 +60,11 @@ enum { STEP_STATUS, STEP_PAUSE, STEP_BITMAPS, STEP_CAPABILITIES, STEP_PARAMETERS
 
 static void run_next_outgoing_setup_step(struct engine *en);
 
-/* During post-copy QEMU can receive the dirty bitmaps of only one disk; otherwise the guest is lost. So one of the two
- * has to go. Without the bitmaps the next backup reads everything. */
+/* During post-copy QEMU can receive the dirty bitmaps of only one disk; otherwise the guest is lost. So those of
+ * several stay behind, and the next backup reads everything. */
 static void plan_bitmaps(struct engine *en, json_t *nodes)
 {
-	bool conflict = engine__can_post_copy(en) && qemu_backup_count_nodes_with_bitmaps(nodes) > 1;
-
-	en->leaves_bitmaps = conflict && en->goal->task->options->post_copy == GANTRY__POST_COPY__POST_COPY_ALLOW;
-	en->avoids_post_copy = conflict && !en->leaves_bitmaps;
+	en->leaves_bitmaps = engine__can_post_copy(en) && qemu_backup_count_nodes_with_bitmaps(nodes) > 1;
 	en->bitmap_bits = en->leaves_bitmaps ? 0 : qemu_backup_total_bitmap_bits(nodes);
 }
 
@@ -188,7 +185,7 @@ static void on_outgoing_migration_message(struct engine *en, const Gantry__Migra
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_WELCOME && en->state == ENGINE_HANDSHAKE) {
 		request_destination_reservation(en);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_RESERVED && en->state == ENGINE_RESERVING) {
-		/* Post-copy needs support by the destination's kernel. */
+		/* A destination of release 1.0 that lacks userfaultfd continues without post-copy. */
 		if (engine__can_post_copy(en) && !m->reserved->post_copy)
 			en->way = MODE_PRE_COPY;
 		engine_channels__set_count_for_mode(en);

@@ -243,11 +243,13 @@ change, the domain stays as it was.
 	*--any-vendor*
 		Migrate even if the CPU of _HOST_ is of another vendor, which may crash the guest.
 	*--max-pause* _TIME_
-		Longest downtime to accept if the guest dirties its memory faster than it can be sent.
+		Longest downtime to accept if the guest dirties its memory faster than it can be sent, and throttling its
+		vCPUs is not enough. Default: 2s, unless *--max-downtime* is given.
 	*--no-post-copy*
-		Do not let the guest run on the destination while some of its memory is still on the source.
+		Do not let the guest run on the destination while some of its memory is still on the source (the default).
 	*--post-copy*
-		Allow post-copy even if the guest has pages of 1 GiB.
+		Instead of throttling such a guest, let it continue on the destination while its memory follows. It is lost
+		if either host fails meanwhile.
 	*--storage* _POOL_
 		Also move its disks to this pool. Disks on the local storage of a host move to that of _HOST_.
 	*--offline*, *--cold*

@@ -32,6 +32,7 @@
 
 #define KIB UINT64_C(1024)
 #define PLUG_BUS "plug"
+#define QEMU_8_0 0x080000u /* uses /dev/userfaultfd */
 #define QEMU_9_1 0x090100u /* has -run-with user=; 10.0 no longer has -runas */
 #define SANDBOX "on,obsolete=deny,elevateprivileges=%s,spawn=deny,resourcecontrol=deny"
 #define BOOT_KIND_STRIDE 100
@@ -1207,6 +1208,9 @@ static void add_name_uuid_and_sandbox_args(struct qemu_args *a)
 	add(a, "-display", "none");
 	if (a->host->incoming)
 		add(a, "-incoming", "defer");
+	/* Only root may open that device. QEMU opens it when the capability is first set, and keeps it open. */
+	if (a->host->userfaultfd && a->host->qemu_version >= QEMU_8_0)
+		add(a, "-global", "migration.x-postcopy-ram=on");
 }
 
 static void add_smbios_args(struct qemu_args *a)

@@ -85,6 +85,7 @@ struct qemu_args_host {
 	const char *uefi_vars; /* the domain's UEFI variables, as the uri of a disk; NULL: a file in run_dir */
 	const char *successor; /* its QEMU_SUCCESSOR_PREFIX() in a live update, otherwise NULL */
 	bool incoming;	       /* -incoming defer */
+	bool userfaultfd;      /* with `incoming`: post-copy is requested, and the host has /dev/userfaultfd */
 	uint32_t uid;	       /* user and group that QEMU switches to after the start; 0: none */
 	int64_t now_s;	       /* the host's time, for clocks with an offset */
 };

@@ -5,6 +5,7 @@
 #include "proto/task.pb-c.h"
 
 #define MIGRATION_DOWNTIME_MS_DEFAULT 100
+#define MIGRATION_PAUSE_MS_DEFAULT 2000 /* if throttling is not enough, and the user has limited no downtime */
 #define MIGRATION_DOWNTIME_MS_MAX 600000
 #define MIGRATION_DEADLINE_MS_MAX 604800000 /* a week */
 #define MIGRATION_PAUSE_MS_MAX 86400000

@@ -286,7 +286,8 @@ def by_itself(cluster, address, options, work, result):
     """A guest that dirties much: raw pre-copy would not come to an end."""
     runs = []
     for run in range(options.runs + 1):
-        ours = migrate_ours(cluster, "bench", address, options.memory, ["--max-downtime", "100", "--deadline", "60s"])
+        limits = ["--max-downtime", "100", "--post-copy", "--deadline", "60s"]
+        ours = migrate_ours(cluster, "bench", address, options.memory, limits)
         print(
             f"run {run or 'warm-up'}: " + format_run("secure", ours) + (", post-copy" if ours["post_copy"] else ""),
             flush=True,

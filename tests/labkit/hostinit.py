@@ -442,7 +442,9 @@ def link_programs(programs):
 
 
 def allow_post_copy():
-    """Does what the package's 60-gantry.conf does. The setting is the machine's, and lasts until its next boot."""
+    """QEMU 7.2 cannot use /dev/userfaultfd. The setting is the machine's, and lasts until its next boot."""
+    if not qemu_release.is_current("7.2"):
+        return
     try:
         Path("/proc/sys/vm/unprivileged_userfaultfd").write_text("1")
     except OSError as error:

@@ -120,6 +120,15 @@ static void free_disk_uris(char **uris, size_t n)
 	free(uris);
 }
 
+static bool gets_userfaultfd(const struct domain *d)
+{
+	const Gantry__MigrationGoal *goal = d->life.run.incoming ? host_find_migration_goal(d->host, d->uuid) : NULL;
+	const Gantry__MigrationOptions *options = goal ? goal->task->options : NULL;
+
+	return options && options->post_copy == GANTRY__POST_COPY__POST_COPY_ALLOW &&
+	       access("/dev/userfaultfd", F_OK) == 0;
+}
+
 static int build_qemu_args(const struct domain *d, const char *run_dir, const char *successor, char ***ret,
 			   struct err *err)
 {
@@ -164,6 +173,7 @@ static int build_qemu_args(const struct domain *d, const char *run_dir, const ch
 					     .disks = disks,
 					     .nics = nics,
 					     .incoming = d->life.run.incoming || d->life.run.from_image,
+					     .userfaultfd = gets_userfaultfd(d),
 					     .uid = d->uid,
 					     .uefi_vars = uefi_vars,
 					     .now_s = time(NULL),

@@ -275,7 +275,7 @@ Gantry__MigrationPrediction *dirty_rate_predict_migration(const struct domain *d
 {
 	/* Several channels and post-copy exclude each other; in `direct` mode there is always one. */
 	bool several = options && options->channels > 1 && options->plane != GANTRY__DATA_PLANE__DATA_PLANE_DIRECT;
-	bool post_copy = !several && (!options || options->post_copy != GANTRY__POST_COPY__POST_COPY_NEVER);
+	bool post_copy = !several && options && options->post_copy == GANTRY__POST_COPY__POST_COPY_ALLOW;
 	struct prediction_input in = {.bytes_per_s = limit != 0 && limit < bytes_per_s ? limit : bytes_per_s};
 
 	if (d->life.actual != ACTUAL_PAUSED && !is_dirty_rate_known_since_start(d)) {

@@ -41,6 +41,7 @@ struct migration {
 	bool reserve_wanted, hand_over_wanted, shares_flushed;
 	uint64_t reserve_ms;		/* the engine has requested capacity for the guest */
 	bool decided, settled;		/* engine_commit_or_abort_migration() was called; on_settled was called */
+	bool guest_ended;		/* it has powered off, rebooted or panicked, and its QEMU has exited */
 	bool aborting;			/* the domain waits for on_settled */
 	uint64_t waits_ms;		/* since when it waits for the job slot */
 	uint64_t checked_ms, silent_ms; /* the QEMU was found by this agent, and QMP has not answered yet */
@@ -690,6 +691,9 @@ void migration_host_report(const struct host *h, Gantry__AgentReport *report, bo
 		/* `running` ends the task. The domain accepts the next request only after QEMU's reply to `cont`. */
 		if (d && d->life.actual == ACTUAL_STARTING && d->life.run.activating)
 			shown.running = false;
+		/* Such a guest lacks no memory. The report on its domain ends the task, and on_poweroff applies. */
+		if (m->incoming && m->guest_ended)
+			shown.lost = false;
 		/* Progress can wait for the next regular report: each one is work for all hosts, and some would come
 		 * while the guest is paused. */
 		if (!changing && shown.stage >= GANTRY__MIGRATION_STAGE__STAGE_PRE_COPY && !shown.running) {
@@ -727,6 +731,8 @@ void migration_host_qemu_died(struct domain *d, const char *why)
 {
 	struct migration *m = migration_of_domain(d);
 
+	if (m)
+		m->guest_ended = d->life.run.guest_shutdown || d->life.run.guest_reboot || d->life.run.guest_panicked;
 	if (m && m->engine)
 		engine_qemu_died(m->engine, why);
 }

@@ -8,13 +8,14 @@
 /* clang-format off */
 #define MIGRATE_OPTIONS \
 	{"force", 0, NULL, "migrate even if the destination is cordoned or a rule forbids it", ARG_NONE}, \
-	{"max-downtime", 0, "MS", "maximum downtime; default 100", ARG_TEXT}, \
+	{"max-downtime", 0, "MS", "maximum downtime; default: 100, and 2 s as the last resort", ARG_TEXT}, \
 	{"deadline", 0, "TIME", "maximum duration of the migration, such as 90s or 10m", ARG_TEXT}, \
 	{"max-pause", 0, "TIME", "longest downtime to accept if the migration does not converge otherwise", \
 	 ARG_TEXT}, \
-	{"no-post-copy", 0, NULL, "do not use post-copy: the guest continues only when all memory has arrived", \
+	{"no-post-copy", 0, NULL, "continue the guest only when all memory has arrived (the default)", \
 	 ARG_NONE}, \
-	{"post-copy", 0, NULL, "allow post-copy even if the guest has pages of 1 GiB", ARG_NONE}, \
+	{"post-copy", 0, NULL, "do not throttle a busy guest, but let its memory follow it; lost if a host fails", \
+	 ARG_NONE}, \
 	{"offline", 0, NULL, "pause the guest during the whole copy", ARG_NONE}, \
 	{"paused", 'p', NULL, "leave it paused on the destination", ARG_NONE}, \
 	{"bandwidth", 0, "RATE", "maximum bandwidth per second, such as 100M", ARG_TEXT}, \

@@ -11,7 +11,6 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
-#include "lib/cluster/huge_pages.h"
 #include "lib/rpc/address_list.h"
 
 #define CONNECT_MS 5000
@@ -251,7 +250,7 @@ static Gantry__MigrationCheck *build_migration_probe(const struct model *m, cons
 	r->spec = pb_clone(d->spec);
 	r->options = requested->options ? pb_clone(requested->options)
 					: PB_NEW(Gantry__MigrationOptions, gantry__migration_options__init);
-	r->options->post_copy = huge_pages_post_copy(d->spec->huge_pages, r->options->post_copy);
+	migration_complete_limits(m, d->spec, r->options);
 	r->predict = requested->predict;
 	r->bandwidth_bytes_per_s = migration_last_bandwidth(m, d->host, requested->destination);
 	r->limit_bytes_per_s = migration_bandwidth_limit(m, d->host, r->options);
@@ -361,18 +360,6 @@ static void check_dest_host_placement_rules(const struct model *m, const Gantry_
 	buf_free(&why);
 }
 
-static void check_post_copy_page_size(const Gantry__Domain *d, const Gantry__MigrationOptions *options,
-				      struct migration_findings *findings)
-{
-	Gantry__PostCopy requested = options ? options->post_copy : GANTRY__POST_COPY__POST_COPY_AUTO;
-
-	if (huge_pages_post_copy(d->spec->huge_pages, requested) != requested)
-		migration_check_add_finding(
-			findings, "post-copy", OK, STATUS(OK),
-			"it is not used, because the guest would wait for each missing page of 1 GiB; "
-			"--post-copy allows it");
-}
-
 void api__on_migrate_check(struct api_client *client, uint64_t id, const Gantry__CtlMigrateCheck *requested)
 {
 	struct api *api = client->api;
@@ -405,7 +392,6 @@ void api__on_migrate_check(struct api_client *client, uint64_t id, const Gantry_
 	forced = requested->options && requested->options->to_cordoned;
 	migration_check_cluster_state(m, d, chosen.destination, requested->options, &findings);
 	check_dest_host_placement_rules(m, d, chosen.destination, forced, &findings);
-	check_post_copy_page_size(d, requested->options, &findings);
 	if (strcmp(d->host, chosen.destination) != 0 && is_agent_available(m, d->host) &&
 	    is_agent_available(m, chosen.destination))
 		start_migration_probes(client, id, d, &chosen, &findings);

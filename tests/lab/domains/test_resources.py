@@ -114,7 +114,7 @@ def test_unprivileged_qemu_migrates_and_survives_agent_restart(cluster, guest, s
     cluster.ctl("unpause", guest)
     assert "VERIFY ok" in cluster.console(guest, "verify", "VERIFY", timeout=60)
     # Memory that follows is taken with few rights, too.
-    back = cluster.json("migrate", guest, "hostA", "--deadline", "2s", "--bandwidth", "16M")
+    back = cluster.json("migrate", guest, "hostA", "--post-copy", "--deadline", "2s", "--bandwidth", "16M")
     assert back["task"]["figures"]["post_copy"], back
     wait_until(
         "QEMU has a user of its own there, too",
@@ -132,6 +132,9 @@ def test_migrated_qemu_is_not_root_without_unprivileged_userfaultfd(cluster, gue
     setting_of_machine(Path("/proc/sys/vm/unprivileged_userfaultfd"), 0)
     home = cluster.domain(guest)["host"]
     for host in ("hostC" if home == "hostB" else "hostB", home):
+        if cluster.host(host)["qemu_version"].startswith("7."):
+            refused = cluster.ctl("migrate", guest, host, "--post-copy", check=False)
+            assert refused.returncode and "vm.unprivileged_userfaultfd=1" in refused.stdout + refused.stderr
         cluster.ctl("migrate", guest, host)
         assert int(wait_until("QEMU is known", lambda: process_status(cluster, guest), 30)["Uid"]) >= 1900000000
 

@@ -1,5 +1,6 @@
 """Tests each kind of migration, and a failover, with KVM."""
 
+from lab.support.post_copy import allow_post_copy
 from labkit.cluster import POOL, wait_until
 
 DIRECTORY = "/var/lib/gantry/local"
@@ -19,11 +20,12 @@ def test_running_guest_migrates_on_each_plane_and_with_several_channels(cluster,
 
 
 def test_busy_guest_migrates_by_post_copy(cluster, guests):
-    """KVM's own faults on the missing pages reach QEMU only with the sysctl setting of Gantry's package."""
+    """KVM's own faults on the missing pages reach QEMU only through a privileged userfaultfd."""
+    allow_post_copy(cluster)
     cluster.ctl("cluster", "set", "migration-trusted=yes")
     guest = guests.add("busy", mb=8, extra="gw.tick_ms=100 gw.touch=20")
     for plane in ("secure", "direct"):
-        assert guest.migrate("--plane", plane, "--bandwidth", "1M", "--deadline", "5s")["post_copy"]
+        assert guest.migrate("--plane", plane, "--bandwidth", "1M", "--post-copy", "--deadline", "5s")["post_copy"]
         guest.assert_intact()
 
 

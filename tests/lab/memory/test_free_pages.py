@@ -69,7 +69,8 @@ def assert_still_free(cluster, full_mib):
 def test_migrations_neither_send_nor_allocate_freed_memory(cluster, start):
     start()
     full = fill_and_free(cluster, NAME, FREED_MIB)
-    for options in ([], ["--plane", "direct"], ["--channels", "2"], ["--deadline", "1s", "--bandwidth", "16M"]):
+    post_copy = ["--post-copy", "--deadline", "1s", "--bandwidth", "16M"]
+    for options in ([], ["--plane", "direct"], ["--channels", "2"], post_copy):
         figures = migrate(cluster, *options)
         assert int(figures["transferred_bytes"]) >> 20 < USED_MOST_MIB
         assert_still_free(cluster, full)

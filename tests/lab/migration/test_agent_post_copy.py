@@ -10,7 +10,7 @@ from labkit.layout import GUEST_OPTIONS
 
 DOM, TASK = uuid_of(1), 7
 # Slow enough that it takes seconds, and a deadline that pre-copy cannot keep.
-SLOW = {"max_downtime_ms": 100, "bandwidth_bytes_per_s": 8 << 20, "deadline_ms": 1500}
+SLOW = {"max_downtime_ms": 100, "bandwidth_bytes_per_s": 8 << 20, "deadline_ms": 1500, "post_copy": "allow"}
 
 
 def push(pair, s, **task):

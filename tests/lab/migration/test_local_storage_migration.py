@@ -168,7 +168,7 @@ def test_source_failure_before_commit_keeps_disk_on_source(cluster, guest):
 def test_storage_migration_works_with_post_copy(cluster, guest):
     was, began = place(cluster, guest), time.monotonic()
     there = other(cluster, was[0])
-    cluster.ctl("migrate", guest, there, "--storage", "local", "--deadline", "2s", "--bandwidth", "8M")
+    cluster.ctl("migrate", guest, there, "--storage", "local", "--post-copy", "--deadline", "2s", "--bandwidth", "8M")
     task = [task for task in cluster.json("task", "list") if task["kind"] == "migrate"][-1]
     assert task["post_copy"] and place(cluster, guest)[0] == there, task
     is_sound(cluster, guest, began)

@@ -28,7 +28,7 @@ def guest(cluster):
 def at_home(cluster):
     whole_again(cluster)
     if cluster.domain(GUEST)["host"] != SOURCE:
-        cluster.ctl("migrate", GUEST, SOURCE)
+        cluster.ctl("migrate", GUEST, SOURCE, "--post-copy")
 
 
 def last_task(cluster, seen_from=None):
@@ -44,7 +44,8 @@ def move(cluster, destination, *options):
 
 def begin_post_copy(cluster, rate):
     """Returns once the guest runs on DESTINATION, with most of its memory still on SOURCE."""
-    cluster.ctl("migrate", GUEST, DESTINATION, "--deadline", "2s", "--bandwidth", rate, "--no-wait", host="hostA")
+    options = ["--post-copy", "--deadline", "2s", "--bandwidth", rate, "--no-wait"]
+    cluster.ctl("migrate", GUEST, DESTINATION, *options, host="hostA")
 
     def runs_there():
         domain = cluster.domain(GUEST, "hostA")
@@ -84,10 +85,30 @@ def migrations_cut(cluster, host):
 
 def test_non_converging_guest_migrates_by_post_copy_within_deadline(cluster, at_home):
     watch = Watch(cluster)
-    figures = move(cluster, DESTINATION, "--deadline", f"{DEADLINE_S}s", "--bandwidth", "40M")
+    figures = move(cluster, DESTINATION, "--post-copy", "--deadline", f"{DEADLINE_S}s", "--bandwidth", "40M")
     # By copying alone it would never end. A second beyond that is this machine's.
     assert figures["post_copy"] and int(figures["total_ms"]) <= DEADLINE_S * 1000 + patience(1000), figures
     whole(cluster, watch, on={GUEST: DESTINATION})
+
+
+def test_busy_guest_gets_no_post_copy_unless_requested(cluster, at_home):
+    watch = Watch(cluster)
+    figures = move(cluster, DESTINATION, "--bandwidth", "40M")
+    assert not figures["post_copy"], figures
+    whole(cluster, watch, on={GUEST: DESTINATION})
+
+
+def test_guest_that_powers_off_during_post_copy_stays_off(cluster):
+    cluster.add_guest("leaving", host=SOURCE, bare=True, disk=False, memory=96, mb=48, extra="gw.touch=40")
+    cluster.ctl("migrate", "leaving", DESTINATION, "--post-copy", "--deadline", "1s", "--bandwidth", "2M", "--no-wait")
+    wait_until("it is handed over", lambda: cluster.domain("leaving")["host"] == DESTINATION, 60)
+    typing = "(sleep 0.5; echo poweroff; sleep 1) | timeout 10 clusterctl console leaving --history 0"
+    cluster.lab.exec(DESTINATION, ["sh", "-c", typing], check=False)
+    task = ended(cluster)
+    assert task["post_copy"] and task["state"] == "failed" and "lost" not in task["reason"], task
+    assert cluster.domain("leaving")["state"] == "stopped"
+    cluster.ctl("start", "leaving", "--host", SOURCE)
+    cluster.ctl("destroy", "leaving")
 
 
 def test_post_copy_recovers_from_broken_connection(cluster, at_home):

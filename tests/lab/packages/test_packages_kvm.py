@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from lab.support.kvm_guest import Guests
+from lab.support.post_copy import allow_post_copy
 from labkit.cluster import STORE, Cluster, wait_until
 from labkit.kvm_lab import SystemdKvmLab
 from test_packages import packages
@@ -33,7 +34,9 @@ def test_guest_uses_kvm_and_vhost_net_in_its_scope(cluster, guest):
 
 
 def test_guest_migrates_by_post_copy_without_root(cluster, guest):
-    assert guest.migrate("--bandwidth", "1M", "--deadline", "5s")["post_copy"]
+    assert cluster.lab.exec("hostA", ["sysctl", "-n", "vm.unprivileged_userfaultfd"]).stdout == "0\n"
+    allow_post_copy(cluster)
+    assert guest.migrate("--bandwidth", "1M", "--post-copy", "--deadline", "5s")["post_copy"]
     guest.assert_intact()
 
 

@@ -29,6 +29,7 @@ struct migration {
 	enum end end;
 	uint64_t total_ms, downtime_ms; /* at most */
 	bool throttled;
+	double sync_ms; /* QEMU also asks for the written pages after this time; 0: only between rounds */
 };
 
 #define LIMITS(...) .limits = {.fixed_ms = FIXED_MS, __VA_ARGS__}
@@ -51,6 +52,10 @@ static const struct migration migrations[] = {
 	 16000, 0},
 	{"1000 MB/s, throttled", 2048, 1024, 1000, 600, 0, 8, LIMITS(.auto_converge = true), BY_PRE_COPY, 60000, 100,
 	 true},
+	{"1000 MB/s, throttled and paused", 2048, 1024, 100000, 600, 0, 8,
+	 LIMITS(.auto_converge = true, .max_pause_ms = 2000), BY_PAUSE, 70000, 2000, true},
+	{"1 TiB, with the synchronizations of QEMU 10", 1 << 20, 1 << 20, 500, 1100, 0, 8,
+	 LIMITS(.auto_converge = true, .max_pause_ms = 2000), BY_PRE_COPY, 1700000, 100, false, 5000},
 	{"the link gets slow", 2048, 512, 200, 600, 60, 8, LIMITS(.post_copy = true), BY_POST_COPY, 40000, 25},
 	{"the link gets slow, the guest is idle", 2048, 4, 1, 600, 60, 8, LIMITS(), BY_PRE_COPY, 20000, 100},
 	{"the link dies", 2048, 4, 1, 600, DEAD, 8, LIMITS(), GIVEN_UP, 100000, 0},
@@ -66,6 +71,7 @@ struct play {
 	struct convergence_decision a;
 	double now_ms, polled_ms, left, written; /* written: different pages since QEMU last asked for them */
 	double slowed;				 /* share of the vCPUs' time that QEMU takes from them */
+	double copied, synced_ms;
 	uint32_t round;
 	enum end end;
 	bool throttled;
@@ -83,6 +89,7 @@ static void poll_convergence(struct play *p)
 	struct convergence_sample s = {.elapsed_ms = (uint64_t)p->now_ms,
 				       .round = p->round,
 				       .remaining_bytes = (uint64_t)(p->left * MIB),
+				       .copied_bytes = (uint64_t)(p->copied * MIB),
 				       .true_rate = p->now_ms > 0 ? (uint64_t)rate : 0,
 				       .qemu_rate = (uint64_t)(rate * p->m->qemu_sees)};
 
@@ -110,8 +117,9 @@ static void end_round(struct play *p)
 {
 	double threshold = link_rate(p) * p->m->qemu_sees * (double)p->a.limit_ms / 1000;
 
-	if (p->left > threshold)
+	if (p->left > threshold && !(p->m->sync_ms && p->round > 1 && p->now_ms - p->synced_ms >= p->m->sync_ms))
 		return;
+	p->synced_ms = p->now_ms;
 	p->left += p->written;
 	p->written = 0;
 	p->round++;
@@ -131,10 +139,11 @@ static void play(struct play *p, const struct migration *m)
 	*p = (struct play){.m = m, .left = m->ram_mib, .round = 1, .end = NEVER};
 	convergence_init(&p->c, &m->limits);
 	poll_convergence(p);
-	while (p->end == NEVER && p->now_ms < 200000) {
+	while (p->end == NEVER && p->now_ms < fmax(200000, (double)m->total_ms)) {
 		double seconds = TICK_MS / 1000.0;
 
 		p->now_ms += TICK_MS;
+		p->copied += fmin(p->left, link_rate(p) * seconds);
 		p->left = fmax(p->left - link_rate(p) * seconds, 0);
 		p->written += m->writes_mib_s * (1 - p->slowed) * (1 - p->written / m->set_mib) * seconds;
 		p->written = fmin(p->written, m->set_mib);

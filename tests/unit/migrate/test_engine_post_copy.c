@@ -9,6 +9,7 @@ static struct pair *pair_post_copy(void)
 
 	fixture_bandwidth = 16 << 20;
 	fixture_options.deadline_ms = 1500;
+	fixture_options.post_copy = GANTRY__POST_COPY__POST_COPY_ALLOW;
 	p = pair_open();
 	fixture_options = (Gantry__MigrationOptions)GANTRY__MIGRATION_OPTIONS__INIT;
 	fixture_bandwidth = 0;
@@ -165,7 +166,8 @@ static void assert_bitmap_plan(unsigned disks, Gantry__PostCopy option, bool tak
 
 static void test_post_copy_takes_bitmaps_of_at_most_one_disk(void **state)
 {
-	assert_bitmap_plan(1, GANTRY__POST_COPY__POST_COPY_AUTO, true, true);
+	assert_bitmap_plan(1, GANTRY__POST_COPY__POST_COPY_AUTO, true, false);
+	assert_bitmap_plan(1, GANTRY__POST_COPY__POST_COPY_ALLOW, true, true);
 	assert_bitmap_plan(2, GANTRY__POST_COPY__POST_COPY_AUTO, true, false);
 	assert_bitmap_plan(2, GANTRY__POST_COPY__POST_COPY_ALLOW, false, true);
 }

@@ -111,7 +111,7 @@ static const struct guest guests[] = {
 	 false,
 	 {5000, 18000},
 	 {0, 0},
-	 "allow post-copy"},
+	 "allow a longer pause (--max-pause) or --post-copy"},
 	{"1000 MB/s, a pause",
 	 2048,
 	 1024,

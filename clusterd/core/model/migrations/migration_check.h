@@ -41,6 +41,8 @@ uint64_t migration_last_bandwidth(const struct model *m, const char *source, con
 /* Returns the bandwidth limit of a migration that would start now, by its options (or NULL) and the cluster's settings,
  * in bytes per second; 0: no limit. */
 uint64_t migration_bandwidth_limit(const struct model *m, const char *source, const Gantry__MigrationOptions *options);
+/* Fills in the defaults for downtime, pause and post-copy. */
+void migration_complete_limits(const struct model *m, const Gantry__DomainSpec *spec, Gantry__MigrationOptions *o);
 void migration_check_add_finding(struct migration_findings *findings, const char *check, Gantry__CheckResult result,
 				 Gantry__Status status, const char *fmt, ...) __attribute__((format(printf, 5, 6)));
 /* Describes the duration for the event of a migration: " in 8.6 s, paused for 247 ms (predicted: 4.4 s, 20 ms)"; "" if

@@ -5,9 +5,11 @@
 #include "lib/cluster/migration.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
+#include "clusterd/core/model/migrations/migration_check.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/domains/placement.h"
 
+#define POST_COPY(x) GANTRY__POST_COPY__POST_COPY_##x
 #define PLANE(x) GANTRY__DATA_PLANE__DATA_PLANE_##x
 
 /* ---- the options ------------------------------------------------------------- */
@@ -46,6 +48,21 @@ int model__migration_check_options(struct model_apply *a, const char *kind, cons
 	return 0;
 }
 
+void migration_complete_limits(const struct model *m, const Gantry__DomainSpec *spec, Gantry__MigrationOptions *o)
+{
+	bool on_request = model_feature_level(m) >= LEVEL_1_1;
+
+	if (on_request && !o->max_downtime_ms && !o->max_pause_ms)
+		o->max_pause_ms = MIGRATION_PAUSE_MS_DEFAULT;
+	if (!o->max_downtime_ms)
+		o->max_downtime_ms = MIGRATION_DOWNTIME_MS_DEFAULT;
+	if (o->post_copy == POST_COPY(AUTO) && (on_request || spec->huge_pages == GANTRY__HUGE_PAGES__HUGE_PAGES_1G))
+		o->post_copy = POST_COPY(NEVER);
+	/* virtiofsd maps the guest's memory, and cannot wait for pages. */
+	if (spec->n_shares)
+		o->post_copy = POST_COPY(NEVER);
+}
+
 int model__effective_migration_options(struct model_apply *a, const Gantry__Domain *d,
 				       const Gantry__MigrationOptions *requested, Gantry__MigrationOptions **ret)
 {
@@ -53,16 +70,11 @@ int model__effective_migration_options(struct model_apply *a, const Gantry__Doma
 		requested ? pb_clone(requested) : PB_NEW(Gantry__MigrationOptions, gantry__migration_options__init);
 	int rc;
 
-	if (!o->max_downtime_ms)
-		o->max_downtime_ms = MIGRATION_DOWNTIME_MS_DEFAULT;
+	migration_complete_limits(a->m, d->spec, o);
 	if (!o->plane)
 		o->plane = (Gantry__DataPlane)SETTING(a->s, MIGRATION_PLANE);
 	if (!o->compression)
 		o->compression = (Gantry__Compression)SETTING(a->s, MIGRATION_COMPRESSION);
-	o->post_copy = huge_pages_post_copy(d->spec->huge_pages, o->post_copy);
-	/* virtiofsd maps the guest's memory, and cannot wait for pages. */
-	if (d->spec->n_shares)
-		o->post_copy = GANTRY__POST_COPY__POST_COPY_NEVER;
 	rc = model__migration_check_options(a, "domain", d->spec->name, o);
 	if (rc)
 		gantry__migration_options__free_unpacked(o, NULL);

@@ -9,6 +9,7 @@
 
 static int requested;
 static Gantry__PostCopy post_copy; /* of the last request */
+static uint64_t max_pause_ms;	   /* likewise */
 static bool refuses;		   /* hostB's agent */
 
 static void agent_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -24,6 +25,7 @@ static void agent_frame(struct rpc_conn *conn, const struct frame *frame, void *
 	assert_int_equal(m->migration_check->segment.len, 16);
 	requested++;
 	post_copy = m->migration_check->options->post_copy;
+	max_pause_ms = m->migration_check->options->max_pause_ms;
 	checked.clock_ms = 1000;
 	checked.certificate_until_ms = 1ull << 50;
 	error.text = (char *)"busy with other checks";
@@ -108,11 +110,7 @@ static void test_migration_precheck_queries_both_agents(void **state)
 	assert_string_equal(text_of(next_reply(&c)->migrate_checked, "clock", GANTRY__CHECK_RESULT__CHECK_OK),
 			    "the clocks of both hosts agree");
 	assert_int_equal(requested, 2);
-	assert_int_equal(post_copy, GANTRY__POST_COPY__POST_COPY_AUTO);
-	w.model.state->domains[0]->spec->huge_pages = GANTRY__HUGE_PAGES__HUGE_PAGES_1G;
-	check(&c, "web", "hostB");
-	assert_non_null(strstr(text_of(next_reply(&c)->migrate_checked, "post-copy", GANTRY__CHECK_RESULT__CHECK_OK),
-			       "--post-copy allows it"));
+	assert_int_equal(max_pause_ms, 2000);
 	assert_int_equal(post_copy, GANTRY__POST_COPY__POST_COPY_NEVER);
 	refuses = true;
 	check(&c, "web", "hostB");

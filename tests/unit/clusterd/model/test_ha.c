@@ -460,13 +460,13 @@ static void test_what_if_skips_destroyed_domain_on_lost_host(void **state)
 	fixture_end(&f);
 }
 
-static void test_guest_with_1g_pages_gets_post_copy_only_on_request(void **state)
+static void test_guest_gets_post_copy_only_on_request(void **state)
 {
 	static const struct {
 		const char *pages, *requested;
 		Gantry__PostCopy wanted;
 	} rows[] = {
-		{"2m", "auto", GANTRY__POST_COPY__POST_COPY_AUTO},
+		{"2m", "auto", GANTRY__POST_COPY__POST_COPY_NEVER},
 		{"1g", "auto", GANTRY__POST_COPY__POST_COPY_NEVER},
 		{"1g", "allow", GANTRY__POST_COPY__POST_COPY_ALLOW},
 	};
@@ -512,7 +512,7 @@ int main(void)
 		cmocka_unit_test(test_stop_acknowledges_crash_and_quarantine),
 		cmocka_unit_test(test_what_if_skips_destroyed_domain_on_lost_host),
 		cmocka_unit_test(test_what_if_predicts_domain_restart_if_post_copy_source_fails),
-		cmocka_unit_test(test_guest_with_1g_pages_gets_post_copy_only_on_request),
+		cmocka_unit_test(test_guest_gets_post_copy_only_on_request),
 		cmocka_unit_test(test_what_if_shows_moves_and_changes_nothing),
 	};
 

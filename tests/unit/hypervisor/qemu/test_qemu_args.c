@@ -200,6 +200,12 @@ static void test_qemu_args_include_common_defaults(void **state)
 	host.incoming = true;
 	text = joined(s, &host);
 	HAS(text, "-incoming defer");
+	HAS_NOT(text, "postcopy");
+	free(text);
+	host.userfaultfd = true;
+	host.qemu_version = 0x0a0000;
+	text = joined(s, &host);
+	HAS(text, "-global migration.x-postcopy-ram=on");
 	free(text);
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
