@@ -135,6 +135,8 @@ foreach target : ['poweroff', 'reboot']
   install_data('../../debian/systemd/shutdown-drop-in.conf', rename : 'gantry.conf',
     install_dir : get_option('prefix') / 'lib/systemd/system' / target + '.target.d')
 endforeach
+install_data('../../debian/systemd/system-slice-drop-in.conf', rename : 'gantry.conf',
+  install_dir : get_option('prefix') / 'lib/systemd/system/system.slice.d')
 install_data('../../debian/systemd/60-gantry.conf', install_dir : get_option('prefix') / 'lib/sysctl.d')
 foreach kind : ['sysusers', 'tmpfiles']
   install_data('../../debian/systemd' / kind + '.conf', rename : 'gantry.conf',

@@ -488,6 +488,7 @@ int qemu_process_adopt(uv_loop_t *loop, const char *run_dir, const char *log_pat
 	rc = pidfile_find_process(path, &pid, &pidfd, err);
 	if (rc < 0)
 		return rc;
+	spawn_reset_oom_score(pid); /* if release 1.0 has started it */
 	qp = qemu_process_new(loop, run_dir, log_path, cb, data);
 	qp->pid = pid;
 	qp->pidfd = pidfd;

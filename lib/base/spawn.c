@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
@@ -82,6 +83,18 @@ static void child_reset_signals(void)
 	sigprocmask(SIG_SETMASK, &none, NULL);
 }
 
+static void reset_oom_score(const char *path)
+{
+	const int fd = open(path, O_RDWR | O_CLOEXEC);
+	char sign;
+
+	if (fd < 0)
+		return;
+	if (read(fd, &sign, 1) == 1 && sign == '-')
+		(void)!write(fd, "0", 1);
+	close(fd);
+}
+
 static void child_wait_at_gate(int report_fd)
 {
 	char byte;
@@ -115,6 +128,7 @@ static void child_wait_at_gate(int report_fd)
 		_exit(0);
 	if ((o->new_session || o->daemon) && setsid() < 0)
 		child_fail(report_fd, "create a session");
+	reset_oom_score("/proc/self/oom_score_adj");
 	if (o->setup && (step = o->setup(o->setup_data)))
 		child_fail(report_fd, step);
 	if (child_set_fds(o, &report_fd) < 0)
@@ -209,6 +223,14 @@ void spawn_open_gate(int gate)
 	/* Also reaches the process if another child still has a copy of the descriptor. */
 	shutdown(gate, SHUT_WR);
 	close(gate);
+}
+
+void spawn_reset_oom_score(pid_t pid)
+{
+	char path[64];
+
+	snprintf(path, sizeof(path), "/proc/%d/oom_score_adj", (int)pid);
+	reset_oom_score(path);
 }
 
 int spawn_wait(pid_t pid)

@@ -20,7 +20,7 @@ struct spawn_user {
 };
 
 /* By default a program has /dev/null as its standard streams and no other descriptor. No signal is blocked or ignored.
- */
+ * It does not inherit a daemon's protection from the OOM killer. */
 struct spawn_options {
 	const char *const *argv;
 	const char *program;	/* NULL: argv[0]. Without a slash it is searched in the PATH of env. */
@@ -52,6 +52,8 @@ struct spawn_options {
 int spawn_start(const struct spawn_options *options, pid_t *ret, struct err *err);
 /* Lets a process with ret_gate continue, and closes the descriptor. */
 void spawn_open_gate(int gate);
+/* Takes that protection from a process that has inherited it. */
+void spawn_reset_oom_score(pid_t pid);
 /* Blocks until a child has ended, and reaps it. Returns its wait status (0: success; see waitpid(2)), or -ECHILD. */
 int spawn_wait(pid_t pid);
 /* Starts a program and waits for it. Returns its wait status. Fails like spawn_start() or spawn_wait(). */

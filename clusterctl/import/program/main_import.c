@@ -147,7 +147,7 @@ static int confine_importer(struct import_job *job)
 	const struct sandbox sandbox = {.flags = SANDBOX_LIBRARIES | (job->request->url ? SANDBOX_NETWORK : 0),
 					.paths = paths,
 					.n_paths = strcmp(temp, scratch_directory(job)) != 0 ? 2 : 1};
-	/* clusterd is spared when memory runs short. Its child must go before a guest does. */
+	/* When memory runs short, it must go before a guest does. */
 	_cleanup_close_ int score = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
 
 	setenv("TMPDIR", temp, 1);

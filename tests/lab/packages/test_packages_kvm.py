@@ -31,6 +31,7 @@ def guest(cluster):
 def test_guest_uses_kvm_and_vhost_net_in_its_scope(cluster, guest):
     guest.assert_intact()
     assert "/machine.slice/gantry-" in guest.on_qemu("cat /proc/$pid/cgroup")
+    assert guest.on_qemu("cat /proc/$pid/oom_score_adj").strip() == "0"
 
 
 def test_guest_migrates_by_post_copy_without_root(cluster, guest):

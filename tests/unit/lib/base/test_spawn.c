@@ -69,6 +69,27 @@ static void test_child_process_inherits_file_descriptors_only_on_request(void **
 	assert_non_null(strstr(output_of(OPTIONS(ARGV("ls", "/proc/self/fd"), .inherit_fds = true)), "77\n"));
 }
 
+static bool set_oom_score(const char *score)
+{
+	_cleanup_close_ int fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
+
+	return write(fd, score, strlen(score)) > 0;
+}
+
+static void test_child_process_does_not_inherit_protection_from_oom_killer(void **state)
+{
+	assert_true(set_oom_score("1000"));
+	assert_string_equal(output_of(OPTIONS(ARGV("cat", "/proc/self/oom_score_adj"))), "1000\n");
+	if (!set_oom_score("-900"))
+		skip();
+	assert_string_equal(output_of(OPTIONS(ARGV("cat", "/proc/self/oom_score_adj"))), "0\n");
+	spawn_reset_oom_score(getpid());
+	char score[8] = "";
+	_cleanup_close_ int fd = open("/proc/self/oom_score_adj", O_RDONLY | O_CLOEXEC);
+	assert_true(read(fd, score, sizeof(score) - 1) > 0);
+	assert_string_equal(score, "0\n");
+}
+
 static int swap_descriptors(void *data)
 {
 	closefrom(3);
@@ -206,6 +227,7 @@ int main(void)
 		cmocka_unit_test(test_the_exit_status_is_returned_even_if_sigchld_was_ignored),
 		cmocka_unit_test(test_a_missing_program_fails_at_once_and_leaves_no_zombie),
 		cmocka_unit_test(test_child_process_inherits_file_descriptors_only_on_request),
+		cmocka_unit_test(test_child_process_does_not_inherit_protection_from_oom_killer),
 		cmocka_unit_test(test_file_descriptors_passed_to_child_process_can_swap_numbers),
 		cmocka_unit_test(test_ignored_and_blocked_signals_are_not_inherited_by_child_process),
 		cmocka_unit_test(test_child_environment_overrides_replace_inherited_variables),
