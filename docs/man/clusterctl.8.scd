@@ -705,7 +705,7 @@ the last hour that would get another verdict.
 
 	A host that was removed while it was away joins again with its former settings, unless a domain still runs
 	on it. With *--replace* this host replaces a dead host of the same name, for instance after a
-	reinstallation. Data that only the dead host had are lost, as with *host delete --yes*.
+	reinstallation. It keeps the labels and fence devices. Data that only the dead host had are lost, as with *host delete --yes*.
 
 	The host becomes a member, which runs corosync, votes and keeps the log. With *--worker* it does none of
 	these, and runs domains all the same. Three to nine members are enough; join further hosts as workers.

@@ -464,6 +464,12 @@ int cmd_cluster_join(struct invocation *inv)
 		rc = join_cluster_and_write_config(inv, &s);
 	if (rc == 0)
 		rc = cluster_bring_host_online(inv, c, s.name);
+	if (rc == 0 && s.replace && inv->format == OUTPUT_TABLE && !inv->quiet)
+		fprintf(stderr,
+			"clusterctl: %s keeps the labels and fence devices of the host that it replaces. If it is "
+			"another machine, "
+			"set its own now: 'clusterctl fence set %s'\n",
+			s.name, s.name);
 	if (rc == 0 && s.replace && !s.worker)
 		cmd_advise_ca_rotation(inv, "the replaced host");
 	host_setup_clear(&s);

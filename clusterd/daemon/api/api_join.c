@@ -369,6 +369,9 @@ static void replace_dead_host(struct api_request *r, const Gantry__Host *dead)
 	struct buf lost = {0};
 	struct err err = {0};
 
+	pb_set_string_array(&r->host->labels, &r->host->n_labels, dead->labels, dead->n_labels);
+	for (size_t i = 0; i < dead->n_fence; i++)
+		PB_APPEND(r->host, fence, pb_clone(dead->fence[i]));
 	remove.name = dead->name;
 	remove.node_id = dead->node_id;
 	remove.replaced = true;

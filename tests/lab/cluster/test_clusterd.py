@@ -338,7 +338,12 @@ def test_destroyed_host_is_replaced_in_one_step(cluster):
     ]
     taken = cluster.ctl(*join, host="hostC", check=False)
     assert taken.returncode != 0 and "--replace" in taken.stderr, taken.stderr
+    cluster.ctl("host", "label", "hostC", "rack=r3", host="hostA")
+    cluster.ctl("fence", "set", "hostC", "fence_lab", "plug=hostC", host="hostA")
+    former = cluster.host("hostC", "hostA")
     cluster.ctl(*join, "--replace", host="hostC")
     cluster.wait_synced()
+    replaced = cluster.host("hostC", "hostA")
+    assert replaced["labels"] == ["rack=r3"] and replaced["fence"] == former["fence"] != []
     assert cluster.json("volume", "list", host="hostA") == []
     assert int(cluster.host("hostC", "hostA")["node_id"]) > 3
