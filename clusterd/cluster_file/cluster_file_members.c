@@ -55,6 +55,9 @@ static int diff_yaml_labels(struct file_reader *r, const struct host_or_domain *
 		if (rc == 0 && (text[0] == '\0' || strchr(key, '=')))
 			rc = yaml_tree_fail_at(&r->tree, at, r->err,
 					       "label '%.60s' needs a value, and a name without '='", key);
+		if (rc == 0 && i >= LIMIT_LABELS && i >= n_was)
+			rc = yaml_tree_fail_at(&r->tree, at, r->err, "a domain or host can have %d labels",
+					       LIMIT_LABELS);
 		if (rc < 0)
 			break;
 		_cleanup_free_ char *label = str_printf("%s=", key);

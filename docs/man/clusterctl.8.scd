@@ -834,7 +834,7 @@ the last hour that would get another verdict.
 	*remove* removes a link other than link 0. It needs *--force* if a host has no other link that is up.
 
 *label* _DOMAIN_ _KEY=VALUE_..., *host label* _HOST_ _KEY=VALUE_...
-	Set labels, for use in rules. _KEY=_ removes a label.
+	Set labels, for use in rules. _KEY=_ removes a label. A domain or host can have 64.
 
 *rule create* _NAME_ *apart*|*together* _DOMAIN_|_@LABEL_... [*--across* _LABEL_] [*--soft*], *rule create* _NAME_ *hosts*|*not-hosts* _HOST_... *--for* _DOMAIN_|_@LABEL_,... [*--soft*]
 	Keep domains on different hosts, on the same host, only on certain hosts, or off them. Rules apply whenever

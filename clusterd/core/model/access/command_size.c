@@ -8,8 +8,23 @@
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 
+#define COMMAND_LABELS (16 * LIMIT_LABELS)
 #define REPORT_BYTES LIMIT_DATA_BYTES	/* of each text, and of most reports */
 #define REPORT_ITEMS LIMIT_HOST_DEVICES /* of each list: handlers compare each item with all others */
+
+/* A command may also remove labels ("KEY="), and release 1.0 has stored any number of them, also in backups. */
+static int check_labels(const ProtobufCMessage *m, const char *const *labels, size_t n, const char *what,
+			struct err *err)
+{
+	size_t set = 0;
+
+	for (size_t i = 0; i < n; i++)
+		set += strcspn(labels[i], "=") + 1 < strlen(labels[i]);
+	if (n > COMMAND_LABELS || (set > LIMIT_LABELS && m->descriptor != &gantry__cmd_backup_restore__descriptor))
+		return err_set(err, E2BIG, "%s: %zu labels are too many; a domain or host can have %d", what, n,
+			       LIMIT_LABELS);
+	return 0;
+}
 
 /* Adds the size of the specifications in the message to *spec_bytes. The model checks their texts, and those of
  * notification targets, with limits of their own. */
@@ -33,6 +48,8 @@ static int check_fields(const ProtobufCMessage *m, const char *what, size_t *spe
 		size_t n;
 		const void *const *items = pb_field_values(m, f, &n);
 
+		if (f->type == PROTOBUF_C_TYPE_STRING && strcmp(f->name, "labels") == 0)
+			rc = check_labels(m, (const char *const *)items, n, what, err);
 		for (size_t k = 0; !rc && k < n; k++) {
 			if (f->type == PROTOBUF_C_TYPE_MESSAGE && items[k])
 				rc = check_fields(items[k], what, spec_bytes, err);

@@ -162,3 +162,7 @@ void model__remove_from_placement_rules(struct model_apply *a, const char *domai
 int model__check_rules_allow_host_removal(struct model_apply *a, const char *host);
 /* Checks the labels of a domain or host. STATUS_BAD_DATA: they are invalid. */
 int model__labels_check(struct model_apply *a, char *const *labels, size_t n);
+/* Refuses with STATUS_CONSTRAINT if the labels would make those that an object has grow beyond LIMIT_LABELS. */
+int model__labels_check_count(struct model_apply *a, const char *name, char *const *have, size_t n_have,
+			      char *const *labels, size_t n);
+void model__set_domain_labels(struct model_apply *a, Gantry__Domain *d, char *const *labels, size_t n);

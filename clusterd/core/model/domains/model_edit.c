@@ -398,6 +398,8 @@ int model__domain_edit(struct model_apply *a, const Gantry__CmdDomainEdit *c)
 	if (!rc && d->change)
 		rc = model__check_edits_fit_change(a, d, next, d->change);
 	if (!rc)
+		rc = model__labels_check_count(a, d->spec->name, d->labels, d->n_labels, c->labels, c->n_labels);
+	if (!rc)
 		rc = edit_ha_policy_and_labels(a, c, &now);
 	if (!rc && changed) {
 		keep_nic_numbers(d->spec, next);

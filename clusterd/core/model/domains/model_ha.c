@@ -126,15 +126,10 @@ int model__check_policy_and_labels(struct model_apply *a, const Gantry__DomainSp
 void model__set_policy_and_labels(struct model_apply *a, Gantry__Domain *d, const Gantry__HaPolicy *policy,
 				  char **labels, size_t n_labels)
 {
-	Gantry__CmdLabelSet set = GANTRY__CMD_LABEL_SET__INIT;
-
 	if (policy)
 		set_ha_policy(a, d, policy);
-	set.domain = d->spec->uuid;
-	set.labels = labels;
-	set.n_labels = n_labels;
 	if (n_labels)
-		(void)model__label_set(a, &set);
+		model__set_domain_labels(a, d, labels, n_labels);
 }
 
 /* ---- on and off -------------------------------------------------------------- */

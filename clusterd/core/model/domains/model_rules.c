@@ -186,17 +186,40 @@ static void set_label(char ***labels, size_t *n, const char *label)
 		pb_string_append(labels, n, label);
 }
 
-static void set_domain_labels(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdLabelSet *c)
+int model__labels_check_count(struct model_apply *a, const char *name, char *const *have, size_t n_have,
+			      char *const *labels, size_t n)
+{
+	char **after = NULL;
+	size_t n_after = 0, count;
+
+	if (model_feature_level(a->m) < LEVEL_1_1 || n_have + n <= LIMIT_LABELS)
+		return 0;
+	pb_set_string_array(&after, &n_after, have, n_have);
+	for (size_t i = 0; i < n; i++)
+		set_label(&after, &n_after, labels[i]);
+	count = n_after;
+	while (n_after)
+		free(after[--n_after]);
+	free(after);
+	if (count <= LIMIT_LABELS || count <= n_have)
+		return 0;
+	return model__refuse(a, STATUS(CONSTRAINT),
+			     "'%s' would have %zu labels, the limit is %d: remove others with KEY=", name, count,
+			     LIMIT_LABELS);
+}
+
+void model__set_domain_labels(struct model_apply *a, Gantry__Domain *d, char *const *labels, size_t n)
 {
 	bool covered[LIMIT_BACKUP_PLANS];
 
 	for (size_t i = 0; i < a->s->n_plans; i++)
 		covered[i] = backup_plan_covers_domain(a->s->plans[i], d);
-	for (size_t i = 0; i < c->n_labels; i++)
-		set_label(&d->labels, &d->n_labels, c->labels[i]);
+	for (size_t i = 0; i < n; i++)
+		set_label(&d->labels, &d->n_labels, labels[i]);
 	for (size_t i = 0; i < a->s->n_plans; i++)
 		if (!covered[i] && backup_plan_covers_domain(a->s->plans[i], d))
 			model__on_backup_plan_joined(a, d);
+	model__mark_nics_dirty(a);
 }
 
 int model__label_set(struct model_apply *a, const Gantry__CmdLabelSet *c)
@@ -210,8 +233,12 @@ int model__label_set(struct model_apply *a, const Gantry__CmdLabelSet *c)
 	if (!d == !h)
 		return model__refuse(a, STATUS(NO_SUCH), "no %s '%s'", *c->host ? "host" : "domain",
 				     *c->host ? c->host : c->domain);
+	rc = d ? model__labels_check_count(a, d->spec->name, d->labels, d->n_labels, c->labels, c->n_labels)
+	       : model__labels_check_count(a, h->name, h->labels, h->n_labels, c->labels, c->n_labels);
+	if (rc)
+		return rc;
 	if (d)
-		set_domain_labels(a, d, c);
+		model__set_domain_labels(a, d, c->labels, c->n_labels);
 	for (size_t i = 0; h && i < c->n_labels; i++)
 		set_label(&h->labels, &h->n_labels, c->labels[i]);
 	model__mark_nics_dirty(a);

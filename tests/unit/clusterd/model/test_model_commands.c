@@ -9,6 +9,7 @@
 
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/access/command_size.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/cluster/feature_level.h"
 #include "clusterd/core/model/model_commands.h"
@@ -104,6 +105,57 @@ static void test_specification_has_its_own_size_limit(void **state)
 	gantry__command__free_unpacked(c, NULL);
 }
 
+/* Owner: caller. */
+static char *many_labels(const char *key, unsigned n, const char *value)
+{
+	struct buf text = {0};
+
+	buf_printf(&text, "{\"label_set\": {\"host\": \"hostA\", \"labels\": [");
+	for (unsigned i = 0; i < n; i++)
+		buf_printf(&text, "%s\"%s%u=%s\"", i ? ", " : "", key, i, value);
+	buf_printf(&text, "]}}");
+	char *command = str_dup(buf_str(&text));
+	buf_free(&text);
+	return command;
+}
+
+static int check_size_of_labels(unsigned n, const char *value)
+{
+	_cleanup_free_ char *text = many_labels("k", n, value);
+	Gantry__Command *c = parse(text);
+	int rc = command_size_check(c, NULL);
+
+	gantry__command__free_unpacked(c, NULL);
+	return rc;
+}
+
+static void test_too_many_labels_do_not_enter_the_log(void **state)
+{
+	assert_int_equal(check_size_of_labels(LIMIT_LABELS, "v"), 0);
+	assert_int_equal(check_size_of_labels(LIMIT_LABELS + 1, "v"), -E2BIG);
+	assert_int_equal(check_size_of_labels(LIMIT_LABELS + 1, ""), 0);
+	assert_int_equal(check_size_of_labels(40000, ""), -E2BIG);
+}
+
+static void test_labels_do_not_add_up_beyond_the_limit(void **state)
+{
+	_cleanup_free_ char *old = many_labels("k", 100, "v"), *changed = many_labels("k", 9, "w");
+	_cleanup_free_ char *other = many_labels("m", 1, "v"), *removed = many_labels("k", 37, "");
+	struct fixture f;
+
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	f.m.state->format = LEVEL_1_0;
+	fixture_ok(&f, old);
+	f.m.state->format = LEVEL_1_1;
+	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "would have 101 labels", other);
+	fixture_ok(&f, changed);
+	fixture_ok(&f, removed);
+	fixture_ok(&f, other);
+	assert_int_equal(model_host(&f.m, "hostA")->n_labels, LIMIT_LABELS);
+	fixture_end(&f);
+}
+
 static void test_state_keeps_only_fields_that_users_may_set(void **state)
 {
 	const Gantry__Volume *v;
@@ -130,6 +182,8 @@ int main(void)
 		cmocka_unit_test(test_only_leader_may_propose_domain_placement_command),
 		cmocka_unit_test(test_every_command_of_a_tenant_is_bounded),
 		cmocka_unit_test(test_specification_has_its_own_size_limit),
+		cmocka_unit_test(test_too_many_labels_do_not_enter_the_log),
+		cmocka_unit_test(test_labels_do_not_add_up_beyond_the_limit),
 		cmocka_unit_test(test_state_keeps_only_fields_that_users_may_set),
 	};
 
