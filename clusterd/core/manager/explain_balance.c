@@ -193,8 +193,10 @@ static bool describe_why_no_move(const struct explanation *e, struct buf *out)
 	} else if (policy == POLICY(RULES)) {
 		buf_printf(out, "no placement rule is broken, and this policy ignores the load.");
 	} else if (policy == POLICY(EVEN) && !busy) {
-		buf_printf(out, "no host is busy, which means using %u %% of its CPUs for more than a short peak.",
-			   percent(e->how.busy, 1));
+		buf_printf(out,
+			   "no host is busy, which means using %u %% of its CPUs for more than a short peak, or more "
+			   "than %u %% of its memory.",
+			   percent(e->how.busy, 1), percent(e->how.full, 1));
 	} else if (policy == POLICY(EVEN)) {
 		buf_printf(out, "no possible migration would even out the load enough to be worth its cost.");
 		return true;

@@ -44,6 +44,7 @@ static inline bool is_too_big_for_full_rebalance(const struct balance *b)
 
 const struct sched_balance sched_balance_default = {
 	.busy = 0.3,
+	.full = 0.5,
 	.gain_min = 0.01,
 	.weights = {1, 0.5, 2},
 	.link_bytes_per_s = 100e6,
@@ -424,13 +425,6 @@ static void list_moved_domains(struct even *e)
 
 /* ---- preparation */
 
-static bool is_host_cpu_busy(const struct sched *s, const struct sched_balance *how, int h)
-{
-	double least = how->busy * s->c->hosts[h].cpus;
-
-	return s->use[h].load >= least && s->use[h].load_1m >= least;
-}
-
 static double host_total_memory(const struct sched *s, int h)
 {
 	double sum = 0;
@@ -444,11 +438,13 @@ struct sched_load sched_balance_host_load(const struct sched *s, const struct sc
 {
 	struct sched_load load = {.cpus = s->c->hosts[host].cpus ?: 1,
 				  .cpus_used = s->use[host].load,
-				  .memory = host_total_memory(s, host),
-				  .busy = is_host_cpu_busy(s, how, host)};
+				  .memory = host_total_memory(s, host)};
+	double cpus = how->busy * s->c->hosts[host].cpus;
 
 	for (int p = 0; p < SCHED_PAGES_KINDS; p++)
 		load.memory_used += (double)s->use[host].memory[p];
+	load.busy = (s->use[host].load >= cpus && s->use[host].load_1m >= cpus) ||
+		    load.memory_used > how->full * load.memory;
 	return load;
 }
 
@@ -507,7 +503,7 @@ static void find_movable_domains(struct even *e)
 		int h = e->b->home[d];
 
 		if (!e->b->free[d] || !leads_whole_affinity_group(e->b, d) || !sched_hosts_contains(&e->hosts, h) ||
-		    (s->at[d] == h && !is_host_cpu_busy(s, e->b->how, h)))
+		    (s->at[d] == h && !sched_balance_host_load(s, e->b->how, h).busy))
 			continue;
 		e->domains[e->n] = (struct even_domain){.domain = d, .home = (int16_t)h, .at = s->at[d]};
 		for (size_t i = 0, n = sched__gather_affinity_group(s, d); i < n; i++)

@@ -14,6 +14,7 @@ struct sched_balance {
 	/* A host is busy if it uses this share of its processors, on the average of both 1 and 10 minutes: short peaks
 	 * do not count. SCHED_EVEN moves domains only from busy hosts. */
 	double busy;
+	double full; /* it is also busy if more than this share of its memory is allocated */
 	/* SCHED_EVEN: the minimum gain of a move, as a share of one host's processors. The cost of the move is added:
 	 * the domain's load and one processor for copying, for the part of its rest that the copying takes. */
 	double gain_min;

@@ -80,7 +80,8 @@ static void test_balancer_acts_only_on_sustained_significant_imbalance(void **st
 		size_t moves;
 	} cases[] = {
 		{"busy", 1.5, 1.5, 4, 0, SCHED_NEVER, false, 2},
-		{"idle, though all memory is on one host", 0.01, 0.01, 7, 0, SCHED_NEVER, false, 0},
+		{"idle, and its memory is nearly full", 0.01, 0.01, 7, 0, SCHED_NEVER, false, 2},
+		{"idle, with half of its memory free", 0.01, 0.01, 4, 0, SCHED_NEVER, false, 0},
 		{"a peak", 1.9, 0.1, 4, 0, SCHED_NEVER, false, 0},
 		{"a load that is over", 0.1, 1.5, 4, 0, SCHED_NEVER, false, 0},
 		{"memory written faster than it can be copied", 1.5, 1.5, 4, 90e6, SCHED_NEVER, false, 0},
