@@ -13,7 +13,7 @@ agent_sources = [
   'domain/offline/disk_server.c', 'domain/offline/domain_bootloader.c',
   'guest/arrival_check.c', 'guest/console.c', 'guest/core_dump.c', 'guest/domain_change.c',
   'guest/domain_image.c', 'guest/domain_io.c', 'guest/guest_exit.c', 'guest/guest_run_state.c',
-  'guest/domain_ready.c',
+  'guest/domain_balloon.c', 'guest/domain_ready.c',
   'guest/domain_backup.c', 'guest/domain_mirror.c',
   'guest/domain_growth.c', 'guest/domain_live_restore.c', 'guest/domain_replication.c',
   'guest/domain_restore.c', 'guest/domain_save.c', 'guest/domain_snapshot.c', 'guest/guest_agent.c',

@@ -140,9 +140,9 @@ static int patch_domain_labels(const Gantry__Domain *d, const json_t *labels, Ga
 static int apply_domain_patch(const Gantry__Domain *d, const json_t *patch, Gantry__CmdDomainEdit *edit,
 			      struct err *err)
 {
-	static const char *const parts[] = {"spec", "policy", "labels"};
+	static const char *const parts[] = {"spec", "policy", "labels", "break_reserve"};
 	const json_t *policy = json_object_get(patch, "policy"), *labels = json_object_get(patch, "labels");
-	const json_t *spec = json_object_get(patch, "spec");
+	const json_t *spec = json_object_get(patch, "spec"), *breaks = json_object_get(patch, "break_reserve");
 	size_t known = 0;
 	int rc;
 
@@ -153,6 +153,9 @@ static int apply_domain_patch(const Gantry__Domain *d, const json_t *patch, Gant
 		return err_set(err, EINVAL,
 			       "domain '%s': only the objects 'spec' and 'policy' and the list 'labels' can be changed",
 			       d->spec->name);
+	if (breaks && !json_is_boolean(breaks))
+		return err_set(err, EINVAL, "'break_reserve' must be true or false");
+	edit->break_reserve = json_is_true(breaks);
 	rc = domain_config_check_user_data("domain_edit", patch, err) ?: patch_domain_spec(d, spec, edit, err);
 	if (rc == 0 && policy)
 		rc = merge_patch_into_protobuf(domain_patch_ha_policy_to_json(d), policy,

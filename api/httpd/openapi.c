@@ -375,6 +375,8 @@ static json_t *openapi_patch_schema(json_t *schemas, const struct object_patch *
 				    f ? openapi_field_schema(schemas, patch->message, f)
 				      : json_pack("{s:s}", "type", "string"));
 	}
+	if (patch == &patch_domain)
+		json_object_set_new(properties, "break_reserve", json_pack("{s:s}", "type", "boolean"));
 	for (Gantry__SettingKey key = 1; patch == &patch_cluster && settings_key_name(key); key++) {
 		_cleanup_free_ char *text = settings_help_for_key(key);
 		json_object_set_new(properties, settings_key_name(key),

@@ -8,6 +8,12 @@
 
 #define MANY UINT_MAX
 
+#define GROWTH_OPTION                                                                                                  \
+	{                                                                                                              \
+		"break-reserve", 0, NULL, "even if HA domains would no longer have capacity after a host failure",     \
+			ARG_NONE                                                                                       \
+	}
+
 const struct command commands_domain[] = {
 	{.name = "create",
 	 .xl = "create",
@@ -513,7 +519,8 @@ const struct command commands_domain[] = {
 		 "any host. Without, a stopped domain stays stopped\nand a running one reboots. The snapshot is kept.",
 	 .options = {{"host", 0, "HOST", "continue on HOST", ARG_HOST},
 		     {"force", 0, NULL, "revert even if the domain is running or saved; its current memory is lost",
-		      ARG_NONE}}},
+		      ARG_NONE},
+		     GROWTH_OPTION}},
 	{.name = "snapshot delete",
 	 .arguments = "DOMAIN... NAME",
 	 .min_args = 2,
@@ -542,7 +549,8 @@ const struct command commands_domain[] = {
 	 .summary = "Change a domain's configuration with an editor, with KEY=VALUE, or with a new file",
 	 .details = "Changes that a running guest cannot accept take effect at its next start; 'show' lists them under "
 		    "'pending'. The editor is $VISUAL or $EDITOR.\n\n  clusterctl edit web1 memory=2048 "
-		    "on_crash=coredump-restart"},
+		    "on_crash=coredump-restart",
+	 .options = {GROWTH_OPTION}},
 	{.name = "autostart",
 	 .arguments = "DOMAIN... on|off",
 	 .min_args = 2,
@@ -759,7 +767,8 @@ const struct command commands_domain[] = {
 	 .run = cmd_mem_set,
 	 .summary = "Change a domain's current memory with its balloon",
 	 .details = "SIZE is in MiB, or has a unit (2g). The limit is the domain's maximum memory (maxmem, "
-		    "'mem-max').\n\n  clusterctl mem-set web1 2048"},
+		    "'mem-max').\n\n  clusterctl mem-set web1 2048",
+	 .options = {GROWTH_OPTION}},
 	{.name = "mem-max",
 	 .xl = "mem-max",
 	 .arguments = "DOMAIN... SIZE",
@@ -769,7 +778,8 @@ const struct command commands_domain[] = {
 	 .kinds = {ARG_DOMAIN, ARG_TEXT},
 	 .run = cmd_mem_max,
 	 .summary = "Change a domain's maximum memory",
-	 .details = "Takes effect at the domain's next start."},
+	 .details = "Takes effect at the domain's next start.",
+	 .options = {GROWTH_OPTION}},
 	{.name = "vcpu-set",
 	 .xl = "vcpu-set",
 	 .arguments = "DOMAIN... N",
@@ -779,7 +789,8 @@ const struct command commands_domain[] = {
 	 .kinds = {ARG_DOMAIN, ARG_TEXT},
 	 .run = cmd_vcpu_set,
 	 .summary = "Change a domain's number of vCPUs",
-	 .details = "The limit is maxvcpus in the domain's file. Some guests have to enable new vCPUs themselves."},
+	 .details = "The limit is maxvcpus in the domain's file. Some guests have to enable new vCPUs themselves.",
+	 .options = {GROWTH_OPTION}},
 	{.name = "block-attach",
 	 .xl = "block-attach",
 	 .arguments = "DOMAIN[,...] DISK...",

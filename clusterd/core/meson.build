@@ -37,6 +37,7 @@ clusterd_core_sources = files(
   'model/domains/model_edit.c', 'model/domains/model_ha.c', 'model/domains/model_resources.c',
   'model/domains/model_rules.c',
   'model/domains/model_references.c', 'model/domains/placement.c',
+  'model/domains/memory_demand.c',
   'model/domains/model_run.c',
   'model/hosts/cpu_baseline.c', 'model/hosts/cpu_conditions.c',
   'model/hosts/host_mode.c', 'model/hosts/host_allocation.c',

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "clusterd/core/model/domains/placement.h"
 #include "clusterd/daemon/api/api.h"
 #include "clusterd/daemon/jobs/repo_syncer.h"
 #include "clusterd/daemon/goals_sender.h"
@@ -151,6 +152,19 @@ static Gantry__DomainReport **borrow_without_conditions(const Gantry__AgentRepor
 	return domains;
 }
 
+/* Returns what placement would find free. */
+static uint64_t unallocated_memory(const struct agent_link *al)
+{
+	const struct model *m = cluster_node_model(al->node);
+	const Gantry__Host *h = model_host_by_node_id(m, cluster_node_id(al->node));
+	uint64_t memory = 0;
+	uint32_t vcpus;
+
+	if (h)
+		placement_remaining_capacity(m, h, GANTRY__HUGE_PAGES__HUGE_PAGES_NONE, &memory, &vcpus);
+	return memory;
+}
+
 static void gossip_host_status(struct agent_link *al)
 {
 	_cleanup_free_ Gantry__DomainReport **domains = NULL, *copies = NULL;
@@ -164,7 +178,7 @@ static void gossip_host_status(struct agent_link *al)
 	soft.clock_ms = clock_wall_ms();
 	soft.follows = node_upstream_member(cluster_node_state_machine(al->node));
 	if (report) {
-		soft.memory_free_bytes = report->memory_free_bytes;
+		soft.memory_free_bytes = unallocated_memory(al);
 		soft.load = report->load;
 		soft.domains = domains = borrow_without_conditions(report, &copies);
 		soft.n_domains = report->n_domains;

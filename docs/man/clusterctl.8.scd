@@ -117,7 +117,8 @@ change, the domain stays as it was.
 	A domain with a disk that is a file or device of this host starts on this host.
 
 	A domain is not started if HA domains would lack capacity after a host failure (*reserve-hosts* in
-	*gantry-cluster*(5)). *create*, *start* and *restore* start it anyway with *--break-reserve*.
+	*gantry-cluster*(5)). *create*, *start* and *restore* start it anyway with *--break-reserve*. The same holds for
+	*edit*, *mem-set*, *mem-max*, *vcpu-set* and *snapshot revert*, if they enlarge a running domain.
 
 	If a stopped domain of this name exists, it gets the new configuration, keeps its UUID and MAC addresses,
 	and starts. The command is refused if the domain has other disks or is saved.
@@ -243,13 +244,14 @@ change, the domain stays as it was.
 	*--any-vendor*
 		Migrate even if the CPU of _HOST_ is of another vendor, which may crash the guest.
 	*--max-pause* _TIME_
-		Longest downtime to accept if the guest dirties its memory faster than it can be sent, and throttling its
-		vCPUs is not enough. Default: 2s, unless *--max-downtime* is given.
+		Longest downtime to accept if the guest dirties its memory faster than it can be sent, and throttling
+		its vCPUs is not enough. Default: 2s, unless *--max-downtime* is given.
 	*--no-post-copy*
-		Do not let the guest run on the destination while some of its memory is still on the source (the default).
+		Do not let the guest run on the destination while some of its memory is still on the source (the
+		default).
 	*--post-copy*
-		Instead of throttling such a guest, let it continue on the destination while its memory follows. It is lost
-		if either host fails meanwhile.
+		Instead of throttling such a guest, let it continue on the destination while its memory follows. It
+		is lost if either host fails meanwhile.
 	*--storage* _POOL_
 		Also move its disks to this pool. Disks on the local storage of a host move to that of _HOST_.
 	*--offline*, *--cold*
@@ -315,7 +317,7 @@ change, the domain stays as it was.
 	failure; with it the memory is copied while the guest runs, with a short pause at the end. If the guest
 	changes its memory faster than the pool takes it, the snapshot fails: pause the domain first.
 
-*snapshot revert* _DOMAIN_ _NAME_ [*--host* _HOST_] [*--force*]
+*snapshot revert* _DOMAIN_ _NAME_ [*--host* _HOST_] [*--force*] [*--break-reserve*]
 	Revert the domain to a snapshot. With saved memory it continues from that point, on any host. Without, a
 	stopped domain stays stopped and a running one reboots. Running and saved domains need *--force* (status
 	107). The snapshot is kept.
@@ -384,11 +386,11 @@ change, the domain stays as it was.
 *objective list*, *objective show* _WHO_, *objective delete* _WHO_
 	Show whether the objectives are met and when they were last tested, or delete one.
 
-*mem-set* _DOMAIN_ _SIZE_, *mem-max* _DOMAIN_ _SIZE_
+*mem-set* _DOMAIN_ _SIZE_ [*--break-reserve*], *mem-max* _DOMAIN_ _SIZE_ [*--break-reserve*]
 	Change the current memory with the guest's balloon driver, in MiB or with a unit (_2g_). The limit is the
 	maximum memory, which *mem-max* changes for the next start.
 
-*vcpu-set* _DOMAIN_ _N_
+*vcpu-set* _DOMAIN_ _N_ [*--break-reserve*]
 	Change the number of vCPUs, up to _maxvcpus_ in the domain's file.
 
 *block-attach* _DOMAIN_ _DISK_..., *block-detach* _DOMAIN_ _VDEV_ [*--force*], *block-list* _DOMAIN_
@@ -416,7 +418,7 @@ change, the domain stays as it was.
 *rename* _DOMAIN_ _NAME_
 	Rename a domain, even while it runs.
 
-*edit* _DOMAIN_ [_FILE_] [_KEY=VALUE_...]
+*edit* _DOMAIN_ [_FILE_] [_KEY=VALUE_...] [*--break-reserve*]
 	Change a domain's configuration (*gantry-xl.cfg*(5)) in $VISUAL or $EDITOR, with _KEY=VALUE_, or with a new
 	file. Changes that a running guest cannot accept take effect at its next start. Two users can change
 	different keys at the same time; if both change the same key, the second change is refused.
@@ -705,7 +707,8 @@ the last hour that would get another verdict.
 
 	A host that was removed while it was away joins again with its former settings, unless a domain still runs
 	on it. With *--replace* this host replaces a dead host of the same name, for instance after a
-	reinstallation. It keeps the labels and fence devices. Data that only the dead host had are lost, as with *host delete --yes*.
+	reinstallation. It keeps the labels and fence devices. Data that only the dead host had are lost, as
+	with *host delete --yes*.
 
 	The host becomes a member, which runs corosync, votes and keeps the log. With *--worker* it does none of
 	these, and runs domains all the same. Three to nine members are enough; join further hosts as workers.

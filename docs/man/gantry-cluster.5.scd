@@ -134,7 +134,8 @@ The file has at most 1 MiB, or 2 MiB with its aliases expanded, 256 anchors, and
 		doubles the time, up to 64 times as much. Default: 10m.
 	*reserve-hosts*: 0 to 3
 		Number of hosts that can fail at once while there is capacity for all HA domains on the others. Starts
-		(*create*, *start*, *restore*) that need this capacity are refused, unless *--break-reserve* is given;
+		(*create*, *start*, *restore*) and enlargements that need this capacity are refused, unless
+		*--break-reserve* is given;
 		failovers, restarts and autostarts are not. Hosts in maintenance count as failed. Default: 1. With fewer
 		than three hosts: 0.
 	*balance*: rules, even, pack or off

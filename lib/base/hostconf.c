@@ -256,6 +256,15 @@ static void hostconf_set_defaults(struct hostconf *conf, const char *text)
 		conf->watchdog_timeout_s = HOSTCONF_WATCHDOG_MAX_S;
 }
 
+uint64_t hostconf_memory_reserve_bytes(const struct hostconf *conf, uint64_t ram_bytes, uint64_t huge_bytes)
+{
+	uint64_t configured = (uint64_t)conf->memory_reserve_mib << 20, by_size = (2ull << 30) + ram_bytes / 64;
+	uint64_t most = ram_bytes > huge_bytes ? (ram_bytes - huge_bytes) / 8 : 0;
+
+	by_size = (by_size < most ? by_size : most) >> 20 << 20;
+	return conf->memory_reserve_mib == HOSTCONF_DEFAULT_RESERVE_MIB && by_size > configured ? by_size : configured;
+}
+
 int hostconf_read(const char *path, struct hostconf *ret, struct err *err)
 {
 	struct yaml_error complaint = {0};
@@ -386,10 +395,10 @@ int hostconf_write(const char *path, const struct hostconf *conf, struct err *er
 				     "uplink", conf->uplink ? conf->uplink : "");
 	hostconf_write_string_option(&out, "auto: KVM if it works, otherwise tcg (QEMU's emulator). Or kvm, or tcg.",
 				     "accel", conf->accel ? conf->accel : "auto");
-	hostconf_write_number(&out, "Memory in MiB that is reserved for the host itself.", "memory_reserve_mib",
-			      conf->memory_reserve_mib);
-	hostconf_write_number(&out, "Memory in MiB that domains can use; 0: all except the reserve.", "memory_mib",
-			      conf->memory_mib);
+	hostconf_write_number(&out, "Memory in MiB that is reserved for the host itself; 512: more on a larger host.",
+			      "memory_reserve_mib", conf->memory_reserve_mib);
+	hostconf_write_number(&out, "Memory in MiB that guests can use; 0: all except the reserve and QEMU's overhead.",
+			      "memory_mib", conf->memory_mib);
 	hostconf_write_number(&out, "CPUs that domains can use; 0: all.", "cpus", conf->cpus);
 	hostconf_write_string_option(&out, "The QEMU that runs the domains.", "qemu_binary",
 				     conf->qemu_binary ? conf->qemu_binary : "qemu-system-x86_64");

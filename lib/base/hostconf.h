@@ -15,8 +15,8 @@ struct hostconf {
 	char *bridge;		     /* default bridge for domains; default gbr0 */
 	char *uplink;		     /* NIC to add to the bridge; empty: none */
 	char *accel;		     /* auto (default), kvm, tcg */
-	uint32_t memory_reserve_mib; /* reserved for the host itself; default 512 */
-	uint32_t memory_mib;	     /* for domains; 0 (default): the host's RAM minus the reserve */
+	uint32_t memory_reserve_mib; /* see hostconf_memory_reserve_bytes() */
+	uint32_t memory_mib;	     /* for guests, without QEMU's overhead; 0 (default): RAM minus reserve, with it */
 	uint32_t cpus;		     /* 0 (default): all CPUs of the host */
 	char *qemu_binary;	     /* default qemu-system-x86_64 */
 	uint32_t qemu_uid_first;     /* first of LIMIT_QEMU_UIDS user ids, one for each domain's QEMU; default
@@ -48,6 +48,10 @@ int hostconf_write(const char *path, const struct hostconf *conf, struct err *er
  * atomic_file_read() or atomic_file_write(). */
 int hostconf_set_address(const char *path, const char *address, struct err *err);
 void hostconf_free(struct hostconf *conf);
+/* Returns the memory that a host with this much RAM, of which huge_bytes are huge pages, keeps for itself. With the
+ * default, which each host.yaml has from its beginning, that is 2 GiB and 1/64 of the RAM, but at most an eighth of the
+ * ordinary pages and at least 512 MiB. Any other memory_reserve_mib counts as it is. */
+uint64_t hostconf_memory_reserve_bytes(const struct hostconf *conf, uint64_t ram_bytes, uint64_t huge_bytes);
 
 /* Returns the path of the file that makes this host a worker: PATH_WORKER, or PATH_WORKER_PROVISIONAL if only that
  * exists. NULL on a member. The string is static. */

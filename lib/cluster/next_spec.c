@@ -7,6 +7,7 @@
 
 #include "lib/cluster/derived.h"
 #include "lib/cluster/device_kind.h"
+#include "lib/cluster/guest/domain_memory.h"
 #include "lib/cluster/firmware_store.h"
 #include "lib/pb/pb.h"
 
@@ -102,6 +103,12 @@ Gantry__DomainSpec *next_spec_of_domain(const Gantry__Domain *d)
 	if (next)
 		gantry__domain_spec__free_unpacked(next, NULL);
 	return spec;
+}
+
+bool next_spec_is_larger(const Gantry__DomainSpec *next, const Gantry__DomainSpec *spec)
+{
+	return next->memory_bytes > spec->memory_bytes || domain_memory_max(next) > domain_memory_max(spec) ||
+	       next->vcpus > spec->vcpus || next->huge_pages != spec->huge_pages;
 }
 
 size_t next_spec_find_nic(const Gantry__DomainSpec *spec, const char *name)

@@ -19,6 +19,8 @@ void next_spec_copy_metadata(Gantry__DomainSpec *spec, const Gantry__DomainSpec 
 void next_spec_clear_auto_values(Gantry__DomainSpec *spec);
 /* Returns the specification for d's next start, without those choices. Owner: caller. */
 Gantry__DomainSpec *next_spec_of_domain(const Gantry__Domain *d);
+/* Whether `next` can need memory or vCPUs that `spec` does not. */
+bool next_spec_is_larger(const Gantry__DomainSpec *next, const Gantry__DomainSpec *spec);
 /* Returns the position of the NIC with this MAC address or number, which starts at 0; n_nics if there is none. */
 size_t next_spec_find_nic(const Gantry__DomainSpec *spec, const char *name);
 /* Numbers the NICs, which keep their numbers when others are added or removed. Returns the first free number. */

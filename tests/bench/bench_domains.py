@@ -65,8 +65,9 @@ class Stopwatch:
 
 
 def raise_cpu_count(cluster, count, host=HOST):
-    """The host says that it has processors enough: what is placed on it here stands still."""
-    cluster.lab.exec(host, ["sed", "-i", f"s/^cpus:.*/cpus: {count}/", "/etc/gantry/host.yaml"])
+    """The host says that it has processors and memory enough: what is placed on it here stands still."""
+    edits = f"s/^cpus:.*/cpus: {count}/; s/^memory_mib:.*/memory_mib: {count * 128}/"
+    cluster.lab.exec(host, ["sed", "-i", edits, "/etc/gantry/host.yaml"])
     cluster.lab.service(host, "restart", "gantry-agent")
     wait_until("the cluster knows of them", lambda: cluster.host(host).get("cpus") == count, 20)
 

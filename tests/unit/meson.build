@@ -212,6 +212,7 @@ unit_tests = {
   'clusterd/model/test_run_record': [dep_scenarios],
   'clusterd/model/test_model': [dep_scenarios],
   'clusterd/model/test_idempotency': [dep_scenarios],
+  'clusterd/model/test_memory_demand': [dep_scenarios],
   'clusterd/model/test_model_change': [dep_scenarios],
   'clusterd/model/test_model_import': [dep_pbjson, dep_clusterd_core],
   'clusterd/model/test_model_clone': [dep_clusterctl, dep_clusterd_core],

@@ -204,14 +204,26 @@ uint32_t domain_cluster_id(const struct domain *d)
 	return d->life.goal ? d->life.goal->domid : migration ? migration->domid : 0;
 }
 
+static uint64_t host_huge_page_memory(const struct host *h)
+{
+	uint64_t sum = 0;
+
+	for (unsigned pages = 0; pages < HUGE_PAGES_KINDS; pages++)
+		sum += h->size.huge_bytes[pages];
+	return sum;
+}
+
+uint64_t host_reserved_memory(const struct host *h)
+{
+	return hostconf_memory_reserve_bytes(&h->conf, h->size.memory_bytes, host_huge_page_memory(h));
+}
+
 uint64_t host_guest_memory_capacity(const struct host *h)
 {
-	uint64_t reserve = (uint64_t)h->conf.memory_reserve_mib << 20;
+	uint64_t reserve = host_reserved_memory(h) + host_huge_page_memory(h);
 
 	if (h->conf.memory_mib != 0)
 		return (uint64_t)h->conf.memory_mib << 20;
-	for (unsigned pages = 0; pages < HUGE_PAGES_KINDS; pages++)
-		reserve += h->size.huge_bytes[pages];
 	return h->size.memory_bytes > reserve ? h->size.memory_bytes - reserve : 0;
 }
 

@@ -63,6 +63,7 @@ struct save;
 	PART(domain_backup)                                                                                            \
 	PART(domain_change)                                                                                            \
 	/* These may come in any order. */                                                                             \
+	PART(domain_balloon)                                                                                           \
 	PART(replica_receivers)                                                                                        \
 	PART(domain_devices)                                                                                           \
 	PART(domain_profile)                                                                                           \
@@ -296,6 +297,8 @@ int domain_disk_uri(const struct domain *d, const Gantry__Disk *disk, char **ret
 
 /* Free memory for more domains, in pages of this kind, in bytes. */
 uint64_t host_free_memory_bytes(const struct host *h, Gantry__HugePages pages);
+/* Returns the memory that the host keeps for itself. */
+uint64_t host_reserved_memory(const struct host *h);
 /* Memory for domains in ordinary pages, in bytes: free and used. */
 uint64_t host_guest_memory_capacity(const struct host *h);
 /* Returns the path of a domain's run directory. Owner: caller. */

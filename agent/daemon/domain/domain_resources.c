@@ -121,7 +121,7 @@ static void domain_allowed_host_cpus(const struct domain *d, struct cpu_mask *re
 void domain_resources_set_numa(struct domain *d)
 {
 	const struct host_resources *host = d->host->resources;
-	uint64_t reserve = (uint64_t)d->host->conf.memory_reserve_mib << 20;
+	uint64_t reserve = host_reserved_memory(d->host);
 	struct numa_node *nodes;
 	struct cpu_mask allowed;
 	size_t n = host->cpus.n_nodes;

@@ -424,7 +424,7 @@ static void finish_xenstore_tree_adoption(struct host *h)
 
 	if (--h->store->outstanding > 0 || !xs_client_is_connected(h->store->client))
 		return;
-	tree = xen_tree_build_dom0_xenstore((uint64_t)h->conf.memory_reserve_mib << 20);
+	tree = xen_tree_build_dom0_xenstore(host_reserved_memory(h));
 	for (size_t i = 0; i < tree.n; i++)
 		write_xenstore_node(h, &tree.nodes[i], true);
 	xen_tree_free_xenstore_nodes(&tree);

@@ -19,12 +19,14 @@
 #include "agent/daemon/domain/domain_record.h"
 #include "agent/daemon/domain/domain_tuning.h"
 #include "agent/daemon/domain/job_slot.h"
+#include "agent/daemon/guest/domain_balloon.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "agent/daemon/guest/guest_agent.h"
 #include "hypervisor/network/bridge.h"
 #include "hypervisor/qemu/qemu_args.h"
 #include "hypervisor/qemu/qemu_plug.h"
 #include "lib/cluster/derived.h"
+#include "lib/cluster/guest/domain_memory.h"
 #include "lib/cluster/guest/tcg_quirks.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -61,7 +63,6 @@ struct domain_change {
 };
 
 #define QUERY_MS 300
-#define NEAR_BYTES (1u << 20)
 #define FSINFO_TIMEOUT_MS 3000 /* for a guest agent to list its file systems */
 #define FSINFO_POLL_MS 50
 
@@ -132,12 +133,13 @@ static void on_balloon_reply(void *data, int rc, json_t *ret, const struct err *
 
 	c->again_ms = now + QUERY_MS;
 	host_schedule_reconcile(d->host);
-	if (rc == 0 && (shrinks ? actual <= target + NEAR_BYTES : actual + NEAR_BYTES >= target)) {
+	if (rc == 0 && (shrinks ? actual <= target + BALLOON_NEAR_BYTES : actual + BALLOON_NEAR_BYTES >= target)) {
+		domain_balloon_record(d, actual);
 		c->step = 1;
 		return;
 	}
 	/* A large guest needs minutes: its time begins again whenever it has come closer. */
-	if (rc == 0 && (c->balloon_gap == 0 || gap + NEAR_BYTES <= c->balloon_gap)) {
+	if (rc == 0 && (c->balloon_gap == 0 || gap + BALLOON_NEAR_BYTES <= c->balloon_gap)) {
 		c->balloon_moved = c->balloon_gap != 0;
 		c->balloon_gap = gap;
 		c->until_ms = now + CHANGE_GUEST_MS;

@@ -101,6 +101,7 @@ Gantry__Host *host_info_to_message(const struct agent *a)
 	host->huge_2m_bytes = a->host.size.huge_bytes[GANTRY__HUGE_PAGES__HUGE_PAGES_2M];
 	host->huge_1g_bytes = a->host.size.huge_bytes[GANTRY__HUGE_PAGES__HUGE_PAGES_1G];
 	host->memory_bytes = host_guest_memory_capacity(&a->host);
+	host->counts_overhead = a->host.conf.memory_mib == 0;
 	pb_set_string(&host->boot, a->boot);
 	host->cpus = a->host.conf.cpus != 0 ? a->host.conf.cpus : a->host.size.cpus;
 	host->agent_connected = true;

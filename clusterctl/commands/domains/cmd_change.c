@@ -47,6 +47,7 @@ int cmd_mem_set(struct invocation *inv)
 	int rc = parse_memory_size(inv, &body.memory_bytes);
 
 	body.what_case = WHAT(MEMORY_BYTES);
+	body.break_reserve = invocation_option(inv, "break-reserve") != NULL;
 	return rc < 0 ? rc : run_domain_reconfigure_task(inv, &body);
 }
 
@@ -56,6 +57,7 @@ int cmd_mem_max(struct invocation *inv)
 	int rc = parse_memory_size(inv, &body.max_memory_bytes);
 
 	body.what_case = WHAT(MAX_MEMORY_BYTES);
+	body.break_reserve = invocation_option(inv, "break-reserve") != NULL;
 	return rc < 0 ? rc : run_domain_reconfigure_task(inv, &body);
 }
 
@@ -66,6 +68,7 @@ int cmd_vcpu_set(struct invocation *inv)
 	int rc = units_parse_number("the number of vCPUs", inv->args[1], 1, LIMIT_DOMAIN_VCPUS, &vcpus, &inv->err);
 
 	body.what_case = WHAT(VCPUS);
+	body.break_reserve = invocation_option(inv, "break-reserve") != NULL;
 	body.vcpus = (uint32_t)vcpus;
 	return rc < 0 ? rc : run_domain_reconfigure_task(inv, &body);
 }

@@ -44,6 +44,7 @@ static int propose_domain_edit(struct invocation *inv, const char *uuid, Gantry_
 	body.domain = (char *)uuid;
 	body.seen = seen;
 	body.spec = spec;
+	body.break_reserve = invocation_has_option(inv, "break-reserve");
 	return task_run(inv, &body.base, NULL);
 }
 
@@ -223,6 +224,7 @@ int cmd_submit_edited_domain_spec(struct invocation *inv, const Gantry__DomainSp
 	body.domain = seen->uuid;
 	body.seen = (Gantry__DomainSpec *)seen;
 	body.spec = spec;
+	body.break_reserve = invocation_has_option(inv, "break-reserve");
 	if (rc == 0 && !pb_equal(seen, spec)) {
 		rc = ctl_propose_command(c, &body.base, &result, &inv->err);
 		*ret_text = rc == 0 ? str_dup(result->text) : NULL;

@@ -23,6 +23,7 @@ int cmd_snapshot_revert(struct invocation *inv)
 
 	body.domain = (char *)inv->args[0];
 	body.name = (char *)inv->args[1];
+	body.break_reserve = invocation_option(inv, "break-reserve") != NULL;
 	body.force = invocation_option(inv, "force") != NULL;
 	if (invocation_option(inv, "host"))
 		body.host = (char *)invocation_option(inv, "host");

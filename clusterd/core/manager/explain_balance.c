@@ -73,7 +73,7 @@ static void shift_host_load(const struct explanation *e, int host, const struct 
 	struct sched_load *load = &e->loads[host];
 
 	load->cpus_used += sign * d->load_10m;
-	load->memory_used += sign * (double)d->memory_bytes;
+	load->memory_used += sign * (double)sched_balance_domain_memory(planner_get_scheduler(e->planner), d, host);
 	h->cpu_percent_after = percent(load->cpus_used, load->cpus);
 	h->memory_percent_after = percent(load->memory_used, load->memory);
 	h->domains_after += (uint32_t)sign;

@@ -1,6 +1,7 @@
 /* Decides which domains start, by priority; which ones wait for others; which ones free capacity; and which ones must
  * leave a host that has lost a pool. */
 #include "clusterd/core/manager/manager_internal.h"
+#include "clusterd/core/model/domains/memory_demand.h"
 #include "clusterd/core/model/domains/placement.h"
 #include "clusterd/core/model/bitset.h"
 #include "clusterd/core/model/hosts/host_health.h"
@@ -250,16 +251,18 @@ struct preemption_plan {
 };
 
 /* Returns the memory of the domain's page size that the victim would free. */
-static uint64_t memory_freed_by_preemption(const Gantry__Domain *d, const Gantry__Domain *victim)
+static uint64_t memory_freed_by_preemption(const struct model *m, const Gantry__Domain *d, const Gantry__Domain *victim)
 {
-	return victim->spec->huge_pages == d->spec->huge_pages ? victim->spec->memory_bytes : 0;
+	if (victim->spec->huge_pages != d->spec->huge_pages)
+		return 0;
+	return memory_demand_on_host(m, model_host(m, victim->host), victim->spec, victim->ballooned);
 }
 
 static bool plan_preemption_on_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
 				    const struct planner_request *request, size_t host, struct preemption_plan *ret)
 {
 	const Gantry__Host *h = m->state->hosts[host];
-	uint64_t memory;
+	uint64_t memory, needed = memory_demand_on_host(m, h, d->spec, false);
 	uint32_t vcpus;
 	size_t n = 0, leaving = 0;
 
@@ -269,7 +272,7 @@ static bool plan_preemption_on_host(struct manager *mgr, const struct model *m, 
 		const Gantry__Domain *e = mgr->preemptibles[i - 1].domain;
 
 		if (!model_str_empty(e->evicted)) {
-			memory += memory_freed_by_preemption(d, e);
+			memory += memory_freed_by_preemption(m, d, e);
 			vcpus += e->spec->vcpus;
 			leaving++;
 		} else if (may_preempt_domain(m, e, d) && ret->n < EVICT_CHOICE_MAX) {
@@ -278,23 +281,23 @@ static bool plan_preemption_on_host(struct manager *mgr, const struct model *m, 
 	}
 	if ((!leaving && !ret->n) || !planner_host_lacks_only_capacity(manager__get_planner(mgr, m), d, h, request))
 		return false;
-	if (d->spec->memory_bytes <= memory && d->spec->vcpus <= vcpus) {
+	if (needed <= memory && d->spec->vcpus <= vcpus) {
 		ret->n = 0;
 		return leaving;
 	}
 	qsort(ret->victims, ret->n, sizeof(*ret->victims), compare_preemption_order);
 	for (size_t i = 0; i < ret->n; i++) {
 		const Gantry__Domain *e = ret->victims[i];
-		bool frees_lacking_memory = d->spec->memory_bytes > memory && memory_freed_by_preemption(d, e);
+		bool frees_lacking_memory = needed > memory && memory_freed_by_preemption(m, d, e);
 
 		if (!frees_lacking_memory && d->spec->vcpus <= vcpus)
 			continue;
-		memory += memory_freed_by_preemption(d, e);
+		memory += memory_freed_by_preemption(m, d, e);
 		vcpus += e->spec->vcpus;
 		ret->victims[n++] = e;
 	}
 	ret->n = n;
-	return d->spec->memory_bytes <= memory && d->spec->vcpus <= vcpus;
+	return needed <= memory && d->spec->vcpus <= vcpus;
 }
 
 /* Finds the domains that may free capacity and those that are doing so, once per step. */
@@ -348,7 +351,8 @@ static bool preempt_for_domain(struct manager *mgr, const struct model *m, const
 	struct preemption_plan best = {0}, way;
 	char reason[2 * LIMIT_NAME_CHARS + 64];
 
-	if (!d->ha || manager__is_ha_disarmed(m) || !has_preemptible_domains(mgr, m, d))
+	if (!d->ha || memory_demand_can_fall_back(m, d) || manager__is_ha_disarmed(m) ||
+	    !has_preemptible_domains(mgr, m, d))
 		return false;
 	for (size_t i = 0; i < m->state->n_hosts; i++)
 		if (plan_preemption_on_host(mgr, m, d, request, i, &way) &&

@@ -9,6 +9,7 @@
 #include "clusterd/core/manager/planner_constraints.h"
 #include "clusterd/core/manager/planner_devices.h"
 #include "clusterd/core/model/domains/device_choice.h"
+#include "clusterd/core/model/domains/memory_demand.h"
 #include "clusterd/core/model/domains/model_run.h"
 #include "clusterd/core/model/domains/placement.h"
 #include "clusterd/core/model/hosts/host_health.h"
@@ -147,7 +148,7 @@ static struct sched_domain begin_placement_query(struct planner *p, const Gantry
 
 	s->disks_only = request->disks_only;
 	if (request->disks_only || request->roomless)
-		s->memory_bytes = s->vcpus = 0;
+		s->memory_bytes = s->overhead_bytes = s->vcpus = 0;
 	s->n_devices = request->disks_only ? 0 : s->n_devices;
 	if (request->to_cordoned)
 		allow_cordoned_hosts(p, true);
@@ -199,7 +200,8 @@ static void add_host_rejection_reason(const struct planner *p, const Gantry__Dom
 	/* Adds the remedy if huge pages are missing. */
 	if (model_str_equal(v->filter, "memory")) {
 		planner_remaining_capacity(p, h, d->spec->huge_pages, &memory, &vcpus);
-		placement_describe_ram_shortage(h, d->spec, memory, text, sizeof(text));
+		placement_describe_ram_shortage(h, d->spec, memory_demand_on_host(p->m, h, d->spec, d->ballooned),
+						memory, text, sizeof(text));
 	}
 	buf_printf(why, "%s%s: %s", why->len ? "; " : "", h->name,
 		   model_str_equal(v->filter, "memory") ? text : v->why);
@@ -225,7 +227,7 @@ static void add_host_rejection_reasons(const struct planner *p, const Gantry__Do
 		buf_printf(ret,
 			   "no eligible host has capacity for its %" PRIu64
 			   " MiB and %u vCPUs ('clusterctl plan start %s' has each host's reason)",
-			   d->spec->memory_bytes >> 20, d->spec->vcpus, d->spec->name);
+			   memory_demand_of_guest(p->m, d->spec, d->ballooned) >> 20, d->spec->vcpus, d->spec->name);
 		return;
 	}
 	if (wanted >= 0)
@@ -250,12 +252,12 @@ static void describe_best_host(const struct planner *p, const Gantry__Domain *d,
 			       const struct planner_request *request, struct buf *ret)
 {
 	unsigned fitting = 0;
-	uint64_t memory;
+	uint64_t memory, needed = memory_demand_on_host(p->m, h, d->spec, d->ballooned);
 	uint32_t vcpus;
 
 	planner_remaining_capacity(p, h, d->spec->huge_pages, &memory, &vcpus);
 	if (!request->disks_only)
-		memory -= memory < d->spec->memory_bytes ? memory : d->spec->memory_bytes;
+		memory -= memory < needed ? memory : needed;
 	buf_printf(ret, "%s is the best", h->name);
 	for (size_t i = 0; should_score_all_hosts(p) && i < p->cluster.n_hosts; i++)
 		fitting += !p->results[i].filter;
@@ -366,10 +368,9 @@ static void place_waiting_domains(struct planner *p, size_t but)
 	}
 }
 
-static void describe_failover_shortfall(struct planner *p, size_t i, int host, struct buf *ret)
+static void describe_failover_shortfall(const struct planner *p, const struct sched_gap *gaps, size_t n,
+					struct buf *ret)
 {
-	struct sched_gap gaps[MAX_GAPS_SHOWN];
-	size_t n = sched_check_reserve_with_domain(p->sched, i, host, gaps, MAX_GAPS_SHOWN);
 	uint32_t lost = n ? gaps[0].lost.n : 0;
 
 	buf_printf(ret, "if ");
@@ -389,6 +390,7 @@ bool planner_breaks_failover_reserve(struct planner *p, const Gantry__Domain *d,
 	size_t n = p->m->state->n_domains, i = p->cluster.n_domains > n ? n : model_domain_array_index(p->m, d->id);
 	struct sched *s = planner_get_scheduler(p);
 	int wanted = planner_host_index(p->m, host), best;
+	struct sched_gap gaps[MAX_GAPS_SHOWN];
 	bool breaks = false;
 
 	if (!p->cluster.reserve_hosts)
@@ -406,7 +408,8 @@ bool planner_breaks_failover_reserve(struct planner *p, const Gantry__Domain *d,
 	else
 		breaks = sched_admit_domain(s, i, &breaks) < 0;
 	if (breaks)
-		describe_failover_shortfall(p, i, best, ret_refusal);
+		describe_failover_shortfall(p, gaps, sched_check_reserve_with_domain(s, i, best, gaps, MAX_GAPS_SHOWN),
+					    ret_refusal);
 	return breaks;
 }
 
@@ -469,6 +472,7 @@ static void add_planner_host(struct planner *p, size_t i)
 		.mode = to_sched_host_mode(p, i),
 		.mode_why = p->more[i].mode_why,
 		.memory_bytes = {h->memory_bytes, h->huge_2m_bytes, h->huge_1g_bytes},
+		.counts_overhead = h->counts_overhead,
 		.cpus = h->cpus,
 		.emulates = p->has_kvm && model_str_equal(h->accel, "tcg"),
 		.degraded = host_health_is_degraded(h),
@@ -500,7 +504,11 @@ static struct sched_domain to_sched_domain(const struct planner *p, const Gantry
 		.labels = (const char *const *)d->labels,
 		.n_labels = d->n_labels,
 		/* Memory to be added counts immediately; memory to be removed only when it has been removed. */
-		.memory_bytes = next->memory_bytes > spec->memory_bytes ? next->memory_bytes : spec->memory_bytes,
+		.memory_bytes = memory_demand_of_guest(p->m, next->memory_bytes > spec->memory_bytes ? next : spec,
+						       d->ballooned),
+		/* A domain without a host starts as it is. */
+		.restart_bytes = memory_demand_of_guest(p->m, *d->host && d->next_spec ? d->next_spec : spec, false),
+		.overhead_bytes = memory_demand_overhead(spec),
 		.vcpus = next->vcpus > spec->vcpus ? next->vcpus : spec->vcpus,
 		.pages = planner_page_size_index(spec->huge_pages),
 		.host = SCHED_NOWHERE,
@@ -796,10 +804,10 @@ size_t planner_count_no_failover_vms(struct planner *p, const struct sched_hosts
 
 /* ---- following the model ------------------------------------------------------------- */
 
-/* Takes the domain from the model again. It keeps what was measured. */
-static void refresh_planner_domain(struct planner *p, size_t i)
+/* It keeps what was measured. */
+static void replace_planner_domain(struct planner *p, size_t i, const Gantry__Domain *d)
 {
-	struct sched_domain *s = &p->domains[i], now = to_sched_domain(p, p->m->state->domains[i]);
+	struct sched_domain *s = &p->domains[i], now = to_sched_domain(p, d);
 
 	now.devices = s->devices;
 	now.n_devices = s->n_devices;
@@ -811,6 +819,27 @@ static void refresh_planner_domain(struct planner *p, size_t i)
 	now.stays = s->stays;
 	now.alike = s->alike;
 	sched_replace_domain(p->sched, s, &now);
+}
+
+static void refresh_planner_domain(struct planner *p, size_t i)
+{
+	replace_planner_domain(p, i, p->m->state->domains[i]);
+}
+
+bool planner_growth_breaks_reserve(struct planner *p, const Gantry__Domain *grown, const char *host,
+				   struct buf *ret_refusal)
+{
+	struct sched *s = planner_get_scheduler(p);
+	size_t before = sched_check_failover_reserve(s, NULL, 0), after;
+	struct sched_gap gaps[MAX_GAPS_SHOWN];
+
+	replace_planner_domain(p, model_domain_array_index(p->m, grown->id), grown);
+	if (!*grown->host)
+		return planner_breaks_failover_reserve(p, grown, host, ret_refusal);
+	after = sched_check_failover_reserve(s, gaps, MAX_GAPS_SHOWN);
+	if (after > before)
+		describe_failover_shortfall(p, gaps, after, ret_refusal);
+	return after > before;
 }
 
 void planner_forget_allocations(struct planner *p)
@@ -876,9 +905,9 @@ bool planner_sync_with_model(struct planner *p, const struct model *m)
 static bool sched_domains_equal(const struct sched_domain *a, const struct sched_domain *b)
 {
 	return a->name == b->name && a->labels == b->labels && a->n_labels == b->n_labels &&
-	       a->memory_bytes == b->memory_bytes && a->pages == b->pages && a->vcpus == b->vcpus &&
-	       a->host == b->host && a->moving_to == b->moving_to && a->ha == b->ha && a->emulated == b->emulated &&
-	       a->wanted == b->wanted;
+	       a->memory_bytes == b->memory_bytes && a->restart_bytes == b->restart_bytes && a->pages == b->pages &&
+	       a->vcpus == b->vcpus && a->host == b->host && a->moving_to == b->moving_to && a->ha == b->ha &&
+	       a->emulated == b->emulated && a->wanted == b->wanted;
 }
 
 static bool sched_hosts_equal(const struct sched_host *a, const struct sched_host *b)
@@ -968,7 +997,7 @@ void planner_allocate_domain(struct planner *p, const Gantry__Domain *d, const G
 	p->allocations = mem_realloc(p->allocations,
 				     mem_round_up_array_capacity(p->n_allocations + 1) * sizeof(*p->allocations));
 	p->allocations[p->n_allocations++] = (struct planner_allocation){i, to};
-	p->more[to].memory[s->pages] += s->memory_bytes;
+	p->more[to].memory[s->pages] += s->memory_bytes + (h->counts_overhead ? s->overhead_bytes : 0);
 	p->more[to].vcpus += s->vcpus;
 	if (s->host < 0)
 		s->host = to;

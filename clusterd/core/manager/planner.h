@@ -102,6 +102,10 @@ bool planner_host_lacks_only_capacity(struct planner *p, const Gantry__Domain *d
  * on any). ret_refusal: which domain could not restart after which loss. */
 bool planner_breaks_failover_reserve(struct planner *p, const Gantry__Domain *d, const char *host,
 				     struct buf *ret_refusal);
+/* The same if a domain had the size of `grown`, a changed copy of it. Without a host it starts, on `host` unless that
+ * is empty. The planner keeps the copy's size. */
+bool planner_growth_breaks_reserve(struct planner *p, const Gantry__Domain *grown, const char *host,
+				   struct buf *ret_refusal);
 /* Returns whether a hard rule keeps the domain from this host; ret_why: the rule. */
 bool planner_rule_forbids_host(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h, struct buf *ret_why);
 /* Returns whether a rule, new or existing, can hold together with the others. ret_refusal: the conflicting rule and the

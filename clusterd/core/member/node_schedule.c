@@ -5,6 +5,9 @@
 #include "clusterd/core/manager/manager_live_update.h"
 #include "clusterd/core/model/hosts/host_qemu.h"
 #include "clusterd/core/model/migrations/live_update.h"
+#include "clusterd/core/model/projects/projects.h"
+#include "lib/cluster/guest/domain_memory.h"
+#include "lib/cluster/next_spec.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/manager/planner.h"
 #include "clusterd/core/member/node_internal.h"
@@ -12,6 +15,8 @@
 #include "clusterd/core/model/images/images_internal.h"
 
 #include <stdio.h>
+
+#define CHANGE(x) GANTRY__CMD_DOMAIN_CHANGE__WHAT_##x
 
 static struct planner *new_planner_with_pending_moves(const struct node *n)
 {
@@ -163,6 +168,93 @@ static bool keeps_failover_reserve(const struct node *n, const struct start *sta
 	return !breaks;
 }
 
+/* Returns the domain whose memory or vCPUs the command may raise, unless it breaks the reserve on purpose; or NULL. */
+static const char *domain_resized_by_command(const Gantry__Command *c)
+{
+	switch (c->body_case) {
+	case GANTRY__COMMAND__BODY_DOMAIN_EDIT:
+		return c->domain_edit->break_reserve || !c->domain_edit->seen || !c->domain_edit->spec
+			       ? NULL
+			       : c->domain_edit->domain;
+	case GANTRY__COMMAND__BODY_DOMAIN_CHANGE:
+		return c->domain_change->break_reserve ? NULL : c->domain_change->domain;
+	case GANTRY__COMMAND__BODY_SNAPSHOT_REVERT:
+		return c->snapshot_revert->break_reserve ? NULL : c->snapshot_revert->domain;
+	default:
+		return NULL;
+	}
+}
+
+/* Gives `size` the memory and vCPUs that such a command sets. Returns false unless the domain runs with more than it
+ * has been admitted with. An edit counts as if it applied now, because the guest's next reboot may apply it. */
+static bool get_larger_size(const struct model *m, const Gantry__Command *c, const Gantry__Domain *d,
+			    Gantry__DomainSpec *size)
+{
+	const Gantry__CmdDomainChange *change = c->domain_change;
+	const Gantry__DomainSpec *was = d->spec, *now;
+	bool starts = false;
+
+	if (c->body_case == GANTRY__COMMAND__BODY_DOMAIN_CHANGE) {
+		if (change->what_case == CHANGE(MEMORY_BYTES))
+			size->memory_bytes = change->memory_bytes;
+		else if (change->what_case == CHANGE(MAX_MEMORY_BYTES))
+			size->max_memory_bytes = change->max_memory_bytes;
+		else if (change->what_case == CHANGE(VCPUS))
+			size->vcpus = change->vcpus;
+		return *d->host && next_spec_is_larger(size, was);
+	}
+	if (c->body_case == GANTRY__COMMAND__BODY_DOMAIN_EDIT) {
+		was = c->domain_edit->seen;
+		now = c->domain_edit->spec;
+	} else {
+		const Gantry__Snapshot *snapshot = model_snapshot(m, d, c->snapshot_revert->name);
+
+		if (!snapshot)
+			return false;
+		now = snapshot->spec;
+		starts = !*d->host && *snapshot->image;
+	}
+	size->memory_bytes = now->memory_bytes;
+	size->max_memory_bytes = now->max_memory_bytes;
+	size->huge_pages = now->huge_pages;
+	size->vcpus = now->vcpus;
+	return starts || (*d->host && next_spec_is_larger(size, was) && next_spec_is_larger(size, d->spec));
+}
+
+static bool growth_keeps_failover_reserve(const struct node *n, const Gantry__Command *c, struct buf *ret_refusal)
+{
+	const struct model *m = &n->model;
+	const Gantry__Domain *d = model_domain(m, domain_resized_by_command(c));
+	struct buf why = {0};
+	struct err err = {0};
+
+	/* Hosts of release 1.0 do not know break_reserve. */
+	if (!d || !SETTING(m->state, RESERVE_HOSTS) || model_feature_level(m) < LEVEL_1_1)
+		return true;
+	Gantry__DomainSpec size = *d->spec;
+	Gantry__Domain grown = *d;
+
+	if (!get_larger_size(m, c, d, &size))
+		return true;
+	grown.spec = &size;
+	if (d->next_spec && domain_memory_max(&size) > domain_memory_max(d->next_spec))
+		grown.next_spec = NULL;
+
+	struct planner *planner = new_planner_with_pending_moves(n);
+	const char *host = c->body_case == GANTRY__COMMAND__BODY_SNAPSHOT_REVERT ? c->snapshot_revert->host : "";
+
+	assume_hosts_available(planner, m);
+	/* If the model refuses the command anyway, its reason is the better one. */
+	if (planner_growth_breaks_reserve(planner, &grown, host, &why) && model_dry_run(m, c, &err) == 0)
+		buf_printf(ret_refusal,
+			   "domain '%s' would take the capacity reserved for HA domains: with that size, %s. Stop "
+			   "domains, add memory or a host, or use --break-reserve",
+			   d->spec->name, buf_str(&why));
+	planner_free(planner);
+	buf_free(&why);
+	return !ret_refusal->len;
+}
+
 /* The planner has already approved what the leader moves, and the moves of `balance apply`. */
 static bool is_unforced_user_move_to_host(const Gantry__Command *c, unsigned by)
 {
@@ -218,7 +310,7 @@ bool node__command_needs_planner(const Gantry__Command *c, unsigned by)
 {
 	struct start start;
 
-	return (by & BY_USER && is_start_subject_to_ha_reserve(c, &start)) ||
+	return (by & BY_USER && (is_start_subject_to_ha_reserve(c, &start) || domain_resized_by_command(c))) ||
 	       (c->body_case == GANTRY__COMMAND__BODY_MIGRATE_START &&
 		!(c->migrate_start->options && *c->migrate_start->options->cluster) &&
 		(!*c->migrate_start->destination || is_unforced_user_move_to_host(c, by))) ||
@@ -235,6 +327,8 @@ static bool consult_planner_on_command(const struct node *n, struct proposal *p,
 
 	if (is_start_subject_to_ha_reserve(c, &start))
 		return keeps_failover_reserve(n, &start, ret_refusal);
+	if (domain_resized_by_command(c))
+		return growth_keeps_failover_reserve(n, c, ret_refusal);
 	if (c->body_case == GANTRY__COMMAND__BODY_RULE_CREATE)
 		return planner_is_rule_satisfiable(&n->model, c->rule_create->rule, ret_refusal);
 	if (c->body_case == GANTRY__COMMAND__BODY_CLUSTER_APPLY)

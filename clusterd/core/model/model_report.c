@@ -1,6 +1,7 @@
 #include <stdlib.h>
 
 #include "clusterd/core/model/migrations/live_update.h"
+#include "clusterd/core/model/domains/memory_demand.h"
 #include "lib/cluster/condition.h"
 #include "lib/cluster/migration.h"
 #include "lib/cluster/pool_full.h"
@@ -14,6 +15,7 @@
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/pb/level_marks.h"
 
 /* The commands that a report requires. */
 struct report_commands {
@@ -154,6 +156,11 @@ static uint32_t local_feature_level(const struct report_commands *f)
 	return agent < own ? agent : own;
 }
 
+static bool counts_overhead(const struct report_commands *f)
+{
+	return f->report->host->counts_overhead && model_feature_level(f->m) >= LEVEL_1_1;
+}
+
 static void report_host_info(struct report_commands *f)
 {
 	const Gantry__Host *reported = f->report->host, *h = model_host(f->m, f->host);
@@ -169,8 +176,8 @@ static void report_host_info(struct report_commands *f)
 	    model_str_equal(h->migration_address, reported->migration_address) &&
 	    h->memory_bytes == reported->memory_bytes && h->huge_2m_bytes == reported->huge_2m_bytes &&
 	    h->huge_1g_bytes == reported->huge_1g_bytes && h->cpus == reported->cpus &&
-	    is_host_qemu_unchanged(h, reported) && are_host_conditions_unchanged(h, reported) &&
-	    are_maintenance_steps_unchanged(f->m, h, reported) &&
+	    h->counts_overhead == counts_overhead(f) && is_host_qemu_unchanged(h, reported) &&
+	    are_host_conditions_unchanged(h, reported) && are_maintenance_steps_unchanged(f->m, h, reported) &&
 	    model_str_equal(h->agent_version, reported->agent_version) &&
 	    model_str_equal(h->default_bridge, reported->default_bridge) && h->level == local_feature_level(f) &&
 	    model_str_equal(h->boot, reported->boot) && h->runs_dlm == reported->runs_dlm)
@@ -181,6 +188,7 @@ static void report_host_info(struct report_commands *f)
 	c->host_info->host->agent_connected = ready;
 	c->host_info->host->probing = are_host_facts_awaited(h, reported);
 	c->host_info->host->level = local_feature_level(f);
+	c->host_info->host->counts_overhead = counts_overhead(f);
 	if (reported->facts && !have_host_facts_changed(h, reported)) {
 		gantry__host_facts__free_unpacked(c->host_info->host->facts, NULL);
 		c->host_info->host->facts = NULL;
@@ -305,12 +313,14 @@ static void add_task_done_command(struct report_commands *f, const Gantry__Task 
 		c->task_done->figures = pb_clone(reported->figures);
 }
 
-static bool is_domain_condition_news(const Gantry__Domain *d, const Gantry__DomainReport *reported, size_t i)
+static bool is_domain_condition_news(const struct model *m, const Gantry__Domain *d,
+				     const Gantry__DomainReport *reported, size_t i)
 {
 	const Gantry__Condition *c = reported->conditions[i];
 
 	return !condition_is_recorded(d->conditions, d->n_conditions, c) && condition_is_valid_domain_report(c) &&
-	       !condition_find(reported->conditions, i, c->type);
+	       !condition_find(reported->conditions, i, c->type) &&
+	       level_marks_highest(level_marks, c, LEVEL_OLDEST) <= model_feature_level(m);
 }
 
 static void add_domain_report_command(struct report_commands *f, const Gantry__Domain *d, Gantry__DomainState state,
@@ -341,8 +351,10 @@ static void add_domain_report_command(struct report_commands *f, const Gantry__D
 	pb_set_string(&r->kept, reported ? reported->kept : NULL);
 	pb_set_string(&r->qemu_version, reported ? reported->qemu_version : NULL);
 	r->shared_memory = reported && reported->shared_memory;
+	if (reported && model_feature_level(f->m) >= LEVEL_1_1)
+		r->balloon_bytes = reported->balloon_bytes;
 	for (size_t i = 0; reported && i < reported->n_conditions; i++)
-		if (is_domain_condition_news(d, reported, i))
+		if (is_domain_condition_news(f->m, d, reported, i))
 			PB_APPEND(r, conditions, pb_clone(reported->conditions[i]));
 }
 
@@ -474,8 +486,9 @@ static void report_active_domain_state(struct report_commands *f, const Gantry__
 		       : !model_str_equal(reported->reason, d->reason) ||
 				 (!model_str_empty(reported->kept) && !model_str_equal(reported->kept, d->kept));
 	news = news || reported->stall_cause != d->stall_cause;
+	news = news || memory_demand_is_ballooned(f->m, d, reported->balloon_bytes) != d->ballooned;
 	for (size_t i = 0; i < reported->n_conditions; i++)
-		news = news || is_domain_condition_news(d, reported, i);
+		news = news || is_domain_condition_news(f->m, d, reported, i);
 	if (reported->state == d->state && reported->state != DOM(STARTING) && !news && !has_lost_cdroms(d, reported) &&
 	    !has_iso_availability_changed(d, reported) &&
 	    !model__run_qemu_differs(d, reported->qemu_version, reported->shared_memory))

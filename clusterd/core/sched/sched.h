@@ -45,6 +45,7 @@ struct sched_host {
 	enum sched_mode mode;
 	const char *mode_why; /* why it receives no domains, for the user; NULL: the mode's name is sufficient */
 	uint64_t memory_bytes[SCHED_PAGES_KINDS]; /* available to domains */
+	bool counts_overhead;			  /* that includes the domains' overhead_bytes */
 	uint32_t cpus;
 	uint32_t vcpus_max;		      /* that may be allocated to domains */
 	uint16_t devices[SCHED_DEVICE_KINDS]; /* available to domains */
@@ -60,6 +61,8 @@ struct sched_domain {
 	const char *const *labels;
 	size_t n_labels;
 	uint64_t memory_bytes;
+	uint64_t restart_bytes; /* what it needs after a failover, if that is more */
+	uint64_t overhead_bytes;
 	enum sched_pages pages;
 	uint32_t vcpus;
 	const uint8_t *devices; /* the kind of each one that it needs */

@@ -448,6 +448,11 @@ struct sched_load sched_balance_host_load(const struct sched *s, const struct sc
 	return load;
 }
 
+uint64_t sched_balance_domain_memory(const struct sched *s, const struct sched_domain *domain, int host)
+{
+	return sched__memory_on_host(s, (uint32_t)(domain - s->c->domains), host);
+}
+
 static void measure_host_loads(struct even *e)
 {
 	const struct sched *s = e->b->s;
@@ -486,7 +491,7 @@ static void add_load_and_move_cost(const struct even *e, const struct sched_doma
 	uint64_t copy_bytes = domain->resident_bytes ?: domain->memory_bytes;
 	double copying_s = (double)copy_bytes / (how->link_bytes_per_s - domain->dirty_bytes_per_s);
 
-	sum->amount[SCHED_BY_MEMORY] += (double)domain->memory_bytes;
+	sum->amount[SCHED_BY_MEMORY] += (double)sched_balance_domain_memory(e->b->s, domain, sum->home);
 	sum->amount[SCHED_BY_VCPUS] += domain->vcpus;
 	sum->amount[SCHED_BY_LOAD] += domain->load_10m;
 	sum->cost += how->weights[SCHED_BY_LOAD] / e->n_hosts *

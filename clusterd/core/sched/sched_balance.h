@@ -43,3 +43,5 @@ struct sched_load {
 };
 /* Returns the load of a host as balancing sees it. */
 struct sched_load sched_balance_host_load(const struct sched *s, const struct sched_balance *how, int host);
+/* Returns what a domain of the snapshot adds to memory_used there. */
+uint64_t sched_balance_domain_memory(const struct sched *s, const struct sched_domain *domain, int host);

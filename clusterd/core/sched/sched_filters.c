@@ -42,13 +42,14 @@ static inline bool filter_host_by_memory(const struct sched *s, uint32_t d, int 
 	static const char *const kinds[] = {"", " in pages of 2 MiB", " in pages of 1 GiB"};
 	const struct sched_domain *domain = &s->c->domains[d];
 	uint64_t all = s->c->hosts[h].memory_bytes[domain->pages], used = s->use[h].memory[domain->pages];
+	uint64_t needed = sched__memory_on_host(s, d, h);
 
-	if (used <= all && domain->memory_bytes <= all - used)
+	if (used <= all && needed <= all - used)
 		return false;
 	if (why)
-		snprintf(why, size, "needs %llu MiB%s, %llu of %llu MiB are free",
-			 (unsigned long long)domain->memory_bytes / MIB, kinds[domain->pages],
-			 (unsigned long long)(used < all ? all - used : 0) / MIB, (unsigned long long)all / MIB);
+		snprintf(why, size, "needs %llu MiB%s, %llu of %llu MiB are free", (unsigned long long)needed / MIB,
+			 kinds[domain->pages], (unsigned long long)(used < all ? all - used : 0) / MIB,
+			 (unsigned long long)all / MIB);
 	return true;
 }
 

@@ -10,6 +10,7 @@
 
 struct sched__use {
 	uint64_t memory[SCHED_PAGES_KINDS];
+	uint64_t restart_memory[SCHED_PAGES_KINDS]; /* the sum of sched__most_memory() */
 	uint32_t vcpus;
 	uint16_t devices[SCHED_DEVICE_KINDS];
 	double load, load_1m; /* over 10 minutes and 1, including other processes of the host */
@@ -62,6 +63,7 @@ struct sched {
 	struct sched_hosts leaving; /* in maintenance: no domain must follow another one there */
 	struct sched_hosts lost;    /* their domains and resources do not count */
 	struct sched_loss assumed;  /* those of the lost hosts whose domains still hold capacity there */
+	bool restarts;		    /* sched_reserve.c is placing the domains of those hosts */
 	bool packs_all;		    /* for tests: the reserve is checked without sched__hosts_with_unsure_failover() */
 	bool along;		    /* a domain's mates on its host move with it */
 };
@@ -80,6 +82,23 @@ static inline int sched__next_host_in_set(const struct sched *s, const struct sc
 static inline bool sched__has_rules(const struct sched *s, uint32_t d)
 {
 	return s->rules_first[d] < s->rules_first[d + 1];
+}
+static inline uint64_t sched__restart_memory(const struct sched_domain *domain)
+{
+	return domain->restart_bytes > domain->memory_bytes ? domain->restart_bytes : domain->memory_bytes;
+}
+/* Returns the memory that the domain takes on the host. */
+static inline uint64_t sched__memory_on_host(const struct sched *s, uint32_t d, int h)
+{
+	const struct sched_domain *domain = &s->c->domains[d];
+
+	return (s->restarts ? sched__restart_memory(domain) : domain->memory_bytes) +
+	       (s->c->hosts[h].counts_overhead ? domain->overhead_bytes : 0);
+}
+/* Returns its upper bound, for any host. */
+static inline uint64_t sched__most_memory(const struct sched_domain *domain)
+{
+	return sched__restart_memory(domain) + domain->overhead_bytes;
 }
 static inline int sched__target_host(const struct sched *s, uint32_t d)
 {

@@ -18,7 +18,7 @@ static double ratio_capped_at_one(double part, double all)
 static inline double score_free_memory(const struct sched *s, uint32_t d, int h)
 {
 	const struct sched_domain *domain = &s->c->domains[d];
-	double used = ratio_capped_at_one((double)(s->use[h].memory[domain->pages] + domain->memory_bytes),
+	double used = ratio_capped_at_one((double)(s->use[h].memory[domain->pages] + sched__memory_on_host(s, d, h)),
 					  (double)s->c->hosts[h].memory_bytes[domain->pages]);
 
 	return s->c->policy == SCHED_PACK ? used : 1 - used;

@@ -210,6 +210,7 @@ static void check_host_loss_capacity(struct sched *s, const struct sched_loss *l
 		sched_hosts_add_or_remove(&s->lost, lost->hosts[i], true);
 	}
 	s->assumed = *lost;
+	s->restarts = true;
 	without = pack_failover_domains(s, list, n);
 	gaps->places += without;
 	if (without && gaps->named)
@@ -220,6 +221,7 @@ static void check_host_loss_capacity(struct sched *s, const struct sched_loss *l
 	s->open = open;
 	s->lost = gone;
 	s->assumed.n = 0;
+	s->restarts = false;
 }
 
 /* The losses that need a check: the sets of n hosts with a doubtful one. */

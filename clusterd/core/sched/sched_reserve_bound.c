@@ -29,7 +29,7 @@ struct failover_bound {
 
 static void add_resource_amounts(struct amount *sum, const struct sched_domain *domain)
 {
-	sum->of[domain->pages] += domain->memory_bytes;
+	sum->of[domain->pages] += sched__most_memory(domain);
 	sum->of[VCPUS] += domain->vcpus;
 }
 
@@ -49,9 +49,11 @@ static struct amount max_failover_demand(const struct sched *s, uint32_t losses)
 	struct amount demand = {0};
 
 	for (int h = 0; h < (int)s->c->n_hosts; h++)
-		for (int r = 0; r < RESOURCES; r++)
-			if (losses * host_used_resources(s, h, r) > demand.of[r])
-				demand.of[r] = losses * host_used_resources(s, h, r);
+		for (int r = 0; r < RESOURCES; r++) {
+			uint64_t most = losses * (r == VCPUS ? s->use[h].vcpus : s->use[h].restart_memory[r]);
+
+			demand.of[r] = most > demand.of[r] ? most : demand.of[r];
+		}
 	for (uint32_t d = 0; d < s->c->n_domains; d++)
 		if (s->waits[d])
 			add_resource_amounts(&demand, &s->c->domains[d]);
@@ -158,8 +160,9 @@ static bool is_failover_sure_or_pinned(struct failover_bound *x, uint32_t d)
 
 	if (!domain->alike || domain->n_devices || sched__has_rules(s, d))
 		return is_failover_sure_to_fit(x, d) || is_pinned_to_host(s, d);
-	if (!k->domain || k->domain->alike != domain->alike || k->domain->memory_bytes != domain->memory_bytes ||
-	    k->domain->pages != domain->pages || k->domain->vcpus != domain->vcpus)
+	if (!k->domain || k->domain->alike != domain->alike ||
+	    sched__most_memory(k->domain) != sched__most_memory(domain) || k->domain->pages != domain->pages ||
+	    k->domain->vcpus != domain->vcpus)
 		*k = (struct cached_fit){domain, is_failover_sure_to_fit(x, d)};
 	return k->sure || is_pinned_to_host(s, d);
 }

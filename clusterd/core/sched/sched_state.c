@@ -9,7 +9,8 @@ static void account_host_resources(struct sched *s, uint32_t d, int h, int sign)
 	const struct sched_domain *domain = &s->c->domains[d];
 	struct sched__use *use = &s->use[h];
 
-	use->memory[domain->pages] += (uint64_t)sign * domain->memory_bytes;
+	use->memory[domain->pages] += (uint64_t)sign * sched__memory_on_host(s, d, h);
+	use->restart_memory[domain->pages] += (uint64_t)sign * sched__most_memory(domain);
 	use->vcpus += (uint32_t)sign * domain->vcpus;
 	use->load += sign * domain->load_10m;
 	use->load_1m += sign * domain->load_1m;

@@ -9,7 +9,7 @@ import time
 import pytest
 
 from lab.support.labs import make_lab
-from labkit.cluster import Cluster, wait_until
+from labkit.cluster import STORE, Cluster, wait_until
 from labkit.codes import Status, assert_refused
 from labkit.layout import host_address, link_names
 from labkit.linux import patience
@@ -339,7 +339,7 @@ def test_destroyed_host_is_replaced_in_one_step(cluster):
     taken = cluster.ctl(*join, host="hostC", check=False)
     assert taken.returncode != 0 and "--replace" in taken.stderr, taken.stderr
     cluster.ctl("host", "label", "hostC", "rack=r3", host="hostA")
-    cluster.ctl("fence", "set", "hostC", "fence_lab", "plug=hostC", host="hostA")
+    cluster.ctl("fence", "set", "hostC", "fence_lab", f"ip={STORE}", "ipport=6230", "plug=hostC", host="hostA")
     former = cluster.host("hostC", "hostA")
     cluster.ctl(*join, "--replace", host="hostC")
     cluster.wait_synced()

@@ -210,7 +210,7 @@ def leftovers(cluster, host, domains):
     kept = (
         int(seen["memory_bytes"])
         - int(seen["memory_free_bytes"])
-        - sum(int(domain["spec"]["memory_bytes"]) for domain in here)
+        - sum(int(domain["spec"]["memory_bytes"]) * 129 // 128 + (96 << 20) for domain in here)  # with QEMU's overhead
     )
     if kept:
         wrong.append(f"{kept} bytes of memory are kept")

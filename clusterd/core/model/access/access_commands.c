@@ -100,10 +100,10 @@
 	ROW(DOMAIN_RENAME,    domain_rename,    CHANGE,   DOMAIN(c->domain)) \
 	/* labels decide who may do what */ \
 	ROW(DOMAIN_EDIT,      domain_edit,      CHANGE,   DOMAIN(c->domain), .like = c->domain, SPEC(c->spec), \
-	    .of_cluster = c->n_labels > 0) \
+	    .of_cluster = c->n_labels > 0, .against_hosts = c->break_reserve) \
 	ROW(DOMAIN_CHANGE,    domain_change,    CHANGE,   DOMAIN(c->domain), .disk = disk_requested_by_command(c), \
 	    .nic = nic_requested_by_command(c), \
-	    .device = device_requested_by_command(c)) \
+	    .device = device_requested_by_command(c), .against_hosts = c->break_reserve) \
 	ROW(XENSTORE_DATA_SET,         xenstore_data_set,         CHANGE,   DOMAIN(c->domain)) \
 	ROW(DOMAIN_PIN,       domain_pin,       CHANGE,   DOMAIN(c->domain)) \
 	ROW(DOMAIN_SCHED,     domain_sched,     CHANGE,   DOMAIN(c->domain)) \
@@ -123,7 +123,7 @@
 	    .against_hosts = c->break_reserve, CREATES(c->spec), SPEC(c->spec)) \
 	ROW(SAVED_IMAGE_DELETE,     saved_image_delete,     SNAPSHOT, .image = c->place) \
 	ROW(SNAPSHOT_CREATE,  snapshot_create,  SNAPSHOT, DOMAIN(c->domain)) \
-	ROW(SNAPSHOT_REVERT,  snapshot_revert,  SNAPSHOT, DOMAIN(c->domain)) \
+	ROW(SNAPSHOT_REVERT,  snapshot_revert,  SNAPSHOT, DOMAIN(c->domain), .against_hosts = c->break_reserve) \
 	ROW(SNAPSHOT_DELETE,  snapshot_delete,  SNAPSHOT, DOMAIN(c->domain)) \
 	ROW(REPOSITORY_CREATE,   repository_create,   CLUSTER,  CLUSTER) \
 	ROW(REPOSITORY_DELETE, repository_delete, CLUSTER, CLUSTER) \

@@ -73,9 +73,13 @@ void model__set_domain_state(struct model_apply *a, Gantry__Domain *d, Gantry__D
 	assert(!new_owner || generation == d->generation + 1);
 	model__replica_on_domain_transition(a, d, to, host);
 	if (!model_str_equal(host, d->host) && !d->disks_only) {
-		model__remove_host_allocation(a->m, d->host, d->spec, true);
-		model__add_host_allocation(a->m, host, d->spec, true);
+		model__remove_host_allocation(a->m, d->host, d, true);
+		model__add_host_allocation(a->m, host, d, true);
 	}
+	if (!owned || to == DOM(STARTING))
+		model__set_ballooned(a->m, d, false);
+	if (owned || to == DOM(STOPPED))
+		gantry__domain_spec__free_unpacked(TAKE_PTR(d->former_size), NULL);
 	if (d->state == DOM(STARTING) && (to == DOM(RUNNING) || to == DOM(PAUSED)))
 		model__forget_void_leases(a, d);
 	if (to != d->state)

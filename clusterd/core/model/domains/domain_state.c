@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "clusterd/core/model/domains/device_choice.h"
+#include "clusterd/core/model/domains/memory_demand.h"
 #include "clusterd/core/model/domains/model_run.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
@@ -517,6 +518,8 @@ int model__domain_wait(struct model_apply *a, const Gantry__CmdDomainWait *c)
 	if (d->state != DOM(WAITING))
 		return model__refuse(a, STATUS(RETRY), "domain '%s' is %s, not waiting", d->spec->name,
 				     model__domain_state_string(d->state));
+	if (!c->held && model__fall_back_to_smaller_size(a, d))
+		return 0;
 	task = model_domain_task(a->m, d);
 	if (!c->held && (d->start_failures || !model_str_empty(d->crashed_on))) {
 		why = WHY_AND(a, WHY_OF(a, d), NO_OTHER_HOST, c->reason);
@@ -703,6 +706,7 @@ int model__domain_report(struct model_apply *a, const Gantry__CmdDomainReport *c
 			model__domain_set_preserved(a, d, c->kept);
 		on_domain_reported_stalled(a, d, c->still, c->reason);
 		model__run_set_qemu(d, c->qemu_version, c->shared_memory);
+		model__set_ballooned(a->m, d, memory_demand_is_ballooned(a->m, d, c->balloon_bytes));
 		update_qemu_conditions(a, d, c);
 		for (size_t i = 0; i < c->n_lost_cdroms; i++)
 			model__eject_missing_cdrom(a, d, c->lost_cdroms[i]);

@@ -104,6 +104,8 @@ bool model__xenstore_request_is_due(const struct model *m, const Gantry__CmdXens
 /* Applies edits that waited for the domain to end, unless it still runs or continues from an image. d->spec and its
  * name keep their addresses. */
 void model__apply_pending_edits(struct model_apply *a, Gantry__Domain *d);
+/* For a domain that finds no host: returns true if it is smaller now (memory_demand_can_fall_back()). */
+bool model__fall_back_to_smaller_size(struct model_apply *a, Gantry__Domain *d);
 /* Applies each difference now or defers it, and appends its key to that list. *next loses what was used. */
 void model__apply_or_defer_edits(struct model_apply *a, Gantry__Domain *d, Gantry__DomainSpec *next, struct buf *now,
 				 struct buf *later);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "lib/cluster/derived.h"
+#include "clusterd/core/model/domains/memory_demand.h"
 #include "lib/cluster/next_spec.h"
 #include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
@@ -359,6 +360,7 @@ static void apply_changed_spec(struct model_apply *a, Gantry__Domain *d, Gantry_
 	if (*d->host)
 		model__outdate_replicas_of_other_domains(a, d);
 	model__merge_change_into_edits(d, spec);
+	gantry__domain_spec__free_unpacked(TAKE_PTR(d->former_size), NULL);
 	gantry__domain_spec__free_unpacked(d->spec, NULL);
 	d->spec = spec;
 	a->clones_changed = true; /* a live restore may have lost its disk */
@@ -371,9 +373,9 @@ static int check_host_memory_for_increase(struct model_apply *a, const struct pl
 {
 	const Gantry__Host *h = model_host(a->m, w->d->host);
 	uint32_t free_vcpus;
-	uint64_t free_bytes = 0, more = w->spec->memory_bytes > w->d->spec->memory_bytes
-						? w->spec->memory_bytes - w->d->spec->memory_bytes
-						: 0;
+	uint64_t now = memory_demand_of_guest(a->m, w->d->spec, w->d->ballooned);
+	uint64_t then = memory_demand_of_guest(a->m, w->spec, w->d->ballooned);
+	uint64_t free_bytes = 0, more = then > now ? then - now : 0;
 
 	if (!more || !h)
 		return 0;
@@ -532,6 +534,9 @@ int model__domain_changed(struct model_apply *a, const Gantry__CmdDomainChanged 
 		return model__refuse(a, STATUS(RETRY), "task %llu does not change a domain on %s (any more)",
 				     (unsigned long long)c->task_id, c->host);
 	why = c->ok ? WHY_OF(a, task) : WHY_TEXT(a, c->reason);
+	/* The host reports that a domain has shrunk only when its balloon has. */
+	if (c->ok && d->change->memory_bytes < d->spec->memory_bytes)
+		model__set_ballooned(a->m, d, memory_demand_is_ballooned(a->m, d, d->change->memory_bytes));
 	if (c->ok)
 		apply_changed_spec(a, d, TAKE_PTR(d->change));
 	model__log_event(a, c->ok ? INFO : WARNING, "domain", d->spec->name,

@@ -17,6 +17,7 @@
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/clone_options.h"
+#include "clusterd/core/model/domains/memory_demand.h"
 #include "lib/base/cleanup.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/volume_name.h"
@@ -297,8 +298,9 @@ static size_t count_fitting_clones(const struct model *m, const struct plan *p, 
 		return 0;
 	placement_remaining_capacity(m, h, like.huge_pages, &memory, &vcpus);
 	snprintf(why, size, "%llu MiB and %u vCPUs are free", (unsigned long long)(memory >> 20), vcpus);
-	for (; n < p->n && p->specs[n]->memory_bytes <= memory && p->specs[n]->vcpus <= vcpus; n++) {
-		memory -= p->specs[n]->memory_bytes;
+	for (; n < p->n && memory_demand_on_host(m, h, p->specs[n], false) <= memory && p->specs[n]->vcpus <= vcpus;
+	     n++) {
+		memory -= memory_demand_on_host(m, h, p->specs[n], false);
 		vcpus -= p->specs[n]->vcpus;
 	}
 	return n - from;

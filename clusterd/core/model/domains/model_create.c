@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "clusterd/core/model/projects/projects.h"
+#include "clusterd/core/model/domains/memory_demand.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/device_kind.h"
 #include "clusterd/core/model/hosts/cpu_baseline.h"
@@ -55,7 +56,7 @@ static int check_domain_identity(struct model_apply *a, const Gantry__DomainSpec
 static int check_any_host_has_enough_ram(struct model_apply *a, const Gantry__DomainSpec *spec)
 {
 	struct buf figures = {0};
-	bool known = false;
+	uint64_t needed = 0;
 	int rc = 0;
 
 	for (size_t i = 0; i < a->s->n_hosts; i++) {
@@ -63,16 +64,17 @@ static int check_any_host_has_enough_ram(struct model_apply *a, const Gantry__Do
 
 		if (!h->memory_bytes)
 			continue;
-		known = true;
-		if (placement_total_memory(h, spec->huge_pages) >= spec->memory_bytes)
+		needed = memory_demand_on_host(a->m, h, spec, true); /* only a start needs its maxmem */
+		if (placement_total_memory(h, spec->huge_pages) >= needed)
 			goto out;
 		buf_printf(&figures, "%s%s has %llu MiB", figures.len ? ", " : "", h->name,
 			   MIB(placement_total_memory(h, spec->huge_pages)));
 	}
-	if (known)
+	if (needed)
 		rc = model__refuse(
 			a, STATUS(CONSTRAINT), "domain '%s' needs %llu MiB%s and no host has that: %s%s", spec->name,
-			MIB(spec->memory_bytes), spec->huge_pages ? " in huge pages" : "", buf_str(&figures),
+			MIB(needed), spec->huge_pages ? " in huge pages" : placement_demand_note(spec, needed),
+			buf_str(&figures),
 			spec->huge_pages ? "; reserve them in /sys/kernel/mm/hugepages, or leave gantry_hugepages out"
 					 : "");
 out:

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 
 #include "lib/base/cleanup.h"
+#include "clusterd/core/model/domains/memory_demand.h"
+#include "clusterd/core/model/domains/placement.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/device_kind.h"
 #include "lib/cluster/domain_etag.h"
@@ -95,12 +97,80 @@ static bool must_defer_edits(const struct model *m, const Gantry__Domain *d)
 	return *d->host || model_saved_image_of_domain(m, d) || model_saved_image_to_restore(m, d);
 }
 
+static const char *const size_fields[] = {"memory_bytes", "max_memory_bytes", "huge_pages", "vcpus", "max_vcpus"};
+
+static void swap_domain_size(Gantry__DomainSpec *a, Gantry__DomainSpec *b)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(size_fields); i++)
+		pb_field_swap(a, b, next_spec_field_by_name(size_fields[i]));
+}
+
+/* For a start that no user has asked for: a failover, or a restart after a crash or a reboot. */
+static void remember_former_size(struct model_apply *a, Gantry__Domain *d)
+{
+	Gantry__DomainSpec present = *d->spec;
+
+	if (model_feature_level(a->m) < LEVEL_1_1 || d->goal == GOAL(STOPPED) || d->former_size ||
+	    !next_spec_is_larger(d->next_spec, d->spec))
+		return;
+	d->former_size = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
+	swap_domain_size(d->former_size, &present);
+}
+
+static bool any_host_lacks_capacity(const struct model *m, const Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; i < m->state->n_hosts; i++) {
+		const Gantry__Host *h = m->state->hosts[i];
+		uint64_t memory;
+		uint32_t vcpus;
+
+		placement_remaining_capacity(m, h, spec->huge_pages, &memory, &vcpus);
+		if (model_is_host_ready(h) &&
+		    (memory_demand_on_host(m, h, spec, false) > memory || spec->vcpus > vcpus))
+			return true;
+	}
+	return false;
+}
+
+bool model__fall_back_to_smaller_size(struct model_apply *a, Gantry__Domain *d)
+{
+	if (!memory_demand_can_fall_back(a->m, d) || !any_host_lacks_capacity(a->m, d->spec))
+		return false;
+	Gantry__DomainSpec smaller = *d->spec;
+
+	if (d->former_size)
+		swap_domain_size(&smaller, d->former_size);
+	else
+		smaller.max_memory_bytes = smaller.memory_bytes;
+	gantry__domain_spec__free_unpacked(TAKE_PTR(d->former_size), NULL);
+	/* Other edits may depend on the new size, such as the pins of further vCPUs. */
+	if (spec_check(&smaller, NULL) < 0)
+		return false;
+	if (!d->next_spec)
+		d->next_spec = pb_clone(d->spec);
+	swap_domain_size(d->spec, &smaller);
+	for (size_t i = 0; i < ARRAY_SIZE(size_fields); i++)
+		if (!pb_strings_contain(d->pending, d->n_pending, size_fields[i]))
+			pb_string_append(&d->pending, &d->n_pending, size_fields[i]);
+	model__prune_pending_edits(d);
+	model__index_domain_changed(a->m, d);
+	model__log_event(
+		a, WARNING, "domain", d->spec->name, "domain-edited",
+		"%s falls back to memory=%llu, maxmem=%llu and vcpus=%u, because no host has capacity for more; "
+		"the larger size is pending",
+		d->spec->name, (unsigned long long)(d->spec->memory_bytes >> 20),
+		(unsigned long long)(d->spec->max_memory_bytes >> 20), d->spec->vcpus);
+	return true;
+}
+
 void model__apply_pending_edits(struct model_apply *a, Gantry__Domain *d)
 {
 	if (!d->next_spec || must_defer_edits(a->m, d))
 		return;
 	discard_pending_edit_if_invalid(a, d, "disks", check_pending_disks);
 	discard_pending_edit_if_invalid(a, d, "tpm", check_pending_tpm);
+	if (d->next_spec)
+		remember_former_size(a, d);
 	for (size_t i = 0; i < d->n_pending; i++) {
 		const ProtobufCFieldDescriptor *f = next_spec_field_by_name(d->pending[i]);
 
@@ -292,6 +362,7 @@ void model__apply_or_defer_edits(struct model_apply *a, Gantry__Domain *d, Gantr
 	Gantry__DomainSpec *was = pb_clone(d->spec);
 
 	discard_pending_edits(d);
+	gantry__domain_spec__free_unpacked(TAKE_PTR(d->former_size), NULL);
 	for (unsigned i = 0; i < kind->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &kind->fields[i];
 		bool chosen = model_str_equal(f->name, "spare_vcpu") || model_str_equal(f->name, "xenstore_port");

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "clusterd/core/model/domains/device_choice.h"
+#include "clusterd/core/model/domains/memory_demand.h"
 #include "clusterd/core/model/domains/model_run.h"
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
@@ -176,13 +177,22 @@ const char *placement_migration_blocker(const struct model *m, const Gantry__Hos
 	return find_host_incompatibility(m, h, spec, true, buf, size);
 }
 
-void placement_describe_ram_shortage(const Gantry__Host *h, const Gantry__DomainSpec *spec, uint64_t free_bytes,
-				     char *buf, size_t size)
+const char *placement_demand_note(const Gantry__DomainSpec *spec, uint64_t needed)
+{
+	if (needed == spec->memory_bytes)
+		return "";
+	if (needed == spec->max_memory_bytes)
+		return " (its maxmem)";
+	return needed == spec->memory_bytes + memory_demand_overhead(spec) ? " (with QEMU's overhead)"
+									   : " (its maxmem, and QEMU's overhead)";
+}
+
+void placement_describe_ram_shortage(const Gantry__Host *h, const Gantry__DomainSpec *spec, uint64_t needed,
+				     uint64_t free_bytes, char *buf, size_t size)
 {
 	uint64_t page = huge_page_bytes(spec->huge_pages), all = placement_total_memory(h, spec->huge_pages);
-	int n = snprintf(buf, size, "needs %" PRIu64 " MiB%s, %" PRIu64 " of %" PRIu64 " MiB are free",
-			 MIB(spec->memory_bytes),
-			 !page		  ? ""
+	int n = snprintf(buf, size, "needs %" PRIu64 " MiB%s, %" PRIu64 " of %" PRIu64 " MiB are free", MIB(needed),
+			 !page		  ? placement_demand_note(spec, needed)
 			 : MIB(page) == 2 ? " in huge pages of 2M"
 					  : " in huge pages of 1G",
 			 MIB(free_bytes), MIB(all));
@@ -191,7 +201,7 @@ void placement_describe_ram_shortage(const Gantry__Host *h, const Gantry__Domain
 		snprintf(buf + n, size - (size_t)n,
 			 " (reserve more there: %" PRIu64 " in /sys/kernel/mm/hugepages/hugepages-%" PRIu64
 			 "kB/nr_hugepages)",
-			 (all - free_bytes + spec->memory_bytes + page - 1) / page, page >> 10);
+			 (all - free_bytes + needed + page - 1) / page, page >> 10);
 }
 
 const char *placement_domain_blocker(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
@@ -199,13 +209,13 @@ const char *placement_domain_blocker(const struct model *m, const Gantry__Host *
 {
 	const char *hindrance = placement_incompatibility(m, h, spec, buf, size);
 	uint32_t all = h->cpus * PLACEMENT_VCPUS_PER_CPU, vcpus;
-	uint64_t memory;
+	uint64_t memory, needed = memory_demand_on_host(m, h, spec, false);
 
 	if (hindrance)
 		return hindrance;
 	placement_remaining_capacity(m, h, spec->huge_pages, &memory, &vcpus);
-	if (spec->memory_bytes > memory)
-		placement_describe_ram_shortage(h, spec, memory, buf, size);
+	if (needed > memory)
+		placement_describe_ram_shortage(h, spec, needed, memory, buf, size);
 	else if (spec->vcpus > vcpus)
 		snprintf(buf, size, "needs %u vCPUs, %u of %u are allocated", spec->vcpus, all - vcpus, all);
 	else

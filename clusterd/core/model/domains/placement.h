@@ -39,8 +39,10 @@ uint64_t placement_total_memory(const Gantry__Host *h, Gantry__HugePages pages);
 void placement_remaining_capacity(const struct model *m, const Gantry__Host *h, Gantry__HugePages pages,
 				  uint64_t *ret_memory, uint32_t *ret_vcpus);
 /* Writes "needs 2048 MiB, 512 of 8192 MiB are free", with the remedy if huge pages are missing. */
-void placement_describe_ram_shortage(const Gantry__Host *h, const Gantry__DomainSpec *spec, uint64_t free_bytes,
-				     char *buf, size_t size);
+void placement_describe_ram_shortage(const Gantry__Host *h, const Gantry__DomainSpec *spec, uint64_t needed,
+				     uint64_t free_bytes, char *buf, size_t size);
+/* Returns why it needs more than its `memory`: " (its maxmem)"; or "". The string is static. */
+const char *placement_demand_note(const Gantry__DomainSpec *spec, uint64_t needed);
 /* Returns a pool that the specification needs and this host cannot reach now, or NULL. ISO images do not count: their
  * drives are empty then. */
 const char *placement_unreachable_pool(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec);

@@ -132,8 +132,9 @@ struct model_use {
 /* Discards the sums after the hosts have changed. They are counted again when needed. */
 void model__invalidate_host_allocs(const struct model *m);
 /* Updates the sums when a host gets or loses a domain (owned) or the capacity for a migration. */
-void model__add_host_allocation(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool owned);
-void model__remove_host_allocation(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool owned);
+void model__add_host_allocation(const struct model *m, const char *host, const Gantry__Domain *d, bool owned);
+void model__remove_host_allocation(const struct model *m, const char *host, const Gantry__Domain *d, bool owned);
+void model__set_ballooned(const struct model *m, Gantry__Domain *d, bool ballooned);
 /* Memory: only of domains with this page size. */
 void model__host_allocation(const struct model *m, const char *host, Gantry__HugePages pages, uint64_t *ret_memory,
 			    uint32_t *ret_vcpus, uint32_t *ret_domains);

@@ -243,6 +243,7 @@ int model__feature_level_raise(struct model_apply *a, const Gantry__CmdFeatureLe
 		return model__refuse(a, STATUS(EXISTS), "the cluster is at level %u (%s) already", was,
 				     feature_level_first_release(was));
 	a->s->format = c->level;
+	model__invalidate_host_allocs(a->m);
 	for (size_t i = 0; i < a->s->n_hosts; i++)
 		a->s->hosts[i]->level =
 			c->level; /* Each host supports the level, otherwise it would not have been raised. */
@@ -541,6 +542,9 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 	if (!c->host->memory_bytes)
 		return 0;
 	h->memory_bytes = c->host->memory_bytes;
+	if (h->counts_overhead != c->host->counts_overhead)
+		model__invalidate_host_allocs(a->m);
+	h->counts_overhead = c->host->counts_overhead;
 	h->huge_2m_bytes = c->host->huge_2m_bytes;
 	h->huge_1g_bytes = c->host->huge_1g_bytes;
 	h->cpus = c->host->cpus;

@@ -1,4 +1,5 @@
 #include "clusterd/core/model/migrations/migration_check.h"
+#include "clusterd/core/model/domains/memory_demand.h"
 #include "clusterd/core/model/domains/model_run.h"
 #include "clusterd/core/model/domains/placement.h"
 
@@ -340,13 +341,13 @@ static void check_migration_run(const Gantry__Domain *d, const Gantry__Host *h, 
 static void check_migration_capacity(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
 				     struct migration_findings *f)
 {
-	uint64_t memory;
+	uint64_t memory, needed = memory_demand_on_host(m, h, d->spec, d->ballooned);
 	uint32_t vcpus;
 	char text[256];
 
 	placement_remaining_capacity(m, h, d->spec->huge_pages, &memory, &vcpus);
-	if (d->spec->memory_bytes > memory) {
-		placement_describe_ram_shortage(h, d->spec, memory, text, sizeof(text));
+	if (needed > memory) {
+		placement_describe_ram_shortage(h, d->spec, needed, memory, text, sizeof(text));
 		fail(f, "capacity", "it %s on %s: free some capacity there or choose another host", text, h->name);
 	} else if (d->spec->vcpus > vcpus) {
 		fail(f, "capacity",

@@ -430,7 +430,7 @@ static void begin_incoming_migration(struct model_apply *a, const Gantry__Peer *
 	task->generation = o->generation;
 	model__set_remote_cluster_host_name(&task->source, peer->name, o->source->name);
 	pb_set_string(&task->destination, h->name);
-	model__add_host_allocation(a->m, h->name, d->spec, false);
+	model__add_host_allocation(a->m, h->name, d, false);
 	pb_set_bytes(&task->token, o->token.data, o->token.len);
 	task->options = options;
 	task->remote = PB_NEW(Gantry__PeerMigration, gantry__peer_migration__init);
@@ -557,7 +557,7 @@ int model__incoming_migration_commit(struct model_apply *a, const Gantry__CmdMig
 	    c->post_copy || h->state != HOST(ONLINE))
 		return model__refuse(a, STATUS(RETRY), "task %llu cannot be committed now",
 				     (unsigned long long)task->id);
-	model__remove_host_allocation(a->m, h->name, d->spec, false);
+	model__remove_host_allocation(a->m, h->name, d, false);
 	task->committed = true;
 	task->committed_index = a->index;
 	task->stage = STAGE(ACTIVATION);

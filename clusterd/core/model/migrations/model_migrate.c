@@ -93,7 +93,7 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 	task = model__task_new(a, KIND(MIGRATE), d);
 	pb_set_string(&task->source, d->host);
 	pb_set_string(&task->destination, destination);
-	model__add_host_allocation(a->m, task->destination, d->spec, false);
+	model__add_host_allocation(a->m, task->destination, d, false);
 	task->generation = d->generation + 1;
 	task->drain = c->drain;
 	task->round_trip = c->round_trip;
@@ -224,10 +224,10 @@ int model__migrate_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 	rc = check_migration_commit(a, c, task, d);
 	if (rc)
 		return rc;
-	model__remove_host_allocation(a->m, model_migration_reserved_host(task), d->spec, false);
+	model__remove_host_allocation(a->m, model_migration_reserved_host(task), d, false);
 	task->committed = true;
 	task->post_copy = c->post_copy;
-	model__add_host_allocation(a->m, model_migration_reserved_host(task), d->spec, false);
+	model__add_host_allocation(a->m, model_migration_reserved_host(task), d, false);
 	task->committed_index = a->index;
 	task->stage = STAGE(ACTIVATION);
 	snprintf(confirmation, sizeof(confirmation), "migrated by task %llu", (unsigned long long)task->id);
@@ -305,7 +305,7 @@ int model__migration_cancel(struct model_apply *a, Gantry__Task *task)
 void model__migration_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
 	if (d)
-		model__remove_host_allocation(a->m, model_migration_reserved_host(task), d->spec, false);
+		model__remove_host_allocation(a->m, model_migration_reserved_host(task), d, false);
 	count_migration_outcome(a->s, task);
 	model__incoming_migration_ended(a, task);
 	a->migrations_changed = true;

@@ -96,6 +96,40 @@ static void test_start_that_uses_ha_reserve_is_rejected_by_default(void **state)
 	free(plain);
 }
 
+static void run_domain(int number, const char *size)
+{
+	done(str_printf("{'domain_create': {'start': true, 'host': 'host%d', 'spec': {'name': 'd%d', 'uuid': "
+			"'00000000-0000-4000-8000-00000000000%d', 'vcpus': 1, %s}}}",
+			number, number, number, size));
+	pass_time(2 * NODE_TICK_MS);
+	done(str_printf("{'domain_report': {'uuid': '00000000-0000-4000-8000-00000000000%d', 'host': 'host%d', "
+			"'generation': 1, 'state': 'running', 'balloon_bytes': 1073741824}}",
+			number, number));
+}
+
+#define EDIT_D2(bytes, more)                                                                                           \
+	"{'domain_edit': {'domain': 'd2', 'seen': {'memory_bytes': 4294967296, 'max_memory_bytes': 4294967296, "       \
+	"'vcpus': 1}, "                                                                                                \
+	"'spec': {'memory_bytes': " #bytes ", 'max_memory_bytes': " #bytes ", 'vcpus': 1}" more "}}"
+
+/* Only host1 has room for d2 or d3, and only as long as d1 is small. */
+static void test_growth_that_uses_ha_reserve_is_rejected_by_default(void **state)
+{
+	three_hosts();
+	run_domain(1, "'memory_bytes': 1073741824, 'max_memory_bytes': 4294967296");
+	run_domain(2, "'memory_bytes': 4294967296");
+	run_domain(3, "'memory_bytes': 5368709120");
+	assert_refused("if host3 failed, 'd3' could not be restarted",
+		       "{'domain_change': {'domain': 'd1', 'memory_bytes': 4294967296}}");
+	assert_refused("'d1' could not be restarted",
+		       "{'domain_change': {'domain': 'd1', 'max_memory_bytes': 5368709120}}");
+	assert_refused("can have at most 4096 MiB", "{'domain_change': {'domain': 'd1', 'memory_bytes': 7516192768}}");
+	assert_refused("or use --break-reserve", EDIT_D2(8589934592, ""));
+	assert_admitted("{'domain_change': {'domain': 'd1', 'memory_bytes': 2147483648}}");
+	assert_admitted(EDIT_D2(8589934592, ", 'break_reserve': true"));
+	end();
+}
+
 static void test_host_whose_qemu_is_being_probed_counts_for_ha_reserve(void **state)
 {
 	three_hosts();
@@ -199,6 +233,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_start_that_uses_ha_reserve_is_rejected_by_default),
+		cmocka_unit_test(test_growth_that_uses_ha_reserve_is_rejected_by_default),
 		cmocka_unit_test(test_migration_to_explicit_host_obeys_placement_rules),
 		cmocka_unit_test(test_migration_that_is_not_committed_yet_counts_for_placement_rules),
 		cmocka_unit_test(test_contradictory_affinity_rules_in_one_batch_are_rejected),

@@ -401,6 +401,7 @@ static void test_address_width_is_the_least_of_hosts_unless_memory_needs_more(vo
 	fixture_end(&f);
 	cluster_of(&f, HSW, HSW, HSW);
 	report(&f, "hostC", narrow);
+	f.m.state->hosts[0]->memory_bytes = UINT64_C(1) << 40;
 	define(&f, ", 'max_memory_bytes': 1099511627776");
 	fixture_refused(&f, STATUS(CONSTRAINT), "39 bits of physical address, the domain's maxmem needs 42",
 			"{'domain_start': {'domain': 'web1', 'host': 'hostC'}}");

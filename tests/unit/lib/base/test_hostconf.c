@@ -359,9 +359,26 @@ static void test_nested_directories_are_created(void **state)
 	rmdir(deep);
 }
 
+static void test_default_memory_reserve_grows_with_the_host(void **state)
+{
+	static const struct {
+		uint32_t configured_mib;
+		uint64_t ram_gib, huge_gib, reserve_mib;
+	} cases[] = {{512, 2, 0, 512},	      {512, 16, 0, 2048}, {512, 64, 0, 3072},	{512, 1024, 0, 18432},
+		     {512, 1024, 1000, 3072}, {0, 1024, 0, 0},	  {4096, 1024, 0, 4096}};
+
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		const struct hostconf conf = {.memory_reserve_mib = cases[i].configured_mib};
+
+		assert_int_equal(hostconf_memory_reserve_bytes(&conf, cases[i].ram_gib << 30, cases[i].huge_gib << 30),
+				 cases[i].reserve_mib << 20);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_default_memory_reserve_grows_with_the_host),
 		cmocka_unit_test(test_minimal_host_config_gets_defaults),
 		cmocka_unit_test(test_all_host_config_keys_are_parsed),
 		cmocka_unit_test(test_host_config_errors_name_line),
