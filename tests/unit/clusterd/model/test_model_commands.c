@@ -42,7 +42,7 @@ static void test_every_cluster_command_has_one_dispatch_table_entry(void **state
 		assert_true(row->by && row->description[0]);
 		bodies++;
 	}
-	for (unsigned id = 0; id < 10000; id++)
+	for (unsigned id = 0; id < 100000; id++)
 		rows += command_lookup((Gantry__Command__BodyCase)id) != NULL;
 	assert_int_equal(rows, bodies);
 }
