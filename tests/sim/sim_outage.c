@@ -167,6 +167,12 @@ static bool has_large_ring(const struct sim *s, const struct network *net, const
 	return false;
 }
 
+/* An agent learns of the pools from a quorum. */
+static bool can_use_pool(const struct sim *s, const struct sim_host *h)
+{
+	return has_working_agent(h) && h->agent->has_goals && host_reaches_pool(s, h);
+}
+
 /* Half of the voters can promise that they take part in no rival quorum, or a majority can be its own quorum. */
 static bool is_backed_by(const struct sim *s, const struct network *net, const struct sim_host *h, host_set voters)
 {
@@ -174,7 +180,7 @@ static bool is_backed_by(const struct sim *s, const struct network *net, const s
 
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		const struct sim_host *other = &s->host[i];
-		bool by_pool = host_reaches_pool(s, h) && host_reaches_pool(s, other);
+		bool by_pool = can_use_pool(s, h) && can_use_pool(s, other);
 
 		agents |= has_working_agent(other) && (by_pool || sim_hosts_can_talk(s, h, other)) ? only(i) : 0;
 		clusterds |= host_clusterd_is_responsive(other) ? only(i) : 0;

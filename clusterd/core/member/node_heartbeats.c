@@ -134,7 +134,8 @@ static size_t count_voters_without_heartbeat(const struct node *n, const char *h
 enum node_timeout_verdict node__judge_watchdog_timeout(const struct node *n, const char *host, uint64_t expired_ms)
 {
 	/* Agents send no heartbeats below this level. */
-	if (model_feature_level(&n->model) < LEVEL_1_1 || MUTANT(heartbeats_not_checked))
+	if (model_feature_level(&n->model) < LEVEL_1_1 || MUTANT(heartbeats_not_checked) ||
+	    MUTANT(timeout_always_confirms))
 		return NODE_TIMEOUT_CONFIRMS;
 	for (size_t i = 0; i < LIMIT_MEMBERS; i++) {
 		uint64_t end_ms = n->heartbeats.replies[i].sent_ms;
