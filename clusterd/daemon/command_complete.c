@@ -7,14 +7,13 @@
 
 #include "clusterd/core/model/domains/clone_options.h"
 #include "clusterd/core/model/domains/model_delete.h"
+#include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/daemon/api/spec_secrets.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/hash_table.h"
 #include "lib/base/ip_prefix.h"
 #include "lib/base/limits.h"
 #include "lib/base/uuid.h"
-#include "lib/cluster/guest/drain.h"
-#include "lib/cluster/feature_level.h"
 #include "lib/cluster/next_spec.h"
 #include "lib/pb/secrets.h"
 #include "lib/spec/cloud_init.h"
@@ -278,15 +277,13 @@ static void complete_edit(struct completion *x, Gantry__CmdDomainEdit *c)
 		secrets_for_each(c->spec, remove_named_secret, c);
 }
 
-/* During an upgrade the leader may be of release 1.0, which stops domains unless it is told not to. */
 static void complete_drain(const struct model *m, Gantry__CmdHostMode *c)
 {
-	if (c->mode != GANTRY__HOST_MODE__HOST_MODE_DRAINING || c->until_boot || drain_may_stop(c->drain) ||
-	    model_feature_level(m) >= LEVEL_1_1)
+	if (c->mode != GANTRY__HOST_MODE__HOST_MODE_DRAINING)
 		return;
 	if (!c->drain)
 		c->drain = PB_NEW(Gantry__HostDrain, gantry__host_drain__init);
-	c->drain->move_only = true;
+	model_adapt_drain_to_level(m, c->drain, c->until_boot);
 }
 
 int command_complete(const struct model *m, Gantry__Command *command, struct err *err)

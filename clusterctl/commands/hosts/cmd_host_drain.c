@@ -304,7 +304,7 @@ static int on_host_drain_done(const void *data, struct invocation *inv, const Ga
 	int rc = 0;
 
 	if (d->shutdown && d->shutdown->given_up)
-		return -ETIMEDOUT;
+		return err_set_status(&inv->err, ETIMEDOUT, STATUS(TIMEOUT), "the cluster does not drain this host");
 	if (!*d->stalled && (!h || h->mode != MODE(MAINTENANCE)))
 		return err_set_status(&inv->err, ECANCELED, STATUS(FAILED),
 				      "another user has cancelled the drain of %s; see 'clusterctl events'", d->host);
@@ -397,12 +397,22 @@ static int run_host_drain(struct invocation *inv, const Gantry__CtlModel *m, Gan
 	return rc < 0 || dry_run || inv->no_wait ? rc : watch_host_drain(inv, body->host, m, shutdown);
 }
 
+static bool has_cluster_failed(const struct invocation *inv, int rc)
+{
+	const int status = rc < 0 ? err_exit_status(&inv->err, rc) : STATUS(OK);
+
+	return status == STATUS(NO_QUORUM) || status == STATUS(UNAVAILABLE) || status == STATUS(RETRY) ||
+	       status == STATUS(TIMEOUT);
+}
+
 static int find_and_drain_host(struct invocation *inv, Gantry__CmdHostMode body, struct host_shutdown *shutdown)
 {
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Host *h = NULL;
 	int rc = cmd_fetch_cluster_state(inv, &m);
 
+	if (shutdown && (rc == 0 || has_cluster_failed(inv, rc)))
+		host_shutdown_waits_for_cluster(shutdown, inv, m);
 	if (rc < 0)
 		return rc;
 	if (strcmp(inv->args[0], ".") != 0)
@@ -416,23 +426,15 @@ static int find_and_drain_host(struct invocation *inv, Gantry__CmdHostMode body,
 	return rc;
 }
 
-static bool has_cluster_failed(const struct invocation *inv, int rc)
-{
-	const int status = rc < 0 ? err_exit_status(&inv->err, rc) : STATUS(OK);
-
-	return status == STATUS(NO_QUORUM) || status == STATUS(UNAVAILABLE) || status == STATUS(RETRY) ||
-	       status == STATUS(TIMEOUT);
-}
-
 static int drain_host_that_goes_down(struct invocation *inv, const Gantry__CmdHostMode *body)
 {
 	struct host_shutdown shutdown = host_shutdown_begin();
 	struct ctl_client *c;
 	int rc = invocation_get_ctl_client(inv, &c);
 
-	while (rc == 0 && host_shutdown_waits_for_cluster(&shutdown, inv, NULL)) {
+	while (rc == 0 && !shutdown.given_up) {
 		rc = find_and_drain_host(inv, *body, &shutdown);
-		if (!shutdown.given_up && !has_cluster_failed(inv, rc))
+		if (!has_cluster_failed(inv, rc))
 			return rc;
 		rc = ctl_sleep(c, shutdown.given_up ? 0 : RETRY_MS, &inv->err);
 		if (rc == 0)

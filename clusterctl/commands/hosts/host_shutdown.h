@@ -15,7 +15,7 @@ struct host_shutdown {
 };
 
 struct host_shutdown host_shutdown_begin(void);
-/* Notes the cluster's state (NULL: it does not answer, or has refused for lack of a quorum). Returns false, from then
+/* Notes the cluster's state (NULL: clusterd does not answer). Returns false, from then
  * on, if the cluster has had no quorum or has made no progress for too long. */
 bool host_shutdown_waits_for_cluster(struct host_shutdown *s, struct invocation *inv, const Gantry__CtlModel *m);
 /* Has the agent shut all guests down, and waits for that. shutdown_s: as in HostDrain. -EINTR; -ETIMEDOUT: a QEMU does

@@ -5,6 +5,7 @@
 #include "clusterd/core/manager/explain_balance.h"
 #include "clusterd/core/manager/manager.h"
 #include "clusterd/core/manager/manager_live_update.h"
+#include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/model_internal.h"
 #include "clusterd/core/sched/sched.h"
 #include "lib/base/cleanup.h"
@@ -105,6 +106,7 @@ int explain_placement_query(const struct model *m, const struct explain_by *by, 
 {
 	Gantry__CmdDomainCreate create = GANTRY__CMD_DOMAIN_CREATE__INIT;
 	Gantry__CmdHostMode mode = GANTRY__CMD_HOST_MODE__INIT;
+	Gantry__HostDrain drain = request->drain ? *request->drain : (Gantry__HostDrain)GANTRY__HOST_DRAIN__INIT;
 	Gantry__CtlPlanRequest by_name = *request;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	struct model with;
@@ -113,7 +115,8 @@ int explain_placement_query(const struct model *m, const struct explain_by *by, 
 	if (request->query == QUERY(MODE)) {
 		mode.host = request->name;
 		mode.mode = request->mode;
-		mode.drain = request->drain;
+		mode.drain = &drain;
+		model_adapt_drain_to_level(m, &drain, false);
 		mode.stay = request->stay;
 		command.body_case = GANTRY__COMMAND__BODY_HOST_MODE;
 		command.host_mode = &mode;

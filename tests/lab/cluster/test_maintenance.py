@@ -113,8 +113,8 @@ def test_guest_whose_save_loses_the_quorum_shuts_down_in_order(cluster):
 
 def test_roll_pauses_when_its_step_keeps_guests_from_returning(cluster):
     cluster.add_guest("app", host="hostA", **BARE)
-    rules = "add table inet update; add chain inet update input { type filter hook input priority 0; }; "
-    rules += "add rule inet update input tcp dport 8002 drop"
+    rules = "add table inet closed; add chain inet closed input { type filter hook input priority 0; }; "
+    rules += "add rule inet closed input tcp dport 8002 reject with tcp reset"
     for host in cluster.hosts:
         install_step(cluster, host, f"nft '{rules}'" if host == "hostA" else "touch /run/updated")
     paused = cluster.ctl("cluster", "roll", check=False, timeout=180)
@@ -122,7 +122,7 @@ def test_roll_pauses_when_its_step_keeps_guests_from_returning(cluster):
     assert not cluster.lab.host_path("hostB", "/run/updated").exists()
     assert "clusterctl cluster roll resume" in cluster.ctl("status", check=False).stdout
     assert 'gantry_condition{type="roll-paused"' in cluster.ctl("metrics").stdout
-    cluster.lab.exec("hostA", ["nft", "delete", "table", "inet", "update"])
+    cluster.lab.exec("hostA", ["nft", "delete", "table", "inet", "closed"])
     cluster.ctl("cluster", "roll", "resume", timeout=180)
     assert cluster.domain("app")["host"] == "hostA"
     assert "roll-paused" not in cluster.ctl("cluster", "verify", "-o", "name", check=False).stdout

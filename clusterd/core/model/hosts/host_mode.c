@@ -185,6 +185,16 @@ static void set_host_mode_active(struct model_apply *a, Gantry__Host *h, const c
 
 /* ---- draining, maintenance -------------------------------------------------------------- */
 
+void model_adapt_drain_to_level(const struct model *m, Gantry__HostDrain *drain, bool until_boot)
+{
+	if (model_feature_level(m) >= LEVEL_1_1)
+		return;
+	drain->move_only = drain->move_only || (!until_boot && !drain_may_stop(drain));
+	if (drain->may_stop && !drain->shutdown_s)
+		drain->shutdown_s = DRAIN_SHUTDOWN_S_DEFAULT;
+	drain->may_stop = false;
+}
+
 static int check_host_drain(struct model_apply *a, const Gantry__Host *h, const Gantry__HostDrain *request)
 {
 	if (!request)

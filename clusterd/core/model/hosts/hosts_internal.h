@@ -106,6 +106,8 @@ const char *model_rolling_maint_host_names(const Gantry__Roll *roll, char *buf, 
 bool model_rolling_maint_host_rebooted(const struct model *m, size_t i);
 /* Returns whether the host is missing because a roll reboots it. */
 bool model_rolling_maint_is_rebooting(const struct model *m, const Gantry__Host *h);
+/* Below LEVEL_1_1, rewrites a requested drain so that leaders of both releases stop domains only if it allows that. */
+void model_adapt_drain_to_level(const struct model *m, Gantry__HostDrain *drain, bool until_boot);
 /* Returns whether a roll is bringing the host's domains back. */
 bool model_rolling_maint_is_returning(const struct model *m, const char *host);
 /* Returns the task's domain if the roll (which must exist) has failed to bring it back by this task, and it has not

@@ -747,6 +747,30 @@ static void test_on_host_stop_does_not_apply_to_plain_drain(void **state)
 	assert_int_equal(domain(c, "vm2")->state, DOM(STOPPING));
 }
 
+static void test_drain_during_an_upgrade_tells_leaders_of_both_releases_whether_to_stop(void **state)
+{
+	Gantry__HostDrain plain = GANTRY__HOST_DRAIN__INIT, shutdown = plain, allowed = plain;
+	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
+	Gantry__CtlPlanned *plan = NULL;
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostB", NOMIGRATE);
+	c->f.m.state->format = LEVEL_1_0;
+	model_adapt_drain_to_level(&c->f.m, &plain, false);
+	model_adapt_drain_to_level(&c->f.m, &shutdown, true);
+	assert_true(plain.move_only);
+	assert_false(shutdown.move_only);
+	allowed.may_stop = true;
+	request.query = GANTRY__PLAN_QUERY__PLAN_QUERY_MODE;
+	request.name = "hostB";
+	request.mode = MODE(DRAINING);
+	request.drain = &allowed;
+	assert_int_equal(explain_placement_query(&c->f.m, &(struct explain_by){0}, &request, &plan, NULL), 0);
+	assert_int_equal(plan->n_steps, 1);
+	assert_string_equal(plan->steps[0]->action, "save");
+	gantry__ctl_planned__free_unpacked(plan, NULL);
+}
+
 static const char *destination(struct cluster *c, const char *name)
 {
 	const Gantry__Task *task = model_domain_migration(&c->f.m, domain(c, name));
@@ -1079,6 +1103,7 @@ int main(void)
 		TEST(test_autostart_that_waits_for_its_order_stays_with_its_host),
 		TEST(test_roll_pauses_if_a_volume_task_delays_the_reboot_too_long),
 		TEST(test_plain_drain_leaves_unmovable_domain_running),
+		TEST(test_drain_during_an_upgrade_tells_leaders_of_both_releases_whether_to_stop),
 		TEST(test_on_host_stop_does_not_apply_to_plain_drain),
 		TEST(test_drain_and_its_dry_runs_find_the_packing_of_a_failover),
 		TEST(test_drains_of_two_hosts_share_one_packing),
