@@ -377,8 +377,12 @@ static int run_host_drain(struct invocation *inv, const Gantry__CtlModel *m, Gan
 			  struct host_shutdown *shutdown)
 {
 	bool dry_run = invocation_option(inv, "dry-run");
+	Gantry__HostDrain planned = *body->drain;
 	Gantry__CtlPlanned *plan = NULL;
-	int rc = plan_host_drain(inv, body->host, body->drain, &plan);
+
+	/* The query has no until_boot. */
+	planned.may_stop = may_stop_domains(body);
+	int rc = plan_host_drain(inv, body->host, &planned, &plan);
 	const struct err plan_err = inv->err;
 
 	/* The drain does not depend on its prediction, and a host that is shutting down gets no second chance. */

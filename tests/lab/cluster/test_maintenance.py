@@ -78,7 +78,7 @@ def test_hosts_that_shut_down_together_save_all_guests(cluster):
 def test_host_without_quorum_shuts_guests_down_in_reverse_order_and_they_come_back(cluster):
     for order, name in enumerate(("db", "app"), 1):
         cluster.add_guest(name, host="hostC", memory=128, mb=8)
-        cluster.ctl("ha", "set", name, "--order", order, "--isolation", "leave")
+        cluster.ctl("ha", "set", name, "--order", order)
     cluster.ctl("pause", "db")
     for host in ("hostA", "hostB"):
         power_off(cluster, host)
@@ -95,7 +95,6 @@ def test_host_without_quorum_shuts_guests_down_in_reverse_order_and_they_come_ba
 
 def test_guest_whose_save_loses_the_quorum_shuts_down_in_order(cluster):
     cluster.add_guest("db", host="hostC", memory=128, mb=8, more=["nomigrate = 1"])
-    cluster.ctl("ha", "set", "db", "--isolation", "leave")
     cluster.lab.service("hostC", "pause", "gantry-agent")
     with ThreadPoolExecutor(1) as pool:
         drain = pool.submit(cluster.ctl, *GOES_DOWN, host="hostC", timeout=120)
@@ -116,10 +115,10 @@ def test_roll_pauses_when_its_step_keeps_guests_from_returning(cluster):
     rules = "add table inet closed; add chain inet closed input { type filter hook input priority 0; }; "
     rules += "add rule inet closed input tcp dport 8002 reject with tcp reset"
     for host in cluster.hosts:
-        install_step(cluster, host, f"nft '{rules}'" if host == "hostA" else "touch /run/updated")
+        install_step(cluster, host, f"nft '{rules}'" if host == "hostA" else "touch /etc/gantry/updated")
     paused = cluster.ctl("cluster", "roll", check=False, timeout=180)
     assert paused.returncode == 1 and "the migration of app back to hostA has failed" in paused.stderr, paused
-    assert not cluster.lab.host_path("hostB", "/run/updated").exists()
+    assert not cluster.lab.host_path("hostB", "/etc/gantry/updated").exists()
     assert "clusterctl cluster roll resume" in cluster.ctl("status", check=False).stdout
     assert 'gantry_condition{type="roll-paused"' in cluster.ctl("metrics").stdout
     cluster.lab.exec("hostA", ["nft", "delete", "table", "inet", "closed"])

@@ -747,7 +747,7 @@ static void test_on_host_stop_does_not_apply_to_plain_drain(void **state)
 	assert_int_equal(domain(c, "vm2")->state, DOM(STOPPING));
 }
 
-static void test_drain_during_an_upgrade_tells_leaders_of_both_releases_whether_to_stop(void **state)
+static void test_drain_means_the_same_to_leaders_of_both_releases(void **state)
 {
 	Gantry__HostDrain plain = GANTRY__HOST_DRAIN__INIT, shutdown = plain, allowed = plain;
 	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
@@ -1103,7 +1103,7 @@ int main(void)
 		TEST(test_autostart_that_waits_for_its_order_stays_with_its_host),
 		TEST(test_roll_pauses_if_a_volume_task_delays_the_reboot_too_long),
 		TEST(test_plain_drain_leaves_unmovable_domain_running),
-		TEST(test_drain_during_an_upgrade_tells_leaders_of_both_releases_whether_to_stop),
+		TEST(test_drain_means_the_same_to_leaders_of_both_releases),
 		TEST(test_on_host_stop_does_not_apply_to_plain_drain),
 		TEST(test_drain_and_its_dry_runs_find_the_packing_of_a_failover),
 		TEST(test_drains_of_two_hosts_share_one_packing),
