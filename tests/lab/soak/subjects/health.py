@@ -9,6 +9,7 @@ from lab.soak.world import CHECKER, eventually
 
 # True remarks on what the users have configured. Subjects add others with deserves().
 CONFIGURATION_FINDINGS = {
+    "balloon-ignored",  # a maxmem for the bare guest, which has no balloon driver
     "one-host-only",  # an HA domain in a local pool
     "not-backed-up",  # no plan has the domain
     "replica-not-used",  # replication without an RPO
