@@ -12,7 +12,7 @@
 #define STALLED_GIVE_UP 5  /* a guest's load varies: more patience before the migration is given up */
 #define SMALL_REST_MS 500  /* another round that takes so little time costs less than any remedy, */
 #define SMALL_REST_TRIED_MS 1000 /* for at most this long */
-#define STALLED_THROTTLED 20	 /* QEMU throttles by another 10 per cent every two rounds */
+#define STALLED_THROTTLED 12	 /* QEMU throttles further every two rounds, and reaches its limit in five steps */
 #define STUCK_MS 60000		 /* for how long nothing has arrived */
 #define STUCK_PART 10000	 /* less than this share of the memory is negligible */
 #define END_GRACE_MS 2000	 /* after the deadline, for a migration that is nearly complete */

@@ -22,6 +22,11 @@
 #define CONVERGENCE_FIXED_MS 40	    /* the default of fixed_ms */
 #define CONVERGENCE_FIRST_PART 100  /* the last copy aims at this part of the allowed downtime, while rounds shrink */
 #define CONVERGENCE_TEXT_MAX 320
+/* In per cent. Every two rounds QEMU takes as much more of the vCPUs' time as would lower the dirty rate to DIRTY of
+ * the transfer rate (cpu-throttle-tailslow), but at most STEP, and MAX in all. */
+#define CONVERGENCE_THROTTLE_DIRTY 33
+#define CONVERGENCE_THROTTLE_STEP 50
+#define CONVERGENCE_THROTTLE_MAX 99
 
 struct convergence_limits {
 	uint64_t max_downtime_ms; /* 0: CONVERGENCE_DOWNTIME_MS */
@@ -31,8 +36,7 @@ struct convergence_limits {
 			    * 				     CONVERGENCE_FIXED_MS */
 	bool post_copy;	   /* allowed, and possible on both hosts */
 	/* Whether throttling is possible. QEMU accepts the capability only before the migration: set `auto-converge`
-	 * with cpu-throttle-initial = max-cpu-throttle = 1, and at CONVERGENCE_THROTTLE the parameters
-	 * cpu-throttle-increment = 10 and max-cpu-throttle = 99. */
+	 * with cpu-throttle-initial = max-cpu-throttle = 1, and raise the latter at CONVERGENCE_THROTTLE. */
 	bool auto_converge;
 };
 

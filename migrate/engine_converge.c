@@ -7,9 +7,7 @@
 #include "migrate/engine_internal.h"
 #include "lib/pb/pb.h"
 
-#define THROTTLE_NONE 1 /* per cent: the lowest value, which has no effect */
-#define THROTTLE_STEP 10
-#define THROTTLE_MAX 99
+#define THROTTLE_NONE 1	      /* per cent: the lowest value, which has no effect */
 #define LIMIT_MOST_MS 2000000 /* QEMU's maximum for downtime-limit */
 #define REST_BYTES (1 << 20)
 #define PROGRESS_MS 500
@@ -105,8 +103,11 @@ static void apply_convergence_action(struct engine *en, const struct convergence
 		engine_stream__set_socket_buffers(en);
 		engine__send_qmp(en, "migrate-start-postcopy", NULL, NULL);
 	} else if (a->action == CONVERGENCE_THROTTLE) {
-		set_migration_parameter(en, "cpu-throttle-increment", THROTTLE_STEP);
-		set_migration_parameter(en, "max-cpu-throttle", THROTTLE_MAX);
+		engine__send_qmp(en, "migrate-set-parameters",
+				 json_pack("{s:i, s:b, s:i, s:i}", "cpu-throttle-increment", CONVERGENCE_THROTTLE_STEP,
+					   "cpu-throttle-tailslow", 1, "throttle-trigger-threshold",
+					   CONVERGENCE_THROTTLE_DIRTY, "max-cpu-throttle", CONVERGENCE_THROTTLE_MAX),
+				 NULL);
 	} else if (a->action == CONVERGENCE_GIVE_UP) {
 		engine__fail_migration(en, "%s", a->text);
 	}

@@ -6,9 +6,6 @@
 
 #define POLL_MS 500.0
 #define STEPS_MAX 20000 /* limits a migration to hours; none that converges needs more */
-#define THROTTLE_FIRST 0.1
-#define THROTTLE_STEP 0.1 /* every two rounds (convergence.h) */
-#define THROTTLE_MAX 0.99
 
 struct simulation {
 	const struct prediction_input *in;
@@ -20,6 +17,14 @@ struct simulation {
 	bool ended;
 	struct convergence_decision reply;
 };
+
+/* A guest whose rounds do not get shorter dirties as much as is sent. */
+static double next_throttle(double slowed)
+{
+	double step = fmin((1 - slowed) * (100 - CONVERGENCE_THROTTLE_DIRTY), CONVERGENCE_THROTTLE_STEP);
+
+	return fmin(slowed + step / 100, CONVERGENCE_THROTTLE_MAX / 100.0);
+}
 
 /* Returns the memory written since QEMU last scanned the guest. */
 static double simulated_dirtied_bytes(const struct simulation *p)
@@ -43,7 +48,7 @@ static void simulate_convergence_check(struct simulation *p, struct convergence 
 
 	convergence_decide_next_action(c, &s, &p->reply);
 	if (p->reply.action == CONVERGENCE_THROTTLE)
-		p->slowed = THROTTLE_FIRST;
+		p->slowed = 0.01; /* QEMU's least */
 }
 
 static double simulated_transfer_rate(const struct simulation *p)
@@ -66,7 +71,7 @@ static void advance_migration_simulation(struct simulation *p)
 	p->round_ms = 0;
 	p->round++;
 	if (p->slowed > 0 && p->round % 2 == 0)
-		p->slowed = fmin(p->slowed + THROTTLE_STEP, THROTTLE_MAX);
+		p->slowed = next_throttle(p->slowed);
 	p->ended = p->left <= limit + 1;
 }
 

@@ -53,7 +53,7 @@ static const struct migration migrations[] = {
 	{"1000 MB/s, throttled", 2048, 1024, 1000, 600, 0, 8, LIMITS(.auto_converge = true), BY_PRE_COPY, 60000, 100,
 	 true},
 	{"1000 MB/s, throttled and paused", 2048, 1024, 100000, 600, 0, 8,
-	 LIMITS(.auto_converge = true, .max_pause_ms = 2000), BY_PAUSE, 70000, 2000, true},
+	 LIMITS(.auto_converge = true, .max_pause_ms = 2000), BY_PAUSE, 50000, 2000, true},
 	{"1 TiB, with the synchronizations of QEMU 10", 1 << 20, 1 << 20, 500, 1100, 0, 8,
 	 LIMITS(.auto_converge = true, .max_pause_ms = 2000), BY_PRE_COPY, 1700000, 100, false, 5000},
 	{"the link gets slow", 2048, 512, 200, 600, 60, 8, LIMITS(.post_copy = true), BY_POST_COPY, 40000, 25},
@@ -107,7 +107,6 @@ static void poll_convergence(struct play *p)
 	} else if (p->a.action == CONVERGENCE_THROTTLE) {
 		assert_false(p->throttled);
 		p->throttled = true;
-		p->slowed = 0.1;
 	}
 }
 
@@ -124,7 +123,7 @@ static void end_round(struct play *p)
 	p->written = 0;
 	p->round++;
 	if (p->throttled && p->round % 2 == 0)
-		p->slowed = fmin(p->slowed + 0.1, 0.99);
+		p->slowed = fmin(p->slowed + fmin(0.5, (1 - p->slowed) * 0.67), 0.99);
 	if (p->left > threshold) {
 		poll_convergence(p);
 		return;
