@@ -272,6 +272,7 @@ int cmd_fence_list(struct invocation *inv);
 int cmd_fence_set(struct invocation *inv);
 int cmd_fence_delete(struct invocation *inv);
 int cmd_fence_test(struct invocation *inv);
+int cmd_host_power_on(struct invocation *inv);
 int cmd_fence_run(struct invocation *inv);
 int cmd_fence_wait(struct invocation *inv);
 int cmd_fence_confirm(struct invocation *inv);

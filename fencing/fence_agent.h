@@ -7,12 +7,12 @@
 #include <uv.h>
 
 #include "lib/base/err.h"
+#include "lib/cluster/host/fence_limits.h"
 #include "proto/model.pb-c.h"
 
 /* Time-out of a device: for each run of its agent, and for the time after `off` in which the status is requested
  * again. It exceeds the agents' own time-outs, and the six requests of fence_redfish's `off` at 20 s each. */
 #define FENCE_TIMEOUT_DEFAULT_S 180
-#define FENCE_TIMEOUT_MAX_S 3600
 /* How long a level has for `off` before the next one begins beside it; longer if it is known to answer. */
 #define FENCE_NEXT_LEVEL_MS 10000
 #define FENCE_RESPONSIVE_LEVEL_MS 60000

@@ -488,6 +488,7 @@ static json_t *openapi_response_schema(json_t *schemas, const struct route *r)
 			   {"own_token", &gantry__ctl_token_made__descriptor},
 			   {"token", &gantry__ctl_token_is__descriptor},
 			   {"fence_test", &gantry__fence_test_result__descriptor},
+			   {"host_power_on", &gantry__fence_test_result__descriptor},
 			   {"firewall_status", &gantry__ctl_firewall_sets__descriptor},
 			   {"firewall_log", &gantry__ctl_firewall_flows__descriptor},
 			   {"firewall_test", &gantry__ctl_firewall_tested__descriptor},

@@ -288,6 +288,8 @@ const struct route routes[] = {
 	 "fence set, fence delete"},
 	{"POST",   "hosts/{}/fence/test",       "fence_test",       {"host"},           NULL, "fence test",
 	 .query = true, .reply_ms = FENCE_STEP_MS},
+	{"POST",   "hosts/{}/power-on",         "host_power_on",    {"host"},           NULL, "host power-on",
+	 .query = true, .reply_ms = FENCE_STEP_MS},
 	{"POST",   "links",                     "link_add",         {0},                NULL, "host link"},
 	{"POST",   "links/{}/addresses",        "link_set",         {"link"},           NULL, "host link"},
 	{"DELETE", "links/{}",                  "link_remove",      {"link"},           NULL, "host link"},

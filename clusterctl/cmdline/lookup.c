@@ -70,8 +70,8 @@ static const struct guess {
 	{"host", "create add join", "a host adds itself: 'clusterctl cluster token' prints the command to run on it"},
 	{"host", "set edit config", "the settings of a host are in its /etc/gantry/host.yaml"},
 	{"host fence", "on start power-on poweron wake",
-	 "switch a host on at its BMC or power button, and it rejoins by itself; 'clusterctl host return HOST' wakes "
-	 "one that balancing has put to sleep"},
+	 "switch a host on with 'clusterctl host power-on HOST'; 'clusterctl host return HOST' wakes one that "
+	 "balancing has put to sleep"},
 	{"balance", "on enable start", "switch balancing on with 'clusterctl balance set even'"},
 	{"balance", "off disable stop", "switch balancing off with 'clusterctl balance set off'"},
 	{NOUN_DOMAIN, "ssh", "use ssh itself: 'clusterctl list' shows the addresses of the domains"},

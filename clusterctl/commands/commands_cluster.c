@@ -134,6 +134,15 @@ const struct command commands_cluster[] = {
 		    "host if somebody has migrated them since, or if they no longer fit. A host that balancing has put "
 		    "to sleep is powered on.",
 	 .options = {{"stay", 0, NULL, "do not migrate domains back", ARG_NONE}}},
+	{.name = "host power-on",
+	 .arguments = "HOST...",
+	 .min_args = 1,
+	 .max_args = 1,
+	 .names = NAMES_UNCHECKED,
+	 .kinds = {ARG_HOST},
+	 .run = cmd_host_power_on,
+	 .summary = "Switch a host on with its fence devices",
+	 .details = "It rejoins the cluster when it has booted. This also works without a quorum."},
 	{.name = "host cordon",
 	 .arguments = "HOST...",
 	 .min_args = 1,
@@ -252,19 +261,23 @@ const struct command commands_cluster[] = {
 	 .summary = "List the fence devices of each host"},
 	{COMMAND_SHOW("fence show", "HOST", ARG_HOST, cmd_fence_list, "Show a host's fence devices")},
 	{.name = "fence set",
-	 .arguments = "HOST AGENT [KEY=VALUE...] [+ AGENT [KEY=VALUE...]]...",
+	 .arguments = "HOST AGENT [KEY=VALUE...] [{+|,} AGENT [KEY=VALUE...]]...",
 	 .min_args = 2,
 	 .max_args = MANY,
 	 .kinds = {ARG_HOST, ARG_TEXT, ARG_TEXT},
 	 .run = cmd_fence_set,
 	 .summary = "Configure the fence agents that switch a host off",
-	 .details = "AGENT is a program such as fence_ipmilan; its man page lists the keys. Level 1 is tried first, "
-		    "level 2 if that\nfails. Agents separated by '+' get the levels 1, 2, ... and replace all earlier "
-		    "ones. 'watchdog' is the host's own watchdog, which resets the host when it is out of contact; the "
-		    "host then counts as off after a timeout. 'storage:POOL' makes the disk\nof an iSCSI pool refuse "
-		    "the host's writes.\n\n  clusterctl fence set hostB fence_ipmilan ip=192.0.2.102 username=admin "
-		    "password=... lanplus=1 + watchdog",
-	 .options = {{"level", 0, "N", "change only this level", ARG_TEXT}}},
+	 .details =
+		 "AGENT is a program such as fence_ipmilan; its man page lists the keys. '+' separates the levels 1, "
+		 "2, ..., which replace all earlier ones. The next level is used if one fails or is silent. ',' "
+		 "separates the devices of a level, which all have to succeed: one for each power supply. 'watchdog' "
+		 "is the host's own watchdog, which resets the host when it is out of contact; the host then counts as "
+		 "off after a timeout. 'storage:POOL' makes the disk of an iSCSI pool refuse the host's writes. The "
+		 "cluster tests the devices now and every hour; 'cluster verify' reports failures.\n\n  clusterctl "
+		 "fence set hostB fence_ipmilan ip=192.0.2.102 username=admin password=... lanplus=1 + watchdog\n  "
+		 "clusterctl fence set hostB fence_apc_snmp ip=192.0.2.8 plug=4 , fence_apc_snmp ip=192.0.2.9 plug=4",
+	 .options = {{"level", 0, "N", "change only this level", ARG_TEXT},
+		     {"timeout", 0, "TIME", "how long each run of these agents may take; default 180s", ARG_TEXT}}},
 	{.name = "fence test",
 	 .arguments = "HOST",
 	 .min_args = 1,
@@ -273,7 +286,8 @@ const struct command commands_cluster[] = {
 	 .kinds = {ARG_HOST},
 	 .run = cmd_fence_test,
 	 .summary = "Test each fence device of a host",
-	 .details = "Queries the status of each device. With --really the host is switched off, and on again once the "
+	 .details = "Queries the status of each device. With --really each level switches the host off, and on again "
+		    "once the "
 		    "cluster has noticed. It may not run domains then, and the command has to run on another host.\n\n "
 		    " clusterctl fence test hostB\n  clusterctl fence test hostB --really --yes",
 	 .options = {{"really", 0, NULL, "switch the host off and on again", ARG_NONE}}},

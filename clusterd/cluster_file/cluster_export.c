@@ -12,6 +12,7 @@
 #include "lib/cluster/project/quota.h"
 #include "lib/cluster/repository_kind.h"
 #include "lib/cluster/settings.h"
+#include "lib/cluster/host/fence_limits.h"
 #include "lib/cluster/units.h"
 #include "clusterd/cluster_file/cluster_file.h"
 #include "lib/view/ha_policy.h"
@@ -235,6 +236,11 @@ static json_t *fence_devices_to_json(const Gantry__Host *h)
 		json_t *device = json_object(), *params = json_object();
 		json_object_set_new(device, "agent", json_string(d->agent));
 		json_object_set_new(device, "level", json_integer(d->level));
+		if (d->timeout_s)
+			json_object_set_new(
+				device, "timeout",
+				number_or_string_to_json(units_format_seconds(
+					d->timeout_s < FENCE_TIMEOUT_MAX_S ? d->timeout_s : FENCE_TIMEOUT_MAX_S)));
 		for (size_t k = 0; k < d->n_params; k++)
 			json_object_set_new(params, d->params[k]->key,
 					    d->params[k]->secret

@@ -6,6 +6,7 @@
 
 #include "lib/base/limits.h"
 #include "lib/cluster/object_strings.h"
+#include "lib/cluster/host/fence_limits.h"
 #include "lib/cluster/units.h"
 #include "clusterd/cluster_file/cluster_file_internal.h"
 #include "lib/view/ha_policy.h"
@@ -98,6 +99,7 @@ struct device_in_file {
 	Gantry__FenceDevice *device;
 	const yaml_node_t *params;	/* read last, as they need the agent */
 	const Gantry__FenceDevice *was; /* NULL: it is new */
+	bool has_timeout;
 };
 
 static int read_yaml_fence_agent(struct file_reader *r, void *into, const yaml_node_t *value)
@@ -123,15 +125,33 @@ static int read_yaml_fence_level(struct file_reader *r, void *into, const yaml_n
 	return rc;
 }
 
+static int read_yaml_fence_timeout(struct file_reader *r, void *into, const yaml_node_t *value)
+{
+	struct device_in_file *f = into;
+	struct err why = {0};
+	uint64_t timeout_s = 0;
+	const char *text;
+	int rc = file_read_yaml_string(r, value, &text);
+
+	if (rc == 0 && strcmp(text, "default") != 0 &&
+	    units_parse_seconds("timeout", text, 1, FENCE_TIMEOUT_MAX_S, &timeout_s, &why) < 0)
+		rc = yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
+	f->device->timeout_s = (uint32_t)timeout_s;
+	f->has_timeout = true;
+	return rc;
+}
+
 static int defer_yaml_fence_params(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	((struct device_in_file *)into)->params = value;
 	return 0;
 }
 
-const struct file_section file_device = {
-	"a fence device",
-	{{"agent", read_yaml_fence_agent}, {"level", read_yaml_fence_level}, {"parameters", defer_yaml_fence_params}}};
+const struct file_section file_device = {"a fence device",
+					 {{"agent", read_yaml_fence_agent},
+					  {"level", read_yaml_fence_level},
+					  {"timeout", read_yaml_fence_timeout},
+					  {"parameters", defer_yaml_fence_params}}};
 
 static const char *find_fence_param(const Gantry__FenceDevice *device, const char *key)
 {
@@ -209,7 +229,7 @@ static int read_yaml_fence_device(struct file_reader *r, const struct host_or_do
 			break;
 		rc = read_yaml_fence_param(r, &f, name, value);
 	}
-	if (rc == 0 && f.was)
+	if (rc == 0 && f.was && !f.has_timeout)
 		device->timeout_s = f.was->timeout_s;
 	return rc;
 }
@@ -230,10 +250,16 @@ static char *fence_devices_to_string(Gantry__FenceDevice *const *devices, size_t
 	char *ret;
 
 	for (size_t i = 0; i < n; i++) {
-		buf_printf(&text, "%s%s", i ? " + " : "", devices[i]->agent);
+		buf_printf(&text, "%s%s",
+			   !i						? ""
+			   : devices[i]->level == devices[i - 1]->level ? " , "
+									: " + ",
+			   devices[i]->agent);
 		for (size_t k = 0; k < devices[i]->n_params; k++)
 			buf_printf(&text, " %s=%s", devices[i]->params[k]->key,
 				   devices[i]->params[k]->secret ? "***" : devices[i]->params[k]->value);
+		if (devices[i]->timeout_s)
+			buf_printf(&text, " (timeout %us)", devices[i]->timeout_s);
 	}
 	ret = str_dup(text.len ? buf_str(&text) : "");
 	buf_free(&text);

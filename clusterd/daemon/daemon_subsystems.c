@@ -18,6 +18,7 @@
 #include "clusterd/daemon/jobs/cert_controller.h"
 #include "clusterd/daemon/jobs/repo_syncer.h"
 #include "clusterd/daemon/cluster_node.h"
+#include "clusterd/daemon/jobs/fence_monitor.h"
 #include "clusterd/daemon/jobs/link_controller.h"
 #include "clusterd/daemon/jobs/notify_controller.h"
 #include "clusterd/daemon/jobs/peer_controller.h"
@@ -57,6 +58,7 @@ struct daemon_parts {
 	struct backup_controller *controller;
 	struct restore_tester *restore_tester;
 	struct selftest_runner *selftest;
+	struct fence_monitor *fence_monitor;
 	struct repo_syncer *syncer;
 	struct notify_controller *notices;
 	struct peer_controller *peers;
@@ -458,6 +460,7 @@ int daemon_subsystems_start(uv_loop_t *loop, const struct hostconf *conf, void (
 	parts->controller = backup_controller_new(loop, parts->node);
 	parts->restore_tester = restore_tester_new(loop, parts->node);
 	parts->selftest = selftest_runner_new(loop, parts->node);
+	parts->fence_monitor = fence_monitor_new(loop, parts->node);
 	parts->notices = notify_controller_new(loop, parts->node);
 	parts->certificates = cert_controller_new(loop, parts->node);
 	parts->peers = peer_controller_new(loop, parts->node);
@@ -479,6 +482,7 @@ static void on_all_subsystems_stopped(void *data)
 	repo_syncer_free(parts->syncer);
 	restore_tester_free(parts->restore_tester);
 	selftest_runner_free(parts->selftest);
+	fence_monitor_free(parts->fence_monitor);
 	notify_controller_free(parts->notices);
 	cert_controller_free(parts->certificates);
 	peer_controller_free(parts->peers);
@@ -513,7 +517,7 @@ void daemon_subsystems_stop(struct daemon_parts *parts, void (*on_stopped)(void 
 {
 	parts->on_stopped = on_stopped;
 	parts->stopped_data = data;
-	parts->open_parts = 14;
+	parts->open_parts = 15;
 	audit_peers_close(parts->audit_peers, on_subsystem_stopped, parts);
 	usage_sync_close(parts->usage, on_usage_sync_stopped, parts);
 	uv_close((uv_handle_t *)&parts->poll, on_daemon_poll_timer_closed);
@@ -527,6 +531,7 @@ void daemon_subsystems_stop(struct daemon_parts *parts, void (*on_stopped)(void 
 	repo_syncer_close(parts->syncer, on_subsystem_stopped, parts);
 	restore_tester_close(parts->restore_tester, on_subsystem_stopped, parts);
 	selftest_runner_close(parts->selftest, on_subsystem_stopped, parts);
+	fence_monitor_close(parts->fence_monitor, on_subsystem_stopped, parts);
 	notify_controller_close(parts->notices, on_subsystem_stopped, parts);
 	cert_controller_close(parts->certificates, on_subsystem_stopped, parts);
 	peer_controller_close(parts->peers, on_subsystem_stopped, parts);

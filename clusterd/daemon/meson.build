@@ -97,6 +97,7 @@ clusterd_daemon_sources = [
   'jobs/backup_controller.c',
   'jobs/cert_controller.c',
   'jobs/repo_syncer.c',
+  'jobs/fence_monitor.c',
   'jobs/fence_runner.c',
   'jobs/controller.c',
   'jobs/notify_controller.c',

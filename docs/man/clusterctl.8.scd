@@ -812,6 +812,10 @@ the last hour that would get another verdict.
 	no longer fit; *--stay* migrates none. During a drain it stops the drain. A host that balancing has switched
 	off is switched on.
 
+*host power-on* _HOST_...
+	Switch a host on with its fence devices, also without a quorum. It rejoins when it has booted. The status is 1
+	if no level succeeded. JSON: like *fence test*.
+
 *host cordon* _HOST_ [*--reason* _TEXT_], *host uncordon* _HOST_
 	Keep new domains off a host: the cluster does not place or migrate domains there, and commands that name the
 	host need *--force* (*create*, *start*, *migrate*). Running domains stay. Reboots do not end this.
@@ -909,18 +913,21 @@ the last hour that would get another verdict.
 	now. JSON: a list of _change_ (_added_, _changed_, _removed_), _what_, _from_, _to_. *export --state* prints
 	the complete state with loads but without passwords as JSON, for *plan* *--state*.
 
-*fence list*, *fence show* _HOST_, *fence set* _HOST_ _AGENT_ [_KEY=VALUE_...] [*+* _AGENT_ [_KEY=VALUE_...]]... [*--level* _N_], *fence delete* _HOST_
+*fence list*, *fence show* _HOST_, *fence set* _HOST_ _AGENT_ [_KEY=VALUE_...] [{*+*|*,*} _AGENT_ [_KEY=VALUE_...]]... [*--level* _N_] [*--timeout* _TIME_], *fence delete* _HOST_
 	Configure the fence agents (such as *fence_ipmilan*(8)) that switch a host off. Domains of a failed host
 	only restart elsewhere when the host is confirmed off. Agents separated by *+* get the levels 1, 2, ...; the
-	next level is tried when one fails. *--level* sets one level and keeps the others. The agent *watchdog*
+	next level is tried when one fails or is silent. Agents separated by *,* form one level, and all have to
+	succeed. *--level* sets one level and keeps the others. *--timeout* limits each run of these agents (180s).
+	The cluster tests the devices now and every hour. The agent *watchdog*
 	stands for the host's own watchdog (_watchdog_ in its host.yaml), which resets the host when it is out of
 	contact; the host then counts as off after a timeout. *storage:*_POOL_[,_POOL_...] makes the disks of iSCSI
 	pools refuse the host's writes; it confirms nothing if the host can also write elsewhere.
 
 *fence test* _HOST_ [*--really* *--yes*]
-	Test each fence device: query its status; with *--really* also switch the host off and on again, and wait in
-	between until the cluster has noticed. The host must not run domains then, and the command has to run on
-	another host. The status is 1 if a device failed. JSON: a line for each step, with _agent_, _level_,
+	Test each fence device: query its status; with *--really* also switch the host off and on again with each
+	level, and wait in between until the cluster has noticed. The host must not run domains then, and the command
+	has to run on another host. The status is 1 if a device failed or the host stayed up; that also becomes a
+	condition of the host. JSON: a line for each step, with _agent_, _level_,
 	_action_ (_status_, _off_, _seen_, _on_), _ok_, _text_, _took_ms_.
 
 *fence run* _HOST_ *--yes* [*--reason* _TEXT_]

@@ -298,7 +298,9 @@ The keys of a target, as in *clusterctl notify create*. Secrets are given as _ke
 		Required.
 	*level*: 1 to 16
 		Level 1 is tried first; all devices of a level have to succeed. The default is the position in the
-		list.
+		list. Give the outlets of a host with two power supplies the same level.
+	*timeout*: a time up to 1h, or *default*
+		How long each run of the agent may take. Without this key it stays as it is. Default: 180s.
 	*parameters*: NAME: VALUE
 		Parameters of the agent. The file contains no passwords: _kept_ keeps the current one, _ask_ asks at
 		the terminal, _file:/PATH_ reads it from a file.

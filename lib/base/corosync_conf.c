@@ -25,11 +25,17 @@
 #define CHECKSUM_COMMENT "# gantry's checksum of the addresses: "
 #define REVISION_COMMENT "# gantry's revision and checksum of the nodelist: "
 #define FORMER_TIMERS_COMMENT "\t# For one link: remove this section when you add ring1_addr.\n"
+#define DLM_COMMENT                                                                                                    \
+	"\t# Written by gantry while dlm runs: a short loss of the network must not change the membership.\n"
 
-/* A new membership takes the token timeout, the consensus timeout (1.2 times that), and the quorum device's. */
-#define MEMBERSHIP_MAX_MS (COROSYNC_CONF_TOKEN_MAX_MS * 22 / 10 + COROSYNC_CONF_DEVICE_SYNC_TIMEOUT_MS)
+/* A new membership takes the token timeout, the consensus timeout (1.2 times that, or more with dlm), and the quorum
+ * device's. The members count as quorate for a part of that time, until they have not heard each other for long. */
+#define MEMBERSHIP_MAX_MS (COROSYNC_CONF_DLM_LOSS_MS + COROSYNC_CONF_DEVICE_SYNC_TIMEOUT_MS)
+#define STILL_QUORATE_MS (DEADLINE_HEARD_MS - DEADLINE_GOSSIP_MS - DEADLINE_HEARTBEAT_MS)
 #define LOG_SYNC_RESERVE_MS 5000
-static_assert(MEMBERSHIP_MAX_MS + LOG_SYNC_RESERVE_MS < DEADLINE_KILL_MS,
+static_assert(COROSYNC_CONF_TOKEN_MAX_MS * 22 / 10 <= COROSYNC_CONF_DLM_LOSS_MS,
+	      "with dlm the consensus timeout must be at least 1.2 times the token timeout");
+static_assert(MEMBERSHIP_MAX_MS + LOG_SYNC_RESERVE_MS < STILL_QUORATE_MS + DEADLINE_KILL_MS,
 	      "the survivors of a host failure must have a quorum again before they fence themselves");
 
 static bool is_valid_corosync_conf_value(const char *text)
@@ -588,6 +594,39 @@ int corosync_conf_update(const struct corosync_conf *c, const char *old, struct 
 	if (!u.has_quorum)
 		buf_printf(out, "}\n");
 	return 0;
+}
+
+static bool is_corosync_totem_key(const struct corosync_conf_reader *r, const char *key)
+{
+	return r->type == COROSYNC_CONF_KEY && r->depth == 1 && is_corosync_section(r, 0, "totem") &&
+	       strcmp(r->key, key) == 0;
+}
+
+/* corosync gives a silent node up when the consensus timeout has passed after the token timeout. Until then it repeats
+ * its join messages every 50 ms, and forms the ring anew with the same members as soon as they get through. A longer
+ * token timeout would instead slow down the retransmissions, and the detection of links that have returned. */
+void corosync_conf_set_dlm(struct buf *text, bool runs_dlm)
+{
+	_cleanup_free_ char *old = str_dup(buf_str(text));
+	char *ours = strstr(old, DLM_COMMENT "\tconsensus: ");
+	const char *end = ours ? strchr(ours + strlen(DLM_COMMENT), '\n') : NULL;
+	struct corosync_conf_reader r = {.at = old};
+	uint32_t token_ms;
+
+	if (end)
+		memmove(ours, end + 1, strlen(end + 1) + 1);
+	token_ms = read_token_ms(old);
+	runs_dlm &= token_ms <= COROSYNC_CONF_TOKEN_MAX_MS;
+	while (corosync_conf_next_line(&r))
+		runs_dlm &= !is_corosync_totem_key(&r, "consensus");
+	if (!runs_dlm && !end)
+		return;
+	buf_consume(text, text->len);
+	for (r = (struct corosync_conf_reader){.at = old}; corosync_conf_next_line(&r);) {
+		copy_corosync_conf_line(&r, text);
+		if (runs_dlm && r.type == COROSYNC_CONF_OPEN && !r.depth && strcmp(r.key, "totem") == 0)
+			buf_printf(text, DLM_COMMENT "\tconsensus: %u\n", COROSYNC_CONF_DLM_LOSS_MS - token_ms);
+	}
 }
 
 void corosync_conf_set_revision(struct buf *text, const struct corosync_nodes *nodes)

@@ -1,5 +1,6 @@
 /* Writes corosync.conf, which is the same on every host of a cluster. clusterctl creates it; clusterd changes only the
- * list of hosts, the timers of their links and two_node, and keeps an administrator's other settings. Pure: text only.
+ * list of hosts, the timers of their links and for dlm, and two_node, and keeps an administrator's other settings.
+ * Pure: text only.
  *
  * Every node has one vote in votequorum, but the replicated log counts its own quorum from its voters. It only uses the
  * vote of a quorum device from votequorum (clusterd/core/member/node_tiebreak.c). With two hosts, two_node lets
@@ -17,6 +18,9 @@
 /* After a host has failed, the others have no quorum until corosync has a new membership. With a longer timeout they
  * would all fence themselves meanwhile (see the assertion in corosync_conf.c). */
 #define COROSYNC_CONF_TOKEN_MAX_MS 5000
+/* With dlm a host that leaves the ring loses its locks and has to be fenced. So it may be silent for this long: 10 s
+ * without a network, and the time that ARP and knet need afterwards. */
+#define COROSYNC_CONF_DLM_LOSS_MS 14000
 /* Timeouts of the quorum device. While its server hangs, corosync cannot complete a new membership before these have
  * passed, and the log waits. The default is 10 s; these are slightly below 2 s. */
 #define COROSYNC_CONF_DEVICE_TIMEOUT_MS 2000
@@ -89,6 +93,9 @@ int corosync_conf_render(const struct corosync_conf *c, struct buf *out);
  * quorum {} for exactly two nodes without a device. Applied to its own output it changes nothing. Ignores
  * c->cluster_name and token_ms. -EINVAL, without appending anything: nodes as above, or braces that do not match. */
 int corosync_conf_update(const struct corosync_conf *c, const char *old, struct buf *out);
+/* Adds the timeout for COROSYNC_CONF_DLM_LOSS_MS to the file's `text`, or removes it. An administrator's own consensus
+ * timeout stays. */
+void corosync_conf_set_dlm(struct buf *text, bool runs_dlm);
 /* Records the revision of `nodes` in a comment at the end of the file's `text`, in place of any former one. */
 void corosync_conf_set_revision(struct buf *text, const struct corosync_nodes *nodes);
 /* Appends `old` with another address of one node, as an administrator would edit it. -ENOENT, without appending

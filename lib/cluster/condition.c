@@ -117,9 +117,10 @@ static const struct condition_kind kinds[] = {
 		 "wait: the host registers its key again once it runs no domain that belongs to another host"},
 	[CONDITION(HOST_FENCE_DEVICE_FAILING)] = {"fence-device-failing", "host", WARNING, FENCE_REMEDY},
 	[CONDITION(HOST_FENCE_UNAVAILABLE)] = {"fence-unavailable", "host", ERROR, FENCE_REMEDY},
-	[CONDITION(HOST_FENCE_INEFFECTIVE)] = {"fence-ineffective", "host", ERROR,
-					       "correct the device's address or plug with 'clusterctl fence set', and "
-					       "repeat 'clusterctl cluster selftest --fence'"},
+	[CONDITION(HOST_FENCE_INEFFECTIVE)] =
+		{"fence-ineffective", "host", ERROR,
+		 "correct the device's address or plug with 'clusterctl fence set', or add the outlet of a second "
+		 "power supply; then repeat 'clusterctl cluster selftest --fence'"},
 	[CONDITION(HOST_DOMAIN_UNMANAGED)] = {"domain-unmanaged", "host", ERROR,
 					      "install the release that has started it; or shut its guest down and end "
 					      "that process, and the domain starts again"},

@@ -126,13 +126,13 @@ static void verify_host_state(const struct verify_input *in, const Gantry__Host 
 		    "it was added but has never been online");
 	else if (h->state != HOST(ONLINE))
 		add(f, ERROR, "host-not-online", health_issue_host_label(h),
-		    h->state == HOST(DEAD)
-			    ? str_printf("switch it on, and it rejoins by itself; if it is lost for good, run "
-					 "'clusterctl host delete %s'",
-					 h->name)
-			    : str_printf("bring it back online, or if it is off for good, run "
-					 "'clusterctl fence confirm %s --yes'",
-					 h->name),
+		    h->state == HOST(DEAD) ? str_printf("switch it on ('clusterctl host power-on %s'), and it rejoins "
+							"by itself; if it is lost for good, run "
+							"'clusterctl host delete %s'",
+							h->name, h->name)
+					   : str_printf("bring it back online, or if it is off for good, run "
+							"'clusterctl fence confirm %s --yes'",
+							h->name),
 		    "%s%s%s", name, h->state_reason[0] ? ": " : "", h->state_reason);
 	else if (host_view_is_missing_from_corosync(in->m, h))
 		add(f, ERROR, "host-awaited", health_issue_host_label(h),
@@ -159,6 +159,40 @@ static void verify_host_state(const struct verify_input *in, const Gantry__Host 
 			       h->name),
 		    "%u unknown QEMU process%s there, so it accepts no new domains", h->leftovers,
 		    h->leftovers == 1 ? " runs" : "es run");
+}
+
+/* The agents of Debian's fence-agents that switch an outlet of a PDU. Their `plug` can name several, with commas. */
+static bool is_single_outlet(const Gantry__FenceDevice *d)
+{
+	static const char *const agents[] = {
+		"fence_apc",	  "fence_apc_snmp", "fence_cyberpower_ssh", "fence_eaton_snmp",	    "fence_eaton_ssh",
+		"fence_emerson",  "fence_eps",	    "fence_epsr2",	    "fence_ipdu",	    "fence_netio",
+		"fence_powerman", "fence_raritan",  "fence_raritan_px3",    "fence_tripplite_snmp", "fence_wti"};
+
+	for (size_t i = 0; i < d->n_params; i++)
+		if ((strcmp(d->params[i]->key, "plug") == 0 || strcmp(d->params[i]->key, "port") == 0) &&
+		    strchr(d->params[i]->value, ','))
+			return false;
+	return pb_strings_contain((char *const *)agents, ARRAY_SIZE(agents), d->agent);
+}
+
+static void warn_of_single_outlet(const Gantry__Host *h, struct findings *f)
+{
+	for (size_t i = 0; i < h->n_fence; i++) {
+		const Gantry__FenceDevice *d = h->fence[i];
+
+		if (!is_single_outlet(d) || (i && h->fence[i - 1]->level == d->level) ||
+		    (i + 1 < h->n_fence && h->fence[i + 1]->level == d->level))
+			continue;
+		add(f, WARNING, "fence-single-outlet", health_issue_host_label(h),
+		    str_printf("name all of its outlets: 'clusterctl fence set %s --level %u AGENT KEY=VALUE... , "
+			       "AGENT KEY=VALUE...'",
+			       h->name, d->level),
+		    "fence level %u switches one outlet: if the host has a second power supply, it would be confirmed "
+		    "off while it runs",
+		    d->level);
+		return;
+	}
 }
 
 static void verify_host_fence_devices(const Gantry__Host *h, struct findings *f)
@@ -863,8 +897,10 @@ void cluster_verify_health(const struct verify_input *in, struct findings *out)
 	for (size_t i = 0; i < s->n_hosts; i++) {
 		verify_host_state(in, s->hosts[i], out);
 		/* A single host needs no fencing, because no other host could take over. */
-		if (s->n_hosts > 1)
+		if (s->n_hosts > 1) {
 			verify_host_fence_devices(s->hosts[i], out);
+			warn_of_single_outlet(s->hosts[i], out);
+		}
 	}
 	for (size_t i = 0; i < s->n_pools; i++)
 		verify_pool_health(in, s->pools[i], out);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "lib/base/cleanup.h"
+#include "lib/cluster/condition.h"
 #include "lib/cluster/cluster_link.h"
 #include "lib/cluster/derived.h"
 #include "lib/pb/pb.h"
@@ -191,9 +192,9 @@ static void add_task(Gantry__Overview *out, const Gantry__Task *task)
 static bool is_risk(const struct finding *f)
 {
 	static const char *const kinds[] = {
-		"disarmed",	   "fence-share",      "leave-without-lease", "many-members",  "no-capacity",
-		"no-fence-device", "no-other-host",    "no-watchdog",	      "not-backed-up", "one-host-only",
-		"quorum-margin",   "replica-not-used", "single-link"};
+		"disarmed",	 "fence-share",	    "fence-single-outlet", "leave-without-lease", "many-members",
+		"no-capacity",	 "no-fence-device", "no-other-host",	   "no-watchdog",	  "not-backed-up",
+		"one-host-only", "quorum-margin",   "replica-not-used",	   "single-link"};
 
 	return pb_strings_contain((char *const *)kinds, ARRAY_SIZE(kinds), f->kind);
 }
@@ -309,7 +310,8 @@ static struct forecast forecast_failures(const struct survey *s)
 		const Gantry__Host *h = m->model->hosts[i];
 		const Gantry__CtlPlan *plan = s->in->plans[i];
 		const char *name = h->name;
-		bool fenceable = !never_fenced && host_view_can_be_fenced(h);
+		bool fenceable = !never_fenced && host_view_can_be_fenced(h) &&
+				 !condition_find(h->conditions, h->n_conditions, CONDITION(HOST_FENCE_UNAVAILABLE));
 
 		if (h->state == HOST(ONLINE) && !fenceable && sums[i].ha_memory_bytes)
 			name_sample_add(&f.unfenceable, name);

@@ -30,6 +30,8 @@ struct plan_sum plan_count_failover_outcomes(const Gantry__CtlModel *m, const Ga
 			sum.no_quorum++;
 		else if (plan->moves[i]->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_BOUND)
 			sum.bound++;
+		else if (plan->moves[i]->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_UNFENCED)
+			sum.unfenced++;
 		else if (plan->moves[i]->to[0] != '\0')
 			sum.starts++;
 		else if (plan_failover_lacks_capacity(m, plan->moves[i]))
@@ -68,6 +70,7 @@ json_t *plan_failover_to_json(const Gantry__CtlModel *m, const Gantry__CtlPlan *
 	json_object_set_new(json, "no_capacity", json_integer((json_int_t)sum.no_capacity));
 	json_object_set_new(json, "bound", json_integer((json_int_t)sum.bound));
 	json_object_set_new(json, "no_quorum", json_integer((json_int_t)sum.no_quorum));
+	json_object_set_new(json, "unfenced", json_integer((json_int_t)sum.unfenced));
 	json_object_set_new(json, "goes_on", json_boolean(plan_survivors_can_start_domains(m, plan, failed, n)));
 	return json;
 }

@@ -10,6 +10,7 @@ struct plan_sum {
 	size_t no_capacity; /* HA domains without enough capacity */
 	size_t bound;	    /* HA domains that no other host can run */
 	size_t no_quorum;   /* HA domains that are stopped or not started because the quorum is lost */
+	size_t unfenced;    /* HA domains whose host cannot be fenced */
 	size_t down;	    /* not HA: not restarted automatically */
 };
 
@@ -22,6 +23,7 @@ struct plan_sum plan_count_failover_outcomes(const Gantry__CtlModel *m, const Ga
  * are enough once the others are confirmed off. */
 bool plan_survivors_can_start_domains(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed,
 				      size_t n);
-/* {failed, quorate, quorum_text, moves: [...], notes, starts, no_capacity, bound, no_quorum}. New reference. */
+/* {failed, quorate, quorum_text, moves: [...], notes, starts, no_capacity, bound, no_quorum, unfenced}. New reference.
+ */
 json_t *plan_failover_to_json(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed,
 			      size_t n);

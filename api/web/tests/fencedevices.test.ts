@@ -20,6 +20,24 @@ test("fence form sends the password as a parameter and the watchdog as level 2",
   ]);
 });
 
+test("fence form puts a second device into the first level, with the timeout", () => {
+  const two = { agent: "fence_apc_snmp", params: "ip=192.0.2.8", second: "ip=192.0.2.9", timeout: "90" };
+  assert.deepEqual(
+    devicesOf(two),
+    ["192.0.2.8", "192.0.2.9"].map((value) => ({
+      agent: "fence_apc_snmp",
+      level: 1,
+      params: [{ key: "ip", value }],
+      timeout_s: 90,
+    })),
+  );
+  assert.equal(
+    fenceCommand("hostB", two),
+    "clusterctl fence set hostB fence_apc_snmp ip=... , fence_apc_snmp ip=... --timeout 90",
+  );
+  assert.throws(() => devicesOf({ ...two, timeout: "0" }), /from 1 to 3600/);
+});
+
 test("fence command preview hides secrets", () => {
   assert.equal(
     fenceCommand("hostB", draft),

@@ -93,7 +93,8 @@ static char *describe_failover_problems(const Gantry__CtlModel *m, const Gantry_
 			   plan_count_failover_outcomes(m, plan).no_quorum);
 	for (size_t i = 0; i < plan->n_moves; i++)
 		if (plan_failover_lacks_capacity(m, plan->moves[i]) ||
-		    plan->moves[i]->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_BOUND)
+		    plan->moves[i]->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_BOUND ||
+		    plan->moves[i]->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_UNFENCED)
 			buf_printf(&text, "%s%s: %s", text.len ? "; " : "", plan->moves[i]->domain,
 				   plan->moves[i]->reason);
 	for (size_t i = 0; i < plan->n_notes; i++)
@@ -110,7 +111,7 @@ static void add_host_failover_row(struct output_table *t, const Gantry__CtlModel
 	char *const cells[] = {
 		str_dup(h->name),
 		str_printf("%zu", sum.starts),
-		str_printf("%zu", sum.no_capacity + sum.bound + sum.no_quorum),
+		str_printf("%zu", sum.no_capacity + sum.bound + sum.no_quorum + sum.unfenced),
 		str_printf("%zu", sum.down),
 		str_dup(plan->quorum_text),
 		describe_failover_problems(m, plan),

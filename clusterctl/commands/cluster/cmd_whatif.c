@@ -148,6 +148,8 @@ static const char *domain_unplaced_reason(const Gantry__CtlModel *m, const Gantr
 		return "NO QUORUM";
 	if (move->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_BOUND)
 		return "NO HOST";
+	if (move->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_UNFENCED)
+		return "NOT FENCED";
 	return plan_failover_lacks_capacity(m, move) ? "NO CAPACITY" : "-";
 }
 
@@ -198,6 +200,11 @@ static int check_failover_feasible(const Gantry__CtlModel *m, const Gantry__CtlP
 	if (sum.no_quorum != 0)
 		fprintf(stderr, "clusterctl: %zu HA domain%s would be down because the quorum is lost\n", sum.no_quorum,
 			sum.no_quorum == 1 ? "" : "s");
+	else if (sum.unfenced != 0)
+		fprintf(stderr,
+			"clusterctl: %zu HA domain%s would stay down because fence devices fail; see 'clusterctl "
+			"cluster verify'\n",
+			sum.unfenced, sum.unfenced == 1 ? "" : "s");
 	else if (sum.bound != 0)
 		fprintf(stderr, "clusterctl: %zu HA domain%s cannot run on any other host\n", sum.bound,
 			sum.bound == 1 ? "" : "s");

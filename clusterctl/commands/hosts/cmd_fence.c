@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "lib/cluster/object_strings.h"
+#include "lib/cluster/host/fence_limits.h"
 #include "lib/cluster/units.h"
 #include "clusterctl/commands/cluster/settings_write.h"
 #include "clusterctl/cmd.h"
@@ -26,6 +27,8 @@ static char *fence_params_to_string(const Gantry__Host *h, const Gantry__FenceDe
 	for (size_t i = 0; i < d->n_params; i++)
 		buf_printf(&text, "%s%s=%s", i ? " " : "", d->params[i]->key,
 			   d->params[i]->secret ? "***" : d->params[i]->value);
+	if (d->timeout_s)
+		buf_printf(&text, "%s(timeout %us)", text.len ? " " : "", d->timeout_s);
 	char *result = str_dup(buf_str(&text));
 	buf_free(&text);
 	return result;
@@ -92,7 +95,7 @@ static int new_fence_device(struct invocation *inv, const char *arg, uint32_t le
 				      arg);
 	Gantry__FenceDevice *d = PB_NEW(Gantry__FenceDevice, gantry__fence_device__init);
 	pb_set_string(&d->agent, is_storage_fence_agent(arg) ? "fence_pool" : arg);
-	d->level = level + (uint32_t)body->n_devices;
+	d->level = level;
 	PB_APPEND(body, devices, d);
 	if (!is_storage_fence_agent(arg))
 		return 0;
@@ -100,14 +103,15 @@ static int new_fence_device(struct invocation *inv, const char *arg, uint32_t le
 	return add_fence_param(inv, d, pool);
 }
 
-/* Parses AGENT k=v... [+ AGENT k=v...]..., with one device a level, beginning with `level`. */
+/* Parses devices, AGENT k=v..., beginning with `level`. "+" separates levels, and "," the devices of one. */
 static int parse_fence_device_args(struct invocation *inv, uint32_t level, Gantry__CmdFenceSet *body)
 {
 	bool begin = true;
 	int rc = 0;
 
 	for (size_t i = 1; rc == 0 && i < inv->n_args; i++) {
-		if (strcmp(inv->args[i], "+") == 0 && !begin) {
+		if ((strcmp(inv->args[i], "+") == 0 || strcmp(inv->args[i], ",") == 0) && !begin) {
+			level += inv->args[i][0] == '+';
 			begin = true;
 		} else if (begin) {
 			rc = new_fence_device(inv, inv->args[i], level, body);
@@ -123,7 +127,8 @@ static int parse_fence_device_args(struct invocation *inv, uint32_t level, Gantr
 		}
 	}
 	if (rc == 0 && begin)
-		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "a fence agent is missing after the last '+'");
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "a fence agent is missing after the last '%s'",
+				      inv->args[inv->n_args - 1]);
 	return rc;
 }
 
@@ -160,10 +165,10 @@ static int set_fence_devices_at_level(struct invocation *inv, uint32_t level, Ga
 	const Gantry__Host *h;
 	int rc;
 
-	if (body->n_devices != 1)
-		return err_set_status(
-			&inv->err, EINVAL, STATUS(USAGE),
-			"--level sets a single device; devices separated by '+' get the levels 1, 2, ...");
+	if (body->devices[body->n_devices - 1]->level != level)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "--level sets a single level: separate its devices by ','; those separated by "
+				      "'+' get the levels 1, 2, ...");
 	rc = cmd_fetch_cluster_state_subset(inv, &(struct model_needs){.kinds = NEEDS(HOST), .fence_secrets = true},
 					    &m);
 	if (rc < 0)
@@ -190,13 +195,18 @@ static int propose_fence_devices(struct invocation *inv, Gantry__CmdFenceSet *bo
 
 static int try_set_fence_devices(struct invocation *inv)
 {
-	const char *level_text = invocation_option(inv, "level");
+	const char *level_text = invocation_option(inv, "level"), *timeout_text = invocation_option(inv, "timeout");
 	Gantry__CmdFenceSet *body = PB_NEW(Gantry__CmdFenceSet, gantry__cmd_fence_set__init);
-	uint64_t level = 1;
+	uint64_t level = 1, timeout_s = 0;
 	int rc = level_text ? units_parse_number("--level", level_text, 1, LEVEL_MAX, &level, &inv->err) : 0;
 
+	if (rc == 0 && timeout_text)
+		rc = units_parse_seconds("--timeout", timeout_text, 1, FENCE_TIMEOUT_MAX_S, &timeout_s, &inv->err);
 	if (rc == 0)
 		rc = parse_fence_device_args(inv, (uint32_t)level, body);
+	for (size_t i = 0; i < body->n_devices; i++)
+		if (strcmp(body->devices[i]->agent, WATCHDOG) != 0)
+			body->devices[i]->timeout_s = (uint32_t)timeout_s;
 	if (rc == 0)
 		rc = level_text ? set_fence_devices_at_level(inv, (uint32_t)level, body)
 				: propose_fence_devices(inv, body);

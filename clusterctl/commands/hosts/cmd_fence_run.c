@@ -1,8 +1,9 @@
-/* fence test, run, wait, history: run fence devices and show their history. */
+/* fence test, run, wait, history, and host power-on: run fence devices and show their history. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/cluster/feature_level.h"
 #include "lib/cluster/units.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
@@ -27,7 +28,9 @@ static void print_fence_test_step(const struct invocation *inv, const Gantry__Ct
 	output_print_streamed_object(inv->format, pbjson_from_message(&t->base, true));
 }
 
-static int run_fence_test(struct invocation *inv, struct ctl_client *c, Gantry__CtlMessage *request, bool *ret_ok)
+static int run_fence_test(struct invocation *inv, struct ctl_client *c, Gantry__CtlMessage *request,
+			  void (*print_step)(const struct invocation *inv, const Gantry__CtlFenceTested *t),
+			  bool *ret_ok)
 {
 	uint64_t id, deadline = inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0;
 	bool ended = false;
@@ -44,7 +47,7 @@ static int run_fence_test(struct invocation *inv, struct ctl_client *c, Gantry__
 			ended = m->fence_tested->ended;
 			*ret_ok = m->fence_tested->ok;
 			if (!ended)
-				print_fence_test_step(inv, m->fence_tested);
+				print_step(inv, m->fence_tested);
 		}
 		gantry__ctl_message__free_unpacked(m, NULL);
 		if (fflush(stdout) != 0)
@@ -74,7 +77,7 @@ int cmd_fence_test(struct invocation *inv)
 	body.really = really;
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_FENCE_TEST;
 	request.fence_test = &body;
-	rc = run_fence_test(inv, c, &request, &ok);
+	rc = run_fence_test(inv, c, &request, print_fence_test_step, &ok);
 	if (really && (rc == -EINTR || rc == -ETIMEDOUT))
 		fprintf(stderr, "clusterctl: the host is switched on again anyway; see 'clusterctl fence history %s'\n",
 			inv->args[0]);
@@ -84,6 +87,41 @@ int cmd_fence_test(struct invocation *inv)
 		return err_set_status(&inv->err, EREMOTEIO, STATUS(FAILED),
 				      "some fence devices of host '%s' do not work", inv->args[0]);
 	return rc;
+}
+
+/* ---- host power-on */
+
+static void print_power_on_step(const struct invocation *inv, const Gantry__CtlFenceTested *t)
+{
+	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
+		print_fence_test_step(inv, t);
+	else if (!t->ok)
+		fprintf(stderr, "%s\n", t->text);
+	else if (inv->format == OUTPUT_NAME)
+		puts(inv->args[0]);
+	else
+		printf("host %s is on, and rejoins the cluster when it has booted: %s\n", inv->args[0], t->text);
+}
+
+int cmd_host_power_on(struct invocation *inv)
+{
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlHostPowerOn body = GANTRY__CTL_HOST_POWER_ON__INIT;
+	struct ctl_client *c;
+	bool ok = false;
+	int rc = invocation_get_ctl_client(inv, &c);
+
+	if (rc < 0)
+		return rc;
+	body.host = (char *)inv->args[0];
+	request.body_case = GANTRY__CTL_MESSAGE__BODY_HOST_POWER_ON;
+	request.host_power_on = &body;
+	rc = run_fence_test(inv, c, &request, print_power_on_step, &ok);
+	if (rc == 0 && !ok)
+		return err_set_status(&inv->err, EREMOTEIO, STATUS(FAILED),
+				      "host '%s' could not be switched on; see 'clusterctl fence test %s'",
+				      inv->args[0], inv->args[0]);
+	return rc == -EINTR ? 130 : rc;
 }
 
 /* ---- run */
@@ -200,7 +238,8 @@ struct fence_wait {
 	char *boot;	  /* the host's UUID when it was first seen; owned */
 	uint64_t back_ms; /* time since when it is online; 0: offline */
 	bool may_stay;
-	char *lives; /* the name of a host that is back but has lost its locks; owned */
+	bool can_power_on; /* the cluster's feature level allows CmdFenceRun.power_on */
+	char *lives;	   /* the name of a host that is back but has lost its locks; owned */
 };
 
 static const Gantry__Host *find_host_awaiting_fence(const struct fence_wait *a, const Gantry__CtlModel *m)
@@ -256,15 +295,17 @@ static int on_fence_wait_done(const void *data, struct invocation *inv, const Ga
 		printf("host %s has booted again\n", h->name);
 	else
 		a->lives = str_dup(h->name);
+	a->can_power_on = m->model->format >= LEVEL_1_1;
 	return 0;
 }
 
 /* The host has lost its locks without knowing it. */
-static int fence_rejoined_host(struct invocation *inv, char *host)
+static int fence_rejoined_host(struct invocation *inv, const struct fence_wait *a)
 {
 	Gantry__CmdFenceRun body = GANTRY__CMD_FENCE_RUN__INIT;
 
-	body.host = host;
+	body.host = a->lives;
+	body.power_on = a->can_power_on;
 	body.reason = (char *)"it left the cluster for a moment and lost its locks on shared volume groups";
 	return ctl_propose_command(inv->client, &body.base, NULL, &inv->err);
 }
@@ -281,7 +322,7 @@ int cmd_fence_wait(struct invocation *inv)
 
 	if (rc == 0 && a.lives) {
 		a.may_stay = true;
-		rc = fence_rejoined_host(inv, a.lives);
+		rc = fence_rejoined_host(inv, &a);
 		if (rc == 0)
 			rc = model_watch_poll_until_done(inv, &watch);
 	}

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "lib/cluster/async_replica.h"
+#include "lib/cluster/condition.h"
 #include "lib/cluster/reason.h"
 #include "lib/cluster/settings.h"
 #include "lib/cluster/units.h"
@@ -272,6 +273,22 @@ static void predict_self_fenced_domains(const struct model *m, char *const *fail
 	}
 }
 
+static void predict_unfenced_domains(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
+{
+	for (size_t i = 0; i < plan->n_moves; i++) {
+		Gantry__PlanMove *move = plan->moves[i];
+		const Gantry__Host *h = pb_strings_contain(failed, n, move->from) ? model_host(m, move->from) : NULL;
+
+		if (!h || !*move->to ||
+		    !condition_find(h->conditions, h->n_conditions, CONDITION(HOST_FENCE_UNAVAILABLE)))
+			continue;
+		move->outcome = OUTCOME(UNFENCED);
+		pb_set_string(&move->to, NULL);
+		pb_set_string(&move->reason, "its host's fence devices fail: it stays down until an administrator "
+					     "confirms that the host is off");
+	}
+}
+
 static void add_whatif_note(Gantry__CtlPlan *plan, const char *fmt, ...)
 {
 	char text[ERR_TEXT_MAX];
@@ -444,6 +461,7 @@ int whatif_fail_hosts_at_time(const struct model *m, uint64_t wall_ms, char *con
 		f.m.state->ha->disarmed = false;
 	run_failover_simulation(&f, wall_ms, failed, n);
 	add_predicted_failovers(m, &f, plan);
+	predict_unfenced_domains(m, failed, n, plan);
 	add_whatif_fencing_notes(m, failed, n, plan);
 	add_whatif_quorum_notes(m, failed, n, plan);
 	add_whatif_data_loss_warnings(m, &f, wall_ms, plan);

@@ -253,6 +253,9 @@ static void dispatch_api_request(struct api_client *client, Gantry__CtlMessage *
 	case GANTRY__CTL_MESSAGE__BODY_FENCE_TEST:
 		api__on_fence_test(client, m->id, m->fence_test);
 		break;
+	case GANTRY__CTL_MESSAGE__BODY_HOST_POWER_ON:
+		api__on_host_power_on(client, m->id, m->host_power_on);
+		break;
 	case GANTRY__CTL_MESSAGE__BODY_MIGRATE_CHECK:
 		api__on_migrate_check(client, m->id, m->migrate_check);
 		break;

@@ -1,5 +1,5 @@
-/* Tests each fence device of a host. A host that a test has switched off is switched on again, even if the client
- * has disconnected. */
+/* Runs the fence devices of a host for a user: to test them, or to switch the host on. A host that a test has switched
+ * off is switched on again, even if the client has disconnected. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,16 +7,21 @@
 #include "clusterd/core/model/cluster/model_selftest.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "fencing/fence_agent.h"
+#include "fencing/fence_verdict.h"
+#include "lib/cluster/settings.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
 #include "lib/base/cleanup.h"
 
 #define LOSS_POLL_MS 500
-#define STILL_ONLINE_MS 10000 /* a host that is still online this long after it was switched off has another supply */
-#define NOT_FENCED_MS 20000   /* time after which a lost host counts as not fenced */
-#define LOSS_TIMEOUT_MS 60000
+#define STILL_ONLINE_MS 30000 /* a host that is still online this long after it was switched off has another supply */
+#define NOT_FENCED_MS 20000   /* a host that is still lost this long after its grace time counts as not fenced */
+#define LOSS_TIMEOUT_MS (STILL_ONLINE_MS + FENCE_TIMEOUT_DEFAULT_S * 1000)
+#define BOOT_TIMEOUT_MS 1200000
 
-enum step { STEP_STATUS, STEP_OFF, STEP_AWAIT_LOSS, STEP_ON };
+/* A level is tested as a whole, because only all of its devices together take the host's power. STEP_STATUS, STEP_OFF
+ * and STEP_ON are made with each of them. STEP_POWER_ON is all of a request to switch the host on. */
+enum step { STEP_STATUS, STEP_AWAIT_BOOT, STEP_OFF, STEP_AWAIT_LOSS, STEP_ON, STEP_POWER_ON };
 
 struct api_fence_test {
 	struct api_fence_test *next;
@@ -24,9 +29,11 @@ struct api_fence_test {
 	struct api_client *client; /* NULL: disconnected */
 	uint64_t id;
 	Gantry__Host *host;
-	bool really, failed, device_failed, closing;
-	bool is_off; /* by this test */
-	size_t at;   /* index in host->fence */
+	bool really, failed, level_failed, closing;
+	bool is_off, boots, stayed_up; /* because of this test */
+	size_t first, at, end;	       /* indexes in host->fence: of the level, and of the device in hand */
+	size_t n_queried;
+	struct fence_verdict verdict;
 	enum step step;
 	uint64_t step_began_ms;
 	struct fence_run *run;
@@ -41,7 +48,7 @@ static void send_fence_test_result(struct api_fence_test *t, const char *action,
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlFenceTested body = GANTRY__CTL_FENCE_TESTED__INIT;
 
-	t->device_failed = t->device_failed || !ok;
+	t->level_failed = t->level_failed || !ok;
 	t->failed = t->failed || !ok;
 	if (!t->client)
 		return;
@@ -74,23 +81,73 @@ static void on_fence_test_logged(void *data, const Gantry__CommandResult *result
 {
 }
 
-/* Records the test in the event history, where users look for the reason why the host was lost for a while. */
-static void log_fence_test_event(struct api_fence_test *t, Gantry__EventSeverity severity, const char *what)
+static void propose_for_fence_test(struct api_fence_test *t, Gantry__Command *command)
 {
-	const Gantry__FenceDevice *d = t->host->fence[t->at];
+	t->api->ops.propose(t->api->data, command, on_fence_test_logged, NULL);
+}
+
+static void log_fence_event(struct api_fence_test *t, Gantry__EventSeverity severity, const char *kind, char *text)
+{
+	_cleanup_free_ char *subject = str_printf("host %s", t->host->name);
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdEventRecord body = GANTRY__CMD_EVENT_RECORD__INIT;
 
 	body.severity = severity;
-	body.subject = str_printf("host %s", t->host->name);
-	body.kind = (char *)"fence-test";
-	body.text = str_printf("test of %s at level %u, requested on %s: %s", d->agent, d->level, t->api->config.host,
-			       what);
+	body.subject = subject;
+	body.kind = (char *)kind;
+	body.text = text;
 	command.body_case = GANTRY__COMMAND__BODY_EVENT_RECORD;
 	command.event_record = &body;
-	t->api->ops.propose(t->api->data, &command, on_fence_test_logged, NULL);
-	free(body.subject);
-	free(body.text);
+	propose_for_fence_test(t, &command);
+}
+
+/* Records the test in the event history, where users look for the reason why the host was lost for a while. */
+static void log_fence_test_event(struct api_fence_test *t, Gantry__EventSeverity severity, const char *what)
+{
+	const Gantry__FenceDevice *d = t->host->fence[t->first];
+	_cleanup_free_ char *text = str_printf("test of %s at level %u, requested on %s: %s", d->agent, d->level,
+					       t->api->config.host, what);
+
+	log_fence_event(t, severity, "fence-test", text);
+}
+
+static void report_ineffective_fence_level(struct api_fence_test *t, const Gantry__Host *h)
+{
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdHostCondition body = GANTRY__CMD_HOST_CONDITION__INIT;
+	Gantry__Condition condition = GANTRY__CONDITION__INIT;
+
+	condition.type = CONDITION(HOST_FENCE_INEFFECTIVE);
+	if (t->stayed_up)
+		condition.message = (char *)"it kept running after a level of its fence devices had confirmed that it "
+					    "is off: a failover could damage disks";
+	else if (t->failed || !condition_find(h->conditions, h->n_conditions, condition.type))
+		return;
+	body.host = h->name;
+	body.condition = &condition;
+	command.body_case = GANTRY__COMMAND__BODY_HOST_CONDITION;
+	command.host_condition = &body;
+	propose_for_fence_test(t, &command);
+}
+
+/* The result becomes the host's condition, unless it is incomplete or about former devices. */
+static void record_fence_test_verdict(struct api_fence_test *t)
+{
+	const struct model *m = t->api->ops.model(t->api->data);
+	const Gantry__Host *h = model_host(m, t->host->name);
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdFenceReport report;
+
+	if (!h || t->n_queried < t->host->n_fence || fence_devices_hash(h) != fence_devices_hash(t->host))
+		return;
+	if (t->really)
+		report_ineffective_fence_level(t, h);
+	if (model_feature_level(m) < LEVEL_1_1 || (!t->verdict.failed && !fence_has_recorded_failure(h)))
+		return;
+	report = fence_verdict_to_report(&t->verdict, m->state, h);
+	command.body_case = GANTRY__COMMAND__BODY_FENCE_REPORT;
+	command.fence_report = &report;
+	propose_for_fence_test(t, &command);
 }
 
 /* ---- the end */
@@ -151,46 +208,94 @@ static void schedule_fence_test_step(struct api_fence_test *t, enum step step)
 	uv_timer_start(&t->timer, api__fence_test_step, 0, 0);
 }
 
-static void test_next_fence_device(struct api_fence_test *t)
+/* Moves on to the level's next device that runs an agent. Returns false, at the level's last device, if there is none.
+ */
+static bool select_fence_agent(struct api_fence_test *t, size_t from)
 {
-	if (t->really && !is_watchdog_device(t->host->fence[t->at]))
-		log_fence_test_event(t,
-				     t->device_failed ? GANTRY__EVENT_SEVERITY__EVENT_WARNING
-						      : GANTRY__EVENT_SEVERITY__EVENT_INFO,
-				     t->device_failed ? "failed" : "it switched the host off and on again");
-	t->at++;
-	t->device_failed = false;
+	for (t->at = from; t->at < t->end; t->at++)
+		if (!is_watchdog_device(t->host->fence[t->at]))
+			return true;
+	t->at--;
+	return false;
+}
+
+static void test_next_fence_level(struct api_fence_test *t)
+{
+	const Gantry__Host *h = t->host;
+
+	if (t->really && t->end && select_fence_agent(t, t->first))
+		log_fence_test_event(
+			t, t->level_failed ? GANTRY__EVENT_SEVERITY__EVENT_WARNING : GANTRY__EVENT_SEVERITY__EVENT_INFO,
+			t->level_failed ? "failed" : "it switched the host off and on again");
+	t->first = t->at = t->end;
+	while (t->end < h->n_fence && h->fence[t->end]->level == h->fence[t->first]->level)
+		t->end++;
+	t->level_failed = false;
 	schedule_fence_test_step(t, STEP_STATUS);
+}
+
+static void query_next_fence_device(struct api_fence_test *t)
+{
+	t->n_queried++;
+	if (++t->at < t->end)
+		schedule_fence_test_step(t, STEP_STATUS);
+	else if (t->really && !t->level_failed && select_fence_agent(t, t->first))
+		schedule_fence_test_step(t, STEP_AWAIT_BOOT);
+	else
+		test_next_fence_level(t);
 }
 
 static void after_fence_test_status(struct api_fence_test *t, int rc, const char *text)
 {
-	bool off = rc == 0 && !strcmp(text, "off");
+	const Gantry__Host *h = model_host(t->api->ops.model(t->api->data), t->host->name) ?: t->host;
+	const char *why = rc < 0 ? text : fence_status_contradiction(h, t->host->fence[t->at], text);
 
-	if (t->really && off)
-		send_fence_test_result(
-			t, "status", false,
-			"the host is already off, so the test would prove nothing: switch it on and test again");
-	else
-		send_fence_test_result(t, "status", rc == 0, text);
-	if (t->really && rc == 0 && !off)
-		schedule_fence_test_step(t, STEP_OFF);
-	else
-		test_next_fence_device(t);
+	if (why)
+		fence_verdict_add_failure(&t->verdict, t->at, why);
+	else if (t->really && strcmp(text, "off") == 0)
+		why = "the host is already off, so the test would prove nothing: switch it on and test again";
+	send_fence_test_result(t, "status", !why, why ?: text);
+	query_next_fence_device(t);
+}
+
+static void begin_fence_test_power_on(struct api_fence_test *t)
+{
+	select_fence_agent(t, t->first);
+	t->is_off = false;
+	schedule_fence_test_step(t, STEP_ON);
 }
 
 static void after_fence_test_power_off(struct api_fence_test *t, int rc, const char *text)
 {
 	send_fence_test_result(t, "off", rc == 0, text);
+	if (rc == 0) {
+		schedule_fence_test_step(t, select_fence_agent(t, t->at + 1) ? STEP_OFF : STEP_AWAIT_LOSS);
+		return;
+	}
+	fence_verdict_add_failure(&t->verdict, t->at, text);
 	/* The device may have switched the host off although it reported a failure. */
-	schedule_fence_test_step(t, rc == 0 ? STEP_AWAIT_LOSS : STEP_ON);
+	begin_fence_test_power_on(t);
 }
 
 static void after_fence_test_power_on(struct api_fence_test *t, int rc, const char *text)
 {
-	t->is_off = rc != 0;
+	t->is_off |= rc != 0;
 	send_fence_test_result(t, "on", rc == 0, text);
-	test_next_fence_device(t);
+	if (select_fence_agent(t, t->at + 1))
+		schedule_fence_test_step(t, STEP_ON);
+	else
+		test_next_fence_level(t);
+}
+
+static void after_host_power_on(struct api_fence_test *t, int rc, const char *text)
+{
+	_cleanup_free_ char *event = str_printf("%s was switched on: %s", t->host->name, text);
+
+	if (rc == 0)
+		log_fence_event(t, GANTRY__EVENT_SEVERITY__EVENT_INFO, "host-powered-on", event);
+	send_fence_test_result(t, "on", rc == 0, text);
+	send_fence_test_end(t);
+	end_fence_test(t);
 }
 
 static void on_fence_test_action_done(void *data, int rc, Gantry__FenceMethod confirmed_by, const char *confirmation,
@@ -206,16 +311,10 @@ static void on_fence_test_action_done(void *data, int rc, Gantry__FenceMethod co
 		after_fence_test_status(t, rc, text);
 	else if (t->step == STEP_OFF)
 		after_fence_test_power_off(t, rc, text);
-	else
+	else if (t->step == STEP_ON)
 		after_fence_test_power_on(t, rc, text);
-}
-
-static const char *fence_test_step_to_string(enum step step)
-{
-	static const char *const names[] = {
-		[STEP_STATUS] = "status", [STEP_OFF] = "off", [STEP_AWAIT_LOSS] = "seen", [STEP_ON] = "on"};
-
-	return names[step];
+	else
+		after_host_power_on(t, rc, text);
 }
 
 /* Checks again before switching off. Returns true if a domain needs the host now, or the quorum was lost. */
@@ -235,28 +334,29 @@ static bool is_fence_test_power_off_unsafe(struct api_fence_test *t)
 
 static void run_fence_test_step(struct api_fence_test *t)
 {
-	struct fence_target target = {.host = t->host->name, .devices = &t->host->fence[t->at], .n_devices = 1};
+	struct fence_target target = {.host = t->host->name,
+				      .devices = &t->host->fence[t->at],
+				      .n_devices = t->step == STEP_POWER_ON ? t->host->n_fence : 1};
+	typeof(&fence_power_off_host) start = t->step == STEP_OFF      ? fence_power_off_host
+					      : t->step == STEP_STATUS ? fence_query_host_power
+								       : fence_power_on_host;
 	struct err err = {0};
 	int rc;
 
 	if (t->step == STEP_OFF && is_fence_test_power_off_unsafe(t)) {
-		test_next_fence_device(t);
+		if (t->is_off)
+			begin_fence_test_power_on(t);
+		else
+			test_next_fence_level(t);
 		return;
 	}
-	if (t->step == STEP_OFF) {
+	if (t->step == STEP_OFF && !t->is_off)
 		log_fence_test_event(t, GANTRY__EVENT_SEVERITY__EVENT_WARNING,
 				     "the host is switched off, and on again");
-		t->is_off = true;
-		rc = fence_power_off_host(t->api->loop, &target, on_fence_test_action_done, t, &t->run, &err);
-	} else if (t->step == STEP_ON) {
-		rc = fence_power_on_host(t->api->loop, &target, on_fence_test_action_done, t, &t->run, &err);
-	} else {
-		rc = fence_query_host_power(t->api->loop, &target, on_fence_test_action_done, t, &t->run, &err);
-	}
-	if (rc < 0) {
-		send_fence_test_result(t, fence_test_step_to_string(t->step), false, err.text);
-		test_next_fence_device(t);
-	}
+	t->is_off |= t->step == STEP_OFF;
+	rc = start(t->api->loop, &target, on_fence_test_action_done, t, &t->run, &err);
+	if (rc < 0)
+		on_fence_test_action_done(t, rc, GANTRY__FENCE_METHOD__FENCE_METHOD_DEVICE, NULL, &err);
 }
 
 static void send_watchdog_test_result(struct api_fence_test *t)
@@ -270,7 +370,30 @@ static void send_watchdog_test_result(struct api_fence_test *t)
 
 	send_fence_test_result(t, "status", there, text);
 	free(text);
-	test_next_fence_device(t);
+	query_next_fence_device(t);
+}
+
+/* Only a host that is online again after the test of an earlier level can show whether this one works. */
+static void fence_test_poll_for_host_boot(struct api_fence_test *t)
+{
+	const Gantry__Host *h = model_host(t->api->ops.model(t->api->data), t->host->name);
+
+	if (!t->boots || !h || h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE) {
+		schedule_fence_test_step(t, STEP_OFF);
+	} else if (uv_now(t->api->loop) - t->step_began_ms < BOOT_TIMEOUT_MS) {
+		uv_timer_start(&t->timer, api__fence_test_step, LOSS_POLL_MS, 0);
+	} else {
+		send_fence_test_result(t, "off", false, "not done: the host has not rejoined since it was switched on");
+		test_next_fence_level(t);
+	}
+}
+
+static bool does_any_device_cut_power(const Gantry__Host *h, size_t first, size_t end)
+{
+	for (size_t i = first; i < end; i++)
+		if (!is_watchdog_device(h->fence[i]) && strcmp(h->fence[i]->agent, FENCE_DISKS) != 0)
+			return true;
+	return false;
 }
 
 /* Waits until the cluster has handled the loss of the host. If the host were switched on earlier, it would be fenced
@@ -283,19 +406,28 @@ static void fence_test_poll_for_host_loss(struct api_fence_test *t)
 	bool dead = !h || h->state == GANTRY__HOST_STATE__HOST_STATE_DEAD ||
 		    h->state == GANTRY__HOST_STATE__HOST_STATE_JOINING;
 	bool disarmed = model->state->ha && model->state->ha->disarmed;
-	bool held = h && h->state == GANTRY__HOST_STATE__HOST_STATE_LOST && (disarmed || since >= NOT_FENCED_MS);
-	bool stays = h && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE && since >= STILL_ONLINE_MS;
+	bool held = h && h->state == GANTRY__HOST_STATE__HOST_STATE_LOST &&
+		    (disarmed || since >= NOT_FENCED_MS + SETTING(model->state, FENCE_GRACE) * 1000);
+	/* A host that has lost its quorum with the other one does not learn what has become of it. */
+	bool online = h && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE && t->api->ops.is_current(t->api->data);
+	bool stays = online && since >= STILL_ONLINE_MS;
 
-	if (!dead && !held && !stays && since < LOSS_TIMEOUT_MS) {
+	if (!does_any_device_cut_power(t->host, t->first, t->end)) {
+		send_fence_test_result(t, "seen", true, "disks do not switch the host off");
+	} else if (dead || held || stays || since >= LOSS_TIMEOUT_MS) {
+		t->stayed_up |= stays;
+		t->boots = !stays;
+		send_fence_test_result(
+			t, "seen", !stays,
+			dead	? "the cluster considers it dead"
+			: held	? "the cluster has lost it, but does not fence it: see 'clusterctl fence history'"
+			: stays ? "it is still online: if it has another power supply, add that outlet to the level"
+				: "the cluster has not fenced it on its own");
+	} else {
 		uv_timer_start(&t->timer, api__fence_test_step, LOSS_POLL_MS, 0);
 		return;
 	}
-	send_fence_test_result(t, "seen", true,
-			       dead   ? "the cluster considers it dead"
-			       : held ? "the cluster has lost it, but does not fence it: see 'clusterctl fence history'"
-			       : stays ? "it is still online: does it have another power supply?"
-				       : "the cluster has not fenced it on its own");
-	schedule_fence_test_step(t, STEP_ON);
+	begin_fence_test_power_on(t);
 }
 
 void api__fence_test_step(uv_timer_t *timer)
@@ -303,17 +435,20 @@ void api__fence_test_step(uv_timer_t *timer)
 	struct api_fence_test *t = timer->data;
 
 	/* Starts no further test if the client has disconnected. */
-	if (t->at == t->host->n_fence || (!t->client && (t->step == STEP_STATUS || t->step == STEP_OFF))) {
+	if (t->first == t->host->n_fence || (!t->client && (t->step == STEP_STATUS || t->step == STEP_AWAIT_BOOT ||
+							    (t->step == STEP_OFF && !t->is_off)))) {
+		record_fence_test_verdict(t);
 		send_fence_test_end(t);
 		end_fence_test(t);
-		return;
-	}
-	if (is_watchdog_device(t->host->fence[t->at]))
+	} else if (t->step == STEP_STATUS && is_watchdog_device(t->host->fence[t->at])) {
 		send_watchdog_test_result(t);
-	else if (t->step == STEP_AWAIT_LOSS)
+	} else if (t->step == STEP_AWAIT_BOOT) {
+		fence_test_poll_for_host_boot(t);
+	} else if (t->step == STEP_AWAIT_LOSS) {
 		fence_test_poll_for_host_loss(t);
-	else
+	} else {
 		run_fence_test_step(t);
+	}
 }
 
 /* ---- secrets */
@@ -371,41 +506,62 @@ static bool fence_test_may_power_off(struct api_client *client, uint64_t id, con
 	return false;
 }
 
-void api__on_fence_test(struct api_client *client, uint64_t id, const Gantry__CtlFenceTest *request)
+/* Returns NULL after sending the client the reason why the host's devices cannot be run now. */
+static const Gantry__Host *find_host_with_idle_devices(struct api_client *client, uint64_t id, const char *name)
 {
-	struct api *api = client->api;
-	const Gantry__Host *h = model_host(api->ops.model(api->data), request->host);
-	struct api_fence_test *t;
+	const Gantry__Host *h = model_host(client->api->ops.model(client->api->data), name);
 
-	if (!h) {
-		api__send_error(client, id, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'",
-				request->host);
-		return;
-	}
-	if (!h->n_fence) {
+	if (!h)
+		api__send_error(client, id, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'", name);
+	else if (!h->n_fence)
 		api__send_error(
 			client, id, STATUS(CONSTRAINT),
 			"host '%s' has no fence device: give it one with 'clusterctl fence set %s AGENT key=value...'",
 			h->name, h->name);
-		return;
-	}
-	if (is_fence_test_running(api, h->name)) {
+	else if (is_fence_test_running(client->api, h->name))
 		api__send_error(client, id, STATUS(RETRY),
-				"host '%s': a test of its fence devices is under way: wait until it has finished",
+				"host '%s': a test of its fence devices is under way, or it is being switched on: wait "
+				"until that has finished",
 				h->name);
-		return;
-	}
-	if (request->really && !fence_test_may_power_off(client, id, h))
-		return;
-	t = mem_alloc(sizeof(*t));
-	t->api = api;
-	t->client = client;
-	t->id = id;
-	t->host = pb_clone(h);
-	t->really = request->really;
-	t->next = api->fence_tests;
+	else
+		return h;
+	return NULL;
+}
+
+static struct api_fence_test *new_fence_test(struct api_client *client, uint64_t id, const Gantry__Host *h)
+{
+	struct api *api = client->api;
+	struct api_fence_test *t = mem_alloc(sizeof(*t));
+
+	*t = (struct api_fence_test){
+		.next = api->fence_tests, .api = api, .client = client, .id = id, .host = pb_clone(h)};
 	api->fence_tests = t;
 	uv_timer_init(api->loop, &t->timer);
 	t->timer.data = t;
-	schedule_fence_test_step(t, STEP_STATUS);
+	return t;
+}
+
+void api__on_fence_test(struct api_client *client, uint64_t id, const Gantry__CtlFenceTest *request)
+{
+	const Gantry__Host *h = find_host_with_idle_devices(client, id, request->host);
+	struct api_fence_test *t;
+
+	if (!h || (request->really && !fence_test_may_power_off(client, id, h)))
+		return;
+	t = new_fence_test(client, id, h);
+	t->really = request->really;
+	test_next_fence_level(t);
+}
+
+void api__on_host_power_on(struct api_client *client, uint64_t id, const Gantry__CtlHostPowerOn *request)
+{
+	const Gantry__Host *h = find_host_with_idle_devices(client, id, request->host);
+
+	if (!h)
+		return;
+	if (does_any_device_cut_power(h, 0, h->n_fence))
+		schedule_fence_test_step(new_fence_test(client, id, h), STEP_POWER_ON);
+	else
+		api__send_error(client, id, STATUS(CONSTRAINT),
+				"host '%s' has no fence device that can switch it on: use its power button", h->name);
 }

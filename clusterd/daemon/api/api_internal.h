@@ -33,7 +33,7 @@
  *   api_workers.c   what workers cannot do or get; connections of other hosts' clusterds
  *   api_recover.c   whether a host still belongs to the cluster; recovery without most hosts
  *   api_backup.c    the cluster's state and keys, for a backup
- *   api_fence.c     tests of fence devices
+ *   api_fence.c     tests of fence devices; switching a host on
  *   api_notify.c    tests of notification targets
  *   api_peers.c     tokens for other clusters, their requests, and checks of migrations to them
  *   api_usage.c     the usage history
@@ -399,6 +399,7 @@ void api__on_plan_placement_request(struct api_client *client, uint64_t id, cons
 void api__on_usage_request(struct api_client *client, const Gantry__CtlMessage *m);
 void api__usage_client_gone(struct api_client *client);
 void api__on_fence_test(struct api_client *client, uint64_t id, const Gantry__CtlFenceTest *request);
+void api__on_host_power_on(struct api_client *client, uint64_t id, const Gantry__CtlHostPowerOn *request);
 void api__fence_test_step(uv_timer_t *timer);
 void api__fence_tests_client_gone(struct api_client *client);
 void api__fence_tests_close(struct api *api);

@@ -244,6 +244,8 @@ static char *audit_action_of_request(const Gantry__CtlMessage *m)
 								     m->domain_act->guest_command));
 	case GANTRY__CTL_MESSAGE__BODY_FENCE_TEST:
 		return str_dup("fence_test");
+	case GANTRY__CTL_MESSAGE__BODY_HOST_POWER_ON:
+		return str_dup("host_power_on");
 	case GANTRY__CTL_MESSAGE__BODY_NOTIFY_TEST:
 		return str_dup("notify_test");
 	case GANTRY__CTL_MESSAGE__BODY_OIDC_REQUEST:

@@ -100,6 +100,8 @@ static int update_corosync_file(struct corosync_sync *s, bool exists, struct err
 	struct buf text = {0};
 	int rc = corosync_config_render(s->cluster, &s->wanted, exists ? buf_str(&s->text) : NULL, &text, err);
 
+	if (rc == 0 && s->cluster_dlm != DLM_UNKNOWN)
+		corosync_conf_set_dlm(&text, s->cluster_dlm == DLM_USED);
 	corosync_conf_parse_nodes(buf_str(&text), &nodes);
 	if (rc < 0 ||
 	    (s->wanted_changed ? !strcmp(buf_str(&text), buf_str(&s->text)) : corosync_nodes_equal(&nodes, &s->file))) {

@@ -22,6 +22,7 @@ struct corosync_sync {
 	uint32_t ring[LIMIT_MEMBERS];
 	size_t n_ring;
 	bool runs_dlm;
+	enum cluster_dlm { DLM_UNKNOWN, DLM_UNUSED, DLM_USED } cluster_dlm; /* on any host; set with wanted_changed */
 	bool returning;	       /* it has not been current until now, and did not run dlm when it last was */
 	bool reload_pending;   /* a round also sets it, and resets it after a reload */
 	bool reload_forbidden; /* the nodes of the ring may have different keys in their files */

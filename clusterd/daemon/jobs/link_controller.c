@@ -369,6 +369,15 @@ static void record_former_addresses(struct link_round *r, const struct corosync_
 			corosync_node_set_address(&r->former, link, was->addresses[link]);
 }
 
+/* All members need the same timeouts, so none changes them before each can. */
+static enum cluster_dlm find_use_of_dlm(const struct model *m)
+{
+	for (size_t i = 0; i < m->state->n_hosts && model_feature_level(m) >= LEVEL_1_1; i++)
+		if (m->state->hosts[i]->runs_dlm)
+			return DLM_USED;
+	return DLM_UNUSED;
+}
+
 /* Gives the round the addresses in the model. Returns whether they have changed. */
 static bool pass_addresses_to_round(struct link_controller *k, const Gantry__Host *own)
 {
@@ -392,8 +401,9 @@ static bool pass_addresses_to_round(struct link_controller *k, const Gantry__Hos
 	if (r->worker)
 		return changed;
 	corosync_config_nodes_of_model(m, &wanted);
-	if (corosync_nodes_equal(&wanted, &r->corosync.wanted))
+	if (corosync_nodes_equal(&wanted, &r->corosync.wanted) && r->corosync.cluster_dlm == find_use_of_dlm(m))
 		return false;
+	r->corosync.cluster_dlm = find_use_of_dlm(m);
 	r->corosync.wanted = wanted;
 	r->corosync.wanted_changed = true;
 	return true;

@@ -74,6 +74,7 @@ SCRIPTS = {
         host list; host show hostB; host label hostB a=b; host link; host cordon hostC; host uncordon hostC
         host drain hostC; host return hostC; cluster roll abort => NO_SUCH; cluster selftest; fence list
         fence show hostB; fence test hostB; fence history; fence delete hostB; fence set hostB fence_lab plug=hostB
+        host power-on hostB
         host promote hostB; host demote hostZ => NO_SUCH; fence run hostC --yes; fence wait hostC
         fence confirm hostC --yes; host delete hostC --yes
     """,

@@ -456,7 +456,9 @@ static void test_verify_reports_hosts_that_cannot_be_fenced(void **state)
 	pb_set_string(&h[1]->fence[0]->agent, "fence_apc");
 	/* Alone there is nobody who would fence, or take over. */
 	PB_APPEND(h[0], fence, (Gantry__FenceDevice *)pb_clone(h[1]->fence[0]));
-	expect(w, "warning no-watchdog host hostB: one of its fence devices is a watchdog, but its agent does not "
+	expect(w, "warning fence-single-outlet host hostA: fence level 0 switches one outlet: if the host has a second "
+		  "power supply, it would be confirmed off while it runs\n"
+		  "warning no-watchdog host hostB: one of its fence devices is a watchdog, but its agent does not "
 		  "report one: this level fails\n");
 	PB_REMOVE(w->m->model, hosts, 2);
 	PB_REMOVE(w->m->model, hosts, 1);

@@ -222,11 +222,12 @@ static void test_fence_devices_with_the_same_agent_keep_their_own_passwords(void
 	apply(&f,
 	      "hosts: {hostA: {fence: [{agent: fence_apc, parameters: {ip: b, password: kept}}, "
 	      "{agent: fence_apc, parameters: {ip: a, password: kept}}]}}",
-	      "changed host hostA: fence devices: fence_apc ip=a password=*** + fence_apc ip=b password=*** -> "
-	      "fence_apc ip=b password=*** + fence_apc ip=a password=***\n");
+	      "changed host hostA: fence devices: fence_apc ip=a password=*** (timeout 30s) , fence_apc ip=b "
+	      "password=*** (timeout 90s) -> fence_apc ip=b password=*** (timeout 90s) + fence_apc ip=a password=*** "
+	      "(timeout 30s)\n");
 	apply(&f, "hosts: {hostA: {fence: [{agent: fence_apc, parameters: {ip: a, password: kept}}]}}",
-	      "removed host hostA: fence devices: fence_apc ip=b password=*** + fence_apc ip=a password=*** -> "
-	      "fence_apc ip=a password=***\n");
+	      "removed host hostA: fence devices: fence_apc ip=b password=*** (timeout 90s) + fence_apc ip=a "
+	      "password=*** (timeout 30s) -> fence_apc ip=a password=*** (timeout 30s)\n");
 	assert_string_equal(model_host(&f.m, "hostA")->fence[0]->params[1]->value, "of a");
 	assert_int_equal(model_host(&f.m, "hostA")->fence[0]->timeout_s, 30);
 	fixture_end(&f);

@@ -1,4 +1,5 @@
 /* What counts as confirmation that a host is off, and the input of fence agents. */
+#include "fencing/fence_verdict.h"
 #include "tests/unit/fence_fixture.h"
 
 #define BY(x) GANTRY__FENCE_METHOD__FENCE_METHOD_##x
@@ -699,6 +700,37 @@ static void test_watchdog_whose_time_would_not_count_does_not_end_slow_device(vo
 	assert_int_equal(b->confirmed_by, BY(DEVICE));
 }
 
+static void test_fencing_is_unavailable_only_if_no_level_is_left(void **state)
+{
+	struct bench *b = *state;
+	Gantry__ClusterModel m = GANTRY__CLUSTER_MODEL__INIT;
+	Gantry__Host h = GANTRY__HOST__INIT;
+	struct fence_verdict v = {0};
+
+	device(b, "fence_bmc", 1, 0, NULL);
+	device(b, "fence_psu1", 2, 0, NULL);
+	device(b, "fence_psu2", 2, 0, NULL);
+	device(b, "watchdog", 3, 0, NULL);
+	h.fence = b->devices;
+	h.n_fence = b->n;
+	m.n_voters = 3;
+	fence_verdict_add_failure(&v, 0, "no route");
+	assert_false(fence_verdict_to_report(&v, &m, &h).unavailable);
+	fence_verdict_add_failure(&v, 2, "wrong password");
+	assert_true(fence_verdict_to_report(&v, &m, &h).unavailable);
+	assert_string_equal(v.failure, "no route; wrong password");
+	h.watchdog = (char *)"/dev/watchdog";
+	assert_false(fence_verdict_to_report(&v, &m, &h).unavailable);
+	m.n_voters = 2;
+	assert_true(fence_verdict_to_report(&v, &m, &h).unavailable);
+	/* Only the outlets, of which the second one fails. */
+	h.fence++;
+	v = (struct fence_verdict){0};
+	fence_verdict_add_failure(&v, 1, "no route");
+	h.n_fence = 2;
+	assert_true(fence_verdict_to_report(&v, &m, &h).unavailable);
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, bench_new, bench_free)
 
 int main(void)
@@ -741,6 +773,7 @@ int main(void)
 		CASE(test_reply_is_reported_while_another_level_is_silent),
 		CASE(test_missing_key_on_disks_does_not_confirm_that_host_is_off),
 		CASE(test_power_on_uses_all_levels),
+		CASE(test_fencing_is_unavailable_only_if_no_level_is_left),
 		CASE(test_watchdog_whose_time_would_not_count_does_not_end_slow_device),
 	};
 

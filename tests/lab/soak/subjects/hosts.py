@@ -86,6 +86,7 @@ class Hosts(Subject):
         "POST cluster/whatif": "it changes nothing",
         "POST cluster/plan": "it changes nothing",
         "POST cluster/report": "it changes nothing",
+        "POST hosts/{}/power-on": "the injected faults decide which hosts have power",
     }
 
     def set_up(self):

@@ -166,6 +166,45 @@ static void test_real_fence_test_power_cycles_host(void **state)
 	drop_client(&c);
 }
 
+/* A host with two power supplies is off only while both outlets are. */
+static void test_real_fence_test_switches_whole_level_off_before_on(void **state)
+{
+	Gantry__Host *h = add_host(2, "hostB");
+	struct client c;
+
+	add_device(h, "fence_test", "");
+	add_device(h, "fence_test", "");
+	h->fence[1]->level = 1;
+	h->state = GANTRY__HOST_STATE__HOST_STATE_DEAD;
+	open_unix(&c);
+	request_fence_test(&c, "hostB", true);
+	for (size_t i = 0; i < 7; i++)
+		next_reply(&c);
+	expect_step(&c, "end ok");
+	assert_calls("status\nstatus\noff\nstatus\noff\nstatus\non\nstatus\non\nstatus\n");
+	drop_client(&c);
+}
+
+static void test_host_is_switched_on_without_quorum_by_any_level(void **state)
+{
+	Gantry__CtlHostPowerOn request = GANTRY__CTL_HOST_POWER_ON__INIT;
+	Gantry__Host *h = add_host(2, "hostB");
+	struct client c;
+
+	add_device(h, "watchdog", "");
+	request.host = h->name;
+	w.no_quorum = true;
+	open_unix(&c);
+	REQUEST(&c, 9, HOST_POWER_ON, host_power_on, &request);
+	EXPECT_ERROR(&c, CONSTRAINT, "power button");
+	add_device(h, "fence_test", "deaf");
+	add_device(h, "fence_test", "");
+	REQUEST(&c, 9, HOST_POWER_ON, host_power_on, &request);
+	expect_step(&c, "watchdog/1 on ok: fence_test (level 3) switched it on");
+	expect_step(&c, "end ok");
+	drop_client(&c);
+}
+
 static void test_fence_test_reports_stuck_device_and_powers_on(void **state)
 {
 	Gantry__Host *h = add_host(2, "hostB");
@@ -380,6 +419,8 @@ int main(void)
 #define T(f) cmocka_unit_test_setup_teardown(f, set_up_fence, tear_down_fence)
 		T(test_fence_test_queries_each_device),
 		T(test_real_fence_test_power_cycles_host),
+		T(test_real_fence_test_switches_whole_level_off_before_on),
+		T(test_host_is_switched_on_without_quorum_by_any_level),
 		T(test_fence_test_reports_stuck_device_and_powers_on),
 		T(test_fence_test_leaves_powered_off_host_off),
 		T(test_unsafe_or_invalid_fence_test_is_rejected),

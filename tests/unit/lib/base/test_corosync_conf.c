@@ -131,6 +131,25 @@ static char *update(const struct corosync_node *nodes, size_t n, const char *old
 	return text;
 }
 
+static void test_dlm_lengthens_consensus_timeout_while_it_runs(void **state)
+{
+	static const char plain[] = "totem {\n\ttoken: 1000\n}\n", own[] = "totem {\n\tconsensus: 2000\n}\n";
+	struct buf text = {0};
+
+	buf_printf(&text, plain);
+	for (int i = 0; i < 2; i++) {
+		corosync_conf_set_dlm(&text, true);
+		assert_non_null(strstr(buf_str(&text), "membership.\n\tconsensus: 13000\n\ttoken: 1000\n}\n"));
+	}
+	corosync_conf_set_dlm(&text, false);
+	assert_string_equal(buf_str(&text), plain);
+	buf_consume(&text, text.len);
+	buf_printf(&text, own);
+	corosync_conf_set_dlm(&text, true);
+	assert_string_equal(buf_str(&text), own);
+	buf_free(&text);
+}
+
 /* From one to three hosts and back, each file from the one before: as if it had been rendered. */
 static void test_updated_corosync_conf_equals_fresh_one(void **state)
 {
@@ -376,6 +395,7 @@ int main(void)
 		cmocka_unit_test(test_two_node_option_is_set_for_exactly_two_hosts),
 		cmocka_unit_test(test_updated_corosync_conf_equals_fresh_one),
 		cmocka_unit_test(test_corosync_conf_update_keeps_manual_settings),
+		cmocka_unit_test(test_dlm_lengthens_consensus_timeout_while_it_runs),
 		cmocka_unit_test(test_protocol_of_dlm_is_chosen_only_when_the_cluster_is_created),
 		cmocka_unit_test(test_link_timers_follow_the_number_of_links),
 		cmocka_unit_test(test_edited_address_is_kept_until_the_cluster_has_it),

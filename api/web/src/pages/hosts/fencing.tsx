@@ -1,11 +1,11 @@
-// Sets the fence devices of a host, fences it, or confirms that it is off (docs/admin/fencing.md).
+// Sets the fence devices of a host, fences it, confirms that it is off, or switches it on (docs/admin/fencing.md).
 import { command } from "../domains/actions";
 import { pathOf, post } from "../../api/api";
 import { devicesOf, fenceCommand } from "./fencedevices";
 import { DialogButton, type DialogButtonProps } from "../../components/form";
 import { may } from "../../api/rights";
 import { domains } from "../../api/store";
-import type { Host } from "../../api/types";
+import type { FenceTest, Host } from "../../api/types";
 
 /** Hosts are set up one after the other, and mostly have the same kind of device. */
 let lastAgent = "fence_ipmilan";
@@ -19,7 +19,7 @@ export function setFenceDevice({ name: host }: Host): DialogButtonProps {
     title: `Set the fence device of ${host}`,
     text: () =>
       `The cluster uses it to switch ${host} off, before it restarts its domains elsewhere. ` +
-      "It replaces all earlier devices of this host. Test it on the page Hosts.",
+      "It replaces all earlier devices of this host. The cluster tests it now, and every hour.",
     fields: [
       {
         name: "agent",
@@ -29,7 +29,14 @@ export function setFenceDevice({ name: host }: Host): DialogButtonProps {
         },
       },
       { name: "params", label: "Parameters", example: "ip=192.0.2.102 username=admin lanplus=1", optional: true },
+      {
+        name: "second",
+        label: "Parameters of a second device",
+        hint: "For the outlet of a second power supply. Both devices have to switch off.",
+        optional: true,
+      },
       { name: "password", label: "Password", type: "password", optional: true },
+      { name: "timeout", label: "Timeout in seconds", type: "number", example: "180", optional: true },
       { name: "watchdog", label: "If it fails, rely on the host's watchdog", type: "checkbox" },
     ],
     command: (draft) => fenceCommand(host, draft),
@@ -80,6 +87,21 @@ export function confirmOff({ name: host, state }: Host): DialogButtonProps {
   };
 }
 
+export function powerOn({ name: host, state }: Host): DialogButtonProps {
+  return {
+    offered: may("hosts") && state !== "online",
+    plain: true,
+    label: "Switch on",
+    title: `Switch ${host} on`,
+    text: () => `Its fence devices switch ${host} on. It rejoins the cluster when it has booted.`,
+    command: () => command("host", "power-on", host),
+    run: async () => {
+      const { ok, steps } = await post<FenceTest>(pathOf("hosts", host, "power-on"));
+      if (!ok) throw new Error(steps.map((step) => step.text).join("; "));
+    },
+  };
+}
+
 /** The buttons that the state of the host allows. */
 export function Fencing({ host }: { host: Host }) {
   return (
@@ -87,6 +109,7 @@ export function Fencing({ host }: { host: Host }) {
       <DialogButton {...setFenceDevice(host)} />
       <DialogButton {...fenceNow(host)} />
       <DialogButton {...confirmOff(host)} />
+      <DialogButton {...powerOn(host)} />
     </>
   );
 }

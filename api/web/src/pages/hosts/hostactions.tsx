@@ -6,7 +6,7 @@ import { dialogOffer, formOffer, OfferButton, type Offer } from "../../component
 import { act } from "../../components/parts";
 import { command } from "../domains/actions";
 import { DrainDialog, setMode } from "./drain";
-import { confirmOff, fenceNow, setFenceDevice } from "./fencing";
+import { confirmOff, fenceNow, powerOn, setFenceDevice } from "./fencing";
 
 function removal({ name, state }: Host): Offer {
   return formOffer({
@@ -44,6 +44,7 @@ export function hostActions(host: Host) {
     fencing: formOffer(setFenceDevice(host), "Set a fence device"),
     fence: formOffer(fenceNow(host)),
     confirm: formOffer(confirmOff(host)),
+    "power-on": formOffer(powerOn(host)),
     delete: removal(host),
   };
 }
