@@ -112,11 +112,12 @@ bool selffence_is_renewed(const struct selffence *sf, uint64_t now_ms)
 	return !sf->guarded || (!sf->expired && now_ms < sf->renewed_ms + SELFFENCE_KILL_MS / 2);
 }
 
-/* One domain that waits does not justify the end of the others. */
+/* One domain that waits does not justify the end of the others. One that was stopped for a failover does, unless
+ * the host is guarded: without heartbeats that one would end the others even if no quorum exists anywhere. */
 bool selffence_keeps_domains(const struct selffence *sf, const struct selffence_guests *guests)
 {
-	return sf->confirmed_ms && !selffence_is_expelled(sf) && !guests->fenced &&
-	       (guests->running || !guests->waiting);
+	return sf->confirmed_ms && !selffence_is_expelled(sf) &&
+	       (!guests->fenced || (sf->guarded && guests->running)) && (guests->running || !guests->waiting);
 }
 
 bool selffence_needs_heartbeats(const struct selffence *sf, uint64_t now_ms)

@@ -275,7 +275,9 @@ void check_selffence(struct sim *s, const struct sim_host *h)
 
 bool vm_has_guest(struct sim *s, const struct sim_vm *vm)
 {
-	return !vm->dying && vm->q.generation >= get_domain_record(s, vm->q.uuid)->committed &&
+	/* A recovery forgets which generations were committed, but a source in post-copy never runs again. */
+	return !vm->dying && vm->stream != STREAM_SERVING &&
+	       vm->q.generation >= get_domain_record(s, vm->q.uuid)->committed &&
 	       (vm->has_run || (vm->q.task_id && get_task_record(s, vm->q.task_id)->committed));
 }
 

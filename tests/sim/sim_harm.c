@@ -23,7 +23,6 @@ struct sim_harm {
 	size_t n_stops;
 	struct {
 		uint64_t drain_until_us; /* of a drain that may stop guests */
-		uint64_t gave_up_us;	 /* when it last stopped a guest for its isolation policy */
 		bool fence_requested;
 	} host[SIM_HOSTS_MAX + 1];
 	bool roll_may_stop;
@@ -156,14 +155,6 @@ static bool does_isolation_stop(struct sim *s, const struct sim_vm *vm)
 	       stop_request_of(s, vm->q.name)->isolation_until_us >= vm->booted_us;
 }
 
-/* Returns whether the others may act on the timeout of the host's watchdog, or have to for a guest that it gave up. */
-static bool must_fence_itself(const struct sim *s, const struct sim_host *h, uint64_t since_us)
-{
-	return outage_since(s, h, OUTAGE_MINORITY, since_us) ||
-	       (host_has_watchdog(h) && s->harm->host[h->id].gave_up_us > h->quorum_heard_us &&
-		outage_since(s, h, OUTAGE_SILENT, since_us));
-}
-
 static bool is_stop_requested(struct sim *s, const struct sim_vm *vm)
 {
 	return *stop_requested_until(s, vm->q.name) >= vm->booted_us || does_isolation_stop(s, vm) ||
@@ -186,9 +177,7 @@ void check_guest_stop_harm(struct sim *s, const struct sim_vm *vm, const char *h
 {
 	const struct sim_host *h = vm->q.host;
 
-	if (does_isolation_stop(s, vm))
-		s->harm->host[h->id].gave_up_us = s->now_us;
-	if (is_stop_harmful(s, vm) && !must_fence_itself(s, h, s->now_us))
+	if (is_stop_harmful(s, vm) && !outage_since(s, h, OUTAGE_MINORITY, s->now_us))
 		sim_violation(
 			s, "harm", "%s is %s on %s, although nobody asked for that, and %s", vm->q.name, how, h->name,
 			outage_since(s, h, OUTAGE_SILENT, s->now_us) ? "no other host can start it because of that"
@@ -208,7 +197,7 @@ static const char *judge_power_off(struct sim *s, const struct sim_host *h, enum
 		return outage_add_fence(s, h) ? NULL : "is fenced, although the fence of another host was enough";
 	case POWER_OFF_WATCHDOG:
 		return outage_since(s, h, OUTAGE_UNFED, s->now_us) ||
-				       must_fence_itself(s, h, s->now_us - DEADLINE_WATCHDOG_MS * MS)
+				       outage_since(s, h, OUTAGE_MINORITY, s->now_us - DEADLINE_WATCHDOG_MS * MS)
 			       ? NULL
 			       : "is reset by its watchdog, although no rival quorum can exist";
 	case POWER_OFF_REBOOT:
