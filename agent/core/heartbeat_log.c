@@ -120,6 +120,25 @@ uint64_t heartbeat_log_on_pool_read(struct heartbeat_log *log, const Gantry__Sel
 	return find_own_heartbeat(log, file);
 }
 
+static bool sends_heartbeats(const struct heartbeat_log *log, const char *host, uint64_t now_ms)
+{
+	for (size_t i = 0; i < log->n; i++)
+		if (strcmp(log->senders[i].name, host) == 0)
+			return log->senders[i].accepted_ms && now_ms < log->senders[i].accepted_ms + DEADLINE_HEARD_MS;
+	return false;
+}
+
+bool heartbeat_log_rules_out_quorum(const struct heartbeat_log *log, const Gantry__SelfFenceGoal *goal,
+				    const char *self, uint64_t now_ms)
+{
+	size_t lacking = 0;
+
+	for (size_t i = 0; goal && i < goal->n_voters; i++)
+		lacking += strcmp(goal->voters[i]->name, self) == 0 ||
+			   sends_heartbeats(log, goal->voters[i]->name, now_ms);
+	return goal && 2 * lacking > goal->n_voters;
+}
+
 static void add_heard_host(Gantry__HeardHosts *heard, const char *name, uint64_t at_ms, bool by_storage,
 			   uint64_t now_ms)
 {

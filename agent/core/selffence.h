@@ -76,6 +76,7 @@ struct selffence_guests {
 	unsigned running; /* and they continue */
 	unsigned fenced;  /* the self-fence has stopped them, or does so now */
 	unsigned waiting; /* HA domains that cannot start, or cannot write, without a quorum */
+	bool stranded;	  /* no other host can start them: heartbeat_log_rules_out_quorum() */
 };
 /* Returns whether fencing this host would do more harm than good. The others leave it alone while its agent says so. */
 bool selffence_keeps_domains(const struct selffence *sf, const struct selffence_guests *guests);

@@ -168,16 +168,27 @@ static bool is_guest_lost(const struct sim *s, const struct sim_vm *vm)
 	       (vm->shape.n_volumes && outage_since(s, vm->q.host, OUTAGE_POOL, vm->q.started_us));
 }
 
-static bool is_stop_harmful(struct sim *s, const struct sim_vm *vm)
+/* Its writes wait for a quorum, which only the end of its host gives it. */
+static bool is_guest_blocked(const struct sim *s, const struct sim_vm *vm, bool by_fence)
 {
-	return vm_has_guest(s, vm) && !is_stop_requested(s, vm) && !is_guest_lost(s, vm);
+	const struct sim_host *h = vm->q.host;
+	const struct sim_domain *d = domain_of_vm(h->agent, vm->q.serial);
+
+	return d && replicas_block_writes(d) &&
+	       (by_fence || outage_since(s, h, OUTAGE_SILENT, s->now_us - DEADLINE_WATCHDOG_MS * MS));
+}
+
+static bool is_stop_harmful(struct sim *s, const struct sim_vm *vm, bool by_fence)
+{
+	return vm_has_guest(s, vm) && !is_stop_requested(s, vm) && !is_guest_lost(s, vm) &&
+	       !is_guest_blocked(s, vm, by_fence);
 }
 
 void check_guest_stop_harm(struct sim *s, const struct sim_vm *vm, const char *how)
 {
 	const struct sim_host *h = vm->q.host;
 
-	if (is_stop_harmful(s, vm) && !outage_since(s, h, OUTAGE_MINORITY, s->now_us))
+	if (is_stop_harmful(s, vm, false) && !outage_since(s, h, OUTAGE_MINORITY, s->now_us))
 		sim_violation(
 			s, "harm", "%s is %s on %s, although nobody asked for that, and %s", vm->q.name, how, h->name,
 			outage_since(s, h, OUTAGE_SILENT, s->now_us) ? "no other host can start it because of that"
@@ -211,6 +222,6 @@ void check_power_off_harm(struct sim *s, const struct sim_host *h, enum power_of
 	const char *wrong = judge_power_off(s, h, cause, ordered_us);
 
 	for (struct sim_qemu *q = qemu_first(h); q && wrong; q = q->next)
-		if (is_stop_harmful(s, vm_from_qemu(q)))
+		if (is_stop_harmful(s, vm_from_qemu(q), cause == POWER_OFF_FENCE))
 			sim_violation(s, "harm", "%s %s: that ends %s", h->name, wrong, q->name);
 }

@@ -33,6 +33,7 @@ bool agent_keeps_domains(const struct sim *s, const struct sim_host *h)
 		.knows_goals = a->has_goals, .fenced = a->fenced, .expelled = selffence_is_expelled(&a->selffence)};
 	for (const struct sim_domain *d = a->domains; d; d = d->next)
 		domain_life_count_guest(&d->life, &host, replicas_block_writes(d), &guests);
+	guests.stranded = heartbeat_log_rules_out_quorum(&a->heard, a->self_fence_goal, h->name, sim_clock_ms(s, h));
 	return selffence_keeps_domains(&a->selffence, &guests);
 }
 

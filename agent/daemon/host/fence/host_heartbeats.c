@@ -33,7 +33,9 @@ struct host_heartbeats {
 static bool keeps_domains(const struct agent *a)
 {
 	const struct life_host host = {.knows_goals = a->host.goals, .fenced = a->fenced, .expelled = a->expelled};
-	struct selffence_guests guests = {.running = a->unmanaged ? 1 : 0};
+	struct selffence_guests guests = {.running = a->unmanaged ? 1 : 0,
+					  .stranded = heartbeat_log_rules_out_quorum(
+						  &a->heard, a->self_fence_goal, a->host.conf.name, clock_boot_ms())};
 
 	for (const struct domain *d = a->host.domains; d; d = d->next)
 		domain_life_count_guest(&d->life, &host, d->spec && volume_replicas_block_writes(a, d->spec), &guests);
