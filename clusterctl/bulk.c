@@ -21,6 +21,7 @@
 
 /* The action on one object. */
 struct job {
+	bool begun;
 	pid_t pid;	/* 0: it does not run */
 	int output;	/* its stdout, a file in memory */
 	struct err err; /* the child sets it, in shared memory */
@@ -32,7 +33,8 @@ struct bulk {
 	const struct selection *s;
 	struct job *jobs;
 	bool *yes;
-	size_t next; /* the job to start */
+	size_t next;	/* the job to start */
+	uint32_t order; /* the highest start order whose jobs may start */
 	size_t running, failed;
 	int status;
 	bool interrupted;
@@ -162,6 +164,7 @@ static void start_next_job(struct bulk *b)
 {
 	struct job *job = &b->jobs[b->next];
 
+	job->begun = true;
 	job->output = memfd_create("stdout", MFD_CLOEXEC);
 	pid_t pid = job->output < 0 ? -1 : spawn_function_in_child(run_job_in_child, b);
 	if (pid < 0) {
@@ -194,6 +197,33 @@ static void wait_for_jobs(struct bulk *b)
 	}
 }
 
+static uint32_t start_order_of_job(const struct bulk *b, size_t i)
+{
+	return b->s->orders ? b->s->orders[i] : 0;
+}
+
+/* The cluster lets a domain wait only for the starts that it knows of, so those of lower orders are requested first.
+ * Returns false if no job is left. */
+static bool advance_to_next_start_order(struct bulk *b)
+{
+	uint32_t lowest = UINT32_MAX;
+
+	for (size_t i = 0; i < b->s->n_names; i++)
+		if (!b->jobs[i].begun && start_order_of_job(b, i) < lowest)
+			lowest = start_order_of_job(b, i);
+	b->order = lowest;
+	b->next = 0;
+	return lowest != UINT32_MAX;
+}
+
+static bool is_ordered_job_running(const struct bulk *b)
+{
+	for (size_t i = 0; b->s->orders && i < b->s->n_names; i++)
+		if (b->jobs[i].pid && start_order_of_job(b, i))
+			return true;
+	return false;
+}
+
 static void run_jobs(struct bulk *b)
 {
 	size_t at_once = b->inv->command->names & NAMES_IN_TURN ? 1 : JOBS_MAX;
@@ -205,13 +235,19 @@ static void run_jobs(struct bulk *b)
 	sigprocmask(SIG_SETMASK, &none, NULL); /* SIGCHLD may be inherited as blocked */
 	for (;;) {
 		for (; b->next < b->s->n_names && b->running < at_once && !b->interrupted; b->next++)
-			start_next_job(b);
+			if (!b->jobs[b->next].begun && start_order_of_job(b, b->next) <= b->order)
+				start_next_job(b);
+		if (b->next == b->s->n_names && !b->interrupted && !is_ordered_job_running(b) &&
+		    advance_to_next_start_order(b))
+			continue;
 		if (b->running == 0)
 			break;
 		wait_for_jobs(b);
 	}
 	set_bulk_signal_handler(SIG_DFL);
-	for (size_t i = b->next; i < b->s->n_names; i++) {
+	for (size_t i = 0; i < b->s->n_names; i++) {
+		if (b->jobs[i].begun)
+			continue;
 		b->jobs[i] = (struct job){.output = -1, .err.text = "not begun, because the command was interrupted"};
 		finish_job(b, i, EXIT_INTERRUPTED);
 	}

@@ -36,11 +36,12 @@ enum names_flags {
 	NAMES_TOGETHER = 1 << 4,  /* it runs once, with all names as its arguments */
 	NAMES_IN_TURN = 1 << 5,	  /* it runs for one name after the other */
 	/* Without one of these, the names end before the other required arguments. */
-	NAMES_THEN_SETTINGS = 1 << 6, /* they end before a KEY=VALUE */
-	NAMES_THEN_FILE = 1 << 7,     /* a file may follow a single name */
-	NAMES_THEN_HOST = 1 << 8,     /* a host may follow */
-	NAMES_BY_COMMA = 1 << 9,      /* anything may follow, so only commas separate them */
-	NAMES_AFTER_FIRST = 1 << 10,  /* they are all arguments but the first */
+	NAMES_THEN_SETTINGS = 1 << 6,	/* they end before a KEY=VALUE */
+	NAMES_THEN_FILE = 1 << 7,	/* a file may follow a single name */
+	NAMES_THEN_HOST = 1 << 8,	/* a host may follow */
+	NAMES_BY_COMMA = 1 << 9,	/* anything may follow, so only commas separate them */
+	NAMES_AFTER_FIRST = 1 << 10,	/* they are all arguments but the first */
+	NAMES_IN_START_ORDER = 1 << 11, /* it runs for the domains of one start order after the other */
 };
 
 /* What a command asks before it destroys something (confirm.h). */

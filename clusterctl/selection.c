@@ -265,6 +265,16 @@ static int select_token(struct resolver *r, const char *token)
 			      r->list->name);
 }
 
+static void find_start_orders(const struct resolver *r)
+{
+	r->s->orders = mem_alloc((r->s->n_names + 1) * sizeof(*r->s->orders));
+	for (size_t i = 0; i < r->s->n_names; i++) {
+		const Gantry__Domain *d = view_find_domain(r->m, r->s->names[i]);
+
+		r->s->orders[i] = d && d->policy ? d->policy->order : 0;
+	}
+}
+
 int selection_resolve(struct invocation *inv, struct selection *ret)
 {
 	*ret = (struct selection){0};
@@ -282,6 +292,8 @@ int selection_resolve(struct invocation *inv, struct selection *ret)
 	rc = rc ?: fetch_selectable_objects(&r);
 	for (size_t i = 0; rc == 0 && i < r.n_tokens; i++)
 		rc = select_token(&r, r.tokens[i]);
+	if (rc == 0 && takes(inv, NAMES_IN_START_ORDER))
+		find_start_orders(&r);
 	free_name_array(r.tokens, r.n_tokens);
 	gantry__ctl_model__free_unpacked(r.m, NULL);
 	if (r.listed)
@@ -294,6 +306,7 @@ void selection_free(struct selection *s)
 {
 	free_name_array(s->names, s->n_names);
 	free(s->unknown);
+	free(s->orders);
 }
 
 static int run_with_names(struct invocation *inv, const struct selection *s, char *const *names, size_t n)

@@ -11,7 +11,8 @@ struct selection {
 	size_t begin, end; /* the arguments that the names replace */
 	char **names;	   /* in the order of the command line, each only once */
 	size_t n_names;
-	char *unknown; /* the name or label that has no match */
+	uint32_t *orders; /* with NAMES_IN_START_ORDER: the start order of each; otherwise NULL */
+	char *unknown;	  /* the name or label that has no match */
 };
 
 /* -ENOENT: a name does not exist, or a label matches nothing; -EINVAL: a range is invalid, or the other arguments are

@@ -567,6 +567,7 @@ struct engine *engine__new_migration(const struct engine_side *side, uv_loop_t *
 	en->figures.plane = en->direct ? GANTRY__DATA_PLANE__DATA_PLANE_DIRECT : GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
 	en->full = o->full;
 	en->allocated = o->allocated;
+	en->facts = o->facts ? pb_clone(o->facts) : NULL;
 	en->slow_start = o->slow_start;
 	en->figures.prediction = o->prediction ? pb_clone(o->prediction) : NULL;
 	en->report->progress = &en->progress;
@@ -609,6 +610,7 @@ void engine_free_migration(struct engine *en)
 		PB_REMOVE(en, inbox, 0);
 	free(en->inbox);
 	json_decref(en->bar_commands);
+	gantry__migration_checked__free_unpacked(en->facts, NULL);
 	if (en->end)
 		gantry__migration_end__free_unpacked(en->end, NULL);
 	for (struct engine_call *call = en->calls; call; call = call->next)

@@ -61,6 +61,7 @@ struct engine_options {
 	bool allocated;	 /* source: all of it is allocated on this host */
 	bool slow_start; /* QEMU takes long before it sends the first page: tcg_needs_unaligned_ram() */
 	const Gantry__MigrationPrediction *prediction; /* source: added to the final figures; copied; NULL: none */
+	const Gantry__MigrationChecked *facts;	       /* source: for the destination to compare; copied; NULL: none */
 };
 /* Starts the source's side of a migration. -ENOTCONN: QEMU has no QMP session. Also fails like rpc_connect_tls(). The
  * callbacks report later failures. Owner of *ret: caller. */
@@ -84,6 +85,8 @@ int engine_start_local_migration(uv_loop_t *loop, const struct engine_options *o
  * yet. Also fails like rpc_conn_detach_socket(). */
 int engine_destination_accept_connection(struct engine *en, struct rpc_conn *conn, const Gantry__MigrationHello *hello,
 					 struct err *err);
+/* Destination, from on_reserve on: returns the facts that the source has sent, or NULL. Borrowed. */
+const Gantry__MigrationChecked *engine_get_source_facts(const struct engine *en);
 /* rc 0 and the started QEMU, or a failure with err. */
 void engine_on_destination_reserved(struct engine *en, int rc, struct qemu_process *qemu, const struct err *err);
 /* Source, between on_hand_over and engine_on_disk_leases_handed_over(): sends the state of the guest that this host

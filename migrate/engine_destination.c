@@ -109,6 +109,11 @@ static void try_prepare_incoming_migration(struct engine *en)
 	run_next_incoming_setup_step(en);
 }
 
+const Gantry__MigrationChecked *engine_get_source_facts(const struct engine *en)
+{
+	return en->facts;
+}
+
 void engine_on_destination_reserved(struct engine *en, int rc, struct qemu_process *qemu, const struct err *err)
 {
 	if (en->state != ENGINE_RESERVING)
@@ -241,6 +246,7 @@ static void handle_migration_reserve_request(struct engine *en, const Gantry__Mi
 	}
 	en->full = reserve->full;
 	en->allocated = reserve->allocated;
+	en->facts = reserve->facts ? pb_clone(reserve->facts) : NULL;
 	en->bar_commands = pci_bars_build_hmp_map_commands(reserve);
 	engine__set_migration_state(en, ENGINE_RESERVING);
 	engine__report_migration(en);

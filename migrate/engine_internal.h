@@ -99,11 +99,12 @@ struct engine {
 	uv_poll_t *listener;
 	unsigned n_plugged;
 	struct engine_call *calls;
-	Gantry__MigrationEnd *end; /* destination: the total that was sent */
-	json_t *bar_commands;	   /* destination: see pci_bars.h */
-	uint64_t qemu_bytes;	   /* source, `direct`: as counted by QEMU */
-	uint64_t closed_bytes;	   /* of data channels that are closed */
-	int step;		   /* progress of PREPARING */
+	Gantry__MigrationEnd *end;	 /* destination: the total that was sent */
+	json_t *bar_commands;		 /* destination: see pci_bars.h */
+	Gantry__MigrationChecked *facts; /* of the source; NULL: none */
+	uint64_t qemu_bytes;		 /* source, `direct`: as counted by QEMU */
+	uint64_t closed_bytes;		 /* of data channels that are closed */
+	int step;			 /* progress of PREPARING */
 	struct rescue *rescue;
 	bool was_paused;     /* source: the guest was paused when the migration began */
 	bool qemu_touched;   /* source: QEMU's migration or its jobs were started, so that an abort has to undo it */

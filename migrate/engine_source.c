@@ -155,6 +155,7 @@ static void on_migration_query_pci(struct engine *en, int rc, json_t *ret, const
 	reserve->spec = pb_clone(&spec);
 	reserve->full = en->full;
 	reserve->allocated = en->allocated;
+	reserve->facts = en->facts ? pb_clone(en->facts) : NULL;
 	pci_bars_parse_query_pci(rc == 0 ? ret : NULL, reserve);
 	engine__send_to_peer_host(en, GANTRY__MIGRATION_MESSAGE__BODY_RESERVE, reserve);
 	gantry__migration_reserve__free_unpacked(reserve, NULL);

@@ -907,7 +907,7 @@ static struct life_event choose_next_lifecycle_event(struct domain_life *l, cons
 	decision = reconcile_choose_domain_op(&in);
 	if (decision.op == OP_KILL)
 		return make_domain_kill_event(&in, decision.reason, host, owned);
-	if (decision.op == OP_START && (!host->may_start || host->stop != HOST_STOP_NONE))
+	if (decision.op == OP_START && (!host->may_start || host->stop != HOST_STOP_NONE || l->goal->start_held))
 		return (struct life_event){0};
 	return (struct life_event){.kind = kinds[decision.op]};
 }

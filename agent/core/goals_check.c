@@ -98,3 +98,8 @@ void goals_remove_invalid(Gantry__AgentGoals *goals, goals_running_cb running, v
 		if (!goals->volumes[i]->volume)
 			PB_REMOVE(goals, volumes, i);
 }
+
+bool goals_are_of_earlier_boot(const Gantry__AgentGoals *goals, const char *boot)
+{
+	return goals && *goals->boot && strcmp(goals->boot, boot) != 0;
+}

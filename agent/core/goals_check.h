@@ -12,3 +12,6 @@ typedef const Gantry__DomainSpec *(*goals_running_cb)(void *data, const char *uu
  * was started with, and is stopped or paused as its goal requests. */
 void goals_remove_invalid(Gantry__AgentGoals *goals, goals_running_cb running, void *data,
 			  Gantry__AgentReport *refused);
+/* Returns whether the goals name an earlier boot of this host than its present one. The cluster then takes their
+ * domains for running, and has not put them in their start order yet: none may start. */
+bool goals_are_of_earlier_boot(const Gantry__AgentGoals *goals, const char *boot);

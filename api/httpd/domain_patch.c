@@ -140,22 +140,28 @@ static int patch_domain_labels(const Gantry__Domain *d, const json_t *labels, Ga
 static int apply_domain_patch(const Gantry__Domain *d, const json_t *patch, Gantry__CmdDomainEdit *edit,
 			      struct err *err)
 {
-	static const char *const parts[] = {"spec", "policy", "labels", "break_reserve"};
+	static const char *const parts[] = {"spec", "policy", "labels", "ha", "break_reserve"};
 	const json_t *policy = json_object_get(patch, "policy"), *labels = json_object_get(patch, "labels");
 	const json_t *spec = json_object_get(patch, "spec"), *breaks = json_object_get(patch, "break_reserve");
+	const json_t *ha = json_object_get(patch, "ha");
 	size_t known = 0;
 	int rc;
 
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
 		known += json_object_get(patch, parts[i]) != NULL;
 	if (!json_is_object(patch) || known != json_object_size(patch) || (spec && !json_is_object(spec)) ||
-	    (policy && !json_is_object(policy)) || (labels && !json_is_array(labels)))
+	    (policy && !json_is_object(policy)) || (labels && !json_is_array(labels)) || (ha && !json_is_boolean(ha)))
 		return err_set(err, EINVAL,
-			       "domain '%s': only the objects 'spec' and 'policy' and the list 'labels' can be changed",
+			       "domain '%s': only the objects 'spec' and 'policy', the list 'labels' and the boolean "
+			       "'ha' can be changed",
 			       d->spec->name);
 	if (breaks && !json_is_boolean(breaks))
 		return err_set(err, EINVAL, "'break_reserve' must be true or false");
 	edit->break_reserve = json_is_true(breaks);
+	if (ha && json_is_true(ha) != d->ha) {
+		edit->ha_choice_case = GANTRY__CMD_DOMAIN_EDIT__HA_CHOICE_HA;
+		edit->ha = !d->ha;
+	}
 	rc = domain_config_check_user_data("domain_edit", patch, err) ?: patch_domain_spec(d, spec, edit, err);
 	if (rc == 0 && policy)
 		rc = merge_patch_into_protobuf(domain_patch_ha_policy_to_json(d), policy,
@@ -209,7 +215,7 @@ const struct object_patch patch_domain = {"domain",
 					  "list",
 					  KIND(DOMAIN),
 					  &gantry__domain__descriptor,
-					  {"spec", "policy", "labels"},
+					  {"spec", "policy", "labels", "ha"},
 					  find_domain_to_patch,
 					  compute_domain_etag,
 					  build_domain_patch_command};

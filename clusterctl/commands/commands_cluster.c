@@ -160,6 +160,7 @@ const struct command commands_cluster[] = {
 	 .kinds = {ARG_HOST},
 	 .run = cmd_host_uncordon,
 	 .summary = "Allow new domains on a host again, and start those that wait for it",
+	 .details = "It also ends the probation of a host that has failed.",
 	 .options = {{"reason", 0, "TEXT", "reason, for the history", ARG_TEXT}}},
 	{.name = "host promote",
 	 .arguments = "HOST",
@@ -347,7 +348,9 @@ const struct command commands_cluster[] = {
 		    "db1 --priority 200 --order 1 --ready port:10.0.0.5:5432\n  clusterctl ha set batch7 --priority 10 "
 		    "--preemptible yes --restarts 1",
 	 .options =
-		 {{"priority", 0, "N", "0 to 255; higher priorities get capacity first; default 100", ARG_TEXT},
+		 {{"enabled", 0, "BOOL", "yes: restart it on another host if its host fails; no: it stays down",
+		   ARG_YES_NO},
+		  {"priority", 0, "N", "0 to 255; higher priorities get capacity first; default 100", ARG_TEXT},
 		  {"order", 0, "N", "start after all domains of lower orders are ready; default 0: immediately",
 		   ARG_TEXT},
 		  {"delay", 0, "S", "seconds to wait after it is ready before the next order starts; default 0",

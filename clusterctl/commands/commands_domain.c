@@ -72,13 +72,15 @@ const struct command commands_domain[] = {
 	 .arguments = "DOMAIN...",
 	 .min_args = 1,
 	 .max_args = 1,
-	 .names = NAMES_DOMAINS,
+	 .names = NAMES_DOMAINS | NAMES_IN_START_ORDER,
 	 .confirm = {.loss = "discards the saved memory of the domain", .always = true, .option = "discard"},
 	 .kinds = {ARG_DOMAIN},
 	 .run = cmd_start,
 	 .summary = "Start a stopped domain",
-	 .details = "A saved domain continues from its image.\n\n"
-		    "  clusterctl start web1 --host hostB",
+	 .details =
+		 "A saved domain continues from its image. A domain with a start order ('ha set --order') waits while "
+		 "domains of lower orders are starting, also those of the same command.\n\n"
+		 "  clusterctl start web1 --host hostB",
 	 .options = {{"host", 0, "HOST", "where to start it", ARG_HOST},
 		     {"force", 0, NULL, "start it even if that host is cordoned", ARG_NONE},
 		     {"break-reserve", 0, NULL,
@@ -409,7 +411,7 @@ const struct command commands_domain[] = {
 	 .xl = "restore",
 	 .arguments = "DOMAIN... | POOL/NAME | [HOST:]/PATH | --backup DOMAIN@TIME",
 	 .max_args = 1,
-	 .names = NAMES_DOMAINS,
+	 .names = NAMES_DOMAINS | NAMES_IN_START_ORDER,
 	 .confirm = {.loss = "deletes the domain's snapshots, NVRAM or replica", .option = "backup"},
 	 .kinds = {ARG_IMAGE},
 	 .run = cmd_restore,

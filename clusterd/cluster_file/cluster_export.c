@@ -300,7 +300,7 @@ static json_t *export_hosts_to_json(const Gantry__ClusterModel *m)
 static json_t *ha_policy_to_json(const Gantry__Domain *d)
 {
 	Gantry__HaPolicy *policy = ha_policy_of_domain(d);
-	json_t *json = json_object();
+	json_t *json = json_pack("{s:s}", "enabled", d->ha ? "yes" : "no");
 
 	for (size_t i = 0; ha_policy_field_name(i); i++)
 		json_object_set_new(json, ha_policy_field_name(i),
@@ -330,9 +330,7 @@ static json_t *export_domains_to_json(const Gantry__ClusterModel *m)
 			continue;
 		json_t *domain = json_object();
 		json_object_set_new(domain, "labels", labels_to_json(d->labels, d->n_labels));
-		/* Domains that were created with --no-ha do not use their policy. */
-		if (d->ha)
-			json_object_set_new(domain, "ha", ha_policy_to_json(d));
+		json_object_set_new(domain, "ha", ha_policy_to_json(d));
 		if (d->replica)
 			json_object_set_new(domain, "replication", replication_config_to_json(d->replica));
 		json_object_set_new(json, d->spec->name, domain);

@@ -336,6 +336,7 @@ static int read_ha_policy_field(struct file_reader *r, const struct host_or_doma
 	size_t i = 0;
 	int rc;
 
+	buf_printf(&names, "enabled\n");
 	for (; ha_policy_field_name(i) && strcmp(ha_policy_field_name(i), name) != 0; i++)
 		buf_printf(&names, "%s\n", ha_policy_field_name(i));
 	if (!ha_policy_field_name(i))
@@ -359,6 +360,27 @@ static int read_ha_policy_field(struct file_reader *r, const struct host_or_doma
 	return 0;
 }
 
+static int read_ha_enabled(struct file_reader *r, const struct host_or_domain *m, Gantry__CmdHaSet *body,
+			   const yaml_node_t *value)
+{
+	struct err why = {0};
+	const char *text;
+	bool enabled;
+	int rc = file_read_yaml_string(r, value, &text);
+
+	if (rc < 0)
+		return rc;
+	if (ha_policy_parse_enabled("enabled", text, &enabled, &why) < 0)
+		return yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
+	if (enabled == m->domain->ha)
+		return 0;
+	body->ha_choice_case = GANTRY__CMD_HA_SET__HA_CHOICE_ENABLED;
+	body->enabled = enabled;
+	cluster_plan_add_diff_line(r->plan, PLAN_CHANGE, str_printf("%s: enabled", m->what),
+				   str_dup(enabled ? "no" : "yes"), str_dup(text));
+	return 0;
+}
+
 static int read_yaml_ha_policy(struct file_reader *r, void *into, const yaml_node_t *node)
 {
 	Gantry__CmdHaSet body = GANTRY__CMD_HA_SET__INIT;
@@ -371,7 +393,8 @@ static int read_yaml_ha_policy(struct file_reader *r, void *into, const yaml_nod
 	body.domain = m->domain->spec->uuid;
 	body.policy = ha_policy_of_domain(m->domain);
 	for (size_t i = 0; (rc = file_next_yaml_key(r, node, i, &name, &key, &value)) > 0; i++) {
-		rc = read_ha_policy_field(r, m, body.policy, key, name, value);
+		rc = strcmp(name, "enabled") == 0 ? read_ha_enabled(r, m, &body, value)
+						  : read_ha_policy_field(r, m, body.policy, key, name, value);
 		if (rc < 0)
 			break;
 	}

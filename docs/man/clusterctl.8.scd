@@ -819,6 +819,7 @@ the last hour that would get another verdict.
 *host cordon* _HOST_ [*--reason* _TEXT_], *host uncordon* _HOST_
 	Keep new domains off a host: the cluster does not place or migrate domains there, and commands that name the
 	host need *--force* (*create*, *start*, *migrate*). Running domains stay. Reboots do not end this.
+	*host uncordon* also ends the probation of a host that has failed.
 
 *host promote* _HOST_, *host demote* _HOST_
 	Make a worker a member, or a member a worker, and wait until the host has done so. Its domains keep running.
@@ -950,10 +951,12 @@ the last hour that would get another verdict.
 
 # HIGH AVAILABILITY
 
-*ha set* _DOMAIN_ [*--priority* _N_] [*--order* _N_] [*--delay* _S_] [*--ready* _BY_] [*--ready-time* _S_] [*--restarts* _N_] [*--isolation* stop|leave] [*--preemptible* yes|no] [*--hung* _S_]
+*ha set* _DOMAIN_ [*--enabled* yes|no] [*--priority* _N_] [*--order* _N_] [*--delay* _S_] [*--ready* _BY_] [*--ready-time* _S_] [*--restarts* _N_] [*--isolation* stop|leave] [*--preemptible* yes|no] [*--hung* _S_]
 	Set a domain's HA policy; without options show it. Times have units: 90s, 30m, 2h. JSON: _name_, _ha_,
 	_policy_.
 
+	*--enabled*
+		Whether the domain restarts on another host if its own fails.
 	*--priority*
 		0 to 255 (default 100); higher priorities get capacity first.
 	*--order*, *--delay*

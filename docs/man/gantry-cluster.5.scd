@@ -128,10 +128,10 @@ The file has at most 1 MiB, or 2 MiB with its aliases expanded, 256 anchors, and
 	*pool-timeout*: a time, or never
 		How long a host may lack a pool that other hosts reach. Then its HA domains with a disk there are
 		stopped by force, and start on another host. It has to outlast a takeover of the storage by two
-		minutes. Default: 6m.
+		minutes. Default: 360s.
 	*host-probation*: a time, or off
 		How long a host that has failed is the last choice for domains, from its return on. Each further failure
-		doubles the time, up to 64 times as much. Default: 10m.
+		doubles the time, up to 64 times as much. Default: 600s.
 	*reserve-hosts*: 0 to 3
 		Number of hosts that can fail at once while there is capacity for all HA domains on the others. Starts
 		(*create*, *start*, *restore*) and enlargements that need this capacity are refused, unless
@@ -317,6 +317,8 @@ The keys of a target, as in *clusterctl notify create*. Secrets are given as _ke
 	*ha*: the HA policy, for domains
 		As in *clusterctl ha set*:
 
+	*enabled*: yes or no
+		Whether the domain restarts on another host if its own fails. Default: as it was created.
 	*priority*: 0 to 255
 		Higher priorities get capacity first. Default: 100.
 	*order*: 0 to 1000

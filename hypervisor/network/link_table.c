@@ -138,6 +138,13 @@ enum uplink_state link_table_uplink_state(const struct link_table *t, const stru
 	return follow_link_to_carrier(t, link, 0, ret_cause);
 }
 
+bool link_table_has_working_uplink(const struct link_table *t, const char *bridge)
+{
+	const struct link *link = link_table_find(t, bridge), *cause;
+
+	return link && link->kind == LINK_BRIDGE && link_table_uplink_state(t, link, &cause) == UPLINK_UP;
+}
+
 bool link_table_has_managed_uplink(const struct link_table *t, const struct link *bridge)
 {
 	for (size_t i = 0; i < t->n; i++)

@@ -43,6 +43,8 @@ const struct link *link_table_find(const struct link_table *t, const char *name)
  * carrier. */
 enum uplink_state link_table_uplink_state(const struct link_table *t, const struct link *link,
 					  const struct link **ret_cause);
+/* Returns whether there is a Linux bridge of this name, and its state is UPLINK_UP. */
+bool link_table_has_working_uplink(const struct link_table *t, const char *bridge);
 /* Returns whether Gantry has created the bridge's uplink, for a VLAN or an overlay. */
 bool link_table_has_managed_uplink(const struct link_table *t, const struct link *bridge);
 /* Returns a hash that changes with the host's own interfaces, but not when guests come and go. */

@@ -72,6 +72,11 @@ static int parse_ha_policy_choice(const char *what, const char *text, const char
 	return 0;
 }
 
+int ha_policy_parse_enabled(const char *what, const char *text, bool *ret, struct err *err)
+{
+	return parse_ha_policy_choice(what, text, "no", "yes", ret, err);
+}
+
 /* Parses ADDRESS:PORT, with IPv6 addresses in brackets. Names are not allowed, because the agent connects and a host
  * may be unable to resolve them. */
 static int set_ha_readiness_port(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err)

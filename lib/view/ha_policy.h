@@ -16,3 +16,5 @@ char *ha_policy_get_field(const Gantry__HaPolicy *p, size_t i);
 char *ha_policy_readiness_check_text(const Gantry__HaPolicy *p);
 /* Describes the whole policy in a sentence. Owner: caller. */
 char *ha_policy_to_string(const Gantry__HaPolicy *p);
+/* Parses whether a domain has HA: "yes" or "no". -EINVAL: it is neither; the error names `what`. */
+int ha_policy_parse_enabled(const char *what, const char *text, bool *ret, struct err *err);

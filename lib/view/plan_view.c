@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/cluster/derived.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
 
@@ -54,7 +55,7 @@ bool plan_survivors_can_start_domains(const Gantry__CtlModel *m, const Gantry__C
 				h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE &&
 				!pb_strings_contain((char *const *)failed, n, h->name);
 		}
-	return plan->quorate || (left > 0 && left * 2 == m->model->n_voters);
+	return plan->quorate || derived_can_half_continue(left, m->model->n_voters);
 }
 
 json_t *plan_failover_to_json(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed,

@@ -16,6 +16,7 @@ const struct stable_object stable_objects[STABLE_KINDS] = {
 			    {"host"},
 			    {"last_host"},
 			    {"ha"},
+			    {"start_order", "policy.order"},
 			    {"project"},
 			    {"labels"},
 			    {"memory_bytes", "spec.memory_bytes"},

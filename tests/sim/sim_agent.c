@@ -215,6 +215,12 @@ static void report_task(const struct sim_task *t, Gantry__AgentReport *report)
 	PB_APPEND(report, volumes, r);
 }
 
+static const char *format_boot_id(const struct sim_agent *a, char ret[24])
+{
+	snprintf(ret, 24, "%llu", (unsigned long long)a->host->powered_us);
+	return ret;
+}
+
 static Gantry__Host *report_host(const struct sim *s, const struct sim_agent *a)
 {
 	Gantry__Host *h = PB_NEW(Gantry__Host, gantry__host__init);
@@ -235,11 +241,7 @@ static Gantry__Host *report_host(const struct sim *s, const struct sim_agent *a)
 		pb_set_string(&c->message, a->host->degraded[i] ? "it is degraded" : "");
 		PB_APPEND(h, conditions, c);
 	}
-	/* Without drains nobody asks for it, and those seeds keep their stories. */
-	if (s->o.drains) {
-		snprintf(boot, sizeof(boot), "%llu", (unsigned long long)a->host->powered_us);
-		pb_set_string(&h->boot, boot);
-	}
+	pb_set_string(&h->boot, format_boot_id(a, boot));
 	return h;
 }
 
@@ -500,6 +502,7 @@ static void apply_domain_goal(struct sim *s, struct sim_agent *a, const Gantry__
 	d->goal.generation = g->generation;
 	d->goal.goal = goal;
 	d->goal.ha = g->ha;
+	d->goal.start_held = g->start_held;
 	d->goal.stop_how = destroy ? (char *)"destroy" : (char *)"shutdown";
 	d->goal.lease_from = d->lease_from;
 	d->goal.lease_from_generation = g->lease_from_generation;
@@ -524,7 +527,9 @@ static void apply_goals(struct sim *s, struct sim_agent *a, const Gantry__AgentG
 {
 	bool first = !a->has_goals;
 	const struct sim_task *task = NULL;
+	char boot[24];
 
+	a->goals_of_earlier_boot = goals_are_of_earlier_boot(goals, format_boot_id(a, boot));
 	a->disarmed = goals->disarmed;
 	if (!goals->self_fence || !a->self_fence_goal || !pb_equal(goals->self_fence, a->self_fence_goal)) {
 		gantry__self_fence_goal__free_unpacked(a->self_fence_goal, NULL);

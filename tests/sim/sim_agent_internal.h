@@ -20,6 +20,7 @@
 
 #include "agent/core/domain_life.h"
 #include "agent/core/domain_reported_state.h"
+#include "agent/core/goals_check.h"
 #include "agent/core/goals_order.h"
 #include "agent/core/heartbeat_log.h"
 #include "agent/core/migration_rule.h"
@@ -165,7 +166,7 @@ struct sim_domain {
 	uint64_t no; /* of this struct */
 	struct sim_shape shape;
 	bool dirty;
-	bool held_back; /* no QEMU may start until its replicas are ready */
+	bool held_back; /* no QEMU may start until its replicas are ready, and the start order admits it */
 	/* its goal; the strings of `goal` are ours */
 	bool has_goal;
 	uint64_t goal_seen;
@@ -262,7 +263,7 @@ struct sim_agent {
 	bool running, hung, connected;
 	struct sim_agent_event *parked; /* while it hangs */
 	size_t n_parked, cap_parked;
-	bool has_goals;
+	bool has_goals, goals_of_earlier_boot;
 	char cluster[64];
 	uint64_t epoch, index, goals_no;
 	struct selffence selffence;

@@ -442,14 +442,14 @@ void domain_reconcile(struct sim *s, struct sim_domain *d)
 		.now_ms = s->now_us / MS,
 		.name = a->host->name,
 		.knows_goals = a->has_goals,
-		.may_start = replicas_are_ready(d) && async_replicas_are_ready(d),
+		.may_start = !a->goals_of_earlier_boot && replicas_are_ready(d) && async_replicas_are_ready(d),
 		.fenced = a->fenced,
 		.expelled = a->expelled,
 		.held = d->life.run.guest_shutdown || d->life.run.guest_panicked,
 		.migration = m ? &m->goal : NULL,
 	};
 
-	d->held_back = !host.may_start;
+	d->held_back = !host.may_start || d->goal.start_held;
 	reap_domain(s, d);
 	images_pass(s, d);
 	was = d->life.actual;

@@ -252,6 +252,8 @@ unit_tests = {
   'clusterd/manager/test_notices': [dep_scenarios],
   'clusterd/manager/test_backup_runs': [dep_scenarios],
   'clusterd/manager/test_degraded_hosts': [dep_scenarios],
+  'clusterd/manager/test_probation': [dep_scenarios],
+  'clusterd/manager/test_start_order': [dep_scenarios, dep_agent_core],
   'clusterd/manager/test_explain_balance': [dep_scenarios],
   'clusterd/manager/test_live_update_control': [dep_scenarios],
   'clusterd/manager/test_maintenance': [dep_scenarios],

@@ -110,6 +110,18 @@ int host_ensure_bridge(const struct host *h, const char *bridge, struct err *err
 	return bridge_ensure(bridge, strcmp(bridge, h->conf.bridge) == 0 ? h->conf.uplink : NULL, err);
 }
 
+bool host_prepare_bridge_for_probe(const struct host *h, const Gantry__Nic *nic)
+{
+	const struct net_place place = host_network_place(h);
+	char on[NETWORK_IFNAME_BYTES], bridge[NETWORK_IFNAME_BYTES];
+	const Gantry__Network network = resolve_nic_network(h, nic, on);
+
+	network_bridge_name(&network, bridge);
+	if (network.type == GANTRY__NETWORK_TYPE__NETWORK_TYPE_VLAN)
+		return network_set_up_on_host(&network, &place, NULL) == 0;
+	return strcmp(bridge, h->conf.bridge) == 0 ? host_ensure_bridge(h, bridge, NULL) == 0 : bridge_exists(bridge);
+}
+
 int domain_tap_create(struct domain *d, const Gantry__DomainSpec *spec, size_t nic, char **ret_name, struct err *err)
 {
 	const struct net_place place = host_network_place(d->host);

@@ -18,6 +18,9 @@ struct net_place host_network_place(const struct host *h);
 /* Creates a bridge that a NIC names, unless it is the administrator's. -ENODEV: such a bridge is missing. Also fails
  * like bridge_ensure(). */
 int host_ensure_bridge(const struct host *h, const char *bridge, struct err *err);
+/* Returns whether the NIC's bridge exists. The default bridge and that of a VLAN are created for the first guest that
+ * needs them: here too, because nothing could be received otherwise. */
+bool host_prepare_bridge_for_probe(const struct host *h, const Gantry__Nic *nic);
 /* Whether a script connects the NIC to something that the agent does not know. */
 bool domain_nic_has_custom_script(const struct domain *d, const Gantry__Nic *nic);
 /* Creates the tap, and the network if it is missing. A NIC with a script gets a plug, and its tap is in no bridge yet.

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "agent/core/goals_check.h"
 #include "agent/daemon/domain/domain_devices.h"
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_launch.h"
@@ -52,6 +53,7 @@ static void reconcile_domain_lifecycle(struct domain *d)
 		.name = a->host.conf.name,
 		.knows_goals = a->host.goals != NULL,
 		.may_start = host_probe_get_state(&a->host) != HOST_PROBE_PENDING &&
+			     !goals_are_of_earlier_boot(a->host.goals, a->boot) &&
 			     (!goal || d->qemu || volume_replicas_are_ready(a, goal->spec)) &&
 			     (d->qemu || !replica_receivers_not_ready_reason(a, d->uuid)),
 		.fenced = a->fenced,

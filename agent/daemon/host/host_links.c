@@ -5,6 +5,7 @@
 #include "agent/daemon/domain/domain_nfs.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/conditions.h"
+#include "agent/daemon/domain/network/host_beacons.h"
 #include "agent/daemon/guest/arrival_check.h"
 #include "agent/daemon/host/host_bridge.h"
 #include "agent/daemon/host/host_isolation.h"
@@ -59,6 +60,7 @@ static void reconcile_links(struct agent *a, bool new_goals)
 		repair_all_taps(h, &links);
 		host_networks_update(a, changed);
 		host_bridge_set_conditions(a);
+		host_beacons_follow_links(h, &links);
 	}
 	if (changed)
 		h->ports_check_ms = 0; /* Open vSwitch may have lost ports */
@@ -72,6 +74,7 @@ void host_links_reconcile(struct agent *a)
 	host_isolation_update(a, new_goals);
 	if (new_goals || host_now_ms(&a->host) >= a->host.links_check_ms)
 		reconcile_links(a, new_goals);
+	host_beacons_exchange(&a->host);
 	domain_nfs_reconcile_host(&a->host);
 	domain_ports_reconcile_tap_rules(&a->host);
 }

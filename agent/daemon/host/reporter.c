@@ -20,6 +20,7 @@
 #include "agent/daemon/guest/domain_mirror.h"
 #include "agent/daemon/guest/domain_save.h"
 #include "agent/daemon/host/fence_keys.h"
+#include "agent/daemon/domain/network/host_beacons.h"
 #include "agent/daemon/host/host_bridge.h"
 #include "agent/daemon/host/host_info.h"
 #include "agent/daemon/host/host_isolation.h"
@@ -281,6 +282,7 @@ static Gantry__AgentReport *build_agent_report(const struct agent *a, bool chang
 	maintenance_report(a, report);
 	report_storage_pools(a, report, changing);
 	host_bridge_report(a, report);
+	host_beacons_report(&a->host, report->host);
 	host_isolation_report(a, report);
 	host_networks_report(a, report);
 	return report;

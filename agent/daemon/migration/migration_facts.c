@@ -1,6 +1,7 @@
 #include "agent/daemon/migration/migration_facts.h"
 
 #include <errno.h>
+#include <openssl/sha.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -8,9 +9,11 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/domain_ports.h"
+#include "agent/daemon/domain/network/host_beacons.h"
 #include "agent/daemon/migration/dirty_rate.h"
 #include "lib/cluster/network_kind.h"
 #include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 #include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/base/paths.h"
@@ -20,12 +23,16 @@
 #include "hypervisor/network/l2_probe.h"
 #include "lib/pb/pb.h"
 
-#define L2_PROBE_EVERY_MS 100
-#define L2_PROBE_COUNT 10 /* the listener may start a little later than the sender */
+#define L2_PROBE_EVERY_MS 25
+#define L2_PROBE_SENT 40       /* in a dry run; the listener may start a little later than the sender */
+#define L2_PROBE_SENT_MAX 2400 /* for a real migration, whose destination may be slow to begin */
+#define L2_PROBE_AWAITED 120
 
 struct migration_facts {
 	struct host *host;
-	struct check base;
+	struct check base; /* of a dry run */
+	bool dry_run, freed;
+	bool awaits_marks; /* they are one of the open parts */
 	Gantry__MigrationCheck *check;
 	Gantry__MigrationChecked *reply;
 	unsigned pending; /* open parts; the answer is sent when the last one is done */
@@ -42,7 +49,7 @@ static void on_migration_precheck_closed(uv_handle_t *handle)
 {
 	struct migration_facts *f = handle->data;
 
-	f->host->n_checks--;
+	f->host->n_checks -= f->dry_run;
 	gantry__migration_check__free_unpacked(f->check, NULL);
 	gantry__migration_checked__free_unpacked(f->reply, NULL);
 	free(f->sockets);
@@ -68,6 +75,12 @@ static void finish_migration_precheck_step(struct migration_facts *f)
 
 	if (--f->pending != 0)
 		return;
+	if (f->freed)
+		uv_close((uv_handle_t *)&f->marks, on_migration_precheck_closed);
+	if (!f->dry_run) {
+		host_schedule_reconcile(f->host);
+		return;
+	}
 	if (f->measured && *f->reply->no_prediction == '\0')
 		add_prediction_to_precheck(f);
 	message.body_case = GANTRY__AGENT_MESSAGE__BODY_MIGRATION_CHECKED;
@@ -127,6 +140,8 @@ static void precheck_migration_files(struct migration_facts *f)
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (*spec->disks[i]->pool == '\0')
 			add_file_to_migration_precheck(f->reply, spec->disks[i]->path);
+	if (f->reply->n_files == 0)
+		return;
 	f->files.data = f;
 	f->pending++;
 	if (uv_queue_work(f->host->loop, &f->files, stat_migration_precheck_files, on_migration_files_checked) < 0)
@@ -135,42 +150,68 @@ static void precheck_migration_files(struct migration_facts *f)
 
 /* ---- bridges */
 
-/* The host's default bridge is created for the first guest that needs it: here too, because nothing could be received
- * otherwise. */
-static void add_bridge_to_migration_precheck(struct migration_facts *f, const char *name)
+static void add_bridge_to_migration_precheck(struct migration_facts *f, const Gantry__Nic *nic)
 {
-	const struct hostconf *conf = &f->host->conf;
+	char name[NETWORK_IFNAME_BYTES];
 	Gantry__BridgeFact *fact;
 
+	if (!host_resolve_bridge(f->host, nic, name))
+		return;
 	for (size_t i = 0; i < f->reply->n_bridges; i++)
 		if (strcmp(f->reply->bridges[i]->name, name) == 0)
 			return;
 	fact = PB_NEW(Gantry__BridgeFact, gantry__bridge_fact__init);
 	pb_set_string(&fact->name, name);
-	fact->found =
-		strcmp(name, conf->bridge) == 0 ? host_ensure_bridge(f->host, name, NULL) == 0 : bridge_exists(name);
+	fact->network = str_printf("%s%s%s", nic->bridge, *nic->vlan ? " vlan=" : "", nic->vlan);
+	fact->found = host_prepare_bridge_for_probe(f->host, nic);
+	fact->silent = host_beacons_is_bridge_silent(f->host, name);
 	PB_APPEND(f->reply, bridges, fact);
+}
+
+static void observe_bridge_uplinks(struct migration_facts *f)
+{
+	struct link_table links;
+
+	if (link_table_read(&links, NULL) < 0)
+		return;
+	for (size_t i = 0; i < f->reply->n_bridges; i++)
+		f->reply->bridges[i]->no_uplink = !link_table_has_working_uplink(&links, f->reply->bridges[i]->name);
+	free(links.links);
+}
+
+static void end_l2_probes(struct migration_facts *f)
+{
+	uv_timer_stop(&f->marks);
+	for (size_t i = 0; f->sockets && i < f->reply->n_bridges; i++)
+		if (f->sockets[i] >= 0)
+			close(f->sockets[i]);
+	free(TAKE_PTR(f->sockets));
+	if (!f->awaits_marks)
+		return;
+	f->awaits_marks = false;
+	finish_migration_precheck_step(f);
 }
 
 static void on_precheck_l2_probe_tick(uv_timer_t *timer)
 {
 	struct migration_facts *f = timer->data;
-	bool last = ++f->marked == L2_PROBE_COUNT;
+	const int most = f->check->incoming ? L2_PROBE_AWAITED : f->dry_run ? L2_PROBE_SENT : L2_PROBE_SENT_MAX;
+	bool open = false;
 
 	for (size_t i = 0; i < f->reply->n_bridges; i++) {
+		Gantry__BridgeFact *b = f->reply->bridges[i];
+
 		if (f->sockets[i] < 0)
 			continue;
 		if (f->check->incoming)
-			f->reply->bridges[i]->heard |= l2_probe_was_received(f->sockets[i], f->check->segment.data);
+			b->heard |= l2_probe_was_received(f->sockets[i], f->check->segment.data);
 		else
 			(void)l2_probe_send(f->sockets[i], 0, f->check->segment.data, 0, NULL);
-		if (last)
-			close(f->sockets[i]);
+		/* Without an uplink nothing can arrive. */
+		open |= !b->heard && !b->no_uplink;
 	}
-	if (!last)
-		return;
-	uv_timer_stop(timer);
-	finish_migration_precheck_step(f);
+	if (!open || ++f->marked == most)
+		end_l2_probes(f);
 }
 
 /* Each host has a default bridge of its own: the hosts only have to be connected. */
@@ -178,18 +219,16 @@ static void precheck_migration_bridges(struct migration_facts *f)
 {
 	const Gantry__DomainSpec *spec = f->check->spec;
 
-	for (size_t i = 0; i < spec->n_nics; i++) {
-		char bridge[NETWORK_IFNAME_BYTES];
-
-		if (host_resolve_bridge(f->host, spec->nics[i], bridge))
-			add_bridge_to_migration_precheck(f, bridge);
-	}
+	for (size_t i = 0; i < spec->n_nics && !spec->isolated; i++)
+		add_bridge_to_migration_precheck(f, spec->nics[i]);
 	if (f->reply->n_bridges == 0 || f->check->segment.len != L2_PROBE_TOKEN_BYTES)
 		return;
+	observe_bridge_uplinks(f);
 	f->sockets = mem_alloc(f->reply->n_bridges * sizeof(*f->sockets));
 	for (size_t i = 0; i < f->reply->n_bridges; i++)
 		f->sockets[i] = l2_probe_open(f->reply->bridges[i]->name, NULL);
-	f->pending++;
+	f->awaits_marks = f->dry_run || f->check->incoming;
+	f->pending += f->awaits_marks;
 	uv_timer_start(&f->marks, on_precheck_l2_probe_tick, f->check->incoming ? L2_PROBE_EVERY_MS : 0,
 		       L2_PROBE_EVERY_MS);
 }
@@ -287,6 +326,56 @@ static void start_migration_prediction(struct migration_facts *f)
 		on_bandwidth_measured(f, rc, 0, &err);
 }
 
+/* One part stays open, for the caller to finish. */
+static struct migration_facts *collect_migration_facts(struct host *h, const Gantry__MigrationCheck *check,
+						       bool dry_run)
+{
+	struct migration_facts *f = mem_alloc(sizeof(*f));
+
+	*f = (struct migration_facts){.host = h, .check = pb_clone(check), .dry_run = dry_run, .pending = 1};
+	f->reply = PB_NEW(Gantry__MigrationChecked, gantry__migration_checked__init);
+	f->reply->clock_ms = clock_wall_ms();
+	uv_timer_init(h->loop, &f->marks);
+	f->marks.data = f;
+	read_host_cert_validity(f);
+	precheck_migration_files(f);
+	precheck_migration_bridges(f);
+	query_migration_blockers(f);
+	return f;
+}
+
+struct migration_facts *migration_facts_new(struct host *h, const Gantry__MigrationGoal *goal)
+{
+	Gantry__MigrationCheck check = GANTRY__MIGRATION_CHECK__INIT;
+	uint8_t mark[SHA256_DIGEST_LENGTH];
+	struct migration_facts *f;
+
+	/* Both hosts know the task's token, which the guests in the network must not learn. */
+	SHA256(goal->task->token.data, goal->task->token.len, mark);
+	check.segment = (ProtobufCBinaryData){L2_PROBE_TOKEN_BYTES, mark};
+	check.spec = goal->spec;
+	check.incoming = goal->incoming;
+	f = collect_migration_facts(h, &check, false);
+	finish_migration_precheck_step(f);
+	return f;
+}
+
+const Gantry__MigrationChecked *migration_facts_get(const struct migration_facts *f)
+{
+	return f->pending == 0 ? f->reply : NULL;
+}
+
+struct migration_facts *migration_facts_free(struct migration_facts *f)
+{
+	if (!f)
+		return NULL;
+	f->freed = true;
+	f->pending++;
+	end_l2_probes(f);
+	finish_migration_precheck_step(f);
+	return NULL;
+}
+
 int migration_facts_run_precheck(struct client *c, const Gantry__MigrationCheck *check, struct err *err)
 {
 	struct host *h = c->host;
@@ -297,18 +386,9 @@ int migration_facts_run_precheck(struct client *c, const Gantry__MigrationCheck 
 	if (c->checks[CHECK_MIGRATION] || h->n_checks >= LIMIT_AGENT_CHECKS)
 		return err_set_status(err, EAGAIN, STATUS(RETRY), "host '%s' is busy with other checks: try again",
 				      h->conf.name);
-	f = mem_alloc(sizeof(*f));
-	*f = (struct migration_facts){.host = h, .check = pb_clone(check), .pending = 1};
-	f->reply = PB_NEW(Gantry__MigrationChecked, gantry__migration_checked__init);
-	f->reply->clock_ms = clock_wall_ms();
-	uv_timer_init(h->loop, &f->marks);
-	f->marks.data = f;
+	f = collect_migration_facts(h, check, true);
 	client_register_pending_check(c, &f->base, CHECK_MIGRATION);
 	h->n_checks++;
-	read_host_cert_validity(f);
-	precheck_migration_files(f);
-	precheck_migration_bridges(f);
-	query_migration_blockers(f);
 	if (check->predict && !check->incoming)
 		start_migration_prediction(f);
 	finish_migration_precheck_step(f);

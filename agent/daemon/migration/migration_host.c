@@ -15,6 +15,7 @@
 #include "agent/daemon/domain/host_probe.h"
 #include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/migration/dirty_rate.h"
+#include "agent/daemon/migration/migration_precheck.h"
 #include "lib/cluster/guest/run_record.h"
 #include "lib/cluster/guest/tcg_quirks.h"
 #include "lib/base/buf.h"
@@ -39,6 +40,7 @@ struct migration {
 	Gantry__MigrationReport *report; /* the engine's last report, completed by the agent */
 	bool tried;			 /* the engine was created, or that has failed: there is never a second one */
 	bool reserve_wanted, hand_over_wanted, shares_flushed;
+	struct migration_precheck precheck;
 	uint64_t reserve_ms;		/* the engine has requested capacity for the guest */
 	bool decided, settled;		/* engine_commit_or_abort_migration() was called; on_settled was called */
 	bool guest_ended;		/* it has powered off, rebooted or panicked, and its QEMU has exited */
@@ -224,10 +226,13 @@ static void start_outgoing_migration(struct migration *m)
 {
 	struct domain *d = host_find_domain(m->host, m->uuid);
 	struct engine_options options;
+	const Gantry__MigrationChecked *facts = NULL;
 	Gantry__MigrationPrediction *prediction;
 	struct err err;
 	int rc = check_migration_source_can_start(m, d, &err);
 
+	if (rc == 0)
+		rc = migration_precheck_collect(&m->precheck, m->host, m->goal, &facts, &err);
 	if (rc == -EAGAIN)
 		return;
 	m->tried = true;
@@ -238,6 +243,7 @@ static void start_outgoing_migration(struct migration *m)
 		return;
 	}
 	options = build_migration_engine_options(m);
+	options.facts = facts;
 	options.full = guest_memory_is_mostly_resident(d);
 	options.allocated = guest_memory_is_all_resident(d);
 	rc = domain_handle_event(d, (struct life_event){.kind = LIFE_OUTGOING_BEGINS, .task_id = m->attempt_id}, &err);
@@ -320,8 +326,13 @@ static void reserve_migration_destination(struct migration *m)
 {
 	struct domain *d;
 	struct err err;
-	int rc = host_find_or_add_domain(m->host, m->uuid, m->goal->spec->name, &d, &err);
+	int rc = m->engine && !m->decided ? migration_precheck_judge(&m->precheck, m->host, m->goal,
+								     engine_get_source_facts(m->engine), &err)
+					  : 0;
 
+	if (rc == -EAGAIN)
+		return;
+	rc = rc ?: host_find_or_add_domain(m->host, m->uuid, m->goal->spec->name, &d, &err);
 	if (rc == 0 && m->engine && !m->decided)
 		rc = start_incoming_qemu(d, m->goal, &err);
 	/* The domain returns before the remains of its last stay have ended. */
@@ -637,6 +648,7 @@ static void free_host_migration_state(struct migration *m)
 	if (m->engine)
 		engine_free_migration(m->engine);
 	tls_context_free(m->peer_tls);
+	migration_precheck_end(&m->precheck);
 	gantry__migration_goal__free_unpacked(m->goal, NULL);
 	gantry__migration_report__free_unpacked(m->report, NULL);
 	free(m->uuid);
@@ -658,6 +670,8 @@ void migration_host_reconcile_all(struct host *h)
 		check_migration_destination_lost(m);
 		if (m->reserve_wanted)
 			reserve_migration_destination(m);
+		if (m->decided || m->report->failed || m->report->stage >= GANTRY__MIGRATION_STAGE__STAGE_PRE_COPY)
+			migration_precheck_end(&m->precheck);
 		if (m->hand_over_wanted)
 			hand_over_disk_leases(m);
 		apply_migration_commit_decision(m);

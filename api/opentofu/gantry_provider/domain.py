@@ -102,7 +102,8 @@ def patch_of(found, state, plan):
         "policy": changed(found["policy"], known(plan["ha_policy"])),
     }
     labels = changed({"labels": sorted(found["labels"])}, {"labels": parse_labels(plan["labels"])})
-    return {name: part for name, part in parts.items() if part} | labels
+    ha = changed(found, known({"ha": plan["ha"]}))
+    return {name: part for name, part in parts.items() if part} | labels | ha
 
 
 def plan_nics(state, plan, config):
@@ -160,7 +161,7 @@ class Domain(Machine):
         "labels": Attribute(TEXT_MAP, "For rules and rights", {}, parse=parse_labels),
         "notes": Attribute(TEXT, "For people"),
         "protected": Attribute(FLAG, "Nobody can delete it or detach its disks"),
-        "ha": Attribute(FLAG, "It restarts elsewhere when its host fails. Default: the template's", replaces=True),
+        "ha": Attribute(FLAG, "It restarts elsewhere when its host fails. Default: the template's"),
         "ha_policy": Attribute(POLICY, "As for 'clusterctl ha set'"),
         "running": Attribute(FLAG, "Whether it is started", True),
         "restart_on_change": Attribute(FLAG, "Restart the guest for changes that need it", False),

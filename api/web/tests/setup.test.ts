@@ -7,6 +7,7 @@ const spec = { name: "web1", memory_bytes: 2 ** 30, vcpus: 2, boot_order: "c" } 
 const was = draftOf({
   name: "web1",
   spec,
+  ha: true,
   policy: { priority: 100, order: 0, restarts: 3 },
   labels: ["os=a", "tier=db"],
 });
@@ -27,6 +28,12 @@ test("domain edit shows the equivalent clusterctl commands", () => {
     "clusterctl edit web1 vcpus=4 boot=dc && clusterctl ha set web1 --priority 7 && " +
       "clusterctl label web1 tier=web new=1 os=",
   );
+});
+
+test("domain edit switches HA off", () => {
+  const draft = { ...was, ha: "no" };
+  assert.deepEqual(patchOf(was, draft), { ha: false });
+  assert.equal(commandsOf("web1", was, draft), "clusterctl ha set web1 --enabled no");
 });
 
 test("domain edit sets shared memory for live updates", () => {

@@ -17,6 +17,8 @@
 #include "lib/base/cleanup.h"
 #include "lib/pb/pbjson.h"
 
+#define NOT_HA "not HA: it is not restarted if its host fails"
+
 int ha_policy_apply_options(const struct invocation *inv, Gantry__HaPolicy *p, bool *ret_changed, struct err *err)
 {
 	bool changed = false;
@@ -47,24 +49,33 @@ static int show_ha_policy(struct invocation *inv, const Gantry__Domain *d, const
 					   json_pack("{s:s, s:b, s:o}", "name", d->spec->name, "ha", d->ha, "policy",
 						     pbjson_from_message(&p->base, true)),
 					   &inv->err);
-	printf("%s: %s\n", d->spec->name, d->ha ? text : "not HA: it is not restarted if its host fails");
+	printf("%s: %s\n", d->spec->name, d->ha ? text : NOT_HA);
 	return 0;
 }
 
 /* The policy is written as a whole, so this is refused if somebody else has changed the domain since it was read. */
-static int propose_ha_policy(struct invocation *inv, const Gantry__Domain *d, Gantry__HaPolicy *p)
+static int propose_ha_policy(struct invocation *inv, const Gantry__Domain *d, Gantry__HaPolicy *p, bool changed)
 {
-	_cleanup_free_ char *text = ha_policy_to_string(p), *done = str_printf("%s: %s", d->spec->name, text);
+	const char *enabled = invocation_option(inv, "enabled");
+	_cleanup_free_ char *text = ha_policy_to_string(p), *done = NULL;
 	Gantry__CmdDomainEdit edit = GANTRY__CMD_DOMAIN_EDIT__INIT;
 	char tag[DOMAIN_TAG_CHARS];
+	bool ha = d->ha;
+	int rc = enabled ? ha_policy_parse_enabled("--enabled", enabled, &ha, &inv->err) : 0;
 
-	if (!d->ha)
+	if (rc < 0)
+		return rc;
+	if (!ha && changed)
 		fprintf(stderr,
-			"clusterctl: warning: %s is not HA (it was created with --no-ha): these settings have no "
-			"effect\n",
+			"clusterctl: warning: %s is not HA, so it is not restarted if its host fails: "
+			"'--enabled yes' changes that\n",
 			d->spec->name);
+	done = str_printf("%s: %s", d->spec->name, ha || changed ? text : NOT_HA);
 	edit.domain = d->spec->uuid;
-	edit.policy = p;
+	edit.policy = changed ? p : NULL;
+	edit.ha = ha;
+	if (enabled)
+		edit.ha_choice_case = GANTRY__CMD_DOMAIN_EDIT__HA_CHOICE_HA;
 	domain_etag(d, tag);
 	edit.tag = tag;
 	edit.seen = edit.spec = d->spec;
@@ -89,7 +100,8 @@ static int set_or_show_ha_policy(struct invocation *inv)
 		rc = ha_policy_apply_options(inv, p, &changed, &inv->err);
 	}
 	if (rc == 0)
-		rc = changed ? propose_ha_policy(inv, d, p) : show_ha_policy(inv, d, p);
+		rc = changed || invocation_option(inv, "enabled") ? propose_ha_policy(inv, d, p, changed)
+								  : show_ha_policy(inv, d, p);
 	if (p)
 		gantry__ha_policy__free_unpacked(p, NULL);
 	gantry__ctl_model__free_unpacked(m, NULL);

@@ -7,6 +7,7 @@
 
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/hosts/host_health.h"
+#include "clusterd/core/model/migrations/migration_check.h"
 #include "clusterd/core/model/migrations/peers.h"
 
 #define PENDING_KEPT_MS 600000
@@ -183,6 +184,30 @@ static void abort_migration_to_degraded_host(struct manager *mgr, const struct m
 	propose_migration_abort(mgr, j, false, reason);
 }
 
+/* A migration may wait in the queue for long. Until its hosts are at work, it has to pass the checks again whenever
+ * hosts or rules have changed. The planner has approved the leader's own moves, in whose course a rule may be broken.
+ */
+static void recheck_unbegun_migration(struct manager *mgr, const struct model *m, const Gantry__Task *j,
+				      const Gantry__Host *destination)
+{
+	const Gantry__Domain *d = model_domain_by_uuid(m, j->domain_uuid);
+	struct buf why = {0};
+	struct pending *passed;
+
+	if (!d || j->remote || j->stage > STAGE(PRE_MIGRATION))
+		return;
+	passed = manager__get_pending_decision(mgr, "recheck", d->spec->uuid);
+	if (passed->state == mgr->layout)
+		return;
+	if (!migration_check_again(m, d, j, &why) && j->by && !*j->balance_reason && !j->options->to_cordoned)
+		planner_rule_forbids_host(manager__get_planner(mgr, m), d, destination, &why);
+	if (why.len)
+		propose_migration_abort(mgr, j, false, buf_str(&why));
+	else
+		passed->state = mgr->layout;
+	buf_free(&why);
+}
+
 static void decide_migration_abort(struct manager *mgr, const struct model *m, const Gantry__Task *j)
 {
 	const Gantry__Host *source, *destination;
@@ -203,6 +228,7 @@ static void decide_migration_abort(struct manager *mgr, const struct model *m, c
 	destination_ok = (destination && destination->state == HOST(ONLINE)) || (j->remote && !j->remote->incoming);
 	if (source_ok && destination_ok) {
 		abort_migration_to_degraded_host(mgr, m, j, source, destination);
+		recheck_unbegun_migration(mgr, m, j, destination);
 		return;
 	}
 	if (!destination_ok)
@@ -286,6 +312,8 @@ static void decide_capacity_dependent_work(struct manager *mgr, const struct mod
 	/* One per plan and second. */
 	if (event == MANAGER_EVENT_TICK) {
 		manager__compare_clocks(mgr, m);
+		manager__judge_silent_networks(mgr, m);
+		manager__end_probations(mgr, m);
 		manager__evacuate_degraded_hosts(mgr, m);
 		manager__decide_backups(mgr, m);
 		manager__decide_backup_objectives(mgr, m);

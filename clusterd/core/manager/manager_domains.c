@@ -1,5 +1,5 @@
-/* Decides which domains start, by priority; which ones wait for others; which ones free capacity; and which ones must
- * leave a host that has lost a pool. */
+/* Decides which domains start, by priority; which ones free capacity; and which ones must leave a host that has lost a
+ * pool. */
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/domains/memory_demand.h"
 #include "clusterd/core/model/domains/placement.h"
@@ -12,7 +12,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "lib/base/fnv.h"
 #include "lib/cluster/ha_defaults.h"
 #include "lib/cluster/settings.h"
 #include "lib/base/cleanup.h"
@@ -32,24 +31,6 @@
 #define REST_MAX_MS 200
 
 /* ---- proposals --------------------------------------------------------------- */
-
-static void propose_domain_wait_reason(struct manager *mgr, const Gantry__Domain *d, const char *reason, bool held)
-{
-	Gantry__Command *c;
-
-	/* The model has this reason already. A FAILED domain waits for its next try in any case. */
-	if (d->state != DOM(WAITING) || model_str_equal(d->reason, reason))
-		return;
-	if (!manager__may_propose(mgr, "wait", d->spec->uuid, fnv_add_string(d->generation, reason)))
-		return;
-	c = manager__propose(mgr, "%s waits: %s", d->spec->name, reason);
-	c->body_case = GANTRY__COMMAND__BODY_DOMAIN_WAIT;
-	c->domain_wait = PB_NEW(Gantry__CmdDomainWait, gantry__cmd_domain_wait__init);
-	c->domain_wait->generation = d->generation;
-	c->domain_wait->held = held;
-	pb_set_string(&c->domain_wait->uuid, d->spec->uuid);
-	pb_set_string(&c->domain_wait->reason, reason);
-}
 
 static void propose_domain_placement(struct manager *mgr, const Gantry__Domain *d, const Gantry__Host *h,
 				     const char *reason)
@@ -103,126 +84,6 @@ static bool is_in_crash_restart_backoff(struct manager *mgr, const Gantry__Domai
 	if (pause > CRASH_PAUSE_MAX_MS)
 		pause = CRASH_PAUSE_MAX_MS;
 	return mgr->now_ms - manager__state_entered_at_ms(mgr, "crash", d->spec->uuid, d->generation) < pause;
-}
-
-static bool is_started_by_user(const struct model *m, const Gantry__Domain *d)
-{
-	const Gantry__Task *task = model_domain_task(m, d);
-
-	return model_task_starts_domain(task);
-}
-
-static bool follows_start_order(const struct model *m, const Gantry__Domain *d)
-{
-	return !is_started_by_user(m, d) || model_domain_task(m, d)->with_host;
-}
-
-static bool domain_waits_for_its_host(const struct model *m, const Gantry__Domain *d)
-{
-	return d->ended_by_host && d->ha && d->state == DOM(STOPPED) && !model_domain_task(m, d) &&
-	       model_str_empty(d->half_reverted);
-}
-
-/* After a cold start the hosts return one by one. Until then the model has their domains as running, or as stopped. */
-static bool awaits_host_after_cold_start(const struct manager *mgr, const struct model *m, const Gantry__Domain *d)
-{
-	if (mgr->now_ms - mgr->began_ms >= d->policy->ready_s * 1000ull)
-		return false;
-	return domain_waits_for_its_host(m, d) ||
-	       (d->ha && d->state == DOM(RUNNING) && !manager__is_host_ready(mgr, model_host(m, d->host)));
-}
-
-/* Returns whether a running domain still delays those after it: until it is ready, plus its delay. */
-static bool is_in_startup_delay(struct manager *mgr, const Gantry__Domain *d)
-{
-	uint64_t delay_ms = d->policy->delay_s * 1000ull, limit_ms = d->policy->ready_s * 1000ull;
-	uint64_t since = manager__state_entered_at_ms(mgr, "order", d->spec->uuid, d->generation << 1 | d->ready),
-		 waited = mgr->now_ms - since;
-
-	if (!d->ready)
-		return waited < limit_ms && mgr->wall_ms < d->state_since_ms + limit_ms + 2 * delay_ms + START_RETRY_MS;
-	return waited < delay_ms && mgr->wall_ms < d->ready_ms + delay_ms;
-}
-
-/* Returns whether a domain of a lower order is still starting. Domains that have failed or find no capacity do not
- * count. */
-static bool domain_blocks_start_order(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
-{
-	if (awaits_host_after_cold_start(mgr, m, d))
-		return true;
-	if (d->goal == GOAL(STOPPED) || !d->ha)
-		return false;
-	switch (d->state) {
-	case DOM(STARTING):
-		/* It may be waiting for capacity in a full pool. */
-		return mgr->now_ms - manager__state_entered_at_ms(mgr, "starting", d->spec->uuid, d->generation) <
-		       d->policy->ready_s * 1000ull;
-	case DOM(RUNNING):
-		return is_in_startup_delay(mgr, d);
-	case DOM(WAITING):
-		return follows_start_order(m, d) &&
-		       manager__get_pending_decision(mgr, "no-capacity", d->spec->uuid)->state != d->generation;
-	default:
-		return false;
-	}
-}
-
-/* Keeps the answer for the rest of the step, because each waiting domain needs it. */
-static bool domain_blocks_start_order_cached(struct manager *mgr, const struct model *m, size_t i)
-{
-	const Gantry__Domain *e = m->state->domains[i];
-
-	if (!*e->host)
-		return domain_blocks_start_order(mgr, m, e);
-	if (!mgr->first)
-		mgr->first = mem_alloc(m->state->n_domains);
-	if (!mgr->first[i])
-		mgr->first[i] = domain_blocks_start_order(mgr, m, e) ? 2 : 1;
-	return mgr->first[i] == 2;
-}
-
-static const Gantry__Domain *find_start_order_blocker(struct manager *mgr, const struct model *m, uint32_t order)
-{
-	const Gantry__Domain *first = NULL;
-
-	MODEL_EACH (i, m, MODEL_SET_ORDER) {
-		const Gantry__Domain *e = m->state->domains[i];
-
-		if (e->policy->order && e->policy->order < order && domain_blocks_start_order_cached(mgr, m, i) &&
-		    (!first || e->policy->order < first->policy->order))
-			first = e;
-	}
-	return first;
-}
-
-/* All domains of one order wait for the same one, until set_domain_lacks_capacity() changes that. */
-static const Gantry__Domain *cached_start_order_blocker(struct manager *mgr, const struct model *m,
-							const Gantry__Domain *d)
-{
-	const Gantry__Domain *first;
-
-	if (!d->policy->order || !follows_start_order(m, d))
-		return NULL;
-	for (size_t i = 0; i < mgr->n_awaited; i++)
-		if (mgr->awaited[i].order == d->policy->order)
-			return mgr->awaited[i].first;
-	first = find_start_order_blocker(mgr, m, d->policy->order);
-	if (mgr->n_awaited < ARRAY_SIZE(mgr->awaited)) {
-		mgr->awaited[mgr->n_awaited].order = d->policy->order;
-		mgr->awaited[mgr->n_awaited++].first = first;
-	}
-	return first;
-}
-
-/* No domain waits for one that finds no capacity (state: its generation, or PENDING_NONE). */
-static struct pending *set_domain_lacks_capacity(struct manager *mgr, const Gantry__Domain *d, uint64_t state)
-{
-	struct pending *p = manager__get_pending_decision(mgr, "no-capacity", d->spec->uuid);
-
-	if (p->state != state)
-		mgr->n_awaited = 0;
-	p->state = state;
-	return p;
 }
 
 /* ---- capacity for more important domains ---------------------------------------------- */
@@ -370,7 +231,7 @@ static bool preempt_for_domain(struct manager *mgr, const struct model *m, const
 	snprintf(reason, sizeof(reason), "capacity is being freed for it%s%s",
 		 manager__has_many_waiting_domains(m) ? "" : " on ",
 		 manager__has_many_waiting_domains(m) ? "" : best.host->name);
-	propose_domain_wait_reason(mgr, d, reason, true);
+	manager__propose_wait_reason(mgr, d, reason, true);
 	return true;
 }
 
@@ -559,7 +420,7 @@ static void expire_domain_waits_for_host(struct manager *mgr, const struct model
 	size_t n = 0;
 
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
-		if (!domain_waits_for_its_host(m, m->state->domains[i]))
+		if (!manager__waits_for_its_host(m, m->state->domains[i]))
 			continue;
 		waiting = mem_realloc(waiting, mem_round_up_array_capacity(n + 1) * sizeof(*waiting));
 		waiting[n++] = m->state->domains[i];
@@ -580,25 +441,36 @@ static void expire_domain_waits_for_host(struct manager *mgr, const struct model
 
 /* ---- domains that want a host ------------------------------------------------------- */
 
-static void place_domain_in_start_order(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-					const Gantry__Host *h, const char *reason)
-{
-	const Gantry__Domain *first = cached_start_order_blocker(mgr, m, d);
-	char text[LIMIT_NAME_CHARS + 64];
+/* A domain that has found a host. It passes the gate after all waiting domains were examined: until then, one of a
+ * lower order may still count as lacking capacity. */
+struct ordered_start {
+	const Gantry__Domain *domain;
+	const Gantry__Host *host;
+	char *reason; /* owned; NULL: it was expected to wait, and has none yet */
+};
 
-	set_domain_lacks_capacity(mgr, d, PENDING_NONE);
+static void place_domain_in_start_order(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+					const Gantry__Host *h, const char *reason, struct ordered_start *ret)
+{
+	manager__set_lacks_capacity(mgr, d, PENDING_NONE);
 	manager__reserve_start_capacity(mgr, m, d, h);
-	if (!first) {
-		propose_domain_placement(mgr, d, h, reason);
-		return;
-	}
-	if (manager__has_many_waiting_domains(m))
-		snprintf(text, sizeof(text), "start order %u: domains of a lower order come first and are not ready",
-			 d->policy->order);
+	if (d->policy->order > 1)
+		*ret = (struct ordered_start){d, h, reason ? str_dup(reason) : NULL};
 	else
-		snprintf(text, sizeof(text), "start order %u: '%s' (order %u) comes first and is not ready",
-			 d->policy->order, first->spec->name, first->policy->order);
-	propose_domain_wait_reason(mgr, d, text, true);
+		propose_domain_placement(mgr, d, h, reason);
+}
+
+/* A domain that starts with its returning host does not lack capacity only because that host is not ready yet. */
+static void note_no_host_found(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+			       const struct planner_request *request)
+{
+	const Gantry__Task *task = model_domain_task(m, d);
+	bool expected = d->policy->order && task && task->with_host && !model_str_empty(request->host) &&
+			mgr->now_ms - manager__state_entered_at_ms(mgr, "bound", d->spec->uuid, task->id) <
+				d->policy->ready_s * 1000ull;
+
+	/* The time keeps the entry from being removed. */
+	manager__set_lacks_capacity(mgr, d, expected ? PENDING_NONE : d->generation)->again_ms = mgr->now_ms;
 }
 
 /* No host could start the domain, so the score does not matter: tries one host after the other, including one that was
@@ -628,7 +500,7 @@ static const Gantry__Host *next_start_host_to_try(struct manager *mgr, const str
 /* Returns true if the domain continues to wait for capacity or for others with the same reason. With many waiting
  * domains most end here in each step, without texts about each host. */
 static bool domain_still_awaits_placement(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-					  const struct planner_request *request)
+					  const struct planner_request *request, struct ordered_start *ret)
 {
 	struct pending *reported = manager__get_pending_decision(mgr, "reported", d->spec->uuid);
 	bool same = d->state == DOM(WAITING) && reported->state == d->generation && mgr->now_ms < reported->again_ms;
@@ -638,10 +510,10 @@ static bool domain_still_awaits_placement(struct manager *mgr, const struct mode
 	if (!same && !d->policy->order)
 		return false;
 	h = planner_choose_host(manager__get_planner(mgr, m), d, request, NULL);
-	if (h && cached_start_order_blocker(mgr, m, d))
-		place_domain_in_start_order(mgr, m, d, h, "");
+	if (h && manager__find_start_blocker(mgr, m, d))
+		place_domain_in_start_order(mgr, m, d, h, NULL, ret);
 	else if (!h && same)
-		set_domain_lacks_capacity(mgr, d, d->generation)->again_ms = mgr->now_ms;
+		note_no_host_found(mgr, m, d, request);
 	else
 		return false;
 	return true;
@@ -692,7 +564,7 @@ static bool start_waits_for_replica(struct manager *mgr, const struct model *m, 
 	else
 		snprintf(text, sizeof(text), "%s is still creating its replica of volume %s/%s", v->replica->host,
 			 v->pool, v->name);
-	propose_domain_wait_reason(mgr, d, text, true);
+	manager__propose_wait_reason(mgr, d, text, true);
 	return true;
 }
 
@@ -709,13 +581,13 @@ static bool start_waits_for_kvm(struct manager *mgr, const struct model *m, cons
 	if (!probed)
 		return false;
 	snprintf(text, sizeof(text), "%s has no KVM, and the QEMU of %s is being probed", chosen->name, probed->name);
-	propose_domain_wait_reason(mgr, d, text, true);
+	manager__propose_wait_reason(mgr, d, text, true);
 	return true;
 }
 
-/* packed: its host by pack_restarting_domains(), or NULL. */
+/* packed: its host by pack_restarting_domains(), or NULL. Sets *ret if the domain has yet to pass the gate. */
 static void decide_domain_placement(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-				    const Gantry__Host *packed)
+				    const Gantry__Host *packed, struct ordered_start *ret)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
 	struct planner_request request = {
@@ -724,13 +596,13 @@ static void decide_domain_placement(struct manager *mgr, const struct model *m, 
 		.prefer_why = "it ran there before",
 		.disks_only = task && task->stays_stopped,
 		.to_cordoned = task && task->to_cordoned,
-		.keeps_reserve = is_started_by_user(m, d),
+		.keeps_reserve = manager__is_started_by_user(m, d),
 		.exclude_why = {"a start has just failed there", "it crashed there too often"}};
 	const Gantry__Host *h;
 	struct buf reason = {0};
 
-	if (manager__is_ha_disarmed(m) && !is_started_by_user(m, d)) {
-		propose_domain_wait_reason(mgr, d, "HA is disarmed ('clusterctl ha arm')", true);
+	if (manager__is_ha_disarmed(m) && !manager__is_started_by_user(m, d)) {
+		manager__propose_wait_reason(mgr, d, "HA is disarmed ('clusterctl ha arm')", true);
 		return;
 	}
 	if ((d->state == DOM(FAILED) && !is_start_retry_due(mgr, d)) || is_in_crash_restart_backoff(mgr, d) ||
@@ -740,7 +612,8 @@ static void decide_domain_placement(struct manager *mgr, const struct model *m, 
 		request.exclude[0] = d->failed_on;
 	request.exclude[1] = d->crashed_on;
 	/* The start order may delay an autostart until it is no longer bound to its host. */
-	if ((d->restart_failures || manager__domain_uses_local_files(d->spec) ||
+	if (((d->restart_failures && !host_health_is_on_probation(model_host(m, d->last_host))) ||
+	     manager__domain_uses_local_files(d->spec) ||
 	     (task && task->with_host && model_str_equal(task->destination, d->last_host))) &&
 	    !should_leave_host(m, d, d->last_host))
 		request.prefer = d->last_host;
@@ -750,20 +623,19 @@ static void decide_domain_placement(struct manager *mgr, const struct model *m, 
 	}
 	if (d->state == DOM(FAILED) && model_str_empty(request.host))
 		h = next_start_host_to_try(mgr, m, d, request, &reason);
-	else if (domain_still_awaits_placement(mgr, m, d, &request))
+	else if (domain_still_awaits_placement(mgr, m, d, &request, ret))
 		return;
 	else
 		h = planner_choose_host(manager__get_planner(mgr, m), d, &request, &reason);
 	if (h) {
 		if (!start_waits_for_kvm(mgr, m, d, &request, h))
-			place_domain_in_start_order(mgr, m, d, h, buf_str(&reason));
+			place_domain_in_start_order(mgr, m, d, h, buf_str(&reason), ret);
 	} else if (d->state == DOM(FAILED)) {
 		schedule_start_retry(mgr, d);
 	} else {
-		/* The time keeps the entry from being removed. */
-		set_domain_lacks_capacity(mgr, d, d->generation)->again_ms = mgr->now_ms;
+		note_no_host_found(mgr, m, d, &request);
 		if (!preempt_for_domain(mgr, m, d, &request)) {
-			propose_domain_wait_reason(mgr, d, buf_str(&reason), false);
+			manager__propose_wait_reason(mgr, d, buf_str(&reason), false);
 			manager__get_pending_decision(mgr, "reported", d->spec->uuid)->again_ms =
 				mgr->now_ms + REASON_AGAIN_MS;
 		}
@@ -783,7 +655,7 @@ static int compare_domains_by_priority(const void *x, const void *y)
 /* Those that have found no capacity do not count, and one with local files returns to its host if that is alive. */
 static bool restarts_on_any_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
-	return d->ha && d->state == DOM(WAITING) && !is_started_by_user(m, d) &&
+	return d->ha && d->state == DOM(WAITING) && !manager__is_started_by_user(m, d) &&
 	       (d->task_id || !manager__domain_uses_local_files(d->spec)) &&
 	       manager__get_pending_decision(mgr, "no-capacity", d->spec->uuid)->state != d->generation;
 }
@@ -815,6 +687,7 @@ void manager__place_waiting_domains(struct manager *mgr, const struct model *m)
 {
 	const Gantry__Domain **wanting = NULL;
 	const Gantry__Host **packed = NULL;
+	struct ordered_start *ordered = NULL;
 	size_t n = 0, left = 0;
 
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
@@ -828,12 +701,21 @@ void manager__place_waiting_domains(struct manager *mgr, const struct model *m)
 	if (n) {
 		qsort(wanting, n, sizeof(*wanting), compare_domains_by_priority);
 		packed = mem_alloc(n * sizeof(*packed));
+		ordered = mem_alloc(n * sizeof(*ordered));
 		pack_restarting_domains(mgr, m, wanting, n, packed);
 	}
+	for (size_t i = 0; i < n; i++)
+		decide_domain_placement(mgr, m, wanting[i], packed[i], &ordered[i]);
 	for (size_t i = 0; i < n; i++) {
-		decide_domain_placement(mgr, m, wanting[i], packed[i]);
+		const struct ordered_start *start = &ordered[i];
+
+		if (start->domain && manager__passes_start_order(mgr, m, start->domain) && start->reason)
+			propose_domain_placement(mgr, start->domain, start->host, start->reason);
+		free(start->reason);
 		left += !manager__proposed_start_host(mgr, m, wanting[i]);
 	}
+	manager__admit_held_domains(mgr, m);
+	free(ordered);
 	free(wanting);
 	free(packed);
 	mgr->rest_until_ms = left < REST_FROM_DOMAINS ? 0 : mgr->now_ms + (left < REST_MAX_MS ? left : REST_MAX_MS);

@@ -1,4 +1,4 @@
-/* Compares the hosts' clocks, and evacuates degraded hosts (host_health.h).
+/* Judges the hosts' clocks and networks, ends their probation, and evacuates degraded hosts (host_health.h).
  *
  * A domain only moves to a host that lacks one of its present host's faults and has no other one. So a fault that all
  * hosts have moves nothing. The hold time starts again with a new leader; the tasks in the model tell it where a domain
@@ -21,6 +21,25 @@
 #define CLOCK_HOLD_MS (DEADLINE_LOADS_MS + 2000) /* two successive reports */
 #define RETURN_HOLDS 10				 /* hold times before a domain may go back to the host that it fled */
 #define AGAIN_MS 10000				 /* after no destination was found */
+#define SILENCE_HOLD_MS 4000			 /* a host that has just become ready has not been heard yet */
+
+/* An empty message resolves the condition. */
+static void propose_host_condition(struct manager *mgr, const Gantry__Host *h, Gantry__ConditionType type,
+				   const char *message)
+{
+	const char *name = condition_kind_of(type)->name;
+	Gantry__Command *c;
+
+	if (!manager__may_propose(mgr, name, h->name, *message != '\0'))
+		return;
+	c = manager__propose(mgr, "%s: %s%s", h->name, *message ? message : name, *message ? "" : " has ended");
+	c->body_case = GANTRY__COMMAND__BODY_HOST_CONDITION;
+	c->host_condition = PB_NEW(Gantry__CmdHostCondition, gantry__cmd_host_condition__init);
+	c->host_condition->condition = PB_NEW(Gantry__Condition, gantry__condition__init);
+	c->host_condition->condition->type = type;
+	pb_set_string(&c->host_condition->condition->message, message);
+	pb_set_string(&c->host_condition->host, h->name);
+}
 
 /* ---- clocks ------------------------------------------------------------------------ */
 
@@ -59,21 +78,6 @@ static bool find_majority_clock(const struct manager *mgr, const struct model *m
 	return 2 * agreeing > n;
 }
 
-static void propose_clock_condition(struct manager *mgr, const Gantry__Host *h, const char *message)
-{
-	Gantry__Command *c;
-
-	if (!manager__may_propose(mgr, "clock", h->name, *message != '\0'))
-		return;
-	c = manager__propose(mgr, "%s: %s", h->name, *message ? message : "its clock is right again");
-	c->body_case = GANTRY__COMMAND__BODY_HOST_CONDITION;
-	c->host_condition = PB_NEW(Gantry__CmdHostCondition, gantry__cmd_host_condition__init);
-	c->host_condition->condition = PB_NEW(Gantry__Condition, gantry__condition__init);
-	c->host_condition->condition->type = CONDITION(HOST_CLOCK_DIFFERS);
-	pb_set_string(&c->host_condition->condition->message, message);
-	pb_set_string(&c->host_condition->host, h->name);
-}
-
 static void judge_clock(struct manager *mgr, const Gantry__Host *h, bool has_majority, int64_t ahead_ms)
 {
 	bool was = condition_find(h->conditions, h->n_conditions, CONDITION(HOST_CLOCK_DIFFERS));
@@ -86,7 +90,7 @@ static void judge_clock(struct manager *mgr, const Gantry__Host *h, bool has_maj
 	message = has_majority ? str_printf("its clock is %s %s those of the other hosts", amount,
 					    ahead_ms < 0 ? "behind" : "ahead of")
 			       : str_dup("the clocks of the hosts differ, and no majority agrees on the time");
-	propose_clock_condition(mgr, h, is ? message : "");
+	propose_host_condition(mgr, h, CONDITION(HOST_CLOCK_DIFFERS), is ? message : "");
 }
 
 void manager__compare_clocks(struct manager *mgr, const struct model *m)
@@ -98,6 +102,106 @@ void manager__compare_clocks(struct manager *mgr, const struct model *m)
 	for (size_t i = 0; i < mgr->loads.n; i++)
 		if (get_clock_offset(mgr, m, i, &h, &offset_ms))
 			judge_clock(mgr, h, has_majority, offset_ms - right_ms);
+}
+
+/* ---- networks ---------------------------------------------------------------------- */
+
+/* Returns whether another host sends beacons in the network. */
+static bool has_other_sender(const struct manager *mgr, const struct model *m, const Gantry__Host *h,
+			     const char *network)
+{
+	for (size_t i = 0; i < m->state->n_hosts; i++) {
+		const Gantry__Host *other = m->state->hosts[i];
+
+		if (other != h && !other->worker && manager__is_host_ready(mgr, other) &&
+		    (model_network(m, network) || pb_strings_contain(other->bridges, other->n_bridges, network)) &&
+		    !pb_strings_contain(other->lost_networks, other->n_lost_networks, network) &&
+		    !pb_strings_contain(other->dead_uplinks, other->n_dead_uplinks, network))
+			return true;
+	}
+	return false;
+}
+
+/* The networks and bridges that NICs name; borrowed. */
+struct used_networks {
+	char **names;
+	size_t n;
+	bool known;
+};
+
+static bool is_network_used(const struct model *m, struct used_networks *used, const char *network)
+{
+	for (size_t i = 0; !used->known && i < m->state->n_domains; i++) {
+		const Gantry__DomainSpec *spec = m->state->domains[i]->spec;
+
+		for (size_t k = 0; k < spec->n_nics; k++)
+			if (!pb_strings_contain(used->names, used->n, spec->nics[k]->bridge))
+				pb_array_insert(&used->names, &used->n, used->n, spec->nics[k]->bridge);
+	}
+	used->known = true;
+	return pb_strings_contain(used->names, used->n, network);
+}
+
+/* The default bridge has two names, and is listed once. */
+static void describe_silent_networks(const struct manager *mgr, const struct model *m, const Gantry__Host *h,
+				     struct used_networks *used, struct buf *ret)
+{
+	bool has_default = false;
+
+	for (size_t i = 0; i < h->n_silent_networks; i++) {
+		const char *network = h->silent_networks[i], *name = *network ? network : h->default_bridge;
+		bool is_default = model_str_equal(name, h->default_bridge);
+
+		if ((is_default && has_default) || !has_other_sender(mgr, m, h, network) ||
+		    !is_network_used(m, used, network))
+			continue;
+		has_default |= is_default;
+		buf_printf(ret, "%s%s", ret->len ? ", " : "it hears no other host in network ", name);
+	}
+}
+
+void manager__judge_silent_networks(struct manager *mgr, const struct model *m)
+{
+	struct used_networks used = {0};
+
+	for (size_t i = 0; i < m->state->n_hosts; i++) {
+		const Gantry__Host *h = m->state->hosts[i];
+		const Gantry__Condition *was =
+			condition_find(h->conditions, h->n_conditions, CONDITION(HOST_NETWORK_CUT_OFF));
+		char message[CONDITION_MESSAGE_CHARS + 1];
+		struct buf text = {0};
+
+		if (!was && !h->n_silent_networks)
+			continue;
+		describe_silent_networks(mgr, m, h, &used, &text);
+		condition_clean_message(buf_str(&text), message);
+		buf_free(&text);
+		if (!model_str_equal(was ? was->message : "", message) &&
+		    (was || mgr->now_ms - manager__state_entered_at_ms(mgr, "silent", h->name, 0) >= SILENCE_HOLD_MS))
+			propose_host_condition(mgr, h, CONDITION(HOST_NETWORK_CUT_OFF), message);
+	}
+	free(used.names);
+}
+
+/* ---- probation --------------------------------------------------------------------- */
+
+/* By the clock or, if that is wrong, under this leader. */
+static bool has_served_probation(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+{
+	uint64_t length_ms = host_health_probation_ms(m, h),
+		 began_ms = h->failed_ms > h->state_since_ms ? h->failed_ms : h->state_since_ms;
+
+	if (!length_ms || h->state != HOST(ONLINE))
+		return !length_ms;
+	return mgr->now_ms - manager__state_entered_at_ms(mgr, "on-probation", h->name, began_ms) >= length_ms ||
+	       mgr->wall_ms >= began_ms + length_ms;
+}
+
+void manager__end_probations(struct manager *mgr, const struct model *m)
+{
+	for (size_t i = 0; i < m->state->n_hosts; i++)
+		if (host_health_is_on_probation(m->state->hosts[i]) && has_served_probation(mgr, m, m->state->hosts[i]))
+			propose_host_condition(mgr, m->state->hosts[i], CONDITION(HOST_PROBATION), "");
 }
 
 /* ---- evacuation -------------------------------------------------------------------- */
@@ -189,7 +293,7 @@ static void evacuate_host(struct manager *mgr, const struct model *m, const Gant
 	MODEL_EACH_ON (i, m, h->name) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if (!host_health_has_fault(h, d->spec, NULL) || derived_is_test_domain(d) ||
+		if (!host_health_calls_for_evacuation(h, d->spec) || derived_is_test_domain(d) ||
 		    (mgr->now_ms - manager__state_entered_at_ms(mgr, "degraded", d->spec->uuid, d->generation) <
 			     hold_ms &&
 		     !MUTANT(evacuation_without_hold)))
@@ -210,7 +314,7 @@ void manager__evacuate_degraded_hosts(struct manager *mgr, const struct model *m
 	for (size_t i = 0; hold_ms && !manager__is_ha_disarmed(m) && i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		if (host_health_has_fault(h, NULL, NULL) && h->mode != MODE(DRAINING) &&
+		if (host_health_calls_for_evacuation(h, NULL) && h->mode != MODE(DRAINING) &&
 		    manager__is_host_ready(mgr, h) && has_healthier_host(mgr, m, h))
 			evacuate_host(mgr, m, h, hold_ms);
 	}

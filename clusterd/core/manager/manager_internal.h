@@ -6,13 +6,14 @@
  *   manager_power.c    hosts that are switched off to save power, and on again
  *   manager_volumes.c  unfinished volume work of dead hosts
  *   planner.c          the best host for a domain, by the planner (sched)
- *   manager_domains.c  which domains to start, in which order, and which ones must free capacity or leave a host
+ *   manager_domains.c  which domains to start, and which ones must free capacity or leave a host
+ *   manager_order.c    the start order
  *   manager_backups.c  runs of backup plans
  *   manager_objectives.c recovery objectives and their restore tests
  *   manager_balance.c  moves by the cluster's policy
  *   manager_drain.c    draining hosts, and bringing their domains back
  *   manager_drain_stop.c domains that a drain saves or shuts down
- *   manager_health.c   the hosts' clocks; evacuating degraded hosts
+ *   manager_health.c   the hosts' clocks, networks and probation; evacuating degraded hosts
  *   manager_pace.c     how many concurrent migrations drain a host fastest
  *   manager_roll.c     rolling maintenance */
 #pragma once
@@ -138,6 +139,18 @@ static inline bool manager__is_huge_cluster(const struct model *m)
 	return m->state->n_hosts > LIMIT_MEMBERS;
 }
 
+static inline bool manager__is_started_by_user(const struct model *m, const Gantry__Domain *d)
+{
+	return model_task_starts_domain(model_domain_task(m, d));
+}
+
+/* Returns whether it is an HA domain that was saved or shut down with its host. */
+static inline bool manager__waits_for_its_host(const struct model *m, const Gantry__Domain *d)
+{
+	return d->ended_by_host && d->ha && d->state == DOM(STOPPED) && !model_domain_task(m, d) &&
+	       model_str_empty(d->half_reverted);
+}
+
 /* ---- manager_hosts.c */
 void manager__decide_host_states(struct manager *mgr, const struct model *m);
 
@@ -187,6 +200,16 @@ void manager__assign_gateways(struct manager *mgr, const struct model *m);
 /* ---- manager_domains.c */
 void manager__place_waiting_domains(struct manager *mgr, const struct model *m);
 
+/* ---- manager_order.c */
+/* Returns a domain of a lower order for which this one has to wait, or NULL. */
+const Gantry__Domain *manager__find_start_blocker(struct manager *mgr, const struct model *m, const Gantry__Domain *d);
+/* Returns whether there is none; otherwise it proposes the reason for the wait. */
+bool manager__passes_start_order(struct manager *mgr, const struct model *m, const Gantry__Domain *d);
+/* No domain waits for one that finds no capacity. state: its generation; PENDING_NONE: it has found some. */
+struct pending *manager__set_lacks_capacity(struct manager *mgr, const Gantry__Domain *d, uint64_t state);
+/* Lets hosts that have rebooted start their domains again, each in its turn. */
+void manager__admit_held_domains(struct manager *mgr, const struct model *m);
+
 /* ---- manager_balance.c */
 void manager__decide_balance(struct manager *mgr, const struct model *m);
 /* Returns whether nothing is in progress and this step has decided nothing. */
@@ -214,8 +237,10 @@ bool manager__is_group_busy(struct manager *mgr, const struct model *m, const Ga
 /* Returns whether a drain is shutting the domain down to start it elsewhere, and decides how long that may take. */
 bool manager__is_drain_evicting(const struct model *m, const Gantry__Domain *d);
 
-/* ---- manager_health.c. Both have to be called once a second. */
+/* ---- manager_health.c. All have to be called once a second. */
 void manager__compare_clocks(struct manager *mgr, const struct model *m);
+void manager__judge_silent_networks(struct manager *mgr, const struct model *m);
+void manager__end_probations(struct manager *mgr, const struct model *m);
 void manager__evacuate_degraded_hosts(struct manager *mgr, const struct model *m);
 
 /* ---- manager_pace.c */
@@ -248,6 +273,8 @@ void manager__log_event(struct manager *mgr, Gantry__EventSeverity severity, con
 			const char *kind, const char *text);
 struct manager_action *manager__queue_output_action(struct manager *mgr, enum manager_action_type type,
 						    const char *reason);
+/* Proposes why a waiting or held domain does not start. held: a host has capacity for it. */
+void manager__propose_wait_reason(struct manager *mgr, const Gantry__Domain *d, const char *reason, bool held);
 /* Proposes to end the domain on its host; it starts again where it can. lost_pool: the reason, or NULL. */
 void manager__evict_domain(struct manager *mgr, const Gantry__Domain *d, const char *reason, const char *lost_pool,
 			   bool shutdown);

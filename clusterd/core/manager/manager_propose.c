@@ -5,6 +5,7 @@
 
 #include "clusterd/core/manager/manager_internal.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/fnv.h"
 
 #define PROPOSAL_TIMEOUT_MS 10000 /* after which an unanswered proposal is repeated */
 #define SINCE_GAP_MS 4000	  /* if the state was not seen for this long, it has changed meanwhile */
@@ -156,4 +157,22 @@ void manager__evict_domain(struct manager *mgr, const Gantry__Domain *d, const c
 	pb_set_string(&c->domain_evict->host, d->host);
 	pb_set_string(&c->domain_evict->reason, reason);
 	pb_set_string(&c->domain_evict->lost_pool, lost_pool);
+}
+
+void manager__propose_wait_reason(struct manager *mgr, const Gantry__Domain *d, const char *reason, bool held)
+{
+	Gantry__Command *c;
+
+	/* The model has this reason already. A FAILED domain waits for its next try in any case. */
+	if (d->state != (d->start_held ? DOM(STARTING) : DOM(WAITING)) || model_str_equal(d->reason, reason))
+		return;
+	if (!manager__may_propose(mgr, "wait", d->spec->uuid, fnv_add_string(d->generation, reason)))
+		return;
+	c = manager__propose(mgr, "%s waits: %s", d->spec->name, reason);
+	c->body_case = GANTRY__COMMAND__BODY_DOMAIN_WAIT;
+	c->domain_wait = PB_NEW(Gantry__CmdDomainWait, gantry__cmd_domain_wait__init);
+	c->domain_wait->generation = d->generation;
+	c->domain_wait->held = held;
+	pb_set_string(&c->domain_wait->uuid, d->spec->uuid);
+	pb_set_string(&c->domain_wait->reason, reason);
 }

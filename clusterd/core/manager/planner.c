@@ -476,6 +476,7 @@ static void add_planner_host(struct planner *p, size_t i)
 		.cpus = h->cpus,
 		.emulates = p->has_kvm && model_str_equal(h->accel, "tcg"),
 		.degraded = host_health_is_degraded(h),
+		.probation = host_health_is_on_probation(h),
 		.vcpus_max = h->cpus * PLACEMENT_VCPUS_PER_CPU,
 	};
 }
@@ -913,7 +914,7 @@ static bool sched_domains_equal(const struct sched_domain *a, const struct sched
 static bool sched_hosts_equal(const struct sched_host *a, const struct sched_host *b)
 {
 	return a->name == b->name && a->labels == b->labels && a->mode == b->mode && a->cpus == b->cpus &&
-	       a->emulates == b->emulates && a->degraded == b->degraded &&
+	       a->emulates == b->emulates && a->degraded == b->degraded && a->probation == b->probation &&
 	       (a->mode == SCHED_ACTIVE || model_str_equal(a->mode_why, b->mode_why)) &&
 	       memcmp(a->memory_bytes, b->memory_bytes, sizeof(a->memory_bytes)) == 0;
 }

@@ -8,6 +8,7 @@
 
 #include "lib/cluster/async_replica.h"
 #include "lib/cluster/condition.h"
+#include "lib/cluster/derived.h"
 #include "lib/cluster/reason.h"
 #include "lib/cluster/settings.h"
 #include "lib/cluster/units.h"
@@ -340,11 +341,12 @@ static void add_whatif_quorum_notes(const struct model *m, char *const *failed, 
 	}
 	plan->quorate = left * 2 > voters;
 	snprintf(text, sizeof(text), "%zu of %zu voters are left%s", left, voters,
-		 plan->quorate	      ? ""
-		 : left * 2 == voters ? ": half of them continue alone only once the others are confirmed dead"
-				      : ": no quorum, nothing is started until more are back");
+		 plan->quorate ? ""
+		 : derived_can_half_continue(left, voters)
+			 ? ": half of them continue alone only once the others are confirmed dead"
+			 : ": no quorum, nothing is started until more are back");
 	pb_set_string(&plan->quorum_text, text);
-	if (left * 2 < voters || !left)
+	if (!plan->quorate && !derived_can_half_continue(left, voters))
 		predict_self_fenced_domains(m, failed, n, plan);
 }
 

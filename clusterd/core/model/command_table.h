@@ -76,7 +76,7 @@
 	ROW(HA_SET, ha_set, BY_USER, LEVEL_1_0, NAMED(c->domain), "setting a domain's HA policy") \
 	ROW(HA_ARM, ha_arm, BY_USER | BY_LEADER, LEVEL_1_0, ANY, "turning automatic action on or off") \
 	ROW(DOMAIN_PLACE, domain_place, BY_LEADER, LEVEL_1_0, UUID(c->uuid), "placing a domain") \
-	ROW(DOMAIN_WAIT, domain_wait, BY_LEADER, LEVEL_1_0, NONE, "letting a domain wait for a host") \
+	ROW(DOMAIN_WAIT, domain_wait, BY_LEADER, LEVEL_1_0, UUID(c->uuid), "letting a domain wait for a host") \
 	ROW(DOMAIN_ADMIT, domain_admit, BY_LEADER, LEVEL_1_1, UUID(c->uuid), "admitting the start of a domain") \
 	ROW(DOMAIN_EVICT, domain_evict, BY_LEADER, LEVEL_1_0, ANY, "evicting a domain") \
 	/* storage */ \

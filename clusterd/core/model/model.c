@@ -641,7 +641,7 @@ static bool domain_belongs_in_model_subset(const struct model *m, enum model_set
 		       (d->task_id && model_domain_migration(m, d));
 	case MODEL_SET_LEADER:
 		return model_domain_needs_placement(d) || d->ended_by_host || !model_str_empty(d->evicted) ||
-		       !model_str_empty(d->home);
+		       !model_str_empty(d->home) || d->start_held;
 	case MODEL_SET_YIELDS:
 		return (d->policy && d->policy->preemptible) || !model_str_empty(d->evicted);
 	case MODEL_SET_ORDER:

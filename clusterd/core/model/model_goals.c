@@ -55,6 +55,7 @@ void model__build_domain_goal(const struct model *m, const Gantry__Domain *d, Ga
 	/* Fencing itself is an automatic action, too. */
 	g->ha = d->ha && !model_is_ha_disarmed(m);
 	g->policy = d->policy;
+	g->start_held = d->start_held;
 	g->stop_how = d->stop_how;
 	g->save = awaits_space ? NULL : model__saved_image_being_written(m, d);
 	g->restore = model_saved_image_to_restore(m, d);
@@ -250,6 +251,7 @@ Gantry__AgentGoals *model_borrow_agent_goals(const struct model *m, const char *
 	goals->life = min_log_index_for_agent_report(m, host);
 	goals->disarmed = model_is_ha_disarmed(m);
 	goals->self_fence = model__borrow_self_fence_goal(m, host);
+	goals->beacons = model_feature_level(m) >= LEVEL_1_1;
 	goals->backup_bandwidth_bytes_per_s = SETTING(m->state, BACKUP_BANDWIDTH);
 	goals->cluster_name = m->state->cluster_name;
 	goals->cluster_uuid = m->state->cluster_uuid;
@@ -275,6 +277,8 @@ Gantry__AgentGoals *model_borrow_agent_goals(const struct model *m, const char *
 		if (model_str_equal(h->name, host)) {
 			goals->links = h->links;
 			goals->n_links = h->n_links;
+			goals->boot = h->boot;
+			goals->worker = h->worker;
 			continue;
 		}
 		peer = PB_NEW(Gantry__PeerHost, gantry__peer_host__init);

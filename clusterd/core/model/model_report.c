@@ -180,7 +180,7 @@ static void report_host_info(struct report_commands *f)
 	    are_host_conditions_unchanged(h, reported) && are_maintenance_steps_unchanged(f->m, h, reported) &&
 	    model_str_equal(h->agent_version, reported->agent_version) &&
 	    model_str_equal(h->default_bridge, reported->default_bridge) && h->level == local_feature_level(f) &&
-	    model_str_equal(h->boot, reported->boot) && h->runs_dlm == reported->runs_dlm)
+	    model_str_equal(h->boot, reported->boot) && !h->boot_in_doubt && h->runs_dlm == reported->runs_dlm)
 		return;
 	c = add_command_from_agent_report(f, GANTRY__COMMAND__BODY_HOST_INFO);
 	c->host_info = PB_NEW(Gantry__CmdHostInfo, gantry__cmd_host_info__init);

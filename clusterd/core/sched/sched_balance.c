@@ -127,7 +127,8 @@ static void find_host_least_violating_rules(struct balance *b, uint32_t d, struc
 		struct rule_repair m = {.domain = d, .from = s->at[d], .to = h};
 		uint32_t then;
 
-		if (sched_hosts_contains(&b->refused[d], h) || !sched__can_run_affinity_group(s, d, m.to))
+		if (s->c->hosts[h].probation || sched_hosts_contains(&b->refused[d], h) ||
+		    !sched__can_run_affinity_group(s, d, m.to))
 			continue;
 		then = rule_violation_cost_on_host(s, d, m.to);
 		if (then >= now)
@@ -460,6 +461,8 @@ static void measure_host_loads(struct even *e)
 	e->per = e->b->per;
 	e->value = e->b->value;
 	e->hosts = s->open;
+	SCHED_FOR_HOSTS (s, h, &s->open)
+		sched_hosts_add_or_remove(&e->hosts, h, !s->c->hosts[h].probation);
 	e->n_hosts = (double)sched_hosts_count(&e->hosts);
 	for (int h = 0; h < (int)s->c->n_hosts; h++) {
 		const struct sched_load load = sched_balance_host_load(s, e->b->how, h);
@@ -605,7 +608,8 @@ static int best_non_full_host(struct sched *s, uint32_t d)
 
 	SCHED_FOR_HOSTS (s, h, &s->open)
 		sched_hosts_add_or_remove(&hosts, h,
-					  s->use[h].load + s->c->domains[d].load_10m <= FULL * s->c->hosts[h].cpus);
+					  !s->c->hosts[h].probation && s->use[h].load + s->c->domains[d].load_10m <=
+									       FULL * s->c->hosts[h].cpus);
 	return sched__best_host(s, d, &hosts);
 }
 

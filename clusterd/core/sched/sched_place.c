@@ -57,10 +57,13 @@ static double score_emulation(const struct sched *s, uint32_t d, int h)
 	return s->c->hosts[h].emulates && !s->c->domains[d].emulated && !s->c->domains[d].disks_only ? -1 : 0;
 }
 
-/* And any healthy host is better than a degraded one. */
+/* And any healthy host is better than a degraded one. A probation outweighs all but emulation: the scorers before that
+ * add up to 7.5, which is 0.47 of this one's weight. */
 static double score_health(const struct sched *s, uint32_t d, int h)
 {
-	return s->c->hosts[h].degraded && s->c->harms(s->c->constraint_data, d, h) ? -1 : 0;
+	if (s->c->hosts[h].degraded && s->c->harms(s->c->constraint_data, d, h))
+		return -1;
+	return s->c->hosts[h].probation ? -0.48 : 0;
 }
 
 static const struct {

@@ -105,8 +105,9 @@ static void evaluate_migration_probes(struct api_check *c)
 						    "the agent of %s does not answer: %s", c->sides[i].host->name,
 						    c->sides[i].error);
 	if (source->reply && destination->reply)
-		migration_check_agent_probes(c->domain, source->host->name, source->reply, destination->host->name,
-					     destination->reply, 0, &c->findings);
+		migration_check_agent_probes(c->domain->spec, source->host->name, source->reply,
+					     destination->host->name, destination->reply,
+					     c->request->options->to_cordoned, &c->findings);
 	if (source->reply && c->request->predict)
 		check_migration_convergence(source->reply, &c->findings);
 	if (c->client)

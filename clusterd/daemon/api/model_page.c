@@ -201,6 +201,7 @@ static void *copy_domain_summary(const struct page *p, const Gantry__Domain *d)
 		copy.is_template = d->is_template;
 		copy.labels = d->labels;
 		copy.n_labels = d->n_labels;
+		copy.policy = d->policy && d->policy->order ? d->policy : NULL;
 	}
 	return pb_clone(&copy);
 }

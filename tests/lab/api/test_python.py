@@ -221,12 +221,12 @@ def test_ansible_playbook_creates_changes_and_removes_domain(cluster, env):
         ("rule", {"name": "away", "soft": True}),
         ("rule_set", {"name": "web", "rules": [{**https, "port_last": 444, "peer": "fd00::/8"}]}),
         ("domain", {"name": "web1", "vcpus": 2, "disks": [{"vdev": "xvdb", "volume": "vms/data"}],
-                    "nics": [{}, {"bridge": "lan"}], "policy": {"order": 2}, "labels": {"old": None}}),
+                    "nics": [{}, {"bridge": "lan"}], "policy": {"order": 2}, "labels": {"old": None}, "ha": False}),
     ).converges()
     assert '-        "vcpus": 1\n' in output and '+        "vcpus": 2\n' in output
     now = shown(cluster, "list", "--long", "web1")[0]
     assert sorted(now["labels"]) == ["owner={{6*7}}", "tier=web"] and now["starts"] == was["starts"]
-    assert now["pending"]["vcpus"] == 2
+    assert now["pending"]["vcpus"] == 2 and was["ha"] and not now["ha"]
     for key in ("disks", "nics"):
         first, _ = now["pending"][key]
         assert first.items() >= was["spec"][key][0].items()

@@ -216,6 +216,13 @@ def test_values_may_be_unknown_until_the_apply(cluster, tofu, site):
     assert int(cluster.domain("www")["spec"]["memory_bytes"]) == 40 << 20
 
 
+def test_ha_changes_in_place(cluster, tofu, site):
+    converge(tofu, site)
+    site[WEB]["ha"] = False
+    assert converge(tofu, site)[WEB] == "update"
+    assert not cluster.domain("web")["ha"]
+
+
 def test_wrong_values_and_missing_rights_are_named(cluster, tofu, site):
     output = refusal(tofu, {DATA: site[DATA] | {"size": "20"}, LAN: site[LAN] | {"kind": "wifi"}})
     assert "size: '20' is not a size" in output and "'wifi' is no kind of network" in output

@@ -65,6 +65,9 @@ def whole_again(cluster, end_quarantine=False):
             lab.thaw(host["name"])
     lab.store("start")
     cluster.switch_on()
+    for host in cluster.json("host", "list", host=quorate_host(cluster)):
+        if host["mode"] == "active" and any(condition["type"] == "host_probation" for condition in host["conditions"]):
+            cluster.ctl("host", "uncordon", host["name"], host=quorate_host(cluster))
     for host in lab.hosts:
         wait_until(
             f"{host} reaches the store", lambda: not cluster.host(host, quorate_host(cluster)).get("lost_pools"), 60

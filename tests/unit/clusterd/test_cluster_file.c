@@ -113,6 +113,9 @@ static void test_cluster_apply_changes_only_listed_objects(void **state)
 	apply(&f, "hosts:\n  hostA:\n    labels: {power: a, row: 2}\n",
 	      "added host hostA: label power:  -> a\nadded host hostA: label row:  -> 2\n"
 	      "removed host hostA: label rack: r1 -> \n");
+	apply(&f, "domains: {db1: {ha: {enabled: no}}}", "changed domain db1: enabled: yes -> no\n");
+	assert_false(model_domain(&f.m, "db1")->ha);
+	apply(&f, "domains: {db1: {ha: {enabled: yes}}}", "changed domain db1: enabled: no -> yes\n");
 	apply(&f, "domains:\n  db1: {labels: {tier: db}, ha: {priority: 200, ready: 'port:10.0.0.5:80', delay: 1m}}\n",
 	      "added domain db1: label tier:  -> db\nchanged domain db1: priority: 100 -> 200\n"
 	      "changed domain db1: ready: running -> port:10.0.0.5:80\nchanged domain db1: delay: 0s -> 60s\n");
@@ -421,6 +424,7 @@ static const struct {
 				       "iscsi://PORTAL[,PORTAL]/IQN[/LUN]"},
 	{"pools: {a: {target: dir:/srv, shared: maybe}}", "f:1:39: expected yes or no"},
 	{"domains: {db1: {ha: {prio: 7}}}", "f:1:22: an HA policy has no 'prio'; did you mean 'priority'?"},
+	{"domains: {db1: {ha: {enabled: maybe}}}", "f:1:31: invalid enabled 'maybe': use 'no' or 'yes'"},
 	{"domains: {db1: {ha: {priority: 300}}}", "f:1:32: priority '300' must be a number from 0 to 255"},
 	{"hosts: {hostA: {fence: [{agent: fence_ipmilan, parameters: {password: secret}}]}}",
 	 "f:1:71: 'password' is a password and must not be in this file: use kept (unchanged), ask or "

@@ -11,6 +11,8 @@ const SHOWN = 200; // results
 interface Result {
   name: string;
   run: () => Promise<unknown>;
+  /** Requests of a higher order are sent when those of the lower ones have been answered. */
+  order?: number;
   state: "waiting" | "done" | "failed";
   text?: string;
 }
@@ -18,11 +20,10 @@ interface Result {
 const results = signal<{ label: string; thing: string; list: Result[] } | null>(null);
 
 /** Sends the requests, a few at a time. The <Results> of that `thing` shows how each has ended. */
-export async function runAll(label: string, thing: string, requests: Pick<Result, "name" | "run">[]) {
+export async function runAll(label: string, thing: string, requests: Pick<Result, "name" | "run" | "order">[]) {
   const list = requests.map((request): Result => ({ ...request, state: "waiting" }));
-  let next = 0;
-  async function work() {
-    for (let item = list[next++]; item; item = list[next++]) {
+  async function work(queue: Result[]) {
+    for (let item = queue.shift(); item; item = queue.shift()) {
       try {
         // The reply names the task if that has not ended within the time to wait.
         const { task } = (await item.run()) as { task?: number };
@@ -36,7 +37,10 @@ export async function runAll(label: string, thing: string, requests: Pick<Result
     }
   }
   results.value = { label, thing, list };
-  await Promise.all(Array.from({ length: AT_ONCE }, work));
+  for (const order of [...new Set(list.map((item) => item.order ?? 0))].sort((a, b) => a - b)) {
+    const queue = list.filter((item) => (item.order ?? 0) === order);
+    await Promise.all(Array.from({ length: AT_ONCE }, () => work(queue)));
+  }
   refresh();
 }
 

@@ -49,6 +49,7 @@ const resumeRoll: Remedy = () =>
 /** The kinds are those of lib/view/cluster_verify.c and lib/cluster/condition.c. */
 const BY_KIND: Record<string, Remedy> = {
   cordoned: onHost("uncordon"),
+  probation: onHost("probation"),
   maintenance: onHost("return"),
   "host-not-online": onHost("confirm"),
   "host-unguarded": onHost("confirm"),
@@ -62,6 +63,7 @@ const BY_KIND: Record<string, Remedy> = {
   "no-capacity": () => pageOffer("whatif"),
   "pool-lost": () => pageOffer("storage"),
   "network-lost": () => pageOffer("networks"),
+  "network-cut-off": () => pageOffer("networks"),
   "ca-expiring": () => pageOffer("certificates"),
   "ca-expired": () => pageOffer("certificates"),
   "console-certificate-expiring": () => pageOffer("certificates"),

@@ -2,6 +2,7 @@
  * the cluster keeps. There are two records, which differ in when they end: the overview's lasts until the next incident
  * begins, and that of the notifications until it has been told (clusterd/core/manager/notices.h). */
 #include "clusterd/core/model/cluster/cluster_internal.h"
+#include "clusterd/core/model/hosts/hosts_internal.h"
 #include "lib/cluster/derived.h"
 
 #define SAME_INCIDENT_MS 600000 /* a failure so soon after another, whose domains still wait, belongs to it */
@@ -63,15 +64,9 @@ static Gantry__IncidentHost *record_host_lost(struct model_apply *a, Gantry__Inc
 	return h;
 }
 
-/* Returns whether the host is expected to go off. */
-static bool is_planned_outage(const Gantry__Host *h)
-{
-	return h->mode == MODE(MAINTENANCE) || h->mode == MODE(ASLEEP) || h->mode_until_boot;
-}
-
 static bool is_host_failing(const Gantry__Host *h, Gantry__HostState to)
 {
-	return h->state == HOST(ONLINE) && to != HOST(ONLINE) && !is_planned_outage(h);
+	return h->state == HOST(ONLINE) && to != HOST(ONLINE) && !model_is_planned_outage(h);
 }
 
 static void record_host_changed(struct model_apply *a, Gantry__Incident **record, const Gantry__Host *h,

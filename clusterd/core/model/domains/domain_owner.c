@@ -98,6 +98,7 @@ void model__set_domain_state(struct model_apply *a, Gantry__Domain *d, Gantry__D
 		pb_set_bytes(&d->spec->imported_uefi_vars, NULL, 0);
 	}
 	d->restarting = false;
+	d->start_held &= owned && !new_generation;
 	d->stall_cause = GANTRY__STALL_CAUSE__STALL_CAUSE_NONE;
 	d->generation = generation;
 	KEEP_WHY(d, why);

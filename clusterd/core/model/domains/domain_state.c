@@ -511,11 +511,12 @@ int model__domain_wait(struct model_apply *a, const Gantry__CmdDomainWait *c)
 	Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
 	Gantry__Task *task;
 	const struct why *why;
-	int rc = check_placement_still_current(a, d, c->uuid, c->generation);
+	bool held = d && d->start_held && c->held && d->generation == c->generation;
+	int rc = held ? 0 : check_placement_still_current(a, d, c->uuid, c->generation);
 
 	if (rc)
 		return rc;
-	if (d->state != DOM(WAITING))
+	if (d->state != (held ? DOM(STARTING) : DOM(WAITING)))
 		return model__refuse(a, STATUS(RETRY), "domain '%s' is %s, not waiting", d->spec->name,
 				     model__domain_state_string(d->state));
 	if (!c->held && model__fall_back_to_smaller_size(a, d))
@@ -532,9 +533,9 @@ int model__domain_wait(struct model_apply *a, const Gantry__CmdDomainWait *c)
 	}
 	if (model_str_equal(d->reason, c->reason))
 		return 0;
-	model__set_domain_state(a, d, DOM(WAITING), "", d->generation, WHY_TEXT(a, c->reason));
+	model__set_domain_state(a, d, d->state, d->host, d->generation, WHY_TEXT(a, c->reason));
 	/* Users who watch the task see what it waits for. */
-	if (task)
+	if (task && (!held || model_task_starts_domain(task)))
 		KEEP_WHY(task, WHY_TEXT(a, c->reason));
 	model__log_event(a, WARNING, "domain", d->spec->name, "domain-waiting", "%s is waiting to start: %s",
 			 d->spec->name, c->reason);

@@ -33,6 +33,10 @@ void model__cancel_domain_autostart(struct model_apply *a, Gantry__Domain *d, Ga
  * them. */
 int model__refuse_if_half_reverted(struct model_apply *a, const Gantry__Domain *d);
 
+/* ---- model_start_hold.c */
+/* Holds the domains of a host that has booted again, as far as they have a start order. */
+void model__hold_starts_after_reboot(struct model_apply *a, const Gantry__Host *h);
+
 /* ---- model_vm_genid.c */
 /* Gives the new run of a domain its VM generation ID. A guest that does not boot keeps the hardware that it has. */
 void model__vm_genid_assign(struct model_apply *a, Gantry__Domain *d, bool boots);

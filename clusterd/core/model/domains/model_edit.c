@@ -423,18 +423,22 @@ static int edit_ha_policy_and_labels(struct model_apply *a, const Gantry__CmdDom
 {
 	Gantry__CmdHaSet ha = GANTRY__CMD_HA_SET__INIT;
 	Gantry__CmdLabelSet labels = GANTRY__CMD_LABEL_SET__INIT;
+	bool sets_ha = c->policy || c->ha_choice_case;
 	int rc = model__labels_check(a, c->labels, c->n_labels);
 
+	if (c->ha_choice_case)
+		ha.ha_choice_case = GANTRY__CMD_HA_SET__HA_CHOICE_ENABLED;
+	ha.enabled = c->ha;
 	ha.domain = labels.domain = c->domain;
 	ha.policy = c->policy;
 	labels.labels = c->labels;
 	labels.n_labels = c->n_labels;
-	if (!rc && c->policy)
+	if (!rc && sets_ha)
 		rc = model__ha_set(a, &ha);
 	if (!rc && c->n_labels)
 		rc = model__label_set(a, &labels);
-	if (!rc && (c->policy || c->n_labels))
-		buf_printf(now, "%s%s%s", c->policy ? "HA policy" : "", c->policy && c->n_labels ? ", " : "",
+	if (!rc && (sets_ha || c->n_labels))
+		buf_printf(now, "%s%s%s", sets_ha ? "HA policy" : "", sets_ha && c->n_labels ? ", " : "",
 			   c->n_labels ? "labels" : "");
 	return rc;
 }

@@ -94,20 +94,45 @@ static void set_ha_policy(struct model_apply *a, Gantry__Domain *d, const Gantry
 	model__index_domain_changed(a->m, d);
 }
 
+static int check_ha_switch(struct model_apply *a, const Gantry__Domain *d)
+{
+	if (derived_is_test_domain(d))
+		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' belongs to a test, which decides about its HA",
+				     d->spec->name);
+	/* Without HA it would stay down. */
+	if (!model_str_empty(d->evicted))
+		return model__refuse(a, STATUS(RETRY), "domain '%s' is being restarted by the cluster: try again",
+				     d->spec->name);
+	return 0;
+}
+
+static void switch_ha(struct model_apply *a, Gantry__Domain *d)
+{
+	d->ha = !d->ha;
+	model__index_domain_changed(a->m, d);
+	model__log_event(a, INFO, "domain", d->spec->name, "ha-set", "%s has %s", d->spec->name,
+			 d->ha ? "HA now" : "no HA any more: it stays down if its host fails");
+}
+
 int model__ha_set(struct model_apply *a, const Gantry__CmdHaSet *c)
 {
 	Gantry__Domain *d = model_domain(a->m, c->domain);
+	bool switches = d && c->ha_choice_case && c->enabled != d->ha;
 	int rc;
 
 	if (!d)
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", c->domain);
-	if (!c->policy)
+	if (!c->policy && !c->ha_choice_case)
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': a policy is missing", d->spec->name);
-	rc = check_ha_policy(a, d, c->policy);
+	rc = (c->policy ? check_ha_policy(a, d, c->policy) : 0) ?: switches ? check_ha_switch(a, d) : 0;
 	if (rc)
 		return rc;
-	set_ha_policy(a, d, c->policy);
 	pb_set_string(&a->result->uuid, d->spec->uuid);
+	if (switches)
+		switch_ha(a, d);
+	if (!c->policy)
+		return 0;
+	set_ha_policy(a, d, c->policy);
 	model__log_event(a, INFO, "domain", d->spec->name, "ha-set",
 			 "%s has HA priority %u, start order %u, at most %u restarts in a row%s", d->spec->name,
 			 d->policy->priority, d->policy->order, d->policy->restarts,

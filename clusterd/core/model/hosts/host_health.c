@@ -26,9 +26,18 @@ static const Gantry__Condition *find_degrading_condition(const Gantry__Host *h, 
 	return NULL;
 }
 
+/* Silence is a fault only if there is somebody to hear, which the leader judges. */
+static size_t count_silent_networks(const Gantry__Host *h)
+{
+	return h->n_silent_networks && condition_find(h->conditions, h->n_conditions, CONDITION(HOST_NETWORK_CUT_OFF))
+		       ? h->n_silent_networks
+		       : 0;
+}
+
 static bool is_network_cut_off(const Gantry__Host *h, const char *network)
 {
 	return pb_strings_contain(h->dead_uplinks, h->n_dead_uplinks, network) ||
+	       pb_strings_contain(h->silent_networks, count_silent_networks(h), network) ||
 	       pb_strings_contain(h->lost_networks, h->n_lost_networks, network);
 }
 
@@ -49,21 +58,36 @@ static const char *find_network(char *const *networks, size_t n, const Gantry__D
 	return NULL;
 }
 
-bool host_health_has_fault(const Gantry__Host *h, const Gantry__DomainSpec *spec, const Gantry__Host *unless)
+static bool has_certain_fault(const Gantry__Host *h, const Gantry__DomainSpec *spec, const Gantry__Host *unless)
 {
 	return find_network(h->lost_networks, h->n_lost_networks, spec, unless) ||
 	       find_network(h->dead_uplinks, h->n_dead_uplinks, spec, unless) || find_degrading_condition(h, unless);
+}
+
+bool host_health_has_fault(const Gantry__Host *h, const Gantry__DomainSpec *spec, const Gantry__Host *unless)
+{
+	return has_certain_fault(h, spec, unless) ||
+	       find_network(h->silent_networks, count_silent_networks(h), spec, unless);
+}
+
+bool host_health_calls_for_evacuation(const Gantry__Host *h, const Gantry__DomainSpec *spec)
+{
+	return has_certain_fault(h, spec, NULL);
 }
 
 const char *host_health_find_fault(const Gantry__Host *h, const Gantry__DomainSpec *spec, const Gantry__Host *unless,
 				   char buf[HOST_HEALTH_CHARS])
 {
 	const char *lost = find_network(h->lost_networks, h->n_lost_networks, spec, unless),
-		   *network = lost ?: find_network(h->dead_uplinks, h->n_dead_uplinks, spec, unless);
+		   *dead = find_network(h->dead_uplinks, h->n_dead_uplinks, spec, unless),
+		   *network = lost ?: dead ?: find_network(h->silent_networks, count_silent_networks(h), spec, unless);
 	const Gantry__Condition *c = find_degrading_condition(h, unless);
 
 	if (network)
-		snprintf(buf, HOST_HEALTH_CHARS, lost ? "it has no network %s" : "the uplink of %s is down",
+		snprintf(buf, HOST_HEALTH_CHARS,
+			 lost	? "it has no network %s"
+			 : dead ? "the uplink of %s is down"
+				: "it hears no other host in network %s",
 			 *network ? network : h->default_bridge);
 	else if (c)
 		snprintf(buf, HOST_HEALTH_CHARS, "%s", c->message);
@@ -72,7 +96,8 @@ const char *host_health_find_fault(const Gantry__Host *h, const Gantry__DomainSp
 
 bool host_health_is_degraded(const Gantry__Host *h)
 {
-	return h->n_dead_uplinks || condition_find(h->conditions, h->n_conditions, CONDITION(HOST_NETWORK_MISSING)) ||
+	return h->n_dead_uplinks || count_silent_networks(h) ||
+	       condition_find(h->conditions, h->n_conditions, CONDITION(HOST_NETWORK_MISSING)) ||
 	       find_degrading_condition(h, NULL);
 }
 

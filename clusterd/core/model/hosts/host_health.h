@@ -17,6 +17,15 @@ bool host_health_has_fault(const Gantry__Host *h, const Gantry__DomainSpec *spec
 /* Returns whether the host should come last for any domain. Lacking a bridge that it does not need is no such fault. */
 bool host_health_is_degraded(const Gantry__Host *h);
 
+/* Returns whether a fault of the host is a reason to move the domain (NULL: any) away unasked. A network that is cut
+ * off is none: the other hosts may be the ones on the wrong side. */
+bool host_health_calls_for_evacuation(const Gantry__Host *h, const Gantry__DomainSpec *spec);
+
+/* h may be NULL. */
+bool host_health_is_on_probation(const Gantry__Host *h);
+/* Returns for how long the host has to be online until its probation ends. */
+uint64_t host_health_probation_ms(const struct model *m, const Gantry__Host *h);
+
 struct model_apply;
 /* Derives the condition from Host.lost_pools. A dead host keeps it until its next report. */
 void model__update_lost_pools_condition(struct model_apply *a, Gantry__Host *h);

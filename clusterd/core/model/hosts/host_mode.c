@@ -383,6 +383,8 @@ int model__host_mode(struct model_apply *a, const Gantry__CmdHostMode *c)
 	case MODE(ASLEEP):
 		return enter_host_standby(a, h, c->reason);
 	case MODE(ACTIVE):
+		if (!a->cmd->epoch)
+			model__forgive_host_failures(a, h);
 		if (c->gives_up)
 			abort_host_standby(a, h, c->reason);
 		else if (model_is_host_in_standby(h))
@@ -406,8 +408,14 @@ void model__on_host_booted(struct model_apply *a, Gantry__Host *h, const char *b
 {
 	bool again = !model_str_empty(h->boot) && !model_str_empty(boot) && !model_str_equal(h->boot, boot);
 
+	h->boot_in_doubt = false;
 	if (model_str_empty(boot))
 		return;
+	if (again) {
+		model__note_end_of_boot(a, h);
+		model__begin_due_probation(a, h);
+		model__hold_starts_after_reboot(a, h);
+	}
 	pb_set_string(&h->boot, boot);
 	if (again && h->drain)
 		h->drain->going_down = false;

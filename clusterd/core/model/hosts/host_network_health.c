@@ -16,7 +16,7 @@ struct names {
 };
 
 struct network_health {
-	struct names bridges, lost, dead, addresses, servers;
+	struct names bridges, lost, dead, silent, addresses, servers;
 };
 
 static void add_sorted_name(struct names *names, char *name, size_t most)
@@ -73,6 +73,8 @@ static struct network_health read_network_health(const struct model *m, const Ga
 			add_sorted_name(&health.servers, h->servers[i], LIMIT_INFRA_HOST_ADDRESSES);
 	add_reported_faults(m, &health.lost, h->lost_networks, h->n_lost_networks);
 	add_reported_faults(m, &health.dead, h->dead_uplinks, h->n_dead_uplinks);
+	if (model_feature_level(m) >= LEVEL_1_1)
+		add_reported_faults(m, &health.silent, h->silent_networks, h->n_silent_networks);
 	return health;
 }
 
@@ -81,6 +83,7 @@ static void free_network_health(struct network_health *health)
 	free(health->bridges.list);
 	free(health->lost.list);
 	free(health->dead.list);
+	free(health->silent.list);
 	free(health->addresses.list);
 	free(health->servers.list);
 }
@@ -118,6 +121,7 @@ static void write_network_health(const struct network_health *health, Gantry__Ho
 	pb_set_string_array(&h->bridges, &h->n_bridges, health->bridges.list, health->bridges.n);
 	pb_set_string_array(&h->lost_networks, &h->n_lost_networks, health->lost.list, health->lost.n);
 	pb_set_string_array(&h->dead_uplinks, &h->n_dead_uplinks, health->dead.list, health->dead.n);
+	pb_set_string_array(&h->silent_networks, &h->n_silent_networks, health->silent.list, health->silent.n);
 	if (!health->addresses.n) /* they are not known now: the last ones stay closed to guests */
 		return;
 	pb_set_string_array(&h->interface_addresses, &h->n_interface_addresses, health->addresses.list,
@@ -139,7 +143,8 @@ bool model__network_health_is_current(const struct model *m, const Gantry__Host 
 	struct network_health health = read_reported_network_health(m, h, report);
 	const bool same = is_same_for_other_hosts(&health, h) &&
 			  are_same_names(&health.lost, h->lost_networks, h->n_lost_networks) &&
-			  are_same_names(&health.dead, h->dead_uplinks, h->n_dead_uplinks);
+			  are_same_names(&health.dead, h->dead_uplinks, h->n_dead_uplinks) &&
+			  are_same_names(&health.silent, h->silent_networks, h->n_silent_networks);
 
 	free_network_health(&health);
 	return same;

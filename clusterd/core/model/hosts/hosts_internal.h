@@ -25,6 +25,14 @@ void model__on_host_woken(struct model_apply *a, Gantry__Host *h);
 /* Removes the host as the home to which domains are to be moved back. */
 void model__clear_home_host(struct model_apply *a, const char *host);
 
+/* ---- host_probation.c */
+/* The boot of the host that the model knows has ended. Unless that was planned, it counts as a failure. */
+void model__note_end_of_boot(struct model_apply *a, Gantry__Host *h);
+/* Begins the probation for that failure, if the host is online. */
+void model__begin_due_probation(struct model_apply *a, Gantry__Host *h);
+/* Ends the probation; the next one is as short as a first one. */
+void model__forgive_host_failures(struct model_apply *a, Gantry__Host *h);
+
 /* ---- model_host_role.c */
 bool model__is_at_corosync_host_limit(const struct model_apply *a);
 /* For a member that is about to leave. STATUS_RETRY: no other member has fetched the key of a new CA yet. */
@@ -52,6 +60,11 @@ int model__check_disk_fence_kept(struct model_apply *a, const Gantry__Host *h, c
 int model__check_disk_fence(struct model_apply *a, const Gantry__Host *h, const Gantry__FenceDevice *d);
 void model__add_disk_fence_goals(const struct model *m, Gantry__AgentGoals *goals);
 
+/* Returns whether the host is expected to go off. */
+static inline bool model_is_planned_outage(const Gantry__Host *h)
+{
+	return h->mode == MODE(MAINTENANCE) || h->mode == MODE(ASLEEP) || h->mode_until_boot;
+}
 /* Returns whether the host accepts no new domains, in any mode. */
 static inline bool model_is_host_cordoned(const Gantry__Host *h)
 {

@@ -339,12 +339,14 @@ void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode
 	const struct why *why = model__reason_new(
 		a, NULL, code, (const char *const[]){h->name, code == REASON(HOST_DEAD) ? confirmation : NULL, NULL});
 
+	model__note_end_of_boot(a, h);
 	host_set_state(a, h, HOST(DEAD), confirmation);
 	pb_set_string(&h->confirmation, confirmation);
 	h->agent_connected = h->fence_requested = false;
 	pb_set_string_array(&h->lost_pools, &h->n_lost_pools, NULL, 0);
 	pb_set_string_array(&h->lost_networks, &h->n_lost_networks, NULL, 0);
 	pb_set_string_array(&h->dead_uplinks, &h->n_dead_uplinks, NULL, 0);
+	pb_set_string_array(&h->silent_networks, &h->n_silent_networks, NULL, 0);
 	pb_set_string_array(&h->full_pools, &h->n_full_pools, NULL, 0);
 	model__clear_link_faults(a, h);
 	if (model_is_host_in_standby(h))
@@ -376,6 +378,7 @@ static void set_host_online(struct model_apply *a, Gantry__Host *h, const char *
 	host_set_state(a, h, HOST(ONLINE), reason);
 	model__log_event(a, INFO, "host", h->name, "host-online", "%s is online%s", h->name,
 			 from == HOST(JOINING) ? "" : " again");
+	model__begin_due_probation(a, h);
 	model__autostart_host_domains(a, h);
 }
 

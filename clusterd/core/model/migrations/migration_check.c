@@ -4,7 +4,6 @@
 #include "clusterd/core/model/domains/placement.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 
 #include "lib/cluster/condition.h"
@@ -17,35 +16,11 @@
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/cluster/guest/guest_cpu.h"
 #include "lib/cluster/guest/run_record.h"
+#include "lib/cluster/guest/migration_verdict_internal.h"
 #include "lib/spec/host_component.h"
 
 #define MIB(bytes) ((unsigned long long)(bytes) >> 20)
-#define OK GANTRY__CHECK_RESULT__CHECK_OK
-#define WARN GANTRY__CHECK_RESULT__CHECK_WARNING
-#define FAIL GANTRY__CHECK_RESULT__CHECK_FAILED
-#define CLOCK_SKEW_MS 1000
 #define BANDWIDTH_SAMPLE_MIN_BYTES (UINT64_C(64) << 20) /* smaller transfers end before the connection is saturated */
-#define CERTIFICATE_SOON_MS (UINT64_C(14) * 86400000)
-
-void migration_check_add_finding(struct migration_findings *f, const char *check, Gantry__CheckResult result,
-				 Gantry__Status status, const char *fmt, ...)
-{
-	struct migration_finding *one = &f->v[f->n];
-	va_list args;
-
-	if (f->n == MIGRATION_FINDINGS_MAX || (f->failed_only && result != FAIL))
-		return;
-	f->n++;
-	*one = (struct migration_finding){.check = check, .result = result, .status = status};
-	va_start(args, fmt);
-	vsnprintf(one->text, sizeof(one->text), fmt, args);
-	va_end(args);
-}
-
-#define ok(f, check, ...) migration_check_add_finding(f, check, OK, STATUS(OK), __VA_ARGS__)
-#define warn(f, check, ...) migration_check_add_finding(f, check, WARN, STATUS(OK), __VA_ARGS__)
-#define fail(f, check, ...) migration_check_add_finding(f, check, FAIL, STATUS(CONSTRAINT), __VA_ARGS__)
-#define not_now(f, check, ...) migration_check_add_finding(f, check, FAIL, STATUS(RETRY), __VA_ARGS__)
 
 /* ---- the domain and its host ---------------------------------------------------- */
 
@@ -270,8 +245,6 @@ static void check_migration_cpu(const Gantry__RunRecord *run, const Gantry__Host
 		warn(f, "cpu", "whether %s can provide its CPU is not known; QEMU checks that", h->name);
 	else if (f->failed_only)
 		return;
-	else if (model_str_equal(run->accel, "kvm") && cpu_features_has(cpu_features_unpack(run->cpu->features), "svm"))
-		warn(f, "cpu", "on AMD's CPUs a guest may crash if it migrates while it runs guests of its own");
 	else if (guest_cpu_tsc_changes(run->cpu, facts->cpu))
 		warn(f, "cpu",
 		     "the guest's time stamp counter changes from %u to %u MHz, because %s cannot scale it: a guest "
@@ -279,6 +252,18 @@ static void check_migration_cpu(const Gantry__RunRecord *run, const Gantry__Host
 		     (run->cpu->tsc_khz + 500) / 1000, (facts->cpu->tsc_khz + 500) / 1000, h->name);
 	else
 		ok(f, "cpu", "%s provides all features of %s", h->name, run->cpu->model);
+}
+
+/* The kernel's running-nested-guests.rst calls the result undefined. */
+static void check_nested_guests(const struct model *m, const Gantry__Domain *d, bool forced,
+				struct migration_findings *f)
+{
+	const Gantry__RunRecord *run = model_domain_run(d);
+
+	if (run->cpu && model_str_equal(run->accel, "kvm") &&
+	    cpu_features_has(cpu_features_unpack(run->cpu->features), "svm"))
+		endanger(f, forced || model_feature_level(m) < LEVEL_1_1, "cpu",
+			 "on AMD's CPUs a guest may crash if it migrates while it runs guests of its own");
 }
 
 static void check_migration_hyperv(const Gantry__RunRecord *run, const Gantry__Host *h, struct migration_findings *f)
@@ -391,6 +376,7 @@ void migration_check_compatible(const struct model *m, const Gantry__Domain *d, 
 	check_shares_can_arrive(d, h, f);
 	check_migration_devices(d, f);
 	check_migration_run(d, h, false, f);
+	check_nested_guests(m, d, false, f);
 	check_destination_health(m, d, h, false, f);
 }
 
@@ -404,14 +390,15 @@ void migration_check_source(const struct model *m, const Gantry__Domain *d, stru
 	check_migration_devices(d, f);
 }
 
-void migration_check_destination(const struct model *m, const Gantry__Domain *d, const char *destination,
-				 const Gantry__MigrationOptions *options, struct migration_findings *f)
+/* Everything but its capacity. Returns whether the host exists and is another one. */
+static bool check_destination_is_fit(const struct model *m, const Gantry__Domain *d, const char *destination,
+				     const Gantry__MigrationOptions *options, struct migration_findings *f)
 {
 	const Gantry__Host *h = model_host(m, destination);
 	char text[256];
 
 	if (!check_migration_dest_host(d, h, destination, options && options->to_cordoned, f))
-		return;
+		return false;
 	if (host_qemu_component_blocker(m, h, d->spec, text, sizeof(text)))
 		fail(f, "components", "%s: %s", h->name, text);
 	check_migration_volumes(m, d, h, f);
@@ -421,8 +408,32 @@ void migration_check_destination(const struct model *m, const Gantry__Domain *d,
 							    text, sizeof(text)));
 	check_shares_can_arrive(d, h, f);
 	check_migration_run(d, h, options && options->any_vendor, f);
+	check_nested_guests(m, d, options && options->to_cordoned, f);
 	check_destination_health(m, d, h, options && options->to_cordoned, f);
-	check_migration_capacity(m, d, h, f);
+	return true;
+}
+
+void migration_check_destination(const struct model *m, const Gantry__Domain *d, const char *destination,
+				 const Gantry__MigrationOptions *options, struct migration_findings *f)
+{
+	if (check_destination_is_fit(m, d, destination, options, f))
+		check_migration_capacity(m, d, model_host(m, destination), f);
+}
+
+/* The capacity is reserved, and the volumes that move along may still be being created. */
+bool migration_check_again(const struct model *m, const Gantry__Domain *d, const Gantry__Task *task,
+			   struct buf *ret_why)
+{
+	struct migration_findings f = {.failed_only = true, .once_idle = true};
+
+	check_destination_is_fit(m, d, task->destination, task->options, &f);
+	for (size_t i = 0; i < f.n; i++) {
+		if (f.v[i].status == STATUS(RETRY) || (task->arrives_as && model_str_equal(f.v[i].check, "volumes")))
+			continue;
+		buf_printf(ret_why, "%s", f.v[i].text);
+		return true;
+	}
+	return false;
 }
 
 void migration_check_cluster_state(const struct model *m, const Gantry__Domain *d, const char *destination,
@@ -432,125 +443,7 @@ void migration_check_cluster_state(const struct model *m, const Gantry__Domain *
 	migration_check_destination(m, d, destination, options, f);
 }
 
-/* ---- answers of the agents ---------------------------------------------------------- */
-
-static const Gantry__FileFact *find_file_in_migration_probe(const Gantry__MigrationChecked *c, const char *path)
-{
-	for (size_t i = 0; i < c->n_files; i++)
-		if (model_str_equal(c->files[i]->path, path))
-			return c->files[i];
-	return NULL;
-}
-
-static bool is_file_written_by_guest(const Gantry__DomainSpec *spec, const char *path)
-{
-	for (size_t i = 0; i < spec->n_disks; i++)
-		if (model_str_equal(spec->disks[i]->path, path) && !spec->disks[i]->readonly && !spec->disks[i]->cdrom)
-			return true;
-	return false;
-}
-
-/* Returns the drive that contains this file, or NULL. */
-static const char *find_cdrom_with_file(const Gantry__DomainSpec *spec, const char *path)
-{
-	for (size_t i = 0; i < spec->n_disks; i++)
-		if (spec->disks[i]->cdrom && model_str_equal(spec->disks[i]->path, path))
-			return spec->disks[i]->vdev;
-	return NULL;
-}
-
-/* Both hosts must see the same file if the guest writes to it: a shared file system has the same inode on both. */
-static void check_file_on_both_hosts(const Gantry__Domain *d, const Gantry__FileFact *here, const char *host,
-				     const Gantry__FileFact *there, struct migration_findings *f)
-{
-	const char *drive = find_cdrom_with_file(d->spec, here->path);
-	bool written = is_file_written_by_guest(d->spec, here->path);
-
-	if (drive && !here->found && (!there || !there->found))
-		warn(f, "files", "there is no %s any more: the drive %s is empty after the migration", here->path,
-		     drive);
-	else if (drive && (!there || !there->found))
-		fail(f, "files", "%s has no %s: put it there, or 'clusterctl cd-eject %s %s'", host, here->path,
-		     d->spec->name, drive);
-	else if (!there || !there->found)
-		fail(f, "files", "%s has no %s: put it there, or on a shared pool", host, here->path);
-	else if (here->device || there->device)
-		warn(f, "files", "%s must be the same disk on both hosts: this cannot be checked from here",
-		     here->path);
-	else if (here->size_bytes != there->size_bytes)
-		fail(f, "files",
-		     "%s is a different file on %s (%" PRIu64 " bytes, not %" PRIu64
-		     "): copy it there, or put it on a shared pool",
-		     here->path, host, there->size_bytes, here->size_bytes);
-	else if (written && here->inode != there->inode)
-		fail(f, "files", "%s is a local file on each host, and the guest writes to it: put it on a shared pool",
-		     here->path);
-	else
-		ok(f, "files", "%s is on both hosts", here->path);
-}
-
-static void check_migration_bridge(const Gantry__BridgeFact *b, const char *source, const char *destination,
-				   bool listened, struct migration_findings *f)
-{
-	if (!b->found)
-		warn(f, "network",
-		     "%s has no bridge %s: it will be created there, but has no connectivity until it gets an uplink",
-		     destination, b->name);
-	else if (listened && !b->heard)
-		warn(f, "network",
-		     "what %s sends on bridge %s does not arrive on that of %s: the guest may be cut off from its "
-		     "network there",
-		     source, b->name, destination);
-	else
-		ok(f, "network", "bridge %s is on both hosts%s", b->name, listened ? ", in one network" : "");
-}
-
-static void check_migration_certificate(const char *host, const Gantry__MigrationChecked *c,
-					struct migration_findings *f)
-{
-	uint64_t days = c->certificate_until_ms > c->clock_ms ? (c->certificate_until_ms - c->clock_ms) / 86400000 : 0;
-
-	if (!c->certificate_until_ms)
-		fail(f, "certificate",
-		     "%s has no certificate of the cluster: join it again ('clusterctl cluster join')", host);
-	else if (c->clock_ms < c->certificate_from_ms || c->clock_ms >= c->certificate_until_ms)
-		fail(f, "certificate",
-		     "the certificate of %s is not valid by its clock: set the clock, or see why it is not renewed "
-		     "('clusterctl cluster verify')",
-		     host);
-	else if (c->certificate_until_ms - c->clock_ms < CERTIFICATE_SOON_MS)
-		warn(f, "certificate",
-		     "the certificate of %s expires in %" PRIu64
-		     " days: see why it is not renewed ('clusterctl cluster verify')",
-		     host, days);
-	else
-		ok(f, "certificate", "the certificate of %s is valid for %" PRIu64 " days", host, days);
-}
-
-void migration_check_agent_probes(const Gantry__Domain *d, const char *source_host,
-				  const Gantry__MigrationChecked *source, const char *destination_host,
-				  const Gantry__MigrationChecked *destination, uint64_t apart_ms,
-				  struct migration_findings *f)
-{
-	uint64_t a = source->clock_ms, b = destination->clock_ms, skew = a > b ? a - b : b - a;
-
-	for (size_t i = 0; i < source->n_blockers; i++)
-		fail(f, "devices", "QEMU cannot migrate it as it is: %s", source->blockers[i]);
-	for (size_t i = 0; i < source->n_files; i++)
-		check_file_on_both_hosts(d, source->files[i], destination_host,
-					 find_file_in_migration_probe(destination, source->files[i]->path), f);
-	for (size_t i = 0; i < destination->n_bridges; i++)
-		check_migration_bridge(destination->bridges[i], source_host, destination_host, source->n_bridges > 0,
-				       f);
-	check_migration_certificate(source_host, source, f);
-	check_migration_certificate(destination_host, destination, f);
-	if (skew > CLOCK_SKEW_MS + apart_ms)
-		warn(f, "clock",
-		     "the clocks of %s and %s are %" PRIu64 " s apart: the guest's own clock may jump; use NTP on both",
-		     source_host, destination_host, skew / 1000);
-	else
-		ok(f, "clock", "the clocks of both hosts agree");
-}
+/* ---- bandwidth ---------------------------------------------------------------------- */
 
 uint64_t migration_last_bandwidth(const struct model *m, const char *source, const char *destination)
 {
@@ -577,37 +470,6 @@ uint64_t migration_bandwidth_limit(const struct model *m, const char *source, co
 }
 
 /* ---- the result -------------------------------------------------------------------------- */
-
-Gantry__Status migration_check_result(const struct migration_findings *f, const char *domain, const char *destination,
-				      struct buf *ret_text)
-{
-	Gantry__Status status = STATUS(OK);
-	unsigned failed = 0, listed = 0;
-
-	for (size_t i = 0; i < f->n; i++) {
-		if (f->v[i].result != FAIL)
-			continue;
-		failed++;
-		/* RETRY is only right if no other reason exists. */
-		if (status == STATUS(OK) || status == STATUS(RETRY))
-			status = f->v[i].status;
-	}
-	if (!failed)
-		return STATUS(OK);
-	buf_printf(ret_text, "domain '%s' cannot migrate to %s", domain, destination);
-	if (failed > 1)
-		buf_printf(ret_text, ", for %u reasons", failed);
-	for (size_t i = 0; i < f->n; i++) {
-		if (f->v[i].result != FAIL)
-			continue;
-		if (failed > 1)
-			buf_printf(ret_text, "%s (%u) %s", listed ? ";" : ":", listed + 1, f->v[i].text);
-		else
-			buf_printf(ret_text, ": %s", f->v[i].text);
-		listed++;
-	}
-	return status;
-}
 
 const char *migration_check_format_timing(const Gantry__MigrationFigures *f, char *buf, size_t size)
 {

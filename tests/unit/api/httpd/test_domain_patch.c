@@ -131,6 +131,22 @@ static void test_domain_patch_is_atomic(void **state)
 	fixture_end(&f);
 }
 
+static void test_domain_patch_switches_ha(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	assert_int_equal(apply(&f, message(&f, "{'ha': false}")), 0);
+	assert_false(model_domain(&f.m, "web")->ha);
+	assert_int_equal(apply(&f, message(&f, "{'policy': {'priority': 7}}")), 0);
+	assert_false(model_domain(&f.m, "web")->ha);
+	assert_int_equal(apply(&f, message(&f, "{'ha': true, 'policy': {'priority': 700}}")), STATUS(BAD_DATA));
+	assert_false(model_domain(&f.m, "web")->ha);
+	assert_int_equal(apply(&f, message(&f, "{'ha': true}")), 0);
+	assert_true(model_domain(&f.m, "web")->ha);
+	fixture_end(&f);
+}
+
 static void test_domain_patch_removes_password_only_with_null(void **state)
 {
 	struct fixture f;
@@ -147,8 +163,9 @@ static void test_malformed_domain_patch_is_rejected_early(void **state)
 {
 	static const char *const bad[][2] = {
 		{"{'memory_bytes': 1}", "'spec' and 'policy'"}, {"[]", "'spec' and 'policy'"},
-		{"{'spec': 7}", "'spec' and 'policy'"},		{"{'labels': [7]}", "list of strings"},
-		{"{'spec': {'nonsense': 1}}", "nonsense"},	{"{'spec': {'name': 'db'}}", "rename"},
+		{"{'ha': 'no'}", "the boolean 'ha'"},		{"{'spec': 7}", "'spec' and 'policy'"},
+		{"{'labels': [7]}", "list of strings"},		{"{'spec': {'nonsense': 1}}", "nonsense"},
+		{"{'spec': {'name': 'db'}}", "rename"},
 	};
 	struct fixture f;
 
@@ -172,6 +189,7 @@ int main(void)
 		cmocka_unit_test(test_domain_patch_changes_only_sent_fields),
 		cmocka_unit_test(test_domain_patch_with_stale_etag_is_rejected),
 		cmocka_unit_test(test_domain_patch_is_atomic),
+		cmocka_unit_test(test_domain_patch_switches_ha),
 		cmocka_unit_test(test_domain_patch_removes_password_only_with_null),
 		cmocka_unit_test(test_malformed_domain_patch_is_rejected_early),
 	};

@@ -382,6 +382,72 @@ static void test_lost_pool_evicts_only_after_a_takeover_would_have_ended(void **
 	assert_int_equal(model_domain(&c->f.m, "vm1")->state, DOM(STOPPING));
 }
 
+static void set_silent(struct cluster *c, const char *host, const char *networks)
+{
+	fixture_okf(
+		&c->f,
+		"{'host_info': {'host': {'name': '%s', 'memory_bytes': 8589934592, 'cpus': 4, 'agent_connected': true, "
+		"'bridges': ['br0', 'br1'], 'silent_networks': [%s]}}}",
+		host, networks);
+}
+
+static bool is_cut_off(struct cluster *c, const char *host)
+{
+	const Gantry__Host *h = model_host(&c->f.m, host);
+
+	return condition_find(h->conditions, h->n_conditions, CONDITION(HOST_NETWORK_CUT_OFF));
+}
+
+static void test_host_that_hears_no_other_gets_no_guests_and_keeps_its_own(void **state)
+{
+	struct cluster *c = *state;
+
+	fixture_running_domain(&c->f, 1, 1, "hostA", NIC(1, "br0"));
+	fixture_running_domain(&c->f, 2, 1, "hostB", NIC(2, "br0"));
+	fixture_running_domain(&c->f, 3, 4, "hostC", "");
+	set_silent(c, "hostB", "'br0'");
+	pass_seconds(c, 10);
+	assert_false(is_cut_off(c, "hostB")); /* no other host has the bridge */
+	set_silent(c, "hostA", "");
+	set_silent(c, "hostC", "'br1'");
+	pass_seconds(c, 200);
+	assert_true(is_cut_off(c, "hostB"));
+	assert_false(is_cut_off(c, "hostC")); /* no domain uses the bridge */
+	assert_string_equal(destination_of(c, "vm2"), "");
+	fixture_refused(&c->f, STATUS(CONSTRAINT), "hears no other host in network br0", MIGRATE("vm1", "hostB", ""));
+	fixture_ok(&c->f, "{'host_mode': {'host': 'hostA', 'mode': 'draining'}}");
+	pass_seconds(c, 1);
+	assert_string_equal(destination_of(c, "vm1"), "hostC");
+	set_silent(c, "hostB", "");
+	pass_seconds(c, 1);
+	assert_false(is_cut_off(c, "hostB"));
+}
+
+static void test_queued_migration_is_checked_again(void **state)
+{
+	struct cluster *c = *state;
+
+	assert_int_equal(fixture_set(&c->f, "migration-concurrent", "1"), 0);
+	for (unsigned i = 1; i <= 4; i++)
+		fixture_running_domain(&c->f, i, 1, "hostA", "");
+	fixture_ok(&c->f, MIGRATE("vm1", "hostB", ""));
+	fixture_ok(&c->f, MIGRATE("vm2", "hostC", ""));
+	fixture_ok(&c->f, MIGRATE("vm3", "hostC", "'to_cordoned': true"));
+	fixture_ok(&c->f, "{'by': {'user': 'root'}, 'migrate_start': {'domain': 'vm4', 'destination': 'hostB'}}");
+	pass_seconds(c, 2);
+	assert_string_equal(destination_of(c, "vm2"), "hostC");
+	assert_string_equal(destination_of(c, "vm4"), "hostB");
+	fixture_ok(&c->f, "{'host_mode': {'host': 'hostC', 'mode': 'cordoned'}}");
+	fixture_ok(&c->f, "{'rule_create': {'rule': {'name': 'two', 'kind': 'apart', 'who': ['vm1', 'vm4']}}}");
+	fixture_okf(&c->f, "{'task_stage': {'task_id': %llu, 'host': 'hostA', 'stage': 'pre_copy'}}",
+		    (unsigned long long)model_domain(&c->f.m, "vm1")->task_id);
+	step(c, (struct manager_event){.type = MANAGER_EVENT_MODEL});
+	assert_string_equal(destination_of(c, "vm1"), "hostB");
+	assert_string_equal(destination_of(c, "vm2"), "");
+	assert_string_equal(destination_of(c, "vm3"), "hostC");
+	assert_string_equal(destination_of(c, "vm4"), "");
+}
+
 static void test_preemption_spares_domain_with_other_page_size(void **state)
 {
 	struct cluster *c = *state;
@@ -427,6 +493,8 @@ int main(void)
 		TEST(test_unavailable_next_host_does_not_block_ha_start),
 		TEST(test_group_restarts_elsewhere_when_its_host_loses_the_pool),
 		TEST(test_lost_pool_evicts_only_after_a_takeover_would_have_ended),
+		TEST(test_host_that_hears_no_other_gets_no_guests_and_keeps_its_own),
+		TEST(test_queued_migration_is_checked_again),
 		TEST(test_preemption_spares_domain_with_other_page_size),
 	};
 

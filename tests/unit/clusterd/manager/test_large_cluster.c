@@ -277,6 +277,22 @@ static void test_what_if_keeps_quorum_when_only_workers_fail(void **state)
 	large_end(&l);
 }
 
+static void test_what_if_half_of_six_voters_have_no_quorum(void **state)
+{
+	Gantry__CtlPlan *plan = NULL;
+	char *failed[3];
+	struct large l;
+
+	start_with_voters(&l, 6, 6, 6);
+	for (size_t i = 0; i < 3; i++)
+		failed[i] = l.f.m.state->hosts[i + 3]->name;
+	assert_int_equal(whatif_fail_hosts(&l.f.m, failed, 3, &plan, NULL), 0);
+	assert_string_equal(plan->quorum_text,
+			    "3 of 6 voters are left: no quorum, nothing is started until more are back");
+	gantry__ctl_plan__free_unpacked(plan, NULL);
+	large_end(&l);
+}
+
 /* ---- limits */
 
 static void test_oversized_what_if_reply_counts_omitted_domains(void **state)
@@ -293,6 +309,7 @@ static void test_oversized_what_if_reply_counts_omitted_domains(void **state)
 		snprintf(name, sizeof(name), "vm%0*zu", LIMIT_NAME_CHARS - 2, i);
 		pb_set_string(&d->spec->name, name);
 		pb_set_string(&d->host, i % 100 ? d->host : "host99");
+		d->policy->isolation = GANTRY__ISOLATION__ISOLATION_STOP;
 	}
 	assert_int_equal(whatif_fail_hosts(&l.f.m, &leader, 1, &plan, NULL), 0);
 	assert_true(gantry__ctl_plan__get_packed_size(plan) < LIMIT_FRAME_BYTES && plan->n_moves < MANY);
@@ -412,6 +429,7 @@ int main(void)
 		cmocka_unit_test(test_maintenance_precheck_truncates_list_of_unmovable_domains),
 		cmocka_unit_test(test_power_saving_turns_off_workers_when_all_voters_are_needed),
 		cmocka_unit_test(test_what_if_keeps_quorum_when_only_workers_fail),
+		cmocka_unit_test(test_what_if_half_of_six_voters_have_no_quorum),
 		cmocka_unit_test(test_oversized_what_if_reply_counts_omitted_domains),
 		cmocka_unit_test(test_mass_host_failure_is_fenced_in_batches),
 		cmocka_unit_test(test_replaced_host_needs_its_own_fence_confirmation),

@@ -136,9 +136,11 @@ static void test_unmigratable_disk_formats_are_rejected_early(void **state)
 struct reply_case {
 	const char *source, *destination, *check, *expected;
 	int result;
+	bool forced;
 };
 
 #define VALID "'clock_ms': 100000, 'certificate_until_ms': 8640000000"
+#define BRIDGE(more) VALID ", 'bridges': [{'name': 'br7', 'found': true" more "}]"
 #define FILE_(path, size, inode) "{'path': '" path "', 'found': true, 'size_bytes': " size ", 'inode': " inode "}"
 
 static const struct reply_case replies[] = {
@@ -164,7 +166,12 @@ static const struct reply_case replies[] = {
 	{VALID, VALID ", 'bridges': [{'name': 'br7'}]", "network", "no bridge br7", WARNING},
 	{VALID, VALID ", 'bridges': [{'name': 'br7', 'found': true}]", "network", "on both hosts", 0},
 	{VALID ", 'bridges': [{'name': 'br7', 'found': true}]", VALID ", 'bridges': [{'name': 'br7', 'found': true}]",
-	 "network", "does not arrive", WARNING},
+	 "network", "does not arrive", FAILED},
+	{BRIDGE(""), BRIDGE(""), "network", "does not arrive", WARNING, .forced = true},
+	{BRIDGE(""), VALID ", 'bridges': [{'name': 'br7'}]", "network", "no bridge br7", FAILED},
+	{BRIDGE(", 'no_uplink': true"), BRIDGE(""), "network", "does not arrive", WARNING},
+	{BRIDGE(", 'silent': true"), BRIDGE(""), "network", "does not arrive", WARNING},
+	{BRIDGE(", 'silent': true"), BRIDGE(", 'silent': true"), "network", "does not arrive", FAILED},
 	{VALID ", 'bridges': [{'name': 'br7', 'found': true}]",
 	 VALID ", 'bridges': [{'name': 'br7', 'found': true, 'heard': true}]", "network", "in one network", 0},
 };
@@ -201,7 +208,7 @@ static void test_agent_replies_become_migration_precheck_findings(void **state)
 		const struct migration_finding *finding;
 		struct migration_findings found = {0};
 
-		migration_check_agent_probes(d, "hostA", a, "hostB", b, 50, &found);
+		migration_check_agent_probes(d->spec, "hostA", a, "hostB", b, replies[i].forced, &found);
 		finding = failed(&found, replies[i].check, (Gantry__CheckResult)replies[i].result);
 		if (!finding || !strstr(finding->text, replies[i].expected))
 			fail_msg("case %zu: %s", i, finding ? finding->text : "no such finding");

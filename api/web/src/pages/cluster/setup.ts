@@ -8,13 +8,14 @@ export interface Setup {
   name: string;
   labels?: string[];
   spec: Spec;
+  ha: boolean;
   policy: Policy;
 }
 
 /** The contents of the form's fields. */
 export type Draft = ReturnType<typeof draftOf>;
 
-export function draftOf({ spec, policy, labels }: Setup) {
+export function draftOf({ spec, ha, policy, labels }: Setup) {
   return {
     memory: String(spec.memory_bytes / MIB),
     vcpus: String(spec.vcpus),
@@ -24,6 +25,7 @@ export function draftOf({ spec, policy, labels }: Setup) {
     forget: "",
     boot: spec.boot_order ?? "",
     liveUpdate: String(spec.live_update ?? "default"),
+    ha: ha ? "yes" : "no",
     priority: String(policy.priority),
     order: String(policy.order),
     restarts: String(policy.restarts),
@@ -58,13 +60,14 @@ export function patchOf(was: Draft, draft: Draft) {
   return {
     ...(Object.keys(spec).length && { spec }),
     ...(Object.keys(policy).length && { policy }),
+    ...(differs("ha") && { ha: draft.ha === "yes" }),
     ...(differs("labels") && { labels: splitList(draft.labels) }),
   };
 }
 
 /** The equivalent commands. */
 export function commandsOf(name: string, was: Draft, draft: Draft): string {
-  const { spec, policy, labels } = patchOf(was, draft);
+  const { spec, ha, policy, labels } = patchOf(was, draft);
   const lines = [];
   if (spec) {
     const settings = (["memory", "vcpus", "maxmem", "maxvcpus", "boot"] as const).filter(
@@ -77,6 +80,7 @@ export function commandsOf(name: string, was: Draft, draft: Draft): string {
     if (draft.forget) lines.push(command("cloud-init", name, "--forget"));
     if (pairs.length) lines.push(command("edit", name, ...pairs));
   }
+  if (ha !== undefined) lines.push(command("ha", "set", name, "--enabled", draft.ha));
   if (policy)
     lines.push(command("ha", "set", name, ...Object.entries(policy).flatMap(([key, n]) => [`--${key}`, String(n)])));
   if (labels) {

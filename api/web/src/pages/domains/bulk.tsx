@@ -28,7 +28,11 @@ function JobDialog({ job, chosen, onClose }: { job: Job; chosen: Domain[]; onClo
     runAll(
       job.label,
       "domain",
-      targets.map((domain) => ({ name: domain.name, run: () => job.run(domain, values) })),
+      targets.map((domain) => ({
+        name: domain.name,
+        run: () => job.run(domain, values),
+        order: job.name === "start" ? (domain.start_order ?? 0) : 0,
+      })),
     );
     onClose();
   }

@@ -138,6 +138,12 @@ export function EditDialog({ name, runs, onClose }: { name: string; runs: boolea
         )}
         <fieldset>
           <legend>High availability</legend>
+          <Field label="After a host failure" lost={had("ha")}>
+            <select name="ha" value={draft.ha} onChange={(e) => setDraft({ ...draft, ha: e.currentTarget.value })}>
+              <option value="yes">Restart on another host</option>
+              <option value="no">Stay down</option>
+            </select>
+          </Field>
           {may("limits") && (
             <>
               <Field label="Priority" lost={had("priority")}>

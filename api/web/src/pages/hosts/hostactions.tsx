@@ -31,9 +31,11 @@ export function hostActions(host: Host) {
     command: line,
     take: () => act(`${label}: ${name}`, line, () => setMode(name, mode)),
   });
+  const onProbation = host.conditions.some(({ type }) => type === "host_probation");
   return {
     cordon: toMode("cordoned", "Cordon", command("host", "cordon", name), inMode("active")),
     uncordon: toMode("active", "Uncordon", command("host", "uncordon", name), inMode("cordoned")),
+    probation: toMode("active", "End probation", command("host", "uncordon", name), inMode("active") && onProbation),
     drain: {
       ...dialogOffer("Maintenance", inMode("active", "cordoned"), (close) => (
         <DrainDialog host={name} onClose={close} />
@@ -55,6 +57,7 @@ export function ModeButtons({ host }: { host: Host }) {
     <>
       <OfferButton offer={actions.cordon} />
       <OfferButton offer={actions.uncordon} />
+      <OfferButton offer={actions.probation} />
       <OfferButton offer={actions.drain} />
       <OfferButton offer={actions.return} kind="primary" />
     </>

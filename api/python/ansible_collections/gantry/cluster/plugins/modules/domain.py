@@ -97,6 +97,7 @@ options:
   spec:
     description: Other fields of the API's C(spec), such as C(firmware) or C(boot_order). A list is replaced as a whole.
     type: dict
+  ha: {description: It restarts on another host when its own fails., type: bool}
   policy: {description: Fields of the API's HA C(policy) such as C(priority) or C(order)., type: dict}
   labels: {description: Labels with their values. The value C(null) removes a label., type: dict}
 """
@@ -155,6 +156,7 @@ OPTIONS = {
     "nics": {"type": "list", "elements": "dict", "options": NIC, "required_if": [("state", "absent", ["mac"])]},
     "cloud_init": {"type": "dict", "options": CLOUD_INIT},
     "spec": {"type": "dict"},
+    "ha": FLAG,
     "policy": {"type": "dict"},
     "labels": {"type": "dict"},
 }
@@ -167,7 +169,7 @@ def clone(module, cluster, spec, rest):
     fields = {key: value for key, value in spec.items() if key != "disks" and (key != "nics" or params["nics"])}
     if params["disk_size"]:
         fields["disk_bytes"] = size_bytes("disk_size", params["disk_size"])
-    request = {"clones": [fields | rest], "full": params["full_clone"]}
+    request = {"clones": [fields | rest | named(params, ["ha"])], "full": params["full_clone"]}
     reply = cluster.post(f"templates/{params['template']}/clone", request, dry_run=module.check_mode)
     if params["disks"] and not module.check_mode:
         edit(module, cluster, cluster.get(f"domains/{params['name']}"))
@@ -188,20 +190,21 @@ def define(module, cluster):
         if params["template"]:
             reply = clone(module, cluster, spec, rest)
         else:
-            reply = cluster.post("domains", {"spec": spec, **rest}, dry_run=module.check_mode)
+            no_ha = {"no_ha": True} if params["ha"] is False else {}
+            reply = cluster.post("domains", {"spec": spec, **rest, **no_ha}, dry_run=module.check_mode)
     except gantry.NotFound as error:
         if not module.check_mode:
             raise
         reply = {"warnings": [f"{error} (unless an earlier task creates it)"]}
     for warning in reply.get("warnings", []):
         module.warn(warning)
-    return {"spec": spec, **rest, **named(params, ["template"])}
+    return {"spec": spec, **rest, **named(params, ["template", "ha"])}
 
 
 def edit(module, cluster, now):
     """Changes the domain. Returns the parts that differ, before and after."""
     params = module.params
-    was = {"spec": now["spec"], "policy": now["policy"] or {}, "labels": sorted(now["labels"])}
+    was = {"spec": now["spec"], "ha": now["ha"], "policy": now["policy"] or {}, "labels": sorted(now["labels"])}
     networks = cluster.list("networks", ["kind"]) if params["nics"] else []
     overlays = [network["name"] for network in networks if network["kind"].startswith(("isolated", "nat", "routed"))]
     before, after = changed_only(
@@ -210,6 +213,7 @@ def edit(module, cluster, now):
             "spec": spec_after(was["spec"], params, is_new=False, overlays=overlays),
             "policy": merged(was["policy"], params["policy"] or {}),
             "labels": labels_of(was["labels"], params["labels"] or {}),
+            **named(params, ["ha"]),
         },
     )
     if after and not module.check_mode:
