@@ -127,6 +127,7 @@ foreach name : [
   'survivor-of-two-keeps-guests-during-slow-fence',
   'switch-reboot-fences-neither-of-two-hosts',
   'switch-reboot-resets-no-host-whose-guest-cannot-write',
+  'switch-reboot-resets-no-worker',
   'switch-reboot-stops-no-guest',
   'undone-promotion-finds-former-disks-intact',
   'verification-is-not-repeated-for-wrong-clock',

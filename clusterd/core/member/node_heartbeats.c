@@ -17,6 +17,8 @@ constexpr uint64_t STORAGE_VALID_MS = 2ULL * DEADLINE_HEARD_MS;
 constexpr uint64_t REPLY_VALID_MS = 3ULL * DEADLINE_PEER_HEARTBEAT_MS;
 /* How long the result of a timeout waits for the voters. */
 constexpr uint64_t VERDICT_MS = 10ULL * DEADLINE_PEER_HEARTBEAT_MS;
+/* An agent reads few files in a pool, and those of the voters must be among them. */
+constexpr size_t WORKERS_WITHOUT_LEADER_MAX = 16;
 
 static bool is_host_missing(const struct node *n, const Gantry__Host *h)
 {
@@ -26,6 +28,20 @@ static bool is_host_missing(const struct node *n, const Gantry__Host *h)
 	if (h->worker)
 		return n->lead.manager && node__is_worker_silent(n, h->node_id);
 	return !node_ids_contain(n->ring, n->n_ring, h->node_id);
+}
+
+/* Without a leader nobody knows which workers are silent. Those with a watchdog are reset unless the voters accept
+ * their heartbeats, which may only be in the pools. */
+static void add_workers_with_watchdog(const Gantry__ClusterModel *s, Gantry__AgentHello *hello)
+{
+	size_t added = 0;
+
+	for (size_t i = 0; i < s->n_hosts && added < WORKERS_WITHOUT_LEADER_MAX; i++) {
+		if (!s->hosts[i]->worker || !*s->hosts[i]->watchdog)
+			continue;
+		PB_APPEND(hello, missing, s->hosts[i]->name);
+		added++;
+	}
 }
 
 void node__query_heartbeats(struct node *n)
@@ -45,6 +61,8 @@ void node__query_heartbeats(struct node *n)
 	for (size_t i = 0; !follows && n->n_ring && i < s->n_hosts; i++)
 		if (is_host_missing(n, s->hosts[i]))
 			PB_APPEND(&hello, missing, s->hosts[i]->name);
+	if (n->n_ring && !n->lead.manager && !node_is_caught_up(n))
+		add_workers_with_watchdog(s, &hello);
 	b->missed = hello.n_missing;
 	hello.sent_ms = n->now_ms;
 	/* A host that is off has failed over before the second turn, and the pools are left to that. */
