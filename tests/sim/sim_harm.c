@@ -15,6 +15,7 @@ constexpr uint64_t ISOLATED_US = 10 * SECOND;
 struct stop_request {
 	char domain[32];
 	uint64_t until_us;
+	uint64_t preempted_generation;
 	uint64_t isolation_until_us; /* of the policy that stops it without a quorum */
 };
 
@@ -121,13 +122,11 @@ static void note_user_command(struct sim *s, const Gantry__Command *cmd)
 /* The policy `preemptible` asks for the stop whenever a more important domain waits. */
 static void note_eviction(struct sim *s, const struct model *m, const Gantry__Domain *victim)
 {
-	uint64_t *until_us = stop_requested_until(s, victim->spec->name);
-
-	for (size_t i = 0; victim->policy->preemptible && *until_us != NEVER && i < m->state->n_domains; i++) {
+	for (size_t i = 0; victim->policy->preemptible && i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 
 		if (d->state == STATE(WAITING) && d->policy->priority > victim->policy->priority)
-			*until_us = s->now_us;
+			stop_request_of(s, victim->spec->name)->preempted_generation = victim->generation;
 	}
 }
 
@@ -158,6 +157,7 @@ static bool does_isolation_stop(struct sim *s, const struct sim_vm *vm)
 static bool is_stop_requested(struct sim *s, const struct sim_vm *vm)
 {
 	return *stop_requested_until(s, vm->q.name) >= vm->booted_us || does_isolation_stop(s, vm) ||
+	       stop_request_of(s, vm->q.name)->preempted_generation == vm->q.generation ||
 	       s->harm->host[vm->q.host->id].drain_until_us >= vm->q.started_us;
 }
 
