@@ -15,12 +15,10 @@
 #define DEADLINE_WATCHDOG_MS 10000
 /* An agent without quorum for this long fences itself, if that is needed (agent/core/selffence.h). */
 #define DEADLINE_KILL_MS 20000
-/* A host on which only corosync has ended (a restart or an upgrade) has this long to return before it is fenced. By
- * then it has certainly killed its HA domains itself, so the wait loses nothing (see the diagram in
- * agent/core/selffence.c). */
+/* A host on which only corosync has ended (a restart or an upgrade) has this long to return, even without heartbeats.
+ */
 #define DEADLINE_RETURN_MS 23000
-/* If half of the voters remain, they have no quorum either, and their own countdown runs: they have to fence the other
- * half before it ends. */
+/* If half of the voters remain, they have no quorum meanwhile, and wait less. */
 #define DEADLINE_RETURN_HALF_MS 10000
 /* A host with a watchdog counts as dead this long after it left the membership: by then it has killed its HA domains,
  * and its watchdog has reset it. agent/core/selffence.[ch] has a diagram and assertions. */

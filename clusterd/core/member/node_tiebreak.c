@@ -26,7 +26,7 @@
 #include "lib/cluster/settings.h"
 
 #define TIE_DELAY_MS 6000
-#define TIE_MERGE_MS 6000     /* short, because the countdown of self-fencing runs meanwhile */
+#define TIE_MERGE_MS 6000     /* by then the agents' heartbeats have taken over */
 #define TIE_HEARTBEAT_MS 1500 /* a split heartbeat counts for so long; twice that may be taken off TIE_DELAY_MS */
 #define TIE_REPLIES 2	      /* an agent's `off` logs in, reads the status, and switches */
 
@@ -92,8 +92,8 @@ static bool list_contains_absent_voter(const struct clog_status *st, const uint3
 	return false;
 }
 
-/* The lower node id must keep its lead, so it defers only while the higher one hears it. The higher one has less time
- * until its self-fence, so it defers only while the lower one does, which a host with a hanging corosync never does. */
+/* The lower node id must keep its lead, so it defers only while the higher one hears it. The higher one defers only
+ * while the lower one does, which a host with a hanging corosync never does. */
 bool node__tiebreak_may_peer_defer(const struct node *n, uint32_t node_id)
 {
 	struct clog_status st;
