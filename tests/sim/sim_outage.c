@@ -173,6 +173,14 @@ static bool can_use_pool(const struct sim *s, const struct sim_host *h)
 	return has_working_agent(h) && h->agent->has_goals && host_reaches_pool(s, h);
 }
 
+/* The voter's log ends before the host's return from its death. */
+static bool may_take_for_dead(const struct sim_host *voter, const struct sim_host *h)
+{
+	const Gantry__Host *known = host_node(voter) ? model_host(node_model(host_node(voter)), h->name) : NULL;
+
+	return known && known->state == GANTRY__HOST_STATE__HOST_STATE_DEAD;
+}
+
 /* Half of the voters can promise that they take part in no rival quorum, or a majority can be its own quorum. */
 static bool is_backed_by(const struct sim *s, const struct network *net, const struct sim_host *h, host_set voters)
 {
@@ -182,7 +190,10 @@ static bool is_backed_by(const struct sim *s, const struct network *net, const s
 		const struct sim_host *other = &s->host[i];
 		bool by_pool = can_use_pool(s, h) && can_use_pool(s, other);
 
-		agents |= has_working_agent(other) && (by_pool || sim_hosts_can_talk(s, h, other)) ? only(i) : 0;
+		agents |= has_working_agent(other) && !may_take_for_dead(other, h) &&
+					  (by_pool || sim_hosts_can_talk(s, h, other))
+				  ? only(i)
+				  : 0;
 		clusterds |= host_clusterd_is_responsive(other) ? only(i) : 0;
 	}
 	return can_be_quorum(count(agents & voters), voters) ||
