@@ -164,7 +164,9 @@ static bool is_stop_requested(struct sim *s, const struct sim_vm *vm)
 /* The guest cannot continue here, or an assumption is broken. */
 static bool is_guest_lost(const struct sim *s, const struct sim_vm *vm)
 {
-	return vm->q.host->lied_about || vm->q.hung || vm->missing ||
+	bool hung = vm->replies_from_us && s->now_us < vm->replies_from_us + SECOND;
+
+	return vm->q.host->lied_about || hung || vm->missing ||
 	       (vm->shape.n_volumes && outage_since(s, vm->q.host, OUTAGE_POOL, vm->q.started_us));
 }
 

@@ -236,10 +236,18 @@ static void add_sample(struct sim *s, const struct sim_host *h, enum outage_kind
 		o->excuses_until_us = s->now_us + recovery_us;
 }
 
+static bool is_heard_through_pool(const struct sim *s, const struct sim_host *h)
+{
+	for (unsigned i = 1; i <= s->o.hosts && can_use_pool(s, h); i++)
+		if (i != h->id && s->outages->voters & only(i) && can_use_pool(s, &s->host[i]))
+			return true;
+	return false;
+}
+
 static enum sample sample_silence(const struct sim *s, const struct network *net, const struct sim_host *h)
 {
 	host_set voters = s->outages->voters;
-	bool spared = s->switch_reboots && net->hosts & only(h->id);
+	bool spared = s->switch_reboots && is_heard_through_pool(s, h);
 
 	if (!h->powered || (!spared && can_be_quorum(rivals_of(net, h, voters), voters)))
 		return SAMPLE_SERIOUS;
