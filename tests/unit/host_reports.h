@@ -1,5 +1,11 @@
-/* What the hosts of leader_fixture.h report. Include cmocka.h before. */
+/* What the hosts of leader_fixture.h report. */
 #pragma once
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
 
 #include "clusterd/core/model/model_internal.h"
 #include "lib/base/cleanup.h"
