@@ -105,7 +105,8 @@ static void reconcile_save(struct sim *s, struct sim_domain *d, const Gantry__Sa
 
 void restore_begin(struct sim *s, struct sim_domain *d)
 {
-	begin_transfer(s, d, d->goal.restore_task, true);
+	/* If it was cancelled while QEMU started, the next pass ends it. */
+	begin_transfer(s, d, d->goal.restore_task ?: UINT64_MAX, true);
 }
 
 static void reconcile_restore(struct sim *s, struct sim_domain *d, const Gantry__SavedImage *image)
