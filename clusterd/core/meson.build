@@ -43,6 +43,7 @@ clusterd_core_sources = files(
   'model/hosts/host_mode.c', 'model/hosts/host_allocation.c',
   'model/hosts/model_disk_fence.c',
   'model/hosts/host_health.c',
+  'model/hosts/host_home.c',
   'model/hosts/host_probation.c',
   'model/hosts/host_network_health.c',
   'model/hosts/host_qemu.c',

@@ -487,8 +487,8 @@ static void find_wait(uv_handle_t *handle, void *arg)
 		*longest = timer;
 }
 
-/* Runs until the watchdog is waited for, checks for how long, and makes the time pass. */
-static void pass_the_watchdogs_time(struct bench *b)
+/* Runs until the watchdog is waited for, and checks for how long. */
+static uv_timer_t *run_until_watchdogs_wait(struct bench *b)
 {
 	uv_timer_t *wait = NULL;
 
@@ -501,7 +501,21 @@ static void pass_the_watchdogs_time(struct bench *b)
 	assert_non_null(wait);
 	uv_update_time(&b->loop);
 	assert_in_range(uv_timer_get_due_in(wait), DEADLINE_WATCHDOG_FENCE_MS - 200, DEADLINE_WATCHDOG_FENCE_MS);
+	return wait;
+}
+
+static void pass_the_watchdogs_time(struct bench *b)
+{
+	uv_timer_t *wait = run_until_watchdogs_wait(b);
+
 	uv_timer_start(wait, wait->timer_cb, 0, 0);
+}
+
+static bool has_an_agent_run(struct bench *b)
+{
+	_cleanup_free_ char *calls = file_text(b, "calls");
+
+	return *calls;
 }
 
 static void test_watchdog_confirms_fencing_after_its_timeout(void **state)
@@ -516,7 +530,13 @@ static void test_watchdog_confirms_fencing_after_its_timeout(void **state)
 	device(b, "fence_bad", 1, 5, NULL);
 	device(b, "watchdog", 2, 1, NULL);
 	begin(b);
-	pass_the_watchdogs_time(b);
+	uv_timer_t *wait = run_until_watchdogs_wait(b);
+
+	for (int i = 0; i < 5000 && !has_an_agent_run(b); i++) {
+		uv_run(&b->loop, UV_RUN_NOWAIT);
+		usleep(2000);
+	}
+	uv_timer_start(wait, wait->timer_cb, 0, 0);
 	end(b);
 	assert_int_equal(b->rc, 0);
 	assert_int_equal(b->confirmed_by, BY(TIME));

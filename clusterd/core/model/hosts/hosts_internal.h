@@ -22,6 +22,8 @@ bool model_host_has_domains(const struct model *m, const Gantry__Host *h);
 bool model_is_host_drained(const struct model *m, const Gantry__Host *h);
 /* Ends the mode ASLEEP after the host has joined again, or was never off. */
 void model__on_host_woken(struct model_apply *a, Gantry__Host *h);
+
+/* ---- host_home.c */
 /* Removes the host as the home to which domains are to be moved back. */
 void model__clear_home_host(struct model_apply *a, const char *host);
 

@@ -181,19 +181,20 @@ static bool host_has(enum generation g, const char *feature)
 	return cpu_features_has(features_named(real_cpus[g].features), feature);
 }
 
-/* Returns the result of the check "cpu" of a migration, and its text. */
+/* Returns the worst result of the check "cpu" of a migration, and its text. */
 static int check_cpu(struct fixture *f, const char *host, char text[static 512])
 {
 	struct migration_findings found = {0};
+	int result = -1;
 
 	migration_check_cluster_state(&f->m, web1(f), host, NULL, &found);
 	for (size_t i = 0; i < found.n; i++) {
-		if (strcmp(found.v[i].check, "cpu") != 0)
+		if (strcmp(found.v[i].check, "cpu") != 0 || (int)found.v[i].result <= result)
 			continue;
 		snprintf(text, 512, "%s", found.v[i].text);
-		return (int)found.v[i].result;
+		result = (int)found.v[i].result;
 	}
-	return -1;
+	return result;
 }
 
 static void assert_check(struct fixture *f, const char *host, Gantry__CheckResult result, const char *part)
@@ -362,7 +363,7 @@ static void test_nested_virtualization_is_given_on_request(void **state)
 	fixture_end(&f);
 	cluster_of(&f, ROME, ROME, ROME);
 	assert_true(has(boot(&f, ", 'nested_hvm': true", "hostA"), "svm"));
-	WARNS(&f, "hostB", "guests of its own");
+	REFUSES(&f, "hostB", "guests of its own");
 	fixture_end(&f);
 }
 

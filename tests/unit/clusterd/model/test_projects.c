@@ -252,6 +252,7 @@ static void test_queued_migrations_of_a_project_do_not_hold_up_a_drain(void **st
 	migrate_six_domains("anna", "t");
 	fixture_ok(f, "{'host_mode': {'host': 'hostA', 'mode': 'draining', 'drain': {}}}");
 	leader.f = *f;
+	leader.f.m.own_host = "hostA";
 	large_members(&leader, SIZE_MAX);
 	large_settle(&leader);
 	manager_free(leader.mgr);
