@@ -112,16 +112,13 @@ bool selffence_is_renewed(const struct selffence *sf, uint64_t now_ms)
 	return !sf->guarded || (!sf->expired && now_ms < sf->renewed_ms + SELFFENCE_KILL_MS / 2);
 }
 
-/* One domain that waits does not justify the end of the others; one that was stopped for a failover does. A guarded
- * host is more careful, because without heartbeats it ends its guests even if no quorum exists that could start them.
- */
+/* No domain that waits for a fence justifies the end of another one. Without heartbeats a guarded host also ends those
+ * that wait, even if no quorum exists that could start them. */
 bool selffence_keeps_domains(const struct selffence *sf, const struct selffence_guests *guests)
 {
 	if (!sf->confirmed_ms || selffence_is_expelled(sf))
 		return false;
-	if (sf->guarded && (guests->running || guests->stranded))
-		return true;
-	return !guests->fenced && (guests->running || !guests->waiting);
+	return guests->running || (sf->guarded && guests->stranded) || (!guests->fenced && !guests->waiting);
 }
 
 bool selffence_needs_heartbeats(const struct selffence *sf, uint64_t now_ms)

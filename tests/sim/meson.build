@@ -69,6 +69,7 @@ foreach name : [
   'hung-election-winner-is-replaced',
   'hung-source-does-not-resume-stale-qemu',
   'isolated-watchdog-host-is-reset-in-time',
+  'isolation-stop-of-one-guest-fences-no-host',
   'isolation-stop-of-one-guest-resets-no-host',
   'last-async-replica-is-kept-and-promoted',
   'last-voter-does-not-fence-itself',

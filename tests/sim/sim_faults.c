@@ -419,8 +419,11 @@ static void end_corosync(struct sim *s, struct sim_host *h, uint64_t for_us, boo
 	if (!h->powered || h->worker)
 		return;
 	if (orderly) {
+		/* Later the host is isolated, and only a fence may help its domains. `harm` judges that one. */
+		uint64_t restart_us = for_us < DEADLINE_KILL_MS * MS ? for_us : DEADLINE_KILL_MS * MS;
+
 		if (group_stop_corosync(s, h))
-			h->restarting_until_us = s->now_us + for_us + RING_AGAIN_US;
+			h->restarting_until_us = s->now_us + restart_us + RING_AGAIN_US;
 	} else {
 		host_mark_unhealthy(s, h);
 		group_set_corosync_running(s, h, false);

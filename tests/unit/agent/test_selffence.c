@@ -212,7 +212,8 @@ static void test_agent_keeps_domains_while_a_fence_would_only_stop_guests(void *
 	assert_true(selffence_keeps_domains(&sf, &(struct selffence_guests){0}));
 	assert_true(selffence_keeps_domains(&sf, &(struct selffence_guests){.running = 1, .waiting = 1}));
 	assert_false(selffence_keeps_domains(&sf, &(struct selffence_guests){.waiting = 1}));
-	assert_false(selffence_keeps_domains(&sf, &(struct selffence_guests){.running = 1, .fenced = 1}));
+	assert_true(selffence_keeps_domains(&sf, &(struct selffence_guests){.running = 1, .fenced = 1}));
+	assert_false(selffence_keeps_domains(&sf, &(struct selffence_guests){.fenced = 1}));
 	selffence_set_guarded(&sf, true, 10 * SELFFENCE_KILL_MS);
 	assert_true(selffence_keeps_domains(&sf, &(struct selffence_guests){.running = 1, .fenced = 1}));
 	assert_false(selffence_keeps_domains(&sf, &(struct selffence_guests){.fenced = 1}));
