@@ -112,6 +112,8 @@ static const struct sim_profile outage_faults = {"outages",
 #define PORT_LATE_US 8000000  /* a port of a switch that has rebooted forwards so much later, at most */
 #define NFS_LATE_US 96000000  /* the longest pause of Linux's NFS client between its attempts in an outage of 180 s */
 #define KNET_SWITCH_US 600000 /* until corosync uses the other link, at most; less than its token timeout */
+/* After a longer stop of corosync the host is isolated, and its domains may need a fence. `harm` judges that one. */
+#define RESTART_MAX_US 20000000
 #define RING_AGAIN_US 4000000 /* a corosync that has begun is in the ring again, and its clusterd synced */
 
 struct sim_faults {
@@ -419,8 +421,7 @@ static void end_corosync(struct sim *s, struct sim_host *h, uint64_t for_us, boo
 	if (!h->powered || h->worker)
 		return;
 	if (orderly) {
-		/* Later the host is isolated, and only a fence may help its domains. `harm` judges that one. */
-		uint64_t restart_us = for_us < DEADLINE_KILL_MS * MS ? for_us : DEADLINE_KILL_MS * MS;
+		uint64_t restart_us = for_us < RESTART_MAX_US ? for_us : RESTART_MAX_US;
 
 		if (group_stop_corosync(s, h))
 			h->restarting_until_us = s->now_us + restart_us + RING_AGAIN_US;
