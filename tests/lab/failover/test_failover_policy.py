@@ -82,9 +82,8 @@ def test_whatif_predicts_failover_and_verify_reports_disarmed_ha(cluster):
     ] in ("hostA", "hostB")
     assert plan["quorate"]
     two = ctl(cluster, "whatif", "fail", "hostB", "hostC", check=False)
-    assert (
-        two.returncode == Status.CONSTRAINT and "no quorum" in two.stdout and "web1" in two.stdout
-    ), "hostA would end what it has"
+    assert two.returncode == Status.CONSTRAINT and "no quorum" in two.stdout and "web2" in two.stdout
+    assert "web1" not in two.stdout, "hostA keeps its guest"
     assert ctl(cluster, "cluster", "verify", "-o", "name", check=False).stdout.split() == ["single-link"]
     ctl(cluster, "ha", "disarm", "--for", "10m", "--reason", "a test")
     found = ctl(cluster, "cluster", "verify", check=False)
@@ -134,7 +133,7 @@ def test_preemptible_domain_is_stopped_for_higher_priority_and_restarts_later(cl
         output = ctl(cluster, "whatif", "fail", "hostC", "-o", "json", check=False)
         plan = json.loads(output.stdout)
         assert output.returncode == Status.CONSTRAINT, "for scripts"
-        assert {move["domain"]: move.get("to", "") for move in plan["moves"]} == {"web3": "hostA", "web1": ""}
+        assert {move["domain"]: move.get("to", "") for move in plan["moves"]} == {"web3": "hostA", "web1": ""}, plan
         cluster.lab.kill("hostC")
 
         def is_so(guest, **fields):

@@ -66,8 +66,11 @@ def whole_again(cluster, end_quarantine=False):
     lab.store("start")
     cluster.switch_on()
     for host in cluster.json("host", "list", host=quorate_host(cluster)):
-        if host["mode"] == "active" and any(condition["type"] == "host_probation" for condition in host["conditions"]):
+        conditions = {condition["type"] for condition in host["conditions"]}
+        if host["mode"] == "active" and "host_probation" in conditions:
             cluster.ctl("host", "uncordon", host["name"], host=quorate_host(cluster))
+        if conditions & {"host_fence_unavailable", "host_fence_device_failing"}:  # they would last for two minutes
+            cluster.ctl("fence", "test", host["name"], host=quorate_host(cluster), check=False)
     for host in lab.hosts:
         wait_until(
             f"{host} reaches the store", lambda: not cluster.host(host, quorate_host(cluster)).get("lost_pools"), 60
