@@ -256,6 +256,7 @@ static void test_queued_migrations_of_a_project_do_not_hold_up_a_drain(void **st
 	large_members(&leader, SIZE_MAX);
 	large_settle(&leader);
 	manager_free(leader.mgr);
+	goals_sent_clear(&leader.goals);
 	*f = leader.f;
 	assert_true(is_migrating("victim") && !is_migrating("vm11"));
 	/* The drain now waits only for the project's migrations, which get its slot. */
