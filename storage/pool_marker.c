@@ -12,11 +12,6 @@
 
 #define MARK_BYTES (2 * (LIMIT_NAME_CHARS + 1))
 
-bool pool_marker_applies_to_pool(const Gantry__Pool *pool)
-{
-	return pool->shared && !pool_kind_is_block(pool);
-}
-
 /* ---- the file */
 
 /* The file of a cluster and its two lines. damaged: the file is incomplete. */
@@ -73,7 +68,7 @@ int pool_marker_verify_identity(struct pool_fs *fs, const Gantry__Pool *pool, st
 	struct marker m = {0};
 	int rc;
 
-	if (!pool->mark[0] || !pool_marker_applies_to_pool(pool))
+	if (!pool->mark[0] || !pool_kind_has_shared_files(pool))
 		return 0;
 	rc = read_pool_marker(fs, pool->mark, &m, err);
 	if (rc == -ENOENT)
@@ -144,7 +139,7 @@ void pool_marker_search_init(struct pool_mark_search *s, const struct pool_known
 			     bool make)
 {
 	*s = (struct pool_mark_search){.make = make};
-	if (!known->cluster_uuid || !pool_marker_applies_to_pool(pool) || pool->mark[0])
+	if (!known->cluster_uuid || !pool_kind_has_shared_files(pool) || pool->mark[0])
 		return;
 	s->cluster_uuid = str_dup(known->cluster_uuid);
 	s->cluster_name = str_dup(known->cluster_name);

@@ -52,5 +52,3 @@ int pool_marker_verify_identity(struct pool_fs *fs, const Gantry__Pool *pool, st
 /* Returns the names of the other clusters that use the directory; `mark` is ours. Fails like pool_fs_list() or
  * pool_fs_read(). Owner: caller, pool_fs_free_list(). */
 int pool_marker_list_other_clusters(struct pool_fs *fs, const char *mark, char ***ret, size_t *ret_n, struct err *err);
-/* Whether this pool has a mark. */
-bool pool_marker_applies_to_pool(const Gantry__Pool *pool);

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "lib/base/cleanup.h"
-#include "lib/cluster/pool_kind.h"
 #include "storage/storage_internal.h"
 
 #define DIRECTORY ".gantry-heartbeats"
@@ -15,17 +14,13 @@ struct exchange {
 	struct pool_handle *pool;
 	char *prefix, *own_host;
 	void *content;
+	bool written;
 	size_t n_read;
 	struct {
 		char *name;
 		void *content;
 	} hosts[];
 };
-
-bool storage_pool_has_heartbeats(const Gantry__Pool *pool)
-{
-	return pool->shared && !pool_kind_is_block(pool);
-}
 
 static int write_heartbeat(struct pool_fs *fs, const struct exchange *x, struct err *err)
 {
@@ -43,6 +38,7 @@ static int exchange_in_thread(struct pool_fs *fs, struct storage_op *op)
 	struct exchange *x = op->data;
 	int rc = x->content ? write_heartbeat(fs, x, &op->err) : 0;
 
+	x->written = x->content && rc == 0;
 	/* A full pool can still be read, and one that is silent would be so for each file. */
 	if (rc == -ETIMEDOUT)
 		return rc;
@@ -79,7 +75,7 @@ static void on_exchanged(struct storage_op *op)
 
 	for (size_t i = 0; i < x->n_read; i++)
 		x->request.on_read(x->request.data, x->hosts[i].name, x->hosts[i].content);
-	x->request.on_done(x->request.data);
+	x->request.on_done(x->request.data, x->written);
 	exchange_free(x);
 }
 

@@ -4,9 +4,6 @@
 
 #include "storage/storage_async.h"
 
-/* Returns whether hosts can exchange heartbeats through the pool. */
-bool storage_pool_has_heartbeats(const Gantry__Pool *pool);
-
 struct storage_heartbeats {
 	const char *pool, *cluster_uuid;
 	size_t len;	     /* of each file */
@@ -15,7 +12,7 @@ struct storage_heartbeats {
 	size_t n_hosts;
 	/* For each host whose file could be read. What a file lacks, or all of a missing one, reads as zeros. */
 	void (*on_read)(void *data, const char *host, const void *content);
-	void (*on_done)(void *data);
+	void (*on_done)(void *data, bool written);
 	void *data;
 };
 /* Writes and reads heartbeats in one operation, which copies the request. A failure of the pool only loses heartbeats.

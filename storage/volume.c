@@ -862,7 +862,7 @@ static int check_no_other_cluster_in_pool(struct adoption *a, struct pool_fs *fs
 {
 	char **others = NULL;
 	size_t n = 0;
-	int rc = pool_marker_applies_to_pool(a->pool) && !a->volume->adopt_shared
+	int rc = pool_kind_has_shared_files(a->pool) && !a->volume->adopt_shared
 			 ? pool_marker_list_other_clusters(fs, a->pool->mark, &others, &n, &a->err)
 			 : 0;
 

@@ -23,7 +23,7 @@ struct heartbeat_sender {
 	uint64_t stamp, changed_ms; /* the newest one that was accepted from a pool; 0: they have stopped */
 	struct {
 		uint64_t stamp, read_ms;
-	} pools[HEARTBEAT_POOLS];
+	} pools[LIMIT_HEARTBEAT_POOLS];
 };
 
 void heartbeat_log_init(struct heartbeat_log *log, uint64_t since_ms)

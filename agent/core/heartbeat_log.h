@@ -8,8 +8,7 @@
 #include "lib/base/deadlines.h"
 #include "proto/agent.pb-c.h"
 
-/* Heartbeats go to the first shared pools, and are read there for so many hosts: each costs the pool an operation. */
-constexpr size_t HEARTBEAT_POOLS = 3;
+/* Heartbeats are read in a pool for so many hosts: each costs it an operation. */
 constexpr size_t HEARTBEAT_POOL_HOSTS = 32;
 
 /* A host's file in a pool. Stamps are random, so no earlier boot and no torn write can yield one. */
@@ -39,7 +38,7 @@ bool heartbeat_log_accept(struct heartbeat_log *log, const Gantry__SelfFenceGoal
 /* Fills in this host's file. stamp: a new random one, or 0. Returns whether it is worth writing. */
 bool heartbeat_log_fill_pool_heartbeat(struct heartbeat_log *log, uint64_t stamp, uint64_t now_ms,
 				       struct pool_heartbeat *ret);
-/* Records the host's file in a pool (0 to HEARTBEAT_POOLS - 1), and accepts its stamp if that has just changed. Returns
+/* Records the host's file in a pool (its place in the goal), and accepts its stamp if that has just changed. Returns
  * when this host has sent the newest heartbeat that the file accepts; 0: it accepts none. */
 uint64_t heartbeat_log_on_pool_read(struct heartbeat_log *log, const Gantry__SelfFenceGoal *goal, const char *host,
 				    size_t pool, const struct pool_heartbeat *file, uint64_t now_ms);

@@ -22,6 +22,7 @@
 #define LIMIT_CPU_MODELS 256		  /* CPU models of one QEMU; 132 with their aliases in 7.2 */
 #define LIMIT_SUBPROCESS_OUTPUT_BYTES (64u << 10) /* of stdout and of stderr; the rest is read and dropped */
 #define LIMIT_HOSTCONF_BYTES (64u << 10)
+#define LIMIT_HEARTBEAT_POOLS 3		      /* shared pools that carry the heartbeats of hosts without a quorum */
 #define LIMIT_HOSTS_ALLOW 64		      /* entries of migration_hosts_allow in host.yaml */
 #define LIMIT_CLOG_MESSAGE_BYTES (900u << 10) /* below CPG's 1,047,552 */
 #define LIMIT_CLOG_COMMAND_BYTES (512u << 10) /* one command */

@@ -64,6 +64,11 @@ const struct pool_kind *pool_kind(Gantry__PoolType type)
 	return NULL;
 }
 
+bool pool_kind_has_shared_files(const Gantry__Pool *pool)
+{
+	return pool->shared && !pool_kind_is_block(pool);
+}
+
 bool pool_kind_is_block(const Gantry__Pool *pool)
 {
 	const struct pool_kind *kind = pool_kind(pool->type);

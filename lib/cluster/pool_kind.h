@@ -41,6 +41,8 @@ char *pool_kind_to_string(const Gantry__Pool *pool);
 extern const char pool_kind_help[];
 /* Whether the volumes of the pool are devices, and not files. */
 bool pool_kind_is_block(const Gantry__Pool *pool);
+/* Whether all hosts see the same files in the pool. It then has a mark (storage/pool_marker.h). */
+bool pool_kind_has_shared_files(const Gantry__Pool *pool);
 /* Returns the format of a volume in the pool that should have the format `wanted`. */
 Gantry__DiskFormat pool_kind_volume_format(const Gantry__Pool *pool, Gantry__DiskFormat wanted);
 /* Whether a volume of this format can have snapshots there. */

@@ -84,7 +84,7 @@ static void exchange_through_pool(struct sim *s, struct sim_agent *a, bool sends
 	uint64_t stamp = sends ? s->now_us << HOST_BITS | a->host->id : 0;
 	struct pool_heartbeat own;
 
-	if (!a->has_goals || !host_reaches_pool(s, a->host))
+	if (!a->self_fence_goal->n_pools || !host_reaches_pool(s, a->host))
 		return;
 	if (heartbeat_log_fill_pool_heartbeat(&a->heard, stamp, now_ms, &own))
 		a->pool_heartbeat = own;

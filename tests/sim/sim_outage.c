@@ -167,10 +167,10 @@ static bool has_large_ring(const struct sim *s, const struct network *net, const
 	return false;
 }
 
-/* An agent learns of the pools from a quorum. */
+/* An agent learns of the pools from a quorum, and its successors know them until the next boot. */
 static bool can_use_pool(const struct sim *s, const struct sim_host *h)
 {
-	return has_working_agent(h) && h->agent->has_goals && host_reaches_pool(s, h);
+	return has_working_agent(h) && h->agent->self_fence_goal && host_reaches_pool(s, h);
 }
 
 /* The voter's log ends before the host's return from its death. */

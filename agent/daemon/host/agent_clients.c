@@ -126,7 +126,8 @@ static void handle_agent_client_hello(struct client *c, const Gantry__AgentHello
 	mine.host = c->host->conf.name;
 	mine.level = feature_level_newest_supported();
 	host_heartbeats_on_hello(agent_containing_host(c->host),
-				 c->remote ? rpc_conn_remote_cert_hostname(c->conn) : NULL, hello, &mine);
+				 c->remote ? rpc_conn_remote_cert_hostname(c->conn) : NULL, is_client_worker(c), hello,
+				 &mine);
 	message.body_case = BODY(HELLO);
 	message.hello = &mine;
 	client_send(c, &message);

@@ -73,24 +73,15 @@ static bool hold_fencing(struct manager *mgr, const struct model *m, const Gantr
 	return true;
 }
 
-static size_t count_watchdog_devices(const Gantry__Host *h)
-{
-	size_t n = 0;
-
-	for (size_t i = 0; i < h->n_fence; i++)
-		n += model_str_equal(h->fence[i]->agent, MODEL_WATCHDOG_DEVICE);
-	return n;
-}
-
 /* Waiting for a watchdog needs no process and does no harm, so it begins at once. */
 static bool has_only_watchdog(const Gantry__Host *h)
 {
-	return count_watchdog_devices(h) == h->n_fence;
+	return model_count_watchdog_levels(h) == h->n_fence;
 }
 
 static bool can_time_confirm(const struct manager *mgr, const Gantry__Host *h)
 {
-	return count_watchdog_devices(h) && *h->watchdog && !manager__is_host_alive(mgr, h) &&
+	return model_count_watchdog_levels(h) && *h->watchdog && !manager__is_host_alive(mgr, h) &&
 	       (!h->unguarded || MUTANT(timeout_always_confirms));
 }
 

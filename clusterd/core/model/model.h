@@ -106,6 +106,8 @@ int model_restore_cluster(struct model *m, const char *name, char *const *links,
 Gantry__Host *model_host(const struct model *m, const char *name);
 Gantry__Host *model_host_by_node_id(const struct model *m, uint32_t node_id);
 Gantry__Domain *model_domain(const struct model *m, const char *name_uuid_or_id);
+/* Returns how many of the host's fence devices are its own watchdog. */
+size_t model_count_watchdog_levels(const Gantry__Host *h);
 /* Returns whether the domain's host ends it after DEADLINE_KILL_MS without a quorum. heartbeats_accepted: by half of
  * the voters. */
 bool model_stops_on_quorum_loss(const struct model *m, const Gantry__Domain *d, bool heartbeats_accepted);

@@ -74,6 +74,13 @@ def no_harm(cluster):
     assert all(power(cluster, host) == "on" for host in lab.hosts)
 
 
+def test_heartbeat_files_exist_before_the_pool_can_be_full(cluster):
+    def hosts_with_file():
+        return {path.suffix[1:] for path in cluster.lab.store_path().glob(".gantry-heartbeats/*") if path.stat().st_size}
+
+    wait_until("each host has its file", lambda: hosts_with_file() == set(cluster.lab.hosts), 30)
+
+
 def test_guests_run_on_while_the_switch_reboots(cluster):
     with no_harm(cluster):
         cluster.lab.cut_switch()
@@ -92,6 +99,13 @@ def test_two_hosts_that_lose_each_other_cost_no_guest(cluster):
 def test_two_hosts_that_share_only_their_pool_do_not_fence_each_other(pair):
     with no_harm(pair):
         pair.lab.cut_link(0)
+
+
+def test_agent_that_restarts_without_a_quorum_still_uses_the_pool(pair):
+    with no_harm(pair):
+        pair.lab.cut_link(0)
+        time.sleep(10)
+        pair.lab.service("hostB", "restart", "gantry-agent")
 
 
 @pytest.mark.parametrize("service", ["clusterd", "corosync"])

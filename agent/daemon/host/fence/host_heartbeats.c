@@ -8,13 +8,14 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/clock.h"
 #include "lib/cluster/feature_level.h"
-#include "lib/pb/pb.h"
 #include "lib/rpc/address_list.h"
 #include "lib/rpc/agent_probes.h"
+#include "lib/rpc/pki.h"
 #include "storage/storage_heartbeats.h"
 
 /* The file of a host that a clusterd misses, or whose reply this agent needs, is read for so long. */
 constexpr uint64_t MISSING_MS = 3ULL * DEADLINE_PEER_HEARTBEAT_MS;
+constexpr uint64_t CREATE_AGAIN_MS = 60'000;
 
 struct host_heartbeats {
 	struct agent_probes *probes;
@@ -23,7 +24,9 @@ struct host_heartbeats {
 		struct agent *agent;
 		size_t index;
 		bool busy;
-	} pools[HEARTBEAT_POOLS];
+		char *name;
+		uint64_t create_due_ms; /* UINT64_MAX: this host's file exists */
+	} pools[LIMIT_HEARTBEAT_POOLS];
 	struct {
 		char *name;
 		uint64_t until_ms;
@@ -56,7 +59,7 @@ static struct host_heartbeats *get_heartbeats(struct agent *a)
 		return a->heartbeats;
 	a->heartbeats = mem_alloc(sizeof(*a->heartbeats));
 	a->heartbeats->probes = agent_probes_new(a->host.loop, on_voter_reply, a);
-	for (size_t i = 0; i < HEARTBEAT_POOLS; i++)
+	for (size_t i = 0; i < LIMIT_HEARTBEAT_POOLS; i++)
 		a->heartbeats->pools[i] = (struct heartbeat_pool){.agent = a, .index = i};
 	return a->heartbeats;
 }
@@ -122,19 +125,45 @@ static void on_pool_read(void *data, const char *host, const void *content)
 			selffence_on_heartbeat_accepted(&a->selffence, goal, goal->voters[i]->node_id, sent_ms);
 }
 
-static void on_pool_done(void *data)
+static void on_pool_done(void *data, bool written)
 {
-	((struct heartbeat_pool *)data)->busy = false;
+	struct heartbeat_pool *pool = data;
+
+	pool->busy = false;
+	if (written)
+		pool->create_due_ms = UINT64_MAX;
+}
+
+/* The file is created before it is needed, because the pool may be full by then. */
+static void exchange_through_pool(struct heartbeat_pool *pool, const char *name, struct storage_heartbeats request,
+				  uint64_t now_ms)
+{
+	static const struct pool_heartbeat silence;
+
+	if (pool->busy)
+		return;
+	if (!pool->name || strcmp(pool->name, name) != 0) {
+		str_set(&pool->name, name);
+		pool->create_due_ms = 0;
+	}
+	if (!request.content && pool->agent->host.goals && now_ms >= pool->create_due_ms) {
+		request.content = &silence;
+		pool->create_due_ms = now_ms + CREATE_AGAIN_MS;
+	}
+	request.pool = name;
+	request.data = pool;
+	pool->busy = (request.content || request.n_hosts) &&
+		     storage_heartbeats_exchange(pool->agent->host.storage, &request, nullptr) == 0;
 }
 
 static void exchange_through_pools(struct agent *a, bool sends, uint64_t now_ms)
 {
-	const Gantry__AgentGoals *goals = a->host.goals;
+	const Gantry__SelfFenceGoal *goal = a->self_fence_goal;
 	struct host_heartbeats *b = a->heartbeats;
 	char *hosts[HEARTBEAT_POOL_HOSTS];
 	struct pool_heartbeat own;
 	uint64_t stamp = 0;
-	struct storage_heartbeats request = {.cluster_uuid = goals->cluster_uuid,
+	struct storage_heartbeats request = {.cluster_uuid = goal->cluster_uuid,
 					     .len = sizeof(own),
 					     .hosts = hosts,
 					     .on_read = on_pool_read,
@@ -148,15 +177,11 @@ static void exchange_through_pools(struct agent *a, bool sends, uint64_t now_ms)
 	for (size_t i = 0; i < HEARTBEAT_POOL_HOSTS; i++)
 		if (now_ms < b->missing[i].until_ms)
 			hosts[request.n_hosts++] = b->missing[i].name;
-	for (size_t i = 0, used = 0;
-	     (request.content || request.n_hosts) && i < goals->n_pools && used < HEARTBEAT_POOLS; i++) {
-		if (!storage_pool_has_heartbeats(goals->pools[i]))
-			continue;
-		struct heartbeat_pool *pool = &b->pools[used++];
-		request.pool = goals->pools[i]->name;
-		request.data = pool;
-		pool->busy = pool->busy || storage_heartbeats_exchange(a->host.storage, &request, nullptr) == 0;
-	}
+	/* An agent that starts without a quorum gets no goals, and knows only these pools. */
+	if (!a->host.goals && (request.content || request.n_hosts))
+		storage_set_pools(a->host.storage, goal->pools, goal->n_pools);
+	for (size_t i = 0; i < goal->n_pools && i < LIMIT_HEARTBEAT_POOLS; i++)
+		exchange_through_pool(&b->pools[i], goal->pools[i]->name, request, now_ms);
 }
 
 void host_heartbeats_update(struct agent *a)
@@ -172,14 +197,12 @@ void host_heartbeats_update(struct agent *a)
 	sends = selffence_needs_heartbeats(&a->selffence, now_ms) && keeps_domains(a);
 	if (sends)
 		send_to_voters(a, now_ms);
-	if (a->host.goals)
-		exchange_through_pools(a, sends, now_ms);
+	exchange_through_pools(a, sends, now_ms);
 }
 
-void host_heartbeats_on_hello(struct agent *a, const char *peer, const Gantry__AgentHello *hello,
+void host_heartbeats_on_hello(struct agent *a, const char *peer, bool is_worker, const Gantry__AgentHello *hello,
 			      Gantry__AgentHello *reply)
 {
-	const Gantry__AgentGoals *goals = a->host.goals;
 	uint64_t now_ms = clock_boot_ms();
 
 	reply->keeps_domains = keeps_domains(a);
@@ -188,11 +211,12 @@ void host_heartbeats_on_hello(struct agent *a, const char *peer, const Gantry__A
 	reply->heartbeat = peer && hello->heartbeat &&
 			   heartbeat_log_accept(&a->heard, a->self_fence_goal, peer, now_ms) &&
 			   goals_record_save_self_fence(a);
-	if (!hello->n_missing)
+	/* A worker must not decide whose files are read: there is room for few. */
+	if (!hello->n_missing || is_worker)
 		return;
 	reply->heard = heartbeat_log_to_message(&a->heard, now_ms);
-	/* Only the names of known hosts become parts of paths. */
-	for (size_t i = 0; goals && i < goals->n_peers; i++)
-		if (pb_strings_contain(hello->missing, hello->n_missing, goals->peers[i]->name))
-			watch_missing_host(get_heartbeats(a), goals->peers[i]->name, now_ms);
+	/* The names become parts of paths. */
+	for (size_t i = 0; i < hello->n_missing && i < LIMIT_HOSTS; i++)
+		if (pki_host_name_is_valid(hello->missing[i]))
+			watch_missing_host(get_heartbeats(a), hello->missing[i], now_ms);
 }

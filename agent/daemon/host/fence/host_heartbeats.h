@@ -7,5 +7,5 @@
 /* Called once per pass, after the self-fence: sends the heartbeats that are due. */
 void host_heartbeats_update(struct agent *a);
 /* Fills in the reply to a hello. peer: the name in the sender's certificate, or NULL. The caller frees reply->heard. */
-void host_heartbeats_on_hello(struct agent *a, const char *peer, const Gantry__AgentHello *hello,
+void host_heartbeats_on_hello(struct agent *a, const char *peer, bool is_worker, const Gantry__AgentHello *hello,
 			      Gantry__AgentHello *reply);

@@ -160,7 +160,6 @@ void model__host_allocation(const struct model *m, const char *host, Gantry__Hug
 struct model_use *model__resource_accounting_new(void);
 
 /* ---- model_self_fence.c */
-bool model__has_watchdog_level(const Gantry__Host *h);
 /* Is called after a change that its agent has to know before its watchdog's timeout counts again. */
 void model__await_self_fence_goal(struct model_apply *a, Gantry__Host *h);
 /* NULL below LEVEL_1_1. It refers to the model's strings. */

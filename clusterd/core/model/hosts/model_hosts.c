@@ -622,7 +622,7 @@ int model__fence_set(struct model_apply *a, const Gantry__CmdFenceSet *c)
 	int rc = model__check_disk_fence_kept(a, h, c);
 	if (rc != 0)
 		return rc;
-	bool had_watchdog = model__has_watchdog_level(h);
+	bool had_watchdog = model_count_watchdog_levels(h);
 	while (h->n_fence)
 		PB_REMOVE(h, fence, h->n_fence - 1);
 	/* Sorted by level; devices of one level keep their order (all of them must succeed). */

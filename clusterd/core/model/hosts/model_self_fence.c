@@ -5,12 +5,13 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "lib/cluster/pool_kind.h"
 
-bool model__has_watchdog_level(const Gantry__Host *h)
+size_t model_count_watchdog_levels(const Gantry__Host *h)
 {
+	size_t n = 0;
+
 	for (size_t i = 0; i < h->n_fence; i++)
-		if (model_str_equal(h->fence[i]->agent, MODEL_WATCHDOG_DEVICE))
-			return true;
-	return false;
+		n += model_str_equal(h->fence[i]->agent, MODEL_WATCHDOG_DEVICE);
+	return n;
 }
 
 /* A confirmation by timeout needs a majority of the voters without the host. */
@@ -20,7 +21,7 @@ static bool is_watchdog_used(const struct model *m, const Gantry__Host *h)
 		return false;
 	if (model_feature_level(m) < LEVEL_1_1)
 		return true;
-	return model__has_watchdog_level(h) && (m->state->n_voters > 2 || !model_is_voter(m->state, h->node_id));
+	return model_count_watchdog_levels(h) && (m->state->n_voters > 2 || !model_is_voter(m->state, h->node_id));
 }
 
 bool model_stops_on_quorum_loss(const struct model *m, const Gantry__Domain *d, bool heartbeats_accepted)
@@ -44,7 +45,7 @@ bool model_host_may_stay_away(const struct model *m, const Gantry__Host *h)
 
 void model__await_self_fence_goal(struct model_apply *a, Gantry__Host *h)
 {
-	if (model_feature_level(a->m) < LEVEL_1_1 || !model__has_watchdog_level(h))
+	if (model_feature_level(a->m) < LEVEL_1_1 || !model_count_watchdog_levels(h))
 		return;
 	h->unguarded = true;
 	model__ensure_ha_state(a)->armed_index = a->index;
@@ -55,6 +56,14 @@ static bool is_host_given_up(const struct model *m, const Gantry__Host *h)
 {
 	return h->state == HOST(DEAD) ||
 	       ((h->state == HOST(LOST) || h->state == HOST(FENCING)) && !model_host_may_stay_away(m, h));
+}
+
+/* Pools with a mark come first: one without may be read-only, as an export of ISO images is. */
+static void add_heartbeat_pools(const Gantry__ClusterModel *s, bool marked, Gantry__SelfFenceGoal *goal)
+{
+	for (size_t i = 0; i < s->n_pools && goal->n_pools < LIMIT_HEARTBEAT_POOLS; i++)
+		if (pool_kind_has_shared_files(s->pools[i]) && model_str_empty(s->pools[i]->mark) != marked)
+			PB_APPEND(goal, pools, s->pools[i]);
 }
 
 Gantry__SelfFenceGoal *model__borrow_self_fence_goal(const struct model *m, const char *host)
@@ -68,6 +77,9 @@ Gantry__SelfFenceGoal *model__borrow_self_fence_goal(const struct model *m, cons
 	goal = PB_NEW(Gantry__SelfFenceGoal, gantry__self_fence_goal__init);
 	goal->watchdog_unused = !is_watchdog_used(m, own);
 	goal->watchdog_recorded = !model_str_empty(own->watchdog);
+	goal->cluster_uuid = m->state->cluster_uuid;
+	add_heartbeat_pools(m->state, true, goal);
+	add_heartbeat_pools(m->state, false, goal);
 	for (size_t i = 0; i < m->state->n_voters; i++) {
 		const Gantry__Host *h = model_host_by_node_id(m, m->state->voters[i]);
 		Gantry__PeerHost *voter = PB_NEW(Gantry__PeerHost, gantry__peer_host__init);
@@ -96,5 +108,6 @@ void model__free_self_fence_goal(Gantry__SelfFenceGoal *goal)
 		free(goal->voters[i]);
 	free(goal->voters);
 	free(goal->given_up);
+	free(goal->pools);
 	free(goal);
 }
