@@ -151,6 +151,7 @@ static void on_storage_op_done(uv_work_t *work, int status)
 	struct storage_op *op = TAKE_PTR(s->op);
 
 	q->n_running--;
+	op->took_ms = clock_monotonic_ms() - s->started_ms;
 	if (!s->alone && !*connection_of_slot(s) && q->broken_rc != -ETIMEDOUT) {
 		retry_on_main_connection(q, op);
 	} else {

@@ -27,10 +27,11 @@ struct storage_op {
 	storage_after after;
 	void *data;
 	enum storage_turn turn;
-	char *text;	 /* the name of a file; freed with the op */
-	bool concurrent; /* it is one of those that enum pool_concurrency names, for the volume file `text`
-			    (NAME.FORMAT) */
-	bool bounded;	 /* its caller limits their number, so it does not count towards LIMIT_POOL_QUEUE */
+	char *text;	  /* the name of a file; freed with the op */
+	bool concurrent;  /* it is one of those that enum pool_concurrency names, for the volume file `text`
+			     (NAME.FORMAT) */
+	bool bounded;	  /* its caller limits their number, so it does not count towards LIMIT_POOL_QUEUE */
+	uint64_t took_ms; /* without the time in the queue */
 	int rc;
 	struct err err;
 };

@@ -73,6 +73,8 @@ int storage_leases_remove_nvram(struct storage_lease_set *ls, const char *pool, 
 /* cb is called with -ESTALE when a renewal finds a newer generation: kill the domain at once. And with -ETIMEDOUT, for
  * information, when renewals have failed for long. */
 void storage_leases_set_lost_callback(struct storage_lease_set *ls, storage_cb cb, void *data);
+/* Returns how long a renewal of the slowest lease has lately taken, as will its handover. ls may be NULL. */
+uint64_t storage_leases_latency_ms(const struct storage_lease_set *ls);
 /* QEMU has opened the disks, and the guest begins to run: locks that have to know its connections look at once. */
 void storage_leases_on_disks_open(struct storage_lease_set *ls);
 /* In a live update, before the successor uses the disks: frees the locks that the killed QEMU itself has held.

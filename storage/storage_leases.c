@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "lib/cluster/firmware_store.h"
 #include "lib/base/buf.h"
@@ -24,10 +25,11 @@ struct lease_item {
 	struct pool_handle *pool;
 	char *pool_name, *volume; /* NULL: the disk was removed */
 	char *file;
-	Gantry__Volume *known; /* as in struct volume_lock */
-	bool beside;	       /* it is a small file beside the volumes, which QEMU writes as well */
-	bool new_clients;      /* volume_lock.new_clients, until a renewal takes it along */
-	bool releasing;	       /* its disk was removed, and the release has not succeeded yet */
+	Gantry__Volume *known;	 /* as in struct volume_lock */
+	bool beside;		 /* it is a small file beside the volumes, which QEMU writes as well */
+	bool new_clients;	 /* volume_lock.new_clients, until a renewal takes it along */
+	uint64_t renewals_ms[3]; /* how long the last ones took, the newest first */
+	bool releasing;		 /* its disk was removed, and the release has not succeeded yet */
 };
 
 struct batch {
@@ -259,12 +261,33 @@ static void record_lease_batch_failure(struct batch *s, size_t item, int rc, con
 	s->failed_item = item;
 }
 
+static void record_renewal_time(struct lease_item *item, uint64_t took_ms)
+{
+	memmove(item->renewals_ms + 1, item->renewals_ms, sizeof(item->renewals_ms) - sizeof(took_ms));
+	item->renewals_ms[0] = took_ms;
+}
+
+uint64_t storage_leases_latency_ms(const struct storage_lease_set *ls)
+{
+	uint64_t slowest_ms = 0;
+
+	for (size_t i = 0; ls && i < ls->n; i++) {
+		const uint64_t *ms = ls->items[i].renewals_ms;
+		uint64_t median_ms = MAX(MIN(ms[0], ms[1]), MIN(MAX(ms[0], ms[1]), ms[2]));
+
+		slowest_ms = MAX(slowest_ms, median_ms);
+	}
+	return slowest_ms;
+}
+
 static void on_lease_batch_op_done(struct storage_op *op)
 {
 	_cleanup_free_ struct batch_op *one = op->data;
 	struct batch *s = one->batch;
 	const struct pool_handle *pool = s->set->items[one->item].pool;
 
+	if (s->work == renew_work)
+		record_renewal_time(&s->set->items[one->item], op->took_ms);
 	if (op->rc < 0)
 		record_lease_batch_failure(s, one->item, op->rc, &op->err);
 	s->set->items[one->item].new_clients |= one->new_clients && op->rc < 0;

@@ -420,6 +420,18 @@ class Lab:
         """start, stop (orderly) or kill the NFS server."""
         self.command("store", action=action)
 
+    @contextlib.contextmanager
+    def slow_store(self, seconds):
+        """Meanwhile the NFS server answers only so often. The hub has a PID namespace of its own."""
+        stutter = f"while pkill -STOP -x ganesha.nfsd; do sleep {seconds}; pkill -CONT -x ganesha.nfsd; done"
+        process = self.spawn_in_hub(["sh", "-c", stutter])
+        try:
+            yield
+        finally:
+            process.kill()
+            process.wait()
+            self.run_in_hub(["pkill", "-CONT", "-x", "ganesha.nfsd"])
+
     def power(self, line):
         """One line to the power controller, past the network: `off hostB`, `delay 5`; its answer as text."""
         return self.command("power", line=line)["reply"]

@@ -298,5 +298,9 @@ Gantry__MigrationPrediction *dirty_rate_predict_migration(const struct domain *d
 		in.limits.deadline_ms = options->deadline_ms;
 		in.limits.max_pause_ms = options->max_pause_ms;
 	}
-	return prediction_simulate_migration(&in);
+	Gantry__MigrationPrediction *prediction = prediction_simulate_migration(&in);
+	prediction->pool_latency_ms = storage_leases_latency_ms(d->leases);
+	prediction->downtime_ms += prediction->pool_latency_ms;
+	prediction->total_ms += prediction->pool_latency_ms;
+	return prediction;
 }

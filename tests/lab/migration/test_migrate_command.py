@@ -152,6 +152,21 @@ def predicted_and_done(cluster, name, target):
     return predicted, [task for task in cluster.json("task", "list") if task["kind"] == "migrate"][-1]["figures"]
 
 
+def test_dry_run_counts_the_latency_of_a_slow_pool(cluster, guests):
+    def dry_run():
+        words = ("migrate", "slow", "hostB", "--dry-run", "--max-downtime", "300", "-o", "json")
+        checked = json.loads(cluster.ctl(*words).stdout)
+        warned = any(finding["check"] == "pool-latency" for finding in checked["findings"])
+        return warned and checked["prediction"]["downtime_ms"]
+
+    cluster.add_guest("slow", host="hostA", bare=True, memory=160, mb=4, rate=0)
+    assert not dry_run()
+    with cluster.lab.slow_store(3):
+        assert wait_until("the dry run warns", dry_run, 60) > 300
+    wait_until("the warning has ended", lambda: not dry_run(), 60)
+    cluster.ctl("destroy", "slow")
+
+
 def test_guest_with_untouched_memory_needs_no_post_copy(cluster, guests):
     """Most of its memory is in the balloon and was never touched: hardly a byte on the wire, and no reason for any
     remedy."""
