@@ -76,7 +76,8 @@ def no_harm(cluster):
 
 def test_heartbeat_files_exist_before_the_pool_can_be_full(cluster):
     def hosts_with_file():
-        return {path.suffix[1:] for path in cluster.lab.store_path().glob(".gantry-heartbeats/*") if path.stat().st_size}
+        files = cluster.lab.store_path().glob(".gantry-heartbeats/*")
+        return {path.suffix[1:] for path in files if path.stat().st_size}
 
     wait_until("each host has its file", lambda: hosts_with_file() == set(cluster.lab.hosts), 30)
 

@@ -154,8 +154,8 @@ def predicted_and_done(cluster, name, target):
 
 def test_dry_run_counts_the_latency_of_a_slow_pool(cluster, guests):
     def dry_run():
-        words = ("migrate", "slow", "hostB", "--dry-run", "--max-downtime", "300", "-o", "json")
-        checked = json.loads(cluster.ctl(*words).stdout)
+        command = ("migrate", "slow", "hostB", "--dry-run", "--max-downtime", "300", "-o", "json")
+        checked = json.loads(cluster.ctl(*command).stdout)
         warned = any(finding["check"] == "pool-latency" for finding in checked["findings"])
         return warned and checked["prediction"]["downtime_ms"]
 
