@@ -43,7 +43,7 @@ struct fence_run {
 	size_t n_open; /* timers and agents that still refer to this */
 	enum goal goal;
 	uint32_t responsive_level;
-	bool prefers_devices, done;
+	bool prefers_devices, doubts_off, done;
 	fence_cb cb;
 	void (*on_reply)(void *data, uint32_t level);
 	void *data;
@@ -314,8 +314,11 @@ static bool begin_next_fence_level(struct fence_run *r)
 
 static void on_next_level_timer(uv_timer_t *timer)
 {
-	begin_next_fence_level(timer->data);
-	advance_fence_run(timer->data);
+	struct fence_run *r = timer->data;
+
+	r->doubts_off = false;
+	begin_next_fence_level(r);
+	advance_fence_run(r);
 }
 
 /* Returns whether the level before the first waiting one is still at work. */
@@ -351,7 +354,7 @@ static void fail_fence_run(struct fence_run *r)
 static void advance_fence_run(struct fence_run *r)
 {
 	struct fence_level *best = NULL;
-	bool open = false;
+	bool open = false, contradicted = false;
 
 	if (r->done)
 		return;
@@ -359,8 +362,11 @@ static void advance_fence_run(struct fence_run *r)
 		continue;
 	for (struct fence_level *l = r->levels; l < r->levels + r->n_levels; l++) {
 		open |= l->state == LEVEL_WAITING || l->state == LEVEL_RUNNING;
-		if (l->state == LEVEL_SUCCEEDED && (!best || best->confirmed_by == TIME))
+		if (l->state == LEVEL_SUCCEEDED && !contradicted && (!best || best->confirmed_by == TIME))
 			best = l;
+		/* An outlet that is on does not contradict a BMC before it: the host may have switched itself off. */
+		contradicted |= (l->reports_on && !is_disk_fence_device(current_fence_device(l))) ||
+				(r->doubts_off && l->state == LEVEL_RUNNING);
 	}
 	/* Several levels may have switched the host off, so all of them have to switch it on. */
 	if (best && !(open && (r->goal == GOAL_ON || (best->confirmed_by == TIME && r->prefers_devices))))
@@ -380,6 +386,8 @@ static void on_fence_run_begin(uv_timer_t *timer)
 			run_fence_device(&r->levels[i]);
 	if (r->responsive_level)
 		uv_timer_start(&r->next_level, on_next_level_timer, FENCE_RESPONSIVE_LEVEL_MS, 0);
+	if (r->doubts_off)
+		uv_timer_start(&r->next_level, on_next_level_timer, FENCE_NEXT_LEVEL_MS, 0);
 	advance_fence_run(r);
 }
 
@@ -427,6 +435,7 @@ static int start_fence_operation(uv_loop_t *loop, const struct fence_target *tar
 				.goal = goal,
 				.responsive_level = target->responsive_level,
 				.prefers_devices = target->prefers_devices,
+				.doubts_off = target->doubts_off && goal == GOAL_VERIFY_OFF,
 				.cb = cb,
 				.on_reply = target->on_reply,
 				.data = data};

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "fencing/fence_agent.h"
+#include "fencing/fence_verdict.h"
 #include "lib/base/buf.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
@@ -136,6 +137,7 @@ void fence_runner_start(struct fence_runner *fr, const struct node_action *actio
 				       .n_devices = run->host->n_fence,
 				       .responsive_level = action->u.fence.level,
 				       .prefers_devices = !action->u.fence.by_time,
+				       .doubts_off = fence_has_recorded_failure(run->host),
 				       .on_reply = on_fence_level_reply};
 	run->rc = start(fr->loop, &target, on_fence_operation_result, run, &run->fence, &run->err);
 	if (run->rc < 0)

@@ -641,6 +641,35 @@ static void test_silent_level_does_not_delay_query_of_the_next(void **state)
 	assert_true(b->took_ms < 5000);
 }
 
+static void test_earlier_level_that_reports_on_overrules_a_later_one(void **state)
+{
+	struct bench *b = *state;
+
+	agent(b, "fence_bmc", "exit 0\n");
+	agent(b, "fence_outlet", "sleep 1\nexit 2\n");
+	device(b, "fence_bmc", 1, 5, NULL);
+	device(b, "fence_outlet", 2, 5, NULL);
+	assert_int_equal(query_power_status(b), -EBUSY);
+	/* A host that has switched itself off still has power at its outlet. */
+	agent(b, "fence_bmc", "sleep 1\nexit 2\n");
+	agent(b, "fence_outlet", "exit 0\n");
+	assert_int_equal(query_power_status(b), 0);
+}
+
+static void test_device_that_has_failed_its_test_waits_for_earlier_levels(void **state)
+{
+	struct bench *b = *state;
+	struct fence_target target;
+
+	add_silent_and_working_level(b);
+	agent(b, "fence_silent", "sleep 1\nexit 0\n");
+	target = target_of(b);
+	target.doubts_off = true;
+	assert_int_equal(fence_verify_host_is_off(&b->loop, &target, on_end, b, &b->run, NULL), 0);
+	end(b);
+	assert_int_equal(b->rc, -EBUSY);
+}
+
 static void test_level_that_has_replied_does_not_wait_for_silent_one(void **state)
 {
 	struct bench *b = *state;
@@ -793,6 +822,8 @@ int main(void)
 		CASE(test_reply_is_reported_while_another_level_is_silent),
 		CASE(test_missing_key_on_disks_does_not_confirm_that_host_is_off),
 		CASE(test_power_on_uses_all_levels),
+		CASE(test_earlier_level_that_reports_on_overrules_a_later_one),
+		CASE(test_device_that_has_failed_its_test_waits_for_earlier_levels),
 		CASE(test_fencing_is_unavailable_only_if_no_level_is_left),
 		CASE(test_watchdog_whose_time_would_not_count_does_not_end_slow_device),
 	};
