@@ -345,6 +345,7 @@ void host_fence_reply(struct sim *s, struct sim_host *by, const char *target, in
 bool host_has_watchdog(const struct sim_host *h);
 bool host_has_power_control(const struct sim_host *h); /* one host of some clusters has its watchdog only */
 void watchdog_feed(struct sim *s, const struct sim_host *h, bool quorate_once);
+void watchdog_disarm(struct sim *s, const struct sim_host *h);
 
 /* ---- sim_agent.c ------------------------------------------------------------------ */
 void agent_start(struct sim *s, struct sim_host *h);	  /* the process begins; QEMUs that run are found again */

@@ -349,11 +349,14 @@ static void report_if_due(struct sim *s, struct sim_agent *a, bool tick)
 static void run_self_fence(struct sim *s, struct sim_agent *a)
 {
 	uint64_t now = sim_clock_ms(s, a->host);
+	bool guarded = host_has_watchdog(a->host) && selffence_is_watchdog_used(a->self_fence_goal, a->disarmed);
 	bool fenced, expelled;
 
-	selffence_set_guarded(&a->selffence,
-			      host_has_watchdog(a->host) && selffence_is_watchdog_used(a->self_fence_goal, a->disarmed),
-			      now);
+	if (!guarded)
+		watchdog_disarm(s, a->host);
+	else if (!a->selffence.guarded)
+		watchdog_feed(s, a->host, a->selffence.ever_quorate);
+	selffence_set_guarded(&a->selffence, guarded, now);
 	fenced = selffence_check_quorum_timeout(&a->selffence, now);
 	expelled = selffence_is_expelled(&a->selffence);
 	selffence_update_record(&a->selffence, now, &a->selffence_record);
@@ -444,7 +447,7 @@ static void on_tick(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 	AGENT_EVENT(on_tick);
 	run_self_fence(s, a);
 	check_selffence(s, h);
-	if (!a->expelled)
+	if (a->selffence.guarded && !a->expelled)
 		watchdog_feed(s, h, h->agent->selffence.ever_quorate);
 	heartbeats_update(s, a);
 	replay_stale_goals(s, a);

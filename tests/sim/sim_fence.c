@@ -340,6 +340,11 @@ void watchdog_feed(struct sim *s, const struct sim_host *h, bool quorate_once)
 		*fed = s->now_us;
 }
 
+void watchdog_disarm(struct sim *s, const struct sim_host *h)
+{
+	s->fences->fed_us[h->id] = 0;
+}
+
 /* Outside of the host: it goes on while that is frozen. */
 static void poll_watchdogs(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {

@@ -24,6 +24,7 @@ struct client {
 	struct host *host;
 	struct rpc_conn *conn; /* NULL after an engine has taken the connection over */
 	bool remote;
+	bool sends_heartbeats;	     /* of a host without a quorum */
 	bool wants_reports;	     /* the client is a clusterd */
 	struct goals_parts parts;    /* goals of which parts are still missing */
 	char viewed[UUID_CHARS + 1]; /* the domain of its console, display or guest command; "": none */

@@ -116,6 +116,18 @@ void agent_clients_drop_removed_hosts(struct agent *a)
 			reject_non_member_client(c);
 }
 
+/* Each guarded worker keeps a connection, and there can be more of them than the listener has slots. */
+static void admit_heartbeat_client(struct client *c)
+{
+	const char *peer = rpc_conn_remote_cert_hostname(c->conn);
+
+	for (struct client *old = c->host->clients; old; old = old->next)
+		if (old->sends_heartbeats && old->conn && strcmp(rpc_conn_remote_cert_hostname(old->conn), peer) == 0)
+			rpc_conn_close(old->conn, "this host has connected again");
+	c->sends_heartbeats = true;
+	rpc_conn_release_client_slot(c->conn);
+}
+
 static void handle_agent_client_hello(struct client *c, const Gantry__AgentHello *hello)
 {
 	Gantry__AgentHello mine = GANTRY__AGENT_HELLO__INIT;
@@ -128,6 +140,8 @@ static void handle_agent_client_hello(struct client *c, const Gantry__AgentHello
 	host_heartbeats_on_hello(agent_containing_host(c->host),
 				 c->remote ? rpc_conn_remote_cert_hostname(c->conn) : NULL, is_client_worker(c), hello,
 				 &mine);
+	if (mine.heartbeat && !c->sends_heartbeats)
+		admit_heartbeat_client(c);
 	message.body_case = BODY(HELLO);
 	message.hello = &mine;
 	client_send(c, &message);

@@ -129,13 +129,11 @@ static void log_self_fence(const struct agent *a)
 
 static void update_self_fence(struct agent *a)
 {
-	bool disarmed = a->host.goals && a->host.goals->disarmed, was_fenced = a->fenced, was_expelled = a->expelled;
+	bool was_fenced = a->fenced, was_expelled = a->expelled;
 	uint64_t now = clock_boot_ms();
 
 	if (!a->stopping)
-		selffence_set_guarded(
-			&a->selffence,
-			*a->host.conf.watchdog && selffence_is_watchdog_used(a->self_fence_goal, disarmed), now);
+		selffence_set_guarded(&a->selffence, host_watchdog_guards(a), now);
 	a->fenced = selffence_check_quorum_timeout(&a->selffence, now);
 	a->expelled = selffence_is_expelled(&a->selffence) || fence_keys_is_host_fenced(a);
 	a->fenced |= a->expelled;

@@ -115,6 +115,15 @@ def test_stopped_daemon_of_one_of_two_hosts_costs_no_guest(pair, service):
         pair.lab.service("hostB", "stop", service)
 
 
+def test_watchdog_of_one_of_two_hosts_is_not_armed(pair):
+    def watchdogs():
+        return {host["watchdog"] for host in pair.lab.status()["hosts"]}
+
+    wait_until("both are disarmed", lambda: watchdogs() == {"off"}, 20)
+    with no_harm(pair):
+        pair.lab.service("hostB", "pause", "gantry-agent")
+
+
 def test_hosts_with_watchdogs_outlast_stopped_clusterds(guarded):
     with no_harm(guarded):
         guarded.lab.service("hostA", "stop", "clusterd")

@@ -18,6 +18,7 @@
 /* A keepalive that takes this share of the timeout is reported, for SLOW_SHOWN_MS. */
 constexpr unsigned SLOW_DIVISOR = 4;
 constexpr uint64_t SLOW_SHOWN_MS = 600'000;
+constexpr uint64_t ARM_WAIT_MS = 1000;
 
 struct watchdog_device {
 	char *path, *armed_file;
@@ -30,7 +31,8 @@ struct watchdog_device {
 	uv_mutex_t lock;
 	uv_cond_t changed;
 	uint64_t until_ms;
-	bool stopping, armed;
+	bool stopping, needed, armed;
+	bool rests; /* it works, and is disarmed because it is not needed */
 	struct err fault;
 };
 
@@ -131,22 +133,46 @@ static void send_keepalive(struct watchdog_device *w, struct err *fault)
 			w->path, (double)w->slow_took_ms / 1000, w->timeout_s);
 }
 
+/* Returns false if the device cannot be stopped, as with its driver's option `nowayout`. It then needs keepalives. */
+static bool put_to_rest(struct watchdog_device *w)
+{
+	int option = WDIOS_DISABLECARD;
+	bool disarmed;
+
+	if (w->fd < 0 || (ioctl(w->fd, WDIOC_SETOPTIONS, &option) < 0 && !is_unsupported(errno)))
+		return false;
+	disarmed = disarm_and_close(w->fd);
+	w->fd = -1;
+	if (disarmed)
+		unlink(w->armed_file);
+	return disarmed;
+}
+
 static void feed_in_thread(void *data)
 {
 	struct watchdog_device *w = data;
 
 	uv_mutex_lock(&w->lock);
 	while (!w->stopping) {
-		if (clock_boot_ms() < w->until_ms) {
-			struct err fault = {};
+		const bool needed = w->needed;
 
+		if (clock_boot_ms() < w->until_ms && (needed || !w->rests)) {
+			struct err fault = {};
+			bool rests;
+
+			/* Nobody may take it for armed while it is being disarmed. */
+			w->rests |= w->armed && !needed;
+			w->armed &= needed;
 			uv_mutex_unlock(&w->lock);
 			send_keepalive(w, &fault);
+			rests = !needed && put_to_rest(w);
 			uv_mutex_lock(&w->lock);
 			w->armed = w->fd >= 0;
-			w->fault = fault;
+			w->rests = rests;
+			w->fault = rests ? (struct err){} : fault;
+			uv_cond_broadcast(&w->changed);
 		}
-		if (!w->stopping)
+		if (!w->stopping && needed == w->needed)
 			(void)uv_cond_timedwait(&w->changed, &w->lock, SELFFENCE_FEED_MS * 1'000'000ULL);
 	}
 	uv_mutex_unlock(&w->lock);
@@ -175,15 +201,29 @@ void watchdog_device_feed_until(struct watchdog_device *w, uint64_t until_ms)
 	uv_mutex_unlock(&w->lock);
 }
 
-bool watchdog_device_is_armed(struct watchdog_device *w, struct err *ret_fault)
+void watchdog_device_set_needed(struct watchdog_device *w, bool needed)
 {
-	bool armed;
+	uint64_t end_ms = clock_boot_ms() + ARM_WAIT_MS, now_ms;
 
 	uv_mutex_lock(&w->lock);
-	armed = w->armed;
+	if (w->needed != needed) {
+		w->needed = needed;
+		uv_cond_broadcast(&w->changed);
+		while (needed && w->rests && (now_ms = clock_boot_ms()) < end_ms)
+			(void)uv_cond_timedwait(&w->changed, &w->lock, (end_ms - now_ms) * 1'000'000);
+	}
+	uv_mutex_unlock(&w->lock);
+}
+
+bool watchdog_device_is_ready(struct watchdog_device *w, struct err *ret_fault)
+{
+	bool ready;
+
+	uv_mutex_lock(&w->lock);
+	ready = w->armed || (w->rests && !w->needed);
 	*ret_fault = w->fault;
 	uv_mutex_unlock(&w->lock);
-	return armed;
+	return ready;
 }
 
 void watchdog_device_stop(struct watchdog_device *w, bool disarm)
