@@ -47,8 +47,12 @@ void host_shutdown_on_request(struct client *c, const Gantry__HostShutdown *requ
 	Gantry__AgentMessage reply = GANTRY__AGENT_MESSAGE__INIT;
 	struct host *h = c->host;
 
-	if (!h->shutdown.until_ms)
+	if (!h->shutdown.until_ms) {
 		log_warning("this host is going down, and the cluster cannot drain it: its guests are shut down");
+		/* A guest that has outlived an interrupted shutdown gets its full time again. */
+		for (struct domain *d = h->domains; d; d = d->next)
+			d->life.run.host_stop_ms = 0;
+	}
 	h->shutdown.until_ms = host_now_ms(h) + REQUEST_LASTS_MS;
 	h->shutdown.shutdown_s = request->shutdown_s;
 	host_shutdown_update(h);

@@ -23,6 +23,7 @@ struct watched_bridge {
 	char name[NETWORK_IFNAME_BYTES];
 	int index; /* of its interface, to which the socket is bound */
 	int socket;
+	bool connected; /* it has a working uplink */
 	unsigned missed;
 	char **networks; /* the names by which a NIC asks for it */
 	size_t n_networks;
@@ -38,11 +39,14 @@ static void watch_bridge(struct host_beacons *all, const struct link_table *link
 {
 	const struct link *link = link_table_find(links, bridge);
 	struct watched_bridge *b = all->bridges;
+	const bool connected = link_table_has_working_uplink(links, bridge);
 
-	if (!link_table_has_working_uplink(links, bridge))
-		return;
-	while (b && b->index != link->index)
+	while (link && b && b->index != link->index)
 		b = b->next;
+	/* A bridge that has lost its uplink keeps its socket: closing one takes milliseconds, and a switch that reboots
+	 * takes the uplink of hundreds. */
+	if (!link || (!b && !connected))
+		return;
 	if (!b) {
 		const int socket = l2_probe_open(bridge, NULL);
 
@@ -52,6 +56,8 @@ static void watch_bridge(struct host_beacons *all, const struct link_table *link
 		*b = (struct watched_bridge){.next = all->bridges, .index = link->index, .socket = socket};
 		all->bridges = b;
 	}
+	b->connected = connected;
+	b->missed = connected ? b->missed : 0;
 	snprintf(b->name, sizeof(b->name), "%s", bridge);
 	pb_string_append(&b->networks, &b->n_networks, network);
 }
@@ -120,6 +126,8 @@ void host_beacons_exchange(struct host *h)
 	own = (struct beacon){fnv_add_string(FNV_BASIS, h->goals->cluster_uuid),
 			      fnv_add_string(FNV_BASIS, h->conf.name)};
 	for (struct watched_bridge *b = h->beacons->bridges; b; b = b->next) {
+		if (!b->connected)
+			continue;
 		if (!h->goals->worker)
 			(void)l2_probe_send(b->socket, 0, (const uint8_t *)&own, 0, NULL);
 		b->missed = receive_beacons(b->socket, &own) ? 0 : b->missed + (b->missed < MISSED_MAX);
