@@ -1,6 +1,7 @@
 /* host drain, host return. The leader carries them out (clusterd/core/manager/manager_drain.c); this
  * file predicts the result, sends the request and shows the progress. */
 #include <errno.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <time.h>
 
@@ -18,6 +19,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pbjson.h"
+#include "lib/pb/pb.h"
 
 #define MODE(x) GANTRY__HOST_MODE__HOST_MODE_##x
 #define STALLED_POLLS 2 /* the leader may be about to wake a host */
@@ -98,26 +100,34 @@ static void warn_drain_leaves_one_replica(const Gantry__CtlModel *m, const char 
 	buf_free(&lines);
 }
 
-static int fail_host_drain_blocked(struct invocation *inv, const char *host, const Gantry__CtlPlanned *plan)
+static int fail_host_drain_blocked(struct invocation *inv, const char *host, const Gantry__CtlPlanned *plan,
+				   size_t n_others)
 {
+	const size_t n = plan->n_blocked + n_others;
+
 	for (size_t i = 0; i < plan->n_blocked; i++)
 		fprintf(stderr, "%s stays: %s\n", plan->blocked[i]->domain, plan->blocked[i]->why);
 	return err_set_status(
 		&inv->err, EBUSY, STATUS(FAILED),
 		"%zu domain%s cannot leave %s; 'clusterctl host drain %s --may-stop' saves or shuts down such domains",
-		plan->n_blocked, plan->n_blocked == 1 ? "" : "s", host, host);
+		n, n == 1 ? "" : "s", host, host);
 }
 
-/* Measures the guest and the network, which takes a few seconds. The step is printed even if that fails. */
-static int print_predicted_migration(struct invocation *inv, const Gantry__PlanStep *step,
-				     const Gantry__MigrationOptions *options)
+/* Returns what the agents will refuse. The plan has considered all that the cluster's state shows. */
+static const char *find_refusal_of_agents(const Gantry__CtlMigrateChecked *checked)
 {
-	Gantry__CtlMessage *reply = NULL;
-	int rc = migrate_request_precheck(inv, step->domain, step->to, options, true, &reply);
-	const Gantry__MigrationPrediction *p = rc == 0 ? reply->migrate_checked->prediction : NULL;
+	static char *const checks[] = {"files", "network", "devices", "certificate"};
 
-	if (rc == -EINTR)
-		return rc;
+	for (size_t i = 0; checked && i < checked->n_findings; i++)
+		if (checked->findings[i]->result == GANTRY__CHECK_RESULT__CHECK_FAILED &&
+		    pb_strings_contain(checks, countof(checks), checked->findings[i]->check))
+			return checked->findings[i]->text;
+	return NULL;
+}
+
+static void print_predicted_migration(const Gantry__PlanStep *step, const Gantry__MigrationPrediction *p,
+				      const char *why_none)
+{
 	printf("%s would migrate to %s", step->domain, step->to);
 	if (p && p->completes) {
 		_cleanup_free_ char *total = units_format_ms(p->total_ms), *downtime = units_format_ms(p->downtime_ms);
@@ -126,24 +136,51 @@ static int print_predicted_migration(struct invocation *inv, const Gantry__PlanS
 	} else if (p) {
 		printf(", but fail to converge\n");
 	} else {
-		printf("; no prediction: %s\n", rc < 0 ? inv->err.text : "see 'clusterctl migrate --dry-run'");
+		printf("; no prediction: %s\n", why_none);
 	}
+}
+
+/* For a table it also measures the guest and the network, which takes a few seconds. The step is printed even if that
+ * fails. Returns 1 if the migration would be refused. */
+static int check_planned_migration(struct invocation *inv, const Gantry__PlanStep *step,
+				   const Gantry__MigrationOptions *options)
+{
+	Gantry__CtlMessage *reply = NULL;
+	int rc = migrate_request_precheck(inv, step->domain, step->to, options, inv->format == OUTPUT_TABLE, &reply);
+	const Gantry__CtlMigrateChecked *checked = rc == 0 ? reply->migrate_checked : NULL;
+	const char *refusal = find_refusal_of_agents(checked);
+	bool refused = refusal;
+
+	if (rc == -EINTR)
+		return rc;
+	if (refusal)
+		fprintf(stderr, "%s cannot migrate to %s: %s\n", step->domain, step->to, refusal);
+	else if (inv->format == OUTPUT_TABLE)
+		print_predicted_migration(step, checked ? checked->prediction : NULL,
+					  rc < 0 ? inv->err.text : "see 'clusterctl migrate --dry-run'");
 	inv->err = (struct err){0};
 	gantry__ctl_message__free_unpacked(reply, NULL);
-	return 0;
+	return refused;
 }
 
 static int print_drain_dry_run(struct invocation *inv, const Gantry__CmdHostMode *body, const Gantry__CtlPlanned *plan)
 {
+	size_t refused = 0;
 	int rc = 0;
 
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
 		rc = output_print_object(inv->format, pbjson_from_message(&plan->base, true), &inv->err);
-	for (size_t i = 0; rc == 0 && inv->format == OUTPUT_TABLE && i < plan->n_steps; i++)
-		if (strcmp(plan->steps[i]->action, "migrate") == 0)
-			rc = print_predicted_migration(inv, plan->steps[i], body->drain->migration);
-	return rc == 0 && !may_stop_domains(body) && plan->n_blocked ? fail_host_drain_blocked(inv, body->host, plan)
-								     : rc;
+	for (size_t i = 0; rc >= 0 && i < plan->n_steps; i++) {
+		if (strcmp(plan->steps[i]->action, "migrate") != 0)
+			continue;
+		rc = check_planned_migration(inv, plan->steps[i], body->drain->migration);
+		refused += rc > 0;
+	}
+	if (rc < 0)
+		return rc;
+	return !may_stop_domains(body) && plan->n_blocked + refused
+		       ? fail_host_drain_blocked(inv, body->host, plan, refused)
+		       : 0;
 }
 
 /* ---- watching */
@@ -314,7 +351,7 @@ static int on_host_drain_done(const void *data, struct invocation *inv, const Ga
 	else if (inv->format == OUTPUT_TABLE && !inv->quiet && inv->progress != PROGRESS_JSON)
 		printf("%s is %s; no domain starts or restarts there until 'clusterctl host return %s'\n", d->host,
 		       *d->stalled ? "still draining" : "drained", d->host);
-	return *d->stalled ? fail_host_drain_blocked(inv, d->host, *d->stalled) : rc;
+	return *d->stalled ? fail_host_drain_blocked(inv, d->host, *d->stalled, 0) : rc;
 }
 
 static int watch_host_drain(struct invocation *inv, const char *host, const Gantry__CtlModel *before,

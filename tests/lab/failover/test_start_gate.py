@@ -88,6 +88,9 @@ def test_guest_does_not_migrate_to_another_file_of_the_same_path(cluster):
     try:
         refused = cluster.ctl("migrate", "local", "hostC", "--force", check=False)
         assert refused.returncode and "a local file on each host" in refused.stdout + refused.stderr
+        for form in ("table", "json"):
+            foreseen = cluster.ctl("host", "drain", "hostA", "--to", "hostC", "--dry-run", "-o", form, check=False)
+            assert foreseen.returncode == 1 and "local cannot migrate to hostC" in foreseen.stderr
         assert cluster.domain("local")["host"] == "hostA"
     finally:
         cluster.ctl("destroy", "local")
