@@ -192,9 +192,9 @@ static void add_task(Gantry__Overview *out, const Gantry__Task *task)
 static bool is_risk(const struct finding *f)
 {
 	static const char *const kinds[] = {
-		"disarmed",	 "fence-share",	    "fence-single-outlet", "leave-without-lease", "many-members",
-		"no-capacity",	 "no-fence-device", "no-other-host",	   "no-watchdog",	  "not-backed-up",
-		"one-host-only", "quorum-margin",   "replica-not-used",	   "single-link"};
+		"disarmed",	   "fence-share",      "fence-single-outlet", "many-members",  "no-capacity",
+		"no-fence-device", "no-other-host",    "no-watchdog",	      "not-backed-up", "one-host-only",
+		"quorum-margin",   "replica-not-used", "single-link"};
 
 	return pb_strings_contain((char *const *)kinds, ARRAY_SIZE(kinds), f->kind);
 }

@@ -249,6 +249,8 @@ unit_tests = {
   'clusterd/model/test_privilege_escalation': [dep_httpd_words, dep_clusterctl, dep_clusterd_core],
   'clusterd/manager/test_large_cluster': [dep_scenarios],
   'clusterd/manager/test_drain_concurrency': [dep_scenarios],
+  'clusterd/manager/test_fence_sequence': [dep_clusterd_core],
+  'clusterd/manager/test_drain_plan': [dep_scenarios],
   'clusterd/manager/test_notices': [dep_scenarios],
   'clusterd/manager/test_backup_runs': [dep_scenarios],
   'clusterd/manager/test_degraded_hosts': [dep_scenarios],

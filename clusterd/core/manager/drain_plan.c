@@ -342,6 +342,13 @@ static void list_domains_to_migrate(struct planning *p, const Gantry__Host *h)
 	}
 }
 
+static void list_domains_of_drains(struct planning *p, const struct sched_hosts *hosts, bool may_stop)
+{
+	for (size_t i = 0; i < p->m->state->n_hosts; i++)
+		if (sched_hosts_contains(hosts, (int)i) && drain_may_stop(p->m->state->hosts[i]->drain) == may_stop)
+			list_domains_to_migrate(p, p->m->state->hosts[i]);
+}
+
 struct drain_plan drain_plan_make(struct planner *planner, const struct model *m, const struct sched_hosts *hosts,
 				  enum drain_plan_kind kind)
 {
@@ -349,9 +356,9 @@ struct drain_plan drain_plan_make(struct planner *planner, const struct model *m
 	struct drain_plan plan = {0};
 	struct sched_hosts assumed;
 
-	for (size_t i = 0; i < m->state->n_hosts; i++)
-		if (sched_hosts_contains(hosts, (int)i))
-			list_domains_to_migrate(&p, m->state->hosts[i]);
+	/* Those that would be stopped get the capacity first. */
+	list_domains_of_drains(&p, hosts, true);
+	list_domains_of_drains(&p, hosts, false);
 	if (kind == DRAIN_PLAN_EXACT || !manager__is_huge_cluster(m) || !plan_any_hosts(&p, &plan)) {
 		drain_plan_clear(&plan);
 		assumed = planner_assume_drained(planner, hosts);

@@ -18,7 +18,7 @@ uint64_t fence_sequence_grace_end_ms(const struct fence_sequence *s, uint64_t gr
 {
 	if (MUTANT(fence_without_grace))
 		return now_ms;
-	return s->on_since_ms && !is_device_silent(s, now_ms) ? s->on_since_ms + grace_ms : UINT64_MAX;
+	return s->on_since_ms && !s->missed && !is_device_silent(s, now_ms) ? s->on_since_ms + grace_ms : UINT64_MAX;
 }
 
 enum fence_step fence_sequence_next_step(const struct fence_sequence *s, uint64_t off_ms, uint64_t now_ms)
@@ -50,6 +50,7 @@ static void record_host_is_on(struct fence_sequence *s, uint32_t level, uint64_t
 	if (!s->level || level < s->level)
 		s->level = level;
 	s->replied = true;
+	s->missed = false;
 }
 
 bool fence_sequence_on_result(struct fence_sequence *s, int rc, uint32_t level, uint64_t now_ms)
@@ -62,8 +63,9 @@ bool fence_sequence_on_result(struct fence_sequence *s, int rc, uint32_t level, 
 		return false;
 	if (rc < 0 && !on) {
 		s->silence_ms = s->running == FENCE_STEP_QUERY ? now_ms - s->began_ms + FENCE_POLL_MS : 0;
-		s->on_since_ms = 0;
-		s->level = 0;
+		if (s->running != FENCE_STEP_QUERY || s->missed || is_device_silent(s, now_ms))
+			s->on_since_ms = s->level = 0;
+		s->missed = true;
 	}
 	s->running = FENCE_STEP_NONE;
 	s->query_ms = now_ms + FENCE_POLL_MS;

@@ -7,6 +7,7 @@
  *
  * The grace time counts from the device's first answer, and begins anew when the device was silent. A network that
  * separates the hosts often hides their devices as well, and when it returns they answer before the ring has merged.
+ * One quick failure is no silence: a busy BMC refuses a session now and then.
  * A zeroed struct is a new sequence. */
 #pragma once
 
@@ -19,6 +20,7 @@ enum fence_step { FENCE_STEP_NONE, FENCE_STEP_QUERY, FENCE_STEP_OFF, FENCE_STEP_
 struct fence_sequence {
 	enum fence_step running;
 	bool replied;	      /* a device has answered the running query */
+	bool missed;	      /* the last step has failed */
 	uint64_t began_ms;    /* of the running step */
 	uint64_t on_since_ms; /* devices have reported the host as on since then; 0: they do not */
 	uint32_t level;	      /* the first level that has done so, counted from 1; 0: none */

@@ -281,6 +281,7 @@ static void update_manager_membership(struct manager *mgr, const struct manager_
 	copy_node_ids(&mgr->nodes, &mgr->n_nodes, event->u.members.nodes, event->u.members.n_nodes);
 	copy_node_ids(&mgr->answering, &mgr->n_answering, event->u.members.answering, event->u.members.n_answering);
 	mgr->patience_until_ms = event->u.members.patience_until_ms;
+	mgr->formed_ms = event->u.members.formed_ms;
 	mgr->boot_until_ms = event->u.members.boot_until_ms;
 	mgr->n_returning = event->u.members.n_returning;
 	free(mgr->returning);

@@ -50,6 +50,7 @@ struct manager_event {
 			/* Until then hosts that have not been seen since the quorum formed are not lost, and not
 			 * switched off because they may be booting (monotonic; 0: do not wait). */
 			uint64_t patience_until_ms, boot_until_ms;
+			uint64_t formed_ms; /* when the quorum formed after a time without one; 0: with this epoch */
 			const uint32_t *seen;
 			size_t n_seen;
 			const struct manager_returning *returning;
@@ -88,6 +89,10 @@ struct manager_action {
 
 struct manager *manager_new(void);
 void manager_free(struct manager *mgr);
+/* Returns whether one of these hosts is being switched off. */
+bool manager_is_switching_off_any(const struct manager *mgr, const uint32_t *node_ids, size_t n);
+/* A new manager takes over the fence runs of the one (NULL: none) that has led the epoch before on the same node. */
+void manager_inherit_fencing(struct manager *mgr, struct manager *former);
 /* Processes one event. Actions are valid until the next step. There is at most one outstanding proposal per domain and
  * host. */
 void manager_step(struct manager *mgr, const struct model *m, const struct manager_event *event,

@@ -244,8 +244,7 @@ static void force_overdue_evictions(struct manager *mgr, const struct model *m)
 		if (model_str_empty(d->evicted) || d->goal == GOAL(STOPPED) || d->state != DOM(STOPPING) ||
 		    manager__is_drain_evicting(m, d))
 			continue;
-		if (mgr->now_ms - manager__state_entered_at_ms(mgr, "evicted", d->spec->uuid, d->generation) >=
-			    EVICT_TIMEOUT_MS &&
+		if (manager__domain_waited_ms(mgr, d, "evicted") >= EVICT_TIMEOUT_MS &&
 		    model_str_equal(d->stop_how, "shutdown"))
 			manager__evict_domain(mgr, d, d->evicted, NULL, false);
 	}

@@ -19,11 +19,6 @@
 #define DEGRADED_HOME_MS 300000 /* how long domains wait for a host that is degraded at its return */
 #define STARTING_HOST_MS 120000 /* how long domains wait for the agent of their only destination */
 
-static uint64_t drain_waited_ms(struct manager *mgr, const Gantry__Domain *d, const char *what)
-{
-	return mgr->now_ms - manager__state_entered_at_ms(mgr, what, d->spec->uuid, d->generation);
-}
-
 /* ---- moves ------------------------------------------------------------------------ */
 
 static void propose_drain_migration(struct manager *mgr, const struct model *m, const struct drain_move *move,
@@ -142,7 +137,7 @@ static bool is_destination_starting(struct manager *mgr, const struct model *m, 
 		    (!to->agent_connected || host_qemu_is_being_probed(to)) &&
 		    (!*drain->destination || model_str_equal(drain->destination, to->name)) &&
 		    manager__would_fit_once_ready(mgr, m, d, to))
-			return drain_waited_ms(mgr, d, "drain-destination") < STARTING_HOST_MS;
+			return manager__domain_waited_ms(mgr, d, "drain-destination") < STARTING_HOST_MS;
 	}
 	return false;
 }
@@ -382,7 +377,7 @@ static void propose_clear_home_host(struct manager *mgr, const Gantry__Domain *d
 static bool waits_for_healthy_home(struct manager *mgr, const Gantry__Domain *d, const Gantry__Host *at,
 				   const Gantry__Host *home)
 {
-	return host_health_has_fault(home, d->spec, at) && drain_waited_ms(mgr, d, "home") < DEGRADED_HOME_MS;
+	return host_health_has_fault(home, d->spec, at) && manager__domain_waited_ms(mgr, d, "home") < DEGRADED_HOME_MS;
 }
 
 const char *manager__return_incompatibility(const struct model *m, const Gantry__Domain *d, char *buf, size_t size)

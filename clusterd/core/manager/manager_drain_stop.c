@@ -17,11 +17,6 @@
 #define OTHER_DRAINS_MS 5000			 /* hosts that shut down together begin their drains within this time */
 #define STALLED_DRAIN_MS 180000			 /* how long the stop order waits for a drain that does nothing */
 
-static uint64_t drain_waited_ms(struct manager *mgr, const Gantry__Domain *d, const char *what)
-{
-	return mgr->now_ms - manager__state_entered_at_ms(mgr, what, d->spec->uuid, d->generation);
-}
-
 bool manager__is_group_busy(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	_cleanup_free_ const Gantry__Domain **group = planner_affinity_group(manager__get_planner(mgr, m), d);
@@ -170,17 +165,18 @@ static void escalate_overdue_save_or_stop(struct manager *mgr, const struct mode
 	const Gantry__Task *task = model_domain_task(m, d);
 
 	if (d->state != DOM(STOPPING) && task && task->kind == KIND(SAVE) && h->drain->save_s &&
-	    drain_waited_ms(mgr, d, "drain-save") >= h->drain->save_s * 1000ull)
+	    manager__domain_waited_ms(mgr, d, "drain-save") >= h->drain->save_s * 1000ull)
 		propose_domain_stop(mgr, d, "shutdown", "saving it takes too long");
 	if (manager__is_drain_evicting(m, d) && model_str_equal(d->stop_how, "shutdown") &&
-	    drain_waited_ms(mgr, d, "drain-stop") >= shutdown_ms)
+	    manager__domain_waited_ms(mgr, d, "drain-stop") >= shutdown_ms)
 		manager__evict_domain(mgr, d, d->evicted, NULL, false);
 	/* A user's shutdown may take its time, unless the host cannot wait. */
 	if (d->state != DOM(STOPPING) || !(d->ended_by_host || (h->drain->going_down && model_str_empty(d->evicted))))
 		return;
-	if (model_str_equal(d->stop_how, "shutdown") && drain_waited_ms(mgr, d, "drain-stop") >= shutdown_ms)
+	if (model_str_equal(d->stop_how, "shutdown") && manager__domain_waited_ms(mgr, d, "drain-stop") >= shutdown_ms)
 		propose_domain_stop(mgr, d, "destroy", "it does not shut down in time");
-	else if (model_str_equal(d->stop_how, "destroy") && drain_waited_ms(mgr, d, "drain-end") >= DESTROY_MS &&
+	else if (model_str_equal(d->stop_how, "destroy") &&
+		 manager__domain_waited_ms(mgr, d, "drain-end") >= DESTROY_MS &&
 		 manager__may_propose(mgr, "stuck", d->spec->uuid, d->generation))
 		manager__log_event(mgr, ERROR, "domain", d->spec->name, "drain-stuck",
 				   "its QEMU process does not exit, which blocks the drain: see 'journalctl -u "

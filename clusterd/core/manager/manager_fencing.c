@@ -6,6 +6,8 @@
 
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/cluster/model_selftest.h"
+#include "lib/base/cleanup.h"
+#include "lib/cluster/host/node_ids.h"
 #include "lib/cluster/settings.h"
 
 #define FENCES_AT_ONCE 64 /* each has processes on the leader */
@@ -178,6 +180,25 @@ static void advance_automatic_fencing(struct manager *mgr, const struct model *m
 		begin_due_fence_step(mgr, h, f, off_ms);
 }
 
+bool manager_is_switching_off_any(const struct manager *mgr, const uint32_t *node_ids, size_t n)
+{
+	for (const struct fence_state *f = mgr->fences; f < mgr->fences + mgr->n_fences; f++)
+		if (f->sequence.running == FENCE_STEP_OFF && node_ids_contain(node_ids, n, f->node_id))
+			return true;
+	return false;
+}
+
+void manager_inherit_fencing(struct manager *mgr, struct manager *former)
+{
+	if (!former)
+		return;
+	mgr->fences = TAKE_PTR(former->fences);
+	mgr->n_fences = former->n_fences;
+	former->n_fences = 0;
+	for (size_t i = 0; i < mgr->n_fences; i++)
+		mgr->fences[i].inherited = true;
+}
+
 /* Hosts that are present are not fenced, even if they are not synced yet. The manager does not watch an online host
  * that has returned, so this goes through the fence states. */
 void manager__cancel_fencing_of_returned_hosts(struct manager *mgr, const struct model *m)
@@ -186,9 +207,13 @@ void manager__cancel_fencing_of_returned_hosts(struct manager *mgr, const struct
 		return;
 	for (size_t i = 0; i < mgr->n_fences; i++) {
 		struct fence_state *f = &mgr->fences[i];
-		const Gantry__Host *h = f->lost_ms ? model_host_by_node_id(m, f->node_id) : NULL;
+		const Gantry__Host *h = f->lost_ms || f->inherited ? model_host_by_node_id(m, f->node_id) : NULL;
+		/* No ring shows whether a worker has reached a member during the election. */
+		bool unobserved = h && h->worker && f->inherited;
 
-		if (!h || !manager__is_host_alive(mgr, h) ||
+		f->inherited = false;
+		f->came_back |= unobserved;
+		if (!h || !f->lost_ms || (!unobserved && !manager__is_host_alive(mgr, h)) ||
 		    (h->fence_requested && !f->confirmed && f->sequence.running != FENCE_STEP_QUERY))
 			continue;
 		cancel_fence_step(mgr, h, f, "it has returned");

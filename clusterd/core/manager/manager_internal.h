@@ -66,6 +66,7 @@ struct fence_state {
 	bool confirmed;
 	bool switched_off; /* with `confirmed`: it was on until this leader had it switched off */
 	bool came_back;	   /* the host was seen alive during the run, so a watchdog's time confirms nothing */
+	bool inherited;	   /* from the epoch before, until the first look at its host */
 	unsigned wakes;	   /* how often it was switched on again since it went to sleep or was fenced */
 	bool powered_on;   /* the last of these has succeeded */
 	char text[256];	   /* the confirmation or the last error */
@@ -78,7 +79,7 @@ struct manager {
 	uint32_t *members, *synced, *nodes, *answering, *seen; /* sorted */
 	size_t n_members, n_synced, n_nodes, n_answering, n_seen;
 	uint64_t began_ms; /* its first step */
-	uint64_t patience_until_ms, boot_until_ms;
+	uint64_t patience_until_ms, boot_until_ms, formed_ms;
 	uint64_t rest_until_ms; /* until then commands cause no decisions about domains */
 	bool postponed;		/* a command has arrived during that rest */
 	struct manager_returning *returning;
@@ -254,6 +255,8 @@ void manager__advance_rolling_maint(struct manager *mgr, const struct model *m);
 /* Returns since when (monotonic) this leader has seen the object in this state. It must be called in each step;
  * otherwise the time starts again. */
 uint64_t manager__state_entered_at_ms(struct manager *mgr, const char *kind, const char *name, uint64_t state);
+/* Returns for how long the domain's present generation has been waiting for `what`. */
+uint64_t manager__domain_waited_ms(struct manager *mgr, const Gantry__Domain *d, const char *what);
 struct pending *manager__get_pending_decision(struct manager *mgr, const char *kind, const char *name);
 /* Returns false if an offer would change nothing, so that the caller can save expensive checks. */
 bool manager__may_win_turn(const struct turn *turn, uint64_t last_run_ms);

@@ -11,13 +11,13 @@
 
 static bool has_waited(struct manager *mgr, const char *kind, const Gantry__Domain *d, uint64_t ms)
 {
-	return mgr->now_ms - manager__state_entered_at_ms(mgr, kind, d->spec->uuid, d->generation) >= ms;
+	return manager__domain_waited_ms(mgr, d, kind) >= ms;
 }
 
 /* After a cold start the hosts return one by one. Until then the model has their domains as running, or as stopped. */
 static bool awaits_host_after_cold_start(const struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
-	if (mgr->now_ms - mgr->began_ms >= d->policy->ready_s * 1000ull)
+	if (mgr->now_ms - (mgr->formed_ms ?: mgr->began_ms) >= d->policy->ready_s * 1000ull)
 		return false;
 	return manager__waits_for_its_host(m, d) ||
 	       (d->spec->autostart && d->ended_by_host && d->state == DOM(STOPPED)) ||

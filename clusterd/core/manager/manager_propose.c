@@ -141,6 +141,11 @@ uint64_t manager__state_entered_at_ms(struct manager *mgr, const char *kind, con
 	return p->since_ms;
 }
 
+uint64_t manager__domain_waited_ms(struct manager *mgr, const Gantry__Domain *d, const char *what)
+{
+	return mgr->now_ms - manager__state_entered_at_ms(mgr, what, d->spec->uuid, d->generation);
+}
+
 void manager__evict_domain(struct manager *mgr, const Gantry__Domain *d, const char *reason, const char *lost_pool,
 			   bool shutdown)
 {

@@ -316,6 +316,12 @@ static void add_whatif_fencing_notes(const struct model *m, char *const *failed,
 					"%s has no fence device: its domains stay down until an administrator confirms "
 					"that it is off",
 					h->name);
+		if (fails && condition_find(h->conditions, h->n_conditions, CONDITION(HOST_FENCE_INEFFECTIVE)))
+			add_whatif_note(
+				plan,
+				"%s stayed up when its fence device was tested: its domains could run twice, and "
+				"damage their disks",
+				h->name);
 	}
 	/* The observing host is not one of the others. */
 	if (lost && others > 2 && lost * 100 > (others - 1) * SETTING(m->state, FENCE_SHARE))

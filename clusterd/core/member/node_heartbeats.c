@@ -86,11 +86,16 @@ static uint64_t valid_until_ms(const Gantry__HeardHost *heard, uint64_t received
 	return received_ms + (valid_ms - heard->age_ms < REPLY_VALID_MS ? valid_ms - heard->age_ms : REPLY_VALID_MS);
 }
 
+static bool may_await_host(const struct node *n, const Gantry__Host *h)
+{
+	return h && is_host_missing(n, h) && model_host_may_stay_away(&n->model, h);
+}
+
 uint64_t node__host_heard_until_ms(const struct node *n, const Gantry__Host *h)
 {
 	uint64_t newest_ms = 0;
 
-	if (!h || !is_host_missing(n, h) || !model_host_may_stay_away(&n->model, h))
+	if (!may_await_host(n, h))
 		return 0;
 	for (size_t i = 0; i < LIMIT_MEMBERS; i++) {
 		const struct node_heard_hosts *reply = &n->heartbeats.replies[i];
@@ -103,6 +108,17 @@ uint64_t node__host_heard_until_ms(const struct node *n, const Gantry__Host *h)
 		}
 	}
 	return newest_ms > n->now_ms ? newest_ms : 0;
+}
+
+static void await_heard_hosts(struct node *n, const Gantry__HeardHosts *heard)
+{
+	for (size_t i = 0; n->lead.manager && i < heard->n_hosts; i++) {
+		const Gantry__Host *h = model_host(&n->model, heard->hosts[i]->name);
+		uint64_t until_ms = valid_until_ms(heard->hosts[i], n->now_ms);
+
+		if (until_ms && may_await_host(n, h))
+			(h->worker ? node__on_worker_heard : node__on_member_heard)(n, h->node_id, until_ms);
+	}
 }
 
 void node__on_heard_hosts(struct node *n, uint32_t node_id, const Gantry__AgentHello *reply)
@@ -118,6 +134,7 @@ void node__on_heard_hosts(struct node *n, uint32_t node_id, const Gantry__AgentH
 			slot = &b->replies[i];
 	gantry__heard_hosts__free_unpacked(slot->heard, nullptr);
 	*slot = (struct node_heard_hosts){node_id, reply->sent_ms, n->now_ms, pb_clone(reply->heard)};
+	await_heard_hosts(n, reply->heard);
 }
 
 /* Returns whether the voter has accepted no heartbeat of the host during the timeout that has ended at end_ms. The

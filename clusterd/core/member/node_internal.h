@@ -69,6 +69,7 @@ struct node_host_boot {
 
 struct node_lead {
 	struct manager *manager; /* NULL: this node is not the leader */
+	struct manager *former;	 /* of `epoch`, while its fence runs wait for the result of an election */
 	uint64_t epoch;
 	bool refused;
 	bool cold;				    /* there was no quorum before, or this process has just started */

@@ -1,6 +1,7 @@
 /* The leader's tasks: runs the manager over the model while this node leads an epoch and is current, carries out its
  * decisions, makes new hosts voters once they have the log, and takes the vote of those that are demoted. Each epoch
- * begins with a new manager, because the model contains everything it needs. */
+ * begins with a new manager, because the model contains everything it needs. Only fencing continues, if the same node
+ * leads the next epoch. */
 #include "clusterd/core/member/node_internal.h"
 
 #include <errno.h>
@@ -9,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/cleanup.h"
 #include "lib/cluster/host/node_ids.h"
 #include "lib/cluster/settings.h"
 
@@ -148,6 +150,7 @@ static void report_membership_to_manager(struct node *n)
 	event.u.members.synced = synced.ids;
 	event.u.members.n_synced = synced.n;
 	event.u.members.patience_until_ms = n->lead.formed_ms ? n->lead.formed_ms + LEAD_REJOIN_MS : 0;
+	event.u.members.formed_ms = n->lead.formed_ms;
 	if (n->lead.rebooted)
 		event.u.members.boot_until_ms = n->lead.formed_ms + SETTING(n->model.state, HOST_BOOT_WAIT) * 1000;
 	event.u.members.seen = seen.ids;
@@ -178,12 +181,28 @@ static bool report_worker_hosts_to_manager(struct node *n)
 
 static void step_down_as_leader(struct node *n)
 {
-	if (!n->lead.manager)
-		return;
 	node__log_message(n, NODE_NOTICE, "this host leads no more (epoch %" PRIu64 ")", n->lead.epoch);
-	manager_free(n->lead.manager);
-	n->lead.manager = NULL;
+	n->lead.former = TAKE_PTR(n->lead.manager);
 	n->lead.adding = 0;
+}
+
+/* In a partial partition corosync forms a new ring every 1.5 s, and no fencing would ever end. No host can have had a
+ * quorum between two successive epochs, so what was learned of a missing one still holds. */
+static bool may_continue_fencing(const struct node *n, const struct clog_status *st)
+{
+	const struct node_lead *l = &n->lead;
+
+	if (MUTANT(fencing_ends_with_epoch) || n->now_ms - l->led_ms > LEAD_CONFIRMED_MS ||
+	    manager_is_switching_off_any(l->former, n->ring, n->n_ring))
+		return false;
+	if (st->phase == CLOG_NORMAL)
+		return st->leader == n->node_id && st->epoch == l->epoch + 1;
+	return st->phase == CLOG_SYNC || st->phase == CLOG_ADOPT;
+}
+
+static void cancel_fencing_of_former_epoch(struct node *n)
+{
+	manager_free(TAKE_PTR(n->lead.former));
 	n->lead.n_fenced = 0;
 	node__emit_action(n, &(struct node_action){.type = NODE_ACTION_FENCE_CANCEL});
 }
@@ -306,6 +325,8 @@ static bool update_leadership(struct node *n)
 	leads = node_is_caught_up(n) && st.leader == n->node_id;
 	if (l->manager && (!leads || l->epoch != st.epoch))
 		step_down_as_leader(n);
+	if (l->former && !may_continue_fencing(n, &st))
+		cancel_fencing_of_former_epoch(n);
 	if (!leads)
 		return false;
 	if (!is_leadership_confirmed(n, &st))
@@ -314,6 +335,8 @@ static bool update_leadership(struct node *n)
 	if (!l->manager) {
 		node__log_message(n, NODE_NOTICE, "this host leads epoch %" PRIu64, st.epoch);
 		l->manager = manager_new();
+		manager_inherit_fencing(l->manager, l->former);
+		manager_free(TAKE_PTR(l->former));
 		l->epoch = st.epoch;
 		node__start_worker_grace_periods(n);
 		report_membership_to_manager(n);
@@ -548,7 +571,7 @@ void node__leader_on_fence_result(struct node *n, const struct node_event *e)
 	struct node_lead *l = &n->lead;
 	struct node_fenced *result;
 
-	if (!l->manager)
+	if (!l->manager && !l->former)
 		return;
 	l->fenced = mem_realloc(l->fenced, (l->n_fenced + 1) * sizeof(*l->fenced));
 	result = &l->fenced[l->n_fenced++];
@@ -579,5 +602,6 @@ void node__leader_free(struct node *n)
 {
 	manager_free(n->lead.manager);
 	n->lead.manager = NULL;
+	manager_free(TAKE_PTR(n->lead.former));
 	free(n->lead.fenced);
 }

@@ -156,6 +156,25 @@ static void test_domains_that_get_capacity_at_the_same_moment_keep_order(void **
 	assert_int_equal(domain(c, "vm1")->state, DOM(WAITING));
 }
 
+static void test_new_leader_does_not_wait_for_domains_as_after_a_cold_start(void **state)
+{
+	static const uint32_t all[] = {1, 2, 3};
+	struct cluster *c = run_application(state);
+	Gantry__Domain *first = model_domain(&c->f.m, "vm2");
+
+	stop_application(c, false);
+	first->spec->autostart = first->ended_by_host = true;
+	manager_free(c->leader);
+	c->leader = manager_new();
+	step(c,
+	     (struct manager_event){
+		     .type = MANAGER_EVENT_MEMBERS,
+		     .u.members = {.members = all, .n_members = 3, .synced = all, .n_synced = 3, .formed_ms = 1000}});
+	fixture_ok(&c->f, "{'domain_start': {'domain': 'vm1'}}");
+	pass_seconds(c, 2);
+	assert_int_equal(domain(c, "vm1")->state, DOM(STARTING));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -167,6 +186,7 @@ int main(void)
 		TEST(test_start_does_not_wait_for_a_stopped_domain),
 		TEST(test_returning_host_whose_agent_is_late_keeps_order),
 		TEST(test_domains_that_get_capacity_at_the_same_moment_keep_order),
+		TEST(test_new_leader_does_not_wait_for_domains_as_after_a_cold_start),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,43 @@
+/* The joint plan of several drains. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "clusterd/core/manager/drain_plan.h"
+#include "tests/unit/model_fixture.h"
+
+static void test_guest_that_would_be_stopped_gets_the_only_free_place(void **state)
+{
+	struct sched_hosts drained = {};
+	struct fixture f;
+
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	fixture_running_domain(&f, 1, 5, "hostA", "");
+	fixture_running_domain(&f, 2, 5, "hostB", "");
+	fixture_ok(&f, "{'host_mode': {'host': 'hostA', 'mode': 'draining', 'drain': {'move_only': true}}}");
+	fixture_ok(&f, "{'host_mode': {'host': 'hostB', 'mode': 'draining', 'drain': {'may_stop': true}}}");
+	sched_hosts_add_or_remove(&drained, 0, true);
+	sched_hosts_add_or_remove(&drained, 1, true);
+
+	struct planner *planner = planner_new(&f.m);
+	struct drain_plan plan = drain_plan_make(planner, &f.m, &drained, DRAIN_PLAN_EXACT);
+
+	assert_int_equal(plan.n_moves, 2);
+	for (size_t i = 0; i < plan.n_moves; i++)
+		assert_string_equal(plan.moves[i].domain->host, plan.moves[i].to ? "hostB" : "hostA");
+	drain_plan_clear(&plan);
+	planner_free(planner);
+	fixture_end(&f);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_guest_that_would_be_stopped_gets_the_only_free_place),
+	};
+
+	return cmocka_run_group_tests(tests, nullptr, nullptr);
+}
