@@ -105,6 +105,18 @@ def test_domain_systemd_scope_is_ordered_to_stop_after_host_drain(cluster):
     cluster.lab.exec(host, ["test", "!", "-e", "/sys/fs/cgroup/gantry"])
 
 
+@pytest.mark.parametrize("unit", ["corosync", "clusterd", "gantry-agent"])
+def test_daemons_come_before_guests_for_cpu_and_memory(cluster, unit):
+    def read(path):
+        return cluster.lab.exec("hostA", ["cat", path]).stdout.strip()
+
+    pid = cluster.lab.exec("hostA", ["systemctl", "show", "-P", "MainPID", unit]).stdout.strip()
+    assert int(read(f"/proc/{pid}/oom_score_adj")) <= -900
+    assert read(f"/sys/fs/cgroup/system.slice/{unit}.service/cpu.weight") == "1000"
+    protected = int(read(f"/sys/fs/cgroup/system.slice/{unit}.service/memory.min"))
+    assert 128 << 20 <= protected <= int(read("/sys/fs/cgroup/system.slice/memory.min"))
+
+
 def test_cpu_limits_survive_restarts_of_agent_and_systemd_and_can_still_change(cluster):
     host = home(cluster)
     cluster.ctl("sched", "web1", "--weight", "512", "--cap", "80")
