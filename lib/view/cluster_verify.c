@@ -865,7 +865,7 @@ static void warn_of_single_link(const struct verify_input *in, struct findings *
 		add(f, WARNING, "single-link", health_issue_cluster_label(in),
 		    str_dup("connect the hosts to a second network, and run 'clusterctl host link add "
 			    "HOST=ADDRESS...'"),
-		    "it has one cluster link: if that network fails, all HA domains stop");
+		    "it has one cluster link: if that network fails, no domain can be managed or fail over");
 	else
 		add(f, WARNING, "single-link", health_issue_cluster_label(in),
 		    str_dup("give them more with 'clusterctl host link set --link NUMBER HOST=ADDRESS...'"),

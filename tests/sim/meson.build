@@ -63,6 +63,7 @@ foreach name : [
   'guest-survives-disk-failing-during-comparison',
   'guest-survives-failing-primary-disk',
   'host-dropped-by-recovery-is-not-powered-on',
+  'host-heard-through-its-pool-does-not-stay-lost',
   'host-that-returns-with-its-fence-device-is-not-fenced',
   'host-whose-guests-cannot-write-is-fenced',
   'host-without-corosync-keeps-its-guests',

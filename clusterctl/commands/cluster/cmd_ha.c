@@ -50,6 +50,8 @@ static int show_ha_policy(struct invocation *inv, const Gantry__Domain *d, const
 						     pbjson_from_message(&p->base, true)),
 					   &inv->err);
 	printf("%s: %s\n", d->spec->name, d->ha ? text : NOT_HA);
+	if (!d->ha && p->order)
+		printf("%s: its starts keep the order %u\n", d->spec->name, p->order);
 	return 0;
 }
 
@@ -65,7 +67,7 @@ static int propose_ha_policy(struct invocation *inv, const Gantry__Domain *d, Ga
 
 	if (rc < 0)
 		return rc;
-	if (!ha && changed)
+	if (!ha && changed && !enabled)
 		fprintf(stderr,
 			"clusterctl: warning: %s is not HA, so it is not restarted if its host fails: "
 			"'--enabled yes' changes that\n",

@@ -69,6 +69,16 @@ static void propose_host_lost(struct manager *mgr, const struct model *m, const 
 	manager__propose_host_state(mgr, h, HOST(LOST), reason, "");
 }
 
+/* Heartbeats through a pool are first heard some seconds after the loss. If the host stayed lost, users would be told
+ * to confirm that it is off, and could. */
+static bool is_host_heard_again(const struct manager *mgr, const struct model *m, const Gantry__Host *h)
+{
+	const struct manager_returning *returning = manager__find_returning_host(mgr, h);
+
+	return returning && returning->split && manager__is_host_alive(mgr, h) && !h->fence_requested &&
+	       model_feature_level(m) >= LEVEL_1_1;
+}
+
 static void decide_host_state(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
 	bool member = manager__contains_node_id(mgr->members, mgr->n_members, h->node_id);
@@ -86,6 +96,8 @@ static void decide_host_state(struct manager *mgr, const struct model *m, const 
 	case HOST(LOST):
 		if (synced)
 			manager__propose_host_state(mgr, h, HOST(ONLINE), "it came back before it was fenced", "");
+		else if (is_host_heard_again(mgr, m, h))
+			manager__propose_host_state(mgr, h, HOST(ONLINE), "its heartbeats show that it lives", "");
 		else
 			manager__fence_lost_host(mgr, m, h);
 		break;

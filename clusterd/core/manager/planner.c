@@ -372,16 +372,19 @@ static void describe_failover_shortfall(const struct planner *p, const struct sc
 					struct buf *ret)
 {
 	uint32_t lost = n ? gaps[0].lost.n : 0;
+	size_t shown = 0;
 
 	buf_printf(ret, "if ");
 	for (uint32_t k = 0; k < lost; k++)
 		buf_printf(ret, "%s%s", k ? " and " : "", p->hosts[gaps[0].lost.hosts[k]].name);
 	buf_printf(ret, "%s failed, ", lost ? "" : "nothing");
 	for (size_t k = 0; k < n && k < MAX_GAPS_SHOWN; k++)
-		buf_printf(ret, "%s'%s'", k ? ", " : "", p->domains[gaps[k].domain].name);
-	if (n > MAX_GAPS_SHOWN)
-		buf_printf(ret, " and %zu more", n - MAX_GAPS_SHOWN);
+		if (gaps[k].lost.n == lost &&
+		    memcmp(gaps[k].lost.hosts, gaps[0].lost.hosts, lost * sizeof(gaps[0].lost.hosts[0])) == 0)
+			buf_printf(ret, "%s'%s'", shown++ ? ", " : "", p->domains[gaps[k].domain].name);
 	buf_printf(ret, " could not be restarted");
+	if (n > shown)
+		buf_printf(ret, ", nor %zu more after that or another failure", n - shown);
 }
 
 bool planner_breaks_failover_reserve(struct planner *p, const Gantry__Domain *d, const char *host,

@@ -90,6 +90,9 @@ def test_guests_run_on_while_the_switch_reboots(cluster):
 def test_host_that_only_reaches_the_pool_is_not_fenced(cluster):
     with no_harm(cluster):
         cluster.lab.cut_link(0, "hostB")
+        wait_until("it is known to live", lambda: cluster.events("corosync-split", host="hostA"), 60)
+        refused = cluster.ctl("fence", "confirm", "hostB", "--yes", host="hostA", check=False)
+        assert refused.returncode and "only a lost host" in refused.stderr
 
 
 def test_two_hosts_that_lose_each_other_cost_no_guest(cluster):

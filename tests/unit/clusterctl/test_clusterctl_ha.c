@@ -640,8 +640,8 @@ static void test_verify_warns_of_a_single_link(void **state)
 		  "host is fenced\n");
 	for (size_t i = 0; i < 2; i++)
 		free(hosts[i]->links[--hosts[i]->n_links]);
-	expect(w, "warning single-link cluster demo: it has one cluster link: if that network fails, all HA domains "
-		  "stop\n");
+	expect(w, "warning single-link cluster demo: it has one cluster link: if that network fails, no domain can be "
+		  "managed or fail over\n");
 }
 
 static void test_verify_reports_fence_limit_that_blocks_all_fencing(void **state)

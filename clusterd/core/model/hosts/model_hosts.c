@@ -9,6 +9,7 @@
 #include "clusterd/core/model/hosts/host_qemu.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "lib/cluster/condition.h"
+#include "lib/cluster/host/fence_limits.h"
 #include "lib/spec/host_component.h"
 
 /* ---- voters --------------------------------------------------------------- */
@@ -615,6 +616,9 @@ int model__fence_set(struct model_apply *a, const Gantry__CmdFenceSet *c)
 					     "host '%s': its agent has no watchdog: name one in its host.yaml "
 					     "('watchdog: /dev/watchdog') and restart gantry-agent there",
 					     h->name);
+		if (c->devices[i]->timeout_s > FENCE_TIMEOUT_MAX_S && model_feature_level(a->m) >= LEVEL_1_1)
+			return model__refuse(a, STATUS(BAD_DATA), "host '%s': the timeout of %s can be at most %d s",
+					     h->name, agent, FENCE_TIMEOUT_MAX_S);
 		int rc = model__check_disk_fence(a, h, c->devices[i]);
 		if (rc != 0)
 			return rc;

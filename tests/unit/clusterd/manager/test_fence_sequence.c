@@ -15,11 +15,11 @@ constexpr uint64_t GRACE_MS = 15'000;
 constexpr uint64_t BEGIN_MS = 1000;
 constexpr uint64_t END_MS = 300'000;
 
-/* answers: repeated for the queries; 'x' fails at once. Returns when `off` is due, or END_MS. */
-static uint64_t time_until_off_ms(const char *answers)
+/* replies: repeated for the queries; 'x' fails at once. Returns when `off` is due, or END_MS. */
+static uint64_t time_until_off_ms(const char *replies)
 {
 	struct fence_sequence s = {};
-	size_t asked = 0;
+	size_t queries = 0;
 
 	for (uint64_t now_ms = BEGIN_MS; now_ms < END_MS; now_ms += 500) {
 		enum fence_step step =
@@ -30,7 +30,7 @@ static uint64_t time_until_off_ms(const char *answers)
 		if (step != FENCE_STEP_QUERY)
 			continue;
 		fence_sequence_begin_step(&s, step, now_ms);
-		fence_sequence_on_result(&s, answers[asked++ % strlen(answers)] == 'x' ? -EHOSTUNREACH : -EBUSY, 1,
+		fence_sequence_on_result(&s, replies[queries++ % strlen(replies)] == 'x' ? -EHOSTUNREACH : -EBUSY, 1,
 					 now_ms);
 	}
 	return END_MS;

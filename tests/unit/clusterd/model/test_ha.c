@@ -113,6 +113,8 @@ static void test_host_fences_itself_only_if_a_timeout_can_confirm_its_death(void
 	add_host(&f, 3, "hostC", "");
 	add_domain(&f, 1, "web1", 1, "hostC", false);
 	report_watchdog(&f, 0);
+	fixture_refused(&f, STATUS(BAD_DATA), "at most 3600 s",
+			"{'fence_set': {'host': 'hostC', 'devices': [{'agent': 'fence_x', 'timeout_s': 3601}]}}");
 	assert_int_equal(apply(&f, WATCHDOG_LEVEL), 0);
 	assert_false(goals_use_watchdog(&f, "hostC"));
 	assert_false(model_stops_on_quorum_loss(&f.m, model_domain(&f.m, "web1"), false));
