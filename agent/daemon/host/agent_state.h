@@ -28,9 +28,9 @@ struct watchdog_device;
 struct host_watchdog {
 	struct watchdog_device *device; /* NULL: the host has none */
 	bool wanted;			/* a quorum was seen, or a previous agent armed the watchdog */
-	bool ready;			/* watchdog_device_is_ready() */
-	bool was_ready;			/* so a report may have named it */
-	bool withdrawing;		/* host_watchdog_withdraw() */
+	bool armed;
+	bool was_armed;	  /* so a report may have named it */
+	bool withdrawing; /* host_watchdog_withdraw() */
 };
 
 struct agent {

@@ -95,7 +95,7 @@ Gantry__Host *host_info_to_message(const struct agent *a)
 	host->level = feature_level_newest_supported();
 	pb_set_string(&host->default_bridge, a->host.conf.bridge);
 	pb_set_string(&host->migration_address, a->host.conf.migration_address);
-	pb_set_string(&host->watchdog, host_watchdog_device_if_ready(a));
+	pb_set_string(&host->watchdog, host_watchdog_device_if_armed(a));
 	host->leftovers = count_orphaned_domains(a);
 	host->runs_dlm = access(PATH_DLM_PID, F_OK) == 0;
 	host->huge_2m_bytes = a->host.size.huge_bytes[GANTRY__HUGE_PAGES__HUGE_PAGES_2M];

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from lab.support.failover import boots, power, settings
+from lab.support.failover import boots, power, settings, without_pool_heartbeats
 from lab.support.labs import make_lab
 from labkit.cluster import Cluster, wait_until
 
@@ -118,13 +118,10 @@ def test_stopped_daemon_of_one_of_two_hosts_costs_no_guest(pair, service):
         pair.lab.service("hostB", "stop", service)
 
 
-def test_watchdog_of_one_of_two_hosts_is_not_armed(pair):
-    def watchdogs():
-        return {host["watchdog"] for host in pair.lab.status()["hosts"]}
-
-    wait_until("both are disarmed", lambda: watchdogs() == {"off"}, 20)
+def test_agent_that_crashes_and_stays_away_resets_neither_of_two_hosts(pair):
     with no_harm(pair):
-        pair.lab.service("hostB", "pause", "gantry-agent")
+        pair.lab.service("hostB", "kill", "gantry-agent")
+        pair.lab.service("hostB", "stop", "gantry-agent")
 
 
 def test_hosts_with_watchdogs_outlast_stopped_clusterds(guarded):
@@ -142,6 +139,18 @@ def test_hosts_with_watchdogs_outlast_a_stopped_corosync_and_a_stopped_agent(gua
 def test_hosts_with_watchdogs_outlast_their_network_by_their_pool(guarded):
     with no_harm(guarded):
         guarded.lab.cut_link(0)
+
+
+def test_fence_level_of_a_watchdog_that_does_not_work_costs_no_guest(guarded):
+    settings(guarded, "hostC", watchdog="/dev/missing")
+    wait_until("it reports none", lambda: not guarded.host("hostC").get("watchdog"), 60)
+    guarded.wait_online("hostC")
+    guarded.lab.power("fail on")
+    with without_pool_heartbeats(guarded), no_harm(guarded):
+        guarded.lab.cut_link(0, "hostC")
+    guarded.lab.power("fail off")
+    settings(guarded, "hostC", watchdog=WATCHDOG)
+    wait_until("it reports one", lambda: guarded.host("hostC").get("watchdog"), 60)
 
 
 def test_slow_disk_and_a_failed_host_cost_no_other_guest(guarded):

@@ -18,7 +18,7 @@
 
 static struct {
 	atomic_int timeout_s, pretimeout_s, pretimeout_at_keepalive_s;
-	atomic_bool keeps_pretimeout, nowayout;
+	atomic_bool keeps_pretimeout;
 	atomic_uint keepalives, magic_closes, delay_ms;
 } driver;
 static char armed_file[64];
@@ -36,7 +36,7 @@ int __wrap_ioctl(int fd, unsigned long request, int *value)
 		driver.pretimeout_s = *value;
 	else if (request == WDIOC_GETPRETIMEOUT)
 		*value = driver.pretimeout_s;
-	else if (request != WDIOC_SETOPTIONS || driver.nowayout)
+	else
 		return errno = EINVAL, -1;
 	return 0;
 }
@@ -60,18 +60,17 @@ static struct watchdog_device *start(unsigned timeout_s)
 	driver.keepalives = driver.magic_closes = driver.delay_ms = 0;
 	driver.keeps_pretimeout = false;
 	snprintf(armed_file, sizeof(armed_file), "/tmp/gantry-test-watchdog-%d", (int)getpid());
-	driver.nowayout = false;
 	struct watchdog_device *w = watchdog_device_start("/dev/null", timeout_s, armed_file);
-	watchdog_device_set_needed(w, true);
+	watchdog_device_set_relied_on(w, true);
 	return w;
 }
 
 /* Waits for the result of the first keepalive. */
 static bool await_result(struct watchdog_device *w, struct err *fault)
 {
-	for (int i = 0; i < 3000 && !watchdog_device_is_ready(w, fault) && !*fault->text; i++)
+	for (int i = 0; i < 3000 && !watchdog_device_is_armed(w, fault) && !*fault->text; i++)
 		usleep(10'000);
-	return watchdog_device_is_ready(w, fault);
+	return watchdog_device_is_armed(w, fault);
 }
 
 static void test_pretimeout_is_off_before_the_first_keepalive(void **state)
@@ -114,7 +113,7 @@ static void test_slow_keepalive_does_not_block_the_caller_and_is_reported(void *
 	while (!driver.keepalives)
 		usleep(1000);
 	watchdog_device_feed_until(w, UINT64_MAX);
-	assert_false(watchdog_device_is_ready(w, &fault)); /* the keepalive has not returned yet */
+	assert_false(watchdog_device_is_armed(w, &fault)); /* the keepalive has not returned yet */
 	assert_true(await_result(w, &fault));
 	assert_non_null(strstr(fault.text, "for a keepalive"));
 	watchdog_device_stop(w, true);
@@ -138,36 +137,19 @@ static void test_keepalives_end_at_their_deadline_without_the_caller(void **stat
 	assert_int_equal(unlink(armed_file), 0);
 }
 
-static void test_device_is_armed_only_while_it_is_needed(void **state)
+static void test_end_of_the_agent_disarms_only_a_device_that_nobody_relies_on(void **state)
 {
 	struct watchdog_device *w = start(10);
 	struct err fault;
 
-	watchdog_device_set_needed(w, false);
+	watchdog_device_set_relied_on(w, false);
 	watchdog_device_feed_until(w, UINT64_MAX);
 	assert_true(await_result(w, &fault));
-	usleep(3 * SELFFENCE_FEED_MS * 1000);
-	assert_int_equal(driver.keepalives, 1);
-	assert_int_equal(driver.magic_closes, 1);
-	assert_int_equal(access(armed_file, F_OK), -1);
-	watchdog_device_set_needed(w, true);
+	assert_true(driver.magic_closes > 0);
+	assert_int_equal(driver.keepalives, 0);
+	watchdog_device_set_relied_on(w, true);
 	assert_true(await_result(w, &fault));
-	assert_true(driver.keepalives > 1);
-	assert_int_equal(access(armed_file, F_OK), 0);
-	watchdog_device_stop(w, true);
-}
-
-static void test_device_that_cannot_be_stopped_is_fed_without_need(void **state)
-{
-	struct watchdog_device *w = start(10);
-
-	driver.nowayout = true;
-	watchdog_device_set_needed(w, false);
-	watchdog_device_feed_until(w, UINT64_MAX);
-	for (int i = 0; i < 3000 && driver.keepalives < 3; i++)
-		usleep(10'000);
-	assert_true(driver.keepalives >= 3);
-	assert_int_equal(driver.magic_closes, 0);
+	assert_true(driver.keepalives > 0);
 	watchdog_device_stop(w, true);
 }
 
@@ -178,8 +160,7 @@ int main(void)
 		cmocka_unit_test(test_device_whose_pretimeout_stays_is_refused_and_disarmed),
 		cmocka_unit_test(test_slow_keepalive_does_not_block_the_caller_and_is_reported),
 		cmocka_unit_test(test_keepalives_end_at_their_deadline_without_the_caller),
-		cmocka_unit_test(test_device_is_armed_only_while_it_is_needed),
-		cmocka_unit_test(test_device_that_cannot_be_stopped_is_fed_without_need),
+		cmocka_unit_test(test_end_of_the_agent_disarms_only_a_device_that_nobody_relies_on),
 	};
 	return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -16,7 +16,7 @@ void host_watchdog_init(struct agent *a)
 	if (a->host.conf.watchdog[0] == '\0')
 		return;
 	/* No keepalive here: whether this host is fenced is known in the first pass. */
-	a->watchdog.was_ready = a->watchdog.wanted = access(ARMED_FILE, F_OK) == 0;
+	a->watchdog.was_armed = a->watchdog.wanted = access(ARMED_FILE, F_OK) == 0;
 	a->watchdog.device = watchdog_device_start(a->host.conf.watchdog, a->host.conf.watchdog_timeout_s, ARMED_FILE);
 }
 
@@ -28,17 +28,17 @@ bool host_watchdog_guards(struct agent *a)
 	struct err fault = {0};
 
 	if (w->device) {
-		watchdog_device_set_needed(w->device, needed);
-		w->ready = watchdog_device_is_ready(w->device, &fault);
+		watchdog_device_set_relied_on(w->device, needed);
+		w->armed = watchdog_device_is_armed(w->device, &fault);
 	}
-	if (w->ready && !w->was_ready)
-		log_notice("watchdog %s can reset this host after %u s without a keepalive", a->host.conf.watchdog,
+	if (w->armed && !w->was_armed)
+		log_notice("watchdog %s resets this host after %u s without a keepalive", a->host.conf.watchdog,
 			   a->host.conf.watchdog_timeout_s);
-	w->was_ready |= w->ready;
-	if (!w->device || w->ready || *fault.text)
+	w->was_armed |= w->armed;
+	if (!w->device || w->armed || *fault.text)
 		host_condition_set(&a->host, CONDITION(HOST_WATCHDOG_UNAVAILABLE), *fault.text ? fault.text : NULL);
 	/* Nobody counts the timeout of a watchdog that has not been reported. */
-	return w->device && needed && (w->was_ready || !goal || goal->watchdog_recorded);
+	return w->device && needed && (w->was_armed || !goal || goal->watchdog_recorded);
 }
 
 void host_watchdog_arm_and_feed(struct agent *a)
@@ -51,9 +51,9 @@ void host_watchdog_arm_and_feed(struct agent *a)
 	watchdog_device_feed_until(w->device, w->wanted ? selffence_feed_until_ms(&a->selffence) : 0);
 }
 
-const char *host_watchdog_device_if_ready(const struct agent *a)
+const char *host_watchdog_device_if_armed(const struct agent *a)
 {
-	return a->watchdog.ready && !a->watchdog.withdrawing ? a->host.conf.watchdog : "";
+	return a->watchdog.armed && !a->watchdog.withdrawing ? a->host.conf.watchdog : "";
 }
 
 /* Only the change counts: before it was recorded, a report with the watchdog may still be on its way into the log. */
@@ -75,7 +75,7 @@ static bool is_watchdog_needed_without_agent(const struct agent *a)
 
 bool host_watchdog_withdraw(struct agent *a)
 {
-	if (!a->watchdog.ready || !a->self_fence_goal || !is_watchdog_needed_without_agent(a))
+	if (!a->watchdog.armed || !a->self_fence_goal || !is_watchdog_needed_without_agent(a))
 		return false;
 	a->watchdog.withdrawing |= a->host.goals && a->self_fence_goal->watchdog_recorded;
 	host_schedule_reconcile(&a->host);
@@ -88,7 +88,7 @@ void host_watchdog_shutdown(struct agent *a)
 
 	if (!a->watchdog.device)
 		return;
-	if (needed && a->watchdog.ready)
+	if (needed && a->watchdog.armed)
 		log_notice("watchdog %s stays armed: domains are running, and the next agent must continue "
 			   "the keepalives",
 			   a->host.conf.watchdog);

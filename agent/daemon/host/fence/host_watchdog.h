@@ -11,12 +11,12 @@
  * nothing. */
 void host_watchdog_init(struct agent *a);
 /* Called once per pass, before the self-fence: reports the faults of the device, and returns whether the others may
- * rely on it. If they cannot, it stays disarmed, because a reset would only cost the guests. */
+ * rely on it. If they cannot, it resets only a host that hangs as a whole. */
 bool host_watchdog_guards(struct agent *a);
 /* Called once per pass, after the self-fence: extends the keepalives. */
 void host_watchdog_arm_and_feed(struct agent *a);
 /* The device's path while the cluster may rely on it, otherwise "". */
-const char *host_watchdog_device_if_ready(const struct agent *a);
+const char *host_watchdog_device_if_armed(const struct agent *a);
 /* The agent wants to end: asks the cluster not to rely on the watchdog any more. Returns whether it is worth waiting
  * for the answer, and calling this again. */
 bool host_watchdog_withdraw(struct agent *a);

@@ -18,7 +18,7 @@
 /* A keepalive that takes this share of the timeout is reported, for SLOW_SHOWN_MS. */
 constexpr unsigned SLOW_DIVISOR = 4;
 constexpr uint64_t SLOW_SHOWN_MS = 600'000;
-constexpr uint64_t ARM_WAIT_MS = 1000;
+constexpr uint64_t STRICT_WAIT_MS = 1000;
 
 struct watchdog_device {
 	char *path, *armed_file;
@@ -31,8 +31,9 @@ struct watchdog_device {
 	uv_mutex_t lock;
 	uv_cond_t changed;
 	uint64_t until_ms;
-	bool stopping, needed, armed;
-	bool rests; /* it works, and is disarmed because it is not needed */
+	bool stopping, armed;
+	bool relied_on; /* by other hosts */
+	bool lenient;	/* the last keepalive may have been one after which the end of this process disarms it */
 	struct err fault;
 };
 
@@ -108,14 +109,14 @@ static int open_device(struct watchdog_device *w, struct err *err)
 	return rc;
 }
 
-static void send_keepalive(struct watchdog_device *w, struct err *fault)
+static void send_keepalive(struct watchdog_device *w, bool lenient, struct err *fault)
 {
 	uint64_t began_ms = clock_boot_ms(), ended_ms;
 
 	if (w->fd < 0 && open_device(w, fault) < 0)
 		return;
 	/* A full FIFO counts as a keepalive: what replaces the device in a test may not read for a while. */
-	if (write(w->fd, "f", 1) < 0 && errno != EAGAIN && errno != EINTR) {
+	if (write(w->fd, lenient ? "V" : "f", 1) < 0 && errno != EAGAIN && errno != EINTR) {
 		err_set(fault, errno, "watchdog %s does not accept a keepalive: %s", w->path, strerror(errno));
 		close(w->fd);
 		w->fd = -1;
@@ -133,46 +134,27 @@ static void send_keepalive(struct watchdog_device *w, struct err *fault)
 			w->path, (double)w->slow_took_ms / 1000, w->timeout_s);
 }
 
-/* Returns false if the device cannot be stopped, as with its driver's option `nowayout`. It then needs keepalives. */
-static bool put_to_rest(struct watchdog_device *w)
-{
-	int option = WDIOS_DISABLECARD;
-	bool disarmed;
-
-	if (w->fd < 0 || (ioctl(w->fd, WDIOC_SETOPTIONS, &option) < 0 && !is_unsupported(errno)))
-		return false;
-	disarmed = disarm_and_close(w->fd);
-	w->fd = -1;
-	if (disarmed)
-		unlink(w->armed_file);
-	return disarmed;
-}
-
 static void feed_in_thread(void *data)
 {
 	struct watchdog_device *w = data;
 
 	uv_mutex_lock(&w->lock);
 	while (!w->stopping) {
-		const bool needed = w->needed;
+		const bool lenient = !w->relied_on;
 
-		if (clock_boot_ms() < w->until_ms && (needed || !w->rests)) {
+		if (clock_boot_ms() < w->until_ms) {
 			struct err fault = {};
-			bool rests;
 
-			/* Nobody may take it for armed while it is being disarmed. */
-			w->rests |= w->armed && !needed;
-			w->armed &= needed;
+			w->lenient |= lenient;
 			uv_mutex_unlock(&w->lock);
-			send_keepalive(w, &fault);
-			rests = !needed && put_to_rest(w);
+			send_keepalive(w, lenient, &fault);
 			uv_mutex_lock(&w->lock);
 			w->armed = w->fd >= 0;
-			w->rests = rests;
-			w->fault = rests ? (struct err){} : fault;
+			w->lenient = lenient;
+			w->fault = fault;
 			uv_cond_broadcast(&w->changed);
 		}
-		if (!w->stopping && needed == w->needed)
+		if (!w->stopping && lenient != w->relied_on)
 			(void)uv_cond_timedwait(&w->changed, &w->lock, SELFFENCE_FEED_MS * 1'000'000ULL);
 	}
 	uv_mutex_unlock(&w->lock);
@@ -201,29 +183,29 @@ void watchdog_device_feed_until(struct watchdog_device *w, uint64_t until_ms)
 	uv_mutex_unlock(&w->lock);
 }
 
-void watchdog_device_set_needed(struct watchdog_device *w, bool needed)
+void watchdog_device_set_relied_on(struct watchdog_device *w, bool relied_on)
 {
-	uint64_t end_ms = clock_boot_ms() + ARM_WAIT_MS, now_ms;
+	uint64_t end_ms = clock_boot_ms() + STRICT_WAIT_MS, now_ms;
 
 	uv_mutex_lock(&w->lock);
-	if (w->needed != needed) {
-		w->needed = needed;
+	if (w->relied_on != relied_on) {
+		w->relied_on = relied_on;
 		uv_cond_broadcast(&w->changed);
-		while (needed && w->rests && (now_ms = clock_boot_ms()) < end_ms)
+		while (relied_on && w->lenient && (now_ms = clock_boot_ms()) < end_ms)
 			(void)uv_cond_timedwait(&w->changed, &w->lock, (end_ms - now_ms) * 1'000'000);
 	}
 	uv_mutex_unlock(&w->lock);
 }
 
-bool watchdog_device_is_ready(struct watchdog_device *w, struct err *ret_fault)
+bool watchdog_device_is_armed(struct watchdog_device *w, struct err *ret_fault)
 {
-	bool ready;
+	bool armed;
 
 	uv_mutex_lock(&w->lock);
-	ready = w->armed || (w->rests && !w->needed);
+	armed = w->armed && !(w->relied_on && w->lenient);
 	*ret_fault = w->fault;
 	uv_mutex_unlock(&w->lock);
-	return ready;
+	return armed;
 }
 
 void watchdog_device_stop(struct watchdog_device *w, bool disarm)

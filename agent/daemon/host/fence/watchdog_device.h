@@ -13,11 +13,11 @@ struct watchdog_device;
 struct watchdog_device *watchdog_device_start(const char *path, unsigned timeout_s, const char *armed_file);
 /* The device gets keepalives until this time of the boot clock. 0: none. */
 void watchdog_device_feed_until(struct watchdog_device *w, uint64_t until_ms);
-/* A device that is not needed is tried once, and disarmed. When it is needed again, this waits up to a second until it
- * is armed, so that it stays ready. */
-void watchdog_device_set_needed(struct watchdog_device *w, bool needed);
-/* Returns whether the device is armed, or works and is not needed. Cannot fail. ret_fault: why it is not ready, or that
- * its keepalives are slow; otherwise "". */
-bool watchdog_device_is_ready(struct watchdog_device *w, struct err *ret_fault);
+/* Unless other hosts rely on the device, the end of this process disarms it, however that comes: each keepalive is the
+ * magic character. When they begin to, this waits up to a second for another one, so that the device stays armed. */
+void watchdog_device_set_relied_on(struct watchdog_device *w, bool relied_on);
+/* Returns whether the device is open and armed. Cannot fail. ret_fault: why it is not, or that its keepalives are slow;
+ * otherwise "". */
+bool watchdog_device_is_armed(struct watchdog_device *w, struct err *ret_fault);
 /* Ends the thread and frees w. Unless it is disarmed, the device resets the host after its timeout. */
 void watchdog_device_stop(struct watchdog_device *w, bool disarm);
