@@ -188,7 +188,8 @@ static bool is_backed_by(const struct sim *s, const struct network *net, const s
 
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		const struct sim_host *other = &s->host[i];
-		bool by_pool = can_use_pool(s, h) && can_use_pool(s, other);
+		/* A host that has lost its vote since does not read the pool for anybody. */
+		bool by_pool = can_use_pool(s, h) && can_use_pool(s, other) && s->outages->voters & only(i);
 
 		agents |= has_working_agent(other) && !may_take_for_dead(other, h) &&
 					  (by_pool || sim_hosts_can_talk(s, h, other))
