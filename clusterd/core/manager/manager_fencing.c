@@ -310,7 +310,7 @@ void manager__continue_fencing(struct manager *mgr, const struct model *m, const
  * instructed to fence itself. */
 static const char *watchdog_fence_invalid_reason(const struct fence_state *f, const Gantry__Host *h)
 {
-	if (f->came_back && !MUTANT(timeout_always_confirms))
+	if ((f->came_back || (f->inherited && h->worker)) && !MUTANT(timeout_always_confirms))
 		return "it reappeared before its watchdog timeout had expired";
 	return h->unguarded && !MUTANT(timeout_always_confirms)
 		       ? "it was lost while HA was disarmed, or before it knew of a change of its fence levels or of "

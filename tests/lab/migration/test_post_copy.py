@@ -109,6 +109,7 @@ def test_guest_that_powers_off_during_post_copy_stays_off(cluster):
     assert cluster.domain("leaving")["state"] == "stopped"
     cluster.ctl("start", "leaving", "--host", SOURCE)
     cluster.ctl("destroy", "leaving")
+    del cluster.guests["leaving"]
 
 
 def test_post_copy_recovers_from_broken_connection(cluster, at_home):

@@ -54,6 +54,8 @@ void model__mark_backups_outdated(const Gantry__Domain *d);
  * STATUS_NO_SUCH: the wanted host is unknown. */
 int model__check_domain_start(struct model_apply *a, const Gantry__DomainSpec *spec, const char *wanted,
 			      bool to_cordoned);
+/* Refuses with STATUS_RETRY a stop that the leader has decided for a drain that has ended since. */
+int model__check_drain_continues(struct model_apply *a, const Gantry__Domain *d);
 /* Returns the end of a refusal to start on `wanted` if an earlier command has chosen that host; otherwise "". */
 const char *model__next_host_hint(const struct model *m, const Gantry__DomainSpec *spec, const char *wanted);
 /* Returns the name of the host for a new volume of a stopped domain, which stays with its local volumes. Of the hosts

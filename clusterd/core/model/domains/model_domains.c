@@ -219,6 +219,16 @@ static int request_pause_or_unpause(struct model_apply *a, Gantry__Domain *d, bo
 	return 0;
 }
 
+int model__check_drain_continues(struct model_apply *a, const Gantry__Domain *d)
+{
+	const Gantry__Host *h = model_host(a->m, d->host);
+
+	if (!h || h->drain || !a->cmd->epoch || model_feature_level(a->m) < LEVEL_1_1)
+		return 0;
+	return model__refuse(a, STATUS(RETRY), "domain '%s' keeps running: %s is no longer being drained",
+			     d->spec->name, h->name);
+}
+
 int model__domain_goal(struct model_apply *a, const Gantry__CmdDomainGoal *c)
 {
 	Gantry__Domain *d = model_domain(a->m, c->domain);
@@ -232,7 +242,7 @@ int model__domain_goal(struct model_apply *a, const Gantry__CmdDomainGoal *c)
 	case GOAL(STOPPED):
 		/* A drain may hasten the stop that a user has asked for, but must not undo it later. */
 		by_host = c->host_stops && (d->goal != GOAL(STOPPED) || d->ended_by_host);
-		rc = request_domain_stop(a, d, c->how);
+		rc = (c->host_stops ? model__check_drain_continues(a, d) : 0) ?: request_domain_stop(a, d, c->how);
 		if (rc)
 			return rc;
 		model__forget_down_state(d);

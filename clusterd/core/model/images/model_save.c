@@ -154,7 +154,7 @@ int model__domain_save(struct model_apply *a, const Gantry__CmdDomainSave *c)
 
 	if (!d)
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", c->domain);
-	rc = check_domain_can_be_saved(a, c, d);
+	rc = (c->host_stops ? model__check_drain_continues(a, d) : 0) ?: check_domain_can_be_saved(a, c, d);
 	if (rc)
 		return rc;
 	image = PB_NEW(Gantry__SavedImage, gantry__saved_image__init);

@@ -1,4 +1,4 @@
-/* The joint plan of several drains. */
+/* Which guests a drain may stop. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -33,10 +33,31 @@ static void test_guest_that_would_be_stopped_gets_the_only_free_place(void **sta
 	fixture_end(&f);
 }
 
+static void test_stop_that_arrives_after_the_end_of_its_drain_is_refused(void **state)
+{
+	static const char *const stops[] = {
+		"{'epoch': 1, 'domain_goal': {'domain': 'vm1', 'how': 'shutdown', 'host_stops': true}}",
+		"{'epoch': 1, 'domain_save': {'domain': 'vm1', 'name': 'vm1', 'host_stops': true}}",
+	};
+	struct fixture f;
+
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	fixture_running_domain(&f, 1, 1, "hostA", "");
+	fixture_ok(&f, "{'host_mode': {'host': 'hostA', 'mode': 'draining', 'drain': {'may_stop': true}}}");
+	fixture_ok(&f, "{'host_mode': {'host': 'hostA', 'mode': 'active'}}");
+	fixture_refused(&f, STATUS(RETRY), "no longer being drained", stops[0]);
+	fixture_refused(&f, STATUS(RETRY), "no longer being drained", stops[1]);
+	fixture_ok(&f, "{'host_mode': {'host': 'hostA', 'mode': 'draining', 'drain': {'may_stop': true}}}");
+	fixture_ok(&f, stops[0]);
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_guest_that_would_be_stopped_gets_the_only_free_place),
+		cmocka_unit_test(test_stop_that_arrives_after_the_end_of_its_drain_is_refused),
 	};
 
 	return cmocka_run_group_tests(tests, nullptr, nullptr);
