@@ -47,8 +47,12 @@ static bool is_placeholder_record(const Gantry__BackupRecord *r)
 
 void model__rediscover_backups(struct model_apply *a, Gantry__Domain *d)
 {
+	const Gantry__Project *project =
+		model_feature_level(a->m) >= LEVEL_1_1 ? project_by_id(a->s, d->project_id) : NULL;
+
 	for (size_t i = 0; i < a->s->n_repositories; i++)
-		ensure_domain_backup_status(d, a->s->repositories[i]->name, "");
+		if (!project || project_may_use(project, PROJECT_REPOSITORIES, a->s->repositories[i]->name))
+			ensure_domain_backup_status(d, a->s->repositories[i]->name, "");
 	for (size_t i = 0; i < a->s->n_plans; i++)
 		if (backup_plan_covers_domain(a->s->plans[i], d))
 			ensure_domain_backup_status(d, a->s->plans[i]->repository, a->s->plans[i]->name);
