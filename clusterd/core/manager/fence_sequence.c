@@ -55,21 +55,22 @@ static void record_host_is_on(struct fence_sequence *s, uint32_t level, uint64_t
 
 bool fence_sequence_on_result(struct fence_sequence *s, int rc, uint32_t level, uint64_t now_ms)
 {
-	bool on = s->running == FENCE_STEP_QUERY && (rc == -EBUSY || rc == -EINPROGRESS);
+	bool query = s->running == FENCE_STEP_QUERY, on = query && (rc == -EBUSY || rc == -EINPROGRESS);
+	bool failed = rc < 0 && !on;
 
 	if (on)
 		record_host_is_on(s, level, now_ms);
 	if (on && rc == -EINPROGRESS)
 		return false;
-	if (rc < 0 && !on) {
-		s->silence_ms = s->running == FENCE_STEP_QUERY ? now_ms - s->began_ms + FENCE_POLL_MS : 0;
-		if (s->running != FENCE_STEP_QUERY || s->missed || is_device_silent(s, now_ms))
-			s->on_since_ms = s->level = 0;
-		s->missed = true;
+	s->missed = failed && query && s->on_since_ms && !s->missed && !is_device_silent(s, now_ms);
+	if (failed && !s->missed) {
+		s->silence_ms = query ? now_ms - s->began_ms + FENCE_POLL_MS : 0;
+		s->on_since_ms = 0;
+		s->level = 0;
 	}
 	s->running = FENCE_STEP_NONE;
 	s->query_ms = now_ms + FENCE_POLL_MS;
-	return rc < 0 && !on;
+	return failed && !s->missed;
 }
 
 void fence_sequence_back_off(struct fence_sequence *s, uint64_t now_ms)

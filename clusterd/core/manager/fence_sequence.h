@@ -20,7 +20,7 @@ enum fence_step { FENCE_STEP_NONE, FENCE_STEP_QUERY, FENCE_STEP_OFF, FENCE_STEP_
 struct fence_sequence {
 	enum fence_step running;
 	bool replied;	      /* a device has answered the running query */
-	bool missed;	      /* the last step has failed */
+	bool missed;	      /* the last query has failed, and is repeated before that counts */
 	uint64_t began_ms;    /* of the running step */
 	uint64_t on_since_ms; /* devices have reported the host as on since then; 0: they do not */
 	uint32_t level;	      /* the first level that has done so, counted from 1; 0: none */

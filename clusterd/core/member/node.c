@@ -409,12 +409,24 @@ static void on_worker_message(struct node *n, const struct node_event *e)
 	gantry__worker_message__free_unpacked(m, NULL);
 }
 
+static void await_heard_hosts(struct node *n, const Gantry__HeardHosts *heard)
+{
+	for (size_t i = 0; n->lead.manager && i < heard->n_hosts; i++) {
+		const Gantry__Host *h = model_host(&n->model, heard->hosts[i]->name);
+		uint64_t until_ms = node__heartbeat_valid_until_ms(n, h, heard->hosts[i]);
+
+		if (until_ms)
+			(h->worker ? node__on_worker_heard : node__on_member_heard)(n, h->node_id, until_ms);
+	}
+}
+
 static void on_agent_probed(struct node *n, uint32_t node_id, const Gantry__AgentHello *reply)
 {
 	const Gantry__Host *h = model_host_by_node_id(&n->model, node_id);
 
 	if (reply && reply->heard) {
-		node__on_heard_hosts(n, node_id, reply);
+		if (node__on_heard_hosts(n, node_id, reply))
+			await_heard_hosts(n, reply->heard);
 	} else if (h && h->worker && (!reply || reply->keeps_domains)) {
 		node__on_worker_agent_probed(n, node_id, reply);
 	}

@@ -110,31 +110,25 @@ uint64_t node__host_heard_until_ms(const struct node *n, const Gantry__Host *h)
 	return newest_ms > n->now_ms ? newest_ms : 0;
 }
 
-static void await_heard_hosts(struct node *n, const Gantry__HeardHosts *heard)
+uint64_t node__heartbeat_valid_until_ms(const struct node *n, const Gantry__Host *h, const Gantry__HeardHost *heard)
 {
-	for (size_t i = 0; n->lead.manager && i < heard->n_hosts; i++) {
-		const Gantry__Host *h = model_host(&n->model, heard->hosts[i]->name);
-		uint64_t until_ms = valid_until_ms(heard->hosts[i], n->now_ms);
-
-		if (until_ms && may_await_host(n, h))
-			(h->worker ? node__on_worker_heard : node__on_member_heard)(n, h->node_id, until_ms);
-	}
+	return may_await_host(n, h) ? valid_until_ms(heard, n->now_ms) : 0;
 }
 
-void node__on_heard_hosts(struct node *n, uint32_t node_id, const Gantry__AgentHello *reply)
+bool node__on_heard_hosts(struct node *n, uint32_t node_id, const Gantry__AgentHello *reply)
 {
 	struct node_heartbeats *b = &n->heartbeats;
 	struct node_heard_hosts *slot = &b->replies[0];
 
 	if (!model_is_voter(n->model.state, node_id) || reply->sent_ms > n->now_ms)
-		return;
+		return false;
 	/* The voter's own slot, or else the oldest. */
 	for (size_t i = 1; i < LIMIT_MEMBERS && slot->node_id != node_id; i++)
 		if (b->replies[i].node_id == node_id || b->replies[i].received_ms < slot->received_ms)
 			slot = &b->replies[i];
 	gantry__heard_hosts__free_unpacked(slot->heard, nullptr);
 	*slot = (struct node_heard_hosts){node_id, reply->sent_ms, n->now_ms, pb_clone(reply->heard)};
-	await_heard_hosts(n, reply->heard);
+	return true;
 }
 
 /* Returns whether the voter has accepted no heartbeat of the host during the timeout that has ended at end_ms. The

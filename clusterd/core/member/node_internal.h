@@ -490,7 +490,11 @@ void node__on_peer_checksum(struct node *n, uint32_t sender, const uint8_t *data
 
 /* ---- node_heartbeats.c */
 void node__query_heartbeats(struct node *n);
-void node__on_heard_hosts(struct node *n, uint32_t node_id, const Gantry__AgentHello *reply);
+/* Records a reply of an agent. Returns false if it does not count, because its host is no voter. */
+bool node__on_heard_hosts(struct node *n, uint32_t node_id, const Gantry__AgentHello *reply);
+/* Returns until when a heartbeat in a reply that has just arrived keeps the host (or NULL) from being fenced; 0: not.
+ */
+uint64_t node__heartbeat_valid_until_ms(const struct node *n, const Gantry__Host *h, const Gantry__HeardHost *heard);
 /* Returns until when a missing host (or NULL) is known to keep its domains, and need not be fenced; 0: it is not. */
 uint64_t node__host_heard_until_ms(const struct node *n, const Gantry__Host *h);
 enum node_timeout_verdict { NODE_TIMEOUT_UNDECIDED, NODE_TIMEOUT_CONFIRMS, NODE_TIMEOUT_VOID };

@@ -84,7 +84,8 @@ static void test_start_that_uses_ha_reserve_is_rejected_by_default(void **state)
 	three_hosts();
 	done(create(1, ""));
 	done(create(2, ""));
-	assert_refused("could not be restarted. Stop domains, add memory or a host, or start it with --break-reserve",
+	assert_refused("'d1' could not be restarted, nor 2 more after that or another failure. Stop domains, add "
+		       "memory or a host, or start it with --break-reserve",
 		       third);
 	assert_non_null(
 		strstr(w.text, "domain 'd3' would take the capacity reserved for HA domains: with it, if host"));

@@ -70,6 +70,7 @@ static void test_quota_never_refuses_failover_drain_or_backup_plan(void **state)
 	world_advance(f);
 	assert_int_equal(model_domain(&f->m, "mine")->state, DOM(RUNNING));
 	world_expect(f, "anna", "quota for storage", MINE("domain_save", ""));
+	fixture_ok(f, "{'host_mode': {'host': 'hostB', 'mode': 'draining', 'drain': {'may_stop': true}}}");
 	fixture_ok(f, "{'epoch': 1, 'domain_save': {'domain': 'mine', 'host_stops': true}}");
 }
 
