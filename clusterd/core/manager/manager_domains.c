@@ -83,7 +83,7 @@ static bool is_in_crash_restart_backoff(struct manager *mgr, const Gantry__Domai
 		pause *= 2;
 	if (pause > CRASH_PAUSE_MAX_MS)
 		pause = CRASH_PAUSE_MAX_MS;
-	return mgr->now_ms - manager__state_entered_at_ms(mgr, "crash", d->spec->uuid, d->generation) < pause;
+	return manager__domain_waited_ms(mgr, d, "crash") < pause;
 }
 
 /* ---- capacity for more important domains ---------------------------------------------- */
@@ -323,8 +323,7 @@ static void evict_domain_on_pool_loss(struct manager *mgr, const struct model *m
 		*unreached = is_pool_reachable(mgr, m, lost) ? *unreached : lost;
 		return;
 	}
-	if (mgr->now_ms - manager__state_entered_at_ms(mgr, "pool", d->spec->uuid, d->generation) >=
-	    SETTING(m->state, POOL_TIMEOUT) * 1000)
+	if (manager__domain_waited_ms(mgr, d, "pool") >= SETTING(m->state, POOL_TIMEOUT) * 1000)
 		evict_group_on_pool_loss(mgr, m, d);
 }
 
@@ -355,7 +354,7 @@ static void evict_domains_on_pool_loss(struct manager *mgr, const struct model *
 static bool is_host_boot_wait_over(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	uint64_t wait = SETTING(m->state, HOST_RETURN) * 1000;
-	uint64_t seen = mgr->now_ms - manager__state_entered_at_ms(mgr, "return", d->spec->uuid, d->generation);
+	uint64_t seen = manager__domain_waited_ms(mgr, d, "return");
 
 	return seen >= wait || (seen >= HA_HOST_BOOT_S * 1000ull && mgr->wall_ms >= d->state_since_ms + wait);
 }

@@ -294,9 +294,7 @@ static void evacuate_host(struct manager *mgr, const struct model *m, const Gant
 		const Gantry__Domain *d = m->state->domains[i];
 
 		if (!host_health_calls_for_evacuation(h, d->spec) || derived_is_test_domain(d) ||
-		    (mgr->now_ms - manager__state_entered_at_ms(mgr, "degraded", d->spec->uuid, d->generation) <
-			     hold_ms &&
-		     !MUTANT(evacuation_without_hold)))
+		    (manager__domain_waited_ms(mgr, d, "degraded") < hold_ms && !MUTANT(evacuation_without_hold)))
 			continue;
 		/* A guest cannot migrate while its writes hang. */
 		if (moves <= most && manager__can_request_migration(m, d) &&

@@ -75,8 +75,7 @@ static bool is_host_heard_again(const struct manager *mgr, const struct model *m
 {
 	const struct manager_returning *returning = manager__find_returning_host(mgr, h);
 
-	return returning && returning->split && manager__is_host_alive(mgr, h) && !h->fence_requested &&
-	       model_feature_level(m) >= LEVEL_1_1;
+	return returning && returning->split && !h->fence_requested && model_feature_level(m) >= LEVEL_1_1;
 }
 
 static void decide_host_state(struct manager *mgr, const struct model *m, const Gantry__Host *h)
