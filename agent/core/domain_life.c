@@ -795,8 +795,8 @@ bool domain_life_is_self_fenced(const struct domain_life *l, const struct life_h
 		return false;
 	if (host->knows_goals)
 		return reconcile_is_domain_fenced(&in);
-	return host->fenced && !MUTANT(new_agent_lets_run) && l->ha &&
-	       (!l->left || host->expelled || MUTANT(isolation_stops_all)) && l->actual != ACTUAL_SERVING;
+	return host->fenced && !MUTANT(new_agent_lets_run) && l->ha && (!l->left || host->expelled) &&
+	       l->actual != ACTUAL_SERVING;
 }
 
 void domain_life_count_guest(const struct domain_life *l, const struct life_host *host, bool blocked,

@@ -170,7 +170,7 @@ bool reconcile_is_domain_fenced(const struct reconcile_input *in)
 	/* Guests run on: no other host starts them before this one is fenced. Nothing new starts, because that may have
 	 * happened by now. */
 	return in->expelled || (policy && policy->isolation == GANTRY__ISOLATION__ISOLATION_STOP) ||
-	       in->actual == ACTUAL_ABSENT;
+	       in->actual == ACTUAL_ABSENT || MUTANT(isolation_stops_all);
 }
 
 static unsigned domain_start_blocked_reason(const struct reconcile_input *in)
