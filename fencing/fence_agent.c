@@ -384,10 +384,8 @@ static void on_fence_run_begin(uv_timer_t *timer)
 		if (r->goal == GOAL_ON || r->goal == GOAL_VERIFY_OFF || i < r->responsive_level ||
 		    waits_for_watchdog(&r->levels[i]))
 			run_fence_device(&r->levels[i]);
-	if (r->responsive_level)
+	if (r->responsive_level || r->doubts_off)
 		uv_timer_start(&r->next_level, on_next_level_timer, FENCE_RESPONSIVE_LEVEL_MS, 0);
-	if (r->doubts_off)
-		uv_timer_start(&r->next_level, on_next_level_timer, FENCE_NEXT_LEVEL_MS, 0);
 	advance_fence_run(r);
 }
 

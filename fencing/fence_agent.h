@@ -32,7 +32,7 @@ struct fence_target {
 	uint32_t responsive_level;
 	bool prefers_devices; /* for `off`: a watchdog confirms only when all other levels have failed */
 	/* For fence_verify_host_is_off(): a device has failed its test, and may report "off" for a host that is on. So
-	 * the levels before the one that does get FENCE_NEXT_LEVEL_MS to contradict it. */
+	 * the levels before the one that does get FENCE_RESPONSIVE_LEVEL_MS to contradict it. */
 	bool doubts_off;
 	/* For fence_verify_host_is_off(), or NULL: this level reports the host as on. It may cancel the run. */
 	void (*on_reply)(void *data, uint32_t level);

@@ -662,7 +662,7 @@ static void test_device_that_has_failed_its_test_waits_for_earlier_levels(void *
 	struct fence_target target;
 
 	add_silent_and_working_level(b);
-	agent(b, "fence_silent", "sleep 1\nexit 0\n");
+	agent(b, "fence_silent", "sleep 11\nexit 0\n"); /* longer than FENCE_NEXT_LEVEL_MS */
 	target = target_of(b);
 	target.doubts_off = true;
 	assert_int_equal(fence_verify_host_is_off(&b->loop, &target, on_end, b, &b->run, NULL), 0);
