@@ -115,7 +115,7 @@ void engine_free_migration(struct engine *en);
 /* After a restart of the agent: returns a source QEMU, whose engine ended with the old agent, to normal operation
  * (abort): cancels or yanks the stalled migration, then resumes the guest unless keep_paused. Call it only after ABORT
  * is decided. qemu need not be ready: if its QMP is blocked by the stalled stream, that is cut at its socket. qemu must
- * live until cb, which is called once, from the loop, within 30 s. -ESRCH: QEMU has ended. cb gets the errors of
+ * live until cb, which is called once, from the loop. -ESRCH: QEMU has ended. cb gets the errors of
  * source_recovery_roll_back_migration(). */
 int engine_roll_back_migration_source(uv_loop_t *loop, struct qemu_process *qemu, bool keep_paused,
 				      void (*cb)(void *data, int rc, const struct err *err), void *data,

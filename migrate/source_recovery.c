@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -56,7 +57,8 @@ struct rescue {
 	bool no_cancel; /* QEMU refuses to cancel in post-copy, as it does since 10.0 */
 	pid_t held;	/* QEMU's migration thread, while its migration is cancelled */
 	enum rescue_query pending_query;
-	uint64_t requested_ms, cancel_at_ms, deadline_ms;
+	uint64_t requested_ms, ticked_ms;
+	uint64_t replying_ms, silent_ms; /* how long QEMU has been so, while this process ran */
 	bool migration_over;
 	unsigned copies; /* number of our ends that were closed in QEMU */
 	int cuts;	 /* attempts to cut the stream: by yank, then by its socket */
@@ -287,7 +289,7 @@ static void recovery_handle_migration_status(struct rescue *r, json_t *ret)
 					    qemu_migration_continue_args(status));
 		return;
 	}
-	if (step == QEMU_ABORT_CUT && !r->facts.post_copy && uv_now(r->loop) < r->cancel_at_ms) {
+	if (step == QEMU_ABORT_CUT && !r->facts.post_copy && r->replying_ms < RESCUE_SWITCHOVER_MS) {
 		(void)qemu_process_dup_matching_socket(r->qemu, cut_return_path, NULL);
 		return;
 	}
@@ -397,20 +399,23 @@ static void on_migration_recovery_tick(uv_timer_t *tick)
 {
 	struct rescue *r = tick->data;
 	uint64_t now = uv_now(r->loop), patience_ms;
+	bool silent = r->pending_query != QUERY_NOTHING || !qemu_process_qmp(r->qemu);
 	struct err err = {0};
 	int rc;
 
+	*(silent ? &r->silent_ms : &r->replying_ms) += MIN(now - r->ticked_ms, RESCUE_PATIENCE_MS);
+	r->ticked_ms = now;
 	patience_ms =
 		qemu_process_alive(r->qemu) && drain_migration_stream(r) ? RESCUE_READ_PATIENCE_MS : RESCUE_PATIENCE_MS;
 	if (!qemu_process_alive(r->qemu)) {
 		rc = err_set(&err, ESRCH, "QEMU of the source has ended");
 		finish_migration_recovery(r, rc, &err);
-	} else if (now >= r->deadline_ms) {
+	} else if (r->replying_ms >= RESCUE_DEADLINE_MS || r->silent_ms >= LIMIT_ROLLBACK_SILENT_MS) {
 		rc = err_set(&err, ETIMEDOUT, "QEMU of the source did not resume within %d s (last state: %s)%s%s",
-			     RESCUE_DEADLINE_MS / 1000, *r->status ? r->status : "unknown", *r->error.text ? ": " : "",
-			     r->error.text);
+			     (int)((r->replying_ms + r->silent_ms) / 1000), *r->status ? r->status : "unknown",
+			     *r->error.text ? ": " : "", r->error.text);
 		finish_migration_recovery(r, rc, &err);
-	} else if (r->pending_query != QUERY_NOTHING || !qemu_process_qmp(r->qemu)) {
+	} else if (silent) {
 		if (now - r->requested_ms < (r->facts.post_copy ? RESCUE_HOLD_MS : patience_ms))
 			return;
 		resume_qemu_migration_thread(r); /* in case QEMU waits for it */
@@ -434,9 +439,7 @@ struct rescue *source_recovery_roll_back_migration(uv_loop_t *loop, struct qemu_
 	r->cb = cb;
 	r->data = data;
 	uv_update_time(loop);
-	r->requested_ms = uv_now(loop);
-	r->cancel_at_ms = r->requested_ms + RESCUE_SWITCHOVER_MS;
-	r->deadline_ms = r->requested_ms + RESCUE_DEADLINE_MS;
+	r->requested_ms = r->ticked_ms = uv_now(loop);
 	uv_timer_init(loop, &r->tick);
 	r->tick.data = r;
 	r->open = 1;

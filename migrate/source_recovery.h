@@ -26,8 +26,8 @@ struct rollback_facts {
 	bool post_copy;	  /* it is known to have begun; QMP does not block then, and the stream is left alone */
 };
 
-/* qemu must live until cb, or source_recovery_cancel_rollback(). cb: called once, from the loop; -ETIMEDOUT after 30 s,
- * -ESRCH if QEMU has died. */
+/* qemu must live until cb, or source_recovery_cancel_rollback(). cb: called once, from the loop; -ETIMEDOUT if QEMU
+ * has replied for 30 s without resuming, or was silent for LIMIT_ROLLBACK_SILENT_MS; -ESRCH if QEMU has died. */
 struct rescue *source_recovery_roll_back_migration(uv_loop_t *loop, struct qemu_process *qemu,
 						   struct rollback_facts facts, rescue_cb cb, void *data);
 /* No callback comes after this. NULL is allowed. */

@@ -173,7 +173,10 @@
 #define LIMIT_PEER_SPEC_BYTES (48u << 10)   /* an offer has to fit into LIMIT_RPC_ANONYMOUS_FRAME_BYTES */
 #define LIMIT_IMAGE_RECORD_BYTES (1u << 20) /* guest memory, or the header, in one record of a saved image */
 #define LIMIT_IMAGE_SILENT_MS 30000 /* a save or restore fails if a pool or QEMU makes no progress for this long */
-#define LIMIT_IMAGE_READS 4	    /* images that one agent inspects at the same time */
+/* A QEMU that waits for its storage replies to nothing. It is killed if it stays silent for so long after an aborted
+ * migration, which outlasts the takeover of a NAS. */
+#define LIMIT_ROLLBACK_SILENT_MS 600000ull
+#define LIMIT_IMAGE_READS 4			/* images that one agent inspects at the same time */
 #define LIMIT_SCRATCH_FREE_BYTES (1ull << 30)	/* a backup that would leave less on its host's own disk fails */
 #define LIMIT_IMAGES 4096			/* saved images in the model */
 #define LIMIT_SNAPSHOTS 4096			/* of all domains together */

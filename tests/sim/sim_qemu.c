@@ -9,11 +9,10 @@
 #define GIVES_UP 0.01 /* a migration that QEMU declares failed by itself */
 #define STREAM_POLL_US (100 * MS)
 #define COPY_STEP_US SECOND
-#define RESCUE_TAKES_MAX_US (30 * SECOND)
 
 struct vm_call {
 	enum vm_command command;
-	uint64_t requested_us, life;
+	uint64_t waited_us, life;
 }; /* life: of the agent that asked */
 struct vm_reply {
 	enum vm_command command;
@@ -492,12 +491,13 @@ static void on_command(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 		free(call);
 		return;
 	}
-	bool late = call->command == VM_RESCUE && s->now_us - call->requested_us >= RESCUE_TAKES_MAX_US;
+	bool late = call->command == VM_RESCUE && call->waited_us >= LIMIT_ROLLBACK_SILENT_MS * MS;
 	if (s->now_us < vm->replies_from_us && !late) {
 		uint64_t wait = vm->replies_from_us - s->now_us;
 
-		sim_schedule(s, call->command == VM_RESCUE && wait > SECOND ? SECOND : wait, h, LIFE_POWER, on_command,
-			     arg, call, free);
+		wait = call->command == VM_RESCUE && wait > SECOND ? SECOND : wait;
+		call->waited_us += wait;
+		sim_schedule(s, wait, h, LIFE_POWER, on_command, arg, call, free);
 		return;
 	}
 	if (!late)
@@ -516,7 +516,7 @@ void vm_send_command(struct sim *s, struct sim_host *h, uint64_t serial, enum vm
 	uint64_t takes = command == VM_RESCUE ? sim_random_between(sim_rng(s, RNG_QMP, h->id), 5 * MS, 400 * MS)
 					      : sim_random_between(sim_rng(s, RNG_QMP, h->id), 200, 3 * MS);
 
-	*call = (struct vm_call){command, s->now_us, h->life[LIFE_AGENT]};
+	*call = (struct vm_call){command, 0, h->life[LIFE_AGENT]};
 	sim_schedule(s, takes, h, LIFE_POWER, on_command, serial, call, free);
 }
 

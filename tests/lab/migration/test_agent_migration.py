@@ -159,6 +159,18 @@ def test_migration_abort_after_transfer_leaves_guest_on_source(pair, dom):
     runs_only_on(pair, pair.b, 2)
 
 
+def test_guest_outlasts_a_migration_abort_while_its_qemu_does_not_reply(pair, dom):
+    """As when it waits for a NAS during a takeover."""
+    ready(pair, dom)
+    (qemu,) = pair.a.qemus()
+    os.kill(qemu, signal.SIGSTOP)
+    pair.end()
+    time.sleep(40)
+    assert pair.a.qemus() == [qemu]
+    os.kill(qemu, signal.SIGCONT)
+    runs_only_on(pair, pair.a, 1)
+
+
 def test_back_to_back_migrations_work(pair, dom):
     """A user who moves it there and back, or tries again at once: no side has heard of the end of the older task."""
     ready(pair, dom)
