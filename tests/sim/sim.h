@@ -359,7 +359,8 @@ bool agent_is_running(const struct sim_host *h);
 /* It would answer a probe now, and say so. */
 bool agent_keeps_domains(const struct sim *s, const struct sim_host *h);
 /* The reply of a running agent to NODE_ACTION_PROBE_AGENT; NULL: it hangs. Owner: caller. */
-Gantry__AgentHello *agent_reply_to_hello(struct sim *s, struct sim_host *h, const Gantry__AgentHello *hello);
+Gantry__AgentHello *agent_reply_to_hello(struct sim *s, struct sim_host *h, const struct sim_host *sender,
+					 const Gantry__AgentHello *hello);
 void agent_free(struct sim *s, struct sim_host *h);
 
 /* ---- sim_qemu.c: for faults, users and checkers ------------------------------------- */
@@ -673,6 +674,8 @@ uint64_t check_roll_progress(const struct sim *s);
 /* Returns the number of hosts that are being drained, plus that of their domains. */
 size_t count_drain_work_left(const struct sim *s);
 size_t count_running_migrations(const struct sim *s); /* with the queued ones */
+/* Returns whether a save or a restore makes progress. */
+bool images_are_in_transfer(const struct sim *s);
 bool is_balancing_under_way(const struct sim *s);
 void check_converged(struct sim *s);
 

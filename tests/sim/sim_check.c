@@ -548,8 +548,9 @@ void check_acknowledged(struct sim *s, const char *client, uint64_t seq, uint64_
 static bool waits_for_capacity(const Gantry__ClusterModel *m, const Gantry__Task *task)
 {
 	const Gantry__Domain *d = model_domain(&(struct model){.state = (Gantry__ClusterModel *)m}, task->domain_name);
-	bool needs_host =
-		task->kind == GANTRY__TASK_KIND__TASK_KIND_START || task->kind == GANTRY__TASK_KIND__TASK_KIND_BACKUP;
+	bool needs_host = task->kind == GANTRY__TASK_KIND__TASK_KIND_START ||
+			  task->kind == GANTRY__TASK_KIND__TASK_KIND_RESTORE ||
+			  task->kind == GANTRY__TASK_KIND__TASK_KIND_BACKUP;
 
 	return task->kind == GANTRY__TASK_KIND__TASK_KIND_FAILOVER ||
 	       (needs_host && d && d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING);

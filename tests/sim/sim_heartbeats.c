@@ -47,16 +47,23 @@ static void on_heartbeat_accepted(struct sim *s, struct sim_host *h, uint64_t ar
 						arg >> HOST_BITS);
 }
 
-static void on_heartbeat(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static bool accept_heartbeat(struct sim *s, struct sim_host *h, const struct sim_host *sender)
 {
 	struct sim_agent *a = h->agent;
+
+	if (!heartbeat_log_accept(&a->heard, a->self_fence_goal, sender->name, sim_clock_ms(s, h)))
+		return false;
+	a->heard_record_ms = a->heard.accepted_ms;
+	return true;
+}
+
+static void on_heartbeat(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+{
 	struct sim_host *sender = other_host(s, arg);
 
 	AGENT_EVENT(on_heartbeat);
-	if (!heartbeat_log_accept(&a->heard, a->self_fence_goal, sender->name, sim_clock_ms(s, h)))
-		return;
-	a->heard_record_ms = a->heard.accepted_ms;
-	send_between_agents(s, h, sender, on_heartbeat_accepted, arg >> HOST_BITS);
+	if (accept_heartbeat(s, h, sender))
+		send_between_agents(s, h, sender, on_heartbeat_accepted, arg >> HOST_BITS);
 }
 
 static void send_to_voters(struct sim *s, struct sim_agent *a, uint64_t now_ms)
@@ -105,18 +112,22 @@ static void exchange_through_pool(struct sim *s, struct sim_agent *a, bool sends
 void heartbeats_update(struct sim *s, struct sim_agent *a)
 {
 	uint64_t now_ms = sim_clock_ms(s, a->host);
-	bool sends;
+	bool lacks_quorum = selffence_needs_heartbeats(&a->selffence, now_ms), sends;
 
 	if (!a->self_fence_goal || s->now_us < a->heartbeat_due_us)
 		return;
 	a->heartbeat_due_us = s->now_us + DEADLINE_PEER_HEARTBEAT_MS * MS;
-	sends = selffence_needs_heartbeats(&a->selffence, now_ms) && agent_keeps_domains(s, a->host);
+	sends = lacks_quorum && agent_keeps_domains(s, a->host);
 	if (sends)
 		send_to_voters(s, a, now_ms);
+	for (size_t i = 0; lacks_quorum && i < a->self_fence_goal->n_guarded_workers; i++)
+		a->missing_until_us[sim_host_by_name(s, a->self_fence_goal->guarded_workers[i])->id] =
+			s->now_us + MISSING_US;
 	exchange_through_pool(s, a, sends, now_ms);
 }
 
-Gantry__AgentHello *agent_reply_to_hello(struct sim *s, struct sim_host *h, const Gantry__AgentHello *hello)
+Gantry__AgentHello *agent_reply_to_hello(struct sim *s, struct sim_host *h, const struct sim_host *sender,
+					 const Gantry__AgentHello *hello)
 {
 	struct sim_agent *a = h->agent;
 	Gantry__AgentHello *reply;
@@ -128,6 +139,9 @@ Gantry__AgentHello *agent_reply_to_hello(struct sim *s, struct sim_host *h, cons
 	if (!hello)
 		return reply;
 	reply->sent_ms = hello->sent_ms;
+	reply->heartbeat = hello->heartbeat && accept_heartbeat(s, h, sender);
+	if (!hello->n_missing)
+		return reply;
 	reply->heard = heartbeat_log_to_message(&a->heard, sim_clock_ms(s, h));
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		if (pb_strings_contain(hello->missing, hello->n_missing, s->host[i].name))

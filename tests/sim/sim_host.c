@@ -191,7 +191,7 @@ static void on_agent_probed(struct sim *s, struct sim_host *h, uint64_t id, void
 {
 	struct sim_host *other = &s->host[id];
 	bool reached = sim_hosts_can_talk(s, h, other);
-	Gantry__AgentHello *reply = reached && agent_is_running(other) ? agent_reply_to_hello(s, other, p) : NULL;
+	Gantry__AgentHello *reply = reached && agent_is_running(other) ? agent_reply_to_hello(s, other, h, p) : NULL;
 
 	hello_drop(p);
 	if (reply || (reached && !agent_is_running(other)))

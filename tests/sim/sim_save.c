@@ -65,6 +65,19 @@ static void begin_transfer(struct sim *s, struct sim_domain *d, uint64_t task, b
 	agent_schedule(s, d->agent, STEP_US, on_step, d->image.no, NULL);
 }
 
+bool images_are_in_transfer(const struct sim *s)
+{
+	for (unsigned i = 1; i <= s->o.hosts; i++) {
+		if (!agent_is_running(&s->host[i]))
+			continue;
+		for (const struct sim_domain *d = s->host[i].agent->domains; d; d = d->next)
+			if (d->image.task && !d->image.done && !d->image.failed &&
+			    s->now_us - d->image.moved_us <= STEP_US)
+				return true;
+	}
+	return false;
+}
+
 /* ---- saves ---- */
 
 static void begin_save(struct sim *s, struct sim_domain *d, uint64_t task)

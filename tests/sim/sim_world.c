@@ -122,6 +122,13 @@ static void finish_balancing(struct sim *s)
 		sim_run_until(s, s->now_us + step_us(s));
 }
 
+/* So may the restore of a large guest, which takes up to two steps. */
+static void finish_image_transfers(struct sim *s)
+{
+	if (!s->r->violation[0] && images_are_in_transfer(s))
+		sim_run_until(s, s->now_us + 2 * step_us(s));
+}
+
 static void finish_boots(struct sim *s)
 {
 	for (unsigned i = 1; i <= s->o.hosts && s->o.real_timings; i++)
@@ -205,6 +212,7 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 		finish_roll(s);
 		finish_drains(s);
 		finish_balancing(s);
+		finish_image_transfers(s);
 		if (!r->violation[0])
 			check_converged(s);
 		if (!r->violation[0])

@@ -299,8 +299,7 @@ Gantry__MigrationPrediction *dirty_rate_predict_migration(const struct domain *d
 		in.limits.max_pause_ms = options->max_pause_ms;
 	}
 	Gantry__MigrationPrediction *prediction = prediction_simulate_migration(&in);
-	prediction->pool_latency_ms = storage_leases_latency_ms(d->leases);
-	prediction->downtime_ms += prediction->pool_latency_ms;
-	prediction->total_ms += prediction->pool_latency_ms;
+	prediction->downtime_ms += storage_leases_latency_ms(d->leases);
+	prediction->total_ms += storage_leases_latency_ms(d->leases);
 	return prediction;
 }

@@ -81,6 +81,8 @@ static void finish_migration_precheck_step(struct migration_facts *f)
 		host_schedule_reconcile(f->host);
 		return;
 	}
+	const struct domain *d = host_find_domain(f->host, f->check->spec->uuid);
+	f->reply->pool_latency_ms = d ? storage_leases_latency_ms(d->leases) : 0;
 	if (f->measured && *f->reply->no_prediction == '\0')
 		add_prediction_to_precheck(f);
 	message.body_case = GANTRY__AGENT_MESSAGE__BODY_MIGRATION_CHECKED;

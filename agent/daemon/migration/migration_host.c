@@ -249,9 +249,6 @@ static void start_outgoing_migration(struct migration *m)
 	rc = domain_handle_event(d, (struct life_event){.kind = LIFE_OUTGOING_BEGINS, .task_id = m->attempt_id}, &err);
 	options.prediction = prediction = dirty_rate_predict_migration(
 		d, m->goal->known_bandwidth_bytes_per_s, m->goal->bandwidth_bytes_per_s, m->goal->task->options, NULL);
-	/* The prediction enters the log, which hosts of release 1.0 may share. */
-	if (prediction)
-		prediction->pool_latency_ms = 0;
 	if (rc == 0)
 		rc = engine_source_start_migration(m->host->loop, &options, d->qemu, &engine_callbacks, m, &m->engine,
 						   &err);

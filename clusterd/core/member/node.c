@@ -424,6 +424,8 @@ static void on_agent_probed(struct node *n, uint32_t node_id, const Gantry__Agen
 {
 	const Gantry__Host *h = model_host_by_node_id(&n->model, node_id);
 
+	if (reply && node_id == n->node_id)
+		n->heartbeats.agent_replied_ms = n->now_ms;
 	if (reply && reply->heard) {
 		if (node__on_heard_hosts(n, node_id, reply))
 			await_heard_hosts(n, reply->heard);

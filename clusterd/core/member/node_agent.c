@@ -314,6 +314,10 @@ void node__on_agent_report(struct node *n, Gantry__AgentReport *report)
 	a->report = report;
 	if (report->host)
 		report->host->agent_connected = true;
+	a->runs_guests = false;
+	for (size_t i = 0; i < report->n_domains && !a->runs_guests; i++)
+		a->runs_guests = report->domains[i]->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_RUNNING ||
+				 report->domains[i]->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_PAUSED;
 	evaluate_agent_report(n);
 }
 

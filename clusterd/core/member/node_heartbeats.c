@@ -17,8 +17,6 @@ constexpr uint64_t STORAGE_VALID_MS = 2ULL * DEADLINE_HEARD_MS;
 constexpr uint64_t REPLY_VALID_MS = 3ULL * DEADLINE_PEER_HEARTBEAT_MS;
 /* How long the result of a timeout waits for the voters. */
 constexpr uint64_t VERDICT_MS = 10ULL * DEADLINE_PEER_HEARTBEAT_MS;
-/* An agent reads few files in a pool, and those of the voters must be among them. */
-constexpr size_t WORKERS_WITHOUT_LEADER_MAX = 16;
 
 static bool is_host_missing(const struct node *n, const Gantry__Host *h)
 {
@@ -30,17 +28,30 @@ static bool is_host_missing(const struct node *n, const Gantry__Host *h)
 	return !node_ids_contain(n->ring, n->n_ring, h->node_id);
 }
 
-/* Without a leader nobody knows which workers are silent. Those with a watchdog are reset unless the voters accept
- * their heartbeats, which may only be in the pools. */
-static void add_workers_with_watchdog(const Gantry__ClusterModel *s, Gantry__AgentHello *hello)
+static void probe_agent(struct node *n, const Gantry__Host *h, const Gantry__AgentHello *hello)
 {
-	size_t added = 0;
+	node__emit_action(
+		n, &(struct node_action){.type = NODE_ACTION_PROBE_AGENT, .u.probe = {.host = h, .hello = hello}});
+}
 
-	for (size_t i = 0; i < s->n_hosts && added < WORKERS_WITHOUT_LEADER_MAX; i++) {
-		if (!s->hosts[i]->worker || !*s->hosts[i]->watchdog)
-			continue;
-		PB_APPEND(hello, missing, s->hosts[i]->name);
-		added++;
+/* A member without a quorum whose agent has ended or hangs sends the agent's heartbeats: its guests still run. */
+static void stand_in_for_agent(struct node *n)
+{
+	const Gantry__ClusterModel *s = n->model.state;
+	const Gantry__Host *own = model_host(&n->model, n->host);
+	Gantry__AgentHello hello = GANTRY__AGENT_HELLO__INIT;
+
+	if (!own || n->worker || !n->agent.runs_guests || node_is_quorate(n)) {
+		n->heartbeats.agent_replied_ms = n->now_ms;
+		return;
+	}
+	probe_agent(n, own, &hello);
+	hello.heartbeat = true;
+	for (size_t i = 0; i < s->n_voters && n->now_ms >= n->heartbeats.agent_replied_ms + REPLY_VALID_MS; i++) {
+		const Gantry__Host *voter = model_host_by_node_id(&n->model, s->voters[i]);
+
+		if (voter && voter != own)
+			probe_agent(n, voter, &hello);
 	}
 }
 
@@ -55,14 +66,13 @@ void node__query_heartbeats(struct node *n)
 	if (n->stopped || n->now_ms < b->due_ms || model_feature_level(&n->model) < LEVEL_1_1)
 		return;
 	b->due_ms = n->now_ms + DEADLINE_PEER_HEARTBEAT_MS;
+	stand_in_for_agent(n);
 	node_clog_status(n, &st);
 	/* Any member may have to lead or to break a tie next, but a follower leaves this to its leader. */
 	bool follows = node_is_caught_up(n) && st.leader != n->node_id;
 	for (size_t i = 0; !follows && n->n_ring && i < s->n_hosts; i++)
 		if (is_host_missing(n, s->hosts[i]))
 			PB_APPEND(&hello, missing, s->hosts[i]->name);
-	if (n->n_ring && !n->lead.manager && !node_is_caught_up(n))
-		add_workers_with_watchdog(s, &hello);
 	b->missed = hello.n_missing;
 	hello.sent_ms = n->now_ms;
 	/* A host that is off has failed over before the second turn, and the pools are left to that. */
@@ -70,8 +80,7 @@ void node__query_heartbeats(struct node *n)
 		const Gantry__Host *voter = model_host_by_node_id(&n->model, s->voters[i]);
 
 		if (voter && node_ids_contain(n->ring, n->n_ring, voter->node_id))
-			node__emit_action(n, &(struct node_action){.type = NODE_ACTION_PROBE_AGENT,
-								   .u.probe = {.host = voter, .hello = &hello}});
+			probe_agent(n, voter, &hello);
 	}
 	free(hello.missing);
 }

@@ -92,6 +92,7 @@ struct node_lead {
 
 struct node_agent {
 	bool connected, sent_quorate;
+	bool runs_guests;	     /* by its last report, also of an earlier connection */
 	uint64_t quorate_ms;	     /* when the agent was last notified of a quorum */
 	Gantry__AgentReport *report; /* the newest one of this connection */
 	uint64_t gone_since_ms;	     /* the agent has been missing since then */
@@ -164,7 +165,8 @@ struct node_tie {
 
 struct node_heartbeats {
 	uint64_t due_ms;
-	bool missed; /* a host was missing at the last turn */
+	uint64_t agent_replied_ms; /* this host's agent; or it was not asked then */
+	bool missed;		   /* a host was missing at the last turn */
 	struct node_heard_hosts {
 		uint32_t node_id;
 		uint64_t sent_ms, received_ms;

@@ -95,15 +95,15 @@ static void check_migration_convergence(const Gantry__MigrationChecked *source, 
 					    *p->text ? p->text : "the migration completes within the limits");
 }
 
-static void check_pool_latency(const Gantry__MigrationPrediction *p, const Gantry__MigrationOptions *options,
+static void check_pool_latency(const Gantry__MigrationChecked *source, const Gantry__MigrationOptions *options,
 			       struct migration_findings *findings)
 {
-	if (p && !options->offline && p->pool_latency_ms > options->max_downtime_ms)
+	if (!options->offline && source->pool_latency_ms > options->max_downtime_ms)
 		migration_check_add_finding(
 			findings, "pool-latency", WARNING, STATUS(OK),
 			"its pool needs %" PRIu64 " ms for a write, and the guest is paused for one: "
 			"that exceeds the downtime of %" PRIu64 " ms; migrate when the pool is less busy",
-			p->pool_latency_ms, (uint64_t)options->max_downtime_ms);
+			source->pool_latency_ms, (uint64_t)options->max_downtime_ms);
 }
 
 static void evaluate_migration_probes(struct api_check *c)
@@ -120,10 +120,10 @@ static void evaluate_migration_probes(struct api_check *c)
 		migration_check_agent_probes(c->domain->spec, source->host->name, source->reply,
 					     destination->host->name, destination->reply,
 					     c->request->options->to_cordoned, &c->findings);
-	if (source->reply && c->request->predict) {
+	if (source->reply && c->request->predict)
 		check_migration_convergence(source->reply, &c->findings);
-		check_pool_latency(source->reply->prediction, c->request->options, &c->findings);
-	}
+	if (source->reply)
+		check_pool_latency(source->reply, c->request->options, &c->findings);
 	if (c->client)
 		send_migration_findings(c->client, c->id, c->domain, destination->host->name, &c->findings,
 					source->reply ? source->reply->prediction : NULL);

@@ -35,15 +35,16 @@ def test_brief_split_of_the_ring_fences_nobody(hosts):
 
 
 @pytest.mark.parametrize("hosts", [2, 3])
-def test_host_with_hung_corosync_is_fenced_only_after_its_agent_hangs_too(hosts):
+def test_host_with_hung_corosync_is_fenced_only_after_both_daemons_have_stopped_too(hosts):
     """Of two, the higher node ID waits longest."""
     with make_lab("split-hung", hosts=hosts) as lab:
         cluster = make_cluster(lab, {"failed": "hostA", "survivor": "hostB"})
         watch, before = Watch(cluster), boots(cluster)
         (pid,) = (pid for pid, argv in processes(lab, "hostA").items() if argv[0].endswith("corosync"))
         os.kill(pid, signal.SIGSTOP)
-        time.sleep(FENCED_AFTER_S)
-        assert power(cluster, "hostA") == "on" and boots(cluster) == before and qemus(cluster, "failed")
-        lab.service("hostA", "stop", "gantry-agent")
+        for service in ("gantry-agent", "clusterd"):
+            time.sleep(FENCED_AFTER_S)
+            assert power(cluster, "hostA") == "on" and boots(cluster) == before and qemus(cluster, "failed")
+            lab.service("hostA", "stop", service)
         watch.check(started={"failed": 1}, not_on=["hostA"])
         assert power(cluster, "hostA") == "off" or boots(cluster) != before

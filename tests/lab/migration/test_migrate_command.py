@@ -165,6 +165,7 @@ def test_dry_run_counts_the_latency_of_a_slow_pool(cluster, guests):
         assert wait_until("the dry run warns", dry_run, 60) > 300
     wait_until("the warning has ended", lambda: not dry_run(), 60)
     cluster.ctl("destroy", "slow")
+    del cluster.guests["slow"]
 
 
 def test_guest_with_untouched_memory_needs_no_post_copy(cluster, guests):

@@ -188,15 +188,18 @@ void host_heartbeats_update(struct agent *a)
 {
 	struct host_heartbeats *b = get_heartbeats(a);
 	uint64_t now_ms = clock_boot_ms();
-	bool sends;
+	bool lacks_quorum = selffence_needs_heartbeats(&a->selffence, now_ms), sends;
 
 	if (a->stopping || !a->self_fence_goal || now_ms < b->due_ms)
 		return;
 	b->due_ms = now_ms + DEADLINE_PEER_HEARTBEAT_MS;
 	agent_probes_close_unused(b->probes);
-	sends = selffence_needs_heartbeats(&a->selffence, now_ms) && keeps_domains(a);
+	sends = lacks_quorum && keeps_domains(a);
 	if (sends)
 		send_to_voters(a, now_ms);
+	/* No leader asks about them, and they are reset unless the voters accept their heartbeats. */
+	for (size_t i = 0; lacks_quorum && i < a->self_fence_goal->n_guarded_workers; i++)
+		watch_missing_host(b, a->self_fence_goal->guarded_workers[i], now_ms);
 	exchange_through_pools(a, sends, now_ms);
 }
 

@@ -5,6 +5,9 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "lib/cluster/pool_kind.h"
 
+/* An agent reads few files in a pool, and those of the voters must be among them. */
+constexpr size_t GUARDED_WORKERS_MAX = 16;
+
 size_t model_count_watchdog_levels(const Gantry__Host *h)
 {
 	size_t n = 0;
@@ -66,6 +69,18 @@ static void add_heartbeat_pools(const Gantry__ClusterModel *s, bool marked, Gant
 			PB_APPEND(goal, pools, s->pools[i]);
 }
 
+static void add_hosts_for_voter(const struct model *m, Gantry__SelfFenceGoal *goal)
+{
+	for (size_t i = 0; i < m->state->n_hosts; i++) {
+		const Gantry__Host *h = m->state->hosts[i];
+
+		if (is_host_given_up(m, h))
+			PB_APPEND(goal, given_up, h->name);
+		else if (h->worker && goal->n_guarded_workers < GUARDED_WORKERS_MAX && is_watchdog_used(m, h))
+			PB_APPEND(goal, guarded_workers, h->name);
+	}
+}
+
 Gantry__SelfFenceGoal *model__borrow_self_fence_goal(const struct model *m, const char *host)
 {
 	const Gantry__Host *own = model_host(m, host);
@@ -94,9 +109,8 @@ Gantry__SelfFenceGoal *model__borrow_self_fence_goal(const struct model *m, cons
 		voter->links = h->links;
 		voter->n_links = h->n_links;
 	}
-	for (size_t i = 0; i < m->state->n_hosts && model_is_voter(m->state, own->node_id); i++)
-		if (is_host_given_up(m, m->state->hosts[i]))
-			PB_APPEND(goal, given_up, m->state->hosts[i]->name);
+	if (model_is_voter(m->state, own->node_id))
+		add_hosts_for_voter(m, goal);
 	return goal;
 }
 
@@ -108,6 +122,7 @@ void model__free_self_fence_goal(Gantry__SelfFenceGoal *goal)
 		free(goal->voters[i]);
 	free(goal->voters);
 	free(goal->given_up);
+	free(goal->guarded_workers);
 	free(goal->pools);
 	free(goal);
 }
