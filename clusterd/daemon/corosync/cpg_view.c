@@ -125,17 +125,22 @@ static void deliver_cpg_membership(struct cpg_view *view)
 void cpg_view_on_confchg(struct cpg_view *view, const struct cpg_view_member *members, size_t n,
 			 const struct cpg_view_change *change, uint64_t now_ms)
 {
+	bool awaits_ring = view->holding && view->ring_known;
+	/* If a host has rebooted while a ring formed, corosync reports the end of its former process just before the
+	 * next ring, and only to the hosts that knew that process (joinlist_remove_zombie_pi_entries()). */
+	bool of_ring = change->nodes || awaits_ring;
+
 	/* Two changes in a row, as after a host was suspended: corosync does not report the first one's ring any
 	 * more. */
-	if (view->holding && view->ring_known)
+	if (awaits_ring)
 		deliver_cpg_membership(view);
 	view->members = mem_realloc(view->members, (n + 1) * sizeof(*members));
 	for (size_t i = 0; i < n; i++)
 		view->members[i] = members[i];
 	view->n_members = n;
 	qsort(view->members, n, sizeof(*members), compare_cpg_members);
-	view->change = change->nodes ? 0 : hash_membership_change(change);
-	if (change->nodes || !view->ring_known) {
+	view->change = of_ring ? 0 : hash_membership_change(change);
+	if (of_ring || !view->ring_known) {
 		view->holding = true;
 		view->holding_since_ms = now_ms;
 	} else {

@@ -117,6 +117,28 @@ static void test_membership_view_id_is_same_on_all_members(void **state)
 	cpg_view_free(v);
 }
 
+static void test_host_that_reboots_while_a_ring_forms_gets_the_view_of_the_others(void **state)
+{
+	struct cpg_view *rebooted = fresh(), *stayed = fresh();
+	struct cpg_view_member former = {1, 100};
+	struct cpg_view_change ends = {.left = &former, .n_left = 1};
+	uint64_t expected;
+
+	MEMBERS(rebooted, false, 0, {1, 101});
+	cpg_view_on_ring(rebooted, 1, 8);
+	MEMBERS(rebooted, true, 0, {1, 101}, {2, 200}, {3, 300});
+	cpg_view_on_ring(rebooted, 1, 16);
+	expected = last_id;
+	MEMBERS(stayed, false, 0, {1, 100}, {3, 300});
+	cpg_view_on_ring(stayed, 1, 4);
+	MEMBERS(stayed, true, 0, {1, 100}, {1, 101}, {2, 200}, {3, 300});
+	CHANGE(stayed, ends, 0, {1, 101}, {2, 200}, {3, 300});
+	cpg_view_on_ring(stayed, 1, 16);
+	assert_true(last_id == expected);
+	cpg_view_free(rebooted);
+	cpg_view_free(stayed);
+}
+
 /* Found on real corosyncs (tests/lab/cluster/test_corosync_conformance.py): a clusterd comes and goes, and the others
  * would be in the view that they were in before. */
 static void test_membership_view_id_is_never_reused(void **state)
@@ -265,6 +287,7 @@ int main(void)
 		cmocka_unit_test(test_own_cpg_join_is_delivered_after_ring_id_arrives),
 		cmocka_unit_test(test_cpg_messages_are_held_until_membership_is_delivered),
 		cmocka_unit_test(test_membership_view_id_is_same_on_all_members),
+		cmocka_unit_test(test_host_that_reboots_while_a_ring_forms_gets_the_view_of_the_others),
 		cmocka_unit_test(test_membership_view_id_is_never_reused),
 		cmocka_unit_test(test_corosync_ring_change_alone_creates_new_membership_view),
 		cmocka_unit_test(test_two_membership_changes_in_one_ring_give_two_views),
