@@ -1,6 +1,7 @@
 /* Rules that come and go, so that the leader has to move domains by itself (--balance); and the checks of
  * what it does with degraded hosts (--conditions). */
 #include "lib/cluster/settings.h"
+#include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/domains/placement.h"
 #include "lib/cluster/condition.h"
@@ -101,7 +102,8 @@ bool sim_has_capacity(const Gantry__ClusterModel *model, const Gantry__Domain *d
 {
 	struct model m = {.state = (Gantry__ClusterModel *)model};
 	struct buf reason = {0};
-	bool fits = placement_any_host_fits(&m, d->spec, &(struct placement_request){.host = host}, &reason);
+	struct placement_request request = {.host = host, .image = model_saved_image_of_domain(&m, d)};
+	bool fits = placement_any_host_fits(&m, d->spec, &request, &reason);
 
 	buf_free(&reason);
 	return fits;
