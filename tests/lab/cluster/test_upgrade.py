@@ -37,7 +37,7 @@ def cluster():
     with make_lab("upgrade") as lab:
         for host in lab.hosts:
             lab.install(host, RELEASED)
-        yield failover.make_cluster(lab, {"vm1": "hostA", "vm2": "hostC"})
+        yield failover.make_cluster(lab, {"vm1": "hostA", "vm2": "hostC"}, changes=())
 
 
 def upgrade(cluster, host):

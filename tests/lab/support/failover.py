@@ -34,11 +34,12 @@ def load_disklog():
 disklog = load_disklog()
 
 
-def make_cluster(lab, guests):
+def make_cluster(lab, guests, changes=("fence-power-on=off",)):
     """A cluster with these small guests; name -> host. A fenced host stays off, so that tests can see that it is."""
     cluster = Cluster(lab)
     cluster.create_all()
-    cluster.ctl("cluster", "set", "fence-power-on=off")
+    for change in changes:
+        cluster.ctl("cluster", "set", change)
     for name, host in guests.items():
         cluster.add_guest(name, host=host, memory=128, mb=8, rate=1, volume_mib=16, wait=False)
     for name in guests:
