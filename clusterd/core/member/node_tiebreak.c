@@ -144,14 +144,14 @@ static bool may_absent_voter_rejoin_soon(const struct node *n, const struct clog
 	return false;
 }
 
-/* Fencing them would only stop guests. If one of them has failed, it lets that one's domains run again. */
-static bool are_absent_voters_heard(const struct node *n, const struct clog_status *st)
+/* This half continues only if all others are off, and that would end the guests of a healthy host. */
+static bool is_any_absent_voter_heard(const struct node *n, const struct clog_status *st)
 {
 	for (size_t i = 0; i < st->n_voters; i++)
 		if (!node_ids_contain(st->members, st->n_members, st->voters[i]) &&
-		    !node__host_heard_until_ms(n, model_host_by_node_id(&n->model, st->voters[i])))
-			return false;
-	return true;
+		    node__host_heard_until_ms(n, model_host_by_node_id(&n->model, st->voters[i])))
+			return true;
+	return false;
 }
 
 enum node_tie_wait node__tiebreak_wait_reason(const struct node *n, const struct clog_status *st)
@@ -175,7 +175,7 @@ enum node_tie_wait node__tiebreak_wait_reason(const struct node *n, const struct
 		return NODE_TIE_RETURN;
 	if (n->now_ms < tiebreak_begin_ms(t))
 		return NODE_TIE_SPLIT;
-	if (are_absent_voters_heard(n, st))
+	if (is_any_absent_voter_heard(n, st))
 		return NODE_TIE_HEARD;
 	if (tiebreak_lowest_voter_in_partition(st) != n->node_id)
 		return NODE_TIE_OTHERS;
