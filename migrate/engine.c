@@ -309,6 +309,8 @@ json_t *engine__migration_capabilities(const struct engine *en)
 	if (!en->leaves_bitmaps)
 		mask |= QEMU_CAP_DIRTY_BITMAPS;
 	mask |= engine__can_post_copy(en) ? QEMU_CAP_POSTCOPY_RAM : QEMU_CAP_AUTO_CONVERGE;
+	if (en->peer_expects_post_copy)
+		mask |= QEMU_CAP_POSTCOPY_RAM;
 	if (en->way == MODE_MULTIFD)
 		mask |= QEMU_CAP_MULTIFD;
 	if (en->way == MODE_SHARED_MEMORY)

@@ -116,9 +116,10 @@ struct engine {
 	bool full, allocated, slow_start; /* see engine_options */
 	uint64_t started_ms, state_since_ms, moved_ms, moved_bytes, requested_ms, reported_ms;
 	struct convergence convergence;
-	uint64_t limit_ms;    /* the current value of QEMU's downtime-limit */
-	uint64_t bitmap_bits; /* source: of the bitmaps that migrate too */
-	bool leaves_bitmaps;  /* source: see plan_bitmaps() */
+	uint64_t limit_ms;	     /* the current value of QEMU's downtime-limit */
+	uint64_t bitmap_bits;	     /* source: of the bitmaps that migrate too */
+	bool leaves_bitmaps;	     /* source: see plan_bitmaps() */
+	bool peer_expects_post_copy; /* source: both QEMUs must have the capability, even if it is not used */
 	enum engine_way way;
 	bool post_copy_requested; /* source */
 	bool post_copy;		  /* the guest was paused before all memory was copied: QEMU reports it on both sides */

@@ -186,7 +186,8 @@ static void on_outgoing_migration_message(struct engine *en, const Gantry__Migra
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_WELCOME && en->state == ENGINE_HANDSHAKE) {
 		request_destination_reservation(en);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_RESERVED && en->state == ENGINE_RESERVING) {
-		/* A destination of release 1.0 that lacks userfaultfd continues without post-copy. */
+		/* A destination of release 1.0 prepares for post-copy unasked, or not at all without userfaultfd. */
+		en->peer_expects_post_copy = m->reserved->post_copy;
 		if (engine__can_post_copy(en) && !m->reserved->post_copy)
 			en->way = MODE_PRE_COPY;
 		engine_channels__set_count_for_mode(en);
