@@ -48,9 +48,8 @@ static void on_incoming_setup_step_reply(struct engine *en, int rc, json_t *ret,
 	if (rc < 0 && en->step == STEP_CAPABILITIES && engine__can_post_copy(en)) {
 		engine__fail_migration(
 			en,
-			"post-copy is not possible, because QEMU may not use userfaultfd: migrate without "
-			"--post-copy, or give the host QEMU 8 and Linux 6.1 or later, or set its sysctl "
-			"vm.unprivileged_userfaultfd=1 (%s)",
+			"post-copy needs userfaultfd: migrate without --post-copy, or use QEMU 8 and Linux 6.1 or "
+			"later, or the sysctl vm.unprivileged_userfaultfd=1 (%s)",
 			err->text);
 		return;
 	} else if (rc < 0) {
