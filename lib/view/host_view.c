@@ -120,7 +120,8 @@ static char *add_host_conditions(const Gantry__Host *h, const char *reason)
 	buf_printf(&text, "%s", reason);
 	for (size_t i = 0; i < h->n_conditions; i++)
 		buf_printf(&text, "%s%s", text.len ? "; " : "", condition_kind_of(h->conditions[i]->type)->name);
-	if (h->probing && !h->n_conditions && h->agent_connected)
+	if (h->probing && h->agent_connected &&
+	    !condition_find(h->conditions, h->n_conditions, CONDITION(HOST_QEMU_UNUSABLE)))
 		buf_printf(&text, "%sQEMU is being probed", text.len ? "; " : "");
 	all = str_dup(buf_str(&text));
 	buf_free(&text);
